@@ -39,7 +39,7 @@ func TestHelpFitsOneScreen(t *testing.T) {
 		help := helpText(t, program, slices.Concat(command, []string{"--help"})...)
 		lines := strings.Split(strings.TrimSuffix(help, "\n"), "\n")
 		if len(lines) > maxLines || slices.ContainsFunc(lines, func(l string) bool { return utf8.RuneCountInString(l) > maxColumns }) {
-			t.Errorf("%s %q: the help exceeds %d lines of %d columns; see command.Verb.Common:\n%s", program, command, maxLines, maxColumns, help)
+			t.Errorf("%s %q: the help exceeds %d lines of %d columns; see command.Subcommand.MainFlags:\n%s", program, command, maxLines, maxColumns, help)
 		}
 		return help
 	}

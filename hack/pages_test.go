@@ -161,7 +161,7 @@ var programDir = sync.OnceValues(func() (string, error) {
 		return "", err
 	}
 	removePrograms = remove
-	return dir, programs.Depend("..")
+	return dir, programs.DependOnSources("..")
 })
 
 var removePrograms = func() {}
@@ -191,7 +191,7 @@ func runProgram(t *testing.T, program string, args ...string) (string, error) {
 func TestCommandsOfPagesParse(t *testing.T) {
 	checked := 0
 	for _, p := range readPages(t) {
-		lines := p.Spans()
+		lines := p.CodeSpans()
 		for i := range p.Blocks {
 			b := &p.Blocks[i]
 			checkMarks(t, &p, b)
@@ -220,7 +220,7 @@ func TestAWrongCommandIsNoticed(t *testing.T) {
 // not run it.
 func checkMarks(t *testing.T, p *pages.Page, b *pages.Block) {
 	t.Helper()
-	if by := b.Value("by"); by != "" {
+	if by := b.TagValue("by"); by != "" {
 		if strings.HasSuffix(by, "_test.go") && goTestRuns(readPage(t, by), p.Path, b) {
 			return
 		}
@@ -230,7 +230,7 @@ func checkMarks(t *testing.T, p *pages.Page, b *pages.Block) {
 		return
 	}
 	for _, c := range b.Commands() {
-		if len(pages.Invocations(c.Text)) > 0 && !b.Has("run") && !b.Has("e2e") && !b.Has("example") {
+		if len(pages.Invocations(c.Text)) > 0 && !b.HasTag("run") && !b.HasTag("e2e") && !b.HasTag("example") {
 			t.Errorf("%s:%d: mark the block run, e2e, by=PATH or example (hack/README.md)", p.Path, c.Line)
 		}
 	}

@@ -40,8 +40,8 @@ func checkSamplePlan(t *testing.T, path, program string) {
 		t.Fatal(err, out)
 	}
 	for line := range strings.SplitSeq(out, "\n") {
-		if utf8.RuneCountInString(line) > display.Width {
-			t.Errorf("a line is wider than %d columns: %s", display.Width, line)
+		if utf8.RuneCountInString(line) > display.TerminalWidth {
+			t.Errorf("a line is wider than %d columns: %s", display.TerminalWidth, line)
 		}
 	}
 	marker := "<!-- go test ./hack -run " + t.Name() + " -rewrite -->\n```\n"

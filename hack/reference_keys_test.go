@@ -74,7 +74,7 @@ func TestReferenceOfWorkloadKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := newReferencePage("Workload keys", "the comments on the keys in package workloads")
-	missing := workloads.Keys()
+	missing := workloads.SettingKeys()
 	described := func(key string) { missing = slices.DeleteFunc(missing, func(k string) bool { return k == key }) }
 	p.table("", "Key", "Default", "Description")
 	p.row("`version`", "", "Must be 1. Required.")
@@ -121,7 +121,7 @@ func TestReferenceOfWorkloadKeys(t *testing.T) {
 // inheritedKeySpaceKeys returns the keys that a key space shares with the block "keys".
 func inheritedKeySpaceKeys(source *sourcePackage) (names []string) {
 	for _, e := range source.constantsAfter("keySpaceKeys")[0].Values[0].(*ast.CompositeLit).Elts {
-		if slices.Contains(workloads.Keys(), "keys."+stringValue(e)) {
+		if slices.Contains(workloads.SettingKeys(), "keys."+stringValue(e)) {
 			names = append(names, stringValue(e))
 		}
 	}
@@ -229,7 +229,7 @@ func TestReferenceOfRequirements(t *testing.T) {
 	}
 	p.table("### Other spellings\n\nThese spellings also work, and JSON documents have them.", "Key", "Other spelling")
 	for _, name := range requirements.Keys() {
-		if taught := requirements.Respell(name); taught != name {
+		if taught := requirements.DisplayedKey(name); taught != name {
 			p.row(codeSpans(taught), codeSpans(name))
 		}
 	}

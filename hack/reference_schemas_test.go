@@ -429,13 +429,13 @@ func (g *schemaGenerator) customSchema(p *sourcePackage, name string) object {
 		return ofType("array", member{"items", ofType("number")}, member{"minItems", n}, member{"maxItems", n})
 	}
 	switch path.Base(p.dir) + "." + name {
-	case "address.Words":
+	case "address.MaskedArgs":
 		return ofType("array", member{"items", ofType("string")}).orNull()
 	case "recordcmd.expiry":
 		return standardSchemas["time.Time"].orNull().withDescription("The time at which the record expires; null means never.")
 	case "recordcmd.value":
 		return object{}.withDescription("A JSON value, or an object with a type tag such as bytes, float, $map or $geojson.")
-	case "model.Triple":
+	case "model.Estimate":
 		return object{{"anyOf", []object{ofType("number"), numbers(3)}}}.withDescription("An exact number, or a range: [p10, p50, p90].")
 	case "model.Dist":
 		return ofType("array", member{"items", numbers(2)}).withDescription("A distribution: [[quantile, time], …].")
@@ -445,7 +445,7 @@ func (g *schemaGenerator) customSchema(p *sourcePackage, name string) object {
 		return g.schemaOf(p, p.findType("planJSON").Type)
 	case "requirements.Requirements":
 		return ofType("object").withDescription("A requirements file; ../requirements.md lists its keys.")
-	case "catalog.Type":
+	case "catalog.MachineType":
 		columns := object{{"type", ofType("string")}, {"owned", ofType("boolean")}, {"catalog", ofType("string")}}
 		for i, table := range []string{"numericColumns", "textColumns"} {
 			for _, row := range p.constantsAfter(table)[0].Values[0].(*ast.CompositeLit).Elts {
@@ -462,7 +462,7 @@ func (g *schemaGenerator) customSchema(p *sourcePackage, name string) object {
 	return nil
 }
 
-// catalogColumns describes the columns of a catalog. The comments of catalog.Type do not apply, because its units differ.
+// catalogColumns describes the columns of a catalog. The comments of catalog.MachineType do not apply, because its units differ.
 var catalogColumns = map[string]string{
 	"type":                "the name of the machine type",
 	"owned":               "the operator owns the devices and pays for their wear",

@@ -18,7 +18,7 @@ import (
 var cores = []string{"heartbeat", "membership", "migrate", "txn"}
 
 // ruleFrames lists the messages that only node/internal/member may handle.
-var ruleFrames = []string{"Replicate", "Resolve", "Resolved", "Migrate", "Progress", "Prepare", "Promise", "Accept", "Accepted"}
+var ruleFrames = []string{"Replicate", "ResolveRequest", "ResolveReply", "Migrate", "Progress", "Prepare", "Promise", "Accept", "Accepted"}
 
 // memberOnlyConstructs describes each construct in a file of server or sim that is reserved for node/internal/member.
 func memberOnlyConstructs(f *ast.File) (list []string) {

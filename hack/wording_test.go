@@ -37,7 +37,8 @@ var (
 	// searchFuncs are the functions of package strings that search their first argument for the second.
 	searchFuncs = regexp.MustCompile(`^(Contains|HasPrefix|HasSuffix|Cut|CutPrefix|CutSuffix|TrimPrefix|TrimSuffix|Index|LastIndex|EqualFold|Replace|ReplaceAll|Split|Count)$`)
 	// messageFields are the fields and methods that hold sentences.
-	messageFields = []string{"Text", "Reason", "Summary", "About", "Why", "Error", "text", "reason"}
+	messageFields = []string{"Text", "Reason", "Summary", "About", "Why", "Error", "text", "reason", "Description", "LongHelp",
+		"ClassEvidence", "ClosedReason", "NotConvergedReason", "WhyInfeasible", "WhyNoIntervals", "WhyNotSteady"}
 )
 
 // wordingMatches returns the expressions in a file that depend on the wording of a message. These are
@@ -106,7 +107,7 @@ func TestRewordingAMessageCannotChangeBehavior(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, n := range wordingMatches(f) {
-			t.Errorf("%s matches the wording of a message: use a planfile.Code, a Rule or another typed value", fset.Position(n.Pos()))
+			t.Errorf("%s matches the wording of a message: use a planfile.NoteCode, a Rule or another typed value", fset.Position(n.Pos()))
 		}
 	})
 }

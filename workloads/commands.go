@@ -45,7 +45,7 @@ func NewKeySpace(name string, count int64) KeySpace {
 }
 
 // Chooser returns a new chooser for one worker. It draws from zero to Count-1.
-func (k *KeySpace) Chooser(at Place) (keys.Chooser, error) {
+func (k *KeySpace) Chooser(at ChooserContext) (keys.Chooser, error) {
 	return (&Workload{Records: k.Count, Keys: k.Keys}).Chooser(at)
 }
 
@@ -84,7 +84,7 @@ func (w *Workload) opNames() []string {
 // IssuedCommands returns the commands that occur in the mix or in that of a stage.
 func (w *Workload) IssuedCommands() (list []Command) {
 	for i, c := range w.Commands {
-		if w.Issues(FirstCommand + Op(i)) {
+		if w.IssuesOp(FirstCommand + Op(i)) {
 			list = append(list, c)
 		}
 	}
@@ -94,7 +94,7 @@ func (w *Workload) IssuedCommands() (list []Command) {
 // UsesRecords reports whether the workload needs its records, which it does unless it issues only commands.
 func (w *Workload) UsesRecords() bool {
 	for op := range FirstCommand {
-		if w.Issues(op) {
+		if w.IssuesOp(op) {
 			return true
 		}
 	}
@@ -142,7 +142,7 @@ func (w *Workload) LoadCount(s LoadStep) int64 {
 	if s.Times > 0 {
 		return s.Times
 	}
-	indexes := slices.DeleteFunc(s.Parts(), func(p template.Part) bool { return p.Kind != template.Index })
+	indexes := slices.DeleteFunc(s.Parts(), func(p template.Part) bool { return p.Kind != template.KeySpaceNumber })
 	return w.keyPattern(indexes).Count()
 }
 
@@ -198,7 +198,7 @@ func (w *Workload) validateCommands() error {
 	if len(w.Commands) == 0 && len(w.KeySpaces)+len(w.LoadSteps) > 0 {
 		return errors.New("key-spaces and load need commands")
 	}
-	if len(w.Commands) > 0 && w.Keys.Placed() {
+	if len(w.Commands) > 0 && w.Keys.DependsOnPlacement() {
 		return fmt.Errorf("keys.distribution %s cannot be combined with commands", w.Keys.Distribution)
 	}
 	for _, k := range w.KeySpaces {
@@ -230,10 +230,10 @@ func (k *KeySpace) validate() error {
 		return fmt.Errorf("first: %d, want 0 to %d", k.First, int64(1<<60))
 	case k.Digits > maxDigits:
 		return fmt.Errorf("digits: %d, want at most %d", k.Digits, maxDigits)
-	case k.Keys.Placed():
+	case k.Keys.DependsOnPlacement():
 		return fmt.Errorf("the distribution %s applies only to records", k.Keys.Distribution)
 	}
-	_, err := k.Chooser(Place{})
+	_, err := k.Chooser(ChooserContext{})
 	return err
 }
 
@@ -241,7 +241,7 @@ func (w *Workload) validateTemplate(t *template.Template) error {
 	valueBytes := 0
 	for _, p := range t.Parts() {
 		switch p.Kind {
-		case template.Index:
+		case template.KeySpaceNumber:
 			if _, ok := w.KeySpace(p.Text); !ok {
 				known := []string{"key", "member", "int", "value", "filler"}
 				for _, k := range w.KeySpaces {

@@ -60,13 +60,13 @@ func (p *yamlWalker) parseCommands(key *token.Token, v ast.Node) error {
 	if key.Value != "commands" {
 		return nil
 	}
-	return p.Block(v, strict.Label{Block: "commands: ", Key: "commands."}, func(name *token.Token, v ast.Node) error {
+	return p.ReadBlock(v, strict.ErrorPrefixes{Block: "commands: ", Key: "commands."}, func(name *token.Token, v ast.Node) error {
 		t, err := p.parseTemplate("commands."+name.Value, v)
 		if err != nil {
 			return err
 		}
 		if _, err := p.w.AddCommand(name.Value, t); err != nil {
-			return p.Fault(name, "commands.%s: %v", name.Value, err)
+			return p.ErrorAt(name, "commands.%s: %v", name.Value, err)
 		}
 		return nil
 	})
@@ -82,13 +82,13 @@ func (p *yamlWalker) parseTemplate(key string, v ast.Node) (*template.Template, 
 	for _, n := range nodes {
 		text, ok := strict.Scalar(n)
 		if !ok {
-			return nil, p.Fault(n.GetToken(), "%s: want a command such as \"LPUSH jobs:{key} {value}\", or a list of commands", key)
+			return nil, p.ErrorAt(n.GetToken(), "%s: want a command such as \"LPUSH jobs:{key} {value}\", or a list of commands", key)
 		}
 		commands = append(commands, text)
 	}
 	t, err := template.Parse(commands...)
 	if err != nil {
-		return nil, p.Fault(v.GetToken(), "%s: %v", key, err)
+		return nil, p.ErrorAt(v.GetToken(), "%s: %v", key, err)
 	}
 	return t, nil
 }
@@ -97,25 +97,25 @@ func (p *yamlWalker) parseKeySpace(name *token.Token, v ast.Node) error {
 	key := "key-spaces." + name.Value
 	switch {
 	case name.Value == "key":
-		return p.Fault(name, "%s: set records and keys instead, which describe {key}", key)
-	case template.Reserved(name.Value) || !keySpaceNamePattern.MatchString(name.Value):
-		return p.Fault(name, "%s: want a name of lower-case letters, digits and dashes, other than int, value and filler", key)
+		return p.ErrorAt(name, "%s: set records and keys instead, which describe {key}", key)
+	case template.IsReservedName(name.Value) || !keySpaceNamePattern.MatchString(name.Value):
+		return p.ErrorAt(name, "%s: want a name of lower-case letters, digits and dashes, other than int, value and filler", key)
 	case len(p.w.KeySpaces) == maxKeySpaces:
-		return p.Fault(name, "key-spaces: more than %d", maxKeySpaces)
+		return p.ErrorAt(name, "key-spaces: more than %d", maxKeySpaces)
 	}
 	p.w.KeySpaces = append(p.w.KeySpaces, NewKeySpace(name.Value, 0))
-	return p.Block(v, strict.Label{Block: key + ": ", Key: key + "."}, p.setterFor(key+"."))
+	return p.ReadBlock(v, strict.ErrorPrefixes{Block: key + ": ", Key: key + "."}, p.setterFor(key+"."))
 }
 
 func (p *yamlWalker) parseLoadStep(n ast.Node) (err error) {
 	var s LoadStep
 	if _, isBlock := n.(ast.MapNode); isBlock {
-		err = p.Block(n, strict.Label{Key: "load: "}, func(key *token.Token, v ast.Node) error { return p.parseLoadKey(&s, key, v) })
+		err = p.ReadBlock(n, strict.ErrorPrefixes{Key: "load: "}, func(key *token.Token, v ast.Node) error { return p.parseLoadKey(&s, key, v) })
 	} else {
 		s.Template, err = p.parseTemplate("load", n)
 	}
 	if err == nil && s.Template == nil {
-		return p.Fault(n.GetToken(), "load: the step has no command")
+		return p.ErrorAt(n.GetToken(), "load: the step has no command")
 	}
 	p.w.LoadSteps = append(p.w.LoadSteps, s)
 	return err
@@ -131,11 +131,11 @@ func (p *yamlWalker) parseLoadKey(s *LoadStep, key *token.Token, v ast.Node) (er
 	case "times":
 		text, _ := strict.Scalar(v)
 		if s.Times, err = units.ParseCount(text); err != nil || s.Times < 1 {
-			return p.Fault(v.GetToken(), "load: times: want a count of 1 or more")
+			return p.ErrorAt(v.GetToken(), "load: times: want a count of 1 or more")
 		}
 		return nil
 	}
-	return p.Fault(key, "unknown key %q of a load step; it has command and times", key.Value)
+	return p.ErrorAt(key, "unknown key %q of a load step; it has command and times", key.Value)
 }
 
 // writeCommandsYAML prints the blocks commands, key-spaces and load, unless they are empty.

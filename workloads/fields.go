@@ -105,7 +105,7 @@ func parsePercent(s string) (float64, error) {
 }
 
 // parseMix reads a whole mix: "get:95,update:5".
-func (w *Workload) parseMix(s string) (mix [Ops]float64, err error) {
+func (w *Workload) parseMix(s string) (mix [NumOps]float64, err error) {
 	names := w.opNames()
 	for part := range strings.SplitSeq(s, ",") {
 		name, share, ok := strings.Cut(strings.TrimSpace(part), ":")
@@ -136,14 +136,14 @@ func parseZones(s string) ([]keys.Zone, error) {
 	return zones, nil
 }
 
-// Keys lists every key that Set takes.
-func Keys() []string { return new(Workload).keys() }
+// SettingKeys lists every key that Set takes.
+func SettingKeys() []string { return new(Workload).settingKeys() }
 
-// Has reports whether key is a key of any workload, the share of one of w's commands, or a key of one of its key spaces.
+// HasSetting reports whether key is a key of any workload, the share of one of w's commands, or a key of one of its key spaces.
 // w may be nil.
-func (w *Workload) Has(key string) bool { return slices.Contains(w.keys(), key) }
+func (w *Workload) HasSetting(key string) bool { return slices.Contains(w.settingKeys(), key) }
 
-func (w *Workload) keys() (names []string) {
+func (w *Workload) settingKeys() (names []string) {
 	for _, f := range append(new(Workload).fields(), w.commandFields()...) {
 		names = append(names, f.name)
 	}
@@ -161,12 +161,12 @@ func (w *Workload) Set(key, value string) error {
 		}
 		return nil
 	}
-	return fmt.Errorf("unknown workload key %q%s", key, didYouMean(key, w.keys()))
+	return fmt.Errorf("unknown workload key %q%s", key, didYouMean(key, w.settingKeys()))
 }
 
 // didYouMean returns ": did you mean …?" for the nearest candidate, or "".
 func didYouMean(got string, candidates []string) string {
-	if n := strict.Nearest(got, candidates); n != "" {
+	if n := strict.NearestName(got, candidates); n != "" {
 		return fmt.Sprintf(": did you mean %q?", n)
 	}
 	return ""

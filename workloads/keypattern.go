@@ -24,8 +24,8 @@ type NumberRange struct {
 
 // KeyPart is literal text, or a number from one of the pattern's ranges.
 type KeyPart struct {
-	Text   string `json:"text,omitempty"`
-	Number int    `json:"number,omitempty"` // the index of the range plus one; zero for literal text
+	Text        string `json:"text,omitempty"`
+	RangeNumber int    `json:"number,omitempty"` // the index of the range plus one; zero for literal text
 }
 
 // Append appends the range's ith number, counted from 0, to b. It pads the number with zeros to Digits.
@@ -70,7 +70,7 @@ func (w *Workload) keyPattern(parts []template.Part) (k KeyPattern) {
 			k.Numbers = append(k.Numbers, w.RangeOf(p))
 			numberOf[p] = len(k.Numbers)
 		}
-		k.Parts = append(k.Parts, KeyPart{Number: numberOf[p]})
+		k.Parts = append(k.Parts, KeyPart{RangeNumber: numberOf[p]})
 	}
 	return k
 }
@@ -78,7 +78,7 @@ func (w *Workload) keyPattern(parts []template.Part) (k KeyPattern) {
 // Count returns the number of names. It returns a number above MaxRecords if there are more, or if the pattern is invalid.
 func (k KeyPattern) Count() int64 {
 	for _, p := range k.Parts {
-		if p.Number < 0 || p.Number > len(k.Numbers) {
+		if p.RangeNumber < 0 || p.RangeNumber > len(k.Numbers) {
 			return MaxRecords + 1
 		}
 	}
@@ -102,15 +102,15 @@ func (k KeyPattern) contains(q KeyPattern) bool {
 // AppendName appends the pattern's ith name to b. i must be below Count.
 func (k KeyPattern) AppendName(b []byte, i int64) []byte {
 	for _, p := range k.Parts {
-		if p.Number == 0 {
+		if p.RangeNumber == 0 {
 			b = append(b, p.Text...)
 			continue
 		}
 		rest := i
-		for _, r := range k.Numbers[:p.Number-1] {
+		for _, r := range k.Numbers[:p.RangeNumber-1] {
 			rest /= r.Count
 		}
-		r := k.Numbers[p.Number-1]
+		r := k.Numbers[p.RangeNumber-1]
 		b = r.Append(b, rest%r.Count)
 	}
 	return b
@@ -126,7 +126,7 @@ func (k KeyPattern) matchParts(parts []KeyPart, name string, chosen []string) bo
 	if len(parts) == 0 {
 		return name == ""
 	}
-	text, at := parts[0].Text, parts[0].Number-1
+	text, at := parts[0].Text, parts[0].RangeNumber-1
 	if at >= 0 {
 		text = chosen[at]
 	}

@@ -16,8 +16,8 @@ func randomKeyPattern(rng *rand.Rand) (k KeyPattern) {
 	}
 	texts := []string{"a:", "1", "0", "-", "*", "?", "[0-9]", `\`, "{", "é"}
 	for range 1 + rng.IntN(5) {
-		part := KeyPart{Number: rng.IntN(len(k.Numbers) + 1)}
-		if part.Number == 0 {
+		part := KeyPart{RangeNumber: rng.IntN(len(k.Numbers) + 1)}
+		if part.RangeNumber == 0 {
 			part.Text = texts[rng.IntN(len(texts))]
 		}
 		k.Parts = append(k.Parts, part)

@@ -12,7 +12,7 @@ import (
 )
 
 // fileKind describes workload files, with their size limit.
-var fileKind = strict.Kind{What: "a workload", Limit: 1 << 20}
+var fileKind = strict.FileKind{Description: "a workload", MaxBytes: 1 << 20}
 
 // Error is an error in a workload file, with its position.
 type Error = strict.Error
@@ -27,8 +27,8 @@ func Parse(name string, text []byte) (*Workload, error) {
 	w := defaultWorkload()
 	p := yamlWalker{File: f, w: &w}
 	// The commands are read first, because a mix may name them.
-	for _, set := range []strict.Set{p.parseCommands, p.setterFor("")} {
-		if err := f.Versioned("a workload", set); err != nil {
+	for _, set := range []strict.KeyHandler{p.parseCommands, p.setterFor("")} {
+		if err := f.ReadVersioned("a workload", set); err != nil {
 			return nil, err
 		}
 	}
@@ -42,7 +42,7 @@ type yamlWalker struct {
 }
 
 // setterFor returns the setter for the keys of a block, given its dotted prefix, such as "" or "mix.".
-func (p *yamlWalker) setterFor(prefix string) strict.Set {
+func (p *yamlWalker) setterFor(prefix string) strict.KeyHandler {
 	return func(key *token.Token, v ast.Node) error { return p.parseValue(prefix+key.Value, key, v) }
 }
 
@@ -59,13 +59,13 @@ func (p *yamlWalker) parseValue(key string, at *token.Token, v ast.Node) error {
 		if s, ok := strict.Scalar(v); ok && key == "mix" && s != "" {
 			break // the mix is a single value, such as get:95,update:5
 		}
-		return p.Block(v, strict.Label{Block: blockLabel(key + "."), Key: key + "."}, p.setterFor(key+"."))
+		return p.ReadBlock(v, strict.ErrorPrefixes{Block: blockLabel(key + "."), Key: key + "."}, p.setterFor(key+"."))
 	// Command templates by name, such as `push: "LPUSH jobs:{key} {value}"`. The mix can use these names.
 	case "commands":
 		return nil
 	// Key spaces by name. Each supplies the numbers of the placeholder {NAME} in command templates.
 	case "key-spaces":
-		return p.Block(v, strict.Label{Block: "key-spaces: ", Key: "key-spaces."}, p.parseKeySpace)
+		return p.ReadBlock(v, strict.ErrorPrefixes{Block: "key-spaces: ", Key: "key-spaces."}, p.parseKeySpace)
 	// A list of load steps, which write the data for command templates before the measurement.
 	case "load":
 		return p.forEachItem(key, v, p.parseLoadStep)
@@ -77,25 +77,25 @@ func (p *yamlWalker) parseValue(key string, at *token.Token, v ast.Node) error {
 		return p.forEachItem(key, v, func(n ast.Node) error {
 			s, ok := strict.Scalar(n)
 			if !ok {
-				return p.Fault(n.GetToken(), "faults: want text such as \"kill node3 @40%%\"")
+				return p.ErrorAt(n.GetToken(), "faults: want text such as \"kill node3 @40%%\"")
 			}
 			if IsExecFault(s) {
-				return p.Fault(n.GetToken(), "%v", errExecFault)
+				return p.ErrorAt(n.GetToken(), "%v", errExecFault)
 			}
 			p.w.Faults = append(p.w.Faults, s)
 			return nil
 		})
 	}
-	if !p.w.Has(key) {
-		known := append(p.w.keys(), "version", "keys", "stages", "faults", "commands", "key-spaces", "load")
-		return p.Fault(at, "unknown key %q%s", key, didYouMean(key, known))
+	if !p.w.HasSetting(key) {
+		known := append(p.w.settingKeys(), "version", "keys", "stages", "faults", "commands", "key-spaces", "load")
+		return p.ErrorAt(at, "unknown key %q%s", key, didYouMean(key, known))
 	}
 	s, ok := strict.Scalar(v)
 	if !ok {
-		return p.Fault(v.GetToken(), "%s: want a single value", key)
+		return p.ErrorAt(v.GetToken(), "%s: want a single value", key)
 	}
 	if err := p.w.Set(key, s); err != nil {
-		return p.Fault(v.GetToken(), "%s", err)
+		return p.ErrorAt(v.GetToken(), "%s", err)
 	}
 	return nil
 }
@@ -104,10 +104,10 @@ func (p *yamlWalker) parseValue(key string, at *token.Token, v ast.Node) error {
 func (p *yamlWalker) forEachItem(key string, v ast.Node, item func(ast.Node) error) error {
 	list, ok := v.(*ast.SequenceNode)
 	if !ok {
-		return p.Fault(v.GetToken(), "%s: want a list, lines that begin with \"- \"", key)
+		return p.ErrorAt(v.GetToken(), "%s: want a list, lines that begin with \"- \"", key)
 	}
 	if len(list.Values) > maxStages {
-		return p.Fault(v.GetToken(), "%s: %d, want at most %d", key, len(list.Values), maxStages)
+		return p.ErrorAt(v.GetToken(), "%s: %d, want at most %d", key, len(list.Values), maxStages)
 	}
 	for _, n := range list.Values {
 		if err := item(n); err != nil {
@@ -120,11 +120,11 @@ func (p *yamlWalker) forEachItem(key string, v ast.Node, item func(ast.Node) err
 // parseStage reads one item of stages.
 func (p *yamlWalker) parseStage(n ast.Node) error {
 	if _, ok := n.(ast.MapNode); !ok {
-		return p.Fault(n.GetToken(), "stages: want \"- duration: 30s\" and the other keys of a stage")
+		return p.ErrorAt(n.GetToken(), "stages: want \"- duration: 30s\" and the other keys of a stage")
 	}
 	s := newStage()
 	seen := map[string]bool{}
-	err := p.Block(n, strict.Label{Key: "stages: "}, func(key *token.Token, v ast.Node) error {
+	err := p.ReadBlock(n, strict.ErrorPrefixes{Key: "stages: "}, func(key *token.Token, v ast.Node) error {
 		seen[key.Value] = true
 		return p.parseStageKey(&s, key, v)
 	})
@@ -132,10 +132,10 @@ func (p *yamlWalker) parseStage(n ast.Node) error {
 		return err
 	}
 	if seen["rate"] && seen["factor"] {
-		return p.Fault(n.GetToken(), "stages: rate and factor are mutually exclusive")
+		return p.ErrorAt(n.GetToken(), "stages: rate and factor are mutually exclusive")
 	}
 	if err := s.validate(p.w); err != nil {
-		return p.Fault(n.GetToken(), "stages: %s", err)
+		return p.ErrorAt(n.GetToken(), "stages: %s", err)
 	}
 	p.w.Stages = append(p.w.Stages, s)
 	return nil
@@ -148,14 +148,14 @@ func (p *yamlWalker) parseStageKey(s *Stage, t *token.Token, v ast.Node) error {
 	set := s.setters(p.w)[t.Value]
 	if set == nil {
 		known := slices.Sorted(maps.Keys(s.setters(p.w)))
-		return p.Fault(t, "unknown key %q of a stage%s; it has %s", t.Value, didYouMean(t.Value, known), strings.Join(known, ", "))
+		return p.ErrorAt(t, "unknown key %q of a stage%s; it has %s", t.Value, didYouMean(t.Value, known), strings.Join(known, ", "))
 	}
 	text, ok := strict.Scalar(v)
 	if !ok {
-		return p.Fault(v.GetToken(), "%s: want a single value", t.Value)
+		return p.ErrorAt(v.GetToken(), "%s: want a single value", t.Value)
 	}
 	if err := set(text); err != nil {
-		return p.Fault(v.GetToken(), "%s: %s", t.Value, err)
+		return p.ErrorAt(v.GetToken(), "%s: %s", t.Value, err)
 	}
 	return nil
 }
@@ -165,12 +165,12 @@ func (p *yamlWalker) parseStageMix(s *Stage, m ast.MapNode) error {
 		t := it.Key().GetToken()
 		op := slices.Index(p.w.opNames(), t.Value)
 		if op < 0 {
-			return p.Fault(t, "unknown operation %q%s", t.Value, didYouMean(t.Value, p.w.opNames()))
+			return p.ErrorAt(t, "unknown operation %q%s", t.Value, didYouMean(t.Value, p.w.opNames()))
 		}
 		text, _ := strict.Scalar(it.Value())
 		share, err := parsePercent(text)
 		if err != nil {
-			return p.Fault(it.Value().GetToken(), "mix.%s: %s", t.Value, err)
+			return p.ErrorAt(it.Value().GetToken(), "mix.%s: %s", t.Value, err)
 		}
 		s.Mix[op] = share
 	}

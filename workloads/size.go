@@ -16,17 +16,17 @@ import (
 //	log-normal(median=1KiB,sigma=0.8,min=64B,max=64KiB)   min and max may be left out
 //	histogram(100B:60,1KiB:30,10KiB:10)               size:weight
 //
-// A size is a pure function of a number (see At), so a value's key and sequence number determine its size.
+// A size is a pure function of a number (see Sample), so a value's key and sequence number determine its size.
 type Size struct {
 	Kind     string // fixed, uniform, log-normal or histogram
 	Min, Max units.Bytes
-	Median   units.Bytes // log-normal
-	Sigma    float64     // for log-normal: the standard deviation of the natural logarithm
-	Bars     []Bar       // histogram, ascending by size
+	Median   units.Bytes  // log-normal
+	Sigma    float64      // for log-normal: the standard deviation of the natural logarithm
+	Bars     []SizeBucket // histogram, ascending by size
 }
 
-// Bar is one size of a histogram; weights are relative.
-type Bar struct {
+// SizeBucket is one size of a histogram; weights are relative.
+type SizeBucket struct {
 	Size   units.Bytes
 	Weight float64
 }
@@ -118,7 +118,7 @@ func parseHistogram(args string) (v Size, err error) {
 	v.Kind = sizeHistogram
 	for part := range strings.SplitSeq(args, ",") {
 		size, weight, ok := strings.Cut(strings.TrimSpace(part), ":")
-		var b Bar
+		var b SizeBucket
 		if b.Weight, err = parsePercent(weight); err != nil || !ok {
 			return v, fmt.Errorf("%q: want histogram(SIZE:WEIGHT,…)", part)
 		}
@@ -127,7 +127,7 @@ func parseHistogram(args string) (v Size, err error) {
 		}
 		v.Bars = append(v.Bars, b)
 	}
-	slices.SortStableFunc(v.Bars, func(a, b Bar) int { return int(a.Size - b.Size) })
+	slices.SortStableFunc(v.Bars, func(a, b SizeBucket) int { return int(a.Size - b.Size) })
 	v.Min, v.Max = v.Bars[0].Size, v.Bars[len(v.Bars)-1].Size
 	return v, nil
 }
@@ -172,9 +172,9 @@ func (v Size) String() string {
 	return v.Min.String()
 }
 
-// At maps u to a size. The sizes follow the distribution if u is uniform over all 64-bit numbers. It costs 1 ns
+// Sample maps u to a size. The sizes follow the distribution if u is uniform over all 64-bit numbers. It costs 1 ns
 // when fixed, up to 60 ns for a log-normal.
-func (v *Size) At(u uint64) int {
+func (v *Size) Sample(u uint64) int {
 	switch v.Kind {
 	case sizeUniform:
 		return int(v.Min) + int(u%uint64(v.Max-v.Min+1)) // the modulo bias is at most 2^-44, because Max is below 2^20
@@ -231,7 +231,7 @@ func (v *Size) Quantiles(n int) []int {
 	list := make([]int, n)
 	for i := range list {
 		p := (float64(i) + 0.5) / float64(n)
-		list[i] = v.At(uint64(p*(1<<53)) << 11)
+		list[i] = v.Sample(uint64(p*(1<<53)) << 11)
 		if v.Kind == sizeUniform {
 			list[i] = int(v.Min) + int(p*float64(v.Max-v.Min+1))
 		}

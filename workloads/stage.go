@@ -27,24 +27,24 @@ type Stage struct {
 	RampTo       units.Rate
 	RampToFactor float64
 	// Mix replaces the workload's mix during the stage, unless all its shares are zero.
-	Mix [Ops]float64
+	Mix [NumOps]float64
 }
 
 func newStage() Stage { return Stage{Factor: 1, RampTo: -1, RampToFactor: -1} }
 
-// Segment is a stage, resolved for one run. Starting at From and for the duration Length, the rate changes linearly
+// Segment is a stage, resolved for one run. Starting at StartOffset and for the duration Length, the rate changes linearly
 // from Rate to RateEnd. Rates are operations per second over all workers, and zero is a pause. Operations are drawn
 // from Mix, whose shares sum to 100.
 type Segment struct {
-	Name          string
-	From, Length  time.Duration // from the start of the measured phase
-	Rate, RateEnd units.Rate
-	Mix           [Ops]float64
+	Name                string
+	StartOffset, Length time.Duration // from the start of the measured phase
+	Rate, RateEnd       units.Rate
+	Mix                 [NumOps]float64
 }
 
-// Span returns the sum of the stages' durations, or zero without stages. It is the default length of
+// StagesDuration returns the sum of the stages' durations, or zero without stages. It is the default length of
 // the measured phase.
-func (w *Workload) Span() (d time.Duration) {
+func (w *Workload) StagesDuration() (d time.Duration) {
 	for i := range w.Stages {
 		d += w.Stages[i].Duration
 	}
@@ -58,14 +58,14 @@ func (w *Workload) Segments(rate units.Rate, length time.Duration) []Segment {
 	if len(w.Stages) == 0 {
 		return []Segment{{Length: length, Rate: rate, RateEnd: rate, Mix: w.Mix}}
 	}
-	stretch := float64(length) / float64(w.Span())
+	stretch := float64(length) / float64(w.StagesDuration())
 	list := make([]Segment, len(w.Stages))
 	sum, at := time.Duration(0), time.Duration(0)
 	for i := range w.Stages {
 		s := &w.Stages[i]
 		sum += s.Duration
 		end := time.Duration(math.Round(float64(sum) * stretch))
-		list[i] = Segment{Name: s.Name, From: at, Length: end - at, Rate: s.Rate, Mix: s.Mix}
+		list[i] = Segment{Name: s.Name, StartOffset: at, Length: end - at, Rate: s.Rate, Mix: s.Mix}
 		if s.Rate == 0 {
 			list[i].Rate = units.Rate(s.Factor) * rate
 		}
@@ -76,7 +76,7 @@ func (w *Workload) Segments(rate units.Rate, length time.Duration) []Segment {
 		case s.RampToFactor >= 0:
 			list[i].RateEnd = units.Rate(s.RampToFactor) * rate
 		}
-		if s.Mix == ([Ops]float64{}) {
+		if s.Mix == ([NumOps]float64{}) {
 			list[i].Mix = w.Mix
 		}
 		at = end
@@ -84,8 +84,8 @@ func (w *Workload) Segments(rate units.Rate, length time.Duration) []Segment {
 	return list
 }
 
-// Issues reports whether op occurs in the mix or in that of any stage.
-func (w *Workload) Issues(op Op) bool {
+// IssuesOp reports whether op occurs in the mix or in that of any stage.
+func (w *Workload) IssuesOp(op Op) bool {
 	if w.Mix[op] > 0 {
 		return true
 	}
@@ -128,7 +128,7 @@ func (s *Stage) validate(w *Workload) error {
 	case s.Rate > 0 && s.RampToFactor >= 0 || s.Rate == 0 && s.Factor > 0 && s.RampTo >= 0:
 		return errors.New("a stage ramps from a rate to a rate (rate, ramp-to) or from a factor to a factor (factor, ramp-to-factor)")
 	}
-	if s.Mix == ([Ops]float64{}) {
+	if s.Mix == ([NumOps]float64{}) {
 		return nil
 	}
 	normalizeToPercent(&s.Mix)
@@ -136,7 +136,7 @@ func (s *Stage) validate(w *Workload) error {
 }
 
 // normalizeToPercent turns shares that sum to 1, as YCSB's proportions do, into percent.
-func normalizeToPercent(mix *[Ops]float64) {
+func normalizeToPercent(mix *[NumOps]float64) {
 	sum := 0.0
 	for _, share := range mix {
 		sum += share
@@ -150,7 +150,7 @@ func normalizeToPercent(mix *[Ops]float64) {
 }
 
 // checkMix returns an error if a share is out of range, or the shares do not sum to 100.
-func (w *Workload) checkMix(mix [Ops]float64) error {
+func (w *Workload) checkMix(mix [NumOps]float64) error {
 	sum := 0.0
 	for op, share := range mix {
 		if !(share >= 0 && share <= 100) {
@@ -166,7 +166,7 @@ func (w *Workload) checkMix(mix [Ops]float64) error {
 
 // SetReadShare replaces the mix with gets and puts only. The share of gets is from 0 to 1.
 func (w *Workload) SetReadShare(share float64) {
-	w.Mix = [Ops]float64{}
+	w.Mix = [NumOps]float64{}
 	w.Mix[Get] = math.Round(1000*share) / 10
 	w.Mix[Put] = math.Round(1000-10*w.Mix[Get]) / 10
 }
@@ -175,7 +175,7 @@ func (w *Workload) SetReadShare(share float64) {
 func (w *Workload) MixText() string { return w.formatMix(w.Mix) }
 
 // formatMix prints the shares that are not zero: "get:95,update:5".
-func (w *Workload) formatMix(mix [Ops]float64) string {
+func (w *Workload) formatMix(mix [NumOps]float64) string {
 	var parts []string
 	for op, share := range mix {
 		if share > 0 {
@@ -238,7 +238,7 @@ func (s *Stage) writeYAML(b *strings.Builder, w *Workload) {
 	if s.RampToFactor >= 0 {
 		fmt.Fprintf(b, "    ramp-to-factor: %s\n", formatNumber(s.RampToFactor))
 	}
-	if s.Mix != ([Ops]float64{}) {
+	if s.Mix != ([NumOps]float64{}) {
 		fmt.Fprintf(b, "    mix: %q\n", w.formatMix(s.Mix))
 	}
 }

@@ -10,9 +10,9 @@ import (
 	"headroom/workloads/units"
 )
 
-// Test holds the clients, the rate and the length of a load test. They are defaults for the flags of the load
+// RunDefaults holds the clients, the rate and the length of a load test. They are defaults for the flags of the load
 // generator, and zero means that the workload does not state a value.
-type Test struct {
+type RunDefaults struct {
 	Connections      int // the connections to each server
 	TotalConnections int // the connections to all servers together, in place of Connections
 	Pipeline         int // the requests in flight on each connection
@@ -23,7 +23,7 @@ type Test struct {
 	Requests int64
 }
 
-func (t *Test) fields() []field {
+func (t *RunDefaults) fields() []field {
 	return []field{
 		// The connections to each server, unless --connections is given.
 		{"connections", setter(&t.Connections, parseInt)},
@@ -45,7 +45,7 @@ func (w *Workload) HasPacedStages() bool {
 	return slices.ContainsFunc(w.Stages, func(s Stage) bool { return s.Factor != 1 || s.RampTo >= 0 || s.RampToFactor >= 0 })
 }
 
-func (w *Workload) validateTest() error {
+func (w *Workload) validateRunDefaults() error {
 	switch t := &w.Test; {
 	case t.Connections > 0 && t.TotalConnections > 0:
 		return errors.New("connections and total-connections are mutually exclusive")
@@ -57,7 +57,7 @@ func (w *Workload) validateTest() error {
 	return nil
 }
 
-func (t *Test) writeYAML(b *strings.Builder) {
+func (t *RunDefaults) writeYAML(b *strings.Builder) {
 	for i, v := range []any{t.Connections, t.TotalConnections, t.Pipeline, formatNumber(float64(t.Rate)) + "/s", t.Duration, t.Requests} {
 		if text := fmt.Sprint(v); !slices.Contains([]string{"0", "0/s", "0s"}, text) {
 			fmt.Fprintf(b, "%s: %s\n", t.fields()[i].name, text)

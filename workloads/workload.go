@@ -45,17 +45,17 @@ const (
 	GetField                  // reads one field
 	// FirstCommand is the operation of Workload.Commands[0]. Those of the other commands follow it.
 	FirstCommand
-	Ops = FirstCommand + MaxCommands // the number of operations
+	NumOps = FirstCommand + MaxCommands // the number of operations
 )
 
 var opNames = [FirstCommand]string{"get", "put", "update", "read-modify-write", "insert", "scan", "delete", "operate", "touch",
 	"batch-get", "batch-put", "get-field"}
 
-// ReadsOne reports whether the operation only reads one record, or a part of it.
-func (o Op) ReadsOne() bool { return o == Get || o == GetField }
+// IsSingleRead reports whether the operation only reads one record, or a part of it.
+func (o Op) IsSingleRead() bool { return o == Get || o == GetField }
 
 // ReadOnly reports whether the operation changes nothing.
-func (o Op) ReadOnly() bool { return o.ReadsOne() || o == Scan || o == BatchGet }
+func (o Op) ReadOnly() bool { return o.IsSingleRead() || o == Scan || o == BatchGet }
 
 // String gives the name used in files, flags and run folders. Only Workload.OpName knows the name of a command.
 func (o Op) String() string {
@@ -99,7 +99,7 @@ type Workload struct {
 	// Headroom node with compression.
 	DictionaryRatio float64
 	// Mix holds the share of each operation in percent; they sum to 100.
-	Mix  [Ops]float64
+	Mix  [NumOps]float64
 	Keys KeySpec
 	// ScanLength is the greatest length of a scan; lengths are uniform from 1.
 	ScanLength int
@@ -116,7 +116,7 @@ type Workload struct {
 	Commands  []Command
 	KeySpaces []KeySpace
 	LoadSteps []LoadStep
-	Test      Test
+	Test      RunDefaults
 }
 
 // KeySpec selects the key distribution. See keys.Spec.
@@ -132,24 +132,26 @@ type KeySpec struct {
 	HotNode       int // the hot node, counted from 1 in the target's order (hot-node)
 }
 
-// Place identifies the worker (lane) of a run for which a chooser is made. The zero value is the only lane of a run
+// ChooserContext identifies the worker (lane) of a run for which a chooser is made. The zero value is the only lane of a run
 // whose seed is zero.
-type Place struct {
-	Seed        uint64   // the same for all lanes of a run, so that they share their hot keys
-	Lane, Lanes int      // zero lanes means one
-	Hot         []uint64 // keys of the hot partitions or node; used only if KeySpec.Placed is true
+type ChooserContext struct {
+	Seed               uint64   // the same for all lanes of a run, so that they share their hot keys
+	Worker, NumWorkers int      // zero lanes means one
+	HotKeys            []uint64 // keys of the hot partitions or node; used only if KeySpec.DependsOnPlacement is true
 }
 
-// Placed reports whether the distribution depends on the partition or node in which the target stores a record.
-func (k *KeySpec) Placed() bool {
+// DependsOnPlacement reports whether the distribution depends on the partition or node in which the target stores a record.
+func (k *KeySpec) DependsOnPlacement() bool {
 	return k.Distribution == keys.HotPartition || k.Distribution == keys.HotNode
 }
 
 // Chooser returns a new key chooser for one worker.
-func (w *Workload) Chooser(at Place) (keys.Chooser, error) { return keys.New(w.keySpec(at)) }
+func (w *Workload) Chooser(at ChooserContext) (keys.Chooser, error) { return keys.New(w.keySpec(at)) }
 
-// Head returns the most popular keys of the workload's distribution, or nil if there are none.
-func (w *Workload) Head(at Place) *keys.Head { return keys.NewHead(w.keySpec(at)) }
+// PopularKeys returns the most popular keys of the workload's distribution, or nil if there are none.
+func (w *Workload) PopularKeys(at ChooserContext) *keys.PopularKeys {
+	return keys.NewPopularKeys(w.keySpec(at))
+}
 
 // HasHottestKey reports whether a single key receives far more operations than any other.
 func (w *Workload) HasHottestKey() bool {
@@ -160,23 +162,23 @@ func (w *Workload) HasHottestKey() bool {
 	return w.Keys.Distribution == keys.Hotspot && w.Keys.HotFraction*float64(w.Records) < 1
 }
 
-// Writes reports whether the workload changes any record after the load. The keys of commands are not records.
-func (w *Workload) Writes() bool {
+// ModifiesRecords reports whether the workload changes any record after the load. The keys of commands are not records.
+func (w *Workload) ModifiesRecords() bool {
 	for op := range FirstCommand {
-		if !op.ReadOnly() && w.Issues(op) {
+		if !op.ReadOnly() && w.IssuesOp(op) {
 			return true
 		}
 	}
 	return false
 }
 
-// OnlyReadsKeys reports whether the workload issues only read-only command templates, and loads no data.
-func (w *Workload) OnlyReadsKeys() bool {
+// OnlyReadCommands reports whether the workload issues only read-only command templates, and loads no data.
+func (w *Workload) OnlyReadCommands() bool {
 	writes := func(c Command) bool { return !c.ReadOnly }
 	return !w.UsesRecords() && len(w.LoadSteps) == 0 && !slices.ContainsFunc(w.IssuedCommands(), writes)
 }
 
-func (w *Workload) keySpec(at Place) keys.Spec {
+func (w *Workload) keySpec(at ChooserContext) keys.Spec {
 	k := &w.Keys
 	return keys.Spec{
 		Distribution: k.Distribution,
@@ -186,11 +188,11 @@ func (w *Workload) keySpec(at Place) keys.Spec {
 		Percentile:   k.Percentile,
 		Fraction:     k.Fraction,
 		Zones:        k.Zones,
-		Hot:          at.Hot,
+		HotKeys:      at.HotKeys,
 		Records:      uint64(max(w.Records, 0)),
 		Seed:         at.Seed,
-		Lane:         at.Lane,
-		Lanes:        at.Lanes,
+		Worker:       at.Worker,
+		NumWorkers:   at.NumWorkers,
 	}
 }
 
@@ -249,7 +251,7 @@ func (w *Workload) Validate() error {
 	if err := w.validateCommands(); err != nil {
 		return err
 	}
-	if err := cmp.Or(w.validateStages(), w.validateFields(), w.validateTest()); err != nil {
+	if err := cmp.Or(w.validateStages(), w.validateFields(), w.validateRunDefaults()); err != nil {
 		return err
 	}
 	if w.Keys.Distribution == keys.HotPartition && w.Keys.HotPartitions < 1 {
@@ -258,7 +260,7 @@ func (w *Workload) Validate() error {
 	if w.Keys.Distribution == keys.HotNode && w.Keys.HotNode < 1 {
 		return errors.New("keys.hot-node: want 1 or more")
 	}
-	spec := w.keySpec(Place{})
+	spec := w.keySpec(ChooserContext{})
 	if err := spec.Validate(); err != nil {
 		return fmt.Errorf("keys: %w", err)
 	}
@@ -269,10 +271,10 @@ func (w *Workload) validateFields() error {
 	switch largest := int(w.ValueSize.Max); {
 	case w.Fields < 0 || w.Fields > MaxFields:
 		return fmt.Errorf("fields: %d, want 1 to %d, or 0 for plain values", w.Fields, MaxFields)
-	case w.Fields == 0 && w.Issues(GetField):
+	case w.Fields == 0 && w.IssuesOp(GetField):
 		return errors.New("mix: get-field needs records with fields; add a line such as 'fields: 10'")
 	case w.Fields == 0:
-	case w.Issues(BatchGet) || w.Issues(BatchPut):
+	case w.IssuesOp(BatchGet) || w.IssuesOp(BatchPut):
 		return errors.New("mix: batch-get and batch-put cannot be combined with fields")
 	case largest < w.Fields || largest > MaxValueSize-FieldOverhead*w.Fields:
 		return fmt.Errorf("value-size: %v is the total of the %d fields, want %d to %d bytes",
@@ -347,8 +349,10 @@ func formatNumber(v float64) string { return strconv.FormatFloat(v, 'g', -1, 64)
 //go:embed *.yaml
 var shippedFiles embed.FS
 
-// Names lists the shipped workloads in order.
-func Names() []string { return slices.Sorted(slices.Values(text.Stems(shippedFiles, "*.yaml"))) }
+// ShippedNames lists the shipped workloads in order.
+func ShippedNames() []string {
+	return slices.Sorted(slices.Values(text.FileStems(shippedFiles, "*.yaml")))
+}
 
 // Load returns the shipped workload with the given name. If there is none, it reads the file at that path, or standard
 // input for "-". It does not call Validate, because the caller may still apply overrides.
@@ -362,19 +366,19 @@ func Load(name string) (*Workload, error) {
 
 // Read returns the text that Load parses, and the file name to use in errors.
 func Read(name string) (file string, b []byte, err error) {
-	if slices.Contains(Names(), name) {
+	if slices.Contains(ShippedNames(), name) {
 		b, err = shippedFiles.ReadFile(name + ".yaml")
 		return name + ".yaml", b, err
 	}
 	if filepath.Ext(name) == ".properties" {
 		return "", nil, fmt.Errorf("%s is a YCSB workload; convert it with 'headroom-loadgen convert %s -o workload.yaml'", name, name)
 	}
-	b, err = text.Read(name, int64(fileKind.Limit))
+	b, err = text.Read(name, int64(fileKind.MaxBytes))
 	if errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("no workload %q: it is neither a file nor one of %s%s", name, strings.Join(Names(), ", "),
-			didYouMean(strings.TrimSuffix(filepath.Base(name), ".yaml"), Names()))
+		err = fmt.Errorf("no workload %q: it is neither a file nor one of %s%s", name, strings.Join(ShippedNames(), ", "),
+			didYouMean(strings.TrimSuffix(filepath.Base(name), ".yaml"), ShippedNames()))
 	}
-	return text.Name(name), b, err
+	return text.DisplayName(name), b, err
 }
 
 var errExecFault = errors.New("faults: a workload cannot run commands; give --fault 'exec COMMAND @TIME' on the command line")

@@ -16,10 +16,10 @@ import (
 
 func TestShippedWorkloadsAreValidAndPrintBack(t *testing.T) {
 	want := []string{"ad-profiles", "fraud-series", "leaderboard", "pull-a-plug", "queue", "sessions", "twitter-12", "twitter-14", "twitter-52", "ycsb-a", "ycsb-b", "ycsb-c", "ycsb-d", "ycsb-e", "ycsb-f"}
-	if d := cmp.Diff(want, Names()); d != "" {
+	if d := cmp.Diff(want, ShippedNames()); d != "" {
 		t.Errorf("Names (-want +got):\n%s", d)
 	}
-	for _, name := range Names() {
+	for _, name := range ShippedNames() {
 		w, err := Load(name)
 		if err != nil {
 			t.Errorf("Load(%s): %v", name, err)
@@ -177,20 +177,20 @@ stages:
   - {duration: 10s, rate: 0}
   - {duration: 20s, rate: 5k/s, ramp-to: 1k/s}
 `))
-	if err != nil || w.Validate() != nil || w.Span() != time.Minute {
+	if err != nil || w.Validate() != nil || w.StagesDuration() != time.Minute {
 		t.Fatal(w, err)
 	}
-	put := [Ops]float64{Put: 100}
+	put := [NumOps]float64{Put: 100}
 	want := []Segment{
-		{From: 0, Length: 5 * time.Second, Rate: 1000, RateEnd: 1000, Mix: w.Mix},
-		{From: 5 * time.Second, Length: 10 * time.Second, Rate: 500, RateEnd: 2000, Mix: put},
-		{From: 15 * time.Second, Length: 5 * time.Second, Mix: w.Mix},
-		{From: 20 * time.Second, Length: 10 * time.Second, Rate: 5000, RateEnd: 1000, Mix: w.Mix},
+		{StartOffset: 0, Length: 5 * time.Second, Rate: 1000, RateEnd: 1000, Mix: w.Mix},
+		{StartOffset: 5 * time.Second, Length: 10 * time.Second, Rate: 500, RateEnd: 2000, Mix: put},
+		{StartOffset: 15 * time.Second, Length: 5 * time.Second, Mix: w.Mix},
+		{StartOffset: 20 * time.Second, Length: 10 * time.Second, Rate: 5000, RateEnd: 1000, Mix: w.Mix},
 	}
 	if d := cmp.Diff(want, w.Segments(1000, 30*time.Second)); d != "" {
 		t.Errorf("Segments (-want +got):\n%s", d)
 	}
-	if !w.Issues(Put) || w.Issues(Delete) {
+	if !w.IssuesOp(Put) || w.IssuesOp(Delete) {
 		t.Error("Issues does not look into the stages")
 	}
 	plain, _ := Load("ycsb-c")
@@ -215,7 +215,7 @@ func TestSizesMatchTheirDistribution(t *testing.T) {
 		r := rand.New(rand.NewPCG(9, 9))
 		got, sum := make([]int, len(edges)), 0.0
 		for range draws {
-			size := v.At(r.Uint64())
+			size := v.Sample(r.Uint64())
 			sum += float64(size)
 			got[slices.IndexFunc(edges, func(e int) bool { return size <= e })]++
 		}
@@ -243,7 +243,7 @@ func TestSizesMatchTheirDistribution(t *testing.T) {
 	f("histogram(1KiB:30,100B:60,10KiB:10)", []int{100, 1024, 10240}, func(x float64) float64 {
 		return map[float64]float64{100: 0.6, 1024: 0.9, 10240: 1}[x]
 	})
-	if v := FixedSize(77); v.At(1) != 77 || v.Mean() != 77 {
+	if v := FixedSize(77); v.Sample(1) != 77 || v.Mean() != 77 {
 		t.Errorf("fixed: %v", v)
 	}
 }

@@ -42,7 +42,7 @@ func run() error {
 	}
 	var failures []error
 	for _, c := range release.All() {
-		dir, err := c.Source()
+		dir, err := c.SourceDir()
 		if errors.Is(err, release.ErrNoHistory) {
 			fmt.Println("skipped:", err)
 			continue

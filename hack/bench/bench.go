@@ -174,7 +174,7 @@ func checkInstalled(program string) bool {
 
 // getJSON decodes the response to a GET request to a node.
 func (b *bench) getJSON(r *rig.Rig, node, path string, v any) error {
-	req, err := http.NewRequestWithContext(b.ctx, http.MethodGet, "http://"+r.Cluster.HTTP(node)+path, nil)
+	req, err := http.NewRequestWithContext(b.ctx, http.MethodGet, "http://"+r.Cluster.HTTPAddr(node)+path, nil)
 	if err != nil {
 		return err
 	}

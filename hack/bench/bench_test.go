@@ -69,7 +69,7 @@ func TestOnlyARequiredTargetFailsTheRun(t *testing.T) {
 			t.Errorf("median %v: exit code %d, continued %v; want %d, true", median, got, continued, want)
 		}
 	}
-	f(0.9, true, exit.Missed)
+	f(0.9, true, exit.TargetMissed)
 	f(0.95, true, exit.Done)
 	f(1.1, true, exit.Done)
 	f(0.9, false, exit.Done)

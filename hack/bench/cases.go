@@ -20,12 +20,12 @@ var caseGroups = map[string]string{
 
 // Workloads of the comparisons, as "NAME KEY=VALUE…".
 const (
-	uniformGets = "ycsb-c keys.distribution=uniform records=100k value-size=100B"
-	// deviceGets has a data set so large that a node's write cache holds only 3 % of it.
-	deviceGets  = "ycsb-c keys.distribution=uniform records=1M value-size=1KiB"
-	ycsbA       = "ycsb-a records=20k value-size=1KiB"
-	uniformPuts = "ycsb-a keys.distribution=uniform mix.get=0 mix.update=100 "
-	sdkWorkload = "ycsb-c records=100k value-size=100B"
+	uniformGetsWorkload = "ycsb-c keys.distribution=uniform records=100k value-size=100B"
+	// deviceGetsWorkload has a data set so large that a node's write cache holds only 3 % of it.
+	deviceGetsWorkload  = "ycsb-c keys.distribution=uniform records=1M value-size=1KiB"
+	ycsbA               = "ycsb-a records=20k value-size=1KiB"
+	uniformPutsWorkload = "ycsb-a keys.distribution=uniform mix.get=0 mix.update=100 "
+	sdkWorkload         = "ycsb-c records=100k value-size=100B"
 )
 
 // Round-trip times of the simulated networks.
@@ -37,9 +37,9 @@ const (
 var allCases = []benchCase{
 	// Comparisons of servers under the same load.
 	{"gets", "uniform gets, 100 B, 64 in flight",
-		setup{workload: uniformGets, inFlight: 64, runPeerBenchmarks: true, maxCPURatio: 0.9}.run},
+		setup{workload: uniformGetsWorkload, inFlight: 64, runPeerBenchmarks: true, maxCPURatio: 0.9}.run},
 	{"unpipelined", "uniform gets, 100 B, 200 connections with one each",
-		setup{workload: uniformGets, inFlight: 200, connections: 200, runPeerBenchmarks: true, maxCPURatio: 1.05}.run},
+		setup{workload: uniformGetsWorkload, inFlight: 200, connections: 200, runPeerBenchmarks: true, maxCPURatio: 1.05}.run},
 	{"small", "YCSB-B, 100 B, 64 in flight",
 		setup{workload: "ycsb-b records=100k value-size=100B", inFlight: 64, runPeerBenchmarks: true}.run},
 	{"medium", "YCSB-A, 1 KiB, 64 in flight",
@@ -49,11 +49,11 @@ var allCases = []benchCase{
 	{"distant", "YCSB-B, 1 KiB, clients 2 ms away, 256 in flight",
 		setup{workload: "ycsb-b records=20k value-size=1KiB", inFlight: 256, roundTrip: farRoundTrip}.run},
 	{"flash", "uniform gets, 1 KiB, Headroom from a file and the others from memory",
-		setup{workload: deviceGets, inFlight: 64, onDevice: true}.run},
+		setup{workload: deviceGetsWorkload, inFlight: 64, onDevice: true}.run},
 	{"lone", "YCSB-B, 100 B, one operation at a time",
 		setup{workload: "ycsb-b records=10k value-size=100B", inFlight: 1}.run},
 	{"device", "uniform gets, 1 KiB, from a file, against fio with the same read sizes",
-		setup{workload: deviceGets, inFlight: 64, onDevice: true, addSides: (*comparison).addDeviceSides}.run},
+		setup{workload: deviceGetsWorkload, inFlight: 64, onDevice: true, addSides: (*comparison).addDeviceSides}.run},
 	{"cluster", "YCSB-A, 1 KiB, three nodes, 64 in flight",
 		setup{workload: ycsbA, nodes: 3, inFlight: 64}.run},
 	{"puts-1KiB-500us", "puts of 1 KiB, two nodes 500 µs apart, 128 in flight", replicatedPutsSetup("1KiB", nearRoundTrip).run},
@@ -76,8 +76,8 @@ var allCases = []benchCase{
 		setup{workload: sdkWorkload, sdkMode: "batch-put", inFlight: 8}.run},
 	{"sdk-put", "puts with the SDK alone, four nodes, 64 in flight",
 		setup{workload: sdkWorkload, sdkMode: "put", nodes: 4, inFlight: 64}.run},
-	{"strong-gets", "gets with strong consistency and AP, three nodes, 256 in flight", strongAndAPSetup(uniformGets).run},
-	{"strong-puts", "puts with strong consistency and AP, three nodes, 256 in flight", strongAndAPSetup(uniformPuts + "value-size=100B").run},
+	{"strong-gets", "gets with strong consistency and AP, three nodes, 256 in flight", strongAndAPSetup(uniformGetsWorkload).run},
+	{"strong-puts", "puts with strong consistency and AP, three nodes, 256 in flight", strongAndAPSetup(uniformPutsWorkload + "value-size=100B").run},
 
 	// Failures.
 	{"kills", "30 kills of one node of four under 2,000 operations/s: failover time, rebuild time, lost writes", measureKills},
@@ -87,7 +87,7 @@ var allCases = []benchCase{
 	{"memory", "5 million records of 100 B in memory: resident size", measureMemory},
 	{"connections", "client connections that have become idle: resident size of each", measureConnections},
 	{"compression", "the records in --data with and without compression: memory, device space and CPU", measureCompression},
-	{"links", "CPU and bytes to ship a record to another cluster", measureLinks},
+	{"links", "CPU and bytes to ship a record to another cluster", measureXDR},
 
 	// The cores that a node can use; see node/docs/internals/scaling.md.
 	{"memory-reads", "usable cores for gets of 100 B from memory",
@@ -105,7 +105,7 @@ var allCases = []benchCase{
 }
 
 func replicatedPutsSetup(valueSize string, roundTrip time.Duration) setup {
-	return setup{workload: uniformPuts + "records=2k value-size=" + valueSize, nodes: 2, inFlight: 128, roundTrip: roundTrip}
+	return setup{workload: uniformPutsWorkload + "records=2k value-size=" + valueSize, nodes: 2, inFlight: 128, roundTrip: roundTrip}
 }
 
 func strongAndAPSetup(workload string) setup {

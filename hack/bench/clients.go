@@ -54,7 +54,8 @@ func (c *comparison) addGenerator(s server, url, credentials string) {
 		failf("connect to %s: %w", s.name, err)
 	}
 	c.cleanup(func() { t.Close() })
-	cfg := drive.Config{Workload: c.load, Target: t, Closed: c.inFlight, Lanes: c.connections, Duration: c.measuredTime, Seed: c.seed}
+	cfg := drive.Config{Workload: c.load, Target: t, ClosedLoopClients: c.inFlight, Lanes: c.connections,
+		Duration: c.measuredTime, Seed: c.seed}
 	cfg.Warmup = c.measuredTime/4 + time.Duration(c.connections)*warmupPerConnection
 	if c.inFlight > 0 {
 		cfg.Deadline = time.Minute
@@ -82,7 +83,7 @@ func (c *comparison) runGenerator(d *drive.Driver, srv server) roundSample {
 	case !a.Enabled || a.Lost+a.StaleReads+a.Corrupt+a.FalseNotFound > 0:
 		failf("the audit failed: %+v", a)
 	case r.All.Failed+r.All.InDoubt > 0:
-		failf("operations failed: %v", d.Errors())
+		failf("operations failed: %v", d.ErrorCounts())
 	case r.Achieved == 0:
 		failf("no operation completed; increase --each")
 	}
@@ -117,7 +118,7 @@ func (b *bench) buildSDKBench(v version) string {
 // runSDK runs sdkbench once. It reads the CPU times at each of the program's two lines of output.
 func (c *comparison) runSDK(program, mode string, cluster *testbed.Cluster) roundSample {
 	cmd := exec.CommandContext(c.ctx, program, "-mode", mode, "-duration", c.measuredTime.String(),
-		"-seed", cluster.Addrs()[0], "-credentials", headroom.ClientCredentials(cluster.Credentials()),
+		"-seed", cluster.Addrs()[0], "-credentials", headroom.ClientCredentials(cluster.CredentialsDir()),
 		"-in-flight", strconv.Itoa(c.inFlight), "-clients", strconv.Itoa(max(c.connections, 1)),
 		"-records", fmt.Sprint(c.load.Records), "-value-size", fmt.Sprint(int64(c.load.ValueSize.Max)))
 	cmd.Stderr = os.Stderr

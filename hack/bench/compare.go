@@ -131,7 +131,7 @@ func (c *comparison) recordTargets() {
 	first := c.sides[0]
 	record := func(name string, a, b *side, metric func(roundSample) float64) *result {
 		r := c.record(name, ratiosByRound(a, b, metric)...)
-		r.needsAllRounds = true
+		r.checkEveryRound = true
 		return r
 	}
 	if c.base != "" {
@@ -186,8 +186,8 @@ func ratiosByRound(a, b *side, metric func(roundSample) float64) series {
 	return a.values(metric).dividedBy(b.values(metric))
 }
 
-// leadSign returns +1 or -1 if the ratios are above or below 1 by more than the noise, and otherwise 0.
-func (s series) leadSign() int {
+// significantSign returns +1 or -1 if the ratios are above or below 1 by more than the noise, and otherwise 0.
+func (s series) significantSign() int {
 	switch {
 	case len(s) < minRounds:
 	case slices.Min(s) > 1 && s.median() >= 1+minSignificantLead:
@@ -211,12 +211,12 @@ func (s *side) clientLimited() bool {
 func comparisonCells(first, other *side) (faster, cheaper string) {
 	rates, costs := ratiosByRound(first, other, rateOf), ratiosByRound(first, other, serverCPUPerOp)
 	faster, cheaper = "no lead", "no lead"
-	if lead := rates.leadSign(); lead > 0 && !other.clientLimited() {
+	if lead := rates.significantSign(); lead > 0 && !other.clientLimited() {
 		faster = first.server.name + " is faster"
 	} else if lead < 0 && !first.clientLimited() {
 		faster = other.server.name + " is faster"
 	}
-	if lead := costs.leadSign(); lead < 0 {
+	if lead := costs.significantSign(); lead < 0 {
 		cheaper = first.server.name + " needs less"
 	} else if lead > 0 {
 		cheaper = other.server.name + " needs less"

@@ -130,7 +130,7 @@ func (b *bench) loadDataSet(d dataSet, nodes ...*rig.Rig) {
 }
 
 func (b *bench) loadValkey(d dataSet, addr string) {
-	console := must(redis.Consoles(b.ctx, parseURL("redis://"+addr, "")))[0]
+	console := must(redis.OpenConsoles(b.ctx, parseURL("redis://"+addr, "")))[0]
 	defer console.Close()
 	for first := 0; first < len(d); first += loadBatchSize {
 		command := []string{"MSET"}

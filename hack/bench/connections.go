@@ -37,20 +37,20 @@ type connectionKind struct {
 }
 
 var (
-	lightLoad = connectionLoad{valueSize: 100, inFlight: 1}
-	heavyLoad = connectionLoad{valueSize: 100 << 10, inFlight: 1}
-	deepLoad  = connectionLoad{valueSize: 1 << 10, inFlight: 64}
+	lightLoad      = connectionLoad{valueSize: 100, inFlight: 1}
+	largeValueLoad = connectionLoad{valueSize: 100 << 10, inFlight: 1}
+	pipelinedLoad  = connectionLoad{valueSize: 1 << 10, inFlight: 64}
 )
 
 var connectionKinds = []connectionKind{
 	{name: "TCP", protocol: transport.TCP, load: lightLoad},
-	{name: "TCP, after values of 100 KiB", protocol: transport.TCP, load: heavyLoad},
-	{name: "TCP, after 64 requests in flight", protocol: transport.TCP, load: deepLoad},
+	{name: "TCP, after values of 100 KiB", protocol: transport.TCP, load: largeValueLoad},
+	{name: "TCP, after 64 requests in flight", protocol: transport.TCP, load: pipelinedLoad},
 	{name: "QUIC", protocol: transport.QUIC, load: lightLoad},
-	{name: "QUIC, after values of 100 KiB", protocol: transport.QUIC, load: heavyLoad},
-	{name: "Aerospike protocol, after values of 100 KiB", load: heavyLoad},
+	{name: "QUIC, after values of 100 KiB", protocol: transport.QUIC, load: largeValueLoad},
+	{name: "Aerospike protocol, after values of 100 KiB", load: largeValueLoad},
 	{name: "Aerospike protocol with TLS", encrypted: true, load: lightLoad},
-	{name: "Aerospike protocol with TLS, after values of 100 KiB", encrypted: true, load: heavyLoad},
+	{name: "Aerospike protocol with TLS, after values of 100 KiB", encrypted: true, load: largeValueLoad},
 }
 
 // measureConnections compares two nodes for each kind of connection, one with 250 connections and one with 1,250. The
@@ -85,7 +85,7 @@ func (b *bench) startConnectedNode(k connectionKind, connections int) *rig.Rig {
 // dialSDK returns a client that is closed when the current scope ends.
 func (b *bench) dialSDK(r *rig.Rig, p transport.Protocol) *client.Client {
 	c := must(client.Dial(b.ctx, client.Config{Seeds: r.Cluster.Addrs(), Transport: p, Timeout: waitTimeout,
-		Credentials: headroom.ClientCredentials(r.Cluster.Credentials())}))
+		Credentials: headroom.ClientCredentials(r.Cluster.CredentialsDir())}))
 	b.cleanup(func() { c.Close() })
 	return c
 }
@@ -110,7 +110,7 @@ func (b *bench) dialGateway(r *rig.Rig, addr string, encrypted bool) net.Conn {
 	if !encrypted {
 		return c
 	}
-	ca := filepath.Join(headroom.ClientCredentials(r.Cluster.Credentials()), "ca.crt")
+	ca := filepath.Join(headroom.ClientCredentials(r.Cluster.CredentialsDir()), "ca.crt")
 	return tls.Client(c, must(target.TLSFiles{CA: ca, ServerName: "localhost"}.Load()))
 }
 
@@ -126,26 +126,26 @@ func useGatewayConnection(c net.Conn, load connectionLoad) {
 // beginGatewayRequest begins a request for one fixed record.
 func beginGatewayRequest(h message.Head) []byte {
 	h.Fields = 2
-	request := message.AppendField(h.Append(message.Begin(nil)), message.FieldNamespace, "default")
+	request := message.AppendField(h.Append(message.BeginFrame(nil)), message.FieldNamespace, "default")
 	return message.AppendField(request, message.FieldDigest, make([]byte, len(record.Digest{})))
 }
 
 // exchangeGatewayMessages completes and sends a request, and checks the result of its response.
 func exchangeGatewayMessages(c net.Conn, request []byte) error {
 	const resultOffset = 5
-	message.End(request, 0, message.TypeRecord)
+	message.EndFrame(request, 0, message.TypeRecord)
 	if _, err := c.Write(request); err != nil {
 		return err
 	}
-	head := make([]byte, message.FrameSize+message.HeadSize)
+	head := make([]byte, message.FrameHeaderSize+message.HeadSize)
 	if _, err := io.ReadFull(c, head); err != nil {
 		return err
 	}
-	frame, err := message.ParseFrame(head)
+	frame, err := message.ParseFrameHeader(head)
 	if err != nil {
 		return err
 	}
-	if result := head[message.FrameSize+resultOffset]; result != 0 {
+	if result := head[message.FrameHeaderSize+resultOffset]; result != 0 {
 		return fmt.Errorf("result code %d", result)
 	}
 	_, err = io.CopyN(io.Discard, c, int64(frame.Size-message.HeadSize))

@@ -39,12 +39,12 @@ func runDelayRelay(args []string) error {
 	if err != nil {
 		return err
 	}
-	front, r := args[0], relayRoute{backend: args[1], oneWay: roundTrip / 2, delayAll: args[3] == "true"}
-	way, err := relay.NewWay(r.oneWay)
+	front, r := args[0], relayRoute{backend: args[1], oneWayDelay: roundTrip / 2, delayAll: args[3] == "true"}
+	way, err := relay.NewWay(r.oneWayDelay)
 	if err != nil {
 		return err
 	}
-	if _, err := relay.New(front, r.backend, func(netip.Addr) relay.Ways { return relay.Ways{There: way, Back: way} }); err != nil {
+	if _, err := relay.New(front, r.backend, func(netip.Addr) relay.Ways { return relay.Ways{Outbound: way, Return: way} }); err != nil {
 		return err
 	}
 	ln, err := net.Listen("tcp", front)
@@ -62,9 +62,9 @@ func runDelayRelay(args []string) error {
 
 // A relayRoute is the destination of a listener's TCP connections.
 type relayRoute struct {
-	backend  string
-	oneWay   time.Duration
-	delayAll bool // delay every connection
+	backend     string
+	oneWayDelay time.Duration
+	delayAll    bool // delay every connection
 }
 
 // relayConn relays one connection until either side closes it.
@@ -85,7 +85,7 @@ func (r relayRoute) relayConn(front net.Conn) {
 	}
 	pass := func(to, from net.Conn) {
 		if r.delayAll || bytes.Contains(first[:n], []byte(nodeALPNPrefix)) {
-			copyDelayed(to, from, r.oneWay)
+			copyDelayed(to, from, r.oneWayDelay)
 		} else {
 			_, _ = io.Copy(to, from) // an error ends the connection, as EOF does
 		}

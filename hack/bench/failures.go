@@ -22,7 +22,7 @@ const (
 
 // injectAndRebuild injects a fault and waits until every record has all its replicas again.
 func (b *bench) injectAndRebuild(r *rig.Rig, a testbed.Action, node string) rig.Fault {
-	f := must(r.Do(b.ctx, a, node))
+	f := must(r.InjectFault(b.ctx, a, node))
 	check(r.AwaitRedundancy(b.ctx, rebuildTimeout))
 	return f
 }
@@ -30,29 +30,29 @@ func (b *bench) injectAndRebuild(r *rig.Rig, a testbed.Action, node string) rig.
 // measureKills repeatedly kills a random node under YCSB-A, and restarts it empty.
 func measureKills(b *bench) {
 	settings := []string{"value-size", "500B", "records", strconv.Itoa(cmp.Or(b.records, 100_000))}
-	r := b.startCluster(rig.Config{Nodes: faultClusterNodes, Rate: 2000, Longest: time.Hour, Set: settings})
-	check(r.Load(b.ctx))
-	check(r.Go(b.ctx))
+	r := b.startCluster(rig.Config{Nodes: faultClusterNodes, Rate: 2000, MaxDuration: time.Hour, WorkloadOverrides: settings})
+	check(r.LoadRecords(b.ctx))
+	check(r.StartLoad(b.ctx))
 	b.sleep(2 * time.Second)
 	var faults []rig.Fault
 	b.interleave(30, func() {
 		b.sleep(faultSpacing)
 		kill := b.injectAndRebuild(r, testbed.Kill, "random")
-		b.sleep(faultSpacing - time.Since(kill.Wall))
+		b.sleep(faultSpacing - time.Since(kill.WallTime))
 		restart := b.injectAndRebuild(r, testbed.Restart, kill.Node)
 		faults = append(faults, kill)
-		b.record("time to a new view, ms", milliseconds(r.Observed(kill).OneView)).setTarget(atMost, 300)
-		b.record("rebuild after the kill, s", r.Observed(kill).Restored.Seconds())
-		b.record("rebuild after the restart, s", r.Observed(restart).Restored.Seconds())
+		b.record("time to a new view, ms", milliseconds(r.RecoveryTimes(kill).ViewAgreedAfter)).setTarget(atMost, 300)
+		b.record("rebuild after the kill, s", r.RecoveryTimes(kill).RestoredAfter.Seconds())
+		b.record("rebuild after the restart, s", r.RecoveryTimes(restart).RestoredAfter.Seconds())
 	})
 	b.record("resident memory per node, MiB", clusterResidentBytes(r)/faultClusterNodes/(1<<20)).setTarget(atMost, 300)
-	report := must(r.Stop())
+	report := must(r.StopLoad())
 	check(r.Driver.ReadBack(b.ctx, time.Minute, nil))
 	var waits series
 	var failed, inDoubt int64
 	for _, f := range faults {
-		gap := r.Gap(report, f)
-		waits = append(waits, milliseconds(gap.Worst))
+		gap := r.ServiceGap(report, f)
+		waits = append(waits, milliseconds(gap.MaxResponseTime))
 		failed += gap.Failed
 		inDoubt += gap.InDoubt
 	}

@@ -41,11 +41,11 @@ func (b *bench) measureIdleCPU(nodes int) (percent series) {
 
 func measureMemory(b *bench) {
 	records := cmp.Or(b.records, 5_000_000)
-	r := b.startCluster(rig.Config{Nodes: 1, Closed: 64, NoAudit: true, Longest: time.Hour,
-		Set: []string{"records", strconv.Itoa(records), "value-size", "100B"}})
+	r := b.startCluster(rig.Config{Nodes: 1, ClosedLoopInFlight: 64, NoAudit: true, MaxDuration: time.Hour,
+		WorkloadOverrides: []string{"records", strconv.Itoa(records), "value-size", "100B"}})
 	b.sleep(2 * time.Second)
 	empty := clusterResidentBytes(r)
-	check(r.Load(b.ctx))
+	check(r.LoadRecords(b.ctx))
 	b.sleep(5 * time.Second)
 	full := clusterResidentBytes(r)
 	b.record("resident size when empty, MB", empty/1e6).setTarget(atMost, 100)
@@ -53,7 +53,7 @@ func measureMemory(b *bench) {
 	b.record("resident bytes per record", (full-empty)/float64(records)).setTarget(atMost, 165)
 }
 
-func measureLinks(b *bench) {
+func measureXDR(b *bench) {
 	b.runInScope(func() { b.measureShipping(100, cmp.Or(b.records, 200_000)) })
 	b.runInScope(func() { b.measureShipping(1<<10, cmp.Or(b.records, 100_000)) })
 	b.runInScope(func() { b.measureShipping(10<<10, cmp.Or(b.records, 20_000)) })
@@ -67,14 +67,14 @@ func (b *bench) measureShipping(size units.Bytes, records int) {
 	b.cleanup(p.Close)
 	names := []string{"CPU to ship a record of %v, µs", "CPU to store a shipped record of %v, µs", "bytes on the link per record of %v"}
 	counters := func() series {
-		return series{1e6 * p.Clusters[0].CPUTime().Seconds(), 1e6 * p.Clusters[1].CPUTime().Seconds(), float64(p.Carried())}
+		return series{1e6 * p.Clusters[0].CPUTime().Seconds(), 1e6 * p.Clusters[1].CPUTime().Seconds(), float64(p.BytesTransferred())}
 	}
 	// catchUp restores the link and waits until the clusters are in sync. It returns the increase of each counter,
 	// and the elapsed time.
 	catchUp := func() (used series, seconds float64) {
 		before, began := counters(), time.Now()
 		p.Heal()
-		check(p.AwaitEqual(b.ctx, 2*time.Minute))
+		check(p.AwaitConvergence(b.ctx, 2*time.Minute))
 		seconds = time.Since(began).Seconds()
 		for i, after := range counters() {
 			used = append(used, after-before[i])
@@ -93,7 +93,7 @@ func (b *bench) measureShipping(size units.Bytes, records int) {
 
 func (b *bench) putRecords(c *testbed.Cluster, size units.Bytes, records int) {
 	const batchSize = 256
-	cl := must(client.Dial(b.ctx, client.Config{Seeds: c.Addrs(), Credentials: headroom.ClientCredentials(c.Credentials())}))
+	cl := must(client.Dial(b.ctx, client.Config{Seeds: c.Addrs(), Credentials: headroom.ClientCredentials(c.CredentialsDir())}))
 	defer cl.Close()
 	bins := []record.Bin{{Name: "v", Value: record.Bytes(make([]byte, size))}}
 	for first := 0; first < records; first += batchSize {

@@ -60,7 +60,7 @@ func main() {
 	if args := os.Args[1:]; len(args) > 0 && args[0] == delayCommand {
 		err = runDelayRelay(args[1:])
 	} else {
-		err = run(command.Interrupted(), args)
+		err = run(command.InterruptContext(), args)
 	}
 	if err != nil && !errors.Is(err, pflag.ErrHelp) {
 		fmt.Fprintln(os.Stderr, "bench:", err)
@@ -197,7 +197,7 @@ func runCases(ctx context.Context, o *options, selected []benchCase) error {
 		}
 	}
 	if len(missed) > 0 {
-		return exit.Missedf("%s", strings.Join(missed, "\n"))
+		return exit.TargetMissedf("%s", strings.Join(missed, "\n"))
 	}
 	return nil
 }

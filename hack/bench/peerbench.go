@@ -29,7 +29,7 @@ type peerBenchmark struct {
 // connections and requests in flight as the load generator, but always chooses keys uniformly.
 func (c *comparison) addPeerBenchmark(s server, program, url, ca string) {
 	spec := parseURL(url, ca)
-	p := &peerBenchmark{comparison: c, server: s, console: must(redis.Consoles(c.ctx, spec))[0]}
+	p := &peerBenchmark{comparison: c, server: s, console: must(redis.OpenConsoles(c.ctx, spec))[0]}
 	c.cleanup(func() { p.console.Close() })
 	host, port, _ := net.SplitHostPort(spec.Addrs[0])
 	connections := min(cmp.Or(c.connections, runtime.GOMAXPROCS(0)), c.inFlight)

@@ -171,7 +171,7 @@ func measurePredictions(b *bench) {
 // because the model takes their limits from their profiles. It calls afterStep, with the share of the steps that are done, whenever
 // a step has ended and stopped its nodes.
 func (b *bench) fitModel(afterStep func(share float64)) *model.Model {
-	cfg := size.Config{Dir: b.out, Quick: true, Replace: true, NodeBinary: b.programPath("node"), Command: os.Args}
+	cfg := size.Config{Dir: b.out, Quick: true, RepeatMeasurements: true, NodeBinary: b.programPath("node"), Command: os.Args}
 	cfg.Requirements = must(requirements.Load("carts"))
 	step := 1
 	cfg.Progress = func(p size.Progress) {
@@ -196,7 +196,7 @@ func (b *bench) fitModel(afterStep func(share float64)) *model.Model {
 	m := must(size.Measure(b.ctx, cfg))
 	afterStep(1)
 	if len(profiles) > 0 {
-		emulated, _, err := fit.Make(fit.Config{Devices: profiles})
+		emulated, _, err := fit.FitModel(fit.Config{Devices: profiles})
 		check(err)
 		maps.Copy(emulated.Devices, m.Devices)
 		m.Devices = emulated.Devices
@@ -242,7 +242,7 @@ func (p *predictor) newSpec(c predictionCase, dir string) *experiment.Spec {
 	s := experiment.NewSpec(must(workloads.Load("ycsb-b")))
 	s.Binary, s.Pin, s.Dir = p.programPath("node"), true, dir
 	check(s.UseLocalNodes(c.nodes, c.device))
-	check(s.Set([]string{"records=1", "keys.distribution=uniform",
+	check(s.ApplySettings([]string{"records=1", "keys.distribution=uniform",
 		fmt.Sprintf("mix=get:%d,put:%d", c.readPct, 100-c.readPct), fmt.Sprintf("value-size=%d", c.valueBytes)}))
 	study.SizeForDevice(s, c.dataPerNode())
 	s.Warmup, s.Duration = 500*time.Millisecond, cmp.Or(p.roundDuration, 2*time.Second)
@@ -250,7 +250,7 @@ func (p *predictor) newSpec(c predictionCase, dir string) *experiment.Spec {
 	s.Clients = min(c.clients*p.nodeCores, drive.MaxLanes)
 	switch {
 	case c.rate > 0:
-		s.Profile = pace.Steady(units.Rate(c.rate * p.nodeCores))
+		s.Profile = pace.ConstantProfile(units.Rate(c.rate * p.nodeCores))
 	case c.clients == fit.ClientsPerCore:
 		s.Closed = fit.InFlightPerCore * max(p.nodeCores, c.nodes)
 	default:
@@ -264,14 +264,14 @@ func (p *predictor) newSpec(c predictionCase, dir string) *experiment.Spec {
 func (p *predictor) predict(spec *experiment.Spec, c predictionCase) (quantity string, value float64) {
 	e := p.newEvaluator(spec, c)
 	load := plan.TestLoad{Nodes: c.nodes, Copies: replicationFactor, Threads: float64(p.nodeCores / c.nodes), RecordBytes: e.Demand.OpBytes,
-		OnDevice: c.device != "dram", Clients: model.Clients{Connections: float64(spec.Clients), Pipeline: 1}}
+		OnDevice: c.device != "dram", Clients: model.Clients{Connections: float64(spec.Clients), PipelineDepth: 1}}
 	if spec.Closed > 0 {
 		load.Clients = model.ClosedLoop(spec.Clients, spec.Closed, c.nodes)
 	}
 	coresAt := func(rate float64) float64 {
 		load.Reads = rate * float64(c.readPct) / 100
 		load.Writes = rate * float64(100-c.readPct) / 100
-		return e.Cores(load)
+		return e.PredictedCores(load)
 	}
 	if c.rate > 0 {
 		return "CPU, % of a core", 100 * coresAt(float64(c.rate*p.nodeCores))
@@ -285,7 +285,7 @@ func (p *predictor) predict(spec *experiment.Spec, c predictionCase) (quantity s
 		}
 	}
 	cpuLimit := low * spec.Storage.Dilation // time dilation slows only the device, so the CPU appears faster by that factor
-	deviceLimit := plannedRate / e.HealthyUse(c.nodes, planfile.DeviceIOPS, planfile.DeviceBandwidth)
+	deviceLimit := plannedRate / e.HealthyUtilization(c.nodes, planfile.DeviceIOPS, planfile.DeviceBandwidth)
 	if deviceLimit < cpuLimit {
 		return "ops/s, limited by the device", deviceLimit
 	}
@@ -296,8 +296,9 @@ func (p *predictor) predict(spec *experiment.Spec, c predictionCase) (quantity s
 func (p *predictor) newEvaluator(spec *experiment.Spec, c predictionCase) *plan.Evaluator {
 	storage, m := "dram", p.model
 	unknown := math.NaN() // so that the device profile sets the rates
-	machine := catalog.Type{Name: m.Host.Type, VCPU: float64(p.nodeCores), RAMBytes: 1 << 40, NetBase: 1e12, Confidence: catalog.Measured,
-		DWPD: unknown, ReadIOPS: unknown, WriteIOPS: unknown, ReadBytes: unknown, WriteBytes: unknown}
+	machine := catalog.MachineType{Name: m.Host.Type, VCPU: float64(p.nodeCores), RAMBytes: 1 << 40,
+		BaselineBandwidth: 1e12, Confidence: catalog.Measured,
+		DWPD: unknown, ReadIOPS: unknown, WriteIOPS: unknown, ReadBytesPerSec: unknown, WriteBytesPerSec: unknown}
 	if spec.Storage.Prefix != nil {
 		storage, m = "flash", must(m.WithDevice(fit.DeviceName(&spec.Storage.Device)))
 		machine.Devices = 1
@@ -312,6 +313,6 @@ redundancy: {replication-factor: %d, fail-nodes: 1}
 limits: {cpu: 100%%, device-iops: 100%%, device-bandwidth: 100%%}
 draws: 100
 `, storage, spec.Workload.Records, c.valueBytes, plannedRate*c.readPct/100, plannedRate*(100-c.readPct)/100, replicationFactor)))
-	planned := must(analysis.Make(p.ctx, plan.Input{Requirements: needs, Model: m, Types: []catalog.Type{machine}}))
+	planned := must(analysis.MakePlan(p.ctx, plan.Input{Requirements: needs, Model: m, Types: []catalog.MachineType{machine}}))
 	return must(plan.NewEvaluator(planned, nil))
 }

@@ -52,8 +52,8 @@ type result struct {
 	values   series
 	relation targetRelation // empty if there is no target
 	limit    float64
-	// needsAllRounds makes the verdict depend on all rounds instead of the median.
-	needsAllRounds bool
+	// checkEveryRound makes the verdict depend on all rounds instead of the median.
+	checkEveryRound bool
 	// required makes the program fail if the median misses the target.
 	required bool
 }
@@ -99,9 +99,9 @@ func (r *result) verdict() string {
 		return ""
 	case len(r.values) == 0:
 		return "not measured"
-	case r.needsAllRounds && len(r.values) < minRounds:
+	case r.checkEveryRound && len(r.values) < minRounds:
 		return "too few rounds"
-	case r.needsAllRounds && r.meetsTarget(slices.Min(r.values)) != r.meetsTarget(slices.Max(r.values)):
+	case r.checkEveryRound && r.meetsTarget(slices.Min(r.values)) != r.meetsTarget(slices.Max(r.values)):
 		return "within the noise"
 	case r.meetsTarget(r.values.median()):
 		return "met"

@@ -39,7 +39,7 @@ func TestEqualSidesRarelyShowALead(t *testing.T) {
 		for range minRounds {
 			s = append(s, (0.7+0.6*rng.Float64())/(0.7+0.6*rng.Float64()))
 		}
-		if s.leadSign() != 0 {
+		if s.significantSign() != 0 {
 			leads++
 		}
 	}
@@ -60,7 +60,7 @@ func TestTheTableMarksRatesThatTheClientLimits(t *testing.T) {
 func TestVerdicts(t *testing.T) {
 	f := func(values series, unanimous bool, want string) {
 		t.Helper()
-		r := result{values: values, relation: atMost, limit: 1.5, needsAllRounds: unanimous}
+		r := result{values: values, relation: atMost, limit: 1.5, checkEveryRound: unanimous}
 		if got := r.verdict(); got != want {
 			t.Errorf("verdict of %+v = %q, want %q", r, got, want)
 		}

@@ -143,7 +143,7 @@ func (t *scalingTrial) loadgenArgs(subcommand string, flags ...string) []string 
 	file := filepath.Join(t.rig.Dir(), "workload.yaml")
 	check(os.WriteFile(file, fmt.Appendf(nil, format, cmp.Or(t.records, t.defaultRecords), t.valueSize, cmp.Or(t.op, "get")), 0o644))
 	c := t.rig.Cluster
-	args := []string{subcommand, file, "--target", "quic://" + c.Addrs()[0], "--credentials", headroom.ClientCredentials(c.Credentials())}
+	args := []string{subcommand, file, "--target", "quic://" + c.Addrs()[0], "--credentials", headroom.ClientCredentials(c.CredentialsDir())}
 	return append(args, flags...)
 }
 
@@ -177,7 +177,7 @@ func (t *scalingTrial) sampleUnderLoad() []contention.Sample {
 func (t *scalingTrial) sampleNodes(d time.Duration) []contention.Sample {
 	samples := make([]contention.Sample, len(t.runningNodes))
 	runInParallel(len(samples), func(i int) error {
-		return t.getJSON(t.rig, t.runningNodes[i], contention.Path+"?for="+d.String(), &samples[i])
+		return t.getJSON(t.rig, t.runningNodes[i], contention.HTTPPath+"?for="+d.String(), &samples[i])
 	})
 	return samples
 }

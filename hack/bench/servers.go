@@ -42,7 +42,7 @@ func (b *bench) baseVersion() version {
 		failf("--base %s is neither a commit nor a directory with a headroom-node", b.base)
 	}
 	commit := release.Commit(strings.TrimSpace(string(hash)))
-	return version{nodeBinary: must(commit.Program("node")), sourceDir: must(commit.Source())}
+	return version{nodeBinary: must(commit.ProgramPath("node")), sourceDir: must(commit.SourceDir())}
 }
 
 // addDefaultSides adds this checkout and the servers to compare it with: the version that --base names
@@ -72,7 +72,7 @@ func (c *comparison) addNodes(name string, v version, flags map[string]string) *
 	cluster := c.startNodes(v, flags)
 	s := clusterServer(name, cluster)
 	if c.sdkMode == "" {
-		c.addGenerator(s, strings.Join(cluster.Addrs(), ","), cluster.Credentials())
+		c.addGenerator(s, strings.Join(cluster.Addrs(), ","), cluster.CredentialsDir())
 		return cluster
 	}
 	program := c.buildSDKBench(v)

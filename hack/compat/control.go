@@ -17,8 +17,8 @@ func (n stubNode) Lookup(_ int, _ *record.Digest, dst []byte) (wire.Reply, []byt
 	return wire.Reply{Status: n.status, Generation: 1}, dst, true
 }
 
-// Ask implements gateway.Node.
-func (n stubNode) Ask(_ wire.Kind, _ *wire.Request, c gateway.Caller, id uint64) {
+// Submit implements gateway.Node.
+func (n stubNode) Submit(_ wire.Kind, _ *wire.Request, c gateway.Caller, id uint64) {
 	c.Replied(id, &wire.Reply{Status: n.status, Generation: 1})
 }
 
@@ -27,15 +27,15 @@ func (stubNode) Scan(wire.Scan) *wire.ScanReply { return &wire.ScanReply{Done: t
 
 // Cluster implements gateway.Node.
 func (stubNode) Cluster() *gateway.Cluster {
-	s := gateway.Space{Name: "test", Owned: make([][512]byte, 1)}
-	for i := range s.Owned[0] {
-		s.Owned[0][i] = 0xFF
+	s := gateway.Namespace{Name: "test", PartitionBitmaps: make([][512]byte, 1)}
+	for i := range s.PartitionBitmaps[0] {
+		s.PartitionBitmaps[0][i] = 0xFF
 	}
-	return &gateway.Cluster{Node: "000000000000001", Member: true, Size: 1, Spaces: []gateway.Space{s}}
+	return &gateway.Cluster{Node: "000000000000001", IsMember: true, Size: 1, Namespaces: []gateway.Namespace{s}}
 }
 
-// Figures implements gateway.Node.
-func (stubNode) Figures(int) gateway.Figures { return gateway.Figures{} }
+// NamespaceStats implements gateway.Node.
+func (stubNode) NamespaceStats(int) gateway.NamespaceStats { return gateway.NamespaceStats{} }
 
 // Truncate implements gateway.Node.
 func (stubNode) Truncate(int, string, int64) error { return nil }

@@ -32,7 +32,7 @@ func startBackupCluster(t *testing.T) *backupCluster {
 	needsLong(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	t.Cleanup(cancel)
-	c, err := testbed.Start(ctx, testbed.Config{Nodes: 3, Binary: program("node"), Dir: scratchDir(t), Device: new(string),
+	c, err := testbed.Start(ctx, testbed.Config{Nodes: 3, Binary: program("node"), Dir: scratchDir(t), DevicePathPrefix: new(string),
 		Flags: map[string]string{"device-size": "16MiB", "write-block-size": "128KiB"}})
 	if err != nil {
 		t.Fatal(err)
@@ -70,7 +70,7 @@ func (s *backupCluster) write(t *testing.T, round int64) {
 func (s *backupCluster) awaitSafeToStop(t *testing.T, i int) {
 	t.Helper()
 	for s.ctx.Err() == nil {
-		if _, code := runCommand(t, 10*time.Second, program("node"), "safe-to-stop", "--addr", s.Addrs()[i], "--credentials", s.Credentials()); code == 0 {
+		if _, code := runCommand(t, 10*time.Second, program("node"), "safe-to-stop", "--addr", s.Addrs()[i], "--credentials", s.CredentialsDir()); code == 0 {
 			return
 		}
 		wait(t, 200*time.Millisecond)
@@ -152,12 +152,12 @@ func (s *backupCluster) revive(t *testing.T) {
 		if s.ctx.Err() != nil {
 			t.Fatalf("nothing is revived: %s", said)
 		}
-		out, _ := runCommand(t, 10*time.Second, program("node"), "status", "--addr", s.Addrs()[0], "--credentials", s.Credentials())
+		out, _ := runCommand(t, 10*time.Second, program("node"), "status", "--addr", s.Addrs()[0], "--credentials", s.CredentialsDir())
 		if strings.Count(out, "  up") < len(s.Names()) {
 			continue
 		}
 		var code int
-		said, code = runCommand(t, 10*time.Second, program("node"), "revive", "--namespace", "default", "--addr", s.Addrs()[0], "--credentials", s.Credentials())
+		said, code = runCommand(t, 10*time.Second, program("node"), "revive", "--namespace", "default", "--addr", s.Addrs()[0], "--credentials", s.CredentialsDir())
 		if code == 0 {
 			t.Log(said)
 			return

@@ -30,7 +30,7 @@ func startCache(t *testing.T, binary string, device *string) *cacheCluster {
 	if device != nil {
 		flags["device-size"], flags["memory-limit"], flags["commit-to-device"] = "64MiB", "2560KiB", "true"
 	}
-	c, err := testbed.Start(t.Context(), testbed.Config{Nodes: 2, Binary: binary, Device: device, Flags: flags})
+	c, err := testbed.Start(t.Context(), testbed.Config{Nodes: 2, Binary: binary, DevicePathPrefix: device, Flags: flags})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +77,7 @@ func (c *cacheCluster) await(what string, ok func(s *cacheStatus) bool) {
 	for _, name := range c.Names() {
 		for {
 			var s cacheStatus
-			resp, err := http.Get("http://" + c.HTTP(name) + "/status")
+			resp, err := http.Get("http://" + c.HTTPAddr(name) + "/status")
 			if err == nil {
 				err = errors.Join(json.NewDecoder(resp.Body).Decode(&s), resp.Body.Close())
 			}

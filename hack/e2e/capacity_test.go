@@ -31,7 +31,7 @@ func startThreeNodes(t *testing.T, cfg testbed.Config) (*testbed.Cluster, func(i
 	}
 	t.Cleanup(func() { c.Close() })
 	return c, func(i int, args ...string) (string, int) {
-		return runCommand(t, redundancyTimeout, program("node"), append(args, "--addr", c.Addrs()[i], "--credentials", filepath.Join(c.Credentials(), "client"))...)
+		return runCommand(t, redundancyTimeout, program("node"), append(args, "--addr", c.Addrs()[i], "--credentials", filepath.Join(c.CredentialsDir(), "client"))...)
 	}
 }
 
@@ -66,7 +66,7 @@ func TestCommandsWarnThatANodeCannotBeAbsorbed(t *testing.T) {
 
 func TestOverloadDoesNotOutgrowTheMemory(t *testing.T) {
 	testmark.Exhaustive(t)
-	c, run := startThreeNodes(t, testbed.Config{Device: new(string), Flags: map[string]string{"memory-limit": "256MiB", "device-size": "512MiB"}})
+	c, run := startThreeNodes(t, testbed.Config{DevicePathPrefix: new(string), Flags: map[string]string{"memory-limit": "256MiB", "device-size": "512MiB"}})
 	cl, value := dial(t.Context(), t, c), []record.Bin{{Name: "v", Value: record.Bytes(make([]byte, 500_000))}}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()

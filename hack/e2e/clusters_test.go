@@ -31,19 +31,19 @@ func TestTwoClustersEndUpEqual(t *testing.T) {
 	}
 	checkAuditClean(t, r.Summary.Audit)
 	l := r.Links
-	if l == nil || l.EqualAfterSec == nil || len(l.Lag) != 2 || len(l.Faults) != 4 {
+	if l == nil || l.ConvergedAfterSec == nil || len(l.Lag) != 2 || len(l.Faults) != 4 {
 		t.Fatalf("links.json: %+v", l)
 	}
-	t.Logf("equal %.1f s after the load; written at both %+v; of the workload %+v", *l.EqualAfterSec, l.Written, l.Workload)
-	if l.Written.Bad()+l.Workload.Bad() != 0 || l.Written.Keys == 0 || l.Workload.Keys != r.Summary.Audit.KeysWritten {
+	t.Logf("equal %.1f s after the load; written at both %+v; of the workload %+v", *l.ConvergedAfterSec, l.WrittenToBoth, l.Workload)
+	if l.WrittenToBoth.Bad()+l.Workload.Bad() != 0 || l.WrittenToBoth.Keys == 0 || l.Workload.Keys != r.Summary.Audit.KeysWritten {
 		dataError(t, "the clusters differ, or too little was compared")
 	}
 	for _, x := range l.Lag {
-		t.Logf("lag %s: p50 %s ms, p99 %s ms, max %s ms; %d markers, %d held up by the cut", x.Link, formatOptional(x.P50MS), formatOptional(x.P99MS), formatOptional(x.MaxMS), x.Markers, x.Cut)
-		if x.Cut == 0 || x.Markers == 0 || x.Missing != 0 {
+		t.Logf("lag %s: p50 %s ms, p99 %s ms, max %s ms; %d markers, %d held up by the cut", x.Link, formatOptional(x.P50MS), formatOptional(x.P99MS), formatOptional(x.MaxMS), x.Markers, x.MarkersDuringCut)
+		if x.MarkersDuringCut == 0 || x.Markers == 0 || x.MarkersMissing != 0 {
 			t.Errorf("the markers do not show the cut: %+v", x)
 		}
-		if x.Cut < 45 || x.Markers < 50 { // ten markers per second, and the cut lasts 6 s
+		if x.MarkersDuringCut < 45 || x.Markers < 50 { // ten markers per second, and the cut lasts 6 s
 			missedTarget(t, "too few markers: %+v", x)
 		}
 	}

@@ -81,7 +81,7 @@ func runPage(t *testing.T, p *pages.Page, script string) {
 		t.Fatal(err)
 	}
 	for _, b := range p.Blocks {
-		if name := b.Value("file"); name != "" {
+		if name := b.TagValue("file"); name != "" {
 			if err := os.WriteFile(filepath.Join(dir, filepath.Base(name)), []byte(b.Text+"\n"), 0o600); err != nil {
 				t.Fatal(err)
 			}
@@ -106,7 +106,7 @@ func runScript(t *testing.T, dir string, p *pages.Page, script string) {
 	cmd := exec.CommandContext(ctx, os.Args[0])
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), networkShell+"="+file, "PATH="+bin+":"+os.Getenv("PATH"))
-	cmd.SysProcAttr = isolate.NewNetwork()
+	cmd.SysProcAttr = isolate.NewNetworkAttr()
 	cmd.SysProcAttr.Setpgid = true
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
@@ -155,10 +155,10 @@ func pageScript(p *pages.Page, whole bool) string {
 	started := map[string]bool{}
 	for i := range p.Blocks {
 		b := &p.Blocks[i]
-		if !b.Has("run") && (!b.Has("e2e") || !whole) {
+		if !b.HasTag("run") && (!b.HasTag("e2e") || !whole) {
 			continue
 		}
-		if b.Has("valkey") {
+		if b.HasTag("valkey") {
 			startValkeyServers(&s, b, started)
 		}
 		for _, c := range b.Commands() {

@@ -70,7 +70,7 @@ func TestTheConsoleSaysThatANodeDied(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	url := "http://" + c.HTTP("node1") + "/"
+	url := "http://" + c.HTTPAddr("node1") + "/"
 	b.do(t, chromedp.EmulateViewport(phone, 900, chromedp.EmulateMobile))
 	b.visit(t, url)
 	b.await(t, "four nodes serve", time.Minute, func(s consoleSnapshot) bool {
@@ -87,7 +87,7 @@ func TestTheConsoleSaysThatANodeDied(t *testing.T) {
 	t.Logf("the page says so after %v", took.Round(time.Millisecond))
 	b.saveScreenshot(t, "killed")
 	if out, code := runCommand(t, time.Minute, program("node"), "diagnose", "--for", "1s",
-		"--addr", c.Addrs()[3], "--credentials", c.Credentials()); code != 3 || !strings.HasPrefix(out, "now   node3 does not respond") {
+		"--addr", c.Addrs()[3], "--credentials", c.CredentialsDir()); code != 3 || !strings.HasPrefix(out, "now   node3 does not respond") {
 		t.Errorf("diagnose: exit code %d: %s", code, out)
 	}
 	if _, err := c.Inject(ctx, testbed.Fault{Action: testbed.Restart, Node: "node3"}, nil); err != nil {

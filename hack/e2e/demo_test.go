@@ -32,7 +32,7 @@ type demoRun struct {
 	text, report string
 	plan         *planfile.Plan
 	sizing       *planfile.Sizing
-	recommended  planfile.Option // zero if no option is feasible
+	recommended  planfile.SizingOption // zero if no option is feasible
 }
 
 // runDemo runs hack/demo.sh, which has the command of the README, and requires exit code 0.
@@ -117,14 +117,14 @@ func TestTheDemoSizesACluster(t *testing.T) {
 
 	checkShortAnswer(t, r.text)
 	for _, device := range devices {
-		explained := func(o planfile.Option) bool { return o.Device == device && (o.Nodes > 0) == (o.Reason == "") }
+		explained := func(o planfile.SizingOption) bool { return o.Device == device && (o.Nodes > 0) == (o.Reason == "") }
 		if !slices.ContainsFunc(r.sizing.Options, explained) {
 			t.Errorf("%s has neither a cluster nor a reason why none suffices: %+v", device, r.sizing.Options)
 		}
 	}
 
 	card := r.plan.Verification
-	trial := card.Trials[len(card.Trials)-1]
+	trial := card.FailureTests[len(card.FailureTests)-1]
 	if trial.Killed != 1 {
 		t.Errorf("failure test %+v, want the loss of one node", trial)
 	}
@@ -150,18 +150,18 @@ func checkFlashSaves(t *testing.T, options []planfile.PlanOption) {
 
 // checkFeaturesCluster compares a cluster of catalog machines with the example features: 2 billion records
 // of 1 KiB with two replicas, and 180,000 operations a second, also after the loss of a node.
-func checkFeaturesCluster(t *testing.T, o *planfile.Option, planFile string) {
+func checkFeaturesCluster(t *testing.T, o *planfile.SizingOption, planFile string) {
 	t.Helper()
 	const replicas, valueBytes, digestBytes, opsPerSec, hoursPerMonth = 2 * 2e9, 1024, 20, 180e3, 730
 	p, err := planfile.Read(planFile)
-	types, err2 := catalog.Load(catalog.Default())
+	types, err2 := catalog.Load(catalog.DefaultNames())
 	if err := errors.Join(err, err2); err != nil {
 		t.Fatal(err)
 	}
 	volume := p.Best().Volume
-	name := (&catalog.Type{Name: o.Type, Volume: volume}).Machine()
-	i := slices.IndexFunc(types, func(k catalog.Type) bool { return k.Name == name })
-	if i < 0 || o.Copies != 2 || o.Nodes < 3 || o.USDPerMonth == nil || o.Coverage == nil {
+	name := (&catalog.MachineType{Name: o.Type, Volume: volume}).MachineName()
+	i := slices.IndexFunc(types, func(k catalog.MachineType) bool { return k.Name == name })
+	if i < 0 || o.Copies != 2 || o.Nodes < 3 || o.USDPerMonth == nil || o.CapacityAfterFailure == nil {
 		t.Fatalf("%+v, want at least 3 priced machines of the catalog and replication factor 2", o)
 	}
 	machine, survivors := &types[i], float64(o.Nodes-1)
@@ -178,7 +178,7 @@ func checkFeaturesCluster(t *testing.T, o *planfile.Option, planFile string) {
 		t.Errorf("%d x %s: each node has %.3g B of memory and %.3g B on devices, but the survivors need %.3g B and %.3g B together",
 			o.Nodes, o.Type, machine.RAMBytes, deviceBytes, needMemory, needDevice)
 	}
-	if c := o.Coverage; c.Servers != o.Nodes-1 || c.LoadOpsPerSec != opsPerSec || survivors*c.OpsPerSecPerServer < opsPerSec-1 {
+	if c := o.CapacityAfterFailure; c.Servers != o.Nodes-1 || c.LoadOpsPerSec != opsPerSec || survivors*c.OpsPerSecPerServer < opsPerSec-1 {
 		t.Errorf("%d x %s: %+v, want the survivors to serve %v operations a second", o.Nodes, o.Type, c, opsPerSec)
 	}
 	if want := float64(o.Nodes) * usdPerMonth; math.Abs(*o.USDPerMonth/want-1) > 0.001 {

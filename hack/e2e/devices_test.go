@@ -18,7 +18,7 @@ import (
 )
 
 // startWithDevices starts three nodes under load, with two device files each. odd overrides the kind of device for
-// individual files; see testbed.Config.DeviceAt.
+// individual files; see testbed.Config.DevicePrefixByFile.
 func startWithDevices(t *testing.T, odd map[string]string, flags map[string]string) *rig.Rig {
 	t.Helper()
 	needsLong(t)
@@ -27,7 +27,7 @@ func startWithDevices(t *testing.T, odd map[string]string, flags map[string]stri
 		all[k] = v
 	}
 	return startUnderLoad(t, rig.Config{Binary: program("node"), Nodes: 3, Device: new(string), Devices: 2, DeviceOverrides: odd, Flags: all,
-		Rate: 1000, Seed: 1, Set: []string{"records", "10k", "value-size", "1KiB"}})
+		Rate: 1000, Seed: 1, WorkloadOverrides: []string{"records", "10k", "value-size", "1KiB"}})
 }
 
 // httpBody returns the body of an HTTP GET of path from a node. It fails the test unless the status is 200.
@@ -45,7 +45,7 @@ func httpGet(t *testing.T, r *rig.Rig, node, path string) (string, int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), settleLimit)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+r.Cluster.HTTP(node)+path, nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+r.Cluster.HTTPAddr(node)+path, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

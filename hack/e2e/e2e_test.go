@@ -67,7 +67,7 @@ func runCommand(t *testing.T, limit time.Duration, name string, args ...string) 
 // dial returns a client of c whose timeouts are long enough for CPU-starved nodes to agree on a view again.
 func dial(ctx context.Context, t *testing.T, c *testbed.Cluster) *client.Client {
 	t.Helper()
-	cl, err := client.Dial(ctx, client.Config{Seeds: c.Addrs(), Credentials: filepath.Join(c.Credentials(), "client"),
+	cl, err := client.Dial(ctx, client.Config{Seeds: c.Addrs(), Credentials: filepath.Join(c.CredentialsDir(), "client"),
 		Timeout: settleLimit, DialTimeout: settleLimit})
 	if err != nil {
 		t.Fatal(err)
@@ -130,9 +130,10 @@ func TestARunSurvivesAKill(t *testing.T) {
 		t.Fatalf("%d faults were injected, want 2", len(r.Summary.Faults))
 	}
 	for _, f := range r.Summary.Faults {
-		t.Logf("%s %s: gap %s ms, one view %s ms, redundancy %s s", f.What, f.Node, formatOptional(f.GapMS), formatOptional(f.OneViewMS), formatOptional(f.RedundancyRestoredSec))
+		t.Logf("%s %s: gap %s ms, one view %s ms, redundancy %s s", f.Action, f.Node, formatOptional(f.MaxResponseMS), formatOptional(f.ViewAgreedMS),
+			formatOptional(f.RedundancyRestoredSec))
 		if f.RedundancyRestoredSec == nil {
-			t.Errorf("redundancy was not restored after %s %s", f.What, f.Node)
+			t.Errorf("redundancy was not restored after %s %s", f.Action, f.Node)
 		}
 	}
 	if out, code := runCommand(t, time.Minute, program("reports"), "html", run, "-o", page); code != 0 {
@@ -185,8 +186,8 @@ const slowHeartbeats = "500ms"
 // inMemoryConfig describes four nodes without devices, and their load.
 func inMemoryConfig() rig.Config {
 	return rig.Config{Binary: program("node"), Nodes: 4, Rate: 2000, Seed: 1, Deadline: drive.DefaultDeadline,
-		Flags: map[string]string{"replication-factor": "2", "heartbeat-interval": slowHeartbeats},
-		Set:   []string{"records", "20k", "value-size", "500B"}}
+		Flags:             map[string]string{"replication-factor": "2", "heartbeat-interval": slowHeartbeats},
+		WorkloadOverrides: []string{"records", "20k", "value-size", "500B"}}
 }
 
 // startScenario starts the nodes of inMemoryConfig under load, for a long test.
@@ -214,15 +215,15 @@ func startUnderLoad(t *testing.T, cfg rig.Config) *rig.Rig {
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			r.Keep()
+			r.KeepDir()
 			t.Logf("kept: %s", r.Dir())
 		}
 		r.Close()
 	})
-	if err := r.Load(t.Context()); err != nil {
+	if err := r.LoadRecords(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.Go(t.Context()); err != nil {
+	if err := r.StartLoad(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	wait(t, 2*time.Second)
@@ -243,7 +244,7 @@ const redundancyTimeout = 4 * time.Minute
 
 func injectFault(t *testing.T, r *rig.Rig, a testbed.Action, node string) rig.Fault {
 	t.Helper()
-	f, err := r.Do(t.Context(), a, node)
+	f, err := r.InjectFault(t.Context(), a, node)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -262,7 +263,7 @@ func statusOfAll(t *testing.T, r *rig.Rig) string {
 	t.Helper()
 	var b strings.Builder
 	for _, addr := range r.Cluster.Addrs() {
-		out, _ := runCommand(t, 10*time.Second, program("node"), "status", "--addr", addr, "--credentials", r.Cluster.Credentials())
+		out, _ := runCommand(t, 10*time.Second, program("node"), "status", "--addr", addr, "--credentials", r.Cluster.CredentialsDir())
 		fmt.Fprintf(&b, "\n--- %s\n%s", addr, out)
 	}
 	return b.String()
@@ -279,7 +280,7 @@ func finishLoad(t *testing.T, r *rig.Rig, faults []rig.Fault) (failed, inDoubt i
 // finishLoadWithReport is like finishLoad, but also returns the driver's report.
 func finishLoadWithReport(t *testing.T, r *rig.Rig, faults []rig.Fault) (report *drive.Report, failed, inDoubt int64) {
 	t.Helper()
-	report, err := r.Stop()
+	report, err := r.StopLoad()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -287,19 +288,19 @@ func finishLoadWithReport(t *testing.T, r *rig.Rig, faults []rig.Fault) (report 
 		t.Fatal(err)
 	}
 	for _, f := range faults {
-		g, o := r.Gap(report, f), r.Observed(f)
-		t.Logf("%s %s: gap %v, failed %d, in doubt %d, one view %v, redundancy %v", f.Action, f.Node, g.Worst.Round(time.Millisecond),
-			g.Failed, g.InDoubt, o.OneView, o.Restored.Round(10*time.Millisecond))
+		g, o := r.ServiceGap(report, f), r.RecoveryTimes(f)
+		t.Logf("%s %s: gap %v, failed %d, in doubt %d, one view %v, redundancy %v", f.Action, f.Node, g.MaxResponseTime.Round(time.Millisecond),
+			g.Failed, g.InDoubt, o.ViewAgreedAfter, o.RestoredAfter.Round(10*time.Millisecond))
 	}
 	var count int64
 	for name, op := range report.Operations {
 		t.Logf("%s: %d, failed %d, in doubt %d, p99 %s us, max %s us", name, op.Count, op.Failed, op.InDoubt, formatOptional(op.Response.P99), formatOptional(op.Response.Max))
 		count, failed, inDoubt = count+op.Count, failed+op.Failed, inDoubt+op.InDoubt
 	}
-	for text, n := range r.Driver.Errors() {
+	for text, n := range r.Driver.ErrorCounts() {
 		t.Logf("%d x %s", n, text)
 	}
-	for _, f := range r.Driver.Findings() {
+	for _, f := range r.Driver.TakeFindings() {
 		t.Logf("finding: %s", f.Text)
 	}
 	if count == 0 {

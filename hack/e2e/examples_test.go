@@ -25,7 +25,7 @@ func pageCommands(t *testing.T, page, fragment string, replacements ...string) s
 	text := ""
 	for _, b := range pages.Parse(page, string(readFile(t, filepath.Join(sourceRoot, page)))).Blocks {
 		for _, c := range b.Commands() {
-			if b.Value("by") == "hack/e2e/"+filepath.Base(caller) && strings.Contains(c.Text, fragment) {
+			if b.TagValue("by") == "hack/e2e/"+filepath.Base(caller) && strings.Contains(c.Text, fragment) {
 				text += c.Text + "\n"
 			}
 		}

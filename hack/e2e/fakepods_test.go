@@ -74,7 +74,7 @@ func TestPodsOfAFakeKubectl(t *testing.T) {
 			t.Fatal(err)
 		}
 		checkAuditClean(t, r.Summary.Audit)
-		if f := r.Summary.Faults; len(f) != 2 || f[0].GapMS == nil || f[1].RedundancyRestoredSec == nil {
+		if f := r.Summary.Faults; len(f) != 2 || f[0].MaxResponseMS == nil || f[1].RedundancyRestoredSec == nil {
 			t.Errorf("faults %+v, want a failover time, and restored redundancy after the start", f)
 		}
 		log, _ := os.ReadFile(filepath.Join(dir, "run", "nodes", "node1.log"))
@@ -104,8 +104,8 @@ func TestPodsOfAFakeKubectl(t *testing.T) {
 		addr, credentials := startNodeOnFakeSwitch(t)
 		r := runLine(t, pageCommands(t, "loadgen/docs/kubernetes.md", "--target", "generators=8", "generators=2", "headroom:4300", addr,
 			"app", quote(credentials), "400k/s", "200/s"))
-		if len(r.Summary.Merged) != 2 {
-			t.Errorf("the result has %d generators, want 2", len(r.Summary.Merged))
+		if len(r.Summary.MergedShards) != 2 {
+			t.Errorf("the result has %d generators, want 2", len(r.Summary.MergedShards))
 		}
 	})
 	t.Run("each cell of a matrix has its own number of pods", func(t *testing.T) {

@@ -43,7 +43,7 @@ func TestIdleConnectionsLeaveANodeItsFileDescriptors(t *testing.T) {
 		}
 	}
 	for i, name := range c.Names()[:2] {
-		for _, addr := range []string{gatewayOf(t, c, i), c.Addrs()[i], c.HTTP(name)} {
+		for _, addr := range []string{gatewayOf(t, c, i), c.Addrs()[i], c.HTTPAddr(name)} {
 			for range limit {
 				conn, err := net.Dial("tcp", addr)
 				if err != nil {
@@ -73,7 +73,7 @@ func TestIdleConnectionsLeaveANodeItsFileDescriptors(t *testing.T) {
 				defer conn.Close()
 			}
 		}
-		out, _ := runCommand(t, time.Minute, program("node"), "diagnose", "--addr", c.Addrs()[0], "--credentials", c.Credentials())
+		out, _ := runCommand(t, time.Minute, program("node"), "diagnose", "--addr", c.Addrs()[0], "--credentials", c.CredentialsDir())
 		if !strings.Contains(out, "open files is "+strconv.Itoa(limit)) {
 			return fmt.Errorf("diagnose prints:\n%s", out)
 		}
@@ -84,7 +84,7 @@ func TestIdleConnectionsLeaveANodeItsFileDescriptors(t *testing.T) {
 // gatewayOf returns the address at which node i serves Aerospike clients.
 func gatewayOf(t *testing.T, c *testbed.Cluster, i int) string {
 	t.Helper()
-	out, _ := runCommand(t, time.Minute, program("node"), "status", "--json", "--addr", c.Addrs()[i], "--credentials", c.Credentials())
+	out, _ := runCommand(t, time.Minute, program("node"), "status", "--json", "--addr", c.Addrs()[i], "--credentials", c.CredentialsDir())
 	var s struct {
 		ClientProtocol struct{ Addr string } `json:"client_protocol"`
 	}

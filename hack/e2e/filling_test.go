@@ -46,7 +46,7 @@ func TestAccuracyOfTheTimeUntilFull(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	f, took := p.Headroom.Health.Fills, (<-full).Sub(observed).Seconds()
+	f, took := p.Headroom.Health.FullForecast, (<-full).Sub(observed).Seconds()
 	if f == nil || f.LatestSec == nil || took < *f.EarliestSec || took > *f.LatestSec {
 		t.Fatalf("the server was full after %.1f s:\n%s", took, out)
 	}

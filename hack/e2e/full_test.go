@@ -44,7 +44,7 @@ func TestAFullFileSystemStopsWritesAndNothingElse(t *testing.T) {
 	}
 	for n := range stored {
 		if _, err := cl.Get(ctx, numberKey(t, n)); err != nil {
-			s, serr := testbed.FetchStatus(ctx, c.HTTP("node1"))
+			s, serr := testbed.FetchStatus(ctx, c.HTTPAddr("node1"))
 			t.Fatalf("read %d of %d after a restart on the full file system: %v; status %+v %v", n, stored, err, s, serr)
 		}
 	}
@@ -78,7 +78,7 @@ func TestAFullFileSystemStopsWritesAndNothingElse(t *testing.T) {
 // startOne starts one node whose device and data directory are in dir.
 func startOne(t *testing.T, dir string) *testbed.Cluster {
 	t.Helper()
-	c, err := testbed.Start(t.Context(), testbed.Config{Nodes: 1, Binary: program("node"), Dir: dir, Device: new(string),
+	c, err := testbed.Start(t.Context(), testbed.Config{Nodes: 1, Binary: program("node"), Dir: dir, DevicePathPrefix: new(string),
 		Flags: map[string]string{"device-size": "64MiB", "commit-to-device": "true"}})
 	if err != nil {
 		t.Fatal(err)

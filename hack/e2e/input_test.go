@@ -127,7 +127,7 @@ func (b *badInputTest) checkStillServing(t *testing.T) {
 
 func (b *badInputTest) status(t *testing.T, addr string) nodeStatus {
 	t.Helper()
-	out, code := runCommand(t, settleLimit, program("node"), "status", "--timeout", "10s", "--json", "--addr", addr, "--credentials", b.c.Credentials())
+	out, code := runCommand(t, settleLimit, program("node"), "status", "--timeout", "10s", "--json", "--addr", addr, "--credentials", b.c.CredentialsDir())
 	if code != 0 {
 		t.Fatalf("status of %s: exit code %d: %s", addr, code, out)
 	}
@@ -151,7 +151,7 @@ func freeAddr(t *testing.T) string {
 
 func (b *badInputTest) testPortInUse(t *testing.T) {
 	addr := b.c.Addrs()[0]
-	out, code := b.run(t, "--node-id", "7", "--listen", addr, "--credentials", b.c.Credentials())
+	out, code := b.run(t, "--node-id", "7", "--listen", addr, "--credentials", b.c.CredentialsDir())
 	wantFailureWith(t, out, code, addr, "in use")
 }
 
@@ -178,7 +178,7 @@ func (b *badInputTest) testTypo(t *testing.T) {
 
 func (b *badInputTest) testUnknownNamespace(t *testing.T) {
 	out, code := runCommand(t, time.Minute, program("loadgen"), "run", "ycsb-b", "--target", "quic://"+b.c.Addrs()[0], "--namespace", "nowhere",
-		"--credentials", filepath.Join(b.c.Credentials(), "client"), "--rate", "10/s", "--duration", "1s", "--out", filepath.Join(b.dir, "run"))
+		"--credentials", filepath.Join(b.c.CredentialsDir(), "client"), "--rate", "10/s", "--duration", "1s", "--out", filepath.Join(b.dir, "run"))
 	wantFailureWith(t, out, code, "nowhere")
 	err := dial(t.Context(), t, b.c).Put(t.Context(), client.Key{Value: record.Int(1)},
 		[]record.Bin{{Name: "n", Value: record.Int(1)}}, client.WithNamespace("nowhere"))
@@ -248,7 +248,7 @@ func (e *extraNode) awaitLog(t *testing.T, any ...string) {
 }
 
 func (b *badInputTest) testDuplicateID(t *testing.T) {
-	e := b.startExtraNode(t, "--node-id", "2", "--credentials", b.c.Credentials())
+	e := b.startExtraNode(t, "--node-id", "2", "--credentials", b.c.CredentialsDir())
 	e.awaitLog(t, "duplicate node id")
 }
 
@@ -302,7 +302,7 @@ func (b *badInputTest) awaitDrops(t *testing.T, before float64, what string) {
 func (b *badInputTest) droppedTotal(t *testing.T) (sum float64) {
 	t.Helper()
 	for _, name := range b.c.Names() {
-		addr := b.c.HTTP(name)
+		addr := b.c.HTTPAddr(name)
 		resp, err := http.Get("http://" + addr + "/metrics")
 		if err != nil {
 			t.Fatal(err)

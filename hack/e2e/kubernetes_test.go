@@ -108,7 +108,7 @@ func TestKubernetesRunWithAPodKill(t *testing.T) {
 	r, out := n.measure(t, "run", "--pods", "nodes=2", "--pods", "memory=1Gi", "--set", slowHeartbeat, "--device", "file", "--set", "device-size=64MiB",
 		"--duration", "150s", "--settle", "10m", "--fault", "kill node1 @5s", "--fault", "start node1 @45s")
 	s := &r.Summary
-	if len(s.Faults) != 2 || s.Faults[0].GapMS == nil || s.Faults[1].RedundancyRestoredSec == nil {
+	if len(s.Faults) != 2 || s.Faults[0].MaxResponseMS == nil || s.Faults[1].RedundancyRestoredSec == nil {
 		t.Errorf("faults %+v, want a failover time and restored redundancy", s.Faults)
 	}
 	wantTexts(t, out, "CPU per host", "timestamped on the host")
@@ -186,14 +186,14 @@ func TestKubernetesCleansUp(t *testing.T) {
 func TestKubernetesKeepsACluster(t *testing.T) {
 	n := newKubeNamespace(t)
 	r, out := n.measure(t, "run", "--pods", "nodes=1", "--pods", "generators=2", "--duration", "10s", "--keep")
-	if len(r.Summary.Merged) != 2 {
-		t.Errorf("the result has %d generators, want 2", len(r.Summary.Merged))
+	if len(r.Summary.MergedShards) != 2 {
+		t.Errorf("the result has %d generators, want 2", len(r.Summary.MergedShards))
 	}
 	m := regexp.MustCompile(`kept node1 at (\S+); its log is in ([^:]+):(?s:.*)credentials are in ([^:]+):(\S+)(?s:.*)run: kubectl (.*)`).FindStringSubmatch(out)
 	if m == nil {
 		t.Fatal("the output does not say how to reach and remove the cluster")
 	}
-	time.Sleep(2 * host.Lease) // without --keep, the agents would have exited by now
+	time.Sleep(2 * host.LeaseTimeout) // without --keep, the agents would have exited by now
 	wantTexts(t, n.kubectl(t, "exec", m[3], "--", "headroom-node", "status", "--addr", m[1], "--credentials", m[4], "--timeout", "1m"), "node1")
 	n.kubectl(t, strings.Fields(m[5])...)
 	n.await(t, "the removal", func() bool { return n.objects(t) == "" })

@@ -61,7 +61,7 @@ func runTests(m *testing.M) (int, error) {
 	if flag.Lookup("test.list").Value.String() != "" {
 		return m.Run(), nil
 	}
-	child, err := isolate.Child()
+	child, err := isolate.InitChild()
 	if err != nil {
 		return 1, err
 	}
@@ -74,7 +74,7 @@ func runTests(m *testing.M) (int, error) {
 	}
 	defer remove()
 	bin = dir
-	os.Setenv(programs.Env, bin) // for the isolated tests and the scripts of hack/netns
+	os.Setenv(programs.BinDirEnv, bin) // for the isolated tests and the scripts of hack/netns
 
 	// Measurements need the machine to themselves, and the Kubernetes tests need its network.
 	if child || !*longTests || *accuracyFlag || *kubernetesImage != "" {
@@ -83,7 +83,7 @@ func runTests(m *testing.M) (int, error) {
 	if err := downloadReleaseModules(); err != nil {
 		return 1, err
 	}
-	totals, err := isolate.Run(os.Stdout, isolate.Config{Parallel: *parallel, First: longestTests, Verbose: testing.Verbose()})
+	totals, err := isolate.Run(os.Stdout, isolate.Config{Parallel: *parallel, StartFirst: longestTests, Verbose: testing.Verbose()})
 	if err == nil && totals == (isolate.Totals{}) {
 		err = errors.New("no test matches the selection")
 	}
@@ -94,7 +94,7 @@ func runTests(m *testing.M) (int, error) {
 // release have no network.
 func downloadReleaseModules() error {
 	for _, r := range release.All() {
-		source, err := r.Source()
+		source, err := r.SourceDir()
 		if errors.Is(err, release.ErrNoHistory) {
 			continue // its tests skip themselves
 		}
@@ -110,7 +110,7 @@ func downloadReleaseModules() error {
 
 // dependOnSources keeps go test from reusing a result after the programs have changed.
 var dependOnSources = sync.OnceFunc(func() {
-	if err := programs.Depend(sourceRoot); err != nil {
+	if err := programs.DependOnSources(sourceRoot); err != nil {
 		fmt.Fprintln(os.Stderr, "e2e:", err)
 	}
 })

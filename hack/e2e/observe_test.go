@@ -63,7 +63,7 @@ func TestObserveFindsWhatIsThere(t *testing.T) {
 	}
 	t.Run("quic", func(t *testing.T) {
 		c := node(t, "", nil)
-		checkObserved(t, scratchDir(t), "quic://"+c.Addrs()[0], "--credentials", filepath.Join(c.Credentials(), "client"))
+		checkObserved(t, scratchDir(t), "quic://"+c.Addrs()[0], "--credentials", filepath.Join(c.CredentialsDir(), "client"))
 	})
 	t.Run("aerospike", func(t *testing.T) {
 		addr := freeAddr(t)

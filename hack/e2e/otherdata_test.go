@@ -63,7 +63,7 @@ func startOwnServer(t *testing.T, name string, args ...string) string {
 
 func occupiedRedis(t *testing.T) occupiedServer {
 	addr := startOwnServer(t, "redis-server", "--bind", "127.0.0.1", "--save", "", "--maxmemory", "16mb", "--maxmemory-policy", "allkeys-lru", "--port")
-	consoles, err := redis.Consoles(t.Context(), &target.Spec{Scheme: "redis", Addrs: []string{addr}})
+	consoles, err := redis.OpenConsoles(t.Context(), &target.Spec{Scheme: "redis", Addrs: []string{addr}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -151,7 +151,7 @@ func occupiedNode(t *testing.T, aerospike bool) occupiedServer {
 		put([]string{"", "users", "shard0"}[i%3], record.Int(int64(i/3)), userValue(i))
 	}
 	put("headroom", record.String("7"), "1")
-	s := occupiedServer{flags: []string{"--target", cluster.Addrs()[0], "--credentials", cluster.Credentials()}, scans: true,
+	s := occupiedServer{flags: []string{"--target", cluster.Addrs()[0], "--credentials", cluster.CredentialsDir()}, scans: true,
 		collide: func() { put("headroom", record.Int(7), "Ada") },
 		dump: func() map[string]string {
 			all := map[string]string{}
@@ -210,7 +210,7 @@ const shortRunFlags = " --rate 300/s --warmup 0s --duration 1s --deadline 20s --
 func TestEveryWorkloadAndCleanLeaveTheOriginalData(t *testing.T) {
 	onOccupiedServers(t, func(t *testing.T, s occupiedServer) {
 		original, dir := s.dump(), filepath.Join(scratchDir(t), "run")
-		for _, name := range workloads.Names() {
+		for _, name := range workloads.ShippedNames() {
 			if w, _ := workloads.Load(name); name == "ycsb-e" && !s.scans || !w.UsesRecords() {
 				continue
 			}

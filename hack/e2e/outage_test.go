@@ -137,8 +137,8 @@ func TestAPausedServerIsAnOutage(t *testing.T) {
 				missedTarget(t, "outage %+v, want 5 s from 3 s on", o)
 			}
 			s := run.Summary.Servers
-			if len(s) != 1 || s[0].Product != scheme || s[0].Version == "" || run.Summary.Driver["put"] == "" {
-				t.Fatalf("servers %+v, driver %v", s, run.Summary.Driver)
+			if len(s) != 1 || s[0].Product != scheme || s[0].Version == "" || run.Summary.DriverSettings["put"] == "" {
+				t.Fatalf("servers %+v, driver %v", s, run.Summary.DriverSettings)
 			}
 			cpu.check(t, run.Nodes[s[0].Name])
 			if text := <-scraped; !strings.Contains(text, `response_seconds_bucket{op="get"`) {
@@ -184,7 +184,7 @@ func TestAKilledRedisClusterMasterIsAnOutage(t *testing.T) {
 		})
 	}
 	run := loadWithFault(t, "redis://"+addrs[0], fmt.Sprint("kill -9 ", pid))
-	if o := outage.Longest(run.Summary.Outages.List); !o.Ongoing || !strings.Contains(outage.Cause(o), "stopped responding") ||
+	if o := outage.Longest(run.Summary.Outages.List); !o.Ongoing || !strings.Contains(outage.DescribeCause(o), "stopped responding") ||
 		len(run.Summary.Servers) != 3 {
 		t.Errorf("outage %+v, servers %+v", o, run.Summary.Servers)
 	}
@@ -200,19 +200,19 @@ func TestAKilledNodeOfARemoteClusterIsAnOutage(t *testing.T) {
 	defer c.Close()
 	var pids []int
 	for _, name := range c.Names() {
-		s, err := testbed.FetchStatus(t.Context(), c.HTTP(name))
+		s, err := testbed.FetchStatus(t.Context(), c.HTTPAddr(name))
 		if err != nil {
 			t.Fatal(err)
 		}
 		pids = append(pids, s.Process.PID)
 	}
 	cpu := cpuCheck{pids[0], t.TempDir()}
-	run := loadWithFault(t, "quic://"+c.Addrs()[0], fmt.Sprint(cpu.save(), "; kill -9 ", pids[2]), "--credentials", c.Credentials())
+	run := loadWithFault(t, "quic://"+c.Addrs()[0], fmt.Sprint(cpu.save(), "; kill -9 ", pids[2]), "--credentials", c.CredentialsDir())
 	if causes := fmt.Sprint(run.Summary.Outages.List); !strings.Contains(causes, "node3 stopped responding") || run.NodeSetting("replication-factor") != "2" {
 		t.Errorf("outages %s, servers %+v", causes, run.Summary.Servers)
 	}
 	cpu.check(t, run.Nodes["node1"])
-	if text := scrapeUntil(t, c.HTTP("node1"), "headroom_operation_duration_seconds_count"); !strings.Contains(text, `le="0.001"`) ||
+	if text := scrapeUntil(t, c.HTTPAddr("node1"), "headroom_operation_duration_seconds_count"); !strings.Contains(text, `le="0.001"`) ||
 		strings.Contains(text, `headroom_operation_duration_seconds_count{kind="read",namespace="default"} 0`) {
 		t.Errorf("the node has no read latencies:\n%s", text)
 	}

@@ -150,22 +150,22 @@ func kneeFolder(t *testing.T) string {
 	dir := t.TempDir()
 	at := func(v float64) *float64 { return &v }
 	k := &result.Knee{
-		Study:           result.Study{Format: result.KneeFormat, ID: "knee-1"},
-		SLO:             []result.Limit{{Percentile: "p99", P: 0.99, LatencyUS: 2000}},
-		AnswerOpsPerSec: at(2000),
-		LowOpsPerSec:    at(2000),
-		HighOpsPerSec:   at(3000),
+		Study:         result.Study{Format: result.KneeFormat, ID: "knee-1"},
+		SLO:           []result.Limit{{Percentile: "p99", P: 0.99, LatencyUS: 2000}},
+		KneeOpsPerSec: at(2000),
+		LowOpsPerSec:  at(2000),
+		HighOpsPerSec: at(3000),
 	}
-	for i, outcome := range []result.Outcome{result.Holds, result.Holds, result.Fails} {
+	for i, outcome := range []result.Outcome{result.SLOMet, result.SLOMet, result.SLOMissed} {
 		rate := float64(i+1) * 1000
 		k.Probes = append(k.Probes, result.Probe{
 			N:                 i + 1,
 			OfferedOpsPerSec:  rate,
 			AchievedOpsPerSec: rate,
 			Outcome:           outcome,
-			Why:               "made up",
+			Reason:            "made up",
 			Response:          result.Percentiles{P50: at(rate / 10), P99: at(rate)},
-			Use:               []result.Use{{Resource: "node-cpu", Node: "node1", Utilisation: rate / 3000}},
+			ResourceUse:       []result.ResourceUse{{Resource: "node-cpu", Node: "node1", Utilisation: rate / 3000}},
 		})
 	}
 	if err := result.WriteStudy(dir, result.KneeFile, k); err != nil {
@@ -224,7 +224,7 @@ func TestAMeasuredPlanShowsItsCurvesOnTheFirstScreenAndPrintsOnOnePage(t *testin
 	p := readStoredPlan(t, file)
 	p.Sizing.Disturbed = true
 	for range planfile.MaxOptions {
-		p.Options = append(p.Options, planfile.PlanOption{Kind: planfile.OptionPlanned, Answer: p.Summarize()})
+		p.Options = append(p.Options, planfile.PlanOption{Kind: planfile.OptionPlanned, Recommendation: p.Summarize()})
 	}
 	if err := p.Write(file); err != nil {
 		t.Fatal(err)

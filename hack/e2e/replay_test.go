@@ -31,7 +31,7 @@ type redisConsole struct {
 
 func startRedisConsole(t *testing.T) redisConsole {
 	addr := startOwnServer(t, "redis-server", "--bind", "127.0.0.1", "--save", "", "--maxmemory", "64mb", "--port")
-	consoles, err := redis.Consoles(t.Context(), &target.Spec{Scheme: "redis", Addrs: []string{addr}})
+	consoles, err := redis.OpenConsoles(t.Context(), &target.Spec{Scheme: "redis", Addrs: []string{addr}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -75,7 +75,7 @@ func TestABackupUnderWritesAndKillsIsRestored(t *testing.T) {
 	})
 	dir := filepath.Join(t.TempDir(), "sunday")
 	backup := func(rate string) []string {
-		return []string{"backup", "-o", dir, "--rate", rate, "--addr", c.Addrs()[0], "--credentials", c.Credentials()}
+		return []string{"backup", "-o", dir, "--rate", rate, "--addr", c.Addrs()[0], "--credentials", c.CredentialsDir()}
 	}
 	first := exec.CommandContext(ctx, program("node"), backup("128KiB/s")...) // 40 s, so that it is killed before its end
 	if err := first.Start(); err != nil {
@@ -100,7 +100,7 @@ func TestABackupUnderWritesAndKillsIsRestored(t *testing.T) {
 	wg.Wait()
 
 	small, other := nodesInMemory(ctx, t, 2)
-	out, code := runCommand(t, time.Minute, program("node"), "restore", dir, "--rate", "0", "--addr", small.Addrs()[1], "--credentials", small.Credentials())
+	out, code := runCommand(t, time.Minute, program("node"), "restore", dir, "--rate", "0", "--addr", small.Addrs()[1], "--credentials", small.CredentialsDir())
 	if code != 0 || !strings.Contains(out, "10000 records written") {
 		t.Fatalf("exit code %d: %s", code, out)
 	}
@@ -127,7 +127,7 @@ func TestABackupWithoutRoomIsNoBackup(t *testing.T) {
 		}
 	}
 	to := filepath.Join(dir, "b")
-	out, code := runCommand(t, time.Minute, program("node"), "backup", "-o", to, "--rate", "0", "--addr", c.Addrs()[0], "--credentials", c.Credentials())
+	out, code := runCommand(t, time.Minute, program("node"), "backup", "-o", to, "--rate", "0", "--addr", c.Addrs()[0], "--credentials", c.CredentialsDir())
 	if code != 1 || !strings.Contains(out, "no space left") || !strings.Contains(out, "is incomplete") {
 		t.Errorf("exit code %d: %s", code, out)
 	}

@@ -110,7 +110,7 @@ func runUserScript(ctx context.Context, dir, bin string) error {
 	cmd := exec.CommandContext(ctx, os.Args[0])
 	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, log, log
 	cmd.Env = append(os.Environ(), networkShell+"=.script.sh", "PATH="+bin+":"+os.Getenv("PATH"))
-	cmd.SysProcAttr = isolate.NewNetwork()
+	cmd.SysProcAttr = isolate.NewNetworkAttr()
 	cmd.SysProcAttr.Setpgid = true
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	return cmd.Run()

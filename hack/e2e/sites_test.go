@@ -45,13 +45,13 @@ func isolateSite(t *testing.T, consistency string) {
 		t.Fatalf("sites.json: %+v", s)
 	}
 	for _, x := range s.Latency { // a master at another site costs a round trip
-		if x.Response.P50 != nil && x.Client != x.Node && *x.Response.P50 < 10e3 {
-			t.Errorf("%s from site %d at site %d took %.1f ms, less than the way", x.Op, x.Client, x.Node, *x.Response.P50/1e3)
+		if x.Response.P50 != nil && x.ClientSite != x.NodeSite && *x.Response.P50 < 10e3 {
+			t.Errorf("%s from site %d at site %d took %.1f ms, less than the way", x.Op, x.ClientSite, x.NodeSite, *x.Response.P50/1e3)
 		}
 	}
 	for _, x := range s.Cuts[0].Cost {
-		if x.Client != 2 && (x.OK < 2200 || x.SlowestMS > 1900) { // 200/s for 12 s, less 600 ms for a failover
-			missedTarget(t, "clients at site %d were answered %d times while site 2 was cut off, after %.0f ms at most", x.Client, x.OK, x.SlowestMS)
+		if x.ClientSite != 2 && (x.OK < 2200 || x.MaxOKResponseMS > 1900) { // 200/s for 12 s, less 600 ms for a failover
+			missedTarget(t, "clients at site %d were answered %d times while site 2 was cut off, after %.0f ms at most", x.ClientSite, x.OK, x.MaxOKResponseMS)
 		}
 	}
 	checkServiceDuringCut(t, r, consistency == "strong")
@@ -81,7 +81,7 @@ func checkServiceDuringCut(t *testing.T, r *result.Run, strong bool) {
 	best, rejected := map[int]float64{}, int64(0)
 	for _, x := range seconds {
 		// Count only the seconds whose responses all arrived before the end of the cut.
-		if float64(x.TSec) < cut.AtSec+0.5 || float64(x.TSec+1)+float64(x.SlowestUS)/1e6 > cut.HealedSec {
+		if float64(x.TSec) < cut.AtSec+0.5 || float64(x.TSec+1)+float64(x.MaxOKResponseUS)/1e6 > cut.HealedSec {
 			continue
 		}
 		if x.OK > 0 {
@@ -119,7 +119,7 @@ func TestZoneReadsOfAStrongNamespaceAreRejected(t *testing.T) {
 	}
 	t.Setenv("PATH", dir)
 	for _, where := range [][]string{
-		{"--read-from", "rack1", "--target", "quic://" + c.Addrs()[0], "--credentials", c.Credentials()},
+		{"--read-from", "rack1", "--target", "quic://" + c.Addrs()[0], "--credentials", c.CredentialsDir()},
 		{"--read-from", "rack1", "--hosts", hosts, "--set", "consistency=strong"},
 		{"--read-from", "local", "--local-nodes", "2", "--sites", "2", "--set", "consistency=strong"},
 	} {
@@ -146,10 +146,10 @@ func TestClientsReadAtTheirOwnSite(t *testing.T) {
 	checkAuditClean(t, r.Summary.Audit)
 	local, remote := map[int]int64{}, map[int]int64{} // by the site of the client
 	for _, x := range r.Sites.Latency {
-		if x.Op == "get" && x.Client == x.Node {
-			local[x.Client] += x.Response.Samples
+		if x.Op == "get" && x.ClientSite == x.NodeSite {
+			local[x.ClientSite] += x.Response.Samples
 		} else if x.Op == "get" {
-			remote[x.Client] += x.Response.Samples
+			remote[x.ClientSite] += x.Response.Samples
 		}
 	}
 	for site := 1; site <= 2; site++ {

@@ -60,7 +60,7 @@ func TestSizeTakesAnObservedRedisAndResumes(t *testing.T) {
 	if err := errors.Join(err, err2); err != nil {
 		t.Fatal(err)
 	}
-	checkSurvival(t, p.Verification, p.Verification.Trials[len(p.Verification.Trials)-1].Run)
+	checkSurvival(t, p.Verification, p.Verification.FailureTests[len(p.Verification.FailureTests)-1].Run)
 	wantTexts(t, string(report), "What was measured", "What to buy")
 	if !bytes.Contains(report, []byte("this-machine")) || !bytes.Contains(report, []byte("p99 latency against throughput")) {
 		t.Error("the report lacks the comparison or its chart")
@@ -96,13 +96,13 @@ func checkComparison(t *testing.T, dir string, stores ...string) {
 		}
 		wantTexts(t, string(report), p.Store.Title())
 		measured := stores[i] != "aerospike"
-		if s.Servers == 0 || s.USDPerMonth == nil || len(s.Guarantees) == 0 || len(s.Settings) == 0 || (s.Kill != nil) != measured {
+		if s.Servers == 0 || s.USDPerMonth == nil || len(s.Guarantees) == 0 || len(s.Settings) == 0 || (s.KillTest != nil) != measured {
 			t.Fatalf("%s: %+v", stores[i], s)
 		}
 		if measured {
 			checkMeasurements(t, p, filepath.Join(dir, stores[i]))
 			checkPrecision(t, stores[i], p.Sizing)
-			checkKillTest(t, p, s.Kill, filepath.Join(dir, s.Kill.Run))
+			checkKillTest(t, p, s.KillTest, filepath.Join(dir, s.KillTest.Run))
 		}
 	}
 }
@@ -111,14 +111,14 @@ func checkComparison(t *testing.T, dir string, stores ...string) {
 func checkMeasurements(t *testing.T, p *planfile.Plan, dir string) {
 	t.Helper()
 	for _, c := range p.Sizing.Curves {
-		if c.Summary == nil || c.Summary.CPUUS == nil || c.Summary.MachineP99US == nil {
+		if c.Summary == nil || c.Summary.CPUUS == nil || c.Summary.EchoServerP99US == nil {
 			t.Fatalf("%s: no summary with a CPU time and the machine's delay: %+v", c.Name, c)
 		}
 		if e := c.Summary.OpsPerSecPerCore; e.Rounds < 3 || !(0 < e.Low && e.Low < e.Value && e.Value < e.High) {
 			t.Errorf("%s: throughput %+v, want three rounds and an interval", c.Name, e)
 		}
 	}
-	if v := p.Verification; v == nil || len(v.Trials) == 0 || v.Trials[0].Killed == 0 {
+	if v := p.Verification; v == nil || len(v.FailureTests) == 0 || v.FailureTests[0].Killed == 0 {
 		t.Fatalf("the verification killed no node: %+v; notes: %v", v, p.Sizing.Notes)
 	}
 	m, err := model.Load(filepath.Join(dir, planfile.ModelFile))
@@ -135,9 +135,9 @@ func checkMeasurements(t *testing.T, p *planfile.Plan, dir string) {
 	// A cost may stay at its default only if the run was disturbed, and the result must report both facts.
 	notes := strings.Join(planfile.Texts(p.Sizing.Notes), "\n")
 	if !p.Sizing.Disturbed || !strings.Contains(notes, "left at the default") && !strings.Contains(notes, "default CPU costs") {
-		t.Errorf("%v were not measured; disturbed: %v; notes:\n%s", m.Unmeasured, p.Sizing.Disturbed, notes)
+		t.Errorf("%v were not measured; disturbed: %v; notes:\n%s", m.UnmeasuredFields, p.Sizing.Disturbed, notes)
 	}
-	missedTarget(t, "the model of %s has not measured %v", p.Store.Title(), m.Unmeasured)
+	missedTarget(t, "the model of %s has not measured %v", p.Store.Title(), m.UnmeasuredFields)
 }
 
 // checkKillTest compares the kill test of a store with its run folder.

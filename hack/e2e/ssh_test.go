@@ -123,10 +123,10 @@ func (l *sshLab) testFaults(t *testing.T) {
 	}
 	s := &r.Summary
 	checkAuditClean(t, s.Audit)
-	if len(s.Merged) != 2 || s.OfferedOpsPerSec < 250 || s.OfferedOpsPerSec > 350 || len(s.Faults) != 4 { // offered, not achieved
-		t.Fatalf("%d shards offered %.0f/s with %d faults, want 2, about 300 and 4", len(s.Merged), s.OfferedOpsPerSec, len(s.Faults))
+	if len(s.MergedShards) != 2 || s.OfferedOpsPerSec < 250 || s.OfferedOpsPerSec > 350 || len(s.Faults) != 4 { // offered, not achieved
+		t.Fatalf("%d shards offered %.0f/s with %d faults, want 2, about 300 and 4", len(s.MergedShards), s.OfferedOpsPerSec, len(s.Faults))
 	}
-	if f := s.Faults[0]; f.Node != "node3" || f.GapMS == nil || f.RedundancyRestoredSec == nil || strings.Contains(out, "dropped 0 packets") {
+	if f := s.Faults[0]; f.Node != "node3" || f.MaxResponseMS == nil || f.RedundancyRestoredSec == nil || strings.Contains(out, "dropped 0 packets") {
 		t.Errorf("kill: %+v, want node3, a failover time and restored redundancy, and a partition that dropped packets", f)
 	}
 	var hosts result.Hosts
@@ -184,12 +184,12 @@ func (l *sshLab) testKnee(t *testing.T) {
 	l.measure(t, l.args("knee", "knee", "--slo", "p50=5s", "--start", "200/s", "--max", "400/s", "--probe", "5s", "--confirm", "0s", "--hysteresis=false")...)
 	var k result.Knee
 	readDocument(t, l.path("knee/knee.json"), &k)
-	if len(k.Probes) < 2 || k.AnswerOpsPerSec == nil || *k.AnswerOpsPerSec != 400 {
+	if len(k.Probes) < 2 || k.KneeOpsPerSec == nil || *k.KneeOpsPerSec != 400 {
 		t.Fatalf("knee: %+v, want several probes and the answer 400/s", k)
 	}
 	for _, p := range k.Probes {
 		r, err := result.Open(l.path("knee/" + p.Dir))
-		if err != nil || len(r.Summary.Merged) != 2 || p.Tests[0].Samples != r.Summary.All.Count {
+		if err != nil || len(r.Summary.MergedShards) != 2 || p.Tests[0].Samples != r.Summary.All.Count {
 			t.Errorf("probe %d does not count the operations of both generators (%v): %+v", p.N, err, p)
 		}
 	}
@@ -199,7 +199,7 @@ func (l *sshLab) testKnee(t *testing.T) {
 func (l *sshLab) testOverload(t *testing.T) {
 	l.measure(t, l.args("overload", "overload", "--rate", "200/s", "--over", "200%", "--before", "5s", "--over-for", "5s", "--after", "5s", "--slo", "p99=10s")...)
 	var doc result.Overload
-	if readDocument(t, l.path("overload/overload.json"), &doc); doc.BaselineP99US == nil || doc.OverP99US == nil || doc.RecoverSec == nil {
+	if readDocument(t, l.path("overload/overload.json"), &doc); doc.BaselineP99US == nil || doc.OverloadP99US == nil || doc.RecoverSec == nil {
 		t.Errorf("overload: %+v, want the p99 before and during the overload, and a recovery", doc)
 	}
 }
@@ -231,7 +231,7 @@ func (l *sshLab) testKeep(t *testing.T) {
 	}
 	l.measure(t, l.args("run", "target", append(short, "--target", "quic://10.77.0.1:4300")...)...)
 	r, err := result.Open(l.path("target"))
-	if err != nil || len(r.Summary.Merged) != 2 || len(r.Nodes) != 3 {
+	if err != nil || len(r.Summary.MergedShards) != 2 || len(r.Nodes) != 3 {
 		t.Fatalf("the run on the kept cluster (%v) lacks 2 shards or 3 nodes", err)
 	}
 	checkAuditClean(t, r.Summary.Audit)
@@ -259,7 +259,7 @@ func (l *sshLab) disturb(t *testing.T, name string, do func(controller *os.Proce
 
 func (l *sshLab) testInterrupt(t *testing.T) {
 	out, _ := l.disturb(t, "interrupted", func(p *os.Process) { p.Signal(os.Interrupt) })
-	if r, err := result.Open(l.path("interrupted")); err != nil || !r.Summary.Interrupted || len(r.Summary.Merged) != 2 {
+	if r, err := result.Open(l.path("interrupted")); err != nil || !r.Summary.Interrupted || len(r.Summary.MergedShards) != 2 {
 		t.Errorf("want a merged run that is marked as interrupted (%v):\n%s", err, out)
 	}
 }
@@ -303,10 +303,10 @@ func TestVerifyOverSSH(t *testing.T) {
 		t.Fatalf("exit code %d", code)
 	}
 	p, err := planfile.Read(l.path("plan.json"))
-	if err != nil || p.Verification == nil || len(p.Verification.Trials) == 0 {
+	if err != nil || p.Verification == nil || len(p.Verification.FailureTests) == 0 {
 		t.Fatalf("the plan has no failure test: %v", err)
 	}
-	checkSurvival(t, p.Verification, p.Verification.Trials[len(p.Verification.Trials)-1].Run)
+	checkSurvival(t, p.Verification, p.Verification.FailureTests[len(p.Verification.FailureTests)-1].Run)
 	wantTexts(t, strings.Join(strings.Fields(text), " "), "only 3 of the", "for lack of hosts", "device bytes per record")
 }
 
@@ -327,7 +327,7 @@ func TestSizeOverSSH(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if v := p.Verification; v == nil || len(v.Trials) == 0 || v.Trials[0].Killed == 0 || !strings.Contains(v.Text, "planned servers") {
+	if v := p.Verification; v == nil || len(v.FailureTests) == 0 || v.FailureTests[0].Killed == 0 || !strings.Contains(v.Text, "planned servers") {
 		t.Errorf("the verification has no kill, or does not state its scale: %+v", v)
 	}
 	m, err := model.Load(l.path("size/" + planfile.ModelFile))

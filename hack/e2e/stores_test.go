@@ -49,7 +49,7 @@ func checkFailover(t *testing.T, dir, product string, nodes int) {
 	if got := s.Servers[0].Settings["maxmemory"]; got != "104857600" {
 		t.Errorf("maxmemory is %s, want the 100mb of --set", got)
 	}
-	if s.Faults[0].OneViewMS == nil || s.Faults[1].RedundancyRestoredSec == nil || len(s.Outages.List) == 0 {
+	if s.Faults[0].ViewAgreedMS == nil || s.Faults[1].RedundancyRestoredSec == nil || len(s.Outages.List) == 0 {
 		t.Errorf("want a failover, an outage and restored redundancy: %+v, %+v", s.Faults, s.Outages)
 	}
 	promoted := false
@@ -173,8 +173,8 @@ func newShardRig(t *testing.T) *verifyRig {
 	version, _ := runCommand(t, time.Minute, name+"-server", "--version")
 	_, version, _ = strings.Cut(version, " v=")
 	r := newVerifyRig(t)
-	r.model.Store, r.model.StoreVersion, r.model.Unmeasured = name, strings.Fields(version)[0], []string{"failover_s"}
-	r.model.EmptyBytes, r.machineType.VCPU, r.machineType.RAMBytes = 12e6, 4, 16<<30
+	r.model.Store, r.model.StoreVersion, r.model.UnmeasuredFields = name, strings.Fields(version)[0], []string{"failover_s"}
+	r.model.BaseMemoryBytes, r.machineType.VCPU, r.machineType.RAMBytes = 12e6, 4, 16<<30
 	return r
 }
 
@@ -187,11 +187,11 @@ func TestVerifyConfirmsTheMemoryOfAValkeyPlan(t *testing.T) {
 		t.Fatalf("the plan is not a memory-bound cluster: %+v, %+v", best.WhyNotFewer, best.Sharding)
 	}
 	card, check := r.verify(p, "memory", "--only", "redundancy")
-	if check.Verdict != planfile.Confirmed || card.Outcome == planfile.Confirmed || len(card.Extrapolated) == 0 ||
-		len(card.Trials) != 1 || card.Trials[0].Killed != 1 {
+	if check.Verdict != planfile.Confirmed || card.Outcome == planfile.Confirmed || len(card.UnconfirmedReasons) == 0 ||
+		len(card.FailureTests) != 1 || card.FailureTests[0].Killed != 1 {
 		t.Errorf("memory is %s and the plan is %s, want confirmed memory, a kill and an extrapolated capacity: %+v", check.Verdict, card.Outcome, card)
 	}
-	if e := card.Compared[0].Error; e == nil || *e < -0.05 || *e > 0.05 {
+	if e := card.CostComparisons[0].Error; e == nil || *e < -0.05 || *e > 0.05 {
 		t.Errorf("the predicted memory per key is off by %s, want at most 5 %%", formatOptional(e))
 	}
 
@@ -205,7 +205,7 @@ func TestVerifyConfirmsTheMemoryOfAValkeyPlan(t *testing.T) {
 func TestAccuracyVerifyRefutesAValkeyPlanWithTooFewShards(t *testing.T) {
 	needsAccuracy(t)
 	r := newShardRig(t)
-	r.machineType.NetBase, r.machineType.NetPackets = 1e12, 1e12
+	r.machineType.BaselineBandwidth, r.machineType.PacketsPerSec = 1e12, 1e12
 	r.model.ReadCPU = r.model.ReadCPU.Times(100) // 10 ns, so that one shard seems to suffice
 	p := r.plan("a.reads=30M/s")
 	if shards := p.Best().Sharding.Shards; shards != 1 {

@@ -18,7 +18,7 @@ import (
 func TestConcurrentReadsFromADeviceReturnTheirOwnRecords(t *testing.T) {
 	const records, clients, readersEach = 2400, 3, 50
 	c, err := testbed.Start(t.Context(), testbed.Config{Nodes: 1, Binary: program("node"), Dir: scratchDir(t),
-		Device: new(string), Schedulers: 4,
+		DevicePathPrefix: new(string), GOMAXPROCS: 4,
 		Flags: map[string]string{"replication-factor": "1", "device-size": "96MiB"}})
 	if err != nil {
 		t.Fatal(err)

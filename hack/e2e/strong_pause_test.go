@@ -26,7 +26,7 @@ func TestAMasterThatStoodStillForAMinuteMisleadsNobody(t *testing.T) {
 	defer wg.Wait()
 	defer cancel()
 	for i, addr := range r.Cluster.Addrs() {
-		c, err := client.Dial(ctx, client.Config{Seeds: []string{addr}, Credentials: filepath.Join(r.Cluster.Credentials(), "client"),
+		c, err := client.Dial(ctx, client.Config{Seeds: []string{addr}, Credentials: filepath.Join(r.Cluster.CredentialsDir(), "client"),
 			DialTimeout: settleLimit})
 		if err != nil {
 			t.Fatal(err)

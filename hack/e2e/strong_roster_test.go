@@ -27,7 +27,7 @@ func TestAChangeOfTheRosterUnderLoadFailsNothing(t *testing.T) {
 	testmark.Exhaustive(t)
 	r := strongRig(t, rig.Config{Nodes: 4, Rate: 1000, Deadline: generousDeadline})
 	for _, nodes := range []string{"1,2,3", "2,3,4", "4", "all"} {
-		out, code := runCommand(t, time.Minute, program("node"), "roster", "set", "--nodes", nodes, "--addr", r.Cluster.Addrs()[1], "--credentials", r.Cluster.Credentials())
+		out, code := runCommand(t, time.Minute, program("node"), "roster", "set", "--nodes", nodes, "--addr", r.Cluster.Addrs()[1], "--credentials", r.Cluster.CredentialsDir())
 		if code != 0 || !strings.Contains(out, "available since") {
 			t.Errorf("roster set --nodes %s: exit code %d:\n%s", nodes, code, out)
 		}

@@ -26,7 +26,7 @@ func strongRig(t *testing.T, cfg rig.Config) *rig.Rig {
 	flags := map[string]string{"replication-factor": "2", "consistency": "strong"}
 	maps.Copy(flags, cfg.Flags)
 	cfg.Binary, cfg.Flags, cfg.Seed = program("node"), flags, 1
-	cfg.Set = []string{"records", "5k", "value-size", "200B", "mix.get", "50", "mix.update", "50"}
+	cfg.WorkloadOverrides = []string{"records", "5k", "value-size", "200B", "mix.get", "50", "mix.update", "50"}
 	return startUnderLoad(t, cfg)
 }
 

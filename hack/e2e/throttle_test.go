@@ -21,12 +21,12 @@ func loadedNodes(t *testing.T, migrateRate string) *rig.Rig {
 		flags["migrate-rate"] = migrateRate
 	}
 	r, err := rig.Start(t.Context(), rig.Config{Binary: program("node"), Nodes: 3, Flags: flags, Rate: 1000, NoAudit: true,
-		Set: []string{"records", "200k", "value-size", "1000B"}})
+		WorkloadOverrides: []string{"records", "200k", "value-size", "1000B"}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(r.Close)
-	if err := r.Load(t.Context()); err != nil {
+	if err := r.LoadRecords(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	return r
@@ -37,8 +37,8 @@ func measureRebuild(t *testing.T, r *rig.Rig) (from, to time.Time) {
 	t.Helper()
 	kill := injectFault(t, r, testbed.Kill, "node3")
 	awaitRedundancy(t, r)
-	seen := r.Observed(kill)
-	return kill.Wall.Add(seen.OneView), kill.Wall.Add(seen.Restored)
+	seen := r.RecoveryTimes(kill)
+	return kill.WallTime.Add(seen.ViewAgreedAfter), kill.WallTime.Add(seen.RestoredAfter)
 }
 
 // medianOfTrials runs each trial as a subtest, so that its nodes are stopped before the next.
@@ -77,7 +77,7 @@ func TestAccuracyOfTheThrottleUnderLoad(t *testing.T) {
 	needsAccuracy(t)
 	ratio := medianOfTrials(t, "default", func(t *testing.T) float64 {
 		r := loadedNodes(t, "")
-		p, err := r.Probe(t.Context(), 2000, 1000)
+		p, err := r.StartProbe(t.Context(), 2000, 1000)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -88,8 +88,8 @@ func TestAccuracyOfTheThrottleUnderLoad(t *testing.T) {
 		before, _ := p.P99(began, time.Now())
 		from, to := measureRebuild(t, r)
 		during, count := p.P99(from, to)
-		if count < 1000 || p.Failed() > 0 {
-			t.Fatalf("%d operations during the rebuild, and %d failed; want at least 1,000 and none", count, p.Failed())
+		if count < 1000 || p.NumFailed() > 0 {
+			t.Fatalf("%d operations during the rebuild, and %d failed; want at least 1,000 and none", count, p.NumFailed())
 		}
 		t.Logf("rebuild in %v; p99 %v before and %v during it", to.Sub(from), before, during)
 		return float64(during) / float64(before)

@@ -75,7 +75,7 @@ func udpRelay(t *testing.T, addr string) string {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { way.Close() })
-	r, err := relay.New(freeAddr(t), addr, func(netip.Addr) relay.Ways { return relay.Ways{There: way, Back: way} })
+	r, err := relay.New(freeAddr(t), addr, func(netip.Addr) relay.Ways { return relay.Ways{Outbound: way, Return: way} })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -39,7 +39,7 @@ func followTutorial(t *testing.T, second string) {
 	// A failed step must not leave the practice server running.
 	script := scriptPrelude + "trap 'code=$?; kill $(jobs -p) 2>/dev/null; wait; exit $code' EXIT\n"
 	for _, b := range page.Blocks {
-		if b.Value("by") != "hack/e2e/tutorial_test.go" {
+		if b.TagValue("by") != "hack/e2e/tutorial_test.go" {
 			continue
 		}
 		for _, c := range b.Commands() {
@@ -66,10 +66,10 @@ func followTutorial(t *testing.T, second string) {
 		if n.Records.P50 < 200_000 || n.PeakFactor.P50 != 2 || !p.Requirements.Grows() {
 			t.Errorf("%s: the plan is not for the observed and edited requirements: %+v", store, n)
 		}
-		if p.Instead == nil || p.Instead.Type != "r6g.large" {
-			t.Errorf("%s: the plan is not compared with today's servers: %+v", store, p.Instead)
+		if p.CurrentComparison == nil || p.CurrentComparison.Type != "r6g.large" {
+			t.Errorf("%s: the plan is not compared with today's servers: %+v", store, p.CurrentComparison)
 		}
-		if v := p.Verification; v != nil && p.Best().Transferred && (v.Outcome == planfile.Confirmed || len(v.Extrapolated) == 0) {
+		if v := p.Verification; v != nil && p.Best().CPUCostsScaled && (v.Outcome == planfile.Confirmed || len(v.UnconfirmedReasons) == 0) {
 			t.Errorf("%s: want an extrapolated capacity on another machine type: %s: %s", store, v.Outcome, v.Text)
 		}
 	}

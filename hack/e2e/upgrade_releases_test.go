@@ -18,7 +18,7 @@ func releasedProgram(t *testing.T, c release.Commit, name string) string {
 	if c != release.Newest() && !*allReleases && !*remake {
 		t.Skipf("builds release %s: run make release-check, or pass -all-releases", c.Number())
 	}
-	path, err := c.Program(name)
+	path, err := c.ProgramPath(name)
 	if errors.Is(err, release.ErrNoHistory) {
 		t.Skip(err)
 	} else if err != nil {

@@ -41,7 +41,7 @@ func startUpgradeTest(t *testing.T, from release.Commit, device *string) *upgrad
 	}
 	u.Rig = startUnderLoad(t, rig.Config{Binary: u.link, Nodes: 4, Device: device, Flags: flags,
 		Rate: 500, Seed: 1, Deadline: generousDeadline,
-		Set: []string{"records", "10k", "value-size", "500B"}})
+		WorkloadOverrides: []string{"records", "10k", "value-size", "500B"}})
 	return u
 }
 
@@ -88,7 +88,7 @@ func (u *upgradeTest) awaitSafeToStop(t *testing.T, node string) {
 		if name == node {
 			pollUntil(t, u.Rig, node+" may be stopped", func() bool {
 				code := 0
-				said, code = runCommand(t, 30*time.Second, u.new, "safe-to-stop", "--addr", u.Cluster.Addrs()[i], "--credentials", u.Cluster.Credentials(), "--timeout", "10s")
+				said, code = runCommand(t, 30*time.Second, u.new, "safe-to-stop", "--addr", u.Cluster.Addrs()[i], "--credentials", u.Cluster.CredentialsDir(), "--timeout", "10s")
 				return code == 0
 			})
 		}
@@ -103,7 +103,7 @@ func (u *upgradeTest) awaitOneView(t *testing.T, members int) {
 		key := ""
 		for _, name := range u.Cluster.Names() {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-			s, err := testbed.FetchStatus(ctx, u.Cluster.HTTP(name))
+			s, err := testbed.FetchStatus(ctx, u.Cluster.HTTPAddr(name))
 			cancel()
 			if err != nil || s.State != "serving" || len(s.Members) != members || key != "" && s.ViewKey != key {
 				return false
@@ -166,7 +166,7 @@ func joinAndLeave(t *testing.T, from release.Commit) {
 	}
 	defer log.Close()
 	cmd := exec.Command(u.new, "run", "--node-id", "5", "--cluster-name", "local", "--listen", freeAddr(t), "--http", "off",
-		"--seed", strings.Join(u.Cluster.Addrs(), ","), "--data-dir", filepath.Join(u.Dir(), "node5"), "--credentials", u.Cluster.Credentials(), "--replication-factor", "2")
+		"--seed", strings.Join(u.Cluster.Addrs(), ","), "--data-dir", filepath.Join(u.Dir(), "node5"), "--credentials", u.Cluster.CredentialsDir(), "--replication-factor", "2")
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

@@ -26,7 +26,7 @@ type verifyRig struct {
 	*testing.T
 	dir         string
 	model       *model.Model
-	machineType catalog.Type
+	machineType catalog.MachineType
 	runs        int
 }
 
@@ -34,11 +34,11 @@ type verifyRig struct {
 // test sets can limit a plan.
 func newVerifyRig(t *testing.T) *verifyRig {
 	m := model.Priors()
-	for _, n := range m.Uncertain() {
-		*n.Value = model.Point(n.Value.P50)
+	for _, n := range m.UncertainInputs() {
+		*n.Value = model.Exact(n.Value.P50)
 	}
-	tiny := model.Point(1e-4)
-	m.Prior, m.Name, m.Host.Type = false, "test", "small"
+	tiny := model.Exact(1e-4)
+	m.IsDefaultEstimate, m.Name, m.Host.Type = false, "test", "small"
 	for _, cost := range append(m.CPUCosts(), &m.MigrateCPU) {
 		*cost = tiny
 	}
@@ -46,8 +46,8 @@ func newVerifyRig(t *testing.T) *verifyRig {
 	if err != nil {
 		t.Fatal(err)
 	}
-	kind := types[slices.IndexFunc(types, func(t catalog.Type) bool { return t.Name == "i4i.xlarge" })]
-	kind.Name, kind.VCPU, kind.RAMBytes, kind.NetBase = "small", 1, 64<<30, 1e11
+	kind := types[slices.IndexFunc(types, func(t catalog.MachineType) bool { return t.Name == "i4i.xlarge" })]
+	kind.Name, kind.VCPU, kind.RAMBytes, kind.BaselineBandwidth = "small", 1, 64<<30, 1e11
 	return &verifyRig{T: t, dir: scratchDir(t), model: m, machineType: kind}
 }
 
@@ -65,7 +65,7 @@ func (r *verifyRig) plan(sets ...string) *planfile.Plan {
 	if err != nil {
 		r.Fatal(err)
 	}
-	p, err := analysis.Make(r.Context(), plan.Input{Requirements: needs, Model: r.model, Types: []catalog.Type{r.machineType}})
+	p, err := analysis.MakePlan(r.Context(), plan.Input{Requirements: needs, Model: r.model, Types: []catalog.MachineType{r.machineType}})
 	if err != nil || p.Best() == nil {
 		r.Fatalf("%v: no plan: %v %+v", sets, err, p)
 	}
@@ -102,11 +102,11 @@ func (r *verifyRig) measure(p *planfile.Plan, resource, name string) float64 {
 	if resource == "rebuild" || resource == "failover" {
 		r.skipIfBusy(check.Runs[0])
 	}
-	i := slices.IndexFunc(card.Compared, func(c planfile.Compared) bool { return c.Name == name && c.Measured != nil })
+	i := slices.IndexFunc(card.CostComparisons, func(c planfile.CostComparison) bool { return c.Name == name && c.Measured != nil })
 	if i < 0 {
-		r.Fatalf("%s was not measured: %+v", name, card.Compared)
+		r.Fatalf("%s was not measured: %+v", name, card.CostComparisons)
 	}
-	return *card.Compared[i].Measured
+	return *card.CostComparisons[i].Measured
 }
 
 // bestSecond returns the lowest p99 of an operation in any second of the latency test, in us.
@@ -163,7 +163,7 @@ func (r *verifyRig) checkRefutes(p *planfile.Plan, resource string, flags ...str
 }
 
 // withInputDividedByThree divides a model input by three while f runs, which makes the model too optimistic.
-func withInputDividedByThree(input *model.Triple, f func()) {
+func withInputDividedByThree(input *model.Estimate, f func()) {
 	was := *input
 	*input = was.Times(1.0 / 3)
 	defer func() { *input = was }()
@@ -181,12 +181,12 @@ func TestAccuracyVerifyRefutesAFalseReadCost(t *testing.T) {
 	needsAccuracy(t)
 	r := newVerifyRig(t)
 	us := r.measure(r.plan(append(singleReplica, "a.reads=50M/s")...), "cpu", cpuPerOperation)
-	r.model.ReadCPU = model.Point(us)
+	r.model.ReadCPU = model.Exact(us)
 	needs := append(singleReplica, cpuLoad("reads", us))
 	r.checkPasses(r.plan(needs...), "cpu")
 	withInputDividedByThree(&r.model.ReadCPU, func() { r.checkRefutes(r.plan(needs...), "cpu") })
 	r.model.Host.Type = "another"
-	withInputDividedByThree(&r.model.Transfer, func() { r.checkRefutes(r.plan(needs...), "cpu") })
+	withInputDividedByThree(&r.model.CPUScalingError, func() { r.checkRefutes(r.plan(needs...), "cpu") })
 }
 
 func TestAccuracyVerifyRefutesFalseWriteAndReplicaCosts(t *testing.T) {
@@ -196,10 +196,10 @@ func TestAccuracyVerifyRefutesFalseWriteAndReplicaCosts(t *testing.T) {
 	alone := r.measure(r.plan(append(singleReplica, flood)...), "cpu", cpuPerOperation)
 	replicated := r.measure(r.plan(threeCopies, flood), "cpu", cpuPerOperation)
 	tiny := r.model.WriteCPU
-	r.model.WriteCPU = model.Point(alone)
+	r.model.WriteCPU = model.Exact(alone)
 	withInputDividedByThree(&r.model.WriteCPU, func() { r.checkRefutes(r.plan(append(singleReplica, cpuLoad("writes", alone))...), "cpu") })
 	// The replicas get the whole cost, so that the false model is three times too favourable in total.
-	r.model.WriteCPU, r.model.ReplicaCPU = tiny, model.Point(replicated/2)
+	r.model.WriteCPU, r.model.ReplicaCPU = tiny, model.Exact(replicated/2)
 	withInputDividedByThree(&r.model.ReplicaCPU, func() { r.checkRefutes(r.plan(threeCopies, cpuLoad("writes", replicated/3)), "cpu") })
 }
 
@@ -208,7 +208,7 @@ func TestAccuracyVerifyRefutesAFalseCostPerKiB(t *testing.T) {
 	r := newVerifyRig(t)
 	large := append(singleReplica, "a.value-size=64KiB", "a.records=100k")
 	us := r.measure(r.plan(append(large, "a.reads=500k/s")...), "cpu", cpuPerOperation)
-	r.model.PerKiBCPU = model.Point(us / 64)
+	r.model.PerKiBCPU = model.Exact(us / 64)
 	withInputDividedByThree(&r.model.PerKiBCPU, func() { r.checkRefutes(r.plan(append(large, cpuLoad("reads", us))...), "cpu") })
 }
 
@@ -216,20 +216,20 @@ func TestAccuracyVerifyRefutesFalseRequestBytes(t *testing.T) {
 	needsAccuracy(t)
 	r := newVerifyRig(t)
 	needs := append(singleReplica, "a.value-size=40B", "a.reads=20k/s")
-	r.machineType.NetBase = 300e3
-	r.model.RequestBytes = model.Point(r.measure(r.plan(needs...), "network", "network traffic per operation") - 45)
+	r.machineType.BaselineBandwidth = 300e3
+	r.model.MessageOverheadBytes = model.Exact(r.measure(r.plan(needs...), "network", "network traffic per operation") - 45)
 	r.checkPasses(r.plan(needs...), "network")
-	withInputDividedByThree(&r.model.RequestBytes, func() { r.checkRefutes(r.plan(needs...), "network") })
+	withInputDividedByThree(&r.model.MessageOverheadBytes, func() { r.checkRefutes(r.plan(needs...), "network") })
 }
 
 func TestAccuracyVerifyRefutesAFalseEmptyNodeSize(t *testing.T) {
 	needsAccuracy(t)
 	r := newVerifyRig(t)
 	needs := []string{"limits.memory-reserve=0"}
-	r.model.EmptyBytes = 1e6 * r.measure(r.plan(), "memory", "the resident size of an empty node")
+	r.model.BaseMemoryBytes = 1e6 * r.measure(r.plan(), "memory", "the resident size of an empty node")
 	r.machineType.RAMBytes = 70e6
 	r.checkPasses(r.plan(needs...), "memory")
-	r.model.EmptyBytes /= 3
+	r.model.BaseMemoryBytes /= 3
 	r.checkRefutes(r.plan(needs...), "memory")
 }
 
@@ -237,27 +237,27 @@ func TestAccuracyVerifyRefutesAFalseRebuildRate(t *testing.T) {
 	needsAccuracy(t)
 	r := newVerifyRig(t)
 	// With these costs the plan's migrate-rate is out of reach, so the test measures the capacity.
-	r.model.MigrateRecords, r.model.MigrateBytes, r.model.MigrateCPU = model.Point(1e12), model.Point(1e12), model.Point(0.01)
+	r.model.MigrateRecordsPerSec, r.model.MigrateBytesPerSec, r.model.MigrateCPU = model.Exact(1e12), model.Exact(1e12), model.Exact(0.01)
 	records := r.measure(r.plan(), "rebuild", "rebuild rate per node")
 	needs := []string{fmt.Sprintf("a.records=%.0f", 1000*records), "targets.rebuild=30s"}
-	fast, bytes := model.Point(1e12), 105*records
-	r.model.MigrateRecords, r.model.MigrateBytes = model.Point(records), fast
+	fast, bytes := model.Exact(1e12), 105*records
+	r.model.MigrateRecordsPerSec, r.model.MigrateBytesPerSec = model.Exact(records), fast
 	r.checkPasses(r.plan(needs...), "rebuild")
-	r.model.MigrateRecords = model.Point(3 * records)
+	r.model.MigrateRecordsPerSec = model.Exact(3 * records)
 	r.checkRefutes(r.plan(needs...), "rebuild")
-	r.model.MigrateRecords, r.model.MigrateBytes = fast, model.Point(3*bytes)
+	r.model.MigrateRecordsPerSec, r.model.MigrateBytesPerSec = fast, model.Exact(3*bytes)
 	r.checkRefutes(r.plan(needs...), "rebuild")
 }
 
 func TestAccuracyVerifyRefutesAFalseMigrationCost(t *testing.T) {
 	needsAccuracy(t)
 	r := newVerifyRig(t)
-	r.model.MigrateRecords = model.Point(1e7)
+	r.model.MigrateRecordsPerSec = model.Exact(1e7)
 	needs := []string{"a.records=1G", "targets.rebuild=30s"}
-	r.model.MigrateBytes = model.Point(1e12)
+	r.model.MigrateBytesPerSec = model.Exact(1e12)
 	// Single migrations differ by a factor of two, so a third of a high sample would not be three times too low.
 	measure := func() float64 { return r.measure(r.plan(needs...), "cpu", "CPU time per migrated record") }
-	r.model.MigrateCPU = model.Point(min(measure(), measure()))
+	r.model.MigrateCPU = model.Exact(min(measure(), measure()))
 	withInputDividedByThree(&r.model.MigrateCPU, func() { r.checkRefutes(r.plan(needs...), "cpu") })
 }
 
@@ -265,10 +265,10 @@ func TestAccuracyVerifyRefutesAFalseFailoverTime(t *testing.T) {
 	needsAccuracy(t)
 	r := newVerifyRig(t)
 	// Failovers take 100 to 200 ms. A third of a slow one could be within the tolerance of a fast one.
-	r.model.Failover = model.Point(min(r.measure(r.plan(), "failover", "failover time"), 100) / 1e3)
+	r.model.Failover = model.Exact(min(r.measure(r.plan(), "failover", "failover time"), 100) / 1e3)
 	withInputDividedByThree(&r.model.Failover, func() {
 		const down = "redundancy.node-downtime=1s"
-		allowed := 1.05 * *r.plan(down).Best().Unavailable
+		allowed := 1.05 * *r.plan(down).Best().DowntimeSecPerYear
 		r.checkRefutes(r.plan(down, fmt.Sprintf("targets.unavailable-per-year=%.0fus", allowed*1e6)), "failover")
 	})
 }
@@ -277,13 +277,13 @@ func TestAccuracyVerifyRefutesAFalseLatency(t *testing.T) {
 	needsAccuracy(t)
 	r := newVerifyRig(t)
 	for op, load := range map[string]string{"read": "a.reads=3k/s", "write": "a.writes=3k/s"} {
-		r.model.Read, r.model.Write = model.Dist{}, model.Dist{}
+		r.model.IdleReadLatency, r.model.IdleWriteLatency = model.Dist{}, model.Dist{}
 		us := math.Inf(1)
 		for range 2 { // one run on a slow machine would make the false model a nearly true one
 			us = min(us, r.bestSecond(r.plan(load, "targets."+op+"-p99=1us"), map[string]string{"read": "get", "write": "put"}[op]))
 		}
-		r.model.Read = model.Lognormal(us/3/model.Lognormal(1, 0.3).Quantile(0.99), 0.3)
-		r.model.Write = r.model.Read
+		r.model.IdleReadLatency = model.Lognormal(us/3/model.Lognormal(1, 0.3).Quantile(0.99), 0.3)
+		r.model.IdleWriteLatency = r.model.IdleReadLatency
 		r.checkRefutes(r.plan(load, fmt.Sprintf("targets.%s-p99=%.0fus", op, 1.1*us/3)), "latency")
 	}
 }
@@ -291,7 +291,7 @@ func TestAccuracyVerifyRefutesAFalseLatency(t *testing.T) {
 // withDevice adds a built-in device profile to the model, as fit --device does, after applying change to it.
 func (r *verifyRig) withDevice(name string, change func(*model.Device)) {
 	r.Helper()
-	m, _, err := fit.Make(fit.Config{Devices: []string{name}})
+	m, _, err := fit.FitModel(fit.Config{Devices: []string{name}})
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -301,7 +301,7 @@ func (r *verifyRig) withDevice(name string, change func(*model.Device)) {
 	r.model.Devices = map[string]model.Device{name: d}
 	r.model.FlashReadCPU = 1e-4
 	k := &r.machineType // a plan uses the lower of the catalog's limits and the profile's
-	k.ReadIOPS, k.WriteIOPS, k.ReadBytes, k.WriteBytes = d.ReadIOPS, d.WriteIOPS, d.ReadBytes, d.WriteBytes
+	k.ReadIOPS, k.WriteIOPS, k.ReadBytesPerSec, k.WriteBytesPerSec = d.ReadIOPS, d.WriteIOPS, d.ReadBytesPerSec, d.WriteBytesPerSec
 }
 
 func TestAccuracyVerifyRefutesFalseDeviceReadLimits(t *testing.T) {
@@ -310,9 +310,9 @@ func TestAccuracyVerifyRefutesFalseDeviceReadLimits(t *testing.T) {
 	small, large := []string{"a.storage=flash", "a.reads=500k/s"}, []string{"a.storage=flash", "a.value-size=64KiB", "a.reads=60k/s"}
 	r.withDevice("sata-ssd", func(*model.Device) {})
 	r.checkPasses(r.plan(append(small, "a.writes=50k/s")...), "device_io")
-	r.withDevice("sata-ssd", func(d *model.Device) { d.ReadIOPS, d.ReadBytes = 3*d.ReadIOPS, 3*d.ReadBytes })
+	r.withDevice("sata-ssd", func(d *model.Device) { d.ReadIOPS, d.ReadBytesPerSec = 3*d.ReadIOPS, 3*d.ReadBytesPerSec })
 	r.checkRefutes(r.plan(small...), "device_io")
-	r.withDevice("sata-ssd", func(d *model.Device) { d.ReadBytes *= 3 })
+	r.withDevice("sata-ssd", func(d *model.Device) { d.ReadBytesPerSec *= 3 })
 	r.checkRefutes(r.plan(large...), "device_io")
 }
 
@@ -320,7 +320,7 @@ func TestAccuracyVerifyRefutesFalseDeviceWriteLimits(t *testing.T) {
 	needsAccuracy(t)
 	r := newVerifyRig(t)
 	needs := []string{"a.storage=flash", "a.value-size=16KiB", "a.reads=0/s", "a.writes=60k/s"}
-	r.withDevice("sata-ssd", func(d *model.Device) { d.WriteBytes *= 3 })
+	r.withDevice("sata-ssd", func(d *model.Device) { d.WriteBytesPerSec *= 3 })
 	r.checkRefutes(r.plan(needs...), "device_io")
 }
 
@@ -328,12 +328,12 @@ func TestVerifyKillsAWholeRack(t *testing.T) {
 	testmark.Exhaustive(t)
 	needsLong(t)
 	r := newVerifyRig(t)
-	r.model.ReadCPU = model.Point(10)
+	r.model.ReadCPU = model.Exact(10)
 	needs := []string{"a.reads=200k/s", "redundancy.racks=3", "redundancy.fail-racks=1"}
 	for _, mode := range []string{"ap", "sc"} {
 		// The long phase leaves some undisturbed seconds on a busy machine.
 		card, _ := r.verify(r.plan(append(needs, "redundancy.mode="+mode)...), "redundancy", "--rate", "1k/s", "--phase", "12s")
-		trial := card.Trials[len(card.Trials)-1]
+		trial := card.FailureTests[len(card.FailureTests)-1]
 		if trial.Nodes != 6 || trial.Killed != 2 || trial.Racks != 1 {
 			t.Errorf("%s: %+v, want the loss of one rack with 2 of 6 nodes", mode, trial)
 		}
@@ -345,7 +345,7 @@ func TestVerifyKillsAWholeRack(t *testing.T) {
 			recovered = recovered || ok >= 100 && failed <= ok/20
 		}
 		if !recovered {
-			t.Errorf("%s: no second after the failover had at least 95 %% successful operations: %s", mode, trial.Why)
+			t.Errorf("%s: no second after the failover had at least 95 %% successful operations: %s", mode, trial.Reason)
 		}
 	}
 	// With one replica, the loss of a rack loses data, whatever the plan says and however busy the machine is.
@@ -365,12 +365,12 @@ func checkSurvival(t *testing.T, card *planfile.Verification, dir string) *resul
 	if err != nil {
 		t.Fatal(err)
 	}
-	trial, faults := card.Trials[len(card.Trials)-1], run.Summary.Faults
+	trial, faults := card.FailureTests[len(card.FailureTests)-1], run.Summary.Faults
 	if len(faults) == 0 || len(faults) != trial.Killed {
 		t.Fatalf("faults %+v, want the kills of %+v", faults, trial)
 	}
 	for _, f := range faults {
-		if f.What != "kill" || f.RedundancyRestoredSec == nil {
+		if f.Action != "kill" || f.RedundancyRestoredSec == nil {
 			t.Errorf("fault %+v, want a kill and restored redundancy", f)
 		}
 	}
@@ -378,10 +378,10 @@ func checkSurvival(t *testing.T, card *planfile.Verification, dir string) *resul
 	const failoverEndSec = 4 // verify kills at 2 s, and allows 2 s for the failover
 	ok, failed := countOperations(run, failoverEndSec, math.MaxInt)
 	if ok == 0 {
-		t.Errorf("no operation succeeded after the failover, and %d failed: %s", failed, trial.Why)
+		t.Errorf("no operation succeeded after the failover, and %d failed: %s", failed, trial.Reason)
 	}
 	c := card.Checks[slices.IndexFunc(card.Checks, func(c planfile.Check) bool { return c.Resource == "redundancy" })]
-	held := trial.Holds && (c.Verdict == planfile.Confirmed || c.Verdict == planfile.Consistent)
+	held := trial.Passed && (c.Verdict == planfile.Confirmed || c.Verdict == planfile.Consistent)
 	excused := c.Verdict == planfile.NotChecked && busyMachine.MatchString(c.Text)
 	if served := 1000*failed <= ok+failed; served && !held || !served && !excused { // verify requires 99.9 %
 		t.Errorf("%d operations succeeded and %d failed after the failover, but redundancy is %s: %s", ok, failed, c.Verdict, c.Text)

@@ -34,9 +34,9 @@ const (
 type Config struct {
 	// Parallel is the number of tests that run at once. Without network namespaces, it is 1.
 	Parallel int
-	// First names long-running tests. They start before the others, so that the run does not end with one long test
+	// StartFirst names long-running tests. They start before the others, so that the run does not end with one long test
 	// running alone.
-	First []string
+	StartFirst []string
 	// Verbose prints the output of every test, not only of those that fail.
 	Verbose bool
 }
@@ -44,9 +44,9 @@ type Config struct {
 // Totals counts the top-level tests by their result.
 type Totals struct{ Passed, Failed, Skipped int }
 
-// Child reports whether Run started this process. If so, Child has prepared the network, and the
+// InitChild reports whether Run started this process. If so, InitChild has prepared the network, and the
 // caller must run its tests with testing.M.Run.
-func Child() (bool, error) {
+func InitChild() (bool, error) {
 	mode := os.Getenv(childEnv)
 	if mode == modeOwnNetwork {
 		return true, LoopbackUp()
@@ -55,10 +55,10 @@ func Child() (bool, error) {
 }
 
 // Run runs the tests of this binary that -test.run and -test.skip select. It prints a line for
-// each test, and the totals. TestMain calls it after flag.Parse, unless Child returns true.
+// each test, and the totals. TestMain calls it after flag.Parse, unless InitChild returns true.
 func Run(out io.Writer, cfg Config) (Totals, error) {
 	top, subtests, _ := strings.Cut(flag.Lookup("test.run").Value.String(), "/")
-	names, err := listTests(top, cfg.First)
+	names, err := listTests(top, cfg.StartFirst)
 	if err != nil {
 		return Totals{}, err
 	}
@@ -118,7 +118,7 @@ func childCommand(mode string, flags ...string) *exec.Cmd {
 	cmd.WaitDelay = 5 * time.Second // a process that the test left behind may hold the output open
 	cmd.SysProcAttr = &syscall.SysProcAttr{}
 	if mode == modeOwnNetwork {
-		cmd.SysProcAttr = NewNetwork()
+		cmd.SysProcAttr = NewNetworkAttr()
 	}
 	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
 	return cmd

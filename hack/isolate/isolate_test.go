@@ -18,9 +18,9 @@ var sampleDir = flag.String("sample", "", "run the sample tests with Run; they s
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	child, err := Child()
+	child, err := InitChild()
 	if err == nil && !child && *sampleDir != "" {
-		_, err = Run(os.Stdout, Config{Parallel: 2, First: []string{"TestSampleListensSecond"}})
+		_, err = Run(os.Stdout, Config{Parallel: 2, StartFirst: []string{"TestSampleListensSecond"}})
 	} else if err == nil {
 		m.Run()
 	}

@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// NewNetwork returns attributes that start a process in a new network namespace, in which it may
+// NewNetworkAttr returns attributes that start a process in a new network namespace, in which it may
 // configure devices. The process keeps its user ID, and must call LoopbackUp.
-func NewNetwork() *syscall.SysProcAttr {
+func NewNetworkAttr() *syscall.SysProcAttr {
 	attr := &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 	if uid, gid := os.Getuid(), os.Getgid(); uid != 0 {
 		attr.Cloneflags |= syscall.CLONE_NEWUSER

@@ -35,10 +35,10 @@ type Page struct {
 
 // Block is a fenced block.
 type Block struct {
-	Line  int // line number of the first line of Text, starting at 1
-	Lang  string
-	Marks []string // words after the language on the opening fence
-	Text  string
+	Line int // line number of the first line of Text, starting at 1
+	Lang string
+	Tags []string // words after the language on the opening fence
+	Text string
 }
 
 // Command is one command line of a page, continuation lines joined.
@@ -81,7 +81,7 @@ func Parse(path, text string) Page {
 		case fence && open == nil:
 			open, body = &Block{Line: i + 2}, nil
 			if words := strings.Fields(info); len(words) > 0 {
-				open.Lang, open.Marks = words[0], words[1:]
+				open.Lang, open.Tags = words[0], words[1:]
 			}
 		case fence:
 			open.Text = strings.Join(body, "\n")
@@ -94,15 +94,15 @@ func Parse(path, text string) Page {
 	return p
 }
 
-// Shell reports whether the block holds shell commands.
-func (b *Block) Shell() bool { return b.Lang == "sh" || b.Lang == "console" }
+// IsShell reports whether the block holds shell commands.
+func (b *Block) IsShell() bool { return b.Lang == "sh" || b.Lang == "console" }
 
-// Has reports whether the block has the given mark.
-func (b *Block) Has(mark string) bool { return slices.Contains(b.Marks, mark) }
+// HasTag reports whether the block has the given mark.
+func (b *Block) HasTag(mark string) bool { return slices.Contains(b.Tags, mark) }
 
-// Value returns the value of the block's key=value mark, or "" if there is none.
-func (b *Block) Value(key string) string {
-	for _, m := range b.Marks {
+// TagValue returns the value of the block's key=value mark, or "" if there is none.
+func (b *Block) TagValue(key string) string {
+	for _, m := range b.Tags {
 		if v, ok := strings.CutPrefix(m, key+"="); ok {
 			return v
 		}
@@ -112,7 +112,7 @@ func (b *Block) Value(key string) string {
 
 // Commands lists the command lines of a block of shell commands.
 func (b *Block) Commands() []Command {
-	if !b.Shell() {
+	if !b.IsShell() {
 		return nil
 	}
 	var list []Command
@@ -141,8 +141,8 @@ func (b *Block) Commands() []Command {
 
 var codeSpanPattern = regexp.MustCompile("`([^`\n]+)`")
 
-// Spans returns the inline code spans outside the fenced blocks.
-func (p *Page) Spans() []Command {
+// CodeSpans returns the inline code spans outside the fenced blocks.
+func (p *Page) CodeSpans() []Command {
 	var list []Command
 	p.eachProseLine(func(line int, text string) {
 		for _, m := range codeSpanPattern.FindAllStringSubmatch(text, -1) {

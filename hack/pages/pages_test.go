@@ -14,7 +14,7 @@ const sample = "# A page, *with* `code`\n" +
 
 func TestPagesAreTakenApart(t *testing.T) {
 	p := Parse("README.md", sample)
-	if len(p.Blocks) != 3 || !p.Blocks[0].Has("run") || p.Blocks[1].Value("file") != "node.yaml" || p.Blocks[2].Value("by") != "hack/x.sh" {
+	if len(p.Blocks) != 3 || !p.Blocks[0].HasTag("run") || p.Blocks[1].TagValue("file") != "node.yaml" || p.Blocks[2].TagValue("by") != "hack/x.sh" {
 		t.Fatalf("blocks and marks: %+v", p.Blocks)
 	}
 	f := func(what string, got, want any) {
@@ -27,7 +27,7 @@ func TestPagesAreTakenApart(t *testing.T) {
 	f("no shell", p.Blocks[1].Commands(), []Command(nil))
 	f("sh", p.Blocks[2].Commands(), []Command{{14, "for i in 1 2; do headroom-node check --node-id $i; done"}})
 	f("links", p.Links(), []Command{{2, "other/README.md#a-part"}})
-	f("spans", p.Spans(), []Command{{1, "code"}, {2, "headroom-node status"}, {2, "[not](a link)"}})
+	f("spans", p.CodeSpans(), []Command{{1, "code"}, {2, "headroom-node status"}, {2, "[not](a link)"}})
 	f("anchors", p.Anchors(), []string{"a-page-with-code"})
 }
 

@@ -15,13 +15,13 @@ import (
 	"strings"
 )
 
-// Env is the environment variable that names a directory with programs that are already built.
-const Env = "HEADROOM_BIN"
+// BinDirEnv is the environment variable that names a directory with programs that are already built.
+const BinDirEnv = "HEADROOM_BIN"
 
 // Dir returns a directory with headroom-node, headroom-loadgen, headroom-planner and
 // headroom-reports of the tree at root. The caller calls remove when it has finished with them.
 func Dir(root string) (dir string, remove func(), err error) {
-	if dir := os.Getenv(Env); dir != "" {
+	if dir := os.Getenv(BinDirEnv); dir != "" {
 		dir, err := filepath.Abs(dir)
 		return dir, func() {}, err
 	}
@@ -40,10 +40,10 @@ func Dir(root string) (dir string, remove func(), err error) {
 	return dir, remove, nil
 }
 
-// Depend makes the cached result of the calling test depend on every source file. The go command
+// DependOnSources makes the cached result of the calling test depend on every source file. The go command
 // tracks the files that a test examines, but not the inputs of a program that it runs. Tracking
 // begins in testing.M.Run, so a call from TestMain has no effect.
-func Depend(root string) error {
+func DependOnSources(root string) error {
 	return filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err

@@ -3,7 +3,7 @@
 //
 // Invariant: an entry of the cache appears by a rename, so it is complete or absent.
 //
-// Start reading at Program.
+// Start reading at ProgramPath.
 package release
 
 import (
@@ -44,8 +44,8 @@ func (c Commit) String() string { return string(c[:7]) }
 // ErrNoHistory is wrapped by the error for a release that the clone does not contain.
 var ErrNoHistory = errors.New("this clone lacks the commit; run git fetch --unshallow")
 
-// Source returns a directory with the files of the release. Callers must not change it.
-func (c Commit) Source() (string, error) {
+// SourceDir returns a directory with the files of the release. Callers must not change it.
+func (c Commit) SourceDir() (string, error) {
 	return c.cachePath("source", func(dir string) error {
 		if _, err := runCommand("", "git", "cat-file", "-e", string(c)+"^{commit}"); err != nil {
 			return fmt.Errorf("release %v: %w (%w)", c, ErrNoHistory, err)
@@ -67,9 +67,9 @@ func (c Commit) Source() (string, error) {
 	})
 }
 
-// Program returns the path of one program of the release: node, loadgen, planner or reports.
-func (c Commit) Program(name string) (string, error) {
-	source, err := c.Source()
+// ProgramPath returns the path of one program of the release: node, loadgen, planner or reports.
+func (c Commit) ProgramPath(name string) (string, error) {
+	source, err := c.SourceDir()
 	if err != nil {
 		return "", err
 	}

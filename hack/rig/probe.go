@@ -28,8 +28,8 @@ type Probe struct {
 	done          chan struct{}
 }
 
-// Probe starts a probe over the loaded records. It writes values of size bytes.
-func (r *Rig) Probe(ctx context.Context, perSecond, size int) (*Probe, error) {
+// StartProbe starts a probe over the loaded records. It writes values of size bytes.
+func (r *Rig) StartProbe(ctx context.Context, perSecond, size int) (*Probe, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	p := &Probe{startedAt: time.Now(), interval: time.Second / time.Duration(perSecond), cancel: cancel, done: make(chan struct{})}
 	p.responseNanos = make([]atomic.Int64, int(maxProbeDuration/p.interval))
@@ -57,7 +57,7 @@ func (p *Probe) sendOperations(ctx context.Context, lane target.Lane, records ui
 		} else if ctx.Err() != nil {
 			return
 		}
-		op := target.Op{Kind: target.Read, Key: rng.Uint64N(records), Token: uint64(n), Budget: probeDeadline}
+		op := target.Op{Kind: target.Read, Key: rng.Uint64N(records), Token: uint64(n), Timeout: probeDeadline}
 		if n%2 == 1 {
 			op.Kind, op.Value = target.Write, value
 		}
@@ -85,8 +85,8 @@ func (p *Probe) Stop() {
 	<-p.done
 }
 
-// Failed returns the number of operations that failed or are in doubt.
-func (p *Probe) Failed() int64 { return p.numFailed.Load() }
+// NumFailed returns the number of operations that failed or are in doubt.
+func (p *Probe) NumFailed() int64 { return p.numFailed.Load() }
 
 // P99 returns the 99th percentile response time of the completed operations that were scheduled between from
 // and to, and the number of those operations.

@@ -2,7 +2,7 @@
 // runs in the background until it is stopped, and the caller injects faults directly instead of by a schedule. It
 // writes no run folder and evaluates nothing.
 //
-// Close stops everything that a rig started. It also removes the nodes' logs and data, unless Keep was
+// Close stops everything that a rig started. It also removes the nodes' logs and data, unless KeepDir was
 // called.
 //
 // Start reading at Rig.
@@ -29,8 +29,8 @@ import (
 const (
 	// warmup is the duration of the unmeasured phase at the start of a load.
 	warmup = time.Second
-	// DefaultLongest is the default maximum duration of a load that the caller does not stop.
-	DefaultLongest = 20 * time.Minute
+	// DefaultMaxDuration is the default maximum duration of a load that the caller does not stop.
+	DefaultMaxDuration = 20 * time.Minute
 )
 
 // Config describes the nodes and their load. Zero values mean defaults.
@@ -40,7 +40,7 @@ type Config struct {
 	Flags           map[string]string // flags of every node
 	Device          *string           // prefix of each node's device files; nil keeps the records in memory
 	Devices         int               // device files per node, default 1
-	DeviceOverrides map[string]string // overrides Device for individual files; see testbed.Config.DeviceAt
+	DeviceOverrides map[string]string // overrides Device for individual files; see testbed.Config.DevicePrefixByFile
 
 	// These fields are passed on to testbed.Config.
 	Schedulers int
@@ -50,13 +50,13 @@ type Config struct {
 	// NodesOnly starts the nodes without a client or a watcher. The fields below then have no effect.
 	NodesOnly bool
 
-	Set      []string   // alternating keys and values that override the workload ycsb-a: "records", "20k"
-	Rate     units.Rate // rate of an open loop
-	Closed   int        // requests in flight in a closed loop
-	NoAudit  bool
-	Seed     uint64
-	Longest  time.Duration // maximum duration of one load, default DefaultLongest
-	Deadline time.Duration // deadline of each operation, default drive.DefaultDeadline
+	WorkloadOverrides  []string   // alternating keys and values that override the workload ycsb-a: "records", "20k"
+	Rate               units.Rate // rate of an open loop
+	ClosedLoopInFlight int        // requests in flight in a closed loop
+	NoAudit            bool
+	Seed               uint64
+	MaxDuration        time.Duration // maximum duration of one load, default DefaultMaxDuration
+	Deadline           time.Duration // deadline of each operation, default drive.DefaultDeadline
 }
 
 // Rig is a cluster under load. Its methods are not safe for concurrent use.
@@ -76,7 +76,7 @@ type Rig struct {
 type Fault struct {
 	Action     testbed.Action
 	Node       string
-	Wall       time.Time
+	WallTime   time.Time
 	injectedAt time.Duration // injection time on the driver's clock
 }
 
@@ -89,8 +89,8 @@ type runningLoad struct {
 
 // Start starts the nodes and connects to them. It returns when all nodes are in the same view.
 func Start(ctx context.Context, cfg Config) (*Rig, error) {
-	if cfg.Longest == 0 {
-		cfg.Longest = DefaultLongest
+	if cfg.MaxDuration == 0 {
+		cfg.MaxDuration = DefaultMaxDuration
 	}
 	dir, err := os.MkdirTemp("", "headroom-rig-")
 	if err != nil {
@@ -106,19 +106,19 @@ func Start(ctx context.Context, cfg Config) (*Rig, error) {
 
 func (r *Rig) start(ctx context.Context) error {
 	cfg := &r.cfg
-	w, err := loadWorkload(cfg.Set)
+	w, err := loadWorkload(cfg.WorkloadOverrides)
 	if err != nil {
 		return err
 	}
 	spec := experiment.NewSpec(w)
 	spec.Nodes, spec.Binary, spec.NodeFlags, spec.Storage.Prefix = cfg.Nodes, cfg.Binary, cfg.Flags, cfg.Device
-	spec.Closed, spec.Audit, spec.Seed, spec.Deadline = cfg.Closed, !cfg.NoAudit, cfg.Seed, cfg.Deadline
+	spec.Closed, spec.Audit, spec.Seed, spec.Deadline = cfg.ClosedLoopInFlight, !cfg.NoAudit, cfg.Seed, cfg.Deadline
 	if cfg.Rate > 0 {
-		spec.Profile = pace.Steady(cfg.Rate)
+		spec.Profile = pace.ConstantProfile(cfg.Rate)
 	}
 	spec.Configure = func(c *testbed.Config) {
-		c.Dir, c.Devices, c.DeviceAt = r.dir, cfg.Devices, cfg.DeviceOverrides
-		c.Schedulers, c.CPUs, c.Advertise = cfg.Schedulers, cfg.CPUs, cfg.Advertise
+		c.Dir, c.DevicesPerNode, c.DevicePrefixByFile = r.dir, cfg.Devices, cfg.DeviceOverrides
+		c.GOMAXPROCS, c.CPUs, c.Advertise = cfg.Schedulers, cfg.CPUs, cfg.Advertise
 	}
 	r.Session = experiment.NewSession(spec, r.Samples)
 	if err := r.StartNodes(ctx); err != nil {
@@ -133,10 +133,10 @@ func (r *Rig) start(ctx context.Context) error {
 	// The driver records the longest response times only around planned faults. Planning one fault per second covers
 	// the whole run, and costs 12 bytes per millisecond per worker.
 	var planned []time.Duration
-	for t := time.Duration(0); t < cfg.Longest; t += time.Second {
+	for t := time.Duration(0); t < cfg.MaxDuration; t += time.Second {
 		planned = append(planned, t)
 	}
-	r.Driver.SetPhases(warmup, cfg.Longest, planned)
+	r.Driver.SetPhases(warmup, cfg.MaxDuration, planned)
 	return nil
 }
 
@@ -156,10 +156,10 @@ func loadWorkload(set []string) (*workloads.Workload, error) {
 // Dir returns the directory that holds the nodes' logs and data.
 func (r *Rig) Dir() string { return r.dir }
 
-// Keep prevents Close from removing Dir, so that a failure can be investigated.
-func (r *Rig) Keep() { r.keepDir = true }
+// KeepDir prevents Close from removing Dir, so that a failure can be investigated.
+func (r *Rig) KeepDir() { r.keepDir = true }
 
-// Close stops the load and the nodes, and removes Dir unless Keep was called.
+// Close stops the load and the nodes, and removes Dir unless KeepDir was called.
 func (r *Rig) Close() {
 	if r.load != nil {
 		r.load.cancel()
@@ -173,11 +173,11 @@ func (r *Rig) Close() {
 	}
 }
 
-// Load writes all records once.
-func (r *Rig) Load(ctx context.Context) error { return r.Driver.Load(ctx, nil) }
+// LoadRecords writes all records once.
+func (r *Rig) LoadRecords(ctx context.Context) error { return r.Driver.Load(ctx, nil) }
 
-// Go starts the load in the background and returns when the measured phase has begun. Stop ends the load.
-func (r *Rig) Go(ctx context.Context) error {
+// StartLoad starts the load in the background and returns when the measured phase has begun. Stop ends the load.
+func (r *Rig) StartLoad(ctx context.Context) error {
 	if r.load != nil {
 		return errors.New("the load runs already")
 	}
@@ -202,8 +202,8 @@ func (r *Rig) Go(ctx context.Context) error {
 	return nil
 }
 
-// Stop ends the load and returns its measurements.
-func (r *Rig) Stop() (*drive.Report, error) {
+// StopLoad ends the load and returns its measurements.
+func (r *Rig) StopLoad() (*drive.Report, error) {
 	if r.load == nil {
 		return nil, errors.New("no load runs")
 	}
@@ -214,8 +214,8 @@ func (r *Rig) Stop() (*drive.Report, error) {
 	return l.report, l.err
 }
 
-// Do injects a fault immediately. The node is a name such as "node1", or "all" or "random".
-func (r *Rig) Do(ctx context.Context, a testbed.Action, node string) (Fault, error) {
+// InjectFault injects a fault immediately. The node is a name such as "node1", or "all" or "random".
+func (r *Rig) InjectFault(ctx context.Context, a testbed.Action, node string) (Fault, error) {
 	var at time.Duration
 	if r.Driver != nil {
 		at = r.Driver.Clock().Now()
@@ -225,25 +225,25 @@ func (r *Rig) Do(ctx context.Context, a testbed.Action, node string) (Fault, err
 	if err != nil {
 		return Fault{}, err
 	}
-	r.Watcher.Faulted(a, names, wall)
-	f := Fault{Action: a, Node: names[0], Wall: wall, injectedAt: at}
+	r.Watcher.RecordFault(a, names, wall)
+	f := Fault{Action: a, Node: names[0], WallTime: wall, injectedAt: at}
 	r.faults = append(r.faults, f)
 	return f, nil
 }
 
-// Gap returns the longest wait and the failures of the operations around f.
-func (r *Rig) Gap(report *drive.Report, f Fault) drive.Gap {
-	return report.GapAround(f.injectedAt - report.MeasuredFrom)
+// ServiceGap returns the longest wait and the failures of the operations around f.
+func (r *Rig) ServiceGap(report *drive.Report, f Fault) drive.FaultImpact {
+	return report.FaultImpactAt(f.injectedAt - report.MeasuredFrom)
 }
 
-// Observed returns the recovery times after f, or zero if the watcher has no record of f.
-func (r *Rig) Observed(f Fault) testbed.Observed {
+// RecoveryTimes returns the recovery times after f, or zero if the watcher has no record of f.
+func (r *Rig) RecoveryTimes(f Fault) testbed.FaultRecovery {
 	for _, o := range r.Watcher.Faults() {
-		if o.At.Equal(f.Wall) && o.Action == f.Action && slices.Contains(o.Nodes, f.Node) {
+		if o.At.Equal(f.WallTime) && o.Action == f.Action && slices.Contains(o.Nodes, f.Node) {
 			return o
 		}
 	}
-	return testbed.Observed{}
+	return testbed.FaultRecovery{}
 }
 
 // ErrNoRedundancy is returned by AwaitRedundancy when it times out.
@@ -252,7 +252,7 @@ var ErrNoRedundancy = errors.New("redundancy was not restored")
 // AwaitRedundancy waits up to limit until full redundancy is restored after every fault injected so far.
 func (r *Rig) AwaitRedundancy(ctx context.Context, limit time.Duration) error {
 	began := time.Now()
-	for r.Watcher.Open() > 0 {
+	for r.Watcher.NumRecovering() > 0 {
 		if time.Since(began) > limit {
 			return fmt.Errorf("%w within %v", ErrNoRedundancy, limit)
 		}

@@ -16,8 +16,8 @@ type LatestSamples struct {
 
 func newLatestSamples() *LatestSamples { return &LatestSamples{nodes: map[string]testbed.Sample{}} }
 
-// Sample implements testbed.Observer.
-func (l *LatestSamples) Sample(s testbed.Sample) {
+// OnSample implements testbed.Observer.
+func (l *LatestSamples) OnSample(s testbed.Sample) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.nodes[s.Node] = s

@@ -22,9 +22,9 @@ func Exhaustive(t testing.TB) {
 	}
 }
 
-// NoRace skips the test under the race detector. Use it for a test that the detector makes slow, and whose goroutines
+// SkipUnderRace skips the test under the race detector. Use it for a test that the detector makes slow, and whose goroutines
 // other tests also exercise.
-func NoRace(t testing.TB) {
+func SkipUnderRace(t testing.TB) {
 	t.Helper()
 	if raceDetector {
 		t.Skip("runs only without the race detector")

@@ -11,8 +11,8 @@ import (
 	"strconv"
 )
 
-// Hidden is the placeholder that replaces a password.
-const Hidden = "***"
+// MaskedPlaceholder is the placeholder that replaces a password.
+const MaskedPlaceholder = "***"
 
 // Secret is a string that is masked when it is printed or marshalled. The zero value is empty.
 type Secret struct {
@@ -43,7 +43,7 @@ func (s Secret) String() string {
 	if s.text == nil {
 		return ""
 	}
-	return Hidden
+	return MaskedPlaceholder
 }
 
 // Format implements fmt.Formatter for every verb.
@@ -81,36 +81,36 @@ func (a Address) Format(f fmt.State, verb rune) {
 // MarshalText implements encoding.TextMarshaler.
 func (a Address) MarshalText() ([]byte, error) { return []byte(a.masked), nil }
 
-// Words is a command line that is stored in a JSON document. Its secrets are masked both when it is
+// MaskedArgs is a command line that is stored in a JSON document. Its secrets are masked both when it is
 // marshalled and when it is unmarshalled.
-type Words []string
+type MaskedArgs []string
 
 // MarshalJSON implements json.Marshaler.
-func (w Words) MarshalJSON() ([]byte, error) {
+func (w MaskedArgs) MarshalJSON() ([]byte, error) {
 	if w == nil {
 		return []byte("null"), nil
 	}
-	return json.Marshal(MaskAll(w))
+	return json.Marshal(MaskArgs(w))
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
-func (w *Words) UnmarshalJSON(text []byte) error {
+func (w *MaskedArgs) UnmarshalJSON(text []byte) error {
 	var words []string
 	if err := json.Unmarshal(text, &words); err != nil || words == nil {
 		return err
 	}
-	*w = MaskAll(words)
+	*w = MaskArgs(words)
 	return nil
 }
 
-// Text is a target's address that is stored in a document. Like Words, it is masked in both directions.
-type Text string
+// MaskedAddress is a target's address that is stored in a document. Like MaskedArgs, it is masked in both directions.
+type MaskedAddress string
 
 // MarshalText implements encoding.TextMarshaler.
-func (t Text) MarshalText() ([]byte, error) { return []byte(New(string(t)).masked), nil }
+func (t MaskedAddress) MarshalText() ([]byte, error) { return []byte(New(string(t)).masked), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
-func (t *Text) UnmarshalText(text []byte) error {
-	*t = Text(New(string(text)).masked)
+func (t *MaskedAddress) UnmarshalText(text []byte) error {
+	*t = MaskedAddress(New(string(text)).masked)
 	return nil
 }

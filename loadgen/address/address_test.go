@@ -47,7 +47,7 @@ func TestAPasswordIsPrintedByNothing(t *testing.T) {
 func TestMaskKeepsWhatIsNoPassword(t *testing.T) {
 	f := func(word, want string) {
 		t.Helper()
-		if got := MaskAll([]string{word})[0]; got != want {
+		if got := MaskArgs([]string{word})[0]; got != want {
 			t.Errorf("MaskAll(%q) = %q, want %q", word, got, want)
 		}
 	}
@@ -79,11 +79,11 @@ func TestAnErrorDoesNotRepeatTheCommandLinesPassword(t *testing.T) {
 	args := []string{"headroom-loadgen", "run", `redis://u:pa"ss@h`, "--rate=redis://u:word@h"}
 	for _, text := range []string{`no workload redis://u:pa"ss@h`, fmt.Sprintf("no workload %q", args[2]), "--rate: redis://u:word@h is no rate",
 		`invalid argument "redis://u:word@h"`} {
-		if got := Hide(text, args); strings.Contains(got, "ss@") || strings.Contains(got, "word@") || !strings.Contains(got, "u:***@h") {
+		if got := MaskSecrets(text, args); strings.Contains(got, "ss@") || strings.Contains(got, "word@") || !strings.Contains(got, "u:***@h") {
 			t.Errorf("Hide(%s) = %s", text, got)
 		}
 	}
-	if got := Hide("a plain error", args); got != "a plain error" {
+	if got := MaskSecrets("a plain error", args); got != "a plain error" {
 		t.Errorf("Hide changed a plain error to %q", got)
 	}
 }
@@ -99,7 +99,7 @@ func TestNoSpellingShowsARandomPassword(t *testing.T) {
 		for _, form := range []string{"redis://u:%s@h:1/2", "REDISS://:%s@[::1]:1", "u:%s@h", "http://u:%s@h/prom?x=1", "redis://h:1?a=b&password=%s", "h:1,password=%s"} {
 			text := fmt.Sprintf(form, secret)
 			line := []string{"run", "--target", text, "--target=" + text}
-			for _, got := range []string{New(text).String(), fmt.Sprint(MaskAll(line)), Hide(fmt.Sprintf("%s, %q", text, text), line)} {
+			for _, got := range []string{New(text).String(), fmt.Sprint(MaskArgs(line)), MaskSecrets(fmt.Sprintf("%s, %q", text, text), line)} {
 				// "&KEY=" starts the next setting.
 				if strings.Contains(got, marker) && !(strings.Contains(form, "password=") && strings.Contains(secret, "&"+marker+"=")) {
 					t.Fatalf("%s is shown as %s", text, got)

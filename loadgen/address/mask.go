@@ -103,14 +103,14 @@ func wordSecrets(previous, word string) (spans []secretSpan) {
 func maskSpans(text string, spans []secretSpan) string {
 	for _, s := range slices.Backward(spans) {
 		if s.from < s.to {
-			text = text[:s.from] + Hidden + text[s.to:]
+			text = text[:s.from] + MaskedPlaceholder + text[s.to:]
 		}
 	}
 	return text
 }
 
-// MaskAll returns the words of a command line with their secrets replaced by Hidden.
-func MaskAll(words []string) []string {
+// MaskArgs returns the words of a command line with their secrets replaced by MaskedPlaceholder.
+func MaskArgs(words []string) []string {
 	out, previous := make([]string, len(words)), ""
 	for i, w := range words {
 		out[i], previous = maskSpans(w, wordSecrets(previous, w)), w
@@ -118,17 +118,17 @@ func MaskAll(words []string) []string {
 	return out
 }
 
-// Hide masks every secret of the command line words that appears in text, such as an error message. The text may have
-// quoted, shortened or otherwise changed a word, so Hide does not search for whole words. It searches for each secret
+// MaskSecrets masks every secret of the command line words that appears in text, such as an error message. The text may have
+// quoted, shortened or otherwise changed a word, so MaskSecrets does not search for whole words. It searches for each secret
 // together with one adjacent character of its word.
-func Hide(text string, words []string) string {
+func MaskSecrets(text string, words []string) string {
 	previous := ""
 	for _, w := range words {
 		for _, s := range wordSecrets(previous, w) {
 			if s.from == s.to {
 				continue
 			}
-			secret, masked := w[s.from:s.to], Hidden
+			secret, masked := w[s.from:s.to], MaskedPlaceholder
 			if s.to < len(w) {
 				secret, masked = secret+w[s.to:s.to+1], masked+w[s.to:s.to+1]
 			} else if s.from > 0 {

@@ -32,7 +32,7 @@ const msec = time.Millisecond
 func newLedger(t *testing.T, cfg Config) *collector {
 	t.Helper()
 	cfg.Workload, cfg.Target, cfg.Lanes, cfg.Deadline = mixOf(t, "get:50,put:50"), target.Null{}, 2, time.Second
-	cfg.Warmup, cfg.Duration, cfg.Faults = 2*time.Second, 2500*msec, []time.Duration{time.Second}
+	cfg.Warmup, cfg.Duration, cfg.FaultTimes = 2*time.Second, 2500*msec, []time.Duration{time.Second}
 	d, err := New(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -117,17 +117,18 @@ func TestResponseTimeCountsFromTheScheduledStart(t *testing.T) {
 		{TSec: 1, Op: "put", Offered: 6, OK: 3, Failed: 1, InDoubt: 2, ResponseP50US: 300e3, ResponseP90US: inf, ResponseP99US: inf,
 			ResponseMaxUS: inf, ServiceP99US: inf, LatenessP99US: 1e3}})
 	checkLatencies(t, "an empty row", r.Series[1].ResponseP50US, math.NaN())
-	checkLatencies(t, "seconds", r.Seconds, []runstats.Second{{Rate: 99, P99US: 80e3}, {Rate: 3, P99US: inf}})
+	checkLatencies(t, "seconds", r.Seconds, []runstats.SecondStats{{Rate: 99, P99US: 80e3}, {Rate: 3, P99US: inf}})
 	all := r.All
-	expect.Deep(t, "counts", []int64{all.Count, all.OK, all.Failed, all.InDoubt, all.NotFound}, []int64{106, 102, 2, 2, 40})
+	expect.DeepEqual(t, "counts", []int64{all.Count, all.OK, all.Failed, all.InDoubt, all.NotFound}, []int64{106, 102, 2, 2, 40})
 	// Operations that were held back or never sent have no scheduling lag.
-	expect.Deep(t, "samples", []int64{all.Response.Samples, all.Service.Samples, all.Lateness.Samples}, []int64{106, 106, 104})
+	expect.DeepEqual(t, "samples", []int64{all.Response.Samples, all.Service.Samples, all.SchedulingLag.Samples}, []int64{106, 106, 104})
 	checkLatencies(t, "ranks 53, 96, 53 and 52, and the highest lag of each lane",
-		[]*float64{all.Response.P50, all.Response.P90, all.Service.P50, all.Lateness.P50, r.LaneLateness[0].Max, r.LaneLateness[1].Max},
+		[]*float64{all.Response.P50, all.Response.P90, all.Service.P50, all.SchedulingLag.P50,
+			r.LaneSchedulingLag[0].Max, r.LaneSchedulingLag[1].Max},
 		[]*float64{new(20e3), new(40e3), new(18e3), new(1e3), new(3e3), new(4e3)})
-	expect.Deep(t, "time at the target", r.Busy, (50*9+30+7+40*18+8*36+3*299+2*4)*msec)
-	expect.Deep(t, "SLO", r.SLO, []SLOCount{{Samples: 106, Beyond: 10 + 6, ByService: 9 + 6}, {Samples: 100, Beyond: 50, ByService: 10}})
-	expect.Deep(t, "timeline", r.Timeline, []result.TimelineRow{
+	expect.DeepEqual(t, "time at the target", r.TotalServiceTime, (50*9+30+7+40*18+8*36+3*299+2*4)*msec)
+	expect.DeepEqual(t, "SLO", r.SLO, []SLOCount{{Samples: 106, Beyond: 10 + 6, ByService: 9 + 6}, {Samples: 100, Beyond: 50, ByService: 10}})
+	expect.DeepEqual(t, "timeline", r.Timeline, []result.TimelineRow{
 		{Operations: 100, Failed: 1, First: 103 * msec, LastFailed: 103 * msec, Ended: 110 * msec,
 			Slowest: result.Span{At: 104 * msec, Length: 36 * msec}},
 		{TSec: 1, Operations: 6, Failed: 1, InDoubt: 2, Stalled: 3, First: 1200 * msec, LastFailed: 1201 * msec, LastStalled: 1500 * msec,
@@ -137,39 +138,39 @@ func TestResponseTimeCountsFromTheScheduledStart(t *testing.T) {
 func TestRatesAreCountsOverTheMeasuredPhase(t *testing.T) {
 	c := twoSeconds(t)
 	c.report.CPU = 500 * msec
-	c.report.LaneLateness = []result.Percentiles{{P99: new(20.0)}, {P99: new(70.0)}, {}, {P99: new(30.0)}}
-	s := result.Summary{Generator: result.Generator{CouldOpsPerSec: 212}}
+	c.report.LaneSchedulingLag = []result.Percentiles{{P99: new(20.0)}, {P99: new(70.0)}, {}, {P99: new(30.0)}}
+	s := result.Summary{Generator: result.Generator{MaxSendOpsPerSec: 212}}
 	c.driver.Summarize(c.report, &s)
-	expect.Deep(t, "rates", []float64{s.DurationSec, s.OfferedOpsPerSec, s.AchievedOpsPerSec, s.GoodputOpsPerSec},
+	expect.DeepEqual(t, "rates", []float64{s.DurationSec, s.OfferedOpsPerSec, s.AchievedOpsPerSec, s.GoodputOpsPerSec},
 		[]float64{2.5, 106 / 2.5, 102 / 2.5, 90 / 2.5})
-	expect.Deep(t, "outcomes", []any{s.Loop, s.SLO[0].Outcome, s.SLO[1].Outcome}, []any{"open", result.Holds, result.Fails})
+	expect.DeepEqual(t, "outcomes", []any{s.Loop, s.SLO[0].Outcome, s.SLO[1].Outcome}, []any{"open", result.SLOMet, result.SLOMissed})
 	g := s.Generator
-	expect.Deep(t, "generator", []any{g.CPUPct, g.CouldOverOffered, g.WorstLaneLatenessUS, g.InFlightPeak, g.Queued, g.Shed,
+	expect.DeepEqual(t, "generator", []any{g.CPUPct, g.MaxSendRateRatio, g.WorstLaneLagP99US, g.InFlightPeak, g.TimesHeldBack, g.Shed,
 		g.DeadlineMS, g.WarmupSec},
 		[]any{20.0, new(5.0), new(70.0), 7, int64(103), int64(1030), 1000.0, 2.0})
-	expect.Deep(t, "the audit's share of a core", s.Audit.CostCPUPct, 100*(100*s.Audit.CostReadNS+6*s.Audit.CostWriteNS)/2.5e9)
-	for n, want := range map[SLOCount]result.Outcome{{}: result.Undecided, {Samples: 200, Beyond: 50}: result.Holds,
-		{Samples: 200, Beyond: 51, ByService: 51}: result.Fails} {
-		expect.Deep(t, fmt.Sprint(n), (&Report{SLO: []SLOCount{n}}).Tests([]result.Limit{{P: 0.75}})[0].Outcome, want)
+	expect.DeepEqual(t, "the audit's share of a core", s.Audit.CostCPUPct, 100*(100*s.Audit.CostReadNS+6*s.Audit.CostWriteNS)/2.5e9)
+	for n, want := range map[SLOCount]result.Outcome{{}: result.Undecided, {Samples: 200, Beyond: 50}: result.SLOMet,
+		{Samples: 200, Beyond: 51, ByService: 51}: result.SLOMissed} {
+		expect.DeepEqual(t, fmt.Sprint(n), (&Report{SLO: []SLOCount{n}}).EvaluateLimits([]result.Limit{{P: 0.75}})[0].Outcome, want)
 	}
 }
 
 func TestAFailedOperationWaitsForItsDeadlineInAGap(t *testing.T) {
 	r := twoSeconds(t).report
-	expect.Deep(t, "a fault at 1 s", r.GapAround(time.Second), Gap{Known: true, Worst: time.Second, Failed: 2, InDoubt: 2})
-	expect.Deep(t, "a fault at 0.999 s includes the warm-up", r.GapAround(999*msec).Failed, int64(9))
-	expect.Deep(t, "a fault at 3.5 s", r.GapAround(3500*msec), Gap{Known: true, Worst: 2 * msec})
-	expect.Deep(t, "a fault at 3.501 s", r.GapAround(3501*msec), Gap{})
-	expect.Deep(t, "a window that ends at 1.2 s", r.GapAround(-3800*msec).InDoubt, int64(0))
-	expect.Deep(t, "waits", r.WaitsAround([]time.Duration{2 * time.Second, time.Second}), []result.Wait{{WorstUS: 20e3},
+	expect.DeepEqual(t, "a fault at 1 s", r.FaultImpactAt(time.Second), FaultImpact{Known: true, MaxResponseTime: time.Second, Failed: 2, InDoubt: 2})
+	expect.DeepEqual(t, "a fault at 0.999 s includes the warm-up", r.FaultImpactAt(999*msec).Failed, int64(9))
+	expect.DeepEqual(t, "a fault at 3.5 s", r.FaultImpactAt(3500*msec), FaultImpact{Known: true, MaxResponseTime: 2 * msec})
+	expect.DeepEqual(t, "a fault at 3.501 s", r.FaultImpactAt(3501*msec), FaultImpact{})
+	expect.DeepEqual(t, "a window that ends at 1.2 s", r.FaultImpactAt(-3800*msec).InDoubt, int64(0))
+	expect.DeepEqual(t, "waits", r.WaitsAround([]time.Duration{2 * time.Second, time.Second}), []result.WaitSample{{WorstUS: 20e3},
 		{TSec: 0.1, WorstUS: 1e6, Failed: 1}, {TSec: 1.2, WorstUS: 1e6, Failed: 1, InDoubt: 2}, {TSec: 2.5, WorstUS: 2e3}})
-	expect.Deep(t, "InGapWindow", []bool{InGapWindow(-time.Second - 1), InGapWindow(-time.Second), InGapWindow(5*time.Second - 1),
-		InGapWindow(5 * time.Second)},
+	expect.DeepEqual(t, "InGapWindow", []bool{InFaultWindow(-time.Second - 1), InFaultWindow(-time.Second), InFaultWindow(5*time.Second - 1),
+		InFaultWindow(5 * time.Second)},
 		[]bool{false, true, true, false})
 }
 
 func TestAClosedLoopIsBlockedUntilAFailureEnds(t *testing.T) {
-	c := newLedger(t, Config{Closed: 2})
+	c := newLedger(t, Config{ClosedLoopClients: 2})
 	recordFinished(c.report.lanes[0], finished{n: 1, out: target.Failed, due: 100 * msec, service: 30 * msec},
 		finished{n: 1, out: target.OK, service: 250*msec - 1}, finished{n: 2, out: target.NotFound, service: 250 * msec},
 		finished{n: 4, out: target.OK, lag: time.Hour}) // too late for a histogram, but not a failure
@@ -177,17 +178,18 @@ func TestAClosedLoopIsBlockedUntilAFailureEnds(t *testing.T) {
 	c.report.lanes[1].window.end = c.window.measureFrom + 700*msec
 	c.finish()
 	row, all := c.report.Timeline[0], c.report.All
-	expect.Deep(t, "timeline", []any{row.LastFailed, row.Stalled}, []any{130 * msec, int64(2)})
-	expect.Deep(t, "operations",
+	expect.DeepEqual(t, "timeline", []any{row.LastFailed, row.Stalled}, []any{130 * msec, int64(2)})
+	expect.DeepEqual(t, "operations",
 		[]any{all.OK, all.Response.Samples, all.Response.Infinite}, []any{int64(7), int64(8), []string{"p50", "max"}})
-	expect.Deep(t, "a stopped run", []any{c.report.Interrupted, c.report.Duration, len(c.report.Seconds)}, []any{true, 700 * msec, 0})
+	expect.DeepEqual(t, "a stopped run", []any{c.report.Interrupted, c.report.Duration, len(c.report.Seconds)}, []any{true, 700 * msec, 0})
 }
 
 func TestLittlesLawIsTestedWithEnoughSamples(t *testing.T) {
 	f := func(seconds time.Duration, samples int64, inFlight float64, want *float64) {
 		t.Helper()
-		r := Report{Duration: seconds * time.Second, Busy: 4 * seconds * time.Second, InFlightSamples: samples, InFlightMean: inFlight}
-		expect.Deep(t, fmt.Sprint(samples, inFlight), r.littlesLawResidual(), want)
+		r := Report{Duration: seconds * time.Second, TotalServiceTime: 4 * seconds * time.Second,
+			InFlightSamples: samples, InFlightMean: inFlight}
+		expect.DeepEqual(t, fmt.Sprint(samples, inFlight), r.littlesLawResidual(), want)
 	}
 	f(2, 1000, 5, new(0.2))
 	f(2, 1000, 1, new(-0.75))

@@ -230,7 +230,7 @@ func (a *audit) summary(final bool) result.Audit {
 		AcknowledgedWrites: a.acked.Load(),
 		Lost:               a.lost.Load() + lostIncrements,
 		LostIncrements:     lostIncrements,
-		NotChecked:         a.notChecked(),
+		NotChecked:         a.describeSkippedChecks(),
 		StaleReplicaReads:  a.staleOnReplica.Load(), // loaded first, so that it never exceeds StaleReads
 		StaleReads:         a.stale.Load(),
 		Corrupt:            a.corrupt.Load(),
@@ -245,8 +245,8 @@ func (a *audit) summary(final bool) result.Audit {
 	}
 }
 
-// notChecked lists the checks that the audit could not perform so far.
-func (a *audit) notChecked() string {
+// describeSkippedChecks lists the checks that the audit could not perform so far.
+func (a *audit) describeSkippedChecks() string {
 	if !a.enabled || a.workload == nil {
 		return ""
 	}
@@ -278,7 +278,7 @@ func (a *audit) notChecked() string {
 		a.lateWrites.Load())
 	note(a.ttl > 0, "linearizability, because records expire")
 	note(len(a.workload.IssuedCommands()) > 0, "%s", commandsNotAudited(a.workload))
-	note(a.workload.Issues(workloads.Scan), "the records that scans return")
-	note(a.workload.Issues(workloads.Touch), "whether touch renews the TTL")
+	note(a.workload.IssuesOp(workloads.Scan), "the records that scans return")
+	note(a.workload.IssuesOp(workloads.Touch), "whether touch renews the TTL")
 	return strings.Join(list, "; ")
 }

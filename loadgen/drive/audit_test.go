@@ -101,21 +101,21 @@ func (l *delayedLane) Flush() {
 
 // runOps runs a closed loop until the store has executed n operations and returns the summary.
 // judge sees each of them with its number.
-func runOps(t *testing.T, d *Driver, f *targettest.Fake, n int, judge func(int, *target.Op) targettest.Fate) *result.Summary {
+func runOps(t *testing.T, d *Driver, f *targettest.Fake, n int, judge func(int, *target.Op) targettest.Fault) *result.Summary {
 	t.Helper()
 	ctx, enough := context.WithCancel(t.Context())
 	seen := 0
-	f.DecideFate = func(op *target.Op) targettest.Fate {
+	f.ChooseFault = func(op *target.Op) targettest.Fault {
 		if seen++; seen == n {
 			enough()
 		}
 		if judge == nil {
-			return targettest.Good
+			return targettest.NoFault
 		}
 		return judge(seen, op)
 	}
 	r, err := d.Run(ctx, nil, nil)
-	f.DecideFate = nil
+	f.ChooseFault = nil
 	if err == nil {
 		err = d.ReadBack(t.Context(), time.Minute, nil)
 	}
@@ -142,12 +142,12 @@ func TestAHotKeyReceivesItsShare(t *testing.T) {
 		for _, noAudit := range []bool{false, true} {
 			w, f := mixOf(t, mix), targettest.NewFake()
 			w.Keys.Distribution, w.Keys.HotFraction, w.Keys.HotShare = "hotspot", 0.001, 0.9
-			d := start(t, Config{Workload: w, Target: delayed{f}, Closed: 64, Duration: time.Hour, NoAudit: noAudit})
+			d := start(t, Config{Workload: w, Target: delayed{f}, ClosedLoopClients: 64, Duration: time.Hour, NoAudit: noAudit})
 			counts, hottest, all := map[uint64]int{}, 0, 0
-			s := runOps(t, d, f, 10_000, func(_ int, op *target.Op) targettest.Fate {
+			s := runOps(t, d, f, 10_000, func(_ int, op *target.Op) targettest.Fault {
 				counts[op.Key]++
 				hottest, all = max(hottest, counts[op.Key]), all+1
-				return targettest.Good
+				return targettest.NoFault
 			})
 			if share := float64(hottest) / float64(all); share < 0.87 || share > 0.93 {
 				t.Errorf("%s: the hot key received %.3f of the operations, want 0.9", mix, share)
@@ -165,15 +165,15 @@ func TestLostIncrementsAreCounted(t *testing.T) {
 		t.Helper()
 		w, fake := mixOf(t, mix), targettest.NewFake()
 		w.Records = 10
-		d := start(t, Config{Workload: w, Target: fake, Closed: 1, Duration: time.Hour})
-		s := runOps(t, d, fake, 2000, func(n int, op *target.Op) targettest.Fate {
+		d := start(t, Config{Workload: w, Target: fake, ClosedLoopClients: 1, Duration: time.Hour})
+		s := runOps(t, d, fake, 2000, func(n int, op *target.Op) targettest.Fault {
 			switch {
 			case op.Kind == target.Operate && lose(n):
 				return targettest.LoseWrite
 			case want == 0 && n%7 == 0:
-				return []targettest.Fate{targettest.DoubtIt, targettest.DoubtLost, targettest.FailIt}[n%3]
+				return []targettest.Fault{targettest.InDoubtApplied, targettest.InDoubtUnapplied, targettest.FailUnapplied}[n%3]
 			}
-			return targettest.Good
+			return targettest.NoFault
 		})
 		if a := s.Audit; a.Lost != want || a.LostIncrements != want || want > 0 && !strings.Contains(verdictText(s, "AUDIT"), "increments") {
 			t.Errorf("%s: %+v, want %d lost increments", mix, a, want)
@@ -204,15 +204,15 @@ func (e *expiring) Expiry(context.Context, uint64) (time.Time, bool, error) {
 func TestExpiryByTheServersDefaultTTLIsNotLoss(t *testing.T) {
 	for ttl, lost := range map[time.Duration]int64{time.Second: 0, time.Hour: 500, 0: 500} {
 		e := &expiring{Fake: targettest.NewFake(), defaultTTL: ttl}
-		e.DecideFate = func(op *target.Op) targettest.Fate {
+		e.ChooseFault = func(op *target.Op) targettest.Fault {
 			e.mu.Lock()
 			defer e.mu.Unlock()
 			if e.last = op.TTL; op.TTL == 0 {
 				e.last = e.defaultTTL
 			}
-			return targettest.Good
+			return targettest.NoFault
 		}
-		d := start(t, Config{Workload: mixOf(t, "get:100"), Target: e, Closed: 1, Duration: time.Hour})
+		d := start(t, Config{Workload: mixOf(t, "get:100"), Target: e, ClosedLoopClients: 1, Duration: time.Hour})
 		for k := range uint64(500) {
 			e.Drop(k)
 		}
@@ -227,7 +227,7 @@ func TestExpiryByTheServersDefaultTTLIsNotLoss(t *testing.T) {
 }
 
 func TestDifferencesFromTheWorkloadAreReported(t *testing.T) {
-	f := func(want string, judge func(int, *target.Op) targettest.Fate) {
+	f := func(want string, judge func(int, *target.Op) targettest.Fault) {
 		t.Helper()
 		w, fake := mixOf(t, "get:50,put:45,delete:5"), targettest.NewFake()
 		w.Keys.Distribution = "zoned"
@@ -236,17 +236,17 @@ func TestDifferencesFromTheWorkloadAreReported(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		s := runOps(t, start(t, Config{Workload: w, Target: fake, Closed: 1, Duration: time.Hour}), fake, 8000, judge)
+		s := runOps(t, start(t, Config{Workload: w, Target: fake, ClosedLoopClients: 1, Duration: time.Hour}), fake, 8000, judge)
 		if got := verdictText(s, "DELIVERED"); !strings.Contains(got, want) || (got == "") != (want == "") || len(s.Delivered) != 8 {
 			t.Errorf("warnings %q, want %q; %v", got, want, s.Delivered)
 		}
 	}
-	failing := func(when func(*target.Op) bool) func(int, *target.Op) targettest.Fate {
-		return func(_ int, op *target.Op) targettest.Fate {
+	failing := func(when func(*target.Op) bool) func(int, *target.Op) targettest.Fault {
+		return func(_ int, op *target.Op) targettest.Fault {
 			if when(op) {
-				return targettest.FailIt
+				return targettest.FailUnapplied
 			}
-			return targettest.Good
+			return targettest.NoFault
 		}
 	}
 	f("", nil)
@@ -272,7 +272,7 @@ func TestTheTableOfTheLargestDataSetIsBounded(t *testing.T) {
 
 func TestASampledAuditFindsLossAndSaysThatItSampled(t *testing.T) {
 	fake := targettest.NewFake()
-	d, err := New(Config{Workload: mixOf(t, "get:50,put:40,insert:10"), Target: fake, Closed: 1, Duration: time.Hour, Deadline: time.Minute})
+	d, err := New(Config{Workload: mixOf(t, "get:50,put:40,insert:10"), Target: fake, ClosedLoopClients: 1, Duration: time.Hour, Deadline: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -282,8 +282,8 @@ func TestASampledAuditFindsLossAndSaysThatItSampled(t *testing.T) {
 	}
 	s := runOps(t, d, fake, 3000, nil)
 	if a := s.Audit; a.Lost+a.StaleReads+a.Corrupt+a.FalseNotFound != 0 ||
-		uint64(a.ReadBack) != (d.Keys()+9)/10 || !strings.Contains(a.NotChecked, "1 key in 10") {
-		t.Errorf("%d keys: %+v", d.Keys(), a)
+		uint64(a.ReadBack) != (d.NumKeys()+9)/10 || !strings.Contains(a.NotChecked, "1 key in 10") {
+		t.Errorf("%d keys: %+v", d.NumKeys(), a)
 	}
 	for k := range uint64(100) {
 		fake.Drop(k)
@@ -294,7 +294,7 @@ func TestASampledAuditFindsLossAndSaysThatItSampled(t *testing.T) {
 }
 
 func TestAWriteInDoubtMayBeAppliedLate(t *testing.T) {
-	d := start(t, Config{Workload: mixOf(t, "put:100"), Target: targettest.NewFake(), Closed: 1})
+	d := start(t, Config{Workload: mixOf(t, "put:100"), Target: targettest.NewFake(), ClosedLoopClients: 1})
 	values := map[target.Outcome][]byte{}
 	for _, out := range []target.Outcome{target.InDoubt, target.Failed, target.OK} {
 		w := d.table.beginWrite(7, false)

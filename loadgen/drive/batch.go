@@ -62,7 +62,7 @@ func (l *lane) prepareBatch(s *slot) {
 			continue
 		}
 		h := valueHeader{writerID: l.driver.audit.writerID, seq: it.seq, key: it.key,
-			intendedStart: l.driver.clock.Wall(s.intendedStart).UnixNano()}
+			intendedStart: l.driver.clock.ToWall(s.intendedStart).UnixNano()}
 		b.values = append(b.values, l.driver.valueGen.writeValue(b.bufs[i*int(w.ValueSize.Max):], h))
 	}
 	l.op.Keys, l.op.Values = b.keys, b.values
@@ -100,7 +100,7 @@ func (a *audit) endBatch(batch []batchItem, out target.Outcome, sent, now time.D
 }
 
 // requestKindsByOp lists the requests that each operation of a workload sends to the target.
-var requestKindsByOp = [workloads.Ops][]target.Kind{
+var requestKindsByOp = [workloads.NumOps][]target.Kind{
 	workloads.Get:             {target.Read},
 	workloads.Put:             {target.Write},
 	workloads.Update:          {target.Write},
@@ -121,15 +121,15 @@ func checkSupported(w *workloads.Workload, t target.Target) error {
 	if !limited {
 		return nil
 	}
-	if err := r.Refuse(target.WriteHash); err != nil && w.Fields > 0 {
+	if err := r.CheckSupported(target.WriteHash); err != nil && w.Fields > 0 {
 		return fmt.Errorf("the workload has fields, but %w; --set fields=0 stores each record as one value", err)
 	}
-	for op := range workloads.Ops {
-		if !w.Issues(op) {
+	for op := range workloads.NumOps {
+		if !w.IssuesOp(op) {
 			continue
 		}
 		for _, kind := range requestKindsByOp[op] {
-			if err := r.Refuse(kind); err != nil {
+			if err := r.CheckSupported(kind); err != nil {
 				return fmt.Errorf("the workload has %v, which this target cannot do: %w; leave it out with --set mix=…", op, err)
 			}
 		}
@@ -140,10 +140,10 @@ func checkSupported(w *workloads.Workload, t target.Target) error {
 // hotKeys returns the keys in the hot partitions or on the hot node. It returns nil if the key distribution does not
 // depend on record placement.
 func hotKeys(w *workloads.Workload, t target.Target, seed uint64) ([]uint64, error) {
-	if !w.Keys.Placed() {
+	if !w.Keys.DependsOnPlacement() {
 		return nil, nil
 	}
-	p, ok := t.(target.Placer)
+	p, ok := t.(target.RecordLocator)
 	if !ok {
 		return nil, fmt.Errorf("keys.distribution %s needs a target that reports record placement: a Headroom cluster",
 			w.Keys.Distribution)

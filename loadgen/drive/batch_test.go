@@ -13,18 +13,18 @@ import (
 )
 
 func TestViolationsInBatchesAreFound(t *testing.T) {
-	f := func(mix string, fate targettest.Fate, kind target.Kind, found func(*Driver) int64) {
+	f := func(mix string, fate targettest.Fault, kind target.Kind, found func(*Driver) int64) {
 		t.Helper()
 		fake := targettest.NewFake()
 		seen := 0
-		fake.DecideFate = func(op *target.Op) targettest.Fate {
+		fake.ChooseFault = func(op *target.Op) targettest.Fault {
 			if op.Kind == kind {
 				seen++
 			}
 			if seen > 2500 { // the load takes 1000 of the writes
 				return fate
 			}
-			return targettest.Good
+			return targettest.NoFault
 		}
 		d := start(t, Config{Workload: mixOf(t, mix), Target: fake, Rate: 2000, Duration: 500 * time.Millisecond, Seed: 1})
 		finishRun(t.Context(), t, d)
@@ -40,7 +40,7 @@ func TestViolationsInBatchesAreFound(t *testing.T) {
 // limited is a store that cannot delete.
 type limited struct{ *targettest.Fake }
 
-func (limited) Refuse(k target.Kind) error {
+func (limited) CheckSupported(k target.Kind) error {
 	if k == target.Delete {
 		return errAbandoned
 	}
@@ -81,16 +81,16 @@ func TestAHotNodeGetsItsShare(t *testing.T) {
 	fake := placed{targettest.NewFake()}
 	var hot, all int
 	ctx, enough := context.WithCancel(t.Context())
-	fake.DecideFate = func(op *target.Op) targettest.Fate {
+	fake.ChooseFault = func(op *target.Op) targettest.Fault {
 		if all++; op.Kind == target.Read && op.Key%2 == 1 {
 			hot++
 		}
 		if all == 5000 { // however long that takes here
 			enough()
 		}
-		return targettest.Good
+		return targettest.NoFault
 	}
-	d := start(t, Config{Workload: w, Target: fake, Closed: 1, Duration: time.Minute, Seed: 1})
+	d := start(t, Config{Workload: w, Target: fake, ClosedLoopClients: 1, Duration: time.Minute, Seed: 1})
 	all, hot = 0, 0
 	if _, err := d.Run(ctx, nil, nil); err != nil {
 		t.Fatal(err)

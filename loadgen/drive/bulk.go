@@ -40,21 +40,21 @@ type BulkProgress struct {
 type bulkJob interface {
 	// next returns the next key of a lane, false when there is none.
 	next(lane int) (key uint64, ok bool)
-	// prepare fills in op, whose Token and Budget are already set. Any earlier attempt on the key has ended.
+	// prepare fills in op, whose Token and Timeout are already set. Any earlier attempt on the key has ended.
 	prepare(op *target.Op, it *bulkItem, buf []byte)
-	// done handles the result of an attempt. It returns false if the key must be retried.
-	done(it *bulkItem, r *target.Result) bool
+	// handleResult handles the result of an attempt. It returns false if the key must be retried.
+	handleResult(it *bulkItem, r *target.Result) bool
 }
 
 // bulkItem is the state of one key whose request is in flight during a bulk phase.
 type bulkItem struct {
 	key uint64
 	pendingWrite
-	entryBefore auditEntry
-	ackedMS     uint32
-	fields      []batchItem // the fields of a hash that is written
-	growth      int64       // the bytes of memory growth reserved from Driver.quota
-	ended       bool
+	entryBefore   auditEntry
+	ackedMS       uint32
+	fields        []batchItem // the fields of a hash that is written
+	reservedBytes int64       // the bytes of memory growth reserved from Driver.quota
+	ended         bool
 }
 
 // bulkSlot holds the keys of one operation in flight: a single key, or all keys of a batch.
@@ -104,12 +104,12 @@ func (d *Driver) runBulk(ctx context.Context, j bulkJob, batch int, total int64,
 	if _, preloading := j.(*preloadJob); preloading {
 		loading = true
 	}
-	if t, ok := d.cfg.Target.(target.ReplyBuffer); ok && !loading {
+	if t, ok := d.cfg.Target.(target.ReplyLimiter); ok && !loading {
 		b.inFlight = max(1, min(bulkOpsInFlight, t.MaxReplyBytes()/int(d.sizeMoments.mean)))
 		b.lanes = min(b.lanes, b.inFlight)
 	}
-	if pass, ok := j.(*passJob); ok && pass.Depth > 0 {
-		b.lanes, b.inFlight = 1, min(b.inFlight, pass.Depth)
+	if pass, ok := j.(*passJob); ok && pass.PipelineDepth > 0 {
+		b.lanes, b.inFlight = 1, min(b.inFlight, pass.PipelineDepth)
 	}
 	began := b.lastSuccess
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -170,7 +170,7 @@ func (b *bulkPhase) checkStalled() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	idle := b.driver.clock.Now() - b.lastSuccess
-	if target.IsRefusal(b.lastErr) && (b.keysDone == 0 || idle > permanentErrorTimeout) {
+	if target.IsPermanent(b.lastErr) && (b.keysDone == 0 || idle > permanentErrorTimeout) {
 		return b.lastErr
 	}
 	if idle < bulkTimeout {
@@ -222,7 +222,7 @@ func (l *bulkLane) run(ctx context.Context) {
 			continue
 		}
 		op := l.prepare(slot)
-		for !l.phase.driver.quota.Take(op.Growth) {
+		for !l.phase.driver.quota.Take(op.MemoryGrowth) {
 			l.targetLane.Flush()
 			select {
 			case <-ctx.Done():
@@ -230,7 +230,7 @@ func (l *bulkLane) run(ctx context.Context) {
 			case <-idle.C:
 			}
 		}
-		l.slots[slot][0].growth = op.Growth
+		l.slots[slot][0].reservedBytes = op.MemoryGrowth
 		if err := l.targetLane.Submit(op); err != nil {
 			if errors.Is(err, target.ErrFull) {
 				err = nil // back pressure is not an error, and the keys are retried
@@ -245,7 +245,7 @@ func (l *bulkLane) run(ctx context.Context) {
 func (l *bulkLane) prepare(slot uint32) *target.Op {
 	s, size := l.slots[slot], int(l.phase.driver.cfg.Workload.ValueSize.Max)
 	op := &l.op
-	*op = target.Op{Token: uint64(slot), Key: s[0].key, Budget: l.phase.driver.cfg.Deadline, Fields: op.Fields[:0]}
+	*op = target.Op{Token: uint64(slot), Key: s[0].key, Timeout: l.phase.driver.cfg.Deadline, Fields: op.Fields[:0]}
 	if len(s) == 1 {
 		l.phase.job.prepare(op, &s[0], l.buf)
 		return op
@@ -311,8 +311,8 @@ func (l *bulkLane) nextKeyLocked(exhausted *bool) (key uint64, ok bool) {
 // complete is the target's callback.
 func (l *bulkLane) complete(r *target.Result) {
 	s := l.slots[r.Token]
-	if r.More {
-		l.endAttempt(&s[r.Item], r)
+	if r.IsBatchItem {
+		l.endAttempt(&s[r.ItemIndex], r)
 		return
 	}
 	for i := range s {
@@ -346,9 +346,9 @@ func (l *bulkLane) endAttempt(it *bulkItem, r *target.Result) {
 		return
 	}
 	it.ended = true
-	l.phase.driver.quota.Complete(it.growth)
+	l.phase.driver.quota.Complete(it.reservedBytes)
 	now := l.phase.driver.clock.Now()
-	good := l.phase.job.done(it, r)
+	good := l.phase.job.handleResult(it, r)
 	l.phase.mu.Lock()
 	if good {
 		l.phase.keysDone++

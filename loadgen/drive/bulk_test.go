@@ -20,7 +20,7 @@ func (refusing) NewLane(_ int, complete func(*target.Result)) (target.Lane, erro
 	return refusingLane{complete}, nil
 }
 
-var errRefused = &target.Refusal{Text: "a replica"}
+var errRefused = &target.PermanentError{Text: "a replica"}
 
 // Submit implements target.Lane.
 func (l refusingLane) Submit(op *target.Op) error {
@@ -33,7 +33,7 @@ func (refusingLane) Close() error { return nil }
 // TestALoadThatIsRefusedEndsAtOnce and not after bulkTimeout.
 func TestALoadThatIsRefusedEndsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, err := New(Config{Workload: mixOf(t, "update:100"), Target: refusing{}, Closed: 1})
+		d, err := New(Config{Workload: mixOf(t, "update:100"), Target: refusing{}, ClosedLoopClients: 1})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -53,7 +53,7 @@ type batching struct {
 	written map[uint64]int
 }
 
-func (b *batching) LoadBatch() int { return b.most }
+func (b *batching) LoadBatchSize() int { return b.most }
 
 func (b *batching) NewLane(_ int, complete func(*target.Result)) (target.Lane, error) {
 	return &batchingLane{b: b, complete: complete}, nil
@@ -82,7 +82,7 @@ func (l *batchingLane) Submit(op *target.Op) error {
 			l.b.written[k]++
 		}
 		if op.Kind == target.BatchWrite {
-			l.complete(&target.Result{Token: op.Token, More: true, Item: i, Outcome: out, Err: errRefusedOnce})
+			l.complete(&target.Result{Token: op.Token, IsBatchItem: true, ItemIndex: i, Outcome: out, Err: errRefusedOnce})
 		}
 	}
 	l.complete(&target.Result{Token: op.Token, Outcome: end, Err: errRefusedOnce})
@@ -95,7 +95,7 @@ func TestALoadInBatchesWritesEveryRecordOnce(t *testing.T) {
 	for _, most := range []int{1, 7, 256} {
 		b := &batching{most: most, refused: map[uint64]bool{}, written: map[uint64]int{}}
 		w := mixOf(t, "update:100")
-		d, err := New(Config{Workload: w, Target: b, Closed: 1, Lanes: 1})
+		d, err := New(Config{Workload: w, Target: b, ClosedLoopClients: 1, Lanes: 1})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -117,7 +117,7 @@ func TestALoadInBatchesWritesEveryRecordOnce(t *testing.T) {
 // whose operation is over by then.
 type slowStore struct{ target.Null }
 
-func (slowStore) LoadBatch() int { return 256 }
+func (slowStore) LoadBatchSize() int { return 256 }
 
 func (slowStore) NewLane(_ int, complete func(*target.Result)) (target.Lane, error) {
 	l := &slowStoreLane{complete: complete, queue: make(chan target.Op, bulkOpsInFlight)}
@@ -145,7 +145,7 @@ func (l *slowStoreLane) serve() {
 
 // Submit implements target.Lane. The key of the copy is the operation's deadline.
 func (l *slowStoreLane) Submit(op *target.Op) error {
-	l.queue <- target.Op{Token: op.Token, Keys: slices.Clone(op.Keys), Key: uint64(time.Now().Add(op.Budget).UnixNano())}
+	l.queue <- target.Op{Token: op.Token, Keys: slices.Clone(op.Keys), Key: uint64(time.Now().Add(op.Timeout).UnixNano())}
 	return nil
 }
 
@@ -160,7 +160,7 @@ func (l *slowStoreLane) Close() error {
 // A store that would end no full batch by its deadline is loaded all the same.
 func TestALoadFitsItsBatchesToASlowTarget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, err := New(Config{Workload: mixOf(t, "update:100"), Target: slowStore{}, Closed: 1, Lanes: 1, Deadline: 300 * time.Millisecond})
+		d, err := New(Config{Workload: mixOf(t, "update:100"), Target: slowStore{}, ClosedLoopClients: 1, Lanes: 1, Deadline: 300 * time.Millisecond})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -7,9 +7,9 @@ import "headroom/loadgen/target"
 // goroutine, and lets the new requests be sent together.
 
 // enableBursts lets afterBurst issue operations if the load is a closed loop without think time and the target's lane
-// is a target.Burster.
+// is a target.BurstLane.
 func (l *lane) enableBursts() {
-	if b, ok := l.targetLane.(target.Burster); ok && l.schedule == nil && l.driver.cfg.Think == 0 {
+	if b, ok := l.targetLane.(target.BurstLane); ok && l.schedule == nil && l.driver.cfg.ThinkTime == 0 {
 		l.usesBursts = true
 		b.AfterBurst(l.afterBurst)
 	}
@@ -37,7 +37,7 @@ func (l *lane) afterBurst() {
 	}
 	if l.issueMu.TryLock() {
 		l.resumeSlots()
-		full := !l.issueDue(l.driver.clock.Now())
+		full := !l.issueDueOps(l.driver.clock.Now())
 		l.targetLane.Flush()
 		l.issueMu.Unlock()
 		if full {

@@ -95,7 +95,8 @@ func TestAClosedLoopRefillsItsSlotsAfterEachBurst(t *testing.T) {
 			ctx, stop := context.WithCancel(t.Context())
 			defer stop()
 			to := &bursting{Fake: targettest.NewFake(), enough: stop, long: closed > maxIssueBatch}
-			d, err := New(Config{Workload: w, Target: to, Closed: closed, Lanes: 1, Duration: time.Minute, Deadline: time.Minute})
+			d, err := New(Config{Workload: w, Target: to, ClosedLoopClients: closed, Lanes: 1,
+				Duration: time.Minute, Deadline: time.Minute})
 			if err == nil {
 				err = d.Load(t.Context(), nil)
 			}
@@ -108,7 +109,7 @@ func TestAClosedLoopRefillsItsSlotsAfterEachBurst(t *testing.T) {
 			}
 			if a := d.Audit(); r.All.Failed+r.All.InDoubt+r.LateResults > 0 || r.InFlightPeak > closed ||
 				a.StaleReads+a.Corrupt+a.FalseNotFound > 0 {
-				t.Errorf("%s, %d clients: %d in flight, errors %v, audit %+v", name, closed, r.InFlightPeak, d.Errors(), a)
+				t.Errorf("%s, %d clients: %d in flight, errors %v, audit %+v", name, closed, r.InFlightPeak, d.ErrorCounts(), a)
 			}
 			if got := to.fromBursts.Load(); got < wantFromBursts && !to.long {
 				t.Errorf("%s, %d clients: %d operations were submitted after bursts, want %d", name, closed, got, wantFromBursts)

@@ -12,8 +12,8 @@ import (
 
 func TestMeasureCapacityTellsMoreThanAnyRunNeeds(t *testing.T) {
 	capacity := measureUntilSaturated(t, Config{Workload: mixOf(t, "get:90,put:10"), Target: targettest.NewFake(), Rate: 10, Lanes: 2})
-	if capacity.PerOp <= 0 || capacity.PerOp > time.Duration(runtime.NumCPU()+1)*capacity.Took/time.Duration(capacity.Sent) {
-		t.Errorf("%v of CPU an operation at %v: more than there are cores", capacity.PerOp, capacity.Rate)
+	if capacity.CPUPerOp <= 0 || capacity.CPUPerOp > time.Duration(runtime.NumCPU()+1)*capacity.Elapsed/time.Duration(capacity.OpsSent) {
+		t.Errorf("%v of CPU an operation at %v: more than there are cores", capacity.CPUPerOp, capacity.Rate)
 	}
 }
 
@@ -31,29 +31,29 @@ func TestMeasureCapacityNeedsNoPlacesAndTakesBatches(t *testing.T) {
 func BenchmarkNullSink(b *testing.B) {
 	w := mixOf(b, "get:95,update:5")
 	for b.Loop() {
-		capacity, err := MeasureCapacity(Config{Workload: w, Target: target.Null{}, Rate: 1}, 300*time.Millisecond)
+		capacity, err := MeasureMaxThroughput(Config{Workload: w, Target: target.Null{}, Rate: 1}, 300*time.Millisecond)
 		if err != nil {
 			b.Fatal(err)
 		}
 		b.ReportMetric(float64(capacity.Rate), "ops/s")
-		b.ReportMetric(float64(capacity.PerOp), "CPU-ns/op")
+		b.ReportMetric(float64(capacity.CPUPerOp), "CPU-ns/op")
 	}
 }
 
-// measureUntilSaturated calls MeasureCapacity with a growing length, until it has sent 2,000 operations and twice as
+// measureUntilSaturated calls MeasureMaxThroughput with a growing length, until it has sent 2,000 operations and twice as
 // many as the rate of cfg allows. A short measurement may fall into a pause of the process.
-func measureUntilSaturated(t *testing.T, cfg Config) Capacity {
+func measureUntilSaturated(t *testing.T, cfg Config) MaxThroughput {
 	t.Helper()
 	for length := 50 * time.Millisecond; length < time.Minute; length *= 2 {
-		capacity, err := MeasureCapacity(cfg, length)
+		capacity, err := MeasureMaxThroughput(cfg, length)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if capacity.Sent >= 2000 && float64(capacity.Sent) > 2*float64(cfg.Rate)*length.Seconds() {
-			expect.Deep(t, "rate", float64(capacity.Rate), float64(capacity.Sent)/capacity.Took.Seconds())
+		if capacity.OpsSent >= 2000 && float64(capacity.OpsSent) > 2*float64(cfg.Rate)*length.Seconds() {
+			expect.DeepEqual(t, "rate", float64(capacity.Rate), float64(capacity.OpsSent)/capacity.Elapsed.Seconds())
 			return capacity
 		}
 	}
 	t.Fatal("MeasureCapacity sends little more than the configured rate")
-	return Capacity{}
+	return MaxThroughput{}
 }

@@ -37,10 +37,10 @@ type collector struct {
 	hasCPUAtStart bool
 	lastSampleAt  time.Duration      // the time of the last in-flight sample; owned by the sampling goroutine
 	timeline      result.TimelineRow // the row of the current second
-	laneTotals    LanesSecond        // the lanes' counters over the measured phase so far
+	laneTotals    LaneCounters       // the lanes' counters over the measured phase so far
 
-	mu              sync.Mutex  // guards inFlightSamples
-	inFlightSamples LanesSecond // the in-flight samples since the last closeSecond
+	mu              sync.Mutex   // guards inFlightSamples
+	inFlightSamples LaneCounters // the in-flight samples since the last closeSecond
 }
 
 func newCollector(d *Driver, r *Report, w runWindow, m *health.Monitor) *collector {
@@ -60,7 +60,7 @@ func (c *collector) collect(done <-chan struct{}) {
 	for {
 		now := c.driver.clock.Now()
 		if now >= c.window.measureFrom && !c.hasCPUAtStart {
-			c.cpuAtStart, c.hasCPUAtStart = linux.OwnCPU(), true
+			c.cpuAtStart, c.hasCPUAtStart = linux.OwnCPUTime(), true
 		}
 		next := c.window.measureFrom + time.Duration(k+1)*time.Second
 		if now >= next {
@@ -136,10 +136,10 @@ func (c *collector) sampleInFlight(now time.Duration) {
 
 // addInFlightSamples moves the pending in-flight samples into s, the counters of second k, and returns s. Unless k is
 // in the warm-up, it also adds s to the totals of the measured phase.
-func (c *collector) addInFlightSamples(k int, s LanesSecond) LanesSecond {
+func (c *collector) addInFlightSamples(k int, s LaneCounters) LaneCounters {
 	c.mu.Lock()
 	s.InFlightSec, s.LookedSec, s.Looks = c.inFlightSamples.InFlightSec, c.inFlightSamples.LookedSec, c.inFlightSamples.Looks
-	c.inFlightSamples = LanesSecond{}
+	c.inFlightSamples = LaneCounters{}
 	c.mu.Unlock()
 	if k < 0 {
 		return s
@@ -167,7 +167,7 @@ func (c *collector) countInFlight() int {
 // closeSecond collects the lanes' statistics for second k of the measured phase. k is negative during
 // the warm-up.
 func (c *collector) closeSecond(k int) {
-	var second LanesSecond
+	var second LaneCounters
 	for _, l := range c.report.lanes {
 		v, n := l.swapInterval()
 		second.InFlightPeak += n.peakInFlight
@@ -215,7 +215,7 @@ func (c *collector) closeSecond(k int) {
 		InFlight: c.countInFlight(),
 		Audit:    c.driver.audit.summary(false),
 		Findings: c.driver.audit.takeFindings(),
-		Errors:   c.driver.Errors(),
+		Errors:   c.driver.ErrorCounts(),
 		SLO:      c.sloCounts,
 		Lanes:    second,
 		Series:   c.report.Series[firstRow:],
@@ -234,12 +234,12 @@ func (c *collector) saveSecond(k int, op string, cell *opStats) {
 	if c.sink == nil {
 		return
 	}
-	from := c.driver.clock.Wall(c.window.measureFrom + time.Duration(k)*time.Second)
+	from := c.driver.clock.ToWall(c.window.measureFrom + time.Duration(k)*time.Second)
 	for i, kind := range result.Kinds {
 		// Compressing a histogram takes about a millisecond. On a single core, the lanes need a turn
 		// in between; runtime.Gosched would not poll the network for them.
 		time.Sleep(50 * time.Microsecond)
-		c.sink.Interval(op, kind, cell.hist[i], from, from.Add(time.Second))
+		c.sink.WriteInterval(op, kind, cell.hist[i], from, from.Add(time.Second))
 	}
 }
 
@@ -251,7 +251,7 @@ func (c *collector) saveSecondTotal(k int) {
 	c.blocksOf(AllOps).Add(k, c.secondTotal.hist[responseHist], c.secondTotal.numInfinite())
 	c.countSLO(AllOps, &c.secondTotal)
 	if c.window.measureFrom+time.Duration(k+1)*time.Second <= c.window.end { // a full second
-		c.report.Seconds = append(c.report.Seconds, runstats.Second{Rate: float64(c.secondTotal.ok),
+		c.report.Seconds = append(c.report.Seconds, runstats.SecondStats{Rate: float64(c.secondTotal.ok),
 			P99US: c.secondTotal.quantileMicros(responseHist, .99)})
 	}
 }
@@ -268,8 +268,8 @@ func (c *collector) countSLO(op string, cell *opStats) {
 	for i, limit := range c.driver.cfg.SLO {
 		if limit.Op == op {
 			c.sloCounts[i].Samples += cell.hist[responseHist].TotalCount() + cell.numInfinite()
-			c.sloCounts[i].Beyond += runstats.Above(cell.hist[responseHist], 1000*limit.LatencyUS) + cell.numInfinite()
-			c.sloCounts[i].ByService += runstats.Above(cell.hist[serviceHist], 1000*limit.LatencyUS) + cell.failed + cell.inDoubt
+			c.sloCounts[i].Beyond += runstats.CountAbove(cell.hist[responseHist], 1000*limit.LatencyUS) + cell.numInfinite()
+			c.sloCounts[i].ByService += runstats.CountAbove(cell.hist[serviceHist], 1000*limit.LatencyUS) + cell.failed + cell.inDoubt
 		}
 	}
 }
@@ -277,7 +277,7 @@ func (c *collector) countSLO(op string, cell *opStats) {
 // finish completes the report from the collector's totals and from the lanes, which must have finished.
 func (c *collector) finish() {
 	r := c.report
-	cpu := linux.OwnCPU()
+	cpu := linux.OwnCPUTime()
 	r.CPU = cpu - c.cpuAtStart
 	r.Duration, r.SLO = c.window.end-c.window.measureFrom, c.sloCounts
 	r.StageSamples, r.Stages = c.driver.breakdownSampler.report()
@@ -292,14 +292,14 @@ func (c *collector) finish() {
 			r.Duration = min(r.Duration, max(0, l.window.end-c.window.measureFrom))
 		}
 		r.LateResults += l.lateResults
-		r.LaneLateness = append(r.LaneLateness, result.Summarize(l.schedulingLag, 0))
+		r.LaneSchedulingLag = append(r.LaneSchedulingLag, result.Summarize(l.schedulingLag, 0))
 	}
-	r.Queued, r.Shed = c.laneTotals.Queued, c.laneTotals.Shed
+	r.TimesHeldBack, r.Shed = c.laneTotals.Queued, c.laneTotals.Shed
 	r.InFlightPeak, r.InFlightSamples = c.laneTotals.InFlightPeak, c.laneTotals.Looks
-	r.Busy = c.laneTotals.Target
+	r.TotalServiceTime = c.laneTotals.Target
 	r.Seconds = r.Seconds[:min(len(r.Seconds), int(r.Duration/time.Second))] // drop the seconds after a stop
 	r.Meters = []result.Meter{
-		{Name: result.MeterMeasured, To: int64(r.Duration)},
+		{Name: result.MeterMeasuredNS, To: int64(r.Duration)},
 		{Name: result.MeterCPU, From: int64(c.cpuAtStart), To: int64(cpu)},
 	}
 	seconds := int((r.Duration + time.Second - 1) / time.Second)
@@ -309,7 +309,7 @@ func (c *collector) finish() {
 		}
 		name := c.driver.cfg.Workload.OpName(workloads.Op(op))
 		sum := cell.summary()
-		sum.Response.Boot95 = c.blocksOf(name).Percentiles(0, seconds+1).Boot95
+		sum.Response.BootstrapCI95 = c.blocksOf(name).Percentiles(0, seconds+1).BootstrapCI95
 		r.setRate(workloads.Op(op), name, &sum)
 		r.Operations[name] = sum
 		r.Achieved += cell.ok
@@ -319,7 +319,7 @@ func (c *collector) finish() {
 		r.Offered += r.Series[i].Offered
 	}
 	r.All = c.total.summary()
-	r.All.Response.Boot95 = c.blocksOf(AllOps).Percentiles(0, seconds+1).Boot95
+	r.All.Response.BootstrapCI95 = c.blocksOf(AllOps).Percentiles(0, seconds+1).BootstrapCI95
 	if c.laneTotals.LookedSec > 0 {
 		r.InFlightMean = c.laneTotals.InFlightSec / c.laneTotals.LookedSec
 	}
@@ -334,13 +334,13 @@ func (c *collector) countOffered(rows []result.SeriesRow) {
 		name := c.driver.cfg.Workload.OpName(workloads.Op(op))
 		for i := range rows {
 			if rows[i].Op == name {
-				rows[i].Offered = c.offeredIn(op, rows[i].TSec)
+				rows[i].Offered = c.offeredInSecond(op, rows[i].TSec)
 			}
 		}
 	}
 }
 
-func (c *collector) offeredIn(op, second int) (sum int64) {
+func (c *collector) offeredInSecond(op, second int) (sum int64) {
 	for _, l := range c.report.lanes {
 		l.mu.Lock()
 		if second < len(l.offeredBySecond[op]) {

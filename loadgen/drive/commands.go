@@ -16,7 +16,7 @@ import (
 // initCommands checks that the target can execute the workload's command templates, if it has any.
 func (d *Driver) initCommands() (err error) {
 	if len(d.cfg.Workload.Commands) > 0 {
-		d.commandSupport, err = render.Support(d.cfg.Workload, d.cfg.Target)
+		d.commandSupport, err = render.CheckCommandSupport(d.cfg.Workload, d.cfg.Target)
 	}
 	return err
 }
@@ -41,14 +41,14 @@ func (d *Driver) maxRedraws() int {
 // cause on the server. A nil q removes the limit.
 func (d *Driver) LimitGrowth(q *target.Quota) { d.quota = q }
 
-func (d *Driver) renderConfig(at workloads.Place, rng *rand.Rand) render.Config {
+func (d *Driver) renderConfig(at workloads.ChooserContext, rng *rand.Rand) render.Config {
 	values := d.valueGen
 	fill := func(buf []byte, seed uint64) { values.fill(buf, seed, float64(len(buf))/values.compressionRatio) }
 	return render.Config{Workload: d.cfg.Workload, Support: d.commandSupport, Place: at, Rand: rng, Fill: fill}
 }
 
 // initRenderers creates the lane's renderer for each command template.
-func (l *lane) initRenderers(at workloads.Place) error {
+func (l *lane) initRenderers(at workloads.ChooserContext) error {
 	for _, c := range l.driver.cfg.Workload.Commands {
 		r, err := render.New(l.driver.renderConfig(at, l.rng), c.Template)
 		if err != nil {
@@ -75,11 +75,11 @@ func (l *lane) prepareCommand(s *slot) {
 	switch r := l.renderers[s.kind-workloads.FirstCommand]; {
 	case l.replay != nil:
 		key := uint32(s.key)
-		r.ForKey(&l.op, int64(key), l.replay.Trace.Members(s.kind, key))
+		r.RenderForKey(&l.op, int64(key), l.replay.Trace.NumMembers(s.kind, key))
 	case l.held.key > 0:
-		r.Repeat(&l.op)
+		r.RenderSameKeys(&l.op)
 	default:
-		r.Next(&l.op)
+		r.RenderNext(&l.op)
 	}
 }
 
@@ -91,9 +91,9 @@ func (d *Driver) LoadCommands(ctx context.Context, progress func(BulkProgress)) 
 		if err != nil {
 			return total, err
 		}
-		prepare := r.Combination
+		prepare := r.RenderCombination
 		if step.Times > 0 {
-			prepare = func(op *target.Op, _ uint64) { r.Next(op) }
+			prepare = func(op *target.Op, _ uint64) { r.RenderNext(op) }
 		}
 		pass := Pass{Count: uint64(w.LoadCount(step))}
 		if progress != nil {
@@ -101,7 +101,7 @@ func (d *Driver) LoadCommands(ctx context.Context, progress func(BulkProgress)) 
 				progress(BulkProgress{Done: total + p.Done, Total: w.LoadStepsTotal(), Left: p.Left})
 			}
 		}
-		if err := d.EachCommand(ctx, pass, prepare); err != nil {
+		if err := d.RunCommandPass(ctx, pass, prepare); err != nil {
 			return total, fmt.Errorf("load step %d (%.60s): %w", i+1, step.Source[0], err)
 		}
 		total += w.LoadCount(step)
@@ -109,13 +109,13 @@ func (d *Driver) LoadCommands(ctx context.Context, progress func(BulkProgress)) 
 	return total, nil
 }
 
-// EachCommand is like Each for the commands that prepare builds. It uses neither p.Op nor p.Key, and ends at the first
+// RunCommandPass is like RunPass for the commands that prepare builds. It uses neither p.Op nor p.Key, and ends at the first
 // command that the server rejects. The calls of prepare do not overlap.
-func (d *Driver) EachCommand(ctx context.Context, p Pass, prepare func(op *target.Op, i uint64)) error {
+func (d *Driver) RunCommandPass(ctx context.Context, p Pass, prepare func(op *target.Op, i uint64)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	if p.Depth == 0 {
-		p.Depth = bulkOpsInFlight // a Depth selects one lane, which submits each request before it prepares the next
+	if p.PipelineDepth == 0 {
+		p.PipelineDepth = bulkOpsInFlight // a PipelineDepth selects one lane, which submits each request before it prepares the next
 	}
 	p.Key = func(i uint64) uint64 { return i }
 	return d.runBulk(ctx, &passJob{Pass: p, prepareCommand: prepare, abort: cancel}, 1, int64(p.Count), p.Progress)

@@ -11,12 +11,12 @@ import (
 	"headroom/loadgen/target"
 )
 
-// ReadBackAt reads the written keys from a second target that should hold the same data as the
+// ReadBackFrom reads the written keys from a second target that should hold the same data as the
 // driver's own, and reports the records that are missing or differ. Call ReadBack first: after a
 // write in doubt either value is correct, but both targets must have the same one.
-func (d *Driver) ReadBackAt(
+func (d *Driver) ReadBackFrom(
 	ctx context.Context, there target.Target, budget time.Duration, progress func(BulkProgress),
-) (result.LinkedRecords, []Finding, error) {
+) (result.ClusterComparison, []Finding, error) {
 	here, own := d.audit, d.cfg.Target
 	defer func() { d.audit, d.cfg.Target = here, own }()
 	a := &audit{
@@ -38,13 +38,13 @@ func (d *Driver) ReadBackAt(
 		}
 	}
 	s := a.summary(true)
-	return result.LinkedRecords{
+	return result.ClusterComparison{
 		Keys:               s.ReadBack,
 		AcknowledgedWrites: here.acked.Load(),
 		InDoubtWrites:      here.inDoubt.Load(),
-		Differ:             differ + s.Corrupt,
+		Diverged:           differ + s.Corrupt,
 		Lost:               s.Lost,
-		Unread:             s.KeysWritten - s.ReadBack,
+		Unreadable:         s.KeysWritten - s.ReadBack,
 	}, a.takeFindings(), err
 }
 

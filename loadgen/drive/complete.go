@@ -20,8 +20,8 @@ func (l *lane) complete(r *target.Result) {
 		l.mu.Unlock()
 		return
 	}
-	if r.More {
-		it := &s.batch[r.Item]
+	if r.IsBatchItem {
+		it := &s.batch[r.ItemIndex]
 		if !it.ended && it.seq == 0 {
 			l.countReadLocked(s, it, r.Outcome, len(r.Value), now)
 		}
@@ -53,7 +53,7 @@ func (l *lane) endRequestLocked(i uint32, s *slot, r *target.Result, now time.Du
 	if s.breakdown != nil {
 		s.breakdown.add(r.Stages)
 	}
-	if reads := s.kind.ReadsOne() || s.state == slotReading; reads && l.fieldResults != nil {
+	if reads := s.kind.IsSingleRead() || s.state == slotReading; reads && l.fieldResults != nil {
 		l.endFieldReadsLocked(s, r, now)
 	} else if reads {
 		a.addReadToHistory(s.key, s.sentAt, now, r)
@@ -62,7 +62,7 @@ func (l *lane) endRequestLocked(i uint32, s *slot, r *target.Result, now time.Du
 			a.countViolation(f, s.key, s.entryBefore, s.ackedMS, r, now)
 		}
 	}
-	if out == target.InDoubt && (s.state == slotReading || s.kind.ReadsOne() || s.kind == workloads.BatchGet) {
+	if out == target.InDoubt && (s.state == slotReading || s.kind.IsSingleRead() || s.kind == workloads.BatchGet) {
 		out = target.Failed // a read changes nothing, so it is never in doubt
 	}
 	answered := out == target.OK || out == target.NotFound
@@ -96,10 +96,10 @@ func (l *lane) endRequestLocked(i uint32, s *slot, r *target.Result, now time.Du
 			l.currentInterval[s.kind].numWithStages++
 		}
 	}
-	l.driver.quota.Complete(s.growth)
+	l.driver.quota.Complete(s.reservedBytes)
 	l.recordLocked(s, out, now, r.Site)
 	s.state, s.breakdown = slotIdle, nil
-	if think := l.driver.cfg.Think; think > 0 {
+	if think := l.driver.cfg.ThinkTime; think > 0 {
 		l.thinkingClients.push(thinkPause{slot: i, endsAt: now + think})
 	} else {
 		l.freeSlots = append(l.freeSlots, i)
@@ -118,7 +118,7 @@ func (l *lane) recordLocked(s *slot, out target.Outcome, now time.Duration, site
 	if failed || inDoubt {
 		gap = max(resp, l.driver.cfg.Deadline)
 	}
-	l.gaps.record(s.intendedStart-l.window.start, gap, failed, inDoubt)
+	l.faultImpacts.record(s.intendedStart-l.window.start, gap, failed, inDoubt)
 	if s.intendedStart < l.window.measureFrom || s.intendedStart >= l.window.end {
 		return
 	}

@@ -11,7 +11,7 @@ import (
 // measures no handshakes. Run calls it if the caller has not. A caller that does not go on to Run must call
 // Disconnect.
 func (d *Driver) Connect(ctx context.Context) error {
-	if d.connected != nil {
+	if d.connectedLanes != nil {
 		return nil
 	}
 	for i := range d.cfg.Lanes {
@@ -20,9 +20,9 @@ func (d *Driver) Connect(ctx context.Context) error {
 			d.Disconnect()
 			return fmt.Errorf("open lane %d of %d: %w", i+1, d.cfg.Lanes, err)
 		}
-		d.connected = append(d.connected, l)
+		d.connectedLanes = append(d.connectedLanes, l)
 	}
-	for _, l := range d.connected {
+	for _, l := range d.connectedLanes {
 		if p, ok := l.targetLane.(target.PoolLane); ok {
 			if err := p.AwaitConnections(ctx); err != nil && ctx.Err() == nil { // Run reports an interruption
 				d.Disconnect()
@@ -35,15 +35,15 @@ func (d *Driver) Connect(ctx context.Context) error {
 
 // Disconnect closes the connections that Connect has opened and no Run has used.
 func (d *Driver) Disconnect() {
-	for _, l := range d.connected {
+	for _, l := range d.connectedLanes {
 		l.targetLane.Close() // nothing was submitted
 	}
-	d.connected = nil
+	d.connectedLanes = nil
 }
 
 // openTargetLane gives l, which is lane i of n, its slots and its connections.
 func (d *Driver) openTargetLane(l *lane, i, n int) (err error) {
-	pool, capacity := d.cfg.Pool.Split(d.cfg.InFlight, i, n)
+	pool, capacity := d.cfg.Pool.Split(d.cfg.MaxInFlight, i, n)
 	l.slots = make([]slot, max(capacity, 1))
 	if t, ok := d.cfg.Target.(target.Pooler); ok {
 		l.targetLane, err = t.NewPoolLane(pool, len(l.slots), l.complete)
@@ -56,12 +56,12 @@ func (d *Driver) openTargetLane(l *lane, i, n int) (err error) {
 // takeLane returns lane i of n with only its slots and connections set. It takes the lane that Connect has opened, if
 // there is one.
 func (d *Driver) takeLane(i, n int) (*lane, error) {
-	if len(d.connected) == 0 {
+	if len(d.connectedLanes) == 0 {
 		l := new(lane)
 		return l, d.openTargetLane(l, i, n)
 	}
-	l := d.connected[0]
-	d.connected = d.connected[1:]
+	l := d.connectedLanes[0]
+	d.connectedLanes = d.connectedLanes[1:]
 	return l, nil
 }
 
@@ -69,7 +69,7 @@ func (d *Driver) takeLane(i, n int) (*lane, error) {
 func (r *Report) PoolUsage() []target.PoolUsage { return poolUsage(r.lanes) }
 
 // PoolUsage is like Report.PoolUsage, for the connections that Connect has opened.
-func (d *Driver) PoolUsage() []target.PoolUsage { return poolUsage(d.connected) }
+func (d *Driver) PoolUsage() []target.PoolUsage { return poolUsage(d.connectedLanes) }
 
 func poolUsage(lanes []*lane) (list []target.PoolUsage) {
 	for _, l := range lanes {

@@ -72,7 +72,7 @@ func (t *observedSum) add(o observedSum) {
 
 // deliveryStats describes the delivered load: the operations of the measured phase that succeeded.
 type deliveryStats struct {
-	mix                   [workloads.Ops]observedSum
+	mix                   [workloads.NumOps]observedSum
 	readSkew, writeSkew   observedSum
 	readSize, writtenSize observedSum
 	hits, scanLength      observedSum
@@ -81,8 +81,8 @@ type deliveryStats struct {
 // skewSample records whether an operation's key is among the most popular keys (the head). The zero
 // value means that the key was not sampled.
 type skewSample struct {
-	popularShare       float64 // the probability that a drawn key is in the head
-	sampled, isPopular bool
+	popularKeyProbability float64 // the probability that a drawn key is in the head
+	sampled, isPopular    bool
 }
 
 // classifyKey determines, for a sample of the operations, whether key is among the most popular of the n records.
@@ -95,7 +95,7 @@ func (l *lane) classifyKey(key, n uint64, intended time.Duration) skewSample {
 	if l.skewCandidates > initialSkewSamples && l.skewCandidates%skewSampleStride != 0 {
 		return skewSample{}
 	}
-	return skewSample{popularShare: head.Share(n), sampled: true, isPopular: head.Contains(key, n)}
+	return skewSample{popularKeyProbability: head.Share(n), sampled: true, isPopular: head.Contains(key, n)}
 }
 
 // isMeasured reports whether the operation belongs to the measured phase.
@@ -120,7 +120,7 @@ func (l *lane) countDeliveredLocked(s *slot, r *target.Result) {
 		skew = &t.readSkew
 	}
 	if s.skew.sampled {
-		skew.addEvent(s.skew.isPopular, s.skew.popularShare)
+		skew.addEvent(s.skew.isPopular, s.skew.popularKeyProbability)
 	}
 	if s.size > 0 {
 		t.writtenSize.addValue(s.size, l.driver.sizeMoments)
@@ -152,7 +152,7 @@ func (l *lane) countReadLocked(s *slot, it *batchItem, out target.Outcome, size 
 }
 
 // compareDelivered compares the load that the workers sent with the workload's definition.
-func (d *Driver) compareDelivered(lanes []*lane) (list []result.Delivered) {
+func (d *Driver) compareDelivered(lanes []*lane) (list []result.DeliveredProperty) {
 	var sum deliveryStats
 	for _, l := range lanes {
 		l.addDeliveredMix(&sum.mix)
@@ -171,9 +171,9 @@ func (d *Driver) compareDelivered(lanes []*lane) (list []result.Delivered) {
 		n, off := float64(t.count), math.Abs(t.observed-t.expected)
 		// The variance is at least 1, so that a few occurrences of a very rare event are never significant.
 		significant := off > significanceSigmas*math.Sqrt(max(t.variance, 1))
-		list = append(list, result.Delivered{
+		list = append(list, result.DeliveredProperty{
 			Aspect:    aspect,
-			Of:        of,
+			Subject:   of,
 			Unit:      unit,
 			Intended:  t.expected / n,
 			Delivered: t.observed / n,
@@ -181,8 +181,8 @@ func (d *Driver) compareDelivered(lanes []*lane) (list []result.Delivered) {
 			Differs:   significant && off > tolerance*t.expected,
 		})
 	}
-	for op := range workloads.Ops {
-		if d.cfg.Workload.Issues(op) {
+	for op := range workloads.NumOps {
+		if d.cfg.Workload.IssuesOp(op) {
 			add("mix", d.cfg.Workload.OpName(op), result.UnitShare, sum.mix[op], mixTolerance)
 		}
 	}
@@ -201,7 +201,7 @@ func (d *Driver) compareDelivered(lanes []*lane) (list []result.Delivered) {
 
 // addDeliveredMix adds each stage's delivered operations to the sums, together with the counts that the
 // stage's mix predicts.
-func (l *lane) addDeliveredMix(sum *[workloads.Ops]observedSum) {
+func (l *lane) addDeliveredMix(sum *[workloads.NumOps]observedSum) {
 	for i := range l.stageMixes {
 		m := &l.stageMixes[i]
 		var n int64
@@ -221,8 +221,8 @@ func (l *lane) addDeliveredMix(sum *[workloads.Ops]observedSum) {
 // checkLowHitRatio warns if most reads found nothing, even though the hit ratio matches the one that the workload
 // predicts. This happens when the workload's own TTL or deletes have emptied the data set.
 func (v *verdictBuilder) checkLowHitRatio() bool {
-	ratio, reads := v.summary.Hits()
-	hitRatioDiffers := func(d result.Delivered) bool { return d.Aspect == result.AspectHitRatio && d.Differs }
+	ratio, reads := v.summary.HitRatio()
+	hitRatioDiffers := func(d result.DeliveredProperty) bool { return d.Aspect == result.AspectHitRatio && d.Differs }
 	if reads == 0 || ratio >= lowHitRatio || v.summary.Replay != nil || slices.ContainsFunc(v.summary.Delivered, hitRatioDiffers) {
 		return false
 	}

@@ -50,13 +50,13 @@ const (
 	maxDefaultInFlight = 1 << 16
 	// MaxLanes bounds goroutines and histograms (about 1 MB per lane and operation).
 	MaxLanes = 256
-	// MaxClosed limits the number of clients in a closed loop.
-	MaxClosed = 1 << 16
-	// MaxInFlight is the upper limit of Config.InFlight. The state of that many operations takes about 100 MB.
+	// MaxClosedLoopClients limits the number of clients in a closed loop.
+	MaxClosedLoopClients = 1 << 16
+	// MaxInFlight is the upper limit of Config.MaxInFlight. The state of that many operations takes about 100 MB.
 	MaxInFlight = 1 << 20
-	// MaxPhase bounds the warm-up and the measured phase. The statistics of every second stay in
+	// MaxPhaseDuration bounds the warm-up and the measured phase. The statistics of every second stay in
 	// memory, which takes 1 GB for 30 days.
-	MaxPhase = 30 * 24 * time.Hour
+	MaxPhaseDuration = 30 * 24 * time.Hour
 	// maxAuditDuration bounds the time from New to the end of an audited Run. The audit stores times
 	// as 32-bit milliseconds, which wrap after 49.7 days; the rest is left for the read-back.
 	maxAuditDuration = 45 * 24 * time.Hour
@@ -71,7 +71,7 @@ const (
 	ArriveConstant Arrivals = "constant"
 	ArriveTrace    Arrivals = "trace"  // at the times in Config.Trace
 	ArriveReplay   Arrivals = "replay" // at the times of the requests in Config.Replay
-	ArriveClosed   Arrivals = "closed" // whenever one of the Config.Closed clients has its response
+	ArriveClosed   Arrivals = "closed" // whenever one of the Config.ClosedLoopClients clients has its response
 )
 
 // Config describes one load test. Where a field has a default, its zero value selects it.
@@ -79,13 +79,13 @@ type Config struct {
 	Workload *workloads.Workload // the operations, keys and values to generate; must be valid
 	Target   target.Target
 	// Rate is the open loop's arrival rate over all lanes; zero means a closed
-	// loop of Closed operations in flight.
-	Rate     units.Rate
-	Closed   int
-	Arrivals Arrivals // default ArrivePoisson
-	// Burst is the number of operations that a lane starts together at each Poisson arrival. The
+	// loop of ClosedLoopClients operations in flight.
+	Rate              units.Rate
+	ClosedLoopClients int
+	Arrivals          Arrivals // default ArrivePoisson
+	// BurstSize is the number of operations that a lane starts together at each Poisson arrival. The
 	// rate counts operations. Zero means one.
-	Burst int
+	BurstSize int
 	// Profile replaces Rate with a rate that changes over time. Its time zero is the start of the
 	// measured phase, and its first rate also applies during the warm-up.
 	Profile *pace.Profile
@@ -94,42 +94,42 @@ type Config struct {
 	Trace []time.Duration
 	// Replay supplies all requests from a trace, instead of Rate and the workload's distributions.
 	Replay *Replay
-	// Think is how long a closed-loop client pauses between a response and its next operation. The
+	// ThinkTime is how long a closed-loop client pauses between a response and its next operation. The
 	// intended start of that operation is the end of the pause.
-	Think time.Duration
-	// Precise locks each lane to a thread that spins before each arrival. That lowers the median
+	ThinkTime time.Duration
+	// BusyWait locks each lane to a thread that spins before each arrival. That lowers the median
 	// scheduling lag from about 50 us to 0.1 us, and costs one core per lane.
-	Precise bool
-	// Awake keeps the machine's cores out of sleep states during a Run, if the kernel allows it (see
+	BusyWait bool
+	// KeepCoresAwake keeps the machine's cores out of sleep states during a Run, if the kernel allows it (see
 	// pace.KeepAwake). Do not use it with a target on the same machine, which would then respond
 	// faster than it normally does.
-	Awake bool
-	Lanes int // default GOMAXPROCS
-	// Pool describes the connections of a Run, and limits Lanes and InFlight. If the Target does not implement
+	KeepCoresAwake bool
+	Lanes          int // default GOMAXPROCS
+	// Pool describes the connections of a Run, and limits Lanes and MaxInFlight. If the Target does not implement
 	// target.Pooler, only those limits apply. Load and ReadBack use the default pool.
 	Pool target.Pool
-	// InFlight limits the operations in flight over all lanes; further arrivals wait inside the generator and keep
+	// MaxInFlight limits the operations in flight over all lanes; further arrivals wait inside the generator and keep
 	// their intended start. The default is the number of arrivals in 1.5 times the Deadline, but at least 1024 and at
 	// most 65536.
-	InFlight int
-	Deadline time.Duration // the timeout of each operation; default DefaultDeadline
-	Warmup   time.Duration // the length of the phase that has the same load but is not measured
-	Duration time.Duration // the length of the measured phase
-	// Requests, unless it is zero, ends the measured phase after this many operations. Duration is then only a limit,
+	MaxInFlight int
+	Deadline    time.Duration // the timeout of each operation; default DefaultDeadline
+	Warmup      time.Duration // the length of the phase that has the same load but is not measured
+	Duration    time.Duration // the length of the measured phase
+	// MaxRequests, unless it is zero, ends the measured phase after this many operations. Duration is then only a limit,
 	// and the workload's stages divide the operations instead of the time.
-	Requests int64
-	Seed     uint64 // determines the arrivals, keys and values
-	NoAudit  bool
-	// Writer is an ID that is stored in every value of this run. It must differ between runs on the same target. The
+	MaxRequests int64
+	Seed        uint64 // determines the arrivals, keys and values
+	NoAudit     bool
+	// WriterID is an ID that is stored in every value of this run. It must differ between runs on the same target. The
 	// default is derived from the clock.
-	Writer uint32
-	// Faults lists the times of the planned faults, relative to the start of the measured phase.
-	// The per-millisecond waits for Report.GapAround are recorded only around these times.
-	Faults []time.Duration
-	// Waterfall requests the latency breakdown of one in this many operations of each kind. Zero
+	WriterID uint32
+	// FaultTimes lists the times of the planned faults, relative to the start of the measured phase.
+	// The per-millisecond waits for Report.FaultImpactAt are recorded only around these times.
+	FaultTimes []time.Duration
+	// WaterfallInterval requests the latency breakdown of one in this many operations of each kind. Zero
 	// samples about a hundred per second, but between one in 10 and one in 1000. NoWaterfall
 	// samples none.
-	Waterfall int
+	WaterfallInterval int
 	// SLO lists latency limits. Progress and Report count the operations that exceed each of them.
 	SLO []result.Limit
 }
@@ -165,21 +165,21 @@ func (c Config) withDefaults() Config {
 		c.Arrivals = ArriveReplay
 	}
 	if !c.isOpenLoop() {
-		c.Lanes = max(1, min(c.Lanes, c.Closed))
-		c.InFlight = c.Closed
+		c.Lanes = max(1, min(c.Lanes, c.ClosedLoopClients))
+		c.MaxInFlight = c.ClosedLoopClients
 		c.Arrivals = ArriveClosed
 	}
-	if c.InFlight == 0 {
-		c.InFlight = max(minDefaultInFlight, min(maxDefaultInFlight, int(1.5*c.peakOrMeanRate()*c.Deadline.Seconds())))
+	if c.MaxInFlight == 0 {
+		c.MaxInFlight = max(minDefaultInFlight, min(maxDefaultInFlight, int(1.5*c.peakOrMeanRate()*c.Deadline.Seconds())))
 	}
 	if c.Pool.Connections > 0 {
 		c.Lanes = min(c.Lanes, c.Pool.Connections)
 		if c.Pool.Queues = c.isOpenLoop() && c.numServers() > 1; !c.Pool.Queues {
-			c.InFlight = min(c.InFlight, c.Pool.MaxInFlight()*c.numServers())
+			c.MaxInFlight = min(c.MaxInFlight, c.Pool.MaxInFlight()*c.numServers())
 		}
 	}
-	if c.Writer == 0 {
-		c.Writer = uint32(numeric.Mix64(uint64(time.Now().UnixNano()))) | 1
+	if c.WriterID == 0 {
+		c.WriterID = uint32(numeric.Mix64(uint64(time.Now().UnixNano()))) | 1
 	}
 	return c
 }
@@ -199,7 +199,7 @@ func (c *Config) peakOrMeanRate() float64 {
 func (c *Config) Validate() error {
 	loads := 0
 	hasRate := c.Rate > 0 && c.Profile == nil
-	for _, given := range []bool{hasRate, c.Profile != nil, c.Trace != nil, c.Replay != nil, c.Closed > 0} {
+	for _, given := range []bool{hasRate, c.Profile != nil, c.Trace != nil, c.Replay != nil, c.ClosedLoopClients > 0} {
 		if given {
 			loads++
 		}
@@ -212,22 +212,22 @@ func (c *Config) Validate() error {
 		return errors.New("drive: neither a rate nor a number of closed clients")
 	case loads > 1:
 		return errors.New("drive: a rate, a profile, a trace, a replay and closed clients are mutually exclusive")
-	case c.Think < 0 || c.Think > 0 && c.Closed == 0:
+	case c.ThinkTime < 0 || c.ThinkTime > 0 && c.ClosedLoopClients == 0:
 		return errors.New("drive: think time is for closed clients")
-	case c.Closed < 0 || c.Closed > MaxClosed:
-		return fmt.Errorf("drive: %d closed clients, want 1 to %d", c.Closed, MaxClosed)
+	case c.ClosedLoopClients < 0 || c.ClosedLoopClients > MaxClosedLoopClients:
+		return fmt.Errorf("drive: %d closed clients, want 1 to %d", c.ClosedLoopClients, MaxClosedLoopClients)
 	case c.Lanes < 0 || c.Lanes > MaxLanes:
 		return fmt.Errorf("drive: %d lanes, want 1 to %d", c.Lanes, MaxLanes)
 	case !knownArrivals && loads == 1 && (c.Rate > 0 || c.Profile != nil):
 		return fmt.Errorf("drive: unknown arrivals %q, want %s or %s", c.Arrivals, ArrivePoisson, ArriveConstant)
-	case c.Waterfall < NoWaterfall:
-		return fmt.Errorf("drive: one operation in %d sampled", c.Waterfall)
-	case c.InFlight < 0 || c.InFlight > MaxInFlight:
-		return fmt.Errorf("drive: %d operations in flight, want at most %d", c.InFlight, MaxInFlight)
+	case c.WaterfallInterval < NoWaterfall:
+		return fmt.Errorf("drive: one operation in %d sampled", c.WaterfallInterval)
+	case c.MaxInFlight < 0 || c.MaxInFlight > MaxInFlight:
+		return fmt.Errorf("drive: %d operations in flight, want at most %d", c.MaxInFlight, MaxInFlight)
 	case c.Duration < 0 || c.Warmup < 0 || c.Deadline < 0:
 		return errors.New("drive: a negative duration")
-	case c.Duration > MaxPhase || c.Warmup > MaxPhase:
-		return fmt.Errorf("drive: phases of %v and %v, want at most %v", c.Warmup, c.Duration, MaxPhase)
+	case c.Duration > MaxPhaseDuration || c.Warmup > MaxPhaseDuration:
+		return fmt.Errorf("drive: phases of %v and %v, want at most %v", c.Warmup, c.Duration, MaxPhaseDuration)
 	}
 	return c.Workload.Validate()
 }
@@ -249,8 +249,8 @@ type Driver struct {
 	clock       pace.Clock
 	table       *auditTable
 	records     keyPopulation
-	popularKeys *keys.Head // the most popular keys of the distribution; may be nil
-	sizeMoments moments    // the mean and variance of the value size
+	popularKeys *keys.PopularKeys // the most popular keys of the distribution; may be nil
+	sizeMoments moments           // the mean and variance of the value size
 	// lastLoadBatchSize is the batch size that the last load reached; the next one starts with it.
 	lastLoadBatchSize atomic.Int64
 	audit             *audit
@@ -262,8 +262,8 @@ type Driver struct {
 	preloadDuration time.Duration // how long Preload took; ExpirePreloaded resets it to zero
 
 	breakdownSampler *breakdownSampler // the latency breakdowns of the current Run
-	requestsTaken    atomic.Int64      // the operations of the current Run that count against Config.Requests
-	connected        []*lane           // the lanes that Connect has opened for the next Run
+	requestsTaken    atomic.Int64      // the operations of the current Run that count against Config.MaxRequests
+	connectedLanes   []*lane           // the lanes that Connect has opened for the next Run
 
 	errs           errorCounts
 	requestedLanes int    // Config.Lanes before defaults were applied
@@ -295,7 +295,7 @@ func New(cfg Config) (*Driver, error) {
 	if err == nil {
 		d.hotPartitionKeys, err = hotKeys(cfg.Workload, cfg.Target, cfg.Seed)
 	}
-	d.popularKeys = cfg.Workload.Head(d.chooserPlace(0, 1))
+	d.popularKeys = cfg.Workload.PopularKeys(d.chooserPlace(0, 1))
 	return d, err
 }
 
@@ -305,9 +305,9 @@ func (d *Driver) initAudit() {
 	d.audit = &audit{
 		clock:      d.clock,
 		enabled:    !cfg.NoAudit,
-		writerID:   cfg.Writer,
+		writerID:   cfg.WriterID,
 		table:      d.table,
-		hasDeletes: cfg.Workload.Issues(workloads.Delete),
+		hasDeletes: cfg.Workload.IssuesOp(workloads.Delete),
 		ttl:        cfg.Workload.TTL,
 		workload:   cfg.Workload,
 		records:    &d.records,
@@ -336,7 +336,7 @@ func (d *Driver) initAudit() {
 	if !d.audit.enabled {
 		d.table.stride = 0
 	}
-	d.audit.auditsIncrements = d.audit.enabled && cfg.Workload.Issues(workloads.Operate)
+	d.audit.auditsIncrements = d.audit.enabled && cfg.Workload.IssuesOp(workloads.Operate)
 }
 
 // Config returns the configuration with its defaults filled in.
@@ -386,11 +386,11 @@ func (d *Driver) initLane(l *lane, i, n int, w runWindow) (err error) {
 	l.unauditedSeq = uint32(numeric.Mix64(d.streamSeed + uint64(i)))
 	l.remainingMixes = l.stageMixes
 	l.maxRedraws = d.maxRedraws()
-	planned := slices.Clone(d.cfg.Faults)
+	planned := slices.Clone(d.cfg.FaultTimes)
 	for f := range planned {
 		planned[f] += w.measureFrom - w.start
 	}
-	l.gaps = newGapRecorder(planned, w.end-w.start)
+	l.faultImpacts = newImpactRecorder(planned, w.end-w.start)
 	if d.cfg.Replay != nil {
 		l.replay = d.newReplayer(i, n)
 		l.schedule = l.replay
@@ -399,7 +399,7 @@ func (d *Driver) initLane(l *lane, i, n int, w runWindow) (err error) {
 		l.schedule = d.newSchedule(i, n, w.measureFrom-w.start)
 		l.advanceSchedule()
 	}
-	if d.cfg.Think > 0 {
+	if d.cfg.ThinkTime > 0 {
 		l.thinkingClients.ring = make([]thinkPause, capacity)
 	}
 	if l.chooser, err = d.cfg.Workload.Chooser(d.chooserPlace(i, n)); err != nil {
@@ -412,7 +412,7 @@ func (d *Driver) initLane(l *lane, i, n int, w runWindow) (err error) {
 		return err
 	}
 	l.enableBursts()
-	l.sites = newSiteStats(l.targetLane, w, d.cfg.Faults)
+	l.sites = newSiteStats(l.targetLane, w, d.cfg.FaultTimes)
 	return nil
 }
 
@@ -422,19 +422,19 @@ func (d *Driver) newSchedule(i, n int, lead time.Duration) pace.Schedule {
 	case ArriveTrace:
 		return pace.NewTrace(d.cfg.Trace, i, n)
 	case ArriveConstant:
-		return pace.NewConstant(d.cfg.Profile.After(lead), i, n)
+		return pace.NewConstant(d.cfg.Profile.WithWarmup(lead), i, n)
 	}
 	// Arrivals have their own random stream, so that a seed gives the same arrival times for every workload.
 	r := rand.New(rand.NewPCG(d.streamSeed, uint64(2*i+1)))
-	if size := d.cfg.Burst; size > 1 {
-		return pace.NewBursts(pace.NewPoisson(d.cfg.Profile.After(lead), n*size, r), size)
+	if size := d.cfg.BurstSize; size > 1 {
+		return pace.NewBursts(pace.NewPoisson(d.cfg.Profile.WithWarmup(lead), n*size, r), size)
 	}
-	return pace.NewPoisson(d.cfg.Profile.After(lead), n, r)
+	return pace.NewPoisson(d.cfg.Profile.WithWarmup(lead), n, r)
 }
 
 // chooserPlace returns the position of lane i among n lanes, in the form that a key chooser needs.
-func (d *Driver) chooserPlace(i, n int) workloads.Place {
-	return workloads.Place{Seed: d.cfg.Seed, Lane: i, Lanes: n, Hot: d.hotPartitionKeys}
+func (d *Driver) chooserPlace(i, n int) workloads.ChooserContext {
+	return workloads.ChooserContext{Seed: d.cfg.Seed, Worker: i, NumWorkers: n, HotKeys: d.hotPartitionKeys}
 }
 
 // evenShare splits total into n parts as evenly as possible and returns part i, but at least 1.
@@ -468,8 +468,8 @@ func (e *errorCounts) add(err error) {
 	e.counts[text]++
 }
 
-// Errors returns how often each error text was seen.
-func (d *Driver) Errors() map[string]int64 {
+// ErrorCounts returns how often each error text was seen.
+func (d *Driver) ErrorCounts() map[string]int64 {
 	d.errs.mu.Lock()
 	defer d.errs.mu.Unlock()
 	out := make(map[string]int64, len(d.errs.counts))
@@ -482,28 +482,28 @@ func (d *Driver) Errors() map[string]int64 {
 // Audit returns the audit's counts so far. It may wait for the target, so it must not be called during a Run.
 func (d *Driver) Audit() result.Audit { return d.audit.summary(true) }
 
-// Findings returns the violations found since the last call. A driver lists at most 1000 in all.
+// TakeFindings returns the violations found since the last call. A driver lists at most 1000 in all.
 // Violations found during a Run go to its progress function instead.
-func (d *Driver) Findings() []Finding { return d.audit.takeFindings() }
+func (d *Driver) TakeFindings() []Finding { return d.audit.takeFindings() }
 
 // SetRate makes later runs an open loop with the given rate. A replay changes its speed so that
 // its mean rate is the given one.
 func (d *Driver) SetRate(rate units.Rate) {
 	r := d.cfg.Replay
 	if r == nil {
-		d.SetProfile(pace.Steady(rate))
+		d.SetProfile(pace.ConstantProfile(rate))
 		return
 	}
 	d.cfg.Replay = &Replay{Trace: r.Trace, Speed: float64(rate / r.Trace.Rate()), Loop: r.Loop}
-	d.cfg.InFlight = 0
+	d.cfg.MaxInFlight = 0
 	d.cfg = d.cfg.withDefaults()
 }
 
 // SetProfile makes later runs an open loop with the given profile.
 func (d *Driver) SetProfile(p *pace.Profile) {
 	d.cfg.Rate, d.cfg.Trace = 0, nil
-	d.cfg.Closed, d.cfg.Think = 0, 0
-	d.cfg.InFlight = 0
+	d.cfg.ClosedLoopClients, d.cfg.ThinkTime = 0, 0
+	d.cfg.MaxInFlight = 0
 	d.cfg.Profile, d.cfg.Replay = p, nil
 	if d.cfg.Arrivals != ArriveConstant {
 		d.cfg.Arrivals = ArrivePoisson
@@ -512,17 +512,17 @@ func (d *Driver) SetProfile(p *pace.Profile) {
 	d.cfg = d.cfg.withDefaults()
 }
 
-// SetClosed makes later runs a closed loop with n operations in flight.
-func (d *Driver) SetClosed(n int) {
+// SetClosedLoop makes later runs a closed loop with n operations in flight.
+func (d *Driver) SetClosedLoop(n int) {
 	d.cfg.Rate, d.cfg.Profile, d.cfg.Trace, d.cfg.Replay = 0, nil, nil, nil
-	d.cfg.Closed, d.cfg.Lanes = n, d.requestedLanes
+	d.cfg.ClosedLoopClients, d.cfg.Lanes = n, d.requestedLanes
 	d.cfg = d.cfg.withDefaults()
 }
 
 // SetPhases sets the length of the warm-up, the length of the measured phase and the planned
 // faults of later runs.
 func (d *Driver) SetPhases(warmup, duration time.Duration, faults []time.Duration) {
-	d.cfg.Warmup, d.cfg.Duration, d.cfg.Faults = warmup, duration, faults
+	d.cfg.Warmup, d.cfg.Duration, d.cfg.FaultTimes = warmup, duration, faults
 }
 
 // SetSeed reseeds the arrivals and the choices of operations and keys in later runs. The
@@ -534,25 +534,25 @@ func (d *Driver) Seed() uint64 { return d.streamSeed }
 
 // Calibrate runs a closed loop with the given number of clients for a short time, and returns the
 // rate and the number of successful operations. It restores the driver's configuration afterwards.
-func (d *Driver) Calibrate(ctx context.Context, clients int, length time.Duration) (Capacity, error) {
+func (d *Driver) Calibrate(ctx context.Context, clients int, length time.Duration) (MaxThroughput, error) {
 	saved := d.cfg
 	defer func() { d.cfg = saved }()
 	d.cfg.Rate, d.cfg.Profile, d.cfg.Trace, d.cfg.Replay = 0, nil, nil, nil
-	d.cfg.Closed, d.cfg.Think = clients, 0
-	d.cfg.Lanes, d.cfg.InFlight = d.requestedLanes, 0
-	d.cfg.Faults, d.cfg.Requests = nil, 0
+	d.cfg.ClosedLoopClients, d.cfg.ThinkTime = clients, 0
+	d.cfg.Lanes, d.cfg.MaxInFlight = d.requestedLanes, 0
+	d.cfg.FaultTimes, d.cfg.MaxRequests = nil, 0
 	// The first third warms up connections and code.
 	d.cfg.Warmup, d.cfg.Duration = length/3, length-length/3
 	d.cfg = d.cfg.withDefaults()
 	r, err := d.Run(ctx, nil, nil)
 	if err != nil {
-		return Capacity{}, err
+		return MaxThroughput{}, err
 	}
 	if r.Interrupted {
-		return Capacity{}, context.Cause(ctx)
+		return MaxThroughput{}, context.Cause(ctx)
 	}
 	if r.Achieved == 0 {
-		return Capacity{}, fmt.Errorf("no operation succeeded in %v with %d clients", length, clients)
+		return MaxThroughput{}, fmt.Errorf("no operation succeeded in %v with %d clients", length, clients)
 	}
-	return Capacity{Rate: units.Rate(float64(r.Achieved) / r.Duration.Seconds()), Sent: r.Achieved, Took: r.Duration}, nil
+	return MaxThroughput{Rate: units.Rate(float64(r.Achieved) / r.Duration.Seconds()), OpsSent: r.Achieved, Elapsed: r.Duration}, nil
 }

@@ -73,11 +73,11 @@ func finishRun(ctx context.Context, t testing.TB, d *Driver) (*Report, result.Au
 // stopAfter returns a context that ends when f has executed n more operations.
 func stopAfter(t testing.TB, f *targettest.Fake, n int) context.Context {
 	ctx, stop := context.WithCancel(t.Context())
-	f.DecideFate = func(*target.Op) targettest.Fate {
+	f.ChooseFault = func(*target.Op) targettest.Fault {
 		if n--; n == 0 {
 			stop()
 		}
-		return targettest.Good
+		return targettest.NoFault
 	}
 	return ctx
 }
@@ -93,7 +93,7 @@ func TestAHealthyTargetHasAnEmptyAudit(t *testing.T) {
 	}
 	var count, offered int64
 	for name, op := range r.Operations {
-		if op.Count == 0 || op.Failed+op.InDoubt != 0 || op.OK != op.Count || op.Lateness.Samples != op.Count {
+		if op.Count == 0 || op.Failed+op.InDoubt != 0 || op.OK != op.Count || op.SchedulingLag.Samples != op.Count {
 			t.Errorf("%s: %+v", name, op)
 		}
 		count += op.Count
@@ -115,7 +115,7 @@ func TestAStallShowsInResponseAsArithmeticSays(t *testing.T) {
 	const stall, duration = 2 * time.Second, 2400 * time.Millisecond
 	f := targettest.NewFake()
 	d := start(t, Config{Workload: mixOf(t, "get:100"), Target: f, Rate: 3000, Arrivals: ArriveConstant, Duration: duration,
-		Seed: 3, InFlight: 4, Faults: []time.Duration{0}})
+		Seed: 3, MaxInFlight: 4, FaultTimes: []time.Duration{0}})
 	f.Stall(stall)
 	began := time.Now()
 	r, _ := finishRun(t.Context(), t, d)
@@ -133,11 +133,11 @@ func TestAStallShowsInResponseAsArithmeticSays(t *testing.T) {
 	if got := micros(get.Service.P99); got < 0 || got > stall/2 {
 		t.Errorf("service p99 = %v, although the stall held 4 of %d operations", got, get.Count)
 	}
-	if r.Queued == 0 {
+	if r.TimesHeldBack == 0 {
 		t.Error("no arrival was queued by the in-flight limit")
 	}
-	gap := r.GapAround(0)
-	check("gap", gap.Worst, stall)
+	gap := r.FaultImpactAt(0)
+	check("gap", gap.MaxResponseTime, stall)
 	if !gap.Known || gap.Failed != 0 {
 		t.Errorf("gap = %+v, want a known one without failures", gap)
 	}
@@ -174,8 +174,8 @@ func TestAStarvedLaneIsCaught(t *testing.T) {
 	}
 	s := result.Summary{Target: "quic://elsewhere:4300", Generator: result.Generator{GOMAXPROCS: 2}}
 	d.Summarize(r, &s)
-	if s.Generator.WorstLaneLatenessUS == nil || *s.Generator.WorstLaneLatenessUS < 1000 {
-		t.Errorf("the worst lane's lateness p99 is %v us, want milliseconds", value(s.Generator.WorstLaneLatenessUS))
+	if s.Generator.WorstLaneLagP99US == nil || *s.Generator.WorstLaneLagP99US < 1000 {
+		t.Errorf("the worst lane's lateness p99 is %v us, want milliseconds", value(s.Generator.WorstLaneLagP99US))
 	}
 	for _, v := range Verdicts(&s, nil) {
 		if v.Rule == "GENERATOR-LIMITED" && v.Level == result.Fail {
@@ -206,12 +206,12 @@ func TestRareSamplesCountForTheirTime(t *testing.T) {
 
 func TestInFlightAgreesWithLittlesLaw(t *testing.T) {
 	s := result.Summary{Generator: result.Generator{InFlightMean: 10}}
-	r := &Report{InFlightMean: 10, InFlightSamples: 2000, Duration: 10 * time.Second, Busy: 100 * time.Second}
+	r := &Report{InFlightMean: 10, InFlightSamples: 2000, Duration: 10 * time.Second, TotalServiceTime: 100 * time.Second}
 	if l := r.littlesLawResidual(); l == nil || math.Abs(*l) > 1e-9 {
 		t.Errorf("10 in flight at 100/s of 100 ms: residual %v, want 0", value(r.littlesLawResidual()))
 	}
-	r.Busy = 50 * time.Second
-	s.Generator.LittleResidual = r.littlesLawResidual()
+	r.TotalServiceTime = 50 * time.Second
+	s.Generator.LittlesLawResidual = r.littlesLawResidual()
 	if l := r.littlesLawResidual(); l == nil || math.Abs(*l-0.5) > 1e-9 {
 		t.Errorf("10 in flight at 100/s of 50 ms: residual %v, want 0.5", value(r.littlesLawResidual()))
 	}
@@ -237,25 +237,25 @@ func value(p *float64) float64 {
 	return *p
 }
 
-// once returns a DecideFate that gives fate to the n-th operation of kind.
-func once(kind target.Kind, n int, fate targettest.Fate) func(*target.Op) targettest.Fate {
+// once returns a ChooseFault that gives fate to the n-th operation of kind.
+func once(kind target.Kind, n int, fate targettest.Fault) func(*target.Op) targettest.Fault {
 	seen := 0
-	return func(op *target.Op) targettest.Fate {
+	return func(op *target.Op) targettest.Fault {
 		if op.Kind == kind {
 			if seen++; seen == n {
 				return fate
 			}
 		}
-		return targettest.Good
+		return targettest.NoFault
 	}
 }
 
 func TestPlantedViolationsAreFound(t *testing.T) {
 	cfg := Config{Workload: mixOf(t, "get:50,put:50"), Rate: 10_000, Duration: 300 * time.Millisecond, Seed: 1}
-	f := func(name string, judge func(*target.Op) targettest.Fate, want func(result.Audit) bool) {
+	f := func(name string, judge func(*target.Op) targettest.Fault, want func(result.Audit) bool) {
 		t.Helper()
 		fake := targettest.NewFake()
-		fake.DecideFate = judge
+		fake.ChooseFault = judge
 		cfg.Target = fake
 		if _, a := run(t, cfg); !want(a) {
 			t.Errorf("%s: audit %+v", name, a)
@@ -269,12 +269,12 @@ func TestPlantedViolationsAreFound(t *testing.T) {
 	})
 	// With 1500 writes to 1000 keys most keys have a previous value after a while.
 	stale := 0
-	f("stale reads", func(op *target.Op) targettest.Fate {
+	f("stale reads", func(op *target.Op) targettest.Fault {
 		if op.Kind == target.Read && stale < 1000 {
 			stale++
 			return targettest.StaleRead
 		}
-		return targettest.Good
+		return targettest.NoFault
 	}, func(a result.Audit) bool { return a.StaleReads > 100 && a.Lost+a.Corrupt+a.FalseNotFound == 0 })
 }
 
@@ -283,12 +283,12 @@ func TestALostLastWriteIsFoundAtTheEnd(t *testing.T) {
 	lost := int64(0)
 	var loading atomic.Bool
 	loading.Store(true)
-	fake.DecideFate = func(op *target.Op) targettest.Fate {
+	fake.ChooseFault = func(op *target.Op) targettest.Fault {
 		if op.Kind == target.Write && op.Key == 7 && !loading.Load() {
 			lost++
 			return targettest.LoseWrite
 		}
-		return targettest.Good
+		return targettest.NoFault
 	}
 	d := start(t, Config{Workload: mixOf(t, "put:100"), Target: fake, Rate: 20_000, Duration: 300 * time.Millisecond, Seed: 1})
 	loading.Store(false)
@@ -307,11 +307,11 @@ func TestALostLastWriteIsFoundAtTheEnd(t *testing.T) {
 func TestDoubtAndFailureAreNotLoss(t *testing.T) {
 	fake := targettest.NewFake()
 	n := 0
-	fake.DecideFate = func(op *target.Op) targettest.Fate {
+	fake.ChooseFault = func(op *target.Op) targettest.Fault {
 		if n++; op.Kind == target.Read && n%7 != 0 {
-			return targettest.Good
+			return targettest.NoFault
 		}
-		return []targettest.Fate{targettest.Good, targettest.FailIt, targettest.DoubtIt, targettest.DoubtLost}[n%4]
+		return []targettest.Fault{targettest.NoFault, targettest.FailUnapplied, targettest.InDoubtApplied, targettest.InDoubtUnapplied}[n%4]
 	}
 	r, a := run(t, Config{Workload: mixOf(t, "get:30,put:40,delete:20,insert:10"), Target: fake, Rate: 20_000, Duration: 300 * time.Millisecond,
 		Seed: 1})
@@ -332,9 +332,9 @@ func TestDoubtAndFailureAreNotLoss(t *testing.T) {
 func TestFailuresAreNoRate(t *testing.T) {
 	fake := targettest.NewFake()
 	n := 0
-	fake.DecideFate = func(*target.Op) targettest.Fate {
+	fake.ChooseFault = func(*target.Op) targettest.Fault {
 		n++
-		return []targettest.Fate{targettest.Good, targettest.FailIt}[n%2]
+		return []targettest.Fault{targettest.NoFault, targettest.FailUnapplied}[n%2]
 	}
 	r, _ := run(t, Config{Workload: mixOf(t, "get:100"), Target: fake, Rate: 1000, Duration: 1100 * time.Millisecond})
 	if len(r.Seconds) == 0 || r.Seconds[0].Rate != float64(r.Series[0].OK) || 2*r.Achieved > r.Offered+1 || 2*r.Achieved < r.Offered-1 {
@@ -344,11 +344,11 @@ func TestFailuresAreNoRate(t *testing.T) {
 
 func TestClosedLoopKeepsItsClientsBusy(t *testing.T) {
 	f := targettest.NewFake()
-	d := start(t, Config{Workload: mixOf(t, "get:100"), Target: f, Closed: 8, Duration: time.Minute})
+	d := start(t, Config{Workload: mixOf(t, "get:100"), Target: f, ClosedLoopClients: 8, Duration: time.Minute})
 	r, _ := finishRun(stopAfter(t, f, 5000), t, d)
 	get := r.Operations["get"]
-	if get.Count < 5000 || r.InFlightPeak > 8 || value(get.Lateness.P50) > 1000 {
-		t.Errorf("closed loop: %d operations, peak %d in flight, lateness p50 %v us", get.Count, r.InFlightPeak, value(get.Lateness.P50))
+	if get.Count < 5000 || r.InFlightPeak > 8 || value(get.SchedulingLag.P50) > 1000 {
+		t.Errorf("closed loop: %d operations, peak %d in flight, lateness p50 %v us", get.Count, r.InFlightPeak, value(get.SchedulingLag.P50))
 	}
 }
 
@@ -383,11 +383,11 @@ func TestOperationsThatNeverEndAreGivenUp(t *testing.T) {
 		}
 	}}
 	d, err := New(Config{Workload: mixOf(t, "put:100"), Target: to, Rate: 1000, Arrivals: ArriveConstant, Duration: time.Minute,
-		Deadline: 50 * time.Millisecond, Lanes: 1, InFlight: 10})
+		Deadline: 50 * time.Millisecond, Lanes: 1, MaxInFlight: 10})
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.Assume()
+	d.AssumeLoaded()
 	r, err := d.Run(ctx, nil, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -401,7 +401,7 @@ func TestOperationsThatNeverEndAreGivenUp(t *testing.T) {
 
 type sumSink map[string]int64
 
-func (s sumSink) Interval(op string, kind result.Kind, h *hdr.Histogram, _, _ time.Time) {
+func (s sumSink) WriteInterval(op string, kind result.Kind, h *hdr.Histogram, _, _ time.Time) {
 	s[op+string(kind)] += h.TotalCount()
 }
 
@@ -426,7 +426,7 @@ func TestIntervalsAddUpToTheSummary(t *testing.T) {
 }
 
 func TestNothingIsAllocatedPerOperation(t *testing.T) {
-	d := start(t, Config{Workload: mixOf(t, "get:50,put:50"), Target: target.Null{}, Closed: 16, Lanes: 1, NoAudit: true,
+	d := start(t, Config{Workload: mixOf(t, "get:50,put:50"), Target: target.Null{}, ClosedLoopClients: 16, Lanes: 1, NoAudit: true,
 		Duration: 300 * time.Millisecond})
 	l, err := d.newLane(0, 1, runWindow{end: time.Hour})
 	if err != nil {
@@ -447,7 +447,8 @@ func TestNothingIsAllocatedPerOperation(t *testing.T) {
 // BenchmarkNullTarget is the whole cost of an operation but for the target:
 // draw, key, value, three histograms, audit table.
 func BenchmarkNullTarget(b *testing.B) {
-	d := start(b, Config{Workload: mixOf(b, "get:95,put:5"), Target: target.Null{}, Closed: 16, Lanes: 1, NoAudit: true, Duration: time.Hour})
+	d := start(b, Config{Workload: mixOf(b, "get:95,put:5"), Target: target.Null{}, ClosedLoopClients: 16, Lanes: 1,
+		NoAudit: true, Duration: time.Hour})
 	l, err := d.newLane(0, 1, runWindow{end: time.Hour})
 	if err != nil {
 		b.Fatal(err)
@@ -476,20 +477,20 @@ func BenchmarkValue(b *testing.B) {
 func TestATargetThatTakesNoMoreIsNotTheGeneratorsFault(t *testing.T) {
 	f := targettest.NewFake()
 	d := start(t, Config{Workload: mixOf(t, "get:100"), Target: f, Rate: 2000, Duration: 1500 * time.Millisecond, Lanes: 1,
-		InFlight: 50, Seed: 1})
+		MaxInFlight: 50, Seed: 1})
 	f.Stall(time.Second)
 	r, err := d.Run(context.Background(), nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	get := r.Operations["get"]
-	if get.OK != get.Count || r.Queued == 0 || get.Lateness.Samples >= get.Count || value(get.Response.P90) < 400_000 {
-		t.Errorf("%d of %d succeeded, %d were held back, %d have a lateness, response p90 %v us", get.OK, get.Count, r.Queued, get.Lateness.Samples, value(get.Response.P90))
+	if get.OK != get.Count || r.TimesHeldBack == 0 || get.SchedulingLag.Samples >= get.Count || value(get.Response.P90) < 400_000 {
+		t.Errorf("%d of %d succeeded, %d were held back, %d have a lateness, response p90 %v us", get.OK, get.Count, r.TimesHeldBack, get.SchedulingLag.Samples, value(get.Response.P90))
 	}
 	s := result.Summary{Target: "quic://elsewhere:4300", Loop: "open", Generator: result.Generator{GOMAXPROCS: 2}}
 	d.Summarize(r, &s)
 	for _, v := range Verdicts(&s, nil) {
-		if v.Rule == "GENERATOR-LIMITED" && strings.Contains(v.Text, "scheduling lag") && value(get.Lateness.P99) < value(get.Response.P99)/10 {
+		if v.Rule == "GENERATOR-LIMITED" && strings.Contains(v.Text, "scheduling lag") && value(get.SchedulingLag.P99) < value(get.Response.P99)/10 {
 			t.Errorf("the generator is accused: %s", v.Text)
 		}
 	}
@@ -515,7 +516,7 @@ func TestATargetThatGoesAwayIsSaidToBeGone(t *testing.T) {
 	f(-1, 9, 0, 0, 0, 9)
 	f(0, 0, 0, 0)
 	from := 2.0
-	s := result.Summary{NothingFromSec: &from}
+	s := result.Summary{NoSuccessFromSec: &from}
 	level := func() result.Level {
 		for _, v := range Verdicts(&s, nil) {
 			if v.Rule == "TARGET" {
@@ -527,7 +528,7 @@ func TestATargetThatGoesAwayIsSaidToBeGone(t *testing.T) {
 	if got := level(); got != result.Fail {
 		t.Errorf("level %q, want fail", got)
 	}
-	s.Faults = []result.Fault{{What: "kill"}}
+	s.Faults = []result.Fault{{Action: "kill"}}
 	if got := level(); got != result.Warn {
 		t.Errorf("level %q after a fault of ours, want warn", got)
 	}

@@ -38,7 +38,7 @@ type evictionTracker struct {
 	initialCount        int64 // the target's eviction count before the driver's first phase
 	attributedEvictions int64 // the number of records that resolveMisses has attributed to eviction
 	lastCount           int64 // the result of the last query
-	lostCount           bool  // the target has reset a count that may have included evictions during the test
+	countWasReset       bool  // the target has reset a count that may have included evictions during the test
 	initialErr          error // why initialCount is unknown
 	quickQueryFailed    bool  // a query during the run failed, so pending misses wait for a final query
 }
@@ -60,7 +60,7 @@ func (e *evictionTracker) recordInitialCount() {
 func (e *evictionTracker) queryEvictions(timeout time.Duration) (int64, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	return e.evicter.Evicted(ctx)
+	return e.evicter.EvictionCount(ctx)
 }
 
 // deferMiss keeps a missing record pending until the next resolveMisses. It returns false, and does nothing, if
@@ -143,7 +143,7 @@ func (e *evictionTracker) resolveMisses(final bool) (s resolvedMisses) {
 		return resolvedMisses{unexplained: reads + back + increments, queryErr: err}
 	}
 	if n < e.lastCount { // the target has restarted or reset its statistics, and counts from zero
-		e.lostCount = e.lostCount || e.lastCount > e.initialCount || n > 0
+		e.countWasReset = e.countWasReset || e.lastCount > e.initialCount || n > 0
 		e.initialCount = 0
 	}
 	e.lastCount = n
@@ -151,10 +151,10 @@ func (e *evictionTracker) resolveMisses(final bool) (s resolvedMisses) {
 	s.evictedRecords = min(back, max(0, n*(1+e.extraFields)-e.attributedEvictions))
 	s.lost = back - s.evictedRecords
 	e.attributedEvictions += s.evictedRecords
-	if e.lostCount && s.lost > 0 {
+	if e.countWasReset && s.lost > 0 {
 		s.unexplained, s.lost, s.queryErr = s.lost, 0, errCountReset
 	}
-	if n > 0 || e.lostCount {
+	if n > 0 || e.countWasReset {
 		s.evictionMisses, s.evictedIncrements = reads, increments
 	} else {
 		s.falseNotFound, s.lostIncrements = reads, increments

@@ -18,14 +18,14 @@ type cache struct {
 	err     error
 }
 
-func (c *cache) Evicted(context.Context) (int64, error) { return c.evicted, c.err }
+func (c *cache) EvictionCount(context.Context) (int64, error) { return c.evicted, c.err }
 
 // TestEvictedRecordsAreNotLost, but no more of them than the target says.
 func TestEvictedRecordsAreNotLost(t *testing.T) {
 	f := func(name string, before, after int64, err error, evicted, lost int64) {
 		t.Helper()
 		c := &cache{Fake: targettest.NewFake(), evicted: before}
-		d := start(t, Config{Workload: mixOf(t, "get:100"), Target: c, Closed: 4, Duration: time.Second})
+		d := start(t, Config{Workload: mixOf(t, "get:100"), Target: c, ClosedLoopClients: 4, Duration: time.Second})
 		if err := d.Load(t.Context(), nil); err != nil {
 			t.Fatal(err)
 		}
@@ -55,7 +55,7 @@ func TestEvictedRecordsAreNotLost(t *testing.T) {
 
 func TestReadsOfEvictedRecordsAreMissesOfACache(t *testing.T) {
 	c := &cache{Fake: targettest.NewFake()}
-	d := start(t, Config{Workload: mixOf(t, "get:100"), Target: c, Closed: 4, Duration: time.Minute})
+	d := start(t, Config{Workload: mixOf(t, "get:100"), Target: c, ClosedLoopClients: 4, Duration: time.Minute})
 	if err := d.Load(t.Context(), nil); err != nil {
 		t.Fatal(err)
 	}
@@ -82,11 +82,11 @@ func TestReadsOfEvictedRecordsAreMissesOfACache(t *testing.T) {
 // distantCache reports its evictions only to a caller that waits for a second.
 type distantCache struct{ cache }
 
-func (c *distantCache) Evicted(ctx context.Context) (int64, error) {
+func (c *distantCache) EvictionCount(ctx context.Context) (int64, error) {
 	if deadline, _ := ctx.Deadline(); time.Until(deadline) < time.Second {
 		return 0, context.DeadlineExceeded
 	}
-	return c.cache.Evicted(ctx)
+	return c.cache.EvictionCount(ctx)
 }
 
 func TestMissesWaitForASlowEvictionCount(t *testing.T) {

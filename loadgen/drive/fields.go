@@ -26,13 +26,13 @@ func (t *auditTable) describeID(id uint64) string {
 	return fmt.Sprintf("key %d", id)
 }
 
-// GeneratedRecord reports whether a load generator wrote everything that a read of key found, and
+// IsGeneratedRecord reports whether a load generator wrote everything that a read of key found, and
 // returns the total size of the values.
-func GeneratedRecord(key uint64, r *target.Result) (size int, generated bool) {
-	generated = !r.Foreign && (len(r.Fields) > 0 && r.Value == nil || Generated(key, r.Value))
+func IsGeneratedRecord(key uint64, r *target.Result) (size int, generated bool) {
+	generated = !r.ForeignData && (len(r.Fields) > 0 && r.Value == nil || IsGeneratedValue(key, r.Value))
 	for _, f := range r.Fields {
 		size += len(f.Value)
-		generated = generated && (f.Counter || Generated(fieldID(key, int(f.Number)), f.Value))
+		generated = generated && (f.Counter || IsGeneratedValue(fieldID(key, int(f.Number)), f.Value))
 	}
 	return size + len(r.Value), generated
 }
@@ -75,7 +75,7 @@ func (l *lane) prepareFields(s *slot) {
 	switch {
 	case s.kind == workloads.Delete:
 		o.Kind = target.Delete
-	case s.state == slotReading || s.kind.ReadsOne():
+	case s.state == slotReading || s.kind.IsSingleRead():
 		for i := range s.batch[:min(n, len(s.batch))] {
 			it := &s.batch[i]
 			l.updateHistory(it.key)
@@ -93,7 +93,7 @@ func (l *lane) prepareFields(s *slot) {
 			o.Kind, written = target.WriteFields, s.batch[len(s.batch)-1:]
 		}
 		h := valueHeader{writerID: l.driver.audit.writerID,
-			intendedStart: l.driver.clock.Wall(s.intendedStart).UnixNano()}
+			intendedStart: l.driver.clock.ToWall(s.intendedStart).UnixNano()}
 		s.size = l.driver.valueGen.sizeFields(written, n)
 		l.batch.fields = l.driver.valueGen.appendFieldValues(l.batch.fields[:0], l.buf, h, written)
 		o.TTL, o.Fields = s.ttl, l.batch.fields

@@ -14,13 +14,13 @@ func hashes(t *testing.T, to target.Target, mix string) *Driver {
 	t.Helper()
 	w := mixOf(t, mix)
 	w.Records, w.Fields, w.ValueSize = 50, 4, workloads.FixedSize(203)
-	return start(t, Config{Workload: w, Target: to, Closed: 16, Lanes: 1, Seed: 1})
+	return start(t, Config{Workload: w, Target: to, ClosedLoopClients: 16, Lanes: 1, Seed: 1})
 }
 
 // issueAll executes n operations on a target that responds at once, then reads the records back.
 func issueAll(t *testing.T, d *Driver, n int) {
 	t.Helper()
-	l, err := d.newLane(0, 1, runWindow{end: MaxPhase / 1000})
+	l, err := d.newLane(0, 1, runWindow{end: MaxPhaseDuration / 1000})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,7 +29,7 @@ func issueAll(t *testing.T, d *Driver, n int) {
 		l.issue(d.clock.Now())
 		l.resumeSlots()
 	}
-	if err := d.ReadBack(t.Context(), MaxPhase, nil); err != nil {
+	if err := d.ReadBack(t.Context(), MaxPhaseDuration, nil); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -37,27 +37,27 @@ func issueAll(t *testing.T, d *Driver, n int) {
 func TestHealthyHashesHaveAnEmptyAudit(t *testing.T) {
 	fake, n := targettest.NewFake(), 0
 	d := hashes(t, fake, "get:25,get-field:20,update:20,put:10,read-modify-write:10,delete:5,insert:4,operate:3,touch:3")
-	fake.DecideFate = func(op *target.Op) targettest.Fate {
+	fake.ChooseFault = func(op *target.Op) targettest.Fault {
 		if op.Kind == target.WriteFields && len(op.Fields) != 1 || op.Kind == target.WriteHash && len(op.Fields) != 4 {
 			t.Errorf("kind %d writes %d fields", op.Kind, len(op.Fields))
 		}
 		n++
-		return []targettest.Fate{17: targettest.FailIt, 18: targettest.DoubtIt, 19: targettest.DoubtLost}[n%20]
+		return []targettest.Fault{17: targettest.FailUnapplied, 18: targettest.InDoubtApplied, 19: targettest.InDoubtUnapplied}[n%20]
 	}
 	issueAll(t, d, 20_000)
 	if a := d.Audit(); !a.Enabled || a.Lost+a.StaleReads+a.Corrupt+a.FalseNotFound > 0 || a.ReadBack != a.KeysWritten || a.ReadBack < 200 {
-		t.Errorf("%+v\n%v", a, d.Findings())
+		t.Errorf("%+v\n%v", a, d.TakeFindings())
 	}
 }
 
 func TestOneBadFieldIsFound(t *testing.T) {
-	f := func(mix string, kind target.Kind, fate targettest.Fate, want string) {
+	f := func(mix string, kind target.Kind, fate targettest.Fault, want string) {
 		t.Helper()
 		fake := targettest.NewFake()
 		d := hashes(t, fake, mix)
-		fake.DecideFate = once(kind, 1000, fate)
+		fake.ChooseFault = once(kind, 1000, fate)
 		issueAll(t, d, 3000)
-		if list := d.Findings(); len(list) != 1 || !strings.HasPrefix(list[0].Text, want+": field") {
+		if list := d.TakeFindings(); len(list) != 1 || !strings.HasPrefix(list[0].Text, want+": field") {
 			t.Errorf("%s: got %v, want one %s", mix, list, want)
 		}
 	}
@@ -72,14 +72,14 @@ func TestOneBadFieldIsFound(t *testing.T) {
 func TestLostFieldsAreFoundAtTheEnd(t *testing.T) {
 	fake := targettest.NewFake()
 	d := hashes(t, fake, "update:100")
-	fake.DecideFate = func(op *target.Op) targettest.Fate {
+	fake.ChooseFault = func(op *target.Op) targettest.Fault {
 		if op.Kind == target.WriteFields && op.Key == 7 && op.Fields[0].Number == 2 {
 			return targettest.LoseWrite
 		}
-		return targettest.Good
+		return targettest.NoFault
 	}
 	issueAll(t, d, 5000)
-	if list := d.Findings(); len(list) != 1 || !strings.HasPrefix(list[0].Text, "lost write: field2 of key 7") || d.Audit().ReadBack != 200 {
+	if list := d.TakeFindings(); len(list) != 1 || !strings.HasPrefix(list[0].Text, "lost write: field2 of key 7") || d.Audit().ReadBack != 200 {
 		t.Errorf("%v, %+v", list, d.Audit())
 	}
 }

@@ -70,18 +70,18 @@ func TestAReadIsCheckedAgainstTheHistoryOfItsKey(t *testing.T) {
 			marks := map[violation]string{noViolation: ".", falseNotFound: "n", staleRead: "s", corruptValue: "c"}
 			got += marks[a.checkRead(5, before, ms, responseWith(5, seq))]
 		}
-		expect.Deep(t, "findings after "+history, got, want)
+		expect.DeepEqual(t, "findings after "+history, got, want)
 	}
 	a := newAudit()
 	before, _ := auditKey(a, 5, "w+")
-	expect.Deep(t, "another key's value", a.checkRead(5, before, 0, responseWith(6, 1)), corruptValue)
-	expect.Deep(t, "a failed read", a.checkRead(5, before, 0, &target.Result{Outcome: target.Failed}), noViolation)
+	expect.DeepEqual(t, "another key's value", a.checkRead(5, before, 0, responseWith(6, 1)), corruptValue)
+	expect.DeepEqual(t, "a failed read", a.checkRead(5, before, 0, &target.Result{Outcome: target.Failed}), noViolation)
 	auditKey(a, 5, "w+")
-	expect.Deep(t, "writes that overlap the read",
+	expect.DeepEqual(t, "writes that overlap the read",
 		[]violation{a.checkRead(5, before, 0, responseWith(5, 1)), a.checkRead(5, before, 0, responseWith(5, 2))},
 		[]violation{noViolation, noViolation})
 	a.writerID++
-	expect.Deep(t, "an earlier run's value", a.checkRead(5, before, 0, responseWith(5, 1)), staleRead)
+	expect.DeepEqual(t, "an earlier run's value", a.checkRead(5, before, 0, responseWith(5, 1)), staleRead)
 }
 
 func TestEachFindingHasItsOwnCounter(t *testing.T) {
@@ -94,12 +94,13 @@ func TestEachFindingHasItsOwnCounter(t *testing.T) {
 		}
 	}
 	a.checkReadBack(5, before, ms, responseWith(5, 2), 0)
-	expect.Deep(t, "audit", a.summary(true), result.Audit{Enabled: true, AcknowledgedWrites: 3, InDoubtWrites: 1, StaleReads: 2, Corrupt: 2 * 4,
-		FalseNotFound: 5, Lost: 2 + 5 + 1, ReadBack: 1, StaleAgeMaxMS: 1200 - 500})
-	expect.Deep(t, "listed findings", []int{len(a.takeFindings()), len(a.takeFindings())}, []int{23, 0})
+	expect.DeepEqual(t, "audit", a.summary(true),
+		result.Audit{Enabled: true, AcknowledgedWrites: 3, InDoubtWrites: 1, StaleReads: 2, Corrupt: 2 * 4,
+			FalseNotFound: 5, Lost: 2 + 5 + 1, ReadBack: 1, StaleAgeMaxMS: 1200 - 500})
+	expect.DeepEqual(t, "listed findings", []int{len(a.takeFindings()), len(a.takeFindings())}, []int{23, 0})
 
 	a.ttl = 10 * time.Second // less a margin of 2 s
-	expect.Deep(t, "may have expired", []bool{a.mayHaveExpired(500, 8500*msec), a.mayHaveExpired(500, 8501*msec)}, []bool{false, true})
+	expect.DeepEqual(t, "may have expired", []bool{a.mayHaveExpired(500, 8500*msec), a.mayHaveExpired(500, 8501*msec)}, []bool{false, true})
 }
 
 func TestACounterMustNotFallBelowItsAcknowledgedIncrements(t *testing.T) {
@@ -112,7 +113,7 @@ func TestACounterMustNotFallBelowItsAcknowledgedIncrements(t *testing.T) {
 		}
 		a.endIncrement(5, a.beginIncrement(5), &target.Result{Outcome: target.InDoubt}, 0)
 		a.endIncrement(5, a.beginIncrement(5), &target.Result{Outcome: target.Failed, Count: 1}, 0)
-		expect.Deep(t, fmt.Sprint(values), a.summary(true),
+		expect.DeepEqual(t, fmt.Sprint(values), a.summary(true),
 			result.Audit{Enabled: true, AcknowledgedWrites: int64(len(values)), InDoubtWrites: 1, Lost: lost, LostIncrements: lost})
 	}
 	f(0, 40, 41, 42)
@@ -125,7 +126,7 @@ func TestACounterMustNotFallBelowItsAcknowledgedIncrements(t *testing.T) {
 // evictionCount is a target that reports a number of evictions.
 type evictionCount int64
 
-func (n *evictionCount) Evicted(context.Context) (int64, error) { return int64(*n), nil }
+func (n *evictionCount) EvictionCount(context.Context) (int64, error) { return int64(*n), nil }
 
 func TestNoMoreRecordsAreExcusedThanWereEvicted(t *testing.T) {
 	a, evicted := newAudit(), evictionCount(100)
@@ -139,7 +140,7 @@ func TestNoMoreRecordsAreExcusedThanWereEvicted(t *testing.T) {
 		}
 		a.countViolation(falseNotFound, 5, 0, 0, &target.Result{}, 0)
 		s := a.summary(true)
-		expect.Deep(t, "evicted, lost, evicted reads and false not-founds",
+		expect.DeepEqual(t, "evicted, lost, evicted reads and false not-founds",
 			[]int64{s.Evicted, s.Lost, s.EvictedReads, s.FalseNotFound}, want)
 	}
 	f(100, 0, 5, 0, 1)
@@ -153,12 +154,12 @@ func TestNoMoreRecordsAreExcusedThanWereEvicted(t *testing.T) {
 // each check.
 func goodRun() *result.Summary {
 	op := result.Operation{Count: 1000, OK: 1000, Response: result.Percentiles{P99: new(1000.0)},
-		Lateness: result.Percentiles{P99: new(100.0)}}
+		SchedulingLag: result.Percentiles{P99: new(100.0)}}
 	return &result.Summary{Loop: "open", DurationSec: 10, OfferedOpsPerSec: 1000, AchievedOpsPerSec: 990, All: op,
 		Operations: map[string]result.Operation{"get": op},
-		Audit:      result.Audit{Enabled: true}, Steady: result.Steady{Rule: "MSER", Reached: true},
-		Generator: result.Generator{GOMAXPROCS: 2, CPUPct: 160, StealPct: 1, CouldOverOffered: new(1.5), LittleResidual: new(0.05),
-			WorstLaneLatenessUS: new(200.0), Lateness: result.Percentiles{P99: new(100.0)}}}
+		Audit:      result.Audit{Enabled: true}, Steady: result.SteadyState{Rule: "MSER", Reached: true},
+		Generator: result.Generator{GOMAXPROCS: 2, CPUPct: 160, StealPct: 1, MaxSendRateRatio: new(1.5), LittlesLawResidual: new(0.05),
+			WorstLaneLagP99US: new(200.0), SchedulingLag: result.Percentiles{P99: new(100.0)}}}
 }
 
 func TestVerdictsBeginBeyondTheirThresholds(t *testing.T) {
@@ -172,19 +173,19 @@ func TestVerdictsBeginBeyondTheirThresholds(t *testing.T) {
 				got = append(got, string(v.Level), string(v.Rule))
 			}
 		}
-		expect.Deep(t, "verdicts", strings.Join(got, " "), want)
+		expect.DeepEqual(t, "verdicts", strings.Join(got, " "), want)
 	}
 	const limited = "fail GENERATOR-LIMITED"
 	f("", func(*result.Summary) {})
 	f("warn GENERATOR-LIMITED", func(s *result.Summary) { s.Generator.CPUPct = 161 })
 	f("", func(s *result.Summary) { s.Generator.CPUPct, s.DurationSec = 400, 0.1 })
-	f("warn GENERATOR-LIMITED", func(s *result.Summary) { *s.Generator.CouldOverOffered = 1.49 })
+	f("warn GENERATOR-LIMITED", func(s *result.Summary) { *s.Generator.MaxSendRateRatio = 1.49 })
 	f(limited, func(s *result.Summary) { s.Generator.Shed = 1 })
 	f("warn GENERATOR-LIMITED warn R10", func(s *result.Summary) { s.Generator.Shed, s.Generator.LocalNodes = 1, 1 })
-	f("", func(s *result.Summary) { s.Generator.Shed, s.Generator.Queued = 1, 1 })
+	f("", func(s *result.Summary) { s.Generator.Shed, s.Generator.TimesHeldBack = 1, 1 })
 	for lagUS, want := range map[float64]string{1000: "", 1001: "warn GENERATOR-LIMITED", 10_000: "warn GENERATOR-LIMITED",
 		10_001: limited} {
-		f(want, func(s *result.Summary) { s.Target, *s.All.Lateness.P99 = "null", lagUS })
+		f(want, func(s *result.Summary) { s.Target, *s.All.SchedulingLag.P99 = "null", lagUS })
 	}
 	f(limited, func(s *result.Summary) { s.Target, s.AchievedOpsPerSec = "null", 989 })
 	f("warn R4", func(s *result.Summary) { s.AchievedOpsPerSec = 989 })
@@ -192,25 +193,25 @@ func TestVerdictsBeginBeyondTheirThresholds(t *testing.T) {
 	f("warn R1", func(s *result.Summary) { s.Loop = "closed" })
 	f("warn R5", func(s *result.Summary) { s.Steady.FromSec = 1 })
 	f("warn R5", func(s *result.Summary) { s.Steady.Reached = false })
-	f("", func(s *result.Summary) { s.Steady.Reached, s.Steady.Why = false, result.ScheduleChanges })
+	f("", func(s *result.Summary) { s.Steady.Reached, s.Steady.Reason = false, result.ReasonRateScheduled })
 	f("warn R10", func(s *result.Summary) { s.Generator.StealPct = 1.01 })
 	f("warn R10", func(s *result.Summary) { s.Generator.SharedHost = true })
-	f("warn CLOCK", func(s *result.Summary) { s.Generator.WallStepMS = 1 })
-	f("warn LITTLE", func(s *result.Summary) { *s.Generator.LittleResidual = 0.051 })
-	f("warn LITTLE", func(s *result.Summary) { *s.Generator.LittleResidual, s.All.Failed = -0.051, 10 })
-	f("", func(s *result.Summary) { *s.Generator.LittleResidual, s.All.Failed, s.All.InDoubt = 0.5, 10, 1 })
-	f("warn INTERRUPTED", func(s *result.Summary) { *s.Generator.LittleResidual, s.Interrupted = 0.5, true })
+	f("warn CLOCK", func(s *result.Summary) { s.Generator.WallClockJumpMS = 1 })
+	f("warn LITTLE", func(s *result.Summary) { *s.Generator.LittlesLawResidual = 0.051 })
+	f("warn LITTLE", func(s *result.Summary) { *s.Generator.LittlesLawResidual, s.All.Failed = -0.051, 10 })
+	f("", func(s *result.Summary) { *s.Generator.LittlesLawResidual, s.All.Failed, s.All.InDoubt = 0.5, 10, 1 })
+	f("warn INTERRUPTED", func(s *result.Summary) { *s.Generator.LittlesLawResidual, s.Interrupted = 0.5, true })
 	f("fail EMPTY", func(s *result.Summary) { s.All.OK = 0 })
 	f("fail TARGET", func(s *result.Summary) { s.Audit.ReadBackFailed = 1 })
-	f("warn TARGET", func(s *result.Summary) { s.NothingFromSec, s.Faults = new(3.0), []result.Fault{{}} })
-	for outcome, want := range map[result.Outcome]string{result.Holds: "", result.Fails: "fail SLO", result.Undecided: "fail SLO"} {
+	f("warn TARGET", func(s *result.Summary) { s.NoSuccessFromSec, s.Faults = new(3.0), []result.Fault{{}} })
+	for outcome, want := range map[result.Outcome]string{result.SLOMet: "", result.SLOMissed: "fail SLO", result.Undecided: "fail SLO"} {
 		f(want, func(s *result.Summary) { s.SLO = []result.LimitTest{{Outcome: outcome}} })
 	}
 	for a, want := range map[result.Audit]string{{Lost: 1}: "fail AUDIT", {StaleReads: 1}: "fail AUDIT", {Corrupt: 1}: "fail AUDIT",
 		{FalseNotFound: 1}: "fail AUDIT", {Evicted: 1}: "warn EVICTED", {EvictedReads: 1}: "warn EVICTED", {InDoubtWrites: 1}: "",
-		{Linear: &result.Linearity{Windows: 1, Violations: 1}}:                 "warn LINEARIZABLE",
-		{Linear: &result.Linearity{Windows: 1, Violations: 1, Promised: true}}: "fail LINEARIZABLE",
-		{Linear: &result.Linearity{Windows: 1, Undecided: 1, Promised: true}}:  "",
+		{Linear: &result.LinearizabilityCheck{Windows: 1, Violations: 1}}:                 "warn LINEARIZABLE",
+		{Linear: &result.LinearizabilityCheck{Windows: 1, Violations: 1, Promised: true}}: "fail LINEARIZABLE",
+		{Linear: &result.LinearizabilityCheck{Windows: 1, Undecided: 1, Promised: true}}:  "",
 	} {
 		a.Enabled = true
 		f(want, func(s *result.Summary) { s.Audit = a })
@@ -219,11 +220,11 @@ func TestVerdictsBeginBeyondTheirThresholds(t *testing.T) {
 
 func TestVerdictsQuoteTheirNumbers(t *testing.T) {
 	s := goodRun()
-	*s.All.Lateness.P99, *s.All.Response.P99, s.AchievedOpsPerSec = 500, 2500, 750
+	*s.All.SchedulingLag.P99, *s.All.Response.P99, s.AchievedOpsPerSec = 500, 2500, 750
 	s.Audit = result.Audit{Enabled: true, AcknowledgedWrites: 90, Lost: 7, StaleReads: 6, Corrupt: 5, FalseNotFound: 4,
 		ReadBack: 20, KeysWritten: 30}
 	s.SLO = []result.LimitTest{{Limit: result.Limit{Op: "get", Percentile: "p99", P: 0.99, LatencyUS: 1500}, Samples: 800,
-		Beyond: 9, Outcome: result.Fails}}
+		OverLimit: 9, Outcome: result.SLOMissed}}
 	s.Operations["put"], s.Operations["scan"] = result.Operation{Failed: 1, InDoubt: 2}, result.Operation{Failed: 10, InDoubt: 20}
 	text := fmt.Sprint(Verdicts(s, map[string]int64{"a": 2, "b": 9, "c": 1, "d": 5}))
 	for _, want := range []string{

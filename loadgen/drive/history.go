@@ -54,12 +54,12 @@ func (d *Driver) newHistorySampler() (*linearizability.Sampler, error) {
 // updateHistory lets the linearizability sampler open or close a window of key's history. It is called before a read is
 // submitted.
 func (l *lane) updateHistory(key uint64) {
-	if s := l.driver.audit.histories; s.Sampled(key) {
-		s.UpdateWindow(key, l.driver.clock.Now, func() linearizability.State {
+	if s := l.driver.audit.histories; s.IsSampled(key) {
+		s.UpdateWindow(key, l.driver.clock.Now, func() linearizability.WriteState {
 			e, _ := l.driver.table.load(key)
-			return linearizability.State{
-				Submitted: e.submittedSeq(),
-				Certain:   !e.has(writeInFlightBit|inDoubtBit) && e.submittedSeq() < maxSeq,
+			return linearizability.WriteState{
+				LastSubmittedSeq: e.submittedSeq(),
+				AllOutcomesKnown: !e.has(writeInFlightBit|inDoubtBit) && e.submittedSeq() < maxSeq,
 			}
 		})
 	}
@@ -67,7 +67,7 @@ func (l *lane) updateHistory(key uint64) {
 
 // addReadToHistory adds a completed read to the history of its key.
 func (a *audit) addReadToHistory(key uint64, sent, now time.Duration, r *target.Result) {
-	if !a.histories.Sampled(key) || r.FromReplica { // reads from a replica need not be linearizable
+	if !a.histories.IsSampled(key) || r.FromReplica { // reads from a replica need not be linearizable
 		return
 	}
 	e, _ := a.table.load(key) // a write that is applied late may belong to no recorded history
@@ -85,18 +85,18 @@ func (a *audit) addReadToHistory(key uint64, sent, now time.Duration, r *target.
 
 // addWriteToHistory adds a write to the history of its key, unless the write was certainly not applied.
 func (a *audit) addWriteToHistory(key uint64, o linearizability.Op, out target.Outcome) {
-	if out == target.Failed || !a.histories.Sampled(key) {
+	if out == target.Failed || !a.histories.IsSampled(key) {
 		return
 	}
 	o.Write = true
 	if out == target.InDoubt {
-		o.Return = linearizability.Never
+		o.Return = linearizability.NeverReturned
 	}
 	a.histories.Record(key, o)
 }
 
 // checkLinearizability checks the recorded histories and discards them.
-func (d *Driver) checkLinearizability(r *Report) *result.Linearity {
+func (d *Driver) checkLinearizability(r *Report) *result.LinearizabilityCheck {
 	if d.audit.histories == nil {
 		return nil
 	}
@@ -106,8 +106,8 @@ func (d *Driver) checkLinearizability(r *Report) *result.Linearity {
 	}
 	v := d.audit.histories.Check(historyCheckBudget)
 	d.audit.histories = nil
-	for _, j := range v.Judged {
-		r.Histories = append(r.Histories, result.History{
+	for _, j := range v.WindowResults {
+		r.Histories = append(r.Histories, result.HistoryWindow{
 			TSec:       (j.From - r.MeasuredFrom).Seconds(),
 			Key:        j.Key,
 			Operations: j.Operations,
@@ -116,17 +116,17 @@ func (d *Driver) checkLinearizability(r *Report) *result.Linearity {
 	}
 	p, ok := d.cfg.Target.(target.Linearizable)
 	first := ""
-	for i, id := range v.Violated {
+	for i, id := range v.ViolatingKeys {
 		key := d.table.describeID(id)
 		if i == 0 {
-			first = linearizability.FormatOps(v.First, r.MeasuredFrom)
+			first = linearizability.FormatOps(v.FirstCounterexample, r.MeasuredFrom)
 			d.audit.addFinding(d.clock.Now(), nonLinearizableFinding(key, first))
 			first = fmt.Sprintf("%s: %s", key, first)
 			continue
 		}
 		d.audit.addFinding(d.clock.Now(), nonLinearizableFinding(key, ""))
 	}
-	return &result.Linearity{
+	return &result.LinearizabilityCheck{
 		First:      first,
 		Promised:   ok && p.Linearizable(),
 		Keys:       v.Keys,
@@ -139,9 +139,9 @@ func (d *Driver) checkLinearizability(r *Report) *result.Linearity {
 
 // historyOutcomes maps the outcome of a check to its name in histories.csv.
 var historyOutcomes = map[linearizability.Outcome]string{
-	linearizability.Fits:      result.HistoryFits,
-	linearizability.Violates:  result.HistoryViolates,
-	linearizability.Undecided: result.HistoryUndecided,
+	linearizability.Linearizable:    result.HistoryLinearizable,
+	linearizability.NotLinearizable: result.HistoryNotLinearizable,
+	linearizability.Undecided:       result.HistoryUndecided,
 }
 
 // auditCostRounds is the number of reads and of writes that measureAuditCost times. They take about 2 ms.
@@ -196,7 +196,7 @@ func (d *Driver) reportAuditCost(r *Report, s *result.Summary) {
 	}
 	read, write := d.measureAuditCost()
 	var reads, writes int64
-	for op := range workloads.Ops {
+	for op := range workloads.NumOps {
 		n, fields := s.Operations[op.String()].Count, int64(d.table.fieldsPerRecord)
 		switch op {
 		case workloads.BatchGet:
@@ -221,12 +221,12 @@ func (d *Driver) reportAuditCost(r *Report, s *result.Summary) {
 		a.CostCPUPct = 100 * (float64(reads)*a.CostReadNS + float64(writes)*a.CostWriteNS) / 1e9 / s.DurationSec
 	}
 	meters := map[string]int64{
-		result.MeterAuditRead:   int64(read),
-		result.MeterAuditReads:  auditCostRounds,
-		result.MeterAuditWrite:  int64(write),
-		result.MeterAuditWrites: auditCostRounds,
-		result.MeterReads:       reads,
-		result.MeterWrites:      writes,
+		result.MeterAuditReadNS:       int64(read),
+		result.MeterAuditSampleReads:  auditCostRounds,
+		result.MeterAuditWriteNS:      int64(write),
+		result.MeterAuditSampleWrites: auditCostRounds,
+		result.MeterAuditedReads:      reads,
+		result.MeterAuditedWrites:     writes,
 	}
 	for name, n := range meters {
 		r.Meters = append(r.Meters, result.Meter{Name: name, To: n})

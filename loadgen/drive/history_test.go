@@ -20,7 +20,7 @@ func summary(t *testing.T, cfg Config) *result.Summary {
 	}
 	var s result.Summary
 	d.Summarize(r, &s)
-	s.Verdicts = Verdicts(&s, d.Errors())
+	s.Verdicts = Verdicts(&s, d.ErrorCounts())
 	return &s
 }
 
@@ -41,21 +41,21 @@ func TestAHealthyTargetIsLinearizable(t *testing.T) {
 // writes cannot see: a write in doubt shows, and then does not.
 func TestAnAnswerThatGoesBackIsFound(t *testing.T) {
 	fake, reads := targettest.NewFake(), map[uint64]int{}
-	fake.DecideFate = func(op *target.Op) targettest.Fate {
+	fake.ChooseFault = func(op *target.Op) targettest.Fault {
 		if op.Kind == target.Write {
 			if op.Key == 3 && len(reads) == 0 {
 				reads[3] = 0
-				return targettest.DoubtIt
+				return targettest.InDoubtApplied
 			}
 			delete(reads, op.Key) // a further write ends the game
-			return targettest.Good
+			return targettest.NoFault
 		}
 		if n, ok := reads[op.Key]; ok {
 			if reads[op.Key]++; n%2 == 1 {
 				return targettest.StaleRead
 			}
 		}
-		return targettest.Good
+		return targettest.NoFault
 	}
 	w := mixOf(t, "get:98,put:2")
 	w.Records = 50
@@ -78,16 +78,16 @@ func TestAnAnswerThatGoesBackIsFound(t *testing.T) {
 }
 
 func TestRecordsThatExpireAreAuditedUntilTheyMay(t *testing.T) {
-	f := func(ttl time.Duration, fate targettest.Fate, found func(result.Audit) int64, want bool) {
+	f := func(ttl time.Duration, fate targettest.Fault, found func(result.Audit) int64, want bool) {
 		t.Helper()
 		w := mixOf(t, "get:90,put:10")
 		w.TTL, w.Records = ttl, 100 // with few records, reads are certain to follow writes
 		fake := targettest.NewFake()
-		fake.DecideFate = func(op *target.Op) targettest.Fate {
+		fake.ChooseFault = func(op *target.Op) targettest.Fault {
 			if op.Kind == target.Read && op.Key%10 == 0 {
 				return fate
 			}
-			return targettest.Good
+			return targettest.NoFault
 		}
 		a := summary(t, Config{Workload: w, Target: fake, Rate: 5000, Duration: 200 * time.Millisecond, Seed: 1}).Audit
 		if !a.Enabled || (found(a) > 0) != want || a.Linear != nil {

@@ -55,7 +55,7 @@ type slot struct {
 	skew                  skewSample
 	size                  int           // the size of the value written, or of the first value of a batch
 	ttl                   time.Duration // the TTL of a write or touch
-	growth                int64         // the bytes of memory growth reserved from Driver.quota
+	reservedBytes         int64         // the bytes of memory growth reserved from Driver.quota
 	nextQueued            uint32        // the slot that is queued after this one; see keyQueue
 	generation            uint32        // counts the uses of the slot, to detect the result of an earlier use
 	kind                  workloads.Op
@@ -95,14 +95,14 @@ type lane struct {
 	held            heldOp
 	unblockedAt     time.Duration // when the lane was last unblocked; arrivals due earlier were held back
 	stopped         bool          // the lane has seen the stop flag and shortened its window
-	sentAllRequests bool          // the window has ended because of Config.Requests
+	sentAllRequests bool          // the window has ended because of Config.MaxRequests
 	drainedAt       time.Duration // when the lane's last operation had completed
 	unauditedSeq    uint32        // supplies the sequence numbers of writes to keys that are not audited
 
-	offeredBySecond [workloads.Ops][]uint32 // the arrivals of each operation, by measured second; guarded by mu
-	opsSinceSample  [workloads.Ops]int      // the operations of each kind since the last latency breakdown
-	skewCandidates  uint64                  // counts the measured operations offered to classifyKey
-	schedulingLag   *hdr.Histogram          // the scheduling lag of all operations; owned by the collector
+	offeredBySecond [workloads.NumOps][]uint32 // the arrivals of each operation, by measured second; guarded by mu
+	opsSinceSample  [workloads.NumOps]int      // the operations of each kind since the last latency breakdown
+	skewCandidates  uint64                     // counts the measured operations offered to classifyKey
+	schedulingLag   *hdr.Histogram             // the scheduling lag of all operations; owned by the collector
 
 	mu                  sync.Mutex // guards all below
 	slots               []slot
@@ -124,10 +124,10 @@ type opSource struct {
 	nextKeys       keyBuffer
 	stageMixes     []stageMix // the operation mix of each stage of the workload
 	remainingMixes []stageMix // the suffix of stageMixes that starts with the current mix
-	// position is the current operation's time since the start of the measured phase, which selects the workload's
-	// stage. With Config.Requests, it is Config.Duration times the fraction of the requests issued so far.
-	position   time.Duration
-	maxRedraws int // see Driver.maxRedraws
+	// workloadTime is the current operation's time since the start of the measured phase, which selects the workload's
+	// stage. With Config.MaxRequests, it is Config.Duration times the fraction of the requests issued so far.
+	workloadTime time.Duration
+	maxRedraws   int // see Driver.maxRedraws
 }
 
 // requestScratch is the memory that a lane reuses for each request.
@@ -140,9 +140,9 @@ type requestScratch struct {
 // sleeper holds the timers and the channel on which a lane waits.
 type sleeper struct {
 	timer        *timer.Timer
-	preciseTimer *pace.Precise // nil if the lane sleeps on timer
-	wake         chan struct{} // capacity 1: wakes the lane from sleepBlocked
-	tick         *time.Ticker  // ends sleepBlocked after at most maxSleep
+	preciseTimer *pace.SpinWaiter // nil if the lane sleeps on timer
+	wake         chan struct{}    // capacity 1: wakes the lane from sleepBlocked
+	tick         *time.Ticker     // ends sleepBlocked after at most maxSleep
 }
 
 // heldOp is an operation that was drawn but could not start yet. The next attempt reuses it.
@@ -159,7 +159,7 @@ type laneStats struct {
 	currentInterval *laneInterval // receives the latencies of the current second
 	spareInterval   *laneInterval // empty, for the next swapInterval
 	delivery        deliveryStats
-	gaps            gapRecorder
+	faultImpacts    impactRecorder
 	sites           siteStats
 	lateResults     int64 // the number of results for operations that were already abandoned
 }
@@ -182,8 +182,8 @@ type runWindow struct {
 // run issues operations until the window ends, then waits for those in flight. Setting stop ends
 // the window at once. Arrivals that cannot start within one deadline after the end are shed.
 func (l *lane) run(stop *atomic.Bool) {
-	if l.driver.cfg.Precise {
-		l.preciseTimer = pace.NewPrecise(l.driver.clock)
+	if l.driver.cfg.BusyWait {
+		l.preciseTimer = pace.NewSpinWaiter(l.driver.clock)
 		defer l.preciseTimer.Close()
 	}
 	l.issueMu.Lock() // never released at the end, so that nothing is issued afterwards
@@ -203,7 +203,7 @@ func (l *lane) run(stop *atomic.Bool) {
 		overrun := now >= l.window.end+l.driver.cfg.Deadline || l.stopped && l.held.overQuota // the quota is not renewed after a stop
 		blocked := overrun || l.allArrivalsIssued()
 		if !blocked {
-			blocked = !l.issueDue(now)
+			blocked = !l.issueDueOps(now)
 		}
 		l.targetLane.Flush()
 		if now-lastSweep > sweepInterval {
@@ -229,9 +229,9 @@ func (l *lane) run(stop *atomic.Bool) {
 // allArrivalsIssued reports whether every arrival of the window was issued.
 func (l *lane) allArrivalsIssued() bool { return l.nextArrival >= l.window.end }
 
-// issueDue issues the operations that are due at now, at most maxIssueBatch. It returns false if an
+// issueDueOps issues the operations that are due at now, at most maxIssueBatch. It returns false if an
 // operation is due but cannot start until another one completes.
-func (l *lane) issueDue(now time.Duration) bool {
+func (l *lane) issueDueOps(now time.Duration) bool {
 	for range maxIssueBatch {
 		if l.schedule == nil {
 			l.nextArrival = l.nextClosedStart(now)
@@ -272,7 +272,7 @@ func (l *lane) advanceSchedule() {
 // With think time, it returns the end of the earliest client pause, and frees that client's slot if the pause is over.
 // If all clients are waiting for the target, it returns now, and the operation will find no free slot.
 func (l *lane) nextClosedStart(now time.Duration) time.Duration {
-	if l.driver.cfg.Think == 0 {
+	if l.driver.cfg.ThinkTime == 0 {
 		return now
 	}
 	l.mu.Lock()
@@ -294,7 +294,7 @@ func (l *lane) nextClosedStart(now time.Duration) time.Duration {
 // sleepUntil waits until the next arrival, or until a slot can be resumed.
 func (l *lane) sleepUntil(next, now time.Duration) {
 	if l.preciseTimer != nil {
-		l.preciseTimer.Until(next)
+		l.preciseTimer.WaitUntil(next)
 		return
 	}
 	if l.timer.Arm(min(max(next-now, minSleep), maxSleep)) != nil {
@@ -352,14 +352,14 @@ func (l *lane) drawKind(intended time.Duration) workloads.Op {
 	if l.replay != nil {
 		return l.replay.nextRequest.Op
 	}
-	for len(l.remainingMixes) > 1 && l.position >= l.remainingMixes[1].startsAt {
-		if l.remainingMixes = l.remainingMixes[1:]; l.driver.cfg.Requests > 0 {
-			l.remainingMixes[0].beganAt = intended - l.window.measureFrom
+	for len(l.remainingMixes) > 1 && l.workloadTime >= l.remainingMixes[1].plannedStart {
+		if l.remainingMixes = l.remainingMixes[1:]; l.driver.cfg.MaxRequests > 0 {
+			l.remainingMixes[0].actualStart = intended - l.window.measureFrom
 		}
 	}
 	m := &l.remainingMixes[0]
 	u := l.rng.Float64() * 100
-	for op := range workloads.Ops {
+	for op := range workloads.NumOps {
 		if u < m.cumulativePct[op] {
 			return op
 		}
@@ -401,7 +401,7 @@ func (l *lane) issue(intended time.Duration) (sent time.Duration, ok bool) {
 	}
 	l.chooseKey(&s)
 	l.prepareRequest(i, &s)
-	if s.growth = l.op.Growth; !l.driver.quota.Take(s.growth) {
+	if s.reservedBytes = l.op.MemoryGrowth; !l.driver.quota.Take(s.reservedBytes) {
 		l.held.key, l.held.overQuota = s.key+1, true
 		l.mu.Lock()
 		l.freeSlots = append(l.freeSlots, i)
@@ -418,7 +418,7 @@ func (l *lane) issue(intended time.Duration) (sent time.Duration, ok bool) {
 		err = l.targetLane.Submit(&l.op)
 	}
 	if err == target.ErrFull {
-		l.driver.quota.Cancel(s.growth)
+		l.driver.quota.Cancel(s.reservedBytes)
 		l.cancelUnsentWrites(&s)
 		l.releaseSlot(i)
 		return 0, false
@@ -481,8 +481,8 @@ func (l *lane) beginWrite(key uint64, del bool) pendingWrite {
 		l.unauditedSeq++
 		w.seq = 1 + l.unauditedSeq%maxSeq
 	}
-	if s := l.driver.audit.histories; w.overlaps && s.Sampled(key) {
-		s.Close(key, l.driver.clock.Now(), w.seq-1)
+	if s := l.driver.audit.histories; w.overlaps && s.IsSampled(key) {
+		s.CloseWindow(key, l.driver.clock.Now(), w.seq-1)
 	}
 	return w
 }
@@ -513,7 +513,8 @@ func (l *lane) releaseSlot(i uint32) {
 // other operation has one.
 func (l *lane) prepareRequest(i uint32, s *slot) {
 	o := &l.op
-	*o = target.Op{Key: s.key, Token: uint64(s.generation)<<32 | uint64(i), Budget: l.driver.cfg.Deadline, Sample: s.breakdown != nil}
+	*o = target.Op{Key: s.key, Token: uint64(s.generation)<<32 | uint64(i), Timeout: l.driver.cfg.Deadline,
+		SampleStages: s.breakdown != nil}
 	switch {
 	case s.kind >= workloads.FirstCommand:
 		l.prepareCommand(s)
@@ -537,7 +538,7 @@ func (l *lane) prepareRequest(i uint32, s *slot) {
 		l.prepareBatch(s)
 	default:
 		h := valueHeader{writerID: l.driver.audit.writerID, seq: s.seq, key: s.key,
-			intendedStart: l.driver.clock.Wall(s.intendedStart).UnixNano()}
+			intendedStart: l.driver.clock.ToWall(s.intendedStart).UnixNano()}
 		s.size = l.driver.valueGen.sizeOf(h)
 		o.Kind, o.TTL = target.Write, s.ttl
 		o.Value = l.driver.valueGen.writeSizedValue(l.buf[:s.size], h)

@@ -64,12 +64,12 @@ type laneOpStats struct {
 }
 
 // laneInterval has the statistics of each operation of the mix; the other entries are nil.
-type laneInterval [workloads.Ops]*laneOpStats
+type laneInterval [workloads.NumOps]*laneOpStats
 
 func newLaneInterval(w *workloads.Workload) *laneInterval {
 	var v laneInterval
-	for op := range workloads.Ops {
-		if w.Issues(op) {
+	for op := range workloads.NumOps {
+		if w.IssuesOp(op) {
 			v[op] = &laneOpStats{}
 		}
 	}

@@ -71,23 +71,23 @@ func (d *Driver) LoadFrom(
 	return nil
 }
 
-// Reuse replaces Load if an earlier run has loaded the workload's records. It writes nothing unless the
+// ReuseRecords replaces Load if an earlier run has loaded the workload's records. It writes nothing unless the
 // workload does.
-func (d *Driver) Reuse(ctx context.Context) (err error) {
+func (d *Driver) ReuseRecords(ctx context.Context) (err error) {
 	d.audit.evictions.recordInitialCount()
-	d.Assume()
+	d.AssumeLoaded()
 	d.audit.preloaded = true
-	if d.cfg.Workload.Writes() {
+	if d.cfg.Workload.ModifiesRecords() {
 		_, err = d.detectDefaultTTL(ctx)
 	}
 	return err
 }
 
-// Assume treats the workload's records as loaded without writing them. It is for a target that stores nothing.
-func (d *Driver) Assume() { d.records.reset(uint64(d.cfg.Workload.Records)) }
+// AssumeLoaded treats the workload's records as loaded without writing them. It is for a target that stores nothing.
+func (d *Driver) AssumeLoaded() { d.records.reset(uint64(d.cfg.Workload.Records)) }
 
-// Keys returns the number of keys in use: the workload's records and those inserted later. Any goroutine may call it.
-func (d *Driver) Keys() uint64 { return d.records.nextInsertKey.Load() }
+// NumKeys returns the number of keys in use: the workload's records and those inserted later. Any goroutine may call it.
+func (d *Driver) NumKeys() uint64 { return d.records.nextInsertKey.Load() }
 
 // detectDefaultTTL measures the TTL that the server gives to records of a workload without
 // one, so that the audit does not take their expiry for data loss. It does so by writing
@@ -140,7 +140,7 @@ func (d *Driver) loadBatchSize() int {
 	if !ok || d.cfg.Workload.Fields > 0 {
 		return 1
 	}
-	return max(1, min(b.LoadBatch(), loadBatchBytes/int(max(1, d.cfg.Workload.ValueSize.Max))))
+	return max(1, min(b.LoadBatchSize(), loadBatchBytes/int(max(1, d.cfg.Workload.ValueSize.Max))))
 }
 
 // loadJob writes one range of keys per lane. Only lane i uses nextKey[i].
@@ -170,7 +170,7 @@ func (j *loadJob) prepare(op *target.Op, it *bulkItem, buf []byte) {
 	op.Value = j.driver.valueGen.writeValue(buf, h)
 }
 
-func (j *loadJob) done(it *bulkItem, r *target.Result) bool {
+func (j *loadJob) handleResult(it *bulkItem, r *target.Result) bool {
 	now := j.driver.clock.Now()
 	for i := range it.fields {
 		j.driver.audit.endWrite(it.fields[i].key, it.fields[i].pendingWrite, r.Outcome, now)

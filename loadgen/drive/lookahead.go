@@ -20,7 +20,7 @@ type keyBuffer struct {
 func (l *lane) nextKey(n uint64) uint64 {
 	b := &l.nextKeys
 	if len(b.unused) == 0 {
-		if l.driver.cfg.Workload.Issues(workloads.Insert) {
+		if l.driver.cfg.Workload.IssuesOp(workloads.Insert) {
 			return l.chooser.Next(l.rng, n)
 		}
 		b.unused = b.keys[:]

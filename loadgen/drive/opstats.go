@@ -48,12 +48,12 @@ const (
 )
 
 // intervalStats has the statistics of each operation of the mix; the other entries are nil.
-type intervalStats [workloads.Ops]*opStats
+type intervalStats [workloads.NumOps]*opStats
 
 func newIntervalStats(w *workloads.Workload) *intervalStats {
 	var v intervalStats
-	for op := range workloads.Ops {
-		if w.Issues(op) {
+	for op := range workloads.NumOps {
+		if w.IssuesOp(op) {
 			v[op] = &opStats{}
 			for i := range v[op].hist {
 				v[op].hist[i] = result.NewHistogram()
@@ -84,14 +84,14 @@ func (c *opStats) reset() {
 // summary summarises c for run.json.
 func (c *opStats) summary() result.Operation {
 	return result.Operation{
-		Count:    c.ok + c.failed + c.inDoubt,
-		OK:       c.ok,
-		Failed:   c.failed,
-		InDoubt:  c.inDoubt,
-		NotFound: c.notFound,
-		Response: result.Summarize(c.hist[responseHist], c.numInfinite()),
-		Service:  result.Summarize(c.hist[serviceHist], c.failed+c.inDoubt),
-		Lateness: result.Summarize(c.hist[lagHist], 0),
+		Count:         c.ok + c.failed + c.inDoubt,
+		OK:            c.ok,
+		Failed:        c.failed,
+		InDoubt:       c.inDoubt,
+		NotFound:      c.notFound,
+		Response:      result.Summarize(c.hist[responseHist], c.numInfinite()),
+		Service:       result.Summarize(c.hist[serviceHist], c.failed+c.inDoubt),
+		SchedulingLag: result.Summarize(c.hist[lagHist], 0),
 	}
 }
 

@@ -11,19 +11,19 @@ import (
 
 // Pass describes a bulk job that executes one operation on each of a sequence of keys. It is neither measured nor audited.
 type Pass struct {
-	Op    target.Op             // the template of each request, without Key, Token and Budget
+	Op    target.Op             // the template of each request, without Key, Token and Timeout
 	Count uint64                // the number of keys
 	Key   func(i uint64) uint64 // returns key i of Count; may be called concurrently
 	// Visit, unless it is nil, receives the final response for each key. Calls do not overlap.
 	Visit    func(key uint64, r *target.Result)
 	Progress func(BulkProgress) // may be nil
-	// Depth, if it is positive, limits the pass to one worker with this many operations in flight.
-	Depth int
+	// PipelineDepth, if it is positive, limits the pass to one worker with this many operations in flight.
+	PipelineDepth int
 }
 
-// Each executes the pass p with the same pipelining and retries as Load. If a Read finds a hash, it is retried as a
+// RunPass executes the pass p with the same pipelining and retries as Load. If a Read finds a hash, it is retried as a
 // ReadHash. If a ReadHash finds a string, it is retried as a Read.
-func (d *Driver) Each(ctx context.Context, p Pass) error {
+func (d *Driver) RunPass(ctx context.Context, p Pass) error {
 	if p.Count == 0 {
 		return nil
 	}
@@ -33,7 +33,7 @@ func (d *Driver) Each(ctx context.Context, p Pass) error {
 type passJob struct {
 	Pass
 	nextIndex atomic.Uint64
-	// prepareCommand builds the requests of EachCommand, which abort ends. Both are nil in other passes.
+	// prepareCommand builds the requests of RunCommandPass, which abort ends. Both are nil in other passes.
 	prepareCommand func(op *target.Op, i uint64)
 	abort          context.CancelCauseFunc
 
@@ -65,7 +65,7 @@ func (j *passJob) prepare(op *target.Op, it *bulkItem, _ []byte) {
 	}
 }
 
-func (j *passJob) done(it *bulkItem, r *target.Result) bool {
+func (j *passJob) handleResult(it *bulkItem, r *target.Result) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.abort != nil && (r.WrongType() || errors.Is(r.Err, target.ErrBadCommand)) {
@@ -76,10 +76,10 @@ func (j *passJob) done(it *bulkItem, r *target.Result) bool {
 		j.wrongTypeKeys[it.key] = true
 		return false
 	}
-	if _, refused := errors.AsType[*target.Refusal](r.Err); refused && j.wrongTypeKeys[it.key] {
-		r = &target.Result{Outcome: target.Failed, Foreign: true} // a type that this user may not access is foreign data
+	if _, refused := errors.AsType[*target.PermanentError](r.Err); refused && j.wrongTypeKeys[it.key] {
+		r = &target.Result{Outcome: target.Failed, ForeignData: true} // a type that this user may not access is foreign data
 	}
-	if r.Outcome != target.OK && r.Outcome != target.NotFound && !r.Foreign {
+	if r.Outcome != target.OK && r.Outcome != target.NotFound && !r.ForeignData {
 		return false
 	}
 	delete(j.wrongTypeKeys, it.key)

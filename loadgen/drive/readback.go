@@ -13,7 +13,7 @@ import (
 // It first reads the keys that changed after the load, then the other keys in random order, until budget is spent. It
 // does nothing if the audit is disabled.
 func (d *Driver) ReadBack(ctx context.Context, budget time.Duration, progress func(BulkProgress)) error {
-	n := d.table.numPositions(d.Keys())
+	n := d.table.numPositions(d.NumKeys())
 	if !d.audit.enabled || n == 0 {
 		return nil
 	}
@@ -27,7 +27,7 @@ func (d *Driver) ReadBack(ctx context.Context, budget time.Duration, progress fu
 	var jobs []*readBackJob
 	total := int64(0)
 	for _, kind := range kinds {
-		j := &readBackJob{driver: d, kind: kind, numPositions: n, scramble: keys.NewScramble(n, d.cfg.Seed)}
+		j := &readBackJob{driver: d, kind: kind, numPositions: n, scramble: keys.NewPermutation(n, d.cfg.Seed)}
 		for i := range n {
 			id := d.table.idAt(i)
 			if written, _ := j.needsCheck(id); written {
@@ -60,7 +60,7 @@ type readBackJob struct {
 	kind         target.Kind
 	numPositions uint64 // the number of positions in the audit table
 	total        int64
-	scramble     keys.Scramble
+	scramble     keys.Permutation
 	deadline     time.Duration
 
 	mu           sync.Mutex // guards nextPosition; taken after bulkLane.mu
@@ -119,7 +119,7 @@ func (j *readBackJob) prepare(op *target.Op, it *bulkItem, _ []byte) {
 	op.Kind = j.kind
 }
 
-func (j *readBackJob) done(it *bulkItem, r *target.Result) bool {
+func (j *readBackJob) handleResult(it *bulkItem, r *target.Result) bool {
 	a, now := j.driver.audit, j.driver.clock.Now()
 	if r.Outcome != target.OK && r.Outcome != target.NotFound {
 		if now < j.deadline {

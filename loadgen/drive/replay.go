@@ -62,12 +62,12 @@ type keyQueue struct {
 }
 
 func (q *keyQueue) canStart(kind workloads.Op) bool {
-	return q.inFlight == 0 || !q.writing && kind.ReadsOne()
+	return q.inFlight == 0 || !q.writing && kind.IsSingleRead()
 }
 
 func (q *keyQueue) start(kind workloads.Op) {
 	q.inFlight++
-	q.writing = !kind.ReadsOne()
+	q.writing = !kind.IsSingleRead()
 }
 
 func (d *Driver) newReplayer(lane, lanes int) *replayer {
@@ -96,7 +96,7 @@ func (r *Replay) scaleTTL(ttl time.Duration) time.Duration {
 }
 
 // replayRequestKinds maps the shape and the operation of a request to the target's operation.
-var replayRequestKinds = [...][workloads.Ops]target.Kind{
+var replayRequestKinds = [...][workloads.NumOps]target.Kind{
 	trace.Value: {
 		workloads.Get:     target.Read,
 		workloads.Put:     target.Write,
@@ -125,8 +125,8 @@ func (r *replayer) fillSlot(s *slot) {
 	q := &r.nextRequest
 	s.key, s.size = uint64(q.Key), int(q.Size)
 	s.ttl, s.keepTTL = r.scaleTTL(q.TTL), q.KeepTTL
-	s.requestKind = replayRequestKinds[q.Shape][q.Op]
-	if q.Remove {
+	s.requestKind = replayRequestKinds[q.DataKind][q.Op]
+	if q.DeletesFields {
 		s.requestKind = target.DeleteFields
 	}
 	if q.Op == workloads.Touch && s.ttl == 0 && !q.KeepTTL {
@@ -150,7 +150,7 @@ func (l *lane) prepareReplay(s *slot) {
 		return
 	}
 	h := valueHeader{writerID: l.driver.audit.writerID, seq: s.seq, key: s.key,
-		intendedStart: l.driver.clock.Wall(s.intendedStart).UnixNano()}
+		intendedStart: l.driver.clock.ToWall(s.intendedStart).UnixNano()}
 	if o.Kind == target.Write {
 		o.Value = l.driver.valueGen.writeSizedValue(l.buf[:s.size], h)
 		return
@@ -220,8 +220,8 @@ func (l *lane) dequeueLocked(i uint32, s *slot) bool {
 
 // Preload writes the keys that existed when the trace began. They have no TTL until ExpirePreloaded.
 func (d *Driver) Preload(ctx context.Context, progress func(BulkProgress)) error {
-	d.Assume()
-	n, began := d.cfg.Replay.Trace.Info.Preloaded, d.clock.Now()
+	d.AssumeLoaded()
+	n, began := d.cfg.Replay.Trace.Info.PreloadedKeys, d.clock.Now()
 	if err := d.runPreload(ctx, &preloadJob{}, d.loadBatchSize(), n, progress); err != nil {
 		return fmt.Errorf("preload %d records: %w", n, err)
 	}
@@ -235,20 +235,20 @@ func (d *Driver) Preload(ctx context.Context, progress func(BulkProgress)) error
 func (d *Driver) ExpirePreloaded(ctx context.Context) error {
 	took := d.preloadDuration
 	d.preloadDuration = 0
-	if took == 0 || d.cfg.Replay.Loop || d.cfg.Replay.Trace.Info.Expiring == 0 {
+	if took == 0 || d.cfg.Replay.Loop || d.cfg.Replay.Trace.Info.ExpiringKeys == 0 {
 		return nil
 	}
 	info := &d.cfg.Replay.Trace.Info
-	j := &preloadJob{start: d.clock.Now() + time.Duration(float64(took)*float64(info.Expiring)/float64(info.Preloaded))}
-	if err := d.runPreload(ctx, j, 1, info.Expiring, nil); err != nil {
-		return fmt.Errorf("set the TTLs of %d preloaded records: %w", info.Expiring, err)
+	j := &preloadJob{start: d.clock.Now() + time.Duration(float64(took)*float64(info.ExpiringKeys)/float64(info.PreloadedKeys))}
+	if err := d.runPreload(ctx, j, 1, info.ExpiringKeys, nil); err != nil {
+		return fmt.Errorf("set the TTLs of %d preloaded records: %w", info.ExpiringKeys, err)
 	}
 	return nil
 }
 
 func (d *Driver) runPreload(ctx context.Context, j *preloadJob, batch int, total int64, progress func(BulkProgress)) error {
 	j.driver = d
-	if d.cfg.Workload.Issues(workloads.Operate) { // a batch cannot write counters
+	if d.cfg.Workload.IssuesOp(workloads.Operate) { // a batch cannot write counters
 		batch = 1
 	}
 	err := d.runBulk(ctx, j, batch, total, progress)
@@ -268,7 +268,7 @@ type preloadJob struct {
 }
 
 func (j *preloadJob) request(key uint64) trace.Request {
-	q, err := j.driver.cfg.Replay.Trace.Preload(key)
+	q, err := j.driver.cfg.Replay.Trace.PreloadRequest(key)
 	if err != nil {
 		j.err.Store(new(err))
 	}
@@ -278,7 +278,7 @@ func (j *preloadJob) request(key uint64) trace.Request {
 func (j *preloadJob) next(int) (uint64, bool) {
 	for j.err.Load() == nil {
 		key := j.nextKey.Add(1) - 1
-		if key >= uint64(j.driver.cfg.Replay.Trace.Info.Preloaded) {
+		if key >= uint64(j.driver.cfg.Replay.Trace.Info.PreloadedKeys) {
 			break
 		}
 		if j.start == 0 || j.request(key).TTL > 0 {
@@ -294,20 +294,20 @@ func (j *preloadJob) prepare(op *target.Op, it *bulkItem, buf []byte) {
 	switch {
 	case j.start > 0:
 		op.Kind = target.Touch
-		if q.Shape == trace.Counter {
+		if q.DataKind == trace.Counter {
 			op.Kind = target.TouchCounter
 		}
 		op.TTL = j.driver.cfg.Replay.scaleTTL(q.TTL) + max(0, j.start-j.driver.clock.Now())
-	case q.Shape == trace.Hash:
+	case q.DataKind == trace.Hash:
 		op.Kind, op.Fields = target.WriteHash, j.driver.valueGen.appendFieldValues(op.Fields, buf, h, appendFields(nil, &q))
-	case q.Shape == trace.Counter:
+	case q.DataKind == trace.Counter:
 		op.Kind = target.WriteCounter
 	default:
 		op.Kind, op.Value = target.Write, j.driver.valueGen.writeSizedValue(buf[:max(q.Size, 1)], h)
 	}
 }
 
-func (j *preloadJob) done(_ *bulkItem, r *target.Result) bool {
+func (j *preloadJob) handleResult(_ *bulkItem, r *target.Result) bool {
 	return r.Outcome == target.OK || r.Outcome == target.NotFound
 }
 

@@ -37,7 +37,7 @@ func (l shufflerLane) Flush()    {}
 func (l shufflerLane) Submit(op *target.Op) error {
 	o, size := *op, len(op.Value)
 	if l.stuck != nil && l.stuck(o.Key) {
-		time.AfterFunc(o.Budget, func() { l.complete(&target.Result{Token: o.Token, Outcome: target.Failed}) })
+		time.AfterFunc(o.Timeout, func() { l.complete(&target.Result{Token: o.Token, Outcome: target.Failed}) })
 		return nil
 	}
 	time.AfterFunc(rand.N(2*time.Millisecond), func() {
@@ -63,7 +63,7 @@ func replayInto(t *testing.T, s *shuffler, content string, deadline time.Duratio
 		t.Fatal(err)
 	}
 	defer tr.Close()
-	w, err := tr.Footprint("t")
+	w, err := tr.FootprintWorkload("t")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,26 +8,26 @@ import (
 	"headroom/workloads"
 )
 
-// takeRequestLocked counts an operation with the given intended start against Config.Requests. If none is left, it ends
+// takeRequestLocked counts an operation with the given intended start against Config.MaxRequests. If none is left, it ends
 // the lane's window and returns false.
 func (l *lane) takeRequestLocked(intended time.Duration) bool {
 	cfg := &l.driver.cfg
-	if l.position = intended - l.window.measureFrom; cfg.Requests == 0 || l.position < 0 {
+	if l.workloadTime = intended - l.window.measureFrom; cfg.MaxRequests == 0 || l.workloadTime < 0 {
 		return true
 	}
 	n := l.driver.requestsTaken.Add(1)
-	if n > cfg.Requests {
+	if n > cfg.MaxRequests {
 		l.window.end, l.nextArrival, l.sentAllRequests = intended+1, intended+1, true
 		return false
 	}
-	l.position = time.Duration((float64(n) - 0.5) / float64(cfg.Requests) * float64(cfg.Duration))
+	l.workloadTime = time.Duration((float64(n) - 0.5) / float64(cfg.MaxRequests) * float64(cfg.Duration))
 	return true
 }
 
-// timeLeft returns the remaining time of a measured phase that began elapsed ago. With Config.Requests it is an estimate.
+// timeLeft returns the remaining time of a measured phase that began elapsed ago. With Config.MaxRequests it is an estimate.
 func (d *Driver) timeLeft(elapsed time.Duration) time.Duration {
 	if n := d.requestsTaken.Load(); n > 0 {
-		return max(0, time.Duration(float64(elapsed)*float64(d.cfg.Requests-n)/float64(n)))
+		return max(0, time.Duration(float64(elapsed)*float64(d.cfg.MaxRequests-n)/float64(n)))
 	}
 	return max(0, d.cfg.Duration-elapsed)
 }
@@ -39,7 +39,7 @@ func (r *Report) setRate(op workloads.Op, name string, sum *result.Operation) {
 		at := r.Duration
 		for _, l := range r.lanes {
 			if stage < len(l.stageMixes) {
-				at = min(at, l.stageMixes[stage].beganAt)
+				at = min(at, l.stageMixes[stage].actualStart)
 			}
 		}
 		return at
@@ -52,6 +52,6 @@ func (r *Report) setRate(op workloads.Op, name string, sum *result.Operation) {
 	}
 	if active > 0 {
 		sum.OpsPerSec = float64(sum.OK) / active.Seconds()
-		r.Meters = append(r.Meters, result.Meter{Name: result.MeterActive + name, To: int64(active)})
+		r.Meters = append(r.Meters, result.Meter{Name: result.MeterActiveNSPrefix + name, To: int64(active)})
 	}
 }

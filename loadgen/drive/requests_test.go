@@ -20,10 +20,11 @@ func TestARunSendsExactlyItsRequestsInEachStage(t *testing.T) {
 			s.Mix[op] = 100
 			w.Stages = append(w.Stages, s)
 		}
-		cfg := Config{Workload: w, Target: targettest.NewFake(), Lanes: 1 + rng.IntN(4), Closed: 1 + rng.IntN(50), Requests: 3 * each,
+		cfg := Config{Workload: w, Target: targettest.NewFake(), Lanes: 1 + rng.IntN(4),
+			ClosedLoopClients: 1 + rng.IntN(50), MaxRequests: 3 * each,
 			Duration: time.Hour}
 		if seed%3 == 0 {
-			cfg.Closed, cfg.Rate = 0, 50_000
+			cfg.ClosedLoopClients, cfg.Rate = 0, 50_000
 		}
 		d := start(t, cfg)
 		for range 2 {
@@ -32,7 +33,8 @@ func TestARunSendsExactlyItsRequestsInEachStage(t *testing.T) {
 				t.Fatal(err)
 			}
 			put, get := r.Operations["put"], r.Operations["get"]
-			expect.Deep(t, fmt.Sprint("seed ", seed), []any{put.OK, get.OK, r.Offered, r.Queued, r.Interrupted, r.Duration < time.Minute},
+			expect.DeepEqual(t, fmt.Sprint("seed ", seed),
+				[]any{put.OK, get.OK, r.Offered, r.TimesHeldBack, r.Interrupted, r.Duration < time.Minute},
 				[]any{each, 2 * each, 3 * each, int64(0), false, true})
 			if sum := float64(put.OK)/put.OpsPerSec + float64(get.OK)/get.OpsPerSec; sum < 0.999*r.Duration.Seconds() && each > 50 ||
 				sum > 1.001*r.Duration.Seconds() && each > 50 {

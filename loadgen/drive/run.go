@@ -18,8 +18,8 @@ import (
 // Sink receives the histograms of a Run as they are produced. *result.Writer implements it. Only
 // one goroutine calls its methods.
 type Sink interface {
-	// Interval is called once per second, operation and kind of the measured phase.
-	Interval(op string, kind result.Kind, h *hdr.Histogram, from, to time.Time)
+	// WriteInterval is called once per second, operation and kind of the measured phase.
+	WriteInterval(op string, kind result.Kind, h *hdr.Histogram, from, to time.Time)
 }
 
 // Progress describes the state of a Run. It is reported once a second.
@@ -40,13 +40,13 @@ type Progress struct {
 	// SLO has an element for each limit in Config.SLO, with the counts of the measured phase so far.
 	SLO []SLOCount
 	// Lanes holds the lanes' counters for the last second.
-	Lanes LanesSecond
+	Lanes LaneCounters
 	// Series has the second's row of each operation. Offered may still grow. It is valid during the call.
 	Series []result.SeriesRow
 }
 
-// LanesSecond holds the counters of all lanes for one second.
-type LanesSecond struct {
+// LaneCounters holds the counters of all lanes for one second.
+type LaneCounters struct {
 	InFlightPeak int           // the sum of each lane's peak number of operations in flight
 	Queued       int64         // the number of times that arrivals were held back
 	Shed         int64         // the number of arrivals that never started
@@ -62,49 +62,49 @@ type SLOCount struct{ Samples, Beyond, ByService int64 }
 
 // Report holds the measurements of a Run.
 type Report struct {
-	// MeasuredFrom is the start of the measured phase on the driver's clock, and Wall on the wall clock.
-	MeasuredFrom time.Duration
-	Wall         time.Time
-	Duration     time.Duration // the length of the measured phase; shorter than planned if Interrupted
-	Interrupted  bool
-	Operations   map[string]result.Operation
-	Series       []result.SeriesRow
-	Timeline     []result.TimelineRow
+	// MeasuredFrom is the start of the measured phase on the driver's clock, and MeasuredFromWall on the wall clock.
+	MeasuredFrom     time.Duration
+	MeasuredFromWall time.Time
+	Duration         time.Duration // the length of the measured phase; shorter than planned if Interrupted
+	Interrupted      bool
+	Operations       map[string]result.Operation
+	Series           []result.SeriesRow
+	Timeline         []result.TimelineRow
 	// Offered counts the arrivals intended in the measured phase (in a closed
 	// loop, the submissions), Achieved those of them that ended OK.
 	Offered, Achieved int64
 	Shed              int64 // offered operations that never started
-	Queued            int64
+	TimesHeldBack     int64
 	InFlightPeak      int
 	LateResults       int64 // responses to operations that had already been abandoned
 	CPU               time.Duration
 	Health            result.Health
 	SLO               []SLOCount // one element for each limit in Config.SLO
-	// All summarizes all operations together. LaneLateness is the scheduling lag of each lane.
-	All          result.Operation
-	LaneLateness []result.Percentiles
-	CoresAwake   bool // Config.Awake was set and took effect
-	// InFlightMean is sampled every inFlightSampleInterval. Busy is the total service time of all completed
+	// All summarizes all operations together. LaneSchedulingLag is the scheduling lag of each lane.
+	All               result.Operation
+	LaneSchedulingLag []result.Percentiles
+	CoresAwake        bool // Config.KeepCoresAwake was set and took effect
+	// InFlightMean is sampled every inFlightSampleInterval. TotalServiceTime is the total service time of all completed
 	// operations, including failed ones.
-	InFlightMean    float64
-	InFlightSamples int64
-	Busy            time.Duration
+	InFlightMean     float64
+	InFlightSamples  int64
+	TotalServiceTime time.Duration
 	// Blocks holds the per-second statistics of the measured phase by operation, and under AllOps
 	// for all operations together. Seconds holds the total rate and p99 of each full second.
 	Blocks  map[string]*runstats.Blocks
-	Seconds []runstats.Second
+	Seconds []runstats.SecondStats
 	// Stages summarizes the latency breakdowns in StageSamples. It is nil if no operation was sampled.
 	Stages       *result.Stages
 	StageSamples []result.StageSample
 	// Meters and Histories are for the run folder; Summarize completes them.
 	Meters    []result.Meter
-	Histories []result.History
+	Histories []result.HistoryWindow
 	lanes     []*lane
 }
 
-// LaneLogs returns each lane's histogram of scheduling lag in the measured phase. The Report still
+// LaneLagHistograms returns each lane's histogram of scheduling lag in the measured phase. The Report still
 // owns the histograms.
-func (r *Report) LaneLogs() (list []*hdr.Histogram) {
+func (r *Report) LaneLagHistograms() (list []*hdr.Histogram) {
 	for _, l := range r.lanes {
 		list = append(list, l.schedulingLag)
 	}
@@ -114,12 +114,12 @@ func (r *Report) LaneLogs() (list []*hdr.Histogram) {
 // AllOps is the key of all operations together in Report.Blocks.
 const AllOps = ""
 
-// GapAround returns the effect of a fault on the operations around it. at is relative to the start
-// of the measured phase, and must be within 2 s of a time in Config.Faults.
-func (r *Report) GapAround(at time.Duration) Gap {
-	var g Gap
+// FaultImpactAt returns the effect of a fault on the operations around it. at is relative to the start
+// of the measured phase, and must be within 2 s of a time in Config.FaultTimes.
+func (r *Report) FaultImpactAt(at time.Duration) FaultImpact {
+	var g FaultImpact
 	for _, l := range r.lanes {
-		l.gaps.mergeInto(&g, at+l.window.measureFrom-l.window.start)
+		l.faultImpacts.mergeInto(&g, at+l.window.measureFrom-l.window.start)
 	}
 	return g
 }
@@ -138,10 +138,10 @@ func (d *Driver) Run(ctx context.Context, sink Sink, progress func(Progress)) (*
 	if err := CheckAuditedLength(w.end); err != nil && d.audit.enabled {
 		return nil, err
 	}
-	r := &Report{MeasuredFrom: w.measureFrom, Wall: d.clock.Wall(w.measureFrom), Blocks: map[string]*runstats.Blocks{}}
+	r := &Report{MeasuredFrom: w.measureFrom, MeasuredFromWall: d.clock.ToWall(w.measureFrom), Blocks: map[string]*runstats.Blocks{}}
 	defer r.closeLanes()
 	d.breakdownSampler = d.newBreakdownSampler(w.measureFrom, d.cfg.Duration)
-	if d.cfg.Awake {
+	if d.cfg.KeepCoresAwake {
 		if awake, err := pace.KeepAwake(); err == nil { // optional: the scheduling lag is measured either way
 			defer awake.Close()
 			r.CoresAwake = true

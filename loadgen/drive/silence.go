@@ -22,7 +22,7 @@ func (r *Report) silenceStart() *float64 {
 		}
 	}
 	var failed int64
-	if r.Queued == 0 { // the target never blocked an arrival, so it did not cause the shed operations
+	if r.TimesHeldBack == 0 { // the target never blocked an arrival, so it did not cause the shed operations
 		failed = -r.Shed
 	}
 	for _, row := range r.Series {
@@ -41,7 +41,7 @@ func (r *Report) silenceStart() *float64 {
 // Pauses that are too short to stall an operation do not count.
 func pausedTime(timeline []result.TimelineRow, from, to time.Duration) (sum time.Duration) {
 	for _, row := range timeline {
-		if row.Pause.Length >= result.StallAfter {
+		if row.Pause.Length >= result.StallThreshold {
 			sum += max(0, min(row.Pause.End(), to)-max(row.Pause.At, from))
 		}
 	}
@@ -62,7 +62,7 @@ func (v *verdictBuilder) checkHealth() {
 	// A generator that shares its machine with the target competes with it for the CPU, so some pauses are expected.
 	competes := a.Cause == health.Starved && (g.SharedHost || s.Target == "null") && g.Health.LongestPause < minReportedSilence
 	switch {
-	case a.State == health.Limited && !competes:
+	case a.State == health.GeneratorLimited && !competes:
 		v.add(result.RuleGeneratorLimited, v.generatorLimitedLevel(), "%v, so the results do not describe the target", a)
 	case s.All.Failed+s.All.InDoubt > 0 && toMillis(g.Health.LongestPause) >= g.DeadlineMS/2:
 		v.add(result.RuleGeneratorLimited, result.Warn, "%v, which may have caused the timeouts", a)

@@ -70,7 +70,7 @@ func TestPausesLimitTheGenerator(t *testing.T) {
 
 // After a pause beyond the end of the run, the lanes may finish before the collector runs again.
 func TestTheCollectorClosesTheSecondsThatItMissed(t *testing.T) {
-	d := start(t, Config{Workload: mixOf(t, "get:100"), Target: target.Null{}, Closed: 1})
+	d := start(t, Config{Workload: mixOf(t, "get:100"), Target: target.Null{}, ClosedLoopClients: 1})
 	now := d.clock.Now()
 	w := runWindow{start: now - 10*time.Second, measureFrom: now - 10*time.Second, end: now - 4*time.Second}
 	var clock atomic.Int64

@@ -13,9 +13,9 @@ import (
 	"headroom/workloads"
 )
 
-// SiteLead is how long before the first planned fault the generator stops recording the latencies between sites.
+// SiteLatencyFaultMargin is how long before the first planned fault the generator stops recording the latencies between sites.
 // Operations that start later may be affected by the fault.
-const SiteLead = time.Second
+const SiteLatencyFaultMargin = time.Second
 
 // siteStats holds a lane's statistics in a run with several sites. It is guarded by lane.mu.
 type siteStats struct {
@@ -38,7 +38,7 @@ type siteOp struct {
 
 // newSiteStats returns the site statistics of a lane that submits to targetLane during the window.
 func newSiteStats(targetLane target.Lane, w runWindow, faults []time.Duration) (s siteStats) {
-	if d, ok := targetLane.(target.Sited); ok {
+	if d, ok := targetLane.(target.SiteLane); ok {
 		s.clientSite = d.Site()
 	}
 	if s.clientSite == 0 {
@@ -47,7 +47,7 @@ func newSiteStats(targetLane target.Lane, w runWindow, faults []time.Duration) (
 	length := w.end - w.measureFrom
 	s.recordUntil = length
 	for _, at := range faults {
-		s.recordUntil = min(s.recordUntil, at-SiteLead)
+		s.recordUntil = min(s.recordUntil, at-SiteLatencyFaultMargin)
 	}
 	s.seconds = make([]siteSecond, length/time.Second+1)
 	s.histograms = map[siteOp]*hdr.Histogram{}
@@ -112,8 +112,8 @@ func (r *Report) Sites() (list []result.SiteLatency, logs []*hdr.Histogram, seco
 			c.OK += int64(x.ok)
 			c.Failed += int64(x.failed)
 			c.InDoubt += int64(x.inDoubt)
-			c.WorstUS = max(c.WorstUS, x.maxLatency.Microseconds())
-			c.SlowestUS = max(c.SlowestUS, x.maxOKLatency.Microseconds())
+			c.MaxResponseUS = max(c.MaxResponseUS, x.maxLatency.Microseconds())
+			c.MaxOKResponseUS = max(c.MaxOKResponseUS, x.maxOKLatency.Microseconds())
 		}
 	}
 	order := slices.SortedFunc(maps.Keys(sum), func(a, b key) int {
@@ -121,10 +121,10 @@ func (r *Report) Sites() (list []result.SiteLatency, logs []*hdr.Histogram, seco
 	})
 	for _, k := range order {
 		list = append(list, result.SiteLatency{
-			Client:   k.client,
-			Node:     k.nodeSite,
-			Op:       k.op.String(),
-			Response: result.Summarize(sum[k], 0),
+			ClientSite: k.client,
+			NodeSite:   k.nodeSite,
+			Op:         k.op.String(),
+			Response:   result.Summarize(sum[k], 0),
 		})
 		logs = append(logs, sum[k])
 	}

@@ -11,19 +11,19 @@ import (
 
 // stageMix is the operation mix that applies from a given time of the measured phase.
 type stageMix struct {
-	startsAt      time.Duration
-	beganAt       time.Duration          // differs from startsAt only with Config.Requests
-	ops           []workloads.Op         // the operations that have a share
-	cumulativePct [workloads.Ops]float64 // the cumulative share in percent, up to and including each operation
+	plannedStart  time.Duration
+	actualStart   time.Duration             // differs from plannedStart only with Config.MaxRequests
+	ops           []workloads.Op            // the operations that have a share
+	cumulativePct [workloads.NumOps]float64 // the cumulative share in percent, up to and including each operation
 	// delivered counts the measured operations that succeeded; guarded by the lane's mutex.
-	delivered [workloads.Ops]int64
+	delivered [workloads.NumOps]int64
 }
 
 // stageMixes lists the mixes of a measured phase in order. The first one also applies to the warm-up.
 func (d *Driver) stageMixes(length time.Duration) []stageMix {
 	var list []stageMix
 	for _, s := range d.cfg.Workload.Segments(1, length) {
-		m, sum := stageMix{startsAt: s.From, beganAt: s.From}, 0.0
+		m, sum := stageMix{plannedStart: s.StartOffset, actualStart: s.StartOffset}, 0.0
 		for op, part := range s.Mix {
 			sum += part
 			m.cumulativePct[op] = sum
@@ -40,7 +40,7 @@ func (d *Driver) stageMixes(length time.Duration) []stageMix {
 // the length of its measured phase. Without stages, the rate is constant.
 func StagesProfile(w *workloads.Workload, rate units.Rate, length time.Duration) *pace.Profile {
 	if len(w.Stages) == 0 {
-		return pace.Steady(rate)
+		return pace.ConstantProfile(rate)
 	}
 	var pieces []pace.Piece
 	for _, s := range w.Segments(rate, length) {
@@ -48,5 +48,5 @@ func StagesProfile(w *workloads.Workload, rate units.Rate, length time.Duration)
 			pieces = append(pieces, pace.Piece{Length: s.Length, From: float64(s.Rate), To: float64(s.RateEnd)})
 		}
 	}
-	return pace.Lines(fmt.Sprintf("%d stages of %s at %v", len(w.Stages), w.Name, rate), pieces)
+	return pace.PiecewiseProfile(fmt.Sprintf("%d stages of %s at %v", len(w.Stages), w.Name, rate), pieces)
 }

@@ -38,7 +38,7 @@ stages:
 func TestClosedClientsThinkBetweenOperations(t *testing.T) {
 	const clients, think = 8, 20 * time.Millisecond
 	f := targettest.NewFake()
-	d := start(t, Config{Workload: mixOf(t, "get:100"), Target: f, Closed: clients, Think: think, Duration: time.Minute})
+	d := start(t, Config{Workload: mixOf(t, "get:100"), Target: f, ClosedLoopClients: clients, ThinkTime: think, Duration: time.Minute})
 	r, _ := finishRun(stopAfter(t, f, 200), t, d)
 	get := r.Operations["get"]
 	most := int64(clients * (r.Duration/think + 1))
@@ -48,14 +48,14 @@ func TestClosedClientsThinkBetweenOperations(t *testing.T) {
 	}
 	// An operation is intended for the end of the rest: what the lane is late by
 	// is part of its response.
-	if value(get.Lateness.P50) > value(get.Response.P50) {
-		t.Errorf("lateness p50 %v us, response p50 %v us", value(get.Lateness.P50), value(get.Response.P50))
+	if value(get.SchedulingLag.P50) > value(get.Response.P50) {
+		t.Errorf("lateness p50 %v us, response p50 %v us", value(get.SchedulingLag.P50), value(get.Response.P50))
 	}
 }
 
 func TestPreciseLanesOfferTheSameLoad(t *testing.T) {
 	r, a := run(t, Config{Workload: mixOf(t, "get:50,read-modify-write:50"), Target: targettest.NewFake(), Rate: 2000, Arrivals: ArriveConstant,
-		Precise: true, Lanes: 1, Duration: 300 * time.Millisecond})
+		BusyWait: true, Lanes: 1, Duration: 300 * time.Millisecond})
 	if r.Offered != 600 || r.Achieved != 600 || a.Lost+a.StaleReads+a.Corrupt+a.FalseNotFound != 0 {
 		t.Errorf("%d offered, %d achieved of 600; audit %+v", r.Offered, r.Achieved, a)
 	}

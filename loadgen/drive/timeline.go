@@ -23,7 +23,7 @@ func (l *lane) recordTimelineLocked(s *slot, out target.Outcome, now time.Durati
 	if op.Length > row.Slowest.Length {
 		row.Slowest = op
 	}
-	if answered && op.Length < result.StallAfter {
+	if answered && op.Length < result.StallThreshold {
 		return
 	}
 	one := result.TimelineRow{First: op.At, Ended: op.End()}
@@ -44,18 +44,18 @@ func (l *lane) recordTimelineLocked(s *slot, out target.Outcome, now time.Durati
 // recordHealth adds the generator's pauses since the last call to the report and to the timeline row of second k. It
 // leaves out the warm-up, and the part of the longest pause that lies outside the measured phase.
 func (c *collector) recordHealth(k int) {
-	h := c.monitor.Take()
-	inside := max(0, min(h.Longest.End(), c.window.end)-max(h.Longest.At, c.window.measureFrom))
+	h := c.monitor.TakeReading()
+	inside := max(0, min(h.LongestPauseSpan.End(), c.window.end)-max(h.LongestPauseSpan.At, c.window.measureFrom))
 	switch {
 	case k < 0 && inside == 0:
 		return
 	case k < 0:
 		h.Health = result.Health{Pauses: 1, Paused: h.LongestPause, Stopped: h.Stopped}
 	}
-	h.Paused, h.LongestPause = h.Paused-h.Longest.Length+inside, inside
+	h.Paused, h.LongestPause = h.Paused-h.LongestPauseSpan.Length+inside, inside
 	c.report.Health.Add(h.Health)
-	if h.Longest.Length > c.timeline.Pause.Length {
-		c.timeline.Pause = result.Span{At: h.Longest.At - c.window.measureFrom, Length: h.Longest.Length}
+	if h.LongestPauseSpan.Length > c.timeline.Pause.Length {
+		c.timeline.Pause = result.Span{At: h.LongestPauseSpan.At - c.window.measureFrom, Length: h.LongestPauseSpan.Length}
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 
 func TestAStallIsAnOutageInOpenAndClosedLoops(t *testing.T) {
 	const stall = 1500 * time.Millisecond
-	for name, cfg := range map[string]Config{"open": {Rate: 500}, "closed": {Closed: 2, Think: time.Millisecond}} {
+	for name, cfg := range map[string]Config{"open": {Rate: 500}, "closed": {ClosedLoopClients: 2, ThinkTime: time.Millisecond}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			fake := targettest.NewFake()

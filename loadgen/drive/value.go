@@ -88,7 +88,7 @@ func (f *valueGenerator) writeValue(buf []byte, h valueHeader) []byte {
 func (h valueHeader) seed() uint64 { return numeric.Mix64(h.key ^ uint64(h.seq)<<40) }
 
 // sizeOf returns the size that the workload gives the value for h.
-func (f *valueGenerator) sizeOf(h valueHeader) int { return f.size.At(numeric.Mix64(h.seed())) }
+func (f *valueGenerator) sizeOf(h valueHeader) int { return f.size.Sample(numeric.Mix64(h.seed())) }
 
 // writeSizedValue is like writeValue, for a value that fills buf.
 func (f *valueGenerator) writeSizedValue(buf []byte, h valueHeader) []byte {
@@ -111,8 +111,8 @@ func shortValueTag(key uint64) (tag [4]byte) {
 	return tag
 }
 
-// Generated reports whether a load generator wrote value to key.
-func Generated(key uint64, value []byte) bool {
+// IsGeneratedValue reports whether a load generator wrote value to key.
+func IsGeneratedValue(key uint64, value []byte) bool {
 	if len(value) >= headerSize {
 		h, ok := parseValue(value)
 		return ok && h.key == key

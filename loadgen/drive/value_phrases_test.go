@@ -39,7 +39,7 @@ func dictionaryWorkload(t testing.TB, size string, ratio float64) *workloads.Wor
 }
 
 func TestValuesReachTheDictionaryRatio(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
@@ -57,7 +57,7 @@ func TestValuesReachTheDictionaryRatio(t *testing.T) {
 }
 
 func TestValuesNeedTheDictionary(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	bodies := loadedBodies(t, dictionaryWorkload(t, "850B", 2), 1, 100)
 	if got := compression.Train(nil).Ratio(bodies); got > 1.2 {
 		t.Errorf("values compress %.2f times on their own, want about 1", got)
@@ -65,7 +65,7 @@ func TestValuesNeedTheDictionary(t *testing.T) {
 }
 
 func TestARatioThatSmallValuesCannotReachIsReported(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	w := dictionaryWorkload(t, "60B", 10)
 	want, _ := compression.Ratio(loadedBodies(t, w, 1, 1500))
 	if got := DictionaryRatio(w); math.Abs(got/want-1) > 0.1 {
@@ -91,7 +91,7 @@ func BenchmarkCodec(b *testing.B) {
 	})
 	b.Run("expand", func(b *testing.B) {
 		for i := 0; b.Loop(); i++ {
-			if _, err := d.Expand(buf, packed[i%len(packed)]); err != nil {
+			if _, err := d.Decompress(buf, packed[i%len(packed)]); err != nil {
 				b.Fatal(err)
 			}
 		}

@@ -34,8 +34,8 @@ const (
 // Below this ratio, the generator may have limited the results.
 const MinSendRateRatio = 1.5
 
-// Describe fills the part of s that is known before a Run: the load and the generator's settings.
-func (d *Driver) Describe(s *result.Summary) {
+// FillLoadSettings fills the part of s that is known before a Run: the load and the generator's settings.
+func (d *Driver) FillLoadSettings(s *result.Summary) {
 	s.Format = result.Format
 	s.Workload = result.Workload{Name: d.cfg.Workload.Name, SHA256: d.cfg.Workload.SHA256()}
 	s.Loop = "open"
@@ -47,16 +47,16 @@ func (d *Driver) Describe(s *result.Summary) {
 	g := &s.Generator
 	g.Lanes, g.Seed = d.cfg.Lanes, d.streamSeed
 	g.Arrivals = string(d.cfg.Arrivals)
-	g.Precise, g.InFlightMax = d.cfg.Precise, d.cfg.InFlight
+	g.BusyWait, g.InFlightMax = d.cfg.BusyWait, d.cfg.MaxInFlight
 	g.WarmupSec = d.cfg.Warmup.Seconds()
 	g.LoadedRecs = d.cfg.Workload.LoadTotal()
-	g.DeadlineMS, g.ThinkMS = toMillis(d.cfg.Deadline), toMillis(d.cfg.Think)
+	g.DeadlineMS, g.ThinkMS = toMillis(d.cfg.Deadline), toMillis(d.cfg.ThinkTime)
 }
 
-// Summarize is like Describe, but also fills the measured part of s: rates, operations, audit, generator.
+// Summarize is like FillLoadSettings, but also fills the measured part of s: rates, operations, audit, generator.
 func (d *Driver) Summarize(r *Report, s *result.Summary) {
-	d.Describe(s)
-	s.MeasuredFrom = r.Wall
+	d.FillLoadSettings(s)
+	s.MeasuredFrom = r.MeasuredFromWall
 	s.DurationSec, s.Interrupted = r.Duration.Seconds(), r.Interrupted
 	s.Operations, s.All, s.Stages = r.Operations, r.All, r.Stages
 	s.Audit = d.Audit()
@@ -79,33 +79,33 @@ func (d *Driver) Summarize(r *Report, s *result.Summary) {
 		g.CPUPct = 100 * r.CPU.Seconds() / s.DurationSec
 	}
 	s.GoodputOpsPerSec = s.AchievedOpsPerSec
-	s.NothingFromSec = r.silenceStart()
-	s.SLO = r.Tests(d.cfg.SLO)
+	s.NoSuccessFromSec = r.silenceStart()
+	s.SLO = r.EvaluateLimits(d.cfg.SLO)
 	for i, limit := range d.cfg.SLO {
 		if good := r.SLO[i].Samples - r.SLO[i].Beyond; limit.Op == AllOps && s.DurationSec > 0 {
 			s.GoodputOpsPerSec = min(s.GoodputOpsPerSec, float64(good)/s.DurationSec)
 		}
 	}
 	g.CoresAwake, g.InFlightPeak = r.CoresAwake, r.InFlightPeak
-	g.Queued, g.Shed = r.Queued, r.Shed
+	g.TimesHeldBack, g.Shed = r.TimesHeldBack, r.Shed
 	g.Health = &r.Health
 	r.Meters = append(r.Meters, r.Health.Meters()...)
-	g.Lateness = r.All.Lateness
+	g.SchedulingLag = r.All.SchedulingLag
 	g.InFlightMean, g.InFlightSamples = r.InFlightMean, r.InFlightSamples
-	g.LittleResidual = r.littlesLawResidual()
-	for _, l := range r.LaneLateness {
-		if l.P99 != nil && (g.WorstLaneLatenessUS == nil || *l.P99 > *g.WorstLaneLatenessUS) {
-			g.WorstLaneLatenessUS = l.P99
+	g.LittlesLawResidual = r.littlesLawResidual()
+	for _, l := range r.LaneSchedulingLag {
+		if l.P99 != nil && (g.WorstLaneLagP99US == nil || *l.P99 > *g.WorstLaneLagP99US) {
+			g.WorstLaneLagP99US = l.P99
 		}
 	}
-	if s.Loop == "open" && s.OfferedOpsPerSec > 0 && g.CouldOpsPerSec > 0 {
-		share := g.CouldOpsPerSec / s.OfferedOpsPerSec
-		g.CouldOverOffered = &share
+	if s.Loop == "open" && s.OfferedOpsPerSec > 0 && g.MaxSendOpsPerSec > 0 {
+		share := g.MaxSendOpsPerSec / s.OfferedOpsPerSec
+		g.MaxSendRateRatio = &share
 	}
 }
 
-// Tests evaluates each limit with its counts in r.SLO.
-func (r *Report) Tests(limits []result.Limit) (list []result.LimitTest) {
+// EvaluateLimits evaluates each limit with its counts in r.SLO.
+func (r *Report) EvaluateLimits(limits []result.Limit) (list []result.LimitTest) {
 	for i, limit := range limits {
 		list = append(list, r.evaluateLatencyLimit(limit, r.SLO[i]))
 	}
@@ -115,17 +115,17 @@ func (r *Report) Tests(limits []result.Limit) (list []result.LimitTest) {
 // MetWithoutLag reports whether a latency limit would have been met without the generator's scheduling lag. It
 // returns false if the in-flight limit delayed any arrival, because the target causes that delay.
 func (r *Report) MetWithoutLag(limit result.Limit, n SLOCount) bool {
-	return r.Queued == 0 && n.ByService <= limit.Allowed(n.Samples)
+	return r.TimesHeldBack == 0 && n.ByService <= limit.AllowedOverLimit(n.Samples)
 }
 
 // evaluateLatencyLimit evaluates a latency limit by the share of operations that exceeded it.
 func (r *Report) evaluateLatencyLimit(limit result.Limit, n SLOCount) result.LimitTest {
-	t := result.LimitTest{Limit: limit, Samples: n.Samples, Beyond: n.Beyond, Outcome: result.Holds}
-	switch missed := n.Beyond > limit.Allowed(n.Samples); {
+	t := result.LimitTest{Limit: limit, Samples: n.Samples, OverLimit: n.Beyond, Outcome: result.SLOMet}
+	switch missed := n.Beyond > limit.AllowedOverLimit(n.Samples); {
 	case missed && r.MetWithoutLag(limit, n):
 		t.Outcome = result.Undecided
 	case missed:
-		t.Outcome = result.Fails
+		t.Outcome = result.SLOMissed
 	case n.Samples < limit.MinSamples():
 		t.Outcome = result.Undecided
 	}
@@ -141,10 +141,10 @@ func (d *Driver) describeLoad() string {
 		return fmt.Sprintf("trace of %d arrivals", len(d.cfg.Trace))
 	case d.cfg.Profile != nil:
 		return fmt.Sprintf("%s, %s arrivals", d.cfg.Profile, d.cfg.Arrivals)
-	case d.cfg.Think > 0:
-		return fmt.Sprintf("closed: %d clients, each resting %v", d.cfg.Closed, d.cfg.Think)
+	case d.cfg.ThinkTime > 0:
+		return fmt.Sprintf("closed: %d clients, each resting %v", d.cfg.ClosedLoopClients, d.cfg.ThinkTime)
 	}
-	return fmt.Sprintf("closed: %d clients", d.cfg.Closed)
+	return fmt.Sprintf("closed: %d clients", d.cfg.ClosedLoopClients)
 }
 
 func toMillis(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
@@ -157,7 +157,7 @@ func (r *Report) littlesLawResidual() *float64 {
 	if r.InFlightMean < 1 || float64(r.InFlightSamples) < least || r.Duration <= 0 {
 		return nil
 	}
-	law := r.Busy.Seconds() / r.Duration.Seconds()
+	law := r.TotalServiceTime.Seconds() / r.Duration.Seconds()
 	residual := (r.InFlightMean - law) / max(r.InFlightMean, law)
 	return &residual
 }
@@ -186,7 +186,7 @@ func Verdicts(s *result.Summary, errors map[string]int64) []result.Verdict {
 	v.checkSteadyState()
 	if n := s.Generator.LocalNodes; n > 0 {
 		v.add(result.RuleInterference, result.Warn,
-			"the generator shares this host with %s: separate machines would perform at least as well", Nodes(n))
+			"the generator shares this host with %s: separate machines would perform at least as well", FormatNodeCount(n))
 	} else if s.Generator.SharedHost {
 		v.add(result.RuleInterference, result.Warn,
 			"the generator shares this host with the target: separate machines would perform at least as well")
@@ -219,11 +219,11 @@ func (v *verdictBuilder) checkSLO() {
 		}
 		level, word := result.Info, "held"
 		switch t.Outcome {
-		case result.Fails:
+		case result.SLOMissed:
 			level, word = result.Fail, "missed"
 		case result.Undecided:
 			level, word = result.Fail, "not tested"
-			if t.Beyond > t.Limit.Allowed(t.Samples) {
+			if t.OverLimit > t.Limit.AllowedOverLimit(t.Samples) {
 				word = "is undecided, because it was missed only with the generator's scheduling lag"
 			} else if v.summary.Interrupted {
 				word = "not tested over the whole duration"
@@ -232,7 +232,7 @@ func (v *verdictBuilder) checkSLO() {
 			}
 		}
 		v.add(result.RuleSLO, level, "%s <= %.4g ms %s: %d of %d operations were slower, %d allowed",
-			name, t.Limit.LatencyUS/1000, word, t.Beyond, t.Samples, t.Limit.Allowed(t.Samples))
+			name, t.Limit.LatencyUS/1000, word, t.OverLimit, t.Samples, t.Limit.AllowedOverLimit(t.Samples))
 	}
 }
 
@@ -240,7 +240,7 @@ func (v *verdictBuilder) checkSLO() {
 // unsteady on purpose.
 func (v *verdictBuilder) checkSteadyState() {
 	s := &v.summary.Steady
-	onPurpose := len(v.summary.Faults) > 0 || s.Why == result.ScheduleChanges
+	onPurpose := len(v.summary.Faults) > 0 || s.Reason == result.ReasonRateScheduled
 	switch {
 	case s.Rule == "":
 		v.add(result.RuleSteadyState, result.Info, "the first %g s were warm-up; no steady-state test was made",
@@ -252,9 +252,9 @@ func (v *verdictBuilder) checkSteadyState() {
 		v.add(result.RuleSteadyState, result.Info, "steady from %.0f s to %.0f s, after %g s of warm-up",
 			s.FromSec, s.ToSec, v.summary.Generator.WarmupSec)
 	case onPurpose:
-		v.add(result.RuleSteadyState, result.Info, "steady state was not tested: %s", s.Why)
+		v.add(result.RuleSteadyState, result.Info, "steady state was not tested: %s", s.Reason)
 	default:
-		v.add(result.RuleSteadyState, result.Warn, "the run reached no steady state: %s", s.Why)
+		v.add(result.RuleSteadyState, result.Warn, "the run reached no steady state: %s", s.Reason)
 	}
 }
 
@@ -262,20 +262,20 @@ func (v *verdictBuilder) checkSteadyState() {
 func (v *verdictBuilder) checkMeasurement() {
 	g := &v.summary.Generator
 	undisturbed := len(v.summary.Faults) == 0 && !v.summary.Interrupted && !v.hasManyFailures()
-	if l := g.LittleResidual; l != nil && undisturbed && (*l > maxLittlesLawResidual || *l < -maxLittlesLawResidual) {
+	if l := g.LittlesLawResidual; l != nil && undisturbed && (*l > maxLittlesLawResidual || *l < -maxLittlesLawResidual) {
 		v.add(result.RuleInFlightMismatch, result.Warn,
 			"in flight %.1f on average, %+.0f %% from rate times service time: the two disagree, one is measured wrongly "+
 				"or the sampling was starved", g.InFlightMean, 100**l)
 	}
-	if g.WallStepMS > 0 {
+	if g.WallClockJumpMS > 0 {
 		v.add(result.RuleClock, result.Warn,
 			"the wall clock was set by %.0f ms during the run: latencies and t_s are on the monotonic clock and unharmed, "+
-				"absolute times are not", g.WallStepMS)
+				"absolute times are not", g.WallClockJumpMS)
 	}
-	if c := g.CouldOverOffered; c != nil && *c < MinSendRateRatio && v.summary.Target != "null" {
+	if c := g.MaxSendRateRatio; c != nil && *c < MinSendRateRatio && v.summary.Target != "null" {
 		v.add(result.RuleGeneratorLimited, result.Warn,
 			"this generator sends %.0f operations/s to a null target, %.2f times what was offered; "+
-				"want %.1f: lower the rate or shard the load (--shard)", g.CouldOpsPerSec, *c, MinSendRateRatio)
+				"want %.1f: lower the rate or shard the load (--shard)", g.MaxSendOpsPerSec, *c, MinSendRateRatio)
 	}
 }
 
@@ -356,7 +356,7 @@ func (v *verdictBuilder) checkAudit() {
 
 // checkLinearizable reports whether the sampled histories are linearizable. A violation fails the
 // run only if the target promises linearizability.
-func (v *verdictBuilder) checkLinearizable(l *result.Linearity) {
+func (v *verdictBuilder) checkLinearizable(l *result.LinearizabilityCheck) {
 	switch {
 	case l == nil || l.Windows == 0:
 	case l.Violations > 0 && l.Promised:
@@ -378,22 +378,22 @@ func (v *verdictBuilder) checkLinearizable(l *result.Linearity) {
 
 // checkLag reports scheduling lag. It makes the run invalid only if the generator fell behind its schedule.
 func (v *verdictBuilder) checkLag() {
-	s, lag := v.summary, &v.summary.All.Lateness
-	worst := cmp.Or(s.Generator.WorstLaneLatenessUS, lag.P99)
+	s, lag := v.summary, &v.summary.All.SchedulingLag
+	worst := cmp.Or(s.Generator.WorstLaneLagP99US, lag.P99)
 	switch null, p99 := s.Target == "null", s.All.Response.P99; {
 	case s.Loop == "closed" || lag.P99 == nil:
 	case *worst > maxBacklogShare*1e6*max(s.DurationSec, minTimedSec):
 		v.add(result.RuleGeneratorLimited, v.generatorLimitedLevel(),
-			"the load was not offered: a worker of the generator fell %s behind its schedule", units.Micros(*worst))
+			"the load was not offered: a worker of the generator fell %s behind its schedule", units.FormatMicros(*worst))
 	case null && *lag.P99 > maxNullTargetLagUS:
 		level := result.Warn
 		if *lag.P99 > 10*maxNullTargetLagUS {
 			level = result.Fail
 		}
-		v.add(result.RuleGeneratorLimited, level, "scheduling lag has a p99 of %s against a null target", units.Micros(*lag.P99))
+		v.add(result.RuleGeneratorLimited, level, "scheduling lag has a p99 of %s against a null target", units.FormatMicros(*lag.P99))
 	case !null && p99 != nil && *lag.P99 > max(lagFloorUS, maxLagShare**p99):
 		v.add(result.RuleGeneratorLimited, result.Info,
-			"the latencies are upper bounds: they include the generator's scheduling lag, whose p99 is %s", units.Micros(*lag.P99))
+			"the latencies are upper bounds: they include the generator's scheduling lag, whose p99 is %s", units.FormatMicros(*lag.P99))
 	}
 }
 
@@ -412,18 +412,18 @@ func (v *verdictBuilder) checkGenerator(procs int) {
 		v.add(result.RuleGoodput, result.Warn, "achieved %.0f of %.0f offered operations/s (%.1f %%)",
 			achieved, offered, 100*achieved/offered)
 	}
-	if g := &v.summary.Generator; g.Shed > 0 && g.Queued == 0 && v.summary.Loop == "open" {
+	if g := &v.summary.Generator; g.Shed > 0 && g.TimesHeldBack == 0 && v.summary.Loop == "open" {
 		v.add(result.RuleGeneratorLimited, v.generatorLimitedLevel(),
 			"%d arrivals were never sent, because the workers did not get enough CPU time", g.Shed)
 	}
-	if q := v.summary.Generator.Queued; q > 0 && v.summary.Loop == "open" {
+	if q := v.summary.Generator.TimesHeldBack; q > 0 && v.summary.Loop == "open" {
 		v.add(result.RuleInFlight, result.Info, "the limit of %d operations in flight delayed arrivals %d times; "+
 			"their response times include the wait", v.summary.Generator.InFlightMax, q)
 	}
 }
 
-// Nodes formats a number of nodes, such as "1 node" or "3 nodes".
-func Nodes(n int) string {
+// FormatNodeCount formats a number of nodes, such as "1 node" or "3 nodes".
+func FormatNodeCount(n int) string {
 	if n == 1 {
 		return "1 node"
 	}
@@ -480,7 +480,7 @@ func (v *verdictBuilder) checkEmptyRun() {
 	switch all := &v.summary.All; {
 	case all.Count == 0:
 		v.add(result.RuleEmpty, result.Fail, "no operation was due in the measured phase of %.1f s", v.summary.DurationSec)
-	case all.OK == 0 && v.summary.NothingFromSec == nil:
+	case all.OK == 0 && v.summary.NoSuccessFromSec == nil:
 		v.add(result.RuleEmpty, result.Fail, "none of %d operations succeeded", all.Count)
 	}
 }
@@ -493,7 +493,7 @@ func (v *verdictBuilder) checkTargetAlive() {
 	if len(v.summary.Faults) > 0 {
 		level = result.Warn
 	}
-	switch from := v.summary.NothingFromSec; {
+	switch from := v.summary.NoSuccessFromSec; {
 	case from != nil:
 		v.add(result.RuleTarget, level,
 			"nothing succeeded from second %.0f to the end: the target stopped, was unreachable or rejected every operation", *from)
@@ -506,9 +506,9 @@ func (v *verdictBuilder) checkTargetAlive() {
 func (v *verdictBuilder) checkSampleSizes() {
 	for _, name := range v.operationNames() {
 		p := v.summary.Operations[name].Response
-		if len(p.Unsupported) > 0 {
+		if len(p.TooFewSamples) > 0 {
 			v.add(result.RuleSampleSize, result.Info, "%s: %d samples are too few for %s",
-				name, p.Samples, formatPercentiles(p.Unsupported))
+				name, p.Samples, formatPercentiles(p.TooFewSamples))
 		}
 		if len(p.Wide) > 0 {
 			v.add(result.RuleSampleSize, result.Info, "%s: with %d samples, %s has a wide confidence interval",

@@ -11,17 +11,17 @@ func TestALimitHoldsOnlyWithEnoughSamples(t *testing.T) {
 	for n, want := range map[SLOCount]result.Outcome{
 		{}:                                       result.Undecided,
 		{Samples: 656}:                           result.Undecided,
-		{Samples: 657, Beyond: 6}:                result.Holds,
-		{Samples: 657, Beyond: 7, ByService: 7}:  result.Fails,
+		{Samples: 657, Beyond: 6}:                result.SLOMet,
+		{Samples: 657, Beyond: 7, ByService: 7}:  result.SLOMissed,
 		{Samples: 657, Beyond: 7, ByService: 6}:  result.Undecided, // the generator's lag decides
-		{Samples: 50, Beyond: 20, ByService: 20}: result.Fails,
+		{Samples: 50, Beyond: 20, ByService: 20}: result.SLOMissed,
 	} {
 		if got := new(Report).evaluateLatencyLimit(result.Limit{P: 0.99}, n).Outcome; got != want {
 			t.Errorf("p99 with %+v: %s, want %s", n, got, want)
 		}
 	}
-	queued := &Report{Queued: 1}
-	if got := queued.evaluateLatencyLimit(result.Limit{P: 0.99}, SLOCount{Samples: 657, Beyond: 7}).Outcome; got != result.Fails {
+	queued := &Report{TimesHeldBack: 1}
+	if got := queued.evaluateLatencyLimit(result.Limit{P: 0.99}, SLOCount{Samples: 657, Beyond: 7}).Outcome; got != result.SLOMissed {
 		t.Errorf("p99 with arrivals that the target held back: %s", got)
 	}
 }
@@ -30,7 +30,7 @@ func TestLagIsReportedOnceAndFailsARunOnlyIfTheLoadWasNotOffered(t *testing.T) {
 	f := func(seconds, lagUS, worstLagUS float64, want ...result.Level) {
 		t.Helper()
 		s := goodRun()
-		s.Operations["put"], s.DurationSec, *s.All.Lateness.P99, *s.Generator.WorstLaneLatenessUS = s.All, seconds, lagUS, worstLagUS
+		s.Operations["put"], s.DurationSec, *s.All.SchedulingLag.P99, *s.Generator.WorstLaneLagP99US = s.All, seconds, lagUS, worstLagUS
 		var got []result.Level
 		for _, v := range Verdicts(s, nil) {
 			if v.Rule == result.RuleGeneratorLimited {

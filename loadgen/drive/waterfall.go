@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// NoWaterfall is the value of Config.Waterfall that disables latency breakdowns.
+	// NoWaterfall is the value of Config.WaterfallInterval that disables latency breakdowns.
 	NoWaterfall = -1
-	// waterfallSamplesPerSec is how many operations of each kind are sampled per second if Config.Waterfall
+	// waterfallSamplesPerSec is how many operations of each kind are sampled per second if Config.WaterfallInterval
 	// is zero. That gives 500 samples in five seconds, enough for the breakdown of p99.
 	waterfallSamplesPerSec = 100
 	// minWaterfallInterval and maxWaterfallInterval bound the resulting sampling interval: between one in 10 and one
@@ -33,11 +33,11 @@ type breakdown struct {
 
 // breakdownSampler collects the latency breakdowns of the sampled operations of one Run.
 type breakdownSampler struct {
-	intervals [workloads.Ops]int // the sampling interval of each kind, in operations; zero samples none
-	start     time.Duration      // start of the measured phase
+	intervals [workloads.NumOps]int // the sampling interval of each kind, in operations; zero samples none
+	start     time.Duration         // start of the measured phase
 
 	mu            sync.Mutex // guards all below; taken after lane.mu
-	samplesByKind [workloads.Ops]sampleSet
+	samplesByKind [workloads.NumOps]sampleSet
 }
 
 // sampleSet holds the samples of one kind of operation.
@@ -51,16 +51,16 @@ type sampleSet struct {
 // run's measured phase, and length is the duration of that phase.
 func (d *Driver) newBreakdownSampler(opened, length time.Duration) *breakdownSampler {
 	w := &breakdownSampler{start: opened}
-	stager, ok := d.cfg.Target.(target.Stager)
-	if !ok || d.cfg.Waterfall == NoWaterfall {
+	stager, ok := d.cfg.Target.(target.StageReporter)
+	if !ok || d.cfg.WaterfallInterval == NoWaterfall {
 		return w
 	}
 	mix := d.stageMixes(length)[0]
-	for op := range workloads.Ops {
-		if !d.cfg.Workload.Issues(op) || !slices.ContainsFunc(requestKindsByOp[op], stager.Sampled) {
+	for op := range workloads.NumOps {
+		if !d.cfg.Workload.IssuesOp(op) || !slices.ContainsFunc(requestKindsByOp[op], stager.ReportsStages) {
 			continue
 		}
-		w.intervals[op] = d.cfg.Waterfall
+		w.intervals[op] = d.cfg.WaterfallInterval
 		if w.intervals[op] == 0 {
 			w.intervals[op] = waterfallInterval(d.cfg.openLoopRate() * mix.sharePct(op) / 100)
 		}
@@ -114,8 +114,8 @@ func (s *breakdown) add(t *target.Stages) {
 	}
 	s.numWithStages++
 	s.stages.Node = t.Node
-	for i, d := range t.D {
-		s.stages.D[i] += d
+	for i, d := range t.Durations {
+		s.stages.Durations[i] += d
 	}
 }
 
@@ -137,7 +137,7 @@ func (w *breakdownSampler) record(s *slot, answered bool, now time.Duration) boo
 	x := result.StageSample{TSec: (s.intendedStart - w.start).Seconds(), Op: s.kind.String(), Node: s.breakdown.stages.Node,
 		ResponseUS: toMicros(now - s.intendedStart)}
 	x.StagesUS[0] = toMicros(s.sentAt - s.intendedStart)
-	for i, d := range s.breakdown.stages.D {
+	for i, d := range s.breakdown.stages.Durations {
 		x.StagesUS[1+i] = toMicros(d)
 	}
 	k.samples = append(k.samples, x)
@@ -170,7 +170,7 @@ func (w *breakdownSampler) report() ([]result.StageSample, *result.Stages) {
 			continue
 		}
 		sum := result.SummarizeStages(k.samples)
-		sum.Every, sum.Asked, sum.Answered = w.intervals[op], k.sampled, k.numWithStages
+		sum.SamplingInterval, sum.SampledOps, sum.OpsWithStages = w.intervals[op], k.sampled, k.numWithStages
 		out.Operations[workloads.Op(op).String()] = sum
 		list = append(list, k.samples...)
 	}

@@ -15,11 +15,11 @@ import (
 // telling is a target that tells the stages of single requests.
 type telling struct{ target.Target }
 
-func (t telling) Sampled(k target.Kind) bool { return k == target.Read || k == target.Write }
+func (t telling) ReportsStages(k target.Kind) bool { return k == target.Read || k == target.Write }
 
 func (t telling) NewLane(n int, complete func(*target.Result)) (target.Lane, error) {
 	stages := target.Stages{Node: "node2"}
-	stages.D[target.StageStorage] = 2 * time.Nanosecond
+	stages.Durations[target.StageStorage] = 2 * time.Nanosecond
 	return t.Target.NewLane(n, func(r *target.Result) {
 		r.Stages = &stages
 		complete(r)
@@ -29,7 +29,7 @@ func (t telling) NewLane(n int, complete func(*target.Result)) (target.Lane, err
 func TestSampledOperationsTellTheirStages(t *testing.T) {
 	const every = 7
 	cfg := Config{Workload: mixOf(t, "get:60,update:30,read-modify-write:5,scan:5"), Target: telling{targettest.NewFake()},
-		Rate: 20000, Warmup: 100 * time.Millisecond, Duration: 300 * time.Millisecond, Waterfall: every, Seed: 1}
+		Rate: 20000, Warmup: 100 * time.Millisecond, Duration: 300 * time.Millisecond, WaterfallInterval: every, Seed: 1}
 	r, _ := run(t, cfg)
 	if r.Stages == nil {
 		t.Fatal("no stages")
@@ -37,7 +37,8 @@ func TestSampledOperationsTellTheirStages(t *testing.T) {
 	for op, want := range map[string]bool{"get": true, "update": true, "read-modify-write": true, "scan": false} {
 		s, ok := r.Stages.Operations[op]
 		n := r.Operations[op].Count
-		if ok != want || ok && (s.Asked < n/every-10 || s.Asked > n/every+10 || s.Answered != s.Asked || s.Every != every) {
+		if ok != want || ok && (s.SampledOps < n/every-10 || s.SampledOps > n/every+10 ||
+			s.OpsWithStages != s.SampledOps || s.SamplingInterval != every) {
 			t.Errorf("%s: %d operations, stages %+v", op, n, s)
 		}
 	}
@@ -49,7 +50,7 @@ func TestSampledOperationsTellTheirStages(t *testing.T) {
 			t.Fatalf("sample %+v", s)
 		}
 	}
-	cfg.Waterfall = NoWaterfall
+	cfg.WaterfallInterval = NoWaterfall
 	if r, _ := run(t, cfg); r.Stages != nil || len(r.StageSamples) > 0 {
 		t.Errorf("%d samples although none was wanted", len(r.StageSamples))
 	}
@@ -81,7 +82,7 @@ func TestSamplesStayBoundedAndEven(t *testing.T) {
 	}
 	list, s := w.report()
 	get := s.Operations["get"]
-	if get.Answered != n || int(get.Samples) != len(list) || len(list) >= maxWaterfallSamples || len(list) < maxWaterfallSamples/2 {
+	if get.OpsWithStages != n || int(get.Samples) != len(list) || len(list) >= maxWaterfallSamples || len(list) < maxWaterfallSamples/2 {
 		t.Fatalf("%d samples kept, %+v", len(list), get)
 	}
 	step := list[1].TSec - list[0].TSec

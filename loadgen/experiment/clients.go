@@ -26,7 +26,7 @@ func (o *Spec) driver() target.Driver {
 
 // HasHeadroomTarget reports whether the load goes to Headroom nodes through their own protocol.
 func (o *Spec) HasHeadroomTarget() bool {
-	return o.Target.Scheme == "quic" || o.Nodes > 0 && !o.driver().Pools
+	return o.Target.Scheme == "quic" || o.Nodes > 0 && !o.driver().SupportsPools
 }
 
 // CompletePool derives the parts of Pool that were not given from the others and from Closed, and checks that the
@@ -35,7 +35,7 @@ func (o *Spec) HasHeadroomTarget() bool {
 func (o *Spec) CompletePool(closedByDefault bool) error {
 	p := &o.Pool
 	switch {
-	case p.ReadReplicas && !o.driver().Replicas:
+	case p.ReadReplicas && !o.driver().SupportsReplicas:
 		return errors.New("--read-from replica needs Redis or Valkey; for Headroom, name a zone such as zone2")
 	case o.ReadFrom != (headroom.ReadFrom{}) && !o.HasHeadroomTarget():
 		return errors.New("--read-from with a zone needs a Headroom target; for Redis or Valkey, give --read-from replica")
@@ -72,15 +72,15 @@ func (o *Spec) fitPoolTo(t target.Target) {
 		o.Pool.Connections, o.SharesPool = ceilDiv(o.Pool.Connections, servers), false
 	}
 	if o.FillsPool {
-		o.Closed = min(o.Pool.MaxInFlight()*servers, drive.MaxClosed)
+		o.Closed = min(o.Pool.MaxInFlight()*servers, drive.MaxClosedLoopClients)
 	}
 }
 
 func (o *Spec) checkPool() error {
 	p := o.Pool
 	switch {
-	case p.MaxInFlight() > drive.MaxClosed:
-		return fmt.Errorf("%d connections with a pipeline of %d: want at most %d requests in flight", p.Connections, p.Pipeline, drive.MaxClosed)
+	case p.MaxInFlight() > drive.MaxClosedLoopClients:
+		return fmt.Errorf("%d connections with a pipeline of %d: want at most %d requests in flight", p.Connections, p.Pipeline, drive.MaxClosedLoopClients)
 	case o.Closed > p.MaxInFlight():
 		return fmt.Errorf("--closed %d: %d connections with a pipeline of %d carry only %d requests at a time; omit one of the three flags",
 			o.Closed, p.Connections, p.Pipeline, p.MaxInFlight())
@@ -88,7 +88,7 @@ func (o *Spec) checkPool() error {
 		return errors.New("--connections, --pipeline and --reconnect-interval cannot be combined with --clients or ?connections=")
 	case o.Hosts != nil && p.Connections < len(o.Hosts.Inventory.Generators):
 		return fmt.Errorf("--connections %d: want a connection for each of the %d generators", p.Connections, len(o.Hosts.Inventory.Generators))
-	case o.driver().Pools:
+	case o.driver().SupportsPools:
 		return nil
 	case p.ReconnectInterval > 0:
 		return errors.New("--reconnect-interval needs Redis, Valkey or memcached: any other client keeps its connections")
@@ -116,22 +116,22 @@ func (o *Spec) reducePoolToShard(i, n int) {
 func describeClients(cfg drive.Config, usage []target.PoolUsage, inFlightPeak int) *result.Clients {
 	var lanes []*result.Clients
 	for _, u := range usage {
-		lanes = append(lanes, &result.Clients{Connections: u.Connections, Servers: u.Servers, Opened: u.Opened,
-			Requests: u.Requests, Writes: u.Writes, ReplicaReads: u.ReplicaReads, PrimaryReads: u.PrimaryReads})
+		lanes = append(lanes, &result.Clients{Connections: u.Connections, Servers: u.Servers, ConnectionsOpened: u.Opened,
+			Requests: u.Requests, SocketWrites: u.Writes, ReplicaReads: u.ReplicaReads, PrimaryReads: u.PrimaryReads})
 	}
 	c := result.SumClients(lanes)
 	switch t := cfg.Target.(type) {
 	case target.Pooler:
 	case target.Multiplexer:
 		c = &result.Clients{Connections: min(t.SharedConnections(), cfg.Lanes)}
-	case target.Connector: // each operation in flight takes a connection
+	case target.ConnectionCounter: // each operation in flight takes a connection
 		return &result.Clients{Connections: inFlightPeak, Pipeline: 1, OnDemand: true}
 	default:
 		return nil
 	}
 	c.Pipeline, c.ReconnectInterval, c.ReadReplicas = cfg.Pool.Pipeline, cfg.Pool.ReconnectInterval, cfg.Pool.ReadReplicas
-	if c.Pipeline == 0 && cfg.Closed > 0 {
-		c.Pipeline = ceilDiv(cfg.Closed, max(c.Connections, 1))
+	if c.Pipeline == 0 && cfg.ClosedLoopClients > 0 {
+		c.Pipeline = ceilDiv(cfg.ClosedLoopClients, max(c.Connections, 1))
 	}
 	return c
 }

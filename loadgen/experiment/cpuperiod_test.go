@@ -18,7 +18,7 @@ func TestCPUUsageOfAnotherLoadDoesNotCount(t *testing.T) {
 			sample := testbed.Sample{At: zero.Add(time.Duration(s.at * 1e9)), CPUSince: zero.Add(time.Duration(s.since * 1e9)),
 				Node: "a", NodeSample: result.UnknownSample()}
 			sample.CPUPct, sample.CPUBusyPct = s.pct, new(s.pct/2)
-			r.Sample(sample)
+			r.OnSample(sample)
 		}
 		var got []float64
 		for _, u := range r.utilization(zero, d, &result.Summary{}, nil) {

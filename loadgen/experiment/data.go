@@ -19,7 +19,7 @@ import (
 )
 
 // assumedOpsAtUnknownRate is the number of operations that the capacity check assumes when the rate is not
-// known in advance. If a run issues more, dataset.Set.Watch stops it before the target is full.
+// known in advance. If a run issues more, dataset.Set.GuardCapacity stops it before the target is full.
 const assumedOpsAtUnknownRate = 50_000
 
 // restoreTimeout limits how long Close waits for an unresponsive target to store the manifest.
@@ -76,9 +76,9 @@ func (o *Spec) cleanCommand() string {
 		words = append(words, "--key-space", o.Target.KeySpace.String())
 	}
 	if o.Shard != nil {
-		words = append(words, "--shard", fmt.Sprintf("%d/%d", o.Shard.Index, o.Shard.Of))
+		words = append(words, "--shard", fmt.Sprintf("%d/%d", o.Shard.Index, o.Shard.NumShards))
 	}
-	line := address.MaskAll(o.Command)
+	line := address.MaskArgs(o.Command)
 	for i, word := range line {
 		name, _, joined := strings.Cut(word, "=")
 		switch {
@@ -92,7 +92,7 @@ func (o *Spec) cleanCommand() string {
 		}
 	}
 	for i, word := range words[1:] {
-		words[i+1] = display.Shell(word)
+		words[i+1] = display.ShellQuote(word)
 	}
 	return strings.Join(words, " ")
 }
@@ -100,10 +100,10 @@ func (o *Spec) cleanCommand() string {
 // openDataSet opens the data set of a shared target.
 func (s *Session) openDataSet(ctx context.Context, spec *target.Spec, t target.Target, operations float64) (*dataset.Set, error) {
 	o := s.Spec
-	cfg := dataset.Config{Spec: spec, Target: t, Workload: o.Workload, Operations: operations, Overwrite: o.Overwrite,
-		IgnoreCapacity: o.IgnoreCapacity, Logf: s.observer.Logf, Progress: s.observer.Bulk}
+	cfg := dataset.Config{Spec: spec, Target: t, Workload: o.Workload, ExpectedOps: operations, Overwrite: o.Overwrite,
+		IgnoreCapacity: o.IgnoreCapacity, Logf: s.observer.Logf, Progress: s.observer.BulkProgressFunc}
 	if o.Shard != nil {
-		cfg.Shards = o.Shard.Of
+		cfg.Shards = o.Shard.NumShards
 	}
 	return dataset.Open(ctx, cfg)
 }
@@ -120,7 +120,7 @@ func (l *localMachine) loadRecords(ctx context.Context, loadOnly bool) (err erro
 		if l.dataSet, err = l.openDataSet(ctx, o.targetWithKeySpace(), l.Target, operations); err != nil {
 			return err
 		}
-		if o.Workload.OnlyReadsKeys() && o.Replay == nil {
+		if o.Workload.OnlyReadCommands() && o.Replay == nil {
 			return l.dataSet.ReadExisting(ctx, l.Driver, o.Target.KeySpace != "")
 		}
 		l.observer.Logf("the generator writes only to %s (--key-space)", o.targetWithKeySpace().DescribeKeySpace())
@@ -137,7 +137,7 @@ func (l *localMachine) loadRecords(ctx context.Context, loadOnly bool) (err erro
 	case o.Replay != nil:
 		records, err = l.preload(ctx)
 	case l.dataSet == nil:
-		err = l.Driver.Load(ctx, l.observer.Bulk("load"))
+		err = l.Driver.Load(ctx, l.observer.BulkProgressFunc("load"))
 	default:
 		records, err = l.dataSet.Load(ctx, l.Driver, loadOnly)
 	}
@@ -149,9 +149,9 @@ func (l *localMachine) loadRecords(ctx context.Context, loadOnly bool) (err erro
 		took = l.dataSet.LoadTime()
 	}
 	l.LoadSec, l.loadedRecords = took.Seconds(), records
-	l.setMeter(result.MeterLoad, int64(took))
-	l.setMeter(result.MeterLoaded, records)
-	l.observer.Logf("loaded %d records in %.1f s (%v)", records, l.LoadSec, units.TwoDigits(float64(records)/l.LoadSec))
+	l.setMeter(result.MeterLoadNS, int64(took))
+	l.setMeter(result.MeterLoadedRecords, records)
+	l.observer.Logf("loaded %d records in %.1f s (%v)", records, l.LoadSec, units.RoundDownRate(float64(records)/l.LoadSec))
 	return nil
 }
 
@@ -162,8 +162,8 @@ func (l *localMachine) dataVerdicts() []result.Verdict {
 	return l.dataSet.Verdicts(l.Driver, l.Spec.cleanCommand())
 }
 
-// LogData logs which of the generator's data remains on the target. It is for commands that print no verdicts.
-func (s *Session) LogData() {
+// LogRemainingData logs which of the generator's data remains on the target. It is for commands that print no verdicts.
+func (s *Session) LogRemainingData() {
 	for _, v := range s.DataVerdicts() {
 		if v.Level == result.Info {
 			s.observer.Logf("%s", v.Text)
@@ -187,7 +187,7 @@ func (l *localMachine) watch(ctx context.Context) (_ context.Context, stop func(
 	if l.dataSet == nil {
 		return ctx, func() error { return nil }
 	}
-	return l.dataSet.Watch(ctx, l.Driver)
+	return l.dataSet.GuardCapacity(ctx, l.Driver)
 }
 
 // Load loads the workload's records into a running database without measuring. It resumes an
@@ -204,22 +204,22 @@ func Load(ctx context.Context, spec *Spec, obs Observer) (records int64, verdict
 		err = errors.New("the load was interrupted; repeat the command to resume it")
 	}
 	if err != nil {
-		s.LogData()
+		s.LogRemainingData()
 		return 0, nil, err
 	}
-	s.Driver.Assume()
+	s.Driver.AssumeLoaded()
 	return l.loadedRecords, s.DataVerdicts(), nil
 }
 
-// Cleaned describes the data that Clean removed from one key space.
-type Cleaned struct {
+// CleanResult describes the data that Clean removed from one key space.
+type CleanResult struct {
 	KeySpace string // as target.Spec.DescribeKeySpace names it
 	dataset.Removed
 }
 
 // Clean removes the generator's data from the spec's key space and, unless the spec names one
 // shard, from the key spaces of its shards.
-func Clean(ctx context.Context, spec *Spec, obs Observer) (list []Cleaned, err error) {
+func Clean(ctx context.Context, spec *Spec, obs Observer) (list []CleanResult, err error) {
 	s := NewSession(spec, obs)
 	shards := 0
 	clean := func(where *target.Spec, always bool) error {
@@ -237,7 +237,7 @@ func Clean(ctx context.Context, spec *Spec, obs Observer) (list []Cleaned, err e
 		}
 		shards = max(shards, set.Shards())
 		removed, err := set.Clean(ctx)
-		list = append(list, Cleaned{where.DescribeKeySpace(), removed})
+		list = append(list, CleanResult{where.DescribeKeySpace(), removed})
 		return err
 	}
 	err = clean(spec.targetWithKeySpace(), true)

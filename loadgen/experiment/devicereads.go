@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// MinDeviceReads is the number of device reads per get below which a run measured mostly the node's write buffers,
+	// MinDeviceReadsPerGet is the number of device reads per get below which a run measured mostly the node's write buffers,
 	// and not its device.
-	MinDeviceReads = 0.5
+	MinDeviceReadsPerGet = 0.5
 	// drainTimeout bounds the wait for the write queues. A full queue of 64 MiB takes that long
 	// on a device that writes 1 MB/s.
 	drainTimeout      = time.Minute
@@ -30,7 +30,7 @@ func (t *Trial) setDeviceReads(zero time.Time) []result.Verdict {
 	}
 	v := result.RuleDeviceReads.Verdictf(result.Info,
 		"%.2f device reads per get", *m.DeviceReadsPerGet)
-	if *m.DeviceReadsPerGet < MinDeviceReads {
+	if *m.DeviceReadsPerGet < MinDeviceReadsPerGet {
 		v.Level = result.Warn
 		v.Text += ": most gets were served from memory, so this run does not measure the device. " +
 			"Raise --set records= to at least 128 MiB of data per node, or use less skewed keys"

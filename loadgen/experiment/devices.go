@@ -29,10 +29,10 @@ func (h *Hosts) ParseStorage(text, binary string) (Storage, error) {
 		}
 		return Storage{Device: result.Device{Spec: text, Dilation: 1}, Prefix: new(string), hostDir: dir}, nil
 	}
-	if name, ok := strings.CutPrefix(text, emulate.Prefix); ok {
-		if name, _, _ = strings.Cut(name, "@"); !slices.Contains(profile.Names(), name) {
+	if name, ok := strings.CutPrefix(text, emulate.PathPrefix); ok {
+		if name, _, _ = strings.Cut(name, "@"); !slices.Contains(profile.ShippedNames(), name) {
 			return Storage{}, fmt.Errorf("--device %s: on other machines, the profile must be one of %s",
-				text, strings.Join(profile.Names(), ", "))
+				text, strings.Join(profile.ShippedNames(), ", "))
 		}
 	}
 	return ParseStorage(text, binary)
@@ -49,9 +49,9 @@ func (h *Hosts) inventoryFor(s *Storage) *host.Inventory {
 	return &inv
 }
 
-// SurveyStorage checks that every node host has space for a device file of the given size on s.
+// CheckStorage checks that every node host has space for a device file of the given size on s.
 // It sets the class of a real device, and returns the size of the smallest file system in bytes.
-func (h *Hosts) SurveyStorage(ctx context.Context, s *Storage, fileBytes int64) (capacity int64, err error) {
+func (h *Hosts) CheckStorage(ctx context.Context, s *Storage, fileBytes int64) (capacity int64, err error) {
 	if k := h.Inventory.Kubernetes; k != nil && k.VolumeBytes == 0 && s.Profile == "" {
 		return 0, errors.New("the plan needs the size of a node's volume: give --pods volume-size=SIZE")
 	}
@@ -61,13 +61,13 @@ func (h *Hosts) SurveyStorage(ctx context.Context, s *Storage, fileBytes int64) 
 	if _, err := f.Preflight(ctx, needs); err != nil {
 		return 0, err
 	}
-	first := &f.Nodes[0].Checked
+	first := &f.Nodes[0].CheckResult
 	if s.Profile == "" {
-		s.Class, s.Why = first.Class, first.ClassReason
+		s.Class, s.ClassEvidence = first.Class, first.ClassReason
 	}
 	capacity = first.Capacity
 	for _, a := range f.Nodes {
-		capacity = min(capacity, a.Checked.Capacity)
+		capacity = min(capacity, a.CheckResult.Capacity)
 	}
 	return capacity, nil
 }
@@ -95,7 +95,7 @@ func (h *Hosts) ProfileStorage(ctx context.Context, s *Storage, r ProfileRequest
 	if _, err := f.Preflight(ctx, needs); err != nil {
 		return nil, err
 	}
-	r.Dir = f.Nodes[0].Checked.DeviceDirs[0]
+	r.Dir = f.Nodes[0].CheckResult.DeviceDirs[0]
 	out := new([]byte) // a canceled call may still write to it
 	if err := f.Nodes[0].Call(ctx, "Device.Profile", r, out); err != nil {
 		return nil, err
@@ -123,11 +123,12 @@ func measureProfile(ctx context.Context, r ProfileRequest) ([]byte, error) {
 		return nil, err
 	}
 	defer d.Close()
-	defer device.RaiseSchedulers()()
+	defer device.RaiseGOMAXPROCS()()
 	if err := device.Fill(ctx, d, 1, func(string) {}); err != nil {
 		return nil, err
 	}
-	p, err := device.Measure(ctx, d, device.Load{Record: r.ReadBytes, Block: 128 << 10, Align: d.BlockSize()}, func(string) {})
+	p, err := device.MeasureProfile(ctx, d,
+		device.Load{RecordBytes: r.ReadBytes, BlockBytes: 128 << 10, AlignBytes: d.BlockSize()}, func(string) {})
 	if err != nil {
 		return nil, err
 	}

@@ -43,7 +43,7 @@ func (o *Spec) PrepareDevice() error {
 		o.Lanes = min(testbed.Cores(), runtime.GOMAXPROCS(0))
 	}
 	backing := d.Path
-	if strings.HasPrefix(d.Path, emulate.Prefix) {
+	if strings.HasPrefix(d.Path, emulate.PathPrefix) {
 		spec, err := emulate.ParseSpec(d.Path)
 		if err != nil {
 			return err
@@ -53,7 +53,7 @@ func (o *Spec) PrepareDevice() error {
 			return nil
 		}
 	}
-	create, err := device.Guard(backing, o.Overwrite)
+	create, err := device.CheckSafeToWrite(backing, o.Overwrite)
 	if err != nil {
 		return err
 	}
@@ -93,15 +93,15 @@ func (l *localMachine) detectDeviceClass(ctx context.Context) {
 	}
 	path := l.Spec.Target.Device.Path
 	info := &result.Device{Spec: "device:" + path, Dilation: 1}
-	if e := d.Emulated(); e != nil {
-		info.Class, info.Why, info.Profile, info.Dilation = e.Class, "as the profile says; emulated", e.Profile, e.Dilation
+	if e := d.EmulationReport(); e != nil {
+		info.Class, info.ClassEvidence, info.Profile, info.Dilation = e.Class, "as the profile says; emulated", e.Profile, e.Dilation
 	} else if _, c, why, err := class.Detect(ctx, path); err != nil {
-		info.Class, info.Why = string(class.Unknown), err.Error()
+		info.Class, info.ClassEvidence = string(class.Unknown), err.Error()
 	} else {
-		info.Class, info.Why = string(c), why
+		info.Class, info.ClassEvidence = string(c), why
 	}
 	l.device = info
-	l.observer.Logf("%s is %s (%s)", path, info.Class, info.Why)
+	l.observer.Logf("%s is %s (%s)", path, info.Class, info.ClassEvidence)
 }
 
 // deviceReading holds the counters of a device target at one time.
@@ -113,20 +113,20 @@ type deviceReading struct {
 // readDeviceCounters returns the zero reading unless the target is a device.
 func (l *localMachine) readDeviceCounters() deviceReading {
 	if d, ok := l.Target.(*rawdevice.Target); ok {
-		return deviceReading{time.Now(), d.Use()}
+		return deviceReading{time.Now(), d.Usage()}
 	}
 	return deviceReading{}
 }
 
 // deviceUse returns the utilization of a device target in the measured phase, or nil for other targets.
-func (m *localMeasurement) deviceUse() []result.Use {
+func (m *localMeasurement) deviceUse() []result.ResourceUse {
 	t, from, to := m.trial, m.deviceAtStart, m.deviceAtEnd
 	d, ok := t.Target.(*rawdevice.Target)
 	s := to.at.Sub(from.at).Seconds()
 	if !ok || from.at.IsZero() || s <= 0 {
 		return nil
 	}
-	slots := float64(d.Places() * max(1, t.Driver.Config().Lanes))
+	slots := float64(d.QueueDepth() * max(1, t.Driver.Config().Lanes))
 	used := to.usage.ReadTime + to.usage.WriteTime - from.usage.ReadTime - from.usage.WriteTime
 	queueDepth := used.Seconds() / s
 	available := time.Duration(s * slots * 1e9)
@@ -141,13 +141,13 @@ func (m *localMeasurement) deviceUse() []result.Use {
 	}
 	share := min(float64(used)/float64(available), 1)
 	m.meters = append(m.meters,
-		result.Meter{Name: result.MeterDevice, To: int64(used)},
-		result.Meter{Name: result.MeterDeviceOver, To: int64(available)})
+		result.Meter{Name: result.MeterDeviceUseNS, To: int64(used)},
+		result.Meter{Name: result.MeterDeviceCapacityNS, To: int64(available)})
 	text := fmt.Sprintf("the device was %.0f %% busy, with a mean queue depth of %.3g out of %.0f", 100*share, queueDepth, slots)
 	if n := to.usage.Reads - from.usage.Reads; n > 0 {
-		text += ", a read took " + units.Micros(1e6*(to.usage.ReadTime-from.usage.ReadTime).Seconds()/float64(n))
+		text += ", a read took " + units.FormatMicros(1e6*(to.usage.ReadTime-from.usage.ReadTime).Seconds()/float64(n))
 	}
-	return []result.Use{{Resource: "device", Utilisation: share, Text: text}}
+	return []result.ResourceUse{{Resource: "device", Utilisation: share, Text: text}}
 }
 
 // deviceVerdicts states the conditions under which a device target was measured.
@@ -164,7 +164,7 @@ func (l *localMachine) deviceVerdicts() []result.Verdict {
 				"the real latency is 1/%g of the measured one, and real rates are %g times higher; compare only with runs of the same dilation",
 			d.Spec, d.Dilation, d.Dilation, d.Dilation))
 	}
-	if e := l.Target.(*rawdevice.Target).Emulated(); e != nil && !e.Faithful() {
+	if e := l.Target.(*rawdevice.Target).EmulationReport(); e != nil && !e.Faithful() {
 		list = append(list, result.Verdict{Rule: result.RuleEmulated, Level: result.Warn, Text: e.String()})
 	}
 	return list

@@ -87,7 +87,7 @@ func (t *Trial) startCommand(f testbed.Fault) {
 	go func() { c.done <- c.cmd.Wait() }()
 	t.runningCommands = append(t.runningCommands, c)
 	name := fmt.Sprint("command", c.number) // the text may hold a password
-	t.recorder.recordEvent(t.Driver.Clock().Wall(at), result.EventFault, name, string(f.Action))
+	t.recorder.recordEvent(t.Driver.Clock().ToWall(at), result.EventFault, name, string(f.Action))
 	t.observer.Logf("%s %s", f.Action, name)
 	t.faults = append(t.faults, injectedFault{fault: f, nodes: []string{name}, at: at, watcherIndex: -1})
 }

@@ -48,12 +48,12 @@ func scheduledFaults(o *Spec) FaultFunc {
 // Inject injects a fault now and records it. It returns the affected nodes.
 func (t *Trial) Inject(ctx context.Context, f testbed.Fault, r *rand.Rand) []string {
 	out := testbed.Injection{At: time.Now()}
-	linked := t.clusterPair != nil && t.clusterPair.Of(f) != t.Cluster
+	linked := t.clusterPair != nil && t.clusterPair.ClusterForFault(f) != t.Cluster
 	var err error
 	switch {
 	case linked:
 		out.Nodes, err = t.injectXDRFault(ctx, f, r)
-	case f.Action == testbed.Fill || f.Action == testbed.Empty: // blocks until done, which delays the next scheduled fault
+	case f.Action == testbed.Fill || f.Action == testbed.DeleteFill: // blocks until done, which delays the next scheduled fault
 		if out.Nodes, err = t.injectFillOrEmpty(ctx, f); err == nil {
 			t.recordPhase("%s %s took %v", f.Action, f.Node, time.Since(out.At).Round(time.Millisecond))
 		}
@@ -76,10 +76,10 @@ func (t *Trial) Inject(ctx context.Context, f testbed.Fault, r *rand.Rand) []str
 	t.faults = append(t.faults, injectedFault{
 		fault:        f,
 		nodes:        out.Nodes,
-		at:           t.Driver.Clock().Since(out.At),
+		at:           t.Driver.Clock().FromWall(out.At),
 		watcherIndex: len(t.Watcher.Faults()),
 	})
-	t.Watcher.Faulted(f.Action, out.Nodes, out.At)
+	t.Watcher.RecordFault(f.Action, out.Nodes, out.At)
 	return out.Nodes
 }
 
@@ -91,10 +91,10 @@ func (t *Trial) injectClusterFault(ctx context.Context, f testbed.Fault, r *rand
 		out.At = time.Now()
 	} else if out.OnHosts {
 		v := result.RuleFault.Verdictf(result.Info,
-			"%s %s: timestamped on the host, within %.2f ms", f.Action, f.Node, toMillis(out.Error))
+			"%s %s: timestamped on the host, within %.2f ms", f.Action, f.Node, toMillis(out.TimeUncertainty))
 		if f.Action == testbed.Heal {
-			v.Text += fmt.Sprintf("; the partition dropped %d packets", out.Dropped)
-			if out.Dropped == 0 {
+			v.Text += fmt.Sprintf("; the partition dropped %d packets", out.DroppedPackets)
+			if out.DroppedPackets == 0 {
 				v.Level = result.Warn
 			}
 		}
@@ -109,10 +109,10 @@ func (t *Trial) healPartitions() {
 	if t.Cluster == nil {
 		return
 	}
-	for _, name := range t.Cluster.CutOff() {
+	for _, name := range t.Cluster.IsolatedNames() {
 		if out, err := t.injectClusterFault(context.Background(), testbed.Fault{Action: testbed.Heal, Node: name}, nil); err == nil {
 			t.recordPhase("healed %s, which was still cut off", name)
-			t.Watcher.Faulted(testbed.Heal, out.Nodes, out.At)
+			t.Watcher.RecordFault(testbed.Heal, out.Nodes, out.At)
 		}
 	}
 }
@@ -123,7 +123,7 @@ func (t *Trial) injectFillOrEmpty(ctx context.Context, f testbed.Fault) (names [
 		return nil, errors.New("name the node to fill, or all")
 	}
 	if t.filler == nil {
-		if t.filler, err = headroom.NewFiller(ctx, t.Cluster.Addrs(), t.Cluster.Credentials(), t.Spec.Namespace); err != nil {
+		if t.filler, err = headroom.NewFiller(ctx, t.Cluster.Addrs(), t.Cluster.CredentialsDir(), t.Spec.Namespace); err != nil {
 			return nil, err
 		}
 	}
@@ -131,8 +131,8 @@ func (t *Trial) injectFillOrEmpty(ctx context.Context, f testbed.Fault) (names [
 	if f.Node != "all" {
 		names = []string{f.Node}
 	}
-	if f.Action == testbed.Empty {
-		return names, t.filler.Empty(ctx)
+	if f.Action == testbed.DeleteFill {
+		return names, t.filler.DeleteRecords(ctx)
 	}
 	return names, t.filler.Fill(ctx, f.Node)
 }
@@ -140,34 +140,34 @@ func (t *Trial) injectFillOrEmpty(ctx context.Context, f testbed.Fault) (names [
 // faultResults combines the generators' and the watcher's measurements of each fault.
 func (t *Trial) faultResults(report *drive.Report) []result.Fault {
 	list := []result.Fault{}
-	observed := []testbed.Observed{}
+	observed := []testbed.FaultRecovery{}
 	if t.Watcher != nil {
 		observed = t.Watcher.Faults()
 	}
 	for _, f := range t.faults {
 		at := f.at - report.MeasuredFrom
-		g := t.measurement.gapAround(at)
+		g := t.measurement.faultImpactAt(at)
 		out := result.Fault{
 			AtSec:   at.Seconds(),
-			What:    string(f.fault.Action),
+			Action:  string(f.fault.Action),
 			Node:    strings.Join(f.nodes, " "),
 			Failed:  g.Failed,
 			InDoubt: g.InDoubt,
 		}
 		if g.Known {
-			out.GapMS = new(float64(g.Worst.Microseconds()) / 1000)
+			out.MaxResponseMS = new(float64(g.MaxResponseTime.Microseconds()) / 1000)
 		}
-		var o testbed.Observed
+		var o testbed.FaultRecovery
 		if f.watcherIndex >= 0 {
 			o = observed[f.watcherIndex]
 		}
-		if o.OneView > 0 {
-			out.OneViewMS = new(float64(o.OneView.Microseconds()) / 1000)
-			t.recordSettled(f, len(list), result.OneView, o.OneView)
+		if o.ViewAgreedAfter > 0 {
+			out.ViewAgreedMS = new(float64(o.ViewAgreedAfter.Microseconds()) / 1000)
+			t.recordSettled(f, len(list), result.ViewAgreed, o.ViewAgreedAfter)
 		}
-		if o.Restored > 0 {
-			out.RedundancyRestoredSec = new(o.Restored.Seconds())
-			t.recordSettled(f, len(list), result.FullRedundancy, o.Restored)
+		if o.RestoredAfter > 0 {
+			out.RedundancyRestoredSec = new(o.RestoredAfter.Seconds())
+			t.recordSettled(f, len(list), result.FullRedundancy, o.RestoredAfter)
 		}
 		list = append(list, out)
 	}
@@ -177,7 +177,7 @@ func (t *Trial) faultResults(report *drive.Report) []result.Fault {
 // recordSettled records the time at which the cluster reached a state after the i-th fault of the run.
 func (t *Trial) recordSettled(f injectedFault, i int, state result.SettledState, after time.Duration) {
 	text := result.SettledText(state, i, string(f.fault.Action), f.nodes)
-	t.recorder.recordEvent(t.Driver.Clock().Wall(f.at+after), result.EventSettled, "", text)
+	t.recorder.recordEvent(t.Driver.Clock().ToWall(f.at+after), result.EventSettled, "", text)
 }
 
 // faultTimes returns the times of the injected faults since the start of the measured phase.

@@ -21,8 +21,8 @@ func fdsNeeded(t target.Target, cfg drive.Config, nodes int) int {
 	n := generatorFDs + fdsPerNode*nodes + 2*cfg.Lanes
 	if p, ok := t.(target.Pooler); ok && cfg.Pool.Connections > 0 {
 		n += cfg.Pool.Connections * p.NumServers()
-	} else if c, ok := t.(target.Connector); ok {
-		n += cfg.Lanes * c.Connections(max(1, cfg.InFlight/cfg.Lanes))
+	} else if c, ok := t.(target.ConnectionCounter); ok {
+		n += cfg.Lanes * c.Connections(max(1, cfg.MaxInFlight/cfg.Lanes))
 	}
 	return n
 }

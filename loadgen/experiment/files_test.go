@@ -10,11 +10,11 @@ import (
 // connected is a target whose lanes open connections.
 type connected struct{ target.Null }
 
-// Connections implements target.Connector.
+// Connections implements target.ConnectionCounter.
 func (connected) Connections(inFlight int) int { return min(inFlight, 100) }
 
 func TestALoadCountsItsFiles(t *testing.T) {
-	cfg := drive.Config{Lanes: 4, InFlight: 1000}
+	cfg := drive.Config{Lanes: 4, MaxInFlight: 1000}
 	if got, want := fdsNeeded(connected{}, cfg, 0), generatorFDs+8+400; got != want {
 		t.Errorf("%d files for 4 lanes of 100 connections, want %d", got, want)
 	}

@@ -46,14 +46,15 @@ func (f *fleet) failure() error {
 }
 
 func (f *fleet) watch(ctx context.Context) (context.Context, func() error) {
-	ctx, cancel := f.hosts.Bind(ctx)
+	ctx, cancel := f.hosts.CancelOnHostLoss(ctx)
 	return ctx, func() error { cancel(); return nil }
 }
 
 // callAll calls a procedure without a result on all generators. It cannot be canceled, because
 // the generators must be idle before the next call.
 func (f *fleet) callAll(procedure string, arg any) error {
-	return host.Each(f.hosts.Generators, func(_ int, a *host.Agent) error { return a.Call(context.Background(), procedure, arg, nil) })
+	return host.ForEachAgent(f.hosts.Generators,
+		func(_ int, a *host.Agent) error { return a.Call(context.Background(), procedure, arg, nil) })
 }
 
 // stopGenerators ends the current trial or read-back. It returns no error, because the failure method
@@ -66,7 +67,7 @@ func (f *fleet) reserve(ctx context.Context, cfg *testbed.Config) error {
 	f.hosts = host.Connect(ctx, o.Hosts.inventoryFor(&o.Storage).WithVolumes(o.hostRequirements()), o.Hosts.Programs)
 	cfg.Fleet, cfg.LinkSpeed = f.hosts, o.LinkSpeed
 	o.sharedMachine = f.hosts.SharesMachine()
-	ctx, cancel := f.hosts.Bind(ctx)
+	ctx, cancel := f.hosts.CancelOnHostLoss(ctx)
 	defer cancel()
 	warnings, err := f.hosts.Preflight(ctx, o.hostRequirements())
 	for _, text := range warnings {
@@ -74,8 +75,8 @@ func (f *fleet) reserve(ctx context.Context, cfg *testbed.Config) error {
 		f.preflightWarnings = append(f.preflightWarnings, result.Verdict{Rule: result.RuleHost, Level: result.Warn, Text: text})
 	}
 	if err == nil && o.Nodes > 0 && o.Storage.Prefix != nil && o.Storage.Profile == "" {
-		checked := &f.hosts.Nodes[0].Checked
-		o.Storage.Class, o.Storage.Why = checked.Class, checked.ClassReason
+		checked := &f.hosts.Nodes[0].CheckResult
+		o.Storage.Class, o.Storage.ClassEvidence = checked.Class, checked.ClassReason
 	}
 	return err
 }
@@ -85,7 +86,7 @@ func (f *fleet) reserve(ctx context.Context, cfg *testbed.Config) error {
 func (f *fleet) connect(context.Context) (err error) {
 	cfg, small := f.Spec.driverConfig(target.Null{}), *f.Spec.Workload
 	small.Records = min(small.Records, 1000)
-	if small.Keys.Placed() {
+	if small.Keys.DependsOnPlacement() {
 		small.Keys.Distribution = keys.Hotspot
 	}
 	cfg.Workload, cfg.NoAudit = &small, true
@@ -95,7 +96,7 @@ func (f *fleet) connect(context.Context) (err error) {
 }
 
 func (f *fleet) load(ctx context.Context) error {
-	ctx, cancel := f.hosts.Bind(ctx)
+	ctx, cancel := f.hosts.CancelOnHostLoss(ctx)
 	defer cancel()
 	o, w, n := f.Spec, *f.Spec.Workload, len(f.hosts.Generators)
 	w.Faults = nil // the controller injects the faults
@@ -118,8 +119,8 @@ func (f *fleet) load(ctx context.Context) error {
 	}
 	f.recordPhase("load: %d records", w.Records)
 	defer f.reportBulkProgress(ctx, "load")()
-	opened := make([]Opened, n)
-	err := host.Each(f.hosts.Generators, func(i int, a *host.Agent) error {
+	opened := make([]OpenResult, n)
+	err := host.ForEachAgent(f.hosts.Generators, func(i int, a *host.Agent) error {
 		spec := spec
 		spec.Index, spec.Dir = i, a.Info.Dir
 		if spec.OwnCluster || o.Credentials != "" {
@@ -167,7 +168,7 @@ func putClientCredentials(ctx context.Context, a *host.Agent, dir string) error 
 // reportBulkProgress reports the generators' progress until the returned function is called.
 func (f *fleet) reportBulkProgress(ctx context.Context, step string) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	done, show := make(chan struct{}), f.observer.Bulk(step)
+	done, show := make(chan struct{}), f.observer.BulkProgressFunc(step)
 	go func() {
 		defer close(done)
 		for timer.Sleep(ctx, time.Second) {
@@ -190,7 +191,7 @@ func (f *fleet) reportBulkProgress(ctx context.Context, step string) (stop func(
 func (f *fleet) calibrate(ctx context.Context) (sum units.Rate, err error) {
 	rates := make([]units.Rate, len(f.hosts.Generators))
 	// The calls cannot be canceled: calibration is short, and must have ended before the generators are closed.
-	err = host.Each(f.hosts.Generators, func(i int, a *host.Agent) error {
+	err = host.ForEachAgent(f.hosts.Generators, func(i int, a *host.Agent) error {
 		return a.Call(context.Background(), "Generator.Calibrate", ceilDiv(CalibrationClients, len(rates)), &rates[i])
 	})
 	for _, rate := range rates {
@@ -203,7 +204,7 @@ func (f *fleet) readBack(ctx context.Context) error {
 	defer f.reportBulkProgress(ctx, "read back")()
 	defer context.AfterFunc(ctx, f.stopGenerators)()
 	audits := make([]result.Audit, len(f.hosts.Generators))
-	err := host.Each(f.hosts.Generators, func(i int, a *host.Agent) error {
+	err := host.ForEachAgent(f.hosts.Generators, func(i int, a *host.Agent) error {
 		return a.Call(context.Background(), "Generator.ReadBack", f.Spec.ReadBack, &audits[i])
 	})
 	if err == nil {
@@ -239,8 +240,8 @@ func (f *fleet) close() {
 
 // keepCluster leaves the nodes running, and reports how to reach and to remove them.
 func (f *fleet) keepCluster() {
-	defer f.observer.Logf("to remove the cluster, run: %s", display.Shell(f.hosts.RemoveCommand()...))
-	if err := f.hosts.Keep(); err != nil {
+	defer f.observer.Logf("to remove the cluster, run: %s", display.ShellQuote(f.hosts.RemoveCommand()...))
+	if err := f.hosts.CloseKeepingSessions(); err != nil {
 		f.observer.Logf("--keep failed, so only a part of the cluster may remain: %v", err)
 		return
 	}

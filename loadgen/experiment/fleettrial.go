@@ -32,21 +32,21 @@ type fleetMeasurement struct {
 	fleet  *fleet
 	report *drive.Report
 
-	waitsByMS         map[int64]result.Wait // all generators' longest wait and failure counts, by millisecond of the measured phase
-	shards            []*result.Run         // the generators' runs
-	alignmentVerdicts []result.Verdict      // verdicts on how well the generators' measured phases are aligned
+	waitsByMS         map[int64]result.WaitSample // all generators' longest wait and failure counts, by millisecond of the measured phase
+	shards            []*result.Run               // the generators' runs
+	alignmentVerdicts []result.Verdict            // verdicts on how well the generators' measured phases are aligned
 }
 
 func (f *fleet) newMeasurement(t *Trial) measurement { return &fleetMeasurement{trial: t, fleet: f} }
 
 func (m *fleetMeasurement) prepare(ctx context.Context) error {
 	f, cfg := m.fleet, m.fleet.Driver.Config()
-	plan := TrialPlan{Warmup: cfg.Warmup, Duration: cfg.Duration, Faults: cfg.Faults, Seed: f.Driver.Seed()}
+	plan := TrialPlan{Warmup: cfg.Warmup, Duration: cfg.Duration, Faults: cfg.FaultTimes, Seed: f.Driver.Seed()}
 	if cfg.Profile != f.rateProfile {
 		plan.Profile, plan.Closed = cfg.Profile, cfg.Profile == nil
 		f.rateProfile = cfg.Profile
 	}
-	return host.Each(f.hosts.Generators, func(_ int, a *host.Agent) error { return a.Call(ctx, "Generator.Prepare", plan, nil) })
+	return host.ForEachAgent(f.hosts.Generators, func(_ int, a *host.Agent) error { return a.Call(ctx, "Generator.Prepare", plan, nil) })
 }
 
 func (m *fleetMeasurement) start() (time.Duration, error) {
@@ -55,11 +55,11 @@ func (m *fleetMeasurement) start() (time.Duration, error) {
 	for _, a := range f.hosts.Generators {
 		start = max(start, clock.Now()+startMargin+2*a.Clock().Error+warmup)
 	}
-	m.report = &drive.Report{MeasuredFrom: start, Wall: clock.Wall(start)}
-	m.trial.recorder.recordEvent(m.report.Wall.Add(-warmup), result.EventPhase, "", "warm-up")
-	m.trial.recorder.recordEvent(m.report.Wall, result.EventPhase, "", result.PhaseMeasured)
-	return start, host.Each(f.hosts.Generators, func(_ int, a *host.Agent) error {
-		return a.Call(context.Background(), "Generator.Start", StartRequest{m.report.Wall, a.Clock()}, nil)
+	m.report = &drive.Report{MeasuredFrom: start, MeasuredFromWall: clock.ToWall(start)}
+	m.trial.recorder.recordEvent(m.report.MeasuredFromWall.Add(-warmup), result.EventPhase, "", "warm-up")
+	m.trial.recorder.recordEvent(m.report.MeasuredFromWall, result.EventPhase, "", result.PhaseMeasured)
+	return start, host.ForEachAgent(f.hosts.Generators, func(_ int, a *host.Agent) error {
+		return a.Call(context.Background(), "Generator.Start", StartRequest{m.report.MeasuredFromWall, a.Clock()}, nil)
 	})
 }
 
@@ -90,13 +90,13 @@ func (m *fleetMeasurement) invalidRunError(err error) error {
 // reportProgress reports the combined progress of each second until all generators have ended.
 func (m *fleetMeasurement) reportProgress(second func(drive.Progress)) error {
 	agents := m.fleet.hosts.Generators
-	last := make([]NextSecond, len(agents))
+	last := make([]ProgressUpdate, len(agents))
 	for {
-		err := host.Each(agents, func(i int, a *host.Agent) error {
+		err := host.ForEachAgent(agents, func(i int, a *host.Agent) error {
 			if last[i].Ended {
 				return nil
 			}
-			next := new(NextSecond)
+			next := new(ProgressUpdate)
 			if err := a.Call(context.Background(), "Generator.Next", struct{}{}, next); err != nil {
 				return err
 			}
@@ -109,9 +109,9 @@ func (m *fleetMeasurement) reportProgress(second func(drive.Progress)) error {
 		if err != nil {
 			return err
 		}
-		first := slices.IndexFunc(last, func(n NextSecond) bool { return !n.Ended })
+		first := slices.IndexFunc(last, func(n ProgressUpdate) bool { return !n.Ended })
 		if first < 0 {
-			m.report.Interrupted = slices.ContainsFunc(last, func(n NextSecond) bool { return n.Interrupted })
+			m.report.Interrupted = slices.ContainsFunc(last, func(n ProgressUpdate) bool { return n.Interrupted })
 			return nil
 		}
 		second(sumProgress(last, &last[first].Progress))
@@ -119,7 +119,7 @@ func (m *fleetMeasurement) reportProgress(second func(drive.Progress)) error {
 }
 
 // sumProgress adds the generators' counts. Its percentiles are the highest of any generator.
-func sumProgress(list []NextSecond, first *drive.Progress) drive.Progress {
+func sumProgress(list []ProgressUpdate, first *drive.Progress) drive.Progress {
 	sum := drive.Progress{Second: first.Second, Elapsed: first.Elapsed, Left: first.Left, P50US: first.P50US, P99US: first.P99US}
 	var audits []result.Audit
 	for i := range list {
@@ -179,35 +179,35 @@ func (m *fleetMeasurement) collect(report *drive.Report) (measurementExtras, err
 	}
 	t := m.trial
 	s, own := &t.Summary, t.Summary
-	from, wall := report.MeasuredFrom, report.Wall
+	from, wall := report.MeasuredFrom, report.MeasuredFromWall
 	*s, *report = load.Summary, load.Report()
 	s.ID, s.Command, s.Started = own.ID, own.Command, own.Started
 	s.Target, s.Workload, s.Device = own.Target, own.Workload, own.Device
-	report.MeasuredFrom, report.Wall = from, wall
+	report.MeasuredFrom, report.MeasuredFromWall = from, wall
 	s.Generator.SharedHost = t.Spec.sharedMachine
 	m.shards, m.alignmentVerdicts = load.Shards, s.Verdicts
 	env := load.Shards[0].Environment
 	env.Flags = t.Spec.NodeFlags
 	t.env = result.Environment{} // each generator has checked its own machine
-	t.recorder.writer.Environment(&env)
-	t.recorder.writer.Workload(t.Spec.Workload.YAML())
+	t.recorder.writer.WriteEnvironment(&env)
+	t.recorder.writer.WriteWorkload(t.Spec.Workload.YAML())
 	c := measurementExtras{errorCounts: m.addShards(load, shards, report)}
-	report.Queued = s.Generator.Queued
-	s.SLO = report.Tests(t.Spec.SLO)
+	report.TimesHeldBack = s.Generator.TimesHeldBack
+	s.SLO = report.EvaluateLimits(t.Spec.SLO)
 	m.writeWaits(shards)
 	return c, nil
 }
 
 // mergeFolders fetches the generators' run folders and merges them into the trial's.
-func (m *fleetMeasurement) mergeFolders(report *drive.Report) (*merge.Load, []Finished, error) {
+func (m *fleetMeasurement) mergeFolders(report *drive.Report) (*merge.Load, []TrialResult, error) {
 	tmp, err := os.MkdirTemp("", "headroom-shards-")
 	if err != nil {
 		return nil, nil, err
 	}
 	defer os.RemoveAll(tmp)
 	agents := m.fleet.hosts.Generators
-	shards, dirs := make([]Finished, len(agents)), make([]string, len(agents))
-	err = host.Each(agents, func(i int, a *host.Agent) error {
+	shards, dirs := make([]TrialResult, len(agents)), make([]string, len(agents))
+	err = host.ForEachAgent(agents, func(i int, a *host.Agent) error {
 		if err := a.Call(context.Background(), "Generator.Finish", m.trial.faultTimes(report), &shards[i]); err != nil {
 			return err
 		}
@@ -217,15 +217,17 @@ func (m *fleetMeasurement) mergeFolders(report *drive.Report) (*merge.Load, []Fi
 	if err = m.invalidRunError(err); err != nil {
 		return nil, nil, err
 	}
-	load, err := merge.Into(m.trial.recorder.writer, dirs)
+	load, err := merge.WriteMeasurements(m.trial.recorder.writer, dirs)
 	return load, shards, err
 }
 
-// addShards collects the shards' results that merge.Into does not merge, such as SLO counts, audits, events and node
+// addShards collects the shards' results that merge.WriteMeasurements does not merge, such as SLO counts, audits, events and node
 // samples. It returns how often each error text occurred over all shards.
-func (m *fleetMeasurement) addShards(load *merge.Load, shards []Finished, report *drive.Report) map[string]int64 {
+func (m *fleetMeasurement) addShards(load *merge.Load, shards []TrialResult, report *drive.Report) map[string]int64 {
 	f, rec, failures := m.fleet, m.trial.recorder, map[string]int64{}
-	at := func(sec float64) time.Time { return report.Wall.Add(time.Duration(sec * float64(time.Second))) }
+	at := func(sec float64) time.Time {
+		return report.MeasuredFromWall.Add(time.Duration(sec * float64(time.Second)))
+	}
 	f.targetDataVerdicts = nil
 	for i, s := range shards {
 		report.SLO = addSLO(report.SLO, s.SLO)
@@ -244,20 +246,20 @@ func (m *fleetMeasurement) addShards(load *merge.Load, shards []Finished, report
 	// A generator samples only the nodes of a given target. The controller samples the nodes that it started.
 	for name, samples := range load.Shards[0].Nodes {
 		for _, s := range samples {
-			rec.Sample(testbed.Sample{At: at(s.TSec), Node: name, NodeSample: s})
+			rec.OnSample(testbed.Sample{At: at(s.TSec), Node: name, NodeSample: s})
 		}
 	}
 	return failures
 }
 
 // writeWaits merges the generators' per-millisecond waits around the faults and writes them.
-func (m *fleetMeasurement) writeWaits(shards []Finished) {
-	m.waitsByMS = map[int64]result.Wait{}
+func (m *fleetMeasurement) writeWaits(shards []TrialResult) {
+	m.waitsByMS = map[int64]result.WaitSample{}
 	for _, s := range shards {
 		for _, w := range s.Waits {
 			ms := int64(math.Round(1000 * w.TSec))
 			sum := m.waitsByMS[ms]
-			m.waitsByMS[ms] = result.Wait{
+			m.waitsByMS[ms] = result.WaitSample{
 				TSec:    w.TSec,
 				WorstUS: max(sum.WorstUS, w.WorstUS),
 				Failed:  sum.Failed + w.Failed,
@@ -266,18 +268,18 @@ func (m *fleetMeasurement) writeWaits(shards []Finished) {
 		}
 	}
 	for _, ms := range slices.Sorted(maps.Keys(m.waitsByMS)) {
-		m.trial.recorder.writer.Wait(m.waitsByMS[ms])
+		m.trial.recorder.writer.WriteWaitSample(m.waitsByMS[ms])
 	}
 }
 
-func (m *fleetMeasurement) gapAround(at time.Duration) (g drive.Gap) {
+func (m *fleetMeasurement) faultImpactAt(at time.Duration) (g drive.FaultImpact) {
 	for ms, w := range m.waitsByMS {
-		if drive.InGapWindow(time.Duration(ms-int64(math.Floor(1000*at.Seconds()))) * time.Millisecond) {
-			g = drive.Gap{
-				Known:   true,
-				Worst:   max(g.Worst, time.Duration(w.WorstUS)*time.Microsecond),
-				Failed:  g.Failed + w.Failed,
-				InDoubt: g.InDoubt + w.InDoubt,
+		if drive.InFaultWindow(time.Duration(ms-int64(math.Floor(1000*at.Seconds()))) * time.Millisecond) {
+			g = drive.FaultImpact{
+				Known:           true,
+				MaxResponseTime: max(g.MaxResponseTime, time.Duration(w.WorstUS)*time.Microsecond),
+				Failed:          g.Failed + w.Failed,
+				InDoubt:         g.InDoubt + w.InDoubt,
 			}
 		}
 	}
@@ -305,10 +307,10 @@ func (m *fleetMeasurement) verdicts(run []result.Verdict) []result.Verdict {
 // writeHosts writes the hosts' hardware and usage, and the nodes' logs. It returns a verdict
 // that states each host's CPU use.
 func (m *fleetMeasurement) writeHosts() result.Verdict {
-	t, hosts, zero, length := m.trial, m.fleet.hosts, m.report.Wall, m.report.Duration
+	t, hosts, zero, length := m.trial, m.fleet.hosts, m.report.MeasuredFromWall, m.report.Duration
 	doc := result.Hosts{Format: result.HostsFormat}
 	var usage []string
-	for i, a := range hosts.All() {
+	for i, a := range hosts.AllAgents() {
 		clock := a.Clock()
 		h := result.Host{
 			Name:          a.Name,
@@ -316,7 +318,7 @@ func (m *fleetMeasurement) writeHosts() result.Verdict {
 			Address:       a.Address,
 			Rack:          a.Rack,
 			Type:          a.Type,
-			Machine:       a.Machine(),
+			Machine:       a.KubernetesNode(),
 			Hardware:      a.Info.Hardware,
 			ClockOffsetMS: toMillis(clock.Offset),
 			ClockErrorMS:  toMillis(clock.Error),
@@ -327,7 +329,7 @@ func (m *fleetMeasurement) writeHosts() result.Verdict {
 		var cpu runningMean
 		for _, s := range a.TakeSamples() {
 			s.TSec = s.At.Sub(zero).Seconds()
-			t.recorder.writer.HostSample(h.Role, s.HostSample)
+			t.recorder.writer.WriteHostSample(h.Role, s.HostSample)
 			if s.TSec >= 1 && s.TSec <= length.Seconds()+1 {
 				cpu.add(s.CPUPct)
 			}
@@ -339,10 +341,10 @@ func (m *fleetMeasurement) writeHosts() result.Verdict {
 		doc.Hosts = append(doc.Hosts, h)
 		usage = append(usage, fmt.Sprintf("%s (%s) %s", h.Name, h.Role, text))
 	}
-	t.recorder.writer.Hosts(&doc)
+	t.recorder.writer.WriteHosts(&doc)
 	if t.Cluster != nil {
 		for node, text := range t.Cluster.Logs(maxLogBytes) {
-			t.recorder.writer.Log(node, text)
+			t.recorder.writer.WriteNodeLog(node, text)
 		}
 	}
 	return result.Verdict{Rule: result.RuleHost, Level: result.Info, Text: "CPU per host: " + strings.Join(usage, ", ")}

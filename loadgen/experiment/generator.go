@@ -42,7 +42,7 @@ func ServeAgent(ctx context.Context, in io.Reader, out io.Writer) error {
 // ServePod is like ServeAgent, but for the main process of a pod. It serves one connection to a Unix
 // socket. It reports no link speed, because the pod's interface is virtual.
 func ServePod(ctx context.Context, socket string) error {
-	conn, err := host.Accept(ctx, socket)
+	conn, err := host.AcceptAgentConn(ctx, socket)
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func ServePod(ctx context.Context, socket string) error {
 }
 
 func serveAgent(ctx context.Context, cfg host.ServeConfig) error {
-	cfg.Hardware, cfg.Services = testbed.Machine(), testbed.AgentServices()
+	cfg.Hardware, cfg.Services = testbed.DescribeMachine(), testbed.AgentServices()
 	cfg.Services["Generator"], cfg.Services["Device"] = &generator{}, deviceService{}
 	return host.Serve(ctx, cfg)
 }
@@ -84,15 +84,15 @@ type GeneratorSpec struct {
 	OwnCluster, SharedMachine      bool
 }
 
-// Opened is the result of a generator's Open.
-type Opened struct {
+// OpenResult is the result of a generator's Open.
+type OpenResult struct {
 	LoadSec     float64
 	MaxSendRate units.Rate
 	Audit       result.Audit
 }
 
 // Open connects to the target and loads the shard's records.
-func (g *generator) Open(r GeneratorSpec, out *Opened) error {
+func (g *generator) Open(r GeneratorSpec, out *OpenResult) error {
 	w, err := workloads.Parse("workload", r.Workload)
 	if err != nil {
 		return err
@@ -103,7 +103,7 @@ func (g *generator) Open(r GeneratorSpec, out *Opened) error {
 		Address:            address.New(r.Target),
 		Credentials:        r.Credentials,
 		Clusters:           1,
-		Shard:              &result.Shard{Index: r.Index, Of: r.Of, ClockSource: clockSourceController, ClockReference: "the controller"},
+		Shard:              &result.Shard{Index: r.Index, NumShards: r.Of, ClockSource: clockSourceController, ClockReference: "the controller"},
 		targetIsOwnCluster: r.OwnCluster,
 		sharedMachine:      r.SharedMachine,
 	}
@@ -123,12 +123,12 @@ func (g *generator) Open(r GeneratorSpec, out *Opened) error {
 	if err := g.session.Open(context.Background()); err != nil {
 		return err
 	}
-	*out = Opened{g.session.LoadSec, g.session.MaxSendRate, g.session.Audit()}
+	*out = OpenResult{g.session.LoadSec, g.session.MaxSendRate, g.session.Audit()}
 	return nil
 }
 
-// Bulk implements Observer.
-func (g *generator) Bulk(string) func(drive.BulkProgress) {
+// BulkProgressFunc implements Observer.
+func (g *generator) BulkProgressFunc(string) func(drive.BulkProgress) {
 	return func(p drive.BulkProgress) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
@@ -164,9 +164,9 @@ type TrialPlan struct {
 func (g *generator) Prepare(p TrialPlan, _ *struct{}) (err error) {
 	d, shard := g.session.Driver, g.session.Spec.Shard
 	if p.Profile != nil {
-		d.SetProfile(p.Profile.Part(shard.Of))
+		d.SetProfile(p.Profile.DividedBy(shard.NumShards))
 	} else if p.Closed {
-		d.SetClosed(g.session.Spec.Closed)
+		d.SetClosedLoop(g.session.Spec.Closed)
 	}
 	d.SetPhases(p.Warmup, p.Duration, p.Faults)
 	d.SetSeed(p.Seed + uint64(shard.Index+1)<<32)
@@ -180,7 +180,7 @@ func (g *generator) Prepare(p TrialPlan, _ *struct{}) (err error) {
 // StartRequest holds the time at which all generators begin the measured phase, on the controller's clock.
 type StartRequest struct {
 	At    time.Time
-	Clock host.Clock
+	Clock host.ClockEstimate
 }
 
 // Start begins the prepared trial and returns at once.
@@ -201,25 +201,25 @@ func (g *generator) Start(r StartRequest, _ *struct{}) error {
 	return nil
 }
 
-// Second implements Observer.
-func (g *generator) Second(p drive.Progress) {
+// OnSecond implements Observer.
+func (g *generator) OnSecond(p drive.Progress) {
 	p.Series, p.Findings, p.SLO = slices.Clone(p.Series), nil, slices.Clone(p.SLO)
 	g.secondsProgress <- p
 }
 
-// NextSecond is the result of Next.
-type NextSecond struct {
+// ProgressUpdate is the result of Next.
+type ProgressUpdate struct {
 	Progress           drive.Progress
 	Ended, Interrupted bool
 }
 
 // Next waits for the next second of the trial, or for its end.
-func (g *generator) Next(_ struct{}, out *NextSecond) error {
+func (g *generator) Next(_ struct{}, out *ProgressUpdate) error {
 	g.mu.Lock()
 	seconds := g.secondsProgress
 	g.mu.Unlock()
 	p, ok := <-seconds
-	*out = NextSecond{Progress: p, Ended: !ok}
+	*out = ProgressUpdate{Progress: p, Ended: !ok}
 	if ok {
 		return nil
 	}
@@ -250,10 +250,10 @@ func (g *generator) ReadBack(limit time.Duration, out *result.Audit) error {
 	return err
 }
 
-// Finished is the result of a generator's trial.
-type Finished struct {
-	Files   map[string][]byte // the generator's run folder
-	Waits   []result.Wait     // the longest wait per millisecond around the faults, timed from the common start
+// TrialResult is the result of a generator's trial.
+type TrialResult struct {
+	Files   map[string][]byte   // the generator's run folder
+	Waits   []result.WaitSample // the longest wait per millisecond around the faults, timed from the common start
 	SLO     []drive.SLOCount
 	Errors  map[string]int64
 	Audit   result.Audit     // the audit of the whole session
@@ -262,19 +262,19 @@ type Finished struct {
 }
 
 // Finish completes the trial. The faults are times after the common start.
-func (g *generator) Finish(faults []time.Duration, out *Finished) (err error) {
+func (g *generator) Finish(faults []time.Duration, out *TrialResult) (err error) {
 	s, shard := g.session, g.session.Spec.Shard
 	if err := g.trial.Finish(g.report); err != nil {
 		return err
 	}
-	late := shardStartDelay(shard, g.report.Wall).Round(time.Millisecond)
+	late := shardStartDelay(shard, g.report.MeasuredFromWall).Round(time.Millisecond)
 	for i := range faults {
 		faults[i] -= late
 	}
-	*out = Finished{
+	*out = TrialResult{
 		Waits:  g.report.WaitsAround(faults),
 		SLO:    g.report.SLO,
-		Errors: s.Driver.Errors(),
+		Errors: s.Driver.ErrorCounts(),
 		Audit:  s.Audit(),
 		Data:   s.DataVerdicts(),
 	}

@@ -31,22 +31,22 @@ func LoadHosts(file, loadgen string) (*Hosts, error) {
 
 // NewHosts returns the hosts of an inventory. loadgen is the path of headroom-loadgen.
 func NewHosts(inv *host.Inventory, loadgen string) (*Hosts, error) {
-	h := &Hosts{Inventory: inv, Programs: &host.Programs{Paths: map[string]string{host.Loadgen: loadgen}}}
+	h := &Hosts{Inventory: inv, Programs: &host.Programs{Paths: map[string]string{host.LoadgenProgram: loadgen}}}
 	if len(inv.Nodes) > 0 {
 		node, err := testbed.FindNode()
 		if err != nil {
 			return nil, err
 		}
-		if h.Programs.Paths[host.Node], err = filepath.Abs(node); err != nil {
+		if h.Programs.Paths[host.NodeProgram], err = filepath.Abs(node); err != nil {
 			return nil, err
 		}
 	}
 	return h, nil
 }
 
-// Uniform returns a copy of h whose node hosts have no rack and at most one device each, as the planner's measurements
+// WithUniformNodes returns a copy of h whose node hosts have no rack and at most one device each, as the planner's measurements
 // require.
-func (h *Hosts) Uniform() *Hosts {
+func (h *Hosts) WithUniformNodes() *Hosts {
 	inv := *h.Inventory
 	inv.Nodes = slices.Clone(inv.Nodes)
 	for i := range inv.Nodes {
@@ -56,9 +56,9 @@ func (h *Hosts) Uniform() *Hosts {
 	return &Hosts{Inventory: &inv, Programs: h.Programs}
 }
 
-// Survey connects to the hosts, runs the preflight check and disconnects. The returned agents of the node hosts are
+// RunPreflight connects to the hosts, runs the preflight check and disconnects. The returned agents of the node hosts are
 // already closed, and only carry the results of the check.
-func (h *Hosts) Survey(ctx context.Context, needs host.Needs) (nodes []*host.Agent, warnings []string, err error) {
+func (h *Hosts) RunPreflight(ctx context.Context, needs host.Needs) (nodes []*host.Agent, warnings []string, err error) {
 	f := host.Connect(ctx, h.Inventory.WithVolumes(needs), h.Programs)
 	warnings, err = f.Preflight(ctx, needs)
 	return f.Nodes, warnings, errors.Join(err, f.Close())
@@ -109,8 +109,8 @@ func (o *Spec) CheckHosts() error {
 	return nil
 }
 
-// LocalNodes returns the number of nodes that run on this machine, beside the generator.
-func (o *Spec) LocalNodes() int {
+// NumLocalNodes returns the number of nodes that run on this machine, beside the generator.
+func (o *Spec) NumLocalNodes() int {
 	if o.Hosts != nil {
 		return 0
 	}

@@ -77,10 +77,10 @@ func (t *Trial) limitVerdicts() []result.Verdict {
 // missVerdicts warns about each kind of read that almost always missed.
 func (t *Trial) missVerdicts() []result.Verdict {
 	var names []string
-	for op := range workloads.Ops {
+	for op := range workloads.NumOps {
 		c, name := t.Spec.Workload.Command(op), t.Spec.Workload.OpName(op)
 		sum := t.Summary.Operations[name]
-		if (op.ReadsOne() || c != nil && c.ReadOnly) && sum.OK > 0 && float64(sum.NotFound) >= allMissShare*float64(sum.OK) {
+		if (op.IsSingleRead() || c != nil && c.ReadOnly) && sum.OK > 0 && float64(sum.NotFound) >= allMissShare*float64(sum.OK) {
 			names = append(names, name)
 		}
 	}

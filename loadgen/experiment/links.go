@@ -60,7 +60,7 @@ func (o *Spec) checkFaultTarget(f testbed.Fault) error {
 	if err := f.Check(o.Nodes*max(o.Clusters, 1), o.Duration); err != nil {
 		return err
 	}
-	if (f.Action == testbed.Fill || f.Action == testbed.Empty) && f.Check(o.Nodes, o.Duration) != nil {
+	if (f.Action == testbed.Fill || f.Action == testbed.DeleteFill) && f.Check(o.Nodes, o.Duration) != nil {
 		return fmt.Errorf("fault %q: %s works on nodes of the first cluster, node1 to node%d", f, f.Action, o.Nodes)
 	}
 	return nil
@@ -76,7 +76,7 @@ func (t *Trial) startXDR(ctx context.Context) error {
 	t.clusterPair.Heal()
 	t.recordPhase("waiting until the second cluster has the records")
 	t.observer.Statusf("waiting until the second cluster has the records")
-	if err := t.clusterPair.AwaitEqual(ctx, initialShipTimeout); err != nil {
+	if err := t.clusterPair.AwaitConvergence(ctx, initialShipTimeout); err != nil {
 		return fmt.Errorf("the clusters are linked, but: %w", err)
 	}
 	l := &xdrState{}
@@ -86,7 +86,7 @@ func (t *Trial) startXDR(ctx context.Context) error {
 		dial, cancel := context.WithTimeout(ctx, dialTimeout)
 		defer cancel()
 		var err error
-		if l.stores[i], err = xdraudit.Dial(dial, c.Addrs(), c.Credentials(), t.Spec.Namespace); err != nil {
+		if l.stores[i], err = xdraudit.Dial(dial, c.Addrs(), c.CredentialsDir(), t.Spec.Namespace); err != nil {
 			return fmt.Errorf("connect to cluster %d: %w", i+1, err)
 		}
 		stores[i] = l.stores[i]
@@ -124,7 +124,7 @@ func (t *Trial) injectXDRFault(ctx context.Context, f testbed.Fault, r *rand.Ran
 	for _, n := range nodes {
 		t.recorder.recordEvent(at, result.EventFault, n, string(f.Action))
 		t.observer.Logf("%s %s", f.Action, n)
-		t.xdr.faults = append(t.xdr.faults, linkFault{at, result.LinkFault{What: string(f.Action), Node: n}})
+		t.xdr.faults = append(t.xdr.faults, linkFault{at, result.LinkFault{Action: string(f.Action), Node: n}})
 	}
 	return nodes, err
 }
@@ -148,11 +148,11 @@ func (t *Trial) awaitConvergence(ctx context.Context) {
 	began := time.Now()
 	l.stopWrites()
 	l.result = &result.Links{Format: result.LinksFormat, Faults: []result.LinkFault{}}
-	if err := t.clusterPair.AwaitEqual(ctx, convergeTimeout); err != nil {
-		l.result.Why = err.Error()
+	if err := t.clusterPair.AwaitConvergence(ctx, convergeTimeout); err != nil {
+		l.result.NotConvergedReason = err.Error()
 		return
 	}
-	l.result.EqualAfterSec = new(time.Since(began).Seconds())
+	l.result.ConvergedAfterSec = new(time.Since(began).Seconds())
 }
 
 // compareClusters reads the records that were written to either cluster from both, and compares them.
@@ -163,9 +163,9 @@ func (t *Trial) compareClusters(ctx context.Context) error {
 	}
 	t.recordPhase("comparing the clusters")
 	var examples []string
-	l.result.Written, examples = l.load.Audit(ctx)
+	l.result.WrittenToBoth, examples = l.load.Audit(ctx)
 	for _, text := range examples {
-		t.observers.Event(testbed.Event{At: time.Now(), Kind: result.EventAudit, What: text})
+		t.observers.OnEvent(testbed.Event{At: time.Now(), Kind: result.EventAudit, Text: text})
 	}
 	if t.Spec.ReadBack == 0 || !t.Driver.Audit().Enabled {
 		return nil
@@ -173,14 +173,14 @@ func (t *Trial) compareClusters(ctx context.Context) error {
 	second := t.clusterPair.Clusters[1]
 	dial, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	cfg := headroom.Config{Seeds: second.Addrs(), Credentials: second.Credentials(), Namespace: t.Spec.Namespace}
+	cfg := headroom.Config{Seeds: second.Addrs(), Credentials: second.CredentialsDir(), Namespace: t.Spec.Namespace}
 	there, err := headroom.Dial(dial, cfg)
 	if err != nil {
 		return fmt.Errorf("connect to cluster 2: %w", err)
 	}
 	defer there.Close()
 	var found []drive.Finding
-	l.result.Workload, found, err = t.Driver.ReadBackAt(ctx, there, t.Spec.ReadBack, t.observer.Bulk("compared"))
+	l.result.Workload, found, err = t.Driver.ReadBackFrom(ctx, there, t.Spec.ReadBack, t.observer.BulkProgressFunc("compared"))
 	for i := range found {
 		found[i].Text = "second cluster: " + found[i].Text
 	}
@@ -203,17 +203,17 @@ func (t *Trial) writeLinks(zero time.Time) []result.Verdict {
 		lag, samples := l.summarizeLag(fmt.Sprintf("%d-%d", i+1, 2-i), list, zero)
 		l.result.Lag = append(l.result.Lag, lag)
 		for _, m := range samples {
-			t.recorder.writer.Marker(m)
+			t.recorder.writer.WriteMarker(m)
 		}
 	}
 	for _, f := range l.faults {
 		f.AtSec = f.at.Sub(zero).Seconds()
-		if f.What == string(testbed.Heal) {
+		if f.Action == string(testbed.Heal) {
 			f.CaughtUpSec = catchUpSeconds(slices.Concat(all[0], all[1]), f.at)
 		}
 		l.result.Faults = append(l.result.Faults, f.LinkFault)
 	}
-	t.recorder.writer.Links(l.result)
+	t.recorder.writer.WriteLinks(l.result)
 	return []result.Verdict{linksVerdict(l.result)}
 }
 
@@ -226,12 +226,12 @@ func (l *xdrState) summarizeLag(name string, list []xdraudit.Marker, zero time.T
 		s := result.MarkerSample{TSec: m.At.Sub(zero).Seconds(), Link: name, LagMS: -1, Cut: l.wasCut(m)}
 		switch {
 		case m.Lag < 0:
-			out.Missing++
+			out.MarkersMissing++
 		case !s.Cut:
 			lags = append(lags, m.Lag)
 		}
 		if s.Cut {
-			out.Cut++
+			out.MarkersDuringCut++
 		}
 		if m.Lag >= 0 {
 			s.LagMS = toMillis(m.Lag)
@@ -259,9 +259,9 @@ func (l *xdrState) wasCut(m xdraudit.Marker) bool {
 	var cut time.Time
 	for _, f := range l.faults {
 		switch {
-		case f.What == string(testbed.Cut) && cut.IsZero():
+		case f.Action == string(testbed.Cut) && cut.IsZero():
 			cut = f.at
-		case f.What == string(testbed.Heal) && !cut.IsZero():
+		case f.Action == string(testbed.Heal) && !cut.IsZero():
 			if m.At.Before(f.at) && (m.Lag < 0 || m.At.Add(m.Lag).After(cut)) {
 				return true
 			}
@@ -290,13 +290,13 @@ func catchUpSeconds(list []xdraudit.Marker, heal time.Time) *float64 {
 // linksVerdict returns the verdict on whether the clusters converged without losing a write.
 func linksVerdict(l *result.Links) result.Verdict {
 	v := result.Verdict{Rule: result.RuleLinks, Level: result.Fail}
-	a, b := l.Written, l.Workload
-	switch missing := l.Lag[0].Missing + l.Lag[1].Missing; {
+	a, b := l.WrittenToBoth, l.Workload
+	switch missing := l.Lag[0].MarkersMissing + l.Lag[1].MarkersMissing; {
 	case a.Bad()+b.Bad() > 0:
 		v.Text = fmt.Sprintf("of %d records in two clusters %d differ, %d have lost a write, %d came back after their delete",
-			a.Keys+b.Keys, a.Differ+b.Differ, a.Lost+b.Lost, a.Resurrected+b.Resurrected)
-	case l.EqualAfterSec == nil:
-		v.Text = "the clusters did not end up equal: " + l.Why
+			a.Keys+b.Keys, a.Diverged+b.Diverged, a.Lost+b.Lost, a.Resurrected+b.Resurrected)
+	case l.ConvergedAfterSec == nil:
+		v.Text = "the clusters did not end up equal: " + l.NotConvergedReason
 	case missing > 0:
 		v.Text = fmt.Sprintf("%d markers never arrived at the other cluster", missing)
 	case a.Keys == 0:
@@ -305,7 +305,7 @@ func linksVerdict(l *result.Links) result.Verdict {
 		v.Level = result.Info
 		v.Text = fmt.Sprintf("both clusters are equal: %d records compared, none differs, none lost a write, no deleted one came back",
 			a.Keys+b.Keys)
-		if n := a.Unread + b.Unread; n > 0 {
+		if n := a.Unreadable + b.Unreadable; n > 0 {
 			v.Level, v.Text = result.Warn, fmt.Sprintf("%s; %d could not be read", v.Text, n)
 		}
 	}

@@ -42,7 +42,7 @@ func (l *localMachine) warnings() []result.Verdict { return nil }
 func (l *localMachine) failure() error             { return nil }
 
 func (l *localMachine) reserve(ctx context.Context, cfg *testbed.Config) error {
-	if warning := testbed.WrongServer(ctx, cfg.Store, cfg.Binary); warning != "" {
+	if warning := testbed.ServerMismatchWarning(ctx, cfg.Store, cfg.Binary); warning != "" {
 		l.observer.Logf("warning: %s", warning)
 	}
 	return l.pinCPUs(cfg)
@@ -66,7 +66,7 @@ func (l *localMachine) connect(ctx context.Context) (err error) {
 		where.Password = address.NewSecret(password)
 		where.Connections, where.Transport = o.Target.Connections, o.Target.Transport
 		where.KeySpace, cfg.Set = o.Target.KeySpace, string(o.Target.KeySpace)
-		cfg.Seeds, cfg.Credentials, cfg.Sites = l.Cluster.Addrs(), l.Cluster.Credentials(), o.clientSites()
+		cfg.Seeds, cfg.Credentials, cfg.Sites = l.Cluster.Addrs(), l.Cluster.CredentialsDir(), o.clientSites()
 	}
 	where.FindReplicas = o.Pool.ReadReplicas
 	if where.Scheme == "quic" { // each client has its own timeout, so an unreachable cluster still fails soon
@@ -76,7 +76,7 @@ func (l *localMachine) connect(ctx context.Context) (err error) {
 		cfg.Seeds, cfg.Set = o.Target.Addrs, strings.TrimPrefix(strconv.FormatInt(int64(o.Shard.Index), 36), "0")
 	}
 	if o.Target.Scheme == "device" {
-		device.RaiseSchedulers()
+		device.RaiseGOMAXPROCS()
 	}
 	dial, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -86,7 +86,7 @@ func (l *localMachine) connect(ctx context.Context) (err error) {
 	if err := l.checkDeviceCapacity(); err != nil {
 		return err
 	}
-	l.observer.Connected(l.Target)
+	l.observer.OnConnected(l.Target)
 	if err := l.startPollingTarget(dial, cfg); err != nil {
 		return err
 	}
@@ -125,16 +125,16 @@ func (l *localMachine) checkSendRate() error {
 	}
 	cfg := l.Driver.Config()
 	lengths := []time.Duration{sendRateTestDuration, sendRateRetestDuration}
-	if l.staysClosed {
+	if l.closedLoopOnly {
 		lengths[0] = closedSendRateTestDuration
 	}
 	for _, length := range lengths {
 		probe := drive.Config{Workload: cfg.Workload, Target: cfg.Target, Lanes: cfg.Lanes, Deadline: cfg.Deadline, Seed: cfg.Seed}
-		could, err := drive.MeasureCapacity(probe, length)
+		could, err := drive.MeasureMaxThroughput(probe, length)
 		if could.Rate > l.MaxSendRate {
 			l.MaxSendRate = could.Rate
-			l.setMeter(result.MeterCould, int64(could.Took))
-			l.setMeter(result.MeterCouldSent, could.Sent)
+			l.setMeter(result.MeterSendTestNS, int64(could.Elapsed))
+			l.setMeter(result.MeterSendTestOps, could.OpsSent)
 		}
 		if err != nil || l.CheckRate(peak) == nil {
 			return err
@@ -153,15 +153,15 @@ func (l *localMachine) setMeter(name string, to int64) {
 func (l *localMachine) calibrate(ctx context.Context) (units.Rate, error) {
 	c, err := l.Driver.Calibrate(ctx, CalibrationClients, calibrationDuration)
 	if err == nil {
-		l.setMeter(result.MeterCalibrated, int64(c.Took))
-		l.setMeter(result.MeterCalibratedOK, c.Sent)
+		l.setMeter(result.MeterCalibrationNS, int64(c.Elapsed))
+		l.setMeter(result.MeterCalibrationOps, c.OpsSent)
 	}
 	return c.Rate, err
 }
 
 func (l *localMachine) readBack(ctx context.Context) error {
-	err := l.Driver.ReadBack(ctx, l.Spec.ReadBack, l.observer.Bulk("read back"))
-	l.recordFindings(l.Driver.Findings())
+	err := l.Driver.ReadBack(ctx, l.Spec.ReadBack, l.observer.BulkProgressFunc("read back"))
+	l.recordFindings(l.Driver.TakeFindings())
 	if err != nil && ctx.Err() == nil {
 		return fmt.Errorf("final read-back: %w", err)
 	}
@@ -188,7 +188,7 @@ func (l *localMachine) close() {
 	}
 	if l.clusterPair != nil {
 		l.clusterPair.Close()
-	} else if l.Cluster != nil && l.owner == nil {
+	} else if l.Cluster != nil && l.clusterOwner == nil {
 		l.Cluster.Close() // a temporary directory that remains does no harm
 	}
 	if l.restoreAffinity != nil {

@@ -82,7 +82,7 @@ func (m *localMeasurement) run(ctx context.Context, second func(drive.Progress))
 			if !measured {
 				measured = true
 				m.deviceAtStart = l.readDeviceCounters()
-				t.recorder.recordEvent(t.Driver.Clock().Wall(m.startsAt), result.EventPhase, "", result.PhaseMeasured)
+				t.recorder.recordEvent(t.Driver.Clock().ToWall(m.startsAt), result.EventPhase, "", result.PhaseMeasured)
 			}
 			g.TSec, g.InFlight = float64(p.Second+1), p.InFlight
 			g.InFlightPeak, g.Queued, g.Shed = p.Lanes.InFlightPeak, p.Lanes.Queued, p.Lanes.Shed
@@ -100,7 +100,7 @@ func (m *localMeasurement) run(ctx context.Context, second func(drive.Progress))
 	m.deviceAtEnd = l.readDeviceCounters()
 	t.CPUUse = cpus.utilization()
 	if t.Cluster != nil {
-		t.relayStats = t.Cluster.Between()
+		t.relayStats = t.Cluster.SiteTraffic()
 	}
 	if !measured {
 		sampler = testbed.NewSampler(t.Spec.LinkSpeed) // leave out the warm-up
@@ -111,9 +111,9 @@ func (m *localMeasurement) run(ctx context.Context, second func(drive.Progress))
 
 // recordGenerator records the steal time, and the sampler's totals for this process.
 func (m *localMeasurement) recordGenerator(sampler *testbed.Sampler) {
-	g, ticks, whole := &m.trial.Summary.Generator, testbed.ReadCPUTicks(), sampler.Whole()
+	g, ticks, whole := &m.trial.Summary.Generator, testbed.ReadCPUTicks(), sampler.Overall()
 	g.StealPct = ticks.StealPct(m.cpuTicks)
-	g.GCPauseMaxUS, g.SchedP99US, g.WallStepMS = whole.GCPauseMaxUS, whole.SchedP99US, whole.WallStepMS
+	g.GCPauseMaxUS, g.GoSchedDelayP99US, g.WallClockJumpMS = whole.GCPauseMaxUS, whole.SchedP99US, whole.WallStepMS
 	g.GOMAXPROCS = min(runtime.GOMAXPROCS(0), testbed.Cores()) // a device target has more schedulers than cores
 	m.meters = append(sampler.Meters(), result.Meter{Name: result.MeterTicks, From: int64(m.cpuTicks.Total), To: int64(ticks.Total)},
 		result.Meter{Name: result.MeterSteal, From: int64(m.cpuTicks.Steal), To: int64(ticks.Steal)})
@@ -132,12 +132,12 @@ func (m *localMeasurement) writeAudit(at float64, now result.Audit) {
 func (m *localMeasurement) collect(report *drive.Report) (measurementExtras, error) {
 	t, l, s := m.trial, m.machine, &m.trial.Summary
 	s.Device = cmp.Or(l.device, s.Device)
-	if c, ok := l.Target.(target.Configured); ok {
-		s.Driver = c.Settings()
+	if c, ok := l.Target.(target.SettingsReporter); ok {
+		s.DriverSettings = c.Settings()
 	}
 	if l.monitor != nil {
-		for name, text := range l.monitor.Raw() {
-			t.recorder.writer.Status(name, text)
+		for name, text := range l.monitor.RawStats() {
+			t.recorder.writer.WriteNodeStatus(name, text)
 		}
 	}
 	m.report = report
@@ -149,7 +149,7 @@ func (m *localMeasurement) collect(report *drive.Report) (measurementExtras, err
 	t.Driver.Summarize(report, s)
 	s.Clients = describeClients(t.Driver.Config(), report.PoolUsage(), report.InFlightPeak)
 	if _, ok := l.Target.(target.Pooler); ok && t.Spec.Pool.Connections > 0 {
-		delete(s.Driver, "connections") // describes the default pool
+		delete(s.DriverSettings, "connections") // describes the default pool
 	}
 	s.Generator.LoadedRecs = l.loadedRecords
 	gc := slices.IndexFunc(m.meters, func(x result.Meter) bool { return x.Name == result.MeterGCCPU })
@@ -158,7 +158,7 @@ func (m *localMeasurement) collect(report *drive.Report) (measurementExtras, err
 	}
 	m.writeAudit((t.Driver.Clock().Now() - report.MeasuredFrom).Seconds(), s.Audit)
 	s.Audit = s.Audit.Since(&m.auditBefore)
-	c := measurementExtras{errorCounts: t.Driver.Errors(), deviceUse: m.deviceUse()}
+	c := measurementExtras{errorCounts: t.Driver.ErrorCounts(), deviceUse: m.deviceUse()}
 	m.writeReport(report)
 	return c, nil
 }
@@ -167,21 +167,21 @@ func (m *localMeasurement) collect(report *drive.Report) (measurementExtras, err
 func (m *localMeasurement) writeReport(report *drive.Report) {
 	w := m.trial.recorder.writer
 	for _, row := range report.Series {
-		w.Series(row)
+		w.WriteSeriesRow(row)
 	}
 	for _, row := range report.Timeline {
-		w.Timeline(row)
+		w.WriteTimelineRow(row)
 	}
 	if report.Stages != nil {
-		w.Stages(report.StageSamples)
+		w.WriteStages(report.StageSamples)
 	}
 	for _, h := range report.Histories {
-		w.History(h)
+		w.WriteHistoryWindow(h)
 	}
 	for _, x := range report.WaitsAround(m.trial.faultTimes(report)) {
-		w.Wait(x)
+		w.WriteWaitSample(x)
 	}
-	w.Lanes(report.LaneLogs(), report.Wall, report.Wall.Add(report.Duration))
+	w.WriteLaneHistograms(report.LaneLagHistograms(), report.MeasuredFromWall, report.MeasuredFromWall.Add(report.Duration))
 	m.writeMeters(report.Meters)
 }
 
@@ -194,11 +194,13 @@ func (m *localMeasurement) writeMeters(driver []result.Meter) {
 	}
 	slices.SortFunc(meters, func(a, b result.Meter) int { return strings.Compare(a.Name, b.Name) })
 	for _, x := range meters {
-		m.trial.recorder.writer.Meter(x)
+		m.trial.recorder.writer.WriteMeter(x)
 	}
 }
 
-func (m *localMeasurement) gapAround(at time.Duration) drive.Gap { return m.report.GapAround(at) }
+func (m *localMeasurement) faultImpactAt(at time.Duration) drive.FaultImpact {
+	return m.report.FaultImpactAt(at)
+}
 
 func (m *localMeasurement) verdicts([]result.Verdict) []result.Verdict {
 	t, list := m.trial, m.machine.deviceVerdicts()

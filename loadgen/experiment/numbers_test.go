@@ -78,7 +78,7 @@ type blocker struct {
 	path string
 }
 
-func (b blocker) Connected(target.Target) { must(b.t, os.MkdirAll(b.path, 0o700)) }
+func (b blocker) OnConnected(target.Target) { must(b.t, os.MkdirAll(b.path, 0o700)) }
 
 func TestWriteErrorsOfTheRunFolderFailARun(t *testing.T) {
 	o := nullSpec(t)
@@ -94,8 +94,8 @@ func TestWriteErrorsOfTheRunFolderFailARun(t *testing.T) {
 		"stages.csv", "nodes/n.csv"} {
 		trial := nullTrial(t)
 		must(t, os.Mkdir(filepath.Join(trial.Dir, file), 0o700))
-		trial.recorder.Sample(testbed.Sample{Node: "n"})
-		report := &drive.Report{Timeline: []result.TimelineRow{{}}, Histories: []result.History{{}}, Stages: &result.Stages{},
+		trial.recorder.OnSample(testbed.Sample{Node: "n"})
+		report := &drive.Report{Timeline: []result.TimelineRow{{}}, Histories: []result.HistoryWindow{{}}, Stages: &result.Stages{},
 			Meters: []result.Meter{{}}}
 		if err := trial.Finish(report); !errors.Is(err, syscall.EISDIR) || !strings.Contains(err.Error(), file) {
 			t.Errorf("Finish: got %v, want an error because %s is a directory", err, file)
@@ -106,7 +106,7 @@ func TestWriteErrorsOfTheRunFolderFailARun(t *testing.T) {
 func TestUtilizationIsTheMeanOfTheMeasuredSamples(t *testing.T) {
 	var r recorder
 	sample := func(at time.Duration, up bool, pct float64) {
-		r.Sample(testbed.Sample{At: zeroTime.Add(at), Node: "n",
+		r.OnSample(testbed.Sample{At: zeroTime.Add(at), Node: "n",
 			NodeSample: result.NodeSample{Up: up, CPUBusyPct: &pct, DevicePct: 2 * pct, NetBusyPct: pct / 2, NetDropped: int64(pct / 10)}})
 	}
 	// A sample describes the second before it, so those from 1 s to 11 s count.
@@ -122,10 +122,10 @@ func TestUtilizationIsTheMeanOfTheMeasuredSamples(t *testing.T) {
 		{TSec: 4, HostCPUPct: 70, NetBusyPct: 6}}
 	s := &result.Summary{Loop: "open", Servers: []result.Server{{Name: "n", Cores: 2}},
 		Generator: result.Generator{CPUPct: 120, GOMAXPROCS: 4, InFlightPeak: 20, InFlightMax: 200, LocalNodes: 1}}
-	use := func(resource, node string, share float64, text string) result.Use {
-		return result.Use{Resource: resource, Node: node, Utilisation: share, Text: text}
+	use := func(resource, node string, share float64, text string) result.ResourceUse {
+		return result.ResourceUse{Resource: resource, Node: node, Utilisation: share, Text: text}
 	}
-	expect.Deep(t, "use", r.utilization(zeroTime, 10*time.Second, s, nil), []result.Use{
+	expect.DeepEqual(t, "use", r.utilization(zeroTime, 10*time.Second, s, nil), []result.ResourceUse{
 		use("device", "n", 0.8, "n's busiest device was 80 % utilized"),
 		use("host-cpu", "", 0.7, "the host of the generator and 1 node was 70 % busy"),
 		use("host-buffers", "", 0.5, "the UDP buffers of the generator's host dropped 6 datagrams, in 50 % of the seconds"),
@@ -136,22 +136,22 @@ func TestUtilizationIsTheMeanOfTheMeasuredSamples(t *testing.T) {
 		use("host-network", "", 0.06, "the generator's host used 6 % of its link")})
 
 	for share, want := range map[float64]string{0.849: "host-cpu", 0.85: "device"} {
-		expect.Deep(t, "bottleneck", Bottleneck([]result.Use{use("host-cpu", "", 0.9, ""), use("device", "", share, "")}).Resource, want)
+		expect.DeepEqual(t, "bottleneck", Bottleneck([]result.ResourceUse{use("host-cpu", "", 0.9, ""), use("device", "", share, "")}).Resource, want)
 	}
 	for share, want := range map[float64]string{0.899: "host-network", 0.901: "network"} {
-		expect.Deep(t, "busier link",
-			Bottleneck([]result.Use{use("host-network", "", 0.95, ""), use("network", "", share, "")}).Resource, want)
+		expect.DeepEqual(t, "busier link",
+			Bottleneck([]result.ResourceUse{use("host-network", "", 0.95, ""), use("network", "", share, "")}).Resource, want)
 	}
 }
 
 func TestEvictionsAreAddedAcrossRestarts(t *testing.T) {
 	var r recorder
 	for _, n := range []int64{100, 130, -1, 130, 0, 5, 12, 4} {
-		r.Sample(testbed.Sample{Node: "a", NodeSample: result.NodeSample{Up: true, Evicted: n}})
-		r.Sample(testbed.Sample{Node: "a"})
-		r.Sample(testbed.Sample{Node: "b", NodeSample: result.NodeSample{Up: true, Evicted: 1000}})
+		r.OnSample(testbed.Sample{Node: "a", NodeSample: result.NodeSample{Up: true, Evicted: n}})
+		r.OnSample(testbed.Sample{Node: "a"})
+		r.OnSample(testbed.Sample{Node: "b", NodeSample: result.NodeSample{Up: true, Evicted: 1000}})
 	}
-	expect.Deep(t, "evicted", []int64{r.countEvictions(false), r.countEvictions(true)}, []int64{30 + 12 + 4, 1100 + 46})
+	expect.DeepEqual(t, "evicted", []int64{r.countEvictions(false), r.countEvictions(true)}, []int64{30 + 12 + 4, 1100 + 46})
 }
 
 func TestATrialCountsOnlyItsOwnPartOfTheSession(t *testing.T) {
@@ -160,18 +160,18 @@ func TestATrialCountsOnlyItsOwnPartOfTheSession(t *testing.T) {
 	}
 	got := conflictsSince([]result.Conflict{conflict("a", "merge", 50)},
 		[]result.Conflict{conflict("a", "access", 1), conflict("a", "merge", 20), conflict("b", "merge", 4)})
-	expect.Deep(t, "conflicts", got, []result.Conflict{conflict("a", "merge", 30)})
+	expect.DeepEqual(t, "conflicts", got, []result.Conflict{conflict("a", "merge", 30)})
 }
 
 func TestTheSecondsOfAllGeneratorsAreAdded(t *testing.T) {
-	var list []NextSecond
+	var list []ProgressUpdate
 	for _, n := range []int64{1, 100, 10} {
-		list = append(list, NextSecond{Progress: drive.Progress{Second: 7, Elapsed: 8, Left: 9, OK: n, Failed: 2 * n,
+		list = append(list, ProgressUpdate{Progress: drive.Progress{Second: 7, Elapsed: 8, Left: 9, OK: n, Failed: 2 * n,
 			InDoubt: 3 * n, InFlight: int(4 * n),
 			P50US: float64(5 * n), P99US: float64(6 * n), Audit: result.Audit{Lost: 7 * n},
 			SLO: []drive.SLOCount{{}, {Samples: 9 * n, Beyond: 8 * n, ByService: n}}}})
 	}
-	expect.Deep(t, "sum",
+	expect.DeepEqual(t, "sum",
 		sumProgress(list, &list[0].Progress), drive.Progress{Second: 7, Elapsed: 8, Left: 9, OK: 111, Failed: 222, InDoubt: 333,
 			InFlight: 444, P50US: 500, P99US: 600, Audit: result.Audit{Lost: 777},
 			SLO: []drive.SLOCount{{}, {Samples: 999, Beyond: 888, ByService: 111}}})
@@ -181,21 +181,21 @@ func TestAFaultHasTheWaitsOfAllGenerators(t *testing.T) {
 	trial := nullTrial(t)
 	m := &fleetMeasurement{trial: trial}
 	// The window of a fault at 10 s is [9 s, 15 s).
-	m.writeWaits([]Finished{
-		{Waits: []result.Wait{{TSec: 8.999, WorstUS: 9e6}, {TSec: 9, WorstUS: 7500, Failed: 1, InDoubt: 2}}},
-		{Waits: []result.Wait{{TSec: 9, WorstUS: 300, Failed: 10, InDoubt: 20}, {TSec: 14.999, Failed: 100, InDoubt: 200},
+	m.writeWaits([]TrialResult{
+		{Waits: []result.WaitSample{{TSec: 8.999, WorstUS: 9e6}, {TSec: 9, WorstUS: 7500, Failed: 1, InDoubt: 2}}},
+		{Waits: []result.WaitSample{{TSec: 9, WorstUS: 300, Failed: 10, InDoubt: 20}, {TSec: 14.999, Failed: 100, InDoubt: 200},
 			{TSec: 15, WorstUS: 9e6}}}})
 	trial.measurement = m
 	trial.faults = []injectedFault{
 		{fault: testbed.Fault{Action: testbed.Kill}, nodes: []string{"a", "b"}, at: 13 * time.Second, watcherIndex: -1},
 		{at: time.Minute, watcherIndex: -1}}
 	report := &drive.Report{MeasuredFrom: 3 * time.Second}
-	expect.Deep(t, "faults", trial.faultResults(report),
-		[]result.Fault{{AtSec: 10, What: "kill", Node: "a b", GapMS: new(7.5), Failed: 111, InDoubt: 222}, {AtSec: 57}})
-	expect.Deep(t, "times", trial.faultTimes(report), []time.Duration{10 * time.Second, 57 * time.Second})
+	expect.DeepEqual(t, "faults", trial.faultResults(report),
+		[]result.Fault{{AtSec: 10, Action: "kill", Node: "a b", MaxResponseMS: new(7.5), Failed: 111, InDoubt: 222}, {AtSec: 57}})
+	expect.DeepEqual(t, "times", trial.faultTimes(report), []time.Duration{10 * time.Second, 57 * time.Second})
 	waits, err := finishAndOpen(t, trial).Waits()
 	must(t, err)
-	expect.Deep(t, "waits.csv", []any{len(waits), waits[1]}, []any{4, result.Wait{TSec: 9, WorstUS: 7500, Failed: 11, InDoubt: 22}})
+	expect.DeepEqual(t, "waits.csv", []any{len(waits), waits[1]}, []any{4, result.WaitSample{TSec: 9, WorstUS: 7500, Failed: 11, InDoubt: 22}})
 }
 
 func TestSamplesAndEventsAreTimedFromTheMeasuredPhase(t *testing.T) {
@@ -204,12 +204,12 @@ func TestSamplesAndEventsAreTimedFromTheMeasuredPhase(t *testing.T) {
 		trial.Summary.DurationSec, trial.Summary.Operations["get"] = 2, result.Operation{OK: 200}
 		trial.recorder.recordEvent(zeroTime.Add(1500*time.Millisecond), result.EventFault, "n", "second")
 		trial.recorder.recordEvent(zeroTime.Add(-time.Second), result.EventPhase, "", "first")
-		trial.recorder.Sample(testbed.Sample{At: zeroTime.Add(2 * time.Second), Node: "n",
+		trial.recorder.OnSample(testbed.Sample{At: zeroTime.Add(2 * time.Second), Node: "n",
 			Devices: []result.DeviceSample{{OverSec: 1.25, ReadsPerS: reads}}})
-		expect.Deep(t, "verdict", levels(trial.setDeviceReads(zeroTime)), want)
+		expect.DeepEqual(t, "verdict", levels(trial.setDeviceReads(zeroTime)), want)
 		run := finishAndOpen(t, trial)
-		expect.Deep(t, "reads per get", run.Summary.DeviceReadsPerGet, new(reads/100))
-		expect.Deep(t, "times", []float64{run.Events[0].TSec, run.Events[1].TSec, run.Nodes["n"][0].TSec, run.Devices["n"][0].TSec},
+		expect.DeepEqual(t, "reads per get", run.Summary.DeviceReadsPerGet, new(reads/100))
+		expect.DeepEqual(t, "times", []float64{run.Events[0].TSec, run.Events[1].TSec, run.Nodes["n"][0].TSec, run.Devices["n"][0].TSec},
 			[]float64{-1, 1.5, 2, 2})
 	}
 }
@@ -218,33 +218,35 @@ func TestTheSteadyStateEndsAtTheFirstFault(t *testing.T) {
 	trial, blocks := nullTrial(t), &runstats.Blocks{}
 	report := &drive.Report{Blocks: map[string]*runstats.Blocks{"get": blocks, drive.AllOps: blocks}}
 	for sec := range 20 {
-		report.Seconds = append(report.Seconds, runstats.Second{Rate: float64(min(sec, 2)), P99US: 1})
+		report.Seconds = append(report.Seconds, runstats.SecondStats{Rate: float64(min(sec, 2)), P99US: 1})
 		blocks.AddCounts(sec, func(yield func(ns, n int64) bool) { yield(1000, 3) }, 0)
 	}
 	trial.Summary.Faults = []result.Fault{{AtSec: 15}, {AtSec: 12.9}, {AtSec: 17}}
 	trial.findSteadyState(report)
 	s := &trial.Summary.Steady
-	expect.Deep(t, "steady state", []any{s.Reached, s.FromSec, s.ToSec, len(s.Response), s.Response["get"].Samples},
+	expect.DeepEqual(t, "steady state", []any{s.Reached, s.FromSec, s.ToSec, len(s.Response), s.Response["get"].Samples},
 		[]any{true, 2.0, 12.0, 1, int64(30)})
-	trial.Driver.SetProfile(pace.Lines("ramp", []pace.Piece{{Length: time.Second, From: 1, To: 2}}))
+	trial.Driver.SetProfile(pace.PiecewiseProfile("ramp", []pace.Piece{{Length: time.Second, From: 1, To: 2}}))
 	trial.findSteadyState(report)
-	expect.Deep(t, "with a ramp", []any{s.Reached, s.Why}, []any{false, result.ScheduleChanges})
+	expect.DeepEqual(t, "with a ramp", []any{s.Reached, s.Reason}, []any{false, result.ReasonRateScheduled})
 	finishAndOpen(t, trial)
 }
 
 func TestAnInterruptedRunCannotMeetItsSLO(t *testing.T) {
 	f := func(interrupted bool, reason string, outcome, want result.Outcome) {
 		t.Helper()
-		trial := Trial{EndedEarly: reason, Summary: result.Summary{Interrupted: interrupted, SLO: []result.LimitTest{{Outcome: outcome}}}}
+		trial := Trial{EarlyEndReason: reason,
+			Summary: result.Summary{Interrupted: interrupted, SLO: []result.LimitTest{{Outcome: outcome}}}}
 		trial.withholdSLOPass()
-		expect.Deep(t, fmt.Sprint(interrupted, reason, outcome), trial.Summary.SLO[0].Outcome, want)
+		expect.DeepEqual(t, fmt.Sprint(interrupted, reason, outcome), trial.Summary.SLO[0].Outcome, want)
 	}
-	f(true, "", result.Holds, result.Undecided)
-	f(true, "", result.Fails, result.Fails)
-	f(true, "decided", result.Holds, result.Holds)
-	f(false, "", result.Holds, result.Holds)
+	f(true, "", result.SLOMet, result.Undecided)
+	f(true, "", result.SLOMissed, result.SLOMissed)
+	f(true, "decided", result.SLOMet, result.SLOMet)
+	f(false, "", result.SLOMet, result.SLOMet)
 	list := []result.Verdict{{Level: result.Warn}, {Level: result.Fail}}
-	expect.Deep(t, "Failure", []bool{Failure(list[:1]) == nil, errors.Is(Failure(list), ErrFailedVerdict)}, []bool{true, true})
+	expect.DeepEqual(t, "Failure", []bool{FailedVerdictError(list[:1]) == nil, errors.Is(FailedVerdictError(list), ErrFailedVerdict)},
+		[]bool{true, true})
 }
 
 func TestTheSetupOfARunIsChecked(t *testing.T) {
@@ -253,7 +255,7 @@ func TestTheSetupOfARunIsChecked(t *testing.T) {
 		o := nullSpec(t)
 		o.Target.Scheme = scheme
 		trial := Trial{Session: NewSession(o, Quiet{}), env: env}
-		expect.Deep(t, fmt.Sprint(scheme, env), levels(trial.methodologyVerdicts()), want)
+		expect.DeepEqual(t, fmt.Sprint(scheme, env), levels(trial.methodologyVerdicts()), want)
 	}
 	// The values take 100,000 bytes.
 	f("device", result.Environment{MemBytes: 200_000}, "info R6 info R7 info R8")
@@ -264,21 +266,21 @@ func TestTheSetupOfARunIsChecked(t *testing.T) {
 	f("redis", result.Environment{Cores: 1, MachineCores: 3, LoadAvg: "1.5 0 0"}, "info R7 info R8")
 	f("null", result.Environment{Governor: "powersave"}, "")
 	s := Session{MaxSendRate: 500}
-	expect.Deep(t, "rates that are accepted", []bool{s.CheckRate(1000) == nil, s.CheckRate(1001) == nil}, []bool{true, false})
+	expect.DeepEqual(t, "rates that are accepted", []bool{s.CheckRate(1000) == nil, s.CheckRate(1001) == nil}, []bool{true, false})
 }
 
 func TestShardsDivideTheLoad(t *testing.T) {
 	for i, want := range [][]any{{4, []time.Duration{0, 3, 6}}, {4, []time.Duration{1, 4}}, {3, []time.Duration{2, 5}}} {
 		o := nullSpec(t)
-		o.Closed, o.Profile, o.Trace = 11, pace.Steady(600), []time.Duration{0, 1, 2, 3, 4, 5, 6}
+		o.Closed, o.Profile, o.Trace = 11, pace.ConstantProfile(600), []time.Duration{0, 1, 2, 3, 4, 5, 6}
 		must(t, o.UseShard(i, 3, zeroTime))
-		expect.Deep(t, "shard", []any{o.Closed, o.Trace, o.Workload.Records, o.Profile.Peak(), o.Shard.Index, o.Shard.Of},
+		expect.DeepEqual(t, "shard", []any{o.Closed, o.Trace, o.Workload.Records, o.Profile.Peak(), o.Shard.Index, o.Shard.NumShards},
 			slices.Concat(want, []any{int64(334), units.Rate(200), i, 3}))
 	}
 	for closed, want := range map[int]bool{0: true, 3: true, 4: false} {
 		o := nullSpec(t)
 		o.Closed = closed
-		expect.Deep(t, "four shards are rejected", o.UseShard(0, 4, zeroTime) != nil, want)
-		expect.Deep(t, "records", o.Workload.Records, map[bool]int64{true: 1000, false: 250}[want])
+		expect.DeepEqual(t, "four shards are rejected", o.UseShard(0, 4, zeroTime) != nil, want)
+		expect.DeepEqual(t, "records", o.Workload.Records, map[bool]int64{true: 1000, false: 250}[want])
 	}
 }

@@ -14,22 +14,22 @@ type Observer interface {
 	Logf(format string, args ...any)
 	// Statusf reports the current activity; the next call replaces it.
 	Statusf(format string, args ...any)
-	// Bulk returns the function that receives the progress of loading or reading back.
-	Bulk(step string) func(drive.BulkProgress)
-	// Second reports each second of the warm-up and the measured phase.
-	Second(drive.Progress)
-	// Connected is called once the target has been reached.
-	Connected(target.Target)
+	// BulkProgressFunc returns the function that receives the progress of loading or reading back.
+	BulkProgressFunc(step string) func(drive.BulkProgress)
+	// OnSecond reports each second of the warm-up and the measured phase.
+	OnSecond(drive.Progress)
+	// OnConnected is called once the target has been reached.
+	OnConnected(target.Target)
 }
 
 // Quiet is an Observer that ignores everything.
 type Quiet struct{}
 
-// Sample implements Observer.
-func (Quiet) Sample(testbed.Sample) {}
+// OnSample implements Observer.
+func (Quiet) OnSample(testbed.Sample) {}
 
-// Event implements Observer.
-func (Quiet) Event(testbed.Event) {}
+// OnEvent implements Observer.
+func (Quiet) OnEvent(testbed.Event) {}
 
 // Logf implements Observer.
 func (Quiet) Logf(string, ...any) {}
@@ -37,11 +37,11 @@ func (Quiet) Logf(string, ...any) {}
 // Statusf implements Observer.
 func (Quiet) Statusf(string, ...any) {}
 
-// Bulk implements Observer.
-func (Quiet) Bulk(string) func(drive.BulkProgress) { return func(drive.BulkProgress) {} }
+// BulkProgressFunc implements Observer.
+func (Quiet) BulkProgressFunc(string) func(drive.BulkProgress) { return func(drive.BulkProgress) {} }
 
-// Second implements Observer.
-func (Quiet) Second(drive.Progress) {}
+// OnSecond implements Observer.
+func (Quiet) OnSecond(drive.Progress) {}
 
-// Connected implements Observer.
-func (Quiet) Connected(target.Target) {}
+// OnConnected implements Observer.
+func (Quiet) OnConnected(target.Target) {}

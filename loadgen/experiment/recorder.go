@@ -34,11 +34,11 @@ type recorder struct {
 	generatorSamples []result.GeneratorSample
 }
 
-// Interval implements drive.Sink.
-func (r *recorder) Interval(op string, kind result.Kind, h *hdr.Histogram, from, to time.Time) {
+// WriteInterval implements drive.Sink.
+func (r *recorder) WriteInterval(op string, kind result.Kind, h *hdr.Histogram, from, to time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.writer.Interval(op, kind, h, from, to)
+	r.writer.WriteInterval(op, kind, h, from, to)
 	if r.metrics != nil {
 		r.metrics.AddLatencies(op, kind, h)
 	}
@@ -48,7 +48,7 @@ func (r *recorder) Interval(op string, kind result.Kind, h *hdr.Histogram, from,
 func (r *recorder) Generator(g result.GeneratorSample) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.writer.Generator(g)
+	r.writer.WriteGeneratorSample(g)
 	if len(r.generatorSamples) < maxSamples {
 		r.generatorSamples = append(r.generatorSamples, g)
 	}
@@ -58,11 +58,11 @@ func (r *recorder) Generator(g result.GeneratorSample) {
 func (r *recorder) recordAudit(s result.AuditSample) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.writer.Audit(s)
+	r.writer.WriteAuditSample(s)
 }
 
-// Sample implements testbed.Observer.
-func (r *recorder) Sample(s testbed.Sample) {
+// OnSample implements testbed.Observer.
+func (r *recorder) OnSample(s testbed.Sample) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.samples) < maxSamples {
@@ -70,8 +70,8 @@ func (r *recorder) Sample(s testbed.Sample) {
 	}
 }
 
-// Event implements testbed.Observer.
-func (r *recorder) Event(e testbed.Event) {
+// OnEvent implements testbed.Observer.
+func (r *recorder) OnEvent(e testbed.Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.events) < maxEvents {
@@ -80,7 +80,7 @@ func (r *recorder) Event(e testbed.Event) {
 }
 
 func (r *recorder) recordEvent(at time.Time, kind result.EventKind, node, what string) {
-	r.Event(testbed.Event{At: at, Kind: kind, Node: node, What: what})
+	r.OnEvent(testbed.Event{At: at, Kind: kind, Node: node, Text: what})
 }
 
 // countEvictions returns the number of records that the servers evicted between their first and last samples. If
@@ -117,16 +117,16 @@ func (r *recorder) saveSecond(zero time.Time, rows []result.SeriesRow) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, row := range rows {
-		r.writer.Series(row)
+		r.writer.WriteSeriesRow(row)
 	}
-	dropForeignCPU(r.samples[r.savedSamples:], zero, math.MaxInt64)
+	dropOutOfPhaseCPU(r.samples[r.savedSamples:], zero, math.MaxInt64)
 	r.writeLocked(zero, r.events[r.savedEvents:], r.samples[r.savedSamples:])
 	r.savedEvents, r.savedSamples = len(r.events), len(r.samples)
 }
 
-// dropForeignCPU marks a sample's CPU usage as unknown if the server may have averaged it over time outside the
+// dropOutOfPhaseCPU marks a sample's CPU usage as unknown if the server may have averaged it over time outside the
 // measured phase. That phase starts at the time zero and lasts for d.
-func dropForeignCPU(samples []testbed.Sample, zero time.Time, d time.Duration) {
+func dropOutOfPhaseCPU(samples []testbed.Sample, zero time.Time, d time.Duration) {
 	for i := range samples {
 		if s := &samples[i]; !s.CPUSince.IsZero() && (s.CPUSince.Before(zero) || s.At.Sub(zero) > d) {
 			s.CPUPct, s.CPUBusyPct = -1, nil
@@ -146,14 +146,14 @@ func (r *recorder) flush(zero time.Time) {
 // writeLocked writes events and samples, with times relative to zero, the start of the measured phase.
 func (r *recorder) writeLocked(zero time.Time, events []testbed.Event, samples []testbed.Sample) {
 	for _, e := range events {
-		r.writer.Event(result.Event{TSec: e.At.Sub(zero).Seconds(), Kind: e.Kind, Node: e.Node, What: e.What})
+		r.writer.WriteEvent(result.Event{TSec: e.At.Sub(zero).Seconds(), Kind: e.Kind, Node: e.Node, What: e.Text})
 	}
 	for _, s := range samples {
 		s.TSec = s.At.Sub(zero).Seconds()
-		r.writer.Node(s.Node, s.NodeSample)
+		r.writer.WriteNodeSample(s.Node, s.NodeSample)
 		for _, d := range s.Devices {
 			d.TSec = s.TSec
-			r.writer.Device(s.Node, d)
+			r.writer.WriteDeviceSample(s.Node, d)
 		}
 	}
 	r.writer.Flush()
@@ -167,23 +167,23 @@ type observerTee struct {
 	recorder *recorder
 }
 
-// Sample implements testbed.Observer.
-func (t *observerTee) Sample(s testbed.Sample) {
-	t.observer.Sample(s)
+// OnSample implements testbed.Observer.
+func (t *observerTee) OnSample(s testbed.Sample) {
+	t.observer.OnSample(s)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.recorder != nil {
-		t.recorder.Sample(s)
+		t.recorder.OnSample(s)
 	}
 }
 
-// Event implements testbed.Observer.
-func (t *observerTee) Event(e testbed.Event) {
-	t.observer.Event(e)
+// OnEvent implements testbed.Observer.
+func (t *observerTee) OnEvent(e testbed.Event) {
+	t.observer.OnEvent(e)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.recorder != nil {
-		t.recorder.Event(e)
+		t.recorder.OnEvent(e)
 	}
 }
 

@@ -30,14 +30,14 @@ var wipingCommands = []string{"FLUSHALL", "FLUSHDB", "SWAPDB"}
 
 // preload prepares the target for a replay and returns the number of records written.
 func (l *localMachine) preload(ctx context.Context) (int64, error) {
-	records := l.Spec.Replay.Trace.Info.Preloaded + l.Spec.Workload.LoadStepsTotal()
+	records := l.Spec.Replay.Trace.Info.PreloadedKeys + l.Spec.Workload.LoadStepsTotal()
 	if l.dataSet != nil {
 		return records, l.dataSet.Preload(ctx, l.Driver)
 	}
-	if _, err := l.Driver.LoadCommands(ctx, l.observer.Bulk("preload")); err != nil {
+	if _, err := l.Driver.LoadCommands(ctx, l.observer.BulkProgressFunc("preload")); err != nil {
 		return 0, err
 	}
-	return records, l.Driver.Preload(ctx, l.observer.Bulk("preload"))
+	return records, l.Driver.Preload(ctx, l.observer.BulkProgressFunc("preload"))
 }
 
 // replayVerdicts collects the verdicts about a replay.
@@ -69,12 +69,12 @@ func (o *Spec) ReplayVerdicts() []result.Verdict {
 	list.checkChanged(t)
 	list.add(o.Replay.Loop, result.Info,
 		"the trace is repeated as needed; keys keep their values between repetitions, which can raise the hit ratio")
-	list.add(o.Replay.Loop && t.Expiring > 0, result.Info,
-		"%d preloaded keys had a TTL, but do not expire, because the trace is repeated", t.Expiring)
+	list.add(o.Replay.Loop && t.ExpiringKeys > 0, result.Info,
+		"%d preloaded keys had a TTL, but do not expire, because the trace is repeated", t.ExpiringKeys)
 	length := o.Replay.Scale(o.Replay.Trace.Length())
 	list.add(!o.Replay.Loop && o.Warmup+o.Duration < length, result.Info, "the run covers only the first %.3g %% of the trace",
 		100*float64(o.Warmup+o.Duration)/float64(length))
-	if n := o.Replay.Trace.RoundedTTLs(o.Replay.Speed); o.roundsTTLs() {
+	if n := o.Replay.Trace.NumRoundedTTLs(o.Replay.Speed); o.roundsTTLs() {
 		list.add(n > 0, levelForSkipped(n, t.Requests),
 			"the TTLs of %d requests become over 10 %% longer, because the target rounds them up to whole seconds", n)
 	}
@@ -83,7 +83,8 @@ func (o *Spec) ReplayVerdicts() []result.Verdict {
 
 // roundsTTLs reports whether the target expires records and takes their TTLs in whole seconds.
 func (o *Spec) roundsTTLs() bool {
-	return !o.store().Supports(testbed.MillisecondTTLs) && !o.hasNullTarget() && !redis.Handles(&o.Target) && o.Target.Scheme != "device"
+	return !o.store().Supports(testbed.FeatureMillisecondTTLs) && !o.hasNullTarget() &&
+		!redis.HandlesSpec(&o.Target) && o.Target.Scheme != "device"
 }
 
 // checkOmitted reports the traffic that is not replayed.
@@ -102,7 +103,7 @@ func (list *replayVerdicts) checkOmitted(t *result.Trace) {
 func (list *replayVerdicts) checkGuessed(t *result.Trace) {
 	d := &t.Deviations
 	level, basis := levelForSkipped(d.GuessedReads, t.Requests), "so the hit ratio is uncertain"
-	if t.ServerCounted && t.HitRatio != nil {
+	if t.HasServerHitCounts && t.HitRatio != nil {
 		level, basis = result.Info, "to match the misses that the server counted"
 	}
 	list.add(d.GuessedReads > 0, level,
@@ -112,7 +113,7 @@ func (list *replayVerdicts) checkGuessed(t *result.Trace) {
 		"the trace does not show whether the conditions of %d conditional writes held", d.GuessedConditions)
 	list.add(t.AssumedSizes > 0, result.Info,
 		"the trace does not state the value size of %d of the %d preloaded keys; each got the size of its first write, or else the mean size",
-		t.AssumedSizes, t.Preloaded)
+		t.AssumedSizes, t.PreloadedKeys)
 	list.add(d.UnknownTTLs > 0, levelForSkipped(d.UnknownTTLs, t.Keys),
 		"the trace does not show whether %d of its %d keys had a TTL when it began; in the replay, they never expire",
 		d.UnknownTTLs, t.Keys)
@@ -129,10 +130,10 @@ func (list *replayVerdicts) checkGuessed(t *result.Trace) {
 // checkChanged reports the requests that are replayed at another time or in another form.
 func (list *replayVerdicts) checkChanged(t *result.Trace) {
 	d := &t.Deviations
-	list.add(t.Truncated > 0, result.Warn,
-		"%d requests have values above the generator's limit of 1023 KiB per record and are replayed with that size", t.Truncated)
-	list.add(d.Moved > 0, levelForSkipped(d.Moved, t.Requests),
-		"%d requests have an earlier timestamp than a request before them, and are moved to that request's time", d.Moved)
+	list.add(t.TruncatedValues > 0, result.Warn,
+		"%d requests have values above the generator's limit of 1023 KiB per record and are replayed with that size", t.TruncatedValues)
+	list.add(d.DelayedRequests > 0, levelForSkipped(d.DelayedRequests, t.Requests),
+		"%d requests have an earlier timestamp than a request before them, and are moved to that request's time", d.DelayedRequests)
 	list.add(d.MergedFields > 0, levelForSkipped(d.MergedFields, t.Requests),
 		"%d requests name fields beyond the %d of a hash, and use other fields instead", d.MergedFields, workloads.MaxFields)
 	list.add(d.RetypedKeys > 0, levelForSkipped(d.RetypedKeys, t.Keys),
@@ -143,9 +144,9 @@ func (list *replayVerdicts) checkChanged(t *result.Trace) {
 		n    int64
 		text string
 	}{
-		{d.Spread, "are spread over the second of their timestamp"},
-		{d.Split, "are split off commands with several keys or steps"},
-		{d.Similar, "are sent as a similar operation"},
+		{d.SpreadRequests, "are spread over the second of their timestamp"},
+		{d.SplitRequests, "are split off commands with several keys or steps"},
+		{d.ApproximatedRequests, "are sent as a similar operation"},
 		{d.FailedConditions, "are conditional writes without effect and are sent as touches"},
 		{d.EmptyValues, "write one byte instead of an empty value"},
 	} {
@@ -162,7 +163,7 @@ func (list *replayVerdicts) checkChanged(t *result.Trace) {
 func (o *Spec) DescribeLoad() string {
 	w := o.Workload
 	if o.Replay != nil {
-		return fmt.Sprintf("replay %s, %d keys, %d of them preloaded", w.Name, w.Records, o.Replay.Trace.Info.Preloaded)
+		return fmt.Sprintf("replay %s, %d keys, %d of them preloaded", w.Name, w.Records, o.Replay.Trace.Info.PreloadedKeys)
 	}
 	if !w.UsesRecords() {
 		return fmt.Sprintf("workload %s, command templates", w.Name)

@@ -27,7 +27,7 @@ func (t *Trial) methodologyVerdicts() (list []result.Verdict) {
 			data.Human(), units.Bytes(env.MemBytes).Human(), word)
 	}
 	if o.Nodes > 0 {
-		add(result.RuleDurability, result.Info, "durability: %s", o.store().Durability(o.clusterConfig(), o.Storage.Spec))
+		add(result.RuleDurability, result.Info, "durability: %s", o.store().DescribeDurability(o.clusterConfig(), o.Storage.Spec))
 	} else if t.Summary.Device == nil {
 		add(result.RuleDurability, result.Info,
 			"durability depends on the target: run.json lists its replication settings under servers; compare only runs with the same settings")

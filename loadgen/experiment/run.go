@@ -53,10 +53,10 @@ type Result struct {
 
 // Run runs one load test and writes its run folder, even if the test fails or ctx ends. The
 // Result is nil if nothing was measured; it may come with an error. Verdicts of level fail are not
-// errors: see Failure.
+// errors: see FailedVerdictError.
 func Run(ctx context.Context, spec *Spec, obs Observer) (*Result, error) {
 	s := NewSession(spec, obs)
-	s.staysClosed = spec.Closed > 0
+	s.closedLoopOnly = spec.Closed > 0
 	defer s.Close()
 	t, err := s.NewTrial(spec.Dir)
 	if err != nil {
@@ -71,7 +71,7 @@ func Run(ctx context.Context, spec *Spec, obs Observer) (*Result, error) {
 	}
 	err = errors.Join(err, t.Finish(report))
 	if report == nil {
-		s.LogData()
+		s.LogRemainingData()
 		return nil, err
 	}
 	r := &Result{Dir: t.Dir, Summary: t.Summary, Interference: t.Interference(), Sites: t.sites}
@@ -113,9 +113,9 @@ func (t *Trial) chooseRate(ctx context.Context) error {
 	if err := t.Calibrate(ctx); err != nil {
 		return err
 	}
-	share := units.TwoDigits(autoRateShare * float64(t.ClosedLoopRate))
+	share := units.RoundDownRate(autoRateShare * float64(t.ClosedLoopRate))
 	t.Driver.SetProfile(drive.StagesProfile(t.Spec.Workload, share, t.Spec.Duration))
 	t.observer.Logf("calibration: %v with %d clients; the load is %v",
-		units.Rate(units.TwoDigits(float64(t.ClosedLoopRate))), CalibrationClients, share)
+		units.Rate(units.RoundDownRate(float64(t.ClosedLoopRate))), CalibrationClients, share)
 	return nil
 }

@@ -39,11 +39,11 @@ func (o *Spec) checkReadFrom(consistency string) error {
 // responds, or "" if none does.
 func (l *localMachine) remoteConsistency(ctx context.Context) string {
 	for _, addr := range l.Spec.Target.Addrs {
-		status, err := l.statusClient.Ask(ctx, addr)
+		status, err := l.statusClient.FetchStatus(ctx, addr)
 		if err != nil {
 			continue
 		}
-		if s, err := serverstats.Headroom(status, l.Spec.Namespace, l.Spec.machineLimits()); err == nil {
+		if s, err := serverstats.HeadroomServer(status, l.Spec.Namespace, l.Spec.machineLimits()); err == nil {
 			return s.Settings["consistency"]
 		}
 	}
@@ -58,8 +58,8 @@ func (l *localMachine) startPollingTarget(ctx context.Context, cfg headroom.Conf
 	}
 	if o.Target.Scheme != "quic" {
 		l.monitor = serverstats.Start(serverstats.Config{Target: l.Target, Spec: &o.Target, Limits: o.machineLimits(),
-			Sample: func(at, cpuSince time.Time, server string, s result.NodeSample) {
-				l.observers.Sample(testbed.Sample{At: at, CPUSince: cpuSince, Node: server, NodeSample: s})
+			OnSample: func(at, cpuSince time.Time, server string, s result.NodeSample) {
+				l.observers.OnSample(testbed.Sample{At: at, CPUSince: cpuSince, Node: server, NodeSample: s})
 			}})
 		return nil
 	}
@@ -86,16 +86,16 @@ func (l *localMachine) servers() []result.Server {
 		return list
 	}
 	seed := l.Spec.Target.Addrs[0]
-	return []result.Server{{Name: serverstats.Name(seed), Addr: seed, Product: result.ProductHeadroom,
-		NotMeasured: []string{result.NoStatistics + "no node responded to a status request"}}}
+	return []result.Server{{Name: serverstats.ServerName(seed), Addr: seed, Product: result.ProductHeadroom,
+		NotMeasured: []string{result.NoStatisticsPrefix + "no node responded to a status request"}}}
 }
 
 // serversFromStatus describes the Headroom nodes that have responded to the watcher.
 func (s *Session) serversFromStatus() (list []result.Server) {
-	status := s.Watcher.Raw()
+	status := s.Watcher.RawStatuses()
 	for _, name := range slices.Sorted(maps.Keys(status)) {
 		// An error is unlikely, because the watcher has already parsed the status.
-		if server, err := serverstats.Headroom(status[name], s.Spec.Namespace, s.Spec.machineLimits()); err == nil {
+		if server, err := serverstats.HeadroomServer(status[name], s.Spec.Namespace, s.Spec.machineLimits()); err == nil {
 			list = append(list, server)
 		}
 	}
@@ -109,18 +109,18 @@ func (s *Session) SetupVerdicts() (list []result.Verdict) {
 		list = append(list, result.Verdict{Rule: result.RuleFault, Level: result.Warn, Text: text})
 	}
 	list = append(list, s.machines.warnings()...)
-	if missing := NotMeasured(s.Servers()); missing != "" {
+	if missing := DescribeMissingStats(s.Servers()); missing != "" {
 		list = append(list, result.Verdict{Rule: result.RuleServer, Level: result.Info, Text: "not measured: " + missing})
 	}
 	return list
 }
 
-// NotMeasured lists the statistics that any of the servers lacks; it is empty if none does.
-func NotMeasured(servers []result.Server) string {
+// DescribeMissingStats lists the statistics that any of the servers lacks; it is empty if none does.
+func DescribeMissingStats(servers []result.Server) string {
 	var texts []string
 	for _, s := range servers {
 		for _, text := range s.NotMeasured {
-			if s.Silent() {
+			if s.HasNoStatistics() {
 				text = s.Name + ", " + text
 			}
 			if !slices.Contains(texts, text) {

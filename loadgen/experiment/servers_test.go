@@ -15,7 +15,7 @@ func TestTheCPUOfARemoteServerIsTheBottleneckOnlyIfItsCapacityIsKnown(t *testing
 		for name, busy := range map[string]*float64{"redis": new(96.0), "aerospike": nil} {
 			s := testbed.Sample{At: zero.Add(time.Duration(second) * time.Second), Node: name, NodeSample: result.UnknownSample()}
 			s.CPUPct, s.CPUBusyPct = 3200, busy
-			r.Sample(s)
+			r.OnSample(s)
 		}
 	}
 	servers := []result.Server{{Name: "redis", Cores: 1}, {Name: "aerospike"}}
@@ -23,7 +23,7 @@ func TestTheCPUOfARemoteServerIsTheBottleneckOnlyIfItsCapacityIsKnown(t *testing
 	if got := Bottleneck(use); got.Resource != "node-cpu" || got.Node != "redis" {
 		t.Errorf("bottleneck %+v, want the CPU of redis", got)
 	}
-	if slices.ContainsFunc(use, func(u result.Use) bool { return u.Node == "aerospike" }) {
+	if slices.ContainsFunc(use, func(u result.ResourceUse) bool { return u.Node == "aerospike" }) {
 		t.Errorf("a utilization of a server whose cores are unknown: %+v", use)
 	}
 }

@@ -31,12 +31,12 @@ type Session struct {
 	// generators' own limit, measured against a null target. Both are zero until measured.
 	ClosedLoopRate, MaxSendRate units.Rate
 
-	observer    Observer
-	machines    machines
-	clusterPair *testbed.Pair // nil with one cluster; Cluster is the first of the pair
-	observers   observerTee
-	owner       *Session // the session that started Cluster, if that is another one
-	staysClosed bool     // the session runs only a closed loop
+	observer       Observer
+	machines       machines
+	clusterPair    *testbed.ClusterPair // nil with one cluster; Cluster is the first of the pair
+	observers      observerTee
+	clusterOwner   *Session // the session that started Cluster, if that is another one
+	closedLoopOnly bool     // the session runs only a closed loop
 }
 
 // machines run the generators and the nodes of a session. They are either this machine, with the
@@ -82,10 +82,10 @@ func NewSession(spec *Spec, obs Observer) *Session {
 	return s
 }
 
-// Share makes the session use the running local nodes of owner, with its records in a key space of their own. It must
+// ShareNodesOf makes the session use the running local nodes of owner, with its records in a key space of their own. It must
 // precede Open, and the session must be closed before its owner.
-func (s *Session) Share(owner *Session, keys target.KeySpace) {
-	s.owner, s.Spec.Target.KeySpace = owner, keys
+func (s *Session) ShareNodesOf(owner *Session, keys target.KeySpace) {
+	s.clusterOwner, s.Spec.Target.KeySpace = owner, keys
 }
 
 // Open connects, checks that the generators can send the rate, and loads the records.
@@ -124,15 +124,15 @@ func (s *Session) StartNodes(ctx context.Context) (err error) {
 	if err := s.machines.reserve(ctx, cfg); err != nil || o.Nodes == 0 {
 		return err
 	}
-	if s.owner != nil {
-		s.Cluster = s.owner.Cluster
+	if s.clusterOwner != nil {
+		s.Cluster = s.clusterOwner.Cluster
 		return nil
 	}
 	ctx, stop := s.machines.watch(ctx)
 	defer stop()
 	began := time.Now()
-	s.recordPhase("starting %s", drive.Nodes(o.Nodes))
-	s.observer.Statusf("starting %s", drive.Nodes(o.Nodes))
+	s.recordPhase("starting %s", drive.FormatNodeCount(o.Nodes))
+	s.observer.Statusf("starting %s", drive.FormatNodeCount(o.Nodes))
 	if o.Configure != nil {
 		o.Configure(cfg)
 	}
@@ -144,7 +144,7 @@ func (s *Session) StartNodes(ctx context.Context) (err error) {
 	if err != nil {
 		return fmt.Errorf("start the nodes: %w", err)
 	}
-	s.observer.Logf("%s after %v", o.store().Ready(cfg), time.Since(began).Round(10*time.Millisecond))
+	s.observer.Logf("%s after %v", o.store().DescribeReady(cfg), time.Since(began).Round(10*time.Millisecond))
 	return nil
 }
 
@@ -153,13 +153,13 @@ func (s *Session) Close() { s.machines.close() }
 
 // recordPhase records the start or end of a phase as an event of the current trial.
 func (s *Session) recordPhase(format string, args ...any) {
-	s.observers.Event(testbed.Event{At: time.Now(), Kind: result.EventPhase, What: fmt.Sprintf(format, args...)})
+	s.observers.OnEvent(testbed.Event{At: time.Now(), Kind: result.EventPhase, Text: fmt.Sprintf(format, args...)})
 }
 
 // recordFindings records the audit's findings as events of the current trial.
 func (s *Session) recordFindings(list []drive.Finding) {
 	for _, f := range list {
-		s.observers.Event(testbed.Event{At: s.Driver.Clock().Wall(f.At), Kind: result.EventAudit, What: f.Text})
+		s.observers.OnEvent(testbed.Event{At: s.Driver.Clock().ToWall(f.At), Kind: result.EventAudit, Text: f.Text})
 	}
 }
 
@@ -169,7 +169,7 @@ func (s *Session) CheckRate(rate units.Rate) error {
 		return nil
 	}
 	return exit.Usagef("a rate of %v exceeds this generator's maximum of %v against a null target: lower it, or shard the load (--shard)",
-		rate, units.TwoDigits(float64(s.MaxSendRate)))
+		rate, units.RoundDownRate(float64(s.MaxSendRate)))
 }
 
 // Calibrate sets ClosedLoopRate to the throughput of a short closed loop.
@@ -192,7 +192,7 @@ func (s *Session) AwaitRedundancy(ctx context.Context, limit time.Duration) bool
 		return true
 	}
 	var shown time.Time
-	for began := time.Now(); s.Watcher.Open() > 0 && time.Since(began) < limit && s.machines.failure() == nil; {
+	for began := time.Now(); s.Watcher.NumRecovering() > 0 && time.Since(began) < limit && s.machines.failure() == nil; {
 		if time.Since(shown) >= time.Second {
 			shown = time.Now()
 			s.observer.Statusf("waiting for full redundancy, %v", time.Since(began).Round(time.Second))
@@ -201,7 +201,7 @@ func (s *Session) AwaitRedundancy(ctx context.Context, limit time.Duration) bool
 			return false
 		}
 	}
-	return s.Watcher.Open() == 0
+	return s.Watcher.NumRecovering() == 0
 }
 
 // Audit returns the audit of the whole session so far.

@@ -40,8 +40,8 @@ func (o *Spec) AddLimits(texts []string) error {
 
 // issuedOp returns the workload's name for an operation that it issues, ignoring case, or "".
 func (o *Spec) issuedOp(op string) (found string) {
-	for i := range workloads.Ops {
-		if name := o.Workload.OpName(i); o.Workload.Issues(i) && strings.EqualFold(name, op) && found != op {
+	for i := range workloads.NumOps {
+		if name := o.Workload.OpName(i); o.Workload.IssuesOp(i) && strings.EqualFold(name, op) && found != op {
 			found = name
 		}
 	}
@@ -73,9 +73,9 @@ func ParseLimit(t string) (result.Limit, error) {
 	return limit, nil
 }
 
-// Set applies --set to the workload or collects it for the nodes. A key that exists for both needs the
+// ApplySettings applies --set to the workload or collects it for the nodes. A key that exists for both needs the
 // prefix "workload." or "node.".
-func (o *Spec) Set(sets []string) (err error) {
+func (o *Spec) ApplySettings(sets []string) (err error) {
 	var nodeKeys []string
 	if o.Nodes > 0 && len(sets) > 0 {
 		if nodeKeys, err = o.store().SettingKeys(o.Binary); err != nil {
@@ -106,20 +106,20 @@ func (o *Spec) applySetting(key, value string, nodeKeys []string) error {
 		return o.Workload.Set(name, value)
 	}
 	name, prefixed := strings.CutPrefix(key, "node.")
-	forWorkload, forNode := !prefixed && o.Workload.Has(name), slices.Contains(nodeKeys, name)
+	forWorkload, forNode := !prefixed && o.Workload.HasSetting(name), slices.Contains(nodeKeys, name)
 	known := nodeKeys
 	if !prefixed {
-		known = append(workloads.Keys(), nodeKeys...)
+		known = append(workloads.SettingKeys(), nodeKeys...)
 	}
 	switch {
 	case forWorkload && forNode:
 		return fmt.Errorf("both the workload and the nodes have this key: write workload.%s or node.%[1]s", name)
 	case forWorkload:
 		return o.Workload.Set(name, value)
-	case o.store().Supports(testbed.AnySetting): // only the server can tell whether the key exists
+	case o.store().Supports(testbed.FeatureAnySetting): // only the server can tell whether the key exists
 		o.NodeFlags[name] = value
 		err := o.store().CheckSettings(o.Binary, map[string]string{name: value})
-		if near := strict.Nearest(name, known); err != nil && near != "" {
+		if near := strict.NearestName(name, known); err != nil && near != "" {
 			return fmt.Errorf("%w; did you mean %q?", err, near)
 		}
 		return err
@@ -136,7 +136,7 @@ func (o *Spec) applySetting(key, value string, nodeKeys []string) error {
 }
 
 func unknownKeyError(key string, known []string) error {
-	if near := strict.Nearest(key, known); near != "" {
+	if near := strict.NearestName(key, known); near != "" {
 		return fmt.Errorf("unknown key %q: did you mean %q?", key, near)
 	}
 	return fmt.Errorf("unknown key %q: want one of %s", key, strings.Join(known, ", "))

@@ -32,7 +32,7 @@ func (o *Spec) UseShard(i, n int, at time.Time) error {
 	case o.Pool.Connections > 0 && o.Pool.Connections < n:
 		return fmt.Errorf("--shard: %d connections are fewer than %d shards", o.Pool.Connections, n)
 	}
-	o.Shard = &result.Shard{Index: i, Of: n, StartAt: at, ClockSource: "unknown"}
+	o.Shard = &result.Shard{Index: i, NumShards: n, StartAt: at, ClockSource: "unknown"}
 	if ahead, bound, ok := linux.ClockOffset(); ok {
 		offset, within := ahead.Seconds()*1e3, bound.Seconds()*1e3
 		o.Shard.ClockOffsetMS, o.Shard.ClockErrorMS, o.Shard.ClockSource = &offset, &within, "kernel"
@@ -46,7 +46,7 @@ func (o *Spec) reduceToShard(i, n int) {
 	// Round up: all shards need the same record count, because their workload hashes must match.
 	o.Workload.Records = (o.Workload.Records + int64(n) - 1) / int64(n)
 	if o.Profile != nil {
-		o.Profile = o.Profile.Part(n)
+		o.Profile = o.Profile.DividedBy(n)
 	}
 	o.reducePoolToShard(i, n)
 	if o.Trace != nil {
@@ -69,10 +69,10 @@ func (l *localMachine) awaitStart(ctx context.Context) error {
 	wait := time.Until(s.StartAt) - l.Spec.Warmup
 	if wait < 0 {
 		return fmt.Errorf("shard %d/%d: its warm-up should have begun %v ago: choose a later --start-at, all shards must have loaded their records by then",
-			s.Index, s.Of, -wait.Round(time.Millisecond))
+			s.Index, s.NumShards, -wait.Round(time.Millisecond))
 	}
 	l.compareClock(ctx)
-	l.observer.Logf("shard %d of %d, warm-up starts in %v%s", s.Index, s.Of, wait.Round(time.Millisecond), describeClockOffset(s))
+	l.observer.Logf("shard %d of %d, warm-up starts in %v%s", s.Index, s.NumShards, wait.Round(time.Millisecond), describeClockOffset(s))
 	l.recordPhase("waiting for the common start")
 	if !timer.Sleep(ctx, time.Until(s.StartAt)-l.Spec.Warmup) {
 		return ctx.Err()
@@ -99,7 +99,7 @@ func (l *localMachine) compareClock(ctx context.Context) {
 }
 
 func (l *localMachine) queryClock(ctx context.Context) (c headroom.ClockOffset, err error) {
-	text, err := l.statusClient.Ask(ctx, l.Spec.Target.Addrs[0])
+	text, err := l.statusClient.FetchStatus(ctx, l.Spec.Target.Addrs[0])
 	if err != nil {
 		return c, err
 	}
@@ -121,7 +121,7 @@ func (l *localMachine) queryClock(ctx context.Context) (c headroom.ClockOffset, 
 	if addr == "" {
 		return c, errors.New("the cluster has no members yet")
 	}
-	return l.statusClient.Clock(ctx, addr)
+	return l.statusClient.MeasureClockOffset(ctx, addr)
 }
 
 func toMillis(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
@@ -145,12 +145,12 @@ func (t *Trial) addShardToSummary() (list []result.Verdict) {
 	s := *t.Spec.Shard
 	s.ID = t.Summary.ID
 	t.Summary.Shard = &s
-	if w := t.Spec.Workload; s.Of > 1 && w.HasHottestKey() {
+	if w := t.Spec.Workload; s.NumShards > 1 && w.HasHottestKey() {
 		list = append(list, result.RuleDelivered.Verdictf(result.Warn,
 			"skew differs from the workload: each of the %d shards has its own hottest key, which gets about 1/%[1]d of the stated share",
-			s.Of))
+			s.NumShards))
 	}
-	if late := shardStartDelay(&s, t.Summary.MeasuredFrom); late.Abs() > merge.Tolerance {
+	if late := shardStartDelay(&s, t.Summary.MeasuredFrom); late.Abs() > merge.StartTimeTolerance {
 		list = append(list, result.RuleShard.Verdictf(result.Warn,
 			"the measured phase began %v after the common start", late.Round(time.Millisecond)))
 	}

@@ -25,9 +25,9 @@ func (o *Spec) clientSites() *headroom.ClientSites {
 	}
 	var from []netip.Addr
 	for site := 1; site <= o.Sites.N; site++ {
-		from = append(from, o.Sites.Client(site))
+		from = append(from, o.Sites.ClientAddr(site))
 	}
-	return &headroom.ClientSites{From: from, Of: func(node uint64) int { return o.Sites.Of(int(node)) }}
+	return &headroom.ClientSites{SourceAddrs: from, SiteOfNode: func(node uint64) int { return o.Sites.SiteOfNode(int(node)) }}
 }
 
 // writeSites writes the placement of the nodes, the latency between sites and the cost of each
@@ -40,16 +40,16 @@ func (t *Trial) writeSites(report *drive.Report) []result.Verdict {
 	latency, logs, seconds := report.Sites()
 	out := &result.Sites{Format: result.SitesFormat, Latency: latency, UntilSec: report.Duration.Seconds(), Cuts: []result.SiteCut{}}
 	for site := 1; site <= s.N; site++ {
-		out.Sites = append(out.Sites, result.SiteList{Site: site, Nodes: s.Nodes(site, t.Spec.Nodes)})
+		out.Sites = append(out.Sites, result.SiteNodes{Site: site, Nodes: s.Nodes(site, t.Spec.Nodes)})
 	}
 	for _, b := range t.relayStats {
-		added := result.Summarize(b.Added, 0)
+		added := result.Summarize(b.AddedDelay, 0)
 		out.Pairs = append(out.Pairs, result.SitePair{A: b.A, B: b.B, LatencyMS: toMillis(b.Latency),
 			Datagrams: b.Datagrams, Bytes: b.Bytes,
-			Dropped: b.Dropped, AddedP50US: added.P50, AddedP99US: added.P99})
+			Dropped: b.Dropped, AddedDelayP50US: added.P50, AddedDelayP99US: added.P99})
 	}
 	if len(t.Spec.Faults) > 0 {
-		out.UntilSec = max(0, (t.Spec.Faults[0].At - drive.SiteLead).Seconds())
+		out.UntilSec = max(0, (t.Spec.Faults[0].At - drive.SiteLatencyFaultMargin).Seconds())
 	}
 	for _, f := range t.faults {
 		site, ok := f.fault.Site()
@@ -67,10 +67,10 @@ func (t *Trial) writeSites(report *drive.Report) []result.Verdict {
 	}
 	for i := range out.Cuts {
 		c := &out.Cuts[i]
-		c.Cost = result.CostOf(seconds, c.AtSec, c.HealedSec)
+		c.Cost = result.CutImpactOf(seconds, c.AtSec, c.HealedSec)
 	}
 	t.sites = out
-	t.recorder.writer.Sites(out, seconds, logs, report.Wall, report.Wall.Add(report.Duration))
+	t.recorder.writer.WriteSites(out, seconds, logs, report.MeasuredFromWall, report.MeasuredFromWall.Add(report.Duration))
 	return relayVerdicts(out.Pairs)
 }
 
@@ -97,7 +97,7 @@ func (t *Trial) isPartitioned() bool {
 	if t.Cluster == nil || t.Spec.Sites == nil {
 		return false
 	}
-	return len(t.Cluster.CutOff()) > 0 || t.Watcher.Merging()
+	return len(t.Cluster.IsolatedNames()) > 0 || t.Watcher.IsMerging()
 }
 
 // relayVerdicts warns if the relay distorted the results, by dropping datagrams or by the delay that
@@ -110,8 +110,8 @@ func relayVerdicts(pairs []result.SitePair) []result.Verdict {
 		p := &pairs[i]
 		dropped += p.Dropped
 		all += p.Dropped + p.Datagrams
-		if p.AddedP99US != nil {
-			if x := *p.AddedP99US / max(maxAddedDelayShare*1e3*p.LatencyMS, addedDelayFloorUS); x > beyond {
+		if p.AddedDelayP99US != nil {
+			if x := *p.AddedDelayP99US / max(maxAddedDelayShare*1e3*p.LatencyMS, addedDelayFloorUS); x > beyond {
 				worst, beyond = p, x
 			}
 		}
@@ -122,10 +122,10 @@ func relayVerdicts(pairs []result.SitePair) []result.Verdict {
 		v.Text = fmt.Sprintf("the relay between the sites dropped %d of %d datagrams: lower the rate", dropped, all)
 	case worst != nil && worst.A == worst.B:
 		v.Text = fmt.Sprintf("within site %d the relay delayed 1 %% of the datagrams by %s or more: high percentiles include this delay",
-			worst.A, units.Micros(*worst.AddedP99US))
+			worst.A, units.FormatMicros(*worst.AddedDelayP99US))
 	case worst != nil:
 		v.Text = fmt.Sprintf("between sites %d and %d the relay delayed 1 %% of the datagrams by %s or more beyond the latency of %s: high percentiles include this delay",
-			worst.A, worst.B, units.Micros(*worst.AddedP99US), units.Micros(1e3*worst.LatencyMS))
+			worst.A, worst.B, units.FormatMicros(*worst.AddedDelayP99US), units.FormatMicros(1e3*worst.LatencyMS))
 	default:
 		return nil
 	}

@@ -18,7 +18,7 @@ func TestTheRelayIsJudgedByItsWorstWay(t *testing.T) {
 		}
 	}
 	pair := func(a, b int, latencyMS, addedUS float64) result.SitePair {
-		return result.SitePair{A: a, B: b, LatencyMS: latencyMS, Datagrams: 1000, AddedP99US: &addedUS}
+		return result.SitePair{A: a, B: b, LatencyMS: latencyMS, Datagrams: 1000, AddedDelayP99US: &addedUS}
 	}
 	f("")
 	f("", pair(1, 1, 0, 900), pair(1, 2, 20, 1900))

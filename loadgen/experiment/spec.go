@@ -176,35 +176,35 @@ func (o *Spec) driverConfig(t target.Target) drive.Config {
 		faults = append(faults, f.At)
 	}
 	cfg := drive.Config{
-		Workload:  o.Workload,
-		Target:    t,
-		Profile:   o.Profile,
-		Trace:     o.Trace,
-		Replay:    o.Replay,
-		Closed:    o.Closed,
-		Think:     o.Think,
-		Pool:      o.Pool,
-		Arrivals:  o.Arrivals,
-		Burst:     o.Burst,
-		Lanes:     cmp.Or(o.Lanes, o.Clients),
-		InFlight:  o.InFlight,
-		Deadline:  o.Deadline,
-		Warmup:    o.Warmup,
-		Duration:  o.Duration,
-		Requests:  o.Requests,
-		Seed:      o.Seed,
-		NoAudit:   !o.Audit || o.hasNullTarget(),
-		Faults:    faults,
-		SLO:       o.SLO,
-		Precise:   o.Precise,
-		Waterfall: o.Waterfall,
-		Awake:     !o.SharesHost() && o.Target.Scheme != "device",
+		Workload:          o.Workload,
+		Target:            t,
+		Profile:           o.Profile,
+		Trace:             o.Trace,
+		Replay:            o.Replay,
+		ClosedLoopClients: o.Closed,
+		ThinkTime:         o.Think,
+		Pool:              o.Pool,
+		Arrivals:          o.Arrivals,
+		BurstSize:         o.Burst,
+		Lanes:             cmp.Or(o.Lanes, o.Clients),
+		MaxInFlight:       o.InFlight,
+		Deadline:          o.Deadline,
+		Warmup:            o.Warmup,
+		Duration:          o.Duration,
+		MaxRequests:       o.Requests,
+		Seed:              o.Seed,
+		NoAudit:           !o.Audit || o.hasNullTarget(),
+		FaultTimes:        faults,
+		SLO:               o.SLO,
+		BusyWait:          o.Precise,
+		WaterfallInterval: o.Waterfall,
+		KeepCoresAwake:    !o.SharesHost() && o.Target.Scheme != "device",
 	}
 	if n := o.Target.Connections; !o.Target.ThirdParty && o.Lanes == 0 && n > runtime.GOMAXPROCS(0) {
 		cfg.Lanes = min(n, drive.MaxLanes) // a lane uses one connection to each Headroom node
 	}
 	if o.isAutoRate() {
-		cfg.Closed = CalibrationClients
+		cfg.ClosedLoopClients = CalibrationClients
 	}
 	return cfg
 }

@@ -30,7 +30,7 @@ type Storage struct {
 // class of a real device. For an emulated device, it calibrates this host's timers once, so that
 // all nodes use the same dilation. It may block for two seconds.
 func ParseStorage(text, binary string) (Storage, error) {
-	s := Storage{Device: result.Device{Spec: text, Class: string(class.DRAM), Why: "memory of the nodes", Dilation: 1}}
+	s := Storage{Device: result.Device{Spec: text, Class: string(class.DRAM), ClassEvidence: "memory of the nodes", Dilation: 1}}
 	if text == "dram" {
 		return s, nil
 	}
@@ -42,13 +42,13 @@ func ParseStorage(text, binary string) (Storage, error) {
 	if !slices.Contains(keys, "device") {
 		return s, fmt.Errorf("--device %s: %s keeps records in memory only (it has no --device)", text, binary)
 	}
-	if rest, ok := strings.CutPrefix(text, emulate.Prefix); ok {
+	if rest, ok := strings.CutPrefix(text, emulate.PathPrefix); ok {
 		return s, s.setEmulated(rest)
 	}
 	kind, dir, _ := strings.Cut(text, ":")
 	if kind != "file" {
 		return s, fmt.Errorf("--device %q: want dram, file, file:DIR or emulated:PROFILE with one of %s or a .yaml file", text,
-			strings.Join(profile.Names(), ", "))
+			strings.Join(profile.ShippedNames(), ", "))
 	}
 	s.Prefix, s.Dir = new(string), dir
 	at := dir
@@ -59,7 +59,7 @@ func ParseStorage(text, binary string) (Storage, error) {
 		return s, fmt.Errorf("--device %s: %s is not a directory: make it, or give another", text, at)
 	}
 	_, c, why, err := class.Detect(context.Background(), at)
-	s.Class, s.Why = string(c), why
+	s.Class, s.ClassEvidence = string(c), why
 	return s, err
 }
 
@@ -71,7 +71,7 @@ func (o *Spec) setDevice(path string) error {
 	spec, err := emulate.ParseSpec(path)
 	emulated := err == nil
 	// Several nodes may share a path only if the device is emulated in memory, which is private to each process.
-	if o.Nodes*max(o.Clusters, 1) > 1 && !(emulated && strings.HasPrefix(spec.Backing, emulate.Memory)) {
+	if o.Nodes*max(o.Clusters, 1) > 1 && !(emulated && strings.HasPrefix(spec.Backing, emulate.MemoryPrefix)) {
 		return fmt.Errorf("each node needs a device of its own: give --device file:DIR or emulated:PROFILE")
 	}
 	if emulated {
@@ -86,13 +86,13 @@ func (o *Spec) setDevice(path string) error {
 		at = filepath.Dir(at)
 	}
 	_, c, why, err := class.Detect(context.Background(), at)
-	o.Storage.Device = result.Device{Spec: "file:" + at, Class: string(c), Why: why, Dilation: 1}
+	o.Storage.Device = result.Device{Spec: "file:" + at, Class: string(c), ClassEvidence: why, Dilation: 1}
 	return err
 }
 
 // setEmulated sets s to the emulated device that text names as PROFILE[@DILATION].
 func (s *Storage) setEmulated(text string) error {
-	spec, err := emulate.ParseSpec(emulate.Prefix + text + ":file")
+	spec, err := emulate.ParseSpec(emulate.PathPrefix + text + ":file")
 	if err != nil {
 		return err
 	}
@@ -107,17 +107,17 @@ func (s *Storage) setEmulated(text string) error {
 		spec.Dilation = p.Dilation
 	}
 	if spec.Dilation == 0 {
-		late, err := emulate.Calibrate()
+		late, err := emulate.MeasureTimerLag()
 		if err != nil {
 			return err
 		}
-		spec.Dilation = emulate.Choose(p, late)
+		spec.Dilation = emulate.ChooseDilation(p, late)
 	}
 	spec.Backing = ""
 	prefix := spec.String()
 	s.Prefix = &prefix
 	s.Profile, s.Class, s.Dilation = p.Name, p.Class, spec.Dilation
-	s.Why = "as the profile says; emulated"
+	s.ClassEvidence = "as the profile says; emulated"
 	s.Spec = strings.TrimSuffix(prefix, ":")
 	return nil
 }
@@ -163,8 +163,8 @@ func (s *Storage) verdict() []result.Verdict {
 // StorageNames lists the values of ParseStorage that need no path, for shell completion.
 func StorageNames() []string {
 	names := []string{"dram", "file"}
-	for _, p := range profile.Names() {
-		names = append(names, emulate.Prefix+p)
+	for _, p := range profile.ShippedNames() {
+		names = append(names, emulate.PathPrefix+p)
 	}
 	return names
 }

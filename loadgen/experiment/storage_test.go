@@ -62,7 +62,7 @@ func TestADeviceThatIsSetIsTheStorageOfTheReport(t *testing.T) {
 	f := func(nodes int, path, spec, class, flag string) {
 		t.Helper()
 		o := &Spec{Nodes: nodes, Binary: nodeWith(t, "  --device PATH,…  where records live"), NodeFlags: map[string]string{}}
-		err := o.Set([]string{"device=" + path})
+		err := o.ApplySettings([]string{"device=" + path})
 		if got := o.NodeFlags["device"]; got != flag || o.Storage.Spec != spec || o.Storage.Class != class || (err != nil) != (spec == "") {
 			t.Errorf("%d nodes, %s: %s, %+v, %v", nodes, path, got, o.Storage, err)
 		}
@@ -100,7 +100,7 @@ func TestEvictedRecordsAreNamed(t *testing.T) {
 	}{{"node1", 5}, {"node2", 7}, {"node1", 9}, {"node2", 0}} {
 		s := testbed.Sample{Node: x.node}
 		s.Up, s.Evicted = true, x.n
-		r.Sample(s)
+		r.OnSample(s)
 	}
 	if v := trial.evictionVerdicts(""); len(v) != 1 || v[0].Rule != "EVICTED" || !strings.Contains(v[0].Text, "evicted 16 records") {
 		t.Errorf("9 and 7 evicted: %+v", v)

@@ -16,7 +16,7 @@ func (o *Spec) store() *testbed.Store {
 // clusterConfig returns the configuration of the nodes that the experiment starts.
 func (o *Spec) clusterConfig() *testbed.Config {
 	return &testbed.Config{Store: o.Store, Nodes: o.Nodes, Binary: o.Binary, Namespace: o.Namespace, Flags: o.NodeFlags,
-		Device: o.Storage.Prefix, DeviceDir: o.Storage.Dir, Sites: o.Sites}
+		DevicePathPrefix: o.Storage.Prefix, DeviceDir: o.Storage.Dir, Sites: o.Sites}
 }
 
 // useStore finds the store's server unless Binary is set, and sets the storage of the nodes; see
@@ -26,19 +26,19 @@ func (o *Spec) useStore(device string) error {
 	switch {
 	case err != nil:
 		return err
-	case o.Hosts != nil && o.Hosts.Inventory.Kubernetes != nil && !s.Supports(testbed.Kubernetes):
+	case o.Hosts != nil && o.Hosts.Inventory.Kubernetes != nil && !s.Supports(testbed.FeatureKubernetes):
 		return fmt.Errorf("--kubernetes needs --store %s; deploy %s yourself and give --target",
-			testbed.StoresWith(testbed.Kubernetes), s.Name)
+			testbed.StoresWith(testbed.FeatureKubernetes), s.Name)
 	case o.Hosts != nil && s.HostNeeds(o.clusterConfig()) != nil:
 		o.Binary, _ = s.Find() // a missing local binary is no error, because only the hosts need it
 	case o.Hosts != nil:
-		o.Binary = o.Hosts.Programs.Paths[host.Node]
+		o.Binary = o.Hosts.Programs.Paths[host.NodeProgram]
 	case o.Binary == "":
 		if o.Binary, err = s.Find(); err != nil {
 			return err
 		}
 	}
-	if device != "dram" && !s.Supports(testbed.Devices) {
+	if device != "dram" && !s.Supports(testbed.FeatureDevices) {
 		return fmt.Errorf("--device %s: %s keeps its records in memory", device, s.Name)
 	}
 	o.Storage, err = o.Hosts.ParseStorage(device, o.Binary)
@@ -51,8 +51,8 @@ func (o *Spec) CheckStore() error {
 	switch {
 	case o.Nodes == 0 && s.Name != testbed.Stores[0]:
 		return fmt.Errorf("--store %s chooses the servers that the generator starts: give --local-nodes or --hosts instead of --target", s.Name)
-	case (o.Clusters > 1 || o.Sites != nil) && !s.Supports(testbed.MultiSite):
-		return fmt.Errorf("--clusters and --sites need --store %s", testbed.StoresWith(testbed.MultiSite))
+	case (o.Clusters > 1 || o.Sites != nil) && !s.Supports(testbed.FeatureMultiSite):
+		return fmt.Errorf("--clusters and --sites need --store %s", testbed.StoresWith(testbed.FeatureMultiSite))
 	}
 	return s.Check(o.clusterConfig())
 }

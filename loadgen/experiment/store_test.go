@@ -27,9 +27,9 @@ func TestOptionsFollowWhatAStoreDeclares(t *testing.T) {
 				t.Errorf("%s with %s: error %v, want it to be supported: %t", name, what, err, supported)
 			}
 		}
-		f("a device", store.Supports(testbed.Devices), func(o *Spec) error { return o.useStore("emulated:hdd@1") })
-		f("two clusters", store.Supports(testbed.MultiSite), func(o *Spec) error { o.Clusters = 2; return o.CheckStore() })
-		f("pods", store.Supports(testbed.Kubernetes), func(o *Spec) error {
+		f("a device", store.Supports(testbed.FeatureDevices), func(o *Spec) error { return o.useStore("emulated:hdd@1") })
+		f("two clusters", store.Supports(testbed.FeatureMultiSite), func(o *Spec) error { o.Clusters = 2; return o.CheckStore() })
+		f("pods", store.Supports(testbed.FeatureKubernetes), func(o *Spec) error {
 			return o.UseHosts(&Hosts{Inventory: &host.Inventory{Kubernetes: &host.Kubernetes{}, Nodes: make([]host.Entry, 3)},
 				Programs: &host.Programs{}}, 3, "dram")
 		})

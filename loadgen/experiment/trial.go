@@ -24,8 +24,8 @@ type Trial struct {
 	*Session
 	Dir     string
 	Summary result.Summary // complete after Finish
-	// EndedEarly, if set before Finish, is the reason why the run was stopped on purpose.
-	EndedEarly string
+	// EarlyEndReason, if set before Finish, is the reason why the run was stopped on purpose.
+	EarlyEndReason string
 	// CPUUse is set by Measure if the session is pinned.
 	CPUUse *result.CPUUse
 
@@ -43,9 +43,9 @@ type Trial struct {
 
 	xdr *xdrState // nil with one cluster
 
-	sites                  *result.Sites     // nil with one site
-	relayStats             []testbed.Between // the relay's statistics since the warm-up began
-	partitionReadAnomalies int64             // stale and missing reads while sites were cut off
+	sites                  *result.Sites         // nil with one site
+	relayStats             []testbed.SiteTraffic // the relay's statistics since the warm-up began
+	partitionReadAnomalies int64                 // stale and missing reads while sites were cut off
 }
 
 // A measurement is the generators' part of a trial. A trial calls the methods in the order below. A trial that
@@ -60,8 +60,8 @@ type measurement interface {
 	// collect writes the generators' results to the run folder and the summary, and completes
 	// the report, which is nil if nothing was measured.
 	collect(report *drive.Report) (measurementExtras, error)
-	// gapAround returns the longest stall around a fault at the given time of the measured phase.
-	gapAround(at time.Duration) drive.Gap
+	// faultImpactAt returns the longest stall around a fault at the given time of the measured phase.
+	faultImpactAt(at time.Duration) drive.FaultImpact
 	// verdicts returns the verdicts on the generators and their machines, except for those that
 	// repeat one of the run's verdicts.
 	verdicts(run []result.Verdict) []result.Verdict
@@ -69,8 +69,8 @@ type measurement interface {
 
 // measurementExtras holds the results of a measurement that the summary does not have.
 type measurementExtras struct {
-	errorCounts map[string]int64 // the number of operations that failed with each error
-	deviceUse   []result.Use     // the utilization of a device target
+	errorCounts map[string]int64     // the number of operations that failed with each error
+	deviceUse   []result.ResourceUse // the utilization of a device target
 }
 
 // NewTrial creates the run folder and writes the workload and the environment to it.
@@ -81,26 +81,26 @@ func (s *Session) NewTrial(dir string) (*Trial, error) {
 		return nil, err
 	}
 	o, now := s.Spec, time.Now()
-	t := &Trial{Session: s, Dir: dir, recorder: &recorder{writer: w, metrics: o.Metrics}, env: testbed.Machine()}
+	t := &Trial{Session: s, Dir: dir, recorder: &recorder{writer: w, metrics: o.Metrics}, env: testbed.DescribeMachine()}
 	t.Summary = result.Summary{
 		Format:     result.Format,
 		ID:         result.NewID(o.Workload.Name, now),
 		Command:    o.Command,
 		Started:    now,
-		Target:     address.Text(o.Address.String()),
+		Target:     address.MaskedAddress(o.Address.String()),
 		Workload:   result.Workload{Name: o.Workload.Name, SHA256: o.Workload.SHA256()},
 		Operations: map[string]result.Operation{},
 		Faults:     []result.Fault{},
 		Verdicts:   []result.Verdict{},
 	}
-	t.Summary.Generator.LocalNodes, t.Summary.Generator.SharedHost = o.LocalNodes(), o.SharesHost()
+	t.Summary.Generator.LocalNodes, t.Summary.Generator.SharedHost = o.NumLocalNodes(), o.SharesHost()
 	if o.Nodes > 0 {
 		t.Summary.Device = &o.Storage.Device
 	}
 	t.measurement = s.machines.newMeasurement(t)
 	t.env.Flags = o.NodeFlags
-	w.Workload(o.Workload.YAML())
-	w.Environment(&t.env)
+	w.WriteWorkload(o.Workload.YAML())
+	w.WriteEnvironment(&t.env)
 	w.Checkpoint(t.Summary)
 	s.observers.recordTo(t.recorder)
 	if s.Watcher != nil {
@@ -134,7 +134,7 @@ func (t *Trial) Measure(ctx context.Context, faults FaultFunc, watch func(*drive
 	}
 	report, err := t.measurement.run(ctx, func(p drive.Progress) {
 		t.saveSecond(&p, start)
-		t.observer.Second(p)
+		t.observer.OnSecond(p)
 		if p.Second >= 0 && watch != nil && !watch(&p) {
 			stop()
 		}
@@ -156,10 +156,10 @@ func (t *Trial) saveSecond(p *drive.Progress, start time.Duration) {
 	if p.Second < 0 || end > min(p.Elapsed, t.Driver.Config().Duration) { // a partial second would distort the rates
 		return
 	}
-	zero := t.Driver.Clock().Wall(start)
+	zero := t.Driver.Clock().ToWall(start)
 	if p.Second == 0 {
 		s := t.Summary
-		t.Driver.Describe(&s)
+		t.Driver.FillLoadSettings(&s)
 		s.MeasuredFrom = zero
 		t.recorder.checkpoint(s)
 	}
@@ -169,16 +169,16 @@ func (t *Trial) saveSecond(p *drive.Progress, start time.Duration) {
 // Finish completes the run folder, the summary and the report, which is nil if nothing was measured.
 func (t *Trial) Finish(report *drive.Report) error {
 	t.observers.recordTo(nil) // stop recording, so that the verdicts use the same samples as the run folder
-	t.recorder.writer.Rewind()
+	t.recorder.writer.DiscardProvisionalRows()
 	m, g := &t.Summary, &t.Summary.Generator
 	g.LoadSec = t.LoadSec
-	g.CalibratedOpsPerSec, g.CouldOpsPerSec = float64(t.ClosedLoopRate), float64(t.MaxSendRate)
+	g.CalibratedOpsPerSec, g.MaxSendOpsPerSec = float64(t.ClosedLoopRate), float64(t.MaxSendRate)
 	c, err := t.measurement.collect(report)
 	m.Servers = t.Servers()
 	zero := time.Now()
 	measured := report != nil && err == nil
 	if measured {
-		zero = report.Wall
+		zero = report.MeasuredFromWall
 		t.evaluate(report, c)
 	} else {
 		m.MeasuredFrom, m.Interrupted = zero, true
@@ -186,19 +186,20 @@ func (t *Trial) Finish(report *drive.Report) error {
 	}
 	m.Verdicts = append(m.Verdicts, t.DataVerdicts()...)
 	if lost := t.machines.failure(); lost != nil && !measured {
-		m.Verdicts = append(m.Verdicts, result.Verdict{Rule: result.RuleHost, Level: result.Fail, Text: result.Invalid + lost.Error()})
+		m.Verdicts = append(m.Verdicts, result.Verdict{Rule: result.RuleHost, Level: result.Fail,
+			Text: result.InvalidPrefix + lost.Error()})
 	}
 	return errors.Join(err, t.closeFolder(zero, !measured))
 }
 
 // evaluate derives the rest of the summary from the measurements, and adds the verdicts.
 func (t *Trial) evaluate(report *drive.Report, c measurementExtras) {
-	m, zero := &t.Summary, report.Wall
+	m, zero := &t.Summary, report.MeasuredFromWall
 	t.withholdSLOPass()
 	m.Faults = t.faultResults(report)
 	m.Outages = t.detectOutages(zero, report.Timeline, report.Series)
 	t.findSteadyState(report)
-	m.Use = t.recorder.utilization(zero, report.Duration, m, c.deviceUse)
+	m.ResourceUse = t.recorder.utilization(zero, report.Duration, m, c.deviceUse)
 	load := drive.Verdicts(m, c.errorCounts)
 	t.downgradePartitionReads(load)
 	var evictions []result.Verdict
@@ -220,8 +221,8 @@ func (t *Trial) evaluate(report *drive.Report, c measurementExtras) {
 		t.writeLinks(zero),
 		t.measurement.verdicts(load),
 	)
-	if t.EndedEarly != "" {
-		m.Verdicts = append(m.Verdicts, result.Verdict{Rule: result.RuleEarly, Level: result.Info, Text: t.EndedEarly})
+	if t.EarlyEndReason != "" {
+		m.Verdicts = append(m.Verdicts, result.Verdict{Rule: result.RuleEndedEarly, Level: result.Info, Text: t.EarlyEndReason})
 	}
 }
 
@@ -229,7 +230,7 @@ func (t *Trial) evaluate(report *drive.Report, c measurementExtras) {
 // whole duration. A run that was ended early on purpose keeps its results.
 func (t *Trial) withholdSLOPass() {
 	for i := range t.Summary.SLO {
-		if test := &t.Summary.SLO[i]; t.Summary.Interrupted && t.EndedEarly == "" && test.Outcome == result.Holds {
+		if test := &t.Summary.SLO[i]; t.Summary.Interrupted && t.EarlyEndReason == "" && test.Outcome == result.SLOMet {
 			test.Outcome = result.Undecided
 		}
 	}
@@ -246,11 +247,11 @@ func (t *Trial) findSteadyState(report *drive.Report) {
 		to = min(to, max(0, int(f.AtSec)))
 	}
 	cfg := t.Driver.Config()
-	if p := cfg.Profile; cfg.Trace != nil || cfg.Replay != nil || p != nil && !p.Flat() || p == nil && len(cfg.Workload.Stages) > 0 {
-		m.Steady = result.Steady{Rule: runstats.SteadyRule, ToSec: float64(to), Why: result.ScheduleChanges}
+	if p := cfg.Profile; cfg.Trace != nil || cfg.Replay != nil || p != nil && !p.IsConstant() || p == nil && len(cfg.Workload.Stages) > 0 {
+		m.Steady = result.SteadyState{Rule: runstats.SteadyRule, ToSec: float64(to), Reason: result.ReasonRateScheduled}
 		return
 	}
-	m.Steady = runstats.Steady(report.Seconds, to)
+	m.Steady = runstats.FindSteadyState(report.Seconds, to)
 	if !m.Steady.Reached {
 		return
 	}
@@ -265,17 +266,17 @@ func (t *Trial) findSteadyState(report *drive.Report) {
 // closeFolder writes the nodes' last status, the events, the samples and the summary.
 func (t *Trial) closeFolder(zero time.Time, failed bool) error {
 	m := &t.Summary
-	m.Slice = t.isSlice
+	m.IsSlice = t.isSlice
 	if t.Watcher != nil {
 		m.Conflicts = conflictsSince(t.Watcher.Conflicts(), t.conflictsBefore)
-		m.Verdicts = append(m.Verdicts, emulationWarnings(t.Watcher.Raw())...)
-		for name, text := range t.Watcher.Raw() {
-			t.recorder.writer.Status(name, text)
+		m.Verdicts = append(m.Verdicts, emulationWarnings(t.Watcher.RawStatuses())...)
+		for name, text := range t.Watcher.RawStatuses() {
+			t.recorder.writer.WriteNodeStatus(name, text)
 		}
 	}
 	t.saveLogs(failed)
 	t.recorder.flush(zero)
-	t.recorder.writer.Summary(m)
+	t.recorder.writer.WriteSummary(m)
 	return t.recorder.writer.Close()
 }
 
@@ -310,7 +311,7 @@ func (t *Trial) saveLogs(failed bool) {
 	}
 	for _, c := range clusters {
 		for node, text := range c.Logs(maxLogBytes) {
-			t.recorder.writer.Log(node, text)
+			t.recorder.writer.WriteNodeLog(node, text)
 		}
 	}
 	t.Summary.Verdicts = append(t.Summary.Verdicts, result.RuleLogs.Verdictf(result.Info,
@@ -318,10 +319,10 @@ func (t *Trial) saveLogs(failed bool) {
 }
 
 // ErrFailedVerdict marks a run that completed but has a verdict of level fail.
-var ErrFailedVerdict = exit.Missedf("the run has a verdict of level fail")
+var ErrFailedVerdict = exit.TargetMissedf("the run has a verdict of level fail")
 
-// Failure returns ErrFailedVerdict with the first verdict of level fail, or nil.
-func Failure(list []result.Verdict) error {
+// FailedVerdictError returns ErrFailedVerdict with the first verdict of level fail, or nil.
+func FailedVerdictError(list []result.Verdict) error {
 	for _, v := range list {
 		if v.Level == result.Fail {
 			return fmt.Errorf("%w: %s: %s", ErrFailedVerdict, result.RuleName(v.Rule), v.Text)

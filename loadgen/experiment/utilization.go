@@ -42,29 +42,31 @@ type nodeUtilization struct {
 // resource to the CPU of the host, which several processes share. It ignores the in-flight window,
 // because a full window is a symptom of overload and not its cause. The list must be sorted, the
 // busiest resource first.
-func Bottleneck(list []result.Use) result.Limiting {
-	list = slices.DeleteFunc(slices.Clone(list), func(u result.Use) bool { return u.Resource == "in-flight" })
+func Bottleneck(list []result.ResourceUse) result.Bottleneck {
+	list = slices.DeleteFunc(slices.Clone(list), func(u result.ResourceUse) bool { return u.Resource == "in-flight" })
 	if len(list) == 0 {
-		return result.Limiting{Resource: "unknown", Text: "no resource of the target was measured"}
+		return result.Bottleneck{Resource: "unknown", Text: "no resource of the target was measured"}
 	}
-	i := slices.IndexFunc(list, func(u result.Use) bool { return u.Utilisation >= bottleneckUtilization && u.Resource != "host-cpu" })
+	i := slices.IndexFunc(list, func(u result.ResourceUse) bool {
+		return u.Utilisation >= bottleneckUtilization && u.Resource != "host-cpu"
+	})
 	if i < 0 {
 		i = 0
 	}
 	u := mergeLinkEnds(list, list[i])
 	if u.Utilisation < bottleneckUtilization {
-		return result.Limiting{Resource: "unknown",
+		return result.Bottleneck{Resource: "unknown",
 			Text: fmt.Sprintf("no measured resource was %.0f %% busy; the busiest: %s", 100*bottleneckUtilization, u.Text)}
 	}
-	return result.Limiting{Resource: u.Resource, Node: u.Node, Utilisation: &u.Utilisation, Text: u.Text}
+	return result.Bottleneck{Resource: u.Resource, Node: u.Node, Utilisation: &u.Utilisation, Text: u.Text}
 }
 
 // mergeLinkEnds keeps sampling noise from deciding between the two ends of a saturated link. If u is a
 // node's link or the generator's, and both are equally saturated, it returns the node's link with a
 // mention of the generator's. Otherwise it returns u. The list is sorted, the busiest resource first.
-func mergeLinkEnds(list []result.Use, u result.Use) result.Use {
+func mergeLinkEnds(list []result.ResourceUse, u result.ResourceUse) result.ResourceUse {
 	saturated := func(resource string) int {
-		return slices.IndexFunc(list, func(v result.Use) bool {
+		return slices.IndexFunc(list, func(v result.ResourceUse) bool {
 			return v.Resource == resource && v.Utilisation >= max(bottleneckUtilization, u.Utilisation-sameLinkTolerance)
 		})
 	}
@@ -80,8 +82,8 @@ func mergeLinkEnds(list []result.Use, u result.Use) result.Use {
 // RunBottleneck is like Bottleneck, but blames the number of clients if a closed loop saturated no
 // resource. Each client waits for its response, so the throughput is the number of clients divided
 // by the response time (Little's law), however idle the target is.
-func RunBottleneck(s *result.Summary) result.Limiting {
-	limit := Bottleneck(s.Use)
+func RunBottleneck(s *result.Summary) result.Bottleneck {
+	limit := Bottleneck(s.ResourceUse)
 	if limit.Resource != "unknown" || s.Loop != "closed" || s.Generator.InFlightMax <= 0 {
 		return limit
 	}
@@ -94,10 +96,10 @@ func RunBottleneck(s *result.Summary) result.Limiting {
 // utilization appends the utilization of the nodes' and the generator's resources to list, and returns list with the
 // busiest resource first. The measured phase starts at zero and lasts for d. Call utilization before flush, because it
 // reads the buffered samples.
-func (r *recorder) utilization(zero time.Time, d time.Duration, m *result.Summary, list []result.Use) []result.Use {
+func (r *recorder) utilization(zero time.Time, d time.Duration, m *result.Summary, list []result.ResourceUse) []result.ResourceUse {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	dropForeignCPU(r.samples, zero, d)
+	dropOutOfPhaseCPU(r.samples, zero, d)
 	nodes := map[string]*nodeUtilization{}
 	for i := range r.samples {
 		s := &r.samples[i]
@@ -113,7 +115,7 @@ func (r *recorder) utilization(zero time.Time, d time.Duration, m *result.Summar
 		list = append(list, u.resources(name, m)...)
 	}
 	list = append(list, r.generatorUtilization(m)...)
-	slices.SortFunc(list, func(a, b result.Use) int {
+	slices.SortFunc(list, func(a, b result.ResourceUse) int {
 		return cmp.Or(cmp.Compare(b.Utilisation, a.Utilisation), cmp.Compare(a.Node, b.Node), cmp.Compare(a.Resource, b.Resource))
 	})
 	return list
@@ -130,10 +132,11 @@ func (u *nodeUtilization) addSample(s *testbed.Sample) {
 }
 
 // resources returns the utilization of each of the node's resources that has samples.
-func (u *nodeUtilization) resources(name string, m *result.Summary) []result.Use {
-	var list []result.Use
+func (u *nodeUtilization) resources(name string, m *result.Summary) []result.ResourceUse {
+	var list []result.ResourceUse
 	add := func(resource string, share float64, format string, args ...any) {
-		list = append(list, result.Use{Resource: resource, Node: name, Utilisation: share, Text: name + fmt.Sprintf(format, args...)})
+		list = append(list, result.ResourceUse{Resource: resource, Node: name, Utilisation: share,
+			Text: name + fmt.Sprintf(format, args...)})
 	}
 	var server result.Server
 	if i := slices.IndexFunc(m.Servers, func(s result.Server) bool { return s.Name == name }); i >= 0 {
@@ -165,8 +168,8 @@ func (u *nodeUtilization) resources(name string, m *result.Summary) []result.Use
 }
 
 // generatorUtilization returns the utilization of the generator and of its host.
-func (r *recorder) generatorUtilization(m *result.Summary) []result.Use {
-	var list []result.Use
+func (r *recorder) generatorUtilization(m *result.Summary) []result.ResourceUse {
+	var list []result.ResourceUse
 	var host, net, drops runningMean
 	dropped := int64(0)
 	for _, g := range r.generatorSamples {
@@ -184,27 +187,27 @@ func (r *recorder) generatorUtilization(m *result.Summary) []result.Use {
 	if host.n > 0 {
 		what := "the generator's host"
 		if m.Generator.LocalNodes > 0 {
-			what = "the host of the generator and " + drive.Nodes(m.Generator.LocalNodes)
+			what = "the host of the generator and " + drive.FormatNodeCount(m.Generator.LocalNodes)
 		}
-		list = append(list, result.Use{Resource: "host-cpu", Utilisation: host.value() / 100,
+		list = append(list, result.ResourceUse{Resource: "host-cpu", Utilisation: host.value() / 100,
 			Text: fmt.Sprintf("%s was %.0f %% busy", what, host.value())})
 	}
 	if net.n > 0 {
-		list = append(list, result.Use{Resource: "host-network", Utilisation: net.value() / 100,
+		list = append(list, result.ResourceUse{Resource: "host-network", Utilisation: net.value() / 100,
 			Text: fmt.Sprintf("the generator's host used %.0f %% of its link", net.value())})
 	}
 	if dropped > 0 {
-		list = append(list, result.Use{Resource: "host-buffers", Utilisation: drops.value(),
+		list = append(list, result.ResourceUse{Resource: "host-buffers", Utilisation: drops.value(),
 			Text: fmt.Sprintf("the UDP buffers of the generator's host dropped %d datagrams, in %.0f %% of the seconds",
 				dropped, 100*drops.value())})
 	}
 	g := &m.Generator
 	if g.GOMAXPROCS > 0 {
-		list = append(list, result.Use{Resource: "generator-cpu", Utilisation: g.CPUPct / 100 / float64(g.GOMAXPROCS),
+		list = append(list, result.ResourceUse{Resource: "generator-cpu", Utilisation: g.CPUPct / 100 / float64(g.GOMAXPROCS),
 			Text: fmt.Sprintf("the generator used %.0f %% of a core, of %d", g.CPUPct, g.GOMAXPROCS)})
 	}
 	if g.InFlightMax > 0 && m.Loop == "open" {
-		list = append(list, result.Use{Resource: "in-flight", Utilisation: float64(g.InFlightPeak) / float64(g.InFlightMax),
+		list = append(list, result.ResourceUse{Resource: "in-flight", Utilisation: float64(g.InFlightPeak) / float64(g.InFlightMax),
 			Text: fmt.Sprintf("at most %d of %d operations in flight", g.InFlightPeak, g.InFlightMax)})
 	}
 	return list

@@ -8,8 +8,10 @@ import (
 )
 
 func TestTheLimitIsTheTargetsOwnBusyResource(t *testing.T) {
-	use := func(resource string, v float64) result.Use { return result.Use{Resource: resource, Utilisation: v} }
-	f := func(want string, list ...result.Use) {
+	use := func(resource string, v float64) result.ResourceUse {
+		return result.ResourceUse{Resource: resource, Utilisation: v}
+	}
+	f := func(want string, list ...result.ResourceUse) {
 		t.Helper()
 		if got := Bottleneck(list); got.Resource != want || (got.Utilisation == nil) != (want == "unknown") ||
 			got.Text == "" && got.Utilisation == nil {
@@ -26,8 +28,8 @@ func TestTheLimitIsTheTargetsOwnBusyResource(t *testing.T) {
 }
 
 func TestTwoEquallySaturatedLinksAreBothNamedInEitherOrder(t *testing.T) {
-	node, host := result.Use{Resource: "network", Text: "node1's link"}, result.Use{Resource: "host-network", Text: "the generator's link"}
-	for _, list := range [][]result.Use{{node, host}, {host, node}} {
+	node, host := result.ResourceUse{Resource: "network", Text: "node1's link"}, result.ResourceUse{Resource: "host-network", Text: "the generator's link"}
+	for _, list := range [][]result.ResourceUse{{node, host}, {host, node}} {
 		list[0].Utilisation, list[1].Utilisation = 0.963, 0.958
 		if got := Bottleneck(list); got.Resource != "network" || got.Text != "node1's link; the generator's link" {
 			t.Errorf("Bottleneck(%v) = %+v, want the node's link with both named", list, got)
@@ -36,16 +38,16 @@ func TestTwoEquallySaturatedLinksAreBothNamedInEitherOrder(t *testing.T) {
 }
 
 func TestAClosedLoopThatFillsNothingIsLimitedByItsClients(t *testing.T) {
-	s := &result.Summary{Loop: "closed", Use: []result.Use{{Resource: "host-cpu", Utilisation: 0.82, Text: "the host was 82 % busy"}}}
+	s := &result.Summary{Loop: "closed", ResourceUse: []result.ResourceUse{{Resource: "host-cpu", Utilisation: 0.82, Text: "the host was 82 % busy"}}}
 	s.Generator.InFlightMax = 16
 	if got := RunBottleneck(s); got.Resource != "clients" || !strings.Contains(got.Text, "16 clients") || !strings.Contains(got.Text, "82 % busy") {
 		t.Errorf("limit %+v, want 16 clients and what was busiest", got)
 	}
-	s.Use[0].Utilisation = 0.9
+	s.ResourceUse[0].Utilisation = 0.9
 	if got := RunBottleneck(s); got.Resource != "host-cpu" {
 		t.Errorf("limit %+v, want the busy host", got)
 	}
-	s.Loop, s.Use[0].Utilisation = "open", 0.5
+	s.Loop, s.ResourceUse[0].Utilisation = "open", 0.5
 	if got := RunBottleneck(s); got.Resource != "unknown" {
 		t.Errorf("limit %+v, want unknown: an open loop asks for a rate", got)
 	}

@@ -23,9 +23,9 @@ type State int
 
 // The states, from best to worst.
 const (
-	Healthy   State = iota
-	Disturbed       // the highest percentiles, stalls and timeouts may come from the generator
-	Limited         // the results describe the generator rather than the target
+	Healthy          State = iota
+	Disturbed              // the highest percentiles, stalls and timeouts may come from the generator
+	GeneratorLimited       // the results describe the generator rather than the target
 )
 
 // Cause is the reason for the generator's pauses.
@@ -40,28 +40,28 @@ const (
 
 // Assessment is the result of Assess.
 type Assessment struct {
-	State  State
-	Cause  Cause
-	Health result.Health
-	Over   time.Duration // the length of the measurement
+	State    State
+	Cause    Cause
+	Health   result.Health
+	Duration time.Duration // the length of the measurement
 }
 
 // Assess evaluates the generator's pauses h in a measurement. over is the length of that measurement. latency is the
 // latency of interest, such as a limit or the measured p99; pauses that are much shorter do not count. With a latency
 // of zero, every pause counts.
 func Assess(h result.Health, over, latency time.Duration) Assessment {
-	a := Assessment{Health: h, Over: over}
+	a := Assessment{Health: h, Duration: over}
 	switch {
 	case h.Throttled > 0 && h.Throttled >= h.Paused/4: // the counter is a mean over all cores, so it can be lower
 		a.Cause = Throttled
 	case h.Stopped:
 		a.Cause = Stopped
 	}
-	share := h.Lost().Seconds() / over.Seconds()
+	share := h.TimeNotRunning().Seconds() / over.Seconds()
 	switch {
 	case over <= 0, a.Cause != Throttled && h.LongestPause.Seconds() < minLatencyShare*latency.Seconds():
 	case share >= limitedShare:
-		a.State = Limited
+		a.State = GeneratorLimited
 	case share >= disturbedShare, h.LongestPause >= longPause:
 		a.State = Disturbed
 	}
@@ -78,5 +78,5 @@ func (a Assessment) String() string {
 		cause = "was stopped by a signal"
 	}
 	return fmt.Sprintf("the generator %s for %.2f of %.1f s (longest pause %v)",
-		cause, min(a.Health.Lost(), a.Over).Seconds(), a.Over.Seconds(), a.Health.LongestPause.Round(time.Millisecond))
+		cause, min(a.Health.TimeNotRunning(), a.Duration).Seconds(), a.Duration.Seconds(), a.Health.LongestPause.Round(time.Millisecond))
 }

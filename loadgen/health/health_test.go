@@ -30,10 +30,10 @@ func TestMonitorCountsEveryPause(t *testing.T) {
 				t.Fatalf("seed %d: PausedDuring = %v, want %v", seed, during, pause)
 			}
 			if r.IntN(50) == 0 {
-				got.Add(m.Take().Health)
+				got.Add(m.TakeReading().Health)
 			}
 		}
-		got.Add(m.Take().Health)
+		got.Add(m.TakeReading().Health)
 		if got != want {
 			t.Errorf("seed %d: readings add up to %+v, want %+v", seed, got, want)
 		}
@@ -47,7 +47,7 @@ func TestMonitorSeesSIGCONT(t *testing.T) {
 	if err := syscall.Kill(syscall.Getpid(), syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
-	for !m.Take().Stopped {
+	for !m.TakeReading().Stopped {
 		if time.Since(start) > time.Minute {
 			t.Fatal("the signal was not noticed")
 		}
@@ -66,7 +66,7 @@ func TestAssess(t *testing.T) {
 	f(result.Health{Paused: 1900 * ms, LongestPause: 50 * ms}, ms, Healthy, Starved)
 	f(result.Health{Paused: 2100 * ms, LongestPause: 50 * ms}, ms, Disturbed, Starved)
 	f(result.Health{Paused: 1100 * ms, LongestPause: 1100 * ms, Stopped: true}, ms, Disturbed, Stopped)
-	f(result.Health{Paused: 21 * time.Second, LongestPause: 9 * ms}, ms, Limited, Starved)
+	f(result.Health{Paused: 21 * time.Second, LongestPause: 9 * ms}, ms, GeneratorLimited, Starved)
 	f(result.Health{Paused: 21 * time.Second, LongestPause: 9 * ms}, 100*ms, Healthy, Starved)
-	f(result.Health{Throttled: 21 * time.Second}, 100*ms, Limited, Throttled) // only the workers' cores were throttled
+	f(result.Health{Throttled: 21 * time.Second}, 100*ms, GeneratorLimited, Throttled) // only the workers' cores were throttled
 }

@@ -31,41 +31,41 @@ const (
 
 // Monitor records the pauses of this process. It is safe for concurrent use.
 type Monitor struct {
-	now       func() time.Duration
-	throttled func() time.Duration
-	continued chan os.Signal // receives SIGCONT
-	stop      chan struct{}
-	wg        sync.WaitGroup
+	now               func() time.Duration
+	readThrottledTime func() time.Duration
+	sigcont           chan os.Signal // receives SIGCONT
+	stop              chan struct{}
+	wg                sync.WaitGroup
 
 	mu            sync.Mutex    // guards all below
 	lastAwake     time.Duration // when the process was last seen running
-	lastThrottled time.Duration // the throttling counter at the last Take
-	reading       Reading       // the pauses since the last Take
-	recent        []result.Span // the latest pauses, in order of time
+	lastThrottled time.Duration // the throttling counter at the last TakeReading
+	reading       Reading       // the pauses since the last TakeReading
+	recentPauses  []result.Span // the latest pauses, in order of time
 }
 
-// Reading describes the generator's pauses between two calls of Take.
+// Reading describes the generator's pauses between two calls of TakeReading.
 type Reading struct {
 	result.Health
-	Longest result.Span // the longest pause, on the Monitor's clock
+	LongestPauseSpan result.Span // the longest pause, on the Monitor's clock
 }
 
 // Start starts a Monitor whose times are readings of the monotonic clock now. The caller must Close it.
 func Start(now func() time.Duration) *Monitor {
 	m := newMonitor(now, cgroup.ThrottledTime())
-	signal.Notify(m.continued, syscall.SIGCONT)
+	signal.Notify(m.sigcont, syscall.SIGCONT)
 	m.wg.Go(m.run)
 	return m
 }
 
 func newMonitor(now, throttled func() time.Duration) *Monitor {
-	return &Monitor{now: now, throttled: throttled, continued: make(chan os.Signal, 1), stop: make(chan struct{}),
+	return &Monitor{now: now, readThrottledTime: throttled, sigcont: make(chan os.Signal, 1), stop: make(chan struct{}),
 		lastThrottled: throttled(), lastAwake: now()}
 }
 
 // Close stops the Monitor. Call it once.
 func (m *Monitor) Close() {
-	signal.Stop(m.continued)
+	signal.Stop(m.sigcont)
 	close(m.stop)
 	m.wg.Wait()
 }
@@ -95,25 +95,25 @@ func (m *Monitor) markAwakeLocked() {
 		return
 	}
 	m.reading.Add(result.Health{Pauses: 1, Paused: pause.Length, LongestPause: pause.Length})
-	if pause.Length > m.reading.Longest.Length {
-		m.reading.Longest = pause
+	if pause.Length > m.reading.LongestPauseSpan.Length {
+		m.reading.LongestPauseSpan = pause
 	}
-	if len(m.recent) == 2*maxRecentPauses {
-		m.recent = append(m.recent[:0], m.recent[maxRecentPauses:]...)
+	if len(m.recentPauses) == 2*maxRecentPauses {
+		m.recentPauses = append(m.recentPauses[:0], m.recentPauses[maxRecentPauses:]...)
 	}
-	m.recent = append(m.recent, pause)
+	m.recentPauses = append(m.recentPauses, pause)
 }
 
-// Take returns the pauses since the previous call, or since Start. It reads a file, so call it about once a second.
-func (m *Monitor) Take() Reading {
-	throttled := m.throttled()
+// TakeReading returns the pauses since the previous call, or since Start. It reads a file, so call it about once a second.
+func (m *Monitor) TakeReading() Reading {
+	throttled := m.readThrottledTime()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.markAwakeLocked()
 	r := m.reading
 	r.Throttled = max(0, throttled-m.lastThrottled)
 	select {
-	case <-m.continued:
+	case <-m.sigcont:
 		r.Stopped = true
 	default:
 	}
@@ -126,8 +126,8 @@ func (m *Monitor) PausedDuring(s result.Span) (sum time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.markAwakeLocked()
-	for i := len(m.recent) - 1; i >= 0 && m.recent[i].End() > s.At; i-- {
-		sum += max(0, min(m.recent[i].End(), s.End())-max(m.recent[i].At, s.At))
+	for i := len(m.recentPauses) - 1; i >= 0 && m.recentPauses[i].End() > s.At; i-- {
+		sum += max(0, min(m.recentPauses[i].End(), s.End())-max(m.recentPauses[i].At, s.At))
 	}
 	return sum
 }

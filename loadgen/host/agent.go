@@ -23,9 +23,9 @@ import (
 )
 
 const (
-	// Lease is how long the controller or the agent may be silent before the other considers the connection lost. The
+	// LeaseTimeout is how long the controller or the agent may be silent before the other considers the connection lost. The
 	// controller pings the agent every second.
-	Lease = 15 * time.Second
+	LeaseTimeout = 15 * time.Second
 	// maxResponseBytes bounds an HTTP response that the agent relays.
 	maxResponseBytes = 4 << 20
 
@@ -306,13 +306,13 @@ func (s *agentService) Log(r LogRequest, out *[]byte) (err error) {
 // Get fetches a URL on behalf of the controller. The request comes from the agent's host, so status ports need to
 // listen only on loopback.
 func (s *agentService) Get(url string, out *[]byte) (err error) {
-	*out, err = Get(context.Background(), url)
+	*out, err = HTTPGet(context.Background(), url)
 	return err
 }
 
-// Get requests a URL from this machine. It uses a new connection, because an old one may lead to a
+// HTTPGet requests a URL from this machine. It uses a new connection, because an old one may lead to a
 // process that has since been restarted.
-func Get(ctx context.Context, url string) ([]byte, error) {
+func HTTPGet(ctx context.Context, url string) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return nil, err
@@ -357,7 +357,7 @@ func (s *agentService) Purge(nftCommand []string, removed *int) error {
 			continue
 		}
 		for began := time.Now(); exists(dir); time.Sleep(50 * time.Millisecond) {
-			if time.Since(began) > Lease+exitGracePeriod {
+			if time.Since(began) > LeaseTimeout+exitGracePeriod {
 				return errors.Join(err, fmt.Errorf("%s was not removed", dir))
 			}
 		}

@@ -30,13 +30,13 @@ type Agent struct {
 	Entry
 	Info  Info
 	Paths map[string]string // the path of each program on the host, by name
-	// Checked is the result of Fleet.Preflight.
-	Checked Checked
+	// CheckResult is the result of Fleet.Preflight.
+	CheckResult CheckResult
 
-	mu      sync.Mutex  // guards all below
-	conn    *connection // changes when a pod is replaced
-	samples []Sample
-	deleted *deletedPod // set between Fleet.DeletePod and Fleet.AwaitPod
+	mu          sync.Mutex  // guards all below
+	conn        *connection // changes when a pod is replaced
+	samples     []Sample
+	podDeletion *deletedPod // set between Fleet.DeletePod and Fleet.AwaitPod
 }
 
 // connection is the stream to one agent process.
@@ -50,11 +50,11 @@ type connection struct {
 	wg     sync.WaitGroup
 
 	mu           sync.Mutex // guards clockSamples
-	clockSamples []Clock
+	clockSamples []ClockEstimate
 }
 
-// Clock relates a host's clock to the controller's.
-type Clock struct {
+// ClockEstimate relates a host's clock to the controller's.
+type ClockEstimate struct {
 	Offset time.Duration // the host's clock minus the controller's
 	Error  time.Duration // half the round trip of the measurement
 }
@@ -164,7 +164,8 @@ func (c *connection) ping(ctx context.Context) (*Counters, error) {
 	half := time.Since(sent) / 2
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.clockSamples = append(c.clockSamples[max(0, len(c.clockSamples)+1-clockWindowPings):], Clock{counters.At.Sub(sent.Add(half)), half})
+	c.clockSamples = append(c.clockSamples[max(0, len(c.clockSamples)+1-clockWindowPings):],
+		ClockEstimate{counters.At.Sub(sent.Add(half)), half})
 	return counters, nil
 }
 
@@ -200,12 +201,12 @@ func (a *Agent) monitor(ctx context.Context, conn *connection) {
 }
 
 // Clock returns the best recent estimate of the host's clock.
-func (a *Agent) Clock() Clock { return a.connection().clock() }
+func (a *Agent) Clock() ClockEstimate { return a.connection().clock() }
 
-func (c *connection) clock() Clock {
+func (c *connection) clock() ClockEstimate {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.MinFunc(c.clockSamples, func(x, y Clock) int { return cmp.Compare(x.Error, y.Error) })
+	return slices.MinFunc(c.clockSamples, func(x, y ClockEstimate) int { return cmp.Compare(x.Error, y.Error) })
 }
 
 func (a *Agent) toLocalTime(t time.Time) time.Time { return t.Add(-a.Clock().Offset) }
@@ -285,8 +286,8 @@ func (a *Agent) Isolate(ctx context.Context, r Isolation) (time.Time, error) {
 }
 
 // Heal ends a network partition.
-func (a *Agent) Heal(ctx context.Context) (Healed, error) {
-	h, err := callForResult[Healed](ctx, a, "Agent.Heal", struct{}{})
+func (a *Agent) Heal(ctx context.Context) (HealResult, error) {
+	h, err := callForResult[HealResult](ctx, a, "Agent.Heal", struct{}{})
 	h.At = a.toLocalTime(h.At)
 	return h, err
 }

@@ -147,8 +147,8 @@ func (c fakeCluster) exec(pod string) error {
 		return err
 	}
 	ctx := context.Background()
-	go func() { _ = Relay(ctx, "socket", os.Stdin, os.Stdout) }() // a failure closes the connection
-	conn, err := Accept(ctx, "socket")
+	go func() { _ = RelayToAgent(ctx, "socket", os.Stdin, os.Stdout) }() // a failure closes the connection
+	conn, err := AcceptAgentConn(ctx, "socket")
 	if err != nil {
 		return err
 	}

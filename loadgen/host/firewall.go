@@ -63,7 +63,7 @@ func runNft(command []string, script string, args ...string) ([]byte, error) {
 func (f *firewall) portSetScript(r *Isolation) string {
 	var list []string
 	for _, port := range slices.Compact(slices.Sorted(slices.Values(append([]int{r.Port}, r.Peers...)))) {
-		list = append(list, fmt.Sprintf("%d timeout %ds", port, Lease/time.Second))
+		list = append(list, fmt.Sprintf("%d timeout %ds", port, LeaseTimeout/time.Second))
 	}
 	return fmt.Sprintf("flush set inet %s ports\nadd element inet %[1]s ports { %s }\n", f.table, strings.Join(list, ", "))
 }
@@ -115,7 +115,7 @@ func (f *firewall) extendTimeout() {
 	if !f.mu.TryLock() {
 		return
 	}
-	if f.activeIsolation == nil || time.Since(f.extendedAt) < Lease/4 {
+	if f.activeIsolation == nil || time.Since(f.extendedAt) < LeaseTimeout/4 {
 		f.mu.Unlock()
 		return
 	}
@@ -128,8 +128,8 @@ func (f *firewall) extendTimeout() {
 	}()
 }
 
-// Healed describes the end of a network partition.
-type Healed struct {
+// HealResult describes the end of a network partition.
+type HealResult struct {
 	At      time.Time
 	Dropped int64 // the number of packets that the firewall dropped
 }
@@ -137,7 +137,7 @@ type Healed struct {
 var packetCounterPattern = regexp.MustCompile(`counter packets (\d+)`)
 
 // remove deletes the table, if there is one.
-func (f *firewall) remove() (h Healed, err error) {
+func (f *firewall) remove() (h HealResult, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.activeIsolation == nil {
@@ -156,7 +156,7 @@ func (f *firewall) remove() (h Healed, err error) {
 }
 
 // Heal ends the network partition that Isolate started.
-func (s *agentService) Heal(_ struct{}, out *Healed) (err error) {
+func (s *agentService) Heal(_ struct{}, out *HealResult) (err error) {
 	if *out, err = s.firewall.remove(); err == nil && out.At.IsZero() {
 		err = errors.New("it is not cut off")
 	}

@@ -70,8 +70,8 @@ func Connect(ctx context.Context, inv *Inventory, programs *Programs) *Fleet {
 	return f
 }
 
-// All returns the agents of the nodes, then those of the generators.
-func (f *Fleet) All() []*Agent { return slices.Concat(f.Nodes, f.Generators) }
+// AllAgents returns the agents of the nodes, then those of the generators.
+func (f *Fleet) AllAgents() []*Agent { return slices.Concat(f.Nodes, f.Generators) }
 
 // SharesMachine reports whether a generator runs on the same machine as a node.
 func (f *Fleet) SharesMachine() bool {
@@ -83,15 +83,15 @@ func (f *Fleet) SharesMachine() bool {
 // Err returns the cause of the first lost connection, or nil.
 func (f *Fleet) Err() error { return context.Cause(f.lostCtx) }
 
-// Bind returns a context that also ends when a connection is lost.
-func (f *Fleet) Bind(ctx context.Context) (context.Context, context.CancelFunc) {
+// CancelOnHostLoss returns a context that also ends when a connection is lost.
+func (f *Fleet) CancelOnHostLoss(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	stop := context.AfterFunc(f.lostCtx, func() { cancel(f.Err()) })
 	return ctx, func() { stop(); cancel(nil) }
 }
 
-// Each calls do for all agents concurrently and joins the errors, each with its host's name.
-func Each(agents []*Agent, do func(i int, a *Agent) error) error {
+// ForEachAgent calls do for all agents concurrently and joins the errors, each with its host's name.
+func ForEachAgent(agents []*Agent, do func(i int, a *Agent) error) error {
 	errs := make([]error, len(agents))
 	var wg sync.WaitGroup
 	for i, a := range agents {
@@ -105,9 +105,9 @@ func Each(agents []*Agent, do func(i int, a *Agent) error) error {
 	return errors.Join(errs...)
 }
 
-// Keep closes the fleet but leaves its processes and files, until Purge removes them.
-func (f *Fleet) Keep() error {
-	return Each(f.All(), func(_ int, a *Agent) error {
+// CloseKeepingSessions closes the fleet but leaves its processes and files, until Purge removes them.
+func (f *Fleet) CloseKeepingSessions() error {
+	return ForEachAgent(f.AllAgents(), func(_ int, a *Agent) error {
 		if d := a.deletedPod(); d != nil {
 			<-d.done
 			return nil
@@ -117,11 +117,11 @@ func (f *Fleet) Keep() error {
 	})
 }
 
-// Purge removes the files that Keep left, and the uploaded programs. It does not affect runs in progress.
+// Purge removes the files that CloseKeepingSessions left, and the uploaded programs. It does not affect runs in progress.
 // It returns the number of sessions that it removed.
 func (f *Fleet) Purge(ctx context.Context) (removed int, err error) {
 	err = f.connectErr
-	for _, a := range f.All() { // one at a time, because agents may share a directory
+	for _, a := range f.AllAgents() { // one at a time, because agents may share a directory
 		n, failed := callForResult[int](ctx, a, "Agent.Purge", f.Inventory.Nft)
 		removed += n
 		if failed != nil {
@@ -133,7 +133,7 @@ func (f *Fleet) Purge(ctx context.Context) (removed int, err error) {
 
 // Close ends all agents and waits until they have cleaned up. It fails only if pods remain.
 func (f *Fleet) Close() error {
-	_ = Each(f.All(), func(_ int, a *Agent) error {
+	_ = ForEachAgent(f.AllAgents(), func(_ int, a *Agent) error {
 		if d := a.deletedPod(); d != nil {
 			<-d.done
 		}

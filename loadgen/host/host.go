@@ -24,8 +24,8 @@ import (
 
 // The programs that Programs provides.
 const (
-	Loadgen = "headroom-loadgen" // its subcommand "agent" runs the agent
-	Node    = "headroom-node"
+	LoadgenProgram = "headroom-loadgen" // its subcommand "agent" runs the agent
+	NodeProgram    = "headroom-node"
 )
 
 // exitGracePeriod is how long an agent may take to clean up after the end of its input.
@@ -44,7 +44,7 @@ type Stream struct {
 	Paths map[string]string
 
 	startupAdvice  string        // the advice to give if the agent does not start
-	startupTimeout time.Duration // the time beyond Lease that the agent's first response may take
+	startupTimeout time.Duration // the time beyond LeaseTimeout that the agent's first response may take
 	pod            *pod          // nil unless the agent runs in a pod
 
 	cmd    *exec.Cmd
@@ -117,17 +117,17 @@ func (b *tailBuffer) String() string {
 	return strings.Join(strings.Fields(string(b.text)), " ")
 }
 
-// Local is the Host that runs the agent on the controller's own machine.
-type Local struct {
+// LocalHost is the Host that runs the agent on the controller's own machine.
+type LocalHost struct {
 	Dir string // the agent's working directory
 }
 
 // Launch implements Host.
-func (l Local) Launch(_ context.Context, programs *Programs) (*Stream, error) {
+func (l LocalHost) Launch(_ context.Context, programs *Programs) (*Stream, error) {
 	if err := os.MkdirAll(l.Dir, 0o700); err != nil {
 		return nil, err
 	}
-	cmd := exec.Command(programs.Paths[Loadgen], "agent")
+	cmd := exec.Command(programs.Paths[LoadgenProgram], "agent")
 	cmd.Dir, cmd.Env = l.Dir, append(os.Environ(), "SSH_CONNECTION=")
 	s, err := startStream(cmd)
 	if err == nil {

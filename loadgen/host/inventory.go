@@ -25,7 +25,7 @@ const (
 	maxHosts = 64
 )
 
-var hostsFileKind = strict.Kind{What: "a hosts file", Limit: 1 << 20}
+var hostsFileKind = strict.FileKind{Description: "a hosts file", MaxBytes: 1 << 20}
 
 // Inventory is a hosts file, or the pods of Kubernetes.Inventory.
 type Inventory struct {
@@ -50,7 +50,7 @@ type Entry struct {
 
 // Load reads a hosts file.
 func Load(path string) (*Inventory, error) {
-	b, err := text.Read(path, int64(hostsFileKind.Limit))
+	b, err := text.Read(path, int64(hostsFileKind.MaxBytes))
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func Parse(path string, b []byte) (*Inventory, error) {
 	inv := &Inventory{Path: path, Nft: []string{"nft"}}
 	common := Entry{Port: 4300, Dir: ".headroom"}
 	if f.Body != nil {
-		err = f.Block(f.Body, strict.Label{Block: "a hosts file"}, func(key *token.Token, v ast.Node) error {
+		err = f.ReadBlock(f.Body, strict.ErrorPrefixes{Block: "a hosts file"}, func(key *token.Token, v ast.Node) error {
 			return p.parseTopLevelKey(inv, &common, key, v)
 		})
 	}
@@ -75,7 +75,7 @@ func Parse(path string, b []byte) (*Inventory, error) {
 		return nil, err
 	}
 	if len(inv.Generators) == 0 {
-		return nil, f.Fault(nil, "no generators: add `generators: [HOST]`, or `generators: [local]` for this machine")
+		return nil, f.ErrorAt(nil, "no generators: add `generators: [HOST]`, or `generators: [local]` for this machine")
 	}
 	for _, list := range [][]Entry{inv.Nodes, inv.Generators} {
 		for i := range list {
@@ -90,10 +90,10 @@ func Parse(path string, b []byte) (*Inventory, error) {
 	}
 	for i, e := range inv.Nodes {
 		if (e.Rack == "") != (inv.Nodes[0].Rack == "") {
-			return nil, f.Fault(nil, "give a zone to all nodes or to none")
+			return nil, f.ErrorAt(nil, "give a zone to all nodes or to none")
 		}
 		if slices.ContainsFunc(inv.Nodes[:i], func(o Entry) bool { return o.Name == e.Name && max(o.Port-e.Port, e.Port-o.Port) < 2 }) {
-			return nil, f.Fault(nil, "node host %s is listed twice: give its nodes ports that are at least 2 apart", e.Name)
+			return nil, f.ErrorAt(nil, "node host %s is listed twice: give its nodes ports that are at least 2 apart", e.Name)
 		}
 	}
 	return inv, nil
@@ -136,16 +136,16 @@ func (p inventoryParser) localPath(path string) (string, error) {
 }
 
 func (p inventoryParser) unknownKeyError(key *token.Token, known ...string) error {
-	if near := strict.Nearest(key.Value, known); near != "" {
-		return p.Fault(key, "unknown key %q: did you mean %q?", key.Value, near)
+	if near := strict.NearestName(key.Value, known); near != "" {
+		return p.ErrorAt(key, "unknown key %q: did you mean %q?", key.Value, near)
 	}
-	return p.Fault(key, "unknown key %q: want one of %s", key.Value, strings.Join(known, ", "))
+	return p.ErrorAt(key, "unknown key %q: want one of %s", key.Value, strings.Join(known, ", "))
 }
 
 func (p inventoryParser) parseScalar(key *token.Token, v ast.Node) (string, error) {
 	s, ok := strict.Scalar(v)
 	if !ok || strings.TrimSpace(s) == "" || strings.ContainsFunc(s, unicode.IsControl) {
-		return "", p.Fault(key, "%s: want one line of text", key.Value)
+		return "", p.ErrorAt(key, "%s: want one line of text", key.Value)
 	}
 	return s, nil
 }
@@ -153,7 +153,7 @@ func (p inventoryParser) parseScalar(key *token.Token, v ast.Node) (string, erro
 func (p inventoryParser) parseList(key *token.Token, v ast.Node) ([]ast.Node, error) {
 	seq, ok := v.(*ast.SequenceNode)
 	if !ok || len(seq.Values) > maxHosts {
-		return nil, p.Fault(key, "%s: want a list of at most %d items, such as [a, b]", key.Value, maxHosts)
+		return nil, p.ErrorAt(key, "%s: want a list of at most %d items, such as [a, b]", key.Value, maxHosts)
 	}
 	return seq.Values, nil
 }
@@ -163,7 +163,7 @@ func (p inventoryParser) parseEntries(key *token.Token, v ast.Node, known ...str
 	for _, item := range items {
 		var e Entry
 		if _, block := item.(ast.MapNode); block {
-			err = p.Block(item, strict.Label{Block: "a host"}, func(key *token.Token, v ast.Node) error {
+			err = p.ReadBlock(item, strict.ErrorPrefixes{Block: "a host"}, func(key *token.Token, v ast.Node) error {
 				if !slices.Contains(known, key.Value) {
 					return p.unknownKeyError(key, known...)
 				}
@@ -176,7 +176,7 @@ func (p inventoryParser) parseEntries(key *token.Token, v ast.Node, known ...str
 			return nil, err
 		}
 		if e.Name == "" || e.Name[0] == '-' || strings.ContainsAny(e.Name, " '\"`$\\;&|<>(){}") {
-			return nil, p.Fault(item.GetToken(), "host %q: want a destination for ssh, such as db1 or user@10.0.0.1", e.Name)
+			return nil, p.ErrorAt(item.GetToken(), "host %q: want a destination for ssh, such as db1 or user@10.0.0.1", e.Name)
 		}
 		list = append(list, e)
 	}
@@ -198,7 +198,7 @@ func (p inventoryParser) parseEntryField(e *Entry, key *token.Token, v ast.Node)
 	}
 	if key.Value == "port" {
 		if e.Port, err = strconv.Atoi(s); err != nil || e.Port < 1 || e.Port > 65534 {
-			return p.Fault(key, "port %s: want 1 to 65534", s)
+			return p.ErrorAt(key, "port %s: want 1 to 65534", s)
 		}
 		return nil
 	}
@@ -240,11 +240,11 @@ func (inv *Inventory) host(e *Entry) (Host, error) {
 		return SSH{Destination: e.Name, Config: inv.SSHConfig, Dir: e.Dir}, nil
 	}
 	if filepath.IsAbs(e.Dir) {
-		return Local{e.Dir}, nil
+		return LocalHost{e.Dir}, nil
 	}
 	home, err := os.UserHomeDir()
 	if err != nil {
 		return nil, fmt.Errorf("%w; set dir to an absolute path", err)
 	}
-	return Local{filepath.Join(home, e.Dir)}, nil
+	return LocalHost{filepath.Join(home, e.Dir)}, nil
 }

@@ -87,7 +87,7 @@ func (k *KubernetesFlags) Inventory() (*Inventory, error) {
 	for _, s := range k.Settings {
 		key, value, _ := strings.Cut(s, "=")
 		set := c.setters()[strings.Replace(key, "racks", "zones", 1)] // racks is an alias
-		if near := strict.Nearest(key, PodKeys()); set == nil && near != "" {
+		if near := strict.NearestName(key, PodKeys()); set == nil && near != "" {
 			return nil, fmt.Errorf("--pods: unknown key %q: did you mean %q?", key, near)
 		}
 		if set == nil || value == "" {

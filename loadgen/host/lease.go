@@ -46,8 +46,8 @@ func (c *leasedConn) wait(ctx context.Context) error {
 		case err := <-c.readErr:
 			return err
 		case <-tick.C:
-			if time.Duration(c.silentSeconds.Add(1))*time.Second > Lease {
-				return fmt.Errorf("nothing received for %v", Lease)
+			if time.Duration(c.silentSeconds.Add(1))*time.Second > LeaseTimeout {
+				return fmt.Errorf("nothing received for %v", LeaseTimeout)
 			}
 		}
 	}

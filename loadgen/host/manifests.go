@@ -89,7 +89,7 @@ func (s *podSet) podTemplate(role string, o PodOptions) manifestObject {
 	container := manifestObject{
 		"name":                     agentContainer,
 		"image":                    s.Image,
-		"command":                  []string{Loadgen, "agent", "--listen", podSocket},
+		"command":                  []string{LoadgenProgram, "agent", "--listen", podSocket},
 		"workingDir":               "/data",
 		"terminationMessagePolicy": "FallbackToLogsOnError",
 		"resources":                manifestObject{"requests": requests, "limits": limits},

@@ -19,9 +19,9 @@ import (
 // maxSavedLogBytes limits the size of each log that is saved before a pod is deleted.
 const maxSavedLogBytes = 2 << 20
 
-// Accept waits on a Unix socket for the one connection of a pod's agent. The agent is the pod's
+// AcceptAgentConn waits on a Unix socket for the one connection of a pod's agent. The agent is the pod's
 // main process, so the pod ends with it, and a kept agent does not depend on kubectl exec.
-func Accept(ctx context.Context, socket string) (net.Conn, error) {
+func AcceptAgentConn(ctx context.Context, socket string) (net.Conn, error) {
 	if info, err := os.Lstat(socket); err == nil && info.Mode().Type() == os.ModeSocket {
 		_ = os.Remove(socket) // left by a container that was killed; Listen reports any failure
 	}
@@ -34,11 +34,11 @@ func Accept(ctx context.Context, socket string) (net.Conn, error) {
 	return l.Accept()
 }
 
-// Relay connects in and out to the agent that waits in Accept, until the agent closes the
+// RelayToAgent connects in and out to the agent that waits in Accept, until the agent closes the
 // connection or in ends.
-func Relay(ctx context.Context, socket string, in io.Reader, out io.Writer) error {
+func RelayToAgent(ctx context.Context, socket string, in io.Reader, out io.Writer) error {
 	conn, err := net.Dial("unix", socket)
-	for began := time.Now(); err != nil && ctx.Err() == nil && time.Since(began) < Lease; { // the agent may still be starting
+	for began := time.Now(); err != nil && ctx.Err() == nil && time.Since(began) < LeaseTimeout; { // the agent may still be starting
 		time.Sleep(100 * time.Millisecond)
 		conn, err = net.Dial("unix", socket)
 	}
@@ -66,10 +66,10 @@ type podHost struct {
 // Launch implements Host. The image provides the programs.
 func (h podHost) Launch(context.Context, *Programs) (*Stream, error) {
 	args := h.set.kubectlArgs("exec", "--stdin", "--tty=false", h.pod.Metadata.Name, "--container="+agentContainer,
-		"--", Loadgen, "agent", "--connect", podSocket)
+		"--", LoadgenProgram, "agent", "--connect", podSocket)
 	s, err := startStream(exec.Command("kubectl", args...))
 	if err == nil {
-		s.Paths = map[string]string{Loadgen: Loadgen, Node: Node}
+		s.Paths = map[string]string{LoadgenProgram: LoadgenProgram, NodeProgram: NodeProgram}
 		s.pod = h.pod
 		s.startupTimeout = loginTimeout
 		s.startupAdvice = "kubectl exec must work in the namespace"
@@ -77,8 +77,8 @@ func (h podHost) Launch(context.Context, *Programs) (*Stream, error) {
 	return s, err
 }
 
-// Machine returns the name of the Kubernetes node that runs the agent's pod, or "".
-func (a *Agent) Machine() string {
+// KubernetesNode returns the name of the Kubernetes node that runs the agent's pod, or "".
+func (a *Agent) KubernetesNode() string {
 	if p := a.connection().stream.pod; p != nil {
 		return p.Spec.NodeName
 	}
@@ -97,7 +97,7 @@ func (a *Agent) CurrentAddr() string {
 func (f *Fleet) sharedMachineWarnings() (warnings []string) {
 	pods := map[string][]string{}
 	for _, a := range f.Nodes {
-		pods[a.Machine()] = append(pods[a.Machine()], a.Name)
+		pods[a.KubernetesNode()] = append(pods[a.KubernetesNode()], a.Name)
 	}
 	for machine, names := range pods {
 		if machine != "" && len(names) > 1 {
@@ -139,7 +139,7 @@ type deletedPod struct {
 func (a *Agent) deletedPod() *deletedPod {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.deleted
+	return a.podDeletion
 }
 
 // DeletePod deletes the pod of a node in the background. The StatefulSet creates a new pod, whose agent starts no
@@ -148,11 +148,11 @@ func (a *Agent) deletedPod() *deletedPod {
 func (f *Fleet) DeletePod(a *Agent) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if f.pods == nil || a.deleted != nil {
+	if f.pods == nil || a.podDeletion != nil {
 		return
 	}
 	d := &deletedPod{done: make(chan struct{})}
-	a.deleted = d
+	a.podDeletion = d
 	go func() {
 		defer close(d.done)
 		var err error
@@ -195,7 +195,7 @@ func (f *Fleet) AwaitPod(ctx context.Context, a *Agent) error {
 		return err
 	}
 	a.mu.Lock()
-	a.conn, a.deleted = c, nil
+	a.conn, a.podDeletion = c, nil
 	a.mu.Unlock()
 	return c.call(context.Background(), "Agent.Put", d.files, nil)
 }

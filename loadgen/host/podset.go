@@ -167,10 +167,10 @@ func (s *podSet) remove() error {
 	return nil
 }
 
-// RemoveCommand returns the command that removes the resources that Keep left.
+// RemoveCommand returns the command that removes the resources that CloseKeepingSessions left.
 func (f *Fleet) RemoveCommand() []string {
 	if f.pods == nil {
-		return []string{Loadgen, "hosts", "clean", f.Inventory.Path}
+		return []string{LoadgenProgram, "hosts", "clean", f.Inventory.Path}
 	}
 	return append([]string{"kubectl"}, f.pods.kubectlArgs("delete", "job", f.pods.name)...)
 }

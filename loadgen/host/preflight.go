@@ -48,8 +48,8 @@ type CheckRequest struct {
 	Nft   []string
 }
 
-// Checked is the result of one host's own checks.
-type Checked struct {
+// CheckResult is the result of one host's own checks.
+type CheckResult struct {
 	Problems, Warnings []string // each message includes advice on how to fix it
 	Address            string   // the node's IP address, if it listens for probes there
 	DeviceDirs         []string // directories that the agent removes, relative to its working directory
@@ -58,12 +58,12 @@ type Checked struct {
 	Capacity           int64    // bytes of the first device's file system
 }
 
-func (c *Checked) addProblem(format string, args ...any) {
+func (c *CheckResult) addProblem(format string, args ...any) {
 	c.Problems = append(c.Problems, fmt.Sprintf(format, args...))
 }
 
 // Check examines the host. On a node host it responds to probes until EndCheck.
-func (s *agentService) Check(r CheckRequest, out *Checked) error {
+func (s *agentService) Check(r CheckRequest, out *CheckResult) error {
 	checkSpace(out, s.dir, minFreeBytes)
 	if r.Server == nil && !r.TCPOnly &&
 		min(readNumberField("/proc/sys/net/core/rmem_max", 0), readNumberField("/proc/sys/net/core/wmem_max", 0)) < udpBufferBytes {
@@ -91,7 +91,7 @@ func (s *agentService) Check(r CheckRequest, out *Checked) error {
 
 // checkSpace adds a problem to out if dir has fewer than need bytes free. It returns the size of the file
 // system, or 0 if it is unknown.
-func checkSpace(out *Checked, dir string, need int64) (capacity int64) {
+func checkSpace(out *CheckResult, dir string, need int64) (capacity int64) {
 	var fs syscall.Statfs_t
 	if err := syscall.Statfs(dir, &fs); err == nil && int64(fs.Bavail)*int64(fs.Bsize) < need {
 		out.addProblem("%s has %s free and needs %s; free some space or choose another directory", filepath.Dir(dir),
@@ -101,7 +101,7 @@ func checkSpace(out *Checked, dir string, need int64) (capacity int64) {
 }
 
 // makeDeviceDirs creates a new directory for each device file, so no existing data is written to.
-func (s *agentService) makeDeviceDirs(r *CheckRequest, out *Checked) error {
+func (s *agentService) makeDeviceDirs(r *CheckRequest, out *CheckResult) error {
 	if len(r.Entry.Devices) == 0 {
 		out.DeviceDirs = []string{s.dir}
 	}
@@ -136,7 +136,7 @@ func (s *agentService) makeDeviceDirs(r *CheckRequest, out *Checked) error {
 }
 
 // listen binds the node's ports and responds to probes on them.
-func (s *agentService) listen(e *Entry, out *Checked) {
+func (s *agentService) listen(e *Entry, out *CheckResult) {
 	const remedy = "%v; stop the program that uses the port (`headroom-loadgen hosts clean` removes a kept cluster), or set port or address"
 	if status, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(e.Port+1)); err != nil {
 		out.addProblem(remedy, err)
@@ -199,41 +199,41 @@ func (f *Fleet) Preflight(ctx context.Context, needs Needs) (warnings []string, 
 	if f.pods != nil && f.connectErr != nil {
 		return nil, cmp.Or(ctx.Err(), f.connectErr)
 	}
-	all := f.All()
-	err = Each(all, func(i int, a *Agent) (err error) {
+	all := f.AllAgents()
+	err = ForEachAgent(all, func(i int, a *Agent) (err error) {
 		a.Address = cmp.Or(a.Address, a.Info.Address, "127.0.0.1")
-		a.Checked, err = callForResult[Checked](ctx, a, "Agent.Check", CheckRequest{needs, i < len(f.Nodes), a.Entry, f.Inventory.Nft})
-		a.Address = cmp.Or(a.Checked.Address, a.Address)
+		a.CheckResult, err = callForResult[CheckResult](ctx, a, "Agent.Check", CheckRequest{needs, i < len(f.Nodes), a.Entry, f.Inventory.Nft})
+		a.Address = cmp.Or(a.CheckResult.Address, a.Address)
 		return err
 	})
 	var addrs []Endpoint
 	for _, a := range f.Nodes {
 		otherHosts := slices.ContainsFunc(all, func(b *Agent) bool { return b.Name != a.Name })
 		if f.pods == nil && net.ParseIP(a.Address).IsLoopback() && otherHosts {
-			a.Checked.addProblem("other hosts cannot reach %s; set the node's address", a.Address)
-		} else if a.Checked.Address != "" {
+			a.CheckResult.addProblem("other hosts cannot reach %s; set the node's address", a.Address)
+		} else if a.CheckResult.Address != "" {
 			addrs = append(addrs, needs.endpoints(&a.Entry)...)
 		}
 		own, first := a.Clock(), f.Nodes[0].Clock()
 		if apart := (own.Offset - first.Offset).Abs(); apart-own.Error-first.Error > maxClockOffset {
-			a.Checked.addProblem("the clock differs from that of %s by %v; synchronize the clocks with NTP",
+			a.CheckResult.addProblem("the clock differs from that of %s by %v; synchronize the clocks with NTP",
 				f.Nodes[0].Name, apart.Round(time.Millisecond))
 		}
 	}
-	err = errors.Join(err, Each(all, func(_ int, a *Agent) error {
+	err = errors.Join(err, ForEachAgent(all, func(_ int, a *Agent) error {
 		problems, err := callForResult[[]string](ctx, a, "Agent.Probe", addrs)
-		a.Checked.Problems = append(a.Checked.Problems, problems...)
+		a.CheckResult.Problems = append(a.CheckResult.Problems, problems...)
 		return err
 	}))
-	err = errors.Join(f.connectErr, err, Each(f.Nodes, func(_ int, a *Agent) error {
+	err = errors.Join(f.connectErr, err, ForEachAgent(f.Nodes, func(_ int, a *Agent) error {
 		return a.Call(ctx, "Agent.EndCheck", struct{}{}, nil)
 	}))
 	warned := map[string][]string{}
 	for _, a := range all {
-		for _, p := range a.Checked.Problems {
+		for _, p := range a.CheckResult.Problems {
 			err = errors.Join(err, fmt.Errorf("%s: %s", a.Name, p))
 		}
-		for _, w := range a.Checked.Warnings {
+		for _, w := range a.CheckResult.Warnings {
 			warned[w] = append(warned[w], a.Name)
 		}
 	}

@@ -26,7 +26,7 @@ func (n *Needs) endpoints(e *Entry) (list []Endpoint) {
 }
 
 // checkServer finds the server's program, binds its ports and responds to probes on them.
-func (s *agentService) checkServer(server *Server, e *Entry, out *Checked) {
+func (s *agentService) checkServer(server *Server, e *Entry, out *CheckResult) {
 	for _, name := range server.Paths {
 		if path, err := exec.LookPath(name); err == nil && out.ServerPath == "" {
 			out.ServerPath = path

@@ -123,7 +123,7 @@ func (s *Stream) upload(dir string, files map[string]binary) error {
 			return err
 		}
 	}
-	_, err := s.request(fmt.Appendln(nil, s.Paths[Loadgen], "run"))
+	_, err := s.request(fmt.Appendln(nil, s.Paths[LoadgenProgram], "run"))
 	return err
 }
 

@@ -22,9 +22,9 @@ import (
 
 // Environment variables that supply the credentials for a target if neither a flag nor the address does.
 const (
-	UserVariable             = "HEADROOM_TARGET_USER"
-	PasswordVariable         = "HEADROOM_TARGET_PASSWORD"
-	SentinelPasswordVariable = "HEADROOM_TARGET_SENTINEL_PASSWORD"
+	UserEnvVar             = "HEADROOM_TARGET_USER"
+	PasswordEnvVar         = "HEADROOM_TARGET_PASSWORD"
+	SentinelPasswordEnvVar = "HEADROOM_TARGET_SENTINEL_PASSWORD"
 )
 
 // maxPasswordLen limits the length of a password in bytes. The longest cloud access tokens have about 2,000.
@@ -46,10 +46,10 @@ var flagNames = []string{"target-user", "target-password-file", "target-sentinel
 // Add registers the flags.
 func (l *Flags) Add(f *pflag.FlagSet) {
 	l.flags = f
-	f.StringVar(&l.user, "target-user", "", "`USER` name for Redis, memcached or Aerospike (or "+UserVariable+")")
-	f.StringVar(&l.passwordFile, "target-password-file", "", "`FILE` with the user's password, - for standard input (or "+PasswordVariable+"): a password in --target is visible in the process list")
+	f.StringVar(&l.user, "target-user", "", "`USER` name for Redis, memcached or Aerospike (or "+UserEnvVar+")")
+	f.StringVar(&l.passwordFile, "target-password-file", "", "`FILE` with the user's password, - for standard input (or "+PasswordEnvVar+"): a password in --target is visible in the process list")
 	f.StringVar(&l.sentinelUser, "target-sentinel-user", "", "`USER` name for the Sentinels, if they have users of their own")
-	f.StringVar(&l.sentinelPasswordFile, "target-sentinel-password-file", "", "`FILE` with the Sentinels' password, if it differs from the primary's (or "+SentinelPasswordVariable+")")
+	f.StringVar(&l.sentinelPasswordFile, "target-sentinel-password-file", "", "`FILE` with the Sentinels' password, if it differs from the primary's (or "+SentinelPasswordEnvVar+")")
 	f.BoolVar(&l.tls, "target-tls", false, "connect to Redis, memcached or Aerospike over TLS")
 	f.StringVar(&l.tlsFiles.CA, "target-ca", "",
 		"`FILE` (PEM) of the authority that signed the server's certificate (default the system's)")
@@ -58,8 +58,8 @@ func (l *Flags) Add(f *pflag.FlagSet) {
 	f.StringVar(&l.tlsFiles.Key, "target-key", "", "`FILE` (PEM) with the private key of the client certificate")
 }
 
-// Refuse returns an error if any of the flags was set. Call it when there is no third-party target.
-func (l *Flags) Refuse() error {
+// RejectIfSet returns an error if any of the flags was set. Call it when there is no third-party target.
+func (l *Flags) RejectIfSet() error {
 	for _, name := range flagNames {
 		if l.flags.Changed(name) {
 			return fmt.Errorf("--%s applies only to redis://, memcached:// and aerospike:// targets", name)
@@ -68,16 +68,16 @@ func (l *Flags) Refuse() error {
 	return nil
 }
 
-// Apply calls Fill if spec is a third-party target, and Refuse otherwise.
+// Apply calls FillSpec if spec is a third-party target, and RejectIfSet otherwise.
 func (l *Flags) Apply(spec *target.Spec, insecure bool) error {
 	if !spec.ThirdParty {
-		return l.Refuse()
+		return l.RejectIfSet()
 	}
-	return l.Fill(spec, insecure)
+	return l.FillSpec(spec, insecure)
 }
 
-// Fill sets the user, the password and the TLS configuration of spec, whatever its scheme.
-func (l *Flags) Fill(spec *target.Spec, insecure bool) error {
+// FillSpec sets the user, the password and the TLS configuration of spec, whatever its scheme.
+func (l *Flags) FillSpec(spec *target.Spec, insecure bool) error {
 	if err := l.setCredentials(spec); err != nil {
 		return err
 	}
@@ -103,11 +103,11 @@ func (l *Flags) setCredentials(spec *target.Spec) error {
 	case l.user != "":
 		spec.User = l.user
 	case spec.User == "" && spec.Password.Empty():
-		spec.User = os.Getenv(UserVariable)
+		spec.User = os.Getenv(UserEnvVar)
 	}
 	if l.passwordFile == "" {
 		if spec.Password.Empty() {
-			spec.Password = address.NewSecret(os.Getenv(PasswordVariable))
+			spec.Password = address.NewSecret(os.Getenv(PasswordEnvVar))
 		}
 		return nil
 	}
@@ -130,7 +130,7 @@ func (l *Flags) setSentinelCredentials(spec *target.Spec) (err error) {
 		}
 		return nil
 	}
-	password := os.Getenv(SentinelPasswordVariable)
+	password := os.Getenv(SentinelPasswordEnvVar)
 	if l.sentinelPasswordFile != "" {
 		if password, err = readPassword(l.sentinelPasswordFile); err != nil {
 			return fmt.Errorf("--target-sentinel-password-file: %w", err)
@@ -149,9 +149,9 @@ func readPassword(path string) (string, error) {
 	password := strings.TrimSuffix(string(b), "\n")
 	switch {
 	case password == "":
-		return "", fmt.Errorf("%s is empty", text.Name(path))
+		return "", fmt.Errorf("%s is empty", text.DisplayName(path))
 	case strings.Contains(password, "\n"):
-		return "", fmt.Errorf("%s has more than one line; it must contain only the password", text.Name(path))
+		return "", fmt.Errorf("%s has more than one line; it must contain only the password", text.DisplayName(path))
 	}
 	return password, nil
 }

@@ -21,7 +21,7 @@ const (
 	// minAffectedShare is the fraction of a second's operations that must be affected for an outage. Fewer count as
 	// isolated errors.
 	minAffectedShare = 0.01
-	// A wait counts as a stall if it reaches both stallFactor times the target's usual latency and result.StallAfter. A
+	// A wait counts as a stall if it reaches both stallFactor times the target's usual latency and result.StallThreshold. A
 	// target that is always slow therefore has no outage.
 	stallFactor = 10
 	// Affected operations belong to the same outage unless the gap between them exceeds both minOutageGap and the
@@ -72,13 +72,13 @@ func Detect(in Input) *result.Outages {
 	if rate := in.Summary.OfferedOpsPerSec; rate > 0 {
 		d.outageGap = fromSeconds(opsPerOutageGap / rate)
 	}
-	out := &result.Outages{StallMS: toMillis(d.stallThreshold), List: []result.Outage{}}
+	out := &result.Outages{StallThresholdMS: toMillis(d.stallThreshold), List: []result.Outage{}}
 	for _, r := range in.Timeline {
-		out.FailedOutside += r.Failed + r.InDoubt
+		out.FailedOutsideOutages += r.Failed + r.InDoubt
 	}
 	for _, e := range d.findOutages() {
 		out.List = append(out.List, d.describe(e))
-		out.FailedOutside -= e.Failed + e.InDoubt
+		out.FailedOutsideOutages -= e.Failed + e.InDoubt
 	}
 	return out
 }
@@ -95,7 +95,7 @@ func stallThreshold(series []result.SeriesRow) time.Duration {
 			best[r.Op] = us
 		}
 	}
-	stall := result.StallAfter
+	stall := result.StallThreshold
 	for _, us := range best {
 		stall = max(stall, (stallFactor * fromSeconds(us/1e6)).Round(10*time.Millisecond))
 	}
@@ -183,9 +183,9 @@ const maxPauseSeconds = 600
 func (d *detector) describe(e *pendingOutage) result.Outage {
 	s := e.span()
 	o := result.Outage{StartSec: s.At.Seconds(), DurationSec: s.Length.Seconds(), Failed: e.Failed, InDoubt: e.InDoubt, Stalled: e.Stalled,
-		LongestWaitMS: toMillis(e.Slowest.Length), Topology: e.topologyChanges}
+		LongestWaitMS: toMillis(e.Slowest.Length), TopologyChanges: e.topologyChanges}
 	o.Ongoing = e.Failed+e.InDoubt > 0 && e.LastFailed >= d.duration-min(max(d.outageGap, 50*time.Millisecond), d.duration/2)
-	if paused := max(e.SlowestPaused, d.pausedTime(s)); paused >= s.Length/4 && paused >= result.StallAfter/2 {
+	if paused := max(e.SlowestPaused, d.pausedTime(s)); paused >= s.Length/4 && paused >= result.StallThreshold/2 {
 		o.GeneratorPauseMS = toMillis(paused)
 	}
 	return o

@@ -60,7 +60,7 @@ func TestSeparateOutagesStaySeparate(t *testing.T) {
 	if got := spans(found); !slices.Equal(got, want) {
 		t.Fatalf("outages %v, want %v", got, want)
 	}
-	if first := found.List[0]; first.Failed != 302 || first.Ongoing || !found.List[2].Ongoing || found.FailedOutside != 3 {
+	if first := found.List[0]; first.Failed != 302 || first.Ongoing || !found.List[2].Ongoing || found.FailedOutsideOutages != 3 {
 		t.Errorf("got %+v", found)
 	}
 }
@@ -79,7 +79,7 @@ func TestAPausedGeneratorIsNoOutage(t *testing.T) {
 		t.Errorf("outages %v, want none", got)
 	}
 	in.fail(6190*ms, 6200*ms, 500)
-	if list := Detect(in).List; len(list) != 1 || !strings.Contains(Effect(list[0]), "generator itself was paused for 1190 ms") {
+	if list := Detect(in).List; len(list) != 1 || !strings.Contains(DescribeEffect(list[0]), "generator itself was paused for 1190 ms") {
 		t.Errorf("got %+v, want an outage that names the pause", list)
 	}
 }
@@ -90,7 +90,7 @@ func TestATargetThatIsAlwaysSlowHasNoOutage(t *testing.T) {
 		in.Series[i].ResponseP50US = 300e3
 		in.stall(time.Duration(i)*time.Second, time.Duration(i)*time.Second+400*ms, 900)
 	}
-	if found := Detect(in); len(found.List) > 0 || found.StallMS != 3000 {
+	if found := Detect(in); len(found.List) > 0 || found.StallThresholdMS != 3000 {
 		t.Errorf("got %+v, want no outage and a threshold of 3 s", found)
 	}
 }
@@ -119,14 +119,14 @@ func TestAFailoverWithoutErrorsIsFoundByTheTopology(t *testing.T) {
 	if got, want := spans(found), [][2]time.Duration{{7300 * ms, 180 * ms}}; !slices.Equal(got, want) {
 		t.Fatalf("outages %v, want %v", got, want)
 	}
-	if got, want := Cause(found.List[0]), "the cluster shrank from 3 to 2 nodes; node3 stopped responding"; got != want {
+	if got, want := DescribeCause(found.List[0]), "the cluster shrank from 3 to 2 nodes; node3 stopped responding"; got != want {
 		t.Errorf("cause %q, want %q", got, want)
 	}
 	s := &result.Summary{Outages: found}
 	if len(Verdicts(s)) != 1 {
 		t.Error("no warning of an outage that no fault explains")
 	}
-	if s.Faults = []result.Fault{{AtSec: 7.3, What: "kill"}}; len(Verdicts(s)) != 0 {
+	if s.Faults = []result.Fault{{AtSec: 7.3, Action: "kill"}}; len(Verdicts(s)) != 0 {
 		t.Error("a warning of an outage that was injected")
 	}
 }

@@ -17,12 +17,12 @@ func TestAnOutageAddsUpItsSeconds(t *testing.T) {
 	in.Timeline[9].Add(&result.TimelineRow{Failed: 4, InDoubt: 5, First: 9000 * ms, LastFailed: 9100 * ms, Ended: 9100 * ms})
 	in.fail(1500*ms, 1600*ms, 1) // two seconds before and after the disturbed second
 	in.fail(5000*ms, 5001*ms, 2)
-	expect.Deep(t, "outages", Detect(in), &result.Outages{StallMS: 250, FailedOutside: 12, List: []result.Outage{
+	expect.DeepEqual(t, "outages", Detect(in), &result.Outages{StallThresholdMS: 250, FailedOutsideOutages: 12, List: []result.Outage{
 		{StartSec: 3.2, DurationSec: 1.25, Failed: 4, InDoubt: 6, Stalled: 7, LongestWaitMS: 650}}})
 
 	in = quiet()
 	in.Timeline[3].Add(&result.TimelineRow{Failed: 10, First: 3000 * ms, LastFailed: 3100 * ms, Slowest: result.Span{Length: 700 * ms}})
-	expect.Deep(t, "at least the longest wait", spans(Detect(in)), [][2]time.Duration{{3000 * ms, 700 * ms}})
+	expect.DeepEqual(t, "at least the longest wait", spans(Detect(in)), [][2]time.Duration{{3000 * ms, 700 * ms}})
 }
 
 func TestOutagesAreJoinedWithinASecondOr20Operations(t *testing.T) {
@@ -32,7 +32,7 @@ func TestOutagesAreJoinedWithinASecondOr20Operations(t *testing.T) {
 		in.Summary.OfferedOpsPerSec = rate
 		in.fail(2000*ms, 2500*ms, 100)
 		in.fail(2500*ms+gap, 2600*ms+gap, 100)
-		expect.Deep(t, fmt.Sprint(gap, " at ", rate), len(Detect(in).List), want)
+		expect.DeepEqual(t, fmt.Sprint(gap, " at ", rate), len(Detect(in).List), want)
 	}
 	f(1000, 1000*ms, 1)
 	f(1000, 1001*ms, 2)
@@ -48,7 +48,7 @@ func TestTheStallThresholdIsTenTimesTheUsualLatency(t *testing.T) {
 		r.Op = "scan"
 		in.Series = append(in.Series, r, result.SeriesRow{Op: "put", OK: 1, ResponseP50US: math.Inf(1)})
 	}
-	expect.Deep(t, "426 ms, rounded to 10 ms", Detect(in).StallMS, 430.0)
+	expect.DeepEqual(t, "426 ms, rounded to 10 ms", Detect(in).StallThresholdMS, 430.0)
 }
 
 func TestAStallCountsFromTheThresholdWithoutTheGeneratorsPause(t *testing.T) {
@@ -57,7 +57,7 @@ func TestAStallCountsFromTheThresholdWithoutTheGeneratorsPause(t *testing.T) {
 		in := quiet()
 		in.Summary.Loop, in.Timeline[pause.At/time.Second].Pause = loop, pause
 		in.stall(5000*ms, 5000*ms+wait, n)
-		expect.Deep(t, fmt.Sprint(loop, n, wait, pause), len(Detect(in).List), want)
+		expect.DeepEqual(t, fmt.Sprint(loop, n, wait, pause), len(Detect(in).List), want)
 	}
 	f("open", 10, 250*ms, result.Span{}, 1)
 	f("open", 10, 249*ms, result.Span{}, 0)
@@ -71,7 +71,7 @@ func TestAStallCountsFromTheThresholdWithoutTheGeneratorsPause(t *testing.T) {
 	in := quiet()
 	in.Summary.Loop = "closed"
 	in.fail(5000*ms, 5001*ms, 1)
-	expect.Deep(t, "one quick failure in a closed loop", len(Detect(in).List), 0)
+	expect.DeepEqual(t, "one quick failure in a closed loop", len(Detect(in).List), 0)
 }
 
 func TestAPauseIsNamedFromAQuarterOfTheOutageAnd125ms(t *testing.T) {
@@ -80,7 +80,7 @@ func TestAPauseIsNamedFromAQuarterOfTheOutageAnd125ms(t *testing.T) {
 		in := quiet()
 		in.stall(5800*ms, 5800*ms+length, 100)
 		in.Timeline[5].Pause, in.Timeline[6].Pause = result.Span{At: 5800 * ms, Length: each}, result.Span{At: 6050 * ms, Length: each}
-		expect.Deep(t, fmt.Sprint(length, each), Detect(in).List[0].GeneratorPauseMS, want)
+		expect.DeepEqual(t, fmt.Sprint(length, each), Detect(in).List[0].GeneratorPauseMS, want)
 	}
 	f(800*ms, 100*ms, 200)
 	f(800*ms, 99*ms, 0)
@@ -95,7 +95,7 @@ func TestAnOutageIsOngoingIfItsLastOperationsFailed(t *testing.T) {
 			in, last := quiet(), 20*time.Second-margin-early
 			in.Summary.OfferedOpsPerSec = rate
 			in.Timeline[last/time.Second].Add(&result.TimelineRow{Failed: 50, InDoubt: 50, First: last, LastFailed: last})
-			expect.Deep(t, fmt.Sprint(last, " at ", rate), Detect(in).List[0].Ongoing, want)
+			expect.DeepEqual(t, fmt.Sprint(last, " at ", rate), Detect(in).List[0].Ongoing, want)
 		}
 	}
 }
@@ -107,7 +107,7 @@ func TestOnlyChangesThatMayInterruptServiceAreReported(t *testing.T) {
 	var down result.NodeSample
 	f := func(want string, samples ...result.NodeSample) {
 		t.Helper()
-		expect.Deep(t, fmt.Sprint(samples), describeChange("n", samples), want)
+		expect.DeepEqual(t, fmt.Sprint(samples), describeChange("n", samples), want)
 	}
 	f("", view("a", 3), down)
 	f("", view("a", 3), down, view("a", 3))
@@ -139,7 +139,7 @@ func TestATopologyChangeBelongsToAnOutageFrom2sBeforeTo3sAfter(t *testing.T) {
 		for _, o := range Detect(in).List {
 			failed = append(failed, o.Failed)
 		}
-		expect.Deep(t, fmt.Sprint("failures of the outages with a change at ", atSec), failed, want)
+		expect.DeepEqual(t, fmt.Sprint("failures of the outages with a change at ", atSec), failed, want)
 	}
 
 	in := quiet()
@@ -152,9 +152,9 @@ func TestATopologyChangeBelongsToAnOutageFrom2sBeforeTo3sAfter(t *testing.T) {
 	in.restart("early", 1)
 	var notes []int
 	for _, o := range Detect(in).List {
-		notes = append(notes, len(o.Topology))
+		notes = append(notes, len(o.TopologyChanges))
 	}
-	expect.Deep(t, "the longest outage lists up to 8 changes", notes, []int{1, 0, 8, 0})
+	expect.DeepEqual(t, "the longest outage lists up to 8 changes", notes, []int{1, 0, 8, 0})
 }
 
 func TestAChangeWithoutErrorsLastsAsLongAsTheSlowestOperationNearIt(t *testing.T) {
@@ -162,7 +162,7 @@ func TestAChangeWithoutErrorsLastsAsLongAsTheSlowestOperationNearIt(t *testing.T
 		in := quiet()
 		in.Timeline[sent/time.Second].Slowest = result.Span{At: sent, Length: 90 * ms}
 		in.restart("n", 10)
-		expect.Deep(t, fmt.Sprint("an operation at ", sent), Detect(in).List[0].DurationSec, map[bool]float64{true: 0.09, false: 0.002}[near])
+		expect.DeepEqual(t, fmt.Sprint("an operation at ", sent), Detect(in).List[0].DurationSec, map[bool]float64{true: 0.09, false: 0.002}[near])
 	}
 }
 
@@ -174,14 +174,14 @@ func TestTheLastOf1000OutagesCoversAllLaterOnes(t *testing.T) {
 	}
 	in.restart("n", 2900)
 	list := Detect(in).List
-	expect.Deep(t, "outages, and failures of the last", []int{len(list), int(list[len(list)-1].Failed)}, []int{1000, 4})
+	expect.DeepEqual(t, "outages, and failures of the last", []int{len(list), int(list[len(list)-1].Failed)}, []int{1000, 4})
 }
 
 func TestAFaultExplainsOutagesThatStartWithin5s(t *testing.T) {
 	f := func(durationSec, faultSec float64, want bool) {
 		t.Helper()
 		got := FaultOf(result.Outage{StartSec: 10, DurationSec: durationSec}, []result.Fault{{AtSec: faultSec}})
-		expect.Deep(t, fmt.Sprint("a fault at ", faultSec), got != nil, want)
+		expect.DeepEqual(t, fmt.Sprint("a fault at ", faultSec), got != nil, want)
 	}
 	f(0.5, 4.99, false)
 	f(0.5, 5, true)
@@ -190,21 +190,21 @@ func TestAFaultExplainsOutagesThatStartWithin5s(t *testing.T) {
 		f(durationSec, last, true)
 		f(durationSec, last+0.01, false)
 	}
-	expect.Deep(t, "the last fault", FaultOf(result.Outage{StartSec: 10}, []result.Fault{{AtSec: 8}, {AtSec: 9}, {AtSec: 30}}).AtSec, 9.0)
+	expect.DeepEqual(t, "the last fault", FaultOf(result.Outage{StartSec: 10}, []result.Fault{{AtSec: 8}, {AtSec: 9}, {AtSec: 30}}).AtSec, 9.0)
 }
 
 func TestTheWarningDescribesTheLongestUnexplainedOutage(t *testing.T) {
 	f := func(want string, list ...result.Outage) {
 		t.Helper()
 		s := &result.Summary{Outages: &result.Outages{List: list}, Faults: []result.Fault{{AtSec: 50}}}
-		expect.Deep(t, "verdicts", Verdicts(s), []result.Verdict{{Rule: "OUTAGE", Level: result.Warn, Text: want}})
+		expect.DeepEqual(t, "verdicts", Verdicts(s), []result.Verdict{{Rule: "OUTAGE", Level: result.Warn, Text: want}})
 	}
 	short := result.Outage{StartSec: 2.5, DurationSec: 0.9991}
 	f("an outage started at 2.50 s and lasted 999 ms: no operation failed or stalled", short)
 	f("2 outages; the longest started at 20.00 s and lasted 1.00 s, until the end of the run: "+
 		"3 operations failed, 4 are in doubt and 7 stalled; n left; the generator itself was paused for 300 ms", short,
 		result.Outage{StartSec: 20, DurationSec: 1, Ongoing: true, Failed: 3, InDoubt: 4, Stalled: 7, GeneratorPauseMS: 300,
-			Topology: []string{"n left"}},
+			TopologyChanges: []string{"n left"}},
 		result.Outage{StartSec: 51, DurationSec: 8})
-	expect.Deep(t, "not measured", Verdicts(&result.Summary{}), []result.Verdict{})
+	expect.DeepEqual(t, "not measured", Verdicts(&result.Summary{}), []result.Verdict{})
 }

@@ -32,7 +32,7 @@ func FaultOf(o result.Outage, faults []result.Fault) *result.Fault {
 }
 
 // faultWindowSec is the number of seconds after a fault in which an outage is attributed to that fault. The window of
-// result.Fault.GapMS ends at the same time.
+// result.Fault.MaxResponseMS ends at the same time.
 const faultWindowSec = 5
 
 // Verdicts returns a warning if the run had outages that neither an injected fault nor a pause of the generator explains.
@@ -50,12 +50,12 @@ func Verdicts(s *result.Summary) []result.Verdict {
 	if len(list) > 1 {
 		text = fmt.Sprintf("%d outages; the longest", len(list))
 	}
-	text += fmt.Sprintf(" started at %.2f s and lasted %s: %s", o.StartSec, Duration(o), Effect(o))
+	text += fmt.Sprintf(" started at %.2f s and lasted %s: %s", o.StartSec, FormatDuration(o), DescribeEffect(o))
 	return []result.Verdict{{Rule: result.RuleOutage, Level: result.Warn, Text: text}}
 }
 
-// Duration formats the length of an outage.
-func Duration(o result.Outage) string {
+// FormatDuration formats the length of an outage.
+func FormatDuration(o result.Outage) string {
 	text := fmt.Sprintf("%.2f s", o.DurationSec)
 	if o.DurationSec < 1 {
 		text = fmt.Sprintf("%.3g ms", float64(fromSeconds(o.DurationSec))/float64(time.Millisecond))
@@ -66,22 +66,22 @@ func Duration(o result.Outage) string {
 	return text
 }
 
-// Effect describes the effect of an outage on the operations.
-func Effect(o result.Outage) string {
+// DescribeEffect describes the effect of an outage on the operations.
+func DescribeEffect(o result.Outage) string {
 	text := fmt.Sprintf("%d operations failed, %d are in doubt and %d stalled", o.Failed, o.InDoubt, o.Stalled)
 	if o.Failed+o.InDoubt+o.Stalled == 0 {
 		text = "no operation failed or stalled"
 	}
-	if cause := Cause(o); cause != "" {
+	if cause := DescribeCause(o); cause != "" {
 		text += "; " + cause
 	}
 	return text
 }
 
-// Cause lists the topology changes and the generator's pause during an outage. It returns "" if there were
+// DescribeCause lists the topology changes and the generator's pause during an outage. It returns "" if there were
 // none.
-func Cause(o result.Outage) string {
-	notes := slices.Clone(o.Topology)
+func DescribeCause(o result.Outage) string {
+	notes := slices.Clone(o.TopologyChanges)
 	if o.GeneratorPauseMS > 0 {
 		notes = append(notes, fmt.Sprintf("the generator itself was paused for %.0f ms", o.GeneratorPauseMS))
 	}

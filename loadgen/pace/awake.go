@@ -10,14 +10,14 @@ import (
 // the same mechanism.
 const cpuLatencyPath = "/dev/cpu_dma_latency"
 
-// Awake keeps the cores of this machine out of sleep states. On a virtual machine, a timer that has to wake a
+// CPUWakeLock keeps the cores of this machine out of sleep states. On a virtual machine, a timer that has to wake a
 // sleeping core waits about 100 us for the hypervisor. Cores that are kept awake spin in the kernel while
 // idle, which uses power but takes no CPU time from any process.
-type Awake struct{ file *os.File }
+type CPUWakeLock struct{ file *os.File }
 
 // KeepAwake keeps the cores awake until Close. It requires root and a kernel with /dev/cpu_dma_latency. If it
 // returns an error, it has changed nothing.
-func KeepAwake() (*Awake, error) {
+func KeepAwake() (*CPUWakeLock, error) {
 	f, err := os.OpenFile(cpuLatencyPath, os.O_WRONLY, 0)
 	if err != nil {
 		return nil, fmt.Errorf("keep the cores awake: %w", err)
@@ -26,11 +26,11 @@ func KeepAwake() (*Awake, error) {
 		f.Close()
 		return nil, fmt.Errorf("keep the cores awake: %w", err)
 	}
-	return &Awake{file: f}, nil
+	return &CPUWakeLock{file: f}, nil
 }
 
 // Close lets the cores sleep again. It may be called on nil.
-func (a *Awake) Close() error {
+func (a *CPUWakeLock) Close() error {
 	if a == nil {
 		return nil
 	}

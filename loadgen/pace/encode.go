@@ -12,7 +12,7 @@ type encodedProfile struct {
 
 // MarshalBinary encodes p for a generator of the same version on another host.
 func (p *Profile) MarshalBinary() ([]byte, error) {
-	e := encodedProfile{Cycle: p.repeats, Length: p.lengthSeconds, Count: p.totalArrivals, Lead: p.leadSeconds, Text: p.description}
+	e := encodedProfile{Cycle: p.repeats, Length: p.lengthSeconds, Count: p.totalArrivals, Lead: p.warmupSeconds, Text: p.description}
 	for _, l := range p.segments {
 		e.Lines = append(e.Lines, [4]float64{l.start, l.startRate, l.slope, l.arrivalsBefore})
 	}
@@ -25,7 +25,7 @@ func (p *Profile) UnmarshalBinary(data []byte) error {
 	if err := json.Unmarshal(data, &e); err != nil {
 		return err
 	}
-	*p = Profile{repeats: e.Cycle, lengthSeconds: e.Length, totalArrivals: e.Count, leadSeconds: e.Lead, description: e.Text}
+	*p = Profile{repeats: e.Cycle, lengthSeconds: e.Length, totalArrivals: e.Count, warmupSeconds: e.Lead, description: e.Text}
 	for _, l := range e.Lines {
 		p.segments = append(p.segments, segment{start: l[0], startRate: l[1], slope: l[2], arrivalsBefore: l[3]})
 	}

@@ -12,23 +12,23 @@ import (
 func TestAProfileHasItsPeakAndMean(t *testing.T) {
 	f := func(p *Profile, over time.Duration, peak, mean float64, flat bool) {
 		t.Helper()
-		expect.Deep(t, p.String(), []any{float64(p.Peak()), float64(p.Mean(over)), p.Flat()}, []any{peak, mean, flat})
+		expect.DeepEqual(t, p.String(), []any{float64(p.Peak()), float64(p.Mean(over)), p.IsConstant()}, []any{peak, mean, flat})
 	}
 	ramp, steps := profile(t, "ramp 100/s 500/s 4s"), profile(t, "steps 30/s,90/s,60/s 2s")
 	f(ramp, 2*time.Second, 500, 200, false)
 	f(ramp, 8*time.Second, 500, (300+500)/2, false)
 	f(ramp, 0, 500, 500, false)
-	f(ramp.Part(4), 8*time.Second, 125, 100, false)
-	f(ramp.After(time.Second).After(3*time.Second), 8*time.Second, 500, (100+300)/2, false)
-	f(ramp.After(9*time.Second), 3*time.Second, 500, 100, false)
+	f(ramp.DividedBy(4), 8*time.Second, 125, 100, false)
+	f(ramp.WithWarmup(time.Second).WithWarmup(3*time.Second), 8*time.Second, 500, (100+300)/2, false)
+	f(ramp.WithWarmup(9*time.Second), 3*time.Second, 500, 100, false)
 	f(steps, 5*time.Second, 90, (60+180+60)/5, false)
 	f(profile(t, "steps 30/s,30/s 2s"), 5*time.Second, 30, 30, true)
-	f(Lines("sawtooth", []Piece{{2 * time.Second, 5, 7}, {3 * time.Second, 10, 40}, {time.Second, 3, 3}}), 6*time.Second, 40,
+	f(PiecewiseProfile("sawtooth", []Piece{{2 * time.Second, 5, 7}, {3 * time.Second, 10, 40}, {time.Second, 3, 3}}), 6*time.Second, 40,
 		(12+75+3)/6, false)
 
 	// The first half of a sine has a mean of 2/π, and the periods before it add nothing.
-	sine := profile(t, "sine 100/s 50/s 2.56s").Part(2)
-	expect.Deep(t, "peak of a sine", float64(sine.Peak()), 75.0)
+	sine := profile(t, "sine 100/s 50/s 2.56s").DividedBy(2)
+	expect.DeepEqual(t, "peak of a sine", float64(sine.Peak()), 75.0)
 	if got, want := float64(sine.Mean(6400*time.Millisecond)), 50+25*2/math.Pi/5; math.Abs(got-want) > 0.001 {
 		t.Errorf("the mean of 2.5 periods is %v, want %v", got, want)
 	}
@@ -46,11 +46,11 @@ func TestArrivalsAreDueWhenTheIntegralReachesThem(t *testing.T) {
 	// The integral is t² for 2 s, and then rises by 4 a second.
 	f(NewConstant(profile(t, "ramp 0/s 4/s 2s"), 0, 1), 0, 1, math.Sqrt2, math.Sqrt(3), 2, 2.25)
 	f(NewConstant(profile(t, "ramp 0/s 4/s 2s"), 1, 3), 1, 2, 2.75)
-	f(NewConstant(profile(t, "steps 2/s,0/s,4/s 1s").After(1500*time.Millisecond), 0, 1), 0, 0.5, 1, 1.5, 2, 3.5, 3.75)
+	f(NewConstant(profile(t, "steps 2/s,0/s,4/s 1s").WithWarmup(1500*time.Millisecond), 0, 1), 0, 0.5, 1, 1.5, 2, 3.5, 3.75)
 	f(NewConstant(profile(t, "sine 100/s 50/s 2.56s"), 0, 256), 0, 2.56, 5.12)
 	draws := rand.New(rand.NewPCG(1, 2))
 	first, second := draws.ExpFloat64(), draws.ExpFloat64()
-	f(NewPoisson(Steady(10), 4, rand.New(rand.NewPCG(1, 2))), 0.4*first, 0.4*(first+second))
+	f(NewPoisson(ConstantProfile(10), 4, rand.New(rand.NewPCG(1, 2))), 0.4*first, 0.4*(first+second))
 }
 
 func TestProfilesAreAcceptedUpToTheirLimits(t *testing.T) {
@@ -58,6 +58,6 @@ func TestProfilesAreAcceptedUpToTheirLimits(t *testing.T) {
 		"sine 0 0 1s": false, "ramp 5/s 5/s 1s": true, "ramp 0 0 1s": false, "ramp 1/s 2/s 0s": false, "steps 5/s,0 1s": true,
 		"steps 0,0 1s": false} {
 		_, err := ParseProfile(text)
-		expect.Deep(t, text+" is accepted", err == nil, want)
+		expect.DeepEqual(t, text+" is accepted", err == nil, want)
 	}
 }

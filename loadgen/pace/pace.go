@@ -22,12 +22,12 @@ func NewClock() Clock { return Clock{base: time.Now()} }
 // Now returns the time since the clock started.
 func (c Clock) Now() time.Duration { return time.Since(c.base) }
 
-// Wall converts a reading of this clock to wall-clock time. It assumes that the wall clock has not been set
+// ToWall converts a reading of this clock to wall-clock time. It assumes that the wall clock has not been set
 // since c started.
-func (c Clock) Wall(at time.Duration) time.Time { return c.base.Add(at) }
+func (c Clock) ToWall(at time.Duration) time.Time { return c.base.Add(at) }
 
-// Since converts a wall-clock time to a reading of this clock. It is the inverse of Wall.
-func (c Clock) Since(t time.Time) time.Duration { return t.Sub(c.base) }
+// FromWall converts a wall-clock time to a reading of this clock. It is the inverse of ToWall.
+func (c Clock) FromWall(t time.Time) time.Duration { return t.Sub(c.base) }
 
 // Never is the time that a Schedule returns after its last arrival.
 const Never = time.Duration(math.MaxInt64)

@@ -53,7 +53,7 @@ func profile(t testing.TB, s string) *Profile {
 
 func TestPoissonLanesAddUpToOnePoissonProcess(t *testing.T) {
 	const windows = 10_000
-	ratio, mean := dispersion(poissons(Steady(200_000), 4), windows, time.Millisecond)
+	ratio, mean := dispersion(poissons(ConstantProfile(200_000), 4), windows, time.Millisecond)
 	// (windows-1) ratio is chi-squared: standard deviation sqrt(2/windows).
 	if math.Abs(ratio-1) > 4*math.Sqrt(2.0/windows) {
 		t.Errorf("index of dispersion %.4f, want 1", ratio)
@@ -64,7 +64,7 @@ func TestPoissonLanesAddUpToOnePoissonProcess(t *testing.T) {
 }
 
 func TestPoissonGapsAreExponential(t *testing.T) {
-	s := NewPoisson(Steady(1000), 1, rand.New(rand.NewPCG(3, 4)))
+	s := NewPoisson(ConstantProfile(1000), 1, rand.New(rand.NewPCG(3, 4)))
 	const n = 100_000
 	gaps, last := make([]float64, 0, n), time.Duration(0)
 	for range n {
@@ -90,7 +90,7 @@ func TestPoissonGapsAreExponential(t *testing.T) {
 func TestConstantLanesInterleave(t *testing.T) {
 	var lanes []Schedule
 	for i := range 3 {
-		lanes = append(lanes, NewConstant(Steady(1000), i, 3))
+		lanes = append(lanes, NewConstant(ConstantProfile(1000), i, 3))
 	}
 	if got := lanes[1].Next(); got != time.Millisecond {
 		t.Errorf("first arrival of lane 1 at %v, want 1ms", got)
@@ -98,7 +98,7 @@ func TestConstantLanesInterleave(t *testing.T) {
 	if got := lanes[1].Next(); got != 4*time.Millisecond {
 		t.Errorf("second arrival of lane 1 at %v, want 4ms", got)
 	}
-	p := Steady(9000)
+	p := ConstantProfile(9000)
 	ratio, mean := dispersion([]Schedule{NewConstant(p, 0, 2), NewConstant(p, 1, 2)}, 1000, 100*time.Millisecond)
 	if ratio > 0.01 || math.Abs(mean-900) > 1 {
 		t.Errorf("constant schedule: dispersion %v, mean %v, want 0 and 900", ratio, mean)
@@ -179,7 +179,7 @@ func TestAChangingRateIsPoissonAtEachInstant(t *testing.T) {
 }
 
 func TestAWarmUpHoldsTheFirstRate(t *testing.T) {
-	s := NewConstant(profile(t, "ramp 10/s 30/s 2s").After(time.Second), 0, 1)
+	s := NewConstant(profile(t, "ramp 10/s 30/s 2s").WithWarmup(time.Second), 0, 1)
 	var early, later int
 	for at := s.Next(); at < 3*time.Second; at = s.Next() {
 		if at < time.Second {
@@ -208,13 +208,13 @@ func TestARateThatEndsAtZeroNeverComesBack(t *testing.T) {
 
 func TestPartsOfAProfileAddUp(t *testing.T) {
 	p := profile(t, "sine 1k/s 500/s 1s")
-	if got := float64(p.Part(4).Peak()); math.Abs(got-375) > 0.1 {
+	if got := float64(p.DividedBy(4).Peak()); math.Abs(got-375) > 0.1 {
 		t.Errorf("a quarter of a peak of 1500 is %v", got)
 	}
-	if got := p.Part(4).Mean(3 * time.Second); math.Abs(float64(got)-250) > 0.1 {
+	if got := p.DividedBy(4).Mean(3 * time.Second); math.Abs(float64(got)-250) > 0.1 {
 		t.Errorf("a quarter of a mean of 1000 is %v", got)
 	}
-	if p.Flat() || !Steady(5).Flat() {
+	if p.IsConstant() || !ConstantProfile(5).IsConstant() {
 		t.Error("a sine is flat, or a constant rate is not")
 	}
 }
@@ -269,24 +269,24 @@ func TestCoresAreKeptAwakeOrTheErrorNamesTheFile(t *testing.T) {
 
 func TestAPreciseWaitIsNeverEarly(t *testing.T) {
 	c := NewClock()
-	p := NewPrecise(c)
+	p := NewSpinWaiter(c)
 	defer p.Close()
 	for range 20 {
 		at := c.Now() + 100*time.Microsecond
-		p.Until(at)
+		p.WaitUntil(at)
 		if now := c.Now(); now < at {
 			t.Fatalf("back %v early", at-now)
 		}
 	}
 	began := c.Now()
-	p.Until(began + time.Hour)
+	p.WaitUntil(began + time.Hour)
 	if d := c.Now() - began; d > time.Second {
 		t.Errorf("a far instant kept the lane for %v", d)
 	}
 }
 
 func BenchmarkPoisson(b *testing.B) {
-	p := NewPoisson(Steady(1e6), 1, rand.New(rand.NewPCG(1, 2)))
+	p := NewPoisson(ConstantProfile(1e6), 1, rand.New(rand.NewPCG(1, 2)))
 	b.ReportAllocs()
 	for b.Loop() {
 		p.Next()

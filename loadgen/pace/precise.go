@@ -8,28 +8,28 @@ import (
 )
 
 const (
-	// spinDuration is how long before the deadline Precise starts to spin. On a locked thread, nanosleep returns
+	// spinDuration is how long before the deadline SpinWaiter starts to spin. On a locked thread, nanosleep returns
 	// up to 60 us late.
 	spinDuration = 60 * time.Microsecond
 	// maxSleep limits the length of one sleep, because another goroutine cannot interrupt it.
 	maxSleep = 200 * time.Microsecond
 )
 
-// Precise waits with nanosleep followed by a spin loop. It is 0.1 us late at the median, but costs one core
+// SpinWaiter waits with nanosleep followed by a spin loop. It is 0.1 us late at the median, but costs one core
 // per lane. It locks its goroutine to an OS thread.
-type Precise struct{ clock Clock }
+type SpinWaiter struct{ clock Clock }
 
-// NewPrecise locks the calling goroutine to its thread until Close.
-func NewPrecise(c Clock) *Precise {
+// NewSpinWaiter locks the calling goroutine to its thread until Close.
+func NewSpinWaiter(c Clock) *SpinWaiter {
 	runtime.LockOSThread()
 	// Set this thread's timer slack to 1 ns. A failure is not fatal: the default of 50 us then applies.
 	_ = linux.MinimizeTimerSlack()
-	return &Precise{clock: c}
+	return &SpinWaiter{clock: c}
 }
 
-// Until waits until the clock reaches at, but returns early after about 200 us so that the caller can do
+// WaitUntil waits until the clock reaches at, but returns early after about 200 us so that the caller can do
 // other work.
-func (p *Precise) Until(at time.Duration) {
+func (p *SpinWaiter) WaitUntil(at time.Duration) {
 	left := at - p.clock.Now()
 	if left > spinDuration {
 		linux.Nanosleep(min(left-spinDuration, maxSleep)) // if a signal ends it early, the caller calls again
@@ -42,4 +42,4 @@ func (p *Precise) Until(at time.Duration) {
 }
 
 // Close unlocks the goroutine from its thread.
-func (p *Precise) Close() { runtime.UnlockOSThread() }
+func (p *SpinWaiter) Close() { runtime.UnlockOSThread() }

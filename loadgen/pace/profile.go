@@ -28,9 +28,9 @@ type Profile struct {
 	// lengthSeconds is the total duration of the segments in seconds, and totalArrivals is their expected number of
 	// arrivals.
 	lengthSeconds, totalArrivals float64
-	// leadSeconds is the number of seconds before the first segment, during which the initial rate applies.
-	leadSeconds float64
-	description string
+	// warmupSeconds is the number of seconds before the first segment, during which the initial rate applies.
+	warmupSeconds float64
+	description   string
 }
 
 // segment is a part of a profile in which the rate changes linearly. Times are in seconds.
@@ -39,8 +39,8 @@ type segment struct {
 	arrivalsBefore          float64 // expected arrivals before the segment
 }
 
-// Steady returns a profile with a constant rate, which must be positive.
-func Steady(rate units.Rate) *Profile {
+// ConstantProfile returns a profile with a constant rate, which must be positive.
+func ConstantProfile(rate units.Rate) *Profile {
 	return newProfile(rate.String(), false, []Piece{{time.Second, float64(rate), float64(rate)}})
 }
 
@@ -51,9 +51,9 @@ type Piece struct {
 	From, To float64
 }
 
-// Lines returns a profile of consecutive pieces, each of which must have a positive length. The final rate
+// PiecewiseProfile returns a profile of consecutive pieces, each of which must have a positive length. The final rate
 // continues after the last piece. text is the description that String returns.
-func Lines(text string, pieces []Piece) *Profile { return newProfile(text, false, pieces) }
+func PiecewiseProfile(text string, pieces []Piece) *Profile { return newProfile(text, false, pieces) }
 
 func newProfile(text string, cycle bool, pieces []Piece) *Profile {
 	p := &Profile{description: text, repeats: cycle}
@@ -87,7 +87,7 @@ func ParseProfile(s string) (*Profile, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%w; or %s", err, profileSyntax)
 		}
-		return Steady(rate), nil
+		return ConstantProfile(rate), nil
 	}
 	var p *Profile
 	err := errors.New("unknown form")
@@ -192,8 +192,8 @@ func parseSine(words []string) (*Profile, error) {
 	return newProfile(fmt.Sprintf("sine of %v +- %v every %v", units.Rate(mean), units.Rate(swing), period), true, pieces), nil
 }
 
-// Part returns p with its rates divided by n, which is the load that each of n generators offers.
-func (p *Profile) Part(n int) *Profile {
+// DividedBy returns p with its rates divided by n, which is the load that each of n generators offers.
+func (p *Profile) DividedBy(n int) *Profile {
 	out := *p
 	out.segments = append([]segment(nil), p.segments...)
 	f := 1 / float64(n)
@@ -207,10 +207,10 @@ func (p *Profile) Part(n int) *Profile {
 	return &out
 }
 
-// After returns p delayed by a warm-up of length lead, during which the initial rate applies.
-func (p *Profile) After(lead time.Duration) *Profile {
+// WithWarmup returns p delayed by a warm-up of length lead, during which the initial rate applies.
+func (p *Profile) WithWarmup(lead time.Duration) *Profile {
 	out := *p
-	out.leadSeconds += lead.Seconds()
+	out.warmupSeconds += lead.Seconds()
 	return &out
 }
 
@@ -238,8 +238,8 @@ func (p *Profile) Mean(d time.Duration) units.Rate {
 	return units.Rate(p.expectedArrivals(d.Seconds()) / d.Seconds())
 }
 
-// Flat reports whether the rate never changes.
-func (p *Profile) Flat() bool {
+// IsConstant reports whether the rate never changes.
+func (p *Profile) IsConstant() bool {
 	for _, l := range p.segments {
 		if l.slope != 0 || l.startRate != p.segments[0].startRate {
 			return false
@@ -248,10 +248,10 @@ func (p *Profile) Flat() bool {
 	return true
 }
 
-// expectedArrivals returns the expected number of arrivals in the first t seconds, including the warm-up (leadSeconds).
+// expectedArrivals returns the expected number of arrivals in the first t seconds, including the warm-up (warmupSeconds).
 func (p *Profile) expectedArrivals(t float64) float64 {
-	before := min(t, p.leadSeconds) * p.segments[0].startRate
-	if t -= p.leadSeconds; t <= 0 {
+	before := min(t, p.warmupSeconds) * p.segments[0].startRate
+	if t -= p.warmupSeconds; t <= 0 {
 		return before
 	}
 	if p.repeats {
@@ -282,11 +282,11 @@ type profileCursor struct {
 func (c *profileCursor) timeOfArrival(n float64) time.Duration {
 	p := c.profile
 	first := p.segments[0].startRate
-	if p.leadSeconds > 0 {
-		if n < p.leadSeconds*first {
+	if p.warmupSeconds > 0 {
+		if n < p.warmupSeconds*first {
 			return time.Duration(n / first * 1e9)
 		}
-		n -= p.leadSeconds * first
+		n -= p.warmupSeconds * first
 	}
 	for p.repeats && n-c.baseCount >= p.totalArrivals {
 		c.baseCount += p.totalArrivals
@@ -305,7 +305,7 @@ func (c *profileCursor) timeOfArrival(n float64) time.Duration {
 	if n > 0 {
 		t = 2 * n / (l.startRate + math.Sqrt(max(0, l.startRate*l.startRate+2*l.slope*n)))
 	}
-	at := (p.leadSeconds + c.baseTime + l.start + t) * 1e9
+	at := (p.warmupSeconds + c.baseTime + l.start + t) * 1e9
 	if !(at < math.MaxInt64) { // the rate stays at zero forever
 		return Never
 	}

@@ -13,8 +13,8 @@ import (
 	"headroom/workloads/text"
 )
 
-// TraceMax limits the arrivals of a trace. 20 million arrivals take 160 MB.
-const TraceMax = 20_000_000
+// MaxTraceArrivals limits the arrivals of a trace. 20 million arrivals take 160 MB.
+const MaxTraceArrivals = 20_000_000
 
 // ReadTrace reads intended start times, one per line, in ascending order. Each is a decimal number of seconds
 // since the start of the trace. Only the first column is used; columns are separated by commas, semicolons or
@@ -22,7 +22,7 @@ const TraceMax = 20_000_000
 // name is used in errors.
 func ReadTrace(name string, r io.Reader) ([]time.Duration, error) {
 	var out []time.Duration
-	lines := text.Lines(r)
+	lines := text.NewLineScanner(r)
 	n := 0
 	var head error // parse error of the line that is assumed to be the header
 	for lines.Scan() {
@@ -48,8 +48,8 @@ func ReadTrace(name string, r io.Reader) ([]time.Duration, error) {
 		if len(out) > 0 && at < out[len(out)-1] {
 			return nil, fmt.Errorf("%s:%d: %s is earlier than the previous line: sort the trace", name, n, first)
 		}
-		if len(out) == TraceMax {
-			return nil, fmt.Errorf("%s: more than %d arrivals: split the trace over shards", name, TraceMax)
+		if len(out) == MaxTraceArrivals {
+			return nil, fmt.Errorf("%s: more than %d arrivals: split the trace over shards", name, MaxTraceArrivals)
 		}
 		out = append(out, at)
 	}

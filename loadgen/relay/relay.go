@@ -20,8 +20,8 @@ const (
 	readBufferBytes = 4 << 20
 )
 
-// Ways are the paths of a sender's datagrams (There) and of the responses to them (Back).
-type Ways struct{ There, Back *Way }
+// Ways are the paths of a sender's datagrams (Outbound) and of the responses to them (Return).
+type Ways struct{ Outbound, Return *Way }
 
 // Relay forwards datagrams to one loopback address, and the responses back to their senders. Like
 // a NAT, it uses a separate source port for each sender.
@@ -78,8 +78,8 @@ func (r *Relay) forwardRequests() {
 			continue
 		}
 		if f := r.flowFor(from); f != nil {
-			f.There.countDropped(r.listener.takeDrops())
-			f.There.forward(b, egress{conn: f.upstream.UDPConn})
+			f.Outbound.countDropped(r.listener.takeDrops())
+			f.Outbound.forward(b, egress{conn: f.upstream.UDPConn})
 		}
 	}
 }
@@ -125,8 +125,8 @@ func (r *Relay) forwardResponses(f *flow) {
 			return
 		case err != nil: // an ICMP error: the node is down
 		default:
-			f.Back.countDropped(f.upstream.takeDrops())
-			f.Back.forward(b, egress{conn: r.listener.UDPConn, to: f.senderAddr})
+			f.Return.countDropped(f.upstream.takeDrops())
+			f.Return.forward(b, egress{conn: r.listener.UDPConn, to: f.senderAddr})
 		}
 	}
 }

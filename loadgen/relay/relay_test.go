@@ -92,15 +92,15 @@ func TestARelayDelaysAndDropsWhileItIsCut(t *testing.T) {
 	if got := ask(t, c, "one"); got != "one" || time.Since(began) < latency {
 		t.Fatalf("answer %q after %v", got, time.Since(began))
 	}
-	there.Cut(true)
+	there.SetCut(true)
 	tell(t, c, "two")
 	ask(t, neighbour, "hello") // the relay reads in order: it has dropped "two"
-	there.Cut(false)
+	there.SetCut(false)
 	if got := ask(t, c, "three"); got != "three" {
 		t.Errorf("answer %q after the heal", got)
 	}
 	there.Close() // what has left is counted then
-	if s := there.Stats(); s.Datagrams != 2 || s.Bytes != 8 || s.Dropped != 0 || s.Added.TotalCount() != 2 {
+	if s := there.Stats(); s.Datagrams != 2 || s.Bytes != 8 || s.Dropped != 0 || s.AddedDelay.TotalCount() != 2 {
 		t.Errorf("%+v, want two datagrams of 8 bytes", s)
 	}
 }

@@ -44,12 +44,12 @@ type Way struct {
 type Stats struct {
 	Datagrams, Bytes int64
 	Dropped          int64          // dropped because a queue or buffer was full; drops by a cut are not counted
-	Added            *hdr.Histogram // the time from the kernel's receipt to the forwarding, minus the latency
+	AddedDelay       *hdr.Histogram // the time from the kernel's receipt to the forwarding, minus the latency
 }
 
 // NewWay returns a Way that delays each datagram by latency.
 func NewWay(latency time.Duration) (*Way, error) {
-	w := &Way{queue: delayQueue{latency: latency}, stats: Stats{Added: result.NewHistogram()}}
+	w := &Way{queue: delayQueue{latency: latency}, stats: Stats{AddedDelay: result.NewHistogram()}}
 	if latency == 0 {
 		return w, nil
 	}
@@ -62,8 +62,8 @@ func NewWay(latency time.Duration) (*Way, error) {
 	return w, nil
 }
 
-// Cut makes the Way drop all further datagrams, or forward them again if cut is false.
-func (w *Way) Cut(cut bool) { w.isCut.Store(cut) }
+// SetCut makes the Way drop all further datagrams, or forward them again if cut is false.
+func (w *Way) SetCut(cut bool) { w.isCut.Store(cut) }
 
 // IsCut reports whether everything is dropped.
 func (w *Way) IsCut() bool { return w.isCut.Load() }
@@ -73,7 +73,7 @@ func (w *Way) Stats() Stats {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	s := w.stats
-	s.Added = hdr.Import(s.Added.Export())
+	s.AddedDelay = hdr.Import(s.AddedDelay.Export())
 	return s
 }
 
@@ -81,8 +81,8 @@ func (w *Way) Stats() Stats {
 func (w *Way) Reset() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.stats.Added.Reset()
-	w.stats = Stats{Added: w.stats.Added}
+	w.stats.AddedDelay.Reset()
+	w.stats = Stats{AddedDelay: w.stats.AddedDelay}
 }
 
 // countDropped counts datagrams that found a full buffer before the relay could read them.
@@ -131,7 +131,7 @@ func (w *Way) countSentLocked(b *burst) {
 	n := b.numDatagrams()
 	w.stats.Datagrams += n
 	w.stats.Bytes += int64(len(b.data))
-	_ = w.stats.Added.RecordValues(int64(max(0, time.Since(b.arrivedAt)-w.queue.latency)), n)
+	_ = w.stats.AddedDelay.RecordValues(int64(max(0, time.Since(b.arrivedAt)-w.queue.latency)), n)
 }
 
 // run sends each burst when it is due, until the Way is closed.

@@ -38,14 +38,14 @@ type Audit struct {
 	NotChecked string `json:"not_checked,omitempty"`
 	// CostReadNS and CostWriteNS are the audit's time for one read and one write, measured on the generator's machine
 	// after the run. CostCPUPct is the resulting CPU use at the run's rate, in percent of one core.
-	CostReadNS  float64    `json:"cost_read_ns"`
-	CostWriteNS float64    `json:"cost_write_ns"`
-	CostCPUPct  float64    `json:"cost_cpu_pct"`
-	Linear      *Linearity `json:"linearizability,omitempty"`
+	CostReadNS  float64               `json:"cost_read_ns"`
+	CostWriteNS float64               `json:"cost_write_ns"`
+	CostCPUPct  float64               `json:"cost_cpu_pct"`
+	Linear      *LinearizabilityCheck `json:"linearizability,omitempty"`
 }
 
-// Linearity is the result of checking the histories of a few sampled keys for linearizability.
-type Linearity struct {
+// LinearizabilityCheck is the result of checking the histories of a few sampled keys for linearizability.
+type LinearizabilityCheck struct {
 	Promised   bool `json:"promised"` // the target guarantees linearizability
 	Keys       int  `json:"keys"`     // the keys that were checked
 	Windows    int  `json:"windows"`  // the sections of key histories that were checked
@@ -104,12 +104,12 @@ func (a *Audit) add(part *Audit) {
 		a.NotChecked = strings.TrimPrefix(a.NotChecked+"; "+part.NotChecked, "; ")
 	}
 	if part.Linear != nil {
-		a.Linear = cmp.Or(a.Linear, &Linearity{})
+		a.Linear = cmp.Or(a.Linear, &LinearizabilityCheck{})
 		a.Linear.add(part.Linear)
 	}
 }
 
-func (l *Linearity) add(part *Linearity) {
+func (l *LinearizabilityCheck) add(part *LinearizabilityCheck) {
 	l.Promised = l.Promised || part.Promised
 	l.Keys += part.Keys
 	l.Windows += part.Windows

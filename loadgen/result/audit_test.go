@@ -57,12 +57,12 @@ func TestSumAuditsKeepsTheReservationsOfEveryPart(t *testing.T) {
 	got := SumAudits([]Audit{
 		{Enabled: true, NotChecked: "3 scans"},
 		{Why: "values are too short", NotChecked: "5 batches", EvictedWhy: "INFO is denied"},
-		{Enabled: true, NotChecked: "3 scans", Linear: &Linearity{Promised: true, Violations: 1, First: "key 1"}},
-		{Enabled: true, Linear: &Linearity{Violations: 2, First: "key 2"}},
+		{Enabled: true, NotChecked: "3 scans", Linear: &LinearizabilityCheck{Promised: true, Violations: 1, First: "key 1"}},
+		{Enabled: true, Linear: &LinearizabilityCheck{Violations: 2, First: "key 2"}},
 		{Enabled: true},
 	})
 	wantAudit(t, got, Audit{Why: "values are too short", NotChecked: "3 scans; 5 batches", EvictedWhy: "INFO is denied",
-		Linear: &Linearity{Promised: true, Violations: 3, First: "key 1"}})
+		Linear: &LinearizabilityCheck{Promised: true, Violations: 3, First: "key 1"}})
 	wantAudit(t, SumAudits(slices.Repeat([]Audit{{Enabled: true, Lost: 3}}, 2)), Audit{Enabled: true, Lost: 6})
 
 	// The list stops growing at 2,000 bytes.

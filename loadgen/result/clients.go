@@ -19,12 +19,12 @@ type Clients struct {
 
 	// The following counts include the warm-up. They are zero if the driver does not count.
 
-	Servers      int   `json:"servers,omitempty"`       // the number of servers that the client connected to
-	Opened       int64 `json:"opened,omitempty"`        // the connections opened, including replacements
-	Requests     int64 `json:"requests,omitempty"`      // the requests sent, including the warm-up
-	Writes       int64 `json:"writes,omitempty"`        // the socket writes that carried the requests
-	ReplicaReads int64 `json:"replica_reads,omitempty"` // reads that were sent to a replica
-	PrimaryReads int64 `json:"primary_reads,omitempty"` // reads for which no replica was reachable
+	Servers           int   `json:"servers,omitempty"`       // the number of servers that the client connected to
+	ConnectionsOpened int64 `json:"opened,omitempty"`        // the connections opened, including replacements
+	Requests          int64 `json:"requests,omitempty"`      // the requests sent, including the warm-up
+	SocketWrites      int64 `json:"writes,omitempty"`        // the socket writes that carried the requests
+	ReplicaReads      int64 `json:"replica_reads,omitempty"` // reads that were sent to a replica
+	PrimaryReads      int64 `json:"primary_reads,omitempty"` // reads for which no replica was reachable
 }
 
 // SumClients combines the clients of the shards or workers of one load. It returns nil if there
@@ -48,9 +48,9 @@ func SumClients(parts []*Clients) *Clients {
 		sum.ReconnectInterval = max(sum.ReconnectInterval, c.ReconnectInterval)
 		sum.ReadReplicas = sum.ReadReplicas || c.ReadReplicas
 		sum.Servers = max(sum.Servers, c.Servers)
-		sum.Opened += c.Opened
+		sum.ConnectionsOpened += c.ConnectionsOpened
 		sum.Requests += c.Requests
-		sum.Writes += c.Writes
+		sum.SocketWrites += c.SocketWrites
 		sum.ReplicaReads += c.ReplicaReads
 		sum.PrimaryReads += c.PrimaryReads
 	}
@@ -65,19 +65,19 @@ func (c *Clients) Meters() []Meter {
 	return []Meter{
 		{Name: "clients_connections", To: int64(c.Connections)},
 		{Name: "clients_servers", To: int64(c.Servers)},
-		{Name: "clients_opened", To: c.Opened},
+		{Name: "clients_opened", To: c.ConnectionsOpened},
 		{Name: "clients_requests", To: c.Requests},
-		{Name: "clients_writes", To: c.Writes},
+		{Name: "clients_writes", To: c.SocketWrites},
 		{Name: "clients_replica_reads", To: c.ReplicaReads},
 		{Name: "clients_primary_reads", To: c.PrimaryReads},
 	}
 }
 
-// Settings describes the clients without the measured counts: "50 connections, pipeline 16".
+// DescribeSettings describes the clients without the measured counts: "50 connections, pipeline 16".
 // It returns "not recorded" for nil.
-func (c *Clients) Settings() string { return c.describe(false) }
+func (c *Clients) DescribeSettings() string { return c.describe(false) }
 
-// String is like Settings, but adds the counts that show how the connections were used.
+// String is like DescribeSettings, but adds the counts that show how the connections were used.
 func (c *Clients) String() string { return c.describe(true) }
 
 func (c *Clients) describe(counts bool) string {
@@ -97,9 +97,9 @@ func (c *Clients) describe(counts bool) string {
 	add(counts && c.Servers > 1, " to each of %d servers", c.Servers)
 	add(c.Pipeline > 0, ", pipeline %d", c.Pipeline)
 	add(c.Pipeline == 0, ", pipeline unlimited")
-	add(counts && c.Pipeline != 1 && c.Writes > 0, " (%.1f requests per write)", float64(c.Requests)/float64(c.Writes))
+	add(counts && c.Pipeline != 1 && c.SocketWrites > 0, " (%.1f requests per write)", float64(c.Requests)/float64(c.SocketWrites))
 	add(c.ReconnectInterval > 0, ", reconnect interval %d", c.ReconnectInterval)
-	add(counts && c.ReconnectInterval > 0 && c.Requests > 0, " (%d opened)", c.Opened)
+	add(counts && c.ReconnectInterval > 0 && c.Requests > 0, " (%d opened)", c.ConnectionsOpened)
 	add(c.ReadReplicas, ", reads from replicas")
 	add(counts && c.PrimaryReads > 0, " (%d of %d went to a primary)", c.PrimaryReads, c.PrimaryReads+c.ReplicaReads)
 	return b.String()

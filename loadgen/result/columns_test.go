@@ -20,7 +20,7 @@ func checkCSV[T any](t *testing.T, file, lines string, samples []T, write func(*
 	for _, s := range samples {
 		write(w, s)
 	}
-	w.Summary(&Summary{Format: Format})
+	w.WriteSummary(&Summary{Format: Format})
 	must(t, w.Close())
 	text, err := os.ReadFile(filepath.Join(w.Dir(), file))
 	r, openErr := Open(w.Dir())
@@ -38,25 +38,25 @@ func TestMeasurementsAreStoredInTheDocumentedColumns(t *testing.T) {
 	const us = time.Microsecond
 	checkCSV(t, "series.csv", "1,get,2,3,4,5,6,7.5,8.5,9.5,inf,11.5,,13,14",
 		[]SeriesRow{{1, "get", 2, 3, 4, 5, 6, 7.5, 8.5, 9.5, math.Inf(1), 11.5, math.NaN(), 13, 14}},
-		(*Writer).Series, func(r *Run) ([]SeriesRow, error) { return r.Series, nil })
+		(*Writer).WriteSeriesRow, func(r *Run) ([]SeriesRow, error) { return r.Series, nil })
 	checkCSV(t, "events.csv", "-1.000002,fault,node1,'=kill", []Event{{-1.000002, EventFault, "node1", "=kill"}},
-		(*Writer).Event, func(r *Run) ([]Event, error) { return r.Events, nil })
+		(*Writer).WriteEvent, func(r *Run) ([]Event, error) { return r.Events, nil })
 	checkCSV(t, "audit.csv", "1.125,2,3,4,5,6,7,8,9,10,11.125,12,13,14,15",
 		[]AuditSample{{1.125, Audit{AcknowledgedWrites: 2, InDoubtWrites: 3, StaleReads: 4, Corrupt: 5, FalseNotFound: 6, Lost: 7,
 			KeysWritten: 8, ReadBack: 9, ReadBackFailed: 10, StaleAgeMaxMS: 11.125, Evicted: 12, EvictedReads: 13, LostIncrements: 14,
 			StaleReplicaReads: 15}}},
-		(*Writer).Audit, (*Run).Audits)
-	checkCSV(t, "histories.csv", "1.500,18446744073709551615,30,violates", []History{{1.5, math.MaxUint64, 30, HistoryViolates}},
-		(*Writer).History, (*Run).Histories)
-	checkCSV(t, "waits.csv", "1.000002,20,3,4", []Wait{{1.000002, 20, 3, 4}}, (*Writer).Wait, (*Run).Waits)
+		(*Writer).WriteAuditSample, (*Run).Audits)
+	checkCSV(t, "histories.csv", "1.500,18446744073709551615,30,violates", []HistoryWindow{{1.5, math.MaxUint64, 30, HistoryNotLinearizable}},
+		(*Writer).WriteHistoryWindow, (*Run).Histories)
+	checkCSV(t, "waits.csv", "1.000002,20,3,4", []WaitSample{{1.000002, 20, 3, 4}}, (*Writer).WriteWaitSample, (*Run).Waits)
 	checkCSV(t, "timeline.csv", "1,2,3,4,5,6,7,8,9,10,11,12,13,14",
 		[]TimelineRow{{1, 2, 3, 4, 5, 6 * us, 7 * us, 8 * us, 9 * us, Span{10 * us, 11 * us}, Span{12 * us, 13 * us}, 14 * us}},
-		(*Writer).Timeline, (*Run).Timeline)
+		(*Writer).WriteTimelineRow, (*Run).Timeline)
 	checkCSV(t, "sites.csv", "1,2,3,4,5,6,7", []SiteSecond{{1, 2, 3, 4, 5, 6, 7}},
-		func(w *Writer, s SiteSecond) { w.Sites(&Sites{}, []SiteSecond{s}, nil, time.Time{}, time.Time{}) }, (*Run).SiteSeconds)
+		func(w *Writer, s SiteSecond) { w.WriteSites(&Sites{}, []SiteSecond{s}, nil, time.Time{}, time.Time{}) }, (*Run).SiteSeconds)
 	checkCSV(t, "markers.csv", "1.000,1-2,2.125,1\n2.000,2-1,,0\n3.000,1-2,0.000,0",
-		[]MarkerSample{{1, "1-2", 2.125, true}, {2, "2-1", -1, false}, {3, "1-2", 0, false}}, (*Writer).Marker, nil)
-	checkCSV(t, "meters.csv", "m,2,30", []Meter{{"m", 2, 30}}, (*Writer).Meter, func(r *Run) ([]Meter, error) {
+		[]MarkerSample{{1, "1-2", 2.125, true}, {2, "2-1", -1, false}, {3, "1-2", 0, false}}, (*Writer).WriteMarker, nil)
+	checkCSV(t, "meters.csv", "m,2,30", []Meter{{"m", 2, 30}}, (*Writer).WriteMeter, func(r *Run) ([]Meter, error) {
 		meters, err := r.Meters()
 		return []Meter{meters["m"]}, err
 	})
@@ -69,7 +69,7 @@ func TestResourceSamplesAreStoredInTheDocumentedColumns(t *testing.T) {
 		[]GeneratorSample{{1, 2.5, 3.5, 4.125, 5.125, 6.5, 7.5, 8, 9, 10.125, 11.5, 12, 13, 14, 15, 16.000000001, 17.000000001, 18,
 			19.000000001},
 			{TSec: 2, CPUPct: -1, GCCPUPct: -1, GCPauseMaxUS: -1, StealPct: -1, WallStepMS: -1, NetBusyPct: -1, NetDropped: -1}},
-		(*Writer).Generator, func(r *Run) ([]GeneratorSample, error) { return r.Generator, nil })
+		(*Writer).WriteGeneratorSample, func(r *Run) ([]GeneratorSample, error) { return r.Generator, nil })
 	idle := UnknownSample()
 	idle.Members, idle.CPUBusyPct = 0, new(0.0)
 	checkCSV(t, "nodes/n.csv", "1.000,1,v,2,3,4,5,6,7,8.5,9,10,11.5,12,1,13.5,14,15,16,17.125,18,19,20.5\n"+
@@ -79,12 +79,12 @@ func TestResourceSamplesAreStoredInTheDocumentedColumns(t *testing.T) {
 			DeviceQueued:  14,
 			DevicesFailed: 15, Evicted: 16, CPUSec: 17.125, NetSentBytes: 18, NetReceivedBytes: 19, CPUBusyPct: new(20.5)},
 			UnknownSample(), idle},
-		func(w *Writer, s NodeSample) { w.Node("n", s) }, func(r *Run) ([]NodeSample, error) { return r.Nodes["n"], nil })
+		func(w *Writer, s NodeSample) { w.WriteNodeSample("n", s) }, func(r *Run) ([]NodeSample, error) { return r.Nodes["n"], nil })
 	checkCSV(t, "devices/n.csv", "1.000,d,2.000,3.5,4.5,5.5,6.5,7.5,8.5,9.5,,11.125,12.5",
 		[]DeviceSample{{1, "d", 2, 3.5, 4.5, 5.5, 6.5, 7.5, 8.5, 9.5, math.NaN(), 11.125, 12.5}},
-		func(w *Writer, s DeviceSample) { w.Device("n", s) }, func(r *Run) ([]DeviceSample, error) { return r.Devices["n"], nil })
+		func(w *Writer, s DeviceSample) { w.WriteDeviceSample("n", s) }, func(r *Run) ([]DeviceSample, error) { return r.Devices["n"], nil })
 	checkCSV(t, "hosts.csv", "1.000,node1,2.5,3.0,4.0,5.0,6.0,", []HostSample{{1, 2.5, 3, 4, 5, 6, math.NaN()}},
-		func(w *Writer, s HostSample) { w.HostSample("node1", s) }, nil)
+		func(w *Writer, s HostSample) { w.WriteHostSample("node1", s) }, nil)
 }
 
 // folderOf returns a run folder with the given files, and with a minimal run.json and series.csv.
@@ -175,9 +175,9 @@ func TestCreateRemovesEveryFileOfAnEarlierRun(t *testing.T) {
 
 func TestHistogramsKeepTheirIntervals(t *testing.T) {
 	w, from := newWriter(t), time.UnixMilli(1_700_000_000_250)
-	w.Interval("get", Service, spread(), from, from.Add(1000*ms))
-	w.Lanes([]*hdr.Histogram{spread()}, from, from.Add(1000*ms))
-	must(t, w.Close(), os.Rename(LanesLog(w.Dir()), filepath.Join(w.Dir(), "lanes-service.hlog")))
+	w.WriteInterval("get", Service, spread(), from, from.Add(1000*ms))
+	w.WriteLaneHistograms([]*hdr.Histogram{spread()}, from, from.Add(1000*ms))
+	must(t, w.Close(), os.Rename(LanesLogPath(w.Dir()), filepath.Join(w.Dir(), "lanes-service.hlog")))
 	for _, op := range []string{"get", "lanes"} {
 		list, err := (&Run{Dir: w.Dir()}).Intervals(op, Service)
 		must(t, err)
@@ -188,7 +188,7 @@ func TestHistogramsKeepTheirIntervals(t *testing.T) {
 func TestAHistogramWithSamplesBeyondTheRangeIsAnError(t *testing.T) {
 	w, from, wide := newWriter(t), time.UnixMilli(1_700_000_000_250), hdr.New(1, int64(10*MaxLatency), 3)
 	must(t, wide.RecordValue(int64(9*MaxLatency)))
-	w.Interval("get", Service, wide, from, from.Add(1000*ms))
+	w.WriteInterval("get", Service, wide, from, from.Add(1000*ms))
 	must(t, w.Close())
 	if _, err := (&Run{Dir: w.Dir()}).Histogram("get", Service); err == nil || !strings.Contains(err.Error(), "1 samples beyond 10m") {
 		t.Errorf("error %v, want one sample beyond 10 minutes", err)
@@ -200,9 +200,9 @@ func TestSettleKeepsExactlyTheResultsWithMeasurements(t *testing.T) {
 	f := func(replace bool, attempt map[string]string, wantNote string, want map[string]string) {
 		t.Helper()
 		dir := folderOf(t, map[string]string{runFile: old, "notes.txt": "mine", "sub/knee.json": "{}", "sub/more.txt": "also"})
-		e, err := SetAside(dir, replace)
+		e, err := MoveEarlierResult(dir, replace)
 		must(t, err, os.Rename(folderOf(t, attempt), dir))
-		note, err := e.Settle()
+		note, err := e.RestoreOrCommit()
 		if err != nil || !strings.Contains(note, wantNote) || (note == "") != (wantNote == "") {
 			t.Errorf("Settle = %q, %v; want a note with %q", note, err, wantNote)
 		}

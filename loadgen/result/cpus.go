@@ -28,8 +28,8 @@ const (
 	BySharedCPU    Interference = "shared-cpu"
 )
 
-// Disturbance reports whether the cause lies outside the test, so that it may be temporary.
-func (i Interference) Disturbance() bool { return i == ByOtherProcess || i == BySteal }
+// IsExternal reports whether the cause lies outside the test, so that it may be temporary.
+func (i Interference) IsExternal() bool { return i == ByOtherProcess || i == BySteal }
 
 // Cause names the cause as a noun phrase.
 func (i Interference) Cause() string {
@@ -89,7 +89,7 @@ func InterferenceOf(s *Summary, use *CPUUse) Interference {
 		return BySharedCPU
 	case use.Generator.isSaturated() && !use.Nodes.isSaturated():
 		return ByGenerator
-	case s.Loop == "open" && service != nil && response != nil && *response > maxLagFactor**service && g.Queued == 0:
+	case s.Loop == "open" && service != nil && response != nil && *response > maxLagFactor**service && g.TimesHeldBack == 0:
 		return ByGenerator
 	}
 	return ""

@@ -26,8 +26,8 @@ type csvFile struct {
 	f *os.File
 	w *text.CSVWriter
 
-	header  []string
-	rewound bool // the rows so far are to be removed before the next write or flush
+	header         []string
+	discardPending bool // the rows so far are to be removed before the next write or flush
 }
 
 func createCSV(path string, header []string) (*csvFile, error) {
@@ -41,16 +41,16 @@ func createCSV(path string, header []string) (*csvFile, error) {
 }
 
 func (c *csvFile) writeRow(cells ...string) error {
-	return cmp.Or(c.removeRewoundRows(), c.w.Write(cells))
+	return cmp.Or(c.removeDiscardedRows(), c.w.Write(cells))
 }
 
-func (c *csvFile) flush() error { return cmp.Or(c.removeRewoundRows(), c.w.Flush()) }
+func (c *csvFile) flush() error { return cmp.Or(c.removeDiscardedRows(), c.w.Flush()) }
 
-func (c *csvFile) removeRewoundRows() error {
-	if !c.rewound {
+func (c *csvFile) removeDiscardedRows() error {
+	if !c.discardPending {
 		return nil
 	}
-	c.rewound, c.w = false, text.NewCSVWriter(c.f)
+	c.discardPending, c.w = false, text.NewCSVWriter(c.f)
 	_, err := c.f.Seek(0, io.SeekStart)
 	return cmp.Or(err, c.f.Truncate(0), c.w.Write(c.header), c.w.Flush())
 }

@@ -28,8 +28,8 @@ type CurveSummary struct {
 	P50US       *Estimate `json:"p50_us"`
 	P99US       *Estimate `json:"p99_us"`
 	LoadCPUUS   *Estimate `json:"cpu_us_per_op_at_load"`
-	// MachineP99US is the p99 of a server that does nothing, measured in the same rounds. It is nil if it was not measured.
-	MachineP99US *Estimate `json:"machine_p99_us,omitempty"`
+	// EchoServerP99US is the p99 of a server that does nothing, measured in the same rounds. It is nil if it was not measured.
+	EchoServerP99US *Estimate `json:"machine_p99_us,omitempty"`
 }
 
 // Latency holds the response times of one kind of operation. A nil percentile is infinite, and a value of zero means
@@ -65,14 +65,14 @@ func (e *Estimate) Spread() float64 {
 // device was time-dilated. A nil percentile is infinite, because operations failed.
 type CurvePoint struct {
 	Dir string `json:"dir,omitempty"` // the run folder (of the typical round, if several), relative to the study
-	// Closed marks a closed loop. Its rate is the maximum throughput, but its latency omits
+	// ClosedLoop marks a closed loop. Its rate is the maximum throughput, but its latency omits
 	// the time that independent clients would have queued.
-	Closed    bool     `json:"closed"`
-	OpsPerSec float64  `json:"ops_per_s"` // achieved by all nodes together
-	P50US     *float64 `json:"p50_us"`
-	P99US     *float64 `json:"p99_us"` // the maximum, if there are too few samples for a p99
-	// Holds reports that the run met the latency limits of the study.
-	Holds             bool     `json:"holds"`
+	ClosedLoop bool     `json:"closed"`
+	OpsPerSec  float64  `json:"ops_per_s"` // achieved by all nodes together
+	P50US      *float64 `json:"p50_us"`
+	P99US      *float64 `json:"p99_us"` // the maximum, if there are too few samples for a p99
+	// MeetsLimits reports that the run met the latency limits of the study.
+	MeetsLimits       bool     `json:"holds"`
 	DeviceReadsPerGet *float64 `json:"device_reads_per_get,omitempty"`
 
 	P50       *Estimate    `json:"p50_estimate_us,omitempty"` // the p50 of several rounds, with its interval
@@ -86,22 +86,22 @@ type CurvePoint struct {
 func (c *Curve) Best() *CurvePoint {
 	var best *CurvePoint
 	for i := range c.Points {
-		if p := &c.Points[i]; p.Holds && (best == nil || p.OpsPerSec > best.OpsPerSec) {
+		if p := &c.Points[i]; p.MeetsLimits && (best == nil || p.OpsPerSec > best.OpsPerSec) {
 			best = p
 		}
 	}
 	return best
 }
 
-// PerUnit converts the cluster's rate to a rate per core, or to a rate per node if the number of cores is unknown.
-func (c *Curve) PerUnit(opsPerSec float64) float64 {
+// RatePerCoreOrNode converts the cluster's rate to a rate per core, or to a rate per node if the number of cores is unknown.
+func (c *Curve) RatePerCoreOrNode(opsPerSec float64) float64 {
 	return opsPerSec / float64(max(cmp.Or(c.Cores, c.Nodes), 1))
 }
 
 // Inconclusive reports whether Interference limited the lightest open-loop load. If so, the nodes may be able
 // to meet the latency limits even if that load missed them.
 func (c *Curve) Inconclusive() bool {
-	i := slices.IndexFunc(c.Points, func(p CurvePoint) bool { return !p.Closed })
+	i := slices.IndexFunc(c.Points, func(p CurvePoint) bool { return !p.ClosedLoop })
 	return i >= 0 && c.Points[i].LimitedBy != ""
 }
 
@@ -123,11 +123,11 @@ func (t Timescale) Latency(us *float64) *float64 {
 	return new(min(*us, t.FloorUS) + max(*us-t.FloorUS, 0)/max(t.Dilation, 1))
 }
 
-// Point returns the CurvePoint of a run. The caller sets Dir and Holds.
+// Point returns the CurvePoint of a run. The caller sets Dir and MeetsLimits.
 func (t Timescale) Point(s *Summary) CurvePoint {
 	r := &s.All.Response
 	return CurvePoint{
-		Closed:            s.Loop == "closed",
+		ClosedLoop:        s.Loop == "closed",
 		OpsPerSec:         t.Rate(s.AchievedOpsPerSec),
 		P50US:             t.Latency(r.P50),
 		P99US:             t.Latency(r.P99OrMax()),
@@ -137,7 +137,7 @@ func (t Timescale) Point(s *Summary) CurvePoint {
 
 // P99OrMax returns the p99, or the maximum if there are too few samples for a p99.
 func (p *Percentiles) P99OrMax() *float64 {
-	if slices.Contains(p.Unsupported, "p99") {
+	if slices.Contains(p.TooFewSamples, "p99") {
 		return p.Max
 	}
 	return p.P99
@@ -167,10 +167,10 @@ func DeviceReadsPerGet(devices map[string][]DeviceSample, s *Summary) *float64 {
 	return new(reads / covered / (float64(gets) / s.DurationSec))
 }
 
-// RealTime returns the cell's rate (the knee, if one was searched) and its latencies,
+// RealTimePoint returns the cell's rate (the knee, if one was searched) and its latencies,
 // converted to real time.
-func (c *Cell) RealTime() CurvePoint {
-	t, rate := Timescale{Dilation: c.Dilated()}, c.AchievedOpsPerSec
+func (c *Cell) RealTimePoint() CurvePoint {
+	t, rate := Timescale{Dilation: c.Dilation()}, c.AchievedOpsPerSec
 	if c.KneeOpsPerSec != nil {
 		rate = *c.KneeOpsPerSec
 	}

@@ -5,18 +5,18 @@ import (
 	"math"
 )
 
-// Units of Delivered.
+// Units of DeliveredProperty.
 const (
 	UnitShare   = "share" // from 0 to 1
 	UnitBytes   = "bytes"
 	UnitRecords = "records"
 )
 
-// Delivered compares one property of the operations that succeeded in the measured phase with
+// DeliveredProperty compares one property of the operations that succeeded in the measured phase with
 // the workload's definition. A property without samples has no entry.
-type Delivered struct {
+type DeliveredProperty struct {
 	Aspect    string  `json:"aspect"`    // mix, skew, size or hit ratio
-	Of        string  `json:"of"`        // the property, such as "get" or "mean value written"
+	Subject   string  `json:"of"`        // the property, such as "get" or "mean value written"
 	Unit      string  `json:"unit"`      // share (from 0 to 1), bytes or records
 	Intended  float64 `json:"intended"`  // the value that the workload defines
 	Delivered float64 `json:"delivered"` // the measured value
@@ -25,8 +25,8 @@ type Delivered struct {
 	Differs bool `json:"differs"`
 }
 
-// Print formats a value in the unit of d.
-func (d Delivered) Print(v float64) string {
+// FormatValue formats a value in the unit of d.
+func (d DeliveredProperty) FormatValue(v float64) string {
 	if d.Unit == UnitShare {
 		return fmt.Sprintf("%.1f %%", 100*v)
 	}
@@ -34,8 +34,8 @@ func (d Delivered) Print(v float64) string {
 }
 
 // String describes the delivered value and the intended one.
-func (d Delivered) String() string {
-	return fmt.Sprintf("%s: %s, intended %s (%d samples)", d.Of, d.Print(d.Delivered), d.Print(d.Intended), d.Samples)
+func (d DeliveredProperty) String() string {
+	return fmt.Sprintf("%s: %s, intended %s (%d samples)", d.Subject, d.FormatValue(d.Delivered), d.FormatValue(d.Intended), d.Samples)
 }
 
 // deliveredMeterName names a meter of entry i of Summary.Delivered.
@@ -43,17 +43,17 @@ func deliveredMeterName(i int, name string) string { return fmt.Sprintf("deliver
 
 // Meters returns the raw counters from which d can be recomputed: the number of samples, and the sums of the delivered
 // and intended values in thousandths. i is the index of d in Summary.Delivered.
-func (d Delivered) Meters(i int) []Meter {
+func (d DeliveredProperty) Meters(i int) []Meter {
 	sum := func(mean float64) int64 { return int64(math.Round(1000 * mean * float64(d.Samples))) }
 	return []Meter{{Name: deliveredMeterName(i, "samples"), To: d.Samples}, {Name: deliveredMeterName(i, "sum_milli"), To: sum(d.Delivered)},
 		{Name: deliveredMeterName(i, "intended_milli"), To: sum(d.Intended)}}
 }
 
 // DeliveredFromMeters recomputes the numbers of entry i of Summary.Delivered. It is the inverse of Meters.
-func DeliveredFromMeters(i int, meters map[string]Meter) Delivered {
+func DeliveredFromMeters(i int, meters map[string]Meter) DeliveredProperty {
 	n := meters[deliveredMeterName(i, "samples")].To
 	mean := func(name string) float64 {
 		return meters[deliveredMeterName(i, name)].Diff() / 1000 / float64(max(n, 1))
 	}
-	return Delivered{Samples: n, Delivered: mean("sum_milli"), Intended: mean("intended_milli")}
+	return DeliveredProperty{Samples: n, Delivered: mean("sum_milli"), Intended: mean("intended_milli")}
 }

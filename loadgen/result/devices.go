@@ -33,8 +33,8 @@ var deviceHeader = []string{
 	"read_us", "write_us", "sync_us", "queue", "busy_pct",
 }
 
-// Device appends a sample of a device of the named node.
-func (w *Writer) Device(node string, s DeviceSample) {
+// WriteDeviceSample appends a sample of a device of the named node.
+func (w *Writer) WriteDeviceSample(node string, s DeviceSample) {
 	line := []string{formatSeconds(s.TSec), s.Device, formatSeconds(s.OverSec)}
 	for _, v := range []float64{s.ReadsPerS, s.WritesPerS, s.SyncsPerS, s.ReadBPerS, s.WriteBPerS, s.ReadUS, s.WriteUS, s.SyncUS} {
 		line = append(line, formatLatency(v))

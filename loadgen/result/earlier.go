@@ -10,37 +10,37 @@ import (
 	"strings"
 )
 
-// maxEarlierResults is the maximum number of earlier results (dir.1, dir.2, …) that SetAside keeps for one folder.
+// maxEarlierResults is the maximum number of earlier results (dir.1, dir.2, …) that MoveEarlierResult keeps for one folder.
 const maxEarlierResults = 10_000
 
-// Earlier is a result that SetAside has moved out of the way. The zero value means that there was none.
-type Earlier struct {
+// EarlierResult is a result that MoveEarlierResult has moved out of the way. The zero value means that there was none.
+type EarlierResult struct {
 	dir, movedTo string
 	replace      bool
 }
 
-// SetAside frees dir for a new result. If dir holds measurements, it is renamed to the first free
-// name of dir.1, dir.2 and so on. The caller must call Settle after the attempt at a new result.
+// MoveEarlierResult frees dir for a new result. If dir holds measurements, it is renamed to the first free
+// name of dir.1, dir.2 and so on. The caller must call RestoreOrCommit after the attempt at a new result.
 // If replace is set, the earlier result is kept only until the new one exists.
-func SetAside(dir string, replace bool) (Earlier, error) {
+func MoveEarlierResult(dir string, replace bool) (EarlierResult, error) {
 	dir = filepath.Clean(dir)
 	if !hasMeasurements(dir) {
-		return Earlier{}, nil
+		return EarlierResult{}, nil
 	}
 	if target, err := filepath.EvalSymlinks(dir); err == nil && replace {
 		dir = target // move the symbolic link's target, and keep the link
 	}
 	kept, err := unusedName(dir)
 	if err != nil {
-		return Earlier{}, err
+		return EarlierResult{}, err
 	}
 	if err := os.Rename(dir, kept); err != nil {
 		if replace { // a mount point or the working directory cannot be renamed, so overwrite it in place
-			return Earlier{}, nil
+			return EarlierResult{}, nil
 		}
-		return Earlier{}, fmt.Errorf("keep the earlier result in %s: %w", dir, err)
+		return EarlierResult{}, fmt.Errorf("keep the earlier result in %s: %w", dir, err)
 	}
-	return Earlier{dir: dir, movedTo: kept, replace: replace}, nil
+	return EarlierResult{dir: dir, movedTo: kept, replace: replace}, nil
 }
 
 func unusedName(dir string) (string, error) {
@@ -53,10 +53,10 @@ func unusedName(dir string) (string, error) {
 	return "", fmt.Errorf("%s has %d earlier results beside it: remove some", dir, maxEarlierResults)
 }
 
-// Settle moves the earlier result back if nothing was measured since SetAside. Otherwise the earlier result
+// RestoreOrCommit moves the earlier result back if nothing was measured since MoveEarlierResult. Otherwise the earlier result
 // keeps its new name, or is removed if replace was set. The note, which may be empty, tells the user where the
 // results are.
-func (e Earlier) Settle() (note string, err error) {
+func (e EarlierResult) RestoreOrCommit() (note string, err error) {
 	switch {
 	case e.movedTo == "":
 		return "", nil
@@ -70,7 +70,7 @@ func (e Earlier) Settle() (note string, err error) {
 
 // restore moves the earlier result back after an attempt that measured nothing. The attempt's folder
 // is removed, or renamed if it has node logs.
-func (e Earlier) restore() (note string, err error) {
+func (e EarlierResult) restore() (note string, err error) {
 	note = fmt.Sprintf("nothing was measured, so the earlier result stays in %s", e.dir)
 	if logs, _ := fs.Glob(os.DirFS(e.dir), nodesDir+"/*.log"); len(logs) == 0 {
 		err = os.RemoveAll(e.dir)

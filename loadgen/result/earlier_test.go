@@ -19,7 +19,7 @@ func TestAnEarlierResultIsSetAside(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		e, err := SetAside(dir+"/", false)
+		e, err := MoveEarlierResult(dir+"/", false)
 		kept := e.movedTo
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -56,7 +56,7 @@ func TestAnEarlierResultIsSetAside(t *testing.T) {
 func TestEachEarlierResultHasItsNumber(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "out")
 	for _, want := range []string{"", ".1", ".2"} {
-		e, err := SetAside(dir, false)
+		e, err := MoveEarlierResult(dir, false)
 		kept := e.movedTo
 		if want != "" {
 			want = dir + want

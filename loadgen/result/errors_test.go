@@ -20,41 +20,41 @@ type fileWrite struct {
 	call     func(w *Writer)
 }
 
-func writeSites(w *Writer) { w.Sites(&Sites{}, []SiteSecond{{}}, nil, time.Time{}, time.Time{}) }
+func writeSites(w *Writer) { w.WriteSites(&Sites{}, []SiteSecond{{}}, nil, time.Time{}, time.Time{}) }
 
 // fileWrites lists every file of a run folder.
 var fileWrites = []fileWrite{
-	{"Workload", "workload.yaml", false, func(w *Writer) { w.Workload([]byte("a")) }},
-	{"Environment", "environment.json", false, func(w *Writer) { w.Environment(&Environment{}) }},
-	{"Summary", "run.json", false, func(w *Writer) { w.Summary(&Summary{}) }},
+	{"Workload", "workload.yaml", false, func(w *Writer) { w.WriteWorkload([]byte("a")) }},
+	{"Environment", "environment.json", false, func(w *Writer) { w.WriteEnvironment(&Environment{}) }},
+	{"Summary", "run.json", false, func(w *Writer) { w.WriteSummary(&Summary{}) }},
 	{"Checkpoint", "run.json", false, func(w *Writer) { w.Checkpoint(Summary{}) }},
-	{"Hosts", "hosts.json", false, func(w *Writer) { w.Hosts(&Hosts{}) }},
-	{"Links", "links.json", false, func(w *Writer) { w.Links(&Links{}) }},
-	{"Shard", "shards/2.json", false, func(w *Writer) { w.Shard(2, &Summary{}) }},
-	{"Status", "nodes/n.json", false, func(w *Writer) { w.Status("n", []byte("a")) }},
-	{"Log", "nodes/n.log", false, func(w *Writer) { w.Log("n", []byte("a")) }},
-	{"Stages", "stages.csv", false, func(w *Writer) { w.Stages([]StageSample{{}}) }},
-	{"Lanes", "lanes.hlog", false, func(w *Writer) { w.Lanes(nil, time.Time{}, time.Time{}) }},
+	{"Hosts", "hosts.json", false, func(w *Writer) { w.WriteHosts(&Hosts{}) }},
+	{"Links", "links.json", false, func(w *Writer) { w.WriteLinks(&Links{}) }},
+	{"Shard", "shards/2.json", false, func(w *Writer) { w.WriteShardSummary(2, &Summary{}) }},
+	{"Status", "nodes/n.json", false, func(w *Writer) { w.WriteNodeStatus("n", []byte("a")) }},
+	{"Log", "nodes/n.log", false, func(w *Writer) { w.WriteNodeLog("n", []byte("a")) }},
+	{"Stages", "stages.csv", false, func(w *Writer) { w.WriteStages([]StageSample{{}}) }},
+	{"Lanes", "lanes.hlog", false, func(w *Writer) { w.WriteLaneHistograms(nil, time.Time{}, time.Time{}) }},
 	{"Sites", "sites.json", false, writeSites},
 	{"Sites", "sites.hlog", false, writeSites},
 	{"Sites", "sites.csv", true, func(w *Writer) {
-		w.Sites(&Sites{}, make([]SiteSecond, 50), nil, time.Time{}, time.Time{})
+		w.WriteSites(&Sites{}, make([]SiteSecond, 50), nil, time.Time{}, time.Time{})
 	}},
-	{"Series", "series.csv", true, func(w *Writer) { w.Series(SeriesRow{}) }},
-	{"Event", "events.csv", true, func(w *Writer) { w.Event(Event{}) }},
-	{"Generator", "generator.csv", true, func(w *Writer) { w.Generator(GeneratorSample{}) }},
-	{"Node", "nodes/up.csv", true, func(w *Writer) { w.Node("up", NodeSample{Up: true}) }},
-	{"Node", "nodes/down.csv", true, func(w *Writer) { w.Node("down", NodeSample{}) }},
-	{"Device", "devices/n.csv", true, func(w *Writer) { w.Device("n", DeviceSample{}) }},
-	{"Audit", "audit.csv", true, func(w *Writer) { w.Audit(AuditSample{}) }},
-	{"History", "histories.csv", true, func(w *Writer) { w.History(History{}) }},
-	{"Wait", "waits.csv", true, func(w *Writer) { w.Wait(Wait{}) }},
-	{"Meter", "meters.csv", true, func(w *Writer) { w.Meter(Meter{}) }},
-	{"Timeline", "timeline.csv", true, func(w *Writer) { w.Timeline(TimelineRow{}) }},
-	{"Marker", "markers.csv", true, func(w *Writer) { w.Marker(MarkerSample{}) }},
-	{"HostSample", "hosts.csv", true, func(w *Writer) { w.HostSample("n", HostSample{}) }},
+	{"Series", "series.csv", true, func(w *Writer) { w.WriteSeriesRow(SeriesRow{}) }},
+	{"Event", "events.csv", true, func(w *Writer) { w.WriteEvent(Event{}) }},
+	{"Generator", "generator.csv", true, func(w *Writer) { w.WriteGeneratorSample(GeneratorSample{}) }},
+	{"Node", "nodes/up.csv", true, func(w *Writer) { w.WriteNodeSample("up", NodeSample{Up: true}) }},
+	{"Node", "nodes/down.csv", true, func(w *Writer) { w.WriteNodeSample("down", NodeSample{}) }},
+	{"Device", "devices/n.csv", true, func(w *Writer) { w.WriteDeviceSample("n", DeviceSample{}) }},
+	{"Audit", "audit.csv", true, func(w *Writer) { w.WriteAuditSample(AuditSample{}) }},
+	{"History", "histories.csv", true, func(w *Writer) { w.WriteHistoryWindow(HistoryWindow{}) }},
+	{"Wait", "waits.csv", true, func(w *Writer) { w.WriteWaitSample(WaitSample{}) }},
+	{"Meter", "meters.csv", true, func(w *Writer) { w.WriteMeter(Meter{}) }},
+	{"Timeline", "timeline.csv", true, func(w *Writer) { w.WriteTimelineRow(TimelineRow{}) }},
+	{"Marker", "markers.csv", true, func(w *Writer) { w.WriteMarker(MarkerSample{}) }},
+	{"HostSample", "hosts.csv", true, func(w *Writer) { w.WriteHostSample("n", HostSample{}) }},
 	{"Interval", "get-response.hlog", true, func(w *Writer) {
-		w.Interval("get", Response, NewHistogram(), time.Time{}, time.Time{})
+		w.WriteInterval("get", Response, NewHistogram(), time.Time{}, time.Time{})
 	}},
 }
 
@@ -188,12 +188,12 @@ func TestErrorsOfAnOpenFileFailTheRunFolder(t *testing.T) {
 func TestAFailedLastWriteOfTheStagesFailsTheRunFolder(t *testing.T) {
 	samples := []StageSample{{Node: strings.Repeat("n", 4<<20)}} // far larger than the files of the test framework
 	w := newWriter(t)
-	w.Stages(samples)
+	w.WriteStages(samples)
 	complete, err := os.Stat(filepath.Join(w.Dir(), "stages.csv"))
 	var old syscall.Rlimit
 	must(t, err, w.Err(), syscall.Getrlimit(syscall.RLIMIT_FSIZE, &old))
 	must(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &syscall.Rlimit{Cur: uint64(complete.Size() - 1), Max: old.Max}))
-	w.Stages(samples)
+	w.WriteStages(samples)
 	must(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &old))
 	checkError(t, "Close", w.Close(), syscall.EFBIG)
 }
@@ -201,9 +201,9 @@ func TestAFailedLastWriteOfTheStagesFailsTheRunFolder(t *testing.T) {
 func TestTheFirstErrorOfARunFolderIsKept(t *testing.T) {
 	w := newWriter(t)
 	must(t, os.Mkdir(filepath.Join(w.Dir(), "workload.yaml"), 0o700))
-	w.Workload(nil)
+	w.WriteWorkload(nil)
 	closeBehind(t, w, "events.csv")
-	w.Summary(&Summary{Format: Format})
+	w.WriteSummary(&Summary{Format: Format})
 	checkError(t, "Close", w.Close(), syscall.EISDIR)
 	if _, err := os.Stat(filepath.Join(w.Dir(), "run.json")); err != nil {
 		t.Errorf("the summary was not written after an error: %v", err)
@@ -213,17 +213,17 @@ func TestTheFirstErrorOfARunFolderIsKept(t *testing.T) {
 func TestSummaryReportsItsOwnErrors(t *testing.T) {
 	w := newWriter(t)
 	must(t, os.Symlink("absent", filepath.Join(w.Dir(), "unreadable.csv")))
-	w.Summary(&Summary{})
+	w.WriteSummary(&Summary{})
 	checkError(t, "a file that cannot be hashed", w.Close(), os.ErrNotExist)
 
 	w = newWriter(t)
 	reserve := filepath.Join(w.Dir(), ".reserve")
 	must(t, os.Remove(reserve), os.MkdirAll(filepath.Join(reserve, "occupied"), 0o700))
-	w.Summary(&Summary{})
+	w.WriteSummary(&Summary{})
 	checkError(t, "reserved space that cannot be freed", w.Close(), syscall.ENOTEMPTY)
 
 	w, zero := newWriter(t), 0.0
-	w.Summary(&Summary{DurationSec: zero / zero})
+	w.WriteSummary(&Summary{DurationSec: zero / zero})
 	if err := w.Close(); err == nil || !strings.Contains(err.Error(), "encode run.json") {
 		t.Errorf("a summary with NaN: got %v, want an encoding error", err)
 	}

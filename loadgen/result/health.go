@@ -21,9 +21,9 @@ func (h *Health) Add(later Health) {
 	h.Stopped = h.Stopped || later.Stopped
 }
 
-// Lost returns how long the generator could not run: the larger of Paused and Throttled. Paused alone may be too low,
+// TimeNotRunning returns how long the generator could not run: the larger of Paused and Throttled. Paused alone may be too low,
 // because throttling can pause some threads and spare the one that measures the pauses.
-func (h Health) Lost() time.Duration { return max(h.Paused, h.Throttled) }
+func (h Health) TimeNotRunning() time.Duration { return max(h.Paused, h.Throttled) }
 
 // Meters returns h as lines of meters.csv. A run whose summary has a Health must write them.
 func (h Health) Meters() []Meter {

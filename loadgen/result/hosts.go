@@ -48,11 +48,11 @@ var hostHeader = []string{
 	"disk_read_bytes_per_s", "disk_write_bytes_per_s",
 }
 
-// Hosts writes hosts.json.
-func (w *Writer) Hosts(h *Hosts) { w.writeJSONFile(HostsFile, h) }
+// WriteHosts writes hosts.json.
+func (w *Writer) WriteHosts(h *Hosts) { w.writeJSONFile(HostsFile, h) }
 
-// HostSample appends a row to hosts.csv.
-func (w *Writer) HostSample(role string, s HostSample) {
+// WriteHostSample appends a row to hosts.csv.
+func (w *Writer) WriteHostSample(role string, s HostSample) {
 	cells := []string{formatSeconds(s.TSec), role}
 	for _, v := range []float64{s.CPUPct, s.MemUsedBytes, s.NetReceivedBPerS, s.NetSentBPerS, s.DiskReadBPerS, s.DiskWriteBPerS} {
 		cell := ""

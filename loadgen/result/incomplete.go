@@ -22,12 +22,12 @@ func (w *Writer) Checkpoint(s Summary) {
 	w.writeJSONFile(runFile, &s)
 }
 
-// Rewind discards the provisional rows of series.csv, events.csv and the samples of nodes and devices, so that the
+// DiscardProvisionalRows discards the provisional rows of series.csv, events.csv and the samples of nodes and devices, so that the
 // final ones can be written. Each file keeps its rows until it is next written or flushed.
-func (w *Writer) Rewind() {
-	w.seriesCSV.rewound, w.eventsCSV.rewound = true, true
+func (w *Writer) DiscardProvisionalRows() {
+	w.seriesCSV.discardPending, w.eventsCSV.discardPending = true, true
 	for name, f := range w.otherCSVs {
-		f.rewound = filepath.Dir(name) != "."
+		f.discardPending = filepath.Dir(name) != "."
 	}
 }
 
@@ -76,7 +76,7 @@ func (r *Run) summarizeIncomplete() error {
 
 // mergeIntervals adds the first n intervals of a log to sum. A later line may be half written, so it is not read.
 func (r *Run) mergeIntervals(sum *hdr.Histogram, op string, kind Kind, n int) error {
-	next, done, err := r.Walk(op, kind)
+	next, done, err := r.OpenIntervalLog(op, kind)
 	if err != nil {
 		return err
 	}
@@ -119,6 +119,6 @@ func (o *operationSum) summary() Operation {
 	}
 	sum.Response = Summarize(o.histograms[0], infinite)
 	sum.Service = Summarize(o.histograms[1], infinite)
-	sum.Lateness = Summarize(o.histograms[2], 0)
+	sum.SchedulingLag = Summarize(o.histograms[2], 0)
 	return sum
 }

@@ -13,9 +13,9 @@ func writeSecond(w *Writer, t int, op string, n int64) {
 	h := NewHistogram()
 	_ = h.RecordValues(1e6, n)
 	for _, kind := range Kinds {
-		w.Interval(op, kind, h, time.Unix(int64(t), 0), time.Unix(int64(t+1), 0))
+		w.WriteInterval(op, kind, h, time.Unix(int64(t), 0), time.Unix(int64(t+1), 0))
 	}
-	w.Series(SeriesRow{TSec: t, Op: op, Offered: n + 1, OK: n, Failed: 1})
+	w.WriteSeriesRow(SeriesRow{TSec: t, Op: op, Offered: n + 1, OK: n, Failed: 1})
 }
 
 func TestAKilledRunHasItsWholeSeconds(t *testing.T) {
@@ -39,7 +39,7 @@ func TestAKilledRunHasItsWholeSeconds(t *testing.T) {
 	r, err := Open(w.Dir())
 	must(t, err)
 	s := &r.Summary
-	if v := s.Invalid(); !s.Incomplete || v == nil || v.Rule != RuleIncomplete || !hasMeasurements(w.Dir()) {
+	if v := s.InvalidatingVerdict(); !s.Incomplete || v == nil || v.Rule != RuleIncomplete || !hasMeasurements(w.Dir()) {
 		t.Errorf("incomplete = %v with the verdict %v, want an invalid run with measurements", s.Incomplete, v)
 	}
 	check(t, "duration and rates", []float64{s.DurationSec, s.OfferedOpsPerSec, s.AchievedOpsPerSec}, []float64{3, 112, 110})
@@ -53,15 +53,15 @@ func TestRewindReplacesTheProvisionalRows(t *testing.T) {
 	w := newWriter(t)
 	w.Checkpoint(Summary{Format: Format})
 	for range 3 {
-		w.Series(SeriesRow{Op: "provisional"})
-		w.Event(Event{What: "provisional"})
-		w.Node("node1", NodeSample{})
+		w.WriteSeriesRow(SeriesRow{Op: "provisional"})
+		w.WriteEvent(Event{What: "provisional"})
+		w.WriteNodeSample("node1", NodeSample{})
 	}
 	w.Flush()
-	w.Rewind()
-	w.Series(SeriesRow{Op: "get"})
-	w.Node("node1", NodeSample{})
-	w.Summary(&Summary{Format: Format})
+	w.DiscardProvisionalRows()
+	w.WriteSeriesRow(SeriesRow{Op: "get"})
+	w.WriteNodeSample("node1", NodeSample{})
+	w.WriteSummary(&Summary{Format: Format})
 	must(t, w.Close())
 	r, err := Open(w.Dir())
 	must(t, err)
@@ -75,7 +75,7 @@ func TestEveryFileButTheSummaryHasAChecksum(t *testing.T) {
 	for _, f := range fileWrites {
 		f.call(w)
 	}
-	w.Summary(s)
+	w.WriteSummary(s)
 	must(t, w.Close())
 	for _, f := range fileWrites {
 		if f.file != runFile && !slices.ContainsFunc(s.Files, func(x File) bool { return x.Name == f.file }) {

@@ -5,15 +5,15 @@ import (
 	"slices"
 )
 
-// HeldOnce reports whether any probe met the limits.
-func (k *Knee) HeldOnce() bool {
-	return slices.ContainsFunc(k.Probes, func(p Probe) bool { return p.Outcome == Holds })
+// AnyProbePassed reports whether any probe met the limits.
+func (k *Knee) AnyProbePassed() bool {
+	return slices.ContainsFunc(k.Probes, func(p Probe) bool { return p.Outcome == SLOMet })
 }
 
-// HeldRange returns the lowest and the highest rate at which a probe met the limits, or zeros.
-func (k *Knee) HeldRange() (low, high float64) {
+// PassedRateRange returns the lowest and the highest rate at which a probe met the limits, or zeros.
+func (k *Knee) PassedRateRange() (low, high float64) {
 	for _, p := range k.Probes {
-		if p.Outcome == Holds {
+		if p.Outcome == SLOMet {
 			low, high = min(cmp.Or(low, p.RateOpsPerSec), p.RateOpsPerSec), max(high, p.RateOpsPerSec)
 		}
 	}
@@ -23,26 +23,26 @@ func (k *Knee) HeldRange() (low, high float64) {
 // Inconclusive reports whether no probe showed anything about the target, because the generator limited all of them.
 func (k *Knee) Inconclusive() bool {
 	return len(k.Probes) > 0 &&
-		!slices.ContainsFunc(k.Probes, func(p Probe) bool { return !p.Repeated && p.Outcome != GeneratorLimited })
+		!slices.ContainsFunc(k.Probes, func(p Probe) bool { return !p.RepeatedByNext && p.Outcome != GeneratorLimited })
 }
 
 // Confirmation returns the confirmation run that passed, or nil.
 func (k *Knee) Confirmation() *Probe {
-	i := slices.IndexFunc(k.Probes, func(p Probe) bool { return p.Phase == PhaseConfirm && p.Outcome == Holds })
+	i := slices.IndexFunc(k.Probes, func(p Probe) bool { return p.Phase == PhaseConfirm && p.Outcome == SLOMet })
 	if i < 0 {
 		return nil
 	}
 	return &k.Probes[i]
 }
 
-// Undecided returns the undecided probe with the highest rate above AnswerOpsPerSec and below every failed
-// rate, or nil. If such a probe exists, the knee may be higher than AnswerOpsPerSec.
-func (k *Knee) Undecided() (highest *Probe) {
+// HighestUndecidedProbe returns the undecided probe with the highest rate above KneeOpsPerSec and below every failed
+// rate, or nil. If such a probe exists, the knee may be higher than KneeOpsPerSec.
+func (k *Knee) HighestUndecidedProbe() (highest *Probe) {
 	for i := range k.Probes {
 		p := &k.Probes[i]
-		between := (k.AnswerOpsPerSec == nil || p.RateOpsPerSec > *k.AnswerOpsPerSec+1) &&
+		between := (k.KneeOpsPerSec == nil || p.RateOpsPerSec > *k.KneeOpsPerSec+1) &&
 			(k.HighOpsPerSec == nil || p.RateOpsPerSec < *k.HighOpsPerSec-1)
-		if p.Outcome == Undecided && p.Phase != PhaseUp && between && (highest == nil || p.RateOpsPerSec > highest.RateOpsPerSec) {
+		if p.Outcome == Undecided && p.Phase != PhaseOverload && between && (highest == nil || p.RateOpsPerSec > highest.RateOpsPerSec) {
 			highest = p
 		}
 	}
@@ -55,9 +55,9 @@ func (k *Knee) Undecided() (highest *Probe) {
 func (k *Knee) Contradiction() (passed, failed *Probe) {
 	for i := range k.Probes {
 		switch p := &k.Probes[i]; {
-		case p.Outcome == Holds && (passed == nil || p.RateOpsPerSec > passed.RateOpsPerSec):
+		case p.Outcome == SLOMet && (passed == nil || p.RateOpsPerSec > passed.RateOpsPerSec):
 			passed = p
-		case p.Outcome == Fails && p.Phase != PhaseDown && (failed == nil || p.RateOpsPerSec < failed.RateOpsPerSec):
+		case p.Outcome == SLOMissed && p.Phase != PhaseRecovery && (failed == nil || p.RateOpsPerSec < failed.RateOpsPerSec):
 			failed = p
 		}
 	}

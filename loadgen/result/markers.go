@@ -13,15 +13,15 @@ import (
 const (
 	// PhaseMeasured is the Event.What text of the EventPhase at which the measured phase starts.
 	PhaseMeasured = "measured phase"
-	// ScheduleChanges is the Steady.Why of a run whose rate is meant to change.
-	ScheduleChanges = "the offered rate changes by the schedule"
-	// NoLinkSpeed is the prefix of the Server.NotMeasured entry that reports an unknown link speed.
-	NoLinkSpeed = "network utilization"
-	// NoStatistics is the prefix of the only Server.NotMeasured entry of a server that did not respond.
-	NoStatistics = "all statistics: "
-	// Invalid is the prefix of the text of a verdict that invalidates a run.
-	Invalid = "INVALID: "
-	// AspectHitRatio is the Delivered.Aspect of the share of reads that found a record.
+	// ReasonRateScheduled is the SteadyState.Reason of a run whose rate is meant to change.
+	ReasonRateScheduled = "the offered rate changes by the schedule"
+	// NoLinkSpeedPrefix is the prefix of the Server.NotMeasured entry that reports an unknown link speed.
+	NoLinkSpeedPrefix = "network utilization"
+	// NoStatisticsPrefix is the prefix of the only Server.NotMeasured entry of a server that did not respond.
+	NoStatisticsPrefix = "all statistics: "
+	// InvalidPrefix is the prefix of the text of a verdict that invalidates a run.
+	InvalidPrefix = "INVALID: "
+	// AspectHitRatio is the DeliveredProperty.Aspect of the share of reads that found a record.
 	AspectHitRatio = "hit ratio"
 )
 
@@ -33,7 +33,7 @@ type SettledState string
 
 // The states that an EventSettled reports.
 const (
-	OneView        SettledState = "one view"
+	ViewAgreed     SettledState = "one view"
 	FullRedundancy SettledState = "full redundancy"
 )
 
@@ -47,14 +47,14 @@ func settledPrefix(state SettledState, fault int) string {
 	return fmt.Sprintf("%s after fault %d,", state, fault+1)
 }
 
-// Settles reports whether e marks the moment at which the cluster reached a state after
+// MarksSettled reports whether e marks the moment at which the cluster reached a state after
 // Summary.Faults[fault].
-func (e *Event) Settles(state SettledState, fault int) bool {
+func (e *Event) MarksSettled(state SettledState, fault int) bool {
 	return e.Kind == EventSettled && strings.HasPrefix(e.What, settledPrefix(state, fault))
 }
 
-// Injects reports whether e marks the injection of a fault with the given action, such as "kill".
-func (e *Event) Injects(action string) bool {
+// MarksFault reports whether e marks the injection of a fault with the given action, such as "kill".
+func (e *Event) MarksFault(action string) bool {
 	return e.Kind == EventFault && strings.HasPrefix(e.What, action)
 }
 
@@ -109,10 +109,10 @@ func (e *Event) Conflicts() (list []Conflict) {
 // LinkSpeedUnknown reports whether the server's network utilization was not measured because the
 // speed of its link is unknown.
 func (s *Server) LinkSpeedUnknown() bool {
-	return slices.ContainsFunc(s.NotMeasured, func(text string) bool { return strings.HasPrefix(text, NoLinkSpeed) })
+	return slices.ContainsFunc(s.NotMeasured, func(text string) bool { return strings.HasPrefix(text, NoLinkSpeedPrefix) })
 }
 
-// Silent reports whether the server returned no statistics at all.
-func (s *Server) Silent() bool {
-	return len(s.NotMeasured) > 0 && strings.HasPrefix(s.NotMeasured[0], NoStatistics)
+// HasNoStatistics reports whether the server returned no statistics at all.
+func (s *Server) HasNoStatistics() bool {
+	return len(s.NotMeasured) > 0 && strings.HasPrefix(s.NotMeasured[0], NoStatisticsPrefix)
 }

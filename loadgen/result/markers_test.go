@@ -15,9 +15,9 @@ func TestEventsAreWrittenAndParsedInTheStoredFormat(t *testing.T) {
 		}
 	}
 	settled := Event{Kind: EventSettled, What: "one view after fault 12, kill a b"}
-	f("SettledText", SettledText(OneView, 11, "kill", []string{"a", "b"}), settled.What)
+	f("SettledText", SettledText(ViewAgreed, 11, "kill", []string{"a", "b"}), settled.What)
 	f("SettledText", SettledText(FullRedundancy, 0, "term", []string{"a"}), "full redundancy after fault 1, term a")
-	f("Settles", []bool{settled.Settles(OneView, 11), settled.Settles(OneView, 0), settled.Settles(FullRedundancy, 11)},
+	f("Settles", []bool{settled.MarksSettled(ViewAgreed, 11), settled.MarksSettled(ViewAgreed, 0), settled.MarksSettled(FullRedundancy, 11)},
 		[]bool{true, false, false})
 
 	view := Event{Kind: EventView, What: "view 7f: a b"}
@@ -37,6 +37,6 @@ func TestEventsAreWrittenAndParsedInTheStoredFormat(t *testing.T) {
 
 	silent := Server{NotMeasured: []string{"all statistics: timeout"}}
 	noSpeed := Server{NotMeasured: []string{"CPU: unknown", "network utilization: the link speed is unknown"}}
-	f("Silent", []bool{silent.Silent(), noSpeed.Silent()}, []bool{true, false})
+	f("Silent", []bool{silent.HasNoStatistics(), noSpeed.HasNoStatistics()}, []bool{true, false})
 	f("LinkSpeedUnknown", []bool{silent.LinkSpeedUnknown(), noSpeed.LinkSpeedUnknown()}, []bool{false, true})
 }

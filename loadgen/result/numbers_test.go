@@ -31,7 +31,7 @@ func TestPercentilesAndTheirIntervalsHaveTheDocumentedRanks(t *testing.T) {
 	rank := func(r float64) *float64 { return new(math.Round((128*r+127)/10) / 100) }
 	// The interval is n*p ± 2.5758*sqrt(n*p*(1-p)), rounded outwards: ±40.7, ±24.4 and ±8.1 for n = 1,000.
 	check(t, "5 of 1,000 failed", Summarize(h, 5), Percentiles{P50: rank(500), P90: rank(900), P99: rank(990), Samples: 1000,
-		Unsupported: []string{"p99_9"}, Infinite: []string{"max"}, Wide: []string{"p50", "p90", "p99"},
+		TooFewSamples: []string{"p99_9"}, Infinite: []string{"max"}, Wide: []string{"p50", "p90", "p99"},
 		CI99: map[string][2]*float64{"p50": {rank(459), rank(541)}, "p90": {rank(875), rank(925)}, "p99": {rank(981), nil}}})
 	check(t, "maximum", Summarize(h, 0).Max, rank(995))
 	check(t, "maximum with one failure", Summarize(h, 1).Max, none)
@@ -43,7 +43,7 @@ func TestPercentilesAndTheirIntervalsHaveTheDocumentedRanks(t *testing.T) {
 	h.Reset()
 	_, ok := Quantile(h, 0, 0.5)
 	check(t, "a quantile without samples exists", ok, false)
-	check(t, "without samples", Summarize(h, 0).Unsupported, []string{"p50", "p90", "p99", "p99_9", "max"})
+	check(t, "without samples", Summarize(h, 0).TooFewSamples, []string{"p50", "p90", "p99", "p99_9", "max"})
 	must(t, h.RecordValues(128, 29_969), h.RecordValue(256), h.RecordValues(384, 30))
 	p := Summarize(h, 0)
 	check(t, "p99.9 of 30,000", p.P999, rank(2))
@@ -53,7 +53,7 @@ func TestPercentilesAndTheirIntervalsHaveTheDocumentedRanks(t *testing.T) {
 func TestAPercentileNeedsTheDocumentedSampleSize(t *testing.T) {
 	// 2.5758² * p/(1-p) is 6.6, 59.7, 656.9 and 6628.3.
 	for p, n := range map[float64]int64{0.5: 7, 0.9: 60, 0.99: 657, 0.999: 6629} {
-		check(t, "Supported", []any{p, Supported(p, n-1), Supported(p, n)}, []any{p, false, true})
+		check(t, "Supported", []any{p, CanBoundPercentile(p, n-1), CanBoundPercentile(p, n)}, []any{p, false, true})
 	}
 }
 
@@ -71,8 +71,8 @@ func TestStageRowsAreMeansAroundTheirPercentile(t *testing.T) {
 			stages[name] = 0
 		}
 		stages["lateness"], stages["receive"] = 2*mean, 5*mean
-		return StageRow{At: at, Samples: int(last - first + 1), FromUS: 10 * first, ToUS: 10 * last,
-			ResponseUS: 10 * mean, StagesUS: stages, RestUS: 3 * mean}
+		return StageRow{Percentile: at, Samples: int(last - first + 1), FromUS: 10 * first, ToUS: 10 * last,
+			ResponseUS: 10 * mean, StagesUS: stages, UnaccountedUS: 3 * mean}
 	}
 	check(t, "rows", got.Rows, []StageRow{row("p50", 451, 550), row("p99", 986, 995)})
 	check(t, "one stage", got.StagesUS["receive"], StagePercentiles{P50: new(5 * 500.0), P99: new(5 * 990.0)})
@@ -104,7 +104,7 @@ func TestFailoverTimeSpansTheOutagesOfAFault(t *testing.T) {
 	f := func(name string, oneViewMS *float64, want *float64, list ...Outage) {
 		t.Helper()
 		s := Summary{Outages: &Outages{List: list}}
-		check(t, name, s.FailoverMS(&Fault{AtSec: 10, GapMS: new(77.0), OneViewMS: oneViewMS}), want)
+		check(t, name, s.FailoverMS(&Fault{AtSec: 10, MaxResponseMS: new(77.0), ViewAgreedMS: oneViewMS}), want)
 	}
 	failing := func(start, length float64) Outage { return Outage{StartSec: start, DurationSec: length, Failed: 1} }
 	f("no outage", nil, new(77.0))
@@ -119,7 +119,7 @@ func TestFailoverTimeSpansTheOutagesOfAFault(t *testing.T) {
 	f("starts later", nil, new(77.0), failing(11.01, 0.25))
 	f("two before the new view", new(4000.0), new(4250.0), failing(10.25, 1), failing(14, 0.5), failing(14.75, 9))
 	f("until the end of the run", nil, nil, Outage{StartSec: 10, DurationSec: 5, InDoubt: 1, Ongoing: true})
-	check(t, "outages not measured", (&Summary{}).FailoverMS(&Fault{GapMS: new(77.0)}), new(77.0))
+	check(t, "outages not measured", (&Summary{}).FailoverMS(&Fault{MaxResponseMS: new(77.0)}), new(77.0))
 }
 
 func TestARecoveryIsAttributedToTheLaterFaultThatEndsWithIt(t *testing.T) {
@@ -131,30 +131,30 @@ func TestARecoveryIsAttributedToTheLaterFaultThatEndsWithIt(t *testing.T) {
 		{AtSec: 32},
 	}}
 	for i, want := range []*Fault{&s.Faults[2], &s.Faults[2], nil, nil, nil} {
-		check(t, "RestoredBy", s.RestoredBy(&s.Faults[i]), want)
+		check(t, "RestoredBy", s.RestoringFault(&s.Faults[i]), want)
 	}
 }
 
 func TestTheCostOfACutCoversItsSeconds(t *testing.T) {
 	seconds := []SiteSecond{
 		{TSec: 1, Site: 2, OK: 1000},
-		{TSec: 2, Site: 2, OK: 1, Failed: 2, InDoubt: 3, WorstUS: 9000, SlowestUS: 2500},
-		{TSec: 2, Site: 1, OK: 7, WorstUS: 300, SlowestUS: 300},
-		{TSec: 3, Site: 2, OK: 10, Failed: 20, InDoubt: 30, WorstUS: 4000, SlowestUS: 1500},
+		{TSec: 2, Site: 2, OK: 1, Failed: 2, InDoubt: 3, MaxResponseUS: 9000, MaxOKResponseUS: 2500},
+		{TSec: 2, Site: 1, OK: 7, MaxResponseUS: 300, MaxOKResponseUS: 300},
+		{TSec: 3, Site: 2, OK: 10, Failed: 20, InDoubt: 30, MaxResponseUS: 4000, MaxOKResponseUS: 1500},
 		{TSec: 4, Site: 2, OK: 2000},
 	}
 	// A second counts if the cut lasts for 50 ms of it.
-	want := []SiteCost{{Client: 1, OK: 7, WorstMS: 0.3, SlowestMS: 0.3},
-		{Client: 2, OK: 11, Failed: 22, InDoubt: 33, WorstMS: 9, SlowestMS: 2.5}}
-	check(t, "49 ms of seconds 1 and 4", CostOf(seconds, 1.951, 4.049), want)
+	want := []CutImpact{{ClientSite: 1, OK: 7, MaxResponseMS: 0.3, MaxOKResponseMS: 0.3},
+		{ClientSite: 2, OK: 11, Failed: 22, InDoubt: 33, MaxResponseMS: 9, MaxOKResponseMS: 2.5}}
+	check(t, "49 ms of seconds 1 and 4", CutImpactOf(seconds, 1.951, 4.049), want)
 	want[1].OK += 3000
-	check(t, "51 ms of seconds 1 and 4", CostOf(seconds, 1.949, 4.051), want)
-	check(t, "bad records", (&LinkedRecords{Differ: 1, Lost: 20, Resurrected: 300, Unread: 4000}).Bad(), int64(321))
+	check(t, "51 ms of seconds 1 and 4", CutImpactOf(seconds, 1.949, 4.051), want)
+	check(t, "bad records", (&ClusterComparison{Diverged: 1, Lost: 20, Resurrected: 300, Unreadable: 4000}).Bad(), int64(321))
 }
 
 func TestHitRatioCountsGetsAndFieldReads(t *testing.T) {
 	s := Summary{Operations: map[string]Operation{"get": {OK: 300, NotFound: 70}, "get-field": {OK: 100, NotFound: 30},
-		"put": {OK: 999}}, Delivered: []Delivered{{Aspect: "mix", Samples: 5}, {Aspect: AspectHitRatio, Delivered: 0.4, Samples: 50}}}
+		"put": {OK: 999}}, Delivered: []DeliveredProperty{{Aspect: "mix", Samples: 5}, {Aspect: AspectHitRatio, Delivered: 0.4, Samples: 50}}}
 	check(t, "gets", s.DescribeHits(), "75.0 % of 400 reads found a record")
 	s.Target = "null"
 	check(t, "batches", s.DescribeHits(), "40.0 % of 50 reads found a record")
@@ -168,14 +168,14 @@ func TestHitRatioCountsGetsAndFieldReads(t *testing.T) {
 }
 
 func TestDeliveredLoadIsStoredAsSumsInThousandths(t *testing.T) {
-	d := Delivered{Of: "gets", Unit: UnitShare, Intended: 0.5, Delivered: 0.475, Samples: 200}
+	d := DeliveredProperty{Subject: "gets", Unit: UnitShare, Intended: 0.5, Delivered: 0.475, Samples: 200}
 	meters := []Meter{{"delivered_3_samples", 0, 200}, {"delivered_3_sum_milli", 0, 95_000}, {"delivered_3_intended_milli", 0, 100_000}}
 	check(t, "Meters", d.Meters(3), meters)
 	byName := map[string]Meter{meters[0].Name: meters[0], meters[1].Name: meters[1], meters[2].Name: meters[2]}
-	check(t, "DeliveredFromMeters", DeliveredFromMeters(3, byName), Delivered{Intended: 0.5, Delivered: 0.475, Samples: 200})
-	check(t, "absent meters", DeliveredFromMeters(4, byName), Delivered{})
+	check(t, "DeliveredFromMeters", DeliveredFromMeters(3, byName), DeliveredProperty{Intended: 0.5, Delivered: 0.475, Samples: 200})
+	check(t, "absent meters", DeliveredFromMeters(4, byName), DeliveredProperty{})
 	check(t, "String", d.String(), "gets: 47.5 %, intended 50.0 % (200 samples)")
-	check(t, "bytes", Delivered{Unit: UnitBytes}.Print(1023.6), "1024 bytes")
+	check(t, "bytes", DeliveredProperty{Unit: UnitBytes}.FormatValue(1023.6), "1024 bytes")
 	check(t, "Diff", Meter{From: 30, To: 100}.Diff(), 70.0)
 }
 
@@ -195,28 +195,28 @@ func TestCurvePointsAreInRealTime(t *testing.T) {
 	s := &Summary{Loop: "closed", AchievedOpsPerSec: 300, DeviceReadsPerGet: new(0.7),
 		All: Operation{Response: Percentiles{P50: new(500.0), P99: new(900.0), Max: new(2100.0)}}}
 	scale := Timescale{Dilation: 4, FloorUS: 100}
-	want := CurvePoint{Closed: true, OpsPerSec: 1200, P50US: new(200.0), P99US: new(300.0), DeviceReadsPerGet: new(0.7)}
+	want := CurvePoint{ClosedLoop: true, OpsPerSec: 1200, P50US: new(200.0), P99US: new(300.0), DeviceReadsPerGet: new(0.7)}
 	check(t, "Point", scale.Point(s), want)
-	s.Loop, s.All.Response.Unsupported = "open", []string{"p99"}
-	want.Closed, want.P99US = false, new(600.0)
+	s.Loop, s.All.Response.TooFewSamples = "open", []string{"p99"}
+	want.ClosedLoop, want.P99US = false, new(600.0)
 	check(t, "Point with the maximum for p99", scale.Point(s), want)
 	check(t, "no dilation", []any{Timescale{}.Rate(7), Timescale{}.Latency(new(9.0))}, []any{7.0, new(9.0)})
 
 	c := Cell{AchievedOpsPerSec: 300, P50US: new(40.0), P99US: new(80.0), DeviceReadsPerGet: new(0.7)}
-	check(t, "cell", c.RealTime(), CurvePoint{OpsPerSec: 300, P50US: new(40.0), P99US: new(80.0), DeviceReadsPerGet: new(0.7)})
+	check(t, "cell", c.RealTimePoint(), CurvePoint{OpsPerSec: 300, P50US: new(40.0), P99US: new(80.0), DeviceReadsPerGet: new(0.7)})
 	c.Device, c.KneeOpsPerSec, c.P99US = &Device{Dilation: 1.25}, new(400.0), nil
-	check(t, "dilated knee", c.RealTime(), CurvePoint{OpsPerSec: 500, P50US: new(32.0), DeviceReadsPerGet: new(0.7)})
-	check(t, "unset dilation", (&Cell{Device: &Device{}}).Dilated(), 1.0)
+	check(t, "dilated knee", c.RealTimePoint(), CurvePoint{OpsPerSec: 500, P50US: new(32.0), DeviceReadsPerGet: new(0.7)})
+	check(t, "unset dilation", (&Cell{Device: &Device{}}).Dilation(), 1.0)
 }
 
 func TestTheBestPointOfACurveMeetsTheLimits(t *testing.T) {
-	c := Curve{Points: []CurvePoint{{Closed: true, OpsPerSec: 900, LimitedBy: BySteal}, {OpsPerSec: 200, Holds: true},
-		{OpsPerSec: 500, Holds: true}, {OpsPerSec: 300, Holds: true, LimitedBy: BySteal}}}
+	c := Curve{Points: []CurvePoint{{ClosedLoop: true, OpsPerSec: 900, LimitedBy: BySteal}, {OpsPerSec: 200, MeetsLimits: true},
+		{OpsPerSec: 500, MeetsLimits: true}, {OpsPerSec: 300, MeetsLimits: true, LimitedBy: BySteal}}}
 	check(t, "Best", c.Best(), &c.Points[2])
 	check(t, "the lightest load is undisturbed", c.Inconclusive(), false)
 	check(t, "the lightest load is disturbed", (&Curve{Points: c.Points[3:]}).Inconclusive(), true)
 	check(t, "no open loop", (&Curve{Points: c.Points[:1]}).Inconclusive(), false)
 	for want, c := range map[float64]Curve{100: {Cores: 6, Nodes: 3}, 200: {Nodes: 3}, 600: {}} {
-		check(t, "PerUnit", c.PerUnit(600), want)
+		check(t, "PerUnit", c.RatePerCoreOrNode(600), want)
 	}
 }

@@ -15,9 +15,9 @@ var timelineHeader = []string{
 	"slowest_at_us", "slowest_us", "pause_at_us", "pause_us", "slowest_paused_us",
 }
 
-// StallAfter is the service time from which a successful operation counts as stalled. It is
+// StallThreshold is the service time from which a successful operation counts as stalled. It is
 // above TCP's minimum retransmission timeout of 200 ms, so one lost packet is not a stall.
-const StallAfter = 250 * time.Millisecond
+const StallThreshold = 250 * time.Millisecond
 
 // TimelineRow is a line of timeline.csv: the operations that ended in one second. An
 // operation is affected if it failed, is in doubt or stalled. Instants are relative to the
@@ -69,11 +69,11 @@ func (r *TimelineRow) Add(o *TimelineRow) {
 
 // Outages is the result of outage detection.
 type Outages struct {
-	// StallMS is the service time from which successful operations count towards an outage.
-	StallMS float64  `json:"stall_ms"`
-	List    []Outage `json:"list"` // in order of start
-	// FailedOutside counts the operations that failed or are in doubt outside all outages.
-	FailedOutside int64 `json:"failed_outside"`
+	// StallThresholdMS is the service time from which successful operations count towards an outage.
+	StallThresholdMS float64  `json:"stall_ms"`
+	List             []Outage `json:"list"` // in order of start
+	// FailedOutsideOutages counts the operations that failed or are in doubt outside all outages.
+	FailedOutsideOutages int64 `json:"failed_outside"`
 }
 
 // Outage is a period in which the target failed or stalled operations, or lost a server.
@@ -89,8 +89,8 @@ type Outage struct {
 	// GeneratorPauseMS is how long the generator itself was paused during the outage. The
 	// target may not be the cause of that part.
 	GeneratorPauseMS float64 `json:"generator_pause_ms,omitempty"`
-	// Topology lists what the servers reported at the time, such as "node3 stopped responding".
-	Topology []string `json:"topology,omitempty"`
+	// TopologyChanges lists what the servers reported at the time, such as "node3 stopped responding".
+	TopologyChanges []string `json:"topology,omitempty"`
 }
 
 // EndSec returns the end of the outage.
@@ -100,11 +100,11 @@ func (o *Outage) EndSec() float64 { return o.StartSec + o.DurationSec }
 // an outage says nothing about the target.
 func (o Outage) IsGeneratorPause() bool {
 	const minShare = 0.8
-	return len(o.Topology) == 0 && o.GeneratorPauseMS > minShare*1000*o.DurationSec
+	return len(o.TopologyChanges) == 0 && o.GeneratorPauseMS > minShare*1000*o.DurationSec
 }
 
-// Timeline appends a line to timeline.csv. Instants are truncated to microseconds.
-func (w *Writer) Timeline(r TimelineRow) {
+// WriteTimelineRow appends a line to timeline.csv. Instants are truncated to microseconds.
+func (w *Writer) WriteTimelineRow(r TimelineRow) {
 	cells := []string{strconv.Itoa(r.TSec), formatIntCell(r.Operations),
 		formatIntCell(r.Failed), formatIntCell(r.InDoubt), formatIntCell(r.Stalled)}
 	for _, d := range r.Durations() {
@@ -140,17 +140,17 @@ func (r *Run) Timeline() (list []TimelineRow, err error) {
 }
 
 // FailoverMS returns the failover time of a fault: the time from the start of its first outage to the end of
-// its last outage. If the fault caused no outage, the result is Fault.GapMS. Unlike GapMS, an outage is not
+// its last outage. If the fault caused no outage, the result is Fault.MaxResponseMS. Unlike MaxResponseMS, an outage is not
 // capped by the operations' deadline. The result is nil if an outage lasted until the end of the run, or if
 // nothing is known.
 func (s *Summary) FailoverMS(f *Fault) *float64 {
 	var from, longest *float64
 	if s.Outages == nil {
-		return f.GapMS
+		return f.MaxResponseMS
 	}
 	noticed := f.AtSec + 1 // by this time, operations have begun to fail or the servers have reacted
-	if f.OneViewMS != nil {
-		noticed = max(noticed, f.AtSec+*f.OneViewMS/1e3)
+	if f.ViewAgreedMS != nil {
+		noticed = max(noticed, f.AtSec+*f.ViewAgreedMS/1e3)
 	}
 	for _, o := range s.Outages.List {
 		if o.Failed+o.InDoubt+o.Stalled == 0 || o.StartSec > noticed || o.EndSec() < f.AtSec {
@@ -162,12 +162,12 @@ func (s *Summary) FailoverMS(f *Fault) *float64 {
 		from = cmp.Or(from, new(max(o.StartSec, f.AtSec-1))) // the list is in order of time
 		longest = new(max(1e3*(o.EndSec()-*from), o.LongestWaitMS))
 	}
-	return cmp.Or(longest, f.GapMS)
+	return cmp.Or(longest, f.MaxResponseMS)
 }
 
-// RestoredBy returns the later fault, such as a restart, that the recovery from f waited for. Both
+// RestoringFault returns the later fault, such as a restart, that the recovery from f waited for. Both
 // recoveries then end at the same time. It returns nil if the cluster recovered from f by itself.
-func (s *Summary) RestoredBy(f *Fault) (last *Fault) {
+func (s *Summary) RestoringFault(f *Fault) (last *Fault) {
 	const sameTime = 0.002 // seconds; the times of run.json are rounded
 	for i := range s.Faults {
 		g := &s.Faults[i]

@@ -29,15 +29,15 @@ var percentiles = [...]struct {
 	p    float64
 }{{"p50", 0.5}, {"p90", 0.9}, {"p99", 0.99}, {"p99_9", 0.999}}
 
-// Supported reports whether n samples are enough to give percentile p (0 < p < 1) an upper bound at 99 % confidence.
+// CanBoundPercentile reports whether n samples are enough to give percentile p (0 < p < 1) an upper bound at 99 % confidence.
 // That requires n >= 6.635 p/(1-p), or 657 samples for p99. With fewer samples, the percentile must not be printed.
-func Supported(p float64, n int64) bool {
+func CanBoundPercentile(p float64, n int64) bool {
 	return float64(n) >= z99Squared*p/(1-p)
 }
 
-// Precise reports whether n samples are enough to estimate percentile p with a margin of (1-p)/20 at 99 % confidence
+// IsPercentilePrecise reports whether n samples are enough to estimate percentile p with a margin of (1-p)/20 at 99 % confidence
 // (see RuleSampleSize). For p99, that takes 262,742 samples.
-func Precise(p float64, n int64) bool {
+func IsPercentilePrecise(p float64, n int64) bool {
 	m := (1 - p) / 20
 	return float64(n) >= z99Squared*p*(1-p)/(m*m)
 }
@@ -69,12 +69,12 @@ func valueAtRank(h *hdr.Histogram, r int64) float64 {
 // into Percentiles.
 func Summarize(h *hdr.Histogram, infinite int64) Percentiles {
 	n := h.TotalCount() + infinite
-	out := Percentiles{Samples: n, Unsupported: []string{}, Infinite: []string{}, Wide: []string{},
+	out := Percentiles{Samples: n, TooFewSamples: []string{}, Infinite: []string{}, Wide: []string{},
 		CI99: map[string][2]*float64{}}
 	slots := [...]**float64{&out.P50, &out.P90, &out.P99, &out.P999}
 	for i, q := range percentiles {
-		if n == 0 || !Supported(q.p, n) {
-			out.Unsupported = append(out.Unsupported, q.name)
+		if n == 0 || !CanBoundPercentile(q.p, n) {
+			out.TooFewSamples = append(out.TooFewSamples, q.name)
 			continue
 		}
 		v, _ := Quantile(h, infinite, q.p)
@@ -83,7 +83,7 @@ func Summarize(h *hdr.Histogram, infinite int64) Percentiles {
 			continue
 		}
 		*slots[i] = MicrosOrNil(v)
-		if !Precise(q.p, n) {
+		if !IsPercentilePrecise(q.p, n) {
 			out.Wide = append(out.Wide, q.name)
 		}
 		half := math.Sqrt(z99Squared * float64(n) * q.p * (1 - q.p))
@@ -95,7 +95,7 @@ func Summarize(h *hdr.Histogram, infinite int64) Percentiles {
 	case infinite > 0:
 		out.Infinite = append(out.Infinite, "max")
 	case n == 0:
-		out.Unsupported = append(out.Unsupported, "max")
+		out.TooFewSamples = append(out.TooFewSamples, "max")
 	default:
 		out.Max = MicrosOrNil(float64(h.Max()))
 	}

@@ -47,31 +47,31 @@ type File struct {
 }
 
 // AuditSample is a line of audit.csv: the audit's counts between the previous line and TSec. The
-// first line holds the counts from loading. The linearizability results are in History instead.
+// first line holds the counts from loading. The linearizability results are in HistoryWindow instead.
 type AuditSample struct {
 	TSec float64
 	Audit
 }
 
-// History is a line of histories.csv: a window of the operations on one sampled key that was
+// HistoryWindow is a line of histories.csv: a window of the operations on one sampled key that was
 // checked for linearizability as a whole.
-type History struct {
+type HistoryWindow struct {
 	TSec       float64 // the start of the window
 	Key        uint64  // for field F of record K, K + F<<52
 	Operations int
-	Verdict    string // HistoryFits, HistoryViolates or HistoryUndecided
+	Verdict    string // HistoryLinearizable, HistoryNotLinearizable or HistoryUndecided
 }
 
-// The values of History.Verdict.
+// The values of HistoryWindow.Verdict.
 const (
-	HistoryFits      = "fits"
-	HistoryViolates  = "violates"
-	HistoryUndecided = "undecided"
+	HistoryLinearizable    = "fits"
+	HistoryNotLinearizable = "violates"
+	HistoryUndecided       = "undecided"
 )
 
-// Wait is a line of waits.csv: the outcome of the operations whose intended start lies in one
+// WaitSample is a line of waits.csv: the outcome of the operations whose intended start lies in one
 // millisecond near a fault.
-type Wait struct {
+type WaitSample struct {
 	TSec            float64
 	WorstUS         int64 // the longest response time; a failed operation counts as its deadline
 	Failed, InDoubt int64
@@ -86,35 +86,35 @@ type Meter struct {
 
 // Names of meters. Times are nanoseconds.
 const (
-	MeterMeasured     = "measured_ns"
-	MeterActive       = "active_ns_"       // followed by an operation: the length of the stages that issue it
-	MeterCPU          = "generator_cpu_ns" // the generator's CPU time in the measured phase
-	MeterGCCPU        = "generator_gc_cpu_ns"
-	MeterTicks        = "host_ticks" // from the warm-up to the end of the measured phase
-	MeterSteal        = "host_steal_ticks"
-	MeterLoad         = "load_ns"
-	MeterLoaded       = "load_records"
-	MeterCalibrated   = "calibration_ns"
-	MeterCalibratedOK = "calibration_operations" // the operations that succeeded
-	MeterCould        = "could_ns"               // the length of the test against a null target
-	MeterCouldSent    = "could_operations"
-	MeterAuditRead    = "audit_read_ns" // the time to audit a sample of MeterAuditReads responses, measured after the run
-	MeterAuditReads   = "audit_reads"
-	MeterAuditWrite   = "audit_write_ns"
-	MeterAuditWrites  = "audit_writes"
-	MeterReads        = "audited_reads" // the number of reads audited in the measured phase
-	MeterWrites       = "audited_writes"
-	MeterClockOffset  = "clock_offset_ns" // this machine's wall clock minus the reference clock
-	MeterClockError   = "clock_error_ns"
-	MeterDevice       = "device_use_ns"      // a device target's total request time, or its busiest resource's busy time
-	MeterDeviceOver   = "device_capacity_ns" // the value of MeterDevice at full utilization
-	// MeterSched is the prefix of the meters of the scheduling delay histogram. The rest of a name is
+	MeterMeasuredNS        = "measured_ns"
+	MeterActiveNSPrefix    = "active_ns_"       // followed by an operation: the length of the stages that issue it
+	MeterCPU               = "generator_cpu_ns" // the generator's CPU time in the measured phase
+	MeterGCCPU             = "generator_gc_cpu_ns"
+	MeterTicks             = "host_ticks" // from the warm-up to the end of the measured phase
+	MeterSteal             = "host_steal_ticks"
+	MeterLoadNS            = "load_ns"
+	MeterLoadedRecords     = "load_records"
+	MeterCalibrationNS     = "calibration_ns"
+	MeterCalibrationOps    = "calibration_operations" // the operations that succeeded
+	MeterSendTestNS        = "could_ns"               // the length of the test against a null target
+	MeterSendTestOps       = "could_operations"
+	MeterAuditReadNS       = "audit_read_ns" // the time to audit a sample of MeterAuditSampleReads responses, measured after the run
+	MeterAuditSampleReads  = "audit_reads"
+	MeterAuditWriteNS      = "audit_write_ns"
+	MeterAuditSampleWrites = "audit_writes"
+	MeterAuditedReads      = "audited_reads" // the number of reads audited in the measured phase
+	MeterAuditedWrites     = "audited_writes"
+	MeterClockOffset       = "clock_offset_ns" // this machine's wall clock minus the reference clock
+	MeterClockError        = "clock_error_ns"
+	MeterDeviceUseNS       = "device_use_ns"      // a device target's total request time, or its busiest resource's busy time
+	MeterDeviceCapacityNS  = "device_capacity_ns" // the value of MeterDeviceUseNS at full utilization
+	// MeterSchedDelayPrefix is the prefix of the meters of the scheduling delay histogram. The rest of a name is
 	// the upper edge of a bucket in microseconds, and the meter counts the goroutines in that bucket.
-	MeterSched = "sched_us_to_"
+	MeterSchedDelayPrefix = "sched_us_to_"
 )
 
-// Audit appends a line to audit.csv.
-func (w *Writer) Audit(s AuditSample) {
+// WriteAuditSample appends a line to audit.csv.
+func (w *Writer) WriteAuditSample(s AuditSample) {
 	w.appendRow(auditFile, auditHeader, formatSeconds(s.TSec),
 		formatIntCell(s.AcknowledgedWrites), formatIntCell(s.InDoubtWrites), formatIntCell(s.StaleReads), formatIntCell(s.Corrupt),
 		formatIntCell(s.FalseNotFound), formatIntCell(s.Lost), formatIntCell(s.KeysWritten),
@@ -123,19 +123,19 @@ func (w *Writer) Audit(s AuditSample) {
 		formatIntCell(s.StaleReplicaReads))
 }
 
-// History appends a line to histories.csv.
-func (w *Writer) History(s History) {
+// WriteHistoryWindow appends a line to histories.csv.
+func (w *Writer) WriteHistoryWindow(s HistoryWindow) {
 	w.appendRow(historyFile, historyHeader, formatSeconds(s.TSec), strconv.FormatUint(s.Key, 10), strconv.Itoa(s.Operations), s.Verdict)
 }
 
-// Wait appends a line to waits.csv.
-func (w *Writer) Wait(s Wait) {
+// WriteWaitSample appends a line to waits.csv.
+func (w *Writer) WriteWaitSample(s WaitSample) {
 	w.appendRow(waitsFile, waitsHeader, formatSecondsMicro(s.TSec),
 		formatIntCell(s.WorstUS), formatIntCell(s.Failed), formatIntCell(s.InDoubt))
 }
 
-// Meter appends a line to meters.csv.
-func (w *Writer) Meter(s Meter) {
+// WriteMeter appends a line to meters.csv.
+func (w *Writer) WriteMeter(s Meter) {
 	w.appendRow(metersFile, metersHeader, s.Name, formatIntCell(s.From), formatIntCell(s.To))
 }
 
@@ -155,9 +155,9 @@ func (w *Writer) appendRow(name string, header []string, cells ...string) {
 	w.recordError(f.writeRow(cells...))
 }
 
-// Lanes writes lanes.hlog: the scheduling lag of each worker in the measured phase, as one
+// WriteLaneHistograms writes lanes.hlog: the scheduling lag of each worker in the measured phase, as one
 // interval per worker.
-func (w *Writer) Lanes(list []*hdr.Histogram, from, to time.Time) {
+func (w *Writer) WriteLaneHistograms(list []*hdr.Histogram, from, to time.Time) {
 	w.writeHistograms(lanesFile, list, from, to)
 }
 
@@ -176,8 +176,8 @@ func (w *Writer) writeHistograms(file string, list []*hdr.Histogram, from, to ti
 	w.recordError(errors.Join(l.buf.Flush(), l.f.Close()))
 }
 
-// Shard writes the summary of one shard of a merged run.
-func (w *Writer) Shard(index int, s *Summary) {
+// WriteShardSummary writes the summary of one shard of a merged run.
+func (w *Writer) WriteShardSummary(index int, s *Summary) {
 	if err := os.MkdirAll(filepath.Join(w.dir, shardsDir), 0o755); err != nil {
 		w.recordError(err)
 		return
@@ -185,8 +185,8 @@ func (w *Writer) Shard(index int, s *Summary) {
 	w.writeJSONFile(filepath.Join(shardsDir, strconv.Itoa(index)+".json"), s)
 }
 
-// LanesLog is the path of lanes.hlog in a run folder.
-func LanesLog(dir string) string { return filepath.Join(dir, lanesFile) }
+// LanesLogPath is the path of lanes.hlog in a run folder.
+func LanesLogPath(dir string) string { return filepath.Join(dir, lanesFile) }
 
 // Files lists the raw files of the run folder dir, with their checksums. It omits run.json and any
 // file that the generator did not write.
@@ -250,9 +250,9 @@ func (r *Run) Audits() (list []AuditSample, err error) {
 }
 
 // Histories reads histories.csv.
-func (r *Run) Histories() (list []History, err error) {
+func (r *Run) Histories() (list []HistoryWindow, err error) {
 	err = readCSV(filepath.Join(r.Dir, historyFile), historyHeader, func(c *cellReader) {
-		s := History{TSec: c.readFloat(0)}
+		s := HistoryWindow{TSec: c.readFloat(0)}
 		key := c.readText()
 		if s.Key, err = strconv.ParseUint(key, 10, 64); err != nil && c.err == nil {
 			c.err = fmt.Errorf("column %d: %q is not a key", c.nextColumn, key)
@@ -264,9 +264,9 @@ func (r *Run) Histories() (list []History, err error) {
 }
 
 // Waits reads waits.csv.
-func (r *Run) Waits() ([]Wait, error) {
-	return readRows(filepath.Join(r.Dir, waitsFile), waitsHeader, func(c *cellReader) Wait {
-		return Wait{TSec: c.readFloat(0), WorstUS: c.readInt(0), Failed: c.readInt(0), InDoubt: c.readInt(0)}
+func (r *Run) Waits() ([]WaitSample, error) {
+	return readRows(filepath.Join(r.Dir, waitsFile), waitsHeader, func(c *cellReader) WaitSample {
+		return WaitSample{TSec: c.readFloat(0), WorstUS: c.readInt(0), Failed: c.readInt(0), InDoubt: c.readInt(0)}
 	})
 }
 

@@ -233,9 +233,9 @@ func readNodeSample(c *cellReader) NodeSample {
 	return s
 }
 
-// Walk opens the interval log of an operation. next reads one interval at a time and returns false
-// at the end; done closes the file. Walk returns os.ErrNotExist if the run has no such log.
-func (r *Run) Walk(op string, kind Kind) (next func() (Interval, bool, error), done func() error, err error) {
+// OpenIntervalLog opens the interval log of an operation. next reads one interval at a time and returns false
+// at the end; done closes the file. OpenIntervalLog returns os.ErrNotExist if the run has no such log.
+func (r *Run) OpenIntervalLog(op string, kind Kind) (next func() (Interval, bool, error), done func() error, err error) {
 	path := filepath.Join(r.Dir, op+"-"+string(kind)+".hlog")
 	f, err := os.Open(path)
 	if err != nil {
@@ -257,7 +257,7 @@ func (r *Run) Walk(op string, kind Kind) (next func() (Interval, bool, error), d
 // Intervals reads the interval log of an operation, one histogram per second of the measured phase. It returns
 // os.ErrNotExist if the run has no such log.
 func (r *Run) Intervals(op string, kind Kind) ([]Interval, error) {
-	next, done, err := r.Walk(op, kind)
+	next, done, err := r.OpenIntervalLog(op, kind)
 	if err != nil {
 		return nil, err
 	}

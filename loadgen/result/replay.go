@@ -23,22 +23,22 @@ type Trace struct {
 	Requests    int64   `json:"requests"`   // operations on one key each
 	Keys        int64   `json:"keys"`       // distinct keys
 	DurationSec float64 `json:"duration_s"` // zero if the trace has no timestamps
-	// Preloaded counts the keys that are read before they are written. AssumedSizes counts the preloaded keys
+	// PreloadedKeys counts the keys that are read before they are written. AssumedSizes counts the preloaded keys
 	// whose value size the trace does not state.
-	Preloaded    int64 `json:"preloaded_keys"`
-	AssumedSizes int64 `json:"assumed_sizes"`
-	// Expiring counts the preloaded keys whose remaining TTL the trace states.
-	Expiring int64 `json:"expiring_keys"`
-	// Truncated counts the requests whose value is larger than the generator can write.
-	Truncated int64 `json:"truncated_values"`
+	PreloadedKeys int64 `json:"preloaded_keys"`
+	AssumedSizes  int64 `json:"assumed_sizes"`
+	// ExpiringKeys counts the preloaded keys whose remaining TTL the trace states.
+	ExpiringKeys int64 `json:"expiring_keys"`
+	// TruncatedValues counts the requests whose value is larger than the generator can write.
+	TruncatedValues int64 `json:"truncated_values"`
 	// HitRatio is the hit ratio of the traced system; nil if the trace does not record responses.
 	HitRatio *float64 `json:"hit_ratio"`
 	Commands Commands `json:"commands"` // the commands that are replayed
 	Skipped  Commands `json:"skipped"`  // the commands that are not replayed
 	// MeanKeyBytes is zero if the trace does not state the sizes of its keys.
 	MeanKeyBytes int64 `json:"mean_key_bytes"`
-	// ServerCounted reports that a capture has the server's own count of hits and misses.
-	ServerCounted bool `json:"server_counted"`
+	// HasServerHitCounts reports that a capture has the server's own count of hits and misses.
+	HasServerHitCounts bool `json:"server_counted"`
 	// Incomplete reports that a capture ended early because of an error.
 	Incomplete bool       `json:"incomplete"`
 	Deviations Deviations `json:"deviations"`
@@ -47,10 +47,10 @@ type Trace struct {
 // Deviations counts the ways in which a replay differs from its trace. Each field counts requests, unless its
 // description says otherwise.
 type Deviations struct {
-	Moved   int64 `json:"moved"`   // requests that were delayed because their timestamps were out of order
-	Spread  int64 `json:"spread"`  // requests that were spread over a second because their timestamps are whole seconds
-	Split   int64 `json:"split"`   // requests that were split off a command with several keys or steps
-	Similar int64 `json:"similar"` // requests replayed as an operation that only resembles the command
+	DelayedRequests      int64 `json:"moved"`   // requests that were delayed because their timestamps were out of order
+	SpreadRequests       int64 `json:"spread"`  // requests that were spread over a second because their timestamps are whole seconds
+	SplitRequests        int64 `json:"split"`   // requests that were split off a command with several keys or steps
+	ApproximatedRequests int64 `json:"similar"` // requests replayed as an operation that only resembles the command
 	// FailedConditions counts the conditional writes that change nothing and are replayed as a
 	// touch. GuessedConditions counts those whose condition the trace cannot decide.
 	FailedConditions  int64 `json:"failed_conditions"`

@@ -48,7 +48,7 @@
 //
 // A percentile cell is "inf" if it falls among failed operations, and empty if no
 // operation completed. Per-second percentiles are meant for charts, so they are
-// written even if they have too few samples (see Supported).
+// written even if they have too few samples (see CanBoundPercentile).
 //
 // events.csv: t_s (microseconds; to the millisecond in old folders), kind (fault,
 // view, migration, audit, phase, settled), node (may be empty), what. A settled
@@ -109,22 +109,22 @@ type Kind string
 const (
 	Response Kind = "response" // completion - intended start: the latency that a user sees
 	Service  Kind = "service"  // completion - actual submission: the time that the target took
-	// Lateness is the generator's scheduling lag: actual submission - intended start. It is not
+	// SchedulingLag is the generator's scheduling lag: actual submission - intended start. It is not
 	// recorded for an operation that the in-flight limit delayed.
-	Lateness Kind = "lateness"
+	SchedulingLag Kind = "lateness"
 )
 
 // Kinds lists the histogram kinds in the order in which they are printed.
-var Kinds = [...]Kind{Response, Service, Lateness}
+var Kinds = [...]Kind{Response, Service, SchedulingLag}
 
 // Summary is the content of run.json: the main results of a run.
 type Summary struct {
-	Format   string        `json:"format"`
-	ID       string        `json:"id"`
-	Command  address.Words `json:"command"` // the command line
-	Started  time.Time     `json:"started"`
-	Target   address.Text  `json:"target"` // the address of the target
-	Workload Workload      `json:"workload"`
+	Format   string                `json:"format"`
+	ID       string                `json:"id"`
+	Command  address.MaskedArgs    `json:"command"` // the command line
+	Started  time.Time             `json:"started"`
+	Target   address.MaskedAddress `json:"target"` // the address of the target
+	Workload Workload              `json:"workload"`
 	// Loop is "open" or "closed". The latencies of a closed loop do not predict the latencies of requests that
 	// arrive independently.
 	Loop              string               `json:"loop"`
@@ -146,8 +146,8 @@ type Summary struct {
 	Interrupted bool `json:"interrupted"`
 	// Incomplete is true while the run lasts, and stays true if its process is killed.
 	Incomplete bool `json:"incomplete,omitempty"`
-	// Slice is true for one of many short runs on the same nodes. They were sampled only at its start and its end.
-	Slice bool `json:"slice,omitempty"`
+	// IsSlice is true for one of many short runs on the same nodes. They were sampled only at its start and its end.
+	IsSlice bool `json:"slice,omitempty"`
 
 	// Schedule is the offered load in words: "20k/s", "ramp 1k/s to 20k/s in
 	// 1m0s". In a closed loop it names the clients and their think time.
@@ -159,20 +159,20 @@ type Summary struct {
 	GoodputOpsPerSec float64 `json:"goodput_ops_per_s"`
 	// SLO holds the run's latency limits, each with its outcome.
 	SLO    []LimitTest `json:"slo,omitempty"`
-	Steady Steady      `json:"steady"`
-	// NothingFromSec is the t_s after which no operation succeeded. It is set only if the failures lasted until
+	Steady SteadyState `json:"steady"`
+	// NoSuccessFromSec is the t_s after which no operation succeeded. It is set only if the failures lasted until
 	// the end of the run, and for at least three seconds in which the generator was running.
-	NothingFromSec *float64 `json:"nothing_from_s,omitempty"`
+	NoSuccessFromSec *float64 `json:"nothing_from_s,omitempty"`
 	// Outages is nil if outages were not measured.
 	Outages *Outages `json:"outages,omitempty"`
 	// Servers describes a target that the run did not start.
 	Servers []Server `json:"servers,omitempty"`
 	// Clients describes the connections. It is nil for a target without any, and in old folders.
 	Clients *Clients `json:"clients,omitempty"`
-	// Driver holds the client's settings: timeouts, retries, connections and put semantics.
-	Driver map[string]string `json:"driver,omitempty"`
-	// Use lists the utilization of each resource, the busiest first.
-	Use []Use `json:"use,omitempty"`
+	// DriverSettings holds the client's settings: timeouts, retries, connections and put semantics.
+	DriverSettings map[string]string `json:"driver,omitempty"`
+	// ResourceUse lists the utilization of each resource, the busiest first.
+	ResourceUse []ResourceUse `json:"use,omitempty"`
 	// Device is the storage of the nodes, or the device target. It is nil for any other target that
 	// the run did not start.
 	Device *Device `json:"device,omitempty"`
@@ -182,13 +182,13 @@ type Summary struct {
 	// Stages is the latency breakdown of sampled operations; nil if none was sampled.
 	Stages *Stages `json:"stages,omitempty"`
 	// Delivered compares the load that the target received with the workload.
-	Delivered []Delivered `json:"delivered,omitempty"`
+	Delivered []DeliveredProperty `json:"delivered,omitempty"`
 	// Replay is set when the requests came from a trace.
 	Replay *Replay `json:"replay,omitempty"`
 	// Shard is set when this run is one of several that load one target.
 	Shard *Shard `json:"shard,omitempty"`
-	// Merged lists the shards that this folder was merged from.
-	Merged []Shard `json:"merged,omitempty"`
+	// MergedShards lists the shards that this folder was merged from.
+	MergedShards []Shard `json:"merged,omitempty"`
 	// Files lists the raw files, from which every number of the summary can be recomputed. The list is empty in folders
 	// of old versions, which lack some of the raw files.
 	Files []File `json:"files,omitempty"`
@@ -202,24 +202,24 @@ type Conflict struct {
 	Discarded int64  `json:"discarded"`
 }
 
-// Steady is the part of the measured phase that was in a steady state, as Rule defines it. A run
+// SteadyState is the part of the measured phase that was in a steady state, as Rule defines it. A run
 // without a steady state has no headline result.
-type Steady struct {
+type SteadyState struct {
 	Rule    string  `json:"rule"` // the criterion in words, with its thresholds
 	Reached bool    `json:"reached"`
 	FromSec float64 `json:"from_s"` // seconds into the measured phase; earlier ones count as warm-up
 	ToSec   float64 `json:"to_s"`   // the end of the run, or the time of the first fault
-	Why     string  `json:"why"`    // why a steady state was not reached or not checked
+	Reason  string  `json:"why"`    // why a steady state was not reached or not checked
 	// Response holds each operation's response times within [FromSec, ToSec). It is set only if Reached is true.
 	Response map[string]Percentiles `json:"response_us,omitempty"`
 }
 
 // Shard is one part of a load that several processes generate together.
 type Shard struct {
-	ID      string    `json:"id"`       // the ID of the shard's run
-	Index   int       `json:"index"`    // 0 to Of-1
-	Of      int       `json:"of"`       // the number of shards
-	StartAt time.Time `json:"start_at"` // planned start of the measured phase
+	ID        string    `json:"id"`       // the ID of the shard's run
+	Index     int       `json:"index"`    // 0 to NumShards-1
+	NumShards int       `json:"of"`       // the number of shards
+	StartAt   time.Time `json:"start_at"` // planned start of the measured phase
 	// ClockOffsetMS is this machine's wall clock minus the reference clock, within ClockErrorMS. It
 	// shifts the time axis, and never changes a latency. ClockSource names the method: "target" (the
 	// fastest of several requests to a node), "controller" (measured by the controller of a fleet),
@@ -234,11 +234,11 @@ type Shard struct {
 // Device describes the storage that a run measured. An emulated device's times are multiplied, and
 // its rates divided, by Dilation. Runs with different dilations must not be compared.
 type Device struct {
-	Spec     string  `json:"spec"`              // as given: dram, file:PATH, emulated:PROFILE@DILATION
-	Class    string  `json:"class"`             // the class of the real device, or of the one that is emulated
-	Why      string  `json:"why"`               // the evidence for Class
-	Profile  string  `json:"profile,omitempty"` // the profile of an emulated device
-	Dilation float64 `json:"dilation"`          // 1 means real time
+	Spec          string  `json:"spec"`              // as given: dram, file:PATH, emulated:PROFILE@DILATION
+	Class         string  `json:"class"`             // the class of the real device, or of the one that is emulated
+	ClassEvidence string  `json:"why"`               // the evidence for Class
+	Profile       string  `json:"profile,omitempty"` // the profile of an emulated device
+	Dilation      float64 `json:"dilation"`          // 1 means real time
 }
 
 // Workload identifies the workload of a run. Runs whose SHA256 differs are not comparable.
@@ -249,16 +249,16 @@ type Workload struct {
 
 // Generator holds the load generator's settings and its measurements of itself.
 type Generator struct {
-	Lanes        int     `json:"lanes"` // the number of workers
-	Seed         uint64  `json:"seed"`
-	Arrivals     string  `json:"arrivals"`       // poisson, constant or closed
-	InFlightMax  int     `json:"in_flight_max"`  // the limit on operations in flight, over all workers
-	InFlightPeak int     `json:"in_flight_peak"` // the highest per-second sum of the workers' peaks
-	Queued       int64   `json:"queued"`         // times that the in-flight limit held arrivals back
-	WarmupSec    float64 `json:"warmup_s"`
-	LoadSec      float64 `json:"load_s"` // the time that loading the records took before the run
-	LoadedRecs   int64   `json:"loaded_records"`
-	DeadlineMS   float64 `json:"deadline_ms"` // the time limit of each operation
+	Lanes         int     `json:"lanes"` // the number of workers
+	Seed          uint64  `json:"seed"`
+	Arrivals      string  `json:"arrivals"`       // poisson, constant or closed
+	InFlightMax   int     `json:"in_flight_max"`  // the limit on operations in flight, over all workers
+	InFlightPeak  int     `json:"in_flight_peak"` // the highest per-second sum of the workers' peaks
+	TimesHeldBack int64   `json:"queued"`         // times that the in-flight limit held arrivals back
+	WarmupSec     float64 `json:"warmup_s"`
+	LoadSec       float64 `json:"load_s"` // the time that loading the records took before the run
+	LoadedRecs    int64   `json:"loaded_records"`
+	DeadlineMS    float64 `json:"deadline_ms"` // the time limit of each operation
 	// CalibratedOpsPerSec is the closed-loop rate found by a calibration, zero without one.
 	CalibratedOpsPerSec float64 `json:"calibrated_ops_per_s"`
 	LocalNodes          int     `json:"local_nodes"` // nodes sharing this host, zero for a remote target
@@ -266,29 +266,29 @@ type Generator struct {
 	StealPct            float64 `json:"steal_pct"`   // in percent of all cores, from /proc/stat
 
 	SharedHost bool    `json:"shared_host"` // the target, or a part of it, is on this machine
-	Precise    bool    `json:"precise"`     // workers busy-wait for the start time of each operation
+	BusyWait   bool    `json:"precise"`     // workers busy-wait for the start time of each operation
 	CoresAwake bool    `json:"cores_awake"` // CPU idle states were disabled
 	ThinkMS    float64 `json:"think_ms"`    // the think time of closed-loop clients
 	Shed       int64   `json:"shed"`        // operations that were due but never started; they count as failed
 	GOMAXPROCS int     `json:"gomaxprocs"`
-	// CouldOpsPerSec is the generator's maximum rate against a null target, measured just before the
-	// run with the same workload and workers; 0 if it was not measured. CouldOverOffered is its ratio
+	// MaxSendOpsPerSec is the generator's maximum rate against a null target, measured just before the
+	// run with the same workload and workers; 0 if it was not measured. MaxSendRateRatio is its ratio
 	// to the offered rate.
-	CouldOpsPerSec   float64  `json:"could_ops_per_s"`
-	CouldOverOffered *float64 `json:"could_over_offered"`
+	MaxSendOpsPerSec float64  `json:"could_ops_per_s"`
+	MaxSendRateRatio *float64 `json:"could_over_offered"`
 	// InFlightMean is the sampled mean number of operations in flight. By Little's law, it should equal the
-	// rate times the mean service time. LittleResidual is the difference between the two values, relative to
-	// the larger. LittleResidual is nil with too few samples, or with less than one operation in flight.
-	InFlightMean    float64  `json:"in_flight_mean"`
-	InFlightSamples int64    `json:"in_flight_samples"`
-	LittleResidual  *float64 `json:"little_residual"`
-	// WorstLaneLatenessUS is the highest p99 scheduling lag of any worker.
-	WorstLaneLatenessUS *float64    `json:"worst_lane_lateness_p99_us"`
-	GCCPUPct            float64     `json:"gc_cpu_pct"` // in percent of one core
-	GCPauseMaxUS        float64     `json:"gc_pause_max_us"`
-	SchedP99US          float64     `json:"sched_p99_us"` // the p99 time that the generator's goroutines waited for a CPU
-	WallStepMS          float64     `json:"wall_step_ms"` // the largest jump of the wall clock, in either direction
-	Lateness            Percentiles `json:"lateness_us"`  // the scheduling lag of all operations together
+	// rate times the mean service time. LittlesLawResidual is the difference between the two values, relative to
+	// the larger. LittlesLawResidual is nil with too few samples, or with less than one operation in flight.
+	InFlightMean       float64  `json:"in_flight_mean"`
+	InFlightSamples    int64    `json:"in_flight_samples"`
+	LittlesLawResidual *float64 `json:"little_residual"`
+	// WorstLaneLagP99US is the highest p99 scheduling lag of any worker.
+	WorstLaneLagP99US *float64    `json:"worst_lane_lateness_p99_us"`
+	GCCPUPct          float64     `json:"gc_cpu_pct"` // in percent of one core
+	GCPauseMaxUS      float64     `json:"gc_pause_max_us"`
+	GoSchedDelayP99US float64     `json:"sched_p99_us"` // the p99 time that the generator's goroutines waited for a CPU
+	WallClockJumpMS   float64     `json:"wall_step_ms"` // the largest jump of the wall clock, in either direction
+	SchedulingLag     Percentiles `json:"lateness_us"`  // the scheduling lag of all operations together
 	// Health covers the measured phase, and is nil if it was not measured. A merged run has that of its worst shard.
 	Health *Health `json:"health,omitempty"`
 }
@@ -301,24 +301,24 @@ func (g *Generator) AddShard(shard *Generator) {
 	g.InFlightMax += shard.InFlightMax
 	g.InFlightPeak += shard.InFlightPeak
 	g.InFlightMean += shard.InFlightMean
-	g.Queued += shard.Queued
+	g.TimesHeldBack += shard.TimesHeldBack
 	g.Shed += shard.Shed
 	g.LoadedRecs += shard.LoadedRecs
-	g.CouldOpsPerSec += shard.CouldOpsPerSec
+	g.MaxSendOpsPerSec += shard.MaxSendOpsPerSec
 	g.CPUPct += shard.CPUPct
 	g.GCCPUPct += shard.GCCPUPct
 	g.LoadSec = max(g.LoadSec, shard.LoadSec)
 	g.StealPct = max(g.StealPct, shard.StealPct)
 	g.GCPauseMaxUS = max(g.GCPauseMaxUS, shard.GCPauseMaxUS)
-	g.SchedP99US = max(g.SchedP99US, shard.SchedP99US)
-	g.WallStepMS = max(g.WallStepMS, shard.WallStepMS)
+	g.GoSchedDelayP99US = max(g.GoSchedDelayP99US, shard.GoSchedDelayP99US)
+	g.WallClockJumpMS = max(g.WallClockJumpMS, shard.WallClockJumpMS)
 	g.LocalNodes = max(g.LocalNodes, shard.LocalNodes)
 	g.SharedHost = g.SharedHost || shard.SharedHost
-	if h := shard.Health; h != nil && (g.Health == nil || h.Lost() > g.Health.Lost()) {
+	if h := shard.Health; h != nil && (g.Health == nil || h.TimeNotRunning() > g.Health.TimeNotRunning()) {
 		g.Health = h
 	}
-	if lag := shard.WorstLaneLatenessUS; lag != nil && (g.WorstLaneLatenessUS == nil || *lag > *g.WorstLaneLatenessUS) {
-		g.WorstLaneLatenessUS = lag
+	if lag := shard.WorstLaneLagP99US; lag != nil && (g.WorstLaneLagP99US == nil || *lag > *g.WorstLaneLagP99US) {
+		g.WorstLaneLagP99US = lag
 	}
 }
 
@@ -331,23 +331,23 @@ type Operation struct {
 	InDoubt  int64 `json:"in_doubt"` // operations that may or may not have taken effect
 	NotFound int64 `json:"not_found"`
 	// OpsPerSec is the rate of OK during the stages that issue the operation. It is zero in the total, and in merged runs.
-	OpsPerSec float64     `json:"ops_per_s,omitempty"`
-	Response  Percentiles `json:"response_us"` // from the intended start to the completion
-	Service   Percentiles `json:"service_us"`  // from the actual start to the completion
-	Lateness  Percentiles `json:"lateness_us"` // from the intended start to the actual start
+	OpsPerSec     float64     `json:"ops_per_s,omitempty"`
+	Response      Percentiles `json:"response_us"` // from the intended start to the completion
+	Service       Percentiles `json:"service_us"`  // from the actual start to the completion
+	SchedulingLag Percentiles `json:"lateness_us"` // from the intended start to the actual start
 }
 
-// Percentiles holds latencies in microseconds. A nil percentile is listed in Unsupported (too few
+// Percentiles holds latencies in microseconds. A nil percentile is listed in TooFewSamples (too few
 // samples to bound it) or in Infinite (it falls among failed operations).
 type Percentiles struct {
-	P50         *float64 `json:"p50"`
-	P90         *float64 `json:"p90"`
-	P99         *float64 `json:"p99"`
-	P999        *float64 `json:"p99_9"`
-	Max         *float64 `json:"max"`
-	Samples     int64    `json:"samples"` // the number of samples, including infinite ones
-	Unsupported []string `json:"unsupported"`
-	Infinite    []string `json:"infinite"`
+	P50           *float64 `json:"p50"`
+	P90           *float64 `json:"p90"`
+	P99           *float64 `json:"p99"`
+	P999          *float64 `json:"p99_9"`
+	Max           *float64 `json:"max"`
+	Samples       int64    `json:"samples"` // the number of samples, including infinite ones
+	TooFewSamples []string `json:"unsupported"`
+	Infinite      []string `json:"infinite"`
 	// Wide names the percentiles that have a confidence interval (CI99), but too few samples for a margin of
 	// (1-p)/20 at 99 % confidence.
 	Wide []string `json:"wide"`
@@ -355,25 +355,25 @@ type Percentiles struct {
 	// microseconds. The intervals come from order statistics, and assume independent samples. An upper end that
 	// falls among failed operations is nil.
 	CI99 map[string][2]*float64 `json:"ci99"`
-	// Boot95 holds 95 % intervals from a block bootstrap over the seconds of the run. They account for
+	// BootstrapCI95 holds 95 % intervals from a block bootstrap over the seconds of the run. They account for
 	// correlated samples, so prefer them to CI99. It is empty for runs below 10 seconds.
-	Boot95 map[string][2]*float64 `json:"boot95,omitempty"`
+	BootstrapCI95 map[string][2]*float64 `json:"boot95,omitempty"`
 }
 
 // Fault is one injected fault. Nil fields were not observed.
 type Fault struct {
 	AtSec float64 `json:"at_s"` // seconds since the start of the measured phase
-	// What is kill, term, stop, cont, start, fail-device, corrupt-device, fill, empty, cut, heal or exec.
-	What string `json:"what"`
-	Node string `json:"node"`
-	// GapMS is the longest response time of the operations that were due to start between 1 s before and 5 s
+	// Action is kill, term, stop, cont, start, fail-device, corrupt-device, fill, empty, cut, heal or exec.
+	Action string `json:"what"`
+	Node   string `json:"node"`
+	// MaxResponseMS is the longest response time of the operations that were due to start between 1 s before and 5 s
 	// after the fault. A failed operation counts as taking until its deadline.
-	GapMS   *float64 `json:"gap_ms"`
-	Failed  int64    `json:"failed"`   // failed operations in the window of GapMS
-	InDoubt int64    `json:"in_doubt"` // operations in doubt in the window of GapMS
-	// OneViewMS is the time from the fault until the last survivor committed a view without the node. For the
+	MaxResponseMS *float64 `json:"gap_ms"`
+	Failed        int64    `json:"failed"`   // failed operations in the window of MaxResponseMS
+	InDoubt       int64    `json:"in_doubt"` // operations in doubt in the window of MaxResponseMS
+	// ViewAgreedMS is the time from the fault until the last survivor committed a view without the node. For the
 	// faults start and cont, the view must include the node instead.
-	OneViewMS *float64 `json:"one_view_ms"`
+	ViewAgreedMS *float64 `json:"one_view_ms"`
 	// RedundancyRestoredSec is the time from the fault until all members of the resulting view had finished
 	// their migrations. It is nil if fewer nodes than the replication factor remained.
 	RedundancyRestoredSec *float64 `json:"redundancy_restored_s"`
@@ -515,10 +515,10 @@ type NodeSample struct {
 	CPUBusyPct *float64
 }
 
-// LoadedSec returns the seconds under load between two samples of a node. For a run with Slice set, it excludes the
+// SecondsUnderLoad returns the seconds under load between two samples of a node. For a run with IsSlice set, it excludes the
 // idle time after the end of the run.
-func (s *Summary) LoadedSec(from, to float64) float64 {
-	if s.Slice {
+func (s *Summary) SecondsUnderLoad(from, to float64) float64 {
+	if s.IsSlice {
 		to = min(to, s.DurationSec)
 	}
 	return to - from

@@ -25,7 +25,7 @@ func TestAFolderReadsBackAsWritten(t *testing.T) {
 	began := time.Date(2026, 11, 1, 12, 0, 0, 500e6, time.UTC)
 	gap := 123.5
 	sum := &Summary{Format: Format, ID: "x", Command: []string{"headroom-loadgen", "run"}, Started: began, MeasuredFrom: began,
-		Loop: "open", Operations: map[string]Operation{}, Faults: []Fault{{AtSec: 10, What: "kill", Node: "node3", GapMS: &gap}},
+		Loop: "open", Operations: map[string]Operation{}, Faults: []Fault{{AtSec: 10, Action: "kill", Node: "node3", MaxResponseMS: &gap}},
 		Verdicts: []Verdict{{"R10", Warn, "shared host"}}}
 	rows := []SeriesRow{
 		{TSec: 0, Op: "get", Offered: 10, OK: 9, Failed: 1, ResponseP50US: 100.5, ResponseP90US: 200, ResponseP99US: math.Inf(1),
@@ -39,23 +39,23 @@ func TestAFolderReadsBackAsWritten(t *testing.T) {
 	nodes := []NodeSample{{TSec: 1, Up: true, ViewKey: "12.node4.3", Members: 4, PartitionsLeft: 7, BytesLeft: 1e6, Masters: 1024,
 		Copies: 2048, RSSBytes: 1 << 20, CPUPct: 12.5, Unavailable: 3, UsedBytes: 5e6, NetBusyPct: 7.5, NetDropped: 4,
 		StopWrites: true, DevicePct: 87.5, DeviceQueued: 9, DevicesFailed: 1, Evicted: 12}, {TSec: 2}}
-	w.Workload([]byte("version: 1\n"))
-	w.Environment(&Environment{Kernel: "6.18", Cores: 2})
+	w.WriteWorkload([]byte("version: 1\n"))
+	w.WriteEnvironment(&Environment{Kernel: "6.18", Cores: 2})
 	for _, r := range rows {
-		w.Series(r)
+		w.WriteSeriesRow(r)
 	}
 	for _, e := range events {
-		w.Event(e)
+		w.WriteEvent(e)
 	}
 	for _, s := range nodes {
-		w.Node("node3", s)
+		w.WriteNodeSample("node3", s)
 	}
 	h := spread()
 	for i := range 3 {
-		w.Interval("get", Response, h, began.Add(time.Duration(i)*time.Second), began.Add(time.Duration(i+1)*time.Second))
+		w.WriteInterval("get", Response, h, began.Add(time.Duration(i)*time.Second), began.Add(time.Duration(i+1)*time.Second))
 	}
-	w.Generator(generator[0])
-	w.Summary(sum)
+	w.WriteGeneratorSample(generator[0])
+	w.WriteSummary(sum)
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -103,8 +103,8 @@ func TestCreateRefusesAForeignFolderAndReplacesARun(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.Summary(&Summary{Format: Format})
-		w.Node("node1", NodeSample{})
+		w.WriteSummary(&Summary{Format: Format})
+		w.WriteNodeSample("node1", NodeSample{})
 		if err := w.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -127,9 +127,9 @@ func TestOpenNamesWhatIsWrong(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.Summary(&Summary{Format: Format})
+	w.WriteSummary(&Summary{Format: Format})
 	w.seriesCSV.writeRow("0", "get", "x")
-	w.Series(SeriesRow{TSec: 1, Op: "get"})
+	w.WriteSeriesRow(SeriesRow{TSec: 1, Op: "get"})
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -166,7 +166,7 @@ func TestPercentilesWithoutEnoughSamplesAreMarked(t *testing.T) {
 	if p.P99 == nil || p.P999 != nil {
 		t.Errorf("1000 samples: p99 %v p99.9 %v, want a value and nil", p.P99, p.P999)
 	}
-	if d := cmp.Diff([]string{"p99_9"}, p.Unsupported); d != "" {
+	if d := cmp.Diff([]string{"p99_9"}, p.TooFewSamples); d != "" {
 		t.Error(d)
 	}
 	ci := p.CI99["p50"]
@@ -177,7 +177,7 @@ func TestPercentilesWithoutEnoughSamplesAreMarked(t *testing.T) {
 		t.Error("max of no samples is not nil")
 	}
 	for p, n := range map[float64]int64{0.9: 23_886, 0.95: 50_425, 0.99: 262_742} {
-		if !Precise(p, n+1) || Precise(p, n-1) {
+		if !IsPercentilePrecise(p, n+1) || IsPercentilePrecise(p, n-1) {
 			t.Errorf("Precise(%v) does not turn at %d", p, n)
 		}
 	}
@@ -187,8 +187,8 @@ func TestAStudyReadsBackAsWritten(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "knee")
 	rate := 12_000.0
 	want := Knee{Study: Study{Format: KneeFormat, ID: "k", Command: []string{"headroom-loadgen", "knee"}, Verdicts: []Verdict{}},
-		SLO: []Limit{{Percentile: "p99", P: 0.99, LatencyUS: 2000}}, AnswerOpsPerSec: &rate, LowOpsPerSec: &rate,
-		Probes: []Probe{{N: 1, Phase: PhaseProbe, Dir: "runs/001", Outcome: Holds, Tests: []LimitTest{{Samples: 10}}}}}
+		SLO: []Limit{{Percentile: "p99", P: 0.99, LatencyUS: 2000}}, KneeOpsPerSec: &rate, LowOpsPerSec: &rate,
+		Probes: []Probe{{N: 1, Phase: PhaseProbe, Dir: "runs/001", Outcome: SLOMet, Tests: []LimitTest{{Samples: 10}}}}}
 	for range 2 { // the second replaces the first
 		if err := WriteStudy(dir, KneeFile, &want); err != nil {
 			t.Fatal(err)
@@ -227,10 +227,10 @@ func TestAFullDiskKeepsTheFigures(t *testing.T) {
 	w.eventsCSV.f.Close()
 	w.eventsCSV = &csvFile{f: full, w: text.NewCSVWriter(full)}
 	for range 10_000 {
-		w.Event(Event{Kind: EventPhase, What: "a line that does not fit any more"})
+		w.WriteEvent(Event{Kind: EventPhase, What: "a line that does not fit any more"})
 	}
-	w.Series(SeriesRow{Op: "get", OK: 1})
-	w.Summary(&Summary{Format: Format, ID: "kept"})
+	w.WriteSeriesRow(SeriesRow{Op: "get", OK: 1})
+	w.WriteSummary(&Summary{Format: Format, ID: "kept"})
 	if err := w.Close(); !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), dir) {
 		t.Errorf("Close = %v, want no space left, and the folder's name", err)
 	}

@@ -59,7 +59,7 @@ const (
 	RuleLinks            Rule = "LINKS"             // replication between clusters
 	RuleShard            Rule = "SHARD"             // the alignment and completeness of several generators
 	RuleClock            Rule = "CLOCK"             // the wall clock jumped
-	RuleEarly            Rule = "EARLY"             // the run ended early because its outcome was decided
+	RuleEndedEarly       Rule = "EARLY"             // the run ended early because its outcome was decided
 	RuleInterrupted      Rule = "INTERRUPTED"       // the run or study was stopped
 	RuleIncomplete       Rule = "INCOMPLETE"        // the run is in progress, or was killed
 	RuleData             Rule = "DATA"              // a corrupt file of the run folder, or data left on the target
@@ -68,7 +68,7 @@ const (
 // The checks of a study or comparison. Their codes are also their names.
 const (
 	RuleBudget        Rule = "BUDGET"        // the time budget ran out
-	RuleMax           Rule = "MAX"           // the rate search reached its maximum rate
+	RuleMaxRate       Rule = "MAX"           // the rate search reached its maximum rate
 	RuleCells         Rule = "CELLS"         // the number of completed matrix cells
 	RuleUndecided     Rule = "UNDECIDED"     // a probe was too short to decide its rate
 	RuleDisturbed     Rule = "DISTURBED"     // the generator's machine disturbed a probe
@@ -115,8 +115,8 @@ var routineRules = []Rule{
 	RuleKeyDistribution, RuleSameRun, RuleDelivered, RuleInFlight, RuleLogs,
 }
 
-// Routine reports whether v is a note that terminal output shows only with --verbose.
-func (v Verdict) Routine() bool { return v.Level == Info && slices.Contains(routineRules, v.Rule) }
+// IsRoutine reports whether v is a note that terminal output shows only with --verbose.
+func (v Verdict) IsRoutine() bool { return v.Level == Info && slices.Contains(routineRules, v.Rule) }
 
 // VerdictName returns the cell's Verdict with the rule's code replaced by its name: "warn R10" becomes "warn
 // INTERFERENCE".
@@ -130,8 +130,8 @@ func (r Rule) Verdictf(level Level, format string, args ...any) Verdict {
 	return Verdict{Rule: r, Level: level, Text: fmt.Sprintf(format, args...)}
 }
 
-// BySeverity returns a copy of list with the failures first, then the warnings, and then the rest.
-func BySeverity(list []Verdict) []Verdict {
+// SortedBySeverity returns a copy of list with the failures first, then the warnings, and then the rest.
+func SortedBySeverity(list []Verdict) []Verdict {
 	rank := func(v Verdict) int { return slices.Index([]Level{Warn, Fail}, v.Level) }
 	return slices.SortedStableFunc(slices.Values(list), func(a, b Verdict) int { return rank(b) - rank(a) })
 }

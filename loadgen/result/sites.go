@@ -23,9 +23,9 @@ var siteSecondsHeader = []string{"t_s", "site", "ok", "failed", "in_doubt", "wor
 // Sites is sites.json: the placement of a run's nodes and clients, and its effect on latency and
 // availability. Sites are numbered from 1, and all have the same number of clients.
 type Sites struct {
-	Format string     `json:"format"`
-	Sites  []SiteList `json:"sites"`
-	Pairs  []SitePair `json:"pairs"`
+	Format string      `json:"format"`
+	Sites  []SiteNodes `json:"sites"`
+	Pairs  []SitePair  `json:"pairs"`
 	// Latency covers the operations that were due to start before UntilSec, which is the end of the run or
 	// shortly before its first fault.
 	Latency  []SiteLatency `json:"latency"`
@@ -33,8 +33,8 @@ type Sites struct {
 	Cuts     []SiteCut     `json:"cuts"`
 }
 
-// SiteList names the nodes of a site.
-type SiteList struct {
+// SiteNodes names the nodes of a site.
+type SiteNodes struct {
 	Site  int      `json:"site"`
 	Nodes []string `json:"nodes"`
 }
@@ -48,39 +48,39 @@ type SitePair struct {
 	Datagrams int64   `json:"datagrams"`
 	Bytes     int64   `json:"bytes"`
 	Dropped   int64   `json:"dropped"` // datagrams that the relay dropped because its queue was full
-	// AddedP50US and AddedP99US are percentiles of the delay that the relay added beyond LatencyMS; nil with too few
+	// AddedDelayP50US and AddedDelayP99US are percentiles of the delay that the relay added beyond LatencyMS; nil with too few
 	// datagrams.
-	AddedP50US *float64 `json:"added_p50_us"`
-	AddedP99US *float64 `json:"added_p99_us"`
+	AddedDelayP50US *float64 `json:"added_p50_us"`
+	AddedDelayP99US *float64 `json:"added_p99_us"`
 }
 
 // SiteLatency holds the response times of the operations that one site's clients sent to one site's nodes.
 type SiteLatency struct {
-	Client   int         `json:"client"` // the site of the clients
-	Node     int         `json:"node"`   // site of the node that responded: the master, or a replica with --read-from
-	Op       string      `json:"op"`
-	Response Percentiles `json:"response_us"`
+	ClientSite int         `json:"client"` // the site of the clients
+	NodeSite   int         `json:"node"`   // site of the node that responded: the master, or a replica with --read-from
+	Op         string      `json:"op"`
+	Response   Percentiles `json:"response_us"`
 }
 
 // SiteCut is a site that was cut off from all others.
 type SiteCut struct {
-	Site      int        `json:"site"`
-	AtSec     float64    `json:"at_s"`     // seconds since the start of the measured phase
-	HealedSec float64    `json:"healed_s"` // when the cut ended, or else the end of the run
-	Cost      []SiteCost `json:"cost"`     // the effect of the cut on the clients of each site
+	Site      int         `json:"site"`
+	AtSec     float64     `json:"at_s"`     // seconds since the start of the measured phase
+	HealedSec float64     `json:"healed_s"` // when the cut ended, or else the end of the run
+	Cost      []CutImpact `json:"cost"`     // the effect of the cut on the clients of each site
 }
 
-// SiteCost is the outcome of the operations that one site's clients were due to start during a cut. Some of the
+// CutImpact is the outcome of the operations that one site's clients were due to start during a cut. Some of the
 // operations may have completed after the cut ended.
-type SiteCost struct {
-	Client  int   `json:"client"` // the site of the clients
-	OK      int64 `json:"ok"`
-	Failed  int64 `json:"failed"`
-	InDoubt int64 `json:"in_doubt"`
-	// WorstMS is the longest response time. A failed operation counts as taking until its deadline.
-	WorstMS float64 `json:"worst_ms"`
-	// SlowestMS is the longest wait that ended with a response.
-	SlowestMS float64 `json:"slowest_ms"`
+type CutImpact struct {
+	ClientSite int   `json:"client"` // the site of the clients
+	OK         int64 `json:"ok"`
+	Failed     int64 `json:"failed"`
+	InDoubt    int64 `json:"in_doubt"`
+	// MaxResponseMS is the longest response time. A failed operation counts as taking until its deadline.
+	MaxResponseMS float64 `json:"worst_ms"`
+	// MaxOKResponseMS is the longest wait that ended with a response.
+	MaxOKResponseMS float64 `json:"slowest_ms"`
 }
 
 // SiteSecond is a line of sites.csv: the outcome of the operations that one site's clients were due to start in
@@ -89,8 +89,8 @@ type SiteSecond struct {
 	TSec                int
 	Site                int
 	OK, Failed, InDoubt int64
-	WorstUS             int64 // the longest response time; a failed operation counts with its deadline
-	SlowestUS           int64 // the longest wait that ended with a response
+	MaxResponseUS       int64 // the longest response time; a failed operation counts with its deadline
+	MaxOKResponseUS     int64 // the longest wait that ended with a response
 }
 
 // minCutOverlap is how long, in seconds, a cut must overlap a SiteSecond for that row to count. A fault that is
@@ -98,52 +98,53 @@ type SiteSecond struct {
 // row.
 const minCutOverlap = 0.05
 
-// CostOf sums the outcomes of each site's operations during the cut from atSec to healedSec.
-func CostOf(seconds []SiteSecond, atSec, healedSec float64) []SiteCost {
-	list := []SiteCost{}
+// CutImpactOf sums the outcomes of each site's operations during the cut from atSec to healedSec.
+func CutImpactOf(seconds []SiteSecond, atSec, healedSec float64) []CutImpact {
+	list := []CutImpact{}
 	for _, s := range seconds {
 		if min(float64(s.TSec+1), healedSec)-max(float64(s.TSec), atSec) < minCutOverlap {
 			continue
 		}
-		i, found := slices.BinarySearchFunc(list, s.Site, func(c SiteCost, site int) int { return c.Client - site })
+		i, found := slices.BinarySearchFunc(list, s.Site, func(c CutImpact, site int) int { return c.ClientSite - site })
 		if !found {
-			list = slices.Insert(list, i, SiteCost{Client: s.Site})
+			list = slices.Insert(list, i, CutImpact{ClientSite: s.Site})
 		}
 		c := &list[i]
 		c.OK += s.OK
 		c.Failed += s.Failed
 		c.InDoubt += s.InDoubt
-		c.WorstMS = max(c.WorstMS, float64(s.WorstUS)/1e3)
-		c.SlowestMS = max(c.SlowestMS, float64(s.SlowestUS)/1e3)
+		c.MaxResponseMS = max(c.MaxResponseMS, float64(s.MaxResponseUS)/1e3)
+		c.MaxOKResponseMS = max(c.MaxOKResponseMS, float64(s.MaxOKResponseUS)/1e3)
 	}
 	return list
 }
 
-// Sites writes sites.json, sites.csv and sites.hlog. logs holds one histogram for each row of
+// WriteSites writes sites.json, sites.csv and sites.hlog. logs holds one histogram for each row of
 // s.Latency, covering the interval [from, to).
-func (w *Writer) Sites(s *Sites, seconds []SiteSecond, logs []*hdr.Histogram, from, to time.Time) {
+func (w *Writer) WriteSites(s *Sites, seconds []SiteSecond, logs []*hdr.Histogram, from, to time.Time) {
 	w.writeJSONFile(sitesFile, s)
 	for _, x := range seconds {
 		w.appendRow(siteSecondsFile, siteSecondsHeader, strconv.Itoa(x.TSec), strconv.Itoa(x.Site),
-			formatIntCell(x.OK), formatIntCell(x.Failed), formatIntCell(x.InDoubt), formatIntCell(x.WorstUS), formatIntCell(x.SlowestUS))
+			formatIntCell(x.OK), formatIntCell(x.Failed), formatIntCell(x.InDoubt), formatIntCell(x.MaxResponseUS),
+			formatIntCell(x.MaxOKResponseUS))
 	}
 	w.writeHistograms(siteLogFile, logs, from, to)
 }
 
-// SitesLog is the path of sites.hlog in a run folder.
-func SitesLog(dir string) string { return filepath.Join(dir, siteLogFile) }
+// SitesLogPath is the path of sites.hlog in a run folder.
+func SitesLogPath(dir string) string { return filepath.Join(dir, siteLogFile) }
 
 // SiteSeconds reads sites.csv.
 func (r *Run) SiteSeconds() (list []SiteSecond, err error) {
 	err = readCSV(filepath.Join(r.Dir, siteSecondsFile), siteSecondsHeader, func(c *cellReader) {
 		list = append(list, SiteSecond{
-			TSec:      int(c.readInt(0)),
-			Site:      int(c.readInt(0)),
-			OK:        c.readInt(0),
-			Failed:    c.readInt(0),
-			InDoubt:   c.readInt(0),
-			WorstUS:   c.readInt(0),
-			SlowestUS: c.readInt(0),
+			TSec:            int(c.readInt(0)),
+			Site:            int(c.readInt(0)),
+			OK:              c.readInt(0),
+			Failed:          c.readInt(0),
+			InDoubt:         c.readInt(0),
+			MaxResponseUS:   c.readInt(0),
+			MaxOKResponseUS: c.readInt(0),
 		})
 	})
 	return list, err

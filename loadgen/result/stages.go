@@ -38,10 +38,10 @@ type Stages struct {
 
 // StageSummary summarizes the samples of one kind of operation.
 type StageSummary struct {
-	Every    int   `json:"every"`    // one in Every operations was sampled
-	Asked    int64 `json:"asked"`    // sampled operations that ended
-	Answered int64 `json:"answered"` // sampled operations with reported stages; the others failed or reached an older node
-	Samples  int64 `json:"samples"`  // the lines of stages.csv: all operations with a response, or a uniform subset
+	SamplingInterval int   `json:"every"`    // one in SamplingInterval operations was sampled
+	SampledOps       int64 `json:"asked"`    // sampled operations that ended
+	OpsWithStages    int64 `json:"answered"` // sampled operations with reported stages; the others failed or reached an older node
+	Samples          int64 `json:"samples"`  // the lines of stages.csv: all operations with a response, or a uniform subset
 	// Rows holds the mean stages of the operations near a percentile of the response time. The
 	// stages of a row therefore add up to the response time of those operations.
 	Rows []StageRow `json:"rows"`
@@ -51,17 +51,17 @@ type StageSummary struct {
 }
 
 // StageRow is the mean of the sampled operations around a percentile of the
-// response time: ResponseUS is the sum of StagesUS and RestUS.
+// response time: ResponseUS is the sum of StagesUS and UnaccountedUS.
 type StageRow struct {
-	At         string  `json:"at"`      // p50 or p99
+	Percentile string  `json:"at"`      // p50 or p99
 	Samples    int     `json:"samples"` // the number of operations in the mean
 	FromUS     float64 `json:"from_us"` // the lowest response time among those operations
 	ToUS       float64 `json:"to_us"`   // the highest response time among those operations
 	ResponseUS float64 `json:"response_us"`
 	// StagesUS holds the mean time of each stage: lateness, wait, send, queue, admission, storage, replication,
 	// durable, forward, reply, network and receive.
-	StagesUS map[string]float64 `json:"stages_us"`
-	RestUS   float64            `json:"rest_us"` // the time that no stage accounts for
+	StagesUS      map[string]float64 `json:"stages_us"`
+	UnaccountedUS float64            `json:"rest_us"` // the time that no stage accounts for
 }
 
 // StagePercentiles are percentiles of one stage, in microseconds; nil without enough samples.
@@ -80,8 +80,8 @@ var stageBands = [...]struct {
 // minBandSamples is the minimum number of operations in a row. The p99 row reaches it at 500 samples.
 const minBandSamples = 5
 
-// SummarizeStages summarizes the samples of one kind of operation. The caller sets Every, Asked
-// and Answered.
+// SummarizeStages summarizes the samples of one kind of operation. The caller sets SamplingInterval, SampledOps
+// and OpsWithStages.
 func SummarizeStages(list []StageSample) StageSummary {
 	s := StageSummary{Samples: int64(len(list)), Rows: []StageRow{}, StagesUS: map[string]StagePercentiles{}}
 	list = slices.Clone(list)
@@ -107,11 +107,11 @@ func SummarizeStages(list []StageSample) StageSummary {
 // meanStageRow returns the mean of band, which is sorted by response time.
 func meanStageRow(at string, band []StageSample) StageRow {
 	row := StageRow{
-		At:       at,
-		Samples:  len(band),
-		FromUS:   band[0].ResponseUS,
-		ToUS:     band[len(band)-1].ResponseUS,
-		StagesUS: map[string]float64{},
+		Percentile: at,
+		Samples:    len(band),
+		FromUS:     band[0].ResponseUS,
+		ToUS:       band[len(band)-1].ResponseUS,
+		StagesUS:   map[string]float64{},
 	}
 	var sum [len(StageNames)]float64
 	for i := range band {
@@ -120,17 +120,17 @@ func meanStageRow(at string, band []StageSample) StageRow {
 			sum[k] += us / float64(len(band))
 		}
 	}
-	row.RestUS = row.ResponseUS
+	row.UnaccountedUS = row.ResponseUS
 	for k, name := range StageNames {
 		row.StagesUS[name] = sum[k]
-		row.RestUS -= sum[k]
+		row.UnaccountedUS -= sum[k]
 	}
 	return row
 }
 
 // quantileOf returns quantile p of sorted values, or nil if there are too few of them.
 func quantileOf(values []float64, p float64) *float64 {
-	if len(values) == 0 || !Supported(p, int64(len(values))) {
+	if len(values) == 0 || !CanBoundPercentile(p, int64(len(values))) {
 		return nil
 	}
 	return new(numeric.Quantile(values, p))
@@ -144,8 +144,8 @@ func stagesHeader() []string {
 	return h
 }
 
-// Stages writes stages.csv.
-func (w *Writer) Stages(list []StageSample) {
+// WriteStages writes stages.csv.
+func (w *Writer) WriteStages(list []StageSample) {
 	f, err := createCSV(filepath.Join(w.dir, stagesFile), stagesHeader())
 	if err != nil {
 		w.recordError(err)

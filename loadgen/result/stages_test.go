@@ -30,13 +30,13 @@ func TestRowsOfStagesAddUpToTheWhole(t *testing.T) {
 		t.Fatalf("%+v", s)
 	}
 	for _, row := range s.Rows {
-		sum := row.RestUS
+		sum := row.UnaccountedUS
 		for _, us := range row.StagesUS {
 			sum += us
 		}
-		if math.Abs(sum-row.ResponseUS) > 1e-6 || math.Abs(row.RestUS-1) > 0.01 || row.FromUS > row.ResponseUS ||
+		if math.Abs(sum-row.ResponseUS) > 1e-6 || math.Abs(row.UnaccountedUS-1) > 0.01 || row.FromUS > row.ResponseUS ||
 			row.ToUS < row.ResponseUS {
-			t.Errorf("%s: stages and rest %v of %+v", row.At, sum, row)
+			t.Errorf("%s: stages and rest %v of %+v", row.Percentile, sum, row)
 		}
 	}
 	if a, b := s.Rows[0], s.Rows[1]; a.ToUS >= b.FromUS {
@@ -50,7 +50,7 @@ func TestFewSamplesClaimNoRow(t *testing.T) {
 		if len(s.Rows) != want {
 			t.Errorf("%d samples give %d rows, want %d", n, len(s.Rows), want)
 		}
-		if p := s.StagesUS["queue"]; (p.P99 != nil) != Supported(0.99, int64(n)) {
+		if p := s.StagesUS["queue"]; (p.P99 != nil) != CanBoundPercentile(0.99, int64(n)) {
 			t.Errorf("%d samples: own p99 %v", n, p.P99)
 		}
 	}
@@ -63,8 +63,8 @@ func TestStagesReadBackAsWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := stageSamples(50)
-	w.Stages(want)
-	w.Summary(&Summary{Format: Format})
+	w.WriteStages(want)
+	w.WriteSummary(&Summary{Format: Format})
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}

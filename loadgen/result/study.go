@@ -35,15 +35,15 @@ const (
 
 // Study holds the fields that all study documents share.
 type Study struct {
-	Format   string        `json:"format"`
-	ID       string        `json:"id"`
-	Command  address.Words `json:"command"` // the command line
-	Started  time.Time     `json:"started"`
-	Target   address.Text  `json:"target"` // the address of the target
-	Workload Workload      `json:"workload"`
-	Machine  Environment   `json:"environment"`
-	SpentSec float64       `json:"spent_s"`           // the duration of the whole study
-	Clients  *Clients      `json:"clients,omitempty"` // the clients of the last run
+	Format   string                `json:"format"`
+	ID       string                `json:"id"`
+	Command  address.MaskedArgs    `json:"command"` // the command line
+	Started  time.Time             `json:"started"`
+	Target   address.MaskedAddress `json:"target"` // the address of the target
+	Workload Workload              `json:"workload"`
+	Machine  Environment           `json:"environment"`
+	SpentSec float64               `json:"spent_s"`           // the duration of the whole study
+	Clients  *Clients              `json:"clients,omitempty"` // the clients of the last run
 	// Interrupted is true if the study was stopped early. The document then holds the results so far.
 	Interrupted bool      `json:"interrupted"`
 	Verdicts    []Verdict `json:"verdicts"`
@@ -58,44 +58,44 @@ type Limit struct {
 	LatencyUS  float64 `json:"latency_us"`
 }
 
-// Allowed returns how many of the samples may exceed the limit.
-func (l Limit) Allowed(samples int64) int64 {
+// AllowedOverLimit returns how many of the samples may exceed the limit.
+func (l Limit) AllowedOverLimit(samples int64) int64 {
 	// The share is rounded first, because (1 - 0.9) * 1000 is just below 100 in floating point.
 	perMillion := int64(math.Round((1 - l.P) * 1e6))
 	return samples * perMillion / 1e6
 }
 
-// MinSamples returns the fewest operations with which the limit can be shown to hold; see Supported.
+// MinSamples returns the fewest operations with which the limit can be shown to hold; see CanBoundPercentile.
 func (l Limit) MinSamples() int64 { return max(1, int64(math.Ceil(z99Squared*l.P/(1-l.P)))) }
 
 // Knee is knee.json: the highest rate at which an SLO held.
 type Knee struct {
 	Study
 	SLO []Limit `json:"slo"`
-	// During is the fault under which the SLO had to hold (kill,
+	// DuringFault is the fault under which the SLO had to hold (kill,
 	// rolling-restart, …), empty for a healthy cluster.
-	During string `json:"during"`
-	// AnswerOpsPerSec is the highest rate that met the SLO, in the confirmation run if Confirmed is
+	DuringFault string `json:"during"`
+	// KneeOpsPerSec is the highest rate that met the SLO, in the confirmation run if Confirmed is
 	// set. It is nil if no rate did. The knee lies between LowOpsPerSec, which passed, and
 	// HighOpsPerSec, which failed. HighOpsPerSec is nil if no rate failed before the search reached
 	// its maximum rate, its time budget or the generator's limit.
-	AnswerOpsPerSec *float64 `json:"answer_ops_per_s"`
-	LowOpsPerSec    *float64 `json:"low_ops_per_s"`
-	HighOpsPerSec   *float64 `json:"high_ops_per_s"`
-	// Confirmed reports that a final run of ConfirmSec seconds at AnswerOpsPerSec met the SLO. Response and
-	// AchievedOverOffered describe that run, or else the best probe. CouldOverOffered is the ratio of the
-	// generator's maximum rate to AnswerOpsPerSec.
+	KneeOpsPerSec *float64 `json:"answer_ops_per_s"`
+	LowOpsPerSec  *float64 `json:"low_ops_per_s"`
+	HighOpsPerSec *float64 `json:"high_ops_per_s"`
+	// Confirmed reports that a final run of ConfirmSec seconds at KneeOpsPerSec met the SLO. Response and
+	// AchievedOverOffered describe that run, or else the best probe. MaxSendRateRatio is the ratio of the
+	// generator's maximum rate to KneeOpsPerSec.
 	Confirmed           bool        `json:"confirmed"`
 	ConfirmSec          float64     `json:"confirm_s"`
 	Response            Percentiles `json:"response_us"`
 	AchievedOverOffered *float64    `json:"achieved_over_offered"`
-	CouldOverOffered    *float64    `json:"could_over_offered"`
-	Limiting            Limiting    `json:"limiting"`
+	MaxSendRateRatio    *float64    `json:"could_over_offered"`
+	Bottleneck          Bottleneck  `json:"limiting"`
 	Hysteresis          *Hysteresis `json:"hysteresis"` // nil if the time budget did not allow the test
 	Probes              []Probe     `json:"probes"`     // in the order in which they were run
 	BudgetSec           float64     `json:"budget_s"`   // the time limit of the search
 	Audit               Audit       `json:"audit"`      // the audit of all probes together
-	// Replay is set if the probes replayed a trace. It holds the speed and the hit ratio at AnswerOpsPerSec.
+	// Replay is set if the probes replayed a trace. It holds the speed and the hit ratio at KneeOpsPerSec.
 	Replay *Replay `json:"replay,omitempty"`
 }
 
@@ -104,8 +104,8 @@ type Outcome string
 
 // The outcomes of a probe. GeneratorLimited and Disturbed say nothing about the target.
 const (
-	Holds            Outcome = "holds"
-	Fails            Outcome = "fails"
+	SLOMet           Outcome = "holds"
+	SLOMissed        Outcome = "fails"
 	Undecided        Outcome = "undecided"
 	GeneratorLimited Outcome = "generator-limited"
 	Disturbed        Outcome = "disturbed"
@@ -113,11 +113,11 @@ const (
 
 // Phases of a knee search.
 const (
-	PhaseProbe   = "probe"   // the rate grows exponentially
-	PhaseBisect  = "bisect"  // between the highest rate that passed and the lowest that failed
-	PhaseUp      = "up"      // the hysteresis test: an overload above the knee
-	PhaseDown    = "down"    // the hysteresis test: back below the knee
-	PhaseConfirm = "confirm" // the long run that confirms the resulting rate
+	PhaseProbe    = "probe"   // the rate grows exponentially
+	PhaseBisect   = "bisect"  // between the highest rate that passed and the lowest that failed
+	PhaseOverload = "up"      // the hysteresis test: an overload above the knee
+	PhaseRecovery = "down"    // the hysteresis test: back below the knee
+	PhaseConfirm  = "confirm" // the long run that confirms the resulting rate
 )
 
 // Probe is one run of a knee search.
@@ -128,36 +128,36 @@ type Probe struct {
 	Dir   string  `json:"dir"`  // the run folder, relative to the study
 	AtSec float64 `json:"at_s"` // the probe's start, in seconds since the start of the search
 	// DurationSec is the measured time. It is shorter than planned if the probe was decided early.
-	DurationSec       float64      `json:"duration_s"`
-	RateOpsPerSec     float64      `json:"rate_ops_per_s"`     // the rate that was requested
-	OfferedOpsPerSec  float64      `json:"offered_ops_per_s"`  // the rate of operations that were due to start
-	AchievedOpsPerSec float64      `json:"achieved_ops_per_s"` // the rate of operations that succeeded
-	Response          Percentiles  `json:"response_us"`        // the response times of all operations together
-	LatenessP99US     *float64     `json:"lateness_p99_us"`    // the p99 scheduling lag of the generator
-	Tests             []LimitTest  `json:"tests"`              // one per term of the SLO
-	Outcome           Outcome      `json:"outcome"`
-	Early             bool         `json:"early"`  // the sequential test ended the run
-	Why               string       `json:"why"`    // the reason for the outcome, in one line
-	Use               []Use        `json:"use"`    // the utilization of each resource, the busiest first
-	Gap               *float64     `json:"gap_ms"` // the longest gap_ms of the faults; null without one
-	Faults            []Fault      `json:"faults"`
-	Migrating         *Percentiles `json:"migrating_us,omitempty"` // with a fault, the response times until redundancy was restored
+	DurationSec        float64       `json:"duration_s"`
+	RateOpsPerSec      float64       `json:"rate_ops_per_s"`     // the rate that was requested
+	OfferedOpsPerSec   float64       `json:"offered_ops_per_s"`  // the rate of operations that were due to start
+	AchievedOpsPerSec  float64       `json:"achieved_ops_per_s"` // the rate of operations that succeeded
+	Response           Percentiles   `json:"response_us"`        // the response times of all operations together
+	SchedulingLagP99US *float64      `json:"lateness_p99_us"`    // the p99 scheduling lag of the generator
+	Tests              []LimitTest   `json:"tests"`              // one per term of the SLO
+	Outcome            Outcome       `json:"outcome"`
+	EndedEarly         bool          `json:"early"`  // the sequential test ended the run
+	Reason             string        `json:"why"`    // the reason for the outcome, in one line
+	ResourceUse        []ResourceUse `json:"use"`    // the utilization of each resource, the busiest first
+	FaultMaxResponseMS *float64      `json:"gap_ms"` // the longest gap_ms of the faults; null without one
+	Faults             []Fault       `json:"faults"`
+	MigrationResponse  *Percentiles  `json:"migrating_us,omitempty"` // with a fault, the response times until redundancy was restored
 	// Disturbance says what happened on the generator's machine that can explain a failure, or is empty.
-	Disturbance string `json:"disturbance,omitempty"`
-	Repeated    bool   `json:"repeated,omitempty"` // the next probe repeats this one, and decides the rate
+	Disturbance    string `json:"disturbance,omitempty"`
+	RepeatedByNext bool   `json:"repeated,omitempty"` // the next probe repeats this one, and decides the rate
 }
 
-// LimitTest is the test of one limit of the SLO. Samples counts the operations, and Beyond those that
+// LimitTest is the test of one limit of the SLO. Samples counts the operations, and OverLimit those that
 // were slower than the limit. The limit allows a share of 1-P.
 type LimitTest struct {
-	Limit   Limit   `json:"limit"`
-	Samples int64   `json:"samples"`
-	Beyond  int64   `json:"beyond"`
-	Outcome Outcome `json:"outcome"`
+	Limit     Limit   `json:"limit"`
+	Samples   int64   `json:"samples"`
+	OverLimit int64   `json:"beyond"`
+	Outcome   Outcome `json:"outcome"`
 }
 
-// Use is the utilization of one resource.
-type Use struct {
+// ResourceUse is the utilization of one resource.
+type ResourceUse struct {
 	// Resource is node-cpu, device or network for a node. Otherwise it is host-cpu, host-network,
 	// host-buffers, generator-cpu or in-flight.
 	Resource    string  `json:"resource"`
@@ -166,9 +166,9 @@ type Use struct {
 	Text        string  `json:"text"`
 }
 
-// Limiting is the bottleneck: the resource that limited the throughput.
-type Limiting struct {
-	Resource    string   `json:"resource"` // as in Use, "clients" (of a closed loop, when no resource was busy enough), or "unknown"
+// Bottleneck is the bottleneck: the resource that limited the throughput.
+type Bottleneck struct {
+	Resource    string   `json:"resource"` // a measured resource, "clients" (of a closed loop, when no resource was busy enough), or "unknown"
 	Node        string   `json:"node"`
 	Utilisation *float64 `json:"utilisation"` // from 0 to 1
 	Text        string   `json:"text"`
@@ -177,12 +177,12 @@ type Limiting struct {
 // Hysteresis compares a rate below the knee before and after an overload. A cluster that then
 // fails at a rate that it passed before has not recovered.
 type Hysteresis struct {
-	UpOpsPerSec    float64 `json:"up_ops_per_s"`   // the rate of the overload, above the knee
-	DownOpsPerSec  float64 `json:"down_ops_per_s"` // the rate after the overload, below the knee
-	P99BeforeUS    float64 `json:"p99_before_us"`  // the p99 near DownOpsPerSec before the overload; 0 if not measured
-	P99AfterUS     float64 `json:"p99_after_us"`   // the p99 after the overload; 0 if infinite
-	Recovered      bool    `json:"recovered"`      // the SLO held after the overload
-	RecoverSeconds float64 `json:"recover_s"`      // always 0, because only an overload study measures this time
+	OverloadOpsPerSec float64 `json:"up_ops_per_s"`   // the rate of the overload, above the knee
+	RecoveryOpsPerSec float64 `json:"down_ops_per_s"` // the rate after the overload, below the knee
+	P99BeforeUS       float64 `json:"p99_before_us"`  // the p99 near RecoveryOpsPerSec before the overload; 0 if not measured
+	P99AfterUS        float64 `json:"p99_after_us"`   // the p99 after the overload; 0 if infinite
+	Recovered         bool    `json:"recovered"`      // the SLO held after the overload
+	RecoverSeconds    float64 `json:"recover_s"`      // always 0, because only an overload study measures this time
 }
 
 // Overload is overload.json: how a target recovers at 80 % of a rate after a period at 120 %.
@@ -190,13 +190,13 @@ type Overload struct {
 	Study
 	SLO           []Limit  `json:"slo"`
 	RateOpsPerSec float64  `json:"rate_ops_per_s"`  // the base rate, to which the shares refer
-	OverShare     float64  `json:"over"`            // the overload's share of the base rate, such as 1.2
-	UnderShare    float64  `json:"under"`           // the share before and after the overload, such as 0.8
-	BeforeSec     float64  `json:"before_s"`        // the time at UnderShare before the overload
-	OverSec       float64  `json:"over_s"`          // the length of the overload
-	AfterSec      float64  `json:"after_s"`         // the time at UnderShare after the overload
+	OverloadShare float64  `json:"over"`            // the overload's share of the base rate, such as 1.2
+	NormalShare   float64  `json:"under"`           // the share before and after the overload, such as 0.8
+	BeforeSec     float64  `json:"before_s"`        // the time at NormalShare before the overload
+	OverloadSec   float64  `json:"over_s"`          // the length of the overload
+	AfterSec      float64  `json:"after_s"`         // the time at NormalShare after the overload
 	BaselineP99US *float64 `json:"baseline_p99_us"` // the median of the per-second p99 before the overload
-	OverP99US     *float64 `json:"over_p99_us"`     // the p99 during the overload; nil if infinite or with too few samples
+	OverloadP99US *float64 `json:"over_p99_us"`     // the p99 during the overload; nil if infinite or with too few samples
 	ThresholdUS   float64  `json:"threshold_us"`    // a second whose p99 is at most this counts as recovered
 	StableSec     float64  `json:"stable_s"`        // the consecutive seconds that must count as recovered
 	RecoverSec    *float64 `json:"recover_s"`       // the time to recover after the overload; nil if longer than AfterSec
@@ -246,13 +246,13 @@ type Cell struct {
 	P99US             *float64          `json:"p99_us"`
 	// Failed counts the operations that failed or are in doubt; 0 for a knee search.
 	Failed        int64    `json:"failed"`
-	Lost          int64    `json:"lost"`                     // keys whose last acknowledged write was lost
-	LossUnchecked bool     `json:"loss_unchecked,omitempty"` // Lost was not measured
+	LostWrites    int64    `json:"lost"`                     // keys whose last acknowledged write was lost
+	LossUnchecked bool     `json:"loss_unchecked,omitempty"` // LostWrites was not measured
 	NodeCPUPct    *float64 `json:"node_cpu_pct"`             // the sum over all nodes, in percent of one core
 	NodeRSSBytes  int64    `json:"node_rss_bytes"`           // the sum of the nodes' peak resident memory
-	// Limiting is the bottleneck resource, such as node-cpu or device, or "unknown".
-	Limiting     string `json:"limiting"`
-	LimitingText string `json:"limiting_text,omitempty"` // describes the bottleneck, or else the busiest resource
+	// Bottleneck is the bottleneck resource, such as node-cpu or device, or "unknown".
+	Bottleneck     string `json:"limiting"`
+	BottleneckText string `json:"limiting_text,omitempty"` // describes the bottleneck, or else the busiest resource
 	// Verdict is the level and rule of the most severe verdict, such as "warn R5"; empty without warnings.
 	Verdict string `json:"verdict"`
 	// Device is the nodes' storage; nil before the cell has run. The rates and times of the cell
@@ -263,8 +263,8 @@ type Cell struct {
 	DeviceReadsPerGet *float64     `json:"device_reads_per_get,omitempty"`
 }
 
-// Dilated returns the time dilation of the cell's devices; 1 is real time.
-func (c *Cell) Dilated() float64 {
+// Dilation returns the time dilation of the cell's devices; 1 is real time.
+func (c *Cell) Dilation() float64 {
 	if c.Device == nil || c.Device.Dilation < 1 {
 		return 1
 	}
@@ -274,21 +274,21 @@ func (c *Cell) Dilated() float64 {
 // Calibration is calibrate.json: the limits of this generator on this machine.
 type Calibration struct {
 	Study
-	ClockNS       float64 `json:"clock_ns"`  // the cost of reading the clock once
-	NSPerOp       float64 `json:"ns_per_op"` // CPU time of one operation into a null target
-	AllocsPerOp   float64 `json:"allocs_per_op"`
-	NullOpsPerSec float64 `json:"null_ops_per_s"` // the open-loop rate against a null target, with no arrival shed
-	Lanes         int     `json:"lanes"`          // the number of workers
-	CoresAwake    bool    `json:"cores_awake"`    // CPU idle states were disabled while the rows were measured
-	Rows          []Pace  `json:"rows"`
+	ClockNS       float64          `json:"clock_ns"`  // the cost of reading the clock once
+	NSPerOp       float64          `json:"ns_per_op"` // CPU time of one operation into a null target
+	AllocsPerOp   float64          `json:"allocs_per_op"`
+	NullOpsPerSec float64          `json:"null_ops_per_s"` // the open-loop rate against a null target, with no arrival shed
+	Lanes         int              `json:"lanes"`          // the number of workers
+	CoresAwake    bool             `json:"cores_awake"`    // CPU idle states were disabled while the rows were measured
+	Rows          []CalibrationRow `json:"rows"`
 }
 
-// Pace is the generator's scheduling lag at one rate against a null target.
-type Pace struct {
-	Waiter            string      `json:"waiter"` // timer or precise
+// CalibrationRow is the generator's scheduling lag at one rate against a null target.
+type CalibrationRow struct {
+	WaitMethod        string      `json:"waiter"` // timer or precise
 	RateOpsPerSec     float64     `json:"rate_ops_per_s"`
 	AchievedOpsPerSec float64     `json:"achieved_ops_per_s"`
-	Lateness          Percentiles `json:"lateness_us"` // the scheduling lag
+	SchedulingLag     Percentiles `json:"lateness_us"` // the scheduling lag
 	CPUPct            float64     `json:"cpu_pct"`     // in percent of one core
 }
 

@@ -9,8 +9,8 @@ const (
 // Survey is survey.json: the maximum throughput of a target, and its latency at shares of that.
 type Survey struct {
 	Study
-	Rows     []SurveyRow `json:"rows"`     // the first row is the closed loop
-	Limiting Limiting    `json:"limiting"` // the bottleneck of the closed loop
+	Rows       []SurveyRow `json:"rows"`     // the first row is the closed loop
+	Bottleneck Bottleneck  `json:"limiting"` // the bottleneck of the closed loop
 }
 
 // SurveyRow summarizes one run of a survey.
@@ -31,20 +31,20 @@ type Comparison struct {
 	Gate      Decision `json:"gate"` // the decision for all metrics together
 }
 
-// Change is the change of one metric from A to B: operations per second, microseconds, or a share of failures.
+// Change is the change of one metric from Baseline to Candidate: operations per second, microseconds, or a share of failures.
 type Change struct {
-	Metric string  `json:"metric"` // throughput, p50, tails (the p99) or errors
-	A      float64 `json:"a"`      // the baseline's value
-	B      float64 `json:"b"`      // the candidate's value
-	// Change is relative to A, with a 99 % confidence interval from Low to High. All three are zero for errors.
+	Metric    string  `json:"metric"` // throughput, p50, tails (the p99) or errors
+	Baseline  float64 `json:"a"`      // the baseline's value
+	Candidate float64 `json:"b"`      // the candidate's value
+	// Change is relative to Baseline, with a 99 % confidence interval from Low to High. All three are zero for errors.
 	Change   float64  `json:"change"`
 	Low      float64  `json:"low"`
 	High     float64  `json:"high"`
 	Decision Decision `json:"decision,omitempty"` // empty if the gate does not cover the metric
 }
 
-// Decide returns the worst decision on the changes.
-func Decide(list []Change) Decision {
+// WorstDecision returns the worst decision on the changes.
+func WorstDecision(list []Change) Decision {
 	whole := GatePass
 	for _, c := range list {
 		if c.Decision != "" {

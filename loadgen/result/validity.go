@@ -2,9 +2,9 @@ package result
 
 import "fmt"
 
-// Invalid returns the first verdict that makes the run's results unusable, or nil. A missed SLO
+// InvalidatingVerdict returns the first verdict that makes the run's results unusable, or nil. A missed SLO
 // or device limit is a valid result about the target.
-func (s *Summary) Invalid() *Verdict {
+func (s *Summary) InvalidatingVerdict() *Verdict {
 	for i, v := range s.Verdicts {
 		if v.Level == Fail && v.Rule != RuleSLO && v.Rule != RuleLimits {
 			return &s.Verdicts[i]
@@ -13,9 +13,9 @@ func (s *Summary) Invalid() *Verdict {
 	return nil
 }
 
-// Hits returns the share of reads that found a record, and the number of reads. It counts gets and get-fields.
+// HitRatio returns the share of reads that found a record, and the number of reads. It counts gets and get-fields.
 // If none succeeded, it counts the records of batch reads. A null target has no hit ratio.
-func (s *Summary) Hits() (ratio float64, reads int64) {
+func (s *Summary) HitRatio() (ratio float64, reads int64) {
 	if reads := s.Operations["get"].OK + s.Operations["get-field"].OK; reads > 0 && s.Target != "null" {
 		return *ReadHitRatio(s.Operations), reads
 	}
@@ -29,7 +29,7 @@ func (s *Summary) Hits() (ratio float64, reads int64) {
 
 // DescribeHits states the hit ratio, or returns "" if no read succeeded.
 func (s *Summary) DescribeHits() string {
-	ratio, reads := s.Hits()
+	ratio, reads := s.HitRatio()
 	if reads == 0 {
 		return ""
 	}

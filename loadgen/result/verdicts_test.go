@@ -24,23 +24,23 @@ func TestInterferenceBeginsAtItsThresholds(t *testing.T) {
 	f(Generator{StealPct: 10.05}, 300, nil, BySteal)
 	f(Generator{}, 600, nil, "")
 	f(Generator{}, 601, nil, ByGenerator)
-	f(Generator{Queued: 1}, 601, nil, "") // the target held the arrivals back
+	f(Generator{TimesHeldBack: 1}, 601, nil, "") // the target held the arrivals back
 
 	for by, want := range map[Interference][]any{
 		ByOtherProcess: {true, "other processes"}, BySteal: {true, "CPU steal time"}, ByGenerator: {false, "the load generator"},
 		BySharedCPU: {false, "sharing one core with the load generator"}, "other": {false, "other"},
 	} {
-		check(t, string(by), []any{by.Disturbance(), by.Cause()}, want)
+		check(t, string(by), []any{by.IsExternal(), by.Cause()}, want)
 	}
 }
 
 func TestOnlyAFailureOfTheRunItselfInvalidatesIt(t *testing.T) {
 	s := Summary{Verdicts: []Verdict{{"R4", Warn, ""}, {"SLO", Fail, ""}, {"LIMITS", Fail, ""}}}
-	check(t, "missed targets", s.Invalid(), (*Verdict)(nil))
+	check(t, "missed targets", s.InvalidatingVerdict(), (*Verdict)(nil))
 	s.Verdicts = append(s.Verdicts, Verdict{"AUDIT", Fail, ""}, Verdict{"R4", Fail, ""})
-	check(t, "lost writes", s.Invalid(), &s.Verdicts[3])
+	check(t, "lost writes", s.InvalidatingVerdict(), &s.Verdicts[3])
 	for v, want := range map[Verdict]bool{{"R5", Info, ""}: true, {"R5", Warn, ""}: false, {"AUDIT", Info, ""}: false} {
-		check(t, fmt.Sprint(v, " is routine"), v.Routine(), want)
+		check(t, fmt.Sprint(v, " is routine"), v.IsRoutine(), want)
 	}
 	check(t, "VerdictName", (&Cell{Verdict: "warn R10"}).VerdictName(), "warn INTERFERENCE")
 }
@@ -65,23 +65,23 @@ func probeAt(phase string, rate float64, o Outcome) Probe {
 
 func TestAnUndecidedProbeCountsBetweenTheAnswerAndTheFailure(t *testing.T) {
 	for rate, want := range map[float64]bool{101: false, 101.5: true, 198.5: true, 199: false} {
-		k := Knee{AnswerOpsPerSec: new(100.0), HighOpsPerSec: new(200.0), Probes: []Probe{probeAt(PhaseBisect, rate, Undecided)}}
-		check(t, fmt.Sprint("undecided at ", rate), k.Undecided() != nil, want)
+		k := Knee{KneeOpsPerSec: new(100.0), HighOpsPerSec: new(200.0), Probes: []Probe{probeAt(PhaseBisect, rate, Undecided)}}
+		check(t, fmt.Sprint("undecided at ", rate), k.HighestUndecidedProbe() != nil, want)
 	}
 	k := Knee{Probes: []Probe{probeAt(PhaseProbe, 100, Undecided), probeAt(PhaseProbe, 300, Undecided),
-		probeAt(PhaseBisect, 200, Undecided), probeAt(PhaseUp, 900, Undecided), probeAt(PhaseConfirm, 400, Fails)}}
-	check(t, "the highest undecided probe", k.Undecided(), &k.Probes[1])
-	check(t, "without a passed probe", []any{k.HeldOnce(), k.Confirmation()}, []any{false, (*Probe)(nil)})
-	k.Probes = []Probe{probeAt(PhaseProbe, 100, Holds), probeAt(PhaseConfirm, 90, Holds)}
-	check(t, "with a confirmation", []any{k.HeldOnce(), k.Confirmation()}, []any{true, &k.Probes[1]})
+		probeAt(PhaseBisect, 200, Undecided), probeAt(PhaseOverload, 900, Undecided), probeAt(PhaseConfirm, 400, SLOMissed)}}
+	check(t, "the highest undecided probe", k.HighestUndecidedProbe(), &k.Probes[1])
+	check(t, "without a passed probe", []any{k.AnyProbePassed(), k.Confirmation()}, []any{false, (*Probe)(nil)})
+	k.Probes = []Probe{probeAt(PhaseProbe, 100, SLOMet), probeAt(PhaseConfirm, 90, SLOMet)}
+	check(t, "with a confirmation", []any{k.AnyProbePassed(), k.Confirmation()}, []any{true, &k.Probes[1]})
 	check(t, "a confirmation as the only probe", (&Knee{Probes: k.Probes[1:]}).Confirmation(), &k.Probes[1])
 }
 
 func TestAPassAtOrAboveAFailedRateIsAContradiction(t *testing.T) {
 	for rate, want := range map[float64]bool{150: true, 200: true, 201: false} {
-		k := Knee{Probes: []Probe{probeAt(PhaseProbe, 100, Holds), probeAt(PhaseProbe, 200, Holds), probeAt(PhaseProbe, 400, Fails),
-			probeAt(PhaseConfirm, rate, Fails), probeAt(PhaseConfirm, 120, Holds), probeAt(PhaseUp, 500, Fails),
-			probeAt(PhaseDown, 90, Fails)}}
+		k := Knee{Probes: []Probe{probeAt(PhaseProbe, 100, SLOMet), probeAt(PhaseProbe, 200, SLOMet), probeAt(PhaseProbe, 400, SLOMissed),
+			probeAt(PhaseConfirm, rate, SLOMissed), probeAt(PhaseConfirm, 120, SLOMet), probeAt(PhaseOverload, 500, SLOMissed),
+			probeAt(PhaseRecovery, 90, SLOMissed)}}
 		var wantProbes [2]*Probe
 		if want {
 			wantProbes = [2]*Probe{&k.Probes[1], &k.Probes[3]}

@@ -134,17 +134,17 @@ func (w *Writer) recordError(err error) {
 	}
 }
 
-// Workload writes workload.yaml.
-func (w *Writer) Workload(text []byte) {
+// WriteWorkload writes workload.yaml.
+func (w *Writer) WriteWorkload(text []byte) {
 	w.recordError(os.WriteFile(filepath.Join(w.dir, workloadFile), text, 0o644))
 }
 
-// Environment writes environment.json.
-func (w *Writer) Environment(e *Environment) { w.writeJSONFile(environmentFile, e) }
+// WriteEnvironment writes environment.json.
+func (w *Writer) WriteEnvironment(e *Environment) { w.writeJSONFile(environmentFile, e) }
 
-// Summary sets s.Files and writes run.json. All raw files must have been written. A later call
+// WriteSummary sets s.Files and writes run.json. All raw files must have been written. A later call
 // replaces the file.
-func (w *Writer) Summary(s *Summary) {
+func (w *Writer) WriteSummary(s *Summary) {
 	w.Flush()
 	var err error
 	s.Files, err = Files(w.dir)
@@ -159,8 +159,8 @@ func (w *Writer) writeJSONFile(name string, v any) {
 	w.recordError(writeJSON(filepath.Join(w.dir, name), v))
 }
 
-// Generator appends a line to generator.csv.
-func (w *Writer) Generator(s GeneratorSample) {
+// WriteGeneratorSample appends a line to generator.csv.
+func (w *Writer) WriteGeneratorSample(s GeneratorSample) {
 	w.appendRow(generatorFile, generatorHeader, formatSeconds(s.TSec), formatOneDecimal(s.CPUPct), formatOneDecimal(s.GCCPUPct),
 		formatThreeDecimals(s.GCPauseMaxUS), formatThreeDecimals(s.SchedP99US),
 		formatOneDecimal(s.HostCPUPct), formatOneDecimal(s.StealPct), strconv.Itoa(s.InFlight),
@@ -170,13 +170,13 @@ func (w *Writer) Generator(s GeneratorSample) {
 		formatSecondsNano(s.InFlightSec), formatSecondsNano(s.LookedSec), formatIntCell(s.Looks), formatSecondsNano(s.TargetSec))
 }
 
-// Status writes the last status document (headroom-status/1) of the named node.
-func (w *Writer) Status(node string, text []byte) {
+// WriteNodeStatus writes the last status document (headroom-status/1) of the named node.
+func (w *Writer) WriteNodeStatus(node string, text []byte) {
 	w.recordError(os.WriteFile(filepath.Join(w.dir, nodesDir, filepath.Base(node)+".json"), text, 0o644))
 }
 
-// Log writes the end of the named node's log.
-func (w *Writer) Log(node string, text []byte) {
+// WriteNodeLog writes the end of the named node's log.
+func (w *Writer) WriteNodeLog(node string, text []byte) {
 	w.recordError(os.WriteFile(filepath.Join(w.dir, nodesDir, filepath.Base(node)+".log"), text, 0o644))
 }
 
@@ -188,8 +188,8 @@ func formatOneDecimal(v float64) string {
 	return strconv.FormatFloat(v, 'f', 1, 64)
 }
 
-// Series appends a line to series.csv.
-func (w *Writer) Series(r SeriesRow) {
+// WriteSeriesRow appends a line to series.csv.
+func (w *Writer) WriteSeriesRow(r SeriesRow) {
 	w.recordError(w.seriesCSV.writeRow(strconv.Itoa(r.TSec), r.Op,
 		formatIntCell(r.Offered), formatIntCell(r.OK), formatIntCell(r.Failed), formatIntCell(r.InDoubt),
 		formatIntCell(r.NotFound), formatLatency(r.ResponseP50US), formatLatency(r.ResponseP90US), formatLatency(r.ResponseP99US),
@@ -197,13 +197,13 @@ func (w *Writer) Series(r SeriesRow) {
 		formatIntCell(r.StagesAsked), formatIntCell(r.StagesAnswered)))
 }
 
-// Event appends a line to events.csv.
-func (w *Writer) Event(e Event) {
+// WriteEvent appends a line to events.csv.
+func (w *Writer) WriteEvent(e Event) {
 	w.recordError(w.eventsCSV.writeRow(formatSecondsMicro(e.TSec), string(e.Kind), e.Node, e.What))
 }
 
-// Node appends a sample of the named node ("node1").
-func (w *Writer) Node(node string, s NodeSample) {
+// WriteNodeSample appends a sample of the named node ("node1").
+func (w *Writer) WriteNodeSample(node string, s NodeSample) {
 	name := filepath.Join(nodesDir, filepath.Base(node)+".csv")
 	if !s.Up {
 		w.appendRow(name, nodeHeader, append([]string{formatSeconds(s.TSec), "0"}, make([]string, len(nodeHeader)-2)...)...)
@@ -230,9 +230,9 @@ func formatCountCell(n int64) string {
 	return formatIntCell(n)
 }
 
-// Interval appends the histogram of [from, to) to the log of op and kind. It sets the timestamps of
+// WriteInterval appends the histogram of [from, to) to the log of op and kind. It sets the timestamps of
 // h, and does not retain h.
-func (w *Writer) Interval(op string, kind Kind, h *hdr.Histogram, from, to time.Time) {
+func (w *Writer) WriteInterval(op string, kind Kind, h *hdr.Histogram, from, to time.Time) {
 	name := op + "-" + string(kind) + ".hlog"
 	l := w.hlogs[name]
 	if l == nil {

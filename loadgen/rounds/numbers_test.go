@@ -16,7 +16,7 @@ func TestAnEstimateIsAWinsorizedMeanWithThePredictionIntervalOfItsPeriods(t *tes
 	f := func(value, margin float64, values ...float64) {
 		t.Helper()
 		want := result.Estimate{Value: value, Low: value / math.Exp(margin), High: value * math.Exp(margin), Rounds: len(values)}
-		expect.Deep(t, fmt.Sprint(values), robustEstimate(values), want)
+		expect.DeepEqual(t, fmt.Sprint(values), robustEstimate(values), want)
 	}
 	// The margin is t * sd * sqrt(1 + 1/n). Student's t has closed forms for 1 and 2 degrees of freedom.
 	f(200, 0, 200)
@@ -32,7 +32,7 @@ func TestAnEstimateIsAWinsorizedMeanWithThePredictionIntervalOfItsPeriods(t *tes
 	b := &result.Estimate{Value: 2, Low: 1, High: 4, Rounds: 3, LimitedBy: result.BySteal}
 	want := &result.Estimate{Value: 22, Low: 11, High: 34, Rounds: 3, LimitedBy: result.BySteal}
 	add := func(a, b float64) float64 { return a + b }
-	expect.Deep(t, "sums",
+	expect.DeepEqual(t, "sums",
 		[]*result.Estimate{combineEstimates(a, b, add), combineEstimates(b, a, add), combineEstimates(a, nil, add)},
 		[]*result.Estimate{want, want, nil})
 }
@@ -42,9 +42,9 @@ func TestInterferenceCountsFromHalfOfTheSlices(t *testing.T) {
 	for _, by := range []result.Interference{result.BySteal, "", result.ByGenerator, result.ByGenerator, "", "", ""} {
 		c.Samples = append(c.Samples, Sample{LimitedBy: by})
 	}
-	expect.Deep(t, "three of seven", c.LimitedBy(0), result.Interference(""))
+	expect.DeepEqual(t, "three of seven", c.LimitedBy(0), result.Interference(""))
 	c.Samples = c.Samples[:6]
-	expect.Deep(t, "three of six", c.LimitedBy(0), result.ByGenerator)
+	expect.DeepEqual(t, "three of six", c.LimitedBy(0), result.ByGenerator)
 }
 
 func TestEachLoadKeepsTheRunWithTheMedianCPUTime(t *testing.T) {
@@ -53,8 +53,8 @@ func TestEachLoadKeepsTheRunWithTheMedianCPUTime(t *testing.T) {
 		c.Samples = append(c.Samples, Sample{Step: Step{Round: i}, Dir: fmt.Sprint(i), CPUUS: cpuUS})
 	}
 	c.Samples = append(c.Samples, Sample{Step: Step{Load: 5}, Dir: "only"}, Sample{Step: Step{Load: 7}}, Sample{Step: Step{Round: 1, Load: 7}})
-	expect.Deep(t, "dropped", c.DropAtypicalRuns(), []string{"0", "1", "2", "3", "4"})
-	expect.Deep(t, "kept", []string{c.Samples[4].Dir, c.summarizeLoad(0).typical.Dir, c.Samples[6].Dir}, []string{"", "5", "only"})
+	expect.DeepEqual(t, "dropped", c.DropAtypicalRuns(), []string{"0", "1", "2", "3", "4"})
+	expect.DeepEqual(t, "kept", []string{c.Samples[4].Dir, c.summarizeLoad(0).typical.Dir, c.Samples[6].Dir}, []string{"", "5", "only"})
 }
 
 // sampleAt returns a sample with its p50, p99, read p99 and write p99.
@@ -64,7 +64,7 @@ func sampleAt(load, opsPerSec, cpuUS float64, us [4]float64) Sample {
 }
 
 func memorySeries() Series {
-	return Series{Memory: true, Cores: 2, StatedLoad: 1000, Samples: []Sample{
+	return Series{InMemory: true, Cores: 2, ReferenceLoad: 1000, Samples: []Sample{
 		sampleAt(0, 20_000, 40, [4]float64{500, 900, 800, 1000}),
 		sampleAt(3000, 6000, 50, [4]float64{140, 400, 350, 700}),
 		sampleAt(1000, 2000, 60, [4]float64{100, 200, 150, 300}),
@@ -76,9 +76,9 @@ func checkCurve(t *testing.T, c result.Curve, want ...[]any) {
 	t.Helper()
 	var got [][]any
 	for _, p := range c.Points {
-		got = append(got, []any{p.OpsPerSec, *p.P50US, *p.P99US, p.Holds})
+		got = append(got, []any{p.OpsPerSec, *p.P50US, *p.P99US, p.MeetsLimits})
 	}
-	expect.Deep(t, "points", got, want)
+	expect.DeepEqual(t, "points", got, want)
 }
 
 func exactly(v float64) *result.Estimate {
@@ -86,7 +86,7 @@ func exactly(v float64) *result.Estimate {
 }
 
 func TestADilatedDeviceIsConvertedToRealTime(t *testing.T) {
-	dilated := Series{Name: "flash", Device: &result.Device{Dilation: 10}, Nodes: 3, Cores: 2, StatedLoad: 1000, Samples: []Sample{
+	dilated := Series{Name: "flash", Device: &result.Device{Dilation: 10}, Nodes: 3, Cores: 2, ReferenceLoad: 1000, Samples: []Sample{
 		sampleAt(0, 1000, 9, [4]float64{10_100, 20_100, 100, 100}),
 		sampleAt(1000, 200, 9, [4]float64{1100, 3100, 1100, 50}),
 		sampleAt(2000, 400, 9, [4]float64{2100, 4100, 600, 50}),
@@ -100,32 +100,32 @@ func TestADilatedDeviceIsConvertedToRealTime(t *testing.T) {
 		[]any{2000.0, 100 + 110.0, 300 + 250.0, true}, // memory at 1,500, a quarter of the way from 1,000 to 3,000
 		[]any{4000.0, 200 + 140.0, 400 + 400.0, false},
 		[]any{10e3, 1000 + 500.0, 2000 + 900.0, false})
-	expect.Deep(t, "summary in memory", curves[0].Summary, &result.CurveSummary{OpsPerSecPerCore: *exactly(10e3), CPUUS: exactly(40),
+	expect.DeepEqual(t, "summary in memory", curves[0].Summary, &result.CurveSummary{OpsPerSecPerCore: *exactly(10e3), CPUUS: exactly(40),
 		LoadPerCore: 1000, P50US: exactly(100), P99US: exactly(200), LoadCPUUS: exactly(60)})
-	expect.Deep(t, "summary of the device", curves[1].Summary, &result.CurveSummary{OpsPerSecPerCore: *exactly(5000), CPUUS: exactly(60),
+	expect.DeepEqual(t, "summary of the device", curves[1].Summary, &result.CurveSummary{OpsPerSecPerCore: *exactly(5000), CPUUS: exactly(60),
 		LoadPerCore: 1000, P50US: exactly(210), P99US: exactly(550)})
-	expect.Deep(t, "configuration", []any{curves[1].Name, curves[1].Nodes, curves[1].Cores}, []any{"flash", 3, 2})
+	expect.DeepEqual(t, "configuration", []any{curves[1].Name, curves[1].Nodes, curves[1].Cores}, []any{"flash", 3, 2})
 
 	// With 360 us the node is ten times slower, and limits the rate. The stated load stays on the curve.
 	slow := Summarize([]Series{memorySeries(), dilated}, Limits{}, 360)[1]
-	expect.Deep(t, "a slow node", []any{slow.Summary.OpsPerSecPerCore, slow.Summary.P50US, len(slow.Points), slow.Points[0].Holds},
+	expect.DeepEqual(t, "a slow node", []any{slow.Summary.OpsPerSecPerCore, slow.Summary.P50US, len(slow.Points), slow.Points[0].MeetsLimits},
 		[]any{*exactly(1000), exactly(100 + 140), 2, true})
 }
 
 func TestEveryDeviceTypeShowsItsOwnResultsAndTheMachinesDelay(t *testing.T) {
-	device := Series{Cores: 1, StatedLoad: 1000, Samples: []Sample{
+	device := Series{Cores: 1, ReferenceLoad: 1000, Samples: []Sample{
 		sampleAt(0, 11_000, 30, [4]float64{1, 2, 1, 1}),
 		sampleAt(1000, 1000, 55, [4]float64{90, 210, 200, 400}),
 		sampleAt(11_500, 0, 0, [4]float64{1, 1, 1, 1}), // beyond the maximum
 	}}
-	baseline := Series{Role: Baseline, Cores: 1, Samples: []Sample{sampleAt(1000, 0, 0, [4]float64{30, 70})}}
-	curves := Summarize([]Series{memorySeries(), device, baseline, {Role: Probe, Cores: 1, Samples: device.Samples}}, Limits{}, 20)
+	baseline := Series{Role: RoleBaseline, Cores: 1, Samples: []Sample{sampleAt(1000, 0, 0, [4]float64{30, 70})}}
+	curves := Summarize([]Series{memorySeries(), device, baseline, {Role: RoleProbe, Cores: 1, Samples: device.Samples}}, Limits{}, 20)
 	checkCurve(t, curves[1], []any{1000.0, 90.0, 210.0, true}, []any{11e3, 1.0, 2.0, true})
-	expect.Deep(t, "summary", curves[1].Summary, &result.CurveSummary{OpsPerSecPerCore: *exactly(11e3), CPUUS: exactly(30),
-		LoadPerCore: 1000, P50US: exactly(90), P99US: exactly(210), LoadCPUUS: exactly(55), MachineP99US: exactly(70)})
-	expect.Deep(t, "reads and writes", []*result.Latency{curves[1].Points[0].Reads, curves[1].Points[0].Writes},
+	expect.DeepEqual(t, "summary", curves[1].Summary, &result.CurveSummary{OpsPerSecPerCore: *exactly(11e3), CPUUS: exactly(30),
+		LoadPerCore: 1000, P50US: exactly(90), P99US: exactly(210), LoadCPUUS: exactly(55), EchoServerP99US: exactly(70)})
+	expect.DeepEqual(t, "reads and writes", []*result.Latency{curves[1].Points[0].Reads, curves[1].Points[0].Writes},
 		[]*result.Latency{{P50: exactly(90), P99: exactly(200)}, {P50: exactly(90), P99: exactly(400)}})
-	expect.Deep(t, "curves, and the delay in memory", []any{len(curves), curves[0].Summary.MachineP99US}, []any{2, exactly(70)})
+	expect.DeepEqual(t, "curves, and the delay in memory", []any{len(curves), curves[0].Summary.EchoServerP99US}, []any{2, exactly(70)})
 }
 
 func TestALatencyIsInfiniteIfMoreThanAFifthOfItsSlicesFail(t *testing.T) {
@@ -133,31 +133,32 @@ func TestALatencyIsInfiniteIfMoreThanAFifthOfItsSlicesFail(t *testing.T) {
 	c.Samples[0].CPUUS, c.Samples[0].LimitedBy, c.Samples[1].LimitedBy = 0, result.ByGenerator, result.BySteal
 	c.Samples = append(c.Samples, Sample{Step: Step{Load: 1000}, All: Percentiles{P50US: new(0.0)}})
 	got := Summarize([]Series{c}, Limits{}, 0)[0]
-	expect.Deep(t, "point", got.Points[0],
+	expect.DeepEqual(t, "point", got.Points[0],
 		result.CurvePoint{OpsPerSec: 2000, P50US: new(100.0), P50: exactly(100), Reads: &result.Latency{}, Writes: &result.Latency{}})
-	expect.Deep(t, "unknown CPU time", got.Summary.CPUUS, (*result.Estimate)(nil))
-	expect.Deep(t, "limits", []any{got.Points[1].LimitedBy, got.Points[2].LimitedBy, got.Points[2].Closed},
+	expect.DeepEqual(t, "unknown CPU time", got.Summary.CPUUS, (*result.Estimate)(nil))
+	expect.DeepEqual(t, "limits", []any{got.Points[1].LimitedBy, got.Points[2].LimitedBy, got.Points[2].ClosedLoop},
 		[]any{result.BySteal, result.ByGenerator, true})
 	c.Samples = append(c.Samples, c.Samples[2], c.Samples[2], c.Samples[2])
-	expect.Deep(t, "one of five slices failed", Summarize([]Series{c}, Limits{}, 0)[0].Summary.P99US.Value, 200.0)
+	expect.DeepEqual(t, "one of five slices failed", Summarize([]Series{c}, Limits{}, 0)[0].Summary.P99US.Value, 200.0)
 	limits := Limits{ReadP99US: 10, WriteP99US: 20}
-	expect.Deep(t, "hold", []bool{limits.metBy(new(10.0), new(20.0)), limits.metBy(new(11.0), new(5.0)), limits.metBy(new(5.0), new(21.0))},
+	expect.DeepEqual(t, "hold", []bool{limits.metBy(new(10.0), new(20.0)), limits.metBy(new(11.0), new(5.0)),
+		limits.metBy(new(5.0), new(21.0))},
 		[]bool{true, false, false})
 }
 
 func TestLoadsAreRoundSharesOfTheThroughput(t *testing.T) {
 	for load, want := range map[float64]float64{0.3: 1, 1.9: 1, 2: 2, 49: 20, 50: 50, 999: 500, 1999: 1000} {
-		expect.Deep(t, fmt.Sprint("roundLoad ", load), roundLoad(load), want)
+		expect.DeepEqual(t, fmt.Sprint("roundLoad ", load), roundLoad(load), want)
 	}
 	f := func(dilation, opsPerSec float64, want ...[]float64) {
 		t.Helper()
 		series := []Series{{Cores: 2}, {Cores: 4, Device: &result.Device{Dilation: dilation}}}
 		calls := 0
-		err := Run(Config{Shares: []float64{0.05, 0.4, 0.8}}, series, func(i int, _ Step) (Sample, error) {
+		err := Run(Config{LoadShares: []float64{0.05, 0.4, 0.8}}, series, func(i int, _ Step) (Sample, error) {
 			calls++
 			return Sample{OpsPerSec: []float64{20_000, opsPerSec}[i] / float64(1+calls%2)}, nil // the first slice is cold
 		})
-		expect.Deep(t, "loads", []any{err, series[0].loads(), series[1].loads()}, []any{nil, want[0], want[1]})
+		expect.DeepEqual(t, "loads", []any{err, series[0].loads(), series[1].loads()}, []any{nil, want[0], want[1]})
 	}
 	// A share is left out if it is within a factor of 2 of the stated load.
 	f(1, 84_000, []float64{0, 500, 2000, 8000}, []float64{0, 2000, 8400, 16_000})
@@ -174,7 +175,7 @@ func stepsOf(t *testing.T, cfg Config, series []Series, change func(s *Sample)) 
 	err := Run(cfg, series, func(i int, step Step) (Sample, error) {
 		steps = append(steps, fmt.Sprint(i, "/", step.Round, "/", step.Load))
 		s := sampleAt(step.Load, 10_000, 1, [4]float64{1, 1, 800, 800})
-		s.Round, s.Took = step.Round, time.Second
+		s.Round, s.Elapsed = step.Round, time.Second
 		change(&s)
 		return s, nil
 	})
@@ -187,27 +188,28 @@ func stepsOf(t *testing.T, cfg Config, series []Series, change func(s *Sample)) 
 func TestTheOrderOfSlices(t *testing.T) {
 	f := func(grouped bool, want string) {
 		t.Helper()
-		series := []Series{{Cores: 1}, {Cores: 1, Role: Baseline}, {Cores: 1, Role: Probe}}
+		series := []Series{{Cores: 1}, {Cores: 1, Role: RoleBaseline}, {Cores: 1, Role: RoleProbe}}
 		var reported []int
-		cfg := Config{Shares: []float64{0.5}, Grouped: grouped, OnRound: func(round int) { reported = append(reported, round) }}
+		cfg := Config{LoadShares: []float64{0.5}, GroupRounds: grouped, OnRound: func(round int) { reported = append(reported, round) }}
 		steps := stepsOf(t, cfg, series, func(*Sample) {})
-		expect.Deep(t, "reported rounds", reported[:2], map[bool][]int{false: {1, 2}, true: {1, 4}}[grouped])
-		expect.Deep(t, "slices", strings.Join(steps[:strings.Count(want, " ")+1], " "), want)
+		expect.DeepEqual(t, "reported rounds", reported[:2], map[bool][]int{false: {1, 2}, true: {1, 4}}[grouped])
+		expect.DeepEqual(t, "slices", strings.Join(steps[:strings.Count(want, " ")+1], " "), want)
 		for _, c := range series {
-			expect.Deep(t, "a complete series", c.Validate(), nil)
+			expect.DeepEqual(t, "a complete series", c.Validate(), nil)
 		}
-		expect.Deep(t, "slices of each load", []int{len(series[0].samplesAt(0)), len(series[0].samplesAt(5000)), len(series[1].Samples),
+		expect.DeepEqual(t, "slices of each load", []int{len(series[0].samplesAt(0)), len(series[0].samplesAt(5000)), len(series[1].Samples),
 			len(series[2].Samples)}, []int{9, 3, map[bool]int{false: 3, true: 9}[grouped], 3})
 	}
 	f(false, "0/0/0 0/0/0 0/1/2000 0/1/0 1/1/2000 2/2/0 0/2/0 0/3/5000 0/3/0 0/4/2000 0/4/0 1/4/2000 2/5/0")
 	f(true, "0/0/0 0/0/0 0/1/2000 0/1/0 0/2/2000 0/2/0 0/3/2000 0/3/0 1/1/2000 1/2/2000 1/3/2000 1/4/2000 1/5/2000 1/6/2000 2/4/0 2/5/0 2/6/0")
 
-	for _, c := range []Series{{StatedLoad: 1000}, {Cores: 1}, {Cores: 1, StatedLoad: 5}, {Cores: 1, Role: Probe, Samples: []Sample{}},
-		{Cores: 1, StatedLoad: 1000, Samples: memorySeries().Samples[1:]}} {
+	for _, c := range []Series{{ReferenceLoad: 1000}, {Cores: 1}, {Cores: 1, ReferenceLoad: 5},
+		{Cores: 1, Role: RoleProbe, Samples: []Sample{}},
+		{Cores: 1, ReferenceLoad: 1000, Samples: memorySeries().Samples[1:]}} {
 		if c.Samples == nil {
 			c.Samples = memorySeries().Samples
 		}
-		expect.Deep(t, "an incomplete series is rejected", c.Validate() != nil, true)
+		expect.DeepEqual(t, "an incomplete series is rejected", c.Validate() != nil, true)
 	}
 }
 
@@ -215,7 +217,7 @@ func TestRoundsEndByPrecisionOrBudget(t *testing.T) {
 	f := func(budget time.Duration, change func(s *Sample), rounds int) {
 		t.Helper()
 		steps := stepsOf(t, Config{Budget: budget}, []Series{{Cores: 1}}, change)
-		expect.Deep(t, fmt.Sprint("the last slice in ", budget), steps[len(steps)-1], fmt.Sprint("0/", rounds, "/0"))
+		expect.DeepEqual(t, fmt.Sprint("the last slice in ", budget), steps[len(steps)-1], fmt.Sprint("0/", rounds, "/0"))
 	}
 	steady := func(*Sample) {}
 	f(0, steady, MinRounds)
@@ -236,17 +238,17 @@ func TestRoundsEndByPrecisionOrBudget(t *testing.T) {
 			calls++
 			return Sample{OpsPerSec: 100}, map[int]error{failAt: broken}[calls]
 		})
-		expect.Deep(t, "an error ends the rounds", []any{errors.Is(err, broken), calls}, []any{true, failAt})
+		expect.DeepEqual(t, "an error ends the rounds", []any{errors.Is(err, broken), calls}, []any{true, failAt})
 	}
 }
 
 func TestADilatedDeviceWithoutItsCPUTimeHasTheResultsOfMemory(t *testing.T) {
 	device := memorySeries()
-	device.Memory, device.Device = false, &result.Device{Dilation: 10}
+	device.InMemory, device.Device = false, &result.Device{Dilation: 10}
 	for _, deviceCPUUS := range []float64{0, 20} {
 		curves := Summarize([]Series{memorySeries(), device}, Limits{}, deviceCPUUS)
 		memory, s := curves[0].Summary, curves[1].Summary
-		expect.Deep(t, "from memory", []bool{memory.CPUUS.FromMemory, s.CPUUS.FromMemory, s.OpsPerSecPerCore.FromMemory},
+		expect.DeepEqual(t, "from memory", []bool{memory.CPUUS.FromMemory, s.CPUUS.FromMemory, s.OpsPerSecPerCore.FromMemory},
 			[]bool{false, deviceCPUUS == 0, deviceCPUUS == 0})
 	}
 }

@@ -29,7 +29,7 @@ type PairConfig struct {
 
 // RunPairs measures a baseline and a candidate in pairs of slices, and adds the samples to them. The slices of a pair
 // share the machine's drift, which cancels in their ratio. The pairs end when the gate has decided or the budget is spent.
-func RunPairs(cfg PairConfig, series *[2]Series, measure Measure) ([]result.Change, error) {
+func RunPairs(cfg PairConfig, series *[2]Series, measure MeasureFunc) ([]result.Change, error) {
 	var spent time.Duration
 	for pair, nextTest := 0, minPairs; ; pair++ {
 		if cfg.OnPair != nil {
@@ -41,7 +41,7 @@ func RunPairs(cfg PairConfig, series *[2]Series, measure Measure) ([]result.Chan
 			if err != nil {
 				return nil, err
 			}
-			if sample.Step, spent = step, spent+sample.Took; pair > 0 { // pair 0 warms up the servers
+			if sample.Step, spent = step, spent+sample.Elapsed; pair > 0 { // pair 0 warms up the servers
 				series[i].Samples = append(series[i].Samples, sample)
 			}
 		}
@@ -50,7 +50,7 @@ func RunPairs(cfg PairConfig, series *[2]Series, measure Measure) ([]result.Chan
 			continue
 		}
 		nextTest *= 2
-		if list := evaluatePairs(cfg.Gate, series); isLast || result.Decide(list) != result.GateUndecided {
+		if list := evaluatePairs(cfg.Gate, series); isLast || result.WorstDecision(list) != result.GateUndecided {
 			return list, nil
 		}
 	}
@@ -78,7 +78,8 @@ func evaluatePairs(g result.Gate, series *[2]Series) []result.Change {
 	}
 	share := func(s result.Share) float64 { return float64(s.N) / float64(max(s.Total, 1)) }
 	list := []result.Change{rate, p50, p99,
-		{Metric: result.GateErrors, A: share(failures[0]), B: share(failures[1]), Decision: g.DecideShare(failures[0], failures[1])}}
+		{Metric: result.GateErrors, Baseline: share(failures[0]), Candidate: share(failures[1]),
+			Decision: g.DecideShare(failures[0], failures[1])}}
 	for i := range list {
 		if !g.Covers(list[i].Metric) {
 			list[i].Decision = ""
@@ -100,6 +101,6 @@ func changeOf(metric string, series *[2]Series, value func(*Sample) float64) (_ 
 	sd /= 1 - 2*float64(k)/n
 	margin := distuv.StudentsT{Sigma: 1, Nu: n - 2*float64(k) - 1}.Quantile((1+pairConfidence)/2) * sd / math.Sqrt(n)
 	a := robustEstimate(baseline).Value
-	return result.Change{Metric: metric, A: a, B: a * math.Exp(mean),
+	return result.Change{Metric: metric, Baseline: a, Candidate: a * math.Exp(mean),
 		Change: math.Expm1(mean), Low: math.Expm1(mean - margin), High: math.Expm1(mean + margin)}, math.Expm1(sd / math.Sqrt2)
 }

@@ -21,7 +21,7 @@ func comparePairs(t *testing.T, seed uint64, cfg PairConfig, change func(*Sample
 	list, err := RunPairs(cfg, &series, func(i int, _ Step) (Sample, error) {
 		drift = 0.99*drift + 0.04*rng.NormFloat64()
 		speed := math.Exp(drift + 0.12*rng.NormFloat64())
-		s := Sample{Took: 160 * time.Millisecond, OpsPerSec: 50e3 * speed, Operations: 5000,
+		s := Sample{Elapsed: 160 * time.Millisecond, OpsPerSec: 50e3 * speed, Operations: 5000,
 			All: Percentiles{new(500 / speed), new(2000 / speed * math.Exp(0.4*rng.NormFloat64()))}}
 		if i == 1 {
 			change(&s)
@@ -39,7 +39,7 @@ func TestTheGateDecidesNineTimesInTenDespiteDrift(t *testing.T) {
 		t.Helper()
 		cfg, right := PairConfig{Gate: result.Gate{Threshold: 0.05, Metrics: metrics}, Budget: 100 * time.Second}, 0
 		for seed := range uint64(100) {
-			if list, _ := comparePairs(t, seed, cfg, change); result.Decide(list) == want {
+			if list, _ := comparePairs(t, seed, cfg, change); result.WorstDecision(list) == want {
 				right++
 			}
 		}
@@ -64,7 +64,7 @@ func TestPairsEndAtADecisionOrWithTheBudget(t *testing.T) {
 		t.Helper()
 		cfg := PairConfig{Gate: result.Gate{Threshold: 0.05}, Budget: budget}
 		_, pairs := comparePairs(t, 1, cfg, func(s *Sample) { s.OpsPerSec *= factor })
-		expect.Deep(t, fmt.Sprint("pairs in ", budget), pairs, want)
+		expect.DeepEqual(t, fmt.Sprint("pairs in ", budget), pairs, want)
 	}
 	f(time.Hour, 0.5, 40)
 	f(0, 0.5, 5)
@@ -76,7 +76,7 @@ func TestPairsEndAtADecisionOrWithTheBudget(t *testing.T) {
 		order = append(order, i)
 		return Sample{}, map[int]error{6: broken}[len(order)]
 	})
-	expect.Deep(t, "slices until the error", []any{order, errors.Is(err, broken)}, []any{[]int{0, 1, 1, 0, 0, 1}, true})
+	expect.DeepEqual(t, "slices until the error", []any{order, errors.Is(err, broken)}, []any{[]int{0, 1, 1, 0, 0, 1}, true})
 }
 
 func TestTheIntervalOfAChangeIsThatOfAWinsorizedMean(t *testing.T) {
@@ -88,6 +88,7 @@ func TestTheIntervalOfAChangeIsThatOfAWinsorizedMean(t *testing.T) {
 	got, noise := changeOf("rate", &series, func(s *Sample) float64 { return s.OpsPerSec })
 	sd := math.Ln2 / 0.6
 	factor := math.Exp(0.99 * math.Sqrt(2/(1-0.99*0.99)) * sd / math.Sqrt(5)) // Student's t with 2 degrees of freedom
-	expect.Deep(t, "change", []any{got, noise},
-		[]any{result.Change{Metric: "rate", A: 1e4, B: 2e4, Change: 1, Low: 2/factor - 1, High: 2*factor - 1}, math.Expm1(sd / math.Sqrt2)})
+	expect.DeepEqual(t, "change", []any{got, noise},
+		[]any{result.Change{Metric: "rate", Baseline: 1e4, Candidate: 2e4, Change: 1, Low: 2/factor - 1, High: 2*factor - 1},
+			math.Expm1(sd / math.Sqrt2)})
 }

@@ -41,7 +41,7 @@ func (m *machine) measure(i int, step Step) (Sample, error) {
 	if m.rng.Float64() < m.stalls {
 		speed /= 10
 	}
-	s := Sample{Took: time.Second, Writes: NoOperations()}
+	s := Sample{Elapsed: time.Second, Writes: ZeroPercentiles()}
 	if m.limit != nil {
 		if s.LimitedBy = m.limit(d.name); s.LimitedBy != "" {
 			speed /= 100
@@ -64,10 +64,11 @@ func (m *machine) run(t *testing.T, budget time.Duration, limits Limits, seed ui
 	t.Helper()
 	var series []Series
 	for _, d := range m.devices {
-		series = append(series, Series{Name: d.name, Device: &result.Device{Dilation: d.dilation}, Memory: d == memory, Nodes: 2, Cores: 1})
+		series = append(series, Series{Name: d.name, Device: &result.Device{Dilation: d.dilation},
+			InMemory: d == memory, Nodes: 2, Cores: 1})
 	}
 	m.rng = rand.New(rand.NewPCG(seed, 1))
-	if err := Run(Config{Budget: budget, Shares: []float64{0.02, 0.45, 0.8}}, series, m.measure); err != nil {
+	if err := Run(Config{Budget: budget, LoadShares: []float64{0.02, 0.45, 0.8}}, series, m.measure); err != nil {
 		t.Fatal(err)
 	}
 	return Summarize(series, limits, 22)

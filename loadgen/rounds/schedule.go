@@ -23,29 +23,29 @@ type Role string
 
 // The values of Role.
 const (
-	Compared Role = ""         // measured at its maximum throughput and at several lower loads
-	Probe    Role = "probe"    // measured at one load of its own, for the CPU time per operation
-	Baseline Role = "baseline" // a server that does nothing, measured at the stated load of the first Series
+	RoleCompared Role = ""         // measured at its maximum throughput and at several lower loads
+	RoleProbe    Role = "probe"    // measured at one load of its own, for the CPU time per operation
+	RoleBaseline Role = "baseline" // a server that does nothing, measured at the stated load of the first Series
 )
 
-// Series holds the samples of one configuration. The Compared ones come first. If one of them has a time-dilated
+// Series holds the samples of one configuration. The RoleCompared ones come first. If one of them has a time-dilated
 // device, the very first must keep its records in memory.
 type Series struct {
-	Name   string         `json:"name"`
-	Role   Role           `json:"role,omitempty"`
-	Device *result.Device `json:"device"`
-	Memory bool           `json:"memory"` // the records are in memory
-	Nodes  int            `json:"nodes"`
-	Cores  int            `json:"node_cores"` // the cores of all nodes together
-	// StatedLoad is the load at which latency is quoted, in operations per second and node core. It is zero for a Probe.
-	StatedLoad float64  `json:"stated_load"`
-	Samples    []Sample `json:"samples"`
+	Name     string         `json:"name"`
+	Role     Role           `json:"role,omitempty"`
+	Device   *result.Device `json:"device"`
+	InMemory bool           `json:"memory"` // the records are in memory
+	Nodes    int            `json:"nodes"`
+	Cores    int            `json:"node_cores"` // the cores of all nodes together
+	// ReferenceLoad is the load at which latency is quoted, in operations per second and node core. It is zero for a RoleProbe.
+	ReferenceLoad float64  `json:"stated_load"`
+	Samples       []Sample `json:"samples"`
 }
 
 // Validate returns an error if the Series is incomplete, for example without samples of the closed loop or of
-// StatedLoad. It is meant for a Series that was read from a file.
+// ReferenceLoad. It is meant for a Series that was read from a file.
 func (c *Series) Validate() error {
-	if c.Cores < 1 || len(c.samplesAt(c.StatedLoad)) == 0 || c.Role == Compared && (!(c.StatedLoad > 0) || c.loads()[0] != 0) {
+	if c.Cores < 1 || len(c.samplesAt(c.ReferenceLoad)) == 0 || c.Role == RoleCompared && (!(c.ReferenceLoad > 0) || c.loads()[0] != 0) {
 		return fmt.Errorf("the rounds of %q are incomplete", c.Name)
 	}
 	return nil
@@ -54,7 +54,7 @@ func (c *Series) Validate() error {
 // Step identifies one slice.
 type Step struct {
 	Round int `json:"round"` // counted from 1; the slices of round 0 only find the loads
-	// Load is the offered rate for each node core, in real time. Zero means a closed loop, or the load of a Probe.
+	// Load is the offered rate for each node core, in real time. Zero means a closed loop, or the load of a RoleProbe.
 	Load float64 `json:"load"`
 }
 
@@ -64,8 +64,8 @@ type Percentiles struct {
 	P99US *float64 `json:"p99_us"`
 }
 
-// NoOperations returns the Percentiles of a kind of operation that the workload lacks.
-func NoOperations() Percentiles { return Percentiles{new(0.0), new(0.0)} }
+// ZeroPercentiles returns the Percentiles of a kind of operation that the workload lacks.
+func ZeroPercentiles() Percentiles { return Percentiles{new(0.0), new(0.0)} }
 
 // Sample is the result of a Step as measured, without correction for time dilation.
 type Sample struct {
@@ -81,7 +81,7 @@ type Sample struct {
 	DeviceReadsPerGet *float64            `json:"device_reads_per_get,omitempty"`
 	CPUUse            *result.CPUUse      `json:"cpu_use,omitempty"`
 	LimitedBy         result.Interference `json:"limited_by,omitempty"`
-	Took              time.Duration       `json:"took_ns"` // includes the time to start the nodes, if the slice did that
+	Elapsed           time.Duration       `json:"took_ns"` // includes the time to start the nodes, if the slice did that
 }
 
 // Limits are latency targets in microseconds. Zero means none.
@@ -89,12 +89,12 @@ type Limits struct{ ReadP99US, WriteP99US float64 }
 
 // Config configures Run.
 type Config struct {
-	// Shares are the loads to measure besides StatedLoad, as ascending shares of a configuration's throughput.
-	Shares []float64
+	// LoadShares are the loads to measure besides ReferenceLoad, as ascending shares of a configuration's throughput.
+	LoadShares []float64
 	// Budget is the time after which no further round ends, except that MinRounds rounds always run.
 	Budget time.Duration
-	// Grouped runs a configuration's slices of several rounds in a row. It is for configurations that take long to start.
-	Grouped bool
+	// GroupRounds runs a configuration's slices of several rounds in a row. It is for configurations that take long to start.
+	GroupRounds bool
 	// OnRound is called before each round or group of rounds, unless it is nil.
 	OnRound func(round int)
 }
@@ -102,23 +102,23 @@ type Config struct {
 const (
 	// Each round measures the maximum throughputs, which need the highest precision. The other loads and the probes
 	// take turns, and rotation is the length of that cycle in rounds.
-	rotation = 3
+	roundsPerRotation = 3
 	// MinRounds is the minimum number of rounds. It gives every load three slices, so that a single stall changes no result.
-	MinRounds = 3 * rotation
+	MinRounds = 3 * roundsPerRotation
 	// minPreciseRounds is the minimum number of rounds before the measurement may end because its results are precise.
 	// Fewer rounds would show too little of the machine's drift.
 	minPreciseRounds = 30
 	maxRounds        = 99
 	// A result is precise if its interval is within these factors of it: one for rates and CPU times, one for the
 	// median latency, and one for the p99.
-	preciseRate, preciseP50, preciseP99 = 1.07, 1.12, 1.4
+	maxRateSpread, maxP50Spread, maxP99Spread = 1.07, 1.12, 1.4
 	// pilotSlices is the number of slices from whose highest throughput the loads are chosen. The first warms up the nodes.
 	pilotSlices = 2
-	// StatedLoad is the load at which latency is quoted, in operations per second and node core. It is fixed, so
-	// that the latencies of different jobs can be compared. It is lowered if it exceeds maxStatedLoadShare of a
+	// ReferenceLoad is the load at which latency is quoted, in operations per second and node core. It is fixed, so
+	// that the latencies of different jobs can be compared. It is lowered if it exceeds maxReferenceLoadShare of a
 	// configuration's throughput.
-	StatedLoad         = 2000
-	maxStatedLoadShare = 0.5
+	ReferenceLoad         = 2000
+	maxReferenceLoadShare = 0.5
 	// minCommonLoad is the lowest stated load that all configurations share. It keeps a very slow device, such as
 	// a hard disk, from lowering the stated load of all configurations until their runs have too few samples.
 	minCommonLoad = 1000
@@ -127,27 +127,27 @@ const (
 	deviceThroughputShare = 0.6
 )
 
-// Measure runs one slice for the configuration with the given index.
-type Measure func(series int, step Step) (Sample, error)
+// MeasureFunc runs one slice for the configuration with the given index.
+type MeasureFunc func(series int, step Step) (Sample, error)
 
 // roundScheduler holds the state of one call of Run.
 type roundScheduler struct {
 	Config
-	series    []Series
-	turns     [][]turn // the loads of each series
-	measure   Measure
-	timeSpent time.Duration
+	series         []Series
+	scheduledLoads [][]scheduledLoad // the loads of each series
+	measure        MeasureFunc
+	timeSpent      time.Duration
 }
 
-// turn is one load of a configuration, with the rounds in which that load is measured.
-type turn struct {
+// scheduledLoad is one load of a configuration, with the rounds in which that load is measured.
+type scheduledLoad struct {
 	load  float64
 	phase int // zero means every round; otherwise it selects one round in each rotation
 }
 
 // Run measures the configurations in rounds and adds the samples to them. The rounds end when the results are precise
 // or the budget is spent.
-func Run(cfg Config, series []Series, measure Measure) error {
+func Run(cfg Config, series []Series, measure MeasureFunc) error {
 	s := &roundScheduler{Config: cfg, series: series, measure: measure}
 	tops, err := s.measureThroughputs()
 	if err != nil {
@@ -155,8 +155,8 @@ func Run(cfg Config, series []Series, measure Measure) error {
 	}
 	s.chooseLoads(tops)
 	size := 1
-	if s.Grouped {
-		size = rotation
+	if s.GroupRounds {
+		size = roundsPerRotation
 	}
 	for group := 0; group*size < maxRounds; group++ {
 		before := s.timeSpent
@@ -171,16 +171,16 @@ func Run(cfg Config, series []Series, measure Measure) error {
 	return nil
 }
 
-// measureThroughputs returns the approximate throughput of each Compared series, per core and in real time.
+// measureThroughputs returns the approximate throughput of each RoleCompared series, per core and in real time.
 func (s *roundScheduler) measureThroughputs() (tops []float64, err error) {
-	for i := 0; i < len(s.series) && s.series[i].Role == Compared; i++ {
+	for i := 0; i < len(s.series) && s.series[i].Role == RoleCompared; i++ {
 		c, top := &s.series[i], 0.0
 		for range pilotSlices {
 			sample, err := s.measure(i, Step{})
 			if err != nil {
 				return nil, err
 			}
-			s.timeSpent += sample.Took
+			s.timeSpent += sample.Elapsed
 			top = max(top, sample.OpsPerSec*c.dilation()/float64(c.Cores))
 		}
 		if c.dilation() > 1 && i > 0 {
@@ -199,8 +199,8 @@ func (s *roundScheduler) runGroup(group, size int) error {
 	for n := range s.series {
 		i := (n + group) % len(s.series) // rotate the order, so that no configuration always runs in the same position
 		for round := group*size + 1; round <= (group+1)*size; round++ {
-			for _, t := range s.turns[i] {
-				if t.phase > 0 && (group+t.phase)%rotation != 0 {
+			for _, t := range s.scheduledLoads[i] {
+				if t.phase > 0 && (group+t.phase)%roundsPerRotation != 0 {
 					continue
 				}
 				step := Step{Round: round, Load: t.load}
@@ -209,7 +209,7 @@ func (s *roundScheduler) runGroup(group, size int) error {
 					return err
 				}
 				sample.Step = step
-				s.timeSpent += sample.Took
+				s.timeSpent += sample.Elapsed
 				s.series[i].Samples = append(s.series[i].Samples, sample)
 			}
 		}
@@ -219,35 +219,36 @@ func (s *roundScheduler) runGroup(group, size int) error {
 
 // chooseLoads sets the stated load and the turns of each configuration. tops holds the result of measureThroughputs.
 func (s *roundScheduler) chooseLoads(tops []float64) {
-	common, phase := float64(StatedLoad), 0
+	common, phase := float64(ReferenceLoad), 0
 	for _, top := range tops {
-		if load := roundLoad(maxStatedLoadShare * top); load >= minCommonLoad {
+		if load := roundLoad(maxReferenceLoadShare * top); load >= minCommonLoad {
 			common = min(common, load)
 		}
 	}
-	statedPhase := rotation // all series measure the stated load in the same rounds
-	if s.Grouped {
+	statedPhase := roundsPerRotation // all series measure the stated load in the same rounds
+	if s.GroupRounds {
 		statedPhase = 0 // every round: one more slice costs little compared with starting the nodes
 	}
-	s.turns = make([][]turn, len(s.series))
+	s.scheduledLoads = make([][]scheduledLoad, len(s.series))
 	for i := range s.series {
 		switch c := &s.series[i]; c.Role {
-		case Probe:
+		case RoleProbe:
 			phase++
-			s.turns[i] = []turn{{phase: phase}}
-		case Baseline:
-			c.StatedLoad = s.series[0].StatedLoad
-			s.turns[i] = []turn{{c.StatedLoad, statedPhase}}
+			s.scheduledLoads[i] = []scheduledLoad{{phase: phase}}
+		case RoleBaseline:
+			c.ReferenceLoad = s.series[0].ReferenceLoad
+			s.scheduledLoads[i] = []scheduledLoad{{c.ReferenceLoad, statedPhase}}
 		default:
-			c.StatedLoad = min(common, roundLoad(maxStatedLoadShare*tops[i]))
-			s.turns[i] = []turn{{c.StatedLoad, statedPhase}}
-			for _, share := range s.Shares {
-				if load := float64(units.TwoDigits(share * tops[i])); load >= 1 && load < c.StatedLoad/2 || load > 2*c.StatedLoad {
+			c.ReferenceLoad = min(common, roundLoad(maxReferenceLoadShare*tops[i]))
+			s.scheduledLoads[i] = []scheduledLoad{{c.ReferenceLoad, statedPhase}}
+			for _, share := range s.LoadShares {
+				if load := float64(units.RoundDownRate(share * tops[i])); load >= 1 && load < c.ReferenceLoad/2 ||
+					load > 2*c.ReferenceLoad {
 					phase++
-					s.turns[i] = append(s.turns[i], turn{load, phase})
+					s.scheduledLoads[i] = append(s.scheduledLoads[i], scheduledLoad{load, phase})
 				}
 			}
-			s.turns[i] = append(s.turns[i], turn{})
+			s.scheduledLoads[i] = append(s.scheduledLoads[i], scheduledLoad{})
 		}
 	}
 }
@@ -263,15 +264,15 @@ func roundLoad(load float64) float64 {
 	return unit
 }
 
-// isPrecise reports whether the main results of every Compared series are precise.
+// isPrecise reports whether the main results of every RoleCompared series are precise.
 func (s *roundScheduler) isPrecise() bool {
 	return !slices.ContainsFunc(s.series, func(c Series) bool {
-		if c.Role != Compared {
+		if c.Role != RoleCompared {
 			return false
 		}
-		top, stated := c.summarizeLoad(0), c.summarizeLoad(c.StatedLoad)
-		return max(top.opsPerCore.Spread(), top.cpuPerOp.Spread()) > preciseRate ||
-			stated.all.P50.Spread() > preciseP50 || stated.all.P99.Spread() > preciseP99
+		top, stated := c.summarizeLoad(0), c.summarizeLoad(c.ReferenceLoad)
+		return max(top.opsPerCore.Spread(), top.cpuPerOp.Spread()) > maxRateSpread ||
+			stated.all.P50.Spread() > maxP50Spread || stated.all.P99.Spread() > maxP99Spread
 	})
 }
 

@@ -7,7 +7,7 @@ import (
 	"headroom/loadgen/result"
 )
 
-// Summarize returns the curve of each Compared series that Run measured, converted to real time. To make the curves
+// Summarize returns the curve of each RoleCompared series that Run measured, converted to real time. To make the curves
 // comparable, every result includes the node's own CPU time and latency.
 //
 // deviceCPUUS is the CPU time that a real device adds to an operation. It is needed for
@@ -22,14 +22,14 @@ func Summarize(series []Series, limits Limits, deviceCPUUS float64) []result.Cur
 			list = append(list, c.summarizeLoad(load))
 		}
 		switch {
-		case c.Role == Probe:
+		case c.Role == RoleProbe:
 			continue
-		case c.Role == Baseline:
+		case c.Role == RoleBaseline:
 			for _, curve := range curves {
-				curve.Summary.MachineP99US = list[0].all.P99
+				curve.Summary.EchoServerP99US = list[0].all.P99
 			}
 			continue
-		case i == 0 && c.Memory:
+		case i == 0 && c.InMemory:
 			memory = list
 		case memory != nil && c.dilation() > 1:
 			list = list.toRealTime(c, memory, deviceCPUUS)
@@ -67,7 +67,7 @@ func (list loadPoints) toRealTime(c *Series, memory loadPoints, deviceCPUUS floa
 			if p.cpuPerOp != nil {
 				p.cpuPerOp.FromMemory = slowdown == 1
 			}
-		} else if p.load > c.StatedLoad && p.load*slowdown > memory[len(memory)-1].load {
+		} else if p.load > c.ReferenceLoad && p.load*slowdown > memory[len(memory)-1].load {
 			continue
 		} else {
 			node = memory.interpolate(p.load * slowdown)
@@ -109,7 +109,7 @@ func (list loadPoints) interpolate(load float64) loadPoint {
 // curve converts the points to their stored form.
 func (c *Series) curve(list loadPoints, limits Limits) result.Curve {
 	out := result.Curve{Name: c.Name, Device: c.Device, Nodes: c.Nodes, Cores: c.Cores,
-		Summary: &result.CurveSummary{OpsPerSecPerCore: *list[0].opsPerCore, CPUUS: list[0].cpuPerOp, LoadPerCore: c.StatedLoad}}
+		Summary: &result.CurveSummary{OpsPerSecPerCore: *list[0].opsPerCore, CPUUS: list[0].cpuPerOp, LoadPerCore: c.ReferenceLoad}}
 	for _, p := range list {
 		at := result.CurvePoint{
 			Dir:               p.typical.Dir,
@@ -120,20 +120,20 @@ func (c *Series) curve(list loadPoints, limits Limits) result.Curve {
 			P99:               p.all.P99,
 			Reads:             &p.reads,
 			Writes:            &p.writes,
-			Holds:             limits.metBy(valueOf(p.reads.P99), valueOf(p.writes.P99)),
+			MeetsLimits:       limits.metBy(valueOf(p.reads.P99), valueOf(p.writes.P99)),
 			DeviceReadsPerGet: p.typical.DeviceReadsPerGet,
 			LimitedBy:         p.limitedBy,
 		}
 		if p.load == 0 { // a closed loop cannot show that it met a latency limit
-			at.Closed, at.Holds = true, limits == Limits{}
+			at.ClosedLoop, at.MeetsLimits = true, limits == Limits{}
 			at.OpsPerSec, at.LimitedBy = p.opsPerCore.Value*float64(c.Cores), p.opsPerCore.LimitedBy
 		} else if at.P99 != nil {
 			at.LimitedBy = at.P99.LimitedBy
 		}
-		if s := out.Summary; p.load == c.StatedLoad {
+		if s := out.Summary; p.load == c.ReferenceLoad {
 			s.P50US, s.P99US, s.LoadCPUUS = at.P50, at.P99, p.cpuPerOp
 		}
-		if p.load <= max(list[0].opsPerCore.Value, c.StatedLoad) {
+		if p.load <= max(list[0].opsPerCore.Value, c.ReferenceLoad) {
 			out.Points = append(out.Points, at)
 		}
 	}

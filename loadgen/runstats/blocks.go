@@ -4,7 +4,7 @@
 // The operations within one second are not independent. Every interval and test therefore uses
 // seconds or longer blocks as its samples, not single operations.
 //
-// Start reading at Blocks, then Steady and Test.
+// Start reading at Blocks, then FindSteadyState and SequentialTest.
 package runstats
 
 import (
@@ -54,8 +54,8 @@ type Blocks struct {
 	blocks          []block
 }
 
-// Length returns the length of each block in seconds.
-func (b *Blocks) Length() int { return max(1, b.secondsPerBlock) }
+// BlockSeconds returns the length of each block in seconds.
+func (b *Blocks) BlockSeconds() int { return max(1, b.secondsPerBlock) }
 
 // Add adds the histogram of second sec, counted from 0. It ignores negative seconds. infinite is the number
 // of operations whose latency counts as infinite.
@@ -88,10 +88,10 @@ func (b *Blocks) AddCounts(sec int, each iter.Seq2[int64, int64], infinite int64
 }
 
 func (b *Blocks) add(sec int, bars []latencyBucket, infinite int64) {
-	for sec/b.Length() >= maxBlocks {
+	for sec/b.BlockSeconds() >= maxBlocks {
 		b.mergePairs()
 	}
-	i := sec / b.Length()
+	i := sec / b.BlockSeconds()
 	for len(b.blocks) <= i {
 		b.blocks = append(b.blocks, block{})
 	}
@@ -111,7 +111,7 @@ func (b *Blocks) mergePairs() {
 		}
 		out = append(out, x)
 	}
-	b.blocks, b.secondsPerBlock = out, 2*b.Length()
+	b.blocks, b.secondsPerBlock = out, 2*b.BlockSeconds()
 }
 
 func mergeBuckets(a, b []latencyBucket) []latencyBucket {
@@ -148,13 +148,13 @@ func (b *Blocks) Percentiles(from, to int) result.Percentiles {
 		}
 	}
 	out := result.Summarize(h, infinite)
-	out.Boot95 = bootstrapIntervals(part, &out)
+	out.BootstrapCI95 = bootstrapIntervals(part, &out)
 	return out
 }
 
-// Beyond returns the number of operations in the seconds [from, to), extended to whole blocks, and how many
+// CountAbove returns the number of operations in the seconds [from, to), extended to whole blocks, and how many
 // of them took longer than ns nanoseconds.
-func (b *Blocks) Beyond(from, to int, ns float64) (samples, beyond int64) {
+func (b *Blocks) CountAbove(from, to int, ns float64) (samples, beyond int64) {
 	for _, x := range b.blocksBetween(from, to) {
 		samples += x.numSamples()
 		beyond += x.numInfinite
@@ -168,8 +168,8 @@ func (b *Blocks) Beyond(from, to int, ns float64) (samples, beyond int64) {
 }
 
 func (b *Blocks) blocksBetween(from, to int) []block {
-	lo := min(max(from, 0)/b.Length(), len(b.blocks))
-	hi := min((max(to, 0)+b.Length()-1)/b.Length(), len(b.blocks))
+	lo := min(max(from, 0)/b.BlockSeconds(), len(b.blocks))
+	hi := min((max(to, 0)+b.BlockSeconds()-1)/b.BlockSeconds(), len(b.blocks))
 	return b.blocks[lo:max(lo, hi)]
 }
 
@@ -199,7 +199,7 @@ func bootstrapIntervals(blocks []block, p *result.Percentiles) map[string][2]*fl
 	}
 	out := map[string][2]*float64{}
 	for i, q := range reportedPercentiles {
-		if slices.Contains(p.Unsupported, q.name) || slices.Contains(p.Infinite, q.name) {
+		if slices.Contains(p.TooFewSamples, q.name) || slices.Contains(p.Infinite, q.name) {
 			continue
 		}
 		slices.Sort(ends[i])
@@ -255,8 +255,8 @@ func quantile(values []int64, rows [][]int64, p float64) float64 {
 	return math.Inf(1)
 }
 
-// Above counts the samples of h that are slower than ns.
-func Above(h *hdr.Histogram, ns float64) int64 {
+// CountAbove counts the samples of h that are slower than ns.
+func CountAbove(h *hdr.Histogram, ns float64) int64 {
 	n := int64(0)
 	if h.TotalCount() == 0 || float64(h.Max()) <= ns {
 		return 0

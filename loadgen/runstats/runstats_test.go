@@ -31,12 +31,12 @@ func TestBlocksAreTheirHistogramsExactly(t *testing.T) {
 		b.Add(sec, h, int64(sec%2))
 	}
 	got, want := b.Percentiles(0, 600), result.Summarize(all, 300)
-	if got.Samples != want.Samples || *got.P50 != *want.P50 || *got.P90 != *want.P90 || b.Length() != 4 {
-		t.Errorf("blocks of %d s: %+v, want %+v", b.Length(), got, want)
+	if got.Samples != want.Samples || *got.P50 != *want.P50 || *got.P90 != *want.P90 || b.BlockSeconds() != 4 {
+		t.Errorf("blocks of %d s: %+v, want %+v", b.BlockSeconds(), got, want)
 	}
-	n, beyond := b.Beyond(0, 600, 1e6)
-	if n != 30_300 || math.Abs(float64(beyond-300)-float64(Above(all, 1e6))) > 0 {
-		t.Errorf("%d samples, %d beyond 1 ms, want 30300 and %d", n, beyond, 300+Above(all, 1e6))
+	n, beyond := b.CountAbove(0, 600, 1e6)
+	if n != 30_300 || math.Abs(float64(beyond-300)-float64(CountAbove(all, 1e6))) > 0 {
+		t.Errorf("%d samples, %d beyond 1 ms, want 30300 and %d", n, beyond, 300+CountAbove(all, 1e6))
 	}
 }
 
@@ -56,7 +56,7 @@ func TestBootstrapIntervalsCoverTheTruth(t *testing.T) {
 		for sec := range 20 {
 			second(&b, sec, 100, 1000, r)
 		}
-		ci := b.Percentiles(0, 20).Boot95["p50"]
+		ci := b.Percentiles(0, 20).BootstrapCI95["p50"]
 		if *ci[0] <= truth && truth <= *ci[1] {
 			hit++
 		}
@@ -70,16 +70,16 @@ func TestBootstrapIntervalsCoverTheTruth(t *testing.T) {
 		second(&even, sec, 500, 1000, r)
 		second(&waves, sec, 500, 1000*(1+0.8*float64(sec%2*2-1)), r)
 	}
-	width := func(b *Blocks) float64 { ci := b.Percentiles(0, 40).Boot95["p90"]; return *ci[1] - *ci[0] }
+	width := func(b *Blocks) float64 { ci := b.Percentiles(0, 40).BootstrapCI95["p90"]; return *ci[1] - *ci[0] }
 	if width(&waves) < 2*width(&even) {
 		t.Errorf("p90 interval %.0f us wide with waves, %.0f us without: correlation is not counted", width(&waves), width(&even))
 	}
 }
 
-func seconds(n int, rate, p99 func(i int) float64) []Second {
-	var out []Second
+func seconds(n int, rate, p99 func(i int) float64) []SecondStats {
+	var out []SecondStats
 	for i := range n {
-		out = append(out, Second{Rate: rate(i), P99US: p99(i)})
+		out = append(out, SecondStats{Rate: rate(i), P99US: p99(i)})
 	}
 	return out
 }
@@ -87,21 +87,21 @@ func seconds(n int, rate, p99 func(i int) float64) []Second {
 func TestSteadyCutsWarmUpAndRefusesDrift(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 5))
 	noise := func(m float64) func(int) float64 { return func(int) float64 { return m * (1 + 0.03*r.NormFloat64()) } }
-	if s := Steady(seconds(60, noise(1000), noise(2000)), 60); !s.Reached || s.FromSec > 12 {
+	if s := FindSteadyState(seconds(60, noise(1000), noise(2000)), 60); !s.Reached || s.FromSec > 12 {
 		t.Errorf("a steady run: %+v", s)
 	}
 	warm := func(i int) float64 { return 1000 * (1 + 9*math.Exp(-float64(i)/3)) * (1 + 0.03*r.NormFloat64()) }
-	if s := Steady(seconds(60, noise(1000), warm), 60); !s.Reached || s.FromSec < 5 || s.FromSec > 25 {
+	if s := FindSteadyState(seconds(60, noise(1000), warm), 60); !s.Reached || s.FromSec < 5 || s.FromSec > 25 {
 		t.Errorf("a warm-up of some seconds: %+v, want a cut of 5 to 25 s", s)
 	}
 	climb := func(i int) float64 { return 1000 * (1 + float64(i)/30) * (1 + 0.03*r.NormFloat64()) }
-	if s := Steady(seconds(60, noise(1000), climb), 60); s.Reached || s.Why == "" {
+	if s := FindSteadyState(seconds(60, noise(1000), climb), 60); s.Reached || s.Reason == "" {
 		t.Errorf("p99 that climbs throughout: %+v, want no steady state", s)
 	}
-	if s := Steady(seconds(60, climb, noise(1)), 60); s.Reached {
+	if s := FindSteadyState(seconds(60, climb, noise(1)), 60); s.Reached {
 		t.Errorf("a rate that climbs throughout: %+v", s)
 	}
-	if s := Steady(seconds(60, noise(1000), noise(2000)), 5); s.Reached || s.ToSec != 5 {
+	if s := FindSteadyState(seconds(60, noise(1000), noise(2000)), 5); s.Reached || s.ToSec != 5 {
 		t.Errorf("a fault at 5 s: %+v, want no judgement", s)
 	}
 	broken := func(i int) float64 {
@@ -110,16 +110,16 @@ func TestSteadyCutsWarmUpAndRefusesDrift(t *testing.T) {
 		}
 		return 1000
 	}
-	if s := Steady(seconds(60, noise(1000), broken), 60); s.Reached && s.FromSec < 24 || s.FromSec > 30 {
+	if s := FindSteadyState(seconds(60, noise(1000), broken), 60); s.Reached && s.FromSec < 24 || s.FromSec > 30 {
 		t.Errorf("three bad seconds: %+v, want them cut or no steady state", s)
 	}
 	gone := seconds(10, noise(500), noise(400))
-	gone[8], gone[9] = Second{350, math.Inf(1)}, Second{0, math.NaN()}
-	if s := Steady(gone, 10); s.Reached {
+	gone[8], gone[9] = SecondStats{350, math.Inf(1)}, SecondStats{0, math.NaN()}
+	if s := FindSteadyState(gone, 10); s.Reached {
 		t.Errorf("a target that goes away in the ninth second: %+v", s)
 	}
 	failing := func(int) float64 { return math.Inf(1) }
-	if s := Steady(seconds(60, noise(1000), failing), 60); !s.Reached {
+	if s := FindSteadyState(seconds(60, noise(1000), failing), 60); !s.Reached {
 		t.Errorf("a target that fails as much all the time: %+v", s)
 	}
 	rare := seconds(60, func(i int) float64 { return float64(i % 2) }, noise(300))
@@ -128,15 +128,15 @@ func TestSteadyCutsWarmUpAndRefusesDrift(t *testing.T) {
 			rare[i].P99US = math.NaN()
 		}
 	}
-	if s := Steady(rare, 60); !s.Reached {
+	if s := FindSteadyState(rare, 60); !s.Reached {
 		t.Errorf("an operation every other second: %+v", s)
 	}
 }
 
 // probe draws seconds of n operations with the given share beyond the limit;
 // with bursts, all of a second's are drawn together.
-func probe(share float64, burst bool, seed uint64) *Test {
-	t := &Test{Allowed: 0.01}
+func probe(share float64, burst bool, seed uint64) *SequentialTest {
+	t := &SequentialTest{AllowedShare: 0.01}
 	r := rand.New(rand.NewPCG(seed, 3))
 	for range 10 {
 		p := share
@@ -163,9 +163,9 @@ func TestTheSequentialTestIsRarelyWrong(t *testing.T) {
 			p := probe(share, burst, seed)
 			looks += len(p.completedBySecond)
 			switch p.Decide() {
-			case result.Holds:
+			case result.SLOMet:
 				holds++
-			case result.Fails:
+			case result.SLOMissed:
 				fails++
 			}
 		}
@@ -184,7 +184,7 @@ func TestTheSequentialTestIsRarelyWrong(t *testing.T) {
 	if holds, fails, _ := count(0.0067, true); holds+fails > 30 {
 		t.Errorf("bursts at the limit on average: %d held and %d failed of 200", holds, fails)
 	}
-	few := &Test{Allowed: 0.01}
+	few := &SequentialTest{AllowedShare: 0.01}
 	few.Add(100, 0)
 	few.Add(100, 0)
 	few.Add(100, 0)

@@ -19,44 +19,44 @@ const (
 	minTestSeconds = 4
 )
 
-// Test is a sequential test of whether the fraction of operations over a latency limit exceeds Allowed. Its
+// SequentialTest is a sequential test of whether the fraction of operations over a latency limit exceeds AllowedShare. Its
 // samples are the seconds of a probe. Their counts vary more than they would for independent operations, so
 // Test estimates this overdispersion and scales the variance by it. The zero value has no samples.
-type Test struct {
-	Allowed                         float64 // fraction of operations that may exceed the limit: 1 - p for a limit on quantile p
+type SequentialTest struct {
+	AllowedShare                    float64 // fraction of operations that may exceed the limit: 1 - p for a limit on quantile p
 	completedBySecond, slowBySecond []float64
 }
 
 // Add adds a second in which n operations completed, k of which exceeded the limit.
-func (t *Test) Add(n, k int64) {
+func (t *SequentialTest) Add(n, k int64) {
 	if n > 0 {
 		t.completedBySecond, t.slowBySecond = append(t.completedBySecond, float64(n)), append(t.slowBySecond, float64(k))
 	}
 }
 
-// Decide returns Holds, Fails, or Undecided when more seconds are needed.
-func (t *Test) Decide() result.Outcome {
+// Decide returns SLOMet, SLOMissed, or Undecided when more seconds are needed.
+func (t *SequentialTest) Decide() result.Outcome {
 	n, k := 0.0, 0.0
 	for i := range t.completedBySecond {
 		n += t.completedBySecond[i]
 		k += t.slowBySecond[i]
 	}
-	if len(t.completedBySecond) < minTestSeconds-1 || n*t.Allowed < minExpectedSlow {
+	if len(t.completedBySecond) < minTestSeconds-1 || n*t.AllowedShare < minExpectedSlow {
 		return result.Undecided
 	}
-	z := (k - t.Allowed*n) / math.Sqrt(t.overdispersion(k/n)*n*t.Allowed*(1-t.Allowed))
+	z := (k - t.AllowedShare*n) / math.Sqrt(t.overdispersion(k/n)*n*t.AllowedShare*(1-t.AllowedShare))
 	switch {
 	case z > criticalZ:
-		return result.Fails
+		return result.SLOMissed
 	case z < -criticalZ && len(t.completedBySecond) >= minTestSeconds:
-		return result.Holds
+		return result.SLOMet
 	}
 	return result.Undecided
 }
 
 // overdispersion returns the overdispersion factor, which is at least 1. It is the variance of the per-second counts of
 // slow operations, divided by the binomial variance for the given share.
-func (t *Test) overdispersion(share float64) float64 {
+func (t *SequentialTest) overdispersion(share float64) float64 {
 	if len(t.completedBySecond) < 3 || share <= 0 || share >= 1 {
 		return 1
 	}

@@ -20,23 +20,23 @@ const (
 	maxTailDrift   = 0.25
 )
 
-// SteadyRule describes the method of Steady for the reader of a result.
+// SteadyRule describes the method of FindSteadyState for the reader of a result.
 const SteadyRule = "MSER on each second's rate and log p99: the cut is where the error of the rest's mean is least, at most half; " +
 	"then no slope with |t| > 3 that moves the rate by 5 % or p99 by 25 % over the rest, and no second in which 1 % of the operations failed unless all are such"
 
-// Second summarises one second of a run over all kinds of operation.
-type Second struct {
+// SecondStats summarises one second of a run over all kinds of operation.
+type SecondStats struct {
 	Rate  float64 // operations that succeeded
 	P99US float64 // in µs; NaN if no operation completed, +Inf if the p99 falls among the failed operations
 }
 
-// Steady finds the steady-state interval in list[:to], where to is the second of the first fault. It sets
-// Rule, FromSec, ToSec, Reached and Why in the result.
-func Steady(list []Second, to int) result.Steady {
+// FindSteadyState finds the steady-state interval in list[:to], where to is the second of the first fault. It sets
+// Rule, FromSec, ToSec, Reached and Reason in the result.
+func FindSteadyState(list []SecondStats, to int) result.SteadyState {
 	list = list[:min(max(to, 0), len(list))]
-	s := result.Steady{Rule: SteadyRule, ToSec: float64(len(list))}
+	s := result.SteadyState{Rule: SteadyRule, ToSec: float64(len(list))}
 	if len(list) < minSteadySeconds {
-		s.Why = fmt.Sprintf("%d s without faults are too short to evaluate; at least %d s are needed", len(list), minSteadySeconds)
+		s.Reason = fmt.Sprintf("%d s without faults are too short to evaluate; at least %d s are needed", len(list), minSteadySeconds)
 		return s
 	}
 	rate, tail := make([]float64, len(list)), logP99s(list)
@@ -46,19 +46,19 @@ func Steady(list []Second, to int) result.Steady {
 	cut := max(mserTruncation(rate), mserTruncation(tail))
 	s.FromSec = float64(cut)
 	if 2*cut >= len(list) {
-		s.Why = fmt.Sprintf("the run was still settling after %d of %d s", cut, len(list))
+		s.Reason = fmt.Sprintf("the run was still settling after %d of %d s", cut, len(list))
 		return s
 	}
 	if n := countFailingSeconds(list[cut:]); n > 0 && n < len(list)-cut {
-		s.Why = fmt.Sprintf("nothing succeeded, or 1 %% of the operations failed, in %d of the last %d s", n, len(list)-cut)
+		s.Reason = fmt.Sprintf("nothing succeeded, or 1 %% of the operations failed, in %d of the last %d s", n, len(list)-cut)
 		return s
 	}
 	if d, t := fitDrift(rate[cut:]); math.Abs(t) > driftCriticalT && math.Abs(d) > maxRateDrift*numeric.Mean(rate[cut:]) {
-		s.Why = fmt.Sprintf("the rate drifts by %+.0f %% over the last %d s", 100*d/numeric.Mean(rate[cut:]), len(list)-cut)
+		s.Reason = fmt.Sprintf("the rate drifts by %+.0f %% over the last %d s", 100*d/numeric.Mean(rate[cut:]), len(list)-cut)
 		return s
 	}
 	if d, t := fitDrift(tail[cut:]); math.Abs(t) > driftCriticalT && math.Abs(d) > math.Log1p(maxTailDrift) {
-		s.Why = fmt.Sprintf("p99 drifts by %+.0f %% over the last %d s", 100*(math.Exp(d)-1), len(list)-cut)
+		s.Reason = fmt.Sprintf("p99 drifts by %+.0f %% over the last %d s", 100*(math.Exp(d)-1), len(list)-cut)
 		return s
 	}
 	s.Reached = true
@@ -67,7 +67,7 @@ func Steady(list []Second, to int) result.Steady {
 
 // countFailingSeconds counts the seconds whose p99 is infinite. If the mean rate is at least ten operations per second,
 // it also counts the seconds in which no operation succeeded.
-func countFailingSeconds(list []Second) (n int) {
+func countFailingSeconds(list []SecondStats) (n int) {
 	all := 0.0
 	for _, x := range list {
 		all += x.Rate
@@ -82,7 +82,7 @@ func countFailingSeconds(list []Second) (n int) {
 
 // logP99s returns the logarithm of each second's p99. An infinite p99 is replaced by twice the largest finite
 // one, and a missing p99 by the geometric mean of the finite ones.
-func logP99s(list []Second) []float64 {
+func logP99s(list []SecondStats) []float64 {
 	worst, sum, n := 1.0, 0.0, 0.0
 	for _, x := range list {
 		if v := x.P99US; !math.IsInf(v, 0) && !math.IsNaN(v) && v > 0 {

@@ -20,8 +20,8 @@ func AerospikeCommands(namespace string) []string {
 // ParseAerospikeInfo reads a response of the form "a=1;b=2".
 func ParseAerospikeInfo(text string) Table { return ParseTable(text, ";", "=") }
 
-// Aerospike interprets a node's responses to AerospikeCommands.
-func Aerospike(responses map[string]string, namespace string, limits Limits) *Reading {
+// AerospikeReading interprets a node's responses to AerospikeCommands.
+func AerospikeReading(responses map[string]string, namespace string, limits Limits) *Reading {
 	stats, ns := ParseAerospikeInfo(responses["statistics"]), ParseAerospikeInfo(responses["namespace/"+namespace])
 	r := newReading(result.ProductAerospike, maps.Clone(stats))
 	for key, value := range ns {

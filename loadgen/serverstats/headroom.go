@@ -30,8 +30,8 @@ type headroomStatus struct {
 	}
 }
 
-// Headroom describes a Headroom node and one of its namespaces, from the node's status.
-func Headroom(status []byte, namespace string, limits Limits) (result.Server, error) {
+// HeadroomServer describes a Headroom node and one of its namespaces, from the node's status.
+func HeadroomServer(status []byte, namespace string, limits Limits) (result.Server, error) {
 	var s headroomStatus
 	if err := json.Unmarshal(status, &s); err != nil {
 		return result.Server{}, err
@@ -57,7 +57,7 @@ func Headroom(status []byte, namespace string, limits Limits) (result.Server, er
 		}
 	}
 	r.markNotMeasured(s.Process.CPUS == nil, "CPU and resident memory: this release does not report them in its status")
-	r.markNotMeasured(limits.LinkBitsPerSec == 0 && s.Network.BitsPerS == 0 && s.Network.Interface != "lo", NoLinkSpeed)
+	r.markNotMeasured(limits.LinkBitsPerSec == 0 && s.Network.BitsPerS == 0 && s.Network.Interface != "lo", NoLinkSpeedText)
 	return r.Server, nil
 }
 

@@ -6,8 +6,8 @@ import (
 	"headroom/loadgen/result"
 )
 
-// Memcached interprets the responses to "stats" and "stats settings".
-func Memcached(stats, settings Table, limits Limits) *Reading {
+// MemcachedReading interprets the responses to "stats" and "stats settings".
+func MemcachedReading(stats, settings Table, limits Limits) *Reading {
 	r := newReading(result.ProductMemcached, stats)
 	r.Server.Version, r.Server.Cores = stats["version"], max(0, stats.Number("threads"))
 	if limits.Cores > 0 {

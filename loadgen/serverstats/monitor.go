@@ -28,9 +28,9 @@ type Config struct {
 	Target target.Target
 	Spec   *target.Spec // the spec from which Target was opened
 	Limits Limits
-	// Sample receives each sample, without TSec. Calls do not overlap. If the server reports its CPU usage as the mean
+	// OnSample receives each sample, without TSec. Calls do not overlap. If the server reports its CPU usage as the mean
 	// of an earlier period, cpuSince is the earliest time at which that period may have begun. Otherwise it is zero.
-	Sample func(at, cpuSince time.Time, server string, s result.NodeSample)
+	OnSample func(at, cpuSince time.Time, server string, s result.NodeSample)
 }
 
 // Monitor polls every server of a Redis, memcached or Aerospike target once a second.
@@ -78,7 +78,7 @@ func Start(cfg Config) *Monitor {
 		m.openSource = func(addr string) statsSource {
 			return &aerospikeSource{target: t, addr: addr, namespace: cfg.Spec.Namespace, limits: cfg.Limits}
 		}
-	case stream.Monitored:
+	case stream.QueryableTarget:
 		list = t.Servers
 		m.openSource = func(addr string) statsSource {
 			return &consoleSource{target: t, addr: addr, product: cfg.Spec.Scheme, limits: cfg.Limits}
@@ -164,7 +164,7 @@ func (m *Monitor) recordError(addr string, sent time.Time, err error) bool {
 	s := m.servers[addr]
 	s.err = err
 	if s.lastReading != nil {
-		m.cfg.Sample(sent, time.Time{}, Name(addr), result.NodeSample{})
+		m.cfg.OnSample(sent, time.Time{}, ServerName(addr), result.NodeSample{})
 		return true
 	}
 	return !errors.Is(err, errInfoRejected) && !errors.Is(err, stream.ErrProxy)
@@ -185,7 +185,7 @@ func (m *Monitor) record(addr string, r *Reading) bool {
 			}
 		}
 	}
-	m.cfg.Sample(now, s.cpuSince(now, r), Name(addr), r.Sample(s.lastReading, now.Sub(s.lastReadingAt), m.cfg.Limits))
+	m.cfg.OnSample(now, s.cpuSince(now, r), ServerName(addr), r.Sample(s.lastReading, now.Sub(s.lastReadingAt), m.cfg.Limits))
 	s.lastReading, s.lastReadingAt, s.err = r, now, nil
 	return true
 }
@@ -199,26 +199,26 @@ func (m *Monitor) Servers() (list []result.Server) {
 		if s == nil {
 			continue
 		}
-		d := result.Server{Product: m.cfg.Spec.Scheme, NotMeasured: []string{result.NoStatistics + "the server has not responded"}}
+		d := result.Server{Product: m.cfg.Spec.Scheme, NotMeasured: []string{result.NoStatisticsPrefix + "the server has not responded"}}
 		if s.lastReading != nil {
 			d = s.lastReading.Server
 		} else if s.err != nil {
-			d.NotMeasured = []string{result.NoStatistics + s.err.Error()}
+			d.NotMeasured = []string{result.NoStatisticsPrefix + s.err.Error()}
 		}
-		d.Name, d.Addr = Name(addr), addr
+		d.Name, d.Addr = ServerName(addr), addr
 		list = append(list, d)
 	}
 	return list
 }
 
-// Raw returns each server's last statistics as a JSON object, by name.
-func (m *Monitor) Raw() map[string][]byte {
+// RawStats returns each server's last statistics as a JSON object, by name.
+func (m *Monitor) RawStats() map[string][]byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	raw := map[string][]byte{}
 	for addr, s := range m.servers {
 		if s != nil && s.lastReading != nil {
-			raw[Name(addr)], _ = json.MarshalIndent(s.lastReading.Raw, "", "  ") // cannot fail for strings
+			raw[ServerName(addr)], _ = json.MarshalIndent(s.lastReading.Raw, "", "  ") // cannot fail for strings
 		}
 	}
 	return raw
@@ -226,7 +226,7 @@ func (m *Monitor) Raw() map[string][]byte {
 
 var unsafeNameChars = regexp.MustCompile(`[^A-Za-z0-9.-]`)
 
-// Name returns the name of the server at addr. It is a valid file name: "10.0.0.1_6379".
-func Name(addr string) string {
+// ServerName returns the name of the server at addr. It is a valid file name: "10.0.0.1_6379".
+func ServerName(addr string) string {
 	return unsafeNameChars.ReplaceAllString(addr[:min(len(addr), 200)], "_")
 }

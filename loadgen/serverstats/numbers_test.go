@@ -26,65 +26,65 @@ func gaps(s result.Server) (subjects []string) {
 func TestMemcachedCountersBecomeRates(t *testing.T) {
 	limits := Limits{Cores: 2, LinkBitsPerSec: 16_000}
 	read := func(text string) *Reading {
-		return Memcached(ParseAerospikeInfo("pid=1;version=1.6;threads=4;bytes=700;evictions=9;"+text), Table{"maxconns": "50"}, limits)
+		return MemcachedReading(ParseAerospikeInfo("pid=1;version=1.6;threads=4;bytes=700;evictions=9;"+text), Table{"maxconns": "50"}, limits)
 	}
 	before := read("time=100;uptime=10;rusage_user=0;rusage_system=0;bytes_read=0;bytes_written=300")
 	r := read("time=104;uptime=14;rusage_user=2;rusage_system=1;bytes_read=2000;bytes_written=900")
 	want := result.UnknownSample()
 	want.Members, want.ViewKey, want.UsedBytes, want.Evicted = 1, before.Gauges.ViewKey, 700, 9
 	want.CPUSec, want.NetReceivedBytes, want.NetSentBytes = 3, 2000, 900
-	expect.Deep(t, "without elapsed time", r.Sample(before, 0, limits), want)
+	expect.DeepEqual(t, "without elapsed time", r.Sample(before, 0, limits), want)
 	// In 4 s: 3 s of CPU on 2 cores, and 16,000 bits received.
 	want.CPUPct, want.CPUBusyPct, want.NetBusyPct = 75, new(37.5), 25
-	expect.Deep(t, "sample", r.Sample(before, 4*time.Second, limits), want)
-	expect.Deep(t, "a saturated link", r.Sample(before, time.Second/2, limits).NetBusyPct, 100.0)
-	expect.Deep(t, "an unknown link", r.Sample(before, time.Second, Limits{}).NetBusyPct, -1.0)
+	expect.DeepEqual(t, "sample", r.Sample(before, 4*time.Second, limits), want)
+	expect.DeepEqual(t, "a saturated link", r.Sample(before, time.Second/2, limits).NetBusyPct, 100.0)
+	expect.DeepEqual(t, "an unknown link", r.Sample(before, time.Second, Limits{}).NetBusyPct, -1.0)
 	idle, backwards := r.Sample(r, time.Second, limits), before.Sample(r, time.Second, limits)
-	expect.Deep(t, "idle", []any{idle.CPUPct, idle.CPUBusyPct, idle.NetBusyPct}, []any{0.0, new(0.0), 0.0})
-	expect.Deep(t, "counters that fell", []float64{backwards.CPUPct, backwards.NetBusyPct}, []float64{-1, -1})
-	expect.Deep(t, "a restart changes the view", read("time=104;uptime=1").Gauges.ViewKey != want.ViewKey, true)
-	expect.Deep(t, "server", []any{r.Server.Version, r.Server.Settings, gaps(r.Server), gaps(before.Server)}, []any{"1.6",
+	expect.DeepEqual(t, "idle", []any{idle.CPUPct, idle.CPUBusyPct, idle.NetBusyPct}, []any{0.0, new(0.0), 0.0})
+	expect.DeepEqual(t, "counters that fell", []float64{backwards.CPUPct, backwards.NetBusyPct}, []float64{-1, -1})
+	expect.DeepEqual(t, "a restart changes the view", read("time=104;uptime=1").Gauges.ViewKey != want.ViewKey, true)
+	expect.DeepEqual(t, "server", []any{r.Server.Version, r.Server.Settings, gaps(r.Server), gaps(before.Server)}, []any{"1.6",
 		map[string]string{"threads": "4", "maxconns": "50", "replication": "none"}, []string{"resident memory"},
 		[]string{"resident memory"}})
 	for limit, want := range map[float64]float64{0: 4, 0.5: 0.5, 8: 4} {
-		expect.Deep(t, "cores", Memcached(Table{"threads": "4"}, nil, Limits{Cores: limit}).Server.Cores, want)
+		expect.DeepEqual(t, "cores", MemcachedReading(Table{"threads": "4"}, nil, Limits{Cores: limit}).Server.Cores, want)
 	}
-	unknown := Memcached(nil, nil, Limits{})
-	expect.Deep(t, "nothing reported", []any{unknown.Server.Cores, gaps(unknown.Server)},
+	unknown := MemcachedReading(nil, nil, Limits{})
+	expect.DeepEqual(t, "nothing reported", []any{unknown.Server.Cores, gaps(unknown.Server)},
 		[]any{0.0, []string{"resident memory", "CPU", "evictions", "network utilization"}})
 }
 
 func TestRedisInfoIsInterpreted(t *testing.T) {
 	info := ParseAerospikeInfo("redis_version=7.2;valkey_version=8.1;role=master;used_cpu_sys=2;used_cpu_user=3;used_memory=600;" +
 		"used_memory_rss=800;evicted_keys=0;total_net_input_bytes=10;total_net_output_bytes=20")
-	r := Redis(info, Table{"save": "60 1"}, "", Limits{Cores: 0.5, LinkBitsPerSec: 1})
-	expect.Deep(t, "server", r.Server, result.Server{Product: "valkey", Version: "8.1", Cores: 0.5,
+	r := RedisReading(info, Table{"save": "60 1"}, "", Limits{Cores: 0.5, LinkBitsPerSec: 1})
+	expect.DeepEqual(t, "server", r.Server, result.Server{Product: "valkey", Version: "8.1", Cores: 0.5,
 		Settings: map[string]string{"role": "master", "save": "60 1"}})
 	s := r.Sample(nil, 0, Limits{})
-	expect.Deep(t, "sample", []int64{s.UsedBytes, s.RSSBytes, s.Evicted, s.NetReceivedBytes, s.NetSentBytes, int64(s.Members)},
+	expect.DeepEqual(t, "sample", []int64{s.UsedBytes, s.RSSBytes, s.Evicted, s.NetReceivedBytes, s.NetSentBytes, int64(s.Members)},
 		[]int64{600, 800, 0, 10, 20, 1})
-	expect.Deep(t, "CPU time without that of the main thread", []float64{r.CPUSec, r.BusySec}, []float64{5, 5})
+	expect.DeepEqual(t, "CPU time without that of the main thread", []float64{r.CPUSec, r.BusySec}, []float64{5, 5})
 	for text, want := range map[string]bool{"600 noeviction": true, "601 noeviction": false, "0 noeviction": false,
 		"500 allkeys-lru": false} {
 		info["maxmemory"], info["maxmemory_policy"], _ = strings.Cut(text, " ")
-		expect.Deep(t, "writes stop at "+text, Redis(info, nil, "", Limits{}).Gauges.StopWrites, want)
+		expect.DeepEqual(t, "writes stop at "+text, RedisReading(info, nil, "", Limits{}).Gauges.StopWrites, want)
 	}
 	info["role"], info["valkey_version"] = "slave", ""
-	replica := Redis(info, nil, "", Limits{})
-	expect.Deep(t, "replica", []any{replica.Server.Product, replica.Server.Version, replica.Server.Cores, gaps(replica.Server),
+	replica := RedisReading(info, nil, "", Limits{})
+	expect.DeepEqual(t, "replica", []any{replica.Server.Product, replica.Server.Version, replica.Server.Cores, gaps(replica.Server),
 		replica.Gauges.ViewKey != s.ViewKey},
 		[]any{"redis", "7.2", 1.0, []string{"persistence settings", "network utilization"}, true})
 
-	cluster := func(nodes string) result.NodeSample { return Redis(info, nil, nodes, Limits{}).Gauges }
+	cluster := func(nodes string) result.NodeSample { return RedisReading(info, nil, nodes, Limits{}).Gauges }
 	view := cluster("a h:1@2 master\nb h:3@4 slave\nc h:5@6 handshake\nd :0@0 noaddr\nshort line\n")
-	expect.Deep(t, "members", view.Members, 2)
-	expect.Deep(t, "another order keeps the view", cluster("b h:3@4 slave\na h:1@2 master\n").ViewKey, view.ViewKey)
-	expect.Deep(t, "a failover changes the view", cluster("a h:1@2 slave\nb h:3@4 master\n").ViewKey != view.ViewKey, true)
+	expect.DeepEqual(t, "members", view.Members, 2)
+	expect.DeepEqual(t, "another order keeps the view", cluster("b h:3@4 slave\na h:1@2 master\n").ViewKey, view.ViewKey)
+	expect.DeepEqual(t, "a failover changes the view", cluster("a h:1@2 slave\nb h:3@4 master\n").ViewKey != view.ViewKey, true)
 }
 
 func TestAerospikeRatesAreIntegrated(t *testing.T) {
 	read := func() *Reading {
-		return Aerospike(map[string]string{"node": "A", "get-config:context=network": "heartbeat.timeout=10",
+		return AerospikeReading(map[string]string{"node": "A", "get-config:context=network": "heartbeat.timeout=10",
 			"namespace/n": "memory_used_bytes=70;evicted_objects=5;stop_writes=true;migrate_tx_partitions_remaining=6;" +
 				"unavailable_partitions=3;dead_partitions=4",
 			"statistics": "process_cpu_pct=30;" +
@@ -96,8 +96,8 @@ func TestAerospikeRatesAreIntegrated(t *testing.T) {
 	want := result.UnknownSample()
 	want.UsedBytes, want.Evicted, want.StopWrites, want.PartitionsLeft, want.Unavailable = 70, 5, true, 6, 7
 	want.CPUPct, want.CPUBusyPct, want.NetReceivedBytes, want.NetSentBytes = 30, new(7.5), 5*15, 5*150
-	expect.Deep(t, "after 5 s", read().Sample(second, 3*time.Second, Limits{LinkBitsPerSec: 1000}), want)
-	expect.Deep(t, "server", []any{first.Instance, first.Raw["namespace.dead_partitions"], first.Server.Settings, gaps(first.Server)},
+	expect.DeepEqual(t, "after 5 s", read().Sample(second, 3*time.Second, Limits{LinkBitsPerSec: 1000}), want)
+	expect.DeepEqual(t, "server", []any{first.Instance, first.Raw["namespace.dead_partitions"], first.Server.Settings, gaps(first.Server)},
 		[]any{"A", "4", map[string]string{"heartbeat.timeout": "10"},
 			[]string{"CPU in the first 10 to 20 s of a run", "resident memory", "client traffic and network utilization"}})
 }
@@ -105,7 +105,7 @@ func TestAerospikeRatesAreIntegrated(t *testing.T) {
 func TestAHeadroomStatusDescribesOneNamespace(t *testing.T) {
 	f := func(status, namespace string, limits Limits) result.Server {
 		t.Helper()
-		s, err := Headroom([]byte(status), namespace, limits)
+		s, err := HeadroomServer([]byte(status), namespace, limits)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -117,14 +117,14 @@ func TestAHeadroomStatusDescribesOneNamespace(t *testing.T) {
 		"devices":[{"path":"memory:a"},{"path":"/d1","class":"nvme"},{"path":"/d2","class":"hdd"}]}`
 	want := result.Server{Name: "n1", Addr: "h:1", Product: "headroom", Version: "0.4", Cores: 1.5, CPUModel: "m", CPUID: "i",
 		Settings: map[string]string{"replication-factor": "2", "commit": "all", "consistency": "available", "device": "dram"}}
-	expect.Deep(t, "in memory", f(status, "a", Limits{}), want)
+	expect.DeepEqual(t, "in memory", f(status, "a", Limits{}), want)
 	want.Settings = map[string]string{"replication-factor": "3", "commit": "master", "consistency": "strong", "device": "file, class nvme"}
-	expect.Deep(t, "on a device", f(status, "b", Limits{}), want)
-	expect.Deep(t, "an empty status", gaps(f("{}", "a", Limits{})), []string{"CPU and resident memory", "network utilization"})
-	expect.Deep(t, "a given link speed", len(gaps(f("{}", "a", Limits{LinkBitsPerSec: 1}))), 1)
-	expect.Deep(t, "loopback", len(gaps(f(`{"network":{"interface":"lo"}}`, "a", Limits{}))), 1)
-	expect.Deep(t, "cores", []float64{HeadroomCores(0, 4), HeadroomCores(0.5, 4), HeadroomCores(8, 4)}, []float64{4, 0.5, 4})
-	if _, err := Headroom([]byte("{"), "a", Limits{}); err == nil {
+	expect.DeepEqual(t, "on a device", f(status, "b", Limits{}), want)
+	expect.DeepEqual(t, "an empty status", gaps(f("{}", "a", Limits{})), []string{"CPU and resident memory", "network utilization"})
+	expect.DeepEqual(t, "a given link speed", len(gaps(f("{}", "a", Limits{LinkBitsPerSec: 1}))), 1)
+	expect.DeepEqual(t, "loopback", len(gaps(f(`{"network":{"interface":"lo"}}`, "a", Limits{}))), 1)
+	expect.DeepEqual(t, "cores", []float64{HeadroomCores(0, 4), HeadroomCores(0.5, 4), HeadroomCores(8, 4)}, []float64{4, 0.5, 4})
+	if _, err := HeadroomServer([]byte("{"), "a", Limits{}); err == nil {
 		t.Error("a truncated status was accepted")
 	}
 }
@@ -149,7 +149,7 @@ func TestAMonitorSamplesEachServerOnceASecond(t *testing.T) {
 				if n == 3 {
 					return nil, errors.New("timeout")
 				}
-				r := Redis(Table{"run_id": "a", "used_cpu_sys": "0", "used_cpu_user": fmt.Sprint(float64(n*n) / 16)}, nil, "", Limits{})
+				r := RedisReading(Table{"run_id": "a", "used_cpu_sys": "0", "used_cpu_user": fmt.Sprint(float64(n*n) / 16)}, nil, "", Limits{})
 				r.Peers = []string{"alias:1", "denied:1", "silent:1"}
 				return r, nil
 			}},
@@ -165,18 +165,18 @@ func TestAMonitorSamplesEachServerOnceASecond(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		m := &Monitor{servers: map[string]*serverState{}, cancel: cancel,
 			openSource: func(addr string) statsSource { return sources[addr] },
-			cfg: Config{Spec: &target.Spec{Scheme: "redis"}, Sample: func(at, _ time.Time, name string, s result.NodeSample) {
+			cfg: Config{Spec: &target.Spec{Scheme: "redis"}, OnSample: func(at, _ time.Time, name string, s result.NodeSample) {
 				samples = append(samples, fmt.Sprint(at.Sub(start), " ", name, " ", s.Up, s.CPUPct))
 			}}}
 		m.startPolling(ctx, []string{"a:1"})
 		time.Sleep(3500 * time.Millisecond)
 		m.Close()
 		// The CPU time rises by 3/16 s in the first second, and by 12/16 s in the two that follow.
-		expect.Deep(t, "samples", samples, []string{"0s a_1 true -1", "1s a_1 true 18.75", "2s a_1 false 0", "3s a_1 true 37.5"})
-		expect.Deep(t, "polls", []int{sources["alias:1"].n, sources["denied:1"].n, sources["silent:1"].n}, []int{1, 1, 4})
+		expect.DeepEqual(t, "samples", samples, []string{"0s a_1 true -1", "1s a_1 true 18.75", "2s a_1 false 0", "3s a_1 true 37.5"})
+		expect.DeepEqual(t, "polls", []int{sources["alias:1"].n, sources["denied:1"].n, sources["silent:1"].n}, []int{1, 1, 4})
 		servers := m.Servers()
-		expect.Deep(t, "servers", []any{len(servers), servers[0].Cores, len(m.Raw())}, []any{3, 1.0, 1})
-		expect.Deep(t, "a silent server", servers[2],
+		expect.DeepEqual(t, "servers", []any{len(servers), servers[0].Cores, len(m.RawStats())}, []any{3, 1.0, 1})
+		expect.DeepEqual(t, "a silent server", servers[2],
 			result.Server{Name: "silent_1", Addr: "silent:1", Product: "redis", NotMeasured: []string{"all statistics: timeout"}})
 	})
 }

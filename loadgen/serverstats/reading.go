@@ -135,12 +135,12 @@ func (r *Reading) markNotMeasured(missing bool, text string) {
 func (r *Reading) markMissingStats(limits Limits) *Reading {
 	r.markNotMeasured(r.CPUSec < 0 && r.Gauges.CPUPct < 0, "CPU: the server does not report it")
 	r.markNotMeasured(r.Gauges.Evicted < 0, "evictions: the server does not report them")
-	r.markNotMeasured(limits.LinkBitsPerSec == 0 && r.Server.Product != result.ProductAerospike, NoLinkSpeed)
+	r.markNotMeasured(limits.LinkBitsPerSec == 0 && r.Server.Product != result.ProductAerospike, NoLinkSpeedText)
 	return r
 }
 
-// NoLinkSpeed is the entry of Server.NotMeasured for a link of unknown speed.
-const NoLinkSpeed = result.NoLinkSpeed + ": the link speed is unknown (give --link-speed)"
+// NoLinkSpeedText is the entry of Server.NotMeasured for a link of unknown speed.
+const NoLinkSpeedText = result.NoLinkSpeedPrefix + ": the link speed is unknown (give --link-speed)"
 
 // Sum adds up statistics. Those that the server does not report count as zero.
 func (t Table) Sum(keys ...string) (total float64) {

@@ -21,9 +21,9 @@ var RedisConfigKeys = []string{
 // ParseRedisInfo reads the response to INFO.
 func ParseRedisInfo(text string) Table { return ParseTable(text, "\n", ":") }
 
-// Redis interprets the responses of a Redis or Valkey server to INFO, CONFIG GET and
+// RedisReading interprets the responses of a Redis or Valkey server to INFO, CONFIG GET and
 // CLUSTER NODES. The last two may be empty.
-func Redis(info, config Table, clusterNodes string, limits Limits) *Reading {
+func RedisReading(info, config Table, clusterNodes string, limits Limits) *Reading {
 	r := newReading(result.ProductRedis, info)
 	r.Server.Version = cmp.Or(info["valkey_version"], info["redis_version"])
 	if info["valkey_version"] != "" {

@@ -17,7 +17,7 @@ func TestAerospikeResponsesAreInterpreted(t *testing.T) {
 		t.Fatal(err)
 	}
 	responses := ParseTable(string(text), "\n", "\t")
-	read := func(limits Limits) *Reading { return Aerospike(responses, "test", limits) }
+	read := func(limits Limits) *Reading { return AerospikeReading(responses, "test", limits) }
 	before, r := read(Limits{Cores: 2}), read(Limits{Cores: 2})
 	s := r.Sample(before, 2*time.Second, Limits{Cores: 2, LinkBitsPerSec: 1e9})
 	if s.CPUPct != 3 || *s.CPUBusyPct != 1.5 || s.Members != 3 || s.ViewKey != "EE6867DC5AE5" || s.UsedBytes != 2163968+14841920 || s.Evicted != 0 ||
@@ -40,12 +40,12 @@ func redisInfo(runID string, cpu, mainThread float64, sent int) Table {
 
 func TestRedisIsLimitedByItsMainThread(t *testing.T) {
 	limits := Limits{Cores: 16, LinkBitsPerSec: 8000}
-	before := Redis(redisInfo("a", 10, 5, 100), nil, "", limits)
-	s := Redis(redisInfo("a", 15, 6.8, 1100), nil, "", limits).Sample(before, 2*time.Second, limits)
+	before := RedisReading(redisInfo("a", 10, 5, 100), nil, "", limits)
+	s := RedisReading(redisInfo("a", 15, 6.8, 1100), nil, "", limits).Sample(before, 2*time.Second, limits)
 	if s.CPUPct != 250 || math.Abs(*s.CPUBusyPct-90) > 1e-6 || s.NetBusyPct != 50 || s.Evicted != -1 || s.PartitionsLeft != -1 {
 		t.Errorf("sample %+v", s)
 	}
-	restarted := Redis(redisInfo("b", 20, 20, 2000), nil, "", limits).Sample(before, time.Second, limits)
+	restarted := RedisReading(redisInfo("b", 20, 20, 2000), nil, "", limits).Sample(before, time.Second, limits)
 	if restarted.CPUPct != -1 || restarted.CPUBusyPct != nil || restarted.ViewKey == s.ViewKey {
 		t.Errorf("after a restart: %+v", restarted)
 	}
@@ -54,7 +54,7 @@ func TestRedisIsLimitedByItsMainThread(t *testing.T) {
 func TestRedisClusterNodesGivePeersAndTopology(t *testing.T) {
 	const nodes = "a :7000@17000 myself,master - 0 0 1 connected 0-8000\nb 10.0.0.2:7000@17000,host %s - 0 0 2 connected\nc ::1:7001@17001 slave b 0 0 2 connected\n"
 	read := func(flags string) *Reading {
-		return Redis(redisInfo("a", 1, 1, 1), nil, fmt.Sprintf(nodes, flags), Limits{})
+		return RedisReading(redisInfo("a", 1, 1, 1), nil, fmt.Sprintf(nodes, flags), Limits{})
 	}
 	healthy, suspected, failed := read("master"), read("master,fail?"), read("master,fail")
 	if want := []string{"10.0.0.2:7000", "[::1]:7001"}; !slices.Equal(healthy.Peers, want) {
@@ -68,7 +68,8 @@ func TestRedisClusterNodesGivePeersAndTopology(t *testing.T) {
 
 func TestMissingStatisticsAreNeverZero(t *testing.T) {
 	junk := Table{"evicted_keys": "NaN", "evictions": "-3", "used_memory": "1e300", "rusage_user": ""}
-	for _, r := range []*Reading{Redis(junk, nil, "", Limits{}), Memcached(junk, nil, Limits{}), Aerospike(nil, "test", Limits{})} {
+	for _, r := range []*Reading{RedisReading(junk, nil, "", Limits{}), MemcachedReading(junk, nil, Limits{}),
+		AerospikeReading(nil, "test", Limits{})} {
 		s := r.Sample(r, time.Second, Limits{})
 		if s.CPUPct >= 0 || s.CPUBusyPct != nil || s.RSSBytes >= 0 || s.UsedBytes >= 0 || s.Evicted >= 0 ||
 			s.PartitionsLeft >= 0 || s.NetBusyPct >= 0 {

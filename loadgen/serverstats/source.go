@@ -24,7 +24,7 @@ type statsSource interface {
 
 // consoleSource polls Redis or memcached over one connection, which it reopens after an error.
 type consoleSource struct {
-	target  stream.Monitored
+	target  stream.QueryableTarget
 	addr    string
 	product string
 	limits  Limits
@@ -66,7 +66,7 @@ func (s *consoleSource) readMemcached(c *memcached.Console) (*Reading, error) {
 	if s.config == nil {
 		s.config, _ = c.Stats("settings") // optional; a broken connection fails the next read
 	}
-	return Memcached(stats, s.config, s.limits), nil
+	return MemcachedReading(stats, s.config, s.limits), nil
 }
 
 func (s *consoleSource) readRedis(c *redis.Console) (*Reading, error) {
@@ -80,7 +80,7 @@ func (s *consoleSource) readRedis(c *redis.Console) (*Reading, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, permanent := errors.AsType[*target.Refusal](replies[0].Err); permanent {
+	if _, permanent := errors.AsType[*target.PermanentError](replies[0].Err); permanent {
 		return nil, errInfoRejected
 	} else if replies[0].Err != nil {
 		return nil, replies[0].Err
@@ -92,7 +92,7 @@ func (s *consoleSource) readRedis(c *redis.Console) (*Reading, error) {
 		}
 		nodes = replies[0].Text // empty if the command is rejected
 	}
-	return Redis(info, s.config, nodes, s.limits), nil
+	return RedisReading(info, s.config, nodes, s.limits), nil
 }
 
 // aerospikeSource polls one Aerospike node.
@@ -107,7 +107,7 @@ func (s *aerospikeSource) read(ctx context.Context) (*Reading, error) {
 	if err != nil {
 		return nil, err
 	}
-	return Aerospike(responses, s.namespace, s.limits), nil
+	return AerospikeReading(responses, s.namespace, s.limits), nil
 }
 
 func (s *aerospikeSource) close() {}

@@ -24,7 +24,7 @@ func measureEcho(ctx context.Context, w *workloads.Workload, rate float64, warmu
 	if err != nil {
 		return nil, err
 	}
-	d.Assume()
+	d.AssumeLoaded()
 	r, err := d.Run(ctx, nil, nil)
 	if err != nil {
 		return nil, err

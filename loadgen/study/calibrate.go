@@ -37,7 +37,7 @@ func CalibrateGenerator(ctx context.Context, o *experiment.Spec, obs experiment.
 	o.Address = address.New("null")
 	began := time.Now()
 	doc := result.Calibration{Study: newStudy(o, result.CalibrateFormat, "calibrate")}
-	cfg := drive.Config{Workload: o.Workload, Target: target.Null(struct{}{}), Lanes: o.Lanes, NoAudit: true, Awake: true}
+	cfg := drive.Config{Workload: o.Workload, Target: target.Null(struct{}{}), Lanes: o.Lanes, NoAudit: true, KeepCoresAwake: true}
 	if err := measureGeneratorCosts(cfg, &doc); err != nil {
 		return nil, err
 	}
@@ -58,8 +58,9 @@ func CalibrateGenerator(ctx context.Context, o *experiment.Spec, obs experiment.
 			doc.Rows = append(doc.Rows, *row)
 			doc.CoresAwake = awake
 			obs.Logf("%-7s %9v  lateness p50 %s  p99 %s  %3.0f %% of a core",
-				row.Waiter, rate,
-				display.Optional(row.Lateness.P50, units.Micros, "-"), display.Optional(row.Lateness.P99, units.Micros, "-"), row.CPUPct)
+				row.WaitMethod, rate,
+				display.Optional(row.SchedulingLag.P50, units.FormatMicros, "-"),
+				display.Optional(row.SchedulingLag.P99, units.FormatMicros, "-"), row.CPUPct)
 		}
 	}
 	doc.SpentSec = time.Since(began).Seconds()
@@ -87,15 +88,15 @@ func measureGeneratorCosts(cfg drive.Config, doc *result.Calibration) error {
 	one.Lanes = 1
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	alone, err := drive.MeasureCapacity(one, maxRateTestTime)
+	alone, err := drive.MeasureMaxThroughput(one, maxRateTestTime)
 	if err != nil {
 		return err
 	}
 	runtime.ReadMemStats(&after)
-	doc.NSPerOp = float64(alone.PerOp)
+	doc.NSPerOp = float64(alone.CPUPerOp)
 	// The worker's own allocations happen once, and round to zero over millions of operations.
 	doc.AllocsPerOp = math.Round(1000*float64(after.Mallocs-before.Mallocs)/(float64(alone.Rate)*maxRateTestTime.Seconds())) / 1000
-	all, err := drive.MeasureCapacity(cfg, maxRateTestTime)
+	all, err := drive.MeasureMaxThroughput(cfg, maxRateTestTime)
 	doc.NullOpsPerSec = math.Round(float64(all.Rate))
 	doc.Lanes = cfg.Lanes
 	if cfg.Lanes == 0 {
@@ -107,14 +108,14 @@ func measureGeneratorCosts(cfg drive.Config, doc *result.Calibration) error {
 // measureLag measures the scheduling lag at one rate. awake reports whether CPU idle states were disabled.
 func measureLag(
 	ctx context.Context, cfg drive.Config, rate units.Rate, precise bool, length time.Duration,
-) (row *result.Pace, awake bool, err error) {
-	cfg.Profile, cfg.Precise = pace.Steady(rate), precise
+) (row *result.CalibrationRow, awake bool, err error) {
+	cfg.Profile, cfg.BusyWait = pace.ConstantProfile(rate), precise
 	cfg.Warmup, cfg.Duration = calibrationWarmup, length
 	d, err := drive.New(cfg)
 	if err != nil {
 		return nil, false, err
 	}
-	d.Assume()
+	d.AssumeLoaded()
 	r, err := d.Run(ctx, nil, nil)
 	if err != nil {
 		return nil, false, err
@@ -122,10 +123,11 @@ func measureLag(
 	if r.Interrupted {
 		return nil, false, experiment.ErrNothingMeasured
 	}
-	row = &result.Pace{Waiter: "timer", RateOpsPerSec: float64(rate), AchievedOpsPerSec: float64(r.Achieved) / r.Duration.Seconds(),
-		Lateness: r.All.Lateness, CPUPct: 100 * r.CPU.Seconds() / r.Duration.Seconds()}
+	row = &result.CalibrationRow{WaitMethod: "timer", RateOpsPerSec: float64(rate),
+		AchievedOpsPerSec: float64(r.Achieved) / r.Duration.Seconds(),
+		SchedulingLag:     r.All.SchedulingLag, CPUPct: 100 * r.CPU.Seconds() / r.Duration.Seconds()}
 	if precise {
-		row.Waiter = "precise"
+		row.WaitMethod = "precise"
 	}
 	return row, r.CoresAwake, nil
 }
@@ -137,10 +139,10 @@ func calibrationVerdicts(doc *result.Calibration) []result.Verdict {
 		why = "they could not be kept awake, which needs root"
 	}
 	for _, r := range doc.Rows {
-		if p := r.Lateness.P99; r.Waiter == "timer" && r.RateOpsPerSec == 200_000 && p != nil && *p > expectedTimerLagUS {
+		if p := r.SchedulingLag.P99; r.WaitMethod == "timer" && r.RateOpsPerSec == 200_000 && p != nil && *p > expectedTimerLagUS {
 			list = append(list, result.RuleInterference.Verdictf(result.Warn,
 				"scheduling lag p99 %s at 200k/s with timers; a quiet machine "+
-					"without CPU idle states stays within %.0f us: %s", units.Micros(*p), expectedTimerLagUS, why))
+					"without CPU idle states stays within %.0f us: %s", units.FormatMicros(*p), expectedTimerLagUS, why))
 		}
 	}
 	return list

@@ -55,7 +55,7 @@ func Compare(
 	if !slices.ContainsFunc(series[0].Samples, func(s rounds.Sample) bool { return s.OpsPerSec > 0 }) {
 		return doc, errors.New("no operation of the baseline succeeded; 'headroom-loadgen run' lists the errors")
 	}
-	doc.Pairs, doc.Gate, doc.SpentSec = len(series[0].Samples), result.Decide(doc.Rows), time.Since(doc.Started).Seconds()
+	doc.Pairs, doc.Gate, doc.SpentSec = len(series[0].Samples), result.WorstDecision(doc.Rows), time.Since(doc.Started).Seconds()
 	if doc.Gate == result.GatePass && series[1].LimitedBy(cfg.Load) == result.ByGenerator {
 		doc.Verdicts = append(doc.Verdicts, result.RuleGeneratorLimited.Verdictf(result.Warn,
 			"the generator was near its limit, which can hide a change; give it more cores, or use --pipeline"))

@@ -22,31 +22,31 @@ import (
 	"headroom/workloads/units"
 )
 
-// Contender is one of the configurations that Curves measures.
+// Contender is one of the configurations that MeasureCurves measures.
 type Contender struct {
 	Name string
 	Role rounds.Role
-	// Spec describes a slice: a closed loop for rounds.Compared, and any load for rounds.Probe. Each slice writes its run
-	// folder under Spec.Dir. A rounds.Baseline uses only the workload and the lengths of the phases.
+	// Spec describes a slice: a closed loop for rounds.RoleCompared, and any load for rounds.RoleProbe. Each slice writes its run
+	// folder under Spec.Dir. A rounds.RoleBaseline uses only the workload and the lengths of the phases.
 	Spec  *experiment.Spec
 	Cores int // the cores of all nodes together
-	// Shareable allows the contender to use the same local nodes as other shareable ones with the same settings. Each has
+	// CanShareNodes allows the contender to use the same local nodes as other shareable ones with the same settings. Each has
 	// its own records, and fewer idle nodes take CPU time from the slices of the others.
-	Shareable bool
+	CanShareNodes bool
 }
 
 const (
-	// An open-loop slice is lengthened until it has minSliceSamples operations, which is enough for a p99, but to at
-	// most maxSliceStretch times its duration. Even beyond that limit it gets fewestSliceSamples operations, because
+	// An open-loop slice is lengthened until it has targetSliceSamples operations, which is enough for a p99, but to at
+	// most maxSliceStretch times its duration. Even beyond that limit it gets sliceSamplesFloor operations, because
 	// the slowest of fewer operations is usually below the p99.
-	minSliceSamples, fewestSliceSamples = 1200, 100
-	maxSliceStretch                     = 6
+	targetSliceSamples, sliceSamplesFloor = 1200, 100
+	maxSliceStretch                       = 6
 	// minSliceRate is the lowest rate of a slice, in operations per second. It keeps a slice on a slow or
 	// time-dilated device from having no operations.
 	minSliceRate = 10
 )
 
-// curveStudy holds the state of one call of Curves.
+// curveStudy holds the state of one call of MeasureCurves.
 type curveStudy struct {
 	contenders      []Contender
 	sessions        []*experiment.Session // one per contender; nil while its nodes are not started
@@ -54,17 +54,17 @@ type curveStudy struct {
 	sawInterference bool // other processes or steal time have disturbed a slice
 }
 
-// Curves measures the contenders in rounds of short slices. The nodes of all contenders keep running between slices,
+// MeasureCurves measures the contenders in rounds of short slices. The nodes of all contenders keep running between slices,
 // unless they are on remote hosts. Of the slices of each load, only the typical one keeps its run folder.
-func Curves(ctx context.Context, contenders []Contender, cfg rounds.Config) ([]rounds.Series, error) {
+func MeasureCurves(ctx context.Context, contenders []Contender, cfg rounds.Config) ([]rounds.Series, error) {
 	c := &curveStudy{contenders: contenders, sessions: make([]*experiment.Session, len(contenders))}
 	defer c.closeAll()
 	var series []rounds.Series
 	for _, k := range contenders {
 		series = append(series, rounds.Series{Name: k.Name, Role: k.Role, Device: &k.Spec.Storage.Device,
-			Memory: k.Spec.Storage.Prefix == nil, Nodes: k.Spec.Nodes, Cores: k.Cores})
+			InMemory: k.Spec.Storage.Prefix == nil, Nodes: k.Spec.Nodes, Cores: k.Cores})
 	}
-	cfg.Grouped = contenders[0].Spec.Hosts != nil
+	cfg.GroupRounds = contenders[0].Spec.Hosts != nil
 	if err := rounds.Run(cfg, series, c.timedMeasure(ctx)); err != nil {
 		return series, err
 	}
@@ -72,14 +72,14 @@ func Curves(ctx context.Context, contenders []Contender, cfg rounds.Config) ([]r
 }
 
 // timedMeasure returns a function that runs one slice and records how long it took.
-func (c *curveStudy) timedMeasure(ctx context.Context) rounds.Measure {
+func (c *curveStudy) timedMeasure(ctx context.Context) rounds.MeasureFunc {
 	return func(i int, step rounds.Step) (rounds.Sample, error) {
 		began := time.Now()
 		sample, err := c.measure(ctx, i, step)
 		if err != nil {
 			err = fmt.Errorf("%s: %w", c.contenders[i].Name, err)
 		}
-		sample.Took = time.Since(began)
+		sample.Elapsed = time.Since(began)
 		return sample, err
 	}
 }
@@ -111,12 +111,12 @@ func (c *curveStudy) openSessions(ctx context.Context, i int) error {
 	}
 	c.closeAll()
 	for n, k := range c.contenders {
-		if k.Role == rounds.Baseline || n != i && k.Spec.Hosts != nil {
+		if k.Role == rounds.RoleBaseline || n != i && k.Spec.Hosts != nil {
 			continue
 		}
 		s := experiment.NewSession(k.Spec, experiment.Quiet{})
 		if owner := slices.IndexFunc(c.contenders[:n], k.sharesNodesWith); owner >= 0 && k.Spec.Hosts == nil {
-			s.Share(c.sessions[owner], target.KeySpace(rune('a'+n))) // a set name adds to each record, so it is short
+			s.ShareNodesOf(c.sessions[owner], target.KeySpace(rune('a'+n))) // a set name adds to each record, so it is short
 		}
 		c.sessions[n] = s
 		if err := s.Open(ctx); err != nil {
@@ -125,7 +125,7 @@ func (c *curveStudy) openSessions(ctx context.Context, i int) error {
 	}
 	for _, s := range c.sessions {
 		if s != nil {
-			s.Watcher.Close() // stop periodic polling, which would disturb the slices; see Session.Slice
+			s.Watcher.Close() // stop periodic polling, which would disturb the slices; see Session.RunSlice
 		}
 	}
 	return nil
@@ -133,7 +133,8 @@ func (c *curveStudy) openSessions(ctx context.Context, i int) error {
 
 func (k *Contender) sharesNodesWith(other Contender) bool {
 	a, b := k.Spec, other.Spec
-	return k.Shareable && other.Shareable && a.Nodes == b.Nodes && a.Storage.Spec == b.Storage.Spec && maps.Equal(a.NodeFlags, b.NodeFlags)
+	return k.CanShareNodes && other.CanShareNodes && a.Nodes == b.Nodes && a.Storage.Spec == b.Storage.Spec &&
+		maps.Equal(a.NodeFlags, b.NodeFlags)
 }
 
 // measure runs one slice.
@@ -145,7 +146,7 @@ func (c *curveStudy) measure(ctx context.Context, i int, step rounds.Step) (roun
 		dir += fmt.Sprintf("-%.0f", step.Load)
 		length = openLoopLength(length, rate)
 	}
-	if k.Role == rounds.Baseline {
+	if k.Role == rounds.RoleBaseline {
 		all, err := measureEcho(ctx, o.Workload, rate, o.Warmup, length)
 		if err != nil {
 			return rounds.Sample{}, err
@@ -157,18 +158,18 @@ func (c *curveStudy) measure(ctx context.Context, i int, step rounds.Step) (roun
 	}
 	s := c.sessions[i]
 	if step.Load > 0 {
-		s.Driver.SetProfile(pace.Steady(units.Rate(rate)))
+		s.Driver.SetProfile(pace.ConstantProfile(units.Rate(rate)))
 	} else if o.Closed > 0 {
-		s.Driver.SetClosed(o.Closed)
+		s.Driver.SetClosedLoop(o.Closed)
 	}
 	c.numSlices++
 	s.Driver.SetPhases(o.Warmup, length, nil)
 	s.Driver.SetSeed(o.Seed + c.numSlices)
-	t, err := s.Slice(ctx, filepath.Join(o.Dir, dir))
+	t, err := s.RunSlice(ctx, filepath.Join(o.Dir, dir))
 	if err != nil {
 		return rounds.Sample{}, err
 	}
-	c.sawInterference = c.sawInterference || t.Interference().Disturbance()
+	c.sawInterference = c.sawInterference || t.Interference().IsExternal()
 	if err := checkSlice(&t.Summary, c.sawInterference); err != nil {
 		return rounds.Sample{}, fmt.Errorf("%w; see %s", err, t.Dir)
 	}
@@ -183,7 +184,7 @@ func (c *curveStudy) measure(ctx context.Context, i int, step rounds.Step) (roun
 // openLoopLength returns the length of a slice at the given rate, which is at least d.
 func openLoopLength(d time.Duration, rate float64) time.Duration {
 	timeFor := func(ops float64) time.Duration { return time.Duration(ops / rate * float64(time.Second)) }
-	return max(d, timeFor(fewestSliceSamples), min(timeFor(minSliceSamples), maxSliceStretch*d))
+	return max(d, timeFor(sliceSamplesFloor), min(timeFor(targetSliceSamples), maxSliceStretch*d))
 }
 
 // checkSlice returns an error if the audit found wrong data or no operation of a closed loop succeeded. If the nodes
@@ -245,7 +246,7 @@ func (t *responseTimes) add(h *hdr.Histogram, count int64) {
 // Using the maximum instead of the p99 would overstate the latency.
 func (t *responseTimes) percentiles() rounds.Percentiles {
 	if t.count == 0 {
-		return rounds.NoOperations()
+		return rounds.ZeroPercentiles()
 	}
 	at := func(p float64) *float64 {
 		if ns, _ := result.Quantile(t.hist, t.count-t.hist.TotalCount(), p); !math.IsInf(ns, 0) {
@@ -262,7 +263,7 @@ func busyNodeCores(r *result.Run) (cores float64) {
 		if len(samples) != 2 {
 			return 0
 		}
-		seconds := r.Summary.LoadedSec(samples[0].TSec, samples[1].TSec)
+		seconds := r.Summary.SecondsUnderLoad(samples[0].TSec, samples[1].TSec)
 		if !(samples[0].CPUSec > 0 && samples[1].CPUSec > 0 && seconds > 0) {
 			return 0
 		}

@@ -24,19 +24,19 @@ func TestASampleHasThePercentilesOfReadsAndOfWrites(t *testing.T) {
 		for ms := range int64(200) {
 			must(t, h.RecordValue((ms+1)*1e6))
 		}
-		w.Interval(op, result.Response, h, time.Unix(1, 0), time.Unix(2, 0))
+		w.WriteInterval(op, result.Response, h, time.Unix(1, 0), time.Unix(2, 0))
 	}
-	w.Node("node1", result.NodeSample{Up: true, CPUSec: 5})
-	w.Node("node1", result.NodeSample{Up: true, TSec: 0.5, CPUSec: 5.25})
-	w.Summary(s)
+	w.WriteNodeSample("node1", result.NodeSample{Up: true, CPUSec: 5})
+	w.WriteNodeSample("node1", result.NodeSample{Up: true, TSec: 0.5, CPUSec: 5.25})
+	w.WriteSummary(s)
 	must(t, w.Close())
 	got, err := sampleOf(dir)
 	must(t, err)
 	ms := func(us *float64) float64 { return math.Round(*us / 1e3) }
-	expect.Deep(t, "reads, writes, all and CPU time",
+	expect.DeepEqual(t, "reads, writes, all and CPU time",
 		[]any{ms(got.Reads.P50US), ms(got.Reads.P99US), ms(got.Writes.P50US), got.Writes.P99US == nil, ms(got.All.P50US), got.CPUUS},
 		[]any{100.0, 198.0, 103.0, true, 102.0, 500.0})
-	expect.Deep(t, "no operations", new(responseTimes).percentiles(), rounds.NoOperations())
+	expect.DeepEqual(t, "no operations", new(responseTimes).percentiles(), rounds.ZeroPercentiles())
 }
 
 func TestTheCPUUseOfASliceNeedsBothSamplesOfEveryNode(t *testing.T) {
@@ -45,8 +45,8 @@ func TestTheCPUUseOfASliceNeedsBothSamplesOfEveryNode(t *testing.T) {
 		first := result.NodeSample{TSec: -0.1, CPUSec: 0.5}
 		r := &result.Run{Nodes: map[string][]result.NodeSample{"a": {first, {TSec: 0.4, CPUSec: 0.75}},
 			"b": append([]result.NodeSample{first}, second...)}}
-		r.Summary = result.Summary{Slice: true, DurationSec: 0.9}
-		expect.Deep(t, "cores", busyNodeCores(r), want)
+		r.Summary = result.Summary{IsSlice: true, DurationSec: 0.9}
+		expect.DeepEqual(t, "cores", busyNodeCores(r), want)
 	}
 	f(0.75, result.NodeSample{TSec: 0.9, CPUSec: 0.75})
 	f(0.75, result.NodeSample{TSec: 10, CPUSec: 0.75}) // the generator was suspended
@@ -56,7 +56,7 @@ func TestTheCPUUseOfASliceNeedsBothSamplesOfEveryNode(t *testing.T) {
 
 func TestASliceAtALowRateIsLonger(t *testing.T) {
 	for rate, want := range map[float64]time.Duration{5000: time.Second, 600: 2 * time.Second, 100: 6 * time.Second, 10: 10 * time.Second} {
-		expect.Deep(t, fmt.Sprint("at ", rate), openLoopLength(time.Second, rate), want)
+		expect.DeepEqual(t, fmt.Sprint("at ", rate), openLoopLength(time.Second, rate), want)
 	}
 }
 
@@ -69,16 +69,16 @@ func TestAServerThatDoesNothingAnswersEveryOperation(t *testing.T) {
 
 func TestOnlyProbesWithEqualNodesShareThem(t *testing.T) {
 	probe := func(change func(*Contender)) Contender {
-		k := Contender{Spec: &experiment.Spec{Nodes: 4, NodeFlags: map[string]string{"replication-factor": "2"}}, Shareable: true}
+		k := Contender{Spec: &experiment.Spec{Nodes: 4, NodeFlags: map[string]string{"replication-factor": "2"}}, CanShareNodes: true}
 		change(&k)
 		return k
 	}
 	a := probe(func(*Contender) {})
-	expect.Deep(t, "other clients", a.sharesNodesWith(probe(func(k *Contender) { k.Spec.Clients = 2 })), true)
-	for _, change := range []func(*Contender){func(k *Contender) { k.Shareable = false }, func(k *Contender) { k.Spec.Nodes = 1 },
+	expect.DeepEqual(t, "other clients", a.sharesNodesWith(probe(func(k *Contender) { k.Spec.Clients = 2 })), true)
+	for _, change := range []func(*Contender){func(k *Contender) { k.CanShareNodes = false }, func(k *Contender) { k.Spec.Nodes = 1 },
 		func(k *Contender) { k.Spec.Storage.Spec = "file" }, func(k *Contender) { k.Spec.NodeFlags["compression"] = "true" }} {
 		b := probe(change)
-		expect.Deep(t, fmt.Sprintf("%+v", b.Spec), a.sharesNodesWith(b) || b.sharesNodesWith(a), false)
+		expect.DeepEqual(t, fmt.Sprintf("%+v", b.Spec), a.sharesNodesWith(b) || b.sharesNodesWith(a), false)
 	}
 }
 

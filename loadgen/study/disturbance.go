@@ -36,8 +36,8 @@ func findDisturbance(s *result.Summary, tests []result.LimitTest, overloaded boo
 	var excess float64      // the highest share of operations that were slow beyond a limit's allowance
 	var limit time.Duration // the highest latency limit that was missed
 	for _, t := range tests {
-		if t.Beyond > t.Limit.Allowed(t.Samples) {
-			excess = max(excess, float64(t.Beyond)/float64(t.Samples)-(1-t.Limit.P))
+		if t.OverLimit > t.Limit.AllowedOverLimit(t.Samples) {
+			excess = max(excess, float64(t.OverLimit)/float64(t.Samples)-(1-t.Limit.P))
 			limit = max(limit, time.Duration(t.Limit.LatencyUS*float64(time.Microsecond)))
 		}
 	}
@@ -47,7 +47,7 @@ func findDisturbance(s *result.Summary, tests []result.LimitTest, overloaded boo
 	h, steal := s.Generator.Health, s.Generator.StealPct
 	switch {
 	case excess == 0:
-	case h != nil && backlogFactor*h.Lost().Seconds() >= excess*s.DurationSec && (h.LongestPause >= limit/2 || h.Throttled > 0):
+	case h != nil && backlogFactor*h.TimeNotRunning().Seconds() >= excess*s.DurationSec && (h.LongestPause >= limit/2 || h.Throttled > 0):
 		a := health.Assess(*h, time.Duration(s.DurationSec*float64(time.Second)), limit)
 		return disturbance{text: a.String(), isGenerator: a.Cause != health.Starved}
 	case steal > minStealPct && backlogFactor*steal/100 >= excess:
@@ -59,12 +59,12 @@ func findDisturbance(s *result.Summary, tests []result.LimitTest, overloaded boo
 // reviewFailure decides whether the failed probe p is repeated, and sets its outcome. A probe that is not repeated
 // counts against the target unless the generator is at fault.
 func (n *kneeSearch) reviewFailure(p *result.Probe, d disturbance, overloaded bool) {
-	if p.Phase == result.PhaseUp { // it is meant to fail
+	if p.Phase == result.PhaseOverload { // it is meant to fail
 		return
 	}
 	total, inARow := 0, 0
 	for _, q := range n.doc.Probes {
-		if q.Repeated {
+		if q.RepeatedByNext {
 			total, inARow = total+1, inARow+1
 		} else {
 			inARow = 0
@@ -73,25 +73,25 @@ func (n *kneeSearch) reviewFailure(p *result.Probe, d disturbance, overloaded bo
 	mayRepeat := total < maxRepeats && inARow < maxRepeatsPerStep && n.search.CanRepeat(time.Since(n.start))
 	switch {
 	case d.text == "":
-		p.Repeated = mayRepeat && inARow == 0 && !overloaded && n.isSurprising(p)
+		p.RepeatedByNext = mayRepeat && inARow == 0 && !overloaded && n.mayBeLatencyDrift(p)
 		return
 	case mayRepeat:
-		p.Outcome, p.Repeated = result.Disturbed, true
+		p.Outcome, p.RepeatedByNext = result.Disturbed, true
 	case d.isGenerator:
 		p.Outcome = result.GeneratorLimited
 	}
 	p.Disturbance = d.text
-	p.Why += "; " + d.text
+	p.Reason += "; " + d.text
 }
 
-// isSurprising reports whether a failure may come from a drift of the target's latency rather than from the load. That
+// mayBeLatencyDrift reports whether a failure may come from a drift of the target's latency rather than from the load. That
 // is the case if a much higher rate has passed. The first failure of a search also counts as surprising, because it
 // sets the upper bound for all later probes.
-func (n *kneeSearch) isSurprising(p *result.Probe) bool {
-	if n.kneeSpec.During != "" || p.Phase == result.PhaseDown {
+func (n *kneeSearch) mayBeLatencyDrift(p *result.Probe) bool {
+	if n.kneeSpec.DuringFault != "" || p.Phase == result.PhaseRecovery {
 		return false
 	}
-	_, highest := n.doc.HeldRange()
+	_, highest := n.doc.PassedRateRange()
 	return p.RateOpsPerSec <= maxPlausibleDrop*highest || p.Phase == result.PhaseProbe && n.lowestFailedProbe == nil
 }
 
@@ -104,7 +104,7 @@ func (n *kneeSearch) disturbanceVerdicts() []result.Verdict {
 	level, effect := result.Info, "and each was repeated"
 	last := disturbed[len(disturbed)-1]
 	for _, p := range disturbed {
-		if !p.Repeated {
+		if !p.RepeatedByNext {
 			level, effect, last = result.Warn, "so the knee may be higher", p
 		}
 	}

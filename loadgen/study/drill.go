@@ -14,8 +14,8 @@ import (
 	"headroom/node/timer"
 )
 
-// Drills lists the faults that a knee search can inject into each probe, to find the rate that holds during a failure.
-var Drills = []string{string(testbed.Kill), string(testbed.Term), string(testbed.Stop), rollingRestart}
+// DrillFaults lists the faults that a knee search can inject into each probe, to find the rate that holds during a failure.
+var DrillFaults = []string{string(testbed.Kill), string(testbed.Term), string(testbed.Stop), rollingRestart}
 
 const (
 	rollingRestart = "rolling-restart"
@@ -50,8 +50,8 @@ func (s *drillState) window(r *drive.Report) (from, to int) {
 
 // drillLength returns the maximum length of a probe with the drill.
 func (n *kneeSearch) drillLength() time.Duration {
-	each := n.kneeSpec.Down + drillRecoveryTimeout
-	if n.kneeSpec.During == rollingRestart {
+	each := n.kneeSpec.Downtime + drillRecoveryTimeout
+	if n.kneeSpec.DuringFault == rollingRestart {
 		each *= time.Duration(n.Spec.Nodes)
 	}
 	return drillLeadTime + each + drillTailTime
@@ -85,7 +85,7 @@ func (n *kneeSearch) drillFaults(s *drillState) experiment.FaultFunc {
 }
 
 func (n *kneeSearch) drillNodes() []string {
-	if n.kneeSpec.During == rollingRestart {
+	if n.kneeSpec.DuringFault == rollingRestart {
 		return n.Cluster.Names()
 	}
 	return []string{"random"}
@@ -93,8 +93,8 @@ func (n *kneeSearch) drillNodes() []string {
 
 // failAndRestore stops one node, brings it back, and reports whether redundancy was restored.
 func (n *kneeSearch) failAndRestore(ctx context.Context, t *experiment.Trial, node string, r *rand.Rand) (restored bool, err error) {
-	action, back := testbed.Action(n.kneeSpec.During), testbed.Restart
-	if n.kneeSpec.During == rollingRestart {
+	action, back := testbed.Action(n.kneeSpec.DuringFault), testbed.Restart
+	if n.kneeSpec.DuringFault == rollingRestart {
 		action = testbed.Term
 	}
 	if action == testbed.Stop {
@@ -104,7 +104,7 @@ func (n *kneeSearch) failAndRestore(ctx context.Context, t *experiment.Trial, no
 	if len(hit) == 0 {
 		return false, errors.Join(fmt.Errorf("the drill could not %s %s", action, node), ctx.Err())
 	}
-	if !timer.Sleep(ctx, n.kneeSpec.Down) {
+	if !timer.Sleep(ctx, n.kneeSpec.Downtime) {
 		return false, ctx.Err()
 	}
 	if len(t.Inject(ctx, testbed.Fault{Action: back, Node: hit[0]}, r)) == 0 {

@@ -14,7 +14,7 @@ import (
 // probeEvaluator tests a probe against the SLO while it runs.
 type probeEvaluator struct {
 	slo               []result.Limit
-	tests             []runstats.Test
+	tests             []runstats.SequentialTest
 	previousCounts    []drive.SLOCount // the counts at the end of the previous second
 	rate              float64
 	endsOnDecision    bool        // the probe ends as soon as it passes or fails
@@ -27,19 +27,19 @@ type probeEvaluator struct {
 func newProbeEvaluator(slo []result.Limit, phase string, drill bool, rate float64, state *drillState) *probeEvaluator {
 	j := &probeEvaluator{
 		slo:            slo,
-		tests:          make([]runstats.Test, len(slo)),
+		tests:          make([]runstats.SequentialTest, len(slo)),
 		previousCounts: make([]drive.SLOCount, len(slo)),
 		rate:           rate,
 		drill:          state,
 	}
 	for i, l := range slo {
-		j.tests[i].Allowed = 1 - l.P
+		j.tests[i].AllowedShare = 1 - l.P
 	}
 	if drill {
 		phase = result.PhaseProbe
 	}
 	j.endsOnDecision = !drill && (phase == result.PhaseProbe || phase == result.PhaseBisect)
-	j.endsOnlyOnFailure = phase == result.PhaseConfirm || phase == result.PhaseDown
+	j.endsOnlyOnFailure = phase == result.PhaseConfirm || phase == result.PhaseRecovery
 	if !drill {
 		j.drill = nil
 	}
@@ -66,9 +66,9 @@ func (j *probeEvaluator) addSecond(p *drive.Progress) bool {
 		return false
 	}
 	switch j.decide() {
-	case result.Fails:
+	case result.SLOMissed:
 		return !j.endsOnDecision && !j.endsOnlyOnFailure
-	case result.Holds:
+	case result.SLOMet:
 		return !j.endsOnDecision
 	}
 	return true
@@ -76,11 +76,11 @@ func (j *probeEvaluator) addSecond(p *drive.Progress) bool {
 
 // decide combines the tests. The probe passes if all of them pass, and fails if any fails.
 func (j *probeEvaluator) decide() result.Outcome {
-	out := result.Holds
+	out := result.SLOMet
 	for i := range j.tests {
 		switch j.tests[i].Decide() {
-		case result.Fails:
-			return result.Fails
+		case result.SLOMissed:
+			return result.SLOMissed
 		case result.Undecided:
 			out = result.Undecided
 		}
@@ -91,48 +91,48 @@ func (j *probeEvaluator) decide() result.Outcome {
 // finish evaluates the whole probe and sets its tests. lean is the outcome that the observed share
 // of slow operations suggests, even if the sequential test is undecided.
 func (j *probeEvaluator) finish(r *drive.Report, p *result.Probe) (outcome, lean result.Outcome) {
-	outcome, lean = j.decide(), result.Holds
+	outcome, lean = j.decide(), result.SLOMet
 	var words []string
 	tooFewSamples := false
 	for i, l := range j.slo {
-		t := result.LimitTest{Limit: l, Samples: r.SLO[i].Samples, Beyond: r.SLO[i].Beyond, Outcome: j.tests[i].Decide()}
+		t := result.LimitTest{Limit: l, Samples: r.SLO[i].Samples, OverLimit: r.SLO[i].Beyond, Outcome: j.tests[i].Decide()}
 		if j.drill != nil {
 			from, to := j.drill.window(r)
-			t.Samples, t.Beyond = r.Blocks[l.Op].Beyond(from, to, 1000*l.LatencyUS)
-			t.Outcome = result.Holds
+			t.Samples, t.OverLimit = r.Blocks[l.Op].CountAbove(from, to, 1000*l.LatencyUS)
+			t.Outcome = result.SLOMet
 			migrating := r.Blocks[drive.AllOps].Percentiles(from, to)
-			p.Migrating = &migrating
+			p.MigrationResponse = &migrating
 		}
-		if t.Samples == 0 || t.Beyond > l.Allowed(t.Samples) {
-			lean = result.Fails
+		if t.Samples == 0 || t.OverLimit > l.AllowedOverLimit(t.Samples) {
+			lean = result.SLOMissed
 			if j.drill != nil {
-				t.Outcome = result.Fails
+				t.Outcome = result.SLOMissed
 			}
 		}
 		tooFewSamples = tooFewSamples || t.Samples < l.MinSamples()
 		p.Tests = append(p.Tests, t)
-		slowPct := 100 * float64(t.Beyond) / math.Max(1, float64(t.Samples))
+		slowPct := 100 * float64(t.OverLimit) / math.Max(1, float64(t.Samples))
 		words = append(words, fmt.Sprintf("%.3g %% slower than %s of %s, %.3g %% allowed",
-			slowPct, units.Micros(l.LatencyUS), l.OpName(), 100*(1-l.P)))
+			slowPct, units.FormatMicros(l.LatencyUS), l.OpName(), 100*(1-l.P)))
 	}
-	p.Why = strings.Join(words, "; ")
+	p.Reason = strings.Join(words, "; ")
 	switch {
 	case j.drill != nil:
 		outcome = lean
 		if !j.drill.redundancyRestored {
-			outcome, lean = result.Fails, result.Fails
-			p.Why += "; redundancy was not restored in time"
+			outcome, lean = result.SLOMissed, result.SLOMissed
+			p.Reason += "; redundancy was not restored in time"
 		}
 	case j.overloadReason != "":
-		outcome, lean = result.Fails, result.Fails
-		p.Why = j.overloadReason
+		outcome, lean = result.SLOMissed, result.SLOMissed
+		p.Reason = j.overloadReason
 	case j.endsOnlyOnFailure && outcome == result.Undecided:
 		outcome = lean // the probe ran for its full length, so the observed share decides
 	}
-	if outcome == result.Holds && tooFewSamples {
+	if outcome == result.SLOMet && tooFewSamples {
 		outcome = result.Undecided
-		p.Why += "; too few operations to test the limit"
+		p.Reason += "; too few operations to test the limit"
 	}
-	p.Outcome, p.Early = outcome, r.Interrupted
+	p.Outcome, p.EndedEarly = outcome, r.Interrupted
 	return outcome, lean
 }

@@ -38,13 +38,13 @@ func writeRun(dir string, s result.Summary) error {
 	}
 	for _, x := range [][4]float64{{-1, 99, 900, 1}, {0, 99, 1, 3}, {1, 20, 1, 3}, {2, -1, 1, 3}, {4, 30, 1, 5}, {5, 70, 1, 9},
 		{5.5, 99, 1, 9}} {
-		w.Node("node1", result.NodeSample{TSec: x[0], Up: true, CPUPct: x[1], RSSBytes: int64(x[2]), CPUSec: x[3]})
+		w.WriteNodeSample("node1", result.NodeSample{TSec: x[0], Up: true, CPUPct: x[1], RSSBytes: int64(x[2]), CPUSec: x[3]})
 	}
 	for _, x := range [][3]float64{{0.5, 99, 0}, {1, 0, 2}, {3, 50, 2.5}} {
-		w.Node("node2", result.NodeSample{TSec: x[0], Up: true, CPUPct: x[1], RSSBytes: 70, CPUSec: x[2]})
+		w.WriteNodeSample("node2", result.NodeSample{TSec: x[0], Up: true, CPUPct: x[1], RSSBytes: 70, CPUSec: x[2]})
 	}
 	s.Format, s.DurationSec = result.Format, 4
-	w.Summary(&s)
+	w.WriteSummary(&s)
 	return w.Close()
 }
 
@@ -54,7 +54,7 @@ func oneCell(t *testing.T, slo []result.Limit, run func(dir string) error) *matr
 	m := newMatrix(&MatrixSpec{Dir: t.TempDir(), SLO: slo, Workloads: []string{"dir/w.yaml"}, Devices: []string{"file:/aZ.9"},
 		Nodes: []string{"3"}, ReplicationFactors: []string{"2"}, ValueSizes: []string{"1KiB"}})
 	m.runCell = func(_ context.Context, c CellSpec, _ experiment.Observer) error {
-		expect.Deep(t, "cell", c, CellSpec{Workload: "dir/w.yaml", Device: "file:/aZ.9", ValueSize: "1KiB", Nodes: 3,
+		expect.DeepEqual(t, "cell", c, CellSpec{Workload: "dir/w.yaml", Device: "file:/aZ.9", ValueSize: "1KiB", Nodes: 3,
 			ReplicationFactor: 2, Dir: c.Dir})
 		return run(c.Dir)
 	}
@@ -68,7 +68,7 @@ func checkTable(t *testing.T, m *matrixStudy, want string) {
 	must(t, m.run(t.Context(), experiment.Quiet{}))
 	text, err := os.ReadFile(filepath.Join(m.Dir, "matrix.csv"))
 	must(t, err)
-	expect.Deep(t, "matrix.csv", strings.Split(string(text), "\n")[1], "1,dir/w.yaml,file:/aZ.9,3,2,1KiB,"+want)
+	expect.DeepEqual(t, "matrix.csv", strings.Split(string(text), "\n")[1], "1,dir/w.yaml,file:/aZ.9,3,2,1KiB,"+want)
 }
 
 const cellDir = "cells/0001-w-file__aZ.9-n3-rf2-1KiB"
@@ -78,21 +78,22 @@ func TestAMatrixCellHasTheResultsOfItsRun(t *testing.T) {
 		return writeRun(dir, result.Summary{Loop: "open", OfferedOpsPerSec: 110, AchievedOpsPerSec: 100, DeviceReadsPerGet: new(0.49),
 			All:    result.Operation{Failed: 3, InDoubt: 4, Response: result.Percentiles{P50: new(200.0), P99: new(800.0)}},
 			Device: &result.Device{Class: "nvme", Dilation: 4}, Audit: result.Audit{Enabled: true, Lost: 5},
-			Use:      []result.Use{{Resource: "device", Utilisation: 0.9}},
-			Verdicts: []result.Verdict{{Rule: "R4", Level: result.Warn}, {Rule: "AUDIT", Level: result.Fail}}})
+			ResourceUse: []result.ResourceUse{{Resource: "device", Utilisation: 0.9}},
+			Verdicts:    []result.Verdict{{Rule: "R4", Level: result.Warn}, {Rule: "AUDIT", Level: result.Fail}}})
 	})
 	checkTable(t, m, "done,open,110.0,100.0,,200.0,800.0,7,5,65.0,970,device,fail AUDIT,"+cellDir+",,nvme,4,400.0,50.0,200.0,0.49")
-	expect.Deep(t, "verdicts", levels(m.doc.Verdicts), "info CELLS warn R10 warn R8 fail AUDIT warn DEVICE-READS warn DILATED")
-	expect.Deep(t, "counts", m.doc.Verdicts[0].Text, "1 done, 0 failed, 0 skipped, 0 left")
+	expect.DeepEqual(t, "verdicts", levels(m.doc.Verdicts), "info CELLS warn R10 warn R8 fail AUDIT warn DEVICE-READS warn DILATED")
+	expect.DeepEqual(t, "counts", m.doc.Verdicts[0].Text, "1 done, 0 failed, 0 skipped, 0 left")
 }
 
 func TestAMatrixCellHasTheResultsOfItsKnee(t *testing.T) {
 	m := oneCell(t, []result.Limit{p75}, func(dir string) (err error) {
-		k := result.Knee{AnswerOpsPerSec: new(300.0), Limiting: result.Limiting{Resource: "network"},
+		k := result.Knee{KneeOpsPerSec: new(300.0), Bottleneck: result.Bottleneck{Resource: "network"},
 			Response: result.Percentiles{P50: new(20.0), P99: new(80.0)}}
 		k.Format, k.Verdicts = result.KneeFormat, []result.Verdict{{Rule: "R13", Level: result.Info}, {Rule: "R8", Level: result.Warn}}
-		for i, p := range []result.Probe{{Outcome: result.Holds, AchievedOpsPerSec: 290}, {Outcome: result.Fails, AchievedOpsPerSec: 250},
-			{Phase: result.PhaseUp}, {Phase: result.PhaseDown, Outcome: result.Holds}} {
+		for i, p := range []result.Probe{{Outcome: result.SLOMet, AchievedOpsPerSec: 290},
+			{Outcome: result.SLOMissed, AchievedOpsPerSec: 250},
+			{Phase: result.PhaseOverload}, {Phase: result.PhaseRecovery, Outcome: result.SLOMet}} {
 			p.Dir, p.OfferedOpsPerSec = fmt.Sprint(i), p.AchievedOpsPerSec+5
 			k.Probes = append(k.Probes, p)
 			err = errors.Join(err,
@@ -101,15 +102,15 @@ func TestAMatrixCellHasTheResultsOfItsKnee(t *testing.T) {
 		return errors.Join(err, result.WriteStudy(dir, result.KneeFile, &k))
 	})
 	checkTable(t, m, "done,open,295.0,290.0,300.0,20.0,80.0,0,,65.0,970,network,warn R8,"+cellDir+",,,1,300.0,20.0,80.0,0.50")
-	expect.Deep(t, "curve", m.doc.Cells[0].Curve, []result.CurvePoint{{Dir: cellDir + "/1", OpsPerSec: 250, DeviceReadsPerGet: new(0.5)},
-		{Dir: cellDir + "/0", OpsPerSec: 290, Holds: true, DeviceReadsPerGet: new(0.5)}})
-	expect.Deep(t, "verdicts", levels(m.doc.Verdicts), "info CELLS warn R10 warn R8")
+	expect.DeepEqual(t, "curve", m.doc.Cells[0].Curve, []result.CurvePoint{{Dir: cellDir + "/1", OpsPerSec: 250, DeviceReadsPerGet: new(0.5)},
+		{Dir: cellDir + "/0", OpsPerSec: 290, MeetsLimits: true, DeviceReadsPerGet: new(0.5)}})
+	expect.DeepEqual(t, "verdicts", levels(m.doc.Verdicts), "info CELLS warn R10 warn R8")
 }
 
 func TestWrongDataFailsASlice(t *testing.T) {
 	for _, a := range []result.Audit{{Lost: 1}, {StaleReads: 1}, {FalseNotFound: 1}, {Corrupt: 1}} {
 		s := &result.Summary{Audit: a}
-		expect.Deep(t, "rejected, and rejected if starved", []bool{checkSlice(s, false) != nil, checkSlice(s, true) != nil},
+		expect.DeepEqual(t, "rejected, and rejected if starved", []bool{checkSlice(s, false) != nil, checkSlice(s, true) != nil},
 			[]bool{true, a.Corrupt > 0})
 	}
 }
@@ -132,12 +133,12 @@ func TestADataSetIsSizedForEachNode(t *testing.T) {
 		o := nullSpec(t)
 		o.Nodes, o.NodeFlags["replication-factor"] = nodes, rf
 		SizeForDevice(o, 1<<20+1)
-		expect.Deep(t, fmt.Sprint("records on ", nodes, " nodes"), o.Workload.Records, want)
+		expect.DeepEqual(t, fmt.Sprint("records on ", nodes, " nodes"), o.Workload.Records, want)
 	}
 	f(1, "", 1025)
 	f(4, "", 2049)
 	f(4, "1", 4097)
-	expect.Deep(t, "device sizes", []units.Bytes{DeviceSize(63 << 20), DeviceSize(100<<20 + 5)}, []units.Bytes{256 << 20, 400 << 20})
+	expect.DeepEqual(t, "device sizes", []units.Bytes{DeviceSize(63 << 20), DeviceSize(100<<20 + 5)}, []units.Bytes{256 << 20, 400 << 20})
 }
 
 // A saboteur puts a directory in the place of a file once the target is connected, or with the
@@ -149,8 +150,8 @@ type saboteur struct {
 	running bool
 }
 
-func (s saboteur) Connected(target.Target) { s.strike(!s.running) }
-func (s saboteur) Second(drive.Progress)   { s.strike(s.running) }
+func (s saboteur) OnConnected(target.Target) { s.strike(!s.running) }
+func (s saboteur) OnSecond(drive.Progress)   { s.strike(s.running) }
 
 func (s saboteur) strike(now bool) {
 	if now {
@@ -167,11 +168,11 @@ func checkWriteError(t *testing.T, path string, err error) {
 
 func TestStudiesReportWriteErrors(t *testing.T) {
 	knee := func(o *experiment.Spec, obs experiment.Observer) error {
-		_, err := Knee(t.Context(), o, &KneeSpec{}, obs)
+		_, err := FindKnee(t.Context(), o, &KneeSpec{}, obs)
 		return err
 	}
 	overload := func(o *experiment.Spec, obs experiment.Observer) error {
-		_, err := Overload(t.Context(), o, &OverloadSpec{}, obs)
+		_, err := RunOverloadTest(t.Context(), o, &OverloadSpec{}, obs)
 		return err
 	}
 	for file, study := range map[string]func(*experiment.Spec, experiment.Observer) error{
@@ -200,7 +201,7 @@ func TestStudiesReportWriteErrors(t *testing.T) {
 		return errors.Join(writeRun(dir, result.Summary{}), syscall.ENOSPC, os.ErrClosed)
 	})
 	must(t, m.run(t.Context(), experiment.Quiet{}))
-	expect.Deep(t, "a cell whose folder is incomplete", []any{m.doc.Cells[0].State, m.doc.Cells[0].Error},
+	expect.DeepEqual(t, "a cell whose folder is incomplete", []any{m.doc.Cells[0].State, m.doc.Cells[0].Error},
 		[]any{result.CellFailed, syscall.ENOSPC.Error()})
 }
 
@@ -224,7 +225,7 @@ func TestStepsReportWriteErrorsOfTheirRunFolders(t *testing.T) {
 		s := experiment.NewSession(o, saboteur{t: t, path: path, running: true})
 		t.Cleanup(s.Close)
 		must(t, s.Connect(t.Context()))
-		s.Driver.Assume()
+		s.Driver.AssumeLoaded()
 		return s, path
 	}
 	s, path := connect("runs/001-probe-100")

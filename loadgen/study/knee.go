@@ -35,15 +35,15 @@ const (
 
 // KneeSpec configures a search for the highest rate that meets the latency limits.
 type KneeSpec struct {
-	Budget     time.Duration // wall-clock time for the whole search
-	Probe      time.Duration // longest probe; a sequential test ends most earlier
-	Confirm    time.Duration // length of the confirming run; zero skips it
-	Start      units.Rate    // zero means a tenth of the closed-loop throughput
-	Max        units.Rate    // zero means no limit
-	Resolution float64       // the search ends at this relative gap between the passing and the failing rate
-	Hysteresis bool          // overload the target at the end and check that it recovers
-	During     string        // one of Drills, injected in every probe; empty for none
-	Down       time.Duration // how long a drill keeps a node down
+	Budget           time.Duration // wall-clock time for the whole search
+	MaxProbeDuration time.Duration // longest probe; a sequential test ends most earlier
+	ConfirmDuration  time.Duration // length of the confirming run; zero skips it
+	StartRate        units.Rate    // zero means a tenth of the closed-loop throughput
+	MaxRate          units.Rate    // zero means no limit
+	Resolution       float64       // the search ends at this relative gap between the passing and the failing rate
+	Hysteresis       bool          // overload the target at the end and check that it recovers
+	DuringFault      string        // one of DrillFaults, injected in every probe; empty for none
+	Downtime         time.Duration // how long a drill keeps a node down
 }
 
 // Check returns an error if the search cannot be run on o.
@@ -51,12 +51,12 @@ func (k *KneeSpec) Check(o *experiment.Spec) error {
 	switch {
 	case len(o.SLO) == 0:
 		return errors.New("knee needs a limit on latency, such as --slo p99=2ms")
-	case k.During != "" && !slices.Contains(Drills, k.During):
-		return fmt.Errorf("--during %s: want one of %s", k.During, strings.Join(Drills, ", "))
-	case k.During != "" && o.Nodes < 2:
+	case k.DuringFault != "" && !slices.Contains(DrillFaults, k.DuringFault):
+		return fmt.Errorf("--during %s: want one of %s", k.DuringFault, strings.Join(DrillFaults, ", "))
+	case k.DuringFault != "" && o.Nodes < 2:
 		return errors.New("--during works on two or more --local-nodes")
-	case k.Confirm >= k.Budget:
-		return fmt.Errorf("--confirm %v does not fit into --budget %v", k.Confirm, k.Budget)
+	case k.ConfirmDuration >= k.Budget:
+		return fmt.Errorf("--confirm %v does not fit into --budget %v", k.ConfirmDuration, k.Budget)
 	}
 	return nil
 }
@@ -81,9 +81,9 @@ type kneeSearch struct {
 	replays      map[int]*result.Replay // the replay result of each probe, by probe number
 }
 
-// Knee searches for the highest rate at which o's target meets o.SLO. It writes knee.json
+// FindKnee searches for the highest rate at which o's target meets o.SLO. It writes knee.json
 // and a run folder for each probe to o.Dir, also when it fails.
-func Knee(ctx context.Context, o *experiment.Spec, k *KneeSpec, obs experiment.Observer) (*result.Knee, error) {
+func FindKnee(ctx context.Context, o *experiment.Spec, k *KneeSpec, obs experiment.Observer) (*result.Knee, error) {
 	n := &kneeSearch{
 		Session:  experiment.NewSession(o, obs),
 		observer: obs,
@@ -95,7 +95,7 @@ func Knee(ctx context.Context, o *experiment.Spec, k *KneeSpec, obs experiment.O
 	defer n.Close()
 	err := n.run(ctx)
 	if err != nil {
-		n.LogData()
+		n.LogRemainingData()
 	}
 	return &n.doc, errors.Join(err, n.save())
 }
@@ -103,8 +103,8 @@ func Knee(ctx context.Context, o *experiment.Spec, k *KneeSpec, obs experiment.O
 // run performs the search. The document holds the results so far, however the search ends.
 func (n *kneeSearch) run(ctx context.Context) error {
 	o := n.Spec
-	n.doc = result.Knee{Study: newStudy(o, result.KneeFormat, "knee-"+o.Workload.Name), SLO: o.SLO, During: n.kneeSpec.During,
-		Probes: []result.Probe{}, BudgetSec: n.kneeSpec.Budget.Seconds(), ConfirmSec: n.kneeSpec.Confirm.Seconds()}
+	n.doc = result.Knee{Study: newStudy(o, result.KneeFormat, "knee-"+o.Workload.Name), SLO: o.SLO, DuringFault: n.kneeSpec.DuringFault,
+		Probes: []result.Probe{}, BudgetSec: n.kneeSpec.Budget.Seconds(), ConfirmSec: n.kneeSpec.ConfirmDuration.Seconds()}
 	if err := n.save(); err != nil { // detect an unwritable folder before starting anything
 		return err
 	}
@@ -112,7 +112,7 @@ func (n *kneeSearch) run(ctx context.Context) error {
 	if err := n.Open(ctx); err != nil {
 		return err
 	}
-	start := float64(n.kneeSpec.Start)
+	start := float64(n.kneeSpec.StartRate)
 	if start == 0 && o.Replay != nil {
 		start = max(float64(o.Replay.Rate()), minReplayStartRate)
 	} else if start == 0 {
@@ -121,7 +121,7 @@ func (n *kneeSearch) run(ctx context.Context) error {
 		}
 		start = kneeStartShare * float64(n.ClosedLoopRate)
 		n.observer.Logf("a closed loop of %d clients reaches %v; the search starts at %v",
-			experiment.CalibrationClients, units.TwoDigits(float64(n.ClosedLoopRate)), units.TwoDigits(start))
+			experiment.CalibrationClients, units.RoundDownRate(float64(n.ClosedLoopRate)), units.RoundDownRate(start))
 	}
 	if err := n.CheckRate(units.Rate(start)); err != nil {
 		return err
@@ -159,19 +159,20 @@ func (n *kneeSearch) run(ctx context.Context) error {
 // searchConfig returns the configuration of a rate search that begins at the rate start.
 func (n *kneeSearch) searchConfig(start float64) ratesearch.Config {
 	cfg := ratesearch.Config{
-		Start:      float64(units.TwoDigits(start)),
-		Max:        float64(n.kneeSpec.Max),
-		Resolution: n.kneeSpec.Resolution,
-		Budget:     n.kneeSpec.Budget - n.readBackReserve(),
-		Probe:      n.kneeSpec.Probe,
-		Confirm:    n.kneeSpec.Confirm,
-		Overhead:   kneeWarmup + time.Second,
-		Hysteresis: n.kneeSpec.Hysteresis && n.kneeSpec.During == "",
+		StartRate:        float64(units.RoundDownRate(start)),
+		MaxRate:          float64(n.kneeSpec.MaxRate),
+		Resolution:       n.kneeSpec.Resolution,
+		Budget:           n.kneeSpec.Budget - n.readBackReserve(),
+		MaxProbeDuration: n.kneeSpec.MaxProbeDuration,
+		ConfirmDuration:  n.kneeSpec.ConfirmDuration,
+		StepOverhead:     kneeWarmup + time.Second,
+		Hysteresis:       n.kneeSpec.Hysteresis && n.kneeSpec.DuringFault == "",
 	}
-	if n.kneeSpec.During != "" {
-		cfg.Probe = max(cfg.Probe, n.drillLength())
-		cfg.Elastic, cfg.Confirm = true, cfg.Probe // a second drill confirms the resulting rate
-		cfg.Guess = drillLeadTime + time.Duration(len(n.drillNodes()))*(n.kneeSpec.Down+assumedRecoveryTime) + drillTailTime
+	if n.kneeSpec.DuringFault != "" {
+		cfg.MaxProbeDuration = max(cfg.MaxProbeDuration, n.drillLength())
+		cfg.StepsEndEarly, cfg.ConfirmDuration = true, cfg.MaxProbeDuration // a second drill confirms the resulting rate
+		cfg.InitialStepEstimate = drillLeadTime +
+			time.Duration(len(n.drillNodes()))*(n.kneeSpec.Downtime+assumedRecoveryTime) + drillTailTime
 	}
 	return cfg
 }
@@ -200,7 +201,7 @@ func (n *kneeSearch) runProbe(ctx context.Context, step ratesearch.Step) error {
 	var drill experiment.FaultFunc
 	state := &drillState{}
 	var planned []time.Duration
-	if n.kneeSpec.During != "" {
+	if n.kneeSpec.DuringFault != "" {
 		drill = n.drillFaults(state)
 		for t := time.Duration(0); t < step.Length; t += time.Second {
 			planned = append(planned, t) // the fault time is chosen during the run
@@ -221,7 +222,7 @@ func (n *kneeSearch) runProbe(ctx context.Context, step ratesearch.Step) error {
 		return errors.Join(err, t.Finish(nil))
 	}
 	if report.Interrupted && ctx.Err() == nil {
-		t.EndedEarly = "decided early"
+		t.EarlyEndReason = "decided early"
 	}
 	if err := t.Finish(report); err != nil {
 		return err
@@ -239,7 +240,7 @@ func (n *kneeSearch) runProbe(ctx context.Context, step ratesearch.Step) error {
 	n.replays[n.probeNumber] = t.Summary.Replay
 	n.doc.Clients = t.Summary.Clients
 	n.AwaitRedundancy(ctx, experiment.DefaultSettle)
-	if p.Outcome == result.Fails && len(n.rejections) == 0 {
+	if p.Outcome == result.SLOMissed && len(n.rejections) == 0 {
 		overloaded := j.overloadReason != ""
 		d := findDisturbance(&t.Summary, p.Tests, overloaded)
 		if n.isGeneratorLimited(report, j) {
@@ -248,10 +249,10 @@ func (n *kneeSearch) runProbe(ctx context.Context, step ratesearch.Step) error {
 		n.reviewFailure(&p, d, overloaded)
 	}
 	if list := n.Spec.Limits.ErrorVerdicts(&t.Summary); len(list) > 0 {
-		p.Outcome, p.Repeated, p.Why, lean = result.Fails, false, list[0].Text, result.Fails
+		p.Outcome, p.RepeatedByNext, p.Reason, lean = result.SLOMissed, false, list[0].Text, result.SLOMissed
 	}
 	n.addProbe(p, lean)
-	n.observer.Logf("%s %v: %s, %s", step.Phase, rate, p.Outcome, p.Why)
+	n.observer.Logf("%s %v: %s, %s", step.Phase, rate, p.Outcome, p.Reason)
 	return nil
 }
 
@@ -259,7 +260,7 @@ func (n *kneeSearch) runProbe(ctx context.Context, step ratesearch.Step) error {
 // more likely outcome of an undecided probe.
 func (n *kneeSearch) addProbe(p result.Probe, lean result.Outcome) {
 	n.doc.Probes = append(n.doc.Probes, p)
-	if p.Repeated {
+	if p.RepeatedByNext {
 		return
 	}
 	// An undecided confirmation had too few samples, and one at a lower rate would have even fewer.
@@ -268,8 +269,8 @@ func (n *kneeSearch) addProbe(p result.Probe, lean result.Outcome) {
 		return
 	}
 	n.recordProbe(&p)
-	n.search.Done(p.Outcome, lean)
-	n.search.Took(time.Duration(p.DurationSec * float64(time.Second)))
+	n.search.RecordOutcome(p.Outcome, lean)
+	n.search.RecordDuration(time.Duration(p.DurationSec * float64(time.Second)))
 }
 
 // isGeneratorLimited reports whether the limits were missed only because of the generator's
@@ -281,17 +282,17 @@ func (n *kneeSearch) isGeneratorLimited(r *drive.Report, j *probeEvaluator) bool
 			return false
 		}
 	}
-	return n.Spec.LocalNodes() == 0
+	return n.Spec.NumLocalNodes() == 0
 }
 
 // fillProbe copies the rates, latencies, utilization and faults of a probe's run into p.
 func (n *kneeSearch) fillProbe(p *result.Probe, t *experiment.Trial, r *drive.Report) {
 	m := &t.Summary
 	p.DurationSec, p.OfferedOpsPerSec, p.AchievedOpsPerSec = m.DurationSec, m.OfferedOpsPerSec, m.AchievedOpsPerSec
-	p.Response, p.LatenessP99US, p.Use, p.Faults = r.All.Response, m.Generator.Lateness.P99, m.Use, m.Faults
+	p.Response, p.SchedulingLagP99US, p.ResourceUse, p.Faults = r.All.Response, m.Generator.SchedulingLag.P99, m.ResourceUse, m.Faults
 	for _, f := range m.Faults {
-		if f.GapMS != nil && (p.Gap == nil || *f.GapMS > *p.Gap) {
-			p.Gap = f.GapMS
+		if f.MaxResponseMS != nil && (p.FaultMaxResponseMS == nil || *f.MaxResponseMS > *p.FaultMaxResponseMS) {
+			p.FaultMaxResponseMS = f.MaxResponseMS
 		}
 	}
 }
@@ -299,11 +300,11 @@ func (n *kneeSearch) fillProbe(p *result.Probe, t *experiment.Trial, r *drive.Re
 // recordProbe passes a probe of the hysteresis test to recordHysteresis. Of the other probes, it remembers the failed
 // probe with the lowest rate, whose utilization shows the bottleneck.
 func (n *kneeSearch) recordProbe(p *result.Probe) {
-	if p.Phase == result.PhaseUp || p.Phase == result.PhaseDown {
+	if p.Phase == result.PhaseOverload || p.Phase == result.PhaseRecovery {
 		n.recordHysteresis(p)
 		return
 	}
-	if p.Outcome == result.Fails && (n.lowestFailedProbe == nil || p.RateOpsPerSec < n.lowestFailedProbe.RateOpsPerSec) {
+	if p.Outcome == result.SLOMissed && (n.lowestFailedProbe == nil || p.RateOpsPerSec < n.lowestFailedProbe.RateOpsPerSec) {
 		c := *p
 		n.lowestFailedProbe = &c
 	}
@@ -316,18 +317,18 @@ func (n *kneeSearch) recordHysteresis(p *result.Probe) {
 		n.doc.Hysteresis = &result.Hysteresis{}
 	}
 	h := n.doc.Hysteresis
-	if p.Phase == result.PhaseUp {
-		h.UpOpsPerSec = p.RateOpsPerSec
+	if p.Phase == result.PhaseOverload {
+		h.OverloadOpsPerSec = p.RateOpsPerSec
 		return
 	}
-	h.DownOpsPerSec, h.Recovered = p.RateOpsPerSec, p.Outcome == result.Holds
+	h.RecoveryOpsPerSec, h.Recovered = p.RateOpsPerSec, p.Outcome == result.SLOMet
 	if p.Response.P99 != nil {
 		h.P99AfterUS = *p.Response.P99
 	}
 	nearest := math.Inf(1)
 	for _, q := range n.doc.Probes {
 		d := math.Abs(q.RateOpsPerSec - p.RateOpsPerSec)
-		if q.N < p.N && q.Outcome == result.Holds && d < nearest && q.Response.P99 != nil {
+		if q.N < p.N && q.Outcome == result.SLOMet && d < nearest && q.Response.P99 != nil {
 			nearest, h.P99BeforeUS = d, *q.Response.P99
 		}
 	}
@@ -343,7 +344,7 @@ func (n *kneeSearch) recordLoadWarnings(s *result.Summary) {
 		if (v.Rule == result.RuleDelivered || v.Rule == result.RuleEvicted) && v.Level == result.Warn {
 			v.Text = fmt.Sprintf("in probe %d, %s", n.probeNumber, v.Text)
 			n.loadWarnings[n.probeNumber] = append(n.loadWarnings[n.probeNumber], v)
-		} else if v.Rule == result.RuleRejected && !n.doc.HeldOnce() { // once a probe has passed, overload may be the cause
+		} else if v.Rule == result.RuleRejected && !n.doc.AnyProbePassed() { // once a probe has passed, overload may be the cause
 			n.rejections = append(n.rejections, v)
 		}
 	}
@@ -351,10 +352,10 @@ func (n *kneeSearch) recordLoadWarnings(s *result.Summary) {
 
 // recordTopologyChange remembers the first probe in which the target lost a server without a drill.
 func (n *kneeSearch) recordTopologyChange(s *result.Summary) {
-	if s.Outages == nil || n.kneeSpec.During != "" || n.firstTopologyChange != "" {
+	if s.Outages == nil || n.kneeSpec.DuringFault != "" || n.firstTopologyChange != "" {
 		return
 	}
-	if i := slices.IndexFunc(s.Outages.List, func(o result.Outage) bool { return len(o.Topology) > 0 }); i >= 0 {
-		n.firstTopologyChange = fmt.Sprintf("in probe %d, %s", n.probeNumber, outage.Cause(s.Outages.List[i]))
+	if i := slices.IndexFunc(s.Outages.List, func(o result.Outage) bool { return len(o.TopologyChanges) > 0 }); i >= 0 {
+		n.firstTopologyChange = fmt.Sprintf("in probe %d, %s", n.probeNumber, outage.DescribeCause(s.Outages.List[i]))
 	}
 }

@@ -34,19 +34,19 @@ func TestAProbeEndsWhenItIsDecided(t *testing.T) {
 		got := feed(j, n, beyond, ok)
 		outcome := j.decide()
 		if j.overloadReason != "" {
-			outcome = result.Fails
+			outcome = result.SLOMissed
 		}
 		if most == 0 && got != 0 || most > 0 && (got == 0 || got > most) || outcome != want {
 			t.Errorf("%s with %d of %d slow, %d answered: ended after %d s, %s; want %d, %s", phase, beyond, n, ok, got, outcome, most, want)
 		}
 	}
-	f(result.PhaseProbe, 5000, 5, 5000, 5, result.Holds)
-	f(result.PhaseProbe, 5000, 500, 5000, 4, result.Fails)
+	f(result.PhaseProbe, 5000, 5, 5000, 5, result.SLOMet)
+	f(result.PhaseProbe, 5000, 500, 5000, 4, result.SLOMissed)
 	f(result.PhaseProbe, 5000, 50, 5000, 0, result.Undecided) // exactly at the limit
-	f(result.PhaseBisect, 5000, 0, 3000, 4, result.Fails)     // a growing backlog, not yet slow
-	f(result.PhaseConfirm, 5000, 5, 5000, 0, result.Holds)    // as long as was asked for
-	f(result.PhaseConfirm, 5000, 500, 5000, 4, result.Fails)
-	f(result.PhaseUp, 5000, 500, 5000, 0, result.Fails) // an overload lasts
+	f(result.PhaseBisect, 5000, 0, 3000, 4, result.SLOMissed) // a growing backlog, not yet slow
+	f(result.PhaseConfirm, 5000, 5, 5000, 0, result.SLOMet)   // as long as was asked for
+	f(result.PhaseConfirm, 5000, 500, 5000, 4, result.SLOMissed)
+	f(result.PhaseOverload, 5000, 500, 5000, 0, result.SLOMissed) // an overload lasts
 }
 
 func TestADrillIsJudgedByItsOwnSeconds(t *testing.T) {
@@ -65,10 +65,10 @@ func TestASearchWithoutAnAnswerKeepsNothingOfAnEarlierOne(t *testing.T) {
 	v := 9.0
 	n := &kneeSearch{kneeSpec: &KneeSpec{}, Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}),
 		search: ratesearch.New(ratesearch.Config{})}
-	n.doc.Response.P99, n.doc.CouldOverOffered, n.doc.AchievedOverOffered = &v, &v, &v
-	n.doc.Probes = []result.Probe{{RateOpsPerSec: 2250, Outcome: result.Holds}, {RateOpsPerSec: 2250, Outcome: result.Fails}}
+	n.doc.Response.P99, n.doc.MaxSendRateRatio, n.doc.AchievedOverOffered = &v, &v, &v
+	n.doc.Probes = []result.Probe{{RateOpsPerSec: 2250, Outcome: result.SLOMet}, {RateOpsPerSec: 2250, Outcome: result.SLOMissed}}
 	n.updateDocument()
-	if d := &n.doc; d.AnswerOpsPerSec != nil || d.Response.P99 != nil || d.CouldOverOffered != nil || d.AchievedOverOffered != nil {
+	if d := &n.doc; d.KneeOpsPerSec != nil || d.Response.P99 != nil || d.MaxSendRateRatio != nil || d.AchievedOverOffered != nil {
 		t.Errorf("no answer, and yet figures at it: %+v", d)
 	}
 	for _, v := range n.doc.Verdicts {
@@ -100,15 +100,15 @@ func TestAKneeRepeatsTheLoadWarningsOfItsResult(t *testing.T) {
 
 // searched returns the document of a search whose probes have the outcomes that try returns.
 func searched(budget time.Duration, try func(ratesearch.Step) result.Outcome) *result.Knee {
-	n := &kneeSearch{kneeSpec: &KneeSpec{Confirm: time.Minute},
+	n := &kneeSearch{kneeSpec: &KneeSpec{ConfirmDuration: time.Minute},
 		Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}),
-		search: ratesearch.New(ratesearch.Config{Start: 1000, Resolution: 0.05, Budget: budget, Probe: 10 * time.Second,
-			Confirm: time.Minute})}
+		search: ratesearch.New(ratesearch.Config{StartRate: 1000, Resolution: 0.05, Budget: budget, MaxProbeDuration: 10 * time.Second,
+			ConfirmDuration: time.Minute})}
 	var spent time.Duration
 	for step, ok := n.search.Next(0); ok; step, ok = n.search.Next(spent) {
 		p := result.Probe{N: len(n.doc.Probes) + 1, Phase: step.Phase, RateOpsPerSec: step.Rate, Outcome: try(step)}
 		n.doc.Probes, spent = append(n.doc.Probes, p), spent+step.Length
-		n.search.Done(p.Outcome, result.Holds)
+		n.search.RecordOutcome(p.Outcome, result.SLOMet)
 	}
 	n.updateDocument()
 	return &n.doc
@@ -122,19 +122,19 @@ func TestAKneeReportsTheConfirmedRateAndContradictions(t *testing.T) {
 	for _, lasting := range []float64{40_000, 26_000} {
 		k := searched(time.Hour, func(s ratesearch.Step) result.Outcome {
 			if s.Rate > 40_000 || s.Phase == result.PhaseConfirm && s.Rate > lasting {
-				return result.Fails
+				return result.SLOMissed
 			}
-			return result.Holds
+			return result.SLOMet
 		})
-		if !k.Confirmed || *k.AnswerOpsPerSec != k.Confirmation().RateOpsPerSec || hasRule(k, "CONTRADICTION") != (lasting < 40_000) {
-			t.Errorf("a target that sustains %.0f: answer %.0f, verdicts %v", lasting, *k.AnswerOpsPerSec, k.Verdicts)
+		if !k.Confirmed || *k.KneeOpsPerSec != k.Confirmation().RateOpsPerSec || hasRule(k, "CONTRADICTION") != (lasting < 40_000) {
+			t.Errorf("a target that sustains %.0f: answer %.0f, verdicts %v", lasting, *k.KneeOpsPerSec, k.Verdicts)
 		}
 	}
 }
 
 func TestAnUndecidedProbeIsNoAnswer(t *testing.T) {
 	k := searched(15*time.Second, func(ratesearch.Step) result.Outcome { return result.Undecided })
-	if len(k.Probes) != 1 || k.AnswerOpsPerSec != nil || !hasRule(k, "UNDECIDED") {
-		t.Errorf("answer %v after %v, verdicts %v", k.AnswerOpsPerSec, k.Probes, k.Verdicts)
+	if len(k.Probes) != 1 || k.KneeOpsPerSec != nil || !hasRule(k, "UNDECIDED") {
+		t.Errorf("answer %v after %v, verdicts %v", k.KneeOpsPerSec, k.Probes, k.Verdicts)
 	}
 }

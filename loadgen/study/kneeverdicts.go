@@ -14,23 +14,23 @@ import (
 func (n *kneeSearch) updateDocument() {
 	d := &n.doc
 	d.Verdicts = []result.Verdict{}
-	d.AnswerOpsPerSec, d.LowOpsPerSec, d.HighOpsPerSec = nil, nil, nil
-	d.Response, d.AchievedOverOffered, d.CouldOverOffered = result.Percentiles{}, nil, nil // clear the values of an earlier result
+	d.KneeOpsPerSec, d.LowOpsPerSec, d.HighOpsPerSec = nil, nil, nil
+	d.Response, d.AchievedOverOffered, d.MaxSendRateRatio = result.Percentiles{}, nil, nil // clear the values of an earlier result
 	if n.search == nil {
 		return
 	}
 	d.Confirmed = n.search.Confirmed
-	n.resultProbe = n.lastPassedProbeAt(n.search.Answer())
-	if n.kneeSpec.During != "" {
+	n.resultProbe = n.lastPassedProbeAt(n.search.BestRate())
+	if n.kneeSpec.DuringFault != "" {
 		d.ConfirmSec = 0
 		if n.resultProbe != nil && d.Confirmed {
 			d.ConfirmSec = n.resultProbe.DurationSec
 		}
 	}
-	if a := n.search.Answer(); a > 0 {
-		d.AnswerOpsPerSec = new(a)
+	if a := n.search.BestRate(); a > 0 {
+		d.KneeOpsPerSec = new(a)
 	}
-	low, high := n.search.Interval()
+	low, high := n.search.KneeBounds()
 	if low > 0 {
 		d.LowOpsPerSec = new(low)
 	}
@@ -44,17 +44,17 @@ func (n *kneeSearch) updateDocument() {
 		d.Response, d.Replay = n.resultProbe.Response, n.replays[n.resultProbe.N]
 		if n.resultProbe.OfferedOpsPerSec > 0 {
 			d.AchievedOverOffered = new(n.resultProbe.AchievedOpsPerSec / n.resultProbe.OfferedOpsPerSec)
-			d.CouldOverOffered = new(float64(n.MaxSendRate) / n.resultProbe.OfferedOpsPerSec)
+			d.MaxSendRateRatio = new(float64(n.MaxSendRate) / n.resultProbe.OfferedOpsPerSec)
 		}
 	}
-	d.Limiting = n.bottleneck()
+	d.Bottleneck = n.bottleneck()
 	n.addVerdicts()
 }
 
 func (n *kneeSearch) lastPassedProbeAt(rate float64) *result.Probe {
 	for i := len(n.doc.Probes) - 1; i >= 0; i-- {
 		p := &n.doc.Probes[i]
-		if p.RateOpsPerSec-rate < 1 && rate-p.RateOpsPerSec < 1 && p.Phase != result.PhaseDown && p.Outcome == result.Holds {
+		if p.RateOpsPerSec-rate < 1 && rate-p.RateOpsPerSec < 1 && p.Phase != result.PhaseRecovery && p.Outcome == result.SLOMet {
 			return p
 		}
 	}
@@ -62,36 +62,36 @@ func (n *kneeSearch) lastPassedProbeAt(rate float64) *result.Probe {
 }
 
 // bottleneck returns the bottleneck at the lowest rate that failed, or at the reported rate if none failed.
-func (n *kneeSearch) bottleneck() result.Limiting {
-	if len(n.doc.Probes) > 0 && n.search.Ceiling() && n.lowestFailedProbe == nil {
+func (n *kneeSearch) bottleneck() result.Bottleneck {
+	if len(n.doc.Probes) > 0 && n.search.ReachedCeiling() && n.lowestFailedProbe == nil {
 		for _, p := range n.doc.Probes {
 			if p.Outcome == result.GeneratorLimited {
-				return result.Limiting{Resource: "generator", Text: "the generator ended the search, not the target: " + p.Why}
+				return result.Bottleneck{Resource: "generator", Text: "the generator ended the search, not the target: " + p.Reason}
 			}
 		}
-		return result.Limiting{Resource: "unknown", Text: "nothing limited it up to --max"}
+		return result.Bottleneck{Resource: "unknown", Text: "nothing limited it up to --max"}
 	}
 	p := n.lowestFailedProbe
 	if p == nil {
 		p = n.resultProbe
 	}
-	if p == nil || len(p.Use) == 0 {
-		return result.Limiting{Resource: "unknown", Text: "no resource of the target was measured"}
+	if p == nil || len(p.ResourceUse) == 0 {
+		return result.Bottleneck{Resource: "unknown", Text: "no resource of the target was measured"}
 	}
-	limit := experiment.Bottleneck(p.Use)
+	limit := experiment.Bottleneck(p.ResourceUse)
 	at := fmt.Sprintf("at %v ", units.Rate(p.RateOpsPerSec))
 	if limit.Utilisation != nil {
 		limit.Text = at + limit.Text
 		return limit
 	}
 	text := at + limit.Text
-	if missing := experiment.NotMeasured(n.Servers()); missing != "" {
+	if missing := experiment.DescribeMissingStats(n.Servers()); missing != "" {
 		text += "; not measured: " + missing
 	}
-	if n.kneeSpec.During != "" {
+	if n.kneeSpec.DuringFault != "" {
 		text = fmt.Sprintf("the fault, not a resource: %s", text)
 	}
-	return result.Limiting{Resource: "unknown", Text: text}
+	return result.Bottleneck{Resource: "unknown", Text: text}
 }
 
 // addVerdicts adds the verdicts of the whole search.
@@ -130,22 +130,22 @@ func (n *kneeSearch) addVerdicts() {
 		add(result.RuleInterrupted, result.Warn, "stopped after %.0f s of %v: the search was not at its end", d.SpentSec, n.kneeSpec.Budget)
 	}
 	d.Verdicts = slices.Concat(d.Verdicts, n.rejections, n.resultVerdicts(), n.disturbanceVerdicts())
-	if n.search.Short {
+	if n.search.SkippedStep {
 		add(result.RuleBudget, result.Warn, "the budget of %v did not allow all that was left to do", n.kneeSpec.Budget)
 	}
-	if h := d.Hysteresis; h != nil && h.DownOpsPerSec > 0 && !h.Recovered {
+	if h := d.Hysteresis; h != nil && h.RecoveryOpsPerSec > 0 && !h.Recovered {
 		add(result.RuleMetastable, result.Warn, "after an overload of %v the SLO does not hold at %v, where it held before",
-			units.Rate(h.UpOpsPerSec), units.Rate(h.DownOpsPerSec))
+			units.Rate(h.OverloadOpsPerSec), units.Rate(h.RecoveryOpsPerSec))
 	}
-	if n.Spec.LocalNodes() > 0 {
+	if n.Spec.NumLocalNodes() > 0 {
 		add(result.RuleInterference, result.Warn, "the generator shares this host with %s: separate machines would perform at least as well",
-			drive.Nodes(n.Spec.Nodes))
+			drive.FormatNodeCount(n.Spec.Nodes))
 	}
-	if d.AnswerOpsPerSec != nil {
+	if d.KneeOpsPerSec != nil {
 		add(result.RuleSameRun, result.Info, "the rate and its latencies come from the same run")
-		d.Verdicts = append(d.Verdicts, n.Spec.Limits.ThroughputVerdicts(*d.AnswerOpsPerSec, d.Limiting.Resource == "generator")...)
+		d.Verdicts = append(d.Verdicts, n.Spec.Limits.ThroughputVerdicts(*d.KneeOpsPerSec, d.Bottleneck.Resource == "generator")...)
 	}
-	if c := d.CouldOverOffered; c != nil && *c < drive.MinSendRateRatio {
+	if c := d.MaxSendRateRatio; c != nil && *c < drive.MinSendRateRatio {
 		add(result.RuleGeneratorLimited, result.Warn, "this generator sends only %.2g times the answer to a null target", *c)
 	}
 }
@@ -156,29 +156,29 @@ func (n *kneeSearch) resultVerdicts() (list []result.Verdict) {
 	add := func(rule result.Rule, level result.Level, format string, args ...any) {
 		list = append(list, rule.Verdictf(level, format, args...))
 	}
-	undecided := d.Undecided()
+	undecided := d.HighestUndecidedProbe()
 	switch {
 	case len(n.rejections) > 0: // their verdicts explain why the search ended
 	case len(d.Probes) == 0 && d.Interrupted:
 		add(result.RuleInterrupted, result.Fail, "the search was stopped before its first probe ended")
 	case len(d.Probes) == 0:
 		add(result.RuleBudget, result.Fail, "the budget of %v left no time for a probe", n.kneeSpec.Budget)
-	case d.AnswerOpsPerSec == nil && d.HeldOnce():
-		add(result.RuleSLO, result.Fail, "no rate was confirmed to hold the SLO: %s passed a probe, but failed a later run", DescribeHeldRange(d))
+	case d.KneeOpsPerSec == nil && d.AnyProbePassed():
+		add(result.RuleSLO, result.Fail, "no rate was confirmed to hold the SLO: %s passed a probe, but failed a later run", DescribePassedRates(d))
 	case d.Inconclusive():
 		add(result.RuleGeneratorLimited, result.Fail, "the target was not tested, because the generator limited every probe")
-	case d.AnswerOpsPerSec == nil && undecided != nil:
+	case d.KneeOpsPerSec == nil && undecided != nil:
 		add(result.RuleSLO, result.Fail, "no rate was shown to hold the SLO")
-	case d.AnswerOpsPerSec == nil:
+	case d.KneeOpsPerSec == nil:
 		add(result.RuleSLO, result.Fail, "no rate held the SLO")
 	case d.Interrupted && !d.Confirmed:
 		add(result.RuleSLO, result.Fail, "the search was stopped before a rate was confirmed to hold the SLO")
-	case n.search.Ceiling() && d.Limiting.Resource == "generator":
-		add(result.RuleGeneratorLimited, result.Fail, "the knee is above %v: shard the load (--shard)", units.Rate(*d.AnswerOpsPerSec))
-	case n.search.Ceiling() && *d.AnswerOpsPerSec == float64(n.kneeSpec.Max):
-		add(result.RuleMax, result.Info, "the SLO held up to --max")
+	case n.search.ReachedCeiling() && d.Bottleneck.Resource == "generator":
+		add(result.RuleGeneratorLimited, result.Fail, "the knee is above %v: shard the load (--shard)", units.Rate(*d.KneeOpsPerSec))
+	case n.search.ReachedCeiling() && *d.KneeOpsPerSec == float64(n.kneeSpec.MaxRate):
+		add(result.RuleMaxRate, result.Info, "the SLO held up to --max")
 	}
-	if d.AnswerOpsPerSec != nil && !d.Confirmed && n.kneeSpec.Confirm > 0 {
+	if d.KneeOpsPerSec != nil && !d.Confirmed && n.kneeSpec.ConfirmDuration > 0 {
 		add(result.RuleRepetitions, result.Warn, "not confirmed by a further run")
 	}
 	if undecided != nil && !d.Confirmed {
@@ -193,9 +193,9 @@ func (n *kneeSearch) resultVerdicts() (list []result.Verdict) {
 	return list
 }
 
-// DescribeHeldRange names the rates at which probes met the limits, such as "10k/s to 80k/s".
-func DescribeHeldRange(k *result.Knee) string {
-	low, high := k.HeldRange()
+// DescribePassedRates names the rates at which probes met the limits, such as "10k/s to 80k/s".
+func DescribePassedRates(k *result.Knee) string {
+	low, high := k.PassedRateRange()
 	if low == high {
 		return units.Rate(low).String()
 	}
@@ -210,7 +210,7 @@ func (n *kneeSearch) replayVerdicts() []result.Verdict {
 	if p := n.resultProbe; n.Spec.Replay != nil && p != nil && p.OfferedOpsPerSec < minOffered*p.RateOpsPerSec {
 		list = append(list, result.RuleReplay.Verdictf(result.Warn,
 			"the replayed part of the trace offered only %v, although the whole trace averages %v at this speed; lengthen --confirm, or cut the trace to its busiest part",
-			units.TwoDigits(p.OfferedOpsPerSec), units.TwoDigits(p.RateOpsPerSec)))
+			units.RoundDownRate(p.OfferedOpsPerSec), units.RoundDownRate(p.RateOpsPerSec)))
 	}
 	return list
 }

@@ -19,7 +19,7 @@ type eachSecond struct {
 	call func(second int)
 }
 
-func (o eachSecond) Second(p drive.Progress) {
+func (o eachSecond) OnSecond(p drive.Progress) {
 	if p.Second >= 0 {
 		o.call(p.Second)
 	}
@@ -71,7 +71,7 @@ func TestAnInterruptedStudyReturnsWriteErrors(t *testing.T) {
 	o.SLO = []result.Limit{{Percentile: "p50", P: 0.5, LatencyUS: 1e7}}
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	_, err := Knee(ctx, o, &KneeSpec{Budget: time.Hour, Probe: time.Minute, Start: 100}, eachSecond{call: func(int) {
+	_, err := FindKnee(ctx, o, &KneeSpec{Budget: time.Hour, MaxProbeDuration: time.Minute, StartRate: 100}, eachSecond{call: func(int) {
 		_ = os.Mkdir(filepath.Join(o.Dir, "runs", "001-probe-100", "meters.csv"), 0o700) // it exists after the first call
 		stop()
 	}})

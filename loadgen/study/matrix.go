@@ -39,18 +39,18 @@ const maxCells = 10_000
 
 // MatrixSpec configures one run or knee search for each combination of its axes.
 type MatrixSpec struct {
-	Command []string // the command line to record; resuming a matrix requires the same one
-	Dir     string   // the study folder; a matrix that already exists there is resumed
-	Retry   bool     // when resuming, run failed cells again
-	SLO     []result.Limit
+	Command     []string // the command line to record; resuming a matrix requires the same one
+	Dir         string   // the study folder; a matrix that already exists there is resumed
+	RetryFailed bool     // when resuming, run failed cells again
+	SLO         []result.Limit
 	// KeepRecords leaves the number of records as it is. Otherwise a matrix with devices
 	// raises it until gets read the device.
 	KeepRecords bool
 
 	Workloads, Devices, Nodes, ReplicationFactors, ValueSizes []string
 
-	// Cell returns the experiment of one cell, with a KneeSpec if SLO is not empty.
-	Cell func(CellSpec) (*experiment.Spec, *KneeSpec, error)
+	// BuildCell returns the experiment of one cell, with a KneeSpec if SLO is not empty.
+	BuildCell func(CellSpec) (*experiment.Spec, *KneeSpec, error)
 }
 
 // CellSpec is one combination of a matrix's axes.
@@ -67,9 +67,9 @@ type matrixStudy struct {
 	runCell func(context.Context, CellSpec, experiment.Observer) error
 }
 
-// Matrix runs the cells that are not done yet and writes matrix.json and matrix.csv after
+// RunMatrix runs the cells that are not done yet and writes matrix.json and matrix.csv after
 // each. If ctx ends, the document has Interrupted set and the error is nil.
-func Matrix(ctx context.Context, spec *MatrixSpec, obs experiment.Observer) (*result.Matrix, error) {
+func RunMatrix(ctx context.Context, spec *MatrixSpec, obs experiment.Observer) (*result.Matrix, error) {
 	m := newMatrix(spec)
 	if err := errors.Join(m.createCells(), m.checkCells()); err != nil {
 		return nil, exit.Usage(err)
@@ -148,7 +148,7 @@ func (m *matrixStudy) cellSpec(c *result.Cell) CellSpec {
 
 // measure runs the experiment or the knee search of one cell.
 func (m *matrixStudy) measure(ctx context.Context, c CellSpec, obs experiment.Observer) error {
-	spec, k, err := m.Cell(c)
+	spec, k, err := m.BuildCell(c)
 	if err != nil {
 		return err
 	}
@@ -160,7 +160,7 @@ func (m *matrixStudy) measure(ctx context.Context, c CellSpec, obs experiment.Ob
 	}
 	switch {
 	case k != nil:
-		_, err = Knee(ctx, spec, k, obs)
+		_, err = FindKnee(ctx, spec, k, obs)
 	default:
 		_, err = experiment.Run(ctx, spec, obs)
 	}
@@ -175,7 +175,7 @@ func (m *matrixStudy) checkCells() error {
 		if c.State == result.CellSkipped {
 			continue
 		}
-		if _, _, err := m.Cell(m.cellSpec(c)); err != nil {
+		if _, _, err := m.BuildCell(m.cellSpec(c)); err != nil {
 			return fmt.Errorf("cell %d (%s): %w", c.N, c.Dir, err)
 		}
 	}
@@ -192,13 +192,13 @@ func (m *matrixStudy) resume() error {
 	if err != nil {
 		return err
 	}
-	args := address.MaskAll(m.Command)
+	args := address.MaskArgs(m.Command)
 	if !slices.Equal(old.Command[2:], args[2:]) && !slices.Equal(withoutRetryFlag(old.Command[2:]), withoutRetryFlag(args[2:])) {
 		return exit.Usagef("%s holds the matrix of another command (%s): give --out another name",
 			m.Dir, strings.Join(old.Command[2:], " "))
 	}
 	for i, c := range old.Cells {
-		if c.State == result.CellDone || c.State == result.CellFailed && !m.Retry {
+		if c.State == result.CellDone || c.State == result.CellFailed && !m.RetryFailed {
 			m.doc.Cells[i] = c
 		}
 	}
@@ -266,9 +266,9 @@ func (m *matrixStudy) readCellResults(c *result.Cell) error {
 		if err := result.ReadStudy(dir, result.KneeFile, result.KneeFormat, &k); err != nil {
 			return err
 		}
-		c.Loop, c.KneeOpsPerSec, c.P50US, c.P99US = "open", k.AnswerOpsPerSec, k.Response.P50, k.Response.P99
-		c.Limiting, c.LimitingText = k.Limiting.Resource, k.Limiting.Text
-		c.Lost, c.Verdict = k.Audit.Lost, worstVerdict(k.Verdicts)
+		c.Loop, c.KneeOpsPerSec, c.P50US, c.P99US = "open", k.KneeOpsPerSec, k.Response.P50, k.Response.P99
+		c.Bottleneck, c.BottleneckText = k.Bottleneck.Resource, k.Bottleneck.Text
+		c.LostWrites, c.Verdict = k.Audit.Lost, worstVerdict(k.Verdicts)
 		c.LossUnchecked = !k.Audit.LossChecked()
 		m.doc.Clients = k.Clients
 		return fillCurve(c, dir, &k)
@@ -282,14 +282,14 @@ func (m *matrixStudy) readCellResults(c *result.Cell) error {
 	c.P50US = s.All.Response.P50
 	c.P99US = s.All.Response.P99
 	c.Failed = s.All.Failed + s.All.InDoubt
-	c.Lost = s.Audit.Lost
+	c.LostWrites = s.Audit.Lost
 	m.doc.Clients = s.Clients
 	c.Verdict = worstVerdict(s.Verdicts)
 	c.LossUnchecked = !s.Audit.LossChecked()
 	limit := experiment.RunBottleneck(s)
-	c.Limiting, c.LimitingText, c.Device = limit.Resource, limit.Text, s.Device
+	c.Bottleneck, c.BottleneckText, c.Device = limit.Resource, limit.Text, s.Device
 	c.DeviceReadsPerGet = s.DeviceReadsPerGet
-	c.Curve = []result.CurvePoint{result.Timescale{Dilation: c.Dilated()}.Point(s)}
+	c.Curve = []result.CurvePoint{result.Timescale{Dilation: c.Dilation()}.Point(s)}
 	setNodeUsage(c, r)
 	return nil
 }
@@ -297,7 +297,7 @@ func (m *matrixStudy) readCellResults(c *result.Cell) error {
 // fillCurve adds the probes of a cell's knee search to the cell.
 func fillCurve(c *result.Cell, dir string, k *result.Knee) error {
 	for _, probe := range k.Probes {
-		if probe.Phase == result.PhaseUp || probe.Phase == result.PhaseDown || probe.Repeated {
+		if probe.Phase == result.PhaseOverload || probe.Phase == result.PhaseRecovery || probe.RepeatedByNext {
 			continue // these test the recovery from overload, or another probe replaces them
 		}
 		r, err := result.Open(filepath.Join(dir, probe.Dir))
@@ -305,10 +305,10 @@ func fillCurve(c *result.Cell, dir string, k *result.Knee) error {
 			return err
 		}
 		c.Device = r.Summary.Device
-		p := result.Timescale{Dilation: c.Dilated()}.Point(&r.Summary)
-		p.Dir, p.Holds = filepath.Join(c.Dir, probe.Dir), probe.Outcome == result.Holds
+		p := result.Timescale{Dilation: c.Dilation()}.Point(&r.Summary)
+		p.Dir, p.MeetsLimits = filepath.Join(c.Dir, probe.Dir), probe.Outcome == result.SLOMet
 		c.Curve = append(c.Curve, p)
-		if p.Holds && k.AnswerOpsPerSec != nil {
+		if p.MeetsLimits && k.KneeOpsPerSec != nil {
 			c.OfferedOpsPerSec, c.AchievedOpsPerSec = probe.OfferedOpsPerSec, probe.AchievedOpsPerSec
 			c.DeviceReadsPerGet = p.DeviceReadsPerGet
 			setNodeUsage(c, r)
@@ -366,7 +366,7 @@ func MatrixFailure(doc *result.Matrix) error {
 			return fmt.Errorf("cell %d failed: %s; add --retry to repeat the failed cells", c.N, c.Error)
 		}
 	}
-	return experiment.Failure(doc.Verdicts)
+	return experiment.FailedVerdictError(doc.Verdicts)
 }
 
 // setVerdicts sets the matrix's verdicts, including the number of cells in each state.
@@ -389,13 +389,13 @@ func (m *matrixStudy) setVerdicts() {
 			m.doc.Verdicts = append(m.doc.Verdicts, result.Verdict{Rule: result.Rule(rule), Level: result.Fail,
 				Text: fmt.Sprintf("cell %d failed this check; see %s", c.N, c.Dir)})
 		}
-		if v := c.DeviceReadsPerGet; v != nil && *v < experiment.MinDeviceReads {
+		if v := c.DeviceReadsPerGet; v != nil && *v < experiment.MinDeviceReadsPerGet {
 			m.doc.Verdicts = append(m.doc.Verdicts, result.RuleDeviceReads.Verdictf(result.Warn,
 				"cell %d made %.2f device reads per get, so it measured memory rather than %s: use more records or less skewed keys",
 				c.N, *v, c.Values[AxisDevice]))
 		}
 	}
-	if slices.ContainsFunc(m.doc.Cells, func(c result.Cell) bool { return c.Dilated() > 1 }) {
+	if slices.ContainsFunc(m.doc.Cells, func(c result.Cell) bool { return c.Dilation() > 1 }) {
 		m.doc.Verdicts = append(m.doc.Verdicts, result.Verdict{Rule: result.RuleDilated, Level: result.Warn,
 			Text: "emulated devices marked xN ran N times slower than real time. Their rates are multiplied and their latencies divided by N, " +
 				"so they show the device's limit; a real node may run out of CPU earlier"})
@@ -419,13 +419,13 @@ func (m *matrixStudy) writeCSV() error {
 	w := text.NewCSVWriter(f)
 	err = w.Write(matrixHeader)
 	for _, c := range m.doc.Cells {
-		v, real := c.Values, c.RealTime()
+		v, real := c.Values, c.RealTimePoint()
 		err = errors.Join(err, w.Write([]string{
 			strconv.Itoa(c.N), v[AxisWorkload], v[AxisDevice], v[AxisNodes], v[AxisRF], v[AxisSize], string(c.State), c.Loop,
 			fmt.Sprintf("%.1f", c.OfferedOpsPerSec), fmt.Sprintf("%.1f", c.AchievedOpsPerSec),
 			formatOneDecimal(c.KneeOpsPerSec), formatOneDecimal(c.P50US), formatOneDecimal(c.P99US),
 			strconv.FormatInt(c.Failed, 10), formatLostWrites(&c), formatOneDecimal(c.NodeCPUPct), strconv.FormatInt(c.NodeRSSBytes, 10),
-			c.Limiting, c.Verdict, c.Dir, c.Error, deviceClassOf(&c), strconv.FormatFloat(c.Dilated(), 'f', -1, 64),
+			c.Bottleneck, c.Verdict, c.Dir, c.Error, deviceClassOf(&c), strconv.FormatFloat(c.Dilation(), 'f', -1, 64),
 			formatOneDecimal(&real.OpsPerSec), formatOneDecimal(real.P50US), formatOneDecimal(real.P99US),
 			display.Optionalf(c.DeviceReadsPerGet, "%.2f", ""),
 		}))
@@ -438,7 +438,7 @@ func formatLostWrites(c *result.Cell) string {
 	if c.LossUnchecked || c.State != result.CellDone {
 		return ""
 	}
-	return strconv.FormatInt(c.Lost, 10)
+	return strconv.FormatInt(c.LostWrites, 10)
 }
 
 func deviceClassOf(c *result.Cell) string {

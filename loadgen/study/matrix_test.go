@@ -31,9 +31,9 @@ func fakeRun(dir string, rate float64) error {
 	if err != nil {
 		return err
 	}
-	w.Summary(&result.Summary{Format: result.Format, AchievedOpsPerSec: rate, OfferedOpsPerSec: rate, DurationSec: 2})
-	w.Node("node1", result.NodeSample{TSec: 1, Up: true, CPUPct: 50, RSSBytes: 1000})
-	w.Node("node2", result.NodeSample{TSec: 1, Up: true, CPUPct: 30, RSSBytes: 500})
+	w.WriteSummary(&result.Summary{Format: result.Format, AchievedOpsPerSec: rate, OfferedOpsPerSec: rate, DurationSec: 2})
+	w.WriteNodeSample("node1", result.NodeSample{TSec: 1, Up: true, CPUPct: 50, RSSBytes: 1000})
+	w.WriteNodeSample("node2", result.NodeSample{TSec: 1, Up: true, CPUPct: 30, RSSBytes: 500})
 	return w.Close()
 }
 
@@ -98,7 +98,7 @@ func TestAMatrixEndsLikeItsWorstCell(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			w.Summary(&result.Summary{Format: result.Format, Verdicts: []result.Verdict{{Rule: result.RuleAudit, Level: level}}})
+			w.WriteSummary(&result.Summary{Format: result.Format, Verdicts: []result.Verdict{{Rule: result.RuleAudit, Level: level}}})
 			return errors.Join(w.Close(), cellErr)
 		})
 		if err := m.run(t.Context(), experiment.Quiet{}); err != nil {
@@ -109,7 +109,7 @@ func TestAMatrixEndsLikeItsWorstCell(t *testing.T) {
 		}
 	}
 	f(exit.Done, result.Warn, nil)
-	f(exit.Missed, result.Fail, nil)
+	f(exit.TargetMissed, result.Fail, nil)
 	f(exit.Failed, result.Warn, errors.New("no nodes"))
 }
 

@@ -29,9 +29,9 @@ const (
 
 // OverloadSpec configures a run at three rates: below the limit, above it, and below again.
 type OverloadSpec struct {
-	Rate                   units.Rate // the target's capacity; zero means the closed-loop throughput
-	Over, Under            float64    // the rates during and outside the overload, as shares of Rate
-	Before, OverFor, After time.Duration
+	Rate                                            units.Rate // the target's capacity; zero means the closed-loop throughput
+	OverloadShare, NormalShare                      float64    // the rates during and outside the overload, as shares of Rate
+	BeforeDuration, OverloadDuration, AfterDuration time.Duration
 }
 
 // Check returns an error unless o.SLO is empty or is a single limit on the p99 of all operations.
@@ -47,22 +47,22 @@ func (v *OverloadSpec) Check(o *experiment.Spec) error {
 	return nil
 }
 
-// Overload overloads o's target and measures how long it takes to recover. It writes
+// RunOverloadTest overloads o's target and measures how long it takes to recover. It writes
 // overload.json and the run folder to o.Dir.
-func Overload(ctx context.Context, o *experiment.Spec, v *OverloadSpec, obs experiment.Observer) (*result.Overload, error) {
+func RunOverloadTest(ctx context.Context, o *experiment.Spec, v *OverloadSpec, obs experiment.Observer) (*result.Overload, error) {
 	b := experiment.NewSession(o, obs)
 	defer b.Close()
 	began := time.Now()
 	doc := result.Overload{
-		Study:      newStudy(o, result.OverloadFormat, "overload-"+o.Workload.Name),
-		SLO:        o.SLO,
-		OverShare:  v.Over,
-		UnderShare: v.Under,
-		BeforeSec:  v.Before.Seconds(),
-		OverSec:    v.OverFor.Seconds(),
-		AfterSec:   v.After.Seconds(),
-		StableSec:  recoveryStableSeconds,
-		Dir:        "run",
+		Study:         newStudy(o, result.OverloadFormat, "overload-"+o.Workload.Name),
+		SLO:           o.SLO,
+		OverloadShare: v.OverloadShare,
+		NormalShare:   v.NormalShare,
+		BeforeSec:     v.BeforeDuration.Seconds(),
+		OverloadSec:   v.OverloadDuration.Seconds(),
+		AfterSec:      v.AfterDuration.Seconds(),
+		StableSec:     recoveryStableSeconds,
+		Dir:           "run",
 	}
 	if err := result.WriteStudy(o.Dir, result.OverloadFile, &doc); err != nil {
 		return nil, err
@@ -84,7 +84,7 @@ func Overload(ctx context.Context, o *experiment.Spec, v *OverloadSpec, obs expe
 		doc.Interrupted = report.Interrupted
 	}
 	if runErr != nil {
-		b.LogData()
+		b.LogRemainingData()
 	}
 	doc.SpentSec = time.Since(began).Seconds()
 	return &doc, errors.Join(runErr, result.WriteStudy(o.Dir, result.OverloadFile, &doc))
@@ -102,23 +102,23 @@ func runOverload(
 		if err := t.Calibrate(ctx); err != nil {
 			return nil, err
 		}
-		rate = float64(units.TwoDigits(float64(t.ClosedLoopRate)))
+		rate = float64(units.RoundDownRate(float64(t.ClosedLoopRate)))
 	}
 	doc.RateOpsPerSec = rate
-	under, over := v.Under*rate, v.Over*rate
+	under, over := v.NormalShare*rate, v.OverloadShare*rate
 	if err := t.CheckRate(units.Rate(over)); err != nil {
 		return nil, err
 	}
 	obs.Logf("%v for %v, %v for %v, then %v again for %v",
-		units.Rate(under), v.Before, units.Rate(over), v.OverFor, units.Rate(under), v.After)
+		units.Rate(under), v.BeforeDuration, units.Rate(over), v.OverloadDuration, units.Rate(under), v.AfterDuration)
 	name := fmt.Sprintf("overload: %v for %v, %v for %v, %v for %v",
-		units.Rate(under), v.Before, units.Rate(over), v.OverFor, units.Rate(under), v.After)
-	t.Driver.SetProfile(pace.Lines(name, []pace.Piece{
-		{Length: v.Before, From: under, To: under},
-		{Length: v.OverFor, From: over, To: over},
-		{Length: v.After, From: under, To: under},
+		units.Rate(under), v.BeforeDuration, units.Rate(over), v.OverloadDuration, units.Rate(under), v.AfterDuration)
+	t.Driver.SetProfile(pace.PiecewiseProfile(name, []pace.Piece{
+		{Length: v.BeforeDuration, From: under, To: under},
+		{Length: v.OverloadDuration, From: over, To: over},
+		{Length: v.AfterDuration, From: under, To: under},
 	}))
-	t.Driver.SetPhases(t.Spec.Warmup, v.Before+v.OverFor+v.After, nil)
+	t.Driver.SetPhases(t.Spec.Warmup, v.BeforeDuration+v.OverloadDuration+v.AfterDuration, nil)
 	report, err := t.Measure(ctx, nil, nil)
 	if err != nil {
 		return nil, err
@@ -144,14 +144,14 @@ func selectRunVerdicts(run []result.Verdict) []result.Verdict {
 // evaluateRecovery derives the baseline, the severity of the overload and the recovery time from the
 // per-second p99 of the run.
 func evaluateRecovery(r *drive.Report, v *OverloadSpec, doc *result.Overload) {
-	before, long := int(v.Before/time.Second), int(v.OverFor/time.Second)
+	before, long := int(v.BeforeDuration/time.Second), int(v.OverloadDuration/time.Second)
 	var p99 []float64
 	for _, s := range r.Seconds {
 		p99 = append(p99, s.P99US)
 	}
 	baseline := medianOfKnown(p99[:min(before, len(p99))])
 	doc.BaselineP99US, doc.InFlightPeak = numeric.FiniteOrNil(baseline), r.InFlightPeak
-	doc.OverP99US = numeric.FiniteOrNil(medianOfKnown(p99[min(before, len(p99)):min(before+long, len(p99))]))
+	doc.OverloadP99US = numeric.FiniteOrNil(medianOfKnown(p99[min(before, len(p99)):min(before+long, len(p99))]))
 	doc.ThresholdUS = max(recoveryFactor*baseline, baseline+recoveryFloorUS)
 	for _, v := range p99[:min(before, len(p99))] {
 		if numeric.IsFinite(v) {
@@ -173,7 +173,7 @@ func evaluateRecovery(r *drive.Report, v *OverloadSpec, doc *result.Overload) {
 			}
 		}
 	}
-	doc.OverloadReached = beyond >= min(recoveryStableSeconds, long) || achieved < 0.98*doc.OverShare*doc.RateOpsPerSec
+	doc.OverloadReached = beyond >= min(recoveryStableSeconds, long) || achieved < 0.98*doc.OverloadShare*doc.RateOpsPerSec
 	good := 0
 	for i := before + long; i < len(p99); i++ {
 		good++
@@ -193,7 +193,7 @@ func overloadVerdicts(doc *result.Overload, complete bool) []result.Verdict {
 	add := func(rule result.Rule, level result.Level, format string, args ...any) {
 		list = append(list, rule.Verdictf(level, format, args...))
 	}
-	threshold := units.Micros(doc.ThresholdUS)
+	threshold := units.FormatMicros(doc.ThresholdUS)
 	switch {
 	case doc.BaselineP99US == nil || *doc.BaselineP99US > doc.ThresholdUS:
 		add(result.RuleBaseline, result.Fail, "p99 was above %s even before the overload: choose a lower --rate", threshold)
@@ -203,7 +203,7 @@ func overloadVerdicts(doc *result.Overload, complete bool) []result.Verdict {
 		add(result.RuleInterrupted, result.Warn, "stopped before a recovery could be seen")
 	case !doc.OverloadReached:
 		add(result.RuleNoOverload, result.Warn, "%.0f %% of %v did not overload the target: give the rate that knee found",
-			100*doc.OverShare, units.Rate(doc.RateOpsPerSec))
+			100*doc.OverloadShare, units.Rate(doc.RateOpsPerSec))
 	case doc.RecoverSec == nil:
 		add(result.RuleMetastable, result.Fail, "p99 did not come back to %s for %d s within %.0f s of the overload's end",
 			threshold, recoveryStableSeconds, doc.AfterSec)

@@ -19,7 +19,7 @@ func overloaded(over float64, bad, good int) *drive.Report {
 	r := &drive.Report{}
 	add := func(n int, rate, p99 float64) {
 		for range n {
-			r.Seconds = append(r.Seconds, runstats.Second{Rate: rate, P99US: p99})
+			r.Seconds = append(r.Seconds, runstats.SecondStats{Rate: rate, P99US: p99})
 		}
 	}
 	add(10, 800, 2000)
@@ -30,10 +30,11 @@ func overloaded(over float64, bad, good int) *drive.Report {
 }
 
 func TestRecoveryIsWhenItStaysGood(t *testing.T) {
-	v := &OverloadSpec{Over: 1.2, Under: 0.8, Before: 10 * time.Second, OverFor: 10 * time.Second, After: 20 * time.Second}
+	v := &OverloadSpec{OverloadShare: 1.2, NormalShare: 0.8, BeforeDuration: 10 * time.Second,
+		OverloadDuration: 10 * time.Second, AfterDuration: 20 * time.Second}
 	f := func(name string, r *drive.Report, rule result.Rule, want float64) {
 		t.Helper()
-		doc := result.Overload{RateOpsPerSec: 1000, OverShare: 1.2, UnderShare: 0.8, AfterSec: 20}
+		doc := result.Overload{RateOpsPerSec: 1000, OverloadShare: 1.2, NormalShare: 0.8, AfterSec: 20}
 		evaluateRecovery(r, v, &doc)
 		got := -1.0
 		if doc.RecoverSec != nil {
@@ -53,7 +54,8 @@ func TestRecoveryIsWhenItStaysGood(t *testing.T) {
 	f("one slow second", spike, "NO-OVERLOAD", 0)
 	flapping := overloaded(1e6, 0, 0)
 	for i := range 20 {
-		flapping.Seconds = append(flapping.Seconds, runstats.Second{Rate: 800, P99US: map[bool]float64{true: 1e6, false: 2000}[i%3 == 2]})
+		flapping.Seconds = append(flapping.Seconds,
+			runstats.SecondStats{Rate: 800, P99US: map[bool]float64{true: 1e6, false: 2000}[i%3 == 2]})
 	}
 	f("flapping", flapping, "METASTABLE", -1)
 	f("interrupted", overloaded(1e6, 1, 0), "INTERRUPTED", -1)
@@ -70,14 +72,14 @@ func TestAnOverloadReportsLostWritesButNotMissedRates(t *testing.T) {
 
 func TestAnInterruptedStudyDoesNotPassItsSLO(t *testing.T) {
 	doc := &result.Overload{SLO: []result.Limit{{LatencyUS: 5000}}}
-	evaluateRecovery(overloaded(1e6, 1, 0), &OverloadSpec{Before: 10 * time.Second, OverFor: 10 * time.Second}, doc)
+	evaluateRecovery(overloaded(1e6, 1, 0), &OverloadSpec{BeforeDuration: 10 * time.Second, OverloadDuration: 10 * time.Second}, doc)
 	if doc.Verdicts[0].Rule != "SLO" || doc.Verdicts[0].Level != result.Fail {
 		t.Errorf("overload: %+v", doc.Verdicts)
 	}
 	for _, confirmed := range []bool{false, true} {
 		n := &kneeSearch{kneeSpec: &KneeSpec{}, search: ratesearch.New(ratesearch.Config{})}
-		n.doc.Interrupted, n.doc.Confirmed, n.doc.Probes, n.doc.AnswerOpsPerSec = true, confirmed, []result.Probe{{}}, new(100.0)
-		if list := n.resultVerdicts(); (experiment.Failure(list) == nil) != confirmed {
+		n.doc.Interrupted, n.doc.Confirmed, n.doc.Probes, n.doc.KneeOpsPerSec = true, confirmed, []result.Probe{{}}, new(100.0)
+		if list := n.resultVerdicts(); (experiment.FailedVerdictError(list) == nil) != confirmed {
 			t.Errorf("knee, confirmed %t: %+v", confirmed, list)
 		}
 	}

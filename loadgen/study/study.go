@@ -32,14 +32,14 @@ func leaveCoresToTarget(specs ...*experiment.Spec) (restore func()) {
 // newStudy returns the fields that all study documents share.
 func newStudy(o *experiment.Spec, format, name string) result.Study {
 	now := time.Now()
-	env := testbed.Machine()
+	env := testbed.DescribeMachine()
 	env.Flags = o.NodeFlags
 	s := result.Study{
 		Format:   format,
 		ID:       result.NewID(name, now),
 		Command:  o.Command,
 		Started:  now,
-		Target:   address.Text(o.Address.String()),
+		Target:   address.MaskedAddress(o.Address.String()),
 		Machine:  env,
 		Verdicts: []result.Verdict{},
 	}

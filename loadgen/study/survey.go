@@ -17,9 +17,9 @@ import (
 // The phases of each run of a survey. Ten seconds are enough for the steady-state test.
 const surveyWarmup, surveyDuration = time.Second, 10 * time.Second
 
-// Survey measures the maximum throughput of o's target with o's closed loop, then its latency at a light and a heavy
+// RunSurvey measures the maximum throughput of o's target with o's closed loop, then its latency at a light and a heavy
 // load. It writes survey.json and a folder for each run to o.Dir. The result has no rows if nothing was measured.
-func Survey(ctx context.Context, o *experiment.Spec, obs experiment.Observer) (*result.Survey, error) {
+func RunSurvey(ctx context.Context, o *experiment.Spec, obs experiment.Observer) (*result.Survey, error) {
 	doc := &result.Survey{Study: newStudy(o, result.SurveyFormat, o.Workload.Name)}
 	defer leaveCoresToTarget(o)()
 	s := experiment.NewSession(o, obs)
@@ -40,7 +40,8 @@ func Survey(ctx context.Context, o *experiment.Spec, obs experiment.Observer) (*
 // surveyLoad measures one load, and adds it to doc with the verdicts that could change a decision.
 func surveyLoad(ctx context.Context, s *experiment.Session, doc *result.Survey, row result.SurveyRow) error {
 	if len(doc.Rows) > 0 {
-		s.Driver.SetProfile(drive.StagesProfile(s.Spec.Workload, max(units.TwoDigits(row.Share*doc.Rows[0].OpsPerSec), 1), surveyDuration))
+		s.Driver.SetProfile(drive.StagesProfile(s.Spec.Workload,
+			max(units.RoundDownRate(row.Share*doc.Rows[0].OpsPerSec), 1), surveyDuration))
 	}
 	s.Driver.SetPhases(surveyWarmup, surveyDuration, nil)
 	t, err := s.NewTrial(filepath.Join(s.Spec.Dir, row.Dir))
@@ -56,7 +57,7 @@ func surveyLoad(ctx context.Context, s *experiment.Session, doc *result.Survey, 
 		return err
 	}
 	if len(doc.Rows) == 0 {
-		doc.Limiting, doc.Clients = experiment.RunBottleneck(m), m.Clients
+		doc.Bottleneck, doc.Clients = experiment.RunBottleneck(m), m.Clients
 	}
 	row.OpsPerSec, row.All = m.AchievedOpsPerSec, m.All
 	doc.Rows = append(doc.Rows, row)

@@ -2,8 +2,8 @@ package target
 
 import "errors"
 
-// Commander is a Target that may execute operations of the kinds Command and ReadCommand.
-type Commander interface {
+// CommandTarget is a Target that may execute operations of the kinds Command and ReadCommand.
+type CommandTarget interface {
 	CommandSupport() CommandSupport
 }
 
@@ -15,7 +15,7 @@ type CommandSupport struct {
 	NeedsKey  bool   // the target is a proxy that closes the connection at a command without a key
 }
 
-// CommandSupport implements Commander.
+// CommandSupport implements CommandTarget.
 func (Null) CommandSupport() CommandSupport { return CommandSupport{Supported: true} }
 
 // ErrBadCommand matches an error reply that blames the command or its data rather than the server's state.

@@ -19,8 +19,8 @@ type Inspection struct {
 	// generator's own: those of the namespace, or all keys of a Redis or memcached server.
 	Records int64
 	Limits  []Limit
-	// Unknown names a limit that the servers do not report; empty if there is none.
-	Unknown string
+	// UnknownLimit names a limit that the servers do not report; empty if there is none.
+	UnknownLimit string
 }
 
 // Limit is a level of usage at which one server starts to evict records or rejects writes.
@@ -31,10 +31,10 @@ type Limit struct {
 	// Reserve is the part of the configured limit that is left for connection buffers. Max excludes it.
 	Reserve int64
 	Effect  string // what happens beyond Max: Evicts, StopsWrites or ExhaustsMemory
-	// Neighbors counts the records of other namespaces that are subject to the limit.
-	Neighbors int64
-	// Need estimates by how many bytes Used grows when the cluster receives d.
-	Need func(d Demand) int64
+	// OtherNamespaceRecords counts the records of other namespaces that are subject to the limit.
+	OtherNamespaceRecords int64
+	// BytesNeeded estimates by how many bytes Used grows when the cluster receives d.
+	BytesNeeded func(d DataToAdd) int64
 }
 
 // The effects of exceeding a Limit.
@@ -44,8 +44,8 @@ const (
 	ExhaustsMemory = "run out of memory"
 )
 
-// Demand is data that is added to a target.
-type Demand struct {
+// DataToAdd is data that is added to a target.
+type DataToAdd struct {
 	Records  float64
 	Sizes    []int // equally likely sizes of their values
 	Fields   int   // the number of fields that share a record's value; zero for a plain value
@@ -54,7 +54,7 @@ type Demand struct {
 }
 
 // Bytes returns the total space that the records need. cost returns the bytes that one record needs for a value of the given size.
-func (d Demand) Bytes(cost func(value int) int) float64 {
+func (d DataToAdd) Bytes(cost func(value int) int) float64 {
 	const fieldOverhead = 16 // bounds the name and the framing of a bin
 	sum := 0.0
 	for _, size := range d.Sizes {
@@ -90,9 +90,9 @@ const (
 	CounterBinSize = 16
 )
 
-// At returns l with Max set to stopPct or evictPct percent of total, whichever is lower, and with Name and Effect to
+// WithThreshold returns l with Max set to stopPct or evictPct percent of total, whichever is lower, and with Name and Effect to
 // match. An evictPct of zero means that eviction is off.
-func (l Limit) At(name string, total int64, stopPct, evictPct float64) Limit {
+func (l Limit) WithThreshold(name string, total int64, stopPct, evictPct float64) Limit {
 	pct := stopPct
 	l.Effect = StopsWrites
 	if evictPct > 0 && evictPct < stopPct {

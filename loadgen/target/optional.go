@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// Refuser is a Target that does not support every kind of operation. Refuse returns the reason for an
+// Refuser is a Target that does not support every kind of operation. CheckSupported returns the reason for an
 // unsupported kind, and nil otherwise.
 type Refuser interface {
-	Refuse(Kind) error
+	CheckSupported(Kind) error
 }
 
 // Stage is a part of an operation's latency.
@@ -33,30 +33,30 @@ const (
 
 // Stages holds the duration of each stage of one operation.
 type Stages struct {
-	D    [NumStages]time.Duration
-	Node string // the node that responded
+	Durations [NumStages]time.Duration
+	Node      string // the node that responded
 }
 
-// Stager is a Target that can measure stages. Sampled reports whether it does so for a kind of
+// StageReporter is a Target that can measure stages. ReportsStages reports whether it does so for a kind of
 // operation.
-type Stager interface {
-	Sampled(Kind) bool
+type StageReporter interface {
+	ReportsStages(Kind) bool
 }
 
-// Batcher is a Target that loads records faster with BatchWrite than with Write. LoadBatch returns the
+// Batcher is a Target that loads records faster with BatchWrite than with Write. LoadBatchSize returns the
 // best batch size.
 type Batcher interface {
-	LoadBatch() int
+	LoadBatchSize() int
 }
 
-// Evicter is a Target that may evict records, as caches do. Evicted returns the number of evictions
+// Evicter is a Target that may evict records, as caches do. EvictionCount returns the number of evictions
 // since the servers started.
 type Evicter interface {
-	Evicted(ctx context.Context) (int64, error)
+	EvictionCount(ctx context.Context) (int64, error)
 }
 
-// Connector is a Target that reports how many connections a lane opens for inFlight operations.
-type Connector interface {
+// ConnectionCounter is a Target that reports how many connections a lane opens for inFlight operations.
+type ConnectionCounter interface {
 	Connections(inFlight int) int
 }
 
@@ -70,13 +70,13 @@ type Ordered interface {
 	Ordered() bool
 }
 
-// Sited is a Lane whose client runs at a simulated site. Sites are numbered from 1; zero means none.
-type Sited interface {
+// SiteLane is a Lane whose client runs at a simulated site. Sites are numbered from 1; zero means none.
+type SiteLane interface {
 	Site() int
 }
 
-// Burster is a Lane whose completions arrive in bursts, such as all replies of one network read.
-type Burster interface {
+// BurstLane is a Lane whose completions arrive in bursts, such as all replies of one network read.
+type BurstLane interface {
 	// AfterBurst sets a function that is called after each burst, on the goroutine that completed
 	// it. Unlike the completion callback, f may call Submit and Flush. It may also be called at
 	// other times, and concurrently. AfterBurst must be called before the first Submit.
@@ -88,9 +88,9 @@ type Prefetcher interface {
 	Prefetch(keys []uint64)
 }
 
-// Placer is a Target that reports where a record is currently stored. Partitions and nodes are
+// RecordLocator is a Target that reports where a record is currently stored. Partitions and nodes are
 // numbered from zero.
-type Placer interface {
+type RecordLocator interface {
 	Partitions() int
 	Partition(key uint64) int
 	Nodes() int
@@ -111,18 +111,18 @@ type Expirer interface {
 	Expiry(ctx context.Context, key uint64) (at time.Time, found bool, err error)
 }
 
-// ReplyBuffer is a Target whose pending replies count towards its memory limit, so that a deep
+// ReplyLimiter is a Target whose pending replies count towards its memory limit, so that a deep
 // pipeline of reads can evict records.
-type ReplyBuffer interface {
+type ReplyLimiter interface {
 	// MaxReplyBytes limits the total size of the values in flight during bulk reads, such as the final read-back.
 	MaxReplyBytes() int
 }
 
 // NodeState describes a node as the target's client sees it.
 type NodeState struct {
-	Name    string
-	Answers int64 // the number of operations that the node has served
-	Masters int   // the number of partitions that it masters in the namespace under load
+	Name             string
+	OpsServed        int64 // the number of operations that the node has served
+	MasterPartitions int   // the number of partitions that it masters in the namespace under load
 }
 
 // NodeLister is a Target that lists its nodes. The view identifies the cluster membership that the
@@ -131,17 +131,17 @@ type NodeLister interface {
 	NodeStates() (view string, nodes []NodeState)
 }
 
-// Configured is a Target that reports the client settings that affect a measurement. They
+// SettingsReporter is a Target that reports the client settings that affect a measurement. They
 // are recorded in the run folder, so they include no credentials.
-type Configured interface {
+type SettingsReporter interface {
 	Settings() map[string]string
 }
 
-// PutReplaces describes the put semantics that all drivers share.
-const PutReplaces = "replaces the record"
+// PutSemanticsText describes the put semantics that all drivers share.
+const PutSemanticsText = "replaces the record"
 
-// OnOff formats a boolean setting.
-func OnOff(on bool) string {
+// FormatOnOff formats a boolean setting.
+func FormatOnOff(on bool) string {
 	if on {
 		return "on"
 	}

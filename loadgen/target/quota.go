@@ -5,11 +5,11 @@ import (
 	"sync/atomic"
 )
 
-// Quota limits the total Op.Growth of the operations that are sent between two readings of a target's free memory.
+// Quota limits the total Op.MemoryGrowth of the operations that are sent between two readings of a target's free memory.
 // The zero value allows no growth, and a nil Quota allows any. Its methods may be called concurrently.
 type Quota struct {
 	taken, completed, limit atomic.Int64 // totals since the start, in bytes
-	denied                  atomic.Int64 // the growth of an operation that was denied since the last call of Denied
+	denied                  atomic.Int64 // the growth of an operation that was denied since the last call of TakeDeniedGrowth
 }
 
 // Take reports whether an operation may be sent. If it may, the caller must later call Complete or Cancel.
@@ -45,5 +45,5 @@ func (q *Quota) Renew(readFree func() (free int64, ok bool)) {
 	}
 }
 
-// Denied returns the growth of an operation that Take has denied since the last call, or zero.
-func (q *Quota) Denied() int64 { return q.denied.Swap(0) }
+// TakeDeniedGrowth returns the growth of an operation that Take has denied since the last call, or zero.
+func (q *Quota) TakeDeniedGrowth() int64 { return q.denied.Swap(0) }

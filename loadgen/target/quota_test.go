@@ -34,7 +34,7 @@ func TestQuotaKeepsAServerWithinItsLimit(t *testing.T) {
 				return free, rng.IntN(3) > 0
 			})
 		}
-		if free < 0 || free > 100 || q.Denied() == 0 {
+		if free < 0 || free > 100 || q.TakeDeniedGrowth() == 0 {
 			t.Fatalf("%d bytes are free, want 0 to 100 and denied operations", free)
 		}
 	}

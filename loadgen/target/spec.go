@@ -26,12 +26,12 @@ const (
 type Driver struct {
 	// Schemes are the names that select the driver in an address. The first one is Spec.Scheme.
 	Schemes []string
-	// Forms show the accepted addresses in help texts and errors.
-	Forms []string
-	// Local reports that an address is SCHEME:TEXT, not SCHEME://TEXT.
-	Local bool
-	// Pools reports that the driver's targets implement Pooler, and Replicas that it honours Spec.FindReplicas.
-	Pools, Replicas bool
+	// AddressForms show the accepted addresses in help texts and errors.
+	AddressForms []string
+	// OpaqueAddress reports that an address is SCHEME:TEXT, not SCHEME://TEXT.
+	OpaqueAddress bool
+	// SupportsPools reports that the driver's targets implement Pooler, and SupportsReplicas that it honours Spec.FindReplicas.
+	SupportsPools, SupportsReplicas bool
 	// Parse fills in s from the text after the scheme. Its errors must not quote a password.
 	Parse func(s *Spec, scheme, text string) error
 	// Open connects to the target. The context applies only to connecting.
@@ -190,8 +190,8 @@ func CheckAddrs(addrs []string) error {
 func (s *Spec) HideSecrets(text string) string {
 	for _, secret := range []string{cmp.Or(s.Password.Reveal(), s.User), s.SentinelLogin.Password.Reveal()} {
 		if secret != "" {
-			text = strings.ReplaceAll(text, secret, address.Hidden)
+			text = strings.ReplaceAll(text, secret, address.MaskedPlaceholder)
 		}
 	}
-	return address.Hide(text, strings.Fields(text))
+	return address.MaskSecrets(text, strings.Fields(text))
 }

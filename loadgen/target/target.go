@@ -44,8 +44,8 @@ const (
 	DeleteFields   // removes Op.Fields, and the record with its last field
 	IncrementField // adds one to the only field in Op.Fields, which is a counter
 
-	// The following kinds send Op.Value, which holds Op.Commands commands in RESP, to the owner of the hash slot Op.Key.
-	// Result.Count is the last reply if that is a number. See Commander.
+	// The following kinds send Op.Value, which holds Op.NumCommands commands in RESP, to the owner of the hash slot Op.Key.
+	// Result.Count is the last reply if that is a number. See CommandTarget.
 	Command
 	ReadCommand // no command changes data
 )
@@ -80,21 +80,21 @@ type Op struct {
 	Key   uint64 // the record number, from which the driver derives the key
 	Value []byte // the value to store; only a Write uses it
 	// Keys lists the records of a batch. A BatchWrite has one entry in Values for each.
-	Keys    []uint64
-	Values  [][]byte
-	Fields  []Field       // the fields of an operation on a hash
-	TTL     time.Duration // the TTL of a write or touch; zero selects the server's default
-	ScanLen int           // the number of records that a Scan reads, starting at Key
-	Token   uint64        // returned in the Result
-	Budget  time.Duration // time left for this operation; then it ends as Failed or InDoubt
-	Sample  bool          // requests Result.Stages, which may cost an allocation
+	Keys         []uint64
+	Values       [][]byte
+	Fields       []Field       // the fields of an operation on a hash
+	TTL          time.Duration // the TTL of a write or touch; zero selects the server's default
+	ScanLen      int           // the number of records that a Scan reads, starting at Key
+	Token        uint64        // returned in the Result
+	Timeout      time.Duration // time left for this operation; then it ends as Failed or InDoubt
+	SampleStages bool          // requests Result.Stages, which may cost an allocation
 	// KeepTTL leaves the expiry of a single record as it is. Memcached cannot do that and uses
 	// TTL, which should therefore be the remaining time.
 	KeepTTL bool
-	// Commands is the number of commands in the Value of a Command or ReadCommand.
-	Commands uint8
-	// Growth is an upper estimate of the bytes by which a Command increases the server's memory usage; see Quota.
-	Growth int64
+	// NumCommands is the number of commands in the Value of a Command or ReadCommand.
+	NumCommands uint8
+	// MemoryGrowth is an upper estimate of the bytes by which a Command increases the server's memory usage; see Quota.
+	MemoryGrowth int64
 }
 
 // CopyFrom makes o a deep copy of op, reusing the memory of o.
@@ -121,28 +121,28 @@ func (o *Op) AddValue(v []byte) {
 	o.Values[n] = append(o.Values[n][:0], v...)
 }
 
-// Result reports the completion of an operation or, if More is set, of one record of a batch. Before a batch completes,
+// Result reports the completion of an operation or, if IsBatchItem is set, of one record of a batch. Before a batch completes,
 // it may report any of its records individually. Unreported records have the outcome of the batch, which is the worst
 // outcome of all its records.
 type Result struct {
-	Token   uint64
-	Outcome Outcome
-	More    bool    // the result is that of Keys[Item], and the batch is still in flight
-	Item    int     // valid if More is set
-	Value   []byte  // the value that was read; valid during the callback
-	Fields  []Field // the fields of a ReadHash in any order; valid during the callback
-	Err     error   // the cause of Failed or InDoubt
-	Site    int     // the site of the responding node if the Lane is Sited, or zero
+	Token       uint64
+	Outcome     Outcome
+	IsBatchItem bool    // the result is that of Keys[ItemIndex], and the batch is still in flight
+	ItemIndex   int     // valid if IsBatchItem is set
+	Value       []byte  // the value that was read; valid during the callback
+	Fields      []Field // the fields of a ReadHash in any order; valid during the callback
+	Err         error   // the cause of Failed or InDoubt
+	Site        int     // the site of the responding node if the Lane is SiteLane, or zero
 	// Count is the counter after an Operate or ReadCounter, the counter in the record of a
 	// Read, or the number of records that a Scan returned.
 	Count int64
-	// InBurst reports that the function given to Burster.AfterBurst will be called soon.
+	// InBurst reports that the function given to BurstLane.AfterBurst will be called soon.
 	InBurst bool
-	// Foreign reports that a read found data of a shape that the generator never writes.
-	Foreign bool
+	// ForeignData reports that a read found data of a shape that the generator never writes.
+	ForeignData bool
 	// FromReplica reports that the read was sent to a replica, which may lag behind its primary.
 	FromReplica bool
-	// Stages is set for an Op with Sample if the target measures stages. It is valid during the callback.
+	// Stages is set for an Op with SampleStages if the target measures stages. It is valid during the callback.
 	Stages *Stages
 }
 
@@ -171,15 +171,15 @@ var ErrWrongType = errors.New("redis: WRONGTYPE: the key holds another type of v
 // ErrNoHashes is wrapped by the error of a target that stores only plain values.
 var ErrNoHashes = errors.New("no hashes; use Redis, Valkey, Headroom or Aerospike")
 
-// Refusal is an error that a retry does not fix, such as a wrong password or a full server.
-type Refusal struct{ Text string }
+// PermanentError is an error that a retry does not fix, such as a wrong password or a full server.
+type PermanentError struct{ Text string }
 
 // Error implements error.
-func (r *Refusal) Error() string { return r.Text }
+func (r *PermanentError) Error() string { return r.Text }
 
-// IsRefusal reports whether err wraps a Refusal.
-func IsRefusal(err error) bool {
-	_, ok := errors.AsType[*Refusal](err)
+// IsPermanent reports whether err wraps a PermanentError.
+func IsPermanent(err error) bool {
+	_, ok := errors.AsType[*PermanentError](err)
 	return ok
 }
 

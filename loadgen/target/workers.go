@@ -111,5 +111,5 @@ func (w *Workers) Close() error {
 // Flush implements Lane. Workers buffer nothing.
 func (w *Workers) Flush() {}
 
-// Started returns the number of goroutines that have been started.
-func (w *Workers) Started() int { return int(w.numGoroutines.Load()) }
+// NumStarted returns the number of goroutines that have been started.
+func (w *Workers) NumStarted() int { return int(w.numGoroutines.Load()) }

@@ -46,28 +46,28 @@ type Config struct {
 	// directory that Close removes.
 	Dir  string
 	Name string // the cluster's name; the default is "local"
-	// First is the number of the first node; zero means 1.
-	First int
+	// FirstNodeNumber is the number of the first node; zero means 1.
+	FirstNodeNumber int
 	// Namespace is the name of the nodes' only namespace. If it is empty, the nodes use their default.
 	Namespace string
-	// Device, if not nil, stores each node's records in the file NODE.device, in a new directory below DeviceDir or
+	// DevicePathPrefix, if not nil, stores each node's records in the file NODE.device, in a new directory below DeviceDir or
 	// else in Dir. Its value is the prefix of that file's path, such as "" or "emulated:nvme@20:". If it is nil, the
 	// records stay in memory.
-	Device    *string
-	DeviceDir string
-	// Devices is the number of device files per node; zero means one. The second file is named NODE.device2.
-	Devices int
-	// DeviceAt overrides the prefix Device for individual files, by file name. It can place a device
+	DevicePathPrefix *string
+	DeviceDir        string
+	// DevicesPerNode is the number of device files per node; zero means one. The second file is named NODE.device2.
+	DevicesPerNode int
+	// DevicePrefixByFile overrides the prefix DevicePathPrefix for individual files, by file name. It can place a device
 	// that fails or hangs among healthy ones.
-	DeviceAt map[string]string
+	DevicePrefixByFile map[string]string
 	// Flags are additional flags for every node. The keys have no leading dashes: "replication-factor".
 	Flags map[string]string
-	// Schedulers is the GOMAXPROCS of each node. Zero divides this machine's cores among the nodes,
+	// GOMAXPROCS is the GOMAXPROCS of each node. Zero divides this machine's cores among the nodes,
 	// at least one each. On two cores, that gave 20 to 57 % more throughput than the node's default
 	// of all cores. A node with one scheduler serves no requests while it runs any other work.
-	Schedulers int
+	GOMAXPROCS int
 	// CPUs, if not empty, restricts local nodes to these CPUs. Each node gets an equal number of CPUs, which is also
-	// the default of Schedulers. If there are more nodes than CPUs, the nodes share all CPUs.
+	// the default of GOMAXPROCS. If there are more nodes than CPUs, the nodes share all CPUs.
 	CPUs []int
 	// Racks is the number of racks; see RackOf. With 0 or 1, the nodes name no rack.
 	Racks int
@@ -138,7 +138,7 @@ func (c *Cluster) rackOfNode(i int) int {
 }
 
 // FindNode returns the path of headroom-node. It looks in this program's directory, then on PATH.
-func FindNode() (string, error) { return FindProgram(host.Node) }
+func FindNode() (string, error) { return FindProgram(host.NodeProgram) }
 
 // FindProgram is like FindNode, but for any program.
 func FindProgram(name string) (string, error) {
@@ -177,7 +177,7 @@ func prepareCluster(ctx context.Context, cfg Config) (*Cluster, error) {
 	}
 	cfg.Name = cmp.Or(cfg.Name, "local")
 	if len(cfg.CPUs) > 0 {
-		cfg.Schedulers = cmp.Or(cfg.Schedulers, len(nodeCPUs(cfg.CPUs, 0, cfg.Nodes)))
+		cfg.GOMAXPROCS = cmp.Or(cfg.GOMAXPROCS, len(nodeCPUs(cfg.CPUs, 0, cfg.Nodes)))
 	}
 	store, err := StoreNamed(cfg.Store)
 	if err == nil && cfg.Binary == "" && cfg.Fleet == nil {
@@ -218,7 +218,7 @@ func prepareCluster(ctx context.Context, cfg Config) (*Cluster, error) {
 // start launches the nodes and waits until they form a cluster. Nodes on hosts start concurrently.
 func (c *Cluster) start(ctx context.Context) (err error) {
 	if c.cfg.Fleet != nil {
-		err = host.Each(c.cfg.Fleet.Nodes, func(i int, _ *host.Agent) error { return c.launch(c.nodes[i]) })
+		err = host.ForEachAgent(c.cfg.Fleet.Nodes, func(i int, _ *host.Agent) error { return c.launch(c.nodes[i]) })
 	}
 	for i := 0; c.cfg.Fleet == nil && err == nil && i < len(c.nodes); i++ {
 		err = c.launch(c.nodes[i])
@@ -266,8 +266,8 @@ func (c *Cluster) nodeByName(name string) *node {
 	return &node{}
 }
 
-// HTTP returns the HTTP address of a node, or "" if there is no such node.
-func (c *Cluster) HTTP(name string) string { return c.nodeByName(name).httpAddr }
+// HTTPAddr returns the HTTP address of a node, or "" if there is no such node.
+func (c *Cluster) HTTPAddr(name string) string { return c.nodeByName(name).httpAddr }
 
 // Devices returns the files that hold a node's records.
 func (c *Cluster) Devices(name string) []string { return slices.Clone(c.nodeByName(name).devicePaths) }
@@ -281,8 +281,8 @@ func (c *Cluster) Names() []string {
 	return out
 }
 
-// Credentials returns the directory of a local cluster's certificates, which include a client's.
-func (c *Cluster) Credentials() string { return filepath.Join(c.cfg.Dir, "certs") }
+// CredentialsDir returns the directory of a local cluster's certificates, which include a client's.
+func (c *Cluster) CredentialsDir() string { return filepath.Join(c.cfg.Dir, "certs") }
 
 // Dir returns the directory that holds the nodes' data and logs.
 func (c *Cluster) Dir() string { return c.cfg.Dir }

@@ -29,15 +29,15 @@ const (
 
 // The actions on a node's storage. FailDevice truncates the node's device file, and CorruptDevice
 // flips a bit in 20 bytes of its data; both need a device. The load generator implements the
-// other two: Fill writes extra records until the node rejects writes, and Empty deletes them.
+// other two: Fill writes extra records until the node rejects writes, and DeleteFill deletes them.
 const (
 	FailDevice    Action = "fail-device"
 	CorruptDevice Action = "corrupt-device"
 	Fill          Action = "fill"
-	Empty         Action = "empty"
+	DeleteFill    Action = "empty"
 )
 
-// The actions on the network: the link between the clusters of a Pair, or the links of a site.
+// The actions on the network: the link between the clusters of a ClusterPair, or the links of a site.
 const (
 	Cut  Action = "cut"
 	Heal Action = "heal"
@@ -51,7 +51,7 @@ const Exec Action = "exec"
 
 var faultActions = []string{
 	string(Kill), string(Term), string(Stop), string(Cont), string(Restart),
-	string(FailDevice), string(CorruptDevice), string(Fill), string(Empty),
+	string(FailDevice), string(CorruptDevice), string(Fill), string(DeleteFill),
 	string(Cut), string(Heal),
 }
 
@@ -79,7 +79,7 @@ func ParseFault(s string) (Fault, error) {
 	f := Fault{Action: Action(words[0]), Node: words[1]}
 	if !slices.Contains(faultActions, words[0]) {
 		hint := ""
-		if near := strict.Nearest(words[0], faultActions); near != "" {
+		if near := strict.NearestName(words[0], faultActions); near != "" {
 			hint = fmt.Sprintf(", did you mean %q", near)
 		}
 		return Fault{}, fmt.Errorf("fault %q: action %q, want one of %s%s", s, words[0], strings.Join(faultActions, ", "), hint)
@@ -127,11 +127,11 @@ func (f Fault) Check(nodes int, duration time.Duration) error {
 type Injection struct {
 	Nodes []string
 	// At is the time of the fault on this machine's clock. If OnHosts is set, it is the earliest
-	// timestamp of a host, and the fault took effect on every node within Error of it.
-	At      time.Time
-	OnHosts bool
-	Error   time.Duration
-	Dropped int64 // for Heal on hosts, the packets that the partition dropped
+	// timestamp of a host, and the fault took effect on every node within TimeUncertainty of it.
+	At              time.Time
+	OnHosts         bool
+	TimeUncertainty time.Duration
+	DroppedPackets  int64 // for Heal on hosts, the packets that the partition dropped
 }
 
 // InjectTimed is like Inject, but works for nodes on this machine or on hosts. It also returns the time
@@ -219,7 +219,7 @@ func (c *Cluster) applyAction(ctx context.Context, a Action, n *node, r *rand.Ra
 		return n.failDevice()
 	case CorruptDevice:
 		return n.corruptDevice(r)
-	case Fill, Empty:
+	case Fill, DeleteFill:
 		return nil // the caller writes or deletes the records
 	case Kill:
 		return n.signal(syscall.SIGKILL)

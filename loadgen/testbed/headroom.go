@@ -22,8 +22,8 @@ import (
 
 var headroomStore = &Store{
 	Name:         result.ProductHeadroom,
-	Faults:       []Action{Kill, Term, Stop, Cont, Restart, Cut, Heal, FailDevice, CorruptDevice, Fill, Empty},
-	Features:     []Feature{Devices, MultiSite, Kubernetes},
+	Faults:       []Action{Kill, Term, Stop, Cont, Restart, Cut, Heal, FailDevice, CorruptDevice, Fill, DeleteFill},
+	Features:     []Feature{FeatureDevices, FeatureMultiSite, FeatureKubernetes},
 	EvictionNote: "to free space (evict-used), counting all replicas as one; the audit counts them as not found and lost",
 	Server:       headroom{},
 }
@@ -75,14 +75,14 @@ func flagArgs(settings map[string]string) (args []string) {
 	return args
 }
 
-func (headroom) Ready(cfg *Config) string {
+func (headroom) DescribeReady(cfg *Config) string {
 	if cfg.Nodes == 1 {
 		return "1 node agrees on one view"
 	}
 	return fmt.Sprintf("%d nodes agree on one view", cfg.Nodes)
 }
 
-func (headroom) Durability(cfg *Config, device string) string {
+func (headroom) DescribeDurability(cfg *Config, device string) string {
 	return fmt.Sprintf("replication-factor %s, commit %s, device %s",
 		cmp.Or(cfg.Flags["replication-factor"], fmt.Sprint(min(2, cfg.Nodes), " (default)")),
 		cmp.Or(cfg.Flags["commit"], "all (default)"), device)
@@ -104,17 +104,17 @@ func (headroom) createNodes(ctx context.Context, c *Cluster) (err error) {
 	}
 	c.releasePorts = free
 	for i := range c.cfg.Nodes {
-		id := i + max(c.cfg.First, 1)
+		id := i + max(c.cfg.FirstNodeNumber, 1)
 		n := &node{name: fmt.Sprint("node", id), addr: addrs[i], listenAddr: addrs[i], httpAddr: addrs[c.cfg.Nodes+i]}
 		if c.siteNet != nil {
-			n.site = c.siteNet.Of(i + 1)
+			n.site = c.siteNet.SiteOfNode(i + 1)
 			n.listenAddr = siteListenAddr(n.addr, n.site, i+1)
 		}
 		dir := filepath.Join(c.cfg.Dir, n.name)
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return err
 		}
-		for d := 0; c.cfg.Device != nil && d < max(c.cfg.Devices, 1); d++ {
+		for d := 0; c.cfg.DevicePathPrefix != nil && d < max(c.cfg.DevicesPerNode, 1); d++ {
 			file := filepath.Join(cmp.Or(c.ownDeviceDir, c.cfg.Dir), n.name+".device")
 			if d > 0 {
 				file += strconv.Itoa(d + 1)
@@ -122,7 +122,7 @@ func (headroom) createNodes(ctx context.Context, c *Cluster) (err error) {
 			n.devicePaths = append(n.devicePaths, file)
 		}
 		n.logPath = dir + ".log"
-		c.addNode(n, nodeSetup{id: id, seeds: addrs[:c.cfg.Nodes], devices: n.devicePaths, dataDir: dir, credentials: c.Credentials()})
+		c.addNode(n, nodeSetup{id: id, seeds: addrs[:c.cfg.Nodes], devices: n.devicePaths, dataDir: dir, credentials: c.CredentialsDir()})
 		if c.cfg.Advertise != nil {
 			addr, err := c.cfg.Advertise(n.listenAddr)
 			if err != nil {
@@ -131,7 +131,7 @@ func (headroom) createNodes(ctx context.Context, c *Cluster) (err error) {
 			n.args = append(n.args, "--advertise", addr)
 		}
 	}
-	return certs.InitDev(c.Credentials())
+	return certs.InitDevCA(c.CredentialsDir())
 }
 
 // createHostNodes implements createNodes for Config.Fleet. The certificate authority stays on this
@@ -154,12 +154,12 @@ func (c *Cluster) createHostNodes(ctx context.Context) error {
 			host:       &hostedNode{Agent: a},
 		}
 		setup := nodeSetup{id: i + 1, seeds: seeds, dataDir: path.Join(a.Info.Dir, "data"), credentials: ClientCredentials(a)}
-		for d := 0; c.cfg.Device != nil && d < len(a.Checked.DeviceDirs); d++ {
-			setup.devices = append(setup.devices, path.Join(a.Checked.DeviceDirs[d], n.name+".device"))
+		for d := 0; c.cfg.DevicePathPrefix != nil && d < len(a.CheckResult.DeviceDirs); d++ {
+			setup.devices = append(setup.devices, path.Join(a.CheckResult.DeviceDirs[d], n.name+".device"))
 		}
 		c.addNode(n, setup)
 	}
-	return host.Each(fleet.All(), func(i int, a *host.Agent) (err error) {
+	return host.ForEachAgent(fleet.AllAgents(), func(i int, a *host.Agent) (err error) {
 		dir := filepath.Join(c.cfg.Dir, strconv.Itoa(i))
 		if i < len(fleet.Nodes) {
 			err = certs.IssueNode(ca, dir, cluster.NodeID(i+1), []string{a.Address})
@@ -196,9 +196,9 @@ func (c *Cluster) addNode(n *node, s nodeSetup) {
 	}
 	var devices []string
 	for _, file := range s.devices {
-		prefix, ok := c.cfg.DeviceAt[filepath.Base(file)]
+		prefix, ok := c.cfg.DevicePrefixByFile[filepath.Base(file)]
 		if !ok {
-			prefix = *c.cfg.Device
+			prefix = *c.cfg.DevicePathPrefix
 		}
 		devices = append(devices, prefix+file)
 	}
@@ -210,9 +210,9 @@ func (c *Cluster) addNode(n *node, s nodeSetup) {
 }
 
 func (headroom) commands(c *Cluster, n *node) []host.Command {
-	cmd, procs := host.Command{Name: n.name, Path: c.cfg.Binary, Args: n.args}, c.cfg.Schedulers
+	cmd, procs := host.Command{Name: n.name, Path: c.cfg.Binary, Args: n.args}, c.cfg.GOMAXPROCS
 	if n.host != nil {
-		cmd.Path, cmd.Args = n.host.Paths[host.Node], c.withCurrentAddrs(n.args)
+		cmd.Path, cmd.Args = n.host.Paths[host.NodeProgram], c.withCurrentAddrs(n.args)
 	} else {
 		procs = cmp.Or(procs, max(1, Cores()/c.cfg.Nodes))
 	}
@@ -264,10 +264,10 @@ func (c *Cluster) checkSingleView(ctx context.Context) error {
 func (c *Cluster) setRoster(ctx context.Context) (out []byte, err error) {
 	args := []string{"roster", "set", "--nodes", "all", "--addr", c.nodes[0].addr, "--credentials"}
 	if c.cfg.Fleet == nil {
-		return exec.CommandContext(ctx, c.cfg.Binary, append(args, c.Credentials())...).CombinedOutput()
+		return exec.CommandContext(ctx, c.cfg.Binary, append(args, c.CredentialsDir())...).CombinedOutput()
 	}
 	a := c.cfg.Fleet.Generators[0]
-	cmd := host.Command{Name: "roster", Path: a.Paths[host.Node], Args: append(args, ClientCredentials(a))}
+	cmd := host.Command{Name: "roster", Path: a.Paths[host.NodeProgram], Args: append(args, ClientCredentials(a))}
 	if _, err := a.Start(ctx, cmd); err != nil {
 		return nil, err
 	}

@@ -32,7 +32,7 @@ func (n *node) httpGet(ctx context.Context, resource string) ([]byte, error) {
 	if n.host != nil {
 		return n.host.Get(ctx, "http://"+n.httpAddr+resource)
 	}
-	return host.Get(ctx, "http://"+n.httpAddr+resource)
+	return host.HTTPGet(ctx, "http://"+n.httpAddr+resource)
 }
 
 // status returns the node's status, with its times on this machine's clock.
@@ -132,7 +132,7 @@ func (c *Cluster) injectOnHosts(ctx context.Context, f Fault, r *rand.Rand) (out
 		agents = append(agents, n.host.Agent)
 	}
 	done, dropped := make([]time.Time, len(hit)), make([]int64, len(hit))
-	err = host.Each(agents, func(i int, _ *host.Agent) (err error) {
+	err = host.ForEachAgent(agents, func(i int, _ *host.Agent) (err error) {
 		if f.Action == Cut || f.Action == Heal {
 			dropped[i], err = c.partitionNode(ctx, f.Action, hit[i], hit)
 		} else {
@@ -167,10 +167,10 @@ func (c *Cluster) injectOnHosts(ctx context.Context, f Fault, r *rand.Rand) (out
 			latest = at
 		}
 		out.Nodes = append(out.Nodes, n.name)
-		out.Dropped = out.Dropped + dropped[i]
+		out.DroppedPackets = out.DroppedPackets + dropped[i]
 		clockError = max(clockError, n.host.Clock().Error)
 	}
-	out.Error = latest.Sub(out.At) + clockError
+	out.TimeUncertainty = latest.Sub(out.At) + clockError
 	if f.Action == Kill {
 		c.deletePods(out.Nodes)
 	}
@@ -180,7 +180,7 @@ func (c *Cluster) injectOnHosts(ctx context.Context, f Fault, r *rand.Rand) (out
 // partitionNode cuts n off from all hosts except those that run the nodes in side. If a is Heal, it removes that
 // network partition instead.
 func (c *Cluster) partitionNode(ctx context.Context, a Action, n *node, side []*node) (dropped int64, err error) {
-	var h host.Healed
+	var h host.HealResult
 	if a == Heal {
 		h, err = n.host.Heal(ctx)
 	} else {

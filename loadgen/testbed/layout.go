@@ -14,8 +14,8 @@ const maxServers = 192
 // server process for each replica that it holds, and a fault applies to all of them. Several
 // shards form a cluster. One shard is a primary whose failover a Sentinel manages.
 type Layout struct {
-	Nodes, Shards int
-	Copies        int // the replication factor: each shard's replicas, including the primary
+	Nodes, Shards     int
+	ReplicationFactor int // the replication factor: each shard's replicas, including the primary
 }
 
 // ParseLayout reads the settings shards and replication-factor. By default each node has one
@@ -33,19 +33,19 @@ func ParseLayout(nodes int, flags map[string]string) (l Layout, err error) {
 		}
 		return n
 	}
-	l = Layout{Nodes: nodes, Shards: nodes, Copies: number("replication-factor", min(2, nodes))}
-	if nodes < 3 && l.Copies > 1 {
+	l = Layout{Nodes: nodes, Shards: nodes, ReplicationFactor: number("replication-factor", min(2, nodes))}
+	if nodes < 3 && l.ReplicationFactor > 1 {
 		l.Shards = 1
 	}
 	l.Shards = number("shards", l.Shards)
 	switch {
 	case err != nil:
-	case l.Copies > nodes:
-		err = fmt.Errorf("replication-factor=%d needs %[1]d nodes, and there are %d", l.Copies, nodes)
-	case l.Shards*l.Copies < nodes:
-		err = fmt.Errorf("shards=%d with replication-factor=%d leaves some of the %d nodes without a server", l.Shards, l.Copies, nodes)
-	case l.Shards*l.Copies > maxServers:
-		err = fmt.Errorf("shards=%d with replication-factor=%d: want at most %d servers", l.Shards, l.Copies, maxServers)
+	case l.ReplicationFactor > nodes:
+		err = fmt.Errorf("replication-factor=%d needs %[1]d nodes, and there are %d", l.ReplicationFactor, nodes)
+	case l.Shards*l.ReplicationFactor < nodes:
+		err = fmt.Errorf("shards=%d with replication-factor=%d leaves some of the %d nodes without a server", l.Shards, l.ReplicationFactor, nodes)
+	case l.Shards*l.ReplicationFactor > maxServers:
+		err = fmt.Errorf("shards=%d with replication-factor=%d: want at most %d servers", l.Shards, l.ReplicationFactor, maxServers)
 	}
 	return l, err
 }
@@ -54,15 +54,15 @@ func ParseLayout(nodes int, flags map[string]string) (l Layout, err error) {
 func (l Layout) String() string {
 	switch {
 	case l.Shards > 1:
-		return fmt.Sprintf("a cluster of %d shards, replication factor %d", l.Shards, l.Copies)
-	case l.Copies > 1:
-		return fmt.Sprintf("one primary with Sentinel, replication factor %d", l.Copies)
+		return fmt.Sprintf("a cluster of %d shards, replication factor %d", l.Shards, l.ReplicationFactor)
+	case l.ReplicationFactor > 1:
+		return fmt.Sprintf("one primary with Sentinel, replication factor %d", l.ReplicationFactor)
 	}
 	return "one server without replicas"
 }
 
 // HasSentinel reports whether a Sentinel manages the failover.
-func (l Layout) HasSentinel() bool { return l.Shards == 1 && l.Copies > 1 }
+func (l Layout) HasSentinel() bool { return l.Shards == 1 && l.ReplicationFactor > 1 }
 
 // placeShards returns the nodes of each shard, the primary first. racks has the rack of each node. A replica goes to
 // the node with the fewest servers. Ties go to the node that shares the fewest shards with the primary's node.
@@ -72,7 +72,7 @@ func (l Layout) placeShards(racks []int) [][]int {
 		shards[s] = []int{s % l.Nodes}
 		load[s%l.Nodes]++
 	}
-	for range l.Copies - 1 {
+	for range l.ReplicationFactor - 1 {
 		for s, holders := range shards {
 			var best []int
 			for distance := range l.Nodes {

@@ -44,7 +44,8 @@ func TestReplicasAreOnOtherNodesAndRacks(t *testing.T) {
 					usedNodes[n], usedRacks[racks[n]] = true, true
 					load[n]++
 				}
-				if len(usedNodes) != l.Copies || l.Nodes%rackCount == 0 && len(usedRacks) != min(l.Copies, rackCount) {
+				if len(usedNodes) != l.ReplicationFactor ||
+					l.Nodes%rackCount == 0 && len(usedRacks) != min(l.ReplicationFactor, rackCount) {
 					t.Errorf("%+v in %d racks: a shard is on the nodes %v", l, rackCount, nodes)
 				}
 			}

@@ -96,14 +96,14 @@ type seen struct {
 	events  []Event
 }
 
-func (s *seen) Sample(Sample) { s.mu.Lock(); s.samples++; s.mu.Unlock() }
-func (s *seen) Event(e Event) { s.mu.Lock(); s.events = append(s.events, e); s.mu.Unlock() }
+func (s *seen) OnSample(Sample) { s.mu.Lock(); s.samples++; s.mu.Unlock() }
+func (s *seen) OnEvent(e Event) { s.mu.Lock(); s.events = append(s.events, e); s.mu.Unlock() }
 
 // settled waits until the watcher has nothing open, 10 s at most.
-func settled(t *testing.T, w *Watcher) []Observed {
+func settled(t *testing.T, w *Watcher) []FaultRecovery {
 	t.Helper()
 	limit := time.After(time.Minute)
-	for tick := time.Tick(20 * time.Millisecond); w.Open() > 0; {
+	for tick := time.Tick(20 * time.Millisecond); w.NumRecovering() > 0; {
 		select {
 		case <-tick:
 		case <-limit:
@@ -144,10 +144,10 @@ func TestAKillFollowedAtOnceByARestartEnds(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.Faulted(a, hit, time.Now())
+		w.RecordFault(a, hit, time.Now())
 	}
 	for _, f := range settled(t, w) {
-		if f.Restored <= 0 {
+		if f.RestoredAfter <= 0 {
 			t.Errorf("%s: never restored", f.Action)
 		}
 	}
@@ -172,7 +172,7 @@ func TestAKillAndARestartAreObserved(t *testing.T) {
 	if err != nil || len(hit) != 1 || hit[0] != "node2" {
 		t.Fatalf("kill hit %v, %v", hit, err)
 	}
-	w.Faulted(Kill, hit, at)
+	w.RecordFault(Kill, hit, at)
 	settled(t, w)
 	if err := c.CheckRunning(); err == nil || !strings.HasPrefix(err.Error(), "node2 ended") {
 		t.Errorf("after the kill: %v, want an error that names node2", err)
@@ -181,10 +181,10 @@ func TestAKillAndARestartAreObserved(t *testing.T) {
 	if hit, err = c.Inject(context.Background(), Fault{Action: Restart, Node: "all"}, nil); err != nil || len(hit) != 1 {
 		t.Fatalf("start all hit %v, %v, want the dead one", hit, err)
 	}
-	w.Faulted(Restart, hit, at)
+	w.RecordFault(Restart, hit, at)
 	for _, f := range settled(t, w) {
-		if f.OneView <= 0 || f.OneView > time.Since(began) || f.Restored <= 0 {
-			t.Errorf("%s %v: one view after %v, restored after %v", f.Action, f.Nodes, f.OneView, f.Restored)
+		if f.ViewAgreedAfter <= 0 || f.ViewAgreedAfter > time.Since(began) || f.RestoredAfter <= 0 {
+			t.Errorf("%s %v: one view after %v, restored after %v", f.Action, f.Nodes, f.ViewAgreedAfter, f.RestoredAfter)
 		}
 	}
 	o.mu.Lock()
@@ -259,7 +259,7 @@ func TestFaultsParse(t *testing.T) {
 // twoRemotes answers for two nodes; the first is known by a second address.
 type twoRemotes struct{}
 
-func (twoRemotes) Ask(_ context.Context, addr string) ([]byte, error) {
+func (twoRemotes) FetchStatus(_ context.Context, addr string) ([]byte, error) {
 	name := map[string]string{"seed:1": "node1", "a:1": "node1", "b:1": "node2"}[addr]
 	if name == "" {
 		return nil, fmt.Errorf("nobody at %s", addr)
@@ -278,7 +278,7 @@ type heard struct {
 	both    chan struct{}
 }
 
-func (h *heard) Sample(s Sample) {
+func (h *heard) OnSample(s Sample) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.samples[s.Node]++; len(h.samples) == 2 && h.samples[s.Node] == 1 {
@@ -286,7 +286,7 @@ func (h *heard) Sample(s Sample) {
 	}
 }
 
-func (h *heard) Event(e Event) {
+func (h *heard) OnEvent(e Event) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if e.Kind == result.EventView {
@@ -303,7 +303,7 @@ func TestARemoteClusterIsWatchedFromOneSeed(t *testing.T) {
 		t.Fatal("the second node was not found")
 	}
 	w.Close()
-	raw := w.Raw()
+	raw := w.RawStatuses()
 	if len(h.samples) != 2 || h.views != 2 || len(raw) != 2 || !strings.Contains(string(raw["node2"]), "nvme0n1") {
 		t.Errorf("samples %v, %d views, raw answers of %d nodes", h.samples, h.views, len(raw))
 	}
@@ -318,7 +318,7 @@ func TestClustersShareADeviceDirectoryAndLeaveItsFiles(t *testing.T) {
 	used := map[string]bool{old: true}
 	var clusters []*Cluster
 	for range 2 {
-		c, err := prepareCluster(t.Context(), Config{Nodes: 1, Binary: os.Args[0], Device: new(string), DeviceDir: dir})
+		c, err := prepareCluster(t.Context(), Config{Nodes: 1, Binary: os.Args[0], DevicePathPrefix: new(string), DeviceDir: dir})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -17,9 +17,9 @@ import (
 	"headroom/workloads/version"
 )
 
-// Machine describes this machine and this program for a run's environment. Fields that cannot be
+// DescribeMachine describes this machine and this program for a run's environment. Fields that cannot be
 // read stay empty.
-func Machine() result.Environment {
+func DescribeMachine() result.Environment {
 	e := result.Environment{
 		CPUModel:   cpuinfo.Local().Name,
 		CPUID:      cpuinfo.Local().ID,

@@ -15,9 +15,9 @@ import (
 	"headroom/node/transport/certs"
 )
 
-// Pair is two clusters that replicate to each other by XDR. Their traffic passes through loopback
+// ClusterPair is two clusters that replicate to each other by XDR. Their traffic passes through loopback
 // relays, which can cut the link. Clients and the members of a cluster reach the nodes directly.
-type Pair struct {
+type ClusterPair struct {
 	Clusters [2]*Cluster // the second cluster's node numbers continue after the first's
 
 	linkPath *relay.Way // between the clusters, in both directions
@@ -26,13 +26,13 @@ type Pair struct {
 
 // StartPair starts two clusters with the configuration cfg, and returns when each agrees on a view.
 // The link between them is cut until Heal. If StartPair fails, it closes both clusters.
-func StartPair(ctx context.Context, cfg Config) (*Pair, error) {
+func StartPair(ctx context.Context, cfg Config) (*ClusterPair, error) {
 	way, err := relay.NewWay(0)
 	if err != nil {
 		return nil, err
 	}
-	way.Cut(true)
-	p := &Pair{linkPath: way}
+	way.SetCut(true)
+	p := &ClusterPair{linkPath: way}
 	if err := p.start(ctx, cfg); err != nil {
 		p.Close()
 		return nil, err
@@ -40,15 +40,15 @@ func StartPair(ctx context.Context, cfg Config) (*Pair, error) {
 	return p, nil
 }
 
-func (p *Pair) start(ctx context.Context, cfg Config) error {
+func (p *ClusterPair) start(ctx context.Context, cfg Config) error {
 	if cfg.Dir != "" {
 		return errors.New("two clusters have directories of their own")
 	}
-	if cfg.Schedulers == 0 {
-		cfg.Schedulers = max(1, Cores()/(2*max(cfg.Nodes, 1)))
+	if cfg.GOMAXPROCS == 0 {
+		cfg.GOMAXPROCS = max(1, Cores()/(2*max(cfg.Nodes, 1)))
 	}
 	for i := range p.Clusters {
-		cfg.Name, cfg.First = fmt.Sprintf("local%d", i+1), i*cfg.Nodes+1
+		cfg.Name, cfg.FirstNodeNumber = fmt.Sprintf("local%d", i+1), i*cfg.Nodes+1
 		var err error
 		if p.Clusters[i], err = prepareCluster(ctx, cfg); err != nil {
 			return err
@@ -68,15 +68,15 @@ func (p *Pair) start(ctx context.Context, cfg Config) error {
 }
 
 // configureLink configures c, which has the given cluster number, to ship to the other cluster.
-func (p *Pair) configureLink(c, other *Cluster, number uint8) error {
+func (p *ClusterPair) configureLink(c, other *Cluster, number uint8) error {
 	creds := filepath.Join(c.cfg.Dir, "link")
-	ca := filepath.Join(other.Credentials(), "ca")
-	if err := certs.IssueLimited(ca, creds, fmt.Sprintf("cluster%d", number), certs.Limits{Link: number}); err != nil {
+	ca := filepath.Join(other.CredentialsDir(), "ca")
+	if err := certs.IssueLimitedClient(ca, creds, fmt.Sprintf("cluster%d", number), certs.Limits{Link: number}); err != nil {
 		return err
 	}
 	var seeds, addresses []string
 	for _, n := range other.nodes {
-		r, err := relay.New("127.0.0.1:0", n.addr, func(netip.Addr) relay.Ways { return relay.Ways{There: p.linkPath, Back: p.linkPath} })
+		r, err := relay.New("127.0.0.1:0", n.addr, func(netip.Addr) relay.Ways { return relay.Ways{Outbound: p.linkPath, Return: p.linkPath} })
 		if err != nil {
 			return err
 		}
@@ -100,7 +100,7 @@ xdr-accept:
 func yamlItems(list []string) string { return `"` + strings.Join(list, `", "`) + `"` }
 
 // Close kills all nodes and removes their files.
-func (p *Pair) Close() {
+func (p *ClusterPair) Close() {
 	for _, c := range p.Clusters {
 		if c != nil {
 			_ = c.Close() // a temporary directory that remains does no harm
@@ -112,38 +112,38 @@ func (p *Pair) Close() {
 }
 
 // IsCut reports whether the clusters are cut off from each other.
-func (p *Pair) IsCut() bool { return p.linkPath.IsCut() }
+func (p *ClusterPair) IsCut() bool { return p.linkPath.IsCut() }
 
 // Heal lets the clusters reach each other.
-func (p *Pair) Heal() { p.linkPath.Cut(false) }
+func (p *ClusterPair) Heal() { p.linkPath.SetCut(false) }
 
 // datagramHeaderBytes is the size of a datagram's IPv4 and UDP headers.
 const datagramHeaderBytes = 20 + 8
 
-// Carried returns the bytes sent between the clusters, including datagram headers.
-func (p *Pair) Carried() int64 {
+// BytesTransferred returns the bytes sent between the clusters, including datagram headers.
+func (p *ClusterPair) BytesTransferred() int64 {
 	s := p.linkPath.Stats()
 	return s.Bytes + datagramHeaderBytes*s.Datagrams
 }
 
-// Of returns the cluster that contains the node named by f. It returns the first cluster for "all" and "random", and
+// ClusterForFault returns the cluster that contains the node named by f. It returns the first cluster for "all" and "random", and
 // nil for a fault of the link.
-func (p *Pair) Of(f Fault) *Cluster {
+func (p *ClusterPair) ClusterForFault(f Fault) *Cluster {
 	switch {
 	case f.Node == Link:
 		return nil
-	case p.Clusters[1].HTTP(f.Node) != "":
+	case p.Clusters[1].HTTPAddr(f.Node) != "":
 		return p.Clusters[1]
 	}
 	return p.Clusters[0]
 }
 
 // Inject injects f and returns the names of the affected nodes, or Link.
-func (p *Pair) Inject(ctx context.Context, f Fault, r *rand.Rand) ([]string, error) {
-	if c := p.Of(f); c != nil {
+func (p *ClusterPair) Inject(ctx context.Context, f Fault, r *rand.Rand) ([]string, error) {
+	if c := p.ClusterForFault(f); c != nil {
 		return c.Inject(ctx, f, r)
 	}
-	p.linkPath.Cut(f.Action == Cut)
+	p.linkPath.SetCut(f.Action == Cut)
 	return []string{Link}, nil
 }
 
@@ -151,9 +151,9 @@ func (p *Pair) Inject(ctx context.Context, f Fault, r *rand.Rand) ([]string, err
 // has just become master may not know yet which partitions it has to compare.
 const convergedPollsNeeded = 5
 
-// AwaitEqual waits at most limit until no node of either cluster has anything to ship or to
+// AwaitConvergence waits at most limit until no node of either cluster has anything to ship or to
 // migrate. The error names a node that still had work, and that work.
-func (p *Pair) AwaitEqual(ctx context.Context, limit time.Duration) error {
+func (p *ClusterPair) AwaitConvergence(ctx context.Context, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	tick := time.NewTicker(200 * time.Millisecond)
@@ -179,7 +179,7 @@ func (p *Pair) AwaitEqual(ctx context.Context, limit time.Duration) error {
 }
 
 // checkConverged returns an error that describes a node's remaining shipping or migration, or nil if there is none.
-func (p *Pair) checkConverged(ctx context.Context) error {
+func (p *ClusterPair) checkConverged(ctx context.Context) error {
 	for _, c := range p.Clusters {
 		for _, n := range c.nodes {
 			if !n.isRunning() || n.isPaused() {

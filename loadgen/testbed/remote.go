@@ -12,16 +12,16 @@ import (
 // maxRemoteNodes limits the number of nodes that are polled in a remote cluster.
 const maxRemoteNodes = 256
 
-// Asker requests the headroom-status/1 document of the node at an address.
-type Asker interface {
-	Ask(ctx context.Context, addr string) ([]byte, error)
+// StatusFetcher requests the headroom-status/1 document of the node at an address.
+type StatusFetcher interface {
+	FetchStatus(ctx context.Context, addr string) ([]byte, error)
 }
 
 // WatchRemote polls each node of an external cluster once a second: the seeds, and the members
 // that they report. CPU and memory use come from the nodes' status. If linkSpeed is not zero, it
 // overrides the speed that the nodes report for their interfaces, in bits per second. The caller
 // must Close the watcher.
-func WatchRemote(asker Asker, seeds []string, linkSpeed int64, o Observer) *Watcher {
+func WatchRemote(asker StatusFetcher, seeds []string, linkSpeed int64, o Observer) *Watcher {
 	ctx, cancel := context.WithCancel(context.Background())
 	w := &Watcher{cluster: &Cluster{}, linkSpeed: linkSpeed, observer: o, cancel: cancel, nodeStates: map[string]*nodeState{}}
 	r := &remoteWatch{watcher: w, client: asker, polledAddrs: map[string]bool{}}
@@ -32,7 +32,7 @@ func WatchRemote(asker Asker, seeds []string, linkSpeed int64, o Observer) *Watc
 // remoteWatch discovers and polls the nodes of an external cluster. Only run's goroutine uses polledAddrs.
 type remoteWatch struct {
 	watcher     *Watcher
-	client      Asker
+	client      StatusFetcher
 	polledAddrs map[string]bool // addresses that are polled
 	discovered  chan string
 }
@@ -100,7 +100,7 @@ func (r *remoteWatch) poll(ctx context.Context, addr string) {
 func (r *remoteWatch) status(ctx context.Context, addr string) (*Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	text, err := r.client.Ask(ctx, addr)
+	text, err := r.client.FetchStatus(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -131,8 +131,8 @@ func parseStatus(text []byte) (*Status, error) {
 	return &s, nil
 }
 
-// Raw returns the last status document of each node that has responded, by name.
-func (w *Watcher) Raw() map[string][]byte {
+// RawStatuses returns the last status document of each node that has responded, by name.
+func (w *Watcher) RawStatuses() map[string][]byte {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	out := map[string][]byte{}

@@ -61,7 +61,7 @@ func (s *Sampler) Meters() []result.Meter {
 			before = s.startSchedDelays[b]
 		}
 		if n > before {
-			name := result.MeterSched + strconv.FormatFloat(bucketEdgeUS(h.Buckets, b), 'f', -1, 64)
+			name := result.MeterSchedDelayPrefix + strconv.FormatFloat(bucketEdgeUS(h.Buckets, b), 'f', -1, 64)
 			list = append(list, result.Meter{Name: name, From: int64(before), To: int64(n)})
 		}
 	}
@@ -80,7 +80,7 @@ func bucketEdgeUS(edges []float64, b int) float64 {
 // Sample returns the measurements since the last call. The caller sets TSec and InFlight.
 func (s *Sampler) Sample() result.GeneratorSample {
 	metrics.Read(s.samples)
-	now, cpu, ticks, net := time.Now(), linux.OwnCPU(), ReadCPUTicks(), readNetwork(s.linkSpeed)
+	now, cpu, ticks, net := time.Now(), linux.OwnCPUTime(), ReadCPUTicks(), readNetwork(s.linkSpeed)
 	out := result.GeneratorSample{
 		HostCPUPct: -1,
 		StealPct:   ticks.StealPct(s.cpuTicks),
@@ -106,9 +106,9 @@ func (s *Sampler) Sample() result.GeneratorSample {
 	return out
 }
 
-// Whole covers the time from NewSampler to the last Sample. It returns the longest GC pause, the
+// Overall covers the time from NewSampler to the last Sample. It returns the longest GC pause, the
 // p99 of the scheduling delays and the largest step of the wall clock. The other fields are zero.
-func (s *Sampler) Whole() result.GeneratorSample {
+func (s *Sampler) Overall() result.GeneratorSample {
 	out := s.maxima
 	out.SchedP99US, _ = s.quantile(2, s.startSchedDelays, 0.99)
 	return out

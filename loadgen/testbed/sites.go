@@ -92,8 +92,8 @@ func (s *Sites) Pairs() (list [][2]int) {
 // Latency returns the one-way latency between two sites. It is zero within a site.
 func (s *Sites) Latency(a, b int) time.Duration { return s.latency[[2]int{min(a, b), max(a, b)}] }
 
-// Of returns the site of the node with the given number.
-func (s *Sites) Of(node int) int { return (node-1)%s.N + 1 }
+// SiteOfNode returns the site of the node with the given number.
+func (s *Sites) SiteOfNode(node int) int { return (node-1)%s.N + 1 }
 
 // Nodes returns the names of a site's nodes, in a cluster of the given size.
 func (s *Sites) Nodes(site, nodes int) (names []string) {
@@ -103,8 +103,8 @@ func (s *Sites) Nodes(site, nodes int) (names []string) {
 	return names
 }
 
-// Client returns the address from which a client at a site sends.
-func (s *Sites) Client(site int) netip.Addr { return siteAddr(site, 254) }
+// ClientAddr returns the address from which a client at a site sends.
+func (s *Sites) ClientAddr(site int) netip.Addr { return siteAddr(site, 254) }
 
 func siteAddr(site, host int) netip.Addr {
 	return netip.AddrFrom4([4]byte{127, 0, byte(site), byte(host)})
@@ -158,7 +158,7 @@ func (p *siteNetwork) close() error {
 func (p *siteNetwork) openRelay(n *node) (*relay.Relay, error) {
 	return relay.New(n.addr, n.listenAddr, func(from netip.Addr) relay.Ways {
 		here := p.siteOf(from)
-		return relay.Ways{There: p.ways[here][n.site], Back: p.ways[n.site][here]}
+		return relay.Ways{Outbound: p.ways[here][n.site], Return: p.ways[n.site][here]}
 	})
 }
 
@@ -169,7 +169,7 @@ func (p *siteNetwork) setCut(site int, cut bool) {
 	p.cutSites[site] = cut
 	for a := 1; a <= p.N; a++ {
 		for b := 1; b <= p.N; b++ {
-			p.ways[a][b].Cut(a != b && (p.cutSites[a] || p.cutSites[b]))
+			p.ways[a][b].SetCut(a != b && (p.cutSites[a] || p.cutSites[b]))
 		}
 	}
 }
@@ -180,28 +180,28 @@ func siteListenAddr(advertised string, site, number int) string {
 	return net.JoinHostPort(siteAddr(site, number).String(), port)
 }
 
-// Between holds the relay's statistics for the traffic between two sites, in both directions
+// SiteTraffic holds the relay's statistics for the traffic between two sites, in both directions
 // together, or within one site.
-type Between struct {
+type SiteTraffic struct {
 	A, B    int // the two sites, the lower number first
 	Latency time.Duration
 	relay.Stats
 }
 
-// Between returns the relay's statistics since ResetRelayStats. It returns nil without sites.
-func (c *Cluster) Between() (list []Between) {
+// SiteTraffic returns the relay's statistics since ResetRelayStats. It returns nil without sites.
+func (c *Cluster) SiteTraffic() (list []SiteTraffic) {
 	if c.siteNet == nil {
 		return nil
 	}
 	for a := 1; a <= c.siteNet.N; a++ {
 		for b := a; b <= c.siteNet.N; b++ {
-			x := Between{A: a, B: b, Latency: c.siteNet.Latency(a, b), Stats: c.siteNet.ways[a][b].Stats()}
+			x := SiteTraffic{A: a, B: b, Latency: c.siteNet.Latency(a, b), Stats: c.siteNet.ways[a][b].Stats()}
 			if a != b {
 				back := c.siteNet.ways[b][a].Stats()
 				x.Datagrams += back.Datagrams
 				x.Bytes += back.Bytes
 				x.Dropped += back.Dropped
-				x.Added.Merge(back.Added)
+				x.AddedDelay.Merge(back.AddedDelay)
 			}
 			list = append(list, x)
 		}
@@ -209,7 +209,7 @@ func (c *Cluster) Between() (list []Between) {
 	return list
 }
 
-// ResetRelayStats resets the statistics that Between returns.
+// ResetRelayStats resets the statistics that SiteTraffic returns.
 func (c *Cluster) ResetRelayStats() {
 	if c.siteNet == nil {
 		return
@@ -231,8 +231,8 @@ func (c *Cluster) cutOrHealSite(f Fault) ([]string, error) {
 	return []string{f.Node}, nil
 }
 
-// CutOff lists the sites, or the nodes on hosts, that a network partition has cut off.
-func (c *Cluster) CutOff() (names []string) {
+// IsolatedNames lists the sites, or the nodes on hosts, that a network partition has cut off.
+func (c *Cluster) IsolatedNames() (names []string) {
 	for _, n := range c.nodes {
 		n.mu.Lock()
 		if n.host != nil && n.host.isolated {

@@ -46,10 +46,10 @@ func TestNodesStandAroundTheSites(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := s.Nodes(2, 7); !slices.Equal(got, []string{"node2", "node5"}) || s.Of(7) != 1 {
-		t.Errorf("nodes of site 2: %v; node7 stands at site %d", got, s.Of(7))
+	if got := s.Nodes(2, 7); !slices.Equal(got, []string{"node2", "node5"}) || s.SiteOfNode(7) != 1 {
+		t.Errorf("nodes of site 2: %v; node7 stands at site %d", got, s.SiteOfNode(7))
 	}
-	if s.siteOf(s.Client(2)) != 2 || s.siteOf(siteAddr(3, 6)) != 3 || s.siteOf(siteAddr(4, 1)) != 0 || s.siteOf(siteAddr(0, 1)) != 0 {
+	if s.siteOf(s.ClientAddr(2)) != 2 || s.siteOf(siteAddr(3, 6)) != 3 || s.siteOf(siteAddr(4, 1)) != 0 || s.siteOf(siteAddr(0, 1)) != 0 {
 		t.Error("addresses do not tell the sites")
 	}
 }

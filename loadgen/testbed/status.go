@@ -76,8 +76,8 @@ func (s *Status) isUnderReplicated() bool {
 	return s.shards != nil && s.shards.degraded
 }
 
-// Has reports whether the node of that name is a member of the View.
-func (s *Status) Has(name string) bool {
+// HasMember reports whether the node of that name is a member of the View.
+func (s *Status) HasMember(name string) bool {
 	for _, m := range s.Members {
 		if m.Node == name {
 			return true
@@ -101,7 +101,7 @@ func (s *Status) migrationBacklog() (partitions, bytes, unavailable int64) {
 
 // FetchStatus requests the status of the node at an HTTP host:port.
 func FetchStatus(ctx context.Context, addr string) (*Status, error) {
-	body, err := host.Get(ctx, "http://"+addr+"/status")
+	body, err := host.HTTPGet(ctx, "http://"+addr+"/status")
 	if err != nil {
 		return nil, err
 	}

@@ -30,12 +30,12 @@ type Feature int
 
 // The features of a Store.
 const (
-	Devices         Feature = iota // the store can keep its records on devices
-	MultiSite                      // the store can span simulated sites, or form two XDR clusters
-	Kubernetes                     // the store can run in the testbed's pods
-	AnySetting                     // the store has settings besides its SettingKeys
-	MillisecondTTLs                // the store does not round TTLs up to whole seconds
-	Commands                       // the store executes command templates
+	FeatureDevices         Feature = iota // the store can keep its records on devices
+	FeatureMultiSite                      // the store can span simulated sites, or form two XDR clusters
+	FeatureKubernetes                     // the store can run in the testbed's pods
+	FeatureAnySetting                     // the store has settings besides its SettingKeys
+	FeatureMillisecondTTLs                // the store does not round TTLs up to whole seconds
+	FeatureCommands                       // the store executes command templates
 )
 
 // A Server describes the server program of a Store. A binary is the program's path on this machine.
@@ -49,10 +49,10 @@ type Server interface {
 	// HostNeeds returns the requirements that the preflight check verifies on the node hosts. It returns nil if
 	// the program is uploaded to them.
 	HostNeeds(cfg *Config) *host.Server
-	// Ready describes a cluster that has just formed, for a progress message.
-	Ready(cfg *Config) string
-	// Durability describes how a cluster replicates the writes to its nodes' device.
-	Durability(cfg *Config, device string) string
+	// DescribeReady describes a cluster that has just formed, for a progress message.
+	DescribeReady(cfg *Config) string
+	// DescribeDurability describes how a cluster replicates the writes to its nodes' device.
+	DescribeDurability(cfg *Config, device string) string
 
 	// checkLayout returns an error if the nodes cannot form a cluster that supports the faults.
 	checkLayout(cfg *Config, faults []Fault) error

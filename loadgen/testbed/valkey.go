@@ -71,7 +71,7 @@ func (v *valkey) createNodes(ctx context.Context, c *Cluster) (err error) {
 	}
 	var free []string // loopback addresses
 	if c.cfg.Fleet == nil {
-		if free, c.releasePorts, err = FreeAddrs(2 * (v.Shards*v.Copies + 1)); err != nil {
+		if free, c.releasePorts, err = FreeAddrs(2 * (v.Shards*v.ReplicationFactor + 1)); err != nil {
 			return err
 		}
 	}
@@ -151,7 +151,7 @@ func (v *valkey) checkBusIsPrivate() error {
 
 // writeConfigs writes the configuration files. The servers of a machine share half of its memory.
 func (v *valkey) writeConfigs(ctx context.Context) (err error) {
-	local := Machine().MemBytes / uint64(v.Shards*v.Copies)
+	local := DescribeMachine().MemBytes / uint64(v.Shards*v.ReplicationFactor)
 	for n, servers := range v.serversByNode {
 		files, memory := map[string][]byte{}, local
 		if n.host != nil {
@@ -177,7 +177,7 @@ func (v *valkey) commands(c *Cluster, n *node) (list []host.Command) {
 	for _, s := range v.serversByNode[n] {
 		cmd := host.Command{Name: s.name, Path: c.cfg.Binary, Args: []string{filepath.Join(s.dir, configFile)}}
 		if n.host != nil {
-			cmd.Path = n.host.Checked.ServerPath
+			cmd.Path = n.host.CheckResult.ServerPath
 		}
 		if s == v.sentinel {
 			cmd.Args = append(cmd.Args, "--sentinel")
@@ -252,7 +252,7 @@ func (v *valkey) readIdentities(ctx context.Context, ids map[*server]string) err
 	if err != nil {
 		return err
 	}
-	v.settings = serverstats.Table{"shards": strconv.Itoa(v.Shards), "replication-factor": strconv.Itoa(v.Copies)}
+	v.settings = serverstats.Table{"shards": strconv.Itoa(v.Shards), "replication-factor": strconv.Itoa(v.ReplicationFactor)}
 	for pair := range slices.Chunk(replies[0].Words, 2) {
 		v.settings[pair[0]] = pair[len(pair)-1]
 	}

@@ -43,7 +43,7 @@ type RedisReply struct {
 func (RedisRelay) Do(r RedisRequest, out *[]RedisReply) error {
 	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
 	defer cancel()
-	replies, err := redis.Commands(ctx, r.Addr, r.Password, r.Commands...)
+	replies, err := redis.RunCommands(ctx, r.Addr, r.Password, r.Commands...)
 	for _, reply := range replies {
 		x := RedisReply{Text: reply.Text, Words: reply.Words()}
 		if reply.Err != nil {
@@ -172,7 +172,7 @@ func (v *valkey) status(ctx context.Context, n *node) (*Status, error) {
 		if err != nil {
 			return nil, err
 		}
-		s.shards.readings = append(s.shards.readings, serverstats.Redis(info, v.settings, "", v.limits))
+		s.shards.readings = append(s.shards.readings, serverstats.RedisReading(info, v.settings, "", v.limits))
 		infos, views = append(infos, info), append(views, roles)
 	}
 	v.applyView(s, views[0])
@@ -251,14 +251,14 @@ func (v *valkey) applyView(s *Status, roles rolesByAddr) {
 			r := roles[server.addr]
 			count[r]++
 			hash.Write([]byte{byte(r)})
-			if r != roleFailed && !s.Has(server.node.name) {
+			if r != roleFailed && !s.HasMember(server.node.name) {
 				s.Members = append(s.Members, Member{Node: server.node.name, Addr: server.node.addr, Up: true})
 			}
 		}
 		if first, last := v.slotRange(shard); count[rolePrimary] == 0 {
 			s.shards.unavailableSlots += int64(last - first + 1)
 		}
-		s.shards.degraded = s.shards.degraded || count[roleReplica] < v.Copies-1
+		s.shards.degraded = s.shards.degraded || count[roleReplica] < v.ReplicationFactor-1
 	}
 	slices.SortFunc(s.Members, func(a, b Member) int { return cmp.Or(len(a.Node)-len(b.Node), strings.Compare(a.Node, b.Node)) })
 	s.ViewKey = fmt.Sprintf("%08x", hash.Sum32())

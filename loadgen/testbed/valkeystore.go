@@ -15,7 +15,7 @@ import (
 // valkeyStore returns the Store of Valkey or of Redis.
 func valkeyStore(name string) *Store {
 	return &Store{Name: name, Faults: []Action{Kill, Term, Stop, Cont, Restart, Cut, Heal},
-		Features: []Feature{AnySetting, MillisecondTTLs, Commands}, Server: valkeyServer(name)}
+		Features: []Feature{FeatureAnySetting, FeatureMillisecondTTLs, FeatureCommands}, Server: valkeyServer(name)}
 }
 
 // valkeyServer implements Server for Valkey or Redis. Its value is the name of the store.
@@ -51,23 +51,23 @@ func layoutOf(cfg *Config) Layout {
 	return l
 }
 
-func (s valkeyServer) Ready(cfg *Config) string {
+func (s valkeyServer) DescribeReady(cfg *Config) string {
 	return fmt.Sprintf("%s: %v, ready", s, layoutOf(cfg))
 }
 
-func (s valkeyServer) Durability(cfg *Config, _ string) string {
+func (s valkeyServer) DescribeDurability(cfg *Config, _ string) string {
 	return fmt.Sprintf("%s, %v; replication is asynchronous, so a failover can lose acknowledged writes", s, layoutOf(cfg))
 }
 
 func (s valkeyServer) HostNeeds(cfg *Config) *host.Server {
 	l := layoutOf(cfg)
-	perNode := (l.Shards*l.Copies + l.Nodes - 1) / l.Nodes
+	perNode := (l.Shards*l.ReplicationFactor + l.Nodes - 1) / l.Nodes
 	return &host.Server{Paths: []string{string(s) + "-server", cfg.Binary}, Missing: notInstalledMessage(string(s)), Ports: 2 * perNode}
 }
 
-// WrongServer returns a warning if store is Redis but the program at path is Valkey, and "" otherwise. The mix-up is
+// ServerMismatchWarning returns a warning if store is Redis but the program at path is Valkey, and "" otherwise. The mix-up is
 // possible because Valkey installs a link named redis-server.
-func WrongServer(ctx context.Context, store, path string) string {
+func ServerMismatchWarning(ctx context.Context, store, path string) string {
 	if store != result.ProductRedis {
 		return ""
 	}

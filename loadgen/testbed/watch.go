@@ -41,23 +41,23 @@ type Event struct {
 	At   time.Time
 	Kind result.EventKind
 	Node string
-	What string
+	Text string
 }
 
 // Observer receives the watcher's samples and events. Several goroutines call it, one at a time.
 type Observer interface {
-	Sample(Sample)
-	Event(Event)
+	OnSample(Sample)
+	OnEvent(Event)
 }
 
-// Observed is a fault and the cluster's recovery from it. A duration is zero until that stage of the recovery
+// FaultRecovery is a fault and the cluster's recovery from it. A duration is zero until that stage of the recovery
 // has been observed.
-type Observed struct {
-	Action   Action
-	Nodes    []string
-	At       time.Time
-	OneView  time.Duration // the time until the last survivor committed the view that follows the fault
-	Restored time.Duration // the time until no migrations were left, in that view or a later one
+type FaultRecovery struct {
+	Action          Action
+	Nodes           []string
+	At              time.Time
+	ViewAgreedAfter time.Duration // the time until the last survivor committed the view that follows the fault
+	RestoredAfter   time.Duration // the time until no migrations were left, in that view or a later one
 
 	needsNoRecovery bool // the fault removes no replica, so there is no recovery to wait for
 	// degraded reports that the failover is complete, but that the store does not replace the
@@ -66,7 +66,9 @@ type Observed struct {
 }
 
 // isRecovering reports whether the cluster is still recovering from the fault.
-func (f *Observed) isRecovering() bool { return f.Restored == 0 && !f.needsNoRecovery && !f.degraded }
+func (f *FaultRecovery) isRecovering() bool {
+	return f.RestoredAfter == 0 && !f.needsNoRecovery && !f.degraded
+}
 
 // Watcher polls the status of every node of a cluster.
 type Watcher struct {
@@ -80,7 +82,7 @@ type Watcher struct {
 
 	mu         sync.Mutex // guards all below; the observer is called under it
 	nodeStates map[string]*nodeState
-	faults     []*Observed
+	faults     []*FaultRecovery
 	conflicts  conflictCounter
 }
 
@@ -126,12 +128,12 @@ func (w *Watcher) Close() {
 	}
 }
 
-// Faulted reports an injected fault to the watcher, which then polls faster and times the recovery.
-func (w *Watcher) Faulted(a Action, nodes []string, at time.Time) *Observed {
+// RecordFault reports an injected fault to the watcher, which then polls faster and times the recovery.
+func (w *Watcher) RecordFault(a Action, nodes []string, at time.Time) *FaultRecovery {
 	if (a == Cut || a == Heal) && w.cluster.cfg.Fleet == nil {
 		nodes = w.cluster.siteMembers(Fault{Action: a, Node: nodes[0]})
 	}
-	f := &Observed{Action: a, Nodes: nodes, At: at, needsNoRecovery: a == Fill || a == Empty || a == CorruptDevice}
+	f := &FaultRecovery{Action: a, Nodes: nodes, At: at, needsNoRecovery: a == Fill || a == DeleteFill || a == CorruptDevice}
 	w.mu.Lock()
 	if a == Restart || a == Cont || a == Heal {
 		for _, earlier := range w.faults {
@@ -155,18 +157,18 @@ func (w *Watcher) Faulted(a Action, nodes []string, at time.Time) *Observed {
 }
 
 // Faults returns a copy of the observations of the faults so far.
-func (w *Watcher) Faults() []Observed {
+func (w *Watcher) Faults() []FaultRecovery {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	var out []Observed
+	var out []FaultRecovery
 	for _, f := range w.faults {
 		out = append(out, *f)
 	}
 	return out
 }
 
-// Open counts the faults from which the cluster is still recovering.
-func (w *Watcher) Open() int {
+// NumRecovering counts the faults from which the cluster is still recovering.
+func (w *Watcher) NumRecovering() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	open := 0
@@ -178,11 +180,12 @@ func (w *Watcher) Open() int {
 	return open
 }
 
-// Merging reports whether a partition has healed and the nodes do not agree on a common view yet.
-func (w *Watcher) Merging() bool {
+// IsMerging reports whether a partition has healed and the nodes do not agree on a common view yet.
+func (w *Watcher) IsMerging() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slices.ContainsFunc(w.faults, func(f *Observed) bool { return f.Action == Heal && f.OneView == 0 && f.Restored == 0 })
+	return slices.ContainsFunc(w.faults,
+		func(f *FaultRecovery) bool { return f.Action == Heal && f.ViewAgreedAfter == 0 && f.RestoredAfter == 0 })
 }
 
 func (w *Watcher) pollInterval(now time.Time) time.Duration {
@@ -272,7 +275,7 @@ func (w *Watcher) recordPoll(n *node, asked time.Time, s *Status) {
 		l.sawMigrations = l.sawMigrations || partitions > 0
 		w.reportChanges(n.name, l, s, partitions, bytes)
 		if news := w.conflicts.record(n.name, s); news != "" {
-			w.observer.Event(Event{At: asked, Kind: result.EventAudit, Node: n.name, What: news})
+			w.observer.OnEvent(Event{At: asked, Kind: result.EventAudit, Node: n.name, Text: news})
 		}
 		if partitions+unavailable == 0 && s.State == "serving" {
 			if l.idlePolls++; l.idlePolls == 1 {
@@ -284,9 +287,9 @@ func (w *Watcher) recordPoll(n *node, asked time.Time, s *Status) {
 	} else {
 		l.idlePolls = 0
 	}
-	w.observer.Sample(out)
+	w.observer.OnSample(out)
 	for _, f := range slices.Backward(w.faults) { // newest first: recovering from a later fault can complete an earlier recovery
-		if f.Restored == 0 && !f.needsNoRecovery {
+		if f.RestoredAfter == 0 && !f.needsNoRecovery {
 			w.updateRecovery(f, nil)
 		}
 	}
@@ -327,23 +330,23 @@ func (w *Watcher) reportChanges(name string, l *nodeState, s *Status, partitions
 		if s.CommittedMS == 0 {
 			at = l.polledAt
 		}
-		w.observer.Event(Event{At: at, Kind: result.EventView, Node: name, What: result.ViewText(s.ViewKey, members)})
+		w.observer.OnEvent(Event{At: at, Kind: result.EventView, Node: name, Text: result.ViewText(s.ViewKey, members)})
 		l.viewKey = s.ViewKey
 	}
 	switch {
 	case l.partitionsLeft == 0 && partitions > 0:
-		w.observer.Event(Event{At: l.polledAt, Kind: result.EventMigration, Node: name,
-			What: result.MigrationStartText(partitions, bytes)})
+		w.observer.OnEvent(Event{At: l.polledAt, Kind: result.EventMigration, Node: name,
+			Text: result.MigrationStartText(partitions, bytes)})
 	case l.partitionsLeft > 0 && partitions == 0:
-		w.observer.Event(Event{At: l.polledAt, Kind: result.EventMigration, Node: name, What: "ended"})
+		w.observer.OnEvent(Event{At: l.polledAt, Kind: result.EventMigration, Node: name, Text: "ended"})
 	}
 	l.partitionsLeft = partitions
 }
 
-// updateRecovery sets f.OneView once all nodes have committed the view that follows f, and f.Restored once redundancy has been
+// updateRecovery sets f.ViewAgreedAfter once all nodes have committed the view that follows f, and f.RestoredAfter once redundancy has been
 // restored. returning names the nodes that have just been brought back, if any. They will change the view, so further polls cannot
 // confirm that a node's migrations have ended. One poll without migrations then suffices, instead of idlePollsNeeded.
-func (w *Watcher) updateRecovery(f *Observed, returning []string) {
+func (w *Watcher) updateRecovery(f *FaultRecovery, returning []string) {
 	if w.handleUndoneFault(f) {
 		return
 	}
@@ -362,7 +365,7 @@ func (w *Watcher) updateRecovery(f *Observed, returning []string) {
 			return
 		}
 		for _, name := range f.Nodes {
-			if l.status.Has(name) == gone {
+			if l.status.HasMember(name) == gone {
 				return
 			}
 		}
@@ -377,13 +380,13 @@ func (w *Watcher) updateRecovery(f *Observed, returning []string) {
 	if key == "" || (f.Action == Restart || f.Action == FailDevice) && time.UnixMilli(last).Before(f.At) {
 		return // no node is left, or the view is older than the fault
 	}
-	if d := time.UnixMilli(last).Sub(f.At); f.OneView == 0 && d > 0 {
-		f.OneView = d
+	if d := time.UnixMilli(last).Sub(f.At); f.ViewAgreedAfter == 0 && d > 0 {
+		f.ViewAgreedAfter = d
 	}
 	if restored && degraded {
 		f.degraded = true
 	} else if restored {
-		f.Restored = max(calmAt.Sub(f.At), time.Millisecond)
+		f.RestoredAfter = max(calmAt.Sub(f.At), time.Millisecond)
 	}
 }
 
@@ -399,8 +402,8 @@ func (w *Watcher) isCutOff(node string) (cut bool) {
 
 // handleUndoneFault handles a fault that was undone, for example by a restart, before the cluster had
 // recovered from it. The recovery from f then ends with the recovery from that later action. The result
-// reports whether f.Restored was set.
-func (w *Watcher) handleUndoneFault(f *Observed) bool {
+// reports whether f.RestoredAfter was set.
+func (w *Watcher) handleUndoneFault(f *FaultRecovery) bool {
 	back := Restart
 	switch f.Action {
 	case Kill, Term:
@@ -412,8 +415,8 @@ func (w *Watcher) handleUndoneFault(f *Observed) bool {
 		return false
 	}
 	for _, later := range w.faults {
-		if later.Action == back && later.At.After(f.At) && later.Restored > 0 && slices.Equal(later.Nodes, f.Nodes) {
-			f.Restored = later.At.Add(later.Restored).Sub(f.At)
+		if later.Action == back && later.At.After(f.At) && later.RestoredAfter > 0 && slices.Equal(later.Nodes, f.Nodes) {
+			f.RestoredAfter = later.At.Add(later.RestoredAfter).Sub(f.At)
 			return true
 		}
 	}

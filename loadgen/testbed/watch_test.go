@@ -8,8 +8,8 @@ import (
 
 type ignore struct{}
 
-func (ignore) Sample(Sample) {}
-func (ignore) Event(Event)   {}
+func (ignore) OnSample(Sample) {}
+func (ignore) OnEvent(Event)   {}
 
 func TestARestartDoesNotHideRedundancyThatWasJustRestored(t *testing.T) {
 	// f kills node2, and restarts it after node1 has reported the given numbers of partitions left,
@@ -23,7 +23,7 @@ func TestARestartDoesNotHideRedundancyThatWasJustRestored(t *testing.T) {
 			nodeStates: map[string]*nodeState{"node1": {}, "node2": {}},
 		}
 		killed := time.Now()
-		w.Faulted(Kill, []string{"node2"}, killed)
+		w.RecordFault(Kill, []string{"node2"}, killed)
 		for i, n := range left {
 			s, err := parseStatus(fmt.Appendf(nil, `{"format":"headroom-status/1","view_key":"2","view_committed_unix_ms":%d,"state":"serving",
 				"members":[{"node":"node1"}],"namespaces":[{"rf":1,"migrations":{"partitions_left":%d}}]}`, killed.UnixMilli()+500, n))
@@ -33,8 +33,8 @@ func TestARestartDoesNotHideRedundancyThatWasJustRestored(t *testing.T) {
 			w.recordPoll(survivor, killed.Add(time.Duration(i+1)*time.Second), s)
 		}
 		victim.exited = make(chan struct{}) // it runs, and has not responded yet
-		w.Faulted(Restart, []string{"node2"}, killed.Add(time.Minute))
-		if got := w.Faults()[0].Restored; got != want {
+		w.RecordFault(Restart, []string{"node2"}, killed.Add(time.Minute))
+		if got := w.Faults()[0].RestoredAfter; got != want {
 			t.Errorf("with %v partitions left: restored after %v, want %v", left, got, want)
 		}
 	}

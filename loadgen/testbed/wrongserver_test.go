@@ -12,7 +12,7 @@ func TestValkeyUnderTheNameOfRedis(t *testing.T) {
 		if err := os.WriteFile(path, []byte("#!/bin/sh\necho "+version+"\n"), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		if got := WrongServer(t.Context(), "redis", path); (got != "") != warns || WrongServer(t.Context(), "valkey", path) != "" {
+		if got := ServerMismatchWarning(t.Context(), "redis", path); (got != "") != warns || ServerMismatchWarning(t.Context(), "valkey", path) != "" {
 			t.Errorf("%s: warning %q", version, got)
 		}
 	}

@@ -52,10 +52,10 @@ func parseServerMemory(info Reply) serverMemory {
 	return m
 }
 
-// budget returns the largest MONITOR backlog that the server may hold, given its current backlog. The budget is half of
+// backlogBudget returns the largest MONITOR backlog that the server may hold, given its current backlog. The budget is half of
 // the memory that would be free without any backlog, but at least minBacklogBytes, or fullCachePercent of the limit of
 // a server that evicts.
-func (m serverMemory) budget(backlog int64) int64 {
+func (m serverMemory) backlogBudget(backlog int64) int64 {
 	budget := max((m.free+backlog)/2, minBacklogBytes)
 	if m.evicts {
 		return max(budget, m.limit/100*fullCachePercent)
@@ -79,7 +79,7 @@ func (r *recorder) readMemory() serverMemory {
 func (r *recorder) checkFreeMemory() (warning string, _ error) {
 	m := r.readMemory()
 	r.memoryBefore = m
-	switch budget := m.budget(0); {
+	switch budget := m.backlogBudget(0); {
 	case !m.known:
 		return r.Name + ": INFO does not report the free memory, so the backlog of MONITOR may cause evictions or rejected writes", nil
 	case m.free >= budget:
@@ -107,7 +107,7 @@ func (r *recorder) watchBacklog(done <-chan struct{}) error {
 		}
 		base = min(base, m.clientBytes)
 		backlog := m.clientBytes - base
-		budget := min(m.budget(backlog), r.memoryBefore.budget(0)) // the memory that evictions free does not count
+		budget := min(m.backlogBudget(backlog), r.memoryBefore.backlogBudget(0)) // the memory that evictions free does not count
 		if backlog > budget {
 			return fmt.Errorf("the server's client buffers, which hold the backlog of MONITOR, grew by %s, and its free memory allows %s; "+
 				"capture from a machine closer to the server, or raise maxmemory",
@@ -117,8 +117,8 @@ func (r *recorder) watchBacklog(done <-chan struct{}) error {
 	return nil
 }
 
-// reportHarm reads the server's memory one last time, and warns of any evictions and rejected writes during the capture.
-func (r *recorder) reportHarm() {
+// warnOfSideEffects reads the server's memory one last time, and warns of any evictions and rejected writes during the capture.
+func (r *recorder) warnOfSideEffects() {
 	before, after := r.memoryBefore, r.readMemory()
 	if !before.known {
 		return
@@ -144,5 +144,5 @@ func (r *recorder) hashCost() int {
 	if !r.memoryBefore.known {
 		return hashLookupCost
 	}
-	return max(hashLookupCost, int(lookupBatchKeys/(r.memoryBefore.budget(0)>>20)))
+	return max(hashLookupCost, int(lookupBatchKeys/(r.memoryBefore.backlogBudget(0)>>20)))
 }

@@ -42,7 +42,7 @@ func TestACaptureKeepsItsBacklogWithinTheFreeMemory(t *testing.T) {
 			}
 		}
 		got, err := Capture(ctx, []Source{{Name: "s", Monitor: s, Query: query}},
-			CaptureOptions{Duration: time.Minute, Started: started, Check: func() error { return nil }}, io.Discard)
+			CaptureOptions{Duration: time.Minute, OnStarted: started, CheckSources: func() error { return nil }}, io.Discard)
 		said := fmt.Sprint(err, risks, got.Warnings, got.Incomplete)
 		if stops != (err != nil || got.Incomplete != nil) || len(wanted) == 0 && strings.Contains(said, "memory") {
 			t.Errorf("want stopped = %v: %s", stops, said)

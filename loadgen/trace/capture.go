@@ -33,7 +33,7 @@ const (
 	maxCaptureLag = 5 * time.Second
 	// drainTimeout bounds the wait for the backlog at the end of a capture.
 	drainTimeout = 2 * maxCaptureLag
-	// checkInterval is the interval between calls of CaptureOptions.Check.
+	// checkInterval is the interval between calls of CaptureOptions.CheckSources.
 	checkInterval = 500 * time.Millisecond
 )
 
@@ -51,24 +51,24 @@ type Source struct {
 type Reply struct {
 	Text  string   // the value of a string or a number
 	Words []string // the elements of an array; a nested array is an empty word followed by its elements
-	// Failed is set for any error. In addition, Refused is set if the command is unknown or not permitted,
+	// Failed is set for any error. In addition, Rejected is set if the command is unknown or not permitted,
 	// and WrongType if the key has another type.
-	Failed, Refused, WrongType bool
+	Failed, Rejected, WrongType bool
 }
 
 // CaptureOptions control a capture.
 type CaptureOptions struct {
-	Duration time.Duration
-	LookUp   bool // query the size, TTL and fields of keys that existed before the capture
-	// Started is called when all servers are being recorded, with the risks of the capture for them.
-	Started func(warnings []string)
-	// Check returns an error if the sources may have stopped receiving all traffic, as after a
+	Duration   time.Duration
+	LookUpKeys bool // query the size, TTL and fields of keys that existed before the capture
+	// OnStarted is called when all servers are being recorded, with the risks of the capture for them.
+	OnStarted func(warnings []string)
+	// CheckSources returns an error if the sources may have stopped receiving all traffic, as after a
 	// failover. It is called periodically, and once more after the last request is recorded.
-	Check func() error
+	CheckSources func() error
 }
 
-// Captured describes a finished capture.
-type Captured struct {
+// CaptureResult describes a finished capture.
+type CaptureResult struct {
 	Requests, Skipped int64
 	Duration          time.Duration
 	// Incomplete, if not nil, is the reason why the capture ended early or may lack requests.
@@ -79,7 +79,7 @@ type Captured struct {
 // Capture records the sources until the duration has passed or ctx ends, closes them, and writes the requests
 // to out in chronological order. Keys and field names are replaced by their HMAC under a random secret that
 // is not stored, so a guessed key cannot be checked against the file.
-func Capture(ctx context.Context, sources []Source, opts CaptureOptions, out io.Writer) (c Captured, err error) {
+func Capture(ctx context.Context, sources []Source, opts CaptureOptions, out io.Writer) (c CaptureResult, err error) {
 	secret, seen, start := []byte(rand.Text()), make([]atomic.Uint64, seenKeysCacheSize), time.Now()
 	var recorders []*recorder
 	var risks []string
@@ -106,7 +106,7 @@ func Capture(ctx context.Context, sources []Source, opts CaptureOptions, out io.
 		}
 		recorders = append(recorders, r)
 	}
-	opts.Started(risks)
+	opts.OnStarted(risks)
 	ctx, cancel := context.WithTimeout(ctx, opts.Duration)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -116,20 +116,20 @@ func Capture(ctx context.Context, sources []Source, opts CaptureOptions, out io.
 	var changed error
 	wg.Go(func() {
 		defer cancel()
-		changed = checkUntilDone(ctx, opts.Check)
+		changed = checkUntilDone(ctx, opts.CheckSources)
 	})
 	<-ctx.Done()
 	c.Duration = min(opts.Duration, time.Since(start))
 	if wg.Wait(); changed == nil {
-		changed = opts.Check()
+		changed = opts.CheckSources()
 	}
 	err = c.finish(recorders, changed, out)
 	return c, err
 }
 
 // finish adds up the results of the recorders, and writes their rows and the totals. changed is the result of
-// CaptureOptions.Check.
-func (c *Captured) finish(recorders []*recorder, changed error, out io.Writer) error {
+// CaptureOptions.CheckSources.
+func (c *CaptureResult) finish(recorders []*recorder, changed error, out io.Writer) error {
 	reads := readCounts{known: true}
 	for _, r := range recorders {
 		c.Requests, c.Skipped, c.Incomplete = c.Requests+r.requests, c.Skipped+r.skipped, cmp.Or(c.Incomplete, r.err)
@@ -247,7 +247,7 @@ func (r *recorder) run(ctx context.Context, stopAll func()) {
 	if err != nil && r.phase < phaseClosing { // after phaseClosing begins, an error loses only some lookups
 		r.err = fmt.Errorf("%s: %w", r.Name, cmp.Or(backlogErr, err))
 	}
-	r.reportHarm()
+	r.warnOfSideEffects()
 }
 
 // sendMarker sends the PING that starts phase p. It returns the server's hit and miss counts so far, excluding the

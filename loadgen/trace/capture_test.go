@@ -49,7 +49,7 @@ func (s *scriptedServer) query(commands ...[]string) (replies []Reply, _ error) 
 }
 
 // captureScript stops the capture while all of the application's commands are still in the backlog.
-func captureScript(t *testing.T, commands ...string) (Captured, string) {
+func captureScript(t *testing.T, commands ...string) (CaptureResult, string) {
 	s := &scriptedServer{lines: make(chan string, 100), replies: map[string]Reply{
 		"PTTL secret-key": {Text: "30000"}, "STRLEN secret-key": {Text: "77"}, "PTTL secret-absent": {Text: "-2"}, "STRLEN secret-absent": {Text: "0"},
 		"PTTL secret-hash": {Text: "-1"}, "HSCAN secret-hash": {Words: []string{"0", "", "secret-field", "secret", "secret-other", "x"}}}}
@@ -68,10 +68,10 @@ func captureScript(t *testing.T, commands ...string) (Captured, string) {
 	defer stop()
 	var out strings.Builder
 	got, err := Capture(ctx, []Source{{Name: "s", Monitor: s, Query: s.query}}, CaptureOptions{
-		Duration: time.Hour,
-		LookUp:   true,
-		Started:  started,
-		Check:    func() error { return nil },
+		Duration:     time.Hour,
+		LookUpKeys:   true,
+		OnStarted:    started,
+		CheckSources: func() error { return nil },
 	}, &out)
 	if err != nil || strings.Contains(out.String(), "secret") {
 		t.Fatalf("%+v, %v:\n%s", got, err, &out)

@@ -33,12 +33,12 @@ const (
 // collectionIndex holds the commands on lists, sets, sorted sets and streams. They are replayed as command templates,
 // with their times and keys, but with synthetic members, scores and values.
 type collectionIndex struct {
-	requests *spool // the index of the shape and of the key of each request
-	keyIndex map[collectionID]int32
-	keys     []collectionKey
-	shapeOf  map[string]int
-	shapes   []*commandShape
-	elements [numCollectionTypes]average // the sizes of the members, or of the values
+	requests     *spool // the index of the shape and of the key of each request
+	keyIndex     map[collectionID]int32
+	keys         []collectionKey
+	shapeIndex   map[string]int
+	shapes       []*commandShape
+	elementSizes [numCollectionTypes]average // the sizes of the members, or of the values
 	// The remaining fields are set by finish.
 	byType    [numCollectionTypes][]*collectionKey // in the order of their numbers
 	templates []*commandShape                      // in the order of their operations
@@ -46,11 +46,11 @@ type collectionIndex struct {
 
 type collectionID struct {
 	hash uint64
-	of   collectionType
+	kind collectionType
 }
 
 type collectionKey struct {
-	of          collectionType
+	kind        collectionType
 	number      uint32
 	length      int64
 	lengthKnown bool
@@ -68,7 +68,7 @@ type commandShape struct {
 
 // addCollection indexes a row with a collectionEvent.
 func (x *indexer) addCollection(r *row) {
-	c, e, of := &x.collections, r.collection, collectionCommands[r.command].of
+	c, e, of := &x.collections, r.collection, collectionCommands[r.command].kind
 	id := collectionID{hashKey(r.db, e.key), of}
 	i, known := c.keyIndex[id]
 	if e.isLookup {
@@ -78,7 +78,7 @@ func (x *indexer) addCollection(r *row) {
 		return
 	}
 	shape := -1
-	if x.opts.Collections && (known || len(c.keys) < maxCollections) {
+	if x.opts.ReplayCollections && (known || len(c.keys) < maxCollections) {
 		shape = c.addShape(r.command, e.shape)
 	}
 	if shape < 0 {
@@ -86,7 +86,7 @@ func (x *indexer) addCollection(r *row) {
 		return
 	}
 	if !known {
-		k := collectionKey{of: of, length: assumedLength}
+		k := collectionKey{kind: of, length: assumedLength}
 		if strings.HasSuffix(r.command, "ADD") || strings.HasSuffix(r.command, "PUSH") {
 			k.length = 0
 		}
@@ -96,7 +96,7 @@ func (x *indexer) addCollection(r *row) {
 	countCommand(x.commandCounts, r.command, 1)
 	x.Info.Requests++
 	x.Info.Deviations.CollectionRequests++
-	x.Info.Deviations.Moved += boolToInt(r.at < x.lastTime)
+	x.Info.Deviations.DelayedRequests += boolToInt(r.at < x.lastTime)
 	c.requests.writeRecord(appendVarints(c.requests.scratch(), int64(shape), int64(i)))
 	x.orderSpool.write(append(littleEndian.AppendUint64(x.orderSpool.scratch(), uint64(x.lastTime-x.firstTime)|collectionBit), 0))
 }
@@ -111,19 +111,19 @@ func (c *collectionIndex) addShape(command string, args []string) int {
 		}
 	}
 	name := command + " " + strings.Join(tokens, " ")
-	at, known := c.shapeOf[name]
+	at, known := c.shapeIndex[name]
 	if !known {
 		if at = len(c.shapes); at == maxShapes {
 			return -1
 		}
-		c.shapeOf[name] = at
+		c.shapeIndex[name] = at
 		c.shapes = append(c.shapes, &commandShape{command: command, tokens: tokens, sizes: make([]average, len(tokens))})
 	}
 	s := c.shapes[at]
 	s.count++
 	for i, size := range sizes {
 		s.sizes[i].add(size)
-		c.elements[collectionCommands[command].of].add(size)
+		c.elementSizes[collectionCommands[command].kind].add(size)
 	}
 	return at
 }
@@ -144,7 +144,7 @@ func (x *indexer) finishCollections() {
 	c := &x.collections
 	for i := range c.keys {
 		k := &c.keys[i]
-		c.byType[k.of] = append(c.byType[k.of], k)
+		c.byType[k.kind] = append(c.byType[k.kind], k)
 		x.Info.Deviations.AssumedLengths += boolToInt(!k.lengthKnown)
 	}
 	for _, keys := range c.byType {
@@ -171,11 +171,11 @@ func (x *indexer) finishCollections() {
 			spare -= int(boolToInt(!isMain))
 		} else {
 			s.op = mainShape[s.command].op
-			x.Info.Deviations.Similar += s.count
+			x.Info.Deviations.ApproximatedRequests += s.count
 		}
 		x.opCounts[s.op] += s.count
 	}
-	c.keyIndex, c.shapeOf = nil, nil
+	c.keyIndex, c.shapeIndex = nil, nil
 }
 
 // request decodes a record of c.requests.
@@ -185,16 +185,16 @@ func (c *collectionIndex) request(record []byte) Request {
 	return Request{Op: shape.op, Key: c.keys[n.next()].number}
 }
 
-// Members returns the number of distinct members from which the command template op chooses, for the given key.
-func (t *Trace) Members(op workloads.Op, key uint32) int64 {
+// NumMembers returns the number of distinct members from which the command template op chooses, for the given key.
+func (t *Trace) NumMembers(op workloads.Op, key uint32) int64 {
 	c := &t.collections
-	of := collectionCommands[c.templates[op-workloads.FirstCommand].command].of
+	of := collectionCommands[c.templates[op-workloads.FirstCommand].command].kind
 	return cmp.Or(c.byType[of][key].length, minMembers)
 }
 
 // element returns the template for a member or a loaded element, whose number comes from the named key space.
 func (c *collectionIndex) element(of collectionType, keySpace string) string {
-	size := min(cmp.Or(int(c.elements[of].mean()), defaultValueSize), maxElementBytes)
+	size := min(cmp.Or(int(c.elementSizes[of].mean()), defaultValueSize), maxElementBytes)
 	if size <= memberDigits {
 		return "{" + keySpace + "}"
 	}
@@ -228,7 +228,7 @@ func (c *collectionIndex) addTo(w *workloads.Workload) error {
 }
 
 func (c *collectionIndex) templateOf(s *commandShape) string {
-	of := collectionCommands[s.command].of
+	of := collectionCommands[s.command].kind
 	name := collectionTypes[of].name
 	words := []string{s.command, fmt.Sprintf("%s:{%[1]s}", name)}
 	for i, token := range s.tokens {

@@ -15,12 +15,12 @@ func readCommands(t *testing.T, commands ...string) (*Trace, *workloads.Workload
 	for i, c := range commands {
 		fmt.Fprintf(&text, "1.%06d [0 10.0.0.1:5] \"%s\"\n", i+1, strings.Join(strings.Fields(c), `" "`))
 	}
-	trace, err := Read(t.Context(), "t", strings.NewReader(text.String()), Options{Collections: true})
+	trace, err := Read(t.Context(), "t", strings.NewReader(text.String()), Options{ReplayCollections: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(trace.Close)
-	w, err := trace.Footprint("t")
+	w, err := trace.FootprintWorkload("t")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +62,7 @@ func TestRareFormsUseTheMostFrequentFormOfTheirCommand(t *testing.T) {
 		commands = append(commands, fmt.Sprint("LINDEX a ", i))
 	}
 	trace, w := readCommands(t, append(commands, "SCARD b")...)
-	if len(w.Commands) != workloads.MaxCommands || trace.Info.Deviations.Similar != 9 || !strings.Contains(w.MixText(), "SCARD:") {
-		t.Errorf("%d similar requests in %s", trace.Info.Deviations.Similar, w.MixText())
+	if len(w.Commands) != workloads.MaxCommands || trace.Info.Deviations.ApproximatedRequests != 9 || !strings.Contains(w.MixText(), "SCARD:") {
+		t.Errorf("%d similar requests in %s", trace.Info.Deviations.ApproximatedRequests, w.MixText())
 	}
 }

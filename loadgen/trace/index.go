@@ -44,14 +44,14 @@ const (
 
 // Options control how a trace is read.
 type Options struct {
-	Skip        []workloads.Op   // operations that the target does not support
-	SkipHashes  bool             // the target has no hashes
-	Collections bool             // the target executes commands on lists, sets, sorted sets and streams
-	Progress    func(rows int64) // may be nil
+	SkipOps           []workloads.Op   // operations that the target does not support
+	SkipHashes        bool             // the target has no hashes
+	ReplayCollections bool             // the target executes commands on lists, sets, sorted sets and streams
+	Progress          func(rows int64) // may be nil
 }
 
 func (o *Options) skips(k eventKind) bool {
-	return o.SkipHashes && k.isHashOp() || !k.isLookup() && slices.Contains(o.Skip, replayOpByKind[k])
+	return o.SkipHashes && k.isHashOp() || !k.isLookup() && slices.Contains(o.SkipOps, replayOpByKind[k])
 }
 
 // indexer builds a Trace in three passes. scan distributes the accesses over partitions by key. numberKeys converts
@@ -86,7 +86,7 @@ func (a *average) mean() int32 { return int32(a.sum / max(a.n, 1)) }
 // before it returns; an error about a line is a *text.Error. The caller must Close the Trace.
 func Open(ctx context.Context, path string, opts Options) (*Trace, error) {
 	if path == text.Stdin {
-		return Read(ctx, text.Name(path), os.Stdin, opts)
+		return Read(ctx, text.DisplayName(path), os.Stdin, opts)
 	}
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -110,7 +110,7 @@ func Read(ctx context.Context, name string, in io.Reader, opts Options) (_ *Trac
 		Timed:       r.hasTimestamps,
 		ttlCounts:   map[time.Duration]int64{},
 		keys:        newKeyStats(),
-		collections: collectionIndex{keyIndex: map[collectionID]int32{}, shapeOf: map[string]int{}},
+		collections: collectionIndex{keyIndex: map[collectionID]int32{}, shapeIndex: map[string]int{}},
 	}
 	x := &indexer{Trace: t, opts: opts, commandCounts: map[string]int64{}, skippedCounts: map[string]int64{}}
 	defer func() {
@@ -227,7 +227,7 @@ func (x *indexer) addRow(r *row) (err error) {
 func (x *indexer) recordSizes(e *event, n int64) {
 	if e.size > workloads.MaxValueSize {
 		if e.size = workloads.MaxValueSize + 1; e.op != opPut { // for a put, the simulator counts the truncation
-			x.Info.Truncated += n
+			x.Info.TruncatedValues += n
 		}
 	}
 	empty := e.op == opPut && e.size == 0 // replayed as 1 byte: the clean command cannot recognize an empty value
@@ -257,12 +257,12 @@ func (x *indexer) recordSizes(e *event, n int64) {
 func (x *indexer) countRequest(r *row, e *event, n int64) {
 	d := &x.Info.Deviations
 	if e.options.has(sameCommand) {
-		d.Split += n
+		d.SplitRequests += n
 	} else {
 		countCommand(x.commandCounts, r.command, n)
 	}
-	d.Similar += n * boolToInt(e.options.has(approximate))
-	d.Moved += n * boolToInt(r.at < x.lastTime)
+	d.ApproximatedRequests += n * boolToInt(e.options.has(approximate))
+	d.DelayedRequests += n * boolToInt(r.at < x.lastTime)
 	x.Info.Requests += n
 	x.reads += n * boolToInt(e.op.isRead())
 	x.keySize.add(e.keySize)
@@ -296,7 +296,7 @@ func (x *indexer) fillInfo() {
 		return list
 	}
 	x.Info.Commands, x.Info.Skipped = sorted(x.commandCounts), sorted(x.skippedCounts)
-	x.Info.MeanKeyBytes, x.Info.ServerCounted = int64(x.keySize.mean()), x.serverReads.known
+	x.Info.MeanKeyBytes, x.Info.HasServerHitCounts = int64(x.keySize.mean()), x.serverReads.known
 	if x.knownReads > 0 {
 		x.Info.HitRatio = new(float64(x.hits) / float64(x.knownReads))
 	}
@@ -339,13 +339,13 @@ func (x *indexer) writeRequests(ctx context.Context, requests *[numPartitions]*b
 		} else if r.decode(b); r.Key&preloadedBit != 0 {
 			r.Key &^= preloadedBit
 		} else {
-			r.Key += uint32(x.Info.Preloaded)
+			r.Key += uint32(x.Info.PreloadedKeys)
 		}
 		if r.At = at; !x.Timed {
 			r.At = time.Duration(i) * untimedRequestInterval
 		} else if !x.hasSubsecondTimes {
 			r.At += seconds.offset(at)
-			x.Info.Deviations.Spread += boolToInt(r.At != at)
+			x.Info.Deviations.SpreadRequests += boolToInt(r.At != at)
 		}
 		x.requests.writeRecord(r.append(x.requests.scratch()))
 		if i%rowsPerProgress == 0 && ctx.Err() != nil {

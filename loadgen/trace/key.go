@@ -270,7 +270,7 @@ func (h *hashState) finalize(exists bool, sizes sizeDefaults) (assumed bool) {
 // preloadRequest returns the write that gives the key its initial state. The write's TTL is the key's expiry time,
 // measured from the start of the trace.
 func (k *keyState) preloadRequest() Request {
-	r := Request{Op: workloads.Put, Shape: k.shape(k.startsAsHash), TTL: k.expiry, Size: uint32(k.initialSize)}
+	r := Request{Op: workloads.Put, DataKind: k.dataKind(k.startsAsHash), TTL: k.expiry, Size: uint32(k.initialSize)}
 	for i := 0; k.startsAsHash && i < len(k.hashFields.fields); i++ {
 		if f := &k.hashFields.fields[i]; f.exists {
 			r.Fields = append(r.Fields, Field{
@@ -283,7 +283,7 @@ func (k *keyState) preloadRequest() Request {
 	return r
 }
 
-func (k *keyState) shape(hash bool) Shape {
+func (k *keyState) dataKind(hash bool) DataKind {
 	switch {
 	case hash:
 		return Hash

@@ -59,7 +59,7 @@ func (r *recorder) maybeQueueLookup(db int64, e *event, hash uint64) {
 	} else if old == touched || e.op == opDelete || e.op == opPut && !e.options.has(keepTTL) {
 		return
 	}
-	if r.opts.LookUp && !r.deniedCommands[lookupCommands[l.op]] && !r.deniedCommands["SELECT"] && r.pendingSize < maxPendingLookups {
+	if r.opts.LookUpKeys && !r.deniedCommands[lookupCommands[l.op]] && !r.deniedCommands["SELECT"] && r.pendingSize < maxPendingLookups {
 		l.key = string(e.key)
 		r.queuedLookups, r.queuedCost = append(r.queuedLookups, l), r.queuedCost+1
 	}
@@ -93,12 +93,12 @@ func (r *recorder) sendLookups() {
 	defer r.mu.Unlock()
 	replies, err := r.queryLocked(commands...)
 	if err != nil {
-		r.opts.LookUp = false
+		r.opts.LookUpKeys = false
 		r.warnings = append(r.warnings, fmt.Sprintf("%s: the sizes and TTLs of further keys are not recorded: %v", r.Name, err))
 		return
 	}
 	for i, reply := range replies {
-		if name := commands[i][0]; reply.Refused && !r.deniedCommands[name] {
+		if name := commands[i][0]; reply.Rejected && !r.deniedCommands[name] {
 			r.deniedCommands[name] = true
 			r.warnings = append(r.warnings, fmt.Sprintf("%s: the server rejects %s, so the capture knows less about existing keys; "+
 				"permit it, or give --look-up-sizes=false", r.Name, name))

@@ -160,7 +160,7 @@ func (x *indexer) numberKeys(ctx context.Context) (requests *[numPartitions]*buf
 		requests[i] = spool.reader(p.accessesEnd, spool.size)
 	}
 	s.deviations.GuessedReads = g.readsByClass[0] + g.readsByClass[1]
-	x.Info.Deviations, x.Info.Truncated = s.deviations, x.Info.Truncated+s.numTruncated
+	x.Info.Deviations, x.Info.TruncatedValues = s.deviations, x.Info.TruncatedValues+s.numTruncated
 	return requests, cmp.Or(x.preloads.flush(), x.preloadEnds.flush())
 }
 
@@ -186,9 +186,9 @@ func (x *indexer) assignNumber(k *keyState, g *presenceGuesser, s *simulator) {
 		x.numNotPreloaded++
 		return
 	}
-	k.keyNumber = uint32(x.Info.Preloaded) | preloadedBit
-	x.Info.Preloaded++
-	x.Info.Expiring += boolToInt(k.expiry > 0)
+	k.keyNumber = uint32(x.Info.PreloadedKeys) | preloadedBit
+	x.Info.PreloadedKeys++
+	x.Info.ExpiringKeys += boolToInt(k.expiry > 0)
 	r := k.preloadRequest()
 	x.preloads.write(r.append(x.preloads.scratch()))
 	x.preloadEnds.write(littleEndian.AppendUint64(x.preloadEnds.scratch(), uint64(x.preloads.size)))

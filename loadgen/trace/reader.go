@@ -105,7 +105,7 @@ func newReader(name string, in io.Reader) (*reader, error) {
 		return nil, fmt.Errorf("%s: xz is not supported, only gzip and zstd; decompress the file with 'xz -d' first", name)
 	}
 	source := &errorTrackingReader{Reader: in}
-	r.lines = text.LongLines(source, maxMonitorLineBytes)
+	r.lines = text.NewLongLineScanner(source, maxMonitorLineBytes)
 	if err := r.detectFormat(); err != nil {
 		r.close()
 		return nil, err

@@ -41,7 +41,7 @@ const (
 
 // collectionCommand describes the arguments after a command's key.
 type collectionCommand struct {
-	of collectionType
+	kind collectionType
 	// fixed lists the classes of the first arguments. Those in repeated apply to the rest, in rotation.
 	fixed, repeated string
 }
@@ -155,14 +155,14 @@ func (t *headerParser) parseCollection(cells [][]byte, r *row) (err error) {
 
 // writeCollection writes the row for a command on a collection, and queues a lookup of the collection's length.
 func (r *recorder) writeCollection(row *row) {
-	e, of := row.collection, collectionCommands[row.command].of
+	e, of := row.collection, collectionCommands[row.command].kind
 	hash := r.hashKey(row.db, e.key)
 	r.requests++
 	r.rowSpool.write(fmt.Appendf(r.startRow(), "%s,%016x,%d,,,%s,,%s\n",
 		collectionRowOp, hash, len(e.key), row.command, strings.Join(e.shape, " ")))
 	// The same key may also need a string or hash lookup, so the cache stores a different hash for each collection type.
 	variant, command := hash^uint64(2+of), collectionTypes[of].lengthCommand
-	if r.seenKeys[variant%seenKeysCacheSize].Swap(variant) != variant && r.opts.LookUp &&
+	if r.seenKeys[variant%seenKeysCacheSize].Swap(variant) != variant && r.opts.LookUpKeys &&
 		!r.deniedCommands[command] && !r.deniedCommands["SELECT"] {
 		l := lookup{db: row.db, key: string(e.key), hash: hash, op: opLookupSize, lengthCommand: command}
 		r.queuedLookups, r.queuedCost = append(r.queuedLookups, l), r.queuedCost+1

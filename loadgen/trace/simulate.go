@@ -30,7 +30,7 @@ func (s *simulator) apply(k *keyState, a *keyAccess, r *Request) {
 	if s.requestSeq++; k.exists && k.expiry > 0 && a.at >= k.expiry {
 		k.remove()
 	}
-	*r = Request{Key: k.keyNumber, Op: replayOpByKind[a.op], Shape: k.shape(a.op.isHashOp()), TTL: a.ttl, Fields: r.Fields[:0]}
+	*r = Request{Key: k.keyNumber, Op: replayOpByKind[a.op], DataKind: k.dataKind(a.op.isHashOp()), TTL: a.ttl, Fields: r.Fields[:0]}
 	r.resetOnLoop, k.typeChanges = k.typeChanges, false
 	// The key's type changed, so the source must have expired or evicted the old record. The target may still
 	// have it.
@@ -39,7 +39,7 @@ func (s *simulator) apply(k *keyState, a *keyAccess, r *Request) {
 		r.deleteFirst, k.storedType = true, noType
 	}
 	if a.options.has(conditionMask) && !s.evaluateConditions(k, a) {
-		r.Op, r.Shape, r.KeepTTL, r.TTL = workloads.Touch, k.shape(false), true, k.remainingTTL(a.at)
+		r.Op, r.DataKind, r.KeepTTL, r.TTL = workloads.Touch, k.dataKind(false), true, k.remainingTTL(a.at)
 		return
 	}
 	found := s.applyFields(k, a, r)
@@ -68,7 +68,7 @@ func (s *simulator) apply(k *keyState, a *keyAccess, r *Request) {
 	case opDelete:
 		k.remove()
 	case opDeleteFields:
-		if r.Remove = true; k.hashFields.existingFields == 0 {
+		if r.DeletesFields = true; k.hashFields.existingFields == 0 {
 			k.remove()
 		}
 	default:
@@ -85,7 +85,7 @@ func (s *simulator) apply(k *keyState, a *keyAccess, r *Request) {
 // evaluateConditions reports whether the conditions of an access, such as NX or XX, are met.
 func (s *simulator) evaluateConditions(k *keyState, a *keyAccess) bool {
 	if s.ignoreConditions {
-		s.deviations.Similar++
+		s.deviations.ApproximatedRequests++
 		return true
 	}
 	dependsOnUnknownTTL := k.exists && !k.expiryKnown && a.options.has(conditionMask&^(ifAbsent|ifPresent))

@@ -67,8 +67,9 @@ func TestAHashThatExceedsTheLimitsStillFitsARecord(t *testing.T) {
 		fmt.Fprintf(&b, "1.5,put-fields,k,1,,,HSET,,%x:5000\n", i)
 	}
 	tr := read(t, captureHeader+b.String())
-	w, err := tr.Footprint("t")
-	if err != nil || w.Fields != workloads.MaxFields || tr.Info.Deviations.MergedFields != 50 || tr.Info.Truncated != tr.Info.Requests {
+	w, err := tr.FootprintWorkload("t")
+	if err != nil || w.Fields != workloads.MaxFields || tr.Info.Deviations.MergedFields != 50 ||
+		tr.Info.TruncatedValues != tr.Info.Requests {
 		t.Errorf("%v, %+v", err, tr.Info)
 	}
 }
@@ -89,7 +90,7 @@ const hashCapture = captureHeader + `0.5,get-fields,h,3,,,HGET,,a
 func TestLookupsGiveTheStateAtTheStart(t *testing.T) {
 	tr := wantRequests(t, hashCapture, "get-field A({0:10 2:30} until 1m0s){0}, update A{1:7}, get-field A{3}, update A{3:4}, "+
 		"operate B(# until 5s)#, put C(9 until 20s) 9 20s kept, get D(40)")
-	if tr.Info.Expiring != 3 || tr.Info.Deviations != (result.Deviations{}) {
+	if tr.Info.ExpiringKeys != 3 || tr.Info.Deviations != (result.Deviations{}) {
 		t.Errorf("%+v", tr.Info)
 	}
 }
@@ -104,12 +105,12 @@ func TestGuessesMatchTheMissesThatTheServerCounted(t *testing.T) {
 	b.WriteString("1.5,get,none,3,,,GET,,\n1.5,size,none,3,0,,,,\n")
 	for _, misses := range []int64{0, 300, 1000} {
 		info := read(t, fmt.Sprintf("%s%s2,total,hits,,%d,,,,\n2,total,misses,,%d,,,,\n", captureHeader, &b, 2000-misses, misses+1)).Info
-		if d := info.Deviations; info.Preloaded != 1000-misses || d.GuessedReads != 1000 ||
+		if d := info.Deviations; info.PreloadedKeys != 1000-misses || d.GuessedReads != 1000 ||
 			d.GuessedMisses != misses || *info.HitRatio != float64(2000-misses)/2001 {
 			t.Errorf("%d misses: %+v", misses, info)
 		}
 	}
-	if info := read(t, captureHeader+b.String()).Info; info.Preloaded != 0 || info.Deviations.GuessedMisses != 1000 ||
+	if info := read(t, captureHeader+b.String()).Info; info.PreloadedKeys != 0 || info.Deviations.GuessedMisses != 1000 ||
 		info.HitRatio != nil {
 		t.Errorf("without a count: %+v", info)
 	}
@@ -136,11 +137,11 @@ func TestDeviationsAreCounted(t *testing.T) {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 	}
-	f("9,a,1,0,1,set,0\n8,a,1,5,1,cas,0\n9,b,1,5,1,get,0", result.Deviations{Moved: 1, Spread: 2, Similar: 1, EmptyValues: 1, UnknownTTLs: 1})
-	f(monitorOf("mget a b; setnx c 1; setnx c 1"), result.Deviations{Split: 1, GuessedReads: 2, UnknownTTLs: 2, GuessedConditions: 1, FailedConditions: 1})
+	f("9,a,1,0,1,set,0\n8,a,1,5,1,cas,0\n9,b,1,5,1,get,0", result.Deviations{DelayedRequests: 1, SpreadRequests: 2, ApproximatedRequests: 1, EmptyValues: 1, UnknownTTLs: 1})
+	f(monitorOf("mget a b; setnx c 1; setnx c 1"), result.Deviations{SplitRequests: 1, GuessedReads: 2, UnknownTTLs: 2, GuessedConditions: 1, FailedConditions: 1})
 	f(monitorOf("incr a; set b 1 keepttl; incr c; expire c 9"), result.Deviations{UnknownTTLs: 2})
-	if tr := read(t, monitorOf("psetex a 200 x; setex a 60 x")); tr.RoundedTTLs(1) != 1 || tr.RoundedTTLs(100) != 2 {
-		t.Errorf("%d and %d rounded TTLs, want 1 and 2", tr.RoundedTTLs(1), tr.RoundedTTLs(100))
+	if tr := read(t, monitorOf("psetex a 200 x; setex a 60 x")); tr.NumRoundedTTLs(1) != 1 || tr.NumRoundedTTLs(100) != 2 {
+		t.Errorf("%d and %d rounded TTLs, want 1 and 2", tr.NumRoundedTTLs(1), tr.NumRoundedTTLs(100))
 	}
 }
 
@@ -154,14 +155,14 @@ func TestNoRequestFindsAKeyOfTheOtherType(t *testing.T) {
 			script = append(script, commands[random.IntN(len(commands))])
 		}
 		tr := read(t, monitorOf(strings.Join(script, ";")))
-		w, err := tr.Footprint("t")
+		w, err := tr.FootprintWorkload("t")
 		if err != nil {
 			t.Fatal(script, err)
 		}
-		exists, shape := tr.Info.Preloaded > 0, Value
+		exists, shape := tr.Info.PreloadedKeys > 0, Value
 		if exists {
-			r, _ := tr.Preload(0)
-			shape = r.Shape
+			r, _ := tr.PreloadRequest(0)
+			shape = r.DataKind
 		}
 		for run := range 4 {
 			c := tr.Cursor(0, 1, run > 0)
@@ -173,10 +174,10 @@ func TestNoRequestFindsAKeyOfTheOtherType(t *testing.T) {
 					t.Fatalf("%q: the footprint has no %v", script, r.Op)
 				case r.Op == workloads.Delete:
 					exists = false
-				case exists && r.Shape != shape && (r.Op != workloads.Put || r.Shape == Hash):
+				case exists && r.DataKind != shape && (r.Op != workloads.Put || r.DataKind == Hash):
 					t.Fatalf("%q: run %d: %+v finds the other type", script, run, r)
-				case !r.Op.ReadsOne() && !r.Remove:
-					exists, shape = true, r.Shape
+				case !r.Op.IsSingleRead() && !r.DeletesFields:
+					exists, shape = true, r.DataKind
 				}
 			}
 		}

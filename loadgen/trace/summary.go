@@ -49,17 +49,17 @@ func (s *keyStats) add(k *keyState) {
 // HashShare returns the share of the keys that are hashes.
 func (t *Trace) HashShare() float64 { return float64(t.keys.numHashes) / float64(t.Info.Keys) }
 
-// Fields returns the number of distinct fields of all hashes.
-func (t *Trace) Fields() int64 { return t.keys.numFields }
+// NumFields returns the number of distinct fields of all hashes.
+func (t *Trace) NumFields() int64 { return t.keys.numFields }
 
 // HottestShare returns the share of the requests that go to the most popular key.
 func (t *Trace) HottestShare() float64 {
 	return float64(t.keys.hottestRequests) / float64(t.Info.Requests)
 }
 
-// Summary returns a workload with the trace's mix, number of keys, value sizes, skew and most
+// SummaryWorkload returns a workload with the trace's mix, number of keys, value sizes, skew and most
 // frequent TTL. Its records are hashes if at least half of the trace's keys are.
-func (t *Trace) Summary(name string) (*workloads.Workload, error) {
+func (t *Trace) SummaryWorkload(name string) (*workloads.Workload, error) {
 	w, err := t.workload(name, t.keys.byFirstSize, t.opCounts)
 	if err != nil {
 		return nil, err
@@ -72,9 +72,9 @@ func (t *Trace) Summary(name string) (*workloads.Workload, error) {
 	return w, w.Validate()
 }
 
-// Footprint returns a workload that needs as much space as a replay, because it uses the largest value of
+// FootprintWorkload returns a workload that needs as much space as a replay, because it uses the largest value of
 // each key. It determines the capacity checks and the size of the generator's buffers.
-func (t *Trace) Footprint(name string) (*workloads.Workload, error) {
+func (t *Trace) FootprintWorkload(name string) (*workloads.Workload, error) {
 	ops := t.opCounts
 	if t.Info.Deviations.RetypedKeys > 0 { // a Cursor inserts deletes and puts for these keys
 		ops[workloads.Delete], ops[workloads.Put] = max(ops[workloads.Delete], 1), max(ops[workloads.Put], 1)
@@ -93,7 +93,7 @@ func (t *Trace) Footprint(name string) (*workloads.Workload, error) {
 	return w, w.Validate()
 }
 
-func (t *Trace) workload(name string, sizes map[int32]int64, ops [workloads.Ops]int64) (*workloads.Workload, error) {
+func (t *Trace) workload(name string, sizes map[int32]int64, ops [workloads.NumOps]int64) (*workloads.Workload, error) {
 	w, err := workloads.Load("ycsb-c")
 	if err != nil {
 		return nil, err
@@ -113,9 +113,9 @@ func (t *Trace) workload(name string, sizes map[int32]int64, ops [workloads.Ops]
 }
 
 // mixOf returns the percentage of each operation. An operation that occurs is never rounded to zero.
-func mixOf(ops [workloads.Ops]int64) (mix [workloads.Ops]float64) {
+func mixOf(ops [workloads.NumOps]int64) (mix [workloads.NumOps]float64) {
 	const whole = 100_000
-	var parts [workloads.Ops]float64
+	var parts [workloads.NumOps]float64
 	sum, all := 0.0, int64(0)
 	for _, n := range ops {
 		all += n
@@ -150,9 +150,9 @@ func roundUpToSeconds(d time.Duration) time.Duration {
 	return (d + time.Second - 1).Truncate(time.Second)
 }
 
-// RoundedTTLs returns the number of requests whose TTL, at the given replay speed, grows by more than 10 % on
+// NumRoundedTTLs returns the number of requests whose TTL, at the given replay speed, grows by more than 10 % on
 // a target that rounds TTLs up to whole seconds.
-func (t *Trace) RoundedTTLs(speed float64) (n int64) {
+func (t *Trace) NumRoundedTTLs(speed float64) (n int64) {
 	for ttl, count := range t.ttlCounts {
 		if seconds := ttl.Seconds() / speed; math.Ceil(seconds) > 1.1*seconds {
 			n += count

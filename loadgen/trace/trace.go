@@ -18,7 +18,7 @@ type Trace struct {
 	Timed bool
 
 	length   time.Duration
-	opCounts [workloads.Ops]int64
+	opCounts [workloads.NumOps]int64
 	requests *spool // encoded Requests, in trace order
 	// preloads holds one encoded request for each key to preload. preloadEnds holds the end offset of each request.
 	preloads, preloadEnds *spool
@@ -27,13 +27,13 @@ type Trace struct {
 	ttlCounts             map[time.Duration]int64 // number of puts and touches with each TTL
 }
 
-// Shape is the kind of data that a request addresses.
-type Shape uint8
+// DataKind is the kind of data that a request addresses.
+type DataKind uint8
 
 // The shapes of a request. If the trace increments a key, all requests for that key have the shape Counter. A
 // delete or touch of a hash has the shape Value.
 const (
-	Value Shape = iota
+	Value DataKind = iota
 	Counter
 	Hash
 )
@@ -43,14 +43,14 @@ type Request struct {
 	At time.Duration // since the start of the trace
 	// TTL is the time to live that a put or touch sets; zero means none. With KeepTTL, it is the key's
 	// remaining time to live.
-	TTL     time.Duration
-	Fields  []Field // the fields of a Hash that are addressed; empty for a get of all fields
-	Key     uint32
-	Size    uint32 // value size of a put, from 1 to workloads.MaxValueSize
-	Op      workloads.Op
-	Shape   Shape
-	KeepTTL bool // the request leaves the key's expiry as it is
-	Remove  bool // the update deletes its fields
+	TTL           time.Duration
+	Fields        []Field // the fields of a Hash that are addressed; empty for a get of all fields
+	Key           uint32
+	Size          uint32 // value size of a put, from 1 to workloads.MaxValueSize
+	Op            workloads.Op
+	DataKind      DataKind
+	KeepTTL       bool // the request leaves the key's expiry as it is
+	DeletesFields bool // the update deletes its fields
 
 	// These flags make a Cursor insert requests before this one.
 	resetOnLoop bool // when the trace loops, the key must first be restored to its initial state
@@ -76,7 +76,7 @@ func boolToInt(set bool) int64 {
 func (r *Request) append(b []byte) []byte {
 	b = appendVarints(littleEndian.AppendUint32(b, r.Key), int64(r.At), r.TTL.Microseconds(), int64(r.Size),
 		int64(r.Op)<<6|boolToInt(r.resetOnLoop)<<5|boolToInt(r.deleteFirst)<<4|
-			int64(r.Shape)<<2|boolToInt(r.KeepTTL)<<1|boolToInt(r.Remove))
+			int64(r.DataKind)<<2|boolToInt(r.KeepTTL)<<1|boolToInt(r.DeletesFields))
 	for _, f := range r.Fields {
 		b = appendVarints(b, int64(f.Number)<<1|boolToInt(f.Counter), int64(f.Size))
 	}
@@ -88,7 +88,7 @@ func (r *Request) decode(b []byte) {
 	n := varintReader(b[4:])
 	r.Key, r.At, r.TTL, r.Size = littleEndian.Uint32(b), time.Duration(n.next()), time.Duration(n.next())*time.Microsecond, uint32(n.next())
 	bits := n.next()
-	r.Op, r.Shape, r.KeepTTL, r.Remove = workloads.Op(bits>>6), Shape(bits>>2&3), bits&2 != 0, bits&1 != 0
+	r.Op, r.DataKind, r.KeepTTL, r.DeletesFields = workloads.Op(bits>>6), DataKind(bits>>2&3), bits&2 != 0, bits&1 != 0
 	r.resetOnLoop, r.deleteFirst = bits&32 != 0, bits&16 != 0
 	for r.Fields = r.Fields[:0]; len(n) > 0; {
 		number := n.next()
@@ -110,9 +110,9 @@ func (t *Trace) Length() time.Duration { return t.length }
 // Rate returns the mean request rate.
 func (t *Trace) Rate() units.Rate { return units.Rate(float64(t.Info.Requests) / t.length.Seconds()) }
 
-// Preload returns the put that loads key, which must be below Info.Preloaded. The put's TTL is the key's
+// PreloadRequest returns the put that loads key, which must be below Info.Preloaded. The put's TTL is the key's
 // expiry time, measured from the start of the trace.
-func (t *Trace) Preload(key uint64) (r Request, err error) {
+func (t *Trace) PreloadRequest(key uint64) (r Request, err error) {
 	var ends [16]byte // end offsets of the previous request and of this one
 	if _, err := t.preloadEnds.file.ReadAt(ends[:], 8*int64(key)); err != nil {
 		return r, spoolError(err)
@@ -188,10 +188,10 @@ func (c *Cursor) Next() (Request, bool) {
 // the state that an earlier pass or run left on the target.
 func (t *Trace) withTypeReset(r Request) ([]Request, error) {
 	remove := Request{At: r.At, Key: r.Key, Op: workloads.Delete}
-	if r.deleteFirst || int64(r.Key) >= t.Info.Preloaded {
+	if r.deleteFirst || int64(r.Key) >= t.Info.PreloadedKeys {
 		return []Request{remove, r}, nil
 	}
-	put, err := t.Preload(uint64(r.Key))
+	put, err := t.PreloadRequest(uint64(r.Key))
 	put.At, put.TTL = r.At, 0 // preloaded keys do not expire in a repeated trace
 	return []Request{remove, put, r}, err
 }

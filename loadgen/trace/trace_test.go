@@ -54,15 +54,15 @@ func listing(t *testing.T, tr *Trace) string {
 		preload := ""
 		if names[r.Key] == 0 {
 			names[r.Key] = 'A' + rune(len(names))
-			if int64(r.Key) < tr.Info.Preloaded {
+			if int64(r.Key) < tr.Info.PreloadedKeys {
 				preload = describePreload(t, tr, r.Key)
 			}
 		}
 		line := fmt.Sprintf("%v %v %c%s", r.At.Round(time.Millisecond), r.Op, names[r.Key], preload) + describeShape(&r)
-		if r.Shape != Hash && (r.Op == workloads.Put || r.Op == workloads.Touch) {
+		if r.DataKind != Hash && (r.Op == workloads.Put || r.Op == workloads.Touch) {
 			line += fmt.Sprintf(" %d %v", r.Size, r.TTL)
 		}
-		if r.KeepTTL && r.Shape != Hash && r.Op != workloads.Operate {
+		if r.KeepTTL && r.DataKind != Hash && r.Op != workloads.Operate {
 			line += " kept"
 		}
 		if list = append(list, line); int64(r.Key) >= tr.Info.Keys {
@@ -73,12 +73,12 @@ func listing(t *testing.T, tr *Trace) string {
 }
 
 func describePreload(t *testing.T, tr *Trace, key uint32) string {
-	r, err := tr.Preload(uint64(key))
+	r, err := tr.PreloadRequest(uint64(key))
 	if err != nil {
 		t.Fatal(err)
 	}
 	text := describeShape(&r)
-	if r.Shape == Value {
+	if r.DataKind == Value {
 		text = fmt.Sprint(r.Size)
 	}
 	if r.TTL > 0 {
@@ -93,13 +93,13 @@ func describeShape(r *Request) string {
 	for _, f := range r.Fields {
 		if text := fmt.Sprint(f.Number); f.Counter {
 			fields = append(fields, text+"#")
-		} else if r.Remove {
+		} else if r.DeletesFields {
 			fields = append(fields, "-"+text)
 		} else {
 			fields = append(fields, strings.TrimSuffix(fmt.Sprint(text, ":", f.Size), ":0"))
 		}
 	}
-	return [...]string{Counter: "#", Hash: "{" + strings.Join(fields, " ") + "}"}[r.Shape]
+	return [...]string{Counter: "#", Hash: "{" + strings.Join(fields, " ") + "}"}[r.DataKind]
 }
 
 func TestFormats(t *testing.T) {
@@ -199,7 +199,7 @@ func TestTheSummaryRecoversAWorkload(t *testing.T) {
 		if w.Records, w.Keys.Distribution, w.Keys.Exponent = 2000, "zipfian", exponent; exponent == 0 {
 			w.Keys.Distribution = "uniform"
 		}
-		chooser, err := w.Chooser(workloads.Place{})
+		chooser, err := w.Chooser(workloads.ChooserContext{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -209,7 +209,7 @@ func TestTheSummaryRecoversAWorkload(t *testing.T) {
 			key := chooser.Next(random, 2000)
 			fmt.Fprintf(&content, "%d,k%d,5,%d,1,%s,300\n", i/1000, key, 100+key, []string{"get", "get", "get", "set"}[i%4])
 		}
-		got, err := read(t, content.String()).Summary("s")
+		got, err := read(t, content.String()).SummaryWorkload("s")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -252,8 +252,8 @@ func TestMemoryDoesNotGrowWithTheTrace(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer tr.Close()
-	if growth := max(most, live()) - early; growth > rows || tr.Info.Preloaded != rows {
-		t.Errorf("memory grew by %d bytes for %d keys", growth, tr.Info.Preloaded)
+	if growth := max(most, live()) - early; growth > rows || tr.Info.PreloadedKeys != rows {
+		t.Errorf("memory grew by %d bytes for %d keys", growth, tr.Info.PreloadedKeys)
 	}
 }
 
@@ -264,7 +264,7 @@ func FuzzRead(f *testing.F) {
 	f.Fuzz(func(t *testing.T, content string) {
 		if tr, err := Read(t.Context(), "t", strings.NewReader(content), Options{}); err == nil {
 			defer tr.Close()
-			if _, err := tr.Footprint("t"); err != nil {
+			if _, err := tr.FootprintWorkload("t"); err != nil {
 				t.Error(err)
 			}
 		}

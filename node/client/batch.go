@@ -67,7 +67,7 @@ func (c *Client) BatchPut(ctx context.Context, records []KeyBins, opts ...Option
 			b.bodies, err = record.AppendBody(b.bodies, k.Set, storedKey(k, &b.options), records[i].Bins)
 		}
 		b.offsets = append(b.offsets, len(b.bodies))
-		b.add(i, limitError(err))
+		b.add(i, translateLimitError(err))
 	}
 	b.run(ctx)
 	return b.results, nil
@@ -164,7 +164,7 @@ func (b *batch) add(i int, err error) {
 func (b *batch) run(ctx context.Context) {
 	pause := backoff{}
 	defer b.stages.report(b.options.stages)
-	for len(b.route.Left()) > 0 {
+	for len(b.route.Remaining()) > 0 {
 		if b.client.closing.Load() || ctx.Err() != nil || b.client.Now() >= b.deadline {
 			b.failRemaining(causeOf(ctx))
 			return
@@ -173,7 +173,7 @@ func (b *batch) run(ctx context.Context) {
 		b.send(ctx, b.splitIntoChunks(r))
 		if b.readsNearby {
 			b.readsNearby = false
-		} else if len(b.route.Left()) > 0 {
+		} else if len(b.route.Remaining()) > 0 {
 			pause.wait(ctx, b.client, r, b.deadline)
 		}
 	}
@@ -218,7 +218,7 @@ func (b *batch) send(ctx context.Context, chunks []*chunk) {
 			done <- ch
 		}
 		if err := b.client.submitTo(ch.node, &ch.call, b.deadline); err != nil {
-			b.route.Unanswered(ch.Chunk, statusOf(err), false)
+			b.route.RequeueChunk(ch.Chunk, statusOf(err), false)
 			continue
 		}
 		waiting++
@@ -251,7 +251,7 @@ func (b *batch) encode(ch *chunk) []byte {
 		Namespace:  b.namespace,
 		View:       b.client.routes.Load().partitionMap.View.Tag(),
 		SentMS:     uint32(time.Duration(now).Milliseconds()),
-		DeadlineMS: wire.Patience(b.deadline.Sub(now)),
+		DeadlineMS: wire.TimeoutMS(b.deadline.Sub(now)),
 		TTL:        b.options.ttl,
 	}
 	p := q.AppendHead(b.payload[:0], len(ch.Items))
@@ -269,16 +269,16 @@ func (b *batch) encode(ch *chunk) []byte {
 func (b *batch) handleChunkResult(ch *chunk) {
 	switch st := ch.call.Status; {
 	case ch.call.Err == nil:
-		b.route.Answered(ch.Chunk, ch.reply, b.setResult)
+		b.route.HandleResponse(ch.Chunk, ch.reply, b.setResult)
 	case st == wire.StatusStrong && !ch.call.op.Strong: // the next round uses the strong-consistency protocol
-		b.route.Unanswered(ch.Chunk, st, false)
+		b.route.RequeueChunk(ch.Chunk, st, false)
 	case ch.call.op.Strong && ch.call.op.InDoubt: // the write may have been applied, so it must not be resent
-		b.route.Ended(ch.Chunk, wire.StatusInDoubt, b.setResult)
+		b.route.FinishChunk(ch.Chunk, wire.StatusInDoubt, b.setResult)
 	case st.Retryable():
-		b.route.Smaller()
-		b.route.Unanswered(ch.Chunk, st, ch.call.op.InDoubt)
+		b.route.ReduceFrameSize()
+		b.route.RequeueChunk(ch.Chunk, st, ch.call.op.InDoubt)
 	default:
-		b.route.Ended(ch.Chunk, st, b.setResult)
+		b.route.FinishChunk(ch.Chunk, st, b.setResult)
 	}
 }
 
@@ -286,7 +286,7 @@ func (b *batch) handleChunkResult(ch *chunk) {
 func (b *batch) abandon(chunks []*chunk) {
 	for _, ch := range chunks {
 		if !ch.completed {
-			b.route.Unanswered(ch.Chunk, wire.StatusOK, true)
+			b.route.RequeueChunk(ch.Chunk, wire.StatusOK, true)
 		}
 	}
 }
@@ -304,8 +304,8 @@ func (b *batch) setResult(i int, outcome wire.Status, r *wire.Reply) {
 
 // failRemaining fails the items that have no result yet, with an error derived from cause.
 func (b *batch) failRemaining(cause error) {
-	for _, i := range b.route.Left() {
-		outcome, last := b.route.GivenUp(i)
+	for _, i := range b.route.Remaining() {
+		outcome, last := b.route.UnfinishedOutcome(i)
 		switch {
 		case outcome == wire.StatusInDoubt:
 			b.results[i].Err = ErrInDoubt

@@ -109,9 +109,9 @@ func (c *Client) resetCall(call *Call) {
 	call.Submitted = now
 	nature := route.OpTraits{Kind: call.Kind, CheckGen: call.CheckGen, ReadOnly: call.readOnly, Strong: c.isStrong(call.Namespace)}
 	call.op = route.NewOp(nature, now.Add(timeout))
-	call.op.Once = call.rawPayload != nil
-	if call.op.Strong && call.op.Reads() {
-		call.op.Number = c.votes.nextNumber()
+	call.op.CallerRetries = call.rawPayload != nil
+	if call.op.Strong && call.op.IsReadOnly() {
+		call.op.ReadSeq = c.votes.nextSeq()
 	}
 	call.Status, call.Last, call.Err, call.Bins = wire.StatusOK, wire.StatusOK, nil, nil
 	call.Gen, call.Expiry, call.Node, call.Attempts = 0, 0, 0, 0
@@ -132,7 +132,7 @@ func (c *Client) route(call *Call, now cluster.Instant, first bool) error {
 	n := r.master(call.Namespace, call.Digest.Partition())
 	if n == nil {
 		call.op.Master = 0
-		call.op.Waiting = false
+		call.op.AwaitsConnection = false
 		call.Last = wire.StatusUnavailable
 		return c.park(call, now)
 	}
@@ -142,7 +142,7 @@ func (c *Client) route(call *Call, now cluster.Instant, first bool) error {
 	}
 	to := c.connFor(r, n)
 	if to == nil {
-		call.op.Waiting = true
+		call.op.AwaitsConnection = true
 		return c.park(call, now)
 	}
 	err := to.send(call, now, first && call.Queued)
@@ -153,7 +153,7 @@ func (c *Client) route(call *Call, now cluster.Instant, first bool) error {
 	case first && err == errConnFull:
 		return ErrBusy
 	}
-	call.op.Waiting = err == errNotConnected
+	call.op.AwaitsConnection = err == errNotConnected
 	return c.park(call, now)
 }
 
@@ -172,7 +172,7 @@ func (c *Client) connFor(r *routes, n *node) *conn {
 	if cn := n.conn.Load(); cn != nil {
 		return cn
 	}
-	if !route.Relayed(n.wasConnected.Load(), n.dialFailures.Load()) {
+	if !route.ShouldRelay(n.wasConnected.Load(), n.dialFailures.Load()) {
 		return nil
 	}
 	for _, o := range r.nodes {
@@ -215,7 +215,7 @@ func (c *Client) handleReply(call *Call, r *wire.Reply, now cluster.Instant) {
 	if r.Status != wire.StatusOK {
 		master = c.routes.Load().masterID(call)
 	}
-	switch call.op.Replied(r.Status, master) {
+	switch call.op.HandleReply(r.Status, master) {
 	case route.Resend:
 		call.node.stats.retries.Add(1)
 		c.resend(call, now)
@@ -226,16 +226,16 @@ func (c *Client) handleReply(call *Call, r *wire.Reply, now cluster.Instant) {
 		}
 	default:
 		call.Gen, call.Expiry, call.Bins = r.Generation, r.Expiry, r.Bins
-		st := route.Outcome(call.Kind, call.op.InDoubt, r.Status)
+		st := route.FinalStatus(call.Kind, call.op.InDoubt, r.Status)
 		c.finish(call, st, errorOfStatus(st), now)
 	}
 }
 
 // handleLostCall handles a call whose node will never respond.
 func (c *Client) handleLostCall(call *Call, now cluster.Instant) {
-	step := call.op.Lost()
+	step := call.op.HandleNodeLost()
 	switch {
-	case call.op.Once: // the call is part of a batch or scan, which does its own retries
+	case call.op.CallerRetries: // the call is part of a batch or scan, which does its own retries
 		c.finish(call, wire.StatusUnavailable, ErrUnavailable, now)
 	case c.closing.Load():
 		c.fail(call, wire.StatusUnavailable, ErrClosed, now)
@@ -249,14 +249,14 @@ func (c *Client) handleLostCall(call *Call, now cluster.Instant) {
 
 // expireCall finishes a call whose deadline has passed. sent is true if the call was in flight.
 func (c *Client) expireCall(call *Call, now cluster.Instant, sent bool) {
-	call.op.Expired(sent)
+	call.op.MarkExpired(sent)
 	c.fail(call, wire.StatusTimeout, ErrTimeout, now)
 }
 
 // fail finishes a call that got no final response. The result is in doubt if an attempt may have been
 // applied. Otherwise the call ends with the status st and the error err.
 func (c *Client) fail(call *Call, st wire.Status, err error, now cluster.Instant) {
-	if s := call.op.Failed(st); s != st {
+	if s := call.op.FailureStatus(st); s != st {
 		st, err = s, errorOfStatus(s)
 	}
 	c.finish(call, st, err, now)

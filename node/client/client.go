@@ -45,14 +45,15 @@ type Client struct {
 	strongNamespaces   [256]atomic.Bool               // by namespace index: the namespace is known to use strong consistency
 	votes              votes
 
-	mu       sync.Mutex // guards all below
-	atlas    route.MapMerger
-	nodes    map[cluster.NodeID]*node         // the current members
-	allNodes []*node                          // current members, and former members whose connection is kept for route.Linger
-	counters map[cluster.NodeID]*nodeCounters // statistics for every node ID ever seen
-	mapsSeen uint64
-	mapsUsed uint64
-	seedErr  error // the last error from dialing a seed, or a member while none was connected
+	mu        sync.Mutex // guards all below
+	mapMerger route.MapMerger
+	nodes     map[cluster.NodeID]*node // the current members
+	// allNodes holds the current members, and former members whose connection is kept for route.DepartedNodeLinger
+	allNodes       []*node
+	countersByNode map[cluster.NodeID]*nodeCounters // statistics for every node ID ever seen
+	mapsSeen       uint64
+	mapsApplied    uint64
+	seedErr        error // the last error from dialing a seed, or a member while none was connected
 
 	parkMu        sync.Mutex      // guards all below
 	parked        []*Call         // calls that wait for a master, or for their next attempt
@@ -99,14 +100,14 @@ func newClient(cfg Config, d dialer) *Client {
 		timerWake:        make(chan struct{}, 1),
 		connectedChanged: make(chan struct{}, 1),
 		nodes:            make(map[cluster.NodeID]*node),
-		counters:         make(map[cluster.NodeID]*nodeCounters),
+		countersByNode:   make(map[cluster.NodeID]*nodeCounters),
 		rng:              rand.New(rand.NewPCG(rand.Uint64(), 0)),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.syncCallPool.New = newSyncCall
 	c.batchPool.New = func() any { return new(batchBuffers) }
-	c.votes.Next = c.votes.nextNumber
-	c.votes.Newest = c.newestReadNumber
+	c.votes.NextSeq = c.votes.nextSeq
+	c.votes.NewestReadSeq = c.newestReadSeq
 	c.routes.Store(&routes{partitionMap: new(wire.Map), replaced: make(chan struct{})})
 	return c
 }
@@ -223,12 +224,12 @@ func (c *Client) Stats() Stats {
 	c.parkMu.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s.MapsSeen, s.MapsUsed = c.mapsSeen, c.mapsUsed
-	for id, st := range c.counters {
+	s.MapsSeen, s.MapsUsed = c.mapsSeen, c.mapsApplied
+	for id, st := range c.countersByNode {
 		s.Nodes = append(s.Nodes, NodeStats{
 			Node:      id,
 			Sent:      st.sent.Load(),
-			Answered:  st.answered.Load(),
+			Answered:  st.responses.Load(),
 			Retries:   st.retries.Load(),
 			Failovers: st.failovers.Load(),
 			Connects:  st.connects.Load(),

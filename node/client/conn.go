@@ -19,11 +19,11 @@ type conn struct {
 	peer   cluster.NodeID // set once the dial is done
 	node   *node          // nil for a seed, which carries no calls
 
-	supportsConfirm  atomic.Bool                // the node accepts wire.KindConfirm requests
-	newestReadNumber atomic.Uint64              // number of the latest read in flight whose reply confirms a View, or 0
-	voters           []*wire.Voters             // the nodes that must confirm replies, by namespace index; nil until received
-	heldReplies      []route.Answer[*heldReply] // unconfirmed replies since the input was last drained
-	framesSinceHeld  int                        // frames since the first held reply; only the reader uses these three fields
+	supportsConfirm atomic.Bool                      // the node accepts wire.KindConfirm requests
+	newestReadSeq   atomic.Uint64                    // number of the latest read in flight whose reply confirms a View, or 0
+	voters          []*wire.Voters                   // the nodes that must confirm replies, by namespace index; nil until received
+	heldReplies     []route.HeldResponse[*heldReply] // unconfirmed replies since the input was last drained
+	framesSinceHeld int                              // frames since the first held reply; only the reader uses these three fields
 
 	mu               sync.Mutex      // guards all below
 	link             link            // nil until attached
@@ -39,10 +39,10 @@ type conn struct {
 
 	// These fields describe the frame that is being encoded. A closure that captured them would be allocated for every
 	// request.
-	encode func([]byte) []byte
-	call   *Call
-	callID uint64
-	now    cluster.Instant
+	appendFrameFunc func([]byte) []byte
+	call            *Call
+	callID          uint64
+	now             cluster.Instant
 }
 
 type slot struct {
@@ -52,7 +52,7 @@ type slot struct {
 
 func newConn(c *Client, n *node) *conn {
 	cn := &conn{client: c, node: n, nextExpiry: cluster.Never}
-	cn.encode = cn.appendFrame
+	cn.appendFrameFunc = cn.appendFrame
 	return cn
 }
 
@@ -103,7 +103,7 @@ func (cn *conn) enqueue(call *Call, now cluster.Instant, queued bool) (lone bool
 	if cn.closed {
 		return false, errNotConnected
 	}
-	if int(call.Namespace) >= len(cn.namespaceNumbers) || cn.namespaceNumbers[call.Namespace] == route.NoNumber {
+	if int(call.Namespace) >= len(cn.namespaceNumbers) || cn.namespaceNumbers[call.Namespace] == route.NoNamespaceNumber {
 		if now.Sub(cn.mapRequestedAt) >= mapRequestInterval {
 			cn.mapRequestedAt = now
 			_ = cn.requestMap(cn.link) // retried after mapRequestInterval, even if it fails
@@ -118,9 +118,9 @@ func (cn *conn) enqueue(call *Call, now cluster.Instant, queued bool) (lone bool
 	s := &cn.slots[i]
 	cn.call, cn.callID, cn.now = call, uint64(s.generation)<<32|uint64(i), now
 	if queued || lone {
-		err = cn.link.Put(cn.encode)
+		err = cn.link.Put(cn.appendFrameFunc)
 	} else {
-		err = cn.link.Append(cn.encode)
+		err = cn.link.Append(cn.appendFrameFunc)
 	}
 	cn.call = nil
 	if err != nil {
@@ -137,7 +137,7 @@ func (cn *conn) enqueue(call *Call, now cluster.Instant, queued bool) (lone bool
 	call.Attempts++
 	cn.inFlight++
 	cn.requestsSent++
-	cn.client.notifyTimerOfSend(queued && call.op.Number == 0)
+	cn.client.notifyTimerOfSend(queued && call.op.ReadSeq == 0)
 	if call.op.Deadline < cn.nextExpiry {
 		cn.nextExpiry = call.op.Deadline
 		cn.client.wakeIdleTimer()
@@ -171,10 +171,10 @@ func (cn *conn) appendFrame(b []byte) []byte {
 		h.Flags |= wire.FlagStages
 	}
 	single := call.Kind == wire.KindGet || call.Kind == wire.KindGetHeader
-	if single && call.Stages == nil && route.Asks(cn.now, cluster.Instant(cn.client.votes.resumeAt.Load()), cn.inFlight) {
+	if single && call.Stages == nil && route.ShouldCollectVotes(cn.now, cluster.Instant(cn.client.votes.resumeAt.Load()), cn.inFlight) {
 		h.Flags |= wire.FlagUnconfirmed
-		if call.op.Number != 0 {
-			cn.newestReadNumber.Store(call.op.Number)
+		if call.op.ReadSeq != 0 {
+			cn.newestReadSeq.Store(call.op.ReadSeq)
 		}
 	}
 	b = wire.AppendHeader(b, h)
@@ -186,7 +186,7 @@ func (cn *conn) appendFrame(b []byte) []byte {
 			TTL:        call.TTL,
 			View:       cn.client.routes.Load().partitionMap.View.Tag(),
 			SentMS:     uint32(time.Duration(cn.now).Milliseconds()),
-			DeadlineMS: wire.Patience(call.op.Deadline.Sub(cn.now)),
+			DeadlineMS: wire.TimeoutMS(call.op.Deadline.Sub(cn.now)),
 			CheckGen:   call.CheckGen,
 			Generation: call.Generation,
 			Body:       call.Body,
@@ -222,8 +222,8 @@ func (cn *conn) takeCallLocked(i uint32) *Call {
 	call := s.call
 	s.call = nil
 	s.generation++
-	if call.op.Number != 0 && call.op.Number == cn.newestReadNumber.Load() {
-		cn.newestReadNumber.Store(0)
+	if call.op.ReadSeq != 0 && call.op.ReadSeq == cn.newestReadSeq.Load() {
+		cn.newestReadSeq.Store(0)
 	}
 	cn.freeSlots = append(cn.freeSlots, i)
 	cn.inFlight--
@@ -311,7 +311,7 @@ func (cn *conn) handleFrame(h wire.Header, payload []byte) {
 func (cn *conn) setNamespaceNumbers(m *wire.Map) {
 	c := cn.client
 	c.mu.Lock()
-	numbers := c.atlas.Numbers(m)
+	numbers := c.mapMerger.NamespaceNumbers(m)
 	c.mu.Unlock()
 	if slices.Equal(numbers, cn.namespaceNumbers) {
 		return

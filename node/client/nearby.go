@@ -9,7 +9,7 @@ import (
 // nearbyReplicas holds the replicas in Config.ReadZone for one set of routes. It is immutable.
 type nearbyReplicas struct {
 	routes   *routes
-	replicas route.Nearby
+	replicas route.ZoneReplicas
 }
 
 // receiveReplicas processes the list of complete replicas that the node pushed.
@@ -23,14 +23,14 @@ func (cn *conn) receiveReplicas(payload []byte) {
 	from := cn.peerID()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.atlas.OfferReplicas(from, r)
+	c.mapMerger.MergeReplicas(from, r)
 	c.updateNearbyLocked()
 }
 
 // updateNearbyLocked updates c.nearby after the map or a list of replicas has changed.
 func (c *Client) updateNearbyLocked() {
 	if !c.cfg.ReadZone.IsZero() {
-		c.nearby.Store(&nearbyReplicas{c.routes.Load(), c.atlas.Nearby(c.cfg.ReadZone)})
+		c.nearby.Store(&nearbyReplicas{c.routes.Load(), c.mapMerger.ReplicasInZone(c.cfg.ReadZone)})
 	}
 }
 
@@ -58,11 +58,11 @@ func (c *Client) sendNearby(r *routes, call *Call, now cluster.Instant) bool {
 	if n == nil {
 		return false
 	}
-	call.op.AtReplica = true
+	call.op.SentToReplica = true
 	if cn := n.conn.Load(); cn != nil && cn.send(call, now, call.Queued) == nil {
 		c.recheckRoute(r)
 		return true
 	}
-	call.op.AtReplica = false
+	call.op.SentToReplica = false
 	return false
 }

@@ -29,15 +29,15 @@ type node struct {
 
 // nodeCounters holds the statistics for one node ID, over all its connections.
 type nodeCounters struct {
-	sent, answered, retries, failovers, connects atomic.Uint64
+	sent, responses, retries, failovers, connects atomic.Uint64
 }
 
 // addMemberLocked starts to connect to a new member.
 func (c *Client) addMemberLocked(x wire.MapMember) *node {
-	st := c.counters[x.Node]
+	st := c.countersByNode[x.Node]
 	if st == nil {
 		st = new(nodeCounters)
-		c.counters[x.Node] = st
+		c.countersByNode[x.Node] = st
 	}
 	ctx, stop := context.WithCancel(c.ctx)
 	n := &node{id: x.Node, addr: x.Addr, stats: st, stop: stop}
@@ -124,7 +124,7 @@ func (s *nodeCounters) add(cn *conn) {
 	cn.mu.Lock()
 	defer cn.mu.Unlock()
 	s.sent.Add(cn.requestsSent)
-	s.answered.Add(cn.repliesReceived)
+	s.responses.Add(cn.repliesReceived)
 	cn.requestsSent, cn.repliesReceived = 0, 0
 }
 
@@ -199,7 +199,7 @@ func (c *Client) querySeed(ctx context.Context, addr string) error {
 // member with another connection.
 func (c *Client) forgetMapsLocked(peer cluster.NodeID) {
 	if n := c.nodes[peer]; n == nil || n.conn.Load() == nil {
-		c.atlas.Forget(peer)
+		c.mapMerger.Forget(peer)
 	}
 }
 

@@ -35,7 +35,7 @@ func (q transportDialer) dial(ctx context.Context, addr string, node cluster.Nod
 	}
 	peer := conn.Peer().Node
 	if node != 0 && peer != node {
-		err := fmt.Errorf("%w: found %v at %s, but the partition map lists %v there", transport.ErrPeer, peer, addr, node)
+		err := fmt.Errorf("%w: found %v at %s, but the partition map lists %v there", transport.ErrPeerRejected, peer, addr, node)
 		conn.Close(err)
 		return nil, 0, err
 	}

@@ -56,8 +56,8 @@ func (c *Client) receiveMap(from cluster.NodeID, m *wire.Map) {
 		return
 	}
 	c.mapsSeen++
-	if c.atlas.Offer(from, m) {
-		c.installMapLocked(c.atlas.Map())
+	if c.mapMerger.MergeMap(from, m) {
+		c.installMapLocked(c.mapMerger.Map())
 	}
 }
 
@@ -83,7 +83,7 @@ func (c *Client) installMapLocked(m *wire.Map) {
 	}
 	close(c.routes.Swap(r).replaced)
 	c.updateNearbyLocked()
-	c.mapsUsed++
+	c.mapsApplied++
 	c.routesChanged.Store(true)
 	c.wakeTimer()
 }

@@ -180,7 +180,7 @@ func (s *scan) scanPartition(ctx context.Context, p int) error {
 // readPages runs the scan request q and passes each page to the callback take, until take reports that it is done. If
 // the master changes, readPages restarts from the first page.
 func (s *scan) readPages(ctx context.Context, q wire.Scan, take func(*wire.ScanReply) (done bool, err error)) error {
-	pages := route.Pages{First: q.Cursor}
+	pages := route.PartitionScan{StartCursor: q.Cursor}
 	pause := backoff{}
 	giveUp := s.client.partitionDeadline(ctx)
 	for {
@@ -234,7 +234,7 @@ func (s *scan) checkAborted(ctx context.Context, giveUp cluster.Instant) error {
 
 // requestPage sends one scan request to n and waits for the reply. A nil reply means that the caller
 // should retry.
-func (s *scan) requestPage(ctx context.Context, n *node, pages *route.Pages, q *wire.Scan) (*wire.ScanReply, error) {
+func (s *scan) requestPage(ctx context.Context, n *node, pages *route.PartitionScan, q *wire.Scan) (*wire.ScanReply, error) {
 	if n == nil {
 		return nil, nil
 	}
@@ -262,7 +262,7 @@ func (s *scan) requestPage(ctx context.Context, n *node, pages *route.Pages, q *
 			return nil, err
 		}
 	}
-	switch counts, again := pages.Answered(reply.Status, reply.Next); {
+	switch counts, again := pages.HandleResponse(reply.Status, reply.Next); {
 	case counts:
 		s.stages.add(call)
 		return reply, nil

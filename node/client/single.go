@@ -167,11 +167,11 @@ func (c *Client) newCall(kind wire.Kind, o *callOptions) *syncCall {
 // reject releases a call that was never submitted, and returns its error.
 func (c *Client) reject(s *syncCall, op string, err error) error {
 	c.freeCall(s)
-	return &OpError{Op: op, Status: wire.StatusBadRequest, Err: limitError(err)}
+	return &OpError{Op: op, Status: wire.StatusBadRequest, Err: translateLimitError(err)}
 }
 
-// limitError turns record.ErrTooBig into ErrTooBig.
-func limitError(err error) error {
+// translateLimitError turns record.ErrTooBig into ErrTooBig.
+func translateLimitError(err error) error {
 	if err == record.ErrTooBig {
 		return ErrTooBig
 	}
@@ -201,7 +201,7 @@ func (c *Client) submitAndWait(ctx context.Context, op string, key *Key, s *sync
 			break
 		}
 		// After the Swap below, onDone may free the call, so read its fields first.
-		began, reads := s.call.Submitted, s.call.op.Reads()
+		began, reads := s.call.Submitted, s.call.op.IsReadOnly()
 		if !s.ended.Swap(true) {
 			return Record{}, abandonedError(op, ctx.Err(), reads, c.Now().Sub(began))
 		}

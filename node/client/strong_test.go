@@ -20,7 +20,7 @@ func (w *world) strong(taken *atomic.Int32, then func(l *fakeLink, h wire.Header
 			case wire.KindGet, wire.KindGetHeader, wire.KindBatchGet, wire.KindScan:
 				return false
 			}
-			if h.Flags&wire.FlagOnce == 0 {
+			if h.Flags&wire.FlagAtMostOnce == 0 {
 				l.reply(h.ID, wire.Reply{Status: wire.StatusStrong})
 				return true
 			}
@@ -168,7 +168,7 @@ func TestAStrongWriteDoesNotWaitLongForANodeThatLeft(t *testing.T) {
 			begin := time.Now()
 			err := c.Put(t.Context(), w.keyOn(t, 3), bins(1))
 			took := time.Since(begin)
-			if !errors.Is(err, want) || took > 100*time.Millisecond+route.Linger+2*timerTick || taken.Load() != 1 {
+			if !errors.Is(err, want) || took > 100*time.Millisecond+route.DepartedNodeLinger+2*timerTick || taken.Load() != 1 {
 				t.Errorf("%v after %v, sent %d times; want %v, soon and once", err, took, taken.Load(), want)
 			}
 		})

@@ -35,7 +35,7 @@ func (c *Client) park(call *Call, now cluster.Instant) error {
 	if len(c.parked) >= maxParkedCalls {
 		return ErrBusy
 	}
-	call.op.Pause(now, c.rng)
+	call.op.ScheduleRetry(now, c.rng)
 	c.parked = append(c.parked, call)
 	if call.op.RetryAt < c.nextTimerWake {
 		c.nextTimerWake = call.op.RetryAt
@@ -119,7 +119,7 @@ type sweepBuffers struct {
 // resends the calls that must go to another node.
 func (c *Client) sweepNode(s *sweepBuffers, n *node, now cluster.Instant, moved bool) {
 	left := cluster.Instant(n.leftAt.Load())
-	if left != 0 && now.Sub(left) > route.Linger {
+	if left != 0 && now.Sub(left) > route.DepartedNodeLinger {
 		c.dropNode(n)
 	} else if left != 0 {
 		c.requestTimerTicks()
@@ -136,7 +136,7 @@ func (c *Client) sweepNode(s *sweepBuffers, n *node, now cluster.Instant, moved 
 	clear(s.calls)
 	if moved {
 		r := c.routes.Load()
-		s.calls = cn.takeCallsIf(func(call *Call) bool { return call.op.Misplaced(r.masterID(call), left != 0) }, s.calls[:0])
+		s.calls = cn.takeCallsIf(func(call *Call) bool { return call.op.ShouldReroute(r.masterID(call), left != 0) }, s.calls[:0])
 		for _, call := range s.calls {
 			c.handleLostCall(call, now)
 		}
@@ -189,7 +189,7 @@ func (c *Client) sweepParked(s *sweepBuffers, now cluster.Instant, moved bool) {
 // hasNewRoute reports whether a parked call's master has changed, or has become connected.
 func (c *Client) hasNewRoute(r *routes, call *Call) bool {
 	n := r.master(call.Namespace, call.Digest.Partition())
-	return n != nil && call.op.Moved(n.id, n.conn.Load() != nil)
+	return n != nil && call.op.HasNewRoute(n.id, n.conn.Load() != nil)
 }
 
 // inFlight reports whether any call is in flight, and returns a lower bound on the deadlines of the calls in flight.
@@ -214,7 +214,7 @@ func (c *Client) nextSleep(s *sweepBuffers) time.Duration {
 		c.timerIdle.Store(true)
 	}
 	live, expiry := s.inFlight()
-	if mayAwaitVotes := live && c.votes.lastNumber.Load() != 0; c.ticksNeeded.Swap(false) || mayAwaitVotes {
+	if mayAwaitVotes := live && c.votes.lastSeq.Load() != 0; c.ticksNeeded.Swap(false) || mayAwaitVotes {
 		c.timerIdle.Store(false)
 		s.idlePasses = 0
 	}

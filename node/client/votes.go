@@ -14,15 +14,15 @@ import (
 // votes holds the strong-consistency responses that await confirmation by voters. Their calls
 // stay in their slots, so deadlines and lost connections end them as usual.
 type votes struct {
-	lastNumber atomic.Uint64 // sequence number of the last read or confirmation request
-	resumeAt   atomic.Int64  // when the client may collect votes again; a copy of Votes.Resume that needs no lock
+	lastSeq  atomic.Uint64 // sequence number of the last read or confirmation request
+	resumeAt atomic.Int64  // when the client may collect votes again; a copy of Votes.ResumeAt that needs no lock
 
 	mu sync.Mutex // guards Votes; no other lock is taken under it
 	route.Votes[*heldReply]
 }
 
-// nextNumber returns the next sequence number for a read or a confirmation request.
-func (v *votes) nextNumber() uint64 { return v.lastNumber.Add(1) }
+// nextSeq returns the next sequence number for a read or a confirmation request.
+func (v *votes) nextSeq() uint64 { return v.lastSeq.Add(1) }
 
 // heldReply is a reply that awaits confirmation.
 type heldReply struct {
@@ -60,7 +60,7 @@ func (cn *conn) setVoters(payload []byte) {
 
 // holdReply holds an unconfirmed reply until the input is drained.
 func (cn *conn) holdReply(h wire.Header, payload []byte) {
-	space, number, ok := cn.callNumber(h.ID)
+	space, number, ok := cn.sequenceNumberOf(h.ID)
 	switch {
 	case !ok:
 		cn.client.lateReplies.Add(1)
@@ -70,7 +70,7 @@ func (cn *conn) holdReply(h wire.Header, payload []byte) {
 		return
 	case number == 0: // the read was sent before the client knew that the namespace has strong consistency
 		if call := cn.takeCall(h.ID); call != nil {
-			call.op.Number = cn.client.votes.nextNumber()
+			call.op.ReadSeq = cn.client.votes.nextSeq()
 			cn.client.resend(call, cn.client.Now())
 		}
 		return
@@ -78,19 +78,19 @@ func (cn *conn) holdReply(h wire.Header, payload []byte) {
 	k := heldReplyPool.Get().(*heldReply)
 	k.conn, k.header, k.payload = cn, h, append(k.payload[:0], payload...)
 	k.header.Flags &^= wire.FlagUnconfirmed
-	cn.heldReplies = append(cn.heldReplies, route.Answer[*heldReply]{What: k, Number: number, Voters: cn.voters[space]})
+	cn.heldReplies = append(cn.heldReplies, route.HeldResponse[*heldReply]{Payload: k, ReadSeq: number, Voters: cn.voters[space]})
 }
 
-// callNumber returns the namespace and sequence number of a call. ok is false if the call does not
+// sequenceNumberOf returns the namespace and sequence number of a call. ok is false if the call does not
 // exist.
-func (cn *conn) callNumber(id uint64) (space uint8, number uint64, ok bool) {
+func (cn *conn) sequenceNumberOf(id uint64) (space uint8, number uint64, ok bool) {
 	cn.mu.Lock()
 	defer cn.mu.Unlock()
 	call := cn.findCallLocked(id)
 	if call == nil {
 		return 0, 0, false
 	}
-	return call.Namespace, call.op.Number, true
+	return call.Namespace, call.op.ReadSeq, true
 }
 
 // handleDrained runs when all frames received so far have been handled.
@@ -123,21 +123,21 @@ func (cn *conn) confirmHeldReplies() {
 }
 
 // completeConfirmed completes the calls whose responses are confirmed.
-func completeConfirmed(list []route.Answer[*heldReply]) {
+func completeConfirmed(list []route.HeldResponse[*heldReply]) {
 	for _, a := range list {
-		k := a.What
+		k := a.Payload
 		k.conn.handleReply(k.header, k.payload)
 		k.free()
 	}
 }
 
 // requestVotes sends confirmation requests to voters. A request that cannot be sent counts as unanswered.
-func (c *Client) requestVotes(list []route.Question) {
+func (c *Client) requestVotes(list []route.VoteRequest) {
 	for _, q := range list {
 		if cn := c.connTo(q.To); cn != nil && cn.supportsConfirm.Load() {
 			_ = cn.link.Append(func(b []byte) []byte {
 				at := len(b)
-				b = wire.AppendViewKey(wire.AppendHeader(b, wire.Header{Kind: wire.KindConfirm, ID: q.Number}), q.View)
+				b = wire.AppendViewKey(wire.AppendHeader(b, wire.Header{Kind: wire.KindConfirm, ID: q.Seq}), q.View)
 				wire.PutLength(b, at)
 				return b
 			})
@@ -155,11 +155,11 @@ func (c *Client) connTo(id cluster.NodeID) *conn {
 	return nil
 }
 
-// newestReadNumber returns the sequence number of the latest read in flight to a node whose response will
+// newestReadSeq returns the sequence number of the latest read in flight to a node whose response will
 // confirm its View, or zero.
-func (c *Client) newestReadNumber(to cluster.NodeID) uint64 {
+func (c *Client) newestReadSeq(to cluster.NodeID) uint64 {
 	if cn := c.connTo(to); cn != nil {
-		return cn.newestReadNumber.Load()
+		return cn.newestReadSeq.Load()
 	}
 	return 0
 }
@@ -176,8 +176,8 @@ func (cn *conn) handleVote(number uint64, payload []byte) {
 	from := cn.peerID()
 	now := c.Now()
 	c.votes.mu.Lock()
-	count, again, ask := c.votes.Heard(now, from, number, yes)
-	c.votes.resumeAt.Store(int64(c.votes.Resume))
+	count, again, ask := c.votes.HandleVote(now, from, number, yes)
+	c.votes.resumeAt.Store(int64(c.votes.ResumeAt))
 	c.votes.mu.Unlock()
 	c.requestVotes(ask)
 	completeConfirmed(count)
@@ -188,17 +188,17 @@ func (cn *conn) handleVote(number uint64, payload []byte) {
 // reads that were not confirmed in time.
 func (c *Client) sweepVotes(now cluster.Instant) {
 	c.votes.mu.Lock()
-	again, ask := c.votes.Overdue(now)
-	c.votes.resumeAt.Store(int64(c.votes.Resume))
+	again, ask := c.votes.TakeOverdue(now)
+	c.votes.resumeAt.Store(int64(c.votes.ResumeAt))
 	c.votes.mu.Unlock()
 	c.requestVotes(ask)
 	c.resendUnconfirmed(again, now)
 }
 
 // resendUnconfirmed resends reads whose responses were not confirmed.
-func (c *Client) resendUnconfirmed(list []route.Answer[*heldReply], now cluster.Instant) {
+func (c *Client) resendUnconfirmed(list []route.HeldResponse[*heldReply], now cluster.Instant) {
 	for _, a := range list {
-		k := a.What
+		k := a.Payload
 		if call := k.conn.takeCall(k.header.ID); call != nil {
 			call.node.stats.retries.Add(1)
 			c.resend(call, now)

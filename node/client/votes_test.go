@@ -12,7 +12,7 @@ import (
 // unconfirmed makes node 1 the master of a strong namespace that leaves it to clients to ask
 // node 2. vote is what that answers; nil: nothing.
 func (w *world) unconfirmed(vote *bool) {
-	v := wire.Voters{View: w.m.View, Ask: []cluster.NodeID{2}}
+	v := wire.Voters{View: w.m.View, Nodes: []cluster.NodeID{2}}
 	var first sync.Once
 	w.take(1, func(l *fakeLink, h wire.Header, p []byte) bool {
 		if h.Kind == wire.KindGet {

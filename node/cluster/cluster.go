@@ -73,7 +73,7 @@ func ParseNodeID(s string) (NodeID, error) {
 type Incarnation uint64
 
 // RackID identifies a group of nodes that fail together. Zero means that no rack is configured, and the
-// node then counts as its own rack. The value can also encode the rack's site (see Place) and mark the
+// node then counts as its own rack. The value can also encode the rack's site (see RackAtSite) and mark the
 // node as a witness.
 type RackID uint32
 

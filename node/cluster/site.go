@@ -15,22 +15,22 @@ const (
 	siteEncodingBit RackID = 1 << 31
 	witnessBit      RackID = 1 << 30
 	siteShift              = 22
-	// MaxSitedRack is the highest rack number that can be combined with a site.
-	MaxSitedRack = 1<<siteShift - 1
+	// MaxRackWithSite is the highest rack number that can be combined with a site.
+	MaxRackWithSite = 1<<siteShift - 1
 )
 
-// Place returns the RackID for a site and a rack number. Unless site is zero, the number must not
-// exceed MaxSitedRack.
-func Place(site SiteID, rack RackID) RackID {
+// RackAtSite returns the RackID for a site and a rack number. Unless site is zero, the number must not
+// exceed MaxRackWithSite.
+func RackAtSite(site SiteID, rack RackID) RackID {
 	if site == 0 {
 		return rack
 	}
-	return siteEncodingBit | RackID(site)<<siteShift | rack&MaxSitedRack
+	return siteEncodingBit | RackID(site)<<siteShift | rack&MaxRackWithSite
 }
 
 // OfWitness returns r marked as belonging to a witness, a node that votes but holds no replicas.
 func (r RackID) OfWitness() RackID {
-	return siteEncodingBit | witnessBit | RackID(r.Site())<<siteShift | RackID(r.Number())&MaxSitedRack
+	return siteEncodingBit | witnessBit | RackID(r.Site())<<siteShift | RackID(r.Number())&MaxRackWithSite
 }
 
 // Site returns the rack's site, or zero if none is named.
@@ -46,7 +46,7 @@ func (r RackID) Number() uint32 {
 	if r <= siteEncodingBit {
 		return uint32(r)
 	}
-	return uint32(r) & MaxSitedRack
+	return uint32(r) & MaxRackWithSite
 }
 
 // Witness reports whether the node votes but holds no replicas.

@@ -3,9 +3,9 @@
 //
 // A compressed record is the ID of its dictionary (u32, little-endian) and a block in the S2 format.
 //
-// Invariant: Compress returns only data that Expand has turned back into the original.
+// Invariant: Compress returns only data that Decompress has turned back into the original.
 //
-// Start reading at Dictionary, then Train and Schedule.
+// Start reading at Dictionary, then Train and TrainingSchedule.
 package compression
 
 import (
@@ -34,7 +34,7 @@ const (
 	idSize            = 4
 )
 
-// ErrCorrupt is the error of Expand for data that was not compressed with the dictionary.
+// ErrCorrupt is the error of Decompress for data that was not compressed with the dictionary.
 var ErrCorrupt = errors.New("compression: the data is corrupt or needs another dictionary")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -59,7 +59,7 @@ func newDictionary(content []byte) *Dictionary {
 		decoder: s2.MakeDictManual(content, 0),
 	}
 	for i := 0; i+wordSize <= len(content); i++ {
-		d.positions[hash(load(content, i), dictionaryHashBits)] = uint16(i)
+		d.positions[hash(loadWord(content, i), dictionaryHashBits)] = uint16(i)
 	}
 	return d
 }
@@ -83,15 +83,15 @@ func (d *Dictionary) Compress(dst, src []byte) (out []byte, ok bool) {
 		return dst, false
 	}
 	// Verify the round trip, because a bug in the encoder would destroy the record on every replica.
-	if expanded, err := d.Expand(out[len(out):], out[start:]); err != nil || !bytes.Equal(expanded, src) {
+	if expanded, err := d.Decompress(out[len(out):], out[start:]); err != nil || !bytes.Equal(expanded, src) {
 		return dst, false
 	}
 	return out, true
 }
 
-// Expand appends the original form of src to dst. After an error it returns dst unchanged. It appends at most MaxSize
+// Decompress appends the original form of src to dst. After an error it returns dst unchanged. It appends at most MaxSize
 // bytes, and at most MaxRatio times the length of src.
-func (d *Dictionary) Expand(dst, src []byte) ([]byte, error) {
+func (d *Dictionary) Decompress(dst, src []byte) ([]byte, error) {
 	id, size, ok := ParseHeader(src)
 	if !ok || id != d.id {
 		return dst, ErrCorrupt

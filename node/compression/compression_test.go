@@ -116,14 +116,14 @@ func TestExpansionIsBounded(t *testing.T) {
 	d := Train(orders(1, 100))
 	zeros := make([]byte, MaxSize)
 	z, ok := d.Compress(nil, zeros)
-	if got, err := d.Expand(nil, z); !ok || err != nil || !bytes.Equal(got, zeros) {
+	if got, err := d.Decompress(nil, z); !ok || err != nil || !bytes.Equal(got, zeros) {
 		t.Fatalf("the most compressible record does not survive: %v, %v", ok, err)
 	}
 	bomb := append(binary.LittleEndian.AppendUint32(nil, d.ID()), s2.Encode(nil, zeros)...)
-	if _, err := d.Expand(nil, bomb); err == nil {
+	if _, err := d.Decompress(nil, bomb); err == nil {
 		t.Errorf("%d bytes expanded to %d", len(bomb), MaxSize)
 	}
-	if _, err := Train(orders(2, 100)).Expand(nil, z); err == nil {
+	if _, err := Train(orders(2, 100)).Decompress(nil, z); err == nil {
 		t.Error("another dictionary expanded the record")
 	}
 }
@@ -139,7 +139,7 @@ func FuzzRecord(f *testing.F) {
 		checkBlock(t, d, b)
 		checkBlock(t, Train([][]byte{b, b, b[len(b)/2:]}), b[len(b)/3:])
 		z := append(binary.LittleEndian.AppendUint32(nil, d.ID()), b...)
-		if out, err := d.Expand([]byte("x"), z); out[0] != 'x' || len(out)-1 > MaxRatio*len(z) || err != nil && len(out) != 1 {
+		if out, err := d.Decompress([]byte("x"), z); out[0] != 'x' || len(out)-1 > MaxRatio*len(z) || err != nil && len(out) != 1 {
 			t.Fatalf("Expand of %d bytes returned %d, error %v", len(z), len(out), err)
 		}
 	})
@@ -167,7 +167,7 @@ func TestStoredFormatsNeverChange(t *testing.T) {
 	}
 	// The length 33, a copy of 31 bytes from offset 31, and a literal of 2 bytes.
 	stored := append(le.AppendUint32(nil, crc32.Checksum([]byte(content), castagnoli)), "\x21"+"\x7a\x1f\x00"+"\x04me"...)
-	if got, err := f.Entries[0].Expand(nil, stored); err != nil || string(got) != content+"me" {
+	if got, err := f.Entries[0].Decompress(nil, stored); err != nil || string(got) != content+"me" {
 		t.Errorf("Expand = %q, %v", got, err)
 	}
 }
@@ -189,18 +189,18 @@ func TestEveryChangeToAFileIsDetected(t *testing.T) {
 }
 
 func TestScheduleBacksOffUntilTheDataChanges(t *testing.T) {
-	var s Schedule
+	var s TrainingSchedule
 	if s.Due(0, Census{Records: 999, Bytes: 1e5}) || !s.Due(0, Census{Records: 100, Bytes: 2e6}) {
 		t.Error("the first attempt must wait for 1000 records or 1 MiB")
 	}
-	d := s.Attempt(0, orders(1, 1000), nil)
+	d := s.TryTraining(0, orders(1, 1000), nil)
 	steady := Census{Records: 1e4, Bytes: 1e6, NewRecords: 5e3, NewRatio: d.Ratio(orders(2, 100))}
 	var attempts []time.Duration
 	now := time.Duration(0)
 	for ; now < 30*time.Minute; now += time.Second {
 		if s.Due(now, steady) {
 			attempts = append(attempts, now/time.Second)
-			if s.Attempt(now, orders(uint64(now), 1000), d) != nil {
+			if s.TryTraining(now, orders(uint64(now), 1000), d) != nil {
 				t.Fatal("a dictionary for the same kind of data replaced the first")
 			}
 		}
@@ -245,6 +245,6 @@ func BenchmarkRecords(b *testing.B) {
 		})
 	}
 	run("compress", test, func(dst, src []byte) { d.Compress(dst, src) })
-	run("expand", compressed, func(dst, src []byte) { d.Expand(dst, src) })
+	run("expand", compressed, func(dst, src []byte) { d.Decompress(dst, src) })
 	run("incompressible", noise(1, 1000, 850), func(dst, src []byte) { d.Compress(dst, src) })
 }

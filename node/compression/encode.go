@@ -35,7 +35,7 @@ type recordTable [1 << maxRecordHashBits]uint32
 
 var recordTables = sync.Pool{New: func() any { return new(recordTable) }}
 
-func load(b []byte, at int) uint64 { return binary.LittleEndian.Uint64(b[at:]) }
+func loadWord(b []byte, at int) uint64 { return binary.LittleEndian.Uint64(b[at:]) }
 
 // prefix returns the first hashedBytes bytes of a word.
 func prefix(word uint64) uint64 { return word << (64 - 8*hashedBytes) }
@@ -61,14 +61,15 @@ func (d *Dictionary) appendBlock(dst, src []byte) []byte {
 	head := src[:min(len(src), s2.MaxDictSrcOffset)]
 	done := 0 // number of bytes of src that are already encoded in dst
 	for at := 0; at+wordSize <= len(src); {
-		word := load(src, at)
+		word := loadWord(src, at)
 		var best match
-		if from := int(d.positions[hash(word, dictionaryHashBits)]); prefix(load(d.content, from)^word) == 0 && at+wordSize <= len(head) {
+		if from := int(d.positions[hash(word, dictionaryHashBits)]); prefix(loadWord(d.content, from)^word) == 0 &&
+			at+wordSize <= len(head) {
 			best = extendMatch(head[done:], at-done, d.content, from)
 			best.offset = at + len(d.content) - from
 		}
 		slot := &table[hash(word, width)]
-		if from := int(*slot); prefix(load(src, from)^word) == 0 && from < at {
+		if from := int(*slot); prefix(loadWord(src, from)^word) == 0 && from < at {
 			if m := extendMatch(src[done:], at-done, src, from); m.length >= best.length {
 				best = m
 				best.offset = at - from
@@ -101,7 +102,7 @@ func extendMatch(a []byte, i int, b []byte, j int) match {
 func commonPrefixLen(a, b []byte) int {
 	n, limit := 0, min(len(a), len(b))
 	for ; n+wordSize <= limit; n += wordSize {
-		if diff := load(a, n) ^ load(b, n); diff != 0 {
+		if diff := loadWord(a, n) ^ loadWord(b, n); diff != 0 {
 			return n + bits.TrailingZeros64(diff)/8
 		}
 	}

@@ -26,8 +26,8 @@ const (
 	segmentSize     = 256
 	segmentStep     = segmentSize / 2
 	wordHashBits    = 19
-	// One in testEvery records of a sample is excluded from training, and is used to measure the compression ratio.
-	testEvery = 4
+	// One in holdoutInterval records of a sample is excluded from training, and is used to measure the compression ratio.
+	holdoutInterval = 4
 )
 
 // Train returns a dictionary for records like the samples. It contains pieces of them. The same samples in the same
@@ -43,7 +43,7 @@ func Train(samples [][]byte) *Dictionary {
 			heap.Fix(&queue, 0)
 			continue
 		}
-		piece := t.take(queue[0].data)
+		piece := t.takeSegment(queue[0].data)
 		chosen = append(chosen, piece)
 		size += len(piece)
 	}
@@ -61,7 +61,7 @@ func Ratio(samples [][]byte) (ratio float64, ok bool) {
 	if len(samples) < MinSamples {
 		return 0, false
 	}
-	training, test := split(samples)
+	training, test := splitHoldout(samples)
 	if ratio = Train(training).Ratio(test); ratio < minGain {
 		return 1, true
 	}
@@ -71,10 +71,10 @@ func Ratio(samples [][]byte) (ratio float64, ok bool) {
 // minGain is the factor by which a new dictionary must improve the ratio before a node uses it.
 const minGain = 1.05
 
-// split divides a sample into records for training and records for measuring.
-func split(samples [][]byte) (training, test [][]byte) {
+// splitHoldout divides a sample into records for training and records for measuring.
+func splitHoldout(samples [][]byte) (training, test [][]byte) {
 	for i, s := range samples {
-		if i%testEvery == testEvery-1 {
+		if i%holdoutInterval == holdoutInterval-1 {
 			test = append(test, s)
 		} else {
 			training = append(training, s)
@@ -85,19 +85,19 @@ func split(samples [][]byte) (training, test [][]byte) {
 
 // trainer holds the state of one call of Train. Its tables are indexed by the hash of a word.
 type trainer struct {
-	records [1 << wordHashBits]uint16 // the number of records that contain the word; zero once the dictionary has it
-	seenIn  [1 << wordHashBits]uint16 // the last visit (pass over a record or segment) that counted the word
-	visit   uint16
+	recordCounts [1 << wordHashBits]uint16 // the number of records that contain the word; zero once the dictionary has it
+	lastVisit    [1 << wordHashBits]uint16 // the last visit (pass over a record or segment) that counted the word
+	visit        uint16
 }
 
 func wordHash(b []byte, at int) uint32 {
-	return uint32(load(b, at) * 0x9e3779b97f4a7c15 >> (64 - wordHashBits))
+	return uint32(loadWord(b, at) * 0x9e3779b97f4a7c15 >> (64 - wordHashBits))
 }
 
 func (t *trainer) beginVisit() {
 	t.visit++
 	if t.visit == 0 {
-		clear(t.seenIn[:])
+		clear(t.lastVisit[:])
 		t.visit = 1
 	}
 }
@@ -110,9 +110,9 @@ func (t *trainer) countWords(samples [][]byte) (queue segmentQueue) {
 		total += len(s)
 		t.beginVisit()
 		for i := 0; i+wordSize <= len(s); i++ {
-			if h := wordHash(s, i); t.seenIn[h] != t.visit {
-				t.seenIn[h] = t.visit
-				t.records[h]++
+			if h := wordHash(s, i); t.lastVisit[h] != t.visit {
+				t.lastVisit[h] = t.visit
+				t.recordCounts[h]++
 			}
 			if i%segmentStep == 0 {
 				queue = append(queue, segment{data: s[i:min(i+segmentSize, len(s))]})
@@ -130,25 +130,25 @@ func (t *trainer) countWords(samples [][]byte) (queue segmentQueue) {
 func (t *trainer) score(b []byte) (score int) {
 	t.beginVisit()
 	for i := 0; i+wordSize <= len(b); i++ {
-		if h := wordHash(b, i); t.records[h] > 1 && t.seenIn[h] != t.visit {
-			t.seenIn[h] = t.visit
-			score += int(t.records[h]) - 1
+		if h := wordHash(b, i); t.recordCounts[h] > 1 && t.lastVisit[h] != t.visit {
+			t.lastVisit[h] = t.visit
+			score += int(t.recordCounts[h]) - 1
 		}
 	}
 	return score
 }
 
-// take marks the words of a segment as present in the dictionary. It returns the segment without the leading and
+// takeSegment marks the words of a segment as present in the dictionary. It returns the segment without the leading and
 // trailing words that add nothing to its score. The segment's score must be positive.
-func (t *trainer) take(b []byte) []byte {
-	for t.records[wordHash(b, 0)] <= 1 {
+func (t *trainer) takeSegment(b []byte) []byte {
+	for t.recordCounts[wordHash(b, 0)] <= 1 {
 		b = b[1:]
 	}
-	for t.records[wordHash(b, len(b)-wordSize)] <= 1 {
+	for t.recordCounts[wordHash(b, len(b)-wordSize)] <= 1 {
 		b = b[:len(b)-1]
 	}
 	for i := 0; i+wordSize <= len(b); i++ {
-		t.records[wordHash(b, i)] = 0
+		t.recordCounts[wordHash(b, i)] = 0
 	}
 	return b
 }

@@ -7,9 +7,9 @@ package contention
 
 import "time"
 
-// Path is the HTTP path at which a node that was built with the tag "scaling" serves a Sample. The
+// HTTPPath is the HTTP path at which a node that was built with the tag "scaling" serves a Sample. The
 // query parameter "for" is the duration of the measurement.
-const Path = "/debug/serial"
+const HTTPPath = "/debug/serial"
 
 // LabelKey is the profile label that identifies a goroutine.
 const LabelKey = "goroutine"

@@ -18,13 +18,13 @@ func BenchmarkRead(b *testing.B) {
 		for _, threads := range []bool{false, true} {
 			name := map[bool]string{false: "ring", true: "threads"}[threads]
 			b.Run(fmt.Sprintf("%s/%d", name, depth), func(b *testing.B) {
-				d, err := Open(path, Options{Size: size, Threads: threads})
+				d, err := Open(path, Options{Size: size, BlockingIO: threads})
 				if err != nil {
 					b.Fatal(err)
 				}
 				defer d.Close()
 				for off := int64(0); off < size; off += chunk { // what was never written is not read either
-					if err := d.WriteAt(Aligned(chunk), off); err != nil {
+					if err := d.WriteAt(AlignedBuffer(chunk), off); err != nil {
 						b.Fatal(err)
 					}
 				}
@@ -46,7 +46,7 @@ func BenchmarkStream(b *testing.B) {
 	}
 	defer d.Close()
 	for off := int64(0); off < size; off += chunk {
-		if err := d.WriteAt(Aligned(chunk), off); err != nil {
+		if err := d.WriteAt(AlignedBuffer(chunk), off); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -64,8 +64,8 @@ func BenchmarkStream(b *testing.B) {
 				}
 			}
 			for n := 0; n < b.N || s.Busy(); {
-				for ; n < b.N && s.Room() > StreamDepth-depth; n++ {
-					s.Begin(minBlockSize, rand.Int64N(size/minBlockSize)*minBlockSize)
+				for ; n < b.N && s.FreeSlots() > StreamDepth-depth; n++ {
+					s.StartRead(minBlockSize, rand.Int64N(size/minBlockSize)*minBlockSize)
 				}
 				s.Wait(nil, ended)
 			}
@@ -79,7 +79,7 @@ func readAll(b *testing.B, d Device, depth int) {
 	var done atomic.Int64
 	for range depth {
 		wg.Go(func() {
-			p := Aligned(minBlockSize)
+			p := AlignedBuffer(minBlockSize)
 			for done.Add(1) <= int64(b.N) {
 				if err := d.ReadAt(p, rand.Int64N(d.Size()/minBlockSize)*minBlockSize); err != nil {
 					b.Error(err)

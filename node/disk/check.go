@@ -11,7 +11,7 @@ import (
 	"headroom/node/linux"
 )
 
-// Check implements Checker. It verifies that the path still refers to the open file and that the file or block device
+// Check implements PresenceChecker. It verifies that the path still refers to the open file and that the file or block device
 // has not shrunk. A deleted file would accept writes, and lose them at the next start.
 func (d *osDevice) Check() error {
 	st, err := d.f.Stat()

@@ -21,16 +21,16 @@ import (
 // Errors of this package, wrapped with the path. Errors of the system are
 // wrapped as they are, so that errors.Is(err, syscall.ENOSPC) works.
 var (
-	ErrRange   = errors.New("disk: offset or length is outside the device or not aligned to its block size")
-	ErrInUse   = errors.New("disk: in use by another process")
-	ErrClosed  = errors.New("disk: closed")
-	ErrTooFew  = errors.New("disk: smaller than its configured size")
-	ErrNotDisk = errors.New("disk: neither a regular file nor a block device")
+	ErrRange    = errors.New("disk: offset or length is outside the device or not aligned to its block size")
+	ErrInUse    = errors.New("disk: in use by another process")
+	ErrClosed   = errors.New("disk: closed")
+	ErrTooSmall = errors.New("disk: smaller than its configured size")
+	ErrNotDisk  = errors.New("disk: neither a regular file nor a block device")
 )
 
 // Device is a fixed range of bytes that is read and written in whole blocks. A call either completes or returns an
 // error, after which any part of it may have been done. Offsets and lengths must be multiples of BlockSize, and real
-// devices require aligned buffers; see Aligned. Calls may be concurrent. Each blocks until the device has completed
+// devices require aligned buffers; see AlignedBuffer. Calls may be concurrent. Each blocks until the device has completed
 // it.
 type Device interface {
 	ReadAt(p []byte, off int64) error
@@ -73,9 +73,9 @@ type Dir interface {
 	Sync() error
 }
 
-// Replace puts a new file in place of name. After a crash either the complete old file or the complete new one exists.
-// To ensure that, Replace writes the file under another name, syncs and renames it, and syncs the directory.
-func Replace(d Dir, name string, write func(w io.Writer) error) error {
+// ReplaceFile puts a new file in place of name. After a crash either the complete old file or the complete new one exists.
+// To ensure that, ReplaceFile writes the file under another name, syncs and renames it, and syncs the directory.
+func ReplaceFile(d Dir, name string, write func(w io.Writer) error) error {
 	tmp := name + ".new"
 	f, err := d.Create(tmp)
 	if err != nil {
@@ -94,7 +94,7 @@ func Replace(d Dir, name string, write func(w io.Writer) error) error {
 	if err == nil {
 		return d.Sync()
 	}
-	_ = d.Remove(tmp) // best effort: the next Replace truncates it
+	_ = d.Remove(tmp) // best effort: the next ReplaceFile truncates it
 	return err
 }
 
@@ -115,8 +115,8 @@ func ReadFile(d Dir, name string, limit int64) ([]byte, error) {
 	return b, nil
 }
 
-// Aligned returns a zeroed buffer of n bytes that is aligned for any device.
-func Aligned(n int) []byte { return ring.Aligned(n) }
+// AlignedBuffer returns a zeroed buffer of n bytes that is aligned for any device.
+func AlignedBuffer(n int) []byte { return ring.AlignedBuffer(n) }
 
 // checkRange returns ErrRange unless a request is aligned and within the device.
 func checkRange(d Device, n int, off int64) error {

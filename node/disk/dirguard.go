@@ -49,9 +49,9 @@ func (g *DirGuard) AbandonWhen(stop <-chan struct{}) {
 	}
 }
 
-// Finally calls f when all operations have ended. It waits for f, unless an operation was abandoned.
+// RunWhenIdle calls f when all operations have ended. It waits for f, unless an operation was abandoned.
 // No operation may begin afterwards.
-func (g *DirGuard) Finally(f func()) {
+func (g *DirGuard) RunWhenIdle(f func()) {
 	if g.Do(".", func() error { return nil }) != nil {
 		go func() {
 			g.running.Wait()
@@ -67,12 +67,12 @@ func (g *DirGuard) Finally(f func()) {
 
 // Do runs f as an operation on the file called name. A nil DirGuard only calls f.
 func (g *DirGuard) Do(name string, f func() error) error {
-	_, err := Guarded(g, name, func() (struct{}, error) { return struct{}{}, f() })
+	_, err := RunGuarded(g, name, func() (struct{}, error) { return struct{}{}, f() })
 	return err
 }
 
-// Guarded is like DirGuard.Do, but for a function with a result.
-func Guarded[T any](g *DirGuard, name string, f func() (T, error)) (T, error) {
+// RunGuarded is like DirGuard.Do, but for a function with a result.
+func RunGuarded[T any](g *DirGuard, name string, f func() (T, error)) (T, error) {
 	if g == nil {
 		return f()
 	}
@@ -134,7 +134,7 @@ func (g *DirGuard) Create(name string) (File, error) { return g.open(name, g.dir
 func (g *DirGuard) Open(name string) (File, error) { return g.open(name, g.dir.Open) }
 
 func (g *DirGuard) open(name string, open func(string) (File, error)) (File, error) {
-	return Guarded(g, name, func() (File, error) {
+	return RunGuarded(g, name, func() (File, error) {
 		f, err := open(name)
 		if err != nil {
 			return nil, err
@@ -166,7 +166,7 @@ type guardedFile struct {
 }
 
 func (f *guardedFile) Write(p []byte) (int, error) {
-	n, err := Guarded(f.guard, f.name, func() (int, error) { return f.file.Write(p) })
+	n, err := RunGuarded(f.guard, f.name, func() (int, error) { return f.file.Write(p) })
 	f.size += int64(n)
 	f.unsyncedBytes += n
 	if err == nil && f.unsyncedBytes >= maxUnsyncedBytes {
@@ -176,7 +176,7 @@ func (f *guardedFile) Write(p []byte) (int, error) {
 }
 
 func (f *guardedFile) ReadAt(p []byte, off int64) (int, error) {
-	return Guarded(f.guard, f.name, func() (int, error) { return f.file.ReadAt(p, off) })
+	return RunGuarded(f.guard, f.name, func() (int, error) { return f.file.ReadAt(p, off) })
 }
 
 func (f *guardedFile) Size() int64 { return f.size }

@@ -39,7 +39,7 @@ func TestAStoppingDirGuardAbandonsOnlyOverdueOperations(t *testing.T) {
 		if err := g.Do("later", func() error { return nil }); !errors.Is(err, ErrAbandoned) {
 			t.Errorf("a later operation: %v", err)
 		}
-		g.Finally(func() { close(finished) })
+		g.RunWhenIdle(func() { close(finished) })
 		select {
 		case <-finished:
 			t.Error("Finally does not wait for the abandoned operation")

@@ -14,7 +14,7 @@ import (
 const testBlock = 4096
 
 func block(fill byte) []byte {
-	b := Aligned(testBlock)
+	b := AlignedBuffer(testBlock)
 	for i := range b {
 		b[i] = fill
 	}
@@ -23,7 +23,7 @@ func block(fill byte) []byte {
 
 func first(t *testing.T, d Device, off int64) byte {
 	t.Helper()
-	b := Aligned(testBlock)
+	b := AlignedBuffer(testBlock)
 	if err := d.ReadAt(b, off); err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func openWith(t *testing.T, path string, o Options) Device {
 
 func TestFileKeepsWholeBlocksAndRefusesOthers(t *testing.T) {
 	dir := t.TempDir()
-	threads := openWith(t, filepath.Join(dir, "threads"), Options{Size: 1 << 20, Threads: true})
+	threads := openWith(t, filepath.Join(dir, "threads"), Options{Size: 1 << 20, BlockingIO: true})
 	for _, d := range []Device{openFile(t, filepath.Join(dir, "dev"), 1<<20), threads, NewMemory("m", 1<<20, testBlock)} {
 		last := d.Size() - testBlock
 		if err := d.WriteAt(block(7), last); err != nil {
@@ -136,7 +136,7 @@ func TestRequestsUnderWayOutliveClose(t *testing.T) {
 	var wg sync.WaitGroup
 	for range 20 {
 		wg.Go(func() {
-			b := Aligned(testBlock)
+			b := AlignedBuffer(testBlock)
 			for {
 				if err := d.ReadAt(b, 0); errors.Is(err, ErrClosed) {
 					return
@@ -170,11 +170,11 @@ func TestCrashKeepsWhatWasSyncedAndAnyPartOfTheRest(t *testing.T) {
 	if got := first(t, m, 0); got != 4 {
 		t.Errorf("running device reads %d, want 4", got)
 	}
-	if c := m.Crashed(nil); first(t, c, 0) != 1 || first(t, c, testBlock) != 0 {
+	if c := m.CloneAfterCrash(nil); first(t, c, 0) != 1 || first(t, c, testBlock) != 0 {
 		t.Error("a crash that loses all kept something, or lost what was synced")
 	}
 	calls := 0
-	c := m.Crashed(func() bool { calls++; return calls == 1 })
+	c := m.CloneAfterCrash(func() bool { calls++; return calls == 1 })
 	if first(t, c, 0) != 2 || first(t, c, testBlock) != 0 || calls != 3 {
 		t.Errorf("kept the first of three: %d %d after %d questions", first(t, c, 0), first(t, c, testBlock), calls)
 	}
@@ -189,7 +189,7 @@ func TestOSDirReplacesAFile(t *testing.T) {
 		t.Errorf("missing: %v", err)
 	}
 	for _, text := range []string{"one", "two!"} {
-		if err := Replace(d, "f", func(w io.Writer) error { _, err := io.WriteString(w, text); return err }); err != nil {
+		if err := ReplaceFile(d, "f", func(w io.Writer) error { _, err := io.WriteString(w, text); return err }); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := ReadFile(d, "f", 10); err != nil || string(got) != text {

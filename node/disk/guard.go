@@ -20,9 +20,9 @@ var (
 	ErrGone = errors.New("disk: the device is gone")
 )
 
-// Checker is a device that can check, without a request to the medium, whether it
+// PresenceChecker is a device that can check, without a request to the medium, whether it
 // is still the device that was opened. If not, the error wraps ErrGone.
-type Checker interface{ Check() error }
+type PresenceChecker interface{ Check() error }
 
 const (
 	// maxGuardedRequests limits the requests in flight on a device, and thus the goroutines that a hung device blocks
@@ -31,7 +31,7 @@ const (
 	// ticksPerTimeout is the number of watchdog ticks per time limit. A request's age is counted in ticks, so a pause of
 	// this process counts as only one tick.
 	ticksPerTimeout = 8
-	// presenceCheckInterval is how often a Checker is asked whether the device is still there.
+	// presenceCheckInterval is how often a PresenceChecker is asked whether the device is still there.
 	presenceCheckInterval = time.Second
 )
 
@@ -50,7 +50,7 @@ type Guard struct {
 	closed     chan struct{}                    // closed by Close
 	tick       atomic.Int64                     // the current tick, starting at 1
 	wg         sync.WaitGroup                   // the watchTimeouts and checkPresence goroutines
-	load       [numGuardOps]opCounters
+	counters   [numGuardOps]opCounters
 
 	mu    sync.Mutex // guards all below
 	err   error
@@ -68,12 +68,12 @@ const (
 // opCounters holds the counters for one kind of request.
 type opCounters struct{ count, bytes, nanos atomic.Uint64 }
 
-// Load counts the requests to a device since it was opened. Times are sums over
+// IOStats counts the requests to a device since it was opened. Times are sums over
 // requests, so two requests at the same time count twice.
-type Load struct {
-	Reads, Writes, Syncs      uint64
-	ReadBytes, WriteBytes     uint64
-	ReadTime, WriteTime, Sync time.Duration
+type IOStats struct {
+	Reads, Writes, Syncs          uint64
+	ReadBytes, WriteBytes         uint64
+	ReadTime, WriteTime, SyncTime time.Duration
 }
 
 // NewGuard returns a Guard for d, which it owns from now on. limit is how long a
@@ -89,7 +89,7 @@ func NewGuard(d Device, limit time.Duration) *Guard {
 	}
 	g.tick.Store(1)
 	g.wg.Go(g.watchTimeouts)
-	if c, ok := d.(Checker); ok {
+	if c, ok := d.(PresenceChecker); ok {
 		g.wg.Go(func() { g.checkPresence(c) })
 	}
 	return g
@@ -126,16 +126,16 @@ func (g *Guard) runAndRecord(op, bytes int, f func() error) (err error) {
 	} else {
 		err = g.runGuarded(f)
 	}
-	g.recordLoad(op, bytes, time.Since(began))
+	g.recordIO(op, bytes, time.Since(began))
 	return err
 }
 
-// recordLoad adds a request to the load counters. g may be nil.
-func (g *Guard) recordLoad(op, bytes int, took time.Duration) {
+// recordIO adds a request to the load counters. g may be nil.
+func (g *Guard) recordIO(op, bytes int, took time.Duration) {
 	if g == nil {
 		return
 	}
-	l := &g.load[op]
+	l := &g.counters[op]
 	l.count.Add(1)
 	l.bytes.Add(uint64(bytes))
 	l.nanos.Add(uint64(took))
@@ -153,16 +153,16 @@ func (g *Guard) failureReasonOr(err error) error {
 	return err
 }
 
-// Load returns the counts so far.
-func (g *Guard) Load() Load {
+// IOStats returns the counts so far.
+func (g *Guard) IOStats() IOStats {
 	at := func(op int) (count, bytes uint64, took time.Duration) {
-		l := &g.load[op]
+		l := &g.counters[op]
 		return l.count.Load(), l.bytes.Load(), time.Duration(l.nanos.Load())
 	}
-	var l Load
+	var l IOStats
 	l.Reads, l.ReadBytes, l.ReadTime = at(guardRead)
 	l.Writes, l.WriteBytes, l.WriteTime = at(guardWrite)
-	l.Syncs, _, l.Sync = at(guardSync)
+	l.Syncs, _, l.SyncTime = at(guardSync)
 	return l
 }
 
@@ -232,7 +232,7 @@ func (g *Guard) countOverdue(look int64) (n int) {
 }
 
 // checkPresence checks once a second that the device still exists. A check that hangs counts as a hung request.
-func (g *Guard) checkPresence(c Checker) {
+func (g *Guard) checkPresence(c PresenceChecker) {
 	t := time.NewTicker(presenceCheckInterval)
 	defer t.Stop()
 	for g.awaitTick(t) {

@@ -101,7 +101,7 @@ func TestASlowDeviceIsNotGivenUp(t *testing.T) {
 				t.Fatalf("a read of 7.9 s under a limit of 8 s: %v", err)
 			}
 		}
-		if l := g.Load(); l.Reads != 5 || l.ReadBytes != 5*4096 || l.ReadTime < 5*7*time.Second {
+		if l := g.IOStats(); l.Reads != 5 || l.ReadBytes != 5*4096 || l.ReadTime < 5*7*time.Second {
 			t.Errorf("load %+v, want 5 reads of 7.9 s", l)
 		}
 	})
@@ -131,7 +131,7 @@ func TestAFileThatVanishesIsGivenUp(t *testing.T) {
 		}
 		g := NewGuard(d, time.Minute)
 		defer g.Close()
-		if err := d.(Checker).Check(); err != nil {
+		if err := d.(PresenceChecker).Check(); err != nil {
 			t.Fatalf("%s: before: %v", name, err)
 		}
 		if err := harm(path); err != nil {
@@ -141,7 +141,7 @@ func TestAFileThatVanishesIsGivenUp(t *testing.T) {
 		if err := g.Err(); !errors.Is(err, ErrGone) || !strings.Contains(err.Error(), why) || !strings.Contains(err.Error(), path) {
 			t.Errorf("%s: %v, want %q and the path", name, err, why)
 		}
-		if err := g.WriteAt(Aligned(4096), 0); !errors.Is(err, ErrGone) {
+		if err := g.WriteAt(AlignedBuffer(4096), 0); !errors.Is(err, ErrGone) {
 			t.Errorf("%s: a write afterwards: %v", name, err)
 		}
 	}
@@ -173,7 +173,7 @@ func TestALoopDeviceThatShrinksIsGivenUp(t *testing.T) {
 	}
 	g := NewGuard(d, time.Minute)
 	defer g.Close()
-	if err := d.(Checker).Check(); err != nil || d.Info().Kind != "block" {
+	if err := d.(PresenceChecker).Check(); err != nil || d.Info().Kind != "block" {
 		t.Fatalf("%+v, before: %v", d.Info(), err)
 	}
 	if err := os.Truncate(path, 1<<20); err != nil {
@@ -191,7 +191,7 @@ func TestALoopDeviceThatShrinksIsGivenUp(t *testing.T) {
 // BenchmarkGuard is of a device without a ring.
 func BenchmarkGuard(b *testing.B) {
 	m := NewMemory("m", 1<<20, 4096)
-	p := Aligned(4096)
+	p := AlignedBuffer(4096)
 	g := NewGuard(m, time.Minute)
 	defer g.Close()
 	for name, d := range map[string]Device{"without": m, "with": g} {

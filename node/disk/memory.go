@@ -105,10 +105,10 @@ func (m *Memory) applyLocked(block int64, b []byte) {
 	copy(pg[at%pageBytes:], b)
 }
 
-// Crashed returns the device as it may be found after a crash at this moment. For
+// CloneAfterCrash returns the device as it may be found after a crash at this moment. For
 // each block written since the last Sync, in the order of writing, keep decides
 // whether it reached the medium; nil keeps none. The device itself is not changed.
-func (m *Memory) Crashed(keep func() bool) *Memory {
+func (m *Memory) CloneAfterCrash(keep func() bool) *Memory {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c := NewMemory(m.info.Path, m.size, m.blockSize)
@@ -123,9 +123,9 @@ func (m *Memory) Crashed(keep func() bool) *Memory {
 	return c
 }
 
-// Damage flips one bit at off on the medium. It reports false if nothing was ever
+// FlipBit flips one bit at off on the medium. It reports false if nothing was ever
 // synced there.
-func (m *Memory) Damage(off int64) bool {
+func (m *Memory) FlipBit(off int64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	pg := m.durablePages[off/pageBytes]

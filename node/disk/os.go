@@ -21,8 +21,8 @@ type Options struct {
 	// Size is the size in bytes to which a file is created or extended, rounded down to whole blocks. Zero leaves a
 	// file's size unchanged. For a block device, only the first Size bytes are used.
 	Size int64
-	// Threads makes requests block threads even if io_uring is available, for comparison.
-	Threads bool
+	// BlockingIO makes requests block threads even if io_uring is available, for comparison.
+	BlockingIO bool
 }
 
 // minBlockSize is the smallest unit of writing. Some drives with sectors of 4 KiB claim to have sectors of 512 bytes.
@@ -46,7 +46,7 @@ type osDevice struct {
 }
 
 // Open opens a file or a block device for this process alone. It creates a missing file if Size is set. It allocates
-// the whole file, so that later writes cannot run out of space. Errors wrap ErrInUse, ErrNotDisk, ErrTooFew or an
+// the whole file, so that later writes cannot run out of space. Errors wrap ErrInUse, ErrNotDisk, ErrTooSmall or an
 // operating system error.
 func Open(path string, o Options) (Device, error) {
 	if err := linux.Require("direct I/O on a file or block device"); err != nil {
@@ -65,7 +65,7 @@ func Open(path string, o Options) (Device, error) {
 		f.Close()
 		return nil, fmt.Errorf("device %s: %w", path, err)
 	}
-	if o.Threads {
+	if o.BlockingIO {
 		d.info.Threads = "disabled by configuration"
 		return d, nil
 	}
@@ -166,7 +166,7 @@ func (d *osDevice) setFileSize(have, want int64) error {
 // growWithZeros extends a file from have to want bytes by writing zeros, for file systems without fallocate. A full
 // file system is thus detected at Open, not at a later write.
 func (d *osDevice) growWithZeros(have, want int64) error {
-	b := Aligned(1 << 20)
+	b := AlignedBuffer(1 << 20)
 	at := (have + int64(d.blockSize) - 1) / int64(d.blockSize) * int64(d.blockSize)
 	err := d.f.Truncate(at)
 	for ; err == nil && at < want; at += int64(len(b)) {
@@ -184,7 +184,7 @@ func (d *osDevice) setBlockDeviceSize(want int64) error {
 		return err
 	}
 	if want > n {
-		return fmt.Errorf("%w: it has %d bytes, but device-size is %d", ErrTooFew, n, want)
+		return fmt.Errorf("%w: it has %d bytes, but device-size is %d", ErrTooSmall, n, want)
 	}
 	if want > 0 {
 		n = want

@@ -12,24 +12,24 @@ import (
 // system even after it has grown.
 const minSpareSize = 64 << 10
 
-// Rewrite is like Replace, but for a small file that is written often, and must be writable even when
+// RewriteFile is like ReplaceFile, but for a small file that is written often, and must be writable even when
 // the file system is full. In an OSDir, the blocks of the previous contents are kept in the spare file
 // NAME.new for the next call.
-func Rewrite(d Dir, name string, b []byte) error {
+func RewriteFile(d Dir, name string, b []byte) error {
 	switch d := d.(type) {
 	case OSDir:
 		return d.rewrite(name, b)
 	case *DirGuard:
-		return d.Do(name, func() error { return Rewrite(d.dir, name, b) })
+		return d.Do(name, func() error { return RewriteFile(d.dir, name, b) })
 	}
-	return Replace(d, name, func(w io.Writer) error {
+	return ReplaceFile(d, name, func(w io.Writer) error {
 		_, err := w.Write(b)
 		return err
 	})
 }
 
-// HasSpares reports whether Rewrite keeps spare files in d.
-func HasSpares(d Dir) bool {
+// KeepsSpareFiles reports whether RewriteFile keeps spare files in d.
+func KeepsSpareFiles(d Dir) bool {
 	if g, ok := d.(*DirGuard); ok {
 		d = g.dir
 	}

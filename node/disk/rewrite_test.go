@@ -14,7 +14,7 @@ func TestRewriteKeepsTheOldOrTheNewContents(t *testing.T) {
 	d := OSDir(t.TempDir())
 	for n := range 5 {
 		want := bytes.Repeat([]byte{byte(n)}, 1000-100*n) // each shorter than the one before
-		if err := Rewrite(d, "f", want); err != nil {
+		if err := RewriteFile(d, "f", want); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := ReadFile(d, "f", 1<<20); err != nil || !bytes.Equal(got, want) {
@@ -26,14 +26,14 @@ func TestRewriteKeepsTheOldOrTheNewContents(t *testing.T) {
 func TestRewriteFailsWithoutHarm(t *testing.T) {
 	dir := t.TempDir()
 	d := OSDir(dir)
-	if err := Rewrite(d, "f", []byte("old")); err != nil {
+	if err := RewriteFile(d, "f", []byte("old")); err != nil {
 		t.Fatal(err)
 	}
 	spare := filepath.Join(dir, "f.new")
 	if err := errors.Join(os.Remove(spare), os.Symlink("/dev/full", spare)); err != nil {
 		t.Fatal(err)
 	}
-	if err := Rewrite(d, "f", []byte("new")); !errors.Is(err, syscall.ENOSPC) {
+	if err := RewriteFile(d, "f", []byte("new")); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("without room: %v, want ENOSPC", err)
 	}
 	if got, err := ReadFile(d, "f", 100); err != nil || string(got) != "old" {
@@ -42,7 +42,7 @@ func TestRewriteFailsWithoutHarm(t *testing.T) {
 	if err := os.Remove(spare); err != nil {
 		t.Fatal(err)
 	}
-	if err := Rewrite(d, "f", []byte("new")); err != nil {
+	if err := RewriteFile(d, "f", []byte("new")); err != nil {
 		t.Errorf("with room again: %v", err)
 	}
 }
@@ -59,7 +59,7 @@ func TestRewriteOnAFullFileSystem(t *testing.T) {
 		}
 	})
 	d := OSDir(dir)
-	if err := Rewrite(d, "f", []byte("first")); err != nil {
+	if err := RewriteFile(d, "f", []byte("first")); err != nil {
 		t.Fatal(err)
 	}
 	ballast, err := os.Create(filepath.Join(dir, "ballast"))
@@ -78,7 +78,7 @@ func TestRewriteOnAFullFileSystem(t *testing.T) {
 	}
 	for n := range 10 {
 		want := fmt.Sprint("contents ", n, string(make([]byte, 4000*n)))
-		if err := Rewrite(d, "f", []byte(want)); err != nil {
+		if err := RewriteFile(d, "f", []byte(want)); err != nil {
 			t.Fatalf("round %d, %d bytes: %v", n, len(want), err)
 		}
 		if got, err := ReadFile(d, "f", 1<<20); err != nil || string(got) != want {

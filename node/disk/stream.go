@@ -61,24 +61,24 @@ func (g *Guard) Stream() *Stream {
 	return s
 }
 
-// Begin starts a read of n bytes at off, and returns its number, which is below StreamDepth. It reports false if all
+// StartRead starts a read of n bytes at off, and returns its number, which is below StreamDepth. It reports false if all
 // slots are in use, or if ReadAt would return an error.
-func (s *Stream) Begin(n int, off int64) (number int, ok bool) { return s.begin(nil, n, off) }
+func (s *Stream) StartRead(n int, off int64) (number int, ok bool) { return s.startRead(nil, n, off) }
 
-// BeginInto is like Begin, but reads into aligned memory that the caller provides. The caller must not
+// StartReadInto is like StartRead, but reads into aligned memory that the caller provides. The caller must not
 // use that memory until the read has ended, and never again if it ended with an error.
-func (s *Stream) BeginInto(p []byte, off int64) (number int, ok bool) {
-	return s.begin(p, len(p), off)
+func (s *Stream) StartReadInto(p []byte, off int64) (number int, ok bool) {
+	return s.startRead(p, len(p), off)
 }
 
-func (s *Stream) begin(into []byte, n int, off int64) (number int, ok bool) {
+func (s *Stream) startRead(into []byte, n int, off int64) (number int, ok bool) {
 	if checkRange(s.device, n, off) != nil {
 		return 0, false
 	}
 	if into == nil {
-		number, ok = s.Stream.Begin(n, off)
+		number, ok = s.Stream.StartRead(n, off)
 	} else {
-		number, ok = s.Stream.BeginInto(into, off)
+		number, ok = s.Stream.StartReadInto(into, off)
 	}
 	if ok {
 		if s.cachedNow.IsZero() {
@@ -99,7 +99,7 @@ func (s *Stream) Wait(stay func() bool, ended func(number int, p []byte, err err
 			s.cachedNow = time.Now()
 		}
 		if err == nil && len(p) == a.length {
-			s.guard.recordLoad(guardRead, a.length, s.cachedNow.Sub(a.startedAt))
+			s.guard.recordIO(guardRead, a.length, s.cachedNow.Sub(a.startedAt))
 			ended(number, p, nil)
 			return
 		}
@@ -119,7 +119,7 @@ func (s *Stream) retry(a *pendingRead, err error) ([]byte, error) {
 	}
 	p := a.dst
 	if p == nil {
-		p = Aligned(a.length)
+		p = AlignedBuffer(a.length)
 	}
 	if s.guard != nil {
 		return p, s.guard.ReadAt(p, a.off)

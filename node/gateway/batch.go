@@ -17,7 +17,7 @@ type batchItem struct {
 // handleBatch handles a batch. It serves reads from local memory as it parses them, and then submits the
 // other items to the node together.
 func (w *worker) handleBatch(q *message.Request) error {
-	if q.Batch == nil || q.Old || q.Filter != nil {
+	if q.Batch == nil || q.Obsolete || q.Filter != nil {
 		w.appendEmptyStream(message.Unsupported)
 		return nil
 	}
@@ -59,7 +59,7 @@ func (w *worker) handleBatch(q *message.Request) error {
 		w.items = append(w.items, batchItem{it, a})
 		writes = writes || a.isWrite()
 	}
-	if err = b.Done(); err == nil {
+	if err = b.CheckEnd(); err == nil {
 		err = w.submitItems(&s, q.Timeout)
 	}
 	if err == nil {
@@ -130,7 +130,7 @@ func (w *worker) submitRound(s *responseStream, items []batchItem, end time.Time
 		}
 		a := &items[i].nodeRequest
 		a.DeadlineMS = uint32(max(1, left.Milliseconds()))
-		w.gateway.node.Ask(a.kind, &a.Request, &w.inbox, id+uint64(i))
+		w.gateway.node.Submit(a.kind, &a.Request, &w.inbox, id+uint64(i))
 	}
 	inTime := w.inbox.wait(left+timeoutGrace, w.gateway.done)
 	for i := len(items) - 1; i >= 0; i-- {
@@ -160,7 +160,7 @@ type responseStream struct {
 
 func (s *responseStream) begin() {
 	s.frameOffset = len(s.worker.out)
-	s.worker.out = message.Begin(s.worker.out)
+	s.worker.out = message.BeginFrame(s.worker.out)
 }
 
 // sendIfFull sends the current frame if it has reached flushThreshold.
@@ -178,10 +178,10 @@ func (s *responseStream) sendIfFull() error {
 // send sends the current frame, unless it is empty, and begins the next.
 func (s *responseStream) send() error {
 	w := s.worker
-	if len(w.out)-s.frameOffset == message.FrameSize {
+	if len(w.out)-s.frameOffset == message.FrameHeaderSize {
 		return nil
 	}
-	message.End(w.out, s.frameOffset, message.TypeRecord)
+	message.EndFrame(w.out, s.frameOffset, message.TypeRecord)
 	if err := w.flush(); err != nil {
 		return err
 	}
@@ -191,9 +191,9 @@ func (s *responseStream) send() error {
 
 // finish ends the stream with its result.
 func (s *responseStream) finish(res message.Result) {
-	h := message.Head{Info3: message.Last, Result: res}
+	h := message.Head{Info3: message.LastMessage, Result: res}
 	s.worker.out = h.Append(s.worker.out)
-	message.End(s.worker.out, s.frameOffset, message.TypeRecord)
+	message.EndFrame(s.worker.out, s.frameOffset, message.TypeRecord)
 }
 
 // appendEmptyStream appends a stream that has a result and no records.

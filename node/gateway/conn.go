@@ -84,7 +84,7 @@ func (g *Gateway) openConn(nc net.Conn) {
 	c.lastActive.Store(g.uptimeSeconds())
 	if g.poller != nil {
 		if err := g.poller.adopt(c, nc); err != nil {
-			g.stats.Refused.Add(1)
+			g.stats.Rejected.Add(1)
 		}
 		return
 	}
@@ -133,7 +133,7 @@ func (c *conn) close(err error) {
 		c.gateway.log.Debug("rejected a client's message", "err", err)
 	}
 	if errors.Is(err, errStaleRequest) {
-		c.gateway.stats.Slow.Add(1)
+		c.gateway.stats.TimedOut.Add(1)
 	}
 	c.gateway.mu.Lock()
 	delete(c.gateway.conns, c)
@@ -208,7 +208,7 @@ func (c *conn) run(w *worker, in []byte) {
 		c.gateway.bufferedBytes.Add(int64(size - held))
 		held = size
 		if err == nil && c.gateway.bufferedBytes.Load() > maxBufferedBytes {
-			c.gateway.stats.Refused.Add(1)
+			c.gateway.stats.Rejected.Add(1)
 			err = errors.New("too many unfinished requests")
 		}
 		if err == nil {

@@ -36,14 +36,14 @@ type Config struct {
 	Log    *slog.Logger
 	// MaxConns limits the open connections; further ones are closed. Zero means defaultMaxConns.
 	MaxConns int
-	// Files rejects connections when file descriptors are short. It may be nil.
-	Files *fdlimit.Guard
+	// FDGuard rejects connections when file descriptors are short. It may be nil.
+	FDGuard *fdlimit.Guard
 	// Budget is the node's limit on bytes in flight. Nil means no limit.
 	Budget *inflight.Budget
 	// Version is reported to clients that request it.
 	Version string
-	// Timed receives the latency of each sampled request. It may be nil.
-	Timed func(space int, write bool, d time.Duration)
+	// OnLatency receives the latency of each sampled request. It may be nil.
+	OnLatency func(space int, write bool, d time.Duration)
 }
 
 const (
@@ -68,12 +68,12 @@ const (
 
 // Stats holds the counters since the start.
 type Stats struct {
-	Accepted  atomic.Uint64 // connections accepted
-	Requests  atomic.Uint64
-	Malformed atomic.Uint64 // connections closed because of a message that does not parse
-	Refused   atomic.Uint64 // connections or requests rejected because of the connection or memory limit
-	Slow      atomic.Uint64 // connections closed because they were idle or slow, or had a stale request
-	Logins    atomic.Uint64 // rejected logins
+	Accepted       atomic.Uint64 // connections accepted
+	Requests       atomic.Uint64
+	Malformed      atomic.Uint64 // connections closed because of a message that does not parse
+	Rejected       atomic.Uint64 // connections or requests rejected because of the connection or memory limit
+	TimedOut       atomic.Uint64 // connections closed because they were idle or slow, or had a stale request
+	RejectedLogins atomic.Uint64 // rejected logins
 }
 
 // Gateway serves clients until Close.
@@ -115,7 +115,7 @@ func Start(cfg Config) (*Gateway, error) {
 	if err != nil {
 		return nil, err
 	}
-	ln = fdlimit.Listener{TCPListener: ln.(*net.TCPListener), Guard: cfg.Files}
+	ln = fdlimit.Listener{TCPListener: ln.(*net.TCPListener), Guard: cfg.FDGuard}
 	g := &Gateway{
 		cfg:       cfg,
 		node:      cfg.Node,
@@ -196,7 +196,7 @@ func (g *Gateway) accept() {
 			return
 		}
 		if err != nil { // usually too many open files
-			g.stats.Refused.Add(1)
+			g.stats.Rejected.Add(1)
 			time.Sleep(10 * time.Millisecond)
 			continue
 		}
@@ -205,7 +205,7 @@ func (g *Gateway) accept() {
 		full := len(g.conns) >= g.cfg.MaxConns || g.isClosing()
 		g.mu.Unlock()
 		if full {
-			g.stats.Refused.Add(1)
+			g.stats.Rejected.Add(1)
 			nc.Close()
 			continue
 		}
@@ -236,7 +236,7 @@ func (g *Gateway) runPeriodicChecks() {
 			g.mu.Lock()
 			for c := range g.conns {
 				if c.isOverdue(now) {
-					g.stats.Slow.Add(1)
+					g.stats.TimedOut.Add(1)
 					c.shutdown()
 				}
 			}
@@ -245,9 +245,9 @@ func (g *Gateway) runPeriodicChecks() {
 	}
 }
 
-// namespaceIndex returns the index of a namespace in Cluster.Spaces, or -1.
+// namespaceIndex returns the index of a namespace in Cluster.Namespaces, or -1.
 func (g *Gateway) namespaceIndex(name []byte) int {
-	spaces := g.snapshot.Load().Spaces
+	spaces := g.snapshot.Load().Namespaces
 	for i := range spaces {
 		if spaces[i].Name == string(name) {
 			return i
@@ -258,5 +258,5 @@ func (g *Gateway) namespaceIndex(name []byte) int {
 
 // masterBitmap returns the bitmap of the partitions that this node masters.
 func (g *Gateway) masterBitmap(space int) *[512]byte {
-	return &g.snapshot.Load().Spaces[space].Owned[0]
+	return &g.snapshot.Load().Namespaces[space].PartitionBitmaps[0]
 }

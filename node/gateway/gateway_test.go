@@ -34,7 +34,7 @@ func (s *shelf) Lookup(_ int, d *record.Digest, dst []byte) (wire.Reply, []byte,
 	return wire.Reply{Generation: 3, Bins: record.Body(dst).RawBins()}, dst, true
 }
 
-func (s *shelf) Ask(_ wire.Kind, q *wire.Request, c Caller, id uint64) {
+func (s *shelf) Submit(_ wire.Kind, q *wire.Request, c Caller, id uint64) {
 	s.mu.Lock()
 	refuse := s.refuse > 0
 	s.refuse--
@@ -57,10 +57,10 @@ func (s *shelf) Scan(q wire.Scan) *wire.ScanReply {
 	return &wire.ScanReply{Done: true, Items: []wire.ScanItem{{Digest: record.Digest{byte(q.Partition)}}}}
 }
 
-func (s *shelf) Figures(int) Figures               { return Figures{} }
+func (s *shelf) NamespaceStats(int) NamespaceStats { return NamespaceStats{} }
 func (s *shelf) Truncate(int, string, int64) error { return errors.New("not here") }
 func (s *shelf) Cluster() *Cluster {
-	return &Cluster{Node: "A", Member: true, Size: 1, Spaces: []Space{{Name: "test", Owned: make([][512]byte, 1)}}}
+	return &Cluster{Node: "A", IsMember: true, Size: 1, Namespaces: []Namespace{{Name: "test", PartitionBitmaps: make([][512]byte, 1)}}}
 }
 
 func body(t testing.TB, value string) []byte {
@@ -85,15 +85,15 @@ func start(t testing.TB, s *shelf) *Gateway {
 // get appends a request for the record with that digest.
 func get(b []byte, d record.Digest) []byte {
 	at, h := len(b), message.Head{Info1: message.Read | message.AllBins, Fields: 2}
-	b = message.AppendField(message.AppendField(h.Append(message.Begin(b)), message.FieldNamespace, "test"), message.FieldDigest, d[:])
-	message.End(b, at, message.TypeRecord)
+	b = message.AppendField(message.AppendField(h.Append(message.BeginFrame(b)), message.FieldNamespace, "test"), message.FieldDigest, d[:])
+	message.EndFrame(b, at, message.TypeRecord)
 	return b
 }
 
 // value reads an answer and returns its result, and the value of its only bin.
 func value(t *testing.T, r io.Reader) string {
 	t.Helper()
-	b := make([]byte, message.FrameSize)
+	b := make([]byte, message.FrameHeaderSize)
 	if _, err := io.ReadFull(r, b); err != nil {
 		t.Fatal(err)
 	}
@@ -172,15 +172,15 @@ func TestAScanKeepsToItsRate(t *testing.T) {
 	const partitions, rate = 20, 100
 	c := dial(t, start(t, &shelf{}))
 	h := message.Head{Info1: message.Read | message.AllBins, Fields: 3}
-	b := message.AppendField(h.Append(message.Begin(nil)), message.FieldNamespace, "test")
+	b := message.AppendField(h.Append(message.BeginFrame(nil)), message.FieldNamespace, "test")
 	b = message.AppendField(b, message.FieldRate, []byte{0, 0, 0, rate})
 	b = message.AppendField(b, message.FieldPartitions, make([]byte, 2*partitions))
-	message.End(b, 0, message.TypeRecord)
+	message.EndFrame(b, 0, message.TypeRecord)
 	began := time.Now()
 	c.Write(b)
 	frames := 0
 	for last := false; !last; frames++ {
-		b := make([]byte, message.FrameSize)
+		b := make([]byte, message.FrameHeaderSize)
 		if _, err := io.ReadFull(c, b); err != nil {
 			t.Fatal(err)
 		}
@@ -188,7 +188,7 @@ func TestAScanKeepsToItsRate(t *testing.T) {
 		if _, err := io.ReadFull(c, b); err != nil {
 			t.Fatal(err)
 		}
-		last = b[len(b)-message.HeadSize+3] == message.Last
+		last = b[len(b)-message.HeadSize+3] == message.LastMessage
 	}
 	if took, want := time.Since(began), partitions*time.Second/rate; took < want || frames < 2 {
 		t.Errorf("%d records came in %v and %d frames, want %v", partitions, took, frames, want)
@@ -213,8 +213,8 @@ func TestConnectionsAreLimited(t *testing.T) {
 	}
 	c := dial(t, g)
 	c.Write(get(nil, record.Digest{1}))
-	if got := value(t, c); got != "x" || g.Stats().Refused.Load() != 1 {
-		t.Errorf("after one has gone: %q, %d refused", got, g.Stats().Refused.Load())
+	if got := value(t, c); got != "x" || g.Stats().Rejected.Load() != 1 {
+		t.Errorf("after one has gone: %q, %d refused", got, g.Stats().Rejected.Load())
 	}
 }
 

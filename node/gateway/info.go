@@ -26,10 +26,10 @@ var defaultInfoNames = []byte("node\nbuild\ncluster-name\nnamespaces\nstatistics
 // client would mistake it for a value and retry forever.
 func (w *worker) handleInfo(b []byte) error {
 	at := len(w.out)
-	w.out = message.Begin(w.out)
+	w.out = message.BeginFrame(w.out)
 	if !w.conn.isAuthorized() {
 		w.out = append(w.out, "ERROR:80:not authenticated\n"...)
-		message.End(w.out, at, message.TypeInfo)
+		message.EndFrame(w.out, at, message.TypeInfo)
 		return nil
 	}
 	if len(b) == 0 {
@@ -49,7 +49,7 @@ func (w *worker) handleInfo(b []byte) error {
 		w.out = append(append(w.out, line...), '\t')
 		w.out = append(w.gateway.appendInfo(w.out, w.conn, string(line)), '\n')
 	}
-	message.End(w.out, at, message.TypeInfo)
+	message.EndFrame(w.out, at, message.TypeInfo)
 	return nil
 }
 
@@ -140,15 +140,15 @@ var infoHandlers = map[string]func(g *Gateway, of string, args map[string]string
 func (g *Gateway) infoRacks(string, map[string]string) string {
 	f := g.snapshot.Load()
 	var list []string
-	for i := range f.Spaces {
-		list = append(list, fmt.Sprintf("%s:%d", f.Spaces[i].Name, f.Rack))
+	for i := range f.Namespaces {
+		list = append(list, fmt.Sprintf("%s:%d", f.Namespaces[i].Name, f.Rack))
 	}
 	return strings.Join(list, ";")
 }
 
 func (g *Gateway) infoNamespaces(string, map[string]string) string {
 	var list []string
-	for _, s := range g.snapshot.Load().Spaces {
+	for _, s := range g.snapshot.Load().Namespaces {
 		list = append(list, s.Name)
 	}
 	return strings.Join(list, ";")
@@ -172,7 +172,7 @@ func (g *Gateway) infoNamespace(name string, _ map[string]string) string {
 	if i < 0 {
 		return "ERROR:20:no such namespace"
 	}
-	f, s := g.node.Figures(i), &g.snapshot.Load().Spaces[i]
+	f, s := g.node.NamespaceStats(i), &g.snapshot.Load().Namespaces[i]
 	free, engine := 100, "memory"
 	if f.LimitBytes > 0 {
 		free = int(100 - 100*f.UsedBytes/f.LimitBytes)
@@ -182,11 +182,11 @@ func (g *Gateway) infoNamespace(name string, _ map[string]string) string {
 	}
 	return formatPairs(
 		"ns_cluster_size", g.snapshot.Load().Size,
-		"effective_replication_factor", len(s.Owned),
-		"replication-factor", f.Copies,
+		"effective_replication_factor", len(s.PartitionBitmaps),
+		"replication-factor", f.ReplicationFactor,
 		"objects", f.Records,
-		"master_objects", f.Mastered,
-		"prole_objects", f.Records-min(f.Records, f.Mastered),
+		"master_objects", f.MasterRecords,
+		"prole_objects", f.Records-min(f.Records, f.MasterRecords),
 		"tombstones", f.Tombstones,
 		"evicted_objects", f.Evicted,
 		"default-ttl", s.DefaultTTL,
@@ -203,9 +203,9 @@ func (g *Gateway) infoNamespace(name string, _ map[string]string) string {
 		"stop_writes", f.StopWrites,
 		"hwm_breached", false,
 		"clock_skew_stop_writes", false,
-		"unavailable_partitions", f.Unavailable,
+		"unavailable_partitions", f.UnavailablePartitions,
 		"dead_partitions", 0,
-		"migrate_tx_partitions_remaining", f.PartitionsLeft,
+		"migrate_tx_partitions_remaining", f.PartitionsToMigrate,
 		"migrate_rx_partitions_remaining", 0,
 		"client_read_success", f.Reads,
 		"client_write_success", f.Writes,
@@ -221,13 +221,13 @@ const reportedNsupPeriod = 120
 func (g *Gateway) infoStatistics(string, map[string]string) string {
 	f := g.snapshot.Load()
 	var records uint64
-	for i := range f.Spaces {
-		records += g.node.Figures(i).Records
+	for i := range f.Namespaces {
+		records += g.node.NamespaceStats(i).Records
 	}
 	return formatPairs(
 		"cluster_size", f.Size,
-		"cluster_integrity", f.Member,
-		"cluster_key", f.Key,
+		"cluster_integrity", f.IsMember,
+		"cluster_key", f.ViewKey,
 		"uptime", int(time.Since(g.startedAt).Seconds()),
 		"objects", records,
 		"client_connections", g.Conns(),
@@ -248,7 +248,7 @@ func (g *Gateway) infoTruncate(_ string, args map[string]string) string {
 	if space < 0 {
 		return "ERROR:20:no such namespace"
 	}
-	if !g.snapshot.Load().Member {
+	if !g.snapshot.Load().IsMember {
 		return "ERROR:11:this node has not joined a cluster yet"
 	}
 	var before int64

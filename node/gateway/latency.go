@@ -67,8 +67,8 @@ func (g *Gateway) recordLatency(q *message.Request, d time.Duration) {
 		return
 	}
 	g.latency.add("{"+string(q.Namespace)+"}-"+kind, d)
-	if g.cfg.Timed != nil {
-		g.cfg.Timed(space, kind == "write", d)
+	if g.cfg.OnLatency != nil {
+		g.cfg.OnLatency(space, kind == "write", d)
 	}
 }
 
@@ -80,7 +80,7 @@ func (g *Gateway) infoLatencies(string, map[string]string) string {
 	defer l.mu.Unlock()
 	l.rotateLocked(time.Now())
 	var list []string
-	for _, s := range g.snapshot.Load().Spaces {
+	for _, s := range g.snapshot.Load().Namespaces {
 		for _, kind := range []string{"read", "write"} {
 			name := "{" + s.Name + "}-" + kind
 			w := l.byName[name]

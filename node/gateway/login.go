@@ -72,7 +72,7 @@ func (w *worker) handleLogin(b []byte) error {
 	res := message.OK
 	switch {
 	case len(l.users) == 0:
-		res = message.NoSecurity
+		res = message.SecurityDisabled
 	case m.Command == message.CommandLogin && l.verify(m.User, m.Credential):
 		ttl := binary.BigEndian.AppendUint32(nil, sessionSeconds)
 		fields = [][]byte{message.LoginToken: l.token(m.User), message.LoginTTL: ttl}
@@ -80,7 +80,7 @@ func (w *worker) handleLogin(b []byte) error {
 		m.Command == message.CommandAuthenticate && m.Token == nil && l.verify(m.User, m.Credential):
 	case m.Command == message.CommandLogin || m.Command == message.CommandAuthenticate:
 		res = message.BadCredential
-		w.gateway.stats.Logins.Add(1)
+		w.gateway.stats.RejectedLogins.Add(1)
 	default:
 		res = message.Unsupported
 	}

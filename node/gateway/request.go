@@ -22,7 +22,7 @@ func (w *worker) translate(q *message.Request) (a nodeRequest, res message.Resul
 		return a, message.NoNamespace
 	}
 	if q.Digest == nil {
-		return a, message.Parameter
+		return a, message.BadParameter
 	}
 	if isUnsupported(q) {
 		return a, message.Unsupported
@@ -39,11 +39,11 @@ func (w *worker) translate(q *message.Request) (a nodeRequest, res message.Resul
 		return a, checkReadOps(q)
 	}
 	if len(q.Set) > record.MaxSet {
-		return a, message.Parameter
+		return a, message.BadParameter
 	}
 	if q.Info2&message.GenerationEqual != 0 {
 		if q.Generation > 0xFFFF {
-			return a, message.Generation
+			return a, message.GenerationMismatch
 		}
 		a.CheckGen, a.Generation = true, uint16(q.Generation)
 	}
@@ -52,17 +52,17 @@ func (w *worker) translate(q *message.Request) (a nodeRequest, res message.Resul
 
 // isUnsupported reports whether a request for one record needs a feature that the node lacks.
 func isUnsupported(q *message.Request) bool {
-	return q.Filter != nil || q.Index || q.Function || q.Txn || q.Old
+	return q.Filter != nil || q.UsesIndex || q.UsesUDF || q.Txn || q.Obsolete
 }
 
 // checkReadOps returns OK if all ops of q are valid reads.
 func checkReadOps(q *message.Request) message.Result {
 	res := message.OK
-	q.Each(func(op *message.Op) bool {
+	q.EachOp(func(op *message.Op) bool {
 		if op.Kind != message.OpRead {
 			res = message.Unsupported
 		} else if len(op.Name) > record.MaxBinName {
-			res = message.BinName
+			res = message.BadBinName
 		}
 		return res == message.OK
 	})
@@ -75,7 +75,7 @@ func (w *worker) translateWrite(q *message.Request, a *nodeRequest) message.Resu
 	if q.Key != nil {
 		var ok bool
 		if key, ok = keyOf(q.Key); !ok {
-			return message.Parameter
+			return message.BadParameter
 		}
 	}
 	if q.Info2&message.Delete != 0 && q.Info2&message.GenerationGreater == 0 && q.Key == nil {
@@ -84,18 +84,18 @@ func (w *worker) translateWrite(q *message.Request, a *nodeRequest) message.Resu
 	}
 	c := opList{ops: w.ops[:0]}
 	c.addConditions(q, key)
-	q.Each(c.add)
+	q.EachOp(c.add)
 	w.ops = c.ops
 	switch {
 	case c.result != message.OK:
 		return c.result
 	case len(c.ops) > record.MaxRequestOps:
-		return message.Parameter
+		return message.BadParameter
 	case q.Info2&message.Delete != 0:
 		c.ops = append(c.ops, record.Op{Kind: record.OpClear})
 		c.deleteIfEmpty = true
 	case c.replaces && (c.needsOldBins || c.numWrites == 0 && !c.deleteIfEmpty): // a replace must set bins and use no old ones
-		return message.Parameter
+		return message.BadParameter
 	}
 	if !c.createsRecord || c.touches { // the record must already exist
 		c.ops = append(c.ops, record.Op{Kind: record.OpIfThere})
@@ -174,7 +174,7 @@ func (c *opList) isPlainPut() bool { return c.replaces && c.otherOps == 0 && !c.
 // add translates one op. It reports false after an error.
 func (c *opList) add(op *message.Op) bool {
 	if len(op.Name) > record.MaxBinName {
-		c.result = message.BinName
+		c.result = message.BadBinName
 		return false
 	}
 	v, ok := valueOf(op.Particle, op.Value)
@@ -205,7 +205,7 @@ func (c *opList) add(op *message.Op) bool {
 		return false
 	}
 	if !ok {
-		c.result = message.Parameter
+		c.result = message.BadParameter
 		return false
 	}
 	if out.Kind != record.OpWrite {
@@ -238,9 +238,9 @@ func resultOfError(err error) message.Result {
 	case errors.Is(err, record.ErrTooBig):
 		return message.TooBig
 	case errors.Is(err, record.ErrBinName):
-		return message.BinName
+		return message.BadBinName
 	}
-	return message.Parameter
+	return message.BadParameter
 }
 
 // resultsByStatus maps the node's statuses to the protocol's results.
@@ -253,14 +253,14 @@ var resultsByStatus = map[wire.Status]message.Result{
 	wire.StatusBusy:         message.Busy,
 	wire.StatusInDoubt:      message.Timeout,
 	wire.StatusTimeout:      message.Timeout,
-	wire.StatusGeneration:   message.Generation,
+	wire.StatusGeneration:   message.GenerationMismatch,
 	wire.StatusTooBig:       message.TooBig,
-	wire.StatusBinType:      message.BinType,
-	wire.StatusStopWrites:   message.NoRoom,
+	wire.StatusBinType:      message.BinTypeMismatch,
+	wire.StatusStopWrites:   message.OutOfSpace,
 	wire.StatusNamespace:    message.NoNamespace,
-	wire.StatusBadRequest:   message.Parameter,
+	wire.StatusBadRequest:   message.BadParameter,
 	wire.StatusExists:       message.Exists,
-	wire.StatusOtherKey:     message.OtherKey,
+	wire.StatusOtherKey:     message.KeyMismatch,
 }
 
 func resultOf(s wire.Status) message.Result {

@@ -12,7 +12,7 @@ func appendResponse(out []byte, q *message.Request, r *wire.Reply) []byte {
 	if h.Result != message.OK {
 		return h.Append(out)
 	}
-	h.Generation, h.TTL = uint32(r.Generation), message.Expiry(r.Expiry)
+	h.Generation, h.TTL = uint32(r.Generation), message.ExpiryFromUnix(r.Expiry)
 	at := len(out)
 	out = h.Append(out)
 	n := 0
@@ -24,7 +24,7 @@ func appendResponse(out []byte, q *message.Request, r *wire.Reply) []byte {
 	default:
 		out, n = appendBins(out, q, r.Bins)
 	}
-	message.PutOps(out, at, n)
+	message.SetOpCount(out, at, n)
 	return out
 }
 
@@ -38,9 +38,9 @@ func appendBins(out []byte, q *message.Request, bins record.Bins) ([]byte, int) 
 		}
 		return out, n
 	}
-	q.Each(func(op *message.Op) bool {
+	q.EachOp(func(op *message.Op) bool {
 		v, ok := bins.Get(asString(op.Name))
-		if ok || q.Info2&message.RespondToAll != 0 {
+		if ok || q.Info2&message.RespondToAllOps != 0 {
 			out = appendBin(out, asString(op.Name), v)
 			n++
 		}
@@ -61,13 +61,13 @@ func appendResults(out []byte, q *message.Request, results []byte) ([]byte, int)
 			n++
 		}
 	}
-	if q.Info2&message.RespondToAll == 0 || q.Info1&message.AllBins != 0 {
+	if q.Info2&message.RespondToAllOps == 0 || q.Info1&message.AllBins != 0 {
 		for len(results) > 0 {
 			next(true)
 		}
 		return out, n
 	}
-	q.Each(func(op *message.Op) bool {
+	q.EachOp(func(op *message.Op) bool {
 		if op.Kind == message.OpRead && len(op.Name) > 0 {
 			next(false)
 		} else if len(op.Name) > 0 {

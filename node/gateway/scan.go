@@ -35,7 +35,7 @@ func (w *worker) handleScan(q *message.Request) error {
 	case space < 0:
 		w.appendEmptyStream(message.NoNamespace)
 		return nil
-	case q.Filter != nil || q.Index || q.Function || q.Txn || checkReadOps(q) != message.OK:
+	case q.Filter != nil || q.UsesIndex || q.UsesUDF || q.Txn || checkReadOps(q) != message.OK:
 		w.appendEmptyStream(message.Unsupported)
 		return nil
 	case !w.mayBlock:
@@ -138,7 +138,7 @@ func compareScanOrder(a, b *record.Digest) int {
 func (s *scan) appendRecord(it *wire.ScanItem) {
 	body := record.Body(it.Body)
 	set, key := body.Set(), body.Key()
-	h := message.Head{Generation: uint32(it.Generation), TTL: message.Expiry(it.Expiry), Fields: 2}
+	h := message.Head{Generation: uint32(it.Generation), TTL: message.ExpiryFromUnix(it.Expiry), Fields: 2}
 	if set != "" {
 		h.Fields++
 	}
@@ -160,7 +160,7 @@ func (s *scan) appendRecord(it *wire.ScanItem) {
 		if n == 0 && s.request.Ops > 0 {
 			return
 		}
-		message.PutOps(out, at, n)
+		message.SetOpCount(out, at, n)
 	}
 	s.worker.out = out
 	s.recordsLeft--

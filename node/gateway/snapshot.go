@@ -39,7 +39,7 @@ func (g *Gateway) Refresh() {
 			f.peersGeneration++
 		}
 	}
-	if c.Member {
+	if c.IsMember {
 		if g.lastReplicas != f.replicas || g.generation == 0 {
 			g.generation++
 			g.lastReplicas = f.replicas
@@ -54,15 +54,15 @@ func (g *Gateway) Refresh() {
 // partitions that this node holds in that position.
 func encodeReplicas(c *Cluster) string {
 	var b strings.Builder
-	for i := range c.Spaces {
-		s := &c.Spaces[i]
+	for i := range c.Namespaces {
+		s := &c.Namespaces[i]
 		if i > 0 {
 			b.WriteByte(';')
 		}
-		fmt.Fprintf(&b, "%s:0,%d", s.Name, len(s.Owned))
-		for j := range s.Owned {
+		fmt.Fprintf(&b, "%s:0,%d", s.Name, len(s.PartitionBitmaps))
+		for j := range s.PartitionBitmaps {
 			b.WriteByte(',')
-			b.WriteString(base64.StdEncoding.EncodeToString(s.Owned[j][:]))
+			b.WriteString(base64.StdEncoding.EncodeToString(s.PartitionBitmaps[j][:]))
 		}
 	}
 	return b.String()

@@ -127,7 +127,7 @@ func (p *poller) adopt(c *conn, nc net.Conn) error {
 	if cerr := raw.Control(func(from uintptr) { fd, err = unix.FcntlInt(from, unix.F_DUPFD_CLOEXEC, 0) }); cerr != nil || err != nil {
 		return errors.Join(cerr, err)
 	}
-	if !c.gateway.cfg.Files.AdmitsFD(uintptr(fd)) { // the new descriptor may exceed the limit on open files
+	if !c.gateway.cfg.FDGuard.AdmitsFD(uintptr(fd)) { // the new descriptor may exceed the limit on open files
 		unix.Close(fd)
 		return unix.EMFILE
 	}

@@ -12,7 +12,7 @@ import (
 // admit waits until the node's in-flight budget admits a request, and adds charge bytes to the budget. It fails after
 // maxRequestAge, because the client may have timed out by then and written the record elsewhere.
 func (g *Gateway) admit(size, charge int) bool {
-	if !g.cfg.Budget.Blocks(size) {
+	if !g.cfg.Budget.WouldBlock(size) {
 		g.cfg.Budget.Add(charge)
 		return true
 	}
@@ -21,14 +21,14 @@ func (g *Gateway) admit(size, charge int) bool {
 	if g.cfg.Budget.Wait(size, charge, ctx.Done()) {
 		return true
 	}
-	g.cfg.Budget.Reject()
+	g.cfg.Budget.CountRejection()
 	return false
 }
 
 // handleIfAdmitted handles a complete frame if the budget allows it. Info requests and logins never wait.
 func (w *worker) handleIfAdmitted(kind byte, b []byte) error {
 	isRequest := kind == message.TypeRecord || kind == message.TypeCompressed
-	waits := !w.submitted && w.chargedBytes == 0 && isRequest && w.gateway.cfg.Budget.Blocks(0)
+	waits := !w.submitted && w.chargedBytes == 0 && isRequest && w.gateway.cfg.Budget.WouldBlock(0)
 	switch {
 	case waits && !w.mayBlock:
 		return errWouldBlock
@@ -58,12 +58,12 @@ func (w *worker) releaseBudget() {
 // that request, and is returned with capacity for the whole request. A request that is not admitted is skipped and
 // fails with an overload error.
 func (w *worker) admitLarge(in []byte) ([]byte, error) {
-	if w.gateway.cfg.Budget == nil || w.chargedBytes > 0 || len(in) < message.FrameSize {
+	if w.gateway.cfg.Budget == nil || w.chargedBytes > 0 || len(in) < message.FrameHeaderSize {
 		return in, nil
 	}
-	f, err := message.ParseFrame(in)
-	total := message.FrameSize + f.Size
-	if err != nil || total <= inflight.Large {
+	f, err := message.ParseFrameHeader(in)
+	total := message.FrameHeaderSize + f.Size
+	if err != nil || total <= inflight.LargeRequestBytes {
 		return in, err
 	}
 	if charge := 2 * total; w.gateway.admit(total, charge) { // charge for the request and for its translated copy

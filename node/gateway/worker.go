@@ -59,7 +59,7 @@ func newWorker(g *Gateway) *worker {
 // handleInput handles the complete requests in the input, in order, and appends the responses to
 // w.out. It returns the remaining input. Any error except errWouldBlock ends the connection.
 func (w *worker) handleInput(in []byte) (rest []byte, err error) {
-	for len(in) >= message.FrameSize {
+	for len(in) >= message.FrameHeaderSize {
 		if len(w.out) >= flushThreshold { // the client pipelines its requests
 			if !w.mayBlock {
 				return in, errWouldBlock
@@ -68,18 +68,18 @@ func (w *worker) handleInput(in []byte) (rest []byte, err error) {
 				return in, err
 			}
 		}
-		f, err := message.ParseFrame(in)
+		f, err := message.ParseFrameHeader(in)
 		if err != nil {
 			return in, err
 		}
 		if f.Size > maxBytesBeforeLogin && !w.conn.isAuthorized() {
 			return in, fmt.Errorf("%w: %d bytes before a login", message.ErrFormat, f.Size)
 		}
-		end := message.FrameSize + f.Size
+		end := message.FrameHeaderSize + f.Size
 		if len(in) < end {
 			break
 		}
-		if err := w.handleIfAdmitted(f.Type, in[message.FrameSize:end:end]); err != nil {
+		if err := w.handleIfAdmitted(f.Type, in[message.FrameHeaderSize:end:end]); err != nil {
 			return in, err
 		}
 		w.submitted = false
@@ -114,7 +114,7 @@ func (w *worker) handleFrame(kind byte, b []byte) error {
 		return err
 	}
 	switch q := &w.request; {
-	case q.Info1&message.BatchOfAny != 0 || q.Batch != nil:
+	case q.Info1&message.FlagBatch != 0 || q.Batch != nil:
 		return w.handleBatch(q)
 	case q.Digest == nil && q.Info2 == 0:
 		return w.handleScan(q)
@@ -130,8 +130,8 @@ func (w *worker) handleFrame(kind byte, b []byte) error {
 func (w *worker) appendResultCode(res message.Result) {
 	at := len(w.out)
 	h := message.Head{Result: res}
-	w.out = h.Append(message.Begin(w.out))
-	message.End(w.out, at, message.TypeRecord)
+	w.out = h.Append(message.BeginFrame(w.out))
+	message.EndFrame(w.out, at, message.TypeRecord)
 }
 
 // handleSingle handles a single-record request, and times a sample of them.
@@ -166,9 +166,9 @@ func (w *worker) handleSingle(q *message.Request) error {
 func (w *worker) reply(q *message.Request, r *wire.Reply) {
 	at := len(w.out)
 	q.Timeout = 0 // only a batch response uses this field, for the item's index
-	w.out = message.Begin(w.out)
+	w.out = message.BeginFrame(w.out)
 	w.appendReply(q, r)
-	message.End(w.out, at, message.TypeRecord)
+	message.EndFrame(w.out, at, message.TypeRecord)
 }
 
 // serveFromMemory responds to a get from local memory, and reports whether that was possible.
@@ -209,7 +209,7 @@ func (w *worker) appendReply(q *message.Request, r *wire.Reply) {
 		DeadlineMS: uint32(defaultTimeout.Milliseconds()),
 	}
 	touch.SetReadTouch(uint8(percent))
-	w.gateway.node.Ask(wire.KindTouch, &touch, discardCaller{}, 0)
+	w.gateway.node.Submit(wire.KindTouch, &touch, discardCaller{}, 0)
 }
 
 // discardCaller is a Caller that ignores the reply.
@@ -235,7 +235,7 @@ func (w *worker) submitAndWait(a *nodeRequest) (*wire.Reply, error) {
 			a.DeadlineMS = uint32(max(1, left.Milliseconds()))
 			id := w.inbox.beginRound(1)
 			w.submitted = true
-			w.gateway.node.Ask(a.kind, &a.Request, &w.inbox, id)
+			w.gateway.node.Submit(a.kind, &a.Request, &w.inbox, id)
 		}
 		if !w.inbox.wait(0, nil) {
 			if !w.mayBlock {

@@ -2,29 +2,29 @@ package lineage
 
 import "headroom/node/record"
 
-// Cause is the activity that found a conflict and discarded a version.
-type Cause uint8
+// DiscardCause is the activity that found a conflict and discarded a version.
+type DiscardCause uint8
 
-// These are the values of Cause.
+// These are the values of DiscardCause.
 const (
-	Merge  Cause = iota // migration, which compares whole replicas
-	Access              // a read or write of the record
+	CauseMerge  DiscardCause = iota // migration, which compares whole replicas
+	CauseAccess                     // a read or write of the record
 	numCauses
 )
 
-// maxRecentVersions limits Discarded.recent and Discarded.older to 4 MiB each.
+// maxRecentVersions limits DiscardCounter.recent and DiscardCounter.older to 4 MiB each.
 const maxRecentVersions = 1 << 15
 
-// Discarded counts the versions that one node has discarded. Migration and requests may find the
+// DiscardCounter counts the versions that one node has discarded. Migration and requests may find the
 // same version several times. It is counted once, as long as it is among the last 32,768. The zero
 // value is ready for use.
-type Discarded struct {
+type DiscardCounter struct {
 	counts        [numCauses]uint64
 	recent, older map[record.DigestVersion]struct{}
 }
 
 // Add counts a version, and reports false if it has been counted before.
-func (n *Discarded) Add(d record.Digest, v record.Version, c Cause) bool {
+func (n *DiscardCounter) Add(d record.Digest, v record.Version, c DiscardCause) bool {
 	v.Regime = 0 // a merge may change the regime, so it is not part of the key
 	k := record.DigestVersion{Digest: d, Version: v}
 	_, again := n.recent[k]
@@ -39,5 +39,5 @@ func (n *Discarded) Add(d record.Digest, v record.Version, c Cause) bool {
 	return true
 }
 
-// Of returns the number of versions that were counted with cause c.
-func (n *Discarded) Of(c Cause) uint64 { return n.counts[c] }
+// Count returns the number of versions that were counted with cause c.
+func (n *DiscardCounter) Count(c DiscardCause) uint64 { return n.counts[c] }

@@ -7,9 +7,9 @@ import (
 
 // Fork describes where the lineage (see [Views]) of an outdated replica branches off from that of the serving replica.
 type Fork struct {
-	// First and Last are the counters of the oldest and the newest view that both replicas went
+	// FirstShared and LastShared are the counters of the oldest and the newest view that both replicas went
 	// through. They are zero if there is no such view.
-	First, Last uint64
+	FirstShared, LastShared uint64
 	// divergedViews lists the counters of the views that only the outdated replica went through.
 	// mergedViews lists the counters of the views whose records only the outdated replica has merged.
 	divergedViews, mergedViews []uint64
@@ -34,10 +34,10 @@ func NewFork(outdated, serving Views, lastShared uint64) (f Fork) {
 		case p.merged:
 		case !known:
 			f.divergedViews = append(f.divergedViews, p.key.Counter)
-		case f.First == 0:
-			f.First, f.Last = p.key.Counter, p.key.Counter
+		case f.FirstShared == 0:
+			f.FirstShared, f.LastShared = p.key.Counter, p.key.Counter
 		default:
-			f.Last = p.key.Counter
+			f.LastShared = p.key.Counter
 		}
 	}
 	return f
@@ -45,11 +45,11 @@ func NewFork(outdated, serving Views, lastShared uint64) (f Fork) {
 
 // Diverged reports whether the outdated replica may hold writes that never reached the serving side. regimes lists the
 // regimes (view counters) in the versions of the outdated replica's records. complete says whether that replica is
-// Full. A Full replica was in sync in the view f.Last, whereas any other replica may still hold unmerged writes of
+// Full. A Full replica was in sync in the view f.LastShared, whereas any other replica may still hold unmerged writes of
 // earlier views.
 func (f *Fork) Diverged(regimes []uint32, complete bool) bool {
 	return slices.ContainsFunc(regimes, func(regime uint32) bool {
 		counter := uint64(regime)
-		return counter > f.Last || slices.Contains(f.mergedViews, counter) || !complete && slices.Contains(f.divergedViews, counter)
+		return counter > f.LastShared || slices.Contains(f.mergedViews, counter) || !complete && slices.Contains(f.divergedViews, counter)
 	})
 }

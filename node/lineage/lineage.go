@@ -1,7 +1,7 @@
 // Package lineage tracks the history of a partition's replicas, for conflict detection. It
-// determines which of two replicas is more current (Copy) and whether one version of a record
-// could have been written with knowledge of another (Views, Sides). It also counts the discarded
-// versions (Discarded).
+// determines which of two replicas is more current (Replica) and whether one version of a record
+// could have been written with knowledge of another (Views, ConflictDetector). It also counts the discarded
+// versions (DiscardCounter).
 //
 // Replicas differ after a network partition in which both sides accepted writes. A merge keeps
 // one version of each record. If one version was written with knowledge of the other, it
@@ -12,7 +12,7 @@
 // may count versions again, including some that have since been overwritten. A merge counts at
 // most one version of a record per merged replica.
 //
-// Start reading at Copy, then Views, then Sides.Conflict.
+// Start reading at Replica, then Views, then ConflictDetector.Conflict.
 package lineage
 
 import "headroom/node/cluster"
@@ -23,47 +23,47 @@ type State uint8
 const (
 	// None means that there is no replica.
 	None State = iota
-	// Full has all records of the partition, as of the View in Copy.Key.
+	// Full has all records of the partition, as of the View in Replica.Key.
 	Full
-	// Subset receives the writes of the View in Copy.Key, but older records may be missing.
+	// Subset receives the writes of the View in Replica.Key, but older records may be missing.
 	Subset
-	// Spare is a leftover replica whose records are all in the Full replicas of the View in Copy.Key. It receives no
+	// Leftover is a leftover replica whose records are all in the Full replicas of the View in Replica.Key. It receives no
 	// writes. It can reduce the data that a later migration sends, and is dropped once all assigned replicas are Full.
-	Spare
+	Leftover
 )
 
 // String returns the lower-case name of the state.
 func (s State) String() string {
-	return [...]string{"none", "full", "subset", "spare", "invalid"}[min(s, Spare+1)]
+	return [...]string{"none", "full", "subset", "spare", "invalid"}[min(s, Leftover+1)]
 }
 
-// Copy is the state of one member's replica of one partition. The zero value means no replica. It
+// Replica is the state of one member's replica of one partition. The zero value means no replica. It
 // is comparable with ==.
-type Copy struct {
+type Replica struct {
 	State State
 	Empty bool            // holds neither records nor tombstones
 	Key   cluster.ViewKey // the View to which State refers; zero only if State is None
 }
 
 // HoldsRecords reports whether dropping the replica could lose records.
-func (c Copy) HoldsRecords() bool { return c.State != None && !c.Empty }
+func (c Replica) HoldsRecords() bool { return c.State != None && !c.Empty }
 
-// Torn reports whether the replica was recovered after a crash that may have lost some of its writes. It is also true
+// MayHaveLostWrites reports whether the replica was recovered after a crash that may have lost some of its writes. It is also true
 // for a replica that is set aside.
-func (c Copy) Torn() bool { return isRecoveredKey(c.Key) }
+func (c Replica) MayHaveLostWrites() bool { return isRecoveredKey(c.Key) }
 
-// SetAside returns the state of c once it is too old to merge and is kept for an operator's decision. That state is a
+// AsSetAside returns the state of c once it is too old to merge and is kept for an operator's decision. That state is a
 // Subset whose key names no node.
-func (c Copy) SetAside() Copy {
-	return Copy{State: Subset, Empty: c.Empty, Key: RecoveredKey(c.Key, 0, 0)}
+func (c Replica) AsSetAside() Replica {
+	return Replica{State: Subset, Empty: c.Empty, Key: RecoveredKey(c.Key, 0, 0)}
 }
 
 // IsSetAside reports whether the replica is too old to merge and waits for an operator's decision.
-func (c Copy) IsSetAside() bool { return c.State == Subset && c.Key.Proposer == recoveredKeyBit }
+func (c Replica) IsSetAside() bool { return c.State == Subset && c.Key.Proposer == recoveredKeyBit }
 
-// KnowsMore reports whether the Full replica c is a better choice for the master than the given replica. It prefers a
+// IsBetterMaster reports whether the Full replica c is a better choice for the master than the given replica. It prefers a
 // replica with records, then the newer View, and within one View a replica that did not crash.
-func (c Copy) KnowsMore(than Copy) bool {
+func (c Replica) IsBetterMaster(than Replica) bool {
 	if c.Empty != than.Empty {
 		return than.Empty
 	}
@@ -73,9 +73,9 @@ func (c Copy) KnowsMore(than Copy) bool {
 	return than.Key.Less(c.Key)
 }
 
-// Fuller reports whether c is more complete than the given replica. It is used when neither replica can serve. It
-// prefers a replica with records, then Full (of an older View) over Subset over Spare, then the newer View.
-func (c Copy) Fuller(than Copy) bool {
+// IsMoreComplete reports whether c is more complete than the given replica. It is used when neither replica can serve. It
+// prefers a replica with records, then Full (of an older View) over Subset over Leftover, then the newer View.
+func (c Replica) IsMoreComplete(than Replica) bool {
 	switch {
 	case c.HoldsRecords() != than.HoldsRecords():
 		return c.HoldsRecords()
@@ -97,23 +97,23 @@ func isRecoveredKey(k cluster.ViewKey) bool { return k.Proposer&recoveredKeyBit 
 // that were not durable. self and inc identify the recovering process. The key has these properties, which further
 // crashes preserve:
 //   - It equals no other replica's key, so the replica that serves merges all the others.
-//   - KnowsMore prefers replicas of k that did not crash, and those of any later View, because
+//   - IsBetterMaster prefers replicas of k that did not crash, and those of any later View, because
 //     counters strictly increase.
 //   - It counts as k, so the replica serves if there was no later View.
 func RecoveredKey(k cluster.ViewKey, self cluster.NodeID, inc cluster.Incarnation) cluster.ViewKey {
 	return cluster.ViewKey{Counter: k.Counter, Proposer: self | recoveredKeyBit, Inc: inc}
 }
 
-// MayDiffer is a set of reasons why replicas with equal Copy values may still hold different
+// DivergenceReasons is a set of reasons why replicas with equal Replica values may still hold different
 // records. They must be compared before any one of them is trusted alone. Zero means that they are
 // identical.
-type MayDiffer uint8
+type DivergenceReasons uint8
 
 const (
 	// Uncompared means that a failed member may have had writes in flight, or that merged records
 	// have not reached all replicas, and that the replicas have not been compared since.
-	Uncompared MayDiffer = 1 << iota
-	// Writing means that this member has stored writes that have not reached all replicas. It
+	Uncompared DivergenceReasons = 1 << iota
+	// WritesInFlight means that this member has stored writes that have not reached all replicas. It
 	// continues to replicate them, unless it fails before the next master has them.
-	Writing
+	WritesInFlight
 )

@@ -8,18 +8,18 @@ import (
 	"headroom/node/record"
 )
 
-// Sides detects write conflicts during a merge. It holds the lineages of the acting master's replica (ours) and of the
+// ConflictDetector detects write conflicts during a merge. It holds the lineages of the acting master's replica (ours) and of the
 // replica being merged (theirs).
-type Sides struct {
+type ConflictDetector struct {
 	ours, theirs   []viewEntry
 	mergeView      viewEntry // the View in which the replicas are merged
 	haveCommonView bool      // the lineages have an earlier View in common
 }
 
-// NewSides returns the Sides of two replicas in View k. The parameter ours is the master's lineage.
+// NewConflictDetector returns the ConflictDetector of two replicas in View k. The parameter ours is the master's lineage.
 // The master queries the other replica for each record before writing it.
-func NewSides(ours, theirs Views, k cluster.ViewKey, members []cluster.Member) *Sides {
-	s := &Sides{ours: ours.entries(), theirs: theirs.entries(), mergeView: newViewEntry(k, members)}
+func NewConflictDetector(ours, theirs Views, k cluster.ViewKey, members []cluster.Member) *ConflictDetector {
+	s := &ConflictDetector{ours: ours.entries(), theirs: theirs.entries(), mergeView: newViewEntry(k, members)}
 	s.haveCommonView = slices.ContainsFunc(s.ours, func(p viewEntry) bool {
 		return slices.ContainsFunc(s.theirs, func(o viewEntry) bool { return o.key == p.key })
 	})
@@ -33,7 +33,7 @@ func NewSides(ours, theirs Views, k cluster.ViewKey, members []cluster.Member) *
 // If the lineages do not decide it, the versions count as conflicting. That is safe, because a version
 // that replaced another is also the later one. A nil *Sides stands for replicas that were never
 // separated.
-func (s *Sides) Conflict(ours, theirs record.Version) bool {
+func (s *ConflictDetector) Conflict(ours, theirs record.Version) bool {
 	switch {
 	case s == nil || ours.SameWrite(theirs) || planted.Is(planted.LineageIgnored) || s.mergeView.containsWrite(ours):
 		return false
@@ -45,7 +45,7 @@ func (s *Sides) Conflict(ours, theirs record.Version) bool {
 
 // hasWritesOfView reports whether a replica has received or merged every acknowledged write of the View in
 // which v was written.
-func (s *Sides) hasWritesOfView(copy []viewEntry, v record.Version) bool {
+func (s *ConflictDetector) hasWritesOfView(copy []viewEntry, v record.Version) bool {
 	if s.haveCommonView && uint64(v.Regime) < copy[0].key.Counter {
 		return true // v is older than the oldest View in the lineage
 	}

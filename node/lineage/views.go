@@ -85,8 +85,8 @@ func encodeViews(list []viewEntry) Views {
 	return Views(b)
 }
 
-// Then returns the lineage after the replica has taken part in one more View.
-func (v Views) Then(k cluster.ViewKey, members []cluster.Member) Views {
+// WithView returns the lineage after the replica has taken part in one more View.
+func (v Views) WithView(k cluster.ViewKey, members []cluster.Member) Views {
 	return encodeViews(append(v.entries(), newViewEntry(k, members)))
 }
 
@@ -99,8 +99,8 @@ func (v Views) Merge(o Views) Views {
 	return encodeViews(append(v.entries(), theirs...))
 }
 
-// MaxBytes is the maximum length of a Views value.
-const MaxBytes = MaxViews * 5 * 10
+// MaxViewsBytes is the maximum length of a Views value.
+const MaxViewsBytes = MaxViews * 5 * 10
 
 // Valid reports whether v is a lineage as this or an earlier release encodes it.
 func (v Views) Valid() bool {

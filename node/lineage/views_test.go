@@ -26,7 +26,7 @@ func version(regime uint32, stamp hlc.Stamp, node cluster.NodeID) record.Version
 func conflicts(t *testing.T, ours, theirs Views) func(name string, a, b record.Version, want bool) {
 	return func(name string, a, b record.Version, want bool) {
 		t.Helper()
-		if got := NewSides(ours, theirs, cluster.ViewKey{}, nil).Conflict(a, b); got != want {
+		if got := NewConflictDetector(ours, theirs, cluster.ViewKey{}, nil).Conflict(a, b); got != want {
 			t.Errorf("%s: a conflict: %v, want %v", name, got, want)
 		}
 	}
@@ -48,7 +48,7 @@ func TestVersionsConflictIfNeitherCopyWentThroughTheViewOfTheOther(t *testing.T)
 func TestAWriteOfTheViewThatMergesKnowsWhatTheOtherCopyHolds(t *testing.T) {
 	merge := view(7, 3, 2, 1)
 	ours, theirs := through(view(3, 3, 2, 1), view(5, 3, 1), merge), through(view(3, 3, 2, 1), view(6, 2))
-	s := NewSides(ours, theirs, merge.Key, merge.Members)
+	s := NewConflictDetector(ours, theirs, merge.Key, merge.Members)
 	if s.Conflict(version(7, 20, 3), version(6, 10, 2)) || !s.Conflict(version(5, 20, 3), version(6, 10, 2)) {
 		t.Error("want a conflict with what was written before the merge, and none with what was written in it")
 	}
@@ -58,7 +58,7 @@ func TestAWriteOfTheViewThatMergesKnowsWhatTheOtherCopyHolds(t *testing.T) {
 // of the time before that 4 never saw.
 func TestWhatACopyHasTakenInWasNotKnownToTheWritersBefore(t *testing.T) {
 	side := through(view(1, 4, 3, 2, 1), view(2, 4, 2))
-	ours := side.Merge(through(view(1, 4, 3, 2, 1), view(2, 3, 1))).Then(view(3, 4, 3, 1).Key, view(3, 4, 3, 1).Members)
+	ours := side.Merge(through(view(1, 4, 3, 2, 1), view(2, 3, 1))).WithView(view(3, 4, 3, 1).Key, view(3, 4, 3, 1).Members)
 	conflicts(t, ours, side)("taken in, and written by 2 before", version(2, 10, 1), version(2, 20, 2), true)
 }
 
@@ -72,7 +72,7 @@ func TestAbsorbedCopiesAreKnown(t *testing.T) {
 // through is the lineage of a copy that went through the given Views.
 func through(views ...*cluster.View) (v Views) {
 	for _, x := range views {
-		v = v.Then(x.Key, x.Members)
+		v = v.WithView(x.Key, x.Members)
 	}
 	return v
 }
@@ -98,9 +98,9 @@ func TestALineageOfAnEarlierReleaseIsRead(t *testing.T) {
 func TestLineagesAreBoundedAndUnique(t *testing.T) {
 	var l Views
 	for c := range uint64(3 * MaxViews) {
-		l = l.Then(view(c+1, 2, 1).Key, view(c+1, 2, 1).Members)
+		l = l.WithView(view(c+1, 2, 1).Key, view(c+1, 2, 1).Members)
 	}
-	if n := len(l.entries()); n != MaxViews || !l.Valid() || len(l) > MaxBytes {
+	if n := len(l.entries()); n != MaxViews || !l.Valid() || len(l) > MaxViewsBytes {
 		t.Errorf("%d Views in %d bytes, valid %v; want %d, the newest", n, len(l), l.Valid(), MaxViews)
 	}
 	for _, bad := range []Views{l + "\x01", l[:len(l)-1], l[5:] + l[:5], "\x0f\x01\x01\x01"} {

@@ -10,7 +10,7 @@ func TestOtherSystemsAreToldWhichFeatureNeedsLinux(t *testing.T) {
 		t.Errorf("on Linux: %v", err)
 	}
 	err := requireLinuxOn("darwin", "--local-nodes")
-	if want := "--local-nodes requires Linux, and this system is darwin"; !errors.Is(err, ErrRequired) || err.Error() != want {
+	if want := "--local-nodes requires Linux, and this system is darwin"; !errors.Is(err, ErrRequiresLinux) || err.Error() != want {
 		t.Errorf("on macOS: %v, want %s", err, want)
 	}
 }

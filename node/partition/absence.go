@@ -13,15 +13,15 @@ import (
 // replicas. Tombstones are kept slightly longer. After that, a record that only one side has may
 // have been deleted on the other, so the replica that does not serve is dropped or set aside (see
 // aside.go).
-const MaxAbsence = retention.KeepDeletes
+const MaxAbsence = retention.DefaultKeepDeletes
 
 // fullHistoryLen is the number of past Views that a member remembers, and equals membership.HistoryLen. A
 // MemberReport.History of this length may have lost older Views.
 const fullHistoryLen = 32
 
-// Absence records which members of a view have been separated for too long. Nil means that none
+// Separations records which members of a view have been separated for too long. Nil means that none
 // have.
-type Absence struct {
+type Separations struct {
 	memberCount    int
 	separatedPairs []bool // by pair of member indexes: the two members have been separated for too long
 
@@ -32,19 +32,19 @@ type Absence struct {
 	ages *Ages // nil unless all members report a DataAge
 }
 
-// AbsenceOf finds the pairs of members that have been separated for longer than limit, by comparing their histories
+// SeparationsByHistory finds the pairs of members that have been separated for longer than limit, by comparing their histories
 // (MemberReport.History). Two members have been separated since one of them left their newest common view. If they
 // have no common view and a history is full, they separated before the oldest view in it. Otherwise they have never
 // met. A member without a report has no data.
-func AbsenceOf(members []*MemberReport, limit time.Duration) *Absence {
+func SeparationsByHistory(members []*MemberReport, limit time.Duration) *Separations {
 	seconds := uint32(limit / time.Second)
 	long := func(m *MemberReport) bool {
-		return m != nil && slices.ContainsFunc(m.Ages, func(age uint32) bool { return age > seconds })
+		return m != nil && slices.ContainsFunc(m.HistoryAgesSec, func(age uint32) bool { return age > seconds })
 	}
 	if !slices.ContainsFunc(members, long) {
 		return nil // the common case
 	}
-	a := newAbsence(len(members))
+	a := newSeparations(len(members))
 	for i, m := range members {
 		for j := range i {
 			if o := members[j]; m != nil && o != nil {
@@ -61,18 +61,18 @@ func AbsenceOf(members []*MemberReport, limit time.Duration) *Absence {
 	return a
 }
 
-func newAbsence(n int) *Absence {
-	return &Absence{
+func newSeparations(n int) *Separations {
+	return &Separations{
 		memberCount: n, separatedPairs: make([]bool, n*n), serviceMS: make([]uint64, n),
 		overdueReturnCounters: make([]uint64, n),
 	}
 }
 
-// AbsenceIn is like AbsenceOf, but also uses the members' Absences. A member that has been absent from the cluster
+// SeparationsInView is like SeparationsByHistory, but also uses the members' Absences. A member that has been absent from the cluster
 // for too long counts as separated from all members without such an absence. Every member must compute the same plan,
 // so Absences count only if all members report them.
-func AbsenceIn(v *cluster.View, members []*MemberReport, limit time.Duration) *Absence {
-	a, seconds := AbsenceOf(members, limit), uint32(limit/time.Second)
+func SeparationsInView(v *cluster.View, members []*MemberReport, limit time.Duration) *Separations {
+	a, seconds := SeparationsByHistory(members, limit), uint32(limit/time.Second)
 	all := make([]*Absences, len(members))
 	for i, m := range members {
 		if m == nil || m.Settings == nil || m.Settings.Absences == nil {
@@ -85,17 +85,17 @@ func AbsenceIn(v *cluster.View, members []*MemberReport, limit time.Duration) *A
 	for i := range missed {
 		missed[i] = shared.secondsAbsent(v.Members[i].Node) > seconds
 	}
-	overdue := func(x *Absences) bool { return x.Unmerged.Counted() > seconds }
+	overdue := func(x *Absences) bool { return x.UnmergedSince.EffectiveSeconds() > seconds }
 	if a == nil {
 		if !slices.Contains(missed, true) && !slices.ContainsFunc(all, overdue) {
 			return nil
 		}
-		a = newAbsence(len(members))
+		a = newSeparations(len(members))
 	}
 	for i, x := range all {
-		a.serviceMS[i] = x.Service
+		a.serviceMS[i] = x.ServiceTimeMS
 		if overdue(x) {
-			a.overdueReturnCounters[i] = x.Returned
+			a.overdueReturnCounters[i] = x.ReturnedInView
 		}
 		for j := range all {
 			a.separatedPairs[i*a.memberCount+j] = a.separatedPairs[i*a.memberCount+j] || missed[i] != missed[j]
@@ -106,8 +106,8 @@ func AbsenceIn(v *cluster.View, members []*MemberReport, limit time.Duration) *A
 
 // secondsSinceLeftView returns how many seconds ago the member left the View k of its history.
 func (r *MemberReport) secondsSinceLeftView(k cluster.ViewKey) uint32 {
-	if i := slices.Index(r.History, k); i >= 0 && i < len(r.Ages) {
-		return r.Ages[i]
+	if i := slices.Index(r.History, k); i >= 0 && i < len(r.HistoryAgesSec) {
+		return r.HistoryAgesSec[i]
 	}
 	return 0
 }
@@ -115,19 +115,19 @@ func (r *MemberReport) secondsSinceLeftView(k cluster.ViewKey) uint32 {
 // historySpan returns how many seconds ago the member left the oldest view in its history. It returns zero if the
 // history has fewer than fullHistoryLen views.
 func (r *MemberReport) historySpan() uint32 {
-	if len(r.History) < fullHistoryLen || len(r.Ages) == 0 {
+	if len(r.History) < fullHistoryLen || len(r.HistoryAgesSec) == 0 {
 		return 0
 	}
-	return slices.Max(r.Ages)
+	return slices.Max(r.HistoryAgesSec)
 }
 
 // areSeparated reports whether two members, by index, have been separated for too long.
-func (a *Absence) areSeparated(i, j uint16) bool {
+func (a *Separations) areSeparated(i, j uint16) bool {
 	return a != nil && a.separatedPairs[int(i)*a.memberCount+int(j)]
 }
 
 // isTooOldToMerge reports whether the replica c of a member must not be merged into that of part.Master.
-func (a *Absence) isTooOldToMerge(part *Part, member uint16, c lineage.Copy) bool {
+func (a *Separations) isTooOldToMerge(part *PartitionPlan, member uint16, c lineage.Replica) bool {
 	master, returned := part.Master, a.overdueReturnCounters[member]
 	if a.ages.predatesReturn(member, c) {
 		// Even if the master returned together with the member, its replica may since have been refilled from the other side.
@@ -142,7 +142,7 @@ func (a *Absence) isTooOldToMerge(part *Part, member uint16, c lineage.Copy) boo
 
 // preferLongerServingSide chooses the side that keeps its replicas when the sides of a network partition have been apart for
 // too long to merge. findBestReplica prefers the side with the newer view, but a single node that keeps restarting has newer
-// views than a cluster that runs for days. So the side with the longer service time (Absences.Service) wins, if it has a
+// views than a cluster that runs for days. So the side with the longer service time (Absences.ServiceTimeMS) wins, if it has a
 // complete replica. An empty replica qualifies only if the losing side can set its records aside.
 func (b *planner) preferLongerServingSide(pid int, row []uint16, s replicaSummary) replicaSummary {
 	a, best := b.absence, s.master

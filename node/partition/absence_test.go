@@ -12,14 +12,14 @@ func TestMembersAreApartSinceTheirLastCommonView(t *testing.T) {
 	with := func(pairs ...uint64) *MemberReport { // counter, age, ...
 		m := &MemberReport{}
 		for i := 0; i < len(pairs); i += 2 {
-			m.History, m.Ages = append(m.History, key(pairs[i])), append(m.Ages, uint32(pairs[i+1]))
+			m.History, m.HistoryAgesSec = append(m.History, key(pairs[i])), append(m.HistoryAgesSec, uint32(pairs[i+1]))
 		}
 		return m
 	}
 	f := func(want bool, a, b *MemberReport) {
 		t.Helper()
 		for _, members := range [][]*MemberReport{{a, b}, {b, a}} {
-			if got := AbsenceOf(members, time.Minute).areSeparated(0, 1); got != want {
+			if got := SeparationsByHistory(members, time.Minute).areSeparated(0, 1); got != want {
 				t.Errorf("%v and %v apart: %v, want %v", members[0], members[1], got, want)
 			}
 		}
@@ -50,26 +50,27 @@ func TestACopyThatWasAwayForTooLongCountsAsNone(t *testing.T) {
 	v := newView(3, nil)
 	tab := NewTable(v, 2)
 	const pid = 11
-	row := tab.Row(pid)
+	row := tab.RankedMembers(pid)
 	members, reports := make([]*MemberReport, 3), make([]*Report, 3)
 	for i := range members {
-		members[i], reports[i] = &MemberReport{History: []cluster.ViewKey{key(1), key(2)}, Ages: []uint32{900, 0}}, &Report{}
-		reports[i].Established[pid] = key(2)
-		reports[i].Copies[pid] = lineage.Copy{State: lineage.Full, Key: key(2)}
+		members[i], reports[i] = &MemberReport{History: []cluster.ViewKey{key(1), key(2)}, HistoryAgesSec: []uint32{900, 0}}, &Report{}
+		reports[i].EstablishedViews[pid] = key(2)
+		reports[i].Replicas[pid] = lineage.Replica{State: lineage.Full, Key: key(2)}
 	}
 	old := row[0] // the best ranked was away, with an older copy
-	members[old] = &MemberReport{History: []cluster.ViewKey{key(1)}, Ages: []uint32{0}}
-	reports[old].Copies[pid] = lineage.Copy{State: lineage.Full, Key: key(1)}
-	reports[row[2]].Copies[pid] = lineage.Copy{}
-	p := NewPlan(AbsenceOf(members, time.Minute), v, tab, reports)
-	part := &p.Parts[pid]
-	if part.Master != row[1] || len(part.Duplicates) != 0 || len(part.Forget) != 1 || part.Forget[0] != old {
-		t.Errorf("master %d, duplicates %v, forget %v of row %v", part.Master, part.Duplicates, part.Forget, row)
+	members[old] = &MemberReport{History: []cluster.ViewKey{key(1)}, HistoryAgesSec: []uint32{0}}
+	reports[old].Replicas[pid] = lineage.Replica{State: lineage.Full, Key: key(1)}
+	reports[row[2]].Replicas[pid] = lineage.Replica{}
+	p := NewPlan(SeparationsByHistory(members, time.Minute), v, tab, reports)
+	part := &p.Partitions[pid]
+	if part.Master != row[1] || len(part.Duplicates) != 0 || len(part.DropAsTooOld) != 1 || part.DropAsTooOld[0] != old {
+		t.Errorf("master %d, duplicates %v, forget %v of row %v", part.Master, part.Duplicates, part.DropAsTooOld, row)
 	}
-	if c := p.CopyAfter(pid, old, reports[old].Copies[pid]); c != (lineage.Copy{State: lineage.Subset, Empty: true, Key: p.Key}) {
+	if c := p.ReplicaAfterCommit(pid, old,
+		reports[old].Replicas[pid]); c != (lineage.Replica{State: lineage.Subset, Empty: true, Key: p.Key}) {
 		t.Errorf("its copy becomes %+v, want an empty subset that is filled", c)
 	}
-	if part := NewPlan(nil, v, tab, reports).Parts[pid]; len(part.Duplicates) != 1 || len(part.Forget) != 0 {
-		t.Errorf("after a short absence: duplicates %v, forget %v; want it merged", part.Duplicates, part.Forget)
+	if part := NewPlan(nil, v, tab, reports).Partitions[pid]; len(part.Duplicates) != 1 || len(part.DropAsTooOld) != 0 {
+		t.Errorf("after a short absence: duplicates %v, forget %v; want it merged", part.Duplicates, part.DropAsTooOld)
 	}
 }

@@ -25,70 +25,70 @@ const RollbackMargin = 30 * time.Minute
 // DataAge describes the age of a member's replicas. Times are in seconds since the Unix epoch.
 type DataAge struct {
 	Now uint32
-	// Served has an element for each view of MemberReport.History.
-	Served []Served
-	// RolledBack is the counter of the newest view in which the member is known to have been rolled back.
-	RolledBack uint64
-	// Merged is the counter of the view up to which the cluster has all of this member's writes.
-	Merged uint64
+	// ServedTimes has an element for each view of MemberReport.History.
+	ServedTimes []ServedTime
+	// RolledBackView is the counter of the newest view in which the member is known to have been rolled back.
+	RolledBackView uint64
+	// MergedUpToView is the counter of the view up to which the cluster has all of this member's writes.
+	MergedUpToView uint64
 	// LastViews describes former members, members that have just restarted, and members that were
 	// once absent for too long. Only the most recent ones are sent.
 	LastViews []LastView
-	// SetAside says that the member has replicas that are too old to merge and wait for an operator's decision.
-	SetAside bool
-	// Released is the counter of the last view that released the tombstones of all earlier views (allowed their early
-	// removal), as far as the member knows. A replica from before that view is too old to merge. Released is at least
-	// 1, or zero if the member's software version lacks this feature. WantsRelease requests that the proposed view
+	// HasSetAside says that the member has replicas that are too old to merge and wait for an operator's decision.
+	HasSetAside bool
+	// TombstoneReleaseView is the counter of the last view that released the tombstones of all earlier views (allowed their early
+	// removal), as far as the member knows. A replica from before that view is too old to merge. TombstoneReleaseView is at least
+	// 1, or zero if the member's software version lacks this feature. WantsTombstoneRelease requests that the proposed view
 	// releases tombstones.
-	Released     uint64
-	WantsRelease bool
+	TombstoneReleaseView  uint64
+	WantsTombstoneRelease bool
 }
 
-// Served records until when a member served requests in a view. Zero means unknown.
-type Served struct {
+// ServedTime records until when a member served requests in a view. Zero means unknown.
+type ServedTime struct {
 	Until uint32
-	// Settled is a delayed copy of Until: the value that Until had a few seconds earlier. After a pause or a clock
-	// step, the members' Until times jump at different moments. Only Settled is therefore used to detect that another
+	// DelayedUntil is a delayed copy of Until: the value that Until had a few seconds earlier. After a pause or a clock
+	// step, the members' Until times jump at different moments. Only DelayedUntil is therefore used to detect that another
 	// member was rolled back.
-	Settled uint32
+	DelayedUntil uint32
 }
 
 // LastView records up to which view a cluster has merged the writes of a node.
 type LastView struct {
 	Node cluster.NodeID
-	// Counter is the counter of the view up to which the cluster has all of the node's writes. That is
-	// the node's last view in the cluster, unless a merge was unfinished: see MergedUpTo.
-	Counter uint64
-	// Returned is the counter of the last view in which the node returned from an absence longer than MaxAbsence, or
+	// MergedUpToView is the counter of the view up to which the cluster has all of the node's writes. That is
+	// the node's last view in the cluster, unless a merge was unfinished: see MergedUpToView.
+	MergedUpToView uint64
+	// ReturnedInView is the counter of the last view in which the node returned from an absence longer than MaxAbsence, or
 	// zero. Its replicas of earlier views stay too old, even if a crash makes the node forget that.
-	Returned uint64
+	ReturnedInView uint64
 }
 
 // appendDataAge appends d with its length. The section is empty if d is nil.
 //
-//	Now u32 | RolledBack uvarint | SetAside u8 | Merged uvarint |
-//	count uvarint | (Until u32, Settled u32)... |
-//	count uvarint | (Node uvarint, Counter uvarint, Returned uvarint)... |
-//	Released uvarint, WantsRelease u8 (since 0.6)
+//	Now u32 | RolledBackView uvarint | SetAside u8 | Merged uvarint |
+//	count uvarint | (Until u32, DelayedUntil u32)... |
+//	count uvarint | (Node uvarint, Counter uvarint, ReturnedInView uvarint)... |
+//	Released uvarint, WantsTombstoneRelease u8 (since 0.6)
 func appendDataAge(outer []byte, d *DataAge) []byte {
 	if d == nil {
 		return wire.AppendBytes(outer, nil)
 	}
-	b := wire.AppendBool(wire.AppendUvarint(wire.AppendU32(nil, d.Now), d.RolledBack), d.SetAside)
-	b = wire.AppendUvarint(b, d.Merged)
-	served := d.Served[:min(len(d.Served), MaxHistory)]
+	b := wire.AppendBool(wire.AppendUvarint(wire.AppendU32(nil, d.Now), d.RolledBackView), d.HasSetAside)
+	b = wire.AppendUvarint(b, d.MergedUpToView)
+	served := d.ServedTimes[:min(len(d.ServedTimes), MaxHistory)]
 	b = wire.AppendUvarint(b, uint64(len(served)))
 	for _, at := range served {
-		b = wire.AppendU32(wire.AppendU32(b, at.Until), at.Settled)
+		b = wire.AppendU32(wire.AppendU32(b, at.Until), at.DelayedUntil)
 	}
-	newestFirst := func(x, y LastView) int { return cmp.Compare(y.Counter, x.Counter) }
+	newestFirst := func(x, y LastView) int { return cmp.Compare(y.MergedUpToView, x.MergedUpToView) }
 	views := slices.SortedStableFunc(slices.Values(d.LastViews), newestFirst)
 	views = views[:min(len(views), maxDepartures)]
 	b = wire.AppendUvarint(b, uint64(len(views)))
 	for _, v := range views {
-		b = wire.AppendUvarint(wire.AppendUvarint(wire.AppendUvarint(b, uint64(v.Node)), v.Counter), v.Returned)
+		b = wire.AppendUvarint(wire.AppendUvarint(wire.AppendUvarint(b, uint64(v.Node)), v.MergedUpToView), v.ReturnedInView)
 	}
-	return wire.AppendBytes(outer, wire.AppendBool(wire.AppendUvarint(b, d.Released), d.WantsRelease))
+	return wire.AppendBytes(outer, wire.AppendBool(wire.AppendUvarint(b, d.TombstoneReleaseView), d.WantsTombstoneRelease))
 }
 
 // readDataAge decodes the output of appendDataAge. It returns nil if the section is missing or empty.
@@ -100,15 +100,15 @@ func readDataAge(outer *wire.Reader) *DataAge {
 	if in.Len() == 0 {
 		return nil
 	}
-	d := &DataAge{Now: in.U32(), RolledBack: in.Uvarint(), SetAside: in.Bool(), Merged: in.Uvarint()}
+	d := &DataAge{Now: in.U32(), RolledBackView: in.Uvarint(), HasSetAside: in.Bool(), MergedUpToView: in.Uvarint()}
 	for range in.Count(MaxHistory, 8) {
-		d.Served = append(d.Served, Served{in.U32(), in.U32()})
+		d.ServedTimes = append(d.ServedTimes, ServedTime{in.U32(), in.U32()})
 	}
 	for range in.Count(maxDepartures, 3) {
 		d.LastViews = append(d.LastViews, LastView{cluster.NodeID(in.Uvarint()), in.Uvarint(), in.Uvarint()})
 	}
 	if in.Len() > 0 { // release 0.5 ends here
-		d.Released, d.WantsRelease = in.Uvarint(), in.Bool()
+		d.TombstoneReleaseView, d.WantsTombstoneRelease = in.Uvarint(), in.Bool()
 	}
 	if in.Err() != nil {
 		outer.Fail("corrupt data age")
@@ -116,17 +116,17 @@ func readDataAge(outer *wire.Reader) *DataAge {
 	return d
 }
 
-// servedTimes returns Served.Until and Served.Settled for the i-th view of the member's history, or zeros if there is
+// servedTimes returns ServedTime.Until and ServedTime.DelayedUntil for the i-th view of the member's history, or zeros if there is
 // no entry. A Settled time in the future came from a clock that was ahead, and is returned as zero.
 func (r *MemberReport) servedTimes(i int) (until, settled int64) {
 	d := r.Settings.DataAge
-	if i < 0 || i >= len(d.Served) {
+	if i < 0 || i >= len(d.ServedTimes) {
 		return 0, 0
 	}
-	if d.Served[i].Settled > d.Now {
-		return int64(d.Served[i].Until), 0
+	if d.ServedTimes[i].DelayedUntil > d.Now {
+		return int64(d.ServedTimes[i].Until), 0
 	}
-	return int64(d.Served[i].Until), int64(d.Served[i].Settled)
+	return int64(d.ServedTimes[i].Until), int64(d.ServedTimes[i].DelayedUntil)
 }
 
 // lastServedTime returns the last time at which the member served in any view whose counter is at most the given
@@ -147,7 +147,7 @@ type Ages struct {
 	maxAbsenceSeconds, rollbackMarginSeconds int64    // the AgeLimits, in seconds
 	rollbackCounters                         []uint64 // by member: the newest view in which it was rolled back
 	returnCounters                           []uint64 // by member: the view of its last return from a long absence, or released
-	released                                 uint64   // the highest DataAge.Released; zero unless all members report one
+	tombstoneReleaseView                     uint64   // the highest DataAge.TombstoneReleaseView; zero unless all members report one
 	tooOldCache                              map[mergeCandidate]bool
 }
 
@@ -160,11 +160,11 @@ type mergeCandidate struct {
 
 // AgeLimits are the periods that AgesOf applies.
 type AgeLimits struct {
-	// Absence is the age above which a replica is too old to merge. It is normally MaxAbsence.
-	Absence time.Duration
-	// Rollback detects a member that was restored from a snapshot. A member counts as rolled back if its last
+	// MaxAbsence is the age above which a replica is too old to merge. It is normally MaxAbsence.
+	MaxAbsence time.Duration
+	// RollbackMargin detects a member that was restored from a snapshot. A member counts as rolled back if its last
 	// service in a view is this much older than another member's. It is normally RollbackMargin.
-	Rollback time.Duration
+	RollbackMargin time.Duration
 }
 
 // AgesOf evaluates the DataAge of the members of v. It returns nil if any member reports no DataAge, because all
@@ -182,23 +182,25 @@ func AgesOf(v *cluster.View, members []*MemberReport, limits AgeLimits) *Ages {
 	}
 	a := &Ages{
 		members:               members,
-		maxAbsenceSeconds:     int64(limits.Absence.Seconds()),
-		rollbackMarginSeconds: int64(limits.Rollback.Seconds()),
+		maxAbsenceSeconds:     int64(limits.MaxAbsence.Seconds()),
+		rollbackMarginSeconds: int64(limits.RollbackMargin.Seconds()),
 	}
 	a.tooOldCache = map[mergeCandidate]bool{}
 	longest := longestServingMember(members)
-	byReleased := func(x, y *MemberReport) int { return cmp.Compare(x.dataAge().Released, y.dataAge().Released) }
+	byReleased := func(x, y *MemberReport) int {
+		return cmp.Compare(x.dataAge().TombstoneReleaseView, y.dataAge().TombstoneReleaseView)
+	}
 	releaser := slices.MaxFunc(members, byReleased)
-	if slices.MinFunc(members, byReleased).dataAge().Released != 0 && !planted.Is(planted.ReleaseForgotten) {
-		a.released = releaser.dataAge().Released
+	if slices.MinFunc(members, byReleased).dataAge().TombstoneReleaseView != 0 && !planted.Is(planted.ReleaseForgotten) {
+		a.tombstoneReleaseView = releaser.dataAge().TombstoneReleaseView
 	}
 	for index, m := range members {
 		last, _ := longest.lastView(v.Members[index].Node)
-		if a.released > 1 && releaser.lastSharedCounter(v.Members[index].Node, m) != 0 { // a new node has missed no delete
-			last.Returned = max(last.Returned, a.released)
+		if a.tombstoneReleaseView > 1 && releaser.lastSharedCounter(v.Members[index].Node, m) != 0 { // a new node has missed no delete
+			last.ReturnedInView = max(last.ReturnedInView, a.tombstoneReleaseView)
 		}
-		a.returnCounters = append(a.returnCounters, last.Returned)
-		counter := m.Settings.DataAge.RolledBack
+		a.returnCounters = append(a.returnCounters, last.ReturnedInView)
+		counter := m.Settings.DataAge.RolledBackView
 		for i, k := range m.History {
 			if at, _ := m.servedTimes(i); at != 0 && latest[k]-at > a.rollbackMarginSeconds && !planted.Is(planted.RollbackUnnoticed) {
 				counter = max(counter, k.Counter)
@@ -209,9 +211,9 @@ func AgesOf(v *cluster.View, members []*MemberReport, limits AgeLimits) *Ages {
 	return a
 }
 
-// RolledBack returns the counter of the newest view in which a member was rolled back, or zero. The
+// RolledBackView returns the counter of the newest view in which a member was rolled back, or zero. The
 // member's replicas of that view and of earlier ones may lack any write.
-func (a *Ages) RolledBack(member int) uint64 {
+func (a *Ages) RolledBackView(member int) uint64 {
 	if a == nil {
 		return 0
 	}
@@ -222,9 +224,9 @@ func (a *Ages) RolledBack(member int) uint64 {
 // serves. reports are by member index.
 func (a *Ages) DemoteRolledBack(reports []*Report) {
 	for m, r := range reports {
-		if counter := a.RolledBack(m); counter != 0 && r != nil {
-			for pid := range r.Copies {
-				if k := &r.Copies[pid]; k.State == lineage.Full && k.Key.Counter <= counter {
+		if counter := a.RolledBackView(m); counter != 0 && r != nil {
+			for pid := range r.Replicas {
+				if k := &r.Replicas[pid]; k.State == lineage.Full && k.Key.Counter <= counter {
 					k.State = lineage.Subset
 				}
 			}
@@ -260,7 +262,7 @@ func (a *Ages) isTooOldToMerge(r mergeCandidate) bool {
 
 // predatesReturn reports whether a member's replica dates from a view before the member's return from a
 // long absence, or before the last release of tombstones.
-func (a *Ages) predatesReturn(member uint16, c lineage.Copy) bool {
+func (a *Ages) predatesReturn(member uint16, c lineage.Replica) bool {
 	return a != nil && c.Key.Counter < a.returnCounters[member]
 }
 
@@ -294,34 +296,34 @@ func (a *Ages) separatedByRollback(i, j int) bool {
 // Member i was then rolled back, and may have served its old replicas in later views.
 func (a *Ages) separatedByRelease(i, j int) bool {
 	m, o := a.members[i], a.members[j]
-	released := min(a.released, o.dataAge().Released)
-	if m.dataAge().Released >= released {
+	released := min(a.tombstoneReleaseView, o.dataAge().TombstoneReleaseView)
+	if m.dataAge().TombstoneReleaseView >= released {
 		return false
 	}
 	k := CommonAncestor(m.History, o.History)
 	return !k.IsZero() && k.Counter < released
 }
 
-// With adds the ages of the members' data to a, which may be nil, and returns the resulting Absence. A plan that uses
+// WithAges adds the ages of the members' data to a, which may be nil, and returns the resulting Separations. A plan that uses
 // the result sets aside replicas that are too old, instead of dropping them.
-func (a *Absence) With(ages *Ages) *Absence {
+func (a *Separations) WithAges(ages *Ages) *Separations {
 	if ages == nil {
 		return a
 	}
 	matters := func(m *MemberReport) bool {
 		d := m.Settings.DataAge
-		isOld := func(s Served) bool { return ages.exceedsMaxAbsence(m, int64(s.Until)) }
-		return d.SetAside || d.RolledBack != 0 || slices.ContainsFunc(d.Served, isOld)
+		isOld := func(s ServedTime) bool { return ages.exceedsMaxAbsence(m, int64(s.Until)) }
+		return d.HasSetAside || d.RolledBackView != 0 || slices.ContainsFunc(d.ServedTimes, isOld)
 	}
 	if a == nil && !slices.ContainsFunc(ages.members, matters) && slices.Max(ages.returnCounters) == 0 {
 		return nil
 	}
 	if a == nil {
-		a = newAbsence(len(ages.members))
+		a = newSeparations(len(ages.members))
 	}
 	a.ages = ages
 	for i, m := range ages.members {
-		a.serviceMS[i] = cmp.Or(m.Settings.Absences, &Absences{}).Service
+		a.serviceMS[i] = cmp.Or(m.Settings.Absences, &Absences{}).ServiceTimeMS
 		for j := range ages.members {
 			if ages.separatedByRollback(i, j) || ages.separatedByRelease(i, j) {
 				a.separatedPairs[i*a.memberCount+j], a.separatedPairs[j*a.memberCount+i] = true, true

@@ -9,34 +9,34 @@ import (
 
 // A replica that is too old to merge may hold records whose tombstones are gone, but it may also hold
 // the only version of other records. The plan therefore places the partition as if the replica's node
-// were absent. That node then calls Plan.Dispose, which needs to know the replica's records.
+// were absent. That node then calls Plan.DecideDisposal, which needs to know the replica's records.
 //
 // Invariant: a replica with records is dropped without an operator only if the serving replica
 // descends from it.
 
-// setOldReplicasAside lists in part.Aside the members whose replicas are too old to merge, and assigns the
-// partition to other members. It returns the ranked members in row without those in part.Aside.
-func (b *planner) setOldReplicasAside(row []uint16, part *Part, s *replicaSummary) []uint16 {
+// setOldReplicasAside lists in part.SetAside the members whose replicas are too old to merge, and assigns the
+// partition to other members. It returns the ranked members in row without those in part.SetAside.
+func (b *planner) setOldReplicasAside(row []uint16, part *PartitionPlan, s *replicaSummary) []uint16 {
 	if b.absence.ages == nil {
 		return row
 	}
-	part.Aside = b.selectMembers(row, func(m uint16, c lineage.Copy) bool {
+	part.SetAside = b.selectMembers(row, func(m uint16, c lineage.Replica) bool {
 		return c.HoldsRecords() && !part.InSync(c) && (c.IsSetAside() || b.absence.isTooOldToMerge(part, m, c))
 	})
-	if len(part.Aside) == 0 {
+	if len(part.SetAside) == 0 {
 		return row
 	}
 	b.anyReplicaSetAside = true
-	for _, m := range part.Aside {
-		if b.replicas[m].State != lineage.Spare {
+	for _, m := range part.SetAside {
+		if b.replicas[m].State != lineage.Leftover {
 			s.replicaCount--
 		}
-		b.replicas[m] = lineage.Copy{}
+		b.replicas[m] = lineage.Replica{}
 	}
 	var replicas, rest []uint16
 	for i, m := range row {
 		switch {
-		case slices.Contains(part.Aside, m):
+		case slices.Contains(part.SetAside, m):
 		case i < b.table.rf || len(replicas) < b.table.rf && !b.table.members[m].Quiesced:
 			replicas = append(replicas, m)
 		default:
@@ -47,7 +47,7 @@ func (b *planner) setOldReplicasAside(row []uint16, part *Part, s *replicaSummar
 		replicas = []uint16{part.Master}
 		rest = slices.DeleteFunc(rest, func(m uint16) bool { return m == part.Master })
 	}
-	part.Final, part.Replicas = replicas[0], replicas
+	part.FinalMaster, part.Replicas = replicas[0], replicas
 	return slices.Concat(replicas, rest)
 }
 
@@ -63,34 +63,34 @@ const (
 	Merge
 )
 
-// OldReplica describes the replica of a member in Part.Aside.
+// OldReplica describes the replica of a member in PartitionPlan.SetAside.
 type OldReplica struct {
 	Partition int
 	Member    uint16
-	Copy      lineage.Copy // the replica's state on the member, which may be better than the reported state
-	Regimes   []uint32     // the regimes of its records
+	Copy      lineage.Replica // the replica's state on the member, which may be better than the reported state
+	Regimes   []uint32        // the regimes of its records
 }
 
-// Dispose decides what happens to a replica of the namespace name that is too old to merge.
-func (p *Plan) Dispose(name string, r *OldReplica) Disposal {
-	master := p.Parts[r.Partition].Master
+// DecideDisposal decides what happens to a replica of the namespace name that is too old to merge.
+func (p *Plan) DecideDisposal(name string, r *OldReplica) Disposal {
+	master := p.Partitions[r.Partition].Master
 	serving, own := p.ages.members[master].Namespace(name), p.ages.members[r.Member].Namespace(name)
 	if r.Copy.IsSetAside() || serving.Provenance == nil {
 		return Keep
 	}
 	lastShared := p.ages.members[master].lastSharedCounter(p.members[r.Member].Node, p.ages.members[r.Member])
 	fork := lineage.NewFork(own.Report.Lineages[r.Partition], serving.Report.Lineages[r.Partition], lastShared)
-	if r.Copy.State == lineage.Spare { // a Spare records no lineage, so use the view of its state
+	if r.Copy.State == lineage.Leftover { // a Leftover records no lineage, so use the view of its state
 		shared := min(r.Copy.Key.Counter, lastShared)
-		fork = lineage.Fork{First: shared, Last: shared}
+		fork = lineage.Fork{FirstShared: shared, LastShared: shared}
 	}
 	// The replica was in sync with the serving side in the view with the counter base.
-	complete, base := r.Copy.State == lineage.Full, fork.First
+	complete, base := r.Copy.State == lineage.Full, fork.FirstShared
 	if complete {
-		base = fork.Last
+		base = fork.LastShared
 	}
-	descends := base != 0 && serving.Provenance.Started(r.Partition) <= base && !fork.Diverged(r.Regimes, complete)
-	switch deleted := serving.Provenance.Deleted; {
+	descends := base != 0 && serving.Provenance.StartedInView(r.Partition) <= base && !fork.Diverged(r.Regimes, complete)
+	switch deleted := serving.Provenance.LastDeleteView; {
 	case descends || planted.Is(planted.OnlyCopyDropped):
 		return Drop
 	case deleted == 0 || deleted < base:
@@ -99,18 +99,18 @@ func (p *Plan) Dispose(name string, r *OldReplica) Disposal {
 	return Keep
 }
 
-// SetAside counts the replicas that wait for an operator's decision.
-type SetAside struct {
+// SetAsideCounts counts the replicas that wait for an operator's decision.
+type SetAsideCounts struct {
 	Replicas        []int // by member index; nil if there are none
 	UnderReplicated int   // the number of partitions that have fewer replicas because replicas are set aside
 }
 
 // countSetAside counts the replicas that their members have reported as set aside.
-func (b *planner) countSetAside(p *Plan) (count SetAside) {
-	for pid := range p.Parts {
-		part, found := &p.Parts[pid], false
-		for _, m := range part.Aside {
-			if !b.reports[m].Copies[pid].IsSetAside() {
+func (b *planner) countSetAside(p *Plan) (count SetAsideCounts) {
+	for pid := range p.Partitions {
+		part, found := &p.Partitions[pid], false
+		for _, m := range part.SetAside {
+			if !b.reports[m].Replicas[pid].IsSetAside() {
 				continue
 			}
 			if count.Replicas == nil {

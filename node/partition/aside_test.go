@@ -12,10 +12,10 @@ import (
 )
 
 func TestDataAgeAndProvenanceSurviveTheWire(t *testing.T) {
-	p := &Provenance{Founded: 1, Revived: 7, Deleted: 9}
-	p.Partitions[3] = 0x11
-	age := &DataAge{Now: 1000, Served: []Served{{900, 890}}, RolledBack: 4, Merged: 3,
-		LastViews: []LastView{{2, 6, 0}, {3, 5, 2}}, SetAside: true}
+	p := &Provenance{FoundedInView: 1, RevivedInView: 7, LastDeleteView: 9}
+	p.RevivedPartitions[3] = 0x11
+	age := &DataAge{Now: 1000, ServedTimes: []ServedTime{{900, 890}}, RolledBackView: 4, MergedUpToView: 3,
+		LastViews: []LastView{{2, 6, 0}, {3, 5, 2}}, HasSetAside: true}
 	for _, want := range []*MemberReport{
 		{Settings: &Settings{Absences: &Absences{}, DataAge: age}, Namespaces: []NamespaceReport{{Name: "a", RF: 1, Provenance: p}}},
 		{Settings: &Settings{Absences: &Absences{}}, Namespaces: []NamespaceReport{{Name: "a", RF: 1}}},
@@ -36,48 +36,48 @@ func TestReplicasAreSetAsideOnlyIfAllMembersReportTheirAge(t *testing.T) {
 	const pid = 11
 	v := newView(3, nil)
 	table := NewTable(v, 2)
-	row := table.Row(pid)
+	row := table.RankedMembers(pid)
 	members, reports := make([]*MemberReport, 3), make([]*Report, 3)
 	for i := range members {
-		members[i] = &MemberReport{History: []cluster.ViewKey{key(1), key(2)}, Ages: []uint32{900, 0},
+		members[i] = &MemberReport{History: []cluster.ViewKey{key(1), key(2)}, HistoryAgesSec: []uint32{900, 0},
 			Settings: &Settings{DataAge: &DataAge{}}}
 		reports[i] = &Report{}
-		reports[i].Established[pid] = key(2)
+		reports[i].EstablishedViews[pid] = key(2)
 	}
-	members[row[0]].History, members[row[0]].Ages = []cluster.ViewKey{key(1)}, nil
-	old := lineage.Copy{State: lineage.Full, Key: key(1)}
-	reports[row[0]].Copies[pid], reports[row[1]].Copies[pid] = old, lineage.Copy{State: lineage.Full, Key: key(2)}
+	members[row[0]].History, members[row[0]].HistoryAgesSec = []cluster.ViewKey{key(1)}, nil
+	old := lineage.Replica{State: lineage.Full, Key: key(1)}
+	reports[row[0]].Replicas[pid], reports[row[1]].Replicas[pid] = old, lineage.Replica{State: lineage.Full, Key: key(2)}
 	plan := func() *Plan {
-		ages := AgesOf(v, members, AgeLimits{Absence: time.Minute, Rollback: time.Minute})
-		return NewPlan(AbsenceOf(members, time.Minute).With(ages), v, table, reports)
+		ages := AgesOf(v, members, AgeLimits{MaxAbsence: time.Minute, RollbackMargin: time.Minute})
+		return NewPlan(SeparationsByHistory(members, time.Minute).WithAges(ages), v, table, reports)
 	}
 
 	p := plan()
-	part := &p.Parts[pid]
-	if !slices.Equal(part.Aside, row[:1]) || !slices.Equal(part.WriteSet, row[1:]) ||
-		part.Final != row[1] || len(part.Forget)+len(part.Spares) > 0 {
+	part := &p.Partitions[pid]
+	if !slices.Equal(part.SetAside, row[:1]) || !slices.Equal(part.WriteSet, row[1:]) ||
+		part.FinalMaster != row[1] || len(part.DropAsTooOld)+len(part.Spares) > 0 {
 		t.Errorf("row %v has the plan %+v; want it placed without the first member", row, part)
 	}
-	if got := p.CopyAfter(pid, row[0], old); got != old {
+	if got := p.ReplicaAfterCommit(pid, row[0], old); got != old {
 		t.Errorf("the old replica becomes %+v, want it unchanged", got)
 	}
 
 	members[row[2]].Settings.DataAge = nil
-	got, want := plan().Parts[pid], NewPlan(AbsenceOf(members, time.Minute), v, table, reports).Parts[pid]
-	if len(got.Aside) > 0 || !slices.Equal(got.Forget, want.Forget) {
+	got, want := plan().Partitions[pid], NewPlan(SeparationsByHistory(members, time.Minute), v, table, reports).Partitions[pid]
+	if len(got.SetAside) > 0 || !slices.Equal(got.DropAsTooOld, want.DropAsTooOld) {
 		t.Errorf("with an older member, the plan is %+v, want %+v", got, want)
 	}
 }
 
 func TestAMemberOfAnOlderReleaseMayHaveRevivedAnyPartition(t *testing.T) {
 	plan := &Plan{Key: key(9)}
-	for pid := range plan.Parts {
-		plan.Parts[pid].Available = true
+	for pid := range plan.Partitions {
+		plan.Partitions[pid].Available = true
 	}
-	current := &MemberReport{Namespaces: []NamespaceReport{{Name: "a", Provenance: &Provenance{Founded: 1}}}}
+	current := &MemberReport{Namespaces: []NamespaceReport{{Name: "a", Provenance: &Provenance{FoundedInView: 1}}}}
 	older := &MemberReport{Namespaces: []NamespaceReport{{Name: "a"}}}
-	if p := ProvenanceAfter(plan, []*MemberReport{current, older}, "a"); p.Started(5) != 9 || p.Deleted != 9 {
-		t.Errorf("started in view %d, deleted in view %d; want 9 and 9", p.Started(5), p.Deleted)
+	if p := ProvenanceAfter(plan, []*MemberReport{current, older}, "a"); p.StartedInView(5) != 9 || p.LastDeleteView != 9 {
+		t.Errorf("started in view %d, deleted in view %d; want 9 and 9", p.StartedInView(5), p.LastDeleteView)
 	}
 }
 
@@ -85,18 +85,18 @@ func TestViewsCountAsMergedOnlyWithoutAFork(t *testing.T) {
 	v := newView(2, nil)
 	v.Key = key(9)
 	member := func(service, merged uint64, history ...cluster.ViewKey) *MemberReport {
-		return &MemberReport{History: history, Settings: &Settings{Absences: &Absences{Service: service},
-			DataAge: &DataAge{Merged: merged}}}
+		return &MemberReport{History: history, Settings: &Settings{Absences: &Absences{ServiceTimeMS: service},
+			DataAge: &DataAge{MergedUpToView: merged}}}
 	}
 	f := func(name string, other *MemberReport, want uint64, remembered ...LastView) {
 		t.Helper()
 		longest := member(100, 8, key(7), key(8))
 		longest.Settings.DataAge.LastViews = remembered
-		if got := MergedUpTo(v, []*MemberReport{longest, other}); got != want {
+		if got := MergedUpToView(v, []*MemberReport{longest, other}); got != want {
 			t.Errorf("%s: merged up to view %d, want %d", name, got, want)
 		}
 	}
-	left := LastView{Node: v.Members[1].Node, Counter: 3}
+	left := LastView{Node: v.Members[1].Node, MergedUpToView: 3}
 	f("a member that continues", member(90, 8, key(7), key(8)), 9)
 	f("a new node", member(0, 0), 9)
 	f("a node that was down", member(10, 3, key(3)), 9, left)
@@ -111,25 +111,25 @@ func TestAReplicaFromBeforeAReturnIsMergedOnlyWithItsOwnSide(t *testing.T) {
 	v := newView(3, nil)
 	v.Key = key(12)
 	table := NewTable(v, 2)
-	row := table.Row(pid)
+	row := table.RankedMembers(pid)
 	type member struct{ returned, fullIn uint64 } // view counters; zero: never
 	f := func(name string, byRow [3]member, wantMaster uint16, wantAside ...uint16) {
 		t.Helper()
 		age := &DataAge{}
 		members, reports := make([]*MemberReport, 3), make([]*Report, 3)
 		for i, m := range row {
-			age.LastViews = append(age.LastViews, LastView{Node: v.Members[m].Node, Returned: byRow[i].returned})
-			members[m] = &MemberReport{Settings: &Settings{Absences: &Absences{Service: 1}, DataAge: age}}
+			age.LastViews = append(age.LastViews, LastView{Node: v.Members[m].Node, ReturnedInView: byRow[i].returned})
+			members[m] = &MemberReport{Settings: &Settings{Absences: &Absences{ServiceTimeMS: 1}, DataAge: age}}
 			reports[m] = &Report{}
 			if counter := byRow[i].fullIn; counter != 0 {
-				reports[m].Copies[pid] = lineage.Copy{State: lineage.Full, Key: key(counter)}
-				reports[m].Established[pid] = key(counter)
+				reports[m].Replicas[pid] = lineage.Replica{State: lineage.Full, Key: key(counter)}
+				reports[m].EstablishedViews[pid] = key(counter)
 			}
 		}
-		ages := AgesOf(v, members, AgeLimits{Absence: time.Minute, Rollback: time.Minute})
-		part := NewPlan(AbsenceOf(members, time.Minute).With(ages), v, table, reports).Parts[pid]
-		if part.Master != wantMaster || !slices.Equal(part.Aside, wantAside) {
-			t.Errorf("%s: master %d, aside %v; want %d, %v", name, part.Master, part.Aside, wantMaster, wantAside)
+		ages := AgesOf(v, members, AgeLimits{MaxAbsence: time.Minute, RollbackMargin: time.Minute})
+		part := NewPlan(SeparationsByHistory(members, time.Minute).WithAges(ages), v, table, reports).Partitions[pid]
+		if part.Master != wantMaster || !slices.Equal(part.SetAside, wantAside) {
+			t.Errorf("%s: master %d, aside %v; want %d, %v", name, part.Master, part.SetAside, wantMaster, wantAside)
 		}
 	}
 	f("the first member was refilled", [3]member{{9, 10}, {9, 8}, {0, 10}}, row[0], row[1])

@@ -6,23 +6,23 @@ import (
 	"headroom/node/cluster"
 )
 
-// Pool ranks a set of nodes once, so that the placements of many clusters of those nodes can be
+// RankedNodes ranks a set of nodes once, so that the placements of many clusters of those nodes can be
 // computed quickly. It is immutable.
-type Pool struct {
+type RankedNodes struct {
 	nodes []cluster.Member
 	rows  []uint16 // cluster.Partitions rows of node indexes, best first
 }
 
-// NewPool ranks the members of v, which are at most MaxRanked. None may be quiesced or a witness.
-func NewPool(v *cluster.View) *Pool {
-	p := &Pool{nodes: v.Members, rows: make([]uint16, cluster.Partitions*len(v.Members))}
+// RankNodes ranks the members of v, which are at most MaxTableMembers. None may be quiesced or a witness.
+func RankNodes(v *cluster.View) *RankedNodes {
+	p := &RankedNodes{nodes: v.Members, rows: make([]uint16, cluster.Partitions*len(v.Members))}
 	newRanking(v.Members).fillRows(p.rows)
 	return p
 }
 
 // Assign returns the same replica placement as NewTable(v, rf). v must have at least one member. All its members must
 // be in the pool, and none may be quiesced or a witness.
-func (p *Pool) Assign(v *cluster.View, rf int) *Assignment {
+func (p *RankedNodes) Assign(v *cluster.View, rf int) *Assignment {
 	order := candidates{rows: p.rows, stride: len(p.nodes), width: len(p.nodes), memberIndex: make([]uint16, len(p.nodes))}
 	found := 0
 	for i, node := range p.nodes { // both lists are sorted
@@ -65,9 +65,9 @@ func assignReplicas(r *ranking, order candidates, rf int) *Assignment {
 // Replicas returns the replicas of partition p, the final master first. The slice is read-only.
 func (a *Assignment) Replicas(p int) []uint16 { return a.replicaSets[p*a.rf : (p+1)*a.rf : (p+1)*a.rf] }
 
-// First returns the element of members that comes first in the Table's Row(p), or NoMember if members is
+// BestRanked returns the element of members that comes first in the Table's RankedMembers(p), or NoMember if members is
 // empty.
-func (a *Assignment) First(p int, members []uint16) uint16 {
+func (a *Assignment) BestRanked(p int, members []uint16) uint16 {
 	for _, m := range a.Replicas(p) {
 		if slices.Contains(members, m) {
 			return m

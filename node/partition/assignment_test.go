@@ -18,7 +18,7 @@ func randomView(rng *rand.Rand) (v *cluster.View, rf int) {
 	for range n {
 		m := cluster.Member{Node: cluster.NodeID(rng.Uint64()), Rack: cluster.RackID(rng.IntN(racks)), Quiesced: rng.Float64() < quiesced}
 		if sites > 0 {
-			m.Rack = cluster.Place(cluster.SiteID(1+rng.IntN(sites)), m.Rack)
+			m.Rack = cluster.RackAtSite(cluster.SiteID(1+rng.IntN(sites)), m.Rack)
 		}
 		if sites > 0 && rng.IntN(10) == 0 {
 			m.Rack, m.Quiesced = m.Rack.OfWitness(), true
@@ -37,7 +37,7 @@ func hashRows(n int, next func() (v *cluster.View, rf int)) uint64 {
 		var row []byte
 		for p := range cluster.Partitions {
 			row = row[:0]
-			for _, m := range table.Row(p) {
+			for _, m := range table.RankedMembers(p) {
 				row = append(row, byte(m))
 			}
 			h.Write(row)
@@ -59,7 +59,7 @@ func TestTablesAreThoseOfEarlierReleases(t *testing.T) {
 func activeWitnessView(seed uint64) (v *cluster.View, rf int) {
 	rng, v := rand.New(rand.NewPCG(seed, 9)), &cluster.View{}
 	for range 2 + rng.IntN(9) {
-		rack := cluster.Place(cluster.SiteID(1+rng.IntN(3)), cluster.RackID(rng.IntN(3)))
+		rack := cluster.RackAtSite(cluster.SiteID(1+rng.IntN(3)), cluster.RackID(rng.IntN(3)))
 		if rng.IntN(3) == 0 {
 			rack = rack.OfWitness()
 		}
@@ -88,15 +88,15 @@ func TestAssignmentAgreesWithTheTable(t *testing.T) {
 		if len(v.Members) == 0 {
 			continue
 		}
-		table, a := NewTable(v, rf), NewPool(all).Assign(v, rf)
+		table, a := NewTable(v, rf), RankNodes(all).Assign(v, rf)
 		for p := range cluster.Partitions {
 			want := table.Replicas(p)
 			if got := a.Replicas(p); !slices.Equal(got, want) {
 				t.Fatalf("%v, RF %d: Replicas(%d) = %v, want %v", v.Members, rf, p, got, want)
 			}
-			row := table.Row(p)
+			row := table.RankedMembers(p)
 			i, j := rng.IntN(len(row)), rng.IntN(len(row))
-			if got, want := a.First(p, []uint16{row[i], row[j]}), row[min(i, j)]; got != want {
+			if got, want := a.BestRanked(p, []uint16{row[i], row[j]}), row[min(i, j)]; got != want {
 				t.Fatalf("%v, RF %d: the first of members %d and %d in row %v is %d, want %d", v.Members, rf, row[i], row[j], row, got, want)
 			}
 		}

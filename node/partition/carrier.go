@@ -11,7 +11,7 @@ import (
 // Releases without strong-consistency namespaces reject a report with unknown flags or bytes, and
 // then treat its sender as empty. That would fork the AP namespaces of a cluster during an upgrade.
 // Those releases do ignore namespaces that they do not have. Rosters and settings are therefore
-// packed into the Established keys of a pseudo-namespace, the carrier.
+// packed into the EstablishedViews keys of a pseudo-namespace, the carrier.
 
 // carrierNamespaceName is the carrier's name, which is longer than that of any real namespace.
 const carrierNamespaceName = "votes of the strong namespaces here"
@@ -24,13 +24,13 @@ const MaxTruncationBytes = cluster.Partitions * viewKeyBytes / 2
 
 // buildCarrierNamespace returns the pseudo-namespace with the rosters, truncations and settings, or nil if there are
 // none. It holds two lists, each terminated by a zero. Every entry begins with its namespace's index plus one. In the
-// first list, the namespace's voter state (Standing) and roster change request follow. In the second, which earlier
+// first list, the namespace's voter state (VoterState) and roster change request follow. In the second, which earlier
 // releases ignore, Truncation follows as a byte string. The settings come last; see settings.go.
 func (r *MemberReport) buildCarrierNamespace() *NamespaceReport {
 	var b []byte
 	for i := range r.Namespaces {
-		if n := &r.Namespaces[i]; n.Standing != nil {
-			b = roster.AppendChangeRequest(n.Standing.Append(wire.AppendUvarint(b, uint64(1+i))), n.Request)
+		if n := &r.Namespaces[i]; n.VoterState != nil {
+			b = roster.AppendChangeRequest(n.VoterState.Append(wire.AppendUvarint(b, uint64(1+i))), n.RosterRequest)
 		}
 	}
 	b = append(b, 0)
@@ -49,7 +49,7 @@ func (r *MemberReport) buildCarrierNamespace() *NamespaceReport {
 	x := &Report{}
 	for i := range min(len(b)/viewKeyBytes, cluster.Partitions) {
 		in := wire.NewReader(b[i*viewKeyBytes:])
-		x.Established[i] = in.ViewKey()
+		x.EstablishedViews[i] = in.ViewKey()
 	}
 	return &NamespaceReport{Name: carrierNamespaceName, RF: 1, Report: x}
 }
@@ -57,8 +57,8 @@ func (r *MemberReport) buildCarrierNamespace() *NamespaceReport {
 // readCarrierNamespace unpacks the carrier x into r, whose real namespaces must already have been read.
 func (r *MemberReport) readCarrierNamespace(in *wire.Reader, x *Report) {
 	b := make([]byte, 0, cluster.Partitions*viewKeyBytes)
-	for i := range x.Established {
-		b = wire.AppendViewKey(b, x.Established[i])
+	for i := range x.EstablishedViews {
+		b = wire.AppendViewKey(b, x.EstablishedViews[i])
 	}
 	votes := wire.NewReader(b)
 	for at := votes.Uvarint(); at != 0 && votes.Err() == nil; at = votes.Uvarint() {
@@ -67,7 +67,7 @@ func (r *MemberReport) readCarrierNamespace(in *wire.Reader, x *Report) {
 			return
 		}
 		n := &r.Namespaces[at-1]
-		n.Standing, n.Request = roster.Read(&votes), roster.ReadChangeRequest(&votes)
+		n.VoterState, n.RosterRequest = roster.ReadVoterState(&votes), roster.ReadChangeRequest(&votes)
 	}
 	for at := votes.Uvarint(); at != 0 && votes.Err() == nil; at = votes.Uvarint() {
 		if at > uint64(len(r.Namespaces)) {

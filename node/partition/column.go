@@ -23,8 +23,8 @@ func appendColumn[T comparable](b []byte, column *[cluster.Partitions]T, put fun
 	var values []T // in order of first appearance; two to five in real reports
 	var indexes [cluster.Partitions]uint16
 	for pid, v := range column {
-		if c, ok := any(&v).(*lineage.Copy); ok && c.State == lineage.None {
-			*c = lineage.Copy{}
+		if c, ok := any(&v).(*lineage.Replica); ok && c.State == lineage.None {
+			*c = lineage.Replica{}
 		}
 		i := slices.Index(values, v)
 		if i < 0 {

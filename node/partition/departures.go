@@ -15,15 +15,15 @@ const maxDepartures = 64
 // Absences records a member's separations from other nodes, in addition to its history of views. The history
 // is not enough: it forgets old views, and a node that joins does not inherit it.
 type Absences struct {
-	// Service is the time in milliseconds for which the member's cluster has served, summed over
+	// ServiceTimeMS is the time in milliseconds for which the member's cluster has served, summed over
 	// its nodes. Of two sides that have been apart, the one with the larger value has served more.
-	Service uint64
+	ServiceTimeMS uint64
 	// Departed lists former members of the member's cluster, each at most once.
 	Departed []Departure
-	// Returned is the counter of the view in which the member returned from an absence. It is zero once all the
-	// member's replicas are merged. Unmerged is the start of that absence.
-	Returned uint64
-	Unmerged AbsenceStart
+	// ReturnedInView is the counter of the view in which the member returned from an absence. It is zero once all the
+	// member's replicas are merged. UnmergedSince is the start of that absence.
+	ReturnedInView uint64
+	UnmergedSince  AbsenceStart
 }
 
 // Departure records a former member and the start of its absence.
@@ -34,55 +34,55 @@ type Departure struct {
 
 // AbsenceStart is the moment from which a replica has missed deletes.
 type AbsenceStart struct {
-	// Age is the number of seconds since that moment.
-	Age uint32
-	// Grace is the number of seconds for which the cluster still keeps the tombstones of the missed deletes, whatever
+	// AgeSeconds is the number of seconds since that moment.
+	AgeSeconds uint32
+	// GraceSeconds is the number of seconds for which the cluster still keeps the tombstones of the missed deletes, whatever
 	// their age.
-	Grace uint32
+	GraceSeconds uint32
 }
 
-// Counted returns the length of the absence in seconds, for comparison with MaxAbsence. It returns zero during the
+// EffectiveSeconds returns the length of the absence in seconds, for comparison with MaxAbsence. It returns zero during the
 // grace period.
-func (p AbsenceStart) Counted() uint32 {
-	if p.Grace > 0 {
+func (p AbsenceStart) EffectiveSeconds() uint32 {
+	if p.GraceSeconds > 0 {
 		return 0
 	}
-	return p.Age
+	return p.AgeSeconds
 }
 
 // Trim keeps the most recent departures that fit into a report.
 func (a *Absences) Trim() {
-	slices.SortStableFunc(a.Departed, func(x, y Departure) int { return cmp.Compare(x.Age, y.Age) })
+	slices.SortStableFunc(a.Departed, func(x, y Departure) int { return cmp.Compare(x.AgeSeconds, y.AgeSeconds) })
 	a.Departed = a.Departed[:min(len(a.Departed), maxDepartures)]
 }
 
 // secondsAbsent returns the seconds for which a node counts as absent.
 func (a *Absences) secondsAbsent(id cluster.NodeID) uint32 {
 	if i := slices.IndexFunc(a.Departed, func(d Departure) bool { return d.Node == id }); i >= 0 {
-		return a.Departed[i].Counted()
+		return a.Departed[i].EffectiveSeconds()
 	}
 	return 0
 }
 
-// LongestServing returns the element with the largest Service, or an empty value if all are nil. The members of a
+// LongestServing returns the element with the largest ServiceTimeMS, or an empty value if all are nil. The members of a
 // view adopt that element's Departed list. The lists of other members are unreliable, because a node that was away
 // regards the others as absent.
 func LongestServing(all []*Absences) *Absences {
 	var best *Absences
 	for _, a := range all {
-		if a != nil && (best == nil || a.Service > best.Service) {
+		if a != nil && (best == nil || a.ServiceTimeMS > best.ServiceTimeMS) {
 			best = a
 		}
 	}
 	return cmp.Or(best, &Absences{})
 }
 
-// append appends the encoding of a to b. All numbers are uvarints, and "start" is an AbsenceStart, encoded as Age and
+// append appends the encoding of a to b. All numbers are uvarints, and "start" is an AbsenceStart, encoded as AgeSeconds and
 // Grace:
 //
-//	Service | Returned | start of Unmerged | count | (Node, start)...
+//	Service | Returned | start of UnmergedSince | count | (Node, start)...
 func (a *Absences) append(b []byte) []byte {
-	b = a.Unmerged.append(wire.AppendUvarint(wire.AppendUvarint(b, a.Service), a.Returned))
+	b = a.UnmergedSince.append(wire.AppendUvarint(wire.AppendUvarint(b, a.ServiceTimeMS), a.ReturnedInView))
 	b = wire.AppendUvarint(b, uint64(len(a.Departed)))
 	for _, d := range a.Departed {
 		b = d.AbsenceStart.append(wire.AppendUvarint(b, uint64(d.Node)))
@@ -91,7 +91,7 @@ func (a *Absences) append(b []byte) []byte {
 }
 
 func readAbsences(in *wire.Reader) *Absences {
-	a := &Absences{Service: in.Uvarint(), Returned: in.Uvarint(), Unmerged: readAbsenceStart(in)}
+	a := &Absences{ServiceTimeMS: in.Uvarint(), ReturnedInView: in.Uvarint(), UnmergedSince: readAbsenceStart(in)}
 	for range in.Count(maxDepartures, 3) {
 		a.Departed = append(a.Departed, Departure{cluster.NodeID(in.Uvarint()), readAbsenceStart(in)})
 	}
@@ -99,9 +99,9 @@ func readAbsences(in *wire.Reader) *Absences {
 }
 
 func (p AbsenceStart) append(b []byte) []byte {
-	return wire.AppendUvarint(wire.AppendUvarint(b, uint64(p.Age)), uint64(p.Grace))
+	return wire.AppendUvarint(wire.AppendUvarint(b, uint64(p.AgeSeconds)), uint64(p.GraceSeconds))
 }
 
 func readAbsenceStart(in *wire.Reader) AbsenceStart {
-	return AbsenceStart{Age: uint32(min(in.Uvarint(), math.MaxUint32)), Grace: uint32(min(in.Uvarint(), math.MaxUint32))}
+	return AbsenceStart{AgeSeconds: uint32(min(in.Uvarint(), math.MaxUint32)), GraceSeconds: uint32(min(in.Uvarint(), math.MaxUint32))}
 }

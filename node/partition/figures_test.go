@@ -23,7 +23,7 @@ func TestPlacementIsLevelAndMovesLittle(t *testing.T) {
 		for _, racks := range []int{n, 1, 2, 3, 4, 8} {
 			for rf := 1; rf <= 3 && n%racks == 0 && racks <= n; rf++ {
 				b := NewTable(viewOf(n, racks), rf).Balance()
-				masters, copies, views = max(masters, b.MasterSpread), max(copies, b.CopySpread), views+1
+				masters, copies, views = max(masters, b.MasterSpread), max(copies, b.ReplicaSpread), views+1
 			}
 		}
 	}
@@ -60,9 +60,9 @@ func unequalRacks(t *testing.T) {
 		}
 		b := NewTable(v, 2).Balance()
 		least, most := evenest(sizes, 2*cluster.Partitions)
-		t.Logf("%-12v  %6d to %6d  %22.1f to %.1f", sizes, slices.Min(b.Copies), slices.Max(b.Copies), least, most)
-		if b.MasterSpread > 1 || float64(slices.Max(b.Copies)) > most+rackSlack || float64(slices.Min(b.Copies)) < least-rackSlack {
-			t.Errorf("racks of %v: masters differ by %d, copies are %v; the rule allows %.1f to %.1f", sizes, b.MasterSpread, b.Copies, least, most)
+		t.Logf("%-12v  %6d to %6d  %22.1f to %.1f", sizes, slices.Min(b.Replicas), slices.Max(b.Replicas), least, most)
+		if b.MasterSpread > 1 || float64(slices.Max(b.Replicas)) > most+rackSlack || float64(slices.Min(b.Replicas)) < least-rackSlack {
+			t.Errorf("racks of %v: masters differ by %d, copies are %v; the rule allows %.1f to %.1f", sizes, b.MasterSpread, b.Replicas, least, most)
 		}
 	}
 }
@@ -119,9 +119,9 @@ func moves(from, to *Table) movement {
 		index[m] = old.Index(to.members[m].Node)
 		had := 0
 		if index[m] >= 0 {
-			had = before.Copies[index[m]]
+			had = before.Replicas[index[m]]
 		}
-		mv.Least += max(after.Copies[m]-had, 0)
+		mv.Least += max(after.Replicas[m]-had, 0)
 	}
 	for p := range cluster.Partitions {
 		held := from.Replicas(p)

@@ -10,10 +10,10 @@ import (
 // (LastView). A node's membership in a view does not prove that the cluster has its writes. A node that returns from
 // a network partition brings writes of its own views, and may leave again before they are merged.
 
-// MergedUpTo returns the view counter up to which the writes of v's members count as merged while v's migrations are
+// MergedUpToView returns the view counter up to which the writes of v's members count as merged while v's migrations are
 // still running. Normally the result is v's counter. If a member has been in a view that is not merged yet, each side
 // may lack writes of the other. The counter of the last view before the sides separated then applies to all members.
-func MergedUpTo(v *cluster.View, members []*MemberReport) uint64 {
+func MergedUpToView(v *cluster.View, members []*MemberReport) uint64 {
 	merged, longest := v.Key.Counter, longestServingMember(members)
 	for i, m := range members {
 		last := longest.lastSharedCounter(v.Members[i].Node, m)
@@ -25,10 +25,10 @@ func MergedUpTo(v *cluster.View, members []*MemberReport) uint64 {
 }
 
 // MergesAll reports whether the plan's migrations merge every replica: no partition is unavailable, and no replica is
-// too old to merge (Part.Aside).
+// too old to merge (PartitionPlan.SetAside).
 func (p *Plan) MergesAll() bool {
-	for pid := range p.Parts {
-		if part := &p.Parts[pid]; !part.Available || len(part.Aside) > 0 {
+	for pid := range p.Partitions {
+		if part := &p.Partitions[pid]; !part.Available || len(part.SetAside) > 0 {
 			return false
 		}
 	}
@@ -70,7 +70,7 @@ func (r *MemberReport) lastView(id cluster.NodeID) (LastView, bool) {
 // other is the report of that node.
 func (r *MemberReport) lastSharedCounter(id cluster.NodeID, other *MemberReport) uint64 {
 	if v, ok := r.lastView(id); ok {
-		return v.Counter
+		return v.MergedUpToView
 	}
-	return min(CommonAncestor(r.History, other.History).Counter, other.dataAge().Merged)
+	return min(CommonAncestor(r.History, other.History).Counter, other.dataAge().MergedUpToView)
 }

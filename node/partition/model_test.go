@@ -55,7 +55,7 @@ func (m *model) commit(members []int) *modelView {
 		v.nodes = append(v.nodes, n)
 		counter = max(counter, n.counter)
 		for pid := range n.records {
-			n.report.Copies[pid].Empty = n.records[pid] == 0 && n.report.Copies[pid].State != lineage.None
+			n.report.Replicas[pid].Empty = n.records[pid] == 0 && n.report.Replicas[pid].State != lineage.None
 		}
 		reports = append(reports, &n.report)
 	}
@@ -65,10 +65,10 @@ func (m *model) commit(members []int) *modelView {
 	for i, n := range v.nodes {
 		n.counter = counter + 1
 		for pid := range n.records {
-			part := &v.plan.Parts[pid]
-			n.report.Copies[pid] = v.plan.CopyAfter(pid, uint16(i), n.report.Copies[pid])
-			n.report.Established[pid] = part.Established
-			if n.report.Copies[pid].State == lineage.None && n.records[pid] != 0 {
+			part := &v.plan.Partitions[pid]
+			n.report.Replicas[pid] = v.plan.ReplicaAfterCommit(pid, uint16(i), n.report.Replicas[pid])
+			n.report.EstablishedViews[pid] = part.EstablishedView
+			if n.report.Replicas[pid].State == lineage.None && n.records[pid] != 0 {
 				m.t.Fatalf("%v: partition %d: the plan drops records of member %d: %+v", v.view, pid, i, part)
 			}
 		}
@@ -80,8 +80,8 @@ func (m *model) commit(members []int) *modelView {
 // every acknowledged record between them.
 func (v *modelView) check(what string, mustServe bool) {
 	v.t.Helper()
-	for pid := range v.plan.Parts {
-		part := &v.plan.Parts[pid]
+	for pid := range v.plan.Partitions {
+		part := &v.plan.Partitions[pid]
 		if !part.Available {
 			if mustServe {
 				v.t.Fatalf("%s, %v: partition %d is unavailable", what, v.view, pid)
@@ -102,8 +102,8 @@ func (v *modelView) check(what string, mustServe bool) {
 func (v *modelView) write() {
 	bit := uint64(1) << v.next
 	v.model.next++
-	for pid := range v.plan.Parts {
-		if part := &v.plan.Parts[pid]; part.Available && v.rng.IntN(2) == 0 {
+	for pid := range v.plan.Partitions {
+		if part := &v.plan.Partitions[pid]; part.Available && v.rng.IntN(2) == 0 {
 			for _, m := range part.WriteSet {
 				v.nodes[m].records[pid] |= bit
 			}
@@ -114,9 +114,9 @@ func (v *modelView) write() {
 
 // migrate carries each migration out up to a random point, or to its end.
 func (v *modelView) migrate(whole bool) {
-	for pid := range v.plan.Parts {
-		if part := &v.plan.Parts[pid]; part.Available && !part.Fresh {
-			steps := len(part.Duplicates) + len(part.Fill) + 1
+	for pid := range v.plan.Partitions {
+		if part := &v.plan.Partitions[pid]; part.Available && !part.StartsEmpty {
+			steps := len(part.Duplicates) + len(part.ReplicasToFill) + 1
 			if !whole {
 				steps = v.rng.IntN(steps + 1)
 			}
@@ -125,7 +125,7 @@ func (v *modelView) migrate(whole bool) {
 	}
 }
 
-func (v *modelView) migratePart(pid int, part *Part, steps int) {
+func (v *modelView) migratePart(pid int, part *PartitionPlan, steps int) {
 	for _, d := range part.Duplicates {
 		if steps--; steps < 0 {
 			return
@@ -133,30 +133,30 @@ func (v *modelView) migratePart(pid int, part *Part, steps int) {
 		v.absorb(pid, part, d)
 	}
 	if len(part.Duplicates) > 0 {
-		v.absorbed(pid, part.Represented)
+		v.absorbed(pid, part.EqualToDuplicates)
 	}
-	for _, r := range part.Fill {
+	for _, r := range part.ReplicasToFill {
 		if steps--; steps < 0 {
 			return
 		}
 		v.nodes[r].records[pid] |= v.nodes[part.Master].records[pid]
-		v.nodes[r].report.Copies[pid] = lineage.Copy{State: lineage.Full, Key: v.plan.Key}
+		v.nodes[r].report.Replicas[pid] = lineage.Replica{State: lineage.Full, Key: v.plan.Key}
 	}
 	if steps--; steps < 0 {
 		return
 	}
 	for m, n := range v.nodes { // all-done: everyone else drops
 		if !contains(part.Replicas, m) {
-			n.report.Copies[pid], n.records[pid] = lineage.Copy{}, 0
+			n.report.Replicas[pid], n.records[pid] = lineage.Replica{}, 0
 		}
 	}
 }
 
 // absorb merges d into every Full member of the write set, not into the
 // master alone: a Full copy must hold what the others hold.
-func (v *modelView) absorb(pid int, part *Part, d uint16) {
+func (v *modelView) absorb(pid int, part *PartitionPlan, d uint16) {
 	for _, m := range part.WriteSet {
-		if v.nodes[m].report.Copies[pid].State == lineage.Full {
+		if v.nodes[m].report.Replicas[pid].State == lineage.Full {
 			v.nodes[m].records[pid] |= v.nodes[d].records[pid]
 		}
 	}
@@ -165,8 +165,8 @@ func (v *modelView) absorb(pid int, part *Part, d uint16) {
 
 func (v *modelView) absorbed(pid int, members []uint16) {
 	for _, m := range members {
-		c := &v.nodes[m].report.Copies[pid]
-		*c = v.plan.CopyAfterMerge(pid, m, *c)
+		c := &v.nodes[m].report.Replicas[pid]
+		*c = v.plan.ReplicaAfterMerge(pid, m, *c)
 	}
 }
 
@@ -253,9 +253,10 @@ func (m *model) settle() {
 	v.check("after all faults", true)
 	v.migrate(true)
 	v = m.commit(m.everyone())
-	for pid := range v.plan.Parts {
-		part := &v.plan.Parts[pid]
-		if part.Master != part.Final || len(part.Duplicates)+len(part.Represented)+len(part.Fill)+len(part.Spares) != 0 {
+	for pid := range v.plan.Partitions {
+		part := &v.plan.Partitions[pid]
+		if part.Master != part.FinalMaster ||
+			len(part.Duplicates)+len(part.EqualToDuplicates)+len(part.ReplicasToFill)+len(part.Spares) != 0 {
 			m.t.Fatalf("settled cluster: partition %d still has %+v", pid, part)
 		}
 	}

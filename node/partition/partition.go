@@ -9,7 +9,7 @@
 // complete for the newest View in which the partition is known to have been served.
 //
 // Members are identified by their index in View.Members. A member's history is the list of Views that it has
-// committed. Replicas are Full, Subset or Spare; see [lineage.State]. To fill a replica is to copy the master's
+// committed. Replicas are Full, Subset or Leftover; see [lineage.State]. To fill a replica is to copy the master's
 // records to it. A partition's row lists all members, ranked from the most to the least preferred for that partition.
 //
 // Start reading at Plan, then Table.
@@ -22,18 +22,18 @@ import (
 	"headroom/node/lineage"
 )
 
-// NoMember is the Master of a Part that no member can serve.
+// NoMember is the Master of a PartitionPlan that no member can serve.
 const NoMember = ^uint16(0)
 
 // Report describes one member's replicas of one namespace, by partition. It is large (about 290
 // KiB), so pass it by pointer.
 type Report struct {
-	Copies [cluster.Partitions]lineage.Copy
-	// Established is the newest View known to have had a Full replica. Replicas of earlier Views may lack writes, so
+	Replicas [cluster.Partitions]lineage.Replica
+	// EstablishedViews is the newest View known to have had a Full replica. Replicas of earlier Views may lack writes, so
 	// they cannot serve. It is zero if the partition has never had data.
-	Established [cluster.Partitions]cluster.ViewKey
-	Lineages    [cluster.Partitions]lineage.Views     // the lineage of each replica
-	MayDiffer   [cluster.Partitions]lineage.MayDiffer // why each replica may differ from others in the same state
+	EstablishedViews [cluster.Partitions]cluster.ViewKey
+	Lineages         [cluster.Partitions]lineage.Views             // the lineage of each replica
+	MayDiffer        [cluster.Partitions]lineage.DivergenceReasons // why each replica may differ from others in the same state
 }
 
 // CommonAncestor returns the newest View that is in both lists of committed Views, or the zero key. The order within

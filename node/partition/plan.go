@@ -11,9 +11,9 @@ import (
 // Plan says, for one namespace and one View, which member serves each partition and which replicas
 // must move. It is immutable and may be shared.
 type Plan struct {
-	Key   cluster.ViewKey // the key of the View
-	Parts [cluster.Partitions]Part
-	// Revive means that the best replica of each unavailable partition (Part.BestReplica) is declared
+	Key        cluster.ViewKey // the key of the View
+	Partitions [cluster.Partitions]PartitionPlan
+	// Revive means that the best replica of each unavailable partition (PartitionPlan.BestReplica) is declared
 	// Full, because an operator or the configuration accepts the data loss. The partitions are served
 	// from the next View on, which finds those replicas.
 	Revive bool
@@ -21,34 +21,34 @@ type Plan struct {
 	// replica.
 	Loss Loss
 	// SetAside counts the replicas that wait for an operator's decision.
-	SetAside SetAside
+	SetAside SetAsideCounts
 	// Diverged means that some replica with records may differ from its acting master's. It does not consider
-	// unavailable partitions and Part.Aside; see MergesAll.
+	// unavailable partitions and PartitionPlan.SetAside; see MergesAll.
 	Diverged bool
 
-	ages    *Ages            // the ages of the members' data; nil unless some Part.Aside is set
+	ages    *Ages            // the ages of the members' data; nil unless some PartitionPlan.SetAside is set
 	members []cluster.Member // the members of the View
-	// lineageCache caches the results of LineageAfter. Thousands of replicas share a few lineages, and
+	// lineageCache caches the results of LineageAfterCommit. Thousands of replicas share a few lineages, and
 	// computing each separately takes 15 ms per commit.
 	lineageCache map[lineage.Views]lineage.Views
 }
 
-// Part is the plan of one partition. The slices are read-only and hold member
-// indexes. Migration is done when Duplicates, Fill and Spares are empty and
-// Master is Final.
-type Part struct {
+// PartitionPlan is the plan of one partition. The slices are read-only and hold member
+// indexes. Migration is done when Duplicates, ReplicasToFill and Spares are empty and
+// Master is FinalMaster.
+type PartitionPlan struct {
 	// Available is false if the partition had data in some View, but no member of this View has a
-	// complete replica. No member then serves it, and the replicas keep their states. Only Final,
-	// Replicas, Established, Proven and BestReplica are set, and Master is NoMember.
+	// complete replica. No member then serves it, and the replicas keep their states. Only FinalMaster,
+	// Replicas, EstablishedView, ReportedEstablishedView and BestReplica are set, and Master is NoMember.
 	Available bool
-	// BestReplica is the member with the most complete replica of an unavailable partition, or Final if no
+	// BestReplica is the member with the most complete replica of an unavailable partition, or FinalMaster if no
 	// member has a record. If the partition is revived, it starts from that replica.
 	BestReplica uint16
-	// Fresh means that no member has a record of the partition. The replicas start Full and empty,
+	// StartsEmpty means that no member has a record of the partition. The replicas start Full and empty,
 	// and nothing migrates.
-	Fresh  bool
-	Master uint16 // the acting master, which serves from the commit until it hands over to Final
-	Final  uint16 // the final master, Replicas[0]
+	StartsEmpty bool
+	Master      uint16 // the acting master, which serves from the commit until it hands over to FinalMaster
+	FinalMaster uint16 // the final master, Replicas[0]
 	// Replicas are the members to which the partition is assigned, final master first. The slice
 	// aliases the Table.
 	Replicas []uint16
@@ -61,29 +61,29 @@ type Part struct {
 	// accesses. It then sends the merged records to every Full member of the write set, because the next View regards
 	// all of those as equally complete.
 	Duplicates []uint16
-	// Represented are the members whose replicas equal that of one of the Duplicates, and so need
+	// EqualToDuplicates are the members whose replicas equal that of one of the Duplicates, and so need
 	// not be merged or queried. Replicas that may differ are all in Duplicates.
-	Represented []uint16
-	// Aside lists the members whose replicas have records, but are too old to merge or already wait for an operator's
-	// decision. They appear in no other list, so Replicas may differ from the Table. See Plan.Dispose.
-	Aside []uint16
-	// Forget lists the members that drop their replicas at once, because these are too old to merge. Such a replica is
-	// empty, unless a member of an older release prevents the use of Aside.
-	Forget []uint16
-	// Fill lists the Replicas that are not Full yet, to which the acting master must copy records.
-	Fill []uint16
+	EqualToDuplicates []uint16
+	// SetAside lists the members whose replicas have records, but are too old to merge or already wait for an operator's
+	// decision. They appear in no other list, so Replicas may differ from the Table. See Plan.DecideDisposal.
+	SetAside []uint16
+	// DropAsTooOld lists the members that drop their replicas at once, because these are too old to merge. Such a replica is
+	// empty, unless a member of an older release prevents the use of SetAside.
+	DropAsTooOld []uint16
+	// ReplicasToFill lists the Replicas that are not Full yet, to which the acting master must copy records.
+	ReplicasToFill []uint16
 	// Spares are the members outside Replicas, other than Master, that have a replica. They drop it
 	// when all Replicas are Full. A Master outside Replicas does so after its handover. A fresh
-	// partition has no Spares; see Plan.Left.
+	// partition has no Spares; see Plan.MayDropReplica.
 	Spares []uint16
-	// Established is the value for Report.Established: the Plan's key or, for an unavailable partition, the newest
+	// EstablishedView is the value for Report.EstablishedViews: the Plan's key or, for an unavailable partition, the newest
 	// established View that any member reported. A member adopts it once it knows that the acting master has committed
 	// the View and, if the master has devices, stored the View.
-	Established cluster.ViewKey
-	// Proven is the newest Report.Established among the members' reports. A member uses Proven until it may adopt
-	// Established. If it adopted the Plan's key immediately, a View that only some members learned of could require
-	// replicas that no node has.
-	Proven cluster.ViewKey
+	EstablishedView cluster.ViewKey
+	// ReportedEstablishedView is the newest Report.EstablishedViews among the members' reports. A member uses
+	// ReportedEstablishedView until it may adopt EstablishedView. If it adopted the Plan's key immediately, a View that only some
+	// members learned of could require replicas that no node has.
+	ReportedEstablishedView cluster.ViewKey
 
 	// Lineages are the reported lineages of the acting master's replica and then of the Duplicates.
 	// It is nil if there is nothing to merge or fill.
@@ -95,33 +95,33 @@ type Part struct {
 
 	// revivedReplica is the best replica of a revived strong-consistency partition. Replicas with the same state and
 	// View counter count as complete, because the loss of the missing writes is accepted.
-	revivedReplica lineage.Copy
+	revivedReplica lineage.Replica
 
 	// masterReplica is the replica that the acting master reported. Equal replicas are in sync with it.
-	masterReplica lineage.Copy
+	masterReplica lineage.Replica
 }
 
 // InSync reports whether a member that reported c is in sync with the acting master at the commit.
-func (p *Part) InSync(c lineage.Copy) bool {
+func (p *PartitionPlan) InSync(c lineage.Replica) bool {
 	return p.Available && c.State == lineage.Full && c == p.masterReplica
 }
 
 // NewPlan computes the plan of View v from the reports, which are by member index. The table t must
 // be for the same View. A missing or nil report means that the member has no replicas and no
 // history. absence may be nil if no members have been separated for too long.
-func NewPlan(absence *Absence, v *cluster.View, t *Table, reports []*Report) *Plan {
-	b := planner{key: v.Key, table: t, reports: reports, absence: absence, replicas: make([]lineage.Copy, len(v.Members))}
+func NewPlan(absence *Separations, v *cluster.View, t *Table, reports []*Report) *Plan {
+	b := planner{key: v.Key, table: t, reports: reports, absence: absence, replicas: make([]lineage.Replica, len(v.Members))}
 	for m, r := range reports[:min(len(reports), len(b.replicas))] {
 		if r != nil && r.mayDiffer() {
 			b.mayDifferMembers = append(b.mayDifferMembers, uint16(m))
 		}
 	}
 	p := &Plan{Key: v.Key, members: v.Members}
-	for pid := range p.Parts {
-		part := &p.Parts[pid]
+	for pid := range p.Partitions {
+		part := &p.Partitions[pid]
 		b.planPartition(pid, part)
 		p.Diverged = p.Diverged || part.MayDiffer ||
-			slices.ContainsFunc(b.replicas, func(c lineage.Copy) bool { return c.HoldsRecords() && !part.InSync(c) })
+			slices.ContainsFunc(b.replicas, func(c lineage.Replica) bool { return c.HoldsRecords() && !part.InSync(c) })
 	}
 	if b.anyReplicaSetAside {
 		p.ages, p.SetAside = absence.ages, b.countSetAside(p)
@@ -135,11 +135,11 @@ type planner struct {
 	key                cluster.ViewKey
 	table              *Table
 	reports            []*Report
-	absence            *Absence
-	anyReplicaSetAside bool           // some Part.Aside is set
-	strong             bool           // the namespace has strong consistency; see NewStrongPlan
-	mayDifferMembers   []uint16       // the members that report MayDiffer for any partition
-	replicas           []lineage.Copy // by member: its replica of the partition being planned
+	absence            *Separations
+	anyReplicaSetAside bool              // some PartitionPlan.SetAside is set
+	strong             bool              // the namespace has strong consistency; see NewStrongPlan
+	mayDifferMembers   []uint16          // the members that report MayDiffer for any partition
+	replicas           []lineage.Replica // by member: its replica of the partition being planned
 	arena              []uint16
 }
 
@@ -152,7 +152,7 @@ func (b *planner) arenaSliceSince(mark int) []uint16 {
 }
 
 // selectMembers returns the members of row for which wanted returns true.
-func (b *planner) selectMembers(row []uint16, wanted func(m uint16, c lineage.Copy) bool) []uint16 {
+func (b *planner) selectMembers(row []uint16, wanted func(m uint16, c lineage.Replica) bool) []uint16 {
 	mark := len(b.arena)
 	for _, m := range row {
 		if wanted(m, b.replicas[m]) {
@@ -170,39 +170,39 @@ func (b *planner) loadReplicas(pid int, ignored func(m uint16) bool) cluster.Vie
 		if r == nil {
 			continue
 		}
-		b.replicas[m] = r.Copies[pid]
-		if e := r.Established[pid]; e != newest && newest.Less(e) && (ignored == nil || !ignored(uint16(m))) {
+		b.replicas[m] = r.Replicas[pid]
+		if e := r.EstablishedViews[pid]; e != newest && newest.Less(e) && (ignored == nil || !ignored(uint16(m))) {
 			newest = e
 		}
 	}
 	return newest
 }
 
-func (b *planner) planPartition(pid int, part *Part) {
-	row := b.table.Row(pid)
+func (b *planner) planPartition(pid int, part *PartitionPlan) {
+	row := b.table.RankedMembers(pid)
 	part.Master, part.Replicas = NoMember, b.table.Replicas(pid)
 	if len(part.Replicas) == 0 { // the View has only witnesses, which hold no replicas
 		part.BestReplica = NoMember
 		return
 	}
-	part.Final = row[0]
+	part.FinalMaster = row[0]
 	s := b.findBestReplica(pid, row, nil)
 	if b.absence != nil {
 		s = b.preferLongerServingSide(pid, row, s)
 	}
-	part.Proven = s.establishedView
+	part.ReportedEstablishedView = s.establishedView
 	switch {
-	case s.master == NoMember && (!s.establishedView.IsZero() && !planted.Is(planted.MissingStartsFresh) || s.hasRecords):
-		part.Established, part.BestReplica = s.establishedView, b.mostCompleteMember(row)
+	case s.master == NoMember && (!s.establishedView.IsZero() && !planted.Is(planted.LostPartitionStartsEmpty) || s.hasRecords):
+		part.EstablishedView, part.BestReplica = s.establishedView, b.mostCompleteMember(row)
 		return
 	case !s.hasRecords:
-		part.Available, part.Fresh = true, true
-		part.Master, part.WriteSet, part.Established = part.Final, part.Replicas, b.key
+		part.Available, part.StartsEmpty = true, true
+		part.Master, part.WriteSet, part.EstablishedView = part.FinalMaster, part.Replicas, b.key
 		return
 	}
 	part.Available = true
 	part.Master, part.masterReplica = s.master, s.bestReplica
-	part.Established = b.key
+	part.EstablishedView = b.key
 	if b.strong {
 		part.Master = b.strongMaster(pid, row, &s)
 	}
@@ -211,24 +211,24 @@ func (b *planner) planPartition(pid int, part *Part) {
 		b.forgetOldReplicas(row, part, &s)
 	}
 	part.MayDiffer = b.reportedMayDiffer(pid, part, part.masterReplica)
-	part.Fill = b.selectMembers(part.Replicas, func(_ uint16, c lineage.Copy) bool { return !part.InSync(c) })
+	part.ReplicasToFill = b.selectMembers(part.Replicas, func(_ uint16, c lineage.Replica) bool { return !part.InSync(c) })
 	part.WriteSet = b.buildWriteSet(row, part)
 	if s.inSyncCount != s.replicaCount { // in this rare case, some replicas are not in sync
 		b.selectDuplicates(pid, row, part)
-		part.Represented = b.selectMembers(row, func(m uint16, c lineage.Copy) bool {
+		part.EqualToDuplicates = b.selectMembers(row, func(m uint16, c lineage.Replica) bool {
 			return c.State == lineage.Full && b.needsMerge(part, c) && !slices.Contains(part.Duplicates, m)
 		})
 	}
-	part.Spares = b.selectMembers(row[len(part.Replicas):], func(m uint16, c lineage.Copy) bool {
+	part.Spares = b.selectMembers(row[len(part.Replicas):], func(m uint16, c lineage.Replica) bool {
 		return m != part.Master && c.State != lineage.None
 	})
-	if s.inSyncCount != s.replicaCount || len(part.Fill) > 0 {
+	if s.inSyncCount != s.replicaCount || len(part.ReplicasToFill) > 0 {
 		part.Lineages = b.collectLineages(pid, part)
 	}
 }
 
 // collectLineages returns the reported lineages of the acting master and then of the duplicates.
-func (b *planner) collectLineages(pid int, part *Part) []lineage.Views {
+func (b *planner) collectLineages(pid int, part *PartitionPlan) []lineage.Views {
 	list := make([]lineage.Views, 0, 1+len(part.Duplicates))
 	for _, m := range append([]uint16{part.Master}, part.Duplicates...) {
 		list = append(list, b.reports[m].Lineages[pid])
@@ -236,17 +236,17 @@ func (b *planner) collectLineages(pid int, part *Part) []lineage.Views {
 	return list
 }
 
-// forgetOldReplicas fills part.Forget with the members whose replicas are too old to merge, and removes those
+// forgetOldReplicas fills part.DropAsTooOld with the members whose replicas are too old to merge, and removes those
 // replicas from the summary s.
-func (b *planner) forgetOldReplicas(row []uint16, part *Part, s *replicaSummary) {
-	part.Forget = b.selectMembers(row, func(m uint16, c lineage.Copy) bool {
+func (b *planner) forgetOldReplicas(row []uint16, part *PartitionPlan, s *replicaSummary) {
+	part.DropAsTooOld = b.selectMembers(row, func(m uint16, c lineage.Replica) bool {
 		return c.State != lineage.None && !part.InSync(c) && b.absence.isTooOldToMerge(part, m, c)
 	})
-	for _, m := range part.Forget {
+	for _, m := range part.DropAsTooOld {
 		if k := b.replicas[m].State; k == lineage.Full || k == lineage.Subset {
 			s.replicaCount--
 		}
-		b.replicas[m] = lineage.Copy{}
+		b.replicas[m] = lineage.Replica{}
 	}
 }
 
@@ -254,8 +254,8 @@ func (b *planner) forgetOldReplicas(row []uint16, part *Part, s *replicaSummary)
 type replicaSummary struct {
 	establishedView cluster.ViewKey
 	master          uint16 // the best-ranked member with the best replica, or NoMember
-	bestReplica     lineage.Copy
-	hasRecords      bool // some member holds records, even if only in a Spare
+	bestReplica     lineage.Replica
+	hasRecords      bool // some member holds records, even if only in a Leftover
 	replicaCount    int  // the number of Full and Subset replicas
 	inSyncCount     int  // the number of replicas equal to bestReplica
 }
@@ -277,7 +277,7 @@ func (b *planner) findBestReplica(pid int, row []uint16, ignored func(m uint16) 
 			continue
 		}
 		switch {
-		case s.master == NoMember || c.KnowsMore(s.bestReplica):
+		case s.master == NoMember || c.IsBetterMaster(s.bestReplica):
 			s.master, s.bestReplica, s.inSyncCount = m, c, 1
 		case c == s.bestReplica:
 			s.inSyncCount++
@@ -290,7 +290,7 @@ func (b *planner) findBestReplica(pid int, row []uint16, ignored func(m uint16) 
 func (b *planner) mostCompleteMember(row []uint16) uint16 {
 	heir := row[0]
 	for _, m := range row {
-		if b.replicas[m].Fuller(b.replicas[heir]) {
+		if b.replicas[m].IsMoreComplete(b.replicas[heir]) {
 			heir = m
 		}
 	}
@@ -300,8 +300,8 @@ func (b *planner) mostCompleteMember(row []uint16) uint16 {
 // buildWriteSet returns the members that receive every write. In-sync members outside the replica set stay in the
 // write set until the fills are done, but only as many as are needed to keep RF Full replicas. The acting master's
 // replica is therefore not the only complete one if a second failure occurs.
-func (b *planner) buildWriteSet(row []uint16, part *Part) []uint16 {
-	lacking := len(part.Fill)
+func (b *planner) buildWriteSet(row []uint16, part *PartitionPlan) []uint16 {
+	lacking := len(part.ReplicasToFill)
 	if lacking == 0 {
 		return part.Replicas
 	}
@@ -325,12 +325,12 @@ func (b *planner) buildWriteSet(row []uint16, part *Part) []uint16 {
 // with records, because two Subsets of one View can lack different records. Of several equal Full replicas
 // with records it takes the first, unless they may differ: a failed master may have left a write on only one
 // of them.
-func (b *planner) selectDuplicates(pid int, row []uint16, part *Part) {
+func (b *planner) selectDuplicates(pid int, row []uint16, part *PartitionPlan) {
 	mark := len(b.arena)
 	for _, m := range row {
 		c := b.replicas[m]
 		represented := c.State == lineage.Full && b.anyMemberHolds(b.arena[mark:], c) &&
-			(!b.reportedMayDiffer(pid, part, c) || planted.Is(planted.RepresentedNotCompared))
+			(!b.reportedMayDiffer(pid, part, c) || planted.Is(planted.EqualReplicasNotMerged))
 		if b.needsMerge(part, c) && !represented {
 			b.arena = append(b.arena, m)
 		}
@@ -339,17 +339,17 @@ func (b *planner) selectDuplicates(pid int, row []uint16, part *Part) {
 }
 
 // needsMerge reports whether c may hold records that the acting master lacks.
-func (b *planner) needsMerge(part *Part, c lineage.Copy) bool {
+func (b *planner) needsMerge(part *PartitionPlan, c lineage.Replica) bool {
 	return (c.State == lineage.Full || c.State == lineage.Subset) && !c.Empty && !part.InSync(c)
 }
 
 // reportedMayDiffer reports whether any member whose replica equals c has reported MayDiffer. The acting
 // master's own writes in flight do not count, because it replicates them again.
-func (b *planner) reportedMayDiffer(pid int, part *Part, c lineage.Copy) bool {
+func (b *planner) reportedMayDiffer(pid int, part *PartitionPlan, c lineage.Replica) bool {
 	for _, m := range b.mayDifferMembers {
 		u := b.reports[m].MayDiffer[pid]
 		if m == part.Master {
-			u &^= lineage.Writing
+			u &^= lineage.WritesInFlight
 		}
 		if u != 0 && b.replicas[m] == c {
 			return true
@@ -359,75 +359,75 @@ func (b *planner) reportedMayDiffer(pid int, part *Part, c lineage.Copy) bool {
 }
 
 // anyMemberHolds reports whether the replica of one of the members equals c.
-func (b *planner) anyMemberHolds(members []uint16, c lineage.Copy) bool {
+func (b *planner) anyMemberHolds(members []uint16, c lineage.Replica) bool {
 	return slices.ContainsFunc(members, func(m uint16) bool { return b.replicas[m] == c })
 }
 
-// CopyAfter returns the state of the member's replica once the View is committed. before must be
+// ReplicaAfterCommit returns the state of the member's replica once the View is committed. before must be
 // the state that the member reported. A Full replica outside the Replicas of a fresh partition is
-// kept until the acting master has also committed the View (see Left). If another View comes first,
+// kept until the acting master has also committed the View (see MayDropReplica). If another View comes first,
 // it may be the last complete replica.
-func (p *Plan) CopyAfter(pid int, member uint16, before lineage.Copy) lineage.Copy {
-	part := &p.Parts[pid]
+func (p *Plan) ReplicaAfterCommit(pid int, member uint16, before lineage.Replica) lineage.Replica {
+	part := &p.Partitions[pid]
 	replica := slices.Contains(part.Replicas, member)
-	if slices.Contains(part.Forget, member) {
-		before = lineage.Copy{}
+	if slices.Contains(part.DropAsTooOld, member) {
+		before = lineage.Replica{}
 	}
 	switch {
 	case !part.Available:
 		return before
-	case part.Fresh && replica:
-		return lineage.Copy{State: lineage.Full, Empty: true, Key: p.Key}
-	case part.Fresh && before.State == lineage.Full:
+	case part.StartsEmpty && replica:
+		return lineage.Replica{State: lineage.Full, Empty: true, Key: p.Key}
+	case part.StartsEmpty && before.State == lineage.Full:
 		return before
-	case part.Fresh:
-		return lineage.Copy{}
+	case part.StartsEmpty:
+		return lineage.Replica{}
 	case part.InSync(before) && slices.Contains(part.WriteSet, member):
-		return lineage.Copy{State: lineage.Full, Empty: before.Empty, Key: p.Key}
-	case replica && planted.Is(planted.LackingCopyIsFull):
-		return lineage.Copy{State: lineage.Full, Key: p.Key}
+		return lineage.Replica{State: lineage.Full, Empty: before.Empty, Key: p.Key}
+	case replica && planted.Is(planted.IncompleteReplicaIsFull):
+		return lineage.Replica{State: lineage.Full, Key: p.Key}
 	case replica:
-		return lineage.Copy{State: lineage.Subset, Empty: before.Empty || before.State == lineage.None, Key: p.Key}
-	case before.State == lineage.None || before.State == lineage.Spare:
+		return lineage.Replica{State: lineage.Subset, Empty: before.Empty || before.State == lineage.None, Key: p.Key}
+	case before.State == lineage.None || before.State == lineage.Leftover:
 		return before
 	case part.InSync(before) || before.Empty:
-		return lineage.Copy{State: lineage.Spare, Empty: before.Empty, Key: p.Key}
+		return lineage.Replica{State: lineage.Leftover, Empty: before.Empty, Key: p.Key}
 	}
-	return before // one of Duplicates or Represented, which is kept until it is merged
+	return before // one of Duplicates or EqualToDuplicates, which is kept until it is merged
 }
 
-// Left reports whether the member may drop its replica c as soon as the acting master has committed
-// the View. That is the case if no member has records of the partition (Part.Fresh), and it is assigned to other members.
-func (p *Plan) Left(pid int, member uint16, c lineage.Copy) bool {
-	part := &p.Parts[pid]
-	return part.Fresh && c.State != lineage.None && !slices.Contains(part.Replicas, member)
+// MayDropReplica reports whether the member may drop its replica c as soon as the acting master has committed
+// the View. That is the case if no member has records of the partition (PartitionPlan.StartsEmpty), and it is assigned to other members.
+func (p *Plan) MayDropReplica(pid int, member uint16, c lineage.Replica) bool {
+	part := &p.Partitions[pid]
+	return part.StartsEmpty && c.State != lineage.None && !slices.Contains(part.Replicas, member)
 }
 
-// CopyAfterMerge returns the state of the member's replica c once the acting master has merged it. A
-// replica outside Replicas becomes a Spare. The others become Full when they are filled.
-func (p *Plan) CopyAfterMerge(pid int, member uint16, c lineage.Copy) lineage.Copy {
-	part := &p.Parts[pid]
+// ReplicaAfterMerge returns the state of the member's replica c once the acting master has merged it. A
+// replica outside Replicas becomes a Leftover. The others become Full when they are filled.
+func (p *Plan) ReplicaAfterMerge(pid int, member uint16, c lineage.Replica) lineage.Replica {
+	part := &p.Partitions[pid]
 	if c.State == lineage.None || member == part.Master || slices.Contains(part.Replicas, member) {
 		return c
 	}
-	return lineage.Copy{State: lineage.Spare, Empty: c.Empty, Key: p.Key}
+	return lineage.Replica{State: lineage.Leftover, Empty: c.Empty, Key: p.Key}
 }
 
-// LineageAfter returns the lineage of the member's replica once the View is committed. The parameter "of" is the
-// reported lineage, "before" is the reported state, and "after" is the result of CopyAfter. It caches results in the
+// LineageAfterCommit returns the lineage of the member's replica once the View is committed. The parameter "of" is the
+// reported lineage, "before" is the reported state, and "after" is the result of ReplicaAfterCommit. It caches results in the
 // Plan, so it is not safe for concurrent use.
-func (p *Plan) LineageAfter(pid int, of lineage.Views, before, after lineage.Copy) lineage.Views {
-	part := &p.Parts[pid]
+func (p *Plan) LineageAfterCommit(pid int, of lineage.Views, before, after lineage.Replica) lineage.Views {
+	part := &p.Partitions[pid]
 	switch {
 	case !part.Available:
 		return of
-	case after.State == lineage.None || after.State == lineage.Spare:
+	case after.State == lineage.None || after.State == lineage.Leftover:
 		return ""
 	}
 	if after.Key != p.Key {
 		return of // a duplicate that receives no writes
 	}
-	if after.State != lineage.Full && (before.State == lineage.None || before.State == lineage.Spare) {
+	if after.State != lineage.Full && (before.State == lineage.None || before.State == lineage.Leftover) {
 		of = ""
 		if len(part.Lineages) > 0 {
 			of = of.Merge(part.Lineages[0]) // all its records will come from the acting master
@@ -435,7 +435,7 @@ func (p *Plan) LineageAfter(pid int, of lineage.Views, before, after lineage.Cop
 	}
 	v, ok := p.lineageCache[of]
 	if !ok {
-		v = of.Then(p.Key, p.members)
+		v = of.WithView(p.Key, p.members)
 		if p.lineageCache == nil {
 			p.lineageCache = make(map[lineage.Views]lineage.Views)
 		}
@@ -444,8 +444,8 @@ func (p *Plan) LineageAfter(pid int, of lineage.Views, before, after lineage.Cop
 	return v
 }
 
-// Sides returns the lineage.Sides for merging the replica of Part.Duplicates[duplicate]. ours is the current lineage
-// of the acting master's replica.
-func (p *Plan) Sides(pid, duplicate int, ours lineage.Views) *lineage.Sides {
-	return lineage.NewSides(ours, p.Parts[pid].Lineages[1+duplicate], p.Key, p.members)
+// MergeLineages returns the lineage.ConflictDetector for merging the replica of PartitionPlan.Duplicates[duplicate]. ours
+// is the current lineage of the acting master's replica.
+func (p *Plan) MergeLineages(pid, duplicate int, ours lineage.Views) *lineage.ConflictDetector {
+	return lineage.NewConflictDetector(ours, p.Partitions[pid].Lineages[1+duplicate], p.Key, p.members)
 }

@@ -6,11 +6,11 @@ import "slices"
 // mistake or during a rollout. Settings that affect placement must be the same on all members, so
 // they are derived from the reports.
 type Policy struct {
-	RF        int    // replication factor; 0 if no member has the namespace
-	Revive    bool   // accept the data loss in partitions that have no Full replica left
-	Strong    bool   // some member has consistency: strong
-	MaxRecord uint32 // the size of the largest record that all members can store; zero if unknown
-	Shipped   bool   // some member replicates the namespace to another cluster (XDR)
+	RF             int    // replication factor; 0 if no member has the namespace
+	Revive         bool   // accept the data loss in partitions that have no Full replica left
+	Strong         bool   // some member has consistency: strong
+	MaxRecordBytes uint32 // the size of the largest record that all members can store; zero if unknown
+	ShippedByXDR   bool   // some member replicates the namespace to another cluster (XDR)
 }
 
 // PolicyOf returns the policy of a namespace. The replication factor is that of the first member, in the View's order,
@@ -25,15 +25,15 @@ func PolicyOf(members []*MemberReport, name string) (p Policy) {
 			continue
 		}
 		if p.RF == 0 {
-			p.RF, firstFresh = n.RF, n.Fresh
+			p.RF, firstFresh = n.RF, n.AutoRevive
 		}
-		allFresh = allFresh && n.Fresh
+		allFresh = allFresh && n.AutoRevive
 		older = older || m.Settings == nil
 		p.Revive = p.Revive || n.Revive
-		p.Strong = p.Strong || n.Standing != nil
-		p.Shipped = p.Shipped || n.Shipped
-		if n.MaxRecord != 0 && (p.MaxRecord == 0 || n.MaxRecord < p.MaxRecord) {
-			p.MaxRecord = n.MaxRecord
+		p.Strong = p.Strong || n.VoterState != nil
+		p.ShippedByXDR = p.ShippedByXDR || n.ShippedByXDR
+		if n.MaxRecordBytes != 0 && (p.MaxRecordBytes == 0 || n.MaxRecordBytes < p.MaxRecordBytes) {
+			p.MaxRecordBytes = n.MaxRecordBytes
 		}
 	}
 	p.Revive = p.Revive || firstFresh && (allFresh || older)

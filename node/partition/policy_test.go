@@ -8,7 +8,7 @@ import (
 
 func TestPolicyIsThatOfTheFirstMemberThatHasTheNamespace(t *testing.T) {
 	with := func(rf int, fresh, revive bool) *MemberReport {
-		return &MemberReport{Namespaces: []NamespaceReport{{Name: "other", RF: 9}, {Name: "n", RF: rf, Fresh: fresh, Revive: revive}}}
+		return &MemberReport{Namespaces: []NamespaceReport{{Name: "other", RF: 9}, {Name: "n", RF: rf, AutoRevive: fresh, Revive: revive}}}
 	}
 	f := func(want Policy, members ...*MemberReport) {
 		t.Helper()
@@ -27,18 +27,18 @@ func TestHeirIsTheFullestAndNewestCopy(t *testing.T) {
 	v := newView(4, nil)
 	tab := NewTable(v, 2)
 	const pid = 7
-	row := tab.Row(pid)
-	f := func(want int, copies map[int]lineage.Copy) { // by place in the row
+	row := tab.RankedMembers(pid)
+	f := func(want int, copies map[int]lineage.Replica) { // by place in the row
 		t.Helper()
 		reports := make([]*Report, 4)
 		for i := range reports {
 			reports[i] = &Report{}
-			reports[i].Established[pid] = key(50)
+			reports[i].EstablishedViews[pid] = key(50)
 		}
 		for at, c := range copies {
-			reports[row[at]].Copies[pid] = c
+			reports[row[at]].Replicas[pid] = c
 		}
-		part := &NewPlan(nil, v, tab, reports).Parts[pid]
+		part := &NewPlan(nil, v, tab, reports).Partitions[pid]
 		if part.Available || part.Master != NoMember {
 			t.Fatalf("%v: available without a full copy", copies)
 		}
@@ -47,12 +47,12 @@ func TestHeirIsTheFullestAndNewestCopy(t *testing.T) {
 		}
 	}
 	f(0, nil)
-	f(0, map[int]lineage.Copy{2: {State: lineage.Full, Empty: true, Key: key(9)}})
-	f(3, map[int]lineage.Copy{0: {State: lineage.Full, Empty: true, Key: key(9)}, 3: {State: lineage.Spare, Key: key(1)}})
-	f(2, map[int]lineage.Copy{1: {State: lineage.Subset, Key: key(9)}, 2: {State: lineage.Full, Key: key(3)}})
-	f(3, map[int]lineage.Copy{1: {State: lineage.Full, Key: key(3)}, 3: {State: lineage.Full, Key: key(8)}})
-	f(1, map[int]lineage.Copy{1: {State: lineage.Subset, Key: key(8)}, 2: {State: lineage.Subset, Key: key(8)},
-		3: {State: lineage.Spare, Key: key(20)}})
+	f(0, map[int]lineage.Replica{2: {State: lineage.Full, Empty: true, Key: key(9)}})
+	f(3, map[int]lineage.Replica{0: {State: lineage.Full, Empty: true, Key: key(9)}, 3: {State: lineage.Leftover, Key: key(1)}})
+	f(2, map[int]lineage.Replica{1: {State: lineage.Subset, Key: key(9)}, 2: {State: lineage.Full, Key: key(3)}})
+	f(3, map[int]lineage.Replica{1: {State: lineage.Full, Key: key(3)}, 3: {State: lineage.Full, Key: key(8)}})
+	f(1, map[int]lineage.Replica{1: {State: lineage.Subset, Key: key(8)}, 2: {State: lineage.Subset, Key: key(8)},
+		3: {State: lineage.Leftover, Key: key(20)}})
 }
 
 func TestDifferentSettingsResolveToTheSaferOne(t *testing.T) {
@@ -71,10 +71,10 @@ func TestDifferentSettingsResolveToTheSaferOne(t *testing.T) {
 		}
 	}
 	s := &Settings{}
-	fresh, plain := member(s, NamespaceReport{Fresh: true}), member(s, NamespaceReport{})
+	fresh, plain := member(s, NamespaceReport{AutoRevive: true}), member(s, NamespaceReport{})
 	f(Policy{Revive: true}, fresh, fresh)
 	f(Policy{}, fresh, plain)
 	f(Policy{Revive: true}, fresh, member(nil, NamespaceReport{})) // as the older release computes it
-	f(Policy{MaxRecord: 100}, member(s, NamespaceReport{MaxRecord: 900}), plain, member(s, NamespaceReport{MaxRecord: 100}))
-	f(Policy{Shipped: true}, plain, member(s, NamespaceReport{Shipped: true}))
+	f(Policy{MaxRecordBytes: 100}, member(s, NamespaceReport{MaxRecordBytes: 900}), plain, member(s, NamespaceReport{MaxRecordBytes: 100}))
+	f(Policy{ShippedByXDR: true}, plain, member(s, NamespaceReport{ShippedByXDR: true}))
 }

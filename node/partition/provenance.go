@@ -8,59 +8,59 @@ import (
 )
 
 // Provenance records when a namespace's partitions last started without a complete earlier replica (they were created
-// or revived), and when a record was last deleted. Plan.Dispose uses it to decide whether an old replica can be
+// or revived), and when a record was last deleted. Plan.DecideDisposal uses it to decide whether an old replica can be
 // dropped or merged safely. All fields are view counters or sets that only grow, and the members of a view adopt their
 // union.
 type Provenance struct {
-	// Founded is the last view in which all partitions may have started without a complete predecessor.
-	Founded uint64
-	// Revived is the last view in which only some partitions started without a complete predecessor. Partitions is a
-	// bitmap of all partitions that have started that way since Founded.
-	Revived    uint64
-	Partitions [cluster.Partitions / 8]byte
-	// Deleted is the last view in which a record may have been deleted, truncated or given a TTL.
-	Deleted uint64
+	// FoundedInView is the last view in which all partitions may have started without a complete predecessor.
+	FoundedInView uint64
+	// RevivedInView is the last view in which only some partitions started without a complete predecessor. RevivedPartitions is a
+	// bitmap of all partitions that have started that way since FoundedInView.
+	RevivedInView     uint64
+	RevivedPartitions [cluster.Partitions / 8]byte
+	// LastDeleteView is the last view in which a record may have been deleted, truncated or given a TTL.
+	LastDeleteView uint64
 }
 
 // UnknownProvenance returns the Provenance to assume for a member whose release records no provenance. Up to the view
 // with the given counter, that member may have revived any partition and deleted any record.
 func UnknownProvenance(counter uint64) *Provenance {
-	return &Provenance{Founded: counter, Deleted: counter}
+	return &Provenance{FoundedInView: counter, LastDeleteView: counter}
 }
 
-// Started returns the last view in which a partition may have started without a complete predecessor.
-func (p *Provenance) Started(pid int) uint64 {
-	if p.Partitions[pid/8]&(1<<(pid%8)) != 0 {
-		return max(p.Founded, p.Revived)
+// StartedInView returns the last view in which a partition may have started without a complete predecessor.
+func (p *Provenance) StartedInView(pid int) uint64 {
+	if p.RevivedPartitions[pid/8]&(1<<(pid%8)) != 0 {
+		return max(p.FoundedInView, p.RevivedInView)
 	}
-	return p.Founded
+	return p.FoundedInView
 }
 
 // Add merges o into p.
 func (p *Provenance) Add(o *Provenance) {
-	p.Founded = max(p.Founded, o.Founded)
-	p.Revived = max(p.Revived, o.Revived)
-	p.Deleted = max(p.Deleted, o.Deleted)
-	for i := range p.Partitions {
-		p.Partitions[i] |= o.Partitions[i]
+	p.FoundedInView = max(p.FoundedInView, o.FoundedInView)
+	p.RevivedInView = max(p.RevivedInView, o.RevivedInView)
+	p.LastDeleteView = max(p.LastDeleteView, o.LastDeleteView)
+	for i := range p.RevivedPartitions {
+		p.RevivedPartitions[i] |= o.RevivedPartitions[i]
 	}
-	if p.Revived <= p.Founded {
-		*p = Provenance{Founded: p.Founded, Deleted: p.Deleted}
+	if p.RevivedInView <= p.FoundedInView {
+		*p = Provenance{FoundedInView: p.FoundedInView, LastDeleteView: p.LastDeleteView}
 	}
 }
 
 // ProvenanceAfter returns the Provenance of a namespace in the view of plan.
 func ProvenanceAfter(plan *Plan, members []*MemberReport, name string) *Provenance {
 	p, started := &Provenance{}, 0
-	for pid := range plan.Parts {
-		if part := &plan.Parts[pid]; !part.Available && plan.Revive || part.Fresh && part.Proven.IsZero() {
-			p.Partitions[pid/8] |= 1 << (pid % 8)
-			p.Revived = plan.Key.Counter
+	for pid := range plan.Partitions {
+		if part := &plan.Partitions[pid]; !part.Available && plan.Revive || part.StartsEmpty && part.ReportedEstablishedView.IsZero() {
+			p.RevivedPartitions[pid/8] |= 1 << (pid % 8)
+			p.RevivedInView = plan.Key.Counter
 			started++
 		}
 	}
 	if started == cluster.Partitions {
-		p.Founded = plan.Key.Counter
+		p.FoundedInView = plan.Key.Counter
 	}
 	for _, m := range members {
 		if n := m.Namespace(name); n != nil && n.Provenance != nil {
@@ -72,18 +72,18 @@ func ProvenanceAfter(plan *Plan, members []*MemberReport, name string) *Provenan
 	return p
 }
 
-// Append appends the encoding of p to b: Founded, Revived and Deleted as uvarints, and Partitions as
+// Append appends the encoding of p to b: FoundedInView, RevivedInView and LastDeleteView as uvarints, and RevivedPartitions as
 // bytes, without trailing zeros.
 func (p *Provenance) Append(b []byte) []byte {
-	b = wire.AppendUvarint(wire.AppendUvarint(wire.AppendUvarint(b, p.Founded), p.Revived), p.Deleted)
-	return wire.AppendBytes(b, bytes.TrimRight(p.Partitions[:], "\x00"))
+	b = wire.AppendUvarint(wire.AppendUvarint(wire.AppendUvarint(b, p.FoundedInView), p.RevivedInView), p.LastDeleteView)
+	return wire.AppendBytes(b, bytes.TrimRight(p.RevivedPartitions[:], "\x00"))
 }
 
 // ParseProvenance decodes the output of Append, and ignores fields that a later release added.
 func ParseProvenance(b []byte) (*Provenance, error) {
 	in := wire.NewReader(b)
-	p := &Provenance{Founded: in.Uvarint(), Revived: in.Uvarint(), Deleted: in.Uvarint()}
-	copy(p.Partitions[:], in.Bytes(len(p.Partitions)))
+	p := &Provenance{FoundedInView: in.Uvarint(), RevivedInView: in.Uvarint(), LastDeleteView: in.Uvarint()}
+	copy(p.RevivedPartitions[:], in.Bytes(len(p.RevivedPartitions)))
 	return p, in.Err()
 }
 

@@ -19,41 +19,41 @@ const (
 	// MaxNamespaces bounds the namespaces of a report. Each takes 290 KiB of memory, so
 	// a hostile report costs 10 MiB at most.
 	MaxNamespaces = 32
-	// MaxName is the longest namespace name in bytes.
-	MaxName = 63
+	// MaxNamespaceNameBytes is the longest namespace name in bytes.
+	MaxNamespaceNameBytes = 63
 )
 
 // MemberReport is the description of its data that a member sends when it accepts a View.
 type MemberReport struct {
-	History    []cluster.ViewKey // the Views that the member committed, oldest first; only MaxHistory are sent
-	Ages       []uint32          // the seconds since the member left each View; zero or missing if it has not
-	Namespaces []NamespaceReport // at most MaxNamespaces
-	Settings   *Settings         // nil if the member runs an older release
+	History        []cluster.ViewKey // the Views that the member committed, oldest first; only MaxHistory are sent
+	HistoryAgesSec []uint32          // the seconds since the member left each View; zero or missing if it has not
+	Namespaces     []NamespaceReport // at most MaxNamespaces
+	Settings       *Settings         // nil if the member runs an older release
 }
 
 // NamespaceReport is the part of a MemberReport about one namespace.
 type NamespaceReport struct {
-	Name   string // at most MaxName bytes
-	RF     int    // configured replication factor, 1 to cluster.MaxMembers
-	Fresh  bool   // configured to revive partitions without a Full replica automatically
-	Revive bool   // an operator has requested one revival
-	// Standing is the member's voting state (see package roster), or nil unless the namespace has strong consistency.
-	// Request is an operator's pending command to change the roster, or nil.
-	Standing *roster.VoterState
-	Request  *roster.ChangeRequest
+	Name       string // at most MaxNamespaceNameBytes bytes
+	RF         int    // configured replication factor, 1 to cluster.MaxMembers
+	AutoRevive bool   // configured to revive partitions without a Full replica automatically
+	Revive     bool   // an operator has requested one revival
+	// VoterState is the member's voting state (see package roster), or nil unless the namespace has strong consistency.
+	// RosterRequest is an operator's pending command to change the roster, or nil.
+	VoterState    *roster.VoterState
+	RosterRequest *roster.ChangeRequest
 	// Truncation is the encoded state of the namespace's truncations on the member. It is nil if the
 	// member's release does not support truncation.
 	Truncation []byte
 	Report     *Report
 
 	// The fields below are sent only if MemberReport.Settings is set.
-	MaxRecord uint32 // the size in bytes of the largest record that the member can store; zero if unknown
-	Shipped   bool   // the member replicates the namespace to another cluster (XDR)
+	MaxRecordBytes uint32 // the size in bytes of the largest record that the member can store; zero if unknown
+	ShippedByXDR   bool   // the member replicates the namespace to another cluster (XDR)
 	// Cutoffs is the member's eviction cutoffs, encoded by package storage. It is empty if the
 	// member's release evicts by deleting.
 	Cutoffs []byte
-	// Storing says that the member has devices, and announces when it has stored a view on them.
-	Storing bool
+	// AnnouncesStored says that the member has devices, and announces when it has stored a view on them.
+	AnnouncesStored bool
 	// Provenance records the views in which partitions were revived or records deleted. It is nil if the member's
 	// release does not report it.
 	Provenance *Provenance
@@ -66,7 +66,7 @@ type NamespaceReport struct {
 // sent as an empty one.
 //
 // The layout is the history, then for each namespace its name, RF, flags and three columns: Copies,
-// Established and Lineages. With flagMayDiffer, a fourth column follows. A column is a dictionary
+// EstablishedViews and Lineages. With flagMayDiffer, a fourth column follows. A column is a dictionary
 // of values and their positions, in the shorter of two forms (column.go). The report of a member in
 // a stable cluster therefore grows with the number of its replicas, not of all partitions. Rosters
 // and settings follow as one more namespace; see carrier.go.
@@ -78,15 +78,15 @@ type NamespaceReport struct {
 //	flags:      1 Fresh, 2 Revive, 4 the fourth column follows
 //	copy:       lineage.State u8, with bit 7 for Empty | key, unless the state is None
 //	lineage:    lineage.Views as a string
-//	may differ: lineage.MayDiffer u8
+//	may differ: lineage.DivergenceReasons u8
 func (r *MemberReport) Append(b []byte) []byte {
 	history := r.History[:min(len(r.History), MaxHistory)]
 	b = wire.AppendUvarint(b, uint64(len(history)))
 	for i, k := range history {
 		b = appendKey(b, k)
 		age := uint32(0)
-		if i < len(r.Ages) {
-			age = r.Ages[i]
+		if i < len(r.HistoryAgesSec) {
+			age = r.HistoryAgesSec[i]
 		}
 		b = wire.AppendUvarint(b, uint64(age))
 	}
@@ -103,8 +103,8 @@ func (r *MemberReport) Append(b []byte) []byte {
 		}
 		b = wire.AppendString(b, n.Name)
 		b = append(wire.AppendUvarint(b, uint64(n.RF)), n.flags(rep))
-		b = appendColumn(b, &rep.Copies, appendCopy)
-		b = appendColumn(b, &rep.Established, appendKey)
+		b = appendColumn(b, &rep.Replicas, appendCopy)
+		b = appendColumn(b, &rep.EstablishedViews, appendKey)
 		b = appendColumn(b, &rep.Lineages, appendLineage)
 		if rep.mayDiffer() {
 			b = appendColumn(b, &rep.MayDiffer, appendMayDiffer)
@@ -123,16 +123,16 @@ func ParseMemberReport(b []byte) (*MemberReport, error) {
 		if age > math.MaxUint32 {
 			in.Fail("age out of range")
 		}
-		r.Ages = append(r.Ages, uint32(age))
+		r.HistoryAgesSec = append(r.HistoryAgesSec, uint32(age))
 	}
 	for range in.Count(MaxNamespaces+1, 8) {
-		n := NamespaceReport{Name: in.String(MaxName), RF: int(in.Uvarint()), Report: new(Report)}
+		n := NamespaceReport{Name: in.String(MaxNamespaceNameBytes), RF: int(in.Uvarint()), Report: new(Report)}
 		if n.RF < 1 || n.RF > cluster.MaxMembers {
 			in.Fail("replication factor out of range")
 		}
 		differ := n.readFlags(&in)
-		readColumn(&in, &n.Report.Copies, readCopy)
-		readColumn(&in, &n.Report.Established, readKey)
+		readColumn(&in, &n.Report.Replicas, readCopy)
+		readColumn(&in, &n.Report.EstablishedViews, readKey)
 		readColumn(&in, &n.Report.Lineages, readLineage)
 		if differ {
 			readColumn(&in, &n.Report.MayDiffer, readMayDiffer)
@@ -157,14 +157,14 @@ func ParseMemberReport(b []byte) (*MemberReport, error) {
 }
 
 const (
-	flagFresh = 1 << iota
+	flagAutoRevive = 1 << iota
 	flagRevive
 	flagMayDiffer
 )
 
 func (n *NamespaceReport) flags(r *Report) (f byte) {
-	if n.Fresh {
-		f |= flagFresh
+	if n.AutoRevive {
+		f |= flagAutoRevive
 	}
 	if n.Revive {
 		f |= flagRevive
@@ -177,21 +177,23 @@ func (n *NamespaceReport) flags(r *Report) (f byte) {
 
 func (n *NamespaceReport) readFlags(in *wire.Reader) (mayDiffer bool) {
 	f := in.U8()
-	if f&^(flagFresh|flagRevive|flagMayDiffer) != 0 {
+	if f&^(flagAutoRevive|flagRevive|flagMayDiffer) != 0 {
 		in.Fail("unknown flag of a namespace")
 	}
-	n.Fresh, n.Revive = f&flagFresh != 0, f&flagRevive != 0
+	n.AutoRevive, n.Revive = f&flagAutoRevive != 0, f&flagRevive != 0
 	return f&flagMayDiffer != 0
 }
 
 // mayDiffer reports whether any replica may differ from others in the same state, which is rare.
-func (r *Report) mayDiffer() bool { return r.MayDiffer != [cluster.Partitions]lineage.MayDiffer{} }
+func (r *Report) mayDiffer() bool {
+	return r.MayDiffer != [cluster.Partitions]lineage.DivergenceReasons{}
+}
 
-func appendMayDiffer(b []byte, d lineage.MayDiffer) []byte { return append(b, byte(d)) }
+func appendMayDiffer(b []byte, d lineage.DivergenceReasons) []byte { return append(b, byte(d)) }
 
-func readMayDiffer(in *wire.Reader) lineage.MayDiffer {
-	d := lineage.MayDiffer(in.U8())
-	if d&^(lineage.Uncompared|lineage.Writing) != 0 {
+func readMayDiffer(in *wire.Reader) lineage.DivergenceReasons {
+	d := lineage.DivergenceReasons(in.U8())
+	if d&^(lineage.Uncompared|lineage.WritesInFlight) != 0 {
 		in.Fail("unknown may-differ bit")
 	}
 	return d
@@ -201,7 +203,7 @@ func appendLineage(b []byte, v lineage.Views) []byte { return wire.AppendString(
 
 // readLineage decodes the output of appendLineage, and rejects an invalid lineage.
 func readLineage(in *wire.Reader) lineage.Views {
-	v := lineage.Views(in.String(lineage.MaxBytes))
+	v := lineage.Views(in.String(lineage.MaxViewsBytes))
 	if in.Err() == nil && !v.Valid() {
 		in.Fail("corrupt replica lineage")
 	}
@@ -224,7 +226,7 @@ func readKey(in *wire.Reader) cluster.ViewKey {
 
 const emptyBit = 0x80 // emptyBit encodes Copy.Empty in the byte that holds the State
 
-func appendCopy(b []byte, c lineage.Copy) []byte {
+func appendCopy(b []byte, c lineage.Replica) []byte {
 	if c.State == lineage.None {
 		return append(b, byte(lineage.None))
 	}
@@ -235,14 +237,14 @@ func appendCopy(b []byte, c lineage.Copy) []byte {
 	return appendKey(append(b, v), c.Key)
 }
 
-func readCopy(in *wire.Reader) lineage.Copy {
+func readCopy(in *wire.Reader) lineage.Replica {
 	v := in.U8()
-	c := lineage.Copy{State: lineage.State(v &^ emptyBit), Empty: v&emptyBit != 0}
+	c := lineage.Replica{State: lineage.State(v &^ emptyBit), Empty: v&emptyBit != 0}
 	if v == byte(lineage.None) {
-		return lineage.Copy{}
+		return lineage.Replica{}
 	}
 	c.Key = readKey(in)
-	if c.State == lineage.None || c.State > lineage.Spare || c.Key.IsZero() {
+	if c.State == lineage.None || c.State > lineage.Leftover || c.Key.IsZero() {
 		in.Fail("invalid replica state")
 	}
 	return c

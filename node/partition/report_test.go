@@ -23,9 +23,9 @@ func settledReport(n int) *MemberReport {
 	rep := &Report{}
 	for pid := range cluster.Partitions {
 		if r := tab.Replicas(pid); r[0] == 0 || r[1] == 0 {
-			rep.Copies[pid] = lineage.Copy{State: lineage.Full, Empty: pid%3 == 0, Key: key(1_000_000)}
+			rep.Replicas[pid] = lineage.Replica{State: lineage.Full, Empty: pid%3 == 0, Key: key(1_000_000)}
 		}
-		rep.Established[pid] = key(1_000_000)
+		rep.EstablishedViews[pid] = key(1_000_000)
 	}
 	r := &MemberReport{Namespaces: []NamespaceReport{{Name: "test", RF: 2, Report: rep}}}
 	for i := range uint64(MaxHistory) {
@@ -38,7 +38,7 @@ func settledReport(n int) *MemberReport {
 func randomReport(rng *rand.Rand) *MemberReport {
 	r := &MemberReport{}
 	for range rng.IntN(MaxHistory) {
-		r.Ages = append(r.Ages, rng.Uint32()>>rng.IntN(32))
+		r.HistoryAgesSec = append(r.HistoryAgesSec, rng.Uint32()>>rng.IntN(32))
 		r.History = append(r.History, cluster.ViewKey{Counter: rng.Uint64() >> rng.IntN(64),
 			Proposer: cluster.NodeID(rng.Uint64()), Inc: cluster.Incarnation(rng.Uint32())})
 	}
@@ -47,13 +47,13 @@ func randomReport(rng *rand.Rand) *MemberReport {
 		rep := &Report{}
 		for pid := range cluster.Partitions {
 			if s := lineage.State(rng.IntN(4)); s != lineage.None {
-				rep.Copies[pid] = lineage.Copy{State: s, Empty: rng.IntN(2) == 0, Key: key(1 + rng.Uint64N(keys))}
+				rep.Replicas[pid] = lineage.Replica{State: s, Empty: rng.IntN(2) == 0, Key: key(1 + rng.Uint64N(keys))}
 			}
-			rep.Established[pid] = key(rng.Uint64N(keys))
+			rep.EstablishedViews[pid] = key(rng.Uint64N(keys))
 			rep.Lineages[pid] = randomLineage(rng, keys)
 		}
 		for range rng.IntN(3) * rng.IntN(1000) {
-			rep.MayDiffer[rng.IntN(cluster.Partitions)] = lineage.MayDiffer(rng.IntN(4))
+			rep.MayDiffer[rng.IntN(cluster.Partitions)] = lineage.DivergenceReasons(rng.IntN(4))
 		}
 		r.Namespaces = append(r.Namespaces, NamespaceReport{Name: strings.Repeat("n", i), RF: 1 + rng.IntN(4), Report: rep})
 	}
@@ -71,7 +71,7 @@ func TestMemberReportRoundTrips(t *testing.T) {
 		if diff := cmp.Diff(want.History, got.History); diff != "" {
 			t.Fatalf("report %d: history differs:\n%s", i, diff)
 		}
-		if diff := cmp.Diff(want.Ages, got.Ages); diff != "" {
+		if diff := cmp.Diff(want.HistoryAgesSec, got.HistoryAgesSec); diff != "" {
 			t.Fatalf("report %d: ages differ:\n%s", i, diff)
 		}
 		for j, n := range want.Namespaces {
@@ -107,7 +107,7 @@ func TestReportsOfALargeClusterGrowWithWhatAMemberHolds(t *testing.T) {
 
 func TestNilReportAndCopiesInStateNoneAreSentAsNothing(t *testing.T) {
 	rep := &Report{}
-	rep.Copies[5] = lineage.Copy{State: lineage.None, Empty: true, Key: key(3)}
+	rep.Replicas[5] = lineage.Replica{State: lineage.None, Empty: true, Key: key(3)}
 	r := &MemberReport{Namespaces: []NamespaceReport{{Name: "a", RF: 1}, {Name: "b", RF: 1, Report: rep}}}
 	got, err := ParseMemberReport(r.Append(nil))
 	if err != nil {
@@ -129,11 +129,11 @@ func TestVotesFollowAsANamespaceOfTheirOwn(t *testing.T) {
 	plain := r.Append(nil)
 	bank := &r.Namespaces[1]
 	for voters := range roster.MaxVoters {
-		bank.Standing, bank.Request = &roster.VoterState{DataDirID: 7, Sealed: key(3)}, nil
+		bank.VoterState, bank.RosterRequest = &roster.VoterState{DataDirID: 7, SealedView: key(3)}, nil
 		for i := range voters {
-			bank.Standing.Seen = append(bank.Standing.Seen,
-				roster.Seen{Voter: roster.Voter{Node: cluster.NodeID(1 + i), DataDirID: 1 << 63}, Sealed: key(2)})
-			bank.Request = &roster.ChangeRequest{ID: 5, Nodes: []cluster.NodeID{1, 2}}
+			bank.VoterState.SealedByVoters = append(bank.VoterState.SealedByVoters,
+				roster.SealedByVoter{Voter: roster.Voter{Node: cluster.NodeID(1 + i), DataDirID: 1 << 63}, SealedView: key(2)})
+			bank.RosterRequest = &roster.ChangeRequest{ID: 5, Nodes: []cluster.NodeID{1, 2}}
 		}
 		b := r.Append(nil)
 		if got, err := ParseMemberReport(b); err != nil || !reflect.DeepEqual(got.Namespaces, r.Namespaces) {
@@ -181,7 +181,7 @@ func TestMalformedReportsAreRefused(t *testing.T) {
 	f("RF 0", append([]byte{0, 1, 1, 'n', 0, 0, 1, 0}, established...))
 	f("unknown flag", append([]byte{0, 1, 1, 'n', 2, 4, 1, 0}, established...))
 	f("place beyond the last partition", column(0, 2, 0, 1, 1, 1, 1, 1, 0x80, 0x20))
-	f("name too long", append([]byte{0, 1, MaxName + 1}, make([]byte, 600)...))
+	f("name too long", append([]byte{0, 1, MaxNamespaceNameBytes + 1}, make([]byte, 600)...))
 	f("too many namespaces", append([]byte{0, MaxNamespaces + 1}, make([]byte, 600)...))
 }
 
@@ -226,7 +226,7 @@ func BenchmarkMemberReport(b *testing.B) {
 func randomLineage(rng *rand.Rand, views uint64) (v lineage.Views) {
 	for range rng.IntN(3) {
 		k := key(1 + rng.Uint64N(views))
-		v = v.Merge(lineage.Views("").Then(k, []cluster.Member{{Node: k.Proposer}}))
+		v = v.Merge(lineage.Views("").WithView(k, []cluster.Member{{Node: k.Proposer}}))
 	}
 	return v
 }

@@ -9,16 +9,16 @@ import (
 
 // Settings is the part of a member's configuration that the other members must know.
 type Settings struct {
-	Cluster uint8         // the cluster-number setting, or zero if it is not set
-	Lease   time.Duration // how long a lease of this member lasts, in whole milliseconds
-	Running bool          // the member's process has committed a View
-	Empty   bool          // the member holds no records
-	// Numbers lists namespace names by the number that clients use for them, as the member
+	ClusterNumber    uint8         // the cluster-number setting, or zero if it is not set
+	Lease            time.Duration // how long a lease of this member lasts, in whole milliseconds
+	HasCommittedView bool          // the member's process has committed a View
+	Empty            bool          // the member holds no records
+	// NamesByNumber lists namespace names by the number that clients use for them, as the member
 	// last knew it. An empty name is an unused number.
-	Numbers []string
-	// Removed lists the namespaces that were removed from the member's configuration and
+	NamesByNumber []string
+	// RemovedNamespaces lists the namespaces that were removed from the member's configuration and
 	// that other members may still have.
-	Removed []string
+	RemovedNamespaces []string
 	// Absences records the member's separations from other nodes. It is nil if the member's release does not report them.
 	Absences *Absences
 	// DataAge describes the age of the member's replicas. It is nil if the member's release does not report it. It is
@@ -69,20 +69,20 @@ func (r *MemberReport) readSettings(in *wire.Reader) {
 	}
 }
 
-// appendNamespaceSettings appends MaxRecord u32, Shipped u8, Cutoffs bytes, Storing u8, Provenance bytes and
-// Origin bytes. The section of an earlier release ends after Shipped or after Cutoffs.
+// appendNamespaceSettings appends MaxRecordBytes u32, ShippedByXDR u8, Cutoffs bytes, AnnouncesStored u8, Provenance bytes and
+// Origin bytes. The section of an earlier release ends after ShippedByXDR or after Cutoffs.
 func appendNamespaceSettings(b []byte, n *NamespaceReport) []byte {
-	b = wire.AppendBytes(wire.AppendBool(wire.AppendU32(b, n.MaxRecord), n.Shipped), n.Cutoffs)
-	b = appendProvenance(wire.AppendBool(b, n.Storing), n.Provenance)
+	b = wire.AppendBytes(wire.AppendBool(wire.AppendU32(b, n.MaxRecordBytes), n.ShippedByXDR), n.Cutoffs)
+	b = appendProvenance(wire.AppendBool(b, n.AnnouncesStored), n.Provenance)
 	return wire.AppendBytes(b, n.Origin)
 }
 
 func readNamespaceSettings(in *wire.Reader, n *NamespaceReport) {
-	n.MaxRecord, n.Shipped = in.U32(), in.Bool()
+	n.MaxRecordBytes, n.ShippedByXDR = in.U32(), in.Bool()
 	if in.Len() > 0 {
 		n.Cutoffs = append([]byte(nil), in.Bytes(in.Len())...)
 	}
-	n.Storing = in.Len() > 0 && in.Bool()
+	n.AnnouncesStored = in.Len() > 0 && in.Bool()
 	n.Provenance = readProvenance(in)
 	if in.Len() > 0 {
 		n.Origin = append([]byte(nil), in.Bytes(in.Len())...)
@@ -97,9 +97,9 @@ func readNamespaceSettings(in *wire.Reader, n *NamespaceReport) {
 //
 // A list of names is a count uvarint followed by strings.
 func (s *Settings) Append(b []byte) []byte {
-	b = wire.AppendUvarint(append(b, s.Cluster), uint64(min(s.Lease, maxLease).Milliseconds()))
-	b = wire.AppendBool(wire.AppendBool(b, s.Running), s.Empty)
-	b = appendNames(appendNames(b, s.Numbers), s.Removed)
+	b = wire.AppendUvarint(append(b, s.ClusterNumber), uint64(min(s.Lease, maxLease).Milliseconds()))
+	b = wire.AppendBool(wire.AppendBool(b, s.HasCommittedView), s.Empty)
+	b = appendNames(appendNames(b, s.NamesByNumber), s.RemovedNamespaces)
 	if s.Absences != nil {
 		b = appendDataAge(s.Absences.append(b), s.DataAge)
 		b = wire.AppendBytes(b, s.Origin)
@@ -111,10 +111,10 @@ func (s *Settings) Append(b []byte) []byte {
 // ParseSettings decodes the output of Append, and ignores fields that a later release added.
 func ParseSettings(b []byte) (*Settings, error) {
 	in := wire.NewReader(b)
-	s := &Settings{Cluster: in.U8()}
+	s := &Settings{ClusterNumber: in.U8()}
 	s.Lease = time.Duration(min(in.Uvarint(), uint64(maxLease.Milliseconds()))) * time.Millisecond
-	s.Running, s.Empty = in.Bool(), in.Bool()
-	s.Numbers, s.Removed = readNames(&in), readNames(&in)
+	s.HasCommittedView, s.Empty = in.Bool(), in.Bool()
+	s.NamesByNumber, s.RemovedNamespaces = readNames(&in), readNames(&in)
 	if in.Len() > 0 {
 		s.Absences = readAbsences(&in)
 		s.DataAge = readDataAge(&in)

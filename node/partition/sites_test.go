@@ -10,9 +10,10 @@ import (
 func stretched() *cluster.View {
 	v := &cluster.View{Key: cluster.ViewKey{Counter: 1, Proposer: 7, Inc: 1}}
 	for id := cluster.NodeID(1); id <= 6; id++ {
-		v.Members = append(v.Members, cluster.Member{Node: id, Inc: 1, Rack: cluster.Place(cluster.SiteID(1+id%2), cluster.RackID(id))})
+		v.Members = append(v.Members, cluster.Member{Node: id, Inc: 1,
+			Rack: cluster.RackAtSite(cluster.SiteID(1+id%2), cluster.RackID(id))})
 	}
-	v.Members = append(v.Members, cluster.Member{Node: 7, Inc: 1, Rack: cluster.Place(3, 0).OfWitness(), Quiesced: true})
+	v.Members = append(v.Members, cluster.Member{Node: 7, Inc: 1, Rack: cluster.RackAtSite(3, 0).OfWitness(), Quiesced: true})
 	cluster.SortMembers(v.Members)
 	return v
 }
@@ -30,8 +31,8 @@ func TestCopiesGoToDistinctSites(t *testing.T) {
 				t.Fatalf("RF %d, partition %d: copies at sites %v", rf, p, sites)
 			}
 		}
-		if b := table.Balance(); b.CopySpread > 1 || b.MasterSpread > 1 {
-			t.Errorf("RF %d: copies differ by %d, masters by %d", rf, b.CopySpread, b.MasterSpread)
+		if b := table.Balance(); b.ReplicaSpread > 1 || b.MasterSpread > 1 {
+			t.Errorf("RF %d: copies differ by %d, masters by %d", rf, b.ReplicaSpread, b.MasterSpread)
 		}
 	}
 }
@@ -40,7 +41,7 @@ func TestRacksCountWithinASite(t *testing.T) {
 	v := stretched()
 	for i := range v.Members[1:] { // two racks at each site, one of them with two nodes
 		m := &v.Members[1+i]
-		m.Rack = cluster.Place(m.Rack.Site(), cluster.RackID(1+m.Node/5))
+		m.Rack = cluster.RackAtSite(m.Rack.Site(), cluster.RackID(1+m.Node/5))
 	}
 	table := NewTable(v, 4)
 	for p := range cluster.Partitions {
@@ -56,9 +57,9 @@ func TestRacksCountWithinASite(t *testing.T) {
 
 func TestMastersStandAtTheirSite(t *testing.T) {
 	v := stretched()
-	table := NewTable(v, 2).MastersAt(2)
+	table := NewTable(v, 2).WithMastersAt(2)
 	for p := range cluster.Partitions {
-		if s := v.Members[table.Row(p)[0]].Rack.Site(); s != 2 {
+		if s := v.Members[table.RankedMembers(p)[0]].Rack.Site(); s != 2 {
 			t.Fatalf("the master of partition %d stands at site %d", p, s)
 		}
 	}
@@ -81,8 +82,8 @@ func TestSitesCountWhenAllNameOne(t *testing.T) {
 	}
 	a, b := NewTable(v, 2), NewTable(plain, 2)
 	for p := range cluster.Partitions {
-		if a.Row(p)[0] != b.Row(p)[0] || a.Row(p)[1] != b.Row(p)[1] {
-			t.Fatalf("partition %d: %v with sites that not all name, %v without", p, a.Row(p), b.Row(p))
+		if a.RankedMembers(p)[0] != b.RankedMembers(p)[0] || a.RankedMembers(p)[1] != b.RankedMembers(p)[1] {
+			t.Fatalf("partition %d: %v with sites that not all name, %v without", p, a.RankedMembers(p), b.RankedMembers(p))
 		}
 	}
 }
@@ -91,9 +92,9 @@ func TestAWitnessAloneServesNothing(t *testing.T) {
 	v := stretched()
 	v.Members = v.Members[:1]
 	plan := NewPlan(nil, v, NewTable(v, 2), make([]*Report, 1))
-	for pid := range plan.Parts {
-		if plan.Parts[pid].Available || len(plan.Parts[pid].Replicas) > 0 {
-			t.Fatalf("partition %d: %+v", pid, plan.Parts[pid])
+	for pid := range plan.Partitions {
+		if plan.Partitions[pid].Available || len(plan.Partitions[pid].Replicas) > 0 {
+			t.Fatalf("partition %d: %+v", pid, plan.Partitions[pid])
 		}
 	}
 }

@@ -11,31 +11,31 @@ import (
 // every acknowledged write. All other replicas count as Spares. They are overwritten, and only
 // reduce the data that a fill must send.
 //
-// A View is sealed once all its members have committed it, and serves only after that. Report.Established is the
+// A View is sealed once all its members have committed it, and serves only after that. Report.EstablishedViews is the
 // newest View known to be sealed in which the partition was served. A replica's Key is the newest committed View in
 // which it was complete. That View need not have been sealed. If it was not, it served no request, and the replica is
 // as good as before.
 
-// Strong holds the inputs that NewStrongPlan needs in addition to the reports.
-type Strong struct {
-	// Open means that the View may serve. Otherwise every partition is unavailable, and no replica
+// StrongPlanInput holds the inputs that NewStrongPlan needs in addition to the reports.
+type StrongPlanInput struct {
+	// MayServe means that the View may serve. Otherwise every partition is unavailable, and no replica
 	// changes.
-	Open bool
+	MayServe bool
 	// Revive restarts the partitions without a complete replica from their newest replicas, or as empty partitions if
 	// no replica has records. The newest version of each record on those replicas wins.
 	Revive bool
-	// ServedMS is, by member index, the Unix time in milliseconds until which the member's replicas
+	// ServedUntilMS is, by member index, the Unix time in milliseconds until which the member's replicas
 	// received every write.
-	ServedMS []int64
+	ServedUntilMS []int64
 }
 
-// Distrust turns all replicas of the report into Spares, so that none can serve, and clears Established and Lineages.
-func (r *Report) Distrust() {
-	for pid := range r.Copies {
-		if k := &r.Copies[pid]; k.State != lineage.None {
-			k.State = lineage.Spare
+// DemoteAllToSpares turns all replicas of the report into Spares, so that none can serve, and clears EstablishedViews and Lineages.
+func (r *Report) DemoteAllToSpares() {
+	for pid := range r.Replicas {
+		if k := &r.Replicas[pid]; k.State != lineage.None {
+			k.State = lineage.Leftover
 		}
-		r.Established[pid], r.Lineages[pid] = cluster.ViewKey{}, ""
+		r.EstablishedViews[pid], r.Lineages[pid] = cluster.ViewKey{}, ""
 	}
 }
 
@@ -48,25 +48,25 @@ type Loss struct {
 }
 
 // NewStrongPlan is NewPlan for a strong-consistency namespace. It modifies the reports.
-func NewStrongPlan(v *cluster.View, t *Table, reports []*Report, s Strong) *Plan {
+func NewStrongPlan(v *cluster.View, t *Table, reports []*Report, s StrongPlanInput) *Plan {
 	p := &Plan{Key: v.Key, members: v.Members}
-	if !s.Open {
-		for pid := range p.Parts {
-			p.Parts[pid].Master, p.Parts[pid].Replicas = NoMember, t.Replicas(pid)
+	if !s.MayServe {
+		for pid := range p.Partitions {
+			p.Partitions[pid].Master, p.Partitions[pid].Replicas = NoMember, t.Replicas(pid)
 		}
 		return p
 	}
-	b := planner{key: v.Key, table: t, reports: reports, strong: true, replicas: make([]lineage.Copy, len(v.Members))}
-	for pid := range p.Parts {
+	b := planner{key: v.Key, table: t, reports: reports, strong: true, replicas: make([]lineage.Replica, len(v.Members))}
+	for pid := range p.Partitions {
 		w := summarizeStrong(reports, pid)
 		if !w.newestServedView.IsZero() && !w.hasCompleteReplica {
-			p.Loss.add(s.ServedMS, reports, pid, w.bestReplica)
+			p.Loss.add(s.ServedUntilMS, reports, pid, w.bestReplica)
 			w.revived, p.Loss.Revived = s.Revive, s.Revive
 		}
 		w.normalizeReports(reports, pid)
-		b.planPartition(pid, &p.Parts[pid])
+		b.planPartition(pid, &p.Partitions[pid])
 		if w.revived {
-			p.Parts[pid].revivedReplica, p.Parts[pid].Proven = w.bestReplica, w.newestServedView
+			p.Partitions[pid].revivedReplica, p.Partitions[pid].ReportedEstablishedView = w.bestReplica, w.newestServedView
 		}
 	}
 	return p
@@ -76,28 +76,28 @@ func NewStrongPlan(v *cluster.View, t *Table, reports []*Report, s Strong) *Plan
 type strongSummary struct {
 	newestServedView   cluster.ViewKey // the newest View known to be sealed in which the partition was served
 	hasCompleteReplica bool            // some member has a complete replica
-	bestReplica        lineage.Copy    // the most complete replica with records; its State is None if there is none
+	bestReplica        lineage.Replica // the most complete replica with records; its State is None if there is none
 	revived            bool            // the replicas with the state and View counter of bestReplica count as complete
 }
 
 // isEquallyComplete reports whether c is as complete as best, according to their states and Views.
-func isEquallyComplete(c, best lineage.Copy) bool {
+func isEquallyComplete(c, best lineage.Replica) bool {
 	return c.HoldsRecords() && c.State == best.State && c.Key.Counter == best.Key.Counter
 }
 
 func summarizeStrong(reports []*Report, pid int) (w strongSummary) {
 	for _, r := range reports {
-		if r != nil && w.newestServedView.Less(r.Established[pid]) {
-			w.newestServedView = r.Established[pid]
+		if r != nil && w.newestServedView.Less(r.EstablishedViews[pid]) {
+			w.newestServedView = r.EstablishedViews[pid]
 		}
 	}
 	for _, r := range reports {
 		if r == nil {
 			continue
 		}
-		c := r.Copies[pid]
-		w.hasCompleteReplica = w.hasCompleteReplica || isComplete(c, r.Established[pid], w.newestServedView)
-		if c.Fuller(w.bestReplica) {
+		c := r.Replicas[pid]
+		w.hasCompleteReplica = w.hasCompleteReplica || isComplete(c, r.EstablishedViews[pid], w.newestServedView)
+		if c.IsMoreComplete(w.bestReplica) {
 			w.bestReplica = c
 		}
 	}
@@ -107,38 +107,38 @@ func summarizeStrong(reports []*Report, pid int) (w strongSummary) {
 // normalizeReports rewrites the reports so that all complete replicas of the partition are equal, and all
 // others are Spares. Complete replicas differ at most by unacknowledged writes.
 func (w *strongSummary) normalizeReports(reports []*Report, pid int) {
-	best := lineage.Copy{State: lineage.Full, Empty: true, Key: w.newestServedView}
+	best := lineage.Replica{State: lineage.Full, Empty: true, Key: w.newestServedView}
 	if w.newestServedView.IsZero() {
 		best.Key = cluster.ViewKey{Counter: 1} // every replica needs a nonzero key
 	}
 	counts := func(r *Report) bool {
 		if w.revived {
-			return isEquallyComplete(r.Copies[pid], w.bestReplica)
+			return isEquallyComplete(r.Replicas[pid], w.bestReplica)
 		}
-		return isComplete(r.Copies[pid], r.Established[pid], w.newestServedView)
+		return isComplete(r.Replicas[pid], r.EstablishedViews[pid], w.newestServedView)
 	}
 	full := make([]bool, len(reports))
 	for i, r := range reports {
 		full[i] = r != nil && counts(r)
 		if full[i] {
-			best.Empty = best.Empty && r.Copies[pid].Empty
+			best.Empty = best.Empty && r.Replicas[pid].Empty
 		}
 	}
 	for i, r := range reports {
 		switch {
 		case r == nil:
 		case full[i]:
-			r.Copies[pid] = best
-		case r.Copies[pid].State != lineage.None:
-			r.Copies[pid].State = lineage.Spare
+			r.Replicas[pid] = best
+		case r.Replicas[pid].State != lineage.None:
+			r.Replicas[pid].State = lineage.Leftover
 		}
 		if r != nil && w.revived && w.bestReplica.State == lineage.None {
-			r.Established[pid] = cluster.ViewKey{} // the partition starts as if it never had records
+			r.EstablishedViews[pid] = cluster.ViewKey{} // the partition starts as if it never had records
 		}
 	}
 }
 
-func (l *Loss) add(served []int64, reports []*Report, pid int, best lineage.Copy) {
+func (l *Loss) add(served []int64, reports []*Report, pid int, best lineage.Replica) {
 	l.Partitions++
 	if best.State == lineage.None {
 		l.Empty++
@@ -146,7 +146,7 @@ func (l *Loss) add(served []int64, reports []*Report, pid int, best lineage.Copy
 	}
 	last := int64(0)
 	for m, r := range reports {
-		if r != nil && m < len(served) && isEquallyComplete(r.Copies[pid], best) {
+		if r != nil && m < len(served) && isEquallyComplete(r.Replicas[pid], best) {
 			last = max(last, served[m])
 		}
 	}
@@ -157,8 +157,8 @@ func (l *Loss) add(served []int64, reports []*Report, pid int, best lineage.Copy
 
 // isComplete reports whether the replica c has every acknowledged write. own is the newest sealed
 // View that its member knows of, and newest is the newest that any member knows of.
-func isComplete(c lineage.Copy, own, newest cluster.ViewKey) bool {
-	if c.Torn() && !planted.Is(planted.TornCopyServes) {
+func isComplete(c lineage.Replica, own, newest cluster.ViewKey) bool {
+	if c.MayHaveLostWrites() && !planted.Is(planted.TornCopyServes) {
 		return false
 	}
 	current := c.Key == newest || own == newest && newest.Less(c.Key)
@@ -166,57 +166,57 @@ func isComplete(c lineage.Copy, own, newest cluster.ViewKey) bool {
 }
 
 // countsAsComplete reports whether a member's replica is complete or was revived by this plan.
-func (part *Part) countsAsComplete(c lineage.Copy, established cluster.ViewKey) bool {
+func (part *PartitionPlan) countsAsComplete(c lineage.Replica, established cluster.ViewKey) bool {
 	if part.revivedReplica.State != lineage.None {
 		return isEquallyComplete(c, part.revivedReplica)
 	}
-	return isComplete(c, established, part.Proven)
+	return isComplete(c, established, part.ReportedEstablishedView)
 }
 
 // assumedStrongState returns the state that the plan assumed for a member's replica c. established is the
 // View that the member reported.
-func (p *Plan) assumedStrongState(pid int, c lineage.Copy, established cluster.ViewKey) lineage.Copy {
-	part := &p.Parts[pid]
+func (p *Plan) assumedStrongState(pid int, c lineage.Replica, established cluster.ViewKey) lineage.Replica {
+	part := &p.Partitions[pid]
 	switch {
 	case part.countsAsComplete(c, established):
 		return part.masterReplica
 	case c.State != lineage.None:
-		c.State = lineage.Spare
+		c.State = lineage.Leftover
 	}
 	return c
 }
 
-// StrongCommitted returns the state of the member's replica once the View is committed. The View
+// StrongStateAfterCommit returns the state of the member's replica once the View is committed. The View
 // may not be sealed yet, so a complete replica stays complete even if the View does not need it.
-func (p *Plan) StrongCommitted(pid int, member uint16, c lineage.Copy, established cluster.ViewKey) lineage.Copy {
-	part := &p.Parts[pid]
+func (p *Plan) StrongStateAfterCommit(pid int, member uint16, c lineage.Replica, established cluster.ViewKey) lineage.Replica {
+	part := &p.Partitions[pid]
 	if !part.Available {
 		return c
 	}
-	after := p.CopyAfter(pid, member, p.assumedStrongState(pid, c, established))
+	after := p.ReplicaAfterCommit(pid, member, p.assumedStrongState(pid, c, established))
 	if after.State != lineage.Full && part.countsAsComplete(c, established) {
 		return c
 	}
 	return after
 }
 
-// StrongSealed returns the state of the member's replica c once the View is sealed.
-func (p *Plan) StrongSealed(pid int, c lineage.Copy) lineage.Copy {
-	part := &p.Parts[pid]
+// StrongStateAfterSeal returns the state of the member's replica c once the View is sealed.
+func (p *Plan) StrongStateAfterSeal(pid int, c lineage.Replica) lineage.Replica {
+	part := &p.Partitions[pid]
 	if !part.Available || c.State != lineage.Full || c.Key == p.Key {
 		return c
 	}
-	if part.Fresh {
-		return lineage.Copy{}
+	if part.StartsEmpty {
+		return lineage.Replica{}
 	}
-	return lineage.Copy{State: lineage.Spare, Empty: c.Empty, Key: p.Key}
+	return lineage.Replica{State: lineage.Leftover, Empty: c.Empty, Key: p.Key}
 }
 
 // strongMaster returns the acting master of a strong-consistency partition. It prefers a member
 // with a complete replica and writes in flight, so that this member can finish them.
 func (b *planner) strongMaster(pid int, row []uint16, s *replicaSummary) uint16 {
 	for _, m := range row {
-		if b.replicas[m] == s.bestReplica && b.reports[m].MayDiffer[pid]&lineage.Writing != 0 {
+		if b.replicas[m] == s.bestReplica && b.reports[m].MayDiffer[pid]&lineage.WritesInFlight != 0 {
 			return m
 		}
 	}

@@ -15,9 +15,9 @@ type Table struct {
 	rows            []uint16 // cluster.Partitions rows of memberCount member indexes
 }
 
-// MaxRanked is the maximum number of members of a Table. It exceeds cluster.MaxMembers, the limit of a View, because
+// MaxTableMembers is the maximum number of members of a Table. It exceeds cluster.MaxMembers, the limit of a View, because
 // planners also compute tables for clusters that are larger than nodes can currently form.
-const MaxRanked = 1 << indexBits
+const MaxTableMembers = 1 << indexBits
 
 // NewTable ranks the members of v for each partition by rendezvous hashing, and balances the
 // result. Replicas go to distinct racks as far as possible, or first to distinct sites if every
@@ -26,7 +26,7 @@ const MaxRanked = 1 << indexBits
 // replica.
 //
 // rf is raised to at least 1, and then capped at the number of members that are not witnesses.
-// v must have at most MaxRanked members.
+// v must have at most MaxTableMembers members.
 func NewTable(v *cluster.View, rf int) *Table {
 	n, witnesses := len(v.Members), 0
 	for i := range v.Members {
@@ -53,7 +53,7 @@ func NewTable(v *cluster.View, rf int) *Table {
 func (t *Table) moveReplicasFirst(a *Assignment) {
 	rest := make([]uint16, 0, t.memberCount)
 	for p := range cluster.Partitions {
-		row, set := t.Row(p), a.Replicas(p)
+		row, set := t.RankedMembers(p), a.Replicas(p)
 		if slices.Equal(row[:len(set)], set) {
 			continue
 		}
@@ -80,9 +80,9 @@ func effectiveMembers(members []cluster.Member) []cluster.Member {
 	return members
 }
 
-// MastersAt returns a table in which the final master of each partition is at the given site, if
+// WithMastersAt returns a table in which the final master of each partition is at the given site, if
 // the partition has a replica there.
-func (t *Table) MastersAt(site cluster.SiteID) *Table {
+func (t *Table) WithMastersAt(site cluster.SiteID) *Table {
 	if site == 0 {
 		return t
 	}
@@ -104,38 +104,38 @@ func (t *Table) MastersAt(site cluster.SiteID) *Table {
 // members other than witnesses if that is smaller.
 func (t *Table) RF() int { return t.rf }
 
-// Row ranks all members for partition p, best first: the first RF hold its
-// replicas, Row[0] is the final master. The rest is the order in which members
+// RankedMembers ranks all members for partition p, best first: the first RF hold its
+// replicas, RankedMembers[0] is the final master. The rest is the order in which members
 // take over. The slice is read-only.
-func (t *Table) Row(p int) []uint16 {
+func (t *Table) RankedMembers(p int) []uint16 {
 	return t.rows[p*t.memberCount : (p+1)*t.memberCount : (p+1)*t.memberCount]
 }
 
-// Replicas returns the first RF elements of Row(p). The slice is read-only.
+// Replicas returns the first RF elements of RankedMembers(p). The slice is read-only.
 func (t *Table) Replicas(p int) []uint16 {
 	return t.rows[p*t.memberCount : p*t.memberCount+t.rf : p*t.memberCount+t.rf]
 }
 
 // Balance describes how evenly a Table distributes masters and replicas over the members.
 type Balance struct {
-	Masters, Copies          []int // per member index
-	MasterSpread, CopySpread int   // the maximum minus the minimum, among members that are not quiesced
+	Masters, Replicas           []int // per member index
+	MasterSpread, ReplicaSpread int   // the maximum minus the minimum, among members that are not quiesced
 }
 
 // Balance counts the masters and replicas of each member.
 func (t *Table) Balance() Balance { return computeBalance(t.members, t.Replicas) }
 
 func computeBalance(members []cluster.Member, replicas func(p int) []uint16) Balance {
-	b := Balance{Masters: make([]int, len(members)), Copies: make([]int, len(members))}
+	b := Balance{Masters: make([]int, len(members)), Replicas: make([]int, len(members))}
 	for p := range cluster.Partitions {
 		for i, m := range replicas(p) {
-			b.Copies[m]++
+			b.Replicas[m]++
 			if i == 0 {
 				b.Masters[m]++
 			}
 		}
 	}
-	b.MasterSpread, b.CopySpread = countSpread(members, b.Masters), countSpread(members, b.Copies)
+	b.MasterSpread, b.ReplicaSpread = countSpread(members, b.Masters), countSpread(members, b.Replicas)
 	return b
 }
 

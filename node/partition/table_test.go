@@ -36,7 +36,7 @@ func without(v *cluster.View, i int) *cluster.View {
 func checkRows(t *testing.T, v *cluster.View, tab *Table) {
 	t.Helper()
 	for p := range cluster.Partitions {
-		row := tab.Row(p)
+		row := tab.RankedMembers(p)
 		seen := make([]bool, len(v.Members))
 		quiesced := false
 		for _, m := range row {
@@ -71,8 +71,8 @@ func TestMastersAndCopiesDifferByAtMostOneWithoutRacks(t *testing.T) {
 			if tab.RF() != min(n, rf) {
 				t.Errorf("%d members: RF() = %d, want %d", n, tab.RF(), min(n, rf))
 			}
-			if b := tab.Balance(); b.MasterSpread > 1 || b.CopySpread > 1 {
-				t.Errorf("%d members, RF %d: masters spread %d, copies %d, want at most 1", n, rf, b.MasterSpread, b.CopySpread)
+			if b := tab.Balance(); b.MasterSpread > 1 || b.ReplicaSpread > 1 {
+				t.Errorf("%d members, RF %d: masters spread %d, copies %d, want at most 1", n, rf, b.MasterSpread, b.ReplicaSpread)
 			}
 		}
 	}
@@ -105,8 +105,8 @@ func TestCopiesLieInDistinctRacksAndStayLevel(t *testing.T) {
 		if most != c.most || fewest != c.fewest {
 			t.Errorf("%+v: up to %d copies in a rack and at least %d racks", c, most, fewest)
 		}
-		if b := tab.Balance(); b.MasterSpread > 1 || b.CopySpread > 2 {
-			t.Errorf("%+v: masters spread %d, copies %d", c, b.MasterSpread, b.CopySpread)
+		if b := tab.Balance(); b.MasterSpread > 1 || b.ReplicaSpread > 2 {
+			t.Errorf("%+v: masters spread %d, copies %d", c, b.MasterSpread, b.ReplicaSpread)
 		}
 	}
 }
@@ -128,7 +128,7 @@ func TestUnequalRacksKeepTheRackRuleAndShareTheRest(t *testing.T) {
 		}
 		b := tab.Balance()
 		for i, m := range v.Members {
-			if got, want := b.Copies[i], want[m.Rack-1]; got < want-1 || got > want+1 {
+			if got, want := b.Replicas[i], want[m.Rack-1]; got < want-1 || got > want+1 {
 				t.Errorf("racks %v, RF %d: %v in rack %d has %d copies, want about %d", sizes, rf, m.Node, m.Rack, got, want)
 			}
 		}
@@ -164,13 +164,13 @@ func TestQuiescedMembersHoldNothingUnlessTooFewOthers(t *testing.T) {
 	tab := NewTable(v, 2)
 	checkRows(t, v, tab)
 	b := tab.Balance()
-	if b.Copies[1] != 0 || b.Copies[3] != 0 || b.CopySpread > 1 || b.MasterSpread > 1 {
+	if b.Replicas[1] != 0 || b.Replicas[3] != 0 || b.ReplicaSpread > 1 || b.MasterSpread > 1 {
 		t.Errorf("two of five quiesced, RF 2: %+v", b)
 	}
 	tab = NewTable(v, 4)
 	checkRows(t, v, tab)
 	b = tab.Balance()
-	if tab.RF() != 4 || b.Masters[1] != 0 || b.Masters[3] != 0 || b.Copies[1]+b.Copies[3] != cluster.Partitions {
+	if tab.RF() != 4 || b.Masters[1] != 0 || b.Masters[3] != 0 || b.Replicas[1]+b.Replicas[3] != cluster.Partitions {
 		t.Errorf("two of five quiesced, RF 4: RF() = %d, %+v", tab.RF(), b)
 	}
 	for i := range v.Members {
@@ -211,10 +211,10 @@ func TestTableIsAFunctionOfTheView(t *testing.T) {
 
 func TestEmptyViewHasAnEmptyTable(t *testing.T) {
 	tab := NewTable(&cluster.View{}, 2)
-	if tab.RF() != 0 || len(tab.Row(9)) != 0 || len(tab.Replicas(9)) != 0 {
-		t.Errorf("RF() = %d, row %v", tab.RF(), tab.Row(9))
+	if tab.RF() != 0 || len(tab.RankedMembers(9)) != 0 || len(tab.Replicas(9)) != 0 {
+		t.Errorf("RF() = %d, row %v", tab.RF(), tab.RankedMembers(9))
 	}
-	if p := NewPlan(nil, &cluster.View{}, tab, nil); p.Parts[0].Available {
+	if p := NewPlan(nil, &cluster.View{}, tab, nil); p.Partitions[0].Available {
 		t.Error("a partition of no members is available")
 	}
 }

@@ -5,28 +5,28 @@ package retention
 import "time"
 
 const (
-	// KeepDeletes is the default and the minimum of the keep-deletes setting.
-	KeepDeletes = 24 * time.Hour
-	// LinkedKeepDeletes is the default of keep-deletes in a cluster with XDR. An XDR link may be down for this long
+	// DefaultKeepDeletes is the default and the minimum of the keep-deletes setting.
+	DefaultKeepDeletes = 24 * time.Hour
+	// XDRKeepDeletes is the default of keep-deletes in a cluster with XDR. An XDR link may be down for this long
 	// before a deleted record can reappear. A week is longer than repairing a link takes.
-	LinkedKeepDeletes = 7 * 24 * time.Hour
+	XDRKeepDeletes = 7 * 24 * time.Hour
 	// MaxKeepDeletes is the maximum of keep-deletes.
 	MaxKeepDeletes = 90 * 24 * time.Hour
 	// ClockMargin is how much longer than keep-deletes a tombstone stays, to allow for clock skew.
 	ClockMargin = time.Hour
-	// StrongTombstones is the minimum age at which a strong-consistency namespace removes a
+	// MinStrongTombstoneAge is the minimum age at which a strong-consistency namespace removes a
 	// tombstone. Replicas that missed a delete are resynchronized, so a tombstone only has to
 	// outlast the frames in flight.
-	StrongTombstones = time.Minute
+	MinStrongTombstoneAge = time.Minute
 
-	// ReapLap is the duration of one pass that removes expired records and old tombstones
+	// ReapPassDuration is the duration of one pass that removes expired records and old tombstones
 	// from all partitions.
-	ReapLap = time.Minute
+	ReapPassDuration = time.Minute
 
-	// RaidEvery is the pause between two index cleanups ("tomb raids"). A cleanup reads a whole device and frees the
+	// IndexCleanupInterval is the pause between two index cleanups ("tomb raids"). A cleanup reads a whole device and frees the
 	// index entries that were kept only because an older version might still be on it.
-	RaidEvery = time.Hour
-	// CleanupStep is the pause after each write block that an index cleanup reads. With blocks of 1 MiB, a cleanup
+	IndexCleanupInterval = time.Hour
+	// IndexCleanupPause is the pause after each write block that an index cleanup reads. With blocks of 1 MiB, a cleanup
 	// therefore reads 10 MB/s.
-	CleanupStep = 100 * time.Millisecond
+	IndexCleanupPause = 100 * time.Millisecond
 )

@@ -61,7 +61,7 @@ type SafeToStop struct {
 func (n *Node) newOutcome(done string, err error) Outcome {
 	o := Outcome{Node: n.id.String(), Done: done}
 	if err != nil {
-		o.Error, o.Again = err.Error(), errors.Is(err, quorum.ErrChanging)
+		o.Error, o.Again = err.Error(), errors.Is(err, quorum.ErrViewChanging)
 	}
 	return o
 }
@@ -70,7 +70,7 @@ func (n *Node) handleAdmin(c *conn, h wire.Header, payload []byte) {
 	command, argument, _ := strings.Cut(string(payload), " ")
 	answer := n.handleAdminQuery(command, argument)
 	changes := answer == nil
-	if !n.core.MayCommand(&c.session, changes) {
+	if !n.core.MayRunAdminCommand(&c.session, changes) {
 		answer = Outcome{Node: n.id.String(), Error: "these credentials are restricted, and this command requires unrestricted ones"}
 	} else if command == adminMergeRevocations && c.Peer().Role == certs.RoleNode {
 		answer = n.mergeRevocations(c.Peer().Node, argument)

@@ -26,7 +26,7 @@ type StatusSetAside struct {
 
 // Advice tells an operator how to merge or drop the replicas.
 func (a *StatusSetAside) Advice(namespace string) string {
-	return member.ResolveAdvice(namespace, a.Addr)
+	return member.SetAsideAdvice(namespace, a.Addr)
 }
 
 // replicasSetAside counts the replicas that all members have set aside.
@@ -57,9 +57,9 @@ func (n *Node) statusSetAside(ns *namespace, c *viewplan.Namespace) (list []Stat
 func (n *Node) resolveSetAside(argument string) Outcome {
 	switch action, name, _ := strings.Cut(argument, " "); action {
 	case ResolveMerge:
-		return n.newOutcome(n.core.Resolve(name, partition.Merge))
+		return n.newOutcome(n.core.ResolveSetAside(name, partition.Merge))
 	case ResolveDrop:
-		return n.newOutcome(n.core.Resolve(name, partition.Drop))
+		return n.newOutcome(n.core.ResolveSetAside(name, partition.Drop))
 	}
 	return n.newOutcome("", errors.New("resolve needs either merge or drop"))
 }

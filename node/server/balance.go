@@ -31,7 +31,7 @@ const (
 
 func balanceOf(v *cluster.View, t *partition.Table) StatusBalance {
 	b := t.Balance()
-	s := StatusBalance{MasterSpread: b.MasterSpread, CopySpread: b.CopySpread}
+	s := StatusBalance{MasterSpread: b.MasterSpread, CopySpread: b.ReplicaSpread}
 	var named []string
 	sizes := map[cluster.RackID]int{}
 	active := 0

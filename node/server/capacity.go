@@ -45,12 +45,12 @@ func fullnessOf(cfg *NamespaceConfig, st storage.Stats, devices []storage.Device
 // stopWritesShare returns the usage as a share of the stop-writes threshold, for the memory limit or the
 // fullest device.
 func stopWritesShare(cfg *NamespaceConfig, st storage.Stats, devices []storage.DeviceStats) float64 {
-	return highestUsage(cfg, st, devices, memoryStopShare, float64(cmp.Or(cfg.StopWritesUsed, storage.DefaultStopUsed))/100)
+	return highestUsageRatio(cfg, st, devices, memoryStopShare, float64(cmp.Or(cfg.StopWritesUsed, storage.DefaultStopWritesPct))/100)
 }
 
-// highestUsage returns the highest ratio of usage to threshold among a namespace's memory and its working devices.
+// highestUsageRatio returns the highest ratio of usage to threshold among a namespace's memory and its working devices.
 // The memory threshold is ofMemory times the memory limit, and a device's threshold is ofDevice times its size.
-func highestUsage(cfg *NamespaceConfig, st storage.Stats, devices []storage.DeviceStats, ofMemory, ofDevice float64) (share float64) {
+func highestUsageRatio(cfg *NamespaceConfig, st storage.Stats, devices []storage.DeviceStats, ofMemory, ofDevice float64) (share float64) {
 	if cfg.MemoryLimit > 0 {
 		share = float64(st.IndexBytes+st.DataBytes) / (ofMemory * float64(cfg.MemoryLimit))
 	}
@@ -70,7 +70,7 @@ func (n *Node) watchCapacity(ctx context.Context) {
 		for _, ns := range n.namespaces {
 			was := fullness(ns.loggedFullness.Load())
 			is := fullnessOf(ns.currentConfig(), ns.store.Stats(), ns.store.Devices())
-			cause := n.tombstoneCause(ns, is)
+			cause := n.tombstoneSpaceMessage(ns, is)
 			if was != is || cause != "" && !ns.loggedTombstones {
 				ns.loggedFullness.Store(uint32(is))
 				ns.loggedTombstones = cause != ""

@@ -42,7 +42,7 @@ func (c *Config) configuredID() (cluster.NodeID, error) {
 	if c.Insecure || c.Credentials == "" {
 		return c.Node, nil
 	}
-	if host, _, _ := net.SplitHostPort(c.Listen); !hasNodeCertificate(c.Credentials) && loopback.Is(host) && certs.IsDev(c.Credentials) {
+	if host, _, _ := net.SplitHostPort(c.Listen); !hasNodeCertificate(c.Credentials) && loopback.Is(host) && certs.IsDevDir(c.Credentials) {
 		return c.Node, nil
 	}
 	creds, err := certs.Load(c.Credentials)
@@ -83,7 +83,7 @@ func (c *Config) checkStorage() error {
 		started := c.hasDeviceState(ns.Name)
 		if started && len(ns.Devices) == 0 {
 			return fmt.Errorf("namespace %q has records on devices, but the configuration lists no device: add device: PATH, or, to start empty in memory, remove %s",
-				ns.Name, filepath.Join(c.DataDir, storage.StateName(ns.Name)))
+				ns.Name, filepath.Join(c.DataDir, storage.StateFileName(ns.Name)))
 		}
 		var broken error
 		for _, path := range ns.Devices {
@@ -113,6 +113,6 @@ func (c *Config) hasDeviceState(namespace string) bool {
 	if c.DataDir == "" {
 		return false
 	}
-	_, err := os.Stat(filepath.Join(c.DataDir, storage.StateName(namespace)))
+	_, err := os.Stat(filepath.Join(c.DataDir, storage.StateFileName(namespace)))
 	return err == nil
 }

@@ -108,9 +108,9 @@ func (c *Config) checkNamespacesExist(where string, names []string) error {
 }
 
 // acceptRules converts Accepts to the type of package member.
-func (c *Config) acceptRules() (list []member.Accept) {
+func (c *Config) acceptRules() (list []member.XDRAcceptRule) {
 	for _, a := range c.Accepts {
-		list = append(list, member.Accept(a))
+		list = append(list, member.XDRAcceptRule(a))
 	}
 	return list
 }

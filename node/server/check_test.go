@@ -143,16 +143,16 @@ func TestAMistypedFolderIsNoNewAuthority(t *testing.T) {
 		t.Error("the folder was made")
 	}
 	dev := filepath.Join(dir, "dev")
-	if err := certs.InitDev(dev); err != nil {
+	if err := certs.InitDevCA(dev); err != nil {
 		t.Fatal(err)
 	}
 	accepted(t, "the directory of a development cluster", Config{Credentials: dev})
-	if _, err := certs.EnsureDev(dev, 3); err != nil {
+	if _, err := certs.EnsureDevCredentials(dev, 3); err != nil {
 		t.Fatal(err)
 	}
 	accepted(t, "a node's", Config{Credentials: filepath.Join(dev, "node3")})
 	says(t, "another node's", Config{Credentials: filepath.Join(dev, "node3"), Node: 4}, "node3", "node4")
-	says(t, "a client's", Config{Credentials: certs.DevClient(dev)}, "cannot run a node")
+	says(t, "a client's", Config{Credentials: certs.DevClientDir(dev)}, "cannot run a node")
 	key := filepath.Join(dev, "node3", "node.key")
 	if err := os.WriteFile(key, []byte("-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n"), 0o600); err != nil {
 		t.Fatal(err)

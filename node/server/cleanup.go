@@ -13,9 +13,9 @@ import (
 // devices that frees obsolete index entries; see storage.Engine.CleanIndex.
 const minIndexCleanupDelay = time.Minute
 
-// urgentRaidStep is the pause between two steps of an index cleanup while space is short. It replaces
-// retention.CleanupStep, and limits reads to 500 MB/s with blocks of 1 MiB.
-const urgentRaidStep = 2 * time.Millisecond
+// urgentCleanupPause is the pause between two steps of an index cleanup while space is short. It replaces
+// retention.IndexCleanupPause, and limits reads to 500 MB/s with blocks of 1 MiB.
+const urgentCleanupPause = 2 * time.Millisecond
 
 // indexCleanupSuffix is the suffix of the file that records when a namespace began to wait for its next index cleanup.
 const indexCleanupSuffix = ".raid"
@@ -24,25 +24,25 @@ const indexCleanupSuffix = ".raid"
 func (n *Node) runIndexCleanups(ctx context.Context, ns *namespace) {
 	scheduleIndexCleanups(ctx, ns.dir, ns.cfg.Name+indexCleanupSuffix, ns.store.NeedsCleanup, func() {
 		if !ns.store.NeedsCleanup() { // a regular cleanup stops as soon as an urgent one is needed
-			ns.store.CleanIndex(func() bool { return timer.Sleep(ctx, retention.CleanupStep) && !ns.store.NeedsCleanup() })
-		} else if !ns.store.CleanIndex(func() bool { return timer.Sleep(ctx, urgentRaidStep) }) {
+			ns.store.CleanIndex(func() bool { return timer.Sleep(ctx, retention.IndexCleanupPause) && !ns.store.NeedsCleanup() })
+		} else if !ns.store.CleanIndex(func() bool { return timer.Sleep(ctx, urgentCleanupPause) }) {
 			timer.Sleep(ctx, minIndexCleanupDelay) // a device has failed to read or write
 		}
 	})
 }
 
-// scheduleIndexCleanups calls raid, which runs one cleanup, after each pause of retention.RaidEvery, until ctx
+// scheduleIndexCleanups calls raid, which runs one cleanup, after each pause of retention.IndexCleanupInterval, until ctx
 // ends. The file called name records when the pause began, so that a restarted node waits only for the rest of the
 // pause. A pause ends early when urgent returns true.
 func scheduleIndexCleanups(ctx context.Context, dir disk.Dir, name string, urgent func() bool, raid func()) {
 	beginPause := func() time.Duration {
 		// An error is harmless: it only changes when the first cleanup runs after a restart.
-		_ = disk.Rewrite(dir, name, []byte(time.Now().UTC().Format(time.RFC3339)))
-		return retention.RaidEvery
+		_ = disk.RewriteFile(dir, name, []byte(time.Now().UTC().Format(time.RFC3339)))
+		return retention.IndexCleanupInterval
 	}
 	b, _ := disk.ReadFile(dir, name, 64)
 	began, err := time.Parse(time.RFC3339, string(b))
-	wait := max(retention.RaidEvery-time.Since(began), minIndexCleanupDelay)
+	wait := max(retention.IndexCleanupInterval-time.Since(began), minIndexCleanupDelay)
 	if err != nil || began.After(time.Now()) {
 		wait = beginPause()
 	}

@@ -12,10 +12,10 @@ func (n *Node) runCompression(ctx context.Context, ns *namespace) {
 // logDictionaryRecovery reports the dictionary files that the engine could not use when it was opened.
 func (n *Node) logDictionaryRecovery(ns *namespace) {
 	switch rec := ns.store.Recovery(); {
-	case rec.WithoutDictionary > 0:
+	case rec.RecordsWithoutDictionary > 0:
 		n.log.Error("a compression dictionary is lost: its records are unavailable until replicas repair them, "+
 			"or until you stop the node and restore a dictionary file as "+ns.cfg.Name+".dictionaries-copy",
-			"namespace", ns.cfg.Name, "records", rec.WithoutDictionary, "err", rec.DictionaryErr)
+			"namespace", ns.cfg.Name, "records", rec.RecordsWithoutDictionary, "err", rec.DictionaryErr)
 	case rec.DictionaryErr != nil:
 		n.log.Warn("a compression dictionary file is unusable and will be rewritten; no record is affected",
 			"namespace", ns.cfg.Name, "err", rec.DictionaryErr)

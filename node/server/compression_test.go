@@ -85,7 +85,7 @@ func (b *bubble) loseDictionaries() {
 func TestReplicasRepairRecordsWhoseDictionaryIsLost(t *testing.T) {
 	inBubbleWith(t, 2, compressedOnNode1(t), func(b *bubble) {
 		b.loseDictionaries()
-		if n := b.nodes[1].namespaces[0].store.Recovery().WithoutDictionary; n != documents {
+		if n := b.nodes[1].namespaces[0].store.Recovery().RecordsWithoutDictionary; n != documents {
 			b.t.Errorf("%d records lost their dictionary, want %d", n, documents)
 		}
 		b.await("the repair", func() bool { return b.namespaceOf(1).Damaged == 0 && b.settled() })

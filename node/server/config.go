@@ -166,7 +166,7 @@ func (c Config) withDefaults() Config {
 	for i := range c.Namespaces {
 		c.Namespaces[i].ReplicationFactor = cmp.Or(c.Namespaces[i].ReplicationFactor, DefaultRF)
 		if c.Number != 0 {
-			c.Namespaces[i].KeepDeletes = cmp.Or(c.Namespaces[i].KeepDeletes, retention.LinkedKeepDeletes)
+			c.Namespaces[i].KeepDeletes = cmp.Or(c.Namespaces[i].KeepDeletes, retention.XDRKeepDeletes)
 		}
 	}
 	slices.SortFunc(c.Namespaces, func(a, b NamespaceConfig) int { return strings.Compare(a.Name, b.Name) })
@@ -202,7 +202,7 @@ func (c *Config) Validate() error {
 		return err
 	}
 	if c.Multicast != "" {
-		if _, err := transport.CheckMulticast(c.Multicast); err != nil {
+		if _, err := transport.ParseMulticastGroup(c.Multicast); err != nil {
 			return fmt.Errorf("multicast: %w", err)
 		}
 	}
@@ -214,8 +214,8 @@ func (c *Config) Validate() error {
 	if err := c.checkGateway(); err != nil {
 		return err
 	}
-	if c.Site != 0 && c.Rack > cluster.MaxSitedRack {
-		return fmt.Errorf("rack %d: with a site, the highest rack number is %d", c.Rack, cluster.MaxSitedRack)
+	if c.Site != 0 && c.Rack > cluster.MaxRackWithSite {
+		return fmt.Errorf("rack %d: with a site, the highest rack number is %d", c.Rack, cluster.MaxRackWithSite)
 	}
 	if len(c.Namespaces) > wire.MaxNamespaces {
 		return fmt.Errorf("%d namespaces exceed the limit of %d", len(c.Namespaces), wire.MaxNamespaces)
@@ -347,7 +347,7 @@ func (n *NamespaceConfig) validate() error {
 func (n *NamespaceConfig) validateEviction() error {
 	stop := 100 * memoryStopShare
 	if len(n.Devices) > 0 {
-		stop = min(stop, float64(cmp.Or(n.StopWritesUsed, storage.DefaultStopUsed)))
+		stop = min(stop, float64(cmp.Or(n.StopWritesUsed, storage.DefaultStopWritesPct)))
 	}
 	switch {
 	case n.EvictUsed == 0:

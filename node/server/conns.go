@@ -18,8 +18,8 @@ type conn struct {
 	session member.Session
 }
 
-// Put implements framing.Conn. The connection's reader flushes the reply when its input is drained.
-func (c *conn) Put(h wire.Header, m framing.Message) {
+// ReplyBuffered implements framing.Conn. The connection's reader flushes the reply when its input is drained.
+func (c *conn) ReplyBuffered(h wire.Header, m framing.Message) {
 	c.PutReply(func(b []byte) []byte { return appendFrame(b, h, m) })
 }
 
@@ -29,7 +29,7 @@ func (c *conn) Reply(h wire.Header, m framing.Message) {
 
 func (c *conn) ReplyAll(n int, answer func(i int) (wire.Header, framing.Message)) {
 	for i := range n {
-		c.Put(answer(i))
+		c.ReplyBuffered(answer(i))
 	}
 	c.Flush()
 }
@@ -38,7 +38,7 @@ func (c *conn) ReplyOrDrop(h wire.Header, m framing.Message) {
 	_ = c.Acknowledge(func(b []byte) []byte { return appendFrame(b, h, m) }) // after an error, the peer retries
 }
 
-func (c *conn) Waited() time.Duration { return c.SinceRead() }
+func (c *conn) FrameAge() time.Duration { return c.SinceRead() }
 
 // transportHandler implements transport.Handler for a Node.
 type transportHandler struct{ node *Node }
@@ -46,18 +46,20 @@ type transportHandler struct{ node *Node }
 func (h transportHandler) Opened(c *transport.Conn) {
 	p := c.Peer()
 	own := &conn{
-		Conn:    c,
-		session: member.Session{Class: framing.Class(p.Class), Peer: p.Node, Stripe: p.Stripe, Number: h.node.connsOpened.Add(1)},
+		Conn: c,
+		session: member.Session{Class: framing.TrafficClass(p.Class), Peer: p.Node, Stripe: p.Stripe,
+			CounterStripe: h.node.connsOpened.Add(1)},
 	}
 	if p.Limits != (certs.Limits{}) {
-		own.session.Limits = &member.Limits{Client: p.Name, ReadOnly: p.ReadOnly, Namespaces: p.Limits.Names(), Link: p.Link}
+		own.session.Limits = &member.ClientLimits{Client: p.Name, ReadOnly: p.ReadOnly,
+			Namespaces: p.Limits.Names(), XDRSourceCluster: p.Link}
 	}
 	c.State = own
 	h.node.inbound.add(c)
 }
 
-// Quick implements transport.ClientHandler. A request for one record waits only in awaitRevocations, as all others do.
-func (transportHandler) Quick(f wire.Header) bool {
+// IsNonblocking implements transport.ClientHandler. A request for one record waits only in awaitRevocations, as all others do.
+func (transportHandler) IsNonblocking(f wire.Header) bool {
 	return f.Kind >= wire.KindGet && f.Kind <= wire.KindOperate || f.Kind == wire.KindConfirm
 }
 
@@ -68,15 +70,15 @@ func (h transportHandler) Preview(c *transport.Conn, inputs [][]byte) {
 
 func (h transportHandler) Drained(c *transport.Conn) {
 	s := &c.State.(*conn).session
-	h.node.core.Drained(s)
-	s.Trim(c.BufferShare())
+	h.node.core.HandleInputDrained(s)
+	s.TrimBuffers(c.BufferShare())
 }
 
 func (h transportHandler) Closed(c *transport.Conn, err error) {
 	n := h.node
 	used := n.inbound.remove(c) && c.Peer().Node < n.id // whether sendReplication was sending on c
 	if c.Peer().Class == transport.ClassClient {
-		n.core.Disconnected(c.State.(*conn))
+		n.core.ClientDisconnected(c.State.(*conn))
 		return
 	}
 	n.log.Debug("connection closed", "peer", c.Peer().Node.String(), "class", c.Peer().Class.String(), "err", err)

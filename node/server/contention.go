@@ -38,8 +38,8 @@ func (n *Node) serveSerialSections(w http.ResponseWriter, r *http.Request) {
 func (n *Node) operationCount() (w contention.Work) {
 	for _, ns := range n.namespaces {
 		w.Requests += ns.Stats.FastReads.Load()
-		ns.EachShard(func(s txn.Stats) { w.Requests += s.Reads + s.Writes })
-		w.Migrated += ns.Progress().RecordsSent
+		ns.EachShardStats(func(s txn.Stats) { w.Requests += s.Reads + s.Writes })
+		w.Migrated += ns.MigrationProgress().RecordsSent
 	}
 	return w
 }

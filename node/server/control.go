@@ -92,7 +92,7 @@ func (n *Node) runControlTurnLocked(f func(now cluster.Instant)) {
 			(<-n.events)(n.monotonicNow())
 		}
 	}
-	next, now := n.core.Turn(n.monotonicNow()), n.monotonicNow()
+	next, now := n.core.RunControlPlane(n.monotonicNow()), n.monotonicNow()
 	wait := min(max(next.Sub(now), 100*time.Microsecond), time.Second)
 	n.control.nextTurnAt = now.Add(wait)
 	_ = n.control.alarm.Arm(wait) // fails when the node has ended
@@ -103,12 +103,12 @@ func (n *Node) runControlTurnLocked(f func(now cluster.Instant)) {
 func (n *Node) detectPauseLocked() {
 	read, wall := memberHost{n}.Clocks()
 	if n.control.suspension.Check() {
-		n.core.Resumed()
+		n.core.HandleResume()
 		n.log.Warn("the machine was suspended; waiting for the others to confirm this node")
 	}
 	if n.wasBlocked {
 		n.wasBlocked = false
-		n.core.Resumed()
+		n.core.HandleResume()
 	}
 	n.core.ResetSleepBaseline(read, wall)
 }
@@ -117,7 +117,7 @@ func (n *Node) detectPauseLocked() {
 // nothing and are handled inline, so no other goroutine wakes up. If the control plane is busy,
 // the heartbeat is queued for it.
 func (n *Node) receiveHeartbeat(payload []byte, from net.Addr) {
-	p, err := wire.ParsePulse(payload)
+	p, err := wire.ParseHeartbeat(payload)
 	if err != nil {
 		n.badHeartbeats.Add(1)
 		return
@@ -126,7 +126,7 @@ func (n *Node) receiveHeartbeat(payload []byte, from net.Addr) {
 		n.heartbeats.recordHeartbeat(p)
 	}
 	deliver := func(now cluster.Instant) cluster.Instant {
-		n.endpoint.Heard(p.Addr, from)
+		n.endpoint.RecordHeartbeatAddr(p.Addr, from)
 		return n.core.ReceiveHeartbeat(now, p, from.String())
 	}
 	if !n.control.mu.TryLock() {

@@ -102,7 +102,7 @@ func (n *Node) isDataDirBlocking() bool { return n.storeFailure.Load() != nil ||
 // node stops meanwhile.
 func (n *Node) awaitDataDirLocked() bool {
 	for n.dir.isStalled() {
-		n.core.Suspend()
+		n.core.DropLease()
 		n.wasBlocked = true
 		select {
 		case <-n.done:

@@ -89,7 +89,7 @@ func (b *bubble) awaitContinuesWithout(id byte, file string) {
 	if s := n.Status(); !strings.Contains(s.DataDirError, file) || s.Problem != s.DataDirError {
 		b.t.Errorf("problem %q, data-dir error %q; want both to name %s", s.Problem, s.DataDirError, file)
 	}
-	if isReady(n, "") || isReady(n, "?check=serving") || n.core.Now().Lease > n.monotonicNow() {
+	if isReady(n, "") || isReady(n, "?check=serving") || n.core.Now().LeaseExpiry > n.monotonicNow() {
 		b.t.Error("the node is ready or has a lease")
 	}
 }

@@ -21,7 +21,7 @@ func (n *Node) Freeze(ballot cluster.ViewKey, members []cluster.Member) (report 
 //
 // Deprecated: Leases are internal to membership. Use Status to see which members are up.
 func (n *Node) GrantedUntil(node cluster.NodeID, inc cluster.Incarnation) (until cluster.Instant) {
-	n.runInControlPlane(func(cluster.Instant) { until = n.core.GrantedUntil(node, inc) })
+	n.runInControlPlane(func(cluster.Instant) { until = n.core.GrantedLeaseExpiry(node, inc) })
 	return until
 }
 

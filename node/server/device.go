@@ -33,20 +33,20 @@ func (n *Node) openStore(ns *namespace) error {
 		cfg.MemoryLimit = cmp.Or(c.MemoryLimit, memoryForRecords(n.usableResources.Memory))
 		ns.dir = n.dir.guard
 		l := &storage.LogConfig{
-			Name:        c.Name,
-			Node:        uint64(n.id),
-			Dir:         ns.dir,
-			WriteBlock:  c.WriteBlock,
-			LowWater:    c.LowWater,
-			StopUsed:    c.StopWritesUsed,
-			Replicated:  c.ReplicationFactor > 1,
-			Scanned:     n.startup.addScanProgress,
-			Reapable:    func(newest hlc.Stamp) storage.Watermark { return n.reapableWatermark(c, newest) },
-			InMemory:    c.InMemory,
-			NewID:       rand.Uint64,
-			MadeDurable: func() { signal(ns.writesDurable) },
-			Failed:      func(slot int, err error) { n.onDeviceFailed(ns, slot, err) },
-			Damaged:     func(d record.Digest) { n.onRecordCorrupt(ns, d) },
+			Name:               c.Name,
+			Node:               uint64(n.id),
+			Dir:                ns.dir,
+			WriteBlock:         c.WriteBlock,
+			DefragThresholdPct: c.LowWater,
+			StopWritesPct:      c.StopWritesUsed,
+			Replicated:         c.ReplicationFactor > 1,
+			OnScanProgress:     n.startup.addScanProgress,
+			WatermarkAt:        func(newest hlc.Stamp) storage.ReapWatermark { return n.reapableWatermark(c, newest) },
+			InMemory:           c.InMemory,
+			NewID:              rand.Uint64,
+			OnSynced:           func() { signal(ns.writesDurable) },
+			OnDeviceFailed:     func(slot int, err error) { n.onDeviceFailed(ns, slot, err) },
+			OnRecordCorrupt:    func(d record.Digest) { n.onRecordCorrupt(ns, d) },
 		}
 		devices, err := n.openDevices(c)
 		if err != nil {
@@ -62,12 +62,12 @@ func (n *Node) openStore(ns *namespace) error {
 		return err
 	}
 	ns.store = store
-	if bad := store.Recovery().Unreadable; bad > 0 {
+	if bad := store.Recovery().UnreadableSectors; bad > 0 {
 		n.log.Error("unreadable sectors: the device's partitions are served again after replicas have repaired them; replace the device",
 			"namespace", c.Name, "sectors", bad)
 	}
 	n.logDictionaryRecovery(ns)
-	if store.Waits() {
+	if store.GetMayBlock() {
 		for range c.Devices {
 			ns.readers = append(ns.readers, newDeviceReaders(sizing.DeviceReaders(n.cfg.Cores, len(c.Devices))))
 		}
@@ -203,7 +203,7 @@ func (ns *namespace) forwardDeviceEvents(ctx context.Context) {
 		case slot := <-ns.failedSlots:
 			ns.DeviceFailed(slot)
 		case <-ns.writesDurable:
-			ns.Gate.Release()
+			ns.DurabilityGate.Release()
 		}
 	}
 }

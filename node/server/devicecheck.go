@@ -43,7 +43,7 @@ type inspectedDevice struct {
 	identity      string            // equal for all paths that lead to the same device
 	size          int64             // the current size in bytes
 	isBlockDevice bool              // whether it is a block device
-	format        *storage.Geometry // the parameters with which it was formatted; nil if it is blank
+	geometry      *storage.Geometry // the parameters with which it was formatted; nil if it is blank
 }
 
 // missingDeviceError is the error of a device that cannot be opened.
@@ -58,7 +58,7 @@ func (e *missingDeviceError) Unwrap() error { return e.err }
 // findDevice resolves a device's path and inspects the device.
 func (c deviceSettings) findDevice(path string) (inspectedDevice, error) {
 	d := inspectedDevice{path: path, backingFile: path}
-	if strings.HasPrefix(path, emulate.Prefix) {
+	if strings.HasPrefix(path, emulate.PathPrefix) {
 		s, err := emulate.ParseSpec(path)
 		if err != nil {
 			return d, err
@@ -98,7 +98,7 @@ func (d *inspectedDevice) inspect() error {
 	if d.size, err = f.Seek(0, io.SeekEnd); err != nil {
 		return &missingDeviceError{err}
 	}
-	d.format, err = storage.ReadMade(d.backingFile, func(b []byte, off int64) error {
+	d.geometry, err = storage.ReadGeometry(d.backingFile, func(b []byte, off int64) error {
 		_, err := f.ReadAt(b, off)
 		if err != nil && !errors.Is(err, io.EOF) { // bytes beyond the end count as zeros
 			return &missingDeviceError{err}
@@ -144,8 +144,8 @@ func (c deviceSettings) checkSizes(d *inspectedDevice) error {
 		size = cmp.Or(want, have)
 	}
 	writeBlock := cmp.Or(c.WriteBlock, storage.DefaultWriteBlock)
-	minSize := storage.MinSize(writeBlock)
-	switch m := d.format; {
+	minSize := storage.MinDeviceSize(writeBlock)
+	switch m := d.geometry; {
 	case m != nil && m.Size > have:
 		return fmt.Errorf("device %s is truncated: it has %s of at least %s, perhaps after an incomplete copy: restore the whole device, or %s",
 			d.path, units.Bytes(have).Human(), units.Bytes(m.Size).Human(), replaceDeviceAdvice)

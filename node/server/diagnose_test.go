@@ -74,7 +74,7 @@ var diagnoses = map[string]diagnosis{
 }
 
 func TestDiagnoseNamesTheCauseFirst(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
@@ -92,7 +92,7 @@ func TestDiagnoseNamesTheCauseFirst(t *testing.T) {
 				if !want.realTime {
 					time.Sleep(5 * time.Second)
 				}
-				findings = health.Examine(before, p.PollAll(context.Background())).Findings
+				findings = health.Diagnose(before, p.PollAll(context.Background())).Findings
 			})
 			want.check(t, findings)
 		})
@@ -108,7 +108,7 @@ func (want diagnosis) check(t *testing.T, findings []health.Finding) {
 		if i == 0 {
 			first = f.Text
 		}
-		fmt.Fprintf(&all, "\n%s: %s (%s) → %s", f.Urgency, f.Text, f.Evidence, f.Next)
+		fmt.Fprintf(&all, "\n%s: %s (%s) → %s", f.Urgency, f.Text, f.Evidence, f.Remedy)
 	}
 	t.Log(all.String())
 	if !regexp.MustCompile(want.first).MatchString(first) {

@@ -11,7 +11,7 @@ import (
 
 // logEvent logs a heartbeat event. Events that repeat indefinitely are logged at debug level.
 func (n *Node) logEvent(ev *heartbeat.Event) {
-	if ev.Kind == heartbeat.Unanswered {
+	if ev.Kind == heartbeat.PeerUnreachable {
 		n.log.Warn("a peer sends heartbeats but does not receive this node's replies: check its advertise address and the firewalls",
 			"peer", ev.Node.String(), "advertises", ev.Addr)
 		return

@@ -16,7 +16,7 @@ const (
 	evictOff evictionState = iota
 	evictIdle
 	evictSoon
-	evictNow
+	evictActive
 	evictStalled
 )
 
@@ -28,7 +28,7 @@ func (e evictionState) String() string {
 // usedPct returns the usage, in percent, of the namespace's memory limit or of its fullest working
 // device, whichever is higher.
 func usedPct(cfg *NamespaceConfig, st storage.Stats, devices []storage.DeviceStats) float64 {
-	return 100 * highestUsage(cfg, st, devices, 1, 1)
+	return 100 * highestUsageRatio(cfg, st, devices, 1, 1)
 }
 
 // evictionStateOf returns the eviction state of a namespace at the given usage.
@@ -37,7 +37,7 @@ func evictionStateOf(cfg *NamespaceConfig, pct float64) evictionState {
 	case mark == 0:
 		return evictOff
 	case pct > mark:
-		return evictNow
+		return evictActive
 	case pct > capacityWarnShare*mark:
 		return evictSoon
 	}
@@ -51,7 +51,7 @@ func (ns *namespace) evictionState(pct float64) evictionState {
 	case ns.Eviction.Stalled():
 		return evictStalled
 	case ns.Eviction.Active():
-		return evictNow
+		return evictActive
 	}
 	return evictionStateOf(ns.currentConfig(), pct)
 }
@@ -78,13 +78,13 @@ func (n *Node) runEviction(ctx context.Context, ns *namespace) {
 func (n *Node) logEviction(ns *namespace, was, is evictionState, pct float64) {
 	log := n.log.With("namespace", ns.cfg.Name, "used_pct", fmt.Sprintf("%.1f", pct), "evict_used", ns.currentConfig().EvictUsed)
 	switch {
-	case is == evictStalled && ns.Eviction.HoldsBack():
+	case is == evictStalled && ns.Eviction.IsSuspended():
 		log.Error("eviction is held back, because it would remove most records from all nodes: correct this node's limits, or lower them on all nodes")
 	case is == evictStalled:
 		log.Error("eviction is stalled: records without a TTL and tombstones keep the usage above evict-used; raise the limit, or add nodes")
 	case is == evictSoon && was < is:
 		log.Warn("eviction will start soon: delete records, raise the limit, or add nodes")
-	case is == evictNow:
+	case is == evictActive:
 		log.Warn("evicting the records closest to expiry")
 	case was > evictIdle:
 		log.Info("usage is below the eviction threshold again", "level", is.String())

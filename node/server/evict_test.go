@@ -19,9 +19,9 @@ func TestEvictionIsAnnouncedBeforeItBites(t *testing.T) {
 	}
 	f("empty", storage.Stats{}, 0, nil, evictIdle)
 	f("memory at 46 % of 50", storage.Stats{IndexBytes: 200, DataBytes: 260}, 0, nil, evictSoon)
-	f("memory at 51 %", storage.Stats{IndexBytes: 200, DataBytes: 310}, 0, nil, evictNow)
+	f("memory at 51 %", storage.Stats{IndexBytes: 200, DataBytes: 310}, 0, nil, evictActive)
 	f("a device at 46 %", storage.Stats{}, 460, nil, evictSoon)
-	f("a device at 51 %", storage.Stats{}, 510, nil, evictNow)
+	f("a device at 51 %", storage.Stats{}, 510, nil, evictActive)
 	f("a failed device", storage.Stats{}, 510, errors.New("gone"), evictIdle)
 	cfg.EvictUsed = 0
 	f("off", storage.Stats{}, 990, nil, evictOff)

@@ -328,7 +328,7 @@ func revokedNode(t *testing.T, observe Observer) {
 
 func xdrLinkDown(t *testing.T, observe Observer) {
 	from, to, _ := linkedPair(t, AcceptConfig{Cluster: 1})
-	waitUntil(t, "the link is up", func() bool { return from.Status().Links[0].State == linkCurrent })
+	waitUntil(t, "the link is up", func() bool { return from.Status().Links[0].State == linkUpToDate })
 	to.Close()
 	waitUntil(t, "the link is down", func() bool { return from.Status().Links[0].Connected == 0 })
 	d, err := from.Dialer()

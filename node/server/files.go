@@ -20,7 +20,7 @@ const (
 
 // checkFileLimit returns an error if the limit on open files is too low for this node.
 func (c *Config) checkFileLimit() error {
-	need := uint64(descriptorsPerNode + transport.ExtraFiles(c.Cores, c.NodeTransport))
+	need := uint64(descriptorsPerNode + transport.ExtraFileDescriptors(c.Cores, c.NodeTransport))
 	for i := range c.Namespaces {
 		need += descriptorsPerDevice * uint64(len(c.Namespaces[i].Devices))
 	}
@@ -58,18 +58,18 @@ func (s *fileShortage) isRecent() bool {
 
 // clientFDGuard returns the guard that admits the TCP connections of clients and peers.
 func (n *Node) clientFDGuard() *fdlimit.Guard {
-	return &fdlimit.Guard{Rejected: n.recordFileShortage, Ceiling: func() uint64 {
+	return &fdlimit.Guard{OnReject: n.recordFileShortage, Ceiling: func() uint64 {
 		limit := fileLimit()
-		return limit - fdlimit.Reserve(limit)
+		return limit - fdlimit.ReservedFDs(limit)
 	}}
 }
 
 // httpFDGuard returns the guard that admits HTTP connections. They may use half of the reserved file descriptors, so
 // that probes and metrics work while clients are rejected.
 func (n *Node) httpFDGuard() *fdlimit.Guard {
-	return &fdlimit.Guard{Rejected: n.recordFileShortage, Ceiling: func() uint64 {
+	return &fdlimit.Guard{OnReject: n.recordFileShortage, Ceiling: func() uint64 {
 		limit := fileLimit()
-		return limit - fdlimit.Reserve(limit)/2
+		return limit - fdlimit.ReservedFDs(limit)/2
 	}}
 }
 

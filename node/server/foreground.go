@@ -25,9 +25,9 @@ func (n *Node) foregroundStats() Foreground {
 	f := Foreground{Node: n.id.String()}
 	for _, ns := range n.namespaces {
 		f.Requests += ns.Stats.FastReads.Load()
-		ns.EachShard(func(st txn.Stats) {
-			f.Requests += st.Reads + st.Writes - st.Background
-			f.Writes.Count += st.Finished
+		ns.EachShardStats(func(st txn.Stats) {
+			f.Requests += st.Reads + st.Writes - st.BackgroundWrites
+			f.Writes.Count += st.FinishedWrites
 			f.Writes.SumNS += int64(st.WriteTime)
 		})
 		reads := ns.Stats.Reads

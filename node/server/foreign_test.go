@@ -55,7 +55,7 @@ func TestAForeignNodeWithTheIDOfAMemberDisturbsNothing(t *testing.T) {
 }
 
 func TestRevocationsStayInTheirCluster(t *testing.T) {
-	testmark.NoRace(t) // the nodes run in real time, and their view changes would time out on a busy machine
+	testmark.SkipUnderRace(t) // the nodes run in real time, and their view changes would time out on a busy machine
 	dir := t.TempDir()
 	revokeAndStop(t, dir, 3)
 
@@ -178,7 +178,7 @@ func TestRevocationsKeepNoEmptyClusterOut(t *testing.T) {
 	revokeAndStop(t, dir, 3)
 	n3 := securedNode(t, dir, 3, n1.Addr())
 	waitUntil(t, "node3 joins or is rejected", func() bool { return len(n1.View().Members) == 3 || n3.state() == "rejected" })
-	if why := n3.core.Rejection(); why != "" {
+	if why := n3.core.RejectionReason(); why != "" {
 		t.Error(why)
 	}
 }
@@ -233,7 +233,7 @@ func TestReceivingRevocationsKeepsNoNodeOut(t *testing.T) {
 	n3.Close()
 	n3 = securedNode(t, dir, 3, n1.Addr())
 	waitUntil(t, "node3 joins or is rejected", func() bool { return len(n1.View().Members) == 2 || n3.state() == "rejected" })
-	if why := n3.core.Rejection(); why != "" {
+	if why := n3.core.RejectionReason(); why != "" {
 		t.Error(why)
 	}
 }

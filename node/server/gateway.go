@@ -32,14 +32,14 @@ func (n *Node) startGateway() error {
 		return err
 	}
 	cfg := gateway.Config{
-		Budget:  n.inFlightBudget,
-		Files:   n.clientFDGuard(),
-		Listen:  n.cfg.ClientProtocol,
-		Node:    (*gatewayNode)(n),
-		Users:   users,
-		Log:     n.log,
-		Version: version.String(),
-		Timed:   n.recordLatency,
+		Budget:    n.inFlightBudget,
+		FDGuard:   n.clientFDGuard(),
+		Listen:    n.cfg.ClientProtocol,
+		Node:      (*gatewayNode)(n),
+		Users:     users,
+		Log:       n.log,
+		Version:   version.String(),
+		OnLatency: n.recordLatency,
 	}
 	if n.cfg.ClientProtocolTLS == "true" {
 		cfg.TLS = &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
@@ -96,9 +96,9 @@ func (n *Node) statusGateway() *StatusGateway {
 		Accepted:    t.Accepted.Load(),
 		Requests:    t.Requests.Load(),
 		Malformed:   t.Malformed.Load(),
-		Refused:     t.Refused.Load(),
-		Slow:        t.Slow.Load(),
-		BadLogins:   t.Logins.Load(),
+		Refused:     t.Rejected.Load(),
+		Slow:        t.TimedOut.Load(),
+		BadLogins:   t.RejectedLogins.Load(),
 	}
 }
 
@@ -200,10 +200,10 @@ func (b *gatewayNode) Lookup(space int, d *record.Digest, dst []byte) (wire.Repl
 // requestPool holds reusable *txn.Request values.
 var requestPool = sync.Pool{New: func() any { return new(txn.Request) }}
 
-// Ask implements gateway.Node.
-func (b *gatewayNode) Ask(kind wire.Kind, q *wire.Request, c gateway.Caller, id uint64) {
+// Submit implements gateway.Node.
+func (b *gatewayNode) Submit(kind wire.Kind, q *wire.Request, c gateway.Caller, id uint64) {
 	r := requestPool.Get().(*txn.Request)
-	*r = txn.Request{Request: *q, Kind: kind, Gateway: true, From: txn.Origin{Conn: c, ID: id},
+	*r = txn.Request{Request: *q, Kind: kind, FromGateway: true, From: txn.RequestSource{Conn: c, ID: id},
 		Deadline: (*Node)(b).monotonicNow().Add(time.Duration(q.DeadlineMS) * time.Millisecond)}
 	b.core.Submit(r)
 	*r = txn.Request{}
@@ -229,10 +229,10 @@ func (c scanPageConn) Reply(_ wire.Header, m framing.Message) { c.page <- m.(*wi
 // Cluster implements gateway.Node.
 func (b *gatewayNode) Cluster() *gateway.Cluster {
 	n := (*Node)(b)
-	c := &gateway.Cluster{Name: n.cfg.ClusterName, Node: aerospikeName(n.id), Spaces: make([]gateway.Space, len(n.namespaces))}
+	c := &gateway.Cluster{Name: n.cfg.ClusterName, Node: aerospikeName(n.id), Namespaces: make([]gateway.Namespace, len(n.namespaces))}
 	v := n.core.View()
 	if v != nil && v.Index(n.id) >= 0 {
-		c.Member, c.Size, c.Key = true, len(v.Members), fmt.Sprintf("%X", v.Key.Tag())
+		c.IsMember, c.Size, c.ViewKey = true, len(v.Members), fmt.Sprintf("%X", v.Key.Tag())
 		for i := range v.Members {
 			m := &v.Members[i]
 			if m.Node == n.id {
@@ -245,11 +245,11 @@ func (b *gatewayNode) Cluster() *gateway.Cluster {
 		}
 	}
 	for i, ns := range n.namespaces {
-		c.Spaces[i] = gateway.Space{
-			Name:       ns.cfg.Name,
-			DefaultTTL: ns.cfg.DefaultTTL,
-			Strong:     ns.cfg.Strong,
-			Owned:      n.ownedPartitionBitmaps(i, ns),
+		c.Namespaces[i] = gateway.Namespace{
+			Name:             ns.cfg.Name,
+			DefaultTTL:       ns.cfg.DefaultTTL,
+			Strong:           ns.cfg.Strong,
+			PartitionBitmaps: n.ownedPartitionBitmaps(i, ns),
 		}
 	}
 	return c
@@ -278,30 +278,30 @@ func (n *Node) ownedPartitionBitmaps(space int, ns *namespace) [][512]byte {
 // aerospikeName returns a node's name in the Aerospike protocol: 15 or 16 uppercase hex digits.
 func aerospikeName(id cluster.NodeID) string { return fmt.Sprintf("%015X", uint64(id)) }
 
-// Figures implements gateway.Node.
-func (b *gatewayNode) Figures(space int) gateway.Figures {
+// NamespaceStats implements gateway.Node.
+func (b *gatewayNode) NamespaceStats(space int) gateway.NamespaceStats {
 	n := (*Node)(b)
 	ns := n.namespaces[space]
 	s, st := n.statusNamespace(ns), ns.store.Stats()
-	f := gateway.Figures{
-		Records:        s.Records,
-		Tombstones:     s.Tombstones,
-		UsedBytes:      st.IndexBytes + st.DataBytes,
-		LimitBytes:     ns.currentConfig().MemoryLimit,
-		Reads:          s.Reads,
-		Writes:         s.Writes - s.Deletes,
-		Deletes:        s.Deletes,
-		RecordBytes:    s.RecordBytes,
-		Unavailable:    s.Unavailable,
-		Evicted:        s.Evicted,
-		PartitionsLeft: s.Migrations.PartitionsLeft,
-		StopWrites:     s.StopWrites,
-		OnDevices:      ns.dir != nil,
-		Copies:         ns.cfg.ReplicationFactor,
+	f := gateway.NamespaceStats{
+		Records:               s.Records,
+		Tombstones:            s.Tombstones,
+		UsedBytes:             st.IndexBytes + st.DataBytes,
+		LimitBytes:            ns.currentConfig().MemoryLimit,
+		Reads:                 s.Reads,
+		Writes:                s.Writes - s.Deletes,
+		Deletes:               s.Deletes,
+		RecordBytes:           s.RecordBytes,
+		UnavailablePartitions: s.Unavailable,
+		Evicted:               s.Evicted,
+		PartitionsToMigrate:   s.Migrations.PartitionsLeft,
+		StopWrites:            s.StopWrites,
+		OnDevices:             ns.dir != nil,
+		ReplicationFactor:     ns.cfg.ReplicationFactor,
 	}
 	for pid := range cluster.Partitions {
 		if ns.Routes.Serves(pid) {
-			f.Mastered += uint64(ns.store.Partition(pid).Records)
+			f.MasterRecords += uint64(ns.store.Partition(pid).Records)
 		}
 	}
 	if ns.dir != nil {

@@ -65,7 +65,7 @@ func (e *engine) flush(t *testing.T) {
 	}
 	d, _ := key.Digest()
 	for i := int64(0); ; i++ {
-		if _, _, _, ready := e.n.namespaces[0].store.GetNow(&d, nil); !ready {
+		if _, _, _, ready := e.n.namespaces[0].store.GetNonblocking(&d, nil); !ready {
 			return
 		}
 		if err := e.own.Put(t.Context(), client.Key{Set: "filler", Value: record.Int(i)}, filler); err != nil {
@@ -151,7 +151,8 @@ func TestReadTouchIsForwardedToTheMaster(t *testing.T) {
 	})
 	before := uint32(time.Now().Add(time.Hour).Unix())
 	head := message.Head{Info1: message.Read | message.AllBins, TTL: 100, Fields: 2}
-	get := message.AppendField(message.AppendField(head.Append(message.Begin(nil)), message.FieldNamespace, "default"), message.FieldDigest, d[:])
+	get := message.AppendField(message.AppendField(head.Append(message.BeginFrame(nil)), message.FieldNamespace, "default"),
+		message.FieldDigest, d[:])
 	binary.BigEndian.PutUint64(get, 0x0203<<48|uint64(len(get)-8))
 	eventually(t, "a read at node 1 renews the TTL", func() bool {
 		exchange(t, a, string(get))

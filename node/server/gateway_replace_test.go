@@ -42,7 +42,7 @@ func TestAReplaceReadsTheDeviceOnlyIfItMayHaveToKeepAKey(t *testing.T) {
 	s, store := &subject{t, other, key}, n.namespaces[0].store
 	fillers := s.keys(1000)[8:]
 	isBuffered := func() bool {
-		_, _, _, ready := store.GetNow((*record.Digest)(key.Digest()), nil)
+		_, _, _, ready := store.GetNonblocking((*record.Digest)(key.Digest()), nil)
 		return ready
 	}
 	reads := func(options ...policyOption) bool {
@@ -74,10 +74,10 @@ func TestAForwardedReplaceKeepsTheSet(t *testing.T) {
 			len(b.View().Members) == 2 && own.Put(t.Context(), key, []record.Bin{{Name: "a", Value: record.Int(1)}}) == nil
 	})
 	head := message.Head{Info2: message.Write, Info3: message.CreateOrReplace, Timeout: 60_000, Fields: 2, Ops: 1}
-	put := message.AppendField(head.Append(message.Begin(nil)), message.FieldNamespace, "default")
+	put := message.AppendField(head.Append(message.BeginFrame(nil)), message.FieldNamespace, "default")
 	put = message.AppendField(put, message.FieldDigest, d[:])
 	put = append(binary.BigEndian.AppendUint32(put, 6), message.OpWrite, message.String, 0, 1, 'b', 'x')
-	message.End(put, 0, message.TypeRecord)
+	message.EndFrame(put, 0, message.TypeRecord)
 	exchange(t, a, string(put))
 	_, stored, _ := b.namespaces[0].store.Get(&d, nil)
 	if v, _ := record.Body(stored).Get("b"); record.Body(stored).Set() != "users" || v != record.String("x") {

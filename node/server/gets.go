@@ -19,10 +19,10 @@ func (ns *namespace) queueDeviceRead(f member.Fetch) (ok bool) {
 	if ns.migrationReads != nil {
 		return trySend(ns.migrationReads, f) // if the queue is full, the migration retries
 	}
-	r := ns.readers[ns.store.Home(f.Partition())]
+	r := ns.readers[ns.store.DeviceSlotOf(f.Partition())]
 	g, isGet := f.(*member.DeviceGet)
 	switch {
-	case f.Bulk():
+	case f.IsBulk():
 		return trySend(r.migrationReads, f) // if the queue is full, the migration retries
 	case isGet:
 		ok = r.queueGet(ns.store, g)
@@ -43,24 +43,24 @@ func (ns *namespace) queueDeviceRead(f member.Fetch) (ok bool) {
 func (r *deviceReaders) queueGet(e *storage.Engine, g *member.DeviceGet) bool {
 	n := uint32(g.Partition())
 	if c, ok := g.Conn().(*conn); ok {
-		n = c.session.Number // keep a connection's gets on one stream, so that their responses are sent together
+		n = c.session.CounterStripe // keep a connection's gets on one stream, so that their responses are sent together
 	}
 	s := r.streams[n%uint32(len(r.streams))]
 	rd := s.activeReader.Load()
-	if rd == nil || !rd.Quick() {
+	if rd == nil || !rd.IsDeviceFast() {
 		return trySend(r.requests, func() { r.serveGet(e, g) })
 	}
 	if !trySend(s.gets, g) {
 		return false
 	}
-	rd.Ring()
+	rd.Wake()
 	return true
 }
 
 // serveGet reads the record of one get and sends the response.
 func (r *deviceReaders) serveGet(e *storage.Engine, g *member.DeviceGet) {
-	if g.Begin(r.readTime.InTime) {
-		g.Found(e.Get(g.Digest(), nil))
+	if g.Begin(r.readTime.FinishesWithin) {
+		g.SetRecord(e.Get(g.Digest(), nil))
 		r.readTime.Record(g.Elapsed())
 	}
 	g.Done()
@@ -90,7 +90,7 @@ func (s *getStream) run(ctx context.Context, e *storage.Engine, slot int) {
 	defer s.activeReader.Store(nil)
 	for s.beginQueuedGets(ctx) {
 		s.reader.Wait(s.isIdle, s.finishGet)
-		if s.bufferedResponses >= maxBufferedResponses || !s.reader.Ready() {
+		if s.bufferedResponses >= maxBufferedResponses || !s.reader.HasCompletion() {
 			s.flush()
 		}
 	}
@@ -108,7 +108,7 @@ func (s *getStream) beginQueuedGets(ctx context.Context) bool {
 			s.begin(g)
 		}
 	}
-	for s.reader.Room() > 0 && ctx.Err() == nil {
+	for s.reader.FreeSlots() > 0 && ctx.Err() == nil {
 		select {
 		case g := <-s.gets:
 			s.begin(g)
@@ -120,20 +120,20 @@ func (s *getStream) beginQueuedGets(ctx context.Context) bool {
 }
 
 func (s *getStream) begin(g *member.DeviceGet) {
-	if g.Begin(s.readTime.InTime) {
+	if g.Begin(s.readTime.FinishesWithin) {
 		s.reader.Get(g.Digest(), g, s.finishGet)
 	}
 }
 
 // isIdle reports whether the stream has no buffered responses, and no queued get that it can start now.
 func (s *getStream) isIdle() bool {
-	return s.bufferedResponses == 0 && (len(s.gets) == 0 || s.reader.Room() == 0)
+	return s.bufferedResponses == 0 && (len(s.gets) == 0 || s.reader.FreeSlots() == 0)
 }
 
-func (s *getStream) finishGet(a *storage.Answer) {
+func (s *getStream) finishGet(a *storage.GetResult) {
 	g := a.Tag.(*member.DeviceGet)
 	s.readTime.Record(g.Elapsed())
-	g.Found(a.Meta, a.Body, a.Found)
+	g.SetRecord(a.Meta, a.Body, a.Found)
 	if c, ok := g.DoneBuffered().(*conn); ok {
 		s.bufferedResponses++
 		if !slices.Contains(s.connsToFlush, c) {

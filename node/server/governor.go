@@ -56,7 +56,7 @@ func (n *Node) adjustMigrationRate(g *migrationGovernor) bool {
 	}
 	rate /= float64(max(migrating, 1))
 	for _, ns := range n.namespaces {
-		ns.SetPace(rate, int(math.Ceil(rate*migrationSliceDuration.Seconds())))
+		ns.SetMigrationPace(rate, int(math.Ceil(rate*migrationSliceDuration.Seconds())))
 	}
 	return s.Migrating
 }
@@ -69,12 +69,12 @@ func (n *Node) loadTotals(g *migrationGovernor) (totals loadSample, migrating in
 	totals.Latencies[readLatency] = latencyTotal(f.Reads)
 	totals.Latencies[wakeLatency] = g.wakeSampler.Total()
 	for _, ns := range n.namespaces {
-		p := ns.Progress()
+		p := ns.MigrationProgress()
 		totals.SentBytes += p.BytesMoved
-		if p.Partitions > 0 {
+		if p.PartitionsLeft > 0 {
 			migrating++
 		}
-		ns.EachShard(func(st txn.Stats) { totals.Requests += st.Replicas })
+		ns.EachShardStats(func(st txn.Stats) { totals.Requests += st.ReplicaWrites })
 	}
 	return totals, migrating
 }

@@ -80,7 +80,7 @@ func (c *heartbeatStats) forgetSilentLocked() {
 }
 
 // recordHeartbeat counts a heartbeat whose signature has been verified.
-func (c *heartbeatStats) recordHeartbeat(p *wire.Pulse) {
+func (c *heartbeatStats) recordHeartbeat(p *wire.Heartbeat) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f := c.bySender[p.Node]
@@ -113,7 +113,7 @@ func (c *heartbeatStats) recordHeartbeat(p *wire.Pulse) {
 	f.lastHeardAt = time.Now()
 	f.hasLeft = p.Goodbye || p.Leaving
 	f.withdrawn = p.Clock.Withdrawn()
-	if p.Clock.Standing != wire.ClockUnknown {
+	if p.Clock.Status != wire.ClockUnknown {
 		f.clockOffset = (p.Clock.MachineMS - f.lastHeardAt.UnixMilli()) / 1000
 	}
 }

@@ -12,7 +12,7 @@ import (
 func TestVitalsForgetNodesThatAreGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var c heartbeatStats
-		pulse := func(n cluster.NodeID, seq uint64) { c.recordHeartbeat(&wire.Pulse{Node: n, Inc: 1, Seq: seq}) }
+		pulse := func(n cluster.NodeID, seq uint64) { c.recordHeartbeat(&wire.Heartbeat{Node: n, Inc: 1, Seq: seq}) }
 		for n := range cluster.NodeID(cluster.MaxMembers) {
 			pulse(n+1, 1)
 		}

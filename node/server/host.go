@@ -37,17 +37,17 @@ func (h memberHost) Clocks() (cluster.Instant, int64) {
 const rejectedExitDelay = 20 * time.Millisecond
 
 func (h memberHost) SendHeartbeat(o *heartbeat.Outgoing) {
-	if o.Pulse.Goodbye && h.node.core.Problem() != "" {
-		to, addr, b := o.Node, o.Addr, o.Pulse.Append(nil)
+	if o.Heartbeat.Goodbye && h.node.core.FatalProblem() != "" {
+		to, addr, b := o.Node, o.Addr, o.Heartbeat.Append(nil)
 		// If the send fails, the closed port tells the peer that this node has left.
-		time.AfterFunc(rejectedExitDelay, func() { _ = h.node.endpoint.SendPulse(to, addr, b) })
+		time.AfterFunc(rejectedExitDelay, func() { _ = h.node.endpoint.SendHeartbeat(to, addr, b) })
 		return
 	}
 	// Errors are ignored. The endpoint reports a closed port separately.
-	_ = h.node.endpoint.SendPulse(o.Node, o.Addr, o.Pulse.Append(h.node.heartbeatBuf[:0]))
+	_ = h.node.endpoint.SendHeartbeat(o.Node, o.Addr, o.Heartbeat.Append(h.node.heartbeatBuf[:0]))
 }
 
-func (h memberHost) Announce(p *wire.Pulse) {
+func (h memberHost) MulticastHeartbeat(p *wire.Heartbeat) {
 	_ = h.node.multicast.Send(p.Append(h.node.heartbeatBuf[:0])) // errors are counted, and the next announcement follows soon
 }
 
@@ -56,7 +56,7 @@ func (h memberHost) Connect(peers map[cluster.NodeID]string) {
 	signal(h.node.revocations.wake)
 }
 
-func (h memberHost) Send(to cluster.NodeID, c framing.Class, head wire.Header, m framing.Message) bool {
+func (h memberHost) Send(to cluster.NodeID, c framing.TrafficClass, head wire.Header, m framing.Message) bool {
 	if c == framing.Datagram && h.node.sendNote(to, head, m) == nil {
 		return true
 	}
@@ -67,7 +67,7 @@ func (h memberHost) Send(to cluster.NodeID, c framing.Class, head wire.Header, m
 }
 
 // SendStriped implements member.Host. It falls back to stripe 0 if the key's stripe rejects the frame.
-func (h memberHost) SendStriped(to cluster.NodeID, c framing.Class, key int, head wire.Header, m framing.Message) bool {
+func (h memberHost) SendStriped(to cluster.NodeID, c framing.TrafficClass, key int, head wire.Header, m framing.Message) bool {
 	s := h.node.endpoint.Stripe(to, transport.Class(c), key)
 	if s != nil && s.Append(func(b []byte) []byte { return appendFrame(b, head, m) }) == nil {
 		return true
@@ -75,11 +75,11 @@ func (h memberHost) SendStriped(to cluster.NodeID, c framing.Class, key int, hea
 	return h.Send(to, c, head, m)
 }
 
-func (h memberHost) CanReach(peer cluster.NodeID) bool { return h.node.mesh.Reaches(peer) }
+func (h memberHost) CanReach(peer cluster.NodeID) bool { return h.node.mesh.CanReach(peer) }
 
 func (h memberHost) Reconnect(peer cluster.NodeID) {
-	h.node.mesh.Drop(peer)
-	h.node.mesh.Hurry(peer)
+	h.node.mesh.DropConns(peer)
+	h.node.mesh.RedialNow(peer)
 }
 
 func appendFrame(b []byte, h wire.Header, m framing.Message) []byte {
@@ -101,7 +101,7 @@ func (h memberHost) Persist(st *membership.State, durable bool) bool {
 	return h.node.retryUntilStored(func() error { return storeMeta(h.node.dir.guard, m) })
 }
 
-func (h memberHost) StoreReplicaStatesNow(s *member.Space) {
+func (h memberHost) StoreReplicaStatesNow(s *member.Namespace) {
 	h.node.retryUntilStored(func() error {
 		err := s.StoreReplicaStates()
 		var failed *storage.DeviceError
@@ -124,16 +124,18 @@ func (h memberHost) RunInBackground(f func()) (await func()) {
 	return func() { <-done }
 }
 
-func (h memberHost) Fetch(s *member.Space, f member.Fetch) bool {
+func (h memberHost) Fetch(s *member.Namespace, f member.Fetch) bool {
 	return h.node.namespaces[s.ID()].queueDeviceRead(f)
 }
 
 func (h memberHost) Post(f func(now cluster.Instant)) bool { return h.node.postControlEvent(f) }
 
-func (h memberHost) WakeMigration(s *member.Space) { signal(h.node.namespaces[s.ID()].wakeMigration) }
+func (h memberHost) WakeMigration(s *member.Namespace) {
+	signal(h.node.namespaces[s.ID()].wakeMigration)
+}
 
 // StoreReplicaStatesSoon implements member.Host: it wakes storeReplicaStates.
-func (h memberHost) StoreReplicaStatesSoon(s *member.Space) {
+func (h memberHost) StoreReplicaStatesSoon(s *member.Namespace) {
 	signal(h.node.namespaces[s.ID()].storeStatesSoon)
 }
 
@@ -158,29 +160,29 @@ func trySend[T any](c chan<- T, v T) bool {
 	}
 }
 
-func (h memberHost) Event(e *heartbeat.Event) {
+func (h memberHost) OnHeartbeatEvent(e *heartbeat.Event) {
 	n := h.node
 	n.logEvent(e)
 	switch e.Kind {
-	case heartbeat.Silent, heartbeat.Refused, heartbeat.Left, heartbeat.Restarted:
-		n.mesh.Drop(e.Node)
-		if e.Kind == heartbeat.Restarted {
-			n.mesh.Hurry(e.Node)
+	case heartbeat.PeerSilent, heartbeat.PeerPortClosed, heartbeat.PeerLeft, heartbeat.PeerRestarted:
+		n.mesh.DropConns(e.Node)
+		if e.Kind == heartbeat.PeerRestarted {
+			n.mesh.RedialNow(e.Node)
 		}
-	case heartbeat.Appeared:
-		n.mesh.Hurry(e.Node)
+	case heartbeat.PeerAppeared:
+		n.mesh.RedialNow(e.Node)
 	case heartbeat.DuplicateID:
 		n.log.Warn("another process uses this node's ID; waiting until it exits", "says", e.Node.String())
 	}
 }
 
-func (h memberHost) Frozen(ballot cluster.ViewKey) {
+func (h memberHost) OnFreeze(ballot cluster.ViewKey) {
 	h.node.log.Debug("frozen", "ballot", ballot.String())
 }
 
-// Commit implements member.Host. It wakes the exchange of revocation lists once the view is installed, because the
+// OnCommit implements member.Host. It wakes the exchange of revocation lists once the view is installed, because the
 // view may have new members.
-func (h memberHost) Commit(*wire.Commit) {
+func (h memberHost) OnCommit(*wire.Commit) {
 	h.node.postControlEvent(func(cluster.Instant) { signal(h.node.revocations.wake) })
 }
 
@@ -192,9 +194,9 @@ func (h memberHost) Stop(reason string) {
 // replica of some records.
 func (h memberHost) Leave(reason string) {
 	go func() {
-		t := time.NewTicker(member.LeavePoll)
+		t := time.NewTicker(member.LeavePollInterval)
 		defer t.Stop()
-		for !h.node.core.HandedOver() {
+		for !h.node.core.IsHandoverComplete() {
 			select {
 			case <-h.node.done:
 				return

@@ -22,7 +22,7 @@ const patience = time.Minute
 // and users.
 func guarded(t *testing.T, dir string, id cluster.NodeID, seeds ...string) *Node {
 	t.Helper()
-	if _, err := certs.EnsureDev(dir, id); err != nil {
+	if _, err := certs.EnsureDevCredentials(dir, id); err != nil {
 		t.Fatal(err)
 	}
 	n, err := Start(t.Context(), Config{Listen: "127.0.0.1:0", HTTP: "off", Seeds: seeds, Credentials: filepath.Join(dir, id.String()),
@@ -40,7 +40,7 @@ func limited(t *testing.T, dir, name string, readOnly bool, namespaces ...string
 	out := filepath.Join(t.TempDir(), name)
 	l, err := certs.NewLimits(readOnly, namespaces)
 	if err == nil {
-		err = certs.IssueLimited(filepath.Join(dir, "ca"), out, name, l)
+		err = certs.IssueLimitedClient(filepath.Join(dir, "ca"), out, name, l)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -118,7 +118,7 @@ var writes = map[string]func(context.Context, *client.Client, client.Option) err
 func TestCredentialsAllowWhatTheySay(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "dev")
 	n := guarded(t, dir, 1)
-	full, err := certs.Load(certs.DevClient(dir))
+	full, err := certs.Load(certs.DevClientDir(dir))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -181,7 +181,7 @@ func TestLimitsHoldForRequestsThatAreForwarded(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "dev")
 	first := guarded(t, dir, 1)
 	guarded(t, dir, 2, first.Addr())
-	full, err := certs.Load(certs.DevClient(dir))
+	full, err := certs.Load(certs.DevClientDir(dir))
 	if err != nil {
 		t.Fatal(err)
 	}

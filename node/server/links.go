@@ -110,7 +110,7 @@ func (l *xdrShipper) run(ctx context.Context) {
 		case <-l.wake:
 		case <-timer.C:
 		}
-		pauseUntil, next := l.core.Turn(l.node.monotonicNow())
+		pauseUntil, next := l.core.Tick(l.node.monotonicNow())
 		timer.Reset(pauseUntil.Sub(l.node.monotonicNow()))
 		select {
 		case <-ctx.Done():
@@ -213,7 +213,7 @@ func (l *xdrShipper) Opened(c *transport.Conn) {
 		c.Close(nil)
 		return
 	}
-	l.core.Opened(id)
+	l.core.ConnOpened(id)
 }
 
 // Frames implements transport.Handler.
@@ -238,7 +238,7 @@ func (l *xdrShipper) Closed(c *transport.Conn, err error) {
 	}
 	l.mu.Unlock()
 	if mine {
-		l.core.Closed(id)
+		l.core.ConnClosed(id)
 	}
 }
 
@@ -272,7 +272,7 @@ func (l *xdrShipper) logState() {
 		return
 	}
 	l.loggedState = s.State
-	if s.State == linkCurrent || s.State == linkBehind {
+	if s.State == linkUpToDate || s.State == linkBehind {
 		l.log.Info("XDR link is up", "state", s.State, "cluster_number", s.Number)
 	} else {
 		l.log.Warn("XDR link is not shipping", "state", s.State, "why", s.Why)

@@ -23,7 +23,7 @@ func linkedPair(t *testing.T, accepts ...AcceptConfig) (from, to *Node, credenti
 	dir := t.TempDir()
 	to = startAlone(t, filepath.Join(dir, "two"), Config{Number: 2, Accepts: accepts})
 	credentials = filepath.Join(dir, "link")
-	if err := certs.IssueLimited(filepath.Join(dir, "two", "ca"), credentials, "cluster1", certs.Limits{Link: 1}); err != nil {
+	if err := certs.IssueLimitedClient(filepath.Join(dir, "two", "ca"), credentials, "cluster1", certs.Limits{Link: 1}); err != nil {
 		t.Fatal(err)
 	}
 	from = startAlone(t, filepath.Join(dir, "one"),
@@ -34,7 +34,7 @@ func linkedPair(t *testing.T, accepts ...AcceptConfig) (from, to *Node, credenti
 // startAlone starts the only node of a cluster whose authority is in dir.
 func startAlone(t *testing.T, dir string, cfg Config) *Node {
 	t.Helper()
-	if _, err := certs.EnsureDev(dir, 1); err != nil {
+	if _, err := certs.EnsureDevCredentials(dir, 1); err != nil {
 		t.Fatal(err)
 	}
 	cfg.Listen, cfg.HTTP, cfg.Credentials = "127.0.0.1:0", "off", filepath.Join(dir, "node1")
@@ -90,7 +90,7 @@ func TestALinkShipsWritesAndDeletes(t *testing.T) {
 	}
 	eventually(t, "the link is current", func() bool {
 		s := from.Status().Links[0]
-		return s.State == linkCurrent && s.Number == 2 && s.LagMS == 0
+		return s.State == linkUpToDate && s.Number == 2 && s.LagMS == 0
 	})
 }
 
@@ -117,16 +117,16 @@ func TestALinkSaysWhyItIsRefused(t *testing.T) {
 	from, _, _ := linkedPair(t, AcceptConfig{Cluster: 3})
 	eventually(t, "the link is refused", func() bool {
 		s := from.Status().Links[0]
-		return s.State == linkRefused && strings.Contains(s.Why, "xdr-accept")
+		return s.State == linkRejected && strings.Contains(s.Why, "xdr-accept")
 	})
 }
 
 func TestALinkIsCurrentWhenAllHasBeenCompared(t *testing.T) {
 	from, _, _ := linkedPair(t, AcceptConfig{Cluster: 1})
 	l := from.links[0]
-	eventually(t, "the link is current", func() bool { return l.status().State == linkCurrent })
+	eventually(t, "the link is current", func() bool { return l.status().State == linkUpToDate })
 	st := l.core.State()
-	if s := l.describe(&st); s.State != linkCurrent {
+	if s := l.describe(&st); s.State != linkUpToDate {
 		t.Fatalf("%+v", s)
 	}
 	leaf := *l.creds.Certificate.Leaf
@@ -135,7 +135,7 @@ func TestALinkIsCurrentWhenAllHasBeenCompared(t *testing.T) {
 	if s := soon.describe(&st); !strings.Contains(s.Why, "certs link") {
 		t.Errorf("credentials that end in an hour: %q", s.Why)
 	}
-	st.Namespaces[0].Behind, st.Namespaces[0].Lag = 1, time.Millisecond
+	st.Namespaces[0].PartitionsBehind, st.Namespaces[0].Lag = 1, time.Millisecond
 	if s := l.describe(&st); s.State != linkBehind {
 		t.Errorf("%s while a partition may lack changes", s.State)
 	}
@@ -144,7 +144,7 @@ func TestALinkIsCurrentWhenAllHasBeenCompared(t *testing.T) {
 func TestALinkNamesNodesThatItDoesNotReach(t *testing.T) {
 	from, to, _ := linkedPair(t, AcceptConfig{Cluster: 1})
 	l := from.links[0]
-	eventually(t, "the link is current", func() bool { return l.status().State == linkCurrent })
+	eventually(t, "the link is current", func() bool { return l.status().State == linkUpToDate })
 	silent, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -197,29 +197,29 @@ func TestALinkLeavesAConnectionThatIsSilent(t *testing.T) {
 		defer l.mu.Unlock()
 		return l.conns[to.id]
 	}
-	eventually(t, "the link is current", func() bool { return l.status().State == linkCurrent })
+	eventually(t, "the link is current", func() bool { return l.status().State == linkUpToDate })
 	first := present()
 	eventually(t, "there is another connection", func() bool {
 		lastReceived(first).Store(int64(l.node.monotonicNow().Add(-2 * linkSilenceTimeout)))
 		c := present()
 		return c != nil && c != first
 	})
-	eventually(t, "the link is current again", func() bool { return l.status().State == linkCurrent })
+	eventually(t, "the link is current again", func() bool { return l.status().State == linkUpToDate })
 }
 
 // TestALinkOutlivesALateEnd tells the end of a connection after the next one has opened.
 func TestALinkOutlivesALateEnd(t *testing.T) {
 	from, to, _ := linkedPair(t, AcceptConfig{Cluster: 1})
 	l := from.links[0]
-	eventually(t, "the link is current", func() bool { return l.status().State == linkCurrent })
-	l.core.Opened(to.id)
-	l.core.Closed(to.id)
-	eventually(t, "the link is current again", func() bool { return l.status().State == linkCurrent })
+	eventually(t, "the link is current", func() bool { return l.status().State == linkUpToDate })
+	l.core.ConnOpened(to.id)
+	l.core.ConnClosed(to.id)
+	eventually(t, "the link is current again", func() bool { return l.status().State == linkUpToDate })
 }
 
 func TestLinksThatCannotWorkAreRefused(t *testing.T) {
 	dir := t.TempDir()
-	if _, err := certs.EnsureDev(dir, 1); err != nil {
+	if _, err := certs.EnsureDevCredentials(dir, 1); err != nil {
 		t.Fatal(err)
 	}
 	link := LinkConfig{Name: "a", Seeds: []string{"127.0.0.1:1"}}
@@ -235,7 +235,7 @@ func TestLinksThatCannotWorkAreRefused(t *testing.T) {
 		"is not HOST:PORT":                           {Number: 1, Links: with(func(l *LinkConfig) { l.Seeds = []string{"a"} })},
 		`no namespace "x"`:                           {Number: 1, Links: with(func(l *LinkConfig) { l.Namespaces = []string{"x"} })},
 		"has no credentials":                         {Number: 1, Links: with(func(l *LinkConfig) { l.Seeds = []string{"10.88.0.1:4300"} })},
-		"certs link":                                 {Number: 1, Links: with(func(l *LinkConfig) { l.Credentials = certs.DevClient(dir) })},
+		"certs link":                                 {Number: 1, Links: with(func(l *LinkConfig) { l.Credentials = certs.DevClientDir(dir) })},
 		"a different remote cluster":                 {Number: 1, Accepts: []AcceptConfig{{Cluster: 1}}},
 		"would delete records in the remote cluster": {Number: 1, Links: []LinkConfig{link}, Namespaces: []NamespaceConfig{{Name: "c", EvictUsed: 50, MemoryLimit: 1 << 30}}},
 		"cannot be shipped": {Number: 1, DataDir: dir,

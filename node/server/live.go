@@ -29,7 +29,7 @@ func (n *Node) Apply(cfg Config, set map[string]string) error {
 		c, to := ns.cfg, next[ns.cfg.Name]
 		c.MemoryLimit, c.EvictUsed, c.Compression = to.MemoryLimit, to.EvictUsed, to.Compression
 		ns.store.SetCompression(c.Compression)
-		ns.store.SetLimit(c.MemoryLimit)
+		ns.store.SetMemoryLimit(c.MemoryLimit)
 		ns.Eviction.SetThreshold(c.EvictUsed)
 		ns.memoryLimit.Store(c.MemoryLimit)
 		ns.changedCfg.Store(&c)

@@ -37,6 +37,6 @@ func lockDir(dir string) (*os.File, error) {
 // because the write could overwrite a file of the next process.
 func (n *Node) unlockDir() {
 	if n.dirLock != nil {
-		n.dir.guard.Finally(func() { n.dirLock.Close() })
+		n.dir.guard.RunWhenIdle(func() { n.dirLock.Close() })
 	}
 }

@@ -83,7 +83,7 @@ func (n *Node) pushPartitionMaps(ctx context.Context) {
 			case <-ctx.Done():
 				return
 			case <-n.pushMapNow:
-			case <-time.After(member.MapDelay):
+			case <-time.After(member.MapPushDelay):
 			}
 		}
 		n.core.PushMap()

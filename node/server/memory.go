@@ -47,7 +47,7 @@ func (n *Node) deriveMemoryLimits() {
 	held := make([]int64, len(n.namespaces))
 	for i, ns := range n.namespaces {
 		if held[i] = ns.memoryLimit.Load(); held[i] == 0 {
-			held[i] = ns.store.Stats().HeldBytes
+			held[i] = ns.store.Stats().AllocatedBytes
 		}
 		free -= held[i]
 	}
@@ -57,7 +57,7 @@ func (n *Node) deriveMemoryLimits() {
 		}
 		c := *ns.currentConfig()
 		c.MemoryLimit = max(held[i]+free, memoryForRecords(n.usableResources.Memory)/int64(8*len(n.namespaces)), minMemoryLimit)
-		ns.store.SetLimit(c.MemoryLimit)
+		ns.store.SetMemoryLimit(c.MemoryLimit)
 		ns.changedCfg.Store(&c)
 	}
 }

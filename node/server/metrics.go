@@ -193,7 +193,7 @@ func (s *StatusStrong) collect(ch chan<- prometheus.Metric, of []string) {
 
 func (s *StatusShipping) collect(ch chan<- prometheus.Metric) {
 	addGauge(ch, "headroom_link_up", "1 if an XDR link is shipping, 0 if it is cut or refused.",
-		boolToInt(s.State != linkCut && s.State != linkRefused), "link", s.Name)
+		boolToInt(s.State != linkDisconnected && s.State != linkRejected), "link", s.Name)
 	addGauge(ch, "headroom_link_clock_seconds", "The remote cluster's clock minus this node's clock.", float64(s.ClockMS)/1000, "link", s.Name)
 	for _, x := range s.Namespaces {
 		of := []string{"link", s.Name, "namespace", x.Name}

@@ -10,9 +10,9 @@ import (
 )
 
 // namespace holds the storage engine, devices and channels of one namespace. Its protocol logic is
-// in member.Space.
+// in member.Namespace.
 type namespace struct {
-	*member.Space
+	*member.Namespace
 	cfg           NamespaceConfig // the configuration at startup; see currentConfig
 	store         *storage.Engine
 	wakeMigration chan struct{} // capacity 1: wakes the migration loop
@@ -57,29 +57,29 @@ func (n *Node) openNamespace(c NamespaceConfig) error {
 	}
 	parallel := n.cfg.Cores >= parallelMigrationCores
 	reads := len(c.Devices) * maxMigrationReads
-	if parallel && !ns.store.Waits() {
+	if parallel && !ns.store.GetMayBlock() {
 		ns.migrationReads = make(chan member.Fetch, readQueueLen)
 		reads = 2 * migrationCopiers
 	}
 	var err error
-	ns.Space, err = n.core.Open(member.SpaceConfig{
-		Shards:         member.ShardsFor(n.cfg.Cores),
-		Name:           c.Name,
-		RF:             c.ReplicationFactor,
-		CommitMaster:   c.CommitMaster,
-		DefaultTTL:     c.DefaultTTL,
-		AutoRevive:     c.MissingFresh,
-		Store:          ns.store,
-		MaxRecord:      maxRecord,
-		Dir:            ns.dir,
-		VotesDir:       votes,
-		LeaseReads:     c.Leased,
-		CommitToDevice: c.CommitToDevice,
-		Reads:          reads,
-		Parallel:       parallel,
-		Rate:           float64(n.cfg.MigrateRate),
-		KeepDeletes:    c.KeepDeletes,
-		EvictUsed:      c.EvictUsed,
+	ns.Namespace, err = n.core.OpenNamespace(member.NamespaceConfig{
+		Shards:            member.ShardsFor(n.cfg.Cores),
+		Name:              c.Name,
+		RF:                c.ReplicationFactor,
+		CommitMaster:      c.CommitMaster,
+		DefaultTTL:        c.DefaultTTL,
+		AutoRevive:        c.MissingFresh,
+		Store:             ns.store,
+		MaxRecordBytes:    maxRecord,
+		Dir:               ns.dir,
+		VotesDir:          votes,
+		LeaseReads:        c.Leased,
+		CommitToDevice:    c.CommitToDevice,
+		MaxMigrationReads: reads,
+		ParallelMigration: parallel,
+		MigrationRate:     float64(n.cfg.MigrateRate),
+		KeepDeletes:       c.KeepDeletes,
+		EvictUsedPct:      c.EvictUsed,
 	})
 	return err
 }

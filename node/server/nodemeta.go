@@ -101,7 +101,7 @@ func loadMeta(dir string) (*nodeMeta, error) {
 // storeMeta replaces the metadata of dir and returns when it is durable. A crash leaves either the
 // old or the new contents, and the update succeeds even on a full file system.
 func storeMeta(dir disk.Dir, m *nodeMeta) error {
-	if err := disk.Rewrite(dir, metaFileName, m.encode()); err != nil {
+	if err := disk.RewriteFile(dir, metaFileName, m.encode()); err != nil {
 		return fmt.Errorf("store %s: %w", metaFileName, err)
 	}
 	return nil

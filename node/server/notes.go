@@ -38,8 +38,8 @@ type noteConn struct {
 	to   cluster.NodeID
 }
 
-func (c noteConn) Put(h wire.Header, m framing.Message)   { c.ReplyOrDrop(h, m) }
-func (c noteConn) Reply(h wire.Header, m framing.Message) { c.ReplyOrDrop(h, m) }
+func (c noteConn) ReplyBuffered(h wire.Header, m framing.Message) { c.ReplyOrDrop(h, m) }
+func (c noteConn) Reply(h wire.Header, m framing.Message)         { c.ReplyOrDrop(h, m) }
 func (c noteConn) ReplyOrDrop(h wire.Header, m framing.Message) {
 	memberHost{c.node}.Send(c.to, framing.Datagram, h, m) // after a failure, the peer retries
 }
@@ -48,5 +48,5 @@ func (c noteConn) ReplyAll(n int, answer func(i int) (wire.Header, framing.Messa
 		c.ReplyOrDrop(answer(i))
 	}
 }
-func (c noteConn) Close(error)           { c.node.badHeartbeats.Add(1) }
-func (c noteConn) Waited() time.Duration { return 0 }
+func (c noteConn) Close(error)             { c.node.badHeartbeats.Add(1) }
+func (c noteConn) FrameAge() time.Duration { return 0 }

@@ -83,7 +83,7 @@ func (n *Node) runTasksLocked() {
 	}
 	c.lastRun = now
 	c.emptySweeps++
-	if n.core.Sweep() {
+	if n.core.SweepRequests() {
 		c.emptySweeps = 0
 	}
 	if now >= c.nextRateAdjustAt {

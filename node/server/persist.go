@@ -45,7 +45,7 @@ func (n *Node) retryUntilStored(do func() error) bool {
 			n.log.Error("no "+lack+" for metadata: this node serves nothing meanwhile", "dir", n.cfg.DataDir, "err", err, "next", remedy)
 			text := "no " + lack + " for metadata in data-dir " + n.cfg.DataDir + ": " + remedy + " (" + err.Error() + ")"
 			n.storeFailure.Store(&text)
-			n.core.Suspend()
+			n.core.DropLease()
 		}
 		select {
 		case <-n.done:

@@ -41,8 +41,8 @@ func TestAPromiseThatCannotBeKeptIsNotGiven(t *testing.T) {
 	if !strings.Contains(s.Problem, "no space for metadata in data-dir "+dir) {
 		t.Errorf("problem %q, want what is missing, and where", s.Problem)
 	}
-	if n.View().Key != before || n.core.Now().Lease != 0 {
-		t.Errorf("a View that was not stored is held: %v after %v, lease %d", n.View().Key, before, n.core.Now().Lease)
+	if n.View().Key != before || n.core.Now().LeaseExpiry != 0 {
+		t.Errorf("a View that was not stored is held: %v after %v, lease %d", n.View().Key, before, n.core.Now().LeaseExpiry)
 	}
 	select {
 	case err := <-n.Failed():

@@ -102,8 +102,8 @@ func TestStatusSaysWhatKeepsCopiesFromAnEvenShare(t *testing.T) {
 	f(2, "", 0, 0, 0, 0)
 	f(2, "", 1, 1, 2, 2)
 	f(2, "racks differ in size (rack 1 has 1, rack 2 has 3 of 4 nodes)", 1, 2, 2, 2)
-	f(2, "(site 1 has 1, site 2 has 3 of 4 nodes)", cluster.Place(1, 0), cluster.Place(2, 0), cluster.Place(2, 0), cluster.Place(2, 0))
-	f(2, "(rack 4 of site 1 has 1, rack 5 of site 1 has 3 of 4 nodes)", cluster.Place(1, 4), cluster.Place(1, 5), cluster.Place(1, 5), cluster.Place(1, 5))
+	f(2, "(site 1 has 1, site 2 has 3 of 4 nodes)", cluster.RackAtSite(1, 0), cluster.RackAtSite(2, 0), cluster.RackAtSite(2, 0), cluster.RackAtSite(2, 0))
+	f(2, "(rack 4 of site 1 has 1, rack 5 of site 1 has 3 of 4 nodes)", cluster.RackAtSite(1, 4), cluster.RackAtSite(1, 5), cluster.RackAtSite(1, 5), cluster.RackAtSite(1, 5))
 	f(3, "only 2 racks for 3 replicas, so some replicas share a rack", 1, 1, 2, 2)
 	f(2, "1 racks for 2 replicas", 7, 7)
 }

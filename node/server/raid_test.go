@@ -12,7 +12,7 @@ import (
 func TestRestartsDoNotPostponeRaids(t *testing.T) {
 	dir := disk.OSDir(t.TempDir())
 	synctest.Test(t, func(t *testing.T) {
-		const processes, life = 10, retention.RaidEvery * 35 / 100
+		const processes, life = 10, retention.IndexCleanupInterval * 35 / 100
 		raids := 0
 		for range processes {
 			ctx, cancel := context.WithTimeout(t.Context(), life)

@@ -76,10 +76,10 @@ func (e *readEstimate) Record(d time.Duration) {
 	e.averageNanos.Store(old + (int64(d)-old)/16)
 }
 
-// InTime reports whether a read that starts now is expected to finish within left. Each false
+// FinishesWithin reports whether a read that starts now is expected to finish within left. Each false
 // result lowers the estimate a little, so that a read is eventually tried again and shows whether
 // the device has recovered.
-func (e *readEstimate) InTime(left time.Duration) bool {
+func (e *readEstimate) FinishesWithin(left time.Duration) bool {
 	usual := e.averageNanos.Load()
 	if usual <= int64(left) {
 		return true

@@ -26,9 +26,9 @@ const (
 	checkRedundant = "redundant"
 )
 
-// failoverIntervals is the number of heartbeat intervals for which a node stays ready while it is
+// failoverHeartbeats is the number of heartbeat intervals for which a node stays ready while it is
 // frozen or has no lease. Every failover briefly puts all nodes in that state, and requests wait instead of failing.
-const failoverIntervals = 20
+const failoverHeartbeats = 20
 
 // migrationStallTimeout is how long a joining node waits for migrations that make no progress, for example
 // because their target runs an older release and has no working device.
@@ -58,7 +58,7 @@ type migrationsLeft struct {
 // the timing of probes.
 func (n *Node) updateReadiness() {
 	r := &n.ready
-	if now := n.core.Now(); now.Mono < now.Lease {
+	if now := n.core.Now(); now.Mono < now.LeaseExpiry {
 		r.lastLeaseAt.Store(int64(now.Mono))
 	}
 	if !r.rejoined.Load() && n.core.JoinedRunningNodes() && (n.core.WhyMigrating() == "" || n.detectMigrationStall()) {
@@ -85,13 +85,13 @@ func (n *Node) whyNotReady(check string) string {
 		return why
 	}
 	// A missing roster fails only the default check: deployments wait for the other checks before they set the first roster.
-	if why := n.core.WhyNoRecords(); why != "" && (why != member.NoRoster || check == checkRejoined) {
+	if why := n.core.WhyNoRecords(); why != "" && (why != member.NoRosterReason || check == checkRejoined) {
 		return why
 	}
 	separated := n.ready.hadPeers && !n.core.HasMetPeers()
 	switch {
-	case check != checkServing && n.core.StoresNothing():
-		return member.NoDevice
+	case check != checkServing && n.core.AllDevicesFailed():
+		return member.NoDeviceReason
 	case check == checkRejoined && n.core.JoinedRunningNodes() && !n.ready.rejoined.Load():
 		return n.core.WhyMigrating()
 	case check != checkServing && n.core.Identity.AwaitsSeeds():
@@ -128,7 +128,7 @@ func (n *Node) whyOutOfService(check string) string {
 	case s == "wrong-clock":
 		return s + ": " + n.clockProblem()
 	case s == "rejected":
-		return s + ": " + cmp.Or(n.core.Problem(), n.core.Rejection())
+		return s + ": " + cmp.Or(n.core.FatalProblem(), n.core.RejectionReason())
 	case s == "revoked":
 		return s + ": " + n.revokedProblem()
 	default:
@@ -139,7 +139,7 @@ func (n *Node) whyOutOfService(check string) string {
 // servedRecently reports whether the node had a lease within the duration of a failover.
 func (n *Node) servedRecently() bool {
 	at := cluster.Instant(n.ready.lastLeaseAt.Load())
-	return at != 0 && n.monotonicNow().Sub(at) < failoverIntervals*cmp.Or(n.cfg.HeartbeatInterval, heartbeat.DefaultInterval)
+	return at != 0 && n.monotonicNow().Sub(at) < failoverHeartbeats*cmp.Or(n.cfg.HeartbeatInterval, heartbeat.DefaultInterval)
 }
 
 // readyz responds with 200 if the node passes the requested check, and otherwise with 503 and the

@@ -16,9 +16,9 @@ import (
 const (
 	// reapInterval is the pause between two steps of the reaper.
 	reapInterval = time.Second
-	// releasePressure is the storage.Engine.Pressure above which tombstones take enough space to justify a view
+	// earlyRemovalPressure is the storage.Engine.TombstonePressure above which tombstones take enough space to justify a view
 	// change that releases them for early removal.
-	releasePressure = 1.0 / 16
+	earlyRemovalPressure = 1.0 / 16
 )
 
 // runReaper removes expired records and old tombstones, a few partitions at a time,
@@ -29,13 +29,13 @@ func (n *Node) runReaper(ctx context.Context) {
 	runEvery(ctx, reapInterval, func() {
 		n.warnIfNoPeers()
 		n.warnAwaitedMembers()
-		count := int(cluster.Partitions * reapInterval / retention.ReapLap)
-		if last := n.core.ReleasedView(); last > released && n.core.WhyTombstonesStay() == "" {
+		count := int(cluster.Partitions * reapInterval / retention.ReapPassDuration)
+		if last := n.core.TombstoneReleaseView(); last > released && n.core.WhyTombstonesStay() == "" {
 			count, released = cluster.Partitions, last
-		} else if slices.ContainsFunc(n.namespaces, (*namespace).needsRelease) {
+		} else if slices.ContainsFunc(n.namespaces, (*namespace).needsEarlyRemoval) {
 			n.core.ReleaseTombstones()
 		}
-		if n.core.Clock.State().Lead <= 0 && slices.ContainsFunc(n.namespaces, (*namespace).isFilledByDeadRecords) {
+		if n.core.Clock.State().LeadOverSafeTime <= 0 && slices.ContainsFunc(n.namespaces, (*namespace).isFilledByDeadRecords) {
 			count = cluster.Partitions
 		}
 		for range count {
@@ -61,18 +61,18 @@ func (ns *namespace) isFilledByDeadRecords() bool {
 	return dead-st.Obsolete > st.Records/minDeadDivisor
 }
 
-// needsRelease reports whether the namespace has enough tombstones to request their early removal.
-func (ns *namespace) needsRelease() bool {
+// needsEarlyRemoval reports whether the namespace has enough tombstones to request their early removal.
+func (ns *namespace) needsEarlyRemoval() bool {
 	st := ns.store.Stats()
-	return !ns.cfg.Strong && ns.store.Pressure(st.Tombstones-st.Obsolete) > releasePressure
+	return !ns.cfg.Strong && ns.store.TombstonePressure(st.Tombstones-st.Obsolete) > earlyRemovalPressure
 }
 
-// tombstoneCause returns a message that says when the space of tombstones will be freed. It returns "" unless the
+// tombstoneSpaceMessage returns a message that says when the space of tombstones will be freed. It returns "" unless the
 // namespace is at least nearly full, and its tombstones take more space than is free.
-func (n *Node) tombstoneCause(ns *namespace, level fullness) string {
+func (n *Node) tombstoneSpaceMessage(ns *namespace, level fullness) string {
 	st := ns.store.Stats()
 	count := max(st.Tombstones, st.Obsolete)
-	if level == hasFreeSpace || ns.store.Pressure(count) <= 1 {
+	if level == hasFreeSpace || ns.store.TombstonePressure(count) <= 1 {
 		return ""
 	}
 	why := n.core.WhyTombstonesStay()
@@ -88,20 +88,20 @@ func (n *Node) tombstoneCause(ns *namespace, level fullness) string {
 // reapableWatermark returns the times up to which a device scan may omit expired records and tombstones. It uses the
 // earliest of three times: the newest write, the machine's clock and the last stored time that had certainly passed.
 // The scan can therefore omit a live record only if all three are wrong.
-func (n *Node) reapableWatermark(c *NamespaceConfig, newest hlc.Stamp) storage.Watermark {
+func (n *Node) reapableWatermark(c *NamespaceConfig, newest hlc.Stamp) storage.ReapWatermark {
 	at := time.UnixMilli(min(newest.Millis(), time.Now().UnixMilli()))
 	if safeMS := nodetime.StoredSafeMS(n.dir.guard); safeMS != 0 && safeMS < at.UnixMilli() {
 		at = time.UnixMilli(safeMS)
 	}
 	stampAt := func(t time.Time) hlc.Stamp { return hlc.Stamp(max(t.UnixMilli(), 0)) << 16 }
 	if c.Strong { // an expired record stays until its master deletes it
-		return storage.Watermark{Tombstones: stampAt(at.Add(-retention.StrongTombstones))}
+		return storage.ReapWatermark{Tombstones: stampAt(at.Add(-retention.MinStrongTombstoneAge))}
 	}
-	horizon := at.Add(-max(c.KeepDeletes, retention.KeepDeletes) - retention.ClockMargin)
+	horizon := at.Add(-max(c.KeepDeletes, retention.DefaultKeepDeletes) - retention.ClockMargin)
 	if len(n.cfg.Links)+len(n.cfg.Accepts) > 0 { // an expired record may have to leave a tombstone
 		at = horizon
 	}
-	return storage.Watermark{Expiry: uint32(max(at.Unix(), 0)), Tombstones: stampAt(horizon)}
+	return storage.ReapWatermark{Expiry: uint32(max(at.Unix(), 0)), Tombstones: stampAt(horizon)}
 }
 
 // noPeersWarningDelay is how long a node with seeds waits before it warns that no peer responds.

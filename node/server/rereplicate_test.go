@@ -143,7 +143,7 @@ func TestReReplicationResumesWhenThereIsSpace(t *testing.T) {
 
 // Copies also move when the replication factor rises, and when a node joins.
 func TestOtherFillsDoNotStopWrites(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}

@@ -123,7 +123,7 @@ func (n *Node) syncRevocations(ctx context.Context) {
 				"err", err)
 		}
 		accepted := n.cfg.Insecure || n.cfg.PacketConn != nil || n.exchangeRevocations(ctx)
-		if accepted && !n.creds.SelfRevoked() && n.core.Withdraw(false) {
+		if accepted && !n.creds.SelfRevoked() && n.core.SetWithdrawn(false) {
 			n.log.Info("this node's certificate is accepted again; rejoining the cluster")
 		}
 	}
@@ -131,7 +131,7 @@ func (n *Node) syncRevocations(ctx context.Context) {
 
 // withdrawIfRevoked takes the node out of service if its certificate is revoked.
 func (n *Node) withdrawIfRevoked(revoked bool) {
-	if revoked && n.core.Withdraw(true) {
+	if revoked && n.core.SetWithdrawn(true) {
 		n.log.Error("out of service because of a revocation", "why", n.revokedProblem())
 		signal(n.revocations.wake)
 	}
@@ -182,7 +182,7 @@ func (n *Node) exchangeRevocations(ctx context.Context) (accepted bool) {
 			due = append(due, p.Member)
 		}
 	}
-	accepted = withdrawn && n.hearsAllLiveNodes(heard)
+	accepted = withdrawn && n.includesAllLiveNodes(heard)
 	for i, result := range n.exchangeWithAll(ctx, due, own) {
 		accepted = accepted && result.ok
 		known[due[i].Node] = result
@@ -203,9 +203,9 @@ func (n *Node) exchangeRevocations(ctx context.Context) (accepted bool) {
 	return accepted
 }
 
-// hearsAllLiveNodes reports whether the snapshot heard includes every node that is in service and whose heartbeats arrive. The
+// includesAllLiveNodes reports whether the snapshot heard includes every node that is in service and whose heartbeats arrive. The
 // snapshot omits the nodes to which no connection succeeds, such as nodes that reject this node's certificate.
-func (n *Node) hearsAllLiveNodes(heard *member.PeerSnapshot) bool {
+func (n *Node) includesAllLiveNodes(heard *member.PeerSnapshot) bool {
 	return !slices.ContainsFunc(n.heartbeats.list(), func(l VitalsLink) bool {
 		live := l.From != n.id.String() && !l.Left && !l.Withdrawn && l.SilentS < revocationSyncInterval.Seconds()
 		return live && !slices.ContainsFunc(heard.Peers, func(p heartbeat.Peer) bool { return p.Member.Node.String() == l.From })
@@ -327,7 +327,7 @@ func (n *Node) changeRevocation(command, line string) Outcome {
 	}
 	change, done := n.creds.Revoke, fmt.Sprintf("refuses %s", r)
 	if command == AdminAllow {
-		change, done = n.creds.Allow, fmt.Sprintf("no longer rejects %s%s", r, n.otherRevocations(r))
+		change, done = n.creds.Allow, fmt.Sprintf("no longer rejects %s%s", r, n.describeOtherRevocations(r))
 	} else if n.creds.RevokedBy(string(r)) {
 		done += ", its own certificate, and stops serving until it has a new one or the revocation is undone"
 	}
@@ -341,9 +341,9 @@ func (n *Node) changeRevocation(command, line string) Outcome {
 	return n.newOutcome(done, err)
 }
 
-// otherRevocations describes the revocations that may still cover a certificate after r is undone.
+// describeOtherRevocations describes the revocations that may still cover a certificate after r is undone.
 // A node does not know which serial numbers belong to which name.
-func (n *Node) otherRevocations(r certs.Revocation) string {
+func (n *Node) describeOtherRevocations(r certs.Revocation) string {
 	const maxListed = 5
 	var others []string
 	for _, o := range n.creds.Revocations() {

@@ -18,7 +18,7 @@ import (
 // securedNode starts a node with certificates from dir, and with a data directory below it.
 func securedNode(t *testing.T, dir string, id cluster.NodeID, seeds ...string) *Node {
 	t.Helper()
-	if _, err := certs.EnsureDev(dir, id); err != nil {
+	if _, err := certs.EnsureDevCredentials(dir, id); err != nil {
 		t.Fatal(err)
 	}
 	n, err := Start(t.Context(), Config{Node: id, Listen: "127.0.0.1:0", HTTP: "off", Seeds: seeds,
@@ -181,7 +181,7 @@ func TestARevokedNodeStaysOutOfService(t *testing.T) {
 		t.Helper()
 		waitUntil(t, when+", only node1 serves", func() bool {
 			now := n2.core.Now()
-			return serves(n1, 1) && now.Lease <= now.Mono && n2.Status().State == "revoked" &&
+			return serves(n1, 1) && now.LeaseExpiry <= now.Mono && n2.Status().State == "revoked" &&
 				strings.Contains(n2.whyNotReady(checkServing), serial)
 		})
 	}
@@ -193,7 +193,7 @@ func TestARevokedNodeStaysOutOfService(t *testing.T) {
 	})
 	waitUntil(t, "node2 counts the link to node1 as broken, and node1 as live", func() bool {
 		heard := n2.core.PeerSnapshot()
-		return heard != nil && len(heard.Peers) == 0 && !n2.hearsAllLiveNodes(heard)
+		return heard != nil && len(heard.Peers) == 0 && !n2.includesAllLiveNodes(heard)
 	})
 	order(n1, AdminAllow)
 	together("after the undoing")

@@ -14,11 +14,11 @@ func TestRevokedCredentialsAreShutOut(t *testing.T) {
 	n := guarded(t, dir, 1)
 	overBoth(t, func(t *testing.T, by transport.Protocol) {
 		eve, bob := limited(t, dir, "eve-"+string(by), false), limited(t, dir, "bob-"+string(by), true)
-		serial, err := certs.RevokeSerial(bob.Certificate.Leaf.SerialNumber.Text(16))
+		serial, err := certs.SerialRevocation(bob.Certificate.Leaf.SerialNumber.Text(16))
 		if err != nil {
 			t.Fatal(err)
 		}
-		name, err := certs.RevokeClient(eve.Identity.Name)
+		name, err := certs.ClientRevocation(eve.Identity.Name)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -121,7 +121,7 @@ type controlState struct {
 	// Only the control plane uses the remaining fields.
 	meta         nodeMeta
 	wasBlocked   bool // the control plane was blocked on the data-dir
-	heartbeatBuf [wire.MaxPulse]byte
+	heartbeatBuf [wire.MaxHeartbeatBytes]byte
 }
 
 // ErrConfig is wrapped by the error that Start returns for an invalid Config. In that case
@@ -141,7 +141,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	n.pushMapNow = make(chan struct{}, 1)
 	n.revocations = newRevocationSync()
 	n.control.mu = make(chanMutex, 1)
-	n.control.suspension.Limit = member.SleepLimit
+	n.control.suspension.Limit = member.MaxClockDivergence
 	n.guardDataDir()
 	n.dir.guard.AbandonWhen(ctx.Done())
 	if err := n.dir.guard.Do(".", func() error { return Check(cfg) }); err != nil {
@@ -180,7 +180,7 @@ func (n *Node) abortStart() {
 // other node can see it.
 func (n *Node) loadIdentity() error {
 	var err error
-	if n.id, err = disk.Guarded(n.dir.guard, ".", n.cfg.configuredID); err != nil {
+	if n.id, err = disk.RunGuarded(n.dir.guard, ".", n.cfg.configuredID); err != nil {
 		return err
 	}
 	if n.cfg.DataDir == "" {
@@ -192,10 +192,10 @@ func (n *Node) loadIdentity() error {
 		n.meta = nodeMeta{Node: n.id, Inc: n.incarnation}
 		return nil
 	}
-	if n.dirLock, err = disk.Guarded(n.dir.guard, lockFileName, func() (*os.File, error) { return lockDir(n.cfg.DataDir) }); err != nil {
+	if n.dirLock, err = disk.RunGuarded(n.dir.guard, lockFileName, func() (*os.File, error) { return lockDir(n.cfg.DataDir) }); err != nil {
 		return err
 	}
-	m, err := disk.Guarded(n.dir.guard, metaFileName, func() (*nodeMeta, error) { return n.cfg.storedMeta(n.id) })
+	m, err := disk.RunGuarded(n.dir.guard, metaFileName, func() (*nodeMeta, error) { return n.cfg.storedMeta(n.id) })
 	switch {
 	case err != nil:
 		return err
@@ -236,20 +236,20 @@ func (n *Node) openNamespaces() error {
 		dir = n.dir.guard
 	}
 	n.core = member.New(member.Config{
-		Dir:           dir,
-		InFlight:      n.inFlightBudget,
-		Node:          n.id,
-		Inc:           n.incarnation,
-		Rack:          cluster.Place(n.cfg.Site, n.cfg.Rack),
-		Witness:       n.cfg.Witness,
-		Cluster:       n.cfg.ClusterName,
-		Deadline:      n.cfg.Deadline,
-		ClusterNumber: n.cfg.Number,
-		Accepts:       n.cfg.acceptRules(),
-		Host:          memberHost{n},
-		RoundTrip:     n.minRoundTripTime,
-		Rand:          newRand,
-		Log:           n.log,
+		Dir:            dir,
+		InFlightBudget: n.inFlightBudget,
+		Node:           n.id,
+		Inc:            n.incarnation,
+		Rack:           cluster.RackAtSite(n.cfg.Site, n.cfg.Rack),
+		Witness:        n.cfg.Witness,
+		Cluster:        n.cfg.ClusterName,
+		DefaultTimeout: n.cfg.Deadline,
+		ClusterNumber:  n.cfg.Number,
+		XDRAcceptRules: n.cfg.acceptRules(),
+		Host:           memberHost{n},
+		RoundTrip:      n.minRoundTripTime,
+		Rand:           newRand,
+		Log:            n.log,
 	})
 	for _, c := range n.cfg.Namespaces {
 		n.startup.setNamespace(&c.Name)
@@ -269,7 +269,7 @@ func newRand() *rand.Rand {
 }
 
 func (n *Node) listen() error {
-	creds, err := disk.Guarded(n.dir.guard, ".", func() (certs.Credentials, error) {
+	creds, err := disk.RunGuarded(n.dir.guard, ".", func() (certs.Credentials, error) {
 		creds, err := n.loadCredentials()
 		if err == nil && n.cfg.DataDir != "" {
 			err = creds.KeepRevoked(n.cfg.DataDir)
@@ -293,11 +293,11 @@ func (n *Node) listen() error {
 		Cores:       n.cfg.Cores,
 		Handler:     transportHandler{n},
 		Budget:      n.inFlightBudget,
-		Files:       n.clientFDGuard(),
+		FDGuard:     n.clientFDGuard(),
 		Log:         n.log,
-		Pulse:       n.receiveHeartbeat,
+		OnHeartbeat: n.receiveHeartbeat,
 		Note:        n.receiveNote,
-		Refused: func(node cluster.NodeID, _ string) {
+		OnPortClosed: func(node cluster.NodeID, _ string) {
 			n.postControlEvent(func(now cluster.Instant) { n.core.PortRefused(now, node) })
 		},
 	})
@@ -343,7 +343,7 @@ func (n *Node) loadCredentials() (certs.Credentials, error) {
 	case dir == "":
 		dir = filepath.Join(os.TempDir(), fmt.Sprintf("headroom-certs-%d", os.Getuid()))
 	}
-	return certs.EnsureDev(dir, n.id)
+	return certs.EnsureDevCredentials(dir, n.id)
 }
 
 // hasNodeCertificate reports whether dir itself holds a node's certificate.
@@ -423,22 +423,22 @@ func (n *Node) Leave(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.DrainTimeout)
 	defer cancel()
 	n.core.BeginLeaving()
-	t := time.NewTicker(member.LeavePoll)
+	t := time.NewTicker(member.LeavePollInterval)
 	defer t.Stop()
-	drained := n.core.HandedOver()
+	drained := n.core.IsHandoverComplete()
 	for !drained && !n.core.AllQuiesced() && !n.core.IsWithdrawn() && !n.isDataDirBlocking() && ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
 		case <-t.C:
 		}
-		drained = n.core.HandedOver()
+		drained = n.core.IsHandoverComplete()
 	}
 	if drained && n.gateway.Conns() > 0 { // gateway clients poll the partition map only periodically
-		timer.Sleep(ctx, gateway.TendInterval+member.LeavePoll)
+		timer.Sleep(ctx, gateway.TendInterval+member.LeavePollInterval)
 	}
 	n.log.Info("leaving", "handed_over", drained)
 	for range member.GoodbyeCount {
-		n.postControlEvent(n.core.Goodbye)
+		n.postControlEvent(n.core.SendGoodbye)
 		time.Sleep(member.GoodbyeGap)
 	}
 	n.Close()

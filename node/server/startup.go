@@ -19,7 +19,7 @@ func (s *startup) setNamespace(namespace *string) {
 	s.namespace.Store(namespace)
 }
 
-// addScanProgress counts further scanned bytes. It is the callback for storage.LogConfig.Scanned.
+// addScanProgress counts further scanned bytes. It is the callback for storage.LogConfig.OnScanProgress.
 func (s *startup) addScanProgress(bytes, total int64) {
 	s.scannedBytes.Add(bytes)
 	s.totalBytes.Store(total)

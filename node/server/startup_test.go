@@ -130,7 +130,7 @@ func scannedDevices(t *testing.T, rf int, read *func(int64, int) error) func(byt
 }
 
 func TestReplicasRepairASectorThatTheScanCannotRead(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}

@@ -295,14 +295,14 @@ func (ns *namespace) deviceLoad(slot int) *StatusLoad {
 	if g == nil {
 		return nil
 	}
-	l := g.Load()
+	l := g.IOStats()
 	us := func(d time.Duration) uint64 { return uint64(d.Microseconds()) }
 	s := &StatusLoad{Reads: l.Reads, Writes: l.Writes, Syncs: l.Syncs, ReadBytes: l.ReadBytes, WriteBytes: l.WriteBytes,
-		ReadUS: us(l.ReadTime), WriteUS: us(l.WriteTime), SyncUS: us(l.Sync)}
+		ReadUS: us(l.ReadTime), WriteUS: us(l.WriteTime), SyncUS: us(l.SyncTime)}
 	if e, ok := ns.devices[slot].(*emulate.Device); ok {
 		s.BusyUS = e.BusyUS()
 	} else {
-		s.BusyUS = map[string]uint64{"readers": s.ReadUS / numRequestReaders, "writer": s.WriteUS / storage.WritesAtOnce}
+		s.BusyUS = map[string]uint64{"readers": s.ReadUS / numRequestReaders, "writer": s.WriteUS / storage.MaxConcurrentWrites}
 	}
 	return s
 }
@@ -320,10 +320,10 @@ func (ns *namespace) statusDevices() []StatusDevice {
 			UsedBytes:    d.UsedBytes,
 			SizeBytes:    d.SizeBytes,
 			Corrupt:      d.Corrupt,
-			WrittenBytes: d.Written,
+			WrittenBytes: d.WrittenBytes,
 			UserBytes:    d.UserBytes,
 			MovedBytes:   d.MovedBytes,
-			Queued:       d.Queued,
+			Queued:       d.QueuedBlocks,
 			Overloads:    d.Overloads,
 			FreeBlocks:   d.FreeBlocks,
 			Blocks:       d.Blocks,
@@ -407,22 +407,22 @@ func (n *Node) Status() *Status {
 	}
 	s.Clock = n.statusClock()
 	s.DataDirError = n.dir.problem()
-	s.Problem = cmp.Or(n.core.Problem(), n.core.Rejection(), n.revokedProblem(), n.clockProblem(), s.DataDirError, s.Problem,
+	s.Problem = cmp.Or(n.core.FatalProblem(), n.core.RejectionReason(), n.revokedProblem(), n.clockProblem(), s.DataDirError, s.Problem,
 		n.expiryProblem(time.Now()), n.seedsProblem())
 	s.AwaitsSeeds = n.core.Identity.AwaitsSeeds()
 	if p := n.revocations.failure.Load(); p != nil {
 		s.RevocationError = *p
 	}
 	s.Excluded = n.core.Peers.Conflicts()
-	s.Rejected = n.statusRejected()
+	s.Rejected = n.rejectedNodeReasons()
 	s.Hangs = n.statusHangs()
-	s.BlockedPeers = nodeNames(n.core.Peers.Blocked())
-	s.Foreign = n.statusForeign()
-	s.AbsentS = n.statusAbsent()
+	s.BlockedPeers = nodeNames(n.core.Peers.BlockedPeers())
+	s.Foreign = n.statusForeignNodes()
+	s.AbsentS = n.absentNodeSeconds()
 	v := n.View()
 	if v != nil {
 		s.ClusterKey, s.ViewKey = v.Key.String(), v.Key.String()
-		s.CommittedMS = n.core.CommittedMS()
+		s.CommittedMS = n.core.ViewCommittedAtMS()
 		s.Principal = v.Principal().String()
 		n.statusMembers(s, v)
 		sum, silent := n.core.ClusterProgress(v)
@@ -453,7 +453,7 @@ func (n *Node) statusProcess() StatusProcess {
 		Goroutines:  runtime.NumGoroutine(),
 		HeapBytes:   heapBytes(),
 		RSSBytes:    residentBytes(),
-		CPUS:        linux.OwnCPU().Seconds(),
+		CPUS:        linux.OwnCPUTime().Seconds(),
 		Version:     version.String(),
 		CPUModel:    cpuinfo.Local().Name,
 		CPUID:       cpuinfo.Local().ID,
@@ -502,14 +502,14 @@ func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
 		LiveRecords: uint64(live),
 		DeadRecords: uint64(dead),
 		Tombstones:  uint64(st.Tombstones),
-		Damaged:     uint64(st.Damaged),
+		Damaged:     uint64(st.Corrupt),
 		StopWrites:  st.StopWrites,
-		Evicted:     ns.Eviction.Evicted(),
+		Evicted:     ns.Eviction.EvictedRecords(),
 		MemoryBytes: st.IndexBytes + st.DataBytes,
 	}
 	devices := ns.store.Devices()
 	level := fullnessOf(ns.currentConfig(), st, devices)
-	s.Capacity, s.TombstoneCause = level.String(), n.tombstoneCause(ns, level)
+	s.Capacity, s.TombstoneCause = level.String(), n.tombstoneSpaceMessage(ns, level)
 	s.UsedPct = usedPct(ns.currentConfig(), st, devices)
 	s.RecordBytes = recordBytes(st, devices)
 	s.FilledPct = 100 * stopWritesShare(ns.currentConfig(), st, devices)
@@ -517,27 +517,27 @@ func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
 		MemoryUsedBytes:   st.IndexBytes + st.DataBytes,
 		MemoryLimitBytes:  ns.currentConfig().MemoryLimit,
 		DataInMemory:      len(devices) == 0 || ns.cfg.InMemory,
-		StopWritesUsedPct: cmp.Or(ns.currentConfig().StopWritesUsed, storage.DefaultStopUsed),
+		StopWritesUsedPct: cmp.Or(ns.currentConfig().StopWritesUsed, storage.DefaultStopWritesPct),
 		EvictUsedPct:      ns.currentConfig().EvictUsed,
 		DefaultTTLS:       int64(ns.cfg.DefaultTTL),
 	}
 	ns.addCompressionStats(&s)
 	s.Eviction = ns.evictionState(s.UsedPct).String()
-	s.EvictionHeldBack = ns.Eviction.HoldsBack()
+	s.EvictionHeldBack = ns.Eviction.IsSuspended()
 	if ns.cfg.CommitMaster {
 		s.Commit = "master"
 	}
 	if s.Strong = ns.statusStrong(); s.Strong != nil {
 		s.Mode = "strong"
 	}
-	if com := ns.Committed(); com != nil {
+	if com := ns.CommittedPlan(); com != nil {
 		ns.countOwners(com, &s)
 		s.Balance = balanceOf(com.View, com.Table)
-		s.Awaited, s.Lacking = nodeNames(ns.AwaitedNodes()), nodeNames(com.MembersWithout)
-		s.WithoutDevice = nodeNames(com.WithoutDevice)
-		s.SetAside, s.RolledBack = n.statusSetAside(ns, com), nodeNames(com.RolledBack())
+		s.Awaited, s.Lacking = nodeNames(ns.AwaitedNodes()), nodeNames(com.MembersWithoutNamespace)
+		s.WithoutDevice = nodeNames(com.MembersWithoutDevice)
+		s.SetAside, s.RolledBack = n.statusSetAside(ns, com), nodeNames(com.RolledBackNodes())
 	}
-	p := ns.Progress()
+	p := ns.MigrationProgress()
 	s.Migrations, s.Unavailable = n.statusMigrations(&p), p.Unavailable
 	n.addOperationStats(ns, &s)
 	return s
@@ -545,12 +545,12 @@ func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
 
 // addOperationStats fills in the counts, latencies and conflicts of a namespace's operations.
 func (n *Node) addOperationStats(ns *namespace, s *StatusNamespace) {
-	ns.EachShard(func(t txn.Stats) {
+	ns.EachShardStats(func(t txn.Stats) {
 		s.Reads += t.Reads
 		s.Writes += t.Writes
 		s.Updates += t.Updates
 		s.Deletes += t.Deletes
-		s.ReplicaWrites += t.Replicas
+		s.ReplicaWrites += t.ReplicaWrites
 		s.InDoubt += t.InDoubt
 		s.Parked += t.Parked
 		s.Forwarded += t.Forwarded
@@ -560,7 +560,7 @@ func (n *Node) addOperationStats(ns *namespace, s *StatusNamespace) {
 	reads, writes := ns.Stats.Reads, ns.Stats.Writes
 	s.ReadLatency, s.WriteLatency = StatusLatency(reads.Recent(now)), StatusLatency(writes.Recent(now))
 	s.ReadHistogram, s.WriteHistogram = statusHistogram(reads), statusHistogram(writes)
-	s.Conflicts = StatusConflicts{Merge: ns.Discarded(lineage.Merge), Access: ns.Discarded(lineage.Access)}
+	s.Conflicts = StatusConflicts{Merge: ns.DiscardedVersions(lineage.CauseMerge), Access: ns.DiscardedVersions(lineage.CauseAccess)}
 	s.ConflictsDiscarded = s.Conflicts.Merge + s.Conflicts.Access
 }
 
@@ -592,7 +592,7 @@ func (ns *namespace) countOwners(com *viewplan.Namespace, s *StatusNamespace) {
 		if m, ok := ns.Routes.Master(pid); ok && int(m) < len(masters) {
 			masters[m]++
 		}
-		for _, r := range com.Plan.Parts[pid].Replicas {
+		for _, r := range com.Plan.Partitions[pid].Replicas {
 			copies[r]++
 		}
 	}
@@ -604,9 +604,9 @@ func (ns *namespace) countOwners(com *viewplan.Namespace, s *StatusNamespace) {
 // state returns the name of the node's state, such as "serving"; see Status.State.
 func (n *Node) state() string {
 	switch {
-	case strings.HasPrefix(n.core.Problem(), member.CannotJoin), n.core.Rejection() != "":
+	case strings.HasPrefix(n.core.FatalProblem(), member.CannotJoinPrefix), n.core.RejectionReason() != "":
 		return "rejected"
-	case n.core.Problem() != "":
+	case n.core.FatalProblem() != "":
 		return "duplicate"
 	case n.core.IsLeaving():
 		return "leaving"
@@ -621,7 +621,7 @@ func (n *Node) state() string {
 	case n.core.IsFrozen():
 		return "frozen"
 	}
-	if now := n.core.Now(); now.Mono >= now.Lease {
+	if now := n.core.Now(); now.Mono >= now.LeaseExpiry {
 		return "waiting" // the node has no lease: a link is broken, or the others have formed a View without it
 	}
 	return "serving"

@@ -23,13 +23,13 @@ type StatusClock struct {
 func (n *Node) statusClock() StatusClock {
 	c := n.core.Clock.State()
 	return StatusClock{State: c.Verdict.String(), OffsetS: c.Offset.Seconds(), Agree: c.Agree, Disagree: c.Disagree,
-		IgnoredStepS: c.Step.Seconds(), ExpiryHeld: c.Lead > 0}
+		IgnoredStepS: c.IgnoredStep.Seconds(), ExpiryHeld: c.LeadOverSafeTime > 0}
 }
 
 // clockProblem returns a message if the node's clock keeps it out of service, and otherwise "".
 func (n *Node) clockProblem() string {
 	c := n.core.Clock.State()
-	return nodetime.Problem(&c)
+	return nodetime.DescribeClockProblem(&c)
 }
 
 func (c *StatusClock) collect(ch chan<- prometheus.Metric, state string) {

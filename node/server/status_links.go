@@ -44,10 +44,10 @@ type StatusShipped struct {
 
 // The states of a link.
 const (
-	linkCurrent = "current"
-	linkBehind  = "behind"
-	linkCut     = "cut"
-	linkRefused = "refused"
+	linkUpToDate     = "current"
+	linkBehind       = "behind"
+	linkDisconnected = "cut"
+	linkRejected     = "refused"
 )
 
 const (
@@ -74,43 +74,43 @@ func (l *xdrShipper) describe(st *xdrlink.State) StatusShipping {
 	s := StatusShipping{
 		Namespaces: []StatusShipped{},
 		Name:       l.cfg.Name,
-		Number:     st.Number,
-		State:      linkCurrent,
-		Connected:  st.Connected,
-		ClockMS:    st.Ahead.Milliseconds(),
+		Number:     st.ClusterNumber,
+		State:      linkUpToDate,
+		Connected:  st.ConnectedNodes,
+		ClockMS:    st.MaxClockOffset.Milliseconds(),
 	}
 	accepted, behind := false, 0
 	for _, x := range st.Namespaces {
 		s.LagMS = max(s.LagMS, x.Lag.Milliseconds())
 		accepted = accepted || x.Accepted
-		behind += x.Behind
+		behind += x.PartitionsBehind
 		s.Namespaces = append(s.Namespaces, StatusShipped{
 			Name:         x.Name,
 			Accepted:     x.Accepted,
 			LagMS:        x.Lag.Milliseconds(),
-			Waiting:      x.Waiting + x.InFlight,
-			Behind:       x.Behind,
+			Waiting:      x.Queued + x.InFlight,
+			Behind:       x.PartitionsBehind,
 			Shipped:      x.Shipped,
 			ShippedBytes: x.Bytes,
-			Confirmed:    x.Confirmed,
-			OlderThere:   x.Older,
-			Refused:      x.Refused,
-			RefusedFull:  x.Full,
-			RefusedAhead: x.Ahead,
-			Bad:          x.Bad,
-			Compared:     x.Compared,
-			Differed:     x.Differed,
+			Confirmed:    x.Acknowledged,
+			OlderThere:   x.AlreadyPresent,
+			Refused:      x.Rejected,
+			RefusedFull:  x.RejectedNoSpace,
+			RefusedAhead: x.RejectedClockAhead,
+			Bad:          x.RejectedPermanently,
+			Compared:     x.PartitionsCompared,
+			Differed:     x.PartitionsDiffering,
 		})
 	}
 	missing, why := l.countUnconnected()
 	switch {
-	case st.Number == 0:
-		s.State, s.Why = linkCut, cmp.Or(why, "no node of the remote cluster has responded yet")
-	case st.Refused:
-		s.State, s.Why = linkRefused, fmt.Sprintf("the remote cluster rejects cluster number %d: add it to xdr-accept there, and use credentials created for that number",
+	case st.ClusterNumber == 0:
+		s.State, s.Why = linkDisconnected, cmp.Or(why, "no node of the remote cluster has responded yet")
+	case st.RejectsLink:
+		s.State, s.Why = linkRejected, fmt.Sprintf("the remote cluster rejects cluster number %d: add it to xdr-accept there, and use credentials created for that number",
 			l.node.cfg.Number)
 	case !accepted:
-		s.State, s.Why = linkRefused, "the remote cluster accepts no namespace of this link: compare namespaces in xdr here with xdr-accept there"
+		s.State, s.Why = linkRejected, "the remote cluster accepts no namespace of this link: compare namespaces in xdr here with xdr-accept there"
 	case missing > 0:
 		s.State, s.Why = linkBehind, fmt.Sprintf("%d nodes of the remote cluster are unreachable at their advertised addresses and receive no changes: %s",
 			missing, why)
@@ -123,9 +123,9 @@ func (l *xdrShipper) describe(st *xdrlink.State) StatusShipping {
 		s.Why = fmt.Sprintf("the credentials in %s expire on %s: create new ones in the remote cluster with `headroom-node certs link`",
 			l.cfg.Credentials, c.Leaf.NotAfter.Format(time.DateOnly))
 	}
-	if st.Ahead.Abs() > clockWarningOffset && s.Why == "" {
+	if st.MaxClockOffset.Abs() > clockWarningOffset && s.Why == "" {
 		s.Why = fmt.Sprintf("the clocks differ by %v: if two writes to a record are closer together than that, the earlier one may win",
-			st.Ahead.Abs())
+			st.MaxClockOffset.Abs())
 	}
 	return s
 }

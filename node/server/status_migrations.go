@@ -13,20 +13,20 @@ const (
 
 // StandInPct is the highest StatusNamespace.FilledPct at which a node accepts replicas in place
 // of an absent node.
-const StandInPct = 100 * migrate.StandInLimit
+const StandInPct = 100 * migrate.StandInUsageLimit
 
 func waitingReason(sum *progress.Report) string {
 	switch {
 	case sum.Migrating || sum.Partitions == 0:
 		return ""
-	case sum.Declined:
+	case sum.FillsDeclined:
 		return WaitingNoRoom
 	}
 	return WaitingFillDelay
 }
 
 func (n *Node) statusMigrations(p *migrate.Progress) StatusMigrations {
-	s := StatusMigrations{PartitionsLeft: p.Partitions + p.UnderReplicated, BytesLeft: p.BytesLeft, BytesMoved: p.BytesMoved,
+	s := StatusMigrations{PartitionsLeft: p.PartitionsLeft + p.UnderReplicated, BytesLeft: p.BytesLeft, BytesMoved: p.BytesMoved,
 		Delayed: p.Delayed, NoRoom: p.NoSpace, UnderReplicated: p.UnderReplicated, Declined: p.Declined}
 	if p.Delayed > 0 {
 		s.DelayLeftS = n.core.FillDelayLeft().Seconds()

@@ -92,29 +92,29 @@ type StatusStranger struct {
 
 // statusStrong returns the status of a strong-consistency namespace, or nil for any other.
 func (ns *namespace) statusStrong() *StatusStrong {
-	t := ns.Strong()
+	t := ns.QuorumStatus()
 	if t == nil {
 		return nil
 	}
 	s := &StatusStrong{
 		Open:      t.Open,
-		Why:       t.Why,
-		ChangedMS: t.ChangedMS,
+		Why:       t.Reason,
+		ChangedMS: t.OpenChangedAtMS,
 		Votes:     t.Votes,
-		Needed:    t.Needed,
+		Needed:    t.VotesNeeded,
 		Strangers: []StatusStranger{},
-		Served:    t.Served,
-		NoCopy:    t.NoCopy,
-		LossMS:    t.LossMS,
-		Confirmed: t.Confirm.Rounds,
-		ConfirmUS: uint64(t.Confirm.Time.Microseconds()),
-		Refused:   t.Confirm.Refused,
+		Served:    t.ServedPartitions,
+		NoCopy:    t.MasterlessPartitions,
+		LossMS:    t.LossAcceptedAtMS,
+		Confirmed: t.ConfirmStats.Rounds,
+		ConfirmUS: uint64(t.ConfirmStats.Time.Microseconds()),
+		Refused:   t.ConfirmStats.Rejected,
 	}
 	for _, x := range t.InvalidVoters {
 		s.Strangers = append(s.Strangers, StatusStranger{x.Node.String(), x.Why})
 	}
 	if t.Roster.Exists() {
-		s.Roster = &StatusRoster{Number: t.Roster.Number, Casting: t.Roster.TieBreaker.String(), MastersAt: uint8(t.Roster.MastersAt)}
+		s.Roster = &StatusRoster{Number: t.Roster.Number, Casting: t.Roster.TieBreaker.String(), MastersAt: uint8(t.Roster.MasterSite)}
 		for _, v := range t.Roster.Voters {
 			s.Roster.Nodes = append(s.Roster.Nodes, v.Node.String())
 		}
@@ -137,11 +137,11 @@ type RosterChange struct {
 // View. Only the principal can do this; other nodes return the principal's address in Outcome.Ask.
 func (n *Node) SetRoster(c RosterChange) Outcome {
 	return n.principalOutcome(n.core.SetRoster(c.Namespace, quorum.RosterChange{
-		Nodes:     c.Nodes,
-		Casting:   c.Casting,
-		MastersAt: cluster.SiteID(c.MastersAt),
-		Force:     c.Force,
-		DryRun:    c.DryRun,
+		Nodes:      c.Nodes,
+		TieBreaker: c.Casting,
+		MasterSite: cluster.SiteID(c.MastersAt),
+		Force:      c.Force,
+		DryRun:     c.DryRun,
 	}))
 }
 
@@ -156,7 +156,7 @@ type Loss struct {
 
 // ReviveLoss returns the data loss that Revive would cause in a strong-consistency namespace.
 func (n *Node) ReviveLoss(name string) Loss {
-	l, err := n.core.ReviveLoss(name)
+	l, err := n.core.DataLossIfRevived(name)
 	return Loss{Outcome: n.principalOutcome("", err), Partitions: l.Partitions, Empty: l.Empty, SinceMS: l.SinceMS}
 }
 
@@ -174,7 +174,7 @@ func (n *Node) warnIfStrongNotDurable() {
 // principalOutcome returns the Outcome of a command that only the principal can carry out.
 func (n *Node) principalOutcome(done string, err error) Outcome {
 	o := n.newOutcome(done, err)
-	if elsewhere := (*member.NotPrincipal)(nil); errors.As(err, &elsewhere) {
+	if elsewhere := (*member.NotPrincipalError)(nil); errors.As(err, &elsewhere) {
 		o.Ask = elsewhere.Addr
 	}
 	return o

@@ -106,7 +106,7 @@ func (b *bubble) left(name string) string {
 
 // The rows of the table in node/docs/strong-consistency.md.
 func TestWhatIsAvailableAfterWhichLoss(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}

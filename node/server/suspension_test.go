@@ -9,7 +9,7 @@ import (
 
 func TestALostProcessorIsNoSleep(t *testing.T) {
 	const ms = time.Millisecond
-	s := suspendDetector{Limit: member.SleepLimit}
+	s := suspendDetector{Limit: member.MaxClockDivergence}
 	f := func(least, most time.Duration, want bool) {
 		t.Helper()
 		if got := s.detectSuspension(least, most); got != want {

@@ -78,7 +78,7 @@ func TestRemovedRecordsFreeAFullNamespace(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	deleteAll := func(b *bubble, count int) { b.deleteSet("s", count) }
 	for _, c := range []struct {
 		name   string
@@ -94,15 +94,15 @@ func TestRemovedRecordsFreeAFullNamespace(t *testing.T) {
 			b.start(1, 11, 2)
 		}},
 		{"shorten the TTL", 1, true, func(b *bubble, count int) {
-			b.nodes[1].namespaces[0].store.SetLimit(0)
+			b.nodes[1].namespaces[0].store.SetMemoryLimit(0)
 			for i := range count {
 				bins := []record.Bin{{Name: "v", Value: record.Int(2)}}
 				if err := b.c.Put(b.t.Context(), counterKey("s", i), bins, client.WithTTL(time.Second)); err != nil {
 					b.t.Fatal(err)
 				}
 			}
-			b.nodes[1].namespaces[0].store.SetLimit(minMemoryLimit)
-			time.Sleep(retention.ReapLap) // of the bubble
+			b.nodes[1].namespaces[0].store.SetMemoryLimit(minMemoryLimit)
+			time.Sleep(retention.ReapPassDuration) // of the bubble
 		}},
 		{"truncate the namespace", 1, true, func(b *bubble, _ int) { truncateSet(b.t, b.nodes[1], "", 0) }},
 		{"truncate a set while a node is absent", 2, true, func(b *bubble, _ int) {

@@ -25,7 +25,7 @@ func (b *gatewayNode) Truncate(space int, set string, beforeMS int64) error {
 	b.namespaces[space].Truncate(set, beforeMS, func(err error) { done <- err })
 	select {
 	case err := <-done:
-		if errors.Is(err, truncate.ErrOlderMember) {
+		if errors.Is(err, truncate.ErrLegacyMember) {
 			return (*Node)(b).truncateByScan(b.namespaces[space].cfg.Name, set, cmp.Or(beforeMS, requestedMS))
 		}
 		return err

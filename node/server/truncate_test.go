@@ -159,7 +159,7 @@ func TestATruncateSurvivesARestartOnDevices(t *testing.T) {
 	wantFreshCounters(t, c, "s", 10)
 	wantRecords(t, c, "s", 11)
 	wantRecords(t, c, "other", 10)
-	eventually(t, "the sweep ends", func() bool { return !n.namespaces[0].Truncation.Pending() })
+	eventually(t, "the sweep ends", func() bool { return !n.namespaces[0].Truncation.IsSweepPending() })
 	if got := n.namespaces[0].store.Stats().Records; got != 21 {
 		t.Errorf("%d records are stored, want 21", got)
 	}

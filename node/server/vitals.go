@@ -39,11 +39,11 @@ func (n *Node) vitals() Vitals {
 		Revoked:    n.creds.RevokedSum(),
 	}
 	for _, ns := range n.namespaces {
-		if d, of, samples := ns.Stats.Keys.Hottest(); samples > 0 {
+		if d, of, samples := ns.Stats.HotKeys.Hottest(); samples > 0 {
 			v.Hottest = append(v.Hottest, VitalsRecord{ns.cfg.Name, hex.EncodeToString(d[:]), of, samples})
 		}
 	}
-	v.CPUS = linux.OwnCPU().Seconds()
+	v.CPUS = linux.OwnCPUTime().Seconds()
 	_, v.UnixNS = memberHost{n}.Clocks()
 	return v
 }

@@ -89,7 +89,7 @@ func (n *Node) addRoutes() {
 		_ = json.NewEncoder(w).Encode(n.Status()) // fails when the client has gone
 	})))
 	if contention.Enabled {
-		mux.Handle("GET "+contention.Path, guard(http.HandlerFunc(n.serveSerialSections)))
+		mux.Handle("GET "+contention.HTTPPath, guard(http.HandlerFunc(n.serveSerialSections)))
 	}
 	if n.cfg.Pages != nil {
 		n.web.pages = n.cfg.Pages(n)

@@ -37,7 +37,7 @@ func (e *Engine) CleanIndex(rest func() bool) bool {
 
 // NeedsCleanup reports whether the obsolete entries that wait for CleanIndex take more space than is free. Rewriting a
 // device is expensive, but at that point the rewrite at least doubles the free space.
-func (e *Engine) NeedsCleanup() bool { return e.Pressure(e.obsoleteCount.Load()) > 1 }
+func (e *Engine) NeedsCleanup() bool { return e.TombstonePressure(e.obsoleteCount.Load()) > 1 }
 
 // markOrRemoveObsolete marks the entries that await removal or, if remove is set, removes those that are still marked.
 func (e *Engine) markOrRemoveObsolete(remove bool, rest func() bool) bool {
@@ -110,7 +110,7 @@ func (e *Engine) unmarkEntriesWithOlderVersion(v *volume, n uint32) bool {
 	return true
 }
 
-// supersedes reports whether r is an older version of the entry's record, or the record that Bury or Erase has replaced.
+// supersedes reports whether r is an older version of the entry's record, or the record that WriteTombstone or RemoveDurably has replaced.
 func (en *entry) supersedes(r *storedRecord) bool {
 	return en.version().Newer(r.meta.Version) || en.flags&flagTombstone != 0 && !r.meta.Tombstone
 }

@@ -26,7 +26,7 @@ func (a *aging) free(key int, erase bool) {
 	if !erase {
 		a.write(key, record.Meta{Tombstone: true}, 8)
 		a.e.Remove(&d, a.last[key].Version)
-	} else if !a.e.Erase(&d, a.last[key].Version) {
+	} else if !a.e.RemoveDurably(&d, a.last[key].Version) {
 		a.t.Fatalf("key %d cannot be erased", key)
 	}
 	a.last[key] = record.Meta{Tombstone: true}
@@ -52,7 +52,7 @@ func TestAnyShareOfAFullIndexCanBeFreedForGood(t *testing.T) {
 			a.expectOnlyLiveVersionsOnDevice()
 			a.crash()
 			a.check(nil)
-			if rec := a.e.Recovery(); rec.Corrupt+rec.Torn > 0 {
+			if rec := a.e.Recovery(); rec.CorruptRegions+rec.TornRegions > 0 {
 				t.Errorf("after the crash: %+v", rec)
 			}
 		})
@@ -89,8 +89,8 @@ func TestAnEmptiedPartitionNeedsNoRaid(t *testing.T) {
 // expectOnlyLiveVersionsOnDevice fails if a block holds a deleted record, which a scan would find once the block of
 // its tombstone is reused.
 func (a *aging) expectOnlyLiveVersionsOnDevice() {
-	v, data := a.e.log.volumes[0], disk.Aligned(a.e.log.cfg.WriteBlock)
-	durable := a.dev.Crashed(nil)
+	v, data := a.e.log.volumes[0], disk.AlignedBuffer(a.e.log.cfg.WriteBlock)
+	durable := a.dev.CloneAfterCrash(nil)
 	for n := range uint32(len(v.blocks)) {
 		if err := durable.ReadAt(data, v.blockOffset(n)); err != nil {
 			a.t.Fatal(err)
@@ -121,11 +121,11 @@ func TestNothingCountsAsDurableOnAFullFileSystem(t *testing.T) {
 	e := open(t, crashConfig(fillableDevice{disk.NewMemory("dev", crashDevice, crashAlign), &full}, faulty.NewDir(), false))
 	putting(t, e, 0, 1, []byte("body"))
 	full = true
-	if err := e.Flush(); !errors.Is(err, ErrDeviceFull) || e.Healthy() != 1 || e.CleanIndex(func() bool { return true }) {
-		t.Errorf("Flush() = %v with %d healthy devices, or a raid has finished; want ErrDeviceFull and one device", err, e.Healthy())
+	if err := e.Flush(); !errors.Is(err, ErrDeviceFull) || e.NumHealthyDevices() != 1 || e.CleanIndex(func() bool { return true }) {
+		t.Errorf("Flush() = %v with %d healthy devices, or a raid has finished; want ErrDeviceFull and one device", err, e.NumHealthyDevices())
 	}
 	full = false
-	if err := e.Flush(); err != nil || e.DurableMark() < e.Mark() || !e.CleanIndex(func() bool { return true }) {
-		t.Errorf("with free space: Flush() = %v, %d of %d records are durable, or a raid has not finished", err, e.DurableMark(), e.Mark())
+	if err := e.Flush(); err != nil || e.DurablePosition() < e.LogPosition() || !e.CleanIndex(func() bool { return true }) {
+		t.Errorf("with free space: Flush() = %v, %d of %d records are durable, or a raid has not finished", err, e.DurablePosition(), e.LogPosition())
 	}
 }

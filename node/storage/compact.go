@@ -24,7 +24,7 @@ const (
 )
 
 type compactor struct {
-	// baseBytes is the allocated memory (slab.Budget.Held) at the last check whether to start a pass, minus the
+	// baseBytes is the allocated memory (slab.Budget.AllocatedBytes) at the last check whether to start a pass, minus the
 	// memory that the pass has freed since.
 	baseBytes atomic.Int64
 	partition atomic.Int64 // the partition that the pass has reached
@@ -34,10 +34,10 @@ type compactor struct {
 	running, stopped bool
 }
 
-// denseLimit returns the number of live bytes that fit into the memory limit after compaction, whatever the slot
+// compactedCapacity returns the number of live bytes that fit into the memory limit after compaction, whatever the slot
 // sizes, because a full span wastes at most a sixteenth. Below that usage, the limit makes no allocation fail. The
 // result is zero if there is no limit.
-func (e *Engine) denseLimit() int64 { return e.memory.Limit.Load() / 16 * 15 }
+func (e *Engine) compactedCapacity() int64 { return e.memory.Limit.Load() / 16 * 15 }
 
 // RunCompaction compacts memory until ctx is done.
 func (e *Engine) RunCompaction(ctx context.Context) {
@@ -63,9 +63,9 @@ func (e *Engine) paceCompaction() {
 }
 
 func (e *Engine) compactionLags() bool {
-	c, dense := &e.compactor, e.denseLimit()
+	c, dense := &e.compactor, e.compactedCapacity()
 	earned := dense / tightWasteDivisor * c.partition.Load() / cluster.Partitions
-	return dense > 0 && e.memory.Held.Load() > max(dense, c.baseBytes.Load())+earned
+	return dense > 0 && e.memory.AllocatedBytes.Load() > max(dense, c.baseBytes.Load())+earned
 }
 
 // compact starts a pass if one is due, and advances it by the given number of moves, or further while it lags. It
@@ -78,27 +78,27 @@ func (e *Engine) compact(moves int) bool {
 		return false
 	}
 	if !c.running {
-		held := e.memory.Held.Load()
+		held := e.memory.AllocatedBytes.Load()
 		c.baseBytes.Store(held)
 		tolerated := held / idleWasteDivisor
-		if dense := e.denseLimit(); dense > 0 {
+		if dense := e.compactedCapacity(); dense > 0 {
 			tolerated = min(tolerated, max(dense-held, held/tightWasteDivisor))
 		}
 		if c.running = e.memory.Reclaimable() > tolerated; c.running {
-			e.memory.Drain()
+			e.memory.MarkSpansToDrain()
 		}
 	}
 	for ; c.running && (moves > 0 || e.compactionLags()); moves-- {
-		before := e.memory.Held.Load()
+		before := e.memory.AllocatedBytes.Load()
 		c.cursor = e.moveBuckets(int(c.partition.Load()), c.cursor) % scanEnd
-		c.baseBytes.Add(min(e.memory.Held.Load()-before, 0))
+		c.baseBytes.Add(min(e.memory.AllocatedBytes.Load()-before, 0))
 		if c.cursor == 0 {
 			c.partition.Store((c.partition.Load() + 1) % cluster.Partitions)
 			c.running = c.partition.Load() > 0
 		}
 	}
 	if !c.running {
-		c.baseBytes.Store(e.memory.Held.Load())
+		c.baseBytes.Store(e.memory.AllocatedBytes.Load())
 	}
 	return c.running
 }

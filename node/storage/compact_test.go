@@ -79,7 +79,7 @@ func (s *driftingStore) write(k, size int) bool {
 	if err == nil {
 		s.want[k] = body
 	}
-	s.keys, s.peakHeld = max(s.keys, k+1), max(s.peakHeld, s.memory.Held.Load())
+	s.keys, s.peakHeld = max(s.keys, k+1), max(s.peakHeld, s.memory.AllocatedBytes.Load())
 	return err == nil
 }
 
@@ -88,7 +88,7 @@ func (s *driftingStore) retry(write func() error) error {
 	err := write()
 	for try := 0; errors.Is(err, ErrOverload) && try < 100; try++ {
 		for n := 0; n < 16 && s.Defragment(); n++ {
-			s.Write()
+			s.WriteFullBuffers()
 		}
 		if err := s.Flush(); err != nil {
 			s.t.Fatal(err)
@@ -122,7 +122,7 @@ func (s *driftingStore) remove(chosen func(size int) bool) {
 		}
 		d := numbered(k)
 		m, _ := s.Meta(&d)
-		if k%2 == 0 || !s.Bury(&d, m.Version) {
+		if k%2 == 0 || !s.WriteTombstone(&d, m.Version) {
 			s.stamp++
 			m = versioned(s.stamp)
 			m.Tombstone = true
@@ -181,7 +181,7 @@ func (s *driftingStore) drift(least, most int) {
 		case 3: // partitions migrate to another node
 			for k := range s.want {
 				if d := numbered(k); float64(d.Partition()) < share*cluster.Partitions {
-					s.Drop(d.Partition())
+					s.DropPartition(d.Partition())
 					delete(s.want, k)
 				}
 			}
@@ -199,7 +199,7 @@ func (s *driftingStore) drift(least, most int) {
 
 // Whatever the history of sizes, a write fails exactly if the statistics say that writes are stopped.
 func TestWritesSucceedWhileLiveDataIsBelowTheLimit(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	const partlyFilledSpans = 14 << 20 // see node/docs/memory.md
 	for _, storage := range []string{"memory", "file", "data-in-memory"} {
 		for seed := range uint64(*driftSeeds) {
@@ -211,8 +211,8 @@ func TestWritesSucceedWhileLiveDataIsBelowTheLimit(t *testing.T) {
 				var cfg Config
 				if storage != "memory" {
 					cfg = fileConfig(t, t.TempDir(), 16<<20)
-					cfg.Log.InMemory, cfg.Log.Serial = storage == "data-in-memory", true
-					cfg.Log.WriteBlock, cfg.Log.StopUsed = 128<<10, DefaultStopUsed
+					cfg.Log.InMemory, cfg.Log.SerialIO = storage == "data-in-memory", true
+					cfg.Log.WriteBlock, cfg.Log.StopWritesPct = 128<<10, DefaultStopWritesPct
 					t.Cleanup(func() { cfg.Log.Devices[0].Close() })
 					most = cfg.Log.WriteBlock/int(1+seed%2*3) - 256
 				}
@@ -259,7 +259,7 @@ func TestADeviceThatRunsOutOfBlocksReportsThatWritesAreStopped(t *testing.T) {
 			t.Errorf("%+v: %v with %d records, although %d fitted before", c, err, len(s.want), full)
 		}
 		for p := range cluster.Partitions {
-			s.Drop(p)
+			s.DropPartition(p)
 		}
 		if work(t, s.Engine); s.Devices()[0].UsedBytes != 0 {
 			t.Errorf("%+v: dropped, but %+v", c, s.Devices())
@@ -269,7 +269,7 @@ func TestADeviceThatRunsOutOfBlocksReportsThatWritesAreStopped(t *testing.T) {
 
 // No background work runs here, so the writes themselves must keep memory within the limit.
 func TestMemoryStaysWithinTheLimitWhenSizesChange(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	const limit = 32 << 20
 	fixed := func(size int) func() int { return func() int { return size } }
 	overwrite := func(share float64, from, to int) func(*driftingStore) {
@@ -341,10 +341,10 @@ func TestReplicasStopAtTheLimitButAcceptSmallerVersions(t *testing.T) {
 	n := 0
 	for ; n < 2*limit/4000 && put(n, 1, 4000) == nil; n++ {
 	}
-	if s := e.Stats(); s.HeldBytes > limit || s.IndexBytes+s.DataBytes < limit*15/16 {
+	if s := e.Stats(); s.AllocatedBytes > limit || s.IndexBytes+s.DataBytes < limit*15/16 {
 		t.Fatalf("a replica stopped at %+v, with a limit of %d", s, limit)
 	}
-	e.SetLimit(limit / 2)
+	e.SetMemoryLimit(limit / 2)
 	for k := range n {
 		if err := put(k, 2, 1000); err != nil {
 			t.Fatalf("a smaller version of record %d: %v", k, err)
@@ -369,7 +369,7 @@ func TestBackgroundCompactionFreesSparseMemoryAndThenRests(t *testing.T) {
 			s.RunCompaction(ctx)
 			s.check()
 			// One partly filled span remains for each of entries, tables and bodies.
-			if st := s.Stats(); st.HeldBytes > st.IndexBytes+st.DataBytes+3*64<<10 || s.compact(1) {
+			if st := s.Stats(); st.AllocatedBytes > st.IndexBytes+st.DataBytes+3*64<<10 || s.compact(1) {
 				t.Errorf("after compaction: %+v", st)
 			}
 		})
@@ -401,7 +401,7 @@ func TestCompactionMovesEntriesThatHaveNoSharedRow(t *testing.T) {
 			t.Fatalf("record %d has %+v", k, m)
 		}
 	}
-	e.Drop(5)
+	e.DropPartition(5)
 	if after := e.Stats(); after.IndexBytes != 0 || len(e.rowOverflow[5]) != 0 {
 		t.Errorf("%+v before compaction, and %+v after a drop", before, after)
 	}
@@ -440,7 +440,7 @@ func TestCompactionRunsBesideReadsWritesDropsAndClose(t *testing.T) {
 					}
 				}
 				if round%5 == 4 {
-					e.Drop(w)
+					e.DropPartition(w)
 				}
 			}
 		})
@@ -458,7 +458,7 @@ func TestCompactionRunsBesideReadsWritesDropsAndClose(t *testing.T) {
 func BenchmarkDrift(b *testing.B) {
 	e, ds, body := benchEngine(b)
 	s := e.Stats()
-	e.SetLimit((s.IndexBytes + s.DataBytes) * 100 / 85 * 100 / stopWritesPct)
+	e.SetMemoryLimit((s.IndexBytes + s.DataBytes) * 100 / 85 * 100 / stopWritesPct)
 	i, v := 0, uint64(2)
 	for b.Loop() {
 		if err := e.Put(&ds[i], record.Meta{Version: version(v)}, body[(v+1)%2*8:]); err != nil {

@@ -21,30 +21,30 @@ const (
 
 // encoding describes how a body is stored. The zero value means uncompressed.
 type encoding struct {
-	// share is the compressed size as a fraction of the original size, in units of 1/256. The index has no space
+	// sizeFraction is the compressed size as a fraction of the original size, in units of 1/256. The index has no space
 	// for the original size itself.
-	share      uint8
-	dictionary dictionarySlot
+	sizeFraction uint8
+	dictionary   dictionarySlot
 }
 
 func encodingFor(slot dictionarySlot, stored, original int) encoding {
-	return encoding{share: uint8(min((256*stored+original/2)/original, 255)), dictionary: slot}
+	return encoding{sizeFraction: uint8(min((256*stored+original/2)/original, 255)), dictionary: slot}
 }
 
 // ratio returns the original size divided by the stored size.
 func (enc encoding) ratio() float64 {
-	if enc.share == 0 {
+	if enc.sizeFraction == 0 {
 		return 1
 	}
-	return 256 / float64(enc.share)
+	return 256 / float64(enc.sizeFraction)
 }
 
-// originalSize returns the length of the body that a read returns; see Engine.Size.
+// originalSize returns the length of the body that a read returns; see Engine.BodySize.
 func (en *entry) originalSize() int {
-	if en.share == 0 {
+	if en.sizeFraction == 0 {
 		return int(en.size)
 	}
-	return int(en.size * 256 / uint32(en.share))
+	return int(en.size * 256 / uint32(en.sizeFraction))
 }
 
 // storedBody is a body in the form in which it is stored.
@@ -74,7 +74,7 @@ func (d *dictionary) appendOriginal(dst, stored []byte) ([]byte, error) {
 	if d == nil {
 		return append(dst, stored...), nil
 	}
-	return d.Expand(dst, stored)
+	return d.Decompress(dst, stored)
 }
 
 // appendOriginal appends the body of a record that is kept in memory to dst. If it cannot expand the body, it sets

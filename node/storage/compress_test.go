@@ -152,13 +152,13 @@ func (s *compressedStore) check(minRatio float64) {
 	for d, want := range s.want {
 		m, body, _ := s.Get(&d, []byte("x"))
 		compare("Get", &d, &m, body[1:])
-		if size := s.Size(&d); math.Abs(float64(size-len(want))) > 1+float64(len(want))/20 {
+		if size := s.BodySize(&d); math.Abs(float64(size-len(want))) > 1+float64(len(want))/20 {
 			s.t.Fatalf("Size = %d, want about %d", size, len(want))
 		}
 		_, body, _ = s.getStored(&d)
 		original, stored, digests = original+int64(len(want)), stored+int64(len(body)), append(digests, d)
 	}
-	if !s.Waits() {
+	if !s.GetMayBlock() {
 		s.GetMany(digests, func(i int, m record.Meta, body []byte, _ bool) { compare("GetMany", &digests[i], &m, body) })
 	}
 	for p := range cluster.Partitions {
@@ -173,14 +173,14 @@ func (s *compressedStore) check(minRatio float64) {
 }
 
 func (s *compressedStore) usedBytes() int64 {
-	if s.Waits() {
+	if s.GetMayBlock() {
 		return s.Devices()[0].UsedBytes
 	}
 	return s.Stats().DataBytes
 }
 
 func (s *compressedStore) writeFile(name string, b []byte) {
-	err := disk.Replace(s.media.dir, name, func(w io.Writer) error { _, err := w.Write(b); return err })
+	err := disk.ReplaceFile(s.media.dir, name, func(w io.Writer) error { _, err := w.Write(b); return err })
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -197,7 +197,7 @@ func (s *compressedStore) readFile(name string) []byte {
 var dictionaryFiles = []string{"test.dictionaries", "test.dictionaries-copy"}
 
 func TestLongRecordsWithARandomStartAreCompressed(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	s, noise := newCompressedStore(t, nil, false), rand.NewChaCha8([32]byte{})
 	for k := range 100 {
 		body := make([]byte, 4*maxSampleSize)
@@ -209,7 +209,7 @@ func TestLongRecordsWithARandomStartAreCompressed(t *testing.T) {
 }
 
 func TestCompressionIsSwitchedWithDataInPlace(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	onEachStorage(t, func(t *testing.T, s *compressedStore) {
 		s.SetCompression(false)
 		s.fill(0, 1)
@@ -230,7 +230,7 @@ func TestCompressionIsSwitchedWithDataInPlace(t *testing.T) {
 		for _, clean := range []bool{true, false} {
 			if s.media != nil {
 				s.restart(clean, nil)
-				if s.Recovery().Warm != (clean && !s.inMemory) {
+				if s.Recovery().WarmStart != (clean && !s.inMemory) {
 					t.Errorf("after a restart (clean: %v): %+v", clean, s.Recovery())
 				}
 				s.check(2)
@@ -254,7 +254,7 @@ func TestDictionariesFollowTheDataAndStayFew(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	s := newCompressedStore(t, nil, false)
 	most := 0
 	for schema := range compression.MaxDictionaries + 2 {
@@ -271,7 +271,7 @@ func TestDictionariesFollowTheDataAndStayFew(t *testing.T) {
 }
 
 func TestRandomRecordsGetNoDictionary(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		r := rand.NewChaCha8([32]byte{})
 		for k := range compressedRecords {
@@ -297,7 +297,7 @@ func TestRetiredDictionariesLeaveNoTraceOfDeletedRecords(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		for _, on := range []bool{true, false} {
 			s.SetCompression(true)
@@ -329,14 +329,14 @@ func TestRetiredDictionariesLeaveNoTraceOfDeletedRecords(t *testing.T) {
 }
 
 func TestOneDictionaryFileIsEnough(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		s.fill(0, 1)
 		s.settle(time.Second)
 		intact := s.readFile(dictionaryFiles[0])
 		for _, name := range dictionaryFiles {
 			s.restart(true, func() { s.writeFile(name, append(slices.Clone(intact[:100]), 1)) })
-			if rec := s.Recovery(); rec.DictionaryErr == nil || rec.WithoutDictionary != 0 {
+			if rec := s.Recovery(); rec.DictionaryErr == nil || rec.RecordsWithoutDictionary != 0 {
 				t.Errorf("with %s corrupt: %+v", name, rec)
 			}
 			s.check(2.5)
@@ -349,7 +349,7 @@ func TestOneDictionaryFileIsEnough(t *testing.T) {
 }
 
 func TestRecordsWithoutTheirDictionaryAreUnavailableAndRepairable(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	for _, replicated := range []bool{false, true} {
 		onDevices(t, func(t *testing.T, s *compressedStore) {
 			s.replicated = replicated
@@ -372,8 +372,8 @@ func TestRecordsWithoutTheirDictionaryAreUnavailableAndRepairable(t *testing.T) 
 						t.Fatalf("replicated %v: Get = %+v, %d bytes, %v", replicated, m, len(body), ok)
 					}
 				}
-				if s.Stats().Damaged != compressedRecords {
-					t.Errorf("%d records count as damaged, want all", s.Stats().Damaged)
+				if s.Stats().Corrupt != compressedRecords {
+					t.Errorf("%d records count as damaged, want all", s.Stats().Corrupt)
 				}
 				s.settle(time.Minute)
 				if !bytes.Equal(s.readFile(dictionaryFiles[0]+".corrupt"), intact[1:]) {
@@ -406,13 +406,13 @@ func (d unreadableDictionaries) Open(name string) (disk.File, error) {
 }
 
 func TestUnreadableDictionaryFilesAreNotOverwritten(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		s.fill(0, 1)
 		s.settle(time.Second)
 		s.restart(true, func() {
 			c := s.config()
-			c.Log.Devices = []disk.Device{s.media.devs[0].Crashed(nil)}
+			c.Log.Devices = []disk.Device{s.media.devs[0].CloneAfterCrash(nil)}
 			c.Log.Dir = unreadableDictionaries{s.media.dir}
 			if _, err := Open(c); !errors.Is(err, faulty.ErrInjected) {
 				t.Errorf("Open = %v, want the read error", err)
@@ -424,7 +424,7 @@ func TestUnreadableDictionaryFilesAreNotOverwritten(t *testing.T) {
 
 // An expired record leaves the index without a tombstone, and stays on the device after its dictionary is deleted.
 func TestExpiredRecordsThatOutlastTheirDictionaryStayGone(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		s.fill(0, 1)
 		s.settle(time.Second)
@@ -444,14 +444,14 @@ func TestExpiredRecordsThatOutlastTheirDictionaryStayGone(t *testing.T) {
 			s.Compress(s.now)
 		}
 		s.restart(false, nil)
-		if st := s.Stats(); st.Records != compressedRecords || st.Damaged != 0 || s.Recovery().Records < 2*compressedRecords+100 {
+		if st := s.Stats(); st.Records != compressedRecords || st.Corrupt != 0 || s.Recovery().Records < 2*compressedRecords+100 {
 			t.Errorf("after a crash: %+v, %+v", st, s.Recovery())
 		}
 	})
 }
 
 func TestCompressedRecordsMoveToANewDevice(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		s.fill(0, 1)
 		s.settle(time.Second)
@@ -465,7 +465,7 @@ func TestCompressedRecordsMoveToANewDevice(t *testing.T) {
 }
 
 func TestABodyThatFitsOnlyCompressedIsRejected(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		s.fill(0, 1)
 		s.settle(time.Second)
@@ -477,7 +477,7 @@ func TestABodyThatFitsOnlyCompressedIsRejected(t *testing.T) {
 }
 
 func TestEveryCompressedSizeSurvivesPacking(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	s := newCompressedStore(t, nil, false)
 	s.fill(0, 1)
 	s.settle(time.Second)
@@ -503,7 +503,7 @@ func TestAReaderExpandsRecords(t *testing.T) {
 	}
 	work(t, e)
 	before := e.Devices()[0].DeviceReads
-	readAll(t, r, readerRecords, func(k int, a *Answer) {
+	readAll(t, r, readerRecords, func(k int, a *GetResult) {
 		if !bytes.Equal(a.Body, readerBody(k, 1)) {
 			t.Fatalf("record %d has %d other bytes", k, len(a.Body))
 		}
@@ -514,7 +514,7 @@ func TestAReaderExpandsRecords(t *testing.T) {
 }
 
 func TestCompressedReadsAndWritesDoNotAllocate(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	s := newCompressedStore(t, nil, false)
 	s.fill(0, 1)
 	s.settle(time.Second)
@@ -585,7 +585,7 @@ func FuzzCompressedRecord(f *testing.F) {
 		if _, err := r.e.log.append(&d, &m, storedBody{body, encoding{dictionary: 1}}); err != nil || r.flush() != nil {
 			t.Skip("larger than a write block")
 		}
-		e := open(t, crashConfig(r.mem.Crashed(nil), r.dir.Crashed(nil), inMemory))
+		e := open(t, crashConfig(r.mem.CloneAfterCrash(nil), r.dir.CloneAfterCrash(nil), inMemory))
 		if m, got, ok := e.Get(&d, nil); !ok || m.Unreadable != (len(got) == 0) || len(got) > compression.MaxRatio*len(body) {
 			t.Errorf("Get = %+v, %d bytes, %v", m, len(got), ok)
 		}
@@ -597,7 +597,7 @@ func FuzzCompressedRecord(f *testing.F) {
 
 func TestAWriteThatFindsNoMemoryLeavesNothingOnTheDevice(t *testing.T) {
 	onDevices(t, func(t *testing.T, s *compressedStore) {
-		s.SetLimit(1)
+		s.SetMemoryLimit(1)
 		d := numbered(0)
 		if _, _, _, err := s.PutNewer(&d, versioned(1), []byte("body")); err == nil {
 			t.Fatal("the write succeeded")
@@ -650,7 +650,7 @@ func TestRecompressionKeepsAConcurrentWrite(t *testing.T) {
 			s.put(0, nil, func(m *record.Meta) { m.Tombstone = true })
 		},
 		"expiry": func(s *compressedStore, d *record.Digest, old record.Version) {
-			s.Bury(d, old)
+			s.WriteTombstone(d, old)
 			s.want[*d] = nil
 		},
 	} {
@@ -685,7 +685,7 @@ func TestRecompressionKeepsAConcurrentWrite(t *testing.T) {
 
 // A record must survive the loss of either dictionary file, so no write may use a dictionary that only one file has.
 func TestWritesUseOnlyDictionariesThatBothFilesHave(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		failing, duringSave := false, func() {}
 		dir := faulty.New(func(op faulty.Op) faulty.Fault {
@@ -697,7 +697,7 @@ func TestWritesUseOnlyDictionariesThatBothFilesHave(t *testing.T) {
 			}
 			return faulty.None
 		})
-		s.wrap = func(c *LogConfig) { c.Dir = dir.Dir(s.media.dir) }
+		s.wrap = func(c *LogConfig) { c.Dir = dir.WrapDir(s.media.dir) }
 		s.restart(true, nil)
 		// write stores a record, and requires each file to have its dictionary.
 		write := func(when string, schema uint64) (compressed bool) {
@@ -754,14 +754,14 @@ func TestWritesDoNotUseAHalfDeletedDictionary(t *testing.T) {
 		s.fill(0, 1)
 		s.settle(time.Second)
 		for p := range cluster.Partitions {
-			s.Drop(p)
+			s.DropPartition(p)
 		}
 		s.log.cfg.Dir = faulty.New(func(op faulty.Op) faulty.Fault {
 			if strings.Contains(op.Path, dictionaryFiles[1]) {
 				return faulty.Error
 			}
 			return faulty.None
-		}).Dir(s.media.dir)
+		}).WrapDir(s.media.dir)
 		if _, err := s.Compress(s.now + checkInterval); err == nil {
 			t.Fatal("the dictionary was not deleted")
 		}
@@ -774,7 +774,7 @@ func TestWritesDoNotUseAHalfDeletedDictionary(t *testing.T) {
 }
 
 func TestTheEngineIsBusyUntilTheRecordsAreCompressed(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	s := newCompressedStore(t, nil, false)
 	s.fill(0, 1)
 	for more := true; more; {

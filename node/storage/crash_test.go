@@ -97,7 +97,7 @@ type rig struct {
 	inMemory bool
 	// compresses adds the background work of compression to the script, and gives records the text of orders.
 	compresses bool
-	// erases adds Erase to the script, and raids that overwrite blocks.
+	// erases adds RemoveDurably to the script, and raids that overwrite blocks.
 	erases        bool
 	stamp         uint64
 	ops           int
@@ -106,12 +106,12 @@ type rig struct {
 }
 
 func crashConfig(dev disk.Device, dir disk.Dir, inMemory bool) Config {
-	return Config{Log: &LogConfig{Name: "test", Node: 1, Devices: []disk.Device{dev}, Dir: dir, WriteBlock: crashBlock, Serial: true,
+	return Config{Log: &LogConfig{Name: "test", Node: 1, Devices: []disk.Device{dev}, Dir: dir, WriteBlock: crashBlock, SerialIO: true,
 		InMemory: inMemory, NewID: func() uint64 { return 0x1234567 }}}
 }
 
 func (r *rig) open() error {
-	c := crashConfig(r.schedule.Device(r.mem), r.schedule.Dir(r.dir), r.inMemory)
+	c := crashConfig(r.schedule.WrapDevice(r.mem), r.schedule.WrapDir(r.dir), r.inMemory)
 	c.Compression, c.MinTrainingRecords = r.compresses, 8
 	e, err := Open(c)
 	r.e = e
@@ -137,9 +137,9 @@ func (r *rig) step() error {
 	case n < 15 && r.erases:
 		r.erase(k)
 	case n < 20 && r.erases:
-		r.e.SetLimit(100) // the raid overwrites blocks when space is short
+		r.e.SetMemoryLimit(100) // the raid overwrites blocks when space is short
 		r.e.CleanIndex(func() bool { return true })
-		r.e.SetLimit(0)
+		r.e.SetMemoryLimit(0)
 	case n < 62:
 		r.put(k, r.rnd.IntN(700), false)
 	case n < 68:
@@ -155,10 +155,10 @@ func (r *rig) step() error {
 	case n < 86:
 		return r.flush()
 	case n < 90:
-		r.e.Write()
+		r.e.WriteFullBuffers()
 	case n < 96:
 		for r.e.Defragment() {
-			r.e.Write()
+			r.e.WriteFullBuffers()
 		}
 	default:
 		steps := r.rnd.IntN(400) // half of which are enough
@@ -226,7 +226,7 @@ func (r *rig) bury(k int) {
 	}
 	r.ledger.record(k, content{there: true, meta: record.Meta{Version: c.meta.Version, Generation: c.meta.Generation, Tombstone: true},
 		collected: true})
-	if !r.e.Bury(&r.ledger.keys[k], c.meta.Version) {
+	if !r.e.WriteTombstone(&r.ledger.keys[k], c.meta.Version) {
 		h := &r.ledger.history[k]
 		*h = (*h)[:len(*h)-1]
 	}
@@ -240,14 +240,14 @@ func (r *rig) erase(k int) {
 	}
 	r.ledger.record(k, content{there: true, meta: record.Meta{Version: c.meta.Version, Generation: c.meta.Generation, Tombstone: true}})
 	r.ledger.record(k, content{collected: true})
-	if !r.e.Erase(&r.ledger.keys[k], c.meta.Version) {
+	if !r.e.RemoveDurably(&r.ledger.keys[k], c.meta.Version) {
 		h := &r.ledger.history[k]
 		*h = (*h)[:len(*h)-2]
 	}
 }
 
 func (r *rig) drop(p int) {
-	r.e.Drop(p)
+	r.e.DropPartition(p)
 	for k := range r.ledger.keys {
 		if r.ledger.keys[k].Partition() == p {
 			r.ledger.record(k, content{})
@@ -275,16 +275,16 @@ func (r *rig) restart() error {
 	}
 	r.ledger.floor = before
 	r.e.Close()
-	r.mem = r.mem.Crashed(nil)
+	r.mem = r.mem.CloneAfterCrash(nil)
 	err := r.open()
 	if errors.Is(err, faulty.ErrInjected) {
-		r.mem = r.mem.Crashed(nil)
+		r.mem = r.mem.CloneAfterCrash(nil)
 		err = r.open()
 	}
 	if err != nil {
 		return fmt.Errorf("open after a clean end: %w", err)
 	}
-	if rec := r.e.Recovery(); rec.Corrupt+rec.Torn > 0 {
+	if rec := r.e.Recovery(); rec.CorruptRegions+rec.TornRegions > 0 {
 		return fmt.Errorf("after a clean end: %+v", rec)
 	}
 	return r.ledger.check(r.e)
@@ -292,12 +292,12 @@ func (r *rig) restart() error {
 
 // crash opens what a crash at this moment may leave, and checks it.
 func (r *rig) crash(keep func() bool) error {
-	e, err := Open(crashConfig(r.mem.Crashed(keep), r.dir.Crashed(keep), r.inMemory))
+	e, err := Open(crashConfig(r.mem.CloneAfterCrash(keep), r.dir.CloneAfterCrash(keep), r.inMemory))
 	if err != nil {
 		return err
 	}
 	defer e.Close()
-	if c := e.Recovery().Corrupt; c > 0 {
+	if c := e.Recovery().CorruptRegions; c > 0 {
 		r.alarms++
 	}
 	return r.ledger.check(e)
@@ -324,7 +324,7 @@ func TestCrashAtEveryOperationLosesNothingFlushed(t *testing.T) {
 				return faulty.None
 			}
 			last = op
-			some := rand.New(rand.NewPCG(op.N, 2))
+			some := rand.New(rand.NewPCG(op.Seq, 2))
 			modes := []func() bool{
 				nil,
 				func() bool { return true },
@@ -379,7 +379,7 @@ func TestCrashAtEveryOperationLosesNothingFlushed(t *testing.T) {
 func TestFaultAtAnyOperationIsNeverAcknowledged(t *testing.T) { sweepFaults(t, 7, false) }
 
 func TestFaultAtAnyOperationOfCompressionLosesNothing(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	sweepFaults(t, 23, true)
 }
 
@@ -390,7 +390,7 @@ func sweepFaults(t *testing.T, stride uint64, compresses bool) {
 	for n := uint64(20); n < 600; n += stride {
 		for _, fault := range []faulty.Fault{faulty.Error, faulty.Torn} {
 			r, err := newRig(n, false, func(op faulty.Op) faulty.Fault {
-				if op.N == n && op.Kind != faulty.OpRead {
+				if op.Seq == n && op.Kind != faulty.OpRead {
 					return fault
 				}
 				return faulty.None

@@ -81,11 +81,11 @@ func (c Cutoffs) Intersect(other Cutoffs) Cutoffs {
 
 // Includes reports whether c evicts everything that other evicts.
 func (c Cutoffs) Includes(other Cutoffs) bool {
-	return !slices.ContainsFunc(other, func(x Cutoff) bool { return c.Floor(x.Expiry) < x.Before })
+	return !slices.ContainsFunc(other, func(x Cutoff) bool { return c.MinUnevictedStamp(x.Expiry) < x.Before })
 }
 
-// Floor returns the lowest stamp that a version with the given expiry can have without being evicted.
-func (c Cutoffs) Floor(expiry uint32) (floor hlc.Stamp) {
+// MinUnevictedStamp returns the lowest stamp that a version with the given expiry can have without being evicted.
+func (c Cutoffs) MinUnevictedStamp(expiry uint32) (floor hlc.Stamp) {
 	for i := 0; expiry != 0 && i < len(c) && c[i].Expiry >= expiry; i++ {
 		floor = c[i].Before
 	}
@@ -94,14 +94,14 @@ func (c Cutoffs) Floor(expiry uint32) (floor hlc.Stamp) {
 
 // Evicts reports whether m is an evicted version. It is false for a tombstone.
 func (c Cutoffs) Evicts(m *record.Meta) bool {
-	return !m.Tombstone && m.Version.Written() < c.Floor(m.Expiry)
+	return !m.Tombstone && m.Version.Written() < c.MinUnevictedStamp(m.Expiry)
 }
 
-// Erases reports whether m is deleted or evicted, and all earlier versions of its record are evicted. Such a version
+// NeedsNoTombstone reports whether m is deleted or evicted, and all earlier versions of its record are evicted. Such a version
 // hides no older version, so it can be removed without a tombstone.
-func (c Cutoffs) Erases(m *record.Meta) bool {
+func (c Cutoffs) NeedsNoTombstone(m *record.Meta) bool {
 	if m.Tombstone || m.Shortens {
-		return m.AlwaysHadTTL && m.Version.Written() < c.Floor(AnyExpiry)
+		return m.AlwaysHadTTL && m.Version.Written() < c.MinUnevictedStamp(AnyExpiry)
 	}
 	return c.Evicts(m)
 }
@@ -150,7 +150,7 @@ func (e *Engine) Evict(c Cutoffs) {
 	all := e.Cutoffs().Union(c...)
 	e.cutoffs.Store(&all)
 	if e.log != nil {
-		e.log.dead.changeCount.Add(1)
+		e.log.reapState.changeCount.Add(1)
 	}
 }
 

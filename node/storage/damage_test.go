@@ -35,7 +35,7 @@ func filled(t *testing.T, seed uint64, clean bool) *rig {
 			t.Fatal(err)
 		}
 	}
-	r.mem, r.dir = r.mem.Crashed(nil), r.dir.Crashed(nil)
+	r.mem, r.dir = r.mem.CloneAfterCrash(nil), r.dir.CloneAfterCrash(nil)
 	r.e.Close()
 	return r
 }
@@ -44,7 +44,7 @@ func filled(t *testing.T, seed uint64, clean bool) *rig {
 func alter(t *testing.T, m *disk.Memory, off int64, n int, change func(b []byte)) {
 	t.Helper()
 	from, to := off/crashAlign*crashAlign, (off+int64(n)+crashAlign-1)/crashAlign*crashAlign
-	b := disk.Aligned(int(to - from))
+	b := disk.AlignedBuffer(int(to - from))
 	if err := m.ReadAt(b, from); err != nil {
 		t.Fatal(err)
 	}
@@ -68,7 +68,7 @@ func verdicts(t *testing.T, r *rig) (right, lost int) {
 	}
 	defer e.Close()
 	doubtful := map[int]bool{}
-	for _, p := range e.Recovery().Doubtful {
+	for _, p := range e.Recovery().SuspectPartitions {
 		doubtful[p] = true
 	}
 	for k := range r.ledger.keys {
@@ -129,15 +129,15 @@ func TestDamagedRecordIsRepairedByTheSameVersion(t *testing.T) {
 	_, n, off := splitLoc(en.loc)
 	alter(t, r.mem, volumeHeaderSize+int64(n)*crashBlock+int64(off)+recordHeaderSize+5, 1, func(b []byte) { b[0] ^= 1 })
 	m, _, ok := e.Get(d, nil)
-	if n := e.Stats().Damaged; !ok || !m.Unreadable || n != 1 {
+	if n := e.Stats().Corrupt; !ok || !m.Unreadable || n != 1 {
 		t.Fatalf("damaged record: %v %+v, %d counted", ok, m, n)
 	}
 	want := r.ledger.last(3)
 	if applied, _, _, err := e.PutNewer(d, want.meta, want.body); err != nil || !applied {
 		t.Fatalf("repair: %v %v", applied, err)
 	}
-	if m, body, ok := e.Get(d, nil); !ok || m != want.meta || string(body) != string(want.body) || e.Stats().Damaged != 0 {
-		t.Errorf("after repair: %v %+v, %d counted", ok, m, e.Stats().Damaged)
+	if m, body, ok := e.Get(d, nil); !ok || m != want.meta || string(body) != string(want.body) || e.Stats().Corrupt != 0 {
+		t.Errorf("after repair: %v %+v, %d counted", ok, m, e.Stats().Corrupt)
 	}
 }
 
@@ -170,37 +170,37 @@ func TestDevicesThatDoNotFitAreRefusedWithAdvice(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	mem = mem.Crashed(nil)
+	mem = mem.CloneAfterCrash(nil)
 	e.Close()
-	refused("foreign", open(mem, good.dir.Crashed(nil), nil), "foreign", "remove the file")
-	refused("no state", open(good.mem.Crashed(nil), faulty.NewDir(), nil), "test.volume", "remove the file")
-	renamed := open(good.mem.Crashed(nil), good.dir.Crashed(nil), func(c *LogConfig) { c.Name = "renamed" })
+	refused("foreign", open(mem, good.dir.CloneAfterCrash(nil), nil), "foreign", "remove the file")
+	refused("no state", open(good.mem.CloneAfterCrash(nil), faulty.NewDir(), nil), "test.volume", "remove the file")
+	renamed := open(good.mem.CloneAfterCrash(nil), good.dir.CloneAfterCrash(nil), func(c *LogConfig) { c.Name = "renamed" })
 	refused("renamed namespace", renamed, "belongs to namespace test", "backup and restore")
 	if renamed != nil && strings.Contains(renamed.Error(), emptyDeviceAdvice) {
 		t.Errorf("renamed namespace: the advice would destroy its records: %v", renamed)
 	}
 
 	short := disk.NewMemory("dev", crashDevice-4*crashBlock, crashAlign)
-	b := disk.Aligned(crashDevice - 4*crashBlock)
+	b := disk.AlignedBuffer(crashDevice - 4*crashBlock)
 	if err := good.mem.ReadAt(b, 0); err != nil {
 		t.Fatal(err)
 	}
 	if err := short.WriteAt(b, 0); err != nil {
 		t.Fatal(err)
 	}
-	refused("truncated", open(short, good.dir.Crashed(nil), nil), "truncated", "restore it")
-	refused("write block", open(good.mem.Crashed(nil), good.dir.Crashed(nil), func(c *LogConfig) { c.WriteBlock *= 2 }), "write-block-size")
+	refused("truncated", open(short, good.dir.CloneAfterCrash(nil), nil), "truncated", "restore it")
+	refused("write block", open(good.mem.CloneAfterCrash(nil), good.dir.CloneAfterCrash(nil), func(c *LogConfig) { c.WriteBlock *= 2 }), "write-block-size")
 
-	newer := good.mem.Crashed(nil)
+	newer := good.mem.CloneAfterCrash(nil)
 	alter(t, newer, 0, superblockSize, func(b []byte) { b[12] = 9 })
 	alter(t, newer, volumeHeaderSize/2, superblockSize, func(b []byte) { b[12] = 9 })
-	refused("destroyed superblocks", open(newer, good.dir.Crashed(nil), nil), "remove the file")
+	refused("destroyed superblocks", open(newer, good.dir.CloneAfterCrash(nil), nil), "remove the file")
 
-	old := other.mem.Crashed(nil) // a copy, then the node runs on
+	old := other.mem.CloneAfterCrash(nil) // a copy, then the node runs on
 	if err := open(other.mem, other.dir, nil); err != nil {
 		t.Fatal(err)
 	}
-	refused("older copy", open(old, other.dir.Crashed(nil), nil), "older copy", "remove the file")
+	refused("older copy", open(old, other.dir.CloneAfterCrash(nil), nil), "older copy", "remove the file")
 }
 
 func TestLostDeviceTakesItsPartitionsOnly(t *testing.T) {
@@ -214,8 +214,8 @@ func TestLostDeviceTakesItsPartitionsOnly(t *testing.T) {
 		return faulty.None
 	})
 	c := crashConfig(devs[0], faulty.NewDir(), false)
-	c.Log.Devices = []disk.Device{devs[0], s.Device(devs[1])}
-	c.Log.Failed = func(slot int, _ error) { failed = append(failed, slot) }
+	c.Log.Devices = []disk.Device{devs[0], s.WrapDevice(devs[1])}
+	c.Log.OnDeviceFailed = func(slot int, _ error) { failed = append(failed, slot) }
 	e, err := Open(c)
 	if err != nil {
 		t.Fatal(err)
@@ -239,7 +239,7 @@ func TestLostDeviceTakesItsPartitionsOnly(t *testing.T) {
 	if len(failed) != 1 || failed[0] != 1 {
 		t.Fatalf("failed devices told: %v", failed)
 	}
-	lost := e.Lost(1)
+	lost := e.DropFailedDevice(1)
 	if len(lost) != cluster.Partitions/2 || lost[0] != 1 {
 		t.Errorf("%d partitions lost, the first %d", len(lost), lost[0])
 	}
@@ -252,8 +252,8 @@ func TestLostDeviceTakesItsPartitionsOnly(t *testing.T) {
 	if err := put(1); err != nil {
 		t.Errorf("the other device does not take over: %v", err)
 	}
-	if err := e.Flush(); err != nil || e.Healthy() != 1 {
-		t.Errorf("with nothing left on it the device counts no more: flush %v, %d healthy", err, e.Healthy())
+	if err := e.Flush(); err != nil || e.NumHealthyDevices() != 1 {
+		t.Errorf("with nothing left on it the device counts no more: flush %v, %d healthy", err, e.NumHealthyDevices())
 	}
 }
 
@@ -262,7 +262,7 @@ func TestAGivenUpDeviceFailsItsOperationsOnly(t *testing.T) {
 	var told []error
 	c := crashConfig(disk.NewMemory("x", crashDevice, crashAlign), faulty.NewDir(), false)
 	c.Log.Devices = devs
-	c.Log.Failed = func(slot int, err error) { told = append(told, fmt.Errorf("%d: %w", slot, err)) }
+	c.Log.OnDeviceFailed = func(slot int, err error) { told = append(told, fmt.Errorf("%d: %w", slot, err)) }
 	e, err := Open(c)
 	if err != nil {
 		t.Fatal(err)
@@ -310,7 +310,7 @@ func TestAReplacedDeviceHasNoRecordsAfterACleanShutdown(t *testing.T) {
 		if err := e.Shutdown(); err != nil {
 			t.Fatal(err)
 		}
-		devices[1-replaced] = devices[1-replaced].Crashed(nil)
+		devices[1-replaced] = devices[1-replaced].CloneAfterCrash(nil)
 		devices[replaced] = disk.NewMemory("new", size, 512)
 		e = open()
 		for k := range records {

@@ -21,17 +21,17 @@ import (
 //
 //	magic 8 | crc32c of the rest u32 | set u64 | per partition: Expiry u32, Tombstones u64 | Cutoffs
 
-// A Watermark holds the times up to which the caller has removed a partition's expired records and tombstones.
-type Watermark struct {
+// A ReapWatermark holds the times up to which the caller has removed a partition's expired records and tombstones.
+type ReapWatermark struct {
 	// Expiry is the latest expiry of the records that were removed without a tombstone.
 	Expiry uint32
 	// Tombstones is the stamp before which tombstones are no longer needed.
 	Tombstones hlc.Stamp
 }
 
-// deadRecords is the contents of NAME.dead, except for the cutoffs.
-type deadRecords struct {
-	// watermarks holds each partition's Watermark. An element changes under its partition's lock.
+// reapState is the contents of NAME.dead, except for the cutoffs.
+type reapState struct {
+	// watermarks holds each partition's ReapWatermark. An element changes under its partition's lock.
 	watermarks [cluster.Partitions]struct {
 		expiry     atomic.Uint32
 		tombstones atomic.Uint64
@@ -57,13 +57,13 @@ const (
 )
 
 // MarkReaped records that the caller has removed all dead records of partition p up to the times in w, or replaced them
-// with tombstones (see Bury). After a crash, the scan leaves those records out of the index.
-func (e *Engine) MarkReaped(p int, w Watermark) {
+// with tombstones (see WriteTombstone). After a crash, the scan leaves those records out of the index.
+func (e *Engine) MarkReaped(p int, w ReapWatermark) {
 	if e.log == nil {
 		return
 	}
 	sh := &e.shards[p]
-	mark := &e.log.dead.watermarks[p]
+	mark := &e.log.reapState.watermarks[p]
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	mark.expiry.Store(max(mark.expiry.Load(), w.Expiry))
@@ -72,7 +72,7 @@ func (e *Engine) MarkReaped(p int, w Watermark) {
 	if limit := e.memory.Limit.Load(); limit > 0 {
 		threshold = min(threshold, limit/unsavedDivisor)
 	}
-	if d := &e.log.dead; d.unsavedBytes.Load() > threshold {
+	if d := &e.log.reapState; d.unsavedBytes.Load() > threshold {
 		d.unsavedBytes.Store(0)
 		d.changeCount.Add(1)
 	}
@@ -80,7 +80,7 @@ func (e *Engine) MarkReaped(p int, w Watermark) {
 
 // lowerWatermarkLocked lowers the watermark of partition p below a version that is about to be written.
 // Otherwise a watermark from a clock that was ahead would hide the version from the scan.
-func (d *deadRecords) lowerWatermarkLocked(p int, m *record.Meta) {
+func (d *reapState) lowerWatermarkLocked(p int, m *record.Meta) {
 	mark := &d.watermarks[p]
 	switch written := uint64(m.Version.Written()); {
 	case (m.Tombstone || m.Shortens) && written < mark.tombstones.Load():
@@ -94,7 +94,7 @@ func (d *deadRecords) lowerWatermarkLocked(p int, m *record.Meta) {
 }
 
 // isRemoved reports whether a version in partition p is deleted, expired or evicted, and is not needed as a tombstone.
-func (d *deadRecords) isRemoved(p int, m *record.Meta) bool {
+func (d *reapState) isRemoved(p int, m *record.Meta) bool {
 	if m.Expiry == 0 && !m.Tombstone {
 		return false
 	}
@@ -103,7 +103,7 @@ func (d *deadRecords) isRemoved(p int, m *record.Meta) bool {
 	if m.Tombstone || m.Shortens {
 		dead = dead && uint64(m.Version.Written()) < mark.tombstones.Load()
 	}
-	return dead || cutoffs.Erases(m)
+	return dead || cutoffs.NeedsNoTombstone(m)
 }
 
 func (l *log) deadFileName() string { return l.cfg.Name + ".dead" }
@@ -111,7 +111,7 @@ func (l *log) deadFileName() string { return l.cfg.Name + ".dead" }
 // saveWatermarks writes the partitions' watermarks and the eviction cutoffs to NAME.dead, if they have changed since
 // the last write.
 func (l *log) saveWatermarks() error {
-	d := &l.dead
+	d := &l.reapState
 	if d.changeCount.Load() == d.savedChangeCount.Load() {
 		return nil
 	}
@@ -126,7 +126,7 @@ func (l *log) saveWatermarks() error {
 	}
 	b = d.cutoffs().Append(b)
 	le.PutUint32(b[8:], crc32.Checksum(b[12:], castagnoli))
-	if err := disk.Rewrite(l.cfg.Dir, l.deadFileName(), b); err != nil {
+	if err := disk.RewriteFile(l.cfg.Dir, l.deadFileName(), b); err != nil {
 		return fmt.Errorf("store %s: %w", l.deadFileName(), err)
 	}
 	d.savedChangeCount.Store(changed)
@@ -136,8 +136,8 @@ func (l *log) saveWatermarks() error {
 // reserveDeadFile creates NAME.dead and its spare file, so that they can be written later even if the
 // file system is full by then. If the file system is full already, NAME.dead is created at its first regular write.
 func (l *log) reserveDeadFile() error {
-	d := &l.dead
-	if !disk.HasSpares(l.cfg.Dir) || d.fileExisted || d.changeCount.Load() != d.savedChangeCount.Load() {
+	d := &l.reapState
+	if !disk.KeepsSpareFiles(l.cfg.Dir) || d.fileExisted || d.changeCount.Load() != d.savedChangeCount.Load() {
 		return nil
 	}
 	d.changeCount.Add(1)
@@ -167,12 +167,12 @@ func (e *Engine) loadDeadFile() error {
 	if le.Uint64(b[12:]) != l.setID {
 		return nil
 	}
-	for p := range l.dead.watermarks {
+	for p := range l.reapState.watermarks {
 		x := b[deadHeaderSize+p*(4+8):]
-		l.dead.watermarks[p].expiry.Store(le.Uint32(x))
-		l.dead.watermarks[p].tombstones.Store(le.Uint64(x[4:]))
+		l.reapState.watermarks[p].expiry.Store(le.Uint32(x))
+		l.reapState.watermarks[p].tombstones.Store(le.Uint64(x[4:]))
 	}
 	e.cutoffs.Store(&cutoffs)
-	l.dead.fileExisted = true
+	l.reapState.fileExisted = true
 	return nil
 }

@@ -46,8 +46,8 @@ func secondStamp(sec uint32) hlc.Stamp { return hlc.Stamp(sec) * 1000 << 16 }
 func (a *aging) open() {
 	a.t.Helper()
 	c := crashConfig(a.dev, a.dir, a.inMemory)
-	c.MemoryLimit, c.Log.WriteBlock, c.Log.LowWater, c.Log.StopUsed = deadLimit, 64<<10, 5, 100
-	c.Log.Reapable = func(newest hlc.Stamp) Watermark { return Watermark{Expiry: uint32(newest.Millis() / 1000)} }
+	c.MemoryLimit, c.Log.WriteBlock, c.Log.DefragThresholdPct, c.Log.StopWritesPct = deadLimit, 64<<10, 5, 100
+	c.Log.WatermarkAt = func(newest hlc.Stamp) ReapWatermark { return ReapWatermark{Expiry: uint32(newest.Millis() / 1000)} }
 	var err error
 	if a.e, err = Open(c); err != nil {
 		a.t.Fatal(err)
@@ -57,7 +57,7 @@ func (a *aging) open() {
 func (a *aging) crash() {
 	a.t.Helper()
 	work(a.t, a.e)
-	a.dev, a.dir = a.dev.Crashed(nil), a.dir.Crashed(nil)
+	a.dev, a.dir = a.dev.CloneAfterCrash(nil), a.dir.CloneAfterCrash(nil)
 	a.e.Close()
 	a.open()
 }
@@ -88,15 +88,16 @@ func (a *aging) write(key int, m record.Meta, size int) {
 
 // reap removes dead records as package member does.
 func (a *aging) reap() {
-	w := Watermark{Expiry: a.sec, Tombstones: secondStamp(a.sec - deadHorizon)}
+	w := ReapWatermark{Expiry: a.sec, Tombstones: secondStamp(a.sec - deadHorizon)}
 	for p := range deadParts {
 		var all []entry
 		a.e.visitAll(p, func(en *entry) { all = append(all, *en) })
 		for _, en := range all {
 			m := en.meta()
 			dead := !m.Live(a.sec) || a.e.Cutoffs().Evicts(&m)
-			if needed := (m.Tombstone || m.Shortens) && m.Version.Stamp >= w.Tombstones && !a.e.Cutoffs().Erases(&m); dead && needed {
-				a.e.Bury(&en.digest, m.Version)
+			if needed := (m.Tombstone || m.Shortens) && m.Version.Stamp >= w.Tombstones &&
+				!a.e.Cutoffs().NeedsNoTombstone(&m); dead && needed {
+				a.e.WriteTombstone(&en.digest, m.Version)
 			} else if dead {
 				a.e.Remove(&en.digest, m.Version)
 			}
@@ -164,7 +165,7 @@ func TestACrashRevivesNothingAndNeedsNoMoreMemory(t *testing.T) {
 }
 
 func TestDevicesWithMoreDeadRecordsThanMemoryOpen(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	f := func(name string, inMemory bool, round func(a *aging, key int), beforeCrash func(a *aging)) {
 		t.Run(name, func(t *testing.T) {
 			a := newAging(t, inMemory)
@@ -204,7 +205,7 @@ func TestDevicesWithMoreDeadRecordsThanMemoryOpen(t *testing.T) {
 		if key >= 3200 {
 			return
 		}
-		a.e.SetLimit(0)
+		a.e.SetMemoryLimit(0)
 		a.write(key, record.Meta{}, 1000)
 	}, func(a *aging) {
 		for key := range 3200 {
@@ -219,7 +220,7 @@ func TestANearlyFullEngineTakesWritesAfterACrash(t *testing.T) {
 	for key := range 300 {
 		a.write(key, record.Meta{Expiry: a.sec + 10}, 8)
 	}
-	a.e.log.dead.changeCount.Add(1)
+	a.e.log.reapState.changeCount.Add(1)
 	work(t, a.e)
 	a.sec += 20
 	a.reap()
@@ -235,7 +236,7 @@ func TestAWatermarkFromAWrongClockHidesNoLaterWrite(t *testing.T) {
 	a := newAging(t, false)
 	a.write(1, record.Meta{Expiry: a.sec + 10}, 8)
 	a.sec += 100000
-	a.e.log.dead.unsavedBytes.Store(maxUnsavedBytes)
+	a.e.log.reapState.unsavedBytes.Store(maxUnsavedBytes)
 	a.reap()
 	a.crash()
 	a.sec -= 100000
@@ -271,7 +272,7 @@ func TestCutoffsBehaveAsSets(t *testing.T) {
 	var many Cutoffs
 	for i := range uint32(3 * maxCutoffs) {
 		next := many.Union(Cutoff{1000 - i, hlc.Stamp(1 + i*i)})
-		if len(next) > maxCutoffs || !next.Includes(many) || next.Floor(1000-i) == 0 {
+		if len(next) > maxCutoffs || !next.Includes(many) || next.MinUnevictedStamp(1000-i) == 0 {
 			t.Fatalf("%v grew to %v", many, next)
 		}
 		many = next

@@ -174,8 +174,8 @@ func (l *log) writeDictionaryFiles(b []byte) error {
 		return err
 	}
 	for _, name := range l.dictionaryFileNames() {
-		// Unlike Rewrite, Replace keeps no spare file with the deleted dictionaries.
-		err := disk.Replace(l.cfg.Dir, name, func(w io.Writer) error {
+		// Unlike RewriteFile, ReplaceFile keeps no spare file with the deleted dictionaries.
+		err := disk.ReplaceFile(l.cfg.Dir, name, func(w io.Writer) error {
 			_, err := w.Write(b)
 			return err
 		})
@@ -273,8 +273,8 @@ func (e *Engine) resolveLostDictionaries() {
 	// The variable reaped is the time up to which expired records are removed. An old copy that recompression
 	// replaced may have expired only after its dictionary was deleted.
 	reaped := uint32(e.newestStampMS.Load() / 1000)
-	if l.cfg.Reapable != nil && e.corruptCount.Load() > 0 {
-		reaped = l.cfg.Reapable(e.NextStamp() - 1).Expiry
+	if l.cfg.WatermarkAt != nil && e.corruptCount.Load() > 0 {
+		reaped = l.cfg.WatermarkAt(e.NextStamp() - 1).Expiry
 	}
 	reaped = max(reaped, e.compressor.reapedExpiry.Load())
 	for p := 0; p < cluster.Partitions && e.corruptCount.Load() > 0; p++ {
@@ -287,10 +287,10 @@ func (e *Engine) resolveLostDictionaries() {
 		for i := range lost {
 			l.everCompressed = true // the state file may be older than the devices
 			d, m := &lost[i].digest, lost[i].meta()
-			if (m.Expired(reaped) || e.Cutoffs().Evicts(&m)) && (e.Remove(d, m.Version) || e.Bury(d, m.Version)) {
+			if (m.Expired(reaped) || e.Cutoffs().Evicts(&m)) && (e.Remove(d, m.Version) || e.WriteTombstone(d, m.Version)) {
 				continue
 			}
-			l.recovery.WithoutDictionary++
+			l.recovery.RecordsWithoutDictionary++
 			if l.cfg.Replicated {
 				e.markLostRecordCorrupt(d)
 			}
@@ -299,7 +299,7 @@ func (e *Engine) resolveLostDictionaries() {
 	// This scan skipped the expired records below each watermark. A later scan may index them if the watermark is
 	// lowered, so record that they were removed.
 	for p := 0; p < cluster.Partitions && l.everCompressed; p++ {
-		e.compressor.raiseReapedExpiry(l.dead.watermarks[p].expiry.Load())
+		e.compressor.raiseReapedExpiry(l.reapState.watermarks[p].expiry.Load())
 	}
 }
 

@@ -101,7 +101,7 @@ const (
 	stampBits = 48 // the stamp's upper 16 bits change only every 49 days
 	locBits   = 37 // covers all slots in memory, or 2 TiB of a device
 	sizeBits  = 21
-	// The size field of a compressed record holds the low bits of its size, and then encoding.share in 8 bits.
+	// The size field of a compressed record holds the low bits of its size, and then encoding.sizeFraction in 8 bits.
 	compressedSizeBits = sizeBits - 8
 	flagBits           = 6
 	rowMask            = cluster.Partitions - 1
@@ -136,15 +136,15 @@ func (e *Engine) unpackEntryLocked(p int, h uint32, en *entry) {
 	en.expiry = pk.expiry
 	setPartition(&en.digest, p)
 	en.regime, en.node = s.regime, s.node
-	en.stamp = uint64(uint16(s.rest))<<stampBits | clock>>(64-stampBits)
+	en.stamp = uint64(uint16(s.packedHighBits))<<stampBits | clock>>(64-stampBits)
 	en.generation = uint16(clock)
 	en.loc = e.expandLoc(uint64(s.locHigh)<<locBits | extent>>(64-locBits))
 	en.size = uint32(extent>>flagBits) & (1<<sizeBits - 1)
 	en.flags = uint8(extent&15 | extent&48<<1)
 	en.encoding = encoding{}
 	if slot := s.dictionary(); slot != noDictionary {
-		en.encoding = encoding{share: uint8(en.size), dictionary: slot}
-		en.size = s.rest>>24<<compressedSizeBits | en.size>>8
+		en.encoding = encoding{sizeFraction: uint8(en.size), dictionary: slot}
+		en.size = s.packedHighBits>>24<<compressedSizeBits | en.size>>8
 	}
 }
 
@@ -174,7 +174,7 @@ func (e *Engine) writePacked(en *entry, row int) {
 	flags := en.flags&15 | en.flags&(flagShortensTTL|flagHadTTL)>>1
 	size := en.size
 	if en.dictionary != noDictionary {
-		size = size%(1<<compressedSizeBits)<<8 | uint32(en.share)
+		size = size%(1<<compressedSizeBits)<<8 | uint32(en.sizeFraction)
 	}
 	binary.LittleEndian.PutUint64(pk.stampAndGen[:], en.stamp<<(64-stampBits)|uint64(en.generation))
 	binary.LittleEndian.PutUint64(pk.locSizeFlags[:], e.compactLoc(en.loc)<<(64-locBits)|uint64(size)<<flagBits|uint64(flags))

@@ -98,7 +98,7 @@ func TestAPartitionKeepsMoreWritersThanItHasRows(t *testing.T) {
 	check(func(i uint64) record.Version { return distinct(i + 7) }, n)
 	check(func(i uint64) record.Version { return record.Version{Regime: 1, Stamp: hlc.Stamp(i), Node: 2} }, 1)
 	check(distinct, n)
-	if e.Drop(3); e.Stats().IndexBytes != 0 {
+	if e.DropPartition(3); e.Stats().IndexBytes != 0 {
 		t.Errorf("dropped, but still %+v", e.Stats())
 	}
 }
@@ -108,10 +108,10 @@ func TestAClosedEngineHasAnEmptySummary(t *testing.T) {
 	if err := errors.Join(e.Put(&d, record.Meta{Version: version(1)}, nil), e.Close()); err != nil {
 		t.Fatal(err)
 	}
-	e.Fetch([]record.Digest{d})
-	e.Drop(3)
+	e.PrefetchRecords([]record.Digest{d})
+	e.DropPartition(3)
 	sums := [SubBuckets]uint64{1}
-	if e.Summary(3, &sums); sums != [SubBuckets]uint64{} || e.Partition(3) != (PartitionStats{}) {
+	if e.BucketHashes(3, &sums); sums != [SubBuckets]uint64{} || e.Partition(3) != (PartitionStats{}) {
 		t.Errorf("Summary = %v, Partition = %+v", sums, e.Partition(3))
 	}
 }

@@ -10,10 +10,10 @@ import (
 // maxReadAttempts limits how often a read restarts because defragmentation has moved the record.
 const maxReadAttempts = 8
 
-// GetNow is like Get, but never waits for a device. If the record would have to be read from one, ready
+// GetNonblocking is like Get, but never waits for a device. If the record would have to be read from one, ready
 // is false, and only m and ok are set.
-func (e *Engine) GetNow(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok, ready bool) {
-	if !e.Waits() {
+func (e *Engine) GetNonblocking(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok, ready bool) {
+	if !e.GetMayBlock() {
 		m, body, ok = e.Get(d, dst)
 		return m, body, ok, true
 	}
@@ -23,8 +23,8 @@ func (e *Engine) GetNow(d *record.Digest, dst []byte) (m record.Meta, body []byt
 // OnDevices reports whether the engine has devices.
 func (e *Engine) OnDevices() bool { return e.log != nil }
 
-// Waits reports whether Get may wait for a device.
-func (e *Engine) Waits() bool { return e.log != nil && !e.log.cfg.InMemory }
+// GetMayBlock reports whether Get may wait for a device.
+func (e *Engine) GetMayBlock() bool { return e.log != nil && !e.log.cfg.InMemory }
 
 // readMode selects how a body is read.
 type readMode uint8
@@ -37,7 +37,7 @@ const (
 
 // getStored is like Get, but returns the body as it is stored.
 func (e *Engine) getStored(d *record.Digest) (m record.Meta, body []byte, ok bool) {
-	if e.Waits() {
+	if e.GetMayBlock() {
 		m, body, ok, _ = e.getFromLog(d, nil, readStored)
 		return m, body, ok
 	}
@@ -149,8 +149,8 @@ func (e *Engine) markCorrupt(d *record.Digest, l locatedRecord) record.Meta {
 		v.mu.Lock()
 		v.stats.Corrupt++
 		v.mu.Unlock()
-		if e.log.cfg.Damaged != nil {
-			e.log.cfg.Damaged(*d)
+		if e.log.cfg.OnRecordCorrupt != nil {
+			e.log.cfg.OnRecordCorrupt(*d)
 		}
 	}
 	l.meta.Unreadable = true
@@ -182,24 +182,24 @@ func (e *Engine) scanFromLog(p int, c Cursor, max int, fn func(d *record.Digest,
 	return next, done
 }
 
-// Mark returns the current position in the log: the number of records appended to devices so far. All records
-// stored before the call survive a crash once DurableMark has reached the result.
-func (e *Engine) Mark() uint64 {
+// LogPosition returns the current position in the log: the number of records appended to devices so far. All records
+// stored before the call survive a crash once DurablePosition has reached the result.
+func (e *Engine) LogPosition() uint64 {
 	if e.log == nil {
 		return 0
 	}
 	return e.log.numAppended.Load()
 }
 
-// DurableMark returns the mark up to which all records are durable on all working devices.
-func (e *Engine) DurableMark() uint64 {
+// DurablePosition returns the mark up to which all records are durable on all working devices.
+func (e *Engine) DurablePosition() uint64 {
 	if e.log == nil {
 		return ^uint64(0)
 	}
 	mark := e.log.numAppended.Load()
 	for _, v := range e.log.presentVolumes {
 		v.mu.Lock()
-		if !v.recordsDropped && v.durableAppendSeq < v.appendSeq { // a failed device limits the mark until Lost is called
+		if !v.recordsDropped && v.durableAppendSeq < v.appendSeq { // a failed device limits the mark until DropFailedDevice is called
 			mark = min(mark, v.appendedAtSync)
 		}
 		v.mu.Unlock()
@@ -207,14 +207,14 @@ func (e *Engine) DurableMark() uint64 {
 	return mark
 }
 
-// Each calls fn for about max records of partition p, starting at c. Unlike Scan, it omits the bodies
+// ScanMeta calls fn for about max records of partition p, starting at c. Unlike Scan, it omits the bodies
 // and reads no device.
-func (e *Engine) Each(p int, c Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next Cursor, done bool) {
+func (e *Engine) ScanMeta(p int, c Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next Cursor, done bool) {
 	return e.visitEntries(p, c, max, func(en *entry, m *record.Meta) { fn(&en.digest, m) })
 }
 
-// EachStored is like Each, but an evicted version has the expiry with which it was written.
-func (e *Engine) EachStored(p int, c Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next Cursor, done bool) {
+// ScanStoredMeta is like ScanMeta, but an evicted version has the expiry with which it was written.
+func (e *Engine) ScanStoredMeta(p int, c Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next Cursor, done bool) {
 	return e.visitEntries(p, c, max, func(en *entry, m *record.Meta) {
 		m.Expiry = en.expiry
 		fn(&en.digest, m)
@@ -234,11 +234,11 @@ func (l *log) shouldStopWrites(p int) bool {
 }
 
 func (v *volume) writesStoppedLocked() bool {
-	return v.fileSystemFull || v.usedLocked()*100 > int64(len(v.blocks))*int64(v.blockCapacity())*int64(v.log.cfg.StopUsed)
+	return v.fileSystemFull || v.usedLocked()*100 > int64(len(v.blocks))*int64(v.blockCapacity())*int64(v.log.cfg.StopWritesPct)
 }
 
 // outOfBlocksLocked reports whether only the reserved blocks are free, and defragmentation cannot free more. On a
-// small device, that can happen before the usage reaches StopUsed.
+// small device, that can happen before the usage reaches StopWritesPct.
 func (v *volume) outOfBlocksLocked() bool {
 	return len(v.freeBlocks)+len(v.pendingFree) <= defragReserveBlocks+deleteReserveBlocks && !v.canDefragLocked()
 }
@@ -246,14 +246,14 @@ func (v *volume) outOfBlocksLocked() bool {
 // DeviceStats describes one device.
 type DeviceStats struct {
 	VolumeStats
-	Slot       int
-	Err        error // why the device was marked failed; nil if it works
-	StopWrites bool
-	UsedBytes  int64 // bytes of live records, and of blocks that large records leave partly empty
-	SizeBytes  int64
-	FreeBlocks int // blocks that are free, or will be after the next sync
-	Blocks     int
-	Queued     int // blocks waiting to be written
+	Slot         int
+	Err          error // why the device was marked failed; nil if it works
+	StopWrites   bool
+	UsedBytes    int64 // bytes of live records, and of blocks that large records leave partly empty
+	SizeBytes    int64
+	FreeBlocks   int // blocks that are free, or will be after the next sync
+	Blocks       int
+	QueuedBlocks int // blocks waiting to be written
 }
 
 // Devices describes the engine's devices. It returns nil for a memory-only engine.
@@ -270,15 +270,15 @@ func (e *Engine) Devices() []DeviceStats {
 		v.mu.Lock()
 		v.stats.DeviceReads = v.reads.Load()
 		list = append(list, DeviceStats{
-			VolumeStats: v.stats,
-			Slot:        i,
-			Err:         v.failure,
-			StopWrites:  v.writesStoppedLocked() || v.outOfBlocksLocked(),
-			UsedBytes:   v.usedLocked(),
-			SizeBytes:   v.dev.Size(),
-			FreeBlocks:  len(v.freeBlocks) + len(v.pendingFree),
-			Blocks:      len(v.blocks),
-			Queued:      len(v.writeQueue),
+			VolumeStats:  v.stats,
+			Slot:         i,
+			Err:          v.failure,
+			StopWrites:   v.writesStoppedLocked() || v.outOfBlocksLocked(),
+			UsedBytes:    v.usedLocked(),
+			SizeBytes:    v.dev.Size(),
+			FreeBlocks:   len(v.freeBlocks) + len(v.pendingFree),
+			Blocks:       len(v.blocks),
+			QueuedBlocks: len(v.writeQueue),
 		})
 		v.mu.Unlock()
 	}
@@ -288,24 +288,24 @@ func (e *Engine) Devices() []DeviceStats {
 var errDeviceMissing = errors.New("storage: the device was missing at startup")
 
 // MarkDeviceFailed marks a device failed although none of its requests returned an error: it hangs, or its file is gone.
-// LogConfig.Failed is called as after a failed write.
+// LogConfig.OnDeviceFailed is called as after a failed write.
 func (e *Engine) MarkDeviceFailed(slot int, err error) {
 	if v := e.log.volumes[slot]; v != nil {
 		v.fail(err)
 	}
 }
 
-// Healthy counts the devices that work.
-func (e *Engine) Healthy() int {
+// NumHealthyDevices counts the devices that work.
+func (e *Engine) NumHealthyDevices() int {
 	if e.log == nil {
 		return 0
 	}
 	return len(e.log.healthySlots())
 }
 
-// Lost removes the records of a failed device from the index and assigns its partitions to the other devices. It
+// DropFailedDevice removes the records of a failed device from the index and assigns its partitions to the other devices. It
 // returns those partitions, of which this node then has no replica.
-func (e *Engine) Lost(slot int) []int {
+func (e *Engine) DropFailedDevice(slot int) []int {
 	if v := e.log.volumes[slot]; v != nil {
 		v.mu.Lock()
 		v.recordsDropped = true
@@ -313,7 +313,7 @@ func (e *Engine) Lost(slot int) []int {
 	}
 	list := e.log.partitionsOnDevice(slot)
 	for _, p := range list {
-		e.Drop(p)
+		e.DropPartition(p)
 	}
 	e.log.saveMu.Lock()
 	e.log.failedSlots[slot] = true

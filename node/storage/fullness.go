@@ -7,7 +7,7 @@ import "headroom/node/record"
 func (e *Engine) Fullness(p, extra int) (f float64) {
 	if limit := e.memory.Limit.Load(); limit > 0 {
 		used := e.indexBytes.Load() + e.dataBytes.Load()
-		if !e.Waits() { // bodies are in memory
+		if !e.GetMayBlock() { // bodies are in memory
 			used += int64(extra)
 		}
 		f = float64(used) * 100 / (float64(limit) * stopWritesPct)
@@ -33,9 +33,9 @@ func (v *volume) capacityLocked() float64 {
 }
 
 // nominalCapacity is like capacityLocked, but assumes that the file system has space. On a small
-// device, or with a high StopUsed, writes reach the reserved blocks before they reach StopUsed.
+// device, or with a high StopWritesPct, writes reach the reserved blocks before they reach StopWritesPct.
 func (v *volume) nominalCapacity() float64 {
-	return float64(min(len(v.blocks)*v.log.cfg.StopUsed, v.usablePct())) * float64(v.blockCapacity()) / 100
+	return float64(min(len(v.blocks)*v.log.cfg.StopWritesPct, v.usablePct())) * float64(v.blockCapacity()) / 100
 }
 
 // usablePct returns the space that defragmentation can provide for clients' writes, in percent of a block.
@@ -51,9 +51,9 @@ func (v *volume) usedLocked() int64 {
 	return v.liveBytes + max(v.tailBytes-spare, 0)
 }
 
-// Size returns the length of a record's body in bytes, or zero if there is none. It reads no device. For a
+// BodySize returns the length of a record's body in bytes, or zero if there is none. It reads no device. For a
 // compressed record it returns an estimate of the original length, within 0.2 % times the record's compression ratio.
-func (e *Engine) Size(d *record.Digest) int {
+func (e *Engine) BodySize(d *record.Digest) int {
 	var en entry
 	sh, link := e.lockAndLookup(d, &en)
 	defer sh.mu.Unlock()

@@ -14,9 +14,9 @@ type Geometry struct {
 	Size       int64 // bytes up to the end of its last write block
 }
 
-// ReadMade reads a device's geometry from its superblock, and returns nil if the device is empty. It changes nothing,
+// ReadGeometry reads a device's geometry from its superblock, and returns nil if the device is empty. It changes nothing,
 // whereas opening a device may extend its file.
-func ReadMade(path string, read func(b []byte, off int64) error) (*Geometry, error) {
+func ReadGeometry(path string, read func(b []byte, off int64) error) (*Geometry, error) {
 	s, _, err := readSuperblock(path, superblockReadSize, read)
 	if s == nil || err != nil {
 		return nil, err
@@ -27,8 +27,8 @@ func ReadMade(path string, read func(b []byte, off int64) error) (*Geometry, err
 // superblockReadSize is the number of bytes to read for a superblock when the device's block size is not known.
 const superblockReadSize = 4096
 
-// MinSize returns the minimum size of a device with write blocks of writeBlock bytes.
-func MinSize(writeBlock int) int64 { return volumeHeaderSize + minBlocks*int64(writeBlock) }
+// MinDeviceSize returns the minimum size of a device with write blocks of writeBlock bytes.
+func MinDeviceSize(writeBlock int) int64 { return volumeHeaderSize + minBlocks*int64(writeBlock) }
 
 // MaxBody is the size of the largest record body that fits a write block.
 func MaxBody(writeBlock int) int {
@@ -40,16 +40,16 @@ func MaxBody(writeBlock int) int {
 	return n
 }
 
-// StateName is the name of the state file in a log's directory. The file exists
+// StateFileName is the name of the state file in a log's directory. The file exists
 // once the devices were opened.
-func StateName(namespace string) string { return namespace + ".volume" }
+func StateFileName(namespace string) string { return namespace + ".volume" }
 
 // readSuperblock returns the newer intact superblock of a device, or nil if both are all zeros. If one is intact and the
 // other cannot be read, unread is the read error.
 func readSuperblock(path string, blockSize int, read func(b []byte, off int64) error) (newest *superblock, unread, err error) {
 	blank := true
 	for half := range 2 {
-		b := disk.Aligned(blockSize)
+		b := disk.AlignedBuffer(blockSize)
 		if err := read(b, int64(half)*volumeHeaderSize/2); err != nil {
 			unread = fmt.Errorf("device %s: %w", path, err)
 			continue

@@ -31,23 +31,23 @@ type LogConfig struct {
 	Devices []disk.Device // nil for a device that could not be opened, whose partitions are lost
 	Dir     disk.Dir      // keeps NAME.volume, NAME.index, NAME.dead, NAME.uptime and the dictionaries
 
-	WriteBlock int  // bytes; a multiple of every device's block size up to 8 MiB; zero: 1 MiB
-	LowWater   int  // percent of live bytes below which a block is defragmented; zero: 50
-	StopUsed   int  // percent of live bytes above which writes stop; zero: 70
-	InMemory   bool // bodies are also kept in memory, and clients' reads never use the devices
-	Serial     bool // device requests are issued one at a time, for simulations
+	WriteBlock         int  // bytes; a multiple of every device's block size up to 8 MiB; zero: 1 MiB
+	DefragThresholdPct int  // percent of live bytes below which a block is defragmented; zero: 50
+	StopWritesPct      int  // percent of live bytes above which writes stop; zero: 70
+	InMemory           bool // bodies are also kept in memory, and clients' reads never use the devices
+	SerialIO           bool // device requests are issued one at a time, for simulations
 	// Replicated means that other nodes can repair records, so a scan may skip unreadable sectors.
 	Replicated bool
-	// Reapable returns a Watermark that was certainly reached when the version with the given
+	// WatermarkAt returns a ReapWatermark that was certainly reached when the version with the given
 	// stamp was written. A scan uses it only if the records would otherwise not fit in memory. It may be nil.
-	Reapable func(newest hlc.Stamp) Watermark
-	// Scanned, if not nil, reports the progress of the scan at Open. bytes is the additional amount that has been
+	WatermarkAt func(newest hlc.Stamp) ReapWatermark
+	// OnScanProgress, if not nil, reports the progress of the scan at Open. bytes is the additional amount that has been
 	// scanned, and total is the size of the whole scan. Calls are concurrent.
-	Scanned     func(bytes, total int64)
-	NewID       func() uint64
-	Failed      func(slot int, err error) // called once for each device that is marked failed; must not block
-	Damaged     func(d record.Digest)     // called when a record is found corrupt; must not block
-	MadeDurable func()                    // called after each successful sync; must not block
+	OnScanProgress  func(bytes, total int64)
+	NewID           func() uint64
+	OnDeviceFailed  func(slot int, err error) // called once for each device that is marked failed; must not block
+	OnRecordCorrupt func(d record.Digest)     // called when a record is found corrupt; must not block
+	OnSynced        func()                    // called after each successful sync; must not block
 }
 
 // overloadError is the error of a write that may succeed a moment later.
@@ -60,23 +60,23 @@ func (overloadError) Error() string {
 // Retryable signals to callers that do not import this package that the write had no effect and may be retried.
 func (overloadError) Retryable() bool { return true }
 
-// DefaultStopUsed is the percentage of a device's capacity above which writes stop.
+// DefaultStopWritesPct is the percentage of a device's capacity above which writes stop.
 // At a higher usage, defragmentation moves more bytes than it frees.
-const DefaultStopUsed = 70
+const DefaultStopWritesPct = 70
 
 const (
 	// DefaultWriteBlock is the default for LogConfig.WriteBlock, in bytes.
-	DefaultWriteBlock = 1 << 20
-	maxWriteBlock     = 8 << 20
-	defaultLowWater   = 50
-	maxDeviceSlots    = 128
-	noSlot            = 0xff
+	DefaultWriteBlock         = 1 << 20
+	maxWriteBlock             = 8 << 20
+	defaultDefragThresholdPct = 50
+	maxDeviceSlots            = 128
+	noSlot                    = 0xff
 )
 
 func (c LogConfig) withDefaults() LogConfig {
 	c.WriteBlock = cmp.Or(c.WriteBlock, DefaultWriteBlock)
-	c.LowWater = cmp.Or(c.LowWater, defaultLowWater)
-	c.StopUsed = cmp.Or(c.StopUsed, DefaultStopUsed)
+	c.DefragThresholdPct = cmp.Or(c.DefragThresholdPct, defaultDefragThresholdPct)
+	c.StopWritesPct = cmp.Or(c.StopWritesPct, DefaultStopWritesPct)
 	return c
 }
 
@@ -108,7 +108,7 @@ type log struct {
 	buffers            *sync.Pool // buffers of smallBufferSize bytes
 	blockBuffers       *sync.Pool // buffers of WriteBlock bytes
 	recovery           Recovery
-	dead               deadRecords
+	reapState          reapState
 	badSuperblockSlots []int // slots whose newer superblock is unreadable
 }
 
@@ -153,7 +153,7 @@ func (l *log) takeBuffer(n int) *[]byte {
 	if b, ok := pool.Get().(*[]byte); ok {
 		return b
 	}
-	b := disk.Aligned(size)
+	b := disk.AlignedBuffer(size)
 	return &b
 }
 
@@ -163,8 +163,8 @@ func (l *log) putBuffer(b *[]byte) {
 	pool.Put(b)
 }
 
-// Home returns the slot of the device that holds partition p, or zero if the engine has no devices.
-func (e *Engine) Home(p int) int {
+// DeviceSlotOf returns the slot of the device that holds partition p, or zero if the engine has no devices.
+func (e *Engine) DeviceSlotOf(p int) int {
 	if e.log == nil {
 		return 0
 	}
@@ -188,7 +188,7 @@ func (l *log) append(d *record.Digest, m *record.Meta, body storedBody) (uint64,
 	if v == nil {
 		return 0, &DeviceError{Path: "of " + l.cfg.Name, Err: errors.New("all devices failed")}
 	}
-	l.dead.lowerWatermarkLocked(d.Partition(), m)
+	l.reapState.lowerWatermarkLocked(d.Partition(), m)
 	r := storedRecord{digest: *d, meta: *m, dropCount: drops, body: body.data, compressed: body.dictionary != noDictionary}
 	return v.append(&r, purposeClientWrite)
 }
@@ -311,7 +311,7 @@ func (l *log) loadState() (*stateFile, error) {
 	return s, nil
 }
 
-func (l *log) stateFileName() string { return StateName(l.cfg.Name) }
+func (l *log) stateFileName() string { return StateFileName(l.cfg.Name) }
 func (l *log) indexFileName() string { return l.cfg.Name + ".index" }
 
 // saveState writes NAME.dead if a write has been requested. It also writes the state file if that file is out of date,
@@ -330,7 +330,7 @@ func (l *log) saveState() error {
 
 func (l *log) putStateLocked(phase uint32) error {
 	v := l.changeCount.Load()
-	if err := disk.Rewrite(l.cfg.Dir, l.stateFileName(), l.encodeState(phase)); err != nil {
+	if err := disk.RewriteFile(l.cfg.Dir, l.stateFileName(), l.encodeState(phase)); err != nil {
 		return fmt.Errorf("store %s: %w", l.stateFileName(), err)
 	}
 	atomic.StoreUint64(&l.savedChangeCount, v)

@@ -43,7 +43,7 @@ func putting(tb testing.TB, e *Engine, k, n int, body []byte) {
 
 func work(tb testing.TB, e *Engine) {
 	for e.Defragment() {
-		e.Write()
+		e.WriteFullBuffers()
 	}
 	if err := e.Flush(); err != nil {
 		tb.Fatal(err)
@@ -54,11 +54,11 @@ func work(tb testing.TB, e *Engine) {
 // which a low-water mark m is just sustained, (1-m)/ln(1/m), where
 // defragmentation must cost 1/(1-m) bytes for each.
 func TestWriteAmplificationFollowsTheFormula(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	for _, mark := range []int{20, 50} {
 		const blocks, size, body = 300, 64 << 10, 960
 		c := crashConfig(disk.NewMemory("dev", volumeHeaderSize+blocks*size, 4096), faulty.NewDir(), false)
-		c.Log.WriteBlock, c.Log.LowWater, c.Log.StopUsed = size, mark, 100
+		c.Log.WriteBlock, c.Log.DefragThresholdPct, c.Log.StopWritesPct = size, mark, 100
 		e, err := Open(c)
 		if err != nil {
 			t.Fatal(err)
@@ -103,7 +103,7 @@ func fileConfig(tb testing.TB, dir string, size int64) Config {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	return Config{Log: &LogConfig{Name: "bench", Devices: []disk.Device{d}, Dir: disk.OSDir(dir), NewID: rand.Uint64, StopUsed: 100}}
+	return Config{Log: &LogConfig{Name: "bench", Devices: []disk.Device{d}, Dir: disk.OSDir(dir), NewID: rand.Uint64, StopWritesPct: 100}}
 }
 
 func fileEngine(tb testing.TB, records int) (*Engine, string) {
@@ -173,7 +173,7 @@ func BenchmarkRestart(b *testing.B) {
 				if e, err = Open(c); err != nil {
 					b.Fatal(err)
 				}
-				if e.Recovery().Warm != warm || e.Stats().Records != loggedRecords {
+				if e.Recovery().WarmStart != warm || e.Stats().Records != loggedRecords {
 					b.Fatalf("restart: %+v", e.Recovery())
 				}
 			}
@@ -194,7 +194,7 @@ func TestARaidKeepsWhatHidesAnOlderVersion(t *testing.T) {
 		return faulty.None
 	})
 	c := crashConfig(disk.NewMemory("dev", crashDevice, crashAlign), faulty.NewDir(), false)
-	c.Log.Devices = append(c.Log.Devices, s.Device(disk.NewMemory("dead", crashDevice, crashAlign)))
+	c.Log.Devices = append(c.Log.Devices, s.WrapDevice(disk.NewMemory("dead", crashDevice, crashAlign)))
 	e := open(t, c)
 	body := make([]byte, 500)
 	for k := range 40 {
@@ -204,7 +204,7 @@ func TestARaidKeepsWhatHidesAnOlderVersion(t *testing.T) {
 	dead = true
 	clear(e.log.volumes[1].buffersByBlock) // a larger device keeps only its last blocks there
 	e.MarkDeviceFailed(1, disk.ErrGone)
-	e.Lost(1)
+	e.DropFailedDevice(1)
 	putting(t, e, 0, 1, body)
 	work(t, e)
 	d, m := numbered(0), versioned(2)

@@ -16,7 +16,7 @@ const (
 	prefetchLines = 4
 )
 
-// GetMany is like Get, but for many records. It must not be used if Waits is true. It calls f for each
+// GetMany is like Get, but for many records. It must not be used if GetMayBlock is true. It calls f for each
 // record, in the order of digests. body is valid only during the call, and f must neither block nor
 // call the Engine.
 //
@@ -47,9 +47,9 @@ func (e *Engine) GetMany(digests []record.Digest, f func(i int, m record.Meta, b
 // Prefetch starts loading the cache line at p, without waiting. It requires no lock.
 func Prefetch(p unsafe.Pointer) { prefetch(p) }
 
-// Fetch loads the index entries of some records, and their bodies if those are in memory, into the
+// PrefetchRecords loads the index entries of some records, and their bodies if those are in memory, into the
 // processor's caches.
-func (e *Engine) Fetch(digests []record.Digest) {
+func (e *Engine) PrefetchRecords(digests []record.Digest) {
 	var found [lookupBatchSize]entry
 	for len(digests) > 0 {
 		some := e.lockPartitions(digests)
@@ -59,8 +59,8 @@ func (e *Engine) Fetch(digests []record.Digest) {
 	}
 }
 
-// PrefetchSummary prefetches the bucket hash that a write of the record updates.
-func (e *Engine) PrefetchSummary(d *record.Digest) {
+// PrefetchBucketHash prefetches the bucket hash that a write of the record updates.
+func (e *Engine) PrefetchBucketHash(d *record.Digest) {
 	// Pointer arithmetic is used because indexing would read the table, which Close unmaps. A prefetch never faults.
 	prefetch(unsafe.Add(unsafe.Pointer(e.bucketHashes), (d.Partition()*SubBuckets+subBucket(d))*8))
 }
@@ -118,7 +118,7 @@ func (e *Engine) findLocked(digests []record.Digest, found *[lookupBatchSize]ent
 			}
 			links[i] = nil
 			e.unpackEntryLocked(digests[i].Partition(), *link, &found[i])
-			if !e.Waits() {
+			if !e.GetMayBlock() {
 				prefetchBody(e.body(&found[i]))
 			}
 		}

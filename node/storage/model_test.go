@@ -121,7 +121,7 @@ func (m *model) step() {
 		m.bury(d, was, had)
 	case n < 931:
 		p := m.parts[m.rng.IntN(len(m.parts))]
-		m.e.Drop(p)
+		m.e.DropPartition(p)
 		for d := range m.records {
 			if d.Partition() == p {
 				delete(m.records, d)
@@ -146,7 +146,7 @@ func (m *model) bury(d record.Digest, was kept, had bool) {
 		v.Stamp++
 	}
 	want := had && v == was.meta.Version && !was.meta.Tombstone
-	if got := m.e.Bury(&d, v); got != want {
+	if got := m.e.WriteTombstone(&d, v); got != want {
 		m.t.Fatalf("Bury = %v, want %v", got, want)
 	}
 	if want {
@@ -160,7 +160,7 @@ func (m *model) checkMany() {
 	for i := range ds {
 		ds[i] = m.digest()
 	}
-	m.e.Fetch(ds)
+	m.e.PrefetchRecords(ds)
 	next := 0
 	m.e.GetMany(ds, func(i int, meta record.Meta, body []byte, ok bool) {
 		if was, had := m.records[ds[i]]; i != next || ok != had || meta != was.meta || !bytes.Equal(body, was.body) {
@@ -197,10 +197,10 @@ func (m *model) check() {
 	}
 	want.IndexBytes += int64(len(rows)) * rowSize
 	got = m.e.Stats()
-	if got.HeldBytes < got.DataBytes+got.IndexBytes || got.Mapped < got.HeldBytes {
+	if got.AllocatedBytes < got.DataBytes+got.IndexBytes || got.MappedBytes < got.AllocatedBytes {
 		m.t.Errorf("stats do not nest: %+v", got)
 	}
-	got.HeldBytes, got.Mapped = 0, 0
+	got.AllocatedBytes, got.MappedBytes = 0, 0
 	if got != want {
 		m.t.Errorf("Stats = %+v, want %+v", got, want)
 	}
@@ -221,14 +221,14 @@ func (m *model) checkPartition(p int) {
 			want.Records++
 		}
 		f := Fingerprint(&d, k.meta.Version)
-		want.Digest64 ^= f
+		want.ContentHash ^= f
 		sums[d[4]>>2] ^= f
 		lists[d[4]>>2] = append(lists[d[4]>>2], record.DigestVersion{Digest: d, Version: k.meta.Version})
 	}
 	if got := m.e.Partition(p); got != want {
 		m.t.Errorf("Partition(%d) = %+v, want %+v", p, got, want)
 	}
-	if m.e.Summary(p, &gotSums); gotSums != sums {
+	if m.e.BucketHashes(p, &gotSums); gotSums != sums {
 		m.t.Errorf("Summary(%d) is wrong", p)
 	}
 	byDigest := func(a, b record.DigestVersion) int { return bytes.Compare(a.Digest[:], b.Digest[:]) }
@@ -260,7 +260,7 @@ func (m *model) checkScan(p int, want int64) {
 }
 
 func TestEngineDoesWhatAMapDoes(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	f := func(seed, keys uint64, steps int, parts ...int) {
 		t.Helper()
 		m := &model{
@@ -381,7 +381,7 @@ func TestEqualContentsHaveEqualDigests(t *testing.T) {
 		t.Errorf("another order gives %+v, want %+v", got, want)
 	}
 	put(b, 100)
-	if cmp.Compare(a.Partition(8).Digest64, b.Partition(8).Digest64) == 0 {
+	if cmp.Compare(a.Partition(8).ContentHash, b.Partition(8).ContentHash) == 0 {
 		t.Error("one record more has the same digest")
 	}
 }

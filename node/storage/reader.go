@@ -6,15 +6,15 @@ import (
 )
 
 // Reader reads records from one device on behalf of one goroutine. It keeps many reads in flight without a goroutine
-// for each. Only the owning goroutine may call its methods, except for the wake-up method Ring.
+// for each. Only the owning goroutine may call its methods, except for the wake-up method Wake.
 type Reader struct {
 	engine        *Engine
 	volume        *volume
 	stream        *disk.Stream
 	pending       [disk.StreamDepth]pendingRead
-	body          []byte // reused buffer for a body that is copied from memory or expanded
-	bytesInFlight int    // total size of the records being read
-	answer        Answer // the argument of done, kept here to save an allocation
+	body          []byte    // reused buffer for a body that is copied from memory or expanded
+	bytesInFlight int       // total size of the records being read
+	result        GetResult // the argument of done, kept here to save an allocation
 }
 
 // maxReadBytes is the number of bytes in flight at which a Reader starts no further read.
@@ -28,8 +28,8 @@ type pendingRead struct {
 	blockOffset int // offset in the block at which the read begins
 }
 
-// Answer is the result of a get; see Engine.Get. It is valid only during the callback that receives it.
-type Answer struct {
+// GetResult is the result of a get; see Engine.Get. It is valid only during the callback that receives it.
+type GetResult struct {
 	Tag   any // as given to Get
 	Meta  record.Meta
 	Body  []byte
@@ -39,7 +39,7 @@ type Answer struct {
 // Reader returns a reader for the device in slot. It returns nil if the device does not support streams; the caller
 // then uses Get from several goroutines.
 func (e *Engine) Reader(slot int) *Reader {
-	if !e.Waits() || e.log.volumes[slot] == nil {
+	if !e.GetMayBlock() || e.log.volumes[slot] == nil {
 		return nil
 	}
 	v := e.log.volumes[slot]
@@ -54,32 +54,32 @@ func (e *Engine) Reader(slot int) *Reader {
 	return &Reader{engine: e, volume: v, stream: s}
 }
 
-// Quick reports whether the device is fast enough for a stream; see disk.Stream.
-func (r *Reader) Quick() bool { return r.stream.Quick() }
+// IsDeviceFast reports whether the device is fast enough for a stream; see disk.Stream.
+func (r *Reader) IsDeviceFast() bool { return r.stream.IsDeviceFast() }
 
-// Room returns the number of further gets that may be started.
-func (r *Reader) Room() int {
+// FreeSlots returns the number of further gets that may be started.
+func (r *Reader) FreeSlots() int {
 	if r.bytesInFlight >= maxReadBytes {
 		return 0
 	}
-	return r.stream.Room()
+	return r.stream.FreeSlots()
 }
 
 // Busy reports whether a get is in flight.
 func (r *Reader) Busy() bool { return r.stream.Busy() }
 
-// Ready reports whether the next Wait has a completion to handle without waiting.
-func (r *Reader) Ready() bool { return r.stream.Ready() }
+// HasCompletion reports whether the next Wait has a completion to handle without waiting.
+func (r *Reader) HasCompletion() bool { return r.stream.HasCompletion() }
 
 // Get starts a get. The result is passed to done, either at once or by Wait. The caller passes the same function to
 // Wait.
-func (r *Reader) Get(d *record.Digest, tag any, done func(a *Answer)) {
+func (r *Reader) Get(d *record.Digest, tag any, done func(a *GetResult)) {
 	at, found := r.engine.locate(d, r.body[:0], readDevice)
 	switch {
 	case !found || at.bodyReady:
 		r.body = at.body[:0]
-		r.answer = Answer{Tag: tag, Meta: at.meta, Body: at.body, Found: found}
-		done(&r.answer)
+		r.result = GetResult{Tag: tag, Meta: at.meta, Body: at.body, Found: found}
+		done(&r.result)
 	case at.slot() != int(r.volume.slot) || !r.startRead(d, &at, tag):
 		r.getBlocking(d, tag, done)
 	}
@@ -90,7 +90,7 @@ func (r *Reader) startRead(d *record.Digest, at *locatedRecord, tag any) bool {
 	v := r.volume
 	_, n, off := splitLoc(at.loc)
 	from, to := v.alignedRange(off, int(at.size))
-	i, ok := r.stream.Begin(to-from, v.blockOffset(n)+int64(from))
+	i, ok := r.stream.StartRead(to-from, v.blockOffset(n)+int64(from))
 	if ok {
 		r.pending[i] = pendingRead{tag: tag, digest: *d, record: *at, blockOffset: from}
 		r.bytesInFlight += int(at.size)
@@ -99,23 +99,23 @@ func (r *Reader) startRead(d *record.Digest, at *locatedRecord, tag any) bool {
 }
 
 // getBlocking serves a get with Engine.Get, for the rare cases that startRead does not handle.
-func (r *Reader) getBlocking(d *record.Digest, tag any, done func(a *Answer)) {
-	a := Answer{Tag: tag}
+func (r *Reader) getBlocking(d *record.Digest, tag any, done func(a *GetResult)) {
+	a := GetResult{Tag: tag}
 	a.Meta, a.Body, a.Found = r.engine.Get(d, r.body[:0])
 	r.body = a.Body[:0]
 	done(&a)
 }
 
-// Wait submits the started gets to the device, and waits until a get completes or Ring is called.
-// It does not wait if stay returns false. A call of Ring is not missed if it comes during or after the call of stay.
+// Wait submits the started gets to the device, and waits until a get completes or Wake is called.
+// It does not wait if stay returns false. A call of Wake is not missed if it comes during or after the call of stay.
 // Wait calls done for at most two completed gets; the next Wait reports further ones at once.
-func (r *Reader) Wait(stay func() bool, done func(a *Answer)) {
+func (r *Reader) Wait(stay func() bool, done func(a *GetResult)) {
 	r.stream.Wait(stay, func(i int, part []byte, err error) { r.finishRead(i, part, err, done) })
 }
 
 // finishRead verifies the data that the device returned. If it is not the expected record, the record has moved or is
 // corrupt, and Engine.Get finds out which.
-func (r *Reader) finishRead(i int, part []byte, err error, done func(a *Answer)) {
+func (r *Reader) finishRead(i int, part []byte, err error, done func(a *GetResult)) {
 	g := &r.pending[i]
 	r.bytesInFlight -= int(g.record.size)
 	if err != nil {
@@ -132,18 +132,18 @@ func (r *Reader) finishRead(i int, part []byte, err error, done func(a *Answer))
 		return
 	}
 	if dict := g.record.dictionary; dict != nil {
-		if r.body, err = dict.Expand(r.body[:0], s.body); err != nil {
+		if r.body, err = dict.Decompress(r.body[:0], s.body); err != nil {
 			r.getBlocking(&g.digest, g.tag, done)
 			return
 		}
 		s.body = r.body
 	}
-	r.answer = Answer{Tag: g.tag, Meta: g.record.meta, Body: s.body, Found: true}
-	done(&r.answer)
+	r.result = GetResult{Tag: g.tag, Meta: g.record.meta, Body: s.body, Found: true}
+	done(&r.result)
 }
 
-// Ring wakes the owner if it is in Wait, and otherwise does nothing. Any goroutine may call it.
-func (r *Reader) Ring() { r.stream.Ring() }
+// Wake wakes the owner if it is in Wait, and otherwise does nothing. Any goroutine may call it.
+func (r *Reader) Wake() { r.stream.Wake() }
 
 // Close releases the reader. No get may be in flight, unless the device has been marked failed.
 func (r *Reader) Close() error { return r.stream.Close() }

@@ -59,11 +59,11 @@ func readerEngine(t *testing.T) (e *Engine, r *Reader, path string) {
 }
 
 // readAll gets records 0 to n-1 and calls check with each answer, once.
-func readAll(t *testing.T, r *Reader, n int, check func(k int, a *Answer)) {
+func readAll(t *testing.T, r *Reader, n int, check func(k int, a *GetResult)) {
 	t.Helper()
 	keys := make([]int, n)
 	seen := make([]bool, n)
-	done := func(a *Answer) {
+	done := func(a *GetResult) {
 		k := *a.Tag.(*int)
 		if seen[k] {
 			t.Fatalf("record %d was answered twice", k)
@@ -72,7 +72,7 @@ func readAll(t *testing.T, r *Reader, n int, check func(k int, a *Answer)) {
 		check(k, a)
 	}
 	for k := range n {
-		for r.Room() == 0 {
+		for r.FreeSlots() == 0 {
 			r.Wait(nil, done)
 		}
 		keys[k] = k
@@ -97,7 +97,7 @@ func TestAReaderGetsWhatIsThere(t *testing.T) {
 		putting(t, e, k, 2, readerBody(k, 2))
 	}
 	before := e.Devices()[0]
-	readAll(t, r, readerRecords+100, func(k int, a *Answer) {
+	readAll(t, r, readerRecords+100, func(k int, a *GetResult) {
 		version := 1
 		if k < 50 {
 			version = 2
@@ -113,7 +113,7 @@ func TestAReaderGetsWhatIsThere(t *testing.T) {
 	if n := after.DeviceReads - before.DeviceReads; n != readerRecords-50 {
 		t.Errorf("%d records were read from the device, want %d", n, readerRecords-50)
 	}
-	if g := e.log.volumes[0].dev.(*disk.Guard).Load(); g.Reads < readerRecords-50 {
+	if g := e.log.volumes[0].dev.(*disk.Guard).IOStats(); g.Reads < readerRecords-50 {
 		t.Errorf("the guard counts %d reads, want %d or more", g.Reads, readerRecords-50)
 	}
 }
@@ -135,7 +135,7 @@ func TestAReaderFollowsRecordsThatMove(t *testing.T) {
 		}
 	})
 	for range 5 {
-		readAll(t, r, readerRecords, func(k int, a *Answer) {
+		readAll(t, r, readerRecords, func(k int, a *GetResult) {
 			if !a.Found || a.Meta.Unreadable || !bytes.Equal(a.Body, readerBody(k, int(a.Meta.Version.Stamp))) {
 				t.Errorf("record %d: found %v, %+v, %d bytes", k, a.Found, a.Meta, len(a.Body))
 			}
@@ -168,13 +168,13 @@ func TestAReaderSaysWhatCannotBeRead(t *testing.T) {
 	if err := f.Sync(); err != nil {
 		t.Fatal(err)
 	}
-	readAll(t, r, 20, func(k int, a *Answer) {
+	readAll(t, r, 20, func(k int, a *GetResult) {
 		if a.Meta.Unreadable != (k == 7) {
 			t.Errorf("record %d: %+v", k, a.Meta)
 		}
 	})
 	e.MarkDeviceFailed(0, errDeviceMissing)
-	readAll(t, r, 20, func(k int, a *Answer) {
+	readAll(t, r, 20, func(k int, a *GetResult) {
 		if !a.Found || !a.Meta.Unreadable {
 			t.Errorf("record %d of a device that was given up: found %v, %+v", k, a.Found, a.Meta)
 		}
@@ -205,15 +205,15 @@ func TestAReaderBoundsTheBytesInFlight(t *testing.T) {
 	}
 	defer r.Close()
 	begun, ended := 0, 0
-	done := func(*Answer) { ended++ }
-	for ; r.Room() > 0; begun++ {
+	done := func(*GetResult) { ended++ }
+	for ; r.FreeSlots() > 0; begun++ {
 		d := numbered(begun)
 		r.Get(&d, nil, done)
 	}
 	for r.Busy() {
 		r.Wait(nil, done)
 	}
-	if want := maxReadBytes/size + 1; begun != want || ended != want || r.Room() != disk.StreamDepth {
-		t.Errorf("%d gets begun and %d ended, want %d; room for %d", begun, ended, want, r.Room())
+	if want := maxReadBytes/size + 1; begun != want || ended != want || r.FreeSlots() != disk.StreamDepth {
+		t.Errorf("%d gets begun and %d ended, want %d; room for %d", begun, ended, want, r.FreeSlots())
 	}
 }

@@ -41,7 +41,7 @@ const (
 
 // compressionWork is the state of Engine.Compress between its calls.
 type compressionWork struct {
-	schedule       compression.Schedule
+	schedule       compression.TrainingSchedule
 	nextCheckAt    time.Duration
 	entriesAtCheck int64 // the size of the index at the last check
 	wasEnabled     bool
@@ -172,14 +172,14 @@ func (e *Engine) attemptTrainingLocked(now time.Duration) error {
 	if d := c.newestLocked(); d != nil {
 		current = d.Dictionary
 	}
-	if d := w.schedule.Attempt(now, samples, current); d != nil {
+	if d := w.schedule.TryTraining(now, samples, current); d != nil {
 		err := e.addDictionaryLocked(d)
 		if err != nil {
 			w.attemptStamp, w.attemptRecords = 0, 0 // keep counting the records as new, so that the attempt is repeated
 		}
 		return err
 	}
-	if current != nil && w.schedule.IsPoor(ratio) { // compression was off, or a restart interrupted a pass
+	if current != nil && w.schedule.IsPoorRatio(ratio) { // compression was off, or a restart interrupted a pass
 		w.startPass()
 	}
 	return nil
@@ -302,7 +302,7 @@ func (c *compressor) needsRewriteLocked(en *entry, target *dictionary) bool {
 	case d == nil:
 		return c.work.wasEnabled && en.size >= compression.MinSize
 	default:
-		return d.retiring || c.work.wasEnabled && c.work.schedule.IsPoor(en.ratio())
+		return d.retiring || c.work.wasEnabled && c.work.schedule.IsPoorRatio(en.ratio())
 	}
 }
 

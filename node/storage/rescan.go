@@ -20,7 +20,7 @@ type scanPass uint8
 
 const (
 	// passIndex reads all blocks, and indexes the newest version of each record among those that
-	// deadRecords.isRemoved does not exclude.
+	// reapState.isRemoved does not exclude.
 	passIndex scanPass = iota
 	// passRemoved reads the excluded versions again. Such a version gets no entry of its own, but
 	// it replaces an older version that passIndex has indexed.
@@ -77,23 +77,23 @@ type scanTotals struct {
 // The first attempt stays within the memory limit. It can run out of memory, or end in stop-writes,
 // if bodies are kept in memory and many are superseded, or if NAME.dead lags behind. An older
 // release does not write that file at all. A second attempt then loads the bodies last, and skips the records that
-// LogConfig.Reapable covers. It also ignores the limit, so that stored data can always be loaded.
+// LogConfig.WatermarkAt covers. It also ignores the limit, so that stored data can always be loaded.
 func (e *Engine) scanDevices(fresh []bool) error {
 	l := e.log
 	s := e.newScanner(fresh)
 	err := s.run()
-	var w Watermark
-	if l.cfg.Reapable != nil {
-		w = l.cfg.Reapable(s.totals.newestStamp)
+	var w ReapWatermark
+	if l.cfg.WatermarkAt != nil {
+		w = l.cfg.WatermarkAt(s.totals.newestStamp)
 	}
 	hasExpired := s.totals.earliestExpiry != 0 && s.totals.earliestExpiry <= w.Expiry
-	if err == nil && (s.hitMemoryLimit.Load() || e.shouldStopWrites() && (hasExpired || !l.dead.fileExisted && w != Watermark{})) {
+	if err == nil && (s.hitMemoryLimit.Load() || e.shouldStopWrites() && (hasExpired || !l.reapState.fileExisted && w != ReapWatermark{})) {
 		defer e.memory.Limit.Store(e.memory.Limit.Swap(0))
 		e.resetIndex()
 		for p := range cluster.Partitions {
 			e.MarkReaped(p, w)
 		}
-		l.dead.changeCount.Add(1)
+		l.reapState.changeCount.Add(1)
 		s = e.newScanner(fresh)
 		s.deferBodies = l.cfg.InMemory
 		err = s.run()
@@ -152,7 +152,7 @@ func (s *scanner) runPass(pass scanPass) {
 	s.pass = pass
 	s.nextJob.Store(0)
 	workers := min(max(2*runtime.GOMAXPROCS(0), len(s.volumes)), maxScanWorkers)
-	if s.engine.log.cfg.Serial {
+	if s.engine.log.cfg.SerialIO {
 		workers = 1
 	}
 	var wg sync.WaitGroup
@@ -174,7 +174,7 @@ func (s *scanner) runWorker() {
 			continue
 		}
 		if len(data) < v.writeBlockSize {
-			data = disk.Aligned(v.writeBlockSize)
+			data = disk.AlignedBuffer(v.writeBlockSize)
 		}
 		var b scannedBlock
 		var err error
@@ -183,7 +183,7 @@ func (s *scanner) runWorker() {
 		} else {
 			err = w.revisitBlock(v, n, data[:v.writeBlockSize])
 		}
-		if report := s.engine.log.cfg.Scanned; report != nil {
+		if report := s.engine.log.cfg.OnScanProgress; report != nil {
 			report(int64(v.writeBlockSize), s.totalBytes)
 		}
 		if !s.recordBlock(v, n, b, err) {
@@ -250,7 +250,7 @@ func (w *scanWorker) indexBlock(v *volume, n uint32, data []byte) (b scannedBloc
 		l.recordDropCount(r)
 		switch {
 		case !l.isCurrent(v, r) || w.scanner.hitMemoryLimit.Load():
-		case l.dead.isRemoved(r.digest.Partition(), &r.meta):
+		case l.reapState.isRemoved(r.digest.Partition(), &r.meta):
 			b.hasRemoved = true
 			w.totals.pendingRemoved++
 		default:
@@ -280,7 +280,7 @@ func (w *scanWorker) revisitBlock(v *volume, n uint32, data []byte) error {
 		case !l.isCurrent(v, r) || w.scanner.hitMemoryLimit.Load():
 		case pass == passBodies:
 			w.loadBody(r, makeLoc(v.slot, n, at))
-		case l.dead.isRemoved(r.digest.Partition(), &r.meta):
+		case l.reapState.isRemoved(r.digest.Partition(), &r.meta):
 			w.totals.pendingRemoved--
 			w.indexRecord(v, n, r, at)
 		}
@@ -341,7 +341,7 @@ func (w *scanWorker) indexRecord(v *volume, n uint32, r *storedRecord, at int) {
 		newer := r.meta.Version.Newer(old)
 		if r.meta.Version == old {
 			_, b, _ := splitLoc(e.deviceLoc(en.loc))
-			newer = prefersCopy(r, enc, &en, v.blocks[n].seq > v.blocks[b].seq)
+			newer = prefersDuplicate(r, enc, &en, v.blocks[n].seq > v.blocks[b].seq)
 		}
 		en.flags |= flagHasOlderVersion
 		if !newer {
@@ -355,17 +355,17 @@ func (w *scanWorker) indexRecord(v *volume, n uint32, r *storedRecord, at int) {
 	w.recordError(w.pointIndexLocked(r.digest.Partition(), &en, r, makeLoc(v.slot, n, at), enc))
 }
 
-// prefersCopy reports whether r, with the encoding enc, should replace another copy of the same version. The copy in
+// prefersDuplicate reports whether r, with the encoding enc, should replace another copy of the same version. The copy in
 // the later block wins, unless compression distinguishes them: a recompressed copy may lie in an earlier block than the
 // one that it replaced, whose dictionary may be gone. A tombstone always wins against the record that it has replaced.
-func prefersCopy(r *storedRecord, enc encoding, other *entry, inLaterBlock bool) bool {
+func prefersDuplicate(r *storedRecord, enc encoding, other *entry, inLaterBlock bool) bool {
 	if r.meta.Tombstone != (other.flags&flagTombstone != 0) {
 		return r.meta.Tombstone
 	}
 	if lost := other.dictionary == lostDictionary; lost != (enc.dictionary == lostDictionary) {
 		return lost
 	}
-	if enc.share != other.share {
+	if enc.sizeFraction != other.sizeFraction {
 		return enc.ratio() > other.ratio()
 	}
 	return inLaterBlock

@@ -15,30 +15,30 @@ import (
 
 // Recovery describes the state in which Open found the devices.
 type Recovery struct {
-	Fresh   bool  // the devices were empty
-	Clean   bool  // the last process closed them properly
-	Warm    bool  // the index was loaded from NAME.index, without a scan
-	Records int64 // record versions read by the scan
-	Torn    int   // regions that the last crash left half written
-	Corrupt int   // corrupt regions
-	// MaybeTorn counts the corrupt regions in blocks without a live record, after a crash. The crash may have
+	Fresh          bool  // the devices were empty
+	Clean          bool  // the last process closed them properly
+	WarmStart      bool  // the index was loaded from NAME.index, without a scan
+	Records        int64 // record versions read by the scan
+	TornRegions    int   // regions that the last crash left half written
+	CorruptRegions int   // corrupt regions
+	// MaybeTornRegions counts the corrupt regions in blocks without a live record, after a crash. The crash may have
 	// interrupted the reuse of such a block, which is indistinguishable from corruption.
-	MaybeTorn int
-	// Unreadable counts the sectors that could not be read. They count as Corrupt, too.
-	Unreadable int
+	MaybeTornRegions int
+	// UnreadableSectors counts the sectors that could not be read. They count as CorruptRegions, too.
+	UnreadableSectors int
 	// LostSlots are devices that are gone or were replaced by empty ones; their
 	// partitions are in LostPartitions.
 	LostSlots      []int
 	LostPartitions []int
-	// Doubtful lists the partitions of devices with corruption that cannot be traced to particular records. Older
+	// SuspectPartitions lists the partitions of devices with corruption that cannot be traced to particular records. Older
 	// versions of some of their records may have reappeared.
-	Doubtful []int
-	// NeedRepair lists the partitions with records that are known to be unreadable.
-	NeedRepair []int
-	// DictionaryErr is why a dictionary file could not be used, or nil. WithoutDictionary counts the records that are
+	SuspectPartitions []int
+	// PartitionsToRepair lists the partitions with records that are known to be unreadable.
+	PartitionsToRepair []int
+	// DictionaryErr is why a dictionary file could not be used, or nil. RecordsWithoutDictionary counts the records that are
 	// unavailable because neither file has their dictionary.
-	DictionaryErr     error
-	WithoutDictionary int64
+	DictionaryErr            error
+	RecordsWithoutDictionary int64
 }
 
 // Recovery describes the recovery that Open performed.
@@ -53,7 +53,7 @@ func (e *Engine) openLog(cfg LogConfig) error {
 	cfg = cfg.withDefaults()
 	l := &log{cfg: cfg, volumes: make([]*volume, len(cfg.Devices)), buffers: new(sync.Pool), blockBuffers: new(sync.Pool)}
 	e.log = l
-	l.dead.cutoffs = e.Cutoffs
+	l.reapState.cutoffs = e.Cutoffs
 	if err := l.checkConfig(); err != nil {
 		return err
 	}
@@ -101,8 +101,8 @@ func (e *Engine) openLog(cfg LogConfig) error {
 	if warm && !cfg.InMemory {
 		warm = !slices.ContainsFunc(l.recovery.LostSlots, l.holdsPartitions) && e.loadIndex() == nil // otherwise scan the devices
 	}
-	l.recovery.Warm = warm && !cfg.InMemory
-	if !l.recovery.Warm {
+	l.recovery.WarmStart = warm && !cfg.InMemory
+	if !l.recovery.WarmStart {
 		if err := e.scanDevices(fresh); err != nil {
 			return err
 		}
@@ -115,7 +115,7 @@ func (e *Engine) openLog(cfg LogConfig) error {
 		return err
 	}
 	e.resolveLostDictionaries()
-	l.recovery.NeedRepair = e.partitionsWithCorruptRecords()
+	l.recovery.PartitionsToRepair = e.partitionsWithCorruptRecords()
 	return e.rebalanceDevices()
 }
 
@@ -139,7 +139,7 @@ func (l *log) checkConfig() error {
 		return fmt.Errorf("storage: %d devices: must be 1 to %d", len(c.Devices), maxDeviceSlots)
 	case c.Dir == nil || c.NewID == nil || c.Name == "" || len(c.Name) > record.MaxNamespace:
 		return errors.New("storage: a log needs a name, a directory and a source of ids")
-	case c.LowWater < 0 || c.LowWater > 90 || c.StopUsed < 0 || c.StopUsed > 100:
+	case c.DefragThresholdPct < 0 || c.DefragThresholdPct > 90 || c.StopWritesPct < 0 || c.StopWritesPct > 100:
 		return errors.New("storage: the low-water mark must be 1 to 90 percent, and the stop-writes mark 1 to 100")
 	}
 	present := 0
@@ -152,7 +152,7 @@ func (l *log) checkConfig() error {
 			return fmt.Errorf("device %s: the write block size %d must be a multiple of the device's block size %d, and at most %d",
 				d.Info().Path, c.WriteBlock, d.BlockSize(), maxWriteBlock)
 		}
-		if least := MinSize(c.WriteBlock); d.Size() < least {
+		if least := MinDeviceSize(c.WriteBlock); d.Size() < least {
 			return fmt.Errorf("device %s: %d bytes is too small; the minimum is %d (%d write blocks of %d); set a larger device-size or a smaller write-block-size",
 				d.Info().Path, d.Size(), least, minBlocks, c.WriteBlock)
 		}
@@ -311,7 +311,7 @@ func (l *log) beginEpoch() error {
 			Blocks:      uint64(len(v.blocks)),
 		}
 		copy(s.Name[:], l.cfg.Name)
-		b := disk.Aligned(v.deviceBlockSize)
+		b := disk.AlignedBuffer(v.deviceBlockSize)
 		copy(b, encodeWithChecksum(&s))
 		err := v.dev.WriteAt(b, int64(l.epoch%2)*volumeHeaderSize/2)
 		if err == nil {
@@ -358,20 +358,20 @@ func (e *Engine) classifyCorruptRegions(v *volume, found map[uint32]scannedBlock
 		if f.head.prevSeq != 0 && f.head.prevSeq < whole && v.blocks[f.head.prevBlock].seq < f.head.prevSeq {
 			corrupt++
 		}
-		if planted.Is(planted.TornIsDamage) || f.head.seq < whole {
+		if planted.Is(planted.TornWriteIsCorruption) || f.head.seq < whole {
 			corrupt += bad
 			if !e.log.recovery.Clean && v.blocks[n].liveBytes == 0 {
-				e.log.recovery.MaybeTorn += bad
+				e.log.recovery.MaybeTornRegions += bad
 			}
 		} else {
 			torn += bad
 		}
 	}
-	e.log.recovery.Torn += torn
-	e.log.recovery.Corrupt += corrupt
+	e.log.recovery.TornRegions += torn
+	e.log.recovery.CorruptRegions += corrupt
 	v.stats.Corrupt += uint64(corrupt)
 	if corrupt > 0 {
-		e.log.recovery.Doubtful = append(e.log.recovery.Doubtful, e.log.partitionsOnDevice(int(v.slot))...)
+		e.log.recovery.SuspectPartitions = append(e.log.recovery.SuspectPartitions, e.log.partitionsOnDevice(int(v.slot))...)
 	}
 }
 
@@ -451,8 +451,8 @@ func (e *Engine) shutdown() error {
 		}
 		v.mu.Unlock()
 	}
-	if l.dead.unsavedBytes.Load() > 0 {
-		l.dead.changeCount.Add(1)
+	if l.reapState.unsavedBytes.Load() > 0 {
+		l.reapState.changeCount.Add(1)
 	}
 	if err := e.Flush(); err != nil {
 		return err

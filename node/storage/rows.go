@@ -17,19 +17,19 @@ type sharedFields struct {
 	node    uint64
 	regime  uint32
 	locHigh uint32
-	// rest holds the high bits of the stamp (16), entry.dictionary (8) and the high bits of a compressed size (8). They
+	// packedHighBits holds the high bits of the stamp (16), entry.dictionary (8) and the high bits of a compressed size (8). They
 	// share a field because the compiler keeps only structs of up to four fields in registers.
-	rest uint32
+	packedHighBits uint32
 }
 
 // sharedRow holds a sharedFields value and the number of entries that refer to it. The fields are repeated because
 // embedding would add padding.
 type sharedRow struct {
-	node    uint64
-	regime  uint32
-	locHigh uint32
-	rest    uint32
-	refs    uint32 // 0: the row is free
+	node           uint64
+	regime         uint32
+	locHigh        uint32
+	packedHighBits uint32
+	refs           uint32 // 0: the row is free
 }
 
 const (
@@ -38,7 +38,7 @@ const (
 )
 
 func (r *sharedRow) sharedFields() sharedFields {
-	return sharedFields{r.node, r.regime, r.locHigh, r.rest}
+	return sharedFields{r.node, r.regime, r.locHigh, r.packedHighBits}
 }
 
 func (e *Engine) sharedFieldsOf(en *entry) sharedFields {
@@ -49,7 +49,7 @@ func (e *Engine) sharedFieldsOf(en *entry) sharedFields {
 	return sharedFields{en.node, en.regime, uint32(e.compactLoc(en.loc) >> locBits), rest}
 }
 
-func (s sharedFields) dictionary() dictionarySlot { return dictionarySlot(s.rest >> 16) }
+func (s sharedFields) dictionary() dictionarySlot { return dictionarySlot(s.packedHighBits >> 16) }
 
 // eachRowLocked calls fn for the shared fields of partition p, with the number of entries that have them.
 func (e *Engine) eachRowLocked(p int, fn func(s sharedFields, entries uint32)) {
@@ -88,7 +88,7 @@ func (e *Engine) retainRowLocked(en *entry) (row int) {
 	}
 	r := &sh.sharedRows[row]
 	if r.refs == 0 {
-		*r = sharedRow{s.node, s.regime, s.locHigh, s.rest, 0}
+		*r = sharedRow{s.node, s.regime, s.locHigh, s.packedHighBits, 0}
 		e.indexBytes.Add(rowSize)
 	}
 	r.refs++

@@ -64,9 +64,9 @@ func (w *runWriter) run(ctx context.Context) error {
 		if err := w.put(ctx, k, stamp); err != nil {
 			return err
 		}
-		w.waiting = append(w.waiting, runPut{w.e.Mark(), stamp, k})
+		w.waiting = append(w.waiting, runPut{w.e.LogPosition(), stamp, k})
 		was := known
-		for reached := w.e.DurableMark(); len(w.waiting) > 0 && w.waiting[0].mark <= reached; w.waiting = w.waiting[1:] {
+		for reached := w.e.DurablePosition(); len(w.waiting) > 0 && w.waiting[0].mark <= reached; w.waiting = w.waiting[1:] {
 			w.durable[w.waiting[0].k] = w.waiting[0].stamp
 			known++
 		}
@@ -91,8 +91,8 @@ func (w *runWriter) put(ctx context.Context, k int, stamp uint64) error {
 }
 
 func (w *runWriter) crash() error {
-	mem := w.mem.Crashed(func() bool { return w.rnd.IntN(2) == 0 })
-	e, err := Open(runConfig(mem, w.dir.Crashed(nil)))
+	mem := w.mem.CloneAfterCrash(func() bool { return w.rnd.IntN(2) == 0 })
+	e, err := Open(runConfig(mem, w.dir.CloneAfterCrash(nil)))
 	if err != nil {
 		return err
 	}

@@ -6,9 +6,9 @@ import "headroom/node/record"
 // stays valid however the partition changes.
 type Cursor = uint64
 
-// Place returns the record's position in its partition. A scan that starts at this position visits the record, and a
+// ScanPosition returns the record's position in its partition. A scan that starts at this position visits the record, and a
 // scan that starts at any later position does not.
-func Place(d *record.Digest) Cursor { return Cursor(d.Place()) }
+func ScanPosition(d *record.Digest) Cursor { return Cursor(d.Place()) }
 
 const (
 	scanEnd Cursor = 1 << 32
@@ -30,7 +30,7 @@ const (
 // written. If the bodies are on devices, Scan reads them first and calls fn without
 // the lock. For records that cannot be read, fn gets Meta.Unreadable and no body.
 func (e *Engine) Scan(p int, c Cursor, max int, fn func(d *record.Digest, m *record.Meta, body []byte)) (next Cursor, done bool) {
-	if e.Waits() {
+	if e.GetMayBlock() {
 		return e.scanFromLog(p, c, max, fn)
 	}
 	var buf expansionBuffer
@@ -62,7 +62,7 @@ func (e *Engine) visitEntries(p int, c Cursor, max int, fn func(en *entry, m *re
 		for h := table[i]; h != 0; n++ {
 			e.unpackEntryLocked(p, h, &en)
 			h = e.entries.entryAt(h).next
-			if Place(&en.digest) < c {
+			if ScanPosition(&en.digest) < c {
 				continue // the entry precedes the cursor, which points into this chain
 			}
 			e.readMeta(&en, &m)
@@ -72,9 +72,9 @@ func (e *Engine) visitEntries(p int, c Cursor, max int, fn func(en *entry, m *re
 	return scanEnd, true
 }
 
-// Drop removes all records and tombstones of partition p. It holds the partition's lock throughout, for about 50 ns
+// DropPartition removes all records and tombstones of partition p. It holds the partition's lock throughout, for about 50 ns
 // per record.
-func (e *Engine) Drop(p int) {
+func (e *Engine) DropPartition(p int) {
 	sh := &e.shards[p]
 	sh.mu.Lock()
 	defer sh.mu.Unlock()

@@ -111,12 +111,12 @@ func (v *volume) streamRanges(s *disk.Stream, n uint32, data []byte, list []bloc
 		}
 	}
 	for _, t := range list {
-		for s.Room() == 0 && s.Busy() {
+		for s.FreeSlots() == 0 && s.Busy() {
 			s.Wait(nil, ended)
 		}
 		p := data[t.from:t.to]
 		off := v.blockOffset(n) + int64(t.from)
-		if _, ok := s.BeginInto(p, off); !ok {
+		if _, ok := s.StartReadInto(p, off); !ok {
 			ended(0, nil, v.dev.ReadAt(p, off))
 		}
 	}
@@ -145,7 +145,7 @@ func (v *volume) walkRange(data []byte, t blockRange, seed uint32, fn func(r *st
 // one at a time, and stops at the first error.
 func (v *volume) runConcurrently(limit, n int, do func(i int) error) []error {
 	errs := make([]error, n)
-	if v.log.cfg.Serial || n == 1 {
+	if v.log.cfg.SerialIO || n == 1 {
 		for i := range n {
 			if errs[i] = do(i); errs[i] != nil {
 				break

@@ -26,13 +26,13 @@ func (c *countingReads) ReadAt(p []byte, off int64) error {
 // TestDefragmentationReadsTheSectorsThatItNeeds overwrites four fifths of the
 // records of a device in place of which others come, and lets it defragment.
 func TestDefragmentationReadsTheSectorsThatItNeeds(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	const blocks, size, keep = 64, 1 << 20, 5
 	f := func(length int, durableBelow bool) {
 		t.Helper()
 		dev := &countingReads{Device: disk.NewMemory("dev", volumeHeaderSize+blocks*size, 4096)}
 		c := crashConfig(dev, faulty.NewDir(), false)
-		c.Log.WriteBlock, c.Log.LowWater, c.Log.StopUsed = size, 50, 100
+		c.Log.WriteBlock, c.Log.DefragThresholdPct, c.Log.StopWritesPct = size, 50, 100
 		e, err := Open(c)
 		if err != nil {
 			t.Fatal(err)
@@ -61,11 +61,11 @@ func TestDefragmentationReadsTheSectorsThatItNeeds(t *testing.T) {
 		if err := e.Flush(); err != nil {
 			t.Fatal(err)
 		}
-		before, freed := dev.bytes.Load(), e.Devices()[0].Freed
+		before, freed := dev.bytes.Load(), e.Devices()[0].FreedBlocks
 		for e.Defragment() {
-			e.Write()
+			e.WriteFullBuffers()
 		}
-		read, blocks := dev.bytes.Load()-before, int64(e.Devices()[0].Freed-freed)
+		read, blocks := dev.bytes.Load()-before, int64(e.Devices()[0].FreedBlocks-freed)
 		if blocks < 15 {
 			t.Fatalf("%d blocks were freed, want those of the load", blocks)
 		}

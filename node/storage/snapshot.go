@@ -25,14 +25,14 @@ import (
 //	per partition: count u32, entries, crc32c u32
 //
 //	entry: digest 20 | regime u32 | stamp u64 | node u64 | loc u64 | expiry u32 | size u32 |
-//	       dictionary ID u32 | generation u16 | flags u8 | encoding.share u8
+//	       dictionary ID u32 | generation u16 | flags u8 | encoding.sizeFraction u8
 const (
 	indexMagic      = "HDRMIDX\x00"
 	indexHeaderSize = 32
 )
 
 func (e *Engine) storeIndex() error {
-	return disk.Replace(e.log.cfg.Dir, e.log.indexFileName(), func(w io.Writer) error {
+	return disk.ReplaceFile(e.log.cfg.Dir, e.log.indexFileName(), func(w io.Writer) error {
 		out := bufio.NewWriterSize(w, 1<<20)
 		if _, err := out.Write(appendChecksum(e.indexHeader())); err != nil {
 			return err
@@ -219,9 +219,9 @@ func (l *indexLoader) addPartition(t indexPartition) error {
 			return fmt.Errorf("partition %d: %w", t.pid, errBadIndexFile)
 		}
 		if !e.log.everCompressed {
-			en.share = 0 // an older release may have written the file without setting this field
+			en.sizeFraction = 0 // an older release may have written the file without setting this field
 		}
-		if en.share != 0 {
+		if en.sizeFraction != 0 {
 			if en.dictionary = e.compressor.slotOf(en.handle); en.dictionary == lostDictionary {
 				// Fall back to a scan, which reads each record's dictionary ID from the device. The dictionary may
 				// be usable again.

@@ -34,18 +34,18 @@ func (r *rack) add() {
 // crashed is what is left after a crash that kept what was synced, and share
 // of the rest.
 func (r *rack) crashed(keep func() bool) *rack {
-	c := &rack{dir: r.dir.Crashed(keep)}
+	c := &rack{dir: r.dir.CloneAfterCrash(keep)}
 	for _, d := range r.devs {
-		c.devs = append(c.devs, d.Crashed(keep))
+		c.devs = append(c.devs, d.CloneAfterCrash(keep))
 	}
 	return c
 }
 
 func (r *rack) open(s *faulty.Schedule, inMemory bool) (*Engine, error) {
-	c := crashConfig(r.devs[0], s.Dir(r.dir), inMemory)
+	c := crashConfig(r.devs[0], s.WrapDir(r.dir), inMemory)
 	c.Log.Devices = nil
 	for _, d := range r.devs {
-		c.Log.Devices = append(c.Log.Devices, s.Device(d))
+		c.Log.Devices = append(c.Log.Devices, s.WrapDevice(d))
 	}
 	return Open(c)
 }
@@ -138,7 +138,7 @@ func TestAFurtherDeviceGetsItsShare(t *testing.T) {
 				t.Errorf("the devices hold %d, %d and %d bytes", d[0].UsedBytes, d[1].UsedBytes, d[2].UsedBytes)
 			}
 			for e.Defragment() {
-				e.Write()
+				e.WriteFullBuffers()
 			}
 			if err := e.Flush(); err != nil {
 				t.Fatal(err)
@@ -171,15 +171,15 @@ func TestCrashesWhileADeviceIsAdded(t *testing.T) {
 	}
 	e.Close()
 	points := 0
-	for at := uint64(1); at < whole.Count(); at += max(1, whole.Count()/60) {
+	for at := uint64(1); at < whole.OpCount(); at += max(1, whole.OpCount()/60) {
 		r := first.crashed(nil)
 		for round := range uint64(2) {
 			n := at
 			if round == 1 {
-				n = whole.Count() - at
+				n = whole.OpCount() - at
 			}
 			s := faulty.New(func(op faulty.Op) faulty.Fault {
-				if op.N >= n {
+				if op.Seq >= n {
 					return faulty.Error
 				}
 				return faulty.None
@@ -203,13 +203,13 @@ func TestCrashesWhileADeviceIsAdded(t *testing.T) {
 		}
 		e.Close()
 	}
-	t.Logf("%d crashes in an opening of %d operations", points, whole.Count())
+	t.Logf("%d crashes in an opening of %d operations", points, whole.OpCount())
 }
 
 func TestAFurtherDeviceMustBeEmpty(t *testing.T) {
 	r, other := loaded(t, 2, true), loaded(t, 1, true)
 	r.devs = append(r.devs, other.devs[0])
-	fewer := &rack{devs: []*disk.Memory{r.devs[0].Crashed(nil)}, dir: r.dir.Crashed(nil)}
+	fewer := &rack{devs: []*disk.Memory{r.devs[0].CloneAfterCrash(nil)}, dir: r.dir.CloneAfterCrash(nil)}
 	if _, err := r.open(faulty.New(nil), false); err == nil || !strings.Contains(err.Error(), "cannot be added") {
 		t.Errorf("a device of another namespace: %v", err)
 	}
@@ -228,7 +228,7 @@ func TestADeviceThatWorksAgainGetsItsShare(t *testing.T) {
 	}
 	e.MarkDeviceFailed(1, disk.ErrGone)
 	lost := map[int]bool{}
-	for _, p := range e.Lost(1) {
+	for _, p := range e.DropFailedDevice(1) {
 		lost[p] = true
 	}
 	if err := e.shutdown(); err != nil {

@@ -60,7 +60,7 @@ type Config struct {
 type Engine struct {
 	shards [cluster.Partitions]shard // the first field, so that each shard has its own cache line
 
-	memory slab.Budget // its Limit is Config.MemoryLimit, or the latest value given to SetLimit
+	memory slab.Budget // its Limit is Config.MemoryLimit, or the latest value given to SetMemoryLimit
 
 	indexBytes     atomic.Int64 // bytes of live entries and tables
 	dataBytes      atomic.Int64 // bytes of slots that hold bodies
@@ -73,10 +73,10 @@ type Engine struct {
 	cutoffs       atomic.Pointer[Cutoffs] // the cutoffs in force; nil if there are none
 	evictMu       sync.Mutex              // serializes changes of cutoffs
 
-	// bucketHashes holds the hashes by which replicas are compared; see Summary. It is mapped outside the Go heap, so
+	// bucketHashes holds the hashes by which replicas are compared; see BucketHashes. It is mapped outside the Go heap, so
 	// that it does not raise the garbage collector's heap target. The shard's mu guards a partition's part, which is
 	// valid until the shard is closed.
-	bucketHashes      *summaries
+	bucketHashes      *bucketHashTable
 	unmapBucketHashes func() error
 	// rowOverflow holds, by handle, the shared fields that did not fit into a partition's rows. The
 	// shard's mu guards it.
@@ -115,7 +115,7 @@ func Open(cfg Config) (*Engine, error) {
 		}
 	}
 	// MayExceed is set last, because recovery updates these counters late and relies on the limit being enforced.
-	e.memory.MayExceed = func() bool { return e.indexBytes.Load()+e.dataBytes.Load() < e.denseLimit() }
+	e.memory.MayExceed = func() bool { return e.indexBytes.Load()+e.dataBytes.Load() < e.compactedCapacity() }
 	return e, nil
 }
 
@@ -154,8 +154,8 @@ func (e *Engine) resetCountersLocked(p int) {
 	e.bucketHashes[p] = [SubBuckets]uint64{}
 }
 
-// SetLimit changes Config.MemoryLimit.
-func (e *Engine) SetLimit(bytes int64) { e.memory.Limit.Store(bytes) }
+// SetMemoryLimit changes Config.MemoryLimit.
+func (e *Engine) SetMemoryLimit(bytes int64) { e.memory.Limit.Store(bytes) }
 
 func (e *Engine) shouldStopWrites() bool {
 	limit := e.memory.Limit.Load()
@@ -164,10 +164,10 @@ func (e *Engine) shouldStopWrites() bool {
 
 // Get returns the record's metadata and its body appended to dst, and whether there
 // is a record. It also finds tombstones, which have no body, and expired records:
-// see the Meta. If the record lies on a device, Get waits for the device; GetNow
+// see the Meta. If the record lies on a device, Get waits for the device; GetNonblocking
 // does not. A record that cannot be read has Meta.Unreadable. Get does not allocate if dst has enough capacity.
 func (e *Engine) Get(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok bool) {
-	if e.Waits() {
+	if e.GetMayBlock() {
 		m, body, ok, _ = e.getFromLog(d, dst, readDevice)
 		return m, body, ok
 	}
@@ -267,11 +267,11 @@ func (e *Engine) Remove(d *record.Digest, v record.Version) bool {
 		return false
 	}
 	p, m := d.Partition(), en.meta()
-	stays := e.log != nil && en.flags&flagHasOlderVersion != 0 && !e.Cutoffs().Erases(&m)
+	stays := e.log != nil && en.flags&flagHasOlderVersion != 0 && !e.Cutoffs().NeedsNoTombstone(&m)
 	switch {
 	case !stays:
 		if e.log != nil {
-			e.log.dead.unsavedBytes.Add(entrySize + e.bodyMemory(en.size))
+			e.log.reapState.unsavedBytes.Add(entrySize + e.bodyMemory(en.size))
 			e.noteReaped(&en)
 		}
 		e.removeLocked(p, link, &en)
@@ -288,23 +288,25 @@ func (e *Engine) Remove(d *record.Digest, v record.Version) bool {
 	return !stays
 }
 
-// Erase removes a live record if its version is still v, so that no restart finds it or an older version. It returns
-// false in the same cases as Bury. On devices, a tombstone stands in for the record until CleanIndex removes it.
-func (e *Engine) Erase(d *record.Digest, v record.Version) bool {
-	if !e.bury(d, v, func(*entry) {}) {
+// RemoveDurably removes a live record if its version is still v, so that no restart finds it or an older version. It returns
+// false in the same cases as WriteTombstone. On devices, a tombstone stands in for the record until CleanIndex removes it.
+func (e *Engine) RemoveDurably(d *record.Digest, v record.Version) bool {
+	if !e.writeTombstone(d, v, func(*entry) {}) {
 		return false
 	}
 	e.Remove(d, v)
 	return true
 }
 
-// Bury replaces an expired record with a tombstone of the same version, if its version is still v. It reports whether
+// WriteTombstone replaces an expired record with a tombstone of the same version, if its version is still v. It reports whether
 // it did, and also returns false if the device has no free space at the moment. Other replicas may still hold the
 // expired record, which counts as equal to the tombstone because their versions are the same.
-func (e *Engine) Bury(d *record.Digest, v record.Version) bool { return e.bury(d, v, e.noteReaped) }
+func (e *Engine) WriteTombstone(d *record.Digest, v record.Version) bool {
+	return e.writeTombstone(d, v, e.noteReaped)
+}
 
-// bury implements Bury. It calls found with the record's entry before it replaces the entry.
-func (e *Engine) bury(d *record.Digest, v record.Version, found func(en *entry)) bool {
+// writeTombstone implements WriteTombstone. It calls found with the record's entry before it replaces the entry.
+func (e *Engine) writeTombstone(d *record.Digest, v record.Version, found func(en *entry)) bool {
 	p := d.Partition()
 	var en entry
 	sh, link := e.lockAndLookup(d, &en)
@@ -323,29 +325,29 @@ func (e *Engine) NextStamp() hlc.Stamp { return hlc.Stamp(e.newestStampMS.Load()
 // Stats are the sizes of an engine. Each number is exact, but they are not all read at
 // the same moment.
 type Stats struct {
-	Records    int64 // includes expired records
-	Tombstones int64
-	Obsolete   int64 // the subset of Records and Tombstones that Remove has left for the index cleanup (CleanIndex)
-	Damaged    int64 // records that are unreadable, on this node or on the node that sent them
-	IndexBytes int64 // entries and hash tables in use
-	DataBytes  int64 // bodies as they are stored, each rounded up to its size class
-	HeldBytes  int64 // bytes that count against the limit: IndexBytes, DataBytes and free slots
-	Mapped     int64 // address space; pages never touched cost nothing
-	StopWrites bool  // Put returns ErrStopWrites or ErrDeviceFull
+	Records        int64 // includes expired records
+	Tombstones     int64
+	Obsolete       int64 // the subset of Records and Tombstones that Remove has left for the index cleanup (CleanIndex)
+	Corrupt        int64 // records that are unreadable, on this node or on the node that sent them
+	IndexBytes     int64 // entries and hash tables in use
+	DataBytes      int64 // bodies as they are stored, each rounded up to its size class
+	AllocatedBytes int64 // bytes that count against the limit: IndexBytes, DataBytes and free slots
+	MappedBytes    int64 // address space; pages never touched cost nothing
+	StopWrites     bool  // Put returns ErrStopWrites or ErrDeviceFull
 }
 
 // Stats returns the sizes of the whole engine. It takes no lock of a partition, so
 // frequent calls do not slow requests down.
 func (e *Engine) Stats() Stats {
 	s := Stats{
-		Obsolete:   e.obsoleteCount.Load(),
-		IndexBytes: e.indexBytes.Load(),
-		DataBytes:  e.dataBytes.Load(),
-		HeldBytes:  e.memory.Held.Load(),
-		Mapped:     e.memory.Mapped.Load(),
-		StopWrites: e.shouldStopWrites(),
+		Obsolete:       e.obsoleteCount.Load(),
+		IndexBytes:     e.indexBytes.Load(),
+		DataBytes:      e.dataBytes.Load(),
+		AllocatedBytes: e.memory.AllocatedBytes.Load(),
+		MappedBytes:    e.memory.Mapped.Load(),
+		StopWrites:     e.shouldStopWrites(),
 	}
-	s.Tombstones, s.Damaged = e.tombstoneCount.Load(), e.corruptCount.Load()
+	s.Tombstones, s.Corrupt = e.tombstoneCount.Load(), e.corruptCount.Load()
 	s.Records = e.entryCount.Load() - s.Tombstones
 	for _, d := range e.Devices() {
 		s.StopWrites = s.StopWrites || d.StopWrites && d.Err == nil
@@ -355,10 +357,10 @@ func (e *Engine) Stats() Stats {
 
 // PartitionStats summarizes the contents of a partition.
 type PartitionStats struct {
-	Records    int64 // includes expired records
-	Tombstones int64
-	Bytes      int64  // total original size of the bodies; see Engine.Size
-	Digest64   uint64 // XOR of all Fingerprints; equal for equal contents
+	Records     int64 // includes expired records
+	Tombstones  int64
+	Bytes       int64  // total original size of the bodies; see Engine.BodySize
+	ContentHash uint64 // XOR of all Fingerprints; equal for equal contents
 }
 
 // Empty reports whether the partition holds neither records nor tombstones.
@@ -376,7 +378,7 @@ func (e *Engine) Partition(p int) PartitionStats {
 	}
 	if sh.numEntries > 0 { // skips empty partitions, because a view change queries thousands
 		for _, sum := range e.bucketHashes[p] {
-			s.Digest64 ^= sum
+			s.ContentHash ^= sum
 		}
 	}
 	return s

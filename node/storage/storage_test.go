@@ -59,7 +59,7 @@ func digestOf(t testing.TB, n int64) record.Digest {
 }
 
 func TestRecordOf100BytesTakesAtMost165(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	const n = 120_000
 	e := open(t, Config{})
 	body := body100(t)
@@ -70,13 +70,13 @@ func TestRecordOf100BytesTakesAtMost165(t *testing.T) {
 		}
 	}
 	s := e.Stats()
-	if used, held := (s.IndexBytes+s.DataBytes)/n, s.HeldBytes/n; used > 163 || held > 165 {
+	if used, held := (s.IndexBytes+s.DataBytes)/n, s.AllocatedBytes/n; used > 163 || held > 165 {
 		t.Errorf("a record takes %d bytes in use and %d held, want <= 163 and <= 165: %+v", used, held, s)
 	}
 	for p := range cluster.Partitions {
-		e.Drop(p)
+		e.DropPartition(p)
 	}
-	if s := e.Stats(); s.IndexBytes != 0 || s.DataBytes != 0 || s.HeldBytes != 0 {
+	if s := e.Stats(); s.IndexBytes != 0 || s.DataBytes != 0 || s.AllocatedBytes != 0 {
 		t.Errorf("dropped, but still %+v", s)
 	}
 	if idle := e.slab.IdleBytes() + e.entries.slots.IdleBytes(); idle > 2*slab.MaxIdleBytes {
@@ -94,7 +94,7 @@ func TestEmptyEngineMapsNothing(t *testing.T) {
 }
 
 func TestFreedSpaceIsUsedForOtherSizes(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	e := open(t, Config{})
 	body := make([]byte, record.MaxSize)
 	for round, size := range []int{500, 5000, 70_000, 900, record.MaxSize} {
@@ -106,7 +106,7 @@ func TestFreedSpaceIsUsedForOtherSizes(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if s := e.Stats(); s.HeldBytes > (total+int64(len(ds))*100)*5/4 {
+		if s := e.Stats(); s.AllocatedBytes > (total+int64(len(ds))*100)*5/4 {
 			t.Errorf("%d bytes at %d each hold %+v", total, size, s)
 		}
 		for n := range ds {
@@ -115,7 +115,7 @@ func TestFreedSpaceIsUsedForOtherSizes(t *testing.T) {
 			}
 		}
 	}
-	if s := e.Stats(); s.HeldBytes != 0 || s.Mapped > 4*slab.ChunkSize {
+	if s := e.Stats(); s.AllocatedBytes != 0 || s.MappedBytes > 4*slab.ChunkSize {
 		t.Errorf("emptied, but still %+v", s)
 	}
 }
@@ -131,7 +131,7 @@ func TestLimitStopsWritesButNotDeletes(t *testing.T) {
 		err = e.Put(&d, record.Meta{Version: version(1)}, body)
 	}
 	s := e.Stats()
-	if !errors.Is(err, ErrStopWrites) || !s.StopWrites || s.HeldBytes > limit {
+	if !errors.Is(err, ErrStopWrites) || !s.StopWrites || s.AllocatedBytes > limit {
 		t.Fatalf("after %d puts %v, %+v", n, err, s)
 	}
 	if used := s.IndexBytes + s.DataBytes; used < limit*89/100 || used > limit*91/100 {
@@ -204,7 +204,7 @@ func TestRecordsOfOneSizeDoNotKeepOthersOut(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if s := e.Stats(); s.HeldBytes > 2<<20 {
+	if s := e.Stats(); s.AllocatedBytes > 2<<20 {
 		t.Errorf("all large records were replaced, but %+v", s)
 	}
 }
@@ -227,7 +227,7 @@ func TestOversizeAndClosedAreRefused(t *testing.T) {
 	if _, _, ok := e.Get(&d, nil); ok {
 		t.Error("a closed engine has records")
 	}
-	e.Drop(d.Partition())
+	e.DropPartition(d.Partition())
 	if _, err := Open(Config{MemoryLimit: -1}); err == nil {
 		t.Error("Open takes a negative limit")
 	}
@@ -279,7 +279,7 @@ func TestConcurrentCallsNeverShowHalfARecord(t *testing.T) {
 						e.Remove(&d, m.Version)
 					}
 				case n < 61:
-					e.Drop(d.Partition())
+					e.DropPartition(d.Partition())
 				case n < 63:
 					e.Scan(d.Partition(), 0, keys, func(d *record.Digest, _ *record.Meta, b []byte) {
 						if !whole(b) {
@@ -371,7 +371,7 @@ func BenchmarkPut(b *testing.B) {
 }
 
 // BenchmarkInsert fills an engine with records it does not have, growing its
-// tables, and empties it by Drop.
+// tables, and empties it by DropPartition.
 func BenchmarkInsert(b *testing.B) {
 	for _, n := range []int{100_000, benchRecords} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -388,7 +388,7 @@ func BenchmarkInsert(b *testing.B) {
 					}
 				}
 				for p := range cluster.Partitions {
-					e.Drop(p)
+					e.DropPartition(p)
 				}
 			}
 			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*n), "ns/record")
@@ -398,7 +398,7 @@ func BenchmarkInsert(b *testing.B) {
 
 func TestTheLargestBodyFitsInMemoryBesideItsDeviceLocation(t *testing.T) {
 	const writeBlock = 2 << 20
-	cfg := crashConfig(disk.NewMemory("dev", MinSize(writeBlock), crashAlign), faulty.NewDir(), true)
+	cfg := crashConfig(disk.NewMemory("dev", MinDeviceSize(writeBlock), crashAlign), faulty.NewDir(), true)
 	cfg.Log.WriteBlock = writeBlock
 	e, err := Open(cfg)
 	if err != nil {

@@ -17,15 +17,15 @@ import (
 // changed.
 const SubBuckets = 64
 
-// summaries holds the bucket hashes of every partition.
-type summaries [cluster.Partitions][SubBuckets]uint64
+// bucketHashTable holds the bucket hashes of every partition.
+type bucketHashTable [cluster.Partitions][SubBuckets]uint64
 
 func (e *Engine) mapBucketHashes() error {
-	b, err := unix.Mmap(-1, 0, int(unsafe.Sizeof(summaries{})), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
+	b, err := unix.Mmap(-1, 0, int(unsafe.Sizeof(bucketHashTable{})), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	if err != nil {
 		return errors.Join(ErrNoMemory, err)
 	}
-	e.bucketHashes = (*summaries)(unsafe.Pointer(&b[0]))
+	e.bucketHashes = (*bucketHashTable)(unsafe.Pointer(&b[0]))
 	e.unmapBucketHashes = sync.OnceValue(func() error { return unix.Munmap(b) })
 	return nil
 }
@@ -55,12 +55,12 @@ func Fingerprint(d *record.Digest, v record.Version) uint64 {
 // Place, so that a bucket is a contiguous range of the hash table.
 func subBucket(d *record.Digest) int { return int(d[4] >> 2) }
 
-// Summary sets dst to the XOR of the Fingerprints of the records and tombstones in each bucket of partition p. An
+// BucketHashes sets dst to the XOR of the Fingerprints of the records and tombstones in each bucket of partition p. An
 // empty bucket has zero.
 //
 // Every change of a record updates the summaries, which costs about 10 ns, and 2 MiB in total. Computing them on
 // demand would read every entry (44 MB per million records) at each view change, when the node is busiest.
-func (e *Engine) Summary(p int, dst *[SubBuckets]uint64) {
+func (e *Engine) BucketHashes(p int, dst *[SubBuckets]uint64) {
 	sh := &e.shards[p]
 	sh.mu.Lock()
 	defer sh.mu.Unlock()

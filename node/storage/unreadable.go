@@ -41,8 +41,8 @@ func (l *log) recordUnreadableSectors(v *volume) {
 	if n == 0 {
 		return
 	}
-	l.recovery.Unreadable += n
-	l.recovery.Corrupt += n
+	l.recovery.UnreadableSectors += n
+	l.recovery.CorruptRegions += n
 	v.stats.Corrupt += uint64(n)
-	l.recovery.Doubtful = append(l.recovery.Doubtful, l.partitionsOnDevice(int(v.slot))...)
+	l.recovery.SuspectPartitions = append(l.recovery.SuspectPartitions, l.partitionsOnDevice(int(v.slot))...)
 }

@@ -17,11 +17,11 @@ import (
 // value once it is durable. A device whose value is behind the file's was rolled back within the run.
 
 const (
-	// UptimeEvery is how often the caller should call Engine.AddUptime.
-	UptimeEvery = 10 * time.Minute
+	// UptimeInterval is how often the caller should call Engine.AddUptime.
+	UptimeInterval = 10 * time.Minute
 	// uptimeSlack is how far a device's uptime may lag behind NAME.uptime. It allows for one regular update between a
 	// snapshot of the device and a snapshot of the directory.
-	uptimeSlack = UptimeEvery * 3 / 2
+	uptimeSlack = UptimeInterval * 3 / 2
 
 	uptimeMagic = "HDRMUPT1"
 	uptimeSize  = 36
@@ -48,8 +48,8 @@ func (u *uptime) decode(b []byte) bool {
 	return string(u.Magic[:]) == uptimeMagic && u.Sum == crc32.Checksum(b[12:uptimeSize], castagnoli)
 }
 
-// UptimeName is the name of the file that holds the uptimes of a namespace's devices.
-func UptimeName(namespace string) string { return namespace + ".uptime" }
+// UptimeFileName is the name of the file that holds the uptimes of a namespace's devices.
+func UptimeFileName(namespace string) string { return namespace + ".uptime" }
 
 // AddUptime adds d to the uptime stored on each working device. Calls must not overlap.
 func (e *Engine) AddUptime(d time.Duration) error {
@@ -69,7 +69,7 @@ func (e *Engine) AddUptime(d time.Duration) error {
 		}
 		file = append(file, encodeWithChecksum(&u)...)
 	}
-	return disk.Rewrite(l.cfg.Dir, UptimeName(l.cfg.Name), file)
+	return disk.RewriteFile(l.cfg.Dir, UptimeFileName(l.cfg.Name), file)
 }
 
 // storeUptime writes u to the device, and reports whether it is durable.
@@ -83,7 +83,7 @@ func (v *volume) storeUptime(u *uptime) bool {
 	if !usable {
 		return false
 	}
-	b := disk.Aligned(v.deviceBlockSize)
+	b := disk.AlignedBuffer(v.deviceBlockSize)
 	copy(b, encodeWithChecksum(u))
 	err := v.dev.WriteAt(b, uptimeOffset)
 	full := errors.Is(err, syscall.ENOSPC)
@@ -103,7 +103,7 @@ func (v *volume) storeUptime(u *uptime) bool {
 // checkUptimes returns an error if a device was rolled back within the last epoch. An uptime that is
 // unreadable or corrupt is ignored, because it does not prove a rollback.
 func (l *log) checkUptimes(supers []*superblock) error {
-	file, err := disk.ReadFile(l.cfg.Dir, UptimeName(l.cfg.Name), maxDeviceSlots*uptimeSize)
+	file, err := disk.ReadFile(l.cfg.Dir, UptimeFileName(l.cfg.Name), maxDeviceSlots*uptimeSize)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -117,7 +117,7 @@ func (l *log) checkUptimes(supers []*superblock) error {
 			continue
 		}
 		d := l.cfg.Devices[slot]
-		b := disk.Aligned(d.BlockSize())
+		b := disk.AlignedBuffer(d.BlockSize())
 		if d.ReadAt(b, uptimeOffset) != nil || !got.decode(b) && !isZero(b) {
 			continue
 		}

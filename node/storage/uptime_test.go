@@ -26,15 +26,15 @@ func TestADeviceThatWasRolledBackWithinARunIsRejected(t *testing.T) {
 	// Snapshots are taken at the start, and after one and after two days.
 	var dirs []*faulty.Dir
 	var seconds []*disk.Memory
-	for _, d := range []time.Duration{24 * time.Hour, 24 * time.Hour, UptimeEvery} {
-		dirs, seconds = append(dirs, dir.Crashed(all)), append(seconds, second.Crashed(all))
+	for _, d := range []time.Duration{24 * time.Hour, 24 * time.Hour, UptimeInterval} {
+		dirs, seconds = append(dirs, dir.CloneAfterCrash(all)), append(seconds, second.CloneAfterCrash(all))
 		if err := e.AddUptime(d); err != nil {
 			t.Fatal(err)
 		}
 	}
 	f := func(dir *faulty.Dir, second *disk.Memory, want string) {
 		t.Helper()
-		e, err := open(dir.Crashed(nil), first.Crashed(nil), second.Crashed(nil))
+		e, err := open(dir.CloneAfterCrash(nil), first.CloneAfterCrash(nil), second.CloneAfterCrash(nil))
 		if err == nil {
 			e.Close()
 		}
@@ -48,10 +48,10 @@ func TestADeviceThatWasRolledBackWithinARunIsRejected(t *testing.T) {
 	f(dir, seconds[2], "")                          // the snapshots were taken around one update
 	f(dirs[1], second, "")                          // the directory is older
 	f(dir, disk.NewMemory("second", size, 512), "") // the device was replaced
-	corrupt, garbage := second.Crashed(all), disk.Aligned(512)
+	corrupt, garbage := second.CloneAfterCrash(all), disk.AlignedBuffer(512)
 	garbage[0] = 1
 	if err := corrupt.WriteAt(garbage, uptimeOffset); err != nil {
 		t.Fatal(err)
 	}
-	f(dir, corrupt.Crashed(all), "")
+	f(dir, corrupt.CloneAfterCrash(all), "")
 }

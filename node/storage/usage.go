@@ -38,7 +38,7 @@ func (e *Engine) Usages() (list []Usage) {
 		works := v.failure == nil
 		v.mu.Unlock()
 		if works && float64(used)/capacity >= float64(fullest.Used)/float64(max(fullest.Capacity, 1)) {
-			fullest.Used, fullest.Capacity, fullest.StopPct = used, int64(capacity), e.log.cfg.StopUsed
+			fullest.Used, fullest.Capacity, fullest.StopPct = used, int64(capacity), e.log.cfg.StopWritesPct
 		}
 	}
 	if fullest.Capacity > 0 {
@@ -51,9 +51,9 @@ func (e *Engine) Usages() (list []Usage) {
 // do not trigger expensive work.
 const minFreeDivisor = 256
 
-// Pressure returns the space that the given number of tombstones take, divided by the space that is free before
+// TombstonePressure returns the space that the given number of tombstones take, divided by the space that is free before
 // writes stop. It returns the highest value among the resources of Usages.
-func (e *Engine) Pressure(tombstones int64) (ratio float64) {
+func (e *Engine) TombstonePressure(tombstones int64) (ratio float64) {
 	for _, u := range e.Usages() {
 		ratio = max(ratio, float64(tombstones*u.Cost(0))/float64(max(u.Capacity-u.Used, u.Capacity/minFreeDivisor, 1)))
 	}
@@ -73,7 +73,7 @@ func (e *Engine) bodyMemory(size uint32) int64 {
 
 // Sample calls fn for about n entries, tombstones included, or for all if there are no more than
 // n. It selects them by digest and equally from all partitions, so the sample is uniform. fn gets
-// the metadata as EachStored does, and the stored size of the body. It must not call the engine.
+// the metadata as ScanStoredMeta does, and the stored size of the body. It must not call the engine.
 func (e *Engine) Sample(n int, fn func(m *record.Meta, size int)) {
 	e.sampleEntries(n, func(en *entry, m *record.Meta) {
 		m.Expiry = en.expiry
@@ -89,7 +89,7 @@ func (e *Engine) sampleEntries(n int, fn func(en *entry, m *record.Meta)) {
 	}
 	end := Cursor(float64(scanEnd) * min(float64(n)/float64(entries), 1))
 	visit := func(en *entry, m *record.Meta) {
-		if Place(&en.digest) < end {
+		if ScanPosition(&en.digest) < end {
 			fn(en, m)
 		}
 	}

@@ -170,13 +170,13 @@ type volume struct {
 
 // VolumeStats counts the activity of a device since the engine was opened.
 type VolumeStats struct {
-	UserBytes   uint64 // bytes appended by writes, including record headers and rounding
-	MovedBytes  uint64 // bytes moved by defragmentation
-	Written     uint64 // bytes written to the device
-	DeviceReads uint64
-	Freed       uint64 // blocks defragmented, or found empty
-	Overloads   uint64 // writes rejected with ErrOverload
-	Corrupt     uint64 // records or regions found corrupt
+	UserBytes    uint64 // bytes appended by writes, including record headers and rounding
+	MovedBytes   uint64 // bytes moved by defragmentation
+	WrittenBytes uint64 // bytes written to the device
+	DeviceReads  uint64
+	FreedBlocks  uint64 // blocks defragmented, or found empty
+	Overloads    uint64 // writes rejected with ErrOverload
+	Corrupt      uint64 // records or regions found corrupt
 }
 
 func newVolume(l *log, slot int, dev disk.Device, writeBlock int) *volume {
@@ -261,7 +261,7 @@ func (v *volume) beginBufferLocked(why appendPurpose) *buffer {
 		data = v.spareBuffers[k-1] // still has its old contents; append clears the gaps that it leaves
 		v.spareBuffers = v.spareBuffers[:k-1]
 	} else {
-		data = disk.Aligned(v.writeBlockSize)
+		data = disk.AlignedBuffer(v.writeBlockSize)
 	}
 	b := &buffer{data: data, block: n, off: blockHeaderSize}
 	b.head = blockHeader{slot: v.slot, block: n, seq: v.log.nextSeq(), setID: v.log.setID}
@@ -325,11 +325,11 @@ func (v *volume) reclaimIfSparseLocked(n uint32) {
 	switch {
 	case b.state != blockUsed && b.state != blockDefragQueued && b.state != blockMoving:
 	case b.liveBytes == 0:
-		v.stats.Freed++
+		v.stats.FreedBlocks++
 		v.tailBytes -= int64(b.tailBytes())
 		b.state = blockPendingFree // takeDefragBlock skips the block if it is in defragQueue
 		v.pendingFree = append(v.pendingFree, pendingFree{block: n, appendSeq: v.appendSeq})
-	case b.state == blockUsed && int(b.liveBytes)*100 < v.log.cfg.LowWater*v.blockCapacity():
+	case b.state == blockUsed && int(b.liveBytes)*100 < v.log.cfg.DefragThresholdPct*v.blockCapacity():
 		b.state = blockDefragQueued
 		v.defragQueue = append(v.defragQueue, n)
 		v.wakeWorkers()
@@ -415,8 +415,8 @@ func (v *volume) sync(blocks int, appendSeq, mark uint64) error {
 		v.appendedAtSync = mark
 	}
 	v.mu.Unlock()
-	if err == nil && v.log.cfg.MadeDurable != nil {
-		v.log.cfg.MadeDurable()
+	if err == nil && v.log.cfg.OnSynced != nil {
+		v.log.cfg.OnSynced()
 	}
 	return err
 }
@@ -452,12 +452,12 @@ func (v *volume) preparePiecesLocked(all bool) ([]bufferPiece, uint64) {
 	return list, v.appendSeq
 }
 
-// WritesAtOnce is the number of concurrent writes in a flush, so that the device always has the next one queued.
-const WritesAtOnce = 4
+// MaxConcurrentWrites is the number of concurrent writes in a flush, so that the device always has the next one queued.
+const MaxConcurrentWrites = 4
 
 // write writes pieces, in any order, several at a time.
 func (v *volume) write(pieces []bufferPiece) error {
-	return worstError(v.runConcurrently(WritesAtOnce, len(pieces), func(i int) error {
+	return worstError(v.runConcurrently(MaxConcurrentWrites, len(pieces), func(i int) error {
 		p := pieces[i]
 		return v.dev.WriteAt(p.buf.data[p.from:p.to], v.blockOffset(p.buf.block)+int64(p.from))
 	}))
@@ -475,7 +475,7 @@ func worstError(errs []error) (err error) {
 
 func (v *volume) markWrittenLocked(pieces []bufferPiece) {
 	for _, p := range pieces {
-		v.stats.Written += uint64(p.to - p.from)
+		v.stats.WrittenBytes += uint64(p.to - p.from)
 		p.buf.flushedBytes = p.to
 		if p.to != v.writeBlockSize {
 			continue
@@ -528,8 +528,8 @@ func (v *volume) fail(err error) {
 	}
 	v.flushCond.Broadcast()
 	v.mu.Unlock()
-	if first && v.log.cfg.Failed != nil {
-		v.log.cfg.Failed(int(v.slot), err)
+	if first && v.log.cfg.OnDeviceFailed != nil {
+		v.log.cfg.OnDeviceFailed(int(v.slot), err)
 	}
 }
 
@@ -584,7 +584,7 @@ func (v *volume) readFailed(err error) error {
 
 // passesProbe reports whether the device works apart from some bad sectors: most test reads across it succeed.
 func (v *volume) passesProbe() bool {
-	buf := disk.Aligned(v.deviceBlockSize)
+	buf := disk.AlignedBuffer(v.deviceBlockSize)
 	readable := 0
 	for i := range int64(probeReads) {
 		if v.isFailed() {

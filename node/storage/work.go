@@ -54,7 +54,7 @@ func (e *Engine) runVolume(ctx context.Context, v *volume, commit bool) {
 			aged = true
 		}
 		if commit || aged || v.needsSync() {
-			_ = v.flush(true)   // on an error, flush marks the device failed and calls LogConfig.Failed
+			_ = v.flush(true)   // on an error, flush marks the device failed and calls LogConfig.OnDeviceFailed
 			signal(v.defragDue) // the sync may have freed blocks
 		}
 	}
@@ -126,7 +126,7 @@ func (v *volume) needsSync() bool {
 // Flush writes all buffers to their devices and syncs them. Afterwards all records
 // that were put before the call survive a crash. The error is that of the first
 // device that has failed or whose file system is full (ErrDeviceFull); the others are flushed regardless.
-// A device whose records Lost has removed is skipped.
+// A device whose records DropFailedDevice has removed is skipped.
 func (e *Engine) Flush() (err error) {
 	for _, v := range e.volumes() {
 		if !v.isLost() {
@@ -136,8 +136,8 @@ func (e *Engine) Flush() (err error) {
 	return err
 }
 
-// Write writes full buffers only and does not sync.
-func (e *Engine) Write() {
+// WriteFullBuffers writes full buffers only and does not sync.
+func (e *Engine) WriteFullBuffers() {
 	for _, v := range e.volumes() {
 		_ = v.flush(false) // flush handles an error by marking the device failed
 	}

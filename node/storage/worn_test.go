@@ -35,8 +35,8 @@ func newWorn(t *testing.T, n int) (e *Engine, w *worn, c Config, lost map[int]bo
 	if err := e.Shutdown(); err != nil {
 		t.Fatal(err)
 	}
-	w = &worn{Device: mem.Crashed(nil)}
-	c = crashConfig(w, dir.Crashed(nil), false)
+	w = &worn{Device: mem.CloneAfterCrash(nil)}
+	c = crashConfig(w, dir.CloneAfterCrash(nil), false)
 	e = open(t, c)
 	place := func(k int) (from, to int64) {
 		d := numbered(k)
@@ -68,12 +68,12 @@ func TestOneBadSectorIsDamagedRecordsAndNoDeadDevice(t *testing.T) {
 				}
 			}
 		}
-		if e.Healthy() != 1 {
+		if e.NumHealthyDevices() != 1 {
 			t.Fatalf("%s: the device was given up", when)
 		}
 	}
 	check("read")
-	if n := e.Stats().Damaged; n == 0 || n > 20 {
+	if n := e.Stats().Corrupt; n == 0 || n > 20 {
 		t.Errorf("%d records are damaged", n)
 	}
 	for k := range 200 { // most of each block is replaced, so that it is defragmented
@@ -84,7 +84,7 @@ func TestOneBadSectorIsDamagedRecordsAndNoDeadDevice(t *testing.T) {
 	work(t, e)
 	check("defragmented")
 	b := (w.bad - volumeHeaderSize) / crashBlock
-	if got, want := int(e.log.presentVolumes[0].blocks[b].liveBytes), int(e.Stats().Damaged)*storedRecordSize(302); got > want {
+	if got, want := int(e.log.presentVolumes[0].blocks[b].liveBytes), int(e.Stats().Corrupt)*storedRecordSize(302); got > want {
 		t.Errorf("%d bytes are left in the block with the bad sector, want %d, of damaged records", got, want)
 	}
 	for k := range lost {

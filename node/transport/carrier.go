@@ -53,8 +53,8 @@ type carrier interface {
 	// State returns the TLS state, which identifies the peer.
 	State() tls.ConnectionState
 	RemoteAddr() net.Addr
-	// End closes the carrier at once, and sends the reason to the peer if the protocol supports that.
-	End(code quic.ApplicationErrorCode, reason string)
+	// Abort closes the carrier at once, and sends the reason to the peer if the protocol supports that.
+	Abort(code quic.ApplicationErrorCode, reason string)
 }
 
 // quicCarrier is the request stream of a QUIC connection.
@@ -66,7 +66,7 @@ type quicCarrier struct {
 
 func (s quicCarrier) State() tls.ConnectionState { return s.conn.ConnectionState().TLS }
 func (s quicCarrier) RemoteAddr() net.Addr       { return s.conn.RemoteAddr() }
-func (s quicCarrier) End(code quic.ApplicationErrorCode, reason string) {
+func (s quicCarrier) Abort(code quic.ApplicationErrorCode, reason string) {
 	s.conn.CloseWithError(code, reason)
 }
 

@@ -53,9 +53,9 @@ type Conn struct {
 	writeWaitSince atomic.Int64
 	// receivingSince is when the reader began to wait for more of a large frame, or 0.
 	receivingSince       atomic.Int64
-	hasLargeBacklog      atomic.Bool   // the backlog is at least inflight.Large
+	hasLargeBacklog      atomic.Bool   // the backlog is at least inflight.LargeRequestBytes
 	handlingFrames       atomic.Bool   // the reader is handling frames, and will flush afterwards
-	flushDue             atomic.Int32  // the pending bytes, if they are enough for an early flush; see earlyFlushBytes
+	earlyFlushPending    atomic.Int32  // the pending bytes, if they are enough for an early flush; see earlyFlushBytes
 	backlogOverThreshold atomic.Bool   // so much is unsent that an accepting reader must pause; see backlogThreshold
 	wake                 chan struct{} // wakes the flusher; capacity 1, so wake-ups coalesce
 
@@ -93,9 +93,9 @@ func newConn(h *host, hd Handler, by carrier, p Peer, accepted bool) *Conn {
 		wake:       make(chan struct{}, 1),
 	}
 	c.hasKeepalives = hasKeepalives(by.State().NegotiatedProtocol)
-	c.watchState.monitor.Patience = watchdog.NodePatience
+	c.watchState.monitor.IntervalsBeforeProbe = watchdog.NodeSilentIntervals
 	if p.Class == ClassClient {
-		c.watchState.monitor.Patience = watchdog.ClientPatience
+		c.watchState.monitor.IntervalsBeforeProbe = watchdog.ClientSilentIntervals
 	}
 	if accepted && p.Class == ClassClient {
 		c.clientHandler, _ = hd.(ClientHandler)
@@ -188,7 +188,7 @@ func (c *Conn) Close(reason error) {
 	close(c.done)
 	text := reason.Error()
 	c.traffic() // stores the final counts while the socket is open
-	c.carrier.End(code, text[:min(len(text), maxCloseReasonLen)])
+	c.carrier.Abort(code, text[:min(len(text), maxCloseReasonLen)])
 	c.host.removeConn(c)
 }
 
@@ -203,7 +203,7 @@ func (c *Conn) countCloseReason(reason error) quic.ApplicationErrorCode {
 	case errors.Is(reason, ErrHung):
 		c.host.recordHang(c, reason)
 		return codeHung
-	case errors.Is(reason, ErrPeer):
+	case errors.Is(reason, ErrPeerRejected):
 		return codePeerRejected
 	}
 	return codeNormalClose

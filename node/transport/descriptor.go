@@ -39,8 +39,8 @@ func (d *descriptor) control(f func(fd uintptr) error) error {
 	return f(d.fd)
 }
 
-// waitable returns the descriptor as a file whose reads and writes wait.
-func (d *descriptor) waitable() pollFile {
+// blockingFile returns the descriptor as a file whose reads and writes wait.
+func (d *descriptor) blockingFile() pollFile {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.file == nil {
@@ -78,5 +78,5 @@ func (d *descriptor) close() error {
 	if inLoop {
 		return nil
 	}
-	return d.waitable().Close()
+	return d.blockingFile().Close()
 }

@@ -39,7 +39,7 @@ type Dialer struct{ *host }
 func NewDialer(cfg DialerConfig) (*Dialer, error) {
 	var err error
 	if cfg.Insecure {
-		if cfg.Credentials, err = certs.Throwaway(certs.Identity{Role: certs.RoleClient, Name: insecureClientName}); err != nil {
+		if cfg.Credentials, err = certs.NewInsecure(certs.Identity{Role: certs.RoleClient, Name: insecureClientName}); err != nil {
 			return nil, err
 		}
 	}

@@ -44,7 +44,7 @@ func Listen(cfg Config) (*Endpoint, error) {
 		}
 	}
 	h := newHost(cfg.Credentials, openPortSockets(pc, &cfg), cfg.Log, cfg.MaxPending)
-	h.budget, h.files = cfg.Budget, cfg.Files
+	h.budget, h.files = cfg.Budget, cfg.FDGuard
 	e := &Endpoint{host: h, cfg: cfg, tcp: tcp}
 	e.handshakeLimit.tokens = handshakeBurst
 	e.replication = cfg.Replication
@@ -125,7 +125,7 @@ func (e *Endpoint) Addr() net.Addr { return e.pc.LocalAddr() }
 func (e *Endpoint) Stats() *Stats { return &e.stats }
 
 // Dial opens a connection of class to the node at addr ("host:port") and waits until both sides are authenticated.
-// expect is the node that must be there; zero accepts any. The error wraps ErrPeer if another node responds, or the
+// expect is the node that must be there; zero accepts any. The error wraps ErrPeerRejected if another node responds, or the
 // peer rejects this one. The Handler's Opened runs before Dial returns.
 func (e *Endpoint) Dial(ctx context.Context, addr string, class Class, expect cluster.NodeID) (*Conn, error) {
 	c, err := e.dial(ctx, addr, connPurpose{class: class}, expect, e.cfg.Handler)

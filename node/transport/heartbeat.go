@@ -44,21 +44,21 @@ type heartbeatSocket struct {
 	lastUsed time.Duration // time of the last use, by host.now
 }
 
-// SendPulse signs payload, of at most MaxPulse bytes, and sends it as a heartbeat to node at addr ("host:port"). It
+// SendHeartbeat signs payload, of at most MaxHeartbeatPayload bytes, and sends it as a heartbeat to node at addr ("host:port"). It
 // does not block. If addr is a name with several addresses, the heartbeat goes to all of them until a connection has
 // shown which one is the node's. The same holds for a seed, whose node is unknown (zero).
 //
-// ErrRefused means that an earlier heartbeat found the port closed; this one was still sent. The first heartbeats to
+// ErrPortClosed means that an earlier heartbeat found the port closed; this one was still sent. The first heartbeats to
 // a name fail with ErrNotConnected, until it has been resolved.
-func (e *Endpoint) SendPulse(node cluster.NodeID, addr string, payload []byte) error {
-	if len(payload) > MaxPulse {
-		return fmt.Errorf("transport: heartbeat of %d bytes, limit %d", len(payload), MaxPulse)
+func (e *Endpoint) SendHeartbeat(node cluster.NodeID, addr string, payload []byte) error {
+	if len(payload) > MaxHeartbeatPayload {
+		return fmt.Errorf("transport: heartbeat of %d bytes, limit %d", len(payload), MaxHeartbeatPayload)
 	}
-	err := e.heartbeats.send(node, addr, Seal(e.creds.Secret, payload))
+	err := e.heartbeats.send(node, addr, SignHeartbeat(e.creds.Secret, payload))
 	switch {
 	case err == nil:
 		e.stats.PulsesOut.Add(1)
-	case errors.Is(err, ErrRefused):
+	case errors.Is(err, ErrPortClosed):
 		e.stats.PulsesOut.Add(1)
 		e.stats.PulsesRefused.Add(1)
 	default:
@@ -93,7 +93,7 @@ func (p *heartbeatSockets) send(node cluster.NodeID, addr string, datagram []byt
 	}
 	// The error belongs to an earlier heartbeat, and prevented this one from being sent.
 	writeNonblocking(conn, datagram)
-	return ErrRefused
+	return ErrPortClosed
 }
 
 // sendToAll sends a datagram from the endpoint's own port to several addresses. Closed ports are not reported: one
@@ -206,11 +206,11 @@ func (p *heartbeatSockets) watchConnRefused(node cluster.NodeID, addr string, co
 	}
 }
 
-// reportRefused reports to Config.Refused that a node's port is closed.
+// reportRefused reports to Config.OnPortClosed that a node's port is closed.
 func (e *Endpoint) reportRefused(node cluster.NodeID, addr string) {
 	e.stats.PulsesRefused.Add(1)
-	if e.cfg.Refused != nil {
-		e.cfg.Refused(node, addr)
+	if e.cfg.OnPortClosed != nil {
+		e.cfg.OnPortClosed(node, addr)
 	}
 }
 
@@ -235,21 +235,21 @@ func (p *heartbeatSockets) receive() {
 	}
 }
 
-// handleHeartbeat passes the payload of an authenticated heartbeat to Config.Pulse, and increments count. It also
+// handleHeartbeat passes the payload of an authenticated heartbeat to Config.OnHeartbeat, and increments count. It also
 // dispatches notes.
 func (e *Endpoint) handleHeartbeat(datagram []byte, from net.Addr, count *atomic.Uint64) {
 	if len(datagram) > 0 && datagram[0] == noteMagic {
 		e.handleNote(datagram)
 		return
 	}
-	payload, ok := Open(e.creds.Secret, datagram)
+	payload, ok := VerifyHeartbeat(e.creds.Secret, datagram)
 	if !ok {
 		e.stats.PulsesGarbage.Add(1)
 		return
 	}
 	count.Add(1)
-	if e.cfg.Pulse != nil {
-		e.cfg.Pulse(payload, from)
+	if e.cfg.OnHeartbeat != nil {
+		e.cfg.OnHeartbeat(payload, from)
 	}
 }
 

@@ -14,7 +14,7 @@ func TestGarbageDatagramsAreCountedAndDropped(t *testing.T) {
 	dir := devDir(t, 1)
 	pulses := make(chan string, 1)
 	cfg := nodeConfig(t, dir, 1, echo())
-	cfg.Pulse = func(p []byte, _ net.Addr) { pulses <- string(p) }
+	cfg.OnHeartbeat = func(p []byte, _ net.Addr) { pulses <- string(p) }
 	e := listen(t, cfg)
 	raw, err := net.Dial("udp", e.Addr().String())
 	if err != nil {
@@ -22,7 +22,7 @@ func TestGarbageDatagramsAreCountedAndDropped(t *testing.T) {
 	}
 	defer raw.Close()
 	r := rand.New(rand.NewPCG(1, 2))
-	forged := Seal([]byte("not the secret"), []byte("hello"))
+	forged := SignHeartbeat([]byte("not the secret"), []byte("hello"))
 	for range 20 { // below QUIC's queue of 32: none may be lost here
 		if _, err := raw.Write(forged); err != nil {
 			t.Fatal(err)
@@ -36,7 +36,7 @@ func TestGarbageDatagramsAreCountedAndDropped(t *testing.T) {
 		b[0] = 0x40 | byte(i) // looks like QUIC, short and long headers
 		raw.Write(b)
 	}
-	if err := e.SendPulse(1, e.Addr().String(), []byte("mine")); err != nil {
+	if err := e.SendHeartbeat(1, e.Addr().String(), []byte("mine")); err != nil {
 		t.Fatal(err)
 	}
 	if got := receive(t, pulses, "pulse"); got != "mine" {
@@ -61,7 +61,7 @@ func TestARefusedPortIsReported(t *testing.T) {
 	refused := make(chan refusal, 16)
 	dir := devDir(t, 1)
 	cfg := nodeConfig(t, dir, 1, handler{})
-	cfg.Refused = func(n cluster.NodeID, addr string) { refused <- refusal{n, addr} }
+	cfg.OnPortClosed = func(n cluster.NodeID, addr string) { refused <- refusal{n, addr} }
 	e := listen(t, cfg)
 	gone, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
@@ -69,7 +69,7 @@ func TestARefusedPortIsReported(t *testing.T) {
 	}
 	addr := gone.LocalAddr().String()
 	gone.Close()
-	if err := e.SendPulse(2, addr, []byte("anybody?")); err != nil {
+	if err := e.SendHeartbeat(2, addr, []byte("anybody?")); err != nil {
 		t.Fatal(err)
 	}
 	if got, want := receive(t, refused, "refusal"), (refusal{2, addr}); got != want {
@@ -91,7 +91,7 @@ func TestPulsesReachMoreNodesThanThereAreSockets(t *testing.T) {
 	defer pc.Close()
 	b := make([]byte, MaxDatagram)
 	for id := range cluster.NodeID(maxHeartbeatSockets + 10) {
-		if err := one.SendPulse(id+2, pc.LocalAddr().String(), []byte("hello")); err != nil {
+		if err := one.SendHeartbeat(id+2, pc.LocalAddr().String(), []byte("hello")); err != nil {
 			t.Fatalf("pulse to node %d: %v", id+2, err)
 		}
 		if _, _, err := pc.ReadFrom(b); err != nil {
@@ -112,7 +112,7 @@ func TestPulseToANameArrives(t *testing.T) {
 	dir := devDir(t, 1, 2)
 	got := make(chan string, 1)
 	cfg := nodeConfig(t, dir, 2, handler{})
-	cfg.Pulse = func(p []byte, _ net.Addr) {
+	cfg.OnHeartbeat = func(p []byte, _ net.Addr) {
 		select {
 		case got <- string(p):
 		default:
@@ -124,7 +124,7 @@ func TestPulseToANameArrives(t *testing.T) {
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	for deadline := time.Now().Add(patience); time.Now().Before(deadline); {
-		if err := one.SendPulse(2, "localhost:"+port, []byte("by name")); err != nil && !errors.Is(err, ErrNotConnected) {
+		if err := one.SendHeartbeat(2, "localhost:"+port, []byte("by name")); err != nil && !errors.Is(err, ErrNotConnected) {
 			t.Skipf("localhost does not lead to 127.0.0.1 here: %v", err)
 		}
 		select {
@@ -140,18 +140,18 @@ func TestPulseToANameArrives(t *testing.T) {
 }
 
 func TestSealedPayloadOpensOnlyUnderItsSecret(t *testing.T) {
-	d := Seal([]byte("key"), []byte("payload"))
-	if p, ok := Open([]byte("key"), d); !ok || string(p) != "payload" {
+	d := SignHeartbeat([]byte("key"), []byte("payload"))
+	if p, ok := VerifyHeartbeat([]byte("key"), d); !ok || string(p) != "payload" {
 		t.Errorf("Open = %q, %v", p, ok)
 	}
 	for i := range d {
 		d[i] ^= 1
-		if _, ok := Open([]byte("key"), d); ok {
+		if _, ok := VerifyHeartbeat([]byte("key"), d); ok {
 			t.Errorf("datagram with a flipped bit in byte %d was accepted", i)
 		}
 		d[i] ^= 1
 	}
-	if _, ok := Open([]byte("other"), d); ok {
+	if _, ok := VerifyHeartbeat([]byte("other"), d); ok {
 		t.Error("another secret opened it")
 	}
 }
@@ -160,18 +160,18 @@ func FuzzOpen(f *testing.F) {
 	secret := []byte("secret")
 	f.Add([]byte{}, false)
 	f.Add([]byte("payload"), true)
-	f.Add(Seal(secret, []byte("x")), false)
+	f.Add(SignHeartbeat(secret, []byte("x")), false)
 	f.Fuzz(func(t *testing.T, b []byte, seal bool) {
-		if len(b) > MaxPulse {
-			b = b[:MaxPulse]
+		if len(b) > MaxHeartbeatPayload {
+			b = b[:MaxHeartbeatPayload]
 		}
 		if seal {
-			if p, ok := Open(secret, Seal(secret, b)); !ok || string(p) != string(b) {
+			if p, ok := VerifyHeartbeat(secret, SignHeartbeat(secret, b)); !ok || string(p) != string(b) {
 				t.Errorf("Open(Seal(%q)) = %q, %v", b, p, ok)
 			}
 			return
 		}
-		if p, ok := Open(secret, b); ok && string(Seal(secret, p)) != string(b) {
+		if p, ok := VerifyHeartbeat(secret, b); ok && string(SignHeartbeat(secret, p)) != string(b) {
 			t.Errorf("Open(%q) gave %q, which seals otherwise", b, p)
 		}
 	})

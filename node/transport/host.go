@@ -228,7 +228,7 @@ func (h *host) open(ctx context.Context, addr string, p connPurpose, expect clus
 	return c, nil
 }
 
-func closeCarrier(by carrier) { by.End(codePeerRejected, "") }
+func closeCarrier(by carrier) { by.Abort(codePeerRejected, "") }
 
 // dialAddr connects to one address and exchanges greetings.
 func (h *host) dialAddr(ctx context.Context, at netip.AddrPort, p connPurpose, expect cluster.NodeID) (carrier, error) {
@@ -274,10 +274,10 @@ func (h *host) translateError(err error) error {
 	switch {
 	case h.ctx.Err() != nil:
 		return ErrClosed
-	case errors.Is(err, ErrPeer):
+	case errors.Is(err, ErrPeerRejected):
 		return err
 	case errors.As(err, &te) && te.ErrorCode.IsCryptoError():
-		return errors.Join(ErrPeer, err)
+		return errors.Join(ErrPeerRejected, err)
 	}
 	return err
 }
@@ -299,7 +299,7 @@ func exchangeGreetings(ctx context.Context, s carrier) error {
 		return err
 	}
 	if string(b[:]) != greeting {
-		return fmt.Errorf("%w: unexpected greeting %q", ErrPeer, b)
+		return fmt.Errorf("%w: unexpected greeting %q", ErrPeerRejected, b)
 	}
 	if !stop() {
 		return ctx.Err()

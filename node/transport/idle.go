@@ -19,8 +19,8 @@ var smallBuffers = sync.Pool{New: func() any { return new([smallBufferSize]byte)
 // borrowBuffer returns a buffer of length smallBufferSize, with undefined content.
 func borrowBuffer() []byte { return smallBuffers.Get().(*[smallBufferSize]byte)[:] }
 
-// orBorrowed returns b, or an empty borrowed buffer if b is nil.
-func orBorrowed(b []byte) []byte {
+// borrowIfNil returns b, or an empty borrowed buffer if b is nil.
+func borrowIfNil(b []byte) []byte {
 	if b == nil {
 		return borrowBuffer()[:0]
 	}

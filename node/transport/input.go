@@ -78,7 +78,7 @@ func (s *socket) fill() (err error) {
 // Go's poller forgets earlier events at the start of each net.Conn.Read, so a plain reader must
 // fail with EAGAIN before every wait. poll stays in one call of RawConn.Read, and needs one system call per request.
 func (s *socket) poll(read func() error) (err error) {
-	raw, err := s.desc.waitable().SyscallConn()
+	raw, err := s.desc.blockingFile().SyscallConn()
 	if err != nil {
 		return err
 	}

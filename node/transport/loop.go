@@ -36,7 +36,8 @@ type eventLoops struct {
 // inLoop reports whether a loop reads c. Only the reader calls it.
 func (c *Conn) inLoop() bool { return c.sock != nil && c.sock.desc.loop != nil }
 
-// isQuick reports whether a frame can be handled without waiting, and in a short time.
-func (c *Conn) isQuick(h wire.Header) bool {
-	return c.clientHandler != nil && c.clientHandler.Quick(h) && !c.hasLargeBacklog.Load() && !(c.throttled && c.host.budget.Blocks(0))
+// isNonblocking reports whether a frame can be handled without waiting, and in a short time.
+func (c *Conn) isNonblocking(h wire.Header) bool {
+	return c.clientHandler != nil && c.clientHandler.IsNonblocking(h) && !c.hasLargeBacklog.Load() &&
+		!(c.throttled && c.host.budget.WouldBlock(0))
 }

@@ -142,11 +142,11 @@ func (l *eventLoop) serve(events []unix.EpollEvent) {
 		batch[i] = l.conns[e.Fd]
 	}
 	l.mu.Unlock()
-	batch = l.keep(batch, func(i int, c *Conn) bool {
+	batch = l.keepConnsIf(batch, func(i int, c *Conn) bool {
 		return events[i].Events&(unix.EPOLLRDHUP|unix.EPOLLHUP|unix.EPOLLERR) == 0 && c.sock.receiveAll()
 	})
 	inputs := l.inputs[:0]
-	batch = l.keep(batch, func(_ int, c *Conn) bool {
+	batch = l.keepConnsIf(batch, func(_ int, c *Conn) bool {
 		var err error
 		for err == nil {
 			err = c.readOnce(&c.readBuf)
@@ -159,7 +159,7 @@ func (l *eventLoop) serve(events []unix.EpollEvent) {
 	if len(batch) > 0 {
 		batch[0].clientHandler.Preview(batch[0], inputs)
 	}
-	batch = l.keep(batch, func(_ int, c *Conn) bool { return c.handleInput() == nil && c.lightReads > 0 })
+	batch = l.keepConnsIf(batch, func(_ int, c *Conn) bool { return c.handleInput() == nil && c.lightReads > 0 })
 	for _, c := range batch {
 		c.handleDrained()
 		c.readBuf.returnIfEmpty()
@@ -172,8 +172,8 @@ func (l *eventLoop) serve(events []unix.EpollEvent) {
 	clear(inputs)
 }
 
-// keep returns the connections for which step reports true, and removes the others from the loop.
-func (l *eventLoop) keep(batch []*Conn, step func(i int, c *Conn) bool) []*Conn {
+// keepConnsIf returns the connections for which step reports true, and removes the others from the loop.
+func (l *eventLoop) keepConnsIf(batch []*Conn, step func(i int, c *Conn) bool) []*Conn {
 	kept := batch[:0]
 	for i, c := range batch {
 		if step(i, c) {
@@ -199,7 +199,7 @@ func (l *eventLoop) remove(c *Conn) {
 		loops.list = slices.DeleteFunc(loops.list, func(o *eventLoop) bool { return o == l })
 	}
 	loops.mu.Unlock()
-	d.waitable()
+	d.blockingFile()
 	d.mu.Lock()
 	d.loop = nil
 	d.mu.Unlock()

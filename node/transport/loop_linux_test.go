@@ -24,8 +24,8 @@ const flagSlow = 2
 // loopHandler is a handler whose clients may join a loop.
 type loopHandler struct{ handler }
 
-func (loopHandler) Quick(h wire.Header) bool { return h.Flags != flagSlow }
-func (loopHandler) Preview(*Conn, [][]byte)  {}
+func (loopHandler) IsNonblocking(h wire.Header) bool { return h.Flags != flagSlow }
+func (loopHandler) Preview(*Conn, [][]byte)          {}
 
 // loopRig is a node whose Handler is a loopHandler.
 type loopRig struct {

@@ -60,10 +60,10 @@ type link struct {
 
 	lastDialFailed atomic.Bool // the last dial has failed
 
-	warnedWrongPeer bool // a dial that failed with ErrPeer has been logged; only run uses it
+	warnedWrongPeer bool // a dial that failed with ErrPeerRejected has been logged; only run uses it
 
 	mu            sync.Mutex         // guards all below
-	dropped       bool               // Mesh.Drop ended the last connection
+	dropped       bool               // Mesh.DropConns ended the last connection
 	cancelDial    context.CancelFunc // cancels the dial in progress; nil if there is none
 	dialStartedAt time.Time          // when the dial in progress started
 }
@@ -144,9 +144,9 @@ func (m *Mesh) Conn(node cluster.NodeID, class Class) *Conn {
 	return nil
 }
 
-// Reaches reports whether frames of every class can reach node. That is false while a connection is
+// CanReach reports whether frames of every class can reach node. That is false while a connection is
 // missing or cannot be opened, or is stalled and the node has not responded to a probe.
-func (m *Mesh) Reaches(node cluster.NodeID) bool {
+func (m *Mesh) CanReach(node cluster.NodeID) bool {
 	for class := ClassControl; class < numClasses; class++ {
 		if l := m.link(node, class); l == nil || l.dialsEagerly() && l.connIfOpen() == nil {
 			return false
@@ -177,10 +177,10 @@ func (m *Mesh) Send(node cluster.NodeID, class Class, add func(b []byte) []byte)
 	return c.Append(add)
 }
 
-// Drop closes every connection from and to a node that the failure detector has declared dead. Requests that wait for
+// DropConns closes every connection from and to a node that the failure detector has declared dead. Requests that wait for
 // the node then fail at once instead of at the idle timeout. The node stays a peer, and is redialed with the maximum
-// delay until Hurry is called.
-func (m *Mesh) Drop(node cluster.NodeID) {
+// delay until RedialNow is called.
+func (m *Mesh) DropConns(node cluster.NodeID) {
 	for class := ClassControl; class < numClasses; class++ {
 		if l := m.link(node, class); l != nil {
 			l.mu.Lock()
@@ -191,9 +191,9 @@ func (m *Mesh) Drop(node cluster.NodeID) {
 	m.endpoint.DropPeer(node)
 }
 
-// Hurry dials node at once for each class that is not connected. Call it when the node's heartbeats resume. An
+// RedialNow dials node at once for each class that is not connected. Call it when the node's heartbeats resume. An
 // attempt older than maxRedialDelay is restarted, because it may be waiting for a process that has since restarted.
-func (m *Mesh) Hurry(node cluster.NodeID) {
+func (m *Mesh) RedialNow(node cluster.NodeID) {
 	for class := ClassControl; class < numClasses; class++ {
 		l := m.link(node, class)
 		if l == nil || l.connIfOpen() != nil {
@@ -255,7 +255,7 @@ func (l *link) logDialFailure(ctx context.Context, err error) {
 		return
 	}
 	level := slog.LevelDebug
-	if errors.Is(err, ErrPeer) && !l.warnedWrongPeer {
+	if errors.Is(err, ErrPeerRejected) && !l.warnedWrongPeer {
 		l.warnedWrongPeer = true
 		level = slog.LevelWarn
 	}
@@ -303,7 +303,7 @@ func (l *link) dial(ctx context.Context) (*Conn, error) {
 // dialed again after it restarts.
 func (l *link) serve(ctx context.Context, c *Conn) {
 	l.warnedWrongPeer = false
-	l.takeDropped() // forgets a Drop from before this connection
+	l.takeDropped() // forgets a DropConns from before this connection
 	l.conn.Store(c)
 	var optional []context.CancelFunc
 	for c.Err() == nil {
@@ -344,7 +344,7 @@ func (l *link) resizeStripes(ctx context.Context, optional []context.CancelFunc,
 	return optional
 }
 
-// takeDropped reports whether Mesh.Drop was called since the previous call, and clears that flag.
+// takeDropped reports whether Mesh.DropConns was called since the previous call, and clears that flag.
 func (l *link) takeDropped() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -353,7 +353,7 @@ func (l *link) takeDropped() bool {
 	return was
 }
 
-// waitToRedial waits for a random 50% to 100% of delay, or until Mesh.Hurry is called.
+// waitToRedial waits for a random 50% to 100% of delay, or until Mesh.RedialNow is called.
 func (l *link) waitToRedial(ctx context.Context, delay time.Duration) {
 	t := time.NewTimer(delay/2 + rand.N(delay/2+1))
 	defer t.Stop()

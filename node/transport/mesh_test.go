@@ -81,7 +81,7 @@ func TestDropFailsEverythingOfANodeAtOnceAndHurryBringsItBack(t *testing.T) {
 	m.SetPeers(map[cluster.NodeID]string{2: two.Addr().String()})
 	ctl := awaitConn(t, m, 2, ClassControl)
 	repl := awaitConn(t, m, 2, ClassReplication)
-	m.Drop(2)
+	m.DropConns(2)
 	for _, c := range []*Conn{ctl, repl} {
 		if c.Err() == nil {
 			t.Errorf("%v connection is open after Drop", c.Peer().Class)
@@ -91,7 +91,7 @@ func TestDropFailsEverythingOfANodeAtOnceAndHurryBringsItBack(t *testing.T) {
 	for range 3 {
 		receive(t, closed, "Closed")
 	}
-	m.Hurry(2)
+	m.RedialNow(2)
 	awaitConn(t, m, 2, ClassControl)
 }
 
@@ -114,7 +114,7 @@ func TestMeshFindsARestartedNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer again.Close()
-	m.Hurry(2)
+	m.RedialNow(2)
 	if c := awaitConn(t, m, 2, ClassControl); c == old {
 		t.Error("the old connection came back")
 	}
@@ -177,7 +177,7 @@ func TestNodesOnASimulatedNetworkEndQuietly(t *testing.T) {
 		for id := cluster.NodeID(1); id <= 3; id++ {
 			cfg := nodeConfig(t, dir, id, echo())
 			cfg.PacketConn = n.conn(id)
-			cfg.Pulse = func(p []byte, from net.Addr) { pulses <- fmt.Sprintf("%s at %v", p, id) }
+			cfg.OnHeartbeat = func(p []byte, from net.Addr) { pulses <- fmt.Sprintf("%s at %v", p, id) }
 			peers[id] = n.addr(id).String()
 			eps[id] = listen(t, cfg)
 			meshes[id] = NewMesh(eps[id])
@@ -197,7 +197,7 @@ func TestNodesOnASimulatedNetworkEndQuietly(t *testing.T) {
 				}
 			}
 		}
-		if err := eps[1].SendPulse(2, peers[2], []byte("pulse")); err != nil {
+		if err := eps[1].SendHeartbeat(2, peers[2], []byte("pulse")); err != nil {
 			t.Error(err)
 		}
 		if got := receive(t, pulses, "pulse"); got != "pulse at node2" {

@@ -27,8 +27,8 @@ type Multicast struct {
 	sendConn    *net.UDPConn
 }
 
-// CheckMulticast parses the "GROUP:PORT" of a multicast group.
-func CheckMulticast(group string) (netip.AddrPort, error) {
+// ParseMulticastGroup parses the "GROUP:PORT" of a multicast group.
+func ParseMulticastGroup(group string) (netip.AddrPort, error) {
 	ap, err := netip.ParseAddrPort(group)
 	switch {
 	case err != nil:
@@ -44,10 +44,10 @@ func CheckMulticast(group string) (netip.AddrPort, error) {
 
 // JoinMulticast joins a group on the network interface that has the endpoint's
 // address. The system chooses the interface if the endpoint listens on all addresses.
-// Announcements that arrive go to Config.Pulse, from a goroutine of their own. The
+// Announcements that arrive go to Config.OnHeartbeat, from a goroutine of their own. The
 // endpoint leaves the group when it is closed.
 func (e *Endpoint) JoinMulticast(group string) (*Multicast, error) {
-	ap, err := CheckMulticast(group)
+	ap, err := ParseMulticastGroup(group)
 	if err != nil {
 		return nil, fmt.Errorf("transport: multicast: %w", err)
 	}
@@ -143,10 +143,10 @@ func setMulticastOptions(fd int, network string, ifi *net.Interface) error {
 // Send signs payload and sends it to the group, without blocking. The caller need not act on an error, which means
 // that the network is down at the moment.
 func (m *Multicast) Send(payload []byte) error {
-	if len(payload) > MaxPulse {
-		return fmt.Errorf("transport: announcement of %d bytes, limit %d", len(payload), MaxPulse)
+	if len(payload) > MaxHeartbeatPayload {
+		return fmt.Errorf("transport: announcement of %d bytes, limit %d", len(payload), MaxHeartbeatPayload)
 	}
-	_, err := m.sendConn.WriteToUDP(Seal(m.endpoint.creds.Secret, payload), m.group)
+	_, err := m.sendConn.WriteToUDP(SignHeartbeat(m.endpoint.creds.Secret, payload), m.group)
 	if err != nil {
 		m.endpoint.stats.PulsesFailed.Add(1)
 		return err

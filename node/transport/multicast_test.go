@@ -15,7 +15,7 @@ func TestMulticastGroupMustBeOne(t *testing.T) {
 		"[ff02::7]:9918":  "",
 		"239.0.0.22:9918": "",
 	} {
-		_, err := CheckMulticast(group)
+		_, err := ParseMulticastGroup(group)
 		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: %v, want %q", group, err, want)
 		}
@@ -28,7 +28,7 @@ func TestAnnouncementsReachAllWhoJoinedAndNobodyElse(t *testing.T) {
 	dir := devDir(t, 1)
 	pulses := make(chan string, 16)
 	cfg := nodeConfig(t, dir, 1, echo())
-	cfg.Pulse = func(p []byte, _ net.Addr) { pulses <- string(p) }
+	cfg.OnHeartbeat = func(p []byte, _ net.Addr) { pulses <- string(p) }
 	e := listen(t, cfg)
 	m, err := e.JoinMulticast("239.1.99.223:9917")
 	if err != nil {
@@ -51,7 +51,7 @@ func TestAnnouncementsReachAllWhoJoinedAndNobodyElse(t *testing.T) {
 	if got := e.Stats().PulsesGarbage.Load(); got != 1 {
 		t.Errorf("%d datagrams of strangers counted, want 1", got)
 	}
-	if err := m.Send(make([]byte, MaxPulse+1)); err == nil {
+	if err := m.Send(make([]byte, MaxHeartbeatPayload+1)); err == nil {
 		t.Error("an announcement beyond the limit was sent")
 	}
 }

@@ -44,7 +44,7 @@ type nameCache struct {
 // nameEntry is the cache entry for one "host:port".
 type nameEntry struct {
 	addrs         []netip.AddrPort // the result of the last successful lookup
-	heartbeatAddr netip.AddrPort   // the source address of the node's heartbeats; see Endpoint.Heard
+	heartbeatAddr netip.AddrPort   // the source address of the node's heartbeats; see Endpoint.RecordHeartbeatAddr
 	heartbeatAt   time.Duration
 	resolvedAt    time.Duration // when the last look-up ended; 0 before the first
 	resolving     bool          // a lookup is in progress
@@ -192,9 +192,9 @@ func (h *host) refreshName(addr string, m *nameEntry) {
 	}
 }
 
-// Heard records the source address, from, of a heartbeat whose sender advertises the name addr ("host:port"). The sender is
-// reachable at the source address even if DNS still returns another address. Call Heard only for authenticated heartbeats.
-func (e *Endpoint) Heard(addr string, from net.Addr) {
+// RecordHeartbeatAddr records the source address, from, of a heartbeat whose sender advertises the name addr ("host:port"). The sender is
+// reachable at the source address even if DNS still returns another address. Call RecordHeartbeatAddr only for authenticated heartbeats.
+func (e *Endpoint) RecordHeartbeatAddr(addr string, from net.Addr) {
 	if _, err := netip.ParseAddrPort(addr); err == nil {
 		return // addr is an IP address, not a name
 	}

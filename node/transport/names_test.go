@@ -99,14 +99,14 @@ func TestANodeIsFoundWhereItCalledFrom(t *testing.T) {
 	dir, names := devDir(t, 1, 2), &directory{}
 	pulses := make(chan string, 64)
 	cfg := nodeConfig(t, dir, 2, echo())
-	cfg.Pulse = func(p []byte, _ net.Addr) { pulses <- string(p) }
+	cfg.OnHeartbeat = func(p []byte, _ net.Addr) { pulses <- string(p) }
 	two, port := at(t, cfg, "127.0.0.3")
 	one := listen(t, nodeConfig(t, dir, 1, echo()))
 	one.names.resolve = names.look
 	names.set("two.test", "127.0.0.2") // where it was
 	addr := "two.test:" + port
-	one.Heard(addr, &net.UDPAddr{IP: net.IPv4(127, 0, 0, 3), Port: 1})
-	if err := one.SendPulse(2, addr, []byte("there")); err != nil {
+	one.RecordHeartbeatAddr(addr, &net.UDPAddr{IP: net.IPv4(127, 0, 0, 3), Port: 1})
+	if err := one.SendHeartbeat(2, addr, []byte("there")); err != nil {
 		t.Fatal(err)
 	}
 	if got := receive(t, pulses, "pulse"); got != "there" {
@@ -121,7 +121,7 @@ func TestANodeIsFoundWhereItCalledFrom(t *testing.T) {
 	}
 	// Where the connection went, pulses go alone, from a socket that hears of a
 	// refused port.
-	if err := one.SendPulse(2, addr, []byte("again")); err != nil {
+	if err := one.SendHeartbeat(2, addr, []byte("again")); err != nil {
 		t.Fatal(err)
 	}
 	one.heartbeats.mu.Lock()
@@ -142,14 +142,14 @@ func TestAPulseGoesToEveryAddressOfASeed(t *testing.T) {
 	one.names.resolve = names.look
 	got := make(chan string, 64)
 	cfg := nodeConfig(t, dir, 2, handler{})
-	cfg.Pulse = func([]byte, net.Addr) { got <- "two" }
+	cfg.OnHeartbeat = func([]byte, net.Addr) { got <- "two" }
 	_, port := at(t, cfg, "127.0.0.2")
 	cfg = nodeConfig(t, dir, 3, handler{})
-	cfg.Pulse = func([]byte, net.Addr) { got <- "three" }
+	cfg.OnHeartbeat = func([]byte, net.Addr) { got <- "three" }
 	cfg.Addr = "127.0.0.3:" + port
 	listen(t, cfg)
 	names.set("all.test", "127.0.0.9", "127.0.0.2", "127.0.0.3")
-	if err := one.SendPulse(0, "all.test:"+port, []byte("x")); !errors.Is(err, ErrNotConnected) {
+	if err := one.SendHeartbeat(0, "all.test:"+port, []byte("x")); !errors.Is(err, ErrNotConnected) {
 		t.Errorf("before the name is known: %v", err)
 	}
 	heard := map[string]bool{}
@@ -160,7 +160,7 @@ func TestAPulseGoesToEveryAddressOfASeed(t *testing.T) {
 		case who := <-got:
 			heard[who] = true
 		case <-tick.C:
-			_ = one.SendPulse(0, "all.test:"+port, []byte("x"))
+			_ = one.SendHeartbeat(0, "all.test:"+port, []byte("x"))
 		case <-deadline:
 			t.Fatalf("heard by %v only", heard)
 		}

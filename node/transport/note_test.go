@@ -29,7 +29,7 @@ func TestNotesReachTheNodeTheyAreFor(t *testing.T) {
 		t.Errorf("a note before the first heartbeat: %v, want %v", err, ErrNotConnected)
 	}
 	for _, n := range []cluster.NodeID{3, 2} { // 3 is not there any more: 2 has its port
-		if err := a.SendPulse(n, b.Addr().String(), []byte("pulse")); err != nil {
+		if err := a.SendHeartbeat(n, b.Addr().String(), []byte("pulse")); err != nil {
 			t.Fatal(err)
 		}
 		if err := a.SendNote(n, []byte{'0' + byte(n)}); err != nil {
@@ -61,9 +61,9 @@ func TestANoteThatIsRefusedTellsSo(t *testing.T) {
 	gone.Close()
 	var told atomic.Int64
 	cfg := nodeConfig(t, devDir(t, 1), 1, handler{})
-	cfg.Node, cfg.Refused = 1, func(cluster.NodeID, string) { told.Add(1) }
+	cfg.Node, cfg.OnPortClosed = 1, func(cluster.NodeID, string) { told.Add(1) }
 	a := listen(t, cfg)
-	_ = a.SendPulse(2, addr, []byte("pulse"))
+	_ = a.SendHeartbeat(2, addr, []byte("pulse"))
 	for end := time.Now().Add(5 * time.Second); time.Now().Before(end); {
 		before := told.Load()
 		if errors.Is(a.SendNote(2, []byte("note")), syscall.ECONNREFUSED) {

@@ -77,7 +77,7 @@ func (c *Conn) expectsInput() bool {
 
 // minClientKeepaliveInterval is the minimum time between two keepalives to a client. It limits their cost while
 // an overloaded node throttles thousands of clients. Clients send none, see isMonitored.
-const minClientKeepaliveInterval = watchdog.ClientPatience * watchdog.Interval / 2
+const minClientKeepaliveInterval = watchdog.ClientSilentIntervals * watchdog.TickInterval / 2
 
 // keepAlive sends a keepalive frame if the peer may be waiting: this end has read data since its last write, or is too
 // busy to read. If other frames are pending in the send buffer, it flushes them instead.

@@ -186,7 +186,7 @@ func (c *Conn) handleInput() error {
 // handleDrained runs when all frames received so far have been handled.
 func (c *Conn) handleDrained() {
 	c.handler.Drained(c)
-	c.flushDue.Store(0)
+	c.earlyFlushPending.Store(0)
 	c.handlingFrames.Store(false) // before Flush, so that a later append wakes the flusher
 	c.Flush()
 }
@@ -230,7 +230,7 @@ func (c *Conn) handleFrames(buf *readBuffer) (frames int, err error) {
 		if h.Kind == wire.KindKeepalive && c.hasKeepalives && len(payload) == 0 {
 			continue
 		}
-		if frames >= maxLightFrames || !c.isQuick(h) {
+		if frames >= maxLightFrames || !c.isNonblocking(h) {
 			if c.lightReads = -1; c.inLoop() {
 				buf.start -= wire.HeaderSize + len(payload)
 				return frames, errChangeReader
@@ -244,8 +244,8 @@ func (c *Conn) handleFrames(buf *readBuffer) (frames int, err error) {
 		c.handler.Frames(c, h, payload)
 		frames++
 		// An early flush costs a system call. Unless the buffer is full, that does not pay if most input has been handled.
-		if n := c.flushDue.Load(); n >= fullFlushBytes || n > 0 && 2*(buf.end-buf.start) >= buf.start {
-			c.flushDue.Store(0)
+		if n := c.earlyFlushPending.Load(); n >= fullFlushBytes || n > 0 && 2*(buf.end-buf.start) >= buf.start {
+			c.earlyFlushPending.Store(0)
 			c.Flush()
 		}
 		if c.closed.Load() {

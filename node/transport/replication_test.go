@@ -66,7 +66,8 @@ func TestAClientCannotReplicateOverTCP(t *testing.T) {
 	cfg := nodeConfig(t, dir, 1, echo())
 	cfg.Replication = TCP
 	at := listen(t, cfg).Addr().(*net.UDPAddr).AddrPort()
-	if _, err := newDialer(t, dir, TCP).dialTCP(testContext(t), at, connPurpose{class: ClassReplication}, 1); !errors.Is(err, ErrPeer) {
+	if _, err := newDialer(t, dir, TCP).dialTCP(testContext(t), at, connPurpose{class: ClassReplication},
+		1); !errors.Is(err, ErrPeerRejected) {
 		t.Errorf("dialTCP = %v, want ErrPeer", err)
 	}
 }

@@ -14,8 +14,8 @@ const (
 	signedOverhead = 1 + macSize
 	// MaxDatagram limits the size of a signed heartbeat, so that it needs no IP fragmentation.
 	MaxDatagram = 1400
-	// MaxPulse limits the payload of a heartbeat.
-	MaxPulse = MaxDatagram - signedOverhead
+	// MaxHeartbeatPayload limits the payload of a heartbeat.
+	MaxHeartbeatPayload = MaxDatagram - signedOverhead
 )
 
 // isHeartbeatOrNote reports whether a datagram is one of this package's own, as opposed to a QUIC packet.
@@ -23,10 +23,12 @@ func isHeartbeatOrNote(datagram []byte) bool {
 	return len(datagram) > 0 && (datagram[0] == heartbeatMagic || datagram[0] == noteMagic)
 }
 
-// Seal returns payload as a signed datagram: a magic byte, 16 bytes of HMAC-SHA-256 under secret, the payload. The
+// SignHeartbeat returns payload as a signed datagram: a magic byte, 16 bytes of HMAC-SHA-256 under secret, the payload. The
 // HMAC covers the magic byte and the payload, which is not encrypted.
 // The signature does not prevent replays; the payload must provide its own replay protection.
-func Seal(secret, payload []byte) []byte { return signDatagram(heartbeatMagic, secret, payload) }
+func SignHeartbeat(secret, payload []byte) []byte {
+	return signDatagram(heartbeatMagic, secret, payload)
+}
 
 func signDatagram(magic byte, secret, payload []byte) []byte {
 	d := make([]byte, signedOverhead, signedOverhead+len(payload))
@@ -37,9 +39,9 @@ func signDatagram(magic byte, secret, payload []byte) []byte {
 	return d
 }
 
-// Open returns the payload of a datagram that Seal made under the same
+// VerifyHeartbeat returns the payload of a datagram that SignHeartbeat made under the same
 // secret, and false for anything else. The payload aliases datagram.
-func Open(secret, datagram []byte) (payload []byte, ok bool) {
+func VerifyHeartbeat(secret, datagram []byte) (payload []byte, ok bool) {
 	return verifyDatagram(heartbeatMagic, secret, datagram)
 }
 

@@ -75,13 +75,13 @@ func TestASecondNodeCannotJoinThePort(t *testing.T) {
 func TestHeartbeatsArriveOnEverySocket(t *testing.T) {
 	dir, heard := devDir(t, 1, 2), make(chan byte, 1)
 	cfg := nodeConfig(t, dir, 1, handler{})
-	cfg.Pulse = func(payload []byte, _ net.Addr) { heard <- payload[0] }
+	cfg.OnHeartbeat = func(payload []byte, _ net.Addr) { heard <- payload[0] }
 	one, two := listenLarge(t, cfg), listen(t, nodeConfig(t, dir, 2, handler{}))
 	for i := range len(one.sockets) + 1 {
 		if i > 0 { // the first heartbeat is steered as usual
 			misdirect(t, one, i-1)
 		}
-		if err := two.SendPulse(1, one.Addr().String(), []byte{byte(i)}); err != nil {
+		if err := two.SendHeartbeat(1, one.Addr().String(), []byte{byte(i)}); err != nil {
 			t.Fatal(err)
 		}
 		if got := receive(t, heard, "heartbeat"); got != byte(i) {

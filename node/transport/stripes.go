@@ -32,9 +32,9 @@ func stripesFor(class Class, cores, peers int) int {
 	return 1
 }
 
-// ExtraFiles returns the maximum number of file descriptors that a node with the given number of cores needs for its
+// ExtraFileDescriptors returns the maximum number of file descriptors that a node with the given number of cores needs for its
 // additional UDP sockets and TCP stripes. A small node has neither.
-func ExtraFiles(cores int, replication Protocol) int {
+func ExtraFileDescriptors(cores int, replication Protocol) int {
 	files := sizing.Sockets(cores) - 1
 	if replication == TCP {
 		const peers, ends = 2, 2 // the total is highest with two peers, and both ends may dial at once

@@ -40,11 +40,11 @@ func TestStripesFollowCoresAndPeers(t *testing.T) {
 func TestExtraFilesCoverSocketsAndTCPConnections(t *testing.T) {
 	for cores := 1; cores <= 256; cores++ {
 		sockets := sizing.Sockets(cores) - 1
-		if got := ExtraFiles(cores, QUIC); got != sockets {
+		if got := ExtraFileDescriptors(cores, QUIC); got != sockets {
 			t.Errorf("%d cores over QUIC: %d files, want %d", cores, got, sockets)
 		}
 		for peers := 1; peers < 128; peers++ {
-			if got, need := ExtraFiles(cores, TCP), sockets+peers*(stripesFor(ClassReplication, cores, peers)-1); got < need {
+			if got, need := ExtraFileDescriptors(cores, TCP), sockets+peers*(stripesFor(ClassReplication, cores, peers)-1); got < need {
 				t.Fatalf("%d cores and %d peers over TCP: %d files, but the node needs %d", cores, peers, got, need)
 			}
 		}

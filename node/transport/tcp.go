@@ -25,9 +25,9 @@ type tlsCarrier struct {
 
 func (s tlsCarrier) State() tls.ConnectionState { return s.ConnectionState() }
 
-// End closes the socket without a TLS alert, which could block on a peer that does not read. It uses a new goroutine,
-// because Close waits for the reader, which may be busy or may itself have called End.
-func (s tlsCarrier) End(quic.ApplicationErrorCode, string) { go s.sock.Close() }
+// Abort closes the socket without a TLS alert, which could block on a peer that does not read. It uses a new goroutine,
+// because Close waits for the reader, which may be busy or may itself have called Abort.
+func (s tlsCarrier) Abort(quic.ApplicationErrorCode, string) { go s.sock.Close() }
 
 // socket is a TCP connection that reads all available input at once. After cork, it also buffers writes.
 type socket struct {
@@ -81,7 +81,7 @@ func (s *socket) Write(b []byte) (int, error) {
 	if !s.corked {
 		return s.TCPConn.Write(b)
 	}
-	s.out = append(orBorrowed(s.out), b...)
+	s.out = append(borrowIfNil(s.out), b...)
 	return len(b), nil
 }
 
@@ -109,7 +109,7 @@ func (s *socket) sendBuffered(wait bool) (done bool, err error) {
 		rest := s.out[s.sentBytes:]
 		s.sentBytes, s.waiting = len(s.out), true
 		s.mu.Unlock() // package tls also writes while it reads: alerts and key updates
-		_, err = s.desc.waitable().Write(rest)
+		_, err = s.desc.blockingFile().Write(rest)
 		s.mu.Lock()
 		s.waiting = false
 	}
@@ -172,7 +172,7 @@ func (e *Endpoint) acceptTCP() {
 	}
 	conf := serverTLS(&e.creds, &e.stats, protocols)
 	conf.DynamicRecordSizingDisabled = true // records as large as the batch: a client waits for whole batches
-	ln := fdlimit.Listener{TCPListener: e.tcp, Guard: e.cfg.Files}
+	ln := fdlimit.Listener{TCPListener: e.tcp, Guard: e.cfg.FDGuard}
 	opening := make(chan struct{}, maxUnauthenticatedConns)
 	for {
 		select {
@@ -258,12 +258,12 @@ func (h *host) dialTCP(ctx context.Context, at netip.AddrPort, p connPurpose, ex
 	return s, nil
 }
 
-// wrapRejection wraps ErrPeer around an error that means that the peer has rejected this side.
+// wrapRejection wraps ErrPeerRejected around an error that means that the peer has rejected this side.
 func wrapRejection(err error) error {
 	var alert tls.AlertError
 	var op *net.OpError
 	if errors.As(err, &alert) || errors.As(err, &op) && op.Op == "remote error" {
-		return fmt.Errorf("%w: %w", ErrPeer, err)
+		return fmt.Errorf("%w: %w", ErrPeerRejected, err)
 	}
 	return err
 }

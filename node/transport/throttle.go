@@ -62,7 +62,7 @@ func (c *Conn) publishBacklogLocked() {
 	if crowded := n > c.backlogThreshold(); crowded != c.backlogOverThreshold.Load() {
 		c.backlogOverThreshold.Store(crowded)
 	}
-	if heavy := n >= inflight.Large; heavy != c.hasLargeBacklog.Load() {
+	if heavy := n >= inflight.LargeRequestBytes; heavy != c.hasLargeBacklog.Load() {
 		c.hasLargeBacklog.Store(heavy)
 	}
 	if c.isClosing {
@@ -95,9 +95,9 @@ func (c *Conn) admitFrame(k wire.Kind, buf *readBuffer) error {
 	}
 	size := 0
 	if c.hasLargeBacklog.Load() {
-		size = inflight.Large
+		size = inflight.LargeRequestBytes
 	}
-	if !c.host.budget.Blocks(size) || k == wire.KindAdmin || k == wire.KindHello {
+	if !c.host.budget.WouldBlock(size) || k == wire.KindAdmin || k == wire.KindHello {
 		return nil
 	}
 	return c.awaitBudget(size, 0)

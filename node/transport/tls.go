@@ -27,13 +27,13 @@ func serverTLS(cr *certs.Credentials, st *Stats, protocols []string) *tls.Config
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			p, ok := purposeOf(cs.NegotiatedProtocol)
 			if !ok {
-				return countRejection(st, fmt.Errorf("%w: protocol %q", ErrPeer, cs.NegotiatedProtocol))
+				return countRejection(st, fmt.Errorf("%w: protocol %q", ErrPeerRejected, cs.NegotiatedProtocol))
 			}
 			id, err := identifyPeer(cr, cs, x509.ExtKeyUsageClientAuth)
 			// A node may open client connections, too. It may do all that a client may,
 			// and tools on a node's machine have only the node's certificate.
 			if err == nil && id.Role != p.class.role() && id.Role != certs.RoleNode {
-				err = fmt.Errorf("%w: %v may not open a %v connection", ErrPeer, id, p.class)
+				err = fmt.Errorf("%w: %v may not open a %v connection", ErrPeerRejected, id, p.class)
 			}
 			return countRejection(st, err)
 		},
@@ -55,9 +55,9 @@ func clientTLS(cr *certs.Credentials, st *Stats, p connPurpose, expect cluster.N
 			switch {
 			case err != nil:
 			case id.Role != certs.RoleNode:
-				err = fmt.Errorf("%w: %v is not a node", ErrPeer, id)
+				err = fmt.Errorf("%w: %v is not a node", ErrPeerRejected, id)
 			case expect != 0 && id.Node != expect:
-				err = fmt.Errorf("%w: found %v, expected %v", ErrPeer, id, expect)
+				err = fmt.Errorf("%w: found %v, expected %v", ErrPeerRejected, id, expect)
 			}
 			return countRejection(st, err)
 		},
@@ -77,17 +77,17 @@ func countRejection(st *Stats, err error) error {
 // identifyPeer verifies the peer's certificate and returns its identity.
 func identifyPeer(cr *certs.Credentials, cs tls.ConnectionState, usage x509.ExtKeyUsage) (certs.Identity, error) {
 	if len(cs.PeerCertificates) == 0 {
-		return certs.Identity{}, fmt.Errorf("%w: no certificate", ErrPeer)
+		return certs.Identity{}, fmt.Errorf("%w: no certificate", ErrPeerRejected)
 	}
 	leaf := cs.PeerCertificates[0]
 	if !cr.Insecure {
 		if err := certs.Verify(leaf, cs.PeerCertificates[1:], cr.Trusted(), usage); err != nil {
-			return certs.Identity{}, errors.Join(ErrPeer, err)
+			return certs.Identity{}, errors.Join(ErrPeerRejected, err)
 		}
 	}
 	id, err := certs.IdentityOf(leaf)
 	if err != nil {
-		return id, errors.Join(ErrPeer, err)
+		return id, errors.Join(ErrPeerRejected, err)
 	}
 	if cr.Revoked(id, leaf) {
 		return id, revokedError{id}
@@ -95,14 +95,14 @@ func identifyPeer(cr *certs.Credentials, cs tls.ConnectionState, usage x509.ExtK
 	return id, nil
 }
 
-// revokedError is the error for a peer whose credentials are revoked. It wraps ErrPeer.
+// revokedError is the error for a peer whose credentials are revoked. It wraps ErrPeerRejected.
 type revokedError struct{ certs.Identity }
 
 func (r revokedError) Error() string {
-	return fmt.Sprintf("%v: the credentials of %v are revoked", ErrPeer, r.Identity)
+	return fmt.Sprintf("%v: the credentials of %v are revoked", ErrPeerRejected, r.Identity)
 }
 
-func (r revokedError) Unwrap() error { return ErrPeer }
+func (r revokedError) Unwrap() error { return ErrPeerRejected }
 
 // deriveKey makes a key for one purpose from the cluster secret, so that no two
 // uses share a key.

@@ -43,10 +43,10 @@ var (
 	// ErrNotConnected means that the mesh has no connection to the node yet. Nothing was sent; a dial
 	// is in progress unless the node is unknown.
 	ErrNotConnected = errors.New("transport: not connected")
-	// ErrRefused means that the peer's host reports that its port is closed.
-	ErrRefused = errors.New("transport: port refused")
-	// ErrPeer is wrapped when either end rejects the other's identity.
-	ErrPeer = errors.New("transport: peer refused")
+	// ErrPortClosed means that the peer's host reports that its port is closed.
+	ErrPortClosed = errors.New("transport: port refused")
+	// ErrPeerRejected is wrapped when either end rejects the other's identity.
+	ErrPeerRejected = errors.New("transport: peer refused")
 	// ErrStalled means that the peer has accepted no bytes for stallTimeout.
 	ErrStalled = errors.New("transport: peer stopped reading")
 	// ErrHung means that one end sent data and received nothing in return, not even a keepalive.
@@ -107,8 +107,8 @@ type Handler interface {
 
 // ClientHandler is a Handler that can serve the requests of several clients together, in an event loop.
 type ClientHandler interface {
-	// Quick reports whether Frames usually handles such a frame within microseconds, and never waits.
-	Quick(h wire.Header) bool
+	// IsNonblocking reports whether Frames usually handles such a frame within microseconds, and never waits.
+	IsNonblocking(h wire.Header) bool
 	// Preview is called by the reader of c with the unhandled input of c, and of the connections that it serves together
 	// with c. Each input starts with a frame and may end within one. Preview must not change or keep the bytes.
 	Preview(c *Conn, inputs [][]byte)
@@ -154,17 +154,17 @@ type Config struct {
 
 	// Handler receives frames of every connection.
 	Handler Handler
-	// Pulse receives the payload of every authentic heartbeat, replayed ones
+	// OnHeartbeat receives the payload of every authentic heartbeat, replayed ones
 	// included. The payload is valid during the call only. Calls may
 	// overlap. Nil drops heartbeats.
-	Pulse func(payload []byte, from net.Addr)
+	OnHeartbeat func(payload []byte, from net.Addr)
 	// Note receives each authentic note of another node, replayed ones included. The
 	// payload is valid only during the call. The function must not block. Nil drops notes.
 	Note func(from cluster.NodeID, payload []byte)
-	// Refused is called when the host of node reports that the port of addr is closed. That report can be forged. The
+	// OnPortClosed is called when the host of node reports that the port of addr is closed. That report can be forged. The
 	// call comes from the goroutine of the peer's heartbeat socket, or from within SendNote. It must not block. Nil
 	// ignores the reports.
-	Refused func(node cluster.NodeID, addr string)
+	OnPortClosed func(node cluster.NodeID, addr string)
 
 	// MaxPending bounds the bytes waiting to be sent on one connection.
 	// Zero means DefaultMaxPending.
@@ -174,8 +174,8 @@ type Config struct {
 	// MaxConns bounds the accepted connections of clients. Those of nodes have a limit of their own,
 	// so that clients cannot keep a node from joining. Zero means DefaultMaxConns.
 	MaxConns int
-	// Files rejects TCP connections when file descriptors are short. It may be nil.
-	Files *fdlimit.Guard
+	// FDGuard rejects TCP connections when file descriptors are short. It may be nil.
+	FDGuard *fdlimit.Guard
 	// Log receives state changes. If it is nil, nothing is logged.
 	Log *slog.Logger
 }
@@ -195,7 +195,7 @@ const (
 func (c Config) withDefaults() (Config, error) {
 	if c.Insecure {
 		var err error
-		c.Credentials, err = certs.Throwaway(certs.Identity{Role: certs.RoleNode, Node: c.Node})
+		c.Credentials, err = certs.NewInsecure(certs.Identity{Role: certs.RoleNode, Node: c.Node})
 		if err != nil {
 			return c, fmt.Errorf("insecure credentials: %w", err)
 		}

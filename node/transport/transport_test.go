@@ -74,7 +74,7 @@ func devDir(t testing.TB, nodes ...cluster.NodeID) string {
 	t.Helper()
 	dir := t.TempDir() + "/dev"
 	for _, n := range nodes {
-		if _, err := certs.EnsureDev(dir, n); err != nil {
+		if _, err := certs.EnsureDevCredentials(dir, n); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -83,7 +83,7 @@ func devDir(t testing.TB, nodes ...cluster.NodeID) string {
 
 func nodeConfig(t testing.TB, dir string, n cluster.NodeID, hd Handler) Config {
 	t.Helper()
-	cr, err := certs.EnsureDev(dir, n)
+	cr, err := certs.EnsureDevCredentials(dir, n)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,7 +109,7 @@ func overBoth(t *testing.T, test func(*testing.T, Protocol)) {
 
 func newDialer(t testing.TB, dir string, p Protocol) *Dialer {
 	t.Helper()
-	cr, err := certs.Load(certs.DevClient(dir))
+	cr, err := certs.Load(certs.DevClientDir(dir))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -272,7 +272,7 @@ func TestClientMayNotOpenNodeConnections(t *testing.T) {
 	d := newDialer(t, dir, QUIC)
 	for class := ClassControl; class < numClasses; class++ {
 		c, err := d.dial(testContext(t), e.Addr().String(), connPurpose{class: class}, 0, handler{})
-		if !errors.Is(err, ErrPeer) {
+		if !errors.Is(err, ErrPeerRejected) {
 			t.Errorf("client opened %v connection %v, error %v", class, c, err)
 		}
 	}
@@ -291,7 +291,7 @@ func TestForeignClusterIsRefusedByBothSides(t *testing.T) {
 func testForeignClusterIsRefusedByBothSides(t *testing.T, p Protocol) {
 	e := listen(t, nodeConfig(t, devDir(t, 1), 1, echo()))
 	other := listen(t, nodeConfig(t, devDir(t, 2), 2, echo()))
-	if _, err := other.Dial(testContext(t), e.Addr().String(), ClassControl, 1); !errors.Is(err, ErrPeer) {
+	if _, err := other.Dial(testContext(t), e.Addr().String(), ClassControl, 1); !errors.Is(err, ErrPeerRejected) {
 		t.Errorf("dial into a foreign cluster = %v, want ErrPeer", err)
 	}
 	// A dialer that believes anything is still refused by the other side.
@@ -300,7 +300,7 @@ func testForeignClusterIsRefusedByBothSides(t *testing.T, p Protocol) {
 		t.Fatal(err)
 	}
 	defer d.Close()
-	if _, err := d.Dial(testContext(t), e.Addr().String(), handler{}); !errors.Is(err, ErrPeer) {
+	if _, err := d.Dial(testContext(t), e.Addr().String(), handler{}); !errors.Is(err, ErrPeerRejected) {
 		t.Errorf("dial without proof = %v, want ErrPeer", err)
 	}
 	if e.Stats().RefusedPeers.Load() != 1 || other.Stats().RefusedPeers.Load() != 1 {
@@ -312,7 +312,7 @@ func TestAnotherNodeAtTheAddressIsRefused(t *testing.T) {
 	dir := devDir(t, 1, 2)
 	e := listen(t, nodeConfig(t, dir, 1, echo()))
 	two := listen(t, nodeConfig(t, dir, 2, echo()))
-	if _, err := two.Dial(testContext(t), e.Addr().String(), ClassControl, 7); !errors.Is(err, ErrPeer) {
+	if _, err := two.Dial(testContext(t), e.Addr().String(), ClassControl, 7); !errors.Is(err, ErrPeerRejected) {
 		t.Errorf("dial of node7 at node1 = %v, want ErrPeer", err)
 	}
 	if _, err := two.Dial(testContext(t), e.Addr().String(), ClassControl, 1); err != nil {
@@ -657,7 +657,7 @@ func TestRestartedNodeResetsOldConnections(t *testing.T) {
 
 func TestUnusableConfigurationsAreRefused(t *testing.T) {
 	dir := devDir(t, 1)
-	client, err := certs.Load(certs.DevClient(dir))
+	client, err := certs.Load(certs.DevClientDir(dir))
 	if err != nil {
 		t.Fatal(err)
 	}

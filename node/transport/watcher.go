@@ -20,8 +20,8 @@ import (
 
 // The reasons for closing a connection that hangs. Each has at most maxCloseReasonLen bytes.
 var (
-	errReplaced = fmt.Errorf("%w: a new one works, so probably the path MTU fell, or a firewall or NAT dropped the connection", ErrHung)
-	errNoReply  = fmt.Errorf("%w: no new one succeeds, so the peer is paused or unreachable, or the path MTU is below 1280 bytes", ErrHung)
+	errHungPeerReachable   = fmt.Errorf("%w: a new one works, so probably the path MTU fell, or a firewall or NAT dropped the connection", ErrHung)
+	errHungPeerUnreachable = fmt.Errorf("%w: no new one succeeds, so the peer is paused or unreachable, or the path MTU is below 1280 bytes", ErrHung)
 )
 
 // probeTimeout bounds a probe. A peer that needs longer is so slow that its silence does not prove a hang.
@@ -66,7 +66,7 @@ func (p *probe) state() watchdog.ProbeState {
 // runWatcher sends keepalives and closes hung connections until the host closes.
 func (h *host) runWatcher(listenAddr func(cluster.NodeID) netip.AddrPort) {
 	w := watcher{host: h, listenAddr: listenAddr, backoffs: map[backoffKey]watchdog.Backoff{}, probes: map[cluster.NodeID]*probe{}}
-	t := time.NewTicker(watchdog.Interval)
+	t := time.NewTicker(watchdog.TickInterval)
 	defer t.Stop()
 	for {
 		select {
@@ -108,9 +108,9 @@ func (w *watcher) check(c *Conn, now time.Duration) {
 		w.backoffs[key] = backoff
 		c.watchState.probe = w.startProbe(c.peer)
 	case watchdog.Replace:
-		w.host.spawn(func() { c.Close(errReplaced) }) // Close waits for QUIC, which would delay keepalives
+		w.host.spawn(func() { c.Close(errHungPeerReachable) }) // Close waits for QUIC, which would delay keepalives
 	case watchdog.Abandon:
-		w.host.spawn(func() { c.Close(errNoReply) })
+		w.host.spawn(func() { c.Close(errHungPeerUnreachable) })
 	}
 }
 
@@ -138,8 +138,8 @@ func (h *host) probeHandshake(at netip.AddrPort, node cluster.NodeID) watchdog.P
 	var rejected *quic.ApplicationError
 	switch {
 	case err == nil:
-		by.End(codeNormalClose, "")
-	case errors.As(err, &rejected) && rejected.Remote, errors.Is(h.translateError(err), ErrPeer):
+		by.Abort(codeNormalClose, "")
+	case errors.As(err, &rejected) && rejected.Remote, errors.Is(h.translateError(err), ErrPeerRejected):
 	default:
 		return watchdog.Failed
 	}

@@ -241,7 +241,7 @@ func TestAPeerIsUnreachableWhileNoHandshakeSucceeds(t *testing.T) {
 		m.SetPeers(map[cluster.NodeID]string{2: p.addr(2).String()})
 		expect := func(when string, after time.Duration, want bool) {
 			t.Helper()
-			if time.Sleep(after); m.Reaches(2) != want {
+			if time.Sleep(after); m.CanReach(2) != want {
 				t.Errorf("Reaches() = %v %s", !want, when)
 			}
 		}
@@ -335,8 +335,8 @@ func TestATCPConnectionThatHangsIsClosed(t *testing.T) {
 	}
 	mustEcho(t, k, c, "x")
 	hangs.Store(true)
-	if _, err := k.call(c, []byte("x")); !errors.Is(err, errReplaced) {
-		t.Errorf("call ended with %v, want %v", err, errReplaced)
+	if _, err := k.call(c, []byte("x")); !errors.Is(err, errHungPeerReachable) {
+		t.Errorf("call ended with %v, want %v", err, errHungPeerReachable)
 	}
 }
 

@@ -53,7 +53,7 @@ func (c *Conn) appendFrame(add func(b []byte) []byte, wakeAt, limit int) error {
 		c.mu.Unlock()
 		return c.sendError(err)
 	}
-	c.pendingBuf = add(orBorrowed(c.pendingBuf))
+	c.pendingBuf = add(borrowIfNil(c.pendingBuf))
 	c.afterAppendLocked(wakeAt)
 	c.mu.Unlock()
 	return nil
@@ -75,7 +75,7 @@ func (c *Conn) reply(add func(b []byte) []byte, wakeAt int) {
 	lost := c.isClosing || c.overflowed
 	full := len(c.pendingBuf)+c.unsentBytes >= replyLimitFactor*c.maxPending
 	if !lost && !full {
-		c.pendingBuf = add(orBorrowed(c.pendingBuf))
+		c.pendingBuf = add(borrowIfNil(c.pendingBuf))
 		c.afterAppendLocked(wakeAt)
 	}
 	c.overflowed = c.overflowed || full
@@ -189,7 +189,7 @@ func (c *Conn) afterAppendLocked(wakeAt int) {
 	switch n, handling := len(c.pendingBuf), c.handlingFrames.Load(); { // a reader that handles frames flushes soon
 	case handling && c.sock != nil && n <= maxWriteChunk:
 		if n >= fullFlushBytes || n >= earlyFlushBytes && c.pendingFrames >= earlyFlushFrames {
-			c.flushDue.Store(int32(n))
+			c.earlyFlushPending.Store(int32(n))
 		}
 	case n >= eagerFlushBytes || !handling && n >= wakeAt:
 		c.wakeFlusherLocked()

@@ -106,23 +106,23 @@ func (m *Replicate) Parse(p []byte) error {
 	return r.Done()
 }
 
-// Resolve requests one record from a replica that has not been merged yet. Layout: view key,
+// ResolveRequest requests one record from a replica that has not been merged yet. Layout: view key,
 // namespace u8, digest.
-type Resolve struct {
+type ResolveRequest struct {
 	View      cluster.ViewKey
 	Namespace uint8
 	Digest    record.Digest
 }
 
 // Append appends the payload to b.
-func (m *Resolve) Append(b []byte) []byte {
+func (m *ResolveRequest) Append(b []byte) []byte {
 	b = AppendViewKey(b, m.View)
 	b = append(b, m.Namespace)
 	return append(b, m.Digest[:]...)
 }
 
 // Parse reads the payload.
-func (m *Resolve) Parse(p []byte) error {
+func (m *ResolveRequest) Parse(p []byte) error {
 	r := NewReader(p)
 	m.View = r.ViewKey()
 	m.Namespace = r.U8()
@@ -130,21 +130,21 @@ func (m *Resolve) Parse(p []byte) error {
 	return r.Done()
 }
 
-// Resolved is the response to Resolve: status u8 (OK with a record, NotFound, StaleView),
+// ResolveReply is the response to ResolveRequest: status u8 (OK with a record, NotFound, StaleView),
 // meta, body.
-type Resolved struct {
+type ResolveReply struct {
 	Status Status
 	Meta   record.Meta
 	Body   []byte
 }
 
 // Append appends the payload to b.
-func (m *Resolved) Append(b []byte) []byte {
+func (m *ResolveReply) Append(b []byte) []byte {
 	return append(AppendMeta(append(b, byte(m.Status)), &m.Meta), m.Body...)
 }
 
 // Parse reads the payload; Body aliases it.
-func (m *Resolved) Parse(p []byte) error {
+func (m *ResolveReply) Parse(p []byte) error {
 	r := NewReader(p)
 	m.Status = Status(r.U8())
 	m.Meta = r.Meta()
@@ -152,67 +152,67 @@ func (m *Resolved) Parse(p []byte) error {
 	return r.Done()
 }
 
-// Step identifies the type of a message of a partition's migration. Package migrate describes the protocol.
-type Step uint8
+// MigrateStep identifies the type of a message of a partition's migration. Package migrate describes the protocol.
+type MigrateStep uint8
 
-// These are the values of Step. Each is a request or a response, and "master" is the acting master.
+// These are the values of MigrateStep. Each is a request or a response, and "master" is the acting master.
 const (
-	StepSummaryAsk Step = iota + 1 // master -> member: request the bucket hashes
-	StepSummary                    // member -> master: Sums
-	StepListAsk                    // master -> member: request the versions in Buckets
-	StepList                       // member -> master: Versions, More
-	StepFetch                      // master -> member: request the records in Digests
-	StepRecords                    // either direction: Records of a fill or a fetch
-	StepApplied                    // response to the StepRecords of a fill: Seq
-	StepFilled                     // master -> replica: the fill is complete, so the replica is Full
-	StepAbsorbed                   // master -> member: its replica has been merged
-	StepHandoff                    // master -> final master: take over the partition
-	StepMastered                   // new master -> all members: it has taken over
-	StepAllDone                    // final master -> unassigned members: drop the replica
-	StepDone                       // response to the step in Answers: Filled, Absorbed, Handoff, Mastered, AllDone or Keep
-	StepKeep                       // final master -> replicas: respond when the Full state is persisted
+	StepHashesRequest   MigrateStep = iota + 1 // master -> member: request the bucket hashes
+	StepHashes                                 // member -> master: Sums
+	StepVersionsRequest                        // master -> member: request the versions in Buckets
+	StepVersions                               // member -> master: Versions, More
+	StepFetch                                  // master -> member: request the records in Digests
+	StepRecords                                // either direction: Records of a fill or a fetch
+	StepRecordsAck                             // response to the StepRecords of a fill: Seq
+	StepFilled                                 // master -> replica: the fill is complete, so the replica is Full
+	StepMerged                                 // master -> member: its replica has been merged
+	StepHandoff                                // master -> final master: take over the partition
+	StepNewMaster                              // new master -> all members: it has taken over
+	StepDropReplica                            // final master -> unassigned members: drop the replica
+	StepAck                                    // response to the step in AckedStep: Filled, Absorbed, Handoff, Mastered, AllDone or Keep
+	StepPersist                                // final master -> replicas: respond when the Full state is persisted
 	stepEnd
 )
 
 // Limits of migration messages.
 const (
-	SubBuckets     = 64        // the bucket hashes per partition
-	MaxList        = 16 << 10  // (digest, version) pairs of one StepList: 656 KiB
-	MaxRecords     = 4096      // records of one StepRecords
-	MaxRecordBytes = 256 << 10 // target size of one StepRecords; one record may exceed it
+	SubBuckets         = 64        // the bucket hashes per partition
+	MaxVersionsPerList = 16 << 10  // (digest, version) pairs of one StepVersions: 656 KiB
+	MaxRecords         = 4096      // records of one StepRecords
+	MaxRecordBytes     = 256 << 10 // target size of one StepRecords; one record may exceed it
 )
 
 // Migrate is one message about one partition in one View. Only the fields of its Step are encoded.
 //
 //	view key | namespace u8 | step u8 | partition u16 | seq u32 | by step:
-//	StepSummary  64 sums u64
-//	StepListAsk  buckets u64
-//	StepList     buckets u64 | more u8 | (digest 20, version 21)...
+//	StepHashes  64 sums u64
+//	StepVersionsRequest  buckets u64
+//	StepVersions     buckets u64 | more u8 | (digest 20, version 21)...
 //	StepFetch    digest 20...
 //	StepRecords  more u8 | (digest 20, meta 28, body bytes)...
 //	StepFilled   lineage, to the end
-//	StepDone     answers u8
+//	StepAck     answers u8
 //
-// Package storage defines the buckets and their hashes; see its Engine.Summary.
+// Package storage defines the buckets and their hashes; see its Engine.BucketHashes.
 type Migrate struct {
-	View      cluster.ViewKey
-	Namespace uint8
-	Partition uint16
-	Step      Step
-	Seq       uint32             // pairs a request with its response
-	Answers   Step               // StepDone: the step that it responds to
-	Sums      [SubBuckets]uint64 // set for StepSummary
-	Buckets   uint64             // one bit per bucket that StepListAsk requests or StepList covers
-	Versions  []DigestVersion    // set for StepList
-	More      bool               // StepList, and StepRecords of a fetch: the response is incomplete
-	Digests   []record.Digest    // set for StepFetch
-	Records   []MigrateRecord    // set for StepRecords
-	Lineage   string             // StepFilled: the replica's lineage.Views
+	View         cluster.ViewKey
+	Namespace    uint8
+	Partition    uint16
+	Step         MigrateStep
+	Seq          uint32             // pairs a request with its response
+	AckedStep    MigrateStep        // StepAck: the step that it responds to
+	BucketHashes [SubBuckets]uint64 // set for StepHashes
+	Buckets      uint64             // one bit per bucket that StepVersionsRequest requests or StepVersions covers
+	Versions     []DigestVersion    // set for StepVersions
+	More         bool               // StepVersions, and StepRecords of a fetch: the response is incomplete
+	Digests      []record.Digest    // set for StepFetch
+	Records      []MigrateRecord    // set for StepRecords
+	Lineage      string             // StepFilled: the replica's lineage.Views
 }
 
-// Declines reports whether m is a member's notice that it has dropped its incomplete replica
-// for lack of space: a StepDone that answers StepRecords.
-func (m *Migrate) Declines() bool { return m.Step == StepDone && m.Answers == StepRecords }
+// DeclinesReplica reports whether m is a member's notice that it has dropped its incomplete replica
+// for lack of space: a StepAck that answers StepRecords.
+func (m *Migrate) DeclinesReplica() bool { return m.Step == StepAck && m.AckedStep == StepRecords }
 
 // DigestVersion is one entry of a list of the versions in a replica.
 type DigestVersion = record.DigestVersion
@@ -231,13 +231,13 @@ func (m *Migrate) Append(b []byte) []byte {
 	b = AppendU16(b, m.Partition)
 	b = AppendU32(b, m.Seq)
 	switch m.Step {
-	case StepSummary:
-		for _, s := range m.Sums {
+	case StepHashes:
+		for _, s := range m.BucketHashes {
 			b = AppendU64(b, s)
 		}
-	case StepListAsk:
+	case StepVersionsRequest:
 		b = AppendU64(b, m.Buckets)
-	case StepList:
+	case StepVersions:
 		b = AppendBool(AppendU64(b, m.Buckets), m.More)
 		for i := range m.Versions {
 			v := &m.Versions[i]
@@ -258,8 +258,8 @@ func (m *Migrate) Append(b []byte) []byte {
 		}
 	case StepFilled:
 		b = append(b, m.Lineage...)
-	case StepDone:
-		b = append(b, byte(m.Answers))
+	case StepAck:
+		b = append(b, byte(m.AckedStep))
 	}
 	return b
 }
@@ -270,24 +270,24 @@ func (m *Migrate) Parse(p []byte) error {
 	r := NewReader(p)
 	m.View = r.ViewKey()
 	m.Namespace = r.U8()
-	m.Step = Step(r.U8())
+	m.Step = MigrateStep(r.U8())
 	m.Partition = r.U16()
 	m.Seq = r.U32()
 	if m.Step == 0 || m.Step >= stepEnd || m.Partition >= cluster.Partitions {
 		r.Fail("unknown migration step or partition")
 	}
 	switch m.Step {
-	case StepSummary:
-		for i := range m.Sums {
-			m.Sums[i] = r.U64()
+	case StepHashes:
+		for i := range m.BucketHashes {
+			m.BucketHashes[i] = r.U64()
 		}
-	case StepListAsk:
+	case StepVersionsRequest:
 		m.Buckets = r.U64()
-	case StepList:
+	case StepVersions:
 		m.Buckets, m.More = r.U64(), r.Bool()
 		m.parseVersions(&r)
 	case StepFetch:
-		for r.Len() > 0 && len(m.Digests) < MaxList {
+		for r.Len() > 0 && len(m.Digests) < MaxVersionsPerList {
 			var d record.Digest
 			r.Fixed(d[:])
 			m.Digests = append(m.Digests, d)
@@ -297,14 +297,14 @@ func (m *Migrate) Parse(p []byte) error {
 		m.parseRecords(&r)
 	case StepFilled:
 		m.Lineage = string(r.Rest())
-	case StepDone:
-		m.Answers = Step(r.U8())
+	case StepAck:
+		m.AckedStep = MigrateStep(r.U8())
 	}
 	return r.Done()
 }
 
 func (m *Migrate) parseVersions(r *Reader) {
-	for r.Len() > 0 && len(m.Versions) < MaxList {
+	for r.Len() > 0 && len(m.Versions) < MaxVersionsPerList {
 		var v DigestVersion
 		r.Fixed(v.Digest[:])
 		v.Version = r.readVersion()

@@ -72,27 +72,27 @@ func samples() []message {
 		&Hello{Protocol: ProtocolV1, Name: "loadgen"},
 		m,
 		&Replicate{View: testKey, Namespace: 1, Digest: digestOf(6), Meta: testMeta, Body: []byte("r")},
-		&Resolve{View: testKey, Namespace: 1, Digest: digestOf(7)},
+		&ResolveRequest{View: testKey, Namespace: 1, Digest: digestOf(7)},
 		&Replicate{View: testKey, Namespace: 1, Digest: digestOf(6), Meta: testShort, Body: []byte("r")},
-		&Resolved{Status: StatusNotFound, Meta: testMeta, Body: []byte("z")},
+		&ResolveReply{Status: StatusNotFound, Meta: testMeta, Body: []byte("z")},
 		&Progress{View: testKey, Partitions: 3, Unavailable: 1, Bytes: 1 << 40},
-		&Migrate{View: testKey, Namespace: 1, Partition: 7, Step: StepSummaryAsk, Seq: 9},
-		&Migrate{View: testKey, Partition: 7, Step: StepSummary, Seq: 9, Sums: [SubBuckets]uint64{1, 2, 3}},
-		&Migrate{View: testKey, Partition: 7, Step: StepListAsk, Buckets: 1<<63 | 5},
-		&Migrate{View: testKey, Partition: 7, Step: StepList, Buckets: 5, More: true,
+		&Migrate{View: testKey, Namespace: 1, Partition: 7, Step: StepHashesRequest, Seq: 9},
+		&Migrate{View: testKey, Partition: 7, Step: StepHashes, Seq: 9, BucketHashes: [SubBuckets]uint64{1, 2, 3}},
+		&Migrate{View: testKey, Partition: 7, Step: StepVersionsRequest, Buckets: 1<<63 | 5},
+		&Migrate{View: testKey, Partition: 7, Step: StepVersions, Buckets: 5, More: true,
 			Versions: []DigestVersion{{Digest: digestOf(8), Version: testMeta.Version}}},
 		&Migrate{View: testKey, Partition: 7, Step: StepFetch, Digests: []record.Digest{digestOf(9), digestOf(10)}},
 		&Migrate{View: testKey, Partition: 7, Step: StepRecords, Seq: 2, More: true,
 			Records: []MigrateRecord{{digestOf(11), testMeta, []byte("m")}}},
-		&Migrate{View: testKey, Partition: 7, Step: StepDone, Answers: StepFilled},
+		&Migrate{View: testKey, Partition: 7, Step: StepAck, AckedStep: StepFilled},
 		&Migrate{View: testKey, Partition: 7, Step: StepHandoff},
-		&LinkHello{Protocol: ProtocolV1, Number: 2, WallMS: 1 << 40, Cluster: "london"},
-		&LinkWelcome{Status: StatusNotAllowed, Number: 1, WallMS: 1 << 40, Namespaces: []string{"orders", "users"}},
-		&Ship{Namespace: 1, Records: []Shipment{{digestOf(12), globalOf(testMeta), []byte{}},
+		&LinkHello{Protocol: ProtocolV1, ClusterNumber: 2, WallMS: 1 << 40, Cluster: "london"},
+		&LinkWelcome{Status: StatusNotAllowed, ClusterNumber: 1, WallMS: 1 << 40, Namespaces: []string{"orders", "users"}},
+		&ShipRequest{Namespace: 1, Records: []Shipment{{digestOf(12), globalOf(testMeta), []byte{}},
 			{digestOf(13), globalOf(testShort), []byte("s")}}},
-		&Sums{Namespace: 1, Partition: 4095, Second: 9, OldestMS: 1 << 40, Sums: [LinkBuckets]uint64{1, 2, 3}},
-		&Voters{Namespace: 1, View: testKey, Ask: []cluster.NodeID{2, 3}},
-		&Offer{Namespace: 1, Versions: []DigestVersion{{Digest: digestOf(8), Version: testMeta.Version.Global(7)}}},
+		&BucketHashes{Namespace: 1, Partition: 4095, Second: 9, OldestMS: 1 << 40, Sums: [LinkBuckets]uint64{1, 2, 3}},
+		&Voters{Namespace: 1, View: testKey, Nodes: []cluster.NodeID{2, 3}},
+		&VersionOffer{Namespace: 1, Versions: []DigestVersion{{Digest: digestOf(8), Version: testMeta.Version.Global(7)}}},
 	}
 }
 
@@ -113,8 +113,8 @@ func TestDataMessagesSurviveTheWire(t *testing.T) {
 func TestADamagedRecordArrivesAsSuch(t *testing.T) {
 	m := testShort
 	m.Version, m.Unreadable = m.Version.Damaged(), true
-	var got Resolved
-	if err := got.Parse((&Resolved{Meta: m}).Append(nil)); err != nil || got.Meta != m {
+	var got ResolveReply
+	if err := got.Parse((&ResolveReply{Meta: m}).Append(nil)); err != nil || got.Meta != m {
 		t.Errorf("%+v, %v; want %+v", got.Meta, err, m)
 	}
 }
@@ -163,7 +163,7 @@ func reread(t *testing.T, m message, b []byte) {
 	}
 	again, err := read(got.Append(nil))
 	switch m.(type) {
-	case *Replicate, *Resolved, *Migrate:
+	case *Replicate, *ResolveReply, *Migrate:
 	default:
 		err = errors.New("it has no version")
 	}

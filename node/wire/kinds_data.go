@@ -9,7 +9,7 @@ const (
 	KindReplicate  Kind = 32 // Replicate -> KindReplicated
 	KindReplicated Kind = 33 // a Status; StatusNotFound means that the sender has dropped its replica
 	KindResolve    Kind = 34 // Resolve -> KindResolved
-	KindResolved   Kind = 35 // the payload is a Resolved
+	KindResolved   Kind = 35 // the payload is a ResolveReply
 	KindAdopt      Kind = 36 // Replicate, sent to a new master by the old -> KindReplicated
 
 	// KindConfirm asks whether the other node is still in a View. Its payload is a ViewKey, and
@@ -62,9 +62,9 @@ const FlagStages uint8 = 2
 // included. A node that does not know the flag sends a plain reply.
 const FlagStamps uint8 = 4
 
-// FlagOnce on a write promises that the client retries it only if it was certainly not applied. A
+// FlagAtMostOnce on a write promises that the client retries it only if it was certainly not applied. A
 // strong-consistency namespace rejects writes without the flag, with StatusStrong.
-const FlagOnce uint8 = 8
+const FlagAtMostOnce uint8 = 8
 
 // FlagUnconfirmed on a get means that the client can ask the voters of a strong-consistency
 // namespace for confirmation itself. On the reply, it means that the client must do so; see Voters.
@@ -104,7 +104,7 @@ const (
 	StatusExists              // the record exists, but the request required that it does not
 	StatusOtherKey            // another key is stored with the record
 	StatusNotAllowed          // the client's credentials do not allow it
-	StatusStrong              // a write to a strong-consistency namespace lacks FlagOnce
+	StatusStrong              // a write to a strong-consistency namespace lacks FlagAtMostOnce
 	statusCount
 )
 

@@ -20,10 +20,10 @@ const (
 )
 
 const (
-	// MaxShip bounds the records of one Ship, and so the writes that one frame starts.
-	MaxShip = 256
-	// MaxOffer bounds the versions of one Offer.
-	MaxOffer = 2048
+	// MaxShipRecords bounds the records of one ShipRequest, and so the writes that one frame starts.
+	MaxShipRecords = 256
+	// MaxOfferVersions bounds the versions of one VersionOffer.
+	MaxOfferVersions = 2048
 	// LinkBuckets is the number of bucket hashes per partition.
 	LinkBuckets = 64
 )
@@ -31,22 +31,22 @@ const (
 // LinkHello identifies the shipping cluster. Layout: protocol u16, cluster number u8, wall clock
 // u64 (milliseconds since the epoch), cluster name string.
 type LinkHello struct {
-	Protocol uint16
-	Number   uint8
-	WallMS   int64
-	Cluster  string
+	Protocol      uint16
+	ClusterNumber uint8
+	WallMS        int64
+	Cluster       string
 }
 
 // Append appends the payload to b.
 func (h *LinkHello) Append(b []byte) []byte {
-	b = append(AppendU16(b, h.Protocol), h.Number)
+	b = append(AppendU16(b, h.Protocol), h.ClusterNumber)
 	return AppendString(AppendU64(b, uint64(h.WallMS)), h.Cluster)
 }
 
 // Parse reads the payload.
 func (h *LinkHello) Parse(p []byte) error {
 	r := NewReader(p)
-	h.Protocol, h.Number, h.WallMS, h.Cluster = r.U16(), r.U8(), int64(r.U64()), r.String(MaxName)
+	h.Protocol, h.ClusterNumber, h.WallMS, h.Cluster = r.U16(), r.U8(), int64(r.U64()), r.String(MaxName)
 	return r.Done()
 }
 
@@ -54,15 +54,15 @@ func (h *LinkHello) Parse(p []byte) error {
 // cluster number u8, wall clock u64, count uvarint, and the name string of each namespace that
 // accepts shipments.
 type LinkWelcome struct {
-	Status     Status
-	Number     uint8
-	WallMS     int64
-	Namespaces []string
+	Status        Status
+	ClusterNumber uint8
+	WallMS        int64
+	Namespaces    []string
 }
 
 // Append appends the payload to b.
 func (w *LinkWelcome) Append(b []byte) []byte {
-	b = AppendU64(append(b, byte(w.Status), w.Number), uint64(w.WallMS))
+	b = AppendU64(append(b, byte(w.Status), w.ClusterNumber), uint64(w.WallMS))
 	b = AppendUvarint(b, uint64(len(w.Namespaces)))
 	for _, n := range w.Namespaces {
 		b = AppendString(b, n)
@@ -73,7 +73,7 @@ func (w *LinkWelcome) Append(b []byte) []byte {
 // Parse reads the payload.
 func (w *LinkWelcome) Parse(p []byte) error {
 	r := NewReader(p)
-	w.Status, w.Number, w.WallMS = Status(r.U8()), r.U8(), int64(r.U64())
+	w.Status, w.ClusterNumber, w.WallMS = Status(r.U8()), r.U8(), int64(r.U64())
 	w.Namespaces = nil
 	for range r.Count(MaxNamespaces, 1) {
 		w.Namespaces = append(w.Namespaces, r.String(record.MaxNamespace))
@@ -81,15 +81,15 @@ func (w *LinkWelcome) Parse(p []byte) error {
 	return r.Done()
 }
 
-// Ship carries records to the master of their partitions in the other cluster: namespace
+// ShipRequest carries records to the master of their partitions in the other cluster: namespace
 // u8, then for each record digest, global version (stamp u64, writer u64), generation u16,
 // expiry u32, flags u8 and body bytes, until the payload ends.
-type Ship struct {
+type ShipRequest struct {
 	Namespace uint8
 	Records   []Shipment
 }
 
-// Shipment is one record of a Ship. Its version is global: see record.Version.Global.
+// Shipment is one record of a ShipRequest. Its version is global: see record.Version.Global.
 type Shipment struct {
 	Digest record.Digest
 	Meta   record.Meta
@@ -100,7 +100,7 @@ type Shipment struct {
 const ShipmentSize = 20 + 16 + 2 + 4 + 1 + 5
 
 // Append appends the payload to b.
-func (s *Ship) Append(b []byte) []byte {
+func (s *ShipRequest) Append(b []byte) []byte {
 	b = append(b, s.Namespace)
 	for i := range s.Records {
 		x := &s.Records[i]
@@ -112,10 +112,10 @@ func (s *Ship) Append(b []byte) []byte {
 }
 
 // Parse reads the payload into s, reusing s.Records; bodies alias it.
-func (s *Ship) Parse(p []byte) error {
+func (s *ShipRequest) Parse(p []byte) error {
 	r := NewReader(p)
 	s.Namespace, s.Records = r.U8(), s.Records[:0]
-	for r.Len() > 0 && len(s.Records) < MaxShip {
+	for r.Len() > 0 && len(s.Records) < MaxShipRecords {
 		var x Shipment
 		r.Fixed(x.Digest[:])
 		x.Meta.Version = r.readGlobalVersion()
@@ -139,10 +139,10 @@ func (r *Reader) readGlobalVersion() record.Version {
 	return v
 }
 
-// Sums holds the bucket hashes of a partition in the shipping cluster, which the receiver compares with its own
+// BucketHashes holds the bucket hashes of a partition in the shipping cluster, which the receiver compares with its own
 // (anti-entropy). Layout: namespace u8, partition u16, the Unix second u32 at which expiry is evaluated, the Unix
 // milliseconds u64 before which tombstones are omitted, and 64 hashes u64.
-type Sums struct {
+type BucketHashes struct {
 	Namespace uint8
 	Partition uint16
 	Second    uint32
@@ -151,10 +151,10 @@ type Sums struct {
 }
 
 // Append appends the payload to b.
-func (s *Sums) Append(b []byte) []byte { return appendStruct(b, s) }
+func (s *BucketHashes) Append(b []byte) []byte { return appendStruct(b, s) }
 
 // Parse reads the payload.
-func (s *Sums) Parse(p []byte) error {
+func (s *BucketHashes) Parse(p []byte) error {
 	r := NewReader(p)
 	r.readStruct(s)
 	if s.Partition >= cluster.Partitions {
@@ -163,15 +163,15 @@ func (s *Sums) Parse(p []byte) error {
 	return r.Done()
 }
 
-// Offer lists record versions that the shipping cluster has, so that the receiver can request those that it lacks.
+// VersionOffer lists record versions that the shipping cluster has, so that the receiver can request those that it lacks.
 // Layout: namespace u8, then pairs of digest and global version, until the payload ends.
-type Offer struct {
+type VersionOffer struct {
 	Namespace uint8
 	Versions  []record.DigestVersion
 }
 
 // Append appends the payload to b.
-func (o *Offer) Append(b []byte) []byte {
+func (o *VersionOffer) Append(b []byte) []byte {
 	b = append(b, o.Namespace)
 	for i := range o.Versions {
 		b = appendGlobalVersion(append(b, o.Versions[i].Digest[:]...), o.Versions[i].Version)
@@ -180,10 +180,10 @@ func (o *Offer) Append(b []byte) []byte {
 }
 
 // Parse reads the payload into o, reusing o.Versions.
-func (o *Offer) Parse(p []byte) error {
+func (o *VersionOffer) Parse(p []byte) error {
 	r := NewReader(p)
 	o.Namespace, o.Versions = r.U8(), o.Versions[:0]
-	for r.Len() > 0 && len(o.Versions) < MaxOffer {
+	for r.Len() > 0 && len(o.Versions) < MaxOfferVersions {
 		var x record.DigestVersion
 		r.Fixed(x.Digest[:])
 		x.Version = r.readGlobalVersion()

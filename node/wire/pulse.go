@@ -7,13 +7,13 @@ import (
 // Limits of a heartbeat. It must fit in a datagram that no path fragments (1280 bytes is the
 // smallest IPv6 MTU), including the transport's signature.
 const (
-	MaxPulse       = 1200
-	MinPulse       = 32  // some QUIC stacks do not respond to shorter datagrams
-	MaxAddr        = 120 // the maximum length of host:port; the certificates that Headroom issues allow no longer names
-	MaxListed      = 64  // the maximum number of node IDs in Pulse.Hears, which take 512 bytes
-	MaxDoubted     = 16  // limits Pulse.Doubts; more suspects mean a network partition, which timeouts detect anyway
-	MaxEndpoints   = 8   // the maximum number of endpoints in one heartbeat; the next heartbeat carries the rest
-	maxBitmapBytes = cluster.MaxMembers / 8
+	MaxHeartbeatBytes = 1200
+	MinHeartbeatBytes = 32  // some QUIC stacks do not respond to shorter datagrams
+	MaxAddr           = 120 // the maximum length of host:port; the certificates that Headroom issues allow no longer names
+	MaxHeardNodes     = 64  // the maximum number of node IDs in Heartbeat.HeardNodes, which take 512 bytes
+	MaxSuspects       = 16  // limits Heartbeat.Suspects; more suspects mean a network partition, which timeouts detect anyway
+	MaxEndpoints      = 8   // the maximum number of endpoints in one heartbeat; the next heartbeat carries the rest
+	maxBitmapBytes    = cluster.MaxMembers / 8
 )
 
 const (
@@ -23,63 +23,63 @@ const (
 	heartbeatFrozen
 	heartbeatWantsReply
 	heartbeatPartial
-	heartbeatShared
+	heartbeatSameView
 	heartbeatFlagsEnd // all flag bits that a receiver understands are below this one
 )
 
-// Pulse is a heartbeat from one node to another. It is unicast, because it echoes the last
+// Heartbeat is a heartbeat from one node to another. It is unicast, because it echoes the last
 // heartbeat received from the destination. An announcement (see IsAnnouncement) echoes nothing, and
 // may be multicast.
-type Pulse struct {
-	Cluster uint64         // the hash of the cluster's name; heartbeats of other clusters are dropped
-	To      cluster.NodeID // zero when the destination is a seed whose node is unknown
-	Node    cluster.NodeID
-	Inc     cluster.Incarnation
-	Rack    cluster.RackID
+type Heartbeat struct {
+	ClusterHash uint64         // the hash of the cluster's name; heartbeats of other clusters are dropped
+	To          cluster.NodeID // zero when the destination is a seed whose node is unknown
+	Node        cluster.NodeID
+	Inc         cluster.Incarnation
+	Rack        cluster.RackID
 
-	Quiesced bool // the sender avoids being a master
-	Leaving  bool // the sender is shutting down, and counts as quiesced
-	Goodbye  bool // this is a final heartbeat; the sender has stopped serving
-	Frozen   bool // the sender has accepted a ballot above View, and grants no lease until its commit
-	Ask      bool // the sender requests an immediate response
-	Partial  bool // Hears was truncated, so the sender may hear more nodes
+	Quiesced         bool // the sender avoids being a master
+	Leaving          bool // the sender is shutting down, and counts as quiesced
+	Goodbye          bool // this is a final heartbeat; the sender has stopped serving
+	Frozen           bool // the sender has accepted a ballot above View, and grants no lease until its commit
+	WantReply        bool // the sender requests an immediate response
+	HeardListPartial bool // Hears was truncated, so the sender may hear more nodes
 
-	Addr   string // the address that the sender advertises
-	Called string // the seed address to which the heartbeat was sent; the response repeats it
-	Seq    uint64 // increases by one with each heartbeat to this destination
-	Sent   cluster.Instant
+	Addr     string // the address that the sender advertises
+	SeedAddr string // the seed address to which the heartbeat was sent; the response repeats it
+	Seq      uint64 // increases by one with each heartbeat to this destination
+	SentAt   cluster.Instant
 
-	// EchoInc and EchoSent are the Inc and Sent of the newest heartbeat from the destination.
-	EchoInc  cluster.Incarnation
-	EchoSent cluster.Instant
+	// EchoInc and EchoSentAt are the Inc and SentAt of the newest heartbeat from the destination.
+	EchoInc    cluster.Incarnation
+	EchoSentAt cluster.Instant
 
 	View cluster.ViewKey // the View the sender has committed
 
-	// Shared means that the destination has the same View. HearsBits and DoubtBits then describe
-	// its members (bit i%8 of byte i/8 for member i), and Hears and Doubts list only other nodes.
+	// SameView means that the destination has the same View. HeardBits and SuspectBits then describe
+	// its members (bit i%8 of byte i/8 for member i), and HeardNodes and Suspects list only other nodes.
 	// Empty bitmaps mean that all other members are heard and none is suspected.
-	Shared    bool
-	HearsBits []byte
-	DoubtBits []byte
-	Hears     []cluster.NodeID // the nodes whose heartbeats the sender receives
-	Doubts    []cluster.NodeID // the nodes that the sender suspects, because they are silent or their port is closed
-	Known     []Endpoint       // the addresses of nodes that the destination does not hear
+	SameView    bool
+	HeardBits   []byte
+	SuspectBits []byte
+	HeardNodes  []cluster.NodeID // the nodes whose heartbeats the sender receives
+	Suspects    []cluster.NodeID // the nodes that the sender suspects, because they are silent or their port is closed
+	Endpoints   []Endpoint       // the addresses of nodes that the destination does not hear
 
-	// Origin identifies the sender's cluster. It is an encoded origin.Origin of at most MaxOrigin bytes, and is empty
-	// if Shared is set or the sender's release does not send it. Like Clock, it is sent disguised as an Endpoint. That
-	// Endpoint comes first, and takes the place of one element of Known.
+	// Origin identifies the sender's cluster. It is an encoded origin.Origin of at most MaxOriginBytes bytes, and is empty
+	// if SameView is set or the sender's release does not send it. Like Clock, it is sent disguised as an Endpoint. That
+	// Endpoint comes first, and takes the place of one element of Endpoints.
 	Origin string
 
-	// Clock is the sender's time. If it is set, it takes the place of one element of Known, or of two if it has GapMS
-	// or AgeMS.
+	// Clock is the sender's time. If it is set, it takes the place of one element of Endpoints, or of two if it has SafeTimeLagMS
+	// or SinceEmptyStartMS.
 	Clock Clock
 }
 
-// originTag precedes Pulse.Origin in the address of its Endpoint. No address or Clock begins with it.
+// originTag precedes Heartbeat.Origin in the address of its Endpoint. No address or Clock begins with it.
 const originTag = "\xff"
 
-// MaxOrigin is the longest Pulse.Origin.
-const MaxOrigin = MaxAddr - len(originTag)
+// MaxOriginBytes is the longest Heartbeat.Origin.
+const MaxOriginBytes = MaxAddr - len(originTag)
 
 // Endpoint is the address of a node.
 type Endpoint struct {
@@ -89,10 +89,10 @@ type Endpoint struct {
 
 // IsAnnouncement reports whether the heartbeat is for all nodes, rather than for one node or a
 // seed.
-func (p *Pulse) IsAnnouncement() bool { return p.To == 0 && p.Called == "" }
+func (p *Heartbeat) IsAnnouncement() bool { return p.To == 0 && p.SeedAddr == "" }
 
-func (p *Pulse) encodeFlags() (f uint8) {
-	for i, on := range []bool{p.Quiesced, p.Leaving, p.Goodbye, p.Frozen, p.Ask, p.Partial, p.Shared} {
+func (p *Heartbeat) encodeFlags() (f uint8) {
+	for i, on := range []bool{p.Quiesced, p.Leaving, p.Goodbye, p.Frozen, p.WantReply, p.HeardListPartial, p.SameView} {
 		if on {
 			f |= 1 << i
 		}
@@ -101,7 +101,7 @@ func (p *Pulse) encodeFlags() (f uint8) {
 }
 
 // Append appends the encoded heartbeat to b. The caller must keep within the limits above, because
-// ParsePulse rejects a heartbeat that exceeds them.
+// ParseHeartbeat rejects a heartbeat that exceeds them.
 //
 //	cluster u64 | to u64 | node u64 | inc u64 | rack u32 | flags u8 | seq u64 | sent u64 |
 //	echo inc u64 | echo sent u64 | view key | addr string | called string |
@@ -111,33 +111,33 @@ func (p *Pulse) encodeFlags() (f uint8) {
 //	ids:       count uvarint | node u64...
 //	endpoints: count uvarint | (node u64, addr string)...
 //
-// Cluster is the 64-bit FNV-1a hash of the cluster's name. Endpoints with the sender's own ID carry
+// ClusterHash is the 64-bit FNV-1a hash of the cluster's name. Endpoints with the sender's own ID carry
 // the Origin and the Clock.
-func (p *Pulse) Append(b []byte) []byte {
-	b = AppendU64(b, p.Cluster)
+func (p *Heartbeat) Append(b []byte) []byte {
+	b = AppendU64(b, p.ClusterHash)
 	b = AppendU64(b, uint64(p.To))
 	b = AppendU64(b, uint64(p.Node))
 	b = AppendU64(b, uint64(p.Inc))
 	b = AppendU32(b, uint32(p.Rack))
 	b = append(b, p.encodeFlags())
 	b = AppendU64(b, p.Seq)
-	b = AppendU64(b, uint64(p.Sent))
+	b = AppendU64(b, uint64(p.SentAt))
 	b = AppendU64(b, uint64(p.EchoInc))
-	b = AppendU64(b, uint64(p.EchoSent))
+	b = AppendU64(b, uint64(p.EchoSentAt))
 	b = AppendViewKey(b, p.View)
 	b = AppendString(b, p.Addr)
-	b = AppendString(b, p.Called)
-	if p.Shared {
-		b = AppendBytes(b, p.HearsBits)
-		b = AppendBytes(b, p.DoubtBits)
+	b = AppendString(b, p.SeedAddr)
+	if p.SameView {
+		b = AppendBytes(b, p.HeardBits)
+		b = AppendBytes(b, p.SuspectBits)
 	}
-	b = appendNodes(b, p.Hears)
-	b = appendNodes(b, p.Doubts)
-	endpoints := len(p.Known)
+	b = appendNodes(b, p.HeardNodes)
+	b = appendNodes(b, p.Suspects)
+	endpoints := len(p.Endpoints)
 	if p.Clock.hasProof() {
 		endpoints++
 	}
-	if p.Clock.Standing != ClockUnknown {
+	if p.Clock.Status != ClockUnknown {
 		endpoints++
 	}
 	if p.Origin == "" {
@@ -145,32 +145,32 @@ func (p *Pulse) Append(b []byte) []byte {
 	} else {
 		b = AppendString(AppendU64(AppendUvarint(b, uint64(endpoints+1)), uint64(p.Node)), originTag+p.Origin)
 	}
-	for _, e := range p.Known {
+	for _, e := range p.Endpoints {
 		b = AppendU64(b, uint64(e.Node))
 		b = AppendString(b, e.Addr)
 	}
-	var buf [MaxClock]byte
+	var buf [MaxClockBytes]byte
 	if p.Clock.hasProof() {
 		b = AppendBytes(AppendU64(b, uint64(p.Node)), p.Clock.appendProof(buf[:0]))
 	}
-	if p.Clock.Standing != ClockUnknown {
+	if p.Clock.Status != ClockUnknown {
 		b = AppendBytes(AppendU64(b, uint64(p.Node)), p.Clock.append(buf[:0]))
 	}
 	return b
 }
 
-// ParsePulse decodes a heartbeat. The result does not alias b.
-func ParsePulse(b []byte) (*Pulse, error) {
+// ParseHeartbeat decodes a heartbeat. The result does not alias b.
+func ParseHeartbeat(b []byte) (*Heartbeat, error) {
 	r := NewReader(b)
-	if len(b) > MaxPulse {
+	if len(b) > MaxHeartbeatBytes {
 		r.Fail("heartbeat longer than a datagram")
 	}
-	p := &Pulse{
-		Cluster: r.U64(),
-		To:      cluster.NodeID(r.U64()),
-		Node:    cluster.NodeID(r.U64()),
-		Inc:     cluster.Incarnation(r.U64()),
-		Rack:    cluster.RackID(r.U32()),
+	p := &Heartbeat{
+		ClusterHash: r.U64(),
+		To:          cluster.NodeID(r.U64()),
+		Node:        cluster.NodeID(r.U64()),
+		Inc:         cluster.Incarnation(r.U64()),
+		Rack:        cluster.RackID(r.U32()),
 	}
 	f := r.U8()
 	if f >= heartbeatFlagsEnd {
@@ -180,21 +180,21 @@ func ParsePulse(b []byte) (*Pulse, error) {
 	p.Leaving = f&heartbeatLeaving != 0
 	p.Goodbye = f&heartbeatGoodbye != 0
 	p.Frozen = f&heartbeatFrozen != 0
-	p.Ask = f&heartbeatWantsReply != 0
-	p.Partial = f&heartbeatPartial != 0
-	p.Shared = f&heartbeatShared != 0
-	p.Seq, p.Sent = r.U64(), readInstant(&r)
-	p.EchoInc, p.EchoSent = cluster.Incarnation(r.U64()), readInstant(&r)
+	p.WantReply = f&heartbeatWantsReply != 0
+	p.HeardListPartial = f&heartbeatPartial != 0
+	p.SameView = f&heartbeatSameView != 0
+	p.Seq, p.SentAt = r.U64(), readInstant(&r)
+	p.EchoInc, p.EchoSentAt = cluster.Incarnation(r.U64()), readInstant(&r)
 	p.View = r.ViewKey()
-	p.Addr, p.Called = r.String(MaxAddr), r.String(MaxAddr)
-	if p.Shared {
-		p.HearsBits = append([]byte(nil), r.Bytes(maxBitmapBytes)...)
-		p.DoubtBits = append([]byte(nil), r.Bytes(maxBitmapBytes)...)
+	p.Addr, p.SeedAddr = r.String(MaxAddr), r.String(MaxAddr)
+	if p.SameView {
+		p.HeardBits = append([]byte(nil), r.Bytes(maxBitmapBytes)...)
+		p.SuspectBits = append([]byte(nil), r.Bytes(maxBitmapBytes)...)
 	}
-	p.Hears, p.Doubts = readNodes(&r, MaxListed), readNodes(&r, MaxDoubted)
+	p.HeardNodes, p.Suspects = readNodes(&r, MaxHeardNodes), readNodes(&r, MaxSuspects)
 	for left := r.Count(MaxEndpoints, 9); left > 0; left-- {
 		node, addr := cluster.NodeID(r.U64()), r.Bytes(MaxAddr)
-		first := len(p.Known) == 0 && p.Origin == ""
+		first := len(p.Endpoints) == 0 && p.Origin == ""
 		if first && node == p.Node && len(addr) > 1 && addr[0] == originTag[0] {
 			p.Origin = string(addr[1:])
 			continue
@@ -206,7 +206,7 @@ func ParsePulse(b []byte) (*Pulse, error) {
 				break
 			}
 		}
-		p.Known = append(p.Known, Endpoint{Node: node, Addr: string(addr)})
+		p.Endpoints = append(p.Endpoints, Endpoint{Node: node, Addr: string(addr)})
 	}
 	if p.Node == 0 || p.Inc == 0 {
 		r.Fail("heartbeat without a sender")
@@ -214,19 +214,19 @@ func ParsePulse(b []byte) (*Pulse, error) {
 	return p, r.Done()
 }
 
-// extractClockProof moves the last known endpoint into the Clock, if it carries GapMS or AgeMS.
-func (p *Pulse) extractClockProof() {
-	last := len(p.Known) - 1
-	if last < 0 || p.Known[last].Node != p.Node {
+// extractClockProof moves the last known endpoint into the Clock, if it carries SafeTimeLagMS or SinceEmptyStartMS.
+func (p *Heartbeat) extractClockProof() {
+	last := len(p.Endpoints) - 1
+	if last < 0 || p.Endpoints[last].Node != p.Node {
 		return
 	}
-	clock, ok := p.Clock.withProof(p.Known[last].Addr)
+	clock, ok := p.Clock.withProof(p.Endpoints[last].Addr)
 	if !ok {
 		return
 	}
-	p.Clock, p.Known = clock, p.Known[:last]
+	p.Clock, p.Endpoints = clock, p.Endpoints[:last]
 	if last == 0 {
-		p.Known = nil
+		p.Endpoints = nil
 	}
 }
 

@@ -66,10 +66,10 @@ func (q *Request) ReadTouch(kind Kind) (percent uint8, ok bool) {
 	return q.Body[0], true
 }
 
-// Patience converts left, the caller's remaining time, to a DeadlineMS. The result is at least 1, because zero means
+// TimeoutMS converts left, the caller's remaining time, to a DeadlineMS. The result is at least 1, because zero means
 // the node's default. It reserves up to 50 ms for the reply, so that the caller learns of a timeout on the node before
 // its own deadline passes, and knows that nothing was applied.
-func Patience(left time.Duration) uint32 {
+func TimeoutMS(left time.Duration) uint32 {
 	left -= min(left/16, 50*time.Millisecond)
 	return uint32(max(1, min(left.Milliseconds(), 1<<31)))
 }
@@ -112,8 +112,8 @@ type Reply struct {
 	Bins       []byte // aliases the frame when parsed
 }
 
-// ReplyHead is the encoded size of a Reply without its bins.
-const ReplyHead = 7
+// ReplyHeaderSize is the encoded size of a Reply without its bins.
+const ReplyHeaderSize = 7
 
 // Append appends the payload to b.
 func (p *Reply) Append(b []byte) []byte {
@@ -125,13 +125,13 @@ func (p *Reply) Append(b []byte) []byte {
 
 // Parse reads the payload; Bins aliases it.
 func (p *Reply) Parse(b []byte) error {
-	if len(b) < ReplyHead {
+	if len(b) < ReplyHeaderSize {
 		return fmt.Errorf("%w: truncated reply", ErrFrame)
 	}
 	p.Status = Status(b[0])
 	p.Generation = binary.LittleEndian.Uint16(b[1:])
 	p.Expiry = binary.LittleEndian.Uint32(b[3:])
-	p.Bins = b[ReplyHead:len(b):len(b)]
+	p.Bins = b[ReplyHeaderSize:len(b):len(b)]
 	return nil
 }
 

@@ -14,8 +14,8 @@ import (
 // with StatusBadRequest, and still forwards it unchanged. It ignores the Body of a delete.
 const (
 	restoredPrefixByte = 0x80
-	// RestoredSize is the length of the prefix in bytes.
-	RestoredSize = 9
+	// RestoredPrefixSize is the length of the prefix in bytes.
+	RestoredPrefixSize = 9
 )
 
 // AppendRestored appends the Body of a restore's request. written is the record's original
@@ -27,8 +27,8 @@ func AppendRestored(b []byte, written hlc.Stamp, body []byte) []byte {
 // CutRestored splits a Body that AppendRestored made. It returns any other Body unchanged,
 // with ok false.
 func CutRestored(b []byte) (written hlc.Stamp, body []byte, ok bool) {
-	if len(b) < RestoredSize || b[0] != restoredPrefixByte {
+	if len(b) < RestoredPrefixSize || b[0] != restoredPrefixByte {
 		return 0, b, false
 	}
-	return hlc.Stamp(binary.LittleEndian.Uint64(b[1:])), b[RestoredSize:], true
+	return hlc.Stamp(binary.LittleEndian.Uint64(b[1:])), b[RestoredPrefixSize:], true
 }

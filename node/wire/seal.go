@@ -5,9 +5,9 @@ import "headroom/node/cluster"
 // Seal reports a member's progress in the handshake that must finish before a View serves strong-consistency
 // namespaces (see package seal). Layout: view key, stage u8, ask u8.
 type Seal struct {
-	View  cluster.ViewKey
-	Stage SealStage
-	Ask   bool // the sender requests the receiver's stage
+	View      cluster.ViewKey
+	Stage     SealStage
+	WantReply bool // the sender requests the receiver's stage
 }
 
 // SealStage is a member's progress. Each stage is persisted before it is reported.
@@ -22,13 +22,13 @@ const (
 
 // Append appends the payload to b.
 func (m *Seal) Append(b []byte) []byte {
-	return AppendBool(append(AppendViewKey(b, m.View), byte(m.Stage)), m.Ask)
+	return AppendBool(append(AppendViewKey(b, m.View), byte(m.Stage)), m.WantReply)
 }
 
 // Parse decodes the output of Append.
 func (m *Seal) Parse(b []byte) error {
 	r := NewReader(b)
-	*m = Seal{View: r.ViewKey(), Stage: SealStage(r.U8()), Ask: r.Bool()}
+	*m = Seal{View: r.ViewKey(), Stage: SealStage(r.U8()), WantReply: r.Bool()}
 	if m.Stage == 0 || m.Stage >= sealEnd {
 		r.Fail("unknown seal stage")
 	}

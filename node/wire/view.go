@@ -35,9 +35,9 @@ type Promise struct {
 type Nack struct {
 	Ballot   cluster.ViewKey // the rejected ballot
 	Promised cluster.ViewKey // the highest ballot the receiver has promised
-	// Outside means that the ballot is not the reason: the receiver's failure detector would leave
+	// ProposerExcluded means that the ballot is not the reason: the receiver's failure detector would leave
 	// the proposer out of the View.
-	Outside bool
+	ProposerExcluded bool
 }
 
 // Accept asks every member that has sent a Promise to freeze (stop serving until the Commit) and to report the state
@@ -57,15 +57,15 @@ type Accepted struct {
 	Payload []byte // the sender's encoded partition.MemberReport; opaque to membership
 }
 
-// Want requests another View of the same members from the principal, for example because the sender must
+// ViewRequest requests another View of the same members from the principal, for example because the sender must
 // report lost replicas.
-type Want struct{ View cluster.ViewKey } // the sender's current View
+type ViewRequest struct{ View cluster.ViewKey } // the sender's current View
 
 // Kind implements ViewMessage.
-func (m *Want) Kind() Kind { return KindWant }
+func (m *ViewRequest) Kind() Kind { return KindWant }
 
 // Append implements ViewMessage. Layout: key.
-func (m *Want) Append(b []byte) []byte { return AppendViewKey(b, m.View) }
+func (m *ViewRequest) Append(b []byte) []byte { return AppendViewKey(b, m.View) }
 
 // Fence says how much longer a read lease that the sender granted to Node may be valid. The proposer of a View without
 // that node waits for its lease to expire.
@@ -156,7 +156,7 @@ func (m *Promise) Append(b []byte) []byte {
 
 // Append implements ViewMessage. Layout: ballot key, promised key, outside u8.
 func (m *Nack) Append(b []byte) []byte {
-	return AppendBool(AppendViewKey(AppendViewKey(b, m.Ballot), m.Promised), m.Outside)
+	return AppendBool(AppendViewKey(AppendViewKey(b, m.Ballot), m.Promised), m.ProposerExcluded)
 }
 
 // Append implements ViewMessage. Layout: key, members.
@@ -193,7 +193,7 @@ func ParseViewMessage(kind Kind, b []byte) (ViewMessage, error) {
 	case KindPromise:
 		m = &Promise{Ballot: r.ViewKey(), View: r.ViewKey(), Fences: readFences(&r)}
 	case KindNack:
-		m = &Nack{Ballot: r.ViewKey(), Promised: r.ViewKey(), Outside: r.Bool()}
+		m = &Nack{Ballot: r.ViewKey(), Promised: r.ViewKey(), ProposerExcluded: r.Bool()}
 	case KindAccept:
 		m = &Accept{Ballot: r.ViewKey(), Members: readMembers(&r)}
 	case KindAccepted:
@@ -201,7 +201,7 @@ func ParseViewMessage(kind Kind, b []byte) (ViewMessage, error) {
 	case KindCommit:
 		m = readCommit(&r)
 	case KindWant:
-		m = &Want{View: r.ViewKey()}
+		m = &ViewRequest{View: r.ViewKey()}
 	case KindCommitPart:
 		m = &CommitPart{Key: r.ViewKey(), Index: r.U16(), Last: r.U16(), Data: r.Bytes(MaxPayload)}
 	default:

@@ -16,10 +16,10 @@ func viewMessages() []ViewMessage {
 	return []ViewMessage{
 		&Prepare{Ballot: k, Members: ms},
 		&Promise{Ballot: k, View: k, Fences: []Fence{{Node: 9, Inc: 2, Wait: 7}}},
-		&Nack{Ballot: k, Promised: cluster.ViewKey{Counter: 9}, Outside: true},
+		&Nack{Ballot: k, Promised: cluster.ViewKey{Counter: 9}, ProposerExcluded: true},
 		&Accept{Ballot: k, Members: ms},
 		&Accepted{Ballot: k, View: k, Fences: []Fence{{Node: 2, Inc: 1, Wait: 5}}, Payload: []byte("versions")},
-		&Want{View: k},
+		&ViewRequest{View: k},
 		&CommitPart{Key: k, Index: 1, Last: 2, Data: []byte("piece")},
 		&Commit{View: cluster.View{Key: k, Members: ms}, Payloads: [][]byte{[]byte("x"), {}}},
 	}

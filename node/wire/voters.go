@@ -3,23 +3,23 @@ package wire
 import "headroom/node/cluster"
 
 // Voters lists the nodes that must confirm a reply that has FlagUnconfirmed. It applies to all later replies on the
-// same connection, until the namespace's next Voters message. The client may use such a reply once every node in Ask
+// same connection, until the namespace's next Voters message. The client may use such a reply once every node in Nodes
 // has confirmed that it is still in View, in response to a request sent after the read began.
 // Layout: namespace u8, view key, count uvarint, and a u64 for each node.
 type Voters struct {
 	Namespace uint8
 	View      cluster.ViewKey
-	Ask       []cluster.NodeID
+	Nodes     []cluster.NodeID
 }
 
 // Append appends the payload to b.
 func (v *Voters) Append(b []byte) []byte {
-	return appendNodes(AppendViewKey(append(b, v.Namespace), v.View), v.Ask)
+	return appendNodes(AppendViewKey(append(b, v.Namespace), v.View), v.Nodes)
 }
 
 // Parse reads a payload.
 func (v *Voters) Parse(p []byte) error {
 	r := NewReader(p)
-	v.Namespace, v.View, v.Ask = r.U8(), r.ViewKey(), readNodes(&r, cluster.MaxMembers)
+	v.Namespace, v.View, v.Nodes = r.U8(), r.ViewKey(), readNodes(&r, cluster.MaxMembers)
 	return r.Done()
 }

@@ -27,14 +27,14 @@ func TestLargerShardsRemedyTheProcessLimit(t *testing.T) {
 	}
 	t.Parallel()
 	sets := []string{"catalog.types=r7g.16xlarge", "store.max-shard-size=150MB", "max-nodes=20"}
-	p, err := Make(t.Context(), shippedInput(t, typicalRequirements, "valkey", sets...))
+	p, err := MakePlan(t.Context(), shippedInput(t, typicalRequirements, "valkey", sets...))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(p.Remedies) == 0 || p.Remedies[0].Set != "store.max-shard-size=0.3GB" || !strings.Contains(p.Summary, "1,000 processes") {
+	if len(p.Remedies) == 0 || p.Remedies[0].Override != "store.max-shard-size=0.3GB" || !strings.Contains(p.Summary, "1,000 processes") {
 		t.Fatalf("remedies %+v: %s", p.Remedies, p.Summary)
 	}
-	mustMake(t, shippedInput(t, typicalRequirements, "valkey", append(sets, p.Remedies[0].Set)...))
+	mustMake(t, shippedInput(t, typicalRequirements, "valkey", append(sets, p.Remedies[0].Override)...))
 }
 
 func TestPlanWithinFreeEditionIsSuggested(t *testing.T) {
@@ -61,10 +61,10 @@ func TestPricesOfTwoRegionsAreNotCompared(t *testing.T) {
 		}
 		p := mustMake(t, shippedInput(t, typicalRequirements, "valkey", "records=10M", "catalog.files=aws,elasticache,"+file, "catalog.types=r6g.xlarge",
 			"today.type=cache.r7g.large", "today.servers=4", "today.store=redis@7.0"))
-		managed, compared := explain.Managed(p), missing == ""
-		if strings.Contains(managed, " times ") != compared || (p.Instead.SavesUSD != nil) != compared ||
-			!strings.Contains(managed, missing) || !strings.Contains(p.Instead.Text, missing) {
-			t.Errorf("%v: %s\n%s", rows, managed, p.Instead.Text)
+		managed, compared := explain.DescribeManagedOffer(p), missing == ""
+		if strings.Contains(managed, " times ") != compared || (p.CurrentComparison.SavedUSDPerHour != nil) != compared ||
+			!strings.Contains(managed, missing) || !strings.Contains(p.CurrentComparison.Text, missing) {
+			t.Errorf("%v: %s\n%s", rows, managed, p.CurrentComparison.Text)
 		}
 		if p.Memory != nil {
 			t.Errorf("advice for a managed node: %s", p.Memory.Text)
@@ -95,15 +95,15 @@ func TestLimitsOfManagedNodesAreReported(t *testing.T) {
 	f("7.1", cpuBound, "I/O threads are estimated", true)
 	f("7.1", typicalRequirements, "I/O threads are estimated", false)
 
-	p := &planfile.Plan{Store: model.StoreID{Name: "redis", Version: "8.2"}, Managed: &planfile.Offer{Service: "ElastiCache", CPUBound: true}}
-	if text := explain.Managed(p); !strings.Contains(text, "does not offer") || !strings.Contains(text, "I/O threads") {
+	p := &planfile.Plan{Store: model.StoreID{Name: "redis", Version: "8.2"}, ManagedOffer: &planfile.Offer{Service: "ElastiCache", CPUBound: true}}
+	if text := explain.DescribeManagedOffer(p); !strings.Contains(text, "does not offer") || !strings.Contains(text, "I/O threads") {
 		t.Errorf("the comparison lacks a caveat: %s", text)
 	}
 }
 
 func TestOneIsSingular(t *testing.T) {
 	p := mustMake(t, shippedInput(t, typicalRequirements, "valkey", "catalog.types=r7g.4xlarge", "connections=1"))
-	got := p.Conditions + describeShare(1, 2, "keys") + describeShare(1, 0, "reads a second") + describeShare(2, 0, "keys")
+	got := p.ProbabilityConditions + describeShare(1, 2, "keys") + describeShare(1, 0, "reads a second") + describeShare(2, 0, "keys")
 	for _, want := range []string{" 1 connection per server", "1 key,", "1 read a second", "2 keys"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q lacks %q", got, want)

@@ -32,7 +32,7 @@ func planWithCatalogs(t *testing.T, text string, sets ...string) *planfile.Plan 
 			t.Fatal(err)
 		}
 	}
-	p, err := Make(t.Context(), plan.Input{Requirements: r, Shapes: sharedShapes})
+	p, err := MakePlan(t.Context(), plan.Input{Requirements: r, Shapes: sharedShapes})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,13 +46,13 @@ func TestWearOfRentedDevicesIsShownNotJudged(t *testing.T) {
 	t.Parallel()
 	const twoTypes = "catalog.types=i4i.2xlarge,i3en.2xlarge" // with 1,875 and 5,000 GB of flash
 	unlimited := planWithCatalogs(t, twoBillionRecords, twoTypes).Best()
-	if unlimited.Type != "i4i.2xlarge" || unlimited.DriveWrites <= 1 {
-		t.Errorf("without a limit: %s at %.2f drive writes a day, want the small devices above 1", unlimited.Type, unlimited.DriveWrites)
+	if unlimited.Type != "i4i.2xlarge" || unlimited.DriveWritesPerDay <= 1 {
+		t.Errorf("without a limit: %s at %.2f drive writes a day, want the small devices above 1", unlimited.Type, unlimited.DriveWritesPerDay)
 	}
 	limited := planWithCatalogs(t, twoBillionRecords, twoTypes, "limits.drive-writes-per-day=1").Best()
-	if limited.DriveWrites > 1 || *limited.USDPerHour <= *unlimited.USDPerHour {
+	if limited.DriveWritesPerDay > 1 || *limited.USDPerHour <= *unlimited.USDPerHour {
 		t.Errorf("with a limit: %.2f drive writes a day for $%.2f, want at most 1 for more than $%.2f",
-			limited.DriveWrites, *limited.USDPerHour, *unlimited.USDPerHour)
+			limited.DriveWritesPerDay, *limited.USDPerHour, *unlimited.USDPerHour)
 	}
 
 	p := planWithCatalogs(t, twoBillionRecords)
@@ -81,7 +81,7 @@ func TestTooDearOnesAreNotWorkedOut(t *testing.T) {
 	p := planWithCatalogs(t, twoBillionRecords, "redundancy.replication-factor=2,3")
 	dear := 0
 	for i := range p.Candidates {
-		if c := &p.Candidates[i]; c.TooDear {
+		if c := &p.Candidates[i]; c.TooExpensive {
 			dear++
 			if c.Feasible || *c.USDPerHour < 0.5**p.Best().USDPerHour {
 				t.Errorf("%d x %s at $%.2f is left out", c.Nodes, c.Type, *c.USDPerHour)
@@ -97,17 +97,17 @@ func TestWearOfOwnDevicesBinds(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
-	nodes := func(change func(*catalog.Type), sets ...string) int {
+	nodes := func(change func(*catalog.MachineType), sets ...string) int {
 		t.Helper()
 		machines := testCatalog(t)[:1]
 		change(&machines[0])
 		q := randomCase{text: twoBillionRecords, typeNames: machines, sets: append([]string{"records=400M"}, sets...)}
 		return fewestNodesOf(q.plan(t), machines[0].Name)
 	}
-	rented := nodes(func(*catalog.Type) {})
-	owned := nodes(func(k *catalog.Type) { k.Owned = true })
-	rated := nodes(func(k *catalog.Type) { k.Owned, k.DWPD = true, 3 })
-	asked := nodes(func(*catalog.Type) {}, "limits.drive-writes-per-day=1")
+	rented := nodes(func(*catalog.MachineType) {})
+	owned := nodes(func(k *catalog.MachineType) { k.OwnsDevices = true })
+	rated := nodes(func(k *catalog.MachineType) { k.OwnsDevices, k.DWPD = true, 3 })
+	asked := nodes(func(*catalog.MachineType) {}, "limits.drive-writes-per-day=1")
 	if !(rented <= rated && rated < owned) || asked != owned {
 		t.Errorf("%d nodes rented, %d owned and rated 3, %d owned and unrated, %d rented with 1 asked", rented, rated, owned, asked)
 	}
@@ -124,16 +124,16 @@ func TestAnAssumptionCostsWhatItSays(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 10))
 		q := newRandomCase(rng)
 		kind := testCatalog(t)[rng.IntN(3)]
-		q.typeNames = []catalog.Type{kind}
+		q.typeNames = []catalog.MachineType{kind}
 		pl, choices := q.choices(t)
 		for _, a := range priceAssumptions(pl, &choices[0], pl.Machines(&kind, pl.Samples)) {
-			if said := strings.Contains(a.Text, fmt.Sprintf("costs %s", display.Plural(a.Saves, "server"))); said != (a.Saves > 0) {
+			if said := strings.Contains(a.Text, fmt.Sprintf("costs %s", display.Plural(a.NodesSaved, "server"))); said != (a.NodesSaved > 0) {
 				t.Errorf("seed %d: %+v", seed, a)
 			}
-			if value := lift[a.Input]; value != "" && a.Saves > 0 {
+			if value := lift[a.Input]; value != "" && a.NodesSaved > 0 {
 				tried[a.Input]++
 				q.sets = []string{a.Input + "=" + value}
-				if got, want := q.nodesNeeded(t)[kind.Name], choices[0].Layout.Nodes-a.Saves; got != want {
+				if got, want := q.nodesNeeded(t)[kind.Name], choices[0].Layout.Nodes-a.NodesSaved; got != want {
 					t.Errorf("seed %d: %d nodes with %s, want %d\n%s", seed, got, q.sets[0], want, q.text)
 				}
 			}
@@ -151,7 +151,7 @@ func TestNotKnowingTheCPUCosts(t *testing.T) {
 	q := randomCase{text: twoBillionRecords, typeNames: testCatalog(t)[:1], sets: []string{"storage=dram", "records=1M", "value-size=100B", "reads=12M/s", "writes=0/s"}}
 	a := q.plan(t).Assumptions
 	i := slices.IndexFunc(a, func(a planfile.Assumption) bool { return a.Input == "model.cpu" })
-	if i < 0 || a[i].Saves < 1 || !a[i].Prior {
+	if i < 0 || a[i].NodesSaved < 1 || !a[i].IsDefaultEstimate {
 		t.Errorf("the range of the CPU costs is free: %+v", a)
 	}
 }

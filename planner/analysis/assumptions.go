@@ -22,7 +22,7 @@ type assumption struct {
 	// These fields describe how to plan without the assumption: by changing the requirements, by changing the machine
 	// type, or by fixing the named uncertain inputs at their medians. Each field may be nil.
 	changeRequirements func(*requirements.Requirements)
-	changeMachine      func(*catalog.Type)
+	changeMachine      func(*catalog.MachineType)
 	fixedInputs        []string
 }
 
@@ -30,17 +30,17 @@ type assumption struct {
 func priceAssumptions(pl *plan.Planner, c *plan.Choice, machines []plan.Machine) []planfile.Assumption {
 	var list []planfile.Assumption
 	var short []planfile.Resource // the resources that the next smaller cluster lacks
-	if c.Feasible && !c.Fewer.Structural() {
+	if c.Feasible && !c.NextSmaller.LacksRedundancy() {
 		short = smallerClusterUtilizations(pl, c, machines).overloadedResources()
 	}
-	for _, l := range append(limitAssumptions(pl), defaultAssumptions(pl, c.Kind)...) {
-		a := planfile.Assumption{Prior: l.isDefault, Input: l.inputKey}
+	for _, l := range append(limitAssumptions(pl), defaultAssumptions(pl, c.MachineType)...) {
+		a := planfile.Assumption{IsDefaultEstimate: l.isDefault, Input: l.inputKey}
 		isShort := func(r planfile.Resource) bool { return slices.Contains(short, r) }
 		if c.Feasible && (l.relievedResources == nil || slices.ContainsFunc(l.relievedResources, isShort)) {
-			a.Saves = nodesSaved(pl, c, &l)
+			a.NodesSaved = nodesSaved(pl, c, &l)
 		}
-		if a.Saves > 0 || l.alwaysListed {
-			a.USD, a.Text = savedUSD(c, a.Saves), explain.PricedAssumption(pl, c.Kind, a)
+		if a.NodesSaved > 0 || l.alwaysListed {
+			a.SavedUSD, a.Text = savedUSD(c, a.NodesSaved), explain.PricedAssumption(pl, c.MachineType, a)
 			list = append(list, a)
 		}
 	}
@@ -52,25 +52,25 @@ func priceAssumptions(pl *plan.Planner, c *plan.Choice, machines []plan.Machine)
 func savedUSD(c *plan.Choice, nodes int) float64 {
 	smaller := *c
 	smaller.Layout.Nodes -= nodes
-	return plan.ZeroNaN(c.Total() - smaller.Total())
+	return plan.ZeroIfNaN(c.TotalUSDPerHour() - smaller.TotalUSDPerHour())
 }
 
 // limitAssumptions lists the limits that the requirements set.
 func limitAssumptions(pl *plan.Planner) []assumption {
 	type req = requirements.Requirements
-	memory, full := []planfile.Resource{planfile.IndexMemory, planfile.Memory}, model.Point(1)
+	memory, full := []planfile.Resource{planfile.IndexMemory, planfile.Memory}, model.Exact(1)
 	list := []assumption{
-		{inputKey: "limits.memory-reserve", relievedResources: memory, changeRequirements: func(r *req) { r.Limits.MemoryReserve = model.Point(0) }},
+		{inputKey: "limits.memory-reserve", relievedResources: memory, changeRequirements: func(r *req) { r.Limits.MemoryReserve = model.Exact(0) }},
 		{inputKey: "probability", changeRequirements: func(r *req) { r.Probability = 0.5 }},
 	}
 	if pl.Req.Redundancy.FailNodes > 0 {
 		list = append(list, assumption{inputKey: "redundancy.fail-nodes", changeRequirements: func(r *req) { r.Redundancy.FailNodes = 0 }})
 	}
-	if fill := model.MaxFill(model.MaxMark); pl.Base.Flash > 0 && pl.Req.Limits.Device.P50 < fill {
+	if fill := model.MaxFill(model.MaxLowWaterMark); pl.MedianDemand.FlashStoredBytes > 0 && pl.Req.Limits.Device.P50 < fill {
 		list = append(list, assumption{
 			inputKey:           "limits.device",
 			relievedResources:  []planfile.Resource{planfile.DeviceBytes},
-			changeRequirements: func(r *req) { r.Limits.Device = model.Point(fill) },
+			changeRequirements: func(r *req) { r.Limits.Device = model.Exact(fill) },
 		})
 	}
 	return append(list,
@@ -84,18 +84,18 @@ func limitAssumptions(pl *plan.Planner) []assumption {
 		},
 		assumption{
 			inputKey:           "limits.cpu",
-			relievedResources:  []planfile.Resource{planfile.CPU, planfile.Serial},
+			relievedResources:  []planfile.Resource{planfile.CPU, planfile.SerialSection},
 			changeRequirements: func(r *req) { r.Limits.CPU = full },
 		},
 		assumption{
 			inputKey:           "limits.network",
-			relievedResources:  []planfile.Resource{planfile.Network, planfile.Serial, planfile.Packets},
+			relievedResources:  []planfile.Resource{planfile.Network, planfile.SerialSection, planfile.Packets},
 			changeRequirements: func(r *req) { r.Limits.Network = full },
 		})
 }
 
 // defaultAssumptions lists the uncertain parameters of the model and the machine type.
-func defaultAssumptions(pl *plan.Planner, t *catalog.Type) []assumption {
+func defaultAssumptions(pl *plan.Planner, t *catalog.MachineType) []assumption {
 	list := []assumption{
 		{inputKey: "model.cpu", isDefault: pl.Model.UsesDefaultCPU(), relievedResources: []planfile.Resource{planfile.CPU},
 			fixedInputs: []string{
@@ -116,16 +116,16 @@ func defaultAssumptions(pl *plan.Planner, t *catalog.Type) []assumption {
 			fixedInputs:       []string{"catalog.device_iops"},
 		},
 	}
-	if math.IsNaN(t.NetBase) {
+	if math.IsNaN(t.BaselineBandwidth) {
 		list = append(list, assumption{
 			inputKey:          "catalog.network_baseline",
 			isDefault:         true,
 			alwaysListed:      true,
 			relievedResources: []planfile.Resource{planfile.Network},
-			changeMachine:     func(t *catalog.Type) { t.NetBase = t.NetBurst },
+			changeMachine:     func(t *catalog.MachineType) { t.BaselineBandwidth = t.BurstBandwidth },
 		})
 	}
-	if p := t.Packets(); p.P10 < p.P90 {
+	if p := t.PacketRateRange(); p.P10 < p.P90 {
 		list = append(list, assumption{
 			inputKey:          "catalog.network_packets",
 			isDefault:         true,
@@ -133,27 +133,27 @@ func defaultAssumptions(pl *plan.Planner, t *catalog.Type) []assumption {
 			fixedInputs:       []string{"catalog.network_packets"},
 		})
 	}
-	if pl.Base.Flash == 0 {
+	if pl.MedianDemand.FlashStoredBytes == 0 {
 		return list
 	}
-	if math.IsNaN(t.ReadBytes) || math.IsNaN(t.WriteBytes) {
+	if math.IsNaN(t.ReadBytesPerSec) || math.IsNaN(t.WriteBytesPerSec) {
 		list = append(list, assumption{
 			inputKey:          "catalog.device_bandwidth",
 			isDefault:         true,
 			alwaysListed:      true,
 			relievedResources: []planfile.Resource{planfile.DeviceBandwidth},
-			changeMachine:     func(t *catalog.Type) { t.ReadBytes, t.WriteBytes = math.Inf(1), math.Inf(1) },
+			changeMachine:     func(t *catalog.MachineType) { t.ReadBytesPerSec, t.WriteBytesPerSec = math.Inf(1), math.Inf(1) },
 		})
 	}
 	k := pl.MedianMachine(t)
-	if pl.Base.Limits.AllowedWear(&k) > 0 {
+	if pl.MedianDemand.Limits.AllowedWear(&k) > 0 {
 		list = append(list, assumption{
 			inputKey:           "limits.drive-writes-per-day",
 			isDefault:          math.IsNaN(t.DWPD),
 			alwaysListed:       true,
 			relievedResources:  []planfile.Resource{planfile.Endurance},
-			changeRequirements: func(r *requirements.Requirements) { r.Limits.DWPD = model.Point(0) },
-			changeMachine:      func(t *catalog.Type) { t.Owned = false },
+			changeRequirements: func(r *requirements.Requirements) { r.Limits.DWPD = model.Exact(0) },
+			changeMachine:      func(t *catalog.MachineType) { t.OwnsDevices = false },
 		})
 	}
 	return list
@@ -161,13 +161,13 @@ func defaultAssumptions(pl *plan.Planner, t *catalog.Type) []assumption {
 
 // nodesSaved returns how many nodes a feasible choice would save without an assumption.
 func nodesSaved(pl *plan.Planner, c *plan.Choice, l *assumption) int {
-	w, t := pl.Variant(l.changeRequirements, l.fixedInputs...), *c.Kind
+	w, t := pl.Variant(l.changeRequirements, l.fixedInputs...), *c.MachineType
 	if l.changeMachine != nil {
 		l.changeMachine(&t)
 	}
 	layout := c.Layout
 	layout.FailNodes = w.Req.Redundancy.FailNodes
-	if n, found := w.FewestBelow(&t, layout); found {
+	if n, found := w.FewestNodesBelow(&t, layout); found {
 		return c.Layout.Nodes - n
 	}
 	return 0

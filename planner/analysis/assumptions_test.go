@@ -40,8 +40,8 @@ func TestEachLeverLiftsOnlyItsOwnLimit(t *testing.T) {
 		{"limits.memory", "1", memory},
 		{"limits.device-iops", "1", eases{planfile.DeviceIOPS}},
 		{"limits.device-bandwidth", "1", eases{planfile.DeviceBandwidth}},
-		{"limits.cpu", "1", eases{planfile.CPU, planfile.Serial}},
-		{"limits.network", "1", eases{planfile.Network, planfile.Serial, planfile.Packets}},
+		{"limits.cpu", "1", eases{planfile.CPU, planfile.SerialSection}},
+		{"limits.network", "1", eases{planfile.Network, planfile.SerialSection, planfile.Packets}},
 	}
 	if len(list) != len(want) {
 		t.Fatalf("levers %v, want %v", assumptionInputs(list), want)
@@ -50,7 +50,7 @@ func TestEachLeverLiftsOnlyItsOwnLimit(t *testing.T) {
 		got, lifted := pl.Req.Clone(), pl.Req.Clone()
 		list[i].changeRequirements(got)
 		if w.value == "" {
-			lifted.Limits.Device = model.Point(0.3 / math.Log(1/0.7)) // the fill at the highest low-water mark
+			lifted.Limits.Device = model.Exact(0.3 / math.Log(1/0.7)) // the fill at the highest low-water mark
 		} else if err := lifted.Set(w.input + "=" + w.value); err != nil {
 			t.Fatal(err)
 		}
@@ -68,13 +68,14 @@ func TestUnknownRatesOfAMachineAreLevers(t *testing.T) {
 	nan := math.NaN()
 	memory, flash := smallPlanner(t), smallPlanner(t, "storage=flash")
 	known := testCatalog(t)[0]
-	known.ReadBytes, known.WriteBytes, known.NetPackets, known.NetBurst = 2e9, 1e9, 1e6, 5e9
+	known.ReadBytesPerSec, known.WriteBytesPerSec, known.PacketsPerSec, known.BurstBandwidth = 2e9, 1e9, 1e6, 5e9
 	wantSame(t, "levers", assumptionInputs(defaultAssumptions(flash, &known)), []string{"model.cpu", "model.migration", "catalog.device_iops"})
 	for i, l := range defaultAssumptions(flash, &known) {
 		wantSame(t, l.inputKey+" is a default estimate", l.isDefault, i < 2)
 	}
 	// f returns the only further lever of a changed machine, and the machine without that assumption.
-	f := func(input string, prior, always bool, eases planfile.Resource, change func(*catalog.Type)) (assumption, catalog.Type) {
+	f := func(input string, prior, always bool, eases planfile.Resource, change func(*catalog.MachineType)) (assumption,
+		catalog.MachineType) {
 		t.Helper()
 		k := known
 		change(&k)
@@ -92,17 +93,17 @@ func TestUnknownRatesOfAMachineAreLevers(t *testing.T) {
 		}
 		return l, k
 	}
-	_, k := f("catalog.network_baseline", true, true, planfile.Network, func(k *catalog.Type) { k.NetBase = nan })
-	wantSame(t, "baseline", k.NetBase, 5e9)
-	f("catalog.network_packets", true, false, planfile.Packets, func(k *catalog.Type) { k.NetPackets, k.Provider = 0, "aws" })
-	f("catalog.device_bandwidth", true, true, planfile.DeviceBandwidth, func(k *catalog.Type) { k.ReadBytes = nan })
-	_, k = f("catalog.device_bandwidth", true, true, planfile.DeviceBandwidth, func(k *catalog.Type) { k.WriteBytes = nan })
-	wantSame(t, "bandwidth", []float64{k.ReadBytes, k.WriteBytes}, []float64{math.Inf(1), math.Inf(1)})
-	f("limits.drive-writes-per-day", true, true, planfile.Endurance, func(k *catalog.Type) { k.Owned = true })
-	l, k := f("limits.drive-writes-per-day", false, true, planfile.Endurance, func(k *catalog.Type) { k.Owned, k.DWPD = true, 0.5 })
+	_, k := f("catalog.network_baseline", true, true, planfile.Network, func(k *catalog.MachineType) { k.BaselineBandwidth = nan })
+	wantSame(t, "baseline", k.BaselineBandwidth, 5e9)
+	f("catalog.network_packets", true, false, planfile.Packets, func(k *catalog.MachineType) { k.PacketsPerSec, k.Provider = 0, "aws" })
+	f("catalog.device_bandwidth", true, true, planfile.DeviceBandwidth, func(k *catalog.MachineType) { k.ReadBytesPerSec = nan })
+	_, k = f("catalog.device_bandwidth", true, true, planfile.DeviceBandwidth, func(k *catalog.MachineType) { k.WriteBytesPerSec = nan })
+	wantSame(t, "bandwidth", []float64{k.ReadBytesPerSec, k.WriteBytesPerSec}, []float64{math.Inf(1), math.Inf(1)})
+	f("limits.drive-writes-per-day", true, true, planfile.Endurance, func(k *catalog.MachineType) { k.OwnsDevices = true })
+	l, k := f("limits.drive-writes-per-day", false, true, planfile.Endurance, func(k *catalog.MachineType) { k.OwnsDevices, k.DWPD = true, 0.5 })
 	r := smallWith(t, "limits.drive-writes-per-day=3")
 	l.changeRequirements(r)
-	wantSame(t, "owned, and the limit of wear", []any{k.Owned, r.Limits.DWPD}, []any{false, model.Point(0)})
+	wantSame(t, "owned, and the limit of wear", []any{k.OwnsDevices, r.Limits.DWPD}, []any{false, model.Exact(0)})
 }
 
 func TestASavedNodeSavesItsPrice(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 // BenchmarkWholeCatalog plans each example over the whole catalog with 2,000
 // draws, tables and all.
 func BenchmarkWholeCatalog(b *testing.B) {
-	types, err := catalog.Load(catalog.Default())
+	types, err := catalog.Load(catalog.DefaultNames())
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -22,7 +22,7 @@ func BenchmarkWholeCatalog(b *testing.B) {
 		}
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				if _, err := Make(b.Context(), plan.Input{Requirements: r, Types: types}); err != nil {
+				if _, err := MakePlan(b.Context(), plan.Input{Requirements: r, Types: types}); err != nil {
 					b.Fatal(err)
 				}
 			}
@@ -33,7 +33,7 @@ func BenchmarkWholeCatalog(b *testing.B) {
 // BenchmarkMeasuredCatalog is the same with a measured model: every state of
 // every candidate is simulated.
 func BenchmarkMeasuredCatalog(b *testing.B) {
-	types, err := catalog.Load(catalog.Default())
+	types, err := catalog.Load(catalog.DefaultNames())
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -42,7 +42,7 @@ func BenchmarkMeasuredCatalog(b *testing.B) {
 		b.Fatal(err)
 	}
 	for b.Loop() {
-		if _, err := Make(b.Context(), plan.Input{Requirements: r, Model: measuredModel(), Types: types}); err != nil {
+		if _, err := MakePlan(b.Context(), plan.Input{Requirements: r, Model: measuredModel(), Types: types}); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -50,7 +50,7 @@ func BenchmarkMeasuredCatalog(b *testing.B) {
 
 // BenchmarkThousandNodes computes what clusters of up to 1000 nodes take.
 func BenchmarkThousandNodes(b *testing.B) {
-	types, err := catalog.Load(catalog.Default())
+	types, err := catalog.Load(catalog.DefaultNames())
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -59,7 +59,7 @@ func BenchmarkThousandNodes(b *testing.B) {
 		b.Fatal(err)
 	}
 	for b.Loop() {
-		if _, err := Reverse(b.Context(), plan.Input{Requirements: r, Types: types}, "i4i.2xlarge", 0, 0, []int{3, 10, 100, 1000}); err != nil {
+		if _, err := MaxCapacities(b.Context(), plan.Input{Requirements: r, Types: types}, "i4i.2xlarge", 0, 0, []int{3, 10, 100, 1000}); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -68,7 +68,7 @@ func BenchmarkThousandNodes(b *testing.B) {
 // BenchmarkNothingMeets looks for the changes that make hard requirements
 // possible.
 func BenchmarkNothingMeets(b *testing.B) {
-	types, err := catalog.Load(catalog.Default())
+	types, err := catalog.Load(catalog.DefaultNames())
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -82,7 +82,7 @@ func BenchmarkNothingMeets(b *testing.B) {
 		}
 		b.Run(set, func(b *testing.B) {
 			for b.Loop() {
-				if p, err := Make(b.Context(), plan.Input{Requirements: r, Types: types}); err != nil || len(p.Remedies) == 0 {
+				if p, err := MakePlan(b.Context(), plan.Input{Requirements: r, Types: types}); err != nil || len(p.Remedies) == 0 {
 					b.Fatal(err, p)
 				}
 			}

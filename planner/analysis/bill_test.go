@@ -95,7 +95,7 @@ func TestTrafficFollowsProviderAndLayout(t *testing.T) {
 	excludes(p, "traffic between zones")
 	excludes(p, "XDR traffic")
 
-	xdr := 1e5 * model.LinkCostOf(2007).Bytes * 2_628_000 / plan.GiB * 0.02
+	xdr := 1e5 * model.XDRCostOf(2007).Bytes * 2_628_000 / plan.GiB * 0.02
 	f(10_461/2., 22_194/2., 3*xdr, append(own, "traffic.cross-zone-usd-per-gb=0.01", "traffic.xdr-usd-per-gb=$0.06")...)
 	f(2*10_460.7, 22_194, xdr, "xdr.targets=1", "redundancy.sites=2") // each site replicates every write
 	f(3*10_460.7, 22_194, 2*xdr, "redundancy.sites=3")
@@ -112,17 +112,17 @@ func TestCandidatesRankByTheirTotal(t *testing.T) {
 
 func TestTheBudgetCoversTheWholeBill(t *testing.T) {
 	r := parse(t, threeZones+"catalog: {types: [i4i.2xlarge]}\nbudget-usd-per-hour: 20\n") // the machines cost $8.23
-	p, err := Make(t.Context(), plan.Input{Requirements: r, Shapes: sharedShapes})
+	p, err := MakePlan(t.Context(), plan.Input{Requirements: r, Shapes: sharedShapes})
 	if err != nil {
 		t.Fatal(err)
 	}
 	var usd float64
 	for _, remedy := range p.Remedies {
-		_, _ = fmt.Sscanf(remedy.Set, "budget-usd-per-hour=%g", &usd) // other remedies leave usd alone
+		_, _ = fmt.Sscanf(remedy.Override, "budget-usd-per-hour=%g", &usd) // other remedies leave usd alone
 	}
 	const medianBill = 52.97 // the budget must also cover more traffic than the median
 	enough := variant{Input: plan.Input{Requirements: r, Shapes: sharedShapes}}.withSetting(fmt.Sprint("budget-usd-per-hour=", usd))
-	if p.Answer != nil || usd < medianBill || usd > 1.15*medianBill || BestOption(t.Context(), enough.Input) == nil {
+	if p.RecommendedIndex != nil || usd < medianBill || usd > 1.15*medianBill || BestOption(t.Context(), enough.Input) == nil {
 		t.Error(p.Summary)
 	}
 }
@@ -161,13 +161,13 @@ func TestNetworkDisksAreProvisionedForTheLoad(t *testing.T) {
 func TestAHyperthreadDoesLessThanACore(t *testing.T) {
 	cores, threads := testCatalog(t)[0], testCatalog(t)[0]
 	threads.Name, threads.Cores = "threads", threads.VCPU/2
-	threads.Speed = 0
+	threads.StatedVCPUSpeed = 0
 	threads.SetProcessor(catalog.ReferenceProcessor)
 	f := func(measured string, want ...float64) {
 		t.Helper()
 		mo := model.Priors()
 		mo.Host.Type = measured
-		pl, err := plan.New(plan.Input{Requirements: parse(t, smallRequirements), Model: mo, Types: []catalog.Type{cores, threads}})
+		pl, err := plan.New(plan.Input{Requirements: parse(t, smallRequirements), Model: mo, Types: []catalog.MachineType{cores, threads}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -177,8 +177,8 @@ func TestAHyperthreadDoesLessThanACore(t *testing.T) {
 			}
 		}
 	}
-	f("", 1, 1/catalog.ThreadShare)
-	f("threads", catalog.ThreadShare, 1)
+	f("", 1, 1/catalog.HyperthreadSpeedShare)
+	f("threads", catalog.HyperthreadSpeedShare, 1)
 }
 
 // Each row of the trade-off table is what a plan for that redundancy recommends.
@@ -188,14 +188,14 @@ func TestTradeOffsAgreeWithSeparatePlans(t *testing.T) {
 	}
 	for _, kind := range []string{"i4i.4xlarge", "r7g.16xlarge+gp3"} {
 		p := planWithCatalogs(t, threeZones, "catalog.types="+kind)
-		if len(p.TradeOffs) != 5 || !p.TradeOffs[3].Chosen || !slices.Equal(p.TradeOffs[0].Misses, []string{"fail-zones"}) {
+		if len(p.TradeOffs) != 5 || !p.TradeOffs[3].Chosen || !slices.Equal(p.TradeOffs[0].MissedRequirements, []string{"fail-zones"}) {
 			t.Fatalf("%+v", p.TradeOffs)
 		}
 		for _, o := range p.TradeOffs {
 			want := planWithCatalogs(t, threeZones, "catalog.types="+kind, fmt.Sprint("redundancy.replication-factor=", o.Copies), fmt.Sprint("redundancy.zones=", o.Racks),
 				fmt.Sprint("redundancy.fail-zones=", o.FailRacks), fmt.Sprint("redundancy.fail-nodes=", o.FailNodes)).Best()
 			if o.Nodes != want.Nodes || *o.Cost != *want.Cost || *o.MTTDLYears != *want.MTTDLYears {
-				t.Errorf("%s, %s, RF %d: %d nodes for %+v, its own plan has %d for %+v", kind, o.Tolerates, o.Copies, o.Nodes, o.Cost, want.Nodes, want.Cost)
+				t.Errorf("%s, %s, RF %d: %d nodes for %+v, its own plan has %d for %+v", kind, o.ToleranceText, o.Copies, o.Nodes, o.Cost, want.Nodes, want.Cost)
 			}
 		}
 	}

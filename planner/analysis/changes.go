@@ -15,9 +15,9 @@ import (
 	"headroom/planner/store/registry"
 )
 
-// changes returns the differences between two options, the most costly change first. It skips the properties that
+// migrationChanges returns the differences between two options, the most costly change first. It skips the properties that
 // from does not state.
-func changes(input *plan.Input, from, to *planfile.PlanOption) (list []planfile.Obstacle) {
+func migrationChanges(input *plan.Input, from, to *planfile.PlanOption) (list []planfile.Obstacle) {
 	add := func(differs bool, change planfile.Obstacle) {
 		if differs {
 			list = append(list, change)
@@ -34,7 +34,7 @@ func changes(input *plan.Input, from, to *planfile.PlanOption) (list []planfile.
 	add(to.InOtherRegion(&from.Offer), planfile.OtherRegion)
 	add(known && !sameFamily, planfile.OtherClients)
 	add(sameFamily && isSharder && !sharder.LoadsSnapshotsOf(old.ID()), planfile.OtherSnapshots)
-	add(runs && to.Licensed && !from.Licensed, planfile.OtherEdition)
+	add(runs && to.NeedsLicense && !from.NeedsLicense, planfile.OtherEdition)
 	add(sameFamily && (switchesMode || to.Copies < from.Copies), planfile.OtherTopology)
 	add(runs && to.Service != from.Service, planfile.OtherHosting)
 	add(runs && known && to.Storage != from.Storage, planfile.OtherStorage)
@@ -49,8 +49,8 @@ func changes(input *plan.Input, from, to *planfile.PlanOption) (list []planfile.
 // maxServers returns the largest server count that is not a major change from today's cluster: twice today's count, or
 // enough for three shards with replicas.
 func maxServers(input *plan.Input) int {
-	if r := input.Requirements; r != nil && r.Today.Servers > 0 {
-		return 2 * max(r.Today.Servers, requirements.MinClusterShards*r.Redundancy.Sites)
+	if r := input.Requirements; r != nil && r.CurrentCluster.Servers > 0 {
+		return 2 * max(r.CurrentCluster.Servers, requirements.MinClusterShards*r.Redundancy.Sites)
 	}
 	return math.MaxInt
 }
@@ -59,16 +59,16 @@ func maxServers(input *plan.Input) int {
 // option is the recommended one.
 func MarkChanges(input plan.Input, list []planfile.PlanOption) {
 	r, best := input.Requirements, &list[0]
-	today := *cmp.Or((&planfile.Plan{Options: list}).Option(planfile.OptionToday), &planfile.PlanOption{})
-	today.Store = registry.OfToday(&r.Today)
+	today := *cmp.Or((&planfile.Plan{Options: list}).Option(planfile.OptionCurrent), &planfile.PlanOption{})
+	today.Store = registry.CurrentStoreID(&r.CurrentCluster)
 	for i := range list {
 		o := &list[i]
-		if o.Kind == planfile.OptionToday {
+		if o.Kind == planfile.OptionCurrent {
 			continue
 		}
-		o.Changes = changes(&input, &today, o)
-		differences := slices.DeleteFunc(changes(&input, best, o), func(c planfile.Obstacle) bool {
-			return wasSearched(r, c, best, o) || c == planfile.OtherSnapshots && !slices.Contains(o.Changes, c)
+		o.Changes = migrationChanges(&input, &today, o)
+		differences := slices.DeleteFunc(migrationChanges(&input, best, o), func(c planfile.Obstacle) bool {
+			return searchCoveredChange(r, c, best, o) || c == planfile.OtherSnapshots && !slices.Contains(o.Changes, c)
 		})
 		if len(differences) > 0 && o.Obstacle == "" { // prefer a difference that is also a change from today
 			first := slices.IndexFunc(differences, func(c planfile.Obstacle) bool { return slices.Contains(o.Changes, c) })
@@ -80,11 +80,11 @@ func MarkChanges(input plan.Input, list []planfile.PlanOption) {
 	}
 }
 
-// wasSearched reports whether the search covered the difference c and simply ranked o below best. If so, c is not
+// searchCoveredChange reports whether the search covered the difference c and simply ranked o below best. If so, c is not
 // reported as an obstacle to o.
-func wasSearched(r *requirements.Requirements, c planfile.Obstacle, best, o *planfile.PlanOption) bool {
+func searchCoveredChange(r *requirements.Requirements, c planfile.Obstacle, best, o *planfile.PlanOption) bool {
 	switch {
-	case slices.Contains(o.Changes, c) && !slices.Contains(best.Changes, c) || !best.CloseTo(o):
+	case slices.Contains(o.Changes, c) && !slices.Contains(best.Changes, c) || !best.IsCloseInCost(o):
 		return false
 	case c == planfile.OtherStorage:
 		return o.Service == "" && (o.Storage == planfile.InMemory) == (best.Storage == planfile.InMemory) ||
@@ -97,17 +97,17 @@ func wasSearched(r *requirements.Requirements, c planfile.Obstacle, best, o *pla
 var avoidableChanges = []planfile.Obstacle{planfile.OtherEdition, planfile.OtherTopology, planfile.OtherHosting, planfile.OtherStorage,
 	planfile.OtherSize}
 
-// closestToToday returns the variant of d whose recommendation needs the fewest avoidable changes from today's cluster,
+// closestToCurrent returns the variant of d whose recommendation needs the fewest avoidable changes from today's cluster,
 // and the cheapest among those. A stated value is never overridden.
-func (d *deployment) closestToToday(ctx context.Context) *deployment {
-	pl := d.pl
-	if pl.Today.Servers == 0 || pl.TodayStore == nil || !store.SameFamily(pl.TodayStore, pl.Store) {
+func (d *deployment) closestToCurrent(ctx context.Context) *deployment {
+	pl := d.planner
+	if pl.CurrentCluster.Servers == 0 || pl.CurrentStore == nil || !store.SameFamily(pl.CurrentStore, pl.Store) {
 		return d
 	}
-	e, cheapest := pl.Existing(), d.option(ctx, 0)
-	today := todayOption(pl, e)
+	e, cheapest := pl.EvaluateExistingCluster(), d.option(ctx, 0)
+	today := currentClusterOption(pl, e)
 	needed := func(o *planfile.PlanOption) []planfile.Obstacle {
-		return slices.DeleteFunc(changes(&d.input, &today, o),
+		return slices.DeleteFunc(migrationChanges(&d.input, &today, o),
 			func(c planfile.Obstacle) bool { return !slices.Contains(avoidableChanges, c) })
 	}
 	// effort scores the changes that an option needs. Adding many servers scores least, and a change of hosting scores
@@ -135,40 +135,40 @@ func (d *deployment) closestToToday(ctx context.Context) *deployment {
 	if closest != d && isCheaper(cheapest, best) {
 		row := *d.option(ctx, len(d.prices)-1)
 		row.Flags = slices.Concat(changeFlags(pl, &today, &row, needed(&row)), choiceFlags(d.input, pl))
-		closest.bypassed = []planfile.PlanOption{row}
+		closest.cheaperSkippedOptions = []planfile.PlanOption{row}
 	}
 	return closest
 }
 
 // withoutAvoidableChanges returns d restricted to the clusters that make none of the avoidable changes, except the allowed one. It
 // returns d if no machine type remains.
-func (d *deployment) withoutAvoidableChanges(e *plan.Existing, today *planfile.PlanOption, allowed planfile.Obstacle) *deployment {
+func (d *deployment) withoutAvoidableChanges(e *plan.ExistingCluster, today *planfile.PlanOption, allowed planfile.Obstacle) *deployment {
 	input := d.input
 	r := input.Requirements.Clone()
 	input.Requirements = r
-	if s, ok := d.pl.Store.(store.Licensor); ok && allowed != planfile.OtherEdition && !today.Licensed && r.IsAssumed(nil, "max-nodes") {
+	if s, ok := d.planner.Store.(store.Licensor); ok && allowed != planfile.OtherEdition && !today.NeedsLicense && r.IsAssumed(nil, "max-nodes") {
 		r.MaxNodes = s.FreeNodes()
 	}
 	if allowed != planfile.OtherSize && r.IsAssumed(nil, "max-nodes") {
 		r.MaxNodes = min(r.MaxNodes, maxServers(&input)/r.Redundancy.Sites)
 	}
 	if allowed != planfile.OtherTopology && r.IsAssumed(nil, "store.shards") {
-		r.Store.Shards, r.Kept.ClusterMode = map[bool]int{true: 1}[today.Shards == 1], today.Shards > 1
+		r.Store.Shards, r.PreservedProperties.ClusterMode = map[bool]int{true: 1}[today.Shards == 1], today.Shards > 1
 	}
 	if r.IsAssumed(nil, requirements.KeyCopies) && today.Copies > r.Redundancy.Copies[0] {
 		r.Redundancy.Copies = []int{today.Copies}
 	}
 	if allowed != planfile.OtherHosting {
-		r.Kept.Service = today.Service
+		r.PreservedProperties.Service = today.Service
 	}
-	if allowed != planfile.OtherStorage && d.pl.Req.OnFlash() && e.Kind.DeviceClass() != catalog.NoDevice {
-		r.Kept.Device = e.Kind.DeviceClass()
+	if allowed != planfile.OtherStorage && d.planner.Req.OnFlash() && e.MachineType.DeviceClass() != catalog.NoDevice {
+		r.PreservedProperties.Device = e.MachineType.DeviceClass()
 	}
 	other, err := newDeployment(input, d.prices)
 	if err != nil {
 		return d
 	}
-	other.todayFlags = d.todayFlags
+	other.currentClusterFlags = d.currentClusterFlags
 	return other
 }
 

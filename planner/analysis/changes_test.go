@@ -17,7 +17,7 @@ func planRunning(t *testing.T, store, cluster string, sets ...string) *planfile.
 	t.Helper()
 	servers, machine, _ := strings.Cut(cluster, "x")
 	in := marketInput(t, "", append([]string{"today.store=" + store, "today.servers=" + servers, "today.type=" + machine}, sets...)...)
-	in.Store, in.Types = model.StoreID{Name: in.Requirements.Today.Store.Name}, nil
+	in.Store, in.Types = model.StoreID{Name: in.Requirements.CurrentCluster.Store.Name}, nil
 	return mustRecommend(t, in)
 }
 
@@ -40,7 +40,7 @@ func TestChangesNamesEachDifference(t *testing.T) {
 		old.Store, _ = model.ParseStoreID(from)
 		next := old
 		change(&next)
-		if got := changes(&plan.Input{}, &old, &next); !slices.Equal(got, want) {
+		if got := migrationChanges(&plan.Input{}, &old, &next); !slices.Equal(got, want) {
 			t.Errorf("%s to %+v changes %v, want %v", from, next, got, want)
 		}
 	}
@@ -53,7 +53,7 @@ func TestChangesNamesEachDifference(t *testing.T) {
 	f("redis@7.2", func(o *planfile.PlanOption) { o.Service = "ElastiCache" }, planfile.OtherHosting)
 	f("redis@7.2", func(o *planfile.PlanOption) { o.Provider = "gcp" }, planfile.OtherCloud)
 	f("redis@7.2", func(o *planfile.PlanOption) { o.Region = "eu-west-1" }, planfile.OtherRegion)
-	f("aerospike", func(o *planfile.PlanOption) { o.Licensed, o.Storage = true, planfile.OnNetworkDisks }, planfile.OtherEdition,
+	f("aerospike", func(o *planfile.PlanOption) { o.NeedsLicense, o.Storage = true, planfile.OnNetworkDisks }, planfile.OtherEdition,
 		planfile.OtherStorage)
 	f("headroom", func(o *planfile.PlanOption) { o.Compressed = true }, planfile.OtherCompression)
 	f("redis@7.2", to("headroom"), planfile.OtherClients)
@@ -70,7 +70,7 @@ func TestChangesNamesEachDifference(t *testing.T) {
 func TestASufficientClusterIsNeverChanged(t *testing.T) {
 	forRandomWorkloads(t, 45, func(t *testing.T, store string, sets []string) {
 		p := mustRecommend(t, marketInput(t, store, sets...))
-		best, today := &p.Options[0], p.Option(planfile.OptionToday)
+		best, today := &p.Options[0], p.Option(planfile.OptionCurrent)
 		if today == nil {
 			return
 		}
@@ -79,9 +79,9 @@ func TestASufficientClusterIsNeverChanged(t *testing.T) {
 		}
 		strict := append(sets, "limits.memory=20%", "limits.cpu=10%", "limits.network=10%", "storage=dram")
 		if today.Obstacle == "" && today.Storage == planfile.InMemory {
-			if p, _ := Recommend(t.Context(), marketInput(t, store, strict...)); p.Answer != nil &&
-				p.Option(planfile.OptionToday).Obstacle == planfile.Insufficient {
-				t.Errorf("lower limits make the cluster insufficient: %s", p.Option(planfile.OptionToday).Reason)
+			if p, _ := Recommend(t.Context(), marketInput(t, store, strict...)); p.RecommendedIndex != nil &&
+				p.Option(planfile.OptionCurrent).Obstacle == planfile.Insufficient {
+				t.Errorf("lower limits make the cluster insufficient: %s", p.Option(planfile.OptionCurrent).Reason)
 			}
 		}
 	})
@@ -137,7 +137,7 @@ func TestAFullCacheIsFine(t *testing.T) {
 	f := func(want planfile.Obstacle, store, cluster string, sets ...string) {
 		t.Helper()
 		p := planRunning(t, store, cluster, append(sets, "reads=15k/s", "writes=1k/s", "value-size=1000B")...)
-		today := p.Option(planfile.OptionToday)
+		today := p.Option(planfile.OptionCurrent)
 		if today.Obstacle != want || want == "" && *p.Options[0].USDPerMonth > *today.USDPerMonth {
 			t.Errorf("%s %v: today is %q (%s), want %q; the bill goes from $%.0f to $%.0f", cluster, sets, today.Obstacle, today.Reason, want,
 				*today.USDPerMonth, *p.Options[0].USDPerMonth)
@@ -161,7 +161,7 @@ func TestDefaultsNeverFailARunningCluster(t *testing.T) {
 	t.Parallel()
 	f := func(want planfile.Obstacle, cluster string, sets ...string) {
 		t.Helper()
-		if got := planRunning(t, "valkey@8.1", cluster, append(sets, "writes=1k/s")...).Option(planfile.OptionToday); got.Obstacle != want {
+		if got := planRunning(t, "valkey@8.1", cluster, append(sets, "writes=1k/s")...).Option(planfile.OptionCurrent); got.Obstacle != want {
 			t.Errorf("%s %v: today is %q (%s), want %q", cluster, sets, got.Obstacle, got.Reason, want)
 		}
 	}
@@ -179,7 +179,7 @@ func TestManagedServicesOfEachCloud(t *testing.T) {
 	f := func(store, cluster, service, remark string, sets ...string) *planfile.Plan {
 		t.Helper()
 		p := planRunning(t, store, cluster, sets...)
-		today, remarks := p.Option(planfile.OptionToday), fmt.Sprint(explain.Remarks(p))
+		today, remarks := p.Option(planfile.OptionCurrent), fmt.Sprint(explain.Remarks(p))
 		if today.Obstacle != "" && today.Obstacle != planfile.NotSelected || p.Options[0].Service != service ||
 			!strings.Contains(remarks, remark) {
 			t.Errorf("%s is %q, and gets %s on %q: %s", cluster, today.Obstacle, p.Options[0].Type, p.Options[0].Service, remarks)
@@ -187,9 +187,9 @@ func TestManagedServicesOfEachCloud(t *testing.T) {
 		return p
 	}
 	light := []string{"records=2M", "writes=1k/s"}
-	if p := f("redis@6.0", "1xP3", "Azure Managed Redis", "retired on 2028-09-30", light...); p.Instead.Servers != 2 ||
+	if p := f("redis@6.0", "1xP3", "Azure Managed Redis", "retired on 2028-09-30", light...); p.CurrentComparison.Servers != 2 ||
 		p.Options[0].Store.Version != "7.4" {
-		t.Errorf("an instance has %d nodes, and moves to %v", p.Instead.Servers, p.Options[0].Store)
+		t.Errorf("an instance has %d nodes, and moves to %v", p.CurrentComparison.Servers, p.Options[0].Store)
 	}
 	f("redis", "1xredis-standard-50gb", "Memorystore for Redis", "", light...)
 	f("valkey", "6xhighmem-medium", "Memorystore", "", light...)
@@ -199,7 +199,7 @@ func TestManagedServicesOfEachCloud(t *testing.T) {
 	// Microsoft publishes 230,000 operations a second for an M10, of which limits.cpu allows 60%.
 	for reads, want := range map[string]planfile.Obstacle{"130k": "", "150k": planfile.BelowMargin, "240k": planfile.Insufficient} {
 		p := planRunning(t, "redis@7.4", "2xM10", "records=1M", "value-size=50B", "pipeline=20", "writes=0/s", "reads="+reads+"/s")
-		if got := p.Option(planfile.OptionToday); got.Obstacle != want {
+		if got := p.Option(planfile.OptionCurrent); got.Obstacle != want {
 			t.Errorf("%s reads: %q (%s), want %q", reads, got.Obstacle, got.Reason, want)
 		}
 	}
@@ -209,7 +209,7 @@ func TestPodsHoldTheConfiguredMemoryAndFitTheirServer(t *testing.T) {
 	t.Parallel()
 	p := mustRecommend(t, marketInput(t, "valkey", "records=100M", "catalog.types=r7g.4xlarge"))
 	pod, s := p.Pod, p.Best().Sharding
-	if n := float64(pod.PerServer); pod.PerServer != s.Processes || pod.MemoryBytes < s.MaxMemory*(1+s.ForkShare/2) ||
+	if n := float64(pod.PerServer); pod.PerServer != s.Processes || pod.MemoryBytes < s.MaxMemory*(1+s.CopyOnWriteShare/2) ||
 		n*pod.MemoryBytes > (128-2)<<30 || n*pod.CPU > 15 || n*pod.CPU < 12 {
 		t.Errorf("pod %+v for %d processes with maxmemory %.0f on 16 vCPUs and 128 GiB", pod, s.Processes, s.MaxMemory)
 	}

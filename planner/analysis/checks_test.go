@@ -20,7 +20,7 @@ var fullyObserved = strings.Fields(`today.servers=2 today.replication-factor=2 t
 
 func checkedRedis(t *testing.T, settings ...string) *planfile.Health {
 	t.Helper()
-	h, err := CheckToday(redisToday(t, slices.Concat(fullyObserved, settings)...))
+	h, err := CheckCurrentCluster(redisToday(t, slices.Concat(fullyObserved, settings)...))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,7 +123,7 @@ func TestTheVerdictFollowsFromTheChecks(t *testing.T) {
 		}
 		x := checkedRedis(t, settings...)
 		findings, risks := strings.Join(x.Findings, "\n"), x.WithOutcome(planfile.CheckAtRisk)
-		if healthy := strings.Contains(findings, "Healthy"); healthy != (len(risks) == 0) || healthy != (x.Status == planfile.Sound) {
+		if healthy := strings.Contains(findings, "Healthy"); healthy != (len(risks) == 0) || healthy != (x.Status == planfile.StatusHealthy) {
 			t.Errorf("%v: %d checks are at risk, but the status is %s:\n%s", settings, len(risks), x.Status, findings)
 		}
 		if n := x.Count(planfile.CheckNotRun); n != x.NotChecked || n > 0 && !strings.Contains(findings, fmt.Sprint(n, " could not run")) {
@@ -173,7 +173,7 @@ func TestAFindingNamesItsServer(t *testing.T) {
 }
 
 func TestOtherStoresLackTheChecksOfRedis(t *testing.T) {
-	h, err := CheckToday(redisToday(t, "today.store=", "today.shards=0", "today.system=memcached 1.6", "today.connections=900",
+	h, err := CheckCurrentCluster(redisToday(t, "today.store=", "today.shards=0", "today.system=memcached 1.6", "today.connections=900",
 		"today.connections-limit=1024"))
 	if err != nil {
 		t.Fatal(err)
@@ -187,8 +187,8 @@ func TestOtherStoresLackTheChecksOfRedis(t *testing.T) {
 }
 
 func TestMemcachedThatEvictsFromAHalfEmptyMemoryIsAtRisk(t *testing.T) {
-	for used, want := range map[string]planfile.Status{"490MB": planfile.AtRisk, "510MB": planfile.Sound} {
-		h, err := CheckToday(redisToday(t, append(todaySettings("store= shards=0 system=memcached evictions=5/s evicting=true data-limit=1GB "+
+	for used, want := range map[string]planfile.Status{"490MB": planfile.StatusAtRisk, "510MB": planfile.StatusHealthy} {
+		h, err := CheckCurrentCluster(redisToday(t, append(todaySettings("store= shards=0 system=memcached evictions=5/s evicting=true data-limit=1GB "+
 			"data-used="+used), "store.maxmemory-policy=allkeys-lru")...))
 		if err != nil {
 			t.Fatal(err)
@@ -199,20 +199,21 @@ func TestMemcachedThatEvictsFromAHalfEmptyMemoryIsAtRisk(t *testing.T) {
 
 func TestEveryPresentRiskExceedsThePlanInDrift(t *testing.T) {
 	p, _, drift := threeShards(t)
-	p.Basis = &planfile.Basis{NetworkBytes: 1e9}
+	p.VerificationBasis = &planfile.VerificationBasis{NetworkBytesPerSec: 1e9}
 	f := func(want string, change func(*requirements.Saturation, *today)) {
 		t.Helper()
 		wantSame(t, "lines over the plan", exceededLines(drift(func(d *today) { change(&d.Saturation, d) })), want)
 	}
 	leak := func(perHour float64) func(*requirements.Saturation, *today) {
 		return func(s *requirements.Saturation, _ *today) {
-			s.Connections = requirements.Level{Used: requirements.Measured(100), Limit: requirements.Measured(1000), Growth: perHour}
+			s.Connections = requirements.LimitUsage{Used: requirements.KnownReading(100),
+				Limit: requirements.KnownReading(1000), Growth: perHour}
 		}
 	}
 	f("", leak(1687)) // the interval of 16 s reaches 32 minutes ahead
 	f("connections", leak(1688))
 	for perHour, want := range map[float64]string{449: "", 451: "connections"} { // the horizon is two hours
-		f(want, func(s *requirements.Saturation, d *today) { leak(perHour)(s, d); d.Watched = 600 })
+		f(want, func(s *requirements.Saturation, d *today) { leak(perHour)(s, d); d.WatchedSeconds = 600 })
 	}
 	f("CPU", func(s *requirements.Saturation, _ *today) { s.PeakCPU = 0.7 })
 	f("replica lag", func(s *requirements.Saturation, _ *today) { s.ReplicaDelay = 9 })
@@ -231,11 +232,11 @@ func TestPastEventsExceedThePlanInDriftOnlyIfTheyAreRecent(t *testing.T) {
 		for _, count := range []float64{5, 1e6} {
 			for ago, want := range map[float64]string{0: "", 10: what, 3600: what, 3601: ""} { // zero is unknown
 				lines := drift(func(d *today) {
-					d.Saturation.History = 7200
-					*events(d) = requirements.Events{Count: requirements.Measured(count), Ago: ago}
+					d.Saturation.HistorySeconds = 7200
+					*events(d) = requirements.Events{Count: requirements.KnownReading(count), SecondsSinceLast: ago}
 				})
 				wantSame(t, fmt.Sprint(count, " ", what, ", seconds ago: ", ago), exceededLines(lines), want)
-				if !slices.ContainsFunc(lines, func(l planfile.DriftLine) bool { return l.What == what }) {
+				if !slices.ContainsFunc(lines, func(l planfile.DriftLine) bool { return l.Subject == what }) {
 					t.Errorf("%s have no line", what)
 				}
 			}

@@ -20,16 +20,16 @@ func Compare(a, b *planfile.Plan) ([]planfile.Difference, error) {
 	if err != nil {
 		return nil, err
 	}
-	add := func(kind planfile.Code, what, before, after string) {
+	add := func(kind planfile.NoteCode, what, before, after string) {
 		if before != after {
-			list = append(list, planfile.Difference{What: what, Before: before, After: after, Kind: kind})
+			list = append(list, planfile.Difference{Subject: what, Before: before, After: after, Kind: kind})
 		}
 	}
 	add(planfile.DiffInput, "store", a.Store.Title(), b.Store.Title())
 	add(planfile.DiffInput, "model", a.Model.Name, b.Model.Name)
 	x, y := recommendationLines(a), recommendationLines(b)
 	for i := range x {
-		add(planfile.DiffAnswer, x[i][0], x[i][1], y[i][1])
+		add(planfile.DiffRecommendation, x[i][0], x[i][1], y[i][1])
 	}
 	key := func(c *planfile.Candidate) string {
 		return fmt.Sprintf("%s, RF %d, %d racks", c.Type, c.Copies, c.Racks)
@@ -73,10 +73,10 @@ func recommendationLines(p *planfile.Plan) [][2]string {
 	} else if c.USDPerHour != nil {
 		set(2, "$%.2f an hour", *c.USDPerHour)
 	}
-	set(3, "%s in state %s at %s", planfile.ResourceName(c.Binding.Resource), planfile.StateName(c.Binding.State),
-		display.Percent(*c.Binding.Utilisation))
+	set(3, "%s in state %s at %s", planfile.ResourceName(c.BusiestResource.Resource), planfile.StateName(c.BusiestResource.State),
+		display.Percent(*c.BusiestResource.Utilisation))
 	set(4, "%s in state %s", planfile.ResourceName(c.WhyNotFewer.Resource), planfile.StateName(c.WhyNotFewer.State))
-	lines[5][1], _ = explain.Confidence(p, c.PFeasible)
+	lines[5][1], _ = explain.ConfidenceText(p, c.PFeasible)
 	if c.RebuildSec != nil {
 		set(6, "%s", display.Seconds(*c.RebuildSec))
 	}
@@ -84,7 +84,7 @@ func recommendationLines(p *planfile.Plan) [][2]string {
 		set(6, "%s (up to %s when throttled)", lines[6][1], display.Seconds(c.ThrottledRebuildSec))
 	}
 	if c.MTTDLYears != nil {
-		set(7, "%s (independent failures)", explain.Frequency(*c.MTTDLYears))
+		set(7, "%s (independent failures)", explain.FormatFrequency(*c.MTTDLYears))
 	}
 	set(8, "%s", display.Bytes(c.BytesPerNode))
 	return lines
@@ -109,7 +109,7 @@ func compareRequirements(a, b *requirements.Requirements) ([]planfile.Difference
 	var list []planfile.Difference
 	for _, k := range slices.Sorted(maps.Keys(keys)) {
 		if x[k] != y[k] {
-			list = append(list, planfile.Difference{What: k, Before: x[k], After: y[k], Kind: planfile.DiffInput})
+			list = append(list, planfile.Difference{Subject: k, Before: x[k], After: y[k], Kind: planfile.DiffInput})
 		}
 	}
 	return list, nil

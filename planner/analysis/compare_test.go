@@ -28,7 +28,7 @@ func smallWith(t *testing.T, sets ...string) *requirements.Requirements {
 
 // planRecommending returns a plan whose answer is its first candidate.
 func planRecommending(r *requirements.Requirements, list ...planfile.Candidate) *planfile.Plan {
-	return &planfile.Plan{Requirements: r, Answer: new(0), Candidates: list}
+	return &planfile.Plan{Requirements: r, RecommendedIndex: new(0), Candidates: list}
 }
 
 func TestCompareListsEachDifferenceWithBothValues(t *testing.T) {
@@ -36,12 +36,12 @@ func TestCompareListsEachDifferenceWithBothValues(t *testing.T) {
 		return planfile.Candidate{Type: name, Nodes: nodes, Copies: copies, Racks: racks, Feasible: nodes > 0}
 	}
 	x, y := option("x", 5, 2, 1), option("y", 6, 3, 2)
-	x.Binding = &planfile.Binding{Resource: "memory", State: "s1", Utilisation: new(0.8)}
-	x.WhyNotFewer = &planfile.Fewer{Resource: "network", State: "s2"}
+	x.BusiestResource = &planfile.Bottleneck{Resource: "memory", State: "s1", Utilisation: new(0.8)}
+	x.WhyNotFewer = &planfile.SmallerCluster{Resource: "network", State: "s2"}
 	x.USDPerHour, x.Cost, x.PFeasible, x.BytesPerNode = new(1.0), &planfile.Bill{USDPerMonth: 1234}, 0.95, 3<<30
 	x.RebuildSec, x.MTTDLYears = new(600.0), new(40.0)
-	y.Binding = &planfile.Binding{Resource: "network", State: "s3", Utilisation: new(0.6)}
-	y.WhyNotFewer = &planfile.Fewer{Resource: "memory", State: "s4"}
+	y.BusiestResource = &planfile.Bottleneck{Resource: "network", State: "s3", Utilisation: new(0.6)}
+	y.WhyNotFewer = &planfile.SmallerCluster{Resource: "memory", State: "s4"}
 	y.USDPerHour, y.PFeasible, y.BytesPerNode = new(2.5), 0.9, 5<<20
 
 	a := planRecommending(smallWith(t), x, option("y", 0, 3, 2), option("same", 4, 2, 1), option("z", 7, 2, 1))
@@ -53,20 +53,20 @@ func TestCompareListsEachDifferenceWithBothValues(t *testing.T) {
 		t.Fatal(err)
 	}
 	var want []planfile.Difference
-	add := func(kind planfile.Code, what, before, after string) {
-		want = append(want, planfile.Difference{Kind: kind, What: what, Before: before, After: after})
+	add := func(kind planfile.NoteCode, what, before, after string) {
+		want = append(want, planfile.Difference{Kind: kind, Subject: what, Before: before, After: after})
 	}
 	add(planfile.DiffInput, "store", "Redis", "Valkey")
 	add(planfile.DiffInput, "model", "old", "new")
-	add(planfile.DiffAnswer, "answer", "x, RF 2", "y in 2 racks, RF 3")
-	add(planfile.DiffAnswer, "nodes", "5", "6")
-	add(planfile.DiffAnswer, "cost", "$1,234 a month", "$2.50 an hour")
-	add(planfile.DiffAnswer, "binding", "memory in state s1 at 80%", "network in state s3 at 60%")
-	add(planfile.DiffAnswer, "why not fewer", "network in state s2", "memory in state s4")
-	add(planfile.DiffAnswer, "probability", "95%", "90%")
-	add(planfile.DiffAnswer, "rebuild", "10 min", "none")
-	add(planfile.DiffAnswer, "a partition lost", "once in 40 years (independent failures)", "none")
-	add(planfile.DiffAnswer, "bytes per node", "3 GiB", "5 MiB")
+	add(planfile.DiffRecommendation, "answer", "x, RF 2", "y in 2 racks, RF 3")
+	add(planfile.DiffRecommendation, "nodes", "5", "6")
+	add(planfile.DiffRecommendation, "cost", "$1,234 a month", "$2.50 an hour")
+	add(planfile.DiffRecommendation, "binding", "memory in state s1 at 80%", "network in state s3 at 60%")
+	add(planfile.DiffRecommendation, "why not fewer", "network in state s2", "memory in state s4")
+	add(planfile.DiffRecommendation, "probability", "95%", "90%")
+	add(planfile.DiffRecommendation, "rebuild", "10 min", "none")
+	add(planfile.DiffRecommendation, "a partition lost", "once in 40 years (independent failures)", "none")
+	add(planfile.DiffRecommendation, "bytes per node", "3 GiB", "5 MiB")
 	add(planfile.DiffCandidate, "x, RF 2, 1 racks", "5 nodes", "8 nodes")
 	add(planfile.DiffCandidate, "y, RF 3, 2 racks", "not feasible", "6 nodes")
 	wantSame(t, "differences", got, want)
@@ -83,17 +83,17 @@ func TestCompareListsChangedRequirementsByKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantSame(t, "differences", got, []planfile.Difference{
-		{Kind: planfile.DiffInput, What: "catalog.types", Before: "x"},
-		{Kind: planfile.DiffInput, What: "max-nodes", Before: "20", After: "30"},
-		{Kind: planfile.DiffInput, What: "redundancy.replication-factor", Before: "2", After: "2,3"},
-		{Kind: planfile.DiffInput, What: "today.servers", Before: "0", After: "4"}})
+		{Kind: planfile.DiffInput, Subject: "catalog.types", Before: "x"},
+		{Kind: planfile.DiffInput, Subject: "max-nodes", Before: "20", After: "30"},
+		{Kind: planfile.DiffInput, Subject: "redundancy.replication-factor", Before: "2", After: "2,3"},
+		{Kind: planfile.DiffInput, Subject: "today.servers", Before: "0", After: "4"}})
 
 	one, two := smallWith(t), smallWith(t)
 	two.Namespaces = append(two.Namespaces, two.Namespaces[0])
 	two.Namespaces[1].Name = "b"
 	added, _ := compareRequirements(one, two)
 	removed, _ := compareRequirements(two, one)
-	if !slices.Contains(added, planfile.Difference{Kind: planfile.DiffInput, What: "namespaces.b.name", After: "b"}) ||
+	if !slices.Contains(added, planfile.Difference{Kind: planfile.DiffInput, Subject: "namespaces.b.name", After: "b"}) ||
 		len(removed) != len(added) {
 		t.Errorf("a second namespace adds %v, and its removal %v", added, removed)
 	}

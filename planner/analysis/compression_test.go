@@ -14,13 +14,13 @@ import (
 // recommendWith plans 400 GB in memory on one machine type.
 func recommendWith(t *testing.T, sets ...string) *planfile.Plan {
 	t.Helper()
-	r := requirements.Blank()
+	r := requirements.Minimal()
 	base := []string{"records=400M", "value-size=1kB", "storage=dram", "reads=20k/s", "writes=2k/s", "catalog.types=r7g.4xlarge", "draws=100"}
 	if err := r.Set(append(base, sets...)...); err != nil {
 		t.Fatal(err)
 	}
 	p, err := Recommend(t.Context(), plan.Input{Requirements: r})
-	if err != nil || p.Answer == nil {
+	if err != nil || p.RecommendedIndex == nil {
 		t.Fatalf("%v: no plan: %v", sets, err)
 	}
 	return p
@@ -72,15 +72,15 @@ func TestCompressionIsNotChosenIfCPUIsTheBottleneck(t *testing.T) {
 func TestTodaysClusterIsEvaluatedAsItRuns(t *testing.T) {
 	today := []string{"today.servers=8", "today.type=r7g.4xlarge", "dictionary-ratio=2"}
 	p := recommendWith(t, append(today, "today.store=headroom", "today.watched=30s")...)
-	if p.Option(planfile.OptionToday).Obstacle != planfile.BelowMargin || isCompressed(p) || otherCompression(p) == nil {
+	if p.Option(planfile.OptionCurrent).Obstacle != planfile.BelowMargin || isCompressed(p) || otherCompression(p) == nil {
 		t.Errorf("eight uncompressed nodes must be too few, and compression an option: %+v", p.Options)
 	}
 	p = recommendWith(t, append(today, "today.store=headroom")...)
-	if p.Option(planfile.OptionToday).Obstacle != "" || !slices.Contains(p.TodayAssumed, "compression=dictionary") {
-		t.Errorf("a cluster that was not observed may be compressed, and the plan must say so: %v", p.TodayAssumed)
+	if p.Option(planfile.OptionCurrent).Obstacle != "" || !slices.Contains(p.AssumedCurrentFlags, "compression=dictionary") {
+		t.Errorf("a cluster that was not observed may be compressed, and the plan must say so: %v", p.AssumedCurrentFlags)
 	}
 	p = recommendWith(t, append(today, "today.store=aerospike", "compression=lz4", "compression-ratio=0.25")...)
-	if p.Option(planfile.OptionToday).Obstacle == planfile.Insufficient || !isCompressed(p) {
+	if p.Option(planfile.OptionCurrent).Obstacle == planfile.Insufficient || !isCompressed(p) {
 		t.Errorf("each store must have its own compression: %+v", p.Options)
 	}
 }

@@ -17,19 +17,19 @@ import (
 // A deployment is an input with one choice of storage and compression. Its planner searches the other dimensions:
 // hosting, machine type, replication factor and node count.
 type deployment struct {
-	input      plan.Input
-	pl         *plan.Planner
-	prices     []catalog.Price // the price types to search for
-	winners    []plan.Choice   // the cached result of search, one choice for each of prices
-	todayFlags []string        // the flags that state what is assumed about today's cluster
-	// bypassed holds the cheaper option that is not recommended, because it changes more from today's cluster.
-	bypassed []planfile.PlanOption
+	input               plan.Input
+	planner             *plan.Planner
+	prices              []catalog.PriceType // the price types to search for
+	winners             []plan.Choice       // the cached result of search, one choice for each of prices
+	currentClusterFlags []string            // the flags that state what is assumed about today's cluster
+	// cheaperSkippedOptions holds the cheaper option that is not recommended, because it changes more from today's cluster.
+	cheaperSkippedOptions []planfile.PlanOption
 }
 
-// Decide returns the input with the storage and compression of the recommended cluster. Pass the result to [Make] to
+// ChooseDeployment returns the input with the storage and compression of the recommended cluster. Pass the result to [MakePlan] to
 // describe that cluster.
-func Decide(ctx context.Context, input plan.Input) (plan.Input, error) {
-	d, err := decide(ctx, input)
+func ChooseDeployment(ctx context.Context, input plan.Input) (plan.Input, error) {
+	d, err := chooseDeployment(ctx, input)
 	if err != nil {
 		return input, err
 	}
@@ -38,57 +38,58 @@ func Decide(ctx context.Context, input plan.Input) (plan.Input, error) {
 
 // BestOption returns the recommendation alone. It returns nil if no cluster is feasible or the input is invalid.
 func BestOption(ctx context.Context, input plan.Input) *planfile.PlanOption {
-	d, err := decide(ctx, input)
+	d, err := chooseDeployment(ctx, input)
 	if err != nil {
 		return nil
 	}
 	return d.option(ctx, len(d.prices)-1)
 }
 
-// decide chooses the storage and compression for every command. It returns the deployment of today's cluster if that
+// chooseDeployment chooses the storage and compression for every command. It returns the deployment of today's cluster if that
 // deployment can meet the requirements. Otherwise it returns the simplest deployment that is nearly as cheap as any.
 // Without a budget it compares on-demand prices, because a discount could otherwise change the storage and, as a result,
 // the cloud. prices lists the price types that the caller needs; the default is the stated one.
-func decide(ctx context.Context, input plan.Input, prices ...catalog.Price) (*deployment, error) {
+func chooseDeployment(ctx context.Context, input plan.Input, prices ...catalog.PriceType) (*deployment, error) {
 	list, err := listDeployments(input, prices)
 	if err != nil {
 		return nil, err
 	}
-	if d := todaysDeployment(list); d != nil && (len(list) == 1 || d.option(ctx, 0) != nil) {
-		return d.closestToToday(ctx), nil
+	if d := currentDeployment(list); d != nil && (len(list) == 1 || d.option(ctx, 0) != nil) {
+		return d.closestToCurrent(ctx), nil
 	}
 	if len(list) == 1 {
-		return list[0].closestToToday(ctx), nil
+		return list[0].closestToCurrent(ctx), nil
 	}
 	var options []planfile.PlanOption
 	for _, d := range list {
 		options = append(options, *cmp.Or(d.option(ctx, 0), &planfile.PlanOption{Obstacle: planfile.Insufficient}))
 	}
-	best := planfile.Choose(options)
+	best := planfile.ChooseOption(options)
 	if best < 0 && input.Requirements.Budget.P50 > 0 { // explain the deployment that needs the lowest budget
-		d, err := decide(ctx, variant{Input: input}.withSetting("budget-usd-per-hour=0").Input)
+		d, err := chooseDeployment(ctx, variant{Input: input}.withSetting("budget-usd-per-hour=0").Input)
 		best = slices.IndexFunc(list, func(o *deployment) bool {
-			return err == nil && o.input.Requirements.Chosen == d.input.Requirements.Chosen
+			return err == nil && o.input.Requirements.PlannerChoices == d.input.Requirements.PlannerChoices
 		})
 	}
 	return list[max(best, 0)], ctx.Err()
 }
 
 // listDeployments returns the deployments that the input allows, the simplest first.
-func listDeployments(input plan.Input, prices []catalog.Price) ([]*deployment, error) {
+func listDeployments(input plan.Input, prices []catalog.PriceType) ([]*deployment, error) {
 	input.Shapes = cmp.Or(input.Shapes, plan.NewShapes())
 	first, err := newDeployment(input, prices)
 	if err != nil {
 		return nil, err
 	}
 	r, list := input.Requirements, []*deployment{first}
-	storage, compression := openChoices(r, first.pl.Store)
-	for _, c := range []requirements.Choices{{Dictionary: true}, {Flash: true}, {Flash: true, Dictionary: true}} {
-		if r.Chosen != (requirements.Choices{}) || c.Dictionary && !compression || c.Flash && !storage {
+	storage, compression := unstatedChoices(r, first.planner.Store)
+	for _, c := range []requirements.PlannerChoices{{DictionaryCompression: true}, {Flash: true},
+		{Flash: true, DictionaryCompression: true}} {
+		if r.PlannerChoices != (requirements.PlannerChoices{}) || c.DictionaryCompression && !compression || c.Flash && !storage {
 			continue
 		}
 		input.Requirements = r.Clone()
-		input.Requirements.Chosen = c
+		input.Requirements.PlannerChoices = c
 		if d, err := newDeployment(input, prices); err == nil { // the selected types may exist for one storage only
 			list = append(list, d)
 		}
@@ -96,18 +97,18 @@ func listDeployments(input plan.Input, prices []catalog.Price) ([]*deployment, e
 	return list, nil
 }
 
-func newDeployment(input plan.Input, prices []catalog.Price) (*deployment, error) {
+func newDeployment(input plan.Input, prices []catalog.PriceType) (*deployment, error) {
 	if r := input.Requirements; len(prices) == 0 && r.Budget.P50 > 0 {
-		prices = []catalog.Price{r.Price}
+		prices = []catalog.PriceType{r.Price}
 	} else if len(prices) == 0 {
-		prices = slices.Compact([]catalog.Price{catalog.OnDemand, r.Price})
+		prices = slices.Compact([]catalog.PriceType{catalog.OnDemand, r.Price})
 	}
 	pl, err := plan.New(input)
-	return &deployment{input: input, pl: pl, prices: prices}, err
+	return &deployment{input: input, planner: pl, prices: prices}, err
 }
 
-// openChoices reports which choices the requirements leave to the planner. Storage is stated if any namespace states it.
-func openChoices(r *requirements.Requirements, s store.Store) (storage, compression bool) {
+// unstatedChoices reports which choices the requirements leave to the planner. Storage is stated if any namespace states it.
+func unstatedChoices(r *requirements.Requirements, s store.Store) (storage, compression bool) {
 	storage = s.Traits().Storage.Flash
 	for i := range r.Namespaces {
 		n := &r.Namespaces[i]
@@ -123,13 +124,14 @@ func (d *deployment) search(ctx context.Context) []plan.Choice {
 	if d.winners != nil {
 		return d.winners
 	}
-	list := d.pl.BestByPrice(ctx, d.prices)
-	if other := d.pl.OtherHosting(d.pl.Provider); other != nil && len(list) > 0 && !list[0].Feasible && list[0].Kind.Managed() {
+	list := d.planner.BestByPrice(ctx, d.prices)
+	if other := d.planner.ForOtherHosting(d.planner.Provider); other != nil && len(list) > 0 &&
+		!list[0].Feasible && list[0].MachineType.Managed() {
 		list = other.BestByPrice(ctx, d.prices)
 	}
-	existing := evaluateExistingCluster(d.pl)
+	existing := evaluateExistingCluster(d.planner)
 	for i := range list {
-		list[i] = *cmp.Or(d.pl.PreferExisting(existing, &list[i], d.prices[i]), &list[i])
+		list[i] = *cmp.Or(d.planner.PreferExisting(existing, &list[i], d.prices[i]), &list[i])
 	}
 	d.winners = list
 	return list
@@ -138,35 +140,35 @@ func (d *deployment) search(ctx context.Context) []plan.Choice {
 // option returns the recommendation for the i-th price type, or nil if no cluster is feasible.
 func (d *deployment) option(ctx context.Context, i int) *planfile.PlanOption {
 	if list := d.search(ctx); i < len(list) && list[i].Feasible {
-		return new(newOption(d.pl, planfile.OptionPlanned, &list[i]))
+		return new(newOption(d.planner, planfile.OptionPlanned, &list[i]))
 	}
 	return nil
 }
 
-// todaysDeployment returns the deployment of today's cluster, or nil if no cluster of the planned store runs. For
+// currentDeployment returns the deployment of today's cluster, or nil if no cluster of the planned store runs. For
 // settings that the requirements omit, it assumes the simplest configuration with which the cluster meets them. If there
 // is no such configuration, it assumes flash storage if the replicated data exceeds the cluster's memory.
-func todaysDeployment(list []*deployment) *deployment {
-	pl := list[0].pl
-	t, k := &pl.Today, cmp.Or(pl.TodayType, &catalog.Type{})
-	if t.Servers == 0 || pl.TodayStore == nil || pl.TodayStore.ID().Name != pl.Store.ID().Name {
+func currentDeployment(list []*deployment) *deployment {
+	pl := list[0].planner
+	t, k := &pl.CurrentCluster, cmp.Or(pl.CurrentType, &catalog.MachineType{})
+	if t.Servers == 0 || pl.CurrentStore == nil || pl.CurrentStore.ID().Name != pl.Store.ID().Name {
 		return nil
 	}
-	data, _ := pl.Req.Volume()
+	data, _ := pl.Req.DataSizeAndRate()
 	exceedsMemory := data*float64(cmp.Or(t.Copies, pl.Req.Redundancy.Copies[0])) > k.RAMBytes*float64(t.Servers)
 	var fallback *deployment
 	for _, d := range list {
-		c := d.input.Requirements.Chosen
-		if c.Flash && k.Devices == 0 || c.Dictionary && t.Watched > 0 || k.Volume != nil && !d.pl.Req.OnFlash() {
+		c := d.input.Requirements.PlannerChoices
+		if c.Flash && k.Devices == 0 || c.DictionaryCompression && t.WatchedSeconds > 0 || k.Volume != nil && !d.planner.Req.OnFlash() {
 			continue
 		}
 		if running := d.withSufficientLayout(); running != nil {
 			if d != list[0] {
-				running.todayFlags = append(choiceFlags(d.input, d.pl), running.todayFlags...)
+				running.currentClusterFlags = append(choiceFlags(d.input, d.planner), running.currentClusterFlags...)
 			}
 			return running
 		}
-		if fallback == nil || c.Flash && exceedsMemory && !fallback.pl.Req.OnFlash() {
+		if fallback == nil || c.Flash && exceedsMemory && !fallback.planner.Req.OnFlash() {
 			fallback = d
 		}
 	}
@@ -176,39 +178,40 @@ func todaysDeployment(list []*deployment) *deployment {
 // withSufficientLayout returns d with a replication factor and shards for which today's cluster meets the
 // requirements, or nil. It changes only the inputs that are neither stated nor observed.
 func (d *deployment) withSufficientLayout() *deployment {
-	t := &d.pl.Today
-	if d.pl.Existing().Feasible {
+	t := &d.planner.CurrentCluster
+	if d.planner.EvaluateExistingCluster().Feasible {
 		return d
 	}
-	for _, copies := range d.pl.Req.Redundancy.Copies {
-		if t.Watched > 0 || cmp.Or(d.pl.Req.Today.Copies, copies) != copies {
+	for _, copies := range d.planner.Req.Redundancy.Copies {
+		if t.WatchedSeconds > 0 || cmp.Or(d.planner.Req.CurrentCluster.Copies, copies) != copies {
 			continue
 		}
-		other := d.withToday(copies, t.Shards)
-		if e := other.pl.Existing(); !e.Feasible && e.Resized != nil && t.Shards == 0 { // try the shards of a new cluster
-			other = d.withToday(copies, len(other.pl.Shapes.Of(e.Resized.Layout).Placement))
+		other := d.withCurrentLayout(copies, t.Shards)
+		if e := other.planner.EvaluateExistingCluster(); !e.Feasible && e.Resized != nil && t.Shards == 0 {
+			// Try the shards of a new cluster.
+			other = d.withCurrentLayout(copies, len(other.planner.Shapes.Of(e.Resized.Layout).Placement))
 		}
-		if other.pl.Existing().Feasible {
+		if other.planner.EvaluateExistingCluster().Feasible {
 			return other
 		}
 	}
 	return nil
 }
 
-// withToday returns d with an assumed replication factor and number of shards of today's cluster.
-func (d *deployment) withToday(copies, shards int) *deployment {
+// withCurrentLayout returns d with an assumed replication factor and number of shards of today's cluster.
+func (d *deployment) withCurrentLayout(copies, shards int) *deployment {
 	input := d.input
 	input.Requirements = input.Requirements.Clone()
-	input.Requirements.Today.Copies, input.Requirements.Today.Shards = copies, shards
+	input.Requirements.CurrentCluster.Copies, input.Requirements.CurrentCluster.Shards = copies, shards
 	other, err := newDeployment(input, d.prices)
 	if err != nil {
 		return d
 	}
-	if copies != cmp.Or(d.pl.Today.Copies, d.pl.Req.Redundancy.Copies[0]) {
-		other.todayFlags = []string{"--set", fmt.Sprint("today.replication-factor=", copies)}
+	if copies != cmp.Or(d.planner.CurrentCluster.Copies, d.planner.Req.Redundancy.Copies[0]) {
+		other.currentClusterFlags = []string{"--set", fmt.Sprint("today.replication-factor=", copies)}
 	}
-	if shards != d.pl.Today.Shards {
-		other.todayFlags = append(other.todayFlags, "--set", fmt.Sprint("today.shards=", shards))
+	if shards != d.planner.CurrentCluster.Shards {
+		other.currentClusterFlags = append(other.currentClusterFlags, "--set", fmt.Sprint("today.shards=", shards))
 	}
 	return other
 }
@@ -216,29 +219,29 @@ func (d *deployment) withToday(copies, shards int) *deployment {
 // choiceFlags returns the flags that select the storage and compression of pl. It omits those that input already states.
 func choiceFlags(input plan.Input, pl *plan.Planner) []string {
 	v := variant{Input: input}
-	storage, compression := openChoices(input.Requirements, pl.Store)
+	storage, compression := unstatedChoices(input.Requirements, pl.Store)
 	if storage {
 		v = v.withStorage(pl.Req.OnFlash())
 	}
 	if compression {
-		v = v.withCompression(input.Requirements.Chosen.Dictionary, (*requirements.Namespace).MayChooseDictionary)
+		v = v.withCompression(input.Requirements.PlannerChoices.DictionaryCompression, (*requirements.Namespace).MayChooseDictionary)
 	}
 	return v.flags
 }
 
-// decideOnType returns the planner that the plan command would use for the named machine type alone. If the catalogs
+// plannerForType returns the planner that the plan command would use for the named machine type alone. If the catalogs
 // lack the type, storage and compression are chosen over all types.
-func decideOnType(ctx context.Context, input plan.Input, name string) (*plan.Planner, error) {
+func plannerForType(ctx context.Context, input plan.Input, name string) (*plan.Planner, error) {
 	own := input
 	own.Requirements = input.Requirements.Clone()
-	own.Requirements.Types, own.Requirements.Provider, own.Requirements.Budget = []string{name}, "", model.Point(0)
-	d, err := decide(ctx, own)
+	own.Requirements.Types, own.Requirements.Provider, own.Requirements.Budget = []string{name}, "", model.Exact(0)
+	d, err := chooseDeployment(ctx, own)
 	if err != nil {
-		if d, err = decide(ctx, input); err != nil {
+		if d, err = chooseDeployment(ctx, input); err != nil {
 			return nil, err
 		}
 	}
 	input.Requirements = input.Requirements.Clone()
-	input.Requirements.Chosen = d.input.Requirements.Chosen
+	input.Requirements.PlannerChoices = d.input.Requirements.PlannerChoices
 	return plan.New(input)
 }

@@ -32,7 +32,7 @@ func TestDefaultCostsHaveTheRatiosThatWereMeasuredSideBySide(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return e.Cores(plan.TestLoad{Nodes: 2, Copies: 2, Writes: 100e3, RecordBytes: 100})
+		return e.PredictedCores(plan.TestLoad{Nodes: 2, Copies: 2, Writes: 100e3, RecordBytes: 100})
 	}
 	within(t, "put with two replicas: Headroom's CPU time over Aerospike's", cores("headroom")/cores("aerospike"), 48.0/59, 0.06)
 }

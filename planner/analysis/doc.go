@@ -1,6 +1,6 @@
 // Package analysis makes the planner's decision, and builds the views of it that the commands print. The function decide
 // searches all that the requirements leave open. Recommend describes its result as a plan, and AddScenarios, Reverse,
-// Replace and Span call it with changed requirements. The results are documents of package planfile, and package explain
+// Replace and PlanMultiSite call it with changed requirements. The results are documents of package planfile, and package explain
 // supplies their summaries.
 //
 // Terms: "today's cluster" is the running cluster that the requirements describe. An input is "stated" if the user gave

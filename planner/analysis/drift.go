@@ -14,22 +14,22 @@ import (
 	"headroom/workloads/display"
 )
 
-// Observed holds the measured data and load of a running cluster.
-type Observed struct {
+// ObservedCluster holds the measured data and load of a running cluster.
+type ObservedCluster struct {
 	Nodes       int     // the nodes whose metrics were read
 	Members     int     // the members of the smallest view that a node reports
 	DeviceBytes float64 // the bytes of records on the devices of the fullest node
-	Namespaces  map[string]Seen
+	Namespaces  map[string]ObservedNamespace
 }
 
-// Seen holds the measurements of one namespace of a running cluster.
-type Seen struct {
-	Records      float64 // the records of all replicas
-	ReadsPerSec  float64
-	WritesPerS   float64 // the writes per second, counted at their masters
-	MaxNodeBytes float64 // the bytes of index and data on the fullest node
-	Unavailable  float64 // the number of unavailable partitions
-	Migrating    float64 // the number of partitions that remain to be migrated
+// ObservedNamespace holds the measurements of one namespace of a running cluster.
+type ObservedNamespace struct {
+	Records               float64 // the records of all replicas
+	ReadsPerSec           float64
+	WritesPerSec          float64 // the writes per second, counted at their masters
+	MaxNodeBytes          float64 // the bytes of index and data on the fullest node
+	UnavailablePartitions float64 // the number of unavailable partitions
+	MigratingPartitions   float64 // the number of partitions that remain to be migrated
 }
 
 // driftTolerance is the share by which a measurement may exceed the plan. The nodes of a small
@@ -38,7 +38,7 @@ const driftTolerance = 0.05
 
 // Drift compares a running cluster with the plan's recommendation, at the planning horizon and
 // the peak rate.
-func Drift(p *planfile.Plan, o Observed) ([]planfile.DriftLine, error) {
+func Drift(p *planfile.Plan, o ObservedCluster) ([]planfile.DriftLine, error) {
 	best := p.Best()
 	if best == nil {
 		return nil, fmt.Errorf("the plan has no recommendation to compare the cluster with")
@@ -67,14 +67,14 @@ func Drift(p *planfile.Plan, o Observed) ([]planfile.DriftLine, error) {
 		add(n.Name+" records", d.Records, found, exceedsPlan(found, d.Records), "%s", describeShare(found, d.Records, "records"))
 		add(n.Name+" reads", d.Reads, seen.ReadsPerSec, exceedsPlan(seen.ReadsPerSec, d.Reads), "%s",
 			describeShare(seen.ReadsPerSec, d.Reads, "reads a second at the peak"))
-		add(n.Name+" writes", d.Writes, seen.WritesPerS, exceedsPlan(seen.WritesPerS, d.Writes), "%s",
-			describeShare(seen.WritesPerS, d.Writes, "writes a second at the peak"))
-		if seen.Unavailable > 0 {
-			add(n.Name+" unavailable", 0, seen.Unavailable, true, "%.0f partitions have no complete replica", seen.Unavailable)
+		add(n.Name+" writes", d.Writes, seen.WritesPerSec, exceedsPlan(seen.WritesPerSec, d.Writes), "%s",
+			describeShare(seen.WritesPerSec, d.Writes, "writes a second at the peak"))
+		if seen.UnavailablePartitions > 0 {
+			add(n.Name+" unavailable", 0, seen.UnavailablePartitions, true, "%.0f partitions have no complete replica", seen.UnavailablePartitions)
 		}
-		if seen.Migrating > 0 {
-			add(n.Name+" migrating", 0, seen.Migrating, false,
-				"%.0f partitions are being migrated, so the results per server are temporary", seen.Migrating)
+		if seen.MigratingPartitions > 0 {
+			add(n.Name+" migrating", 0, seen.MigratingPartitions, false,
+				"%.0f partitions are being migrated, so the results per server are temporary", seen.MigratingPartitions)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(o.Namespaces)) {
@@ -105,9 +105,9 @@ func formatNodes(planned, members, answered int) string {
 // describeShare describes a measured value and its share of the planned one.
 func describeShare(found, planned float64, what string) string {
 	if planned <= 0 {
-		return fmt.Sprintf("%s, none planned", explain.Counted(display.Number(found), what))
+		return fmt.Sprintf("%s, none planned", explain.CountWithNoun(display.Number(found), what))
 	}
-	return fmt.Sprintf("%s, %s of the %s planned", explain.Counted(display.Number(found), what),
+	return fmt.Sprintf("%s, %s of the %s planned", explain.CountWithNoun(display.Number(found), what),
 		display.Percent(found/planned), display.Number(planned))
 }
 
@@ -135,10 +135,10 @@ type driftLines struct{ lines []planfile.DriftLine }
 // addLine adds a line. A value is NaN if it does not apply or was not measured.
 func (d *driftLines) addLine(what string, planned, found float64, over bool, format string, args ...any) {
 	d.lines = append(d.lines, planfile.DriftLine{
-		What:    what,
-		Planned: planfile.Finite(planned),
-		Found:   planfile.Finite(found),
-		Over:    over,
-		Text:    fmt.Sprintf(format, args...),
+		Subject:     what,
+		Planned:     planfile.FiniteOrNil(planned),
+		Measured:    planfile.FiniteOrNil(found),
+		ExceedsPlan: over,
+		Text:        fmt.Sprintf(format, args...),
 	})
 }

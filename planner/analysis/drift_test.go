@@ -13,15 +13,16 @@ import (
 
 // driftLine returns a line in which NaN stands for a missing value.
 func driftLine(what string, planned, found float64, over bool, text string) planfile.DriftLine {
-	return planfile.DriftLine{What: what, Planned: planfile.Finite(planned), Found: planfile.Finite(found), Over: over, Text: text}
+	return planfile.DriftLine{Subject: what, Planned: planfile.FiniteOrNil(planned),
+		Measured: planfile.FiniteOrNil(found), ExceedsPlan: over, Text: text}
 }
 
 // exceededLines returns the names of the lines that exceed the plan.
 func exceededLines(lines []planfile.DriftLine) string {
 	var names []string
 	for _, l := range lines {
-		if l.Over {
-			names = append(names, l.What)
+		if l.ExceedsPlan {
+			names = append(names, l.Subject)
 		}
 	}
 	return strings.Join(names, ", ")
@@ -30,11 +31,11 @@ func exceededLines(lines []planfile.DriftLine) string {
 // wantLine checks the first line that has the name of want.
 func wantLine(t *testing.T, lines []planfile.DriftLine, want planfile.DriftLine) {
 	t.Helper()
-	i := slices.IndexFunc(lines, func(l planfile.DriftLine) bool { return l.What == want.What })
+	i := slices.IndexFunc(lines, func(l planfile.DriftLine) bool { return l.Subject == want.Subject })
 	if i < 0 {
-		t.Fatalf("%q is missing from %+v", want.What, lines)
+		t.Fatalf("%q is missing from %+v", want.Subject, lines)
 	}
-	wantSame(t, want.What, lines[i], want)
+	wantSame(t, want.Subject, lines[i], want)
 }
 
 func TestDriftComparesEachMeasurementWithThePlan(t *testing.T) {
@@ -44,11 +45,11 @@ func TestDriftComparesEachMeasurementWithThePlan(t *testing.T) {
 		planfile.Candidate{Nodes: 6, Copies: 2, BytesPerNode: 4000, States: []planfile.StateLoad{
 			{State: planfile.NodesLost.Key(), Resources: map[string]*float64{"memory": new(0.9)}},
 			{State: planfile.Healthy.Key(), Resources: map[string]*float64{"memory": new(0.8), planfile.IndexMemory.Key(): new(0.1)}}}})
-	drift := func(change func(o *Observed, a *Seen)) []planfile.DriftLine {
+	drift := func(change func(o *ObservedCluster, a *ObservedNamespace)) []planfile.DriftLine {
 		t.Helper()
-		a := Seen{Records: 1.6e6, ReadsPerSec: 5e3, WritesPerS: 3e3, MaxNodeBytes: 500}
-		o := Observed{Nodes: 6, Members: 6, DeviceBytes: 1800,
-			Namespaces: map[string]Seen{"b": {Records: 2.4e6, MaxNodeBytes: 700}, "empty": {}}}
+		a := ObservedNamespace{Records: 1.6e6, ReadsPerSec: 5e3, WritesPerSec: 3e3, MaxNodeBytes: 500}
+		o := ObservedCluster{Nodes: 6, Members: 6, DeviceBytes: 1800,
+			Namespaces: map[string]ObservedNamespace{"b": {Records: 2.4e6, MaxNodeBytes: 700}, "empty": {}}}
 		change(&o, &a)
 		o.Namespaces["a"] = a
 		lines, err := Drift(p, o)
@@ -59,7 +60,7 @@ func TestDriftComparesEachMeasurementWithThePlan(t *testing.T) {
 	}
 	// Half of the planned records take three quarters of the planned bytes.
 	const bytes = "3,000 bytes at the fullest server, 75% of the 4,000 planned; the plan has memory at 80% of its limit, this is 60%"
-	wantSame(t, "lines", drift(func(*Observed, *Seen) {}), []planfile.DriftLine{
+	wantSame(t, "lines", drift(func(*ObservedCluster, *ObservedNamespace) {}), []planfile.DriftLine{
 		driftLine("nodes", 6, 6, false, "6 planned, 6 in the cluster"),
 		driftLine("a records", 1e6, 1.6e6/2, false, "800,000 records, 80% of the 1,000,000 planned"),
 		driftLine("a reads", 2*10e3, 5e3, false, "5,000 reads a second at the peak, 25% of the 20,000 planned"),
@@ -70,17 +71,18 @@ func TestDriftComparesEachMeasurementWithThePlan(t *testing.T) {
 		driftLine("bytes per node", 4000, 500+700+1800, false, bytes+"; a record takes 1.5 times the planned bytes")})
 
 	for factor, want := range map[float64]string{1.049: "", 1.051: "a records, a reads, a writes, bytes per node"} {
-		wantSame(t, "lines over the plan", exceededLines(drift(func(o *Observed, a *Seen) {
-			*a, o.DeviceBytes = Seen{Records: factor * 2e6, ReadsPerSec: factor * 20e3, WritesPerS: factor * 4e3}, factor*4000-700
+		wantSame(t, "lines over the plan", exceededLines(drift(func(o *ObservedCluster, a *ObservedNamespace) {
+			*a, o.DeviceBytes = ObservedNamespace{Records: factor * 2e6, ReadsPerSec: factor * 20e3, WritesPerSec: factor * 4e3},
+				factor*4000-700
 		})), want)
 	}
 	for factor, want := range map[float64]bool{0.94: true, 0.96: false, 1.04: false, 1.06: true} {
-		lines := drift(func(o *Observed, _ *Seen) { o.DeviceBytes = factor*2000 - 1200 })
+		lines := drift(func(o *ObservedCluster, _ *ObservedNamespace) { o.DeviceBytes = factor*2000 - 1200 })
 		wantSame(t, "a remark on the size of a record", strings.Contains(lines[len(lines)-1].Text, "a record takes"), want)
 	}
 
-	lines := drift(func(o *Observed, a *Seen) {
-		o.Nodes, a.Unavailable, a.Migrating, o.Namespaces = 7, 1, 1, map[string]Seen{"c": {Records: 1}}
+	lines := drift(func(o *ObservedCluster, a *ObservedNamespace) {
+		o.Nodes, a.UnavailablePartitions, a.MigratingPartitions, o.Namespaces = 7, 1, 1, map[string]ObservedNamespace{"c": {Records: 1}}
 	})
 	wantLine(t, lines, driftLine("nodes", 6, 6, true,
 		"6 planned, 6 in the cluster, but 7 nodes run: some have not joined, or the network is partitioned"))
@@ -90,16 +92,16 @@ func TestDriftComparesEachMeasurementWithThePlan(t *testing.T) {
 	wantLine(t, lines, driftLine("b", nan, nan, true, `the cluster has no namespace "b"`))
 	wantLine(t, lines, driftLine("c", nan, 1, true, `namespace "c" is not in the plan and holds records`))
 	wantSame(t, "lines over the plan", exceededLines(lines), "nodes, a unavailable, b, c")
-	wantLine(t, drift(func(o *Observed, _ *Seen) { o.Nodes, o.Members = 5, 5 }),
+	wantLine(t, drift(func(o *ObservedCluster, _ *ObservedNamespace) { o.Nodes, o.Members = 5, 5 }),
 		driftLine("nodes", 6, 5, true, "6 planned, 5 in the cluster"))
-	if _, err := Drift(&planfile.Plan{}, Observed{}); err == nil {
+	if _, err := Drift(&planfile.Plan{}, ObservedCluster{}); err == nil {
 		t.Error("a plan without a recommendation was compared")
 	}
 }
 
 func TestTotalsAddUpNamespacesAtTheHorizon(t *testing.T) {
-	p := model.Point
-	r := &requirements.Requirements{Horizon: 2, Namespaces: []requirements.Namespace{
+	p := model.Exact
+	r := &requirements.Requirements{HorizonMonths: 2, Namespaces: []requirements.Namespace{
 		{Records: p(1000), Reads: p(70), Writes: p(11), Updates: p(13), Deletes: p(17), Growth: p(0.5)},
 		{InsertRate: p(5), TTL: p(60), Reads: p(19)}}}
 	records, reads, writes := totalDemand(r, func(*requirements.Namespace) float64 { return 3 })
@@ -107,7 +109,7 @@ func TestTotalsAddUpNamespacesAtTheHorizon(t *testing.T) {
 		[]float64{2.25*1000 + 5*60, 3 * (2.25*70 + 19), 3 * (2.25*(11+13+17) + 5)})
 }
 
-type today = requirements.Today
+type today = requirements.CurrentCluster
 
 const hour = 3600
 
@@ -121,10 +123,10 @@ func threeShards(t *testing.T) (p *planfile.Plan, seen *requirements.Requirement
 	p.Requirements.Targets.HitRatio = 0.8
 	seen = smallWith(t, "records=900k", "reads=15k/s", "writes=500/s", "peak-factor=7")
 	drift = func(change func(*today)) []planfile.DriftLine {
-		seen.Today = today{Servers: 7, Shards: 4, Copies: 3, Processes: 2, Memory: 1000 * mib, Resident: 180 * mib, CPUUsed: 0.3,
-			DataUsed: 150 * mib, DataLimit: 300 * mib, DataGrowth: model.Triple{P10: 5 * mib, P50: 6 * mib, P90: 10 * mib},
-			Watched: 16, Hits: 90, Misses: 10}
-		change(&seen.Today)
+		seen.CurrentCluster = today{Servers: 7, Shards: 4, Copies: 3, Processes: 2, Memory: 1000 * mib, Resident: 180 * mib, CPUUsed: 0.3,
+			DataUsed: 150 * mib, DataLimit: 300 * mib, DataGrowth: model.Estimate{P10: 5 * mib, P50: 6 * mib, P90: 10 * mib},
+			WatchedSeconds: 16, Hits: 90, Misses: 10}
+		change(&seen.CurrentCluster)
 		return ShardDrift(openStore(t, "valkey"), p, seen, 2*hour).Lines
 	}
 	return p, seen, drift
@@ -165,14 +167,14 @@ func TestShardDriftComparesEachMeasurementWithThePlan(t *testing.T) {
 	line(driftLine("resident memory", 1000*mib, 180*mib, false, "180 MiB of the 1000 MiB that a process has"),
 		func(d *today) { d.Processes = 0 })
 	line(driftLine("time until full", 2*hour, 150/10*hour, false, "15 h to 30 h, if the growth of the last 10 min continues"),
-		func(d *today) { d.Watched = 600 })
+		func(d *today) { d.WatchedSeconds = 600 })
 	line(driftLine("time until full", 2*hour, 0, true, "full now"), func(d *today) { d.DataUsed = d.DataLimit })
 	line(driftLine("time until full", 2*hour, nan, false, "no lasting growth was seen in 16 s"),
 		func(d *today) { d.DataGrowth.P10 = 0 })
 	line(driftLine("time until full", 2*hour, nan, false, "not measured"), func(d *today) { d.DataLimit, d.Memory = 0, 0 })
-	for what, aspect := range map[string]requirements.Unknown{"rejected writes": requirements.UnknownRejections,
+	for what, aspect := range map[string]requirements.UnknownAspect{"rejected writes": requirements.UnknownRejections,
 		"rates": requirements.UnknownRates, "CPU": requirements.UnknownCPU} {
-		line(driftLine(what, nan, nan, false, "not measured"), func(d *today) { d.Unknown = append(d.Unknown, aspect) })
+		line(driftLine(what, nan, nan, false, "not measured"), func(d *today) { d.UnknownAspects = append(d.UnknownAspects, aspect) })
 	}
 }
 
@@ -193,20 +195,20 @@ func TestShardDriftAtEachThreshold(t *testing.T) {
 	over("", func(d *today) { d.DataUsed, d.Buffers, d.Resident = 269*mib, 99*mib, 449*mib })
 	over("maxmemory, resident memory", func(d *today) { d.DataUsed, d.Buffers, d.Resident = 271*mib, 99*mib, 451*mib })
 	over("", func(d *today) { d.DataLimit = 191 * mib }) // 200 / 1.05 is 190.5
-	over("", func(d *today) { d.DataGrowth.P90, d.Watched = 75*mib, 600 })
-	over("time until full", func(d *today) { d.DataGrowth.P90, d.Watched = 76*mib, 600 })
+	over("", func(d *today) { d.DataGrowth.P90, d.WatchedSeconds = 75*mib, 600 })
+	over("time until full", func(d *today) { d.DataGrowth.P90, d.WatchedSeconds = 76*mib, 600 })
 	over("", func(d *today) { d.DataGrowth.P90 = 76 * mib }) // beyond the reach of the interval
 
 	// A full server exceeds the plan, unless it is planned and configured to evict any key.
 	*seen = *smallWith(t, "records=2M", "reads=22k/s", "writes=2200/s")
 	const load, all = "reads, writes", "keys, reads, writes, bytes per shard, maxmemory, time until full"
 	full := func(d *today) { d.DataUsed = d.DataLimit }
-	seen.Store.Policy = "allkeys-lru"
+	seen.Store.EvictionPolicy = "allkeys-lru"
 	over(all, full)
-	p.Requirements.Store.Policy = "allkeys-lru"
+	p.Requirements.Store.EvictionPolicy = "allkeys-lru"
 	over(load, full)
 	over("rejected writes, "+all, func(d *today) { d.DataUsed, d.RejectedWrites = d.DataLimit, 1 })
 	over("keys, "+load, func(d *today) { d.DataLimit = 0 })
-	seen.Store.Policy = ""
+	seen.Store.EvictionPolicy = ""
 	over(all, full)
 }

@@ -37,11 +37,11 @@ func TestTheArithmeticGivesWhatIsJudged(t *testing.T) {
 		if !c.Feasible {
 			continue
 		}
-		k := pl.MedianMachine(c.Kind)
+		k := pl.MedianMachine(c.MachineType)
 		for state := range planfile.NumStates {
 			for resource := range planfile.NumResources {
-				want := c.Loads.Use[state][resource]
-				w := explain.Calculate(pl.Shapes.Of(c.Layout), state, resource, &pl.Base, &k, &c.Loads)
+				want := c.Loads.Utilization[state][resource]
+				w := explain.Calculate(pl.Shapes.Of(c.Layout), state, resource, &pl.MedianDemand, &k, &c.Loads)
 				if want == 0 || !w.Known {
 					continue
 				}

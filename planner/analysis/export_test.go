@@ -1,4 +1,4 @@
 package analysis
 
 // TodayHeadroom lets the external tests evaluate a running cluster without the time for a search.
-var TodayHeadroom = todayHeadroom
+var TodayHeadroom = currentHeadroom

@@ -19,12 +19,12 @@ func TestLargeClustersFarFromTheAnswerAreLeftOnPaper(t *testing.T) {
 		t.Skip("slow: run make test FULL=1")
 	}
 	p := randomCase{text: flashRequirements, sets: []string{"a.records=30G", "max-nodes=900", "draws=100"}, typeNames: withExpensiveTwin(testCatalog(t)[:1])}.plan(t)
-	if p.Best() == nil || p.Best().Nodes <= plan.ExactUpTo {
-		t.Fatalf("answer of %d nodes at most", plan.ExactUpTo)
+	if p.Best() == nil || p.Best().Nodes <= plan.MaxExactSearchNodes {
+		t.Fatalf("answer of %d nodes at most", plan.MaxExactSearchNodes)
 	}
 	left := 0
 	for _, c := range p.Candidates {
-		if !c.Feasible && c.Nodes > plan.ExactUpTo && c.USDPerHour != nil {
+		if !c.Feasible && c.Nodes > plan.MaxExactSearchNodes && c.USDPerHour != nil {
 			left++
 		}
 	}
@@ -34,7 +34,7 @@ func TestLargeClustersFarFromTheAnswerAreLeftOnPaper(t *testing.T) {
 }
 
 // withExpensiveTwin adds a type with less memory than the first at twice its price.
-func withExpensiveTwin(machines []catalog.Type) []catalog.Type {
+func withExpensiveTwin(machines []catalog.MachineType) []catalog.MachineType {
 	twin := machines[0]
 	twin.Name, twin.USDPerHour, twin.RAMBytes = "twin", 2*twin.USDPerHour, 0.55*twin.RAMBytes
 	return append(machines, twin)
@@ -62,8 +62,8 @@ func TestABudgetThatIsEnoughChangesNothing(t *testing.T) {
 	}
 	q := randomCase{text: flashRequirements, sets: []string{"a.records=30G", "max-nodes=256"}, typeNames: testCatalog(t)[:1]}
 	free := q.plan(t).Best()
-	if free == nil || free.Nodes <= plan.ExactUpTo {
-		t.Fatalf("%+v: want more than %d nodes", free, plan.ExactUpTo)
+	if free == nil || free.Nodes <= plan.MaxExactSearchNodes {
+		t.Fatalf("%+v: want more than %d nodes", free, plan.MaxExactSearchNodes)
 	}
 	q.sets = append(q.sets, fmt.Sprintf("budget-usd-per-hour=%g", *free.USDPerHour))
 	if best := q.plan(t).Best(); best == nil || best.Nodes != free.Nodes {
@@ -84,14 +84,14 @@ func TestNoSmallerClusterWouldDo(t *testing.T) {
 		q.sets[1] = "a.records=" + records
 		pl, choices := q.choices(t)
 		c := &plan.Candidate{Choice: choices[0]}
-		c.Machines = func() []plan.Machine { return pl.Machines(c.Kind, pl.Samples) }
+		c.SampledMachines = func() []plan.Machine { return pl.Machines(c.MachineType, pl.Samples) }
 		got := c.Layout.Nodes
-		if !c.Feasible || got <= plan.ExactUpTo || got < last {
+		if !c.Feasible || got <= plan.MaxExactSearchNodes || got < last {
 			t.Fatalf("%s records: %d nodes after %d", records, got, last)
 		}
 		last = got
 		for n := got - got/8; n < got; n++ {
-			if pl.Enough(c, n) {
+			if pl.IsFeasibleWithNodes(c, n) {
 				t.Errorf("%s records: %d nodes, but %d do", records, got, n)
 				break
 			}
@@ -100,16 +100,16 @@ func TestNoSmallerClusterWouldDo(t *testing.T) {
 }
 
 func TestADipOfTheChanceIsExplained(t *testing.T) {
-	p := &planfile.Plan{Curve: []planfile.Chance{
+	p := &planfile.Plan{ProbabilityCurve: []planfile.ProbabilityPoint{
 		{Nodes: 99, PFeasible: 0.9},
 		{Nodes: 105, PFeasible: 0.899},
 		{Nodes: 111, PFeasible: 0.97},
 	}}
-	if note := explain.CurveNote(p); note != "" {
+	if note := explain.ProbabilityDropNote(p); note != "" {
 		t.Errorf("a thousandth is explained: %q", note)
 	}
-	p.Curve[1].PFeasible = 0.8
-	if note := explain.CurveNote(p); !strings.Contains(note, "105 servers are less likely to be enough than 99") {
+	p.ProbabilityCurve[1].PFeasible = 0.8
+	if note := explain.ProbabilityDropNote(p); !strings.Contains(note, "105 servers are less likely to be enough than 99") {
 		t.Errorf("note %q", note)
 	}
 }
@@ -117,8 +117,8 @@ func TestADipOfTheChanceIsExplained(t *testing.T) {
 func TestTheLevelIsWhereTheClaimShowsBest(t *testing.T) {
 	p := cachedPlan(t, flashRequirements, "a.writes=40k/s,50k/s,90k/s")
 	w := p.Best().WhyNotFewer
-	if w.Level <= 0 || w.Level > 1 || *w.EnoughAt >= 1 || *w.FewerAt <= 1 {
-		t.Fatalf("level %g: %v with enough nodes, %v with fewer", w.Level, w.EnoughAt, w.FewerAt)
+	if w.SeparatingQuantile <= 0 || w.SeparatingQuantile > 1 || *w.PlannedAtQuantile >= 1 || *w.SmallerAtQuantile <= 1 {
+		t.Fatalf("level %g: %v with enough nodes, %v with fewer", w.SeparatingQuantile, w.PlannedAtQuantile, w.SmallerAtQuantile)
 	}
 }
 

@@ -28,18 +28,18 @@ const unexplainedRatio = 1.5
 // buildGauges returns a gauge for each resource whose capacity is known, and adds a note about the other resources. A
 // measured utilization takes precedence over the model, which then only predicts how the utilization changes.
 func (c *currentCluster) buildGauges() []resourceGauge {
-	average := c.Average(1)
+	average := c.AverageUsage(1)
 	now, _ := c.demandAfter(0, 1)
 	var list []resourceGauge
-	if t := &c.today; t.DataLimit > 0 && t.DataUsed > 0 {
+	if t := &c.measured; t.DataLimit > 0 && t.DataUsed > 0 {
 		use := func(d *plan.Demand, _ *plan.Loads, state planfile.State) float64 {
-			return c.peakDataBytes() / t.DataLimit * d.Body / now.Body * c.storedDataFactor(state)
+			return c.peakDataBytes() / t.DataLimit * d.BodyBytes / now.BodyBytes * c.storedDataFactor(state)
 		}
 		list = append(list, resourceGauge{planfile.DataLimit, cmp.Or(c.dataLimitName(), "configured data limit"), c.dataOrigin, use})
 	}
 	list = append(list, c.memoryGauge(now))
-	if now.Flash > 0 && c.isModeled {
-		k := &c.Kind
+	if now.FlashStoredBytes > 0 && c.isModeled {
+		k := &c.MachineType
 		knowsIOPS := k.Devices > 0 && k.ReadIOPS > 0 && k.WriteIOPS > 0
 		list = append(list, c.modelGauge(k.Devices > 0, planfile.DeviceBytes), c.modelGauge(knowsIOPS, planfile.DeviceIOPS))
 	}
@@ -62,31 +62,31 @@ func (c *currentCluster) dataLimitName() string {
 	if !c.isModeled {
 		return ""
 	}
-	return c.Store.Traits().Limits.DataLimit
+	return c.Store.Traits().Limits.DataLimitSetting
 }
 
 // peakDataBytes returns the measured data size of the fullest process. It returns the peak size if a namespace is
 // sized for its observed peak, and otherwise the current size.
 func (c *currentCluster) peakDataBytes() float64 {
 	if c.Req.PlansForDataPeak() {
-		return max(c.today.DataUsed, c.today.DataPeak)
+		return max(c.measured.DataUsed, c.measured.DataPeak)
 	}
-	return c.today.DataUsed
+	return c.measured.DataUsed
 }
 
 // storedDataFactor returns the data of the fullest server in a state, as a multiple of its data in the healthy state.
 func (c *currentCluster) storedDataFactor(state planfile.State) float64 {
-	return c.Shape.States[state].Stored / c.Shape.States[planfile.Healthy].Stored
+	return c.Shape.States[state].StoredShare / c.Shape.States[planfile.Healthy].StoredShare
 }
 
 // modelGauge returns a gauge of the highest modeled utilization among resources. known says whether their capacity is
 // known.
 func (c *currentCluster) modelGauge(known bool, resources ...planfile.Resource) resourceGauge {
-	g := resourceGauge{resource: resources[0].Key(), name: resources[0].Name(), origin: planfile.Calculated}
+	g := resourceGauge{resource: resources[0].Key(), name: resources[0].Name(), origin: planfile.OriginCalculated}
 	if known && c.isModeled {
 		g.utilization = func(_ *plan.Demand, l *plan.Loads, state planfile.State) (use float64) {
 			for _, r := range resources {
-				use = max(use, l.Use[state][r])
+				use = max(use, l.Utilization[state][r])
 			}
 			return use
 		}
@@ -97,17 +97,17 @@ func (c *currentCluster) modelGauge(known bool, resources ...planfile.Resource) 
 // memoryGauge returns a gauge of the measured resident memory or the modeled memory, whichever is larger. The modeled
 // memory can be larger because it includes forks.
 func (c *currentCluster) memoryGauge(now *plan.Demand) resourceGauge {
-	t, g := &c.today, c.modelGauge(c.Kind.RAMBytes > 0, planfile.Memory, planfile.IndexMemory)
+	t, g := &c.measured, c.modelGauge(c.MachineType.RAMBytes > 0, planfile.Memory, planfile.IndexMemory)
 	used := max(t.Resident, c.peakDataBytes())
-	if t.Resident == 0 && c.isModeled || used == 0 || !(c.Kind.RAMBytes > 0) {
+	if t.Resident == 0 && c.isModeled || used == 0 || !(c.MachineType.RAMBytes > 0) {
 		return g
 	}
-	if now.Flash > 0 && c.isModeled { // the data is not in memory
+	if now.FlashStoredBytes > 0 && c.isModeled { // the data is not in memory
 		used = t.Resident
 	}
-	usable := now.Usable(&c.Machine) * now.Limits.Memory
+	usable := now.UsableMemory(&c.Machine) * now.Limits.Memory
 	measured := func(d *plan.Demand, _ *plan.Loads, state planfile.State) float64 {
-		return used * float64(max(t.Processes, 1)) / usable * d.Body / now.Body * c.storedDataFactor(state)
+		return used * float64(max(t.Processes, 1)) / usable * d.BodyBytes / now.BodyBytes * c.storedDataFactor(state)
 	}
 	modeled := g.utilization
 	if modeled == nil {
@@ -132,22 +132,22 @@ func (c *currentCluster) memoryGauge(now *plan.Demand) resourceGauge {
 
 // calibrateCPUGauge returns the CPU gauge. It scales the CPU costs in c.Machine and c.Req so that they reproduce the
 // measured use at the average rates.
-func (c *currentCluster) calibrateCPUGauge(average *plan.Average) resourceGauge {
-	t, g := &c.today, c.modelGauge(c.KnowsCPULimit(), planfile.CPU)
+func (c *currentCluster) calibrateCPUGauge(average *plan.AverageUsage) resourceGauge {
+	t, g := &c.measured, c.modelGauge(c.KnowsCPULimit(), planfile.CPU)
 	g.origin = model.Measured
 	if c.Model.UsesDefaultCPU() {
 		g.origin = model.Default
 	}
 	switch {
-	case t.CPUUsed > 0 && !c.isModeled && c.Kind.VCPU > 0:
-		g.origin, g.utilization = c.loadOrigin, proportionalToOps(t.CPUUsed/c.Kind.VCPU/average.Demand.Limits.CPU, average)
+	case t.CPUUsed > 0 && !c.isModeled && c.MachineType.VCPU > 0:
+		g.origin, g.utilization = c.loadOrigin, proportionalToOps(t.CPUUsed/c.MachineType.VCPU/average.Demand.Limits.CPU, average)
 	case t.CPUUsed > 0 && c.isModeled && average.Cores > 0:
 		factor, unused := t.CPUUsed/average.Cores, average.Demand
 		plan.Correction{CPU: factor}.Apply(&unused, &c.Machine)
 		for i := range c.Req.Namespaces {
 			o := &c.Req.Namespaces[i].Observed
 			for _, cpu := range []*float64{&o.ReadCPU, &o.WriteCPU} {
-				*cpu = plan.SimpleCommand + max(*cpu-plan.SimpleCommand, 0)*factor
+				*cpu = plan.SimpleCommandSeconds + max(*cpu-plan.SimpleCommandSeconds, 0)*factor
 			}
 		}
 		g.origin = c.loadOrigin
@@ -157,23 +157,23 @@ func (c *currentCluster) calibrateCPUGauge(average *plan.Average) resourceGauge 
 }
 
 // networkGauge returns a gauge of the modeled traffic, scaled to match the measured traffic.
-func (c *currentCluster) networkGauge(average *plan.Average) resourceGauge {
-	known := !math.IsInf(c.Machine.Network, 1)
+func (c *currentCluster) networkGauge(average *plan.AverageUsage) resourceGauge {
+	known := !math.IsInf(c.Machine.NetworkBytesPerSec, 1)
 	g := c.modelGauge(known, planfile.Network)
-	measured := c.today.NetworkUsed * float64(max(c.today.Processes, 1))
+	measured := c.measured.NetworkUsed * float64(max(c.measured.Processes, 1))
 	if measured == 0 {
 		return g
 	}
 	const noticeable = 1 << 20
-	if c.isModeled && c.today.NetworkUsed > unexplainedRatio*average.Network+noticeable {
+	if c.isModeled && c.measured.NetworkUsed > unexplainedRatio*average.Network+noticeable {
 		c.addNote(planfile.CodeUnexplained, "The model explains %s of the %s a second that the busiest process sends or receives.",
-			display.Bytes(average.Network), display.Bytes(c.today.NetworkUsed))
+			display.Bytes(average.Network), display.Bytes(c.measured.NetworkUsed))
 	}
 	switch modeled := g.utilization; {
 	case !known:
 	case modeled == nil || average.Network == 0:
 		g.origin = c.loadOrigin
-		g.utilization = proportionalToOps(measured/c.Machine.Network/average.Demand.Limits.Network, average)
+		g.utilization = proportionalToOps(measured/c.Machine.NetworkBytesPerSec/average.Demand.Limits.Network, average)
 	default:
 		g.origin, g.utilization = c.loadOrigin, func(d *plan.Demand, l *plan.Loads, state planfile.State) float64 {
 			return modeled(d, l, state) * measured / average.Network
@@ -184,7 +184,7 @@ func (c *currentCluster) networkGauge(average *plan.Average) resourceGauge {
 
 // proportionalToOps returns a utilizationFunc that scales linearly with the operation rate. atAverage is the
 // utilization at the average rate.
-func proportionalToOps(atAverage float64, average *plan.Average) utilizationFunc {
+func proportionalToOps(atAverage float64, average *plan.AverageUsage) utilizationFunc {
 	ops := average.Demand.Reads + average.Demand.Writes
 	return func(d *plan.Demand, _ *plan.Loads, _ planfile.State) float64 {
 		return atAverage * cmp.Or(d.Reads+d.Writes, 1) / cmp.Or(ops, 1)

@@ -22,22 +22,22 @@ const (
 
 // planGrowth follows the recommended cluster for some quarters beyond the planning horizon. It returns
 // nil without growth.
-func planGrowth(ctx context.Context, pl *plan.Planner, choices []plan.Choice) []planfile.Quarter {
+func planGrowth(ctx context.Context, pl *plan.Planner, choices []plan.Choice) []planfile.GrowthQuarter {
 	if !pl.Req.Grows() {
 		return nil
 	}
 	list := replacementCandidates(pl, choices)
-	at, today := list[0], pl.Resolve(plan.P50, 0)
-	var all []planfile.Quarter
+	at, today := list[0], pl.ResolveDemand(plan.P50, 0)
+	var all []planfile.GrowthQuarter
 	for i := 1; i <= numQuarters && ctx.Err() == nil; i++ {
-		months := pl.Req.Horizon + float64(i*monthsPerQuarter)
-		w := pl.Variant(func(r *requirements.Requirements) { r.Horizon = months })
-		q := planfile.Quarter{Months: months, Records: w.Base.Records / today.Records}
+		months := pl.Req.HorizonMonths + float64(i*monthsPerQuarter)
+		w := pl.Variant(func(r *requirements.Requirements) { r.HorizonMonths = months })
+		q := planfile.GrowthQuarter{Months: months, RecordsFactor: w.MedianDemand.Records / today.Records}
 		for _, c := range list {
-			w.PriceTraffic(&c.Choice, &w.Base.Grown)
+			w.PriceTraffic(&c.Choice, &w.MedianDemand.LoadAfterGrowth)
 		}
-		q.PBefore = w.Probability(at.Layout, at.Machines())
-		if !w.Enough(at, at.Layout.Nodes) {
+		q.PFeasibleBeforeStep = w.Probability(at.Layout, at.SampledMachines())
+		if !w.IsFeasibleWithNodes(at, at.Layout.Nodes) {
 			at, q.Step = nextExpansion(ctx, w, at, list)
 		}
 		if at == nil {
@@ -54,12 +54,12 @@ func replacementCandidates(pl *plan.Planner, choices []plan.Choice) []*plan.Cand
 	var list []*plan.Candidate
 	for i := range choices {
 		c := &plan.Candidate{Choice: choices[i]}
-		c.Layout = c.Layout.Scalable()
-		known := slices.ContainsFunc(list, func(o *plan.Candidate) bool { return o.Kind.Name == c.Kind.Name })
-		if !c.Feasible || known || c.Kind.Provider != choices[0].Kind.Provider {
+		c.Layout = c.Layout.WithoutFixedShards()
+		known := slices.ContainsFunc(list, func(o *plan.Candidate) bool { return o.MachineType.Name == c.MachineType.Name })
+		if !c.Feasible || known || c.MachineType.Provider != choices[0].MachineType.Provider {
 			continue
 		}
-		c.Machines = sync.OnceValue(func() []plan.Machine { return pl.Machines(c.Kind, pl.Samples) })
+		c.SampledMachines = sync.OnceValue(func() []plan.Machine { return pl.Machines(c.MachineType, pl.Samples) })
 		list = append(list, c)
 		if len(list) == maxReplacementTypes {
 			break
@@ -72,15 +72,15 @@ func replacementCandidates(pl *plan.Planner, choices []plan.Choice) []*plan.Cand
 // describes the change. It returns nil if there is none.
 func nextExpansion(ctx context.Context, pl *plan.Planner, at *plan.Candidate, list []*plan.Candidate) (next *plan.Candidate, text string) {
 	had, limit := at.Layout.Nodes, math.Inf(1)
-	pl.Extend(at, limit)
+	pl.ExpandWithinBudget(at, limit)
 	if at.Feasible {
-		limit = planfile.ReplacementLimit(planfile.OrInf(planfile.Finite(at.Total())), at.Traffic)
+		limit = planfile.ReplacementCostLimit(planfile.OrInf(planfile.FiniteOrNil(at.TotalUSDPerHour())), at.FixedUSDPerHour)
 	}
 	others := slices.DeleteFunc(slices.Clone(list), func(c *plan.Candidate) bool { return c == at })
-	plan.Each(ctx, others, func(c *plan.Candidate) { pl.Extend(c, limit) })
+	plan.ForEachParallel(ctx, others, func(c *plan.Candidate) { pl.ExpandWithinBudget(c, limit) })
 	for _, c := range others {
-		if c.Feasible && c.Total() < limit {
-			next, limit = c, c.Total()
+		if c.Feasible && c.TotalUSDPerHour() < limit {
+			next, limit = c, c.TotalUSDPerHour()
 		}
 	}
 	switch {

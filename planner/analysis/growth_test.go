@@ -36,10 +36,10 @@ func TestEachQuarterNamesWhatAPlanForItWould(t *testing.T) {
 		want := randomCase{text: growingRequirements, typeNames: machines, sets: []string{fmt.Sprintf("horizon-months=%g", q.Months)}}.plan(t).Best()
 		if q.Step != "" {
 			steps++
-			if q.Nodes != want.Nodes || q.Step != "add "+display.Plural(q.Nodes-had, "node") || q.PBefore >= 0.9 {
+			if q.Nodes != want.Nodes || q.Step != "add "+display.Plural(q.Nodes-had, "node") || q.PFeasibleBeforeStep >= 0.9 {
 				t.Errorf("%+v after %d nodes: a plan for it wants %d", q, had, want.Nodes)
 			}
-		} else if q.Nodes != had || want.Nodes > had || q.PBefore < 0.9 {
+		} else if q.Nodes != had || want.Nodes > had || q.PFeasibleBeforeStep < 0.9 {
 			t.Errorf("%+v after %d nodes: no step, but a plan for it wants %d", q, had, want.Nodes)
 		}
 		had = q.Nodes
@@ -56,10 +56,11 @@ func TestAStepMayReplaceTheMachinesOrNotExist(t *testing.T) {
 	small, large := testCatalog(t)[0], testCatalog(t)[0]
 	small.Name, large.Name = "small", "large"
 	large.RAMBytes, large.USDPerHour = 16*small.RAMBytes, 4 // four times the price for more than 16 times the room
-	machines := []catalog.Type{small, large}
+	machines := []catalog.MachineType{small, large}
 	// Three of the large ones are the least there may be: small ones are cheaper at first.
 	p := randomCase{text: growingRequirements, typeNames: machines, sets: []string{"growth-per-month=10%"}}.plan(t)
-	if text := explain.Growth(p); p.Best().Type != "small" || p.Growth[numQuarters-1].Type != "large" || !strings.Contains(fmt.Sprint(p.Growth), "replace the cluster with 3 x large (the alternative, add ") {
+	if text := explain.GrowthText(p); p.Best().Type != "small" || p.Growth[numQuarters-1].Type != "large" ||
+		!strings.Contains(fmt.Sprint(p.Growth), "replace the cluster with 3 x large (the alternative, add ") {
 		t.Errorf("%s: %+v", text, p.Growth)
 	}
 	machines[0].USDPerHour = 0 // nothing is cheaper than machines that are paid for

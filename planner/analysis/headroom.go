@@ -16,31 +16,31 @@ import (
 
 // currentCluster is the cluster that runs today, with its measurements.
 type currentCluster struct {
-	*plan.Current
-	today     requirements.Today // the measurements, scaled to the requirements
-	isModeled bool               // the store is known, so the model describes the cluster
+	*plan.CurrentCluster
+	measured  requirements.CurrentCluster // the measurements, scaled to the requirements
+	isModeled bool                        // the store is known, so the model describes the cluster
 	notes     []planfile.Note
 	// dataOrigin and loadOrigin say whether the data size and the load are as measured, or were calculated by scaling.
 	dataOrigin, loadOrigin model.Origin
 }
 
-func (c *currentCluster) addNote(code planfile.Code, format string, args ...any) {
+func (c *currentCluster) addNote(code planfile.NoteCode, format string, args ...any) {
 	c.notes = append(c.notes, planfile.Notef(code, format, args...))
 }
 
-// todayHeadroom evaluates today's cluster. It returns nil if the requirements do not describe one.
+// currentHeadroom evaluates today's cluster. It returns nil if the requirements do not describe one.
 // r is the user's requirements, before they were adapted to the planned store. memory may be nil.
-func todayHeadroom(pl *plan.Planner, r *requirements.Requirements, memory *planfile.MemoryBudget) *planfile.Headroom {
-	t, title := &pl.Today, pl.Today.System
-	if pl.TodayStore != nil {
-		title = pl.TodayStore.ID().Title()
+func currentHeadroom(pl *plan.Planner, r *requirements.Requirements, memory *planfile.MemoryBudget) *planfile.Headroom {
+	t, title := &pl.CurrentCluster, pl.CurrentCluster.System
+	if pl.CurrentStore != nil {
+		title = pl.CurrentStore.ID().Title()
 	}
 	if title == "" || t.Servers == 0 {
 		return nil
 	}
 	h := &planfile.Headroom{
 		Store:   t.Store,
-		Cluster: fmt.Sprintf("%s on %s", title, explain.Nodes(t.Servers)),
+		Cluster: fmt.Sprintf("%s on %s", title, explain.FormatNodeCount(t.Servers)),
 		Failure: display.Plural(max(r.Redundancy.FailNodes, 1), "node"),
 	}
 	if t.Shards > 1 {
@@ -50,22 +50,22 @@ func todayHeadroom(pl *plan.Planner, r *requirements.Requirements, memory *planf
 		h.Text = fmt.Sprintf("Today's cluster (%s) was not evaluated, because it has more than %d servers.", h.Cluster, plan.MaxNodes)
 		return h
 	}
-	c := &currentCluster{Current: pl.Current(r), today: *t, isModeled: pl.TodayStore != nil}
+	c := &currentCluster{CurrentCluster: pl.ResolveCurrentCluster(r), measured: *t, isModeled: pl.CurrentStore != nil}
 	c.scaleMeasurements()
-	if c.Small {
+	if c.HasSmallMemory {
 		c.addNote(planfile.CodeAssumed,
 			"The servers are small, so a quarter of their memory is reserved for the system instead of limits.memory-reserve.")
 	}
-	if c.Kind.Managed() {
+	if c.MachineType.Managed() {
 		c.addNote(planfile.CodeAssumed,
 			"%s is assumed to reserve %s of a server's memory. For more data, choose a larger server type or add shards.",
-			c.Kind.Service, display.Percent(plan.ZeroNaN(c.Kind.ReservedMemory)))
+			c.MachineType.Service, display.Percent(plan.ZeroIfNaN(c.MachineType.ReservedMemoryShare)))
 	}
-	if text := c.Store.Topology().Wording().Existing; c.isModeled && text != "" {
+	if text := c.Store.Topology().Phrases().ExistingPlacement; c.isModeled && text != "" {
 		c.addNote(planfile.CodeAssumed, "%s", text)
 	}
 	s := c.Shape
-	h.Survives = c.isModeled && !t.Fragile && t.Servers > s.FailNodes && c.Store.Topology().Reject(s.Layout) == "" &&
+	h.Survives = c.isModeled && !t.SinglePointOfFailure && t.Servers > s.FailNodes && c.Store.Topology().RejectingRule(s.Layout) == "" &&
 		s.States[planfile.NodesLost].Unavailable == 0
 	for _, g := range c.buildGauges() {
 		h.Resources = append(h.Resources, c.resourceHeadroom(g, h.Survives))
@@ -73,7 +73,7 @@ func todayHeadroom(pl *plan.Planner, r *requirements.Requirements, memory *planf
 	h.Notes, h.Health = c.notes, c.health(h, *t)
 	c.summarize(h)
 	if h.Health != nil {
-		explain.Health(h, r, memory)
+		explain.SetHealthFindings(h, r, memory)
 	}
 	return h
 }
@@ -88,16 +88,16 @@ func (c *currentCluster) summarize(h *planfile.Headroom) {
 		return cmp.Compare(planfile.OrInf(a.Spare), planfile.OrInf(b.Spare))
 	})
 	first := slices.MinFunc(h.Resources, func(a, b planfile.ResourceHeadroom) int {
-		return cmp.Compare(planfile.OrInf(a.Months), planfile.OrInf(b.Months))
+		return cmp.Compare(planfile.OrInf(a.MonthsUntilLimit), planfile.OrInf(b.MonthsUntilLimit))
 	})
 	h.Bottleneck = tightest.Name
 	h.Spare = tightest.Spare
-	h.Months = first.Months
+	h.MonthsUntilLimit = first.MonthsUntilLimit
 	sooner := applyForecast(h)
-	h.Text = explain.Headroom(h, &tightest, &first, c.Req.Grows() && !sooner)
+	h.Text = explain.HeadroomText(h, &tightest, &first, c.Req.Grows() && !sooner)
 	if i := slices.IndexFunc(h.Resources, func(r planfile.ResourceHeadroom) bool { return r.Resource == planfile.DataLimit }); i >= 0 &&
-		(c.today.Evicting || c.isCache() && planfile.OrInf(h.Resources[i].Healthy) > 1) {
-		h.Text = explain.FullCache(h)
+		(c.measured.Evicting || c.isCache() && planfile.OrInf(h.Resources[i].HealthyUtilization) > 1) {
+		h.Text = explain.FullCacheText(h)
 	}
 	if !h.Survives {
 		h.Text += fmt.Sprintf(" The cluster does not tolerate the loss of %s.", explain.Reword(h.Failure))
@@ -107,16 +107,16 @@ func (c *currentCluster) summarize(h *planfile.Headroom) {
 // scaleMeasurements adapts the measured use to namespaces that have changed since the measurement.
 func (c *currentCluster) scaleMeasurements() {
 	const rounding = 0.005
-	t := &c.today
+	t := &c.measured
 	c.dataOrigin, c.loadOrigin = model.Measured, model.Measured
 	if t.MeasuredData == 0 {
 		return
 	}
-	data, rate := c.Req.Volume()
+	data, rate := c.Req.DataSizeAndRate()
 	if f := data / t.MeasuredData; t.DataUsed+t.Resident > 0 && math.Abs(f-1) > rounding {
 		t.ScaleData(f, c.Req.PlansForDataPeak())
 		t.Evicting = t.Evicting && f > 1
-		c.dataOrigin = planfile.Calculated
+		c.dataOrigin = planfile.OriginCalculated
 		c.addNote(planfile.CodeScaled, "Scaled: the requirements have %s of data, but today.data-used was measured with %s.",
 			display.Bytes(data), display.Bytes(t.MeasuredData))
 	}
@@ -128,7 +128,7 @@ func (c *currentCluster) scaleMeasurements() {
 	case math.Abs(f-1) > rounding:
 		t.CPUUsed = f * t.CPUUsed
 		t.NetworkUsed = f * t.NetworkUsed
-		c.loadOrigin = planfile.Calculated
+		c.loadOrigin = planfile.OriginCalculated
 		c.addNote(planfile.CodeScaled, "Scaled: the requirements have %s operations per second, but today.cores-used was measured with %s.",
 			display.Number(rate), display.Number(t.MeasuredRate))
 	}
@@ -136,7 +136,7 @@ func (c *currentCluster) scaleMeasurements() {
 
 // demandAfter returns the demand after the given months of growth, with data and rates multiplied by factor.
 func (c *currentCluster) demandAfter(months, factor float64) (*plan.Demand, *plan.Loads) {
-	d, l := plan.Resolve(c.Req, c.Store, plan.P50, months).Scaled(factor, factor), &plan.Loads{}
+	d, l := plan.ResolveDemand(c.Req, c.Store, plan.P50, months).Scaled(factor, factor), &plan.Loads{}
 	plan.EvaluateStates(c.Shape, &d, &c.Machine, l)
 	return &d, l
 }
@@ -145,8 +145,8 @@ func (c *currentCluster) demandAfter(months, factor float64) (*plan.Demand, *pla
 func (c *currentCluster) resourceHeadroom(g resourceGauge, survives bool) planfile.ResourceHeadroom {
 	use := func(months, factor float64) (healthy, failed float64) {
 		d, l := c.demandAfter(months, factor)
-		for state := planfile.NodesLost; survives && state <= planfile.Restored; state++ {
-			if c.Shape.States[state].Used {
+		for state := planfile.NodesLost; survives && state <= planfile.RedundancyRestored; state++ {
+			if c.Shape.States[state].IsRequiredState {
 				failed = max(failed, g.utilization(d, l, state))
 			}
 		}
@@ -154,16 +154,16 @@ func (c *currentCluster) resourceHeadroom(g resourceGauge, survives bool) planfi
 	}
 	fits := func(months, factor float64) bool {
 		healthy, failed := use(months, factor)
-		return max(healthy, failed) <= 1+plan.Tolerance
+		return max(healthy, failed) <= 1+plan.UtilizationEpsilon
 	}
 	healthy, failed := use(0, 1)
-	r := planfile.ResourceHeadroom{Resource: g.resource, Name: g.name, Origin: g.origin, Healthy: planfile.Finite(healthy)}
+	r := planfile.ResourceHeadroom{Resource: g.resource, Name: g.name, Origin: g.origin, HealthyUtilization: planfile.FiniteOrNil(healthy)}
 	if survives {
-		r.AfterFailure = planfile.Finite(failed)
+		r.UtilizationAfterFailure = planfile.FiniteOrNil(failed)
 	}
-	limit := math.Log(plan.MaxFactor)
-	r.Spare = planfile.Finite(math.Expm1(bisect(-limit, limit, func(x float64) bool { return fits(0, math.Exp(x)) })))
-	r.Months = planfile.Finite(bisect(0, maxGrowthMonths, func(months float64) bool { return fits(months, 1) }))
+	limit := math.Log(plan.MaxDemandFactor)
+	r.Spare = planfile.FiniteOrNil(math.Expm1(bisect(-limit, limit, func(x float64) bool { return fits(0, math.Exp(x)) })))
+	r.MonthsUntilLimit = planfile.FiniteOrNil(bisect(0, maxGrowthMonths, func(months float64) bool { return fits(months, 1) }))
 	return r
 }
 

@@ -13,41 +13,41 @@ import (
 // measuredValkey returns a running Valkey with the measurements d, and without a shape.
 func measuredValkey(t *testing.T, d today, sets ...string) *currentCluster {
 	t.Helper()
-	return &currentCluster{Current: &plan.Current{Inputs: &plan.Inputs{Req: smallWith(t, sets...), Store: openStore(t, "valkey")}},
-		today: d, isModeled: true}
+	return &currentCluster{CurrentCluster: &plan.CurrentCluster{Inputs: &plan.Inputs{Req: smallWith(t, sets...), Store: openStore(t, "valkey")}},
+		measured: d, isModeled: true}
 }
 
 func TestHealthStatusAtEachThreshold(t *testing.T) {
 	const evicts = "store.maxmemory-policy=allkeys-lru"
 	f := func(want planfile.Status, resource string, use float64, d today, sets ...string) {
 		t.Helper()
-		d.Watched, d.DataLimit = 60, 1000
-		h := &planfile.Headroom{Resources: []planfile.ResourceHeadroom{{Resource: resource, Healthy: &use}}}
+		d.WatchedSeconds, d.DataLimit = 60, 1000
+		h := &planfile.Headroom{Resources: []planfile.ResourceHeadroom{{Resource: resource, HealthyUtilization: &use}}}
 		wantSame(t, "status", measuredValkey(t, d, sets...).health(h, d).Status, want)
 	}
-	f(planfile.Sound, "cpu", 1, today{DataUsed: 900})
-	f(planfile.AtRisk, "cpu", 1.001, today{})
-	f(planfile.AtRisk, "cpu", 1.001, today{}, evicts)
-	f(planfile.AtRisk, planfile.DataLimit, 1.001, today{})
-	f(planfile.AtRisk, "cpu", 0, today{DataUsed: 901})
-	f(planfile.AtRisk, "cpu", 0, today{DataGrowth: model.Point(501)})
-	f(planfile.Sound, "cpu", 0, today{DataGrowth: model.Point(499)})
-	f(planfile.Sound, planfile.DataLimit, 1.001, today{DataUsed: 999, DataGrowth: model.Point(100)}, evicts)
-	f(planfile.Failing, "cpu", 2, today{RejectedWrites: 0.1})
-	f(planfile.Failing, "cpu", 2, today{Faults: []requirements.Fault{requirements.ServerDown}})
-	f(planfile.Incomplete, "cpu", 0, today{Unknown: []requirements.Unknown{requirements.UnknownTopology}})
-	f(planfile.Incomplete, "cpu", 0, today{Unknown: []requirements.Unknown{requirements.UnknownRates}})
+	f(planfile.StatusHealthy, "cpu", 1, today{DataUsed: 900})
+	f(planfile.StatusAtRisk, "cpu", 1.001, today{})
+	f(planfile.StatusAtRisk, "cpu", 1.001, today{}, evicts)
+	f(planfile.StatusAtRisk, planfile.DataLimit, 1.001, today{})
+	f(planfile.StatusAtRisk, "cpu", 0, today{DataUsed: 901})
+	f(planfile.StatusAtRisk, "cpu", 0, today{DataGrowth: model.Exact(501)})
+	f(planfile.StatusHealthy, "cpu", 0, today{DataGrowth: model.Exact(499)})
+	f(planfile.StatusHealthy, planfile.DataLimit, 1.001, today{DataUsed: 999, DataGrowth: model.Exact(100)}, evicts)
+	f(planfile.StatusFailing, "cpu", 2, today{RejectedWrites: 0.1})
+	f(planfile.StatusFailing, "cpu", 2, today{Faults: []requirements.Fault{requirements.ServerDown}})
+	f(planfile.StatusIncomplete, "cpu", 0, today{UnknownAspects: []requirements.UnknownAspect{requirements.UnknownTopology}})
+	f(planfile.StatusIncomplete, "cpu", 0, today{UnknownAspects: []requirements.UnknownAspect{requirements.UnknownRates}})
 
 	health := func(d today) *planfile.Health { return measuredValkey(t, d).health(&planfile.Headroom{}, d) }
-	faults, unknown := []requirements.Fault{requirements.Unavailable}, []requirements.Unknown{requirements.UnknownRates}
+	faults, unknown := []requirements.Fault{requirements.Unavailable}, []requirements.UnknownAspect{requirements.UnknownRates}
 	failing := health(today{RejectedWrites: 5, Evictions: 7, Hits: 30, Misses: 10, Evicting: true, Faults: faults})
 	failing.Checks, failing.NotChecked = nil, 0 // see checks_test.go
 	wantSame(t, "health", failing,
-		&planfile.Health{Status: planfile.Failing, Faults: faults, RejectedPerSec: 5, Cache: true, HitRatio: new(0.75),
+		&planfile.Health{Status: planfile.StatusFailing, Faults: faults, RejectedPerSec: 5, IsCache: true, HitRatio: new(0.75),
 			EvictionsPerSec: 7})
 	wantSame(t, "health without an observation", health(today{DataUsed: 5}), nil)
-	for _, d := range []today{{Watched: 1}, {RejectedWrites: 1}, {Faults: faults}, {Unknown: unknown},
-		{Faults: faults, Unknown: unknown}} {
+	for _, d := range []today{{WatchedSeconds: 1}, {RejectedWrites: 1}, {Faults: faults}, {UnknownAspects: unknown},
+		{Faults: faults, UnknownAspects: unknown}} {
 		if health(d) == nil {
 			t.Errorf("%+v has no health", d)
 		}
@@ -57,8 +57,8 @@ func TestHealthStatusAtEachThreshold(t *testing.T) {
 func TestACacheCanEvictMostOfItsKeys(t *testing.T) {
 	f := func(want bool, policy string, expiring, limit, rejected float64) {
 		t.Helper()
-		c := measuredValkey(t, today{Watched: 60, DataLimit: limit, RejectedWrites: rejected})
-		c.Req.Store.Policy, c.Req.Namespaces[0].Expiring = policy, expiring
+		c := measuredValkey(t, today{WatchedSeconds: 60, DataLimit: limit, RejectedWrites: rejected})
+		c.Req.Store.EvictionPolicy, c.Req.Namespaces[0].StatedExpiringShare = policy, expiring
 		wantSame(t, "cache", c.isCache(), want)
 	}
 	f(true, "allkeys-lfu", 0, 1, 0)
@@ -72,24 +72,24 @@ func TestACacheCanEvictMostOfItsKeys(t *testing.T) {
 func TestFillsSoonMeansAWeekIfTheObservationReachesThatFar(t *testing.T) {
 	f := func(want bool, hours float64, short bool) {
 		t.Helper()
-		wantSame(t, "fills soon", requirements.Forecast{Earliest: hours * 3600, Latest: 1e9, Short: short}.Soon(), want)
+		wantSame(t, "fills soon", requirements.Forecast{Earliest: hours * 3600, Latest: 1e9, ObservationTooShort: short}.WithinRiskHorizon(), want)
 	}
 	f(false, 1, true)
 	f(true, 167.9, false)
 	f(false, 168, false)
-	wantSame(t, "growth that may end", requirements.Forecast{Earliest: 1, Latest: math.Inf(1)}.Soon(), false)
+	wantSame(t, "growth that may end", requirements.Forecast{Earliest: 1, Latest: math.Inf(1)}.WithinRiskHorizon(), false)
 }
 
 func TestForecastEndsAtTheLimitOrTheMemory(t *testing.T) {
 	f := func(name string, free, limit, memory, typeMemory float64, processes int) {
 		t.Helper()
-		d := today{DataUsed: 100, Resident: 140, DataLimit: limit, Memory: memory, Processes: processes, Watched: 5,
-			DataGrowth: model.Triple{P10: 10, P50: 15, P90: 20}}
+		d := today{DataUsed: 100, Resident: 140, DataLimit: limit, Memory: memory, Processes: processes, WatchedSeconds: 5,
+			DataGrowth: model.Estimate{P10: 10, P50: 15, P90: 20}}
 		c := measuredValkey(t, d)
-		c.Kind.RAMBytes = typeMemory
+		c.MachineType.RAMBytes = typeMemory
 		wantSame(t, "forecast", c.forecastFull(d),
 			&planfile.Forecast{Name: name, EarliestSec: new(free / 20 * 3600), LatestSec: new(free / 10 * 3600), WatchedSec: 5,
-				Short: true})
+				ObservationTooShort: true})
 	}
 	const memory = "the server's memory"
 	f("maxmemory", 500-100, 500, 0, 0, 2)
@@ -104,11 +104,11 @@ func TestForecastEndsAtTheLimitOrTheMemory(t *testing.T) {
 func TestAForecastOnlyShortensTheMonths(t *testing.T) {
 	f := func(forecast float64, data, all *float64, first bool, wantData, wantAll *float64) {
 		t.Helper()
-		h := &planfile.Headroom{Months: all, Resources: []planfile.ResourceHeadroom{{Months: data}, {}},
-			Health: &planfile.Health{Fills: &planfile.Forecast{EarliestSec: new(forecast * model.HoursPerYear / 12 * 3600),
+		h := &planfile.Headroom{MonthsUntilLimit: all, Resources: []planfile.ResourceHeadroom{{MonthsUntilLimit: data}, {}},
+			Health: &planfile.Health{FullForecast: &planfile.Forecast{EarliestSec: new(forecast * model.HoursPerYear / 12 * 3600),
 				LatestSec: new(1e12)}}}
 		wantSame(t, "the data runs out first", applyForecast(h), first)
-		wantSame(t, "months of the data and of the cluster", []*float64{h.Resources[0].Months, h.Months},
+		wantSame(t, "months of the data and of the cluster", []*float64{h.Resources[0].MonthsUntilLimit, h.MonthsUntilLimit},
 			[]*float64{wantData, wantAll})
 	}
 	f(2, new(8.0), new(4.0), true, new(2.0), new(2.0))
@@ -119,7 +119,7 @@ func TestAForecastOnlyShortensTheMonths(t *testing.T) {
 }
 
 func TestMeasurementsScaleWithTheDataAndTheRate(t *testing.T) {
-	const measured, calculated = model.Measured, planfile.Calculated
+	const measured, calculated = model.Measured, planfile.OriginCalculated
 	// The requirements have 1 GB and 11,000 operations a second, which are so many times the measured ones.
 	f := func(data, rate float64, d, want today, origins ...model.Origin) {
 		t.Helper()
@@ -127,7 +127,7 @@ func TestMeasurementsScaleWithTheDataAndTheRate(t *testing.T) {
 		want.MeasuredData, want.MeasuredRate = d.MeasuredData, d.MeasuredRate
 		c := measuredValkey(t, d, "value-size=1000B")
 		c.scaleMeasurements()
-		wantSame(t, "measurements", c.today, want)
+		wantSame(t, "measurements", c.measured, want)
 		wantSame(t, "origins", []model.Origin{c.dataOrigin, c.loadOrigin}, origins)
 		notes := 0
 		for _, o := range origins {
@@ -149,14 +149,14 @@ func TestMeasurementsScaleWithTheDataAndTheRate(t *testing.T) {
 	d.MeasuredData = 1e9
 	idle := measuredValkey(t, d, "value-size=1000B")
 	idle.scaleMeasurements()
-	wantSame(t, "use that was measured without load", []float64{idle.today.CPUUsed, idle.today.NetworkUsed}, []float64{0, 0})
+	wantSame(t, "use that was measured without load", []float64{idle.measured.CPUUsed, idle.measured.NetworkUsed}, []float64{0, 0})
 	wantSame(t, "note", idle.notes[0].Code, planfile.CodeNotEvaluated)
 }
 
 func TestThePeakOfTheDataCountsIfThePlanIsSizedForIt(t *testing.T) {
 	c := measuredValkey(t, today{DataUsed: 100, DataPeak: 130})
 	for peak, want := range map[float64]float64{0: 100, 1: 100, 1.05: 130} {
-		c.Req.Namespaces[0].Observed.DataPeak = peak
+		c.Req.Namespaces[0].Observed.DataPeakFactor = peak
 		wantSame(t, "data", c.peakDataBytes(), want)
 	}
 }

@@ -22,7 +22,7 @@ func oneNamespace(t *testing.T, m *model.Model, sets ...string) *planfile.Plan {
 // summarizedPlan returns the plan for the choices of a search, without today's cluster and further searches.
 func summarizedPlan(t *testing.T, pl *plan.Planner, choices []plan.Choice) *planfile.Plan {
 	p := buildPlan(t.Context(), pl, choices)
-	if p.Answer != nil {
+	if p.RecommendedIndex != nil {
 		p.Options = listOptions(pl, choices, nil, nil, nil)
 	}
 	explain.Summarize(pl, p, choices)
@@ -48,7 +48,7 @@ func TestATargetIsEvaluatedWithTheAssumedRoundTrip(t *testing.T) {
 	f := func(feasible, assumed bool, sets ...string) {
 		t.Helper()
 		p := oneNamespace(t, measuredModel(), append([]string{"redundancy.zones=3"}, sets...)...)
-		if (p.Answer != nil) != feasible || strings.Contains(p.Summary, "an assumed round trip") != assumed || len(p.Unevaluated) > 0 {
+		if (p.RecommendedIndex != nil) != feasible || strings.Contains(p.Summary, "an assumed round trip") != assumed || len(p.UnevaluatedTargets) > 0 {
 			t.Errorf("%v: %s", sets, p.Summary)
 		}
 	}
@@ -62,8 +62,8 @@ func TestStatedRoundTripsRuleOutATargetWithoutAModel(t *testing.T) {
 	f := func(feasible bool, sets ...string) {
 		t.Helper()
 		p := oneNamespace(t, model.Priors(), append([]string{"redundancy.zones=3", "redundancy.zone-round-trip=5ms"}, sets...)...)
-		why, err := WhyTooDistant(plan.Input{Requirements: p.Requirements, Types: testCatalog(t)})
-		if (p.Answer != nil) != feasible || strings.Contains(p.Summary, "Not evaluated") != feasible || (why == "") != feasible || err != nil {
+		why, err := WhyZonesTooDistant(plan.Input{Requirements: p.Requirements, Types: testCatalog(t)})
+		if (p.RecommendedIndex != nil) != feasible || strings.Contains(p.Summary, "Not evaluated") != feasible || (why == "") != feasible || err != nil {
 			t.Errorf("%v: %q, %v: %s", sets, why, err, p.Summary)
 		}
 	}
@@ -80,20 +80,21 @@ func TestStatedRoundTripsRuleOutATargetWithoutAModel(t *testing.T) {
 }
 
 func TestTheProbabilityIncludesTheModelsError(t *testing.T) {
-	f := func(e model.Errors, says string, sets ...string) int {
+	f := func(e model.RelativeErrors, says string, sets ...string) int {
 		t.Helper()
 		m := measuredModel()
 		m.Errors = e
 		p := oneNamespace(t, m, sets...)
-		if !strings.Contains(p.Conditions, says) || p.Answer != nil && !strings.Contains(p.Summary, p.Conditions) {
+		if !strings.Contains(p.ProbabilityConditions, says) ||
+			p.RecommendedIndex != nil && !strings.Contains(p.Summary, p.ProbabilityConditions) {
 			t.Errorf("want %q in the conditions and the summary: %s", says, p.Summary)
 		}
 		return fewestNodesOf(p, "even")
 	}
 	// With an error of 30 % at its p90, a probability of 90 % needs 30 % more CPU.
-	exact, rough := f(model.Errors{}, "was not measured", "reads=3M/s"), f(model.Errors{Throughput: 0.3}, "30% in CPU time", "reads=3M/s")
+	exact, rough := f(model.RelativeErrors{}, "was not measured", "reads=3M/s"), f(model.RelativeErrors{Throughput: 0.3}, "30% in CPU time", "reads=3M/s")
 	within(t, "nodes with an error of 30 %", float64(rough), 1.3*float64(exact), 0.12)
-	if exact, rough = f(model.Errors{}, "500 connections", "targets.read-p99=750us"), f(model.Errors{P99: 0.5}, "50% in p99", "targets.read-p99=750us"); rough <= exact {
+	if exact, rough = f(model.RelativeErrors{}, "500 connections", "targets.read-p99=750us"), f(model.RelativeErrors{P99: 0.5}, "50% in p99", "targets.read-p99=750us"); rough <= exact {
 		t.Errorf("%d nodes with an error of 50 %% in the p99, and %d without", rough, exact)
 	}
 }
@@ -115,9 +116,9 @@ func TestCPUDependsOnClientsAndLoad(t *testing.T) {
 			t.Fatal(err)
 		}
 		cost := func(rate, connections, pipeline float64) float64 {
-			return e.Cores(plan.TestLoad{
+			return e.PredictedCores(plan.TestLoad{
 				Nodes: 1, Copies: 1, Reads: rate, RecordBytes: 100,
-				Clients: model.Clients{Connections: connections, Pipeline: pipeline},
+				Clients: model.Clients{Connections: connections, PipelineDepth: pipeline},
 			}) / rate
 		}
 		light, busy, shared, pipelined := cost(2e3, 200, 1), cost(40e3, 200, 1), cost(40e3, 2, 1), cost(400e3, 200, 32)
@@ -132,10 +133,10 @@ func TestCPUDependsOnClientsAndLoad(t *testing.T) {
 
 func TestAModelWithoutBatchCostsIgnoresTheClientsAndSaysSo(t *testing.T) {
 	m := measuredModel()
-	m.BatchCPU = model.Triple{}
-	m.ReplicaBatchCPU = model.Triple{}
-	m.WakeCPU = model.Triple{}
-	m.ReplicaWakeCPU = model.Triple{}
+	m.BatchCPU = model.Estimate{}
+	m.ReplicaBatchCPU = model.Estimate{}
+	m.WakeCPU = model.Estimate{}
+	m.ReplicaWakeCPU = model.Estimate{}
 	m.IdleCPU = 0
 	a, b := oneNamespace(t, m), oneNamespace(t, m, "pipeline=16")
 	if *a.Best().States[0].Resources["cpu"] != *b.Best().States[0].Resources["cpu"] ||

@@ -23,13 +23,13 @@ type trial struct {
 
 func randomTrial(rng *rand.Rand, s store.Store) trial {
 	m := s.Defaults().ScaleCPU(logUniform(rng, 0.5, 2))
-	m.Prior, m.Host.Type = false, "even"
-	m.Errors = model.Errors{Throughput: 0.2 * rng.Float64(), P99: 0.4 * rng.Float64(), Bytes: 0.05 * rng.Float64()}
-	m.Read, m.Write = model.Lognormal(logUniform(rng, 80, 300), 0.5), model.Lognormal(logUniform(rng, 200, 600), 0.5)
+	m.IsDefaultEstimate, m.Host.Type = false, "even"
+	m.Errors = model.RelativeErrors{Throughput: 0.2 * rng.Float64(), P99: 0.4 * rng.Float64(), Bytes: 0.05 * rng.Float64()}
+	m.IdleReadLatency, m.IdleWriteLatency = model.Lognormal(logUniform(rng, 80, 300), 0.5), model.Lognormal(logUniform(rng, 200, 600), 0.5)
 	us := logUniform(rng, 40, 400)
 	read, _ := model.NewDist([]float64{0, 0.5, 0.99, 0.9999, 1}, []float64{us / 2, us, 3 * us, 8 * us, logUniform(rng, 8*us, 1000*us)})
-	m.Devices = map[string]model.Device{"nvme": {Channels: 4, Read: read, Write: model.Lognormal(4*us, 0.5),
-		ReadIOPS: 3e6 / us, WriteIOPS: 2e6 / us, ReadBytes: 6e4 * 1e6 / us, WriteBytes: 3e4 * 1e6 / us}}
+	m.Devices = map[string]model.Device{"nvme": {Channels: 4, ReadLatency: read, WriteLatency: model.Lognormal(4*us, 0.5),
+		ReadIOPS: 3e6 / us, WriteIOPS: 2e6 / us, ReadBytesPerSec: 6e4 * 1e6 / us, WriteBytesPerSec: 3e4 * 1e6 / us}}
 	racks := 1 + 2*rng.IntN(2)
 	// The targets lie near the idle latency, so that they often set the node count.
 	target := func(idle model.Dist) float64 {
@@ -46,7 +46,8 @@ redundancy: {replication-factor: 3, fail-nodes: %d, racks: %d}
 limits: {cpu: 90%%, device-iops: 90%%, device-bandwidth: 90%%}
 targets: {read-p99: %.0fus, write-p99: %.0fus}
 `, logUniform(rng, 2, 5000), pickOne(rng, "1", "1", "4", "32"), pickOne(rng, "dram", "flash"), logUniform(rng, 1e4, 3e7), logUniform(rng, 10, 3000),
-		logUniform(rng, 1e4, 5e5), logUniform(rng, 10, 3e4), pickOne(rng, "0", "0.7"), rng.IntN(2), racks, target(m.Read), target(m.Write))
+		logUniform(rng, 1e4, 5e5), logUniform(rng, 10, 3e4), pickOne(rng, "0", "0.7"), rng.IntN(2), racks,
+		target(m.IdleReadLatency), target(m.IdleWriteLatency))
 	if !s.Traits().Storage.Flash && !s.Traits().Storage.Snapshots {
 		text = strings.Replace(text, "storage: flash", "storage: dram", 1)
 	}
@@ -106,8 +107,9 @@ func (q trial) with(sets ...string) trial {
 // withSlowerDevice returns the trial with longer service times and lower rates of its device.
 func (q trial) withSlowerDevice(times, rates float64) trial {
 	m, d := *q.model, q.model.Devices["nvme"]
-	d.Read, d.Write = d.Read.Scale(times), d.Write.Scale(times)
-	d.ReadIOPS, d.WriteIOPS, d.ReadBytes, d.WriteBytes = d.ReadIOPS/rates, d.WriteIOPS/rates, d.ReadBytes/rates, d.WriteBytes/rates
+	d.ReadLatency, d.WriteLatency = d.ReadLatency.Scale(times), d.WriteLatency.Scale(times)
+	d.ReadIOPS, d.WriteIOPS, d.ReadBytesPerSec, d.WriteBytesPerSec =
+		d.ReadIOPS/rates, d.WriteIOPS/rates, d.ReadBytesPerSec/rates, d.WriteBytesPerSec/rates
 	m.Devices = map[string]model.Device{"nvme": d}
 	q.model, q.text = &m, fmt.Sprintf("%s# device: times x %g, rates / %g\n", q.text, times, rates)
 	return q
@@ -127,14 +129,14 @@ func (q trial) harderTrials(rng *rand.Rand, r *requirements.Requirements) []tria
 
 // percentilesOf returns all percentiles of a cluster size: when healthy, and in the worst state.
 func percentilesOf(pl *plan.Planner, c *plan.Choice, nodes int) (list [2][model.NumPercentiles][2]float64) {
-	layout := c.Layout.Scalable()
+	layout := c.Layout.WithoutFixedShards()
 	layout.Nodes = nodes
-	s, k := pl.Shapes.Of(layout), pl.MedianMachine(c.Kind)
+	s, k := pl.Shapes.Of(layout), pl.MedianMachine(c.MachineType)
 	var l plan.Loads
-	plan.EvaluateStates(s, &pl.Base, &k, &l)
+	plan.EvaluateStates(s, &pl.MedianDemand, &k, &l)
 	for state := range planfile.NumStates {
-		for p := 0; p < model.NumPercentiles && s.States[state].Used; p++ {
-			read, write := pl.Base.Latency(s, state, p, &k, &l)
+		for p := 0; p < model.NumPercentiles && s.States[state].IsRequiredState; p++ {
+			read, write := pl.MedianDemand.Latency(s, state, p, &k, &l)
 			if list[1][p] = [2]float64{max(list[1][p][0], read), max(list[1][p][1], write)}; state == planfile.Healthy {
 				list[0][p] = [2]float64{read, write}
 			}
@@ -199,7 +201,7 @@ func TestARecommendationMeetsEveryTargetInEveryState(t *testing.T) {
 		}
 		for _, s := range best.States {
 			for name, use := range s.Resources {
-				if use == nil || *use > 1+plan.Tolerance {
+				if use == nil || *use > 1+plan.UtilizationEpsilon {
 					t.Errorf("%s exceeds its limit in state %s\n%v", name, s.State, q)
 				}
 			}
@@ -209,7 +211,7 @@ func TestARecommendationMeetsEveryTargetInEveryState(t *testing.T) {
 				t.Errorf("%s: p50 %g, p99 %g in %v, p99.9 %g\n%v", s.State, *s.P50, *s.P99, *s.P99Range, *s.P999, q)
 			}
 		}
-		for _, c := range p.Curve {
+		for _, c := range p.ProbabilityCurve {
 			if c.Nodes < best.Nodes && c.PFeasible >= r.Probability ||
 				c.Nodes == best.Nodes && (c.PFeasible != best.PFeasible || c.PFeasible < r.Probability) {
 				t.Errorf("%d nodes with probability %g are recommended, but the curve has %+v\n%v", best.Nodes, best.PFeasible, c, q)

@@ -21,7 +21,7 @@ func planOn(t *testing.T, name, machine string, sets ...string) *planfile.Plan {
 	if err := errors.Join(err, r.Set(append([]string{"draws=100", "key-bytes=16", "max-nodes=24", "catalog.types=" + machine}, sets...)...)); err != nil {
 		t.Fatal(err)
 	}
-	p, err := Make(t.Context(), plan.Input{Requirements: r, Store: id, Shapes: sharedShapes})
+	p, err := MakePlan(t.Context(), plan.Input{Requirements: r, Store: id, Shapes: sharedShapes})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,11 +40,11 @@ func TestOneFlowPerPeerLimitsTheWritesOfLargeNodes(t *testing.T) {
 	p := planOn(t, "headroom", "c7g.16xlarge", "value-size=1KiB", "reads=0/s", "writes=800k/s", "pipeline=32")
 	best := p.Best()
 	// Two remaining nodes would send each other 470 MB/s, and the limit is 60% of 625.
-	if best == nil || best.Nodes != 4 || best.WhyNotFewer.Resource != planfile.Serial.Key() {
+	if best == nil || best.Nodes != 4 || best.WhyNotFewer.Resource != planfile.SerialSection.Key() {
 		t.Fatalf("want 4 nodes because of a serial section: %s", p.Summary)
 	}
-	if !strings.Contains(fmt.Sprint(p.OnPaper), "the network flow to the busiest peer, whose capacity is derived") {
-		t.Errorf("the plan does not name the section: %v", p.OnPaper)
+	if !strings.Contains(fmt.Sprint(p.UntestedNotes), "the network flow to the busiest peer, whose capacity is derived") {
+		t.Errorf("the plan does not name the section: %v", p.UntestedNotes)
 	}
 }
 
@@ -57,7 +57,7 @@ func TestTheBusiestPairOfNodesLimitsLargeWrites(t *testing.T) {
 		b := benchmark{store: "headroom", nodes: nodes, machine: "c6gn.16xlarge", ops: rate, writes: 1,
 			settings: "records=1M value-size=10KiB pipeline=64 redundancy.replication-factor=2 " + settings}
 		ratio, bottleneck := b.replay(t, noMargins)
-		if want := flow / size / share; bottleneck != planfile.Serial.Name() || ratio*rate > want || ratio*rate < 0.8*want {
+		if want := flow / size / share; bottleneck != planfile.SerialSection.Name() || ratio*rate > want || ratio*rate < 0.8*want {
 			t.Errorf("%d nodes, %s: %s allows %.0f writes per second, want a little less than %.0f", nodes, settings, bottleneck, ratio*rate, want)
 		}
 	}
@@ -72,8 +72,8 @@ func TestTheBusiestPairOfNodesLimitsLargeWrites(t *testing.T) {
 func TestReplicatedWritesCannotUseAllCoresOfALargeNode(t *testing.T) {
 	t.Parallel()
 	b := benchmark{store: "headroom", nodes: 6, machine: "c6gn.16xlarge", ops: 1e6, writes: 1, settings: "records=1M value-size=10B pipeline=64 redundancy.replication-factor=2"}
-	if _, bottleneck := b.replay(t, noMargins); bottleneck != planfile.Serial.Name() {
-		t.Errorf("the bottleneck of 64 cores is %s, want %s", bottleneck, planfile.Serial.Name())
+	if _, bottleneck := b.replay(t, noMargins); bottleneck != planfile.SerialSection.Name() {
+		t.Errorf("the bottleneck of 64 cores is %s, want %s", bottleneck, planfile.SerialSection.Name())
 	}
 }
 
@@ -119,7 +119,7 @@ func TestAProcessAloneOnItsCoreGetsTheWholeCore(t *testing.T) {
 	t.Parallel()
 	alone := singlePrimaryRate(t, "valkey", "m5.4xlarge", "connections=20k pipeline=8")
 	ratio, _ := benchmark{store: "valkey", nodes: 1, machine: "m5.4xlarge", ops: 1e5, settings: "store.shards=16 records=1M connections=20k pipeline=8"}.replay(t, noMargins)
-	within(t, "one of 16 processes on 8 cores, against a single one", ratio*1e5/16/alone, catalog.ThreadShare, 0.05)
+	within(t, "one of 16 processes on 8 cores, against a single one", ratio*1e5/16/alone, catalog.HyperthreadSpeedShare, 0.05)
 }
 
 func TestAerospikeIsConfiguredAsPlanned(t *testing.T) {

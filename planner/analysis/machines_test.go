@@ -33,8 +33,8 @@ func shippedInput(t *testing.T, text, store string, sets ...string) plan.Input {
 
 func mustMake(t *testing.T, in plan.Input) *planfile.Plan {
 	t.Helper()
-	p, err := Make(t.Context(), in)
-	if err != nil || p.Answer == nil {
+	p, err := MakePlan(t.Context(), in)
+	if err != nil || p.RecommendedIndex == nil {
 		t.Fatalf("no recommendation: %v", err)
 	}
 	return p
@@ -52,11 +52,11 @@ func mustPlanner(t *testing.T, in plan.Input) *plan.Planner {
 // loadMultipleOn returns the multiple of the load that a cluster carries.
 func loadMultipleOn(t *testing.T, in plan.Input, kind string, nodes int) float64 {
 	t.Helper()
-	list, err := Reverse(t.Context(), in, kind, 0, 0, []int{nodes})
+	list, err := MaxCapacities(t.Context(), in, kind, 0, 0, []int{nodes})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return *list[0].Rates
+	return *list[0].MaxRateFactor
 }
 
 func TestAFasterProcessorCarriesMore(t *testing.T) {
@@ -71,13 +71,13 @@ func TestAFasterProcessorCarriesMore(t *testing.T) {
 
 func TestTheMeasuredMachineIsPlacedByItsTypeOrItsProcessor(t *testing.T) {
 	t.Parallel()
-	transfer := func(host model.Host, to string) model.Triple {
+	transfer := func(host model.Host, to string) model.Estimate {
 		in := shippedInput(t, smallRequirements, "", "catalog.files=gcp,aws")
 		in.Model = model.Priors()
-		in.Model.Prior, in.Model.Host = false, host
+		in.Model.IsDefaultEstimate, in.Model.Host = false, host
 		pl := mustPlanner(t, in)
 		kind, _ := catalog.Find(nil, to)
-		return plan.Transfer(pl.Model, &kind)
+		return plan.CPUScalingFactor(pl.Model, &kind)
 	}
 	byType, byModel := transfer(model.Host{Type: "c6g.large"}, "c8g.large"), transfer(model.Host{CPU: "Neoverse-N1"}, "c8g.large")
 	within(t, "the CPU time on Graviton4, from Graviton2", byType.P50, 19.6/30.4, 1e-9)
@@ -87,7 +87,7 @@ func TestTheMeasuredMachineIsPlacedByItsTypeOrItsProcessor(t *testing.T) {
 	within(t, "the way back", transfer(model.Host{Type: "c8g.large"}, "c6g.large").P50, 1/byType.P50, 1e-9)
 	within(t, "from a type of a catalog that is not searched", transfer(model.Host{Type: "D4s_v5"}, "m6i.large").P50, 1, 1e-9)
 	var spreads []float64
-	for _, x := range []model.Triple{transfer(model.Host{Type: "c8g.large"}, "c8g.large"), transfer(model.Host{Type: "c8g.large"}, "r8g.large"), byType,
+	for _, x := range []model.Estimate{transfer(model.Host{Type: "c8g.large"}, "c8g.large"), transfer(model.Host{Type: "c8g.large"}, "r8g.large"), byType,
 		transfer(model.Host{CPU: "AMD EPYC"}, "c8g.large")} {
 		spreads = append(spreads, x.P90/x.P50)
 	}
@@ -109,10 +109,10 @@ limits: {device-iops: 100%%, device-bandwidth: 100%%}
 		pl := mustPlanner(t, shippedInput(t, fmt.Sprintf(act, "1G", rating*2/3, rating/3), "aerospike"))
 		found, _ := pl.FindType(kind)
 		k := pl.MedianMachine(found)
-		use, _ := plan.DeviceUse(1, 1, &pl.Base, &k, 0.5)
+		use, _ := plan.DeviceUtilization(1, 1, &pl.MedianDemand, &k, 0.5)
 		within(t, "the utilization of "+kind, max(use[0], use[1]), 1, 0.05)
 		pl = mustPlanner(t, shippedInput(t, fmt.Sprintf(act, "1G", rating, 0), "aerospike"))
-		use, _ = plan.DeviceUse(1, 1, &pl.Base, &k, 0.5)
+		use, _ = plan.DeviceUtilization(1, 1, &pl.MedianDemand, &k, 0.5)
 		within(t, "the IOPS of pure reads on "+kind, use[0], float64(rating)/found.ReadIOPS, 1e-9)
 	}
 }
@@ -124,24 +124,25 @@ func TestAProfileOfAnotherDeviceNeverLiftsARate(t *testing.T) {
 		in := shippedInput(t, smallRequirements, "", "storage=flash")
 		in.Model = model.Priors()
 		in.Model.Host.Type = pickOne(rng, "", "i4i.large", "unknown")
-		withoutProfile := mustPlanner(t, in).Offered
+		withoutProfile := mustPlanner(t, in).CatalogTypes
 		in.Model.Devices = map[string]model.Device{"ssd": {
-			Channels: 4096, Read: model.Lognormal(100, 0.5), Write: model.Lognormal(100, 0.5),
+			Channels: 4096, ReadLatency: model.Lognormal(100, 0.5), WriteLatency: model.Lognormal(100, 0.5),
 			Origin: model.Emulated, ReadIOPS: logUniform(rng, 1e4, 1e7), WriteIOPS: logUniform(rng, 1e4, 1e7),
-			ReadBytes: logUniform(rng, 1e8, 1e10), WriteBytes: logUniform(rng, 1e8, 1e10),
+			ReadBytesPerSec: logUniform(rng, 1e8, 1e10), WriteBytesPerSec: logUniform(rng, 1e8, 1e10),
 		}}
 		pl := mustPlanner(t, in)
 		for i := range withoutProfile {
-			listed, got := &withoutProfile[i], pl.DeviceLimits(&pl.Offered[i])
+			listed, got := &withoutProfile[i], pl.DeviceLimits(&pl.CatalogTypes[i])
 			if got == nil {
 				continue
 			}
-			read, write := listed.Bandwidth()
-			if got.ReadIOPS > listed.ReadIOPS || got.WriteIOPS > listed.WriteIOPS || got.ReadBytes > read || got.WriteBytes > write {
+			read, write := listed.DeviceBandwidth()
+			if got.ReadIOPS > listed.ReadIOPS || got.WriteIOPS > listed.WriteIOPS || got.ReadBytesPerSec > read ||
+				got.WriteBytesPerSec > write {
 				t.Fatalf("seed %d: %s has %+v", seed, listed.Name, got)
 			}
-			if changed := got.ReadIOPS < listed.ReadIOPS || got.WriteIOPS < listed.WriteIOPS || got.ReadBytes < read ||
-				got.WriteBytes < write; changed && got.Origin == model.Published {
+			if changed := got.ReadIOPS < listed.ReadIOPS || got.WriteIOPS < listed.WriteIOPS || got.ReadBytesPerSec < read ||
+				got.WriteBytesPerSec < write; changed && got.Origin == model.Published {
 				t.Fatalf("seed %d: the profile's rates on %s are called published", seed, listed.Name)
 			}
 		}
@@ -151,16 +152,16 @@ func TestAProfileOfAnotherDeviceNeverLiftsARate(t *testing.T) {
 func TestPacketsLimitSmallRequestsUnlessTheyArePipelined(t *testing.T) {
 	t.Parallel()
 	machines := testCatalog(t)[1:2]
-	machines[0].NetPackets = 50e3
+	machines[0].PacketsPerSec = 50e3
 	for _, store := range []string{"headroom", "valkey"} {
 		in := shippedInput(t, cpuBound, store, "reads=300k/s", "writes=1k/s")
 		in.Types = machines
 		p := mustMake(t, in)
-		if best := p.Best(); best.Binding.Resource != planfile.Packets.Key() ||
-			float64(best.Nodes-1) < 0.8*300e3/(50e3*0.6) || len(p.Working) == 0 {
-			t.Errorf("%s: %d nodes, limited by %s", store, best.Nodes, best.Binding.Resource)
+		if best := p.Best(); best.BusiestResource.Resource != planfile.Packets.Key() ||
+			float64(best.Nodes-1) < 0.8*300e3/(50e3*0.6) || len(p.Calculation) == 0 {
+			t.Errorf("%s: %d nodes, limited by %s", store, best.Nodes, best.BusiestResource.Resource)
 		}
-		if in.Requirements.Pipeline = model.Point(16); mustMake(t, in).Best().Nodes > 4 {
+		if in.Requirements.PipelineDepth = model.Exact(16); mustMake(t, in).Best().Nodes > 4 {
 			t.Errorf("%s: pipelining does not save packets", store)
 		}
 	}
@@ -247,15 +248,16 @@ func TestNoClusterOfCloseCostHasFewerServers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		best, limit := choices[0], min(choices[0].Total(), choices[1].Total())*(1+planfile.CloseCost)
+		best, limit := choices[0], min(choices[0].TotalUSDPerHour(), choices[1].TotalUSDPerHour())*(1+planfile.CostTieTolerance)
 		for _, c := range pl.Candidates() {
-			pl.Bound(c)
-			if least := c.LeastCost(); c.Least == 0 || least > limit {
+			pl.SetLowerBound(c)
+			if least := c.CostLowerBound(); c.NodesLowerBound == 0 || least > limit {
 				continue
 			}
-			pl.Decide(c, plan.NoLimits(0))
-			if best.Total() > limit || c.Feasible && c.Total() <= limit && c.Layout.Nodes < best.Layout.Nodes {
-				t.Errorf("%v: %d x %s at %g, but %d x %s at %g", sets, best.Layout.Nodes, best.Kind.Name, best.Total(), c.Layout.Nodes, c.Kind.Name, c.Total())
+			pl.EvaluateCandidate(c, plan.InitialCostLimits(0))
+			if best.TotalUSDPerHour() > limit || c.Feasible && c.TotalUSDPerHour() <= limit && c.Layout.Nodes < best.Layout.Nodes {
+				t.Errorf("%v: %d x %s at %g, but %d x %s at %g", sets, best.Layout.Nodes, best.MachineType.Name, best.TotalUSDPerHour(),
+					c.Layout.Nodes, c.MachineType.Name, c.TotalUSDPerHour())
 			}
 		}
 	}
@@ -270,8 +272,8 @@ namespaces: [{name: a, records: 100M, value-size: 1kB, key-bytes: 20, reads: 5k/
 catalog: {types: [r7g.*]}
 `
 	p := mustMake(t, shippedInput(t, cache, "valkey"))
-	within(t, "today's price", *p.Instead.USDPerHour, 2*0.206, 1e-9)
-	o := p.Managed
+	within(t, "today's price", *p.CurrentComparison.USDPerHour, 2*0.206, 1e-9)
+	o := p.ManagedOffer
 	if o == nil || o.Service != "ElastiCache" || !strings.Contains(p.Summary, o.Type) || strings.HasPrefix(p.Best().Type, "cache.") {
 		t.Fatalf("managed option %+v beside %s", o, p.Best().Type)
 	}
@@ -286,7 +288,7 @@ catalog: {types: [r7g.*]}
 	if fixed := mustMake(t, shippedInput(t, cache, "valkey", "catalog.types=cache.r7g.16xlarge", "store.shards=6")).Best(); fixed.Nodes != 12 || fixed.Sharding.Processes != 1 {
 		t.Errorf("6 shards with a replica each run on %d nodes", fixed.Nodes)
 	}
-	if mustMake(t, shippedInput(t, cache, "headroom")).Managed != nil {
+	if mustMake(t, shippedInput(t, cache, "headroom")).ManagedOffer != nil {
 		t.Error("ElastiCache does not run Headroom")
 	}
 }
@@ -327,7 +329,7 @@ func TestAPlanFileHoldsTheSpeedAndLimitsOfItsMachine(t *testing.T) {
 	for _, kind := range []string{"i3.4xlarge", "r7gd.4xlarge", "L8as_v4"} {
 		in := shippedInput(t, cpuBound, "", "storage=flash", "reads=100k/s", "catalog.types="+kind)
 		in.Model = model.Priors()
-		in.Model.Prior, in.Model.Host.Type = false, "c6g.large"
+		in.Model.IsDefaultEstimate, in.Model.Host.Type = false, "c6g.large"
 		text, err := json.Marshal(mustMake(t, in))
 		p := &planfile.Plan{}
 		if err != nil || json.Unmarshal(text, p) != nil {
@@ -340,7 +342,7 @@ func TestAPlanFileHoldsTheSpeedAndLimitsOfItsMachine(t *testing.T) {
 		for _, r := range []planfile.Resource{
 			planfile.CPU, planfile.DeviceIOPS, planfile.DeviceBandwidth, planfile.Network, planfile.Packets,
 		} {
-			if got, want := e.HealthyUse(p.Best().Nodes, r), *p.Best().States[0].Resources[r.Key()]; math.Abs(got/want-1) > 1e-9 {
+			if got, want := e.HealthyUtilization(p.Best().Nodes, r), *p.Best().States[0].Resources[r.Key()]; math.Abs(got/want-1) > 1e-9 {
 				t.Errorf("%s, %s: %g from the file, but %g in the plan", kind, r.Name(), got, want)
 			}
 		}

@@ -19,54 +19,54 @@ import (
 	"headroom/planner/store"
 )
 
-// Make describes the best cluster for the storage and compression that the input has; Decide chooses them. It ranks the
+// MakePlan describes the best cluster for the storage and compression that the input has; ChooseDeployment chooses them. It ranks the
 // fewest nodes of each machine type together with today's cluster. It may take several seconds, and stops early if ctx
 // ends. If no cluster is feasible, the plan's Answer is nil; that is not an error.
-func Make(ctx context.Context, input plan.Input) (*planfile.Plan, error) {
+func MakePlan(ctx context.Context, input plan.Input) (*planfile.Plan, error) {
 	d, err := newDeployment(input, nil)
 	if err != nil {
 		return nil, err
 	}
-	return d.closestToToday(ctx).describe(ctx, func(*planfile.PlanOption) []planfile.PlanOption { return nil })
+	return d.closestToCurrent(ctx).makePlan(ctx, func(*planfile.PlanOption) []planfile.PlanOption { return nil })
 }
 
-// describe implements Make. The function more returns further alternatives to the recommended option.
-func (d *deployment) describe(ctx context.Context, more func(*planfile.PlanOption) []planfile.PlanOption) (*planfile.Plan, error) {
-	pl, choices, hosting, err := searchBothHostings(ctx, d.pl)
+// makePlan implements MakePlan. The function more returns further alternatives to the recommended option.
+func (d *deployment) makePlan(ctx context.Context, more func(*planfile.PlanOption) []planfile.PlanOption) (*planfile.Plan, error) {
+	pl, choices, hosting, err := searchBothHostings(ctx, d.planner)
 	if err != nil {
 		return nil, err
 	}
-	running, err := d.forTodaysStore()
+	running, err := d.forCurrentStore()
 	if err != nil {
 		return nil, err
 	}
-	memory := todayMemoryBudget(pl, running.input.Requirements)
-	spare := todayHeadroom(pl, running.input.Requirements, memory)
-	existing, today := evaluateToday(running.pl, pl, spare)
+	memory := currentMemoryBudget(pl, running.input.Requirements)
+	spare := currentHeadroom(pl, running.input.Requirements, memory)
+	existing, today := evaluateCurrentCluster(running.planner, pl, spare)
 	if len(choices) > 0 {
 		if c := pl.PreferExisting(existing, &choices[0], pl.Req.Price); c != nil {
-			choices = plan.Promote(c, choices)
+			choices = plan.PromoteChoice(c, choices)
 		}
 	}
 	p := buildPlan(ctx, pl, choices)
 	p.Memory, p.Headroom, p.HitRatio = memory, spare, describeHitRatio(d.input.Requirements)
-	p.Sources, p.TodayAssumed = d.input.Requirements.Sources, running.todayFlags
-	if t := &running.pl.Req.Today; t.Servers > 2 && t.Shards+t.Copies == 0 && today.Shards > 0 {
-		p.TodayAssumed = append(p.TodayAssumed, "--set", fmt.Sprint("today.shards=", today.Shards))
+	p.Sources, p.AssumedCurrentFlags = d.input.Requirements.Sources, running.currentClusterFlags
+	if t := &running.planner.Req.CurrentCluster; t.Servers > 2 && t.Shards+t.Copies == 0 && today.Shards > 0 {
+		p.AssumedCurrentFlags = append(p.AssumedCurrentFlags, "--set", fmt.Sprint("today.shards=", today.Shards))
 	}
-	if hosting != nil && hosting.Kind.Managed() {
-		p.Managed = hosting.Offer()
+	if hosting != nil && hosting.MachineType.Managed() {
+		p.ManagedOffer = hosting.Offer()
 	}
-	if p.Answer != nil {
-		if choices[0].Kind.Managed() && pl.OtherHosting("") != nil {
-			p.Managed = choices[0].Offer()
+	if p.RecommendedIndex != nil {
+		if choices[0].MachineType.Managed() && pl.ForOtherHosting("") != nil {
+			p.ManagedOffer = choices[0].Offer()
 		}
 		options := listOptions(pl, choices, today, hosting, choiceFlags(d.input, pl))
-		options = slices.Concat(options, d.bypassed, more(&options[0]))
+		options = slices.Concat(options, d.cheaperSkippedOptions, more(&options[0]))
 		MarkChanges(d.input, options)
 		p.Options = planfile.Shortlist(options)
-		p.Instead, p.Saving = compareWithToday(pl, &choices[0], today), largestSaving(pl, &choices[0])
-	} else if len(choices) > 0 && len(p.Unserved) == 0 {
+		p.CurrentComparison, p.Saving = compareWithCurrent(pl, &choices[0], today), largestSaving(pl, &choices[0])
+	} else if len(choices) > 0 && len(p.UnsupportedFeatures) == 0 {
 		p.Remedies = findRemedies(ctx, d.input, pl)
 	}
 	explain.Summarize(pl, p, choices)
@@ -78,12 +78,12 @@ func (d *deployment) describe(ctx context.Context, more func(*planfile.PlanOptio
 // machines.
 func searchBothHostings(ctx context.Context, pl *plan.Planner) (_ *plan.Planner, choices []plan.Choice, hosting *plan.Choice, err error) {
 	choices, err = pl.Search(ctx)
-	if err != nil || pl.OtherHosting("") == nil {
+	if err != nil || pl.ForOtherHosting("") == nil {
 		return pl, choices, nil, err
 	}
-	other := pl.OtherHosting(choices[0].Kind.Provider)
+	other := pl.ForOtherHosting(choices[0].MachineType.Provider)
 	hosting = other.Best(ctx)
-	if hosting != nil && !hosting.Kind.Managed() && !choices[0].Feasible {
+	if hosting != nil && !hosting.MachineType.Managed() && !choices[0].Feasible {
 		choices, err = other.Search(ctx)
 		return other, choices, nil, err
 	}
@@ -94,26 +94,26 @@ func searchBothHostings(ctx context.Context, pl *plan.Planner) (_ *plan.Planner,
 func buildPlan(ctx context.Context, pl *plan.Planner, choices []plan.Choice) *planfile.Plan {
 	mo := pl.Model
 	p := &planfile.Plan{
-		Format:       planfile.Format,
-		Requirements: pl.Req,
-		Store:        pl.Store.ID(),
-		Guarantees:   pl.Store.Guarantees(pl.Req),
-		Conditions:   explain.Conditions(pl),
+		Format:                planfile.Format,
+		Requirements:          pl.Req,
+		Store:                 pl.Store.ID(),
+		Guarantees:            pl.Store.Guarantees(pl.Req),
+		ProbabilityConditions: explain.ProbabilityConditions(pl),
 		Model: planfile.ModelRef{
-			Name:      mo.Name,
-			Prior:     mo.Prior,
-			Runs:      mo.Runs,
-			PriorCPU:  mo.UsesDefaultCPU(),
-			PriorPace: mo.UsesDefaultRebuildRate(),
+			Name:                   mo.Name,
+			IsDefaultEstimate:      mo.IsDefaultEstimate,
+			Runs:                   mo.Runs,
+			UsesDefaultCPU:         mo.UsesDefaultCPU(),
+			UsesDefaultRebuildRate: mo.UsesDefaultRebuildRate(),
 		},
 	}
-	p.Unserved = store.Unserved(pl.Store, pl.Req)
+	p.UnsupportedFeatures = store.UnsupportedFeatures(pl.Store, pl.Req)
 	for i := range choices {
-		c := pl.Result(&choices[i])
+		c := pl.ToPlanCandidate(&choices[i])
 		if c.Feasible {
 			c.WhyNotFewer.Text = explain.WhyNotFewer(pl, &choices[i])
 		} else {
-			c.Reason = explain.Reason(pl, &choices[i])
+			c.Reason = explain.WhyInfeasible(pl, &choices[i])
 		}
 		p.Candidates = append(p.Candidates, c)
 	}
@@ -122,23 +122,23 @@ func buildPlan(ctx context.Context, pl *plan.Planner, choices []plan.Choice) *pl
 	switch {
 	case len(choices) == 0:
 	case choices[0].Feasible:
-		best, p.Answer = &choices[0], new(0)
+		best, p.RecommendedIndex = &choices[0], new(0)
 		p.Cheapest, p.Providers = alternativeOffers(choices)
-		p.Model.ExceededCores = pl.ExceededCores(best)
+		p.Model.MeasuredCoresIfExceeded = pl.MeasuredCoresIfExceeded(best)
 		priced = analyzeRecommendation(ctx, pl, p, choices)
 	default:
 		priced = priceAssumptions(pl, &choices[0], nil)
 	}
 	p.Assumptions = explain.Assumptions(pl, choices, priced)
 	p.Warnings = explain.Warnings(pl, best)
-	p.OnPaper = explain.Untested(pl, best)
+	p.UntestedNotes = explain.UntestedNotes(pl, best)
 	return p
 }
 
 // alternativeOffers returns the cheapest cluster if it is not the recommended one, and the best cluster of each
 // provider if there are several.
 func alternativeOffers(choices []plan.Choice) (cheapest *planfile.Offer, providers []planfile.Offer) {
-	if len(choices) > 1 && choices[1].Feasible && choices[1].Total() < choices[0].Total()*(1-plan.Tolerance) {
+	if len(choices) > 1 && choices[1].Feasible && choices[1].TotalUSDPerHour() < choices[0].TotalUSDPerHour()*(1-plan.UtilizationEpsilon) {
 		cheapest = choices[1].Offer()
 	}
 	for i := range choices {
@@ -156,7 +156,7 @@ func alternativeOffers(choices []plan.Choice) (cheapest *planfile.Offer, provide
 // cost of each assumption.
 func analyzeRecommendation(ctx context.Context, pl *plan.Planner, p *planfile.Plan, choices []plan.Choice) []planfile.Assumption {
 	c, best := &choices[0], p.Best()
-	machines := pl.Machines(c.Kind, pl.Samples)
+	machines := pl.Machines(c.MachineType, pl.Samples)
 	c.Probability = pl.Probability(c.Layout, machines) // recomputed, because the search stops sampling early
 	best.PFeasible = c.Probability
 	setSeparatingQuantile(pl, best.WhyNotFewer, c, machines)
@@ -165,18 +165,18 @@ func analyzeRecommendation(ctx context.Context, pl *plan.Planner, p *planfile.Pl
 	slow.Go(func() { p.Growth = planGrowth(ctx, pl, choices) })
 	slow.Go(func() { p.TradeOffs = computeTradeOffs(ctx, pl, c) })
 	p.CostItems = explain.BillItems(pl, c)
-	p.CostExcluded = explain.Exclusions(pl, c)
-	p.Shadow = shadowPrices(pl, c, machines)
-	p.Tornado = tornadoAnalysis(pl, c)
-	p.Full = timeToFull(pl, c, machines)
-	p.Curve, p.LeastRegret = probabilityCurve(pl, c, machines)
-	p.Origins = explain.Origins(pl, c)
-	p.Unevaluated = explain.UnevaluatedTargets(pl)
-	p.Basis = pl.Basis(c.Kind)
-	p.Working = explain.Arithmetic(pl, c)
-	deployment, cluster := explain.Deploy(pl, c)
+	p.CostExcluded = explain.ExcludedCosts(pl, c)
+	p.ShadowPrices = shadowPrices(pl, c, machines)
+	p.Sensitivities = tornadoAnalysis(pl, c)
+	p.MonthsUntilFull = timeToFull(pl, c, machines)
+	p.ProbabilityCurve, p.LeastRegretNodes = probabilityCurve(pl, c, machines)
+	p.Origins = explain.InputOrigins(pl, c)
+	p.UnevaluatedTargets = explain.UnevaluatedTargets(pl)
+	p.VerificationBasis = pl.VerificationBasis(c.MachineType)
+	p.Calculation = explain.BottleneckCalculation(pl, c)
+	deployment, cluster := explain.BuildDeployment(pl, c)
 	p.NodeConfig = deployment.Config
-	if !c.Kept && !c.Kind.Managed() {
+	if !c.IsCurrentCluster && !c.MachineType.Managed() {
 		p.Pod = pl.Pod(c)
 	}
 	if cluster.Sharding != nil {
@@ -192,12 +192,12 @@ func WhyInfeasible(ctx context.Context, input plan.Input) (string, error) {
 	if err != nil || len(d.search(ctx)) == 0 || d.winners[0].Feasible {
 		return "", cmp.Or(err, ctx.Err())
 	}
-	return d.winners[0].Kind.Name + ": " + explain.Reason(d.pl, &d.winners[0]), ctx.Err()
+	return d.winners[0].MachineType.Name + ": " + explain.WhyInfeasible(d.planner, &d.winners[0]), ctx.Err()
 }
 
-// WhyTooDistant returns why the stated round trips between zones rule out every cluster, whatever
+// WhyZonesTooDistant returns why the stated round trips between zones rule out every cluster, whatever
 // its model, or "" if they do not.
-func WhyTooDistant(input plan.Input) (string, error) {
+func WhyZonesTooDistant(input plan.Input) (string, error) {
 	pl, err := plan.New(input)
 	if err != nil {
 		return "", err
@@ -206,7 +206,7 @@ func WhyTooDistant(input plan.Input) (string, error) {
 	for _, copies := range red.Copies {
 		for _, racks := range red.Racks {
 			l := plan.Layout{Copies: copies, Racks: racks, FailNodes: red.FailNodes, FailRacks: red.FailRacks}
-			why = explain.Rejection(pl, nil, l, pl.RoundTripsTooLong(l))
+			why = explain.RejectionText(pl, nil, l, pl.RoundTripsTooLong(l))
 			if why == "" {
 				return "", nil
 			}
@@ -215,25 +215,25 @@ func WhyTooDistant(input plan.Input) (string, error) {
 	return why, nil
 }
 
-// InputOf returns the input that reproduces a stored plan, with its store, model and device. dir is the folder of the
-// plan file. If the model cannot be loaded, InputOf returns both an error and the input without a model.
-func InputOf(p *planfile.Plan, dir string) (in plan.Input, err error) {
+// InputFromPlan returns the input that reproduces a stored plan, with its store, model and device. dir is the folder of the
+// plan file. If the model cannot be loaded, InputFromPlan returns both an error and the input without a model.
+func InputFromPlan(p *planfile.Plan, dir string) (in plan.Input, err error) {
 	if p.Requirements == nil {
 		return in, errors.New("the plan has no requirements: run plan again")
 	}
 	in = plan.Input{Requirements: p.Requirements.Clone(), Store: p.Store.OrDefault()}
-	in.Requirements.Reopen(maps.Clone(p.Sources))
+	in.Requirements.PrepareForReplanning(maps.Clone(p.Sources))
 	for i, file := range in.Requirements.Catalogs { // the folder may have moved with its catalogs
 		for _, moved := range []string{filepath.Join(filepath.Base(filepath.Dir(file)), filepath.Base(file)), filepath.Base(file)} {
-			if !slices.Contains(catalog.Shipped(), file) && !fileExists(file) && fileExists(filepath.Join(dir, moved)) {
+			if !slices.Contains(catalog.EmbeddedNames(), file) && !fileExists(file) && fileExists(filepath.Join(dir, moved)) {
 				in.Requirements.Catalogs[i] = filepath.Join(dir, moved)
 			}
 		}
 	}
 	switch {
-	case p.Basis != nil && p.Basis.Model != nil:
-		in.Model, in.FromBasis = p.Basis.Model, true
-	case !p.Model.Prior:
+	case p.VerificationBasis != nil && p.VerificationBasis.Model != nil:
+		in.Model, in.ModelFromPlan = p.VerificationBasis.Model, true
+	case !p.Model.IsDefaultEstimate:
 		if in.Model, err = model.Load(filepath.Join(dir, planfile.ModelFile)); err != nil || in.Model.Name != p.Model.Name {
 			in.Model = nil
 			err = fmt.Errorf("the plan does not include its model %q: give it with --model", p.Model.Name)

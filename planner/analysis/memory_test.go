@@ -31,7 +31,7 @@ func redisToday(t *testing.T, settings ...string) *requirements.Requirements {
 func budgetOf(t *testing.T, settings ...string) *planfile.MemoryBudget {
 	t.Helper()
 	r := redisToday(t, settings...)
-	s, err := registry.Open(r.Today.Store)
+	s, err := registry.Open(r.CurrentCluster.Store)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,18 +41,18 @@ func budgetOf(t *testing.T, settings ...string) *planfile.MemoryBudget {
 func TestMemoryBudgetIsSizedForThePeak(t *testing.T) {
 	f := func(limitMiB float64, basis planfile.DataBasis, settings ...string) {
 		t.Helper()
-		if b := budgetOf(t, settings...); b.Limit != limitMiB*mib || b.Basis != basis {
-			t.Errorf("%v: a limit of %.0f MiB for the %s, want %.0f MiB for the %s", settings, b.Limit/mib, b.Basis, limitMiB, basis)
+		if b := budgetOf(t, settings...); b.DataLimit != limitMiB*mib || b.Basis != basis {
+			t.Errorf("%v: a limit of %.0f MiB for the %s, want %.0f MiB for the %s", settings, b.DataLimit/mib, b.Basis, limitMiB, basis)
 		}
 	}
-	f(1280, planfile.ForPeak)
-	f(10240, planfile.ForPeak, "today.data-peak=8GiB")
-	f(5120, planfile.ForCeiling, "today.data-peak=2GiB", "today.data-ceiling=4GiB")
-	f(2560, planfile.ForPeak, "records=2M")
-	f(5120, planfile.ForPeak, "growth-per-month=100%", "horizon-months=2")
-	f(1024, planfile.ForCache, "today.data-limit=1GiB", "store.maxmemory-policy=allkeys-lru")
-	f(1280, planfile.ForPeak, "today.data-limit=1GiB", "store.maxmemory-policy=volatile-lru", "today.rejected-writes=10/s")
-	if b := budgetOf(t, "today.data-limit=4GiB"); b.CurrentContainer < 1.15*b.CurrentLimit || b.Container > b.CurrentContainer/2 {
+	f(1280, planfile.BasisPeak)
+	f(10240, planfile.BasisPeak, "today.data-peak=8GiB")
+	f(5120, planfile.BasisGrowthCeiling, "today.data-peak=2GiB", "today.data-ceiling=4GiB")
+	f(2560, planfile.BasisPeak, "records=2M")
+	f(5120, planfile.BasisPeak, "growth-per-month=100%", "horizon-months=2")
+	f(1024, planfile.BasisCacheLimit, "today.data-limit=1GiB", "store.maxmemory-policy=allkeys-lru")
+	f(1280, planfile.BasisPeak, "today.data-limit=1GiB", "store.maxmemory-policy=volatile-lru", "today.rejected-writes=10/s")
+	if b := budgetOf(t, "today.data-limit=4GiB"); b.CurrentContainerLimit < 1.15*b.CurrentLimit || b.ContainerLimit > b.CurrentContainerLimit/2 {
 		t.Errorf("keeping a higher limit must need a larger container: %+v", b)
 	}
 	if b := budgetOf(t, "today.store=headroom"); b != nil {
@@ -71,13 +71,14 @@ func TestMemoryBudgetAddsUpAndCoversEveryMeasurement(t *testing.T) {
 		for _, it := range b.Items {
 			sum += it.Bytes
 		}
-		if sum != b.Container || b.Items[0].Bytes+b.Items[1].Bytes != b.Limit || b.Container < peak+fragmentation+buffers+fork {
+		if sum != b.ContainerLimit || b.Items[0].Bytes+b.Items[1].Bytes != b.DataLimit ||
+			b.ContainerLimit < peak+fragmentation+buffers+fork {
 			t.Fatalf("seed %d: %v: %+v", seed, settings, b)
 		}
-		if b.Available > 0 && (b.Container <= b.Available) != (b.Limit <= b.LargestLimit) {
+		if b.Available > 0 && (b.ContainerLimit <= b.Available) != (b.DataLimit <= b.LargestLimit) {
 			t.Fatalf("seed %d: the largest safe limit contradicts the budget: %+v", seed, b)
 		}
-		if busier := budgetOf(t, append(settings, "peak-factor=10", "today.replication-factor=2")...); busier.Container < b.Container {
+		if busier := budgetOf(t, append(settings, "peak-factor=10", "today.replication-factor=2")...); busier.ContainerLimit < b.ContainerLimit {
 			t.Fatalf("seed %d: more writes and a replica need less memory: %+v", seed, busier)
 		}
 	}
@@ -86,16 +87,16 @@ func TestMemoryBudgetAddsUpAndCoversEveryMeasurement(t *testing.T) {
 func TestOnlyAServerThatForksNeedsAForkReserve(t *testing.T) {
 	plain := budgetOf(t)
 	for _, setting := range []string{"store.snapshots=true", "store.aof=everysec", "today.replication-factor=2", "today.unknown=persistence"} {
-		if b := budgetOf(t, setting); b.Container < plain.Container+plain.ForkCopy || plain.ForkCopy == 0 {
-			t.Errorf("%s: %.0f MiB, and %.0f MiB without it", setting, b.Container/mib, plain.Container/mib)
+		if b := budgetOf(t, setting); b.ContainerLimit < plain.ContainerLimit+plain.ForkCopiedBytes || plain.ForkCopiedBytes == 0 {
+			t.Errorf("%s: %.0f MiB, and %.0f MiB without it", setting, b.ContainerLimit/mib, plain.ContainerLimit/mib)
 		}
 	}
 }
 
 func TestShardDriftWarnsBeforeTheServerIsFull(t *testing.T) {
 	r := redisToday(t)
-	s, _ := registry.Open(r.Today.Store)
-	p, err := Make(t.Context(), plan.Input{Requirements: r, Store: r.Today.Store})
+	s, _ := registry.Open(r.CurrentCluster.Store)
+	p, err := MakePlan(t.Context(), plan.Input{Requirements: r, Store: r.CurrentCluster.Store})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,8 +104,8 @@ func TestShardDriftWarnsBeforeTheServerIsFull(t *testing.T) {
 		t.Helper()
 		var over []string
 		for _, l := range ShardDrift(s, p, redisToday(t, append([]string{"today.data-limit=2GiB"}, settings...)...), 86400).Lines {
-			if l.Over {
-				over = append(over, l.What)
+			if l.ExceedsPlan {
+				over = append(over, l.Subject)
 			}
 		}
 		if got := strings.Join(over, ", "); got != want {
@@ -125,7 +126,7 @@ func TestShardDriftWarnsBeforeTheServerIsFull(t *testing.T) {
 	f("maxmemory", "today.data-limit=1100MiB")
 	f("resident memory", "today.resident=1950MiB", "today.memory=2GiB")
 
-	p.Requirements.Store.Policy, p.Requirements.Targets.HitRatio = requirements.LRUPolicy, 0.9
+	p.Requirements.Store.EvictionPolicy, p.Requirements.Targets.HitRatio = requirements.LRUPolicy, 0.9
 	full := []string{fast, "store.maxmemory-policy=allkeys-lru", "today.data-used=2GiB", "records=2M", "today.hits=900/s"}
 	f("", append(full, "today.misses=105/s")...)
 	f("hit ratio", append(full, "today.misses=200/s")...)

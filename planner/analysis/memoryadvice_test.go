@@ -23,13 +23,13 @@ func TestNoLimitIsAdvisedBelowTheUnevictablePartOrAboveTheMachine(t *testing.T) 
 		b := budgetOf(t, settings...)
 		least := map[string]float64{"noeviction": used, "volatile-lru": persistent}[policy]
 		switch {
-		case b.Limit < least:
+		case b.DataLimit < least:
 			t.Errorf("seed %d: below %.0f bytes that cannot be evicted: %s", seed, least, b.Text)
-		case policy != "allkeys-lru" && b.Limit < min(least+24*growth, b.LargestLimit):
+		case policy != "allkeys-lru" && b.DataLimit < min(least+24*growth, b.LargestLimit):
 			t.Errorf("seed %d: below the forecast: %s", seed, b.Text)
 		case policy != "allkeys-lru" && growth >= 1 && strings.Contains(b.Text, "suffices"):
 			t.Errorf("seed %d: the data grows: %s", seed, b.Text)
-		case b.Available > 0 && b.Container > b.Available && !strings.HasPrefix(b.Text, "Add memory"):
+		case b.Available > 0 && b.ContainerLimit > b.Available && !strings.HasPrefix(b.Text, "Add memory"):
 			t.Errorf("seed %d: above the machine: %s", seed, b.Text)
 		}
 	}
@@ -37,7 +37,7 @@ func TestNoLimitIsAdvisedBelowTheUnevictablePartOrAboveTheMachine(t *testing.T) 
 
 func TestTheMachineTypeBoundsTheSafeLimit(t *testing.T) {
 	r := redisToday(t, "today.type=r6g.large", "today.memory=24GiB")
-	p, err := Make(t.Context(), plan.Input{Requirements: r, Store: r.Today.Store})
+	p, err := MakePlan(t.Context(), plan.Input{Requirements: r, Store: r.CurrentCluster.Store})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +49,7 @@ func TestTheMachineTypeBoundsTheSafeLimit(t *testing.T) {
 func TestMoreRecordsDoNotMultiplyTheOverhead(t *testing.T) {
 	b := budgetOf(t, "today.data-used=3MiB", "today.data-peak=5MiB", "today.persistent-keys=1MiB", "today.overhead=2MiB",
 		"today.measured-data=1014kB", "today.fork-time=1s", "store.snapshots=true")
-	if want := (1000 + 2 + 2) / 0.8 * mib; b.Limit != want || b.ForkSec > 60 {
-		t.Errorf("1,000 times the records: a limit of %.0f MiB and a fork of %.0f s, want %.0f MiB", b.Limit/mib, b.ForkSec, want/mib)
+	if want := (1000 + 2 + 2) / 0.8 * mib; b.DataLimit != want || b.ForkSec > 60 {
+		t.Errorf("1,000 times the records: a limit of %.0f MiB and a fork of %.0f s, want %.0f MiB", b.DataLimit/mib, b.ForkSec, want/mib)
 	}
 }

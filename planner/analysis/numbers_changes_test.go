@@ -25,10 +25,10 @@ func TestEachLimitCostsTheMachinesThatItAdds(t *testing.T) {
 		t.Helper()
 		saves := map[string]int{}
 		for _, a := range planOf(t, in).Assumptions {
-			if a.Saves > 0 {
-				saves[a.Input] = a.Saves
+			if a.NodesSaved > 0 {
+				saves[a.Input] = a.NodesSaved
 			}
-			near(t, "dollars for "+a.Input, a.USD, 0.5*float64(a.Saves), 1e-9)
+			near(t, "dollars for "+a.Input, a.SavedUSD, 0.5*float64(a.NodesSaved), 1e-9)
 		}
 		wantText(t, "saved machines", saves, want)
 	}
@@ -45,7 +45,7 @@ func TestRemediesAreTheSmallestChangesCheapestFirst(t *testing.T) {
 		in := memoryBound(t, recordsPerNode, sets...)
 		var got []string
 		for _, r := range planOf(t, in).Remedies {
-			got = append(got, fmt.Sprintf("%s%v: %d", r.Set, r.Also, r.Nodes))
+			got = append(got, fmt.Sprintf("%s%v: %d", r.Override, r.ExtraOverrides, r.Nodes))
 			near(t, "dollars per month", *r.USDPerMonth, 365*float64(r.Nodes), 1e-6)
 		}
 		wantText(t, "remedies", strings.Join(got, ", "), want)
@@ -58,11 +58,11 @@ func TestRemediesAreTheSmallestChangesCheapestFirst(t *testing.T) {
 
 func TestARemedyComparesRealPlacementsNotLowerBounds(t *testing.T) {
 	// Four live machines would do if they were perfectly balanced, but five are needed, and one spare.
-	f := func(want string, other catalog.Type) {
+	f := func(want string, other catalog.MachineType) {
 		t.Helper()
 		in := memoryBound(t, 25.01e6, "budget-usd-per-hour=1", "max-nodes=6")
 		in.Types = append(in.Types, other)
-		wantText(t, "remedy", planOf(t, in).Remedies[0].Set, "budget-usd-per-hour="+want)
+		wantText(t, "remedy", planOf(t, in).Remedies[0].Override, "budget-usd-per-hour="+want)
 	}
 	f("2.63", holding("large", 60e6, 0.875)) // 3 x 0.875 is between 5 x 0.5 and 6 x 0.5
 	f("3", holding("twin", 25.01e6, 0.55))
@@ -72,7 +72,7 @@ func TestEachStepOfAReplacementHasItsCapacityAndPrice(t *testing.T) {
 	in := memoryBound(t, 60e6, "redundancy.replication-factor=[3, 2, 4]")
 	in.Types = append(in.Types, holding("large", 80e6, 2))
 	replace := func(from int, to string) (*planfile.Replacement, error) {
-		return analysis.Replace(t.Context(), in, planfile.Machines{Nodes: from, Type: "box"}, planfile.Machines{Nodes: 4, Type: to})
+		return analysis.PlanReplacement(t.Context(), in, planfile.Machines{Nodes: from, Type: "box"}, planfile.Machines{Nodes: 4, Type: to})
 	}
 	r, err := replace(4, "large")
 	if err != nil || len(r.Steps) != 9 {
@@ -84,8 +84,8 @@ func TestEachStepOfAReplacementHasItsCapacityAndPrice(t *testing.T) {
 		if old == 0 {
 			name, holds = "large", 0.8
 		}
-		wantText(t, "step", []any{x.Old, x.New, x.Binds}, fmt.Sprint([]any{old, added, name}))
-		near(t, "capacity", *x.Times/(holds*float64(old+added-1)), 0.965, 0.036) // up to 7% is lost to imbalance
+		wantText(t, "step", []any{x.Old, x.New, x.BottleneckType}, fmt.Sprint([]any{old, added, name}))
+		near(t, "capacity", *x.CapacityFactor/(holds*float64(old+added-1)), 0.965, 0.036) // up to 7% is lost to imbalance
 		near(t, "price", *x.USDPerHour, 0.5*float64(old)+2*float64(added), 1e-9)
 	}
 	for _, c := range []struct {
@@ -100,21 +100,21 @@ func TestEachStepOfAReplacementHasItsCapacityAndPrice(t *testing.T) {
 
 func TestCoverageAndFewestNodesOfRoundMachines(t *testing.T) {
 	in := memoryBound(t, 80e6)
-	var o planfile.Option
+	var o planfile.SizingOption
 	if err := analysis.SetCapacity(t.Context(), &o, in, planOf(t, in)); err != nil {
 		t.Fatal(err)
 	}
 	// 400 MB/s carry 193,000 operations of 2,072 bytes on average, which is rounded down to two digits.
-	if want := (planfile.Coverage{Servers: 3 - 1, OpsPerSecPerServer: 190e3, VCPU: 8,
-		LoadOpsPerSec: 16e3 + 4e3}); *o.Coverage != want {
-		t.Errorf("coverage %+v, want %+v", *o.Coverage, want)
+	if want := (planfile.CapacityAfterFailure{Servers: 3 - 1, OpsPerSecPerServer: 190e3, VCPU: 8,
+		LoadOpsPerSec: 16e3 + 4e3}); *o.CapacityAfterFailure != want {
+		t.Errorf("coverage %+v, want %+v", *o.CapacityAfterFailure, want)
 	}
 
 	// The cheapest cluster has 5 machines. The others have 4, 3, 3 and 3.
 	in = memoryBound(t, 28e6)
 	in.Types = append(in.Types, holding("medium", 40e6, 1), holding("unpriced", 60e6, math.NaN()),
 		holding("huge", 90e6, 4), holding("large", 60e6, 3))
-	wantText(t, "type with the fewest nodes", analysis.FewestNodes(planOf(t, in)), "large")
+	wantText(t, "type with the fewest nodes", analysis.TypeWithFewestNodes(planOf(t, in)), "large")
 }
 
 func TestAWitnessLetsTwoSitesSurviveTheLossOfOne(t *testing.T) {
@@ -123,7 +123,7 @@ func TestAWitnessLetsTwoSitesSurviveTheLossOfOne(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		list, err := analysis.Span(t.Context(), roundInput(t, "", []catalog.Type{holding("box", 60e6, 0.5)}, "max-nodes=6"), sites)
+		list, err := analysis.PlanMultiSite(t.Context(), roundInput(t, "", []catalog.MachineType{holding("box", 60e6, 0.5)}, "max-nodes=6"), sites)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -134,7 +134,7 @@ func TestAWitnessLetsTwoSitesSurviveTheLossOfOne(t *testing.T) {
 	}
 	d := stretched("c", map[string]float64{"a-b": 0.01, "a-c": 0.07, "b-c": 0.06})
 	if d.Nodes == 0 || d.Nodes%2 != 0 || len(d.Losses) != 3 {
-		t.Errorf("two sites and a witness have %d nodes and %d losses: %s", d.Nodes, len(d.Losses), d.Why)
+		t.Errorf("two sites and a witness have %d nodes and %d losses: %s", d.Nodes, len(d.Losses), d.WhyInfeasible)
 	}
 }
 
@@ -145,18 +145,18 @@ func TestBothDesignsForThreeSites(t *testing.T) {
 	}
 	span := func(sets ...string) ([]planfile.MultiSiteDesign, error) {
 		sets = append([]string{"value-size=1000B", "reads=16k/s", "writes=4k/s", "peak-factor=2", "max-nodes=6"}, sets...)
-		return analysis.Span(t.Context(), roundInput(t, "", []catalog.Type{holding("box", 60e6, 0.5)}, sets...), sites)
+		return analysis.PlanMultiSite(t.Context(), roundInput(t, "", []catalog.MachineType{holding("box", 60e6, 0.5)}, sets...), sites)
 	}
 	list, err := span()
 	if err != nil {
 		t.Fatal(err)
 	}
 	one, linked := list[0], list[1]
-	wantText(t, "one cluster", []any{one.Nodes, one.Type, one.Copies, *one.USDPerHour, len(one.Ways), len(one.Losses)},
+	wantText(t, "one cluster", []any{one.Nodes, one.Type, one.Copies, *one.USDPerHour, len(one.PathLatencies), len(one.Losses)},
 		"[3 box 2 1.5 9 3]")
 	wantText(t, "a cluster at each site", []any{linked.Nodes, linked.Copies, *linked.USDPerHour, len(linked.Losses)}, "[9 2 4.5 3]")
 	// A client at a reaches its master at b in 10 ms. The quorum takes 10 ms and the farthest replica 60 ms.
-	wantText(t, "way", fmt.Sprintf("%.3v", one.Ways[1]), "{a b 20 70}")
+	wantText(t, "way", fmt.Sprintf("%.3v", one.PathLatencies[1]), "{a b 20 70}")
 
 	// A request has 1,007 + 60 bytes. Two in three go to another site, and each write has one remote replica.
 	near(t, "peak traffic of one cluster", one.BytesPerSec, 2*1067*(20e3*2/3+4e3), 1)
@@ -179,7 +179,7 @@ func TestBothDesignsForThreeSites(t *testing.T) {
 	}
 	list, err = span("records=100G")
 	for _, d := range list {
-		if d.Nodes != 0 || d.Why == "" || d.BytesPerSec != 0 || len(d.Losses) > 0 {
+		if d.Nodes != 0 || d.WhyInfeasible == "" || d.BytesPerSec != 0 || len(d.Losses) > 0 {
 			t.Errorf("%+v, want only the reason why it is not feasible", d)
 		}
 	}
@@ -197,6 +197,6 @@ func TestAScenarioIsOverBudgetOnlyAboveIt(t *testing.T) {
 	// Two failures need three replicas, which take three live machines and two spare ones.
 	for i, s := range p.Scenarios[:8] {
 		near(t, "dollars per month", *s.USDPerMonth, 365*[]float64{3, 3 + 2}[i/4], 1e-6)
-		wantText(t, "planned, and over budget", []bool{s.Planned, s.OverBudget}, fmt.Sprint([]bool{i == 0, i >= 4}))
+		wantText(t, "planned, and over budget", []bool{s.IsBaseline, s.OverBudget}, fmt.Sprint([]bool{i == 0, i >= 4}))
 	}
 }

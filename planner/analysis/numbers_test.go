@@ -19,7 +19,7 @@ import (
 var roundShapes = plan.NewShapes()
 
 // roundInput returns an input whose machines may use half of their CPU and 400 MB/s.
-func roundInput(t *testing.T, store string, types []catalog.Type, sets ...string) plan.Input {
+func roundInput(t *testing.T, store string, types []catalog.MachineType, sets ...string) plan.Input {
 	t.Helper()
 	r, err := requirements.Parse("r.yaml", []byte("version: 1\nnamespaces: [{name: a, records: 1M}]\ndraws: 100\n"+
 		"limits: {memory: 0.7, memory-reserve: 8GB, cpu: 0.5, network: 0.4}\n"))
@@ -29,15 +29,16 @@ func roundInput(t *testing.T, store string, types []catalog.Type, sets ...string
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := model.Point
+	p := model.Exact
 	return plan.Input{Requirements: r, Types: types, Shapes: roundShapes, Model: &model.Model{Format: model.Format, Store: store,
-		Transfer: p(1), ReadCPU: p(2), WriteCPU: p(3), ReplicaCPU: p(5), RequestBytes: p(60), MigrateBytes: p(50e6),
-		MigrateRecords: p(100e3), Failover: p(4)}}
+		CPUScalingError: p(1), ReadCPU: p(2), WriteCPU: p(3), ReplicaCPU: p(5), MessageOverheadBytes: p(60), MigrateBytesPerSec: p(50e6),
+		MigrateRecordsPerSec: p(100e3), Failover: p(4)}}
 }
 
 // holding returns a machine type whose memory holds so many records of Aerospike with 2,000 bytes.
-func holding(name string, records, usd float64) catalog.Type {
-	return catalog.Type{Name: name, VCPU: 8, Speed: 1, RAMBytes: 8e9 + records*2064/0.7, NetBase: 1e9, DWPD: math.NaN(),
+func holding(name string, records, usd float64) catalog.MachineType {
+	return catalog.MachineType{Name: name, VCPU: 8, StatedVCPUSpeed: 1, RAMBytes: 8e9 + records*2064/0.7,
+		BaselineBandwidth: 1e9, DWPD: math.NaN(),
 		USDPerHour: usd, Confidence: catalog.Published}
 }
 
@@ -45,13 +46,13 @@ func holding(name string, records, usd float64) catalog.Type {
 // a failure, three machines each hold all records, and n machines hold two replicas on n - 1.
 func memoryBound(t *testing.T, recordsPerNode float64, sets ...string) plan.Input {
 	t.Helper()
-	return roundInput(t, "aerospike", []catalog.Type{holding("box", recordsPerNode, 0.5)},
+	return roundInput(t, "aerospike", []catalog.MachineType{holding("box", recordsPerNode, 0.5)},
 		append([]string{"records=50M", "value-size=1952", "reads=16k/s", "writes=4k/s"}, sets...)...)
 }
 
 func planOf(t *testing.T, in plan.Input) *planfile.Plan {
 	t.Helper()
-	p, err := analysis.Make(t.Context(), in)
+	p, err := analysis.MakePlan(t.Context(), in)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,13 +78,13 @@ func TestGrowthAddsMachinesOrReplacesThem(t *testing.T) {
 		}
 		for i, q := range p.Growth {
 			near(t, "months", q.Months, float64(3*i+3), 0)
-			near(t, "records", q.Records, math.Pow(1.03, float64(3*i+3)), 1e-9)
+			near(t, "records", q.RecordsFactor, math.Pow(1.03, float64(3*i+3)), 1e-9)
 			near(t, "dollars per month", *q.USDPerMonth, 730*wantUSD[i], 1e-6)
-			if step := slices.Contains(steps, i+1); (q.Step != "") != step || (q.PBefore == 0) != step {
+			if step := slices.Contains(steps, i+1); (q.Step != "") != step || (q.PFeasibleBeforeStep == 0) != step {
 				t.Errorf("quarter %d: %+v, want steps in the quarters %v", i+1, q, steps)
 			}
 		}
-		near(t, "months until full", *p.Full.P50, math.Log(60.0/50)/math.Log(1.03), 0.03)
+		near(t, "months until full", *p.MonthsUntilFull.P50, math.Log(60.0/50)/math.Log(1.03), 0.03)
 	}
 	// Three machines hold 60 million records and four hold 90. The data passes these in the third and
 	// the seventh quarter. Three large machines replace them if that saves 10%.
@@ -100,45 +101,46 @@ func TestGrowthAddsMachinesOrReplacesThem(t *testing.T) {
 func TestUncertainRecordsGiveAChanceForEachSize(t *testing.T) {
 	p := planOf(t, memoryBound(t, 62.5e6, "records=[40M, 50M, 62.5M]", "growth-per-month=0.03"))
 	// Three machines are enough in 90% of the samples, and four in the rest.
-	if len(p.Curve) != 5 || *p.LeastRegret != 3 {
-		t.Fatalf("%+v with the least regret at %d, want 3 to 7 nodes and 3", p.Curve, *p.LeastRegret)
+	if len(p.ProbabilityCurve) != 5 || *p.LeastRegretNodes != 3 {
+		t.Fatalf("%+v with the least regret at %d, want 3 to 7 nodes and 3", p.ProbabilityCurve, *p.LeastRegretNodes)
 	}
-	for i, want := range []planfile.Chance{{Nodes: 3, PFeasible: 0.9, Regret: 0.1 * math.Pow(1.25, 1.2)},
+	for i, want := range []planfile.ProbabilityPoint{{Nodes: 3, PFeasible: 0.9, Regret: 0.1 * math.Pow(1.25, 1.2)},
 		{Nodes: 4, PFeasible: 1, Regret: 0.9}, {Nodes: 5, PFeasible: 1, Regret: 0.9*math.Pow(2, 1.2) + 0.1}} {
-		near(t, "nodes", float64(p.Curve[i].Nodes), float64(want.Nodes), 0)
-		near(t, "probability", p.Curve[i].PFeasible, want.PFeasible, 0)
-		near(t, "regret", p.Curve[i].Regret, want.Regret, 1e-9)
+		near(t, "nodes", float64(p.ProbabilityCurve[i].Nodes), float64(want.Nodes), 0)
+		near(t, "probability", p.ProbabilityCurve[i].PFeasible, want.PFeasible, 0)
+		near(t, "regret", p.ProbabilityCurve[i].Regret, want.Regret, 1e-9)
 	}
 	// A factor of 1.25 lasts 7.5 months. Neighboring samples are 0.2 months apart.
 	months := math.Log(1.25) / math.Log(1.03)
-	near(t, "months until full, p10", *p.Full.P10, 0, 0.25)
-	near(t, "months until full, p50", *p.Full.P50, months, 0.15)
-	near(t, "months until full, p90", *p.Full.P90, 2*months, 0.25)
+	near(t, "months until full, p10", *p.MonthsUntilFull.P10, 0, 0.25)
+	near(t, "months until full, p50", *p.MonthsUntilFull.P50, months, 0.15)
+	near(t, "months until full, p90", *p.MonthsUntilFull.P90, 2*months, 0.25)
 
 	p = planOf(t, memoryBound(t, 55e6, "records=[40M, 50M, 62.5M]", "reads=[1k/s, 2k/s, 3k/s]", "value-size=[1000, 1952, 4000]"))
-	want := []planfile.Swing{{Input: "a.value-size", P10: 3, P90: 5}, {Input: "a.records", P10: 3, P90: 4}}
-	if !slices.Equal(p.Tornado, want) {
-		t.Errorf("%+v, want %+v", p.Tornado, want)
+	want := []planfile.InputSensitivity{{Input: "a.value-size", NodesAtP10: 3, NodesAtP90: 5}, {Input: "a.records", NodesAtP10: 3, NodesAtP90: 4}}
+	if !slices.Equal(p.Sensitivities, want) {
+		t.Errorf("%+v, want %+v", p.Sensitivities, want)
 	}
 }
 
 func TestMoreMemoryWouldSaveAMachine(t *testing.T) {
 	p := planOf(t, memoryBound(t, 40e6))
-	if len(p.Shadow) != 1 || p.Shadow[0].Resource != "memory" || p.Shadow[0].Saves != 1 || p.Shadow[0].Together {
-		t.Fatalf("%+v, want only memory, which saves one machine", p.Shadow)
+	if len(p.ShadowPrices) != 1 || p.ShadowPrices[0].Resource != "memory" || p.ShadowPrices[0].NodesSaved != 1 ||
+		p.ShadowPrices[0].NeededJointly {
+		t.Fatalf("%+v, want only memory, which saves one machine", p.ShadowPrices)
 	}
-	near(t, "additional memory", p.Shadow[0].More, 50.0/40-1, 1e-9)
-	near(t, "saving", p.Shadow[0].USD, 0.5, 1e-9)
-	near(t, "utilization of three machines", *p.Best().WhyNotFewer.FewerAt, 50.0/40, 1e-9)
-	near(t, "utilization of four", *p.Best().WhyNotFewer.EnoughAt, 100.0/3/40, 0.02)
+	near(t, "additional memory", p.ShadowPrices[0].ExtraShare, 50.0/40-1, 1e-9)
+	near(t, "saving", p.ShadowPrices[0].SavedUSD, 0.5, 1e-9)
+	near(t, "utilization of three machines", *p.Best().WhyNotFewer.SmallerAtQuantile, 50.0/40, 1e-9)
+	near(t, "utilization of four", *p.Best().WhyNotFewer.PlannedAtQuantile, 100.0/3/40, 0.02)
 
 	// Each of two machines sends half of 500,000 responses of 2,060 bytes.
 	p = planOf(t, memoryBound(t, 40e6, "reads=500k/s", "writes=0/s"))
-	if len(p.Shadow) != 2 || p.Shadow[1].Resource != "network" || !p.Shadow[1].Together {
-		t.Fatalf("%+v, want memory and network together", p.Shadow)
+	if len(p.ShadowPrices) != 2 || p.ShadowPrices[1].Resource != "network" || !p.ShadowPrices[1].NeededJointly {
+		t.Fatalf("%+v, want memory and network together", p.ShadowPrices)
 	}
-	near(t, "additional memory", p.Shadow[0].More, 0.25, 1e-9)
-	near(t, "additional network", p.Shadow[1].More, 515.0/400-1, 0.03)
+	near(t, "additional memory", p.ShadowPrices[0].ExtraShare, 0.25, 1e-9)
+	near(t, "additional network", p.ShadowPrices[1].ExtraShare, 515.0/400-1, 0.03)
 }
 
 func TestEachLevelOfRedundancyHasItsBill(t *testing.T) {
@@ -146,49 +148,50 @@ func TestEachLevelOfRedundancyHasItsBill(t *testing.T) {
 	// Two replicas need 4 live machines and three need 6.
 	for i, want := range [][3]int{{2, 1, 4 + 1}, {3, 1, 6 + 1}, {3, 1, 6 + 2}, {2, 3, 4 * 3 / 2}, {3, 3, 6 * 3 / 2}} {
 		row := p.TradeOffs[i]
-		if [3]int{row.Copies, row.Racks, row.Nodes} != want || row.Chosen != (i == 0) || (len(row.Misses) > 0) != (want[2] > 7) {
+		if [3]int{row.Copies, row.Racks, row.Nodes} != want || row.Chosen != (i == 0) ||
+			(len(row.MissedRequirements) > 0) != (want[2] > 7) {
 			t.Errorf("%+v, want replicas, racks and nodes %v", row, want)
 		}
 		near(t, "dollars per month", row.Cost.USDPerMonth, 365*float64(want[2]), 1e-6)
 	}
-	near(t, "saved machines", float64(p.Instead.SavesNodes), 10-5, 0)
-	near(t, "saved dollars", *p.Instead.SavesUSD, 7-2.5, 1e-9)
+	near(t, "saved machines", float64(p.CurrentComparison.NodesSaved), 10-5, 0)
+	near(t, "saved dollars", *p.CurrentComparison.SavedUSDPerHour, 7-2.5, 1e-9)
 
 	p = planOf(t, memoryBound(t, 60e6, "redundancy.sites=2", "today.servers=10", "today.usd-per-hour=7"))
-	near(t, "saved machines at two sites", float64(p.Instead.SavesNodes), 10-6, 0)
-	near(t, "saved dollars at two sites", *p.Instead.SavesUSD, 7-3, 1e-9)
+	near(t, "saved machines at two sites", float64(p.CurrentComparison.NodesSaved), 10-6, 0)
+	near(t, "saved dollars at two sites", *p.CurrentComparison.SavedUSDPerHour, 7-3, 1e-9)
 }
 
 func TestReverseNamesTheResourceThatEndsTheCapacity(t *testing.T) {
 	// Memory suffices for 1.6 times the data, and is the busiest resource at the likely rate. The network suffices for
 	// 19 times that rate, but the rate may be 25 times as high.
 	in := memoryBound(t, 80e6, "reads=[16k/s, 16k/s, 400k/s]")
-	list, err := analysis.Reverse(t.Context(), in, "box", 2, 0, []int{3})
+	list, err := analysis.MaxCapacities(t.Context(), in, "box", 2, 0, []int{3})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c := list[0]; *c.Both > 1.5 || c.Binding.Resource != "network" {
-		t.Errorf("%g times the workload, limited by %s; want less than 1.5, limited by the network", *c.Both, c.Binding.Resource)
+	if c := list[0]; *c.MaxCombinedFactor > 1.5 || c.Bottleneck.Resource != "network" {
+		t.Errorf("%g times the workload, limited by %s; want less than 1.5, limited by the network", *c.MaxCombinedFactor, c.Bottleneck.Resource)
 	}
 }
 
 func TestReverseScalesUpToTheFirstLimit(t *testing.T) {
-	list, err := analysis.Reverse(t.Context(), memoryBound(t, 80e6, "redundancy.replication-factor=[3, 2]"), "box", 0, 0, []int{3, 4})
+	list, err := analysis.MaxCapacities(t.Context(), memoryBound(t, 80e6, "redundancy.replication-factor=[3, 2]"), "box", 0, 0, []int{3, 4})
 	if err != nil {
 		t.Fatal(err)
 	}
 	c := list[0]
-	if c.Nodes != 3 || c.Copies != 2 || list[1].Copies != 2 || c.Binding.Resource != "memory" {
+	if c.Nodes != 3 || c.Copies != 2 || list[1].Copies != 2 || c.Bottleneck.Resource != "memory" {
 		t.Errorf("%+v, want two replicas, limited by memory", list)
 	}
 	near(t, "price", *c.USDPerHour, 1.5, 0)
-	near(t, "factor on the data", *c.Data, 1.6, 1e-4)
-	near(t, "factor on both", *c.Both, 1.6, 1e-4)
-	near(t, "factor on the rates", *c.Rates, 400e6/((16e3*2060+4e3*2120)/2), 0.4)
+	near(t, "factor on the data", *c.MaxDataFactor, 1.6, 1e-4)
+	near(t, "factor on both", *c.MaxCombinedFactor, 1.6, 1e-4)
+	near(t, "factor on the rates", *c.MaxRateFactor, 400e6/((16e3*2060+4e3*2120)/2), 0.4)
 	near(t, "millions of records", c.Records/1e6, 80, 0.01)
 	near(t, "reads", c.ReadsPerSec, 1.6*16e3, 1)
-	near(t, "writes", c.WritesPerS, 1.6*4e3, 1)
-	near(t, "partitions on one pair of machines", float64(c.OneMore), 4096.0/3, 70)
-	near(t, "imbalance", c.CopiesSpread, 1.01, 0.01)
-	near(t, "factor on the data of four machines", *list[1].Data, 2.4, 0.05)
+	near(t, "writes", c.WritesPerSec, 1.6*4e3, 1)
+	near(t, "partitions on one pair of machines", float64(c.UnavailableAtRFFailures), 4096.0/3, 70)
+	near(t, "imbalance", c.PartitionImbalance, 1.01, 0.01)
+	near(t, "factor on the data of four machines", *list[1].MaxDataFactor, 2.4, 0.05)
 }

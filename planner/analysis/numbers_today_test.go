@@ -22,7 +22,7 @@ func runningValkey(t *testing.T, sets ...string) plan.Input {
 	t.Helper()
 	box := holding("box", 0, 0.5)
 	box.RAMBytes = 128e9
-	return roundInput(t, "valkey", []catalog.Type{box}, append([]string{"records=80M", "key-bytes=20", "value-size=980",
+	return roundInput(t, "valkey", []catalog.MachineType{box}, append([]string{"records=80M", "key-bytes=20", "value-size=980",
 		"observed-memory-per-key=1250", "reads=160k/s", "writes=40k/s", "today.store=valkey", "today.servers=8"}, sets...)...)
 }
 
@@ -31,10 +31,10 @@ func checkResource(t *testing.T, h *planfile.Headroom, key string, healthy, fail
 	t.Helper()
 	for _, r := range h.Resources {
 		if r.Resource == key {
-			near(t, key+" when healthy", *r.Healthy, healthy, 1e-9)
-			near(t, key+" after a failure", *r.AfterFailure, failed, 1e-9)
+			near(t, key+" when healthy", *r.HealthyUtilization, healthy, 1e-9)
+			near(t, key+" after a failure", *r.UtilizationAfterFailure, failed, 1e-9)
 			near(t, key+" spare", *r.Spare, 1/failed-1, 1e-5)
-			near(t, key+" months", *r.Months, max(math.Log(1/failed)/math.Log(1.03), 0), 1e-5)
+			near(t, key+" months", *r.MonthsUntilLimit, max(math.Log(1/failed)/math.Log(1.03), 0), 1e-5)
 			return
 		}
 	}
@@ -67,7 +67,7 @@ func TestSpareCapacityOfARunningCluster(t *testing.T) {
 	checkResource(t, h, "cpu", 1.25*0.6, 1.25*0.6)
 	checkResource(t, h, "network", 1.25*0.375, 1.25*0.375)
 	near(t, "spare capacity of the bottleneck", *h.Spare, 1/1.3-1, 1e-5)
-	near(t, "months of the bottleneck", *h.Months, 0, 0)
+	near(t, "months of the bottleneck", *h.MonthsUntilLimit, 0, 0)
 
 	checkResource(t, today("today.resident=35GB", "today.processes=2"), "memory", 70.0/84, 70.0/84)
 	if today("redundancy.fail-nodes=2", "today.replication-factor=2").Survives {
@@ -80,12 +80,12 @@ func TestAFailureMovesDataToTheRemainingServers(t *testing.T) {
 	h := planOf(t, memoryBound(t, 80e6, "today.store=aerospike", "today.type=box", "today.servers=3", "growth-per-month=0.03",
 		"today.data-limit=200GB", "today.data-used=80GB")).Headroom
 	limit, memory := h.Resources[0], h.Resources[1]
-	near(t, "data limit when healthy", *limit.Healthy, 0.4, 1e-9)
-	near(t, "data limit after a failure", *limit.AfterFailure, 0.4*3/2, 0.015)
-	near(t, "memory when healthy", *memory.Healthy, 50.0/80*2/3, 0.01)
-	near(t, "memory after a failure", *memory.AfterFailure, 50.0/80, 1e-9)
+	near(t, "data limit when healthy", *limit.HealthyUtilization, 0.4, 1e-9)
+	near(t, "data limit after a failure", *limit.UtilizationAfterFailure, 0.4*3/2, 0.015)
+	near(t, "memory when healthy", *memory.HealthyUtilization, 50.0/80*2/3, 0.01)
+	near(t, "memory after a failure", *memory.UtilizationAfterFailure, 50.0/80, 1e-9)
 	near(t, "spare capacity", *h.Spare, 0.6, 1e-5)
-	near(t, "months", *h.Months, math.Log(1.6)/math.Log(1.03), 1e-5)
+	near(t, "months", *h.MonthsUntilLimit, math.Log(1.6)/math.Log(1.03), 1e-5)
 }
 
 // The expected values follow the table in planner/docs/memory.md.
@@ -104,8 +104,8 @@ func TestItemsOfAMemoryBudget(t *testing.T) {
 			near(t, string(b.Items[i].Use), b.Items[i].Bytes, want, 2<<20) // items are whole MiB
 			total += b.Items[i].Bytes
 		}
-		near(t, "maxmemory", b.Limit, limit, 1<<20)
-		near(t, "container", b.Container, total, 0)
+		near(t, "maxmemory", b.DataLimit, limit, 1<<20)
+		near(t, "container", b.ContainerLimit, total, 0)
 		near(t, "fork time", b.ForkSec, seconds, 0.03)
 		near(t, "writes", b.WritesPerSec, writes, 1e-6)
 		return b
@@ -128,10 +128,10 @@ func TestItemsOfAMemoryBudget(t *testing.T) {
 
 	// Two processes share a server that has exactly the memory for both.
 	r := runningValkey(t, used, "today.processes=2", "today.data-limit=10GiB").Requirements
-	r.Today.Memory = 2 * usual.Container
+	r.CurrentCluster.Memory = 2 * usual.ContainerLimit
 	b := analysis.MemoryBudget(valkey.New(""), r)
 	near(t, "largest safe maxmemory", b.LargestLimit, 10*gib, 0)
-	near(t, "container for today's maxmemory", b.CurrentContainer, usual.Container, 0)
+	near(t, "container for today's maxmemory", b.CurrentContainerLimit, usual.ContainerLimit, 0)
 }
 
 // headroomOf evaluates only the running cluster of an input.
@@ -147,7 +147,7 @@ func headroomOf(t *testing.T, in plan.Input) *planfile.Headroom {
 // gaugesOf lists the utilization and origin of each resource, and then the codes of the notes.
 func gaugesOf(h *planfile.Headroom) (list []string) {
 	for _, r := range h.Resources {
-		list = append(list, fmt.Sprintf("%s %.4g %s,", r.Resource, *r.Healthy, r.Origin))
+		list = append(list, fmt.Sprintf("%s %.4g %s,", r.Resource, *r.HealthyUtilization, r.Origin))
 	}
 	for _, n := range h.Notes {
 		list = append(list, string(n.Code))
@@ -156,26 +156,26 @@ func gaugesOf(h *planfile.Headroom) (list []string) {
 }
 
 func TestAnUnknownSystemIsEvaluatedByItsMeasurements(t *testing.T) {
-	f := func(want string, today requirements.Today) *planfile.Headroom {
+	f := func(want string, today requirements.CurrentCluster) *planfile.Headroom {
 		t.Helper()
 		in := runningValkey(t, "peak-factor=1.5")
 		today.System, today.Servers, today.Processes = "memcached", 3, 2
-		in.Requirements.Today = today
+		in.Requirements.CurrentCluster = today
 		h := headroomOf(t, in)
 		wantText(t, "resources and notes", gaugesOf(h), want)
 		return h
 	}
 	// Memory: 2 x 7 GB of 0.7 x (48 - 8) GB. CPU: 1.5 x 0.6 of 0.5 x 4 cores.
 	h := f("[memory 0.5 measured, cpu 0.45 measured, not_evaluated]",
-		requirements.Today{Memory: 48e9, DataUsed: 7e9, VCPU: 4, CPUUsed: 0.6})
-	wantText(t, "summary", []any{h.Cluster, h.Bottleneck, h.Survives, h.Resources[0].AfterFailure},
+		requirements.CurrentCluster{Memory: 48e9, DataUsed: 7e9, VCPU: 4, CPUUsed: 0.6})
+	wantText(t, "summary", []any{h.Cluster, h.Bottleneck, h.Survives, h.Resources[0].UtilizationAfterFailure},
 		"[memcached on 3 servers memory false <nil>]")
 	wantText(t, "the text warns", strings.HasSuffix(h.Text, "does not tolerate the loss of 1 server.") && h.Failure == "1 node", "true")
 	// A small server reserves a quarter: 2 x 2.1 GB of 0.7 x 12 GB.
-	f("[memory 0.5 measured, assumed not_evaluated]", requirements.Today{Memory: 16e9, DataUsed: 1e9, Resident: 2.1e9})
+	f("[memory 0.5 measured, assumed not_evaluated]", requirements.CurrentCluster{Memory: 16e9, DataUsed: 1e9, Resident: 2.1e9})
 	// Network: 1.5 x 2 x 100 of 400 MB/s.
-	f("[network 0.75 measured, not_evaluated]", requirements.Today{Type: "box", NetworkUsed: 100e6})
-	h = f("[not_evaluated]", requirements.Today{NetworkUsed: 100e6})
+	f("[network 0.75 measured, not_evaluated]", requirements.CurrentCluster{Type: "box", NetworkUsed: 100e6})
+	h = f("[not_evaluated]", requirements.CurrentCluster{NetworkUsed: 100e6})
 	wantText(t, "the text asks for the type", strings.HasSuffix(h.Text, "set today.type."), "true")
 }
 
@@ -191,33 +191,33 @@ func TestMeasurementsFarAboveTheModelAreReported(t *testing.T) {
 	}
 	// The model has 53.6 MB/s. 1.5 times that, plus 1 MiB, is 81.45 MB/s.
 	network := func(sets ...string) plan.Input { return runningValkey(t, append(sets, "today.type=box")...) }
-	f(network(), "network", planfile.Calculated, false)
+	f(network(), "network", planfile.OriginCalculated, false)
 	f(network("today.network-bytes-per-second=81.4MB"), "network", model.Measured, false)
 	f(network("today.network-bytes-per-second=81.5MB"), "network", model.Measured, true)
 	// The model has two thirds of 50 million x 2,064 bytes, which is 68.8 GB.
 	memory := func(resident string) plan.Input {
 		return memoryBound(t, 80e6, "today.store=aerospike", "today.type=box", "today.servers=3", "today.resident="+resident)
 	}
-	f(memory("67GB"), "memory", planfile.Calculated, false)
+	f(memory("67GB"), "memory", planfile.OriginCalculated, false)
 	f(memory("102GB"), "memory", model.Measured, false)
 	f(memory("106GB"), "memory", model.Measured, true)
 }
 
 func TestARunningClusterSurvivesOnlyWithSpareServersAndReplicas(t *testing.T) {
-	f := func(want string, change func(*requirements.Today)) {
+	f := func(want string, change func(*requirements.CurrentCluster)) {
 		t.Helper()
 		in := runningValkey(t)
-		change(&in.Requirements.Today)
+		change(&in.Requirements.CurrentCluster)
 		h := headroomOf(t, in)
 		_, cluster, _ := strings.Cut(h.Cluster, " on ")
 		wantText(t, "cluster, and whether it survives", []any{cluster, h.Survives, strings.Contains(h.Text, "not evaluated")}, want)
 	}
-	f("[8 servers, 4 shards true false]", func(d *requirements.Today) { d.Shards = 4 })
-	f("[2 servers true false]", func(d *requirements.Today) { d.Servers, d.Shards = 2, 1 })
-	f("[1 server false false]", func(d *requirements.Today) { d.Servers = 1 })
-	f("[8 servers false false]", func(d *requirements.Today) { d.Fragile = true })
-	f("[8 servers false false]", func(d *requirements.Today) { d.Copies = 1 })
-	f("[1,001 servers false true]", func(d *requirements.Today) { d.Servers = 1001 })
+	f("[8 servers, 4 shards true false]", func(d *requirements.CurrentCluster) { d.Shards = 4 })
+	f("[2 servers true false]", func(d *requirements.CurrentCluster) { d.Servers, d.Shards = 2, 1 })
+	f("[1 server false false]", func(d *requirements.CurrentCluster) { d.Servers = 1 })
+	f("[8 servers false false]", func(d *requirements.CurrentCluster) { d.SinglePointOfFailure = true })
+	f("[8 servers false false]", func(d *requirements.CurrentCluster) { d.Copies = 1 })
+	f("[1,001 servers false true]", func(d *requirements.CurrentCluster) { d.Servers = 1001 })
 }
 
 func TestDevicesOfARunningClusterAreEvaluatedIfTheirRatesAreKnown(t *testing.T) {
@@ -233,7 +233,7 @@ func TestDevicesOfARunningClusterAreEvaluatedIfTheirRatesAreKnown(t *testing.T) 
 			names = append(names, r.Resource)
 		}
 		wantText(t, "resources", names, want)
-		near(t, "memory, without the data on flash", *h.Resources[0].Healthy, 70e9/(80e6*2064), 1e-9)
+		near(t, "memory, without the data on flash", *h.Resources[0].HealthyUtilization, 70e9/(80e6*2064), 1e-9)
 	}
 	space, iops := planfile.DeviceBytes.Key(), planfile.DeviceIOPS.Key()
 	f("[memory "+space+" "+iops+" cpu network]", 1, 1e5, 1e5)
@@ -248,9 +248,9 @@ func TestMeasuredCPUAlsoScalesTheObservedTimeInCommands(t *testing.T) {
 		t.Helper()
 		in := runningValkey(t, "today.type=box")
 		o := &in.Requirements.Namespaces[0].Observed
-		o.ReadCPU, o.WriteCPU, in.Requirements.Today.CPUUsed = 5e-6, 3e-6, cores
+		o.ReadCPU, o.WriteCPU, in.Requirements.CurrentCluster.CPUUsed = 5e-6, 3e-6, cores
 		cpu := headroomOf(t, in).Resources[1]
-		near(t, "CPU", *cpu.Healthy, want, 1e-9)
+		near(t, "CPU", *cpu.HealthyUtilization, want, 1e-9)
 		wantText(t, "origin", cpu.Origin, "measured")
 	}
 	f(0.29/0.5, 0)
@@ -264,9 +264,9 @@ func TestTodaysClusterIsOnFlashIfItsReplicasExceedItsMemory(t *testing.T) {
 		in := memoryBound(t, 0, append(sets, "key-bytes=48", "today.store=aerospike", "today.type=box", "today.servers=4")...)
 		k := &in.Types[0]
 		k.RAMBytes, k.Devices, k.DeviceBytes = ramBytes, devices, ramBytes // too small, so that neither storage suffices
-		in.Store = in.Requirements.Today.Store
-		decided, err := analysis.Decide(t.Context(), in)
-		if got := decided.Requirements.Chosen.Flash; got != want || err != nil {
+		in.Store = in.Requirements.CurrentCluster.Store
+		decided, err := analysis.ChooseDeployment(t.Context(), in)
+		if got := decided.Requirements.PlannerChoices.Flash; got != want || err != nil {
 			t.Errorf("4 servers with %g bytes and %g devices, %v: on flash = %v", ramBytes, devices, sets, got)
 		}
 	}

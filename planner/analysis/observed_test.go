@@ -14,7 +14,7 @@ func observedPlan(t *testing.T, name string, sets ...string) *planfile.Plan {
 	return storePlan(t, name, append([]string{"today.store=redis@7.0", "today.servers=1", "today.shards=1", "today.replication-factor=1", "today.watched=30s"}, sets...)...)
 }
 
-func hasWarningCode(p *planfile.Plan, code planfile.Code) bool {
+func hasWarningCode(p *planfile.Plan, code planfile.NoteCode) bool {
 	return slices.ContainsFunc(p.Warnings, func(n planfile.Note) bool { return n.Code == code })
 }
 
@@ -32,7 +32,8 @@ func TestAStoreThatCannotServeTheApplicationHasNoAnswer(t *testing.T) {
 		"eviction": "valkey redis", "modules": "redis", "field-ttls": "valkey", "udfs": "aerospike"} {
 		for _, name := range []string{"headroom", "valkey", "redis", "aerospike"} {
 			p := observedPlan(t, name, "application.features="+features)
-			if serves := strings.Contains(serving, name); (p.Answer != nil) != serves || (len(p.Unserved) == 0) != serves {
+			if serves := strings.Contains(serving, name); (p.RecommendedIndex != nil) != serves ||
+				(len(p.UnsupportedFeatures) == 0) != serves {
 				t.Errorf("%s for %s: %s", name, features, p.Summary)
 			}
 		}
@@ -46,7 +47,7 @@ func TestWhatRestrictsShardingLimitsTheLayout(t *testing.T) {
 	}
 	for _, set := range []string{"application.cross-slot=databases", "application.largest-key=6GB"} {
 		key, _, _ := strings.Cut(set, "=")
-		if p := observedPlan(t, "redis", append(large, set)...); p.Answer != nil || !strings.Contains(p.Summary[:120], key) {
+		if p := observedPlan(t, "redis", append(large, set)...); p.RecommendedIndex != nil || !strings.Contains(p.Summary[:120], key) {
 			t.Errorf("%s: want no answer, and that reason first: %s", set, p.Summary)
 		}
 	}
@@ -62,7 +63,7 @@ func TestGuaranteesAreKeptOrNamed(t *testing.T) {
 	f := func(name, config string, named bool, sets ...string) {
 		t.Helper()
 		p := observedPlan(t, name, sets...)
-		if !strings.Contains(p.NodeConfig, config) || hasWarningCode(p, planfile.CodeGuarantee) != named {
+		if !strings.Contains(p.NodeConfig, config) || hasWarningCode(p, planfile.CodeGuaranteeChange) != named {
 			t.Errorf("%s with %q: want %q, and a change named: %v\n%s%v", name, sets, config, named, p.NodeConfig, p.Warnings)
 		}
 	}
@@ -88,12 +89,13 @@ func TestMeasurementsOutrankTheModel(t *testing.T) {
 		t.Errorf("an idle server is sharded: %s", p.Summary)
 	}
 	p := observedPlan(t, "redis", "records=10k", "today.memory=512MiB", "today.data-used=50MiB", "today.resident=419MiB", "today.fragmentation=369MiB")
-	if r := resourceOf(t, p, planfile.Memory.Key()); *r.Healthy < 0.8 || r.Origin != "measured" || p.Headroom.Health.Status != planfile.AtRisk {
+	if r := resourceOf(t, p, planfile.Memory.Key()); *r.HealthyUtilization < 0.8 || r.Origin != "measured" ||
+		p.Headroom.Health.Status != planfile.StatusAtRisk {
 		t.Errorf("419 of 512 MiB are resident: %+v, %s", r, p.Headroom.Text)
 	}
 	// The link carries 10 Gbit/s, of which 60 % may be used.
 	p = observedPlan(t, "redis", "today.type=even", "today.network-bytes-per-second=375MB", "peak-factor=1.5")
-	within(t, "network", *resourceOf(t, p, planfile.Network.Key()).Healthy, 0.75, 0.01)
+	within(t, "network", *resourceOf(t, p, planfile.Network.Key()).HealthyUtilization, 0.75, 0.01)
 	peak, now := observedPlan(t, "redis", "data-peak-factor=16").Best().Sharding, observedPlan(t, "redis").Best().Sharding
 	within(t, "keys at the peak", peak.Keys, 16*now.Keys, 0.01)
 }
@@ -108,25 +110,25 @@ func TestTheHealthOfAnObservedCluster(t *testing.T) {
 		}
 		return p
 	}
-	f(planfile.Sound, "no steady growth in 30 s", "today.data-growth-per-hour=[0B, 0B, 10MB]")
-	f(planfile.Sound, "levels off", "today.data-growth-per-hour=[1GB, 2GB, 3GB]", "today.data-ceiling=500MB")
-	f(planfile.AtRisk, "raise the limit", "today.data-used=950MB")
-	f(planfile.Sound, "SCRIPT FLUSH", "today.resident=900MB", "today.fragmentation=500MB", "today.script-memory=400MB")
-	f(planfile.Sound, "activedefrag", "today.resident=900MB", "today.fragmentation=500MB", "today.script-memory=10MB")
-	f(planfile.Incomplete, "incomplete", "today.unknown=topology")
-	f(planfile.Failing, "cannot be evicted", "today.data-used=1GB", "today.rejected-writes=200/s", "today.faults=writes-stopped", "store.maxmemory-policy=volatile-lru")
-	p := f(planfile.AtRisk, "reaches maxmemory in 12 min to 36 min", "today.data-growth-per-hour=[1GB, 2GB, 3GB]", "growth-per-month=3%")
-	if *p.Headroom.Months > 0.001 || !hasWarningCode(p, planfile.CodeGrowing) {
-		t.Errorf("%v months are left; warnings %v", *p.Headroom.Months, p.Warnings)
+	f(planfile.StatusHealthy, "no steady growth in 30 s", "today.data-growth-per-hour=[0B, 0B, 10MB]")
+	f(planfile.StatusHealthy, "levels off", "today.data-growth-per-hour=[1GB, 2GB, 3GB]", "today.data-ceiling=500MB")
+	f(planfile.StatusAtRisk, "raise the limit", "today.data-used=950MB")
+	f(planfile.StatusHealthy, "SCRIPT FLUSH", "today.resident=900MB", "today.fragmentation=500MB", "today.script-memory=400MB")
+	f(planfile.StatusHealthy, "activedefrag", "today.resident=900MB", "today.fragmentation=500MB", "today.script-memory=10MB")
+	f(planfile.StatusIncomplete, "incomplete", "today.unknown=topology")
+	f(planfile.StatusFailing, "cannot be evicted", "today.data-used=1GB", "today.rejected-writes=200/s", "today.faults=writes-stopped", "store.maxmemory-policy=volatile-lru")
+	p := f(planfile.StatusAtRisk, "reaches maxmemory in 12 min to 36 min", "today.data-growth-per-hour=[1GB, 2GB, 3GB]", "growth-per-month=3%")
+	if *p.Headroom.MonthsUntilLimit > 0.001 || !hasWarningCode(p, planfile.CodeGrowing) {
+		t.Errorf("%v months are left; warnings %v", *p.Headroom.MonthsUntilLimit, p.Warnings)
 	}
 
 	cache := []string{"today.data-used=1GB", "today.evicting=true", "store.maxmemory-policy=allkeys-lru", "today.hits=100/s"}
-	hits := f(planfile.Sound, "needs no more memory", cache...)
-	misses := f(planfile.Sound, "More memory may raise", append(cache, "today.misses=900/s", "today.evictions=900/s")...)
+	hits := f(planfile.StatusHealthy, "needs no more memory", cache...)
+	misses := f(planfile.StatusHealthy, "More memory may raise", append(cache, "today.misses=900/s", "today.evictions=900/s")...)
 	if hasWarningCode(hits, planfile.CodeFullCache) || !hasWarningCode(misses, planfile.CodeFullCache) {
 		t.Errorf("only the cache with misses is too small: %v, %v", hits.Warnings, misses.Warnings)
 	}
 
-	p = f(planfile.AtRisk, "memcached 1.6", "today.store=", "today.shards=0", "today.system=memcached 1.6", "today.vcpus=4", "today.cores-used=3")
-	within(t, "CPU of memcached", *resourceOf(t, p, planfile.CPU.Key()).Healthy, 3/4.0/0.6, 0.01)
+	p = f(planfile.StatusAtRisk, "memcached 1.6", "today.store=", "today.shards=0", "today.system=memcached 1.6", "today.vcpus=4", "today.cores-used=3")
+	within(t, "CPU of memcached", *resourceOf(t, p, planfile.CPU.Key()).HealthyUtilization, 3/4.0/0.6, 0.01)
 }

@@ -13,27 +13,27 @@ import (
 
 // newOption prices a choice, which need not be feasible, and describes it as an option.
 func newOption(pl *plan.Planner, kind planfile.OptionKind, c *plan.Choice) planfile.PlanOption {
-	result := pl.Result(c)
+	result := pl.ToPlanCandidate(c)
 	result.Feasible, result.Cost = true, pl.Bill(c)
-	s := recordStorage(pl, c.Kind)
-	o := planfile.PlanOption{Kind: kind, Store: pl.StoreOn(c.Kind), Cost: result.Cost, Storage: s.Storage, Compressed: s.Compressed,
-		Licensed: pl.NeedsLicense(c.Layout)}
-	if c.Kept {
-		o.Kind = planfile.OptionToday
+	s := recordStorage(pl, c.MachineType)
+	o := planfile.PlanOption{Kind: kind, Store: pl.StoreOn(c.MachineType), Cost: result.Cost, Storage: s.Storage, Compressed: s.Compressed,
+		NeedsLicense: pl.NeedsLicense(c.Layout)}
+	if c.IsCurrentCluster {
+		o.Kind = planfile.OptionCurrent
 	}
-	o.Answer = planfile.NewAnswer(&result, pl.Req.Redundancy.Sites)
+	o.Recommendation = planfile.NewRecommendation(&result, pl.Req.Redundancy.Sites)
 	return o
 }
 
 // recordStorage returns how machines of type t store the records.
-func recordStorage(pl *plan.Planner, t *catalog.Type) planfile.RecordStorage {
+func recordStorage(pl *plan.Planner, t *catalog.MachineType) planfile.RecordStorage {
 	s := planfile.RecordStorage{Storage: planfile.OnFlash, Compressed: pl.Req.UsesDictionary()}
 	switch {
-	case t.Tiered():
+	case t.HasDataTiering():
 		s.Storage = planfile.Mixed
 	case !pl.Req.OnFlash():
 		s.Storage = planfile.InMemory
-	case pl.Base.Memory > 0:
+	case pl.MedianDemand.MemoryBytes > 0:
 		s.Storage = planfile.Mixed
 	case t.Volume != nil:
 		s.Storage = planfile.OnNetworkDisks
@@ -51,9 +51,9 @@ func listOptions(
 	list := []planfile.PlanOption{newOption(pl, planfile.OptionPlanned, best)}
 	add := func(kind planfile.OptionKind, c *plan.Choice) {
 		o := newOption(pl, kind, c)
-		o.Flags = []string{"--set", "catalog.types=" + c.Kind.Name}
-		if kind == planfile.OptionProvider && c.Kind.Provider != "" {
-			o.Flags = []string{"--provider", c.Kind.Provider}
+		o.Flags = []string{"--set", "catalog.types=" + c.MachineType.Name}
+		if kind == planfile.OptionProvider && c.MachineType.Provider != "" {
+			o.Flags = []string{"--provider", c.MachineType.Provider}
 		}
 		o.Flags = append(o.Flags, flags...)
 		if red := &pl.Req.Redundancy; len(red.Copies)*len(red.Racks) > 1 {
@@ -62,7 +62,7 @@ func listOptions(
 		}
 		list = append(list, o)
 	}
-	if !best.Kept && today != nil {
+	if !best.IsCurrentCluster && today != nil {
 		list = append(list, *today)
 	}
 	if hosting != nil {
@@ -71,11 +71,11 @@ func listOptions(
 	others := slices.DeleteFunc(slices.Clone(choices[1:]), func(c plan.Choice) bool { return !c.Feasible })
 	for i := range others {
 		switch c := &others[i]; {
-		case c.Preferred && c.Kind.Provider != "":
+		case c.Preferred && c.MachineType.Provider != "":
 			add(planfile.OptionProvider, c)
-		case i == 0 && c.Total() < best.Total()*(1-plan.Tolerance):
+		case i == 0 && c.TotalUSDPerHour() < best.TotalUSDPerHour()*(1-plan.UtilizationEpsilon):
 			add(planfile.OptionLowestCost, c)
-		case i == 0 && (best.Kept || c.Total() <= best.Total()*(1+plan.Tolerance)), c.Preferred:
+		case i == 0 && (best.IsCurrentCluster || c.TotalUSDPerHour() <= best.TotalUSDPerHour()*(1+plan.UtilizationEpsilon)), c.Preferred:
 			add(planfile.OptionPlanned, c)
 		}
 	}
@@ -107,10 +107,11 @@ func fewestServers(best *plan.Choice, others []plan.Choice) *plan.Choice {
 // unchecked specifications counts only if best has such a type too.
 func muchFewerServers(best *plan.Choice, others []plan.Choice) *plan.Choice {
 	return fewestServers(best, slices.DeleteFunc(slices.Clone(others), func(c plan.Choice) bool {
-		if c.Kind.Confidence == catalog.Uncertain && best.Kind.Confidence != catalog.Uncertain {
+		if c.MachineType.Confidence == catalog.Uncertain && best.MachineType.Confidence != catalog.Uncertain {
 			return true
 		}
-		return c.Kind.Provider != best.Kind.Provider || !(c.Total() <= 1.1*best.Total()) || 3*c.Layout.Nodes > 2*best.Layout.Nodes
+		return c.MachineType.Provider != best.MachineType.Provider || !(c.TotalUSDPerHour() <= 1.1*best.TotalUSDPerHour()) ||
+			3*c.Layout.Nodes > 2*best.Layout.Nodes
 	}))
 }
 
@@ -123,17 +124,17 @@ func largestSaving(pl *plan.Planner, c *plan.Choice) *planfile.Saving {
 	var largest *planfile.Saving
 	consider := func(key, value string, changed *planfile.Bill) {
 		saved := bill.USDPerMonth - changed.USDPerMonth
-		if saved > planfile.CloseCost*bill.USDPerMonth && (largest == nil || saved > largest.USDPerMonth) {
+		if saved > planfile.CostTieTolerance*bill.USDPerMonth && (largest == nil || saved > largest.USDPerMonth) {
 			largest = &planfile.Saving{Key: key, Value: value, USDPerMonth: saved}
 		}
 	}
 	if bill.Clients > 0 {
-		consider(planfile.KeyReadFrom, "zone", pl.Variant(func(r *requirements.Requirements) { r.Traffic.ZoneReads = true }).Bill(c))
+		consider(planfile.KeyReadFrom, "zone", pl.Variant(func(r *requirements.Requirements) { r.Traffic.ZoneLocalReads = true }).Bill(c))
 	}
-	if pl.Req.Price == catalog.OnDemand && pl.Req.Today.USD == 0 && !c.Kind.StalePrice(catalog.Reserved1Yr, pl.Now) {
+	if pl.Req.Price == catalog.OnDemand && pl.Req.CurrentCluster.USDPerHour == 0 && !c.MachineType.StalePrice(catalog.Reserved1Yr, pl.Now) {
 		reserved := *c
-		reserved.Kind = new(*c.Kind)
-		reserved.Kind.USDPerHour = c.Kind.Billed(catalog.Reserved1Yr)
+		reserved.MachineType = new(*c.MachineType)
+		reserved.MachineType.USDPerHour = c.MachineType.BilledUSDPerHour(catalog.Reserved1Yr)
 		consider(planfile.KeyPrice, string(catalog.Reserved1Yr), pl.Bill(&reserved))
 	}
 	return largest

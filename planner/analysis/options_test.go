@@ -27,7 +27,7 @@ var inThreeZones = []string{"redundancy.zones=3", "redundancy.fail-zones=1"}
 func marketInput(t *testing.T, store string, sets ...string) plan.Input {
 	t.Helper()
 	in := plan.Input{Requirements: parse(t, sessionCache), Store: model.StoreID{Name: store}, Shapes: sharedShapes}
-	types, err := catalog.Load(catalog.Default())
+	types, err := catalog.Load(catalog.DefaultNames())
 	if err == nil {
 		err = in.Requirements.Set(sets...)
 	}
@@ -36,14 +36,14 @@ func marketInput(t *testing.T, store string, sets ...string) plan.Input {
 	}
 	names := strings.Fields(`r6g.large r7g.xlarge r7g.4xlarge x8g.large x2gd.4xlarge i4i.xlarge i8g.xlarge E4ps_v6 E16ps_v6 L8s_v4
 		c4a-highmem-4 cache.r8g.large cache.r6g.large cache.r6g.2xlarge`)
-	in.Types = slices.DeleteFunc(types, func(k catalog.Type) bool { return !slices.Contains(names, k.Name) })
+	in.Types = slices.DeleteFunc(types, func(k catalog.MachineType) bool { return !slices.Contains(names, k.Name) })
 	return in
 }
 
 func mustRecommend(t *testing.T, in plan.Input) *planfile.Plan {
 	t.Helper()
 	p, err := Recommend(t.Context(), in)
-	if err != nil || p.Answer == nil {
+	if err != nil || p.RecommendedIndex == nil {
 		t.Fatalf("no recommendation: %v", err)
 	}
 	return p
@@ -82,12 +82,12 @@ func forRandomWorkloads(t *testing.T, count uint64, check func(t *testing.T, sto
 func TestOptionsFollowOneRanking(t *testing.T) {
 	forRandomWorkloads(t, 60, func(t *testing.T, store string, sets []string) {
 		p := mustRecommend(t, marketInput(t, store, sets...))
-		best, claim := &p.Options[0], explain.Decision(p.Options)
+		best, claim := &p.Options[0], explain.DecisionText(p.Options)
 		if c := p.Best(); !best.Recommended || best.Type != c.Type || best.Nodes != c.Nodes || *best.Cost != *c.Cost {
 			t.Fatalf("the first option is %+v, but the answer is %d x %s", best, c.Nodes, c.Type)
 		}
 		tolerance := 0.05
-		if best.Type == p.Requirements.Today.Type { // a replacement must save a tenth
+		if best.Type == p.Requirements.CurrentCluster.Type { // a replacement must save a tenth
 			tolerance = 1.0 / 9
 		}
 		unqualified := !strings.Contains(claim, "within") && strings.Contains(claim, "the cheapest option") &&
@@ -107,12 +107,13 @@ func TestOptionsFollowOneRanking(t *testing.T) {
 				t.Errorf("option %d is out of order", i)
 			}
 		}
-		today := p.Option(planfile.OptionToday)
+		today := p.Option(planfile.OptionCurrent)
 		if today == nil {
 			return
 		}
 		saved := today.Cost.USDPerMonth - best.Cost.USDPerMonth
-		if x := p.Instead; *x.SavesPerMonth != saved || x.Keep != (today == best) || today.Obstacle == "" && saved <= 0 && !x.Keep {
+		if x := p.CurrentComparison; *x.SavedUSDPerMonth != saved || x.KeepsCurrent != (today == best) ||
+			today.Obstacle == "" && saved <= 0 && !x.KeepsCurrent {
 			t.Errorf("the bill falls by %g and today's obstacle is %q, but %+v", saved, today.Obstacle, x)
 		}
 		if best.Provider != today.Provider || best.Service != today.Service {
@@ -127,7 +128,7 @@ func TestARecommendedClusterIsKeptOnceItRuns(t *testing.T) {
 		first := mustMake(t, marketInput(t, store, sets...)).Options[0]
 		p := mustMake(t, marketInput(t, store, append(sets, "today.store="+store, "today.type="+first.Type,
 			fmt.Sprint("today.servers=", first.Servers), fmt.Sprint("today.shards=", first.Shards))...))
-		if !p.Instead.Keep || *p.Best().Cost != *first.Cost {
+		if !p.CurrentComparison.KeepsCurrent || *p.Best().Cost != *first.Cost {
 			t.Errorf("after buying %d x %s: %+v", first.Servers, first.Type, p.Options)
 		}
 	})
@@ -195,8 +196,8 @@ func TestTodaysClusterHasFourOutcomes(t *testing.T) {
 		t.Helper()
 		running := []string{"today.store=valkey@8.1", "today.servers=6", "today.shards=3", "today.type=cache.r8g.large"}
 		p := mustRecommend(t, marketInput(t, "valkey", slices.Concat(running, inThreeZones, sets)...))
-		if got := p.Option(planfile.OptionToday); got.Obstacle != want || p.Instead.Keep != keep {
-			t.Errorf("%v: obstacle %q (%s), keep %v; want %q, %v", sets, got.Obstacle, got.Reason, p.Instead.Keep, want, keep)
+		if got := p.Option(planfile.OptionCurrent); got.Obstacle != want || p.CurrentComparison.KeepsCurrent != keep {
+			t.Errorf("%v: obstacle %q (%s), keep %v; want %q, %v", sets, got.Obstacle, got.Reason, p.CurrentComparison.KeepsCurrent, want, keep)
 		}
 		return p
 	}
@@ -249,8 +250,9 @@ func TestAStatedPriceSavesNothingByItself(t *testing.T) {
 	t.Parallel()
 	p := mustRecommend(t, marketInput(t, "valkey", "today.store=valkey@8.1", "today.servers=6", "today.type=cache.r8g.large",
 		"today.usd-per-hour=5", "catalog.types=cache.r8g.large"))
-	if !p.Instead.Keep || math.Abs(p.Best().Cost.Machines-5*730) > 1e-6 || !strings.Contains(fmt.Sprint(explain.Remarks(p)), "list price") {
-		t.Errorf("%+v, %v", p.Instead, explain.Remarks(p))
+	if !p.CurrentComparison.KeepsCurrent || math.Abs(p.Best().Cost.Machines-5*730) > 1e-6 ||
+		!strings.Contains(fmt.Sprint(explain.Remarks(p)), "list price") {
+		t.Errorf("%+v, %v", p.CurrentComparison, explain.Remarks(p))
 	}
 }
 
@@ -270,7 +272,7 @@ func TestGrowthWithoutAHorizonAddsAYear(t *testing.T) {
 		t.Errorf("got %+v, want %+v, and no such row with a horizon", o, year.Options[0])
 	}
 	for months, want := range map[float64]string{0: "less than a day", 0.2: "6 days", 2.99: "2.9 months"} {
-		if got := explain.Months(&months); got != want {
+		if got := explain.FormatMonths(&months); got != want {
 			t.Errorf("Months(%g) = %q, want %q", months, got, want)
 		}
 	}
@@ -319,7 +321,7 @@ func TestAnInfeasiblePlanNamesTheWayOut(t *testing.T) {
 	t.Parallel()
 	f := func(store, want string, sets ...string) {
 		t.Helper()
-		p, err := Make(t.Context(), marketInput(t, store, sets...))
+		p, err := MakePlan(t.Context(), marketInput(t, store, sets...))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -26,7 +26,7 @@ func TestADeviceProfileSetsTheLimitsAheadOfTheCatalog(t *testing.T) {
 	}
 	fast, p := with("nvme").Best(), with("slow")
 	best := p.Best()
-	if best == nil || best.Nodes < 2*fast.Nodes || best.Binding.Resource != "device_iops" {
+	if best == nil || best.Nodes < 2*fast.Nodes || best.BusiestResource.Resource != "device_iops" {
 		t.Fatalf("%d nodes on the fast device, and on one with a twentieth of its IOPS: %s", fast.Nodes, p.Summary)
 	}
 	if d := best.Device; d.Profile != "slow" || d.Origin != model.Emulated || d.ReadIOPS != 10e3*d.Devices {
@@ -47,18 +47,19 @@ func TestADeviceProfileSetsTheLimitsAheadOfTheCatalog(t *testing.T) {
 }
 
 func TestOtherTypesKeepLowerCatalogRates(t *testing.T) {
-	row := func(name string, iops float64) catalog.Type {
-		return catalog.Type{Name: name, Devices: 2, ReadIOPS: iops, WriteIOPS: iops, ReadBytes: math.NaN(), WriteBytes: math.NaN()}
+	row := func(name string, iops float64) catalog.MachineType {
+		return catalog.MachineType{Name: name, Devices: 2, ReadIOPS: iops, WriteIOPS: iops,
+			ReadBytesPerSec: math.NaN(), WriteBytesPerSec: math.NaN()}
 	}
 	pl, err := plan.New(plan.Input{Requirements: parse(t, smallRequirements), Model: measuredModel(),
-		Types: []catalog.Type{row("even", 1e3), row("small", 100e3), row("large", 9e6), row("unknown", math.NaN())}})
+		Types: []catalog.MachineType{row("even", 1e3), row("small", 100e3), row("large", 9e6), row("unknown", math.NaN())}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := pl.Offered
+	got := pl.CatalogTypes
 	for i, want := range [][2]float64{{400e3, 16e8}, {100e3, 100e3 * 4096}, {400e3, 16e8}, {400e3, 16e8}} {
-		if got[i].ReadIOPS != want[0] || got[i].ReadBytes != want[1] {
-			t.Errorf("%s: %g IOPS and %g bytes/s, want %g", got[i].Name, got[i].ReadIOPS, got[i].ReadBytes, want)
+		if got[i].ReadIOPS != want[0] || got[i].ReadBytesPerSec != want[1] {
+			t.Errorf("%s: %g IOPS and %g bytes/s, want %g", got[i].Name, got[i].ReadIOPS, got[i].ReadBytesPerSec, want)
 		}
 	}
 }
@@ -70,7 +71,7 @@ func TestTheSummaryNamesTargetsThatWereNotEvaluated(t *testing.T) {
 		t.Helper()
 		p := withModel(t, m, set)
 		named, claims := strings.Contains(p.Summary, "Not evaluated: "+set), strings.Contains(p.Summary, "in every failure scenario")
-		if named != ignored || claims == ignored || (len(p.Unevaluated) > 0) != ignored {
+		if named != ignored || claims == ignored || (len(p.UnevaluatedTargets) > 0) != ignored {
 			t.Errorf("%s: %s", set, p.Summary)
 		}
 	}
@@ -92,9 +93,9 @@ func TestTheSummarySeparatesMeasurementsFromDefaults(t *testing.T) {
 	}
 	f(nil, "No benchmark was run", "Measured: nothing.", "Default estimates: CPU per read;")
 	m := measuredModel()
-	m.Unmeasured = []string{"read_cpu_us", "write_cpu_us", "replica_cpu_us", "per_kib_cpu_us"}
+	m.UnmeasuredFields = []string{"read_cpu_us", "write_cpu_us", "replica_cpu_us", "per_kib_cpu_us"}
 	f(m, "all its costs are still default estimates")
-	m.Unmeasured = []string{"per_kib_cpu_us"}
+	m.UnmeasuredFields = []string{"per_kib_cpu_us"}
 	f(m, "Some CPU costs", "Measured: CPU per read;", "Default estimates: CPU per KiB;")
 }
 
@@ -113,16 +114,16 @@ func TestTheEvaluatorReproducesThePlanFromItsFile(t *testing.T) {
 	}
 	for resource, c := range map[planfile.Resource]plan.Correction{
 		planfile.CPU: {CPU: 2, MigrateCPU: 2}, planfile.Network: {Network: 2},
-		planfile.Memory: {Memory: 2, EmptyBytes: 2}, planfile.DeviceBytes: {DeviceBytes: 2},
+		planfile.Memory: {Memory: 2, BaseMemory: 2}, planfile.DeviceBytes: {DeviceBytes: 2},
 		planfile.DeviceIOPS: {DeviceRead: 2, DeviceWrite: 2}, planfile.Migration: {Rebuild: 2},
 	} {
 		want := 0.0
 		for _, s := range p.Best().States {
-			if v := s.RequiredUse(resource.Key()); v != nil {
+			if v := s.RequiredUtilization(resource.Key()); v != nil {
 				want = max(want, *v)
 			}
 		}
-		if got, twice := e.Use(plan.Correction{}, resource), e.Use(c, resource); want == 0 || math.Abs(got/want-1) > 1e-6 ||
+		if got, twice := e.Utilization(plan.Correction{}, resource), e.Utilization(c, resource); want == 0 || math.Abs(got/want-1) > 1e-6 ||
 			math.Abs(twice/want-2) > 0.02 {
 			t.Errorf("%s: %g, and %g at twice the cost; the plan has %g", resource.Key(), got, twice, want)
 		}

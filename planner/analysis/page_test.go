@@ -15,9 +15,9 @@ import (
 // assumption that costs servers stands there with its price.
 func TestThePageToSignHasAllThatOneAgreesTo(t *testing.T) {
 	abouts := func(p *planfile.Plan) (list []string) {
-		for _, s := range p.Page {
-			if list = append(list, s.About); len(s.Lines) == 0 {
-				t.Errorf("%q is empty", s.About)
+		for _, s := range p.SummarySections {
+			if list = append(list, s.Title); len(s.Lines) == 0 {
+				t.Errorf("%q is empty", s.Title)
 			}
 		}
 		return list
@@ -26,9 +26,9 @@ func TestThePageToSignHasAllThatOneAgreesTo(t *testing.T) {
 	if got := abouts(p); !slices.Equal(got, []string{"Recommendation", "Origin of the inputs", "Cost", "Failure tolerance", "Assumptions", "Sensitivity"}) {
 		t.Errorf("sections %q", got)
 	}
-	assumed, costly := strings.Join(planfile.Texts(p.Page[4].Lines), "\n"), 0
+	assumed, costly := strings.Join(planfile.Texts(p.SummarySections[4].Lines), "\n"), 0
 	for _, a := range p.Assumptions {
-		if a.Saves > 0 {
+		if a.NodesSaved > 0 {
 			costly++
 			if !strings.Contains(assumed, a.Text[1:]+", $") {
 				t.Errorf("the page lacks %q:\n%s", a.Text, assumed)
@@ -51,8 +51,8 @@ func TestNoPageCallsAnythingCertain(t *testing.T) {
 	for _, sets := range [][]string{{"catalog.types=memory"}, {"probability=99.9%", "a.reads=100k/s,150k/s,250k/s"}, {"max-nodes=3"}} {
 		p := cachedPlan(t, flashRequirements, sets...)
 		text := p.Summary
-		for _, c := range p.Curve {
-			text += fmt.Sprintf(", %d: %s", c.Nodes, display.Odds(c.PFeasible))
+		for _, c := range p.ProbabilityCurve {
+			text += fmt.Sprintf(", %d: %s", c.Nodes, display.Probability(c.PFeasible))
 		}
 		if certain.MatchString(text) {
 			t.Errorf("%v: %q in %s", sets, certain.FindString(text), text)

@@ -91,7 +91,7 @@ func TestLoadsOfPeersPlanners(t *testing.T) {
 		} else {
 			r.Types = []string{p.types}
 		}
-		got, err := Make(t.Context(), in)
+		got, err := MakePlan(t.Context(), in)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -111,9 +111,9 @@ func TestLoadsOfPeersPlanners(t *testing.T) {
 		if answer != documented[i] {
 			t.Errorf("%s: the answer is %s, but %s says %s", p.who, answer, peersPage, documented[i])
 		}
-		n, capacity := &r.Namespaces[0], got.Basis.RAMBytes
+		n, capacity := &r.Namespaces[0], got.VerificationBasis.RAMBytes
 		if n.Flash {
-			capacity = got.Basis.DeviceBytes
+			capacity = got.VerificationBasis.DeviceBytes
 		}
 		if values := n.Records.P50 * n.ValueBytes.P50 * float64(best.Copies); float64(best.Nodes-1)*capacity < values {
 			t.Errorf("%s: after a failure, %d x %s cannot hold %.3g bytes of values", p.who, best.Nodes, best.Type, values)
@@ -121,7 +121,7 @@ func TestLoadsOfPeersPlanners(t *testing.T) {
 	}
 }
 
-func peerType(t *testing.T, row string) []catalog.Type {
+func peerType(t *testing.T, row string) []catalog.MachineType {
 	t.Helper()
 	list, err := catalog.Parse("peer.csv", strings.NewReader(
 		"type,vcpu,ram_gib,nvme_n,nvme_gb,read_iops,write_iops,net_base_gbps,net_burst_gbps,od_usd_h,confidence,source,date\n"+row+",uncertain,the peer's page,undated\n"))

@@ -39,7 +39,7 @@ func parse(t testing.TB, text string) *requirements.Requirements {
 }
 
 // testCatalog is a small catalog: one type for each thing that may bind.
-func testCatalog(t testing.TB) []catalog.Type {
+func testCatalog(t testing.TB) []catalog.MachineType {
 	t.Helper()
 	const text = `type,vcpu,ram_gib,nvme_n,nvme_gb,read_iops,write_iops,net_base_gbps,net_burst_gbps,od_usd_h,confidence,source,date
 even,8,64,1,1000,200000,100000,10,10,1,published,test,undated
@@ -54,7 +54,7 @@ unpriced,8,64,1,1000,200000,100000,10,10,,published,test,undated
 		t.Fatal(err)
 	}
 	for i := range list {
-		list[i].Speed = list[i].VCPUShare() // the cores that the default costs are for
+		list[i].StatedVCPUSpeed = list[i].VCPUShare() // the cores that the default costs are for
 	}
 	return list
 }
@@ -81,7 +81,7 @@ func makePlan(t testing.TB, text string, sets ...string) *planfile.Plan {
 			t.Fatalf("--set %s: %v", s, err)
 		}
 	}
-	p, err := Make(t.Context(), plan.Input{Requirements: r, Types: testCatalog(t), Shapes: sharedShapes})
+	p, err := MakePlan(t.Context(), plan.Input{Requirements: r, Types: testCatalog(t), Shapes: sharedShapes})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -134,13 +134,14 @@ func TestAnswerIsMinimalAndSaysWhy(t *testing.T) {
 		}
 		for _, s := range c.States {
 			for r, v := range s.Resources {
-				if v == nil || *v > 1+plan.Tolerance || *v < 0 {
+				if v == nil || *v > 1+plan.UtilizationEpsilon || *v < 0 {
 					t.Errorf("%s in %s: %s at %v", c.Type, s.State, r, v)
 				}
 			}
 		}
 	}
-	if p.Summary == "" || !strings.Contains(p.Summary, "(default estimate)") || p.NodeConfig == "" || len(p.Curve) == 0 || p.LeastRegret == nil {
+	if p.Summary == "" || !strings.Contains(p.Summary, "(default estimate)") || p.NodeConfig == "" || len(p.ProbabilityCurve) == 0 ||
+		p.LeastRegretNodes == nil {
 		t.Errorf("the answer lacks parts: %q", p.Summary)
 	}
 	for _, want := range []string{"device: ", "defrag-lwm: ", "replication-factor: 2", "memory-limit: "} {
@@ -161,7 +162,7 @@ func TestOneNodeFewerFailsWhenAskedDirectly(t *testing.T) {
 
 func TestWithoutModelEveryFigureIsMarkedAsADefault(t *testing.T) {
 	p := cachedPlan(t, flashRequirements)
-	if !p.Model.Prior {
+	if !p.Model.IsDefaultEstimate {
 		t.Error("the model is not marked as prior")
 	}
 	for _, c := range p.Candidates {
@@ -173,7 +174,7 @@ func TestWithoutModelEveryFigureIsMarkedAsADefault(t *testing.T) {
 	}
 	priors := 0
 	for _, a := range p.Assumptions {
-		if a.Prior {
+		if a.IsDefaultEstimate {
 			priors++
 		}
 	}
@@ -222,8 +223,8 @@ func TestPlanFileRoundTripsWithoutNaN(t *testing.T) {
 
 func TestNothingFeasibleIsAnAnswer(t *testing.T) {
 	p := cachedPlan(t, flashRequirements, "a.records=100G", "max-nodes=20")
-	if p.Answer != nil || p.Summary == "" {
-		t.Errorf("answer %v, %q", p.Answer, p.Summary)
+	if p.RecommendedIndex != nil || p.Summary == "" {
+		t.Errorf("answer %v, %q", p.RecommendedIndex, p.Summary)
 	}
 	for _, c := range p.Candidates {
 		if c.Feasible || c.Reason == "" {
@@ -273,20 +274,21 @@ func TestHarderRequirementsNeverNeedFewerNodes(t *testing.T) {
 func TestBiggerMachinesNeverNeedMore(t *testing.T) {
 	r := parse(t, flashRequirements)
 	base := testCatalog(t)[:1]
-	count := func(change func(*catalog.Type)) int {
+	count := func(change func(*catalog.MachineType)) int {
 		k := base[0]
 		change(&k)
-		p, err := Make(t.Context(), plan.Input{Requirements: r, Types: []catalog.Type{k}, Shapes: sharedShapes})
+		p, err := MakePlan(t.Context(), plan.Input{Requirements: r, Types: []catalog.MachineType{k}, Shapes: sharedShapes})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return fewestNodesOf(p, k.Name)
 	}
-	n := count(func(*catalog.Type) {})
-	for name, change := range map[string]func(*catalog.Type){
-		"device": func(k *catalog.Type) { k.DeviceBytes *= 1.3 }, "second device": func(k *catalog.Type) { k.Devices = 2 },
-		"memory": func(k *catalog.Type) { k.RAMBytes *= 1.5 }, "cores": func(k *catalog.Type) { k.VCPU *= 2 },
-		"IOPS": func(k *catalog.Type) { k.ReadIOPS *= 2; k.WriteIOPS *= 2 }, "network": func(k *catalog.Type) { k.NetBase *= 2 },
+	n := count(func(*catalog.MachineType) {})
+	for name, change := range map[string]func(*catalog.MachineType){
+		"device": func(k *catalog.MachineType) { k.DeviceBytes *= 1.3 }, "second device": func(k *catalog.MachineType) { k.Devices = 2 },
+		"memory": func(k *catalog.MachineType) { k.RAMBytes *= 1.5 }, "cores": func(k *catalog.MachineType) { k.VCPU *= 2 },
+		"IOPS":    func(k *catalog.MachineType) { k.ReadIOPS *= 2; k.WriteIOPS *= 2 },
+		"network": func(k *catalog.MachineType) { k.BaselineBandwidth *= 2 },
 	} {
 		if more := count(change); more > n {
 			t.Errorf("%d nodes, with more %s %d", n, name, more)
@@ -328,16 +330,16 @@ func TestUncertaintyNeedsNoFewerAndShowsInTheTornado(t *testing.T) {
 		t.Errorf("%d nodes for a point, %d for a range above it", x, y)
 	}
 	found := false
-	for _, s := range b.Tornado {
-		found = found || s.Input == "a.writes" && s.P90 > s.P10
+	for _, s := range b.Sensitivities {
+		found = found || s.Input == "a.writes" && s.NodesAtP90 > s.NodesAtP10
 	}
 	if !found {
-		t.Errorf("tornado %+v lacks the uncertain writes", b.Tornado)
+		t.Errorf("tornado %+v lacks the uncertain writes", b.Sensitivities)
 	}
 	last := -1.0
-	for _, c := range b.Curve {
+	for _, c := range b.ProbabilityCurve {
 		if c.PFeasible < last-0.05 {
-			t.Errorf("P(feasible) falls with nodes: %+v", b.Curve)
+			t.Errorf("P(feasible) falls with nodes: %+v", b.ProbabilityCurve)
 		}
 		last = c.PFeasible
 	}
@@ -350,8 +352,8 @@ func TestTrapsGiveAnAnswerOrAReason(t *testing.T) {
 	f := func(feasible bool, reason string, sets ...string) {
 		t.Helper()
 		p := cachedPlan(t, flashRequirements, sets...)
-		if (p.Answer != nil) != feasible || !strings.Contains(p.Summary, reason) {
-			t.Errorf("%v: answer %v, %q", sets, p.Answer, p.Summary)
+		if (p.RecommendedIndex != nil) != feasible || !strings.Contains(p.Summary, reason) {
+			t.Errorf("%v: answer %v, %q", sets, p.RecommendedIndex, p.Summary)
 		}
 		if text, err := json.Marshal(p); err != nil || strings.Contains(string(text), "NaN") {
 			t.Errorf("%v: %v", sets, err)
@@ -373,13 +375,13 @@ func TestTrapsGiveAnAnswerOrAReason(t *testing.T) {
 // measuredModel is a model as fit would write it, of the type "even".
 func measuredModel() *model.Model {
 	m := model.Priors()
-	m.Prior, m.Name, m.Host.Type = false, "test", "even"
+	m.IsDefaultEstimate, m.Name, m.Host.Type = false, "test", "even"
 	for _, t := range append(m.CPUCosts(), &m.MigrateCPU) {
-		*t = model.Point(t.P50)
+		*t = model.Exact(t.P50)
 	}
-	m.Read, m.Write = model.Lognormal(150, 0.5), model.Lognormal(400, 0.5)
-	m.Devices = map[string]model.Device{"nvme": {Channels: 16, Read: model.Lognormal(80, 0.3), Write: model.Lognormal(100, 0.5),
-		ReadIOPS: 200e3, WriteIOPS: 100e3, ReadBytes: 8e8, WriteBytes: 4e8}}
+	m.IdleReadLatency, m.IdleWriteLatency = model.Lognormal(150, 0.5), model.Lognormal(400, 0.5)
+	m.Devices = map[string]model.Device{"nvme": {Channels: 16, ReadLatency: model.Lognormal(80, 0.3), WriteLatency: model.Lognormal(100, 0.5),
+		ReadIOPS: 200e3, WriteIOPS: 100e3, ReadBytesPerSec: 8e8, WriteBytesPerSec: 4e8}}
 	return m
 }
 
@@ -391,7 +393,7 @@ func withModel(t *testing.T, m *model.Model, sets ...string) *planfile.Plan {
 			t.Fatal(err)
 		}
 	}
-	p, err := Make(t.Context(), plan.Input{Requirements: r, Model: m, Types: testCatalog(t)[:1], Shapes: sharedShapes})
+	p, err := MakePlan(t.Context(), plan.Input{Requirements: r, Model: m, Types: testCatalog(t)[:1], Shapes: sharedShapes})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -413,7 +415,7 @@ func TestMeasuredModelPredictsPercentiles(t *testing.T) {
 			t.Errorf("%s: p50 %g ms is below what a quiet node takes", s.State, *s.P50)
 		}
 	}
-	if best.Transferred {
+	if best.CPUCostsScaled {
 		t.Error("the measured type is called transferred")
 	}
 }
@@ -423,9 +425,9 @@ func TestAModelThatKnowsLittleMarksWhatRestsOnPriors(t *testing.T) {
 	if text := withModel(t, mo).Summary; strings.Contains(text, "(default estimate)") {
 		t.Errorf("all was measured, but: %q", text)
 	}
-	mo.Unmeasured = []string{"read_cpu_us", "migrate_records_per_s"}
+	mo.UnmeasuredFields = []string{"read_cpu_us", "migrate_records_per_s"}
 	p := withModel(t, mo)
-	if !p.Model.PriorCPU || !p.Model.PriorPace || strings.Count(p.Summary, "(default estimate)") != 2 || strings.Contains(p.Summary, "150 ms (default estimate)") {
+	if !p.Model.UsesDefaultCPU || !p.Model.UsesDefaultRebuildRate || strings.Count(p.Summary, "(default estimate)") != 2 || strings.Contains(p.Summary, "150 ms (default estimate)") {
 		t.Errorf("%+v: %q; want the rebuild and the loss marked, and not the failover", p.Model, p.Summary)
 	}
 }
@@ -447,13 +449,13 @@ func TestTighterSLONeverNeedsFewer(t *testing.T) {
 
 func TestPapersAreMarked(t *testing.T) {
 	p := cachedPlan(t, flashRequirements, "redundancy.sites=2", "xdr.targets=1", "xdr.link=10Gbps", "xdr.outage=1h")
-	if strong := cachedPlan(t, flashRequirements, "redundancy.mode=sc", "redundancy.sites=2"); strong.Answer != nil || !strings.Contains(strong.Summary, "XDR cannot ship") {
+	if strong := cachedPlan(t, flashRequirements, "redundancy.mode=sc", "redundancy.sites=2"); strong.RecommendedIndex != nil || !strings.Contains(strong.Summary, "XDR cannot ship") {
 		t.Errorf("strong consistency with XDR: %s", strong.Summary)
 	}
-	if len(p.OnPaper) != 2 {
-		t.Fatalf("on paper: %q", p.OnPaper)
+	if len(p.UntestedNotes) != 2 {
+		t.Fatalf("on paper: %q", p.UntestedNotes)
 	}
-	for _, s := range p.OnPaper {
+	for _, s := range p.UntestedNotes {
 		if !strings.Contains(s.Text, "verify does not test") {
 			t.Errorf("%q is not marked", s)
 		}
@@ -501,7 +503,7 @@ func TestShippingTakesNetworkAndALinkThatCarriesIt(t *testing.T) {
 		t.Errorf("%d nodes, with three clusters to ship to %d: want more, their network binds", x, y)
 	}
 	p := cachedPlan(t, flashRequirements, "xdr.targets=1", "xdr.link=100Mbps")
-	if p.Answer != nil || !strings.Contains(p.Summary, "raise xdr.link") {
+	if p.RecommendedIndex != nil || !strings.Contains(p.Summary, "raise xdr.link") {
 		t.Errorf("a link of 12.5 MB/s carries 50,000 writes of 1 KiB a second: %q", p.Summary)
 	}
 }
@@ -509,10 +511,10 @@ func TestShippingTakesNetworkAndALinkThatCarriesIt(t *testing.T) {
 func TestABudgetIsForAllSites(t *testing.T) {
 	one := cachedPlan(t, flashRequirements)
 	budget := fmt.Sprintf("budget-usd-per-hour=%g", *one.Best().USDPerHour*1.5)
-	if p := cachedPlan(t, flashRequirements, budget); p.Answer == nil {
+	if p := cachedPlan(t, flashRequirements, budget); p.RecommendedIndex == nil {
 		t.Error(p.Summary)
 	}
-	if p := cachedPlan(t, flashRequirements, budget, "redundancy.sites=2"); p.Answer != nil || !strings.Contains(p.Summary, "budget") {
+	if p := cachedPlan(t, flashRequirements, budget, "redundancy.sites=2"); p.RecommendedIndex != nil || !strings.Contains(p.Summary, "budget") {
 		t.Errorf("two sites for the price of one and a half: %q", p.Summary)
 	}
 	if p := cachedPlan(t, flashRequirements, "redundancy.sites=2"); !strings.Contains(p.Summary, "for all 2 sites") || p.Best().Cost.Machines != 2*one.Best().Cost.Machines {
@@ -523,26 +525,26 @@ func TestABudgetIsForAllSites(t *testing.T) {
 func TestDriftNamesWhatIsBeyondThePlan(t *testing.T) {
 	p := cachedPlan(t, strings.ReplaceAll(smallRequirements, "name: a", "name: default"))
 	best := p.Best()
-	seen := Seen{Records: 2e6, ReadsPerSec: 9_000, WritesPerS: 1_500, MaxNodeBytes: best.BytesPerNode}
-	lines, err := Drift(p, Observed{Nodes: best.Nodes, Members: best.Nodes, Namespaces: map[string]Seen{"default": seen}})
+	seen := ObservedNamespace{Records: 2e6, ReadsPerSec: 9_000, WritesPerSec: 1_500, MaxNodeBytes: best.BytesPerNode}
+	lines, err := Drift(p, ObservedCluster{Nodes: best.Nodes, Members: best.Nodes, Namespaces: map[string]ObservedNamespace{"default": seen}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	over := map[string]bool{}
 	for _, l := range lines {
-		over[l.What] = l.Over
+		over[l.Subject] = l.ExceedsPlan
 	}
 	want := map[string]bool{"nodes": false, "default records": false, "default reads": false, "default writes": true, "bytes per node": false}
 	if d := cmp.Diff(want, over); d != "" {
 		t.Errorf("beyond the plan:\n%s", d)
 	}
 	seen.Records /= 4
-	lines, _ = Drift(p, Observed{Nodes: best.Nodes, Members: best.Nodes, Namespaces: map[string]Seen{"default": seen}})
+	lines, _ = Drift(p, ObservedCluster{Nodes: best.Nodes, Members: best.Nodes, Namespaces: map[string]ObservedNamespace{"default": seen}})
 	if !strings.Contains(lines[len(lines)-1].Text, "4 times the planned bytes") {
 		t.Errorf("a quarter of the records fill the nodes as planned, and nothing says why: %+v", lines)
 	}
-	lines, err = Drift(p, Observed{Nodes: 1, Members: best.Nodes - 1, Namespaces: map[string]Seen{"other": {Records: 1}}})
-	if err != nil || len(lines) < 3 || !lines[0].Over || !lines[1].Over {
+	lines, err = Drift(p, ObservedCluster{Nodes: 1, Members: best.Nodes - 1, Namespaces: map[string]ObservedNamespace{"other": {Records: 1}}})
+	if err != nil || len(lines) < 3 || !lines[0].ExceedsPlan || !lines[1].ExceedsPlan {
 		t.Errorf("a node and the namespace are missing: %+v, %v", lines, err)
 	}
 }
@@ -551,27 +553,28 @@ func TestReverseInvertsThePlan(t *testing.T) {
 	p := cachedPlan(t, flashRequirements)
 	best := p.Best()
 	r := parse(t, flashRequirements)
-	list, err := Reverse(t.Context(), plan.Input{Requirements: r, Types: testCatalog(t), Shapes: sharedShapes}, best.Type, best.Copies,
+	list, err := MaxCapacities(t.Context(), plan.Input{Requirements: r, Types: testCatalog(t), Shapes: sharedShapes},
+		best.Type, best.Copies,
 		best.Racks, []int{best.Nodes, best.Nodes - 1, 2 * best.Nodes})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if *list[0].Both < 1 || *list[1].Both >= 1 || *list[2].Both <= *list[0].Both {
-		t.Errorf("multiples %g with the plan's nodes, %g with one fewer, %g with twice as many", *list[0].Both, *list[1].Both, *list[2].Both)
+	if *list[0].MaxCombinedFactor < 1 || *list[1].MaxCombinedFactor >= 1 || *list[2].MaxCombinedFactor <= *list[0].MaxCombinedFactor {
+		t.Errorf("multiples %g with the plan's nodes, %g with one fewer, %g with twice as many", *list[0].MaxCombinedFactor, *list[1].MaxCombinedFactor, *list[2].MaxCombinedFactor)
 	}
 	if err := r.Set("redundancy.replication-factor=choose", "targets.durability-nines=7"); err != nil {
 		t.Fatal(err)
 	}
 	q := cachedPlan(t, flashRequirements, "redundancy.replication-factor=choose", "targets.durability-nines=7").Best()
-	if list, err = Reverse(t.Context(), plan.Input{Requirements: r, Types: testCatalog(t), Shapes: sharedShapes}, q.Type, 0, 0,
-		[]int{q.Nodes}); err != nil || *list[0].Both < 1 || list[0].Copies < q.Copies {
+	if list, err = MaxCapacities(t.Context(), plan.Input{Requirements: r, Types: testCatalog(t), Shapes: sharedShapes}, q.Type, 0, 0,
+		[]int{q.Nodes}); err != nil || *list[0].MaxCombinedFactor < 1 || list[0].Copies < q.Copies {
 		t.Errorf("a plan for %d nodes with RF %d, in reverse: %+v, %v", q.Nodes, q.Copies, list, err)
 	}
 	input := plan.Input{Requirements: r, Types: testCatalog(t), Shapes: sharedShapes}
-	if _, err := Reverse(t.Context(), input, "none", 2, 1, []int{5}); err == nil {
+	if _, err := MaxCapacities(t.Context(), input, "none", 2, 1, []int{5}); err == nil {
 		t.Error("an unknown type: no error")
 	}
-	if _, err := Reverse(t.Context(), input, "even", 2, 1, []int{2}); err == nil {
+	if _, err := MaxCapacities(t.Context(), input, "even", 2, 1, []int{2}); err == nil {
 		t.Error("two nodes for two copies and one failure: no error")
 	}
 }
@@ -585,7 +588,7 @@ func TestTargetsThatAreNotJudgedAreNamed(t *testing.T) {
 
 func TestHottestRecordBoundsTheCluster(t *testing.T) {
 	p := cachedPlan(t, flashRequirements, "a.zipf=1.2", "a.reads=30M/s")
-	if p.Answer != nil {
+	if p.RecommendedIndex != nil {
 		t.Errorf("%d nodes serve 30 million reads a second of which a fifth go to one record", p.Best().Nodes)
 	}
 }

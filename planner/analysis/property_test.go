@@ -19,7 +19,7 @@ import (
 type randomCase struct {
 	text      string
 	sets      []string
-	typeNames []catalog.Type // nil: even, cores and memory
+	typeNames []catalog.MachineType // nil: even, cores and memory
 }
 
 // pickOne draws one of the words.
@@ -49,11 +49,11 @@ func newRandomCase(rng *rand.Rand) randomCase {
 func stricterChanges(rng *rand.Rand, r *requirements.Requirements) []string {
 	n := &r.Namespaces[rng.IntN(len(r.Namespaces))]
 	more := logUniform(rng, 1.001, 4)
-	grow := func(key, form string, t model.Triple) string {
+	grow := func(key, form string, t model.Estimate) string {
 		return n.Name + "." + key + "=" + fmt.Sprintf(form, math.Ceil(t.P50*more))
 	}
 	return []string{
-		grow("records", "%.0f", n.Records), grow("reads", "%.0f/s", n.Reads), grow("writes", "%.0f/s", model.Point(n.Writes.P50+10)),
+		grow("records", "%.0f", n.Records), grow("reads", "%.0f/s", n.Reads), grow("writes", "%.0f/s", model.Exact(n.Writes.P50+10)),
 		grow("value-size", "%.0fB", n.ValueBytes), n.Name + ".peak-factor=" + fmt.Sprint(more), "limits.memory=" + fmt.Sprint(0.7/more),
 		"limits.cpu=" + fmt.Sprint(0.6/more), "limits.network=" + fmt.Sprint(0.6/more), "probability=0.97", "targets.durability-nines=7",
 		fmt.Sprintf("targets.rebuild=%.0fs", 590/more), fmt.Sprintf("redundancy.fail-nodes=%d", r.Redundancy.FailNodes+1),
@@ -77,7 +77,7 @@ func (q randomCase) input(t *testing.T) plan.Input {
 
 func (q randomCase) plan(t *testing.T) *planfile.Plan {
 	t.Helper()
-	p, err := Make(t.Context(), q.input(t))
+	p, err := MakePlan(t.Context(), q.input(t))
 	if err != nil {
 		t.Fatalf("%v\n%s", err, q.text)
 	}
@@ -115,8 +115,8 @@ func nodesByTypeOf(choices []plan.Choice) nodesByType {
 		if c.Feasible {
 			nodes = c.Layout.Nodes
 		}
-		if had, ok := n[c.Kind.Name]; !ok || nodes < had {
-			n[c.Kind.Name] = nodes
+		if had, ok := n[c.MachineType.Name]; !ok || nodes < had {
+			n[c.MachineType.Name] = nodes
 		}
 	}
 	return n
@@ -141,7 +141,7 @@ func TestHarderQuestionsNeverNeedFewerNodes(t *testing.T) {
 		if text, err := json.Marshal(base); err != nil || strings.Contains(string(text), "NaN") || base.Summary == "" {
 			t.Errorf("seed %d: %v, %q\n%s", seed, err, base.Summary, q.text)
 		}
-		if base.Answer == nil {
+		if base.RecommendedIndex == nil {
 			continue
 		}
 		answered++
@@ -170,10 +170,11 @@ func TestMoreOfAMachineNeverNeedsMoreNodes(t *testing.T) {
 		q := newRandomCase(rng)
 		base := q.nodesNeeded(t)
 		more := logUniform(rng, 1.01, 4)
-		for name, grow := range map[string]func(*catalog.Type){
-			"device": func(k *catalog.Type) { k.DeviceBytes *= more }, "memory": func(k *catalog.Type) { k.RAMBytes *= more },
-			"cores": func(k *catalog.Type) { k.VCPU *= more }, "IOPS": func(k *catalog.Type) { k.ReadIOPS *= more; k.WriteIOPS *= more },
-			"network": func(k *catalog.Type) { k.NetBase *= more },
+		for name, grow := range map[string]func(*catalog.MachineType){
+			"device": func(k *catalog.MachineType) { k.DeviceBytes *= more }, "memory": func(k *catalog.MachineType) { k.RAMBytes *= more },
+			"cores":   func(k *catalog.MachineType) { k.VCPU *= more },
+			"IOPS":    func(k *catalog.MachineType) { k.ReadIOPS *= more; k.WriteIOPS *= more },
+			"network": func(k *catalog.MachineType) { k.BaselineBandwidth *= more },
 		} {
 			machines := testCatalog(t)[:3]
 			for i := range machines {
@@ -201,18 +202,18 @@ func TestWhatASavingCostsIsEnough(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 8))
 		q := newRandomCase(rng)
 		kind := testCatalog(t)[rng.IntN(3)]
-		q.typeNames = []catalog.Type{kind}
+		q.typeNames = []catalog.MachineType{kind}
 		pl, choices := q.choices(t)
 		base := buildPlan(t.Context(), pl, choices)
-		if base.Answer == nil {
+		if base.RecommendedIndex == nil {
 			continue
 		}
 		const exact = 1e-6
-		for i, s := range base.Shadow {
-			if i == 0 || !s.Together {
-				q.sets, q.typeNames = nil, []catalog.Type{kind}
+		for i, s := range base.ShadowPrices {
+			if i == 0 || !s.NeededJointly {
+				q.sets, q.typeNames = nil, []catalog.MachineType{kind}
 			}
-			more := s.More + exact
+			more := s.ExtraShare + exact
 			tried[s.Resource]++
 			switch k := &q.typeNames[0]; s.Resource {
 			case "memory", "index_memory":
@@ -222,21 +223,21 @@ func TestWhatASavingCostsIsEnough(t *testing.T) {
 			case "device_iops":
 				k.ReadIOPS, k.WriteIOPS = k.ReadIOPS*(1+more), k.WriteIOPS*(1+more)
 			case "device_bandwidth":
-				k.ReadBytes, k.WriteBytes = k.ReadIOPS*4096*(1+more), k.WriteIOPS*4096*(1+more)
+				k.ReadBytesPerSec, k.WriteBytesPerSec = k.ReadIOPS*4096*(1+more), k.WriteIOPS*4096*(1+more)
 			case "cpu":
 				k.VCPU *= 1 + more
 			case "network":
-				k.NetBase *= 1 + more
+				k.BaselineBandwidth *= 1 + more
 			case "migration_bandwidth":
 				q.sets = append(q.sets, fmt.Sprintf("targets.rebuild=%gs", base.Requirements.Targets.Rebuild*(1+more)))
 			default:
 				continue
 			}
-			if s.Together && i+1 < len(base.Shadow) {
+			if s.NeededJointly && i+1 < len(base.ShadowPrices) {
 				continue
 			}
-			if got, want := q.nodesNeeded(t)[kind.Name], base.Best().Nodes-s.Saves; got > want {
-				t.Errorf("seed %d: %s with %+v needs %d nodes, want %d\n%s", seed, kind.Name, base.Shadow, got, want, q.text)
+			if got, want := q.nodesNeeded(t)[kind.Name], base.Best().Nodes-s.NodesSaved; got > want {
+				t.Errorf("seed %d: %s with %+v needs %d nodes, want %d\n%s", seed, kind.Name, base.ShadowPrices, got, want, q.text)
 			}
 		}
 	}
@@ -260,7 +261,7 @@ func TestTwiceOfAllNeedsTwiceTheNodes(t *testing.T) {
 		// More nodes fail more often, and as many nodes as copies rebuild nothing.
 		q.sets = []string{"targets.durability-nines=0", "targets.rebuild=0s"}
 		base := q.plan(t)
-		if base.Answer == nil {
+		if base.RecommendedIndex == nil {
 			continue
 		}
 		q.sets = append(q.sets, "max-nodes=80")

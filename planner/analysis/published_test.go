@@ -41,7 +41,7 @@ func (b benchmark) replay(t *testing.T, m margins) (ratio float64, bottleneck st
 }
 
 // replayOn is replay with the given specifications of the machine.
-func (b benchmark) replayOn(t *testing.T, kind catalog.Type, m margins) (ratio float64, bottleneck string) {
+func (b benchmark) replayOn(t *testing.T, kind catalog.MachineType, m margins) (ratio float64, bottleneck string) {
 	t.Helper()
 	r := parse(t, "{version: 1, namespaces: [{name: a, records: 1, key-bytes: 16}], redundancy: {replication-factor: 1, fail-nodes: 0}, draws: 200}")
 	id, err := registry.Parse(b.store)
@@ -52,7 +52,7 @@ func (b benchmark) replayOn(t *testing.T, kind catalog.Type, m margins) (ratio f
 	if err := errors.Join(err, r.Set(append(strings.Fields(b.settings), cluster...)...)); err != nil {
 		t.Fatal(err)
 	}
-	pl, err := plan.New(plan.Input{Requirements: r, Store: id, Types: []catalog.Type{kind}, Shapes: sharedShapes})
+	pl, err := plan.New(plan.Input{Requirements: r, Store: id, Types: []catalog.MachineType{kind}, Shapes: sharedShapes})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,21 +62,21 @@ func (b benchmark) replayOn(t *testing.T, kind catalog.Type, m margins) (ratio f
 		FailRacks: red.FailRacks,
 	}))
 	k, samples := pl.MedianMachine(&machine), pl.Machines(&machine, pl.Samples)
-	if m == noMargins && machine.NetBurst > k.Network {
-		k.Network = machine.NetBurst
+	if m == noMargins && machine.BurstBandwidth > k.NetworkBytesPerSec {
+		k.NetworkBytesPerSec = machine.BurstBandwidth
 		for i := range samples {
-			samples[i].Network = machine.NetBurst
+			samples[i].NetworkBytesPerSec = machine.BurstBandwidth
 		}
 	}
-	ratio = pl.LargestFactor(s, &k, samples, 0, 1) // the rates of Reverse
-	d, loads := pl.Base.Scaled(1, 1.05*ratio), plan.Loads{}
+	ratio = pl.MaxFeasibleFactor(s, &k, samples, 0, 1) // the rates of Reverse
+	d, loads := pl.MedianDemand.Scaled(1, 1.05*ratio), plan.Loads{}
 	plan.Evaluate(s, 1, &d, &k, &loads)
 	_, resource, _ := loads.Worst()
 	return ratio, resource.Name()
 }
 
 // benchmarkMachine returns a type of otherMachines or of the shipped catalogs.
-func benchmarkMachine(t *testing.T, name string) catalog.Type {
+func benchmarkMachine(t *testing.T, name string) catalog.MachineType {
 	t.Helper()
 	others, err := catalog.Parse("machines.csv", strings.NewReader(otherMachines))
 	if err != nil {
@@ -86,7 +86,7 @@ func benchmarkMachine(t *testing.T, name string) catalog.Type {
 		return kind
 	}
 	const text = "{version: 1, namespaces: [{name: a, records: 1, value-size: 1B}], draws: 100}"
-	kind, _ := catalog.Find(mustPlanner(t, shippedInput(t, text, "valkey", "catalog.types="+name)).Offered, name)
+	kind, _ := catalog.Find(mustPlanner(t, shippedInput(t, text, "valkey", "catalog.types="+name)).CatalogTypes, name)
 	return kind
 }
 
@@ -97,7 +97,7 @@ type replayed struct {
 	bottleneck       string
 }
 
-func (b benchmark) replayBoth(t *testing.T, kind catalog.Type) replayed {
+func (b benchmark) replayBoth(t *testing.T, kind catalog.MachineType) replayed {
 	r := replayed{benchmark: b}
 	r.maximum, r.bottleneck = b.replayOn(t, kind, noMargins)
 	r.allowed, _ = b.replayOn(t, kind, defaultLimits)
@@ -114,7 +114,7 @@ func replayCases(t *testing.T, cases []benchmark) (list []replayed) {
 // replayGrid replays each cell on as many cores as it has threads, without a network limit.
 func replayGrid(t *testing.T, g *grid) (list []replayed) {
 	kind := benchmarkMachine(t, "c8g.8xlarge")
-	kind.NetBase, kind.NetBurst, kind.NetPackets = 1e12, 1e12, 1e12
+	kind.BaselineBandwidth, kind.BurstBandwidth, kind.PacketsPerSec = 1e12, 1e12, 1e12
 	g.each(func(b benchmark, threads int) {
 		kind.VCPU, kind.Cores = float64(threads), float64(threads)
 		list = append(list, b.replayBoth(t, kind))

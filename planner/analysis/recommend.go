@@ -14,30 +14,30 @@ import (
 	"headroom/planner/store"
 )
 
-// Recommend returns the result of the plan command. It decides, describes the result as Make does, and adds the
+// Recommend returns the result of the plan command. It decides, describes the result as MakePlan does, and adds the
 // recommendations for nearby inputs: other storage, compression, stores and horizons, and other assumed values.
 func Recommend(ctx context.Context, input plan.Input) (*planfile.Plan, error) {
 	input.Shapes = cmp.Or(input.Shapes, plan.NewShapes())
-	d, err := decide(ctx, input)
+	d, err := chooseDeployment(ctx, input)
 	if err != nil {
 		return nil, err
 	}
-	p, err := d.describe(ctx, func(best *planfile.PlanOption) []planfile.PlanOption {
+	p, err := d.makePlan(ctx, func(best *planfile.PlanOption) []planfile.PlanOption {
 		return slices.Concat(d.otherStorageOption(ctx, input, best), RelatedOptions(ctx, input, best),
 			d.otherStoreOptions(ctx, input, best), d.otherServiceOptions(ctx, input, best))
 	})
-	if err == nil && p.Answer != nil && !keepUnchecked(p) {
-		p.Guesses = DecisiveGuesses(ctx, input, &p.Options[0])
+	if err == nil && p.RecommendedIndex != nil && !preferUncheckedCurrent(p) {
+		p.SensitiveDefaults = SensitiveDefaults(ctx, input, &p.Options[0])
 	}
 	return p, cmp.Or(err, ctx.Err())
 }
 
 // otherStorageOption returns the option that keeps all records on flash or, if they are there already, in memory.
 func (d *deployment) otherStorageOption(ctx context.Context, input plan.Input, best *planfile.PlanOption) []planfile.PlanOption {
-	if !d.pl.Store.Traits().Storage.Flash {
+	if !d.planner.Store.Traits().Storage.Flash {
 		return nil
 	}
-	toFlash := slices.ContainsFunc(d.pl.Req.Namespaces, func(n requirements.Namespace) bool { return !n.Flash })
+	toFlash := slices.ContainsFunc(d.planner.Req.Namespaces, func(n requirements.Namespace) bool { return !n.Flash })
 	return onSameCloud(input, best).withStorage(toFlash).options(ctx, planfile.OptionPlanned)
 }
 
@@ -46,18 +46,19 @@ func (d *deployment) otherStorageOption(ctx context.Context, input plan.Input, b
 // nodes with data tiering, and is returned only if it is clearly cheaper.
 func (d *deployment) otherServiceOptions(ctx context.Context, input plan.Input, best *planfile.PlanOption) []planfile.PlanOption {
 	named := func(s store.Store, tiered bool) (names []string) {
-		for _, t := range d.pl.Offered {
-			if _, runs := t.EnginePrice(s.ID().Name); runs && t.Managed() && t.Provider == best.Provider && t.Tiered() == tiered &&
-				!t.OnRequest() && !t.OtherRegion && cmp.Or(best.Service, t.Service) == t.Service {
+		for _, t := range d.planner.CatalogTypes {
+			if _, runs := t.EnginePriceFactor(s.ID().Name); runs && t.Managed() && t.Provider == best.Provider &&
+				t.HasDataTiering() == tiered &&
+				!t.SearchedOnlyOnRequest() && !t.OtherRegion && cmp.Or(best.Service, t.Service) == t.Service {
 				names = append(names, t.Name)
 			}
 		}
 		return names
 	}
-	for _, s := range append([]store.Store{d.pl.Store}, input.AllStores()...) {
+	for _, s := range append([]store.Store{d.planner.Store}, input.AllStores()...) {
 		v, names := variant{Input: input}, named(s, best.Service != "")
-		isOwn := s.ID().Name == d.pl.Store.ID().Name
-		if len(names) == 0 || !store.SameFamily(s, d.pl.Store) || len(input.Requirements.Types) > 0 || !isOwn && best.Service != "" {
+		isOwn := s.ID().Name == d.planner.Store.ID().Name
+		if len(names) == 0 || !store.SameFamily(s, d.planner.Store) || len(input.Requirements.Types) > 0 || !isOwn && best.Service != "" {
 			continue
 		} else if isOwn && best.Service == "" {
 			return nil // the search has this option
@@ -65,7 +66,7 @@ func (d *deployment) otherServiceOptions(ctx context.Context, input plan.Input, 
 			v = v.withStore(s.ID().Name)
 		}
 		list := v.withSetting("catalog.types="+strings.Join(names, ",")).options(ctx, planfile.OptionHosting)
-		if len(list) == 0 || isOwn && best.CloseTo(&list[0]) {
+		if len(list) == 0 || isOwn && best.IsCloseInCost(&list[0]) {
 			return nil
 		}
 		list[0].Flags = append(v.flags, "--set", "catalog.types="+list[0].Type)
@@ -79,26 +80,26 @@ func (d *deployment) otherServiceOptions(ctx context.Context, input plan.Input, 
 // it tries one store of each family, and returns the reference store at any price. It skips stores that may need a paid
 // license or lack the replicas of best.
 func (d *deployment) otherStoreOptions(ctx context.Context, input plan.Input, best *planfile.PlanOption) (list []planfile.PlanOption) {
-	all, pl := input.AllStores(), d.pl
+	all, pl := input.AllStores(), d.planner
 	for i, s := range all {
 		name, traits := s.ID().Name, s.Traits()
-		if name == pl.Store.ID().Name || traits.Licensed || best.Copies > s.Topology().MaxCopies() {
+		if name == pl.Store.ID().Name || traits.HasPaidEdition || best.Copies > s.Topology().MaxCopies() {
 			continue
 		}
 		v := onSameCloud(input, best).withStore(name)
-		if same := store.AtSameFill(v.Requirements, pl.Store, s); same != v.Requirements && same.OnFlash() {
+		if same := store.WithSameDeviceFill(v.Requirements, pl.Store, s); same != v.Requirements && same.OnFlash() {
 			v = v.withSetting(fmt.Sprintf("limits.device=%g%%", 100*same.Limits.Device.P50))
 		}
 		isFirstOfFamily := slices.IndexFunc(all, func(other store.Store) bool { return store.SameFamily(s, other) }) == i
-		isDefault := input.Store.Name == "" && input.Model == nil && pl.TodayStore == nil
+		isDefault := input.Store.Name == "" && input.Model == nil && pl.CurrentStore == nil
 		switch {
-		case isDefault && isFirstOfFamily, store.SameFamily(s, pl.Store) && pl.TodayStore != nil:
+		case isDefault && isFirstOfFamily, store.SameFamily(s, pl.Store) && pl.CurrentStore != nil:
 		case traits.Storage.Flash && !pl.Store.Traits().Storage.Flash:
 			v = v.withStorage(true)
-		case !traits.Storage.Flash || pl.TodayStore == nil:
+		case !traits.Storage.Flash || pl.CurrentStore == nil:
 			continue
 		}
-		if o := v.options(ctx, planfile.OptionPlanned); len(o) > 0 && (!best.CloseTo(&o[0]) || isDefault && traits.Reference) {
+		if o := v.options(ctx, planfile.OptionPlanned); len(o) > 0 && (!best.IsCloseInCost(&o[0]) || isDefault && traits.ShownByDefault) {
 			list = append(list, o...)
 		}
 	}
@@ -109,11 +110,11 @@ func (d *deployment) otherStoreOptions(ctx context.Context, input plan.Input, be
 // planfile.GrowthMonths of growth, if the requirements state growth but no horizon. The second turns compression off if
 // best uses it, or turns it on if that saves money.
 func RelatedOptions(ctx context.Context, input plan.Input, best *planfile.PlanOption) (list []planfile.PlanOption) {
-	if r := input.Requirements; r.Grows() && r.Horizon == 0 {
+	if r := input.Requirements; r.Grows() && r.HorizonMonths == 0 {
 		list = onSameCloud(input, best).withSetting(fmt.Sprint("horizon-months=", planfile.GrowthMonths)).options(ctx, planfile.OptionGrowth)
 	}
 	v := variant{Input: input}.withCompression(!best.Compressed, func(n *requirements.Namespace) bool {
-		return n.Compressible() || n.Compression == requirements.Dictionary
+		return n.Compressible() || n.Compression == requirements.DictionaryCompression
 	})
 	if s, err := input.Open(best.Store); err != nil || !store.HasDictionary(s) || len(v.flags) == 0 {
 		return list
@@ -126,9 +127,9 @@ func RelatedOptions(ctx context.Context, input plan.Input, best *planfile.PlanOp
 	return list
 }
 
-// guesses lists the defaults that describe an application, with other values that are just as plausible. A key without
+// plausibleAlternatives lists the defaults that describe an application, with other values that are just as plausible. A key without
 // a flag is set with --set.
-var guesses = []struct {
+var plausibleAlternatives = []struct {
 	key, flag string
 	values    []string
 }{
@@ -138,13 +139,13 @@ var guesses = []struct {
 	{"pipeline", "", []string{"10"}},
 }
 
-// decisiveChange is the relative change of the bill above which an assumed input is reported as decisive.
-const decisiveChange = 0.2
+// minDecisiveCostChange is the relative change of the bill above which an assumed input is reported as decisive.
+const minDecisiveCostChange = 0.2
 
-// DecisiveGuesses returns the assumed inputs for which another plausible value changes the bill of best noticeably.
-func DecisiveGuesses(ctx context.Context, input plan.Input, best *planfile.PlanOption) (list []planfile.Guess) {
+// SensitiveDefaults returns the assumed inputs for which another plausible value changes the bill of best noticeably.
+func SensitiveDefaults(ctx context.Context, input plan.Input, best *planfile.PlanOption) (list []planfile.SensitiveDefault) {
 	r := input.Requirements
-	for _, g := range guesses {
+	for _, g := range plausibleAlternatives {
 		isAssumed := func(n *requirements.Namespace) bool { return r.IsAssumed(n, g.key) && r.IsAssumed(nil, g.key) }
 		first := slices.IndexFunc(r.Namespaces, func(n requirements.Namespace) bool { return isAssumed(&n) })
 		if first < 0 || best.USDPerMonth == nil {
@@ -160,15 +161,15 @@ func DecisiveGuesses(ctx context.Context, input plan.Input, best *planfile.PlanO
 		for _, value := range g.values {
 			v := variant{Input: input}.withEach(g.key+"="+value, isAssumed)
 			if hasDataSize {
-				data, _ := r.Volume()
+				data, _ := r.DataSizeAndRate()
 				v.invalid = v.invalid || v.Requirements.SetDataSize(data) != nil
 			}
 			if g.flag != "" && len(r.Namespaces) == 1 {
 				v.flags = []string{g.flag, value}
 			}
 			o := cmp.Or(BestOption(ctx, v.Input), &planfile.PlanOption{})
-			if !v.invalid && math.Abs(planfile.OrInf(o.USDPerMonth) / *best.USDPerMonth - 1) > decisiveChange {
-				list = append(list, planfile.Guess{Key: g.key, Bytes: bytes, Flags: v.flags, USDPerMonth: o.USDPerMonth})
+			if !v.invalid && math.Abs(planfile.OrInf(o.USDPerMonth) / *best.USDPerMonth - 1) > minDecisiveCostChange {
+				list = append(list, planfile.SensitiveDefault{Key: g.key, Bytes: bytes, Flags: v.flags, USDPerMonth: o.USDPerMonth})
 				break
 			}
 		}

@@ -56,10 +56,10 @@ func possibleRelaxations(r *requirements.Requirements, maxCopies int) []relaxati
 	if len(r.Types) > 0 {
 		add("catalog.types", "")
 	}
-	if r.Linked() && r.XDR.Link.P10 > 0 {
+	if r.UsesXDR() && r.XDR.LinkBandwidth.P10 > 0 {
 		var values []string
 		for i := range maxDoublings {
-			values = append(values, fmt.Sprintf("%gGbps", r.XDR.Link.P10*8/1e9*float64(int(2)<<i)))
+			values = append(values, fmt.Sprintf("%gGbps", r.XDR.LinkBandwidth.P10*8/1e9*float64(int(2)<<i)))
 		}
 		add("xdr.link", values...)
 	}
@@ -86,7 +86,7 @@ func possibleRelaxations(r *requirements.Requirements, maxCopies int) []relaxati
 		{"degraded-read-p99", g.DegradedReadP99},
 		{"degraded-write-p99", g.DegradedWriteP99},
 		{"rebuild", g.Rebuild},
-		{"unavailable-per-year", g.Unavailable},
+		{"unavailable-per-year", g.DowntimePerYear},
 	} {
 		if v := t.seconds; v > 0 {
 			var values []string
@@ -123,7 +123,7 @@ func shardRelaxations(s *requirements.Store) (list []relaxation) {
 func findRemedies(ctx context.Context, input plan.Input, pl *plan.Planner) []planfile.Remedy {
 	var list []planfile.Remedy
 	changes := slices.Concat(shardRelaxations(&pl.Req.Store), possibleRelaxations(pl.Req, pl.Store.Topology().MaxCopies()))
-	changes = slices.DeleteFunc(changes, func(c relaxation) bool { return !store.Reads(pl.Store, c.key) })
+	changes = slices.DeleteFunc(changes, func(c relaxation) bool { return !store.UsesKey(pl.Store, c.key) })
 	for _, c := range changes {
 		if kept, best := findStrictestValue(ctx, input, []relaxation{c}, 0); best != nil {
 			list = append(list, withEnoughBudget(ctx, input, newRemedy(best, []relaxation{kept})))
@@ -186,17 +186,17 @@ func newRemedy(c *plan.Choice, changes []relaxation) planfile.Remedy {
 		value := ch.values[len(ch.values)-1]
 		switch ch.key {
 		case "budget-usd-per-hour":
-			value = fmt.Sprint(math.Ceil(c.Total()*100) / 100)
+			value = fmt.Sprint(math.Ceil(c.TotalUSDPerHour()*100) / 100)
 		case "max-nodes":
 			value = fmt.Sprint(c.Layout.Nodes)
 		case "catalog.types":
-			value = c.Kind.Name
+			value = c.MachineType.Name
 		case "redundancy.replication-factor":
 			value = fmt.Sprint(c.Layout.Copies)
 		}
 		sets = append(sets, ch.key+"="+value)
 	}
-	return planfile.Remedy{Set: sets[0], Also: sets[1:], Cluster: c.Cluster()}
+	return planfile.Remedy{Override: sets[0], ExtraOverrides: sets[1:], Cluster: c.Cluster()}
 }
 
 // withEnoughBudget raises a remedy's budget, which must be its first change, until the budget also covers the uncertain
@@ -204,15 +204,15 @@ func newRemedy(c *plan.Choice, changes []relaxation) planfile.Remedy {
 func withEnoughBudget(ctx context.Context, input plan.Input, r planfile.Remedy) planfile.Remedy {
 	const key, step = "budget-usd-per-hour=", 1.03
 	v := variant{Input: input}
-	for _, setting := range r.Also {
+	for _, setting := range r.ExtraOverrides {
 		v = v.withSetting(setting)
 	}
 	for range maxDoublings {
-		usd, err := strconv.ParseFloat(strings.TrimPrefix(r.Set, key), 64)
-		if err != nil || BestOption(ctx, v.withSetting(r.Set).Input) != nil {
+		usd, err := strconv.ParseFloat(strings.TrimPrefix(r.Override, key), 64)
+		if err != nil || BestOption(ctx, v.withSetting(r.Override).Input) != nil {
 			break
 		}
-		r.Set = fmt.Sprint(key, math.Ceil(usd*step*100)/100)
+		r.Override = fmt.Sprint(key, math.Ceil(usd*step*100)/100)
 	}
 	return r
 }
@@ -220,14 +220,14 @@ func withEnoughBudget(ctx context.Context, input plan.Input, r planfile.Remedy) 
 // bestWhenRelaxed returns the recommendation with every change at its most relaxed value, or nil if there is none.
 func bestWhenRelaxed(ctx context.Context, input plan.Input, changes []relaxation) *plan.Choice {
 	r, sets := input.Requirements.Clone(), []string{}
-	input.Requirements, r.Draws, r.Chosen = r, min(r.Draws, numRemedySamples), requirements.Choices{}
+	input.Requirements, r.NumSamples, r.PlannerChoices = r, min(r.NumSamples, numRemedySamples), requirements.PlannerChoices{}
 	for _, c := range changes {
 		sets = append(sets, c.key+"="+c.values[len(c.values)-1])
 	}
 	if r.Set(sets...) != nil {
 		return nil
 	}
-	d, err := decide(ctx, input)
+	d, err := chooseDeployment(ctx, input)
 	if err != nil || d.option(ctx, len(d.prices)-1) == nil {
 		return nil
 	}

@@ -16,8 +16,8 @@ func TestWhatNothingMeetsNamesTheCheapestChange(t *testing.T) {
 	f := func(want string, sets ...string) {
 		t.Helper()
 		p := cachedPlan(t, flashRequirements, sets...)
-		if p.Answer != nil || len(p.Remedies) == 0 || !strings.HasPrefix(p.Remedies[0].Set, want) ||
-			!strings.Contains(p.Summary, requirements.Respell(p.Remedies[0].Set)) {
+		if p.RecommendedIndex != nil || len(p.Remedies) == 0 || !strings.HasPrefix(p.Remedies[0].Override, want) ||
+			!strings.Contains(p.Summary, requirements.DisplayedKey(p.Remedies[0].Override)) {
 			t.Errorf("%v: %+v, want %s first\n%s", sets, p.Remedies, want, p.Summary)
 		}
 	}
@@ -29,10 +29,10 @@ func TestWhatNothingMeetsNamesTheCheapestChange(t *testing.T) {
 	f("targets.unavailable-per-year=", "targets.unavailable-per-year=0.1ms")
 	f("xdr.link=", "xdr.targets=1", "xdr.link=0.01Gbps")
 	p := cachedPlan(t, flashRequirements, "budget-usd-per-hour=0.1", "max-nodes=2")
-	if len(p.Remedies) != 1 || len(p.Remedies[0].Also) != 1 || !strings.Contains(p.Summary, " with max-servers=") {
+	if len(p.Remedies) != 1 || len(p.Remedies[0].ExtraOverrides) != 1 || !strings.Contains(p.Summary, " with max-servers=") {
 		t.Errorf("two requirements that nothing meets: %+v\n%s", p.Remedies, p.Summary)
 	}
-	if p := cachedPlan(t, flashRequirements, "a.reads=9G/s"); p.Answer != nil || p.Remedies != nil || !strings.Contains(p.Summary, "No change to the budget") {
+	if p := cachedPlan(t, flashRequirements, "a.reads=9G/s"); p.RecommendedIndex != nil || p.Remedies != nil || !strings.Contains(p.Summary, "No change to the budget") {
 		t.Errorf("a load beyond any cluster: %+v\n%s", p.Remedies, p.Summary)
 	}
 	if p := cachedPlan(t, flashRequirements); p.Remedies != nil {
@@ -50,11 +50,11 @@ func TestARemedyHelps(t *testing.T) {
 	for seed := range uint64(3 * numRandomCases) {
 		rng := rand.New(rand.NewPCG(seed, 12))
 		q := newRandomCase(rng)
-		q.typeNames = []catalog.Type{testCatalog(t)[rng.IntN(3)]}
+		q.typeNames = []catalog.MachineType{testCatalog(t)[rng.IntN(3)]}
 		for _, r := range q.plan(t).Remedies {
 			tried++
-			again := randomCase{text: q.text, typeNames: q.typeNames, sets: append([]string{r.Set}, r.Also...)}
-			if p := again.plan(t); p.Answer == nil || p.Best().USDPerHour != nil && *p.Best().USDPerHour != *r.USDPerHour {
+			again := randomCase{text: q.text, typeNames: q.typeNames, sets: append([]string{r.Override}, r.ExtraOverrides...)}
+			if p := again.plan(t); p.RecommendedIndex == nil || p.Best().USDPerHour != nil && *p.Best().USDPerHour != *r.USDPerHour {
 				t.Errorf("seed %d: %+v does not help: %s\n%s", seed, r, p.Summary, q.text)
 			}
 		}
@@ -79,7 +79,7 @@ func TestRequirementsAreRelaxedStepByStep(t *testing.T) {
 	// The twelfth doubling is a factor of 4,096.
 	r := smallWith(t, "budget-usd-per-hour=0.5", "max-nodes=10", "catalog.types=x", "xdr.targets=1", "xdr.link=0.5Gbps")
 	r.Targets = requirements.Targets{ReadP99: 0.25, WriteP99: 1, DegradedReadP99: 2, DegradedWriteP99: 4, Rebuild: 900,
-		Unavailable: 60, Durability: 2.5}
+		DowntimePerYear: 60, Durability: 2.5}
 	r.Redundancy.FailRacks, r.Redundancy.FailNodes = 1, 2
 	f(possibleRelaxations(r, math.MaxInt), "budget-usd-per-hour: 0", "max-nodes: 40 256", "catalog.types: ", "xdr.link: 1Gbps 2Gbps ... 2048Gbps []",
 		"redundancy.racks: 3",
@@ -97,11 +97,11 @@ func TestRequirementsAreRelaxedStepByStep(t *testing.T) {
 }
 
 func TestARemedyAsksForNoMoreThanItsClusterNeeds(t *testing.T) {
-	c := &plan.Candidate{Choice: plan.Choice{Kind: &catalog.Type{Name: "box", USDPerHour: 0.333}, Sites: 1,
+	c := &plan.Candidate{Choice: plan.Choice{MachineType: &catalog.MachineType{Name: "box", USDPerHour: 0.333}, Sites: 1,
 		Layout: plan.Layout{Nodes: 7, Copies: 3}}}
 	r := newRemedy(&c.Choice, []relaxation{{"budget-usd-per-hour", []string{"0"}}, {"max-nodes", []string{"40"}}, {"catalog.types", []string{""}},
 		{"redundancy.replication-factor", []string{"3,4"}}, {"targets.rebuild", []string{"1h", "2h"}}})
-	wantSame(t, "first change", r.Set, "budget-usd-per-hour=2.34") // 7 x 0.333, rounded up
-	wantSame(t, "other changes", r.Also,
+	wantSame(t, "first change", r.Override, "budget-usd-per-hour=2.34") // 7 x 0.333, rounded up
+	wantSame(t, "other changes", r.ExtraOverrides,
 		[]string{"max-nodes=7", "catalog.types=box", "redundancy.replication-factor=3", "targets.rebuild=2h"})
 }

@@ -16,36 +16,36 @@ import (
 	"headroom/planner/store"
 )
 
-// maxMixtureSteps is the largest number of steps that are evaluated for adding machines, and again for
+// maxReplacementSteps is the largest number of steps that are evaluated for adding machines, and again for
 // removing them.
-const maxMixtureSteps = 12
+const maxReplacementSteps = 12
 
-// Replace computes a cluster's capacity at each step of replacing its machines. All new machines are added before the
+// PlanReplacement computes a cluster's capacity at each step of replacing its machines. All new machines are added before the
 // old ones are removed. If to is zero, it is the recommendation, and the result is nil if there is none. The shards of a
 // store.Sharder are moved explicitly, so only its old and its new cluster are evaluated.
-func Replace(ctx context.Context, input plan.Input, from, to planfile.Machines) (*planfile.Replacement, error) {
+func PlanReplacement(ctx context.Context, input plan.Input, from, to planfile.Machines) (*planfile.Replacement, error) {
 	input.Shapes = cmp.Or(input.Shapes, plan.NewShapes())
 	input.Requirements = input.Requirements.Clone()
-	t := &input.Requirements.Today
+	t := &input.Requirements.CurrentCluster
 	t.Type = cmp.Or(t.Type, from.Type) // the new machines must be on the cloud of the old ones
-	d, err := decide(ctx, input)
+	d, err := chooseDeployment(ctx, input)
 	if err != nil {
 		return nil, err
 	}
-	pl, red := d.pl, d.pl.Req.Redundancy
+	pl, red := d.planner, d.planner.Req.Redundancy
 	if to.Nodes > 0 {
-		pl, err = decideOnType(ctx, input, to.Type)
+		pl, err = plannerForType(ctx, input, to.Type)
 	} else if best := d.option(ctx, len(d.prices)-1); best != nil {
 		to, red.Copies, red.Racks = planfile.Machines{Nodes: best.Nodes, Type: best.Type}, []int{best.Copies}, []int{best.Racks}
 	} else {
 		return nil, ctx.Err()
 	}
 	if t.Type != from.Type {
-		*t = requirements.Today{Type: from.Type}
+		*t = requirements.CurrentCluster{Type: from.Type}
 	}
-	t.USD *= float64(from.Nodes) / float64(cmp.Or(t.Servers, from.Nodes))
-	t.Servers, t.Store = from.Nodes, d.pl.Store.ID()
-	old, oldErr := decideOnType(ctx, input, from.Type)
+	t.USDPerHour *= float64(from.Nodes) / float64(cmp.Or(t.Servers, from.Nodes))
+	t.Servers, t.Store = from.Nodes, d.planner.Store.ID()
+	old, oldErr := plannerForType(ctx, input, from.Type)
 	if err := cmp.Or(err, oldErr); err != nil {
 		return nil, err
 	}
@@ -55,18 +55,18 @@ func Replace(ctx context.Context, input plan.Input, from, to planfile.Machines) 
 	}
 	r := &planfile.Replacement{From: from, To: to, Store: pl.Store.ID(), RecordStorage: recordStorage(pl, sides[1].machineType)}
 	for n := range nodeCountSteps(to.Nodes, layout.Racks) {
-		r.Steps = append(r.Steps, &planfile.Mixture{Old: from.Nodes, New: n})
+		r.Steps = append(r.Steps, &planfile.MixedCluster{Old: from.Nodes, New: n})
 	}
-	var leaving []*planfile.Mixture
+	var leaving []*planfile.MixedCluster
 	for n := range nodeCountSteps(from.Nodes, layout.Racks) {
-		leaving = append(leaving, &planfile.Mixture{Old: n, New: to.Nodes})
+		leaving = append(leaving, &planfile.MixedCluster{Old: n, New: to.Nodes})
 	}
 	slices.Reverse(leaving)
 	r.Steps = append(r.Steps, leaving[1:]...)
 	if _, ok := pl.Store.(store.Sharder); ok {
-		r.Steps = []*planfile.Mixture{r.Steps[0], r.Steps[len(r.Steps)-1]}
+		r.Steps = []*planfile.MixedCluster{r.Steps[0], r.Steps[len(r.Steps)-1]}
 	}
-	plan.Each(ctx, r.Steps, func(x *planfile.Mixture) { evaluateMixture(x, layout, sides) })
+	plan.ForEachParallel(ctx, r.Steps, func(x *planfile.MixedCluster) { evaluateMixedCluster(x, layout, sides) })
 	r.Text = explain.ReplacementSteps(r)
 	return r, ctx.Err()
 }
@@ -87,10 +87,10 @@ func chooseReplacementLayout(
 			err = cmp.Or(err, why)
 			continue
 		}
-		x := planfile.Mixture{New: to.Nodes}
-		evaluateMixture(&x, l, both)
-		if planfile.OrInf(x.Times) > takes {
-			best, sides, takes = l, both, planfile.OrInf(x.Times)
+		x := planfile.MixedCluster{New: to.Nodes}
+		evaluateMixedCluster(&x, l, both)
+		if planfile.OrInf(x.CapacityFactor) > takes {
+			best, sides, takes = l, both, planfile.OrInf(x.CapacityFactor)
 		}
 	}
 	if sides != nil {
@@ -112,8 +112,8 @@ func oldAndNewMachines(planners [2]*plan.Planner, from, to planfile.Machines, l 
 		if err := checkNodeCount(pl, l); err != nil {
 			return nil, fmt.Errorf("%s: %w", x.Type, err)
 		}
-		if r := pl.Reject(t, l); r.Rule != "" {
-			return nil, fmt.Errorf("%s: %s", t.Name, explain.Rejection(pl, t, l, r))
+		if r := pl.RejectionReason(t, l); r.Rule != "" {
+			return nil, fmt.Errorf("%s: %s", t.Name, explain.RejectionText(pl, t, l, r))
 		}
 		both[i] = sampledType{pl, t, sync.OnceValue(func() []plan.Machine { return pl.Machines(t, pl.Samples) })}
 	}
@@ -122,14 +122,14 @@ func oldAndNewMachines(planners [2]*plan.Planner, from, to planfile.Machines, l 
 
 // sampledType is the old or the new machine type, with its planner and its machine in every sample.
 type sampledType struct {
-	pl              *plan.Planner
-	machineType     *catalog.Type
+	planner         *plan.Planner
+	machineType     *catalog.MachineType
 	sampledMachines func() []plan.Machine
 }
 
-// nodeCountSteps yields node counts from 0 to n in at most maxMixtureSteps steps. The step size is a multiple of racks.
+// nodeCountSteps yields node counts from 0 to n in at most maxReplacementSteps steps. The step size is a multiple of racks.
 func nodeCountSteps(n, racks int) func(yield func(int) bool) {
-	stride := max((n+racks*maxMixtureSteps-1)/(racks*maxMixtureSteps), 1) * racks
+	stride := max((n+racks*maxReplacementSteps-1)/(racks*maxReplacementSteps), 1) * racks
 	return func(yield func(int) bool) {
 		for i := 0; i < n; i += stride {
 			if !yield(i) {
@@ -140,20 +140,20 @@ func nodeCountSteps(n, racks int) func(yield func(int) bool) {
 	}
 }
 
-// evaluateMixture sets the capacity and the price of a mixture of old and new machines.
-func evaluateMixture(x *planfile.Mixture, l plan.Layout, sides *[2]sampledType) {
+// evaluateMixedCluster sets the capacity and the price of a mixture of old and new machines.
+func evaluateMixedCluster(x *planfile.MixedCluster, l plan.Layout, sides *[2]sampledType) {
 	l.Nodes = x.Old + x.New
 	lowest, usd := math.Inf(1), 0.0
 	for i, n := range [2]int{x.Old, x.New} {
 		if n == 0 {
 			continue
 		}
-		pl, t := sides[i].pl, sides[i].machineType
+		pl, t := sides[i].planner, sides[i].machineType
 		s, k := pl.Shapes.Of(pl.LayoutOn(t, l)), pl.MedianMachine(t)
 		usd += float64(n) * t.USDPerHour
-		if v := pl.LargestFactor(s, &k, sides[i].sampledMachines(), 1, 1); v < lowest || x.Binds == "" {
-			lowest, x.Binds = v, t.Name
+		if v := pl.MaxFeasibleFactor(s, &k, sides[i].sampledMachines(), 1, 1); v < lowest || x.BottleneckType == "" {
+			lowest, x.BottleneckType = v, t.Name
 		}
 	}
-	x.Times, x.USDPerHour = planfile.Finite(lowest), planfile.Finite(usd)
+	x.CapacityFactor, x.USDPerHour = planfile.FiniteOrNil(lowest), planfile.FiniteOrNil(usd)
 }

@@ -17,7 +17,7 @@ func TestAMixtureTakesWhatItsWeakerTypeDoes(t *testing.T) {
 	t.Parallel()
 	r := parse(t, flashRequirements)
 	in := plan.Input{Requirements: r, Types: testCatalog(t), Shapes: sharedShapes}
-	way, err := Replace(t.Context(), in, planfile.Machines{Nodes: 9, Type: "Even"}, planfile.Machines{Nodes: 7, Type: "memory"})
+	way, err := PlanReplacement(t.Context(), in, planfile.Machines{Nodes: 9, Type: "Even"}, planfile.Machines{Nodes: 7, Type: "memory"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,7 +27,7 @@ func TestAMixtureTakesWhatItsWeakerTypeDoes(t *testing.T) {
 	}
 	alone := map[string][]planfile.Capacity{}
 	for _, kind := range []string{"even", "memory"} {
-		if alone[kind], err = Reverse(t.Context(), in, kind, 2, 1, []int{7, 9, 12, 16}); err != nil {
+		if alone[kind], err = MaxCapacities(t.Context(), in, kind, 2, 1, []int{7, 9, 12, 16}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -37,14 +37,14 @@ func TestAMixtureTakesWhatItsWeakerTypeDoes(t *testing.T) {
 		for kind, nodes := range map[string]int{"even": x.Old, "memory": x.New} {
 			i := slices.IndexFunc(alone[kind], func(c planfile.Capacity) bool { return c.Nodes == x.Old+x.New })
 			if nodes > 0 && i >= 0 {
-				want = min(want, *alone[kind][i].Both)
+				want = min(want, *alone[kind][i].MaxCombinedFactor)
 			}
 		}
 		if math.IsInf(want, 0) {
 			continue
 		}
-		if compared++; math.Abs(*x.Times/want-1) > 1e-6 {
-			t.Errorf("%d old and %d new take %g times the load, want %g", x.Old, x.New, *x.Times, want)
+		if compared++; math.Abs(*x.CapacityFactor/want-1) > 1e-6 {
+			t.Errorf("%d old and %d new take %g times the load, want %g", x.Old, x.New, *x.CapacityFactor, want)
 		}
 	}
 	if compared < 5 {
@@ -57,7 +57,7 @@ func TestTheWayToOtherMachinesIsSafe(t *testing.T) {
 		t.Helper()
 		r := &planfile.Replacement{From: planfile.Machines{Nodes: 3, Type: "old"}, To: planfile.Machines{Nodes: 2, Type: "new"}}
 		for i, x := range [][2]int{{3, 0}, {3, 2}, {2, 2}, {1, 2}, {0, 2}} {
-			r.Steps = append(r.Steps, &planfile.Mixture{Old: x[0], New: x[1], Times: &times[i]})
+			r.Steps = append(r.Steps, &planfile.MixedCluster{Old: x[0], New: x[1], CapacityFactor: &times[i]})
 		}
 		if got := strings.Join(explain.ReplacementSteps(r), " "); !strings.Contains(got, want) {
 			t.Errorf("%v: %q, want %q", times, got, want)
@@ -77,7 +77,7 @@ func TestSmallMachinesComeTogether(t *testing.T) {
 		t.Helper()
 		r := &planfile.Replacement{From: planfile.Machines{Nodes: 3, Type: "old"}, To: planfile.Machines{Nodes: 4, Type: "new"}}
 		for i, x := range [][2]int{{3, 0}, {3, 1}, {3, 2}, {3, 3}, {3, 4}, {0, 4}} {
-			r.Steps = append(r.Steps, &planfile.Mixture{Old: x[0], New: x[1], Times: &times[i]})
+			r.Steps = append(r.Steps, &planfile.MixedCluster{Old: x[0], New: x[1], CapacityFactor: &times[i]})
 		}
 		if got := strings.Join(explain.ReplacementSteps(r), " "); !strings.Contains(got, want) {
 			t.Errorf("%v: %q, want %q", times, got, want)

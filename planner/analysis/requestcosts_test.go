@@ -46,7 +46,7 @@ func TestFlashReadsCostCPUByDefault(t *testing.T) {
 	for _, store := range []string{"headroom", "aerospike"} {
 		cores := func(storage string) float64 {
 			pl := mustPlanner(t, shippedInput(t, text, store, "catalog.types=i8g.4xlarge", "storage="+storage))
-			use := pl.Base.NodeCPU(plan.Layout{Nodes: 3, Copies: 2}, 1./3, 2./3, new(pl.MedianMachine(&pl.Types[0])))
+			use := pl.MedianDemand.NodeCPU(plan.Layout{Nodes: 3, Copies: 2}, 1./3, 2./3, new(pl.MedianMachine(&pl.Types[0])))
 			return use.Total()
 		}
 		if memory, flash := cores("dram"), cores("flash"); !(flash >= 1.25*memory) {
@@ -106,7 +106,7 @@ func TestRemarkOnUnmeasuredCores(t *testing.T) {
 		t.Helper()
 		in := shippedInput(t, text, "headroom", "catalog.types=c7g.4xlarge", "reads="+reads)
 		in.Model = model.Priors()
-		in.Model.Measured.NodeCores = measuredCores
+		in.Model.MeasuredRange.NodeCores = measuredCores
 		p := mustMake(t, in)
 		p.Options = []planfile.PlanOption{{}}
 		got := slices.ContainsFunc(explain.Remarks(p), func(r explain.Remark) bool { return strings.Contains(r.Text, "cores per server") })
@@ -123,7 +123,7 @@ func TestCommandsWithoutACostAreNamedBesideOtherAssumptions(t *testing.T) {
 	t.Parallel()
 	const text = "{version: 1, namespaces: [{name: a, records: 1M, value-size: 500B, reads: 1k/s}], draws: 100}"
 	for _, features := range []string{"bitmaps", "bitmaps,sorted-sets", "bitmaps,scripts"} {
-		p, err := Make(t.Context(), shippedInput(t, text, "valkey", "catalog.types=r7g.large", "application.features="+features))
+		p, err := MakePlan(t.Context(), shippedInput(t, text, "valkey", "catalog.types=r7g.large", "application.features="+features))
 		if err != nil {
 			t.Fatal(err)
 		}

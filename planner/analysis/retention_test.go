@@ -17,7 +17,7 @@ func TestTombstonesLastAsLongAsTheEmittedConfigurationKeepsThem(t *testing.T) {
 	f := func(hours float64, config string, sets ...string) {
 		t.Helper()
 		p := planWithCatalogs(t, churnRequirements, append(sets, "catalog.types=r6gd.2xlarge")...)
-		d := plan.Resolve(p.Requirements, openStore(t, p.Store.Name), plan.P50, 0)
+		d := plan.ResolveDemand(p.Requirements, openStore(t, p.Store.Name), plan.P50, 0)
 		if got := (d.Records - 10e6) / 5000 / 3600; math.Abs(got-hours) > 0.01 {
 			t.Errorf("%v: tombstones of %.3f hours, want %g", sets, got, hours)
 		}

@@ -14,12 +14,12 @@ import (
 	"headroom/workloads/display"
 )
 
-// Reverse computes the capacity of clusters of one type, for each node count. They store their records as the
+// MaxCapacities computes the capacity of clusters of one type, for each node count. They store their records as the
 // recommended cluster of that type does. If copies is 0, it
 // uses the requirements' replication factor with the highest capacity. If racks is 0, it uses their
 // first number of racks. It stops early if ctx ends.
-func Reverse(ctx context.Context, input plan.Input, kind string, copies, racks int, sizes []int) ([]planfile.Capacity, error) {
-	pl, err := decideOnType(ctx, input, kind)
+func MaxCapacities(ctx context.Context, input plan.Input, kind string, copies, racks int, sizes []int) ([]planfile.Capacity, error) {
+	pl, err := plannerForType(ctx, input, kind)
 	if err != nil {
 		return nil, err
 	}
@@ -31,7 +31,7 @@ func capacities(ctx context.Context, pl *plan.Planner, kind string, copies, rack
 	if err != nil {
 		return nil, err
 	}
-	layouts, err := reverseLayouts(pl, t, copies, racks)
+	layouts, err := survivingLayouts(pl, t, copies, racks)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +48,8 @@ func capacities(ctx context.Context, pl *plan.Planner, kind string, copies, rack
 				why = cmp.Or(why, checkNodeCount(pl, l))
 				continue
 			}
-			if c := clusterCapacity(pl, t, l, machines); best.Nodes == 0 || planfile.OrInf(c.Both) > planfile.OrInf(best.Both) {
+			if c := clusterCapacity(pl, t, l, machines); best.Nodes == 0 ||
+				planfile.OrInf(c.MaxCombinedFactor) > planfile.OrInf(best.MaxCombinedFactor) {
 				best = c
 			}
 		}
@@ -63,19 +64,19 @@ func capacities(ctx context.Context, pl *plan.Planner, kind string, copies, rack
 // checkNodeCount returns an error if the layout's node count is not allowed.
 func checkNodeCount(pl *plan.Planner, l plan.Layout) error {
 	first, rule := pl.MinNodes(l)
-	if l.Nodes >= first && l.Nodes <= plan.MaxNodes && (l.Nodes%l.Racks == 0 || l.Nodes%l.Step() == 0) {
+	if l.Nodes >= first && l.Nodes <= plan.MaxNodes && (l.Nodes%l.Racks == 0 || l.Nodes%l.NodeIncrement() == 0) {
 		return nil
 	}
 	racks := ""
 	if l.Racks > 1 {
 		racks = fmt.Sprintf(", a multiple of the %d zones", l.Racks)
 	}
-	return fmt.Errorf("%s: want %d to %d%s (%s)", explain.Nodes(l.Nodes), first, plan.MaxNodes, racks, explain.Minimum(rule, l))
+	return fmt.Errorf("%s: want %d to %d%s (%s)", explain.FormatNodeCount(l.Nodes), first, plan.MaxNodes, racks, explain.WhyMinNodes(rule, l))
 }
 
-// reverseLayouts returns the layouts that survive the required failures. If copies or racks is zero, its value comes
+// survivingLayouts returns the layouts that survive the required failures. If copies or racks is zero, its value comes
 // from the requirements.
-func reverseLayouts(pl *plan.Planner, t *catalog.Type, copies, racks int) ([]plan.Layout, error) {
+func survivingLayouts(pl *plan.Planner, t *catalog.MachineType, copies, racks int) ([]plan.Layout, error) {
 	red := &pl.Req.Redundancy
 	l := pl.LayoutOn(t, plan.Layout{Racks: racks, FailNodes: red.FailNodes, FailRacks: red.FailRacks})
 	if l.Racks == 0 {
@@ -92,8 +93,8 @@ func reverseLayouts(pl *plan.Planner, t *catalog.Type, copies, racks int) ([]pla
 			return nil, fmt.Errorf("RF %d in %d zones: want a replication factor of 1 to %d and at least one zone",
 				l.Copies, l.Racks, requirements.MaxCopies)
 		}
-		if r := pl.Reject(t, l); r.Rule != "" {
-			why = cmp.Or(why, fmt.Errorf("%s, RF %d: %s", t.Name, l.Copies, explain.Rejection(pl, t, l, r)))
+		if r := pl.RejectionReason(t, l); r.Rule != "" {
+			why = cmp.Or(why, fmt.Errorf("%s, RF %d: %s", t.Name, l.Copies, explain.RejectionText(pl, t, l, r)))
 			continue
 		}
 		list = append(list, l)
@@ -104,26 +105,26 @@ func reverseLayouts(pl *plan.Planner, t *catalog.Type, copies, racks int) ([]pla
 	return list, nil
 }
 
-// limitPrecision exceeds the relative error of plan.Planner.LargestFactor.
+// limitPrecision exceeds the relative error of plan.Planner.MaxFeasibleFactor.
 const limitPrecision = 1e-4
 
-func clusterCapacity(pl *plan.Planner, t *catalog.Type, l plan.Layout, machines []plan.Machine) planfile.Capacity {
+func clusterCapacity(pl *plan.Planner, t *catalog.MachineType, l plan.Layout, machines []plan.Machine) planfile.Capacity {
 	s := pl.Shapes.Of(l)
 	k := pl.MedianMachine(t)
-	both := pl.LargestFactor(s, &k, machines, 1, 1)
+	both := pl.MaxFeasibleFactor(s, &k, machines, 1, 1)
 	out := planfile.Capacity{
-		Type:         t.Name,
-		Nodes:        l.Nodes,
-		Copies:       l.Copies,
-		Racks:        l.Racks,
-		USDPerHour:   planfile.Finite(float64(l.Nodes) * t.USDPerHour),
-		Rates:        planfile.Finite(pl.LargestFactor(s, &k, machines, 0, 1)),
-		Data:         planfile.Finite(pl.LargestFactor(s, &k, machines, 1, 0)),
-		Both:         planfile.Finite(both),
-		CopiesSpread: s.States[planfile.Healthy].Stored * float64(l.Nodes) / float64(l.Copies),
+		Type:               t.Name,
+		Nodes:              l.Nodes,
+		Copies:             l.Copies,
+		Racks:              l.Racks,
+		USDPerHour:         planfile.FiniteOrNil(float64(l.Nodes) * t.USDPerHour),
+		MaxRateFactor:      planfile.FiniteOrNil(pl.MaxFeasibleFactor(s, &k, machines, 0, 1)),
+		MaxDataFactor:      planfile.FiniteOrNil(pl.MaxFeasibleFactor(s, &k, machines, 1, 0)),
+		MaxCombinedFactor:  planfile.FiniteOrNil(both),
+		PartitionImbalance: s.States[planfile.Healthy].StoredShare * float64(l.Nodes) / float64(l.Copies),
 	}
 	out.RecordStorage = recordStorage(pl, t)
-	out.OneMore = s.LostUnits()
+	out.UnavailableAtRFFailures = s.NumLostPartitions()
 	if shards := len(s.Placement); shards > 0 {
 		out.Note = display.Plural(shards, "shard")
 	}
@@ -131,24 +132,24 @@ func clusterCapacity(pl *plan.Planner, t *catalog.Type, l plan.Layout, machines 
 	if !isLimit {
 		both = 1
 	}
-	d := pl.Base.Scaled(both, both)
+	d := pl.MedianDemand.Scaled(both, both)
 	var at plan.Loads
 	plan.Evaluate(s, 1, &d, &k, &at)
 	state, resource, use := at.Worst()
 	if isLimit && use < 1-limitPrecision { // nothing is at its limit at the medians, so take the bottleneck from the samples
 		state, resource = pl.LikeliestOverload(s, machines, both*(1+limitPrecision))
-		use = at.Use[state][resource]
+		use = at.Utilization[state][resource]
 	}
-	out.Binding = &planfile.Binding{State: state.Key(), Resource: resource.Key(), Utilisation: planfile.Finite(use)}
+	out.Bottleneck = &planfile.Bottleneck{State: state.Key(), Resource: resource.Key(), Utilisation: planfile.FiniteOrNil(use)}
 	out.Records = d.Records
 	out.ReadsPerSec = d.Reads
-	out.WritesPerS = d.Writes
-	out.MTTDLYears = planfile.Finite(at.MTTDL / plan.SecondsPerYear)
+	out.WritesPerSec = d.Writes
+	out.MTTDLYears = planfile.FiniteOrNil(at.MTTDL / plan.SecondsPerYear)
 	if pl.Replicates() {
-		out.RebuildSec = planfile.Finite(at.Rebuild[planfile.RollingRestart])
+		out.RebuildSec = planfile.FiniteOrNil(at.RebuildSec[planfile.RollingRestart])
 	}
 	if t.Volume != nil {
-		out.Note = "with the largest volume that the server can use, " + explain.Volume(t.Volume) + ", which is not in the price"
+		out.Note = "with the largest volume that the server can use, " + explain.DescribeVolume(t.Volume) + ", which is not in the price"
 	}
 	if limit := pl.Store.Traits().Limits.Nodes; limit > 0 && l.Nodes > limit {
 		out.Note = fmt.Sprintf("theoretical: a %s cluster has at most %d servers", pl.Store.ID().Title(), limit)

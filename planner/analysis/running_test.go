@@ -18,11 +18,11 @@ import (
 func planOutline(t *testing.T, store, cluster string, data float64, sets ...string) *planfile.Plan {
 	t.Helper()
 	servers, machine, _ := strings.Cut(cluster, "x")
-	r := requirements.Blank()
+	r := requirements.Minimal()
 	err := r.Set(append([]string{"draws=200", "reads=5k/s", "writes=1k/s", "today.store=" + store, "today.servers=" + servers,
 		"today.type=" + machine}, sets...)...)
-	if today := r.Today; err == nil {
-		err, r.Today = r.SetDataSize(data), today
+	if today := r.CurrentCluster; err == nil {
+		err, r.CurrentCluster = r.SetDataSize(data), today
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -55,14 +55,14 @@ func TestEveryServerOfTodayHasARole(t *testing.T) {
 	f := func(cluster string, shards, copies int) {
 		t.Helper()
 		p := planOutline(t, "valkey", cluster, 2e9)
-		today, flag := p.Option(planfile.OptionToday), fmt.Sprint("today.shards=", shards)
+		today, flag := p.Option(planfile.OptionCurrent), fmt.Sprint("today.shards=", shards)
 		if today.Shards != shards || today.Copies != copies || p.Options[0].Copies != copies {
 			t.Errorf("%s: %d shards with RF %d, and RF %d is recommended", cluster, today.Shards, today.Copies, p.Options[0].Copies)
 		}
 		wantOnScreen(t, p, fmt.Sprintf("with RF %d today (--set %s)", copies, flag), true)
 		stated := planOutline(t, "valkey", cluster, 2e9, flag)
-		if len(stated.TodayAssumed) > 0 || *stated.Options[0].Cost != *p.Options[0].Cost {
-			t.Errorf("%s: stating the assumption gives %+v, and assumes %v", cluster, stated.Options[0], stated.TodayAssumed)
+		if len(stated.AssumedCurrentFlags) > 0 || *stated.Options[0].Cost != *p.Options[0].Cost {
+			t.Errorf("%s: stating the assumption gives %+v, and assumes %v", cluster, stated.Options[0], stated.AssumedCurrentFlags)
 		}
 		wantOnScreen(t, stated, `"with `, false)
 	}
@@ -78,7 +78,7 @@ func TestASettingIsCreditedOnlyWithItsOwnSaving(t *testing.T) {
 	sets := append([]string{"reads=20k/s", "catalog.types=cache.r6g.large"}, inThreeZones...)
 	p := planOutline(t, "valkey", "2xcache.r7g.2xlarge", 2e9, sets...)
 	with := planOutline(t, "valkey", "2xcache.r7g.2xlarge", 2e9, append(sets, "traffic.read-from=zone")...)
-	p.Options = slices.DeleteFunc(p.Options, func(o planfile.PlanOption) bool { return !o.Recommended && o.Kind != planfile.OptionToday })
+	p.Options = slices.DeleteFunc(p.Options, func(o planfile.PlanOption) bool { return !o.Recommended && o.Kind != planfile.OptionCurrent })
 	saved := math.Round(*p.Options[0].USDPerMonth - *with.Options[0].USDPerMonth)
 	wantOnScreen(t, p, fmt.Sprintf("Save $%.0f a month with reads in the client's zone", saved), true)
 }
@@ -89,7 +89,7 @@ func TestACacheThatCannotHoldItsDataIsExplained(t *testing.T) {
 	wantOnScreen(t, planOutline(t, "redis", "3xcache.r5.xlarge", 21e9, sets...), "set today.evicting=true", true)
 	wantOnScreen(t, planOutline(t, "redis", "3xcache.r5.xlarge", 21e9, sets[2:]...), "today.evicting", false)
 	p := planOutline(t, "redis", "3xcache.r5.xlarge", 21e9, append(sets, "today.evicting=true")...)
-	data, _ := p.Requirements.Volume()
+	data, _ := p.Requirements.DataSizeAndRate()
 	wantOnScreen(t, p, fmt.Sprintf("evicts %.0f%% of the stated data", 100*(1-data/21e9)), true)
 	// The nodes cost $0.431 and $0.411 an hour. The table has no row for the cheaper ones.
 	wantOnScreen(t, p, "within $4", true)
@@ -141,7 +141,7 @@ func TestTheClusterLastsAsLongAsItIsSaidTo(t *testing.T) {
 	}
 	for horizon, want := range map[float64]bool{0.9 * months: true, 1.2 * months: false} {
 		later := planOutline(t, "valkey", "2xcache.r7g.large", 4e9, append(sets, fmt.Sprintf("horizon-months=%.1f", horizon))...)
-		if later.Instead.Keep != want {
+		if later.CurrentComparison.KeepsCurrent != want {
 			t.Errorf("the cluster lasts %g months, but a plan for %.1f months keeps it: %v", months, horizon, !want)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 // These are the loads and failure tolerances of the scenarios. The plan's own tolerance is added if it is not listed.
 var (
 	scenarioLoads      = []float64{1, 1.5, 2, 3}
-	scenarioTolerances = []planfile.Tolerance{{FailNodes: 1}, {FailNodes: 2}, {FailNodes: 1, FailRacks: 1}}
+	scenarioTolerances = []planfile.FailureTolerance{{FailNodes: 1}, {FailNodes: 2}, {FailNodes: 1, FailRacks: 1}}
 )
 
 // scenarioSearch is the search for one load and tolerance. It yields a result for every price type.
@@ -30,7 +30,7 @@ type scenarioSearch struct {
 // requirements on the cloud of p, without a budget. A price type is omitted if no scenario has such a price. A plan
 // without a recommendation gets no scenarios.
 func AddScenarios(ctx context.Context, input plan.Input, p *planfile.Plan) error {
-	if p.Answer == nil {
+	if p.RecommendedIndex == nil {
 		return nil
 	}
 	s, err := input.Open(p.Store)
@@ -39,22 +39,22 @@ func AddScenarios(ctx context.Context, input plan.Input, p *planfile.Plan) error
 	}
 	input.Shapes = cmp.Or(input.Shapes, plan.NewShapes())
 	r := input.Requirements
-	own := planfile.Tolerance{FailNodes: r.Redundancy.FailNodes, FailRacks: r.Redundancy.FailRacks}
+	own := planfile.FailureTolerance{FailNodes: r.Redundancy.FailNodes, FailRacks: r.Redundancy.FailRacks}
 	searches := scenarioSearches(onSameCloud(input, &p.Options[0]).Input, own, s.Topology().MaxCopies())
-	plan.Each(ctx, searches, func(s *scenarioSearch) { s.run(ctx) })
+	plan.ForEachParallel(ctx, searches, func(s *scenarioSearch) { s.run(ctx) })
 	var list []planfile.Scenario
 	budget := r.Budget.P50 * planfile.HoursPerMonth
 	for _, search := range searches {
 		for _, s := range search.results {
-			s.Planned = s.Load == 1 && s.Tolerance == own && s.Price == r.Price
-			if s.Planned {
-				s.Answer = p.Summarize()
+			s.IsBaseline = s.LoadFactor == 1 && s.FailureTolerance == own && s.Price == r.Price
+			if s.IsBaseline {
+				s.Recommendation = p.Summarize()
 			}
-			s.OverBudget = budget > 0 && s.USDPerMonth != nil && *s.USDPerMonth > budget*(1+plan.Tolerance)
+			s.OverBudget = budget > 0 && s.USDPerMonth != nil && *s.USDPerMonth > budget*(1+plan.UtilizationEpsilon)
 			list = append(list, s)
 		}
 	}
-	priced := map[catalog.Price]bool{r.Price: true}
+	priced := map[catalog.PriceType]bool{r.Price: true}
 	for _, s := range list {
 		priced[s.Price] = priced[s.Price] || s.USDPerMonth != nil && s.BilledPrice == s.Price
 	}
@@ -63,16 +63,16 @@ func AddScenarios(ctx context.Context, input plan.Input, p *planfile.Plan) error
 }
 
 // scenarioSearches returns a search for each tolerance and load.
-func scenarioSearches(input plan.Input, own planfile.Tolerance, maxCopies int) (list []*scenarioSearch) {
+func scenarioSearches(input plan.Input, own planfile.FailureTolerance, maxCopies int) (list []*scenarioSearch) {
 	tolerances := scenarioTolerances
 	if !slices.Contains(tolerances, own) {
-		tolerances = append([]planfile.Tolerance{own}, tolerances...)
+		tolerances = append([]planfile.FailureTolerance{own}, tolerances...)
 	}
 	for _, tolerance := range tolerances {
 		for _, load := range scenarioLoads {
-			s := &scenarioSearch{Scenario: planfile.Scenario{Load: load, Tolerance: tolerance}, input: input}
+			s := &scenarioSearch{Scenario: planfile.Scenario{LoadFactor: load, FailureTolerance: tolerance}, input: input}
 			r := input.Requirements.Clone()
-			s.input.Requirements, r.Budget = r, model.Point(0)
+			s.input.Requirements, r.Budget = r, model.Exact(0)
 			r.ScaleRates(load)
 			if tolerance != own {
 				setTolerance(&r.Redundancy, tolerance, maxCopies)
@@ -85,8 +85,8 @@ func scenarioSearches(input plan.Input, own planfile.Tolerance, maxCopies int) (
 
 // run sets the results of s.
 func (s *scenarioSearch) run(ctx context.Context) {
-	d, err := decide(ctx, s.input, catalog.Prices...)
-	for _, s.Price = range catalog.Prices {
+	d, err := chooseDeployment(ctx, s.input, catalog.PriceTypes...)
+	for _, s.Price = range catalog.PriceTypes {
 		if err != nil {
 			s.Reason = err.Error()
 		}
@@ -96,12 +96,12 @@ func (s *scenarioSearch) run(ctx context.Context) {
 		return
 	}
 	for i, c := range d.search(ctx) {
-		result, r := d.pl.Result(&c), &s.results[i]
-		result.Price = c.Kind.BilledPrice(r.Price)
-		result.Reason = c.Kind.Name + ": " + explain.Reason(d.pl, &c)
-		r.Answer = planfile.NewAnswer(&result, d.pl.Req.Redundancy.Sites)
-		if r.USDPerMonth != nil && c.Kind.StalePrice(result.Price, d.pl.Now) {
-			r.StalePrice = c.Kind.PriceDate(result.Price)
+		result, r := d.planner.ToPlanCandidate(&c), &s.results[i]
+		result.Price = c.MachineType.BilledPriceType(r.Price)
+		result.Reason = c.MachineType.Name + ": " + explain.WhyInfeasible(d.planner, &c)
+		r.Recommendation = planfile.NewRecommendation(&result, d.planner.Req.Redundancy.Sites)
+		if r.USDPerMonth != nil && c.MachineType.StalePrice(result.Price, d.planner.Now) {
+			r.StalePriceDate = c.MachineType.PriceDate(result.Price)
 		}
 	}
 }
@@ -109,7 +109,7 @@ func (s *scenarioSearch) run(ctx context.Context) {
 // setTolerance changes the tolerated failures. It raises the replication factor, up to maxCopies, and the number of zones
 // as far as those failures require. A cluster that spanned zones in order to survive a zone failure moves into a single
 // zone if t includes no zone failure.
-func setTolerance(red *requirements.Redundancy, t planfile.Tolerance, maxCopies int) {
+func setTolerance(red *requirements.Redundancy, t planfile.FailureTolerance, maxCopies int) {
 	atLeast := func(list []int, n int) []int {
 		list = slices.DeleteFunc(slices.Clone(list), func(v int) bool { return v < n })
 		if len(list) == 0 {

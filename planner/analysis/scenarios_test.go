@@ -33,7 +33,7 @@ func TestEveryScenarioIsTheAnswerOfItsOwnPlan(t *testing.T) {
 		if err := in.Requirements.Set(sets...); err != nil {
 			t.Fatal(err)
 		}
-		p, err := Make(t.Context(), in)
+		p, err := MakePlan(t.Context(), in)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -45,15 +45,15 @@ func TestEveryScenarioIsTheAnswerOfItsOwnPlan(t *testing.T) {
 	}
 	costs, planned, over := map[float64]bool{}, 0, 0
 	for _, s := range p.Scenarios {
-		_, own := answerTo(fmt.Sprintf("reads=%.0f/s", 150e3*s.Load), fmt.Sprintf("writes=%.0f/s", 20e3*s.Load), "catalog.price="+string(s.Price),
+		_, own := answerTo(fmt.Sprintf("reads=%.0f/s", 150e3*s.LoadFactor), fmt.Sprintf("writes=%.0f/s", 20e3*s.LoadFactor), "catalog.price="+string(s.Price),
 			fmt.Sprint("redundancy.fail-nodes=", s.FailNodes), fmt.Sprint("redundancy.replication-factor=", s.FailNodes+1),
 			fmt.Sprint("redundancy.fail-zones=", s.FailRacks), fmt.Sprint("redundancy.zones=", 1+2*s.FailRacks))
 		want := own.Summarize()
-		if s.Planned {
+		if s.IsBaseline {
 			want, planned = p.Summarize(), planned+1
 		}
-		if d := cmp.Diff(want, s.Answer); d != "" {
-			t.Errorf("%g times the load, %+v, %s (-plan +scenario):\n%s", s.Load, s.Tolerance, s.Price, d)
+		if d := cmp.Diff(want, s.Recommendation); d != "" {
+			t.Errorf("%g times the load, %+v, %s (-plan +scenario):\n%s", s.LoadFactor, s.FailureTolerance, s.Price, d)
 		}
 		if s.OverBudget {
 			over++
@@ -76,7 +76,7 @@ func TestScenariosStayOnTheCloudOfThePlan(t *testing.T) {
 		if err := in.Requirements.Set(append([]string{"catalog.types=E4ps_v6,r7g.xlarge,c4a-highmem-4", "catalog.provider=all"}, sets...)...); err != nil {
 			t.Fatal(err)
 		}
-		p, err := Make(t.Context(), in)
+		p, err := MakePlan(t.Context(), in)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -88,16 +88,16 @@ func TestScenariosStayOnTheCloudOfThePlan(t *testing.T) {
 	}
 	providers := map[string]bool{}
 	for _, s := range p.Scenarios {
-		if s.Load != 1 || s.FailNodes != 1 {
+		if s.LoadFactor != 1 || s.FailNodes != 1 {
 			continue
 		}
 		_, own := answerTo("catalog.provider="+p.Best().Provider, "catalog.price="+string(s.Price),
 			fmt.Sprint("redundancy.fail-zones=", s.FailRacks), fmt.Sprint("redundancy.zones=", 1+2*s.FailRacks))
-		if d := cmp.Diff(own.Summarize(), s.Answer); d != "" {
-			t.Errorf("%+v, %s (-plan +scenario):\n%s", s.Tolerance, s.Price, d)
+		if d := cmp.Diff(own.Summarize(), s.Recommendation); d != "" {
+			t.Errorf("%+v, %s (-plan +scenario):\n%s", s.FailureTolerance, s.Price, d)
 		}
-		if warnings := fmt.Sprint(own.Warnings); s.StalePrice == "" || !strings.Contains(warnings, "dates from "+s.StalePrice) {
-			t.Errorf("%+v, %s: the price dates from %q, but the plan warns %s", s.Tolerance, s.Price, s.StalePrice, warnings)
+		if warnings := fmt.Sprint(own.Warnings); s.StalePriceDate == "" || !strings.Contains(warnings, "dates from "+s.StalePriceDate) {
+			t.Errorf("%+v, %s: the price dates from %q, but the plan warns %s", s.FailureTolerance, s.Price, s.StalePriceDate, warnings)
 		}
 		providers[s.Provider] = true
 	}
@@ -113,7 +113,7 @@ func TestBestByPriceIsTheRecommendationOfSearch(t *testing.T) {
 	}
 	t.Parallel()
 	for _, name := range []string{"fraud", "sessions", "carts"} {
-		planner := func(price catalog.Price) *plan.Planner {
+		planner := func(price catalog.PriceType) *plan.Planner {
 			r, err := requirements.Load(name)
 			if err == nil {
 				err = r.Set("draws=100", "max-nodes=24", "catalog.types=r6gd.*,r7g.*,i4i.*,c4a-highmem-*,E*ps_v6*", "catalog.price="+string(price))
@@ -123,13 +123,13 @@ func TestBestByPriceIsTheRecommendationOfSearch(t *testing.T) {
 			}
 			return mustPlanner(t, plan.Input{Requirements: r, Shapes: sharedShapes})
 		}
-		for i, got := range planner(catalog.Prices[0]).BestByPrice(t.Context(), catalog.Prices) {
-			want, err := planner(catalog.Prices[i]).Search(t.Context())
+		for i, got := range planner(catalog.PriceTypes[0]).BestByPrice(t.Context(), catalog.PriceTypes) {
+			want, err := planner(catalog.PriceTypes[i]).Search(t.Context())
 			if err != nil || !want[0].Feasible {
-				t.Fatalf("%s, %s: no recommendation: %v", name, catalog.Prices[i], err)
+				t.Fatalf("%s, %s: no recommendation: %v", name, catalog.PriceTypes[i], err)
 			}
-			if d := cmp.Diff([]any{want[0].Cluster(), want[0].Fewer}, []any{got.Cluster(), got.Fewer}); d != "" {
-				t.Errorf("%s, %s (-Search +BestByPrice):\n%s", name, catalog.Prices[i], d)
+			if d := cmp.Diff([]any{want[0].Cluster(), want[0].NextSmaller}, []any{got.Cluster(), got.NextSmaller}); d != "" {
+				t.Errorf("%s, %s (-Search +BestByPrice):\n%s", name, catalog.PriceTypes[i], d)
 			}
 		}
 	}
@@ -147,49 +147,50 @@ func TestAStoredPlanIsReproducedWithItsModel(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	in, err := InputOf(p, filepath.Dir(file))
+	in, err := InputFromPlan(p, filepath.Dir(file))
 	if err != nil {
 		t.Fatal(err)
 	}
 	in.Types, in.Shapes = testCatalog(t)[:1], sharedShapes
-	again, err := Make(t.Context(), in)
+	again, err := MakePlan(t.Context(), in)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if d := cmp.Diff(first.Summarize(), again.Summarize()); d != "" || first.Basis.Model.MigrateBytes != again.Basis.Model.MigrateBytes {
-		t.Errorf("rebuild rate %v, then %v; the answer (-first +again):\n%s", first.Basis.Model.MigrateBytes, again.Basis.Model.MigrateBytes, d)
+	if d := cmp.Diff(first.Summarize(), again.Summarize()); d != "" ||
+		first.VerificationBasis.Model.MigrateBytesPerSec != again.VerificationBasis.Model.MigrateBytesPerSec {
+		t.Errorf("rebuild rate %v, then %v; the answer (-first +again):\n%s", first.VerificationBasis.Model.MigrateBytesPerSec, again.VerificationBasis.Model.MigrateBytesPerSec, d)
 	}
 }
 
 func TestAToleranceRaisesReplicasAndZonesOnlyAsNeeded(t *testing.T) {
-	f := func(copies, racks []int, failRacks int, to planfile.Tolerance, wantCopies, wantRacks []int) {
+	f := func(copies, racks []int, failRacks int, to planfile.FailureTolerance, wantCopies, wantRacks []int) {
 		t.Helper()
 		got := requirements.Redundancy{Copies: copies, Racks: racks, FailNodes: 5, FailRacks: failRacks}
 		setTolerance(&got, to, 8)
 		wantSame(t, "redundancy", got, requirements.Redundancy{Copies: wantCopies, Racks: wantRacks,
 			FailNodes: to.FailNodes, FailRacks: to.FailRacks})
 	}
-	f([]int{1, 2, 3}, []int{2}, 0, planfile.Tolerance{FailNodes: 1}, []int{2, 3}, []int{2})
-	f([]int{2}, []int{3}, 1, planfile.Tolerance{FailNodes: 2}, []int{3}, []int{1})
-	f([]int{1}, []int{1, 2}, 0, planfile.Tolerance{FailRacks: 1}, []int{2}, []int{3})
-	f([]int{2}, []int{2, 3, 4}, 0, planfile.Tolerance{FailNodes: 1, FailRacks: 1}, []int{2}, []int{3, 4})
-	f([]int{2}, []int{2}, 1, planfile.Tolerance{FailNodes: 1, FailRacks: 1}, []int{2}, []int{2})
+	f([]int{1, 2, 3}, []int{2}, 0, planfile.FailureTolerance{FailNodes: 1}, []int{2, 3}, []int{2})
+	f([]int{2}, []int{3}, 1, planfile.FailureTolerance{FailNodes: 2}, []int{3}, []int{1})
+	f([]int{1}, []int{1, 2}, 0, planfile.FailureTolerance{FailRacks: 1}, []int{2}, []int{3})
+	f([]int{2}, []int{2, 3, 4}, 0, planfile.FailureTolerance{FailNodes: 1, FailRacks: 1}, []int{2}, []int{3, 4})
+	f([]int{2}, []int{2}, 1, planfile.FailureTolerance{FailNodes: 1, FailRacks: 1}, []int{2}, []int{2})
 }
 
 func TestScenariosCoverFourLoadsOfEachTolerance(t *testing.T) {
 	r := smallWith(t, "updates=30/s", "deletes=20/s", "budget-usd-per-hour=1", "redundancy.fail-nodes=0",
 		"redundancy.replication-factor=1")
-	r.Namespaces[0].InsertRate = model.Point(7)
+	r.Namespaces[0].InsertRate = model.Exact(7)
 	in := plan.Input{Requirements: r}
-	list := scenarioSearches(in, planfile.Tolerance{}, 8)
+	list := scenarioSearches(in, planfile.FailureTolerance{}, 8)
 	wantSame(t, "scenarios with a further tolerance", len(list), 4*4)
-	wantSame(t, "scenarios", len(scenarioSearches(in, planfile.Tolerance{FailNodes: 2}, 8)), 3*4)
+	wantSame(t, "scenarios", len(scenarioSearches(in, planfile.FailureTolerance{FailNodes: 2}, 8)), 3*4)
 	for i, s := range list {
 		load, n, red := []float64{1, 1.5, 2, 3}[i%4], s.input.Requirements.Namespaces[0], s.input.Requirements.Redundancy
 		want := [][2]int{{0, 0}, {1, 0}, {2, 0}, {1, 1}}[i/4]
 		wantSame(t, "tolerance", [][2]int{{s.FailNodes, s.FailRacks}, {red.FailNodes, red.FailRacks}}, [][2]int{want, want})
 		wantSame(t, "load, budget, records and rates",
-			[]float64{s.Load, s.input.Requirements.Budget.P50, n.Records.P50, n.Reads.P50, n.Writes.P50, n.Updates.P50, n.Deletes.P50,
+			[]float64{s.LoadFactor, s.input.Requirements.Budget.P50, n.Records.P50, n.Reads.P50, n.Writes.P50, n.Updates.P50, n.Deletes.P50,
 				n.InsertRate.P50},
 			[]float64{load, 0, 1e6, load * 10e3, load * 1e3, load * 30, load * 20, load * 7})
 	}

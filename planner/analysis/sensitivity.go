@@ -13,21 +13,21 @@ import (
 // shadowPrices returns the additional resources that would make the next smaller cluster feasible with the required
 // probability. It lists each resource that suffices alone, or else the first two that suffice together. It returns nil
 // if a structural rule or a latency target rules out the smaller cluster, or if more than two resources are short.
-func shadowPrices(pl *plan.Planner, c *plan.Choice, machines []plan.Machine) []planfile.Shadow {
-	if c.Fewer.Structural() {
+func shadowPrices(pl *plan.Planner, c *plan.Choice, machines []plan.Machine) []planfile.ShadowPrice {
+	if c.NextSmaller.LacksRedundancy() {
 		return nil
 	}
 	d := smallerClusterUtilizations(pl, c, machines)
-	var list []planfile.Shadow
+	var list []planfile.ShadowPrice
 	add := func(r planfile.Resource, more float64, together bool) {
-		saves := c.Layout.Nodes - c.Fewer.Nodes
-		list = append(list, planfile.Shadow{
-			Resource: r.Key(),
-			More:     more - 1,
-			Amount:   explain.ResourceAmount(pl, c.Kind, r, more-1),
-			Saves:    saves,
-			USD:      savedUSD(c, saves),
-			Together: together,
+		saves := c.Layout.Nodes - c.NextSmaller.Nodes
+		list = append(list, planfile.ShadowPrice{
+			Resource:      r.Key(),
+			ExtraShare:    more - 1,
+			Amount:        explain.ResourceAmount(pl, c.MachineType, r, more-1),
+			NodesSaved:    saves,
+			SavedUSD:      savedUSD(c, saves),
+			NeededJointly: together,
 		})
 	}
 	short := slices.DeleteFunc(d.overloadedResources(), planfile.Resource.IsLatency)
@@ -54,7 +54,7 @@ type sampledUtilizations [][planfile.NumResources]float64
 // smallerClusterUtilizations evaluates the next smaller cluster of a choice in every sample.
 func smallerClusterUtilizations(pl *plan.Planner, c *plan.Choice, machines []plan.Machine) sampledUtilizations {
 	layout := c.Layout
-	layout.Nodes = c.Fewer.Nodes
+	layout.Nodes = c.NextSmaller.Nodes
 	s := pl.Shapes.Of(layout)
 	list := make(sampledUtilizations, len(machines))
 	var l plan.Loads
@@ -64,7 +64,7 @@ func smallerClusterUtilizations(pl *plan.Planner, c *plan.Choice, machines []pla
 		for r := range planfile.NumResources {
 			list[i][r] = l.Highest(r)
 		}
-		if use := list[i][planfile.CPU]; use > 1+plan.Tolerance && !math.IsInf(use, 0) {
+		if use := list[i][planfile.CPU]; use > 1+plan.UtilizationEpsilon && !math.IsInf(use, 0) {
 			list[i][planfile.CPU] = plan.VCPUsNeeded(s, &pl.Samples.Demands[i], &machines[i], use)
 		}
 	}
@@ -75,7 +75,7 @@ func smallerClusterUtilizations(pl *plan.Planner, c *plan.Choice, machines []pla
 func (d sampledUtilizations) overloadedResources() []planfile.Resource {
 	var list []planfile.Resource
 	for r := range planfile.NumResources {
-		if slices.ContainsFunc(d, func(use [planfile.NumResources]float64) bool { return use[r] > 1+plan.Tolerance }) {
+		if slices.ContainsFunc(d, func(use [planfile.NumResources]float64) bool { return use[r] > 1+plan.UtilizationEpsilon }) {
 			list = append(list, r)
 		}
 	}
@@ -91,7 +91,7 @@ func (d sampledUtilizations) growthNeeded(share float64, resources ...planfile.R
 		for r, v := range d[i] {
 			if slices.Contains(resources, planfile.Resource(r)) {
 				highest = max(highest, v)
-			} else if v > 1+plan.Tolerance {
+			} else if v > 1+plan.UtilizationEpsilon {
 				others = true
 			}
 		}
@@ -100,7 +100,7 @@ func (d sampledUtilizations) growthNeeded(share float64, resources ...planfile.R
 		}
 	}
 	need := max(int(math.Ceil(share*float64(len(d))-1e-6)), 1)
-	if len(list) < need || slices.Contains(resources, planfile.Redundant) {
+	if len(list) < need || slices.Contains(resources, planfile.Redundancy) {
 		return 0, false
 	}
 	slices.Sort(list)
@@ -149,11 +149,11 @@ const (
 
 // probabilityCurve returns the probability of meeting the requirements for each node count around the recommended one,
 // and the count with the lowest expected regret.
-func probabilityCurve(pl *plan.Planner, c *plan.Choice, machines []plan.Machine) ([]planfile.Chance, *int) {
-	step := c.Layout.Step()
+func probabilityCurve(pl *plan.Planner, c *plan.Choice, machines []plan.Machine) ([]planfile.ProbabilityPoint, *int) {
+	step := c.Layout.NodeIncrement()
 	step *= max((c.Layout.Nodes+curveStepDivisor*step/2)/(curveStepDivisor*step), 1)
 	first, _ := pl.MinNodes(c.Layout)
-	var list []planfile.Chance
+	var list []planfile.ProbabilityPoint
 	ok := [][]bool{}
 	precomputeShapes(pl, c.Layout, step)
 	begin := c.Layout.Nodes - curveStepsBelow*step
@@ -174,7 +174,7 @@ func probabilityCurve(pl *plan.Planner, c *plan.Choice, machines []plan.Machine)
 			}
 		}
 		ok = append(ok, row)
-		list = append(list, planfile.Chance{Nodes: n, PFeasible: float64(good) / float64(len(row))})
+		list = append(list, planfile.ProbabilityPoint{Nodes: n, PFeasible: float64(good) / float64(len(row))})
 	}
 	best := 0
 	for j := range list {
@@ -204,7 +204,7 @@ func precomputeShapes(pl *plan.Planner, l plan.Layout, step int) {
 }
 
 // regret returns the regret of choosing the j-th node count in sample i.
-func regret(list []planfile.Chance, ok [][]bool, i, j, step int) float64 {
+func regret(list []planfile.ProbabilityPoint, ok [][]bool, i, j, step int) float64 {
 	needed := list[len(list)-1].Nodes + step
 	for k := range list {
 		if ok[k][i] {
@@ -221,21 +221,23 @@ func regret(list []planfile.Chance, ok [][]bool, i, j, step int) float64 {
 
 // tornadoAnalysis varies one uncertain input at a time and finds the fewest nodes of the recommended type
 // again. The input with the largest effect comes first, and inputs without an effect are omitted.
-func tornadoAnalysis(pl *plan.Planner, c *plan.Choice) []planfile.Swing {
-	var list []planfile.Swing
-	for i, v := range pl.Vars {
+func tornadoAnalysis(pl *plan.Planner, c *plan.Choice) []planfile.InputSensitivity {
+	var list []planfile.InputSensitivity
+	for i, v := range pl.UncertainInputs {
 		low, high := pl.Median(), pl.Median()
 		low[i], high[i] = -normalQuantile90, normalQuantile90
-		a, b := pl.FewestAt(c, low), pl.FewestAt(c, high)
+		a, b := pl.FewestNodesAt(c, low), pl.FewestNodesAt(c, high)
 		if a != b {
-			list = append(list, planfile.Swing{Input: v.Name, P10: a, P90: b})
+			list = append(list, planfile.InputSensitivity{Input: v.Name, NodesAtP10: a, NodesAtP90: b})
 		}
 	}
-	slices.SortStableFunc(list, func(a, b planfile.Swing) int { return swingWidth(b) - swingWidth(a) })
+	slices.SortStableFunc(list, func(a, b planfile.InputSensitivity) int { return swingWidth(b) - swingWidth(a) })
 	return list
 }
 
-func swingWidth(s planfile.Swing) int { return max(s.P10-s.P90, s.P90-s.P10) }
+func swingWidth(s planfile.InputSensitivity) int {
+	return max(s.NodesAtP10-s.NodesAtP90, s.NodesAtP90-s.NodesAtP10)
+}
 
 // normalQuantile90 is the standard normal 90th percentile.
 const normalQuantile90 = 1.2815515655446004
@@ -244,19 +246,19 @@ const normalQuantile90 = 1.2815515655446004
 const maxGrowthMonths = 120
 
 // timeToFull returns the time until growth makes the plan infeasible, or nil without growth.
-func timeToFull(pl *plan.Planner, c *plan.Choice, machines []plan.Machine) *planfile.TimeUntil {
+func timeToFull(pl *plan.Planner, c *plan.Choice, machines []plan.Machine) *planfile.MonthsUntilFull {
 	if !pl.Req.Grows() {
 		return nil
 	}
-	s := pl.Shapes.Of(c.Layout.Scalable())
+	s := pl.Shapes.Of(c.Layout.WithoutFixedShards())
 	const few = 200 // this many samples are enough to estimate a date
 	var months []float64
 	for i := range min(few, len(machines)) {
 		months = append(months, monthsUntilFull(pl, s, i, &machines[i]))
 	}
 	slices.Sort(months)
-	at := func(p float64) *float64 { return planfile.Finite(months[int(p*float64(len(months)))]) }
-	return &planfile.TimeUntil{P10: at(0.1), P50: at(0.5), P90: at(0.9)}
+	at := func(p float64) *float64 { return planfile.FiniteOrNil(months[int(p*float64(len(months)))]) }
+	return &planfile.MonthsUntilFull{P10: at(0.1), P50: at(0.5), P90: at(0.9)}
 }
 
 func monthsUntilFull(pl *plan.Planner, s *plan.Shape, sample int, k *plan.Machine) float64 {
@@ -285,9 +287,9 @@ func monthsUntilFull(pl *plan.Planner, s *plan.Shape, sample int, k *plan.Machin
 
 // setSeparatingQuantile finds the quantile of the samples that best separates c from the next smaller cluster. At that
 // quantile, the bottleneck is below its limit in c and above its limit in the smaller cluster, by the widest margin.
-func setSeparatingQuantile(pl *plan.Planner, out *planfile.Fewer, c *plan.Choice, machines []plan.Machine) {
-	f, smaller := &c.Fewer, c.Layout
-	if f.Structural() {
+func setSeparatingQuantile(pl *plan.Planner, out *planfile.SmallerCluster, c *plan.Choice, machines []plan.Machine) {
+	f, smaller := &c.NextSmaller, c.Layout
+	if f.LacksRedundancy() {
 		return
 	}
 	smaller.Nodes = f.Nodes
@@ -297,8 +299,8 @@ func setSeparatingQuantile(pl *plan.Planner, out *planfile.Fewer, c *plan.Choice
 	for i := range enough {
 		if margin := min(1-enough[i], over[i]-1); margin > widest {
 			widest = margin
-			out.Level = float64(i+1) / float64(len(enough))
-			out.EnoughAt, out.FewerAt = planfile.Finite(enough[i]), planfile.Finite(over[i])
+			out.SeparatingQuantile = float64(i+1) / float64(len(enough))
+			out.PlannedAtQuantile, out.SmallerAtQuantile = planfile.FiniteOrNil(enough[i]), planfile.FiniteOrNil(over[i])
 		}
 	}
 }
@@ -311,7 +313,7 @@ func sortedUtilizations(
 	var l plan.Loads
 	for i := range machines {
 		plan.Evaluate(s, 1, &pl.Samples.Demands[i], &machines[i], &l)
-		list[i] = l.Use[state][resource]
+		list[i] = l.Utilization[state][resource]
 	}
 	slices.Sort(list)
 	return list

@@ -18,15 +18,15 @@ const idleProcessBytes = 4 << 20
 
 // shardDrift compares an observed cluster of a sharded store with its plan.
 type shardDrift struct {
-	store       store.Store
-	recommended *planfile.Candidate
-	planned     *requirements.Requirements
-	observed    *requirements.Requirements
-	today       *requirements.Today // the today section of observed
-	cluster     *check.Cluster
-	health      *planfile.Health
-	evicting    bool                        // the cluster is a cache, as planned, so being full is normal
-	reported    map[planfile.CheckName]bool // the checks whose risk already has a line
+	store          store.Store
+	recommended    *planfile.Candidate
+	planned        *requirements.Requirements
+	observed       *requirements.Requirements
+	measured       *requirements.CurrentCluster // the today section of observed
+	cluster        *check.Cluster
+	health         *planfile.Health
+	evicting       bool                        // the cluster is a cache, as planned, so being full is normal
+	reportedChecks map[planfile.CheckName]bool // the checks whose risk already has a line
 	driftLines
 }
 
@@ -35,23 +35,23 @@ type shardDrift struct {
 // reaches in less than within seconds is a risk. Each check that is at risk gets a line, which is marked as exceeding
 // the plan. Past events that are not known to be recent are not marked, because a server counts them until it restarts.
 func ShardDrift(s store.Store, p *planfile.Plan, seen *requirements.Requirements, within float64) *planfile.Drift {
-	d := &shardDrift{store: s, recommended: p.Best(), planned: p.Requirements, observed: seen, today: &seen.Today,
-		cluster: driftCluster(s, p, seen, within), reported: map[planfile.CheckName]bool{}}
+	d := &shardDrift{store: s, recommended: p.Best(), planned: p.Requirements, observed: seen, measured: &seen.CurrentCluster,
+		cluster: driftCluster(s, p, seen, within), reportedChecks: map[planfile.CheckName]bool{}}
 	x := check.Run(d.cluster)
-	d.health, d.evicting = x, p.Requirements.Store.Policy != "" && x.Cache
+	d.health, d.evicting = x, p.Requirements.Store.EvictionPolicy != "" && x.IsCache
 	d.checkFailures()
 	d.checkLayout()
 	d.checkLoad()
 	d.checkMemory()
 	d.checkTimeUntilFull(within)
-	past := &seen.Today.Saturation
+	past := &seen.CurrentCluster.Saturation
 	events := map[planfile.CheckName]requirements.Events{
 		planfile.CheckRejectedWrites: past.RejectedWrites, planfile.CheckConnections: past.RejectedConnections,
 		planfile.CheckClientBuffers: past.Disconnects, planfile.CheckFullSyncs: past.FullSyncs,
 	}
 	for _, c := range x.WithOutcome(planfile.CheckAtRisk) {
-		if !d.reported[c.Name] && len(c.Faults) == 0 {
-			over := c.Cause != planfile.FailedBefore || check.IsRecent(events[c.Name])
+		if !d.reportedChecks[c.Name] && len(c.Faults) == 0 {
+			over := c.Cause != planfile.CauseFailedBefore || check.IsRecent(events[c.Name])
 			d.addLine(explain.CheckTitle(c.Name), math.NaN(), math.NaN(), over, "%s", c.Evidence)
 		}
 	}
@@ -61,36 +61,37 @@ func ShardDrift(s store.Store, p *planfile.Plan, seen *requirements.Requirements
 // driftCluster returns a cluster whose checks rely on measurements alone, because drift reads no keys from which a model could
 // be built. The bandwidth is that of the planned machines.
 func driftCluster(s store.Store, p *planfile.Plan, seen *requirements.Requirements, within float64) *check.Cluster {
-	r, t := store.Adapt(s, seen), &seen.Today
+	r, t := store.AdaptRequirements(s, seen), &seen.CurrentCluster
 	r.Limits = p.Requirements.Limits
-	k := (&currentCluster{Current: &plan.Current{Inputs: &plan.Inputs{Req: r, Store: s}}, today: *t, isModeled: true}).toCheck(*t, nil)
+	k := (&currentCluster{CurrentCluster: &plan.CurrentCluster{Inputs: &plan.Inputs{Req: r, Store: s}},
+		measured: *t, isModeled: true}).healthCheckInput(*t, nil)
 	k.Horizon = within
-	if p.Basis != nil && p.Basis.NetworkBytes > 0 {
-		use := t.NetworkUsed * float64(max(t.Processes, 1)) / p.Basis.NetworkBytes / r.Limits.Network.P50
-		k.Resources = []planfile.ResourceHeadroom{{Resource: planfile.Network.Key(), Healthy: &use}}
+	if p.VerificationBasis != nil && p.VerificationBasis.NetworkBytesPerSec > 0 {
+		use := t.NetworkUsed * float64(max(t.Processes, 1)) / p.VerificationBasis.NetworkBytesPerSec / r.Limits.Network.P50
+		k.Resources = []planfile.ResourceHeadroom{{Resource: planfile.Network.Key(), HealthyUtilization: &use}}
 	}
 	return k
 }
 
-// report returns whether the named check is at risk and condition holds. If so, it marks the check as reported, and the
+// reportIfAtRisk returns whether the named check is at risk and condition holds. If so, it marks the check as reported, and the
 // caller must add a line for that risk.
-func (d *shardDrift) report(name planfile.CheckName, condition bool) bool {
+func (d *shardDrift) reportIfAtRisk(name planfile.CheckName, condition bool) bool {
 	atRisk := condition && d.health.Check(name).Outcome == planfile.CheckAtRisk
-	d.reported[name] = d.reported[name] || atRisk
+	d.reportedChecks[name] = d.reportedChecks[name] || atRisk
 	return atRisk
 }
 
 // reportIfUnknown reports whether an aspect of the cluster is unknown. If so, it adds a "not measured" line.
-func (d *shardDrift) reportIfUnknown(what string, aspect requirements.Unknown) bool {
-	if d.today.IsUnknown(aspect) {
+func (d *shardDrift) reportIfUnknown(what string, aspect requirements.UnknownAspect) bool {
+	if d.measured.IsUnknown(aspect) {
 		d.addLine(what, math.NaN(), math.NaN(), false, "not measured")
 	}
-	return d.today.IsUnknown(aspect)
+	return d.measured.IsUnknown(aspect)
 }
 
 func (d *shardDrift) checkFailures() {
-	t := d.today
-	if !d.reportIfUnknown("rejected writes", requirements.UnknownRejections) && d.report(planfile.CheckRejectedWrites, t.RejectedWrites > 0) {
+	t := d.measured
+	if !d.reportIfUnknown("rejected writes", requirements.UnknownRejections) && d.reportIfAtRisk(planfile.CheckRejectedWrites, t.RejectedWrites > 0) {
 		d.addLine("rejected writes", 0, t.RejectedWrites, true, "%s a second", display.Number(t.RejectedWrites))
 	}
 	for _, fault := range t.Faults {
@@ -102,16 +103,16 @@ func (d *shardDrift) checkLayout() {
 	count := func(what string, planned, found int) {
 		d.addLine(what, float64(planned), float64(found), found < planned, "%d planned, %d in the cluster", planned, found)
 	}
-	count("nodes", d.recommended.Nodes, d.today.Servers)
-	count("shards", d.recommended.Sharding.Shards, max(d.today.Shards, 1))
-	count("replicas per shard", d.recommended.Sharding.Replicas, max(d.today.Copies-1, 0))
+	count("nodes", d.recommended.Nodes, d.measured.Servers)
+	count("shards", d.recommended.Sharding.Shards, max(d.measured.Shards, 1))
+	count("replicas per shard", d.recommended.Sharding.Replicas, max(d.measured.Copies-1, 0))
 }
 
 // totalDemand returns the records and the peak rates of all namespaces at the planning horizon.
 func totalDemand(r *requirements.Requirements, peak func(*requirements.Namespace) float64) (records, reads, writes float64) {
 	for i := range r.Namespaces {
 		n := &r.Namespaces[i]
-		growth := math.Pow(1+n.Growth.P50, r.Horizon)
+		growth := math.Pow(1+n.Growth.P50, r.HorizonMonths)
 		records += growth * (n.Records.P50 + n.InsertRate.P50*n.TTL.P50)
 		reads += growth * peak(n) * n.Reads.P50
 		writes += growth * peak(n) * (n.Writes.P50 + n.InsertRate.P50 + n.Updates.P50 + n.Deletes.P50)
@@ -120,7 +121,7 @@ func totalDemand(r *requirements.Requirements, peak func(*requirements.Namespace
 }
 
 func (d *shardDrift) checkLoad() {
-	t, shards := d.today, d.recommended.Sharding
+	t, shards := d.measured, d.recommended.Sharding
 	_, reads, writes := totalDemand(d.planned, func(n *requirements.Namespace) float64 { return n.PeakFactor.P50 })
 	foundKeys, foundReads, foundWrites := totalDemand(d.observed, func(*requirements.Namespace) float64 { return 1 })
 	keys := shards.Keys * float64(shards.Shards)
@@ -131,7 +132,7 @@ func (d *shardDrift) checkLoad() {
 		d.addLine("writes", writes, foundWrites, exceedsPlan(foundWrites, writes), "%s", describeShare(foundWrites, writes, "writes a second"))
 	}
 	if limit := d.planned.Limits.CPU.P50; !d.reportIfUnknown("CPU", requirements.UnknownCPU) {
-		d.addLine("CPU", limit, t.CPUUsed, d.report(planfile.CheckCPU, t.CPUUsed > limit),
+		d.addLine("CPU", limit, t.CPUUsed, d.reportIfAtRisk(planfile.CheckCPU, t.CPUUsed > limit),
 			"the busiest process uses %s of a core; the limit is %s", display.Percent(t.CPUUsed), display.Percent(limit))
 	}
 	if target := d.planned.Targets.HitRatio; target > 0 {
@@ -141,20 +142,20 @@ func (d *shardDrift) checkLoad() {
 			return
 		}
 		// A ratio that is less than three standard errors below the target may be sampling noise.
-		chance := 3 * math.Sqrt(target*(1-target)/max((t.Hits+t.Misses)*t.Watched, 1))
+		chance := 3 * math.Sqrt(target*(1-target)/max((t.Hits+t.Misses)*t.WatchedSeconds, 1))
 		d.addLine("hit ratio", target, ratio, ratio < target-chance, "%.1f%%; the target is %.1f%%", 100*ratio, 100*target)
 	}
 }
 
 func (d *shardDrift) checkMemory() {
-	t := d.today
+	t := d.measured
 	shards := d.recommended.Sharding
 	limits := d.store.Traits().Limits
 	if t.DataUsed == 0 {
 		d.addLine("bytes per shard", shards.DataBytes, math.NaN(), false, "not measured")
 		return
 	}
-	planned, backlog := shards.DataBytes+limits.EmptyData, ""
+	planned, backlog := shards.DataBytes+limits.BaseDataBytes, ""
 	if t.Copies > 1 && shards.BacklogBytes > 0 {
 		planned += shards.BacklogBytes
 		backlog = " and its replication backlog of " + display.Bytes(shards.BacklogBytes)
@@ -164,18 +165,18 @@ func (d *shardDrift) checkMemory() {
 		display.Bytes(planned))
 	switch {
 	case t.DataLimit == 0:
-		d.addLine(limits.DataLimit, shards.MaxMemory, math.NaN(), false, "not set; the plan has %s", display.Bytes(shards.MaxMemory))
+		d.addLine(limits.DataLimitSetting, shards.MaxMemory, math.NaN(), false, "not set; the plan has %s", display.Bytes(shards.MaxMemory))
 	case exceedsPlan(planned, t.DataLimit):
-		d.addLine(limits.DataLimit, shards.MaxMemory, t.DataLimit, true, "%s, less than the planned data%s", display.Bytes(t.DataLimit), backlog)
+		d.addLine(limits.DataLimitSetting, shards.MaxMemory, t.DataLimit, true, "%s, less than the planned data%s", display.Bytes(t.DataLimit), backlog)
 	default:
 		share, _ := d.cluster.UnevictableShare()
-		unplannedEviction := d.planned.Store.Policy == "" && t.DataUsed > planfile.NearlyFull*t.DataLimit
-		over := d.report(planfile.CheckMemory, share > planfile.NearlyFull) || unplannedEviction
-		d.addLine(limits.DataLimit, shards.MaxMemory, t.DataLimit, over,
+		unplannedEviction := d.planned.Store.EvictionPolicy == "" && t.DataUsed > planfile.NearlyFullShare*t.DataLimit
+		over := d.reportIfAtRisk(planfile.CheckMemory, share > planfile.NearlyFullShare) || unplannedEviction
+		d.addLine(limits.DataLimitSetting, shards.MaxMemory, t.DataLimit, over,
 			"%s, of which %s is used", display.Bytes(t.DataLimit), display.Percent(t.DataUsed/t.DataLimit))
 	}
 	if memory := t.Memory / float64(max(t.Processes, 1)); memory > 0 && t.Resident > 0 {
-		d.addLine("resident memory", memory, t.Resident, d.report(planfile.CheckResident, true),
+		d.addLine("resident memory", memory, t.Resident, d.reportIfAtRisk(planfile.CheckResident, true),
 			"%s of the %s that a process has", display.Bytes(t.Resident), display.Bytes(memory))
 	}
 }
@@ -183,21 +184,21 @@ func (d *shardDrift) checkMemory() {
 // checkTimeUntilFull reports when the fullest process reaches its data limit or fills its memory.
 func (d *shardDrift) checkTimeUntilFull(within float64) {
 	const what = "time until full"
-	f, watched := d.health.Fills, display.Seconds(d.today.Watched)
+	f, watched := d.health.FullForecast, display.Seconds(d.measured.WatchedSeconds)
 	if d.evicting {
 		return
 	}
 	// Starting to evict counts as drift if the plan assumes no eviction, even though the health check is ok.
-	over := f != nil && f.LatestSec != nil && !f.Short && *f.EarliestSec < within
-	d.report(planfile.CheckMemory, over)
+	over := f != nil && f.LatestSec != nil && !f.ObservationTooShort && *f.EarliestSec < within
+	d.reportIfAtRisk(planfile.CheckMemory, over)
 	switch {
 	case f == nil:
 		d.addLine(what, within, math.NaN(), false, "not measured")
 	case f.LatestSec == nil:
 		d.addLine(what, within, math.NaN(), false, "no lasting growth was seen in %s", watched)
-	case f.Short:
+	case f.ObservationTooShort:
 		d.addLine(what, within, math.NaN(), false, "more than %s; an interval of %s cannot tell more",
-			display.Seconds(requirements.MaxExtrapolation*d.today.Watched), watched)
+			display.Seconds(requirements.MaxExtrapolation*d.measured.WatchedSeconds), watched)
 	case *f.LatestSec == 0:
 		d.addLine(what, within, 0, over, "full now")
 	default:

@@ -12,11 +12,11 @@ import (
 
 // atLeast reports whether a machine has as much of everything as another, by
 // figures that are known equally well.
-func atLeast(a, b *catalog.Type) bool {
+func atLeast(a, b *catalog.MachineType) bool {
 	return a.Confidence == b.Confidence && a.VCPU >= b.VCPU && a.VCPUShare() >= b.VCPUShare() && a.RAMBytes >= b.RAMBytes &&
-		a.Bytes() >= b.Bytes() && a.ReadIOPS >= b.ReadIOPS &&
-		a.WriteIOPS >= b.WriteIOPS && a.NetBase >= b.NetBase && a.VCPUSpeed() >= b.VCPUSpeed() &&
-		atLeastOrUnknown(a.ReadBytes, b.ReadBytes) && atLeastOrUnknown(a.WriteBytes, b.WriteBytes)
+		a.TotalDeviceBytes() >= b.TotalDeviceBytes() && a.ReadIOPS >= b.ReadIOPS &&
+		a.WriteIOPS >= b.WriteIOPS && a.BaselineBandwidth >= b.BaselineBandwidth && a.VCPUSpeed() >= b.VCPUSpeed() &&
+		atLeastOrUnknown(a.ReadBytesPerSec, b.ReadBytesPerSec) && atLeastOrUnknown(a.WriteBytesPerSec, b.WriteBytesPerSec)
 }
 
 // atLeastOrUnknown reports whether a is at least b, or both are unknown.
@@ -30,7 +30,7 @@ func TestTheShippedMachinesKeepTheirOrder(t *testing.T) {
 		t.Skip("slow: run make test FULL=1")
 	}
 	t.Parallel()
-	machines, err := catalog.Load(catalog.Default())
+	machines, err := catalog.Load(catalog.DefaultNames())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +72,7 @@ func evaluatedNodesByType(choices []plan.Choice) nodesByType {
 	n := nodesByTypeOf(choices)
 	for i := range choices {
 		if c := &choices[i]; c.TooExpensive {
-			delete(n, c.Kind.Name)
+			delete(n, c.MachineType.Name)
 		}
 	}
 	return n

@@ -119,9 +119,9 @@ func (s *Sites) quorumDelay(master string) float64 {
 	return math.Inf(1)
 }
 
-// Span plans two designs for several sites: one strongly consistent cluster that spans them all,
+// PlanMultiSite plans two designs for several sites: one strongly consistent cluster that spans them all,
 // and one cluster at each site with XDR between them.
-func Span(ctx context.Context, input plan.Input, s *Sites) ([]planfile.MultiSiteDesign, error) {
+func PlanMultiSite(ctx context.Context, input plan.Input, s *Sites) ([]planfile.MultiSiteDesign, error) {
 	input.Shapes = cmp.Or(input.Shapes, plan.NewShapes())
 	one, err := planStretchCluster(ctx, input, s)
 	if err != nil {
@@ -138,17 +138,17 @@ func planDesign(ctx context.Context, input plan.Input, out *planfile.MultiSiteDe
 		return err
 	}
 	input.Requirements = r
-	input, err := Decide(ctx, input)
+	input, err := ChooseDeployment(ctx, input)
 	if err != nil {
 		return err
 	}
-	p, err := Make(ctx, input)
+	p, err := MakePlan(ctx, input)
 	if err != nil {
 		return err
 	}
 	best := p.Best()
 	if best == nil {
-		out.Why = p.Summary
+		out.WhyInfeasible = p.Summary
 		return nil
 	}
 	out.Nodes = best.Nodes * sites
@@ -193,11 +193,11 @@ func planStretchCluster(ctx context.Context, input plan.Input, s *Sites) (planfi
 	far := min(out.Copies, n) - 1 // replicas outside the master's site
 	for _, client := range s.Names {
 		for _, master := range s.Names {
-			out.Ways = append(out.Ways, s.pathLatency(client, master, far))
+			out.PathLatencies = append(out.PathLatencies, s.pathLatency(client, master, far))
 		}
 	}
 	for _, site := range s.voters() {
-		out.Losses = append(out.Losses, planfile.Loss{Site: site, Left: s.siteLoss(site, out.Copies).String()})
+		out.Losses = append(out.Losses, planfile.SiteLoss{Site: site, RemainingService: s.siteLoss(site, out.Copies).String()})
 	}
 	// Each write goes to the other replicas' sites, and most client operations go to a master at
 	// another site.
@@ -229,15 +229,15 @@ func (s *Sites) pathLatency(client, master string, far int) planfile.PathLatency
 
 // planXDRClusters plans one cluster at each site, which ships its writes to the others.
 func planXDRClusters(ctx context.Context, input plan.Input, s *Sites) (planfile.MultiSiteDesign, error) {
-	out, n := explain.LinkedDesign(s.Names, s.RTT), len(s.Names)
+	out, n := explain.XDRDesign(s.Names, s.RTT), len(s.Names)
 	err := planDesign(ctx, input, &out, n, "redundancy.mode=ap", fmt.Sprintf("redundancy.sites=%d", n), fmt.Sprintf("xdr.targets=%d", n-1))
 	if err != nil || out.Nodes == 0 {
 		return out, err
 	}
 	for _, site := range s.Names {
-		out.Losses = append(out.Losses, planfile.Loss{Site: site, Left: explain.LinkedSiteLoss})
+		out.Losses = append(out.Losses, planfile.SiteLoss{Site: site, RemainingService: explain.XDRSiteLossText})
 	}
-	setTraffic(&out, input, func(d *plan.Demand, _ float64) float64 { return d.Linked.Bytes * float64(n-1) })
+	setTraffic(&out, input, func(d *plan.Demand, _ float64) float64 { return d.XDRCost.Bytes * float64(n-1) })
 	return out, nil
 }
 
@@ -246,13 +246,13 @@ func setTraffic(out *planfile.MultiSiteDesign, input plan.Input, sum func(d *pla
 	s, _ := registry.Open(model.StoreID{}) // the default store exists
 	mo := cmp.Or(input.Model, s.Defaults())
 	r := input.Requirements.Clone()
-	peak := plan.Resolve(r, s, plan.P50, r.Horizon)
+	peak := plan.ResolveDemand(r, s, plan.P50, r.HorizonMonths)
 	for i := range r.Namespaces {
-		r.Namespaces[i].PeakFactor = model.Point(1)
+		r.Namespaces[i].PeakFactor = model.Exact(1)
 	}
-	mean := plan.Resolve(r, s, plan.P50, r.Horizon)
-	out.BytesPerSec = sum(&peak, mo.RequestBytes.P50)
-	out.BytesPerMonth = sum(&mean, mo.RequestBytes.P50) * planfile.HoursPerMonth * 3600
+	mean := plan.ResolveDemand(r, s, plan.P50, r.HorizonMonths)
+	out.BytesPerSec = sum(&peak, mo.MessageOverheadBytes.P50)
+	out.BytesPerMonth = sum(&mean, mo.MessageOverheadBytes.P50) * planfile.HoursPerMonth * 3600
 }
 
 // siteLoss returns the effect of losing a site on a cluster that spans all sites.

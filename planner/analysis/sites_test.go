@@ -70,7 +70,7 @@ func TestNamesOfSitesMayHaveHyphens(t *testing.T) {
 	if err != nil || !slices.Equal(s.Names, []string{"eu-west-1", "us-east-1"}) || s.rtt("paris", "us-east-1") != 0.085 {
 		t.Errorf("%+v, %v", s, err)
 	}
-	if got, want := explain.LinkedDesign(s.Names, s.RTT).Text[1], "40 ms (eu-west-1/us-east-1)"; !strings.Contains(got, want) {
+	if got, want := explain.XDRDesign(s.Names, s.RTT).Text[1], "40 ms (eu-west-1/us-east-1)"; !strings.Contains(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

@@ -19,13 +19,13 @@ import (
 
 // NewOption describes the recommendation of p, whose device type has the measured latency curve c.
 // The caller sets Measured and Plan.
-func NewOption(p *planfile.Plan, c *result.Curve) planfile.Option {
-	o := planfile.Option{Device: c.Name, Copies: p.Requirements.Redundancy.Copies[0], Origin: model.Measured}
+func NewOption(p *planfile.Plan, c *result.Curve) planfile.SizingOption {
+	o := planfile.SizingOption{Device: c.Name, Copies: p.Requirements.Redundancy.Copies[0], Origin: model.Measured}
 	o.Inconclusive, o.Flash = c.Best() == nil && c.Inconclusive(), p.Requirements.OnFlash()
 	if c.Device != nil && c.Device.Profile != "" {
 		o.Origin = model.Emulated
 	}
-	if p.Model.PriorCPU {
+	if p.Model.UsesDefaultCPU {
 		o.Origin = model.Default
 	}
 	best := p.Best()
@@ -37,20 +37,20 @@ func NewOption(p *planfile.Plan, c *result.Curve) planfile.Option {
 	}
 	o.Type = best.Type
 	o.Nodes = best.Nodes
-	o.Extrapolated = best.Transferred
+	o.Extrapolated = best.CPUCostsScaled
 	o.Bottleneck = best.Bottleneck()
 	if d := best.Device; d != nil && o.Origin == model.Measured {
 		o.Origin = d.Origin // the catalog's origin, if the catalog lists lower rates than the profile
 	}
-	if d := best.Device; d != nil && p.Basis != nil {
-		_, profile := p.Basis.Model.PlanDevice()
-		o.LowerBound, o.CatalogLimits = d.LowerBound, profile.LowerBound && !d.LowerBound || best.Volume != nil && best.Transferred
+	if d := best.Device; d != nil && p.VerificationBasis != nil {
+		_, profile := p.VerificationBasis.Model.PlanDevice()
+		o.LowerBound, o.CatalogLimits = d.LowerBound, profile.LowerBound && !d.LowerBound || best.Volume != nil && best.CPUCostsScaled
 	}
 	if best.Cost != nil {
 		o.USDPerMonth, o.Cost = &best.Cost.USDPerMonth, best.Cost
 	}
-	o.Today = p.Instead != nil && p.Instead.Keep
-	if len(p.Options) > 0 && p.Option(planfile.OptionToday) != nil && !slices.Contains(p.Options[0].Changes, planfile.OtherClients) {
+	o.IsCurrentCluster = p.CurrentComparison != nil && p.CurrentComparison.KeepsCurrent
+	if len(p.Options) > 0 && p.Option(planfile.OptionCurrent) != nil && !slices.Contains(p.Options[0].Changes, planfile.OtherClients) {
 		o.Changes = p.Options[0].Changes
 	}
 	return o
@@ -58,7 +58,7 @@ func NewOption(p *planfile.Plan, c *result.Curve) planfile.Option {
 
 // SetCapacity sets o.Coverage, the load that each server can carry after a failure, from the option's plan p. in is the
 // input from which p was made.
-func SetCapacity(ctx context.Context, o *planfile.Option, in plan.Input, p *planfile.Plan) error {
+func SetCapacity(ctx context.Context, o *planfile.SizingOption, in plan.Input, p *planfile.Plan) error {
 	best := p.Best()
 	if best == nil {
 		return nil
@@ -67,7 +67,8 @@ func SetCapacity(ctx context.Context, o *planfile.Option, in plan.Input, p *plan
 	if err != nil {
 		return err
 	}
-	c := &planfile.Coverage{Servers: best.Nodes, VCPU: e.Demand.VCPU, LoadOpsPerSec: math.Round(e.Demand.Reads + e.Demand.Writes)}
+	c := &planfile.CapacityAfterFailure{Servers: best.Nodes, VCPU: e.Demand.VCPU,
+		LoadOpsPerSec: math.Round(e.Demand.Reads + e.Demand.Writes)}
 	for _, s := range best.States {
 		c.Servers = max(min(c.Servers, s.Nodes), 1)
 	}
@@ -78,27 +79,27 @@ func SetCapacity(ctx context.Context, o *planfile.Option, in plan.Input, p *plan
 			return err
 		}
 		list, err := capacities(ctx, pl, best.Type, best.Copies, best.Racks, []int{best.Nodes})
-		if err != nil && in.Requirements.Today.Servers > 0 {
+		if err != nil && in.Requirements.CurrentCluster.Servers > 0 {
 			return ctx.Err() // today's machine type or layout may be one that Reverse cannot evaluate
 		}
 		if err != nil {
 			return err
 		}
-		factor = list[0].Rates
+		factor = list[0].MaxRateFactor
 	}
 	if factor == nil || c.LoadOpsPerSec == 0 {
 		return nil
 	}
 	// The plan has shown that the planned load fits, so the rounded capacity must not fall below that load.
 	needed := c.LoadOpsPerSec / float64(c.Servers)
-	c.OpsPerSecPerServer = max(float64(units.TwoDigits(*factor*needed)), math.Ceil(needed))
-	o.Coverage = c
+	c.OpsPerSecPerServer = max(float64(units.RoundDownRate(*factor*needed)), math.Ceil(needed))
+	o.CapacityAfterFailure = c
 	return nil
 }
 
-// FewestNodes returns the machine type of a feasible plan that needs the fewest nodes, and the first such type in case
+// TypeWithFewestNodes returns the machine type of a feasible plan that needs the fewest nodes, and the first such type in case
 // of a tie.
-func FewestNodes(p *planfile.Plan) string {
+func TypeWithFewestNodes(p *planfile.Plan) string {
 	feasible := slices.DeleteFunc(slices.Clone(p.Candidates), func(c planfile.Candidate) bool { return !c.Feasible })
 	return slices.MinFunc(feasible, func(a, b planfile.Candidate) int { return cmp.Compare(a.Nodes, b.Nodes) }).Type
 }
@@ -107,25 +108,25 @@ func FewestNodes(p *planfile.Plan) string {
 func NewStoreResult(p *planfile.Plan) planfile.StoreResult {
 	s := p.Store.OrDefault()
 	r := planfile.StoreResult{
-		Store:       s.Name,
-		Version:     s.Version,
-		Origin:      model.Measured,
-		Outcome:     planfile.NotChecked,
-		OutcomeText: "The plan was not verified.",
-		Guarantees:  p.Guarantees,
-		Unserved:    p.Unserved,
-		Settings:    map[string]string{},
+		Store:               s.Name,
+		Version:             s.Version,
+		Origin:              model.Measured,
+		Outcome:             planfile.NotChecked,
+		OutcomeText:         "The plan was not verified.",
+		Guarantees:          p.Guarantees,
+		UnsupportedFeatures: p.UnsupportedFeatures,
+		Settings:            map[string]string{},
 	}
-	for _, text := range explain.Unevaluated(p.Unevaluated) {
+	for _, text := range explain.UnevaluatedTargetTexts(p.UnevaluatedTargets) {
 		r.Notes = append(r.Notes, "Not evaluated: "+text)
 	}
-	if p.Model.Prior || p.Model.PriorCPU {
+	if p.Model.IsDefaultEstimate || p.Model.UsesDefaultCPU {
 		r.Origin = model.Default
 	}
 	if v := p.Verification; v != nil {
 		r.Outcome = v.Outcome
 		r.OutcomeText = v.Text
-		r.Extrapolated = v.Extrapolated
+		r.UnconfirmedReasons = v.UnconfirmedReasons
 	}
 	best := p.Best()
 	if best == nil {
@@ -142,7 +143,7 @@ func NewStoreResult(p *planfile.Plan) planfile.StoreResult {
 	if best.Cost != nil {
 		r.USDPerMonth = &best.Cost.USDPerMonth
 	}
-	for _, note := range p.OnPaper {
+	for _, note := range p.UntestedNotes {
 		r.Notes = append(r.Notes, "Not verified: "+note.Text+".")
 	}
 	if best.Sharding == nil {

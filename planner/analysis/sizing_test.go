@@ -27,7 +27,7 @@ draws: 200
 			t.Fatal(err)
 		}
 		in := plan.Input{Requirements: r}
-		p, err := Make(t.Context(), in)
+		p, err := MakePlan(t.Context(), in)
 		if err != nil || p.Best() == nil {
 			t.Fatalf("no plan for %.0f reads/s: %v", reads, err)
 		}
@@ -39,25 +39,25 @@ draws: 200
 		if err := SetCapacity(t.Context(), &o, in, p); err != nil {
 			t.Fatal(err)
 		}
-		total := float64(o.Coverage.Servers) * o.Coverage.OpsPerSecPerServer
+		total := float64(o.CapacityAfterFailure.Servers) * o.CapacityAfterFailure.OpsPerSecPerServer
 		_, within := planFor(0.99 * total)
 		_, beyond := planFor(1.15 * total) // rounding to two digits takes up to a tenth
-		if o.Coverage.Servers != o.Nodes-1 || within.Best().Nodes > o.Nodes || beyond.Best().Nodes <= o.Nodes {
-			t.Errorf("%d nodes cover %+v, but that load needs %d and a higher one %d", o.Nodes, o.Coverage, within.Best().Nodes, beyond.Best().Nodes)
+		if o.CapacityAfterFailure.Servers != o.Nodes-1 || within.Best().Nodes > o.Nodes || beyond.Best().Nodes <= o.Nodes {
+			t.Errorf("%d nodes cover %+v, but that load needs %d and a higher one %d", o.Nodes, o.CapacityAfterFailure, within.Best().Nodes, beyond.Best().Nodes)
 		}
 	}
 }
 
 // sizedCandidate returns five machines that are limited by their memory.
 func sizedCandidate() planfile.Candidate {
-	return planfile.Candidate{Type: "box", Nodes: 5, Copies: 3, Transferred: true, Cost: &planfile.Bill{USDPerMonth: 900},
-		WhyNotFewer: &planfile.Fewer{Resource: "memory"}, Reason: "too small"}
+	return planfile.Candidate{Type: "box", Nodes: 5, Copies: 3, CPUCostsScaled: true, Cost: &planfile.Bill{USDPerMonth: 900},
+		WhyNotFewer: &planfile.SmallerCluster{Resource: "memory"}, Reason: "too small"}
 }
 
 func TestAnOptionDescribesItsPlanAndItsWeakestOrigin(t *testing.T) {
 	p := planRecommending(smallWith(t, "storage=flash", "redundancy.replication-factor=3,4"), sizedCandidate())
 	curve := &result.Curve{Name: "nvme", Device: &result.Device{}}
-	want := planfile.Option{Device: "nvme", Type: "box", Copies: 3, Nodes: 5, Flash: true, Bottleneck: "memory",
+	want := planfile.SizingOption{Device: "nvme", Type: "box", Copies: 3, Nodes: 5, Flash: true, Bottleneck: "memory",
 		USDPerMonth: new(900.0), Cost: p.Best().Cost,
 		Origin: model.Measured, Extrapolated: true}
 	check := func() {
@@ -65,30 +65,31 @@ func TestAnOptionDescribesItsPlanAndItsWeakestOrigin(t *testing.T) {
 		wantSame(t, "option", NewOption(p, curve), want)
 	}
 	check()
-	p.Best().Device, want.Origin = &planfile.DeviceLimits{Origin: planfile.Calculated}, planfile.Calculated
+	p.Best().Device, want.Origin = &planfile.DeviceLimits{Origin: planfile.OriginCalculated}, planfile.OriginCalculated
 	check()
 	curve.Device.Profile, want.Origin = "slow", model.Emulated
 	check()
-	p.Model.PriorCPU, want.Origin = true, model.Default
+	p.Model.UsesDefaultCPU, want.Origin = true, model.Default
 	check()
 
 	for _, c := range []struct{ profile, used, catalog bool }{{true, true, false}, {true, false, true}, {false, false, false}} {
-		p.Basis = &planfile.Basis{Model: &model.Model{Devices: map[string]model.Device{"nvme": {LowerBound: c.profile}}}}
+		p.VerificationBasis = &planfile.VerificationBasis{
+			Model: &model.Model{Devices: map[string]model.Device{"nvme": {LowerBound: c.profile}}}}
 		p.Best().Device.LowerBound, want.LowerBound, want.CatalogLimits = c.used, c.used, c.catalog
 		check()
 	}
 
-	p.Answer, curve.Points = nil, []result.CurvePoint{{LimitedBy: "generator"}}
-	want = planfile.Option{Device: "nvme", Type: "box", Copies: 3, Reason: "too small", Flash: true,
+	p.RecommendedIndex, curve.Points = nil, []result.CurvePoint{{LimitedBy: "generator"}}
+	want = planfile.SizingOption{Device: "nvme", Type: "box", Copies: 3, Reason: "too small", Flash: true,
 		Origin: model.Default, Inconclusive: true}
 	check()
-	curve.Points[0].Holds, want.Inconclusive = true, false
+	curve.Points[0].MeetsLimits, want.Inconclusive = true, false
 	check()
 }
 
 func TestAStoreResultSummarizesItsPlan(t *testing.T) {
 	p := planRecommending(nil, sizedCandidate())
-	p.Store, p.Guarantees, p.OnPaper = model.StoreID{Name: "valkey", Version: "8"}, []string{"g"}, []planfile.Note{{Text: "zones"}}
+	p.Store, p.Guarantees, p.UntestedNotes = model.StoreID{Name: "valkey", Version: "8"}, []string{"g"}, []planfile.Note{{Text: "zones"}}
 	want := planfile.StoreResult{Store: "valkey", Version: "8", Servers: 5, Type: "box", Copies: 3, Bottleneck: "memory",
 		USDPerMonth: new(900.0),
 		Origin:      model.Measured, Outcome: planfile.NotChecked, OutcomeText: "The plan was not verified.", Guarantees: []string{"g"},
@@ -100,12 +101,13 @@ func TestAStoreResultSummarizesItsPlan(t *testing.T) {
 	check()
 	p.Best().Sharding = &planfile.Sharding{Shards: 4, Settings: []planfile.Setting{{Name: "maxmemory", Value: "1gb"}}}
 	want.Shards, want.Settings = 4, map[string]string{"maxmemory": "1gb"}
-	p.Verification = &planfile.Verification{Outcome: planfile.Consistent, Text: "agrees", Extrapolated: []string{"cores"}}
-	want.Outcome, want.OutcomeText, want.Extrapolated = planfile.Consistent, "agrees", []string{"cores"}
-	p.Model.PriorCPU, want.Origin = true, model.Default
+	p.Verification = &planfile.Verification{Outcome: planfile.Consistent, Text: "agrees", UnconfirmedReasons: []string{"cores"}}
+	want.Outcome, want.OutcomeText, want.UnconfirmedReasons = planfile.Consistent, "agrees", []string{"cores"}
+	p.Model.UsesDefaultCPU, want.Origin = true, model.Default
 	check()
 
-	p = &planfile.Plan{Summary: "nothing fits", Model: planfile.ModelRef{Prior: true}, Unevaluated: make([]planfile.Unevaluated, 1)}
+	p = &planfile.Plan{Summary: "nothing fits", Model: planfile.ModelRef{IsDefaultEstimate: true},
+		UnevaluatedTargets: make([]planfile.UnevaluatedTarget, 1)}
 	if r := NewStoreResult(p); r.Store != "headroom" || r.Servers != 0 || r.Reason != "nothing fits" ||
 		r.Origin != model.Default || len(r.Notes) != 1 {
 		t.Errorf("result without a recommendation: %+v", r)

@@ -9,16 +9,16 @@ import (
 // RankStores sets the recommendation of a comparison, its table of options and its description of today's cluster.
 // plans has the plan of each store. As in a single plan, today's cluster is kept unless another is clearly cheaper.
 func RankStores(c *planfile.StoreComparison, plans []*planfile.Plan) {
-	own := c.PlanOfToday(plans)
+	own := c.CurrentStorePlan(plans)
 	if h := own.Headroom; h != nil {
-		c.Today = append([]string{h.Text}, planfile.Texts(h.Notes)...)
+		c.CurrentHeadroomText = append([]string{h.Text}, planfile.Texts(h.Notes)...)
 	}
 	c.Rank()
 	if c.Recommended == nil {
 		return
 	}
-	if i := slices.Index(plans, own); own.Instead != nil && own.Instead.Keep && c.Stores[i].Servers > 0 &&
-		planfile.Choose([]planfile.PlanOption{storeOption(c, plans, i), plans[*c.Recommended].Options[0]}) == 0 {
+	if i := slices.Index(plans, own); own.CurrentComparison != nil && own.CurrentComparison.KeepsCurrent && c.Stores[i].Servers > 0 &&
+		planfile.ChooseOption([]planfile.PlanOption{storeOption(c, plans, i), plans[*c.Recommended].Options[0]}) == 0 {
 		c.Recommended = &i
 	}
 	best := plans[*c.Recommended]
@@ -28,16 +28,16 @@ func RankStores(c *planfile.StoreComparison, plans []*planfile.Plan) {
 			rows = append(rows, storeOption(c, plans, i))
 		}
 	}
-	isToday := func(o planfile.PlanOption) bool { return o.Kind == planfile.OptionToday }
+	isToday := func(o planfile.PlanOption) bool { return o.Kind == planfile.OptionCurrent }
 	for _, p := range []*planfile.Plan{own, best} {
-		if today := p.Option(planfile.OptionToday); today != nil && !slices.ContainsFunc(rows, isToday) {
+		if today := p.Option(planfile.OptionCurrent); today != nil && !slices.ContainsFunc(rows, isToday) {
 			rows = append(rows, *today)
 		}
 	}
 	more := slices.DeleteFunc(slices.Clone(best.Options[1:]), func(o planfile.PlanOption) bool {
 		return isToday(o) || o.Store != rows[0].Store || o.Kind != planfile.OptionGrowth && !isCheaper(&o, &rows[0])
 	})
-	c.Options = planfile.FillTable(rows, more)
+	c.Options = planfile.FillOptionTable(rows, more)
 }
 
 func isCheaper(a, b *planfile.PlanOption) bool {

@@ -26,7 +26,7 @@ func storePlan(t *testing.T, name string, sets ...string) *planfile.Plan {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := Make(t.Context(), plan.Input{Requirements: r, Types: testCatalog(t), Shapes: sharedShapes, Store: s})
+	p, err := MakePlan(t.Context(), plan.Input{Requirements: r, Types: testCatalog(t), Shapes: sharedShapes, Store: s})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,8 +62,8 @@ func TestValkeyLayouts(t *testing.T) {
 			t.Errorf("%v: %d nodes, %d shards, bottleneck %s; want %d, %d, %s", sets, best.Nodes, s.Shards, best.Bottleneck(), nodes, shards, bottleneck)
 		}
 		placed, red := sharded.Placement{Servers: best.Nodes, Zones: best.Racks, Shards: s.Placement}, p.Requirements.Redundancy
-		if o := placed.After(sharded.Failure{Count: red.FailNodes}); !o.Survives() || o.Processes > 8 ||
-			!placed.After(sharded.Failure{Count: red.FailRacks, Zones: true}).Survives() {
+		if o := placed.AfterFailure(sharded.Failure{Count: red.FailNodes}); !o.Survives() || o.Processes > 8 ||
+			!placed.AfterFailure(sharded.Failure{Count: red.FailRacks, Zones: true}).Survives() {
 			t.Errorf("%v: the placement %v does not survive its failures with a vCPU for each process", sets, s.Placement)
 		}
 		if strings.Contains(p.NodeConfig, "cluster-enabled yes") != (shards > 1) || s.MaxMemory < s.DataBytes || s.MaxMemory*float64(s.Processes) > 60<<30 {
@@ -107,7 +107,7 @@ func TestPlanHasTheMeasuredBytesPerKey(t *testing.T) {
 func TestForkReserveGrowsWithTheWriteRate(t *testing.T) {
 	memory := func(sets ...string) (share, healthy, syncing float64) {
 		best := storePlan(t, "valkey", append(sets, "records=20M", "store.shards=1")...).Best()
-		return best.Sharding.ForkShare, *best.States[0].Resources["memory"], *best.States[2].Resources["memory"]
+		return best.Sharding.CopyOnWriteShare, *best.States[0].Resources["memory"], *best.States[2].Resources["memory"]
 	}
 	quiet, _, _ := memory("writes=10/s")
 	busy, healthy, syncing := memory("writes=10k/s")
@@ -133,8 +133,8 @@ func TestEvaluatorReproducesAValkeyPlan(t *testing.T) {
 		t.Fatal(err)
 	}
 	cpu := *p.Best().States[0].Resources["cpu"]
-	within(t, "CPU", e.Use(plan.Correction{}, planfile.CPU), cpu, 1e-9)
-	within(t, "CPU at twice the cost", e.Use(plan.Correction{CPU: 2}, planfile.CPU), 2*cpu, 1e-9)
+	within(t, "CPU", e.Utilization(plan.Correction{}, planfile.CPU), cpu, 1e-9)
+	within(t, "CPU at twice the cost", e.Utilization(plan.Correction{CPU: 2}, planfile.CPU), 2*cpu, 1e-9)
 }
 
 // The recorded Aerospike 8.1 cluster reported 43,840,000 bytes of data and 6,400,000 of index.
@@ -146,9 +146,9 @@ namespaces:
   - {name: profiles, records: 10k, value-size: 556B, bins: 2, bin-name-bytes: 1, set-bytes: 8, ttl: 720h}
   - {name: counters, records: 10k, value-size: 8B, bin-name-bytes: 1, set-bytes: 8}
 `)
-	d := plan.Resolve(r, openStore(t, "aerospike"), plan.P50, 0)
-	within(t, "data_used_bytes", 2*d.Memory, 43_840_000, 0)
-	within(t, "index_used_bytes", 2*d.Index, 6_400_000, 0)
+	d := plan.ResolveDemand(r, openStore(t, "aerospike"), plan.P50, 0)
+	within(t, "data_used_bytes", 2*d.MemoryBytes, 43_840_000, 0)
+	within(t, "index_used_bytes", 2*d.IndexBytes, 6_400_000, 0)
 }
 
 func TestAerospikeFillsHalfOfADevice(t *testing.T) {
@@ -161,7 +161,7 @@ func TestAerospikeFillsHalfOfADevice(t *testing.T) {
 }
 
 func TestAModelIsOnlyUsedForItsStore(t *testing.T) {
-	_, err := Make(t.Context(), plan.Input{
+	_, err := MakePlan(t.Context(), plan.Input{
 		Requirements: parse(t, smallRequirements), Types: testCatalog(t), Model: model.Priors(),
 		Store: model.StoreID{Name: "valkey"},
 	})
@@ -181,23 +181,23 @@ func TestTodaysHeadroom(t *testing.T) {
 	redis := []string{"today.store=redis@7.0.15", "today.servers=6", "today.shards=3", "today.data-limit=1GiB", "today.data-used=512MiB", "today.cores-used=0.1", "peak-factor=2"}
 	h, r := f(redis...)
 	within(t, "maxmemory spare capacity", *r["data_limit"].Spare, 1, 1e-4)
-	within(t, "months to double at 10 %", *h.Months, math.Ln2/math.Log(1.1), 1e-4)
-	if cores := *r["cpu"].AfterFailure * 0.6; cores < 0.15 || cores >= 0.2 {
+	within(t, "months to double at 10 %", *h.MonthsUntilLimit, math.Ln2/math.Log(1.1), 1e-4)
+	if cores := *r["cpu"].UtilizationAfterFailure * 0.6; cores < 0.15 || cores >= 0.2 {
 		t.Errorf("0.1 cores at the average rate become %.3g at twice the rate, want somewhat less than 0.2", cores)
 	}
 	_, flat := f(append(redis, "peak-factor=1")...)
-	within(t, "CPU at the measured rate against a limit of 60 %", *flat["cpu"].AfterFailure, 0.1/0.6, 1e-6)
+	within(t, "CPU at the measured rate against a limit of 60 %", *flat["cpu"].UtilizationAfterFailure, 0.1/0.6, 1e-6)
 	if !h.Survives || h.Bottleneck != "maxmemory" || !strings.Contains(h.Text, "in 7 months") ||
 		!strings.Contains(strings.Join(planfile.Texts(h.Notes), ""), "Not evaluated: memory, network") {
 		t.Errorf("%+v", h)
 	}
-	if h, r = f(append(redis, "today.servers=1")...); h.Survives || r["cpu"].AfterFailure != nil || !strings.Contains(h.Text, "does not tolerate") {
+	if h, r = f(append(redis, "today.servers=1")...); h.Survives || r["cpu"].UtilizationAfterFailure != nil || !strings.Contains(h.Text, "does not tolerate") {
 		t.Errorf("six processes on one server: %+v", h)
 	}
 	// The two survivors of three Aerospike nodes each hold half as much again.
 	h, r = f("today.store=aerospike", "today.servers=3", "today.type=even", "today.data-limit=100GiB", "today.data-used=80GiB")
-	within(t, "data after a failure", *r["data_limit"].AfterFailure, 1.2, 0.02)
-	if *h.Months != 0 || !strings.Contains(h.Text, "exceeds its limit after the loss of 1 server") {
+	within(t, "data after a failure", *r["data_limit"].UtilizationAfterFailure, 1.2, 0.02)
+	if *h.MonthsUntilLimit != 0 || !strings.Contains(h.Text, "exceeds its limit after the loss of 1 server") {
 		t.Errorf("%+v", h)
 	}
 }
@@ -231,8 +231,8 @@ func TestRandomRequirementsOfOtherStores(t *testing.T) {
 		}
 		feasible++
 		placed := sharded.Placement{Servers: best.Nodes, Zones: best.Racks, Shards: best.Sharding.Placement}
-		if !placed.After(sharded.Failure{Count: red.FailNodes}).Survives() ||
-			!placed.After(sharded.Failure{Count: red.FailRacks, Zones: true}).Survives() || len(placed.Shards) == 2 {
+		if !placed.AfterFailure(sharded.Failure{Count: red.FailNodes}).Survives() ||
+			!placed.AfterFailure(sharded.Failure{Count: red.FailRacks, Zones: true}).Survives() || len(placed.Shards) == 2 {
 			t.Errorf("%v: %+v does not survive its failures", sets, placed)
 		}
 	}
@@ -264,14 +264,14 @@ func TestMeasuredUseIsScaledToChangedRequirements(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	p, err := Make(t.Context(), plan.Input{Requirements: r, Types: testCatalog(t), Shapes: sharedShapes})
+	p, err := MakePlan(t.Context(), plan.Input{Requirements: r, Types: testCatalog(t), Shapes: sharedShapes})
 	if err != nil {
 		t.Fatal(err)
 	}
 	data, cpu := p.Headroom.Resources[0], p.Headroom.Resources[1]
-	within(t, "maxmemory with ten times the records", *data.Healthy, 2.5, 1e-6)
-	within(t, "CPU with three times the load, against a limit of 60 %", *cpu.Healthy, 0.3, 1e-6)
-	if data.Origin != planfile.Calculated || cpu.Origin != planfile.Calculated ||
+	within(t, "maxmemory with ten times the records", *data.HealthyUtilization, 2.5, 1e-6)
+	within(t, "CPU with three times the load, against a limit of 60 %", *cpu.HealthyUtilization, 0.3, 1e-6)
+	if data.Origin != planfile.OriginCalculated || cpu.Origin != planfile.OriginCalculated ||
 		strings.Count(strings.Join(planfile.Texts(p.Headroom.Notes), ""), "Scaled") != 2 {
 		t.Errorf("%+v", p.Headroom)
 	}

@@ -17,8 +17,8 @@ const defaultZones = 3
 
 // computeTradeOffs sizes the recommended machine type for each common level of redundancy. The sizing ignores the
 // budget and the targets for durability and availability, so that the table shows the risk of every level.
-// TradeOff.Misses lists the requirements that a level fails.
-func computeTradeOffs(ctx context.Context, pl *plan.Planner, best *plan.Choice) []planfile.TradeOff {
+// RedundancyTradeOff.MissedRequirements lists the requirements that a level fails.
+func computeTradeOffs(ctx context.Context, pl *plan.Planner, best *plan.Choice) []planfile.RedundancyTradeOff {
 	zones := max(best.Layout.Racks, defaultZones)
 	chosen := plan.Layout{
 		Copies:    best.Layout.Copies,
@@ -35,9 +35,9 @@ func computeTradeOffs(ctx context.Context, pl *plan.Planner, best *plan.Choice) 
 	}
 	levels = slices.Compact(levels)
 	w := pl.Variant(func(r *requirements.Requirements) {
-		r.Targets.Durability, r.Targets.Unavailable, r.Budget = 0, 0, requirements.Defaults().Budget
+		r.Targets.Durability, r.Targets.DowntimePerYear, r.Budget = 0, 0, requirements.Defaults().Budget
 	})
-	t := *best.Kind
+	t := *best.MachineType
 	if t.Volume != nil {
 		t = t.WithDisk(t.Volume.Disk)
 	}
@@ -47,17 +47,17 @@ func computeTradeOffs(ctx context.Context, pl *plan.Planner, best *plan.Choice) 
 			others = append(others, w.NewCandidate(&t, l))
 		}
 	}
-	plan.Each(ctx, others, func(c *plan.Candidate) {
-		w.Bound(c)
-		step := c.Layout.Step()
-		if c.Least > plan.ExactUpTo { // large partition tables are slow to compute
-			w.BoundSampled(c)
-			step = plan.Stride(c.Least, step)
+	plan.ForEachParallel(ctx, others, func(c *plan.Candidate) {
+		w.SetLowerBound(c)
+		step := c.Layout.NodeIncrement()
+		if c.NodesLowerBound > plan.MaxExactSearchNodes { // large partition tables are slow to compute
+			w.SetSampledLowerBound(c)
+			step = plan.SearchStride(c.NodesLowerBound, step)
 		}
-		w.FindFewest(c, step)
-		w.Provision(c)
+		w.FindFewestNodes(c, step)
+		w.ProvisionVolume(c)
 	})
-	var rows []planfile.TradeOff
+	var rows []planfile.RedundancyTradeOff
 	for _, c := range others {
 		rows = append(rows, computeTradeOff(pl, &c.Choice))
 	}
@@ -70,25 +70,26 @@ func computeTradeOffs(ctx context.Context, pl *plan.Planner, best *plan.Choice) 
 	return slices.Insert(rows, at, own)
 }
 
-func computeTradeOff(pl *plan.Planner, c *plan.Choice) planfile.TradeOff {
+func computeTradeOff(pl *plan.Planner, c *plan.Choice) planfile.RedundancyTradeOff {
 	l := c.Layout
-	row := planfile.TradeOff{
+	row := planfile.RedundancyTradeOff{
 		// The file keeps the released spelling of the label. See explain.Reword.
-		Tolerates: strings.Replace(explain.Survives(planfile.Tolerance{FailNodes: l.FailNodes, FailRacks: l.FailRacks}), "server", "node", 1),
+		ToleranceText: strings.Replace(explain.FormatTolerance(planfile.FailureTolerance{FailNodes: l.FailNodes,
+			FailRacks: l.FailRacks}), "server", "node", 1),
 		FailNodes: l.FailNodes,
 		FailRacks: l.FailRacks,
 		Copies:    l.Copies,
 		Racks:     l.Racks,
 	}
 	if !c.Feasible {
-		row.Reason = explain.Reason(pl, c)
+		row.Reason = explain.WhyInfeasible(pl, c)
 		return row
 	}
 	row.Nodes, row.Cost = l.Nodes, pl.Bill(c)
-	row.MTTDLYears = planfile.Finite(c.Loads.MTTDL / plan.SecondsPerYear)
-	row.Unavailable = planfile.Finite(c.Loads.Down)
+	row.MTTDLYears = planfile.FiniteOrNil(c.Loads.MTTDL / plan.SecondsPerYear)
+	row.DowntimeSecPerYear = planfile.FiniteOrNil(c.Loads.DowntimeSecPerYear)
 	r, zonesKey := pl.Req, "fail-zones"
-	if c.Kind.Traffic() == nil { // outside a cloud, the plan file says racks instead of zones
+	if c.MachineType.TrafficPrices() == nil { // outside a cloud, the plan file says racks instead of zones
 		zonesKey = "fail-racks"
 	}
 	for _, check := range []struct {
@@ -97,12 +98,12 @@ func computeTradeOff(pl *plan.Planner, c *plan.Choice) planfile.TradeOff {
 	}{
 		{"fail-nodes", l.FailNodes < r.Redundancy.FailNodes},
 		{zonesKey, l.FailRacks < r.Redundancy.FailRacks},
-		{"durability-nines", plan.DurabilityUse(c.Loads.MTTDL, r.Targets.Durability) > 1+plan.Tolerance},
-		{"unavailable-per-year", r.Targets.Unavailable > 0 && c.Loads.Down > r.Targets.Unavailable*(1+plan.Tolerance)},
-		{"budget-usd-per-hour", pl.Base.Budget > 0 && c.Total() > pl.Base.Budget*(1+plan.Tolerance)},
+		{"durability-nines", plan.DurabilityUtilization(c.Loads.MTTDL, r.Targets.Durability) > 1+plan.UtilizationEpsilon},
+		{"unavailable-per-year", r.Targets.DowntimePerYear > 0 && c.Loads.DowntimeSecPerYear > r.Targets.DowntimePerYear*(1+plan.UtilizationEpsilon)},
+		{"budget-usd-per-hour", pl.MedianDemand.Budget > 0 && c.TotalUSDPerHour() > pl.MedianDemand.Budget*(1+plan.UtilizationEpsilon)},
 	} {
 		if check.missed {
-			row.Misses = append(row.Misses, check.key)
+			row.MissedRequirements = append(row.MissedRequirements, check.key)
 		}
 	}
 	return row

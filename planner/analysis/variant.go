@@ -24,7 +24,7 @@ func onSameCloud(input plan.Input, o *planfile.PlanOption) variant {
 	if o.Provider != "" && o.Provider != r.Provider && r.Region == "" {
 		v.Requirements = r.Clone()
 		v.Requirements.Provider = o.Provider
-		if r.Provider != "" || r.Today.Type == "" || len(r.Types) > 0 { // otherwise today's type implies the cloud
+		if r.Provider != "" || r.CurrentCluster.Type == "" || len(r.Types) > 0 { // otherwise today's type implies the cloud
 			v.flags = []string{"--provider", o.Provider}
 		}
 	}
@@ -57,7 +57,7 @@ func (v variant) withEach(setting string, selects func(*requirements.Namespace) 
 
 // withStore selects another store, with its default costs.
 func (v variant) withStore(name string) variant {
-	v.Store, v.Model, v.FromBasis = model.StoreID{Name: name}, nil, false
+	v.Store, v.Model, v.ModelFromPlan = model.StoreID{Name: name}, nil, false
 	v.flags = append([]string{"--store", name}, v.flags...)
 	return v
 }

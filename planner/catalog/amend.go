@@ -14,7 +14,7 @@ import (
 // isAmendment reports whether a file changes some values of the types in base, such as their prices in a region,
 // instead of describing whole machines. Such a file has none of the columns that every machine needs, or lacks some
 // columns and lists a type of base.
-func isAmendment(rows []text.Row, base []Type) bool {
+func isAmendment(rows []text.Row, base []MachineType) bool {
 	head := rows[0].Cells
 	if !slices.ContainsFunc(numericColumns, func(c numericColumn) bool { return c.required && slices.Contains(head, c.name) }) {
 		return true
@@ -24,8 +24,8 @@ func isAmendment(rows []text.Row, base []Type) bool {
 		slices.ContainsFunc(rows[1:], func(r text.Row) bool { return at < len(r.Cells) && findType(base, r.Cells[at]) != nil })
 }
 
-func findType(list []Type, name string) *Type {
-	if i := Index(list, name); i >= 0 {
+func findType(list []MachineType, name string) *MachineType {
+	if i := IndexOfType(list, name); i >= 0 {
 		return &list[i]
 	}
 	return nil
@@ -34,7 +34,7 @@ func findType(list []Type, name string) *Type {
 // completeAmendingRows completes the rows that amend types of base. A type keeps the values for which the file has no
 // column. However, if the file has any price column, the type's other prices become unknown, because they may be for
 // another region. Rows of unknown types are skipped with a warning, or cause an error if no row remains.
-func completeAmendingRows(file string, rows []text.Row, base []Type) (list []text.Row, warning string, err error) {
+func completeAmendingRows(file string, rows []text.Row, base []MachineType) (list []text.Row, warning string, err error) {
 	head := rows[0].Cells
 	priced := slices.ContainsFunc(numericColumns, func(c numericColumn) bool { return c.isPrice && slices.Contains(head, c.name) })
 	list = []text.Row{{Line: rows[0].Line, Cells: columnNames()}}
@@ -63,7 +63,7 @@ func completeAmendingRows(file string, rows []text.Row, base []Type) (list []tex
 
 // amendedCells returns the type's CSV cells with the values of an amending row applied. The row cannot change the name
 // or the provider, which determines the prices of traffic and disks.
-func (t Type) amendedCells(head, row []string, file string, priced bool) []string {
+func (t MachineType) amendedCells(head, row []string, file string, priced bool) []string {
 	given := func(name string) string {
 		if at := slices.Index(head, name); at >= 0 && name != "provider" {
 			return row[at]
@@ -92,18 +92,18 @@ func (t Type) amendedCells(head, row []string, file string, priced bool) []strin
 		cells = append(cells, cmp.Or(given(c.name), *c.field(&t)))
 	}
 	owned := "no"
-	if t.Owned {
+	if t.OwnsDevices {
 		owned = "yes"
 	}
 	return append(cells, cmp.Or(given("owned"), owned))
 }
 
-func suggestType(name string, base []Type) string {
+func suggestType(name string, base []MachineType) string {
 	var all []string
 	for i := range base {
 		all = append(all, base[i].Name)
 	}
-	if n := strict.Nearest(name, all); n != "" {
+	if n := strict.NearestName(name, all); n != "" {
 		return fmt.Sprintf(", did you mean %q?", n)
 	}
 	return ""

@@ -5,7 +5,7 @@
 //
 // The invariant to know: an empty cell is unknown (NaN here), never zero.
 //
-// Start reading at Type, then load.go, parse.go and processor.go.
+// Start reading at MachineType, then load.go, parse.go and processor.go.
 package catalog
 
 // Confidence rates a row by its least reliable value.
@@ -21,40 +21,40 @@ const (
 
 var confidenceLevels = []Confidence{Measured, Published, Derived, Uncertain}
 
-// Type is one machine type. Unknown values are NaN.
-type Type struct {
-	Name           string
-	Provider       string  // the cloud provider; empty for a machine whose traffic is free
-	Region         string  // the region that the prices apply to; empty if not stated
-	Service        string  // the managed service, such as "ElastiCache"; empty for a plain machine
-	Engines        string  // the stores that the service runs; see EnginePrice
-	Processor      string  // a name in Processors, or any other text; see SetProcessor
-	Speed          float64 // the speed of a vCPU, if the row states it; see VCPUSpeed
-	Kernel         float64 // the kernel factor, if a plan file states it; see KernelFactor
-	VCPU           float64
-	Cores          float64 // physical cores; NaN or 0 means as many as VCPU
-	RAMBytes       float64
-	ReservedMemory float64 // the share of RAMBytes that a service keeps free of data
-	Shards         float64 // the shards that a service runs inside a node; NaN or 0 means one
-	MaxOps         float64 // the operations per second that a service publishes for a node; NaN or 0 if unknown
+// MachineType is one machine type. Unknown values are NaN.
+type MachineType struct {
+	Name                string
+	Provider            string  // the cloud provider; empty for a machine whose traffic is free
+	Region              string  // the region that the prices apply to; empty if not stated
+	Service             string  // the managed service, such as "ElastiCache"; empty for a plain machine
+	Engines             string  // the stores that the service runs; see EnginePriceFactor
+	Processor           string  // a name in Processors, or any other text; see SetProcessor
+	StatedVCPUSpeed     float64 // the speed of a vCPU, if the row states it; see VCPUSpeed
+	KernelTimeFactor    float64 // the kernel factor, if a plan file states it; see KernelFactor
+	VCPU                float64
+	Cores               float64 // physical cores; NaN or 0 means as many as VCPU
+	RAMBytes            float64
+	ReservedMemoryShare float64 // the share of RAMBytes that a service keeps free of data
+	Shards              float64 // the shards that a service runs inside a node; NaN or 0 means one
+	MaxOps              float64 // the operations per second that a service publishes for a node; NaN or 0 if unknown
 
-	Devices      float64 // the number of local devices
-	DeviceBytes  float64 // the capacity of each device
-	ReadIOPS     float64 // 4 KiB reads per second, of all devices together
-	WriteIOPS    float64
-	ReadBytes    float64 // bytes per second, of all devices together
-	WriteBytes   float64
-	RatedOps     float64 // operations per second that all devices together sustain in the ACT test
-	Interference float64 // how much reads and writes slow each other; see MixedUse
-	DiskIOPS     float64 // the machine's limit for all its network disks; NaN or 0 if unknown
-	DiskBytes    float64 // the machine's limit for all its network disks, in bytes per second
-	Volume       *Volume // the network disk that serves as the machine's device, or nil
-	DWPD         float64 // rated drive writes per day
-	Owned        bool    // the operator owns the devices and pays for their wear
+	Devices             float64 // the number of local devices
+	DeviceBytes         float64 // the capacity of each device
+	ReadIOPS            float64 // 4 KiB reads per second, of all devices together
+	WriteIOPS           float64
+	ReadBytesPerSec     float64 // bytes per second, of all devices together
+	WriteBytesPerSec    float64
+	RatedOps            float64 // operations per second that all devices together sustain in the ACT test
+	ReadWriteContention float64 // how much reads and writes slow each other; see MixedIOUtilization
+	DiskIOPS            float64 // the machine's limit for all its network disks; NaN or 0 if unknown
+	DiskBytesPerSec     float64 // the machine's limit for all its network disks, in bytes per second
+	Volume              *Volume // the network disk that serves as the machine's device, or nil
+	DWPD                float64 // rated drive writes per day
+	OwnsDevices         bool    // the operator owns the devices and pays for their wear
 
-	NetBase    float64 // the sustained bandwidth in each direction, in bytes per second
-	NetBurst   float64 // the burst or best-effort bandwidth, in the same unit
-	NetPackets float64 // packets per second in each direction; NaN or 0 if unknown
+	BaselineBandwidth float64 // the sustained bandwidth in each direction, in bytes per second
+	BurstBandwidth    float64 // the burst or best-effort bandwidth, in the same unit
+	PacketsPerSec     float64 // packets per second in each direction; NaN or 0 if unknown
 
 	USDPerHour     float64 // on demand
 	USDPerHour1Yr  float64 // reserved for one year
@@ -68,7 +68,7 @@ type Type struct {
 	Reserved1YrDate string // ISO date of USDPerHour1Yr, if it differs from PricesDate
 	Reserved3YrDate string // ISO date of USDPerHour3Yr, if it differs from PricesDate
 	OtherRegion     bool   // the plan, or a later catalog of its provider, is for another region
-	Search          string // when a plan considers the type; see OnRequest
+	SearchPolicy    string // when a plan considers the type; see SearchedOnlyOnRequest
 	Note            string
 	File            string // the catalog that lists the type
 	Warning         string // a warning about that catalog, such as ignored columns; may be empty
@@ -76,8 +76,8 @@ type Type struct {
 	processor *Processor // the entry that Processor names; nil if unknown
 }
 
-// Bytes is the capacity of all devices together.
-func (t *Type) Bytes() float64 { return t.Devices * t.DeviceBytes }
+// TotalDeviceBytes is the capacity of all devices together.
+func (t *MachineType) TotalDeviceBytes() float64 { return t.Devices * t.DeviceBytes }
 
 // DeviceClass is the kind of device on which a machine can keep records.
 type DeviceClass string
@@ -90,7 +90,7 @@ const (
 )
 
 // DeviceClass returns the class of the type's devices.
-func (t *Type) DeviceClass() DeviceClass {
+func (t *MachineType) DeviceClass() DeviceClass {
 	switch {
 	case t.Volume != nil:
 		return NetworkDisk
@@ -106,5 +106,5 @@ const (
 	searchOnRequest = "on-request"
 )
 
-// OnRequest reports whether a plan considers the type only if it is selected by name or in use today.
-func (t *Type) OnRequest() bool { return t.Search == searchOnRequest }
+// SearchedOnlyOnRequest reports whether a plan considers the type only if it is selected by name or in use today.
+func (t *MachineType) SearchedOnlyOnRequest() bool { return t.SearchPolicy == searchOnRequest }

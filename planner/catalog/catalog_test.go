@@ -14,14 +14,14 @@ import (
 )
 
 func TestShippedCatalogsParse(t *testing.T) {
-	types, err := Load(Shipped())
+	types, err := Load(EmbeddedNames())
 	if err != nil {
 		t.Fatal(err)
 	}
 	if len(types) < 100 {
 		t.Errorf("%d types, want the clouds, the dedicated servers and the examples", len(types))
 	}
-	for _, name := range Default() {
+	for _, name := range DefaultNames() {
 		if strings.HasSuffix(name, "-example") {
 			t.Errorf("the example %s is in the default catalog", name)
 		}
@@ -31,7 +31,7 @@ func TestShippedCatalogsParse(t *testing.T) {
 // A row that is offered unasked was read on its provider's page, and the date
 // says when.
 func TestDefaultRowsWereChecked(t *testing.T) {
-	types, err := Load(Default())
+	types, err := Load(DefaultNames())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,17 +46,17 @@ func TestDefaultRowsWereChecked(t *testing.T) {
 		if ty.Confidence == Uncertain {
 			t.Errorf("%s is uncertain", ty.Name)
 		}
-		if ty.Traffic() == nil || !(ty.Cores > 0) && hasPublishedProcessor(&ty) {
+		if ty.TrafficPrices() == nil || !(ty.Cores > 0) && hasPublishedProcessor(&ty) {
 			t.Errorf("%s: provider %q, %g cores", ty.Name, ty.Provider, ty.Cores)
 		}
-		if ty.Owned || math.IsNaN(ty.USDPerHour) && ty.Terms("redis", "").Retires == "" { // a retiring type is never recommended
-			t.Errorf("%s: owned %v at %g an hour", ty.Name, ty.Owned, ty.USDPerHour)
+		if ty.OwnsDevices || math.IsNaN(ty.USDPerHour) && ty.Terms("redis", "").RetirementDate == "" { // a retiring type is never recommended
+			t.Errorf("%s: owned %v at %g an hour", ty.Name, ty.OwnsDevices, ty.USDPerHour)
 		}
 	}
 }
 
 // hasPublishedProcessor is false for the managed services of Azure and Google Cloud, which do not name their machines.
-func hasPublishedProcessor(k *Type) bool { return !k.Managed() || k.Provider == "aws" }
+func hasPublishedProcessor(k *MachineType) bool { return !k.Managed() || k.Provider == "aws" }
 
 // familyOf is what the sizes of a type have in common: its name without them.
 func familyOf(name string) string {
@@ -73,12 +73,12 @@ func TestFiguresOfAFamilyFitTogether(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	slices.SortStableFunc(types, func(a, b Type) int { return cmp.Compare(a.VCPU, b.VCPU) })
-	first, last, sizes := map[string]*Type{}, map[string]*Type{}, 0
+	slices.SortStableFunc(types, func(a, b MachineType) int { return cmp.Compare(a.VCPU, b.VCPU) })
+	first, last, sizes := map[string]*MachineType{}, map[string]*MachineType{}, 0
 	for i := range types {
 		ty := &types[i]
 		f := familyOf(ty.Name)
-		if ty.Speed > 0 { // burstable sizes differ in memory and CPU baseline, not in cores
+		if ty.StatedVCPUSpeed > 0 { // burstable sizes differ in memory and CPU baseline, not in cores
 			f = ty.Name
 		}
 		if first[f] == nil {
@@ -86,19 +86,19 @@ func TestFiguresOfAFamilyFitTogether(t *testing.T) {
 			continue
 		}
 		sizes++
-		like := func(what string, of func(*Type) float64, most float64) {
+		like := func(what string, of func(*MachineType) float64, most float64) {
 			t.Helper()
 			if a, b := of(first[f])/first[f].VCPU, of(ty)/ty.VCPU; !(math.IsNaN(a) && math.IsNaN(b)) && !(math.Abs(b/a-1) <= most) {
 				t.Errorf("%s per core: %s has %g, %s %g", what, first[f].Name, a, ty.Name, b)
 			}
 		}
-		like("memory", func(t *Type) float64 { return t.RAMBytes }, 0.01)
-		for _, p := range []Price{OnDemand, Reserved1Yr, Reserved3Yr} { // those of spot machines follow a market
-			like(string(p), func(t *Type) float64 { return t.Price(p) }, 0.1)
+		like("memory", func(t *MachineType) float64 { return t.RAMBytes }, 0.01)
+		for _, p := range []PriceType{OnDemand, Reserved1Yr, Reserved3Yr} { // those of spot machines follow a market
+			like(string(p), func(t *MachineType) float64 { return t.Price(p) }, 0.1)
 		}
-		like("cores", func(t *Type) float64 { return t.Cores }, 0)
-		like("bytes of devices", func(t *Type) float64 { return t.Bytes() }, 0.8)
-		like("read IOPS", func(t *Type) float64 { return t.ReadIOPS }, 0.8)
+		like("cores", func(t *MachineType) float64 { return t.Cores }, 0)
+		like("bytes of devices", func(t *MachineType) float64 { return t.TotalDeviceBytes() }, 0.8)
+		like("read IOPS", func(t *MachineType) float64 { return t.ReadIOPS }, 0.8)
 		for _, c := range numericColumns {
 			// A small machine may have more small devices, and bursts beyond the
 			// steady rate of a large one.
@@ -106,7 +106,7 @@ func TestFiguresOfAFamilyFitTogether(t *testing.T) {
 				t.Errorf("%s: %s has %g, the larger %s %g", c.name, last[f].Name, a, ty.Name, b)
 			}
 		}
-		if ty.WriteIOPS > ty.ReadIOPS || ty.NetBurst < ty.NetBase || ty.USDPerHour1Yr > ty.USDPerHour ||
+		if ty.WriteIOPS > ty.ReadIOPS || ty.BurstBandwidth < ty.BaselineBandwidth || ty.USDPerHour1Yr > ty.USDPerHour ||
 			ty.USDPerHour3Yr > ty.USDPerHour || ty.USDPerHour3Yr > ty.USDPerHour1Yr || ty.USDPerHourSpot > ty.USDPerHour {
 			t.Errorf("%s contradicts itself: %+v", ty.Name, ty)
 		}
@@ -122,7 +122,7 @@ func TestDevicesThatAreOwnedAreToldFromRentedOnes(t *testing.T) {
 		t.Helper()
 		head := strings.TrimSuffix(validCSV, "\n") + ",owned,dwpd\n"
 		types, err := Parse("x.csv", strings.NewReader(head+"a,4,32,1,1000,,,,10,,published,me,undated,"+owned+","+dwpd+"\n"))
-		if err != nil || types[0].Owned != want {
+		if err != nil || types[0].OwnsDevices != want {
 			t.Errorf("owned %q, dwpd %q: %+v, %v; want %v", owned, dwpd, types, err, want)
 		}
 	}
@@ -140,7 +140,8 @@ func TestEmptyCellIsUnknownNotZero(t *testing.T) {
 		t.Fatal(err)
 	}
 	a := types[0]
-	if !math.IsNaN(a.ReadIOPS) || !math.IsNaN(a.NetBase) || !math.IsNaN(a.USDPerHour) || a.NetBurst != 10e9/8 || a.Bytes() != 1e12 {
+	if !math.IsNaN(a.ReadIOPS) || !math.IsNaN(a.BaselineBandwidth) || !math.IsNaN(a.USDPerHour) ||
+		a.BurstBandwidth != 10e9/8 || a.TotalDeviceBytes() != 1e12 {
 		t.Errorf("%+v", a)
 	}
 }
@@ -200,15 +201,15 @@ func TestOwnRowsOverrideShippedOnes(t *testing.T) {
 }
 
 func TestAFileMayAmendThePricesOfARegion(t *testing.T) {
-	load := func(text string) ([]Type, error) {
+	load := func(text string) ([]MachineType, error) {
 		file := filepath.Join(t.TempDir(), "region.csv")
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		return Load([]string{"aws", file})
 	}
-	find := func(list []Type, name string) Type {
-		return list[slices.IndexFunc(list, func(t Type) bool { return t.Name == name })]
+	find := func(list []MachineType, name string) MachineType {
+		return list[slices.IndexFunc(list, func(t MachineType) bool { return t.Name == name })]
 	}
 	list, err := load("type,od_usd_h,source,date\ni4i.2xlarge,0.777,an offer,2026-12-01\n")
 	if err != nil {
@@ -219,10 +220,11 @@ func TestAFileMayAmendThePricesOfARegion(t *testing.T) {
 	if len(list) != len(shipped) || got.USDPerHour != 0.777 || !math.IsNaN(got.USDPerHour3Yr) || got.Source != "an offer" || got.File != "region.csv" {
 		t.Errorf("%+v: want the new price, and no other of the old region", got)
 	}
-	if got.ReadIOPS != was.ReadIOPS || got.NetBase != was.NetBase || got.Confidence != was.Confidence || got.Owned {
+	if got.ReadIOPS != was.ReadIOPS || got.BaselineBandwidth != was.BaselineBandwidth ||
+		got.Confidence != was.Confidence || got.OwnsDevices {
 		t.Errorf("%+v: want all else as it was: %+v", got, was)
 	}
-	if list, err = load("type,read_mbps\ni4i.2xlarge,1500\n"); err != nil || find(list, "i4i.2xlarge").ReadBytes != 1.5e9 || find(list, "i4i.2xlarge").USDPerHour3Yr != was.USDPerHour3Yr ||
+	if list, err = load("type,read_mbps\ni4i.2xlarge,1500\n"); err != nil || find(list, "i4i.2xlarge").ReadBytesPerSec != 1.5e9 || find(list, "i4i.2xlarge").USDPerHour3Yr != was.USDPerHour3Yr ||
 		find(list, "i4i.2xlarge").Source != was.Source+", amended by region.csv" {
 		t.Errorf("a measured bandwidth: %v", err)
 	}
@@ -245,7 +247,7 @@ func TestPriceListsMayHaveCurrencySignsAndExtraColumns(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%q: %v", text, err)
 		}
-		got := list[slices.IndexFunc(list, func(t Type) bool { return t.Name == "r6g.large" })]
+		got := list[slices.IndexFunc(list, func(t MachineType) bool { return t.Name == "r6g.large" })]
 		if got.USDPerHour != 0.77 || got.Provider != "aws" || !strings.Contains(got.Warning, warning) ||
 			(warning == "") != (got.Warning == "") {
 			t.Errorf("%q: price %g, provider %q, warning %q; want 0.77, aws, %q", text, got.USDPerHour, got.Provider, got.Warning, warning)
@@ -269,7 +271,7 @@ func TestPriceListsMayHaveCurrencySignsAndExtraColumns(t *testing.T) {
 }
 
 func TestPatternsSelectTypes(t *testing.T) {
-	ty := Type{Name: "i4i.4xlarge"}
+	ty := MachineType{Name: "i4i.4xlarge"}
 	for p, want := range map[string]bool{"i4i.*": true, "i4i.4xlarge": true, "i3*": false, "*": true, "": false} {
 		if got := ty.Match([]string{p}); got != want {
 			t.Errorf("Match(%q) = %v", p, got)

@@ -7,9 +7,9 @@ import (
 // A data sheet gives the rates of pure reads and of pure writes. A flash device that does both for
 // hours reaches much less, because writes and their garbage collection delay reads.
 
-// MixedUse returns the utilization of a device. reads and writes are the shares of its read rate and
+// MixedIOUtilization returns the utilization of a device. reads and writes are the shares of its read rate and
 // of its write rate that a load needs. A pure load reaches the rate of the data sheet.
-func MixedUse(reads, writes, interference float64) float64 {
+func MixedIOUtilization(reads, writes, interference float64) float64 {
 	return reads + writes + interference*math.Sqrt(reads*writes)
 }
 
@@ -27,32 +27,32 @@ const (
 	actWriteBytes     = 2 * actRecordBytes / 3
 )
 
-// Rated reports whether the devices have a sustained rating.
-func (t *Type) Rated() bool { return t.RatedOps > 0 }
+// HasDeviceRating reports whether the devices have a sustained rating.
+func (t *MachineType) HasDeviceRating() bool { return t.RatedOps > 0 }
 
-// readWriteInterference returns the Interference at which the rated ACT load exactly saturates the
+// readWriteInterference returns the ReadWriteContention at which the rated ACT load exactly saturates the
 // devices. A row without a rating gets the default, unless the user measured it.
-func (t *Type) readWriteInterference() float64 {
+func (t *MachineType) readWriteInterference() float64 {
 	switch {
-	case t.Devices == 0 || !(t.ReadIOPS > 0 && t.WriteIOPS > 0) || t.Confidence == Measured && !t.Rated():
+	case t.Devices == 0 || !(t.ReadIOPS > 0 && t.WriteIOPS > 0) || t.Confidence == Measured && !t.HasDeviceRating():
 		return 0
-	case !t.Rated():
+	case !t.HasDeviceRating():
 		return DefaultInterference
 	}
-	readBytes, writeBytes := t.Bandwidth()
+	readBytes, writeBytes := t.DeviceBandwidth()
 	reads := t.RatedOps * (actPagesPerRecord*pageBytes + actWriteBytes) / readBytes
 	writes := t.RatedOps * actWriteBytes / writeBytes
 	return max(1-reads-writes, 0) / math.Sqrt(reads*writes)
 }
 
-// Bandwidth returns the bytes per second that the devices read and write. If a bandwidth is unknown, it is assumed to
+// DeviceBandwidth returns the bytes per second that the devices read and write. If a bandwidth is unknown, it is assumed to
 // be the IOPS times 4 KiB.
-func (t *Type) Bandwidth() (read, write float64) {
+func (t *MachineType) DeviceBandwidth() (read, write float64) {
 	or := func(bytes, iops float64) float64 {
 		if math.IsNaN(bytes) {
 			return iops * pageBytes
 		}
 		return bytes
 	}
-	return or(t.ReadBytes, t.ReadIOPS), or(t.WriteBytes, t.WriteIOPS)
+	return or(t.ReadBytesPerSec, t.ReadIOPS), or(t.WriteBytesPerSec, t.WriteIOPS)
 }

@@ -6,14 +6,14 @@ import (
 	"testing"
 )
 
-func withDisk(t *testing.T, name string) Type {
+func withDisk(t *testing.T, name string) MachineType {
 	t.Helper()
-	types, err := Load(Default())
+	types, err := Load(DefaultNames())
 	if err != nil {
 		t.Fatal(err)
 	}
 	types = WithDisks(types)
-	i := slices.IndexFunc(types, func(t Type) bool { return t.Name == name })
+	i := slices.IndexFunc(types, func(t MachineType) bool { return t.Name == name })
 	if i < 0 {
 		t.Fatalf("no type %s", name)
 	}
@@ -23,7 +23,7 @@ func withDisk(t *testing.T, name string) Type {
 func TestVolumesArePricedByTier(t *testing.T) {
 	f := func(name string, size, iops, bytesPerSec, want float64) {
 		t.Helper()
-		v := withDisk(t, name).Provision(size*gib, iops, bytesPerSec).Volume
+		v := withDisk(t, name).WithVolume(size*gib, iops, bytesPerSec).Volume
 		if got := v.USDPerMonth(); math.Abs(got-want) > 0.05 {
 			t.Errorf("%s %+v costs $%.2f, want $%.2f", name, v, got, want)
 		}
@@ -36,26 +36,26 @@ func TestVolumesArePricedByTier(t *testing.T) {
 }
 
 func TestVolumesStayWithinTheLimitsOfMachineAndDisk(t *testing.T) {
-	f := func(got Type, size, iops, bytesPerSec float64) {
+	f := func(got MachineType, size, iops, bytesPerSec float64) {
 		t.Helper()
-		if got.Bytes() != size*gib || got.ReadIOPS != iops || got.WriteIOPS != iops || got.ReadBytes != bytesPerSec {
+		if got.TotalDeviceBytes() != size*gib || got.ReadIOPS != iops || got.WriteIOPS != iops || got.ReadBytesPerSec != bytesPerSec {
 			t.Errorf("%s: %+v, want %g GiB, %g IOPS, %g bytes/s", got.Name, got.Volume, size, iops, bytesPerSec)
 		}
 	}
-	f(withDisk(t, "r6g.large+gp3"), 65536, 3600, 78.75e6)                            // the machine's limits
-	f(withDisk(t, "E64ps_v6+premium-ssd-v2"), 65536, 80_000, 1200e6)                 // the disk's
-	f(withDisk(t, "r7g.16xlarge+gp3").Provision(1, 50_000, 1), 100, 50_000, 125*mib) // IOPS need capacity
-	f(withDisk(t, "r7g.16xlarge+io2").Provision(100*gib, 1, 1e9), 100, 4000, 1e9)    // throughput needs IOPS
+	f(withDisk(t, "r6g.large+gp3"), 65536, 3600, 78.75e6)                             // the machine's limits
+	f(withDisk(t, "E64ps_v6+premium-ssd-v2"), 65536, 80_000, 1200e6)                  // the disk's
+	f(withDisk(t, "r7g.16xlarge+gp3").WithVolume(1, 50_000, 1), 100, 50_000, 125*mib) // IOPS need capacity
+	f(withDisk(t, "r7g.16xlarge+io2").WithVolume(100*gib, 1, 1e9), 100, 4000, 1e9)    // throughput needs IOPS
 }
 
 func TestEveryDiskHasASourceAndAMachine(t *testing.T) {
-	types, err := Load(Default())
+	types, err := Load(DefaultNames())
 	if err != nil {
 		t.Fatal(err)
 	}
 	types = WithDisks(types)
 	for _, d := range Disks() {
-		used := slices.ContainsFunc(types, func(t Type) bool { return t.Volume != nil && t.Volume.Disk.Name == d.Name })
+		used := slices.ContainsFunc(types, func(t MachineType) bool { return t.Volume != nil && t.Volume.Disk.Name == d.Name })
 		if !used || d.Source == "" || d.Date == "" {
 			t.Errorf("%s: used %v, source %q, date %q", d.Name, used, d.Source, d.Date)
 		}

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func find(t *testing.T, list []Type, name string) *Type {
+func find(t *testing.T, list []MachineType, name string) *MachineType {
 	t.Helper()
 	k, ok := Find(list, name)
 	if !ok {
@@ -19,13 +19,13 @@ func find(t *testing.T, list []Type, name string) *Type {
 }
 
 // loadWith loads the default catalogs and then a file with the text.
-func loadWith(t *testing.T, text string) []Type {
+func loadWith(t *testing.T, text string) []MachineType {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "own.csv")
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	list, err := Load(append(Default(), file))
+	list, err := Load(append(DefaultNames(), file))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +41,7 @@ func TestModelNamesIdentifyProcessors(t *testing.T) {
 		"AMD EPYC 9R45": "Turin", "Neoverse-V1": "Graviton3", "aws graviton4": "Graviton4",
 		"": "", "AMD EPYC": "", "Intel(R) Xeon(R) CPU @ 2.80GHz": "", "AMD Ryzen 9 7950X3D 16-Core Processor": "",
 	} {
-		var k Type
+		var k MachineType
 		if k.SetProcessor(name); k.KnownSpeed() != (want != "") || want != "" && k.Processor != want {
 			t.Errorf("%q is %q, want %q", name, k.Processor, want)
 		}
@@ -49,12 +49,12 @@ func TestModelNamesIdentifyProcessors(t *testing.T) {
 }
 
 func TestEveryDefaultRowHasAProcessorARegionAndADatedPrice(t *testing.T) {
-	list, err := Load(Default())
+	list, err := Load(DefaultNames())
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, k := range list {
-		if _, err := time.Parse(time.DateOnly, k.PricesDate); err != nil || k.Generation() == 0 && hasPublishedProcessor(&k) ||
+		if _, err := time.Parse(time.DateOnly, k.PricesDate); err != nil || k.ProcessorYear() == 0 && hasPublishedProcessor(&k) ||
 			k.Region == "" ||
 			k.OtherRegion || k.Warning != "" {
 			t.Errorf("%+v", k)
@@ -66,7 +66,7 @@ func TestRowsStateOrInheritTheirSpeed(t *testing.T) {
 	const rest = ",4,32,0,,,,10,10,1,published,me,undated"
 	head := strings.TrimSuffix(validCSV, "\n")
 	list := loadWith(t, head+",cores,processor,cpu_speed\nthreads"+rest+",2,AMD EPYC 7R13,\nstated"+rest+",2,Milan,1.5\nnew"+rest+",,Zen 9,\n")
-	for name, want := range map[string]float64{"threads": ThreadShare, "stated": 1.5, "new": 1} {
+	for name, want := range map[string]float64{"threads": HyperthreadSpeedShare, "stated": 1.5, "new": 1} {
 		if k := find(t, list, name); math.Abs(k.VCPUSpeed()-want) > 1e-9 || k.KnownSpeed() != (name != "new") ||
 			!strings.Contains(k.Warning, `"Zen 9"`) {
 			t.Errorf("%s: speed %g, want %g; warning %q", name, k.VCPUSpeed(), want, k.Warning)
@@ -84,11 +84,12 @@ func TestDevicesWithoutARatingAreDerated(t *testing.T) {
 	const row = ",4,32,1,1000,400000,100000,10,10,1,"
 	list := loadWith(t, validCSV+"sheet"+row+"published,me,undated\nown"+row+"measured,me,undated\n")
 	for name, want := range map[string]float64{"sheet": DefaultInterference, "i8g.xlarge": DefaultInterference, "own": 0, "r7g.large": 0} {
-		if got := find(t, list, name).Interference; got != want {
+		if got := find(t, list, name).ReadWriteContention; got != want {
 			t.Errorf("%s: interference %g, want %g", name, got, want)
 		}
 	}
-	if old, next := find(t, list, "i3.16xlarge").Interference, find(t, list, "i3en.24xlarge").Interference; old < 10 || math.Abs(next-DefaultInterference) > 0.1 {
+	if old, next := find(t, list, "i3.16xlarge").ReadWriteContention, find(t, list, "i3en.24xlarge").ReadWriteContention; old < 10 ||
+		math.Abs(next-DefaultInterference) > 0.1 {
 		t.Errorf("interference %g on i3 and %g on i3en", old, next)
 	}
 }
@@ -96,23 +97,23 @@ func TestDevicesWithoutARatingAreDerated(t *testing.T) {
 func TestACeilingIsNotABaseline(t *testing.T) {
 	for _, name := range []string{"D2s_v5", "n4-standard-2"} {
 		k := find(t, nil, name)
-		if b := k.Baseline(); b.P90 != k.NetBurst || b.P10 > 1e9/8 || !(b.P10 < b.P50 && b.P50 < b.P90/2) {
-			t.Errorf("%s: baseline %v with a ceiling of %g", name, b, k.NetBurst)
+		if b := k.BaselineBandwidthRange(); b.P90 != k.BurstBandwidth || b.P10 > 1e9/8 || !(b.P10 < b.P50 && b.P50 < b.P90/2) {
+			t.Errorf("%s: baseline %v with a ceiling of %g", name, b, k.BurstBandwidth)
 		}
 	}
-	if b := find(t, nil, "r7g.large").Baseline(); b.P10 != b.P90 || b.P50 != 0.937e9/8 {
+	if b := find(t, nil, "r7g.large").BaselineBandwidthRange(); b.P10 != b.P90 || b.P50 != 0.937e9/8 {
 		t.Errorf("r7g.large: baseline %v, want the published one", b)
 	}
 }
 
-// The rates are those in the comment of Type.Packets.
+// The rates are those in the comment of MachineType.PacketRateRange.
 func TestPacketRangesCoverThePublicMeasurements(t *testing.T) {
 	for vcpu, measured := range map[float64]float64{16: 2.5e6, 36: 5e6} {
-		if p := (&Type{Provider: "aws", VCPU: vcpu}).Packets(); measured < p.P10 || measured > p.P90 {
+		if p := (&MachineType{Provider: "aws", VCPU: vcpu}).PacketRateRange(); measured < p.P10 || measured > p.P90 {
 			t.Errorf("%g vCPUs: %v packets, measured %g", vcpu, p, measured)
 		}
 	}
-	if p := find(t, nil, "hetzner-ax42").Packets(); !math.IsInf(p.P10, 1) {
+	if p := find(t, nil, "hetzner-ax42").PacketRateRange(); !math.IsInf(p.P10, 1) {
 		t.Errorf("a dedicated server is limited to %v packets", p)
 	}
 }
@@ -143,7 +144,7 @@ func TestManagedNodesReserveMemoryAndPriceEachEngine(t *testing.T) {
 		t.Errorf("maxmemory %g GiB", got)
 	}
 	valkey := k.ForEngine("valkey")
-	if _, runs := k.EnginePrice("headroom"); runs || k.USDPerHour != 0.437 || math.Abs(valkey.ForEngine("valkey").USDPerHour-0.3496) > 1e-9 {
+	if _, runs := k.EnginePriceFactor("headroom"); runs || k.USDPerHour != 0.437 || math.Abs(valkey.ForEngine("valkey").USDPerHour-0.3496) > 1e-9 {
 		t.Errorf("%+v, with Valkey at %g", k, valkey.USDPerHour)
 	}
 	if k.Match([]string{"*r7g*"}) || !k.Match([]string{"cache.*"}) {

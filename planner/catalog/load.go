@@ -17,8 +17,8 @@ import (
 //go:embed *.csv
 var embeddedFiles embed.FS
 
-// Shipped lists the embedded catalogs.
-func Shipped() []string {
+// EmbeddedNames lists the embedded catalogs.
+func EmbeddedNames() []string {
 	entries, err := embeddedFiles.ReadDir(".")
 	if err != nil {
 		panic("catalog: embedded files cannot be listed: " + err.Error())
@@ -31,9 +31,9 @@ func Shipped() []string {
 }
 
 // shippedTypes returns the types of each embedded catalog, which the caller must not modify.
-var shippedTypes = sync.OnceValue(func() map[string][]Type {
-	all := map[string][]Type{}
-	for _, name := range Shipped() {
+var shippedTypes = sync.OnceValue(func() map[string][]MachineType {
+	all := map[string][]MachineType{}
+	for _, name := range EmbeddedNames() {
 		b, err := embeddedFiles.ReadFile(name + ".csv")
 		if err == nil {
 			all[name], err = Parse(name+".csv", bytes.NewReader(b))
@@ -45,33 +45,33 @@ var shippedTypes = sync.OnceValue(func() map[string][]Type {
 	return all
 })
 
-// Default lists the embedded catalogs that are used when none is named. Their machines are available within minutes and
+// DefaultNames lists the embedded catalogs that are used when none is named. Their machines are available within minutes and
 // billed by the hour.
-func Default() []string { return append(Providers(), "elasticache", "azure-redis", "memorystore") }
+func DefaultNames() []string { return append(Providers(), "elasticache", "azure-redis", "memorystore") }
 
 // Find returns the named type from the list, or else from the embedded catalogs. It accepts alternative spellings; see
 // SameName.
-func Find(list []Type, name string) (t Type, found bool) {
+func Find(list []MachineType, name string) (t MachineType, found bool) {
 	if t := findType(list, name); t != nil {
 		return *t, true
 	}
-	for _, file := range Shipped() {
+	for _, file := range EmbeddedNames() {
 		if t := findType(shippedTypes()[file], name); t != nil {
 			return *t, true
 		}
 	}
-	return Type{}, false
+	return MachineType{}, false
 }
 
 // Load returns the types of the named catalogs, each of which is a shipped name or a file. If two rows have the same
 // name, the later one wins, so a user's file overrides a shipped one. A file may also amend some values of earlier
 // types.
-func Load(list []string) ([]Type, error) { return LoadRegion(list, "") }
+func Load(list []string) ([]MachineType, error) { return LoadRegion(list, "") }
 
 // LoadRegion is like Load, but a row priced for another region never overrides a row whose prices apply in region. If
 // region is empty, the later row always wins.
-func LoadRegion(list []string, region string) ([]Type, error) {
-	var all []Type
+func LoadRegion(list []string, region string) ([]MachineType, error) {
+	var all []MachineType
 	index := map[string]int{}
 	for _, name := range list {
 		types, err := loadCatalog(name, all)
@@ -94,7 +94,7 @@ func LoadRegion(list []string, region string) ([]Type, error) {
 
 // markOtherRegions sets OtherRegion on the earlier types if a later catalog prices their provider only in other
 // regions. Otherwise a type that the new region lacks would compete at the old region's price.
-func markOtherRegions(earlier, later []Type) {
+func markOtherRegions(earlier, later []MachineType) {
 	type offer struct{ provider, service string }
 	regions := map[offer][]string{}
 	for i := range later {
@@ -113,13 +113,13 @@ func markOtherRegions(earlier, later []Type) {
 	}
 }
 
-func loadCatalog(name string, base []Type) ([]Type, error) {
+func loadCatalog(name string, base []MachineType) ([]MachineType, error) {
 	if types, ok := shippedTypes()[name]; ok {
 		return types, nil
 	}
 	b, err := text.Read(name, maxFileBytes)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("no catalog %q: it is neither a file nor one of %s", name, strings.Join(Shipped(), ", "))
+		return nil, fmt.Errorf("no catalog %q: it is neither a file nor one of %s", name, strings.Join(EmbeddedNames(), ", "))
 	} else if err != nil {
 		return nil, err
 	}

@@ -9,39 +9,39 @@ import (
 
 // Managed reports whether the type is a node of a managed service. Such a node runs one server
 // process, and its RAMBytes exclude the operating system.
-func (t *Type) Managed() bool { return t.Service != "" }
+func (t *MachineType) Managed() bool { return t.Service != "" }
 
-// Tiered reports whether the type is a node of a managed service that moves cold values to flash.
-func (t *Type) Tiered() bool { return t.Managed() && t.Devices > 0 }
+// HasDataTiering reports whether the type is a node of a managed service that moves cold values to flash.
+func (t *MachineType) HasDataTiering() bool { return t.Managed() && t.Devices > 0 }
 
 // maxUnshardedBytes is the size up to which Azure Managed Redis can run without shards.
 const maxUnshardedBytes = 25e9
 
-// SplitsKeys reports whether the service always divides the keys among shards inside a node.
-func (t *Type) SplitsKeys() bool { return t.Shards > 1 && t.RAMBytes > maxUnshardedBytes }
+// AlwaysSharded reports whether the service always divides the keys among shards inside a node.
+func (t *MachineType) AlwaysSharded() bool { return t.Shards > 1 && t.RAMBytes > maxUnshardedBytes }
 
 // FindService returns a type of the first shipped managed service whose name contains name, ignoring case and
 // separators.
-func FindService(name string) (t Type, found bool) {
+func FindService(name string) (t MachineType, found bool) {
 	squeeze := strings.NewReplacer(" ", "", "-", "", "_", "").Replace
-	types, _ := Load(Default()) // the shipped catalogs are valid
-	i := slices.IndexFunc(types, func(t Type) bool {
+	types, _ := Load(DefaultNames()) // the shipped catalogs are valid
+	i := slices.IndexFunc(types, func(t MachineType) bool {
 		return t.Managed() && strings.Contains(squeeze(strings.ToLower(t.Provider+t.Service)), squeeze(strings.ToLower(name)))
 	})
 	return types[max(i, 0)], i >= 0
 }
 
 // MaxMemory returns the bytes that may hold data.
-func (t *Type) MaxMemory() float64 {
-	if t.ReservedMemory > 0 {
-		return t.RAMBytes * (1 - t.ReservedMemory)
+func (t *MachineType) MaxMemory() float64 {
+	if t.ReservedMemoryShare > 0 {
+		return t.RAMBytes * (1 - t.ReservedMemoryShare)
 	}
 	return t.RAMBytes
 }
 
-// EnginePrice returns the factor on the type's prices when it runs the named store, and whether it can run that store.
+// EnginePriceFactor returns the factor on the type's prices when it runs the named store, and whether it can run that store.
 // The "engines" column has the form "redis valkey=0.8". An empty cell allows all stores.
-func (t *Type) EnginePrice(store string) (factor float64, ok bool) {
+func (t *MachineType) EnginePriceFactor(store string) (factor float64, ok bool) {
 	if t.Engines == "" {
 		return 1, true
 	}
@@ -51,7 +51,7 @@ func (t *Type) EnginePrice(store string) (factor float64, ok bool) {
 }
 
 // FirstEngine returns the store whose prices the row lists, or "" if it runs any.
-func (t *Type) FirstEngine() string {
+func (t *MachineType) FirstEngine() string {
 	name, _, _ := strings.Cut(t.Engines, " ")
 	name, _, _ = strings.Cut(name, "=")
 	return name
@@ -59,8 +59,8 @@ func (t *Type) FirstEngine() string {
 
 // ForEngine returns the type with the prices of the named store. The prices stay as they are if
 // the type cannot run that store.
-func (t Type) ForEngine(store string) Type {
-	factor, ok := t.EnginePrice(store)
+func (t MachineType) ForEngine(store string) MachineType {
+	factor, ok := t.EnginePriceFactor(store)
 	if !ok || factor == 1 {
 		return t
 	}

@@ -25,7 +25,7 @@ var tierPattern = regexp.MustCompile(`^(standard|premium|enterprise|balanced|mem
 
 // hasTier reports whether the type belongs to the service tier with which name begins, such as "premium". It is true if
 // name begins with no tier.
-func (t *Type) hasTier(name string) bool {
+func (t *MachineType) hasTier(name string) bool {
 	return strings.Contains(normalizeName(t.Name), tierPattern.FindString(normalizeName(name)))
 }
 
@@ -53,14 +53,14 @@ func SameName(a, b string) bool { return canonicalName(a) == canonicalName(b) }
 
 func canonicalName(name string) string { return strings.TrimPrefix(normalizeName(name), azurePrefix) }
 
-// Index returns the position of the named type in the list, or -1. It accepts every spelling, but
+// IndexOfType returns the position of the named type in the list, or -1. It accepts every spelling, but
 // prefers the exact one. A type with a network disk is also found by the name of its machine.
-func Index(list []Type, name string) int {
+func IndexOfType(list []MachineType, name string) int {
 	for pass, key := range []func(string) string{strings.TrimSpace, canonicalName, shortName} {
 		want := key(name)
 		for i := range list {
 			t := &list[i]
-			matches := key(t.Name) == want || t.Volume != nil && (key(t.Machine()) == want || key(t.Machine()+anyDisk) == want)
+			matches := key(t.Name) == want || t.Volume != nil && (key(t.MachineName()) == want || key(t.MachineName()+anyDisk) == want)
 			if matches && (pass < 2 || t.hasTier(name)) {
 				return i
 			}
@@ -73,17 +73,17 @@ func Index(list []Type, name string) int {
 // characters. An empty list of patterns matches every type. A type with a network disk also matches by the name of its
 // machine. A pattern that begins with * does not match types that are searched on request. The node of a managed
 // service matches only a pattern that spells out the first word of its name.
-func (t *Type) Match(patterns []string) bool {
+func (t *MachineType) Match(patterns []string) bool {
 	if len(patterns) == 0 {
 		return true
 	}
-	names := []string{normalizeName(t.Name), normalizeName(t.Machine())}
+	names := []string{normalizeName(t.Name), normalizeName(t.MachineName())}
 	if t.Volume != nil {
 		names = append(names, names[1]+anyDisk)
 	}
 	return slices.ContainsFunc(patterns, func(p string) bool {
 		p = normalizeName(p)
-		if t.OnRequest() && strings.HasPrefix(p, "*") {
+		if t.SearchedOnlyOnRequest() && strings.HasPrefix(p, "*") {
 			return false
 		}
 		if t.Managed() {
@@ -125,9 +125,9 @@ var namingSchemes = []struct {
 	{"gcp", "", regexp.MustCompile(`^[a-z]\d[a-z]?-(standard|highcpu|[a-z]+mem|custom)-\d|^custom-\d+-\d+|^e2-(micro|small|medium)$`)},
 }
 
-// Identify returns the provider and the managed service whose naming scheme matches name, whether or not a catalog has
+// IdentifyProvider returns the provider and the managed service whose naming scheme matches name, whether or not a catalog has
 // the type. Both are empty if the name follows no known scheme.
-func Identify(name string) (provider, service string) {
+func IdentifyProvider(name string) (provider, service string) {
 	for _, s := range namingSchemes {
 		if s.pattern.MatchString(normalizeName(name)) {
 			return s.provider, s.service

@@ -7,7 +7,7 @@ import (
 )
 
 func TestEverySpellingIdentifiesItsType(t *testing.T) {
-	types, err := Load(Default())
+	types, err := Load(DefaultNames())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -20,8 +20,8 @@ func TestEverySpellingIdentifiesItsType(t *testing.T) {
 			names = append(names, "zones/us-east1-b/machineTypes/"+k.Name)
 		}
 		for _, name := range names {
-			provider, service := Identify(name)
-			if Index(types, name) != i || !k.Match([]string{name}) || provider != k.Provider || service != k.Service {
+			provider, service := IdentifyProvider(name)
+			if IndexOfType(types, name) != i || !k.Match([]string{name}) || provider != k.Provider || service != k.Service {
 				t.Errorf("%q is not recognized as %s: provider %q, service %q", name, k.Name, provider, service)
 			}
 		}
@@ -40,7 +40,7 @@ func TestEverySpellingIdentifiesItsType(t *testing.T) {
 }
 
 func TestANameWithAnotherTierIsNotFound(t *testing.T) {
-	types, err := Load(Default())
+	types, err := Load(DefaultNames())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +63,7 @@ func TestUnlistedNamesIdentifyTheirCloud(t *testing.T) {
 		"n2-custom-8-65536": "gcp/", "REDIS_HIGHMEM_MEDIUM": "gcp/Memorystore",
 		"": "/", "dell.large": "/", "R740": "/", "standard server": "/",
 	} {
-		if provider, service := Identify(name); provider+"/"+service != want {
+		if provider, service := IdentifyProvider(name); provider+"/"+service != want {
 			t.Errorf("Identify(%q) = %s/%s, want %s", name, provider, service, want)
 		}
 	}
@@ -83,7 +83,7 @@ func TestRegionsImplyTheirProvider(t *testing.T) {
 
 func TestPricesWithASpreadsheetsDateBecomeStale(t *testing.T) {
 	for date, want := range map[string]bool{"1/2/2024": true, "20.11.2024 18:00": true, "1/2/2025": false} {
-		k := Type{USDPerHour: 1, PricesDate: date}
+		k := MachineType{USDPerHour: 1, PricesDate: date}
 		if got := k.StalePrice(OnDemand, time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)); got != want {
 			t.Errorf("%s: stale %v, want %v", date, got, want)
 		}

@@ -22,10 +22,10 @@ const (
 )
 
 // Parse reads a catalog. An error names the file, the line and the column, and says how to correct it.
-func Parse(file string, r io.Reader) ([]Type, error) { return parseCatalog(file, r, nil) }
+func Parse(file string, r io.Reader) ([]MachineType, error) { return parseCatalog(file, r, nil) }
 
 // parseCatalog reads a catalog, which may amend types of base.
-func parseCatalog(file string, r io.Reader, base []Type) ([]Type, error) {
+func parseCatalog(file string, r io.Reader, base []MachineType) ([]MachineType, error) {
 	b, err := io.ReadAll(io.LimitReader(r, maxFileBytes+1))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
@@ -33,7 +33,7 @@ func parseCatalog(file string, r io.Reader, base []Type) ([]Type, error) {
 	if len(bytes.TrimSpace(b)) == 0 {
 		return nil, fmt.Errorf("%s: empty, want a header line: %s", file, strings.Join(columnNames(), ","))
 	}
-	rows, err := text.Table(b, "type")
+	rows, err := text.ParseTable(b, "type")
 	if at := (*text.Error)(nil); errors.As(err, &at) {
 		at.File = file
 		return nil, at
@@ -60,18 +60,18 @@ func parseCatalog(file string, r io.Reader, base []Type) ([]Type, error) {
 	if err := checkRequiredColumns(file, rows[0]); err != nil {
 		return nil, err
 	}
-	var types []Type
+	var types []MachineType
 	seen := map[string]bool{}
 	for _, r := range rows[1:] {
 		t, err := parseRow(rows[0].Cells, r.Cells)
 		if err != nil {
-			return nil, errors.New(text.Brief(fmt.Sprintf("%s:%d: %s", file, r.Line, err)))
+			return nil, errors.New(text.ShortenQuotes(fmt.Sprintf("%s:%d: %s", file, r.Line, err)))
 		}
 		if seen[t.Name] {
 			return nil, fmt.Errorf("%s:%d: type %q is listed twice", file, r.Line, t.Name)
 		}
 		seen[t.Name], t.File, t.Warning = true, file, warning
-		if i := slices.IndexFunc(base, func(o Type) bool { return o.Name == t.Name }); i >= 0 {
+		if i := slices.IndexFunc(base, func(o MachineType) bool { return o.Name == t.Name }); i >= 0 {
 			t.inheritFrom(&base[i], rows[0].Cells)
 		}
 		types = append(types, t)
@@ -84,7 +84,7 @@ func parseCatalog(file string, r io.Reader, base []Type) ([]Type, error) {
 
 // inheritFrom completes a row that replaces an earlier type. The machine keeps its provider, which
 // bills its traffic, and its processor, unless the file has columns for them.
-func (t *Type) inheritFrom(old *Type, head []string) {
+func (t *MachineType) inheritFrom(old *MachineType, head []string) {
 	if !slices.Contains(head, "provider") {
 		t.Provider = old.Provider
 	}
@@ -128,7 +128,7 @@ func unknownColumns(head []string) string {
 			return strings.Join(list, ", ") + " and more"
 		}
 		item := fmt.Sprintf("%.40q", h)
-		if n := strict.Nearest(h, missing); n != "" {
+		if n := strict.NearestName(h, missing); n != "" {
 			item += fmt.Sprintf(" (did you mean %q?)", n)
 		}
 		list = append(list, item)
@@ -251,9 +251,9 @@ func checkRequiredColumns(file string, at text.Row) error {
 	return nil
 }
 
-func parseRow(head, cells []string) (Type, error) {
+func parseRow(head, cells []string) (MachineType, error) {
 	if len(cells) != len(head) {
-		return Type{}, fmt.Errorf("wrong number of fields: %d, the header has %d: put text that holds a comma in quotation marks",
+		return MachineType{}, fmt.Errorf("wrong number of fields: %d, the header has %d: put text that holds a comma in quotation marks",
 			len(cells), len(head))
 	}
 	cell := func(name string) string {
@@ -262,7 +262,7 @@ func parseRow(head, cells []string) (Type, error) {
 		}
 		return ""
 	}
-	t := Type{Name: cell("type")}
+	t := MachineType{Name: cell("type")}
 	for _, c := range textColumns {
 		*c.field(&t) = cell(c.name)
 	}
@@ -272,8 +272,8 @@ func parseRow(head, cells []string) (Type, error) {
 		t.Region = code
 	}
 	switch {
-	case t.Search != "" && t.Search != searchAlways && t.Search != searchOnRequest:
-		return t, fmt.Errorf("%s: search %q, want %s, %s or nothing", t.Name, t.Search, searchAlways, searchOnRequest)
+	case t.SearchPolicy != "" && t.SearchPolicy != searchAlways && t.SearchPolicy != searchOnRequest:
+		return t, fmt.Errorf("%s: search %q, want %s, %s or nothing", t.Name, t.SearchPolicy, searchAlways, searchOnRequest)
 	case t.Name == "" || len(t.Name) > 64:
 		return t, fmt.Errorf("type %q: want a name of 1 to 64 characters", t.Name)
 	case !slices.Contains(confidenceLevels, t.Confidence):
@@ -296,19 +296,19 @@ func parseRow(head, cells []string) (Type, error) {
 	}
 	// By default, a type with a DWPD rating is owned hardware, whose worn devices must be replaced.
 	owned := cell("owned")
-	t.Owned = owned == "yes" || owned == "" && !math.IsNaN(t.DWPD)
+	t.OwnsDevices = owned == "yes" || owned == "" && !math.IsNaN(t.DWPD)
 	if owned != "" && owned != "yes" && owned != "no" {
 		return t, fmt.Errorf("%s: owned %q, want yes, no or nothing", t.Name, owned)
 	}
 	if err := t.check(); err != nil {
 		return t, fmt.Errorf("%s: %w", t.Name, err)
 	}
-	t.Interference = t.readWriteInterference()
+	t.ReadWriteContention = t.readWriteInterference()
 	return t, nil
 }
 
 // check rejects values that contradict each other or that no plan can use.
-func (t *Type) check() error {
+func (t *MachineType) check() error {
 	switch {
 	case t.VCPU < 1 || t.RAMBytes < 1<<30 && !t.Managed() || t.RAMBytes == 0:
 		return fmt.Errorf("%g vCPU and %g bytes of RAM, want at least 1 and 1 GiB", t.VCPU, t.RAMBytes)
@@ -316,13 +316,13 @@ func (t *Type) check() error {
 		return fmt.Errorf("%g cores, want more than 0 and at most its %g vCPUs", t.Cores, t.VCPU)
 	case t.Devices > 0 && math.IsNaN(t.DeviceBytes):
 		return fmt.Errorf("%g devices, but nvme_gb is empty", t.Devices)
-	case t.Speed < 0.01 || t.Speed > 10:
-		return fmt.Errorf("cpu_speed %g, want 0.01 to 10, where 1 is a core of %s", t.Speed, ReferenceProcessor)
-	case t.RatedOps == 0 || t.NetPackets == 0:
+	case t.StatedVCPUSpeed < 0.01 || t.StatedVCPUSpeed > 10:
+		return fmt.Errorf("cpu_speed %g, want 0.01 to 10, where 1 is a core of %s", t.StatedVCPUSpeed, ReferenceProcessor)
+	case t.RatedOps == 0 || t.PacketsPerSec == 0:
 		return errors.New("act_ops and net_pps must be above 0; leave the cell empty if the value is unknown")
-	case t.ReservedMemory >= 1:
-		return fmt.Errorf("reserved_memory_pct %g, want less than 100", t.ReservedMemory*100)
-	case t.ReservedMemory > 0 && !t.Managed():
+	case t.ReservedMemoryShare >= 1:
+		return fmt.Errorf("reserved_memory_pct %g, want less than 100", t.ReservedMemoryShare*100)
+	case t.ReservedMemoryShare > 0 && !t.Managed():
 		return errors.New("reserved_memory_pct needs a service; for your own servers, set limits.memory-reserve in the requirements")
 	}
 	_, err := parseEngines(t.Engines)

@@ -7,22 +7,22 @@ import (
 	"time"
 )
 
-// Price is a way to pay for a machine.
-type Price string
+// PriceType is a way to pay for a machine.
+type PriceType string
 
 // The prices that a catalog may hold.
 const (
-	OnDemand    Price = "on-demand"
-	Reserved1Yr Price = "reserved-1y"
-	Reserved3Yr Price = "reserved-3y"
-	Spot        Price = "spot"
+	OnDemand    PriceType = "on-demand"
+	Reserved1Yr PriceType = "reserved-1y"
+	Reserved3Yr PriceType = "reserved-3y"
+	Spot        PriceType = "spot"
 )
 
-// Prices lists all ways to pay.
-var Prices = []Price{OnDemand, Reserved1Yr, Reserved3Yr, Spot}
+// PriceTypes lists all ways to pay.
+var PriceTypes = []PriceType{OnDemand, Reserved1Yr, Reserved3Yr, Spot}
 
 // Price returns dollars per hour when paid for in the given way, NaN if unknown.
-func (t *Type) Price(p Price) float64 {
+func (t *MachineType) Price(p PriceType) float64 {
 	switch p {
 	case Reserved1Yr:
 		return t.USDPerHour1Yr
@@ -34,21 +34,21 @@ func (t *Type) Price(p Price) float64 {
 	return t.USDPerHour
 }
 
-// BilledPrice returns the price type that applies when p is requested. It returns OnDemand if the machine's price for p
+// BilledPriceType returns the price type that applies when p is requested. It returns OnDemand if the machine's price for p
 // is unknown or above its on-demand price.
-func (t *Type) BilledPrice(p Price) Price {
+func (t *MachineType) BilledPriceType(p PriceType) PriceType {
 	if usd := t.Price(p); math.IsNaN(usd) || usd > t.USDPerHour {
 		return OnDemand
 	}
 	return p
 }
 
-// Billed returns the dollars per hour of BilledPrice, NaN if unknown.
-func (t *Type) Billed(p Price) float64 { return t.Price(t.BilledPrice(p)) }
+// BilledUSDPerHour returns the dollars per hour of BilledPriceType, NaN if unknown.
+func (t *MachineType) BilledUSDPerHour(p PriceType) float64 { return t.Price(t.BilledPriceType(p)) }
 
 // PriceDate returns the date of a price. It falls back to PricesDate, and then to the date of the row.
-func (t *Type) PriceDate(p Price) string {
-	own := map[Price]string{Reserved1Yr: t.Reserved1YrDate, Reserved3Yr: t.Reserved3YrDate}
+func (t *MachineType) PriceDate(p PriceType) string {
+	own := map[PriceType]string{Reserved1Yr: t.Reserved1YrDate, Reserved3Yr: t.Reserved3YrDate}
 	return cmp.Or(own[p], t.PricesDate, t.Date)
 }
 
@@ -57,7 +57,7 @@ var localDatePattern = regexp.MustCompile(`^\d\d?[./-]\d\d?[./-](\d{4})( .*)?$`)
 // StalePrice reports whether a known price is more than a year old. If the date is only a month or a year, the age is
 // counted from the end of that period. A spreadsheet date such as 1/2/2024 is ambiguous, so only its year is used. A
 // price whose date cannot be parsed is never stale.
-func (t *Type) StalePrice(p Price, now time.Time) bool {
+func (t *MachineType) StalePrice(p PriceType, now time.Time) bool {
 	text := localDatePattern.ReplaceAllString(t.PriceDate(p), "$1")
 	for layout, span := range map[string][3]int{time.DateOnly: {0, 0, 1}, "2006-01": {0, 1, 0}, "2006": {1, 0, 0}} {
 		if date, err := time.Parse(layout, text); err == nil {

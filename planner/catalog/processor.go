@@ -17,9 +17,9 @@ type Processor struct {
 	Date   string  `json:"date"`
 	// ID holds the numbers that identify the processor, such as "AuthenticAMD-25-1" or "arm-0x41-0xd0c".
 	ID string `json:"cpu_id,omitempty"`
-	// Kernel is a correction factor for CPU time in the OS kernel, applied after scaling by Speed. It is 1 for the
+	// KernelTimeFactor is a correction factor for CPU time in the OS kernel, applied after scaling by Speed. It is 1 for the
 	// median processor. It is derived from the Redis benchmark of Spare Cores.
-	Kernel float64 `json:"kernel_factor"`
+	KernelTimeFactor float64 `json:"kernel_factor"`
 
 	modelPattern *regexp.Regexp // matches the model names that Linux reports
 }
@@ -27,17 +27,17 @@ type Processor struct {
 // ReferenceProcessor has speed 1. The default CPU costs are for a core of that speed with a kernel factor of 1.
 const ReferenceProcessor = "Milan"
 
-// KernelSource credits the results from which Processor.Kernel is derived.
+// KernelFactorSource credits the results from which Processor.KernelTimeFactor is derived.
 // planner/docs/internals/costs.md has the method.
-const KernelSource = "the Redis benchmark of Spare Cores, github.com/SpareCores/sc-inspector-data (CC BY-SA 4.0)"
+const KernelFactorSource = "the Redis benchmark of Spare Cores, github.com/SpareCores/sc-inspector-data (CC BY-SA 4.0)"
 
-// ThreadShare is the throughput of a hardware thread whose sibling is also busy, relative to a thread that has the core
+// HyperthreadSpeedShare is the throughput of a hardware thread whose sibling is also busy, relative to a thread that has the core
 // to itself. Google's CoreMark table gives 0.66 for Skylake and 0.67 for Milan
 // (github.com/Cyclenerd/google-cloud-compute-machine-types).
-const ThreadShare = 0.66
+const HyperthreadSpeedShare = 0.66
 
 // referenceScore is the CoreMark score of a core of ReferenceProcessor.
-const referenceScore = 21000 / ThreadShare
+const referenceScore = 21000 / HyperthreadSpeedShare
 
 // processorWithScore returns a processor with the given CoreMark score of a core. Each score is the median per
 // vCPU of the EC2 types with that processor, from large to 4xlarge.
@@ -47,7 +47,7 @@ func processorWithScore(name string, year int, score float64, models string) Pro
 }
 
 func (p Processor) withIDAndKernelFactor(id string, kernel float64) Processor {
-	p.ID, p.Kernel = id, kernel
+	p.ID, p.KernelTimeFactor = id, kernel
 	return p
 }
 
@@ -55,23 +55,23 @@ func (p Processor) withIDAndKernelFactor(id string, kernel float64) Processor {
 const xeonPrefix = `(Platinum|Gold|Silver) [4-9]`
 
 var processors = []Processor{
-	processorWithScore("Broadwell", 2016, 13500/ThreadShare, `E[57]-\d{4}\w? v4`).
+	processorWithScore("Broadwell", 2016, 13500/HyperthreadSpeedShare, `E[57]-\d{4}\w? v4`).
 		withIDAndKernelFactor("GenuineIntel-6-79", 1.15),
-	processorWithScore("Skylake", 2017, 14500/ThreadShare, xeonPrefix+`[12]\d\d|Cascade ?Lake`).
+	processorWithScore("Skylake", 2017, 14500/HyperthreadSpeedShare, xeonPrefix+`[12]\d\d|Cascade ?Lake`).
 		withIDAndKernelFactor("GenuineIntel-6-85", 1.04),
-	processorWithScore("Ice Lake", 2021, 17100/ThreadShare, xeonPrefix+`3\d\d`).
+	processorWithScore("Ice Lake", 2021, 17100/HyperthreadSpeedShare, xeonPrefix+`3\d\d`).
 		withIDAndKernelFactor("GenuineIntel-6-106", 0.75),
-	processorWithScore("Sapphire Rapids", 2023, 23400/ThreadShare, xeonPrefix+`4\d\d`).
+	processorWithScore("Sapphire Rapids", 2023, 23400/HyperthreadSpeedShare, xeonPrefix+`4\d\d`).
 		withIDAndKernelFactor("GenuineIntel-6-143", 0.75),
-	processorWithScore("Emerald Rapids", 2024, 22800/ThreadShare, xeonPrefix+`5\d\d`).
+	processorWithScore("Emerald Rapids", 2024, 22800/HyperthreadSpeedShare, xeonPrefix+`5\d\d`).
 		withIDAndKernelFactor("GenuineIntel-6-207", 0.61),
-	processorWithScore("Granite Rapids", 2025, 23600/ThreadShare, `Xeon(\(R\))? 6\d{3}P`).
+	processorWithScore("Granite Rapids", 2025, 23600/HyperthreadSpeedShare, `Xeon(\(R\))? 6\d{3}P`).
 		withIDAndKernelFactor("GenuineIntel-6-173", 0.65),
-	processorWithScore("Naples", 2018, 13100/ThreadShare, `EPYC 7\w\w1`).
+	processorWithScore("Naples", 2018, 13100/HyperthreadSpeedShare, `EPYC 7\w\w1`).
 		withIDAndKernelFactor("AuthenticAMD-23-1", 1.36),
-	processorWithScore("Rome", 2020, 18200/ThreadShare, `EPYC 7\w\w2`).
+	processorWithScore("Rome", 2020, 18200/HyperthreadSpeedShare, `EPYC 7\w\w2`).
 		withIDAndKernelFactor("AuthenticAMD-23-49", 1.37),
-	processorWithScore("Milan", 2021, 21000/ThreadShare, `EPYC 7\w\w3`).
+	processorWithScore("Milan", 2021, 21000/HyperthreadSpeedShare, `EPYC 7\w\w3`).
 		withIDAndKernelFactor("AuthenticAMD-25-1", 1.59),
 	processorWithScore("Genoa", 2023, 32800, `EPYC 9\w\w4`).
 		withIDAndKernelFactor("AuthenticAMD-25-17", 1.51),
@@ -84,22 +84,22 @@ var processors = []Processor{
 	processorWithScore("Graviton4", 2024, 30400, `Neoverse.V2`).
 		withIDAndKernelFactor("arm-0x41-0xd4f", 0.82),
 	{
-		Name:   "Axion",
-		Year:   2024,
-		Speed:  30400 / referenceScore,
-		Kernel: 0.82,
-		Source: "default estimate: as Graviton4, which also has Neoverse V2 cores",
-		Date:   "2026-07-06",
+		Name:             "Axion",
+		Year:             2024,
+		Speed:            30400 / referenceScore,
+		KernelTimeFactor: 0.82,
+		Source:           "default estimate: as Graviton4, which also has Neoverse V2 cores",
+		Date:             "2026-07-06",
 	},
 	{
-		Name:         "Cobalt 100",
-		Year:         2024,
-		ID:           "arm-0x41-0xd49",
-		Speed:        19600 * 3.4 / 2.5 / referenceScore,
-		Kernel:       0.89,
-		Source:       "default estimate: Graviton2, scaled from 2.5 to 3.4 GHz",
-		Date:         "2026-12-28",
-		modelPattern: regexp.MustCompile(`(?i)Neoverse.N2`),
+		Name:             "Cobalt 100",
+		Year:             2024,
+		ID:               "arm-0x41-0xd49",
+		Speed:            19600 * 3.4 / 2.5 / referenceScore,
+		KernelTimeFactor: 0.89,
+		Source:           "default estimate: Graviton2, scaled from 2.5 to 3.4 GHz",
+		Date:             "2026-12-28",
+		modelPattern:     regexp.MustCompile(`(?i)Neoverse.N2`),
 	},
 }
 
@@ -128,41 +128,43 @@ func FindProcessor(name string) *Processor {
 }
 
 // Hyperthreaded reports whether several vCPUs share a physical core.
-func (t *Type) Hyperthreaded() bool { return t.Cores > 0 && t.Cores < t.VCPU }
+func (t *MachineType) Hyperthreaded() bool { return t.Cores > 0 && t.Cores < t.VCPU }
 
 // VCPUShare is the work of one vCPU relative to a physical core.
-func (t *Type) VCPUShare() float64 {
+func (t *MachineType) VCPUShare() float64 {
 	if t.Hyperthreaded() {
-		return 2 * ThreadShare * min(t.Cores/t.VCPU, 0.5)
+		return 2 * HyperthreadSpeedShare * min(t.Cores/t.VCPU, 0.5)
 	}
 	return 1
 }
 
 // KnownSpeed reports whether the row states its speed or has a processor with a score.
-func (t *Type) KnownSpeed() bool { return t.Speed > 0 || t.processor != nil && t.processor.Speed > 0 }
+func (t *MachineType) KnownSpeed() bool {
+	return t.StatedVCPUSpeed > 0 || t.processor != nil && t.processor.Speed > 0
+}
 
 // VCPUSpeed returns the speed of one vCPU while all are busy, where 1 is a core of
 // ReferenceProcessor. A core of unknown speed counts as 1.
-func (t *Type) VCPUSpeed() float64 {
+func (t *MachineType) VCPUSpeed() float64 {
 	switch {
-	case t.Speed > 0:
-		return t.Speed
+	case t.StatedVCPUSpeed > 0:
+		return t.StatedVCPUSpeed
 	case t.KnownSpeed():
 		return t.processor.Speed * t.VCPUShare()
 	}
 	return t.VCPUShare()
 }
 
-// KernelFactor returns Processor.Kernel. For an unknown processor it returns t.Kernel, which may be 0.
-func (t *Type) KernelFactor() float64 {
+// KernelFactor returns Processor.KernelTimeFactor. For an unknown processor it returns t.KernelTimeFactor, which may be 0.
+func (t *MachineType) KernelFactor() float64 {
 	if t.processor == nil {
-		return t.Kernel
+		return t.KernelTimeFactor
 	}
-	return t.processor.Kernel
+	return t.processor.KernelTimeFactor
 }
 
-// Generation returns the year of the type's processor, or 0 if it is unknown.
-func (t *Type) Generation() int {
+// ProcessorYear returns the year of the type's processor, or 0 if it is unknown.
+func (t *MachineType) ProcessorYear() int {
 	if t.processor == nil {
 		return 0
 	}
@@ -170,7 +172,7 @@ func (t *Type) Generation() int {
 }
 
 // SetProcessor sets the processor from its name, ID or model name.
-func (t *Type) SetProcessor(name string) {
+func (t *MachineType) SetProcessor(name string) {
 	t.Processor, t.processor = name, FindProcessor(name)
 	if t.processor != nil {
 		t.Processor = t.processor.Name

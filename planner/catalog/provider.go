@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// Traffic holds a provider's prices for network traffic, in US dollars per GiB.
+// TrafficPrices holds a provider's prices for network traffic, in US dollars per GiB.
 // Providers write GB and bill 2^30 bytes.
-type Traffic struct {
+type TrafficPrices struct {
 	CrossZone   float64 // between availability zones of a region, both directions together
 	CrossRegion float64 // between regions in North America
 	Source      string
@@ -16,11 +16,11 @@ type Traffic struct {
 
 // managedTraffic holds the prices for the nodes of a managed service. ElastiCache bills no traffic, but a client on EC2
 // pays for its side of the transfer.
-var managedTraffic = map[string]*Traffic{
+var managedTraffic = map[string]*TrafficPrices{
 	"aws": {0.01, 0.02, "aws.amazon.com/elasticache/pricing, as others quote it", "2026-12-26"},
 }
 
-var trafficPrices = map[string]*Traffic{
+var trafficPrices = map[string]*TrafficPrices{
 	// Sender and receiver each pay $0.01 between zones.
 	"aws": {0.02, 0.02, "aws.amazon.com/ec2/pricing/on-demand", "2026-10-31"},
 	// Traffic between zones has been free since May 2024.
@@ -29,9 +29,9 @@ var trafficPrices = map[string]*Traffic{
 	"gcp": {0.01, 0.02, "cloud.google.com/vpc/network-pricing", "2026-10-31"},
 }
 
-// Traffic returns the traffic prices of the type's provider, or nil if it has none.
+// TrafficPrices returns the traffic prices of the type's provider, or nil if it has none.
 // The caller must not modify them.
-func (t *Type) Traffic() *Traffic {
+func (t *MachineType) TrafficPrices() *TrafficPrices {
 	if p := managedTraffic[t.Provider]; p != nil && t.Managed() {
 		return p
 	}

@@ -39,7 +39,7 @@ func RegionName(s string) string {
 // RegionProvider returns the provider of a region from the types that are priced there, or else from the format of the
 // region's name. The provider is empty for a region of the user's own machines. known is false if neither method
 // identifies the region.
-func RegionProvider(types []Type, region string) (provider string, known bool) {
+func RegionProvider(types []MachineType, region string) (provider string, known bool) {
 	_, provider = parseRegion(region)
 	for i := range types {
 		if types[i].Region != "" && types[i].pricedIn(region) {
@@ -59,13 +59,13 @@ func ShippedRegion(provider string) string {
 
 // pricedIn reports whether the type's prices apply in region, which must be normalized by RegionName. An empty region
 // matches every type.
-func (t *Type) pricedIn(region string) bool {
+func (t *MachineType) pricedIn(region string) bool {
 	return region == "" || t.Region == "" || t.Region == region || RegionName(t.Region) == region
 }
 
 // InRegion returns the type without its prices if they are for another region. Prices that state no
 // region apply everywhere. An empty region changes nothing.
-func (t Type) InRegion(region string) Type {
+func (t MachineType) InRegion(region string) MachineType {
 	if region == "" {
 		return t
 	}

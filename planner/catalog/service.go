@@ -11,9 +11,9 @@ import (
 // Terms are the limits, features and surcharges of a managed service for one node type and one version of an engine.
 // The zero Terms restrict nothing.
 type Terms struct {
-	Oldest, Newest string // the range of versions; empty if there is no known bound
-	NewestOnly     bool   // the service runs Newest in place of every older version
-	Retires        string // the ISO date on which the service ends; if set, plans prefer other servers
+	OldestVersion, NewestVersion string // the range of versions; empty if there is no known bound
+	NewestOnly                   bool   // the service runs NewestVersion in place of every older version
+	RetirementDate               string // the ISO date on which the service ends; if set, plans prefer other servers
 
 	MaxNodes       int // the maximum nodes per cluster, which also limits the shards
 	NodeQuota      int // the maximum nodes per cluster without a quota increase
@@ -21,10 +21,10 @@ type Terms struct {
 	MinReplicas    int // the replicas that every shard has
 	MaxConnections int // the maximum client connections per node
 
-	ReservedBytes float64 // if positive, replaces the type's ReservedMemory
+	ReservedBytes float64 // if positive, replaces the type's ReservedMemoryShare
 
 	NoAppendOnlyFile bool
-	NoOwnModules     bool     // only Modules are available
+	NoCustomModules  bool     // only Modules are available
 	Modules          []string // the built-in modules, by name, command prefix and data type, in lower case
 	Parameters       []string // the directives that the user can set; nil if unknown
 
@@ -37,8 +37,8 @@ type Terms struct {
 // IOThreads describes the threads of a managed server, which the user cannot configure.
 type IOThreads struct {
 	Threads int // the threads that serve clients, including the main thread
-	// MainCommands and MainBatches are the shares of the CPU time of commands and of batches that stay on the main thread.
-	MainCommands, MainBatches float64
+	// MainCommandShare and MainBatchShare are the shares of the CPU time of commands and of batches that stay on the main thread.
+	MainCommandShare, MainBatchShare float64
 }
 
 // Surcharge is the fee for the extended support of an old version.
@@ -51,14 +51,14 @@ type Surcharge struct {
 type termsRow struct {
 	engines       []string
 	since, before string   // the range of versions, including since and excluding before
-	types         []string // patterns, as for Type.Match
+	types         []string // patterns, as for MachineType.Match
 	minCores      float64  // the fewest physical cores
 	Terms
 }
 
 // Terms returns the terms under which the type's service runs a version of an engine. An empty version stands for
 // the newest one.
-func (t *Type) Terms(engine, version string) (terms Terms) {
+func (t *MachineType) Terms(engine, version string) (terms Terms) {
 	cores := t.VCPU
 	if t.Hyperthreaded() {
 		cores = t.Cores
@@ -67,7 +67,7 @@ func (t *Type) Terms(engine, version string) (terms Terms) {
 		if cores < row.minCores {
 			continue
 		}
-		inRange := !Older(version, row.since) && (row.before == "" || Older(version, row.before))
+		inRange := !IsOlderVersion(version, row.since) && (row.before == "" || IsOlderVersion(version, row.before))
 		if inRange && (row.engines == nil || slices.Contains(row.engines, engine)) && t.Match(row.types) {
 			terms.merge(&row.Terms)
 		}
@@ -79,17 +79,17 @@ func (t *Type) Terms(engine, version string) (terms Terms) {
 func (t *Terms) merge(row *Terms) {
 	*t = Terms{
 		NewestOnly:       row.NewestOnly || t.NewestOnly,
-		Retires:          cmp.Or(row.Retires, t.Retires),
+		RetirementDate:   cmp.Or(row.RetirementDate, t.RetirementDate),
 		MinReplicas:      cmp.Or(row.MinReplicas, t.MinReplicas),
 		ReservedBytes:    cmp.Or(row.ReservedBytes, t.ReservedBytes),
-		Oldest:           cmp.Or(row.Oldest, t.Oldest),
-		Newest:           cmp.Or(row.Newest, t.Newest),
+		OldestVersion:    cmp.Or(row.OldestVersion, t.OldestVersion),
+		NewestVersion:    cmp.Or(row.NewestVersion, t.NewestVersion),
 		MaxNodes:         cmp.Or(row.MaxNodes, t.MaxNodes),
 		NodeQuota:        cmp.Or(row.NodeQuota, t.NodeQuota),
 		MaxReplicas:      cmp.Or(row.MaxReplicas, t.MaxReplicas),
 		MaxConnections:   cmp.Or(row.MaxConnections, t.MaxConnections),
 		NoAppendOnlyFile: row.NoAppendOnlyFile || t.NoAppendOnlyFile,
-		NoOwnModules:     row.NoOwnModules || t.NoOwnModules,
+		NoCustomModules:  row.NoCustomModules || t.NoCustomModules,
 		Modules:          append(t.Modules, row.Modules...),
 		Parameters:       append(t.Parameters, row.Parameters...),
 		IO:               cmp.Or(row.IO, t.IO),
@@ -100,7 +100,7 @@ func (t *Terms) merge(row *Terms) {
 
 // HasModule reports whether an application can use the named module.
 func (t Terms) HasModule(name string) bool {
-	return !t.NoOwnModules || slices.Contains(t.Modules, strings.ToLower(name))
+	return !t.NoCustomModules || slices.Contains(t.Modules, strings.ToLower(name))
 }
 
 // SurchargeAt returns the surcharge that is in force at a time, or the zero Surcharge.
@@ -115,11 +115,11 @@ func (t Terms) SurchargeAt(now time.Time) (current Surcharge) {
 
 // ForVersion is like ForEngine, but adds the version's surcharge that applies at now. A reservation does not reduce the
 // surcharge. t must have its unmodified catalog prices.
-func (t Type) ForVersion(engine, version string, now time.Time) Type {
+func (t MachineType) ForVersion(engine, version string, now time.Time) MachineType {
 	t = t.ForEngine(engine)
 	terms := t.Terms(engine, version)
 	if terms.ReservedBytes > 0 {
-		t.ReservedMemory = terms.ReservedBytes / t.RAMBytes
+		t.ReservedMemoryShare = terms.ReservedBytes / t.RAMBytes
 	}
 	fee := terms.SurchargeAt(now).Share * t.USDPerHour
 	for _, c := range numericColumns {
@@ -130,9 +130,9 @@ func (t Type) ForVersion(engine, version string, now time.Time) Type {
 	return t
 }
 
-// Older reports whether version a precedes version b. It compares only the numbers that both have, so neither of
+// IsOlderVersion reports whether version a precedes version b. It compares only the numbers that both have, so neither of
 // "5.0" and "5.0.6" is older, and an empty version is neither older nor newer than any other.
-func Older(a, b string) bool {
+func IsOlderVersion(a, b string) bool {
 	for a != "" && b != "" {
 		var x, y int
 		x, a = cutVersion(a)
@@ -151,8 +151,8 @@ func cutVersion(version string) (number int, rest string) {
 }
 
 // Burstable reports whether the type is throttled to a baseline share of its vCPUs once its CPU credits are spent. For
-// such a type, Speed is the baseline speed, if the row states a speed.
-func (t *Type) Burstable() bool {
+// such a type, StatedVCPUSpeed is the baseline speed, if the row states a speed.
+func (t *MachineType) Burstable() bool {
 	patterns := burstableTypes[t.Provider]
 	return patterns != nil && t.Match(patterns)
 }

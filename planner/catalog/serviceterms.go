@@ -5,24 +5,24 @@ var serviceTerms = map[string][]termsRow{
 	"ElastiCache": elastiCacheTerms,
 	// Source: learn.microsoft.com/azure/redis (architecture, overview). The connection limit is that of the smallest sizes.
 	"Azure Managed Redis": {
-		{Terms: Terms{Newest: "7.4", NewestOnly: true, MaxNodes: 2, MaxReplicas: 1, NoOwnModules: true,
+		{Terms: Terms{NewestVersion: "7.4", NewestOnly: true, MaxNodes: 2, MaxReplicas: 1, NoCustomModules: true,
 			Modules: []string{"json", "rejson", "rejson-rl", "bloom", "bf", "timeseries", "ts", "search", "ft"}}},
 		{types: []string{"Balanced_B[0135]", "MemoryOptimized_M10"}, Terms: Terms{MaxConnections: 15000}},
 	},
 	// The retirement FAQ in github.com/AzureManagedRedis/amr-migration-skill, 2026-05-06.
 	"Azure Cache for Redis": {
-		{Terms: Terms{Retires: "2028-09-30"}},
+		{Terms: Terms{RetirementDate: "2028-09-30"}},
 		{types: []string{"Standard_C*", "Premium_P*", "Enterprise_E*"}, Terms: Terms{MinReplicas: 1}},
-		{types: []string{"Enterprise_E*"}, Terms: Terms{Retires: "2027-03-31"}},
+		{types: []string{"Enterprise_E*"}, Terms: Terms{RetirementDate: "2027-03-31"}},
 	},
 	// docs.cloud.google.com/memorystore/docs: quotas, supported-versions and instance-node-specification of each product.
 	"Memorystore": {
-		{Terms: Terms{MaxNodes: 250, MaxReplicas: 5, MaxConnections: 32000, NoOwnModules: true}},
-		{engines: onlyRedis, Terms: Terms{Newest: "7.2"}},
-		{engines: onlyValkey, Terms: Terms{Oldest: "7.2", Modules: []string{"json", "rejson", "rejson-rl", "bloom", "bf", "search", "ft"}}},
+		{Terms: Terms{MaxNodes: 250, MaxReplicas: 5, MaxConnections: 32000, NoCustomModules: true}},
+		{engines: onlyRedis, Terms: Terms{NewestVersion: "7.2"}},
+		{engines: onlyValkey, Terms: Terms{OldestVersion: "7.2", Modules: []string{"json", "rejson", "rejson-rl", "bloom", "bf", "search", "ft"}}},
 	},
 	"Memorystore for Redis": {
-		{Terms: Terms{Newest: "7.2", MaxNodes: 2, MaxConnections: 65000, NoAppendOnlyFile: true, NoOwnModules: true}},
+		{Terms: Terms{NewestVersion: "7.2", MaxNodes: 2, MaxConnections: 65000, NoAppendOnlyFile: true, NoCustomModules: true}},
 		{types: []string{"redis-standard-*"}, Terms: Terms{MinReplicas: 1}},
 		{types: []string{"redis-basic-*"}, Terms: Terms{MaxNodes: 1}},
 	},
@@ -41,13 +41,13 @@ var (
 // github.com/aws/agent-toolkit-for-aws on 2026-08-20.
 var elastiCacheTerms = []termsRow{
 	// Guide: engine-versions, CacheNodes.SupportedTypes. The service follows the releases of Valkey.
-	{engines: onlyValkey, Terms: Terms{Oldest: "7.2"}},
-	{engines: onlyRedis, Terms: Terms{Newest: "7.1"}},
-	{engines: onlyRedis, types: []string{"cache.[mr]6g.*", "cache.t4g.*"}, Terms: Terms{Oldest: "5.0.6"}},
-	{engines: onlyRedis, types: []string{"cache.[mr]7g.*", "cache.c7gn.*", "cache.r6gd.*"}, Terms: Terms{Oldest: "6.2"}},
+	{engines: onlyValkey, Terms: Terms{OldestVersion: "7.2"}},
+	{engines: onlyRedis, Terms: Terms{NewestVersion: "7.1"}},
+	{engines: onlyRedis, types: []string{"cache.[mr]6g.*", "cache.t4g.*"}, Terms: Terms{OldestVersion: "5.0.6"}},
+	{engines: onlyRedis, types: []string{"cache.[mr]7g.*", "cache.c7gn.*", "cache.r6gd.*"}, Terms: Terms{OldestVersion: "6.2"}},
 
 	// Guide: Clusters, Shards.
-	{engines: []string{"memcached"}, Terms: Terms{Newest: "1.6", NodeQuota: 60, ReservedBytes: 100 << 20}},
+	{engines: []string{"memcached"}, Terms: Terms{NewestVersion: "1.6", NodeQuota: 60, ReservedBytes: 100 << 20}},
 	{engines: redisAndValkey, Terms: Terms{MaxNodes: 500, NodeQuota: 90, MaxReplicas: 5}},
 	{engines: onlyRedis, before: "5.0.6", Terms: Terms{MaxNodes: 250}},
 
@@ -57,7 +57,7 @@ var elastiCacheTerms = []termsRow{
 	{engines: redisAndValkey, types: []string{"cache.t2.*", "cache.t3.micro", "cache.t4g.micro"}, Terms: Terms{MaxConnections: 20000}},
 
 	// Guide: ParameterGroups.Redis. Only the parameters that a plan sets are listed.
-	{engines: redisAndValkey, Terms: Terms{NoAppendOnlyFile: true, NoOwnModules: true, Parameters: []string{
+	{engines: redisAndValkey, Terms: Terms{NoAppendOnlyFile: true, NoCustomModules: true, Parameters: []string{
 		"reserved-memory-percent", "maxmemory-policy", "notify-keyspace-events", "databases", "min-replicas-to-write",
 		"min-slaves-to-write", "cluster-enabled", "cluster-require-full-coverage", "repl-backlog-size",
 	}}},
@@ -71,12 +71,12 @@ var elastiCacheTerms = []termsRow{
 	// a further 72% from multiplexing, and 100% from version 7.1. The numbers of threads are assumptions.
 	{engines: redisAndValkey, Terms: Terms{IO: &IOThreads{Threads: 1}}},
 	{engines: redisAndValkey, since: "5.0.6", types: enhancedIOTypes, minCores: 4,
-		Terms: Terms{IO: &IOThreads{Threads: 4, MainCommands: 1, MainBatches: 0.47}}},
+		Terms: Terms{IO: &IOThreads{Threads: 4, MainCommandShare: 1, MainBatchShare: 0.47}}},
 	{engines: redisAndValkey, since: "6.2.5", types: enhancedIOTypes, minCores: 4, Terms: Terms{OffloadsTLS: true}},
 	{engines: redisAndValkey, since: "7.0.4", types: enhancedIOTypes, minCores: 4,
-		Terms: Terms{IO: &IOThreads{Threads: 4, MainCommands: 1, MainBatches: 0.19}}},
+		Terms: Terms{IO: &IOThreads{Threads: 4, MainCommandShare: 1, MainBatchShare: 0.19}}},
 	{engines: redisAndValkey, since: "7.1", types: enhancedIOTypes, minCores: 8,
-		Terms: Terms{IO: &IOThreads{Threads: 8, MainCommands: 0.5, MainBatches: 0.095}}},
+		Terms: Terms{IO: &IOThreads{Threads: 8, MainCommandShare: 0.5, MainBatchShare: 0.095}}},
 
 	// Toolkit: extended support costs 80% in its first two years, and 160% in the third.
 	{engines: onlyRedis, since: "4", before: "6", Terms: Terms{Surcharges: []Surcharge{{"2026-02-01", 0.8}, {"2028-02-01", 1.6}}}},

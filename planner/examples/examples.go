@@ -12,7 +12,7 @@ import (
 var files embed.FS
 
 // Names lists the examples.
-func Names() []string { return text.Stems(files, "*.yaml") }
+func Names() []string { return text.FileStems(files, "*.yaml") }
 
 // Text returns the example of that name, nil if there is none.
 func Text(name string) []byte {

@@ -24,16 +24,17 @@ type Remark struct {
 // Remarks returns the remarks on a plan that has options, in the order in which they are shown.
 func Remarks(p *planfile.Plan) (list []Remark) {
 	if p.Options[0].Obstacle == planfile.Unchecked {
-		return []Remark{{Text: Decision(p.Options)}, {Text: strings.TrimSpace(HealthAlert(p.Headroom) + " " + todaySufficiencyText(p))}}
+		return []Remark{{Text: DecisionText(p.Options)},
+			{Text: strings.TrimSpace(HealthAlert(p.Headroom) + " " + currentSufficiencyText(p))}}
 	}
 	for _, r := range []Remark{
-		{Text: Decision(p.Options)},
+		{Text: DecisionText(p.Options)},
 		{Text: HealthAlert(p.Headroom)},
-		{Text: todaySufficiencyText(p)},
-		{Text: assumedText(p)},
-		{Text: todayPriceText(p)},
+		{Text: currentSufficiencyText(p)},
+		{Text: assumedInputsText(p)},
+		{Text: currentPriceText(p)},
 		{Text: migrationWarningText(p)},
-		{Text: whyNotFewerText(p), Optional: p.Options[0].Kind == planfile.OptionToday},
+		{Text: whyNotFewerText(p), Optional: p.Options[0].Kind == planfile.OptionCurrent},
 		{Text: timeUntilFullText(p)},
 		{Text: unmeasuredCoresText(p), Optional: true},
 		{Text: largestSavingText(p), Optional: true},
@@ -48,21 +49,21 @@ func Remarks(p *planfile.Plan) (list []Remark) {
 	return list
 }
 
-// Decision describes the recommended deployment, and how it ranks among the options. The first of the options is the
+// DecisionText describes the recommended deployment, and how it ranks among the options. The first of the options is the
 // recommended one.
-func Decision(options []planfile.PlanOption) string {
+func DecisionText(options []planfile.PlanOption) string {
 	best := &options[0]
 	if best.Obstacle == planfile.Unchecked {
 		return "Keep today's cluster while it serves its load: no cluster that was checked is clearly cheaper."
 	}
-	if best.Kind == planfile.OptionToday {
+	if best.Kind == planfile.OptionCurrent {
 		return "Keep today's cluster: it is sufficient, and " + costRankText(options) + "."
 	}
 	text := "Recommended: " + costRankText(options) + "; "
 	if best.Shards > 0 {
-		text += ShardCount(&best.Answer) + ", "
+		text += ShardCount(&best.Recommendation) + ", "
 	}
-	if inFull := fmt.Sprintf("%sreplication factor %d.", text, best.Copies); len(inFull) <= display.Width {
+	if inFull := fmt.Sprintf("%sreplication factor %d.", text, best.Copies); len(inFull) <= display.TerminalWidth {
 		return inFull
 	}
 	return fmt.Sprintf("%sRF %d.", text, best.Copies)
@@ -71,7 +72,7 @@ func Decision(options []planfile.PlanOption) string {
 // HealthAlert reports the most urgent risk of an observed cluster and names the others. It adds the remedy if the text
 // then still fits in two lines. h may be nil.
 func HealthAlert(h *planfile.Headroom) string {
-	if h == nil || h.Health == nil || h.Health.Status == planfile.Sound || len(h.Health.Findings) == 0 {
+	if h == nil || h.Health == nil || h.Health.Status == planfile.StatusHealthy || len(h.Health.Findings) == 0 {
 		return ""
 	}
 	risks := h.Health.WithOutcome(planfile.CheckAtRisk)
@@ -83,17 +84,17 @@ func HealthAlert(h *planfile.Headroom) string {
 		others = " Also at risk: " + checkTitles(risks[1:]) + "."
 	}
 	for _, more := range []string{" " + risks[0].Remedy + others, others} {
-		if strings.Count(display.Wrap(text+more, display.Width), "\n") < 2 {
+		if strings.Count(display.Wrap(text+more, display.TerminalWidth), "\n") < 2 {
 			return text + more
 		}
 	}
 	return fmt.Sprintf("%s --verbose explains %s.", text, display.Plural(len(risks), "risk"))
 }
 
-// todaySufficiencyText says whether today's cluster meets the requirements, or which setting is needed to compare it
+// currentSufficiencyText says whether today's cluster meets the requirements, or which setting is needed to compare it
 // with the recommendation.
-func todaySufficiencyText(p *planfile.Plan) string {
-	best, today := &p.Options[0], p.Option(planfile.OptionToday)
+func currentSufficiencyText(p *planfile.Plan) string {
+	best, today := &p.Options[0], p.Option(planfile.OptionCurrent)
 	switch h := p.Headroom; {
 	case today == nil:
 		return ""
@@ -114,19 +115,19 @@ func todaySufficiencyText(p *planfile.Plan) string {
 	case today == best && p.Requirements != nil && p.Requirements.Cache.Full:
 		return "It is a cache, so a full memory is normal; set targets.hit-ratio to size it by its misses."
 	case today == best && h != nil && h.Spare != nil && *h.Spare > 0 && HealthAlert(h) == "":
-		return fmt.Sprintf("It has %s spare capacity; %s runs out first.", Spare(&planfile.ResourceHeadroom{Spare: h.Spare}), h.Bottleneck)
+		return fmt.Sprintf("It has %s spare capacity; %s runs out first.", FormatSpareCapacity(&planfile.ResourceHeadroom{Spare: h.Spare}), h.Bottleneck)
 	}
 	return ""
 }
 
-var guessNames = map[string]string{
+var assumedInputNames = map[string]string{
 	"value-size": "value size", "key-bytes": "key size", "peak-factor": "peak load", "pipeline": "pipelining",
 }
 
-// assumedText names the assumed inputs that affect the recommendation most, each with the flag that sets it.
-func assumedText(p *planfile.Plan) string {
+// assumedInputsText names the assumed inputs that affect the recommendation most, each with the flag that sets it.
+func assumedInputsText(p *planfile.Plan) string {
 	var list []string
-	for _, g := range p.Guesses {
+	for _, g := range p.SensitiveDefaults {
 		what := map[string]string{"value-size": "values of ", "key-bytes": "keys of ", "peak-factor": "no peak", "pipeline": "no pipelining"}[g.Key]
 		if g.Bytes > 0 {
 			what += display.Bytes(g.Bytes)
@@ -137,12 +138,12 @@ func assumedText(p *planfile.Plan) string {
 		}
 		list = append(list, fmt.Sprintf("%s (%s with %s)", what, bill, CommandLine(g.Flags...)))
 	}
-	if len(p.TodayAssumed) > 0 {
+	if len(p.AssumedCurrentFlags) > 0 {
 		what := "today's configuration"
-		if o := p.Option(planfile.OptionToday); o != nil && o.Shards > 0 {
+		if o := p.Option(planfile.OptionCurrent); o != nil && o.Shards > 0 {
 			what = fmt.Sprintf("%s with RF %d today", display.Plural(o.Shards, "shard"), o.Copies)
 		}
-		list = append(list, what+" ("+CommandLine(p.TodayAssumed...)+")")
+		list = append(list, what+" ("+CommandLine(p.AssumedCurrentFlags...)+")")
 	}
 	if len(list) == 0 {
 		return ""
@@ -150,30 +151,30 @@ func assumedText(p *planfile.Plan) string {
 	return "Assumed: " + strings.Join(list, "; ") + "."
 }
 
-// Confidence formats the probability that a cluster of a plan meets the requirements. The probability is unknown if
+// ConfidenceText formats the probability that a cluster of a plan meets the requirements. The probability is unknown if
 // another value of an assumed input needs a more expensive cluster; dependsOn then names those inputs.
-func Confidence(p *planfile.Plan, probability float64) (text, dependsOn string) {
+func ConfidenceText(p *planfile.Plan, probability float64) (text, dependsOn string) {
 	var names []string
-	for _, g := range p.Guesses {
+	for _, g := range p.SensitiveDefaults {
 		if len(p.Options) > 0 && planfile.OrInf(g.USDPerMonth) > planfile.OrInf(p.Options[0].USDPerMonth) {
-			names = append(names, guessNames[g.Key])
+			names = append(names, assumedInputNames[g.Key])
 		}
 	}
 	if len(names) > 0 {
 		return "unknown", "the assumed " + strings.Join(names, " and ")
 	}
-	return display.Odds(probability), ""
+	return display.Probability(probability), ""
 }
 
-// todayPriceText warns if today's cluster and the other options may not be priced on the same terms.
-func todayPriceText(p *planfile.Plan) string {
-	x, today := p.Instead, p.Option(planfile.OptionToday)
+// currentPriceText warns if today's cluster and the other options may not be priced on the same terms.
+func currentPriceText(p *planfile.Plan) string {
+	x, today := p.CurrentComparison, p.Option(planfile.OptionCurrent)
 	switch {
 	case x == nil || x.USDPerHour == nil || today == nil || p.Requirements == nil:
-	case x.ListUSDPerHour > 0 && math.Abs(*x.USDPerHour/x.ListUSDPerHour-1) > planfile.CloseCost:
+	case x.ListUSDPerHour > 0 && math.Abs(*x.USDPerHour/x.ListUSDPerHour-1) > planfile.CostTieTolerance:
 		return fmt.Sprintf("You pay %s of the list price, but other types have list prices; --catalog adds yours.",
 			display.Percent(*x.USDPerHour/x.ListUSDPerHour))
-	case p.Requirements.Today.USD == 0 && today.BilledPrice != "" && today.BilledPrice != catalog.OnDemand:
+	case p.Requirements.CurrentCluster.USDPerHour == 0 && today.BilledPrice != "" && today.BilledPrice != catalog.OnDemand:
 		return "Today's row has the " + string(today.BilledPrice) + " price too; set today.usd-per-hour if you pay more."
 	}
 	return ""
@@ -181,10 +182,10 @@ func todayPriceText(p *planfile.Plan) string {
 
 // migrationWarningText describes the changes from today's cluster that the application or its operator must prepare for.
 func migrationWarningText(p *planfile.Plan) string {
-	best, today := &p.Options[0], cmp.Or(p.Option(planfile.OptionToday), &planfile.PlanOption{})
+	best, today := &p.Options[0], cmp.Or(p.Option(planfile.OptionCurrent), &planfile.PlanOption{})
 	from := cmp.Or(today.Store, model.StoreID{Name: "today's store"})
 	if p.Requirements != nil {
-		from = registry.OfToday(&p.Requirements.Today)
+		from = registry.CurrentStoreID(&p.Requirements.CurrentCluster)
 	}
 	var list []string
 	for _, change := range best.Changes {
@@ -208,7 +209,7 @@ func migrationWarningText(p *planfile.Plan) string {
 
 // retirementDate returns the date on which the service of an option is retired, or "".
 func retirementDate(o *planfile.PlanOption) string {
-	return (&catalog.Type{Name: o.Type, Service: o.Service}).Terms(o.Store.Name, o.Store.Version).Retires
+	return (&catalog.MachineType{Name: o.Type, Service: o.Service}).Terms(o.Store.Name, o.Store.Version).RetirementDate
 }
 
 // describeStateBriefly describes the state with the given key in a few words, with a leading space.
@@ -229,7 +230,7 @@ func whyNotFewerText(p *planfile.Plan) string {
 		return ""
 	}
 	when := describeStateBriefly(f.State)
-	servers, resource := Nodes(f.Nodes), planfile.ResourceName(f.Resource)
+	servers, resource := FormatNodeCount(f.Nodes), planfile.ResourceName(f.Resource)
 	if p.Options[0].Servers > p.Options[0].Nodes {
 		servers += " per site"
 	}
@@ -239,13 +240,13 @@ func whyNotFewerText(p *planfile.Plan) string {
 		servers += " (" + display.Plural(f.Shards, "shard") + ", for quorum)"
 	}
 	switch {
-	case f.Rule == planfile.RuleImprobable:
-		risk := display.Odds(f.Failing)
-		if f.Failing > 0.01 && f.Failing < 0.99 { // rounding down could make the risk look acceptable
-			risk = display.Odds(math.Ceil(100*f.Failing-1e-9) / 100)
+	case f.Rule == planfile.RuleLowProbability:
+		risk := display.Probability(f.FailingSampleShare)
+		if f.FailingSampleShare > 0.01 && f.FailingSampleShare < 0.99 { // rounding down could make the risk look acceptable
+			risk = display.Probability(math.Ceil(100*f.FailingSampleShare-1e-9) / 100)
 		}
 		return fmt.Sprintf("With %s, the risk that %s exceeds its limit%s would be %s.", servers, resource, when, risk)
-	case f.Rule == planfile.RuleOverLimit && f.Utilisation != nil && f.Resource != planfile.Redundant.Key():
+	case f.Rule == planfile.RuleOverLimit && f.Utilisation != nil && f.Resource != planfile.Redundancy.Key():
 		return fmt.Sprintf("With %s, %s would reach %s of its limit%s.", servers, resource, display.Percent(*f.Utilisation), when)
 	case f.Rule == planfile.RuleEqualRacks:
 		return "Fewer servers would leave the zones unequal, or lack the required redundancy."
@@ -255,9 +256,9 @@ func whyNotFewerText(p *planfile.Plan) string {
 	return display.Capitalize(f.Text) + "."
 }
 
-// Months formats a duration given in months; nil means more than ten years. It rounds down, so that it never overstates
+// FormatMonths formats a duration given in months; nil means more than ten years. It rounds down, so that it never overstates
 // the time that is left.
-func Months(months *float64) string {
+func FormatMonths(months *float64) string {
 	const daysPerMonth = model.HoursPerYear / 24 / 12
 	switch {
 	case months == nil:
@@ -272,10 +273,10 @@ func Months(months *float64) string {
 
 // timeUntilFullText says when growth fills the recommended cluster. It is empty without growth.
 func timeUntilFullText(p *planfile.Plan) string {
-	if p.Full == nil {
+	if p.MonthsUntilFull == nil {
 		return ""
 	}
-	return "At the stated growth, the cluster lasts " + Months(p.Full.P10) + ", with 90% probability."
+	return "At the stated growth, the cluster lasts " + FormatMonths(p.MonthsUntilFull.P10) + ", with 90% probability."
 }
 
 var savingNames = map[string]string{
@@ -289,8 +290,8 @@ func largestSavingText(p *planfile.Plan) string {
 	best, usd, what := &p.Options[0], 0.0, ""
 	var flags []string
 	fromToday, shown := 0.0, 0.0
-	if x := p.Instead; x != nil && x.SavesPerMonth != nil && p.Option(planfile.OptionToday).USDPerMonth != nil {
-		fromToday = BillDifference(p.Option(planfile.OptionToday), best)
+	if x := p.CurrentComparison; x != nil && x.SavedUSDPerMonth != nil && p.Option(planfile.OptionCurrent).USDPerMonth != nil {
+		fromToday = BillDifference(p.Option(planfile.OptionCurrent), best)
 	}
 	if s := p.Saving; s != nil {
 		usd, what, flags = math.Round(s.USDPerMonth), "with "+savingNames[s.Key], []string{"--set", s.Key + "=" + s.Value}
@@ -316,11 +317,11 @@ func largestSavingText(p *planfile.Plan) string {
 
 func hitRatioText(p *planfile.Plan) string { return cmp.Or(p.HitRatio, &planfile.HitRatio{}).Text }
 
-var priceNames = map[catalog.Price]string{catalog.OnDemand: "on demand", catalog.Reserved1Yr: "reserved 1 year",
+var priceNames = map[catalog.PriceType]string{catalog.OnDemand: "on demand", catalog.Reserved1Yr: "reserved 1 year",
 	catalog.Reserved3Yr: "reserved 3 years", catalog.Spot: "spot"}
 
 // PriceName names a price type.
-func PriceName(p catalog.Price) string { return cmp.Or(priceNames[p], string(p)) }
+func PriceName(p catalog.PriceType) string { return cmp.Or(priceNames[p], string(p)) }
 
 // missingPriceText says that the recommended machines lack the requested price type, or is empty.
 func missingPriceText(p *planfile.Plan) string {
@@ -333,10 +334,10 @@ func missingPriceText(p *planfile.Plan) string {
 
 // unmeasuredCoresText warns that the recommendation needs more cores per node than any measurement had, or is empty.
 func unmeasuredCoresText(p *planfile.Plan) string {
-	if p.Model.ExceededCores == 0 || p.Options[0].Kind == planfile.OptionToday {
+	if p.Model.MeasuredCoresIfExceeded == 0 || p.Options[0].Kind == planfile.OptionCurrent {
 		return ""
 	}
-	return fmt.Sprintf("The plan relies on more than %.0f cores per server, which no measurement had.", p.Model.ExceededCores)
+	return fmt.Sprintf("The plan relies on more than %.0f cores per server, which no measurement had.", p.Model.MeasuredCoresIfExceeded)
 }
 
 // evidenceAndPricingText says whether the performance costs were measured, which targets were not evaluated, and which
@@ -344,15 +345,15 @@ func unmeasuredCoresText(p *planfile.Plan) string {
 func evidenceAndPricingText(p *planfile.Plan) string {
 	b, text := p.Best(), "Measured on this server type"
 	switch {
-	case p.Model.Prior:
+	case p.Model.IsDefaultEstimate:
 		text = "Estimated, not measured"
-	case p.Model.PriorCPU:
+	case p.Model.UsesDefaultCPU:
 		text = "Partly measured"
-	case b.Transferred:
+	case b.CPUCostsScaled:
 		text = "Extrapolated from measurements"
 	}
 	var targets []string
-	for _, u := range p.Unevaluated {
+	for _, u := range p.UnevaluatedTargets {
 		name := strings.TrimPrefix(u.Target, "targets.")
 		if strings.HasSuffix(name, "-p99") {
 			name = "p99"
@@ -363,7 +364,7 @@ func evidenceAndPricingText(p *planfile.Plan) string {
 		text += "; not evaluated: " + strings.Join(targets, ", ")
 	}
 	var terms []string
-	if where := Where(b.Provider, b.Region); where != "" {
+	if where := ProviderAndRegion(b.Provider, b.Region); where != "" {
 		terms = append(terms, where)
 	}
 	if b.Cost != nil && b.Price != "" && b.Provider != "" {

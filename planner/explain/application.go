@@ -15,9 +15,9 @@ import (
 // explainRuledOutStore names the features that the application needs and the planned store lacks.
 func explainRuledOutStore(pl *plan.Planner) string {
 	text := fmt.Sprintf("%s cannot serve this application, which depends on %s (application.features).",
-		pl.Store.ID().Title(), requirements.Join(store.Unserved(pl.Store, pl.Req)))
-	for _, s := range append([]store.Store{pl.TodayStore}, new(plan.Input).AllStores()...) {
-		if s != nil && len(store.Unserved(s, pl.Req)) == 0 {
+		pl.Store.ID().Title(), requirements.JoinList(store.UnsupportedFeatures(pl.Store, pl.Req)))
+	for _, s := range append([]store.Store{pl.CurrentStore}, new(plan.Input).AllStores()...) {
+		if s != nil && len(store.UnsupportedFeatures(s, pl.Req)) == 0 {
 			return text + fmt.Sprintf(" --store %s can.", s.ID().Name)
 		}
 	}
@@ -27,10 +27,10 @@ func explainRuledOutStore(pl *plan.Planner) string {
 // observationWarnings warns of measurements of today's cluster that are incomplete, or that disagree with the plan's
 // growth rate or CPU model.
 func observationWarnings(pl *plan.Planner) (list []planfile.Note) {
-	warn := func(code planfile.Code, format string, args ...any) {
+	warn := func(code planfile.NoteCode, format string, args ...any) {
 		list = append(list, planfile.Notef(code, format, args...))
 	}
-	t := &pl.Today
+	t := &pl.CurrentCluster
 	if slices.Contains(t.Faults, requirements.WritesStopped) || t.RejectedWrites > 0 {
 		warn(planfile.CodeIncomplete,
 			"today's cluster rejects writes: the plan is sized for the records that were accepted; raise records to hold the others")
@@ -42,44 +42,44 @@ func observationWarnings(pl *plan.Planner) (list []planfile.Note) {
 	if r := pl.Req; used > 0 && r.Source(key) == requirements.SourceStated && !r.PlansForDataPeak() && r.Targets.HitRatio == 0 {
 		const modelError = 1.25
 		parts := cmp.Or(t.Shards, max(t.Servers/cmp.Or(t.Copies, r.Redundancy.Copies[0]), 1))
-		if f := used * r.DataScale() * float64(parts) / plan.StatedBytes(cmp.Or(pl.TodayStore, pl.Store), r); f > modelError {
+		if f := used * r.DataScale() * float64(parts) / plan.StatedBytes(cmp.Or(pl.CurrentStore, pl.Store), r); f > modelError {
 			warn(planfile.CodeIncomplete, "%s implies %.1f times the planned data; set data-peak-factor=%.1[2]f to plan for it", key, f)
 		}
 	}
-	gaps := slices.DeleteFunc(slices.Clone(t.Unknown), func(u requirements.Unknown) bool {
+	gaps := slices.DeleteFunc(slices.Clone(t.UnknownAspects), func(u requirements.UnknownAspect) bool {
 		return u != requirements.UnknownTopology && u != requirements.UnknownReplicas && u != requirements.UnknownRates &&
 			u != requirements.UnknownQueries
 	})
 	if len(gaps) > 0 {
 		warn(planfile.CodeIncomplete,
 			"the observation is incomplete (today.unknown: %s), so the real data and load may be larger than planned",
-			requirements.Join(gaps))
+			requirements.JoinList(gaps))
 	}
 	if t.IsUnknown(requirements.UnknownPersistence) {
 		warn(planfile.CodeIncomplete, "today's persistence settings are unknown; check the assumed store.snapshots and store.aof")
 	}
 	const month = 730
-	if g := pl.Req.LastingGrowth(); g.P10*month > t.DataUsed && t.DataUsed > 0 && !t.IsTooShortFor(3600*t.DataUsed/g.P90) {
+	if g := pl.Req.UnevictableGrowth(); g.P10*month > t.DataUsed && t.DataUsed > 0 && !t.IsTooShortFor(3600*t.DataUsed/g.P90) {
 		warn(planfile.CodeGrowing, "today's data grew by %s an hour, which doubles it within a month; the plan is sized for records and growth-per-month, not for that trend",
 			display.Bytes(g.P50))
 	}
-	if pl.CPUGap > 0 {
+	if pl.MeasuredCPUFactor > 0 {
 		effect := "the plan uses the model, which was measured"
 		if pl.Model.UsesDefaultCPU() {
 			effect = "the plan raises its default costs by that factor"
 		}
 		warn(planfile.CodeUnexplained,
 			"besides the time in commands, today's busiest process uses %.2g times the CPU time that the model explains; %s",
-			pl.CPUGap, effect)
+			pl.MeasuredCPUFactor, effect)
 	}
 	return list
 }
 
 // migrationWarnings names the guarantees of today's cluster that the recommended one changes.
 func migrationWarnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
-	t, title := &pl.Today, pl.Store.ID().Title()
-	changes := deploymentOf(pl, best).Changes
-	if s := pl.TodayStore; s != nil && t.Copies > 1 && s.Traits().Replication.Sync && !pl.Store.Traits().Replication.Sync {
+	t, title := &pl.CurrentCluster, pl.Store.ID().Title()
+	changes := deploymentOf(pl, best).LostGuarantees
+	if s := pl.CurrentStore; s != nil && t.Copies > 1 && s.Traits().Replication.Sync && !pl.Store.Traits().Replication.Sync {
 		changes = append(changes, "today a write waits for its replicas, but the planned replication is asynchronous: a failover can lose acknowledged writes")
 	}
 	if best.Layout.Copies < t.Copies {
@@ -87,7 +87,7 @@ func migrationWarnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 	}
 	var list []planfile.Note
 	for _, text := range changes {
-		list = append(list, planfile.Notef(planfile.CodeGuarantee, "%s: %s", title, text))
+		list = append(list, planfile.Notef(planfile.CodeGuaranteeChange, "%s: %s", title, text))
 	}
 	if s := pl.Sharding(best); s != nil && s.Shards > 1 && t.Shards == 1 {
 		text := "today's server is not sharded, so the clients must support cluster mode"
@@ -99,7 +99,7 @@ func migrationWarnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 	return list
 }
 
-// Lacks returns a clause that names the features that the application needs and the plan's store lacks.
-func Lacks(p *planfile.Plan) string {
-	return p.Store.Title() + " lacks " + requirements.Join(p.Unserved)
+// MissingFeaturesText returns a clause that names the features that the application needs and the plan's store lacks.
+func MissingFeaturesText(p *planfile.Plan) string {
+	return p.Store.Title() + " lacks " + requirements.JoinList(p.UnsupportedFeatures)
 }

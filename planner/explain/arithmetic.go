@@ -28,12 +28,12 @@ func (w *Calculation) setQuotient(need, capacity float64, show func(float64) str
 	w.addLine("%s / %s = %s", show(need), show(capacity), display.Percent(w.Value))
 }
 
-// Arithmetic writes out the calculation of the choice's bottleneck, with every input at its median.
-func Arithmetic(pl *plan.Planner, c *plan.Choice) []string {
+// BottleneckCalculation writes out the calculation of the choice's bottleneck, with every input at its median.
+func BottleneckCalculation(pl *plan.Planner, c *plan.Choice) []string {
 	state, resource, _ := c.Loads.Worst()
-	k := pl.MedianMachine(c.Kind)
+	k := pl.MedianMachine(c.MachineType)
 	s := pl.Shapes.Of(c.Layout)
-	w := Calculate(s, state, resource, pl.Base.On(s, &k), &k, &c.Loads)
+	w := Calculate(s, state, resource, pl.MedianDemand.WithDeadRecordsOn(s, &k), &k, &c.Loads)
 	if !w.Known {
 		return nil
 	}
@@ -45,22 +45,22 @@ func Arithmetic(pl *plan.Planner, c *plan.Choice) []string {
 // Calculate writes out the calculation of one utilization.
 func Calculate(s *plan.Shape, state planfile.State, resource planfile.Resource, d *plan.Demand, k *plan.Machine,
 	l *plan.Loads) Calculation {
-	if resource == planfile.Packets && !math.IsInf(k.Packets, 0) {
-		w, limit := Calculation{}, k.Packets*d.Limits.Network
+	if resource == planfile.Packets && !math.IsInf(k.PacketsPerSec, 0) {
+		w, limit := Calculation{}, k.PacketsPerSec*d.Limits.Network
 		w.addLine("one packet in each direction for each batch of requests%s; limit: %s a second x %.3g",
-			formatIfReplicated(d, " or replica writes"), display.Number(k.Packets), d.Limits.Network)
-		w.setQuotient(l.Use[state][resource]*limit, limit, display.Number)
+			formatIfReplicated(d, " or replica writes"), display.Number(k.PacketsPerSec), d.Limits.Network)
+		w.setQuotient(l.Utilization[state][resource]*limit, limit, display.Number)
 		return w
 	}
 	if resource == planfile.Cost {
 		return costCalculation(s, d, k)
 	}
 	c := calculator{shape: s, state: state, resource: resource, demand: d, machine: k, loads: l}
-	d.Describe(&c)
+	d.VisitServerModel(&c)
 	return c.result
 }
 
-// calculator implements plan.Describer. It writes out the arithmetic of one utilization.
+// calculator implements plan.ServerModelVisitor. It writes out the arithmetic of one utilization.
 type calculator struct {
 	shape    *plan.Shape
 	state    planfile.State
@@ -84,50 +84,50 @@ func (c *calculator) ProcessPerNode() {
 func nodeCalculation(s *plan.Shape, state planfile.State, resource planfile.Resource, d *plan.Demand, k *plan.Machine,
 	l *plan.Loads) Calculation {
 	spread := s.States[state]
-	spread.Stored = d.Stored(s, state)
+	spread.StoredShare = d.FullestNodeShare(s, state)
 	sp, w := &spread, Calculation{}
-	serve, take := d.Work(sp)
+	serve, take := d.BusiestNodeShares(sp)
 	switch resource {
 	case planfile.IndexMemory, planfile.Memory:
 		replica := formatIfReplicated(d, "one replica of ")
 		w.addLine("%sthe index: %s records of %.3g bytes = %s",
-			replica, display.Number(d.Records), d.Index/d.Records, display.Bytes(d.Index))
-		need, empty := sp.Stored*d.Index+k.Empty, display.Bytes(k.Empty)
+			replica, display.Number(d.Records), d.IndexBytes/d.Records, display.Bytes(d.IndexBytes))
+		need, empty := sp.StoredShare*d.IndexBytes+k.BaseMemoryBytes, display.Bytes(k.BaseMemoryBytes)
 		if resource == planfile.Memory {
-			w.addLine("%sthe records in memory: %s", replica, display.Bytes(d.Memory))
-			need += sp.Stored*d.Memory + d.ConnectionMemory
+			w.addLine("%sthe records in memory: %s", replica, display.Bytes(d.MemoryBytes))
+			need += sp.StoredShare*d.MemoryBytes + d.ConnectionMemory
 			if d.ConnectionMemory > 0 {
 				empty = display.Bytes(d.ConnectionMemory) + " for connections and " + empty
 			}
 		}
 		w.addLine("%s, plus %s of overhead: %s", describeStoredShare(sp, d), empty, display.Bytes(need))
-		w.addLine("limit: (%s - %s for the system) x %.3g", display.Bytes(k.RAM), display.Bytes(k.RAM-d.Usable(k)), d.Limits.Memory)
-		w.setQuotient(need, d.Usable(k)*d.Limits.Memory, display.Bytes)
+		w.addLine("limit: (%s - %s for the system) x %.3g", display.Bytes(k.RAM), display.Bytes(k.RAM-d.UsableMemory(k)), d.Limits.Memory)
+		w.setQuotient(need, d.UsableMemory(k)*d.Limits.Memory, display.Bytes)
 	case planfile.DeviceBytes:
 		limit := d.Limits.Device
 		if limit == 0 {
-			limit = model.FillReserve * model.MaxFill(model.MaxMark)
+			limit = model.PlannedFillFactor * model.MaxFill(model.MaxLowWaterMark)
 		}
-		w.addLine("one replica on devices: %s; %s holds %.4g of it", display.Bytes(d.Flash), describeWorstNode("fullest", sp), sp.Stored)
-		w.addLine("limit: %s x %.3g, which leaves space for defragmentation", display.Bytes(k.Device), limit)
+		w.addLine("one replica on devices: %s; %s holds %.4g of it", display.Bytes(d.FlashStoredBytes), describeWorstNode("fullest", sp), sp.StoredShare)
+		w.addLine("limit: %s x %.3g, which leaves space for defragmentation", display.Bytes(k.DeviceBytes), limit)
 		if d.FlashIndex > 0 {
 			w.addLine("its index takes %s of the devices, which displaces %s of records",
-				display.Bytes(sp.Stored*d.FlashIndex), display.Bytes(sp.Stored*d.FlashIndex*limit))
+				display.Bytes(sp.StoredShare*d.FlashIndex), display.Bytes(sp.StoredShare*d.FlashIndex*limit))
 		}
-		w.setQuotient(sp.Stored*(d.Flash+d.FlashIndex*limit), k.Device*limit, display.Bytes)
+		w.setQuotient(sp.StoredShare*(d.FlashStoredBytes+d.FlashIndex*limit), k.DeviceBytes*limit, display.Bytes)
 	case planfile.DeviceIOPS, planfile.DeviceBandwidth:
-		w.addDeviceLines(resource, serve, take, l.Moves[state], d, k, l.Mark)
-	case planfile.Serial:
+		w.addDeviceLines(resource, serve, take, l.MigrationBytesPerSec[state], d, k, l.LowWaterMark)
+	case planfile.SerialSection:
 		w.addSerialLines(busiestSerialSection(s, state, d, k))
 	case planfile.CPU:
-		w.addCPULines(s, sp, l.Moves[state], d, k)
+		w.addCPULines(s, sp, l.MigrationBytesPerSec[state], d, k)
 	case planfile.Network:
-		w.addNetworkLines(s, sp, l.Moves[state], d, k)
+		w.addNetworkLines(s, sp, l.MigrationBytesPerSec[state], d, k)
 	case planfile.Endurance:
 		w.addLine("the fullest server receives %.4g of all writes, with a write amplification of %.3g: %s a day to %s of devices",
-			take, model.WriteAmplification(l.Mark),
-			display.Bytes(l.Wear*k.Device), display.Bytes(k.Device))
-		w.setQuotient(l.Wear, d.Limits.AllowedWear(k), func(v float64) string { return fmt.Sprintf("%.3g drive writes a day", v) })
+			take, model.WriteAmplification(l.LowWaterMark),
+			display.Bytes(l.DriveWritesPerDay*k.DeviceBytes), display.Bytes(k.DeviceBytes))
+		w.setQuotient(l.DriveWritesPerDay, d.Limits.AllowedWear(k), func(v float64) string { return fmt.Sprintf("%.3g drive writes a day", v) })
 	}
 	return w
 }
@@ -135,7 +135,7 @@ func nodeCalculation(s *plan.Shape, state planfile.State, resource planfile.Reso
 // costCalculation writes out the bill as a share of the budget.
 func costCalculation(s *plan.Shape, d *plan.Demand, k *plan.Machine) Calculation {
 	var w Calculation
-	b := d.Bill(&d.Stated, s.Layout, k)
+	b := d.Bill(&d.StatedLoad, s.Layout, k)
 	w.addLine("%d servers at $%.4g an hour at %.0f sites, and $%.2f an hour for traffic",
 		s.Nodes, (b.Machines+b.Disks)/planfile.HoursPerMonth/d.Sites/float64(s.Nodes), d.Sites, b.Traffic()/planfile.HoursPerMonth)
 	if b.Licenses > 0 {
@@ -149,7 +149,7 @@ func (w *Calculation) addDeviceLines(
 	resource planfile.Resource, serve, take, moves float64, d *plan.Demand, k *plan.Machine, mark float64,
 ) {
 	reads := serve * d.FlashReads
-	written := take * d.FlashBytes * model.WriteAmplification(mark)
+	written := take * d.FlashWriteBytesPerSec * model.WriteAmplification(mark)
 	syncs := take * d.SyncWrites
 	w.addLine("the busiest server reads %s records a second from devices and writes %s a second, with a write amplification of %.3g at a low-water mark of %.0f%%",
 		display.Number(reads), display.Bytes(written), model.WriteAmplification(mark), mark*100)
@@ -162,18 +162,18 @@ func (w *Calculation) addDeviceLines(
 		reads += indexReads
 		syncs += indexWrites
 	}
-	quiet, perByte := plan.DeviceUse(serve, take, d, k, mark)
+	quiet, perByte := plan.DeviceUtilization(serve, take, d, k, mark)
 	r, limit := int(resource-planfile.DeviceIOPS), d.Limits.IOPS
 	if resource == planfile.DeviceIOPS {
 		w.addLine("in requests: %s of %s reads and %s of %s writes a second", display.Number(reads+written/k.BlockBytes),
 			display.Number(k.ReadIOPS), display.Number(written/k.BlockBytes+syncs), display.Number(k.WriteIOPS))
 	} else {
 		limit = d.Limits.Bandwidth
-		w.addLine("in bytes: %s of %s reads and %s of %s writes a second", display.Bytes((serve*d.FlashTouched+indexReads)*plan.IOUnit+written),
-			display.Bytes(k.ReadBytes), display.Bytes(written+syncs*plan.IOUnit), display.Bytes(k.WriteBytes))
+		w.addLine("in bytes: %s of %s reads and %s of %s writes a second", display.Bytes((serve*d.FlashReadPagesPerSec+indexReads)*plan.IOUnit+written),
+			display.Bytes(k.ReadBytesPerSec), display.Bytes(written+syncs*plan.IOUnit), display.Bytes(k.WriteBytesPerSec))
 	}
-	if k.Interference > 0 {
-		w.addLine("reads and writes slow each other, which adds %.2g times the geometric mean of the two shares", k.Interference)
+	if k.ReadWriteContention > 0 {
+		w.addLine("reads and writes slow each other, which adds %.2g times the geometric mean of the two shares", k.ReadWriteContention)
 	}
 	if moves > 0 {
 		w.addLine("the rebuild moves %s a second, which adds %s", display.Bytes(moves), display.Percent(moves*perByte[r]*limit))
@@ -183,9 +183,9 @@ func (w *Calculation) addDeviceLines(
 }
 
 func (w *Calculation) addCPULines(s *plan.Shape, sp *plan.Spread, moves float64, d *plan.Demand, k *plan.Machine) {
-	serve, take := d.Work(sp)
+	serve, take := d.BusiestNodeShares(sp)
 	replica := max(take-serve, 0)
-	c, moved := d.NodeCPU(s.Layout, serve, take, k), moves*plan.PerMigratedByte(d, k)
+	c, moved := d.NodeCPU(s.Layout, serve, take, k), moves*plan.CPUPerMigratedByte(d, k)
 	cores := func(v float64) string { return fmt.Sprintf("%.3g cores", v) }
 	w.addLine("%s", describeServedShare(sp, serve))
 	w.addLine("%s reads a second at %.3g us = %s",
@@ -193,34 +193,34 @@ func (w *Calculation) addCPULines(s *plan.Shape, sp *plan.Spread, moves float64,
 	w.addLine("%s writes at %.3g us = %s%s", display.Number(d.Writes*serve), k.WriteCPU*1e6, cores(c.Writes),
 		formatIfReplicated(d, ", and %s replica writes at %.3g us = %s", display.Number(d.Writes*replica), k.ReplicaCPU*1e6, cores(c.Replicas)))
 	if b := &k.Batch; b.Client > 0 {
-		replicaBatches := formatIfReplicated(d, " and %s replica batches at %.3g us", display.Number(c.Count.Replica), b.Replica*1e6)
+		replicaBatches := formatIfReplicated(d, " and %s replica batches at %.3g us", display.Number(c.BatchRates.Replica), b.Replica*1e6)
 		w.addLine("%s client batches at %.3g us%s = %s; wake-ups and idle work = %s",
-			display.Number(c.Count.Client), b.Client*1e6, replicaBatches, cores(c.Batches), cores(c.Waking))
+			display.Number(c.BatchRates.Client), b.Client*1e6, replicaBatches, cores(c.Batches), cores(c.WakeAndIdle))
 	}
 	w.addLine("%s of record data a second = %s%s",
 		display.Bytes(d.ReadBytes*serve+d.WriteBytes*take), cores(c.Data), formatIfReplicated(d, "; the rebuild = %s", cores(moved)))
-	if c.Shipping > 0 {
+	if c.XDR > 0 {
 		w.addLine("%s a second shipped to %s = %s",
-			display.Bytes(serve*d.Ships*d.Linked.Bytes), display.Plural(int(d.Ships), "other cluster"), cores(c.Shipping))
+			display.Bytes(serve*d.XDRTargets*d.XDRCost.Bytes), display.Plural(int(d.XDRTargets), "other cluster"), cores(c.XDR))
 	}
-	w.addLine("limit: %.3g vCPU x %.3g x a scaling efficiency of %.3g", k.VCPU, d.Limits.CPU, k.Scale.Efficiency(float64(sp.Alive)))
-	w.setQuotient(c.Total()+moved, k.VCPU*d.Limits.CPU*k.Scale.Efficiency(float64(sp.Alive)), cores)
+	w.addLine("limit: %.3g vCPU x %.3g x a scaling efficiency of %.3g", k.VCPU, d.Limits.CPU, k.Scalability.Efficiency(float64(sp.LiveNodes)))
+	w.setQuotient(c.Total()+moved, k.VCPU*d.Limits.CPU*k.Scalability.Efficiency(float64(sp.LiveNodes)), cores)
 }
 
 func (w *Calculation) addNetworkLines(s *plan.Shape, sp *plan.Spread, moves float64, d *plan.Demand, k *plan.Machine) {
-	serve, take := d.Work(sp)
-	copies := float64(min(s.Copies, sp.Alive) - 1)
-	write := d.WriteBytes + d.Writes*k.RequestBytes
-	out := serve * (d.ReadBytes + (d.Reads+d.Writes)*k.RequestBytes + copies*write + d.Ships*d.Linked.Bytes)
-	in := serve*(d.Reads+d.Writes)*k.RequestBytes + take*write
+	serve, take := d.BusiestNodeShares(sp)
+	copies := float64(min(s.Copies, sp.LiveNodes) - 1)
+	write := d.WriteBytes + d.Writes*k.MessageOverheadBytes
+	out := serve * (d.ReadBytes + (d.Reads+d.Writes)*k.MessageOverheadBytes + copies*write + d.XDRTargets*d.XDRCost.Bytes)
+	in := serve*(d.Reads+d.Writes)*k.MessageOverheadBytes + take*write
 	w.addLine("%s and receives %s", describeServedShare(sp, serve), formatWorkShare(take, "writes", sp))
 	w.addLine("out: responses%s = %s a second; in: %s",
-		formatIfReplicated(d, ", and each write to %.0f other replicas and %.0f other clusters", copies, d.Ships), display.Bytes(out), display.Bytes(in))
+		formatIfReplicated(d, ", and each write to %.0f other replicas and %.0f other clusters", copies, d.XDRTargets), display.Bytes(out), display.Bytes(in))
 	if moves > 0 {
 		w.addLine("the rebuild: %s a second", display.Bytes(moves))
 	}
-	w.addLine("limit: %s a second x %.3g", display.Bytes(k.Network), d.Limits.Network)
-	w.setQuotient(max(in, out)+moves, k.Network*d.Limits.Network, func(v float64) string { return display.Bytes(v) + "/s" })
+	w.addLine("limit: %s a second x %.3g", display.Bytes(k.NetworkBytesPerSec), d.Limits.Network)
+	w.setQuotient(max(in, out)+moves, k.NetworkBytesPerSec*d.Limits.Network, func(v float64) string { return display.Bytes(v) + "/s" })
 }
 
 // formatIfReplicated formats a phrase about replicas. It returns "" for a store that has none.
@@ -233,19 +233,19 @@ func formatIfReplicated(d *plan.Demand, format string, args ...any) string {
 
 // describeWorstNode names the node that a calculation describes, such as "the fullest of 3 nodes".
 func describeWorstNode(superlative string, sp *plan.Spread) string {
-	if sp.Alive == 1 {
+	if sp.LiveNodes == 1 {
 		return "the only server"
 	}
-	return fmt.Sprintf("the %s of %d servers", superlative, sp.Alive)
+	return fmt.Sprintf("the %s of %d servers", superlative, sp.LiveNodes)
 }
 
 // describeStoredShare says how much of the data the fullest node holds.
 func describeStoredShare(sp *plan.Spread, d *plan.Demand) string {
-	share := fmt.Sprintf("%.4g of the data", sp.Stored)
-	if sp.Alive == 1 && sp.Stored == 1 {
+	share := fmt.Sprintf("%.4g of the data", sp.StoredShare)
+	if sp.LiveNodes == 1 && sp.StoredShare == 1 {
 		share = "all of the data"
 	} else if store.Replicates(d.Store) {
-		share = fmt.Sprintf("%.4g of a replica", sp.Stored)
+		share = fmt.Sprintf("%.4g of a replica", sp.StoredShare)
 	}
 	return describeWorstNode("fullest", sp) + " holds " + share
 }
@@ -257,7 +257,7 @@ func describeServedShare(sp *plan.Spread, share float64) string {
 
 // formatWorkShare formats a node's share of a kind of work, such as "0.25 of all writes".
 func formatWorkShare(share float64, work string, sp *plan.Spread) string {
-	if sp.Alive == 1 {
+	if sp.LiveNodes == 1 {
 		return "all " + work
 	}
 	return fmt.Sprintf("%.4g of all %s", share, work)

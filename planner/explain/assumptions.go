@@ -18,34 +18,34 @@ func Assumptions(pl *plan.Planner, choices []plan.Choice, priced []planfile.Assu
 	mo := pl.Model
 	var list []planfile.Assumption
 	add := func(prior bool, format string, args ...any) {
-		list = append(list, planfile.Assumption{Text: fmt.Sprintf(format, args...), Prior: prior})
+		list = append(list, planfile.Assumption{Text: fmt.Sprintf(format, args...), IsDefaultEstimate: prior})
 	}
 	addCostAssumptions(pl, add)
 	add(mo.UsesDefault("failover_s"), "failover takes %v s after a process crash", mo.Failover)
-	if !mo.Latency() && pl.Req.Targets.Percentiles() {
+	if !mo.HasLatency() && pl.Req.Targets.HasLatencyTarget() {
 		add(true, "the p99 targets were not evaluated: the model has no latency measurements")
 	}
 	if read, write := pl.LatencySources(); max(read, write) > plan.IdleLatency {
 		add(false, "at the same share of its maximum throughput, a server has the latency of the test cluster, over the test's network")
 	}
-	if pl.Req.Redundancy.Strong {
+	if pl.Req.Redundancy.StrongConsistency {
 		add(true, "strong consistency: a partition needs a quorum and a complete replica, and a read costs %.2g us more CPU time",
-			plan.StrongRead*1e6)
+			plan.StrongReadCPUSeconds*1e6)
 	}
-	if mo.ScaleNodes == 0 {
+	if mo.ScalabilityMaxNodes == 0 {
 		add(true, "throughput grows linearly with the number of servers")
 	}
 	for _, c := range choices[:min(1, len(choices))] {
 		addTypeAssumptions(pl, &c, add)
 		list = append(list, priced...)
-		if n := c.Layout.Nodes; mo.ScaleNodes > 0 && n > 2*mo.ScaleNodes {
-			add(true, "extrapolation: %d servers, measured up to %d", n, mo.ScaleNodes)
+		if n := c.Layout.Nodes; mo.ScalabilityMaxNodes > 0 && n > 2*mo.ScalabilityMaxNodes {
+			add(true, "extrapolation: %d servers, measured up to %d", n, mo.ScalabilityMaxNodes)
 		}
 	}
 	addSizeAssumptions(pl, add)
 	addIgnoredKeys(pl, add)
 	if len(choices) > 0 {
-		if choices[0].Layout.Racks > 1 && mo.Latency() {
+		if choices[0].Layout.Racks > 1 && mo.HasLatency() {
 			add(pl.Req.Redundancy.ZoneRoundTrip.P90 == 0,
 				"each round trip between zones adds %v ms to the latency (redundancy.zone-round-trip)",
 				plan.ZoneRoundTrip(pl.Req).Times(1e3))
@@ -55,10 +55,10 @@ func Assumptions(pl *plan.Planner, choices []plan.Choice, priced []planfile.Assu
 				l.Copies, l.Racks, replicasLeftText(l.Copies, l.Racks))
 		}
 	}
-	if text := pl.Store.Topology().Wording().Placement; text != "" {
+	if text := pl.Store.Topology().Phrases().Placement; text != "" {
 		add(false, "%s", text)
 	}
-	slices.SortStableFunc(list, func(a, b planfile.Assumption) int { return b.Saves - a.Saves })
+	slices.SortStableFunc(list, func(a, b planfile.Assumption) int { return b.NodesSaved - a.NodesSaved })
 	return list
 }
 
@@ -81,20 +81,20 @@ func addCostAssumptions(pl *plan.Planner, add func(bool, string, ...any)) {
 	}
 	addReadAssumptions(pl, add)
 	add(mo.UsesDefaultRebuildRate(), "a rebuild sends at most %v MB/s and %v thousand records/s from each server process",
-		mo.MigrateBytes.Times(1e-6), mo.MigrateRecords.Times(1e-3))
+		mo.MigrateBytesPerSec.Times(1e-6), mo.MigrateRecordsPerSec.Times(1e-3))
 }
 
 // addReadAssumptions lists the cost of reads from flash, and the effect of reads from replicas.
 func addReadAssumptions(pl *plan.Planner, add func(bool, string, ...any)) {
 	switch us, measured := pl.Model.FlashReadCost(); {
-	case pl.Base.FlashReads == 0:
+	case pl.MedianDemand.FlashReads == 0:
 	case us == 0:
 		add(true, "a read from flash takes no more CPU time than one from memory, because the model lacks that cost; run fit again")
 	default:
 		add(!measured, "a read from flash takes a further %.3g us of CPU time", us)
 	}
 	switch {
-	case pl.Base.ReplicasRelievePrimaries():
+	case pl.MedianDemand.ReplicasRelievePrimaries():
 		add(false, "the replicas that are up take reads off their primary, and may return stale values")
 	case pl.Req.Traffic.SpreadReads:
 		add(false, "traffic.read-from=any adds no capacity, because every server already serves reads")
@@ -104,7 +104,7 @@ func addReadAssumptions(pl *plan.Planner, add func(bool, string, ...any)) {
 // addClientAssumptions lists the costs of batches, and the client behavior that determines the number of batches.
 func addClientAssumptions(pl *plan.Planner, add func(bool, string, ...any)) {
 	mo, r := pl.Model, pl.Req
-	if !mo.Batching() {
+	if !mo.HasBatchCosts() {
 		add(true, "clients batch their requests as in the model's runs")
 		return
 	}
@@ -122,7 +122,7 @@ func addClientAssumptions(pl *plan.Planner, add func(bool, string, ...any)) {
 	if count == "1" {
 		noun = "client connection"
 	}
-	add(false, "each server process has %s %s with a pipeline depth of %v", count, noun, r.Pipeline)
+	add(false, "each server process has %s %s with a pipeline depth of %v", count, noun, r.PipelineDepth)
 	if r.Multiplexing && !pl.Store.Traits().API.ExclusiveConnections {
 		add(false, "clients multiplex, so requests that they send at nearly the same time share a batch")
 	}
@@ -139,19 +139,19 @@ func replicasLeftText(copies, racks int) string {
 
 // addTypeAssumptions lists the assumptions about the recommended machine type.
 func addTypeAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, string, ...any)) {
-	t := c.Kind
+	t := c.MachineType
 	add(false, "the specifications of %s are %s: %s (%s)", t.Name, t.Confidence, t.Source, t.Date)
 	addMachineAssumptions(pl, c, add)
 	addPriceAssumptions(pl, c, add)
 	addShardAssumptions(pl, c, add)
 	addStoreAssumptions(pl, c, add)
-	if t.Hyperthreaded() && t.Machine() != pl.Model.Host.Type {
+	if t.Hyperthreaded() && t.MachineName() != pl.Model.Host.Type {
 		add(true, "%s: its %g vCPUs are hyperthreads of %g cores, and each does %s of the work of a core",
 			t.Name, t.VCPU, t.Cores, display.Percent(t.VCPUShare()))
 	}
-	if c.Loads.Wear > 0 && c.Loads.Use[planfile.Healthy][planfile.Endurance] == 0 {
+	if c.Loads.DriveWritesPerDay > 0 && c.Loads.Utilization[planfile.Healthy][planfile.Endurance] == 0 {
 		add(false, "%s: its devices are written %.2g times a day; endurance was not checked, because the provider replaces worn devices (limits.drive-writes-per-day sets a limit)",
-			t.Name, c.Loads.Wear)
+			t.Name, c.Loads.DriveWritesPerDay)
 	}
 	if pl.Req.Price == catalog.Spot {
 		add(true, "the provider may reclaim many spot servers at once, which redundancy.server-mttf does not include")
@@ -159,12 +159,12 @@ func addTypeAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, string,
 }
 
 func addSizeAssumptions(pl *plan.Planner, add func(bool, string, ...any)) {
-	r := pl.Model.Measured
+	r := pl.Model.MeasuredRange
 	for i := range pl.Req.Namespaces {
 		n := &pl.Req.Namespaces[i]
 		for _, s := range n.Sizes(plan.P50) {
-			if r.ValueMost > 0 && (s.Bytes < r.ValueLeast/2 || s.Bytes > r.ValueMost*2) {
-				add(true, "extrapolation: values of %.0f bytes (%s), measured %.0f to %.0f", s.Bytes, n.Name, r.ValueLeast, r.ValueMost)
+			if r.MaxValueBytes > 0 && (s.Bytes < r.MinValueBytes/2 || s.Bytes > r.MaxValueBytes*2) {
+				add(true, "extrapolation: values of %.0f bytes (%s), measured %.0f to %.0f", s.Bytes, n.Name, r.MinValueBytes, r.MaxValueBytes)
 			}
 		}
 	}
@@ -172,7 +172,7 @@ func addSizeAssumptions(pl *plan.Planner, add func(bool, string, ...any)) {
 
 // addPriceAssumptions states the sources of the prices that are not in the machine's catalog row.
 func addPriceAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, string, ...any)) {
-	t := c.Kind
+	t := c.MachineType
 	v := t.Volume
 	if files, billed := c.FileVolume(); billed {
 		v = files
@@ -183,11 +183,11 @@ func addPriceAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, string
 			add(true, "%s: %s", v.Disk.Name, v.Disk.Note)
 		}
 	}
-	if p := t.Traffic(); p != nil && (c.Layout.Racks > 1 || pl.Base.Ships > 0) {
+	if p := t.TrafficPrices(); p != nil && (c.Layout.Racks > 1 || pl.MedianDemand.XDRTargets > 0) {
 		add(false, "%s charges $%g per GiB between zones and $%g between regions in North America, unless the traffic keys override it: %s (%s)",
 			t.Provider, p.CrossZone, p.CrossRegion, p.Source, p.Date)
 	}
-	if c.Layout.Racks > 1 && c.Traffic > 0 {
+	if c.Layout.Racks > 1 && c.FixedUSDPerHour > 0 {
 		updates := "; an update carries the whole record"
 		if pl.Store.Traits().API.Collections {
 			updates = ""
@@ -199,17 +199,17 @@ func addPriceAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, string
 // describeReadRouting says where clients send their operations, and how much money zone-local reads save.
 func describeReadRouting(pl *plan.Planner, c *plan.Choice) string {
 	masters := "send each operation to the partition's master"
-	if pl.Req.Traffic.SpreadReads && !pl.Req.Redundancy.Strong {
+	if pl.Req.Traffic.SpreadReads && !pl.Req.Redundancy.StrongConsistency {
 		masters = "read from any replica"
 	}
-	k := pl.MedianMachine(c.Kind)
-	saving := pl.Base.Transfer(&pl.Base.Stated, c.Layout, &k).Avoidable * k.ZonePrice
+	k := pl.MedianMachine(c.MachineType)
+	saving := pl.MedianDemand.BilledTraffic(&pl.MedianDemand.StatedLoad, c.Layout, &k).AvoidableClientGiB * k.ZonePrice
 	switch {
-	case pl.Base.ZoneReads:
+	case pl.MedianDemand.ZoneReads:
 		return fmt.Sprintf("read from a replica in their own zone if there is one, which saves $%s a month", display.Thousands(saving))
-	case pl.Req.Redundancy.Strong && pl.Req.Traffic.ZoneReads:
+	case pl.Req.Redundancy.StrongConsistency && pl.Req.Traffic.ZoneLocalReads:
 		return masters + " (traffic.read-from does not apply to strong consistency)"
-	case pl.Req.Redundancy.Strong || saving < 1:
+	case pl.Req.Redundancy.StrongConsistency || saving < 1:
 		return masters
 	}
 	return fmt.Sprintf("%s (traffic.read-from=zone would save $%s a month)", masters, display.Thousands(saving))
@@ -218,7 +218,7 @@ func describeReadRouting(pl *plan.Planner, c *plan.Choice) string {
 // addStoreAssumptions lists the store's own assumptions, and the deleted or expired records that still take space.
 func addStoreAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, string, ...any)) {
 	for _, a := range pl.Store.Caveats(pl.Req).Assumptions {
-		add(a.Prior, "%s", a.Text)
+		add(a.IsDefaultEstimate, "%s", a.Text)
 	}
 	if text := deadRecordsText(pl, c); text != "" {
 		add(false, "%s", text)
@@ -232,43 +232,43 @@ func deadRecordsText(pl *plan.Planner, c *plan.Choice) string {
 	if !c.Feasible {
 		return ""
 	}
-	k := pl.MedianMachine(c.Kind)
-	d := pl.Base.On(pl.Shapes.Of(c.Layout), &k)
-	if d.Waiting < noticeable*d.Records {
+	k := pl.MedianMachine(c.MachineType)
+	d := pl.MedianDemand.WithDeadRecordsOn(pl.Shapes.Of(c.Layout), &k)
+	if d.PendingDeadRecords < noticeable*d.Records {
 		return ""
 	}
 	return fmt.Sprintf("%s of the stored records are deleted or expired ones that a server keeps until a scan of its %s of devices finds no older version of them; a smaller device-size frees them sooner",
-		display.Percent(d.Waiting/d.Records), display.Bytes(k.Device))
+		display.Percent(d.PendingDeadRecords/d.Records), display.Bytes(k.DeviceBytes))
 }
 
 // PricedAssumption describes an assumption about machines of type t, and how many extra servers the assumption
 // requires.
-func PricedAssumption(pl *plan.Planner, t *catalog.Type, a planfile.Assumption) string {
+func PricedAssumption(pl *plan.Planner, t *catalog.MachineType, a planfile.Assumption) string {
 	l, k := &pl.Req.Limits, pl.MedianMachine(t)
 	text := cmp.Or(map[string]string{
 		"limits.memory-reserve": display.Bytes(l.MemoryReserve.P50) + " of memory is reserved for the operating system",
 		"probability": "the plan must meet the requirements with a probability of " +
-			display.Odds(pl.Req.Probability) + " instead of 50%",
-		"redundancy.fail-nodes": "all targets must be met after the loss of " + Nodes(pl.Req.Redundancy.FailNodes),
+			display.Probability(pl.Req.Probability) + " instead of 50%",
+		"redundancy.fail-nodes": "all targets must be met after the loss of " + FormatNodeCount(pl.Req.Redundancy.FailNodes),
 		"limits.device": "devices stay below the fill level of " +
-			display.Percent(model.MaxFill(model.MaxMark)) + " that defragmentation can sustain",
+			display.Percent(model.MaxFill(model.MaxLowWaterMark)) + " that defragmentation can sustain",
 		"limits.memory":           "memory use is limited to " + display.Percent(l.Memory.P50),
 		"limits.device-iops":      "device load is limited to " + display.Percent(l.IOPS.P50) + " of the IOPS",
 		"limits.device-bandwidth": "device load is limited to " + display.Percent(l.Bandwidth.P50) + " of the bandwidth",
 		"limits.cpu":              "CPU use is limited to " + display.Percent(l.CPU.P50),
 		"limits.network":          "network use is limited to " + display.Percent(l.Network.P50) + " of the sustained bandwidth",
 		"limits.drive-writes-per-day": fmt.Sprintf("%s: its devices tolerate %.3g drive writes per day",
-			t.Name, pl.Base.Limits.AllowedWear(&k)),
+			t.Name, pl.MedianDemand.Limits.AllowedWear(&k)),
 		"model.cpu":           "the CPU cost of operations is uncertain, and fit can narrow its range",
 		"model.migration":     "the rebuild rate is uncertain, and fit can narrow its range",
 		"catalog.device_iops": "the devices may be slower than the catalog states, and headroom-loadgen device can measure them",
 		"catalog.network_baseline": fmt.Sprintf("%s: the sustained network bandwidth is %s Gbps, because only a maximum is known",
-			t.Name, formatTriple(model.Triple(t.Baseline()).Times(8e-9))),
+			t.Name, formatEstimate(model.Estimate(t.BaselineBandwidthRange()).Times(8e-9))),
 		"catalog.network_packets":  t.Name + ": the provider's limit on packets is uncertain",
 		"catalog.device_bandwidth": t.Name + ": the device bandwidth is taken as the IOPS times 4 KiB",
 	}[a.Input], a.Input)
-	if a.Saves > 0 {
-		text += ": this assumption costs " + Nodes(a.Saves)
+	if a.NodesSaved > 0 {
+		text += ": this assumption costs " + FormatNodeCount(a.NodesSaved)
 		if pl.Req.Redundancy.Sites > 1 {
 			text += " per site"
 		}

@@ -57,7 +57,7 @@ func findingText(c *planfile.HealthCheck) string {
 	switch c.Cause {
 	case "":
 		return "Note: " + c.Evidence + "."
-	case planfile.FailsNow:
+	case planfile.CauseFailsNow:
 		return "Not healthy: " + c.Evidence + "."
 	}
 	return "At risk: " + c.Evidence + "."
@@ -67,11 +67,11 @@ func findingText(c *planfile.HealthCheck) string {
 func checkCountText(x *planfile.Health) string {
 	text := fmt.Sprintf("%d of %d checks are ok", x.Count(planfile.CheckOK), len(x.Checks))
 	switch x.Status {
-	case planfile.Sound:
+	case planfile.StatusHealthy:
 		text = "Healthy as far as checked: " + text
-	case planfile.Incomplete:
+	case planfile.StatusIncomplete:
 		text = "Health unknown, the view is incomplete: " + text
-	case planfile.Failing:
+	case planfile.StatusFailing:
 		text = fmt.Sprintf("Failing: %s, %d at risk", text, x.Count(planfile.CheckAtRisk))
 	default:
 		text = fmt.Sprintf("Needs attention: %s, %d at risk", text, x.Count(planfile.CheckAtRisk))
@@ -80,7 +80,7 @@ func checkCountText(x *planfile.Health) string {
 		return text + "; all could run."
 	}
 	text += fmt.Sprintf("; %d could not run", x.NotChecked)
-	if named := text + " (" + checkTitles(x.WithOutcome(planfile.CheckNotRun)) + ")."; len(named) <= display.Width {
+	if named := text + " (" + checkTitles(x.WithOutcome(planfile.CheckNotRun)) + ")."; len(named) <= display.TerminalWidth {
 		return named
 	}
 	return text + "."

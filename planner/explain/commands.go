@@ -20,7 +20,7 @@ var featuresWithoutCost = []requirements.Feature{requirements.Bitmaps, requireme
 // command that have no cost.
 func commandWarnings(pl *plan.Planner) (notes []planfile.Note) {
 	r := pl.Req
-	if r.Today.Watched > 0 || pl.Base.Reads+pl.Base.Writes == 0 {
+	if r.CurrentCluster.WatchedSeconds > 0 || pl.MedianDemand.Reads+pl.MedianDemand.Writes == 0 {
 		return nil
 	}
 	if text := commandAssumption(pl); text != "" {
@@ -28,11 +28,11 @@ func commandWarnings(pl *plan.Planner) (notes []planfile.Note) {
 	}
 	free := slices.DeleteFunc(slices.Clone(featuresWithoutCost), func(f requirements.Feature) bool { return !r.Application.Uses(f) })
 	if len(pl.Store.Traits().API.Commands) == 0 {
-		free = r.Application.Except(requirements.LargeValues, requirements.Eviction)
+		free = r.Application.FeaturesExcept(requirements.LargeValues, requirements.Eviction)
 	}
 	lacksCPUTime := func(n requirements.Namespace) bool { return n.Observed.ReadCPU+n.Observed.WriteCPU == 0 }
 	if len(free) > 0 && slices.ContainsFunc(r.Namespaces, lacksCPUTime) {
-		notes = append(notes, planfile.Notef(planfile.CodeAssumed, "the plan includes no CPU time for %s", requirements.Join(free)))
+		notes = append(notes, planfile.Notef(planfile.CodeAssumed, "the plan includes no CPU time for %s", requirements.JoinList(free)))
 	}
 	return notes
 }
@@ -59,7 +59,7 @@ func commandAssumption(pl *plan.Planner) (text string) {
 // connectionWarnings warns of many connections to a store whose model has no memory cost for them.
 func connectionWarnings(pl *plan.Planner) []planfile.Note {
 	const maxNegligibleConnections = 2000
-	if pl.Base.ConnectionMemory > 0 || pl.Req.Connections.P50 <= maxNegligibleConnections {
+	if pl.MedianDemand.ConnectionMemory > 0 || pl.Req.Connections.P50 <= maxNegligibleConnections {
 		return nil
 	}
 	return []planfile.Note{planfile.Notef(planfile.CodeAssumed,
@@ -68,7 +68,7 @@ func connectionWarnings(pl *plan.Planner) []planfile.Note {
 
 // fsyncWarnings states the assumed time of an fsync, if writes wait for fsync and store.fsync-time is not set.
 func fsyncWarnings(pl *plan.Planner, c *plan.Choice) []planfile.Note {
-	wait := pl.Base.FsyncTime(new(pl.MedianMachine(c.Kind)))
+	wait := pl.MedianDemand.FsyncTime(new(pl.MedianMachine(c.MachineType)))
 	if wait == 0 || pl.Req.Store.FsyncTime > 0 {
 		return nil
 	}
@@ -83,7 +83,7 @@ func describeFileDisk(c *plan.Choice) string {
 	case v == nil:
 		return ""
 	case billed:
-		return Volume(v) + ", for persistence"
+		return DescribeVolume(v) + ", for persistence"
 	}
 	return fmt.Sprintf("%s of local disk for persistence", display.Bytes(v.Bytes))
 }

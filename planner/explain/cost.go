@@ -26,26 +26,26 @@ func writeCost(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, choices []
 	s.addf("%s", unpricedTypesText(choices))
 	s.addf("%s", describeCheapest(pl, p, &choices[0]))
 	s.addf("%s", describeOtherProviders(p))
-	s.addf("%s", Managed(p))
-	if p.Instead != nil {
-		s.addf("%s", p.Instead.Text)
+	s.addf("%s", DescribeManagedOffer(p))
+	if p.CurrentComparison != nil {
+		s.addf("%s", p.CurrentComparison.Text)
 	}
 	s.addf("%s", uncheckedTypeText(choices))
 }
 
 func describeTotalCost(pl *plan.Planner, c *plan.Choice) string {
-	contract := priceTypeSuffixes[c.Kind.BilledPrice(pl.Req.Price)]
-	if math.IsNaN(c.Total()) {
+	contract := priceTypeSuffixes[c.MachineType.BilledPriceType(pl.Req.Price)]
+	if math.IsNaN(c.TotalUSDPerHour()) {
 		return "The price is unknown. Give your price in a catalog file (--catalog)"
 	}
-	text := fmt.Sprintf("Total: %s ($%.2f an hour)%s", formatMonthly(c.Total()), c.Total(), contract)
-	if where := Where(c.Kind.Provider, c.Kind.Region); where != "" {
+	text := fmt.Sprintf("Total: %s ($%.2f an hour)%s", formatMonthly(c.TotalUSDPerHour()), c.TotalUSDPerHour(), contract)
+	if where := ProviderAndRegion(c.MachineType.Provider, c.MachineType.Region); where != "" {
 		text += ", on " + where
 	}
 	if c.Sites > 1 {
 		text += fmt.Sprintf(", for all %.0f sites", c.Sites)
 	}
-	if c.Traffic == 0 && pl.Bill(c).Disks == 0 && c.Layout.Racks == 1 && !pl.Req.License.Priced() {
+	if c.FixedUSDPerHour == 0 && pl.Bill(c).Disks == 0 && c.Layout.Racks == 1 && !pl.Req.License.Priced() {
 		text += ", for servers only"
 	}
 	return text
@@ -59,10 +59,10 @@ func formatMonthly(hour float64) string {
 // describeChoice names a feasible choice and its total cost.
 func describeChoice(c *plan.Choice) string {
 	price := "at an unknown price"
-	if usd := c.Total(); !math.IsNaN(usd) {
+	if usd := c.TotalUSDPerHour(); !math.IsNaN(usd) {
 		price = formatMonthly(usd)
 	}
-	return fmt.Sprintf("%d x %s%s, replication factor %d, %s", c.Layout.Nodes, c.Kind.Name, placementText(c), c.Layout.Copies, price)
+	return fmt.Sprintf("%d x %s%s, replication factor %d, %s", c.Layout.Nodes, c.MachineType.Name, placementText(c), c.Layout.Copies, price)
 }
 
 // placementText returns a phrase such as " in 3 zones", or "" for a single zone.
@@ -77,13 +77,13 @@ func placementText(c *plan.Choice) string {
 func unpricedTypesText(choices []plan.Choice) string {
 	all, unknown := map[string]bool{}, map[string]bool{}
 	for i := range choices {
-		k := choices[i].Kind
-		all[k.Machine()] = true
+		k := choices[i].MachineType
+		all[k.MachineName()] = true
 		if math.IsNaN(k.USDPerHour) {
-			unknown[k.Machine()] = true
+			unknown[k.MachineName()] = true
 		}
 	}
-	if len(unknown) == 0 || math.IsNaN(choices[0].Kind.USDPerHour) {
+	if len(unknown) == 0 || math.IsNaN(choices[0].MachineType.USDPerHour) {
 		return ""
 	}
 	return fmt.Sprintf("Not ranked: %d of %s without a published price. Add their prices with --catalog.",
@@ -93,12 +93,12 @@ func unpricedTypesText(choices []plan.Choice) string {
 // uncheckedTypeText warns that the recommended type's catalog row was not checked against the provider's page, and
 // names the cheapest type with a checked row.
 func uncheckedTypeText(choices []plan.Choice) string {
-	if choices[0].Kind.Confidence != catalog.Uncertain {
+	if choices[0].MachineType.Confidence != catalog.Uncertain {
 		return ""
 	}
 	text := fmt.Sprintf("The specifications of %s were not checked against its provider's page (%s)",
-		choices[0].Kind.Name, choices[0].Kind.Source)
-	i := slices.IndexFunc(choices, func(c plan.Choice) bool { return c.Feasible && c.Kind.Confidence != catalog.Uncertain })
+		choices[0].MachineType.Name, choices[0].MachineType.Source)
+	i := slices.IndexFunc(choices, func(c plan.Choice) bool { return c.Feasible && c.MachineType.Confidence != catalog.Uncertain })
 	if i < 0 {
 		return text + ", and no checked type meets the requirements."
 	}
@@ -106,39 +106,39 @@ func uncheckedTypeText(choices []plan.Choice) string {
 }
 
 // priceTypeSuffixes names each price type after an amount. The on-demand price has no suffix.
-var priceTypeSuffixes = map[catalog.Price]string{
+var priceTypeSuffixes = map[catalog.PriceType]string{
 	catalog.Reserved1Yr: ", reserved for one year", catalog.Reserved3Yr: ", reserved for three years", catalog.Spot: ", as spot servers",
 }
 
 // BillItems lists the items that apply to a choice, each with its arithmetic.
 func BillItems(pl *plan.Planner, c *plan.Choice) []planfile.BillItem {
-	b, t := pl.Bill(c), c.Kind
+	b, t := pl.Bill(c), c.MachineType
 	if b == nil {
 		return nil
 	}
 	n := c.Layout.Nodes * int(c.Sites)
 	list := []planfile.BillItem{billItem("machines", "Machines", b.Machines,
-		fmt.Sprintf("%d x %s at $%.4g an hour%s", n, t.Machine(), t.USDPerHour, priceTypeSuffixes[t.BilledPrice(pl.Req.Price)]))}
+		fmt.Sprintf("%d x %s at $%.4g an hour%s", n, t.MachineName(), t.USDPerHour, priceTypeSuffixes[t.BilledPriceType(pl.Req.Price)]))}
 	if v := t.Volume; v != nil {
-		list = append(list, billItem("disks", "Network disks", b.Disks, fmt.Sprintf("%d x %s", n, Volume(v))))
+		list = append(list, billItem("disks", "Network disks", b.Disks, fmt.Sprintf("%d x %s", n, DescribeVolume(v))))
 	} else if b.Disks > 0 {
 		list = append(list, billItem("disks", "Network disks", b.Disks, fmt.Sprintf("%d x %s", n, describeFileDisk(c))))
 	}
 	if l := pl.Req.License; b.Licenses > 0 {
 		list = append(list, billItem("licenses", "Licenses", b.Licenses,
-			fmt.Sprintf("%s at $%g, and %.3g TB at $%g", Nodes(n), l.PerNode, pl.Base.Body/1e12, l.PerTB)))
+			fmt.Sprintf("%s at $%g, and %.3g TB at $%g", FormatNodeCount(n), l.PerNode, pl.MedianDemand.BodyBytes/1e12, l.PerTB)))
 	}
 	k := pl.MedianMachine(t)
-	moved, own := pl.Base.Transfer(&pl.Base.Stated, c.Layout, &k), &pl.Req.Traffic
+	moved, own := pl.MedianDemand.BilledTraffic(&pl.MedianDemand.StatedLoad, c.Layout, &k), &pl.Req.Traffic
 	basis := func(gib, price float64) string { return fmt.Sprintf("%s GiB at $%.4g", display.Thousands(gib), price) }
-	if c.Layout.Racks > 1 && (t.Traffic() != nil || own.CrossZone != nil) {
+	if c.Layout.Racks > 1 && (t.TrafficPrices() != nil || own.CrossZone != nil) {
 		if !t.Managed() {
 			list = append(list, billItem("cross_zone_replication", "Cross-zone replication", b.Replication,
 				basis(moved.Replication, k.ZonePrice)))
 		}
 		list = append(list, billItem("cross_zone_clients", "Cross-zone client traffic", b.Clients, basis(moved.Clients, k.ZonePrice)))
 	}
-	if pl.Base.Ships > 0 && (t.Traffic() != nil || own.XDR != nil) {
+	if pl.MedianDemand.XDRTargets > 0 && (t.TrafficPrices() != nil || own.XDR != nil) {
 		list = append(list, billItem("xdr", "XDR traffic", b.XDR, basis(moved.XDR, k.XDRPrice)))
 	}
 	return list
@@ -152,42 +152,43 @@ func billItem(item, name string, usd float64, basis string) planfile.BillItem {
 // license, or if the cost includes the license.
 func UnpricedLicense(p *planfile.Plan) string {
 	s, err := registry.Open(p.Store)
-	if err != nil || !s.Traits().Licensed || p.Best() == nil || p.Requirements == nil || p.Requirements.License.For(s.ID().Name).Priced() {
+	if err != nil || !s.Traits().HasPaidEdition || p.Best() == nil || p.Requirements == nil ||
+		p.Requirements.License.For(s.ID().Name).Priced() {
 		return ""
 	}
 	return "The cost of " + p.Store.Title() + " excludes licenses; the license keys of the requirements add them."
 }
 
-// Volume describes a network disk.
-func Volume(v *catalog.Volume) string {
+// DescribeVolume describes a network disk.
+func DescribeVolume(v *catalog.Volume) string {
 	return fmt.Sprintf("%s of %s GiB, %s IOPS, %s MB/s",
 		v.Disk.Name, display.Thousands(v.Bytes/plan.GiB), display.Thousands(v.IOPS), display.Thousands(v.BytesPerSec/1e6))
 }
 
-// Exclusions lists the costs that the bill of a choice does not include.
-func Exclusions(pl *plan.Planner, c *plan.Choice) []string {
-	list := deploymentOf(pl, c).Excluded
-	cloud, own := c.Kind.Traffic() != nil, &pl.Req.Traffic
+// ExcludedCosts lists the costs that the bill of a choice does not include.
+func ExcludedCosts(pl *plan.Planner, c *plan.Choice) []string {
+	list := deploymentOf(pl, c).ExcludedCosts
+	cloud, own := c.MachineType.TrafficPrices() != nil, &pl.Req.Traffic
 	switch zoned := c.Layout.Racks > 1; {
 	case zoned && !cloud && own.CrossZone == nil:
 		list = append(list, "traffic between zones, which is free in your own data center")
 	case !zoned && cloud:
 		list = append(list, "cross-zone traffic, because servers and clients are assumed to be in one zone")
 	}
-	if pl.Base.Ships > 0 && !cloud && own.XDR == nil {
+	if pl.MedianDemand.XDRTargets > 0 && !cloud && own.XDR == nil {
 		list = append(list, "XDR traffic, whose price is unknown")
 	}
-	if v, billed := c.FileVolume(); v != nil && !billed && !(c.Kind.Bytes() >= v.Bytes) {
+	if v, billed := c.FileVolume(); v != nil && !billed && !(c.MachineType.TotalDeviceBytes() >= v.Bytes) {
 		list = append(list, describeFileDisk(c)+" on each server")
 	}
-	if pl.Base.Ships >= pl.Base.Sites {
+	if pl.MedianDemand.XDRTargets >= pl.MedianDemand.Sites {
 		list = append(list, "XDR target clusters beyond redundancy.sites")
 	}
 	grown := *c
-	pl.PriceTraffic(&grown, &pl.Base.Grown)
-	if grown.Traffic > c.Traffic {
+	pl.PriceTraffic(&grown, &pl.MedianDemand.LoadAfterGrowth)
+	if grown.FixedUSDPerHour > c.FixedUSDPerHour {
 		list = append(list, fmt.Sprintf("growth in traffic, which adds $%s a month by month %.0f",
-			display.Thousands((grown.Traffic-c.Traffic)*planfile.HoursPerMonth), pl.Req.Horizon))
+			display.Thousands((grown.FixedUSDPerHour-c.FixedUSDPerHour)*planfile.HoursPerMonth), pl.Req.HorizonMonths))
 	}
 	traffic := "Internet traffic"
 	if pl.Replicates() {

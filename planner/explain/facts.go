@@ -10,17 +10,17 @@ import (
 	"headroom/workloads/display"
 )
 
-// Fact is one labeled result, with an optional detail.
-type Fact struct{ Label, Text, Detail string }
+// LabeledResult is one labeled result, with an optional detail.
+type LabeledResult struct{ Label, Text, Detail string }
 
-// Facts describes a recommendation. It always returns the same labels in the same order: servers, cost,
+// KeyResults describes a recommendation. It always returns the same labels in the same order: servers, cost,
 // bottleneck and utilization. The capacity report and the comparisons of plans share them.
-func Facts(a *planfile.Answer) [4]Fact {
-	servers, cost := Fact{Label: "Servers", Text: "not feasible"}, Fact{Label: "Cost per month", Text: "none"}
-	bottleneck := Fact{Label: "Bottleneck", Text: "none"}
-	use := Fact{Label: "Highest utilization", Text: "none"}
+func KeyResults(a *planfile.Recommendation) [4]LabeledResult {
+	servers, cost := LabeledResult{Label: "Servers", Text: "not feasible"}, LabeledResult{Label: "Cost per month", Text: "none"}
+	bottleneck := LabeledResult{Label: "Bottleneck", Text: "none"}
+	use := LabeledResult{Label: "Highest utilization", Text: "none"}
 	if a.Nodes == 0 {
-		return [4]Fact{servers, cost, bottleneck, use}
+		return [4]LabeledResult{servers, cost, bottleneck, use}
 	}
 	servers.Text = fmt.Sprintf("%d × %s", a.Servers, a.Type)
 	servers.Detail = fmt.Sprintf("replication factor %d", a.Copies)
@@ -33,28 +33,28 @@ func Facts(a *planfile.Answer) [4]Fact {
 	if a.Servers > a.Nodes {
 		servers.Detail += fmt.Sprintf(", %d per site", a.Nodes)
 	}
-	cost.Text, cost.Detail = "no price", Where(a.Provider, a.Region)
+	cost.Text, cost.Detail = "no price", ProviderAndRegion(a.Provider, a.Region)
 	if a.USDPerMonth != nil {
 		cost.Text = display.Dollars(*a.USDPerMonth)
 	}
 	bottleneck.Text = planfile.BottleneckLabel(planfile.ResourceName(a.Bottleneck))
-	if a.Bottleneck == planfile.Redundant.Key() {
+	if a.Bottleneck == planfile.Redundancy.Key() {
 		bottleneck.Detail = "set by the failures to survive"
 	}
-	if b := a.Binding; b != nil && b.Utilisation != nil {
+	if b := a.BusiestResource; b != nil && b.Utilisation != nil {
 		name := planfile.ResourceName(b.Resource)
 		use.Text = display.Percent(*b.Utilisation) + " of the limit"
 		use.Detail = name + ", " + planfile.StateName(b.State)
-		if a.Bottleneck != b.Resource && a.Bottleneck != planfile.Redundant.Key() {
+		if a.Bottleneck != b.Resource && a.Bottleneck != planfile.Redundancy.Key() {
 			// The medians and the Monte Carlo samples can be limited by different resources.
 			bottleneck.Text, bottleneck.Detail = name+" and "+bottleneck.Text, bottleneck.Text+" rules out fewer servers"
 		}
 	}
-	return [4]Fact{servers, cost, bottleneck, use}
+	return [4]LabeledResult{servers, cost, bottleneck, use}
 }
 
 // ShardCount names the shards of a recommendation and their threads. It is empty for a store without shards.
-func ShardCount(a *planfile.Answer) string {
+func ShardCount(a *planfile.Recommendation) string {
 	switch {
 	case a.Shards == 0:
 		return ""
@@ -64,9 +64,9 @@ func ShardCount(a *planfile.Answer) string {
 	return display.Plural(a.Shards, "shard")
 }
 
-// Survives names the simultaneous failures that a cluster tolerates.
-func Survives(t planfile.Tolerance) string {
-	switch zones, servers := formatZones(t.FailRacks), Nodes(t.FailNodes); {
+// FormatTolerance names the simultaneous failures that a cluster tolerates.
+func FormatTolerance(t planfile.FailureTolerance) string {
+	switch zones, servers := formatZones(t.FailRacks), FormatNodeCount(t.FailNodes); {
 	case t.FailRacks > 0 && t.FailNodes > 1:
 		return zones + " or " + servers
 	case t.FailRacks > 0:
@@ -79,7 +79,7 @@ func Survives(t planfile.Tolerance) string {
 
 // CostChange compares the monthly cost of a recommendation with that of another, such as "+$120 (+8%)". It
 // returns "" if either is unknown.
-func CostChange(from, to *planfile.Answer) string {
+func CostChange(from, to *planfile.Recommendation) string {
 	if from.USDPerMonth == nil || to.USDPerMonth == nil || *from.USDPerMonth <= 0 {
 		return ""
 	}
@@ -127,9 +127,9 @@ func (c BillChange) String() string {
 	return c.Name + " +" + display.Dollars(c.After-c.Before)
 }
 
-// Change states in one sentence how a recommendation changes.
-func Change(from, to *planfile.Answer) string {
-	before, after := Facts(from)[0].Text, Facts(to)[0].Text
+// RecommendationChangeText states in one sentence how a recommendation changes.
+func RecommendationChangeText(from, to *planfile.Recommendation) string {
+	before, after := KeyResults(from)[0].Text, KeyResults(to)[0].Text
 	text := "The cluster changes from " + before + " to " + after + "."
 	switch {
 	case to.Nodes == 0:

@@ -15,26 +15,27 @@ import (
 // goodHitRatio is the hit ratio above which more memory brings a cache little benefit.
 const goodHitRatio = 0.95
 
-// Health sets the findings and the advice of an observed cluster. On entry, h.Text must describe the cluster's
+// SetHealthFindings sets the findings and the advice of an observed cluster. On entry, h.Text must describe the cluster's
 // spare capacity. On return, it holds all findings. memory may be nil.
-func Health(h *planfile.Headroom, r *requirements.Requirements, memory *planfile.MemoryBudget) {
+func SetHealthFindings(h *planfile.Headroom, r *requirements.Requirements, memory *planfile.MemoryBudget) {
 	x := h.Health
 	var texts, remedies []string
 	for _, c := range findings(x) {
 		texts, remedies = append(texts, findingText(&c)), append(remedies, c.Remedy)
 	}
 	texts = slices.Insert(texts, x.Count(planfile.CheckAtRisk), checkCountText(x))
-	if c := x.Check(planfile.CheckMemory); c.Outcome == planfile.CheckOK && c.Remedy == "" && (!r.Today.Evicting || c.SecondsLeft != nil) {
+	if c := x.Check(planfile.CheckMemory); c.Outcome == planfile.CheckOK && c.Remedy == "" &&
+		(!r.CurrentCluster.Evicting || c.SecondsLeft != nil) {
 		texts = append(texts, display.Capitalize(c.Evidence)+".")
 	}
 	x.Findings = withoutEmpty(append(texts, h.Text, describeCache(x)))
 	x.Advice = withoutEmpty(slices.Concat(remedies, capacityAdvice(h, r), memoryAdvice(memory), cacheAdvice(x, r)))
-	if len(x.Advice) == 0 && x.Status == planfile.Sound {
+	if len(x.Advice) == 0 && x.Status == planfile.StatusHealthy {
 		x.Advice = []string{"Nothing needs to change now."}
 	}
 	h.Text = strings.Join(x.Findings, " ")
-	if unknown := r.Today.Unknown; len(unknown) > 0 {
-		h.Notes = append(h.Notes, planfile.Notef(planfile.CodeNotEvaluated, "Not measured: %s.", requirements.Join(unknown)))
+	if unknown := r.CurrentCluster.UnknownAspects; len(unknown) > 0 {
+		h.Notes = append(h.Notes, planfile.Notef(planfile.CodeNotEvaluated, "Not measured: %s.", requirements.JoinList(unknown)))
 	}
 }
 
@@ -44,7 +45,7 @@ func withoutEmpty(texts []string) []string {
 
 func describeCache(x *planfile.Health) string {
 	switch {
-	case x.HitRatio != nil && x.Cache:
+	case x.HitRatio != nil && x.IsCache:
 		return fmt.Sprintf("The hit ratio is %s, with %s evictions a second.",
 			display.Percent(*x.HitRatio), display.Number(x.EvictionsPerSec))
 	case x.HitRatio != nil:
@@ -59,10 +60,10 @@ func describeCache(x *planfile.Health) string {
 // failure.
 func capacityAdvice(h *planfile.Headroom, r *requirements.Requirements) (list []string) {
 	const noticeable = 64 << 20
-	x, t := h.Health, &r.Today
+	x, t := h.Health, &r.CurrentCluster
 	switch {
 	case t.Fragmentation <= noticeable || t.Fragmentation <= t.Resident/3:
-	case t.HeldByScripts():
+	case t.FragmentedByScripts():
 		list = append(list, fmt.Sprintf("Cached scripts take %s of %s resident: pass changing values as arguments instead of generating scripts, then run SCRIPT FLUSH.",
 			display.Bytes(t.ScriptMemory), display.Bytes(t.Resident)))
 	default:
@@ -71,12 +72,12 @@ func capacityAdvice(h *planfile.Headroom, r *requirements.Requirements) (list []
 	}
 	for i := range h.Resources {
 		res := &h.Resources[i]
-		onlyAfterFailure := planfile.OrInf(res.Spare) <= 0 && planfile.OrInf(res.Healthy) <= 1+plan.Tolerance
-		if onlyAfterFailure && (res.Resource != planfile.DataLimit || !x.Cache) {
+		onlyAfterFailure := planfile.OrInf(res.Spare) <= 0 && planfile.OrInf(res.HealthyUtilization) <= 1+plan.UtilizationEpsilon
+		if onlyAfterFailure && (res.Resource != planfile.DataLimit || !x.IsCache) {
 			list = append(list, fmt.Sprintf("Add capacity for %s, as in the recommended cluster.", res.Name))
 		}
 	}
-	if !h.Survives && r.Redundancy.FailNodes > 0 && !x.Cache {
+	if !h.Survives && r.Redundancy.FailNodes > 0 && !x.IsCache {
 		list = append(list, "Keep a replica of all data on another server, to tolerate the loss of one.")
 	}
 	return list
@@ -84,21 +85,21 @@ func capacityAdvice(h *planfile.Headroom, r *requirements.Requirements) (list []
 
 // canCaptureTraffic reports whether the plan may advise capturing the traffic of today's servers.
 func canCaptureTraffic(r *requirements.Requirements) bool {
-	if r.Today.Store.Name == "" {
-		return r.Today.System == ""
+	if r.CurrentCluster.Store.Name == "" {
+		return r.CurrentCluster.System == ""
 	}
-	s, err := registry.Open(r.Today.Store)
-	return err != nil || !s.Caveats(r).NoCapture
+	s, err := registry.Open(r.CurrentCluster.Store)
+	return err != nil || !s.Caveats(r).NoTrafficCapture
 }
 
 // cacheAdvice says whether more memory would help a full cache.
 func cacheAdvice(x *planfile.Health, r *requirements.Requirements) []string {
 	switch {
-	case !r.Today.Evicting || r.Targets.HitRatio > 0:
+	case !r.CurrentCluster.Evicting || r.Targets.HitRatio > 0:
 		return nil
 	case r.Cache.Curve != nil:
 		return []string{"Choose the size of the cache from its hit ratio against memory, or set targets.hit-ratio."}
-	case x.HitRatio != nil && *x.HitRatio >= goodHitRatio && r.Today.EvictsEarly():
+	case x.HitRatio != nil && *x.HitRatio >= goodHitRatio && r.CurrentCluster.EvictsEarly():
 		return nil // the health check of evictions already gives advice
 	case x.HitRatio != nil && *x.HitRatio >= goodHitRatio:
 		return []string{"The cache needs no more memory: nearly all lookups are hits."}
@@ -112,7 +113,7 @@ func cacheAdvice(x *planfile.Health, r *requirements.Requirements) []string {
 }
 
 // cacheMayBeTooSmall reports whether today's cache is full and may be too small for its load.
-func cacheMayBeTooSmall(t *requirements.Today) bool {
+func cacheMayBeTooSmall(t *requirements.CurrentCluster) bool {
 	ratio, _ := t.HitRatio()
-	return t.Evicting && (t.Watched == 0 || t.Evictions > 0 && ratio < goodHitRatio)
+	return t.Evicting && (t.WatchedSeconds == 0 || t.Evictions > 0 && ratio < goodHitRatio)
 }

@@ -13,30 +13,30 @@ import (
 	"headroom/workloads/display"
 )
 
-// Ratio formats a hit ratio, such as "93.4%".
-func Ratio(share float64) string { return fmt.Sprintf("%.1f%%", 100*share) }
+// FormatHitRatio formats a hit ratio, such as "93.4%".
+func FormatHitRatio(share float64) string { return fmt.Sprintf("%.1f%%", 100*share) }
 
-// RatioRange formats the hit ratio of a point, as a range if the trace is too short to determine it.
-func RatioRange(p model.HitPoint) string {
-	if p.Decided() {
-		return Ratio(p.Low)
+// FormatHitRatioRange formats the hit ratio of a point, as a range if the trace is too short to determine it.
+func FormatHitRatioRange(p model.HitPoint) string {
+	if p.IsConclusive() {
+		return FormatHitRatio(p.Low)
 	}
-	return Ratio(p.Low) + " to " + Ratio(p.High)
+	return FormatHitRatio(p.Low) + " to " + FormatHitRatio(p.High)
 }
 
-// HitRatio sets h.Text and h.Notes, which describe the hit ratio curve h for the requirements r.
-func HitRatio(h *planfile.HitRatio, r *requirements.Requirements) {
+// SetHitRatioText sets h.Text and h.Notes, which describe the hit ratio curve h for the requirements r.
+func SetHitRatioText(h *planfile.HitRatio, r *requirements.Requirements) {
 	var text []string
 	addf := func(format string, args ...any) { text = append(text, fmt.Sprintf(format, args...)) }
 	if h.Target != nil {
 		addf("%s", hitTargetText(h))
 	}
-	if h.Today != nil {
+	if h.AtCurrentSize != nil {
 		measured := ""
 		if h.Measured != nil {
-			measured = " (measured: " + Ratio(*h.Measured) + ")"
+			measured = " (measured: " + FormatHitRatio(*h.Measured) + ")"
 		}
-		addf("Today's %s give %s%s.", display.Bytes(h.Today.Bytes), RatioRange(*h.Today), measured)
+		addf("Today's %s give %s%s.", display.Bytes(h.AtCurrentSize.Bytes), FormatHitRatioRange(*h.AtCurrentSize), measured)
 	}
 	last := h.Points[len(h.Points)-1]
 	_, enough := h.MemoryFor(last.Low - 0.005)
@@ -44,10 +44,10 @@ func HitRatio(h *planfile.HitRatio, r *requirements.Requirements) {
 	case h.Reads < model.MinCurveReads:
 		addf("The trace is too short to tell: it has %d reads after the warm-up, and needs %s.",
 			h.Reads, display.Thousands(model.MinCurveReads))
-	case !last.Decided():
+	case !last.IsConclusive():
 		addf("The trace is too short to tell the hit ratio %s; record a longer one.", undecidedSizesText(h))
 	default:
-		addf("The hit ratio levels off at %s with %s.", Ratio(last.Low), display.Bytes(enough))
+		addf("The hit ratio levels off at %s with %s.", FormatHitRatio(last.Low), display.Bytes(enough))
 	}
 	h.Text, h.Notes = strings.Join(text, " "), hitRatioNotes(h, r)
 }
@@ -55,7 +55,7 @@ func HitRatio(h *planfile.HitRatio, r *requirements.Requirements) {
 // undecidedSizesText names the cache sizes for which the trace is too short to determine the hit ratio.
 func undecidedSizesText(h *planfile.HitRatio) string {
 	for _, p := range slices.Backward(h.Points) {
-		if p.Decided() {
+		if p.IsConclusive() {
 			return "above " + display.Bytes(p.Bytes)
 		}
 	}
@@ -65,28 +65,28 @@ func undecidedSizesText(h *planfile.HitRatio) string {
 func hitTargetText(h *planfile.HitRatio) string {
 	const muchMore = 1.25
 	t := h.Target
-	ratio := Ratio(t.Ratio)
+	ratio := FormatHitRatio(t.Ratio)
 	switch {
-	case t.Possible == 0:
+	case t.PossibleBytes == 0:
 		return fmt.Sprintf("No amount of memory gives a hit ratio of %s.", ratio)
-	case t.Certain == 0:
+	case t.CertainBytes == 0:
 		return fmt.Sprintf("The trace does not show how much memory a hit ratio of %s needs. The plan is sized for %s, which may be too little.",
-			ratio, display.Bytes(t.Planned))
+			ratio, display.Bytes(t.PlannedBytes))
 	}
 	text := fmt.Sprintf("A hit ratio of %s needs %s; the plan is sized for %s, because servers only approximate LRU.",
-		ratio, display.Bytes(t.Certain), display.Bytes(t.Planned))
-	if t.Certain > muchMore*t.Possible {
-		text += fmt.Sprintf(" A longer trace may show that as little as %s suffice.", display.Bytes(t.Possible))
+		ratio, display.Bytes(t.CertainBytes), display.Bytes(t.PlannedBytes))
+	if t.CertainBytes > muchMore*t.PossibleBytes {
+		text += fmt.Sprintf(" A longer trace may show that as little as %s suffice.", display.Bytes(t.PossibleBytes))
 	}
 	return text
 }
 
 // unevaluatedHitRatio lists targets.hit-ratio as unevaluated if the trace cannot confirm the target at any cache size.
 // Otherwise it returns nil.
-func unevaluatedHitRatio(r *requirements.Requirements) []planfile.Unevaluated {
+func unevaluatedHitRatio(r *requirements.Requirements) []planfile.UnevaluatedTarget {
 	if c := r.Cache.Curve; c != nil && r.Targets.HitRatio > 0 {
 		if _, certain := c.MemoryFor(r.Targets.HitRatio); certain == 0 {
-			return []planfile.Unevaluated{{Target: "targets.hit-ratio", Value: Ratio(r.Targets.HitRatio),
+			return []planfile.UnevaluatedTarget{{Target: "targets.hit-ratio", Value: FormatHitRatio(r.Targets.HitRatio),
 				Reason: "the trace is too short to tell"}}
 		}
 	}
@@ -102,15 +102,15 @@ func hitRatioNotes(h *planfile.HitRatio, r *requirements.Requirements) (notes []
 		}
 	}
 	t := &h.Trace
-	if p, m := h.Today, h.Measured; p != nil && m != nil {
+	if p, m := h.AtCurrentSize, h.Measured; p != nil && m != nil {
 		note(*m < p.Low-maxError || *m > p.High+maxError,
 			"The curve does not explain the measured hit ratio: the trace may not be typical, or may lack some of the keys.")
 	}
 	pinned := r.PinnedBytes()
-	note(pinned > negligible*r.Today.DataUsed, "Every size includes %s of keys without a TTL, which cannot be evicted. "+
+	note(pinned > negligible*r.CurrentCluster.DataUsed, "Every size includes %s of keys without a TTL, which cannot be evicted. "+
 		"If they may be, set store.maxmemory-policy=%s.", display.Bytes(pinned), requirements.LRUPolicy)
-	note(r.Store.Policy != "" && r.Store.Policy != requirements.LRUPolicy, "The curve is for %s, but the policy is %s.",
-		requirements.LRUPolicy, r.Store.Policy)
+	note(r.Store.EvictionPolicy != "" && r.Store.EvictionPolicy != requirements.LRUPolicy, "The curve is for %s, but the policy is %s.",
+		requirements.LRUPolicy, r.Store.EvictionPolicy)
 	note(float64(t.Skipped) > negligible*float64(t.Requests),
 		"The curve leaves out %s commands that are not on strings or hashes, and the memory of their keys.",
 		display.Thousands(float64(t.Skipped)))
@@ -126,7 +126,7 @@ func hitRatioNotes(h *planfile.HitRatio, r *requirements.Requirements) (notes []
 func HitRatioSource(h *planfile.HitRatio) string {
 	t := &h.Trace
 	text := fmt.Sprintf("Simulated LRU in the memory of %s, from %s for %s",
-		h.Store.Title(), Counted(display.Amount(float64(t.Requests)), "requests"), Counted(display.Amount(float64(t.Keys)), "keys"))
+		h.Store.Title(), CountWithNoun(display.LargeCount(float64(t.Requests)), "requests"), CountWithNoun(display.LargeCount(float64(t.Keys)), "keys"))
 	if t.Seconds > 0 {
 		text += " in " + display.Seconds(t.Seconds)
 	}
@@ -149,11 +149,11 @@ func HitRatioRows(h *planfile.HitRatio) (rows []HitRatioRow) {
 	if len(h.Points) == 0 {
 		return nil
 	}
-	if h.Today != nil {
-		rows = append(rows, HitRatioRow{*h.Today, "today"})
+	if h.AtCurrentSize != nil {
+		rows = append(rows, HitRatioRow{*h.AtCurrentSize, "today"})
 	}
-	if h.Target != nil && h.Target.Planned > 0 {
-		rows = append(rows, HitRatioRow{h.At(h.Target.Planned), "planned"})
+	if h.Target != nil && h.Target.PlannedBytes > 0 {
+		rows = append(rows, HitRatioRow{h.At(h.Target.PlannedBytes), "planned"})
 	}
 	size := math.Exp2(math.Ceil(math.Log2(h.Points[len(h.Points)-1].Bytes)))
 	for i := 0; i < doublings && size > h.Points[0].Bytes; i, size = i+1, size/2 {

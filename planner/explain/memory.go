@@ -11,16 +11,16 @@ import (
 	"headroom/workloads/display"
 )
 
-// MiB formats a size in whole MiB, so that the printed items of a memory budget add up.
-func MiB(bytes float64) string { return display.Thousands(bytes/(1<<20)) + " MiB" }
+// FormatMiB formats a size in whole MiB, so that the printed items of a memory budget add up.
+func FormatMiB(bytes float64) string { return display.Thousands(bytes/(1<<20)) + " MiB" }
 
-// MemoryBudget sets b.Text, b.Notes and the text of each item, which explain the budget b for the requirements r.
-func MemoryBudget(b *planfile.MemoryBudget, r *requirements.Requirements) {
+// SetMemoryBudgetText sets b.Text, b.Notes and the text of each item, which explain the budget b for the requirements r.
+func SetMemoryBudgetText(b *planfile.MemoryBudget, r *requirements.Requirements) {
 	b.Text = memoryLimitText(b, r)
 	for i := range b.Items {
 		b.Items[i].Text = memoryItemText(b, &b.Items[i], r)
 	}
-	t := &r.Today
+	t := &r.CurrentCluster
 	note := func(applies bool, format string, args ...any) {
 		if applies {
 			b.Notes = append(b.Notes, fmt.Sprintf(format, args...))
@@ -28,51 +28,52 @@ func MemoryBudget(b *planfile.MemoryBudget, r *requirements.Requirements) {
 	}
 	note(t.RejectedWrites > 0 || slices.Contains(t.Faults, requirements.WritesStopped),
 		"The server rejects writes, so the data would be larger than measured: these limits are lower bounds.")
-	note(memoryItemBytes(b, planfile.UseFork) == 0, "A manual BGSAVE or a new replica would need %s more.", MiB(b.ForkCopy))
+	note(memoryItemBytes(b, planfile.UseFork) == 0, "A manual BGSAVE or a new replica would need %s more.", FormatMiB(b.ForkCopiedBytes))
 	note(t.IsUnknown(requirements.UnknownRates), "The write rate was not measured, so a fork may copy more, up to all of the data.")
-	note(t.HeldByScripts(), "The item for fragmentation includes %s of cached scripts.", display.Bytes(t.ScriptMemory))
-	note(memoryItemBytes(b, planfile.UseFragmentation) > b.Limit/2 && !t.HeldByScripts(),
+	note(t.FragmentedByScripts(), "The item for fragmentation includes %s of cached scripts.", display.Bytes(t.ScriptMemory))
+	note(memoryItemBytes(b, planfile.UseFragmentation) > b.DataLimit/2 && !t.FragmentedByScripts(),
 		"A restart or activedefrag would release most of the fragmented memory.")
 }
 
 // memoryLimitText says which limits to set, and whether they fit into the memory that a process has today.
 func memoryLimitText(b *planfile.MemoryBudget, r *requirements.Requirements) string {
-	setting := fmt.Sprintf("%.0fmb", b.Limit/(1<<20))
-	text := fmt.Sprintf("Set %s to %s and the container limit to %s.", b.Setting, setting, MiB(b.Container))
-	switch growth := r.LastingGrowth(); {
-	case b.Available > 0 && b.Container > b.Available:
-		text = fmt.Sprintf("Add memory or shards: the data needs a %s of %s and a container limit of %s.", b.Setting, setting, MiB(b.Container))
-	case b.Basis == planfile.ForGrowth && growth.P10 > 0:
-		hours := max(b.Limit-r.Unevictable().Bytes*r.DataScale(), 0) / growth.P50
+	setting := fmt.Sprintf("%.0fmb", b.DataLimit/(1<<20))
+	text := fmt.Sprintf("Set %s to %s and the container limit to %s.", b.Setting, setting, FormatMiB(b.ContainerLimit))
+	switch growth := r.UnevictableGrowth(); {
+	case b.Available > 0 && b.ContainerLimit > b.Available:
+		text = fmt.Sprintf("Add memory or shards: the data needs a %s of %s and a container limit of %s.", b.Setting, setting, FormatMiB(b.ContainerLimit))
+	case b.Basis == planfile.BasisGrowth && growth.P10 > 0:
+		hours := max(b.DataLimit-r.UnevictableMemory().Bytes*r.DataScale(), 0) / growth.P50
 		text = fmt.Sprintf("No %s lasts while data that cannot be evicted grows by %s an hour. One of %s would be full in about %s, "+
-			"and needs a container limit of %s.", b.Setting, display.Bytes(growth.P50), setting, display.Seconds(3600*hours), MiB(b.Container))
-	case b.CurrentLimit > b.Limit && b.Basis != planfile.ForCache: // a higher limit is not wrong, and lowering it may reject writes
+			"and needs a container limit of %s.", b.Setting, display.Bytes(growth.P50), setting, display.Seconds(3600*hours), FormatMiB(b.ContainerLimit))
+	case b.CurrentLimit > b.DataLimit && b.Basis != planfile.BasisCacheLimit:
+		// A higher limit is not wrong, and lowering it may reject writes.
 		text = fmt.Sprintf("A %s of %s suffices, with a container limit of %s. Keeping it at %s needs a container limit of %s.",
-			b.Setting, setting, MiB(b.Container), MiB(b.CurrentLimit), MiB(b.CurrentContainer))
+			b.Setting, setting, FormatMiB(b.ContainerLimit), FormatMiB(b.CurrentLimit), FormatMiB(b.CurrentContainerLimit))
 	}
 	switch {
 	case b.Available == 0:
 		return text
 	case b.LargestLimit == 0:
-		return text + fmt.Sprintf(" Today a process has %s, in which no %s is safe.", MiB(b.Available), b.Setting)
-	case b.Container > b.Available || b.CurrentLimit > b.LargestLimit:
-		return text + fmt.Sprintf(" Today a process has %s, which is safe only up to a %s of %s.", MiB(b.Available), b.Setting, MiB(b.LargestLimit))
+		return text + fmt.Sprintf(" Today a process has %s, in which no %s is safe.", FormatMiB(b.Available), b.Setting)
+	case b.ContainerLimit > b.Available || b.CurrentLimit > b.LargestLimit:
+		return text + fmt.Sprintf(" Today a process has %s, which is safe only up to a %s of %s.", FormatMiB(b.Available), b.Setting, FormatMiB(b.LargestLimit))
 	}
-	return text + fmt.Sprintf(" Today a process has %s, which is safe up to a %s of %s.", MiB(b.Available), b.Setting, MiB(b.LargestLimit))
+	return text + fmt.Sprintf(" Today a process has %s, which is safe up to a %s of %s.", FormatMiB(b.Available), b.Setting, FormatMiB(b.LargestLimit))
 }
 
 // memoryAdvice recommends changes if today's limits are not safe. b may be nil.
 func memoryAdvice(b *planfile.MemoryBudget) []string {
 	switch {
 	case b == nil:
-	case b.Available > 0 && b.Container > b.Available:
+	case b.Available > 0 && b.ContainerLimit > b.Available:
 		return []string{fmt.Sprintf("Give each process %s: at the peak, it can run out of memory in today's %s.",
-			MiB(b.Container), MiB(b.Available))}
+			FormatMiB(b.ContainerLimit), FormatMiB(b.Available))}
 	case b.Available > 0 && b.CurrentLimit > b.LargestLimit:
 		return []string{fmt.Sprintf("Lower %s to %s or less: the process can run out of memory before it reaches today's limit.",
-			b.Setting, MiB(b.LargestLimit))}
-	case b.Basis == planfile.ForHitRatio && b.Limit > b.CurrentLimit && b.CurrentLimit > 0:
-		return []string{fmt.Sprintf("Raise %s to %s for targets.hit-ratio.", b.Setting, MiB(b.Limit))}
+			b.Setting, FormatMiB(b.LargestLimit))}
+	case b.Basis == planfile.BasisHitRatio && b.DataLimit > b.CurrentLimit && b.CurrentLimit > 0:
+		return []string{fmt.Sprintf("Raise %s to %s for targets.hit-ratio.", b.Setting, FormatMiB(b.DataLimit))}
 	}
 	return nil
 }
@@ -82,34 +83,34 @@ func memoryItemBytes(b *planfile.MemoryBudget, use planfile.MemoryUse) float64 {
 }
 
 var dataBasisTexts = map[planfile.DataBasis]string{
-	planfile.ForPeak:     "the highest use of the fullest process",
-	planfile.ForCeiling:  "the use at which new keys expire as fast as they are written",
-	planfile.ForGrowth:   "the use after a week of the measured growth, or a day if the observation was shorter; at most the limit",
-	planfile.ForStated:   "the records of one shard",
-	planfile.ForCache:    "today's limit, at which the cache evicts keys",
-	planfile.ForHitRatio: "one shard's part of the memory for targets.hit-ratio",
+	planfile.BasisPeak:          "the highest use of the fullest process",
+	planfile.BasisGrowthCeiling: "the use at which new keys expire as fast as they are written",
+	planfile.BasisGrowth:        "the use after a week of the measured growth, or a day if the observation was shorter; at most the limit",
+	planfile.BasisStatedRecords: "the records of one shard",
+	planfile.BasisCacheLimit:    "today's limit, at which the cache evicts keys",
+	planfile.BasisHitRatio:      "one shard's part of the memory for targets.hit-ratio",
 }
 
 func memoryItemText(b *planfile.MemoryBudget, it *planfile.MemoryItem, r *requirements.Requirements) string {
 	measured := it.Origin == model.Measured
 	switch it.Use {
 	case planfile.UseData:
-		if r.Horizon > 0 && r.Grows() && b.Basis != planfile.ForCache {
-			return fmt.Sprintf("%s, after %s months of growth", dataBasisTexts[b.Basis], display.Number(r.Horizon))
+		if r.HorizonMonths > 0 && r.Grows() && b.Basis != planfile.BasisCacheLimit {
+			return fmt.Sprintf("%s, after %s months of growth", dataBasisTexts[b.Basis], display.Number(r.HorizonMonths))
 		}
 		return dataBasisTexts[b.Basis]
 	case planfile.UseSpare:
-		if it.Bytes == 0 && b.Basis == planfile.ForGrowth {
+		if it.Bytes == 0 && b.Basis == planfile.BasisGrowth {
 			return "none, because the growth uses it up"
 		} else if it.Bytes == 0 {
 			return "none, because a full cache evicts keys"
 		}
-		return fmt.Sprintf("%s of %s, for bursts and growing hash tables", display.Percent(it.Bytes/b.Limit), b.Setting)
+		return fmt.Sprintf("%s of %s, for bursts and growing hash tables", display.Percent(it.Bytes/b.DataLimit), b.Setting)
 	case planfile.UseFragmentation:
 		if measured {
 			return "resident memory that holds no data"
 		}
-		return fmt.Sprintf("%s of %s", display.Percent(it.Bytes/b.Limit), b.Setting)
+		return fmt.Sprintf("%s of %s", display.Percent(it.Bytes/b.DataLimit), b.Setting)
 	case planfile.UseBuffers:
 		if measured {
 			return "the highest use by clients, replicas and the append-only file"
@@ -127,11 +128,11 @@ func memoryItemText(b *planfile.MemoryBudget, it *planfile.MemoryItem, r *requir
 	return "code, stacks and the allocator's own memory"
 }
 
-// MemorySum itemizes a budget in one line.
-func MemorySum(b *planfile.MemoryBudget) string {
+// MemoryBudgetLine itemizes a budget in one line.
+func MemoryBudgetLine(b *planfile.MemoryBudget) string {
 	var terms []string
 	for _, it := range b.Items {
 		terms = append(terms, fmt.Sprintf("%s %s", display.Thousands(it.Bytes/(1<<20)), it.Use))
 	}
-	return MiB(b.Container) + " = " + strings.Join(terms, " + ")
+	return FormatMiB(b.ContainerLimit) + " = " + strings.Join(terms, " + ")
 }

@@ -14,8 +14,8 @@ import (
 	"headroom/workloads/display"
 )
 
-// Where names a provider and its region, such as "AWS (us-east-1)". It returns "" if both are empty.
-func Where(provider, region string) string {
+// ProviderAndRegion names a provider and its region, such as "AWS (us-east-1)". It returns "" if both are empty.
+func ProviderAndRegion(provider, region string) string {
 	switch {
 	case provider == "":
 		return region
@@ -25,9 +25,9 @@ func Where(provider, region string) string {
 	return fmt.Sprintf("%s (%s)", catalog.ProviderTitle(provider), region)
 }
 
-// Offer describes a cluster and its monthly cost. It leaves out the replication factor if the recommendation has the
+// DescribeOffer describes a cluster and its monthly cost. It leaves out the replication factor if the recommendation has the
 // same factor.
-func Offer(p *planfile.Plan, o *planfile.Offer) string {
+func DescribeOffer(p *planfile.Plan, o *planfile.Offer) string {
 	text := fmt.Sprintf("%d x %s", o.Nodes, o.Type)
 	if best := p.Best(); best == nil || best.Copies != o.Copies {
 		text += fmt.Sprintf(" with replication factor %d", o.Copies)
@@ -45,17 +45,17 @@ func describeCheapest(pl *plan.Planner, p *planfile.Plan, c *plan.Choice) string
 		return ""
 	}
 	why := "a newer processor"
-	if c.Kept {
+	if c.IsCurrentCluster {
 		why = "no migration"
-	} else if o.Provider != c.Kind.Provider && pl.Req.Price != catalog.OnDemand {
+	} else if o.Provider != c.MachineType.Provider && pl.Req.Price != catalog.OnDemand {
 		why = "the cloud that is cheapest on demand"
 	} else if n := o.Nodes - c.Layout.Nodes; n > 0 {
-		why = Nodes(n) + " fewer"
-	} else if c.Kind.Machine() == pl.Model.Host.Type {
+		why = FormatNodeCount(n) + " fewer"
+	} else if c.MachineType.MachineName() == pl.Model.Host.Type {
 		why = "the server type that was measured"
 	}
-	text := Offer(p, o)
-	if where := Where(o.Provider, o.Region); where != "" && o.Provider != c.Kind.Provider {
+	text := DescribeOffer(p, o)
+	if where := ProviderAndRegion(o.Provider, o.Region); where != "" && o.Provider != c.MachineType.Provider {
 		text += " on " + where
 	}
 	return fmt.Sprintf("Lowest cost: %s. The recommendation has %s.", text, why)
@@ -66,7 +66,7 @@ func describeOtherProviders(p *planfile.Plan) string {
 	var parts []string
 	for i := range p.Providers {
 		if o := &p.Providers[i]; o.Provider != p.Best().Provider && o.Provider != "" {
-			parts = append(parts, fmt.Sprintf("on %s, %s", Where(o.Provider, o.Region), Offer(p, o)))
+			parts = append(parts, fmt.Sprintf("on %s, %s", ProviderAndRegion(o.Provider, o.Region), DescribeOffer(p, o)))
 		}
 	}
 	if len(parts) == 0 {
@@ -75,18 +75,18 @@ func describeOtherProviders(p *planfile.Plan) string {
 	return display.Capitalize(strings.Join(parts, "; ")) + ". --provider selects one."
 }
 
-// Managed compares the best cluster of a managed service with the recommendation. It is empty if the plan has no
+// DescribeManagedOffer compares the best cluster of a managed service with the recommendation. It is empty if the plan has no
 // managed cluster, or already recommends a managed service.
-func Managed(p *planfile.Plan) string {
-	o := p.Managed
+func DescribeManagedOffer(p *planfile.Plan) string {
+	o := p.ManagedOffer
 	if o == nil || p.Best() != nil && p.Best().Service != "" {
 		return ""
 	}
-	text := fmt.Sprintf("Managed %s: %s on %s, %s", p.Store.Title(), o.Service, Where(o.Provider, o.Region), Offer(p, o))
+	text := fmt.Sprintf("Managed %s: %s on %s, %s", p.Store.Title(), o.Service, ProviderAndRegion(o.Provider, o.Region), DescribeOffer(p, o))
 	regions := ""
 	if best := p.Best(); best != nil && best.Cost != nil && o.USDPerMonth != nil && best.Cost.USDPerMonth > 0 {
 		own := &planfile.Offer{Provider: best.Provider, Region: best.Region}
-		regions = Regions(own, o)
+		regions = RegionMismatchWarning(own, o)
 		if !o.InOtherRegion(own) {
 			text += fmt.Sprintf(", %.2g times the recommendation", *o.USDPerMonth/best.Cost.USDPerMonth)
 		}
@@ -100,15 +100,15 @@ func Managed(p *planfile.Plan) string {
 	return text
 }
 
-// Regions warns that the prices of the recommendation (own) and another offer are for different regions. The text has a
+// RegionMismatchWarning warns that the prices of the recommendation (own) and another offer are for different regions. The text has a
 // leading space. It is empty if both prices are for one region, or if a region is unknown.
-func Regions(own, other *planfile.Offer) string {
+func RegionMismatchWarning(own, other *planfile.Offer) string {
 	if own.Region == "" || other.Region == "" || own.Region == other.Region {
 		return ""
 	}
 	if !other.InOtherRegion(own) {
 		return fmt.Sprintf(" This compares prices on %s with the recommendation on %s.",
-			Where(other.Provider, other.Region), Where(own.Provider, own.Region))
+			ProviderAndRegion(other.Provider, other.Region), ProviderAndRegion(own.Provider, own.Region))
 	}
 	service, region := other.Service, own.Region
 	if shipped, ok := catalog.Find(nil, other.Type); ok && shipped.Region != other.Region { // the user chose that region
@@ -123,11 +123,11 @@ func serviceCaveats(s store.Store, o *planfile.Offer) (list []string) {
 	id := s.ID()
 	t, _ := catalog.Find(nil, o.Type)
 	t.Name, t.Service = o.Type, o.Service
-	if newest := t.Terms(id.Name, id.Version).Newest; catalog.Older(newest, id.Version) {
+	if newest := t.Terms(id.Name, id.Version).NewestVersion; catalog.IsOlderVersion(newest, id.Version) {
 		list = append(list, fmt.Sprintf("%s does not offer %s; plan its newest version with --store %s",
 			o.Service, id.Title(), model.StoreID{Name: id.Name, Version: newest}))
 	}
-	if t.SplitsKeys() {
+	if t.AlwaysSharded() {
 		list = append(list, o.Service+" divides this size into shards, so scripts and most commands on several keys need one hash slot")
 	}
 	if o.Service != "" && o.CPUBound && !(t.MaxOps > 0) {
@@ -143,18 +143,18 @@ func serviceCaveats(s store.Store, o *planfile.Offer) (list []string) {
 // stalePriceWarnings warns of a price that is more than a year old, for the recommendation and for
 // today's type.
 func stalePriceWarnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
-	var types []*catalog.Type
+	var types []*catalog.MachineType
 	if best != nil {
-		types = append(types, best.Kind)
+		types = append(types, best.MachineType)
 	}
-	if pl.TodayType != nil && pl.Req.Today.USD == 0 {
-		types = append(types, pl.TodayType)
+	if pl.CurrentType != nil && pl.Req.CurrentCluster.USDPerHour == 0 {
+		types = append(types, pl.CurrentType)
 	}
 	for _, t := range types {
-		if price := t.BilledPrice(pl.Req.Price); t.StalePrice(price, pl.Now) {
+		if price := t.BilledPriceType(pl.Req.Price); t.StalePrice(price, pl.Now) {
 			return []planfile.Note{planfile.Notef(planfile.CodeStalePrice,
 				"the %s price of %s dates from %s, more than a year ago; use current prices with catalog import or --catalog",
-				price, t.Machine(), t.PriceDate(price))}
+				price, t.MachineName(), t.PriceDate(price))}
 		}
 	}
 	return nil
@@ -162,34 +162,35 @@ func stalePriceWarnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 
 // addMachineAssumptions states how the CPU time, the devices and the network of the type were derived.
 func addMachineAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, string, ...any)) {
-	t, host := c.Kind, pl.Model.Host.Speed
-	if t.Machine() != pl.Model.Host.Type {
+	t, host := c.MachineType, pl.Model.Host.Speed
+	if t.MachineName() != pl.Model.Host.Type {
 		from := "a core of speed 1, which the default costs are for"
 		if host.VCPU > 0 {
 			from = "a vCPU of the measured machine (" + describeProcessorSpeed(host.Processor, host.VCPU, !host.Unknown) + ")"
 		}
 		add(true, "a vCPU of %s (%s) takes %v times the CPU time of %s",
-			t.Machine(), describeProcessorSpeed(t.Processor, t.VCPUSpeed(), t.KnownSpeed()), formatTriple(plan.Transfer(pl.Model, t)), from)
-		if kernel := plan.KernelTransfer(pl.Model, t); kernel != 1 {
-			add(true, "kernel time on %s is also multiplied by %.2f, a factor derived from Spare Cores' benchmarks", t.Machine(), kernel)
+			t.MachineName(), describeProcessorSpeed(t.Processor, t.VCPUSpeed(), t.KnownSpeed()),
+			formatEstimate(plan.CPUScalingFactor(pl.Model, t)), from)
+		if kernel := plan.KernelScalingFactor(pl.Model, t); kernel != 1 {
+			add(true, "kernel time on %s is also multiplied by %.2f, a factor derived from Spare Cores' benchmarks", t.MachineName(), kernel)
 		}
-		if host.VCPU > 0 && !host.Listed {
+		if host.VCPU > 0 && !host.InCatalog {
 			add(true, "each vCPU of the measured machine is taken to be a whole core; name its type with --type when you measure")
 		}
 	}
 	if t.Managed() {
 		add(true, "%s runs one process on each server, with %s of its memory reserved",
-			t.Service, display.Percent(plan.ZeroNaN(t.ReservedMemory)))
+			t.Service, display.Percent(plan.ZeroIfNaN(t.ReservedMemoryShare)))
 	}
 	if t.MaxOps > 0 {
 		add(true, "a server serves at most %s operations a second, as its vendor publishes for values of 1 kB", display.Thousands(t.MaxOps))
 	}
-	if t.Tiered() {
+	if t.HasDataTiering() {
 		add(true, "all keys and %s of the data are in memory, and the application rarely reads the rest", display.Percent(plan.TieredHotShare))
 	}
-	if p := t.Packets(); !math.IsInf(p.P50, 0) && p.P10 < p.P90 {
+	if p := t.PacketRateRange(); !math.IsInf(p.P50, 0) && p.P10 < p.P90 {
 		add(true, "%s: the provider allows %s to %s packets a second in each direction (net_pps in a catalog sets it)",
-			t.Machine(), display.Number(p.P10), display.Number(p.P90))
+			t.MachineName(), display.Number(p.P10), display.Number(p.P90))
 	}
 }
 
@@ -205,9 +206,9 @@ func describeProcessorSpeed(processor string, speed float64, known bool) string 
 
 // mixedLoadOrigin says where the devices' throughput under mixed reads and writes comes from: the type's ACT rating, or
 // a default estimate if the type has no rating.
-func mixedLoadOrigin(t *catalog.Type) planfile.InputOrigin {
+func mixedLoadOrigin(t *catalog.MachineType) planfile.InputOrigin {
 	in := planfile.InputOrigin{Input: "device_mixed_load", Name: "slowdown of the devices under mixed load", Origin: model.Default}
-	if t.Rated() {
+	if t.HasDeviceRating() {
 		in.Name = fmt.Sprintf("sustained mixed load of the devices (ACT rating of %s operations/s)",
 			display.Thousands(t.RatedOps))
 		in.Origin = plan.DeviceOrigin(t)
@@ -215,6 +216,6 @@ func mixedLoadOrigin(t *catalog.Type) planfile.InputOrigin {
 	return in
 }
 
-func formatTriple(t model.Triple) string {
+func formatEstimate(t model.Estimate) string {
 	return fmt.Sprintf("[%.2g, %.2g, %.2g]", t.P10, t.P50, t.P90)
 }

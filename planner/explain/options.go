@@ -28,7 +28,7 @@ func OptionLabel(o, best *planfile.PlanOption) string {
 		}
 	}
 	switch o.Kind {
-	case planfile.OptionToday:
+	case planfile.OptionCurrent:
 		if o.Copies != best.Copies {
 			return fmt.Sprintf("today, RF %d", o.Copies)
 		}
@@ -161,7 +161,7 @@ func OptionNote(o, best *planfile.PlanOption) string {
 		!slices.Contains(best.Changes, c) {
 		note += ", " + obstacleName(c, o, best)
 	}
-	switch b := o.Binding; {
+	switch b := o.BusiestResource; {
 	case o.InOtherRegion(&best.Offer):
 		return "prices of " + o.Region
 	case note != "" || b == nil || b.Utilisation == nil:
@@ -189,7 +189,7 @@ func costRankText(options []planfile.PlanOption) string {
 	var ties []string
 	var compression, kind string
 	var adjective, scope, cloud string
-	keepsKind := len(best.Changes) == 0 && (&planfile.Plan{Options: options}).Option(planfile.OptionToday) != nil
+	keepsKind := len(best.Changes) == 0 && (&planfile.Plan{Options: options}).Option(planfile.OptionCurrent) != nil
 	for i := 1; i < len(options); i++ {
 		switch o := &options[i]; {
 		case o.USDPerMonth == nil || BillDifference(o, best) > 0:
@@ -201,8 +201,8 @@ func costRankText(options []planfile.PlanOption) string {
 			ties = append(ties, fmt.Sprintf("%q", OptionLabel(o, best)))
 		case o.Obstacle == "":
 		case o.Obstacle == planfile.OtherCloud, o.Obstacle == planfile.OtherRegion:
-			cloud = " on " + Where(best.Provider, best.Region)
-		case o.Kind == planfile.OptionToday:
+			cloud = " on " + ProviderAndRegion(best.Provider, best.Region)
+		case o.Kind == planfile.OptionCurrent:
 			adjective = "new "
 		case o.Obstacle == planfile.OtherCompression && o.Compressed:
 			compression = "uncompressed "
@@ -218,8 +218,8 @@ func costRankText(options []planfile.PlanOption) string {
 		}
 	}
 	text := "the cheapest " + adjective + compression + "option" + cmp.Or(kind, scope) + cloud
-	if best.Premium > 0 {
-		text = "within " + display.Dollars(best.Premium) + " of " + text
+	if best.ExtraUSDPerMonth > 0 {
+		text = "within " + display.Dollars(best.ExtraUSDPerMonth) + " of " + text
 	}
 	if len(ties) > 0 {
 		text += ", tied with " + strings.Join(ties, " and ")

@@ -19,8 +19,8 @@ var cpuInputs = []string{"read_cpu_us", "write_cpu_us", "replica_cpu_us", "per_k
 // replicationInputs are the inputs that apply only to replication and rebuilds.
 var replicationInputs = []string{"replica_cpu_us", "replica_batch_cpu_us", "migrate_cpu_us", "migrate_bytes_per_s"}
 
-// Origins lists the inputs from which a choice was computed, each with its origin.
-func Origins(pl *plan.Planner, c *plan.Choice) []planfile.InputOrigin {
+// InputOrigins lists the inputs from which a choice was computed, each with its origin.
+func InputOrigins(pl *plan.Planner, c *plan.Choice) []planfile.InputOrigin {
 	mo := pl.Model
 	list := []planfile.InputOrigin{
 		{Input: "read_cpu_us", Name: "CPU per read"}, {Input: "write_cpu_us", Name: "CPU per write"},
@@ -28,7 +28,7 @@ func Origins(pl *plan.Planner, c *plan.Choice) []planfile.InputOrigin {
 		{Input: "migrate_cpu_us", Name: "CPU per migrated record"}, {Input: "request_bytes", Name: "network bytes per request"},
 		{Input: "migrate_bytes_per_s", Name: "rebuild rate"}, {Input: "failover_s", Name: "failover time"},
 	}
-	if mo.Batching() {
+	if mo.HasBatchCosts() {
 		list = slices.Insert(list, len(cpuInputs), planfile.InputOrigin{Input: "batch_cpu_us", Name: "CPU per batch"},
 			planfile.InputOrigin{Input: "replica_batch_cpu_us", Name: "CPU per replica batch"},
 			planfile.InputOrigin{Input: "wake_cpu_us", Name: "CPU per wake-up"})
@@ -43,10 +43,10 @@ func Origins(pl *plan.Planner, c *plan.Choice) []planfile.InputOrigin {
 		}
 	}
 	list = append(list, latencyOrigins(pl)...)
-	if d := pl.DeviceLimits(c.Kind); d != nil {
+	if d := pl.DeviceLimits(c.MachineType); d != nil {
 		name := fmt.Sprintf("device limits (%s read IOPS per server, from the catalog)", display.Thousands(d.ReadIOPS))
-		if v := c.Kind.Volume; v != nil {
-			name = "device limits (" + Volume(v) + " per server)"
+		if v := c.MachineType.Volume; v != nil {
+			name = "device limits (" + DescribeVolume(v) + " per server)"
 		} else if d.LowerBound {
 			name = fmt.Sprintf("device limits (at least %s read IOPS per server, from a disturbed benchmark of %s)",
 				display.Thousands(d.ReadIOPS), d.Profile)
@@ -54,16 +54,16 @@ func Origins(pl *plan.Planner, c *plan.Choice) []planfile.InputOrigin {
 			name = fmt.Sprintf("device limits (%s read IOPS per server, from profile %s)", display.Thousands(d.ReadIOPS), d.Profile)
 		}
 		list = append(list, planfile.InputOrigin{Input: "device", Name: name, Origin: d.Origin})
-		if d.Interference > 0 {
-			list = append(list, mixedLoadOrigin(c.Kind))
+		if d.ReadWriteContention > 0 {
+			list = append(list, mixedLoadOrigin(c.MachineType))
 		}
 	}
-	if math.IsNaN(c.Kind.NetBase) {
-		return append(list, planfile.InputOrigin{Input: "machine", Name: "cores and memory of " + c.Kind.Name,
-			Origin: plan.CatalogOrigin(c.Kind)}, planfile.InputOrigin{Input: "network", Name: "network bandwidth", Origin: model.Default})
+	if math.IsNaN(c.MachineType.BaselineBandwidth) {
+		return append(list, planfile.InputOrigin{Input: "machine", Name: "cores and memory of " + c.MachineType.Name,
+			Origin: plan.CatalogOrigin(c.MachineType)}, planfile.InputOrigin{Input: "network", Name: "network bandwidth", Origin: model.Default})
 	}
-	return append(list, planfile.InputOrigin{Input: "machine", Name: "cores, memory and network bandwidth of " + c.Kind.Name,
-		Origin: plan.CatalogOrigin(c.Kind)})
+	return append(list, planfile.InputOrigin{Input: "machine", Name: "cores, memory and network bandwidth of " + c.MachineType.Name,
+		Origin: plan.CatalogOrigin(c.MachineType)})
 }
 
 // latencyOrigins lists the origins of the latency of reads and writes, and of its growth with the load.
@@ -93,11 +93,11 @@ func isLatencyMeasured(pl *plan.Planner, op string, source plan.LatencySource) b
 
 // UnevaluatedTargets lists the latency targets whose result depends on a time that was not measured. Every other target
 // is always evaluated.
-func UnevaluatedTargets(pl *plan.Planner) []planfile.Unevaluated {
+func UnevaluatedTargets(pl *plan.Planner) []planfile.UnevaluatedTarget {
 	device, _ := pl.Model.PlanDevice()
 	whyNot := func(op string, source plan.LatencySource, deviceOps float64) string {
 		switch {
-		case !pl.Model.Latency():
+		case !pl.Model.HasLatency():
 			return "the model has no latency measurements"
 		case !isLatencyMeasured(pl, op, source):
 			return "the model has no " + op + " latency measurements"
@@ -107,11 +107,11 @@ func UnevaluatedTargets(pl *plan.Planner) []planfile.Unevaluated {
 		return ""
 	}
 	readSource, writeSource := pl.LatencySources()
-	read, write := whyNot("read", readSource, pl.Base.FlashReads), whyNot("write", writeSource, pl.Base.SyncWrites)
-	var list []planfile.Unevaluated
+	read, write := whyNot("read", readSource, pl.MedianDemand.FlashReads), whyNot("write", writeSource, pl.MedianDemand.SyncWrites)
+	var list []planfile.UnevaluatedTarget
 	add := func(key string, seconds float64, reason string) {
 		if seconds > 0 && reason != "" {
-			list = append(list, planfile.Unevaluated{Target: "targets." + key, Value: formatShortDuration(seconds), Reason: reason})
+			list = append(list, planfile.UnevaluatedTarget{Target: "targets." + key, Value: formatShortDuration(seconds), Reason: reason})
 		}
 	}
 	t := &pl.Req.Targets
@@ -134,8 +134,8 @@ func formatShortDuration(s float64) string {
 	return fmt.Sprintf("%.4gs", s)
 }
 
-// Unevaluated names the targets that were not evaluated, with one text for each reason.
-func Unevaluated(list []planfile.Unevaluated) []string {
+// UnevaluatedTargetTexts names the targets that were not evaluated, with one text for each reason.
+func UnevaluatedTargetTexts(list []planfile.UnevaluatedTarget) []string {
 	var lines, targets []string
 	for i, u := range list {
 		targets = append(targets, u.Target+"="+u.Value)
@@ -154,10 +154,10 @@ func Unevaluated(list []planfile.Unevaluated) []string {
 
 // calibrationText warns that some or all CPU costs are default estimates. It returns "" if all were measured.
 func calibrationText(pl *plan.Planner) string {
-	mo, own := pl.Model, pl.Store.Caveats(pl.Req).Calibration
+	mo, own := pl.Model, pl.Store.Caveats(pl.Req).CalibrationAdvice
 	moreRuns := cmp.Or(own, "Run `size` or `fit` with more varied runs to calibrate them.")
 	switch allDefaults := !slices.ContainsFunc(cpuInputs, func(f string) bool { return !mo.UsesDefault(f) }); {
-	case mo.Prior:
+	case mo.IsDefaultEstimate:
 		return "No benchmark was run: the plan uses default performance estimates. " +
 			cmp.Or(own, "Run `size` or `fit` to calibrate them.")
 	case allDefaults:
@@ -181,14 +181,14 @@ func writeOrigins(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan) {
 		}
 		if len(names) > 0 {
 			s.addf("%s: %s.", labels[origin], strings.Join(names, "; "))
-		} else if origin == model.Measured && pl.Today.DataUsed+pl.Today.CPUUsed > 0 {
+		} else if origin == model.Measured && pl.CurrentCluster.DataUsed+pl.CurrentCluster.CPUUsed > 0 {
 			s.addf("Measured: only the observations in the requirements.")
 		} else if origin == model.Measured {
 			s.addf("Measured: nothing.")
 		}
 	}
 	best := p.Best()
-	if best.Transferred && slices.ContainsFunc(p.Origins,
+	if best.CPUCostsScaled && slices.ContainsFunc(p.Origins,
 		func(in planfile.InputOrigin) bool { return in.Input != "machine" && in.Origin == model.Measured }) {
 		s.addf("Extrapolated: the measurements were not made on %s.", best.Type)
 	}

@@ -11,53 +11,54 @@ import (
 	"headroom/workloads/display"
 )
 
-// Account describes the memory breakdown of today's fullest process. It returns "" if the breakdown is unknown.
-func Account(r *requirements.Requirements) string {
-	a := &r.Today.Account
+// DescribeMemoryBreakdown describes the memory breakdown of today's fullest process. It returns "" if the breakdown is unknown.
+func DescribeMemoryBreakdown(r *requirements.Requirements) string {
+	a := &r.CurrentCluster.MemoryBreakdown
 	if !a.Known() {
 		return ""
 	}
 	text := fmt.Sprintf("The fullest process uses %s: %s in keys with a TTL, %s in keys without, %s in buffers and %s of overhead.",
-		display.Bytes(r.Today.DataUsed), display.Bytes(a.Expiring), display.Bytes(a.Persistent), display.Bytes(a.Buffers),
+		display.Bytes(r.CurrentCluster.DataUsed), display.Bytes(a.ExpiringKeyBytes),
+		display.Bytes(a.PersistentKeyBytes), display.Bytes(a.Buffers),
 		display.Bytes(a.Overhead))
-	if a.Scripts > r.Today.DataUsed/10 {
+	if a.Scripts > r.CurrentCluster.DataUsed/10 {
 		text += " Cached scripts are " + display.Bytes(a.Scripts) + " of that overhead."
 	}
-	if a.ByKeyCount {
+	if a.EstimatedByKeyCount {
 		text += " The keys are divided by their numbers, not by their sizes."
 	}
-	if u := r.Unevictable(); u.Bytes < r.Today.DataUsed {
-		text += fmt.Sprintf(" With %s, %s cannot be evicted.", r.Store.Policy, display.Bytes(u.Bytes))
+	if u := r.UnevictableMemory(); u.Bytes < r.CurrentCluster.DataUsed {
+		text += fmt.Sprintf(" With %s, %s cannot be evicted.", r.Store.EvictionPolicy, display.Bytes(u.Bytes))
 	}
 	return text
 }
 
-// GrowingPart names the key pattern that contributes most to the growth of the memory that cannot be evicted. It returns
+// FastestGrowingPattern names the key pattern that contributes most to the growth of the memory that cannot be evicted. It returns
 // "" if that memory does not keep growing, or if no pattern grows.
-func GrowingPart(r *requirements.Requirements, patterns []requirements.Pattern) string {
-	u := r.Unevictable()
+func FastestGrowingPattern(r *requirements.Requirements, patterns []requirements.KeyPattern) string {
+	u := r.UnevictableMemory()
 	if f, ok := r.TimeUntilExhausted(); ok && math.IsInf(f.Latest, 1) { // the growth levels off
 		return ""
 	}
-	var fastest requirements.Pattern
+	var fastest requirements.KeyPattern
 	highest := 0.0
 	for _, p := range patterns {
 		growth := p.Growth.Value
-		if u.Growing == requirements.PersistentKeys {
-			growth *= 1 - p.Expiring.Value
+		if u.FastestGrowingPart == requirements.PersistentKeys {
+			growth *= 1 - p.ExpiringShare.Value
 		}
 		if growth > highest {
 			fastest, highest = p, growth
 		}
 	}
-	if u.Growing != requirements.PersistentKeys && u.Growing != requirements.ExpiringKeys || highest == 0 {
+	if u.FastestGrowingPart != requirements.PersistentKeys && u.FastestGrowingPart != requirements.ExpiringKeys || highest == 0 {
 		return ""
 	}
 	return fmt.Sprintf("Of the keys that cannot be evicted, %s grows fastest.", keyName(fastest.Name))
 }
 
 // LargestKeys lists keys with their sizes. It returns "" if there are none.
-func LargestKeys(keys []requirements.Pattern) string {
+func LargestKeys(keys []requirements.KeyPattern) string {
 	var list []string
 	for _, k := range keys {
 		list = append(list, fmt.Sprintf("%s (%s)", keyName(k.Name), display.Bytes(k.Bytes)))
@@ -78,27 +79,28 @@ func keyName(name string) string {
 	return quoted[1 : len(quoted)-1]
 }
 
-// StoredAccount describes the memory use in the JSON requirements of a plan file. It returns the texts of [Account] and
-// [GrowingPart], and the table of [PatternTable]. All are empty if this release cannot parse the requirements.
-func StoredAccount(raw json.RawMessage) (text string, head []string, rows [][]string) {
+// MemoryBreakdownFromJSON describes the memory use in the JSON requirements of a plan file. It returns the texts of
+// [DescribeMemoryBreakdown] and [FastestGrowingPattern], and the table of [PatternTable]. All are empty if this release
+// cannot parse the requirements.
+func MemoryBreakdownFromJSON(raw json.RawMessage) (text string, head []string, rows [][]string) {
 	r := &requirements.Requirements{}
 	if json.Unmarshal(raw, r) != nil {
 		return "", nil, nil
 	}
-	head, rows = PatternTable(r.Today.Patterns)
-	return strings.TrimSpace(Account(r) + " " + GrowingPart(r, r.Today.Patterns)), head, rows
+	head, rows = PatternTable(r.CurrentCluster.Patterns)
+	return strings.TrimSpace(DescribeMemoryBreakdown(r) + " " + FastestGrowingPattern(r, r.CurrentCluster.Patterns)), head, rows
 }
 
 // PatternTable returns the heading and the rows of a table of key patterns.
-func PatternTable(patterns []requirements.Pattern) (head []string, rows [][]string) {
+func PatternTable(patterns []requirements.KeyPattern) (head []string, rows [][]string) {
 	total := 0.0
 	for _, p := range patterns {
 		total += p.Bytes
 	}
 	for _, p := range patterns {
 		expiring, growth := "not measured", "not measured"
-		if p.Expiring.Known {
-			expiring = display.Percent(p.Expiring.Value)
+		if p.ExpiringShare.Known {
+			expiring = display.Percent(p.ExpiringShare.Value)
 		}
 		switch g := p.Growth; {
 		case !g.Known:

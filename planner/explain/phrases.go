@@ -12,14 +12,14 @@ import (
 	"headroom/workloads/display"
 )
 
-// minProbabilityDrop is the smallest fall in probability that CurveNote reports. A smaller fall is sampling noise.
+// minProbabilityDrop is the smallest fall in probability that ProbabilityDropNote reports. A smaller fall is sampling noise.
 const minProbabilityDrop = 0.005
 
-// CurveNote reports a node count that is less likely to be enough than a smaller one, and is otherwise empty. That
+// ProbabilityDropNote reports a node count that is less likely to be enough than a smaller one, and is otherwise empty. That
 // happens when the larger cluster's placement is more uneven after a failure.
-func CurveNote(p *planfile.Plan) string {
-	for i := 1; i < len(p.Curve); i++ {
-		a, b := p.Curve[i-1], p.Curve[i]
+func ProbabilityDropNote(p *planfile.Plan) string {
+	for i := 1; i < len(p.ProbabilityCurve); i++ {
+		a, b := p.ProbabilityCurve[i-1], p.ProbabilityCurve[i]
 		if b.PFeasible < a.PFeasible-minProbabilityDrop {
 			return fmt.Sprintf("%d servers are less likely to be enough than %d, because the data of %d servers is spread less evenly after a failure; check a server count with reverse --servers before you grow to it",
 				b.Nodes, a.Nodes, b.Nodes)
@@ -28,15 +28,15 @@ func CurveNote(p *planfile.Plan) string {
 	return ""
 }
 
-// Frequency formats a mean time between events, such as "once in 5,100 years".
-func Frequency(years float64) string {
+// FormatFrequency formats a mean time between events, such as "once in 5,100 years".
+func FormatFrequency(years float64) string {
 	return "once in " + display.Years(years)
 }
 
-// Growth states when the cluster becomes too small, and the next step. It is empty without
+// GrowthText states when the cluster becomes too small, and the next step. It is empty without
 // growth.
-func Growth(p *planfile.Plan) string {
-	if p.Full == nil {
+func GrowthText(p *planfile.Plan) string {
+	if p.MonthsUntilFull == nil {
 		return ""
 	}
 	for i := range p.Growth {
@@ -54,10 +54,10 @@ func Growth(p *planfile.Plan) string {
 }
 
 // TradeOffNote explains the risk in a table of redundancy options.
-func TradeOffNote(rows []planfile.TradeOff) string {
+func TradeOffNote(rows []planfile.RedundancyTradeOff) string {
 	text := "The risk columns count independent server failures only. A cluster in one zone is down, and may lose data, " +
 		"whenever that zone fails."
-	if slices.ContainsFunc(rows, func(r planfile.TradeOff) bool { return r.Copies > 1 }) {
+	if slices.ContainsFunc(rows, func(r planfile.RedundancyTradeOff) bool { return r.Copies > 1 }) {
 		text += " Tolerating two servers needs three replicas."
 	}
 	return text
@@ -71,49 +71,49 @@ func GrowthStep(pl *plan.Planner, had int, extended, next *plan.Choice) string {
 	case next == nil && extended.Feasible:
 		return more
 	case next == nil:
-		return fmt.Sprintf("no cluster is enough; plan with horizon-months=%.0f lists the changes that would help", pl.Req.Horizon)
+		return fmt.Sprintf("no cluster is enough; plan with horizon-months=%.0f lists the changes that would help", pl.Req.HorizonMonths)
 	}
-	text := fmt.Sprintf("replace the cluster with %d x %s", next.Layout.Nodes, next.Kind.Name)
+	text := fmt.Sprintf("replace the cluster with %d x %s", next.Layout.Nodes, next.MachineType.Name)
 	if extended.Feasible {
-		text += fmt.Sprintf(" (the alternative, %s, costs %s)", more, formatMonthly(extended.Total()))
+		text += fmt.Sprintf(" (the alternative, %s, costs %s)", more, formatMonthly(extended.TotalUSDPerHour()))
 	}
 	return text
 }
 
 // ResourceAmount formats extra capacity in the resource's own unit, such as "2.0 vCPU per node". more is the extra
 // capacity as a fraction of the current capacity.
-func ResourceAmount(pl *plan.Planner, t *catalog.Type, resource planfile.Resource, more float64) string {
+func ResourceAmount(pl *plan.Planner, t *catalog.MachineType, resource planfile.Resource, more float64) string {
 	switch resource {
 	case planfile.IndexMemory, planfile.Memory:
-		return display.Bytes(pl.Base.Usable(new(pl.MedianMachine(t)))*more) + " of memory per node"
+		return display.Bytes(pl.MedianDemand.UsableMemory(new(pl.MedianMachine(t)))*more) + " of memory per node"
 	case planfile.DeviceBytes:
-		return display.Bytes(t.Bytes()*more) + " of device per node"
+		return display.Bytes(t.TotalDeviceBytes()*more) + " of device per node"
 	case planfile.DeviceIOPS:
 		return display.Thousands(math.Ceil(t.ReadIOPS*more)) + " read IOPS per node, and write IOPS in proportion"
 	case planfile.DeviceBandwidth:
-		if pl.Base.Flash == 0 {
+		if pl.MedianDemand.FlashStoredBytes == 0 {
 			return display.Percent(more) + " of the disk's write bandwidth"
 		}
-		read, _ := t.Bandwidth()
+		read, _ := t.DeviceBandwidth()
 		return fmt.Sprintf("%.3g MB/s of read bandwidth per node, and write bandwidth in proportion", read*more/1e6)
 	case planfile.CPU:
 		return fmt.Sprintf("%.1f vCPU per node", t.VCPU*more)
 	case planfile.Network:
-		return fmt.Sprintf("%.3g Gbps per node", t.Baseline().P50*more*8/1e9)
-	case planfile.Serial:
+		return fmt.Sprintf("%.3g Gbps per node", t.BaselineBandwidthRange().P50*more*8/1e9)
+	case planfile.SerialSection:
 		return "in the busiest serial section"
 	case planfile.Packets:
-		return display.Number(t.Packets().P50*more) + " packets a second per node"
+		return display.Number(t.PacketRateRange().P50*more) + " packets a second per node"
 	case planfile.Durability:
 		return fmt.Sprintf("a target of %.1f instead of %.1f nines",
 			pl.Req.Targets.Durability-math.Log10(1+more), pl.Req.Targets.Durability)
 	case planfile.Availability:
-		return fmt.Sprintf("%s more downtime a year", display.Seconds(pl.Req.Targets.Unavailable*more))
+		return fmt.Sprintf("%s more downtime a year", display.Seconds(pl.Req.Targets.DowntimePerYear*more))
 	case planfile.Cost:
-		return fmt.Sprintf("$%.2f an hour more", pl.Base.Budget*more)
+		return fmt.Sprintf("$%.2f an hour more", pl.MedianDemand.Budget*more)
 	case planfile.Endurance:
 		k := pl.MedianMachine(t)
-		return fmt.Sprintf("%.2g drive writes per day more", pl.Base.Limits.AllowedWear(&k)*more)
+		return fmt.Sprintf("%.2g drive writes per day more", pl.MedianDemand.Limits.AllowedWear(&k)*more)
 	case planfile.Migration:
 		return fmt.Sprintf("%s more time to rebuild", display.Seconds(pl.Req.Targets.Rebuild*more))
 	}

@@ -15,40 +15,40 @@ import (
 	"headroom/workloads/display"
 )
 
-// Reason explains why a choice is not feasible. It returns "" for a feasible one.
-func Reason(pl *plan.Planner, c *plan.Choice) string {
+// WhyInfeasible explains why a choice is not feasible. It returns "" for a feasible one.
+func WhyInfeasible(pl *plan.Planner, c *plan.Choice) string {
 	switch r := &c.Reason; r.Rule {
 	case planfile.RuleMaxNodes:
-		return fmt.Sprintf("at least %d servers are needed (%s), but max-servers is %d", r.Nodes, Minimum(r.Minimum, c.Layout), pl.Req.MaxNodes)
+		return fmt.Sprintf("at least %d servers are needed (%s), but max-servers is %d", r.Nodes, WhyMinNodes(r.MinNodesRule, c.Layout), pl.Req.MaxNodes)
 	case planfile.RuleBurstable:
 		return "a burstable type is considered only if its smallest cluster is enough at a known CPU baseline; " +
 			"select it alone with catalog.types"
 	case planfile.RuleTooExpensive:
 		return fmt.Sprintf("at least %d servers and %s: more than the cheapest option, so not evaluated; select it with catalog.types",
 			r.Nodes, formatMonthly(r.Value))
-	case planfile.RuleOverLimit, planfile.RuleImprobable:
+	case planfile.RuleOverLimit, planfile.RuleLowProbability:
 		none := fmt.Sprintf("no cluster of up to %d servers is enough", pl.Req.MaxNodes)
-		if s := c.Layout.Shards; s.Count == 0 && pl.Req.MaxNodes*s.VCPUs > sharded.MaxProcesses {
+		if s := c.Layout.Shards; s.Count == 0 && pl.Req.MaxNodes*s.MaxProcessesPerNode > sharded.MaxProcesses {
 			none = fmt.Sprintf("no cluster within the limits of %d servers and %s processes is enough",
 				pl.Req.MaxNodes, display.Thousands(sharded.MaxProcesses))
 		}
-		if r.Nodes == pl.Terms(c.Kind).MaxNodes && r.Nodes > 0 {
-			none = fmt.Sprintf("%s allows %d servers, which are not enough", c.Kind.Service, r.Nodes)
+		if r.Nodes == pl.Terms(c.MachineType).MaxNodes && r.Nodes > 0 {
+			none = fmt.Sprintf("%s allows %d servers, which are not enough", c.MachineType.Service, r.Nodes)
 		} else if r.Nodes < pl.Req.MaxNodes && r.Nodes >= c.Layout.Nodes {
 			none = fmt.Sprintf("the budget pays for %d servers, which are not enough", r.Nodes)
 		}
 		cause := overLimitText(pl, &c.Loads)
-		if r.Rule == planfile.RuleImprobable {
+		if r.Rule == planfile.RuleLowProbability {
 			cause = fmt.Sprintf("%s, mostly because of %s%s",
 				lowProbabilityText(c.Probability, pl.Req.Probability), r.Resource.Name(), describeState(pl, r.State, r.Resource))
 		}
-		return fmt.Sprintf("%s; with %s, %s", none, Nodes(c.Layout.Nodes), cause)
+		return fmt.Sprintf("%s; with %s, %s", none, FormatNodeCount(c.Layout.Nodes), cause)
 	}
-	return Rejection(pl, c.Kind, c.Layout, c.Reason)
+	return RejectionText(pl, c.MachineType, c.Layout, c.Reason)
 }
 
-// Rejection explains a result of Planner.Reject. It returns "" for the zero Reason.
-func Rejection(pl *plan.Planner, t *catalog.Type, l plan.Layout, r plan.Reason) string {
+// RejectionText explains a result of Planner.RejectionReason. It returns "" for the zero Reason.
+func RejectionText(pl *plan.Planner, t *catalog.MachineType, l plan.Layout, r plan.InfeasibleReason) string {
 	switch r.Rule {
 	case "":
 		return ""
@@ -59,7 +59,7 @@ func Rejection(pl *plan.Planner, t *catalog.Type, l plan.Layout, r plan.Reason) 
 			pl.Store.ID().Title(), formatZones(l.FailRacks), 2*l.FailRacks+1)
 	case planfile.RuleNodeReplicas:
 		return fmt.Sprintf("with replication factor %d, the simultaneous loss of %s loses data; at least %d replicas are needed",
-			l.Copies, Nodes(l.FailNodes), l.FailNodes+1)
+			l.Copies, FormatNodeCount(l.FailNodes), l.FailNodes+1)
 	case planfile.RuleNoReplicas:
 		return fmt.Sprintf("%s has no replicas, so the replication factor must be 1", pl.Store.ID().Title())
 	case planfile.RuleRacks:
@@ -76,8 +76,8 @@ func Rejection(pl *plan.Planner, t *catalog.Type, l plan.Layout, r plan.Reason) 
 		return "its network bandwidth is unknown: add net_base_gbps to the catalog"
 	case planfile.RuleUnknownPrice:
 		return "its price is unknown, and there is a budget: add od_usd_h to the catalog"
-	case planfile.RuleLink:
-		need, link := pl.Shipped()
+	case planfile.RuleXDRLink:
+		need, link := pl.XDRBandwidth()
 		return fmt.Sprintf("XDR to %s ships %.3g MB/s at the peak, and the link carries %.3g: raise xdr.link",
 			display.Plural(plan.XDRTargets(pl.Req), "cluster"), need/1e6, link/1e6)
 	case planfile.RuleRoundTrips, planfile.RuleIdleLatency:
@@ -86,7 +86,7 @@ func Rejection(pl *plan.Planner, t *catalog.Type, l plan.Layout, r plan.Reason) 
 		return fmt.Sprintf("a typical %s has a p99 of %s, above the target of %s",
 			t.DeviceClass(), display.Millis(r.Value*1e3), display.Millis(r.Target*1e3))
 	case planfile.RuleNoDevice:
-		if pl.Base.FlashIndex > 0 {
+		if pl.MedianDemand.FlashIndex > 0 {
 			return "it has no local device, which an index on flash needs"
 		}
 		return "it has no local device and no known limits for network disks, and a namespace is on flash"
@@ -100,7 +100,7 @@ func Rejection(pl *plan.Planner, t *catalog.Type, l plan.Layout, r plan.Reason) 
 }
 
 // explainUnreachableLatency explains a latency target that no number of nodes can meet.
-func explainUnreachableLatency(pl *plan.Planner, r plan.Reason) string {
+func explainUnreachableLatency(pl *plan.Planner, r plan.InfeasibleReason) string {
 	op := "read"
 	detail := ""
 	latency := display.Millis(r.Value * 1e3)
@@ -127,21 +127,21 @@ func explainUnreachableLatency(pl *plan.Planner, r plan.Reason) string {
 	return fmt.Sprintf("the %s p99 of an idle server is %s%s, above the target of %s, so more servers do not help", op, latency, detail, target)
 }
 
-// Minimum explains why a layout needs its minimum number of nodes. rule is the rule that Planner.MinNodes returned.
-func Minimum(rule planfile.Rule, l plan.Layout) string {
+// WhyMinNodes explains why a layout needs its minimum number of nodes. rule is the rule that Planner.MinNodes returned.
+func WhyMinNodes(rule planfile.Rule, l plan.Layout) string {
 	switch rule {
 	case planfile.RuleOneNode:
 		return "there is one replica, and no failure must be tolerated"
 	case planfile.RuleReplicaNodes:
-		return fmt.Sprintf("%d replicas each need a server after the loss of %s", l.Copies, Nodes(l.FailNodes))
+		return fmt.Sprintf("%d replicas each need a server after the loss of %s", l.Copies, FormatNodeCount(l.FailNodes))
 	case planfile.RuleSurvivor:
-		return "a server must remain after the loss of " + Nodes(l.FailNodes)
+		return "a server must remain after the loss of " + FormatNodeCount(l.FailNodes)
 	case planfile.RuleShardNodes:
 		return fmt.Sprintf("a primary and %s need a server each", display.Plural(l.Copies-1, "replica"))
 	case planfile.RulePrimaryQuorum:
-		return "failover needs a majority of the primaries after the loss of " + Nodes(l.FailNodes)
+		return "failover needs a majority of the primaries after the loss of " + FormatNodeCount(l.FailNodes)
 	case planfile.RuleStrongQuorum:
-		return "strong consistency needs a majority after the loss of " + Nodes(l.FailNodes)
+		return "strong consistency needs a majority after the loss of " + FormatNodeCount(l.FailNodes)
 	case planfile.RuleEqualRacks:
 		return fmt.Sprintf("the %d zones must have the same number of servers", l.Racks)
 	}
@@ -150,15 +150,15 @@ func Minimum(rule planfile.Rule, l plan.Layout) string {
 
 // WhyNotFewer explains why the feasible choice c cannot have fewer nodes.
 func WhyNotFewer(pl *plan.Planner, c *plan.Choice) string {
-	switch f := &c.Fewer; {
-	case f.Structural():
-		return fmt.Sprintf("the minimum is %s, because %s", Nodes(f.Minimum), Minimum(f.Rule, c.Layout))
+	switch f := &c.NextSmaller; {
+	case f.LacksRedundancy():
+		return fmt.Sprintf("the minimum is %s, because %s", FormatNodeCount(f.MinNodes), WhyMinNodes(f.Rule, c.Layout))
 	case f.Rule == planfile.RuleOverLimit:
-		return fmt.Sprintf("with %s, %s", Nodes(f.Nodes), utilizationText(pl, f.State, f.Resource, f.Use))
+		return fmt.Sprintf("with %s, %s", FormatNodeCount(f.Nodes), utilizationText(pl, f.State, f.Resource, f.Utilization))
 	default:
 		return fmt.Sprintf("with %s, %s. In most failing cases, %s exceeds its limit%s, typically by %s",
-			Nodes(f.Nodes), lowProbabilityText(f.P, pl.Req.Probability), f.Resource.Name(),
-			describeState(pl, f.State, f.Resource), display.Percent(f.Use-1))
+			FormatNodeCount(f.Nodes), lowProbabilityText(f.Probability, pl.Req.Probability), f.Resource.Name(),
+			describeState(pl, f.State, f.Resource), display.Percent(f.Utilization-1))
 	}
 }
 
@@ -182,7 +182,7 @@ func whyNoRecommendation(p *planfile.Plan, choices []plan.Choice) string {
 	if near >= 0 {
 		c := &choices[near]
 		why = fmt.Sprintf("The closest is %s%s with replication factor %d: %s",
-			c.Kind.Name, placementText(c), c.Layout.Copies, p.Candidates[near].Reason)
+			c.MachineType.Name, placementText(c), c.Layout.Copies, p.Candidates[near].Reason)
 	}
 	none := fmt.Sprintf("None of the %d combinations of server type, replication factor and zones meets", len(choices))
 	if len(choices) == 1 {
@@ -193,7 +193,7 @@ func whyNoRecommendation(p *planfile.Plan, choices []plan.Choice) string {
 
 // lowProbabilityText describes a probability that is below the required one.
 func lowProbabilityText(share, required float64) string {
-	a, b := display.Odds(share), display.Odds(required)
+	a, b := display.Probability(share), display.Probability(required)
 	if a == b {
 		a, b = fmt.Sprintf("%.4g%%", share*100), fmt.Sprintf("%.4g%%", required*100)
 	}
@@ -207,14 +207,14 @@ func describeState(pl *plan.Planner, state planfile.State, resource planfile.Res
 	case planfile.Endurance, planfile.Durability, planfile.Availability, planfile.Cost:
 		return ""
 	}
-	d, rebuild := &pl.Req.Redundancy, pl.Store.Topology().Wording().Rebuild
-	lost := " after the loss of " + Nodes(d.FailNodes)
+	d, rebuild := &pl.Req.Redundancy, pl.Store.Topology().Phrases().Rebuild
+	lost := " after the loss of " + FormatNodeCount(d.FailNodes)
 	switch state {
 	case planfile.NodesLost:
 		return lost
 	case planfile.NodesLostMigrating:
 		return lost + ", during " + rebuild
-	case planfile.Restored:
+	case planfile.RedundancyRestored:
 		return lost + ", after " + rebuild
 	case planfile.RackLost:
 		return " after the loss of " + formatZones(d.FailRacks)
@@ -228,7 +228,7 @@ func describeState(pl *plan.Planner, state planfile.State, resource planfile.Res
 func utilizationText(pl *plan.Planner, state planfile.State, resource planfile.Resource, use float64) string {
 	of := fmt.Sprintf("at %s of its limit", display.Percent(use))
 	switch {
-	case resource == planfile.Redundant:
+	case resource == planfile.Redundancy:
 		return "some data is unavailable" + describeState(pl, state, resource)
 	case math.IsInf(use, 0):
 		of = "needed, but the server has none available"
@@ -252,11 +252,11 @@ func overLimitText(pl *plan.Planner, l *plan.Loads) string {
 	for r := range planfile.NumResources {
 		o := over{resource: r}
 		for s := range planfile.NumStates {
-			if v := l.Use[s][r]; v > o.use {
+			if v := l.Utilization[s][r]; v > o.use {
 				o.state, o.use = s, v
 			}
 		}
-		if o.use > 1+plan.Tolerance {
+		if o.use > 1+plan.UtilizationEpsilon {
 			list = append(list, o)
 		}
 	}
@@ -279,7 +279,7 @@ func remedyText(list []planfile.Remedy) string {
 			price = fmt.Sprintf(", $%s a month", display.Thousands(*r.USDPerMonth))
 		}
 		parts = append(parts, fmt.Sprintf("%s (%d x %s%s)",
-			requirements.Respell(strings.Join(append([]string{r.Set}, r.Also...), " with ")), r.Nodes, r.Type, price))
+			requirements.DisplayedKey(strings.Join(append([]string{r.Override}, r.ExtraOverrides...), " with ")), r.Nodes, r.Type, price))
 	}
 	if len(parts) == 0 {
 		return "No change to the budget, server types, replication factor, tolerated failures or targets allows a plan."

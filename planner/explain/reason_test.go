@@ -19,8 +19,8 @@ func TestCloseProbabilitiesGetMoreDigits(t *testing.T) {
 
 func TestTheNearestMissIsTheOneThatFailsLeast(t *testing.T) {
 	miss := func(name string, use, p float64) plan.Choice {
-		c := plan.Choice{Kind: &catalog.Type{Name: name}, Probability: p}
-		c.Loads.Use[planfile.Healthy][planfile.CPU] = use
+		c := plan.Choice{MachineType: &catalog.MachineType{Name: name}, Probability: p}
+		c.Loads.Utilization[planfile.Healthy][planfile.CPU] = use
 		return c
 	}
 	got := whyNoRecommendation(&planfile.Plan{Candidates: make([]planfile.Candidate, 3)},

@@ -13,13 +13,13 @@ import (
 )
 
 // serviceRejection explains a rule that follows from the terms of a managed service.
-func serviceRejection(pl *plan.Planner, t *catalog.Type, r plan.Reason) string {
+func serviceRejection(pl *plan.Planner, t *catalog.MachineType, r plan.InfeasibleReason) string {
 	switch terms := pl.Terms(t); r.Rule {
 	case planfile.RuleServiceVersion:
-		oldest := model.StoreID{Name: pl.Store.ID().Name, Version: terms.Oldest}
+		oldest := model.StoreID{Name: pl.Store.ID().Name, Version: terms.OldestVersion}
 		return fmt.Sprintf("%s needs %s or later on this server type", t.Service, oldest.Title())
 	case planfile.RuleServiceFeatures:
-		return fmt.Sprintf("%s offers no version after %s, and %v", t.Service, terms.Newest, r.Err)
+		return fmt.Sprintf("%s offers no version after %s, and %v", t.Service, terms.NewestVersion, r.Err)
 	case planfile.RuleServiceShards:
 		return t.Service + " divides this size into shards (application.cross-slot)"
 	case planfile.RuleServiceReplicas:
@@ -39,7 +39,7 @@ func serviceRejection(pl *plan.Planner, t *catalog.Type, r plan.Reason) string {
 		if len(missing) == 0 {
 			return t.Service + " has only its built-in modules: name those in use in application.modules"
 		}
-		return fmt.Sprintf("%s cannot load modules, and lacks %s (application.modules)", t.Service, requirements.Join(missing))
+		return fmt.Sprintf("%s cannot load modules, and lacks %s (application.modules)", t.Service, requirements.JoinList(missing))
 	}
 	return string(r.Rule)
 }
@@ -47,22 +47,22 @@ func serviceRejection(pl *plan.Planner, t *catalog.Type, r plan.Reason) string {
 // serviceWarnings warns if the recommendation exceeds a managed service's node quota. It also warns of a surcharge on
 // the recommended cluster or, if there is none, on today's cluster.
 func serviceWarnings(pl *plan.Planner, best *plan.Choice) (list []planfile.Note) {
-	t, today := best.Kind, pl.TodayType
-	granted := pl.TodayService == t.Service && pl.Today.Servers >= best.Layout.Nodes*pl.Req.Redundancy.Sites
+	t, today := best.MachineType, pl.CurrentType
+	granted := pl.CurrentService == t.Service && pl.CurrentCluster.Servers >= best.Layout.Nodes*pl.Req.Redundancy.Sites
 	if quota := pl.Terms(t).NodeQuota; quota > 0 && best.Layout.Nodes > quota && !granted {
 		list = append(list, planfile.Notef(planfile.CodeQuota,
 			"%s's default quota is %d servers: request more, or add --set max-servers=%[2]d", t.Service, quota))
 	}
 	surcharge := surchargeWarning(pl, t, pl.Store.ID())
 	if surcharge == nil && today != nil {
-		surcharge = surchargeWarning(pl, today, pl.Today.Store)
+		surcharge = surchargeWarning(pl, today, pl.CurrentCluster.Store)
 	}
 	return append(list, surcharge...)
 }
 
 // surchargeWarning warns of an extended-support surcharge for the store's version that applies now or begins within a
 // year.
-func surchargeWarning(pl *plan.Planner, t *catalog.Type, id model.StoreID) []planfile.Note {
+func surchargeWarning(pl *plan.Planner, t *catalog.MachineType, id model.StoreID) []planfile.Note {
 	terms := t.Terms(id.Name, id.Version)
 	if s := terms.SurchargeAt(pl.Now); s.Share > 0 {
 		return planfile.Notes(planfile.CodeSurcharge, fmt.Sprintf("%s adds %s for extended support of %s (included); an upgrade ends that",

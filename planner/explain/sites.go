@@ -19,9 +19,9 @@ func WitnessNode(site string) string {
 	return "The cluster also needs one small witness node at " + site + ", which is not in the servers or the cost."
 }
 
-// LinkedDesign returns the name and description of one cluster at each site, with XDR between them. rtt holds the round
+// XDRDesign returns the name and description of one cluster at each site, with XDR between them. rtt holds the round
 // trips between the sites in seconds, keyed by the two site names in sorted order.
-func LinkedDesign(sites []string, rtt map[[2]string]float64) planfile.MultiSiteDesign {
+func XDRDesign(sites []string, rtt map[[2]string]float64) planfile.MultiSiteDesign {
 	var delays []string
 	for i, a := range sites {
 		for _, b := range sites[i+1:] {
@@ -38,8 +38,8 @@ func LinkedDesign(sites []string, rtt map[[2]string]float64) planfile.MultiSiteD
 			". Concurrent writes to a record are resolved by last-write-wins."}}
 }
 
-// LinkedSiteLoss describes the effect of losing one of several XDR clusters.
-const LinkedSiteLoss = "the other clusters stay available, but lack the writes that were not yet shipped until the site returns"
+// XDRSiteLossText describes the effect of losing one of several XDR clusters.
+const XDRSiteLossText = "the other clusters stay available, but lack the writes that were not yet shipped until the site returns"
 
 // SiteLoss is the loss of one site of a cluster that spans several.
 type SiteLoss struct {

@@ -12,18 +12,18 @@ import (
 	"headroom/workloads/display"
 )
 
-// Deploy returns the store configuration for a feasible choice, and the cluster description from which it was built.
-func Deploy(pl *plan.Planner, c *plan.Choice) (store.Deployment, *store.Cluster) {
+// BuildDeployment returns the store configuration for a feasible choice, and the cluster description from which it was built.
+func BuildDeployment(pl *plan.Planner, c *plan.Choice) (store.Deployment, *store.Cluster) {
 	cluster := pl.StoreCluster(c)
-	if c.Kind.Volume != nil {
-		cluster.Volume = Volume(c.Kind.Volume)
+	if c.MachineType.Volume != nil {
+		cluster.Volume = DescribeVolume(c.MachineType.Volume)
 	}
 	return pl.Store.Deploy(cluster), cluster
 }
 
 // deploymentOf is like Deploy, but returns only the configuration.
 func deploymentOf(pl *plan.Planner, c *plan.Choice) store.Deployment {
-	d, _ := Deploy(pl, c)
+	d, _ := BuildDeployment(pl, c)
 	return d
 }
 
@@ -31,12 +31,12 @@ func deploymentOf(pl *plan.Planner, c *plan.Choice) store.Deployment {
 func unverifiableParts(pl *plan.Planner) []string {
 	s, r, traits := pl.Store, pl.Req, pl.Store.Traits()
 	list := s.Caveats(r).Unverified
-	if !store.Checked(s) {
+	if !store.IsMemoryFormulaChecked(s) {
 		checked := model.StoreID{Name: s.ID().Name, Version: traits.DefaultVersion}
 		list = append(list, fmt.Sprintf("the memory formula was checked against %s, not against version %s",
 			checked.Title(), s.ID().Version))
 	}
-	if caveat := s.ShippingCaveat(); r.Linked() && caveat != "" {
+	if caveat := s.XDRCostCaveat(); r.UsesXDR() && caveat != "" {
 		list = append(list, caveat)
 	}
 	if r.Application.Uses(requirements.Scripts) {
@@ -45,9 +45,9 @@ func unverifiableParts(pl *plan.Planner) []string {
 	for i := range r.Namespaces {
 		switch n := &r.Namespaces[i]; {
 		case !traits.API.Collections:
-		case n.Observed.Collections > 0 && plan.UsesObservedMemory(r, n, s):
+		case n.Observed.CollectionShare > 0 && plan.UsesObservedMemory(r, n, s):
 			list = append(list, fmt.Sprintf("%s: %s of the keys are collections, so the plan uses the observed memory per key and CPU time per command",
-				n.Name, display.Percent(n.Observed.Collections)))
+				n.Name, display.Percent(n.Observed.CollectionShare)))
 		case plan.CommandsOf(r, n, s).Share > 0 || n.Bins.P90 > 1:
 			list = append(list, n.Name+
 				": the memory of hashes and other collections is an estimate; observe measures it on a running server")
@@ -58,14 +58,14 @@ func unverifiableParts(pl *plan.Planner) []string {
 
 // addIgnoredKeys adds an assumption that names the requirement keys that the user changed but the store ignores.
 func addIgnoredKeys(pl *plan.Planner, add func(bool, string, ...any)) {
-	keys := slices.DeleteFunc(pl.Req.ChangedKeys(), func(key string) bool { return !store.Ignores(pl.Store, key) })
+	keys := slices.DeleteFunc(pl.Req.ChangedKeys(), func(key string) bool { return !store.IgnoresKey(pl.Store, key) })
 	if len(keys) > 0 {
-		add(false, "the plan for %s does not use %s", pl.Store.ID().Title(), requirements.Join(keys))
+		add(false, "the plan for %s does not use %s", pl.Store.ID().Title(), requirements.JoinList(keys))
 	}
 }
 
-// Sharding describes the shards, such as "6 shards, each with a primary and 1 replica".
-func Sharding(s *planfile.Sharding) string {
+// DescribeSharding describes the shards, such as "6 shards, each with a primary and 1 replica".
+func DescribeSharding(s *planfile.Sharding) string {
 	switch {
 	case s.Shards == 1 && s.Replicas == 0:
 		return "a single primary"
@@ -92,7 +92,7 @@ func addShardAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, string
 		when = "a process writes a snapshot, which all processes may do at once"
 	}
 	add(pl.Model.UsesDefaultRebuildRate(), "fork reserve: copy-on-write duplicates %s of a shard while %s",
-		display.Percent(s.ForkShare), when)
+		display.Percent(s.CopyOnWriteShare), when)
 	if disk := describeFileDisk(c); disk != "" {
 		add(false, "an average server needs %s; the files are not compressed", disk)
 	}
@@ -113,28 +113,28 @@ func shardCalculation(s *plan.Shape, state planfile.State, resource planfile.Res
 	switch resource {
 	case planfile.Memory:
 		resident, fork, buffers := p.MachineMemory(s, sp, d, k)
-		w.addLine("one shard: %s of %.0f bytes = %s", Counted(display.Number(p.Keys), "keys"), p.Data/p.Keys, display.Bytes(p.Data))
+		w.addLine("one shard: %s of %.0f bytes = %s", CountWithNoun(display.Number(p.Keys), "keys"), p.DataBytes/p.Keys, display.Bytes(p.DataBytes))
 		w.addLine("%.0f processes, each with a shard, a backlog of %s, %s for connections and %s of overhead: %s",
-			sp.Stored/s.ShardShare, display.Bytes(p.Backlog), display.Bytes(d.ConnectionMemory),
-			display.Bytes(k.Empty), display.Bytes(resident))
+			sp.StoredShare/s.ShardShare, display.Bytes(p.Backlog), display.Bytes(d.ConnectionMemory),
+			display.Bytes(k.BaseMemoryBytes), display.Bytes(resident))
 		w.addLine("fork reserve, %s of each shard that forks: %s; synchronization buffers: %s",
 			display.Percent(p.ForkShare), display.Bytes(fork), display.Bytes(buffers))
 		reserve := "for the system"
 		if k.Managed {
 			reserve = "that the service reserves for forks and buffers"
 		}
-		w.addLine("limit: (%s - %s %s) x %.3g", display.Bytes(k.RAM), display.Bytes(k.RAM-d.Usable(k)), reserve, d.Limits.Memory)
-		w.setQuotient(resident+max(fork+buffers-k.ForkReserve(), 0), d.Usable(k)*d.Limits.Memory, display.Bytes)
+		w.addLine("limit: (%s - %s %s) x %.3g", display.Bytes(k.RAM), display.Bytes(k.RAM-d.UsableMemory(k)), reserve, d.Limits.Memory)
+		w.setQuotient(resident+max(fork+buffers-k.ForkReserve(), 0), d.UsableMemory(k)*d.Limits.Memory, display.Bytes)
 	case planfile.CPU:
 		thread, mean := p.CPU(sp, d, k)
 		if k.MaxOps > 0 {
 			w.addLine("a server counts as fully used at its published %s operations a second", display.Thousands(k.MaxOps))
 		}
 		w.addLine("all primaries together use %.3g cores, and the busiest of %s serves %.4g of the operations",
-			p.PrimaryCPU, display.Plural(len(s.Placement), "shard"), p.Busiest)
+			p.PrimaryCPU, display.Plural(len(s.Placement), "shard"), p.HottestShardShare)
 		w.addLine("its busiest thread uses %.3g cores, and the processes of the busiest server use %.3g per vCPU; the higher of the two counts",
 			thread, mean)
-		if wait := d.FsyncUse(p.Busiest, k); wait > 0 {
+		if wait := d.FsyncUtilization(p.HottestShardShare, k); wait > 0 {
 			w.addLine("the thread also spends at least %s of its time in fsync", display.Percent(wait))
 			thread += wait
 		}
@@ -147,26 +147,26 @@ func shardCalculation(s *plan.Shape, state planfile.State, resource planfile.Res
 	case planfile.Network:
 		w.addNetworkLines(s, sp, 0, d.OnBusiestMachine(s, sp), k)
 	case planfile.ShardSize:
-		w.addLine("one shard: %s of %.0f bytes, against store.max-shard-size", Counted(display.Number(p.Keys), "keys"), p.Data/p.Keys)
-		if p.Largest() > p.Data {
-			w.addLine("the shard with application.largest-key holds %s", display.Bytes(p.Largest()))
+		w.addLine("one shard: %s of %.0f bytes, against store.max-shard-size", CountWithNoun(display.Number(p.Keys), "keys"), p.DataBytes/p.Keys)
+		if p.LargestShardBytes() > p.DataBytes {
+			w.addLine("the shard with application.largest-key holds %s", display.Bytes(p.LargestShardBytes()))
 		}
-		w.setQuotient(p.Largest(), d.Req.Store.MaxShardSize, display.Bytes)
+		w.setQuotient(p.LargestShardBytes(), d.Req.Store.MaxShardSize, display.Bytes)
 	}
 	return w
 }
 
 // busiestSerialSection returns the most loaded serial section of a cluster in a state.
-func busiestSerialSection(s *plan.Shape, state planfile.State, d *plan.Demand, k *plan.Machine) plan.SectionLoad {
+func busiestSerialSection(s *plan.Shape, state planfile.State, d *plan.Demand, k *plan.Machine) plan.SerialSectionLoad {
 	sp := &s.States[state]
-	serve, take := d.Work(sp)
+	serve, take := d.BusiestNodeShares(sp)
 	cpu := d.NodeCPU(s.Layout, serve, take, k)
-	return d.BusiestSection(s, sp, &cpu, k)
+	return d.BusiestSerialSection(s, sp, &cpu, k)
 }
 
 // addSerialLines writes out the calculation of a serial section.
-func (w *Calculation) addSerialLines(l plan.SectionLoad) {
-	if l.Section == nil {
+func (w *Calculation) addSerialLines(l plan.SerialSectionLoad) {
+	if l.SerialSection == nil {
 		return
 	}
 	show := func(v float64) string { return fmt.Sprintf("%.3g cores", v) }
@@ -180,14 +180,14 @@ func (w *Calculation) addSerialLines(l plan.SectionLoad) {
 // serialBottleneckNotes names the serial section that limits a choice, if one does.
 func serialBottleneckNotes(pl *plan.Planner, c *plan.Choice) []string {
 	state, resource, _ := c.Loads.Worst()
-	if !c.Fewer.Structural() && c.Fewer.Resource == planfile.Serial {
-		state = c.Fewer.State
-	} else if resource != planfile.Serial {
+	if !c.NextSmaller.LacksRedundancy() && c.NextSmaller.Resource == planfile.SerialSection {
+		state = c.NextSmaller.State
+	} else if resource != planfile.SerialSection {
 		return nil
 	}
-	k := pl.MedianMachine(c.Kind)
-	l := busiestSerialSection(pl.Shapes.Of(c.Layout), state, &pl.Base, &k)
-	if l.Section == nil {
+	k := pl.MedianMachine(c.MachineType)
+	l := busiestSerialSection(pl.Shapes.Of(c.Layout), state, &pl.MedianDemand, &k)
+	if l.SerialSection == nil {
 		return nil
 	}
 	return []string{"the busiest serial section is " + l.Name +

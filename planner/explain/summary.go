@@ -16,12 +16,12 @@ import (
 // summaryBuilder collects the sections of a summary.
 type summaryBuilder []planfile.Section
 
-func (s *summaryBuilder) beginSection(topic planfile.Code, title string) {
-	*s = append(*s, planfile.Section{Topic: topic, About: title})
+func (s *summaryBuilder) beginSection(topic planfile.NoteCode, title string) {
+	*s = append(*s, planfile.Section{Topic: topic, Title: title})
 }
 
 // add adds a sentence to the last section, unless text is empty.
-func (s *summaryBuilder) add(code planfile.Code, text string) {
+func (s *summaryBuilder) add(code planfile.NoteCode, text string) {
 	if last := &(*s)[len(*s)-1]; text != "" {
 		last.Lines = append(last.Lines, planfile.Note{Code: code, Text: text})
 	}
@@ -35,12 +35,12 @@ func Summarize(pl *plan.Planner, p *planfile.Plan, choices []plan.Choice) {
 	s := &summaryBuilder{}
 	s.beginSection(planfile.TopicRecommendation, "Recommendation")
 	switch {
-	case p.Answer != nil:
+	case p.RecommendedIndex != nil:
 		writeFeasiblePlan(pl, s, p, choices)
-	case len(p.Unserved) > 0:
+	case len(p.UnsupportedFeatures) > 0:
 		s.addf("%s", explainRuledOutStore(pl))
 	default:
-		s.addf("%s", strings.Join(append(pl.Store.Topology().Obstacles(pl.Req), whyNoRecommendation(p, choices)), " "))
+		s.addf("%s", strings.Join(append(pl.Store.Topology().ScalingObstacles(pl.Req), whyNoRecommendation(p, choices)), " "))
 		if len(choices) > 0 {
 			s.beginSection(planfile.TopicRemedies, "Changes that would allow a plan")
 			s.addf("%s", remedyText(p.Remedies))
@@ -52,14 +52,14 @@ func Summarize(pl *plan.Planner, p *planfile.Plan, choices []plan.Choice) {
 			lines = append(lines, planfile.Texts(section.Lines)...)
 		}
 	}
-	p.Page, p.Summary = *s, strings.Join(lines, " ")
+	p.SummarySections, p.Summary = *s, strings.Join(lines, " ")
 }
 
 // writeFeasiblePlan writes the sections of a plan that has a recommendation.
 func writeFeasiblePlan(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, choices []plan.Choice) {
 	c := &choices[0]
 	writeRecommendation(pl, s, p, c)
-	s.addf("%s", strings.Join(pl.Store.Topology().Obstacles(pl.Req), " "))
+	s.addf("%s", strings.Join(pl.Store.Topology().ScalingObstacles(pl.Req), " "))
 	s.beginSection(planfile.TopicOrigins, "Origin of the inputs")
 	writeOrigins(pl, s, p)
 	s.beginSection(planfile.TopicCost, "Cost")
@@ -82,14 +82,14 @@ func writeFeasiblePlan(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, ch
 // writeRecommendation names the cluster, the targets that were not evaluated, and the bottleneck.
 func writeRecommendation(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, c *plan.Choice) {
 	best, meets := p.Best(), "the requirements in every failure scenario"
-	if len(p.Unevaluated) > 0 {
+	if len(p.UnevaluatedTargets) > 0 {
 		meets = "the requirements that could be evaluated"
 	}
 	s.addf("Recommended: %d x %s%s, replication factor %d. It is %s, and meets %s.",
 		best.Nodes, best.Type, placementText(c), best.Copies, costRankText(p.Options), meets)
-	s.addf("%s", p.Conditions)
+	s.addf("%s", p.ProbabilityConditions)
 	if best.Sharding != nil {
-		s.addf("Store: %s, %s.", p.Store.Title(), Sharding(best.Sharding))
+		s.addf("Store: %s, %s.", p.Store.Title(), DescribeSharding(best.Sharding))
 	} else if about := pl.Store.Traits().Description; about != "" {
 		s.addf("Store: %s, %s. --store selects another.", p.Store.Title(), about)
 	} else {
@@ -98,13 +98,13 @@ func writeRecommendation(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, 
 	for _, text := range unverifiableParts(pl) {
 		s.addf("Not verified: %s.", text)
 	}
-	for _, text := range Unevaluated(p.Unevaluated) {
+	for _, text := range UnevaluatedTargetTexts(p.UnevaluatedTargets) {
 		s.addf("Not evaluated: %s", text)
 	}
 	s.addf("%s", calibrationText(pl))
 	state, resource, use := c.Loads.Worst()
 	text := "Bottleneck, with every input at its median: %s."
-	if best.WhyNotFewer.Structural() {
+	if best.WhyNotFewer.LacksRedundancy() {
 		text = "Redundancy sets the server count. Busiest resource, with every input at its median: %s."
 	}
 	s.addf(text, utilizationText(pl, state, resource, use))
@@ -115,13 +115,13 @@ func writeRecommendation(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, 
 func writeCostlyAssumptions(p *planfile.Plan, s *summaryBuilder) {
 	free := 0
 	for _, a := range p.Assumptions {
-		if a.Saves == 0 {
+		if a.NodesSaved == 0 {
 			free++
 			continue
 		}
 		price := ""
-		if a.USD > 0 {
-			price = fmt.Sprintf(", $%.2f an hour", a.USD)
+		if a.SavedUSD > 0 {
+			price = fmt.Sprintf(", $%.2f an hour", a.SavedUSD)
 			if p.Requirements.Redundancy.Sites > 1 {
 				price += " for all sites"
 			}
@@ -136,22 +136,22 @@ func writeCostlyAssumptions(p *planfile.Plan, s *summaryBuilder) {
 // sensitivitySentences lists the inputs that would change the recommendation.
 func sensitivitySentences(p *planfile.Plan) []string {
 	var list, more []string
-	for _, s := range p.Shadow {
-		more = append(more, fmt.Sprintf("%s more %s (%s)", display.Percent(s.More), planfile.ResourceName(s.Resource), Reword(s.Amount)))
+	for _, s := range p.ShadowPrices {
+		more = append(more, fmt.Sprintf("%s more %s (%s)", display.Percent(s.ExtraShare), planfile.ResourceName(s.Resource), Reword(s.Amount)))
 	}
 	switch {
 	case len(more) == 0:
-	case p.Shadow[0].Together:
-		list = append(list, fmt.Sprintf("%s, together, would save %s", strings.Join(more, " and "), Nodes(p.Shadow[0].Saves)))
+	case p.ShadowPrices[0].NeededJointly:
+		list = append(list, fmt.Sprintf("%s, together, would save %s", strings.Join(more, " and "), FormatNodeCount(p.ShadowPrices[0].NodesSaved)))
 	default:
-		list = append(list, fmt.Sprintf("%s would save %s", strings.Join(more, ", or "), Nodes(p.Shadow[0].Saves)))
+		list = append(list, fmt.Sprintf("%s would save %s", strings.Join(more, ", or "), FormatNodeCount(p.ShadowPrices[0].NodesSaved)))
 	}
-	if len(p.Tornado) > 0 {
-		t := p.Tornado[0]
+	if len(p.Sensitivities) > 0 {
+		t := p.Sensitivities[0]
 		list = append(list, fmt.Sprintf("The result is most sensitive to %s: %s at its p10 and %s at its p90, with all other inputs at their medians",
-			requirements.Respell(t.Input), formatNodesOrNone(t.P10), formatNodesOrNone(t.P90)))
+			requirements.DisplayedKey(t.Input), formatNodesOrNone(t.NodesAtP10), formatNodesOrNone(t.NodesAtP90)))
 	}
-	if text := Growth(p); text != "" {
+	if text := GrowthText(p); text != "" {
 		list = append(list, text)
 	}
 	return list
@@ -159,18 +159,18 @@ func sensitivitySentences(p *planfile.Plan) []string {
 
 // writeFailureTolerance describes the failures that the cluster tolerates, and the effects of a node failure.
 func writeFailureTolerance(pl *plan.Planner, s *summaryBuilder, c *plan.Choice) {
-	words, red := pl.Store.Topology().Wording(), &pl.Req.Redundancy
+	words, red := pl.Store.Topology().Phrases(), &pl.Req.Redundancy
 	var lost []string
 	if red.FailNodes > 0 {
-		lost = append(lost, Nodes(red.FailNodes))
+		lost = append(lost, FormatNodeCount(red.FailNodes))
 	}
 	if red.FailRacks > 0 {
 		lost = append(lost, formatZones(red.FailRacks))
 	}
 	if len(lost) > 0 {
-		s.addf("The cluster tolerates the simultaneous loss of %s: %s.", strings.Join(lost, ", or of "), words.Tolerated)
+		s.addf("The cluster tolerates the simultaneous loss of %s: %s.", strings.Join(lost, ", or of "), words.ToleratedFailure)
 	}
-	if c.Kind.BilledPrice(pl.Req.Price) == catalog.Spot {
+	if c.MachineType.BilledPriceType(pl.Req.Price) == catalog.Spot {
 		s.addf("The provider may reclaim several spot servers at once, which can exceed this tolerance.")
 	}
 	switch {
@@ -184,25 +184,25 @@ func writeFailureTolerance(pl *plan.Planner, s *summaryBuilder, c *plan.Choice) 
 }
 
 // writeRecovery describes the failover and the rebuild of a cluster with replicas, and its risk of data loss.
-func writeRecovery(pl *plan.Planner, s *summaryBuilder, c *plan.Choice, words topology.Wording) {
+func writeRecovery(pl *plan.Planner, s *summaryBuilder, c *plan.Choice, words topology.Phrases) {
 	copies, rebuildOrigin := c.Layout.Copies, defaultEstimateSuffix(pl.Model.UsesDefaultRebuildRate())
 	hasSpareNode, delay := c.Layout.Nodes > copies, 0.0
 	if hasSpareNode {
-		delay = pl.Base.FillWait(copies)
+		delay = pl.MedianDemand.MigrationDelay(copies)
 	}
 	if words.Recovery != nil {
-		failover := store.MachineFailover(pl.Store, pl.Model.Failover.P50)
-		s.addf("%s", words.Recovery(topology.Recovery{
+		failover := store.MachineFailoverTime(pl.Store, pl.Model.Failover.P50)
+		s.addf("%s", words.Recovery(topology.RecoveryTexts{
 			Nodes:         c.Layout.Nodes,
 			Copies:        copies,
 			Failover:      display.Seconds(failover) + defaultEstimateSuffix(pl.Model.UsesDefault("failover_s")),
-			Downtime:      display.Seconds(pl.Base.Downtime),
-			Rebuild:       display.Seconds(c.Loads.Rebuild[planfile.RollingRestart] + delay),
+			Downtime:      display.Seconds(pl.MedianDemand.Downtime),
+			Rebuild:       display.Seconds(c.Loads.RebuildSec[planfile.RollingRestart] + delay),
 			RebuildOrigin: rebuildOrigin,
 		}))
 	}
 	if hasSpareNode {
-		s.addf("%s", fillDelayText(&pl.Base, copies))
+		s.addf("%s", fillDelayText(&pl.MedianDemand, copies))
 	}
 	condition := ""
 	if slowest := pl.ThrottledRebuild(c, planfile.RollingRestart); slowest > 0 {
@@ -210,22 +210,22 @@ func writeRecovery(pl *plan.Planner, s *summaryBuilder, c *plan.Choice, words to
 			"set targets.rebuild for a fixed rate.", display.Seconds(slowest+delay))
 		condition = " and an unthrottled rebuild"
 	}
-	for _, text := range deploymentOf(pl, c).Failover {
+	for _, text := range deploymentOf(pl, c).FailoverNotes {
 		s.addf("%s", text)
 	}
 	if c.Loads.MTTDL > 0 {
 		s.addf("With independent failures only%s, a %s is lost permanently %s%s.",
-			condition, words.Unit, Frequency(c.Loads.MTTDL/plan.SecondsPerYear), rebuildOrigin)
+			condition, words.Unit, FormatFrequency(c.Loads.MTTDL/plan.SecondsPerYear), rebuildOrigin)
 	}
 }
 
 // fillDelayText describes the effect of migrate-fill-delay. It is empty without a delay.
 func fillDelayText(d *plan.Demand, copies int) string {
-	wait := d.FillWait(copies)
+	wait := d.MigrationDelay(copies)
 	switch {
 	case wait == 0:
 		return ""
-	case d.ReturnsInTime(copies):
+	case d.ReturnsWithinFillDelay(copies):
 		return fmt.Sprintf("That includes %s until the server returns, which is within migrate-fill-delay. The plan has no space for the data of a server "+
 			"that stays away longer: its partitions may then remain under-replicated.", display.Seconds(wait))
 	}
@@ -243,11 +243,11 @@ func formatNodesOrNone(n int) string {
 	if n == 0 {
 		return "no feasible cluster"
 	}
-	return Nodes(n)
+	return FormatNodeCount(n)
 }
 
-// Nodes formats a number of servers.
-func Nodes(n int) string { return display.Plural(n, "server") }
+// FormatNodeCount formats a number of servers.
+func FormatNodeCount(n int) string { return display.Plural(n, "server") }
 
 func formatZones(n int) string { return display.Plural(n, "zone") }
 
@@ -255,9 +255,9 @@ func formatZones(n int) string { return display.Plural(n, "zone") }
 // keeps the released spelling, because scripts may compare labels.
 var Reword = strings.NewReplacer(" node", " server", "Machines", "Servers").Replace
 
-// Counted joins a formatted number and a phrase whose first word is a plural in s. That word becomes
+// CountWithNoun joins a formatted number and a phrase whose first word is a plural in s. That word becomes
 // singular after 1: "1 read a second", "1.5 reads a second".
-func Counted(number, phrase string) string {
+func CountWithNoun(number, phrase string) string {
 	if noun, _, _ := strings.Cut(phrase, " "); number == "1" {
 		phrase = strings.TrimSuffix(noun, "s") + phrase[len(noun):]
 	}

@@ -9,8 +9,8 @@ import (
 	"headroom/workloads/display"
 )
 
-// Spare formats the spare capacity of a resource, such as "40%" or "none".
-func Spare(r *planfile.ResourceHeadroom) string {
+// FormatSpareCapacity formats the spare capacity of a resource, such as "40%" or "none".
+func FormatSpareCapacity(r *planfile.ResourceHeadroom) string {
 	switch {
 	case r.Spare == nil:
 		return "no limit"
@@ -22,29 +22,29 @@ func Spare(r *planfile.ResourceHeadroom) string {
 	return display.Percent(*r.Spare)
 }
 
-// RunsOut says when a resource reaches its limit, such as "in 7 months". It is "-" if the resource does not run out.
-func RunsOut(r *planfile.ResourceHeadroom) string {
+// TimeToLimitText says when a resource reaches its limit, such as "in 7 months". It is "-" if the resource does not run out.
+func TimeToLimitText(r *planfile.ResourceHeadroom) string {
 	switch {
-	case r.Months == nil:
+	case r.MonthsUntilLimit == nil:
 		return "-"
-	case *r.Months == 0:
+	case *r.MonthsUntilLimit == 0:
 		return "now"
-	case *r.Months < 1:
-		return "in " + Months(r.Months)
+	case *r.MonthsUntilLimit < 1:
+		return "in " + FormatMonths(r.MonthsUntilLimit)
 	}
-	return "in " + display.Plural(int(*r.Months), "month")
+	return "in " + display.Plural(int(*r.MonthsUntilLimit), "month")
 }
 
-// Headroom summarizes the spare capacity of a cluster. tightest is the resource with the least spare capacity, and
+// HeadroomText summarizes the spare capacity of a cluster. tightest is the resource with the least spare capacity, and
 // first is the resource that runs out first.
-func Headroom(h *planfile.Headroom, tightest, first *planfile.ResourceHeadroom, grows bool) string {
+func HeadroomText(h *planfile.Headroom, tightest, first *planfile.ResourceHeadroom, grows bool) string {
 	text := fmt.Sprintf("Today's cluster (%s) ", h.Cluster)
 	switch {
 	case tightest.Spare == nil:
 		text += "is not limited by any resource that was evaluated."
 	case *tightest.Spare <= 0:
 		when := "with all servers up"
-		if planfile.OrInf(tightest.Healthy) <= 1+plan.Tolerance {
+		if planfile.OrInf(tightest.HealthyUtilization) <= 1+plan.UtilizationEpsilon {
 			when = "after the loss of " + Reword(h.Failure)
 		}
 		text += fmt.Sprintf("has no spare capacity: %s exceeds its limit %s.", tightest.Name, when)
@@ -52,22 +52,22 @@ func Headroom(h *planfile.Headroom, tightest, first *planfile.ResourceHeadroom, 
 		if h.Health != nil && h.Health.Count(planfile.CheckAtRisk) > 0 {
 			text += "otherwise "
 		}
-		text += fmt.Sprintf("has %s spare capacity for more data and load; the bottleneck is %s.", Spare(tightest), tightest.Name)
+		text += fmt.Sprintf("has %s spare capacity for more data and load; the bottleneck is %s.", FormatSpareCapacity(tightest), tightest.Name)
 		switch {
 		case !grows && h.Health != nil: // the measured growth is reported instead
 		case !grows:
 			text += " State the growth per month to see when the spare capacity runs out."
-		case first.Months == nil:
+		case first.MonthsUntilLimit == nil:
 			text += " At the stated growth, the spare capacity lasts more than ten years."
 		default:
-			text += fmt.Sprintf(" At the stated growth, %s reaches its limit %s.", first.Name, RunsOut(first))
+			text += fmt.Sprintf(" At the stated growth, %s reaches its limit %s.", first.Name, TimeToLimitText(first))
 		}
 	}
 	return text
 }
 
-// FullCache describes today's cluster as a full cache that evicts keys, and names any other resource that has no spare capacity.
-func FullCache(h *planfile.Headroom) string {
+// FullCacheText describes today's cluster as a full cache that evicts keys, and names any other resource that has no spare capacity.
+func FullCacheText(h *planfile.Headroom) string {
 	text := fmt.Sprintf("Today's cluster (%s) is a full cache: it evicts keys to stay within its memory limit.", h.Cluster)
 	for _, r := range h.Resources {
 		if r.Resource != planfile.DataLimit && planfile.OrInf(r.Spare) <= 0 {
@@ -77,9 +77,9 @@ func FullCache(h *planfile.Headroom) string {
 	return text
 }
 
-// Instead compares the recommendation with today's servers. bill is their total monthly cost, or nil if unknown.
-func Instead(x *planfile.Instead, bill *float64) string {
-	today := Nodes(x.Servers)
+// CompareWithCurrent compares the recommendation with today's servers. bill is their total monthly cost, or nil if unknown.
+func CompareWithCurrent(x *planfile.CurrentComparison, bill *float64) string {
+	today := FormatNodeCount(x.Servers)
 	price := "at an unknown price"
 	servers := "the same number of servers"
 	if x.Type != "" {
@@ -88,20 +88,20 @@ func Instead(x *planfile.Instead, bill *float64) string {
 	if bill != nil {
 		price = "for " + display.Dollars(*bill) + " a month in total"
 	}
-	if x.Keep {
+	if x.KeepsCurrent {
 		return fmt.Sprintf("Today: %s, %s. Keep it.", today, price)
 	}
-	if n := x.SavesNodes; n > 0 {
-		servers = Nodes(n) + " fewer"
+	if n := x.NodesSaved; n > 0 {
+		servers = FormatNodeCount(n) + " fewer"
 	} else if n < 0 {
 		servers = display.Plural(-n, "more server")
 	}
 	text := fmt.Sprintf("Today: %s, %s. The recommendation has %s", today, price, servers)
-	if x.SavesPerMonth == nil {
+	if x.SavedUSDPerMonth == nil {
 		return text + "."
 	}
 	difference := "about the same"
-	if share := *x.SavesPerMonth / *bill; share >= 0.005 {
+	if share := *x.SavedUSDPerMonth / *bill; share >= 0.005 {
 		difference = display.Percent(share) + " less"
 	} else if share <= -0.005 {
 		difference = display.Percent(-share) + " more"
@@ -109,22 +109,22 @@ func Instead(x *planfile.Instead, bill *float64) string {
 	return text + ", and costs " + difference + "."
 }
 
-// Breakdown explains why today's cluster fails even without safety margins. Its arguments are the results of
-// [plan.Planner.EvaluateWithoutMargins]. Unlike [Shortfall], it speaks of a resource's capacity instead of its limit.
-func Breakdown(bare *plan.Planner, c *plan.Choice) string {
+// WhyFailsWithoutMargins explains why today's cluster fails even without safety margins. Its arguments are the results of
+// [plan.Planner.EvaluateWithoutMargins]. Unlike [ShortfallText], it speaks of a resource's capacity instead of its limit.
+func WhyFailsWithoutMargins(bare *plan.Planner, c *plan.Choice) string {
 	return shortfall(bare, c, map[bool]string{false: "limit", true: "capacity"}[bare.LimitOf(c, c.Reason.Resource) > 0])
 }
 
 // SummarizeUnchecked rewrites the recommendation of a plan whose first option is today's cluster, which was not checked.
 func SummarizeUnchecked(p *planfile.Plan) {
-	p.Instead.Text = Instead(p.Instead, p.Options[0].USDPerMonth)
-	p.Summary = Decision(p.Options) + " " + todaySufficiencyText(p)
-	p.Page = []planfile.Section{{Topic: planfile.TopicRecommendation, About: "Recommendation", Lines: planfile.Notes("", p.Summary,
+	p.CurrentComparison.Text = CompareWithCurrent(p.CurrentComparison, p.Options[0].USDPerMonth)
+	p.Summary = DecisionText(p.Options) + " " + currentSufficiencyText(p)
+	p.SummarySections = []planfile.Section{{Topic: planfile.TopicRecommendation, Title: "Recommendation", Lines: planfile.Notes("", p.Summary,
 		fmt.Sprintf("The rest of the plan describes the cheapest cluster that was checked, %d x %s.", p.Best().Nodes, p.Best().Type))}}
 }
 
-// Shortfall says why today's cluster does not meet the requirements.
-func Shortfall(pl *plan.Planner, c *plan.Choice) string { return shortfall(pl, c, "limit") }
+// ShortfallText says why today's cluster does not meet the requirements.
+func ShortfallText(pl *plan.Planner, c *plan.Choice) string { return shortfall(pl, c, "limit") }
 
 func shortfall(pl *plan.Planner, c *plan.Choice, limit string) string {
 	switch r := &c.Reason; r.Rule {
@@ -134,16 +134,16 @@ func shortfall(pl *plan.Planner, c *plan.Choice, limit string) string {
 		}
 		return "it lacks the required redundancy; add replicas, on more servers if needed"
 	case planfile.RuleOverLimit:
-		use := c.Loads.Use[r.State][r.Resource]
+		use := c.Loads.Utilization[r.State][r.Resource]
 		if r.Resource == planfile.ShardSize {
 			return "a shard has " + display.Percent(use) + " of store.max-shard-size"
 		}
-		if r.Resource == planfile.Redundant || math.IsInf(use, 0) {
+		if r.Resource == planfile.Redundancy || math.IsInf(use, 0) {
 			return utilizationText(pl, r.State, r.Resource, use)
 		}
 		return fmt.Sprintf("%s reaches %s of its %s%s", r.Resource.Name(), display.Percent(use), limit, describeStateBriefly(r.State.Key()))
-	case planfile.RuleImprobable:
-		return fmt.Sprintf("the risk that %s exceeds its %s is above %s", r.Resource.Name(), limit, display.Odds(1-pl.Req.Probability))
+	case planfile.RuleLowProbability:
+		return fmt.Sprintf("the risk that %s exceeds its %s is above %s", r.Resource.Name(), limit, display.Probability(1-pl.Req.Probability))
 	}
-	return Rejection(pl, c.Kind, c.Layout, c.Reason)
+	return RejectionText(pl, c.MachineType, c.Layout, c.Reason)
 }

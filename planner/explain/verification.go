@@ -15,14 +15,14 @@ func WhyNotChecked(v *planfile.Verification) string {
 	var reasons []string
 	for _, c := range v.Checks {
 		if c.Bottleneck && c.Verdict == planfile.NotChecked {
-			reasons = append(reasons, c.Name+" ("+c.Role()+"): "+cmp.Or(c.Reason, c.Text))
+			reasons = append(reasons, c.Name+" ("+c.WhyDecisive()+"): "+cmp.Or(c.Reason, c.Text))
 		}
 	}
 	return cmp.Or(strings.Join(reasons, "; "), "the test did not measure the bottleneck")
 }
 
 // CostsText lists measurements with their loads and their planned values.
-func CostsText(rows []planfile.Compared) string {
+func CostsText(rows []planfile.CostComparison) string {
 	var list []string
 	for _, c := range rows {
 		if c.Measured == nil || c.Predicted == nil {
@@ -50,16 +50,16 @@ func LoadText(share float64) string {
 	return fmt.Sprintf("%.0f%% of the planned load per core", 100*share)
 }
 
-// Disturbance says which measurements were disturbed and how that affects the recommendation. It returns "" if no
+// DisturbanceText says which measurements were disturbed and how that affects the recommendation. It returns "" if no
 // measurement was disturbed.
-func Disturbance(s *planfile.Sizing) string {
+func DisturbanceText(s *planfile.Sizing) string {
 	if !s.Disturbed {
 		return ""
 	}
 	var causes []string
 	for _, d := range s.Disturbances {
 		cause := d.Cause.Cause()
-		if d.Cause == planfile.Inconsistent {
+		if d.Cause == planfile.InconsistentRuns {
 			cause = "a change in the machine's speed"
 		}
 		if !slices.Contains(causes, cause) {
@@ -71,14 +71,14 @@ func Disturbance(s *planfile.Sizing) string {
 		which = "one measurement (" + s.Disturbances[0].Step + ") was"
 	}
 	text := which + " disturbed by " + strings.Join(causes, " and ")
-	if !s.InDoubt() {
+	if !s.DisturbanceMatters() {
 		return text + ", but the recommendation holds in their best and their worst case."
 	}
-	return text + ", so " + recommendationRangeText(s.Range) + ". Run size again with --replace on an idle machine before you buy."
+	return text + ", so " + recommendationRangeText(s.RecommendationRange) + ". Run size again with --replace on an idle machine before you buy."
 }
 
 // recommendationRangeText says how the recommendation could change. r is nil if that is unknown.
-func recommendationRangeText(r *planfile.AnswerRange) string {
+func recommendationRangeText(r *planfile.RecommendationRange) string {
 	if r == nil {
 		return "the server counts may be wrong"
 	}

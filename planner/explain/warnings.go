@@ -17,15 +17,15 @@ import (
 // which is nil if there is none.
 func Warnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 	list := planfile.Notes(planfile.CodeRequirements, pl.Req.Warnings...)
-	warn := func(code planfile.Code, format string, args ...any) {
+	warn := func(code planfile.NoteCode, format string, args ...any) {
 		list = append(list, planfile.Notef(code, format, args...))
 	}
 	if p := pl.Req.Probability; p < 0.5 {
 		warn(planfile.CodeLowProbability,
 			"probability is %s, but a cluster must also meet the requirements with every input at its median, so a smaller one that reaches this probability may be rejected",
-			display.Odds(p))
+			display.Probability(p))
 	}
-	if !pl.Model.Batching() {
+	if !pl.Model.HasBatchCosts() {
 		warn(planfile.CodeNoBatchCost,
 			"the model has no cost per batch, so connections and pipeline have no effect; clients without pipelining may need several times the planned CPU; run size or fit again")
 	}
@@ -34,15 +34,15 @@ func Warnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 			"seed has no effect: every plan uses the same Monte Carlo samples; raise draws for a more precise probability")
 	}
 	list = append(list, observationWarnings(pl)...)
-	if pl.Evicted > 0.005 {
+	if pl.EvictedShare > 0.005 {
 		warn(planfile.CodeFullCache, "today's cache evicts %s of the stated data, and the plan is for the rest; set cache.full=false to hold all",
-			display.Percent(pl.Evicted))
-	} else if cacheMayBeTooSmall(&pl.Today) && pl.Req.Targets.HitRatio == 0 {
+			display.Percent(pl.EvictedShare))
+	} else if cacheMayBeTooSmall(&pl.CurrentCluster) && pl.Req.Targets.HitRatio == 0 {
 		warn(planfile.CodeFullCache,
 			"today's cache is full and evicts keys: the plan is sized for the keys that were present, not for all that clients request; raise records to evict less")
 	}
-	for i := range pl.Offered {
-		if n := (planfile.Note{Code: planfile.CodeCatalog, Text: pl.Offered[i].Warning}); n.Text != "" && !slices.Contains(list, n) {
+	for i := range pl.CatalogTypes {
+		if n := (planfile.Note{Code: planfile.CodeCatalog, Text: pl.CatalogTypes[i].Warning}); n.Text != "" && !slices.Contains(list, n) {
 			list = append(list, n)
 		}
 	}
@@ -55,27 +55,28 @@ func Warnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 	list = slices.Concat(list, commandWarnings(pl), connectionWarnings(pl), fsyncWarnings(pl, best))
 	list = append(list, serviceWarnings(pl, best)...)
 	list = append(list, migrationWarnings(pl, best)...)
-	if t, shipped := best.Kind, catalog.ShippedRegion(best.Kind.Provider); t.Volume != nil && t.Region != "" && t.Region != shipped {
+	if t, shipped := best.MachineType, catalog.ShippedRegion(best.MachineType.Provider); t.Volume != nil &&
+		t.Region != "" && t.Region != shipped {
 		warn(planfile.CodeCatalog, "the %s disks have the prices of %s, not of %s", t.Volume.Disk.Name, shipped, t.Region)
 	}
 	return list
 }
 
-// Untested lists the parts of the plan that verify does not test. best may be nil.
-func Untested(pl *plan.Planner, best *plan.Choice) []planfile.Note {
+// UntestedNotes lists the parts of the plan that verify does not test. best may be nil.
+func UntestedNotes(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 	list := planfile.Notes(planfile.CodeStore, unverifiableParts(pl)...)
 	if best != nil {
 		list = append(list, planfile.Notes(planfile.CodeStore, serialBottleneckNotes(pl, best)...)...)
-		if io := pl.ServiceThreads(best.Kind); io != nil && io.Threads > 1 {
+		if io := pl.ServiceThreads(best.MachineType); io != nil && io.Threads > 1 {
 			list = append(list, planfile.Notef(planfile.CodeStore,
-				"the gain from %s's I/O threads follows the vendor's best cases; size and verify run one thread", best.Kind.Service))
+				"the gain from %s's I/O threads follows the vendor's best cases; size and verify run one thread", best.MachineType.Service))
 		}
 	}
 	if sites := pl.Req.Redundancy.Sites; sites > 1 {
 		list = append(list, planfile.Notef(planfile.CodeSites,
 			"each of the %d sites runs the planned cluster with all data, replicated by XDR; verify does not test this", sites))
 	}
-	if pl.Req.Linked() {
+	if pl.Req.UsesXDR() {
 		list = append(list, planfile.Note{Code: planfile.CodeXDR, Text: describeXDRCost(pl)})
 	}
 	if limit := pl.Store.Traits().Limits.Nodes; best != nil && limit > 0 && best.Layout.Nodes > limit {
@@ -88,7 +89,7 @@ func Untested(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 
 // describeXDRCost describes the network traffic and CPU time of XDR.
 func describeXDRCost(pl *plan.Planner) string {
-	need, link := pl.Shipped()
+	need, link := pl.XDRBandwidth()
 	text := fmt.Sprintf("XDR to %s ships %.3g MB/s at the peak", display.Plural(plan.XDRTargets(pl.Req), "cluster"), need/1e6)
 	if link > need {
 		text += fmt.Sprintf(", %s of the link", display.Percent(need/link))
@@ -97,26 +98,26 @@ func describeXDRCost(pl *plan.Planner) string {
 				display.Seconds(outage), display.Seconds(outage*need/(link-need)))
 		}
 	}
-	cores := func(us float64) float64 { return us * 1e-6 * pl.Model.Transfer.P50 }
+	cores := func(us float64) float64 { return us * 1e-6 * pl.Model.CPUScalingError.P50 }
 	return text + fmt.Sprintf("; it needs %.2g cores in this cluster, which are included, and %.2g in each target cluster before replication (measured by hack/figures.sh links); verify does not test XDR",
-		cores(pl.Base.Ships*pl.Base.Linked.Ship), cores(pl.Base.Linked.Take))
+		cores(pl.MedianDemand.XDRTargets*pl.MedianDemand.XDRCost.SendCPU), cores(pl.MedianDemand.XDRCost.ReceiveCPU))
 }
 
-// Conditions says what the plan's probabilities assume, and which errors they include.
-func Conditions(pl *plan.Planner) string {
+// ProbabilityConditions says what the plan's probabilities assume, and which errors they include.
+func ProbabilityConditions(pl *plan.Planner) string {
 	r, mo := pl.Req, pl.Model
 	clients := "clients that batch as in the model's runs"
-	if mo.Batching() {
-		clients = fmt.Sprintf("%s, a pipeline depth of %v", Counted(formatConnectionCount(r.Connections), "connections per server"), r.Pipeline)
+	if mo.HasBatchCosts() {
+		clients = fmt.Sprintf("%s, a pipeline depth of %v", CountWithNoun(formatConnectionCount(r.Connections), "connections per server"), r.PipelineDepth)
 	}
 	scaling := "linear scaling"
-	if mo.ScaleNodes > 0 {
+	if mo.ScalabilityMaxNodes > 0 {
 		scaling = "the measured scaling"
 	}
 	var known []string
 	for _, e := range []struct {
 		name   string
-		factor model.Triple
+		factor model.Estimate
 	}{{"CPU time", pl.Errors.CPU}, {"p99", pl.Errors.Latency}, {"memory", pl.Errors.Memory}} {
 		if e.factor.Uncertain() {
 			known = append(known, display.Percent(e.factor.P90-1)+" in "+e.name)
@@ -138,7 +139,7 @@ func Conditions(pl *plan.Planner) string {
 }
 
 // formatConnectionCount formats a number of connections, or its range, without an exponent.
-func formatConnectionCount(t model.Triple) string {
+func formatConnectionCount(t model.Estimate) string {
 	if t.Uncertain() {
 		return fmt.Sprintf("[%.0f, %.0f, %.0f]", t.P10, t.P50, t.P90)
 	}

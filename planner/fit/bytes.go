@@ -12,7 +12,7 @@ import (
 
 // bodyBytes returns the encoded size of the run's mean record.
 func (o *observation) bodyBytes() (int, error) {
-	return model.Record{Value: int(math.Round(o.valueBytes)), Bins: 1, BinName: 1}.BodyBytes()
+	return model.RecordShape{ValueBytes: int(math.Round(o.valueBytes)), Bins: 1, BinNameBytes: 1}.BodyBytes()
 }
 
 // observeTraffic sets the network bytes per message.
@@ -25,15 +25,15 @@ func (o *observation) observeTraffic(r *rig.Run, from, to float64) {
 	reads := o.readRate
 	writes := o.writeRate
 	replicas := o.writeRate * float64(o.copies-1)
-	sent := r.PerSecond(rig.SentBytes, from, to) - (reads+replicas)*float64(body)
-	received := r.PerSecond(rig.ReceivedBytes, from, to) - (writes+replicas)*float64(body)
+	sent := r.CounterRate(rig.SentBytes, from, to) - (reads+replicas)*float64(body)
+	received := r.CounterRate(rig.ReceivedBytes, from, to) - (writes+replicas)*float64(body)
 	o.messageOverheadBytes = max(sent/(reads+writes+replicas), received/(reads+2*writes+replicas))
 }
 
 // hasUniformRecords reports whether a workload keeps a fixed number of plain values of one size.
 func hasUniformRecords(w *workloads.Workload) bool {
 	expires := w.TTL > 0 && w.TTL < time.Hour
-	return !expires && !w.Issues(workloads.Insert) && !w.Issues(workloads.Delete) && w.ValueSize.Min == w.ValueSize.Max && w.Fields == 0
+	return !expires && !w.IssuesOp(workloads.Insert) && !w.IssuesOp(workloads.Delete) && w.ValueSize.Min == w.ValueSize.Max && w.Fields == 0
 }
 
 // observeRecordBytes sets the memory per record, if the number of records in memory is known.
@@ -45,7 +45,7 @@ func (o *observation) observeRecordBytes(r *rig.Run, w *workloads.Workload, from
 	}
 	used := 0.0
 	for _, samples := range r.Nodes {
-		if live := rig.Live(samples, from, math.Inf(1)); len(live) > 0 {
+		if live := rig.LiveSamples(samples, from, math.Inf(1)); len(live) > 0 {
 			used += float64(live[0].UsedBytes)
 		}
 	}
@@ -59,11 +59,11 @@ func (o *observation) observeRecordBytes(r *rig.Run, w *workloads.Workload, from
 // observeKeyBytes sets the memory per key. It does nothing if replication buffers, other keys or hash fields would
 // distort the measurement.
 func (o *observation) observeKeyBytes(r *rig.Run, w *workloads.Workload) {
-	if o.copies > 1 || r.Summary.Generator.LocalNodes == 0 || !hasUniformRecords(w) || w.Issues(workloads.Operate) {
+	if o.copies > 1 || r.Summary.Generator.LocalNodes == 0 || !hasUniformRecords(w) || w.IssuesOp(workloads.Operate) {
 		return
 	}
 	const prefix = len("headroom:")
-	key := model.Record{Key: prefix + len(strconv.FormatInt(w.Records-1, 10)), Value: int(o.valueBytes)}
+	key := model.RecordShape{KeyBytes: prefix + len(strconv.FormatInt(w.Records-1, 10)), ValueBytes: int(o.valueBytes)}
 	o.records = float64(w.Records)
 	o.recordBytes, o.predictedRecordBytes = o.store.KeyMemory(r.Run, key)
 }
@@ -76,7 +76,7 @@ func (f *fitter) fitNetworkBytes() {
 	best := 0
 	for _, o := range f.cpuRuns {
 		rank := 0
-		for _, preferred := range []bool{o.valueBytes <= 1024, o.clients.Pipeline < 2, o.isSaturated} {
+		for _, preferred := range []bool{o.valueBytes <= 1024, o.clients.PipelineDepth < 2, o.isSaturated} {
 			rank *= 2
 			if preferred {
 				rank++
@@ -94,7 +94,7 @@ func (f *fitter) fitNetworkBytes() {
 		f.markUnmeasured("no run under load has the nodes' network counters: request_bytes is the default", "request_bytes")
 		return
 	}
-	f.model.RequestBytes = percentilesOf(all)
+	f.model.MessageOverheadBytes = percentilesOf(all)
 }
 
 // compareRecordMemory compares the bytes per record of the largest data set with the planner's formula.

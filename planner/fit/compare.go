@@ -19,7 +19,7 @@ func (f *fitter) fitRebuildAndFailover() {
 	for _, o := range f.observations {
 		brief += o.numShortRebuilds
 		throttled += o.numThrottledRebuilds
-		body, err := model.Record{Value: int(math.Round(o.valueBytes))}.BodyBytes()
+		body, err := model.RecordShape{ValueBytes: int(math.Round(o.valueBytes))}.BodyBytes()
 		if err != nil {
 			continue
 		}
@@ -36,7 +36,7 @@ func (f *fitter) fitRebuildAndFailover() {
 	}
 	switch {
 	case len(bytes) > 0:
-		f.model.MigrateBytes, f.model.MigrateRecords = percentilesOf(bytes), percentilesOf(records)
+		f.model.MigrateBytesPerSec, f.model.MigrateRecordsPerSec = percentilesOf(bytes), percentilesOf(records)
 	case brief > 0:
 		f.markUnmeasured("the rebuild rate is the default: the rebuild was too short; use more records and --set migrate-rate=1GiB",
 			"migrate_bytes_per_s", "migrate_records_per_s")
@@ -59,14 +59,14 @@ func (f *fitter) fitRebuildAndFailover() {
 const smallSampleMargin = 0.3
 
 // percentilesOf returns the 10th, 50th and 90th percentiles of the values.
-func percentilesOf(list []float64) model.Triple {
+func percentilesOf(list []float64) model.Estimate {
 	slices.Sort(list)
 	mid := numeric.Median(list)
 	if len(list) < 3 {
-		return model.Triple{P10: list[0] * (1 - smallSampleMargin), P50: mid, P90: list[len(list)-1] * (1 + smallSampleMargin)}
+		return model.Estimate{P10: list[0] * (1 - smallSampleMargin), P50: mid, P90: list[len(list)-1] * (1 + smallSampleMargin)}
 	}
 	at := func(p float64) float64 { return list[int(math.Round(p*float64(len(list)-1)))] }
-	return model.Triple{P10: min(at(0.1), mid), P50: mid, P90: max(at(0.9), mid)}
+	return model.Estimate{P10: min(at(0.1), mid), P50: mid, P90: max(at(0.9), mid)}
 }
 
 const (
@@ -117,7 +117,7 @@ func (f *fitter) compareWithRuns() {
 			fit.CPU = &o.usedCores
 		}
 		if e, ok := left[o.id]; ok {
-			fit.LeftOutError = &e
+			fit.CrossValidationError = &e
 			leftErrs = append(leftErrs, math.Abs(e))
 		}
 		if e := f.compareLatency(o, &fit); e != nil {
@@ -129,8 +129,8 @@ func (f *fitter) compareWithRuns() {
 	f.report.R2 = rSquared(f.cpuFit, known)
 	e := &f.model.Errors
 	if len(leftErrs) > 0 { // the error on fitted runs would be too optimistic
-		f.report.LeftOut = new(numeric.Median(leftErrs))
-		e.Throughput = min(*f.report.LeftOut, 1)
+		f.report.CrossValidationError = new(numeric.Median(leftErrs))
+		e.Throughput = min(*f.report.CrossValidationError, 1)
 	}
 	if len(means) > 0 {
 		e.Mean, e.P99 = numeric.Median(means), numeric.Median(tails)
@@ -161,18 +161,18 @@ func rSquared(g *regression, known []*observation) *float64 {
 // compareLatency predicts the latency of a run's reads from memory as a plan would. It returns the relative errors of the
 // mean and the p99. It returns nil if the run is unsuitable, or is the source of the idle latency.
 func (f *fitter) compareLatency(o *observation, fit *RunFit) *[2]float64 {
-	idle := f.model.Read
+	idle := f.model.IdleReadLatency
 	if o.load == 0 || o.device != nil || o.isLowerBound || o.numResponses(readKind) < minDistSamples || idle.IsZero() {
 		return nil
 	}
-	points := f.model.Curves[model.InMemory].Reads
+	points := f.model.Curves[model.InMemoryCurveKey].Reads
 	if len(points) == 0 {
 		points = []model.LatencyPoint{idle.Point(0)}
 	}
-	r, h := model.NewResponse(points), o.responseHistograms[readKind]
+	r, h := model.NewResponseTimeCurve(points), o.responseHistograms[readKind]
 	mean, p99 := idle.Mean()*r.At(model.P50, o.load)/idle.Quantile(0.5), r.At(model.P99, o.load)
-	fit.Mean, fit.MeanModel = new(h.Mean()/1e3), &mean
-	fit.P99, fit.P99Model = new(percentileMicros(h, 99)), &p99
+	fit.Mean, fit.MeanPredicted = new(h.Mean()/1e3), &mean
+	fit.P99, fit.P99Predicted = new(percentileMicros(h, 99)), &p99
 	if o == f.idleRun {
 		return nil
 	}
@@ -192,8 +192,8 @@ func (r *Report) Summary() string {
 	if r.R2 != nil {
 		text += fmt.Sprintf(", %.1f %% of the variance of their CPU use explained", *r.R2*100)
 	}
-	if r.LeftOut != nil {
-		text += fmt.Sprintf(", %.0f %% off on runs left out of the fit (median)", *r.LeftOut*100)
+	if r.CrossValidationError != nil {
+		text += fmt.Sprintf(", %.0f %% off on runs left out of the fit (median)", *r.CrossValidationError*100)
 	}
 	return text
 }

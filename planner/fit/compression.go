@@ -16,8 +16,8 @@ type compressionUse struct {
 // compression, because plans add the store's estimate. The fit therefore deducts the same estimate from the run.
 func (o *observation) observeCompression(r *rig.Run) {
 	o.compressionRatio = r.CompressionRatio()
-	if s, ok := o.store.(store.SpaceSaver); ok && o.compressionRatio > 1 && store.HasDictionary(s) {
-		cost := s.CompressionCPU(requirements.Dictionary)
+	if s, ok := o.store.(store.Compressor); ok && o.compressionRatio > 1 && store.HasDictionary(s) {
+		cost := s.CompressionCPU(requirements.DictionaryCompression)
 		o.compressionCores = o.valueBytes * (o.readRate*cost.Read + o.writeRate*float64(o.copies)*cost.Write)
 	}
 }

@@ -21,12 +21,12 @@ func TestTheFittedCostsLeaveOutCompression(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := openStore(t, "headroom")
-	expandUS := 1e6 * 1000 * s.(store.SpaceSaver).CompressionCPU(requirements.Dictionary).Read
+	expandUS := 1e6 * 1000 * s.(store.Compressor).CompressionCPU(requirements.DictionaryCompression).Read
 	runs := readRuns(t, 10+expandUS) // the prior of a read is 10 us
 	o := runs[0]
 	priors := cpuPriors(runs)
 	o.store, o.valueBytes = s, 1000
 	o.observeCompression(r)
 	g := regress(runs, priors, relativeErrorStdDev(0.01))
-	expect.Digits(t, "read cost and cores", []float64{g.mean[readTerm], g.predict(o)}, []float64{10, o.usedCores})
+	expect.EqualSixDigits(t, "read cost and cores", []float64{g.mean[readTerm], g.predict(o)}, []float64{10, o.usedCores})
 }

@@ -65,17 +65,17 @@ func priorModel(runs []*observation) *model.Model {
 }
 
 // cpuPriors returns the priors of all terms, in microseconds.
-func cpuPriors(runs []*observation) [numTerms]model.Triple {
+func cpuPriors(runs []*observation) [numTerms]model.Estimate {
 	p := priorModel(runs)
-	priors := [numTerms]model.Triple{deviceReadTerm: {P10: 2, P50: 12, P90: 50}, deviceWriteTerm: {P10: 0.5, P50: 3, P90: 30},
-		deviceWakeTerm: {P10: 5, P50: 30, P90: 100}, idleTerm: model.Point(p.IdleCPU).Widen(0.5)}
+	priors := [numTerms]model.Estimate{deviceReadTerm: {P10: 2, P50: 12, P90: 50}, deviceWriteTerm: {P10: 0.5, P50: 3, P90: 30},
+		deviceWakeTerm: {P10: 5, P50: 30, P90: 100}, idleTerm: model.Exact(p.IdleCPU).Widen(0.5)}
 	for i, cost := range p.CPUCosts() {
 		priors[i] = *cost
 	}
 	return priors
 }
 
-func priorStdDev(p model.Triple) float64 { return (p.P90 - p.P10) / (2 * normalQuantile90) }
+func priorStdDev(p model.Estimate) float64 { return (p.P90 - p.P10) / (2 * normalQuantile90) }
 
 // workPerTerm returns the work of a run's nodes per second, by term.
 func (o *observation) workPerTerm() [numTerms]float64 {
@@ -92,10 +92,10 @@ func (o *observation) workPerTerm() [numTerms]float64 {
 		Clients: o.clients, Reads: o.readRate / primaries, Writes: o.writeRate / primaries, DeviceReads: x[deviceReadTerm] / primaries,
 		Replicas: float64(o.copies - 1), Peers: float64(o.replicationGroup().Nodes - 1), Threads: tester.ProcessCores(threads),
 	}
-	// This is model.Busy solved for the costs: a batch causes a wake-up only if its core is idle.
+	// This is model.BusyCores solved for the costs: a batch causes a wake-up only if its core is idle.
 	use := o.usedCores / float64(o.nodes) / threads
-	idle, primaryIdle := max(1-use, 0), max(1-tester.PrimaryUse(use, o.busiestNodeCores), 0)
-	b := t.Batches()
+	idle, primaryIdle := max(1-use, 0), max(1-tester.PrimaryUtilization(use, o.busiestNodeCores), 0)
+	b := t.BatchRates()
 	x[batchTerm], x[replicaBatchTerm] = primaries*b.Client, primaries*b.Replica
 	x[wakeTerm], x[replicaWakeTerm] = primaries*b.Wakes*primaryIdle, primaries*b.ReplicaWakes*idle
 	x[deviceWakeTerm] = primaries * b.DeviceWakes * idle
@@ -133,7 +133,7 @@ func (g *regression) predict(o *observation) float64 {
 
 // regress fits the CPU costs to the given runs, whose errors have the standard deviation sd, in cores. The positive
 // definite priors guarantee a solution.
-func regress(runs []*observation, priors [numTerms]model.Triple, sd func(*observation) float64) *regression {
+func regress(runs []*observation, priors [numTerms]model.Estimate, sd func(*observation) float64) *regression {
 	// The unknowns are standardized: each is the distance from its prior's median, in standard deviations. That keeps
 	// the matrix well conditioned, and leaves a cost unchanged if its prior is a single value.
 	a, b := mat.NewSymDense(numTerms, nil), mat.NewVecDense(numTerms, nil)
@@ -200,7 +200,7 @@ func regressNonNegative(runs []*observation, sd func(*observation) float64) *reg
 		if worst < 0 {
 			break
 		}
-		priors[worst] = model.Point(minShareOfPrior * cpuPriors(runs)[worst].P10).Widen(1e-3)
+		priors[worst] = model.Exact(minShareOfPrior * cpuPriors(runs)[worst].P10).Widen(1e-3)
 		g = regress(runs, priors, sd)
 	}
 	return g
@@ -217,7 +217,7 @@ func identifiedTerms(runs []*observation) (known [numTerms]bool) {
 	priors := cpuPriors(runs)
 	given := priors
 	for _, i := range batchTerms {
-		given[i] = model.Point(priors[i].P50).Widen(1e-3)
+		given[i] = model.Exact(priors[i].P50).Widen(1e-3)
 	}
 	free, fixed := regress(runs, priors, relativeErrorStdDev(minRelativeNoise)), regress(runs, given, relativeErrorStdDev(minRelativeNoise))
 	for i, p := range priors {
@@ -251,7 +251,7 @@ func (f *fitter) fitCPU() {
 		// The identified costs reproduce the measured CPU time only together with the estimates of the other terms.
 		if slices.Contains(known[:], true) && (known[i] || f.cpuFit.stdDev[i] < 0.99*priorStdDev(cpuPriors(f.cpuRuns)[i])) {
 			mean, spread := f.cpuFit.mean[i], normalQuantile90*f.cpuFit.stdDev[i]
-			*cost = model.Triple{P10: max(mean-spread, minShareOfPrior*mean), P50: mean, P90: mean + spread}
+			*cost = model.Estimate{P10: max(mean-spread, minShareOfPrior*mean), P50: mean, P90: mean + spread}
 			f.model.IdleCPU = f.cpuFit.mean[idleTerm]
 		}
 	}

@@ -22,7 +22,7 @@ const (
 func (o *observation) differsOnlyInLoad(b *observation) bool {
 	readShare := func(o *observation) float64 { return o.readRate / (o.readRate + o.writeRate) }
 	return o.nodes == b.nodes && o.copies == b.copies && o.nodeCores == b.nodeCores && o.valueBytes == b.valueBytes &&
-		o.deviceName() == b.deviceName() && o.commitsToDevice == b.commitsToDevice && o.isDilated() == b.isDilated() &&
+		o.deviceName() == b.deviceName() && o.commitsToDevice == b.commitsToDevice && o.isTimeDilated() == b.isTimeDilated() &&
 		o.clients.Connections == b.clients.Connections && math.Abs(readShare(o)-readShare(b)) <= sameMixDelta
 }
 
@@ -33,7 +33,7 @@ func (o *observation) deviceName() string {
 	return DeviceName(o.device)
 }
 
-func (o *observation) isDilated() bool { return o.device != nil && o.device.Dilation > 1 }
+func (o *observation) isTimeDilated() bool { return o.device != nil && o.device.Dilation > 1 }
 
 // otherProcessShare returns the share of a shared host that neither the nodes nor the generator used.
 func (o *observation) otherProcessShare() float64 {
@@ -43,7 +43,7 @@ func (o *observation) otherProcessShare() float64 {
 // loadOf returns the rate of an open-loop run as a share of the maximum throughput, or 0 if the run's latency is
 // unusable. The maximum is the median of comparable closed-loop runs, or else the throughput that the CPU costs predict.
 func (f *fitter) loadOf(o *observation) float64 {
-	if o.isSaturated || o.isDilated() || o.sharedHost && o.otherProcessShare() > maxOtherProcessShare {
+	if o.isSaturated || o.isTimeDilated() || o.sharedHost && o.otherProcessShare() > maxOtherProcessShare {
 		return 0
 	}
 	var maxima []float64
@@ -54,10 +54,10 @@ func (f *fitter) loadOf(o *observation) float64 {
 	}
 	load := o.clientRate / numeric.Median(maxima)
 	if len(maxima) == 0 && o.device == nil && f.cpuFit != nil {
-		load = model.ShareOfMaximum(func(multiple float64) float64 {
+		load = model.ShareOfMaxThroughput(func(multiple float64) float64 {
 			busy := *o
 			busy.readRate, busy.writeRate = multiple*o.readRate, multiple*o.writeRate
-			busy.compressionCores, busy.clients.Queued = multiple*o.compressionCores, true
+			busy.compressionCores, busy.clients.KeepsThreadsBusy = multiple*o.compressionCores, true
 			return f.cpuFit.predict(&busy) / f.cpuFit.predict(o) * o.busiestNodeCores / max(o.nodeCores, 1)
 		})
 	}
@@ -83,7 +83,7 @@ func (f *fitter) fitCurves() {
 		runs = slices.DeleteFunc(runs, func(o *observation) bool { return slices.Contains(same, o) })
 		c := model.LatencyCurve{Reads: curvePoints(same, readKind), Writes: curvePoints(same, writeKind),
 			Copies: first.copies, CommitToDevice: first.commitsToDevice}
-		best := f.model.Curves[cmp.Or(first.deviceName(), model.InMemory)]
+		best := f.model.Curves[cmp.Or(first.deviceName(), model.InMemoryCurveKey)]
 		if len(c.Reads)+len(c.Writes) > len(best.Reads)+len(best.Writes) {
 			f.model.SetCurve(first.deviceName(), c)
 		}

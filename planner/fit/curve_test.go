@@ -65,25 +65,25 @@ func TestWithoutAClosedLoopTheCPUCostsGiveTheMaximum(t *testing.T) {
 func TestPredictedLatencyOfARun(t *testing.T) {
 	compare := func(runs ...*observation) (*fitter, RunFit) {
 		f := newFitter(t, slices.Concat(runs, []*observation{openLoop(10e3, 1, saturated)})...)
-		f.model.Read = constantDist(t, 150)
+		f.model.IdleReadLatency = constantDist(t, 150)
 		f.fitCurves()
 		f.compareWithRuns()
 		return f, f.report.Runs[0]
 	}
 	f, r := compare(openLoop(5000, 400)) // half the maximum doubles the idle latency
-	wantNear(t, "predicted mean", *r.MeanModel, 300, 1e-9)
-	wantNear(t, "predicted p99", *r.P99Model, 300, 1e-9)
+	wantNear(t, "predicted mean", *r.MeanPredicted, 300, 1e-9)
+	wantNear(t, "predicted p99", *r.P99Predicted, 300, 1e-9)
 	wantNear(t, "measured mean", *r.Mean, 400, 0.002)
 	wantNear(t, "measured p99", *r.P99, 400, 0.002)
 	wantNear(t, "error of the mean", f.model.Errors.Mean, 0.25, 0.005)
 	wantNear(t, "error of the p99", f.model.Errors.P99, 0.25, 0.005)
 	_, r = compare(openLoop(5000, 400), openLoop(1000, 200))
-	wantNear(t, "p99 from the curve", *r.P99Model, 400, 0.002)
+	wantNear(t, "p99 from the curve", *r.P99Predicted, 400, 0.002)
 	for i, change := range []func(*observation){saturated, func(o *observation) { o.isLowerBound = true },
 		func(o *observation) { o.device = &result.Device{} },
 		func(o *observation) { o.responseHistograms[readKind] = constantTimes(999, 400) },
 	} {
-		if _, r := compare(openLoop(5000, 400, change)); r.MeanModel != nil {
+		if _, r := compare(openLoop(5000, 400, change)); r.MeanPredicted != nil {
 			t.Errorf("case %d has a predicted latency", i)
 		}
 	}

@@ -29,7 +29,7 @@ func DeviceName(d *result.Device) string {
 func (c Config) resolveDevices() (runs, profiles []string) {
 	runs = slices.Clone(c.Runs)
 	for _, ref := range c.Devices {
-		if info, err := os.Stat(ref); err != nil || !info.IsDir() || slices.Contains(profile.Names(), ref) {
+		if info, err := os.Stat(ref); err != nil || !info.IsDir() || slices.Contains(profile.ShippedNames(), ref) {
 			profiles = append(profiles, ref)
 		} else if _, err := os.Stat(filepath.Join(ref, result.ProfileFile)); err == nil {
 			profiles = append(profiles, filepath.Join(ref, result.ProfileFile))
@@ -68,7 +68,7 @@ func (f *fitter) fitDevices(refs []string) error {
 				rates = append(rates, o.deviceRebuildRates...)
 			}
 			if len(rates) > 0 {
-				d.MigrateRecords = numeric.Median(rates)
+				d.MigrateRecordsPerSec = numeric.Median(rates)
 			}
 			all[name] = d
 		}
@@ -96,12 +96,12 @@ func deviceFromProfile(ref string) (name string, d model.Device, err error) {
 	if err != nil {
 		return "", d, err
 	}
-	d = model.Device{Channels: p.Channels, Origin: profileOrigin(ref, p), Source: p.Source, Network: p.Class == networkClass,
+	d = model.Device{Channels: p.Channels, Origin: profileOrigin(ref, p), Source: p.Source, IsNetworkDisk: p.Class == networkClass,
 		ReadIOPS: p.MaxRate(profile.Read, model.PageBytes), WriteIOPS: p.MaxRate(profile.Write, model.PageBytes),
-		ReadBytes:  p.MaxRate(profile.Read, writeBlockBytes) * writeBlockBytes,
-		WriteBytes: p.MaxRate(profile.Write, writeBlockBytes) * writeBlockBytes}
-	if d.Read, err = serviceDistFromProfile(p, profile.Read, model.PageBytes); err == nil {
-		d.Write, err = serviceDistFromProfile(p, profile.Write, writeBlockBytes)
+		ReadBytesPerSec:  p.MaxRate(profile.Read, writeBlockBytes) * writeBlockBytes,
+		WriteBytesPerSec: p.MaxRate(profile.Write, writeBlockBytes) * writeBlockBytes}
+	if d.ReadLatency, err = serviceDistFromProfile(p, profile.Read, model.PageBytes); err == nil {
+		d.WriteLatency, err = serviceDistFromProfile(p, profile.Write, writeBlockBytes)
 	}
 	if err != nil {
 		return "", d, fmt.Errorf("%s: %w", ref, err)
@@ -109,7 +109,7 @@ func deviceFromProfile(ref string) (name string, d model.Device, err error) {
 	write, errWrite := serviceDistFromProfile(p, profile.Write, model.PageBytes)
 	sync, errSync := serviceDistFromProfile(p, profile.Sync, 0)
 	if errWrite == nil && errSync == nil { // otherwise the profile does not give the cost of a sync
-		d.Commit = write.Plus(sync)
+		d.CommitLatency = write.Plus(sync)
 	}
 	return p.Name, d, nil
 }
@@ -124,7 +124,7 @@ func deviceFromRuns(runs []*observation, d model.Device) (model.Device, error) {
 		if d.Channels == 0 {
 			_, d, err = deviceFromProfile(spec.ProfileRef())
 		}
-		d.Origin, d.Dilation = model.Emulated, spec.Dilation
+		d.Origin, d.TimeDilation = model.Emulated, spec.Dilation
 		return d, err
 	}
 	var top, quiet *observation
@@ -154,9 +154,9 @@ func deviceFromRuns(runs []*observation, d model.Device) (model.Device, error) {
 		}
 	}
 	d.ReadIOPS = max(d.ReadIOPS, top.deviceIO.Reads)
-	d.ReadBytes = max(d.ReadBytes, top.deviceIO.ReadBytes,
+	d.ReadBytesPerSec = max(d.ReadBytesPerSec, top.deviceIO.ReadBytes,
 		top.deviceIO.Reads*top.store.Footprint(int(top.valueBytes/max(top.compressionRatio, 1))).ReadPages*model.PageBytes)
-	d.Channels = max(d.Channels, int(math.Ceil(d.ReadIOPS*d.Read.Mean()/1e6))) // Little's law
+	d.Channels = max(d.Channels, int(math.Ceil(d.ReadIOPS*d.ReadLatency.Mean()/1e6))) // Little's law
 	return d, nil
 }
 
@@ -174,11 +174,11 @@ func (o *observation) setDeviceRates(d *model.Device) error {
 	if h == nil || h.TotalCount() == 0 || o.deviceIO.WriteBytesPerBusySec == 0 {
 		return errors.New("its runs have no gets, or did not write a block to it")
 	}
-	d.Origin, d.Network = model.Measured, o.device.Class == networkClass
+	d.Origin, d.IsNetworkDisk = model.Measured, o.device.Class == networkClass
 	d.Source = "the highest rates that nodes reached on " + o.device.Spec + "; the device may do more"
-	d.WriteBytes, d.WriteIOPS = o.deviceIO.WriteBytesPerBusySec, o.deviceIO.WriteBytesPerBusySec/writeBlockBytes
+	d.WriteBytesPerSec, d.WriteIOPS = o.deviceIO.WriteBytesPerBusySec, o.deviceIO.WriteBytesPerBusySec/writeBlockBytes
 	// Nodes report mean times only, so the distributions have the shape of the gets' latency.
-	shape := distFromHistogram(h).Shape()
+	shape := distFromHistogram(h).Normalized()
 	scaled := func(meanUS float64) (model.Dist, error) {
 		v := make([]float64, len(quantileGrid))
 		for i, q := range quantileGrid {
@@ -187,8 +187,8 @@ func (o *observation) setDeviceRates(d *model.Device) error {
 		return model.NewDist(quantileGrid, v)
 	}
 	var err, err2 error
-	d.Read, err = scaled(o.deviceIO.ReadUS)
-	d.Write, err2 = scaled(1e6 / d.WriteIOPS)
+	d.ReadLatency, err = scaled(o.deviceIO.ReadUS)
+	d.WriteLatency, err2 = scaled(1e6 / d.WriteIOPS)
 	return errors.Join(err, err2)
 }
 
@@ -202,7 +202,7 @@ const writeBlockBytes = 128 << 10
 // as measured only if its source says that `device` measured it or imported it from fio or ACT.
 func profileOrigin(ref string, p *profile.Profile) model.Origin {
 	switch {
-	case slices.Contains(profile.Names(), ref):
+	case slices.Contains(profile.ShippedNames(), ref):
 		return model.Default
 	case p.Emulated():
 		return model.Emulated

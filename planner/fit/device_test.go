@@ -22,10 +22,10 @@ func TestDeviceUseOfARun(t *testing.T) {
 			{TSec: 6, OverSec: 1}, {TSec: 10, OverSec: 1, ReadsPerS: 9e9}}}}
 	want := rig.DeviceIO{Reads: (400 + 200) / 2, ReadBytes: (7e5 + 1e5) / 2, ReadUS: (200*300 + 3000*100 + 800*50) / 4000.0,
 		WriteBytesPerBusySec: 18e6 / 0.06}
-	expect.Digits(t, "a device for each node", (&rig.Run{Run: r}).DeviceIO(1, 9), want)
+	expect.EqualSixDigits(t, "a device for each node", (&rig.Run{Run: r}).DeviceIO(1, 9), want)
 	want.Reads, want.ReadBytes = 600, 8e5
 	for _, r.Summary.Generator = range []result.Generator{{LocalNodes: 2}, {SharedHost: true}} {
-		expect.Digits(t, "one shared device", (&rig.Run{Run: r}).DeviceIO(1, 9), want)
+		expect.EqualSixDigits(t, "one shared device", (&rig.Run{Run: r}).DeviceIO(1, 9), want)
 	}
 }
 
@@ -48,7 +48,7 @@ func TestTheCostOfACommitComesFromTheProfile(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return d.Commit
+		return d.CommitLatency
 	}
 	if unknown, us := f(""), f("- {op: sync, p50: 2ms}").Mean(); !unknown.IsZero() || us < 2020 || us > 2040 {
 		t.Errorf("a commit takes %g us, want 2030; without a sync, %v", us, unknown)
@@ -57,7 +57,8 @@ func TestTheCostOfACommitComesFromTheProfile(t *testing.T) {
 
 func TestLimitsOfARealDeviceFromItsRuns(t *testing.T) {
 	describe := func(d model.Device) []float64 {
-		return []float64{float64(d.Channels), d.ReadIOPS, d.ReadBytes, d.WriteIOPS, d.WriteBytes, d.Read.Mean(), d.Write.Mean()}
+		return []float64{float64(d.Channels), d.ReadIOPS, d.ReadBytesPerSec, d.WriteIOPS, d.WriteBytesPerSec,
+			d.ReadLatency.Mean(), d.WriteLatency.Mean()}
 	}
 	cached := deviceRun(9e9, 1)
 	cached.readsPerGet = 0.49
@@ -73,15 +74,16 @@ func TestLimitsOfARealDeviceFromItsRuns(t *testing.T) {
 	}
 	// 30,000 reads/s of 250 us need 7.5 channels. A read of 176 bytes at a multiple of 16 moves 4,096 + 160.
 	d := f.model.Devices["file"]
-	expect.Digits(t, "device", describe(d), []float64{8, 30e3, 30e3 * 4256, 200, 200 * 128 << 10, 250, 5000})
-	expect.Digits(t, "costs", []float64{d.ReadCPU, d.WriteCPU, d.WakeCPU, d.MigrateRecords}, []float64{11, 12, 13, 20})
+	expect.EqualSixDigits(t, "device", describe(d), []float64{8, 30e3, 30e3 * 4256, 200, 200 * 128 << 10, 250, 5000})
+	expect.EqualSixDigits(t, "costs", []float64{d.ReadCPU, d.WriteCPU, d.WakeCPU, d.MigrateRecordsPerSec}, []float64{11, 12, 13, 20})
 	expect.Equal(t, "notes", len(f.report.Notes), 0)
 
-	given := model.Device{Channels: 50, ReadIOPS: 40e3, ReadBytes: 1e6, WriteIOPS: 3, WriteBytes: 4, Read: constantDist(t, 100)}
+	given := model.Device{Channels: 50, ReadIOPS: 40e3, ReadBytesPerSec: 1e6, WriteIOPS: 3,
+		WriteBytesPerSec: 4, ReadLatency: constantDist(t, 100)}
 	runs[1].deviceIO.ReadBytes, runs[1].utilization = 5e8, 0
 	for n, readBytes := range map[int]float64{0: 5e8, 4: 1e6} { // runs from the fifth on did not read the device
 		d, err := deviceFromRuns(runs[n:], given)
-		expect.Digits(t, fmt.Sprint("profile raised by runs, ", err), describe(d), []float64{50, 40e3, readBytes, 3, 4, 100, 0})
+		expect.EqualSixDigits(t, fmt.Sprint("profile raised by runs, ", err), describe(d), []float64{50, 40e3, readBytes, 3, 4, 100, 0})
 	}
 	for says, change := range map[string]func(*observation){"no run saturated it": func(o *observation) { o.utilization = 0.69 },
 		"the test rig limited": func(o *observation) { o.isLowerBound = true },
@@ -100,9 +102,9 @@ func TestAProfileGivesItsLimitsAndServiceTimes(t *testing.T) {
 		t.Fatal(err)
 	}
 	d, emulated := f.model.Devices["nvme"], f.model.Devices["hdd"] // the values are those of the shipped file
-	expect.Digits(t, "rates and times", []float64{d.ReadIOPS, d.WriteIOPS, d.ReadBytes, d.WriteBytes, d.Read.Quantile(0.5),
-		d.Write.Quantile(0.95)},
+	expect.EqualSixDigits(t, "rates and times", []float64{d.ReadIOPS, d.WriteIOPS, d.ReadBytesPerSec, d.WriteBytesPerSec, d.ReadLatency.Quantile(0.5),
+		d.WriteLatency.Quantile(0.95)},
 		[]float64{200e3, 110e3, 1400e6, 820e6, 125, 250})
-	expect.Equal(t, "choice and origins", fmt.Sprintln(f.model.Device, d.Origin, emulated.Origin, emulated.Dilation, emulated.Channels > 0),
+	expect.Equal(t, "choice and origins", fmt.Sprintln(f.model.Device, d.Origin, emulated.Origin, emulated.TimeDilation, emulated.Channels > 0),
 		"nvme default emulated 20 true\n")
 }

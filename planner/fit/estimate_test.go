@@ -44,11 +44,12 @@ func constantDist(t *testing.T, us float64) model.Dist {
 func TestWorkOfARunByTerm(t *testing.T) {
 	// Each of four nodes serves 3,000 reads and 1,000 writes, in 4,000 batches, and is idle 75% of the time.
 	o := &observation{store: openStore(t, "headroom"), nodes: 4, copies: 3, valueBytes: 512, readRate: 12000, writeRate: 4000,
-		usedCores: 2, nodeCores: 2, busiestNodeCores: 0.6, clients: model.Clients{Pipeline: 1}, device: &result.Device{}, readsPerGet: 0.5}
+		usedCores: 2, nodeCores: 2, busiestNodeCores: 0.6, clients: model.Clients{PipelineDepth: 1},
+		device: &result.Device{}, readsPerGet: 0.5}
 	// Events within 200 us on one of n channels count as one.
 	merge := func(rate, n float64) float64 { return rate / (1 + rate*200e-6/n) }
 	toPeers := merge(2000, 3)
-	expect.Digits(t, "work", o.workPerTerm(), [numTerms]float64{readTerm: 12000, writeTerm: 4000, replicaTerm: 8000, perKiBTerm: 12000,
+	expect.EqualSixDigits(t, "work", o.workPerTerm(), [numTerms]float64{readTerm: 12000, writeTerm: 4000, replicaTerm: 8000, perKiBTerm: 12000,
 		replicaKiBTerm: 4000,
 		batchTerm:      16000, replicaBatchTerm: 4 * toPeers, wakeTerm: 4 * 0.75 * merge(4000+1500, 2),
 		replicaWakeTerm: 4 * 0.75 * merge(toPeers, 2),
@@ -59,7 +60,7 @@ func TestWorkOfARunByTerm(t *testing.T) {
 	// Each of two primaries has one thread and one replica, and the busier one is idle 40% of the time.
 	o.store, o.copies, o.device = openStore(t, "valkey"), 2, nil
 	toPeers = merge(2000, 1)
-	expect.Digits(t, "work of shards", o.workPerTerm(), [numTerms]float64{readTerm: 12000, writeTerm: 4000, replicaTerm: 4000, perKiBTerm: 10000,
+	expect.EqualSixDigits(t, "work of shards", o.workPerTerm(), [numTerms]float64{readTerm: 12000, writeTerm: 4000, replicaTerm: 4000, perKiBTerm: 10000,
 		replicaKiBTerm: 2000, batchTerm: 16000, replicaBatchTerm: 2 * toPeers, wakeTerm: 2 * 0.4 * merge(8000, 1),
 		replicaWakeTerm: 2 * 0.75 * merge(toPeers, 1), idleTerm: 4})
 }
@@ -90,9 +91,9 @@ type readCostOnly struct{ store.Store }
 func (s readCostOnly) Priors() *model.Model {
 	m := &model.Model{IdleCPU: 1e-6}
 	for _, cost := range m.CPUCosts() {
-		*cost = model.Between(1e-9, 2e-9, 3e-9)
+		*cost = model.NewEstimate(1e-9, 2e-9, 3e-9)
 	}
-	m.ReadCPU = model.Between(10-4*1.2815516, 10, 10+4*1.2815516)
+	m.ReadCPU = model.NewEstimate(10-4*1.2815516, 10, 10+4*1.2815516)
 	return m
 }
 
@@ -111,9 +112,9 @@ func TestRegressionWeightsPriorAndRunsByTheirPrecision(t *testing.T) {
 	g := regress(runs, cpuPriors(runs), relativeErrorStdDev(0.1)) // the runs have errors of 2 and 3 us
 	precision := 1.0/16 + 1.0/4 + 1.0/9
 	mean := (10.0/16 + 20.0/4 + 30.0/9) / precision
-	expect.Digits(t, "mean, deviation and cores", []float64{g.mean[readTerm], g.stdDev[readTerm], g.predict(runs[0])},
+	expect.EqualSixDigits(t, "mean, deviation and cores", []float64{g.mean[readTerm], g.stdDev[readTerm], g.predict(runs[0])},
 		[]float64{mean, 1 / math.Sqrt(precision), mean / 10})
-	expect.Digits(t, "prior of the idle time", cpuPriors(nil)[idleTerm], model.Between(4000, 6000, 9000))
+	expect.EqualSixDigits(t, "prior of the idle time", cpuPriors(nil)[idleTerm], model.NewEstimate(4000, 6000, 9000))
 }
 
 func TestIntervalOfAFittedCost(t *testing.T) {
@@ -122,9 +123,9 @@ func TestIntervalOfAFittedCost(t *testing.T) {
 		f := newFitter(t, readRuns(t, slices.Repeat([]float64{10}, n)...)...)
 		f.fitCPU()
 		spread := 1.2815516 / math.Sqrt(1.0/16+float64(n)/(10*noise*10*noise))
-		expect.Digits(t, fmt.Sprint("read cost of ", n, " runs"), f.model.ReadCPU, model.Between(10-spread, 10, 10+spread))
+		expect.EqualSixDigits(t, fmt.Sprint("read cost of ", n, " runs"), f.model.ReadCPU, model.NewEstimate(10-spread, 10, 10+spread))
 		expect.Equal(t, "write cost", f.model.WriteCPU, readCostOnly{}.Priors().WriteCPU)
-		expect.Equal(t, "unmeasured", strings.Join(f.model.Unmeasured, " "), strings.Join(termFields[1:], " "))
+		expect.Equal(t, "unmeasured", strings.Join(f.model.UnmeasuredFields, " "), strings.Join(termFields[1:], " "))
 		wantNear(t, "idle time", f.model.IdleCPU, 1e-6, 1e-3)
 	}
 	runs := readRuns(t, 10)
@@ -159,10 +160,10 @@ func TestErrorsOfTheFit(t *testing.T) {
 	f.compareWithRuns()
 	// Without the other cluster size, two runs of 10 us predict 10. Two of 8 us and the prior predict 8.025.
 	r := f.report.Runs[2]
-	expect.Digits(t, "run", []float64{float64(r.Nodes), r.OpsPerSec, r.Utilisation, *r.CPU, *r.CPUPredicted, *r.CPUError,
-		*r.LeftOutError},
+	expect.EqualSixDigits(t, "run", []float64{float64(r.Nodes), r.OpsPerSec, r.Utilisation, *r.CPU, *r.CPUPredicted, *r.CPUError,
+		*r.CrossValidationError},
 		[]float64{2, 1e5, 0.4, 0.8, 0.85, 0.0625, 0.25})
-	wantNear(t, "error of a run that was left out", *f.report.Runs[0].LeftOutError, -0.1975, 1e-3)
+	wantNear(t, "error of a run that was left out", *f.report.Runs[0].CrossValidationError, -0.1975, 1e-3)
 	wantNear(t, "throughput error", f.model.Errors.Throughput, (0.25+0.1975)/2, 1e-3)
 	wantNear(t, "R2", *f.report.R2, 1-(2*1.5*1.5+2*0.5*0.5)/4, 1e-6)
 	expect.Equal(t, "summary", f.report.Summary(), "5 runs, -25.0 % of the variance of their CPU use explained, "+
@@ -195,9 +196,9 @@ func TestAQuarterOfTheRunsMayBeOffByAFactorOfTwo(t *testing.T) {
 }
 
 func TestIntervalOfObservations(t *testing.T) {
-	expect.Digits(t, "two", percentilesOf([]float64{30, 10}), model.Between(7, 20, 39))
-	expect.Digits(t, "three", percentilesOf([]float64{30, 10, 15}), model.Between(10, 15, 30))
-	expect.Digits(t, "eleven", percentilesOf([]float64{11, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10}), model.Between(2, 6, 10))
+	expect.EqualSixDigits(t, "two", percentilesOf([]float64{30, 10}), model.NewEstimate(7, 20, 39))
+	expect.EqualSixDigits(t, "three", percentilesOf([]float64{30, 10, 15}), model.NewEstimate(10, 15, 30))
+	expect.EqualSixDigits(t, "eleven", percentilesOf([]float64{11, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10}), model.NewEstimate(2, 6, 10))
 }
 
 func TestRebuildRateAndFailoverTime(t *testing.T) {
@@ -206,15 +207,15 @@ func TestRebuildRateAndFailoverTime(t *testing.T) {
 	f := newFitter(t, &observation{valueBytes: 100, rebuilds: []rebuild{{156e4, 2}, {156e4, 5}, {156e4, 10}},
 		failoverTimes: []float64{0.1, 0.2}}, onDevice)
 	f.fitRebuildAndFailover()
-	expect.Digits(t, "bytes, records and failover", []model.Triple{f.model.MigrateBytes, f.model.MigrateRecords, f.model.Failover},
-		[]model.Triple{model.Between(156e3, 312e3, 780e3), model.Between(1000, 2000, 5000), model.Between(0.1, 0.2, 0.4)})
-	expect.Digits(t, "records from the device", onDevice.deviceRebuildRates, []float64{250})
-	expect.Equal(t, "unmeasured", len(f.model.Unmeasured), 0)
+	expect.EqualSixDigits(t, "bytes, records and failover", []model.Estimate{f.model.MigrateBytesPerSec, f.model.MigrateRecordsPerSec, f.model.Failover},
+		[]model.Estimate{model.NewEstimate(156e3, 312e3, 780e3), model.NewEstimate(1000, 2000, 5000), model.NewEstimate(0.1, 0.2, 0.4)})
+	expect.EqualSixDigits(t, "records from the device", onDevice.deviceRebuildRates, []float64{250})
+	expect.Equal(t, "unmeasured", len(f.model.UnmeasuredFields), 0)
 	for says, o := range map[string]*observation{"too short": {numShortRebuilds: 1, numThrottledRebuilds: 1}, "limited every": {numThrottledRebuilds: 1},
 		"no run has a kill followed": {}} {
 		f := newFitter(t, o, &observation{})
-		if f.fitRebuildAndFailover(); !strings.Contains(f.report.Notes[0], says) || len(f.model.Unmeasured) != 3 {
-			t.Errorf("notes %q and unmeasured %v, want %q and three fields", f.report.Notes, f.model.Unmeasured, says)
+		if f.fitRebuildAndFailover(); !strings.Contains(f.report.Notes[0], says) || len(f.model.UnmeasuredFields) != 3 {
+			t.Errorf("notes %q and unmeasured %v, want %q and three fields", f.report.Notes, f.model.UnmeasuredFields, says)
 		}
 	}
 }
@@ -222,7 +223,7 @@ func TestRebuildRateAndFailoverTime(t *testing.T) {
 func TestRequestBytesComeFromSmallUnpipelinedBusyRuns(t *testing.T) {
 	run := func(bytes, value, pipeline float64, saturated bool) *observation {
 		return &observation{
-			messageOverheadBytes: bytes, valueBytes: value, clients: model.Clients{Pipeline: pipeline}, isSaturated: saturated,
+			messageOverheadBytes: bytes, valueBytes: value, clients: model.Clients{PipelineDepth: pipeline}, isSaturated: saturated,
 		}
 	}
 	ranked := []*observation{run(10, 1025, 1, true), run(20, 1024, 2, false), run(30, 1024, 2, true),
@@ -231,11 +232,11 @@ func TestRequestBytesComeFromSmallUnpipelinedBusyRuns(t *testing.T) {
 		f := newFitter(t)
 		f.cpuRuns = slices.Concat(ranked[:i+1], ranked[:i], []*observation{run(math.NaN(), 100, 1, true), run(0, 100, 1, true)})
 		f.fitNetworkBytes()
-		expect.Digits(t, "request bytes", f.model.RequestBytes, model.Between(0.7, 1, 1.3).Times(best.messageOverheadBytes))
+		expect.EqualSixDigits(t, "request bytes", f.model.MessageOverheadBytes, model.NewEstimate(0.7, 1, 1.3).Times(best.messageOverheadBytes))
 	}
 	f := newFitter(t)
 	f.fitNetworkBytes()
-	expect.Equal(t, "unmeasured without runs", fmt.Sprint(f.model.Unmeasured), "[request_bytes]")
+	expect.Equal(t, "unmeasured without runs", fmt.Sprint(f.model.UnmeasuredFields), "[request_bytes]")
 }
 
 func TestMemoryErrorIsThatOfTheLargestDataSet(t *testing.T) {
@@ -262,13 +263,13 @@ func TestRangesOfTheRuns(t *testing.T) {
 			clients: model.Clients{Connections: 99}})
 	f.cpuRuns = f.observations[:3]
 	f.recordMeasuredRanges()
-	expect.Equal(t, "range", f.model.Measured, model.Range{NodesLeast: 2, NodesMost: 7, ValueLeast: 90, ValueMost: 800,
-		UtilisationMost: 0.6, Clients: 40})
+	expect.Equal(t, "range", f.model.MeasuredRange, model.MeasuredRange{MinNodes: 2, MaxNodes: 7, MinValueBytes: 90, MaxValueBytes: 800,
+		MaxUtilization: 0.6, Clients: 40})
 	expect.Equal(t, "runs", fmt.Sprint(f.model.Runs), "[a b c d]")
-	wantNear(t, "other programs", f.report.OthersCPU, (0.4+0.2)/2, 1e-9)
+	wantNear(t, "other programs", f.report.OtherProcessShare, (0.4+0.2)/2, 1e-9)
 	f = newFitter(t)
 	f.recordMeasuredRanges()
-	expect.Equal(t, "other programs without runs", f.report.OthersCPU, 0)
+	expect.Equal(t, "other programs without runs", f.report.OtherProcessShare, 0)
 }
 
 func TestScalingUsesTheFastestSaturatedRunOnSeparateHosts(t *testing.T) {
@@ -280,8 +281,8 @@ func TestScalingUsesTheFastestSaturatedRunOnSeparateHosts(t *testing.T) {
 			&observation{nodes: int(n), clientRate: 1, isSaturated: true})
 	}
 	f.fitScalability()
-	expect.Digits(t, "law", f.model.Scale, model.USL{Gamma: 1, Alpha: 0.05, Beta: 0.01})
-	expect.Equal(t, "nodes", f.model.ScaleNodes, 5)
+	expect.EqualSixDigits(t, "law", f.model.Scalability, model.USL{Gamma: 1, Alpha: 0.05, Beta: 0.01})
+	expect.Equal(t, "nodes", f.model.ScalabilityMaxNodes, 5)
 }
 
 func TestIdleLatencyIsThatOfATypicalQuietRun(t *testing.T) {
@@ -298,7 +299,8 @@ func TestIdleLatencyIsThatOfATypicalQuietRun(t *testing.T) {
 		t.Helper()
 		f := newFitter(t, runs...)
 		f.fitIdleLatency()
-		expect.Equal(t, "read, write and unmeasured", fmt.Sprint(f.model.Read.Quantile(0.5), f.model.Write.Quantile(0.5), f.model.Unmeasured), want)
+		expect.Equal(t, "read, write and unmeasured", fmt.Sprint(f.model.IdleReadLatency.Quantile(0.5), f.model.IdleWriteLatency.Quantile(0.5),
+			f.model.UnmeasuredFields), want)
 	}
 	f("100 200 []", run(0.9, 100, 200))
 	f("0 0 [read_us write_us]", run(0.91, 100, 200))
@@ -313,21 +315,21 @@ func TestIdleLatencyIsThatOfATypicalQuietRun(t *testing.T) {
 }
 
 func TestLoadsOfTheProbes(t *testing.T) {
-	f := func(style Style, cores, clients, closed int, rate float64) {
+	f := func(style ClientStyle, cores, clients, closed int, rate float64) {
 		t.Helper()
 		c, inFlight, r := Probe{Style: style}.Load(4, cores)
 		expect.Equal(t, "clients, in flight and rate", fmt.Sprint(c, inFlight, float64(r)), fmt.Sprint(clients, closed, rate))
 	}
 	f(Pipelined, 3, 6, 64*3*4, 0)
 	f(Unpipelined, 3, 192, 192, 0)
-	f(Light, 5, 256, 0, 10000)
+	f(LightLoad, 5, 256, 0, 10000)
 
 	for name, want := range map[string]string{"headroom": "--local-nodes 4 --connections 2 --pipeline 128 --duration 10s --set value-size=4096",
 		"valkey": "--store valkey --local-nodes 2 --connections 2 --pipeline 32 --duration 10s --set value-size=4096"} {
 		fit := newFitter(t)
 		fit.store = openStore(t, name)
 		fit.suggestRuns()
-		if next := fit.report.Next; !strings.Contains(next[4], "mix=update:100 "+want) || !strings.Contains(next[7],
+		if next := fit.report.SuggestedCommands; !strings.Contains(next[4], "mix=update:100 "+want) || !strings.Contains(next[7],
 			"--connections 64 --rate 2000/s") {
 			t.Errorf("%s: %q", name, next)
 		}
@@ -340,7 +342,7 @@ func TestLoadsOfTheProbes(t *testing.T) {
 		}
 		return names
 	}
-	two := model.Clients{Pipeline: 2}
+	two := model.Clients{PipelineDepth: 2}
 	expect.Equal(t, "probe", covered(observation{copies: 1, readRate: 1, valueBytes: 2047, isSaturated: true, clients: two}), "read")
 	expect.Equal(t, "probe", covered(observation{copies: 2, writeRate: 1, valueBytes: 2048, isSaturated: true, clients: two}), "replica-large")
 	expect.Equal(t, "probe", covered(observation{copies: 1, readRate: 1, isSaturated: true}), "batch")

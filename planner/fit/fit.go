@@ -4,7 +4,7 @@
 //
 // A parameter that the runs do not identify keeps its default and is listed as unmeasured.
 //
-// Start reading at Make, then observation.go (the measurements of a run), cpu.go (the regression) and
+// Start reading at FitModel, then observation.go (the measurements of a run), cpu.go (the regression) and
 // compare.go (the errors).
 package fit
 
@@ -66,22 +66,22 @@ func (c Config) Check() error {
 
 // Report describes the runs behind a model and the quality of the fit.
 type Report struct {
-	Runs    []RunFit `json:"runs"`
-	Skipped []string `json:"skipped,omitempty"` // unusable runs, each with its reason
-	Notes   []string `json:"notes,omitempty"`   // the unmeasured parameters, with reasons
-	// Next lists commands whose runs would measure the parameters that have their defaults.
-	Next []string `json:"next,omitempty"`
+	Runs        []RunFit `json:"runs"`
+	SkippedRuns []string `json:"skipped,omitempty"` // unusable runs, each with its reason
+	Notes       []string `json:"notes,omitempty"`   // the unmeasured parameters, with reasons
+	// SuggestedCommands lists commands whose runs would measure the parameters that have their defaults.
+	SuggestedCommands []string `json:"next,omitempty"`
 	// Record is the memory per record, nil if no run shows it.
 	Record *RecordFit `json:"record,omitempty"`
-	// OthersCPU is the share of a shared machine that other processes used, as the median
+	// OtherProcessShare is the share of a shared machine that other processes used, as the median
 	// over the runs.
-	OthersCPU float64 `json:"others_cpu_share"`
+	OtherProcessShare float64 `json:"others_cpu_share"`
 	// R2 is the share of the variance of CPU use that the model explains, from 0 to 1. It is null with fewer than three
 	// runs.
 	R2 *float64 `json:"r2"`
-	// LeftOut is the median relative error of the CPU use of runs that were left out of the fit.
+	// CrossValidationError is the median relative error of the CPU use of runs that were left out of the fit.
 	// It is null if the fit needs every run.
-	LeftOut *float64 `json:"left_out_error"`
+	CrossValidationError *float64 `json:"left_out_error"`
 }
 
 // RecordFit is the memory that one replica of a record takes, index included, in bytes.
@@ -93,22 +93,22 @@ type RecordFit struct {
 
 // RunFit compares a run with the model's prediction.
 type RunFit struct {
-	ID           string   `json:"id"`
-	Nodes        int      `json:"nodes"`
-	OpsPerSec    float64  `json:"ops_per_s"`
-	Utilisation  float64  `json:"utilisation"`    // the utilization of the busiest measured resource
-	CPU          *float64 `json:"cpu_cores"`      // the cores that all nodes used together
-	CPUPredicted *float64 `json:"cpu_predicted"`  // the cores that the fit predicts
-	CPUError     *float64 `json:"cpu_error"`      // the predicted divided by the used cores, minus one
-	LeftOutError *float64 `json:"left_out_error"` // the same error, for a fit without this run
-	Mean         *float64 `json:"mean_us"`        // the mean response time of reads
-	MeanModel    *float64 `json:"mean_predicted_us"`
-	P99          *float64 `json:"p99_us"` // the p99 response time of reads
-	P99Model     *float64 `json:"p99_predicted_us"`
+	ID                   string   `json:"id"`
+	Nodes                int      `json:"nodes"`
+	OpsPerSec            float64  `json:"ops_per_s"`
+	Utilisation          float64  `json:"utilisation"`    // the utilization of the busiest measured resource
+	CPU                  *float64 `json:"cpu_cores"`      // the cores that all nodes used together
+	CPUPredicted         *float64 `json:"cpu_predicted"`  // the cores that the fit predicts
+	CPUError             *float64 `json:"cpu_error"`      // the predicted divided by the used cores, minus one
+	CrossValidationError *float64 `json:"left_out_error"` // the same error, for a fit without this run
+	Mean                 *float64 `json:"mean_us"`        // the mean response time of reads
+	MeanPredicted        *float64 `json:"mean_predicted_us"`
+	P99                  *float64 `json:"p99_us"` // the p99 response time of reads
+	P99Predicted         *float64 `json:"p99_predicted_us"`
 }
 
-// Make fits a model. Runs that cannot be used are listed in the report. Make returns an error if no run is usable.
-func Make(cfg Config) (*model.Model, *Report, error) {
+// FitModel fits a model. Runs that cannot be used are listed in the report. FitModel returns an error if no run is usable.
+func FitModel(cfg Config) (*model.Model, *Report, error) {
 	if err := cfg.Check(); err != nil {
 		return nil, nil, err
 	}
@@ -125,9 +125,9 @@ func Make(cfg Config) (*model.Model, *Report, error) {
 	m := s.Defaults()
 	m.Name = cmp.Or(cfg.Name, "fitted")
 	m.Created = cfg.Now.UTC().Format(time.RFC3339)
-	m.Prior = false
+	m.IsDefaultEstimate = false
 	if len(cfg.Runs) > 0 && len(seen) == 0 {
-		return nil, nil, fmt.Errorf("none of %d runs can be used:\n  %s", len(r.Skipped), indentedLines(r.Skipped))
+		return nil, nil, fmt.Errorf("none of %d runs can be used:\n  %s", len(r.SkippedRuns), indentedLines(r.SkippedRuns))
 	}
 	if err := checkSameHost(seen); err != nil {
 		return nil, nil, err
@@ -138,7 +138,7 @@ func Make(cfg Config) (*model.Model, *Report, error) {
 		m.Host.CPUID = seen[0].env.CPUID
 	}
 	f := &fitter{store: s, model: m, report: r, observations: seen}
-	f.model.Unmeasured = []string{"migrate_cpu_us", "transfer"} // no run measures these
+	f.model.UnmeasuredFields = []string{"migrate_cpu_us", "transfer"} // no run measures these
 	f.fitCPU()
 	f.compareRecordMemory()
 	f.fitIdleLatency()
@@ -175,7 +175,7 @@ type fitter struct {
 
 // markUnmeasured marks parameters that keep their defaults, and adds a note with the reason.
 func (f *fitter) markUnmeasured(why string, fields ...string) {
-	f.model.Unmeasured = append(f.model.Unmeasured, fields...)
+	f.model.UnmeasuredFields = append(f.model.UnmeasuredFields, fields...)
 	f.report.Notes = append(f.report.Notes, why)
 }
 
@@ -210,20 +210,20 @@ func (f *fitter) fitScalability() {
 			"measuring that needs closed-loop runs of three cluster sizes on separate machines", "scale")
 		return
 	}
-	f.model.Scale, f.model.ScaleNodes = model.USL{Gamma: 1, Alpha: law.Alpha, Beta: law.Beta}, int(slices.Max(n))
+	f.model.Scalability, f.model.ScalabilityMaxNodes = model.USL{Gamma: 1, Alpha: law.Alpha, Beta: law.Beta}, int(slices.Max(n))
 }
 
 // recordMeasuredRanges records the cluster sizes, value sizes and utilization that the runs covered.
 func (f *fitter) recordMeasuredRanges() {
-	m := &f.model.Measured
+	m := &f.model.MeasuredRange
 	for i, o := range f.observations {
 		f.model.Runs = append(f.model.Runs, o.id)
 		if i == 0 {
-			*m = model.Range{NodesLeast: o.nodes, NodesMost: o.nodes, ValueLeast: o.valueBytes, ValueMost: o.valueBytes}
+			*m = model.MeasuredRange{MinNodes: o.nodes, MaxNodes: o.nodes, MinValueBytes: o.valueBytes, MaxValueBytes: o.valueBytes}
 		}
-		m.NodesLeast, m.NodesMost = min(m.NodesLeast, o.nodes), max(m.NodesMost, o.nodes)
-		m.ValueLeast, m.ValueMost = min(m.ValueLeast, o.valueBytes), max(m.ValueMost, o.valueBytes)
-		m.UtilisationMost = max(m.UtilisationMost, o.utilization)
+		m.MinNodes, m.MaxNodes = min(m.MinNodes, o.nodes), max(m.MaxNodes, o.nodes)
+		m.MinValueBytes, m.MaxValueBytes = min(m.MinValueBytes, o.valueBytes), max(m.MaxValueBytes, o.valueBytes)
+		m.MaxUtilization = max(m.MaxUtilization, o.utilization)
 	}
 	var others []float64
 	for _, o := range f.observations {
@@ -232,7 +232,7 @@ func (f *fitter) recordMeasuredRanges() {
 		}
 	}
 	if len(others) > 0 {
-		f.report.OthersCPU = numeric.Median(others)
+		f.report.OtherProcessShare = numeric.Median(others)
 	}
 	for _, o := range f.cpuRuns {
 		m.Clients = max(m.Clients, int(o.clients.Connections))
@@ -247,7 +247,7 @@ var quantileGrid = []float64{
 }
 
 // faultTimeMargin is the time before and after a fault that does not count as steady state; see
-// result.Fault.GapMS.
+// result.Fault.MaxResponseMS.
 const faultTimeMargin = 1.0
 
 // steadyPeriod returns the fault-free part of the measured phase, in seconds: the steady state if there is

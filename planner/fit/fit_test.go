@@ -57,17 +57,17 @@ func (s *synthetic) inFlight() int {
 func (s *synthetic) cores() float64 {
 	extra, n := math.Min(1, float64(s.nodes-1)), float64(s.nodes)
 	t := model.Traffic{
-		Clients: model.Clients{Connections: lanes, Pipeline: 1}, Reads: s.reads / n, Writes: s.write / n,
+		Clients: model.Clients{Connections: lanes, PipelineDepth: 1}, Reads: s.reads / n, Writes: s.write / n,
 		Replicas: extra, Peers: n - 1, Threads: 1, DeviceReads: s.deviceReads,
 	}
 	if s.closed {
 		t.Clients = model.ClosedLoop(lanes, s.inFlight(), s.nodes)
 	}
-	b, kib := t.Batches(), float64(s.value)/1024
+	b, kib := t.BatchRates(), float64(s.value)/1024
 	work := t.Reads*truth.read + t.Writes*(truth.write+extra*(truth.replica+kib*truth.replicaKiB)) +
 		(t.Reads+t.Writes*(1+extra))*kib*truth.kib +
 		truth.idle + b.Client*truth.batch + b.Replica*truth.replicaBatch + t.DeviceReads*deviceReadUS
-	return n * model.Busy(work*1e-6, (b.Wakes*truth.wake+b.ReplicaWakes*truth.replicaWake+b.DeviceWakes*deviceWakeUS)*1e-6, 1)
+	return n * model.BusyCores(work*1e-6, (b.Wakes*truth.wake+b.ReplicaWakes*truth.replicaWake+b.DeviceWakes*deviceWakeUS)*1e-6, 1)
 }
 
 func (s *synthetic) save(t *testing.T, root string) string {
@@ -79,12 +79,12 @@ func (s *synthetic) save(t *testing.T, root string) string {
 	}
 	rng := rand.New(rand.NewPCG(7, uint64(len(s.id))))
 	began := time.Unix(1_800_000_000, 0)
-	w.Workload(fmt.Appendf(nil, "version: 1\nname: x\nrecords: 1000\nvalue-size: %dB\nmix:\n  get: 50\n  update: 50\n", s.value))
+	w.WriteWorkload(fmt.Appendf(nil, "version: 1\nname: x\nrecords: 1000\nvalue-size: %dB\nmix:\n  get: 50\n  update: 50\n", s.value))
 	host := s.host
 	if host == "" {
 		host = "test"
 	}
-	w.Environment(&result.Environment{CPUModel: host, Cores: 1, Flags: s.flags})
+	w.WriteEnvironment(&result.Environment{CPUModel: host, Cores: 1, Flags: s.flags})
 	sum := &result.Summary{Format: result.Format, ID: s.id, Loop: "open", DurationSec: seconds, MeasuredFrom: began,
 		Operations: map[string]result.Operation{"get": {}, "update": {}}}
 	if sum.Generator.Lanes = lanes; s.closed {
@@ -92,22 +92,22 @@ func (s *synthetic) save(t *testing.T, root string) string {
 	}
 	if s.kill {
 		gap, back := 140.0, 5.0
-		sum.Faults = []result.Fault{{AtSec: 8, What: "kill", Node: "node1", GapMS: &gap, RedundancyRestoredSec: &back}}
+		sum.Faults = []result.Fault{{AtSec: 8, Action: "kill", Node: "node1", MaxResponseMS: &gap, RedundancyRestoredSec: &back}}
 	}
 	for sec := range seconds {
 		for op, rate := range map[string]float64{"get": s.reads, "update": s.write} {
-			w.Series(result.SeriesRow{TSec: sec, Op: op, Offered: int64(rate), OK: int64(rate)})
+			w.WriteSeriesRow(result.SeriesRow{TSec: sec, Op: op, Offered: int64(rate), OK: int64(rate)})
 			for _, kind := range []result.Kind{result.Response, result.Service} {
 				h := result.NewHistogram()
 				for range 100 {
 					_ = h.RecordValue(int64(200_000 * (1 + rng.ExpFloat64())))
 				}
-				w.Interval(op, kind, h, began.Add(time.Duration(sec)*time.Second), began.Add(time.Duration(sec+1)*time.Second))
+				w.WriteInterval(op, kind, h, began.Add(time.Duration(sec)*time.Second), began.Add(time.Duration(sec+1)*time.Second))
 			}
 		}
 		for n := range s.nodes {
 			if s.deviceReads > 0 {
-				w.Device(fmt.Sprintf("node%d", n+1), result.DeviceSample{
+				w.WriteDeviceSample(fmt.Sprintf("node%d", n+1), result.DeviceSample{
 					TSec: float64(sec + 1), Device: "d", OverSec: 1, ReadsPerS: s.deviceReads, ReadUS: 300,
 					WritesPerS: 1, WriteBPerS: 1 << 20, WriteUS: 10_000,
 				})
@@ -116,7 +116,7 @@ func (s *synthetic) save(t *testing.T, root string) string {
 			if s.kill && sec >= 9 {
 				left = int64(8e6 + 1e6*float64(n)) // 12 MB at the last of five
 			}
-			w.Node(fmt.Sprintf("node%d", n+1), result.NodeSample{
+			w.WriteNodeSample(fmt.Sprintf("node%d", n+1), result.NodeSample{
 				TSec: float64(sec) + 0.5, Up: !(s.kill && n == 0 && sec > 8), Members: s.nodes, BytesLeft: left,
 				RSSBytes: -1,
 				CPUPct:   100 * max(s.dear, 1) * s.cores() / float64(s.nodes) * (1 + s.noise*rng.NormFloat64()),
@@ -126,7 +126,7 @@ func (s *synthetic) save(t *testing.T, root string) string {
 	if s.change != nil {
 		s.change(sum)
 	}
-	w.Summary(sum)
+	w.WriteSummary(sum)
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -154,7 +154,7 @@ func campaign(t *testing.T, noise float64) string {
 func made(t *testing.T, cfg fit.Config) (*model.Model, *fit.Report) {
 	t.Helper()
 	cfg.Now = time.Unix(1_800_000_000, 0)
-	m, r, err := fit.Make(cfg)
+	m, r, err := fit.FitModel(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -188,7 +188,7 @@ func TestKnownCostsAreRecovered(t *testing.T) {
 	m, r := made(t, fit.Config{Runs: []string{campaign(t, 0.02)}})
 	for _, c := range []struct {
 		name string
-		got  model.Triple
+		got  model.Estimate
 		want float64
 	}{
 		{"read", m.ReadCPU, truth.read},
@@ -208,14 +208,14 @@ func TestKnownCostsAreRecovered(t *testing.T) {
 	if r.R2 == nil || *r.R2 < 0.99 {
 		t.Errorf("the fit explains too little of the variance of its own runs: %s", r.Summary())
 	}
-	if r.LeftOut == nil || *r.LeftOut > 0.1 {
+	if r.CrossValidationError == nil || *r.CrossValidationError > 0.1 {
 		t.Errorf("a cluster size left out is not predicted: %s", r.Summary())
 	}
-	if m.Prior || !m.Latency() || m.UsesDefault("read_cpu_us") {
-		t.Errorf("prior %v, latency %v, unmeasured %v", m.Prior, m.Latency(), m.Unmeasured)
+	if m.IsDefaultEstimate || !m.HasLatency() || m.UsesDefault("read_cpu_us") {
+		t.Errorf("prior %v, latency %v, unmeasured %v", m.IsDefaultEstimate, m.HasLatency(), m.UnmeasuredFields)
 	}
-	if m.Measured.NodesLeast != 1 || m.Measured.NodesMost != 8 || m.Measured.ValueMost != 4000 {
-		t.Errorf("measured range %+v", m.Measured)
+	if m.MeasuredRange.MinNodes != 1 || m.MeasuredRange.MaxNodes != 8 || m.MeasuredRange.MaxValueBytes != 4000 {
+		t.Errorf("measured range %+v", m.MeasuredRange)
 	}
 }
 
@@ -234,7 +234,7 @@ func TestRunsThatContradictOneAnotherAreRefused(t *testing.T) {
 		s := synthetic{id: fmt.Sprint("run", i), nodes: 1, reads: 500 * float64(1+i/2), write: 20, value: 100, dear: dear, closed: true}
 		s.save(t, root)
 	}
-	if _, _, err := fit.Make(fit.Config{Runs: []string{root}}); err == nil || !strings.Contains(err.Error(), "contradicted by its own runs") {
+	if _, _, err := fit.FitModel(fit.Config{Runs: []string{root}}); err == nil || !strings.Contains(err.Error(), "contradicted by its own runs") {
 		t.Errorf("two runs take 40 times what two others do: %v", err)
 	}
 }
@@ -247,8 +247,8 @@ func TestOneRunKeepsPriorsAndSaysSo(t *testing.T) {
 			t.Errorf("%s counts as measured after one run", field)
 		}
 	}
-	if len(r.Notes) == 0 || m.ScaleNodes != 0 {
-		t.Errorf("notes %v, law measured up to %d nodes", r.Notes, m.ScaleNodes)
+	if len(r.Notes) == 0 || m.ScalabilityMaxNodes != 0 {
+		t.Errorf("notes %v, law measured up to %d nodes", r.Notes, m.ScalabilityMaxNodes)
 	}
 }
 
@@ -257,7 +257,7 @@ var unthrottled = map[string]string{"migrate-rate": "1GiB"}
 func TestKillsGiveTheRebuildAndTheGap(t *testing.T) {
 	s := synthetic{id: "kill", nodes: 5, reads: 2000, write: 100, value: 100, kill: true, flags: unthrottled}
 	m, _ := made(t, fit.Config{Runs: []string{s.save(t, t.TempDir())}})
-	if got, want := m.MigrateBytes.P50, 12e6/5; math.Abs(got/want-1) > 0.01 {
+	if got, want := m.MigrateBytesPerSec.P50, 12e6/5; math.Abs(got/want-1) > 0.01 {
 		t.Errorf("%g bytes/s of a node, want %g: the one that sends most had 12 MB for 5 s", got, want)
 	}
 	if m.Failover.P50 != 0.14 || m.UsesDefault("failover_s") {
@@ -272,15 +272,15 @@ func TestClosedRunsOfThreeSizesGiveTheScalabilityLaw(t *testing.T) {
 		s.save(t, root)
 	}
 	m, _ := made(t, fit.Config{Runs: []string{root}})
-	if math.Abs(m.Scale.Alpha-law.Alpha) > 0.002 || math.Abs(m.Scale.Beta-law.Beta) > 0.0003 || m.ScaleNodes != 8 {
-		t.Errorf("law %+v up to %d nodes, want %+v", m.Scale, m.ScaleNodes, law)
+	if math.Abs(m.Scalability.Alpha-law.Alpha) > 0.002 || math.Abs(m.Scalability.Beta-law.Beta) > 0.0003 || m.ScalabilityMaxNodes != 8 {
+		t.Errorf("law %+v up to %d nodes, want %+v", m.Scalability, m.ScalabilityMaxNodes, law)
 	}
 }
 
 func TestProfilesBecomeStations(t *testing.T) {
 	m, _ := made(t, fit.Config{Devices: []string{"nvme"}})
 	d, ok := m.Devices["nvme"]
-	if !ok || d.Channels != 32 || d.Read.Mean() < 70 || d.Read.Mean() > 600 || d.ReadIOPS != 200e3 {
+	if !ok || d.Channels != 32 || d.ReadLatency.Mean() < 70 || d.ReadLatency.Mean() > 600 || d.ReadIOPS != 200e3 {
 		t.Errorf("device %+v", m.Devices)
 	}
 }
@@ -289,7 +289,7 @@ func TestRunsThatSayNothingAreNamed(t *testing.T) {
 	f := func(want string, s synthetic) {
 		t.Helper()
 		s.nodes, s.value = 3, 100
-		_, _, err := fit.Make(fit.Config{Runs: []string{s.save(t, t.TempDir())}})
+		_, _, err := fit.FitModel(fit.Config{Runs: []string{s.save(t, t.TempDir())}})
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v, want %q", err, want)
 		}
@@ -299,11 +299,11 @@ func TestRunsThatSayNothingAreNamed(t *testing.T) {
 		s.Verdicts = []result.Verdict{{Rule: "AUDIT", Level: result.Fail, Text: "lost 3 writes"}}
 	}})
 	f("without faults", synthetic{id: "early", reads: 100, change: func(s *result.Summary) {
-		s.Faults = []result.Fault{{AtSec: 2, What: "kill"}}
+		s.Faults = []result.Fault{{AtSec: 2, Action: "kill"}}
 	}})
-	f("merge the shards first", synthetic{id: "shard", reads: 100, change: func(s *result.Summary) { s.Shard = &result.Shard{Index: 1, Of: 2} }})
+	f("merge the shards first", synthetic{id: "shard", reads: 100, change: func(s *result.Summary) { s.Shard = &result.Shard{Index: 1, NumShards: 2} }})
 	f("measure an AP namespace", synthetic{id: "strong", reads: 100, flags: map[string]string{"consistency": "strong"}})
-	if _, _, err := fit.Make(fit.Config{Runs: []string{t.TempDir()}}); err == nil || !strings.Contains(err.Error(), "run folder") {
+	if _, _, err := fit.FitModel(fit.Config{Runs: []string{t.TempDir()}}); err == nil || !strings.Contains(err.Error(), "run folder") {
 		t.Errorf("an empty folder: %v", err)
 	}
 	for want, cfg := range map[string]fit.Config{
@@ -313,7 +313,7 @@ func TestRunsThatSayNothingAreNamed(t *testing.T) {
 		if err := cfg.Check(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: error %v, want %q", cfg, err, want)
 		}
-		if _, _, err := fit.Make(cfg); err == nil {
+		if _, _, err := fit.FitModel(cfg); err == nil {
 			t.Errorf("%+v was fitted", cfg)
 		}
 	}
@@ -324,7 +324,7 @@ func TestRunsOfDifferentMachinesAreRefused(t *testing.T) {
 	a, b := synthetic{id: "a", nodes: 2, reads: 500, value: 100}, synthetic{id: "b", nodes: 2, reads: 500, value: 100, host: "other"}
 	a.save(t, root)
 	b.save(t, root)
-	if _, _, err := fit.Make(fit.Config{Runs: []string{root}}); err == nil || !strings.Contains(err.Error(), "different machines") {
+	if _, _, err := fit.FitModel(fit.Config{Runs: []string{root}}); err == nil || !strings.Contains(err.Error(), "different machines") {
 		t.Errorf("error %v", err)
 	}
 }
@@ -334,8 +334,8 @@ func TestRunsOnDevicesGiveNoQuietTimes(t *testing.T) {
 		s.Device = &result.Device{Spec: "emulated:nvme@20", Class: "nvme", Dilation: 20}
 	}}
 	m, r := made(t, fit.Config{Runs: []string{s.save(t, t.TempDir())}})
-	if m.Latency() || !m.UsesDefault("migrate_bytes_per_s") || m.UsesDefault("failover_s") {
-		t.Errorf("latency %v, unmeasured %v, notes %q: want the failover alone", m.Latency(), m.Unmeasured, r.Notes)
+	if m.HasLatency() || !m.UsesDefault("migrate_bytes_per_s") || m.UsesDefault("failover_s") {
+		t.Errorf("latency %v, unmeasured %v, notes %q: want the failover alone", m.HasLatency(), m.UnmeasuredFields, r.Notes)
 	}
 }
 
@@ -345,8 +345,8 @@ func TestABriefMigrationSaysNothingOfItsPace(t *testing.T) {
 		s.Faults[0].RedundancyRestoredSec = &back
 	}}
 	m, r := made(t, fit.Config{Runs: []string{s.save(t, t.TempDir())}})
-	if !m.UsesDefault("migrate_bytes_per_s") || m.MigrateBytes != model.Priors().MigrateBytes {
-		t.Errorf("%v of 0.4 s counts as measured; notes %q", m.MigrateBytes, r.Notes)
+	if !m.UsesDefault("migrate_bytes_per_s") || m.MigrateBytesPerSec != model.Priors().MigrateBytesPerSec {
+		t.Errorf("%v of 0.4 s counts as measured; notes %q", m.MigrateBytesPerSec, r.Notes)
 	}
 }
 
@@ -367,20 +367,20 @@ func TestFitNamesTheRunsThatIdentifyEveryCPUCost(t *testing.T) {
 	idle := synthetic{id: "idle", nodes: 3, reads: 100, write: 10, value: 100}
 	idle.save(t, root)
 	m, r := made(t, fit.Config{Runs: []string{root}})
-	if m.ReadCPU != headroom.New("").Defaults().ReadCPU || !m.UsesDefault("read_cpu_us") || len(r.Next) != len(fit.Probes())+1 {
-		t.Fatalf("read CPU %v, unmeasured %v, next %q", m.ReadCPU, m.Unmeasured, r.Next)
+	if m.ReadCPU != headroom.New("").Defaults().ReadCPU || !m.UsesDefault("read_cpu_us") || len(r.SuggestedCommands) != len(fit.Probes())+1 {
+		t.Fatalf("read CPU %v, unmeasured %v, next %q", m.ReadCPU, m.UnmeasuredFields, r.SuggestedCommands)
 	}
 	for _, p := range fit.Probes() {
-		if m, r := made(t, fit.Config{Runs: []string{root}}); !strings.Contains(r.Next[0], "runs/"+p.Name) {
-			t.Errorf("before probe %s: unmeasured %v, next %q", p.Name, m.Unmeasured, r.Next)
+		if m, r := made(t, fit.Config{Runs: []string{root}}); !strings.Contains(r.SuggestedCommands[0], "runs/"+p.Name) {
+			t.Errorf("before probe %s: unmeasured %v, next %q", p.Name, m.UnmeasuredFields, r.SuggestedCommands)
 		}
-		rate := map[fit.Style]float64{fit.Pipelined: 200e3, fit.Unpipelined: 30e3, fit.Light: 2e3}[p.Style]
-		s := synthetic{id: p.Name, nodes: p.Nodes, reads: rate, value: fit.SmallValue, closed: p.Style != fit.Light}
-		if p.Writes {
+		rate := map[fit.ClientStyle]float64{fit.Pipelined: 200e3, fit.Unpipelined: 30e3, fit.LightLoad: 2e3}[p.Style]
+		s := synthetic{id: p.Name, nodes: p.Nodes, reads: rate, value: fit.SmallValueBytes, closed: p.Style != fit.LightLoad}
+		if p.WriteOnly {
 			s.reads, s.write = 0, rate/2
 		}
-		if p.Large {
-			s.value = fit.LargeValue
+		if p.LargeValues {
+			s.value = fit.LargeValueBytes
 		}
 		if p.Style == fit.Unpipelined {
 			s.pipeline = 1
@@ -394,7 +394,7 @@ func TestFitNamesTheRunsThatIdentifyEveryCPUCost(t *testing.T) {
 	}
 	for i, cost := range m.CPUCosts() {
 		if m.UsesDefaultCPU() || math.Abs(cost.P50/want[i]-1) > 0.15 {
-			t.Errorf("after all probes, cost %d is %v, want %g; unmeasured %v", i, *cost, want[i], m.Unmeasured)
+			t.Errorf("after all probes, cost %d is %v, want %g; unmeasured %v", i, *cost, want[i], m.UnmeasuredFields)
 		}
 	}
 }
@@ -402,7 +402,7 @@ func TestFitNamesTheRunsThatIdentifyEveryCPUCost(t *testing.T) {
 func TestCostsThatOccurOnlyTogetherAreNotIdentified(t *testing.T) {
 	s := synthetic{id: "replicated", nodes: 2, write: 20e3, value: 100, closed: true}
 	if m, _ := made(t, fit.Config{Runs: []string{s.save(t, t.TempDir())}}); !m.UsesDefault("write_cpu_us") || !m.UsesDefault("replica_cpu_us") {
-		t.Errorf("one run separates writes from replica writes: unmeasured %v", m.Unmeasured)
+		t.Errorf("one run separates writes from replica writes: unmeasured %v", m.UnmeasuredFields)
 	}
 }
 
@@ -420,14 +420,14 @@ func TestRunsOnARealDeviceSetItsLimits(t *testing.T) {
 	}
 	m, _ := f(1400, true)
 	if name, d := m.PlanDevice(); name != "file:/mnt/x" || d.ReadIOPS != 2800 || d.Origin != model.Measured ||
-		math.Abs(d.WriteBytes/(1<<20/0.01)-1) > 0.01 {
-		t.Errorf("device %s: %.0f IOPS, %.0f B/s of writes, %s; want 2800 and 1 MiB in 10 ms, measured", name, d.ReadIOPS, d.WriteBytes, d.Origin)
+		math.Abs(d.WriteBytesPerSec/(1<<20/0.01)-1) > 0.01 {
+		t.Errorf("device %s: %.0f IOPS, %.0f B/s of writes, %s; want 2800 and 1 MiB in 10 ms, measured", name, d.ReadIOPS, d.WriteBytesPerSec, d.Origin)
 	}
 	kill := synthetic{id: "kill", nodes: 5, reads: 2000, value: 100, kill: true, flags: unthrottled,
 		change: func(s *result.Summary) { s.Device = &result.Device{Spec: "nvme", Dilation: 1} }}
 	m, _ = made(t, fit.Config{Runs: []string{kill.save(t, t.TempDir())}, Devices: []string{"nvme"}})
-	if got := m.Devices["nvme"].MigrateRecords; got < 10e3 || got > 24e3 || !m.UsesDefault("migrate_records_per_s") {
-		t.Errorf("12 MB of 100-byte records in 5 s from a device: %.0f records/s for it, %v for memory", got, m.MigrateRecords)
+	if got := m.Devices["nvme"].MigrateRecordsPerSec; got < 10e3 || got > 24e3 || !m.UsesDefault("migrate_records_per_s") {
+		t.Errorf("12 MB of 100-byte records in 5 s from a device: %.0f records/s for it, %v for memory", got, m.MigrateRecordsPerSec)
 	}
 	if m, r := f(10, true); len(m.Devices) > 0 || !strings.Contains(strings.Join(r.Notes, ""), "served from memory") {
 		t.Errorf("a run that hardly read its device: %d devices, notes %q", len(m.Devices), r.Notes)

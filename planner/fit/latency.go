@@ -25,17 +25,17 @@ func (f *fitter) fitIdleLatency() {
 			maxIdleUtilization*100), "read_us", "write_us")
 		return
 	}
-	f.idleRun, f.model.Read = selectMedianIdleRun(quiet, readKind)
-	_, f.model.Write = selectMedianIdleRun(quiet, writeKind)
+	f.idleRun, f.model.IdleReadLatency = selectMedianIdleRun(quiet, readKind)
+	_, f.model.IdleWriteLatency = selectMedianIdleRun(quiet, writeKind)
 	switch {
-	case f.model.Read.IsZero() && f.model.Write.IsZero():
+	case f.model.IdleReadLatency.IsZero() && f.model.IdleWriteLatency.IsZero():
 		f.markUnmeasured(fmt.Sprintf("idle latency is not measured: "+
 			"no run in memory has %d reads or writes", minDistSamples), "read_us", "write_us")
-	case f.model.Read.IsZero():
-		f.model.Read = f.model.Write
+	case f.model.IdleReadLatency.IsZero():
+		f.model.IdleReadLatency = f.model.IdleWriteLatency
 		f.markUnmeasured("no run has reads, so their latency is assumed to equal that of writes", "read_us")
-	case f.model.Write.IsZero():
-		f.model.Write = f.model.Read
+	case f.model.IdleWriteLatency.IsZero():
+		f.model.IdleWriteLatency = f.model.IdleReadLatency
 		f.markUnmeasured("no run has writes, so their latency is assumed to equal that of reads", "write_us")
 	}
 }

@@ -118,11 +118,11 @@ func readObservations(dirs []string, r *Report) ([]*observation, error) {
 	for _, dir := range all {
 		o, err := readObservation(dir)
 		if err != nil {
-			r.Skipped = append(r.Skipped, fmt.Sprintf("%s: %v", dir, err))
+			r.SkippedRuns = append(r.SkippedRuns, fmt.Sprintf("%s: %v", dir, err))
 			continue
 		}
 		if slices.ContainsFunc(seen, func(s *observation) bool { return s.id == o.id }) {
-			r.Skipped = append(r.Skipped, dir+": the run "+o.id+" is listed twice")
+			r.SkippedRuns = append(r.SkippedRuns, dir+": the run "+o.id+" is listed twice")
 			continue
 		}
 		seen = append(seen, o)
@@ -155,7 +155,7 @@ func readObservation(dir string) (*observation, error) {
 		return nil, err
 	}
 	s := &r.Summary
-	if s.Shard != nil && len(s.Merged) == 0 {
+	if s.Shard != nil && len(s.MergedShards) == 0 {
 		return nil, errors.New("it is one shard of a distributed run; merge the shards first")
 	}
 	for _, v := range s.Verdicts {
@@ -169,7 +169,7 @@ func readObservation(dir string) (*observation, error) {
 			"measure an AP namespace, because plans add the cost of strong consistency")
 	}
 	from, to := steadyPeriod(s)
-	if s.Slice { // a slice is a very short run, whose node samples lie just outside its measured phase
+	if s.IsSlice { // a slice is a very short run, whose node samples lie just outside its measured phase
 		from, to = -0.5, math.Ceil(s.DurationSec)+0.5
 	} else if to-from < minSteadySec {
 		return nil, fmt.Errorf("only %.1f s without faults, but at least %.0f s are needed", to-from, minSteadySec)
@@ -179,8 +179,8 @@ func readObservation(dir string) (*observation, error) {
 		return nil, err
 	}
 	o := &observation{id: s.ID, env: &r.Environment, valueBytes: w.ValueSize.Mean(), sharedHost: s.Generator.LocalNodes > 0,
-		isSaturated: r.Saturated(), generatorCores: s.Generator.CPUPct / 100}
-	if lag := s.Generator.Lateness.P90; lag != nil && !o.isSaturated {
+		isSaturated: r.IsSaturatingLoad(), generatorCores: s.Generator.CPUPct / 100}
+	if lag := s.Generator.SchedulingLag.P90; lag != nil && !o.isSaturated {
 		o.schedulingLagMS = *lag / 1e3
 	}
 	o.isLowerBound = slices.ContainsFunc(s.Verdicts, func(v result.Verdict) bool { return v.Rule == result.RuleLowerBound })
@@ -215,7 +215,7 @@ func readObservation(dir string) (*observation, error) {
 // observeCluster sets the number of nodes and the replication factor.
 func (o *observation) observeCluster(r *rig.Run, from, to float64) error {
 	for _, samples := range r.Nodes {
-		if len(rig.Live(samples, from, to)) > 0 {
+		if len(rig.LiveSamples(samples, from, to)) > 0 {
 			o.nodes++
 		}
 	}
@@ -235,7 +235,7 @@ func (o *observation) observeCluster(r *rig.Run, from, to float64) error {
 
 // replicationGroup returns the nodes of the run that exchange replica writes with each other.
 func (o *observation) replicationGroup() topology.TestCluster {
-	return o.store.Topology().Group(o.nodes, o.copies)
+	return o.store.Topology().ReplicationGroup(o.nodes, o.copies)
 }
 
 // numPrimaries returns the number of processes that serve clients.
@@ -340,7 +340,7 @@ func distFromHistogram(h *hdr.Histogram) model.Dist {
 func (o *observation) observeUsage(r *rig.Run, from, to float64) {
 	o.usedCores = math.NaN()
 	sum, known, first := 0.0, 0, from+1 // a sample covers the second before it
-	if r.Summary.Slice {
+	if r.Summary.IsSlice {
 		first = r.Summary.DurationSec / 2 // the last sample covers the slice, however short
 	}
 	for _, samples := range r.Nodes {
@@ -356,7 +356,7 @@ func (o *observation) observeUsage(r *rig.Run, from, to float64) {
 			o.busiestNodeCores = max(o.busiestNodeCores, numeric.Mean(list))
 		}
 	}
-	if exact := r.PerSecond(rig.CPUTime, from, to); exact > 0 {
+	if exact := r.CounterRate(rig.CPUTime, from, to); exact > 0 {
 		sum = exact // the CPU time counter is exact, while the percentages average over a longer time
 	}
 	o.nodeCores = float64(r.Environment.Cores)
@@ -373,7 +373,7 @@ func (o *observation) observeUsage(r *rig.Run, from, to float64) {
 			o.utilization = max(o.utilization, (sum+o.generatorCores)/float64(r.Environment.Cores))
 		}
 	}
-	for _, u := range r.Summary.Use {
+	for _, u := range r.Summary.ResourceUse {
 		o.utilization = max(o.utilization, u.Utilisation)
 		if u.Resource == hostCPUResource {
 			o.hostUtilization = min(u.Utilisation, 1)
@@ -388,11 +388,11 @@ func (o *observation) observeUsage(r *rig.Run, from, to float64) {
 func (o *observation) observeFaults(r *rig.Run) {
 	limit, _ := units.ParseByteRateOrZero(r.Environment.Flags["migrate-rate"]) // zero means that the adaptive throttle applies
 	for _, f := range r.Summary.Faults {
-		if f.What != "kill" {
+		if f.Action != "kill" {
 			continue
 		}
-		if f.GapMS != nil {
-			o.failoverTimes = append(o.failoverTimes, *f.GapMS/1e3)
+		if f.MaxResponseMS != nil {
+			o.failoverTimes = append(o.failoverTimes, *f.MaxResponseMS/1e3)
 		}
 		if f.RedundancyRestoredSec == nil || *f.RedundancyRestoredSec <= 0 {
 			continue
@@ -403,7 +403,7 @@ func (o *observation) observeFaults(r *rig.Run) {
 		}
 		// No data moves until the cluster has agreed on a view without the node.
 		moving := *f.RedundancyRestoredSec
-		if v := f.OneViewMS; v != nil && *v/1e3 < moving/2 {
+		if v := f.ViewAgreedMS; v != nil && *v/1e3 < moving/2 {
 			moving -= *v / 1e3
 		}
 		switch left := r.LargestBacklog(f.AtSec, f.AtSec+*f.RedundancyRestoredSec+1); {

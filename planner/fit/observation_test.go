@@ -64,26 +64,26 @@ func observeRun(t *testing.T, change func(*result.Summary), ops ...string) (*obs
 	return readObservation(writeRun(t, func(w *result.Writer) {
 		s := &result.Summary{Format: result.Format, ID: "id", Loop: "open", DurationSec: 5, MeasuredFrom: time.Unix(1_800_000_000, 0),
 			Operations: map[string]result.Operation{}}
-		w.Workload([]byte("version: 1\nname: w\nrecords: 1000\nvalue-size: 200B\nmix: {get: 100}\nscan-length: 9\nbatch-size: 7\n"))
-		w.Environment(&result.Environment{Cores: 8})
+		w.WriteWorkload([]byte("version: 1\nname: w\nrecords: 1000\nvalue-size: 200B\nmix: {get: 100}\nscan-length: 9\nbatch-size: 7\n"))
+		w.WriteEnvironment(&result.Environment{Cores: 8})
 		for sec := range 5 {
 			from := s.MeasuredFrom.Add(time.Duration(sec) * time.Second)
 			for _, op := range ops {
 				s.Operations[op] = result.Operation{}
-				w.Series(result.SeriesRow{TSec: sec, Op: op, OK: 100, Failed: 3})
+				w.WriteSeriesRow(result.SeriesRow{TSec: sec, Op: op, OK: 100, Failed: 3})
 				for kind, factor := range map[result.Kind]int64{result.Service: 1, result.Response: 2} {
 					h := result.NewHistogram()
 					_ = h.RecordValues(factor*int64(sec+1)*1e6, 250) // within its range
-					w.Interval(op, kind, h, from, from.Add(time.Second))
+					w.WriteInterval(op, kind, h, from, from.Add(time.Second))
 				}
 			}
-			w.Node("node1", result.NodeSample{TSec: float64(sec), Up: true})
-			w.Node("node2", result.NodeSample{TSec: float64(sec), Up: true})
-			w.Node("node3", result.NodeSample{TSec: float64(sec + 6), Up: true})
-			w.Node("node4", result.NodeSample{TSec: float64(sec)})
+			w.WriteNodeSample("node1", result.NodeSample{TSec: float64(sec), Up: true})
+			w.WriteNodeSample("node2", result.NodeSample{TSec: float64(sec), Up: true})
+			w.WriteNodeSample("node3", result.NodeSample{TSec: float64(sec + 6), Up: true})
+			w.WriteNodeSample("node4", result.NodeSample{TSec: float64(sec)})
 		}
 		change(s)
-		w.Summary(s)
+		w.WriteSummary(s)
 	}))
 }
 
@@ -94,7 +94,7 @@ func TestOperationsCountAsTheRecordsThatTheyReadAndWrite(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		expect.Digits(t, op, []float64{o.readRate, o.writeRate, o.clientRate}, []float64{100 * want[0], 100 * want[1], 100})
+		expect.EqualSixDigits(t, op, []float64{o.readRate, o.writeRate, o.clientRate}, []float64{100 * want[0], 100 * want[1], 100})
 		expect.Equal(t, op+" gives the latency of reads", !o.serviceDist[readKind].IsZero(), op == "get" || op == "get-field")
 	}
 }
@@ -102,8 +102,8 @@ func TestOperationsCountAsTheRecordsThatTheyReadAndWrite(t *testing.T) {
 func TestOnlyTheSteadyPartOfARunIsObserved(t *testing.T) {
 	f := func(from, to float64) *observation {
 		o, err := observeRun(t, func(s *result.Summary) {
-			s.Steady = result.Steady{Reached: true, FromSec: from, ToSec: to}
-			s.Generator.CPUPct, s.Generator.Lateness.P90 = 30, new(2500.0)
+			s.Steady = result.SteadyState{Reached: true, FromSec: from, ToSec: to}
+			s.Generator.CPUPct, s.Generator.SchedulingLag.P90 = 30, new(2500.0)
 		}, "get", "put", "update")
 		if err != nil {
 			t.Fatal(err)
@@ -111,7 +111,7 @@ func TestOnlyTheSteadyPartOfARunIsObserved(t *testing.T) {
 		return o
 	}
 	o := f(1, 4)
-	expect.Digits(t, "nodes, copies, value, reads, writes, generator cores and lag",
+	expect.EqualSixDigits(t, "nodes, copies, value, reads, writes, generator cores and lag",
 		[]float64{float64(o.nodes), float64(o.copies), o.valueBytes, o.readRate, o.writeRate, o.generatorCores, o.schedulingLagMS},
 		[]float64{2, 2, 200, 100, 200, 0.3, 2.5})
 	wantNear(t, "mean service time", o.serviceHistograms[readKind].Mean(), 3e6, 0.002)
@@ -126,19 +126,19 @@ func TestOnlyTheSteadyPartOfARunIsObserved(t *testing.T) {
 func TestASliceIsObservedBetweenItsTwoSamples(t *testing.T) {
 	observe := func(isSlice bool) (*observation, error) {
 		return readObservation(writeRun(t, func(w *result.Writer) {
-			w.Workload([]byte("version: 1\nname: w\nrecords: 1000\nvalue-size: 200B\nmix: {get: 100}\n"))
-			w.Environment(&result.Environment{Cores: 8})
-			w.Series(result.SeriesRow{Op: "get", OK: 3000})
-			w.Node("node1", result.NodeSample{TSec: -0.01, Up: true, CPUSec: 10, CPUPct: 3})
-			w.Node("node1", result.NodeSample{TSec: 0.32, Up: true, CPUSec: 10.155, CPUPct: 50})
-			w.Summary(&result.Summary{Format: result.Format, ID: "id", Loop: "closed", DurationSec: 0.3, Slice: isSlice})
+			w.WriteWorkload([]byte("version: 1\nname: w\nrecords: 1000\nvalue-size: 200B\nmix: {get: 100}\n"))
+			w.WriteEnvironment(&result.Environment{Cores: 8})
+			w.WriteSeriesRow(result.SeriesRow{Op: "get", OK: 3000})
+			w.WriteNodeSample("node1", result.NodeSample{TSec: -0.01, Up: true, CPUSec: 10, CPUPct: 3})
+			w.WriteNodeSample("node1", result.NodeSample{TSec: 0.32, Up: true, CPUSec: 10.155, CPUPct: 50})
+			w.WriteSummary(&result.Summary{Format: result.Format, ID: "id", Loop: "closed", DurationSec: 0.3, IsSlice: isSlice})
 		}))
 	}
 	o, err := observe(true)
 	if _, short := observe(false); err != nil || short == nil {
 		t.Fatalf("errors %v and %v, want only the ordinary run to be too short", err, short)
 	}
-	expect.Digits(t, "reads, cores and busiest node", []float64{o.readRate, o.usedCores, o.busiestNodeCores}, []float64{10_000, 0.5, 0.5})
+	expect.EqualSixDigits(t, "reads, cores and busiest node", []float64{o.readRate, o.usedCores, o.busiestNodeCores}, []float64{10_000, 0.5, 0.5})
 }
 
 func TestWhichRunsAreUsable(t *testing.T) {
@@ -170,7 +170,7 @@ func TestWhichRunsAreUsable(t *testing.T) {
 	}
 	for think, saturated := range map[float64]bool{0: true, 1: false} {
 		o, err := observeRun(t, func(s *result.Summary) {
-			s.Loop, s.Generator.ThinkMS, s.Generator.Lateness.P90, s.Generator.LocalNodes = "closed", think, new(1000.0), 1
+			s.Loop, s.Generator.ThinkMS, s.Generator.SchedulingLag.P90, s.Generator.LocalNodes = "closed", think, new(1000.0), 1
 		}, "get")
 		if err != nil || o.isSaturated != saturated || o.schedulingLagMS != think || !o.sharedHost {
 			t.Errorf("a think time of %g ms: %+v, %v", think, o, err)
@@ -189,7 +189,7 @@ func TestCPUUseAndUtilizationOfARun(t *testing.T) {
 		t.Helper()
 		o.nodes = max(o.nodes, 2)
 		o.observeUsage(&rig.Run{Run: r}, 2, 6)
-		expect.Digits(t, name+": cores, busiest, each, use and host", []float64{o.usedCores, o.busiestNodeCores, o.nodeCores, o.utilization, o.hostUtilization}, want)
+		expect.EqualSixDigits(t, name+": cores, busiest, each, use and host", []float64{o.usedCores, o.busiestNodeCores, o.nodeCores, o.utilization, o.hostUtilization}, want)
 	}
 	f("own hosts", observation{generatorCores: 7}, run(), 1.8, 1.2, 9, 0.1, 0)
 	f("shared host", observation{sharedHost: true}, run(), 1.8, 1.2, 4, 0.9/4, 0)
@@ -199,12 +199,12 @@ func TestCPUUseAndUtilizationOfARun(t *testing.T) {
 	r.Summary.Servers = []result.Server{{Cores: 3}}
 	r.Nodes["a"][1].CPUSec, r.Nodes["a"][4].CPUSec, r.Nodes["b"][0].CPUSec, r.Nodes["b"][1].CPUSec = 10, 16, 20, 20.8
 	f("counters", observation{}, r, 6.0/3+0.8/2, 1.2, 3, 0.4, 0)
-	r.Summary.Use = []result.Use{{Resource: "host-cpu", Utilisation: 0.6}, {Resource: "device", Utilisation: 1.3}}
+	r.Summary.ResourceUse = []result.ResourceUse{{Resource: "host-cpu", Utilisation: 0.6}, {Resource: "device", Utilisation: 1.3}}
 	f("other resources", observation{}, r, 2.4, 1.2, 3, 1, 0.6)
 	r = run()
 	r.Dir = writeRun(t, func(w *result.Writer) {
-		w.Status("a", []byte(`{"process":{"gomaxprocs":2,"cores":8}}`))
-		w.Status("b", []byte(`{"process":{"gomaxprocs":8,"cores":3}}`))
+		w.WriteNodeStatus("a", []byte(`{"process":{"gomaxprocs":2,"cores":8}}`))
+		w.WriteNodeStatus("b", []byte(`{"process":{"gomaxprocs":8,"cores":3}}`))
 	})
 	f("reported threads", observation{sharedHost: true}, r, 1.8, 1.2, 3, 0.3, 0)
 }
@@ -245,12 +245,12 @@ func TestWhichRebuildsAreMeasurements(t *testing.T) {
 			{TSec: 10.1, BytesLeft: 9e9}, {Up: true, TSec: 11 + restoredSec, BytesLeft: 6e6},
 			{Up: true, TSec: 11.1 + restoredSec, BytesLeft: 9e9}}}}
 		r.Environment.Flags = map[string]string{"migrate-rate": limit}
-		r.Summary.Faults = []result.Fault{{What: "stop", GapMS: new(9.0)}, {What: "kill", GapMS: new(125.0)},
-			{What: "kill", AtSec: 10, GapMS: new(250.0), OneViewMS: &oneViewMS, RedundancyRestoredSec: &restoredSec}}
+		r.Summary.Faults = []result.Fault{{Action: "stop", MaxResponseMS: new(9.0)}, {Action: "kill", MaxResponseMS: new(125.0)},
+			{Action: "kill", AtSec: 10, MaxResponseMS: new(250.0), ViewAgreedMS: &oneViewMS, RedundancyRestoredSec: &restoredSec}}
 		o := &observation{device: &result.Device{Dilation: dilation}}
 		o.observeFaults(&rig.Run{Run: r})
 		expect.Equal(t, "moves, brief and held", fmt.Sprint(o.rebuilds, o.numShortRebuilds, o.numThrottledRebuilds), want)
-		expect.Digits(t, "gaps", o.failoverTimes, []float64{0.125, 0.25})
+		expect.EqualSixDigits(t, "gaps", o.failoverTimes, []float64{0.125, 0.25})
 	}
 	f(4, 1000, "4MB", 1, "[{6e+06 3}] 0 0") // exactly half of the limit
 	f(4, 1000, "3999kB", 1, "[] 0 1")
@@ -304,8 +304,8 @@ func TestATargetDescribesItsOwnMachine(t *testing.T) {
 // keyBytes is a store that reports 200 bytes per key, and predicts the bytes of its name and value.
 type keyBytes struct{ store.Store }
 
-func (keyBytes) KeyMemory(_ *result.Run, key model.Record) (measured, predicted float64) {
-	return 200, float64(key.Key + key.Value)
+func (keyBytes) KeyMemory(_ *result.Run, key model.RecordShape) (measured, predicted float64) {
+	return 200, float64(key.KeyBytes + key.ValueBytes)
 }
 
 func TestMemoryPerKeyNeedsAFixedDataSetWithoutReplicas(t *testing.T) {
@@ -314,7 +314,7 @@ func TestMemoryPerKeyNeedsAFixedDataSetWithoutReplicas(t *testing.T) {
 	o := &observation{store: keyBytes{openStore(t, "valkey")}, copies: 1, valueBytes: 100}
 	o.observeStoreMetrics(r, parseWorkload(t, "mix: {get: 100}\n"), 0, 5)
 	// A key is "headroom:" and seven digits.
-	expect.Digits(t, "measured and calculated", []float64{o.recordBytes, o.predictedRecordBytes, o.records}, []float64{200, 116, 4096e3})
+	expect.EqualSixDigits(t, "measured and calculated", []float64{o.recordBytes, o.predictedRecordBytes, o.records}, []float64{200, 116, 4096e3})
 	for _, workload := range []string{"mix: {insert: 100}\n", "mix: {delete: 100}\n", "mix: {operate: 100}\n",
 		"mix: {get: 100}\nttl: 59m\n", "mix: {get: 100}\nfields: 2\n"} {
 		o.observeStoreMetrics(r, parseWorkload(t, workload), 0, 5)

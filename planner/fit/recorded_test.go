@@ -27,8 +27,8 @@ func evaluator(t *testing.T, m *model.Model) *plan.Evaluator {
 	if err != nil {
 		t.Fatal(err)
 	}
-	machine := catalog.Type{Name: m.Host.Type, VCPU: 2, RAMBytes: 1 << 36, NetBase: 1e9, Confidence: catalog.Measured}
-	p, err := analysis.Make(t.Context(), plan.Input{Requirements: r, Model: m, Types: []catalog.Type{machine}})
+	machine := catalog.MachineType{Name: m.Host.Type, VCPU: 2, RAMBytes: 1 << 36, BaselineBandwidth: 1e9, Confidence: catalog.Measured}
+	p, err := analysis.MakePlan(t.Context(), plan.Input{Requirements: r, Model: m, Types: []catalog.MachineType{machine}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,17 +58,17 @@ func cpuError(t *testing.T, e *plan.Evaluator, dir string) float64 {
 	}
 	nodes := len(r.Nodes)
 	load := plan.TestLoad{Nodes: nodes, Copies: min(nodes, 2), RecordBytes: w.ValueSize.Mean(), Clients: r.Clients(nodes)}
-	if load.Writes = r.Summary.AchievedOpsPerSec; w.Issues(workloads.Get) {
+	if load.Writes = r.Summary.AchievedOpsPerSec; w.IssuesOp(workloads.Get) {
 		load.Reads, load.Writes = load.Writes, 0
 	}
-	return e.Cores(load)/measured - 1
+	return e.PredictedCores(load)/measured - 1
 }
 
 func TestRecordedProbesPredictOtherClientsAndLoads(t *testing.T) {
 	for _, store := range []string{"headroom", "valkey"} {
 		m, _ := made(t, fit.Config{Runs: []string{filepath.Join("testdata", store, "probes")}, Type: "recorded"})
 		if m.UsesDefault("read_cpu_us", "write_cpu_us", "batch_cpu_us") || m.BatchCPU.P50 < 4*m.ReadCPU.P50 {
-			t.Errorf("%s: a read costs %v us and a batch %v us; unmeasured %v", store, m.ReadCPU, m.BatchCPU, m.Unmeasured)
+			t.Errorf("%s: a read costs %v us and a batch %v us; unmeasured %v", store, m.ReadCPU, m.BatchCPU, m.UnmeasuredFields)
 		}
 		others, _ := filepath.Glob(filepath.Join("testdata", store, "others", "*"))
 		if len(others) == 0 {
@@ -86,13 +86,14 @@ func TestRecordedProbesPredictOtherClientsAndLoads(t *testing.T) {
 
 func TestRecordedRunsGiveLatencyAndAKnownError(t *testing.T) {
 	m, r := made(t, fit.Config{Runs: []string{"testdata/headroom/probes", "testdata/headroom/others"}})
-	if m.UsesDefaultCPU() || m.UsesDefault("wake_cpu_us", "replica_wake_cpu_us", "request_bytes", "write_us") || len(r.Skipped) > 0 {
-		t.Errorf("unmeasured %v, skipped %q", m.Unmeasured, r.Skipped)
+	if m.UsesDefaultCPU() || m.UsesDefault("wake_cpu_us", "replica_wake_cpu_us", "request_bytes", "write_us") || len(r.SkippedRuns) > 0 {
+		t.Errorf("unmeasured %v, skipped %q", m.UnmeasuredFields, r.SkippedRuns)
 	}
-	if r.LeftOut == nil || m.Errors.Throughput != *r.LeftOut || *r.LeftOut < 0.01 || *r.LeftOut > 0.25 {
+	if r.CrossValidationError == nil || m.Errors.Throughput != *r.CrossValidationError ||
+		*r.CrossValidationError < 0.01 || *r.CrossValidationError > 0.25 {
 		t.Errorf("the model's error is %g: %s", m.Errors.Throughput, r.Summary())
 	}
-	if us := m.Write.Quantile(0.5); math.Abs(us/442-1) > 0.02 {
+	if us := m.IdleWriteLatency.Quantile(0.5); math.Abs(us/442-1) > 0.02 {
 		t.Errorf("the median idle write takes %.0f us, want the 442 us of the run replica-light", us)
 	}
 }
@@ -109,7 +110,7 @@ func TestARunThatSentBunchesDoesNotLowerTheCosts(t *testing.T) {
 
 func TestPipelinedRunsAloneLeaveTheCostOfWakeUpsUnmeasured(t *testing.T) {
 	m, r := made(t, fit.Config{Runs: []string{"testdata/headroom/others/read-4-deep", "testdata/headroom/others/replica-4-deep"}})
-	if !m.UsesDefault("batch_cpu_us") || !m.UsesDefault("wake_cpu_us") || !m.Batching() || len(r.Next) < 4 {
-		t.Errorf("unmeasured %v, next %q", m.Unmeasured, r.Next)
+	if !m.UsesDefault("batch_cpu_us") || !m.UsesDefault("wake_cpu_us") || !m.HasBatchCosts() || len(r.SuggestedCommands) < 4 {
+		t.Errorf("unmeasured %v, next %q", m.UnmeasuredFields, r.SuggestedCommands)
 	}
 }

@@ -21,7 +21,7 @@ func TestATargetGivesTheSameCPUCostsAsLocalNodes(t *testing.T) {
 			}
 			s.save(t, root)
 		}
-		m, _, err := fit.Make(fit.Config{Runs: []string{root}})
+		m, _, err := fit.FitModel(fit.Config{Runs: []string{root}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -42,7 +42,7 @@ func TestRunsAgainstAnUnknownStoreAreNotFitted(t *testing.T) {
 	s := synthetic{id: "other", nodes: 1, reads: 20_000, value: 100,
 		change: func(s *result.Summary) { s.Servers = []result.Server{{Product: "pigeon"}} }}
 	s.save(t, root)
-	if _, _, err := fit.Make(fit.Config{Runs: []string{root}}); err == nil || !strings.Contains(err.Error(), "the target was pigeon") {
+	if _, _, err := fit.FitModel(fit.Config{Runs: []string{root}}); err == nil || !strings.Contains(err.Error(), "the target was pigeon") {
 		t.Errorf("got %v, want an error that names the product", err)
 	}
 }
@@ -69,12 +69,12 @@ func TestEachStoreGetsAModelOfItsOwn(t *testing.T) {
 	}
 	var headroomRead float64
 	for _, c := range []struct{ flag, store, version string }{{"", "", ""}, {"valkey", "valkey", "9.1.0"}, {"aerospike", "aerospike", "8.1.0.1"}} {
-		m, r, err := fit.Make(fit.Config{Runs: []string{root}, Store: c.flag})
+		m, r, err := fit.FitModel(fit.Config{Runs: []string{root}, Store: c.flag})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if m.Store != c.store || m.StoreVersion != c.version || len(m.Runs) != 3 || len(r.Skipped) != 6 {
-			t.Errorf("--store %q: a model of %q %q from the runs %v, skipped %v", c.flag, m.Store, m.StoreVersion, m.Runs, r.Skipped)
+		if m.Store != c.store || m.StoreVersion != c.version || len(m.Runs) != 3 || len(r.SkippedRuns) != 6 {
+			t.Errorf("--store %q: a model of %q %q from the runs %v, skipped %v", c.flag, m.Store, m.StoreVersion, m.Runs, r.SkippedRuns)
 		}
 		if c.flag == "" {
 			headroomRead = pipelinedRead(m)

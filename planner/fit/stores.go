@@ -26,7 +26,7 @@ func selectStore(name string, seen []*observation, r *Report) (s store.Store, ow
 		if o.store.ID() == s.ID() {
 			own = append(own, o)
 		} else {
-			r.Skipped = append(r.Skipped, fmt.Sprintf("%s: a run of %s, but the model describes %s (see --store)",
+			r.SkippedRuns = append(r.SkippedRuns, fmt.Sprintf("%s: a run of %s, but the model describes %s (see --store)",
 				o.id, o.store.ID().Title(), s.ID().Title()))
 		}
 	}
@@ -45,10 +45,10 @@ var estimators = []struct {
 		[]string{"migrate_bytes_per_s", "migrate_records_per_s", "failover_s"}},
 }
 
-// NotOffered lists the fields of a model that no run of the store measures.
-func NotOffered(s store.Store) (fields []string) {
+// UnmeasurableFields lists the fields of a model that no run of the store measures.
+func UnmeasurableFields(s store.Store) (fields []string) {
 	for _, e := range estimators {
-		if !s.Offers(e.needs) {
+		if !s.ProvidesMeasurement(e.needs) {
 			fields = append(fields, e.fields...)
 		}
 	}
@@ -60,7 +60,7 @@ func NotOffered(s store.Store) (fields []string) {
 func (f *fitter) runEstimators() {
 	var names []string
 	for _, e := range estimators {
-		if f.store.Offers(e.needs) {
+		if f.store.ProvidesMeasurement(e.needs) {
 			e.estimate(f)
 		} else {
 			names = append(names, e.names...)
@@ -77,22 +77,22 @@ func (f *fitter) runEstimators() {
 	if testbed, ok := f.store.Testbed(); ok && testbed.Traits().FailoverSource != "" {
 		why += "; " + testbed.Traits().FailoverSource
 	}
-	f.markUnmeasured(why, NotOffered(f.store)...)
+	f.markUnmeasured(why, UnmeasurableFields(f.store)...)
 }
 
 // observeStoreMetrics reads the measurements that the run's store offers.
 func (o *observation) observeStoreMetrics(r *rig.Run, w *workloads.Workload, from, to float64) {
 	o.messageOverheadBytes, o.recordBytes = math.NaN(), math.NaN()
-	if o.store.Offers(store.NodeTraffic) {
+	if o.store.ProvidesMeasurement(store.NodeTraffic) {
 		o.observeTraffic(r, from, to)
 	}
-	if o.store.Offers(store.RecordBytes) {
+	if o.store.ProvidesMeasurement(store.RecordBytes) {
 		o.observeRecordBytes(r, w, from)
 	}
-	if o.store.Offers(store.KeyBytes) {
+	if o.store.ProvidesMeasurement(store.KeyBytes) {
 		o.observeKeyBytes(r, w)
 	}
-	if o.store.Offers(store.RebuildProgress) {
+	if o.store.ProvidesMeasurement(store.RebuildProgress) {
 		o.observeFaults(r)
 	}
 }

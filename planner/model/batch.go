@@ -6,13 +6,13 @@ import "math"
 type Clients struct {
 	// Connections is the number of connections to the process. Zero means that no two requests share one.
 	Connections float64
-	// Pipeline is the number of requests that a client sends together on a connection. It is at least 1.
-	Pipeline float64
-	// Exclusive reports that a client waits for the responses to a pipeline before it uses the connection again.
+	// PipelineDepth is the number of requests that a client sends together on a connection. It is at least 1.
+	PipelineDepth float64
+	// ExclusiveConnections reports that a client waits for the responses to a pipeline before it uses the connection again.
 	// Otherwise the client multiplexes, and pipelines that are sent at nearly the same time share a batch.
-	Exclusive bool
-	// Queued reports a closed loop with so many requests in flight that no thread goes to sleep.
-	Queued bool
+	ExclusiveConnections bool
+	// KeepsThreadsBusy reports a closed loop with so many requests in flight that no thread goes to sleep.
+	KeepsThreadsBusy bool
 }
 
 // ClosedLoop returns the Clients of a closed loop. The clients keep inFlight requests in flight
@@ -22,10 +22,10 @@ func ClosedLoop(clients, inFlight, servers int) Clients {
 	const longQueue = 8 // requests in flight for each server
 	n := float64(servers)
 	return Clients{
-		Connections: float64(clients),
-		Pipeline:    each / (n * probabilityOfAny(1/n, each)),
-		Exclusive:   inFlight <= clients,
-		Queued:      inFlight >= longQueue*servers,
+		Connections:          float64(clients),
+		PipelineDepth:        each / (n * probabilityOfAny(1/n, each)),
+		ExclusiveConnections: inFlight <= clients,
+		KeepsThreadsBusy:     inFlight >= longQueue*servers,
 	}
 }
 
@@ -47,9 +47,9 @@ type Traffic struct {
 	Threads       float64 // the threads that serve requests
 }
 
-// Batches counts the events per second that cost CPU time regardless of the number of operations
+// BatchRates counts the events per second that cost CPU time regardless of the number of operations
 // in them. The requests of a batch are read, decrypted and served together.
-type Batches struct {
+type BatchRates struct {
 	Client, Replica float64 // batches from clients, and to replicas
 	// Wakes and ReplicaWakes count the batches that wake a thread if the process is otherwise idle.
 	Wakes, ReplicaWakes float64
@@ -66,14 +66,14 @@ const (
 	wakeWindow       = 200e-6 // for batches that reach a thread before it goes to sleep
 )
 
-// Batches returns the batches of the traffic. Every count is a non-decreasing function of the rates.
-func (t *Traffic) Batches() Batches {
+// BatchRates returns the batches of the traffic. Every count is a non-decreasing function of the rates.
+func (t *Traffic) BatchRates() BatchRates {
 	ops := t.Reads + t.Writes
 	if ops <= 0 {
-		return Batches{}
+		return BatchRates{}
 	}
-	client, replica := ops/max(t.Pipeline, 1), 0.0
-	if !t.Exclusive {
+	client, replica := ops/max(t.PipelineDepth, 1), 0.0
+	if !t.ExclusiveConnections {
 		client = batchRate(client, connectionWindow, t.Connections)
 	}
 	if t.Writes > 0 && t.Replicas > 0 {
@@ -81,10 +81,10 @@ func (t *Traffic) Batches() Batches {
 		messages := client * t.Peers * probabilityOfAny(t.Writes/ops*min(t.Replicas/t.Peers, 1), ops/client)
 		replica = batchRate(messages, peerWindow, t.Peers)
 	}
-	if t.Queued {
-		return Batches{Client: client, Replica: replica}
+	if t.KeepsThreadsBusy {
+		return BatchRates{Client: client, Replica: replica}
 	}
-	return Batches{Client: client, Replica: replica, Wakes: batchRate(client+t.DeviceReads, wakeWindow, t.Threads),
+	return BatchRates{Client: client, Replica: replica, Wakes: batchRate(client+t.DeviceReads, wakeWindow, t.Threads),
 		ReplicaWakes: batchRate(replica, wakeWindow, t.Threads), DeviceWakes: batchRate(t.DeviceReads, wakeWindow, t.Threads)}
 }
 
@@ -97,10 +97,10 @@ func batchRate(rate, window, channels float64) float64 {
 	return rate / (1 + rate*window/channels)
 }
 
-// Busy returns the cores that a process uses. work is the cores that its operations and batches need, and wake the
+// BusyCores returns the cores that a process uses. work is the cores that its operations and batches need, and wake the
 // cores that its wake-ups would need on an idle process. Only a batch that finds its core idle pays for a wake-up, so
 // the cost of wake-ups disappears at saturation.
-func Busy(work, wake, cores float64) float64 {
+func BusyCores(work, wake, cores float64) float64 {
 	if work >= cores {
 		return work
 	}

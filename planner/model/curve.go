@@ -8,8 +8,8 @@ import (
 	"slices"
 )
 
-// InMemory is the key in Model.Curves of the curve that was measured with records in memory.
-const InMemory = "dram"
+// InMemoryCurveKey is the key in Model.Curves of the curve that was measured with records in memory.
+const InMemoryCurveKey = "dram"
 
 // LatencyCurve is the response time of a test cluster at several loads. Either list may be empty.
 type LatencyCurve struct {
@@ -80,7 +80,7 @@ func (m *Model) SetCurve(device string, c LatencyCurve) {
 	}
 	curves := map[string]LatencyCurve{} // copies of m may share the old map
 	maps.Copy(curves, m.Curves)
-	curves[cmp.Or(device, InMemory)] = c
+	curves[cmp.Or(device, InMemoryCurveKey)] = c
 	m.Curves, m.Errors.Mean, m.Errors.P99 = curves, 0, 0
 }
 
@@ -89,7 +89,7 @@ func compareLoads(a, b LatencyPoint) int { return cmp.Compare(a.Load, b.Load) }
 // ScaleLatency returns a copy of the model in which every measured response time is k times as long.
 func (m *Model) ScaleLatency(k float64) *Model {
 	c := *m
-	c.Read, c.Write, c.Curves = m.Read.Scale(k), m.Write.Scale(k), maps.Clone(m.Curves)
+	c.IdleReadLatency, c.IdleWriteLatency, c.Curves = m.IdleReadLatency.Scale(k), m.IdleWriteLatency.Scale(k), maps.Clone(m.Curves)
 	for name, curve := range c.Curves {
 		c.Curves[name] = curve.mapIntervals(func(v Interval) Interval { return Interval{v.Value * k, v.Low * k, v.High * k} })
 	}

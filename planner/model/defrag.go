@@ -18,33 +18,33 @@ func MaxFill(m float64) float64 {
 	return (1 - m) / math.Log(1/m)
 }
 
-// FillReserve is the part of MaxFill that a plan uses. The rest is a reserve for keys that are not overwritten
+// PlannedFillFactor is the part of MaxFill that a plan uses. The rest is a reserve for keys that are not overwritten
 // uniformly.
-const FillReserve = 0.9
+const PlannedFillFactor = 0.9
 
-// MinMark and MaxMark bound the low-water mark that a plan may choose. Below 20 %, few blocks ever qualify for
+// MinLowWaterMark and MaxLowWaterMark bound the low-water mark that a plan may choose. Below 20 %, few blocks ever qualify for
 // defragmentation. Above 70 %, each byte is written more than three times.
 const (
-	MinMark = 0.20
-	MaxMark = 0.70
+	MinLowWaterMark = 0.20
+	MaxLowWaterMark = 0.70
 )
 
 // LowWaterMark returns the smallest mark with which defragmentation keeps up on a device with the given live share,
-// allowing for FillReserve. If no mark does, it returns MaxMark and false.
+// allowing for PlannedFillFactor. If no mark does, it returns MaxLowWaterMark and false.
 func LowWaterMark(fill float64) (mark float64, ok bool) {
 	if fill <= fillAtMinMark {
-		return MinMark, true
+		return MinLowWaterMark, true
 	}
 	if fill > fillAtMaxMark {
-		return MaxMark, false
+		return MaxLowWaterMark, false
 	}
 	// The result equals that of a plain bisection. Each step compares the midpoint with an estimate of the root, which
 	// avoids a logarithm, unless the midpoint is too close to the estimate.
 	const tooClose = 1e-12
-	root, low, high := markForFill(fill/FillReserve), MinMark, MaxMark
+	root, low, high := markForFill(fill/PlannedFillFactor), MinLowWaterMark, MaxLowWaterMark
 	for range 30 {
 		mid := (low + high) / 2
-		if mid < root-tooClose || mid < root+tooClose && FillReserve*MaxFill(mid) < fill {
+		if mid < root-tooClose || mid < root+tooClose && PlannedFillFactor*MaxFill(mid) < fill {
 			low = mid
 		} else {
 			high = mid
@@ -53,13 +53,13 @@ func LowWaterMark(fill float64) (mark float64, ok bool) {
 	return high, true
 }
 
-// These are the largest live shares of a device that a plan allows at MinMark and at MaxMark.
-var fillAtMinMark, fillAtMaxMark = FillReserve * MaxFill(MinMark), FillReserve * MaxFill(MaxMark)
+// These are the largest live shares of a device that a plan allows at MinLowWaterMark and at MaxLowWaterMark.
+var fillAtMinMark, fillAtMaxMark = PlannedFillFactor * MaxFill(MinLowWaterMark), PlannedFillFactor * MaxFill(MaxLowWaterMark)
 
 // MaxPlannedFill returns the largest live share of a device that a plan allows.
 func MaxPlannedFill() float64 { return fillAtMaxMark }
 
-// markForFill inverts MaxFill between MinMark and MaxMark, by Newton's method. MaxFill is the
+// markForFill inverts MaxFill between MinLowWaterMark and MaxLowWaterMark, by Newton's method. MaxFill is the
 // logarithmic mean of m and 1, which is close to (2*sqrt(m) + (1+m)/2) / 3.
 func markForFill(fill float64) float64 {
 	m := math.Sqrt(3+6*fill) - 2

@@ -20,17 +20,17 @@ const (
 )
 
 // Device is the performance of one storage device. A machine with several devices has that
-// many times the rates. All times and rates are in real time, whatever the Dilation.
+// many times the rates. All times and rates are in real time, whatever the TimeDilation.
 type Device struct {
-	Channels   int     `json:"channels"`          // requests served concurrently
-	Read       Dist    `json:"read_us"`           // service time of one 4 KiB read
-	Write      Dist    `json:"write_us"`          // service time of one write block
-	ReadIOPS   float64 `json:"read_iops"`         // 4 KiB reads at saturation
-	WriteIOPS  float64 `json:"write_iops"`        // 4 KiB writes at saturation
-	ReadBytes  float64 `json:"read_bytes_per_s"`  // large reads at saturation
-	WriteBytes float64 `json:"write_bytes_per_s"` // large writes at saturation
-	// Commit is the service time of a 4 KiB write and the sync after it. It is zero if the cost of a sync is unknown.
-	Commit Dist `json:"commit_us,omitzero"`
+	Channels         int     `json:"channels"`          // requests served concurrently
+	ReadLatency      Dist    `json:"read_us"`           // service time of one 4 KiB read
+	WriteLatency     Dist    `json:"write_us"`          // service time of one write block
+	ReadIOPS         float64 `json:"read_iops"`         // 4 KiB reads at saturation
+	WriteIOPS        float64 `json:"write_iops"`        // 4 KiB writes at saturation
+	ReadBytesPerSec  float64 `json:"read_bytes_per_s"`  // large reads at saturation
+	WriteBytesPerSec float64 `json:"write_bytes_per_s"` // large writes at saturation
+	// CommitLatency is the service time of a 4 KiB write and the sync after it. It is zero if the cost of a sync is unknown.
+	CommitLatency Dist `json:"commit_us,omitzero"`
 	// ReadCPU is the CPU time, in microseconds, that a read from this device adds to
 	// Model.ReadCPU. Zero means that it was not measured.
 	ReadCPU float64 `json:"read_cpu_us,omitempty"`
@@ -40,16 +40,16 @@ type Device struct {
 	// WakeCPU is the further CPU time of a read that finds its core idle, and therefore shares its
 	// system call and interrupt with no other read. Zero means that it was not measured.
 	WakeCPU float64 `json:"wake_cpu_us,omitempty"`
-	// MigrateRecords is how many records per second a node sends from this device in a
-	// rebuild. Zero means that it was not measured, and Model.MigrateRecords applies.
-	MigrateRecords float64 `json:"migrate_records_per_s,omitempty"`
-	// Dilation is how many times slower than real time the device ran when it was measured.
+	// MigrateRecordsPerSec is how many records per second a node sends from this device in a
+	// rebuild. Zero means that it was not measured, and Model.MigrateRecordsPerSec applies.
+	MigrateRecordsPerSec float64 `json:"migrate_records_per_s,omitempty"`
+	// TimeDilation is how many times slower than real time the device ran when it was measured.
 	// Both 0 and 1 mean real time.
-	Dilation float64 `json:"dilation,omitempty"`
+	TimeDilation float64 `json:"dilation,omitempty"`
 	// LowerBound reports that the benchmark was disturbed, so the device may reach higher rates.
 	LowerBound bool `json:"lower_bound,omitempty"`
-	// Network reports that the device is a network disk.
-	Network bool `json:"network,omitempty"`
+	// IsNetworkDisk reports that the device is a network disk.
+	IsNetworkDisk bool `json:"network,omitempty"`
 	// Origin is the origin of the rates. Empty means Default.
 	Origin Origin `json:"origin,omitempty"`
 	// Source names the evidence for readers, such as "file:/mnt/nvme" or "fio job randread".
@@ -114,23 +114,23 @@ func (d Device) validate() error {
 	switch {
 	case d.Channels < 1 || d.Channels > 1<<16:
 		return fmt.Errorf("channels: %d, want 1 to 65536", d.Channels)
-	case d.Read.IsZero() || d.Write.IsZero():
+	case d.ReadLatency.IsZero() || d.WriteLatency.IsZero():
 		return fmt.Errorf("read_us or write_us is missing")
 	case !(min(d.ReadCPU, d.WriteCPU, d.WakeCPU) >= 0) || math.IsInf(d.ReadCPU+d.WriteCPU+d.WakeCPU, 0):
 		return fmt.Errorf("read_cpu_us %g, write_cpu_us %g, wake_cpu_us %g: want at least 0", d.ReadCPU, d.WriteCPU, d.WakeCPU)
-	case !(d.MigrateRecords >= 0) || math.IsInf(d.MigrateRecords, 0):
-		return fmt.Errorf("migrate_records_per_s: %g, want at least 0", d.MigrateRecords)
+	case !(d.MigrateRecordsPerSec >= 0) || math.IsInf(d.MigrateRecordsPerSec, 0):
+		return fmt.Errorf("migrate_records_per_s: %g, want at least 0", d.MigrateRecordsPerSec)
 	case !slices.Contains([]Origin{"", Measured, Emulated, Published, Default}, d.Origin):
 		return fmt.Errorf("origin: %q, want measured, emulated, published or default", d.Origin)
 	}
-	for _, v := range []float64{d.ReadIOPS, d.WriteIOPS, d.ReadBytes, d.WriteBytes} {
+	for _, v := range []float64{d.ReadIOPS, d.WriteIOPS, d.ReadBytesPerSec, d.WriteBytesPerSec} {
 		if !(v > 0) || math.IsInf(v, 0) {
 			return fmt.Errorf("rates: %g, want all four above 0", v)
 		}
 	}
-	if top := float64(d.Channels) / d.Read.Mean() * 1e6; d.ReadIOPS > 2*top {
+	if top := float64(d.Channels) / d.ReadLatency.Mean() * 1e6; d.ReadIOPS > 2*top {
 		return fmt.Errorf("read_iops: %.3g, but %d channels at %.3g us a read give %.3g: the profile is contradicted by its own values",
-			d.ReadIOPS, d.Channels, d.Read.Mean(), top)
+			d.ReadIOPS, d.Channels, d.ReadLatency.Mean(), top)
 	}
 	return nil
 }

@@ -83,8 +83,8 @@ func (d Dist) Plus(other Dist) Dist {
 	return Dist{quantiles: d.quantiles, values: v}
 }
 
-// Shape returns the distribution scaled to a mean of 1. It returns the zero Dist unchanged.
-func (d Dist) Shape() Dist {
+// Normalized returns the distribution scaled to a mean of 1. It returns the zero Dist unchanged.
+func (d Dist) Normalized() Dist {
 	if d.IsZero() {
 		return d
 	}

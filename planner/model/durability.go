@@ -13,9 +13,9 @@ const HoursPerYear = 8766
 type Cluster struct {
 	Nodes, Copies int
 	MTTF, MTTR    float64 // a node's mean times to failure and until its replicas are restored, in the same unit
-	// Survives[f] is the probability that the loss of f random nodes loses no partition. Entries beyond the end of the
+	// SurvivalProbabilities[f] is the probability that the loss of f random nodes loses no partition. Entries beyond the end of the
 	// slice count as zero. See Survival and RandomSurvival.
-	Survives []float64
+	SurvivalProbabilities []float64
 }
 
 // MTTDL returns the mean time until the first partition is lost, in the unit of MTTF. Failed nodes are repaired in
@@ -58,8 +58,8 @@ func (c Cluster) survivalProbability(f int) float64 {
 		return 1
 	case f >= c.Nodes:
 		return 0
-	case f < len(c.Survives):
-		return c.Survives[f]
+	case f < len(c.SurvivalProbabilities):
+		return c.SurvivalProbabilities[f]
 	}
 	return 0
 }
@@ -67,14 +67,14 @@ func (c Cluster) survivalProbability(f int) float64 {
 // RandomSurvival returns, for each number f of failed nodes out of n, the probability that no partition is lost if
 // replicas are placed at random. The list ends where the probability falls below 1e-12.
 func RandomSurvival(n, copies, partitions int) []float64 {
-	return tabulateSurvival(n, func(f int) float64 { return math.Pow(1-Choose(f, copies)/Choose(n, copies), float64(partitions)) })
+	return tabulateSurvival(n, func(f int) float64 { return math.Pow(1-Binomial(f, copies)/Binomial(n, copies), float64(partitions)) })
 }
 
 // DistinctSurvival is like RandomSurvival, for a known number of different replica sets. It is exact as long as the
 // number of failed nodes does not exceed the replication factor.
 func DistinctSurvival(n, copies, sets int) []float64 {
-	unused := max(1-float64(sets)/Choose(n, copies), 0)
-	return tabulateSurvival(n, func(f int) float64 { return math.Pow(unused, Choose(f, copies)) })
+	unused := max(1-float64(sets)/Binomial(n, copies), 0)
+	return tabulateSurvival(n, func(f int) float64 { return math.Pow(unused, Binomial(f, copies)) })
 }
 
 func tabulateSurvival(n int, survives func(failures int) float64) []float64 {
@@ -89,8 +89,8 @@ func tabulateSurvival(n int, survives func(failures int) float64) []float64 {
 	return list
 }
 
-// Choose returns the binomial coefficient of n and k.
-func Choose(n, k int) float64 {
+// Binomial returns the binomial coefficient of n and k.
+func Binomial(n, k int) float64 {
 	if k < 0 || k > n {
 		return 0
 	}
@@ -128,8 +128,8 @@ func Survival(n int, sets [][]uint16, maxFailures int, seed uint64) []float64 {
 		case f < copies:
 			s[f] = 1
 		case f == copies:
-			s[f] = max(1-float64(len(sets))/Choose(n, copies), 0)
-		case Choose(n, f) <= maxExactFailureSets:
+			s[f] = max(1-float64(len(sets))/Binomial(n, copies), 0)
+		case Binomial(n, f) <= maxExactFailureSets:
 			s[f] = exactSurvival(n, f, byFirst, dead)
 		default:
 			s[f] = sampledSurvival(n, f, byFirst, dead, rng)

@@ -21,50 +21,51 @@ func newDist(t *testing.T, q, v []float64) Dist {
 
 func TestPipelineDepthOfAClosedLoop(t *testing.T) {
 	// Three requests reach 4 * (1 - 0.75³) = 2.3125 of four servers.
-	expect.Equal(t, "spread", ClosedLoop(10, 30, 4), Clients{Connections: 10, Pipeline: 3 / 2.3125})
-	expect.Equal(t, "fewer requests than clients", ClosedLoop(64, 31, 4), Clients{Connections: 64, Pipeline: 1, Exclusive: true})
+	expect.Equal(t, "spread", ClosedLoop(10, 30, 4), Clients{Connections: 10, PipelineDepth: 3 / 2.3125})
+	expect.Equal(t, "fewer requests than clients", ClosedLoop(64, 31, 4), Clients{Connections: 64, PipelineDepth: 1, ExclusiveConnections: true})
 	expect.Equal(t, "eight requests for each server", ClosedLoop(32, 32, 4),
-		Clients{Connections: 32, Pipeline: 1, Exclusive: true, Queued: true})
-	expect.Equal(t, "one server", ClosedLoop(2, 6, 1), Clients{Connections: 2, Pipeline: 3})
+		Clients{Connections: 32, PipelineDepth: 1, ExclusiveConnections: true, KeepsThreadsBusy: true})
+	expect.Equal(t, "one server", ClosedLoop(2, 6, 1), Clients{Connections: 2, PipelineDepth: 3})
 }
 
 func TestBatchesOfAProcess(t *testing.T) {
 	// 40,000 pipelines/s on four connections: each window of 100 us takes in one more, which leaves 20,000
 	// batches of four operations. An operation is a write for a given peer with a chance of 1/4 * 2/5.
-	load := Traffic{Clients: Clients{Connections: 4, Pipeline: 2}, Reads: 60e3, Writes: 20e3, DeviceReads: 10e3,
+	load := Traffic{Clients: Clients{Connections: 4, PipelineDepth: 2}, Reads: 60e3, Writes: 20e3, DeviceReads: 10e3,
 		Replicas: 2, Peers: 5, Threads: 2}
 	const messages = 20e3 * 5 * (1 - 0.9*0.9*0.9*0.9)
 	const replica = messages / (1 + messages*200e-6/5)
-	expect.Digits(t, "batches", load.Batches(), Batches{Client: 20e3, Replica: replica, Wakes: 30e3 / (1 + 3),
+	expect.EqualSixDigits(t, "batches", load.BatchRates(), BatchRates{Client: 20e3, Replica: replica, Wakes: 30e3 / (1 + 3),
 		ReplicaWakes: replica / (1 + replica*200e-6/2), DeviceWakes: 10e3 / (1 + 1)})
-	load.Queued = true
-	expect.Digits(t, "batches without sleeping", load.Batches(), Batches{Client: 20e3, Replica: replica})
-	expect.Digits(t, "a connection for each request", (&Traffic{Writes: 0.5, Peers: 1}).Batches(), Batches{Client: 0.5, Wakes: 0.5})
-	expect.Digits(t, "more replicas than peers", (&Traffic{Writes: 5000, Replicas: 2, Peers: 1}).Batches().Replica, 5000.0/2)
-	expect.Digits(t, "no load", (&Traffic{DeviceReads: 1}).Batches(), Batches{})
+	load.KeepsThreadsBusy = true
+	expect.EqualSixDigits(t, "batches without sleeping", load.BatchRates(), BatchRates{Client: 20e3, Replica: replica})
+	expect.EqualSixDigits(t, "a connection for each request", (&Traffic{Writes: 0.5, Peers: 1}).BatchRates(), BatchRates{Client: 0.5, Wakes: 0.5})
+	expect.EqualSixDigits(t, "more replicas than peers", (&Traffic{Writes: 5000, Replicas: 2, Peers: 1}).BatchRates().Replica, 5000.0/2)
+	expect.EqualSixDigits(t, "no load", (&Traffic{DeviceReads: 1}).BatchRates(), BatchRates{})
 }
 
 func TestWakeUpsCostOnlyWhileACoreIsIdle(t *testing.T) {
 	// b = 1 + 2 (1 - b/4) gives b = 2.
-	expect.Digits(t, "cores", []float64{Busy(1, 2, 4), Busy(1, 0, 4), Busy(4, 2, 4), Busy(5, 2, 4)}, []float64{2, 1, 4, 5})
+	expect.EqualSixDigits(t, "cores", []float64{BusyCores(1, 2, 4), BusyCores(1, 0, 4), BusyCores(4, 2, 4), BusyCores(5, 2, 4)},
+		[]float64{2, 1, 4, 5})
 }
 
 func TestEncodedSizeAtItsLimits(t *testing.T) {
-	f := func(r Record, want int, wantErr error) {
+	f := func(r RecordShape, want int, wantErr error) {
 		t.Helper()
 		if got, err := r.BodyBytes(); got != want || !errors.Is(err, wantErr) {
 			t.Errorf("%+v has %d bytes, %v; want %d, %v", r, got, err, want, wantErr)
 		}
 	}
-	f(Record{}, 2+3, nil)
-	f(Record{Value: 255, Bins: 2, BinName: 15, Set: 63, Key: 128}, 1+63+1+(1+2+128)+2*16+(2+128)+(1+127), nil)
-	f(Record{Bins: 1024}, 1+2+1024*3, nil)
-	f(Record{Value: 1<<20 - 7}, 1<<20, nil)
-	f(Record{Value: 1<<20 - 6}, 0, record.ErrTooBig)
-	f(Record{Bins: 1025}, 0, record.ErrBins)
-	f(Record{BinName: 16}, 0, record.ErrBinName)
-	f(Record{Set: 64}, 0, record.ErrSet)
-	f(Record{Value: 9, Tomb: true}, 0, nil)
+	f(RecordShape{}, 2+3, nil)
+	f(RecordShape{ValueBytes: 255, Bins: 2, BinNameBytes: 15, SetNameBytes: 63, KeyBytes: 128}, 1+63+1+(1+2+128)+2*16+(2+128)+(1+127), nil)
+	f(RecordShape{Bins: 1024}, 1+2+1024*3, nil)
+	f(RecordShape{ValueBytes: 1<<20 - 7}, 1<<20, nil)
+	f(RecordShape{ValueBytes: 1<<20 - 6}, 0, record.ErrTooBig)
+	f(RecordShape{Bins: 1025}, 0, record.ErrBins)
+	f(RecordShape{BinNameBytes: 16}, 0, record.ErrBinName)
+	f(RecordShape{SetNameBytes: 64}, 0, record.ErrSet)
+	f(RecordShape{ValueBytes: 9, IsTombstone: true}, 0, nil)
 }
 
 func TestLowWaterMarkAtItsEnds(t *testing.T) {
@@ -80,11 +81,11 @@ func TestLowWaterMarkAtItsEnds(t *testing.T) {
 
 func TestQuantilesAreInterpolatedGeometrically(t *testing.T) {
 	d := newDist(t, []float64{0.2, 0.6, 0.99}, []float64{10, 160, 160})
-	expect.Digits(t, "quantiles", []float64{d.Quantile(0), d.Quantile(0.3), d.Quantile(0.5), d.Quantile(1),
+	expect.EqualSixDigits(t, "quantiles", []float64{d.Quantile(0), d.Quantile(0.3), d.Quantile(0.5), d.Quantile(1),
 		Dist{}.Quantile(0.5)}, []float64{10, 20, 80, 160, 0})
 	mean := 0.2*10 + 0.4*150/math.Log(16) + 0.4*160
 	near(t, "mean", d.Mean(), mean, 1e-6)
-	near(t, "shape", d.Shape().Quantile(0.3), 20/mean, 1e-6)
+	near(t, "shape", d.Normalized().Quantile(0.3), 20/mean, 1e-6)
 	near(t, "scaled", d.Scale(3).Quantile(0.3), 60, 1e-12)
 	// A squared variation of 3 is a deviation of sqrt(ln 4) in the logarithm, and halves the median.
 	near(t, "log-normal median", Lognormal(10, 3).Quantile(0.5), 5, 1e-9)
@@ -109,15 +110,15 @@ func TestTimeToDataLossOfSmallChains(t *testing.T) {
 	// T0 = 3 + T1, and T1 = 4/3 + 2/3 T0.
 	f(Cluster{Nodes: 4, Copies: 2}, 13)
 	// Half of the second failures are survived: T1 = 4/3 + 2/3 T0 + T2/6, and T2 = 6/7 + 6/7 T1.
-	f(Cluster{Nodes: 4, Copies: 2, Survives: []float64{1, 1, 0.5}}, 3+73.0/4)
+	f(Cluster{Nodes: 4, Copies: 2, SurvivalProbabilities: []float64{1, 1, 0.5}}, 3+73.0/4)
 	// Half of the first failures are survived: T0 = 6 + T1/2, and T1 = 12/7 + 6/7 T0.
-	f(Cluster{Nodes: 2, Copies: 1, Survives: []float64{1, 0.5, 0.5}}, 12)
+	f(Cluster{Nodes: 2, Copies: 1, SurvivalProbabilities: []float64{1, 0.5, 0.5}}, 12)
 }
 
 func TestProbabilitiesOfLoss(t *testing.T) {
-	expect.Digits(t, "binomials", []float64{Choose(6, 0), Choose(6, 2), Choose(6, 6), Choose(6, 7), Choose(6, -1)},
+	expect.EqualSixDigits(t, "binomials", []float64{Binomial(6, 0), Binomial(6, 2), Binomial(6, 6), Binomial(6, 7), Binomial(6, -1)},
 		[]float64{1, 15, 1, 0, 0})
-	expect.Digits(t, "two random pairs of four nodes", RandomSurvival(4, 2, 2), []float64{1, 1, 25.0 / 36, 0.25})
+	expect.EqualSixDigits(t, "two random pairs of four nodes", RandomSurvival(4, 2, 2), []float64{1, 1, 25.0 / 36, 0.25})
 	// Two of three nodes hold one of two partitions with a chance of 1 - (2/3)².
 	near(t, "at once", LossAtOnce(3, 2, 2, 0.1), 3*0.01*0.9*5/9+0.001, 1e-12)
 
@@ -128,16 +129,16 @@ func TestProbabilitiesOfLoss(t *testing.T) {
 		}
 		return sets
 	}
-	expect.Digits(t, "four pairs", Survival(8, pairs(8), 6, 1), []float64{1, 1, 24.0 / 28, 32.0 / 56, 16.0 / 70, 0, 0})
+	expect.EqualSixDigits(t, "four pairs", Survival(8, pairs(8), 6, 1), []float64{1, 1, 24.0 / 28, 32.0 / 56, 16.0 / 70, 0, 0})
 	near(t, "sampled failures of twenty pairs", Survival(40, pairs(40), 6, 1)[6], 64*38760/3838380.0, 0.1)
-	expect.Digits(t, "no partitions", Survival(2, nil, 2, 1), []float64{1, 1, 1})
+	expect.EqualSixDigits(t, "no partitions", Survival(2, nil, 2, 1), []float64{1, 1, 1})
 }
 
 func TestHitCurveInterpolationAndInverse(t *testing.T) {
 	c := HitCurve{Reads: 1000, Points: []HitPoint{{100, 0.2, 0.4, 0.1}, {500, 0.6, 0.6, 0.3}, {900, 0.7, 0.9, 0.5}}}
 	for _, want := range []HitPoint{{Bytes: 99}, {100, 0.2, 0.4, 0.1}, {200, 0.3, 0.45, 0.15}, {800, 0.675, 0.825, 0.45},
 		{5000, 0.7, 0.9, 0.5}} {
-		expect.Digits(t, "point", c.At(want.Bytes), want)
+		expect.EqualSixDigits(t, "point", c.At(want.Bytes), want)
 	}
 	expect.Equal(t, "empty curve", new(HitCurve).At(7), HitPoint{Bytes: 7})
 	for ratio, want := range map[float64]string{0.2: "100 100", 0.4: "100 500", 0.7: "900 900", 0.9: "900 0", 0.91: "0 0"} {
@@ -145,27 +146,27 @@ func TestHitCurveInterpolationAndInverse(t *testing.T) {
 	}
 	c.Reads = 999
 	expect.Equal(t, "memory after too few reads", fmt.Sprint(c.MemoryFor(0.7)), "100 0")
-	expect.Equal(t, "decided", [3]bool{HitPoint{High: 0.02}.Decided(), HitPoint{High: 0.021}.Decided(),
-		HitPoint{Low: 0.5, High: 0.51}.Decided()}, [3]bool{true, false, true})
+	expect.Equal(t, "decided", [3]bool{HitPoint{High: 0.02}.IsConclusive(), HitPoint{High: 0.021}.IsConclusive(),
+		HitPoint{Low: 0.5, High: 0.51}.IsConclusive()}, [3]bool{true, false, true})
 }
 
 func TestTripleBetweenAndBeyondItsPercentiles(t *testing.T) {
 	const z = 1.28155157 // the normal distribution's p90
-	wide, fromZero := Between(25, 100, 900), Between(0, 4, 8)
-	expect.Digits(t, "log-normal", []float64{wide.At(-z / 2), wide.At(z / 2), wide.At(9), wide.At(-9)},
+	wide, fromZero := NewEstimate(25, 100, 900), NewEstimate(0, 4, 8)
+	expect.EqualSixDigits(t, "log-normal", []float64{wide.AtDeviate(-z / 2), wide.AtDeviate(z / 2), wide.AtDeviate(9), wide.AtDeviate(-9)},
 		[]float64{50, 300, 100 * math.Pow(9, 2.5/z), 100 * math.Pow(4, -2.5/z)})
-	expect.Digits(t, "linear", []float64{fromZero.At(-z / 4), fromZero.At(-2), Between(0, 0, 6).At(z / 2),
-		Between(2, 2, 8).At(z / 2), Between(1, 4, 4).At(-z / 2)},
+	expect.EqualSixDigits(t, "linear", []float64{fromZero.AtDeviate(-z / 4), fromZero.AtDeviate(-2), NewEstimate(0, 0, 6).AtDeviate(z / 2),
+		NewEstimate(2, 2, 8).AtDeviate(z / 2), NewEstimate(1, 4, 4).AtDeviate(-z / 2)},
 		[]float64{3, 0, 3, 4, 2})
-	expect.Equal(t, "widened", wide.Widen(0.25), Between(20, 100, 1125))
+	expect.Equal(t, "widened", wide.Widen(0.25), NewEstimate(20, 100, 1125))
 	expect.Equal(t, "not narrowed", wide.Widen(-0.5), wide)
-	expect.Equal(t, "times", wide.Times(2), Between(50, 200, 1800))
-	expect.Equal(t, "text", fmt.Sprint(wide, Point(1.23456)), "[25, 100, 900] 1.235")
+	expect.Equal(t, "times", wide.Times(2), NewEstimate(50, 200, 1800))
+	expect.Equal(t, "text", fmt.Sprint(wide, Exact(1.23456)), "[25, 100, 900] 1.235")
 }
 
 func TestScalabilityLaw(t *testing.T) {
 	u := USL{Gamma: 100, Alpha: 0.19, Beta: 0.01}
-	expect.Digits(t, "throughput and efficiency",
+	expect.EqualSixDigits(t, "throughput and efficiency",
 		[]float64{u.At(5), u.Efficiency(5)},
 		[]float64{500 / 1.96, 1 / 1.96})
 	// The errors at each size cancel, so the least squares are those of the law itself.
@@ -173,7 +174,7 @@ func TestScalabilityLaw(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	expect.Digits(t, "fit", got, u)
+	expect.EqualSixDigits(t, "fit", got, u)
 	for _, bad := range [][2][]float64{{{0.5, 2, 3}, {1, 2, 3}}, {{1, 2, 3}, {0, 2, 3}}, {{1, 2, 3}, {1, 2}},
 		{{1, 2, 2}, {1, 2, 3}}} {
 		if _, err := FitUSL(bad[0], bad[1]); err == nil {

@@ -23,12 +23,12 @@ type HitPoint struct {
 	Bytes float64 `json:"memory_bytes"`
 	Low   float64 `json:"hit_ratio"`         // after the warm-up, if all undecided reads miss
 	High  float64 `json:"hit_ratio_at_most"` // after the warm-up, if all undecided reads hit
-	// FromEmpty is the hit ratio of a replay of the whole trace against an empty cache.
-	FromEmpty float64 `json:"hit_ratio_from_empty"`
+	// ColdStartRatio is the hit ratio of a replay of the whole trace against an empty cache.
+	ColdStartRatio float64 `json:"hit_ratio_from_empty"`
 }
 
-// Decided reports whether the trace is long enough to determine the hit ratio within two percentage points.
-func (p HitPoint) Decided() bool { return p.High-p.Low <= 0.02 }
+// IsConclusive reports whether the trace is long enough to determine the hit ratio within two percentage points.
+func (p HitPoint) IsConclusive() bool { return p.High-p.Low <= 0.02 }
 
 // At returns the point of the curve for a cache of the given bytes, by interpolation.
 func (c *HitCurve) At(bytes float64) HitPoint {
@@ -47,7 +47,7 @@ func (c *HitCurve) At(bytes float64) HitPoint {
 	}
 	share := (bytes - below.Bytes) / (above.Bytes - below.Bytes)
 	mix := func(a, b float64) float64 { return a + share*(b-a) }
-	return HitPoint{bytes, mix(below.Low, above.Low), mix(below.High, above.High), mix(below.FromEmpty, above.FromEmpty)}
+	return HitPoint{bytes, mix(below.Low, above.Low), mix(below.High, above.High), mix(below.ColdStartRatio, above.ColdStartRatio)}
 }
 
 // MemoryFor returns the smallest size that may reach a hit ratio, and the smallest size that
@@ -67,8 +67,8 @@ func (c *HitCurve) MemoryFor(ratio float64) (possible, certain float64) {
 	return possible, certain
 }
 
-// TraceFacts describes the trace from which a hit ratio curve was computed.
-type TraceFacts struct {
+// TraceSummary describes the trace from which a hit ratio curve was computed.
+type TraceSummary struct {
 	File     string   `json:"file"`
 	Requests int64    `json:"requests"`
 	Keys     int64    `json:"keys"`

@@ -82,13 +82,13 @@ func TestDefragmentationMeetsTheTable(t *testing.T) {
 func TestLowWaterMarkIsThatOfABisection(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for i := range 20_000 {
-		mark := MinMark + rng.Float64()*(MaxMark-MinMark)
+		mark := MinLowWaterMark + rng.Float64()*(MaxLowWaterMark-MinLowWaterMark)
 		if i%2 == 0 { // a point that the bisection visits
-			mark, _ = LowWaterMark(FillReserve * MaxFill(mark))
+			mark, _ = LowWaterMark(PlannedFillFactor * MaxFill(mark))
 		}
-		fill, low, high := FillReserve*MaxFill(mark), MinMark, MaxMark
+		fill, low, high := PlannedFillFactor*MaxFill(mark), MinLowWaterMark, MaxLowWaterMark
 		for range 30 {
-			if mid := (low + high) / 2; FillReserve*MaxFill(mid) < fill {
+			if mid := (low + high) / 2; PlannedFillFactor*MaxFill(mid) < fill {
 				low = mid
 			} else {
 				high = mid
@@ -119,7 +119,7 @@ func TestReplicaChainMeetsClosedForms(t *testing.T) {
 func TestClusterChainMeetsTheTable(t *testing.T) {
 	f := func(n, r int, mttfYears, mttr, want float64) {
 		t.Helper()
-		c := Cluster{Nodes: n, Copies: r, MTTF: mttfYears * HoursPerYear, MTTR: mttr, Survives: RandomSurvival(n, r, 4096)}
+		c := Cluster{Nodes: n, Copies: r, MTTF: mttfYears * HoursPerYear, MTTR: mttr, SurvivalProbabilities: RandomSurvival(n, r, 4096)}
 		near(t, "MTTDL", c.MTTDL()/HoursPerYear, want, 1e-3)
 	}
 	f(6, 3, 25, .5, 8.00460e10)
@@ -148,24 +148,24 @@ func TestSurvivalCountsRealSets(t *testing.T) {
 }
 
 func TestTriplesInterpolateAndRoundTrip(t *testing.T) {
-	tr := Triple{50, 100, 400}
-	near(t, "p50", tr.At(0), 100, 1e-12)
-	near(t, "p90", tr.At(normalQuantile90), 400, 1e-12)
-	near(t, "p10", tr.At(-normalQuantile90), 50, 1e-12)
-	if v := (Triple{0, 1, 2}).At(-9); v < 0 {
+	tr := Estimate{50, 100, 400}
+	near(t, "p50", tr.AtDeviate(0), 100, 1e-12)
+	near(t, "p90", tr.AtDeviate(normalQuantile90), 400, 1e-12)
+	near(t, "p10", tr.AtDeviate(-normalQuantile90), 50, 1e-12)
+	if v := (Estimate{0, 1, 2}).AtDeviate(-9); v < 0 {
 		t.Errorf("below zero: %g", v)
 	}
-	for _, want := range []Triple{tr, Point(3)} {
+	for _, want := range []Estimate{tr, Exact(3)} {
 		b, err := json.Marshal(want)
 		if err != nil {
 			t.Fatal(err)
 		}
-		var got Triple
+		var got Estimate
 		if err := json.Unmarshal(b, &got); err != nil || got != want {
 			t.Errorf("%s reads back as %v, %v", b, got, err)
 		}
 	}
-	for _, bad := range []Triple{{2, 1, 3}, {1, 3, 2}, {-1, 0, 1}, Point(math.NaN()), Point(math.Inf(1))} {
+	for _, bad := range []Estimate{{2, 1, 3}, {1, 3, 2}, {-1, 0, 1}, Exact(math.NaN()), Exact(math.Inf(1))} {
 		if bad.Check() == nil {
 			t.Errorf("%v passes", bad)
 		}

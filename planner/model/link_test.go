@@ -10,11 +10,11 @@ import (
 func TestLinksCostWhatWasMeasured(t *testing.T) {
 	f := func(value int, ship, take, bytes float64) {
 		t.Helper()
-		body, err := Record{Value: value, Set: len("links")}.BodyBytes()
+		body, err := RecordShape{ValueBytes: value, SetNameBytes: len("links")}.BodyBytes()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := LinkCostOf(body); math.Abs(got.Ship-ship) > 0.01*ship || math.Abs(got.Take-take) > 0.01*take ||
+		if got := XDRCostOf(body); math.Abs(got.SendCPU-ship) > 0.01*ship || math.Abs(got.ReceiveCPU-take) > 0.01*take ||
 			math.Abs(got.Bytes-bytes) > 0.01*bytes {
 			t.Errorf("a value of %d bytes: %+v, want %g us, %g us and %g bytes", value, got, ship, take, bytes)
 		}
@@ -24,7 +24,7 @@ func TestLinksCostWhatWasMeasured(t *testing.T) {
 	f(10<<10, 49, 57, 10750)
 	f(5632, 28.55, 32.55, 5939) // halfway
 	f(100<<10, 458, 546, 106970)
-	if c := LinkCostOf(0); c.Ship < 2 || c.Take < 0.5 || c.Bytes < 40 || c.Bytes > 100 {
+	if c := XDRCostOf(0); c.SendCPU < 2 || c.ReceiveCPU < 0.5 || c.Bytes < 40 || c.Bytes > 100 {
 		t.Errorf("a delete: %+v", c)
 	}
 }
@@ -34,9 +34,9 @@ func TestLinksCostWhatWasMeasured(t *testing.T) {
 func TestWhoShipsCanTakeTheSame(t *testing.T) {
 	m := Priors()
 	for body := 0; body <= record.MaxSize; body += 100 + body/10 {
-		c := LinkCostOf(body)
-		if serve := m.WriteCPU.P50 + m.PerKiBCPU.P50*float64(body)/1024 + c.Ship; serve < c.Take {
-			t.Errorf("%d bytes: %g us to write and ship, %g to take", body, serve, c.Take)
+		c := XDRCostOf(body)
+		if serve := m.WriteCPU.P50 + m.PerKiBCPU.P50*float64(body)/1024 + c.SendCPU; serve < c.ReceiveCPU {
+			t.Errorf("%d bytes: %g us to write and ship, %g to take", body, serve, c.ReceiveCPU)
 		}
 	}
 }

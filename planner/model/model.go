@@ -29,62 +29,62 @@ type Model struct {
 	Store        string `json:"store,omitempty"`
 	StoreVersion string `json:"store_version,omitempty"`
 
-	Prior bool     `json:"prior"`          // nothing in the model was measured on the planned machines
-	Runs  []string `json:"runs,omitempty"` // the IDs of the runs that it was fitted to
-	// Unmeasured names the fields that the runs do not identify. They hold the defaults.
-	Unmeasured []string `json:"unmeasured,omitempty"`
-	Host       Host     `json:"host"`
+	IsDefaultEstimate bool     `json:"prior"`          // nothing in the model was measured on the planned machines
+	Runs              []string `json:"runs,omitempty"` // the IDs of the runs that it was fitted to
+	// UnmeasuredFields names the fields that the runs do not identify. They hold the defaults.
+	UnmeasuredFields []string `json:"unmeasured,omitempty"`
+	Host             Host     `json:"host"`
 
-	ReadCPU    Triple `json:"read_cpu_us"`    // the CPU time of a read on its master
-	WriteCPU   Triple `json:"write_cpu_us"`   // the CPU time of a write on its master
-	ReplicaCPU Triple `json:"replica_cpu_us"` // the CPU time of a write on each replica
-	PerKiBCPU  Triple `json:"per_kib_cpu_us"` // the CPU time of each KiB of a value
-	MigrateCPU Triple `json:"migrate_cpu_us"` // the CPU time of a migrated record
+	ReadCPU    Estimate `json:"read_cpu_us"`    // the CPU time of a read on its master
+	WriteCPU   Estimate `json:"write_cpu_us"`   // the CPU time of a write on its master
+	ReplicaCPU Estimate `json:"replica_cpu_us"` // the CPU time of a write on each replica
+	PerKiBCPU  Estimate `json:"per_kib_cpu_us"` // the CPU time of each KiB of a value
+	MigrateCPU Estimate `json:"migrate_cpu_us"` // the CPU time of a migrated record
 	// ReplicaKiBCPU is the CPU time of each KiB that is sent to a replica, on both nodes together, in addition to
 	// PerKiBCPU.
-	ReplicaKiBCPU Triple `json:"replica_per_kib_cpu_us,omitzero"`
+	ReplicaKiBCPU Estimate `json:"replica_per_kib_cpu_us,omitzero"`
 	// BatchCPU is the CPU time of a batch of client requests, and ReplicaBatchCPU that of a batch of replica writes on
 	// both nodes together. Both are zero in a model of an earlier release, whose costs per operation include the
 	// batches of its runs.
-	BatchCPU        Triple `json:"batch_cpu_us,omitzero"`
-	ReplicaBatchCPU Triple `json:"replica_batch_cpu_us,omitzero"`
+	BatchCPU        Estimate `json:"batch_cpu_us,omitzero"`
+	ReplicaBatchCPU Estimate `json:"replica_batch_cpu_us,omitzero"`
 	// WakeCPU and ReplicaWakeCPU are the additional CPU time of a client batch and of a replica batch if it wakes an
 	// idle thread.
-	WakeCPU        Triple `json:"wake_cpu_us,omitzero"`
-	ReplicaWakeCPU Triple `json:"replica_wake_cpu_us,omitzero"`
+	WakeCPU        Estimate `json:"wake_cpu_us,omitzero"`
+	ReplicaWakeCPU Estimate `json:"replica_wake_cpu_us,omitzero"`
 	// IdleCPU is the CPU time per second of a process without requests.
 	IdleCPU float64 `json:"idle_cpu_us,omitempty"`
 	// FlashReadCPU is the estimated CPU time that a read from a device adds, unless Device.ReadCPU was measured.
 	FlashReadCPU float64 `json:"flash_read_cpu_us,omitempty"`
-	// Transfer multiplies CPU times on a type that was not measured, after they were scaled by the
+	// CPUScalingError multiplies CPU times on a type that was not measured, after they were scaled by the
 	// speeds of the two processors.
-	Transfer Triple `json:"transfer"`
+	CPUScalingError Estimate `json:"transfer"`
 
-	// RequestBytes is the network overhead of a message in addition to its record.
-	RequestBytes Triple `json:"request_bytes"`
+	// MessageOverheadBytes is the network overhead of a message in addition to its record.
+	MessageOverheadBytes Estimate `json:"request_bytes"`
 
-	// MigrateBytes and MigrateRecords are the highest rates at which one node sends migrated data.
-	MigrateBytes   Triple `json:"migrate_bytes_per_s"`
-	MigrateRecords Triple `json:"migrate_records_per_s"`
+	// MigrateBytesPerSec and MigrateRecordsPerSec are the highest rates at which one node sends migrated data.
+	MigrateBytesPerSec   Estimate `json:"migrate_bytes_per_s"`
+	MigrateRecordsPerSec Estimate `json:"migrate_records_per_s"`
 	// Failover is the seconds for which a partition is unavailable after its master's process crashes.
-	Failover Triple `json:"failover_s"`
-	// EmptyBytes is the memory of a node without records.
-	EmptyBytes float64 `json:"empty_bytes"`
+	Failover Estimate `json:"failover_s"`
+	// BaseMemoryBytes is the memory of a node without records.
+	BaseMemoryBytes float64 `json:"empty_bytes"`
 	// MemoryFactor and DeviceFactor multiply the calculated bytes of a record in memory and on a
 	// device, after a verification measured more. Zero means 1.
 	MemoryFactor float64 `json:"memory_factor,omitempty"`
 	DeviceFactor float64 `json:"device_factor,omitempty"`
 
-	// Scale is the Universal Scalability Law with gamma set to 1. It was measured with up to ScaleNodes nodes, or is an
-	// assumption if ScaleNodes is zero.
-	Scale      USL `json:"scale"`
-	ScaleNodes int `json:"scale_nodes"`
+	// Scalability is the universal scalability law with gamma set to 1. It was measured with up to ScalabilityMaxNodes nodes, or is an
+	// assumption if ScalabilityMaxNodes is zero.
+	Scalability         USL `json:"scale"`
+	ScalabilityMaxNodes int `json:"scale_nodes"`
 
-	// Read and Write are the latency of an operation on an idle node, including network and CPU time but no queueing
+	// IdleReadLatency and IdleWriteLatency are the latency of an operation on an idle node, including network and CPU time but no queueing
 	// or device time. Plans use them only where Curves has no points. They are zero if they were not measured.
-	Read  Dist `json:"read_us"`
-	Write Dist `json:"write_us"`
-	// Curves holds the measured latency against load, by the name of the device or InMemory.
+	IdleReadLatency  Dist `json:"read_us"`
+	IdleWriteLatency Dist `json:"write_us"`
+	// Curves holds the measured latency against load, by the name of the device or InMemoryCurveKey.
 	Curves map[string]LatencyCurve `json:"latency_curves,omitempty"`
 
 	// Devices are the device profiles by name. Device names the one that plans use. If it is empty, they use "nvme", or
@@ -93,9 +93,9 @@ type Model struct {
 	Device  string            `json:"device,omitempty"`
 
 	// Errors are the relative errors that verifications found. They widen the ranges of a plan.
-	Errors Errors `json:"errors"`
-	// Measured is the range that the runs covered. A plan outside it reports an extrapolation.
-	Measured Range `json:"measured"`
+	Errors RelativeErrors `json:"errors"`
+	// MeasuredRange is the range that the runs covered. A plan outside it reports an extrapolation.
+	MeasuredRange MeasuredRange `json:"measured"`
 }
 
 // Host is the machine that a model was measured on.
@@ -111,15 +111,15 @@ type Host struct {
 // Speed is a machine's CPU speed relative to the catalog's reference processor. The zero value is the machine that the
 // default costs are for.
 type Speed struct {
-	VCPU      float64 // the speed of one vCPU; zero means 1
-	Kernel    float64 // the factor on kernel time; zero means 1
-	Processor string
-	Unknown   bool // the processor has no score, so VCPU is a guess
-	Listed    bool // a catalog says whether the machine's vCPUs are cores or threads
+	VCPU             float64 // the speed of one vCPU; zero means 1
+	KernelTimeFactor float64 // the factor on kernel time; zero means 1
+	Processor        string
+	Unknown          bool // the processor has no score, so VCPU is a guess
+	InCatalog        bool // a catalog says whether the machine's vCPUs are cores or threads
 }
 
-// Errors holds relative errors. 0.1 means 10 %.
-type Errors struct {
+// RelativeErrors holds relative errors. 0.1 means 10 %.
+type RelativeErrors struct {
 	Throughput float64 `json:"throughput"` // the error of the CPU time per operation
 	Mean       float64 `json:"mean"`       // the error of the mean latency
 	P99        float64 `json:"p99"`        // the error of the p99 latency
@@ -127,14 +127,14 @@ type Errors struct {
 	Bytes      float64 `json:"bytes"`      // the error of a record's size in memory or on a device
 }
 
-// Range describes the conditions of a model's runs. Zero values mean that the model has no runs.
-type Range struct {
-	NodesLeast int     `json:"nodes_least"`       // the fewest nodes of any run
-	NodesMost  int     `json:"nodes_most"`        // the most nodes of any run
-	ValueLeast float64 `json:"value_bytes_least"` // the smallest value size of any run
-	ValueMost  float64 `json:"value_bytes_most"`  // the largest value size of any run
-	// UtilisationMost is the highest utilization of the busiest resource.
-	UtilisationMost float64 `json:"utilisation_most"`
+// MeasuredRange describes the conditions of a model's runs. Zero values mean that the model has no runs.
+type MeasuredRange struct {
+	MinNodes      int     `json:"nodes_least"`       // the fewest nodes of any run
+	MaxNodes      int     `json:"nodes_most"`        // the most nodes of any run
+	MinValueBytes float64 `json:"value_bytes_least"` // the smallest value size of any run
+	MaxValueBytes float64 `json:"value_bytes_most"`  // the largest value size of any run
+	// MaxUtilization is the highest utilization of the busiest resource.
+	MaxUtilization float64 `json:"utilisation_most"`
 	// Clients is the highest number of connections to a node in the runs behind the CPU costs.
 	Clients int `json:"clients,omitempty"`
 	// NodeCores is the highest number of cores that a node could use in those runs.
@@ -143,7 +143,7 @@ type Range struct {
 
 // UsesDefault reports whether any of the fields, named as in the file, holds a default estimate.
 func (m *Model) UsesDefault(fields ...string) bool {
-	return m.Prior || slices.ContainsFunc(fields, func(f string) bool { return slices.Contains(m.Unmeasured, f) })
+	return m.IsDefaultEstimate || slices.ContainsFunc(fields, func(f string) bool { return slices.Contains(m.UnmeasuredFields, f) })
 }
 
 // UsesDefaultCPU reports whether any CPU cost of an operation is a default estimate.
@@ -151,12 +151,12 @@ func (m *Model) UsesDefaultCPU() bool {
 	return m.UsesDefault("read_cpu_us", "write_cpu_us", "replica_cpu_us", "per_kib_cpu_us", "batch_cpu_us", "replica_batch_cpu_us")
 }
 
-// Batching reports whether the model has a cost per batch. If so, connections and pipelining affect the CPU use.
-func (m *Model) Batching() bool { return m.BatchCPU.P50 > 0 }
+// HasBatchCosts reports whether the model has a cost per batch. If so, connections and pipelining affect the CPU use.
+func (m *Model) HasBatchCosts() bool { return m.BatchCPU.P50 > 0 }
 
 // CPUCosts returns the uncertain CPU costs of serving requests. The pointers point into m.
-func (m *Model) CPUCosts() []*Triple {
-	return []*Triple{
+func (m *Model) CPUCosts() []*Estimate {
+	return []*Estimate{
 		&m.ReadCPU, &m.WriteCPU, &m.ReplicaCPU, &m.PerKiBCPU, &m.ReplicaKiBCPU, &m.BatchCPU,
 		&m.ReplicaBatchCPU, &m.WakeCPU, &m.ReplicaWakeCPU,
 	}
@@ -185,42 +185,42 @@ func (m *Model) UsesDefaultRebuildRate() bool {
 	return m.UsesDefault("migrate_bytes_per_s", "migrate_records_per_s")
 }
 
-// Latency reports whether the model has latency measurements.
-func (m *Model) Latency() bool {
-	return !m.Prior && (len(m.Curves) > 0 || !m.Read.IsZero() && !m.Write.IsZero())
+// HasLatency reports whether the model has latency measurements.
+func (m *Model) HasLatency() bool {
+	return !m.IsDefaultEstimate && (len(m.Curves) > 0 || !m.IdleReadLatency.IsZero() && !m.IdleWriteLatency.IsZero())
 }
 
 // Priors returns a model of Headroom that was measured on a virtual machine with two AMD EPYC cores (make bench-cpu),
 // with ranges that are wide enough for other machines. Every store's defaults start from it, and replace its CPU costs.
 func Priors() *Model {
 	return &Model{
-		Format: Format, Name: "shipped priors", Prior: true,
+		Format: Format, Name: "shipped priors", IsDefaultEstimate: true,
 		// A get takes 1.3 to 2.3 us in a batch of 32, and 18 to 31 us alone.
-		ReadCPU:         Triple{0.6, 1.2, 3},
-		WriteCPU:        Triple{1, 2, 5},
-		ReplicaCPU:      Triple{3, 6, 14},
-		BatchCPU:        Triple{8, 16, 30},
-		ReplicaBatchCPU: Triple{20, 40, 75},
-		WakeCPU:         Triple{15, 40, 80},
-		ReplicaWakeCPU:  Triple{30, 80, 200},
+		ReadCPU:         Estimate{0.6, 1.2, 3},
+		WriteCPU:        Estimate{1, 2, 5},
+		ReplicaCPU:      Estimate{3, 6, 14},
+		BatchCPU:        Estimate{8, 16, 30},
+		ReplicaBatchCPU: Estimate{20, 40, 75},
+		WakeCPU:         Estimate{15, 40, 80},
+		ReplicaWakeCPU:  Estimate{30, 80, 200},
 		IdleCPU:         6000,
 		// A get of 1 KiB from a file takes 15.9 us. The same get from memory takes 1.4 us for the first 100 bytes and
 		// 0.9 us for the rest. The difference is the cost of the device read.
 		FlashReadCPU: 13.6,
 		// A fit gives 0.6 us per KiB, and 4.1 us more per KiB replicated over QUIC.
-		PerKiBCPU:     Triple{0.5, 1, 3},
-		ReplicaKiBCPU: Triple{1.6, 4, 10},
-		MigrateCPU:    Triple{4, 10, 25},
-		Transfer:      Triple{0.65, 1, 1.55},
+		PerKiBCPU:       Estimate{0.5, 1, 3},
+		ReplicaKiBCPU:   Estimate{1.6, 4, 10},
+		MigrateCPU:      Estimate{4, 10, 25},
+		CPUScalingError: Estimate{0.65, 1, 1.55},
 		// QUIC, UDP and IP headers, the frame and its fixed fields.
-		RequestBytes: Triple{90, 130, 200},
+		MessageOverheadBytes: Estimate{90, 130, 200},
 		// With 1 million records of 100 bytes at RF 2 on four nodes, redundancy was complete 7.9 s after a kill. That
 		// is 21,000 records/s for each survivor, with all nodes sharing two cores. A node with a core of its own is
 		// faster.
-		MigrateBytes:   Triple{50e6, 100e6, 200e6},
-		MigrateRecords: Triple{20e3, 40e3, 100e3},
-		Failover:       Triple{0.1, 0.15, 0.6},
-		EmptyBytes:     23e6,
+		MigrateBytesPerSec:   Estimate{50e6, 100e6, 200e6},
+		MigrateRecordsPerSec: Estimate{20e3, 40e3, 100e3},
+		Failover:             Estimate{0.1, 0.15, 0.6},
+		BaseMemoryBytes:      23e6,
 	}
 }
 
@@ -250,16 +250,16 @@ func (m *Model) Validate() error {
 	if m.Format != Format {
 		return fmt.Errorf("the format is %q, but this program reads %q: run fit again", m.Format, Format)
 	}
-	if m.Transfer == (Triple{}) {
-		m.Transfer = Priors().Transfer
+	if m.CPUScalingError == (Estimate{}) {
+		m.CPUScalingError = Priors().CPUScalingError
 	}
 	for name, t := range m.uncertainParameters() {
 		if err := t.Check(); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
-	for name, t := range map[string]*Triple{"read_cpu_us": &m.ReadCPU, "write_cpu_us": &m.WriteCPU, "replica_cpu_us": &m.ReplicaCPU,
-		"migrate_bytes_per_s": &m.MigrateBytes, "migrate_records_per_s": &m.MigrateRecords, "transfer": &m.Transfer} {
+	for name, t := range map[string]*Estimate{"read_cpu_us": &m.ReadCPU, "write_cpu_us": &m.WriteCPU, "replica_cpu_us": &m.ReplicaCPU,
+		"migrate_bytes_per_s": &m.MigrateBytesPerSec, "migrate_records_per_s": &m.MigrateRecordsPerSec, "transfer": &m.CPUScalingError} {
 		if t.P10 <= 0 {
 			return fmt.Errorf("%s: %v, want more than 0", name, t)
 		}
@@ -270,7 +270,7 @@ func (m *Model) Validate() error {
 	if !(m.IdleCPU >= 0) || math.IsInf(m.IdleCPU, 0) {
 		return fmt.Errorf("idle_cpu_us: %g, want at least 0", m.IdleCPU)
 	}
-	if s := m.Scale; !(s.Alpha >= 0) || !(s.Beta >= 0) || math.IsInf(s.Alpha+s.Beta, 0) {
+	if s := m.Scalability; !(s.Alpha >= 0) || !(s.Beta >= 0) || math.IsInf(s.Alpha+s.Beta, 0) {
 		return fmt.Errorf("scale: alpha %g and beta %g, want at least 0", s.Alpha, s.Beta)
 	}
 	if err := cmp.Or(m.validateDevices(), m.validateCurves()); err != nil {
@@ -299,29 +299,29 @@ func (m *Model) checkConsistency() error {
 			return fmt.Errorf("errors.%s: the model is contradicted by its own runs, with an error of %.0f%%: fit it to runs of one configuration, or measure again", name, v*100)
 		}
 	}
-	if !m.Prior && m.Read.IsZero() != m.Write.IsZero() {
+	if !m.IsDefaultEstimate && m.IdleReadLatency.IsZero() != m.IdleWriteLatency.IsZero() {
 		return fmt.Errorf("read_us and write_us: one is missing, want both or none")
 	}
-	if !m.Read.IsZero() && m.Read.Mean() < m.ReadCPU.P10*0.5 {
+	if !m.IdleReadLatency.IsZero() && m.IdleReadLatency.Mean() < m.ReadCPU.P10*0.5 {
 		return fmt.Errorf("read_us: the mean read takes %.3g us, but %.3g us of CPU at least: the model is contradicted by its own runs",
-			m.Read.Mean(), m.ReadCPU.P10)
+			m.IdleReadLatency.Mean(), m.ReadCPU.P10)
 	}
 	return nil
 }
 
 // uncertainParameters returns the uncertain parameters by their name in the file.
-func (m *Model) uncertainParameters() map[string]*Triple {
-	return map[string]*Triple{
+func (m *Model) uncertainParameters() map[string]*Estimate {
+	return map[string]*Estimate{
 		"read_cpu_us":            &m.ReadCPU,
 		"write_cpu_us":           &m.WriteCPU,
 		"replica_cpu_us":         &m.ReplicaCPU,
 		"per_kib_cpu_us":         &m.PerKiBCPU,
 		"replica_per_kib_cpu_us": &m.ReplicaKiBCPU,
 		"migrate_cpu_us":         &m.MigrateCPU,
-		"transfer":               &m.Transfer,
-		"request_bytes":          &m.RequestBytes,
-		"migrate_bytes_per_s":    &m.MigrateBytes,
-		"migrate_records_per_s":  &m.MigrateRecords,
+		"transfer":               &m.CPUScalingError,
+		"request_bytes":          &m.MessageOverheadBytes,
+		"migrate_bytes_per_s":    &m.MigrateBytesPerSec,
+		"migrate_records_per_s":  &m.MigrateRecordsPerSec,
 		"failover_s":             &m.Failover,
 		"batch_cpu_us":           &m.BatchCPU,
 		"replica_batch_cpu_us":   &m.ReplicaBatchCPU,
@@ -330,21 +330,21 @@ func (m *Model) uncertainParameters() map[string]*Triple {
 	}
 }
 
-// Uncertain lists the parameters that the Monte Carlo analysis samples, sorted by name. The
+// UncertainInputs lists the parameters that the Monte Carlo analysis samples, sorted by name. The
 // pointers point into m.
-func (m *Model) Uncertain() []Named {
-	var list []Named
+func (m *Model) UncertainInputs() []UncertainInput {
+	var list []UncertainInput
 	for name, t := range m.uncertainParameters() {
 		if t.Uncertain() {
-			list = append(list, Named{"model." + name, t})
+			list = append(list, UncertainInput{"model." + name, t})
 		}
 	}
-	slices.SortFunc(list, func(a, b Named) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(list, func(a, b UncertainInput) int { return strings.Compare(a.Name, b.Name) })
 	return list
 }
 
-// Named is an uncertain number with its name.
-type Named struct {
+// UncertainInput is an uncertain number with its name.
+type UncertainInput struct {
 	Name  string
-	Value *Triple
+	Value *Estimate
 }

@@ -7,7 +7,7 @@ import "testing"
 func TestDefaultsDoNotUnderestimateAReplicatedWrite(t *testing.T) {
 	m := Priors()
 	node := Traffic{Clients: ClosedLoop(16, 256, 4), Writes: 10e3, Replicas: 1, Peers: 3, Threads: 1}
-	b := node.Batches()
+	b := node.BatchRates()
 	batches := (b.Client*m.BatchCPU.P50 + b.Replica*m.ReplicaBatchCPU.P50) / node.Writes
 	for _, kib := range []float64{0.1, 1, 8, 64} {
 		got := batches + m.WriteCPU.P50 + m.ReplicaCPU.P50 + kib*(2*m.PerKiBCPU.P50+m.ReplicaKiBCPU.P50)

@@ -6,30 +6,31 @@ import (
 	"slices"
 )
 
-// Down holds the probabilities that a given node, and a given rack, is down. Nodes and racks fail independently.
-type Down struct{ Node, Rack float64 }
+// DownProbability holds the probabilities that a given node, and a given rack, is down. Nodes and racks fail independently.
+type DownProbability struct{ Node, Rack float64 }
 
 // Risk is the probability of a combination of failures, with its partial derivatives with respect to the fields of
 // Down.
-type Risk struct{ P, ByNode, ByRack float64 }
+type Risk struct{ P, NodeDerivative, RackDerivative float64 }
 
 // Rate returns how often the combination of failures occurs, given the failure rates of one node and of one rack.
-func (r Risk) Rate(node, rack float64) float64 { return node*r.ByNode + rack*r.ByRack }
+func (r Risk) Rate(node, rack float64) float64 { return node*r.NodeDerivative + rack*r.RackDerivative }
 
-// All returns the risk that every node of a group is down. The group is spread evenly over the racks.
-func (d Down) All(nodes, racks int) Risk {
+// AllDownRisk returns the risk that every node of a group is down. The group is spread evenly over the racks.
+func (d DownProbability) AllDownRisk(nodes, racks int) Risk {
 	racks = d.countFailureDomains(nodes, racks)
 	all := Risk{P: 1}
 	for i := range racks {
 		p, slope := powerAndSlope(d.Node, (nodes+i)/racks)
-		rack := Risk{P: d.Rack + (1-d.Rack)*p, ByNode: (1 - d.Rack) * slope, ByRack: 1 - p}
-		all = Risk{all.P * rack.P, all.ByNode*rack.P + all.P*rack.ByNode, all.ByRack*rack.P + all.P*rack.ByRack}
+		rack := Risk{P: d.Rack + (1-d.Rack)*p, NodeDerivative: (1 - d.Rack) * slope, RackDerivative: 1 - p}
+		all = Risk{all.P * rack.P, all.NodeDerivative*rack.P + all.P*rack.NodeDerivative,
+			all.RackDerivative*rack.P + all.P*rack.RackDerivative}
 	}
 	return all
 }
 
 // countFailureDomains returns the number of racks that a group of nodes occupies, or 1 if racks never fail.
-func (d Down) countFailureDomains(nodes, racks int) int {
+func (d DownProbability) countFailureDomains(nodes, racks int) int {
 	if d.Rack == 0 {
 		return 1
 	}
@@ -39,9 +40,9 @@ func (d Down) countFailureDomains(nodes, racks int) int {
 // MaxVoters is the largest number of nodes that vote in a strong-consistency namespace.
 const MaxVoters = 9
 
-// NoQuorum returns the probability that a majority of a cluster's voters is down, or half of them including the casting
+// QuorumLossProbability returns the probability that a majority of a cluster's voters is down, or half of them including the casting
 // vote. The voters are spread evenly over the racks.
-func (d Down) NoQuorum(nodes, racks int) float64 {
+func (d DownProbability) QuorumLossProbability(nodes, racks int) float64 {
 	voters := min(nodes, MaxVoters)
 	racks = d.countFailureDomains(voters, racks)
 	down := [MaxVoters + 1]float64{1} // the distribution of the number of voters that are down
@@ -90,15 +91,15 @@ func (c *CutSets) Add(racks, nodes int) {
 	*c = append(*c, CutSet{Racks: racks, Nodes: nodes, Count: 1})
 }
 
-// Any returns the risk that any of the cut sets is down. It is the union bound, which is tight if outages are rare.
-func (d Down) Any(sets CutSets) (r Risk) {
+// AnyCutSetRisk returns the risk that any of the cut sets is down. It is the union bound, which is tight if outages are rare.
+func (d DownProbability) AnyCutSetRisk(sets CutSets) (r Risk) {
 	for _, set := range sets {
 		count := float64(set.Count)
 		nodes, byNode := powerAndSlope(d.Node, set.Nodes)
 		racks, byRack := powerAndSlope(d.Rack, set.Racks)
 		r.P += count * nodes * racks
-		r.ByNode += count * byNode * racks
-		r.ByRack += count * nodes * byRack
+		r.NodeDerivative += count * byNode * racks
+		r.RackDerivative += count * nodes * byRack
 	}
 	return r
 }

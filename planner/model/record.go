@@ -10,40 +10,40 @@ import (
 // PageBytes is the unit in which devices are read.
 const PageBytes = 4096
 
-// Record holds the properties of a record that determine its size. Sizes are in bytes.
-type Record struct {
-	Value   int  // the total size of all bins, which share it evenly; at least 0
-	Bins    int  // the number of bins; 0 means 1
-	BinName int  // the length of each bin's name; 0 means 1
-	Set     int  // the length of the set's name; 0 means no set
-	Key     int  // the length of the key; 0 means that the key is not stored
-	Tomb    bool // the record is a tombstone, which has no body
+// RecordShape holds the properties of a record that determine its size. Sizes are in bytes.
+type RecordShape struct {
+	ValueBytes   int  // the total size of all bins, which share it evenly; at least 0
+	Bins         int  // the number of bins; 0 means 1
+	BinNameBytes int  // the length of each bin's name; 0 means 1
+	SetNameBytes int  // the length of the set's name; 0 means no set
+	KeyBytes     int  // the length of the key; 0 means that the key is not stored
+	IsTombstone  bool // the record is a tombstone, which has no body
 }
 
 // BodyBytes returns the length that record.AppendBody would produce, without encoding the record.
 // Generated workloads use it to size their values. A record that exceeds a limit yields the error of
 // package record. For the size of a record in a store, see store.Store.RecordSize.
-func (r Record) BodyBytes() (int, error) {
-	if r.Tomb {
+func (r RecordShape) BodyBytes() (int, error) {
+	if r.IsTombstone {
 		return 0, nil
 	}
-	nbins, name := max(r.Bins, 1), max(r.BinName, 1)
+	nbins, name := max(r.Bins, 1), max(r.BinNameBytes, 1)
 	switch {
-	case r.Value < 0:
+	case r.ValueBytes < 0:
 		return 0, errors.New("model: a value below 0 bytes")
-	case r.Set > record.MaxSet:
+	case r.SetNameBytes > record.MaxSet:
 		return 0, record.ErrSet
 	case name > record.MaxBinName:
 		return 0, record.ErrBinName
 	case nbins > record.MaxBins:
 		return 0, record.ErrBins
 	}
-	n := 1 + r.Set + uvarintLen(nbins)
-	if r.Key > 0 {
-		n += 1 + uvarintLen(r.Key) + r.Key
+	n := 1 + r.SetNameBytes + uvarintLen(nbins)
+	if r.KeyBytes > 0 {
+		n += 1 + uvarintLen(r.KeyBytes) + r.KeyBytes
 	}
-	each, more := r.Value/nbins, r.Value%nbins
-	n += nbins*(1+name) + r.Value + more*uvarintLen(each+1) + (nbins-more)*uvarintLen(each)
+	each, more := r.ValueBytes/nbins, r.ValueBytes%nbins
+	n += nbins*(1+name) + r.ValueBytes + more*uvarintLen(each+1) + (nbins-more)*uvarintLen(each)
 	if n > record.MaxSize {
 		return 0, record.ErrTooBig
 	}

@@ -9,12 +9,12 @@ import (
 )
 
 // encode makes the record that r describes with the node's own encoder.
-func encode(r Record) (record.Body, error) {
-	nbins, name := max(r.Bins, 1), max(r.BinName, 1)
+func encode(r RecordShape) (record.Body, error) {
+	nbins, name := max(r.Bins, 1), max(r.BinNameBytes, 1)
 	var bins []record.Bin
 	for i := range nbins {
-		size := r.Value / nbins
-		if i < r.Value%nbins {
+		size := r.ValueBytes / nbins
+		if i < r.ValueBytes%nbins {
 			size++
 		}
 		label := strings.Repeat("x", name)
@@ -27,19 +27,19 @@ func encode(r Record) (record.Body, error) {
 		bins = append(bins, record.Bin{Name: string(b), Value: record.Bytes(make([]byte, size))})
 	}
 	var key record.Value
-	if r.Key > 0 {
-		key = record.String(strings.Repeat("k", r.Key))
+	if r.KeyBytes > 0 {
+		key = record.String(strings.Repeat("k", r.KeyBytes))
 	}
-	return record.AppendBody(nil, strings.Repeat("s", r.Set), key, bins)
+	return record.AppendBody(nil, strings.Repeat("s", r.SetNameBytes), key, bins)
 }
 
 func TestBodyBytesAreWhatTheEncoderWrites(t *testing.T) {
 	for _, value := range []int{0, 1, 10, 100, 127, 128, 1000, 16383, 16384, 100_000, 1 << 20, 8 << 20} {
 		for _, bins := range []int{1, 2, 7, 36} {
-			for _, r := range []Record{
-				{Value: value, Bins: bins, BinName: 2},
-				{Value: value, Bins: bins, BinName: 15, Set: 63, Key: 20},
-				{Value: value, Bins: bins, BinName: 8, Set: 1, Key: 200},
+			for _, r := range []RecordShape{
+				{ValueBytes: value, Bins: bins, BinNameBytes: 2},
+				{ValueBytes: value, Bins: bins, BinNameBytes: 15, SetNameBytes: 63, KeyBytes: 20},
+				{ValueBytes: value, Bins: bins, BinNameBytes: 8, SetNameBytes: 1, KeyBytes: 200},
 			} {
 				body, err := encode(r)
 				got, gotErr := r.BodyBytes()
@@ -53,13 +53,13 @@ func TestBodyBytesAreWhatTheEncoderWrites(t *testing.T) {
 
 func TestLimitsAreThoseOfTheRecord(t *testing.T) {
 	for _, c := range []struct {
-		r    Record
+		r    RecordShape
 		want error
 	}{
-		{Record{Set: 64}, record.ErrSet},
-		{Record{BinName: 16}, record.ErrBinName},
-		{Record{Bins: 1025}, record.ErrBins},
-		{Record{Value: 8 << 20}, record.ErrTooBig},
+		{RecordShape{SetNameBytes: 64}, record.ErrSet},
+		{RecordShape{BinNameBytes: 16}, record.ErrBinName},
+		{RecordShape{Bins: 1025}, record.ErrBins},
+		{RecordShape{ValueBytes: 8 << 20}, record.ErrTooBig},
 	} {
 		if _, err := c.r.BodyBytes(); !errors.Is(err, c.want) {
 			t.Errorf("%+v: %v, want %v", c.r, err, c.want)

@@ -33,29 +33,29 @@ func (d Dist) Point(load float64) LatencyPoint {
 	return LatencyPoint{load, at(P50), at(P99), at(P999)}
 }
 
-// Response is the response time of one kind of operation as a function of the load. It is the non-decreasing function
+// ResponseTimeCurve is the response time of one kind of operation as a function of the load. It is the non-decreasing function
 // closest to the measured points, so that a search can assume that adding nodes never raises latency.
-type Response struct {
-	points []LatencyPoint
-	logs   [NumPercentiles][]float64 // the logarithm of the time at each point; nil if a point lacks the percentile
+type ResponseTimeCurve struct {
+	points   []LatencyPoint
+	logTimes [NumPercentiles][]float64 // the logarithm of the time at each point; nil if a point lacks the percentile
 }
 
-// NewResponse returns the response for valid points in order of load. There must be at least one.
-func NewResponse(points []LatencyPoint) *Response {
+// NewResponseTimeCurve returns the response for valid points in order of load. There must be at least one.
+func NewResponseTimeCurve(points []LatencyPoint) *ResponseTimeCurve {
 	// minWidth keeps the weight of a point without an interval finite.
 	const minWidth = 0.1
-	r := &Response{points: points}
+	r := &ResponseTimeCurve{points: points}
 	var weights []float64
 	for _, p := range points {
 		weights = append(weights, math.Pow(max(math.Log(p.P99.High/p.P99.Low), minWidth), -2))
 		for i, v := range []Interval{p.P50, p.P99, p.P999} {
-			r.logs[i] = append(r.logs[i], math.Log(v.Value))
+			r.logTimes[i] = append(r.logTimes[i], math.Log(v.Value))
 		}
 	}
-	if slices.Contains(r.logs[P999], math.Inf(-1)) {
-		r.logs[P999] = nil
+	if slices.Contains(r.logTimes[P999], math.Inf(-1)) {
+		r.logTimes[P999] = nil
 	}
-	for _, logs := range r.logs {
+	for _, logs := range r.logTimes {
 		makeAscending(logs, weights)
 	}
 	return r
@@ -77,13 +77,13 @@ func makeAscending(values, weights []float64) {
 	}
 }
 
-// Has reports whether every point has the percentile.
-func (r *Response) Has(percentile int) bool { return r.logs[percentile] != nil }
+// HasPercentile reports whether every point has the percentile.
+func (r *ResponseTimeCurve) HasPercentile(percentile int) bool { return r.logTimes[percentile] != nil }
 
 // At returns a percentile in microseconds. It is constant below the first point, and interpolated logarithmically between
 // points. Above the last point it grows as Slowdown does.
-func (r *Response) At(percentile int, load float64) float64 {
-	logs := r.logs[percentile]
+func (r *ResponseTimeCurve) At(percentile int, load float64) float64 {
+	logs := r.logTimes[percentile]
 	i := sort.Search(len(logs), func(i int) bool { return r.points[i].Load > load })
 	switch i {
 	case 0:
@@ -101,7 +101,7 @@ func Slowdown(load float64) float64 { return 1 / max(1-load, 0) }
 
 // Error returns the relative uncertainty of the p99, as the distance from the estimate to the 90th percentile of its
 // error. It is derived from the median width of the points' 95% intervals.
-func (r *Response) Error() float64 {
+func (r *ResponseTimeCurve) Error() float64 {
 	const normalQuantile975 = 1.96
 	var widths []float64
 	for _, p := range r.points {
@@ -116,7 +116,7 @@ const loadError = 0.15
 
 // P99Range returns the range of the p99 if the predicted load is off by up to loadError, widened by the factor spread.
 // The range also contains the interval of every measured point within those loads.
-func (r *Response) P99Range(load, spread float64) (low, high float64) {
+func (r *ResponseTimeCurve) P99Range(load, spread float64) (low, high float64) {
 	from, to := load/(1+loadError), min(load*(1+loadError), (1+load)/2)
 	low, high = r.At(P99, from)/spread, r.At(P99, to)*spread
 	for _, p := range r.points {
@@ -127,9 +127,9 @@ func (r *Response) P99Range(load, spread float64) (low, high float64) {
 	return low, high
 }
 
-// ShareOfMaximum returns a rate as a share of the maximum throughput. use returns the utilization without wake-ups at a
+// ShareOfMaxThroughput returns a rate as a share of the maximum throughput. use returns the utilization without wake-ups at a
 // multiple of that rate. The result is less than use(1) if batches grow with the rate.
-func ShareOfMaximum(use func(multiple float64) float64) float64 {
+func ShareOfMaxThroughput(use func(multiple float64) float64) float64 {
 	const rounds = 5 // each round at least halves the error, unless batches cause most of the cost
 	share, factor := 1.0, 0.0
 	for i := 0; i < rounds && share > 0 && math.Abs(factor-1) > 1e-12; i++ {

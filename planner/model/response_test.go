@@ -9,7 +9,7 @@ func TestAnImpreciseOutlierHardlyMovesTheResponse(t *testing.T) {
 	point := func(load, p99, width float64) LatencyPoint {
 		return LatencyPoint{Load: load, P50: Interval{100, 100, 100}, P99: Interval{p99, p99 / width, p99 * width}}
 	}
-	r := NewResponse([]LatencyPoint{point(0.1, 16000, 8), point(0.4, 1000, 2), point(0.7, 4000, 2)})
+	r := NewResponseTimeCurve([]LatencyPoint{point(0.1, 16000, 8), point(0.4, 1000, 2), point(0.7, 4000, 2)})
 	pooled := 1000 * math.Pow(16, 1.0/(1+9)) // an interval three times as wide has a ninth of the weight
 	near(t, "at the outlier", r.At(P99, 0.1), pooled, 1e-9)
 	near(t, "after the outlier", r.At(P99, 0.4), pooled, 1e-9)
@@ -22,8 +22,8 @@ func TestAnImpreciseOutlierHardlyMovesTheResponse(t *testing.T) {
 
 func TestShareOfMaximumAllowsForLargerBatches(t *testing.T) {
 	// Operations need 0.2 of a core and batches 0.2 at any rate, so four times the rate saturates the core.
-	near(t, "share", ShareOfMaximum(func(multiple float64) float64 { return 0.2*multiple + 0.2 }), 0.25, 0.002)
-	if got := ShareOfMaximum(func(float64) float64 { return 0 }); got != 0 {
+	near(t, "share", ShareOfMaxThroughput(func(multiple float64) float64 { return 0.2*multiple + 0.2 }), 0.25, 0.002)
+	if got := ShareOfMaxThroughput(func(float64) float64 { return 0 }); got != 0 {
 		t.Errorf("share without load = %g", got)
 	}
 }

@@ -6,22 +6,22 @@ import (
 	"math"
 )
 
-// Triple is a number that may be uncertain: its 10th, 50th and 90th percentile. All three are equal for
-// an exact number. The zero Triple is exactly 0.
-type Triple struct{ P10, P50, P90 float64 }
+// Estimate is a number that may be uncertain: its 10th, 50th and 90th percentile. All three are equal for
+// an exact number. The zero Estimate is exactly 0.
+type Estimate struct{ P10, P50, P90 float64 }
 
-// Point returns the Triple of a number known exactly.
-func Point(v float64) Triple { return Triple{v, v, v} }
+// Exact returns the Estimate of a number known exactly.
+func Exact(v float64) Estimate { return Estimate{v, v, v} }
 
-// Between returns the Triple with the given 10th, 50th and 90th percentiles.
-func Between(p10, p50, p90 float64) Triple { return Triple{p10, p50, p90} }
+// NewEstimate returns the Estimate with the given 10th, 50th and 90th percentiles.
+func NewEstimate(p10, p50, p90 float64) Estimate { return Estimate{p10, p50, p90} }
 
 // Uncertain reports whether the three percentiles differ.
-func (t Triple) Uncertain() bool { return t.P10 != t.P50 || t.P50 != t.P90 }
+func (t Estimate) Uncertain() bool { return t.P10 != t.P50 || t.P50 != t.P90 }
 
 // Check returns an error unless the percentiles are finite, not below zero
 // and in order.
-func (t Triple) Check() error {
+func (t Estimate) Check() error {
 	switch {
 	case math.IsNaN(t.P10+t.P50+t.P90) || math.IsInf(t.P10+t.P50+t.P90, 0):
 		return fmt.Errorf("%v: want finite numbers", t)
@@ -40,9 +40,9 @@ const normalQuantile90 = 1.2815515655446004
 // assumed distribution.
 const maxNormalDeviate = 2.5
 
-// At returns the value at the standard normal deviate z. That is P50 at 0, and P10 and P90 at -1.28 and 1.28. Each side
+// AtDeviate returns the value at the standard normal deviate z. That is P50 at 0, and P10 and P90 at -1.28 and 1.28. Each side
 // of the median is log-normal, or linear if one of its percentiles is zero. The result is never negative.
-func (t Triple) At(z float64) float64 {
+func (t Estimate) AtDeviate(z float64) float64 {
 	if !t.Uncertain() {
 		return t.P50
 	}
@@ -57,20 +57,20 @@ func (t Triple) At(z float64) float64 {
 	return t.P50 * math.Pow(edge/t.P50, s)
 }
 
-// Times returns the Triple with every percentile multiplied by k >= 0.
-func (t Triple) Times(k float64) Triple { return Triple{t.P10 * k, t.P50 * k, t.P90 * k} }
+// Times returns the Estimate with every percentile multiplied by k >= 0.
+func (t Estimate) Times(k float64) Estimate { return Estimate{t.P10 * k, t.P50 * k, t.P90 * k} }
 
-// Widen returns the Triple with P10 and P90 moved away from P50 by the relative error e, to allow
+// Widen returns the Estimate with P10 and P90 moved away from P50 by the relative error e, to allow
 // for the model's measured error.
-func (t Triple) Widen(e float64) Triple {
+func (t Estimate) Widen(e float64) Estimate {
 	if e <= 0 {
 		return t
 	}
-	return Triple{t.P10 / (1 + e), t.P50, t.P90 * (1 + e)}
+	return Estimate{t.P10 / (1 + e), t.P50, t.P90 * (1 + e)}
 }
 
 // String returns a text such as "5" or "[4, 5, 7]".
-func (t Triple) String() string {
+func (t Estimate) String() string {
 	if !t.Uncertain() {
 		return fmt.Sprintf("%.4g", t.P50)
 	}
@@ -78,7 +78,7 @@ func (t Triple) String() string {
 }
 
 // MarshalJSON encodes an exact value as a number, and any other as an array of the percentiles.
-func (t Triple) MarshalJSON() ([]byte, error) {
+func (t Estimate) MarshalJSON() ([]byte, error) {
 	if !t.Uncertain() {
 		return json.Marshal(t.P50)
 	}
@@ -86,16 +86,16 @@ func (t Triple) MarshalJSON() ([]byte, error) {
 }
 
 // UnmarshalJSON decodes the output of MarshalJSON.
-func (t *Triple) UnmarshalJSON(b []byte) error {
+func (t *Estimate) UnmarshalJSON(b []byte) error {
 	var v float64
 	if json.Unmarshal(b, &v) == nil {
-		*t = Point(v)
+		*t = Exact(v)
 		return t.Check()
 	}
 	var list []float64
 	if err := json.Unmarshal(b, &list); err != nil || len(list) != 3 {
 		return fmt.Errorf("%s: want a number or [p10, p50, p90]", b)
 	}
-	*t = Triple{list[0], list[1], list[2]}
+	*t = Estimate{list[0], list[1], list[2]}
 	return t.Check()
 }

@@ -14,10 +14,10 @@ import (
 // measuredModel returns a valid model whose device has two channels and reads in 100 us.
 func measuredModel(t *testing.T) *Model {
 	m, times := Priors(), newDist(t, []float64{0, 1}, []float64{100, 100})
-	m.Prior, m.Read, m.Write = false, times, times.Scale(2)
-	m.Devices = map[string]Device{"d": {Channels: 2, Read: times, Write: times, ReadIOPS: 1, WriteIOPS: 2, ReadBytes: 3,
-		WriteBytes: 4,
-		ReadCPU:    5, WriteCPU: 6, WakeCPU: 7}}
+	m.IsDefaultEstimate, m.IdleReadLatency, m.IdleWriteLatency = false, times, times.Scale(2)
+	m.Devices = map[string]Device{"d": {Channels: 2, ReadLatency: times, WriteLatency: times, ReadIOPS: 1, WriteIOPS: 2, ReadBytesPerSec: 3,
+		WriteBytesPerSec: 4,
+		ReadCPU:          5, WriteCPU: 6, WakeCPU: 7}}
 	return m
 }
 
@@ -40,19 +40,19 @@ func TestModelIsValidUpToEachLimit(t *testing.T) {
 		{"device_factor", 0, -0.1, func(m *Model, v float64) { m.DeviceFactor = v }},
 		{"idle_cpu_us", 0, -0.1, func(m *Model, v float64) { m.IdleCPU = v }},
 		{"idle_cpu_us", 0, math.Inf(1), func(m *Model, v float64) { m.IdleCPU = v }},
-		{"scale", 0, -0.1, func(m *Model, v float64) { m.Scale.Alpha = v }},
-		{"scale", 0, -0.1, func(m *Model, v float64) { m.Scale.Beta = v }},
-		{"scale", 0, math.Inf(1), func(m *Model, v float64) { m.Scale.Beta = v }},
+		{"scale", 0, -0.1, func(m *Model, v float64) { m.Scalability.Alpha = v }},
+		{"scale", 0, -0.1, func(m *Model, v float64) { m.Scalability.Beta = v }},
+		{"scale", 0, math.Inf(1), func(m *Model, v float64) { m.Scalability.Beta = v }},
 		{"errors.throughput", 0, -0.1, func(m *Model, v float64) { m.Errors.Throughput = v }},
 		{"errors.p99: the model is contradicted by its own runs, with an error of 101%", 1, 1.01,
 			func(m *Model, v float64) { m.Errors.P99 = v }},
-		{"the mean read takes 100 us", 200, 201, func(m *Model, v float64) { m.ReadCPU = Point(v) }},
+		{"the mean read takes 100 us", 200, 201, func(m *Model, v float64) { m.ReadCPU = Exact(v) }},
 		{"channels", 1, 0, device(func(d *Device, v float64) { d.Channels = int(v) })},
 		{"channels", 65536, 65537, device(func(d *Device, v float64) { d.Channels = int(v) })},
 		{"read_cpu_us", 0, -0.1, device(func(d *Device, v float64) { d.WakeCPU = v })},
 		{"read_cpu_us", 0, math.Inf(1), device(func(d *Device, v float64) { d.WriteCPU = v })},
-		{"migrate_records_per_s", 0, -0.1, device(func(d *Device, v float64) { d.MigrateRecords = v })},
-		{"rates", 0.1, 0, device(func(d *Device, v float64) { d.WriteBytes = v })},
+		{"migrate_records_per_s", 0, -0.1, device(func(d *Device, v float64) { d.MigrateRecordsPerSec = v })},
+		{"rates", 0.1, 0, device(func(d *Device, v float64) { d.WriteBytesPerSec = v })},
 		{"read_iops", 40000, 40001, device(func(d *Device, v float64) { d.ReadIOPS = v })}, // twice what the channels serve
 	} {
 		m := measuredModel(t)
@@ -64,14 +64,14 @@ func TestModelIsValidUpToEachLimit(t *testing.T) {
 		}
 	}
 	m := measuredModel(t)
-	m.Write = Dist{}
-	expect.Equal(t, "valid and predicts latency with reads only", [2]bool{m.Validate() == nil, m.Latency()}, [2]bool{})
+	m.IdleWriteLatency = Dist{}
+	expect.Equal(t, "valid and predicts latency with reads only", [2]bool{m.Validate() == nil, m.HasLatency()}, [2]bool{})
 }
 
 func TestModelSurvivesItsFile(t *testing.T) {
 	want, path := measuredModel(t), filepath.Join(t.TempDir(), "model.json")
 	old := *want
-	old.Transfer = Triple{} // which stands for the default
+	old.CPUScalingError = Estimate{} // which stands for the default
 	if err := old.Save(path); err != nil {
 		t.Fatal(err)
 	}
@@ -90,10 +90,10 @@ func TestModelSurvivesItsFile(t *testing.T) {
 func TestScaleCPUChangesOnlyTheCostsOfRequests(t *testing.T) {
 	m, was := measuredModel(t), measuredModel(t)
 	want := measuredModel(t)
-	for _, cost := range []*Triple{&want.ReadCPU, &want.WriteCPU, &want.ReplicaCPU, &want.PerKiBCPU, &want.ReplicaKiBCPU,
+	for _, cost := range []*Estimate{&want.ReadCPU, &want.WriteCPU, &want.ReplicaCPU, &want.PerKiBCPU, &want.ReplicaKiBCPU,
 		&want.BatchCPU,
 		&want.ReplicaBatchCPU, &want.WakeCPU, &want.ReplicaWakeCPU} {
-		*cost = Triple{3 * cost.P10, 3 * cost.P50, 3 * cost.P90}
+		*cost = Estimate{3 * cost.P10, 3 * cost.P50, 3 * cost.P90}
 	}
 	d := want.Devices["d"]
 	d.ReadCPU, d.WriteCPU, d.WakeCPU = 15, 18, 21
@@ -107,15 +107,15 @@ func TestScaleCPUChangesOnlyTheCostsOfRequests(t *testing.T) {
 func TestWhichCostsAreDefaults(t *testing.T) {
 	for field, want := range map[string][2]bool{"wake_cpu_us": {}, "per_kib_cpu_us": {true, false},
 		"migrate_records_per_s": {false, true}} {
-		m := &Model{Unmeasured: []string{"scale", field}}
+		m := &Model{UnmeasuredFields: []string{"scale", field}}
 		expect.Equal(t, "CPU and rebuild rate without "+field, [2]bool{m.UsesDefaultCPU(), m.UsesDefaultRebuildRate()}, want)
 	}
 	m := measuredModel(t)
-	expect.Equal(t, "latency and batching", [3]bool{m.Latency(), m.Batching(), new(Model).Batching()}, [3]bool{true, true, false})
-	m.Prior = true
-	expect.Equal(t, "defaults and latency of a prior", [2]bool{m.UsesDefaultRebuildRate(), m.Latency()}, [2]bool{true, false})
-	m = &Model{WriteCPU: Between(1, 2, 3), ReadCPU: Point(4), Failover: Between(5, 6, 7)}
-	expect.Equal(t, "uncertain", fmt.Sprint(m.Uncertain()), "[{model.failover_s [5, 6, 7]} {model.write_cpu_us [1, 2, 3]}]")
+	expect.Equal(t, "latency and batching", [3]bool{m.HasLatency(), m.HasBatchCosts(), new(Model).HasBatchCosts()}, [3]bool{true, true, false})
+	m.IsDefaultEstimate = true
+	expect.Equal(t, "defaults and latency of a prior", [2]bool{m.UsesDefaultRebuildRate(), m.HasLatency()}, [2]bool{true, false})
+	m = &Model{WriteCPU: NewEstimate(1, 2, 3), ReadCPU: Exact(4), Failover: NewEstimate(5, 6, 7)}
+	expect.Equal(t, "uncertain", fmt.Sprint(m.UncertainInputs()), "[{model.failover_s [5, 6, 7]} {model.write_cpu_us [1, 2, 3]}]")
 }
 
 func TestPlansUseTheNamedDeviceOrNVMeOrTheSlowest(t *testing.T) {

@@ -33,27 +33,28 @@ func (f *trafficLoad) add(o trafficLoad, factor float64) {
 // billedTraffic is the traffic that a provider may bill, in GiB a month at all sites.
 type billedTraffic struct {
 	Replication, Clients, XDR float64
-	// Avoidable is the client traffic that is saved if clients read from a replica in their own zone.
-	Avoidable float64
+	// AvoidableClientGiB is the client traffic that is saved if clients read from a replica in their own zone.
+	AvoidableClientGiB float64
 }
 
-// Transfer returns the billable traffic of a layout. Clients are spread evenly over the zones. They send every
+// BilledTraffic returns the billable traffic of a layout. Clients are spread evenly over the zones. They send every
 // operation to the partition's master, except for reads from their own zone. One site serves and ships each write, and
 // every site replicates it internally.
-func (d *Demand) Transfer(f *trafficLoad, l Layout, k *Machine) billedTraffic {
+func (d *Demand) BilledTraffic(f *trafficLoad, l Layout, k *Machine) billedTraffic {
 	const month = planfile.HoursPerMonth * 3600.0 / GiB
 	zones := float64(max(l.Racks, 1))
 	away := (zones - 1) / zones
 	remote := replicasInOtherZones(l.Copies, max(l.Racks, 1))
 	onlyReplica := (min(float64(l.Copies), zones) - 1) / zones // share of reads with a replica, but not the master, in their zone
 	t := billedTraffic{
-		Avoidable:   (f.readBytes + 2*f.reads*k.RequestBytes) * onlyReplica * month,
-		Replication: (f.writeBytes + f.writes*k.RequestBytes) * remote * d.Sites * month,
-		Clients:     (f.opBytes + 2*f.ops*k.RequestBytes) * away * month, // a request and a response
-		XDR:         f.shippedBytes * max(d.Ships, d.Sites-1) * month,    // in a ring or chain, other sites forward the writes
+		AvoidableClientGiB: (f.readBytes + 2*f.reads*k.MessageOverheadBytes) * onlyReplica * month,
+		Replication:        (f.writeBytes + f.writes*k.MessageOverheadBytes) * remote * d.Sites * month,
+		Clients:            (f.opBytes + 2*f.ops*k.MessageOverheadBytes) * away * month, // a request and a response
+		// In a ring or chain, other sites forward the writes.
+		XDR: f.shippedBytes * max(d.XDRTargets, d.Sites-1) * month,
 	}
 	if d.ZoneReads {
-		t.Clients -= t.Avoidable
+		t.Clients -= t.AvoidableClientGiB
 	}
 	return t
 }
@@ -75,15 +76,15 @@ func replicasInOtherZones(copies, zones int) float64 {
 
 // Bill returns the bill of a layout. Its total is NaN if the machine's price is unknown.
 func (d *Demand) Bill(f *trafficLoad, l Layout, k *Machine) planfile.Bill {
-	t, hours := d.Transfer(f, l, k), float64(l.Nodes)*d.Sites*planfile.HoursPerMonth
-	b := planfile.Bill{Machines: hours * k.Dollars, Disks: hours * k.DiskDollars,
+	t, hours := d.BilledTraffic(f, l, k), float64(l.Nodes)*d.Sites*planfile.HoursPerMonth
+	b := planfile.Bill{Machines: hours * k.USDPerHour, Disks: hours * k.DiskUSDPerHour,
 		Replication: t.Replication * k.ZonePrice, Clients: t.Clients * k.ZonePrice, XDR: t.XDR * k.XDRPrice}
 	files := d.fileRequirement(k)
 	b.Disks += files.price(l.Nodes, l.Copies) * d.Sites * planfile.HoursPerMonth
 	if k.Managed { // the service bills neither replication nor licenses
 		b.Replication = 0
 	} else {
-		b.Licenses = float64(l.Nodes)*d.Sites*d.Req.License.PerNode + d.Body/1e12*d.Req.License.PerTB
+		b.Licenses = float64(l.Nodes)*d.Sites*d.Req.License.PerNode + d.BodyBytes/1e12*d.Req.License.PerTB
 	}
 	b.USDPerMonth = b.Machines + b.Disks + b.Traffic() + b.Licenses
 	return b
@@ -91,8 +92,8 @@ func (d *Demand) Bill(f *trafficLoad, l Layout, k *Machine) planfile.Bill {
 
 // trafficPrices returns the dollars per GiB between zones and to other clusters. The
 // requirements override the provider's prices, and a machine without a provider pays nothing.
-func trafficPrices(t *catalog.Type, r *requirements.Traffic) (zone, xdr float64) {
-	if p := t.Traffic(); p != nil {
+func trafficPrices(t *catalog.MachineType, r *requirements.Traffic) (zone, xdr float64) {
+	if p := t.TrafficPrices(); p != nil {
 		zone, xdr = p.CrossZone, p.CrossRegion
 	}
 	if r.XDR != nil {
@@ -109,7 +110,7 @@ func trafficPrices(t *catalog.Type, r *requirements.Traffic) (zone, xdr float64)
 
 // DiskPrice is the dollars per hour of a node's network disk. A disk that is not sized yet
 // counts as free, which is a lower bound.
-func DiskPrice(t *catalog.Type) float64 {
+func DiskPrice(t *catalog.MachineType) float64 {
 	if t.Volume == nil || t.Volume.Unsized {
 		return 0
 	}
@@ -119,12 +120,12 @@ func DiskPrice(t *catalog.Type) float64 {
 // PriceTraffic sets the costs of a choice other than its machines: the traffic under load f, the licenses, and the
 // disks for snapshots and append-only files.
 func (pl *Planner) PriceTraffic(c *Choice, f *trafficLoad) {
-	k := pl.MedianMachine(c.Kind)
+	k := pl.MedianMachine(c.MachineType)
 	none := c.Layout
 	none.Nodes = 0
-	b := pl.Base.Bill(f, none, &k)
-	c.Traffic, c.Sites = (b.Traffic()+b.Licenses)/planfile.HoursPerMonth, pl.Base.Sites
-	c.files = pl.Base.fileRequirement(&k)
+	b := pl.MedianDemand.Bill(f, none, &k)
+	c.FixedUSDPerHour, c.Sites = (b.Traffic()+b.Licenses)/planfile.HoursPerMonth, pl.MedianDemand.Sites
+	c.files = pl.MedianDemand.fileRequirement(&k)
 	if !k.Managed {
 		c.licenseUSDPerHour = pl.Req.License.PerNode / planfile.HoursPerMonth
 	}
@@ -132,26 +133,26 @@ func (pl *Planner) PriceTraffic(c *Choice, f *trafficLoad) {
 
 // nodePrice returns the dollars per hour that one more node at each site adds to the bill.
 func (c *Choice) nodePrice() float64 {
-	return (c.Kind.USDPerHour + DiskPrice(c.Kind) + c.licenseUSDPerHour) * c.Sites
+	return (c.MachineType.USDPerHour + DiskPrice(c.MachineType) + c.licenseUSDPerHour) * c.Sites
 }
 
-// Total is the whole bill in dollars per hour, NaN if the machine's price is unknown.
-func (c *Choice) Total() float64 {
-	return float64(c.Layout.Nodes)*c.nodePrice() + c.files.price(c.Layout.Nodes, c.Layout.Copies)*c.Sites + c.Traffic
+// TotalUSDPerHour is the whole bill in dollars per hour, NaN if the machine's price is unknown.
+func (c *Choice) TotalUSDPerHour() float64 {
+	return float64(c.Layout.Nodes)*c.nodePrice() + c.files.price(c.Layout.Nodes, c.Layout.Copies)*c.Sites + c.FixedUSDPerHour
 }
 
 // Bill returns the itemized bill of a choice, or nil if the machine's price is unknown.
 func (pl *Planner) Bill(c *Choice) *planfile.Bill {
-	k := pl.MedianMachine(c.Kind)
-	b := pl.Base.Bill(&pl.Base.Stated, c.Layout, &k)
+	k := pl.MedianMachine(c.MachineType)
+	b := pl.MedianDemand.Bill(&pl.MedianDemand.StatedLoad, c.Layout, &k)
 	if math.IsNaN(b.USDPerMonth) {
 		return nil
 	}
 	return &b
 }
 
-// ZeroNaN returns v, or 0 if v is NaN.
-func ZeroNaN(v float64) float64 {
+// ZeroIfNaN returns v, or 0 if v is NaN.
+func ZeroIfNaN(v float64) float64 {
 	if math.IsNaN(v) {
 		return 0
 	}

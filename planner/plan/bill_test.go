@@ -42,7 +42,7 @@ func TestRemoteReplicasAreThoseOfTheRealTable(t *testing.T) {
 			}
 		}
 		d := Demand{siteDemand: siteDemand{Sites: 1}}
-		got := d.Transfer(&trafficLoad{writeBytes: GiB / (planfile.HoursPerMonth * 3600.0)}, l, &Machine{}).Replication
+		got := d.BilledTraffic(&trafficLoad{writeBytes: GiB / (planfile.HoursPerMonth * 3600.0)}, l, &Machine{}).Replication
 		if math.Abs(got/remote-1) > 0.05 {
 			t.Errorf("%+v: %.3f remote replicas, the table has %.3f", l, got, remote)
 		}
@@ -68,7 +68,7 @@ func TestZoneReadsArePricedByTheRealTable(t *testing.T) {
 		}
 		const one = GiB / (planfile.HoursPerMonth * 3600.0)
 		d := Demand{siteDemand: siteDemand{Sites: 1, ZoneReads: true}}
-		if got := d.Transfer(&trafficLoad{opBytes: one, readBytes: one}, l, &Machine{}).Clients; math.Abs(got-want) > 0.01 {
+		if got := d.BilledTraffic(&trafficLoad{opBytes: one, readBytes: one}, l, &Machine{}).Clients; math.Abs(got-want) > 0.01 {
 			t.Errorf("%+v: %.3f of the reads leave their zone, the table has %.3f", l, got, want)
 		}
 	}
@@ -90,9 +90,9 @@ func checkBill(t *testing.T, f *fixture, nodes int, want planfile.Bill) {
 	equal(t, "Licenses", got.Licenses, want.Licenses)
 	total := want.Machines + want.Disks + want.Replication + want.Clients + want.XDR + want.Licenses
 	equal(t, "USDPerMonth", got.USDPerMonth, total)
-	equal(t, "Total", c.Total(), total/730)
+	equal(t, "Total", c.TotalUSDPerHour(), total/730)
 	equal(t, "Cluster().USDPerMonth", *c.Cluster().USDPerMonth, total)
-	least := (&Candidate{Choice: *c, Least: nodes, minDiskPrice: want.Disks / 730 / float64(nodes)}).LeastCost()
+	least := (&Candidate{Choice: *c, NodesLowerBound: nodes, minDiskPrice: want.Disks / 730 / float64(nodes)}).CostLowerBound()
 	equal(t, "LeastCost", least, total/730)
 }
 
@@ -103,7 +103,7 @@ func TestBillItems(t *testing.T) {
 		read    = 160e3 * (2000 + 2*60) * gibPerMonth
 		clients = read + (40e3*2000+45e3*2*60)*gibPerMonth
 	)
-	shipped := (40e3*model.LinkCostOf(2000).Bytes + 5e3*model.LinkCostOf(0).Bytes) * gibPerMonth
+	shipped := (40e3*model.XDRCostOf(2000).Bytes + 5e3*model.XDRCostOf(0).Bytes) * gibPerMonth
 	on := func(provider string, sets ...string) *fixture {
 		f := aerospikeFixture(t, "deletes=5k/s", "peak-factor=3", "growth-per-month=0.1", "horizon-months=2").set(sets...)
 		f.machineType().Provider = provider

@@ -16,7 +16,7 @@ const TypicalElements = 10
 // elementsPerRead is the uncertain number of elements that a read returns. It places a command between the light and
 // the heavy command of a store.CommandCost. The range is an assumption, chosen so that the most extreme samples cost
 // about as much as those two commands.
-var elementsPerRead = model.Between(3, TypicalElements, 30)
+var elementsPerRead = model.NewEstimate(3, TypicalElements, 30)
 
 // CommandMix describes the commands of a namespace that are not plain reads and writes.
 type CommandMix struct {
@@ -43,7 +43,7 @@ func CommandsOf(r *requirements.Requirements, n *requirements.Namespace, s store
 			continue
 		}
 		all = append(all, c)
-		if hashes := n.Observed.Hashes; hashes > 0 {
+		if hashes := n.Observed.HashShare; hashes > 0 {
 			used = c.Kind == requirements.Hashes || used && hashes < m.Share
 		}
 		if used {
@@ -54,7 +54,7 @@ func CommandsOf(r *requirements.Requirements, n *requirements.Namespace, s store
 	switch {
 	case m.Share > 0 && len(m.Collections) == 0:
 		m.Collections = all
-	case !located && len(m.Collections) > 0 && r.Today.Watched == 0:
+	case !located && len(m.Collections) > 0 && r.CurrentCluster.WatchedSeconds == 0:
 		m.Share = 1
 	case m.Share == 0:
 		m.Collections = nil
@@ -63,14 +63,14 @@ func CommandsOf(r *requirements.Requirements, n *requirements.Namespace, s store
 }
 
 func collectionShare(n *requirements.Namespace) float64 {
-	return max(n.Observed.Collections, n.Observed.Hashes)
+	return max(n.Observed.CollectionShare, n.Observed.HashShare)
 }
 
 // uncertainCommands returns elementsPerRead as an input, if a namespace has collections or scripts.
-func uncertainCommands(r *requirements.Requirements, s store.Store) []model.Named {
+func uncertainCommands(r *requirements.Requirements, s store.Store) []model.UncertainInput {
 	for i := range r.Namespaces {
 		if m := CommandsOf(r, &r.Namespaces[i], s); m.Share > 0 || m.Scripts != nil {
-			return []model.Named{{Name: "model.elements_per_read", Value: &elementsPerRead}}
+			return []model.UncertainInput{{Name: "model.elements_per_read", Value: &elementsPerRead}}
 		}
 	}
 	return nil
@@ -83,8 +83,8 @@ type commandLoad struct {
 }
 
 // interpolateCost returns the cost of a command that reads the given number of elements.
-func interpolateCost(t model.Triple, elements float64) float64 {
-	return t.At(math.Log10(max(elements, 1)/TypicalElements) * normalQuantile(0.9))
+func interpolateCost(t model.Estimate, elements float64) float64 {
+	return t.AtDeviate(math.Log10(max(elements, 1)/TypicalElements) * normalQuantile(0.9))
 }
 
 // meanLoad returns the load of one operation on records of the given encoded size.
@@ -150,6 +150,6 @@ func (d *Demand) readCommandCores(k *Machine) float64 {
 // writeCommandCores returns the cores that one replica of all writes needs beyond plain writes. The result includes
 // the cost of the append-only file.
 func (d *Demand) writeCommandCores(k *Machine) float64 {
-	c := &d.process.Append
+	c := &d.process.AOFCost
 	return d.commandWriteCores + (d.extraWrites+d.Writes*c.Write)*k.WriteCPU + d.WriteBytes*c.Byte*k.perByteCPU
 }

@@ -32,7 +32,7 @@ func TestCommandsOnCollectionsMoveElements(t *testing.T) {
 		equal(t, "bytes written", d.WriteBytes, 10e3*c.WriteBytes.P50)
 		equal(t, "cores for reads", d.readCommandCores(k), 20e3*(c.Read.P50-1)*2e-6)
 		equal(t, "cores for writes", d.writeCommandCores(k), 10e3*(c.Write.P50-1)*3e-6)
-		within(t, "memory", d.Memory, 4e9/32*c.ElementMemory, 0.05)
+		within(t, "memory", d.MemoryBytes, 4e9/32*c.ElementMemory, 0.05)
 
 		pl, choices := f.search()
 		if best := choices[0]; !best.Feasible || best.Layout.Nodes > 3 {
@@ -52,7 +52,7 @@ func TestObservedCommandsReplaceTheDefaults(t *testing.T) {
 		"observed-read-cpu=3us", "observed-write-cpu=5us", "observed-memory-per-key=30MB").medians()
 	equal(t, "bytes", d.ReadBytes+d.WriteBytes, 20e3*70+10e3*50)
 	equal(t, "cores", d.readCommandCores(k)+d.writeCommandCores(k), 20e3*2e-6+10e3*4e-6)
-	equal(t, "memory", d.Memory, 200*30e6)
+	equal(t, "memory", d.MemoryBytes, 200*30e6)
 }
 
 func TestACommandMovesAtMostItsRecord(t *testing.T) {
@@ -88,7 +88,7 @@ func TestSmallCollectionsTakeTheMeasuredMemory(t *testing.T) {
 		fix := newFixture(t, product, "records=1000", "key-bytes=24", "collection-share=100%").set(sets...)
 		fix.Model.StoreVersion = version
 		d, _ := fix.medians()
-		within(t, fmt.Sprint(name, sets), d.Memory/1000, want, 0.15)
+		within(t, fmt.Sprint(name, sets), d.MemoryBytes/1000, want, 0.15)
 	}
 	f("redis@7.0", 4344, "application.features=streams", "value-size=320B")
 	f("valkey@9.1", 8457, "application.features=streams", "value-size=3200B")

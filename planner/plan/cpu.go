@@ -7,7 +7,7 @@ import (
 )
 
 // batchCosts are the CPU costs that do not grow with the number of operations in a batch, in
-// seconds. See model.Batches.
+// seconds. See model.BatchRates.
 type batchCosts struct {
 	Client, Replica   float64
 	wake, replicaWake float64
@@ -16,25 +16,25 @@ type batchCosts struct {
 	correctionFactor  float64 // the factor by which a Correction has scaled all CPU costs
 }
 
-// busyCores returns the cores that a process uses; see model.Busy. A Correction has already scaled work and wake. The
+// busyCores returns the cores that a process uses; see model.BusyCores. A Correction has already scaled work and wake. The
 // available cores are scaled by the same factor, so that the result is proportional to the Correction.
 func (b *batchCosts) busyCores(work, wake, cores float64) float64 {
-	return model.Busy(work+b.idleCores, wake, cores*b.correctionFactor)
+	return model.BusyCores(work+b.idleCores, wake, cores*b.correctionFactor)
 }
 
 // CPUUse is the cores that one node uses for client requests, by purpose.
 type CPUUse struct {
 	Reads, Writes, Replicas float64
 	Data                    float64 // the costs per byte and per device write
-	Shipping                float64 // XDR
+	XDR                     float64 // XDR
 	Batches                 float64
-	Waking                  float64 // wake-ups and idle work
-	Count                   model.Batches
+	WakeAndIdle             float64 // wake-ups and idle work
+	BatchRates              model.BatchRates
 }
 
 // Total returns the sum of all purposes.
 func (c *CPUUse) Total() float64 {
-	return c.Reads + c.Writes + c.Replicas + c.Data + c.Shipping + c.Batches + c.Waking
+	return c.Reads + c.Writes + c.Replicas + c.Data + c.XDR + c.Batches + c.WakeAndIdle
 }
 
 // NodeCPU returns the CPU use of a multi-threaded node under the demand. serve is the node's share of all operations,
@@ -55,19 +55,19 @@ func (c *CPUUse) compute(d *Demand, l *Layout, serve, take float64, k *Machine) 
 	t.Replicas = float64(min(l.Copies, l.Nodes) - 1)
 	t.Peers = float64(l.Nodes - 1)
 	t.Threads = k.VCPU
-	c.Count = t.Batches()
+	c.BatchRates = t.BatchRates()
 	replica := max(take-serve, 0)
 	c.Reads = t.Reads*k.ReadCPU + t.DeviceReads*k.DeviceCPU
 	c.Writes = t.Writes * k.WriteCPU
 	c.Replicas = replica * d.Writes * k.ReplicaCPU
 	c.Data = (d.ReadBytes*serve+d.WriteBytes*take)*k.perByteCPU + take*d.flashWrites*k.deviceWriteCPU +
 		replica*d.WriteBytes*k.replicaByteCPU + d.storageOptionCores(serve, take, k)
-	c.Shipping = serve * d.xdrCores(k)
-	c.Batches = c.Count.Client*k.Batch.Client + c.Count.Replica*k.Batch.Replica
-	c.Waking = 0
+	c.XDR = serve * d.xdrCores(k)
+	c.Batches = c.BatchRates.Client*k.Batch.Client + c.BatchRates.Replica*k.Batch.Replica
+	c.WakeAndIdle = 0
 	work := c.Total()
-	wake := c.Count.Wakes*k.Batch.wake + c.Count.ReplicaWakes*k.Batch.replicaWake + c.Count.DeviceWakes*k.Batch.deviceWake
-	c.Waking = k.Batch.busyCores(work, wake, k.VCPU) - work
+	wake := c.BatchRates.Wakes*k.Batch.wake + c.BatchRates.ReplicaWakes*k.Batch.replicaWake + c.BatchRates.DeviceWakes*k.Batch.deviceWake
+	c.WakeAndIdle = k.Batch.busyCores(work, wake, k.VCPU) - work
 }
 
 // shardCPU holds the cores that the processes of one shard use.
@@ -92,7 +92,7 @@ func (d *Demand) shardCPU(copies int, share float64, k *Machine) shardCPU {
 		Peers:    replicas,
 		Threads:  1,
 	}
-	n, b := t.Batches(), &k.Batch
+	n, b := t.BatchRates(), &k.Batch
 	stream, perByte := n.Replica*b.Replica/2, k.perByteCPU*p.ByteFactor
 	commands, batches := t.Reads*k.ReadCPU+t.Writes*k.WriteCPU, n.Client*b.Client+stream
 	serial := share * (d.readCommandCores(k) + d.writeCommandCores(k) + d.xdrCores(k))
@@ -101,9 +101,9 @@ func (d *Demand) shardCPU(copies int, share float64, k *Machine) shardCPU {
 	all := serial + commands + batches*p.BatchFactor + bytes
 	c := shardCPU{busiestThread: all, wakeCores: n.Wakes * b.wake}
 	c.primary = b.busyCores(all, c.wakeCores, threads)
-	switch main := serial + commands*mainCommandShare(&p, n.Client, t.Reads+t.Writes) + batches*p.MainBatches; {
+	switch main := serial + commands*mainCommandShare(&p, n.Client, t.Reads+t.Writes) + batches*p.MainBatchShare; {
 	case threads == 1:
-	case p.Blocking:
+	case p.MainThreadBlocks:
 		c.busiestThread = main + (all-main)/threads
 	default:
 		c.busiestThread = max(main, (all-main)/(threads-1))
@@ -139,9 +139,9 @@ type TestLoad struct {
 	Clients model.Clients
 }
 
-// Cores returns the cores that the plan's costs predict for all nodes of a test cluster together.
+// PredictedCores returns the cores that the plan's costs predict for all nodes of a test cluster together.
 // They include batches, wake-ups and idle work, so they are comparable with measured CPU time.
-func (e *Evaluator) Cores(t TestLoad) float64 {
+func (e *Evaluator) PredictedCores(t TestLoad) float64 {
 	k := e.machine
 	if e.testsOnMeasuredMachine {
 		k = e.measuredMachine
@@ -157,8 +157,8 @@ func (e *Evaluator) Cores(t TestLoad) float64 {
 		d.commandReadCores = t.Reads * e.demand.readCommandCores(&k) / max(e.demand.Reads, 1)
 		d.commandWriteCores = t.Writes * (e.demand.commandWriteCores + e.demand.extraWrites*k.WriteCPU) / max(e.demand.Writes, 1)
 	}
-	if s, ok := e.Store.(store.SpaceSaver); ok && e.demand.Req.UsesDictionary() {
-		cost := s.CompressionCPU(requirements.Dictionary)
+	if s, ok := e.Store.(store.Compressor); ok && e.demand.Req.UsesDictionary() {
+		cost := s.CompressionCPU(requirements.DictionaryCompression)
 		d.compressCores, d.decompressCores = d.WriteBytes*cost.Write, d.ReadBytes*cost.Read
 	}
 	if t.OnDevice {

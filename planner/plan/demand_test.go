@@ -37,10 +37,10 @@ func TestDemandOfTwoNamespacesOnFlash(t *testing.T) {
 	check := func(d Demand, data, rates float64) {
 		t.Helper()
 		equal(t, "Records", d.Records, data*(stored+tombstones))
-		equal(t, "Index", d.Index, data*64*(stored+tombstones))
-		equal(t, "Memory", d.Memory, 0)
-		equal(t, "Flash", d.Flash, data*(2000*stored+64*tombstones))
-		equal(t, "Body", d.Body, data*2000*stored)
+		equal(t, "Index", d.IndexBytes, data*64*(stored+tombstones))
+		equal(t, "Memory", d.MemoryBytes, 0)
+		equal(t, "Flash", d.FlashStoredBytes, data*(2000*stored+64*tombstones))
+		equal(t, "Body", d.BodyBytes, data*2000*stored)
 		equal(t, "flashRecords", d.flashRecords, data*stored)
 		equal(t, "flashPages", d.flashPages, data*stored*6080/4096)
 		equal(t, "Reads", d.Reads, rates*peak*3200) // an update reads and writes
@@ -50,16 +50,16 @@ func TestDemandOfTwoNamespacesOnFlash(t *testing.T) {
 		equal(t, "FlashReads", d.FlashReads, rates*peak*3200)
 		equal(t, "flashWrites", d.flashWrites, rates*peak*770)
 		equal(t, "SyncWrites", d.SyncWrites, rates*peak*770)
-		equal(t, "FlashTouched", d.FlashTouched, rates*peak*3200*6080/4096)
-		equal(t, "FlashBytes", d.FlashBytes, rates*peak*(700*2000+70*64))
+		equal(t, "FlashTouched", d.FlashReadPagesPerSec, rates*peak*3200*6080/4096)
+		equal(t, "FlashBytes", d.FlashWriteBytesPerSec, rates*peak*(700*2000+70*64))
 		equal(t, "flashAverage", d.averageFlashWrites, rates*grown*(700*2000+70*64))
 		equal(t, "hottest", d.hottestKeyShare, 0.02)
-		small, large, deleted := model.LinkCostOf(1200), model.LinkCostOf(4400), model.LinkCostOf(0)
+		small, large, deleted := model.XDRCostOf(1200), model.XDRCostOf(4400), model.XDRCostOf(0)
 		shipped := 525*small.Bytes + 175*large.Bytes + 70*deleted.Bytes
-		equal(t, "Linked.Ship", d.Linked.Ship, rates*peak*(525*small.Ship+175*large.Ship+70*deleted.Ship))
-		equal(t, "Linked.Take", d.Linked.Take, rates*peak*(525*small.Take+175*large.Take+70*deleted.Take))
-		equal(t, "Linked.Bytes", d.Linked.Bytes, rates*peak*shipped)
-		for f, factor := range map[*trafficLoad]float64{&d.Stated: 2 * rates, &d.Grown: grown} {
+		equal(t, "Linked.Ship", d.XDRCost.SendCPU, rates*peak*(525*small.SendCPU+175*large.SendCPU+70*deleted.SendCPU))
+		equal(t, "Linked.Take", d.XDRCost.ReceiveCPU, rates*peak*(525*small.ReceiveCPU+175*large.ReceiveCPU+70*deleted.ReceiveCPU))
+		equal(t, "Linked.Bytes", d.XDRCost.Bytes, rates*peak*shipped)
+		for f, factor := range map[*trafficLoad]float64{&d.StatedLoad: 2 * rates, &d.LoadAfterGrowth: grown} {
 			want := []float64{3770, 3700 * 2000, 770, 700 * 2000, 3000, 3000 * 2000, shipped}
 			for i, got := range []float64{f.ops, f.opBytes, f.writes, f.writeBytes, f.reads, f.readBytes, f.shippedBytes} {
 				equal(t, "average flow", got, factor*want[i])
@@ -69,7 +69,7 @@ func TestDemandOfTwoNamespacesOnFlash(t *testing.T) {
 	d, _ := f.medians()
 	check(*d, 1, 1)
 	check(d.Scaled(5, 7), 5, 7)
-	equal(t, "Flash of one namespace", NamespaceDemand(f.Requirements, aerospike.New(""), f.namespace()).Flash,
+	equal(t, "Flash of one namespace", NamespaceDemand(f.Requirements, aerospike.New(""), f.namespace()).FlashStoredBytes,
 		(2000*stored+64*tombstones)/2)
 }
 
@@ -80,12 +80,12 @@ func TestDemandOfRecordsInMemory(t *testing.T) {
 		"observed-read-size=3000", "observed-write-size=2500").duplicateNamespace().medians()
 	const records = 2 * (600e3 + 600*60)
 	equal(t, "Records", d.Records, records)
-	equal(t, "Memory", d.Memory, records*2000)
+	equal(t, "Memory", d.MemoryBytes, records*2000)
 	equal(t, "Writes", d.Writes, 2*800)
 	equal(t, "ReadBytes", d.ReadBytes, 2*160e3*3000)
 	equal(t, "WriteBytes", d.WriteBytes, 2*800*2500)
 	equal(t, "largestOp", d.largestOpBytes, 3000)
-	equal(t, "scaled Memory", d.Scaled(5, 7).Memory, 5*records*2000)
+	equal(t, "scaled Memory", d.Scaled(5, 7).MemoryBytes, 5*records*2000)
 
 	d, _ = aerospikeFixture(t, "observed-read-size=3000", "collection-share=0.5").medians()
 	equal(t, "ReadBytes with sizes that were observed on collections", d.ReadBytes, 160e3*2000)
@@ -127,28 +127,28 @@ func TestDeadRecordsWaitForAScanOfTheDevice(t *testing.T) {
 	// its older version is overwritten, then for half a period and for the rest of the scan.
 	const device, scan, period = 1e5 * (1 << 20), 1e4, 13600
 	s := &Shape{}
-	s.States[planfile.Healthy] = Spread{Used: true, Writes: 0.5, Stored: 0.4}
+	s.States[planfile.Healthy] = Spread{IsRequiredState: true, WriteShare: 0.5, StoredShare: 0.4}
 	f := func(bytesPerSecond, horizon, tombstoneWait float64) {
 		t.Helper()
-		d := newDemand(&requirements.Requirements{Horizon: horizon}, aerospike.New(""))
+		d := newDemand(&requirements.Requirements{HorizonMonths: horizon}, aerospike.New(""))
 		d.traits = headroom.New("").Traits()
-		d.scan = store.Scan{Block: 1 << 20, Step: 0.1, Pause: 3600}
-		d.Records, d.Index, d.Body, d.Flash, d.averageFlashWrites = 1e6, 64e6, 9e8, 1e9, bytesPerSecond
-		d.deadRecords = []deadRecords{{store.Wait{Rate: 10, Ahead: 1e5, Tombstone: true}, 64},
-			{store.Wait{Rate: 30, Ahead: math.Inf(1), Moved: true}, 1000}}
+		d.scan = store.DeviceScan{BlockBytes: 1 << 20, StepSeconds: 0.1, PauseSeconds: 3600}
+		d.Records, d.IndexBytes, d.BodyBytes, d.FlashStoredBytes, d.averageFlashWrites = 1e6, 64e6, 9e8, 1e9, bytesPerSecond
+		d.deadRecords = []deadRecords{{store.DelayedRemoval{Rate: 10, OlderVersionAge: 1e5, Tombstone: true}, 64},
+			{store.DelayedRemoval{Rate: 30, OlderVersionAge: math.Inf(1), OnlyIfDefragmented: true}, 1000}}
 		d = d.Scaled(2, 1)
-		on := d.On(s, &Machine{deviceCapacity: deviceCapacity{Device: device}})
+		on := d.WithDeadRecordsOn(s, &Machine{deviceCapacity: deviceCapacity{DeviceBytes: device}})
 		tombstones, expired := 2*10*tombstoneWait, 2*30*0.2*(scan+period/2) // defragmentation moves 20%
-		equal(t, "Waiting", on.Waiting, tombstones+expired)
+		equal(t, "Waiting", on.PendingDeadRecords, tombstones+expired)
 		equal(t, "Records", on.Records, 2e6+tombstones+expired)
-		equal(t, "Index", on.Index, 64*(2e6+tombstones+expired))
-		equal(t, "Flash", on.Flash, 2e9+64*tombstones+1000*expired)
-		equal(t, "Body", on.Body, 900*(2e6+expired))
+		equal(t, "Index", on.IndexBytes, 64*(2e6+tombstones+expired))
+		equal(t, "Flash", on.FlashStoredBytes, 2e9+64*tombstones+1000*expired)
+		equal(t, "Body", on.BodyBytes, 900*(2e6+expired))
 
 		var l Loads
-		EvaluateStates(s, &d, &Machine{deviceCapacity: deviceCapacity{Device: device}, RAM: 1}, &l)
+		EvaluateStates(s, &d, &Machine{deviceCapacity: deviceCapacity{DeviceBytes: device}, RAM: 1}, &l)
 		equal(t, "bytes on a node's device", l.onDeviceBytes, 0.4*(2e9+64*tombstones+1000*expired))
-		if d.On(s, &Machine{}) != &d || d.Waiting != 0 {
+		if d.WithDeadRecordsOn(s, &Machine{}) != &d || d.PendingDeadRecords != 0 {
 			t.Error("records wait on a machine without devices")
 		}
 	}
@@ -163,13 +163,13 @@ func TestVolumeHoldsTheDeadRecordsThatItsSizeCauses(t *testing.T) {
 	// therefore keeps 0.15 bytes of dead records. A node has 40% of the data, on half of its volume.
 	d := Demand{
 		Req: &requirements.Requirements{}, Limits: Limits{Device: 0.5},
-		flashDemand: flashDemand{Flash: 1e9, averageFlashWrites: 1, deadRecordScale: 1,
-			scan:        store.Scan{Block: 1e6, Step: 1},
-			deadRecords: []deadRecords{{store.Wait{Rate: 100, Ahead: math.Inf(1)}, 1000}}},
+		flashDemand: flashDemand{FlashStoredBytes: 1e9, averageFlashWrites: 1, deadRecordScale: 1,
+			scan:        store.DeviceScan{BlockBytes: 1e6, StepSeconds: 1},
+			deadRecords: []deadRecords{{store.DelayedRemoval{Rate: 100, OlderVersionAge: math.Inf(1)}, 1000}}},
 	}
 	s := &Shape{}
-	s.States[planfile.Healthy] = Spread{Writes: 0.3, Stored: 0.3}
-	s.States[planfile.Restored].Stored = 0.4
+	s.States[planfile.Healthy] = Spread{WriteShare: 0.3, StoredShare: 0.3}
+	s.States[planfile.RedundancyRestored].StoredShare = 0.4
 	within(t, "bytes", d.volumeBytes(s, 0.5), 0.8e9/(1-0.8*0.15), 1e-6)
 	equal(t, "fill at a mark of 20%", volumeFill(&d, 0.2), 0.9*0.8/math.Log(5))
 }
@@ -184,13 +184,13 @@ func TestStatedBytes(t *testing.T) {
 
 func TestSamplesCoverEachSliceOnce(t *testing.T) {
 	f := aerospikeFixture(t, "records=[40M, 50M, 62.5M]")
-	f.Model.ReadCPU = model.Between(1, 2, 4)
-	f.Model.Errors = model.Errors{Throughput: 0.25, Bytes: 0.5, Rebuild: 0.1}
+	f.Model.ReadCPU = model.NewEstimate(1, 2, 4)
+	f.Model.Errors = model.RelativeErrors{Throughput: 0.25, Bytes: 0.5, Rebuild: 0.1}
 	pl := f.planner()
 	var records, writeCPU, bytes, migration []float64
 	for i, k := range pl.Machines(&pl.Types[0], pl.Samples) {
 		d := &pl.Samples.Demands[i]
-		records, bytes = append(records, d.Records), append(bytes, (d.Memory+d.Index)/d.Records)
+		records, bytes = append(records, d.Records), append(bytes, (d.MemoryBytes+d.IndexBytes)/d.Records)
 		writeCPU, migration = append(writeCPU, k.WriteCPU), append(migration, k.migrateBytesPerSec)
 	}
 	// The 100 samples are at the percentiles 0.5, 1.5, ..., 99.5, so ten are beyond each end of a range.
@@ -206,8 +206,8 @@ func TestSamplesCoverEachSliceOnce(t *testing.T) {
 		}
 	}
 
-	known := pl.Variant(func(r *requirements.Requirements) { r.Namespaces[0].Reads = model.Point(7) }, "a.records")
-	for _, d := range append(known.Samples.Demands, known.Base) {
+	known := pl.Variant(func(r *requirements.Requirements) { r.Namespaces[0].Reads = model.Exact(7) }, "a.records")
+	for _, d := range append(known.Samples.Demands, known.MedianDemand) {
 		equal(t, "known records", d.Records, 50e6)
 		equal(t, "changed reads", d.Reads, 7)
 	}

@@ -13,7 +13,7 @@ import (
 // withDeviceProfile returns the types with the rates of the model's device profile, multiplied by each machine's number of
 // devices. If the profile was not measured on a type, it can only lower the catalog's rates, because providers throttle
 // their devices. In that case, a profile that is only a lower bound has no effect.
-func withDeviceProfile(types []catalog.Type, m *model.Model) []catalog.Type {
+func withDeviceProfile(types []catalog.MachineType, m *model.Model) []catalog.MachineType {
 	name, d := m.PlanDevice()
 	if name == "" {
 		return types
@@ -31,11 +31,11 @@ func withDeviceProfile(types []catalog.Type, m *model.Model) []catalog.Type {
 			}
 			return profile * t.Devices
 		}
-		readBytes, writeBytes := t.Bandwidth()
+		readBytes, writeBytes := t.DeviceBandwidth()
 		t.ReadIOPS, t.WriteIOPS = rate(d.ReadIOPS, t.ReadIOPS), rate(d.WriteIOPS, t.WriteIOPS)
-		t.ReadBytes, t.WriteBytes = rate(d.ReadBytes, readBytes), rate(d.WriteBytes, writeBytes)
-		if own && !t.Rated() {
-			t.Interference = 0
+		t.ReadBytesPerSec, t.WriteBytesPerSec = rate(d.ReadBytesPerSec, readBytes), rate(d.WriteBytesPerSec, writeBytes)
+		if own && !t.HasDeviceRating() {
+			t.ReadWriteContention = 0
 		}
 	}
 	return types
@@ -43,17 +43,17 @@ func withDeviceProfile(types []catalog.Type, m *model.Model) []catalog.Type {
 
 // DeviceLimits returns the device rates of a type and their origin. It returns nil if no
 // namespace is on flash or the rates are unknown.
-func (pl *Planner) DeviceLimits(t *catalog.Type) *planfile.DeviceLimits {
-	if pl.Base.Flash == 0 || t.Devices == 0 || math.IsNaN(t.ReadIOPS+t.WriteIOPS) {
+func (pl *Planner) DeviceLimits(t *catalog.MachineType) *planfile.DeviceLimits {
+	if pl.MedianDemand.FlashStoredBytes == 0 || t.Devices == 0 || math.IsNaN(t.ReadIOPS+t.WriteIOPS) {
 		return nil
 	}
 	k := pl.MedianMachine(t)
-	l := &planfile.DeviceLimits{Origin: DeviceOrigin(t), Source: t.Source, Interference: k.Interference, Devices: t.Devices,
-		ReadIOPS: k.ReadIOPS, WriteIOPS: k.WriteIOPS, ReadBytes: k.ReadBytes, WriteBytes: k.WriteBytes}
+	l := &planfile.DeviceLimits{Origin: DeviceOrigin(t), Source: t.Source, ReadWriteContention: k.ReadWriteContention, Devices: t.Devices,
+		ReadIOPS: k.ReadIOPS, WriteIOPS: k.WriteIOPS, ReadBytesPerSec: k.ReadBytesPerSec, WriteBytesPerSec: k.WriteBytesPerSec}
 	name, d := pl.Model.PlanDevice()
 	n := t.Devices
 	fromProfile := t.ReadIOPS == d.ReadIOPS*n || t.WriteIOPS == d.WriteIOPS*n ||
-		t.ReadBytes == d.ReadBytes*n || t.WriteBytes == d.WriteBytes*n
+		t.ReadBytesPerSec == d.ReadBytesPerSec*n || t.WriteBytesPerSec == d.WriteBytesPerSec*n
 	if name != "" && fromProfile && t.Volume == nil {
 		l.Profile = name
 		l.Origin = cmp.Or(d.Origin, model.Default)
@@ -65,7 +65,7 @@ func (pl *Planner) DeviceLimits(t *catalog.Type) *planfile.DeviceLimits {
 
 // DeviceOrigin returns the origin of a catalog row's device rates. Rates that were scaled from
 // another type are estimates.
-func DeviceOrigin(t *catalog.Type) model.Origin {
+func DeviceOrigin(t *catalog.MachineType) model.Origin {
 	if t.Confidence == catalog.Derived {
 		return model.Default
 	}
@@ -73,7 +73,7 @@ func DeviceOrigin(t *catalog.Type) model.Origin {
 }
 
 // CatalogOrigin returns the origin of a catalog row's values.
-func CatalogOrigin(t *catalog.Type) model.Origin {
+func CatalogOrigin(t *catalog.MachineType) model.Origin {
 	switch t.Confidence {
 	case catalog.Measured:
 		return model.Measured

@@ -35,16 +35,16 @@ type Evaluator struct {
 
 // Costs are the unit costs that a plan assumes for its machine type. Times are in seconds.
 type Costs struct {
-	PerByteCPU                   float64
-	MigrateCPU                   float64 // per migrated record, in addition to PerByteCPU
-	RequestBytes                 float64 // network bytes of a message beyond the record
-	MigrateBytes, MigrateRecords float64 // the bytes and records per second that one node can send
-	Failover                     float64
-	EmptyBytes                   float64 // memory of a node without records
+	PerByteCPU                               float64
+	MigrateCPU                               float64 // per migrated record, in addition to PerByteCPU
+	MessageOverheadBytes                     float64 // network bytes of a message beyond the record
+	MigrateBytesPerSec, MigrateRecordsPerSec float64 // the bytes and records per second that one node can send
+	Failover                                 float64
+	BaseMemoryBytes                          float64 // memory of a node without records
 
 	// The rates of one device, per second. They are zero if no namespace is on flash.
-	ReadIOPS, WriteIOPS, ReadBytes, WriteBytes float64
-	BlockBytes                                 float64 // the bytes of a large transfer that count as one device request
+	ReadIOPS, WriteIOPS, ReadBytesPerSec, WriteBytesPerSec float64
+	BlockBytes                                             float64 // the bytes of a large transfer that count as one device request
 }
 
 // PeakLoad is the planned peak load at the planning horizon.
@@ -58,20 +58,20 @@ type PeakLoad struct {
 	FlashWrites      float64       // bytes per second that one replica writes to devices
 	FlashRecordBytes float64       // mean size of a record on a device; zero without flash
 	SyncWrites       bool          // some writes wait for the device
-	Serve            float64       // share of all operations that the busiest node serves in the worst state
+	BusiestNodeShare float64       // share of all operations that the busiest node serves in the worst state
 	VCPU             float64       // the vCPUs of one node
 	Devices          float64       // the devices of one node
 	Clients          model.Clients // the clients of one server process
 }
 
-// NewEvaluator returns the evaluator of a plan's recommendation. Plans without a Basis take their machine from the
+// NewEvaluator returns the evaluator of a plan's recommendation. Plans without a VerificationBasis take their machine from the
 // catalogs and their costs from m, or from the defaults if m is nil.
 func NewEvaluator(p *planfile.Plan, m *model.Model) (*Evaluator, error) {
 	best := p.Best()
 	if best == nil {
 		return nil, errors.New("the plan has no recommendation: no cluster meets its requirements")
 	}
-	if p.Requirements == nil || best.Binding == nil || best.WhyNotFewer == nil || best.Copies < 1 || best.Copies > best.Nodes ||
+	if p.Requirements == nil || best.BusiestResource == nil || best.WhyNotFewer == nil || best.Copies < 1 || best.Copies > best.Nodes ||
 		best.Nodes > MaxNodes || best.Racks < 1 || best.Racks > MaxNodes {
 		return nil, errors.New("the plan file is incomplete or corrupt: run plan again")
 	}
@@ -89,74 +89,75 @@ func NewEvaluator(p *planfile.Plan, m *model.Model) (*Evaluator, error) {
 	in, red := NewInputs(p.Requirements, s, m), &p.Requirements.Redundancy
 	e := &Evaluator{Store: s, Model: m, shapes: s.Topology().NewShapes(), demand: in.demand(in.Median()), machine: in.MedianMachine(t),
 		layout: Layout{Nodes: best.Nodes, Copies: best.Copies, Racks: best.Racks, FailNodes: red.FailNodes, FailRacks: red.FailRacks}}
-	if b := p.Basis; b != nil { // t lacks the disk for snapshots and append-only files, so restore that disk from the basis
+	if b := p.VerificationBasis; b != nil { // t lacks the disk for snapshots and append-only files, so restore that disk from the basis
 		e.machine.files = fileDisk{bandwidth: b.FileBandwidth, baseline: b.SnapshotBandwidth, fsync: b.FsyncSec}
 	}
 	e.layout = in.LayoutOn(t, e.layout)
 	if shards := &e.layout.Shards; shards.Count == 0 && best.Sharding != nil {
 		shards.Count, shards.ForNodes = min(best.Sharding.Shards, requirements.MaxShards), best.Nodes
 	}
-	if p.Basis == nil {
+	if p.VerificationBasis == nil {
 		e.calibrateToPlan(best)
 	}
 	e.setMachineType(t)
 	e.measuredMachine = e.machine
-	if p.Basis != nil && t.Machine() != m.Host.Type {
-		e.measuredMachine = in.MedianMachine(&catalog.Type{Name: m.Host.Type, VCPU: float64(m.Host.Cores), Confidence: catalog.Measured})
+	if p.VerificationBasis != nil && t.MachineName() != m.Host.Type {
+		e.measuredMachine = in.MedianMachine(&catalog.MachineType{Name: m.Host.Type, VCPU: float64(m.Host.Cores),
+			Confidence: catalog.Measured})
 	}
 	return e, nil
 }
 
-// TestOnMeasuredMachine makes Cores and the CPU costs of migration apply to the machine that the model was measured on.
+// UseMeasuredMachine makes PredictedCores and the CPU costs of migration apply to the machine that the model was measured on.
 // Otherwise a test on that machine would mistake the speed of the planned processor for an error of the model.
-func (e *Evaluator) TestOnMeasuredMachine() {
+func (e *Evaluator) UseMeasuredMachine() {
 	e.testsOnMeasuredMachine = true
 	k := &e.measuredMachine
 	e.Costs.MigrateCPU, e.Costs.PerByteCPU = k.migrateCPU+e.demand.recompressCPU(k), k.perByteCPU
 }
 
 // machineAndModel returns the machine type and the model of a plan's recommendation.
-func machineAndModel(p *planfile.Plan, m *model.Model) (*catalog.Type, *model.Model, error) {
-	best, b := p.Best(), p.Basis
+func machineAndModel(p *planfile.Plan, m *model.Model) (*catalog.MachineType, *model.Model, error) {
+	best, b := p.Best(), p.VerificationBasis
 	if b == nil || b.Model == nil {
 		types, err := availableTypes(p.Requirements, nil)
 		if err != nil {
 			return nil, nil, fmt.Errorf("the plan's catalog: %w", err)
 		}
-		i := slices.IndexFunc(types, func(t catalog.Type) bool { return t.Name == best.Type })
+		i := slices.IndexFunc(types, func(t catalog.MachineType) bool { return t.Name == best.Type })
 		if i < 0 {
 			return nil, nil, fmt.Errorf("the plan's catalogs have no type %s: run plan again", best.Type)
 		}
 		return &types[i], cmp.Or(m, model.Priors()), nil
 	}
-	t := &catalog.Type{
-		Name:           best.Type,
-		Provider:       best.Provider,
-		Volume:         best.Volume,
-		VCPU:           b.VCPU,
-		Cores:          b.Cores,
-		RAMBytes:       b.RAMBytes,
-		NetBase:        b.NetworkBytes,
-		DWPD:           math.NaN(),
-		Confidence:     catalog.Measured,
-		Speed:          b.Speed,
-		Kernel:         b.Kernel,
-		NetPackets:     cmp.Or(b.Packets, math.Inf(1)),
-		Service:        b.Service,
-		ReservedMemory: b.ReservedMemory,
+	t := &catalog.MachineType{
+		Name:                best.Type,
+		Provider:            best.Provider,
+		Volume:              best.Volume,
+		VCPU:                b.VCPU,
+		Cores:               b.Cores,
+		RAMBytes:            b.RAMBytes,
+		BaselineBandwidth:   b.NetworkBytesPerSec,
+		DWPD:                math.NaN(),
+		Confidence:          catalog.Measured,
+		StatedVCPUSpeed:     b.Speed,
+		KernelTimeFactor:    b.KernelTimeFactor,
+		PacketsPerSec:       cmp.Or(b.PacketsPerSec, math.Inf(1)),
+		Service:             b.Service,
+		ReservedMemoryShare: b.ReservedMemory,
 	}
 	if b.Speed == 0 && t.Hyperthreaded() {
-		t.Speed = 0.6 // plan files that record no speed assumed this share of a core for each vCPU
+		t.StatedVCPUSpeed = 0.6 // plan files that record no speed assumed this share of a core for each vCPU
 	}
 	if d := best.Device; d != nil && d.Devices > 0 {
 		t.Devices, t.DeviceBytes = d.Devices, b.DeviceBytes/d.Devices
 		t.ReadIOPS = d.ReadIOPS
 		t.WriteIOPS = d.WriteIOPS
-		t.ReadBytes = d.ReadBytes
-		t.WriteBytes = d.WriteBytes
-		t.Interference = d.Interference
-		if d.WriteBytes == d.WriteIOPS*IOUnit && len(b.Model.Devices) == 0 {
-			t.WriteBytes = math.NaN() // the catalog had no bandwidth
+		t.ReadBytesPerSec = d.ReadBytesPerSec
+		t.WriteBytesPerSec = d.WriteBytesPerSec
+		t.ReadWriteContention = d.ReadWriteContention
+		if d.WriteBytesPerSec == d.WriteIOPS*IOUnit && len(b.Model.Devices) == 0 {
+			t.WriteBytesPerSec = math.NaN() // the catalog had no bandwidth
 		}
 	}
 	return t, b.Model, nil
@@ -169,12 +170,12 @@ func (e *Evaluator) calibrateToPlan(best *planfile.Candidate) {
 	Evaluate(e.shapes.Of(e.layout), 1, &e.demand, &e.machine, &l)
 	var c Correction
 	for _, s := range best.States {
-		healthy := l.Use[planfile.Healthy][planfile.CPU]
+		healthy := l.Utilization[planfile.Healthy][planfile.CPU]
 		if v := s.Resources[planfile.CPU.Key()]; v != nil && s.State == planfile.Healthy.Key() && healthy > 0 {
 			c.CPU = *v / healthy
 			c.MigrateCPU = c.CPU
 		}
-		rebuild := l.Rebuild[planfile.RollingRestart]
+		rebuild := l.RebuildSec[planfile.RollingRestart]
 		if v := s.RebuildSec; v != nil && s.State == planfile.RollingRestart.Key() && min(*v, rebuild) > e.machine.failoverTime {
 			c.Rebuild = (*v - e.machine.failoverTime) / (rebuild - e.machine.failoverTime)
 		}
@@ -182,35 +183,36 @@ func (e *Evaluator) calibrateToPlan(best *planfile.Candidate) {
 	c.Apply(&e.demand, &e.machine)
 }
 
-func (e *Evaluator) setMachineType(t *catalog.Type) {
+func (e *Evaluator) setMachineType(t *catalog.MachineType) {
 	d, k := &e.demand, &e.machine
 	e.Costs = Costs{
-		PerByteCPU:     k.perByteCPU,
-		MigrateCPU:     k.migrateCPU + d.recompressCPU(k),
-		RequestBytes:   k.RequestBytes,
-		MigrateBytes:   k.migrateBytesPerSec,
-		MigrateRecords: k.migrateRate(d),
-		Failover:       k.failoverTime,
-		EmptyBytes:     k.Empty,
-		BlockBytes:     k.BlockBytes,
+		PerByteCPU:           k.perByteCPU,
+		MigrateCPU:           k.migrateCPU + d.recompressCPU(k),
+		MessageOverheadBytes: k.MessageOverheadBytes,
+		MigrateBytesPerSec:   k.migrateBytesPerSec,
+		MigrateRecordsPerSec: k.migrateRate(d),
+		Failover:             k.failoverTime,
+		BaseMemoryBytes:      k.BaseMemoryBytes,
+		BlockBytes:           k.BlockBytes,
 	}
-	e.Demand = PeakLoad{Records: d.Records, RecordBytes: d.Body / d.Records, Reads: d.Reads, Writes: d.Writes, FlashReads: d.FlashReads,
-		FlashWrites: d.FlashBytes, SyncWrites: d.SyncWrites > 0, VCPU: k.VCPU, Devices: t.Devices, Clients: d.clients}
+	e.Demand = PeakLoad{Records: d.Records, RecordBytes: d.BodyBytes / d.Records, Reads: d.Reads,
+		Writes: d.Writes, FlashReads: d.FlashReads,
+		FlashWrites: d.FlashWriteBytesPerSec, SyncWrites: d.SyncWrites > 0, VCPU: k.VCPU, Devices: t.Devices, Clients: d.clients}
 	e.Demand.OpBytes = e.Demand.RecordBytes
-	e.Demand.CompressionRatio = d.Body / d.compressedBody
+	e.Demand.CompressionRatio = d.BodyBytes / d.compressedBody
 	if ops := d.Reads + d.Writes; ops > 0 {
 		e.Demand.OpBytes = (d.ReadBytes + d.WriteBytes) / ops
 	}
 	if c := &e.Costs; d.flashRecords > 0 && t.Devices > 0 {
-		e.Demand.FlashRecordBytes = d.Flash / d.flashRecords
+		e.Demand.FlashRecordBytes = d.FlashStoredBytes / d.flashRecords
 		c.ReadIOPS = k.ReadIOPS / t.Devices
 		c.WriteIOPS = k.WriteIOPS / t.Devices
-		c.ReadBytes = k.ReadBytes / t.Devices
-		c.WriteBytes = k.WriteBytes / t.Devices
+		c.ReadBytesPerSec = k.ReadBytesPerSec / t.Devices
+		c.WriteBytesPerSec = k.WriteBytesPerSec / t.Devices
 	}
 	for _, sp := range e.shapes.Of(e.layout).States {
-		if serve, _ := d.Work(&sp); sp.Used {
-			e.Demand.Serve = max(e.Demand.Serve, serve)
+		if serve, _ := d.BusiestNodeShares(&sp); sp.IsRequiredState {
+			e.Demand.BusiestNodeShare = max(e.Demand.BusiestNodeShare, serve)
 		}
 	}
 }
@@ -222,7 +224,7 @@ type Correction struct {
 	MigrateCPU  float64 // CPU time per migrated record
 	Network     float64 // bytes per operation
 	Memory      float64 // bytes per record in memory
-	EmptyBytes  float64 // memory of a node without records
+	BaseMemory  float64 // memory of a node without records
 	DeviceBytes float64 // bytes per record on a device
 	DeviceRead  float64 // device time per read
 	DeviceWrite float64 // device time per write
@@ -241,7 +243,7 @@ func (c Correction) Apply(d *Demand, k *Machine) {
 	}
 	// Operations and migration share the cost per byte. migrateCPU is adjusted so that c.CPU changes only the cost of
 	// operations, and c.MigrateCPU only the cost of migration.
-	body := d.Body / max(d.Records, 1)
+	body := d.BodyBytes / max(d.Records, 1)
 	migrated := k.migrateCPU + k.perByteCPU*body
 	scale(c.CPU, &k.ReadCPU, &k.WriteCPU, &k.ReplicaCPU, &k.perByteCPU, &k.DeviceCPU, &k.deviceWriteCPU, &k.replicaByteCPU,
 		&d.commandReadCores, &d.commandWriteCores, &d.compressCores, &d.decompressCores,
@@ -250,24 +252,24 @@ func (c Correction) Apply(d *Demand, k *Machine) {
 	scale(c.MigrateCPU, &migrated, &d.recompressTime)
 	k.migrateCPU = migrated - k.perByteCPU*body
 	scale(1/c.CPU, &k.MaxOps)
-	scale(1/c.Network, &k.Network)
-	scale(c.Memory, &d.Index, &d.Memory, &d.tableScale)
-	scale(c.EmptyBytes, &k.Empty)
-	scale(c.DeviceBytes, &d.Flash)
-	scale(1/c.DeviceRead, &k.ReadIOPS, &k.ReadBytes)
-	scale(1/c.DeviceWrite, &k.WriteIOPS, &k.WriteBytes)
+	scale(1/c.Network, &k.NetworkBytesPerSec)
+	scale(c.Memory, &d.IndexBytes, &d.MemoryBytes, &d.tableScale)
+	scale(c.BaseMemory, &k.BaseMemoryBytes)
+	scale(c.DeviceBytes, &d.FlashStoredBytes)
+	scale(1/c.DeviceRead, &k.ReadIOPS, &k.ReadBytesPerSec)
+	scale(1/c.DeviceWrite, &k.WriteIOPS, &k.WriteBytesPerSec)
 	scale(1/c.Rebuild, &k.migrateBytesPerSec, &k.migrateRecordsPerSec, &k.deviceMigrateRecordsPerSec)
 	scale(c.Failover, &k.failoverTime)
 }
 
-// Use returns the highest utilization of the resources in any state, after the correction.
+// Utilization returns the highest utilization of the resources in any state, after the correction.
 // The limit of the requirements is 1.
-func (e *Evaluator) Use(c Correction, resources ...planfile.Resource) float64 {
-	return e.UseWith(e.layout.Nodes, c, resources...)
+func (e *Evaluator) Utilization(c Correction, resources ...planfile.Resource) float64 {
+	return e.UtilizationWithNodes(e.layout.Nodes, c, resources...)
 }
 
-// UseWith is like [Evaluator.Use], but for another number of nodes, which must be at least the replication factor.
-func (e *Evaluator) UseWith(nodes int, c Correction, resources ...planfile.Resource) float64 {
+// UtilizationWithNodes is like [Evaluator.Utilization], but for another number of nodes, which must be at least the replication factor.
+func (e *Evaluator) UtilizationWithNodes(nodes int, c Correction, resources ...planfile.Resource) float64 {
 	d, k, layout := e.demand, e.machine, e.layout
 	layout.Nodes = nodes
 	c.Apply(&d, &k)
@@ -276,21 +278,21 @@ func (e *Evaluator) UseWith(nodes int, c Correction, resources ...planfile.Resou
 	use := 0.0
 	for s := range planfile.NumStates {
 		for _, r := range resources {
-			use = max(use, l.Use[s][r])
+			use = max(use, l.Utilization[s][r])
 		}
 	}
 	return use
 }
 
-// HealthyUse returns the highest utilization of the resources with the given number of nodes,
+// HealthyUtilization returns the highest utilization of the resources with the given number of nodes,
 // all of them up.
-func (e *Evaluator) HealthyUse(nodes int, resources ...planfile.Resource) float64 {
+func (e *Evaluator) HealthyUtilization(nodes int, resources ...planfile.Resource) float64 {
 	layout, use := e.layout, 0.0
 	layout.Nodes = nodes
 	var l Loads
 	Evaluate(e.shapes.Of(layout), 1, &e.demand, &e.machine, &l)
 	for _, r := range resources {
-		use = max(use, l.Use[planfile.Healthy][r])
+		use = max(use, l.Utilization[planfile.Healthy][r])
 	}
 	return use
 }

@@ -14,20 +14,20 @@ import (
 // minNetworkBytes is the bandwidth, 1 Gbps, that a server of an unknown type is assumed to have at least.
 const minNetworkBytes = 1e9 / 8
 
-// Existing is today's cluster as a Choice. It is evaluated and billed like every other choice.
-type Existing struct {
+// ExistingCluster is today's cluster as a Choice. It is evaluated and billed like every other choice.
+type ExistingCluster struct {
 	Choice
-	// Checked reports that enough is known about the cluster for Feasible to be meaningful.
-	Checked bool
+	// WasEvaluated reports that enough is known about the cluster for Feasible to be meaningful.
+	WasEvaluated bool
 	// Resized is the smallest feasible cluster of the same servers at the same price, or nil.
 	Resized *Choice
 }
 
-// Existing evaluates today's cluster with the planner's store. The cluster is assumed to span the fewest of the allowed
-// numbers of zones that suffice. Existing returns nil if the requirements describe no cluster.
-func (pl *Planner) Existing() (e *Existing) {
+// EvaluateExistingCluster evaluates today's cluster with the planner's store. The cluster is assumed to span the fewest of the allowed
+// numbers of zones that suffice. EvaluateExistingCluster returns nil if the requirements describe no cluster.
+func (pl *Planner) EvaluateExistingCluster() (e *ExistingCluster) {
 	for _, racks := range pl.Req.Redundancy.Racks {
-		if pl.Today.Servers == 0 || e != nil && e.Feasible {
+		if pl.CurrentCluster.Servers == 0 || e != nil && e.Feasible {
 			break
 		}
 		if next := pl.existingIn(racks); e == nil || e.Resized == nil || next.Feasible {
@@ -37,25 +37,25 @@ func (pl *Planner) Existing() (e *Existing) {
 	return e
 }
 
-func (pl *Planner) existingIn(racks int) *Existing {
-	today, red, t := &pl.Today, &pl.Req.Redundancy, pl.existingType()
+func (pl *Planner) existingIn(racks int) *ExistingCluster {
+	today, red, t := &pl.CurrentCluster, &pl.Req.Redundancy, pl.existingType()
 	l := Layout{Racks: racks, FailNodes: red.FailNodes, FailRacks: red.FailRacks}
 	l.Copies = cmp.Or(today.Copies, red.Copies[0])
 	c := pl.NewCandidate(t, l)
 	c.Layout.Nodes = max(today.Servers/red.Sites, 1)
-	c.Layout.Shards.Count = pl.Store.Topology().Existing(c.Layout, today).Shards.Count
+	c.Layout.Shards.Count = pl.Store.Topology().ExistingLayout(c.Layout, today).Shards.Count
 	if c.Layout.Shards.Count > 0 && pl.Req.FixedShards() == 0 {
 		c.Layout.Shards.ForNodes = c.Layout.Nodes
 	}
 	c.Reason = pl.lacksRedundancy(c.Layout)
 	if c.Reason.Rule != "" || !pl.canEvaluate(t) {
-		return &Existing{Choice: c.Choice, Checked: c.Reason.Rule != ""}
+		return &ExistingCluster{Choice: c.Choice, WasEvaluated: c.Reason.Rule != ""}
 	}
 	pl.evaluateExisting(c)
-	e := &Existing{Choice: c.Choice, Checked: !pl.isCatalogGap(&c.Reason)}
+	e := &ExistingCluster{Choice: c.Choice, WasEvaluated: !pl.isCatalogGap(&c.Reason)}
 	resized := pl.NewCandidate(t, l)
-	pl.Bound(resized)
-	pl.Decide(resized, NoLimits(0))
+	pl.SetLowerBound(resized)
+	pl.EvaluateCandidate(resized, InitialCostLimits(0))
 	if resized.Feasible {
 		e.Resized = &resized.Choice
 	}
@@ -63,35 +63,36 @@ func (pl *Planner) existingIn(racks int) *Existing {
 }
 
 // lacksRedundancy returns a reason if today's layout has less redundancy than required, whatever its machines.
-func (pl *Planner) lacksRedundancy(l Layout) Reason {
+func (pl *Planner) lacksRedundancy(l Layout) InfeasibleReason {
 	tooFewNodes := l.Nodes < l.Copies || l.Nodes <= l.FailNodes
-	if tooFewNodes || l.Copies < slices.Min(pl.Req.Redundancy.Copies) || pl.Today.Fragile && l.FailNodes+l.FailRacks > 0 {
-		return Reason{Rule: planfile.RuleRedundancy}
+	if tooFewNodes || l.Copies < slices.Min(pl.Req.Redundancy.Copies) ||
+		pl.CurrentCluster.SinglePointOfFailure && l.FailNodes+l.FailRacks > 0 {
+		return InfeasibleReason{Rule: planfile.RuleRedundancy}
 	}
-	return Reason{}
+	return InfeasibleReason{}
 }
 
 // isCatalogGap reports whether today's cluster fails only because the catalogs lack or misstate a fact about it.
-func (pl *Planner) isCatalogGap(r *Reason) bool {
+func (pl *Planner) isCatalogGap(r *InfeasibleReason) bool {
 	switch r.Rule {
 	case planfile.RuleEngine, planfile.RuleUnknownNetwork, planfile.RuleUnknownPrice, planfile.RuleUnknownDevice,
 		planfile.RuleDeviceProfile, planfile.RuleServiceVersion, planfile.RuleServiceReplicas, planfile.RuleServiceNodes:
 		return true
 	}
-	return pl.TodayType == nil && (r.Rule == planfile.RuleNoDevice || r.Resource == planfile.Network || r.Resource == planfile.Packets)
+	return pl.CurrentType == nil && (r.Rule == planfile.RuleNoDevice || r.Resource == planfile.Network || r.Resource == planfile.Packets)
 }
 
 // EvaluateWithoutMargins evaluates today's cluster without safety margins: each resource may be used in full, and only stated
 // redundancy is required. If the cluster fails even so, EvaluateWithoutMargins returns it with the planner that explains the reason.
 // Otherwise the choice is nil. An overload counts only if it also occurs in over 90% of the samples, because the cluster
 // is known to run and the costs may be estimates.
-func (pl *Planner) EvaluateWithoutMargins(e *Existing) (*Planner, *Choice) {
+func (pl *Planner) EvaluateWithoutMargins(e *ExistingCluster) (*Planner, *Choice) {
 	const minProbability = 0.1
-	l, t := e.Layout, *e.Kind
+	l, t := e.Layout, *e.MachineType
 	l.Copies = min(l.Copies, l.Nodes)
 	bare := pl.Variant(func(r *requirements.Requirements) {
-		all := model.Point(1)
-		r.Limits = requirements.Limits{Memory: all, Device: model.Point(model.MaxPlannedFill()), IOPS: all, Bandwidth: all, CPU: all,
+		all := model.Exact(1)
+		r.Limits = requirements.Limits{Memory: all, Device: model.Exact(model.MaxPlannedFill()), IOPS: all, Bandwidth: all, CPU: all,
 			Network: all}
 		r.Probability = minProbability
 		if r.IsAssumed(nil, "redundancy.fail-nodes") {
@@ -105,40 +106,40 @@ func (pl *Planner) EvaluateWithoutMargins(e *Existing) (*Planner, *Choice) {
 		}
 	})
 	if !t.Managed() {
-		t.ReservedMemory = 0
+		t.ReservedMemoryShare = 0
 	}
 	c := bare.NewCandidate(&t, l)
 	c.Layout, c.Reason = l, bare.lacksRedundancy(l)
 	if c.Reason.Rule == "" && pl.canEvaluate(&t) {
 		bare.evaluateExisting(c)
 	}
-	evicts := pl.Base.isFullCache && c.Reason.Resource == planfile.Memory
+	evicts := pl.MedianDemand.isFullCache && c.Reason.Resource == planfile.Memory
 	if c.Reason.Rule == "" || evicts || bare.isCatalogGap(&c.Reason) ||
-		c.Reason.Rule == planfile.RuleOverLimit && bare.Probability(l, c.Machines()) >= minProbability {
+		c.Reason.Rule == planfile.RuleOverLimit && bare.Probability(l, c.SampledMachines()) >= minProbability {
 		return bare, nil
 	}
 	return bare, &c.Choice
 }
 
 // canEvaluate reports whether the model describes today's cluster, whose machine type is t.
-func (pl *Planner) canEvaluate(t *catalog.Type) bool {
-	return pl.TodayStore != nil && pl.Today.Servers <= MaxNodes && !math.IsNaN(t.VCPU+t.RAMBytes)
+func (pl *Planner) canEvaluate(t *catalog.MachineType) bool {
+	return pl.CurrentStore != nil && pl.CurrentCluster.Servers <= MaxNodes && !math.IsNaN(t.VCPU+t.RAMBytes)
 }
 
 // evaluateExisting evaluates a candidate whose number of nodes is given.
 func (pl *Planner) evaluateExisting(c *Candidate) {
-	c.Reason = pl.Reject(c.Kind, c.Layout)
+	c.Reason = pl.RejectionReason(c.MachineType, c.Layout)
 	uneven := c.Layout
 	uneven.Racks = 1 // a running cluster need not have the same number of nodes in each zone
 	first, rule := pl.MinNodes(uneven)
 	if c.Reason.Rule == "" && c.Layout.Nodes < first {
-		c.Reason = Reason{Rule: planfile.RuleRedundancy}
+		c.Reason = InfeasibleReason{Rule: planfile.RuleRedundancy}
 	}
 	if c.Reason.Rule != "" {
 		return
 	}
-	k := pl.MedianMachine(c.Kind)
-	a := pl.tryLayout(&c.Choice, &k, c.Machines, newSearchState())
+	k := pl.MedianMachine(c.MachineType)
+	a := pl.tryLayout(&c.Choice, &k, c.SampledMachines, newSearchState())
 	if a.shortfall > 0 {
 		pl.recordFailure(&c.Choice, &a)
 		if !a.tooManySamplesFail {
@@ -147,57 +148,57 @@ func (pl *Planner) evaluateExisting(c *Candidate) {
 		return
 	}
 	c.Feasible = true
-	even, step := c.Choice, c.Layout.Step()
-	even.Layout = c.Layout.Scalable()
+	even, step := c.Choice, c.Layout.NodeIncrement()
+	even.Layout = c.Layout.WithoutFixedShards()
 	even.Layout.Nodes = (c.Layout.Nodes + step - 1) / step * step
-	c.Fewer = pl.evaluateSmallerCluster(&even, c.Machines())
-	if c.Fewer.Minimum > c.Layout.Nodes {
-		c.Fewer.Nodes, c.Fewer.Minimum, c.Fewer.Rule = first-1, first, rule
+	c.NextSmaller = pl.evaluateSmallerCluster(&even, c.SampledMachines())
+	if c.NextSmaller.MinNodes > c.Layout.Nodes {
+		c.NextSmaller.Nodes, c.NextSmaller.MinNodes, c.NextSmaller.Rule = first-1, first, rule
 	}
-	pl.Provision(c)
+	pl.ProvisionVolume(c)
 }
 
 // existingType returns the machine type of today's servers, with their price and their measured speed.
-func (pl *Planner) existingType() *catalog.Type {
-	t := pl.todayMachine()
-	if pl.TodayType == nil {
-		t.Name, t.NetBase = cmp.Or(pl.Today.Type, planfile.UnnamedType), minNetworkBytes
-		t.Provider, t.Service = cmp.Or(pl.TodayProvider, pl.Provider), pl.TodayService
+func (pl *Planner) existingType() *catalog.MachineType {
+	t := pl.currentMachineType()
+	if pl.CurrentType == nil {
+		t.Name, t.BaselineBandwidth = cmp.Or(pl.CurrentCluster.Type, planfile.UnnamedType), minNetworkBytes
+		t.Provider, t.Service = cmp.Or(pl.CurrentProvider, pl.Provider), pl.CurrentService
 	} else if pl.Req.OnFlash() {
-		t = catalog.WithDisks([]catalog.Type{t})[0]
+		t = catalog.WithDisks([]catalog.MachineType{t})[0]
 	}
 	if pl.cpuRatio > 0 && pl.cpuRatio < 1 {
 		const maxSpeedup = 3 // a larger difference is more likely an error of the measurement
-		t.Speed = t.VCPUSpeed() * min(1/pl.cpuRatio, maxSpeedup)
+		t.StatedVCPUSpeed = t.VCPUSpeed() * min(1/pl.cpuRatio, maxSpeedup)
 	}
 	t.USDPerHour = pl.existingPrice(pl.Req.Price)
 	return &t
 }
 
 // existingPrice returns the dollars per hour of one of today's servers, or NaN.
-func (pl *Planner) existingPrice(price catalog.Price) float64 {
-	switch stated := &pl.Req.Today; {
-	case stated.USD > 0:
-		return stated.USD / float64(stated.Servers)
-	case pl.TodayType != nil:
-		return pl.TodayType.Billed(price)
+func (pl *Planner) existingPrice(price catalog.PriceType) float64 {
+	switch stated := &pl.Req.CurrentCluster; {
+	case stated.USDPerHour > 0:
+		return stated.USDPerHour / float64(stated.Servers)
+	case pl.CurrentType != nil:
+		return pl.CurrentType.BilledUSDPerHour(price)
 	}
 	return math.NaN()
 }
 
-// Selects reports whether the requirements allow a recommendation of today's servers.
-func (pl *Planner) Selects(e *Existing) bool {
-	r, t := pl.Req, e.Kind
-	return pl.TodayStore != nil && pl.TodayStore.ID() == pl.Store.ID() && t.Match(r.Types) &&
-		(len(r.Types) > 0 || pl.Terms(t).Retires == "") &&
+// AllowsExisting reports whether the requirements allow a recommendation of today's servers.
+func (pl *Planner) AllowsExisting(e *ExistingCluster) bool {
+	r, t := pl.Req, e.MachineType
+	return pl.CurrentStore != nil && pl.CurrentStore.ID() == pl.Store.ID() && t.Match(r.Types) &&
+		(len(r.Types) > 0 || pl.Terms(t).RetirementDate == "") &&
 		(pl.Provider == "" || t.Provider == "" || t.Provider == pl.Provider) &&
 		e.Layout.Nodes <= r.MaxNodes && (r.Store.Shards == 0 || e.Layout.Shards.Count == 0 || r.Store.Shards == e.Layout.Shards.Count)
 }
 
 // PreferExisting returns today's cluster, or a resized cluster of its servers, unless best saves enough to replace
 // them. Otherwise it returns nil. best is the result of a search with the given price type.
-func (pl *Planner) PreferExisting(e *Existing, best *Choice, price catalog.Price) *Choice {
-	if e == nil || !pl.Selects(e) {
+func (pl *Planner) PreferExisting(e *ExistingCluster, best *Choice, price catalog.PriceType) *Choice {
+	if e == nil || !pl.AllowsExisting(e) {
 		return nil
 	}
 	keep := e.Feasible && (e.Resized == nil || e.Resized.Layout.Nodes >= e.Layout.Nodes)
@@ -205,22 +206,23 @@ func (pl *Planner) PreferExisting(e *Existing, best *Choice, price catalog.Price
 	if !keep && e.Resized != nil {
 		c = *e.Resized
 	}
-	c.Kind = new(*c.Kind)
-	c.Kind.USDPerHour = pl.existingPrice(price)
-	c.Kept, c.Preferred = keep, true
-	if c.hasPrice() && (!best.hasPrice() || best.Total() >= planfile.ReplacementLimit(c.Total(), c.Traffic)) {
+	c.MachineType = new(*c.MachineType)
+	c.MachineType.USDPerHour = pl.existingPrice(price)
+	c.IsCurrentCluster, c.Preferred = keep, true
+	if c.hasPrice() && (!best.hasPrice() ||
+		best.TotalUSDPerHour() >= planfile.ReplacementCostLimit(c.TotalUSDPerHour(), c.FixedUSDPerHour)) {
 		return &c
 	}
 	return nil
 }
 
-// Promote returns the choices with c as the recommendation. c replaces the choice with the same type and redundancy.
-func Promote(c *Choice, choices []Choice) []Choice {
+// PromoteChoice returns the choices with c as the recommendation. c replaces the choice with the same type and redundancy.
+func PromoteChoice(c *Choice, choices []Choice) []Choice {
 	rest := slices.DeleteFunc(slices.Clone(choices), func(o Choice) bool {
-		return o.Kind.Name == c.Kind.Name && o.Layout.Copies == c.Layout.Copies && o.Layout.Racks == c.Layout.Racks
+		return o.MachineType.Name == c.MachineType.Name && o.Layout.Copies == c.Layout.Copies && o.Layout.Racks == c.Layout.Racks
 	})
 	for i := range rest {
-		rest[i].Preferred = rest[i].Preferred && rest[i].Kind.Provider != c.Kind.Provider
+		rest[i].Preferred = rest[i].Preferred && rest[i].MachineType.Provider != c.MachineType.Provider
 	}
 	sortChoices(rest)
 	return slices.Insert(rest, 0, *c)

@@ -28,14 +28,14 @@ var testShapes = testCache.forTopology(partitioned.Topology{})
 // A node may use 96 GB of memory, 4 cores, 400 MB/s and 400,000 packets a second.
 func newFixture(t *testing.T, store string, sets ...string) *fixture {
 	t.Helper()
-	f := &fixture{t: t, Input: Input{Requirements: smallRequirements(t), Types: []catalog.Type{roundType("box")}, Shapes: testCache}}
+	f := &fixture{t: t, Input: Input{Requirements: smallRequirements(t), Types: []catalog.MachineType{roundType("box")}, Shapes: testCache}}
 	f.Requirements.Sources = nil // no value is a guess
 	f.Model = &model.Model{
-		Format: model.Format, Store: store, Transfer: model.Point(1),
-		ReadCPU: model.Point(2), WriteCPU: model.Point(3), ReplicaCPU: model.Point(5), MigrateCPU: model.Point(7),
-		PerKiBCPU: model.Point(1.024), ReplicaKiBCPU: model.Point(2.048), // 1 and 2 ns per byte
-		RequestBytes: model.Point(60), MigrateBytes: model.Point(50e6), MigrateRecords: model.Point(100e3),
-		Failover: model.Point(4), EmptyBytes: 30e6,
+		Format: model.Format, Store: store, CPUScalingError: model.Exact(1),
+		ReadCPU: model.Exact(2), WriteCPU: model.Exact(3), ReplicaCPU: model.Exact(5), MigrateCPU: model.Exact(7),
+		PerKiBCPU: model.Exact(1.024), ReplicaKiBCPU: model.Exact(2.048), // 1 and 2 ns per byte
+		MessageOverheadBytes: model.Exact(60), MigrateBytesPerSec: model.Exact(50e6), MigrateRecordsPerSec: model.Exact(100e3),
+		Failover: model.Exact(4), BaseMemoryBytes: 30e6,
 	}
 	f.set("reads=160k/s", "writes=40k/s", "draws=100", "limits.memory=0.8", "limits.memory-reserve=8GB", "limits.cpu=0.5",
 		"limits.network=0.4", "limits.device-iops=0.6", "limits.device-bandwidth=0.7")
@@ -61,12 +61,13 @@ func flashFixture(t *testing.T, sets ...string) *fixture {
 	t.Helper()
 	f := aerospikeFixture(t, "storage=flash").set(sets...)
 	k := f.machineType()
-	k.Devices, k.DeviceBytes, k.ReadIOPS, k.WriteIOPS, k.ReadBytes, k.WriteBytes = 2, 200e9, 400e3, 200e3, 2e9, 1e9
+	k.Devices, k.DeviceBytes, k.ReadIOPS, k.WriteIOPS, k.ReadBytesPerSec, k.WriteBytesPerSec = 2, 200e9, 400e3, 200e3, 2e9, 1e9
 	return f
 }
 
-func roundType(name string) catalog.Type {
-	return catalog.Type{Name: name, VCPU: 8, Speed: 1, RAMBytes: 128e9, NetBase: 1e9, NetPackets: 1e6, DWPD: math.NaN(),
+func roundType(name string) catalog.MachineType {
+	return catalog.MachineType{Name: name, VCPU: 8, StatedVCPUSpeed: 1, RAMBytes: 128e9,
+		BaselineBandwidth: 1e9, PacketsPerSec: 1e6, DWPD: math.NaN(),
 		USDPerHour: 0.5, Confidence: catalog.Published}
 }
 
@@ -79,7 +80,7 @@ func (f *fixture) set(sets ...string) *fixture {
 }
 
 // machineType returns the first machine type, which the caller may change.
-func (f *fixture) machineType() *catalog.Type { return &f.Types[0] }
+func (f *fixture) machineType() *catalog.MachineType { return &f.Types[0] }
 
 func (f *fixture) namespace() *requirements.Namespace { return &f.Requirements.Namespaces[0] }
 
@@ -96,7 +97,7 @@ func (f *fixture) planner() *Planner {
 func (f *fixture) medians() (*Demand, *Machine) {
 	f.t.Helper()
 	pl := f.planner()
-	return &pl.Base, new(pl.MedianMachine(&pl.Types[0]))
+	return &pl.MedianDemand, new(pl.MedianMachine(&pl.Types[0]))
 }
 
 // loads evaluates the states of a shape.
@@ -115,7 +116,7 @@ func (f *fixture) choice(nodes int) (*Planner, *Choice) {
 	pl := f.planner()
 	c := &pl.Candidates()[0].Choice
 	c.Layout.Nodes, c.Feasible = nodes, true
-	Evaluate(pl.Shapes.Of(c.Layout), 1, &pl.Base, new(pl.MedianMachine(c.Kind)), &c.Loads)
+	Evaluate(pl.Shapes.Of(c.Layout), 1, &pl.MedianDemand, new(pl.MedianMachine(c.MachineType)), &c.Loads)
 	return pl, c
 }
 
@@ -123,7 +124,7 @@ func (f *fixture) choice(nodes int) (*Planner, *Choice) {
 func (f *fixture) use(nodes int, state planfile.State, r planfile.Resource) float64 {
 	f.t.Helper()
 	_, c := f.choice(nodes)
-	return c.Loads.Use[state][r]
+	return c.Loads.Utilization[state][r]
 }
 
 func (f *fixture) search() (*Planner, []Choice) {
@@ -156,6 +157,6 @@ type utilizations = [planfile.NumResources]float64
 func wantUtilizations(t *testing.T, l *Loads, state planfile.State, want utilizations) {
 	t.Helper()
 	for r := range planfile.NumResources {
-		equal(t, state.Key()+" "+r.Key(), l.Use[state][r], want[r])
+		equal(t, state.Key()+" "+r.Key(), l.Utilization[state][r], want[r])
 	}
 }

@@ -23,14 +23,14 @@ const (
 
 // opLatency is the latency of reads or of writes.
 type opLatency struct {
-	*model.Response
+	*model.ResponseTimeCurve
 	source       LatencySource
 	unreplicated bool       // the measured operations had no replica to wait for
 	deviceTime   model.Dist // the device latency, in microseconds, that the measured latency omits
-	// precision reduces the sampled latency error for this operation: the error factor is raised to the power of
+	// errorExponent reduces the sampled latency error for this operation: the error factor is raised to the power of
 	// 1-precision. Reads and writes share one sampled error, whose range is that of the less precisely measured of the
 	// two.
-	precision float64
+	errorExponent float64
 }
 
 // latencyModel holds the parts of the latency prediction that are the same for all machines and samples.
@@ -48,12 +48,12 @@ func newLatencyModel(r *requirements.Requirements, m *model.Model) *latencyModel
 	commits := some(func(n requirements.Namespace) bool { return n.Flash && n.SyncWrite })
 	name, dev := m.PlanDevice()
 	curves := [DeviceCurve + 1]model.LatencyCurve{DefaultLatency: model.DefaultCurve()}
-	if m.Latency() {
-		curves[MemoryCurve], curves[DeviceCurve] = m.Curves[model.InMemory], m.Curves[name]
+	if m.HasLatency() {
+		curves[MemoryCurve], curves[DeviceCurve] = m.Curves[model.InMemoryCurveKey], m.Curves[name]
 	}
-	if m.Latency() && !m.Read.IsZero() {
-		curves[IdleLatency] = model.LatencyCurve{Reads: []model.LatencyPoint{m.Read.Point(0)},
-			Writes: []model.LatencyPoint{m.Write.Point(0)}}
+	if m.HasLatency() && !m.IdleReadLatency.IsZero() {
+		curves[IdleLatency] = model.LatencyCurve{Reads: []model.LatencyPoint{m.IdleReadLatency.Point(0)},
+			Writes: []model.LatencyPoint{m.IdleWriteLatency.Point(0)}}
 	}
 	if !deviceReads {
 		curves[DeviceCurve].Reads = nil
@@ -61,29 +61,30 @@ func newLatencyModel(r *requirements.Requirements, m *model.Model) *latencyModel
 	if !r.OnFlash() || curves[DeviceCurve].CommitToDevice != commits {
 		curves[DeviceCurve].Writes = nil
 	}
-	t := &latencyModel{valueBytes: m.Measured.ValueMost, awaitsReplicas: awaitsReplicas(r)}
+	t := &latencyModel{valueBytes: m.MeasuredRange.MaxValueBytes, awaitsReplicas: awaitsReplicas(r)}
 	for source, c := range curves {
 		if len(c.Reads) > 0 {
-			t.read = opLatency{Response: model.NewResponse(c.Reads), source: LatencySource(source)}
+			t.read = opLatency{ResponseTimeCurve: model.NewResponseTimeCurve(c.Reads), source: LatencySource(source)}
 		}
 		if len(c.Writes) > 0 {
-			t.write = opLatency{Response: model.NewResponse(c.Writes), source: LatencySource(source), unreplicated: c.Copies == 1}
+			t.write = opLatency{ResponseTimeCurve: model.NewResponseTimeCurve(c.Writes),
+				source: LatencySource(source), unreplicated: c.Copies == 1}
 		}
 	}
 	if deviceReads && t.read.source != DeviceCurve {
-		t.read.deviceTime = dev.Read
+		t.read.deviceTime = dev.ReadLatency
 	}
 	if commits && t.write.source != DeviceCurve {
-		t.write.deviceTime, t.commit = dev.Commit, dev.Commit.Mean()*1e-6
-		if dev.Commit.IsZero() {
-			t.write.deviceTime = dev.Read // a read stands in for a commit whose cost is unknown
+		t.write.deviceTime, t.commit = dev.CommitLatency, dev.CommitLatency.Mean()*1e-6
+		if dev.CommitLatency.IsZero() {
+			t.write.deviceTime = dev.ReadLatency // a read stands in for a commit whose cost is unknown
 		}
 	}
 	read, write := t.withoutDefaults(t.read.Error(), t.write.Error())
 	t.p99Error = max(m.Errors.P99, read, write)
 	for _, op := range []*opLatency{&t.read, &t.write} {
 		if op.source > IdleLatency && t.p99Error > 0 {
-			op.precision = 1 - math.Log1p(max(m.Errors.P99, op.Error()))/math.Log1p(t.p99Error)
+			op.errorExponent = 1 - math.Log1p(max(m.Errors.P99, op.Error()))/math.Log1p(t.p99Error)
 		}
 	}
 	return t
@@ -123,7 +124,7 @@ func (t *latencySample) seconds(op *opLatency, percentile int, load nodeLoad) fl
 	} else if !op.deviceTime.IsZero() {
 		device = op.deviceTime.Quantile(model.Quantiles[percentile]) * model.Slowdown(load.device)
 	}
-	factor := math.Pow(t.errorFactor, 1-op.precision)
+	factor := math.Pow(t.errorFactor, 1-op.errorExponent)
 	if t.end == 0 {
 		return 1e-6 * factor * (op.At(percentile, share) + device)
 	}
@@ -149,7 +150,7 @@ func (d *Demand) latencyAt(l Layout, state planfile.State, percentile int, t *la
 // Latency returns a percentile of reads and of writes in seconds, at the busiest node of a state whose utilization is
 // in l. It is the only evaluation of latency: the search, the Monte Carlo samples and the tables all use it.
 func (d *Demand) Latency(s *Shape, state planfile.State, percentile int, k *Machine, l *Loads) (read, write float64) {
-	use := &l.Use[state]
+	use := &l.Utilization[state]
 	load := nodeLoad{cpu: d.server.cpuLoad(s, state, d, k, l),
 		device: max(use[planfile.DeviceIOPS]*d.Limits.IOPS, use[planfile.DeviceBandwidth]*d.Limits.Bandwidth)}
 	read, write = d.latencyAt(s.Layout, state, percentile, &k.latency, load)
@@ -167,7 +168,7 @@ func (d *Demand) Latency(s *Shape, state planfile.State, percentile int, k *Mach
 func (d *Demand) unmeasuredCPU(k *Machine) (read, write float64) {
 	extra := func(op, perByte, commands float64) float64 {
 		return commands + max(d.largestOpBytes-k.latency.valueBytes, 0)*perByte +
-			(d.clients.Pipeline-1)*(op+d.largestOpBytes*perByte+commands)
+			(d.clients.PipelineDepth-1)*(op+d.largestOpBytes*perByte+commands)
 	}
 	if d.Reads > 0 {
 		read = extra(k.ReadCPU, k.perByteCPU, d.readCommandCores(k)/d.Reads)
@@ -181,7 +182,7 @@ func (d *Demand) unmeasuredCPU(k *Machine) (read, write float64) {
 // commitWait returns the seconds for which a write with commit-to-device waits for the commit in progress. Waiting
 // writes share the next commit, so the wait never exceeds one commit, however high the rate is.
 func (d *Demand) commitWait(sp *Spread, k *Machine) float64 {
-	_, take := d.Work(sp)
+	_, take := d.BusiestNodeShares(sp)
 	busy := take * d.SyncWrites / max(k.numDevices, 1) * k.latency.commit
 	return min(busy, 1) * k.latency.commit
 }
@@ -217,10 +218,11 @@ func (t *latencyModel) withoutDefaults(read, write float64) (float64, float64) {
 // is not compared with a target.
 func EvaluateLatency(s *Shape, d *Demand, k *Machine, l *Loads) {
 	for i := range planfile.NumStates {
-		if readTarget, writeTarget := k.latency.withoutDefaults(d.p99Targets(i)); s.States[i].Used && readTarget+writeTarget > 0 {
+		if readTarget, writeTarget := k.latency.withoutDefaults(d.p99Targets(i)); s.States[i].IsRequiredState &&
+			readTarget+writeTarget > 0 {
 			read, write := d.Latency(s, i, model.P99, k, l)
-			l.Use[i][planfile.ReadLatency] = shareOfTarget(read, readTarget)
-			l.Use[i][planfile.WriteLatency] = shareOfTarget(write, writeTarget)
+			l.Utilization[i][planfile.ReadLatency] = shareOfTarget(read, readTarget)
+			l.Utilization[i][planfile.WriteLatency] = shareOfTarget(write, writeTarget)
 		}
 	}
 }

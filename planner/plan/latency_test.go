@@ -24,23 +24,24 @@ func constantTime(t *testing.T, us float64) model.Dist {
 // roundDevice serves seven requests at a time: a read in 200 us and a block write in 1 ms.
 func roundDevice(t *testing.T) model.Device {
 	t.Helper()
-	return model.Device{Channels: 7, Read: constantTime(t, 200), Write: constantTime(t, 1000), ReadIOPS: 35e3, WriteIOPS: 20e3,
-		ReadBytes: 900e6, WriteBytes: 600e6, ReadCPU: 6, WriteCPU: 8, WakeCPU: 9}
+	return model.Device{Channels: 7, ReadLatency: constantTime(t, 200), WriteLatency: constantTime(t, 1000),
+		ReadIOPS: 35e3, WriteIOPS: 20e3,
+		ReadBytesPerSec: 900e6, WriteBytesPerSec: 600e6, ReadCPU: 6, WriteCPU: 8, WakeCPU: 9}
 }
 
 // withLatency gives the model an idle latency of 100 us for reads and 300 us for writes.
 func (f *fixture) withLatency() *fixture {
-	f.Model.Read, f.Model.Write = constantTime(f.t, 100), constantTime(f.t, 300)
+	f.Model.IdleReadLatency, f.Model.IdleWriteLatency = constantTime(f.t, 100), constantTime(f.t, 300)
 	return f
 }
 
 // checkP99 checks the p99 of the healthy state in microseconds, with the CPU time of the requests as given.
 func checkP99(t *testing.T, f *fixture, s *Shape, use utilizations, wantRead, wantWrite float64) {
 	t.Helper()
-	f.Model.Measured.ValueMost = 2000
+	f.Model.MeasuredRange.MaxValueBytes = 2000
 	d, k := f.withLatency().medians()
-	l := Loads{Mark: 0.5}
-	l.Use[planfile.Healthy] = use
+	l := Loads{LowWaterMark: 0.5}
+	l.Utilization[planfile.Healthy] = use
 	read, write := d.Latency(s, planfile.Healthy, model.P99, k, &l)
 	within(t, "read p99", read*1e6, wantRead, 0.004)
 	within(t, "write p99", write*1e6, wantWrite, 0.004)
@@ -54,14 +55,14 @@ func (f *fixture) withoutCPU() *fixture {
 
 // onOneNode puts the load on a single node, whose eight vCPUs serve two million reads a second: each takes 2 + 2 us.
 func (f *fixture) onOneNode(sets ...string) *fixture {
-	f.Model.Measured.ValueMost = 2000
+	f.Model.MeasuredRange.MaxValueBytes = 2000
 	return f.set("writes=0/s", "redundancy.replication-factor=1", "redundancy.fail-nodes=0").set(sets...)
 }
 
 // healthyState returns the healthy state of so many nodes.
 func (f *fixture) healthyState(nodes int) planfile.StateLoad {
 	pl, c := f.choice(nodes)
-	return pl.Result(c).States[0]
+	return pl.ToPlanCandidate(c).States[0]
 }
 
 // points returns a curve from pairs of a load and a p99 in microseconds. Each p50 is a quarter of the p99.
@@ -76,13 +77,13 @@ func TestLatencyFollowsTheCurve(t *testing.T) {
 	f := func(reads string, wantMS float64) {
 		t.Helper()
 		fx := aerospikeFixture(t).onOneNode("reads=" + reads).withLatency()
-		fx.Model.WakeCPU = model.Point(5) // raises the utilization, but not the share of the maximum
+		fx.Model.WakeCPU = model.Exact(5) // raises the utilization, but not the share of the maximum
 		fx.Model.SetCurve("", model.LatencyCurve{Reads: points(0.2, 1000, 0.6, 4000)})
 		s := fx.healthyState(1)
 		within(t, "p99 at "+reads, *s.P99, wantMS, 1e-6)
 		within(t, "p50 at "+reads, *s.P50, wantMS/4, 1e-6)
-		if s.P999 != nil || !slices.Contains(s.Unsupported, "p99_9_ms") {
-			t.Errorf("p99.9 = %v, unsupported %v; want it unsupported", s.P999, s.Unsupported)
+		if s.P999 != nil || !slices.Contains(s.UnknownFields, "p99_9_ms") {
+			t.Errorf("p99.9 = %v, unsupported %v; want it unsupported", s.P999, s.UnknownFields)
 		}
 	}
 	f("1k/s", 1)
@@ -95,7 +96,7 @@ func TestLatencyFollowsTheCurve(t *testing.T) {
 func TestLatencyWithoutACurveGrowsByDefault(t *testing.T) {
 	equal(t, "idle latency at half the maximum", *aerospikeFixture(t).onOneNode("reads=1M/s").withLatency().healthyState(1).P99, 0.2)
 	s := aerospikeFixture(t).onOneNode("reads=2.1M/s").withLatency().healthyState(1)
-	if s.P99 != nil || s.P99Range != nil || !slices.Contains(s.Infinite, "p99_ms") {
+	if s.P99 != nil || s.P99Range != nil || !slices.Contains(s.InfiniteFields, "p99_ms") {
 		t.Errorf("overloaded: %+v", s)
 	}
 	// The default is 0.66 ms at 5 % of the maximum. It is never compared with a target.
@@ -112,7 +113,7 @@ func TestLatencyIncludesCPUTimeThatWasNotMeasured(t *testing.T) {
 	// At half the maximum, a request waits for as long as the extra time takes.
 	f := aerospikeFixture(t).onOneNode("reads=1M/s", "pipeline=4").withLatency()
 	equal(t, "pipeline", *f.healthyState(1).P99, 0.2+2*0.012)
-	f.Model.Measured.ValueMost = 500
+	f.Model.MeasuredRange.MaxValueBytes = 500
 	equal(t, "pipeline of larger values", *f.healthyState(1).P99, 0.2+2*(0.012+0.0015))
 	// A shard is one thread. A read takes 2 + 1 + 10 us, and the command's 10 us were not measured.
 	f = valkeyFixture(t, "observed-read-cpu=11us", "store.shards=1").onOneNode("reads=50k/s").withLatency()
@@ -166,7 +167,7 @@ func randomTestCluster(t *testing.T, r *rand.Rand) (f *fixture, nodes int, setRa
 	copies := min(nodes, f.planner().Store.Topology().MaxCopies())
 	f.set(fmt.Sprint("redundancy.replication-factor=", copies))
 	f.Model = f.planner().Store.Defaults().ScaleCPU(0.5 + 4*r.Float64())
-	f.Model.Prior, f.Model.Host.Type, f.Model.Measured.ValueMost = false, "box", 100
+	f.Model.IsDefaultEstimate, f.Model.Host.Type, f.Model.MeasuredRange.MaxValueBytes = false, "box", 100
 	f.machineType().VCPU = float64(1 + r.IntN(2))
 	writes := 0.5 * r.Float64()
 	return f, nodes, func(rate float64) {
@@ -206,17 +207,17 @@ func TestANoisyCurveDoesNotMisleadTheSearch(t *testing.T) {
 	for seed := range uint64(20) {
 		r := rand.New(rand.NewPCG(seed, 73))
 		f := aerospikeFixture(t, "records=1M", "max-nodes=16", "probability=0.8", "limits.cpu=1", "limits.network=1").onOneNode("reads=4M/s")
-		f.machineType().NetBase, f.machineType().NetPackets = 1e12, 1e12
+		f.machineType().BaselineBandwidth, f.machineType().PacketsPerSec = 1e12, 1e12
 		f.Model.SetCurve("", model.LatencyCurve{Reads: randomCurve(r)})
 		f.set(fmt.Sprintf("targets.read-p99=%fms", 1.6**f.healthyState(4 + r.IntN(8)).P99))
 		fewest, last := 0, 0.0
 		for nodes := 16; nodes >= 3; nodes-- {
 			pl, c := f.choice(nodes)
-			p99 := *pl.Result(c).States[0].P99
+			p99 := *pl.ToPlanCandidate(c).States[0].P99
 			if p99 < last {
 				t.Errorf("seed %d: p99 of %g ms on %d nodes, and %g ms on one more", seed, p99, nodes, last)
 			}
-			if last = p99; pl.Probability(c.Layout, pl.Machines(c.Kind, pl.Samples)) >= 0.8 {
+			if last = p99; pl.Probability(c.Layout, pl.Machines(c.MachineType, pl.Samples)) >= 0.8 {
 				fewest = nodes
 			}
 		}
@@ -235,7 +236,7 @@ func TestANoisyCurveDoesNotMisleadTheSearch(t *testing.T) {
 func TestACommitWaitsForItsSyncAndTheOneInProgress(t *testing.T) {
 	device := func(sets ...string) *fixture {
 		f, d := flashFixture(t, "reads=0/s").set(sets...), roundDevice(t)
-		d.Commit = constantTime(t, 5000)
+		d.CommitLatency = constantTime(t, 5000)
 		f.machineType().Devices, f.Model.Devices = 1, map[string]model.Device{"nvme": d}
 		return f.withoutCPU()
 	}
@@ -266,8 +267,8 @@ func TestLatencyTargetsOfEachState(t *testing.T) {
 	f := func(state planfile.State, read, write float64, sets ...string) {
 		t.Helper()
 		_, c := aerospikeFixture(t, "reads=1/s", "writes=1/s").set(sets...).withoutCPU().withLatency().choice(5)
-		within(t, state.Key()+" read p99", c.Loads.Use[state][planfile.ReadLatency], read, 1e-6)
-		within(t, state.Key()+" write p99", c.Loads.Use[state][planfile.WriteLatency], write, 1e-6)
+		within(t, state.Key()+" read p99", c.Loads.Utilization[state][planfile.ReadLatency], read, 1e-6)
+		within(t, state.Key()+" write p99", c.Loads.Utilization[state][planfile.WriteLatency], write, 1e-6)
 	}
 	const read, write = "targets.read-p99=400us", "targets.write-p99=500us"
 	f(planfile.Healthy, 0.25, 0.6, read, write, "targets.degraded-read-p99=1ms", "targets.degraded-write-p99=2ms")
@@ -280,9 +281,9 @@ func TestLatencyTargetsOfEachState(t *testing.T) {
 
 func TestResultHasEachPercentileInMilliseconds(t *testing.T) {
 	f := aerospikeFixture(t, "reads=1/s", "writes=1/s").withoutCPU()
-	f.Model.Read, f.Model.Write, f.Model.Errors.P99 = model.Exponential(100), model.Exponential(300), 0.25
+	f.Model.IdleReadLatency, f.Model.IdleWriteLatency, f.Model.Errors.P99 = model.Exponential(100), model.Exponential(300), 0.25
 	pl, c := f.choice(5)
-	s := pl.Result(c).States[0]
+	s := pl.ToPlanCandidate(c).States[0]
 	for i, got := range []*float64{s.P50, s.P99, s.P999, s.WriteP50, s.WriteP99, s.WriteP999} {
 		within(t, "percentile", *got, []float64{0.1, 0.3}[i/3]*math.Log([]float64{2, 100, 1000}[i%3]), 1e-6)
 	}

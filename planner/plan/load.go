@@ -20,10 +20,10 @@ type Demand struct {
 	topology topology.Topology
 	server   serverModel
 
-	Records float64 // live records, expired records and tombstones
-	Index   float64 // bytes of the primary index
-	Memory  float64 // bytes of bodies in memory
-	Body    float64 // bytes of bodies, as they are sent
+	Records     float64 // live records, expired records and tombstones
+	IndexBytes  float64 // bytes of the primary index
+	MemoryBytes float64 // bytes of bodies in memory
+	BodyBytes   float64 // bytes of bodies, as they are sent
 
 	ConnectionMemory float64 // bytes that the client connections take in each process
 	connections      float64 // the client connections of each process
@@ -41,7 +41,7 @@ type Demand struct {
 	// is plain reads and plain writes per second.
 	extraReads, extraWrites float64
 
-	Stated, Grown trafficLoad // the average load at the stated rates, and after growth
+	StatedLoad, LoadAfterGrowth trafficLoad // the average load at the stated rates, and after growth
 
 	Limits      Limits
 	isFullCache bool    // the servers fill their memory, and evict keys
@@ -56,22 +56,22 @@ type Demand struct {
 
 // flashDemand is the part of a Demand that concerns the namespaces on devices.
 type flashDemand struct {
-	Flash              float64 // bytes on devices
-	flashRecords       float64 // records on devices
-	flashPages         float64 // the pages touched if each of those records is read once
-	FlashReads         float64 // device reads per second
-	FlashTouched       float64 // pages that those reads touch per second
-	flashWrites        float64 // records that one replica writes to devices per second
-	FlashBytes         float64 // bytes that one replica writes to devices per second
-	averageFlashWrites float64 // FlashBytes at the average rate, which determines wear
-	SyncWrites         float64 // flushes per second
+	FlashStoredBytes      float64 // bytes on devices
+	flashRecords          float64 // records on devices
+	flashPages            float64 // the pages touched if each of those records is read once
+	FlashReads            float64 // device reads per second
+	FlashReadPagesPerSec  float64 // pages that those reads touch per second
+	flashWrites           float64 // records that one replica writes to devices per second
+	FlashWriteBytesPerSec float64 // bytes that one replica writes to devices per second
+	averageFlashWrites    float64 // FlashWriteBytesPerSec at the average rate, which determines wear
+	SyncWrites            float64 // flushes per second
 
 	// deadRecords are the dead records that stay on a device until a scan frees them. Their number depends
-	// on the machine; see Demand.On.
-	deadRecords     []deadRecords
-	scan            store.Scan
-	deadRecordScale float64 // multiplies the rates of deadRecords
-	Waiting         float64 // the number of deadRecords that Demand.On has added to Records
+	// on the machine; see Demand.WithDeadRecordsOn.
+	deadRecords        []deadRecords
+	scan               store.DeviceScan
+	deadRecordScale    float64 // multiplies the rates of deadRecords
+	PendingDeadRecords float64 // the number of deadRecords that Demand.WithDeadRecordsOn has added to Records
 }
 
 // failureRates describes how often nodes and racks fail, and for how long. Times are in seconds.
@@ -82,15 +82,15 @@ type failureRates struct {
 
 // siteDemand is the part of a Demand that concerns other zones and sites.
 type siteDemand struct {
-	ZoneReads     bool           // clients read from a replica in their own zone
-	zoneRoundTrip float64        // the seconds of a round trip between zones
-	Ships         float64        // the number of other clusters that each write is sent to
-	Linked        model.LinkCost // the cost per second of shipping to one other cluster
-	Sites         float64        // the number of sites in the bill
+	ZoneReads     bool          // clients read from a replica in their own zone
+	zoneRoundTrip float64       // the seconds of a round trip between zones
+	XDRTargets    float64       // the number of other clusters that each write is sent to
+	XDRCost       model.XDRCost // the cost per second of shipping to one other cluster
+	Sites         float64       // the number of sites in the bill
 }
 
 // shardDemand is the part of a Demand that only processPerShard uses. If the store has a hash table for each slot,
-// Demand.Index holds the size of those tables.
+// Demand.IndexBytes holds the size of those tables.
 type shardDemand struct {
 	// fileSpaceMargin and fileWriteMargin are the extra shares of space and of write rate for the disk that holds
 	// snapshots and append-only files; see baseDemand.
@@ -102,7 +102,7 @@ type shardDemand struct {
 	limitsManagedShards bool
 
 	sharder                 store.Sharder
-	process                 store.Process
+	process                 store.ProcessCPUModel
 	largestKeyShare         float64 // the share of Memory that is in one hash slot
 	tableKeys, expiringKeys float64 // keys in the hash tables, except those covered by observed memory
 	tableScale              float64 // the correction factor for the size of the hash tables
@@ -132,7 +132,7 @@ func (l *Limits) AllowedWear(k *Machine) float64 {
 }
 
 // valueResolver resolves an uncertain number to one value.
-type valueResolver = requirements.Pick
+type valueResolver = requirements.ValueResolver
 
 // SecondsPerYear converts durability between seconds and years.
 const SecondsPerYear = model.HoursPerYear * 3600
@@ -159,20 +159,21 @@ func newDemand(r *requirements.Requirements, s store.Store) Demand {
 // input at its median.
 func NamespaceDemand(r *requirements.Requirements, s store.Store, n *requirements.Namespace) Demand {
 	d := newDemand(r, s)
-	d.addNamespace(n, P50, r.Horizon)
+	d.addNamespace(n, P50, r.HorizonMonths)
 	return d
 }
 
-// Resolve computes the demand of the requirements for one sample, after the given months of growth.
-func Resolve(r *requirements.Requirements, s store.Store, at valueResolver, months float64) Demand {
+// ResolveDemand computes the demand of the requirements for one sample, after the given months of growth.
+func ResolveDemand(r *requirements.Requirements, s store.Store, at valueResolver, months float64) Demand {
 	d, red := newDemand(r, s), &r.Redundancy
 	d.mttf = at(&red.NodeMTTF)
 	d.rackMTTF = at(&red.RackMTTF)
 	d.Downtime = at(&red.Downtime)
 	d.Budget = at(&r.Budget)
-	d.ZoneReads, d.zoneRoundTrip = r.Traffic.ZoneReads && !r.Redundancy.Strong, at(ZoneRoundTrip(r))
-	d.Ships, d.Sites = float64(XDRTargets(r)), float64(r.Redundancy.Sites)
-	d.clients = model.Clients{Connections: max(at(&r.Connections), 1), Pipeline: max(at(&r.Pipeline), 1), Exclusive: !r.Multiplexing}
+	d.ZoneReads, d.zoneRoundTrip = r.Traffic.ZoneLocalReads && !r.Redundancy.StrongConsistency, at(ZoneRoundTrip(r))
+	d.XDRTargets, d.Sites = float64(XDRTargets(r)), float64(r.Redundancy.Sites)
+	d.clients = model.Clients{Connections: max(at(&r.Connections), 1), PipelineDepth: max(at(&r.PipelineDepth), 1),
+		ExclusiveConnections: !r.Multiplexing}
 	d.connections = d.clients.Connections
 	d.ConnectionMemory = d.clients.Connections * d.traits.Limits.ConnectionBytes
 	if d.traits.API.ExclusiveConnections {
@@ -213,20 +214,20 @@ func (d *Demand) addNamespace(n *requirements.Namespace, at valueResolver, month
 	if inserts > 0 {
 		records = inserts * at(&n.TTL)
 	}
-	records *= growth * max(n.Observed.DataPeak, 1)
+	records *= growth * max(n.Observed.DataPeakFactor, 1)
 	deletes := at(&n.Deletes)
 	reads := at(&n.Reads) + at(&n.Updates)
 	puts := at(&n.Writes) + inserts + at(&n.Updates)
 
 	body, slot, flash, pages := 0.0, 0.0, 0.0, 0.0 // the sizes of the mean record
 	d.addXDRWrites(0, deletes*peak)
-	average := trafficLoad{ops: at(&n.Reads) + puts + deletes, writes: puts + deletes, shippedBytes: deletes * model.LinkCostOf(0).Bytes}
+	average := trafficLoad{ops: at(&n.Reads) + puts + deletes, writes: puts + deletes, shippedBytes: deletes * model.XDRCostOf(0).Bytes}
 	commands := CommandsOf(d.Req, n, d.Store)
 	for _, s := range n.Sizes(at) {
 		size := d.recordSize(n, s.Bytes, at)
 		b := size.Body
 		d.addXDRWrites(b, s.Share*puts*peak)
-		average.shippedBytes += s.Share * puts * model.LinkCostOf(b).Bytes
+		average.shippedBytes += s.Share * puts * model.XDRCostOf(b).Bytes
 		body += s.Share * float64(b)
 		slot += s.Share * commands.keyMemory(n, s.Bytes, size.Memory, at)
 		flash += s.Share * size.Flash
@@ -242,22 +243,23 @@ func (d *Demand) addNamespace(n *requirements.Namespace, at valueResolver, month
 		readSize, writeSize = c.readBytes, c.writeBytes
 		d.extraReads += reads * peak * c.extraReads
 		d.extraWrites += (puts + deletes) * peak * c.extraWrites
-		d.commandReadCores += reads * peak * max(o.ReadCPU-SimpleCommand, 0)
-		d.commandWriteCores += (puts + deletes) * peak * max(o.WriteCPU-SimpleCommand, 0)
-	} else if o.Collections == 0 { // the large values may be the popular ones
+		d.commandReadCores += reads * peak * max(o.ReadCPU-SimpleCommandSeconds, 0)
+		d.commandWriteCores += (puts + deletes) * peak * max(o.WriteCPU-SimpleCommandSeconds, 0)
+	} else if o.CollectionShare == 0 { // the large values may be the popular ones
 		readSize, writeSize = max(o.ReadBytes, body), max(o.WriteBytes, body)
 	}
 	average.opBytes, average.writeBytes = at(&n.Reads)*readSize+puts*writeSize, puts*writeSize
 	average.reads, average.readBytes = at(&n.Reads), at(&n.Reads)*readSize
-	d.Stated.add(average, 1)
-	d.Grown.add(average, growth)
-	dead := d.Store.DeadRecords(d.Req, n, store.Turnover{Records: records, TTL: at(&n.TTL), Puts: puts * growth, Deletes: deletes * growth})
+	d.StatedLoad.add(average, 1)
+	d.LoadAfterGrowth.add(average, growth)
+	dead := d.Store.DeadRecords(d.Req, n,
+		store.RecordChurn{Records: records, TTL: at(&n.TTL), Puts: puts * growth, Deletes: deletes * growth})
 	stored := records + dead.Expired
 	d.Records += stored + dead.Tombstones
 	if !UsesObservedMemory(d.Req, n, d.Store) { // the observed memory already includes the index
 		d.server.addIndex(d, n, stored+dead.Tombstones)
 	}
-	d.Body += stored * body
+	d.BodyBytes += stored * body
 	d.Reads += reads * peak
 	d.Writes += (puts + deletes) * peak
 	d.ReadBytes += reads * peak * readSize
@@ -266,24 +268,24 @@ func (d *Demand) addNamespace(n *requirements.Namespace, at valueResolver, month
 	load := flashLoad{stored, reads, puts, deletes, peak, growth}
 	d.addStorageOptions(n, body, load, at)
 	if n.Flash {
-		d.addFlashLoad(n, store.Size{Flash: flash, Pages: pages}, dead, load)
+		d.addFlashLoad(n, store.RecordSize{Flash: flash, Pages: pages}, dead, load)
 	} else {
-		d.Memory += stored * slot
+		d.MemoryBytes += stored * slot
 	}
-	return (reads + puts + deletes) * peak, max(hottestKeyOpsShare(at(&n.Zipf), records), n.Observed.HotShare, n.HotKey)
+	return (reads + puts + deletes) * peak, max(hottestKeyOpsShare(at(&n.Zipf), records), n.Observed.HotShardShare, n.HotKeyShare)
 }
 
 // flashLoad holds the stored records of a namespace, its average rates, and the factors for peak load and growth.
 type flashLoad struct{ stored, reads, puts, deletes, peak, growth float64 }
 
 // addFlashLoad adds the device space and device load of a namespace.
-func (d *Demand) addFlashLoad(n *requirements.Namespace, size store.Size, dead store.Dead, l flashLoad) {
+func (d *Demand) addFlashLoad(n *requirements.Namespace, size store.RecordSize, dead store.DeadRecords, l flashLoad) {
 	tomb := dead.TombstoneBytes
-	d.Flash += l.stored*size.Flash + dead.Tombstones*tomb
+	d.FlashStoredBytes += l.stored*size.Flash + dead.Tombstones*tomb
 	d.flashRecords += l.stored
 	d.scan = dead.Scan
 	d.flashPages += l.stored * size.Pages
-	for _, w := range dead.Waits {
+	for _, w := range dead.DelayedRemovals {
 		bytes := size.Flash
 		if w.Tombstone {
 			bytes = tomb
@@ -292,8 +294,8 @@ func (d *Demand) addFlashLoad(n *requirements.Namespace, size store.Size, dead s
 	}
 	d.FlashReads += l.reads * l.peak
 	d.flashWrites += (l.puts + l.deletes) * l.peak
-	d.FlashTouched += l.reads * l.peak * size.Pages
-	d.FlashBytes += (l.puts*size.Flash + l.deletes*tomb) * l.peak
+	d.FlashReadPagesPerSec += l.reads * l.peak * size.Pages
+	d.FlashWriteBytesPerSec += (l.puts*size.Flash + l.deletes*tomb) * l.peak
 	d.averageFlashWrites += (l.puts*size.Flash + l.deletes*tomb) * l.growth
 	if n.SyncWrite {
 		d.SyncWrites += (l.puts + l.deletes) * l.peak
@@ -302,10 +304,10 @@ func (d *Demand) addFlashLoad(n *requirements.Namespace, size store.Size, dead s
 
 // addXDRWrites adds writes per second of the given body size to the load of one XDR target.
 func (d *Demand) addXDRWrites(body int, writes float64) {
-	c := model.LinkCostOf(body)
-	d.Linked.Ship += writes * c.Ship
-	d.Linked.Take += writes * c.Take
-	d.Linked.Bytes += writes * c.Bytes
+	c := model.XDRCostOf(body)
+	d.XDRCost.SendCPU += writes * c.SendCPU
+	d.XDRCost.ReceiveCPU += writes * c.ReceiveCPU
+	d.XDRCost.Bytes += writes * c.Bytes
 }
 
 // hottestKeyOpsShare returns the share of operations on the most popular of n records under a Zipf
@@ -333,29 +335,29 @@ func hottestKeyOpsShare(exponent, n float64) float64 {
 
 // Machine holds the capacity and unit costs of one node, for one sample of the uncertain inputs.
 type Machine struct {
-	VCPU     float64
-	RAM      float64 // bytes of memory
-	Empty    float64 // bytes of memory that a server without records uses
-	Managed  bool    // the machine is a node of a managed service
-	Reserved float64 // bytes of RAM that replace limits.memory-reserve, on a managed node or a small running server
-	Scale    model.USL
-	latency  latencySample
+	VCPU            float64
+	RAM             float64 // bytes of memory
+	BaseMemoryBytes float64 // bytes of memory that a server without records uses
+	Managed         bool    // the machine is a node of a managed service
+	ReservedBytes   float64 // bytes of RAM that replace limits.memory-reserve, on a managed node or a small running server
+	Scalability     model.USL
+	latency         latencySample
 
 	MaxOps      float64            // the operations per second that the vendor publishes for a node; zero if unknown
 	innerShards float64            // the processes that a service runs in place of each planned one
 	serviceIO   *catalog.IOThreads // the threads that a managed service runs; nil if the user configures them
 
-	Network       float64 // bytes per second in each direction
-	Packets       float64 // packets per second in each direction
-	flowBandwidth float64 // bytes per second of one network flow
-	RequestBytes  float64 // the network overhead of one message
+	NetworkBytesPerSec   float64 // bytes per second in each direction
+	PacketsPerSec        float64 // packets per second in each direction
+	flowBandwidth        float64 // bytes per second of one network flow
+	MessageOverheadBytes float64 // the network overhead of one message
 
 	failoverTime                             float64 // the failover time in seconds
 	migrateBytesPerSec, migrateRecordsPerSec float64 // the bytes and records per second that a rebuild can send
 	deviceMigrateRecordsPerSec               float64 // records per second that a rebuild reads from a device; zero means no limit
 
-	Dollars, DiskDollars float64 // the price per hour of the machine and of its network disk
-	ZonePrice, XDRPrice  float64 // dollars per GiB of traffic
+	USDPerHour, DiskUSDPerHour float64 // the price per hour of the machine and of its network disk
+	ZonePrice, XDRPrice        float64 // dollars per GiB of traffic
 
 	files fileDisk // zero unless the requirements demand persistence
 
@@ -379,16 +381,16 @@ type cpuCosts struct {
 
 // deviceCapacity describes all devices of a Machine together.
 type deviceCapacity struct {
-	numDevices            float64 // the number of devices
-	Device                float64 // the capacity of all devices in bytes
-	ReadIOPS, WriteIOPS   float64
-	ReadBytes, WriteBytes float64 // bytes per second
-	rateFactor            float64 // the factor that this sample applies to all four rates
-	Interference          float64 // how much reads and writes slow each other; see catalog.MixedUse
-	BlockBytes            float64 // the bytes of a large transfer that count as one device request
-	dwpd                  float64 // the rated drive writes per day
-	userOwned             bool    // the user owns the devices and pays for their wear
-	unprovisioned         bool    // the network disk is not provisioned yet
+	numDevices                        float64 // the number of devices
+	DeviceBytes                       float64 // the capacity of all devices in bytes
+	ReadIOPS, WriteIOPS               float64
+	ReadBytesPerSec, WriteBytesPerSec float64 // bytes per second
+	rateFactor                        float64 // the factor that this sample applies to all four rates
+	ReadWriteContention               float64 // how much reads and writes slow each other; see catalog.MixedIOUtilization
+	BlockBytes                        float64 // the bytes of a large transfer that count as one device request
+	dwpd                              float64 // the rated drive writes per day
+	userOwned                         bool    // the user owns the devices and pays for their wear
+	unprovisioned                     bool    // the network disk is not provisioned yet
 }
 
 // confidenceSpread is the ratio of p90 to p50 for the device rates of a catalog row.
@@ -400,7 +402,7 @@ var confidenceSpread = map[catalog.Confidence]float64{
 }
 
 // unratedSpread multiplies the interference of a device without a rating. Its p90 corresponds to the drive of an m5d.
-var unratedSpread = model.Triple{P10: 0.7, P50: 1, P90: 1.6}
+var unratedSpread = model.Estimate{P10: 0.7, P50: 1, P90: 1.6}
 
 // normalDeviates are the standard normal deviates of the uncertain machine values. Each sample applies the same
 // deviates to all machine types.
@@ -408,7 +410,7 @@ type normalDeviates struct{ packets, iops, network, transfer float64 }
 
 // resolveMachine returns one sample of a machine type. CPU costs are multiplied by cpuError, and
 // scaled further unless the model was measured on this type.
-func resolveMachine(t *catalog.Type, m *model.Model, at valueResolver, z normalDeviates, cpuError float64) Machine {
+func resolveMachine(t *catalog.MachineType, m *model.Model, at valueResolver, z normalDeviates, cpuError float64) Machine {
 	op, batch := cpuFactors(m, t, z.transfer)
 	cpu, kernel := 1e-6*cpuError*op, 1e-6*cpuError*batch
 	slower := op / cmp.Or(m.Host.Speed.VCPU, 1)
@@ -416,20 +418,20 @@ func resolveMachine(t *catalog.Type, m *model.Model, at valueResolver, z normalD
 	k := Machine{
 		VCPU:                 t.VCPU,
 		RAM:                  t.RAMBytes,
-		Empty:                m.EmptyBytes,
+		BaseMemoryBytes:      m.BaseMemoryBytes,
 		Managed:              t.Managed(),
-		Reserved:             t.RAMBytes - t.MaxMemory(),
-		MaxOps:               ZeroNaN(t.MaxOps),
-		innerShards:          max(ZeroNaN(t.Shards), 1),
-		Scale:                m.Scale,
-		Network:              model.Triple(t.Baseline()).At(z.network),
-		Packets:              model.Triple(t.Packets()).At(z.packets),
-		flowBandwidth:        t.FlowBytes(),
-		RequestBytes:         at(&m.RequestBytes),
+		ReservedBytes:        t.RAMBytes - t.MaxMemory(),
+		MaxOps:               ZeroIfNaN(t.MaxOps),
+		innerShards:          max(ZeroIfNaN(t.Shards), 1),
+		Scalability:          m.Scalability,
+		NetworkBytesPerSec:   model.Estimate(t.BaselineBandwidthRange()).AtDeviate(z.network),
+		PacketsPerSec:        model.Estimate(t.PacketRateRange()).AtDeviate(z.packets),
+		flowBandwidth:        t.FlowBytesPerSec(),
+		MessageOverheadBytes: at(&m.MessageOverheadBytes),
 		failoverTime:         at(&m.Failover),
-		migrateBytesPerSec:   at(&m.MigrateBytes),
-		migrateRecordsPerSec: at(&m.MigrateRecords),
-		Dollars:              t.USDPerHour,
+		migrateBytesPerSec:   at(&m.MigrateBytesPerSec),
+		migrateRecordsPerSec: at(&m.MigrateRecordsPerSec),
+		USDPerHour:           t.USDPerHour,
 		cpuCosts: cpuCosts{
 			ReadCPU:             at(&m.ReadCPU) * cpu,
 			WriteCPU:            at(&m.WriteCPU) * cpu,
@@ -441,14 +443,14 @@ func resolveMachine(t *catalog.Type, m *model.Model, at valueResolver, z normalD
 			dedicatedCoreFactor: 1,
 		},
 		deviceCapacity: deviceCapacity{
-			rateFactor:   model.Triple{P10: 1 / spread, P50: 1, P90: spread}.At(z.iops),
-			Interference: t.Interference,
-			dwpd:         t.DWPD,
-			userOwned:    t.Owned,
+			rateFactor:          model.Estimate{P10: 1 / spread, P50: 1, P90: spread}.AtDeviate(z.iops),
+			ReadWriteContention: t.ReadWriteContention,
+			dwpd:                t.DWPD,
+			userOwned:           t.OwnsDevices,
 		},
 	}
-	if t.Interference > 0 && !t.Rated() {
-		k.Interference *= unratedSpread.At(-z.iops)
+	if t.ReadWriteContention > 0 && !t.HasDeviceRating() {
+		k.ReadWriteContention *= unratedSpread.AtDeviate(-z.iops)
 	}
 	k.Batch = batchCosts{Client: at(&m.BatchCPU) * kernel, Replica: at(&m.ReplicaBatchCPU) * kernel, wake: at(&m.WakeCPU) * kernel,
 		replicaWake: at(&m.ReplicaWakeCPU) * kernel, idleCores: m.IdleCPU * kernel, correctionFactor: 1}
@@ -456,9 +458,9 @@ func resolveMachine(t *catalog.Type, m *model.Model, at valueResolver, z normalD
 	k.DeviceCPU = flashRead * kernel
 	if name, d := m.PlanDevice(); name != "" {
 		k.Batch.deviceWake = d.WakeCPU * kernel
-		k.deviceWriteCPU, k.deviceMigrateRecordsPerSec = d.WriteCPU*cpu, d.MigrateRecords
+		k.deviceWriteCPU, k.deviceMigrateRecordsPerSec = d.WriteCPU*cpu, d.MigrateRecordsPerSec
 	}
-	if t.Machine() != m.Host.Type {
+	if t.MachineName() != m.Host.Type {
 		k.dedicatedCoreFactor = t.VCPUShare()
 	}
 	k.setDevices(t)
@@ -466,24 +468,24 @@ func resolveMachine(t *catalog.Type, m *model.Model, at valueResolver, z normalD
 }
 
 // setDevices gives the machine the devices or the volume of a type.
-func (k *Machine) setDevices(t *catalog.Type) {
-	readBytes, writeBytes := t.Bandwidth()
+func (k *Machine) setDevices(t *catalog.MachineType) {
+	readBytes, writeBytes := t.DeviceBandwidth()
 	k.ReadIOPS = t.ReadIOPS * k.rateFactor
 	k.WriteIOPS = t.WriteIOPS * k.rateFactor
-	k.ReadBytes = readBytes * k.rateFactor
-	k.WriteBytes = writeBytes * k.rateFactor
+	k.ReadBytesPerSec = readBytes * k.rateFactor
+	k.WriteBytesPerSec = writeBytes * k.rateFactor
 	// IOPS are in units of 4 KiB. If the bandwidth is known too, the bandwidth limits large writes, and each write
 	// block counts as one request.
 	k.BlockBytes = deviceBlockBytes
-	if math.IsNaN(t.WriteBytes) {
+	if math.IsNaN(t.WriteBytesPerSec) {
 		k.BlockBytes = IOUnit
 	}
 	if t.Volume != nil {
 		k.BlockBytes = catalog.MaxRequestBytes
-		k.DiskDollars = DiskPrice(t)
+		k.DiskUSDPerHour = DiskPrice(t)
 		k.unprovisioned = t.Volume.Unsized
 	}
 	if t.Devices > 0 {
-		k.Device, k.numDevices = t.Bytes(), t.Devices
+		k.DeviceBytes, k.numDevices = t.TotalDeviceBytes(), t.Devices
 	}
 }

@@ -19,7 +19,7 @@ func TestShippingCostsWhatWasMeasured(t *testing.T) {
 		t.Fatal(err)
 	}
 	mo := model.Priors()
-	mo.WakeCPU, mo.ReplicaWakeCPU = model.Triple{}, model.Triple{} // more work leaves fewer wake-ups
+	mo.WakeCPU, mo.ReplicaWakeCPU = model.Estimate{}, model.Estimate{} // more work leaves fewer wake-ups
 	in := NewInputs(r, headroom.New(""), mo)
 	d, k := in.demand(in.Median()), in.MedianMachine(&testType)
 	f := func(what string, got, want float64) {
@@ -29,28 +29,28 @@ func TestShippingCostsWhatWasMeasured(t *testing.T) {
 		}
 	}
 	f("cores to ship", d.xdrCores(&k), writes*clusters*8.1e-6)
-	f("us a second to take", d.Linked.Take, writes*8.1)
-	f("bytes a second", d.Linked.Bytes, writes*1128)
+	f("us a second to take", d.XDRCost.ReceiveCPU, writes*8.1)
+	f("bytes a second", d.XDRCost.Bytes, writes*1128)
 	shape, alone := testShapes.Even(Layout{Nodes: 4, Copies: 2, Racks: 1}), d
-	alone.Ships = 0
+	alone.XDRTargets = 0
 	var with, without Loads
 	EvaluateStates(shape, &d, &k, &with)
 	EvaluateStates(shape, &alone, &k, &without)
-	f("more CPU of each of four nodes", with.Use[planfile.Healthy][planfile.CPU]-without.Use[planfile.Healthy][planfile.CPU],
+	f("more CPU of each of four nodes", with.Utilization[planfile.Healthy][planfile.CPU]-without.Utilization[planfile.Healthy][planfile.CPU],
 		writes*clusters*8.1e-6/4/(k.VCPU*d.Limits.CPU))
-	f("more network", with.Use[planfile.Healthy][planfile.Network]-without.Use[planfile.Healthy][planfile.Network],
-		writes*clusters*1128.0/4/(k.Network*d.Limits.Network))
+	f("more network", with.Utilization[planfile.Healthy][planfile.Network]-without.Utilization[planfile.Healthy][planfile.Network],
+		writes*clusters*1128.0/4/(k.NetworkBytesPerSec*d.Limits.Network))
 }
 
 // TestStrongPartitionsWantVotes: three nodes of which each is down a hundredth of
 // the time lack a majority when two are.
 func TestStrongPartitionsWantVotes(t *testing.T) {
 	want := 3*0.01*0.01*0.99 + 0.01*0.01*0.01
-	down := model.Down{Node: 0.01}
-	if got := down.NoQuorum(3, 1); math.Abs(got/want-1) > 1e-6 {
+	down := model.DownProbability{Node: 0.01}
+	if got := down.QuorumLossProbability(3, 1); math.Abs(got/want-1) > 1e-6 {
 		t.Errorf("%g of the time, want %g", got, want)
 	}
-	if a, b := down.NoQuorum(9, 1), down.NoQuorum(200, 1); math.Abs(a/b-1) > 1e-9 {
+	if a, b := down.QuorumLossProbability(9, 1), down.QuorumLossProbability(200, 1); math.Abs(a/b-1) > 1e-9 {
 		t.Errorf("%g with nine nodes, %g with 200, of which as many vote", a, b)
 	}
 }
@@ -65,7 +65,7 @@ func TestAStrongReadCostsMore(t *testing.T) {
 		k := in.MedianMachine(&testType)
 		return k.ReadCPU
 	}
-	if more := use("sc") - use("ap"); math.Abs(more-StrongRead) > 1e-12 {
+	if more := use("sc") - use("ap"); math.Abs(more-StrongReadCPUSeconds) > 1e-12 {
 		t.Errorf("%g s more", more)
 	}
 }
@@ -82,7 +82,7 @@ func TestTheHottestShareFollowsTheHarmonicNumber(t *testing.T) {
 	near(0, 10, 0)
 }
 
-var testType = catalog.Type{Name: "even", VCPU: 8, RAMBytes: 64 << 30, NetBase: 10e9 / 8, Confidence: catalog.Published}
+var testType = catalog.MachineType{Name: "even", VCPU: 8, RAMBytes: 64 << 30, BaselineBandwidth: 10e9 / 8, Confidence: catalog.Published}
 
 func smallRequirements(t *testing.T) *requirements.Requirements {
 	t.Helper()

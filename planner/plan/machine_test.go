@@ -17,19 +17,19 @@ const z90 = 1.2815515655446004
 func TestTransferScalesBySpeedAndWidensByUncertainty(t *testing.T) {
 	f := func(host model.Speed, processor string, speed, p50, power float64) {
 		t.Helper()
-		m := &model.Model{Transfer: model.Between(0.5, 1, 1.5), Host: model.Host{Type: "host", Speed: host}}
-		got := Transfer(m, &catalog.Type{Name: "box", Processor: processor, Speed: speed})
+		m := &model.Model{CPUScalingError: model.NewEstimate(0.5, 1, 1.5), Host: model.Host{Type: "host", Speed: host}}
+		got := CPUScalingFactor(m, &catalog.MachineType{Name: "box", Processor: processor, StatedVCPUSpeed: speed})
 		equal(t, "P10", got.P10, p50*math.Pow(0.5, power))
 		equal(t, "P50", got.P50, p50)
 		equal(t, "P90", got.P90, p50*math.Pow(1.5, power))
-		if own := Transfer(m, &catalog.Type{Name: "host", Speed: speed}); own != model.Point(1) {
+		if own := CPUScalingFactor(m, &catalog.MachineType{Name: "host", StatedVCPUSpeed: speed}); own != model.Exact(1) {
 			t.Errorf("the factor for the measured type is %v, want 1", own)
 		}
 	}
 	f(model.Speed{}, "", 2, 0.5, 1)
-	f(model.Speed{VCPU: 0.6, Processor: "Rome", Listed: true}, "Milan", 2, 0.3, 1)
+	f(model.Speed{VCPU: 0.6, Processor: "Rome", InCatalog: true}, "Milan", 2, 0.3, 1)
 	f(model.Speed{VCPU: 0.6, Processor: "Rome"}, "Rome", 2, 0.3, 1)
-	f(model.Speed{VCPU: 0.6, Processor: "Rome", Listed: true}, "Rome", 2, 0.3, 0.4)
+	f(model.Speed{VCPU: 0.6, Processor: "Rome", InCatalog: true}, "Rome", 2, 0.3, 0.4)
 	f(model.Speed{VCPU: 0.6, Unknown: true}, "", 2, 0.3, 1.55)
 	f(model.Speed{VCPU: 0.6}, "", 0, 0.6, 1.55)
 }
@@ -37,12 +37,12 @@ func TestTransferScalesBySpeedAndWidensByUncertainty(t *testing.T) {
 func TestCostsOnATypeFasterThanTheMeasuredOne(t *testing.T) {
 	costs := func(f *fixture) (read, batch float64) {
 		host := roundType("host")
-		host.Speed, host.Cores = 0.33, 4
+		host.StatedVCPUSpeed, host.Cores = 0.33, 4
 		f.Types, f.Model.Host.Type = append(f.Types, host), "host"
-		f.Model.Transfer, f.Model.BatchCPU = model.Between(0.5, 1, 1.44), model.Point(10)
+		f.Model.CPUScalingError, f.Model.BatchCPU = model.NewEstimate(0.5, 1, 1.44), model.Exact(10)
 		pl := f.planner()
 		z := pl.Median()
-		z[slices.IndexFunc(pl.Vars, func(v model.Named) bool { return v.Name == "model.transfer" })] = z90
+		z[slices.IndexFunc(pl.UncertainInputs, func(v model.UncertainInput) bool { return v.Name == "model.transfer" })] = z90
 		k := pl.machine(&pl.Types[0], z)
 		return k.ReadCPU, k.Batch.Client
 	}
@@ -59,21 +59,21 @@ func TestCatalogRangesOfAMachine(t *testing.T) {
 		catalog.Derived: 1.1, catalog.Uncertain: 1.3} {
 		f := flashFixture(t)
 		kind := f.machineType()
-		kind.Confidence, kind.Interference, kind.NetBase, kind.NetBurst = confidence, 2, math.NaN(), 1e9
+		kind.Confidence, kind.ReadWriteContention, kind.BaselineBandwidth, kind.BurstBandwidth = confidence, 2, math.NaN(), 1e9
 		pl := f.planner()
 		at := func(name string) Machine {
 			z := pl.Median()
-			z[slices.IndexFunc(pl.Vars, func(v model.Named) bool { return v.Name == name })] = -z90
+			z[slices.IndexFunc(pl.UncertainInputs, func(v model.UncertainInput) bool { return v.Name == name })] = -z90
 			return pl.machine(kind, z)
 		}
 		k := at("catalog.device_iops")
 		equal(t, "ReadIOPS", k.ReadIOPS, 400e3/spread)
 		equal(t, "WriteIOPS", k.WriteIOPS, 200e3/spread)
-		equal(t, "ReadBytes", k.ReadBytes, 2e9/spread)
-		equal(t, "WriteBytes", k.WriteBytes, 1e9/spread)
-		equal(t, "Interference of a slow device", k.Interference, 2*1.6)
-		equal(t, "median Network", k.Network, 0.4e9)
-		equal(t, "low Network", at("catalog.network_baseline").Network, 0.17e9)
+		equal(t, "ReadBytes", k.ReadBytesPerSec, 2e9/spread)
+		equal(t, "WriteBytes", k.WriteBytesPerSec, 1e9/spread)
+		equal(t, "Interference of a slow device", k.ReadWriteContention, 2*1.6)
+		equal(t, "median Network", k.NetworkBytesPerSec, 0.4e9)
+		equal(t, "low Network", at("catalog.network_baseline").NetworkBytesPerSec, 0.17e9)
 	}
 }
 
@@ -85,7 +85,8 @@ func TestDeviceProfileOnlyLowersTheRatesOfOtherTypes(t *testing.T) {
 		fx.Model.Host.Type, fx.Model.Devices = host, map[string]model.Device{"nvme": d}
 		pl := fx.planner()
 		l := pl.DeviceLimits(&pl.Types[0])
-		if got := [4]float64{l.ReadIOPS, l.WriteIOPS, l.ReadBytes, l.WriteBytes}; got != want || l.Origin != origin || l.Devices != 2 ||
+		if got := [4]float64{l.ReadIOPS, l.WriteIOPS, l.ReadBytesPerSec, l.WriteBytesPerSec}; got != want ||
+			l.Origin != origin || l.Devices != 2 ||
 			l.Extrapolated != (host == "" && !lowerBound) || l.LowerBound != (host != "" && lowerBound) {
 			t.Errorf("measured on %q, lower bound %v: %+v, want %v and %s", host, lowerBound, l, want, origin)
 		}
@@ -100,7 +101,7 @@ func TestTypesAreSelectedByProviderAndName(t *testing.T) {
 	f := func(want []string, sets ...string) {
 		t.Helper()
 		fx := valkeyFixture(t, sets...)
-		fx.Types = []catalog.Type{roundType("own"), roundType("a.large"), roundType("g.large"), roundType("cache.large"),
+		fx.Types = []catalog.MachineType{roundType("own"), roundType("a.large"), roundType("g.large"), roundType("cache.large"),
 			roundType("far.large")}
 		for i, provider := range []string{"", "aws", "gcp", "aws", "aws"} {
 			fx.Types[i].Provider = provider
@@ -130,21 +131,21 @@ func TestPricesFollowTheEngineAndThePriceType(t *testing.T) {
 	f := valkeyFixture(t, "catalog.price=reserved-1y", "today.type=box", "today.servers=6")
 	f.machineType().USDPerHour1Yr, f.machineType().Engines = 0.3, "valkey=0.8"
 	pl, c := f.choice(4)
-	equal(t, "today's servers", pl.Today.USD, 6*0.24)
-	equal(t, "Total", c.Total(), 4*0.24)
+	equal(t, "today's servers", pl.CurrentCluster.USDPerHour, 6*0.24)
+	equal(t, "Total", c.TotalUSDPerHour(), 4*0.24)
 	found, err := pl.FindType("BOX")
 	if err != nil {
 		t.Fatal(err)
 	}
 	equal(t, "FindType", found.USDPerHour, 0.24)
-	equal(t, "a stated price", f.set("today.usd-per-hour=7").planner().Today.USD, 7)
+	equal(t, "a stated price", f.set("today.usd-per-hour=7").planner().CurrentCluster.USDPerHour, 7)
 }
 
 func TestVolumeIsSizedForTheLoad(t *testing.T) {
 	f := aerospikeFixture(t, "storage=flash", "reads=16k/s", "writes=4k/s", "catalog.types=box+gp3", "redundancy.replication-factor=1",
 		"redundancy.fail-nodes=0")
 	k := f.machineType()
-	k.Provider, k.DiskIOPS, k.DiskBytes, k.Confidence = "aws", 80e3, 2e9, catalog.Measured
+	k.Provider, k.DiskIOPS, k.DiskBytesPerSec, k.Confidence = "aws", 80e3, 2e9, catalog.Measured
 	pl, choices := f.search()
 	c := &choices[0]
 	if !c.Feasible || c.Layout.Nodes != 1 {
@@ -152,19 +153,19 @@ func TestVolumeIsSizedForTheLoad(t *testing.T) {
 	}
 	// The volume is half full. It writes 16 MB/s and reads as much for defragmentation, in requests
 	// of 256 KiB. A margin of 25% is for rebuilds, and one of 3% for the range of the catalog's rates.
-	v := c.Kind.Volume
+	v := c.MachineType.Volume
 	equal(t, "Bytes", v.Bytes, math.Ceil(200e9/(1<<30))*(1<<30))
 	within(t, "IOPS", v.IOPS, (16e3+2*16e6/(256<<10))/0.6*1.25*1.03, 0.005)
 	within(t, "BytesPerSec", v.BytesPerSec, (16e3*6080+2*16e6)/0.7*1.25*1.03, 0.005)
 	disk := 187*0.08 + (v.IOPS-3000)*0.005 + (v.BytesPerSec/(1<<20)-125)*0.04
 	equal(t, "the disk in the bill", pl.Bill(c).Disks, disk)
 	equal(t, "the bill", pl.Bill(c).USDPerMonth, 365+disk)
-	equal(t, "Total", c.Total(), 0.5+disk/730)
-	equal(t, "capacity", c.Loads.Use[planfile.Healthy][planfile.DeviceBytes], 100e9/(0.5*187*(1<<30)))
+	equal(t, "Total", c.TotalUSDPerHour(), 0.5+disk/730)
+	equal(t, "capacity", c.Loads.Utilization[planfile.Healthy][planfile.DeviceBytes], 100e9/(0.5*187*(1<<30)))
 
 	bounded := pl.Candidates()[0]
-	pl.Bound(bounded)
-	least := bounded.LeastCost()
+	pl.SetLowerBound(bounded)
+	least := bounded.CostLowerBound()
 	equal(t, "the lower bound, at the median rates", least, 0.5+(187*0.08+(33600-3000)*0.005+(231e6/(1<<20)-125)*0.04)/730)
 }
 
@@ -179,7 +180,7 @@ func TestOriginsOfCatalogRows(t *testing.T) {
 		catalog.Measured: {model.Measured, model.Measured}, catalog.Published: {model.Published, model.Published},
 		catalog.Derived: {model.Published, model.Default}, catalog.Uncertain: {model.Default, model.Default},
 	} {
-		k := &catalog.Type{Confidence: confidence}
+		k := &catalog.MachineType{Confidence: confidence}
 		if got := [2]model.Origin{CatalogOrigin(k), DeviceOrigin(k)}; got != want {
 			t.Errorf("origins of a %s row and of its device rates: %v, want %v", confidence, got, want)
 		}
@@ -191,10 +192,10 @@ func TestANetworkDiskNeedsItsOwnProfile(t *testing.T) {
 		t.Helper()
 		fx := aerospikeFixture(t, "storage=flash", "catalog.types=box+gp3")
 		k := fx.machineType()
-		k.Provider, k.DiskIOPS, k.DiskBytes = "aws", 80e3, 2e9
+		k.Provider, k.DiskIOPS, k.DiskBytesPerSec = "aws", 80e3, 2e9
 		fx.Model.Host.Type, fx.Model.Devices = host, map[string]model.Device{profile: roundDevice(t)}
 		pl := fx.planner()
-		if got := pl.Reject(&pl.Types[0], Layout{Copies: 1, Racks: 1}).Rule; got != want {
+		if got := pl.RejectionReason(&pl.Types[0], Layout{Copies: 1, Racks: 1}).Rule; got != want {
 			t.Errorf("profile %s of %q: rule %q, want %q", profile, host, got, want)
 		}
 	}

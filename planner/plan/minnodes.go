@@ -6,18 +6,20 @@ import (
 )
 
 const (
-	// ExactUpTo is the node count up to which the search tries every number. Feasibility is not
+	// MaxExactSearchNodes is the node count up to which the search tries every number. Feasibility is not
 	// monotonic, because each partition table is skewed differently. Larger tables take
 	// several milliseconds each; see exactSearchLimit.
-	ExactUpTo = 64
-	// strideDivisor divides the node count to give the first stride beyond ExactUpTo.
+	MaxExactSearchNodes = 64
+	// strideDivisor divides the node count to give the first stride beyond MaxExactSearchNodes.
 	strideDivisor = 32
 )
 
 // exactSearchLimit returns the node count up to which fewestPassingNodes tries every number. first is the smallest count
 // that is feasible with an even placement; a real placement usually needs less than a quarter more nodes. Clusters
 // beyond MaxMembers cannot run, so their size need not be exact.
-func exactSearchLimit(first int) int { return max(ExactUpTo, min(first+first/4, cluster.MaxMembers)) }
+func exactSearchLimit(first int) int {
+	return max(MaxExactSearchNodes, min(first+first/4, cluster.MaxMembers))
+}
 
 // fewestPassingNodes returns the smallest node count from first to last, in steps of step, for which ok returns true.
 // The result is exact up to exactSearchLimit. Beyond that limit, the search skips counts, and guarantees only that ok
@@ -34,7 +36,7 @@ func fewestPassingNodes(first, last, step int, ok func(n int) bool) (n int, foun
 		}
 		failed = n
 		if n >= exactSearchLimit(first) {
-			gap = max(2*gap, Stride(n, step))
+			gap = max(2*gap, SearchStride(n, step))
 		}
 	}
 	for n-failed > step {
@@ -47,49 +49,49 @@ func fewestPassingNodes(first, last, step int, ok func(n int) bool) (n int, foun
 	return n, true
 }
 
-// Stride returns the distance from n to the next node count to try, as a multiple of step.
-func Stride(n, step int) int { return max(n/strideDivisor/step, 1) * step }
+// SearchStride returns the distance from n to the next node count to try, as a multiple of step.
+func SearchStride(n, step int) int { return max(n/strideDivisor/step, 1) * step }
 
-// Bound computes a lower bound on the nodes that c needs. It uses the median of every input and an even placement, which
+// SetLowerBound computes a lower bound on the nodes that c needs. It uses the median of every input and an even placement, which
 // is at least as good as any real placement.
-func (pl *Planner) Bound(c *Candidate) {
-	c.Reason = pl.Reject(c.Kind, c.Layout)
+func (pl *Planner) SetLowerBound(c *Candidate) {
+	c.Reason = pl.RejectionReason(c.MachineType, c.Layout)
 	if c.Reason.Rule != "" {
 		return
 	}
 	first, rule := pl.MinNodes(c.Layout)
 	if first > pl.Req.MaxNodes {
-		c.Reason = Reason{Rule: planfile.RuleMaxNodes, Nodes: first, Minimum: rule}
+		c.Reason = InfeasibleReason{Rule: planfile.RuleMaxNodes, Nodes: first, MinNodesRule: rule}
 		return
 	}
-	if first > pl.NodeLimit(c.Kind) {
-		c.Reason = Reason{Rule: planfile.RuleServiceNodes}
+	if first > pl.NodeLimit(c.MachineType) {
+		c.Reason = InfeasibleReason{Rule: planfile.RuleServiceNodes}
 		return
 	}
-	k := pl.MedianMachine(c.Kind)
+	k := pl.MedianMachine(c.MachineType)
 	pl.raiseLowerBound(c, first, func(*searchState) attempt { return pl.tryEvenPlacement(&c.Choice, &k, initialLossFactor) })
-	c.minDiskPrice = pl.minDiskPrice(c, c.Least, &k)
+	c.minDiskPrice = pl.minDiskPrice(c, c.NodesLowerBound, &k)
 }
 
-// BoundSampled raises the lower bound of c with the Monte Carlo samples.
-func (pl *Planner) BoundSampled(c *Candidate) {
+// SetSampledLowerBound raises the lower bound of c with the Monte Carlo samples.
+func (pl *Planner) SetSampledLowerBound(c *Candidate) {
 	if c.boundIsSampled {
 		return
 	}
 	c.boundIsSampled = true
-	k := pl.MedianMachine(c.Kind)
-	check := func(t *searchState) attempt { return pl.tryEvenPlacementSampled(&c.Choice, &k, c.Machines, t) }
-	if t := &pl.Req.Targets; pl.latency.isMeasured() && t.Percentiles() && pl.Base.Budget+t.Durability+t.Unavailable == 0 {
+	k := pl.MedianMachine(c.MachineType)
+	check := func(t *searchState) attempt { return pl.tryEvenPlacementSampled(&c.Choice, &k, c.SampledMachines, t) }
+	if t := &pl.Req.Targets; pl.latency.isMeasured() && t.HasLatencyTarget() && pl.MedianDemand.Budget+t.Durability+t.DowntimePerYear == 0 {
 		// Removing nodes never improves latency, so if the largest cluster misses a latency target, every cluster does.
-		step := c.Layout.Step()
-		c.Layout.Nodes = c.Least + (pl.maxNodes(&c.Choice, c.Least)-c.Least)/step*step
+		step := c.Layout.NodeIncrement()
+		c.Layout.Nodes = c.NodesLowerBound + (pl.maxNodes(&c.Choice, c.NodesLowerBound)-c.NodesLowerBound)/step*step
 		if a := check(newSearchState()); a.tooManySamplesFail && a.resource.IsLatency() {
-			c.Least, c.failedAtNodes = 0, 0
+			c.NodesLowerBound, c.failedAtNodes = 0, 0
 			pl.recordFailure(&c.Choice, &a)
 			return
 		}
 	}
-	pl.raiseLowerBound(c, c.Least, check)
+	pl.raiseLowerBound(c, c.NodesLowerBound, check)
 	c.boundIsSampled = !c.isAbandoned()
 	if c.boundIsSampled {
 		c.minDiskPrice = pl.sampledDiskPrice(c)
@@ -99,8 +101,8 @@ func (pl *Planner) BoundSampled(c *Candidate) {
 // raiseLowerBound raises the lower bound of c to the fewest nodes, from first on, that pass check. check must pass whenever
 // a real placement would. If no node count passes, c is infeasible.
 func (pl *Planner) raiseLowerBound(c *Candidate, first int, check func(*searchState) attempt) {
-	if n, _ := pl.searchNodes(c, first, c.Layout.Step(), check); !c.isAbandoned() {
-		c.Least = n
+	if n, _ := pl.searchNodes(c, first, c.Layout.NodeIncrement(), check); !c.isAbandoned() {
+		c.NodesLowerBound = n
 	}
 }
 
@@ -147,17 +149,19 @@ func (pl *Planner) searchNodes(c *Candidate, first, step int, check func(*search
 		case found:
 			return n, t
 		case burstable < last:
-			c.Reason = Reason{Rule: planfile.RuleBurstable}
+			c.Reason = InfeasibleReason{Rule: planfile.RuleBurstable}
 			return 0, t
-		case !t.returnedBound || c.hasRival(): // otherwise, repeat with exact probabilities to find the closest attempt
+		case !t.returnedBound || c.hasFeasibleRival(): // otherwise, repeat with exact probabilities to find the closest attempt
 			pl.recordFailure(&c.Choice, &best)
 			return 0, t
 		}
 	}
 }
 
-// hasRival reports whether BestByPrice has found another feasible cluster, so that a failure of c is not reported.
-func (c *Candidate) hasRival() bool { return c.abandonAtNodes > 0 && c.abandonAtNodes <= MaxNodes }
+// hasFeasibleRival reports whether BestByPrice has found another feasible cluster, so that a failure of c is not reported.
+func (c *Candidate) hasFeasibleRival() bool {
+	return c.abandonAtNodes > 0 && c.abandonAtNodes <= MaxNodes
+}
 
 // isAbandoned reports whether the last search stopped because c needs too many nodes to win; see abandonAtNodes.
 func (c *Candidate) isAbandoned() bool { return c.failedAtNodes > 0 }
@@ -167,30 +171,31 @@ func (pl *Planner) recordFailure(c *Choice, best *attempt) {
 	c.Layout.Nodes = best.nodes
 	c.Probability = best.probability
 	c.Loads = best.loads
-	c.Reason = Reason{Rule: planfile.RuleOverLimit, Nodes: pl.maxNodes(c, 0), State: best.state, Resource: best.resource}
+	c.Reason = InfeasibleReason{Rule: planfile.RuleOverLimit, Nodes: pl.maxNodes(c, 0), State: best.state, Resource: best.resource}
 	if best.tooManySamplesFail {
-		c.Reason.Rule = planfile.RuleImprobable
+		c.Reason.Rule = planfile.RuleLowProbability
 	}
 }
 
 // maxNodes returns the largest node count to try, which is at least first. The budget caps the count, because the
 // search takes large strides and could otherwise jump over the few feasible counts within the budget.
 func (pl *Planner) maxNodes(c *Choice, first int) int {
-	n := min(pl.Req.MaxNodes, pl.NodeLimit(c.Kind))
-	if paid := max(pl.Base.Budget*(1+Tolerance)-c.Traffic, 0) / c.nodePrice(); pl.Base.Budget > 0 && paid < float64(n) {
+	n := min(pl.Req.MaxNodes, pl.NodeLimit(c.MachineType))
+	if paid := max(pl.MedianDemand.Budget*(1+UtilizationEpsilon)-c.FixedUSDPerHour, 0) / c.nodePrice(); pl.MedianDemand.Budget > 0 &&
+		paid < float64(n) {
 		n = int(paid)
 	}
 	return max(n, first)
 }
 
-// Decide finds the fewest nodes of c with real placements. It skips a candidate whose lower bound
+// EvaluateCandidate finds the fewest nodes of c with real placements. It skips a candidate whose lower bound
 // already exceeds the cost limits.
-func (pl *Planner) Decide(c *Candidate, limits costLimits) {
-	if c.evaluated || c.Least == 0 || pl.skipIfTooExpensive(c, limits) {
+func (pl *Planner) EvaluateCandidate(c *Candidate, limits costLimits) {
+	if c.evaluated || c.NodesLowerBound == 0 || pl.skipIfTooExpensive(c, limits) {
 		return
 	}
-	pl.BoundSampled(c)
-	if c.Least == 0 || pl.skipIfTooExpensive(c, limits) {
+	pl.SetSampledLowerBound(c)
+	if c.NodesLowerBound == 0 || pl.skipIfTooExpensive(c, limits) {
 		return
 	}
 	pl.findCluster(c)
@@ -198,13 +203,13 @@ func (pl *Planner) Decide(c *Candidate, limits costLimits) {
 }
 
 // findCluster finds the fewest nodes with which c is feasible. If there is such a cluster, findCluster also sizes its
-// network disk and simplifies its layout. Bound must have run first. c.Fewer stays unset until setSmallerCluster.
+// network disk and simplifies its layout. SetLowerBound must have run first. c.NextSmaller stays unset until setSmallerCluster.
 func (pl *Planner) findCluster(c *Candidate) {
-	pl.FindFewest(c, c.Layout.Step())
+	pl.FindFewestNodes(c, c.Layout.NodeIncrement())
 	if c.Feasible {
-		unsized, machines := c.Choice, c.Machines()
+		unsized, machines := c.Choice, c.SampledMachines()
 		c.computeSmallerCluster = func() smallerCluster { return pl.evaluateSmallerCluster(&unsized, machines) }
-		pl.Provision(c)
+		pl.ProvisionVolume(c)
 		pl.simplifyLayout(c)
 	}
 }
@@ -213,33 +218,34 @@ func (pl *Planner) findCluster(c *Candidate) {
 // the requirements.
 func (pl *Planner) simplifyLayout(c *Candidate) {
 	const negligible = 0.01
-	for _, l := range pl.Store.Topology().Simpler(pl.Shapes.Of(c.Layout)) {
-		simpler, k := c.Choice, pl.MedianMachine(c.Kind)
+	for _, l := range pl.Store.Topology().SimplerLayouts(pl.Shapes.Of(c.Layout)) {
+		simpler, k := c.Choice, pl.MedianMachine(c.MachineType)
 		simpler.Layout = l
-		if pl.tryLayout(&simpler, &k, c.Machines, newSearchState()).shortfall <= 0 && simpler.Probability >= c.Probability-negligible {
+		if pl.tryLayout(&simpler, &k, c.SampledMachines, newSearchState()).shortfall <= 0 &&
+			simpler.Probability >= c.Probability-negligible {
 			c.Choice = simpler
 			return
 		}
 	}
 }
 
-// setSmallerCluster sets c.Fewer if findCluster has found a cluster.
+// setSmallerCluster sets c.NextSmaller if findCluster has found a cluster.
 func (c *Candidate) setSmallerCluster() {
 	if c.Feasible && c.computeSmallerCluster != nil {
-		c.Fewer, c.computeSmallerCluster = c.computeSmallerCluster(), nil
+		c.NextSmaller, c.computeSmallerCluster = c.computeSmallerCluster(), nil
 	}
 }
 
-// FindFewest finds the fewest nodes with which a candidate is feasible with real partition tables. The candidate's
-// lower bound must have been computed. The node counts that FindFewest tries are step apart.
-func (pl *Planner) FindFewest(c *Candidate, step int) {
-	if c.Least == 0 {
+// FindFewestNodes finds the fewest nodes with which a candidate is feasible with real partition tables. The candidate's
+// lower bound must have been computed. The node counts that FindFewestNodes tries are step apart.
+func (pl *Planner) FindFewestNodes(c *Candidate, step int) {
+	if c.NodesLowerBound == 0 {
 		return
 	}
-	c.Reason = Reason{}
-	k := pl.MedianMachine(c.Kind)
-	check := func(t *searchState) attempt { return pl.tryLayout(&c.Choice, &k, c.Machines, t) }
-	n, t := pl.searchNodes(c, c.Least, step, check)
+	c.Reason = InfeasibleReason{}
+	k := pl.MedianMachine(c.MachineType)
+	check := func(t *searchState) attempt { return pl.tryLayout(&c.Choice, &k, c.SampledMachines, t) }
+	n, t := pl.searchNodes(c, c.NodesLowerBound, step, check)
 	c.evaluated = !c.isAbandoned()
 	if n == 0 {
 		return
@@ -267,7 +273,7 @@ type attempt struct {
 // tryEvenPlacement evaluates c's layout with a perfectly even placement and every input at its median.
 // losses multiplies the probability of data loss. The results are stored in c.
 func (pl *Planner) tryEvenPlacement(c *Choice, k *Machine, losses float64) attempt {
-	Evaluate(pl.Shapes.Even(c.Layout), losses, &pl.Base, k, &c.Loads)
+	Evaluate(pl.Shapes.Even(c.Layout), losses, &pl.MedianDemand, k, &c.Loads)
 	if !c.Loads.Feasible() {
 		return pl.overLimitAttempt(c)
 	}
@@ -294,8 +300,8 @@ func (pl *Planner) tryLayout(c *Choice, k *Machine, machines func() []Machine, t
 		return a
 	}
 	s := pl.Shapes.Of(c.Layout)
-	Evaluate(s, 1, &pl.Base, k, &c.Loads)
-	t.lossFactor = evenLossFactor(pl.Shapes.Even(c.Layout), &pl.Base, k, &c.Loads)
+	Evaluate(s, 1, &pl.MedianDemand, k, &c.Loads)
+	t.lossFactor = evenLossFactor(pl.Shapes.Even(c.Layout), &pl.MedianDemand, k, &c.Loads)
 	if !c.Loads.Feasible() {
 		return pl.overLimitAttempt(c)
 	}

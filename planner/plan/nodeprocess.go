@@ -13,63 +13,64 @@ import (
 // processPerNode is the serverModel of a store that runs one multi-threaded process on each machine.
 type processPerNode struct{}
 
-func (processPerNode) maxProcesses(*catalog.Type, *requirements.Requirements) int { return 1 }
+func (processPerNode) maxProcesses(*catalog.MachineType, *requirements.Requirements) int { return 1 }
 
-func (processPerNode) measuredSpeed(t *catalog.Type) float64 { return t.VCPUSpeed() }
+func (processPerNode) measuredSpeed(t *catalog.MachineType) float64 { return t.VCPUSpeed() }
 
 func (processPerNode) addIndex(d *Demand, n *requirements.Namespace, records float64) {
-	if bytes := n.Observed.IndexBytes; bytes > 0 && d.runsToday() {
-		d.Index += records * bytes
+	if bytes := n.Observed.IndexBytes; bytes > 0 && d.plansCurrentStore() {
+		d.IndexBytes += records * bytes
 	}
 	if s, ok := d.Store.(store.FlashIndexer); ok && n.FlashIndex {
 		memory, device := s.FlashIndex(records)
-		d.Index += memory
+		d.IndexBytes += memory
 		d.FlashIndex += device
 		return
 	}
-	d.Index += d.Store.IndexBytes(records)
+	d.IndexBytes += d.Store.IndexBytes(records)
 }
 
 func (processPerNode) finishDemand(*Demand, float64) {}
 
 func (processPerNode) evaluate(s *Shape, d *Demand, k *Machine, l *Loads) {
-	if d.hasDeadRecordsOn(k) { // equivalent to Demand.On, but without its allocation
+	if d.hasDeadRecordsOn(k) { // equivalent to Demand.WithDeadRecordsOn, but without its allocation
 		on := *d
 		on.addDeadRecords(s, k)
 		d = &on
 	}
 	evaluateBudget(s, d, k, l)
-	l.Mark = minLowWaterMark(d, k, d.MaxStored(s))
+	l.LowWaterMark = minLowWaterMark(d, k, d.MaxFullestNodeShare(s))
 	var clients clientLoad
 	if d.usesDevices(k) {
-		clients.devicePerMigratedByte[0], clients.devicePerMigratedByte[1] = d.migrationDeviceUse(k, l.Mark)
+		clients.devicePerMigratedByte[0], clients.devicePerMigratedByte[1] = d.migrationDeviceUse(k, l.LowWaterMark)
 	}
 	for i := range planfile.NumStates {
-		if sp := &s.States[i]; sp.Used {
-			clients.update(s, sp, d, k, l.Mark)
+		if sp := &s.States[i]; sp.IsRequiredState {
+			clients.update(s, sp, d, k, l.LowWaterMark)
 			evaluateState(s, i, d, k, &clients, l)
 		}
 	}
 	h := &s.States[planfile.Healthy]
-	l.storedBytes, l.onDeviceBytes = h.Stored*(d.Index+d.Memory+d.Flash), h.Stored*d.Flash
-	if k.Device > 0 {
-		l.Wear = h.Writes * (d.averageFlashWrites + d.averageIndexedWrites*IOUnit) * model.WriteAmplification(l.Mark) * 86400 / k.Device
-		l.Use[planfile.Healthy][planfile.Endurance] = shareOfTarget(l.Wear, d.Limits.AllowedWear(k))
+	l.storedBytes, l.onDeviceBytes = h.StoredShare*(d.IndexBytes+d.MemoryBytes+d.FlashStoredBytes), h.StoredShare*d.FlashStoredBytes
+	if k.DeviceBytes > 0 {
+		l.DriveWritesPerDay = h.WriteShare * (d.averageFlashWrites +
+			d.averageIndexedWrites*IOUnit) * model.WriteAmplification(l.LowWaterMark) * 86400 / k.DeviceBytes
+		l.Utilization[planfile.Healthy][planfile.Endurance] = shareOfTarget(l.DriveWritesPerDay, d.Limits.AllowedWear(k))
 	}
 }
 
 func (processPerNode) cpuLoad(s *Shape, state planfile.State, d *Demand, k *Machine, l *Loads) float64 {
 	sp := &s.States[state]
-	serve, take := d.Work(sp)
+	serve, take := d.BusiestNodeShares(sp)
 	// The cost of a replica write includes the sender's work, so a replica that becomes a master still pays that cost.
-	if healthy, _ := d.Work(&s.States[planfile.Healthy]); s.Copies > 1 {
+	if healthy, _ := d.BusiestNodeShares(&s.States[planfile.Healthy]); s.Copies > 1 {
 		take += serve - healthy
 	}
-	cores := k.VCPU * k.Scale.Efficiency(float64(sp.Alive))
+	cores := k.VCPU * k.Scalability.Efficiency(float64(sp.LiveNodes))
 	var c CPUUse
-	return l.Moves[state]*PerMigratedByte(d, k)/cores + model.ShareOfMaximum(func(multiple float64) float64 {
+	return l.MigrationBytesPerSec[state]*CPUPerMigratedByte(d, k)/cores + model.ShareOfMaxThroughput(func(multiple float64) float64 {
 		c.compute(d, &s.Layout, multiple*serve, multiple*take, k)
-		return (c.Total() - c.Waking) / cores
+		return (c.Total() - c.WakeAndIdle) / cores
 	})
 }
 
@@ -92,12 +93,12 @@ func (processPerNode) vcpusNeeded(s *Shape, d *Demand, k *Machine, use float64) 
 	return high
 }
 
-func (processPerNode) knowsCPULimit(t *catalog.Type) bool { return t.VCPU > 0 }
+func (processPerNode) knowsCPULimit(t *catalog.MachineType) bool { return t.VCPU > 0 }
 
 func (processPerNode) busiestProcessCores(s *Shape, d *Demand, k *Machine) (cores, commands float64) {
 	var l Loads
 	EvaluateStates(s, d, k, &l)
-	return l.Use[planfile.Healthy][planfile.CPU] * d.Limits.CPU * k.VCPU, 0
+	return l.Utilization[planfile.Healthy][planfile.CPU] * d.Limits.CPU * k.VCPU, 0
 }
 
 func (processPerNode) testClusterCores(t TestLoad, d *Demand, k Machine) float64 {
@@ -113,10 +114,10 @@ func (processPerNode) sharding(*Shape, *Demand, *Machine) *planfile.Sharding { r
 // state.
 func minLowWaterMark(d *Demand, k *Machine, stored float64) float64 {
 	if !d.usesDevices(k) {
-		return model.MinMark
+		return model.MinLowWaterMark
 	}
 	mark, _ := model.LowWaterMark(d.recordFill(stored, k))
-	return max(mark, d.traits.Limits.MinMark)
+	return max(mark, d.traits.Limits.MinLowWaterMark)
 }
 
 // clientLoad is the load that client requests put on the busiest node. A rebuild does not change this load, so the
@@ -135,19 +136,19 @@ type clientLoad struct {
 
 // update recomputes c for a spread, unless it is already up to date.
 func (c *clientLoad) update(s *Shape, sp *Spread, d *Demand, k *Machine, mark float64) {
-	if c.liveNodes > 0 && c.liveNodes == sp.Alive && c.masterShare == sp.Masters && c.writeShare == sp.Writes {
+	if c.liveNodes > 0 && c.liveNodes == sp.LiveNodes && c.masterShare == sp.MasterShare && c.writeShare == sp.WriteShare {
 		return
 	}
-	c.liveNodes, c.masterShare, c.writeShare = sp.Alive, sp.Masters, sp.Writes
-	serve, take := d.Work(sp)
+	c.liveNodes, c.masterShare, c.writeShare = sp.LiveNodes, sp.MasterShare, sp.WriteShare
+	serve, take := d.BusiestNodeShares(sp)
 	var work CPUUse
 	work.compute(d, &s.Layout, serve, take, k)
-	c.usedCores, c.allowedCores = work.Total(), k.VCPU*d.Limits.CPU*k.Scale.Efficiency(float64(sp.Alive))
+	c.usedCores, c.allowedCores = work.Total(), k.VCPU*d.Limits.CPU*k.Scalability.Efficiency(float64(sp.LiveNodes))
 	in, out := d.networkLoad(s, sp, k)
 	c.network = max(in, out)
 	// A node acknowledges as many batches of replica writes as it sends.
-	c.packetUse = utilization(work.Count.Client+2*work.Count.Replica, k.Packets*d.Limits.Network)
-	c.serialUse = d.BusiestSection(s, sp, &work, k).Use
+	c.packetUse = utilization(work.BatchRates.Client+2*work.BatchRates.Replica, k.PacketsPerSec*d.Limits.Network)
+	c.serialUse = d.BusiestSerialSection(s, sp, &work, k).Utilization
 	if d.usesDevices(k) {
 		c.deviceByClients[0], c.deviceByClients[1] = d.foregroundDeviceUse(serve, take, k, mark)
 	}
@@ -155,32 +156,32 @@ func (c *clientLoad) update(s *Shape, sp *Spread, d *Demand, k *Machine, mark fl
 
 func evaluateState(s *Shape, state planfile.State, d *Demand, k *Machine, c *clientLoad, l *Loads) {
 	sp := &s.States[state]
-	stored := d.Stored(s, state)
-	use := &l.Use[state]
-	memory := d.Usable(k) * d.Limits.Memory
-	index := stored*d.Index + k.Empty
+	stored := d.FullestNodeShare(s, state)
+	use := &l.Utilization[state]
+	memory := d.UsableMemory(k) * d.Limits.Memory
+	index := stored*d.IndexBytes + k.BaseMemoryBytes
 	use[planfile.IndexMemory] = utilization(index, memory)
-	if d.Memory > 0 {
-		use[planfile.Memory] = utilization(index+stored*d.Memory+d.ConnectionMemory, memory)
+	if d.MemoryBytes > 0 {
+		use[planfile.Memory] = utilization(index+stored*d.MemoryBytes+d.ConnectionMemory, memory)
 	}
-	l.maxStoredBytes = max(l.maxStoredBytes, stored*(d.Index+d.Memory+d.Flash))
+	l.maxStoredBytes = max(l.maxStoredBytes, stored*(d.IndexBytes+d.MemoryBytes+d.FlashStoredBytes))
 	if sp.Unavailable > 0 {
-		use[planfile.Redundant] = 1 + float64(sp.Unavailable)
+		use[planfile.Redundancy] = 1 + float64(sp.Unavailable)
 	}
 
-	pipe := k.Network * d.Limits.Network
+	pipe := k.NetworkBytesPerSec * d.Limits.Network
 	left := spareCapacity{cpu: c.allowedCores - c.usedCores, network: pipe - c.network, device: math.Inf(1)}
 	for i := range c.deviceByClients {
 		if c.devicePerMigratedByte[i] > 0 {
 			left.device = min(left.device, (1-c.deviceByClients[i])/c.devicePerMigratedByte[i])
 		}
 	}
-	rate := migrationRate(sp, d, k, left, d.rebuildWait(s, sp), &l.Rebuild[state], &use[planfile.Migration])
-	l.Moves[state] = rate
-	use[planfile.CPU] = utilization(c.usedCores+rate*PerMigratedByte(d, k), c.allowedCores)
-	use[planfile.Packets], use[planfile.Serial] = c.packetUse, c.serialUse
+	rate := migrationRate(sp, d, k, left, d.rebuildWait(s, sp), &l.RebuildSec[state], &use[planfile.Migration])
+	l.MigrationBytesPerSec[state] = rate
+	use[planfile.CPU] = utilization(c.usedCores+rate*CPUPerMigratedByte(d, k), c.allowedCores)
+	use[planfile.Packets], use[planfile.SerialSection] = c.packetUse, c.serialUse
 	use[planfile.Network] = utilization(c.network+rate, pipe)
-	if d.Flash > 0 {
+	if d.FlashStoredBytes > 0 {
 		use[planfile.DeviceBytes] = deviceFill(stored, d, k)
 		use[planfile.DeviceIOPS] = c.deviceByClients[0] + rate*c.devicePerMigratedByte[0]
 		use[planfile.DeviceBandwidth] = c.deviceByClients[1] + rate*c.devicePerMigratedByte[1]

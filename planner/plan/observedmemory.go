@@ -10,7 +10,7 @@ import (
 // formula. That is the case if the observed store is known and of the same family, or if the formula does not cover the
 // namespace's data types.
 func UsesObservedMemory(r *requirements.Requirements, n *requirements.Namespace, s store.Store) bool {
-	return s.Traits().API.Collections && n.Observed.MemoryPerKey > 0 && (n.Observed.Collections > 0 || observedStore(r, s) != nil)
+	return s.Traits().API.Collections && n.Observed.MemoryPerKey > 0 && (n.Observed.CollectionShare > 0 || observedStore(r, s) != nil)
 }
 
 // ObservedMemory returns the memory per key of a namespace for which UsesObservedMemory is true. The measurement of
@@ -19,21 +19,21 @@ func UsesObservedMemory(r *requirements.Requirements, n *requirements.Namespace,
 func ObservedMemory(r *requirements.Requirements, n *requirements.Namespace, s store.Store) float64 {
 	const minShare = 0.5 // the formulas overstate the difference for values that take no memory, such as small integers
 	measured, today := n.Observed.MemoryPerKey, observedStore(r, s)
-	if today == nil || n.Observed.Collections > 0 {
+	if today == nil || n.Observed.CollectionShare > 0 {
 		return measured
 	}
-	keys := float64(r.TotalRecords()) / float64(max(r.Today.Shards, 1))
+	keys := float64(r.TotalRecords()) / float64(max(r.CurrentCluster.Shards, 1))
 	difference := formulaMemory(s, n, store.IndexBytesPerKey(s, keys)) - formulaMemory(today, n, store.IndexBytesPerKey(today, keys))
 	return max(measured+difference, minShare*measured)
 }
 
 // observedStore returns today's store if it is a version or a fork of s, and otherwise nil.
 func observedStore(r *requirements.Requirements, s store.Store) store.Store {
-	if r.Today.Store == s.ID() {
+	if r.CurrentCluster.Store == s.ID() {
 		return s
 	}
-	today, err := registry.Open(r.Today.Store)
-	if r.Today.Store.Name == "" || err != nil || !store.SameFamily(today, s) {
+	today, err := registry.Open(r.CurrentCluster.Store)
+	if r.CurrentCluster.Store.Name == "" || err != nil || !store.SameFamily(today, s) {
 		return nil
 	}
 	return today
@@ -42,8 +42,8 @@ func observedStore(r *requirements.Requirements, s store.Store) store.Store {
 // formulaMemory returns the mean memory of a namespace's keys by the store's formula, with index bytes for each.
 func formulaMemory(s store.Store, n *requirements.Namespace, index float64) (bytes float64) {
 	for _, size := range n.Sizes(P50) {
-		record := n.Record(size.Bytes, P50)
-		record.Key = n.KeyBytes(P50)
+		record := n.RecordShape(size.Bytes, P50)
+		record.KeyBytes = n.KeyBytes(P50)
 		bytes += size.Share * store.KeyMemory(s, record, n.ExpiringShare(), index)
 	}
 	return bytes

@@ -34,20 +34,20 @@ type fileDisk struct {
 
 // fileDiskOf returns the local devices of a type if they are large enough for the files when the machine's memory is
 // full. Otherwise it returns the provider's general-purpose network disk.
-func fileDiskOf(t *catalog.Type) fileDisk {
+func fileDiskOf(t *catalog.MachineType) fileDisk {
 	if t.Managed() {
 		return fileDisk{}
 	}
 	disk := catalog.DefaultDisk(t.Provider)
-	if t.Volume == nil && t.Devices > 0 && (disk == nil || t.Bytes() >= appendOnlySpace*t.RAMBytes) {
-		_, write := t.Bandwidth()
-		return fileDisk{bandwidth: ZeroNaN(write), baseline: ZeroNaN(write)}
+	if t.Volume == nil && t.Devices > 0 && (disk == nil || t.TotalDeviceBytes() >= appendOnlySpace*t.RAMBytes) {
+		_, write := t.DeviceBandwidth()
+		return fileDisk{bandwidth: ZeroIfNaN(write), baseline: ZeroIfNaN(write)}
 	}
 	if disk == nil {
 		return fileDisk{}
 	}
-	bandwidth := min(disk.MaxBytes, cmp.Or(ZeroNaN(t.DiskBytes), ZeroNaN(t.NetBase), disk.MaxBytes))
-	return fileDisk{network: disk, bandwidth: bandwidth, baseline: min(disk.FreeBytes, bandwidth), fsync: networkFsync}
+	bandwidth := min(disk.MaxBytesPerSec, cmp.Or(ZeroIfNaN(t.DiskBytesPerSec), ZeroIfNaN(t.BaselineBandwidth), disk.MaxBytesPerSec))
+	return fileDisk{network: disk, bandwidth: bandwidth, baseline: min(disk.IncludedBytesPerSec, bandwidth), fsync: networkFsync}
 }
 
 // snapshotSeconds returns the time that the processes of the fullest machine need to write their data to its disk
@@ -56,7 +56,7 @@ func (d *Demand) snapshotSeconds(s *Shape, k *Machine) float64 {
 	if k.files.baseline == 0 {
 		return 0
 	}
-	return s.States[planfile.Healthy].Stored * d.Body / k.files.baseline
+	return s.States[planfile.Healthy].StoredShare * d.BodyBytes / k.files.baseline
 }
 
 // baseDemand returns the demand with every input at its median. It adds margins to the disk for snapshots and
@@ -69,7 +69,7 @@ func (pl *Planner) baseDemand() Demand {
 	var space, writes []float64
 	for i := range pl.Samples.Demands {
 		d := &pl.Samples.Demands[i]
-		space = append(space, shareOfTarget(d.Body, base.Body))
+		space = append(space, shareOfTarget(d.BodyBytes, base.BodyBytes))
 		writes = append(writes, shareOfTarget(d.appendedBytes(), base.appendedBytes()))
 	}
 	base.fileSpaceMargin = max(numeric.Quantile(space, pl.Req.Probability)-1, 0)
@@ -82,7 +82,7 @@ func (d *Demand) keepsFiles() bool { return d.traits.Storage.Snapshots && d.Req.
 
 // appendedBytes returns the bytes per second that one replica of all shards appends to its files.
 func (d *Demand) appendedBytes() float64 {
-	if d.process.Append.Write == 0 {
+	if d.process.AOFCost.Write == 0 {
 		return 0
 	}
 	return d.WriteBytes + d.Writes*commandOverheadBytes
@@ -90,22 +90,22 @@ func (d *Demand) appendedBytes() float64 {
 
 // FsyncTime returns the seconds of the fsync that each write waits for, or 0 if no write waits.
 func (d *Demand) FsyncTime(k *Machine) float64 {
-	if d.process.Append.Flush == 0 || d.Writes == 0 {
+	if d.process.AOFCost.Flush == 0 || d.Writes == 0 {
 		return 0
 	}
 	return cmp.Or(d.Req.Store.FsyncTime, k.files.fsync, localFsync)
 }
 
-// FsyncUse returns the share of time that a shard's main thread spends in fsync, if the shard has the given share of
+// FsyncUtilization returns the share of time that a shard's main thread spends in fsync, if the shard has the given share of
 // the load. Each fsync commits the group of requests that arrived during the previous fsync. A group has at most half
 // of the requests in flight, because the other half was waiting for the previous fsync.
-func (d *Demand) FsyncUse(share float64, k *Machine) float64 {
+func (d *Demand) FsyncUtilization(share float64, k *Machine) float64 {
 	wait := d.FsyncTime(k)
 	if wait == 0 {
 		return 0
 	}
-	group := max(d.connections/2, 1) * d.clients.Pipeline
-	return share * min(d.Writes, (d.Reads+d.Writes)/group) * (wait + d.process.Append.Flush*k.Batch.Client)
+	group := max(d.connections/2, 1) * d.clients.PipelineDepth
+	return share * min(d.Writes, (d.Reads+d.Writes)/group) * (wait + d.process.AOFCost.Flush*k.Batch.Client)
 }
 
 // fsyncDelays returns the seconds that fsync adds to a read and to a write. A request waits for the fsync in progress,
@@ -119,13 +119,13 @@ func (d *Demand) fsyncDelays(s *Shape, k *Machine) (read, write float64) {
 
 // rewriteCores returns the cores that forked processes need to rewrite the files of one replica of all shards.
 func (d *Demand) rewriteCores(k *Machine) float64 {
-	return d.appendedBytes() * (k.migrateCPU*d.Records/max(d.Body, 1) + k.perByteCPU)
+	return d.appendedBytes() * (k.migrateCPU*d.Records/max(d.BodyBytes, 1) + k.perByteCPU)
 }
 
 // FileWrites returns the bytes per second that the busiest machine writes to its append-only files, and the rate that
 // its disk allows. limit is 0 if the disk's bandwidth is unknown.
 func (d *Demand) FileWrites(sp *Spread, k *Machine) (bytes, limit float64) {
-	_, take := d.Work(sp)
+	_, take := d.BusiestNodeShares(sp)
 	return take * d.appendedBytes() * appendAmplification, k.files.bandwidth * d.Limits.Bandwidth
 }
 
@@ -143,7 +143,7 @@ func (d *Demand) fileRequirement(k *Machine) fileRequirement {
 		return fileRequirement{}
 	}
 	f := fileRequirement{network: k.files.network, hotShare: d.hottestKeyShare}
-	data := d.Body * (1 + d.fileSpaceMargin) / cmp.Or(d.Limits.Device, defaultFileFill)
+	data := d.BodyBytes * (1 + d.fileSpaceMargin) / cmp.Or(d.Limits.Device, defaultFileFill)
 	if d.Req.Store.Snapshots {
 		f.bytes += snapshotSpace * data
 	}
@@ -152,7 +152,7 @@ func (d *Demand) fileRequirement(k *Machine) fileRequirement {
 	}
 	f.bandwidth = d.appendedBytes() * (1 + d.fileWriteMargin) * appendAmplification / d.Limits.Bandwidth
 	if wait := d.FsyncTime(k); wait > 0 {
-		f.iops, f.maxNodeIOPS = d.Writes*(1+d.fileWriteMargin)/d.Limits.IOPS, max(ZeroNaN(k.VCPU), 1)/wait
+		f.iops, f.maxNodeIOPS = d.Writes*(1+d.fileWriteMargin)/d.Limits.IOPS, max(ZeroIfNaN(k.VCPU), 1)/wait
 	}
 	return f
 }
@@ -167,7 +167,7 @@ func (f *fileRequirement) volume(nodes, copies int) catalog.Volume {
 	}
 	need := catalog.Volume{Disk: *f.network, Bytes: f.bytes * share, IOPS: min(f.iops*writes, f.maxNodeIOPS),
 		BytesPerSec: f.bandwidth * writes}
-	return need.Orderable(math.Inf(1), math.Inf(1))
+	return need.RoundUpToOrderable(math.Inf(1), math.Inf(1))
 }
 
 // price returns the dollars per hour for the disks of all nodes of one site.

@@ -12,7 +12,7 @@ import (
 func cloudValkey(t *testing.T, sets ...string) *fixture {
 	t.Helper()
 	f := valkeyFixture(t, "store.shards=4", "store.max-shard-size=0").set(sets...)
-	f.machineType().Provider, f.machineType().DiskBytes = "aws", 500e6
+	f.machineType().Provider, f.machineType().DiskBytesPerSec = "aws", 500e6
 	return f
 }
 
@@ -26,7 +26,7 @@ func TestAnAppendOnlyFileCostsTime(t *testing.T) {
 	equal(t, "one more millisecond of fsync", cpu("store.aof=always", "store.fsync-time=2.4ms")-always, 200*1e-3/0.5)
 
 	d, k := cloudValkey(t, "store.aof=always", "connections=1").medians()
-	equal(t, "a single client", d.FsyncUse(1, k), 40e3*1.4e-3)
+	equal(t, "a single client", d.FsyncUtilization(1, k), 40e3*1.4e-3)
 	read, write := d.fsyncDelays(&Shape{ShardShare: 1}, k)
 	equal(t, "the delays of a busy shard", read+write, 4*1.4e-3)
 }
@@ -41,9 +41,9 @@ func TestFilesAreBilledAlikeTodayAndInThePlan(t *testing.T) {
 		f := cloudValkey(t, setting, "today.servers=4", "today.type=box", "today.shards=4")
 		pl, c := f.choice(4)
 		disks := 4 * math.Ceil(40e9*space/0.8/GiB) * 0.08
-		for _, c := range []*Choice{c, &pl.Existing().Choice} {
+		for _, c := range []*Choice{c, &pl.EvaluateExistingCluster().Choice} {
 			equal(t, setting+": disks", pl.Bill(c).Disks, disks)
-			equal(t, setting+": total", c.Total(), 4*0.5+disks/planfile.HoursPerMonth)
+			equal(t, setting+": total", c.TotalUSDPerHour(), 4*0.5+disks/planfile.HoursPerMonth)
 		}
 		f.machineType().Devices, f.machineType().DeviceBytes = 1, 1e12
 		pl, c = f.choice(4)
@@ -64,8 +64,8 @@ func TestTheBilledDiskCarriesHighAndSkewedWrites(t *testing.T) {
 
 func TestAForkLastsUntilTheDiskHasTheSnapshot(t *testing.T) {
 	f := cloudValkey(t, "store.snapshots=true")
-	f.machineType().DiskBytes = 50e6
+	f.machineType().DiskBytesPerSec = 50e6
 	pl, c := f.choice(4)
-	p := pl.Base.ShardLoad(pl.Shapes.Of(c.Layout), new(pl.MedianMachine(c.Kind)))
-	equal(t, "copy-on-write", p.ForkShare, store.ForkShare(p.Data, 10e3*40e9/50e6, 1000))
+	p := pl.MedianDemand.ShardLoad(pl.Shapes.Of(c.Layout), new(pl.MedianMachine(c.MachineType)))
+	equal(t, "copy-on-write", p.ForkShare, store.CopyOnWriteShare(p.DataBytes, 10e3*40e9/50e6, 1000))
 }

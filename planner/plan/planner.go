@@ -15,51 +15,51 @@ import (
 // Input holds the inputs of a plan.
 type Input struct {
 	Requirements *requirements.Requirements
-	Model        *model.Model   // nil means the default estimates
-	Types        []catalog.Type // nil means the catalogs that the requirements name
-	Shapes       *Shapes        // nil means a new cache
-	Store        model.StoreID  // zero means the store of the model, or the default store
-	Stores       store.Registry // nil means registry.All
-	Now          time.Time      // the date for surcharges and for the warning about old prices; zero disables both
-	// FromBasis reports that Model is the Basis.Model of a plan, whose ranges already include its
+	Model        *model.Model          // nil means the default estimates
+	Types        []catalog.MachineType // nil means the catalogs that the requirements name
+	Shapes       *Shapes               // nil means a new cache
+	Store        model.StoreID         // zero means the store of the model, or the default store
+	Stores       store.Registry        // nil means registry.All
+	Now          time.Time             // the date for surcharges and for the warning about old prices; zero disables both
+	// ModelFromPlan reports that Model is the VerificationBasis.Model of a plan, whose ranges already include its
 	// known errors.
-	FromBasis bool
+	ModelFromPlan bool
 }
 
 // Planner holds the resolved inputs of one plan. Its methods may be called concurrently, for
 // different candidates.
 type Planner struct {
 	*Inputs
-	Samples    *Samples
-	Base       Demand          // the demand with every input at its median
-	Shapes     topology.Shapes // the shapes of the store's topology
-	shapeCache *Shapes         // the shapes of all topologies
+	Samples      *Samples
+	MedianDemand Demand          // the demand with every input at its median
+	Shapes       topology.Shapes // the shapes of the store's topology
+	shapeCache   *Shapes         // the shapes of all topologies
 
-	Offered []catalog.Type     // all machine types of the catalogs, with the rates of the model's device profile
-	Types   []catalog.Type     // the types that the requirements select
-	Today   requirements.Today // today's cluster, with its price
-	// TodayType is the machine type of today's cluster, or nil if that is unknown.
-	TodayType         *catalog.Type
+	CatalogTypes   []catalog.MachineType       // all machine types of the catalogs, with the rates of the model's device profile
+	Types          []catalog.MachineType       // the types that the requirements select
+	CurrentCluster requirements.CurrentCluster // today's cluster, with its price
+	// CurrentType is the machine type of today's cluster, or nil if that is unknown.
+	CurrentType       *catalog.MachineType
 	Provider          string // the only provider that Types has; empty if it is not restricted
 	Now               time.Time
-	otherHostingTypes []catalog.Type // see OtherHosting
-	onDemandChoice    *Choice        // the recommendation at on-demand prices, during a search with other prices
+	otherHostingTypes []catalog.MachineType // see ForOtherHosting
+	onDemandChoice    *Choice               // the recommendation at on-demand prices, during a search with other prices
 	// neverFailedSamples marks the samples in which no candidate has failed yet. The slice has no lock, so only
 	// BestByPrice, which evaluates one candidate at a time, sets it.
 	neverFailedSamples []bool
-	// TodayProvider and TodayService are the cloud and the managed service of today's cluster, or empty. If the
+	// CurrentProvider and CurrentService are the cloud and the managed service of today's cluster, or empty. If the
 	// catalogs lack today's type, both are inferred from the type's name. The service may then be missing from the
 	// catalogs too.
-	TodayProvider, TodayService string
-	// TodayStore is the store of today's cluster, or nil if that is unknown.
-	TodayStore store.Store
-	// Evicted is the share of the stated records that do not fit into today's cache, and that Req omits.
-	Evicted float64
-	// CPUGap is the current cluster's measured CPU time outside commands, as a multiple of the model's prediction. It
+	CurrentProvider, CurrentService string
+	// CurrentStore is the store of today's cluster, or nil if that is unknown.
+	CurrentStore store.Store
+	// EvictedShare is the share of the stated records that do not fit into today's cache, and that Req omits.
+	EvictedShare float64
+	// MeasuredCPUFactor is the current cluster's measured CPU time outside commands, as a multiple of the model's prediction. It
 	// is zero if the two agree or are not comparable. The costs in Model have been raised by this factor, unless they
 	// were measured.
-	CPUGap   float64
-	cpuRatio float64 // the raw ratio behind CPUGap, without threshold or cap; zero if not comparable
+	MeasuredCPUFactor float64
+	cpuRatio          float64 // the raw ratio behind MeasuredCPUFactor, without threshold or cap; zero if not comparable
 }
 
 // New validates the input and returns its planner. It does not search.
@@ -76,9 +76,9 @@ func New(input Input) (*Planner, error) {
 	if err != nil {
 		return nil, err
 	}
-	r = store.Adapt(s, r)
+	r = store.AdaptRequirements(s, r)
 	r.SizeForHitRatio()
-	mo = withListedHost(mo, listed)
+	mo = withCatalogHostName(mo, listed)
 	offered := withDeviceProfile(listed, mo)
 	if name := r.License.Store; name != "" {
 		if _, err := input.Open(model.StoreID{Name: name}); err != nil {
@@ -86,12 +86,13 @@ func New(input Input) (*Planner, error) {
 		}
 	}
 	r.License = r.License.For(s.ID().Name)
-	if !input.FromBasis {
+	if !input.ModelFromPlan {
 		mo = withRebuildError(mo)
 	}
 	mo.Host.Speed = hostSpeed(mo, listed, s)
-	pl := &Planner{Inputs: NewInputs(r, s, mo), shapeCache: input.Shapes, Offered: offered, Today: r.Today, Now: input.Now}
-	if err := pl.resolveTodayType(); err != nil {
+	pl := &Planner{Inputs: NewInputs(r, s, mo), shapeCache: input.Shapes, CatalogTypes: offered,
+		CurrentCluster: r.CurrentCluster, Now: input.Now}
+	if err := pl.resolveCurrentType(); err != nil {
 		return nil, err
 	}
 	if err := pl.checkRegion(); err != nil {
@@ -100,8 +101,8 @@ func New(input Input) (*Planner, error) {
 	if err := pl.selectTypes(); err != nil {
 		return nil, err
 	}
-	if r.Today.Store.Name != "" {
-		if pl.TodayStore, err = input.Open(r.Today.Store); err != nil {
+	if r.CurrentCluster.Store.Name != "" {
+		if pl.CurrentStore, err = input.Open(r.CurrentCluster.Store); err != nil {
 			return nil, fmt.Errorf("today.store: %w", err)
 		}
 	}
@@ -109,11 +110,11 @@ func New(input Input) (*Planner, error) {
 		pl.shapeCache = NewShapes()
 	}
 	pl.Shapes = pl.shapeCache.For(s)
-	pl.Today.Copies = cmp.Or(pl.Today.Copies, pl.impliedCopies())
+	pl.CurrentCluster.Copies = cmp.Or(pl.CurrentCluster.Copies, pl.impliedCopies())
 	pl.applyMeasuredCPU()
-	pl.relaxForToday(input.Requirements)
+	pl.relaxDefaultMargins(input.Requirements)
 	pl.Samples = pl.monteCarloSamples()
-	pl.Base = pl.baseDemand()
+	pl.MedianDemand = pl.baseDemand()
 	return pl, nil
 }
 
@@ -126,7 +127,7 @@ func (pl *Planner) Variant(change func(*requirements.Requirements), known ...str
 	}
 	w := *pl
 	w.Inputs = NewInputs(r, pl.Store, pl.Model)
-	if len(w.Vars) != len(pl.Vars) { // a range became a single value
+	if len(w.UncertainInputs) != len(pl.UncertainInputs) { // a range became a single value
 		w.Samples = w.monteCarloSamples()
 	} else {
 		w.Samples = &Samples{Points: pl.fixAtMedians(pl.Samples.Points, known)}
@@ -134,7 +135,7 @@ func (pl *Planner) Variant(change func(*requirements.Requirements), known ...str
 			w.Samples.Demands = append(w.Samples.Demands, w.demand(z))
 		}
 	}
-	w.Base = w.baseDemand()
+	w.MedianDemand = w.baseDemand()
 	return &w
 }
 
@@ -142,7 +143,7 @@ func (pl *Planner) Variant(change func(*requirements.Requirements), known ...str
 // are sampled as separate inputs; see modelErrors.
 func withRebuildError(m *model.Model) *model.Model {
 	c := *m
-	for _, t := range []*model.Triple{&c.MigrateBytes, &c.MigrateRecords} {
+	for _, t := range []*model.Estimate{&c.MigrateBytesPerSec, &c.MigrateRecordsPerSec} {
 		*t = t.Widen(m.Errors.Rebuild)
 	}
 	return &c

@@ -16,7 +16,7 @@ import (
 // feasible. It is much faster than one Search for each, because it skips the runners-up and the price types share their
 // evaluations. With several price types, the first must be OnDemand and the requirements must have no budget, because a
 // budget makes node counts depend on the price.
-func (pl *Planner) BestByPrice(ctx context.Context, prices []catalog.Price) []Choice {
+func (pl *Planner) BestByPrice(ctx context.Context, prices []catalog.PriceType) []Choice {
 	if prices[0] != catalog.OnDemand {
 		pl = pl.withOnDemandChoice(ctx)
 	}
@@ -26,7 +26,7 @@ func (pl *Planner) BestByPrice(ctx context.Context, prices []catalog.Price) []Ch
 	if len(list) == 0 {
 		return nil
 	}
-	Each(ctx, list, pl.Bound)
+	ForEachParallel(ctx, list, pl.SetLowerBound)
 	var best []Choice
 	probabilities := map[*Candidate]float64{}
 	for _, price := range prices {
@@ -45,7 +45,7 @@ func (pl *Planner) BestByPrice(ctx context.Context, prices []catalog.Price) []Ch
 
 // Best returns the choice that Search would recommend, or nil if none is feasible. It skips the runners-up.
 func (pl *Planner) Best(ctx context.Context) *Choice {
-	best := pl.BestByPrice(ctx, []catalog.Price{pl.Req.Price})
+	best := pl.BestByPrice(ctx, []catalog.PriceType{pl.Req.Price})
 	if len(best) == 0 || !best[0].Feasible {
 		return nil
 	}
@@ -58,7 +58,7 @@ func (pl *Planner) withOnDemandChoice(ctx context.Context) *Planner {
 	if pl.Req.Price == catalog.OnDemand {
 		return pl
 	}
-	c := pl.Variant(func(r *requirements.Requirements) { r.Price, r.Budget = catalog.OnDemand, model.Point(0) }).Best(ctx)
+	c := pl.Variant(func(r *requirements.Requirements) { r.Price, r.Budget = catalog.OnDemand, model.Exact(0) }).Best(ctx)
 	if c == nil || !c.hasPrice() {
 		return pl
 	}
@@ -77,25 +77,25 @@ func (pl *Planner) selectWinner(list []*Candidate, probabilities map[*Candidate]
 	}
 	best := pl.rankedChoices(feasible)[0]
 	// Kind identifies the candidate, because reprice gave each candidate its own copy of the type.
-	c := feasible[slices.IndexFunc(feasible, func(c *Candidate) bool { return c.Kind == best.Kind })]
+	c := feasible[slices.IndexFunc(feasible, func(c *Candidate) bool { return c.MachineType == best.MachineType })]
 	if _, known := probabilities[c]; !known {
 		c.setSmallerCluster()
-		probabilities[c] = pl.Probability(c.Layout, c.Machines()) // the search stops sampling early
+		probabilities[c] = pl.Probability(c.Layout, c.SampledMachines()) // the search stops sampling early
 	}
-	best.Fewer, best.Probability = c.Fewer, probabilities[c]
+	best.NextSmaller, best.Probability = c.NextSmaller, probabilities[c]
 	return best
 }
 
 // reprice gives the candidates the machine prices of a price type.
-func (pl *Planner) reprice(list []*Candidate, price catalog.Price) {
+func (pl *Planner) reprice(list []*Candidate, price catalog.PriceType) {
 	prices := map[string]float64{}
-	for i := range pl.Offered {
-		t := pl.withStorePrices(pl.Offered[i])
-		prices[t.Name] = t.Billed(price)
+	for i := range pl.CatalogTypes {
+		t := pl.withStorePrices(pl.CatalogTypes[i])
+		prices[t.Name] = t.BilledUSDPerHour(price)
 	}
 	for _, c := range list {
-		c.Kind = new(*c.Kind)
-		c.Kind.USDPerHour = prices[c.Kind.Machine()]
+		c.MachineType = new(*c.MachineType)
+		c.MachineType.USDPerHour = prices[c.MachineType.MachineName()]
 	}
 }
 
@@ -107,12 +107,14 @@ func (pl *Planner) evaluateContenders(ctx context.Context, list []*Candidate) bo
 	lowest := math.Inf(1)
 	providers := map[string][]*Candidate{}
 	for _, c := range list {
-		providers[c.Kind.Provider] = append(providers[c.Kind.Provider], c)
+		providers[c.MachineType.Provider] = append(providers[c.MachineType.Provider], c)
 		if c.hasPrice() {
-			lowest = min(lowest, c.Total())
+			lowest = min(lowest, c.TotalUSDPerHour())
 		}
 	}
-	isClose := func(c *Candidate) bool { return c.hasPrice() && c.Total() <= lowest*(1+planfile.CloseCost) }
+	isClose := func(c *Candidate) bool {
+		return c.hasPrice() && c.TotalUSDPerHour() <= lowest*(1+planfile.CostTieTolerance)
+	}
 	for _, group := range providers {
 		if len(providers) > 1 && slices.ContainsFunc(group, isClose) {
 			pl.evaluateUntilWinner(ctx, group)
@@ -128,8 +130,8 @@ const typicalCostOverBound = 1.1
 // finds the winner first. The bound is loosest for large clusters, whose placement is more skewed, for network disks, and
 // for a CPU near its limit, because CPU costs are the most uncertain inputs.
 func (c *Candidate) likelyCost() float64 {
-	cost := c.RankedCost() * (1 + float64(c.Least)/100)
-	if c.Kind.Volume != nil {
+	cost := c.RankedCost() * (1 + float64(c.NodesLowerBound)/100)
+	if c.MachineType.Volume != nil {
 		cost *= 1.3
 	}
 	if !c.boundIsSampled {
@@ -145,7 +147,7 @@ func (pl *Planner) evaluateUntilWinner(ctx context.Context, list []*Candidate) {
 	for _, c := range list {
 		if c.hasPrice() {
 			rivals = append(rivals, c)
-		} else if !c.evaluated && c.Least > 0 {
+		} else if !c.evaluated && c.NodesLowerBound > 0 {
 			open = append(open, c)
 		}
 	}
@@ -154,18 +156,19 @@ func (pl *Planner) evaluateUntilWinner(ctx context.Context, list []*Candidate) {
 		c := open[i]
 		open = slices.Delete(open, i, i+1)
 		c.abandonAtNodes = pl.maxUsefulNodes(c, rivals)
-		if c.abandonAtNodes < c.Least || c.abandonAtNodes <= c.failedAtNodes {
+		if c.abandonAtNodes < c.NodesLowerBound || c.abandonAtNodes <= c.failedAtNodes {
 			continue
 		}
 		// Sampling raises the lower bound, so that fewer partition tables are computed. That pays off only for large clusters.
-		if !c.boundIsSampled && c.abandonAtNodes > ExactUpTo {
-			pl.BoundSampled(c)
-			if !c.boundIsSampled || c.Least == 0 {
+		if !c.boundIsSampled && c.abandonAtNodes > MaxExactSearchNodes {
+			pl.SetSampledLowerBound(c)
+			if !c.boundIsSampled || c.NodesLowerBound == 0 {
 				continue
 			}
 			// Postpone the candidate unless it is likely to beat all rivals. A likely winner is evaluated at once,
 			// because its cost lets the other searches stop early.
-			if slices.ContainsFunc(rivals, func(r *Candidate) bool { return r.Total() <= c.LeastCost()*typicalCostOverBound }) {
+			if slices.ContainsFunc(rivals,
+				func(r *Candidate) bool { return r.TotalUSDPerHour() <= c.CostLowerBound()*typicalCostOverBound }) {
 				open = append(open, c)
 				continue
 			}
@@ -180,19 +183,19 @@ func (pl *Planner) evaluateUntilWinner(ctx context.Context, list []*Candidate) {
 // maxUsefulNodes returns the most nodes with which a candidate may still be preferred to the rivals, or
 // 0 if it cannot be.
 func (pl *Planner) maxUsefulNodes(c *Candidate, rivals []*Candidate) int {
-	minCost := c.LeastCost()
+	minCost := c.CostLowerBound()
 	switch {
-	case len(rivals) > 0 && math.IsNaN(c.Kind.USDPerHour):
+	case len(rivals) > 0 && math.IsNaN(c.MachineType.USDPerHour):
 		return 0
 	case minCost == 0 || len(rivals) == 0: // a candidate without a price has no bound
 		return math.MaxInt
-	case c.isOutranked(c.Least, minCost, rivals):
+	case c.isOutranked(c.NodesLowerBound, minCost, rivals):
 		return 0
 	}
-	k := pl.MedianMachine(c.Kind)
-	step := c.Layout.Step()
-	maxNodes := c.Least
-	for n := c.Least + step; n <= pl.Req.MaxNodes; n += step {
+	k := pl.MedianMachine(c.MachineType)
+	step := c.Layout.NodeIncrement()
+	maxNodes := c.NodesLowerBound
+	for n := c.NodesLowerBound + step; n <= pl.Req.MaxNodes; n += step {
 		if c.isOutranked(n, c.costWithNodes(n, 0), rivals) {
 			break
 		}
@@ -207,8 +210,9 @@ func (pl *Planner) maxUsefulNodes(c *Candidate, rivals []*Candidate) int {
 // regardless of which other clusters are found.
 func (c *Candidate) isOutranked(nodes int, usd float64, rivals []*Candidate) bool {
 	return slices.ContainsFunc(rivals, func(r *Candidate) bool {
-		cost := r.Total()
-		smaller := r.Layout.Nodes < nodes && r.Kind.Provider == c.Kind.Provider && r.Kind.Confidence != catalog.Uncertain
-		return usd > cost*(1+planfile.CloseCost) || usd > cost && smaller
+		cost := r.TotalUSDPerHour()
+		smaller := r.Layout.Nodes < nodes && r.MachineType.Provider == c.MachineType.Provider &&
+			r.MachineType.Confidence != catalog.Uncertain
+		return usd > cost*(1+planfile.CostTieTolerance) || usd > cost && smaller
 	})
 }

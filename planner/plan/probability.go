@@ -60,7 +60,7 @@ func evaluateSample(s *Shape, losses float64, d *Demand, k *Machine, l *Loads) b
 	if !l.Feasible() {
 		return false
 	}
-	if t := &d.Req.Targets; t.Durability > 0 || t.Unavailable > 0 {
+	if t := &d.Req.Targets; t.Durability > 0 || t.DowntimePerYear > 0 {
 		evaluateReliability(s, losses, d, k, l)
 	}
 	if !k.latency.isMeasured() { // evaluateReliability changes only the healthy state
@@ -133,8 +133,8 @@ func (m *probabilitySampler) upperBound(pl *Planner, s *Shape, losses float64, m
 // countOverloads adds one for each resource of each state that is over its limit.
 func (l *Loads) countOverloads(over *overloadCounts) {
 	for s := range planfile.NumStates {
-		for r, v := range l.Use[s] {
-			if v > 1+Tolerance {
+		for r, v := range l.Utilization[s] {
+			if v > 1+UtilizationEpsilon {
 				over[s][r]++
 			}
 		}

@@ -30,8 +30,8 @@ func TestScreeningChangesNoDecision(t *testing.T) {
 	screening, accepted := newScreeningState(), 0
 	for c.Layout.Nodes = 8; c.Layout.Nodes < 24; c.Layout.Nodes++ {
 		s := pl.Shapes.Of(c.Layout)
-		want, wantOver := newSearchState().probability(pl, s, 1, c.Machines())
-		got, gotOver := screening.probability(pl, s, 1, c.Machines())
+		want, wantOver := newSearchState().probability(pl, s, 1, c.SampledMachines())
+		got, gotOver := screening.probability(pl, s, 1, c.SampledMachines())
 		if want < pl.Req.Probability && got < pl.Req.Probability {
 			continue
 		}
@@ -48,9 +48,9 @@ func TestAFailedSearchReportsAnExactProbability(t *testing.T) {
 	t.Parallel()
 	pl := examplePlanner(t, "fraud", "draws=150", "catalog.types=r6gd.large", "max-nodes=44")
 	c := pl.Candidates()[0]
-	pl.Bound(c)
-	pl.FindFewest(c, 1)
-	if want := pl.Probability(c.Layout, c.Machines()); c.Feasible || want == 0 || c.Probability != want {
+	pl.SetLowerBound(c)
+	pl.FindFewestNodes(c, 1)
+	if want := pl.Probability(c.Layout, c.SampledMachines()); c.Feasible || want == 0 || c.Probability != want {
 		t.Errorf("%d nodes, feasible: %v, with a probability of %g; want a near miss with %g", c.Layout.Nodes, c.Feasible, c.Probability, want)
 	}
 }

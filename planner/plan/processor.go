@@ -9,8 +9,8 @@ import (
 	"headroom/planner/store"
 )
 
-// Model.Transfer is the error that remains when CPU times are scaled by the speeds of two different processors. These
-// exponents derive the errors of the other cases from Model.Transfer.
+// Model.CPUScalingError is the error that remains when CPU times are scaled by the speeds of two different processors. These
+// exponents derive the errors of the other cases from Model.CPUScalingError.
 // planner/docs/internals/costs.md has the measurements.
 const (
 	sameProcessorExponent    = 0.4
@@ -22,7 +22,7 @@ const (
 
 // hostSpeed returns the speed of the machine on which the model was measured, in the catalog's units. It looks up the
 // machine's type, or else the processor's model or ID. If the type is unknown, each vCPU counts as a whole core.
-func hostSpeed(m *model.Model, types []catalog.Type, s store.Store) model.Speed {
+func hostSpeed(m *model.Model, types []catalog.MachineType, s store.Store) model.Speed {
 	t, found := catalog.Find(types, m.Host.Type)
 	if !found && m.Host.CPU == "" && m.Host.CPUID == "" && m.UsesDefault("read_cpu_us") {
 		return model.Speed{} // the model has default costs, so no machine was measured
@@ -34,49 +34,49 @@ func hostSpeed(m *model.Model, types []catalog.Type, s store.Store) model.Speed 
 		t.SetProcessor(m.Host.CPUID)
 	}
 	return model.Speed{
-		VCPU:      serverModelOf(s).measuredSpeed(&t),
-		Kernel:    t.KernelFactor(),
-		Processor: t.Processor,
-		Unknown:   !t.KnownSpeed(),
-		Listed:    found && t.Confidence != catalog.Measured,
+		VCPU:             serverModelOf(s).measuredSpeed(&t),
+		KernelTimeFactor: t.KernelFactor(),
+		Processor:        t.Processor,
+		Unknown:          !t.KnownSpeed(),
+		InCatalog:        found && t.Confidence != catalog.Measured,
 	}
 }
 
-// Transfer returns the factor that converts the model's CPU times to a vCPU of type t. The factor's range is the
+// CPUScalingFactor returns the factor that converts the model's CPU times to a vCPU of type t. The factor's range is the
 // uncertainty of the costs per batch; cpuFactors narrows the range for the costs per operation.
-func Transfer(m *model.Model, t *catalog.Type) model.Triple {
-	if t.Machine() == m.Host.Type {
-		return model.Point(1)
+func CPUScalingFactor(m *model.Model, t *catalog.MachineType) model.Estimate {
+	if t.MachineName() == m.Host.Type {
+		return model.Exact(1)
 	}
-	host, e := m.Host.Speed, m.Transfer
-	widen := func(power float64) model.Triple {
-		return model.Triple{P10: e.P50 * math.Pow(e.P10/e.P50, power), P50: e.P50, P90: e.P50 * math.Pow(e.P90/e.P50, power)}
+	host, e := m.Host.Speed, m.CPUScalingError
+	widen := func(power float64) model.Estimate {
+		return model.Estimate{P10: e.P50 * math.Pow(e.P10/e.P50, power), P50: e.P50, P90: e.P50 * math.Pow(e.P90/e.P50, power)}
 	}
 	switch {
 	case host.Unknown || !t.KnownSpeed():
 		e = widen(unknownProcessorExponent)
-	case host.Listed && host.Processor != "" && host.Processor == t.Processor:
+	case host.InCatalog && host.Processor != "" && host.Processor == t.Processor:
 		e = widen(sameProcessorExponent)
 	}
 	return e.Times(cmp.Or(host.VCPU, 1) / t.VCPUSpeed())
 }
 
-// KernelTransfer returns the further factor on the costs per batch, which are mostly kernel time. A type with an
+// KernelScalingFactor returns the further factor on the costs per batch, which are mostly kernel time. A type with an
 // unknown processor is never taken to be faster in the kernel than the measured machine or the median processor.
-func KernelTransfer(m *model.Model, t *catalog.Type) float64 {
-	if t.Machine() == m.Host.Type || !m.Batching() {
+func KernelScalingFactor(m *model.Model, t *catalog.MachineType) float64 {
+	if t.MachineName() == m.Host.Type || !m.HasBatchCosts() {
 		return 1
 	}
-	host := cmp.Or(m.Host.Speed.Kernel, 1)
+	host := cmp.Or(m.Host.Speed.KernelTimeFactor, 1)
 	return cmp.Or(t.KernelFactor(), max(host, 1)) / host
 }
 
 // cpuFactors returns the factors on the model's costs per operation and per batch, at the standard normal deviate z.
-func cpuFactors(m *model.Model, t *catalog.Type, z float64) (op, batch float64) {
-	transfer := Transfer(m, t)
-	op = transfer.At(z)
-	batch = op * KernelTransfer(m, t)
-	if !m.Batching() || m.Host.Speed.Unknown || !t.KnownSpeed() {
+func cpuFactors(m *model.Model, t *catalog.MachineType, z float64) (op, batch float64) {
+	transfer := CPUScalingFactor(m, t)
+	op = transfer.AtDeviate(z)
+	batch = op * KernelScalingFactor(m, t)
+	if !m.HasBatchCosts() || m.Host.Speed.Unknown || !t.KnownSpeed() {
 		return op, batch
 	}
 	return transfer.P50 * math.Pow(op/transfer.P50, userTimeExponent), batch

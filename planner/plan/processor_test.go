@@ -28,7 +28,7 @@ func TestKernelFactorScalesOnlyTheCostsPerBatch(t *testing.T) {
 	check := func(host model.Host, processor string, want float64) {
 		t.Helper()
 		f := aerospikeFixture(t)
-		f.Model.Host, f.Model.BatchCPU = host, model.Point(10)
+		f.Model.Host, f.Model.BatchCPU = host, model.Exact(10)
 		f.machineType().SetProcessor(processor) // the row's speed of 1 still applies
 		_, k := f.medians()
 		equal(t, "read", k.ReadCPU, 2e-6)

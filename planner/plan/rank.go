@@ -14,7 +14,7 @@ const (
 	// runnerUpMargin is how much more than the cheapest feasible cluster so far a runner-up may cost and still be
 	// evaluated. It is a share of the price of that cluster's machines and disks.
 	runnerUpMargin = 0.5
-	// With at most maxExhaustiveCombinations combinations, every cluster of at most ExactUpTo nodes is evaluated. With
+	// With at most maxExhaustiveCombinations combinations, every cluster of at most MaxExactSearchNodes nodes is evaluated. With
 	// more combinations, only the clusters within runnerUpMargin are evaluated, until maxRunnersUp of them are
 	// feasible. A candidate that may be the cheapest is always evaluated.
 	maxExhaustiveCombinations = 200
@@ -24,25 +24,27 @@ const (
 	maxAlternativeEvaluations = 12
 )
 
-// LeastCost is a lower bound of the candidate's bill in dollars per hour. It is zero if the price is unknown, so that
+// CostLowerBound is a lower bound of the candidate's bill in dollars per hour. It is zero if the price is unknown, so that
 // the candidate is evaluated.
-func (c *Candidate) LeastCost() float64 { return c.costWithNodes(c.Least, c.minDiskPrice) }
-
-// costWithNodes is like LeastCost, but for the given number of nodes and dollars per hour of each node's disk.
-func (c *Candidate) costWithNodes(nodes int, disk float64) float64 {
-	files := c.files.price(nodes, c.Layout.Copies) * c.Sites
-	return ZeroNaN(float64(nodes)*(c.Kind.USDPerHour+disk+c.licenseUSDPerHour)*c.Sites + files + c.Traffic)
+func (c *Candidate) CostLowerBound() float64 {
+	return c.costWithNodes(c.NodesLowerBound, c.minDiskPrice)
 }
 
-// RankedCost is the bill of a feasible candidate, and otherwise LeastCost. It is +Inf if the price is unknown.
+// costWithNodes is like CostLowerBound, but for the given number of nodes and dollars per hour of each node's disk.
+func (c *Candidate) costWithNodes(nodes int, disk float64) float64 {
+	files := c.files.price(nodes, c.Layout.Copies) * c.Sites
+	return ZeroIfNaN(float64(nodes)*(c.MachineType.USDPerHour+disk+c.licenseUSDPerHour)*c.Sites + files + c.FixedUSDPerHour)
+}
+
+// RankedCost is the bill of a feasible candidate, and otherwise CostLowerBound. It is +Inf if the price is unknown.
 func (c *Candidate) RankedCost() float64 {
 	switch {
-	case math.IsNaN(c.Kind.USDPerHour):
+	case math.IsNaN(c.MachineType.USDPerHour):
 		return math.Inf(1)
 	case c.Feasible:
-		return c.Total()
+		return c.TotalUSDPerHour()
 	}
-	return c.LeastCost()
+	return c.CostLowerBound()
 }
 
 func compareCostBounds(a, b *Candidate) int { return cmp.Compare(a.RankedCost(), b.RankedCost()) }
@@ -55,8 +57,8 @@ type costLimits struct {
 	isExhaustive               bool    // there are at most maxExhaustiveCombinations combinations
 }
 
-// NoLimits returns the limits at the start of a search among the given number of combinations.
-func NoLimits(combinations int) costLimits {
+// InitialCostLimits returns the limits at the start of a search among the given number of combinations.
+func InitialCostLimits(combinations int) costLimits {
 	none := math.Inf(1)
 	return costLimits{lowestCost: none, costWithMargin: none, isExhaustive: combinations <= maxExhaustiveCombinations}
 }
@@ -67,16 +69,16 @@ func (l *costLimits) tighten(c *Candidate) {
 		return
 	}
 	l.numFeasible++
-	if usd := c.Total(); usd > c.Traffic && usd < l.lowestCost {
-		l.lowestCost, l.costWithMargin = usd, usd+runnerUpMargin*(usd-c.Traffic)
+	if usd := c.TotalUSDPerHour(); usd > c.FixedUSDPerHour && usd < l.lowestCost {
+		l.lowestCost, l.costWithMargin = usd, usd+runnerUpMargin*(usd-c.FixedUSDPerHour)
 	}
 }
 
 // skipIfTooExpensive marks c as skipped if its lower cost bound exceeds the limits, and otherwise clears the mark. It
 // returns the mark, c.TooExpensive. A candidate without a price is never skipped.
 func (pl *Planner) skipIfTooExpensive(c *Candidate, limits costLimits) bool {
-	minCost, limit := c.LeastCost(), limits.costWithMargin
-	switch small := c.Least <= ExactUpTo; {
+	minCost, limit := c.CostLowerBound(), limits.costWithMargin
+	switch small := c.NodesLowerBound <= MaxExactSearchNodes; {
 	case limits.isExhaustive && small:
 		limit = math.Inf(1)
 	case !limits.isExhaustive && (!small || limits.numFeasible >= maxRunnersUp):
@@ -84,8 +86,8 @@ func (pl *Planner) skipIfTooExpensive(c *Candidate, limits costLimits) bool {
 	}
 	c.TooExpensive = minCost > limit
 	if c.TooExpensive {
-		c.Layout.Nodes = c.Least
-		c.Reason = Reason{Rule: planfile.RuleTooExpensive, Nodes: c.Least, Value: minCost}
+		c.Layout.Nodes = c.NodesLowerBound
+		c.Reason = InfeasibleReason{Rule: planfile.RuleTooExpensive, Nodes: c.NodesLowerBound, Value: minCost}
 	}
 	return c.TooExpensive
 }
@@ -95,13 +97,13 @@ func (pl *Planner) skipIfTooExpensive(c *Candidate, limits costLimits) bool {
 func (pl *Planner) evaluateAlternatives(ctx context.Context, list []*Candidate) {
 	groups := map[string][]*Candidate{}
 	for _, c := range list {
-		groups[c.Kind.Provider] = append(groups[c.Kind.Provider], c)
+		groups[c.MachineType.Provider] = append(groups[c.MachineType.Provider], c)
 	}
 	var providers []*[]*Candidate
 	for _, g := range groups {
 		providers = append(providers, &g)
 	}
-	Each(ctx, providers, func(g *[]*Candidate) { pl.evaluateProvider(ctx, *g) })
+	ForEachParallel(ctx, providers, func(g *[]*Candidate) { pl.evaluateProvider(ctx, *g) })
 	pl.evaluateUntilBest(ctx, list, func(c *Candidate) rank {
 		return rank{float64(c.Layout.Nodes), c.RankedCost()} // a skipped candidate has its lower bound as its node count
 	})
@@ -132,17 +134,17 @@ func (pl *Planner) evaluateUntilBest(ctx context.Context, list []*Candidate, ran
 			return
 		}
 		if !c.boundIsSampled {
-			pl.BoundSampled(c)
-			c.TooExpensive = c.Least > 0 && pl.skipIfTooExpensive(c, costLimits{})
+			pl.SetSampledLowerBound(c)
+			c.TooExpensive = c.NodesLowerBound > 0 && pl.skipIfTooExpensive(c, costLimits{})
 			continue
 		}
 		looks++
-		pl.Decide(c, NoLimits(0))
+		pl.EvaluateCandidate(c, InitialCostLimits(0))
 	}
 }
 
 // machineCost returns the dollars per hour of the machines at one site, or NaN if unknown.
-func (c *Choice) machineCost() float64 { return float64(c.Layout.Nodes) * c.Kind.USDPerHour }
+func (c *Choice) machineCost() float64 { return float64(c.Layout.Nodes) * c.MachineType.USDPerHour }
 
 // sortChoices puts the feasible choices first. It orders them by total cost, then by their highest
 // utilization, then by rebuild time. Choices without a price follow those that have one.
@@ -150,20 +152,21 @@ func sortChoices(list []Choice) {
 	rankOf := func(c *Choice) rank {
 		infeasible, cost := 1.0, 0.0
 		if c.Feasible {
-			infeasible, cost = 0, planfile.OrInf(planfile.Finite(c.Total()))
+			infeasible, cost = 0, planfile.OrInf(planfile.FiniteOrNil(c.TotalUSDPerHour()))
 		}
 		_, _, use := c.Loads.Worst()
-		return rank{infeasible, cost, use, c.Loads.Rebuild[planfile.RollingRestart], float64(c.Layout.Copies)}
+		return rank{infeasible, cost, use, c.Loads.RebuildSec[planfile.RollingRestart], float64(c.Layout.Copies)}
 	}
 	slices.SortFunc(list, func(a, b Choice) int {
-		return cmp.Or(rankOf(&a).compare(rankOf(&b)), strings.Compare(a.Kind.Name, b.Kind.Name), a.Layout.Racks-b.Layout.Racks)
+		return cmp.Or(rankOf(&a).compare(rankOf(&b)), strings.Compare(a.MachineType.Name, b.MachineType.Name),
+			a.Layout.Racks-b.Layout.Racks)
 	})
 }
 
 // shortfall measures how far a choice is from being feasible: its highest utilization or, if that
 // is within the limit, the share of samples that fail.
 func (c *Choice) shortfall() float64 {
-	if _, _, use := c.Loads.Worst(); use > 1+Tolerance {
+	if _, _, use := c.Loads.Worst(); use > 1+UtilizationEpsilon {
 		return use
 	}
 	return 1 - c.Probability

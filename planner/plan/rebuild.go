@@ -5,7 +5,7 @@ import (
 )
 
 // A rebuild runs as fast as the spare capacity allows, so only the rate that targets.rebuild requires can make a
-// cluster infeasible. Loads.Use includes the load of that required rate. This file computes the additional load of a
+// cluster infeasible. Loads.Utilization includes the load of that required rate. This file computes the additional load of a
 // rebuild at full speed, and only for the clusters that a plan reports.
 
 // resourceUse holds a utilization for each resource.
@@ -14,19 +14,19 @@ type resourceUse = [planfile.NumResources]float64
 // rebuildWait returns the seconds before the copying starts in a state. If fewer nodes remain than the replication
 // factor, the lost replicas cannot be rebuilt until the failed nodes return.
 func (d *Demand) rebuildWait(s *Shape, sp *Spread) float64 {
-	if sp.Alive < s.Copies {
+	if sp.LiveNodes < s.Copies {
 		return d.Downtime
 	}
-	return d.FillWait(s.Copies)
+	return d.MigrationDelay(s.Copies)
 }
 
-// spareRebuildUse returns the utilization that the rebuild of a state adds to l.Use, up to each resource's limit.
+// spareRebuildUse returns the utilization that the rebuild of a state adds to l.Utilization, up to each resource's limit.
 func (d *Demand) spareRebuildUse(s *Shape, state planfile.State, k *Machine, l *Loads) (use resourceUse) {
-	if s.States[state].Send <= 0 || l.Rebuild[state] <= 0 {
+	if s.States[state].RebuildSendShare <= 0 || l.RebuildSec[state] <= 0 {
 		return use
 	}
 	for r, v := range d.server.rebuildUse(s, state, d, k, l) {
-		if v = min(v, 1-l.Use[state][r]); v > Tolerance {
+		if v = min(v, 1-l.Utilization[state][r]); v > UtilizationEpsilon {
 			use[r] = v
 		}
 	}
@@ -35,11 +35,12 @@ func (d *Demand) spareRebuildUse(s *Shape, state planfile.State, k *Machine, l *
 
 func (processPerNode) rebuildUse(s *Shape, state planfile.State, d *Demand, k *Machine, l *Loads) (use resourceUse) {
 	sp := &s.States[state]
-	d = d.On(s, k)
-	rate := max(sp.Fill, sp.Send)*d.Body/(l.Rebuild[state]-k.failoverTime) - l.Moves[state]
-	use[planfile.CPU] = utilization(rate*PerMigratedByte(d, k), k.VCPU*d.Limits.CPU*k.Scale.Efficiency(float64(sp.Alive)))
-	use[planfile.Network] = utilization(rate, k.Network*d.Limits.Network)
-	_, perByte := DeviceUse(0, 0, d, k, l.Mark)
+	d = d.WithDeadRecordsOn(s, k)
+	rate := max(sp.RebuildReceiveShare, sp.RebuildSendShare)*d.BodyBytes/(l.RebuildSec[state]-k.failoverTime) -
+		l.MigrationBytesPerSec[state]
+	use[planfile.CPU] = utilization(rate*CPUPerMigratedByte(d, k), k.VCPU*d.Limits.CPU*k.Scalability.Efficiency(float64(sp.LiveNodes)))
+	use[planfile.Network] = utilization(rate, k.NetworkBytesPerSec*d.Limits.Network)
+	_, perByte := DeviceUtilization(0, 0, d, k, l.LowWaterMark)
 	use[planfile.DeviceIOPS], use[planfile.DeviceBandwidth] = rate*perByte[0], rate*perByte[1]
 	return use
 }
@@ -47,26 +48,27 @@ func (processPerNode) rebuildUse(s *Shape, state planfile.State, d *Demand, k *M
 // rebuildUse counts the CPU time against the whole machine, because forked processes send the data.
 func (processPerShard) rebuildUse(s *Shape, state planfile.State, d *Demand, k *Machine, l *Loads) (use resourceUse) {
 	sp, p := &s.States[state], d.ShardLoad(s, k)
-	rate := sp.Send * d.Body / (l.Rebuild[state] - syncDelaySeconds)
+	rate := sp.RebuildSendShare * d.BodyBytes / (l.RebuildSec[state] - syncDelaySeconds)
 	_, mean := p.CPU(sp, d, k)
-	use[planfile.CPU] = (mean+utilization(rate*PerMigratedByte(d, k), k.VCPU))/d.Limits.CPU - l.Use[state][planfile.CPU]
-	use[planfile.Network] = utilization(rate, k.Network*d.Limits.Network)
+	use[planfile.CPU] = (mean+utilization(rate*CPUPerMigratedByte(d, k), k.VCPU))/d.Limits.CPU - l.Utilization[state][planfile.CPU]
+	use[planfile.Network] = utilization(rate, k.NetworkBytesPerSec*d.Limits.Network)
 	return use
 }
 
 // RebuildWait returns the seconds from the failure of one node until the copying of its data starts.
 func (pl *Planner) RebuildWait(c *Choice) float64 {
-	return pl.Base.failureModel(pl.Shapes.Of(c.Layout), new(pl.MedianMachine(c.Kind)), &c.Loads).node.Wait
+	return pl.MedianDemand.failureModel(pl.Shapes.Of(c.Layout), new(pl.MedianMachine(c.MachineType)), &c.Loads).node.WaitSeconds
 }
 
 // ThrottledRebuild returns the seconds that the rebuild of a state takes at the lowest rate of the store's adaptive
 // throttle. It returns 0 if the planned configuration fixes the rate, or if the throttle cannot slow the rebuild.
 func (pl *Planner) ThrottledRebuild(c *Choice, state planfile.State) float64 {
-	floor, bytes := pl.Base.traits.Replication.ThrottleFloor, pl.Shapes.Of(c.Layout).States[state].Send*pl.rebuildBytes()
+	floor, bytes := pl.MedianDemand.traits.Replication.MinMigrateRate,
+		pl.Shapes.Of(c.Layout).States[state].RebuildSendShare*pl.rebuildBytes()
 	if floor == 0 || bytes == 0 || !pl.Req.Targets.PreferLatency() {
 		return 0
 	}
-	if seconds := pl.Model.Failover.P50 + bytes/floor; seconds > c.Loads.Rebuild[state] {
+	if seconds := pl.Model.Failover.P50 + bytes/floor; seconds > c.Loads.RebuildSec[state] {
 		return seconds
 	}
 	return 0
@@ -74,5 +76,5 @@ func (pl *Planner) ThrottledRebuild(c *Choice, state planfile.State) float64 {
 
 // rebuildBytes returns the size of one replica of all data as a throttle counts it.
 func (pl *Planner) rebuildBytes() float64 {
-	return pl.Base.Body + pl.Base.Records*float64(pl.Store.Footprint(0).MigrationOverhead)
+	return pl.MedianDemand.BodyBytes + pl.MedianDemand.Records*float64(pl.Store.Footprint(0).MigrationOverhead)
 }

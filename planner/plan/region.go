@@ -11,7 +11,7 @@ import (
 // regionProvider returns the provider that catalog.region implies.
 func (pl *Planner) regionProvider() (string, error) {
 	r := pl.Req
-	provider, known := catalog.RegionProvider(pl.Offered, r.Region)
+	provider, known := catalog.RegionProvider(pl.CatalogTypes, r.Region)
 	switch {
 	case !known:
 		return "", fmt.Errorf("catalog.region: unknown region %q; want a code such as eu-central-1, westeurope or europe-west4", r.Region)
@@ -38,20 +38,20 @@ func (pl *Planner) checkRegion() error {
 		if pl.needsPrices(provider, service) {
 			return &catalog.MissingPricesError{Provider: provider, Region: r.Region, Services: missing}
 		}
-		i := slices.IndexFunc(pl.Offered, func(t catalog.Type) bool { return t.Provider == provider && t.Service == service })
+		i := slices.IndexFunc(pl.CatalogTypes, func(t catalog.MachineType) bool { return t.Provider == provider && t.Service == service })
 		if len(r.Types) == 0 {
-			pl.Offered[i].Warning = catalog.MissingPricesWarning(provider, service, r.Region)
+			pl.CatalogTypes[i].Warning = catalog.MissingPricesWarning(provider, service, r.Region)
 		}
 	}
-	if pl.todayLacksPrice() {
-		return fmt.Errorf("today.type: the catalogs have no price of %s in %s; give today.usd-per-hour", pl.Today.Type, r.Region)
+	if pl.currentLacksPrice() {
+		return fmt.Errorf("today.type: the catalogs have no price of %s in %s; give today.usd-per-hour", pl.CurrentCluster.Type, r.Region)
 	}
 	return nil
 }
 
-// todayLacksPrice reports whether today's servers have a price only in another region.
-func (pl *Planner) todayLacksPrice() bool {
-	return pl.TodayType != nil && pl.TodayType.OtherRegion && pl.Today.Servers > 0 && pl.Today.USD == 0
+// currentLacksPrice reports whether today's servers have a price only in another region.
+func (pl *Planner) currentLacksPrice() bool {
+	return pl.CurrentType != nil && pl.CurrentType.OtherRegion && pl.CurrentCluster.Servers > 0 && pl.CurrentCluster.USDPerHour == 0
 }
 
 // unpricedServices lists the provider's services that matter to the plan but have no price in the
@@ -59,10 +59,10 @@ func (pl *Planner) todayLacksPrice() bool {
 func (pl *Planner) unpricedServices(provider string) []string {
 	var services []string
 	priced := map[string]bool{}
-	for i := range pl.Offered {
-		t := &pl.Offered[i]
-		if _, runs := t.EnginePrice(pl.Store.ID().Name); t.Provider != provider || (!runs || t.OnRequest()) &&
-			t.Service != pl.TodayService {
+	for i := range pl.CatalogTypes {
+		t := &pl.CatalogTypes[i]
+		if _, runs := t.EnginePriceFactor(pl.Store.ID().Name); t.Provider != provider || (!runs || t.SearchedOnlyOnRequest()) &&
+			t.Service != pl.CurrentService {
 			continue
 		}
 		if !slices.Contains(services, t.Service) {
@@ -75,30 +75,30 @@ func (pl *Planner) unpricedServices(provider string) []string {
 
 // needsPrices reports whether the plan is impossible without the prices of a service.
 func (pl *Planner) needsPrices(provider, service string) bool {
-	if provider == pl.TodayProvider && service == pl.TodayService && pl.todayLacksPrice() {
+	if provider == pl.CurrentProvider && service == pl.CurrentService && pl.currentLacksPrice() {
 		return true
 	}
 	if len(pl.Req.Types) > 0 {
-		return slices.ContainsFunc(pl.offeredWithDisks(), func(t catalog.Type) bool {
+		return slices.ContainsFunc(pl.offeredWithDisks(), func(t catalog.MachineType) bool {
 			return t.Provider == provider && t.Service == service && t.Match(pl.Req.Types)
 		})
 	}
 	// The plan needs the prices of today's service if that service runs the store, and otherwise those of plain machines.
-	for i := range pl.Offered {
-		t := &pl.Offered[i]
-		if _, runs := t.EnginePrice(pl.Store.ID().Name); runs && t.Provider == provider && t.Service == pl.TodayService {
-			return service == pl.TodayService
+	for i := range pl.CatalogTypes {
+		t := &pl.CatalogTypes[i]
+		if _, runs := t.EnginePriceFactor(pl.Store.ID().Name); runs && t.Provider == provider && t.Service == pl.CurrentService {
+			return service == pl.CurrentService
 		}
 	}
 	return service == ""
 }
 
-// searchableTypes returns types without two groups. It removes the OnRequest types, unless they are selected or in use
+// searchableTypes returns types without two groups. It removes the SearchedOnlyOnRequest types, unless they are selected or in use
 // today. It also removes the types that are priced for another region, if catalog.region is set or if catalog.types
 // selects a type of the same provider that is priced for the imported region.
-func (pl *Planner) searchableTypes(types []catalog.Type) ([]catalog.Type, error) {
+func (pl *Planner) searchableTypes(types []catalog.MachineType) ([]catalog.MachineType, error) {
 	r := pl.Req
-	selected := func(t catalog.Type) bool { return len(r.Types) > 0 && t.Match(r.Types) }
+	selected := func(t catalog.MachineType) bool { return len(r.Types) > 0 && t.Match(r.Types) }
 	inRegion := map[string]bool{} // the providers that have a selected type in the region
 	for _, t := range types {
 		if !t.OtherRegion && selected(t) {
@@ -108,8 +108,8 @@ func (pl *Planner) searchableTypes(types []catalog.Type) ([]catalog.Type, error)
 	if r.Region != "" && len(r.Types) > 0 && len(inRegion) == 0 {
 		return nil, fmt.Errorf("catalog.types: no selected type has a price in %s; select others, or add prices with --catalog", r.Region)
 	}
-	return slices.DeleteFunc(slices.Clone(types), func(t catalog.Type) bool {
+	return slices.DeleteFunc(slices.Clone(types), func(t catalog.MachineType) bool {
 		return t.OtherRegion && (r.Region != "" || inRegion[t.Provider]) ||
-			t.OnRequest() && !selected(t) && (t.Machine() != pl.Today.Type || pl.Terms(&t).Retires != "")
+			t.SearchedOnlyOnRequest() && !selected(t) && (t.MachineName() != pl.CurrentCluster.Type || pl.Terms(&t).RetirementDate != "")
 	}), nil
 }

@@ -15,7 +15,7 @@ import (
 func shippedPlanner(t *testing.T, rows []string, sets ...string) (*Planner, error) {
 	t.Helper()
 	fx := valkeyFixture(t, sets...)
-	fx.Types, fx.Requirements.Catalogs = nil, catalog.Default()
+	fx.Types, fx.Requirements.Catalogs = nil, catalog.DefaultNames()
 	for _, row := range rows {
 		file := filepath.Join(t.TempDir(), "prices.csv")
 		if err := os.WriteFile(file, []byte("type,region,od_usd_h\n"+row), 0o600); err != nil {
@@ -33,15 +33,15 @@ func TestTodaysTypeKeepsThePlanOnItsCloud(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if pl.TodayProvider != provider || pl.TodayService != service || !(pl.Today.USD > 0) {
-			t.Errorf("%s: provider %q, service %q, price %g", name, pl.TodayProvider, pl.TodayService, pl.Today.USD)
+		if pl.CurrentProvider != provider || pl.CurrentService != service || !(pl.CurrentCluster.USDPerHour > 0) {
+			t.Errorf("%s: provider %q, service %q, price %g", name, pl.CurrentProvider, pl.CurrentService, pl.CurrentCluster.USDPerHour)
 		}
 		for _, k := range pl.Types {
-			if k.Provider != provider || k.OnRequest() && k.Name != pl.Today.Type {
+			if k.Provider != provider || k.SearchedOnlyOnRequest() && k.Name != pl.CurrentCluster.Type {
 				t.Fatalf("%s: %s is searched", name, k.Name)
 			}
 		}
-		if pl.TodayType != nil && catalog.Index(slices.Concat(pl.Types, pl.otherHostingTypes), name) < 0 {
+		if pl.CurrentType != nil && catalog.IndexOfType(slices.Concat(pl.Types, pl.otherHostingTypes), name) < 0 {
 			t.Errorf("%s is not searched", name)
 		}
 	}
@@ -67,8 +67,8 @@ func TestOnlyThePricesOfTheRegionAreUsed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(pl.Types) != 1 || len(pl.otherHostingTypes) != 0 || pl.Types[0].USDPerHour != 0.25 || pl.Today.USD != 1 {
-			t.Errorf("%v: types %v and %v, today $%g", sets, typeNames(pl.Types), typeNames(pl.otherHostingTypes), pl.Today.USD)
+		if len(pl.Types) != 1 || len(pl.otherHostingTypes) != 0 || pl.Types[0].USDPerHour != 0.25 || pl.CurrentCluster.USDPerHour != 1 {
+			t.Errorf("%v: types %v and %v, today $%g", sets, typeNames(pl.Types), typeNames(pl.otherHostingTypes), pl.CurrentCluster.USDPerHour)
 		}
 		return pl
 	}
@@ -78,7 +78,7 @@ func TestOnlyThePricesOfTheRegionAreUsed(t *testing.T) {
 	if k, err := pl.FindType("r5.large"); err != nil || k.USDPerHour > 0 {
 		t.Errorf("FindType = %+v, %v; want a type without a price", k, err)
 	}
-	if !slices.ContainsFunc(pl.Offered, func(k catalog.Type) bool { return k.Managed() && k.Warning != "" }) {
+	if !slices.ContainsFunc(pl.CatalogTypes, func(k catalog.MachineType) bool { return k.Managed() && k.Warning != "" }) {
 		t.Error("the managed service is left out without a warning")
 	}
 }

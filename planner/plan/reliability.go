@@ -24,8 +24,8 @@ func (d *Demand) failureModel(s *Shape, k *Machine, l *Loads) failureModel {
 	if d.rackMTTF > 0 {
 		f.rackRate = 1 / d.rackMTTF
 	}
-	f.node, f.rack = d.topology.Repairs(&s.Layout, topology.Outage{Failover: k.failoverTime, Delay: d.FillWait(s.Copies),
-		Rebuild: l.Rebuild[planfile.RollingRestart], RackRebuild: l.Rebuild[planfile.RackLost], Downtime: d.Downtime})
+	f.node, f.rack = d.topology.Repairs(&s.Layout, topology.OutageDurations{Failover: k.failoverTime, Delay: d.MigrationDelay(s.Copies),
+		Rebuild: l.RebuildSec[planfile.RollingRestart], RackRebuild: l.RebuildSec[planfile.RackLost], Downtime: d.Downtime})
 	return f
 }
 
@@ -33,39 +33,40 @@ func (d *Demand) failureModel(s *Shape, k *Machine, l *Loads) failureModel {
 func evaluateReliability(s *Shape, losses float64, d *Demand, k *Machine, l *Loads) {
 	f := d.failureModel(s, k, l)
 	l.MTTDL = 1 / f.lossRate(s)
-	l.Use[planfile.Healthy][planfile.Durability] = DurabilityUse(l.MTTDL, d.Req.Targets.Durability) * losses
+	l.Utilization[planfile.Healthy][planfile.Durability] = DurabilityUtilization(l.MTTDL, d.Req.Targets.Durability) * losses
 	failovers := (f.nodeRate + f.rackRate) * (k.failoverTime + d.traits.Replication.SilentFailureDelay)
-	l.Down = SecondsPerYear * min(failovers+f.outageProbability(s, d), 1)
-	if t := d.Req.Targets.Unavailable; t > 0 {
-		l.Use[planfile.Healthy][planfile.Availability] = l.Down / t
+	l.DowntimeSecPerYear = SecondsPerYear * min(failovers+f.outageProbability(s, d), 1)
+	if t := d.Req.Targets.DowntimePerYear; t > 0 {
+		l.Utilization[planfile.Healthy][planfile.Availability] = l.DowntimeSecPerYear / t
 	}
 }
 
 // failedWithin returns the probabilities that a node, and a rack, has failed within the given times.
-func (f *failureModel) failedWithin(node, rack float64) model.Down {
+func (f *failureModel) failedWithin(node, rack float64) model.DownProbability {
 	node, rack = node*f.nodeRate, rack*f.rackRate
-	return model.Down{Node: node / (1 + node), Rack: rack / (1 + rack)}
+	return model.DownProbability{Node: node / (1 + node), Rack: rack / (1 + rack)}
 }
 
 // lossRate returns the data losses per second.
 func (f *failureModel) lossRate(s *Shape) float64 {
-	nodes := model.Cluster{Nodes: s.Nodes, Copies: s.Copies, MTTF: 1 / f.nodeRate, MTTR: f.node.Exposure(), Survives: s.Survives()}
+	nodes := model.Cluster{Nodes: s.Nodes, Copies: s.Copies, MTTF: 1 / f.nodeRate,
+		MTTR: f.node.VulnerabilityWindow(), SurvivalProbabilities: s.SurvivalProbabilities()}
 	rate := 1 / nodes.MTTDL()
-	unrepaired := f.failedWithin(f.node.Exposure(), f.rack.Exposure())
+	unrepaired := f.failedWithin(f.node.VulnerabilityWindow(), f.rack.VulnerabilityWindow())
 	switch {
 	case f.rackRate == 0:
 	case s.Racks <= 1:
 		rate += f.rackRate
-	case s.RackLosses != nil:
-		rate += unrepaired.Any(s.RackLosses()).Rate(f.nodeRate, f.rackRate)
+	case s.RackLossCutSets != nil:
+		rate += unrepaired.AnyCutSetRisk(s.RackLossCutSets()).Rate(f.nodeRate, f.rackRate)
 	}
 	// However fast rebuilds are, data is lost if every node fails before the first one is replaced. Add the cases of
 	// this kind that the rate above omits: those in which a rebuild finishes in between.
 	node, rack := f.node, f.rack
-	node.Wait, rack.Wait = f.downtime, f.downtime
-	unreplaced := f.failedWithin(node.Exposure(), rack.Exposure())
-	exhausted := unreplaced.All(s.Nodes, s.Racks).Rate(f.nodeRate, f.rackRate)
-	return rate + max(exhausted-unrepaired.All(s.Nodes, s.Racks).Rate(f.nodeRate, f.rackRate), 0)
+	node.WaitSeconds, rack.WaitSeconds = f.downtime, f.downtime
+	unreplaced := f.failedWithin(node.VulnerabilityWindow(), rack.VulnerabilityWindow())
+	exhausted := unreplaced.AllDownRisk(s.Nodes, s.Racks).Rate(f.nodeRate, f.rackRate)
+	return rate + max(exhausted-unrepaired.AllDownRisk(s.Nodes, s.Racks).Rate(f.nodeRate, f.rackRate), 0)
 }
 
 // outageProbability returns the probability that no node serves a given record, apart from failovers.
@@ -73,17 +74,18 @@ func (f *failureModel) outageProbability(s *Shape, d *Demand) float64 {
 	down := f.failedWithin(f.downtime, f.downtime)
 	// All servers of the record must fail before it is copied, which on average happens halfway through a rebuild.
 	// The outage then lasts for the rest of the downtime.
-	exposed := f.failedWithin(min(f.node.Wait+f.node.Copy/2, f.downtime), min(f.rack.Wait+f.rack.Copy/2, f.downtime))
+	exposed := f.failedWithin(min(f.node.WaitSeconds+f.node.CopySeconds/2, f.downtime),
+		min(f.rack.WaitSeconds+f.rack.CopySeconds/2, f.downtime))
 	outage := func(nodes int) float64 {
-		r := exposed.All(nodes, s.Racks)
-		return r.P + (down.Node-exposed.Node)*r.ByNode + (down.Rack-exposed.Rack)*r.ByRack
+		r := exposed.AllDownRisk(nodes, s.Racks)
+		return r.P + (down.Node-exposed.Node)*r.NodeDerivative + (down.Rack-exposed.Rack)*r.RackDerivative
 	}
-	record := outage(d.topology.Servers(&s.Layout)) - outage(s.Nodes) // without the outages of the whole cluster
-	cluster := down.All(s.Nodes, s.Racks).P
-	if d.Req.Redundancy.Strong {
-		cluster = down.NoQuorum(s.Nodes, s.Racks)
-	} else if s.QuorumLosses != nil {
-		cluster = max(cluster, down.Any(s.QuorumLosses()).P)
+	record := outage(d.topology.NodesServingRecord(&s.Layout)) - outage(s.Nodes) // without the outages of the whole cluster
+	cluster := down.AllDownRisk(s.Nodes, s.Racks).P
+	if d.Req.Redundancy.StrongConsistency {
+		cluster = down.QuorumLossProbability(s.Nodes, s.Racks)
+	} else if s.QuorumLossCutSets != nil {
+		cluster = max(cluster, down.AnyCutSetRisk(s.QuorumLossCutSets()).P)
 	}
 	return max(record, 0) + cluster
 }
@@ -108,17 +110,17 @@ func evenLossFactor(low *Shape, d *Demand, k *Machine, l *Loads) float64 {
 	}
 	var random Loads
 	Evaluate(low, 1, d, k, &random)
-	real := l.Use[planfile.Healthy][planfile.Durability]
-	even := random.Use[planfile.Healthy][planfile.Durability]
+	real := l.Utilization[planfile.Healthy][planfile.Durability]
+	even := random.Utilization[planfile.Healthy][planfile.Durability]
 	if real > 0 && even > 0 {
 		return real / even * lossFactorSlack
 	}
 	return initialLossFactor
 }
 
-// DurabilityUse returns the utilization of a durability target: the probability of a loss within a
+// DurabilityUtilization returns the utilization of a durability target: the probability of a loss within a
 // year, divided by the allowed probability.
-func DurabilityUse(mttdl, target float64) float64 {
+func DurabilityUtilization(mttdl, target float64) float64 {
 	if target <= 0 {
 		return 0
 	}

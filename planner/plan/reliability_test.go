@@ -42,7 +42,7 @@ func TestReliabilityAgreesWithSimulation(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	common := []simScenario{
 		{name: "quick replacement", downtime: 600},
 		{name: "slow replacement", downtime: 20_000},
@@ -70,11 +70,11 @@ func TestReliabilityAgreesWithSimulation(t *testing.T) {
 }
 
 func compareWithSimulation(t *testing.T, pl *Planner, layout Layout, sc simScenario) {
-	s, d, k := pl.Shapes.Of(layout), pl.Base, pl.MedianMachine(&pl.Types[0])
+	s, d, k := pl.Shapes.Of(layout), pl.MedianDemand, pl.MedianMachine(&pl.Types[0])
 	d.Req = new(*d.Req)
-	d.Downtime, d.Req.Redundancy.FillDelay, d.Req.Redundancy.Strong = sc.downtime, sc.delay, sc.strong
+	d.Downtime, d.Req.Redundancy.FillDelay, d.Req.Redundancy.StrongConsistency = sc.downtime, sc.delay, sc.strong
 	m := simulator{Layout: layout, downtime: sc.downtime, delay: sc.delay, failover: k.failoverTime, strong: sc.strong,
-		copyTime: d.Body / pl.Model.MigrateBytes.P50, sharded: s.Placement != nil, cache: !pl.Replicates()}
+		copyTime: d.BodyBytes / pl.Model.MigrateBytesPerSec.P50, sharded: s.Placement != nil, cache: !pl.Replicates()}
 	for _, shard := range s.Placement {
 		m.units = append(m.units, simUnit{order: shard})
 	}
@@ -94,7 +94,7 @@ func compareWithSimulation(t *testing.T, pl *Planner, layout Layout, sc simScena
 	}
 	if layout.Copies > 1 {
 		repair := d.failureModel(s, &k, &l).node
-		agree("time to full redundancy", repair.Wait+repair.Copy, m.repairTime())
+		agree("time to full redundancy", repair.WaitSeconds+repair.CopySeconds, m.repairTime())
 	}
 	incidents := 60 * layout.Nodes * layout.Copies * *effort
 	if len(m.units) == 1 || layout.Racks > 1 && sc.rackLifetimes > 0 {
@@ -102,7 +102,7 @@ func compareWithSimulation(t *testing.T, pl *Planner, layout Layout, sc simScena
 	}
 	mttdl, unavailable := m.run(incidents, rand.New(rand.NewPCG(1, 2)))
 	agree("time to data loss", l.MTTDL, mttdl)
-	agree("unavailability", l.Down/SecondsPerYear, unavailable)
+	agree("unavailability", l.DowntimeSecPerYear/SecondsPerYear, unavailable)
 }
 
 func TestReplicasWaitForTheFailedNodeIfNoOtherCanTakeThem(t *testing.T) {
@@ -111,7 +111,7 @@ func TestReplicasWaitForTheFailedNodeIfNoOtherCanTakeThem(t *testing.T) {
 			"redundancy.node-mttf=4y", "redundancy.node-downtime=7d")
 		pl, c := f.choice(2)
 		// One of two nodes fails every 2 years, and the other follows within a week in 1 of 209 cases.
-		r := pl.Result(c)
+		r := pl.ToPlanCandidate(c)
 		within(t, store+": years to data loss", *r.MTTDLYears, 418, 0.02)
 		equal(t, store+": wait", r.RebuildWaitSec, 7*86400)
 		if *r.RebuildSec <= 0 || f.set("targets.durability-nines=6").use(2, planfile.Healthy, planfile.Durability) <= 1 {
@@ -140,8 +140,9 @@ func TestARebuildAddsItsLoadToTheReportedState(t *testing.T) {
 		pl, c := f.choice(6)
 		s := pl.Shapes.Of(c.Layout)
 		before, during := pl.stateLoad(c, s, planfile.NodesLost), pl.stateLoad(c, s, rebuilding)
-		equal(t, "required "+r.Key(), *during.RequiredUse(r.Key()), c.Loads.Use[rebuilding][r])
-		return *during.Resources[r.Key()] - *before.Resources[r.Key()], 50e6 * max(s.States[rebuilding].Fill/s.States[rebuilding].Send, 1)
+		equal(t, "required "+r.Key(), *during.RequiredUtilization(r.Key()), c.Loads.Utilization[rebuilding][r])
+		return *during.Resources[r.Key()] - *before.Resources[r.Key()],
+			50e6 * max(s.States[rebuilding].RebuildReceiveShare/s.States[rebuilding].RebuildSendShare, 1)
 	}
 	for _, target := range []string{"targets.rebuild=0s", "targets.rebuild=10h"} {
 		use, rate := added(aerospikeFixture(t, target), planfile.Network)
@@ -160,7 +161,7 @@ func TestTheAdaptiveThrottleSlowsTheReportedRebuild(t *testing.T) {
 	throttled := func(store string, sets ...string) float64 {
 		f := newFixture(t, store, "records=3M", "value-size=10000", "reads=1k/s", "writes=1k/s").set(sets...)
 		pl, c := f.choice(3)
-		return pl.Result(c).ThrottledRebuildSec
+		return pl.ToPlanCandidate(c).ThrottledRebuildSec
 	}
 	// Each of the two remaining nodes sends a third of 30 GB.
 	within(t, "slowest rebuild", throttled("headroom", "targets.read-p99=5ms"), 10e9/2.6e6, 0.05)

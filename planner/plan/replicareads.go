@@ -5,7 +5,7 @@ import "headroom/planner/planfile"
 // ReplicasRelievePrimaries reports whether clients send reads to processes that would otherwise serve none. A store with
 // one process per node gains nothing from reads on replicas, because each node is the master of some partitions.
 func (d *Demand) ReplicasRelievePrimaries() bool {
-	return d.sharder != nil && (d.ZoneReads || d.Req.Traffic.SpreadReads && !d.Req.Redundancy.Strong)
+	return d.sharder != nil && (d.ZoneReads || d.Req.Traffic.SpreadReads && !d.Req.Redundancy.StrongConsistency)
 }
 
 // primaryReadShare returns the share of a shard's reads that the primary serves, for the shard with the fewest
@@ -15,7 +15,7 @@ func (d *Demand) primaryReadShare(s *Shape, sp *Spread) float64 {
 		return 1
 	}
 	zones := max(s.Racks, 1)
-	lostReplicas := s.Nodes - sp.Alive
+	lostReplicas := s.Nodes - sp.LiveNodes
 	lostZones := lostReplicas
 	if *sp == s.States[planfile.RackLost] && lostReplicas > s.FailNodes {
 		lostZones = s.FailRacks
@@ -33,7 +33,7 @@ func (d *Demand) OnBusiestMachine(s *Shape, sp *Spread) *Demand {
 	if !d.ReplicasRelievePrimaries() {
 		return d
 	}
-	return d.withReadShare(d.primaryReadShare(s, sp) * sp.Writes / sp.Masters)
+	return d.withReadShare(d.primaryReadShare(s, sp) * sp.WriteShare / sp.MasterShare)
 }
 
 // withReadShare returns a copy of d with its reads multiplied by share. It returns d itself if share is at least 1 or
@@ -57,6 +57,6 @@ func (p *shardLoad) stateCPU(sp *Spread, d *Demand, k *Machine) (busiest shardCP
 	if share == 1 {
 		return p.busiestCPU, p.PrimaryCPU
 	}
-	busiest = d.withReadShare(share).shardCPU(s.Copies, p.Busiest, k)
+	busiest = d.withReadShare(share).shardCPU(s.Copies, p.HottestShardShare, k)
 	return busiest, d.OnBusiestMachine(s, sp).shardCPU(s.Copies, s.ShardShare, k).primary / s.ShardShare
 }

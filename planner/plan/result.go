@@ -9,69 +9,69 @@ import (
 	"headroom/planner/planfile"
 )
 
-// Result returns the numbers of a choice in the form of a plan file, without its sentences.
-func (pl *Planner) Result(c *Choice) planfile.Candidate {
-	t := c.Kind
+// ToPlanCandidate returns the numbers of a choice in the form of a plan file, without its sentences.
+func (pl *Planner) ToPlanCandidate(c *Choice) planfile.Candidate {
+	t := c.MachineType
 	out := planfile.Candidate{
-		Type:        t.Name,
-		Nodes:       c.Layout.Nodes,
-		Copies:      c.Layout.Copies,
-		Racks:       c.Layout.Racks,
-		USDPerHour:  planfile.Finite(c.machineCost()),
-		Feasible:    c.Feasible,
-		Rule:        c.Reason.Rule,
-		TooDear:     c.TooExpensive,
-		PFeasible:   c.Probability,
-		Confidence:  string(t.Confidence),
-		Source:      t.Source,
-		Date:        t.Date,
-		Note:        t.Note,
-		Provider:    t.Provider,
-		Region:      t.Region,
-		Service:     t.Service,
-		Transferred: t.Machine() != pl.Model.Host.Type,
-		Device:      pl.DeviceLimits(t),
+		Type:           t.Name,
+		Nodes:          c.Layout.Nodes,
+		Copies:         c.Layout.Copies,
+		Racks:          c.Layout.Racks,
+		USDPerHour:     planfile.FiniteOrNil(c.machineCost()),
+		Feasible:       c.Feasible,
+		Rule:           c.Reason.Rule,
+		TooExpensive:   c.TooExpensive,
+		PFeasible:      c.Probability,
+		Confidence:     string(t.Confidence),
+		Source:         t.Source,
+		Date:           t.Date,
+		Note:           t.Note,
+		Provider:       t.Provider,
+		Region:         t.Region,
+		Service:        t.Service,
+		CPUCostsScaled: t.MachineName() != pl.Model.Host.Type,
+		Device:         pl.DeviceLimits(t),
 	}
 	if c.Layout.Nodes == 0 {
 		return out // a rule rejected the choice before any evaluation
 	}
 	state, resource, use := c.Loads.Worst()
-	out.Binding = &planfile.Binding{State: state.Key(), Resource: resource.Key(), Utilisation: planfile.Finite(use)}
-	out.Binding.Limit = pl.LimitOf(c, resource)
+	out.BusiestResource = &planfile.Bottleneck{State: state.Key(), Resource: resource.Key(), Utilisation: planfile.FiniteOrNil(use)}
+	out.BusiestResource.Limit = pl.LimitOf(c, resource)
 	out.BytesPerNode = c.Loads.storedBytes
 	out.DeviceBytesPerNode = c.Loads.onDeviceBytes
-	out.DriveWrites = c.Loads.Wear
+	out.DriveWritesPerDay = c.Loads.DriveWritesPerDay
 	if !c.Feasible {
 		return out
 	}
 	out.Cost = pl.Bill(c)
-	out.Price = t.BilledPrice(pl.Req.Price)
+	out.Price = t.BilledPriceType(pl.Req.Price)
 	out.Volume = t.Volume
 	out.Sharding = pl.Sharding(c)
-	f := &c.Fewer
-	out.WhyNotFewer = &planfile.Fewer{
-		Nodes:       f.Nodes,
-		Shards:      f.Shards,
-		Rule:        f.Rule,
-		State:       f.State.Key(),
-		Resource:    f.Resource.Key(),
-		Utilisation: planfile.Finite(f.Use),
-		Failing:     max(1-f.P, math.SmallestNonzeroFloat64),
+	f := &c.NextSmaller
+	out.WhyNotFewer = &planfile.SmallerCluster{
+		Nodes:              f.Nodes,
+		Shards:             f.Shards,
+		Rule:               f.Rule,
+		State:              f.State.Key(),
+		Resource:           f.Resource.Key(),
+		Utilisation:        planfile.FiniteOrNil(f.Utilization),
+		FailingSampleShare: max(1-f.Probability, math.SmallestNonzeroFloat64),
 	}
-	if f.Structural() {
-		out.WhyNotFewer.State, out.WhyNotFewer.Resource = planfile.Structure, "nodes"
+	if f.LacksRedundancy() {
+		out.WhyNotFewer.State, out.WhyNotFewer.Resource = planfile.StateLacksRedundancy, "nodes"
 	}
 	if pl.Replicates() {
 		pl.setRebuild(&out, c)
 	}
-	out.MTTDLYears = planfile.Finite(c.Loads.MTTDL / SecondsPerYear)
-	out.Unavailable = planfile.Finite(c.Loads.Down)
-	if pl.Base.Flash > 0 {
-		out.LowWaterMark = planfile.Finite(math.Ceil(c.Loads.Mark*100) / 100)
+	out.MTTDLYears = planfile.FiniteOrNil(c.Loads.MTTDL / SecondsPerYear)
+	out.DowntimeSecPerYear = planfile.FiniteOrNil(c.Loads.DowntimeSecPerYear)
+	if pl.MedianDemand.FlashStoredBytes > 0 {
+		out.LowWaterMark = planfile.FiniteOrNil(math.Ceil(c.Loads.LowWaterMark*100) / 100)
 	}
 	s := pl.Shapes.Of(c.Layout)
 	for state := range planfile.NumStates {
-		if s.States[state].Used {
+		if s.States[state].IsRequiredState {
 			out.States = append(out.States, pl.stateLoad(c, s, state))
 		}
 	}
@@ -80,8 +80,8 @@ func (pl *Planner) Result(c *Choice) planfile.Candidate {
 
 // LimitOf returns the share of a machine's resource that may be used, or 0 if the limit is no such share.
 func (pl *Planner) LimitOf(c *Choice, r planfile.Resource) float64 {
-	d, k := &pl.Base, pl.MedianMachine(c.Kind)
-	memory := ZeroNaN(d.Limits.Memory * d.Usable(&k) / k.RAM)
+	d, k := &pl.MedianDemand, pl.MedianMachine(c.MachineType)
+	memory := ZeroIfNaN(d.Limits.Memory * d.UsableMemory(&k) / k.RAM)
 	return map[planfile.Resource]float64{
 		planfile.Memory: memory, planfile.IndexMemory: memory, planfile.CPU: d.Limits.CPU, planfile.Network: d.Limits.Network,
 		planfile.Packets: d.Limits.Network, planfile.DeviceIOPS: d.Limits.IOPS, planfile.DeviceBandwidth: d.Limits.Bandwidth,
@@ -95,7 +95,7 @@ func (pl *Planner) setRebuild(out *planfile.Candidate, c *Choice) {
 	if c.Layout.FailNodes == 0 {
 		state = planfile.RollingRestart
 	}
-	out.RebuildSec = planfile.Finite(c.Loads.Rebuild[state])
+	out.RebuildSec = planfile.FiniteOrNil(c.Loads.RebuildSec[state])
 	out.ThrottledRebuildSec = pl.ThrottledRebuild(c, state)
 	if c.Layout.Copies > 1 {
 		out.RebuildWaitSec = pl.RebuildWait(c)
@@ -104,31 +104,31 @@ func (pl *Planner) setRebuild(out *planfile.Candidate, c *Choice) {
 
 func (pl *Planner) stateLoad(c *Choice, s *Shape, i planfile.State) planfile.StateLoad {
 	out := planfile.StateLoad{
-		State:       i.Key(),
-		Nodes:       s.States[i].Alive,
-		Resources:   map[string]*float64{},
-		Unavailable: s.States[i].Unavailable,
+		State:                 i.Key(),
+		Nodes:                 s.States[i].LiveNodes,
+		Resources:             map[string]*float64{},
+		UnavailablePartitions: s.States[i].Unavailable,
 	}
-	k := pl.MedianMachine(c.Kind)
-	rebuild := pl.Base.spareRebuildUse(s, i, &k, &c.Loads)
+	k := pl.MedianMachine(c.MachineType)
+	rebuild := pl.MedianDemand.spareRebuildUse(s, i, &k, &c.Loads)
 	if rebuild != (resourceUse{}) {
-		out.Required = map[string]float64{}
+		out.RequiredUtilizations = map[string]float64{}
 	}
 	for r := range planfile.NumResources {
 		if rebuild[r] > 0 {
-			out.Required[r.Key()] = c.Loads.Use[i][r]
+			out.RequiredUtilizations[r.Key()] = c.Loads.Utilization[i][r]
 		}
-		v := c.Loads.Use[i][r] + rebuild[r]
+		v := c.Loads.Utilization[i][r] + rebuild[r]
 		if v == 0 {
 			continue
 		}
-		out.Resources[r.Key()] = planfile.Finite(v)
+		out.Resources[r.Key()] = planfile.FiniteOrNil(v)
 		if math.IsInf(v, 0) {
-			out.Infinite = append(out.Infinite, r.Key())
+			out.InfiniteFields = append(out.InfiniteFields, r.Key())
 		}
 	}
-	if v := c.Loads.Rebuild[i]; v > 0 {
-		out.RebuildSec = planfile.Finite(v)
+	if v := c.Loads.RebuildSec[i]; v > 0 {
+		out.RebuildSec = planfile.FiniteOrNil(v)
 	}
 	pl.setLatency(&out, s, i, k, &c.Loads)
 	return out
@@ -139,22 +139,22 @@ func (pl *Planner) setLatency(out *planfile.StateLoad, s *Shape, state planfile.
 	names := [model.NumPercentiles]string{"p50_ms", "p99_ms", "p99_9_ms"}
 	fields := [model.NumPercentiles][2]**float64{{&out.P50, &out.WriteP50}, {&out.P99, &out.WriteP99}, {&out.P999, &out.WriteP999}}
 	for p, name := range names {
-		if !k.latency.read.Has(p) || !k.latency.write.Has(p) {
-			out.Unsupported = append(out.Unsupported, name, "write_"+name)
+		if !k.latency.read.HasPercentile(p) || !k.latency.write.HasPercentile(p) {
+			out.UnknownFields = append(out.UnknownFields, name, "write_"+name)
 			continue
 		}
-		read, write := pl.Base.Latency(s, state, p, &k, l)
-		*fields[p][0], *fields[p][1] = planfile.Finite(read*1e3), planfile.Finite(write*1e3)
+		read, write := pl.MedianDemand.Latency(s, state, p, &k, l)
+		*fields[p][0], *fields[p][1] = planfile.FiniteOrNil(read*1e3), planfile.FiniteOrNil(write*1e3)
 		for i, prefix := range []string{"", "write_"} {
 			if *fields[p][i] == nil {
-				out.Infinite = append(out.Infinite, prefix+name)
+				out.InfiniteFields = append(out.InfiniteFields, prefix+name)
 			}
 		}
 	}
 	var ends [2]float64
 	for i, end := range []rangeEnd{lowEnd, highEnd} {
 		k.latency.errorFactor, k.latency.end = max(pl.Errors.Latency.P90, 1+k.latency.read.Error()), end
-		read, _ := pl.Base.Latency(s, state, model.P99, &k, l)
+		read, _ := pl.MedianDemand.Latency(s, state, model.P99, &k, l)
 		ends[i] = read * 1e3
 	}
 	if out.P99 != nil {
@@ -164,38 +164,39 @@ func (pl *Planner) setLatency(out *planfile.StateLoad, s *Shape, state planfile.
 
 // Cluster returns the size and cost of a choice.
 func (c *Choice) Cluster() planfile.Cluster {
-	return planfile.Cluster{Type: c.Kind.Name, Nodes: c.Layout.Nodes, Copies: c.Layout.Copies, Racks: c.Layout.Racks,
-		USDPerHour: planfile.Finite(c.machineCost()), USDPerMonth: planfile.Finite(c.Total() * planfile.HoursPerMonth)}
+	return planfile.Cluster{Type: c.MachineType.Name, Nodes: c.Layout.Nodes, Copies: c.Layout.Copies, Racks: c.Layout.Racks,
+		USDPerHour: planfile.FiniteOrNil(c.machineCost()), USDPerMonth: planfile.FiniteOrNil(c.TotalUSDPerHour() * planfile.HoursPerMonth)}
 }
 
 // Offer returns the cluster of a choice with its provider.
 func (c *Choice) Offer() *planfile.Offer {
-	return &planfile.Offer{Provider: c.Kind.Provider, Region: c.Kind.Region, Service: c.Kind.Service, Cluster: c.Cluster(),
-		CPUBound: c.Kind.Managed() && !c.Fewer.Structural() && c.Fewer.Resource == planfile.CPU}
+	return &planfile.Offer{Provider: c.MachineType.Provider, Region: c.MachineType.Region,
+		Service: c.MachineType.Service, Cluster: c.Cluster(),
+		CPUBound: c.MachineType.Managed() && !c.NextSmaller.LacksRedundancy() && c.NextSmaller.Resource == planfile.CPU}
 }
 
-// Basis returns the inputs that verify needs for a machine type.
-func (pl *Planner) Basis(t *catalog.Type) *planfile.Basis {
+// VerificationBasis returns the inputs that verify needs for a machine type.
+func (pl *Planner) VerificationBasis(t *catalog.MachineType) *planfile.VerificationBasis {
 	k := pl.MedianMachine(t)
 	m := *pl.Model
-	m.Transfer, m.Host.Speed = m.Transfer.Times(cmp.Or(m.Host.Speed.VCPU, 1)), model.Speed{}
-	b := &planfile.Basis{
-		Model:             &m,
-		VCPU:              k.VCPU,
-		Cores:             ZeroNaN(t.Cores),
-		RAMBytes:          k.RAM,
-		DeviceBytes:       ZeroNaN(k.Device),
-		NetworkBytes:      k.Network,
-		FileBandwidth:     k.files.bandwidth,
-		SnapshotBandwidth: k.files.baseline,
-		FsyncSec:          k.files.fsync,
-		Speed:             t.VCPUSpeed(),
-		Kernel:            KernelTransfer(pl.Model, t),
-		Service:           t.Service,
-		ReservedMemory:    ZeroNaN(t.ReservedMemory),
+	m.CPUScalingError, m.Host.Speed = m.CPUScalingError.Times(cmp.Or(m.Host.Speed.VCPU, 1)), model.Speed{}
+	b := &planfile.VerificationBasis{
+		Model:              &m,
+		VCPU:               k.VCPU,
+		Cores:              ZeroIfNaN(t.Cores),
+		RAMBytes:           k.RAM,
+		DeviceBytes:        ZeroIfNaN(k.DeviceBytes),
+		NetworkBytesPerSec: k.NetworkBytesPerSec,
+		FileBandwidth:      k.files.bandwidth,
+		SnapshotBandwidth:  k.files.baseline,
+		FsyncSec:           k.files.fsync,
+		Speed:              t.VCPUSpeed(),
+		KernelTimeFactor:   KernelScalingFactor(pl.Model, t),
+		Service:            t.Service,
+		ReservedMemory:     ZeroIfNaN(t.ReservedMemoryShare),
 	}
-	if !math.IsInf(k.Packets, 0) {
-		b.Packets = k.Packets
+	if !math.IsInf(k.PacketsPerSec, 0) {
+		b.PacketsPerSec = k.PacketsPerSec
 	}
 	return b
 }

@@ -9,7 +9,7 @@ import (
 
 // deadRecords is a stream of dead records that stay on a device, with the size of each record.
 type deadRecords struct {
-	store.Wait
+	store.DelayedRemoval
 	bytesPerRecord float64
 }
 
@@ -22,9 +22,9 @@ func XDRTargets(r *requirements.Requirements) int {
 	return r.Redundancy.Sites - 1
 }
 
-// On returns the demand with the dead records that wait for a scan of this machine's devices.
+// WithDeadRecordsOn returns the demand with the dead records that wait for a scan of this machine's devices.
 // It returns d itself if there are none.
-func (d *Demand) On(s *Shape, k *Machine) *Demand {
+func (d *Demand) WithDeadRecordsOn(s *Shape, k *Machine) *Demand {
 	if !d.hasDeadRecordsOn(k) {
 		return d
 	}
@@ -34,38 +34,40 @@ func (d *Demand) On(s *Shape, k *Machine) *Demand {
 }
 
 // hasDeadRecordsOn reports whether dead records wait for a scan of the machine's devices.
-func (d *Demand) hasDeadRecordsOn(k *Machine) bool { return len(d.deadRecords) > 0 && k.Device != 0 }
+func (d *Demand) hasDeadRecordsOn(k *Machine) bool {
+	return len(d.deadRecords) > 0 && k.DeviceBytes != 0
+}
 
 // addDeadRecords adds the dead records that wait for a device scan to the demand.
 func (d *Demand) addDeadRecords(s *Shape, k *Machine) {
-	size := k.Device
+	size := k.DeviceBytes
 	if k.unprovisioned {
-		size = d.volumeBytes(s, model.MinMark)
+		size = d.volumeBytes(s, model.MinLowWaterMark)
 	}
 	// Dead records fill the device and so raise the low-water mark, on which their number in turn depends.
-	share := d.MaxStored(s) / size
-	mark, _ := model.LowWaterMark(share * d.Flash)
+	share := d.MaxFullestNodeShare(s) / size
+	mark, _ := model.LowWaterMark(share * d.FlashStoredBytes)
 	_, _, onDevice := d.countDeadRecords(s, size, mark)
-	mark, _ = model.LowWaterMark(share * (d.Flash + onDevice))
+	mark, _ = model.LowWaterMark(share * (d.FlashStoredBytes + onDevice))
 	all, expired, onDevice := d.countDeadRecords(s, size, mark)
-	d.deadRecords, d.Waiting = nil, all
-	d.Index += d.Store.IndexBytes(d.Records+all) - d.Store.IndexBytes(d.Records)
-	d.Records, d.Flash, d.Body = d.Records+all, d.Flash+onDevice, d.Body*(1+expired/d.Records)
+	d.deadRecords, d.PendingDeadRecords = nil, all
+	d.IndexBytes += d.Store.IndexBytes(d.Records+all) - d.Store.IndexBytes(d.Records)
+	d.Records, d.FlashStoredBytes, d.BodyBytes = d.Records+all, d.FlashStoredBytes+onDevice, d.BodyBytes*(1+expired/d.Records)
 }
 
 // countDeadRecords returns the number of dead records of one replica that wait for a device scan, the number of expired
 // records among them, and the bytes that all of them take on the devices.
 func (d *Demand) countDeadRecords(s *Shape, size, mark float64) (all, expired, onDevice float64) {
-	overwrite := size / (s.States[planfile.Healthy].Writes * d.averageFlashWrites * model.WriteAmplification(mark))
-	scan := size / d.scan.Block * d.scan.Step
+	overwrite := size / (s.States[planfile.Healthy].WriteShare * d.averageFlashWrites * model.WriteAmplification(mark))
+	scan := size / d.scan.BlockBytes * d.scan.StepSeconds
 	// A scan frees a dead record under two conditions: the record's retention had ended when the scan started, and the
 	// block with its older version had been overwritten when the scan read that block. The record is freed when the
 	// scan ends.
-	period := d.scan.Pause + scan
-	longest := max(d.Req.Horizon, 12) * planfile.HoursPerMonth * 3600 // dead records accumulate to the horizon, at least a year
+	period := d.scan.PauseSeconds + scan
+	longest := max(d.Req.HorizonMonths, 12) * planfile.HoursPerMonth * 3600 // dead records accumulate to the horizon, at least a year
 	for _, w := range d.deadRecords {
-		n := d.deadRecordScale * w.Rate * min(max(overwrite-w.Ahead-scan/2, 0)+scan+period/2, longest)
-		if w.Moved {
+		n := d.deadRecordScale * w.Rate * min(max(overwrite-w.OlderVersionAge-scan/2, 0)+scan+period/2, longest)
+		if w.OnlyIfDefragmented {
 			n *= mark
 		}
 		all += n

@@ -11,14 +11,14 @@ import (
 	"headroom/planner/store"
 )
 
-// Reason says why a machine type in a layout is not feasible. It is zero if there is no reason.
+// InfeasibleReason says why a machine type in a layout is not feasible. It is zero if there is no reason.
 // Only the fields that apply to the rule are set.
-type Reason struct {
+type InfeasibleReason struct {
 	Rule planfile.Rule
 	// Nodes is the minimum for RuleMaxNodes and RuleTooExpensive. For RuleOverLimit and
-	// RuleImprobable, it is the largest cluster that max-nodes, the service and the budget allow.
-	Nodes   int
-	Minimum planfile.Rule // for RuleMaxNodes, the rule that requires at least Nodes nodes
+	// RuleLowProbability, it is the largest cluster that max-nodes, the service and the budget allow.
+	Nodes        int
+	MinNodesRule planfile.Rule // for RuleMaxNodes, the rule that requires at least Nodes nodes
 
 	State    planfile.State
 	Resource planfile.Resource
@@ -31,42 +31,42 @@ type Reason struct {
 	Err         error // the store's explanation, for RuleStore and RuleServiceFeatures
 }
 
-// Reject returns the reason why no number of nodes of the type can be feasible in the layout, if
+// RejectionReason returns the reason why no number of nodes of the type can be feasible in the layout, if
 // there is one. It also rejects a layout that has more nodes than its service allows.
-func (pl *Planner) Reject(t *catalog.Type, l Layout) Reason {
-	if err := store.Unfit(pl.Store, pl.Req); err != nil {
-		return Reason{Rule: planfile.RuleStore, Err: err}
+func (pl *Planner) RejectionReason(t *catalog.MachineType, l Layout) InfeasibleReason {
+	if err := store.CheckSuitability(pl.Store, pl.Req); err != nil {
+		return InfeasibleReason{Rule: planfile.RuleStore, Err: err}
 	}
-	_, runs := t.EnginePrice(pl.Store.ID().Name)
-	rule := pl.Store.Topology().Reject(l)
+	_, runs := t.EnginePriceFactor(pl.Store.ID().Name)
+	rule := pl.Store.Topology().RejectingRule(l)
 	service := pl.checkService(t, l)
-	switch need, link := pl.Shipped(); {
+	switch need, link := pl.XDRBandwidth(); {
 	case !runs:
-		return Reason{Rule: planfile.RuleEngine}
+		return InfeasibleReason{Rule: planfile.RuleEngine}
 	case service.Rule != "":
 		return service
 	case rule != "":
-		return Reason{Rule: rule}
-	case pl.Req.Redundancy.Strong && l.FailNodes > MaxVoters/2:
-		return Reason{Rule: planfile.RuleVoters}
-	case pl.Req.Redundancy.Strong && 2*l.FailRacks >= max(l.Racks, 1)+pl.Req.Redundancy.Witnesses:
-		return Reason{Rule: planfile.RuleZoneQuorum}
-	case math.IsNaN(t.NetBase) && math.IsNaN(t.NetBurst):
-		return Reason{Rule: planfile.RuleUnknownNetwork}
-	case pl.Base.Budget > 0 && math.IsNaN(t.USDPerHour):
-		return Reason{Rule: planfile.RuleUnknownPrice}
+		return InfeasibleReason{Rule: rule}
+	case pl.Req.Redundancy.StrongConsistency && l.FailNodes > MaxVoters/2:
+		return InfeasibleReason{Rule: planfile.RuleVoters}
+	case pl.Req.Redundancy.StrongConsistency && 2*l.FailRacks >= max(l.Racks, 1)+pl.Req.Redundancy.Witnesses:
+		return InfeasibleReason{Rule: planfile.RuleZoneQuorum}
+	case math.IsNaN(t.BaselineBandwidth) && math.IsNaN(t.BurstBandwidth):
+		return InfeasibleReason{Rule: planfile.RuleUnknownNetwork}
+	case pl.MedianDemand.Budget > 0 && math.IsNaN(t.USDPerHour):
+		return InfeasibleReason{Rule: planfile.RuleUnknownPrice}
 	case link > 0 && link <= need:
-		return Reason{Rule: planfile.RuleLink}
+		return InfeasibleReason{Rule: planfile.RuleXDRLink}
 	}
 	switch slow := pl.checkIdleLatency(l); {
-	case slow.Rule != "" || pl.Base.Flash == 0:
+	case slow.Rule != "" || pl.MedianDemand.FlashStoredBytes == 0:
 		return slow
-	case t.Devices == 0, t.Volume != nil && pl.Base.FlashIndex > 0:
-		return Reason{Rule: planfile.RuleNoDevice}
+	case t.Devices == 0, t.Volume != nil && pl.MedianDemand.FlashIndex > 0:
+		return InfeasibleReason{Rule: planfile.RuleNoDevice}
 	case math.IsNaN(t.ReadIOPS) || math.IsNaN(t.WriteIOPS):
-		return Reason{Rule: planfile.RuleUnknownDevice}
+		return InfeasibleReason{Rule: planfile.RuleUnknownDevice}
 	case pl.lacksDiskProfile(t):
-		return Reason{Rule: planfile.RuleDeviceProfile}
+		return InfeasibleReason{Rule: planfile.RuleDeviceProfile}
 	}
 	return pl.checkDeviceLatency(t)
 }
@@ -84,18 +84,19 @@ var deviceP99 = sync.OnceValue(func() map[catalog.DeviceClass]float64 {
 // checkDeviceLatency returns a reason if the typical latency of a type's device class alone misses a p99 target. It is
 // skipped if the model has a device and measured latencies. A write that waits for the device is assumed to take at
 // least as long as a read.
-func (pl *Planner) checkDeviceLatency(t *catalog.Type) Reason {
+func (pl *Planner) checkDeviceLatency(t *catalog.MachineType) InfeasibleReason {
 	if name, _ := pl.Model.PlanDevice(); name != "" && pl.latency.isMeasured() {
-		return Reason{}
+		return InfeasibleReason{}
 	}
 	p99 := deviceP99()[t.DeviceClass()]
-	return pl.Base.checkLatency(Reason{Rule: planfile.RuleDeviceLatency}, p99*min(pl.Base.FlashReads, 1), p99*min(pl.Base.SyncWrites, 1), 1)
+	return pl.MedianDemand.checkLatency(InfeasibleReason{Rule: planfile.RuleDeviceLatency},
+		p99*min(pl.MedianDemand.FlashReads, 1), p99*min(pl.MedianDemand.SyncWrites, 1), 1)
 }
 
 // MinNodes returns the smallest number of nodes that redundancy allows, and the rule that sets it.
 func (pl *Planner) MinNodes(l Layout) (n int, rule planfile.Rule) {
 	n, rule = pl.Store.Topology().MinNodes(l, pl.Req)
-	if quorum := 2*l.FailNodes + 1; pl.Req.Redundancy.Strong && quorum > n {
+	if quorum := 2*l.FailNodes + 1; pl.Req.Redundancy.StrongConsistency && quorum > n {
 		n, rule = quorum, planfile.RuleStrongQuorum
 	}
 	if l.Racks > 1 && n%l.Racks != 0 && !l.Shards.Managed {
@@ -106,37 +107,37 @@ func (pl *Planner) MinNodes(l Layout) (n int, rule planfile.Rule) {
 
 // lacksDiskProfile reports whether t has a network disk that the model's device profile does not describe. A profile
 // that was measured on the same machine type is assumed to describe its network disk.
-func (pl *Planner) lacksDiskProfile(t *catalog.Type) bool {
+func (pl *Planner) lacksDiskProfile(t *catalog.MachineType) bool {
 	name, d := pl.Model.PlanDevice()
-	return t.Volume != nil && name != "" && !d.Network && name != t.Volume.Disk.Name && t.Machine() != pl.Model.Host.Type
+	return t.Volume != nil && name != "" && !d.IsNetworkDisk && name != t.Volume.Disk.Name && t.MachineName() != pl.Model.Host.Type
 }
 
-// Shipped returns the peak bytes per second that XDR ships, and the capacity of the link, which is
+// XDRBandwidth returns the peak bytes per second that XDR ships, and the capacity of the link, which is
 // 0 if unknown.
-func (pl *Planner) Shipped() (need, link float64) {
-	return pl.Base.Linked.Bytes * pl.Base.Ships, pl.Req.XDR.Link.P50
+func (pl *Planner) XDRBandwidth() (need, link float64) {
+	return pl.MedianDemand.XDRCost.Bytes * pl.MedianDemand.XDRTargets, pl.Req.XDR.LinkBandwidth.P50
 }
 
 // checkIdleLatency returns a reason if even an idle cluster misses a latency target, at the median or at
 // the required probability of the model's error.
-func (pl *Planner) checkIdleLatency(l Layout) Reason {
+func (pl *Planner) checkIdleLatency(l Layout) InfeasibleReason {
 	if r := pl.RoundTripsTooLong(l); r.Rule != "" || !pl.latency.isMeasured() {
 		return r
 	}
-	t := latencySample{latencyModel: pl.latency, errorFactor: pl.Errors.Latency.At(max(normalQuantile(pl.Req.Probability), 0))}
-	read, write := t.withoutDefaults(pl.Base.latencyAt(l, planfile.Healthy, model.P99, &t, nodeLoad{}))
-	r := Reason{Rule: planfile.RuleIdleLatency, ModelError: t.errorFactor > 1, AcrossZones: l.Racks > 1}
-	return pl.Base.checkLatency(r, read, write, 1+Tolerance)
+	t := latencySample{latencyModel: pl.latency, errorFactor: pl.Errors.Latency.AtDeviate(max(normalQuantile(pl.Req.Probability), 0))}
+	read, write := t.withoutDefaults(pl.MedianDemand.latencyAt(l, planfile.Healthy, model.P99, &t, nodeLoad{}))
+	r := InfeasibleReason{Rule: planfile.RuleIdleLatency, ModelError: t.errorFactor > 1, AcrossZones: l.Racks > 1}
+	return pl.MedianDemand.checkLatency(r, read, write, 1+UtilizationEpsilon)
 }
 
 // RoundTripsTooLong returns a reason if the stated round trips between zones alone use up a p99
 // target, at the median or at the required probability. It needs no latency measurements.
-func (pl *Planner) RoundTripsTooLong(l Layout) Reason {
-	d := pl.Base
-	d.zoneRoundTrip = pl.Req.Redundancy.ZoneRoundTrip.At(max(normalQuantile(pl.Req.Probability), 0))
-	check := func(state planfile.State) Reason {
+func (pl *Planner) RoundTripsTooLong(l Layout) InfeasibleReason {
+	d := pl.MedianDemand
+	d.zoneRoundTrip = pl.Req.Redundancy.ZoneRoundTrip.AtDeviate(max(normalQuantile(pl.Req.Probability), 0))
+	check := func(state planfile.State) InfeasibleReason {
 		read, write := d.zoneDelays(l, state, pl.writesAwaitReplicas(l))
-		return d.checkLatency(Reason{Rule: planfile.RuleRoundTrips, State: state}, read, write, 1-Tolerance)
+		return d.checkLatency(InfeasibleReason{Rule: planfile.RuleRoundTrips, State: state}, read, write, 1-UtilizationEpsilon)
 	}
 	if r := check(planfile.Healthy); r.Rule != "" || l.FailNodes+l.FailRacks == 0 {
 		return r
@@ -145,8 +146,8 @@ func (pl *Planner) RoundTripsTooLong(l Layout) Reason {
 }
 
 // checkLatency completes r with the first latency that exceeds the given share of its target in
-// r.State. It returns the zero Reason if neither does.
-func (d *Demand) checkLatency(r Reason, read, write, share float64) Reason {
+// r.State. It returns the zero InfeasibleReason if neither does.
+func (d *Demand) checkLatency(r InfeasibleReason, read, write, share float64) InfeasibleReason {
 	switch readTarget, writeTarget := d.p99Targets(r.State); {
 	case shareOfTarget(read, readTarget) > share:
 		r.Resource = planfile.ReadLatency
@@ -157,7 +158,7 @@ func (d *Demand) checkLatency(r Reason, read, write, share float64) Reason {
 		r.Value = write
 		r.Target = writeTarget
 	default:
-		return Reason{}
+		return InfeasibleReason{}
 	}
 	return r
 }

@@ -19,98 +19,98 @@ var uncertainCatalogValues = []string{"catalog.network_packets", "catalog.device
 
 // Inputs holds the requirements and the model, with a list of all their uncertain numbers.
 type Inputs struct {
-	Req     *requirements.Requirements
-	Model   *model.Model
-	Store   store.Store
-	latency *latencyModel
-	Errors  modelErrors
-	Vars    []model.Named // the uncertain inputs; those of the catalog come last and have no Value
-	indexOf map[*model.Triple]int
+	Req             *requirements.Requirements
+	Model           *model.Model
+	Store           store.Store
+	latency         *latencyModel
+	Errors          modelErrors
+	UncertainInputs []model.UncertainInput // the uncertain inputs; those of the catalog come last and have no Value
+	indexOf         map[*model.Estimate]int
 
 	serviceIO sync.Map // caches ServiceThreads by the name of the type
 }
 
 // NewInputs lists the uncertain numbers of the requirements and the model.
 func NewInputs(r *requirements.Requirements, s store.Store, m *model.Model) *Inputs {
-	in := &Inputs{Req: r, Model: m, Store: s, latency: newLatencyModel(r, m), indexOf: map[*model.Triple]int{}}
+	in := &Inputs{Req: r, Model: m, Store: s, latency: newLatencyModel(r, m), indexOf: map[*model.Estimate]int{}}
 	in.Errors = newModelErrors(m, in.latency)
-	for _, v := range slices.Concat(r.Uncertain(), m.Uncertain(), in.Errors.uncertainInputs(), uncertainCommands(r, s)) {
-		if v.Value == &m.Transfer {
+	for _, v := range slices.Concat(r.UncertainInputs(), m.UncertainInputs(), in.Errors.uncertainInputs(), uncertainCommands(r, s)) {
+		if v.Value == &m.CPUScalingError {
 			continue
 		}
-		in.indexOf[v.Value] = len(in.Vars)
-		in.Vars = append(in.Vars, v)
+		in.indexOf[v.Value] = len(in.UncertainInputs)
+		in.UncertainInputs = append(in.UncertainInputs, v)
 	}
 	for _, name := range uncertainCatalogValues {
-		in.Vars = append(in.Vars, model.Named{Name: name})
+		in.UncertainInputs = append(in.UncertainInputs, model.UncertainInput{Name: name})
 	}
 	return in
 }
 
-// Point is one sample of all uncertain inputs: a standard normal deviate for each.
-type Point []float64
+// InputSample is one sample of all uncertain inputs: a standard normal deviate for each.
+type InputSample []float64
 
 // Median returns the point at which every input is at its median.
-func (in *Inputs) Median() Point { return make(Point, len(in.Vars)) }
+func (in *Inputs) Median() InputSample { return make(InputSample, len(in.UncertainInputs)) }
 
 // resolverAt returns a function that gives each uncertain input its value at point z.
-func (in *Inputs) resolverAt(z Point) valueResolver {
-	return func(t *model.Triple) float64 {
+func (in *Inputs) resolverAt(z InputSample) valueResolver {
+	return func(t *model.Estimate) float64 {
 		if !t.Uncertain() {
 			return t.P50
 		}
 		if i, ok := in.indexOf[t]; ok {
-			return t.At(z[i])
+			return t.AtDeviate(z[i])
 		}
 		return t.P50
 	}
 }
 
 // demand returns the demand at a point, at the planning horizon.
-func (in *Inputs) demand(z Point) Demand { return in.DemandAfter(z, in.Req.Horizon) }
+func (in *Inputs) demand(z InputSample) Demand { return in.DemandAfter(z, in.Req.HorizonMonths) }
 
 // DemandAfter returns the demand at a point after the given months of growth.
-func (in *Inputs) DemandAfter(z Point, months float64) Demand {
+func (in *Inputs) DemandAfter(z InputSample, months float64) Demand {
 	at := in.resolverAt(z)
-	d, factor := in.Resolve(at, months), at(&in.Errors.Memory)
+	d, factor := in.ResolveDemand(at, months), at(&in.Errors.Memory)
 	if d.isFullCache { // in a full cache, the error changes how many records fit, not the memory in use
 		return d
 	}
-	d.Index *= factor
-	d.Memory *= factor
+	d.IndexBytes *= factor
+	d.MemoryBytes *= factor
 	d.tableScale *= factor
 	return d
 }
 
-// StrongRead is the additional CPU time of a strongly consistent read, in seconds, summed over all
+// StrongReadCPUSeconds is the additional CPU time of a strongly consistent read, in seconds, summed over all
 // nodes. The benchmark strong-gets measured 0.8 to 1.2 us with 256 reads in flight, which share their
 // confirmations. The cost is higher on idle nodes, where it does not matter.
-const StrongRead = 1e-6
+const StrongReadCPUSeconds = 1e-6
 
 // P50 picks the median of an uncertain number.
-func P50(t *model.Triple) float64 { return t.P50 }
+func P50(t *model.Estimate) float64 { return t.P50 }
 
 // machine returns the capacity and unit costs of a machine type at a point.
-func (in *Inputs) machine(t *catalog.Type, z Point) Machine {
+func (in *Inputs) machine(t *catalog.MachineType, z InputSample) Machine {
 	return in.resolveType(t, z, in.resolverAt(z))
 }
 
 // MedianMachine returns the machine of a type with every input at its median.
-func (in *Inputs) MedianMachine(t *catalog.Type) Machine { return in.machine(t, in.Median()) }
+func (in *Inputs) MedianMachine(t *catalog.MachineType) Machine { return in.machine(t, in.Median()) }
 
 // machineAt returns the machine of type t in sample i. The model's values in each sample are computed once and shared
 // by all types.
-func (in *Inputs) machineAt(t *catalog.Type, d *Samples, i int) Machine {
+func (in *Inputs) machineAt(t *catalog.MachineType, d *Samples, i int) Machine {
 	d.once.Do(func() {
 		for _, z := range d.Points {
 			values := make([]float64, len(z))
 			for triple, v := range in.indexOf {
-				values[v] = triple.At(z[v])
+				values[v] = triple.AtDeviate(z[v])
 			}
 			d.values = append(d.values, values)
 		}
 	})
-	return in.resolveType(t, d.Points[i], func(t *model.Triple) float64 {
+	return in.resolveType(t, d.Points[i], func(t *model.Estimate) float64 {
 		if v, ok := in.indexOf[t]; ok {
 			return d.values[i][v]
 		}
@@ -118,7 +118,7 @@ func (in *Inputs) machineAt(t *catalog.Type, d *Samples, i int) Machine {
 	})
 }
 
-func (in *Inputs) resolveType(t *catalog.Type, z Point, at valueResolver) Machine {
+func (in *Inputs) resolveType(t *catalog.MachineType, z InputSample, at valueResolver) Machine {
 	n := len(z)
 	deviates := normalDeviates{packets: z[n-4], iops: z[n-3], network: z[n-2], transfer: z[n-1]}
 	k := resolveMachine(t, in.Model, at, deviates, at(&in.Errors.CPU))
@@ -128,8 +128,8 @@ func (in *Inputs) resolveType(t *catalog.Type, z Point, at valueResolver) Machin
 	if in.Req.Store.Forks() {
 		k.files = fileDiskOf(t)
 	}
-	if in.Req.Redundancy.Strong {
-		k.ReadCPU += StrongRead * k.relativeCPUTime
+	if in.Req.Redundancy.StrongConsistency {
+		k.ReadCPU += StrongReadCPUSeconds * k.relativeCPUTime
 	}
 	return k
 }
@@ -138,7 +138,7 @@ func (in *Inputs) resolveType(t *catalog.Type, z Point, at valueResolver) Machin
 // Latin hypercube: the range of each input is cut into equally likely slices, and each slice is
 // sampled once. That estimates a probability with fewer samples than independent ones would need.
 type Samples struct {
-	Points  []Point
+	Points  []InputSample
 	Demands []Demand
 
 	once   sync.Once   // guards the computation of values
@@ -150,13 +150,13 @@ type Samples struct {
 // monteCarloSamples returns the Monte Carlo samples. The samples of an input depend only on the input's name, so
 // results are reproducible, and two plans differ only by their inputs.
 func (in *Inputs) monteCarloSamples() *Samples {
-	n := in.Req.Draws
-	d := &Samples{Points: make([]Point, n), Demands: make([]Demand, n)}
+	n := in.Req.NumSamples
+	d := &Samples{Points: make([]InputSample, n), Demands: make([]Demand, n)}
 	for i := range d.Points {
 		d.Points[i] = in.Median()
 	}
-	for v := range in.Vars {
-		rng := rand.New(rand.NewPCG(uint64(crc32.ChecksumIEEE([]byte(in.Vars[v].Name))), 0x9a11))
+	for v := range in.UncertainInputs {
+		rng := rand.New(rand.NewPCG(uint64(crc32.ChecksumIEEE([]byte(in.UncertainInputs[v].Name))), 0x9a11))
 		for i, slice := range rng.Perm(n) {
 			d.Points[i][v] = normalQuantile((float64(slice) + 0.5) / float64(n))
 		}
@@ -171,7 +171,7 @@ func (in *Inputs) monteCarloSamples() *Samples {
 func normalQuantile(p float64) float64 { return math.Sqrt2 * math.Erfinv(2*p-1) }
 
 // Machines returns the machine of a type for every sample.
-func (in *Inputs) Machines(t *catalog.Type, d *Samples) []Machine {
+func (in *Inputs) Machines(t *catalog.MachineType, d *Samples) []Machine {
 	list := make([]Machine, len(d.Points))
 	for i := range d.Points {
 		list[i] = in.machineAt(t, d, i)
@@ -180,15 +180,15 @@ func (in *Inputs) Machines(t *catalog.Type, d *Samples) []Machine {
 }
 
 // fixAtMedians returns the points with the named inputs at their medians.
-func (in *Inputs) fixAtMedians(points []Point, names []string) []Point {
+func (in *Inputs) fixAtMedians(points []InputSample, names []string) []InputSample {
 	if len(names) == 0 {
 		return points
 	}
-	list := make([]Point, len(points))
+	list := make([]InputSample, len(points))
 	for i, z := range points {
 		list[i] = slices.Clone(z)
-		for v := range in.Vars {
-			if slices.Contains(names, in.Vars[v].Name) {
+		for v := range in.UncertainInputs {
+			if slices.Contains(names, in.UncertainInputs[v].Name) {
 				list[i][v] = 0
 			}
 		}
@@ -196,10 +196,10 @@ func (in *Inputs) fixAtMedians(points []Point, names []string) []Point {
 	return list
 }
 
-// Resolve returns the demand after the given months of growth. at picks a value for each uncertain input. Sizes are
+// ResolveDemand returns the demand after the given months of growth. at picks a value for each uncertain input. Sizes are
 // scaled by the model's correction factors for memory and devices.
-func (in *Inputs) Resolve(at valueResolver, months float64) Demand {
-	d := Resolve(in.Req, in.Store, at, months)
+func (in *Inputs) ResolveDemand(at valueResolver, months float64) Demand {
+	d := ResolveDemand(in.Req, in.Store, at, months)
 	if c := (Correction{Memory: in.Model.MemoryFactor, DeviceBytes: in.Model.DeviceFactor}); c != (Correction{}) {
 		c.Apply(&d, &Machine{})
 	}
@@ -209,11 +209,11 @@ func (in *Inputs) Resolve(at valueResolver, months float64) Demand {
 // modelErrors are the model's known errors, as factors with a median of 1. Each is one uncertain
 // input, so that it moves all the costs that it covers together.
 type modelErrors struct {
-	CPU, Latency, Memory model.Triple
+	CPU, Latency, Memory model.Estimate
 }
 
 func newModelErrors(m *model.Model, t *latencyModel) modelErrors {
-	one := model.Point(1)
+	one := model.Exact(1)
 	e := modelErrors{CPU: one.Widen(m.Errors.Throughput), Latency: one, Memory: one.Widen(m.Errors.Bytes)}
 	if t.isMeasured() {
 		e.Latency = one.Widen(t.p99Error)
@@ -222,7 +222,7 @@ func newModelErrors(m *model.Model, t *latencyModel) modelErrors {
 }
 
 // uncertainInputs lists the errors that are not zero.
-func (e *modelErrors) uncertainInputs() []model.Named {
-	return slices.DeleteFunc([]model.Named{{Name: "model.cpu_error", Value: &e.CPU}, {Name: "model.p99_error", Value: &e.Latency},
-		{Name: "model.bytes_error", Value: &e.Memory}}, func(v model.Named) bool { return !v.Value.Uncertain() })
+func (e *modelErrors) uncertainInputs() []model.UncertainInput {
+	return slices.DeleteFunc([]model.UncertainInput{{Name: "model.cpu_error", Value: &e.CPU}, {Name: "model.p99_error", Value: &e.Latency},
+		{Name: "model.bytes_error", Value: &e.Memory}}, func(v model.UncertainInput) bool { return !v.Value.Uncertain() })
 }

@@ -8,26 +8,26 @@ import (
 	"headroom/planner/planfile"
 )
 
-// MaxFactor is the largest multiple of the demand that is tried.
-const MaxFactor = 1e6
+// MaxDemandFactor is the largest multiple of the demand that is tried.
+const MaxDemandFactor = 1e6
 
 // Scaled returns the demand with data and rates multiplied.
 func (d Demand) Scaled(data, rates float64) Demand {
 	for _, v := range []*float64{
-		&d.deadRecordScale, &d.Records, &d.Index, &d.Memory, &d.Flash, &d.Body, &d.flashRecords, &d.flashPages,
+		&d.deadRecordScale, &d.Records, &d.IndexBytes, &d.MemoryBytes, &d.FlashStoredBytes, &d.BodyBytes, &d.flashRecords, &d.flashPages,
 		&d.tableKeys, &d.expiringKeys, &d.FlashIndex, &d.recompressTime, &d.compressedBody,
 	} {
 		*v *= data
 	}
 	for _, v := range []*float64{
 		&d.indexedReads, &d.indexedWrites, &d.averageIndexedWrites, &d.compressCores, &d.decompressCores,
-		&d.Reads, &d.Writes, &d.ReadBytes, &d.WriteBytes, &d.FlashReads, &d.flashWrites, &d.FlashTouched,
-		&d.FlashBytes, &d.averageFlashWrites, &d.SyncWrites, &d.Linked.Ship, &d.Linked.Take, &d.Linked.Bytes,
+		&d.Reads, &d.Writes, &d.ReadBytes, &d.WriteBytes, &d.FlashReads, &d.flashWrites, &d.FlashReadPagesPerSec,
+		&d.FlashWriteBytesPerSec, &d.averageFlashWrites, &d.SyncWrites, &d.XDRCost.SendCPU, &d.XDRCost.ReceiveCPU, &d.XDRCost.Bytes,
 		&d.commandReadCores, &d.commandWriteCores, &d.extraReads, &d.extraWrites,
 	} {
 		*v *= rates
 	}
-	d.Stated.add(d.Stated, rates-1)
+	d.StatedLoad.add(d.StatedLoad, rates-1)
 	return d
 }
 
@@ -43,13 +43,13 @@ func (pl *Planner) LikeliestOverload(s *Shape, machines []Machine, factor float6
 	return mostFrequentOverload(&over)
 }
 
-// LargestFactor returns the largest multiple of the demand with which a shape is feasible, or +Inf beyond MaxFactor.
+// MaxFeasibleFactor returns the largest multiple of the demand with which a shape is feasible, or +Inf beyond MaxDemandFactor.
 // data and rates select what is multiplied: 1 scales the data size or the request rates, and 0 leaves them unchanged.
-func (pl *Planner) LargestFactor(s *Shape, k *Machine, machines []Machine, data, rates float64) float64 {
+func (pl *Planner) MaxFeasibleFactor(s *Shape, k *Machine, machines []Machine, data, rates float64) float64 {
 	fits := func(x float64) bool {
 		grow := func(weight float64) float64 { return 1 + (x-1)*weight }
 		var l Loads
-		base := pl.Base.Scaled(grow(data), grow(rates))
+		base := pl.MedianDemand.Scaled(grow(data), grow(rates))
 		Evaluate(s, 1, &base, k, &l)
 		if !l.Feasible() {
 			return false
@@ -73,7 +73,7 @@ func (pl *Planner) LargestFactor(s *Shape, k *Machine, machines []Machine, data,
 	}
 	for fits(high) {
 		low, high = high, high*4
-		if high > MaxFactor {
+		if high > MaxDemandFactor {
 			return math.Inf(1)
 		}
 	}
@@ -87,13 +87,13 @@ func (pl *Planner) LargestFactor(s *Shape, k *Machine, machines []Machine, data,
 	return low
 }
 
-// FewestAt returns the fewest nodes of the choice's type for the input sample z, or 0 if no number is enough.
-func (pl *Planner) FewestAt(c *Choice, z Point) int {
-	d, k := pl.demand(z), pl.machine(c.Kind, z)
-	l := c.Layout.Scalable()
+// FewestNodesAt returns the fewest nodes of the choice's type for the input sample z, or 0 if no number is enough.
+func (pl *Planner) FewestNodesAt(c *Choice, z InputSample) int {
+	d, k := pl.demand(z), pl.machine(c.MachineType, z)
+	l := c.Layout.WithoutFixedShards()
 	first, _ := pl.MinNodes(l)
 	var at Loads
-	n, _ := fewestPassingNodes(first, min(pl.Req.MaxNodes, pl.NodeLimit(c.Kind)), l.Step(), func(n int) bool {
+	n, _ := fewestPassingNodes(first, min(pl.Req.MaxNodes, pl.NodeLimit(c.MachineType)), l.NodeIncrement(), func(n int) bool {
 		l.Nodes = n
 		Evaluate(pl.Shapes.Even(l), initialLossFactor, &d, &k, &at)
 		if !at.Feasible() {
@@ -105,32 +105,32 @@ func (pl *Planner) FewestAt(c *Choice, z Point) int {
 	return n
 }
 
-// Enough reports whether c is feasible with the given node count, which it stores in c.
-func (pl *Planner) Enough(c *Candidate, nodes int) bool {
+// IsFeasibleWithNodes reports whether c is feasible with the given node count, which it stores in c.
+func (pl *Planner) IsFeasibleWithNodes(c *Candidate, nodes int) bool {
 	c.Layout.Nodes = nodes
-	k := pl.MedianMachine(c.Kind)
-	return pl.tryLayout(&c.Choice, &k, c.Machines, newSearchState()).shortfall <= 0
+	k := pl.MedianMachine(c.MachineType)
+	return pl.tryLayout(&c.Choice, &k, c.SampledMachines, newSearchState()).shortfall <= 0
 }
 
-// Extend finds the fewest nodes with which c is feasible within the given dollars per hour. It starts from c's current
+// ExpandWithinBudget finds the fewest nodes with which c is feasible within the given dollars per hour. It starts from c's current
 // node count, because growth never reduces the nodes needed. If no count is feasible, c keeps its current count.
-func (pl *Planner) Extend(c *Candidate, dollars float64) {
+func (pl *Planner) ExpandWithinBudget(c *Candidate, dollars float64) {
 	before := c.Layout.Nodes
 	last := pl.maxNodes(&c.Choice, before)
-	if affordable := max(dollars-c.Traffic, 0) / c.nodePrice(); affordable < float64(last) {
+	if affordable := max(dollars-c.FixedUSDPerHour, 0) / c.nodePrice(); affordable < float64(last) {
 		last = int(affordable)
 	}
-	k := pl.MedianMachine(c.Kind)
-	step := c.Layout.Step()
+	k := pl.MedianMachine(c.MachineType)
+	step := c.Layout.NodeIncrement()
 	t := newScreeningState()
 	n, found := fewestPassingNodes(before, last, step, func(n int) bool {
 		c.Layout.Nodes = n
-		return pl.tryEvenPlacementSampled(&c.Choice, &k, c.Machines, t).shortfall <= 0
+		return pl.tryEvenPlacementSampled(&c.Choice, &k, c.SampledMachines, t).shortfall <= 0
 	})
 	if found {
 		n, found = fewestPassingNodes(n, last, step, func(n int) bool {
 			c.Layout.Nodes, t.lossFactor = n, initialLossFactor
-			return pl.tryLayout(&c.Choice, &k, c.Machines, t).shortfall <= 0
+			return pl.tryLayout(&c.Choice, &k, c.SampledMachines, t).shortfall <= 0
 		})
 	}
 	c.Feasible = found
@@ -140,14 +140,14 @@ func (pl *Planner) Extend(c *Candidate, dollars float64) {
 	c.Layout.Nodes = n
 }
 
-// FewestBelow returns the fewest nodes of a type that are feasible, if that is fewer than l.Nodes.
-func (pl *Planner) FewestBelow(t *catalog.Type, l Layout) (n int, found bool) {
-	c := Choice{Kind: t, Layout: l}
+// FewestNodesBelow returns the fewest nodes of a type that are feasible, if that is fewer than l.Nodes.
+func (pl *Planner) FewestNodesBelow(t *catalog.MachineType, l Layout) (n int, found bool) {
+	c := Choice{MachineType: t, Layout: l}
 	k := pl.MedianMachine(t)
 	trial := newScreeningState()
 	machines := sync.OnceValue(func() []Machine { return pl.Machines(t, pl.Samples) })
 	first, _ := pl.MinNodes(l)
-	step := l.Step()
+	step := l.NodeIncrement()
 	return fewestPassingNodes(first, l.Nodes-step, step, func(n int) bool {
 		c.Layout.Nodes = n
 		return pl.tryLayout(&c, &k, machines, trial).shortfall <= 0

@@ -13,18 +13,18 @@ import (
 
 // Choice is an evaluated machine type and layout.
 type Choice struct {
-	Kind         *catalog.Type
-	Layout       Layout
-	Loads        Loads   // the utilization with every input at its median
-	Probability  float64 // the probability of meeting the requirements
-	Feasible     bool
-	Reason       Reason // why the choice is not feasible
-	TooExpensive bool   // the choice was skipped, because its lower cost bound exceeds the cost limits
-	Preferred    bool   // the choice is the best of its provider
-	Kept         bool   // the choice is today's cluster
-	Fewer        smallerCluster
+	MachineType      *catalog.MachineType
+	Layout           Layout
+	Loads            Loads   // the utilization with every input at its median
+	Probability      float64 // the probability of meeting the requirements
+	Feasible         bool
+	Reason           InfeasibleReason // why the choice is not feasible
+	TooExpensive     bool             // the choice was skipped, because its lower cost bound exceeds the cost limits
+	Preferred        bool             // the choice is the best of its provider
+	IsCurrentCluster bool             // the choice is today's cluster
+	NextSmaller      smallerCluster
 
-	Traffic           float64         // dollars per hour that do not depend on the node count: traffic and licenses per TB
+	FixedUSDPerHour   float64         // dollars per hour that do not depend on the node count: traffic and licenses per TB
 	licenseUSDPerHour float64         // dollars per hour for the license of a node
 	Sites             float64         // the number of sites, each with a cluster of this layout
 	files             fileRequirement // the disk for snapshots and append-only files
@@ -32,19 +32,19 @@ type Choice struct {
 
 // smallerCluster is the evaluation of the next smaller cluster, which is not feasible.
 type smallerCluster struct {
-	Nodes   int
-	Shards  int
-	Rule    planfile.Rule
-	Minimum int // the number of nodes that Rule requires, or zero if a resource is the cause
+	Nodes    int
+	Shards   int
+	Rule     planfile.Rule
+	MinNodes int // the number of nodes that Rule requires, or zero if a resource is the cause
 
-	State    planfile.State
-	Resource planfile.Resource
-	Use      float64
-	P        float64 // the probability of meeting the requirements
+	State       planfile.State
+	Resource    planfile.Resource
+	Utilization float64
+	Probability float64 // the probability of meeting the requirements
 }
 
-// Structural reports whether redundancy, and not a resource, rules out the smaller cluster.
-func (f *smallerCluster) Structural() bool { return f.Minimum > 0 }
+// LacksRedundancy reports whether redundancy, and not a resource, rules out the smaller cluster.
+func (f *smallerCluster) LacksRedundancy() bool { return f.MinNodes > 0 }
 
 // searchBatchSize is how many candidates are evaluated under the same cost limits. It does not
 // depend on the number of cores, so that every machine computes the same plan.
@@ -57,18 +57,18 @@ const searchBatchSize = 4
 func (pl *Planner) Search(ctx context.Context) ([]Choice, error) {
 	pl = pl.withOnDemandChoice(ctx)
 	list := pl.Candidates()
-	Each(ctx, list, pl.Bound)
+	ForEachParallel(ctx, list, pl.SetLowerBound)
 	sorted := slices.Clone(list)
 	slices.SortStableFunc(sorted, compareCostBounds)
-	limits := NoLimits(len(list))
-	sorted = slices.DeleteFunc(sorted, func(c *Candidate) bool { return c.Least == 0 })
+	limits := InitialCostLimits(len(list))
+	sorted = slices.DeleteFunc(sorted, func(c *Candidate) bool { return c.NodesLowerBound == 0 })
 	for next := 0; next < len(sorted); {
 		batch := sorted[next:min(next+searchBatchSize, len(sorted))]
 		if next < searchBatchSize && limits.numFeasible == 0 {
 			batch = batch[:1] // one feasible candidate sets limits for the rest
 		}
 		next += len(batch)
-		Each(ctx, batch, func(c *Candidate) { pl.Decide(c, limits) })
+		ForEachParallel(ctx, batch, func(c *Candidate) { pl.EvaluateCandidate(c, limits) })
 		for _, c := range batch {
 			limits.tighten(c)
 		}
@@ -94,8 +94,8 @@ func sortedChoices(list []*Candidate) []Choice {
 	return all
 }
 
-// Each calls f with every element, on all cores, until ctx ends.
-func Each[T any](ctx context.Context, list []*T, f func(*T)) {
+// ForEachParallel calls f with every element, on all cores, until ctx ends.
+func ForEachParallel[T any](ctx context.Context, list []*T, f func(*T)) {
 	var next atomic.Int64
 	var wg sync.WaitGroup
 	for range min(runtime.GOMAXPROCS(0), len(list)) {
@@ -115,12 +115,12 @@ func Each[T any](ctx context.Context, list []*T, f func(*T)) {
 // Candidate is a Choice with the intermediate results of its evaluation.
 type Candidate struct {
 	Choice
-	Machines              func() []Machine      // returns the machine of every sample
-	Least                 int                   // a lower bound of the node count, or 0 if no count is enough
+	SampledMachines       func() []Machine      // returns the machine of every sample
+	NodesLowerBound       int                   // a lower bound of the node count, or 0 if no count is enough
 	boundIsSampled        bool                  // the bound includes the samples, not only the medians
 	evaluated             bool                  // real placements were evaluated
 	minDiskPrice          float64               // a lower bound of the dollars per hour for a node's network disk
-	computeSmallerCluster func() smallerCluster // computes Fewer; nil once Fewer is set
+	computeSmallerCluster func() smallerCluster // computes NextSmaller; nil once NextSmaller is set
 
 	// If abandonAtNodes is positive, a search is abandoned as soon as an attempt with at least that many nodes fails.
 	// failedAtNodes then holds the attempt's node count. The search can be repeated with a higher abandonAtNodes.
@@ -138,7 +138,7 @@ func (pl *Planner) Candidates() []*Candidate {
 		for _, copies := range red.Copies {
 			for _, racks := range red.Racks {
 				c := pl.NewCandidate(t, Layout{Copies: copies, Racks: racks, FailNodes: red.FailNodes, FailRacks: red.FailRacks})
-				c.Machines = machines // shared by the layouts of a type
+				c.SampledMachines = machines // shared by the layouts of a type
 				list = append(list, c)
 			}
 		}
@@ -147,31 +147,31 @@ func (pl *Planner) Candidates() []*Candidate {
 }
 
 // NewCandidate returns an unevaluated candidate.
-func (pl *Planner) NewCandidate(t *catalog.Type, l Layout) *Candidate {
-	c := &Candidate{Machines: sync.OnceValue(func() []Machine { return pl.Machines(t, pl.Samples) })}
-	c.Kind = t
+func (pl *Planner) NewCandidate(t *catalog.MachineType, l Layout) *Candidate {
+	c := &Candidate{SampledMachines: sync.OnceValue(func() []Machine { return pl.Machines(t, pl.Samples) })}
+	c.MachineType = t
 	c.Layout = pl.LayoutOn(t, l)
-	pl.PriceTraffic(&c.Choice, &pl.Base.Stated)
+	pl.PriceTraffic(&c.Choice, &pl.MedianDemand.StatedLoad)
 	return c
 }
 
 // evaluateSmallerCluster finds out why the next smaller cluster is not feasible.
 func (pl *Planner) evaluateSmallerCluster(c *Choice, machines []Machine) smallerCluster {
 	l := c.Layout
-	l.Nodes -= l.Step()
+	l.Nodes -= l.NodeIncrement()
 	if first, rule := pl.MinNodes(l); l.Nodes < first {
-		return smallerCluster{Nodes: l.Nodes, Rule: rule, Minimum: first, Use: float64(first) / float64(max(l.Nodes, 1))}
+		return smallerCluster{Nodes: l.Nodes, Rule: rule, MinNodes: first, Utilization: float64(first) / float64(max(l.Nodes, 1))}
 	}
-	s, k := pl.Shapes.Of(l), pl.MedianMachine(c.Kind)
+	s, k := pl.Shapes.Of(l), pl.MedianMachine(c.MachineType)
 	var at Loads
-	Evaluate(s, 1, &pl.Base, &k, &at)
+	Evaluate(s, 1, &pl.MedianDemand, &k, &at)
 	passed := make([]bool, len(machines))
 	p, over := feasibleProbability(s, 1, pl.Samples, machines, 0, passed)
-	f := smallerCluster{Nodes: l.Nodes, Shards: len(s.Placement), Rule: planfile.RuleOverLimit, P: p}
-	f.State, f.Resource, f.Use = at.Worst()
-	if f.Use <= 1+Tolerance {
+	f := smallerCluster{Nodes: l.Nodes, Shards: len(s.Placement), Rule: planfile.RuleOverLimit, Probability: p}
+	f.State, f.Resource, f.Utilization = at.Worst()
+	if f.Utilization <= 1+UtilizationEpsilon {
 		f.State, f.Resource = mostFrequentOverload(&over)
-		f.Rule, f.Use = planfile.RuleImprobable, pl.medianOverload(s, machines, passed, f.State, f.Resource)
+		f.Rule, f.Utilization = planfile.RuleLowProbability, pl.medianOverload(s, machines, passed, f.State, f.Resource)
 	}
 	return f
 }
@@ -186,7 +186,7 @@ func (pl *Planner) medianOverload(s *Shape, machines []Machine, passed []bool, s
 			continue
 		}
 		Evaluate(s, 1, &pl.Samples.Demands[i], &machines[i], &l)
-		if v := l.Use[state][resource]; v > 1+Tolerance {
+		if v := l.Utilization[state][resource]; v > 1+UtilizationEpsilon {
 			list = append(list, v)
 		}
 	}

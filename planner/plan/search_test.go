@@ -20,7 +20,7 @@ func memoryBound(t *testing.T, records float64, sets ...string) *fixture {
 	return f
 }
 
-func typeHolding(name string, records, usd float64) catalog.Type {
+func typeHolding(name string, records, usd float64) catalog.MachineType {
 	k := roundType(name)
 	k.RAMBytes, k.USDPerHour = 8e9+(30e6+records*2064)/0.7, usd
 	return k
@@ -30,7 +30,7 @@ func TestSearchFindsTheFewestNodes(t *testing.T) {
 	f := func(records float64, want, fewer int, rule planfile.Rule, use float64, sets ...string) {
 		t.Helper()
 		pl, choices := memoryBound(t, records, sets...).search()
-		c := pl.Result(&choices[0])
+		c := pl.ToPlanCandidate(&choices[0])
 		if why := c.WhyNotFewer; !c.Feasible || c.Nodes != want || why.Nodes != fewer || why.Rule != rule {
 			t.Fatalf("%g records a node, %v: %d nodes, %+v; want %d, and %d ruled out by %s", records, sets, c.Nodes, why,
 				want, fewer, rule)
@@ -56,24 +56,24 @@ func TestSearchMeetsTheRequiredProbability(t *testing.T) {
 	}
 	pl, choices := memoryBound(t, 62.5e6, records, "probability=0.91").search()
 	c := &choices[0]
-	why := pl.Result(c).WhyNotFewer
-	if c.Layout.Nodes != 4 || why.Rule != planfile.RuleImprobable || why.Resource != "memory" || why.State != "nodes_lost_migrating" {
+	why := pl.ToPlanCandidate(c).WhyNotFewer
+	if c.Layout.Nodes != 4 || why.Rule != planfile.RuleLowProbability || why.Resource != "memory" || why.State != "nodes_lost_migrating" {
 		t.Errorf("%d nodes, %+v; want 4, because the memory of 3 is too often short", c.Layout.Nodes, why)
 	}
-	equal(t, "share of failing samples", why.Failing, 0.1)
+	equal(t, "share of failing samples", why.FailingSampleShare, 0.1)
 	within(t, "median of the failing samples", *why.Utilisation, math.Pow(1.25, 1.6954/z90-1), 1e-4) // the 95.5th percentile
 
 	z := pl.Median()
-	if got := pl.FewestAt(c, z); got != 3 {
+	if got := pl.FewestNodesAt(c, z); got != 3 {
 		t.Errorf("FewestAt the median = %d, want 3", got)
 	}
 	z[0] = 2 // 71 million records
-	if got := pl.FewestAt(c, z); got != 4 {
+	if got := pl.FewestNodesAt(c, z); got != 4 {
 		t.Errorf("FewestAt two deviations = %d, want 4", got)
 	}
 
 	_, choices = memoryBound(t, 62.5e6, records, "probability=0.91", "max-nodes=3").search()
-	if c := choices[0]; c.Feasible || c.Probability != 0.9 || c.Reason.Rule != planfile.RuleImprobable ||
+	if c := choices[0]; c.Feasible || c.Probability != 0.9 || c.Reason.Rule != planfile.RuleLowProbability ||
 		c.Reason.Resource != planfile.Memory {
 		t.Errorf("%+v with a probability of %g, want a near miss of memory with 0.9", c.Reason, c.Probability)
 	}
@@ -99,26 +99,26 @@ func TestSearchStaysWithinItsLimits(t *testing.T) {
 func TestSearchPrefersFewerNodesWithinFivePercent(t *testing.T) {
 	// Six small machines cost $3 an hour, and three large ones are enough.
 	small := typeHolding("small", 22e6, 0.5)
-	large := func(name string, total float64, processor string) catalog.Type {
+	large := func(name string, total float64, processor string) catalog.MachineType {
 		k := typeHolding(name, 60e6, total/3)
 		k.SetProcessor(processor)
 		return k
 	}
-	f := func(host string, want []string, types ...catalog.Type) {
+	f := func(host string, want []string, types ...catalog.MachineType) {
 		t.Helper()
 		fx := memoryBound(t, 1)
 		fx.Types, fx.Model.Host.Type = types, host
 		pl, choices := fx.search()
 		var got []string
 		for _, c := range choices {
-			got = append(got, c.Kind.Name)
+			got = append(got, c.MachineType.Name)
 		}
 		if !slices.Equal(got, want) || !choices[0].Preferred {
 			t.Errorf("order %v, want %v", got, want)
 		}
-		if best := pl.BestByPrice(t.Context(), []catalog.Price{catalog.OnDemand}); best[0].Kind.Name != want[0] ||
+		if best := pl.BestByPrice(t.Context(), []catalog.PriceType{catalog.OnDemand}); best[0].MachineType.Name != want[0] ||
 			best[0].Probability != 1 {
-			t.Errorf("BestByPrice = %s with a probability of %g, want %s", best[0].Kind.Name, best[0].Probability, want[0])
+			t.Errorf("BestByPrice = %s with a probability of %g, want %s", best[0].MachineType.Name, best[0].Probability, want[0])
 		}
 	}
 	f("", []string{"large", "small"}, small, large("large", 3.14, ""))
@@ -136,20 +136,21 @@ func TestBestByPriceChangesWithThePrices(t *testing.T) {
 	f := memoryBound(t, 22e6)
 	f.Types = append(f.Types, typeHolding("large", 60e6, 2))
 	f.Types[0].USDPerHour1Yr, f.Types[1].USDPerHour1Yr = 0.4, 0.6
-	best := f.planner().BestByPrice(t.Context(), []catalog.Price{catalog.OnDemand, catalog.Reserved1Yr})
-	equal(t, "on demand", best[0].Total(), 6*0.5)
-	equal(t, "reserved", best[1].Total(), 3*0.6)
+	best := f.planner().BestByPrice(t.Context(), []catalog.PriceType{catalog.OnDemand, catalog.Reserved1Yr})
+	equal(t, "on demand", best[0].TotalUSDPerHour(), 6*0.5)
+	equal(t, "reserved", best[1].TotalUSDPerHour(), 3*0.6)
 }
 
 func TestCostLimitsSkipExpensiveCandidates(t *testing.T) {
 	pl := memoryBound(t, 22e6).planner()
 	priced := func(nodes int, machines float64) *Candidate {
-		kind := &catalog.Type{USDPerHour: machines / float64(nodes)}
-		return &Candidate{Least: nodes, Choice: Choice{Kind: kind, Layout: Layout{Nodes: nodes}, Feasible: true, Sites: 1, Traffic: 4}}
+		kind := &catalog.MachineType{USDPerHour: machines / float64(nodes)}
+		return &Candidate{NodesLowerBound: nodes,
+			Choice: Choice{MachineType: kind, Layout: Layout{Nodes: nodes}, Feasible: true, Sites: 1, FixedUSDPerHour: 4}}
 	}
 	f := func(combinations, feasible, nodes int, machines float64, want bool) {
 		t.Helper()
-		limits := NoLimits(combinations)
+		limits := InitialCostLimits(combinations)
 		for i := range feasible {
 			limits.tighten(priced(4, 8+float64(i)))
 		}
@@ -173,7 +174,7 @@ func TestCostLimitsSkipExpensiveCandidates(t *testing.T) {
 
 func TestNearestMiss(t *testing.T) {
 	miss := func(use, probability float64) (c Choice) {
-		c.Loads.Use[planfile.Healthy][planfile.CPU], c.Probability = use, probability
+		c.Loads.Utilization[planfile.Healthy][planfile.CPU], c.Probability = use, probability
 		return c
 	}
 	for want, list := range map[int][]Choice{
@@ -189,40 +190,40 @@ func TestNearestMiss(t *testing.T) {
 
 func TestScalingAFixedCluster(t *testing.T) {
 	pl, c := memoryBound(t, 80e6, "records=[40M, 50M, 62.5M]").choice(3)
-	s, k, machines := pl.Shapes.Of(c.Layout), pl.MedianMachine(c.Kind), pl.Machines(c.Kind, pl.Samples)
+	s, k, machines := pl.Shapes.Of(c.Layout), pl.MedianMachine(c.MachineType), pl.Machines(c.MachineType, pl.Samples)
 	// The 90th of 100 samples, at the percentile 89.5, must fit.
-	within(t, "factor on the data", pl.LargestFactor(s, &k, machines, 1, 0), 80/(50*math.Pow(1.25, 1.25357/z90)), 1e-4)
+	within(t, "factor on the data", pl.MaxFeasibleFactor(s, &k, machines, 1, 0), 80/(50*math.Pow(1.25, 1.25357/z90)), 1e-4)
 
 	// One node sends 16,000 records and 20,000 headers a second.
 	pl, c = memoryBound(t, 80e6, "redundancy.replication-factor=1", "redundancy.fail-nodes=0").choice(1)
-	s, machines = pl.Shapes.Of(c.Layout), pl.Machines(c.Kind, pl.Samples)
-	within(t, "factor on the rates", pl.LargestFactor(s, &k, machines, 0, 1), 400e6/(32e6+1.2e6), 1e-4)
-	within(t, "factor on both", pl.LargestFactor(s, &k, machines, 1, 1), 1.6, 1e-4)
-	equal(t, "factor on nothing", pl.LargestFactor(s, &k, machines, 0, 0), math.Inf(1))
+	s, machines = pl.Shapes.Of(c.Layout), pl.Machines(c.MachineType, pl.Samples)
+	within(t, "factor on the rates", pl.MaxFeasibleFactor(s, &k, machines, 0, 1), 400e6/(32e6+1.2e6), 1e-4)
+	within(t, "factor on both", pl.MaxFeasibleFactor(s, &k, machines, 1, 1), 1.6, 1e-4)
+	equal(t, "factor on nothing", pl.MaxFeasibleFactor(s, &k, machines, 0, 0), math.Inf(1))
 	k.RAM = 1e9
-	equal(t, "factor without memory", pl.LargestFactor(s, &k, machines, 1, 1), 0)
+	equal(t, "factor without memory", pl.MaxFeasibleFactor(s, &k, machines, 1, 1), 0)
 }
 
 func TestGrowingAndShrinkingACluster(t *testing.T) {
 	pl := memoryBound(t, 22e6, "license.usd-per-tb-month=7300").planner() // six nodes for $3, and $1 for the license
 	c := pl.Candidates()[0]
-	if pl.Enough(c, 5) || !pl.Enough(c, 6) {
+	if pl.IsFeasibleWithNodes(c, 5) || !pl.IsFeasibleWithNodes(c, 6) {
 		t.Error("want six nodes to be enough, and not five")
 	}
 	for dollars, want := range map[float64]int{3.99: 3, 4.01: 6} {
 		c.Layout.Nodes = 3
-		if pl.Extend(c, dollars); c.Layout.Nodes != want || c.Feasible != (want == 6) {
+		if pl.ExpandWithinBudget(c, dollars); c.Layout.Nodes != want || c.Feasible != (want == 6) {
 			t.Errorf("Extend within $%g: %d nodes, feasible: %v; want %d", dollars, c.Layout.Nodes, c.Feasible, want)
 		}
 	}
 	for nodes, want := range map[int]int{6: 0, 7: 6} {
 		c.Layout.Nodes = nodes
-		if got, _ := pl.FewestBelow(c.Kind, c.Layout); got != want {
+		if got, _ := pl.FewestNodesBelow(c.MachineType, c.Layout); got != want {
 			t.Errorf("FewestBelow(%d) = %d, want %d", nodes, got, want)
 		}
 	}
 	for _, v := range [][3]int{{63, 1, 1}, {64, 1, 2}, {320, 1, 10}, {320, 3, 9}, {40, 3, 3}} {
-		if got := Stride(v[0], v[1]); got != v[2] {
+		if got := SearchStride(v[0], v[1]); got != v[2] {
 			t.Errorf("Stride(%d, %d) = %d, want %d", v[0], v[1], got, v[2])
 		}
 	}
@@ -232,11 +233,11 @@ func TestRulesRejectALayout(t *testing.T) {
 	f := func(fx *fixture, l Layout, want planfile.Rule) {
 		t.Helper()
 		pl := fx.planner()
-		if got := pl.Reject(&pl.Types[0], l).Rule; got != want {
+		if got := pl.RejectionReason(&pl.Types[0], l).Rule; got != want {
 			t.Errorf("%s, %+v: rule %q, want %q", pl.Store.ID(), l, got, want)
 		}
 	}
-	with := func(fx *fixture, change func(*catalog.Type)) *fixture {
+	with := func(fx *fixture, change func(*catalog.MachineType)) *fixture {
 		change(fx.machineType())
 		return fx
 	}
@@ -251,27 +252,28 @@ func TestRulesRejectALayout(t *testing.T) {
 	f(valkeyFixture(t, "redundancy.mode=sc"), usual, planfile.RuleStore)
 	f(aerospikeFixture(t, "redundancy.mode=sc"), Layout{Copies: 6, Racks: 1, FailNodes: 4}, "")
 	f(aerospikeFixture(t, "redundancy.mode=sc"), Layout{Copies: 6, Racks: 1, FailNodes: 5}, planfile.RuleVoters)
-	f(with(valkeyFixture(t), func(k *catalog.Type) { k.Engines = "redis" }), usual, planfile.RuleEngine)
-	f(with(valkeyFixture(t), func(k *catalog.Type) { k.NetBase, k.NetBurst = nan, 1e9 }), usual, "")
-	f(with(valkeyFixture(t), func(k *catalog.Type) { k.NetBase, k.NetBurst = nan, nan }), usual, planfile.RuleUnknownNetwork)
-	f(with(valkeyFixture(t, "budget-usd-per-hour=9"), func(k *catalog.Type) { k.USDPerHour = nan }), usual, planfile.RuleUnknownPrice)
+	f(with(valkeyFixture(t), func(k *catalog.MachineType) { k.Engines = "redis" }), usual, planfile.RuleEngine)
+	f(with(valkeyFixture(t), func(k *catalog.MachineType) { k.BaselineBandwidth, k.BurstBandwidth = nan, 1e9 }), usual, "")
+	f(with(valkeyFixture(t), func(k *catalog.MachineType) { k.BaselineBandwidth, k.BurstBandwidth = nan, nan }),
+		usual, planfile.RuleUnknownNetwork)
+	f(with(valkeyFixture(t, "budget-usd-per-hour=9"), func(k *catalog.MachineType) { k.USDPerHour = nan }), usual, planfile.RuleUnknownPrice)
 	f(flashFixture(t), usual, "")
 	f(aerospikeFixture(t, "storage=flash"), usual, planfile.RuleNoDevice)
-	f(with(flashFixture(t), func(k *catalog.Type) { k.WriteIOPS = nan }), usual, planfile.RuleUnknownDevice)
+	f(with(flashFixture(t), func(k *catalog.MachineType) { k.WriteIOPS = nan }), usual, planfile.RuleUnknownDevice)
 
-	for factor, want := range map[float64]planfile.Rule{0.99: planfile.RuleLink, 1.01: ""} {
+	for factor, want := range map[float64]planfile.Rule{0.99: planfile.RuleXDRLink, 1.01: ""} {
 		fx := aerospikeFixture(t, "xdr.targets=3")
-		fx.Requirements.XDR.Link = model.Point(factor * 3 * 40e3 * model.LinkCostOf(2000).Bytes)
+		fx.Requirements.XDR.LinkBandwidth = model.Exact(factor * 3 * 40e3 * model.XDRCostOf(2000).Bytes)
 		f(fx, usual, want)
 	}
 }
 
 func TestRulesRejectALatencyThatNoClusterReaches(t *testing.T) {
 	zones := Layout{Copies: 3, Racks: 3, FailNodes: 1}
-	f := func(fx *fixture, want Reason) {
+	f := func(fx *fixture, want InfeasibleReason) {
 		t.Helper()
 		pl := fx.planner()
-		got := pl.Reject(&pl.Types[0], zones)
+		got := pl.RejectionReason(&pl.Types[0], zones)
 		within(t, "latency", got.Value, want.Value, 1e-6)
 		equal(t, "target", got.Target, want.Target)
 		if got.Value, got.Target = want.Value, want.Target; got != want {
@@ -279,14 +281,14 @@ func TestRulesRejectALatencyThatNoClusterReaches(t *testing.T) {
 		}
 	}
 	const trip, read, write = "redundancy.zone-round-trip=[1ms, 2ms, 3ms]", planfile.ReadLatency, planfile.WriteLatency
-	f(aerospikeFixture(t, trip, "targets.read-p99=3.1ms", "targets.write-p99=6.1ms"), Reason{})
+	f(aerospikeFixture(t, trip, "targets.read-p99=3.1ms", "targets.write-p99=6.1ms"), InfeasibleReason{})
 	f(aerospikeFixture(t, trip, "targets.read-p99=3ms"),
-		Reason{Rule: planfile.RuleRoundTrips, Resource: read, Value: 3e-3, Target: 3e-3})
+		InfeasibleReason{Rule: planfile.RuleRoundTrips, Resource: read, Value: 3e-3, Target: 3e-3})
 	f(aerospikeFixture(t, trip, "targets.write-p99=5ms"),
-		Reason{Rule: planfile.RuleRoundTrips, Resource: write, Value: 6e-3, Target: 5e-3})
-	f(valkeyFixture(t, trip, "targets.write-p99=5ms"), Reason{})
+		InfeasibleReason{Rule: planfile.RuleRoundTrips, Resource: write, Value: 6e-3, Target: 5e-3})
+	f(valkeyFixture(t, trip, "targets.write-p99=5ms"), InfeasibleReason{})
 	f(aerospikeFixture(t, trip, "targets.read-p99=2ms", "traffic.read-from=zone"),
-		Reason{Rule: planfile.RuleRoundTrips, State: planfile.NodesLost, Resource: read, Value: 3e-3, Target: 2e-3})
+		InfeasibleReason{Rule: planfile.RuleRoundTrips, State: planfile.NodesLost, Resource: read, Value: 3e-3, Target: 2e-3})
 
 	// With the default round trip of 1 ms, and the 90th percentile of an error of 50%.
 	measured := func(sets ...string) *fixture {
@@ -294,8 +296,9 @@ func TestRulesRejectALatencyThatNoClusterReaches(t *testing.T) {
 		fx.Model.Errors.P99 = 0.5
 		return fx
 	}
-	f(measured("targets.read-p99=1.15ms", "targets.write-p99=2.45ms"), Reason{})
-	idle := Reason{Rule: planfile.RuleIdleLatency, ModelError: true, AcrossZones: true, Resource: read, Value: 1.15e-3, Target: 1.1e-3}
+	f(measured("targets.read-p99=1.15ms", "targets.write-p99=2.45ms"), InfeasibleReason{})
+	idle := InfeasibleReason{Rule: planfile.RuleIdleLatency, ModelError: true, AcrossZones: true,
+		Resource: read, Value: 1.15e-3, Target: 1.1e-3}
 	f(measured("targets.read-p99=1.1ms"), idle)
 	idle.Resource, idle.Value, idle.Target = write, 2.45e-3, 2.4e-3
 	f(measured("targets.write-p99=2.4ms"), idle)
@@ -328,11 +331,11 @@ func TestMinNodes(t *testing.T) {
 func TestSamplesIncludeAvailabilityAndLatency(t *testing.T) {
 	probability := func(f *fixture) float64 {
 		pl, c := f.choice(3)
-		return pl.Probability(c.Layout, pl.Machines(c.Kind, pl.Samples))
+		return pl.Probability(c.Layout, pl.Machines(c.MachineType, pl.Samples))
 	}
 	// A node fails once a year, and is back at once. One failover in ten takes more than 6 s.
 	f := memoryBound(t, 80e6, "redundancy.node-mttf=8766h", "redundancy.node-downtime=1s", "targets.unavailable-per-year=6s")
-	f.Model.Failover = model.Between(3, 4, 6)
+	f.Model.Failover = model.NewEstimate(3, 4, 6)
 	equal(t, "with an availability target", probability(f), 0.9)
 
 	f = memoryBound(t, 80e6, "targets.read-p99=150us", "probability=0.8").withoutCPU().withLatency()
@@ -344,7 +347,7 @@ func TestSamplesIncludeAvailabilityAndLatency(t *testing.T) {
 
 	// The rest of a pipeline takes 4 us for each read, however many nodes there are.
 	f = memoryBound(t, 80e6, "reads=1k/s", "writes=0/s", "targets.read-p99=140us", "pipeline=[2, 5, 11]", "probability=0.95", "max-nodes=9").withLatency()
-	f.Model.Measured.ValueMost = 2000
+	f.Model.MeasuredRange.MaxValueBytes = 2000
 	_, choices := f.search()
 	if c := choices[0]; c.Feasible || c.Layout.Nodes != 9 || c.Reason.Resource != planfile.ReadLatency || c.Probability != 0.9 {
 		t.Errorf("%d nodes, %+v with a probability of %g; want 9 that are too slow in a tenth of the samples", c.Layout.Nodes,
@@ -370,7 +373,7 @@ func TestALargeSearchKeepsTheNotableCandidates(t *testing.T) {
 	var got []string
 	for _, c := range choices {
 		if c.Feasible {
-			got = append(got, fmt.Sprint(c.Layout.Nodes, " ", c.Kind.Name))
+			got = append(got, fmt.Sprint(c.Layout.Nodes, " ", c.MachineType.Name))
 		}
 	}
 	// The runners-up are evaluated in batches of four, after the first one.
@@ -387,34 +390,34 @@ func TestManagedNodesAreSearchedApart(t *testing.T) {
 		f.Types = append(f.Types, k)
 	}
 	pl, choices := f.search()
-	offer := pl.OtherHosting("").Best(t.Context()).Offer()
+	offer := pl.ForOtherHosting("").Best(t.Context()).Offer()
 	if len(choices) != 1 || choices[0].Offer().CPUBound || offer.Type != "cache.1" || offer.Nodes != 6 || !offer.CPUBound {
 		t.Errorf("%d choices and %+v, want one, and six nodes of cache.1 that are limited by CPU", len(choices), offer)
 	}
 	equal(t, "USDPerHour", *offer.USDPerHour, 6*0.7)
-	if other := valkeyFixture(t).planner().OtherHosting(""); other != nil {
+	if other := valkeyFixture(t).planner().ForOtherHosting(""); other != nil {
 		t.Errorf("%+v without a managed type", other.Types)
 	}
 }
 
 func TestEqualBillsAreOrderedByUtilizationAndRebuildTime(t *testing.T) {
 	choice := func(name string, use, rebuild float64, copies, racks int) Choice {
-		c := Choice{Kind: &catalog.Type{Name: name, USDPerHour: 1}, Layout: Layout{Nodes: 6, Copies: copies, Racks: racks},
+		c := Choice{MachineType: &catalog.MachineType{Name: name, USDPerHour: 1}, Layout: Layout{Nodes: 6, Copies: copies, Racks: racks},
 			Feasible: true, Sites: 1}
-		c.Loads.Use[planfile.Healthy][planfile.CPU], c.Loads.Rebuild[planfile.RollingRestart] = use, rebuild
+		c.Loads.Utilization[planfile.Healthy][planfile.CPU], c.Loads.RebuildSec[planfile.RollingRestart] = use, rebuild
 		return c
 	}
 	want := []Choice{choice("e", 0.5, 90, 3, 3), choice("d", 0.6, 70, 3, 3), choice("c", 0.6, 80, 2, 3), choice("a", 0.6, 80, 3, 3),
 		choice("b", 0.6, 80, 3, 1), choice("b", 0.6, 80, 3, 2), choice("z", 0.2, 0, 1, 1), choice("y", 0.8, 0, 1, 1),
 		choice("x", 0.1, 0, 1, 1)}
-	want[6].Kind.USDPerHour, want[7].Kind.USDPerHour = math.NaN(), math.NaN()
+	want[6].MachineType.USDPerHour, want[7].MachineType.USDPerHour = math.NaN(), math.NaN()
 	want[8].Feasible = false
 	got := slices.Clone(want)
 	slices.Reverse(got)
 	sortChoices(got)
 	for i := range got {
-		if got[i].Kind != want[i].Kind {
-			t.Errorf("place %d has %s in %d racks, want %s", i, got[i].Kind.Name, got[i].Layout.Racks, want[i].Kind.Name)
+		if got[i].MachineType != want[i].MachineType {
+			t.Errorf("place %d has %s in %d racks, want %s", i, got[i].MachineType.Name, got[i].Layout.Racks, want[i].MachineType.Name)
 		}
 	}
 }

@@ -2,36 +2,36 @@ package plan
 
 import "headroom/planner/store"
 
-// SectionLoad is the load on one serial section of the busiest node.
-type SectionLoad struct {
-	*store.Section
+// SerialSectionLoad is the load on one serial section of the busiest node.
+type SerialSectionLoad struct {
+	*store.SerialSection
 	// Need and Capacity are in cores, or in bytes per second for store.ReplicaBytes. Capacity is the total of all
 	// instances of the section, reduced to the limit in the requirements.
 	Need, Capacity, Count float64
-	Use                   float64
+	Utilization           float64
 }
 
-// BusiestSection returns the serial section with the highest utilization in a state. cpu is the
+// BusiestSerialSection returns the serial section with the highest utilization in a state. cpu is the
 // node's CPU use in that state. The result is zero if no section has work.
-func (d *Demand) BusiestSection(s *Shape, sp *Spread, cpu *CPUUse, k *Machine) SectionLoad {
-	var busiest SectionLoad
-	sections := d.traits.Limits.Sections
-	node := store.Node{VCPUs: k.VCPU, Peers: float64(sp.Alive - 1), Devices: k.numDevices}
-	serve, take := d.Work(sp)
-	replicas, perMicrosecond := float64(min(s.Copies, sp.Alive)-1), 1e-6*k.relativeCPUTime*k.dedicatedCoreFactor
+func (d *Demand) BusiestSerialSection(s *Shape, sp *Spread, cpu *CPUUse, k *Machine) SerialSectionLoad {
+	var busiest SerialSectionLoad
+	sections := d.traits.Limits.SerialSections
+	node := store.Node{VCPUs: k.VCPU, Peers: float64(sp.LiveNodes - 1), Devices: k.numDevices}
+	serve, take := d.BusiestNodeShares(sp)
+	replicas, perMicrosecond := float64(min(s.Copies, sp.LiveNodes)-1), 1e-6*k.relativeCPUTime*k.dedicatedCoreFactor
 	// With racks or few partitions, the busiest peer receives more replica writes than the average peer.
-	pair := max(sp.Pair, sp.Masters*replicas/max(node.Peers, 1))
+	pair := max(sp.PeerWriteShare, sp.MasterShare*replicas/max(node.Peers, 1))
 	for i := range sections {
 		section, need, limit := &sections[i], 0.0, d.Limits.CPU
 		switch section.Path {
 		case store.AllRequests:
-			need = cpu.Total() - cpu.Waking
+			need = cpu.Total() - cpu.WakeAndIdle
 		case store.ReplicatedWrites:
 			if replicas > 0 {
 				need = cpu.Writes + cpu.Replicas + d.WriteBytes*(take*k.perByteCPU+max(take-serve, 0)*k.replicaByteCPU)
 			}
 			if replicas > 0 && section.PerPeer {
-				need *= pair / (sp.Masters * replicas)
+				need *= pair / (sp.MasterShare * replicas)
 			}
 		case store.DeviceReads:
 			need = serve * d.FlashReads * k.DeviceCPU * k.dedicatedCoreFactor
@@ -41,17 +41,17 @@ func (d *Demand) BusiestSection(s *Shape, sp *Spread, cpu *CPUUse, k *Machine) S
 			need = take * d.Writes * perMicrosecond
 		case store.ReplicaBytes:
 			if replicas > 0 { // each replica of the hottest record gets all of its writes
-				need = (pair*(1-d.hottestKeyShare) + d.hottestKeyShare) * (d.WriteBytes + d.Writes*k.RequestBytes)
+				need = (pair*(1-d.hottestKeyShare) + d.hottestKeyShare) * (d.WriteBytes + d.Writes*k.MessageOverheadBytes)
 				limit = k.flowBandwidth * d.Limits.Network
 			}
 		}
 		need, count := need*section.Cost, section.Instances(node)
-		if use := shareOfTarget(need, count*limit); use > busiest.Use {
-			busiest.Section = section
+		if use := shareOfTarget(need, count*limit); use > busiest.Utilization {
+			busiest.SerialSection = section
 			busiest.Need = need
 			busiest.Capacity = count * limit
 			busiest.Count = count
-			busiest.Use = use
+			busiest.Utilization = use
 		}
 	}
 	return busiest

@@ -11,9 +11,9 @@ import (
 // store's topology says which share of the data and the load that machine gets.
 type serverModel interface {
 	// maxProcesses returns the number of server processes for which a machine has enough vCPUs.
-	maxProcesses(t *catalog.Type, r *requirements.Requirements) int
+	maxProcesses(t *catalog.MachineType, r *requirements.Requirements) int
 	// measuredSpeed returns the speed of a vCPU of the type while the store's costs are measured on it.
-	measuredSpeed(t *catalog.Type) float64
+	measuredSpeed(t *catalog.MachineType) float64
 
 	// addIndex adds the index of the given number of stored records of a namespace to the demand.
 	addIndex(d *Demand, n *requirements.Namespace, records float64)
@@ -23,7 +23,7 @@ type serverModel interface {
 
 	// evaluate computes the utilization of the busiest machine in every state. l must be zero.
 	evaluate(s *Shape, d *Demand, k *Machine, l *Loads)
-	// rebuildUse returns the utilization that a rebuild adds to l.Use[state], if the rebuild lasts l.Rebuild[state]
+	// rebuildUse returns the utilization that a rebuild adds to l.Utilization[state], if the rebuild lasts l.RebuildSec[state]
 	// seconds.
 	rebuildUse(s *Shape, state planfile.State, d *Demand, k *Machine, l *Loads) resourceUse
 	// cpuLoad returns the load of the busiest process as a share of the maximum throughput that its CPU allows.
@@ -31,7 +31,7 @@ type serverModel interface {
 	// vcpusNeeded implements VCPUsNeeded.
 	vcpusNeeded(s *Shape, d *Demand, k *Machine, use float64) float64
 	// knowsCPULimit reports whether the specifications of a type determine the CPU limit of a process.
-	knowsCPULimit(t *catalog.Type) bool
+	knowsCPULimit(t *catalog.MachineType) bool
 	// busiestProcessCores returns the cores that the busiest process of a healthy cluster uses, and the
 	// part of them that is the observed time in commands.
 	busiestProcessCores(s *Shape, d *Demand, k *Machine) (cores, commands float64)
@@ -39,22 +39,22 @@ type serverModel interface {
 	testClusterCores(t TestLoad, d *Demand, k Machine) float64
 	// sharding describes the processes of a feasible cluster, or returns nil if each node has one.
 	sharding(s *Shape, d *Demand, k *Machine) *planfile.Sharding
-	// describe calls the method of the Describer that belongs to this model.
-	describe(Describer)
+	// acceptVisitor calls the method of the ServerModelVisitor that belongs to this model.
+	acceptVisitor(ServerModelVisitor)
 }
 
-// Describer has a method for each server model, because each model has its own arithmetic. A new model adds a method,
-// so the code does not compile until every Describer explains that model.
-type Describer interface {
+// ServerModelVisitor has a method for each server model, because each model has its own arithmetic. A new model adds a method,
+// so the code does not compile until every ServerModelVisitor explains that model.
+type ServerModelVisitor interface {
 	ProcessPerNode()
 	ProcessPerShard()
 }
 
-// Describe calls the method of w that belongs to the server model of the demand's store.
-func (d *Demand) Describe(w Describer) { d.server.describe(w) }
+// VisitServerModel calls the method of w that belongs to the server model of the demand's store.
+func (d *Demand) VisitServerModel(w ServerModelVisitor) { d.server.acceptVisitor(w) }
 
-func (processPerNode) describe(w Describer)  { w.ProcessPerNode() }
-func (processPerShard) describe(w Describer) { w.ProcessPerShard() }
+func (processPerNode) acceptVisitor(w ServerModelVisitor)  { w.ProcessPerNode() }
+func (processPerShard) acceptVisitor(w ServerModelVisitor) { w.ProcessPerShard() }
 
 // serverModelOf returns the server model of a store. It is the only place that chooses between the models.
 func serverModelOf(s store.Store) serverModel {
@@ -76,5 +76,5 @@ func (pl *Planner) Sharding(c *Choice) *planfile.Sharding {
 	if !c.Feasible {
 		return nil
 	}
-	return pl.Base.server.sharding(pl.Shapes.Of(c.Layout), &pl.Base, new(pl.MedianMachine(c.Kind)))
+	return pl.MedianDemand.server.sharding(pl.Shapes.Of(c.Layout), &pl.MedianDemand, new(pl.MedianMachine(c.MachineType)))
 }

@@ -30,7 +30,7 @@ func NewShapes() *Shapes { return &Shapes{topology.Memoize(topology.Topology.New
 func (c *Shapes) For(s store.Store) topology.Shapes { return c.forTopology(s.Topology()) }
 
 // LayoutOn completes a layout for the store on a machine type.
-func (in *Inputs) LayoutOn(t *catalog.Type, l Layout) Layout {
+func (in *Inputs) LayoutOn(t *catalog.MachineType, l Layout) Layout {
 	m := topology.Machine{Processes: serverModelOf(in.Store).maxProcesses(t, in.Req), Managed: t.Managed()}
-	return in.Store.Topology().Arrange(l, in.Req, m)
+	return in.Store.Topology().CompleteLayout(l, in.Req, m)
 }

@@ -14,12 +14,14 @@ import (
 // A process runs its commands on one thread, and forks to write a snapshot.
 type processPerShard struct{ store.Sharder }
 
-func (m processPerShard) maxProcesses(t *catalog.Type, r *requirements.Requirements) int {
+func (m processPerShard) maxProcesses(t *catalog.MachineType, r *requirements.Requirements) int {
 	return max(int(t.VCPU)/m.Process(&r.Store).Threads, 1)
 }
 
 // measuredSpeed returns the speed of a whole core, because a measurement runs one busy process.
-func (processPerShard) measuredSpeed(t *catalog.Type) float64 { return t.VCPUSpeed() / t.VCPUShare() }
+func (processPerShard) measuredSpeed(t *catalog.MachineType) float64 {
+	return t.VCPUSpeed() / t.VCPUShare()
+}
 
 // addIndex only counts the keys, because all namespaces share the hash tables.
 func (processPerShard) addIndex(d *Demand, n *requirements.Namespace, records float64) {
@@ -32,11 +34,11 @@ func (processPerShard) addIndex(d *Demand, n *requirements.Namespace, records fl
 func (m processPerShard) finishDemand(d *Demand, growth float64) {
 	d.sharder, d.process = m.Sharder, m.Process(&d.Req.Store)
 	if size := d.Req.Application.LargestKey * growth; size > 0 {
-		d.largestKeyShare = min(size/d.Memory, 1)
+		d.largestKeyShare = min(size/d.MemoryBytes, 1)
 		d.hottestKeyShare = max(d.hottestKeyShare, d.largestKeyShare)
 	}
 	if m.TablePerSlot() {
-		d.Index = m.IndexBytes(d.tableKeys) + m.IndexBytes(d.expiringKeys)
+		d.IndexBytes = m.IndexBytes(d.tableKeys) + m.IndexBytes(d.expiringKeys)
 	}
 }
 
@@ -45,26 +47,26 @@ func (processPerShard) cpuLoad(s *Shape, state planfile.State, d *Demand, k *Mac
 	sp, p := &s.States[state], d.ShardLoad(s, k)
 	thread, mean := p.CPU(sp, d, k)
 	primary := d.withReadShare(d.primaryReadShare(s, sp))
-	load := model.ShareOfMaximum(func(multiple float64) float64 {
-		return k.coreSharingFactor(mean) * primary.shardCPU(s.Copies, multiple*p.Busiest, k).busiestThread
+	load := model.ShareOfMaxThroughput(func(multiple float64) float64 {
+		return k.coreSharingFactor(mean) * primary.shardCPU(s.Copies, multiple*p.HottestShardShare, k).busiestThread
 	})
-	return load*max(shareOfTarget(mean, thread), 1) + d.FsyncUse(p.Busiest, k)
+	return load*max(shareOfTarget(mean, thread), 1) + d.FsyncUtilization(p.HottestShardShare, k)
 }
 
 func (processPerShard) vcpusNeeded(_ *Shape, _ *Demand, _ *Machine, use float64) float64 { return use }
 
 // knowsCPULimit returns true, because the limit is one thread on any machine.
-func (processPerShard) knowsCPULimit(*catalog.Type) bool { return true }
+func (processPerShard) knowsCPULimit(*catalog.MachineType) bool { return true }
 
 func (processPerShard) busiestProcessCores(s *Shape, d *Demand, k *Machine) (cores, commands float64) {
 	p := d.ShardLoad(s, k)
 	cores, _ = p.CPU(&s.States[planfile.Healthy], d, k)
-	return cores, p.Busiest * (d.commandReadCores + d.commandWriteCores)
+	return cores, p.HottestShardShare * (d.commandReadCores + d.commandWriteCores)
 }
 
 func (processPerShard) testClusterCores(t TestLoad, d *Demand, k Machine) float64 {
 	nodes, copies := float64(t.Nodes), float64(min(t.Copies, t.Nodes))
-	d.process = store.Process{Threads: 1, BatchFactor: 1, ByteFactor: 1} // as the testbed runs it
+	d.process = store.ProcessCPUModel{Threads: 1, BatchFactor: 1, ByteFactor: 1} // as the testbed runs it
 	k.serviceIO = nil
 	c := d.shardCPU(int(copies), copies/nodes, &k)
 	return (c.primary + (copies-1)*c.replica) * nodes / copies
@@ -73,14 +75,14 @@ func (processPerShard) testClusterCores(t TestLoad, d *Demand, k Machine) float6
 // shardLoad is the load on one process of the largest shard. Sizes are in bytes.
 type shardLoad struct {
 	shape                           *Shape
-	Keys, Data                      float64
-	excessBytes                     float64 // bytes that the shard with the largest key holds beyond Data
+	Keys, DataBytes                 float64
+	excessBytes                     float64 // bytes that the shard with the largest key holds beyond DataBytes
 	Backlog, replicationBufferBytes float64 // bytes of the replication buffers
 	ForkShare                       float64
 	syncSeconds                     float64  // seconds of a full synchronization
 	PrimaryCPU                      float64  // cores that the primaries of all shards use together
 	ReplicaCPU                      float64  // cores that one replica of every shard uses in total
-	Busiest                         float64  // the share of operations on the shard with the hottest key
+	HottestShardShare               float64  // the share of operations on the shard with the hottest key
 	busiestCPU                      shardCPU // the CPU use of the shard with the hottest key
 }
 
@@ -90,34 +92,35 @@ const syncDelaySeconds = 5
 // ShardLoad returns the load on one process of the largest shard.
 func (d *Demand) ShardLoad(s *Shape, k *Machine) shardLoad {
 	share := s.ShardShare
-	p := shardLoad{shape: s, Keys: d.Records * share, Busiest: share*(1-d.hottestKeyShare) + d.hottestKeyShare}
-	p.Data = d.Memory*share + d.shardTableBytes(len(s.Placement), share)
-	p.excessBytes = d.Memory * d.largestKeyShare * (1 - share)
-	transfer := s.States[planfile.Healthy].Stored * d.Body / (k.Network * d.Limits.Network) // seconds to fill one new machine
-	p.syncSeconds = max(max(d.Body*share/k.migrateBytesPerSec, p.Keys/k.migrateRecordsPerSec)/k.innerShards, transfer)
+	p := shardLoad{shape: s, Keys: d.Records * share, HottestShardShare: share*(1-d.hottestKeyShare) + d.hottestKeyShare}
+	p.DataBytes = d.MemoryBytes*share + d.shardTableBytes(len(s.Placement), share)
+	p.excessBytes = d.MemoryBytes * d.largestKeyShare * (1 - share)
+	// Seconds to fill one new machine.
+	transfer := s.States[planfile.Healthy].StoredShare * d.BodyBytes / (k.NetworkBytesPerSec * d.Limits.Network)
+	p.syncSeconds = max(max(d.BodyBytes*share/k.migrateBytesPerSec, p.Keys/k.migrateRecordsPerSec)/k.innerShards, transfer)
 	forkSeconds := max(p.syncSeconds, d.snapshotSeconds(s, k))
-	p.ForkShare = store.ForkShare(p.Data, d.Writes*share*forkSeconds, d.WriteBytes/max(d.Writes, 1e-9))
+	p.ForkShare = store.CopyOnWriteShare(p.DataBytes, d.Writes*share*forkSeconds, d.WriteBytes/max(d.Writes, 1e-9))
 	if s.Copies > 1 {
 		// The backlog covers a disconnection that is too short for a failover. The buffer grows while the replica
 		// receives the snapshot, and for the same time again while the replica loads the snapshot.
-		stream := (d.WriteBytes + d.Writes*commandOverheadBytes) * p.Busiest
+		stream := (d.WriteBytes + d.Writes*commandOverheadBytes) * p.HottestShardShare
 		p.Backlog, p.replicationBufferBytes = max(d.sharder.MinBacklog(), stream*d.Req.Store.NodeTimeout), stream*2*p.syncSeconds
 	}
 	p.busiestCPU = d.shardCPU(s.Copies, share, k)
 	p.PrimaryCPU, p.ReplicaCPU = p.busiestCPU.primary/share, p.busiestCPU.replica/share
 	if d.hottestKeyShare > 0 {
-		p.busiestCPU = d.shardCPU(s.Copies, p.Busiest, k)
+		p.busiestCPU = d.shardCPU(s.Copies, p.HottestShardShare, k)
 	}
 	return p
 }
 
-// Largest returns the bytes of data in the shard that holds the largest key.
-func (p *shardLoad) Largest() float64 { return p.Data + p.excessBytes }
+// LargestShardBytes returns the bytes of data in the shard that holds the largest key.
+func (p *shardLoad) LargestShardBytes() float64 { return p.DataBytes + p.excessBytes }
 
 // CPU returns the utilization of the busiest thread in a state, and the mean utilization of the
 // busiest machine's vCPUs. The first is at least the node's share of the throughput that its vendor publishes.
 func (p *shardLoad) CPU(sp *Spread, d *Demand, k *Machine) (thread, mean float64) {
-	serve, take := d.Work(sp)
+	serve, take := d.BusiestNodeShares(sp)
 	busiest, primaries := p.stateCPU(sp, d, k)
 	mean = (serve*primaries + max(take-serve, 0)*p.ReplicaCPU + take*d.rewriteCores(k)) / k.VCPU
 	f := k.coreSharingFactor(mean)
@@ -131,7 +134,7 @@ const commandOverheadBytes = 50
 // shardTableBytes returns the bytes of a shard's hash tables and of its other costs of cluster mode.
 func (d *Demand) shardTableBytes(shards int, share float64) float64 {
 	if shards > 1 && d.sharder.TablePerSlot() {
-		return d.Index * share
+		return d.IndexBytes * share
 	}
 	bytes := d.sharder.TableBytes(d.tableKeys*share, 0) + d.sharder.TableBytes(d.expiringKeys*share, 0)
 	if shards > 1 {
@@ -142,16 +145,16 @@ func (d *Demand) shardTableBytes(shards int, share float64) float64 {
 
 // MachineMemory returns the memory of the fullest machine in a state, by purpose.
 func (p *shardLoad) MachineMemory(s *Shape, sp *Spread, d *Demand, k *Machine) (resident, fork, buffers float64) {
-	processes, syncs := sp.Stored/s.ShardShare, sp.Send/s.ShardShare
+	processes, syncs := sp.StoredShare/s.ShardShare, sp.RebuildSendShare/s.ShardShare
 	forks := syncs
 	if d.Req.Store.Forks() {
 		forks = processes
 	}
-	data := p.Data
-	if k.Tiered() {
+	data := p.DataBytes
+	if k.HasDataTiering() {
 		data = min(data, max(TieredHotShare*data, p.Keys*tieredKeyBytes))
 	}
-	resident = processes*(k.Empty+d.ConnectionMemory+data+p.Backlog) + p.excessBytes
+	resident = processes*(k.BaseMemoryBytes+d.ConnectionMemory+data+p.Backlog) + p.excessBytes
 	return resident, p.ForkShare * (forks*data + min(forks, 1)*p.excessBytes), syncs * p.replicationBufferBytes
 }
 
@@ -163,55 +166,58 @@ const (
 	tieredKeyBytes = 120
 )
 
-// Tiered reports whether the machine is a managed node that moves cold values to flash.
-func (k *Machine) Tiered() bool { return k.Managed && k.Device > 0 }
+// HasDataTiering reports whether the machine is a managed node that moves cold values to flash.
+func (k *Machine) HasDataTiering() bool { return k.Managed && k.DeviceBytes > 0 }
 
 func (processPerShard) evaluate(s *Shape, d *Demand, k *Machine, l *Loads) {
 	evaluateBudget(s, d, k, l)
 	p := d.ShardLoad(s, k)
 	for i := range planfile.NumStates {
-		sp, use := &s.States[i], &l.Use[i]
-		if !sp.Used {
+		sp, use := &s.States[i], &l.Utilization[i]
+		if !sp.IsRequiredState {
 			continue
 		}
 		resident, fork, buffers := p.MachineMemory(s, sp, d, k)
 		if !d.isFullCache || !k.Managed { // a full managed cache has only its reserve for forks, so a larger node would not help
 			resident += max(fork+buffers-k.ForkReserve(), 0)
 		}
-		use[planfile.Memory] = utilization(resident, d.Usable(k)*d.Limits.Memory)
+		use[planfile.Memory] = utilization(resident, d.UsableMemory(k)*d.Limits.Memory)
 		thread, mean := p.CPU(sp, d, k)
-		use[planfile.CPU] = max(thread+d.FsyncUse(p.Busiest, k), mean) / d.Limits.CPU
+		use[planfile.CPU] = max(thread+d.FsyncUtilization(p.HottestShardShare, k), mean) / d.Limits.CPU
 		use[planfile.DeviceBandwidth] = shareOfTarget(d.FileWrites(sp, k))
-		serve, _ := d.Work(sp)
+		serve, _ := d.BusiestNodeShares(sp)
 		in, out := d.networkLoad(s, sp, k)
-		use[planfile.Network] = utilization(max(in, out), k.Network*d.Limits.Network)
+		use[planfile.Network] = utilization(max(in, out), k.NetworkBytesPerSec*d.Limits.Network)
 		// The replication stream fills its packets, so only the clients' requests count.
-		use[planfile.Packets] = utilization(serve*(d.OnBusiestMachine(s, sp).Reads+d.Writes)/d.clients.Pipeline, k.Packets*d.Limits.Network)
+		use[planfile.Packets] = utilization(serve*(d.OnBusiestMachine(s, sp).Reads+d.Writes)/d.clients.PipelineDepth,
+			k.PacketsPerSec*d.Limits.Network)
 		if sp.Unavailable > 0 {
-			use[planfile.Redundant] = 1 + float64(sp.Unavailable)
+			use[planfile.Redundancy] = 1 + float64(sp.Unavailable)
 		}
-		if sp.Send > 0 {
+		if sp.RebuildSendShare > 0 {
 			// A synchronization has no throttle, so it may use all the bandwidth that the sender's clients leave.
-			spare := max(k.Network-out, k.Network*minMigrationShare)
-			l.Rebuild[i] = syncDelaySeconds + max(p.syncSeconds, sp.Send*d.Body/spare)
-			use[planfile.Migration] = shareOfTarget(l.Rebuild[i], d.Req.Targets.Rebuild)
+			spare := max(k.NetworkBytesPerSec-out, k.NetworkBytesPerSec*minMigrationShare)
+			l.RebuildSec[i] = syncDelaySeconds + max(p.syncSeconds, sp.RebuildSendShare*d.BodyBytes/spare)
+			use[planfile.Migration] = shareOfTarget(l.RebuildSec[i], d.Req.Targets.Rebuild)
 		}
 	}
 	if !k.Managed || d.limitsManagedShards {
-		l.Use[planfile.Healthy][planfile.ShardSize] = shareOfTarget(p.Largest(), d.maxShardSize)
+		l.Utilization[planfile.Healthy][planfile.ShardSize] = shareOfTarget(p.LargestShardBytes(), d.maxShardSize)
 	}
-	if k.Tiered() {
-		l.Use[planfile.Healthy][planfile.DeviceBytes] = utilization(p.Largest(), (d.Usable(k)+k.Device)*d.Limits.Memory)
+	if k.HasDataTiering() {
+		l.Utilization[planfile.Healthy][planfile.DeviceBytes] = utilization(p.LargestShardBytes(),
+			(d.UsableMemory(k)+k.DeviceBytes)*d.Limits.Memory)
 	}
-	l.storedBytes = s.States[planfile.Healthy].Stored / s.ShardShare * p.Data
+	l.storedBytes = s.States[planfile.Healthy].StoredShare / s.ShardShare * p.DataBytes
 	l.maxStoredBytes = l.storedBytes
 }
 
 func (processPerShard) sharding(s *Shape, d *Demand, k *Machine) *planfile.Sharding {
 	p := d.ShardLoad(s, k)
 	out := &planfile.Sharding{Shards: len(s.Placement), Replicas: s.Copies - 1,
-		Processes: int(math.Round(s.States[planfile.Healthy].Stored / s.ShardShare)), Keys: p.Keys, BytesPerKey: p.Data / max(p.Keys, 1),
-		DataBytes: p.Largest(), BacklogBytes: p.Backlog, BufferBytes: p.replicationBufferBytes, ForkShare: p.ForkShare}
+		Processes: int(math.Round(s.States[planfile.Healthy].StoredShare / s.ShardShare)), Keys: p.Keys,
+		BytesPerKey: p.DataBytes / max(p.Keys, 1),
+		DataBytes:   p.LargestShardBytes(), BacklogBytes: p.Backlog, BufferBytes: p.replicationBufferBytes, CopyOnWriteShare: p.ForkShare}
 	if n := usableThreads(&d.process, k); n > 1 && k.serviceIO == nil {
 		out.Threads = n
 	}
@@ -223,9 +229,10 @@ func (processPerShard) sharding(s *Shape, d *Demand, k *Machine) *planfile.Shard
 		resident, fork, buffers := p.MachineMemory(s, &s.States[i], d, k)
 		peak = max(peak, resident+fork+buffers)
 	}
-	out.MaxMemory = math.Ceil((k.Empty+d.ConnectionMemory+p.Largest()+p.Backlog)*max(d.Usable(k)/fragmentation/peak, 1)/(1<<20)) * (1 << 20)
+	out.MaxMemory = math.Ceil((k.BaseMemoryBytes+d.ConnectionMemory+p.LargestShardBytes()+p.Backlog)*
+		max(d.UsableMemory(k)/fragmentation/peak, 1)/(1<<20)) * (1 << 20)
 	if k.Managed {
-		out.MaxMemory = d.Usable(k)
+		out.MaxMemory = d.UsableMemory(k)
 		out.Managed = true
 	}
 	return out

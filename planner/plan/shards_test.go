@@ -38,12 +38,12 @@ func TestValkeyStatesOfFourMachines(t *testing.T) {
 		planfile.CPU:     primaryCores / 0.5,
 		planfile.Network: 3.0 / 8 * sent / 400e6, planfile.Packets: 3.0 / 8 * 200e3 / 400e3})
 	for _, state := range []planfile.State{planfile.NodesLostMigrating, planfile.RollingRestart} {
-		use := &c.Loads.Use[state]
+		use := &c.Loads.Utilization[state]
 		equal(t, "memory", use[planfile.Memory], (4*shardProcess+2*shardFork*shardData+2*shardBuffer)/96e9)
-		equal(t, "rebuild time", c.Loads.Rebuild[state], 5+shardSync)
+		equal(t, "rebuild time", c.Loads.RebuildSec[state], 5+shardSync)
 		equal(t, "share of targets.rebuild", use[planfile.Migration], (5+shardSync)/500)
 	}
-	wantUtilizations(t, &c.Loads, planfile.Restored, utilizations{})
+	wantUtilizations(t, &c.Loads, planfile.RedundancyRestored, utilizations{})
 	wantUtilizations(t, &c.Loads, planfile.RackLost, utilizations{})
 	equal(t, "bytes per node", c.Loads.storedBytes, 4*shardData)
 }
@@ -57,12 +57,13 @@ func TestValkeyEvaluatesEveryToleratedFailure(t *testing.T) {
 		count := func(share float64) int { return int(math.Round(share * 16384 / slots)) }
 		s := pl.Shapes.Of(c.Layout)
 		sp := s.States[state]
-		if got := (counts{sp.Alive, count(sp.Masters), count(sp.Stored), count(sp.Send), sp.Unavailable}); got != want {
+		if got := (counts{sp.LiveNodes, count(sp.MasterShare), count(sp.StoredShare), count(sp.RebuildSendShare),
+			sp.Unavailable}); got != want {
 			t.Errorf("%d shards on %d nodes, %v, %s: %+v, want %+v", shards, nodes, sets, state.Key(), got, want)
 		}
 		equal(t, "share of the largest shard", s.ShardShare, slots/16384)
 		if want.unavailable > 0 {
-			equal(t, "redundancy", c.Loads.Use[state][planfile.Redundant], float64(1+want.unavailable))
+			equal(t, "redundancy", c.Loads.Utilization[state][planfile.Redundancy], float64(1+want.unavailable))
 		}
 	}
 	// A machine's replicas belong to the four machines before it, and those of its primaries are on
@@ -106,7 +107,7 @@ func TestValkeyMemoryOfAMachine(t *testing.T) {
 	managed := func(ram float64) *fixture {
 		f := valkeyFixture(t)
 		k := f.machineType()
-		k.Service, k.ReservedMemory, k.RAMBytes = "Cache", 0.25, ram
+		k.Service, k.ReservedMemoryShare, k.RAMBytes = "Cache", 0.25, ram
 		return f
 	}
 	equal(t, "within a reserve of 10 GB", memory(managed(40e9), 16, syncing), shardProcess/(30e9*0.8))
@@ -120,7 +121,7 @@ func TestValkeyShardWithTheLargestKey(t *testing.T) {
 	pl, c := valkeyFixture(t, "store.shards=8", "application.largest-key=4GB").choice(4)
 	const excess, busiest = 4e9 * 7 / 8, 0.04 + 0.96/8
 	const stream = 40e3 * 1050 * busiest
-	use := &c.Loads.Use
+	use := &c.Loads.Utilization
 	equal(t, "shard size", use[planfile.Healthy][planfile.ShardSize], (4e9+96e9/8)/25e9)
 	equal(t, "CPU", use[planfile.Healthy][planfile.CPU], 8*primaryCores*busiest/0.5)
 	equal(t, "memory", use[planfile.NodesLostMigrating][planfile.Memory],
@@ -142,7 +143,7 @@ func TestValkeyShardingOfAChoice(t *testing.T) {
 	equal(t, "DataBytes", s.DataBytes, shardData)
 	equal(t, "BacklogBytes", s.BacklogBytes, shardBacklog)
 	equal(t, "BufferBytes", s.BufferBytes, shardBuffer)
-	equal(t, "ForkShare", s.ForkShare, shardFork)
+	equal(t, "ForkShare", s.CopyOnWriteShare, shardFork)
 	// At maxmemory, the peak and 10% of fragmentation fill the 120 GB that the system leaves.
 	peak := 4*shardProcess + 2*shardFork*shardData + 2*shardBuffer
 	equal(t, "MaxMemory", s.MaxMemory, math.Ceil(shardProcess*120e9/(1.1*peak)/(1<<20))*(1<<20))
@@ -164,10 +165,10 @@ func TestValkeySynchronizesAtTheSlowestRate(t *testing.T) {
 		f := valkeyFixture(t, "store.shards=8")
 		change(f)
 		_, c := f.choice(4)
-		return c.Loads.Rebuild[planfile.NodesLostMigrating]
+		return c.Loads.RebuildSec[planfile.NodesLostMigrating]
 	}
-	equal(t, "10 million keys at 25,000 a second", rebuild(func(f *fixture) { f.Model.MigrateRecords = model.Point(25e3) }), 5+400)
-	equal(t, "a machine's 40 GB at 40% of 125 MB/s", rebuild(func(f *fixture) { f.machineType().NetBase = 125e6 }), 5+800)
+	equal(t, "10 million keys at 25,000 a second", rebuild(func(f *fixture) { f.Model.MigrateRecordsPerSec = model.Exact(25e3) }), 5+400)
+	equal(t, "a machine's 40 GB at 40% of 125 MB/s", rebuild(func(f *fixture) { f.machineType().BaselineBandwidth = 125e6 }), 5+800)
 }
 
 func TestRedisMemoryOfAShard(t *testing.T) {
@@ -223,9 +224,10 @@ func TestValkeyCPUIsThatOfTheBusiestThreadOrTheMean(t *testing.T) {
 
 func TestValkeyCPUOfBatchesThreadsAndTLS(t *testing.T) {
 	// The shard has two replicas. Sender and receiver each pay half of a replica batch.
-	traffic := model.Traffic{Clients: model.Clients{Connections: 500, Pipeline: 4, Exclusive: true}, Reads: 20e3, Writes: 5e3, Replicas: 2,
+	traffic := model.Traffic{Clients: model.Clients{Connections: 500, PipelineDepth: 4, ExclusiveConnections: true},
+		Reads: 20e3, Writes: 5e3, Replicas: 2,
 		Peers: 2, Threads: 1}
-	n := traffic.Batches()
+	n := traffic.BatchRates()
 	const commands, bytes, replicated, idle = 20e3*2e-6 + 5e3*3e-6, 25e6 * 1e-9, 5e6 * 1e-9, 0.003
 	stream := n.Replica * 12e-6 / 2
 	batches := n.Client*11e-6 + stream
@@ -238,14 +240,15 @@ func TestValkeyCPUOfBatchesThreadsAndTLS(t *testing.T) {
 		fx := valkeyFixture(t, "store.shards=8", "redundancy.replication-factor=3", "pipeline=4",
 			"store.io-threads="+fmt.Sprint(threads))
 		m := fx.set(fmt.Sprint("store.tls=", tls)).Model
-		m.StoreVersion, m.BatchCPU, m.ReplicaBatchCPU = version, model.Point(11), model.Point(12)
-		m.WakeCPU, m.ReplicaWakeCPU, m.IdleCPU = model.Point(13), model.Point(17), 3000
+		m.StoreVersion, m.BatchCPU, m.ReplicaBatchCPU = version, model.Exact(11), model.Exact(12)
+		m.WakeCPU, m.ReplicaWakeCPU, m.IdleCPU = model.Exact(13), model.Exact(17), 3000
 		pl, c := fx.choice(8)
-		p, name := pl.Base.ShardLoad(pl.Shapes.Of(c.Layout), new(pl.MedianMachine(c.Kind))), fmt.Sprint(version, " ", threads, " ", tls)
+		p, name := pl.MedianDemand.ShardLoad(pl.Shapes.Of(c.Layout), new(pl.MedianMachine(c.MachineType))),
+			fmt.Sprint(version, " ", threads, " ", tls)
 		equal(t, name+": primaries", p.PrimaryCPU, 8*busy(all, n.Wakes*13e-6, float64(threads)))
 		equal(t, name+": replicas", p.ReplicaCPU, 8*busy(replica, n.ReplicaWakes*17e-6/2, 1))
-		equal(t, name+": CPU", c.Loads.Use[planfile.Healthy][planfile.CPU], busy(thread, n.Wakes*13e-6, 1)/0.5)
-		equal(t, name+": packets", c.Loads.Use[planfile.Healthy][planfile.Packets], 25e3/4/400e3)
+		equal(t, name+": CPU", c.Loads.Utilization[planfile.Healthy][planfile.CPU], busy(thread, n.Wakes*13e-6, 1)/0.5)
+		equal(t, name+": packets", c.Loads.Utilization[planfile.Healthy][planfile.Packets], 25e3/4/400e3)
 	}
 	f("9.1", 1, false, plain, plain, replicaCores+stream/2)
 	f("9.1", 1, true, encrypted, encrypted, replicaCores+2*replicated+1.9*stream/2)
@@ -295,7 +298,7 @@ func TestValkeySearchFindsTheFewestMachinesAndShards(t *testing.T) {
 	// Three shards would exceed 25 GB. Three machines hold 67 GB each. Forks and buffers add 27 GB
 	// with six shards, and 20 GB with nine.
 	c := f(valkeyFixture(t), 3, 6)
-	if got := len(testCache.For(valkey.New("")).Of(c.Layout.Scalable()).Placement); got != 12 {
+	if got := len(testCache.For(valkey.New("")).Of(c.Layout.WithoutFixedShards()).Placement); got != 12 {
 		t.Errorf("%d shards in the scalable layout, want 12", got)
 	}
 	smaller := valkeyFixture(t)

@@ -12,15 +12,15 @@ import (
 // Loads holds the utilization of every resource in every state, where 1 is the limit. It is 0 for a
 // resource that a state does not use.
 type Loads struct {
-	Use            [planfile.NumStates][planfile.NumResources]float64
-	Mark           float64                     // low-water mark of the devices
-	Rebuild        [planfile.NumStates]float64 // seconds until redundancy is complete, without the wait before copying
-	MTTDL          float64                     // mean time to data loss, in seconds
-	Down           float64                     // seconds per year that a partition is unavailable
-	Wear           float64                     // drive writes per day on the fullest node
-	Moves          [planfile.NumStates]float64 // bytes per second of migration that the rebuild target requires
-	storedBytes    float64                     // bytes of index and data on the fullest node of the healthy cluster
-	maxStoredBytes float64                     // storedBytes in the worst state
+	Utilization          [planfile.NumStates][planfile.NumResources]float64
+	LowWaterMark         float64                     // low-water mark of the devices
+	RebuildSec           [planfile.NumStates]float64 // seconds until redundancy is complete, without the wait before copying
+	MTTDL                float64                     // mean time to data loss, in seconds
+	DowntimeSecPerYear   float64                     // seconds per year that a partition is unavailable
+	DriveWritesPerDay    float64                     // drive writes per day on the fullest node
+	MigrationBytesPerSec [planfile.NumStates]float64 // bytes per second of migration that the rebuild target requires
+	storedBytes          float64                     // bytes of index and data on the fullest node of the healthy cluster
+	maxStoredBytes       float64                     // storedBytes in the worst state
 
 	onDeviceBytes float64 // the part of storedBytes that is on devices
 }
@@ -28,7 +28,7 @@ type Loads struct {
 // Worst returns the state and resource with the highest utilization.
 func (l *Loads) Worst() (state planfile.State, resource planfile.Resource, use float64) {
 	for s := range planfile.NumStates {
-		for r, v := range l.Use[s] {
+		for r, v := range l.Utilization[s] {
 			if v > use {
 				state, resource, use = s, planfile.Resource(r), v
 			}
@@ -37,8 +37,8 @@ func (l *Loads) Worst() (state planfile.State, resource planfile.Resource, use f
 	return state, resource, use
 }
 
-// Tolerance is the rounding error by which a utilization may exceed 1.
-const Tolerance = 1e-9
+// UtilizationEpsilon is the rounding error by which a utilization may exceed 1.
+const UtilizationEpsilon = 1e-9
 
 // Feasible reports whether every utilization is within its limit.
 func (l *Loads) Feasible() bool {
@@ -51,8 +51,8 @@ func (l *Loads) Feasible() bool {
 }
 
 func (l *Loads) feasibleIn(s planfile.State) bool {
-	for _, v := range &l.Use[s] {
-		if v > 1+Tolerance {
+	for _, v := range &l.Utilization[s] {
+		if v > 1+UtilizationEpsilon {
 			return false
 		}
 	}
@@ -79,26 +79,26 @@ func EvaluateStates(s *Shape, d *Demand, k *Machine, l *Loads) {
 // evaluateBudget sets the utilization of the budget, if there is one.
 func evaluateBudget(s *Shape, d *Demand, k *Machine, l *Loads) {
 	if d.Budget > 0 {
-		l.Use[planfile.Healthy][planfile.Cost] = d.Bill(&d.Stated, s.Layout, k).USDPerMonth / planfile.HoursPerMonth / d.Budget
+		l.Utilization[planfile.Healthy][planfile.Cost] = d.Bill(&d.StatedLoad, s.Layout, k).USDPerMonth / planfile.HoursPerMonth / d.Budget
 	}
 }
 
-// Usable returns the bytes of a machine's memory to which limits.memory applies.
-func (d *Demand) Usable(k *Machine) float64 {
+// UsableMemory returns the bytes of a machine's memory to which limits.memory applies.
+func (d *Demand) UsableMemory(k *Machine) float64 {
 	const fragmentation = 0.1 // a full cache ignores limits.memory, so this share is reserved instead
 	switch {
-	case k.Managed || k.Reserved > 0:
-		return k.RAM - k.Reserved
+	case k.Managed || k.ReservedBytes > 0:
+		return k.RAM - k.ReservedBytes
 	case d.isFullCache:
 		return max(k.RAM-max(d.Limits.Reserve, fragmentation*k.RAM), 0)
 	}
 	return max(k.RAM-d.Limits.Reserve, 0)
 }
 
-// ForkReserve returns the bytes outside Usable that a managed service keeps for forks and buffers.
+// ForkReserve returns the bytes outside UsableMemory that a managed service keeps for forks and buffers.
 func (k *Machine) ForkReserve() float64 {
 	if k.Managed {
-		return k.Reserved
+		return k.ReservedBytes
 	}
 	return 0
 }
@@ -106,35 +106,35 @@ func (k *Machine) ForkReserve() float64 {
 // networkLoad returns the bytes per second that the busiest node receives and sends, without a rebuild.
 func (d *Demand) networkLoad(s *Shape, sp *Spread, k *Machine) (in, out float64) {
 	d = d.OnBusiestMachine(s, sp)
-	serve, take := d.Work(sp)
-	copies := float64(min(s.Copies, sp.Alive) - 1)
-	out = serve*(d.ReadBytes+(d.Reads+d.Writes)*k.RequestBytes) + serve*copies*(d.WriteBytes+d.Writes*k.RequestBytes)
-	out += serve * d.Ships * d.Linked.Bytes
-	in = serve*(d.Reads+d.Writes)*k.RequestBytes + take*(d.WriteBytes+d.Writes*k.RequestBytes)
+	serve, take := d.BusiestNodeShares(sp)
+	copies := float64(min(s.Copies, sp.LiveNodes) - 1)
+	out = serve*(d.ReadBytes+(d.Reads+d.Writes)*k.MessageOverheadBytes) + serve*copies*(d.WriteBytes+d.Writes*k.MessageOverheadBytes)
+	out += serve * d.XDRTargets * d.XDRCost.Bytes
+	in = serve*(d.Reads+d.Writes)*k.MessageOverheadBytes + take*(d.WriteBytes+d.Writes*k.MessageOverheadBytes)
 	return in, out
 }
 
 // xdrCores returns the cores that all nodes together need to ship writes to other clusters.
 func (d *Demand) xdrCores(k *Machine) float64 {
-	return d.Ships * d.Linked.Ship * 1e-6 * k.relativeCPUTime
+	return d.XDRTargets * d.XDRCost.SendCPU * 1e-6 * k.relativeCPUTime
 }
 
-// Work returns the share of all operations that the busiest node serves, and the share of all writes that it applies.
+// BusiestNodeShares returns the share of all operations that the busiest node serves, and the share of all writes that it applies.
 // The load of the hottest record falls on one node, whatever the size of the cluster.
-func (d *Demand) Work(s *Spread) (serve, take float64) {
-	return s.Masters*(1-d.hottestKeyShare) + d.hottestKeyShare, s.Writes*(1-d.hottestKeyShare) + d.hottestKeyShare
+func (d *Demand) BusiestNodeShares(s *Spread) (serve, take float64) {
+	return s.MasterShare*(1-d.hottestKeyShare) + d.hottestKeyShare, s.WriteShare*(1-d.hottestKeyShare) + d.hottestKeyShare
 }
 
 // spareCapacity is the capacity that client requests leave unused, and migration may use: cores, and bytes per second
 // of network and devices.
 type spareCapacity struct{ cpu, network, device float64 }
 
-// PerMigratedByte returns the CPU time per migrated byte.
-func PerMigratedByte(d *Demand, k *Machine) float64 {
-	if d.Body <= 0 {
+// CPUPerMigratedByte returns the CPU time per migrated byte.
+func CPUPerMigratedByte(d *Demand, k *Machine) float64 {
+	if d.BodyBytes <= 0 {
 		return 0
 	}
-	return (k.migrateCPU*d.Records+d.recompressTime*k.relativeCPUTime)/d.Body + k.perByteCPU
+	return (k.migrateCPU*d.Records+d.recompressTime*k.relativeCPUTime)/d.BodyBytes + k.perByteCPU
 }
 
 // minMigrationShare is the share of its rate that migration keeps under any client load, because
@@ -149,13 +149,13 @@ const minMigrationShare = 0.02
 // A node's migration rate limits only sending, which reads record by record. CPU, network and devices limit both
 // sending and receiving, and the busiest receiver is not the busiest sender.
 func migrationRate(sp *Spread, d *Demand, k *Machine, left spareCapacity, wait float64, rebuild, use *float64) float64 {
-	bytes, sends := max(sp.Fill, sp.Send)*d.Body, sp.Send*d.Body
+	bytes, sends := max(sp.RebuildReceiveShare, sp.RebuildSendShare)*d.BodyBytes, sp.RebuildSendShare*d.BodyBytes
 	if sends <= 0 {
 		return 0
 	}
-	can := min(k.migrateBytesPerSec, k.migrateRate(d)*d.Body/d.Records)
+	can := min(k.migrateBytesPerSec, k.migrateRate(d)*d.BodyBytes/d.Records)
 	free := min(left.network, left.device)
-	if per := PerMigratedByte(d, k); per > 0 {
+	if per := CPUPerMigratedByte(d, k); per > 0 {
 		free = min(free, left.cpu/per)
 	}
 	*rebuild = max(sends/can, bytes/max(free, can*minMigrationShare)) + k.failoverTime
@@ -179,13 +179,13 @@ func (k *Machine) migrateRate(d *Demand) float64 {
 // deviceFill returns the utilization of a node's device space, if the node stores the given share of the data.
 func deviceFill(stored float64, d *Demand, k *Machine) float64 {
 	limit := cmp.Or(d.Limits.Device, model.MaxPlannedFill()) // applies to the records only
-	return utilization(stored*(d.Flash+d.FlashIndex*limit), k.Device*limit)
+	return utilization(stored*(d.FlashStoredBytes+d.FlashIndex*limit), k.DeviceBytes*limit)
 }
 
-// DeviceUse returns the utilization of a node's device IOPS and bandwidth, by client requests and by each migrated byte
+// DeviceUtilization returns the utilization of a node's device IOPS and bandwidth, by client requests and by each migrated byte
 // per second. Reading a record is one request for the pages that it touches. Writes go in large blocks, and
 // defragmentation reads one whole block for each block that is written.
-func DeviceUse(serve, take float64, d *Demand, k *Machine, mark float64) (quiet, perByte [2]float64) {
+func DeviceUtilization(serve, take float64, d *Demand, k *Machine, mark float64) (quiet, perByte [2]float64) {
 	if !d.usesDevices(k) {
 		return quiet, perByte // a machine without a device already fails the limit on device bytes
 	}
@@ -194,18 +194,20 @@ func DeviceUse(serve, take float64, d *Demand, k *Machine, mark float64) (quiet,
 	return quiet, perByte
 }
 
-func (d *Demand) usesDevices(k *Machine) bool { return d.Flash != 0 && k.Device != 0 }
+func (d *Demand) usesDevices(k *Machine) bool { return d.FlashStoredBytes != 0 && k.DeviceBytes != 0 }
 
 func (d *Demand) foregroundDeviceUse(serve, take float64, k *Machine, mark float64) (iops, bandwidth float64) {
 	reads, writes := d.IndexPages(serve, take, mark)
-	w := deviceWork{serve*d.FlashReads + reads, serve*d.FlashTouched + reads, take * d.FlashBytes, take*d.SyncWrites + writes}
-	return d.deviceUse(w, k, mark)
+	w := deviceWork{serve*d.FlashReads + reads, serve*d.FlashReadPagesPerSec + reads,
+		take * d.FlashWriteBytesPerSec, take*d.SyncWrites + writes}
+	return d.deviceUtilization(w, k, mark)
 }
 
 func (d *Demand) migrationDeviceUse(k *Machine, mark float64) (iops, bandwidth float64) {
-	if d.Body > 0 {
-		index := d.FlashIndex / IOUnit / d.Body // a rebuild reads and writes each page of an index once
-		return d.deviceUse(deviceWork{d.flashRecords/d.Body + index, d.flashPages/d.Body + index, d.Flash / d.Body, index}, k, mark)
+	if d.BodyBytes > 0 {
+		index := d.FlashIndex / IOUnit / d.BodyBytes // a rebuild reads and writes each page of an index once
+		return d.deviceUtilization(deviceWork{d.flashRecords/d.BodyBytes + index, d.flashPages/d.BodyBytes + index,
+			d.FlashStoredBytes / d.BodyBytes, index}, k, mark)
 	}
 	return 0, 0
 }
@@ -213,10 +215,12 @@ func (d *Demand) migrationDeviceUse(k *Machine, mark float64) (iops, bandwidth f
 // deviceWork counts reads, the pages that they touch, bytes written in blocks and writes of single pages, per second.
 type deviceWork struct{ reads, pages, bytes, syncs float64 }
 
-func (d *Demand) deviceUse(w deviceWork, k *Machine, mark float64) (iops, bandwidth float64) {
+func (d *Demand) deviceUtilization(w deviceWork, k *Machine, mark float64) (iops, bandwidth float64) {
 	written := w.bytes * model.WriteAmplification(mark)
-	iops = catalog.MixedUse((w.reads+written/k.BlockBytes)/k.ReadIOPS, (written/k.BlockBytes+w.syncs)/k.WriteIOPS, k.Interference)
-	bandwidth = catalog.MixedUse((w.pages*IOUnit+written)/k.ReadBytes, (written+w.syncs*IOUnit)/k.WriteBytes, k.Interference)
+	iops = catalog.MixedIOUtilization((w.reads+written/k.BlockBytes)/k.ReadIOPS,
+		(written/k.BlockBytes+w.syncs)/k.WriteIOPS, k.ReadWriteContention)
+	bandwidth = catalog.MixedIOUtilization((w.pages*IOUnit+written)/k.ReadBytesPerSec,
+		(written+w.syncs*IOUnit)/k.WriteBytesPerSec, k.ReadWriteContention)
 	return iops / d.Limits.IOPS, bandwidth / d.Limits.Bandwidth
 }
 

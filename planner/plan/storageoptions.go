@@ -17,19 +17,19 @@ type storageOptionDemand struct {
 	compressCores, decompressCores float64
 	// recompressTime is the CPU seconds that compression adds to the migration of one replica, on the reference machine.
 	recompressTime float64
-	// compressedBody is Demand.Body after compression.
+	// compressedBody is Demand.BodyBytes after compression.
 	compressedBody float64
 }
 
 // addStorageOptions adds the load of a namespace's storage options. body is the size of its mean record.
 func (d *Demand) addStorageOptions(n *requirements.Namespace, body float64, l flashLoad, at valueResolver) {
-	d.compressedBody += l.stored * body * n.StoredShare(at)
+	d.compressedBody += l.stored * body * n.CompressedShare(at)
 	if _, ok := d.Store.(store.FlashIndexer); ok && n.FlashIndex {
 		d.indexedReads += l.reads * l.peak
 		d.indexedWrites += (l.puts + l.deletes) * l.peak
 		d.averageIndexedWrites += (l.puts + l.deletes) * l.growth
 	}
-	if s, ok := d.Store.(store.SpaceSaver); ok && n.Compression != "" {
+	if s, ok := d.Store.(store.Compressor); ok && n.Compression != "" {
 		cost := s.CompressionCPU(n.Compression)
 		d.compressCores += l.puts * l.peak * body * cost.Write
 		d.decompressCores += l.reads * l.peak * body * cost.Read
@@ -53,7 +53,7 @@ func (d *Demand) IndexPages(serve, take, mark float64) (reads, writes float64) {
 func (d *Demand) storageOptionCores(serve, take float64, k *Machine) float64 {
 	cores := (serve*d.decompressCores + take*d.compressCores) * k.relativeCPUTime
 	if d.FlashIndex > 0 {
-		reads, writes := d.IndexPages(serve, take, d.traits.Limits.MinMark)
+		reads, writes := d.IndexPages(serve, take, d.traits.Limits.MinLowWaterMark)
 		cores += (reads + writes) * k.DeviceCPU
 	}
 	return cores
@@ -67,5 +67,5 @@ func (d *Demand) recompressCPU(k *Machine) float64 {
 // recordFill returns the share of a node's device space that its records fill, not counting the space for indexes.
 // stored is the node's share of the data.
 func (d *Demand) recordFill(stored float64, k *Machine) float64 {
-	return stored * d.Flash / max(k.Device-stored*d.FlashIndex, 1)
+	return stored * d.FlashStoredBytes / max(k.DeviceBytes-stored*d.FlashIndex, 1)
 }

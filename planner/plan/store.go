@@ -19,7 +19,7 @@ func chooseStore(input *Input) (store.Store, *model.Model, error) {
 	if id.Name == "" && mo != nil {
 		id.Name = mo.Store
 	}
-	if today := input.Requirements.Today.Store; mo != nil && mo.Store == id.Name && mo.StoreVersion != "" {
+	if today := input.Requirements.CurrentCluster.Store; mo != nil && mo.Store == id.Name && mo.StoreVersion != "" {
 		id.Version = cmp.Or(id.Version, mo.StoreVersion)
 	} else if today.Name == id.Name {
 		id.Version = cmp.Or(id.Version, today.Version)
@@ -75,26 +75,28 @@ func (input *Input) AllStores() (list []store.Store) {
 func (pl *Planner) Replicates() bool { return store.Replicates(pl.Store) }
 
 // recordSize returns the size of a namespace's record with the given value size.
-func (d *Demand) recordSize(n *requirements.Namespace, value float64, at valueResolver) store.Size {
-	r := n.Record(value, at)
+func (d *Demand) recordSize(n *requirements.Namespace, value float64, at valueResolver) store.RecordSize {
+	r := n.RecordShape(value, at)
 	if d.traits.Storage.StoredKeys {
-		r.Key = n.KeyBytes(at)
+		r.KeyBytes = n.KeyBytes(at)
 	}
 	size := d.Store.RecordSize(r, n.ExpiringShare())
-	if f := n.Observed.SizeFactor; f > 0 && d.runsToday() {
+	if f := n.Observed.SizeFactor; f > 0 && d.plansCurrentStore() {
 		size.Memory, size.Flash = f*size.Memory, f*size.Flash
 	}
-	if s, ok := d.Store.(store.SpaceSaver); ok && n.Compression != "" {
-		return s.Compress(size, n.StoredShare(at))
+	if s, ok := d.Store.(store.Compressor); ok && n.Compression != "" {
+		return s.Compress(size, n.CompressedShare(at))
 	}
 	return size
 }
 
-// runsToday reports whether the planned store is the one that was observed, in any version.
-func (d *Demand) runsToday() bool { return d.Req.Today.Store.Name == d.Store.ID().Name }
+// plansCurrentStore reports whether the planned store is the one that was observed, in any version.
+func (d *Demand) plansCurrentStore() bool {
+	return d.Req.CurrentCluster.Store.Name == d.Store.ID().Name
+}
 
-// SimpleCommand is the execution time of GET or SET in seconds. The model's costs include it.
-const SimpleCommand = 1e-6
+// SimpleCommandSeconds is the execution time of GET or SET in seconds. The model's costs include it.
+const SimpleCommandSeconds = 1e-6
 
 // applyStoreLimits combines the limits of the requirements with those of the store.
 func (d *Demand) applyStoreLimits() {
@@ -107,7 +109,7 @@ func (d *Demand) applyStoreLimits() {
 		d.maxShardSize = d.Req.Store.MaxShardSize
 	}
 	d.limitsManagedShards = !d.Req.IsAssumed(nil, requirements.KeyShardSize)
-	if d.Memory > 0 && limits.MemoryFill > 0 {
+	if d.MemoryBytes > 0 && limits.MemoryFill > 0 {
 		d.Limits.Memory = min(d.Limits.Memory, limits.MemoryFill)
 	}
 }
@@ -116,55 +118,56 @@ func (d *Demand) applyStoreLimits() {
 func (pl *Planner) NeedsLicense(l Layout) bool {
 	s, ok := pl.Store.(store.Licensor)
 	return ok && s.NeedsLicense(&store.Cluster{Requirements: pl.Req, Nodes: l.Nodes, Copies: l.Copies, Racks: l.Racks,
-		Total: store.Usage{Memory: pl.Base.Memory, Flash: pl.Base.Flash}, Namespaces: make([]store.Usage, len(pl.Req.Namespaces))})
+		Total:      store.Usage{Memory: pl.MedianDemand.MemoryBytes, Flash: pl.MedianDemand.FlashStoredBytes},
+		Namespaces: make([]store.Usage, len(pl.Req.Namespaces))})
 }
 
 // Pod returns the Kubernetes resources of one process of a feasible choice. The pods get the memory that the
 // configuration uses, and a quarter of the system's reserve for their own overhead.
 func (pl *Planner) Pod(c *Choice) *planfile.Pod {
 	const cpuShare, mib = 0.85, 1 << 20 // the rest of the CPU is for the kubelet and other pods
-	k, pods := pl.MedianMachine(c.Kind), 1.0
+	k, pods := pl.MedianMachine(c.MachineType), 1.0
 	if s := pl.Sharding(c); s != nil {
 		pods = float64(s.Processes)
 	}
-	memory := (3*pl.Base.Usable(&k) + k.RAM) / 4
+	memory := (3*pl.MedianDemand.UsableMemory(&k) + k.RAM) / 4
 	return &planfile.Pod{PerServer: int(pods), CPU: math.Floor(100*cpuShare*k.VCPU/pods) / 100,
 		MemoryBytes: math.Floor(memory/pods/mib) * mib}
 }
 
 // StoreCluster converts a feasible choice to the description from which its store builds a configuration.
 func (pl *Planner) StoreCluster(c *Choice) *store.Cluster {
-	k, s := pl.MedianMachine(c.Kind), pl.Shapes.Of(c.Layout)
+	k, s := pl.MedianMachine(c.MachineType), pl.Shapes.Of(c.Layout)
 	usage := func(d *Demand) store.Usage {
-		return store.Usage{Index: d.Index, Memory: d.Memory, Flash: d.Flash, FlashIndex: d.FlashIndex}
+		return store.Usage{Index: d.IndexBytes, Memory: d.MemoryBytes, Flash: d.FlashStoredBytes, FlashIndex: d.FlashIndex}
 	}
 	out := &store.Cluster{
-		Requirements: pl.Req,
-		Model:        pl.Model,
-		Type:         c.Kind,
-		Nodes:        s.Nodes,
-		Copies:       s.Copies,
-		Racks:        s.Racks,
-		Total:        usage(pl.Base.On(s, &k)),
-		Memory:       pl.Base.Usable(&k),
-		Mark:         c.Loads.Mark,
-		MaxShare:     pl.Base.MaxStored(s),
-		MigrateRate:  pl.rebuildRate(c),
-		Sharding:     pl.Sharding(c),
+		Requirements:     pl.Req,
+		Model:            pl.Model,
+		Type:             c.MachineType,
+		Nodes:            s.Nodes,
+		Copies:           s.Copies,
+		Racks:            s.Racks,
+		Total:            usage(pl.MedianDemand.WithDeadRecordsOn(s, &k)),
+		UsableMemory:     pl.MedianDemand.UsableMemory(&k),
+		LowWaterMark:     c.Loads.LowWaterMark,
+		FullestNodeShare: pl.MedianDemand.MaxFullestNodeShare(s),
+		MigrateRate:      pl.rebuildRate(c),
+		Sharding:         pl.Sharding(c),
 	}
 	if out.Total.Flash > 0 {
-		out.DeviceFill = pl.Base.On(s, &k).recordFill(out.MaxShare, &k)
+		out.DeviceFill = pl.MedianDemand.WithDeadRecordsOn(s, &k).recordFill(out.FullestNodeShare, &k)
 	}
 	if out.Sharding != nil {
 		out.Sharding.Placement = s.Placement
 	}
 	for i := range pl.Req.Namespaces {
 		own := NamespaceDemand(pl.Req, pl.Store, &pl.Req.Namespaces[i])
-		flash := own.Flash
+		flash := own.FlashStoredBytes
 		// The writes of all namespaces overwrite the shared devices, so dead records are counted with the totals.
-		own.Flash, own.averageFlashWrites = pl.Base.Flash, pl.Base.averageFlashWrites
-		u := usage(own.On(s, &k))
-		u.Flash += flash - own.Flash
+		own.FlashStoredBytes, own.averageFlashWrites = pl.MedianDemand.FlashStoredBytes, pl.MedianDemand.averageFlashWrites
+		u := usage(own.WithDeadRecordsOn(s, &k))
+		u.Flash += flash - own.FlashStoredBytes
 		out.Namespaces = append(out.Namespaces, u)
 	}
 	return out
@@ -176,12 +179,12 @@ func (pl *Planner) rebuildRate(c *Choice) (rate float64) {
 	failover := pl.Model.Failover.P50
 	s := pl.Shapes.Of(c.Layout)
 	for i := range planfile.NumStates {
-		seconds := c.Loads.Rebuild[i] - failover
-		if target := pl.Req.Targets.Rebuild - failover - pl.Base.rebuildWait(s, &s.States[i]); target > 0 {
+		seconds := c.Loads.RebuildSec[i] - failover
+		if target := pl.Req.Targets.Rebuild - failover - pl.MedianDemand.rebuildWait(s, &s.States[i]); target > 0 {
 			seconds = min(seconds, target)
 		}
 		if seconds > 0 {
-			rate = max(rate, s.States[i].Send*pl.rebuildBytes()/seconds)
+			rate = max(rate, s.States[i].RebuildSendShare*pl.rebuildBytes()/seconds)
 		}
 	}
 	return rate

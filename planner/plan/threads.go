@@ -8,7 +8,7 @@ import (
 
 // ServiceThreads returns the threads with which a managed service runs the store on a type, or nil if
 // store.io-threads applies.
-func (in *Inputs) ServiceThreads(t *catalog.Type) *catalog.IOThreads {
+func (in *Inputs) ServiceThreads(t *catalog.MachineType) *catalog.IOThreads {
 	if !t.Managed() {
 		return nil
 	}
@@ -24,41 +24,41 @@ func (in *Inputs) ServiceThreads(t *catalog.Type) *catalog.IOThreads {
 }
 
 // processOn returns the process of a sharded store as the machine runs it.
-func (d *Demand) processOn(k *Machine) store.Process {
+func (d *Demand) processOn(k *Machine) store.ProcessCPUModel {
 	p := d.process
 	if io := k.serviceIO; io != nil {
-		p.Threads, p.MainCommands, p.MainBatches = io.Threads, io.MainCommands, io.MainBatches
-		p.Blocking = false
+		p.Threads, p.MainCommandShare, p.MainBatchShare = io.Threads, io.MainCommandShare, io.MainBatchShare
+		p.MainThreadBlocks = false
 		p.SerialPipelines = true // the published gains are those of clients without pipelining
 	}
 	return p
 }
 
 // usableThreads returns the threads of a process on a machine, which runs at most one per vCPU.
-func usableThreads(p *store.Process, k *Machine) int {
+func usableThreads(p *store.ProcessCPUModel, k *Machine) int {
 	return int(max(min(float64(p.Threads), k.VCPU), 1))
 }
 
 // mainCommandShare returns the share of the commands' CPU time that stays on the main thread, at the given rates.
-func mainCommandShare(p *store.Process, batches, commands float64) float64 {
+func mainCommandShare(p *store.ProcessCPUModel, batches, commands float64) float64 {
 	if !p.SerialPipelines || commands <= 0 {
-		return p.MainCommands
+		return p.MainCommandShare
 	}
-	return 1 - (1-p.MainCommands)*batches/commands
+	return 1 - (1-p.MainCommandShare)*batches/commands
 }
 
-// ExceededCores detects a feasible choice that depends on more cores per node than the store was ever measured with.
+// MeasuredCoresIfExceeded detects a feasible choice that depends on more cores per node than the store was ever measured with.
 // It returns the highest measured core count if nodes of that size would exceed their CPU limit, and otherwise 0.
-func (pl *Planner) ExceededCores(c *Choice) float64 {
-	measured := max(pl.Model.Measured.NodeCores, pl.Store.Traits().Limits.MeasuredCores)
-	k := pl.MedianMachine(c.Kind)
+func (pl *Planner) MeasuredCoresIfExceeded(c *Choice) float64 {
+	measured := max(pl.Model.MeasuredRange.NodeCores, pl.Store.Traits().Limits.MeasuredCores)
+	k := pl.MedianMachine(c.MachineType)
 	if measured == 0 || k.VCPU <= measured {
 		return 0
 	}
 	k.VCPU = measured
 	var l Loads
-	EvaluateStates(pl.Shapes.Of(c.Layout), &pl.Base, &k, &l)
-	if l.Highest(planfile.CPU) <= 1+Tolerance {
+	EvaluateStates(pl.Shapes.Of(c.Layout), &pl.MedianDemand, &k, &l)
+	if l.Highest(planfile.CPU) <= 1+UtilizationEpsilon {
 		return 0
 	}
 	return measured

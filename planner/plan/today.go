@@ -12,98 +12,101 @@ import (
 	"headroom/planner/store"
 )
 
-// Current is the cluster that runs today, with every input at its median.
-type Current struct {
+// CurrentCluster is the cluster that runs today, with every input at its median.
+type CurrentCluster struct {
 	*Inputs
-	Kind    catalog.Type // unknown specifications are NaN
-	Machine Machine      // an unknown network or CPU is infinite
-	Shape   *Shape
-	// Small reports that limits.memory-reserve exceeds a quarter of the machine's memory, so only a quarter is
+	MachineType catalog.MachineType // unknown specifications are NaN
+	Machine     Machine             // an unknown network or CPU is infinite
+	Shape       *Shape
+	// HasSmallMemory reports that limits.memory-reserve exceeds a quarter of the machine's memory, so only a quarter is
 	// reserved.
-	Small bool
+	HasSmallMemory bool
 }
 
-// Current resolves today's cluster, which must have at most MaxNodes servers. r is the user's requirements, before they
+// ResolveCurrentCluster resolves today's cluster, which must have at most MaxNodes servers. r is the user's requirements, before they
 // were adapted to the planned store. If today's store is unknown, the planned store is used instead.
-func (pl *Planner) Current(r *requirements.Requirements) *Current {
-	t, s, mo := &pl.Today, cmp.Or(pl.TodayStore, pl.Store), pl.Model
+func (pl *Planner) ResolveCurrentCluster(r *requirements.Requirements) *CurrentCluster {
+	t, s, mo := &pl.CurrentCluster, cmp.Or(pl.CurrentStore, pl.Store), pl.Model
 	if s.ID().Name != pl.Store.ID().Name {
 		mo = s.Defaults()
 	}
-	r = store.Adapt(s, r)
-	r.Horizon, r.Targets.Rebuild, r.Redundancy.FillDelay, r.Cache.Full = 0, 0, 0, pl.Req.Cache.Full
-	c := &Current{Kind: pl.todayMachine()}
-	c.Small = !c.Kind.Managed() && c.Kind.ReservedMemory > 0
+	r = store.AdaptRequirements(s, r)
+	r.HorizonMonths, r.Targets.Rebuild, r.Redundancy.FillDelay, r.Cache.Full = 0, 0, 0, pl.Req.Cache.Full
+	c := &CurrentCluster{MachineType: pl.currentMachineType()}
+	c.HasSmallMemory = !c.MachineType.Managed() && c.MachineType.ReservedMemoryShare > 0
 	c.Inputs = NewInputs(r, s, mo)
-	c.Machine = c.MedianMachine(&c.Kind)
-	for _, v := range []*float64{&c.Machine.Network, &c.Machine.VCPU} {
+	c.Machine = c.MedianMachine(&c.MachineType)
+	for _, v := range []*float64{&c.Machine.NetworkBytesPerSec, &c.Machine.VCPU} {
 		if math.IsNaN(*v) {
 			*v = math.Inf(1)
 		}
 	}
 	l := Layout{Nodes: t.Servers, Copies: cmp.Or(t.Copies, r.Redundancy.Copies[0]), Racks: 1, FailNodes: max(r.Redundancy.FailNodes, 1)}
-	c.Shape = pl.shapeCache.For(s).Of(s.Topology().Existing(l, t))
+	c.Shape = pl.shapeCache.For(s).Of(s.Topology().ExistingLayout(l, t))
 	return c
 }
 
-// todayMachine returns the machine type of today's servers. Unknown specifications are NaN.
-func (pl *Planner) todayMachine() catalog.Type {
+// currentMachineType returns the machine type of today's servers. Unknown specifications are NaN.
+func (pl *Planner) currentMachineType() catalog.MachineType {
 	const maxReserve = 0.25
 	nan := math.NaN()
-	t := catalog.Type{
-		VCPU: cmp.Or(pl.Today.VCPU, nan), RAMBytes: cmp.Or(pl.Today.Memory, nan), NetBase: nan, NetBurst: nan, DWPD: nan,
+	t := catalog.MachineType{
+		VCPU: cmp.Or(pl.CurrentCluster.VCPU, nan), RAMBytes: cmp.Or(pl.CurrentCluster.Memory, nan),
+		BaselineBandwidth: nan, BurstBandwidth: nan, DWPD: nan,
 		USDPerHour1Yr: nan, USDPerHour3Yr: nan, USDPerHourSpot: nan,
 		Confidence: catalog.Measured,
 	}
-	if pl.TodayType != nil {
-		t = *pl.TodayType
+	if pl.CurrentType != nil {
+		t = *pl.CurrentType
 	}
 	if maxReserve*t.RAMBytes < pl.Req.Limits.MemoryReserve.P50 && !t.Managed() {
-		t.ReservedMemory = maxReserve
+		t.ReservedMemoryShare = maxReserve
 	}
 	return t
 }
 
-// Average is the modeled resource use at the average rates.
-type Average struct {
-	Demand   Demand
-	Cores    float64 // the cores that the busiest process uses
-	Commands float64 // the part of Cores that is the observed time in commands
-	Network  float64 // bytes per second of the busiest server, in the busier direction
+// AverageUsage is the modeled resource use at the average rates.
+type AverageUsage struct {
+	Demand       Demand
+	Cores        float64 // the cores that the busiest process uses
+	CommandCores float64 // the part of Cores that is the observed time in commands
+	Network      float64 // bytes per second of the busiest server, in the busier direction
 }
 
-// Average returns the resource use at factor times the average rates. It ignores any observed peak of the data size.
-func (c *Current) Average(factor float64) Average {
+// AverageUsage returns the resource use at factor times the average rates. It ignores any observed peak of the data size.
+func (c *CurrentCluster) AverageUsage(factor float64) AverageUsage {
 	r := c.Req.Clone()
 	for i := range r.Namespaces {
-		r.Namespaces[i].PeakFactor, r.Namespaces[i].Observed.DataPeak = model.Point(1), 0
+		r.Namespaces[i].PeakFactor, r.Namespaces[i].Observed.DataPeakFactor = model.Exact(1), 0
 	}
-	a := Average{Demand: Resolve(r, c.Store, P50, 0).Scaled(1, factor)}
+	a := AverageUsage{Demand: ResolveDemand(r, c.Store, P50, 0).Scaled(1, factor)}
 	d := &a.Demand
 	k := &c.Machine
 	healthy := &c.Shape.States[planfile.Healthy]
 	in, out := d.networkLoad(c.Shape, healthy, k)
 	a.Network = max(in, out)
-	a.Cores, a.Commands = d.server.busiestProcessCores(c.Shape, d, k)
+	a.Cores, a.CommandCores = d.server.busiestProcessCores(c.Shape, d, k)
 	return a
 }
 
 // KnowsCPULimit reports whether enough is known about the servers to evaluate their CPU.
-func (c *Current) KnowsCPULimit() bool { return serverModelOf(c.Store).knowsCPULimit(&c.Kind) }
+func (c *CurrentCluster) KnowsCPULimit() bool {
+	return serverModelOf(c.Store).knowsCPULimit(&c.MachineType)
+}
 
 // impliedCopies infers the replication factor of today's sharded cluster from its numbers of servers and shards,
 // assuming one process per server. It returns zero if it cannot. Self-managed servers may run several processes each, so
 // their number is weaker evidence than that of managed nodes.
 func (pl *Planner) impliedCopies() int {
-	t, least, most := &pl.Today, pl.Req.Redundancy.Copies[0], 3
+	t, least, most := &pl.CurrentCluster, pl.Req.Redundancy.Copies[0], 3
 	n := t.Servers / pl.Req.Redundancy.Sites
-	if pl.TodayService != "" {
+	if pl.CurrentService != "" {
 		most = 6
 	}
-	if t.Shards > 0 && (pl.TodayService != "" || n/t.Shards > least) {
+	if t.Shards > 0 && (pl.CurrentService != "" || n/t.Shards > least) {
 		return max(n/t.Shards, 1)
 	}
-	if _, ok := pl.TodayStore.(store.Sharder); ok && t.Shards == 0 {
+	if _, ok := pl.CurrentStore.(store.Sharder); ok && t.Shards == 0 {
 		for copies := least; copies <= min(n, most); copies++ {
 			if n%copies == 0 {
 				return copies
@@ -113,20 +116,20 @@ func (pl *Planner) impliedCopies() int {
 	return 0
 }
 
-// relaxForToday drops the default safety margins, on shard size and on memory, that today's cluster runs without. r is
+// relaxDefaultMargins drops the default safety margins, on shard size and on memory, that today's cluster runs without. r is
 // the user's requirements.
-func (pl *Planner) relaxForToday(r *requirements.Requirements) {
-	t, s := &pl.Today, pl.TodayStore
+func (pl *Planner) relaxDefaultMargins(r *requirements.Requirements) {
+	t, s := &pl.CurrentCluster, pl.CurrentStore
 	if s == nil || t.Servers == 0 || t.Servers > MaxNodes || !s.Traits().Storage.Eviction {
 		return
 	}
 	evaluate := func(r *requirements.Requirements) (*Shape, [planfile.NumResources]float64) {
-		c, l := pl.Current(r), &Loads{}
+		c, l := pl.ResolveCurrentCluster(r), &Loads{}
 		EvaluateStates(c.Shape, new(c.demand(c.Median())), &c.Machine, l)
-		use := l.Use[planfile.Healthy]
+		use := l.Utilization[planfile.Healthy]
 		if !t.Evicting {
 			use[planfile.Memory] = l.Highest(planfile.Memory)
-		} else if t.Watched == 0 && pl.Req.Cache.Full && pl.TodayType != nil { // its maxmemory is assumed to leave space for forks
+		} else if t.WatchedSeconds == 0 && pl.Req.Cache.Full && pl.CurrentType != nil { // its maxmemory is assumed to leave space for forks
 			use[planfile.Memory] = c.memoryQuantile((1 + r.Probability) / 2)
 		}
 		return c.Shape, use
@@ -135,7 +138,7 @@ func (pl *Planner) relaxForToday(r *requirements.Requirements) {
 	if r.IsAssumed(nil, requirements.KeyShardSize) && (shape.Shards.Count == 1 || use[planfile.ShardSize] > 1) {
 		pl.Req.Store.MaxShardSize = 0
 	}
-	isCache := r.CanKeepEvicting() && !r.EvictsQueue() || t.Watched == 0 && (r.Store.EvictsAnyKey() || !s.Traits().Storage.Snapshots)
+	isCache := r.CanKeepEvicting() && !r.EvictsQueue() || t.WatchedSeconds == 0 && (r.Store.EvictsAnyKey() || !s.Traits().Storage.Snapshots)
 	if !isCache || !t.Evicting && !(use[planfile.Memory] > 1) || r.Targets.HitRatio > 0 || r.DataScale() > 1 ||
 		!r.IsAssumed(nil, "cache.full") || !r.IsAssumed(nil, "limits.memory") {
 		return
@@ -153,15 +156,15 @@ func (pl *Planner) relaxForToday(r *requirements.Requirements) {
 		}
 		r.ScaleRecords(f)
 		pl.Req.ScaleRecords(f)
-		pl.Evicted = 1 - (1-pl.Evicted)*f
+		pl.EvictedShare = 1 - (1-pl.EvictedShare)*f
 	}
 }
 
 // memoryQuantile returns a quantile of the highest memory utilization in any state.
-func (c *Current) memoryQuantile(q float64) float64 {
+func (c *CurrentCluster) memoryQuantile(q float64) float64 {
 	var list []float64
 	d, l := c.monteCarloSamples(), &Loads{}
-	for i, k := range c.Machines(&c.Kind, d) {
+	for i, k := range c.Machines(&c.MachineType, d) {
 		EvaluateStates(c.Shape, &d.Demands[i], &k, l)
 		list = append(list, l.Highest(planfile.Memory))
 	}
@@ -169,28 +172,28 @@ func (c *Current) memoryQuantile(q float64) float64 {
 	return list[int(q*float64(len(list)-1))]
 }
 
-// applyMeasuredCPU sets CPUGap if today's servers use more CPU time than the model predicts, and raises default costs
+// applyMeasuredCPU sets MeasuredCPUFactor if today's servers use more CPU time than the model predicts, and raises default costs
 // accordingly. It never lowers them, because today's processor may be faster than the planned one.
 func (pl *Planner) applyMeasuredCPU() {
 	// Below minCores, idle work and monitoring dominate the measurement.
 	const minCores, minGap, maxGap = 0.1, 1.1, 20
-	t := &pl.Today
-	if pl.TodayStore == nil || t.Servers == 0 || t.Servers > MaxNodes || t.CPUUsed < minCores || t.Watched == 0 {
+	t := &pl.CurrentCluster
+	if pl.CurrentStore == nil || t.Servers == 0 || t.Servers > MaxNodes || t.CPUUsed < minCores || t.WatchedSeconds == 0 {
 		return
 	}
-	if !store.SameFamily(pl.TodayStore, pl.Store) {
+	if !store.SameFamily(pl.CurrentStore, pl.Store) {
 		return
 	}
-	_, rate := pl.Req.Volume()
+	_, rate := pl.Req.DataSizeAndRate()
 	if rate == 0 || t.MeasuredData > 0 && t.MeasuredRate == 0 {
 		return
 	}
-	a := pl.Current(pl.Req).Average(cmp.Or(t.MeasuredRate, rate) / rate)
-	pl.cpuRatio = (t.CPUUsed - a.Commands) / (a.Cores - a.Commands)
+	a := pl.ResolveCurrentCluster(pl.Req).AverageUsage(cmp.Or(t.MeasuredRate, rate) / rate)
+	pl.cpuRatio = (t.CPUUsed - a.CommandCores) / (a.Cores - a.CommandCores)
 	if pl.cpuRatio > minGap {
-		pl.CPUGap = min(pl.cpuRatio, maxGap)
+		pl.MeasuredCPUFactor = min(pl.cpuRatio, maxGap)
 		if pl.Model.UsesDefaultCPU() {
-			pl.Inputs = NewInputs(pl.Req, pl.Store, pl.Model.ScaleCPU(pl.CPUGap))
+			pl.Inputs = NewInputs(pl.Req, pl.Store, pl.Model.ScaleCPU(pl.MeasuredCPUFactor))
 		}
 	}
 }

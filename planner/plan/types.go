@@ -15,11 +15,11 @@ import (
 
 // availableTypes returns types or, if that is nil, the types of the catalogs that the requirements name.
 // Only the prices of the required region remain.
-func availableTypes(r *requirements.Requirements, types []catalog.Type) (_ []catalog.Type, err error) {
+func availableTypes(r *requirements.Requirements, types []catalog.MachineType) (_ []catalog.MachineType, err error) {
 	if types == nil {
 		files := r.Catalogs
 		if len(files) == 0 {
-			files = catalog.Default()
+			files = catalog.DefaultNames()
 		}
 		types, err = catalog.LoadRegion(files, r.Region)
 	}
@@ -32,21 +32,21 @@ func availableTypes(r *requirements.Requirements, types []catalog.Type) (_ []cat
 	return types, err
 }
 
-// withListedHost returns a copy of the model that spells the measured type as the catalogs do.
-func withListedHost(m *model.Model, listed []catalog.Type) *model.Model {
+// withCatalogHostName returns a copy of the model that spells the measured type as the catalogs do.
+func withCatalogHostName(m *model.Model, listed []catalog.MachineType) *model.Model {
 	c := *m
-	if i := catalog.Index(listed, m.Host.Type); i >= 0 {
-		c.Host.Type = listed[i].Machine()
+	if i := catalog.IndexOfType(listed, m.Host.Type); i >= 0 {
+		c.Host.Type = listed[i].MachineName()
 	}
 	return &c
 }
 
-// offeredWithDisks returns pl.Offered, with network disks attached to diskless machines if records are on flash.
-func (pl *Planner) offeredWithDisks() []catalog.Type {
+// offeredWithDisks returns pl.CatalogTypes, with network disks attached to diskless machines if records are on flash.
+func (pl *Planner) offeredWithDisks() []catalog.MachineType {
 	if pl.Req.OnFlash() {
-		return catalog.WithDisks(pl.Offered)
+		return catalog.WithDisks(pl.CatalogTypes)
 	}
-	return pl.Offered
+	return pl.CatalogTypes
 }
 
 // selectTypes sets the types that the requirements select, and the nodes of managed services that
@@ -54,7 +54,7 @@ func (pl *Planner) offeredWithDisks() []catalog.Type {
 func (pl *Planner) selectTypes() error {
 	r, types := pl.Req, pl.offeredWithDisks()
 	for _, p := range r.Types {
-		if !slices.ContainsFunc(types, func(t catalog.Type) bool { return t.Match([]string{p}) }) {
+		if !slices.ContainsFunc(types, func(t catalog.MachineType) bool { return t.Match([]string{p}) }) {
 			return fmt.Errorf("catalog.types: no type matches %q%s", p, typeHint(p, typeNames(types)))
 		}
 	}
@@ -62,20 +62,20 @@ func (pl *Planner) selectTypes() error {
 	if err != nil {
 		return err
 	}
-	provider, err := pl.selectedProvider(pl.Offered)
+	provider, err := pl.selectedProvider(pl.CatalogTypes)
 	if err != nil {
 		return err
 	}
 	pl.Types, pl.otherHostingTypes, pl.Provider = nil, nil, provider
-	compare := len(r.Types) == 0 || pl.TodayService != ""
+	compare := len(r.Types) == 0 || pl.CurrentService != ""
 	for _, t := range types {
 		// Machines without a provider are the user's own, which compete with any cloud.
 		if provider != "" && t.Provider != "" && t.Provider != provider {
 			continue
 		}
-		_, runs := t.EnginePrice(pl.Store.ID().Name)
+		_, runs := t.EnginePriceFactor(pl.Store.ID().Name)
 		t = pl.withStorePrices(t)
-		t.USDPerHour = t.Billed(r.Price)
+		t.USDPerHour = t.BilledUSDPerHour(r.Price)
 		switch {
 		case len(r.Types) > 0 && t.Match(r.Types), len(r.Types) == 0 && !t.Managed() && !t.OtherRegion:
 			pl.Types = append(pl.Types, t)
@@ -84,11 +84,11 @@ func (pl *Planner) selectTypes() error {
 		}
 	}
 	// The profile of a network disk does not describe local devices.
-	if _, d := pl.Model.PlanDevice(); d.Network {
-		pl.Types = matchingOrAll(pl.Types, func(t catalog.Type) bool { return t.Volume != nil })
+	if _, d := pl.Model.PlanDevice(); d.IsNetworkDisk {
+		pl.Types = matchingOrAll(pl.Types, func(t catalog.MachineType) bool { return t.Volume != nil })
 	}
 	pl.selectHosting()
-	if len(pl.Types) == 0 && len(pl.Offered) > 0 {
+	if len(pl.Types) == 0 && len(pl.CatalogTypes) > 0 {
 		return fmt.Errorf("none of the selected server types is available for %s on %s; check catalog.files, catalog.types and catalog.provider",
 			pl.Store.ID().Title(), cmp.Or(catalog.ProviderTitle(provider), "any provider"))
 	}
@@ -99,31 +99,34 @@ func (pl *Planner) selectTypes() error {
 // other types. Nodes with data tiering are searched only if today's nodes have it, or if no other type is selected.
 func (pl *Planner) selectHosting() {
 	r := pl.Req
-	staysManaged := r.Provider != requirements.AllProviders && pl.TodayService != "" &&
-		slices.ContainsFunc(pl.Offered, func(t catalog.Type) bool { return t.Service == pl.TodayService })
+	staysManaged := r.Provider != requirements.AllProviders && pl.CurrentService != "" &&
+		slices.ContainsFunc(pl.CatalogTypes, func(t catalog.MachineType) bool { return t.Service == pl.CurrentService })
 	if len(r.Types) == 0 && len(pl.otherHostingTypes) > 0 && (len(pl.Types) == 0 || staysManaged) {
 		pl.Types, pl.otherHostingTypes = pl.otherHostingTypes, pl.Types
-	} else if slices.ContainsFunc(pl.Types, func(t catalog.Type) bool { return t.Managed() }) {
+	} else if slices.ContainsFunc(pl.Types, func(t catalog.MachineType) bool { return t.Managed() }) {
 		pl.otherHostingTypes = nil
 	}
-	pl.Types = matchingOrAll(pl.Types, func(t catalog.Type) bool {
-		return cmp.Or(r.Kept.Device, t.DeviceClass()) == t.DeviceClass() && cmp.Or(r.Kept.Service, t.Service) == t.Service
+	pl.Types = matchingOrAll(pl.Types, func(t catalog.MachineType) bool {
+		return cmp.Or(r.PreservedProperties.Device, t.DeviceClass()) == t.DeviceClass() &&
+			cmp.Or(r.PreservedProperties.Service, t.Service) == t.Service
 	})
-	asToday := func(t catalog.Type) bool { return t.Tiered() == (pl.TodayType != nil && pl.TodayType.Tiered()) }
+	asToday := func(t catalog.MachineType) bool {
+		return t.HasDataTiering() == (pl.CurrentType != nil && pl.CurrentType.HasDataTiering())
+	}
 	pl.Types, pl.otherHostingTypes = matchingOrAll(pl.Types, asToday), matchingOrAll(pl.otherHostingTypes, asToday)
 }
 
 // matchingOrAll returns the types that match, or all types if none does.
-func matchingOrAll(types []catalog.Type, match func(catalog.Type) bool) []catalog.Type {
+func matchingOrAll(types []catalog.MachineType, match func(catalog.MachineType) bool) []catalog.MachineType {
 	if !slices.ContainsFunc(types, match) {
 		return types
 	}
-	return slices.DeleteFunc(slices.Clone(types), func(t catalog.Type) bool { return !match(t) })
+	return slices.DeleteFunc(slices.Clone(types), func(t catalog.MachineType) bool { return !match(t) })
 }
 
 // selectedProvider returns the only provider to consider, or "" for all. Unless the requirements name a provider,
 // a region or machine types, the result is the provider of today's machine type.
-func (pl *Planner) selectedProvider(types []catalog.Type) (string, error) {
+func (pl *Planner) selectedProvider(types []catalog.MachineType) (string, error) {
 	var known []string
 	for i := range types {
 		if p := types[i].Provider; p != "" && !slices.Contains(known, p) {
@@ -133,8 +136,8 @@ func (pl *Planner) selectedProvider(types []catalog.Type) (string, error) {
 	switch want := pl.Req.Provider; {
 	case pl.Req.Region != "":
 		return pl.regionProvider()
-	case want == "" && len(pl.Req.Types) == 0 && slices.Contains(known, pl.TodayProvider):
-		return pl.TodayProvider, nil
+	case want == "" && len(pl.Req.Types) == 0 && slices.Contains(known, pl.CurrentProvider):
+		return pl.CurrentProvider, nil
 	case want == "" || want == requirements.AllProviders:
 		return "", nil
 	case !slices.Contains(known, want):
@@ -144,7 +147,7 @@ func (pl *Planner) selectedProvider(types []catalog.Type) (string, error) {
 	return pl.Req.Provider, nil
 }
 
-func typeNames(types []catalog.Type) []string {
+func typeNames(types []catalog.MachineType) []string {
 	var names []string
 	for i := range types {
 		names = append(names, types[i].Name)
@@ -158,55 +161,55 @@ func typeHint(name string, names []string) string {
 	if len(names) <= few {
 		return "; the catalog has " + strings.Join(names, ", ")
 	}
-	if near := strict.Nearest(strings.TrimPrefix(name, "Standard_"), names); near != "" {
+	if near := strict.NearestName(strings.TrimPrefix(name, "Standard_"), names); near != "" {
 		return fmt.Sprintf(", did you mean %q?", near)
 	}
 	return "; headroom-planner catalog lists the types"
 }
 
-// resolveTodayType finds the machine type of the current cluster (today.type) in the catalogs. It
+// resolveCurrentType finds the machine type of the current cluster (today.type) in the catalogs. It
 // uses the catalog's price for those servers unless the requirements set today.usd-per-hour.
-func (pl *Planner) resolveTodayType() error {
-	today := &pl.Today
-	t, found := catalog.Find(pl.Offered, today.Type)
+func (pl *Planner) resolveCurrentType() error {
+	today := &pl.CurrentCluster
+	t, found := catalog.Find(pl.CatalogTypes, today.Type)
 	if !found && strings.Contains(today.Type, "+") {
-		t, found = catalog.Find(catalog.WithDisks(pl.Offered), today.Type)
+		t, found = catalog.Find(catalog.WithDisks(pl.CatalogTypes), today.Type)
 	}
 	switch {
-	case !found && (today.Type == "" || today.USD > 0):
-		pl.TodayProvider, pl.TodayService = catalog.Identify(today.Type)
+	case !found && (today.Type == "" || today.USDPerHour > 0):
+		pl.CurrentProvider, pl.CurrentService = catalog.IdentifyProvider(today.Type)
 		return nil
 	case !found:
 		// If the catalogs have types of the same size (the part after the last dot), suggest only those. A type of
 		// another size would be a misleading hint.
-		names, size := typeNames(pl.Offered), path.Ext(today.Type)
+		names, size := typeNames(pl.CatalogTypes), path.Ext(today.Type)
 		if slices.ContainsFunc(names, func(n string) bool { return path.Ext(n) == size }) {
 			names = slices.DeleteFunc(names, func(n string) bool { return path.Ext(n) != size })
 		}
 		hint := "give today.usd-per-hour, or add the type with --catalog"
-		if near := strict.Nearest(today.Type, names); near != "" {
+		if near := strict.NearestName(today.Type, names); near != "" {
 			hint = fmt.Sprintf("did you mean %q? Otherwise %s", near, hint)
 		}
 		return fmt.Errorf("today.type: the catalogs have no %q: %s", today.Type, hint)
 	}
 	t = t.InRegion(pl.Req.Region).ForVersion(today.Store.Name, today.Store.Version, pl.Now)
-	pl.TodayProvider, pl.TodayService = t.Provider, t.Service
-	pl.TodayType, today.Type = &t, t.Name
+	pl.CurrentProvider, pl.CurrentService = t.Provider, t.Service
+	pl.CurrentType, today.Type = &t, t.Name
 	if n := 1 + pl.Terms(&t).MinReplicas; today.Servers == 1 && n > 1 {
-		today.Servers, pl.Req.Today.Servers = n, n
+		today.Servers, pl.Req.CurrentCluster.Servers = n, n
 		pl.Req.Warnings = append(pl.Req.Warnings, fmt.Sprintf("one instance of %s consists of %d servers, which all count for today's cluster", t.Name, n))
 	}
-	if usd := t.Billed(pl.Req.Price) * float64(today.Servers); today.USD == 0 && usd > 0 {
-		today.USD = usd
+	if usd := t.BilledUSDPerHour(pl.Req.Price) * float64(today.Servers); today.USDPerHour == 0 && usd > 0 {
+		today.USDPerHour = usd
 	}
 	return nil
 }
 
 // FindType returns a type by name, at the requested price, whether or not the requirements select
 // it. For records on flash, a diskless machine gets the first network disk of its provider.
-func (pl *Planner) FindType(name string) (*catalog.Type, error) {
+func (pl *Planner) FindType(name string) (*catalog.MachineType, error) {
 	types := pl.offeredWithDisks()
-	i := catalog.Index(types, name)
+	i := catalog.IndexOfType(types, name)
 	if t := pl.existingType(); i < 0 && name == t.Name && t.VCPU > 0 && t.RAMBytes > 0 {
 		return t, nil
 	}
@@ -214,6 +217,6 @@ func (pl *Planner) FindType(name string) (*catalog.Type, error) {
 		return nil, fmt.Errorf("no server type %q in the catalog; headroom-planner catalog lists them", name)
 	}
 	t := pl.withStorePrices(types[i])
-	t.USDPerHour = t.Billed(pl.Req.Price)
+	t.USDPerHour = t.BilledUSDPerHour(pl.Req.Price)
 	return &t, nil
 }

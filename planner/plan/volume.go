@@ -26,14 +26,14 @@ const (
 	maxVolumeLowWaterMark = 0.5
 )
 
-// Provision gives a feasible candidate the cheapest volume found with which it stays feasible.
+// ProvisionVolume gives a feasible candidate the cheapest volume found with which it stays feasible.
 // If there is none, as can happen under a budget, the candidate becomes infeasible.
-func (pl *Planner) Provision(c *Candidate) {
-	if !c.Feasible || c.Kind.Volume == nil || !c.Kind.Volume.Unsized {
+func (pl *Planner) ProvisionVolume(c *Candidate) {
+	if !c.Feasible || c.MachineType.Volume == nil || !c.MachineType.Volume.Unsized {
 		return
 	}
 	var last attempt
-	s, unsized := pl.Shapes.Of(c.Layout), c.Machines()
+	s, unsized := pl.Shapes.Of(c.Layout), c.SampledMachines()
 	machines := make([]Machine, len(unsized)) // shared by the attempts
 	usual := func() []volumeRequirement { return pl.volumeRequirements(c, s, pl.volumeSampleShare()) }
 	largest := sync.OnceValue(func() []volumeRequirement { return pl.volumeRequirements(c, s, 1) })
@@ -41,12 +41,12 @@ func (pl *Planner) Provision(c *Candidate) {
 		needs  func() []volumeRequirement
 		margin float64
 	}{{usual, rebuildMargin}, {largest, rebuildMargin}, {largest, 4}, {largest, math.Inf(1)}} {
-		for _, t := range typesWithVolumes(c.Kind, try.needs(), try.margin) {
+		for _, t := range typesWithVolumes(c.MachineType, try.needs(), try.margin) {
 			sized := *c
-			sized.Kind = &t
-			sized.Machines = sync.OnceValue(func() []Machine { return withVolume(machines, unsized, &t) })
+			sized.MachineType = &t
+			sized.SampledMachines = sync.OnceValue(func() []Machine { return withVolume(machines, unsized, &t) })
 			k := pl.MedianMachine(&t)
-			a := pl.tryLayout(&sized.Choice, &k, sized.Machines, newSearchState())
+			a := pl.tryLayout(&sized.Choice, &k, sized.SampledMachines, newSearchState())
 			if a.shortfall <= 0 {
 				*c = sized
 				return
@@ -67,12 +67,13 @@ func (pl *Planner) volumeSampleShare() float64 { return 1 - (1-pl.Req.Probabilit
 // sampledDiskPrice is like minDiskPrice, but uses the Monte Carlo samples. It returns the price of the volume that
 // Provision would choose with a perfectly even placement.
 func (pl *Planner) sampledDiskPrice(c *Candidate) float64 {
-	if c.Kind.Volume == nil || c.Least == 0 {
+	if c.MachineType.Volume == nil || c.NodesLowerBound == 0 {
 		return 0
 	}
 	layout := c.Layout
-	layout.Nodes = c.Least
-	return DiskPrice(&typesWithVolumes(c.Kind, pl.volumeRequirements(c, pl.Shapes.Even(layout), pl.volumeSampleShare()), rebuildMargin)[0])
+	layout.Nodes = c.NodesLowerBound
+	return DiskPrice(&typesWithVolumes(c.MachineType, pl.volumeRequirements(c, pl.Shapes.Even(layout), pl.volumeSampleShare()),
+		rebuildMargin)[0])
 }
 
 // volumeRequirement is the size of a volume, and the IOPS and bytes per second of its foreground load.
@@ -82,10 +83,10 @@ type volumeRequirement struct{ bytes, iops, bandwidth float64 }
 // mark. A fuller volume is smaller, but defragmentation writes more to it.
 func (pl *Planner) volumeRequirements(c *Candidate, s *Shape, share float64) []volumeRequirement {
 	var list []volumeRequirement
-	demands, machines := pl.Samples.Demands, c.Machines()
-	for _, mark := range []float64{maxVolumeLowWaterMark, model.MinMark} {
+	demands, machines := pl.Samples.Demands, c.SampledMachines()
+	for _, mark := range []float64{maxVolumeLowWaterMark, model.MinLowWaterMark} {
 		size := pl.Samples.volumeSize(s, mark, share)
-		t := c.Kind.Provision(size, math.Inf(1), math.Inf(1))
+		t := c.MachineType.WithVolume(size, math.Inf(1), math.Inf(1))
 		var iops, bandwidth []float64
 		var l Loads
 		for i := range min(numSizingSamples, len(demands)) {
@@ -93,7 +94,7 @@ func (pl *Planner) volumeRequirements(c *Candidate, s *Shape, share float64) []v
 			k.setDevices(&t)
 			EvaluateStates(s, &demands[i], &k, &l)
 			iops = append(iops, l.Highest(planfile.DeviceIOPS)*t.ReadIOPS)
-			bandwidth = append(bandwidth, l.Highest(planfile.DeviceBandwidth)*t.ReadBytes)
+			bandwidth = append(bandwidth, l.Highest(planfile.DeviceBandwidth)*t.ReadBytesPerSec)
 		}
 		list = append(list, volumeRequirement{size, max(numeric.Quantile(iops, share), 1), max(numeric.Quantile(bandwidth, share), 1)})
 	}
@@ -116,17 +117,17 @@ func (d *Samples) volumeSize(s *Shape, mark, share float64) float64 {
 }
 
 // typesWithVolumes returns the type with a volume for each need, cheapest first. margin multiplies the load.
-func typesWithVolumes(kind *catalog.Type, needs []volumeRequirement, margin float64) []catalog.Type {
-	var list []catalog.Type
+func typesWithVolumes(kind *catalog.MachineType, needs []volumeRequirement, margin float64) []catalog.MachineType {
+	var list []catalog.MachineType
 	for _, n := range needs {
-		list = append(list, kind.Provision(n.bytes, n.iops*margin, n.bandwidth*margin))
+		list = append(list, kind.WithVolume(n.bytes, n.iops*margin, n.bandwidth*margin))
 	}
-	slices.SortFunc(list, func(a, b catalog.Type) int { return cmp.Compare(DiskPrice(&a), DiskPrice(&b)) })
+	slices.SortFunc(list, func(a, b catalog.MachineType) int { return cmp.Compare(DiskPrice(&a), DiskPrice(&b)) })
 	return list
 }
 
 // withVolume copies the machines of src to dst, gives each copy the volume of t, and returns dst.
-func withVolume(dst, src []Machine, t *catalog.Type) []Machine {
+func withVolume(dst, src []Machine, t *catalog.MachineType) []Machine {
 	copy(dst, src)
 	for i := range dst {
 		dst[i].setDevices(t)
@@ -138,52 +139,53 @@ func withVolume(dst, src []Machine, t *catalog.Type) []Machine {
 // larger volume keeps more dead records, so the size is found by iteration.
 func (d *Demand) volumeBytes(s *Shape, mark float64) float64 {
 	const rounds = 8
-	perByte := d.MaxStored(s) / volumeFill(d, mark)
-	size := perByte * d.Flash
+	perByte := d.MaxFullestNodeShare(s) / volumeFill(d, mark)
+	size := perByte * d.FlashStoredBytes
 	for i := 0; i < rounds && len(d.deadRecords) > 0; i++ {
 		_, _, dead := d.countDeadRecords(s, size, mark)
-		size = perByte * (d.Flash + dead)
+		size = perByte * (d.FlashStoredBytes + dead)
 	}
 	return size
 }
 
 // volumeFill is the share of a volume that may hold records at a low-water mark.
 func volumeFill(d *Demand, mark float64) float64 {
-	return min(cmp.Or(d.Limits.Device, 1), model.FillReserve*model.MaxFill(mark))
+	return min(cmp.Or(d.Limits.Device, 1), model.PlannedFillFactor*model.MaxFill(mark))
 }
 
 // minDiskPrice returns a lower bound of the dollars per hour for one node's volume, for a candidate with the given
 // number of nodes.
 func (pl *Planner) minDiskPrice(c *Candidate, nodes int, k *Machine) float64 {
-	if c.Kind.Volume == nil || nodes == 0 {
+	if c.MachineType.Volume == nil || nodes == 0 {
 		return 0
 	}
 	layout := c.Layout
 	layout.Nodes = nodes
 	s := pl.Shapes.Even(layout)
 	var l Loads
-	EvaluateStates(s, &pl.Base, k, &l)
-	t := c.Kind.Provision(pl.Base.MaxStored(s)*pl.Base.Flash/volumeFill(&pl.Base, maxVolumeLowWaterMark),
-		l.Highest(planfile.DeviceIOPS)*k.ReadIOPS*rebuildMargin, l.Highest(planfile.DeviceBandwidth)*k.ReadBytes*rebuildMargin)
+	EvaluateStates(s, &pl.MedianDemand, k, &l)
+	t := c.MachineType.WithVolume(pl.MedianDemand.MaxFullestNodeShare(s)*pl.MedianDemand.FlashStoredBytes/volumeFill(&pl.MedianDemand,
+		maxVolumeLowWaterMark),
+		l.Highest(planfile.DeviceIOPS)*k.ReadIOPS*rebuildMargin, l.Highest(planfile.DeviceBandwidth)*k.ReadBytesPerSec*rebuildMargin)
 	return DiskPrice(&t)
 }
 
-// MaxStored returns the largest share of one replica of the data that a node holds in any state.
-func (d *Demand) MaxStored(s *Shape) float64 {
+// MaxFullestNodeShare returns the largest share of one replica of the data that a node holds in any state.
+func (d *Demand) MaxFullestNodeShare(s *Shape) float64 {
 	fullest := planfile.Healthy
 	for i := range planfile.NumStates {
-		if s.States[i].Stored > s.States[fullest].Stored {
+		if s.States[i].StoredShare > s.States[fullest].StoredShare {
 			fullest = i
 		}
 	}
-	return d.Stored(s, fullest)
+	return d.FullestNodeShare(s, fullest)
 }
 
 // Highest returns the utilization of a resource in its worst state.
 func (l *Loads) Highest(resource planfile.Resource) float64 {
 	largest := 0.0
 	for s := range planfile.NumStates {
-		largest = max(largest, l.Use[s][resource])
+		largest = max(largest, l.Utilization[s][resource])
 	}
 	return largest
 }

@@ -9,10 +9,10 @@ import (
 )
 
 // defaultZoneRoundTrip applies between zones if the requirements state no round trip.
-var defaultZoneRoundTrip = model.Point(1e-3)
+var defaultZoneRoundTrip = model.Exact(1e-3)
 
 // ZoneRoundTrip returns the stated round trip between zones in seconds, or the default.
-func ZoneRoundTrip(r *requirements.Requirements) *model.Triple {
+func ZoneRoundTrip(r *requirements.Requirements) *model.Estimate {
 	if r.Redundancy.ZoneRoundTrip.P90 > 0 {
 		return &r.Redundancy.ZoneRoundTrip
 	}
@@ -23,7 +23,7 @@ func ZoneRoundTrip(r *requirements.Requirements) *model.Triple {
 // defaultZoneRoundTrip.
 func (pl *Planner) AssumesRoundTrip() bool {
 	r := pl.Req
-	return pl.latency.isMeasured() && r.Targets.Percentiles() &&
+	return pl.latency.isMeasured() && r.Targets.HasLatencyTarget() &&
 		r.Redundancy.ZoneRoundTrip.P90 == 0 && slices.Max(r.Redundancy.Racks) > 1
 }
 
@@ -50,7 +50,7 @@ func (d *Demand) zoneDelays(l Layout, state planfile.State, awaitsReplicas bool)
 	switch {
 	case d.ZoneReads && l.Copies >= l.Racks && state == planfile.Healthy: // every zone has a replica
 		read = 0
-	case d.Req.Redundancy.Strong && d.traits.Replication.Strong: // the master confirms its view with a quorum
+	case d.Req.Redundancy.StrongConsistency && d.traits.Replication.Strong: // the master confirms its view with a quorum
 		read += d.zoneRoundTrip
 	}
 	return read, write

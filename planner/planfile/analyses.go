@@ -15,25 +15,25 @@ type Capacity struct {
 	Racks      int      `json:"racks"`
 	USDPerHour *float64 `json:"usd_per_hour"`
 	RecordStorage
-	// Rates, Data and Both are the largest factors by which the request rates, the number of records, or both together
-	// can grow. Null means that no limit was found, and zero that nothing fits.
-	Rates *float64 `json:"rates"`
-	Data  *float64 `json:"data"`
-	Both  *float64 `json:"both"`
-	// Binding is the bottleneck at the load of Both.
-	Binding *Binding `json:"binding"`
-	// Records, ReadsPerSec and WritesPerS are the data and the peak load after growth by the factor Both.
-	Records     float64  `json:"records"`
-	ReadsPerSec float64  `json:"reads_per_s"`
-	WritesPerS  float64  `json:"writes_per_s"`
-	RebuildSec  *float64 `json:"rebuild_s"`   // the rebuild time after one node fails, at the factor Both
-	MTTDLYears  *float64 `json:"mttdl_years"` // the mean time to data loss, at the factor Both
-	// CopiesSpread is the fullest node's number of partitions, divided by the mean.
-	CopiesSpread float64 `json:"copies_spread"`
-	// OneMore is the number of partitions or shards that are unavailable when the number of failed nodes equals the
+	// MaxRateFactor, MaxDataFactor and MaxCombinedFactor are the largest factors by which the request rates, the number of
+	// records, or both together can grow. Null means that no limit was found, and zero that nothing fits.
+	MaxRateFactor     *float64 `json:"rates"`
+	MaxDataFactor     *float64 `json:"data"`
+	MaxCombinedFactor *float64 `json:"both"`
+	// Bottleneck is the bottleneck at the load of MaxCombinedFactor.
+	Bottleneck *Bottleneck `json:"binding"`
+	// Records, ReadsPerSec and WritesPerSec are the data and the peak load after growth by the factor MaxCombinedFactor.
+	Records      float64  `json:"records"`
+	ReadsPerSec  float64  `json:"reads_per_s"`
+	WritesPerSec float64  `json:"writes_per_s"`
+	RebuildSec   *float64 `json:"rebuild_s"`   // the rebuild time after one node fails, at the factor MaxCombinedFactor
+	MTTDLYears   *float64 `json:"mttdl_years"` // the mean time to data loss, at the factor MaxCombinedFactor
+	// PartitionImbalance is the fullest node's number of partitions, divided by the mean.
+	PartitionImbalance float64 `json:"copies_spread"`
+	// UnavailableAtRFFailures is the number of partitions or shards that are unavailable when the number of failed nodes equals the
 	// replication factor.
-	OneMore int    `json:"unavailable_after_rf_losses"`
-	Note    string `json:"note,omitempty"`
+	UnavailableAtRFFailures int    `json:"unavailable_after_rf_losses"`
+	Note                    string `json:"note,omitempty"`
 }
 
 // Machines is a number of nodes of one server type.
@@ -42,26 +42,26 @@ type Machines struct {
 	Type  string `json:"type"`
 }
 
-// Mixture is a cluster of old and new machines during a replacement. Every node gets an equal
+// MixedCluster is a cluster of old and new machines during a replacement. Every node gets an equal
 // share of the data and the load, so the weaker type is the bottleneck.
-type Mixture struct {
-	Old        int      `json:"old"`   // the number of old machines
-	New        int      `json:"new"`   // the number of new machines
-	Times      *float64 `json:"times"` // the capacity as a multiple of the load; null if unlimited
-	Binds      string   `json:"binds"` // the server type that is the bottleneck
-	USDPerHour *float64 `json:"usd_per_hour"`
+type MixedCluster struct {
+	Old            int      `json:"old"`   // the number of old machines
+	New            int      `json:"new"`   // the number of new machines
+	CapacityFactor *float64 `json:"times"` // the capacity as a multiple of the load; null if unlimited
+	BottleneckType string   `json:"binds"` // the server type that is the bottleneck
+	USDPerHour     *float64 `json:"usd_per_hour"`
 }
 
-// Enough reports whether the mixture carries the whole load.
-func (x *Mixture) Enough() bool { return OrInf(x.Times) >= 1-1e-9 }
+// CarriesLoad reports whether the mixture carries the whole load.
+func (x *MixedCluster) CarriesLoad() bool { return OrInf(x.CapacityFactor) >= 1-1e-9 }
 
 // Replacement lists the steps from one server type to another, with the capacity at each step.
 type Replacement struct {
-	Store model.StoreID `json:"store,omitzero"`
-	From  Machines      `json:"from"`
-	To    Machines      `json:"to"`
-	Steps []*Mixture    `json:"steps"`
-	Text  []string      `json:"text"` // the instructions, in order
+	Store model.StoreID   `json:"store,omitzero"`
+	From  Machines        `json:"from"`
+	To    Machines        `json:"to"`
+	Steps []*MixedCluster `json:"steps"`
+	Text  []string        `json:"text"` // the instructions, in order
 	// RecordStorage is that of the new machines.
 	RecordStorage
 }
@@ -74,10 +74,10 @@ type PathLatency struct {
 	WriteMS float64 `json:"write_ms"` // with the replicas at the farthest possible sites
 }
 
-// Loss describes the effect of losing a site.
-type Loss struct {
-	Site string `json:"site"`
-	Left string `json:"left"` // the service that remains, as a sentence
+// SiteLoss describes the effect of losing a site.
+type SiteLoss struct {
+	Site             string `json:"site"`
+	RemainingService string `json:"left"` // the service that remains, as a sentence
 }
 
 // MultiSiteDesign is one multi-site design with its cost.
@@ -89,40 +89,40 @@ type MultiSiteDesign struct {
 	USDPerHour *float64 `json:"usd_per_hour"`
 	RecordStorage
 	// USDPerMonth is the whole bill, with traffic between the sites at the XDR price.
-	USDPerMonth *float64      `json:"usd_per_month"`
-	Ways        []PathLatency `json:"ways"` // the added latency, by the sites of client and master
+	USDPerMonth   *float64      `json:"usd_per_month"`
+	PathLatencies []PathLatency `json:"ways"` // the added latency, by the sites of client and master
 	// BytesPerSec is the traffic between sites at the peak, and BytesPerMonth that of an average month.
-	BytesPerSec   float64 `json:"bytes_per_s"`
-	BytesPerMonth float64 `json:"bytes_per_month"`
-	Losses        []Loss  `json:"losses"` // the effect of losing each site
+	BytesPerSec   float64    `json:"bytes_per_s"`
+	BytesPerMonth float64    `json:"bytes_per_month"`
+	Losses        []SiteLoss `json:"losses"` // the effect of losing each site
 	// Text describes the design's consistency and latency.
-	Text []string `json:"text"`
-	Why  string   `json:"why,omitempty"` // why the design is not feasible, if it has no nodes
+	Text          []string `json:"text"`
+	WhyInfeasible string   `json:"why,omitempty"` // why the design is not feasible, if it has no nodes
 }
 
 // Difference is one line in which two plans differ.
 type Difference struct {
-	What   string `json:"what"` // the key or property that differs
-	Before string `json:"before"`
-	After  string `json:"after"`
-	Kind   Code   `json:"kind"`
+	Subject string   `json:"what"` // the key or property that differs
+	Before  string   `json:"before"`
+	After   string   `json:"after"`
+	Kind    NoteCode `json:"kind"`
 }
 
 // The kinds of a Difference.
 const (
-	DiffInput     Code = "input"     // a requirement, the store or the model
-	DiffAnswer    Code = "answer"    // a property of the recommendation
-	DiffCandidate Code = "candidate" // the node count of a server type
+	DiffInput          NoteCode = "input"     // a requirement, the store or the model
+	DiffRecommendation NoteCode = "answer"    // a property of the recommendation
+	DiffCandidate      NoteCode = "candidate" // the node count of a server type
 )
 
 // DriftLine compares one planned value with the measured one.
 type DriftLine struct {
-	What    string   `json:"what"`    // the quantity or check, such as "keys" or "CPU"
-	Planned *float64 `json:"planned"` // in the unit that Text states; null if it does not apply
-	Found   *float64 `json:"found"`   // the measured value; null if it does not apply or was not measured
-	// Over reports that the measured value is worse than the planned one, or that the check found a problem.
-	Over bool   `json:"over"`
-	Text string `json:"text"`
+	Subject  string   `json:"what"`    // the quantity or check, such as "keys" or "CPU"
+	Planned  *float64 `json:"planned"` // in the unit that Text states; null if it does not apply
+	Measured *float64 `json:"found"`   // the measured value; null if it does not apply or was not measured
+	// ExceedsPlan reports that the measured value is worse than the planned one, or that the check found a problem.
+	ExceedsPlan bool   `json:"over"`
+	Text        string `json:"text"`
 }
 
 // OrInf returns the value of a nullable number, with +Inf for null.

@@ -15,7 +15,7 @@ type Candidate struct {
 	// Cost is the whole bill. It is nil if the candidate is infeasible or has no price.
 	Cost *Bill `json:"cost,omitempty"`
 	// Price is the price type of the machines in Cost. It is on-demand if the type lacks the requested one.
-	Price catalog.Price `json:"price,omitempty"`
+	Price catalog.PriceType `json:"price,omitempty"`
 	// Sharding is the layout of a feasible Valkey or Redis cluster, and nil for other stores.
 	Sharding *Sharding `json:"sharding,omitempty"`
 	// Volume is the network disk of each node, or nil. The disk's name is the suffix of Type.
@@ -26,33 +26,33 @@ type Candidate struct {
 	Feasible bool            `json:"feasible"`
 	Reason   string          `json:"reason,omitempty"` // why the candidate is not feasible
 	Rule     Rule            `json:"rule,omitempty"`   // Reason as a code
-	// TooDear reports that the candidate was not evaluated, because even the lower bound of its cost exceeds the cost
+	// TooExpensive reports that the candidate was not evaluated, because even the lower bound of its cost exceeds the cost
 	// of the recommendation.
-	TooDear bool `json:"too_dear,omitempty"`
+	TooExpensive bool `json:"too_dear,omitempty"`
 
-	Binding     *Binding    `json:"binding"`
-	WhyNotFewer *Fewer      `json:"why_not_fewer"`
-	States      []StateLoad `json:"states,omitempty"` // the load in each state
+	BusiestResource *Bottleneck     `json:"binding"`
+	WhyNotFewer     *SmallerCluster `json:"why_not_fewer"`
+	States          []StateLoad     `json:"states,omitempty"` // the load in each state
 
 	BytesPerNode       float64  `json:"bytes_per_node"`                  // index and records on the fullest healthy node
 	DeviceBytesPerNode float64  `json:"device_bytes_per_node,omitempty"` // the part of BytesPerNode on devices
 	RebuildSec         *float64 `json:"rebuild_s"`                       // the rebuild time after fail-nodes nodes fail
 	MTTDLYears         *float64 `json:"mttdl_years"`                     // the mean time until the first partition is lost
-	Unavailable        *float64 `json:"unavailable_s_per_year"`
+	DowntimeSecPerYear *float64 `json:"unavailable_s_per_year"`
 	PFeasible          float64  `json:"p_feasible"`     // the probability of meeting the requirements, from 0 to 1
 	LowWaterMark       *float64 `json:"low_water_mark"` // the defragmentation threshold; null without devices
-	// DriveWrites is the number of drive writes per day on the fullest node, or 0 without devices.
+	// DriveWritesPerDay is the number of drive writes per day on the fullest node, or 0 without devices.
 	// It is limited by the endurance resource if the user owns the devices.
-	DriveWrites float64 `json:"drive_writes_per_day,omitempty"`
+	DriveWritesPerDay float64 `json:"drive_writes_per_day,omitempty"`
 
 	// Device holds the device rates and their origin. It is nil if no namespace is on flash.
 	Device *DeviceLimits `json:"device,omitempty"`
 
-	Confidence  string `json:"confidence"` // the catalog row's confidence: measured, published, derived or uncertain
-	Source      string `json:"source"`     // the source of the catalog row
-	Date        string `json:"date"`       // the date of the catalog row
-	Note        string `json:"note,omitempty"`
-	Transferred bool   `json:"transferred"` // the type is not the one the model was measured on
+	Confidence     string `json:"confidence"` // the catalog row's confidence: measured, published, derived or uncertain
+	Source         string `json:"source"`     // the source of the catalog row
+	Date           string `json:"date"`       // the date of the catalog row
+	Note           string `json:"note,omitempty"`
+	CPUCostsScaled bool   `json:"transferred"` // the type is not the one the model was measured on
 
 	// RebuildWaitSec is the wait before the rebuild starts. It is the fill delay, or the downtime if the rebuild needs
 	// the failed node.
@@ -63,8 +63,8 @@ type Candidate struct {
 
 // Bottleneck names the resource that sets the number of nodes of a feasible candidate.
 func (c *Candidate) Bottleneck() string {
-	if c.WhyNotFewer.Structural() {
-		return Redundant.Name()
+	if c.WhyNotFewer.LacksRedundancy() {
+		return Redundancy.Name()
 	}
 	return ResourceName(c.WhyNotFewer.Resource)
 }
@@ -72,14 +72,14 @@ func (c *Candidate) Bottleneck() string {
 // BottleneckLabel returns the name of a bottleneck as it is shown to users. Redundancy is not a
 // resource that runs out: it means that no smaller cluster tolerates the required failures.
 func BottleneckLabel(name string) string {
-	if name == Redundant.Name() {
+	if name == Redundancy.Name() {
 		return "minimum cluster size"
 	}
 	return name
 }
 
-// Binding is the bottleneck: the state and resource with the highest utilization.
-type Binding struct {
+// Bottleneck is the bottleneck: the state and resource with the highest utilization.
+type Bottleneck struct {
 	// State is healthy, nodes_lost, nodes_lost_migrating, re_replicated, rack_lost or rolling_restart.
 	State string `json:"state"`
 	// Resource is index_memory, memory, device_bytes, device_iops, device_bandwidth, cpu, network, migration_bandwidth,
@@ -91,58 +91,58 @@ type Binding struct {
 	Limit float64 `json:"limit,omitempty"`
 }
 
-// Fewer explains why the next smaller cluster is not feasible.
-type Fewer struct {
+// SmallerCluster explains why the next smaller cluster is not feasible.
+type SmallerCluster struct {
 	Nodes       int      `json:"nodes"`
-	State       string   `json:"state"`            // as in Binding.State, or Structure if a rule forbids the cluster
-	Resource    string   `json:"resource"`         // the resource that rules the cluster out, as in Binding.Resource
+	State       string   `json:"state"`            // as in Bottleneck.State, or StateLacksRedundancy if a rule forbids the cluster
+	Resource    string   `json:"resource"`         // the resource that rules the cluster out, as in Bottleneck.Resource
 	Utilisation *float64 `json:"utilisation"`      // the resource's utilization; 1 is its limit
 	Shards      int      `json:"shards,omitempty"` // zero for a store without shards, and if a rule forbids the cluster
-	// Failing is the share of Monte Carlo samples in which the smaller cluster fails.
-	Failing float64 `json:"draws_failing"`
-	// Level, EnoughAt and FewerAt are set only for the recommendation. EnoughAt and FewerAt are the resource's
-	// utilization with the recommended and with fewer nodes, at the quantile Level of the samples. Level is the
-	// quantile at which both are farthest from the limit.
-	Level    float64  `json:"level,omitempty"`
-	EnoughAt *float64 `json:"enough_at_level,omitempty"`
-	FewerAt  *float64 `json:"at_level,omitempty"`
-	Text     string   `json:"text"`
-	Rule     Rule     `json:"rule,omitempty"` // the reason as a code; empty in older files
+	// FailingSampleShare is the share of Monte Carlo samples in which the smaller cluster fails.
+	FailingSampleShare float64 `json:"draws_failing"`
+	// SeparatingQuantile, PlannedAtQuantile and SmallerAtQuantile are set only for the recommendation. PlannedAtQuantile and
+	// SmallerAtQuantile are the resource's utilization with the recommended and with fewer nodes, at the quantile
+	// SeparatingQuantile of the samples. SeparatingQuantile is the quantile at which both are farthest from the limit.
+	SeparatingQuantile float64  `json:"level,omitempty"`
+	PlannedAtQuantile  *float64 `json:"enough_at_level,omitempty"`
+	SmallerAtQuantile  *float64 `json:"at_level,omitempty"`
+	Text               string   `json:"text"`
+	Rule               Rule     `json:"rule,omitempty"` // the reason as a code; empty in older files
 }
 
-// Structure is the Fewer.State of a cluster that is too small for its redundancy, whatever its load.
-const Structure = "structure"
+// StateLacksRedundancy is the SmallerCluster.State of a cluster that is too small for its redundancy, whatever its load.
+const StateLacksRedundancy = "structure"
 
-// Structural reports whether redundancy, and not a resource, rules out the smaller cluster.
-func (f *Fewer) Structural() bool { return f.State == Structure }
+// LacksRedundancy reports whether redundancy, and not a resource, rules out the smaller cluster.
+func (f *SmallerCluster) LacksRedundancy() bool { return f.State == StateLacksRedundancy }
 
 // StateLoad is the load on a candidate in one state.
 type StateLoad struct {
-	State       string              `json:"state"`     // as in Binding.State
-	Nodes       int                 `json:"nodes"`     // the nodes that are up
-	Resources   map[string]*float64 `json:"resources"` // the utilization of each resource; 1 is its limit
-	Unavailable int                 `json:"unavailable_partitions"`
-	RebuildSec  *float64            `json:"rebuild_s,omitempty"` // the time until redundancy is restored
-	P50         *float64            `json:"p50_ms"`              // the median latency of reads
-	P99         *float64            `json:"p99_ms"`              // the p99 latency of reads
-	P999        *float64            `json:"p99_9_ms"`            // the p99.9 latency of reads
-	WriteP50    *float64            `json:"write_p50_ms"`
-	WriteP99    *float64            `json:"write_p99_ms"`
-	WriteP999   *float64            `json:"write_p99_9_ms"`
+	State                 string              `json:"state"`     // as in Bottleneck.State
+	Nodes                 int                 `json:"nodes"`     // the nodes that are up
+	Resources             map[string]*float64 `json:"resources"` // the utilization of each resource; 1 is its limit
+	UnavailablePartitions int                 `json:"unavailable_partitions"`
+	RebuildSec            *float64            `json:"rebuild_s,omitempty"` // the time until redundancy is restored
+	P50                   *float64            `json:"p50_ms"`              // the median latency of reads
+	P99                   *float64            `json:"p99_ms"`              // the p99 latency of reads
+	P999                  *float64            `json:"p99_9_ms"`            // the p99.9 latency of reads
+	WriteP50              *float64            `json:"write_p50_ms"`
+	WriteP99              *float64            `json:"write_p99_ms"`
+	WriteP999             *float64            `json:"write_p99_9_ms"`
 	// P99Range is P99 widened by the model's known error. It contains the intervals that were measured at a similar load.
-	P99Range    *[2]float64 `json:"p99_ms_range,omitempty"`
-	Unsupported []string    `json:"unsupported,omitempty"` // the fields that are null because they are unknown
-	Infinite    []string    `json:"infinite,omitempty"`    // the fields that are null because they are infinite
+	P99Range       *[2]float64 `json:"p99_ms_range,omitempty"`
+	UnknownFields  []string    `json:"unsupported,omitempty"` // the fields that are null because they are unknown
+	InfiniteFields []string    `json:"infinite,omitempty"`    // the fields that are null because they are infinite
 
-	// Required has an entry for each resource whose spare capacity a rebuild uses. It is the part of the utilization
+	// RequiredUtilizations has an entry for each resource whose spare capacity a rebuild uses. It is the part of the utilization
 	// that the clients and targets.rebuild require, which alone determines the size of the cluster.
-	Required map[string]float64 `json:"required,omitempty"`
+	RequiredUtilizations map[string]float64 `json:"required,omitempty"`
 }
 
-// RequiredUse returns the utilization of a resource without the spare capacity that a rebuild uses, or nil if
+// RequiredUtilization returns the utilization of a resource without the spare capacity that a rebuild uses, or nil if
 // Resources has no value for it.
-func (s *StateLoad) RequiredUse(resource string) *float64 {
-	if v, ok := s.Required[resource]; ok {
+func (s *StateLoad) RequiredUtilization(resource string) *float64 {
+	if v, ok := s.RequiredUtilizations[resource]; ok {
 		return &v
 	}
 	return s.Resources[resource]
@@ -158,15 +158,15 @@ type DeviceLimits struct {
 	// LowerBound reports that the rates come from a disturbed benchmark.
 	LowerBound bool `json:"lower_bound,omitempty"`
 	// Extrapolated reports that the profile was not measured on this server type.
-	Extrapolated bool    `json:"extrapolated,omitempty"`
-	Devices      float64 `json:"devices"` // the number of devices in a node
-	ReadIOPS     float64 `json:"read_iops"`
-	WriteIOPS    float64 `json:"write_iops"`
-	ReadBytes    float64 `json:"read_bytes_per_s"`
-	WriteBytes   float64 `json:"write_bytes_per_s"`
-	// Interference is how much reads and writes slow each other. The utilization grows by this factor times the
+	Extrapolated     bool    `json:"extrapolated,omitempty"`
+	Devices          float64 `json:"devices"` // the number of devices in a node
+	ReadIOPS         float64 `json:"read_iops"`
+	WriteIOPS        float64 `json:"write_iops"`
+	ReadBytesPerSec  float64 `json:"read_bytes_per_s"`
+	WriteBytesPerSec float64 `json:"write_bytes_per_s"`
+	// ReadWriteContention is how much reads and writes slow each other. The utilization grows by this factor times the
 	// geometric mean of the read share and the write share.
-	Interference float64 `json:"interference,omitempty"`
+	ReadWriteContention float64 `json:"interference,omitempty"`
 }
 
 // Sharding is the layout of a Valkey or Redis cluster. Sizes are in bytes, for one process of the
@@ -181,13 +181,13 @@ type Sharding struct {
 	// Threads is the number of threads of a process that serve clients, if there are several.
 	Threads int `json:"threads_per_process,omitempty"`
 
-	Keys         float64 `json:"keys_per_shard"`
-	BytesPerKey  float64 `json:"bytes_per_key"`     // including the hash tables
-	DataBytes    float64 `json:"data_bytes"`        // the size of the shard's data
-	BacklogBytes float64 `json:"backlog_bytes"`     // the replication backlog
-	BufferBytes  float64 `json:"sync_buffer_bytes"` // the writes that queue up during a full synchronization
-	ForkShare    float64 `json:"fork_share"`        // the share of DataBytes that is copied while a forked child runs
-	MaxMemory    float64 `json:"maxmemory_bytes"`   // of one process
+	Keys             float64 `json:"keys_per_shard"`
+	BytesPerKey      float64 `json:"bytes_per_key"`     // including the hash tables
+	DataBytes        float64 `json:"data_bytes"`        // the size of the shard's data
+	BacklogBytes     float64 `json:"backlog_bytes"`     // the replication backlog
+	BufferBytes      float64 `json:"sync_buffer_bytes"` // the writes that queue up during a full synchronization
+	CopyOnWriteShare float64 `json:"fork_share"`        // the share of DataBytes that is copied while a forked child runs
+	MaxMemory        float64 `json:"maxmemory_bytes"`   // of one process
 
 	// The following fields are set for the recommendation only.
 

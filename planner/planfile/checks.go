@@ -11,8 +11,8 @@ import (
 type HealthCheck struct {
 	Name    CheckName    `json:"name"`
 	Outcome CheckOutcome `json:"outcome"`
-	Cause   Cause        `json:"cause,omitempty"` // set if Outcome is CheckAtRisk
-	// Faults lists the failures that belong to this check, if Cause is FailsNow.
+	Cause   RiskCause    `json:"cause,omitempty"` // set if Outcome is CheckAtRisk
+	// Faults lists the failures that belong to this check, if Cause is CauseFailsNow.
 	Faults []requirements.Fault `json:"faults,omitempty"`
 	// Utilization is the share of the limit that is in use. It is null if the check has no such limit.
 	Utilization *float64 `json:"utilization"`
@@ -57,17 +57,17 @@ const (
 	CheckNotRun CheckOutcome = "not_checked"
 )
 
-// Cause says why a check is at risk.
-type Cause string
+// RiskCause says why a check is at risk.
+type RiskCause string
 
-// The values of Cause.
+// The values of RiskCause.
 const (
-	FailsNow      Cause = "fails_now"     // a failure was seen during the observation
-	FailedBefore  Cause = "failed_before" // the servers or their history report earlier failures
-	NearLimit     Cause = "near_limit"    // the use is close to its limit, or above it
-	Grows         Cause = "grows"         // a steady growth will soon reach the limit
-	Crowded       Cause = "crowded"       // many small uses together come close to a limit
-	Misconfigured Cause = "configuration" // a setting does not suit the data
+	CauseFailsNow      RiskCause = "fails_now"     // a failure was seen during the observation
+	CauseFailedBefore  RiskCause = "failed_before" // the servers or their history report earlier failures
+	CauseNearLimit     RiskCause = "near_limit"    // the use is close to its limit, or above it
+	CauseGrowth        RiskCause = "grows"         // a steady growth will soon reach the limit
+	CauseCombinedUsage RiskCause = "crowded"       // many small uses together come close to a limit
+	CauseMisconfigured RiskCause = "configuration" // a setting does not suit the data
 )
 
 // Count returns the number of checks with the given outcome.
@@ -82,7 +82,7 @@ func (h *Health) WithOutcome(o CheckOutcome) []HealthCheck {
 
 // urgency returns the seconds that are left, or a negative number for a check that fails now.
 func (c *HealthCheck) urgency() float64 {
-	if c.Cause == FailsNow {
+	if c.Cause == CauseFailsNow {
 		return -1
 	}
 	return OrInf(c.SecondsLeft)

@@ -28,9 +28,9 @@ type StoreComparison struct {
 	Recommended *int `json:"recommended"`
 	// Options is the table of options across all stores, the recommended one first. It is empty if there is none.
 	Options []PlanOption `json:"options,omitempty"`
-	// Today describes the spare capacity of the cluster that runs today, one sentence per item. It is
+	// CurrentHeadroomText describes the spare capacity of the cluster that runs today, one sentence per item. It is
 	// empty if the requirements describe none.
-	Today []string `json:"today,omitempty"`
+	CurrentHeadroomText []string `json:"today,omitempty"`
 	// Memory and HitRatio are copied from the plan of the first store. Only the plan command sets them.
 	Memory   *MemoryBudget `json:"today_memory,omitempty"`
 	HitRatio *HitRatio     `json:"hit_ratio,omitempty"`
@@ -44,11 +44,11 @@ type StoreResult struct {
 
 	Servers int    `json:"servers"`          // zero if no cluster meets the requirements
 	Reason  string `json:"reason,omitempty"` // why no cluster meets the requirements
-	// Unserved lists the features that the application depends on and the store lacks.
-	Unserved []requirements.Feature `json:"unserved,omitempty"`
-	Type     string                 `json:"type,omitempty"`   // the server type
-	Copies   int                    `json:"rf,omitempty"`     // the replication factor
-	Shards   int                    `json:"shards,omitempty"` // primaries of Valkey or Redis
+	// UnsupportedFeatures lists the features that the application depends on and the store lacks.
+	UnsupportedFeatures []requirements.Feature `json:"unserved,omitempty"`
+	Type                string                 `json:"type,omitempty"`   // the server type
+	Copies              int                    `json:"rf,omitempty"`     // the replication factor
+	Shards              int                    `json:"shards,omitempty"` // primaries of Valkey or Redis
 	// Bottleneck is the name of the resource that sets the number of servers.
 	Bottleneck  string       `json:"bottleneck,omitempty"`
 	USDPerMonth *float64     `json:"usd_per_month"`
@@ -59,10 +59,10 @@ type StoreResult struct {
 	// Outcome and OutcomeText are copied from the plan's verification.
 	Outcome     Verdict `json:"outcome"`
 	OutcomeText string  `json:"outcome_text"`
-	// Extrapolated lists the reasons why the verification did not confirm the capacity.
-	Extrapolated []string `json:"capacity_extrapolated,omitempty"`
-	// Kill is null if the store was not run.
-	Kill *KillTest `json:"kill_test"`
+	// UnconfirmedReasons lists the reasons why the verification did not confirm the capacity.
+	UnconfirmedReasons []string `json:"capacity_extrapolated,omitempty"`
+	// KillTest is null if the store was not run.
+	KillTest *KillTest `json:"kill_test"`
 
 	Guarantees []string          `json:"guarantees"` // sentences on consistency, durability and failover
 	Settings   map[string]string `json:"settings"`   // the configuration, keyed by the store's own setting names
@@ -116,9 +116,9 @@ func (c *StoreComparison) LacksReplicas(i int) bool {
 	return c.Requirements != nil && c.Stores[i].Copies == 1 && slices.Min(c.Requirements.Redundancy.Copies) > 1
 }
 
-// PlanOfToday returns the plan of today's store, or the first plan if that store was not compared.
-func (c *StoreComparison) PlanOfToday(plans []*Plan) *Plan {
-	return plans[max(slices.IndexFunc(plans, func(p *Plan) bool { return p.Store.Name == c.Requirements.Today.Store.Name }), 0)]
+// CurrentStorePlan returns the plan of today's store, or the first plan if that store was not compared.
+func (c *StoreComparison) CurrentStorePlan(plans []*Plan) *Plan {
+	return plans[max(slices.IndexFunc(plans, func(p *Plan) bool { return p.Store.Name == c.Requirements.CurrentCluster.Store.Name }), 0)]
 }
 
 // Write writes the comparison as JSON.

@@ -14,7 +14,7 @@ var deviceKinds = map[string]string{
 }
 
 // DeviceName returns the display name of a measured device type, such as "local flash". label is the value of --device,
-// as in Curve.Name and Option.Device. Device types of the same kind are distinguished by their directory or profile, so
+// as in Curve.Name and SizingOption.Device. Device types of the same kind are distinguished by their directory or profile, so
 // different labels have different names.
 func (s *Sizing) DeviceName(label string) string {
 	i := slices.IndexFunc(s.Curves, func(c result.Curve) bool { return c.Name == label })

@@ -3,7 +3,7 @@
 // It computes no plan and writes no sentences.
 //
 // The invariant to know: the files of every release keep opening, and a field never changes its
-// JSON type. Sentences are for people. Programs branch on a Rule or a Code instead.
+// JSON type. Sentences are for people. Programs branch on a Rule or a NoteCode instead.
 //
 // Start reading at Plan. README.md describes the formats.
 package planfile

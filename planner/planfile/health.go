@@ -7,12 +7,12 @@ type Health struct {
 	Status         Status               `json:"status"`
 	Faults         []requirements.Fault `json:"faults,omitempty"`
 	RejectedPerSec float64              `json:"rejected_writes_per_s,omitempty"`
-	// Cache reports that the cluster evicts keys at its data limit, so reaching the limit is not a failure.
-	Cache           bool     `json:"cache"`
+	// IsCache reports that the cluster evicts keys at its data limit, so reaching the limit is not a failure.
+	IsCache         bool     `json:"cache"`
 	HitRatio        *float64 `json:"hit_ratio"` // null if no lookups were measured
 	EvictionsPerSec float64  `json:"evictions_per_s"`
-	// Fills is null if the capacity or the growth of the data is unknown.
-	Fills *Forecast `json:"time_until_full"`
+	// FullForecast is null if the capacity or the growth of the data is unknown.
+	FullForecast *Forecast `json:"time_until_full"`
 
 	// Checks lists every check that applies to the store, and NotChecked counts those that could not run.
 	Checks     []HealthCheck `json:"checks"`
@@ -29,10 +29,10 @@ type Status string
 
 // The values of Status, from the worst to the best.
 const (
-	Failing    Status = "failing"    // a fault was observed
-	AtRisk     Status = "at_risk"    // a check is at risk
-	Incomplete Status = "incomplete" // no problem was seen, but the observation may have missed one
-	Sound      Status = "healthy"    // no check is at risk; some may not have run
+	StatusFailing    Status = "failing"    // a fault was observed
+	StatusAtRisk     Status = "at_risk"    // a check is at risk
+	StatusIncomplete Status = "incomplete" // no problem was seen, but the observation may have missed one
+	StatusHealthy    Status = "healthy"    // no check is at risk; some may not have run
 )
 
 // Forecast is the range of time in which the measured growth of the data reaches a limit.
@@ -42,8 +42,8 @@ type Forecast struct {
 	EarliestSec *float64 `json:"earliest_s"`
 	LatestSec   *float64 `json:"latest_s"`
 	WatchedSec  float64  `json:"watched_s"` // the length of the observation
-	// Short reports that the observation was too short for a forecast so far ahead.
-	Short bool `json:"window_too_short"`
+	// ObservationTooShort reports that the observation was too short for a forecast so far ahead.
+	ObservationTooShort bool `json:"window_too_short"`
 }
 
 // Drift is the comparison of a running cluster with its plan.

@@ -11,9 +11,9 @@ import (
 )
 
 func TestNotesAreStringsInJSONAndKeepTheirCodes(t *testing.T) {
-	p := &Plan{Warnings: []Note{{CodeCatalog, "a"}, {"", "b"}}, OnPaper: Notes(CodeXDR, "c"),
-		Page:     []Section{{}, {Lines: Notes(CodeDetail, "d")}},
-		Headroom: &Headroom{Notes: Notes(CodeScaled, "e")}, Sizing: &Sizing{Notes: Notes(CodeMachine, "f")}}
+	p := &Plan{Warnings: []Note{{CodeCatalog, "a"}, {"", "b"}}, UntestedNotes: Notes(CodeXDR, "c"),
+		SummarySections: []Section{{}, {Lines: Notes(CodeDetail, "d")}},
+		Headroom:        &Headroom{Notes: Notes(CodeScaled, "e")}, Sizing: &Sizing{Notes: Notes(CodeMachine, "f")}}
 	b, err := json.Marshal(p)
 	if err != nil {
 		t.Fatal(err)

@@ -17,9 +17,9 @@ const (
 	ModelFile      = "model.json"
 )
 
-// Locate returns the comparison of stores or the plan file in a folder of headroom-planner size.
+// ResultPath returns the comparison of stores or the plan file in a folder of headroom-planner size.
 // It returns any other path unchanged.
-func Locate(path string) string {
+func ResultPath(path string) string {
 	for _, name := range []string{ComparisonFile, PlanFile} {
 		if info, err := os.Stat(filepath.Join(path, name)); err == nil && info.Mode().IsRegular() {
 			return filepath.Join(path, name)
@@ -44,7 +44,7 @@ func formatOf(path string) string {
 
 // IsPlan reports whether path is a plan file, a comparison of stores, or a folder with either.
 func IsPlan(path string) bool {
-	format := formatOf(Locate(path))
+	format := formatOf(ResultPath(path))
 	return format == Format || format == ComparisonFormat
 }
 
@@ -54,7 +54,7 @@ func IsComparison(path string) bool { return formatOf(path) == ComparisonFormat 
 // Open is like Read, but also accepts a folder of headroom-planner size. For a comparison of stores
 // it reads the plan of the recommended store. It returns the path of the plan file.
 func Open(path string) (*Plan, string, error) {
-	path = Locate(path)
+	path = ResultPath(path)
 	if IsComparison(path) {
 		c, err := ReadComparison(path)
 		if err != nil {
@@ -126,8 +126,8 @@ func ReadFile(path string) (*File, error) {
 
 // checkIndexes returns an error if the plan refers to a candidate or an option that it lacks.
 func (p *Plan) checkIndexes() error {
-	if p.Answer != nil && (*p.Answer < 0 || *p.Answer >= len(p.Candidates)) {
-		return fmt.Errorf("the recommendation is candidate %d of %d", *p.Answer, len(p.Candidates))
+	if p.RecommendedIndex != nil && (*p.RecommendedIndex < 0 || *p.RecommendedIndex >= len(p.Candidates)) {
+		return fmt.Errorf("the recommendation is candidate %d of %d", *p.RecommendedIndex, len(p.Candidates))
 	}
 	if p.Sizing != nil && !p.Sizing.Valid() {
 		return errors.New("the comparison refers to an option that does not exist")

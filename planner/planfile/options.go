@@ -19,12 +19,12 @@ type PlanOption struct {
 	DeviceName string `json:"device_name,omitempty"`
 	// Compressed reports that records are compressed with a dictionary.
 	Compressed bool `json:"compressed,omitempty"`
-	Answer
-	Cost        *Bill `json:"cost"`               // the whole bill; null if the price is unknown
-	Licensed    bool  `json:"licensed,omitempty"` // the cluster needs a paid edition of its store
-	Recommended bool  `json:"recommended,omitempty"`
-	// Premium is the dollars a month by which the recommended option exceeds the cheapest one without an obstacle.
-	Premium float64 `json:"premium_usd_per_month,omitempty"`
+	Recommendation
+	Cost         *Bill `json:"cost"`               // the whole bill; null if the price is unknown
+	NeedsLicense bool  `json:"licensed,omitempty"` // the cluster needs a paid edition of its store
+	Recommended  bool  `json:"recommended,omitempty"`
+	// ExtraUSDPerMonth is the dollars a month by which the recommended option exceeds the cheapest one without an obstacle.
+	ExtraUSDPerMonth float64 `json:"premium_usd_per_month,omitempty"`
 	// Changes lists what the option changes from today's cluster, the most costly change first.
 	Changes []Obstacle `json:"changes,omitempty"`
 	// Obstacle is set if the option cannot be recommended at any price. Reason may give the details.
@@ -39,7 +39,7 @@ type OptionKind string
 // The kinds of option.
 const (
 	OptionPlanned       OptionKind = "planned"        // the best new cluster of a store on one kind of storage
-	OptionToday         OptionKind = "today"          // the cluster that runs today
+	OptionCurrent       OptionKind = "today"          // the cluster that runs today
 	OptionHosting       OptionKind = "hosting"        // a managed service instead of plain machines, or the reverse
 	OptionLowestCost    OptionKind = "lowest_cost"    // a cluster that costs slightly less than the recommended one
 	OptionFewestServers OptionKind = "fewest_servers" // the cluster with the fewest servers
@@ -105,37 +105,37 @@ func (o *PlanOption) Comparable() bool {
 	return o.USDPerMonth != nil && !slices.Contains([]Obstacle{Insufficient, BelowMargin, Unchecked, OtherRegion}, o.Obstacle)
 }
 
-// CloseCost is the share by which the servers of two options may differ in cost and still count as equally cheap. A
+// CostTieTolerance is the share by which the servers of two options may differ in cost and still count as equally cheap. A
 // difference of this size is within the error of the inputs.
-const CloseCost = 0.05
+const CostTieTolerance = 0.05
 
-// CloseCostLimit returns the highest cost that still counts as equal to bill. traffic is the part of bill that pays for
-// network traffic. The CloseCost margin excludes that part, because it does not depend on the choice of servers.
-func CloseCostLimit(bill, traffic float64) float64 { return bill + CloseCost*(bill-traffic) }
+// CostTieLimit returns the highest cost that still counts as equal to bill. traffic is the part of bill that pays for
+// network traffic. The CostTieTolerance margin excludes that part, because it does not depend on the choice of servers.
+func CostTieLimit(bill, traffic float64) float64 { return bill + CostTieTolerance*(bill-traffic) }
 
-// ReplacementLimit returns the cost below which other servers are worth the risk of replacing those of a running
-// cluster. Its arguments are those of CloseCostLimit.
-func ReplacementLimit(bill, traffic float64) float64 { return traffic + 0.9*(bill-traffic) }
+// ReplacementCostLimit returns the cost below which other servers are worth the risk of replacing those of a running
+// cluster. Its arguments are those of CostTieLimit.
+func ReplacementCostLimit(bill, traffic float64) float64 { return traffic + 0.9*(bill-traffic) }
 
-// CloseTo reports whether another option is not clearly cheaper, by ReplacementLimit for today's cluster and otherwise
-// by CloseCostLimit.
-func (o *PlanOption) CloseTo(other *PlanOption) bool {
-	if o.Kind == OptionToday && o.Cost != nil {
-		return OrInf(other.USDPerMonth) >= ReplacementLimit(OrInf(o.USDPerMonth), o.Cost.Traffic())
+// IsCloseInCost reports whether another option is not clearly cheaper, by ReplacementCostLimit for today's cluster and otherwise
+// by CostTieLimit.
+func (o *PlanOption) IsCloseInCost(other *PlanOption) bool {
+	if o.Kind == OptionCurrent && o.Cost != nil {
+		return OrInf(other.USDPerMonth) >= ReplacementCostLimit(OrInf(o.USDPerMonth), o.Cost.Traffic())
 	}
-	return OrInf(o.USDPerMonth) <= CloseCostLimit(OrInf(other.USDPerMonth), cmp.Or(other.Cost, &Bill{}).Traffic())
+	return OrInf(o.USDPerMonth) <= CostTieLimit(OrInf(other.USDPerMonth), cmp.Or(other.Cost, &Bill{}).Traffic())
 }
 
-// Choose returns the index of the option to recommend: the first one that is close to the cheapest. Callers list the
+// ChooseOption returns the index of the option to recommend: the first one that is close to the cheapest. Callers list the
 // options that need the smallest change first. Options with an obstacle do not count, and the result is -1 if every
 // option has an obstacle.
-func Choose(list []PlanOption) int {
+func ChooseOption(list []PlanOption) int {
 	eligible := slices.DeleteFunc(slices.Clone(list), func(o PlanOption) bool { return o.Obstacle != "" })
 	if len(eligible) == 0 {
 		return -1
 	}
 	cheapest := slices.MinFunc(eligible, compareBills)
-	return slices.IndexFunc(list, func(o PlanOption) bool { return o.Obstacle == "" && o.CloseTo(&cheapest) })
+	return slices.IndexFunc(list, func(o PlanOption) bool { return o.Obstacle == "" && o.IsCloseInCost(&cheapest) })
 }
 
 func compareBills(a, b PlanOption) int {
@@ -152,11 +152,11 @@ func Shortlist(list []PlanOption) []PlanOption {
 	var table []PlanOption
 	for i, o := range list {
 		o.Recommended = i == 0
-		if o.Kind == OptionToday || !slices.ContainsFunc(table, o.sameDeployment) {
+		if o.Kind == OptionCurrent || !slices.ContainsFunc(table, o.sameDeployment) {
 			table = append(table, o)
 		}
 		if best := &table[0]; o.Obstacle == "" && o.Comparable() && best.Comparable() {
-			best.Premium = max(best.Premium, math.Round(*best.USDPerMonth)-math.Round(*o.USDPerMonth))
+			best.ExtraUSDPerMonth = max(best.ExtraUSDPerMonth, math.Round(*best.USDPerMonth)-math.Round(*o.USDPerMonth))
 		}
 	}
 	if len(table) == 0 {
@@ -170,8 +170,8 @@ func Shortlist(list []PlanOption) []PlanOption {
 	return table
 }
 
-// FillTable returns Shortlist(rows), and adds options from more while the table has fewer than MaxOptions rows.
-func FillTable(rows, more []PlanOption) []PlanOption {
+// FillOptionTable returns Shortlist(rows), and adds options from more while the table has fewer than MaxOptions rows.
+func FillOptionTable(rows, more []PlanOption) []PlanOption {
 	table := Shortlist(rows)
 	for _, row := range more {
 		if len(table) < MaxOptions {
@@ -191,7 +191,7 @@ func (o *PlanOption) sameDeployment(other PlanOption) bool {
 func (o *PlanOption) shortlistRank(recommended *PlanOption) int {
 	cheaper := compareBills(*o, *recommended) < 0
 	switch {
-	case o.Kind == OptionToday, o.Kind == OptionGrowth, o.Obstacle == OtherStore:
+	case o.Kind == OptionCurrent, o.Kind == OptionGrowth, o.Obstacle == OtherStore:
 		return -1
 	case cheaper && (o.Obstacle == OtherServer || o.Obstacle == OtherTopology): // the smallest changes
 		return 0
@@ -213,8 +213,8 @@ func (p *Plan) Option(kind OptionKind) *PlanOption {
 	return nil
 }
 
-// Guess is an assumed input for which another plausible value gives a clearly different bill.
-type Guess struct {
+// SensitiveDefault is an assumed input for which another plausible value gives a clearly different bill.
+type SensitiveDefault struct {
 	Key         string   `json:"key"`                     // a key of the requirements
 	Bytes       float64  `json:"assumed_bytes,omitempty"` // the assumed value, if it is a size
 	Flags       []string `json:"flags"`                   // the flags that state the other value

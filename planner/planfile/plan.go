@@ -22,14 +22,14 @@ type Plan struct {
 	Model        ModelRef                   `json:"model"`
 	// Sources says which keys of Requirements were stated or observed. The other keys were assumed or chosen.
 	Sources map[string]requirements.Source `json:"sources,omitempty"`
-	// Guesses lists the assumed inputs on which the recommended bill depends.
-	Guesses []Guess `json:"decisive_assumptions,omitempty"`
-	// TodayAssumed holds the flags that state the configuration which today's cluster is assumed to have.
-	TodayAssumed []string `json:"today_assumed,omitempty"`
+	// SensitiveDefaults lists the assumed inputs on which the recommended bill depends.
+	SensitiveDefaults []SensitiveDefault `json:"decisive_assumptions,omitempty"`
+	// AssumedCurrentFlags holds the flags that state the configuration which today's cluster is assumed to have.
+	AssumedCurrentFlags []string `json:"today_assumed,omitempty"`
 	// Store is the database that was sized. It is zero in older files, which are for Headroom.
 	Store model.StoreID `json:"store,omitzero"`
-	// Unserved lists the features that the application depends on and the store lacks.
-	Unserved []requirements.Feature `json:"unserved,omitempty"`
+	// UnsupportedFeatures lists the features that the application depends on and the store lacks.
+	UnsupportedFeatures []requirements.Feature `json:"unserved,omitempty"`
 	// Guarantees describes the store's replication and failover.
 	Guarantees []string `json:"guarantees,omitempty"`
 	// Headroom describes the cluster that runs today, if the requirements name its store.
@@ -38,9 +38,9 @@ type Plan struct {
 	Memory *MemoryBudget `json:"today_memory,omitempty"`
 	// HitRatio is the curve of the trace that the requirements name.
 	HitRatio *HitRatio `json:"hit_ratio,omitempty"`
-	// Answer is the index of the recommended candidate, null for none. The others are sorted by cost.
-	Answer     *int        `json:"answer"`
-	Candidates []Candidate `json:"candidates"` // the smallest cluster of each server type and layout
+	// RecommendedIndex is the index of the recommended candidate, null for none. The others are sorted by cost.
+	RecommendedIndex *int        `json:"answer"`
+	Candidates       []Candidate `json:"candidates"` // the smallest cluster of each server type and layout
 	// Options is the table of ways to run the workload: the recommendation first, and the others by their bills.
 	Options []PlanOption `json:"options,omitempty"`
 	// Saving is the change to the requirements that would lower the recommended bill most.
@@ -49,10 +49,10 @@ type Plan struct {
 	Cheapest *Offer `json:"cheapest,omitempty"`
 	// Providers holds the best cluster of each provider, if several were searched.
 	Providers []Offer `json:"providers,omitempty"`
-	// Managed is the best cluster of a managed service that runs the store.
-	Managed *Offer `json:"managed,omitempty"`
-	// Conditions says what the probabilities assume, and which errors of the model they include.
-	Conditions string `json:"probability_conditions,omitempty"`
+	// ManagedOffer is the best cluster of a managed service that runs the store.
+	ManagedOffer *Offer `json:"managed,omitempty"`
+	// ProbabilityConditions says what the probabilities assume, and which errors of the model they include.
+	ProbabilityConditions string `json:"probability_conditions,omitempty"`
 	// Warnings describe inputs that were accepted but may be mistakes.
 	Warnings []Note `json:"warnings,omitempty"`
 
@@ -61,33 +61,33 @@ type Plan struct {
 	CostItems    []BillItem `json:"cost_items,omitempty"`    // the lines of the recommendation's bill
 	CostExcluded []string   `json:"cost_excluded,omitempty"` // costs that the bill does not include
 	// TradeOffs lists the recommended server type at other levels of redundancy.
-	TradeOffs []TradeOff `json:"redundancy_options,omitempty"`
-	Summary   string     `json:"summary,omitempty"`    // a paragraph in plain words
-	Page      []Section  `json:"page,omitempty"`       // the summary, section by section
-	Instead   *Instead   `json:"instead,omitempty"`    // the comparison with today's cluster
-	Remedies  []Remedy   `json:"remedies,omitempty"`   // changes that would make an infeasible plan feasible
-	Working   []string   `json:"arithmetic,omitempty"` // the calculation of the bottleneck, line by line
-	// Shadow lists the additional resources that would make a smaller cluster feasible.
-	Shadow []Shadow `json:"shadow_prices,omitempty"`
-	// Curve holds the probability of meeting the requirements for node counts around the recommended one.
-	Curve []Chance `json:"p_feasible_by_nodes,omitempty"`
-	// Tornado lists the inputs that change the node count, the largest effect first.
-	Tornado     []Swing    `json:"tornado,omitempty"`
-	LeastRegret *int       `json:"least_regret_nodes,omitempty"` // the node count with the lowest expected regret
-	Full        *TimeUntil `json:"time_to_full_months,omitempty"`
-	Growth      []Quarter  `json:"growth,omitempty"`      // the quarters after horizon-months
-	NodeConfig  string     `json:"node_config,omitempty"` // the text of the recommended servers' configuration file
-	Pod         *Pod       `json:"kubernetes,omitempty"`  // set for a new cluster that the user runs
+	TradeOffs         []RedundancyTradeOff `json:"redundancy_options,omitempty"`
+	Summary           string               `json:"summary,omitempty"`    // a paragraph in plain words
+	SummarySections   []Section            `json:"page,omitempty"`       // the summary, section by section
+	CurrentComparison *CurrentComparison   `json:"instead,omitempty"`    // the comparison with today's cluster
+	Remedies          []Remedy             `json:"remedies,omitempty"`   // changes that would make an infeasible plan feasible
+	Calculation       []string             `json:"arithmetic,omitempty"` // the calculation of the bottleneck, line by line
+	// ShadowPrices lists the additional resources that would make a smaller cluster feasible.
+	ShadowPrices []ShadowPrice `json:"shadow_prices,omitempty"`
+	// ProbabilityCurve holds the probability of meeting the requirements for node counts around the recommended one.
+	ProbabilityCurve []ProbabilityPoint `json:"p_feasible_by_nodes,omitempty"`
+	// Sensitivities lists the inputs that change the node count, the largest effect first.
+	Sensitivities    []InputSensitivity `json:"tornado,omitempty"`
+	LeastRegretNodes *int               `json:"least_regret_nodes,omitempty"` // the node count with the lowest expected regret
+	MonthsUntilFull  *MonthsUntilFull   `json:"time_to_full_months,omitempty"`
+	Growth           []GrowthQuarter    `json:"growth,omitempty"`      // the quarters after horizon-months
+	NodeConfig       string             `json:"node_config,omitempty"` // the text of the recommended servers' configuration file
+	Pod              *Pod               `json:"kubernetes,omitempty"`  // set for a new cluster that the user runs
 	// Origins lists the inputs behind the recommendation and where each comes from.
 	Origins []InputOrigin `json:"origins,omitempty"`
-	// Unevaluated lists the targets that the recommendation may miss, because a measurement is missing.
-	Unevaluated []Unevaluated `json:"unevaluated_targets,omitempty"`
-	// Basis holds the inputs that verify compares with its measurements.
-	Basis *Basis `json:"basis,omitempty"`
+	// UnevaluatedTargets lists the targets that the recommendation may miss, because a measurement is missing.
+	UnevaluatedTargets []UnevaluatedTarget `json:"unevaluated_targets,omitempty"`
+	// VerificationBasis holds the inputs that verify compares with its measurements.
+	VerificationBasis *VerificationBasis `json:"basis,omitempty"`
 	// Assumptions lists the assumptions behind the results, including the default estimates.
 	Assumptions []Assumption `json:"assumptions"`
-	// OnPaper lists the parts of the plan that verify does not test.
-	OnPaper []Note `json:"on_paper,omitempty"`
+	// UntestedNotes lists the parts of the plan that verify does not test.
+	UntestedNotes []Note `json:"on_paper,omitempty"`
 	// Scenarios holds the recommendation for each combination of load, failure tolerance and price
 	// type. It is computed only for a plan that is written to a file.
 	Scenarios []Scenario `json:"what_if,omitempty"`
@@ -99,32 +99,32 @@ type Plan struct {
 
 // ModelRef identifies the model behind a plan.
 type ModelRef struct {
-	Name  string   `json:"name"`
-	Prior bool     `json:"prior"`          // the model has default estimates, not measurements
-	Runs  []string `json:"runs,omitempty"` // the runs that the model was fitted to
-	// PriorCPU and PriorPace report that the CPU costs or the rebuild rate are default estimates,
+	Name              string   `json:"name"`
+	IsDefaultEstimate bool     `json:"prior"`          // the model has default estimates, not measurements
+	Runs              []string `json:"runs,omitempty"` // the runs that the model was fitted to
+	// UsesDefaultCPU and UsesDefaultRebuildRate report that the CPU costs or the rebuild rate are default estimates,
 	// even if the model was fitted.
-	PriorCPU  bool `json:"prior_cpu,omitempty"`
-	PriorPace bool `json:"prior_pace,omitempty"`
-	// ExceededCores is the most cores per node in any measurement, if the recommendation needs more. Otherwise it is 0.
-	ExceededCores float64 `json:"exceeded_cores,omitempty"`
+	UsesDefaultCPU         bool `json:"prior_cpu,omitempty"`
+	UsesDefaultRebuildRate bool `json:"prior_pace,omitempty"`
+	// MeasuredCoresIfExceeded is the most cores per node in any measurement, if the recommendation needs more. Otherwise it is 0.
+	MeasuredCoresIfExceeded float64 `json:"exceeded_cores,omitempty"`
 }
 
 // Section is one part of a plan's summary: a title and its statements.
 type Section struct {
-	About string `json:"about"` // the title
-	Lines []Note `json:"lines"`
-	Topic Code   `json:"topic,omitempty"` // About as a code; empty in older files
+	Title string   `json:"about"` // the title
+	Lines []Note   `json:"lines"`
+	Topic NoteCode `json:"topic,omitempty"` // Title as a code; empty in older files
 }
 
 // Assumption is one assumption behind the results. Input is its key, if it can be changed.
-// Removing it would save Saves nodes at each site, and USD on the whole bill of all sites.
+// Removing it would save NodesSaved nodes at each site, and SavedUSD on the whole bill of all sites.
 type Assumption struct {
-	Text  string  `json:"text"`
-	Prior bool    `json:"prior"` // the assumption is a default estimate
-	Input string  `json:"input,omitempty"`
-	Saves int     `json:"saves_nodes,omitempty"`
-	USD   float64 `json:"saves_usd_per_hour,omitempty"`
+	Text              string  `json:"text"`
+	IsDefaultEstimate bool    `json:"prior"` // the assumption is a default estimate
+	Input             string  `json:"input,omitempty"`
+	NodesSaved        int     `json:"saves_nodes,omitempty"`
+	SavedUSD          float64 `json:"saves_usd_per_hour,omitempty"`
 }
 
 // InputOrigin is one input of a plan and where its value comes from.
@@ -134,29 +134,29 @@ type InputOrigin struct {
 	Origin model.Origin `json:"origin"`
 }
 
-// Unevaluated is a target of the requirements that the plan could not evaluate. The
+// UnevaluatedTarget is a target of the requirements that the plan could not evaluate. The
 // recommended cluster may miss it.
-type Unevaluated struct {
+type UnevaluatedTarget struct {
 	Target string `json:"target"` // the key in the requirements
 	Value  string `json:"value"`
 	Reason string `json:"reason"`
 }
 
-// Basis holds the model and the machine behind a plan's recommendation, so that the plan file alone is
+// VerificationBasis holds the model and the machine behind a plan's recommendation, so that the plan file alone is
 // enough to verify it. The device rates are in the recommended candidate.
-type Basis struct {
-	Model        *model.Model `json:"model"`
-	VCPU         float64      `json:"vcpu"`
-	Cores        float64      `json:"cores,omitempty"` // physical cores; zero if unknown
-	RAMBytes     float64      `json:"ram_bytes"`
-	DeviceBytes  float64      `json:"device_bytes"`        // all devices of a node together
-	NetworkBytes float64      `json:"network_bytes_per_s"` // sustained, in each direction
+type VerificationBasis struct {
+	Model              *model.Model `json:"model"`
+	VCPU               float64      `json:"vcpu"`
+	Cores              float64      `json:"cores,omitempty"` // physical cores; zero if unknown
+	RAMBytes           float64      `json:"ram_bytes"`
+	DeviceBytes        float64      `json:"device_bytes"`        // all devices of a node together
+	NetworkBytesPerSec float64      `json:"network_bytes_per_s"` // sustained, in each direction
 	// Speed is the speed of a vCPU on the catalog's scale. The model's transfer factor includes the speed of the measured
 	// machine. Older files have no speed.
-	Speed   float64 `json:"cpu_speed,omitempty"`
-	Packets float64 `json:"network_packets_per_s,omitempty"` // zero means no limit
-	// Kernel is the factor on kernel time relative to the measured machine. Zero means 1.
-	Kernel float64 `json:"kernel_factor,omitempty"`
+	Speed         float64 `json:"cpu_speed,omitempty"`
+	PacketsPerSec float64 `json:"network_packets_per_s,omitempty"` // zero means no limit
+	// KernelTimeFactor is the factor on kernel time relative to the measured machine. Zero means 1.
+	KernelTimeFactor float64 `json:"kernel_factor,omitempty"`
 	// Service and ReservedMemory describe the node of a managed service.
 	Service        string  `json:"service,omitempty"`
 	ReservedMemory float64 `json:"reserved_memory_share,omitempty"`
@@ -169,10 +169,10 @@ type Basis struct {
 
 // Best returns the recommended candidate, or nil if there is none.
 func (p *Plan) Best() *Candidate {
-	if p.Answer == nil {
+	if p.RecommendedIndex == nil {
 		return nil
 	}
-	return &p.Candidates[*p.Answer]
+	return &p.Candidates[*p.RecommendedIndex]
 }
 
 // Write writes the plan file.
@@ -198,8 +198,8 @@ func (p *Plan) MigrateRate() float64 {
 // needed because a node that is briefly busy does not send faster afterwards to catch up.
 const MigrateRateMargin = 1.1
 
-// Finite returns a pointer to v, or nil if JSON cannot represent v.
-func Finite(v float64) *float64 {
+// FiniteOrNil returns a pointer to v, or nil if JSON cannot represent v.
+func FiniteOrNil(v float64) *float64 {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
 		return nil
 	}

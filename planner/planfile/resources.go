@@ -19,15 +19,15 @@ const (
 	Network
 	Migration
 	Endurance
-	Redundant // every partition has a replica left
+	Redundancy // every partition has a replica left
 	Durability
 	Availability
 	Cost
 	ReadLatency
 	WriteLatency
-	ShardSize // the data in one shard
-	Packets   // network packets per second
-	Serial    // the busiest part of a node that more cores do not speed up
+	ShardSize     // the data in one shard
+	Packets       // network packets per second
+	SerialSection // the busiest part of a node that more cores do not speed up
 	NumResources
 )
 
@@ -39,7 +39,7 @@ const (
 	Healthy State = iota
 	NodesLost
 	NodesLostMigrating
-	Restored
+	RedundancyRestored
 	RackLost
 	RollingRestart
 	NumStates
@@ -58,14 +58,14 @@ var resourceTerms = [NumResources]displayTerm{
 	Network:         {"network", "network"},
 	Migration:       {"migration_bandwidth", "rebuild time"},
 	Endurance:       {"endurance", "endurance"},
-	Redundant:       {"redundancy", "redundancy"},
+	Redundancy:      {"redundancy", "redundancy"},
 	Durability:      {"durability", "durability"},
 	Availability:    {"availability", "availability"},
 	Cost:            {"budget", "budget"},
 	ReadLatency:     {"read_p99", "read p99"},
 	WriteLatency:    {"write_p99", "write p99"},
 	ShardSize:       {"shard_size", "shard size"},
-	Serial:          {"serial_section", "single-thread capacity"},
+	SerialSection:   {"serial_section", "single-thread capacity"},
 	Packets:         {"network_packets", "packet rate"},
 }
 
@@ -73,7 +73,7 @@ var stateTerms = [NumStates]displayTerm{
 	Healthy:            {"healthy", "healthy"},
 	NodesLost:          {"nodes_lost", "server failure"},
 	NodesLostMigrating: {"nodes_lost_migrating", "during rebuild"},
-	Restored:           {"re_replicated", "after rebuild"},
+	RedundancyRestored: {"re_replicated", "after rebuild"},
 	RackLost:           {"rack_lost", "zone failure"},
 	RollingRestart:     {"rolling_restart", "rolling restart"},
 }

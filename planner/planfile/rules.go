@@ -18,7 +18,7 @@ const (
 	RuleUnknownDevice  Rule = "unknown_device"  // the catalog has no device rates
 	RuleNoDevice       Rule = "no_device"       // records are on flash, but there is no device
 	RuleDeviceProfile  Rule = "device_profile"  // the model describes another device
-	RuleLink           Rule = "xdr_link"        // the XDR link is too slow
+	RuleXDRLink        Rule = "xdr_link"        // the XDR link is too slow
 	RuleRoundTrips     Rule = "round_trips"     // the distance between zones exceeds a latency target
 	RuleDeviceLatency  Rule = "device_latency"  // the profile of the device exceeds a latency target
 	RuleIdleLatency    Rule = "idle_latency"    // an idle node exceeds a latency target
@@ -49,10 +49,10 @@ const (
 
 // These rules are results of the search.
 const (
-	RuleMaxNodes     Rule = "max_nodes"     // the minimum exceeds max-nodes
-	RuleOverLimit    Rule = "over_limit"    // a resource exceeds its limit at the median of every input
-	RuleBurstable    Rule = "burstable"     // the workload is too large for a burstable type
-	RuleImprobable   Rule = "improbable"    // too many Monte Carlo samples fail
-	RuleRedundancy   Rule = "redundancy"    // today's cluster has too few replicas or servers
-	RuleTooExpensive Rule = "too_expensive" // not evaluated, because a cheaper cluster is feasible
+	RuleMaxNodes       Rule = "max_nodes"     // the minimum exceeds max-nodes
+	RuleOverLimit      Rule = "over_limit"    // a resource exceeds its limit at the median of every input
+	RuleBurstable      Rule = "burstable"     // the workload is too large for a burstable type
+	RuleLowProbability Rule = "improbable"    // too many Monte Carlo samples fail
+	RuleRedundancy     Rule = "redundancy"    // today's cluster has too few replicas or servers
+	RuleTooExpensive   Rule = "too_expensive" // not evaluated, because a cheaper cluster is feasible
 )

@@ -19,12 +19,12 @@ type Sizing struct {
 	ReadP99US  float64 `json:"read_p99_us"`
 	WriteP99US float64 `json:"write_p99_us"`
 
-	Options []Option `json:"options"`
-	// Recommended, Cheapest and Fewest are indexes into Options, or null if no option qualifies. Fewest is the option
+	Options []SizingOption `json:"options"`
+	// Recommended, Cheapest and FewestNodes are indexes into Options, or null if no option qualifies. FewestNodes is the option
 	// with the fewest servers, which is also recommended if none has a price.
 	Recommended *int `json:"recommended"`
 	Cheapest    *int `json:"cheapest"`
-	Fewest      *int `json:"fewest"`
+	FewestNodes *int `json:"fewest"`
 
 	// Clusters lists the feasible options by ascending cost, as indexes into Options. A catalog machine appears once,
 	// even if it was sized for several device types.
@@ -33,8 +33,8 @@ type Sizing struct {
 	// Disturbed reports that some measurements were still disturbed when they were repeated.
 	Disturbed    bool          `json:"disturbed"`
 	Disturbances []Disturbance `json:"disturbances,omitempty"`
-	// Range is the effect of the disturbances on the recommendation. It is nil if there are none, or if it is unknown.
-	Range *AnswerRange `json:"answer_range,omitempty"`
+	// RecommendationRange is the effect of the disturbances on the recommendation. It is nil if there are none, or if it is unknown.
+	RecommendationRange *RecommendationRange `json:"answer_range,omitempty"`
 
 	Rig    *Rig           `json:"rig,omitempty"`
 	Curves []result.Curve `json:"curves"` // one for each device type
@@ -59,30 +59,31 @@ type Disturbance struct {
 	Cause result.Interference `json:"cause"`
 }
 
-// AnswerRange holds the recommendations for the best and the worst case of the disturbed measurements. A null option
+// RecommendationRange holds the recommendations for the best and the worst case of the disturbed measurements. A null option
 // means that no cluster meets the requirements.
-type AnswerRange struct {
-	Planned   *PlanOption `json:"planned"`
-	BestCase  *PlanOption `json:"best_case"`
-	WorstCase *PlanOption `json:"worst_case"`
-	Moves     bool        `json:"moves"` // the best or the worst case would change the buying decision
+type RecommendationRange struct {
+	Planned         *PlanOption `json:"planned"`
+	BestCase        *PlanOption `json:"best_case"`
+	WorstCase       *PlanOption `json:"worst_case"`
+	ChangesDecision bool        `json:"moves"` // the best or the worst case would change the buying decision
 }
 
-// NewAnswerRange returns the range of the given recommendations, each of which may be nil.
-func NewAnswerRange(planned, bestCase, worstCase *PlanOption) *AnswerRange {
-	r := &AnswerRange{Planned: planned, BestCase: bestCase, WorstCase: worstCase}
-	r.Moves = len(r.Changes()) > 0
+// NewRecommendationRange returns the range of the given recommendations, each of which may be nil.
+func NewRecommendationRange(planned, bestCase, worstCase *PlanOption) *RecommendationRange {
+	r := &RecommendationRange{Planned: planned, BestCase: bestCase, WorstCase: worstCase}
+	r.ChangesDecision = len(r.Changes()) > 0
 	return r
 }
 
 // Changes returns the options that would change the buying decision: BestCase if it is clearly cheaper than Planned,
 // and WorstCase if the planned servers are not enough. An element is nil if no cluster meets the requirements.
-func (r *AnswerRange) Changes() (list []*PlanOption) {
+func (r *RecommendationRange) Changes() (list []*PlanOption) {
 	planned, best, worst := r.Planned, r.BestCase, r.WorstCase
-	if best != nil && (planned == nil || !planned.CloseTo(best) || planned.USDPerMonth == nil && best.Servers < planned.Servers) {
+	if best != nil && (planned == nil || !planned.IsCloseInCost(best) || planned.USDPerMonth == nil && best.Servers < planned.Servers) {
 		list = append(list, best)
 	}
-	if planned != nil && (worst == nil || !worst.SameMachines(planned) || worst.Servers > planned.Servers || !worst.CloseTo(planned)) {
+	if planned != nil && (worst == nil || !worst.SameMachines(planned) || worst.Servers > planned.Servers ||
+		!worst.IsCloseInCost(planned)) {
 		list = append(list, worst)
 	}
 	return list
@@ -95,16 +96,16 @@ func (o *PlanOption) SameMachines(other *PlanOption) bool {
 		(o.Type != MeasuredType || o.Device == other.Device)
 }
 
-// InDoubt reports that disturbed measurements may have changed the recommendation. It is false for nil.
-func (s *Sizing) InDoubt() bool {
-	return s != nil && s.Disturbed && (s.Range == nil || len(s.Range.Changes()) > 0)
+// DisturbanceMatters reports that disturbed measurements may have changed the recommendation. It is false for nil.
+func (s *Sizing) DisturbanceMatters() bool {
+	return s != nil && s.Disturbed && (s.RecommendationRange == nil || len(s.RecommendationRange.Changes()) > 0)
 }
 
-// Inconsistent is the cause given for a Disturbance whose only evidence is that runs contradict each other.
-const Inconsistent result.Interference = "inconsistent-runs"
+// InconsistentRuns is the cause given for a Disturbance whose only evidence is that runs contradict each other.
+const InconsistentRuns result.Interference = "inconsistent-runs"
 
-// Option is the smallest cluster of one server type, device type and replication factor.
-type Option struct {
+// SizingOption is the smallest cluster of one server type, device type and replication factor.
+type SizingOption struct {
 	Device string `json:"device"`           // the device type, as given to --device
 	Type   string `json:"type"`             // the server type
 	Copies int    `json:"rf"`               // the replication factor
@@ -116,8 +117,8 @@ type Option struct {
 	Measured *result.CurvePoint `json:"measured_per_node"`
 	// Inconclusive reports that Measured is null, but that the test rig limited the runs that missed the targets.
 	Inconclusive bool `json:"inconclusive,omitempty"`
-	// Today reports that the option is the cluster that runs today.
-	Today bool `json:"today,omitempty"`
+	// IsCurrentCluster reports that the option is the cluster that runs today.
+	IsCurrentCluster bool `json:"today,omitempty"`
 	// Changes lists what the option changes from today's cluster of the same family of stores.
 	Changes []Obstacle `json:"changes,omitempty"`
 	// Flash reports that the servers keep records on devices.
@@ -127,8 +128,8 @@ type Option struct {
 	// network disks are provisioned for the load.
 	LowerBound    bool `json:"device_lower_bound,omitempty"`
 	CatalogLimits bool `json:"catalog_device_limits,omitempty"`
-	// Coverage is nil if the option is not feasible or has no load.
-	Coverage *Coverage `json:"coverage,omitempty"`
+	// CapacityAfterFailure is nil if the option is not feasible or has no load.
+	CapacityAfterFailure *CapacityAfterFailure `json:"coverage,omitempty"`
 
 	Bottleneck  string   `json:"bottleneck"` // the name of the resource that sets the number of nodes
 	USDPerMonth *float64 `json:"usd_per_month"`
@@ -140,9 +141,9 @@ type Option struct {
 	Plan         string       `json:"plan"` // the option's plan file, relative to the job's folder
 }
 
-// Coverage shows that a cluster carries its load after a failure: Servers times
+// CapacityAfterFailure shows that a cluster carries its load after a failure: Servers times
 // OpsPerSecPerServer is at least LoadOpsPerSec.
-type Coverage struct {
+type CapacityAfterFailure struct {
 	Servers int `json:"servers"` // the servers that are up in the worst failure scenario
 	// OpsPerSecPerServer is the predicted load that each of these servers can serve while all limits and targets hold
 	// with the required probability.
@@ -153,9 +154,9 @@ type Coverage struct {
 
 // TooSlow reports that the option's device type missed the latency targets at every measured rate,
 // through no fault of the test rig.
-func (o *Option) TooSlow() bool { return o.Measured == nil && !o.Inconclusive }
+func (o *SizingOption) TooSlow() bool { return o.Measured == nil && !o.Inconclusive }
 
-// Rank sets Recommended, Cheapest, Fewest and Clusters. An option that is too slow is recommended only if all feasible
+// Rank sets Recommended, Cheapest, FewestNodes and Clusters. An option that is too slow is recommended only if all feasible
 // options are too slow. Of the others, only those that change least from today's cluster are recommended.
 func (s *Sizing) Rank() {
 	list := s.ByCost()
@@ -165,7 +166,7 @@ func (s *Sizing) Rank() {
 	if len(list) == 0 {
 		return
 	}
-	s.Fewest = new(slices.MinFunc(list, func(a, b int) int { return s.Options[a].Nodes - s.Options[b].Nodes }))
+	s.FewestNodes = new(slices.MinFunc(list, func(a, b int) int { return s.Options[a].Nodes - s.Options[b].Nodes }))
 	if s.Options[list[0]].USDPerMonth != nil {
 		s.Cheapest = new(list[0])
 		slices.SortStableFunc(list, func(a, b int) int { return s.Options[a].tieBreakRank() - s.Options[b].tieBreakRank() })
@@ -176,14 +177,14 @@ func (s *Sizing) Rank() {
 	for k, i := range list {
 		bills[k].USDPerMonth, bills[k].Cost = s.Options[i].USDPerMonth, s.Options[i].Cost
 	}
-	s.Recommended = new(list[Choose(bills)])
-	s.Clusters = s.Distinct()
+	s.Recommended = new(list[ChooseOption(bills)])
+	s.Clusters = s.DistinctClusters()
 }
 
 // tieBreakRank orders options of nearly equal cost as plan does: today's cluster, then memory, then flash.
-func (o *Option) tieBreakRank() int {
+func (o *SizingOption) tieBreakRank() int {
 	switch {
-	case o.Today:
+	case o.IsCurrentCluster:
 		return 0
 	case !o.Flash:
 		return 1
@@ -205,10 +206,10 @@ func (s *Sizing) ByCost() (list []int) {
 // MeasuredType is the server type of the measured machine, unless the user names one.
 const MeasuredType = "this-machine"
 
-// Distinct computes the list for Clusters, so it also works for a file that lacks that field. It drops options that
+// DistinctClusters computes the list for Clusters, so it also works for a file that lacks that field. It drops options that
 // differ only in the measured device type, because a catalog machine comes with its own devices. Such options are the
 // same purchase, sized from different measurements.
-func (s *Sizing) Distinct() []int {
+func (s *Sizing) DistinctClusters() []int {
 	list := s.ByCost()
 	type purchase struct {
 		machine, device string
@@ -216,7 +217,7 @@ func (s *Sizing) Distinct() []int {
 		flash           bool
 	}
 	kept := map[purchase]int{}
-	purchaseOf := func(o *Option) purchase {
+	purchaseOf := func(o *SizingOption) purchase {
 		if o.Type == MeasuredType || s.Rig == nil { // without a Rig, Flash was not stored either
 			return purchase{machine: o.Type, device: o.Device, copies: o.Copies}
 		}
@@ -233,7 +234,7 @@ func (s *Sizing) Distinct() []int {
 }
 
 // sortKey orders options by cost, then by nodes, then by the strength of the evidence, then by speed.
-func (o *Option) sortKey() []float64 {
+func (o *SizingOption) sortKey() []float64 {
 	evidence := 2 * float64(slices.Index([]model.Origin{model.Measured, model.Published, model.Emulated, model.Default}, o.Origin))
 	if o.Extrapolated {
 		evidence++
@@ -242,13 +243,13 @@ func (o *Option) sortKey() []float64 {
 		-cmp.Or(o.Measured, &result.CurvePoint{}).OpsPerSec}
 }
 
-// Missed reports whether every option is either infeasible or TooSlow for the latency targets.
-func (s *Sizing) Missed() bool {
+// AllOptionsFail reports whether every option is either infeasible or TooSlow for the latency targets.
+func (s *Sizing) AllOptionsFail() bool {
 	return s.Recommended == nil || s.Options[*s.Recommended].TooSlow()
 }
 
 // Valid reports whether the indexes of a Sizing that was read from a file are usable.
 func (s *Sizing) Valid() bool {
 	bad := func(i *int) bool { return i != nil && (*i < 0 || *i >= len(s.Options)) }
-	return !bad(s.Recommended) && !bad(s.Cheapest) && !bad(s.Fewest) && (s.Recommended == nil) == (s.Fewest == nil)
+	return !bad(s.Recommended) && !bad(s.Cheapest) && !bad(s.FewestNodes) && (s.Recommended == nil) == (s.FewestNodes == nil)
 }

@@ -11,7 +11,7 @@ func TestASizingRecommendsFlashOnlyIfItIsClearlyCheaper(t *testing.T) {
 		rng, s := rand.New(rand.NewPCG(seed, 0)), &Sizing{Rig: &Rig{}}
 		lowest := map[bool]float64{false: 1e9, true: 1e9}
 		for range 1 + rng.IntN(5) {
-			o := Option{Nodes: 3, Inconclusive: true, Flash: rng.IntN(2) == 0, USDPerMonth: new(100 + 20*rng.Float64())}
+			o := SizingOption{Nodes: 3, Inconclusive: true, Flash: rng.IntN(2) == 0, USDPerMonth: new(100 + 20*rng.Float64())}
 			s.Options = append(s.Options, o)
 			lowest[o.Flash] = min(lowest[o.Flash], *o.USDPerMonth)
 		}

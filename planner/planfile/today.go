@@ -2,21 +2,21 @@ package planfile
 
 import "headroom/planner/model"
 
-// Instead compares the recommendation with the cluster that runs today.
-type Instead struct {
-	Servers    int      `json:"servers"`            // the number of servers today
-	Type       string   `json:"type,omitempty"`     // today's server type
-	USDPerHour *float64 `json:"usd_per_hour"`       // the price of all servers; null if unknown
-	SavesNodes int      `json:"saves_nodes"`        // negative if the recommendation has more servers
-	SavesUSD   *float64 `json:"saves_usd_per_hour"` // on machines only; null across regions of a provider
-	// SavesPerMonth is today's whole bill minus the recommended one. It is null if either is unknown, or across regions.
-	SavesPerMonth *float64 `json:"saves_usd_per_month"`
+// CurrentComparison compares the recommendation with the cluster that runs today.
+type CurrentComparison struct {
+	Servers         int      `json:"servers"`            // the number of servers today
+	Type            string   `json:"type,omitempty"`     // today's server type
+	USDPerHour      *float64 `json:"usd_per_hour"`       // the price of all servers; null if unknown
+	NodesSaved      int      `json:"saves_nodes"`        // negative if the recommendation has more servers
+	SavedUSDPerHour *float64 `json:"saves_usd_per_hour"` // on machines only; null across regions of a provider
+	// SavedUSDPerMonth is today's whole bill minus the recommended one. It is null if either is unknown, or across regions.
+	SavedUSDPerMonth *float64 `json:"saves_usd_per_month"`
 	// ListUSDPerHour is the catalog's price of all servers, if the requirements state a different price. Otherwise it
 	// is zero.
 	ListUSDPerHour float64 `json:"list_usd_per_hour,omitempty"`
-	// Keep reports that the recommendation is today's cluster.
-	Keep bool   `json:"keep,omitempty"`
-	Text string `json:"text"`
+	// KeepsCurrent reports that the recommendation is today's cluster.
+	KeepsCurrent bool   `json:"keep,omitempty"`
+	Text         string `json:"text"`
 }
 
 // Headroom describes how much more load the cluster that runs today can take, with every input at
@@ -29,38 +29,38 @@ type Headroom struct {
 	Failure   string             `json:"failure"`
 	Survives  bool               `json:"survives_failure"`
 	Resources []ResourceHeadroom `json:"resources"`
-	// Bottleneck is the name of the resource with the least spare capacity, and Spare and Months are
+	// Bottleneck is the name of the resource with the least spare capacity, and Spare and MonthsUntilLimit are
 	// its results. Bottleneck is empty if no resource could be evaluated.
-	Bottleneck string   `json:"bottleneck,omitempty"`
-	Spare      *float64 `json:"headroom"`
-	Months     *float64 `json:"months_left"`
-	Text       string   `json:"text"`             // the result in a few sentences
-	Notes      []Note   `json:"notes,omitempty"`  // assumptions, and resources that were not evaluated
-	Health     *Health  `json:"health,omitempty"` // set if the cluster was observed
+	Bottleneck       string   `json:"bottleneck,omitempty"`
+	Spare            *float64 `json:"headroom"`
+	MonthsUntilLimit *float64 `json:"months_left"`
+	Text             string   `json:"text"`             // the result in a few sentences
+	Notes            []Note   `json:"notes,omitempty"`  // assumptions, and resources that were not evaluated
+	Health           *Health  `json:"health,omitempty"` // set if the cluster was observed
 }
 
 // ResourceHeadroom is the spare capacity of one resource. Utilizations are at the peak rate, and 1 is
 // the limit that the requirements state.
 type ResourceHeadroom struct {
-	Resource string   `json:"resource"` // a resource's key, as in Binding.Resource
-	Name     string   `json:"name"`     // the resource in words
-	Healthy  *float64 `json:"healthy"`  // the utilization without a failure
-	// AfterFailure is the utilization after the failure; null if the cluster does not survive it.
-	AfterFailure *float64 `json:"after_failure"`
-	// Spare is the growth in data and load at which the higher of Healthy and AfterFailure reaches the limit: 0.4 is
+	Resource           string   `json:"resource"` // a resource's key, as in Bottleneck.Resource
+	Name               string   `json:"name"`     // the resource in words
+	HealthyUtilization *float64 `json:"healthy"`  // the utilization without a failure
+	// UtilizationAfterFailure is the utilization after the failure; null if the cluster does not survive it.
+	UtilizationAfterFailure *float64 `json:"after_failure"`
+	// Spare is the growth in data and load at which the higher of HealthyUtilization and UtilizationAfterFailure reaches the limit: 0.4 is
 	// 40%. It is negative if the limit is exceeded, and null if it is not within reach.
 	Spare *float64 `json:"headroom"`
-	// Months is the time until the limit is reached at the stated growth; null without growth or beyond ten years.
-	Months *float64 `json:"months_left"`
+	// MonthsUntilLimit is the time until the limit is reached at the stated growth; null without growth or beyond ten years.
+	MonthsUntilLimit *float64 `json:"months_left"`
 	// Origin is measured, default (estimated CPU costs), or calculated from the stated sizes and rates.
 	Origin model.Origin `json:"origin"`
 }
 
-// Calculated is the origin of a utilization that follows from the stated sizes and rates.
-const Calculated model.Origin = "calculated"
+// OriginCalculated is the origin of a utilization that follows from the stated sizes and rates.
+const OriginCalculated model.Origin = "calculated"
 
 // DataLimit is the resource of a configured limit, such as maxmemory.
 const DataLimit = "data_limit"
 
-// NearlyFull is the share of the data limit above which a cluster that cannot evict is AtRisk.
-const NearlyFull = 0.9
+// NearlyFullShare is the share of the data limit above which a cluster that cannot evict is StatusAtRisk.
+const NearlyFullShare = 0.9

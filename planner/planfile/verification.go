@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// CardFormat is the format number of a verification card.
-const CardFormat = "headroom-verification/1"
+// VerificationFormat is the format number of a verification card.
+const VerificationFormat = "headroom-verification/1"
 
 // Verdict is the result of a verification or of one of its checks.
 type Verdict string
@@ -41,10 +41,10 @@ func (v Verdict) Label() string {
 // Verification is the result of comparing a plan with measurements.
 type Verification struct {
 	Format string `json:"format"`
-	When   string `json:"when"` // RFC 3339
+	Time   string `json:"when"` // RFC 3339
 	Host   string `json:"host"` // the machine that ran the tests
 	// Outcome is Refuted if any check is refuted, and otherwise the verdict on the bottleneck. It is "confirmed" only if
-	// Extrapolated is empty. It is empty in files that have no Checks.
+	// UnconfirmedReasons is empty. It is empty in files that have no Checks.
 	Outcome Verdict `json:"outcome,omitempty"`
 	// Verdict is Outcome, with NotDistinguishable in place of Consistent and NotChecked.
 	Verdict Verdict `json:"verdict"`
@@ -52,18 +52,18 @@ type Verification struct {
 	Checks  []Check `json:"checks,omitempty"`
 	// Confirmed names the measured costs and failures that agree with the plan.
 	Confirmed []string `json:"confirmed,omitempty"`
-	// Extrapolated lists the reasons why the tests did not show that the cluster carries its load.
-	Extrapolated []string `json:"capacity_extrapolated,omitempty"`
+	// UnconfirmedReasons lists the reasons why the tests did not show that the cluster carries its load.
+	UnconfirmedReasons []string `json:"capacity_extrapolated,omitempty"`
 	// ReplannedWith lists the measurements of earlier plans' verifications that this plan includes.
-	ReplannedWith []Compared `json:"replanned_with,omitempty"`
-	// Fewer says whether fewer nodes would suffice with the measured costs.
-	Fewer string `json:"fewer,omitempty"`
-	// ByArithmetic reports that the claim about fewer nodes was calculated, not run.
-	ByArithmetic bool       `json:"by_arithmetic"`
-	Binding      *Binding   `json:"binding"` // the bottleneck of the plan
-	Miniature    Miniature  `json:"miniature"`
-	Trials       []Trial    `json:"trials"`
-	Compared     []Compared `json:"compared"`
+	ReplannedWith []CostComparison `json:"replanned_with,omitempty"`
+	// SmallerClusterText says whether fewer nodes would suffice with the measured costs.
+	SmallerClusterText string `json:"fewer,omitempty"`
+	// SmallerIsCalculated reports that the claim about fewer nodes was calculated, not run.
+	SmallerIsCalculated bool             `json:"by_arithmetic"`
+	Bottleneck          *Bottleneck      `json:"binding"` // the bottleneck of the plan
+	TestCluster         TestCluster      `json:"miniature"`
+	FailureTests        []FailureTest    `json:"trials"`
+	CostComparisons     []CostComparison `json:"compared"`
 }
 
 // Result returns Outcome. A verification without one throttled the nodes to the plan's own assumptions, so it can
@@ -88,9 +88,9 @@ func (v *Verification) Headline() string {
 	return "the tests neither confirm nor refute the plan"
 }
 
-// Higher returns the measurements whose cost is higher than planned.
-func (v *Verification) Higher() []Compared {
-	return slices.DeleteFunc(slices.Clone(v.Compared), func(c Compared) bool { return !c.Higher })
+// HigherThanPlanned returns the measurements whose cost is higher than planned.
+func (v *Verification) HigherThanPlanned() []CostComparison {
+	return slices.DeleteFunc(slices.Clone(v.CostComparisons), func(c CostComparison) bool { return !c.HigherThanPlanned })
 }
 
 // Check is the verdict on one resource.
@@ -101,9 +101,9 @@ type Check struct {
 	Verdict    Verdict `json:"verdict"`
 	Bottleneck bool    `json:"bottleneck"` // the resource is the plan's bottleneck
 	Text       string  `json:"text"`
-	// Busiest reports that Bottleneck is set because of the resource's utilization, while another
+	// BottleneckByUtilization reports that Bottleneck is set because of the resource's utilization, while another
 	// resource sets the number of nodes.
-	Busiest bool `json:"busiest,omitempty"`
+	BottleneckByUtilization bool `json:"busiest,omitempty"`
 	// Reason says briefly why the verdict is NotChecked.
 	Reason string `json:"reason,omitempty"`
 	// Planned is the resource's highest utilization in the plan, where 1 is the limit. Measured is that utilization
@@ -113,10 +113,10 @@ type Check struct {
 	Runs     []string `json:"runs,omitempty"` // the run folders with the evidence
 }
 
-// Role returns why the check decides the outcome, or "" if it does not.
-func (c *Check) Role() string {
+// WhyDecisive returns why the check decides the outcome, or "" if it does not.
+func (c *Check) WhyDecisive() string {
 	switch {
-	case c.Busiest:
+	case c.BottleneckByUtilization:
 		return "busiest resource"
 	case c.Bottleneck:
 		return "bottleneck"
@@ -124,28 +124,28 @@ func (c *Check) Role() string {
 	return ""
 }
 
-// Miniature describes the scaled-down cluster of the failure test.
-type Miniature struct {
+// TestCluster describes the scaled-down cluster of the failure test.
+type TestCluster struct {
 	Nodes     int     `json:"nodes"`
 	OpsPerSec float64 `json:"ops_per_s"`
 	Records   int64   `json:"records"`
 	ValueSize string  `json:"value_size"` // the distribution of value sizes, as in a workload file
-	// Rates and Bytes are the planned amounts divided by the amounts in the test.
-	Rates float64 `json:"rates_divided_by"`
-	Bytes float64 `json:"bytes_divided_by"`
-	// Dilation is how many times slower than real time emulated devices ran, or 0 without any.
-	Dilation float64 `json:"dilation,omitempty"`
-	// Emulates names the emulated device, or is "nothing".
-	Emulates string `json:"emulates"`
+	// RateScale and DataScale are the planned amounts divided by the amounts in the test.
+	RateScale float64 `json:"rates_divided_by"`
+	DataScale float64 `json:"bytes_divided_by"`
+	// TimeDilation is how many times slower than real time emulated devices ran, or 0 without any.
+	TimeDilation float64 `json:"dilation,omitempty"`
+	// EmulatedDevice names the emulated device, or is "nothing".
+	EmulatedDevice string `json:"emulates"`
 }
 
-// Trial is one failure test: a cluster that was started and then lost nodes.
-type Trial struct {
+// FailureTest is one failure test: a cluster that was started and then lost nodes.
+type FailureTest struct {
 	Nodes  int    `json:"nodes"`
 	Killed int    `json:"killed"`                 // the number of nodes that were killed
 	Racks  int    `json:"racks_killed,omitempty"` // the killed nodes were this many whole zones
-	Holds  bool   `json:"holds"`                  // the cluster met the requirements during the failure
-	Why    string `json:"why"`
+	Passed bool   `json:"holds"`                  // the cluster met the requirements during the failure
+	Reason string `json:"why"`
 	Run    string `json:"run"` // the trial's run folder
 	// OpsPerSec is the load during the failure. LoadShare is its load per core divided by the
 	// planned one; it is null if the plan has no load.
@@ -153,8 +153,8 @@ type Trial struct {
 	LoadShare *float64 `json:"share_of_planned_load,omitempty"`
 }
 
-// Compared is a cost with its predicted and its measured value.
-type Compared struct {
+// CostComparison is a cost with its predicted and its measured value.
+type CostComparison struct {
 	Name      string   `json:"name"`
 	Unit      string   `json:"unit"` // the unit of Predicted and Measured
 	Predicted *float64 `json:"predicted"`
@@ -162,7 +162,7 @@ type Compared struct {
 	Error     *float64 `json:"error"` // Predicted divided by Measured, minus one
 	// OpsPerSec is the load of the test cluster, or zero if the value does not depend on it.
 	OpsPerSec float64 `json:"ops_per_s,omitempty"`
-	// Higher reports a cost that exceeds the planned one by more than the measurement error and any disturbance
+	// HigherThanPlanned reports a cost that exceeds the planned one by more than the measurement error and any disturbance
 	// explain. For a rate, a higher cost means a lower value.
-	Higher bool `json:"higher_cost,omitempty"`
+	HigherThanPlanned bool `json:"higher_cost,omitempty"`
 }

@@ -2,29 +2,29 @@ package planfile
 
 import "headroom/planner/catalog"
 
-// Answer is a recommendation in brief. It has no nodes if no cluster meets the requirements.
-type Answer struct {
+// Recommendation is a recommendation in brief. It has no nodes if no cluster meets the requirements.
+type Recommendation struct {
 	Offer
 	Servers int `json:"servers"` // the number of servers at all sites together
 	// BilledPrice is the price type of the machines. It is on-demand if their type lacks the requested one.
-	BilledPrice catalog.Price `json:"billed_price,omitempty"`
+	BilledPrice catalog.PriceType `json:"billed_price,omitempty"`
 	// Shards and Threads are the number of shards and the threads of each process. They are zero for a store without
 	// shards.
 	Shards  int `json:"shards,omitempty"`
 	Threads int `json:"threads_per_process,omitempty"`
-	// Bottleneck is the key of the resource that rules out fewer nodes, and Binding is the busiest resource.
-	Bottleneck string   `json:"bottleneck,omitempty"`
-	Binding    *Binding `json:"binding"`
-	PFeasible  float64  `json:"p_feasible"`       // the probability of meeting the requirements, from 0 to 1
-	Reason     string   `json:"reason,omitempty"` // why no cluster is feasible
+	// Bottleneck is the key of the resource that rules out fewer nodes, and BusiestResource is the busiest resource.
+	Bottleneck      string      `json:"bottleneck,omitempty"`
+	BusiestResource *Bottleneck `json:"binding"`
+	PFeasible       float64     `json:"p_feasible"`       // the probability of meeting the requirements, from 0 to 1
+	Reason          string      `json:"reason,omitempty"` // why no cluster is feasible
 }
 
-// NewAnswer summarizes a candidate that runs at each of the given number of sites.
-func NewAnswer(c *Candidate, sites int) Answer {
+// NewRecommendation summarizes a candidate that runs at each of the given number of sites.
+func NewRecommendation(c *Candidate, sites int) Recommendation {
 	if !c.Feasible {
-		return Answer{Reason: c.Reason}
+		return Recommendation{Reason: c.Reason}
 	}
-	a := Answer{Servers: c.Nodes * sites, Binding: c.Binding, PFeasible: c.PFeasible, BilledPrice: c.Price}
+	a := Recommendation{Servers: c.Nodes * sites, BusiestResource: c.BusiestResource, PFeasible: c.PFeasible, BilledPrice: c.Price}
 	a.Offer = Offer{Provider: c.Provider, Region: c.Region, Service: c.Service}
 	a.Cluster = Cluster{Type: c.Type, Nodes: c.Nodes, Copies: c.Copies, Racks: c.Racks, USDPerHour: c.USDPerHour}
 	if s := c.Sharding; s != nil {
@@ -35,8 +35,8 @@ func NewAnswer(c *Candidate, sites int) Answer {
 	} else if c.USDPerHour != nil { // older files have no bill
 		a.USDPerMonth = new(*c.USDPerHour * HoursPerMonth * float64(sites))
 	}
-	if f := c.WhyNotFewer; f != nil && f.Structural() {
-		a.Bottleneck = Redundant.Key()
+	if f := c.WhyNotFewer; f != nil && f.LacksRedundancy() {
+		a.Bottleneck = Redundancy.Key()
 	} else if f != nil {
 		a.Bottleneck = f.Resource
 	}
@@ -44,24 +44,24 @@ func NewAnswer(c *Candidate, sites int) Answer {
 }
 
 // SameCluster reports whether both recommendations describe the same deployment, whatever it costs.
-func (a *Answer) SameCluster(b *Answer) bool {
+func (a *Recommendation) SameCluster(b *Recommendation) bool {
 	return a.Type == b.Type && a.Servers == b.Servers && a.Copies == b.Copies && a.Racks == b.Racks &&
 		a.Shards == b.Shards && a.Threads == b.Threads
 }
 
 // Summarize returns the recommendation of the plan in brief.
-func (p *Plan) Summarize() Answer {
+func (p *Plan) Summarize() Recommendation {
 	switch {
-	case p.Answer != nil && p.Requirements != nil:
-		return NewAnswer(p.Best(), p.Requirements.Redundancy.Sites)
-	case p.Answer != nil:
-		return NewAnswer(p.Best(), 1)
+	case p.RecommendedIndex != nil && p.Requirements != nil:
+		return NewRecommendation(p.Best(), p.Requirements.Redundancy.Sites)
+	case p.RecommendedIndex != nil:
+		return NewRecommendation(p.Best(), 1)
 	}
-	return Answer{Reason: p.Summary}
+	return Recommendation{Reason: p.Summary}
 }
 
-// Tolerance is the number of nodes, or else of racks, that may fail at the same time.
-type Tolerance struct {
+// FailureTolerance is the number of nodes, or else of racks, that may fail at the same time.
+type FailureTolerance struct {
 	FailNodes int `json:"fail_nodes"`
 	FailRacks int `json:"fail_racks"`
 }
@@ -69,13 +69,13 @@ type Tolerance struct {
 // Scenario is the recommendation for the plan's requirements with another load, failure tolerance
 // or price type. The budget does not limit it.
 type Scenario struct {
-	Load float64 `json:"load"` // the factor on all request rates
-	Tolerance
-	Price catalog.Price `json:"price"`
-	// Planned marks the scenario that equals the plan's own requirements.
-	Planned    bool `json:"planned,omitempty"`
+	LoadFactor float64 `json:"load"` // the factor on all request rates
+	FailureTolerance
+	Price catalog.PriceType `json:"price"`
+	// IsBaseline marks the scenario that equals the plan's own requirements.
+	IsBaseline bool `json:"planned,omitempty"`
 	OverBudget bool `json:"over_budget,omitempty"`
-	// StalePrice is the date of the machines' price, if that is more than a year old.
-	StalePrice string `json:"stale_price,omitempty"`
-	Answer
+	// StalePriceDate is the date of the machines' price, if that is more than a year old.
+	StalePriceDate string `json:"stale_price,omitempty"`
+	Recommendation
 }

@@ -8,7 +8,7 @@ import (
 // accounted returns a full process with a limit of 1,000 MB, of which 300 MB are keys without a TTL.
 func accounted(t *testing.T, policy string, settings ...string) *Requirements {
 	t.Helper()
-	r := Blank()
+	r := Minimal()
 	err := r.Set(append([]string{"store.maxmemory-policy=" + policy, "today.watched=10m", "today.data-limit=1000MB", "today.data-used=1000MB",
 		"today.expiring-keys=650MB", "today.persistent-keys=300MB", "today.counted-buffers=40MB", "today.overhead=10MB",
 		"today.data-growth-per-hour=0B, 0B, 1MB"}, settings...)...)
@@ -21,9 +21,9 @@ func accounted(t *testing.T, policy string, settings ...string) *Requirements {
 func TestThePolicyDecidesWhatCanBeEvicted(t *testing.T) {
 	f := func(r *Requirements, megabytes, hours float64, growing MemoryPart, cache bool) {
 		t.Helper()
-		u := r.Unevictable()
+		u := r.UnevictableMemory()
 		forecast, _ := r.TimeUntilExhausted()
-		if u.Bytes != megabytes*1e6 || forecast.Latest != hours*3600 || u.Growing != growing || r.CanKeepEvicting() != cache {
+		if u.Bytes != megabytes*1e6 || forecast.Latest != hours*3600 || u.FastestGrowingPart != growing || r.CanKeepEvicting() != cache {
 			t.Errorf("%+v is exhausted in %v h; a cache: %v", u, forecast.Latest/3600, r.CanKeepEvicting())
 		}
 	}
@@ -67,7 +67,7 @@ func TestAQueueIsEvictedOnlyIfAnyKeyCanBe(t *testing.T) {
 }
 
 func TestMeasurementsGivenWithAnOutlineDescribeItsData(t *testing.T) {
-	r, o := Blank(), Outline{Data: 1e9}
+	r, o := Minimal(), WorkloadFlags{Data: 1e9}
 	if err := o.Apply(r, "today.data-used=1GB"); err != nil || r.DataScale() != 1 {
 		t.Errorf("the measurements are scaled by %g: %v", r.DataScale(), err)
 	}

@@ -52,8 +52,8 @@ var allFeatures = []Feature{Hashes, FieldTTLs, Lists, Sets, SortedSets, Streams,
 // Uses reports whether the application depends on a feature.
 func (a *Application) Uses(f Feature) bool { return slices.Contains(a.Features, f) }
 
-// Except returns the application's features that are not among the given ones.
-func (a *Application) Except(served ...Feature) []Feature {
+// FeaturesExcept returns the application's features that are not among the given ones.
+func (a *Application) FeaturesExcept(served ...Feature) []Feature {
 	return slices.DeleteFunc(slices.Clone(a.Features), func(f Feature) bool { return slices.Contains(served, f) })
 }
 
@@ -64,14 +64,14 @@ func (a Application) clone() Application {
 	return a
 }
 
-// MaxNames bounds application.modules and application.cross-slot.
-const MaxNames = 64
+// MaxCommandNames bounds application.modules and application.cross-slot.
+const MaxCommandNames = 64
 
 // namePattern matches the name of a command or module. Such names appear in configuration files.
 var namePattern = regexp.MustCompile(`^[\w.-]{1,40}$`)
 
-// IsName reports whether text is valid in application.modules and application.cross-slot.
-func IsName(text string) bool { return namePattern.MatchString(text) }
+// IsCommandOrModuleName reports whether text is valid in application.modules and application.cross-slot.
+func IsCommandOrModuleName(text string) bool { return namePattern.MatchString(text) }
 
 func (a *Application) fields() []field {
 	return markOptional(
@@ -86,7 +86,7 @@ func (a *Application) fields() []field {
 func enumListField[T ~string](name string, allowed []T, at *[]T) field {
 	return checkedListField(name, at, func(word T) error {
 		if !slices.Contains(allowed, word) {
-			return fmt.Errorf("%q: want some of %s", word, Join(allowed))
+			return fmt.Errorf("%q: want some of %s", word, JoinList(allowed))
 		}
 		return nil
 	})
@@ -94,7 +94,7 @@ func enumListField[T ~string](name string, allowed []T, at *[]T) field {
 
 func nameListField(name string, at *[]string) field {
 	return checkedListField(name, at, func(word string) error {
-		if !IsName(word) {
+		if !IsCommandOrModuleName(word) {
 			return fmt.Errorf("%q: want names of at most 40 letters, digits, dots and dashes", word)
 		}
 		return nil
@@ -102,7 +102,7 @@ func nameListField(name string, at *[]string) field {
 }
 
 func checkedListField[T ~string](name string, at *[]T, check func(T) error) field {
-	return parsedField(name, at, Join, func(s string) (list []T, err error) {
+	return parsedField(name, at, JoinList, func(s string) (list []T, err error) {
 		for _, text := range splitList(s) {
 			word := T(text)
 			if slices.Contains(list, word) {
@@ -111,16 +111,16 @@ func checkedListField[T ~string](name string, at *[]T, check func(T) error) fiel
 			if err := check(word); err != nil {
 				return nil, err
 			}
-			if list = append(list, word); len(list) > MaxNames {
-				return nil, fmt.Errorf("want at most %d entries", MaxNames)
+			if list = append(list, word); len(list) > MaxCommandNames {
+				return nil, fmt.Errorf("want at most %d entries", MaxCommandNames)
 			}
 		}
 		return list, nil
 	})
 }
 
-// Join returns a list of words as it is written in a file, without the brackets.
-func Join[T any](words []T) string {
+// JoinList returns a list of words as it is written in a file, without the brackets.
+func JoinList[T any](words []T) string {
 	list := make([]string, len(words))
 	for i, w := range words {
 		list[i] = fmt.Sprint(w)

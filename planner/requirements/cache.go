@@ -19,8 +19,8 @@ type Cache struct {
 	Trace string // the path of a capture or cache trace
 	// Curve is computed from Trace by package hitratio, and is not part of the file. It is nil in
 	// the requirements of a stored plan, whose records already meet Targets.HitRatio.
-	Curve *TraceCurve
-	Sized bool // SizeForHitRatio has been applied; not part of the file
+	Curve            *TraceCurve
+	SizedForHitRatio bool // SizeForHitRatio has been applied; not part of the file
 	// Full reports that the servers fill their memory and evict keys, so that limits.memory does not apply.
 	Full bool
 }
@@ -30,7 +30,7 @@ type Cache struct {
 type TraceCurve struct {
 	model.HitCurve
 	Store model.StoreID
-	Trace model.TraceFacts
+	Trace model.TraceSummary
 	// EmptyBytes is the memory of an empty cache, which every size on the curve includes. StatedBytes is the memory
 	// that the records of the namespaces take in Store.
 	EmptyBytes, StatedBytes float64
@@ -41,7 +41,7 @@ type TraceCurve struct {
 func (r *Requirements) cacheFields() []field {
 	const maxPath = 4096
 	return markOptional(
-		textField("cache.trace", &r.Cache.Trace, atMost(maxPath)),
+		textField("cache.trace", &r.Cache.Trace, maxLengthParser(maxPath)),
 		boolField("cache.full", &r.Cache.Full),
 		floatField("targets.hit-ratio", kindFraction, 1, &r.Targets.HitRatio),
 	)
@@ -77,20 +77,20 @@ func (r *Requirements) PinnedBytes() float64 {
 	if r.Store.EvictsAnyKey() {
 		return 0
 	}
-	return r.Today.Account.Persistent * r.DataScale() * float64(max(r.Today.Shards, 1))
+	return r.CurrentCluster.MemoryBreakdown.PersistentKeyBytes * r.DataScale() * float64(max(r.CurrentCluster.Shards, 1))
 }
 
 // SizeForHitRatio scales the records of all namespaces until they fill CacheBytes, and adds a
 // write for each additional miss. A second call does nothing.
 func (r *Requirements) SizeForHitRatio() {
 	c, bytes := r.Cache.Curve, r.CacheBytes()
-	if bytes == 0 || r.Cache.Sized {
+	if bytes == 0 || r.Cache.SizedForHitRatio {
 		return
 	}
 	if c.PinnedBytes > 0 {
-		r.Store.Policy = cmp.Or(r.Store.Policy, "volatile-lru")
+		r.Store.EvictionPolicy = cmp.Or(r.Store.EvictionPolicy, "volatile-lru")
 	}
-	r.Cache.Sized, r.Store.Policy = true, cmp.Or(r.Store.Policy, LRUPolicy)
+	r.Cache.SizedForHitRatio, r.Store.EvictionPolicy = true, cmp.Or(r.Store.EvictionPolicy, LRUPolicy)
 	moreMisses := 0.0
 	if today, ok := r.MeasuredHitRatio(); ok {
 		moreMisses = max(today-max(c.At(bytes).Low, r.Targets.HitRatio), 0)
@@ -98,9 +98,9 @@ func (r *Requirements) SizeForHitRatio() {
 	for i := range r.Namespaces {
 		n := &r.Namespaces[i]
 		records := (n.Records.P50 + n.InsertRate.P50*n.TTL.P50) * (bytes - c.EmptyBytes) / c.StatedBytes
-		n.Records = model.Point(min(float64(int64(records)+1), 1e13))
-		add := func(rate model.Triple, share float64) {
-			n.Writes = model.Triple{
+		n.Records = model.Exact(min(float64(int64(records)+1), 1e13))
+		add := func(rate model.Estimate, share float64) {
+			n.Writes = model.Estimate{
 				P10: n.Writes.P10 + share*rate.P10,
 				P50: n.Writes.P50 + share*rate.P50,
 				P90: n.Writes.P90 + share*rate.P90,
@@ -108,14 +108,14 @@ func (r *Requirements) SizeForHitRatio() {
 		}
 		add(n.InsertRate, 1)
 		add(n.Reads, moreMisses)
-		n.InsertRate, n.Observed.DataPeak = model.Triple{}, 0
+		n.InsertRate, n.Observed.DataPeakFactor = model.Estimate{}, 0
 	}
 }
 
 // MeasuredHitRatio returns the hit ratio of today's cluster, or else the ratio of the traced system. It reports false
 // if neither is known.
 func (r *Requirements) MeasuredHitRatio() (float64, bool) {
-	if ratio, ok := r.Today.HitRatio(); ok {
+	if ratio, ok := r.CurrentCluster.HitRatio(); ok {
 		return ratio, true
 	}
 	if c := r.Cache.Curve; c != nil && c.Trace.HitRatio != nil {
@@ -125,6 +125,6 @@ func (r *Requirements) MeasuredHitRatio() (float64, bool) {
 }
 
 // CacheSize returns the memory that today's primaries may use together, or zero if it is unknown.
-func (t *Today) CacheSize() float64 {
+func (t *CurrentCluster) CacheSize() float64 {
 	return cmp.Or(t.DataLimit, t.DataUsed) * float64(max(t.Shards, 1))
 }

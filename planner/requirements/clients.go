@@ -7,7 +7,7 @@ import (
 
 func (r *Requirements) formatReadFrom() string {
 	switch {
-	case r.Traffic.ZoneReads:
+	case r.Traffic.ZoneLocalReads:
 		return "zone"
 	case r.Traffic.SpreadReads:
 		return "any"
@@ -20,6 +20,6 @@ func (r *Requirements) parseReadFrom(s string) error {
 	if value != "master" && value != "zone" && value != "any" {
 		return fmt.Errorf("%q: want master, zone or any", s)
 	}
-	r.Traffic.ZoneReads, r.Traffic.SpreadReads = value == "zone", value == "any"
+	r.Traffic.ZoneLocalReads, r.Traffic.SpreadReads = value == "zone", value == "any"
 	return nil
 }

@@ -26,7 +26,7 @@ type numberSpec struct {
 type field struct {
 	name string
 	numberSpec
-	number *model.Triple
+	number *model.Estimate
 	get    func() string
 	set    func(string) error
 	// optional fields are left out of the JSON while they have their zero value, so that earlier
@@ -53,7 +53,7 @@ func (f *field) setText(s string) error {
 	if f.number == nil {
 		return f.set(s)
 	}
-	t, err := f.kind.parseTriple(s)
+	t, err := f.kind.parseEstimate(s)
 	if err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (f *field) jsonValue() any {
 }
 
 // numericField returns a field that holds an uncertain number in the given range.
-func numericField(name string, k numberKind, low, high float64, at *model.Triple) field {
+func numericField(name string, k numberKind, low, high float64, at *model.Estimate) field {
 	return field{name: name, numberSpec: numberSpec{k, low, high}, number: at}
 }
 
@@ -121,8 +121,8 @@ func textField(name string, at *string, parse func(string) (string, error)) fiel
 	return parsedField(name, at, func(s string) string { return s }, parse)
 }
 
-// atMost returns a parser that accepts texts of up to n bytes.
-func atMost(n int) func(string) (string, error) {
+// maxLengthParser returns a parser that accepts texts of up to n bytes.
+func maxLengthParser(n int) func(string) (string, error) {
 	return func(s string) (string, error) {
 		if len(s) > n {
 			return "", fmt.Errorf("%d characters, want at most %d", len(s), n)
@@ -152,14 +152,14 @@ func (n *Namespace) fields() []field {
 		numericField("value-size", kindSize, 1, 1e15, &n.ValueBytes),
 		parsedField("value-sizes", &n.ValueSizes, formatSizes, parseSizes),
 		numericField("bins", kindCount, 1, 1e6, &n.Bins),
-		numericField("bin-name-bytes", kindCount, 1, 1e6, &n.BinName),
-		numericField("set-bytes", kindCount, 0, 1e6, &n.SetName),
-		numericField("key-bytes", kindCount, 0, 1e6, &n.Key),
+		numericField("bin-name-bytes", kindCount, 1, 1e6, &n.BinNameBytes),
+		numericField("set-bytes", kindCount, 0, 1e6, &n.SetNameBytes),
+		numericField("key-bytes", kindCount, 0, 1e6, &n.StoredKeyBytes),
 		numericField("reads", kindRate, 0, 1e10, &n.Reads),
 		numericField("writes", kindRate, 0, 1e10, &n.Writes),
 		numericField("updates", kindRate, 0, 1e10, &n.Updates),
 		numericField("deletes", kindRate, 0, 1e10, &n.Deletes),
-		numericField("keep-deletes", kindSeconds, 0, retention.MaxKeepDeletes.Seconds(), &n.KeepDeletes),
+		numericField("keep-deletes", kindSeconds, 0, retention.MaxKeepDeletes.Seconds(), &n.TombstoneRetention),
 		numericField("peak-factor", kindPlain, 1, 1000, &n.PeakFactor),
 		numericField("growth-per-month", kindFraction, 0, 10, &n.Growth),
 		numericField("zipf", kindPlain, 0, 3, &n.Zipf),
@@ -169,14 +169,14 @@ func (n *Namespace) fields() []field {
 // fields lists the keys that do not belong to a namespace.
 func (r *Requirements) fields() []field {
 	return slices.Concat([]field{
-		textField("name", &r.Name, atMost(100)),
+		textField("name", &r.Name, maxLengthParser(100)),
 		numericField("connections", kindCount, 1, 1e7, &r.Connections),
-		numericField("pipeline", kindPlain, 1, 1e5, &r.Pipeline),
+		numericField("pipeline", kindPlain, 1, 1e5, &r.PipelineDepth),
 		markOptional(boolField("multiplexing", &r.Multiplexing))[0],
 		parsedField(KeyCopies, &r.Redundancy.Copies, formatIntList, func(s string) ([]int, error) {
 			return parseIntList(ifElse(s == "choose", "1,2,3,4", s))
 		}),
-		choiceField("redundancy.mode", "ap", "sc", &r.Redundancy.Strong),
+		choiceField("redundancy.mode", "ap", "sc", &r.Redundancy.StrongConsistency),
 		intField("redundancy.fail-nodes", 0, MaxNodes, &r.Redundancy.FailNodes),
 		intField("redundancy.fail-racks", 0, MaxNodes, &r.Redundancy.FailRacks),
 		parsedField("redundancy.racks", &r.Redundancy.Racks, formatIntList, parseIntList),
@@ -193,7 +193,7 @@ func (r *Requirements) fields() []field {
 		floatField("targets.degraded-write-p99", kindSeconds, 3600, &r.Targets.DegradedWriteP99),
 		floatField("targets.rebuild", kindSeconds, secondsPerYear, &r.Targets.Rebuild),
 		floatField("targets.durability-nines", kindPlain, 30, &r.Targets.Durability),
-		floatField("targets.unavailable-per-year", kindSeconds, secondsPerYear, &r.Targets.Unavailable),
+		floatField("targets.unavailable-per-year", kindSeconds, secondsPerYear, &r.Targets.DowntimePerYear),
 
 		numericField("limits.memory", kindFraction, 0.01, 1, &r.Limits.Memory),
 		numericField("limits.memory-reserve", kindSize, 0, 1e13, &r.Limits.MemoryReserve),
@@ -205,32 +205,32 @@ func (r *Requirements) fields() []field {
 		numericField("limits.drive-writes-per-day", kindPlain, 0, 1000, &r.Limits.DWPD),
 
 		intField("xdr.targets", 0, MaxNodes, &r.XDR.Targets),
-		numericField("xdr.link", kindBitrate, 0, 1e12, &r.XDR.Link),
+		numericField("xdr.link", kindBitrate, 0, 1e12, &r.XDR.LinkBandwidth),
 		numericField("xdr.outage", kindSeconds, 0, secondsPerYear, &r.XDR.Outage),
 
 		trafficPriceField("traffic.cross-zone-usd-per-gb", &r.Traffic.CrossZone),
 		trafficPriceField("traffic.xdr-usd-per-gb", &r.Traffic.XDR),
 		{name: "traffic.read-from", get: r.formatReadFrom, set: r.parseReadFrom},
 
-		intField("today.servers", 0, maxServers, &r.Today.Servers),
-		textField("today.type", &r.Today.Type, func(s string) (string, error) { return atMost(64)(catalog.TrimURL(s)) }),
-		floatField("today.usd-per-hour", kindDollars, 1e9, &r.Today.USD),
+		intField("today.servers", 0, maxServers, &r.CurrentCluster.Servers),
+		textField("today.type", &r.CurrentCluster.Type, func(s string) (string, error) { return maxLengthParser(64)(catalog.TrimURL(s)) }),
+		floatField("today.usd-per-hour", kindDollars, 1e9, &r.CurrentCluster.USDPerHour),
 
 		wordListField("catalog.files", &r.Catalogs),
 		wordListField("catalog.types", &r.Types),
 		textField("catalog.price", (*string)(&r.Price), checkPrice),
 		numericField("budget-usd-per-hour", kindDollars, 0, 1e9, &r.Budget),
-		floatField("horizon-months", kindPlain, 600, &r.Horizon),
+		floatField("horizon-months", kindPlain, 600, &r.HorizonMonths),
 		floatField("probability", kindFraction, 0.999, &r.Probability),
-		intField("draws", 100, 100_000, &r.Draws),
+		intField("draws", 100, 100_000, &r.NumSamples),
 		parsedField("seed", &r.Seed, func(n uint64) string { return strconv.FormatUint(n, 10) }, parseSeed),
 		intField("max-nodes", 1, MaxNodes, &r.MaxNodes),
-	}, r.priceFields(), r.storeFields(), r.Today.fields(), r.Application.fields(), r.cacheFields())
+	}, r.priceFields(), r.storeFields(), r.CurrentCluster.fields(), r.Application.fields(), r.cacheFields())
 }
 
 func checkPrice(s string) (string, error) {
-	if !slices.Contains(catalog.Prices, catalog.Price(s)) {
-		return "", fmt.Errorf("%q: want one of %v", s, catalog.Prices)
+	if !slices.Contains(catalog.PriceTypes, catalog.PriceType(s)) {
+		return "", fmt.Errorf("%q: want one of %v", s, catalog.PriceTypes)
 	}
 	return s, nil
 }
@@ -388,7 +388,7 @@ func formatSizes(sizes []SizeShare) string {
 func (r *Requirements) suggestOverrideKey(key string) string {
 	var all []string
 	for _, f := range r.fields() {
-		all = append(all, Respell(f.name))
+		all = append(all, DisplayedKey(f.name))
 	}
 	top := len(all)
 	for _, f := range new(Namespace).fields() {
@@ -409,7 +409,7 @@ func (r *Requirements) suggestOverrideKey(key string) string {
 	}
 	// A key with a section may be a misspelling of a namespace's key, so the nearest key wins if it has the same last
 	// part. A key without a section always prefers the keys in same.
-	n := strict.Nearest(key, all)
+	n := strict.NearestName(key, all)
 	if len(same) > 0 && (key == lastKeySegment(key) || lastKeySegment(n) != lastKeySegment(key)) {
 		return ", did you mean " + strings.Join(same, " or ") + "?"
 	}

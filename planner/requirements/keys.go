@@ -9,7 +9,7 @@ import (
 
 // Some keys have two spellings, which are listed here in pairs. The field tables and all JSON documents use the first,
 // which every release can read. Examples and messages use the second.
-var toTaught, toStored = replacers(
+var toDisplayedKey, toCanonicalKey = replacers(
 	"redundancy.racks", "redundancy.zones",
 	"fail-racks", "fail-zones",
 	"rack-mttf", "zone-mttf",
@@ -26,11 +26,11 @@ func replacers(pairs ...string) (forward, back *strings.Replacer) {
 	return forward, strings.NewReplacer(pairs...)
 }
 
-// Respell returns a key or a setting in the spelling that examples and messages use, such as fail-zones for fail-racks.
-func Respell(text string) string { return toTaught.Replace(text) }
+// DisplayedKey returns a key or a setting in the spelling that examples and messages use, such as fail-zones for fail-racks.
+func DisplayedKey(text string) string { return toDisplayedKey.Replace(text) }
 
 // canonicalKey returns the name under which a key is in the tables of fields.
-func canonicalKey(key string) string { return toStored.Replace(key) }
+func canonicalKey(key string) string { return toCanonicalKey.Replace(key) }
 
 // givenKeys holds the spelling and the value of each key that one file or one command line gives.
 type givenKeys map[string][2]string

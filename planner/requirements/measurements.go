@@ -13,49 +13,49 @@ import (
 // measurement is a key of the today section that observe writes.
 type measurement struct {
 	key     string
-	value   any // a *float64, *Reading, *model.Triple, *bool, or the *string of a command
+	value   any // a *float64, *Reading, *model.Estimate, *bool, or the *string of a command
 	kind    numberKind
 	comment string
 }
 
 // measurements lists the measurements of t, in the order of a file. It defines how they are both read and written.
 // The reference of the keys has the comment on an entry, or else the comment that is written.
-func (t *Today) measurements() []measurement {
+func (t *CurrentCluster) measurements() []measurement {
 	const growth = "low, likely and high"
-	a := &t.Account
+	a := &t.MemoryBreakdown
 	return append([]measurement{
 		{"data-used", &t.DataUsed, kindSize, "of the fullest process"},
 		{"data-limit", &t.DataLimit, kindSize, "where that process evicts or stops writes"},
-		{"others-used", &t.OthersUsed, kindFraction, "of their limits, by the other primaries at most"},
+		{"others-used", &t.OtherPrimariesFill, kindFraction, "of their limits, by the other primaries at most"},
 		{"max-item-size", &t.MaxItemSize, kindSize, "item_size_max of its settings"},
 		{"data-peak", &t.DataPeak, kindSize, "the highest use of that process"},
 		{"data-growth-per-hour", &t.DataGrowth, kindSize, growth}, // of data-used: [low, likely, high]
-		{"data-ceiling", &t.DataCeiling, kindSize, "where the growth of the keys with a TTL ends"},
-		{"expiring-keys", &a.Expiring, kindSize, "the part of data-used in keys with a TTL"},
-		{"persistent-keys", &a.Persistent, kindSize, "in keys without a TTL"},
+		{"data-ceiling", &t.GrowthCeilingBytes, kindSize, "where the growth of the keys with a TTL ends"},
+		{"expiring-keys", &a.ExpiringKeyBytes, kindSize, "the part of data-used in keys with a TTL"},
+		{"persistent-keys", &a.PersistentKeyBytes, kindSize, "in keys without a TTL"},
 		{"counted-buffers", &a.Buffers, kindSize, "in buffers"},
 		{"overhead", &a.Overhead, kindSize, "the rest of data-used"},
 		{"cached-scripts", &a.Scripts, kindSize, "the part of overhead in cached scripts"},
 		{"script-growth-per-hour", &a.ScriptGrowth, kindSize, growth}, // of cached-scripts: [low, likely, high]
-		{"divided-by-key-count", &a.ByKeyCount, kindPlain, "keys with and without a TTL are assumed to have the same size"},
+		{"divided-by-key-count", &a.EstimatedByKeyCount, kindPlain, "keys with and without a TTL are assumed to have the same size"},
 		{"persistent-growth-per-hour", &a.PersistentGrowth, kindSize, growth}, // of persistent-keys: [low, likely, high]
 		{"buffer-growth-per-hour", &a.BufferGrowth, kindSize, growth},         // of the clients' buffers: [low, likely, high]
-		{"queue", &a.Queue, kindPlain, "clients take jobs with commands such as BRPOP"},
+		{"queue", &a.ServesQueue, kindPlain, "clients take jobs with commands such as BRPOP"},
 		{"resident", &t.Resident, kindSize, "of the largest process"},
 		{"fragmentation", &t.Fragmentation, kindSize, "resident, but not allocated"},
 		{"script-memory", &t.ScriptMemory, kindSize, "the part of fragmentation that Lua holds"},
 		{"buffers", &t.Buffers, kindSize, "for clients, replication and the AOF, at their highest"},
-		{"fork-copied", &t.Fork, kindSize, "by the last fork"},
+		{"fork-copied", &t.ForkCopiedBytes, kindSize, "by the last fork"},
 		{"fork-time", &t.ForkTime, kindSeconds, "of the last fork"},
 
-		{"watched", &t.Watched, kindSeconds, "the time over which rates and growth were measured"},
+		{"watched", &t.WatchedSeconds, kindSeconds, "the time over which rates and growth were measured"},
 		{"cores-used", &t.CPUUsed, kindPlain, "by the busiest process"},
 		{"network-bytes-per-second", &t.NetworkUsed, kindSize, "of the busiest process, in the busier direction"},
 		{"rejected-writes", &t.RejectedWrites, kindRate, "included in the writes below"}, // their rate, which the namespaces' writes include
 		{"hits", &t.Hits, kindRate, "without the lookups of observe"},
 		{"misses", &t.Misses, kindRate, "without the lookups of observe"},
 		{"evictions", &t.Evictions, kindRate, "of all servers"},
-		{"evicted-after", &t.EvictedAfter, kindSeconds, "keys divided by evictions"}, // the time for which a key stays in a full cache
+		{"evicted-after", &t.EvictionAgeSeconds, kindSeconds, "keys divided by evictions"}, // the time for which a key stays in a full cache
 		{"evicted-ttl", &t.EvictedTTL, kindSeconds, "the typical TTL in the sample"},
 		{"evicting", &t.Evicting, kindPlain, "the cache is full; the records below are only those that fit"},
 	}, t.Saturation.measurements()...)
@@ -78,15 +78,15 @@ func (s *Saturation) measurements() []measurement {
 		{"replica-delay", &s.ReplicaDelay, kindSeconds, "at least"},                             // the least age of the bytes of replica-lag
 		{"lower-replica-data-limit", &s.ReplicaDataLimit, kindSize, noLowerLimit},               // of a replica with less than its primary; 0: none
 		{"lower-replica-connections-limit", &s.ReplicaConnectionLimit, kindPlain, noLowerLimit}, // the same for connections
-		{"history", &s.History, kindSeconds, "the time that the past events cover"},
+		{"history", &s.HistorySeconds, kindSeconds, "the time that the past events cover"},
 		{"past-rejected-writes", &s.RejectedWrites.Count, kindPlain, "in that time"}, // their number during history
-		{"past-rejected-writes-ago", &s.RejectedWrites.Ago, kindSeconds, ago},
+		{"past-rejected-writes-ago", &s.RejectedWrites.SecondsSinceLast, kindSeconds, ago},
 		{"past-rejected-connections", &s.RejectedConnections.Count, kindPlain, "in that time"}, // their number during history
-		{"past-rejected-connections-ago", &s.RejectedConnections.Ago, kindSeconds, ago},
+		{"past-rejected-connections-ago", &s.RejectedConnections.SecondsSinceLast, kindSeconds, ago},
 		{"past-disconnects", &s.Disconnects.Count, kindPlain, "of clients whose buffers were too large"},
-		{"past-disconnects-ago", &s.Disconnects.Ago, kindSeconds, ago},
+		{"past-disconnects-ago", &s.Disconnects.SecondsSinceLast, kindSeconds, ago},
 		{"past-full-syncs", &s.FullSyncs.Count, kindPlain, "without the first of each replica"},
-		{"past-full-syncs-ago", &s.FullSyncs.Ago, kindSeconds, ago},
+		{"past-full-syncs-ago", &s.FullSyncs.SecondsSinceLast, kindSeconds, ago},
 		{"peak-cores", &s.PeakCPU, kindPlain, "by the busiest process"},
 		{"top-command", &s.TopCommand, kindPlain, "the command that takes most time"},
 		{"top-command-time", &s.TopCommandTime, kindFraction, "of the time of its process"},
@@ -110,7 +110,7 @@ func (m measurement) text(format func(float64) string) string {
 		return format(*v)
 	case *Reading:
 		return ifElse(v.Known, format(v.Value), unknownReading)
-	case *model.Triple:
+	case *model.Estimate:
 		return format(v.P10) + ", " + format(v.P50) + ", " + format(v.P90)
 	case *bool:
 		return strconv.FormatBool(*v)
@@ -126,8 +126,8 @@ func (m measurement) set(s string) (err error) {
 		if *v = (Reading{Known: s != unknownReading}); v.Known {
 			err = parseBounded(&v.Value, m.kind, maxMeasurement, s)
 		}
-	case *model.Triple:
-		*v, err = m.kind.parseTriple(s)
+	case *model.Estimate:
+		*v, err = m.kind.parseEstimate(s)
 	case *bool:
 		err = parseChoice(v, s, "false", "true")
 	case *string:
@@ -139,7 +139,7 @@ func (m measurement) set(s string) (err error) {
 }
 
 // measurementFields returns a field for each measurement. None is numeric, because the Monte Carlo analysis would sample it.
-func (t *Today) measurementFields() (list []field) {
+func (t *CurrentCluster) measurementFields() (list []field) {
 	for _, m := range t.measurements() {
 		list = append(list, field{
 			name:     "today." + m.key,
@@ -152,15 +152,15 @@ func (t *Today) measurementFields() (list []field) {
 }
 
 // EachMeasurement calls write with the YAML line and the explanation of each measurement that is set.
-func (t *Today) EachMeasurement(write func(line, comment string)) {
-	unset := new(Today).measurements()
+func (t *CurrentCluster) EachMeasurement(write func(line, comment string)) {
+	unset := new(CurrentCluster).measurements()
 	for i, m := range t.measurements() {
 		text := m.text(m.kind.formatRounded)
 		if text == unset[i].text(m.kind.formatRounded) {
 			continue
 		}
 		switch m.value.(type) {
-		case *model.Triple:
+		case *model.Estimate:
 			text = "[" + text + "]"
 		case *string:
 			text = strconv.Quote(text)

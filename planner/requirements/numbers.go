@@ -42,7 +42,7 @@ func (k numberKind) parse(s string) (float64, error) {
 	case kindSeconds:
 		return units.ParseSeconds(s)
 	case kindBitrate:
-		v, err := units.ParseBitsOrZero(s)
+		v, err := units.ParseBitRateOrZero(s)
 		return float64(v) / 8, err
 	case kindFraction:
 		return units.ParseShare(s)
@@ -86,8 +86,8 @@ func (k numberKind) formatBound(v float64) string {
 	return k.format(v)
 }
 
-// parseTriple reads a number, or three with commas: p10, p50, p90.
-func (k numberKind) parseTriple(s string) (model.Triple, error) {
+// parseEstimate reads a number, or three with commas: p10, p50, p90.
+func (k numberKind) parseEstimate(s string) (model.Estimate, error) {
 	if strings.Contains(s, ", ") {
 		return k.parseNumbers(strings.Split(s, ", "))
 	}
@@ -107,20 +107,20 @@ func (k numberKind) parseTriple(s string) (model.Triple, error) {
 }
 
 // parseNumbers reads one number or three.
-func (k numberKind) parseNumbers(parts []string) (model.Triple, error) {
+func (k numberKind) parseNumbers(parts []string) (model.Estimate, error) {
 	s := strings.Join(parts, ",")
 	if len(parts) != 1 && len(parts) != 3 {
-		return model.Triple{}, fmt.Errorf("%q: want one number, or three: p10, p50, p90", s)
+		return model.Estimate{}, fmt.Errorf("%q: want one number, or three: p10, p50, p90", s)
 	}
 	var v [3]float64
 	for i := range v {
 		n, err := k.parse(parts[min(i, len(parts)-1)])
 		if err != nil {
-			return model.Triple{}, err
+			return model.Estimate{}, err
 		}
 		v[i] = n
 	}
-	t := model.Triple{P10: v[0], P50: v[1], P90: v[2]}
+	t := model.Estimate{P10: v[0], P50: v[1], P90: v[2]}
 	if t.Check() != nil {
 		return t, fmt.Errorf("%q: want numbers of at least 0, in the order p10 <= p50 <= p90", s)
 	}

@@ -11,9 +11,9 @@ import (
 	"headroom/workloads/units"
 )
 
-// Outline holds the few requirements that a first plan needs, as flags give them. A zero field means that the flag was
+// WorkloadFlags holds the few requirements that a first plan needs, as flags give them. A zero field means that the flag was
 // not given.
-type Outline struct {
+type WorkloadFlags struct {
 	Data          units.Bytes // values and stated keys, without replicas and overhead
 	ValueSize     units.Bytes
 	Keys          int64
@@ -22,18 +22,18 @@ type Outline struct {
 	Zones         int    // with more than one, the cluster must survive the loss of a zone
 }
 
-// Blank returns the requirements to apply an Outline to if there is no file: one record of 1 KiB, without load.
-func Blank() *Requirements {
+// Minimal returns the requirements to apply a WorkloadFlags to if there is no file: one record of 1 KiB, without load.
+func Minimal() *Requirements {
 	r, n := Defaults(), namespaceDefaults()
-	n.Name, n.Records, n.ValueBytes = "default", model.Point(1), model.Point(1024)
+	n.Name, n.Records, n.ValueBytes = "default", model.Exact(1), model.Exact(1024)
 	r.Namespaces, r.Sources = []Namespace{n}, map[string]Source{}
 	return &r
 }
 
 // Apply applies the outline and then the overrides to r. The overrides are KEY=VALUE pairs, as for Set. The number of
 // records is derived last, so that the data keeps its size if an override changes the record size.
-func (o *Outline) Apply(r *Requirements, overrides ...string) error {
-	measured, given := r.Today.hasMeasurements(), givenKeys{}
+func (o *WorkloadFlags) Apply(r *Requirements, overrides ...string) error {
+	measured, given := r.CurrentCluster.hasMeasurements(), givenKeys{}
 	if len(r.Namespaces) > 1 && (o.Data > 0 || o.ValueSize > 0 || o.Keys > 0 || o.Reads != nil || o.Writes != nil) {
 		return fmt.Errorf("--data, --keys, --reads, --writes and --value-size describe one namespace, but there are %d; "+
 			"change one of them with --set %s.KEY=VALUE", len(r.Namespaces), r.Namespaces[0].Name)
@@ -60,12 +60,12 @@ func (o *Outline) Apply(r *Requirements, overrides ...string) error {
 		return errors.New("--data and --keys determine the value size: give two of the three")
 	}
 	if !measured { // measurements among the overrides describe the data of the outline
-		defer func(stated Today) { r.Today = stated }(r.Today)
+		defer func(stated CurrentCluster) { r.CurrentCluster = stated }(r.CurrentCluster)
 	}
 	if o.Keys == 0 {
 		return r.SetDataSize(float64(o.Data))
 	}
-	size := math.Round(float64(o.Data)/float64(o.Keys) - r.Namespaces[0].Key.P50)
+	size := math.Round(float64(o.Data)/float64(o.Keys) - r.Namespaces[0].StoredKeyBytes.P50)
 	if size < 1 {
 		return fmt.Errorf("--data %v leaves no bytes for the values of %d keys", o.Data, o.Keys)
 	}
@@ -73,7 +73,7 @@ func (o *Outline) Apply(r *Requirements, overrides ...string) error {
 }
 
 // settings returns the settings of r that the outline stands for, except for Data, and the flag of each setting.
-func (o *Outline) settings(r *Requirements) (list []string, flags map[string]string) {
+func (o *WorkloadFlags) settings(r *Requirements) (list []string, flags map[string]string) {
 	flags = map[string]string{}
 	add := func(flag, key string, value any) {
 		s := fmt.Sprint(key, "=", value)
@@ -111,8 +111,8 @@ func (o *Outline) settings(r *Requirements) (list []string, flags map[string]str
 // because it changes with the size of a record.
 func (r *Requirements) SetDataSize(bytes float64) error {
 	one, size := r.Clone(), units.Bytes(bytes)
-	one.Namespaces[0].Records = model.Point(1)
-	recordBytes, _ := one.Volume()
+	one.Namespaces[0].Records = model.Exact(1)
+	recordBytes, _ := one.DataSizeAndRate()
 	if bytes < recordBytes {
 		return fmt.Errorf("--data %v is less than one record of %.0f bytes; give a size with a unit, such as 500GB", size, recordBytes)
 	}

@@ -21,7 +21,7 @@ import (
 type Error = strict.Error
 
 // fileKind bounds the size of a requirements file. A file that sets every key of 32 namespaces has 20 KB.
-var fileKind = strict.Kind{What: "a requirements file", Limit: 1 << 20}
+var fileKind = strict.FileKind{Description: "a requirements file", MaxBytes: 1 << 20}
 
 // Load reads requirements: a shipped example by its name, a file, or "-" for
 // standard input.
@@ -29,13 +29,13 @@ func Load(name string) (*Requirements, error) {
 	if slices.Contains(examples.Names(), name) {
 		return Parse(name+".yaml", examples.Text(name))
 	}
-	b, err := text.Read(name, int64(fileKind.Limit))
+	b, err := text.Read(name, int64(fileKind.MaxBytes))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("no requirements %q: neither a file nor one of %s", name, strings.Join(examples.Names(), ", "))
 	} else if err != nil {
 		return nil, err
 	}
-	return Parse(text.Name(name), b)
+	return Parse(text.DisplayName(name), b)
 }
 
 // Parse parses and validates a requirements file. name appears in error messages. An error in a key is an *Error.
@@ -51,7 +51,7 @@ func parseAndCheck(name string, b []byte, check func(*Requirements) error) (*Req
 	r := Defaults()
 	r.Sources = map[string]Source{}
 	w := yamlWalker{File: f, r: &r, fields: r.fields(), given: givenKeys{}}
-	if err := f.Versioned("requirements", w.setTopLevel); err != nil {
+	if err := f.ReadVersioned("requirements", w.setTopLevel); err != nil {
 		return nil, err
 	}
 	if err := check(&r); err != nil {
@@ -77,11 +77,11 @@ func (w *yamlWalker) setTopLevel(key *token.Token, v ast.Node) error {
 	case key.Value == "namespaces":
 		return w.setNamespaces(v)
 	case slices.Contains(keySections, key.Value):
-		return w.Block(v, strict.Label{Block: key.Value + ": "}, func(inner *token.Token, v ast.Node) error {
+		return w.ReadBlock(v, strict.ErrorPrefixes{Block: key.Value + ": "}, func(inner *token.Token, v ast.Node) error {
 			w.r.MarkStated(canonicalKey(key.Value + "." + inner.Value))
 			return w.setField(w.fields, key.Value+".", inner, v)
 		})
-	case w.IsTemplate(key) && findField(w.fields, canonicalKey(key.Value)) == nil:
+	case w.HoldsUsedAnchor(key) && findField(w.fields, canonicalKey(key.Value)) == nil:
 		return nil
 	}
 	w.r.MarkStated(canonicalKey(key.Value))
@@ -91,18 +91,18 @@ func (w *yamlWalker) setTopLevel(key *token.Token, v ast.Node) error {
 func (w *yamlWalker) setNamespaces(v ast.Node) error {
 	list, ok := v.(*ast.SequenceNode)
 	if !ok {
-		return w.Fault(v.GetToken(), "namespaces: want a list, \"- name: …\"")
+		return w.ErrorAt(v.GetToken(), "namespaces: want a list, \"- name: …\"")
 	}
 	for _, item := range list.Values {
 		n, keys := namespaceDefaults(), []string{}
-		err := w.Block(item, strict.Label{}, func(key *token.Token, v ast.Node) error {
+		err := w.ReadBlock(item, strict.ErrorPrefixes{}, func(key *token.Token, v ast.Node) error {
 			if key.Value != "name" {
 				keys = append(keys, key.Value)
 				return w.setField(n.fields(), "", key, v)
 			}
 			s, ok := strict.Scalar(v)
 			if !ok {
-				return w.Fault(v.GetToken(), "name: want a single value")
+				return w.ErrorAt(v.GetToken(), "name: want a single value")
 			}
 			n.Name = s
 			return nil
@@ -111,7 +111,7 @@ func (w *yamlWalker) setNamespaces(v ast.Node) error {
 			return err
 		}
 		if err := n.validate(); err != nil {
-			return w.Fault(item.GetToken(), "namespace %q: %v", n.Name, err)
+			return w.ErrorAt(item.GetToken(), "namespace %q: %v", n.Name, err)
 		}
 		for _, key := range keys {
 			w.r.MarkStated(n.Name + "." + key)
@@ -125,17 +125,17 @@ func (w *yamlWalker) setNamespaces(v ast.Node) error {
 func (w *yamlWalker) setField(fields []field, prefix string, key *token.Token, v ast.Node) error {
 	f := findField(fields, canonicalKey(prefix+key.Value))
 	if f == nil {
-		return w.Fault(key, "unknown key %q%s", key.Value, suggestFileKey(fields, prefix, key.Value))
+		return w.ErrorAt(key, "unknown key %q%s", key.Value, suggestFileKey(fields, prefix, key.Value))
 	}
 	s, err := yamlNodeToText(v)
 	if err == nil {
 		err = cmp.Or(f.setText(s), w.given.add(prefix+key.Value, s))
 	}
 	if err != nil {
-		return w.Fault(v.GetToken(), "%s: %v", prefix+key.Value, err)
+		return w.ErrorAt(v.GetToken(), "%s: %v", prefix+key.Value, err)
 	}
 	if text := f.ambiguityWarning(s); text != "" {
-		w.r.warn(w.Fault(v.GetToken(), "%s", prefix+key.Value).Error(), text)
+		w.r.warn(w.ErrorAt(v.GetToken(), "%s", prefix+key.Value).Error(), text)
 	}
 	return nil
 }
@@ -153,7 +153,7 @@ func suggestFileKey(fields []field, prefix, key string) string {
 	}
 	var keys []string
 	for _, f := range fields {
-		if rest, ok := strings.CutPrefix(Respell(f.name), prefix); ok && !strings.Contains(rest, ".") {
+		if rest, ok := strings.CutPrefix(DisplayedKey(f.name), prefix); ok && !strings.Contains(rest, ".") {
 			keys = append(keys, rest)
 		}
 	}
@@ -161,7 +161,7 @@ func suggestFileKey(fields []field, prefix, key string) string {
 		keys = append(keys, "namespaces", "version", "name")
 		keys = append(keys, keySections...)
 	}
-	if n := strict.Nearest(key, keys); n != "" {
+	if n := strict.NearestName(key, keys); n != "" {
 		return fmt.Sprintf(", did you mean %q?", n)
 	}
 	return fmt.Sprintf(", want one of %s", strings.Join(keys, ", "))

@@ -40,7 +40,7 @@ func (r *Requirements) priceFields() []field {
 // shortTextField returns a field that holds a short name, which is normalized when it is set.
 func shortTextField(name string, normal func(string) string, at *string) field {
 	return textField(name, at, func(s string) (string, error) {
-		s, err := atMost(64)(s)
+		s, err := maxLengthParser(64)(s)
 		return normal(strings.TrimSpace(s)), err
 	})
 }

@@ -28,46 +28,47 @@ import (
 // Requirements describe the data, load and failures that a cluster must handle. Parse and Load
 // return valid requirements, and Set changes their keys.
 type Requirements struct {
-	Name       string
-	Namespaces []Namespace
-	Redundancy Redundancy
-	Targets    Targets
-	Limits     Limits
-	XDR        XDR
-	Store      Store
-	Today      Today
-	Cache      Cache
-	Traffic    Traffic
+	Name           string
+	Namespaces     []Namespace
+	Redundancy     Redundancy
+	Targets        Targets
+	Limits         Limits
+	XDR            XDR
+	Store          Store
+	CurrentCluster CurrentCluster
+	Cache          Cache
+	Traffic        Traffic
 
 	Application Application
 
 	// Connections is the number of client connections that send requests to each server process.
-	Connections model.Triple
-	// Pipeline is the mean number of requests that a client sends together on one connection.
-	Pipeline model.Triple
+	Connections model.Estimate
+	// PipelineDepth is the mean number of requests that a client sends together on one connection.
+	PipelineDepth model.Estimate
 	// Multiplexing reports that a client sends requests on a connection while earlier ones are in flight.
 	Multiplexing bool
 
-	Catalogs []string // files or shipped names; empty means catalog.Default
+	Catalogs []string // files or shipped names; empty means catalog.DefaultNames
 	Types    []string // patterns of type names; empty means all
-	Price    catalog.Price
+	Price    catalog.PriceType
 	Provider string // the only cloud to consider, or AllProviders; empty means the provider of today's type, if any
 	Region   string // the region whose prices apply, which implies its provider; empty means the catalogs' regions
 	License  License
 
-	Budget      model.Triple // US dollars per hour for the whole bill; zero means no limit
-	Horizon     float64      // the months of growth that the plan must cover
-	Probability float64      // the required probability of meeting the requirements
-	Draws       int          // the number of Monte Carlo samples
-	Seed        uint64       // accepted for files of earlier releases; plans do not depend on it
-	MaxNodes    int
+	Budget        model.Estimate // US dollars per hour for the whole bill; zero means no limit
+	HorizonMonths float64        // the months of growth that the plan must cover
+	Probability   float64        // the required probability of meeting the requirements
+	NumSamples    int            // the number of Monte Carlo samples
+	Seed          uint64         // accepted for files of earlier releases; plans do not depend on it
+	MaxNodes      int
 
 	// Sources holds the source of each key that is not assumed. If it is nil, all keys count as stated.
 	Sources map[string]Source
-	// Chosen is not a key of the file. store.Adapt applies it.
-	Chosen Choices
-	// Kept holds properties of today's cluster that a search must preserve and that no key can express. It is not in the file.
-	Kept struct {
+	// PlannerChoices is not a key of the file. store.AdaptRequirements applies it.
+	PlannerChoices PlannerChoices
+	// PreservedProperties holds properties of today's cluster that a search must preserve and that no key can express. It is
+	// not in the file.
+	PreservedProperties struct {
 		Service     string              // the managed service; empty means any
 		ClusterMode bool                // self-managed servers have several shards
 		Device      catalog.DeviceClass // the class of the machines' devices; empty means any
@@ -78,10 +79,10 @@ type Requirements struct {
 	Warnings []string
 }
 
-// Choices are the planner's choices for the keys that the requirements leave open.
-type Choices struct {
-	Flash      bool // all namespaces are on flash
-	Dictionary bool // the namespaces with MayChooseDictionary are compressed
+// PlannerChoices are the planner's choices for the keys that the requirements leave open.
+type PlannerChoices struct {
+	Flash                 bool // all namespaces are on flash
+	DictionaryCompression bool // the namespaces with MayChooseDictionary are compressed
 }
 
 // Namespace is the data and the load of one namespace. Rates are averages per second. The cluster must sustain
@@ -93,30 +94,30 @@ type Namespace struct {
 	SyncWrite bool // a write waits for the device (commit-to-device)
 	StorageOptions
 
-	Records    model.Triple
-	InsertRate model.Triple // new records per second; multiplied by TTL, it replaces Records
-	TTL        model.Triple // seconds
-	ValueBytes model.Triple
-	ValueSizes []SizeShare // a distribution instead of ValueBytes
-	Bins       model.Triple
-	BinName    model.Triple // bytes of a bin's name
-	SetName    model.Triple // bytes of the set's name
-	Key        model.Triple // bytes of a stored key
+	Records        model.Estimate
+	InsertRate     model.Estimate // new records per second; multiplied by TTL, it replaces Records
+	TTL            model.Estimate // seconds
+	ValueBytes     model.Estimate
+	ValueSizes     []SizeShare // a distribution instead of ValueBytes
+	Bins           model.Estimate
+	BinNameBytes   model.Estimate // bytes of a bin's name
+	SetNameBytes   model.Estimate // bytes of the set's name
+	StoredKeyBytes model.Estimate // bytes of a stored key
 
-	Reads       model.Triple
-	Writes      model.Triple // writes of whole records
-	Updates     model.Triple // updates of a part of a record, which cost a read and a write
-	Deletes     model.Triple
-	KeepDeletes model.Triple // seconds that the node remembers a delete; zero means the node's default
-	PeakFactor  model.Triple
-	Growth      model.Triple // monthly growth of records and rates; 0.03 is 3 %
-	Zipf        model.Triple // the exponent of the key popularity; zero means uniform
+	Reads              model.Estimate
+	Writes             model.Estimate // writes of whole records
+	Updates            model.Estimate // updates of a part of a record, which cost a read and a write
+	Deletes            model.Estimate
+	TombstoneRetention model.Estimate // seconds that the node remembers a delete; zero means the node's default
+	PeakFactor         model.Estimate
+	Growth             model.Estimate // monthly growth of records and rates; 0.03 is 3 %
+	Zipf               model.Estimate // the exponent of the key popularity; zero means uniform
 
-	HotKey   float64 // the share of operations on the most popular record; ignored if Zipf implies a larger share
-	Expiring float64 // the share of records with a TTL; zero means all if TTL is set, and otherwise none
+	HotKeyShare         float64 // the share of operations on the most popular record; ignored if Zipf implies a larger share
+	StatedExpiringShare float64 // the share of records with a TTL; zero means all if TTL is set, and otherwise none
 	// DefaultTTL is the seconds after which a record expires that is written without a TTL. See Requirements.DefaultTTL.
 	DefaultTTL float64
-	Observed   Observed
+	Observed   ObservedCosts
 }
 
 // SizeShare is one class of a distribution of value sizes.
@@ -127,19 +128,19 @@ type SizeShare struct {
 
 // Redundancy describes the replication and the failures that the cluster must tolerate.
 type Redundancy struct {
-	Copies    []int // replication factors to try
-	Strong    bool  // strong consistency
-	FailNodes int
-	FailRacks int
-	Racks     []int // numbers of racks to try; 1 means no racks
-	Sites     int
-	NodeMTTF  model.Triple // seconds
-	RackMTTF  model.Triple // in seconds; zero means that racks do not fail
-	Downtime  model.Triple // seconds until a failed node returns or is replaced
-	FillDelay float64      // the nodes' migrate-fill-delay, in seconds
+	Copies            []int // replication factors to try
+	StrongConsistency bool  // strong consistency
+	FailNodes         int
+	FailRacks         int
+	Racks             []int // numbers of racks to try; 1 means no racks
+	Sites             int
+	NodeMTTF          model.Estimate // seconds
+	RackMTTF          model.Estimate // in seconds; zero means that racks do not fail
+	Downtime          model.Estimate // seconds until a failed node returns or is replaced
+	FillDelay         float64        // the nodes' migrate-fill-delay, in seconds
 	// ZoneRoundTrip is the time, in seconds, that a round trip between two racks or zones adds.
 	// Zero means that it is not known.
-	ZoneRoundTrip model.Triple
+	ZoneRoundTrip model.Estimate
 	// Witnesses is the number of further racks that vote but hold no records. It is not a key of the file.
 	Witnesses int
 }
@@ -150,40 +151,40 @@ type Targets struct {
 	DegradedReadP99, DegradedWriteP99 float64 // in every other state; zero means the same as when healthy
 	Rebuild                           float64 // the time from a failure until redundancy is complete
 	Durability                        float64 // the probability of losing no partition in a year, in nines
-	Unavailable                       float64 // the downtime of a partition per year
+	DowntimePerYear                   float64 // the downtime of a partition per year
 	HitRatio                          float64 // the share of reads that find their key in a cache
 }
 
 // PreferLatency reports whether a rebuild should yield to clients: latency has a target, and no target depends on the
 // rebuild time.
 func (t *Targets) PreferLatency() bool {
-	return t.Percentiles() && max(t.Rebuild, t.Durability, t.Unavailable) == 0
+	return t.HasLatencyTarget() && max(t.Rebuild, t.Durability, t.DowntimePerYear) == 0
 }
 
-// Percentiles reports whether any latency percentile has a target.
-func (t *Targets) Percentiles() bool {
+// HasLatencyTarget reports whether any latency percentile has a target.
+func (t *Targets) HasLatencyTarget() bool {
 	return max(t.ReadP99, t.WriteP99, t.DegradedReadP99, t.DegradedWriteP99) > 0
 }
 
 // Limits are the shares of each resource that may be used.
 type Limits struct {
-	Memory        model.Triple
-	MemoryReserve model.Triple // bytes for the system
-	Device        model.Triple // zero leaves only the limit that defragmentation sets
-	IOPS          model.Triple
-	Bandwidth     model.Triple
-	CPU           model.Triple
-	Network       model.Triple
+	Memory        model.Estimate
+	MemoryReserve model.Estimate // bytes for the system
+	Device        model.Estimate // zero leaves only the limit that defragmentation sets
+	IOPS          model.Estimate
+	Bandwidth     model.Estimate
+	CPU           model.Estimate
+	Network       model.Estimate
 	// DWPD is the allowed drive writes per day for devices without a rating. If it is zero, the wear of rented machines
 	// is ignored, because the provider pays for it, and owned devices get a default rating.
-	DWPD model.Triple
+	DWPD model.Estimate
 }
 
 // XDR describes cross-datacenter replication to other clusters.
 type XDR struct {
-	Targets int
-	Link    model.Triple // bytes per second
-	Outage  model.Triple // the seconds of a link outage from which XDR must catch up
+	Targets       int
+	LinkBandwidth model.Estimate // bytes per second
+	Outage        model.Estimate // the seconds of a link outage from which XDR must catch up
 }
 
 // Traffic overrides the provider's prices for network traffic, in US dollars per GiB.
@@ -191,8 +192,8 @@ type XDR struct {
 type Traffic struct {
 	CrossZone *float64 // between zones or racks, both directions together
 	XDR       *float64 // to other clusters
-	// ZoneReads says that clients read from a replica in their own zone, if there is one.
-	ZoneReads bool
+	// ZoneLocalReads says that clients read from a replica in their own zone, if there is one.
+	ZoneLocalReads bool
 	// SpreadReads says that clients spread their reads evenly over the master and its replicas.
 	SpreadReads bool
 	// RacksAreRegions bills traffic between racks at the XDR price. It is not a key of the file.
@@ -211,27 +212,27 @@ const maxNamespaces, maxNameLength = 32, 255
 func Defaults() Requirements {
 	return Requirements{
 		Redundancy: Redundancy{Copies: []int{2}, FailNodes: 1, Racks: []int{1}, Sites: 1,
-			NodeMTTF: model.Point(4 * 8766 * 3600), Downtime: model.Point(3600)},
+			NodeMTTF: model.Exact(4 * 8766 * 3600), Downtime: model.Exact(3600)},
 		Limits: Limits{
 			// These conservative defaults leave 30 to 40 % of each resource for the bursts that averages hide.
-			Memory: model.Point(0.7), MemoryReserve: model.Point(4 << 30), IOPS: model.Point(0.6), Bandwidth: model.Point(0.6),
-			CPU: model.Point(0.6), Network: model.Point(0.6),
+			Memory: model.Exact(0.7), MemoryReserve: model.Exact(4 << 30), IOPS: model.Exact(0.6), Bandwidth: model.Exact(0.6),
+			CPU: model.Exact(0.6), Network: model.Exact(0.6),
 		},
 		// An ordinary application: 50 processes with 10 connections each, one request at a time.
-		Connections: model.Point(500), Pipeline: model.Point(1),
+		Connections: model.Exact(500), PipelineDepth: model.Exact(1),
 		Store:       Store{MaxShardSize: 25e9, NodeTimeout: DefaultNodeTimeout},
 		Price:       catalog.OnDemand,
-		Probability: 0.9, Draws: 2000, Seed: 1, MaxNodes: cluster.MaxMembers,
+		Probability: 0.9, NumSamples: 2000, Seed: 1, MaxNodes: cluster.MaxMembers,
 	}
 }
 
 func namespaceDefaults() Namespace {
 	return Namespace{
-		CommitAll:  true,
-		ValueBytes: model.Point(100),
-		Bins:       model.Point(1),
-		BinName:    model.Point(2),
-		PeakFactor: model.Point(1),
+		CommitAll:    true,
+		ValueBytes:   model.Exact(100),
+		Bins:         model.Exact(1),
+		BinNameBytes: model.Exact(2),
+		PeakFactor:   model.Exact(1),
 	}
 }
 
@@ -243,7 +244,7 @@ func (r *Requirements) Validate() error {
 	if err := r.validateBackwardCompatible(); err != nil {
 		return err
 	}
-	if i := slices.IndexFunc(r.Namespaces, func(n Namespace) bool { return !n.CommitAll }); i >= 0 && r.Redundancy.Strong {
+	if i := slices.IndexFunc(r.Namespaces, func(n Namespace) bool { return !n.CommitAll }); i >= 0 && r.Redundancy.StrongConsistency {
 		return fmt.Errorf("namespace %q: commit: master is incompatible with redundancy.mode: sc, in which a write waits for all replicas; set commit: all",
 			r.Namespaces[i].Name)
 	}
@@ -315,8 +316,8 @@ func (r *Requirements) Grows() bool {
 	return slices.ContainsFunc(r.Namespaces, func(n Namespace) bool { return n.Growth.P90 > 0 })
 }
 
-// Linked reports whether the cluster ships writes to other clusters or receives from them.
-func (r *Requirements) Linked() bool { return r.XDR.Targets > 0 || r.Redundancy.Sites > 1 }
+// UsesXDR reports whether the cluster ships writes to other clusters or receives from them.
+func (r *Requirements) UsesXDR() bool { return r.XDR.Targets > 0 || r.Redundancy.Sites > 1 }
 
 // maxSimultaneousFailures bounds simultaneous failures: a placement is computed for each
 // number up to it.
@@ -334,7 +335,8 @@ func (n *Namespace) validate() error {
 		return errors.New("records: missing, want a number of records, or insert-rate and ttl")
 	case n.SyncWrite && !n.Flash:
 		return errors.New("commit-to-device: the namespace is in memory; set storage: flash")
-	case n.KeepDeletes.Uncertain() || n.KeepDeletes.P50 != 0 && n.KeepDeletes.P50 < retention.KeepDeletes.Seconds():
+	case n.TombstoneRetention.Uncertain() ||
+		n.TombstoneRetention.P50 != 0 && n.TombstoneRetention.P50 < retention.DefaultKeepDeletes.Seconds():
 		return errors.New("keep-deletes: want one duration of 24h to 90d, as in the node's configuration")
 	case n.PeakFactor.P10 < 1:
 		return fmt.Errorf("peak-factor: %v, want at least 1: rates are averages", n.PeakFactor)
@@ -344,31 +346,31 @@ func (n *Namespace) validate() error {
 	return n.validateStorage()
 }
 
-// Pick resolves an uncertain number to one value.
-type Pick func(*model.Triple) float64
+// ValueResolver resolves an uncertain number to one value.
+type ValueResolver func(*model.Estimate) float64
 
 // Sizes returns the distribution of value sizes.
-func (n *Namespace) Sizes(at Pick) []SizeShare {
+func (n *Namespace) Sizes(at ValueResolver) []SizeShare {
 	if len(n.ValueSizes) > 0 {
 		return n.ValueSizes
 	}
 	return []SizeShare{{at(&n.ValueBytes), 1}}
 }
 
-// Record describes a record of the namespace whose value has the given size in bytes.
-func (n *Namespace) Record(value float64, at Pick) model.Record {
-	return model.Record{Value: int(value + 0.5), Bins: int(at(&n.Bins) + 0.5), BinName: int(at(&n.BinName) + 0.5),
-		Set: int(at(&n.SetName) + 0.5), Key: int(at(&n.Key) + 0.5)}
+// RecordShape describes a record of the namespace whose value has the given size in bytes.
+func (n *Namespace) RecordShape(value float64, at ValueResolver) model.RecordShape {
+	return model.RecordShape{ValueBytes: int(value + 0.5), Bins: int(at(&n.Bins) + 0.5), BinNameBytes: int(at(&n.BinNameBytes) + 0.5),
+		SetNameBytes: int(at(&n.SetNameBytes) + 0.5), KeyBytes: int(at(&n.StoredKeyBytes) + 0.5)}
 }
 
 // LargestRecord describes the namespace's largest record, with every range at its 90th percentile.
-func (n *Namespace) LargestRecord() model.Record {
-	p90 := func(t *model.Triple) float64 { return t.P90 }
+func (n *Namespace) LargestRecord() model.RecordShape {
+	p90 := func(t *model.Estimate) float64 { return t.P90 }
 	value := 0.0
 	for _, s := range n.Sizes(p90) {
 		value = max(value, s.Bytes)
 	}
-	return n.Record(value, p90)
+	return n.RecordShape(value, p90)
 }
 
 // checkNumbers checks every number against the range of its field.
@@ -395,11 +397,11 @@ func (r *Requirements) numericFields() (list []field) {
 	return slices.DeleteFunc(append(list, r.fields()...), func(f field) bool { return f.number == nil })
 }
 
-// Uncertain lists the numbers that are given as ranges, in the order of the file. The pointers point into r.
-func (r *Requirements) Uncertain() (list []model.Named) {
+// UncertainInputs lists the numbers that are given as ranges, in the order of the file. The pointers point into r.
+func (r *Requirements) UncertainInputs() (list []model.UncertainInput) {
 	for _, f := range r.numericFields() {
 		if f.number.Uncertain() {
-			list = append(list, model.Named{Name: f.name, Value: f.number})
+			list = append(list, model.UncertainInput{Name: f.name, Value: f.number})
 		}
 	}
 	return list
@@ -415,7 +417,7 @@ func (r *Requirements) Clone() *Requirements {
 	c.Redundancy.Copies, c.Redundancy.Racks = slices.Clone(r.Redundancy.Copies), slices.Clone(r.Redundancy.Racks)
 	c.Catalogs, c.Types = slices.Clone(r.Catalogs), slices.Clone(r.Types)
 	c.Warnings, c.Sources = slices.Clone(r.Warnings), maps.Clone(r.Sources)
-	c.Application, c.Today = r.Application.clone(), r.Today.clone()
+	c.Application, c.CurrentCluster = r.Application.clone(), r.CurrentCluster.clone()
 	return &c
 }
 
@@ -428,7 +430,7 @@ func (r *Requirements) Set(list ...string) error { return r.setFromFlags(list, n
 // setFromFlags is Set for a list in which some settings stand for other flags. flags holds these flags by setting, so
 // that errors and warnings name them.
 func (r *Requirements) setFromFlags(list []string, flags map[string]string) error {
-	defer r.keepMeasuredVolume()()
+	defer r.keepMeasuredSizeAndRate()()
 	var typed []string
 	for _, s := range list {
 		key, value, ok := strings.Cut(s, "=")
@@ -450,24 +452,24 @@ func (r *Requirements) setFromFlags(list []string, flags map[string]string) erro
 	return nil
 }
 
-// keepMeasuredVolume returns a function to call after the namespaces have changed. That function saves their earlier
-// data size and load in Today, so that today's measurements can be scaled to the new ones.
-func (r *Requirements) keepMeasuredVolume() func() {
-	measured := r.Today.hasMeasurements()
-	data, rate := r.Volume()
+// keepMeasuredSizeAndRate returns a function to call after the namespaces have changed. That function saves their earlier
+// data size and load in CurrentCluster, so that today's measurements can be scaled to the new ones.
+func (r *Requirements) keepMeasuredSizeAndRate() func() {
+	measured := r.CurrentCluster.hasMeasurements()
+	data, rate := r.DataSizeAndRate()
 	return func() {
-		if d, ops := r.Volume(); measured && r.Today.MeasuredData == 0 && (d != data || ops != rate) {
-			r.Today.MeasuredData, r.Today.MeasuredRate = data, rate
+		if d, ops := r.DataSizeAndRate(); measured && r.CurrentCluster.MeasuredData == 0 && (d != data || ops != rate) {
+			r.CurrentCluster.MeasuredData, r.CurrentCluster.MeasuredRate = data, rate
 		}
 	}
 }
 
 // ScaleRates multiplies all request rates. The number of records stays the same, unless it follows from insert-rate.
 func (r *Requirements) ScaleRates(factor float64) {
-	defer r.keepMeasuredVolume()()
+	defer r.keepMeasuredSizeAndRate()()
 	for i := range r.Namespaces {
 		n := &r.Namespaces[i]
-		for _, rate := range []*model.Triple{&n.Reads, &n.Writes, &n.Updates, &n.Deletes, &n.InsertRate} {
+		for _, rate := range []*model.Estimate{&n.Reads, &n.Writes, &n.Updates, &n.Deletes, &n.InsertRate} {
 			*rate = rate.Times(factor)
 		}
 	}

@@ -74,10 +74,10 @@ func TestTheExampleOfEveryKeyHasTheDefaults(t *testing.T) {
 		switch {
 		case !has(0) && !has(1) && !strings.Contains(written, "# "+k+": "):
 			t.Errorf("the example lacks %q", k)
-		case has(0) && (strings.HasPrefix(k, "observed-") || findField(new(Today).fields(), k) != nil):
+		case has(0) && (strings.HasPrefix(k, "observed-") || findField(new(CurrentCluster).fields(), k) != nil):
 			t.Errorf("the example has %q, which observe records", k)
-		case k != Respell(k) && strings.Contains(written, lastKeySegment(k)+": "):
-			t.Errorf("the example has %q, want %q", k, Respell(k))
+		case k != DisplayedKey(k) && strings.Contains(written, lastKeySegment(k)+": "):
+			t.Errorf("the example has %q, want %q", k, DisplayedKey(k))
 		}
 	}
 }
@@ -93,7 +93,7 @@ func TestNumbersTakeUnitsAndPercentiles(t *testing.T) {
 	if len(n.ValueSizes) != 2 || n.ValueSizes[1] != (SizeShare{1024, .75}) {
 		t.Errorf("sizes %v", n.ValueSizes)
 	}
-	if r.Redundancy.NodeMTTF.P50 != 4*secondsPerYear || r.XDR.Link.P50 != 1.25e9 || len(r.Redundancy.Racks) != 2 {
+	if r.Redundancy.NodeMTTF.P50 != 4*secondsPerYear || r.XDR.LinkBandwidth.P50 != 1.25e9 || len(r.Redundancy.Racks) != 2 {
 		t.Errorf("%+v %+v", r.Redundancy, r.XDR)
 	}
 }
@@ -239,8 +239,8 @@ func TestSpellingDoesNotChangeRequirements(t *testing.T) {
 
 func TestDollarsMayHaveTheirSign(t *testing.T) {
 	r := parse(t, smallRequirements+"budget-usd-per-hour: $5\ntoday: {servers: 2, usd-per-hour: $1.50}\n")
-	if r.Budget.P50 != 5 || r.Today.USD != 1.5 {
-		t.Errorf("budget %v and today %g, want 5 and 1.5", r.Budget, r.Today.USD)
+	if r.Budget.P50 != 5 || r.CurrentCluster.USDPerHour != 1.5 {
+		t.Errorf("budget %v and today %g, want 5 and 1.5", r.Budget, r.CurrentCluster.USDPerHour)
 	}
 }
 
@@ -258,12 +258,12 @@ func TestBothSpellingsOfAKeyAreOneSetting(t *testing.T) {
 	}
 	flags := func(settings ...string) (*Requirements, error) {
 		r, _ := file()
-		return r, new(Outline).Apply(r, settings...)
+		return r, new(WorkloadFlags).Apply(r, settings...)
 	}
 	f := func(stored, taught, value, other string, needs ...string) {
 		t.Helper()
-		if Respell(stored) != taught || !slices.Contains(Keys(), stored) {
-			t.Errorf("%s is spelled %s, want %s", stored, Respell(stored), taught)
+		if DisplayedKey(stored) != taught || !slices.Contains(Keys(), stored) {
+			t.Errorf("%s is spelled %s, want %s", stored, DisplayedKey(stored), taught)
 		}
 		stored, taught = stored+"=", taught+"="
 		want, err := file(append(needs, stored+value)...)
@@ -291,20 +291,20 @@ func TestBothSpellingsOfAKeyAreOneSetting(t *testing.T) {
 }
 
 func TestMessagesNameTheFlagThatWasTyped(t *testing.T) {
-	f := func(o Outline, want string, overrides ...string) {
+	f := func(o WorkloadFlags, want string, overrides ...string) {
 		t.Helper()
-		r := Blank()
+		r := Minimal()
 		text := fmt.Sprint(o.Apply(r, overrides...), r.Warnings)
 		if !strings.Contains(text, want) || len(overrides) == 0 && strings.Contains(text, "--set") {
 			t.Errorf("%+v: %s, want %q", o, text, want)
 		}
 	}
-	f(Outline{Peak: "0.5"}, "--peak: ")
-	f(Outline{Growth: "much"}, "--growth: ")
-	f(Outline{Growth: "0.5"}, "--growth: 0.5 is read as 50%")
-	f(Outline{Keys: 1e15}, "--keys: ")
-	f(Outline{Zones: 300}, "--zones: redundancy.zones: 300")
-	f(Outline{Peak: "2"}, "--set peak-factor=0: ", "peak-factor=0")
+	f(WorkloadFlags{Peak: "0.5"}, "--peak: ")
+	f(WorkloadFlags{Growth: "much"}, "--growth: ")
+	f(WorkloadFlags{Growth: "0.5"}, "--growth: 0.5 is read as 50%")
+	f(WorkloadFlags{Keys: 1e15}, "--keys: ")
+	f(WorkloadFlags{Zones: 300}, "--zones: redundancy.zones: 300")
+	f(WorkloadFlags{Peak: "2"}, "--set peak-factor=0: ", "peak-factor=0")
 }
 
 func TestAnchorsShareSettings(t *testing.T) {
@@ -382,7 +382,7 @@ func TestStrongConsistencyRejectsCommitMasterExceptInAStoredPlan(t *testing.T) {
 		}
 	}
 	stored, err := json.Marshal(r)
-	if err := errors.Join(err, json.Unmarshal(stored, r)); err != nil || !r.Redundancy.Strong || r.Namespaces[0].CommitAll {
+	if err := errors.Join(err, json.Unmarshal(stored, r)); err != nil || !r.Redundancy.StrongConsistency || r.Namespaces[0].CommitAll {
 		t.Errorf("%v: %s", err, stored)
 	}
 }

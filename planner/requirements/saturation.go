@@ -8,21 +8,21 @@ import (
 // Saturation holds the measurements of the limits at which a server can fail, other than its memory and its average
 // load. Each level is that of the process which is closest to the limit, and each count is the sum over all processes.
 type Saturation struct {
-	Connections Level
+	Connections LimitUsage
 	// ClientBuffer is the largest output or query buffer of a client that is not a replica, in bytes.
-	ClientBuffer Level
+	ClientBuffer LimitUsage
 	// ClientMemory is the bytes that all of those clients hold together.
 	ClientMemory float64
 	// ReplicaLag is the bytes that the slowest replica has not acknowledged. Its limit is that of the replica's output
 	// buffer. ReplicaDelay is a lower bound of the age of those bytes, in seconds.
-	ReplicaLag   Level
+	ReplicaLag   LimitUsage
 	ReplicaDelay float64
 	// ReplicaDataLimit and ReplicaConnectionLimit are the lowest limits of a replica that are below those of its
 	// primary. A known value of zero means that no replica has a lower limit.
 	ReplicaDataLimit, ReplicaConnectionLimit Reading
 
-	// History is the number of seconds that the events cover: the uptime, or the span of a monitoring history.
-	History                             float64
+	// HistorySeconds is the number of seconds that the events cover: the uptime, or the span of a monitoring history.
+	HistorySeconds                      float64
 	RejectedWrites, RejectedConnections Events
 	// Disconnects counts the clients that were closed because of the size of their buffers.
 	Disconnects Events
@@ -49,18 +49,18 @@ type Reading struct {
 	Known bool
 }
 
-// Measured returns a known reading.
-func Measured(value float64) Reading { return Reading{value, true} }
+// KnownReading returns a known reading.
+func KnownReading(value float64) Reading { return Reading{value, true} }
 
-// Level is a quantity that a server limits.
-type Level struct {
+// LimitUsage is a quantity that a server limits.
+type LimitUsage struct {
 	Used   Reading
 	Limit  Reading // a known value of zero means no limit
 	Growth float64 // per hour; zero unless the growth is steady
 }
 
 // TimeUntil returns the seconds until the level reaches a value, or +Inf if it does not grow.
-func (l Level) TimeUntil(value float64) float64 {
+func (l LimitUsage) TimeUntil(value float64) float64 {
 	switch {
 	case l.Used.Value >= value:
 		return 0
@@ -70,10 +70,10 @@ func (l Level) TimeUntil(value float64) float64 {
 	return 3600 * (value - l.Used.Value) / l.Growth
 }
 
-// Events counts the failures of one kind during Saturation.History.
+// Events counts the failures of one kind during Saturation.HistorySeconds.
 type Events struct {
-	Count Reading
-	Ago   float64 // an upper bound of the seconds since the last one; zero is unknown
+	Count            Reading
+	SecondsSinceLast float64 // an upper bound of the seconds since the last one; zero is unknown
 }
 
 // CommandPattern matches the name of a command, such as client|list, or no name.

@@ -44,7 +44,7 @@ func (r *Requirements) markObserved() {
 	for key := range r.Sources {
 		section, _, _ := strings.Cut(key, ".")
 		for i := range r.Namespaces {
-			if r.Today.Watched > 0 && (section == "today" || strings.HasPrefix(key, r.Namespaces[i].Name+".")) {
+			if r.CurrentCluster.WatchedSeconds > 0 && (section == "today" || strings.HasPrefix(key, r.Namespaces[i].Name+".")) {
 				r.Sources[key] = SourceObserved
 			}
 		}
@@ -67,9 +67,9 @@ func (r *Requirements) SpreadAssumedSizes() {
 	}
 }
 
-// Reopen prepares the requirements of a stored plan for planning again. It resets the keys that the planner chose, which
+// PrepareForReplanning prepares the requirements of a stored plan for planning again. It resets the keys that the planner chose, which
 // are those missing from sources. If the plan has no sources, it keeps all choices.
-func (r *Requirements) Reopen(sources map[string]Source) {
+func (r *Requirements) PrepareForReplanning(sources map[string]Source) {
 	r.Sources = sources
 	for i := range r.Namespaces {
 		n := &r.Namespaces[i]

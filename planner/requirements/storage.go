@@ -15,19 +15,19 @@ type StorageOptions struct {
 	FlashIndex  bool   // the primary index is on devices instead of in memory
 	Compression string // Dictionary or one of CompressionAlgorithms; empty means none
 	// CompressionRatio is the stored size of a record divided by its uncompressed size, with one of CompressionAlgorithms.
-	CompressionRatio model.Triple
-	// DictionaryRatio is the uncompressed size of the bodies divided by their stored size, with Dictionary. It describes
+	CompressionRatio model.Estimate
+	// DictionaryRatio is the uncompressed size of the bodies divided by their stored size, with DictionaryCompression. It describes
 	// the data, so it may be set without compression. Zero means unknown.
-	DictionaryRatio model.Triple
-	// CompressionDeclined reports that the key compression is none. Otherwise the planner may choose Dictionary.
-	CompressionDeclined bool
+	DictionaryRatio model.Estimate
+	// CompressionDisabled reports that the key compression is none. Otherwise the planner may choose DictionaryCompression.
+	CompressionDisabled bool
 }
 
 // CompressionAlgorithms lists the values of the key compression that compress each record on its own.
 var CompressionAlgorithms = []string{"lz4", "snappy", "zstd"}
 
-// Dictionary is the value of the key compression that selects a dictionary trained on the namespace's records.
-const Dictionary = "dictionary"
+// DictionaryCompression is the value of the key compression that selects a dictionary trained on the namespace's records.
+const DictionaryCompression = "dictionary"
 
 // minUsefulRatio is the lowest DictionaryRatio at which the planner tries compression by itself.
 const minUsefulRatio = 1.1
@@ -42,19 +42,19 @@ func (n *Namespace) storageFields() []field {
 }
 
 func (n *Namespace) formatCompression() string {
-	return cmp.Or(n.Compression, ifElse(n.CompressionDeclined, "none", "auto"))
+	return cmp.Or(n.Compression, ifElse(n.CompressionDisabled, "none", "auto"))
 }
 
 func (n *Namespace) parseCompression(s string) error {
 	switch {
 	case s == "auto", s == "none":
 		n.Compression = ""
-	case s == Dictionary, slices.Contains(CompressionAlgorithms, s):
+	case s == DictionaryCompression, slices.Contains(CompressionAlgorithms, s):
 		n.Compression = s
 	default:
 		return fmt.Errorf("%q: want auto, none, dictionary (Headroom), or lz4, snappy or zstd (Aerospike)", s)
 	}
-	n.CompressionDeclined = s == "none"
+	n.CompressionDisabled = s == "none"
 	return nil
 }
 
@@ -64,7 +64,7 @@ func (n *Namespace) validateStorage() error {
 		return errors.New("index: flash needs the records on flash as well; set storage: flash")
 	case n.DictionaryRatio.P90 > 0 && n.DictionaryRatio.P10 < 1:
 		return fmt.Errorf("dictionary-ratio: %v, want at least 1, such as 2 for half the size", n.DictionaryRatio)
-	case n.Compression == Dictionary && n.DictionaryRatio.P90 == 0:
+	case n.Compression == DictionaryCompression && n.DictionaryRatio.P90 == 0:
 		return errors.New("compression: want none, or a dictionary-ratio as well, such as 2 for half the size; observe measures it")
 	case slices.Contains(CompressionAlgorithms, n.Compression) && n.CompressionRatio.P10 <= 0:
 		return errors.New("compression: want a compression-ratio as well, such as 0.25 for a quarter of the size")
@@ -72,12 +72,12 @@ func (n *Namespace) validateStorage() error {
 	return nil
 }
 
-// StoredShare returns the compressed size of a record divided by its original size. It is 1 without compression.
-func (n *Namespace) StoredShare(at Pick) float64 {
+// CompressedShare returns the compressed size of a record divided by its original size. It is 1 without compression.
+func (n *Namespace) CompressedShare(at ValueResolver) float64 {
 	switch n.Compression {
 	case "":
 		return 1
-	case Dictionary:
+	case DictionaryCompression:
 		return 1 / max(at(&n.DictionaryRatio), 1)
 	}
 	return at(&n.CompressionRatio)
@@ -89,10 +89,10 @@ func (n *Namespace) Compressible() bool { return n.DictionaryRatio.P50 >= minUse
 // MayChooseDictionary reports whether the requirements leave it to the planner to compress the namespace with a
 // dictionary. Another algorithm does not prevent that, because it applies to another store.
 func (n *Namespace) MayChooseDictionary() bool {
-	return n.Compressible() && !n.CompressionDeclined && n.Compression != Dictionary
+	return n.Compressible() && !n.CompressionDisabled && n.Compression != DictionaryCompression
 }
 
 // UsesDictionary reports whether any namespace is compressed with a dictionary.
 func (r *Requirements) UsesDictionary() bool {
-	return slices.ContainsFunc(r.Namespaces, func(n Namespace) bool { return n.Compression == Dictionary })
+	return slices.ContainsFunc(r.Namespaces, func(n Namespace) bool { return n.Compression == DictionaryCompression })
 }

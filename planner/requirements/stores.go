@@ -28,17 +28,17 @@ const (
 // Store holds the settings of a sharded store, such as Valkey or Redis. A plan for another store keeps the
 // eviction and persistence where it can, and otherwise reports the change.
 type Store struct {
-	Shards       int     // zero lets the planner choose
-	MaxShardSize float64 // bytes of data in one shard; zero means no limit
-	NodeTimeout  float64 // cluster-node-timeout, in seconds
-	Snapshots    bool    // every process writes RDB snapshots
-	Policy       string  // maxmemory-policy; empty means noeviction
+	Shards         int     // zero lets the planner choose
+	MaxShardSize   float64 // bytes of data in one shard; zero means no limit
+	NodeTimeout    float64 // cluster-node-timeout, in seconds
+	Snapshots      bool    // every process writes RDB snapshots
+	EvictionPolicy string  // maxmemory-policy; empty means noeviction
 
-	Save           string // the schedule of snapshots, as in the directive save; empty means the default
-	AOF            string // appendfsync: no, everysec or always; empty means no append-only file
-	KeyspaceEvents string // notify-keyspace-events
-	Databases      int    // the number of databases; zero means the default of 16
-	MinReplicas    int    // min-replicas-to-write
+	SnapshotSchedule string // the schedule of snapshots, as in the directive save; empty means the default
+	AOF              string // appendfsync: no, everysec or always; empty means no append-only file
+	KeyspaceEvents   string // notify-keyspace-events
+	Databases        int    // the number of databases; zero means the default of 16
+	MinReplicas      int    // min-replicas-to-write
 
 	// Config holds further directives of today's servers. Its elements are never modified, so copies share them.
 	Config []Directive
@@ -52,7 +52,7 @@ type Store struct {
 // Forks reports whether every process forks regularly, to write a snapshot or rewrite its AOF.
 func (s *Store) Forks() bool { return s.Snapshots || s.AOF != "" }
 
-// The valid values of Store.Save and Store.KeyspaceEvents.
+// The valid values of Store.SnapshotSchedule and Store.KeyspaceEvents.
 var (
 	SavePattern   = regexp.MustCompile(`^(\d{1,9} \d{1,9}( \d{1,9} \d{1,9}){0,15})?$`)
 	EventsPattern = regexp.MustCompile(`^[A-Za-z$]{0,32}$`)
@@ -65,35 +65,35 @@ var evictionPolicyPattern = regexp.MustCompile(`^(allkeys|volatile)-(lru|lfu|lrm
 func IsEvictionPolicy(policy string) bool { return evictionPolicyPattern.MatchString(policy) }
 
 // EvictsAnyKey reports whether the policy also evicts keys that have no TTL.
-func (s *Store) EvictsAnyKey() bool { return strings.HasPrefix(s.Policy, "allkeys-") }
+func (s *Store) EvictsAnyKey() bool { return strings.HasPrefix(s.EvictionPolicy, "allkeys-") }
 
 // MaxMemoryPolicy returns the value of maxmemory-policy.
-func (s *Store) MaxMemoryPolicy() string { return cmp.Or(s.Policy, "noeviction") }
+func (s *Store) MaxMemoryPolicy() string { return cmp.Or(s.EvictionPolicy, "noeviction") }
 
-// Volume returns the bytes of all keys and values, and the average operations per second, at the
+// DataSizeAndRate returns the bytes of all keys and values, and the average operations per second, at the
 // median of every range and without growth.
-func (r *Requirements) Volume() (data, rate float64) {
+func (r *Requirements) DataSizeAndRate() (data, rate float64) {
 	for i := range r.Namespaces {
 		n := &r.Namespaces[i]
-		for _, s := range n.Sizes(func(t *model.Triple) float64 { return t.P50 }) {
-			data += (n.Records.P50 + n.InsertRate.P50*n.TTL.P50) * s.Share * (s.Bytes + n.Key.P50)
+		for _, s := range n.Sizes(func(t *model.Estimate) float64 { return t.P50 }) {
+			data += (n.Records.P50 + n.InsertRate.P50*n.TTL.P50) * s.Share * (s.Bytes + n.StoredKeyBytes.P50)
 		}
 		rate += n.Reads.P50 + n.Writes.P50 + n.Updates.P50 + n.InsertRate.P50 + n.Deletes.P50
 	}
 	return data, rate
 }
 
-// Observed holds measurements of a namespace on today's store. Zero means not measured.
-type Observed struct {
-	Collections           float64 // the share of keys that are not strings
-	Hashes                float64 // the share of keys that are hashes, whose fields Bins describes
+// ObservedCosts holds measurements of a namespace on today's store. Zero means not measured.
+type ObservedCosts struct {
+	CollectionShare       float64 // the share of keys that are not strings
+	HashShare             float64 // the share of keys that are hashes, whose fields Bins describes
 	MemoryPerKey          float64 // bytes, including the hash tables
 	ReadCPU, WriteCPU     float64 // mean execution time of a command in seconds, without network I/O
 	ReadBytes, WriteBytes float64 // mean size of the response to a read, and of a write request
-	// DataPeak is the size of the data at its peak, as a multiple of the stated records. It applies
+	// DataPeakFactor is the size of the data at its peak, as a multiple of the stated records. It applies
 	// to every store.
-	DataPeak float64
-	HotShare float64 // the share of operations that stays on one shard, regardless of the number of shards
+	DataPeakFactor float64
+	HotShardShare  float64 // the share of operations that stays on one shard, regardless of the number of shards
 	// SizeFactor is the stored bytes that the servers report, divided by the result of their store's formula. IndexBytes
 	// is the memory of secondary indexes and set indexes for each record. Both apply only to today's store.
 	SizeFactor, IndexBytes float64
@@ -102,7 +102,7 @@ type Observed struct {
 // DefaultTTL returns the default TTL to configure for a namespace in seconds, or zero for none. Unless it is stated, it
 // is the TTL of records that all expire. An observed TTL never applies, because a sample can miss permanent records.
 func (r *Requirements) DefaultTTL(n *Namespace) float64 {
-	if n.DefaultTTL > 0 || r.Today.Watched > 0 || n.ExpiringShare() < 1 {
+	if n.DefaultTTL > 0 || r.CurrentCluster.WatchedSeconds > 0 || n.ExpiringShare() < 1 {
 		return n.DefaultTTL
 	}
 	return n.TTL.P50
@@ -110,18 +110,18 @@ func (r *Requirements) DefaultTTL(n *Namespace) float64 {
 
 // ExpiringShare returns the share of the records that have a TTL.
 func (n *Namespace) ExpiringShare() float64 {
-	if n.Expiring == 0 && n.TTL.P90 > 0 {
+	if n.StatedExpiringShare == 0 && n.TTL.P90 > 0 {
 		return 1
 	}
-	return n.Expiring
+	return n.StatedExpiringShare
 }
 
 // KeyBytes returns the length of a key in a store that always stores it.
-func (n *Namespace) KeyBytes(at Pick) int {
-	if n.Key == (model.Triple{}) {
+func (n *Namespace) KeyBytes(at ValueResolver) int {
+	if n.StoredKeyBytes == (model.Estimate{}) {
 		return DefaultKeyBytes
 	}
-	return int(at(&n.Key) + 0.5)
+	return int(at(&n.StoredKeyBytes) + 0.5)
 }
 
 // forgetObservedSizes removes the measured sizes if key changes the shape of the records, because the measured sizes
@@ -137,9 +137,9 @@ func (n *Namespace) forgetObservedSizes(key string) bool {
 
 func (n *Namespace) observedFields() []field {
 	return append([]field{
-		floatField("expiring-share", kindFraction, 1, &n.Expiring),
-		floatField("collection-share", kindFraction, 1, &n.Observed.Collections),
-		floatField("hash-share", kindFraction, 1, &n.Observed.Hashes),
+		floatField("expiring-share", kindFraction, 1, &n.StatedExpiringShare),
+		floatField("collection-share", kindFraction, 1, &n.Observed.CollectionShare),
+		floatField("hash-share", kindFraction, 1, &n.Observed.HashShare),
 		// replaces the memory formula; remove it if you change the sizes
 		floatField("observed-memory-per-key", kindSize, 1e12, &n.Observed.MemoryPerKey),
 		// the execution time of the commands of a read
@@ -151,10 +151,10 @@ func (n *Namespace) observedFields() []field {
 		// the size of a write request
 		floatField("observed-write-size", kindSize, 1e12, &n.Observed.WriteBytes),
 	}, markOptional(
-		floatField("hot-key-share", kindFraction, 1, &n.HotKey),
-		floatField("data-peak-factor", kindPlain, MaxDataPeak, &n.Observed.DataPeak),
+		floatField("hot-key-share", kindFraction, 1, &n.HotKeyShare),
+		floatField("data-peak-factor", kindPlain, MaxDataPeak, &n.Observed.DataPeakFactor),
 		// the share of the operations that stays on one shard
-		floatField("observed-hot-share", kindFraction, 1, &n.Observed.HotShare),
+		floatField("observed-hot-share", kindFraction, 1, &n.Observed.HotShardShare),
 		floatField("default-ttl", kindSeconds, 100*secondsPerYear, &n.DefaultTTL),
 		// the stored bytes divided by the formula of today's store, on Aerospike or Headroom
 		floatField("observed-size-factor", kindPlain, 1000, &n.Observed.SizeFactor),
@@ -177,29 +177,29 @@ func (r *Requirements) storeFields() []field {
 				if s != "noeviction" && !IsEvictionPolicy(s) {
 					return fmt.Errorf("%q: want noeviction or an eviction policy, such as allkeys-lru or volatile-ttl", s)
 				}
-				r.Store.Policy = ifElse(s == "noeviction", "", s)
+				r.Store.EvictionPolicy = ifElse(s == "noeviction", "", s)
 				return nil
 			}},
 
-		{name: "today.store", get: func() string { return ifElse(r.Today.Store.Name == "", "", r.Today.Store.String()) },
+		{name: "today.store", get: func() string { return ifElse(r.CurrentCluster.Store.Name == "", "", r.CurrentCluster.Store.String()) },
 			set: func(s string) (err error) {
-				r.Today.Store = (model.StoreID{})
+				r.CurrentCluster.Store = (model.StoreID{})
 				if s != "" {
-					r.Today.Store, err = model.ParseStoreID(s)
+					r.CurrentCluster.Store, err = model.ParseStoreID(s)
 				}
 				return err
 			}},
-		intField("today.replication-factor", 0, MaxCopies, &r.Today.Copies),
-		intField("today.shards", 0, numHashSlots, &r.Today.Shards),
-		boolField("today.single-point-of-failure", &r.Today.Fragile),
-		floatField("today.vcpus", kindPlain, 1e5, &r.Today.VCPU),
-		floatField("today.memory", kindSize, 1e15, &r.Today.Memory),
+		intField("today.replication-factor", 0, MaxCopies, &r.CurrentCluster.Copies),
+		intField("today.shards", 0, numHashSlots, &r.CurrentCluster.Shards),
+		boolField("today.single-point-of-failure", &r.CurrentCluster.SinglePointOfFailure),
+		floatField("today.vcpus", kindPlain, 1e5, &r.CurrentCluster.VCPU),
+		floatField("today.memory", kindSize, 1e15, &r.CurrentCluster.Memory),
 		// the keys and values when data-used was measured; 0: as in the namespaces
-		floatField("today.measured-data", kindSize, 1e30, &r.Today.MeasuredData),
+		floatField("today.measured-data", kindSize, 1e30, &r.CurrentCluster.MeasuredData),
 		// the operations when cores-used was measured; applies with measured-data
-		floatField("today.measured-rate", kindRate, 1e30, &r.Today.MeasuredRate),
+		floatField("today.measured-rate", kindRate, 1e30, &r.CurrentCluster.MeasuredRate),
 	}, markOptional(
-		patternField("store.save", SavePattern, `pairs of seconds and changes, such as "3600 1 300 100"`, &r.Store.Save),
+		patternField("store.save", SavePattern, `pairs of seconds and changes, such as "3600 1 300 100"`, &r.Store.SnapshotSchedule),
 		field{name: "store.aof", get: func() string { return cmp.Or(r.Store.AOF, "off") },
 			set: func(s string) error {
 				if !slices.Contains([]string{"off", "no", "everysec", "always"}, s) {
@@ -210,7 +210,7 @@ func (r *Requirements) storeFields() []field {
 			}},
 		floatField("store.fsync-time", kindSeconds, 10, &r.Store.FsyncTime),
 		patternField("store.notify-keyspace-events", EventsPattern, "event classes, such as Ex", &r.Store.KeyspaceEvents),
-		field{name: "store.config", get: func() string { return Join(r.Store.Config) }, set: r.Store.parseConfig},
+		field{name: "store.config", get: func() string { return JoinList(r.Store.Config) }, set: r.Store.parseConfig},
 		intField("store.io-threads", 0, 128, &r.Store.IOThreads),
 		boolField("store.tls", &r.Store.TLS),
 		intField("store.databases", 0, 1<<20, &r.Store.Databases),

@@ -10,18 +10,18 @@ import (
 	"headroom/planner/model"
 )
 
-// Today describes the cluster that serves the load now. A zero value is unknown.
-type Today struct {
-	Servers int
-	Type    string  // a machine type of the catalogs
-	USD     float64 // the hourly price of all servers; zero means the catalog's price
+// CurrentCluster describes the cluster that serves the load now. A zero value is unknown.
+type CurrentCluster struct {
+	Servers    int
+	Type       string  // a machine type of the catalogs
+	USDPerHour float64 // the hourly price of all servers; zero means the catalog's price
 
 	Store  model.StoreID
 	System string // names a system that is evaluated only by its observed use, if Store is empty
 	Copies int    // the replication factor
 	Shards int    // primaries of Valkey or Redis
-	// Fragile reports that the loss of one server can cause an outage, whatever Copies says.
-	Fragile bool
+	// SinglePointOfFailure reports that the loss of one server can cause an outage, whatever Copies says.
+	SinglePointOfFailure bool
 
 	VCPU, Memory float64 // the vCPUs and bytes of memory of one server; Type takes precedence
 	Processes    int     // the highest number of processes on one server
@@ -29,53 +29,53 @@ type Today struct {
 	// DataLimit is the configured limit of the fullest process in bytes, such as maxmemory, and
 	// DataUsed is the measured amount that counts against it. DataPeak is the highest DataUsed.
 	DataLimit, DataUsed, DataPeak float64
-	Account                       Account // the parts of DataUsed
+	MemoryBreakdown               MemoryBreakdown // the parts of DataUsed
 	// MaxItemSize is the size of the largest item that the servers accept, in bytes.
 	MaxItemSize float64
-	// DataGrowth is the range by which DataUsed grows, in bytes per hour. DataCeiling is the size at which the growth
+	// DataGrowth is the range by which DataUsed grows, in bytes per hour. GrowthCeilingBytes is the size at which the growth
 	// of the keys with a TTL ends, because they expire.
-	DataGrowth  model.Triple
-	DataCeiling float64
+	DataGrowth         model.Estimate
+	GrowthCeilingBytes float64
 	// Resident is the largest resident memory of a process, in bytes. Fragmentation is the part of
 	// it that is not allocated, and Buffers is the highest use by clients, replication and the AOF.
 	Resident, Fragmentation, Buffers float64
 	// ScriptMemory is the part of Fragmentation that the interpreters of scripts hold.
 	ScriptMemory float64
-	// Fork is the bytes that the last fork copied, and ForkTime its duration in seconds.
-	Fork, ForkTime float64
+	// ForkCopiedBytes is the bytes that the last fork copied, and ForkTime its duration in seconds.
+	ForkCopiedBytes, ForkTime float64
 	// CPUUsed is the number of cores that the busiest process uses at the average rates, and
 	// NetworkUsed is its bytes per second in the busier direction.
 	CPUUsed, NetworkUsed float64
 
-	// Watched is the duration of the observation in seconds. If it is set, a rate of zero is a
-	// measurement, unless Unknown lists it.
-	Watched float64
+	// WatchedSeconds is the duration of the observation in seconds. If it is set, a rate of zero is a
+	// measurement, unless UnknownAspects lists it.
+	WatchedSeconds float64
 	// These are rates per second, for the whole cluster.
 	Hits, Misses, Evictions, RejectedWrites float64
 	Evicting                                bool // the cache is full and evicts keys
 
-	// MeasuredData and MeasuredRate are the result of Requirements.Volume at the time of the
+	// MeasuredData and MeasuredRate are the result of Requirements.DataSizeAndRate at the time of the
 	// measurements. If MeasuredData is zero, the measurements apply to the namespaces as they are.
 	MeasuredData, MeasuredRate float64
 
 	Saturation Saturation
 
-	Patterns []Pattern // empty unless the user asked for them
+	Patterns []KeyPattern // empty unless the user asked for them
 
-	// OthersUsed is the highest share of its limit that a primary other than the fullest uses.
-	OthersUsed float64
-	// EvictedAfter is the seconds for which a key stays before it is evicted, and EvictedTTL is the typical TTL.
-	EvictedAfter, EvictedTTL float64
+	// OtherPrimariesFill is the highest share of its limit that a primary other than the fullest uses.
+	OtherPrimariesFill float64
+	// EvictionAgeSeconds is the seconds for which a key stays before it is evicted, and EvictedTTL is the typical TTL.
+	EvictionAgeSeconds, EvictedTTL float64
 
-	Faults  []Fault
-	Unknown []Unknown
-	// Affected names the servers that have a fault, or that are worst in a check, in entries such as "cpu 10.0.0.3:6379".
-	Affected []string
+	Faults         []Fault
+	UnknownAspects []UnknownAspect
+	// AffectedServers names the servers that have a fault, or that are worst in a check, in entries such as "cpu 10.0.0.3:6379".
+	AffectedServers []string
 }
 
-// ServersOf returns the addresses that Affected lists for a subject.
-func (t *Today) ServersOf(subject string) (addrs []string) {
-	for _, entry := range t.Affected {
+// ServersAffectedBy returns the addresses that AffectedServers lists for a subject.
+func (t *CurrentCluster) ServersAffectedBy(subject string) (addrs []string) {
+	for _, entry := range t.AffectedServers {
 		if addr, ok := strings.CutPrefix(entry, subject+" "); ok {
 			addrs = append(addrs, addr)
 		}
@@ -83,10 +83,10 @@ func (t *Today) ServersOf(subject string) (addrs []string) {
 	return addrs
 }
 
-// GrowthSubject is the subject in Today.Affected of the server whose memory will be full first.
+// GrowthSubject is the subject in CurrentCluster.AffectedServers of the server whose memory will be full first.
 const GrowthSubject = "growth"
 
-// AffectedPattern matches an entry of Today.Affected.
+// AffectedPattern matches an entry of CurrentCluster.AffectedServers.
 var AffectedPattern = regexp.MustCompile(`^[a-z_-]{1,40} [\w.:/%[\]-]{1,200}$`)
 
 // Fault is a failure of today's cluster that was observed.
@@ -118,34 +118,35 @@ func (f Fault) Text() string {
 	}[f]
 }
 
-// Unknown is an aspect of today's cluster that could not be observed.
-type Unknown string
+// UnknownAspect is an aspect of today's cluster that could not be observed.
+type UnknownAspect string
 
 // The aspects that can be unknown.
 const (
-	UnknownTopology    Unknown = "topology" // some servers or namespaces were not seen
-	UnknownReplicas    Unknown = "replicas" // the load of some replicas was not seen
-	UnknownRates       Unknown = "rates"
-	UnknownCommands    Unknown = "commands"
-	UnknownKeySlots    Unknown = "key-slots" // whether one command accesses several hash slots
-	UnknownPersistence Unknown = "persistence"
-	UnknownRejections  Unknown = "rejected-writes"
-	UnknownGrowth      Unknown = "growth"
-	UnknownCPU         Unknown = "cpu"
-	UnknownNetwork     Unknown = "network"
-	UnknownResident    Unknown = "resident"
-	UnknownHits        Unknown = "hits"
-	UnknownQueries     Unknown = "queries" // a query of the history failed, so any result may be too low
+	UnknownTopology    UnknownAspect = "topology" // some servers or namespaces were not seen
+	UnknownReplicas    UnknownAspect = "replicas" // the load of some replicas was not seen
+	UnknownRates       UnknownAspect = "rates"
+	UnknownCommands    UnknownAspect = "commands"
+	UnknownKeySlots    UnknownAspect = "key-slots" // whether one command accesses several hash slots
+	UnknownPersistence UnknownAspect = "persistence"
+	UnknownRejections  UnknownAspect = "rejected-writes"
+	UnknownGrowth      UnknownAspect = "growth"
+	UnknownCPU         UnknownAspect = "cpu"
+	UnknownNetwork     UnknownAspect = "network"
+	UnknownResident    UnknownAspect = "resident"
+	UnknownHits        UnknownAspect = "hits"
+	UnknownQueries     UnknownAspect = "queries" // a query of the history failed, so any result may be too low
 )
 
-var allUnknowns = []Unknown{UnknownTopology, UnknownReplicas, UnknownRates, UnknownCommands, UnknownKeySlots, UnknownPersistence,
+var allUnknownAspects = []UnknownAspect{UnknownTopology, UnknownReplicas, UnknownRates, UnknownCommands,
+	UnknownKeySlots, UnknownPersistence,
 	UnknownRejections, UnknownGrowth, UnknownCPU, UnknownNetwork, UnknownResident, UnknownHits, UnknownQueries}
 
 // IsUnknown reports whether an aspect could not be observed.
-func (t *Today) IsUnknown(u Unknown) bool { return slices.Contains(t.Unknown, u) }
+func (t *CurrentCluster) IsUnknown(u UnknownAspect) bool { return slices.Contains(t.UnknownAspects, u) }
 
 // HitRatio returns the share of lookups that found their key. It reports false if none were measured.
-func (t *Today) HitRatio() (float64, bool) {
+func (t *CurrentCluster) HitRatio() (float64, bool) {
 	if t.Hits+t.Misses == 0 {
 		return 0, false
 	}
@@ -156,8 +157,8 @@ func (t *Today) HitRatio() (float64, bool) {
 // never be reached.
 type Forecast struct {
 	Earliest, Latest float64
-	// Short reports that the observation was too short to forecast as far ahead as Earliest. Such a forecast is never a risk.
-	Short bool
+	// ObservationTooShort reports that the observation was too short to forecast as far ahead as Earliest. Such a forecast is never a risk.
+	ObservationTooShort bool
 }
 
 const (
@@ -166,73 +167,73 @@ const (
 	MaxExtrapolation = 120
 )
 
-// DataBase returns the data size in bytes from which forecasts start. For an observation of a day or more that is the
+// ForecastBaseBytes returns the data size in bytes from which forecasts start. For an observation of a day or more that is the
 // peak, because DataGrowth then measures the growth of the daily peaks.
-func (t *Today) DataBase() float64 {
-	if t.Watched >= secondsPerDay {
+func (t *CurrentCluster) ForecastBaseBytes() float64 {
+	if t.WatchedSeconds >= secondsPerDay {
 		return max(t.DataUsed, t.DataPeak)
 	}
 	return t.DataUsed
 }
 
-// TimeToGrow returns when the fullest process has grown by the given bytes beyond DataBase. It reports false if the
+// TimeToGrow returns when the fullest process has grown by the given bytes beyond ForecastBaseBytes. It reports false if the
 // growth was not measured.
-func (t *Today) TimeToGrow(bytes float64) (Forecast, bool) {
+func (t *CurrentCluster) TimeToGrow(bytes float64) (Forecast, bool) {
 	switch {
 	case bytes <= 0:
 		return Forecast{}, true
-	case t.DataGrowth.P90 == 0 && (t.Watched == 0 || t.IsUnknown(UnknownGrowth)):
+	case t.DataGrowth.P90 == 0 && (t.WatchedSeconds == 0 || t.IsUnknown(UnknownGrowth)):
 		return Forecast{}, false
 	}
 	f := Forecast{Earliest: 3600 * bytes / t.DataGrowth.P90, Latest: 3600 * bytes / t.DataGrowth.P10}
-	if beyond := t.DataBase() + bytes - t.DataCeiling; t.DataCeiling > 0 && beyond > 0 {
-		lasting := addGrowth(t.Account.PersistentGrowth, t.Account.BufferGrowth)
+	if beyond := t.ForecastBaseBytes() + bytes - t.GrowthCeilingBytes; t.GrowthCeilingBytes > 0 && beyond > 0 {
+		lasting := addGrowth(t.MemoryBreakdown.PersistentGrowth, t.MemoryBreakdown.BufferGrowth)
 		if lasting.P10 == 0 {
 			return Forecast{Earliest: math.Inf(1), Latest: math.Inf(1)}, true
 		}
 		f.Earliest = max(f.Earliest, 3600*beyond/lasting.P90)
 		f.Latest = max(f.Latest, 3600*beyond/lasting.P10)
 	}
-	f.Short = t.IsTooShortFor(f.Earliest)
+	f.ObservationTooShort = t.IsTooShortFor(f.Earliest)
 	return f, true
 }
 
 // IsTooShortFor reports whether the observation is too short for a forecast of so many seconds.
-func (t *Today) IsTooShortFor(seconds float64) bool {
-	return t.Watched > 0 && seconds > MaxExtrapolation*t.Watched
+func (t *CurrentCluster) IsTooShortFor(seconds float64) bool {
+	return t.WatchedSeconds > 0 && seconds > MaxExtrapolation*t.WatchedSeconds
 }
 
 // TimeUntilFull returns when the fullest process reaches DataLimit or, without a limit, its part
 // of the server's memory. It reports false if the capacity or the growth is unknown.
-func (t *Today) TimeUntilFull() (Forecast, bool) {
+func (t *CurrentCluster) TimeUntilFull() (Forecast, bool) {
 	switch {
 	case t.DataLimit > 0:
-		return t.TimeToGrow(t.DataLimit - t.DataBase())
+		return t.TimeToGrow(t.DataLimit - t.ForecastBaseBytes())
 	case t.Memory > 0 && t.DataUsed > 0:
-		return t.TimeToGrow(t.Memory/float64(max(t.Processes, 1)) - max(t.Resident, t.DataBase()))
+		return t.TimeToGrow(t.Memory/float64(max(t.Processes, 1)) - max(t.Resident, t.ForecastBaseBytes()))
 	}
 	return Forecast{}, false
 }
 
-func (t Today) clone() Today {
-	t.Faults, t.Unknown = slices.Clone(t.Faults), slices.Clone(t.Unknown)
-	t.Patterns, t.Affected = slices.Clone(t.Patterns), slices.Clone(t.Affected)
+func (t CurrentCluster) clone() CurrentCluster {
+	t.Faults, t.UnknownAspects = slices.Clone(t.Faults), slices.Clone(t.UnknownAspects)
+	t.Patterns, t.AffectedServers = slices.Clone(t.Patterns), slices.Clone(t.AffectedServers)
 	return t
 }
 
-// systemPattern matches the valid values of Today.System.
+// systemPattern matches the valid values of CurrentCluster.System.
 var systemPattern = regexp.MustCompile(`^[\w .-]{0,64}$`)
 
-func (t *Today) fields() []field {
+func (t *CurrentCluster) fields() []field {
 	return append(t.measurementFields(), markOptional(
 		// replaces store, for a system that is evaluated only by its observed use
 		patternField("today.system", systemPattern, "a name such as memcached 1.6", &t.System),
 		// the processes on one server
 		intField("today.processes", 0, maxServers, &t.Processes),
 		// the keys by pattern, as observe --save-patterns writes them
-		parsedField("today.patterns", &t.Patterns, Join, parsePatterns),
+		parsedField("today.patterns", &t.Patterns, JoinList, parsePatterns),
 		// the server of each fault and check, such as "cpu 10.0.0.3:6379"
-		checkedListField("today.affected", &t.Affected, func(entry string) error {
+		checkedListField("today.affected", &t.AffectedServers, func(entry string) error {
 			if !AffectedPattern.MatchString(entry) {
 				return fmt.Errorf(`%q: want a check or a fault with an address, such as "cpu 10.0.0.3:6379"`, entry)
 			}
@@ -241,7 +242,7 @@ func (t *Today) fields() []field {
 		// the observed faults, such as replica-down
 		enumListField("today.faults", allFaults, &t.Faults),
 		// the aspects that could not be observed, such as persistence
-		enumListField("today.unknown", allUnknowns, &t.Unknown),
+		enumListField("today.unknown", allUnknownAspects, &t.UnknownAspects),
 	)...)
 }
 
@@ -256,11 +257,15 @@ func patternField(name string, valid *regexp.Regexp, want string, at *string) fi
 }
 
 // EvictsEarly reports whether keys are evicted within a tenth of their TTL.
-func (t *Today) EvictsEarly() bool { return t.EvictedAfter > 0 && t.EvictedAfter < t.EvictedTTL/10 }
+func (t *CurrentCluster) EvictsEarly() bool {
+	return t.EvictionAgeSeconds > 0 && t.EvictionAgeSeconds < t.EvictedTTL/10
+}
 
-// HeldByScripts reports whether scripts explain most of Fragmentation, so that defragmenting would
+// FragmentedByScripts reports whether scripts explain most of Fragmentation, so that defragmenting would
 // not release it.
-func (t *Today) HeldByScripts() bool { return t.ScriptMemory > t.Fragmentation/2 }
+func (t *CurrentCluster) FragmentedByScripts() bool { return t.ScriptMemory > t.Fragmentation/2 }
 
 // hasMeasurements reports whether t has measurements that scale with the data or the load.
-func (t *Today) hasMeasurements() bool { return t.DataUsed+t.CPUUsed+t.Resident+t.NetworkUsed > 0 }
+func (t *CurrentCluster) hasMeasurements() bool {
+	return t.DataUsed+t.CPUUsed+t.Resident+t.NetworkUsed > 0
+}

@@ -66,7 +66,7 @@ func (r *Requirements) Workload() (*workloads.Workload, error) {
 		reads += read
 		total = total + read + write
 		zipf += n.Zipf.P50 * (read + write)
-		for _, s := range n.Sizes(func(t *model.Triple) float64 { return t.P50 }) {
+		for _, s := range n.Sizes(func(t *model.Estimate) float64 { return t.P50 }) {
 			sizes[equivalentValueSize(n, s.Bytes)] += s.Share * (read + write)
 			bytes += s.Share * (read + write) * s.Bytes
 			compressedBytes += s.Share * (read + write) * s.Bytes / max(n.DictionaryRatio.P50, 1)
@@ -97,7 +97,7 @@ func (r *Requirements) WorkloadNotes() (notes []string) {
 	if r.PeakRate() == 0 {
 		notes = append(notes, "the requirements have no rates, so the mix of 50 % gets and 50 % puts is a default; add reads and writes")
 	}
-	expiring := slices.ContainsFunc(r.Namespaces, func(n Namespace) bool { return n.Expiring > 0 })
+	expiring := slices.ContainsFunc(r.Namespaces, func(n Namespace) bool { return n.StatedExpiringShare > 0 })
 	if expiring && !slices.ContainsFunc(r.Namespaces, func(n Namespace) bool { return n.TTL.P50 > 0 }) {
 		notes = append(notes, "expiring-share is not applied, so no record gets a TTL; --set ttl=1h gives one to all records")
 	}
@@ -107,12 +107,12 @@ func (r *Requirements) WorkloadNotes() (notes []string) {
 // equivalentValueSize returns the size of the generator's value whose record is as large as the
 // namespace's record, with its bins, set name and key.
 func equivalentValueSize(n *Namespace, value float64) units.Bytes {
-	plain := model.Record{Value: int(value + 0.5), Bins: 1, BinName: 2}
-	theirs, err := n.Record(value, func(t *model.Triple) float64 { return t.P50 }).BodyBytes()
+	plain := model.RecordShape{ValueBytes: int(value + 0.5), Bins: 1, BinNameBytes: 2}
+	theirs, err := n.RecordShape(value, func(t *model.Estimate) float64 { return t.P50 }).BodyBytes()
 	if ours, err2 := plain.BodyBytes(); err == nil && err2 == nil {
-		plain.Value += theirs - ours
+		plain.ValueBytes += theirs - ours
 	}
-	return units.Bytes(min(max(plain.Value, minValueBytes), workloads.MaxValueSize))
+	return units.Bytes(min(max(plain.ValueBytes, minValueBytes), workloads.MaxValueSize))
 }
 
 // minValueBytes is the smallest value that the audit can check.

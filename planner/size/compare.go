@@ -20,10 +20,10 @@ import (
 
 // option is the plan for one device type, replication factor and choice of machines.
 type option struct {
-	device *storage
+	device *deviceType
 	plan   *planfile.Plan
 	input  plan.Input // the input from which plan was computed
-	row    planfile.Option
+	row    planfile.SizingOption
 	// deviceName is the name of the device type, or empty if the planned servers have another kind of device.
 	deviceName string
 }
@@ -64,7 +64,7 @@ func (j *job) compareOptions(ctx context.Context, m *model.Model) (*option, erro
 	}
 	for _, o := range all {
 		sizing.Options = append(sizing.Options, o.row)
-		if o.hasMeasuredKind() {
+		if o.hasMeasuredDeviceKind() {
 			o.deviceName = sizing.DeviceName(o.device.label)
 		}
 	}
@@ -89,7 +89,7 @@ func (j *job) describeRig() *planfile.Rig {
 }
 
 // ratePerNode returns the highest rate of one test node within the latency targets, or nil.
-func (s *storage) ratePerNode() *result.CurvePoint {
+func (s *deviceType) ratePerNode() *result.CurvePoint {
 	best := s.curve.Best()
 	if best == nil {
 		return nil
@@ -101,7 +101,7 @@ func (s *storage) ratePerNode() *result.CurvePoint {
 
 // requirementsOn returns a copy of the requirements with the records on device type s and with replication factor rf.
 // If the requirements put some namespaces on flash, only those namespaces move to the device.
-func (j *job) requirementsOn(s *storage, rf int) *requirements.Requirements {
+func (j *job) requirementsOn(s *deviceType, rf int) *requirements.Requirements {
 	r := j.Requirements.Clone()
 	r.Redundancy.Copies = []int{rf}
 	r.MarkStated(requirements.KeyCopies)
@@ -118,7 +118,7 @@ func (j *job) requirementsOn(s *storage, rf int) *requirements.Requirements {
 }
 
 // planOptions plans for the measured machine, and for the catalog's cheapest and largest types.
-func (j *job) planOptions(ctx context.Context, s *storage, in plan.Input) ([]*option, error) {
+func (j *job) planOptions(ctx context.Context, s *deviceType, in plan.Input) ([]*option, error) {
 	own := in
 	own.Requirements = in.Requirements.Clone()
 	if err := j.restrictToMeasured(own.Requirements, s); err != nil {
@@ -129,28 +129,28 @@ func (j *job) planOptions(ctx context.Context, s *storage, in plan.Input) ([]*op
 		return nil, err
 	}
 	if j.lacksDevice(s) {
-		first.plan.Answer, first.plan.Options = nil, nil
+		first.plan.RecommendedIndex, first.plan.Options = nil, nil
 		first.row.USDPerMonth, first.row.Cost = nil, nil
-		first.row.Nodes, first.row.Today = 0, false
+		first.row.Nodes, first.row.IsCurrentCluster = 0, false
 		first.row.Reason = "commit-to-device needs a device"
 		return []*option{first}, nil
 	}
 	cheapest, err := j.makePlan(ctx, s, in)
-	if err != nil || cheapest.plan.Answer == nil {
+	if err != nil || cheapest.plan.RecommendedIndex == nil {
 		return []*option{first}, err
 	}
 	list := []*option{first}
 	// Do not plan machines with local flash from the measurements of a slow disk, unless that disk is real and is the
 	// only device type.
 	isSlow := s.Class == string(class.Network) || s.Class == string(class.HDD)
-	if isSlow && !cheapest.hasMeasuredKind() && (s.isEmulated() || len(j.devices) > 1) {
+	if isSlow && !cheapest.hasMeasuredDeviceKind() && (s.isEmulated() || len(j.devices) > 1) {
 		j.addNote("No selected server type has a device like %s, so only the measured machine is planned with it.", s.label)
 		return list, nil
 	}
 	if cheapest.row.Type != first.row.Type {
 		list = append(list, cheapest)
 	}
-	largest := analysis.FewestNodes(cheapest.plan)
+	largest := analysis.TypeWithFewestNodes(cheapest.plan)
 	if slices.ContainsFunc(list, func(o *option) bool { return o.row.Type == largest }) {
 		return list, nil
 	}
@@ -158,24 +158,24 @@ func (j *job) planOptions(ctx context.Context, s *storage, in plan.Input) ([]*op
 	return append(list, fewest), err
 }
 
-// addNearbyAnswers adds the scenarios and the decisive assumptions to the option's plan.
-func (o *option) addNearbyAnswers(ctx context.Context) error {
+// addWhatIfScenarios adds the scenarios and the decisive assumptions to the option's plan.
+func (o *option) addWhatIfScenarios(ctx context.Context) error {
 	if len(o.plan.Options) > 0 {
-		o.plan.Guesses = analysis.DecisiveGuesses(ctx, o.input, &o.plan.Options[0])
+		o.plan.SensitiveDefaults = analysis.SensitiveDefaults(ctx, o.input, &o.plan.Options[0])
 	}
 	return analysis.AddScenarios(ctx, o.input, o.plan)
 }
 
-// hasMeasuredKind reports whether the planned servers have the kind of device that was measured. A cloud's machines
+// hasMeasuredDeviceKind reports whether the planned servers have the kind of device that was measured. A cloud's machines
 // have local flash or network disks. Other machines are assumed to have the measured device.
-func (o *option) hasMeasuredKind() bool {
+func (o *option) hasMeasuredDeviceKind() bool {
 	b, c := o.plan.Best(), class.Class(o.device.Class)
-	return b == nil || b.Provider == "" || !b.Transferred ||
+	return b == nil || b.Provider == "" || !b.CPUCostsScaled ||
 		b.Volume != nil && c == class.Network || b.Volume == nil && (c == class.NVMe || c == class.SSD)
 }
 
 // lacksDevice reports whether s is memory although a namespace must commit its writes to a device.
-func (j *job) lacksDevice(s *storage) bool { return !s.onDevice() && j.commitsToDevice() }
+func (j *job) lacksDevice(s *deviceType) bool { return !s.onDevice() && j.commitsToDevice() }
 
 func (j *job) commitsToDevice() bool {
 	return slices.ContainsFunc(j.Requirements.Namespaces, func(n requirements.Namespace) bool { return n.SyncWrite })
@@ -189,8 +189,8 @@ func restrictToType(in plan.Input, name string) plan.Input {
 }
 
 // makePlan makes and saves one plan.
-func (j *job) makePlan(ctx context.Context, s *storage, in plan.Input) (*option, error) {
-	p, err := analysis.Make(ctx, in)
+func (j *job) makePlan(ctx context.Context, s *deviceType, in plan.Input) (*option, error) {
+	p, err := analysis.MakePlan(ctx, in)
 	if err != nil {
 		return nil, err
 	}

@@ -10,34 +10,34 @@ import (
 	"headroom/workloads/units"
 )
 
-// contender is a test cluster with a load. All contenders are measured in turn, in interleaved rounds.
-type contender struct {
+// benchmarkCase is a test cluster with a load. All contenders are measured in turn, in interleaved rounds.
+type benchmarkCase struct {
 	trial
 	name string // the name of its series
 	dir  string // the name of its folder
 	role rounds.Role
 }
 
-// listContenders lists the device types to compare, a no-op server as the baseline, and the probes that identify the CPU costs.
-func (j *job) listContenders(ctx context.Context) (list []contender, err error) {
+// listBenchmarkCases lists the device types to compare, a no-op server as the baseline, and the probes that identify the CPU costs.
+func (j *job) listBenchmarkCases(ctx context.Context) (list []benchmarkCase, err error) {
 	for _, s := range j.comparedDevices() {
-		list = append(list, contender{j.curveTrial(s), s.label, s.slug(), rounds.Compared})
+		list = append(list, benchmarkCase{j.curveTrial(s), s.label, s.slug(), rounds.RoleCompared})
 	}
 	if j.Hosts == nil {
-		list = append(list, contender{j.curveTrial(nil), "a server that does nothing", "baseline", rounds.Baseline})
+		list = append(list, benchmarkCase{j.curveTrial(nil), "a server that does nothing", "baseline", rounds.RoleBaseline})
 	}
 	list = append(list, j.memoryProbes()...)
-	if !j.store.Traits().Storage.Flash || !slices.ContainsFunc(j.devices, (*storage).onDevice) {
+	if !j.store.Traits().Storage.Flash || !slices.ContainsFunc(j.devices, (*deviceType).onDevice) {
 		return list, nil
 	}
-	if i := slices.IndexFunc(j.devices, (*storage).onRealDevice); i >= 0 {
+	if i := slices.IndexFunc(j.devices, (*deviceType).onRealDevice); i >= 0 {
 		return append(list, j.deviceProbes(j.devices[i])...), nil
 	}
 	file, err := j.checkDevice(ctx, "file") // use a real file, because an emulator's CPU time would hide the node's
 	return append(list, j.deviceProbes(file)...), err
 }
 
-func (j *job) curveTrial(s *storage) trial {
+func (j *job) curveTrial(s *deviceType) trial {
 	return trial{workload: *j.workload, nodes: j.replicationFactor(), storage: s, dataBytes: j.dataPerNode()}
 }
 
@@ -54,35 +54,35 @@ func (j *job) cpuTrial(w workloads.Workload, nodes, copies int) trial {
 	if j.Hosts != nil {
 		nodes = min(nodes, len(j.Hosts.Inventory.Nodes))
 	}
-	nodes = j.rig.Group(nodes, copies).Nodes
+	nodes = j.rig.ReplicationGroup(nodes, copies).Nodes
 	return trial{workload: w, nodes: nodes, copies: copies, dataBytes: j.cpuDataPerNode(nodes)}
 }
 
 // memoryProbes returns the probes that identify the CPU costs in memory. The planned workload is one
 // of them, so that the model is most accurate near it.
-func (j *job) memoryProbes() (list []contender) {
+func (j *job) memoryProbes() (list []benchmarkCase) {
 	for _, p := range fit.Probes() {
-		t := j.cpuTrial(j.uniformWorkload(1, fit.SmallValue), p.Nodes, min(p.Nodes, 2))
+		t := j.cpuTrial(j.uniformWorkload(1, fit.SmallValueBytes), p.Nodes, min(p.Nodes, 2))
 		t.probe = &p
-		if p.Writes {
+		if p.WriteOnly {
 			t.workload.SetReadShare(0)
 		}
-		if p.Large {
-			t.workload.ValueSize = workloads.FixedSize(max(fit.LargeValue, j.meanValueBytes()))
+		if p.LargeValues {
+			t.workload.ValueSize = workloads.FixedSize(max(fit.LargeValueBytes, j.meanValueBytes()))
 		}
-		list = append(list, contender{t, p.About, "cpu-" + p.Name, rounds.Probe})
+		list = append(list, benchmarkCase{t, p.Description, "cpu-" + p.Name, rounds.RoleProbe})
 	}
-	t := j.cpuTrial(*j.workload, fit.ClusterNodes, j.replicationFactor())
-	t.dataBytes = j.cpuDataPerNode(j.cpuTrial(t.workload, fit.ClusterNodes, 2).nodes) // as in the probes of replication
-	return append(list, contender{t, "CPU under the planned workload", "cpu-workload", rounds.Probe})
+	t := j.cpuTrial(*j.workload, fit.ReplicationTestNodes, j.replicationFactor())
+	t.dataBytes = j.cpuDataPerNode(j.cpuTrial(t.workload, fit.ReplicationTestNodes, 2).nodes) // as in the probes of replication
+	return append(list, benchmarkCase{t, "CPU under the planned workload", "cpu-workload", rounds.RoleProbe})
 }
 
 // deviceProbes returns the probes that identify the CPU time that a real device adds. They use one node, because the fit
 // skips runs with a low CPU use per node.
-func (j *job) deviceProbes(s *storage) []contender {
+func (j *job) deviceProbes(s *deviceType) []benchmarkCase {
 	value := max(j.meanValueBytes(), 512) // small records take long to load
 	reads := trial{workload: j.uniformWorkload(1, value), nodes: 1, storage: s, dataBytes: minDataBytes / 2}
 	writes := trial{workload: j.uniformWorkload(0, value), nodes: 1, storage: s, dataBytes: cpuDataBytes}
-	return []contender{{reads, "CPU per device read", "cpu-device-read", rounds.Probe},
-		{writes, "CPU per device write", "cpu-device-write", rounds.Probe}}
+	return []benchmarkCase{{reads, "CPU per device read", "cpu-device-read", rounds.RoleProbe},
+		{writes, "CPU per device write", "cpu-device-write", rounds.RoleProbe}}
 }

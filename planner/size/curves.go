@@ -31,13 +31,13 @@ const (
 
 // comparedDevices returns the device types that the rounds measure, with memory first. It adds memory if any device is
 // time-dilated, because the results of such a device depend on the in-memory results.
-func (j *job) comparedDevices() []*storage {
+func (j *job) comparedDevices() []*deviceType {
 	list := slices.Clone(j.devices)
-	if i := slices.IndexFunc(list, func(s *storage) bool { return !s.onDevice() }); i >= 0 {
+	if i := slices.IndexFunc(list, func(s *deviceType) bool { return !s.onDevice() }); i >= 0 {
 		return slices.Concat(j.devices[i:i+1], slices.Delete(list, i, i+1))
 	}
-	if slices.ContainsFunc(list, func(s *storage) bool { return s.Dilation > 1 }) {
-		memory := &storage{label: "dram"}
+	if slices.ContainsFunc(list, func(s *deviceType) bool { return s.Dilation > 1 }) {
+		memory := &deviceType{label: "dram"}
 		memory.Storage, _ = experiment.ParseStorage(memory.label, j.rig.Binary) // a valid constant
 		return slices.Insert(list, 0, memory)
 	}
@@ -50,7 +50,7 @@ func (j *job) latencyLimits() rounds.Limits {
 }
 
 // newCurvesStep returns the step that measures the contenders in rounds.
-func (j *job) newCurvesStep(contenders []contender) step {
+func (j *job) newCurvesStep(contenders []benchmarkCase) step {
 	budget := j.effort.probeBudget + time.Duration(len(j.comparedDevices()))*j.effort.deviceBudget
 	inputs := ""
 	for _, k := range contenders {
@@ -63,15 +63,15 @@ func (j *job) newCurvesStep(contenders []contender) step {
 }
 
 // commitSettings returns the node settings that make a device type commit writes as the requirements ask.
-func (j *job) commitSettings(k *contender) map[string]string {
-	if k.role != rounds.Compared {
+func (j *job) commitSettings(k *benchmarkCase) map[string]string {
+	if k.role != rounds.RoleCompared {
 		return nil
 	}
 	return j.rig.CommitSettings(j.Requirements, k.storage.onDevice())
 }
 
 // runRounds measures the rounds and writes their samples to dir.
-func (j *job) runRounds(ctx context.Context, dir string, contenders []contender, budget time.Duration) error {
+func (j *job) runRounds(ctx context.Context, dir string, contenders []benchmarkCase, budget time.Duration) error {
 	var list []study.Contender
 	for _, k := range contenders {
 		o, err := j.trialSpec(k.trial)
@@ -80,11 +80,12 @@ func (j *job) runRounds(ctx context.Context, dir string, contenders []contender,
 		}
 		o.Dir, o.Warmup, o.Duration = filepath.Join(dir, k.dir), sliceWarmup, sliceDuration
 		maps.Copy(o.NodeFlags, j.commitSettings(&k))
-		showsKeyBytes := o.Nodes == 1 && j.store.Offers(store.KeyBytes) // the fit divides the node's memory by the probe's keys
+		// The fit divides the node's memory by the probe's keys.
+		showsKeyBytes := o.Nodes == 1 && j.store.ProvidesMeasurement(store.KeyBytes)
 		list = append(list, study.Contender{Name: k.name, Role: k.role, Spec: o, Cores: j.nodeCores(o.Nodes),
-			Shareable: k.role == rounds.Probe && !showsKeyBytes})
+			CanShareNodes: k.role == rounds.RoleProbe && !showsKeyBytes})
 	}
-	series, err := study.Curves(ctx, list, rounds.Config{Shares: j.effort.loadShares, Budget: budget,
+	series, err := study.MeasureCurves(ctx, list, rounds.Config{LoadShares: j.effort.loadShares, Budget: budget,
 		OnRound: func(round int) { j.progress.reportSubstep(fmt.Sprint("round ", round)) }})
 	if err != nil {
 		return err
@@ -141,19 +142,19 @@ func (j *job) summarizeCurves(series []rounds.Series, m *model.Model) {
 		}
 	}
 	for _, c := range series {
-		if by := c.LimitedBy(0); c.Role == rounds.Probe && by.Disturbance() && (by != result.BySteal || c.Memory) {
+		if by := c.LimitedBy(0); c.Role == rounds.RoleProbe && by.IsExternal() && (by != result.BySteal || c.InMemory) {
 			j.addDisturbance(planfile.Disturbance{Step: c.Name, Cause: by}, cpuTime)
 		}
 	}
 }
 
 // latencyCurve returns the open-loop latencies of a device type in the form of the model.
-func (j *job) latencyCurve(s *storage) model.LatencyCurve {
+func (j *job) latencyCurve(s *deviceType) model.LatencyCurve {
 	c := model.LatencyCurve{Copies: j.replicationFactor(), CommitToDevice: s.onDevice() && j.commitsToDevice()}
 	for _, p := range s.curve.Points {
-		load := s.curve.PerUnit(p.OpsPerSec) / s.curve.Summary.OpsPerSecPerCore.Value
+		load := s.curve.RatePerCoreOrNode(p.OpsPerSec) / s.curve.Summary.OpsPerSecPerCore.Value
 		for list, l := range map[*[]model.LatencyPoint]*result.Latency{&c.Reads: p.Reads, &c.Writes: p.Writes} {
-			if !p.Closed && l.P50 != nil && l.P99 != nil {
+			if !p.ClosedLoop && l.P50 != nil && l.P99 != nil {
 				*list = append(*list, model.LatencyPoint{Load: load, P50: intervalOf(l.P50), P99: intervalOf(l.P99)})
 			}
 		}
@@ -167,7 +168,7 @@ func intervalOf(e *result.Estimate) model.Interval {
 
 // disturbedBy reports whether the interference with a run on s comes from outside the job. A
 // virtual disk causes steal time itself. s may be nil, which means memory.
-func (s *storage) disturbedBy(by result.Interference) bool {
+func (s *deviceType) disturbedBy(by result.Interference) bool {
 	onDisk := s != nil && s.onRealDevice()
-	return by.Disturbance() && (by != result.BySteal || !onDisk)
+	return by.IsExternal() && (by != result.BySteal || !onDisk)
 }

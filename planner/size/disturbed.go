@@ -11,12 +11,12 @@ import (
 	"headroom/planner/planfile"
 )
 
-// quantities is a set of the model's timings that a measurement determines. Sizes in bytes do not depend on the
+// timingSet is a set of the model's timings that a measurement determines. Sizes in bytes do not depend on the
 // machine's speed, and a device profile records its own disturbance in model.Device.LowerBound.
-type quantities uint8
+type timingSet uint8
 
 const (
-	cpuTime quantities = 1 << iota
+	cpuTime timingSet = 1 << iota
 	idleLatency
 	recoveryTime // the failover time and the rebuild rate
 )
@@ -26,9 +26,9 @@ const (
 const minSlowdown = 2
 
 // addDisturbance records a disturbed measurement of the given quantities.
-func (j *job) addDisturbance(d planfile.Disturbance, of quantities) {
+func (j *job) addDisturbance(d planfile.Disturbance, of timingSet) {
 	j.disturbances = append(j.disturbances, d)
-	j.disturbedQuantities |= of
+	j.disturbedTimings |= of
 }
 
 // planBestAndWorstCase plans with the best and the worst case of the disturbed measurements, and adds the result to the
@@ -39,10 +39,11 @@ func (j *job) planBestAndWorstCase(ctx context.Context) error {
 	}
 	var planned *planfile.PlanOption
 	sizing := j.recommended.plan.Sizing
-	if !sizing.Missed() {
+	if !sizing.AllOptionsFail() {
 		planned = new(j.recommended.tableRow())
 	}
-	sizing.Range = planfile.NewAnswerRange(planned, j.recommendWith(ctx, j.bestCase), j.recommendWith(ctx, j.worstCase))
+	sizing.RecommendationRange = planfile.NewRecommendationRange(planned, j.recommendWith(ctx, j.bestCase),
+		j.recommendWith(ctx, j.worstCase))
 	return ctx.Err()
 }
 
@@ -70,7 +71,7 @@ func (j *job) recommendWith(ctx context.Context, modelOf func(*option) *model.Mo
 	slices.SortStableFunc(list[preferred:], func(a, b planfile.PlanOption) int {
 		return cmp.Or(cmp.Compare(planfile.OrInf(a.USDPerMonth), planfile.OrInf(b.USDPerMonth)), a.Servers-b.Servers)
 	})
-	if i := planfile.Choose(list); i >= 0 {
+	if i := planfile.ChooseOption(list); i >= 0 {
 		return &list[i]
 	}
 	return nil
@@ -78,28 +79,28 @@ func (j *job) recommendWith(ctx context.Context, modelOf func(*option) *model.Mo
 
 // bestCase returns the model of an option with each disturbed quantity at the favorable end of its range.
 func (j *job) bestCase(o *option) *model.Model {
-	m := o.input.Model.ScaleCPU(1 / j.cpuSpread(o)) // a copy, also of the devices
+	m := o.input.Model.ScaleCPU(1 / j.cpuErrorFactor(o)) // a copy, also of the devices
 	speedup, latencyFactor := float64(minSlowdown), 1.0/minSlowdown
 	if s := o.device.curve.Summary; s != nil {
 		speedup = max(speedup, s.OpsPerSecPerCore.Spread())
 		latencyFactor = min(latencyFactor, 1/s.P99US.Spread())
 	}
-	if j.disturbedQuantities&idleLatency != 0 {
+	if j.disturbedTimings&idleLatency != 0 {
 		m = m.ScaleLatency(latencyFactor)
 	}
 	recovery := 1.0
-	if j.disturbedQuantities&recoveryTime != 0 {
+	if j.disturbedTimings&recoveryTime != 0 {
 		recovery = speedup
 	}
-	m.MigrateBytes, m.MigrateRecords = m.MigrateBytes.Times(recovery), m.MigrateRecords.Times(recovery)
+	m.MigrateBytesPerSec, m.MigrateRecordsPerSec = m.MigrateBytesPerSec.Times(recovery), m.MigrateRecordsPerSec.Times(recovery)
 	m.Failover = m.Failover.Times(1 / recovery)
 	for name, d := range m.Devices {
-		d.MigrateRecords *= recovery
+		d.MigrateRecordsPerSec *= recovery
 		if d.LowerBound {
-			d.Read, d.Write = d.Read.Scale(1/speedup), d.Write.Scale(1/speedup)
-			d.Commit = d.Commit.Scale(1 / speedup)
+			d.ReadLatency, d.WriteLatency = d.ReadLatency.Scale(1/speedup), d.WriteLatency.Scale(1/speedup)
+			d.CommitLatency = d.CommitLatency.Scale(1 / speedup)
 			d.ReadIOPS, d.WriteIOPS = d.ReadIOPS*speedup, d.WriteIOPS*speedup
-			d.ReadBytes, d.WriteBytes = d.ReadBytes*speedup, d.WriteBytes*speedup
+			d.ReadBytesPerSec, d.WriteBytesPerSec = d.ReadBytesPerSec*speedup, d.WriteBytesPerSec*speedup
 		}
 		m.Devices[name] = d
 	}
@@ -113,17 +114,18 @@ func (j *job) worstCase(o *option) *model.Model {
 	if o.row.Inconclusive && o.device.isCurveDisturbed {
 		return nil
 	}
-	m := o.input.Model.ScaleCPU(j.cpuSpread(o))
+	m := o.input.Model.ScaleCPU(j.cpuErrorFactor(o))
 	if measured := j.modelWithLatency; measured != nil {
-		m.Read, m.Write, m.Curves, m.Unmeasured = measured.Read, measured.Write, measured.Curves, measured.Unmeasured
+		m.IdleReadLatency, m.IdleWriteLatency, m.Curves, m.UnmeasuredFields =
+			measured.IdleReadLatency, measured.IdleWriteLatency, measured.Curves, measured.UnmeasuredFields
 	}
 	return m
 }
 
-// cpuSpread returns the factor by which the CPU costs of an option may be too high or too low. A disturbance can raise
+// cpuErrorFactor returns the factor by which the CPU costs of an option may be too high or too low. A disturbance can raise
 // the costs by evicting the processor's caches, or lower them by making requests queue into larger, cheaper batches.
-func (j *job) cpuSpread(o *option) float64 {
-	if j.disturbedQuantities&cpuTime == 0 {
+func (j *job) cpuErrorFactor(o *option) float64 {
+	if j.disturbedTimings&cpuTime == 0 {
 		return 1
 	}
 	m := o.input.Model

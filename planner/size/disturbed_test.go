@@ -37,23 +37,23 @@ func TestADisturbedLatencyDoesNotRuleOutEveryCluster(t *testing.T) {
 				j.disturbances = []planfile.Disturbance{{Step: "idle latency", Cause: c.step}}
 			}
 			s, m := j.devices[0], fitted(t)
-			point := result.CurvePoint{OpsPerSec: 2000, Holds: c.idleUS < 10_000, LimitedBy: c.rounds}
+			point := result.CurvePoint{OpsPerSec: 2000, MeetsLimits: c.idleUS < 10_000, LimitedBy: c.rounds}
 			j.progress = &progressTracker{}
 			s.curve = &result.Curve{Name: s.label, Device: &s.Device, Nodes: 2, Points: []result.CurvePoint{point}}
-			m.Read, m.Write = model.Lognormal(c.idleUS, 0.3), model.Lognormal(c.idleUS, 0.3)
+			m.IdleReadLatency, m.IdleWriteLatency = model.Lognormal(c.idleUS, 0.3), model.Lognormal(c.idleUS, 0.3)
 			if m, err = j.recommendAndVerify(t.Context(), m, &fakeVerifier{}); err != nil {
 				t.Fatal(err)
 			}
 			p := j.recommended.plan
-			if got := p.Sizing.Missed(); got != c.missed {
+			if got := p.Sizing.AllOptionsFail(); got != c.missed {
 				t.Errorf("Missed() = %v, want %v: %+v", got, c.missed, p.Sizing.Options)
 			}
-			if err := j.planBestAndWorstCase(t.Context()); err != nil || p.Sizing.InDoubt() != (c.ignored && !c.missed) {
-				t.Errorf("range %+v, error %v; want doubt only if the plan ignores a latency that may be real", p.Sizing.Range, err)
+			if err := j.planBestAndWorstCase(t.Context()); err != nil || p.Sizing.DisturbanceMatters() != (c.ignored && !c.missed) {
+				t.Errorf("range %+v, error %v; want doubt only if the plan ignores a latency that may be real", p.Sizing.RecommendationRange, err)
 			}
 			noted := slices.Contains(planfile.Texts(p.Sizing.Notes), ignoredLatencyNote.Text)
-			if noted != c.ignored || m.Latency() == c.ignored || (len(p.Unevaluated) > 0) != c.ignored {
-				t.Errorf("note %v, model predicts latency %v, unevaluated targets %+v; want latency ignored: %v", noted, m.Latency(), p.Unevaluated, c.ignored)
+			if noted != c.ignored || m.HasLatency() == c.ignored || (len(p.UnevaluatedTargets) > 0) != c.ignored {
+				t.Errorf("note %v, model predicts latency %v, unevaluated targets %+v; want latency ignored: %v", noted, m.HasLatency(), p.UnevaluatedTargets, c.ignored)
 			}
 		})
 	}
@@ -63,7 +63,7 @@ func TestOnlyADisturbanceOfTheBottleneckMovesTheAnswer(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
-	f := func(namespace string, disturbed quantities, moves bool) {
+	f := func(namespace string, disturbed timingSet, moves bool) {
 		t.Helper()
 		cfg := config(t)
 		cfg.Type, cfg.Devices = "i4i.xlarge", []string{"dram"}
@@ -72,10 +72,10 @@ func TestOnlyADisturbanceOfTheBottleneckMovesTheAnswer(t *testing.T) {
 		if err := j.planBestAndWorstCase(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		r := j.recommended.plan.Sizing.Range
+		r := j.recommended.plan.Sizing.RecommendationRange
 		best, planned, worst := r.BestCase.Servers, r.Planned.Servers, r.WorstCase.Servers
-		if r.Moves != moves || (best < planned) != moves || (worst > planned) != moves {
-			t.Errorf("%s: %d, %d and %d servers, moves: %v, want %v", namespace, best, planned, worst, r.Moves, moves)
+		if r.ChangesDecision != moves || (best < planned) != moves || (worst > planned) != moves {
+			t.Errorf("%s: %d, %d and %d servers, moves: %v, want %v", namespace, best, planned, worst, r.ChangesDecision, moves)
 		}
 	}
 	f("records: 40M, value-size: 1KiB, reads: 1k/s", cpuTime|idleLatency|recoveryTime, false)

@@ -8,8 +8,8 @@ import (
 	"headroom/workloads/exit"
 )
 
-// surveyHosts checks Config.Hosts and makes their hardware the measured machine.
-func (j *job) surveyHosts(ctx context.Context) error {
+// probeHosts checks Config.Hosts and makes their hardware the measured machine.
+func (j *job) probeHosts(ctx context.Context) error {
 	if j.Hosts == nil {
 		return nil
 	}
@@ -21,7 +21,7 @@ func (j *job) surveyHosts(ctx context.Context) error {
 		return err
 	}
 	binary, _ := s.Find() // only the hosts must have it
-	nodes, warnings, err := j.Hosts.Survey(ctx, host.Needs{Server: s.HostNeeds(&testbed.Config{Nodes: 1, Binary: binary})})
+	nodes, warnings, err := j.Hosts.RunPreflight(ctx, host.Needs{Server: s.HostNeeds(&testbed.Config{Nodes: 1, Binary: binary})})
 	if err != nil {
 		return err
 	}

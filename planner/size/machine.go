@@ -26,11 +26,11 @@ const (
 )
 
 // loadCatalog loads the machine types that the requirements name.
-func (j *job) loadCatalog() ([]catalog.Type, error) {
+func (j *job) loadCatalog() ([]catalog.MachineType, error) {
 	if files := j.Requirements.Catalogs; len(files) > 0 {
 		return catalog.Load(files)
 	}
-	return catalog.Load(catalog.Default())
+	return catalog.Load(catalog.DefaultNames())
 }
 
 // checkCatalog rejects machine types that are in no catalog. It adds a note if Config.Type has a different number of
@@ -41,14 +41,14 @@ func (j *job) checkCatalog() error {
 		return err
 	}
 	for _, pattern := range j.Requirements.Types {
-		if !slices.ContainsFunc(catalog.WithDisks(types), func(t catalog.Type) bool { return t.Match([]string{pattern}) }) {
+		if !slices.ContainsFunc(catalog.WithDisks(types), func(t catalog.MachineType) bool { return t.Match([]string{pattern}) }) {
 			return fmt.Errorf("catalog.types: no type matches %q; headroom-planner catalog lists them", pattern)
 		}
 	}
 	if j.Type == "" {
 		return nil
 	}
-	i := catalog.Index(types, j.Type)
+	i := catalog.IndexOfType(types, j.Type)
 	switch {
 	case i < 0:
 		return fmt.Errorf("--type %s: the catalog has no such type; headroom-planner catalog lists them", j.Type)
@@ -64,7 +64,7 @@ func (j *job) checkCatalog() error {
 
 // restrictToMeasured makes the measured machine the only type that r allows. Without
 // Config.Type it writes a catalog with that machine, which has one device like s.
-func (j *job) restrictToMeasured(r *requirements.Requirements, s *storage) error {
+func (j *job) restrictToMeasured(r *requirements.Requirements, s *deviceType) error {
 	if j.Type != "" {
 		r.Types = []string{j.Type}
 		return nil
@@ -83,7 +83,7 @@ func (j *job) restrictToMeasured(r *requirements.Requirements, s *storage) error
 	}
 	path := filepath.Join(j.Dir, plansDir, s.slug()+"-machine.csv")
 	if len(r.Catalogs) == 0 { // the other catalogs describe today.type
-		r.Catalogs = catalog.Default()
+		r.Catalogs = catalog.DefaultNames()
 	}
 	r.Catalogs = append(r.Catalogs, path)
 	r.Types = []string{defaultTypeName}
@@ -96,9 +96,9 @@ func (j *job) restrictToMeasured(r *requirements.Requirements, s *storage) error
 }
 
 // linkSpeed returns the bandwidth of this machine, or 0 if it is not known.
-func (j *job) linkSpeed() units.Bits {
+func (j *job) linkSpeed() units.BitRate {
 	if j.Hosts != nil {
-		return cmp.Or(j.LinkSpeed, units.Bits(j.hostLinkSpeed))
+		return cmp.Or(j.LinkSpeed, units.BitRate(j.hostLinkSpeed))
 	}
-	return cmp.Or(j.LinkSpeed, units.Bits(testbed.LinkSpeed()))
+	return cmp.Or(j.LinkSpeed, units.BitRate(testbed.LinkSpeed()))
 }

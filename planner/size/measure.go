@@ -27,8 +27,8 @@ import (
 	"headroom/workloads/units"
 )
 
-// effort is how long and how often a job measures.
-type effort struct {
+// measurementEffort is how long and how often a job measures.
+type measurementEffort struct {
 	phaseDuration  time.Duration // the time that a run continues after a node is killed
 	maxDataPerNode units.Bytes   // the most data that a test node loads for a throughput curve
 	// A disturbed step other than the rounds is repeated up to maxRepeats times. All repeats together take at most
@@ -44,10 +44,11 @@ type effort struct {
 }
 
 var (
-	fullEffort = effort{phaseDuration: 5 * time.Second, maxDataPerNode: 256 << 20, maxRepeats: 2, repeatBudget: 2 * time.Minute,
+	fullEffort = measurementEffort{phaseDuration: 5 * time.Second, maxDataPerNode: 256 << 20, maxRepeats: 2, repeatBudget: 2 * time.Minute,
 		probeBudget: 2 * time.Minute, deviceBudget: 2 * time.Minute, loadShares: []float64{0.1, 0.3, 0.5, 0.7, 0.9},
 		planningTime: 5 * time.Second, verifyingTime: 100 * time.Second}
-	quickEffort = effort{phaseDuration: 3 * time.Second, maxDataPerNode: minDataBytes, maxRepeats: 1, repeatBudget: 20 * time.Second,
+	quickEffort = measurementEffort{phaseDuration: 3 * time.Second, maxDataPerNode: minDataBytes,
+		maxRepeats: 1, repeatBudget: 20 * time.Second,
 		probeBudget: 80 * time.Second, deviceBudget: 40 * time.Second, loadShares: []float64{0.1, 0.4, 0.7},
 		planningTime: 5 * time.Second, verifyingTime: 40 * time.Second}
 )
@@ -98,7 +99,7 @@ func (j *job) dataPerNode() units.Bytes {
 
 // measure runs all measurements and fits the model to them.
 func (j *job) measure(ctx context.Context, later ...time.Duration) (*model.Model, error) {
-	contenders, err := j.listContenders(ctx)
+	contenders, err := j.listBenchmarkCases(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -129,7 +130,7 @@ func (j *job) fitModel(steps []step, series []rounds.Series) (*model.Model, erro
 	var undisturbed []string
 	addRun := func(dir string, by result.Interference) {
 		cfg.Runs = append(cfg.Runs, dir)
-		if !by.Disturbance() {
+		if !by.IsExternal() {
 			undisturbed = append(undisturbed, dir)
 		}
 	}
@@ -152,15 +153,15 @@ func (j *job) fitModel(steps []step, series []rounds.Series) (*model.Model, erro
 			cfg.Devices = append(cfg.Devices, s.ProfileRef())
 		}
 	}
-	m, _, err := fit.Make(cfg)
+	m, _, err := fit.FitModel(cfg)
 	if err == nil {
 		return m, nil
 	}
 	why, _, _ := strings.Cut(err.Error(), "\n")
-	j.addDisturbance(planfile.Disturbance{Step: "the fit of the model", Cause: planfile.Inconsistent}, cpuTime|idleLatency|recoveryTime)
+	j.addDisturbance(planfile.Disturbance{Step: "the fit of the model", Cause: planfile.InconsistentRuns}, cpuTime|idleLatency|recoveryTime)
 	cfg.Runs = undisturbed
 	if len(undisturbed) > 0 {
-		if m, _, err := fit.Make(cfg); err == nil {
+		if m, _, err := fit.FitModel(cfg); err == nil {
 			j.addNote("The model rests on only %d runs, because a fit of all runs failed: %s.", len(undisturbed), why)
 			return m, nil
 		}
@@ -170,13 +171,13 @@ func (j *job) fitModel(steps []step, series []rounds.Series) (*model.Model, erro
 	if len(cfg.Devices) == 0 {
 		return j.store.Defaults(), nil
 	}
-	m, _, err = fit.Make(cfg)
+	m, _, err = fit.FitModel(cfg)
 	return m, err
 }
 
 // listSteps lists the measurements: the failover, the limits and the rebuild rate of each real device, and the rounds.
-func (j *job) listSteps(contenders []contender) (list []step) {
-	if j.store.Offers(store.RebuildProgress) {
+func (j *job) listSteps(contenders []benchmarkCase) (list []step) {
+	if j.store.ProvidesMeasurement(store.RebuildProgress) {
 		list = append(list, j.newFailoverStep())
 	}
 	for _, s := range j.devices {
@@ -194,8 +195,8 @@ func loadingTime(data units.Bytes) time.Duration {
 // trial describes one cluster under test.
 type trial struct {
 	workload      workloads.Workload
-	nodes, copies int      // zero copies means a replica on each node
-	storage       *storage // nil means memory
+	nodes, copies int         // zero copies means a replica on each node
+	storage       *deviceType // nil means memory
 	dataBytes     units.Bytes
 	probe         *fit.Probe // sets the clients; nil means those of the requirements
 }
@@ -223,7 +224,7 @@ func (j *job) coresPerNode(n int) int {
 }
 
 func (j *job) trialCluster(t *trial) topology.TestCluster {
-	return j.rig.Group(t.nodes, cmp.Or(t.copies, t.nodes))
+	return j.rig.ReplicationGroup(t.nodes, cmp.Or(t.copies, t.nodes))
 }
 
 // nodeCores returns the cores of n test nodes together. Local nodes may have to share theirs.
@@ -243,7 +244,7 @@ func (j *job) trialLoad(t *trial) (clients, closed int, rate units.Rate) {
 	}
 	clients = min(int(math.Round(j.Requirements.Connections.P50)), fit.InFlightPerCore*cores)
 	clients = min(max(cmp.Or(j.Clients*cores, clients), 1), drive.MaxLanes)
-	if pipeline := min(int(math.Round(j.Requirements.Pipeline.P50)), maxPipelineDepth); pipeline > 1 {
+	if pipeline := min(int(math.Round(j.Requirements.PipelineDepth.P50)), maxPipelineDepth); pipeline > 1 {
 		return clients, clients * pipeline * primaries, 0
 	}
 	return clients, clients, 0
@@ -261,7 +262,7 @@ func (j *job) trialSpec(t trial) (*experiment.Spec, error) {
 	var rate units.Rate
 	spec.Clients, spec.Closed, rate = j.trialLoad(&t)
 	if rate > 0 {
-		spec.Profile = pace.Steady(rate)
+		spec.Profile = pace.ConstantProfile(rate)
 	}
 	spec.Warmup = warmupDuration
 	spec.Duration = j.effort.phaseDuration
@@ -272,8 +273,8 @@ func (j *job) trialSpec(t trial) (*experiment.Spec, error) {
 
 // killStep returns the step in which one of three nodes is killed under a light load. It measures costs rather than
 // rates, so a generator at its limit does not disturb it.
-func (j *job) killStep(name, text string, t trial, measures quantities) step {
-	return step{name: name, description: text, measures: measures, inputs: j.describeTrial(&t),
+func (j *job) killStep(name, text string, t trial, measures timingSet) step {
+	return step{name: name, description: text, fittedTimings: measures, inputs: j.describeTrial(&t),
 		duration: startupTime + min(loadingTime(t.dataBytes), 6*time.Second) + warmupDuration + timeBeforeKill + j.effort.phaseDuration,
 		run: func(ctx context.Context, dir string) (result.Interference, error) {
 			spec, err := j.trialSpec(t)
@@ -298,7 +299,7 @@ func (j *job) killStep(name, text string, t trial, measures quantities) step {
 }
 
 // profileStep returns the step that measures a real device without a node.
-func (j *job) profileStep(s *storage) step {
+func (j *job) profileStep(s *deviceType) step {
 	length := 12*time.Second + loadingTime(j.dataPerNode())/2
 	return step{name: profilePrefix + s.slug(), description: "the raw limits of " + s.label, duration: length, inputs: s.label,
 		run: func(ctx context.Context, dir string) (result.Interference, error) {
@@ -341,7 +342,7 @@ func (j *job) newFailoverStep() step {
 
 // deviceRebuildStep returns the run that measures the rebuild rate from a real device, which is
 // often a tenth of that from memory.
-func (j *job) deviceRebuildStep(s *storage) step {
+func (j *job) deviceRebuildStep(s *deviceType) step {
 	t := trial{workload: j.uniformWorkload(0.5, max(j.meanValueBytes(), 1024)), nodes: 3, storage: s, dataBytes: 2 * cpuDataBytes}
 	return j.killStep("rebuild-"+s.slug(), "the rebuild rate on "+s.label, t, recoveryTime)
 }
@@ -353,7 +354,7 @@ func (j *job) addNodeKill(o *experiment.Spec) {
 	rate := min(lightLoadRate, float64(loadingBytesPerSec/o.Workload.ValueSize.Max))
 	o.Closed = 0
 	o.Clients = 0
-	o.Profile = pace.Steady(units.Rate(rate))
+	o.Profile = pace.ConstantProfile(units.Rate(rate))
 	o.Duration, o.ReadBack = (timeBeforeKill + j.effort.phaseDuration).Truncate(time.Second), 2*time.Second
-	rig.Kill(o, timeBeforeKill, 3)
+	rig.AddKillFaults(o, timeBeforeKill, 3)
 }

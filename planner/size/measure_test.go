@@ -45,8 +45,8 @@ func roundJob(t *testing.T, name string, nodeCPUs int) *job {
 	return j
 }
 
-func onDevice(label, profile string) *storage {
-	return &storage{label: label, capacityBytes: 500e9,
+func onDevice(label, profile string) *deviceType {
+	return &deviceType{label: label, capacityBytes: 500e9,
 		Storage: experiment.Storage{Prefix: new(""), Device: result.Device{Spec: label, Profile: profile, Dilation: 1}}}
 }
 
@@ -68,7 +68,7 @@ func TestMeasurementsUseTheLowestSufficientReplicationFactor(t *testing.T) {
 func TestCoresAndClientsOfTheTestNodes(t *testing.T) {
 	f := func(j *job, connections, pipeline float64, want planfile.Rig) {
 		t.Helper()
-		j.Requirements.Connections, j.Requirements.Pipeline = model.Point(connections), model.Point(pipeline)
+		j.Requirements.Connections, j.Requirements.PipelineDepth = model.Exact(connections), model.Exact(pipeline)
 		got := j.describeRig()
 		got.NodeCPUs = nil
 		expect.Equal(t, "rig", fmt.Sprintf("%+v", *got), fmt.Sprintf("%+v", want))
@@ -97,10 +97,10 @@ func TestSizeOfTheDataSets(t *testing.T) {
 
 func TestStepsAndTheirNominalLengths(t *testing.T) {
 	j := roundJob(t, "headroom", 4)
-	j.devices = []*storage{onDevice("file", ""), {label: "dram"}}
+	j.devices = []*deviceType{onDevice("file", ""), {label: "dram"}}
 	f := func(count, probes int, want map[string]float64) {
 		t.Helper()
-		contenders, err := j.listContenders(t.Context())
+		contenders, err := j.listBenchmarkCases(t.Context())
 		steps := j.listSteps(contenders)
 		if err != nil || len(steps) != count || len(contenders) != len(j.devices)+1+probes {
 			t.Fatalf("%d steps and %d contenders, want %d steps and %d probes; %v", len(steps), len(contenders), count, probes, err)
@@ -120,10 +120,10 @@ func TestStepsAndTheirNominalLengths(t *testing.T) {
 	j.workload.ValueSize, j.host.MemBytes = workloads.FixedSize(352), 32<<30
 	f(2, 10, map[string]float64{"failover": 5 + 400e3*(352+48)/2/(24<<20) + 4.5})
 	j = roundJob(t, "valkey", 4)
-	j.devices = []*storage{{label: "dram"}}
+	j.devices = []*deviceType{{label: "dram"}}
 	f(1, 10, nil)
 	const failover = 1.5*15 + 2 // with the default node timeout
-	expect.Equal(t, "verification", fmt.Sprintf("%.3f", j.verifyingTime().Seconds()), fmt.Sprintf("%.3f", 50+1.5+15+failover))
+	expect.Equal(t, "verification", fmt.Sprintf("%.3f", j.verificationDuration().Seconds()), fmt.Sprintf("%.3f", 50+1.5+15+failover))
 }
 
 func TestSettingsOfTheFailoverRun(t *testing.T) {
@@ -140,7 +140,7 @@ func TestSettingsOfTheFailoverRun(t *testing.T) {
 		expect.Equal(t, "settings", fmt.Sprintln(o.NodeFlags, o.Workload.Records, o.Closed, o.Duration, o.Faults[0].Node,
 			o.Faults[0].At),
 			"map[migrate-rate:1GiB replication-factor:2] 1500 0 9s node3 4.5s\n")
-		expect.Equal(t, "load", fmt.Sprint(o.Profile), fmt.Sprint(pace.Steady(units.Rate(wantRate))))
+		expect.Equal(t, "load", fmt.Sprint(o.Profile), fmt.Sprint(pace.ConstantProfile(units.Rate(wantRate))))
 	}
 }
 
@@ -178,8 +178,8 @@ func TestRemainingTimeFollowsThePace(t *testing.T) {
 }
 
 // steadySeries returns three equal rounds on one core, in which an operation takes 10 us of CPU time.
-func steadySeries(s *storage, by result.Interference) rounds.Series {
-	c := rounds.Series{Name: s.label, Device: &s.Device, Memory: !s.onDevice(), Nodes: 1, Cores: 1, StatedLoad: 2000}
+func steadySeries(s *deviceType, by result.Interference) rounds.Series {
+	c := rounds.Series{Name: s.label, Device: &s.Device, InMemory: !s.onDevice(), Nodes: 1, Cores: 1, ReferenceLoad: 2000}
 	for round := 1; round <= 3; round++ {
 		for load, ops := range map[float64]float64{0: 100e3, 2000: 2000} {
 			c.Samples = append(c.Samples, rounds.Sample{Step: rounds.Step{Round: round, Load: load}, OpsPerSec: ops,
@@ -194,7 +194,7 @@ func steadySeries(s *storage, by result.Interference) rounds.Series {
 
 func TestAnEmulatedDeviceAddsItsCPUTimeForEachReplica(t *testing.T) {
 	j, emulated := roundJob(t, "headroom", 4), onDevice("emulated:nvme", "nvme")
-	emulated.Dilation, j.devices = 10, []*storage{emulated}
+	emulated.Dilation, j.devices = 10, []*deviceType{emulated}
 	j.Requirements.Targets.ReadP99, j.Requirements.Targets.WriteP99 = 0.002, 0.005
 	expect.Equal(t, "limits", j.latencyLimits(), rounds.Limits{ReadP99US: 2000, WriteP99US: 5000})
 	series := []rounds.Series{steadySeries(j.comparedDevices()[0], ""), steadySeries(emulated, "")}
@@ -207,28 +207,28 @@ func TestAnEmulatedDeviceAddsItsCPUTimeForEachReplica(t *testing.T) {
 
 func TestTheModelGetsTheMeasuredLatencies(t *testing.T) {
 	j, m := roundJob(t, "headroom", 4), &model.Model{}
-	j.devices, j.Requirements.Namespaces[0].SyncWrite = []*storage{{label: "dram"}, onDevice("file", "")}, true
+	j.devices, j.Requirements.Namespaces[0].SyncWrite = []*deviceType{{label: "dram"}, onDevice("file", "")}, true
 	j.summarizeCurves([]rounds.Series{steadySeries(j.devices[0], ""), steadySeries(j.devices[1], "")}, m)
 	at := func(p50, p99 float64) []model.LatencyPoint {
 		return []model.LatencyPoint{{Load: 0.02, P50: model.Interval{Value: p50, Low: p50, High: p50},
 			P99: model.Interval{Value: p99, Low: p99, High: p99}}}
 	}
-	expect.Deep(t, "curves", m.Curves, map[string]model.LatencyCurve{
-		model.InMemory: {Reads: at(90, 300), Writes: at(200, 700), Copies: 2},
-		"file":         {Reads: at(90, 300), Writes: at(200, 700), Copies: 2, CommitToDevice: true}})
+	expect.DeepEqual(t, "curves", m.Curves, map[string]model.LatencyCurve{
+		model.InMemoryCurveKey: {Reads: at(90, 300), Writes: at(200, 700), Copies: 2},
+		"file":                 {Reads: at(90, 300), Writes: at(200, 700), Copies: 2, CommitToDevice: true}})
 }
 
 func TestStealTimeDisturbsAllButRealDevices(t *testing.T) {
 	for by, want := range map[result.Interference]int{result.ByOtherProcess: 5, result.BySteal: 3, result.ByGenerator: 0} {
 		j := roundJob(t, "headroom", 4)
-		j.devices = []*storage{onDevice("file", ""), {label: "dram"}, onDevice("emulated:nvme", "nvme")}
+		j.devices = []*deviceType{onDevice("file", ""), {label: "dram"}, onDevice("emulated:nvme", "nvme")}
 		var series []rounds.Series
 		for _, s := range j.comparedDevices() {
 			series = append(series, steadySeries(s, by))
 		}
 		for _, s := range j.devices[:2] {
 			series = append(series, steadySeries(s, by))
-			series[len(series)-1].Role = rounds.Probe
+			series[len(series)-1].Role = rounds.RoleProbe
 		}
 		j.summarizeCurves(series, &model.Model{})
 		expect.Equal(t, "first series", series[0].Name, "dram")
@@ -252,16 +252,16 @@ func TestTheMeasuredMachineBecomesACatalogRow(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, k := range []catalog.Type{types[0], j.unlimitedRateMachine(s)} {
-			expect.Equal(t, "machine", [4]float64{k.VCPU, k.RAMBytes, k.Bytes(), k.USDPerHour}, [4]float64{16, 32 << 30, 500e9, 0.25})
+		for _, k := range []catalog.MachineType{types[0], j.unlimitedRateMachine(s)} {
+			expect.Equal(t, "machine", [4]float64{k.VCPU, k.RAMBytes, k.TotalDeviceBytes(), k.USDPerHour}, [4]float64{16, 32 << 30, 500e9, 0.25})
 		}
-		expect.Equal(t, "link", fmt.Sprint(types[0].NetBase, types[0].NetBurst), link)
+		expect.Equal(t, "link", fmt.Sprint(types[0].BaselineBandwidth, types[0].BurstBandwidth), link)
 	}
 }
 
 func TestWhichNamespacesMoveToADevice(t *testing.T) {
 	j := roundJob(t, "headroom", 4)
-	f := func(s *storage, second, want string) {
+	f := func(s *deviceType, second, want string) {
 		t.Helper()
 		j.Requirements = parse(t, "- {name: a, records: 1M}\n- {name: b, records: 1M, "+second+"}")
 		r := j.requirementsOn(s, 3)
@@ -270,18 +270,18 @@ func TestWhichNamespacesMoveToADevice(t *testing.T) {
 	}
 	f(onDevice("file", ""), "storage: dram", "true true")
 	f(onDevice("file", ""), "storage: flash", "false true")
-	f(&storage{}, "storage: flash", "false false")
-	f(&storage{}, "storage: flash, commit-to-device: true", "false true")
+	f(&deviceType{}, "storage: flash", "false false")
+	f(&deviceType{}, "storage: flash, commit-to-device: true", "false true")
 	j.Requirements.Namespaces[0].CommitAll, j.Requirements.Namespaces[1].CommitAll = false, false
 	expect.Equal(t, "flags", fmt.Sprint(j.rig.CommitSettings(j.Requirements, true)), "map[commit:master commit-to-device:true]")
 	j.Requirements.Namespaces[0].CommitAll = true
 	expect.Equal(t, "flags in memory", len(j.rig.CommitSettings(j.Requirements, false)), 0)
 
 	n := &j.Requirements.Namespaces[1]
-	n.InsertRate, n.TTL, n.Reads = model.Between(20, 30, 40), model.Between(5, 6, 7), model.Point(9)
+	n.InsertRate, n.TTL, n.Reads = model.NewEstimate(20, 30, 40), model.NewEstimate(5, 6, 7), model.Exact(9)
 	withoutLoad(j.Requirements)
-	expect.Equal(t, "records, inserts and reads without load", [3]model.Triple{n.Records, n.InsertRate, n.Reads},
-		[3]model.Triple{model.Point(100)})
+	expect.Equal(t, "records, inserts and reads without load", [3]model.Estimate{n.Records, n.InsertRate, n.Reads},
+		[3]model.Estimate{model.Exact(100)})
 }
 
 func TestALoadBeyondTheMeasuredOneIsNoted(t *testing.T) {
@@ -290,14 +290,14 @@ func TestALoadBeyondTheMeasuredOneIsNoted(t *testing.T) {
 		"redundancy.fail-nodes=0"); err != nil {
 		t.Fatal(err)
 	}
-	p, err := analysis.Make(t.Context(), plan.Input{Requirements: j.Requirements})
+	p, err := analysis.MakePlan(t.Context(), plan.Input{Requirements: j.Requirements})
 	if err != nil || p.Best().Nodes != 1 {
 		t.Fatalf("%v: %+v", err, p)
 	}
 	j.Requirements.Targets.ReadP99 = 1
 	for ops, notes := range map[float64]int{6000: 0, 5990: 1} { // the plan has 4,000/s on four vCPUs
-		s := &storage{curve: &result.Curve{Nodes: 2, Cores: 6, Points: []result.CurvePoint{{OpsPerSec: ops, Holds: true}}}}
-		best := &option{device: s, plan: p, row: planfile.Option{Measured: s.ratePerNode()}}
+		s := &deviceType{curve: &result.Curve{Nodes: 2, Cores: 6, Points: []result.CurvePoint{{OpsPerSec: ops, MeetsLimits: true}}}}
+		best := &option{device: s, plan: p, row: planfile.SizingOption{Measured: s.ratePerNode()}}
 		expect.Equal(t, "rate of a node", best.row.Measured.OpsPerSec, ops/2)
 		expect.Equal(t, fmt.Sprint("notes at ", ops), len(j.extrapolationNote(best)), notes)
 	}
@@ -306,7 +306,7 @@ func TestALoadBeyondTheMeasuredOneIsNoted(t *testing.T) {
 func TestFewDeviceReadsAreNoted(t *testing.T) {
 	for reads, notes := range map[float64]int{0.5: 0, 0.49: 1} {
 		j, s := roundJob(t, "headroom", 4), onDevice("file", "")
-		s.curve, j.devices = &result.Curve{Points: []result.CurvePoint{{}, {DeviceReadsPerGet: &reads}}}, []*storage{s}
+		s.curve, j.devices = &result.Curve{Points: []result.CurvePoint{{}, {DeviceReadsPerGet: &reads}}}, []*deviceType{s}
 		j.addDeviceNotes()
 		expect.Equal(t, fmt.Sprint("notes at ", reads), len(j.notes), notes)
 	}

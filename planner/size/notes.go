@@ -26,8 +26,8 @@ func (j *job) addMachineNote(format string, args ...any) {
 
 // addFitNotes adds notes about the parameters that were not measured.
 func (j *job) addFitNotes(m *model.Model) {
-	never := append(fit.NotOffered(j.store), "migrate_cpu_us", "transfer", "scale") // the size command measures none of these
-	defaults := slices.DeleteFunc(slices.Clone(m.Unmeasured), func(f string) bool { return slices.Contains(never, f) })
+	never := append(fit.UnmeasurableFields(j.store), "migrate_cpu_us", "transfer", "scale") // the size command measures none of these
+	defaults := slices.DeleteFunc(slices.Clone(m.UnmeasuredFields), func(f string) bool { return slices.Contains(never, f) })
 	if slices.Contains(defaults, "read_us") {
 		defaults = slices.DeleteFunc(defaults, func(f string) bool { return f == "read_us" || f == "write_us" })
 		j.addNote("Idle latency was not measured, because the machine was too busy. Server counts therefore ignore latency targets.")
@@ -76,7 +76,7 @@ func (j *job) addDeviceNotes() {
 				"Other server types use the catalog's device limits. "+
 				"A cluster that is marked \"lower bound\" rests on those rates, and may need fewer servers.", s.label)
 		}
-		if v := c.Points[len(c.Points)-1].DeviceReadsPerGet; v != nil && *v < experiment.MinDeviceReads {
+		if v := c.Points[len(c.Points)-1].DeviceReadsPerGet; v != nil && *v < experiment.MinDeviceReadsPerGet {
 			j.addNote("%s served only %.2f device reads per get, so its curve mostly measures memory.", s.label, *v)
 		}
 	}
@@ -86,19 +86,19 @@ func (j *job) addDeviceNotes() {
 // within the latency targets.
 func (j *job) extrapolationNote(best *option) []planfile.Note {
 	e, err := plan.NewEvaluator(best.plan, nil)
-	if err != nil || best.row.Measured == nil || !j.Requirements.Targets.Percentiles() {
+	if err != nil || best.row.Measured == nil || !j.Requirements.Targets.HasLatencyTarget() {
 		return nil
 	}
 	d, curve := &e.Demand, best.device.curve
-	planned := j.rig.PrimaryLoad(best.plan.Best(), d.Reads+d.Writes, d.Serve) / j.rig.ProcessCores(d.VCPU)
+	planned := j.rig.PrimaryLoad(best.plan.Best(), d.Reads+d.Writes, d.BusiestNodeShare) / j.rig.ProcessCores(d.VCPU)
 	// The primaries may not have been able to use all cores of the test nodes.
 	cores := float64(max(cmp.Or(curve.Cores, curve.Nodes), 1))
-	primaries := max(j.rig.Group(curve.Nodes, curve.Nodes).Primaries(), 1)
+	primaries := max(j.rig.ReplicationGroup(curve.Nodes, curve.Nodes).Primaries(), 1)
 	measured := curve.Best().OpsPerSec / min(cores, float64(primaries)*j.rig.ProcessCores(cores))
 	if planned <= measured {
 		return nil
 	}
 	const text = "The plan needs up to %v per core, but latency was measured within the target only up to %v. " +
 		"The latency at the planned load is predicted, not measured: confirm it on dedicated machines with verify --hosts."
-	return []planfile.Note{planfile.Notef("", text, units.TwoDigits(planned), units.TwoDigits(measured))}
+	return []planfile.Note{planfile.Notef("", text, units.RoundDownRate(planned), units.RoundDownRate(measured))}
 }

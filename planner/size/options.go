@@ -29,18 +29,18 @@ func (j *job) listOptions(ctx context.Context, s *planfile.Sizing) []planfile.Pl
 	}
 	best := j.options[*s.Recommended]
 	rows := []planfile.PlanOption{best.tableRow()}
-	if !best.row.Today {
-		rows = append(rows, j.todayOption()...)
+	if !best.row.IsCurrentCluster {
+		rows = append(rows, j.currentClusterOption()...)
 	}
 	add := func(list []planfile.PlanOption, o *option, kind planfile.OptionKind) []planfile.PlanOption {
-		if o == best || o.row.Today {
+		if o == best || o.row.IsCurrentCluster {
 			return list
 		}
 		row := o.tableRow()
 		row.Kind = kind
 		return append(list, row)
 	}
-	listed := map[*storage]bool{best.device: true}
+	listed := map[*deviceType]bool{best.device: true}
 	for _, i := range s.ByCost() {
 		if o := j.options[i]; !listed[o.device] {
 			listed[o.device] = true
@@ -51,28 +51,28 @@ func (j *job) listOptions(ctx context.Context, s *planfile.Sizing) []planfile.Pl
 	}
 	var more []planfile.PlanOption
 	for _, row := range slices.Concat(analysis.RelatedOptions(ctx, best.input, &rows[0]), best.plan.Options[1:]) {
-		if row.Kind != planfile.OptionToday && row.Kind != planfile.OptionFewestServers {
+		if row.Kind != planfile.OptionCurrent && row.Kind != planfile.OptionFewestServers {
 			more = append(more, best.withDeviceResult(row))
 		}
 	}
-	if fewest := j.options[*s.Fewest]; fewest.row.Nodes < best.row.Nodes {
+	if fewest := j.options[*s.FewestNodes]; fewest.row.Nodes < best.row.Nodes {
 		more = add(more, fewest, planfile.OptionFewestServers)
 	}
 	all := append(rows, more...)
 	analysis.MarkChanges(plan.Input{Requirements: j.Requirements, Model: best.input.Model}, all)
-	return planfile.FillTable(all[:len(rows)], all[len(rows):])
+	return planfile.FillOptionTable(all[:len(rows)], all[len(rows):])
 }
 
-// todayOption returns today's cluster as a list of one option, or nil if no plan includes that cluster. Each plan
+// currentClusterOption returns today's cluster as a list of one option, or nil if no plan includes that cluster. Each plan
 // evaluates the cluster with the plan's own storage and replication factor, so the plan closest to the requirements is
 // used.
-func (j *job) todayOption() []planfile.PlanOption {
+func (j *job) currentClusterOption() []planfile.PlanOption {
 	var found []planfile.PlanOption
 	for _, o := range j.options {
-		today := o.plan.Option(planfile.OptionToday)
+		today := o.plan.Option(planfile.OptionCurrent)
 		asRequired := o.row.Flash == j.Requirements.OnFlash() && o.row.Copies == slices.Min(j.Requirements.Redundancy.Copies)
 		switch {
-		case o.row.Today:
+		case o.row.IsCurrentCluster:
 			return []planfile.PlanOption{o.tableRow()}
 		case today != nil && (found == nil || asRequired):
 			found = []planfile.PlanOption{*today}

@@ -23,7 +23,8 @@ func plannedJob(t *testing.T, cfg Config, m *model.Model, needs string) *job {
 	}
 	j.host.Cores, j.host.MemBytes = 16, 128<<30
 	for _, s := range j.devices {
-		s.curve = &result.Curve{Name: s.label, Device: &s.Device, Nodes: 2, Points: []result.CurvePoint{{OpsPerSec: 5000, Holds: true}},
+		s.curve = &result.Curve{Name: s.label, Device: &s.Device, Nodes: 2,
+			Points:  []result.CurvePoint{{OpsPerSec: 5000, MeetsLimits: true}},
 			Summary: &result.CurveSummary{CPUUS: &result.Estimate{Value: 30, Low: 20, High: 45}}}
 	}
 	if j.recommended, err = j.compareOptions(t.Context(), cmp.Or(m, j.store.Defaults())); err != nil {
@@ -43,7 +44,7 @@ func purchases(p *planfile.Plan) (list []string) {
 }
 
 func TestARowIsADistinctPurchaseOfItsDeviceType(t *testing.T) {
-	m, _, err := fit.Make(fit.Config{Devices: []string{"nvme", "sata-ssd", "hdd", "cloud-network"}, Type: defaultTypeName})
+	m, _, err := fit.FitModel(fit.Config{Devices: []string{"nvme", "sata-ssd", "hdd", "cloud-network"}, Type: defaultTypeName})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +84,7 @@ func TestEveryDeviceTypeIsARowOfTheOptions(t *testing.T) {
 		t.Errorf("rows %q, want %q", got, want)
 	}
 	first, row := p.Options[0], p.Sizing.Options[*p.Sizing.Recommended]
-	if planfile.Choose(p.Options) != 0 || first.Servers != p.Best().Nodes ||
+	if planfile.ChooseOption(p.Options) != 0 || first.Servers != p.Best().Nodes ||
 		first.Device != row.Device || *first.USDPerMonth != *row.USDPerMonth {
 		t.Errorf("the table starts with %+v, but the sizing recommends %+v", first, row)
 	}
@@ -98,10 +99,10 @@ func TestTodaysClusterIsOneRowAndIsKeptIfNothingBeatsIt(t *testing.T) {
 			types, store, today))
 		j.addDisturbance(planfile.Disturbance{}, cpuTime)
 		p := j.recommended.plan
-		if err := j.planBestAndWorstCase(t.Context()); err != nil || p.Sizing.Range.Moves {
-			t.Errorf("%s: range %+v, error %v", today, p.Sizing.Range, err)
+		if err := j.planBestAndWorstCase(t.Context()); err != nil || p.Sizing.RecommendationRange.ChangesDecision {
+			t.Errorf("%s: range %+v, error %v", today, p.Sizing.RecommendationRange, err)
 		}
-		rows := slices.DeleteFunc(slices.Clone(p.Options), func(o planfile.PlanOption) bool { return o.Kind != planfile.OptionToday })
+		rows := slices.DeleteFunc(slices.Clone(p.Options), func(o planfile.PlanOption) bool { return o.Kind != planfile.OptionCurrent })
 		if len(rows) != 1 || rows[0].Recommended != keep {
 			t.Errorf("%s: today's rows %+v, want one, recommended: %v", today, rows, keep)
 		}
@@ -117,7 +118,7 @@ func TestAComparisonListsEachStoreAndMarksARefutedOne(t *testing.T) {
 		o := planfile.PlanOption{Kind: planfile.OptionPlanned, Store: model.StoreID{Name: name}}
 		o.USDPerMonth = new(100 * float64(i+1))
 		c.Stores = append(c.Stores, planfile.StoreResult{Store: name, Servers: 3, USDPerMonth: o.USDPerMonth})
-		c.Plans = append(c.Plans, &planfile.Plan{Store: o.Store, Options: []planfile.PlanOption{o, {Kind: planfile.OptionToday}}})
+		c.Plans = append(c.Plans, &planfile.Plan{Store: o.Store, Options: []planfile.PlanOption{o, {Kind: planfile.OptionCurrent}}})
 	}
 	c.Stores[0].Outcome = planfile.Refuted
 	c.rankAndSummarize()

@@ -40,16 +40,16 @@ func checkFeasible(ctx context.Context, jobs ...*job) error {
 			first = cmp.Or(first, why)
 		}
 	}
-	return exit.Missedf("no cluster meets the requirements even without load, so nothing was measured (%s); "+
+	return exit.TargetMissedf("no cluster meets the requirements even without load, so nothing was measured (%s); "+
 		"headroom-planner plan suggests changes", first)
 }
 
 // whyInfeasible says why neither the measured machine nor a catalog type can hold the data on s
 // with the required redundancy and round trips. It returns "" if one can.
-func (j *job) whyInfeasible(ctx context.Context, s *storage) (string, error) {
+func (j *job) whyInfeasible(ctx context.Context, s *deviceType) (string, error) {
 	in := plan.Input{Requirements: j.requirementsOn(s, 1), Store: model.StoreID{Name: j.Store}}
 	in.Requirements.Redundancy.Copies = j.Requirements.Redundancy.Copies
-	if why, err := analysis.WhyTooDistant(in); why != "" || err != nil {
+	if why, err := analysis.WhyZonesTooDistant(in); why != "" || err != nil {
 		return why, err
 	}
 	in.Requirements = withoutLoad(in.Requirements)
@@ -60,7 +60,7 @@ func (j *job) whyInfeasible(ctx context.Context, s *storage) (string, error) {
 	own.Requirements = in.Requirements.Clone()
 	own.Requirements.Types = []string{j.Type}
 	if j.Type == "" {
-		own.Requirements.Types, own.Types = nil, []catalog.Type{j.unlimitedRateMachine(s)}
+		own.Requirements.Types, own.Types = nil, []catalog.MachineType{j.unlimitedRateMachine(s)}
 	}
 	if why, err := analysis.WhyInfeasible(ctx, own); why == "" || err != nil {
 		return "", err
@@ -69,29 +69,29 @@ func (j *job) whyInfeasible(ctx context.Context, s *storage) (string, error) {
 }
 
 // unlimitedRateMachine returns the measured machine with no limit on the rates that are not measured yet.
-func (j *job) unlimitedRateMachine(s *storage) catalog.Type {
+func (j *job) unlimitedRateMachine(s *deviceType) catalog.MachineType {
 	const unlimited = 1e15
 	usd := cmp.Or(j.USDPerHour, math.SmallestNonzeroFloat32)
-	t := catalog.Type{Name: defaultTypeName, VCPU: float64(j.host.Cores), RAMBytes: float64(j.host.MemBytes),
-		NetBase: unlimited, DWPD: math.NaN(),
+	t := catalog.MachineType{Name: defaultTypeName, VCPU: float64(j.host.Cores), RAMBytes: float64(j.host.MemBytes),
+		BaselineBandwidth: unlimited, DWPD: math.NaN(),
 		USDPerHour: usd, USDPerHour1Yr: usd, USDPerHour3Yr: usd, USDPerHourSpot: usd, Confidence: catalog.Measured}
 	if s.onDevice() {
 		t.Devices, t.DeviceBytes = 1, s.capacityBytes
 		t.ReadIOPS = unlimited
 		t.WriteIOPS = unlimited
-		t.ReadBytes = unlimited
-		t.WriteBytes = unlimited
+		t.ReadBytesPerSec = unlimited
+		t.WriteBytesPerSec = unlimited
 	}
 	return t
 }
 
 // withoutLoad removes everything from r that depends on a measured cost, and returns r.
 func withoutLoad(r *requirements.Requirements) *requirements.Requirements {
-	r.Targets, r.Today = requirements.Targets{}, requirements.Today{}
+	r.Targets, r.CurrentCluster = requirements.Targets{}, requirements.CurrentCluster{}
 	for i := range r.Namespaces {
-		n, none := &r.Namespaces[i], model.Triple{}
+		n, none := &r.Namespaces[i], model.Estimate{}
 		if n.InsertRate.P50 > 0 {
-			n.Records = model.Point(max(n.InsertRate.P10*n.TTL.P10, 1))
+			n.Records = model.Exact(max(n.InsertRate.P10*n.TTL.P10, 1))
 		}
 		n.Reads = none
 		n.Writes = none

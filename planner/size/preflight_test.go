@@ -22,10 +22,10 @@ func TestPlanningProblemsAreFoundBeforeAnyMeasurement(t *testing.T) {
 			t.Errorf("%v: error %v, want exit code %d and %q", sets, err, code, want)
 		}
 	}
-	f(exit.Wrong, `did you mean "r6g.large"`, "today.servers=1", "today.type=r6g.lage")
-	f(exit.Missed, "round trips between zones", "redundancy.zones=3", "redundancy.zone-round-trip=5ms", "targets.read-p99=1ms")
-	f(exit.Missed, "even without load", "redundancy.replication-factor=2", "redundancy.fail-nodes=2")
-	f(exit.Missed, "even without load", "a.records=100G", "a.value-size=64KiB", "max-nodes=4")
+	f(exit.BadUsage, `did you mean "r6g.large"`, "today.servers=1", "today.type=r6g.lage")
+	f(exit.TargetMissed, "round trips between zones", "redundancy.zones=3", "redundancy.zone-round-trip=5ms", "targets.read-p99=1ms")
+	f(exit.TargetMissed, "even without load", "redundancy.replication-factor=2", "redundancy.fail-nodes=2")
+	f(exit.TargetMissed, "even without load", "a.records=100G", "a.value-size=64KiB", "max-nodes=4")
 }
 
 func TestALoadIsNotRejectedBeforeItsCostIsMeasured(t *testing.T) {

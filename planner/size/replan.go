@@ -16,10 +16,10 @@ import (
 // is needed because each new cluster has a different load per core, at which a cost may be higher still.
 const maxReplans = 2
 
-// verifier is the part of verify.Series that a job uses.
+// verifier is the part of verify.PlanSeries that a job uses.
 type verifier interface {
 	Run(context.Context, verify.Config) (*planfile.Verification, error)
-	Raise(*model.Model) (*model.Model, []planfile.Compared)
+	RaiseCosts(*model.Model) (*model.Model, []planfile.CostComparison)
 }
 
 // recommendAndVerify plans every option and verifies the recommended one. If the verification measures a
@@ -29,14 +29,14 @@ func (j *job) recommendAndVerify(ctx context.Context, m *model.Model, v verifier
 	notes := slices.Clone(j.notes)
 	m.Host.CPU, m.Host.Cores = j.host.CPUModel, j.host.Cores // a run on hosts records the generator's CPU instead
 	m.Host.CPUID = j.host.CPUID
-	var raised []planfile.Compared
+	var raised []planfile.CostComparison
 	for replans := 0; ; replans++ {
 		j.notes = slices.Clone(notes)
 		if len(raised) > 0 {
 			j.addNote("Planned again, because the verification measured worse values than the fitted ones: %s.", explain.CostsText(raised))
 		}
 		best, err := j.compareOptions(ctx, m)
-		if err == nil && best.plan.Answer == nil && j.isLatencyUnreliable(m) {
+		if err == nil && best.plan.RecommendedIndex == nil && j.isLatencyUnreliable(m) {
 			j.modelWithLatency = m
 			m = withoutLatency(m)
 			notes = append(notes, ignoredLatencyNote)
@@ -47,18 +47,18 @@ func (j *job) recommendAndVerify(ctx context.Context, m *model.Model, v verifier
 			return nil, err
 		}
 		m.Device, j.recommended = best.device.modelName(), best
-		if err := j.writeResults(best.plan, m); err != nil || best.plan.Answer == nil {
+		if err := j.writeResults(best.plan, m); err != nil || best.plan.RecommendedIndex == nil {
 			return m, err
 		}
 		if err := j.verify(ctx, best, v); err != nil || best.plan.Verification == nil {
 			return m, err
 		}
 		best.plan.Verification.ReplannedWith = raised
-		next, rows := v.Raise(m)
+		next, rows := v.RaiseCosts(m)
 		if next == nil || replans == maxReplans || next.Validate() != nil {
 			return m, nil // the verification names the costs that remain higher
 		}
-		j.progress.reportLastStep("planning again with "+explain.CostsText(rows), j.effort.planningTime+j.verifyingTime())
+		j.progress.reportLastStep("planning again with "+explain.CostsText(rows), j.effort.planningTime+j.verificationDuration())
 		m = next
 		raised = append(raised, rows...)
 		if err := os.RemoveAll(filepath.Join(j.Dir, plansDir)); err != nil { // the options may change
@@ -76,17 +76,17 @@ var ignoredLatencyNote = planfile.Notef("", "Server counts ignore latency target
 // feasible, the caller then plans without latency. Even so, a device type that missed the target in undisturbed rounds
 // is reported as too slow.
 func (j *job) isLatencyUnreliable(m *model.Model) bool {
-	return len(j.disturbances) > 0 && m.Latency() && j.Requirements.Targets.Percentiles()
+	return len(j.disturbances) > 0 && m.HasLatency() && j.Requirements.Targets.HasLatencyTarget()
 }
 
 // withoutLatency returns a copy of m that predicts no latency.
 func withoutLatency(m *model.Model) *model.Model {
 	c := *m
-	c.Read, c.Write, c.Curves = model.Dist{}, model.Dist{}, nil
-	c.Unmeasured = slices.Clone(m.Unmeasured)
+	c.IdleReadLatency, c.IdleWriteLatency, c.Curves = model.Dist{}, model.Dist{}, nil
+	c.UnmeasuredFields = slices.Clone(m.UnmeasuredFields)
 	for _, name := range []string{"read_us", "write_us"} {
-		if !slices.Contains(c.Unmeasured, name) {
-			c.Unmeasured = append(c.Unmeasured, name)
+		if !slices.Contains(c.UnmeasuredFields, name) {
+			c.UnmeasuredFields = append(c.UnmeasuredFields, name)
 		}
 	}
 	return &c

@@ -28,15 +28,15 @@ func (v *fakeVerifier) Run(_ context.Context, cfg verify.Config) (*planfile.Veri
 	return &planfile.Verification{Outcome: planfile.Consistent}, nil
 }
 
-func (v *fakeVerifier) Raise(m *model.Model) (*model.Model, []planfile.Compared) {
+func (v *fakeVerifier) RaiseCosts(m *model.Model) (*model.Model, []planfile.CostComparison) {
 	if len(v.nodes) > v.higher {
 		return nil, nil
 	}
-	return m.ScaleCPU(2), []planfile.Compared{{Name: "CPU time", Unit: "us", Predicted: new(10.0), Measured: new(20.0), OpsPerSec: 5000}}
+	return m.ScaleCPU(2), []planfile.CostComparison{{Name: "CPU time", Unit: "us", Predicted: new(10.0), Measured: new(20.0), OpsPerSec: 5000}}
 }
 
 func TestAHigherCostIsPlannedWith(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
@@ -51,7 +51,8 @@ func TestAHigherCostIsPlannedWith(t *testing.T) {
 		}
 		s, first := j.devices[0], fitted(t)
 		j.progress = &progressTracker{}
-		s.curve = &result.Curve{Name: s.label, Device: &s.Device, Nodes: 2, Points: []result.CurvePoint{{OpsPerSec: 5000, Holds: true}}}
+		s.curve = &result.Curve{Name: s.label, Device: &s.Device, Nodes: 2,
+			Points: []result.CurvePoint{{OpsPerSec: 5000, MeetsLimits: true}}}
 		last, err := j.recommendAndVerify(t.Context(), first, v)
 		saved, err2 := model.Load(filepath.Join(j.Dir, planfile.ModelFile))
 		if err := errors.Join(err, err2); err != nil {

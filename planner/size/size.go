@@ -9,7 +9,7 @@
 // load) runs for a short "slice" in turn, so that noise on the machine affects all alike. A measurement is "disturbed"
 // if other work on the machine interfered with it.
 //
-// Start reading at Run, then listSteps in measure.go and listContenders. Compare runs one job for each of several stores.
+// Start reading at Run, then listSteps in measure.go and listBenchmarkCases. Compare runs one job for each of several stores.
 package size
 
 import (
@@ -59,10 +59,10 @@ type Config struct {
 	Store string
 	// Devices are the device types to compare: dram, file[:DIR] or emulated:PROFILE. The
 	// default is the stated storage, or dram and, if the planner would choose flash, file.
-	Devices []string
-	Dir     string
-	Quick   bool // shorter and fewer runs, which widens the intervals
-	Replace bool // repeat measurements that Dir already holds
+	Devices            []string
+	Dir                string
+	Quick              bool // shorter and fewer runs, which widens the intervals
+	RepeatMeasurements bool // repeat measurements that Dir already holds
 	// Clients is the number of client processes for each core of a test node. Zero means the
 	// connections of the requirements, up to fit.InFlightPerCore.
 	Clients int
@@ -70,8 +70,8 @@ type Config struct {
 	// Type is the catalog row that describes this machine. If it is empty, the machine
 	// becomes a row of its own with the following price and network bandwidth.
 	Type       string
-	USDPerHour float64    // zero means unknown
-	LinkSpeed  units.Bits // zero means the speed that the interfaces report
+	USDPerHour float64       // zero means unknown
+	LinkSpeed  units.BitRate // zero means the speed that the interfaces report
 
 	// Hosts, if not nil, are measured instead of this machine.
 	Hosts *experiment.Hosts
@@ -92,22 +92,22 @@ type Result struct {
 // job is a sizing job in progress.
 type job struct {
 	Config
-	store               store.Store
-	rig                 *rig.Rig // nil for a store that is only planned
-	host                result.Environment
-	hostLinkSpeed       int64            // the network bandwidth of the node hosts, in bits per second
-	cpus                testbed.CPUSplit // the cores of local nodes and of the generator; zero on remote hosts
-	disturbances        []planfile.Disturbance
-	disturbedQuantities quantities // the quantities that the disturbances affect
-	effort              effort
-	devices             []*storage
-	workload            *workloads.Workload
-	prefersFlash        bool   // the recommendation with default costs is on flash, although no storage is stated
-	binaryID            string // SHA-256 of the node binary
-	notes               []planfile.Note
-	progress            *progressTracker
-	recommended         *option   // the recommendation, once it is known
-	options             []*option // all options, in the order of Sizing.Options
+	store            store.Store
+	rig              *rig.Rig // nil for a store that is only planned
+	host             result.Environment
+	hostLinkSpeed    int64            // the network bandwidth of the node hosts, in bits per second
+	cpus             testbed.CPUSplit // the cores of local nodes and of the generator; zero on remote hosts
+	disturbances     []planfile.Disturbance
+	disturbedTimings timingSet // the quantities that the disturbances affect
+	effort           measurementEffort
+	devices          []*deviceType
+	workload         *workloads.Workload
+	prefersFlash     bool   // the recommendation with default costs is on flash, although no storage is stated
+	binaryID         string // SHA-256 of the node binary
+	notes            []planfile.Note
+	progress         *progressTracker
+	recommended      *option   // the recommendation, once it is known
+	options          []*option // all options, in the order of Sizing.Options
 	// modelWithLatency is the fitted model if the plans ignore its idle latency, and otherwise nil.
 	modelWithLatency *model.Model
 }
@@ -123,17 +123,17 @@ func Run(ctx context.Context, cfg Config) (*Result, error) {
 }
 
 func (j *job) run(ctx context.Context) (*Result, error) {
-	m, err := j.measure(ctx, j.effort.planningTime*time.Duration(len(j.devices)), j.verifyingTime())
+	m, err := j.measure(ctx, j.effort.planningTime*time.Duration(len(j.devices)), j.verificationDuration())
 	if err != nil {
 		return nil, err
 	}
 	j.progress.beginStep("planning each device type and replication factor")
-	m, err = j.recommendAndVerify(ctx, m, new(verify.Series))
+	m, err = j.recommendAndVerify(ctx, m, new(verify.PlanSeries))
 	if err == nil {
 		err = j.planBestAndWorstCase(ctx)
 	}
 	if err == nil {
-		err = j.recommended.addNearbyAnswers(ctx)
+		err = j.recommended.addWhatIfScenarios(ctx)
 	}
 	if err != nil {
 		return nil, explainInterruption(ctx, err)
@@ -162,7 +162,7 @@ func explainInterruption(ctx context.Context, err error) error {
 func prepareJob(ctx context.Context, cfg Config) (*job, error) {
 	j, err := checkJob(ctx, cfg)
 	if err == nil {
-		err = exit.Usage(store.CheckAll(j.store, j.Requirements))
+		err = exit.Usage(store.CheckNamespaces(j.store, j.Requirements))
 	}
 	if err == nil {
 		err = checkFeasible(ctx, j)
@@ -175,7 +175,7 @@ func prepareJob(ctx context.Context, cfg Config) (*job, error) {
 
 // checkJob checks everything that can be checked without measuring.
 func checkJob(ctx context.Context, cfg Config) (*job, error) {
-	j := &job{Config: cfg, host: testbed.Machine(), effort: fullEffort}
+	j := &job{Config: cfg, host: testbed.DescribeMachine(), effort: fullEffort}
 	if cfg.Quick {
 		j.effort = quickEffort
 	}
@@ -195,7 +195,7 @@ func checkJob(ctx context.Context, cfg Config) (*job, error) {
 	if err := j.findServerBinary(); err != nil {
 		return nil, err
 	}
-	if err := j.surveyHosts(ctx); err != nil {
+	if err := j.probeHosts(ctx); err != nil {
 		return nil, err
 	}
 	if err := errors.Join(j.checkCatalog(), j.checkDevices(ctx), checkOutputDir(j.Dir)); err != nil {
@@ -207,13 +207,15 @@ func checkJob(ctx context.Context, cfg Config) (*job, error) {
 // deriveWorkload sets the workload of the measurements. Compression is chosen first, with default costs, so that the
 // measurements and the plans agree on it.
 func (j *job) deriveWorkload(ctx context.Context) (err error) {
-	decided, _ := analysis.Decide(ctx, plan.Input{Requirements: j.Requirements, Store: j.store.ID()}) // checkPlanning reports errors
+	// CheckPlanning reports errors.
+	decided, _ := analysis.ChooseDeployment(ctx, plan.Input{Requirements: j.Requirements, Store: j.store.ID()})
 	j.Requirements = j.Requirements.Clone()
-	j.Requirements.Chosen.Dictionary, j.prefersFlash = decided.Requirements.Chosen.Dictionary, decided.Requirements.Chosen.Flash
-	r := store.Adapt(j.store, j.Requirements)
+	j.Requirements.PlannerChoices.DictionaryCompression, j.prefersFlash =
+		decided.Requirements.PlannerChoices.DictionaryCompression, decided.Requirements.PlannerChoices.Flash
+	r := store.AdaptRequirements(j.store, j.Requirements)
 	for i := range r.Namespaces {
-		if n := &r.Namespaces[i]; n.Compression != requirements.Dictionary {
-			n.DictionaryRatio = model.Triple{}
+		if n := &r.Namespaces[i]; n.Compression != requirements.DictionaryCompression {
+			n.DictionaryRatio = model.Estimate{}
 		}
 	}
 	j.workload, err = r.Workload()

@@ -75,7 +75,7 @@ func TestBadInputIsRejectedBeforeAnyMeasurement(t *testing.T) {
 		cfg.Progress = func(p Progress) { t.Errorf("step %q began", p.Text) }
 		_, err := Run(t.Context(), cfg)
 		for _, text := range want {
-			if exit.Code(err) != exit.Wrong || !strings.Contains(err.Error(), text) {
+			if exit.Code(err) != exit.BadUsage || !strings.Contains(err.Error(), text) {
 				t.Errorf("error %v, want wrong usage with %q", err, text)
 			}
 		}
@@ -128,7 +128,7 @@ func TestOnlyCompletedStepsWithTheSameInputsAreReused(t *testing.T) {
 	got := []string{run("1", "b"), run("1", ""), run("1", ""), run("2", "")}
 	cfg.Quick = true
 	got = append(got, run("2", ""))
-	cfg.Replace = true
+	cfg.RepeatMeasurements = true
 	if got, want := append(got, run("2", "")), []string{"ab", "bc", "", "b", "abc", "abc"}; !slices.Equal(got, want) {
 		t.Errorf("steps that ran: %q, want %q", got, want)
 	}
@@ -177,7 +177,7 @@ func TestUnusableRunsGiveADisturbedResultInsteadOfNone(t *testing.T) {
 			t.Fatal(err)
 		}
 		m, err := j.fitModel([]step{{name: "a"}}, nil)
-		if err != nil || !m.Prior && !m.UsesDefaultCPU() || len(j.disturbances) != 1 ||
+		if err != nil || !m.IsDefaultEstimate && !m.UsesDefaultCPU() || len(j.disturbances) != 1 ||
 			!strings.Contains(j.notes[len(j.notes)-1].Text, "default CPU costs") {
 			t.Errorf("%s: error %v, disturbances %v, notes %q", device, err, j.disturbances, j.notes)
 		}
@@ -187,11 +187,11 @@ func TestUnusableRunsGiveADisturbedResultInsteadOfNone(t *testing.T) {
 // fitted returns a model with a fast and a slow device, as if size had measured them.
 func fitted(t *testing.T) *model.Model {
 	t.Helper()
-	m, _, err := fit.Make(fit.Config{Devices: []string{"nvme", "cloud-network"}, Type: defaultTypeName})
+	m, _, err := fit.FitModel(fit.Config{Devices: []string{"nvme", "cloud-network"}, Type: defaultTypeName})
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.Unmeasured = nil
+	m.UnmeasuredFields = nil
 	return m
 }
 
@@ -213,7 +213,7 @@ func TestMeasurementsDecideTheComparison(t *testing.T) {
 		for _, s := range j.devices {
 			s.curve = &result.Curve{
 				Name: s.label, Device: &s.Device, Nodes: 2,
-				Points: []result.CurvePoint{{OpsPerSec: 5000, Holds: nvmeHolds || s.Profile != "nvme"}},
+				Points: []result.CurvePoint{{OpsPerSec: 5000, MeetsLimits: nvmeHolds || s.Profile != "nvme"}},
 			}
 		}
 		best, err := j.compareOptions(t.Context(), fitted(t))
@@ -225,7 +225,7 @@ func TestMeasurementsDecideTheComparison(t *testing.T) {
 			if o.Extrapolated == (o.Type == defaultTypeName) && o.Nodes > 0 {
 				t.Errorf("%s: extrapolated = %v", o.Type, o.Extrapolated)
 			}
-			if c := o.Coverage; o.Nodes > 0 &&
+			if c := o.CapacityAfterFailure; o.Nodes > 0 &&
 				(c.Servers != o.Nodes-1 || c.LoadOpsPerSec != 21_000 || float64(c.Servers)*c.OpsPerSecPerServer < 21_000) {
 				t.Errorf("%d x %s covers %+v", o.Nodes, o.Type, c)
 			}
@@ -245,7 +245,7 @@ func TestMeasurementsDecideTheComparison(t *testing.T) {
 		t.Errorf("cheapest: %+v", o)
 	}
 	s, _ = compare(false)
-	if cheapest, fewest := s.Options[*s.Cheapest], s.Options[*s.Fewest]; cheapest.Device == "emulated:nvme@1" ||
+	if cheapest, fewest := s.Options[*s.Cheapest], s.Options[*s.FewestNodes]; cheapest.Device == "emulated:nvme@1" ||
 		fewest.Nodes != 3 || fewest.Device != "dram" || cheapest.Nodes <= 3 {
 		t.Errorf("after nvme missed the latency target: cheapest %+v, fewest %+v", cheapest, fewest)
 	}
@@ -256,9 +256,9 @@ func TestADevicesRebuildRateLimitsOnlyPlansOnIt(t *testing.T) {
 		t.Helper()
 		m, r := fitted(t), parse(t, "- {name: a, records: 10M, reads: 1k/s, storage: "+storage+"}")
 		d := m.Devices["nvme"]
-		d.MigrateRecords = perSec
-		m.Devices["nvme"], r.Types, r.Draws = d, []string{"i4i.xlarge"}, 100
-		p, err := analysis.Make(t.Context(), plan.Input{Requirements: r, Model: m})
+		d.MigrateRecordsPerSec = perSec
+		m.Devices["nvme"], r.Types, r.NumSamples = d, []string{"i4i.xlarge"}, 100
+		p, err := analysis.MakePlan(t.Context(), plan.Input{Requirements: r, Model: m})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -27,11 +27,11 @@ const (
 
 // step is one measurement.
 type step struct {
-	name        string // the name of its folder
-	description string
-	duration    time.Duration // the nominal duration
-	inputs      any           // everything that the result depends on, apart from the machine
-	measures    quantities    // the timings of the model that are fitted to this step
+	name          string // the name of its folder
+	description   string
+	duration      time.Duration // the nominal duration
+	inputs        any           // everything that the result depends on, apart from the machine
+	fittedTimings timingSet     // the timings of the model that are fitted to this step
 	// run measures once. It returns the cause if the measurement was disturbed.
 	run func(ctx context.Context, dir string) (result.Interference, error)
 }
@@ -59,7 +59,7 @@ func (j *job) isDone(s *step) bool {
 // runSteps runs the steps that are not done yet. later holds the nominal durations of the steps that follow the
 // measurements, which count towards the estimate of the remaining time.
 func (j *job) runSteps(ctx context.Context, steps []step, later []time.Duration) error {
-	if j.Replace {
+	if j.RepeatMeasurements {
 		if err := os.RemoveAll(filepath.Join(j.Dir, runsDir)); err != nil {
 			return err
 		}
@@ -82,7 +82,7 @@ func (j *job) runSteps(ctx context.Context, steps []step, later []time.Duration)
 			}
 		}
 		if by := j.disturbanceOf(s); by != "" {
-			j.addDisturbance(planfile.Disturbance{Step: s.description, Cause: by}, s.measures)
+			j.addDisturbance(planfile.Disturbance{Step: s.description, Cause: by}, s.fittedTimings)
 		}
 	}
 	return nil

@@ -28,8 +28,8 @@ import (
 // maxDevices bounds the device types of a job; a chart has that many colors.
 const maxDevices = 6
 
-// storage is one device type of the job.
-type storage struct {
+// deviceType is one device type of the job.
+type deviceType struct {
 	label string // the --device value as the user gave it
 	experiment.Storage
 	capacityBytes float64 // bytes of one such device
@@ -38,22 +38,22 @@ type storage struct {
 	isCurveDisturbed bool
 }
 
-func (s *storage) onDevice() bool     { return s.Prefix != nil }
-func (s *storage) isEmulated() bool   { return s.Profile != "" }
-func (s *storage) onRealDevice() bool { return s.onDevice() && !s.isEmulated() }
+func (s *deviceType) onDevice() bool     { return s.Prefix != nil }
+func (s *deviceType) isEmulated() bool   { return s.Profile != "" }
+func (s *deviceType) onRealDevice() bool { return s.onDevice() && !s.isEmulated() }
 
 // dir returns the directory of the nodes' device files.
-func (s *storage) dir() string { return cmp.Or(s.Dir, os.TempDir()) }
+func (s *deviceType) dir() string { return cmp.Or(s.Dir, os.TempDir()) }
 
 // isSameAs reports whether two values of --device name the same device type, such as two paths of one directory.
-func (s *storage) isSameAs(other *storage) bool {
+func (s *deviceType) isSameAs(other *deviceType) bool {
 	a, _ := os.Stat(s.Dir) // nil without a directory
 	b, _ := os.Stat(other.Dir)
 	return s.modelName() == other.modelName() || s.onRealDevice() && other.onRealDevice() && os.SameFile(a, b)
 }
 
 // modelName returns the device's name in the model, or "" for memory.
-func (s *storage) modelName() string {
+func (s *deviceType) modelName() string {
 	if !s.onDevice() {
 		return ""
 	}
@@ -64,7 +64,7 @@ var unsafeNamePattern = regexp.MustCompile(`[^A-Za-z0-9]+`)
 
 // slug returns the label in a form that is safe in file names. A label with a slash gets a hash as a suffix, so that
 // paths that differ only in punctuation have different slugs.
-func (s *storage) slug() string {
+func (s *deviceType) slug() string {
 	name := strings.Trim(unsafeNamePattern.ReplaceAllString(s.label, "-"), "-")
 	if !strings.Contains(s.label, "/") {
 		return name
@@ -103,22 +103,22 @@ func (j *job) checkDevices(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-func (j *job) checkDevice(ctx context.Context, label string) (s *storage, err error) {
+func (j *job) checkDevice(ctx context.Context, label string) (s *deviceType, err error) {
 	if path, ok := strings.CutPrefix(label, "file:"); ok && path != "" && j.Hosts == nil {
 		if err := checkDeviceDir(path); err != nil {
 			return nil, fmt.Errorf("--device %s: %w", label, err)
 		}
 	}
-	s = &storage{label: label}
+	s = &deviceType{label: label}
 	if s.Storage, err = j.Hosts.ParseStorage(label, j.rig.Binary); err != nil || !s.onDevice() {
 		return s, err
 	}
 	if fileBytes := study.DeviceSize(j.dataPerNode()); j.Hosts == nil {
-		files := max(fit.ClusterNodes, j.replicationFactor()*len(j.Devices)) // the nodes of all device types run at once
+		files := max(fit.ReplicationTestNodes, j.replicationFactor()*len(j.Devices)) // the nodes of all device types run at once
 		s.capacityBytes, err = checkSpace(s.dir(), units.Bytes(files)*fileBytes)
 	} else {
 		var capacity int64
-		capacity, err = j.Hosts.SurveyStorage(ctx, &s.Storage, int64(fileBytes))
+		capacity, err = j.Hosts.CheckStorage(ctx, &s.Storage, int64(fileBytes))
 		s.capacityBytes = float64(capacity)
 	}
 	if err != nil {
@@ -179,7 +179,7 @@ func checkSpace(dir string, need units.Bytes) (size float64, err error) {
 
 // measureProfile measures the raw service times and limits of a real device and writes its
 // profile to dir.
-func (j *job) measureProfile(ctx context.Context, s *storage, dir string) error {
+func (j *job) measureProfile(ctx context.Context, s *deviceType, dir string) error {
 	text, err := j.Hosts.ProfileStorage(ctx, &s.Storage, experiment.ProfileRequest{FileBytes: int64(study.DeviceSize(j.dataPerNode())),
 		ReadBytes: model.PageBytes, Name: s.modelName(), Class: s.Class, Source: "measured by headroom-planner size on " + s.modelName()})
 	if err != nil {
@@ -189,7 +189,7 @@ func (j *job) measureProfile(ctx context.Context, s *storage, dir string) error 
 }
 
 // isProfileDisturbed reports whether other work on the machine disturbed the last attempt to benchmark a real device.
-func (j *job) isProfileDisturbed(s *storage) bool {
+func (j *job) isProfileDisturbed(s *deviceType) bool {
 	return s.onRealDevice() && j.disturbanceOf(&step{name: profilePrefix + s.slug()}) != ""
 }
 

@@ -22,8 +22,8 @@ func TestADisturbedDeviceBenchmarkDoesNotLimitCatalogTypes(t *testing.T) {
 	j.host.Cores, j.host.MemBytes = 4, 32<<30
 	s := j.devices[0]
 	s.capacityBytes = 1e12
-	s.curve = &result.Curve{Name: s.label, Device: &s.Device, Nodes: 2, Points: []result.CurvePoint{{OpsPerSec: 5000, Holds: true}}}
-	compare := func() (own, listed planfile.Option, best *option) {
+	s.curve = &result.Curve{Name: s.label, Device: &s.Device, Nodes: 2, Points: []result.CurvePoint{{OpsPerSec: 5000, MeetsLimits: true}}}
+	compare := func() (own, listed planfile.SizingOption, best *option) {
 		m := fitted(t)
 		m.Devices = map[string]model.Device{s.modelName(): m.Devices["cloud-network"]}
 		j.markLowerBounds(m)

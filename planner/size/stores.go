@@ -61,7 +61,7 @@ func (j *job) sizeStore(ctx context.Context, s model.StoreID, m *model.Model) (*
 	if err := claimFolder(j.Dir); err != nil {
 		return nil, nil, err
 	}
-	if j.rig == nil || len(store.Unserved(j.store, j.Requirements)) > 0 {
+	if j.rig == nil || len(store.UnsupportedFeatures(j.store, j.Requirements)) > 0 {
 		p, err := j.planOnly(ctx, s, m)
 		return p, nil, err
 	}
@@ -88,7 +88,7 @@ func checkStores(ctx context.Context, cfg Config, stores []model.StoreID) (jobs 
 			return nil, exit.Usage(err)
 		}
 		bed, testable := j.store.Testbed()
-		if testable && bed.Traits().Installed { // cfg.NodeBinary is the server that ships with the toolkit
+		if testable && bed.Traits().InstalledByUser { // cfg.NodeBinary is the server that ships with the toolkit
 			own.NodeBinary = ""
 		}
 		if testable && j.store.Traits().Storage.Flash {
@@ -147,7 +147,7 @@ func (j *job) runWithKillTest(ctx context.Context) (*planfile.Plan, *planfile.Ki
 	j.progress.reportLastStep("killing a node under the planned workload", j.killRunTime())
 	cfg := j.verifyConfig(j.recommended)
 	cfg.Dir = filepath.Join(j.Dir, killDir)
-	kill, err := verify.Kill(ctx, cfg, *j.workload)
+	kill, err := verify.RunKillTest(ctx, cfg, *j.workload)
 	if err != nil {
 		r.Plan.Sizing.Notes = append(r.Plan.Sizing.Notes, planfile.Notef("", "The kill test did not run: %v.", err))
 		return r.Plan, nil, ctx.Err()
@@ -159,8 +159,8 @@ func (j *job) runWithKillTest(ctx context.Context) (*planfile.Plan, *planfile.Ki
 // add adds the result of one store.
 func (c *Comparison) add(j *job, p *planfile.Plan, kill *planfile.KillTest) {
 	r := analysis.NewStoreResult(p)
-	r.Kill, r.Plan = kill, filepath.Join(j.Store, planfile.PlanFile)
-	if s := p.Sizing; s == nil && len(p.Unserved) > 0 {
+	r.KillTest, r.Plan = kill, filepath.Join(j.Store, planfile.PlanFile)
+	if s := p.Sizing; s == nil && len(p.UnsupportedFeatures) > 0 {
 		r.OutcomeText = "it cannot serve the application"
 	} else if s == nil {
 		r.OutcomeText = "the testbed does not start " + p.Store.Title()
@@ -169,11 +169,11 @@ func (c *Comparison) add(j *job, p *planfile.Plan, kill *planfile.KillTest) {
 		}
 	} else {
 		c.Host = s.Host
-		if r.Servers > 0 && s.Missed() {
+		if r.Servers > 0 && s.AllOptionsFail() {
 			r.Servers, r.Reason = 0, "no measured rate met the latency targets"
 		}
-		if s.InDoubt() {
-			r.Notes = append(r.Notes, "Disturbed: "+explain.Disturbance(s))
+		if s.DisturbanceMatters() {
+			r.Notes = append(r.Notes, "Disturbed: "+explain.DisturbanceText(s))
 		}
 		for _, note := range s.Notes {
 			if note.Code != planfile.CodeMachine {
@@ -190,7 +190,7 @@ func (c *Comparison) add(j *job, p *planfile.Plan, kill *planfile.KillTest) {
 // rankAndSummarize ranks the stores and adds the spare capacity of today's cluster.
 func (c *Comparison) rankAndSummarize() {
 	analysis.RankStores(c.StoreComparison, c.Plans)
-	if slices.ContainsFunc(c.Stores, func(s planfile.StoreResult) bool { return s.Kill != nil }) {
+	if slices.ContainsFunc(c.Stores, func(s planfile.StoreResult) bool { return s.KillTest != nil }) {
 		c.Notes = append(c.Notes, "Latency, failover time and lost writes come from one run of each store at the same light load. "+
 			"A killed process still delivers what it has sent, so a server failure can lose more writes with asynchronous replication.")
 	}
@@ -201,9 +201,9 @@ func (j *job) killRunTime() time.Duration {
 	return startupTime + 3*j.effort.phaseDuration + time.Duration(j.rig.FailoverWait(j.Requirements)*1e9)
 }
 
-// verifyingTime returns the nominal length of the verification.
-func (j *job) verifyingTime() time.Duration {
-	if !j.rig.Expect().Rebuilds { // the failure test takes the place of the rebuild test
+// verificationDuration returns the nominal length of the verification.
+func (j *job) verificationDuration() time.Duration {
+	if !j.rig.ExpectedRecovery().Rebuilds { // the failure test takes the place of the rebuild test
 		return j.effort.verifyingTime/2 + j.killRunTime()
 	}
 	return j.effort.verifyingTime

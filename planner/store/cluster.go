@@ -13,21 +13,21 @@ import (
 type Cluster struct {
 	Requirements         *requirements.Requirements
 	Model                *model.Model
-	Type                 *catalog.Type
+	Type                 *catalog.MachineType
 	Nodes, Copies, Racks int
 	// Volume describes a node's network disk, if any.
 	Volume string
 
 	Total      Usage
 	Namespaces []Usage // in the order of the requirements
-	// Memory is the bytes of a node that are not reserved for the system.
-	Memory float64
-	// DeviceFill is the share of device space in use on the fullest node, in the worst failure scenario. Mark is
+	// UsableMemory is the bytes of a node that are not reserved for the system.
+	UsableMemory float64
+	// DeviceFill is the share of device space in use on the fullest node, in the worst failure scenario. LowWaterMark is
 	// the low-water mark of defragmentation that the devices are sized for.
-	DeviceFill, Mark float64
-	// MaxShare is the data on the fullest node in the worst failure scenario, divided by the size of the data
+	DeviceFill, LowWaterMark float64
+	// FullestNodeShare is the data on the fullest node in the worst failure scenario, divided by the size of the data
 	// without replication.
-	MaxShare float64
+	FullestNodeShare float64
 	// MigrateRate is the bytes per second that a node must send to achieve the planned rebuild time.
 	MigrateRate float64
 	// Sharding is nil unless the store is a Sharder.
@@ -42,12 +42,12 @@ type Usage struct {
 
 // Deployment describes how to run a Cluster.
 type Deployment struct {
-	Config   string             // the configuration file of a node
-	Settings []planfile.Setting // the settings of Config as a list, for a Sharder
-	Failover []string           // sentences about the preconditions of an automatic failover
-	Warnings []string
-	Changes  []string // the guarantees in the requirements that the configuration does not keep
-	Excluded []string // costs that the bill does not include
+	Config         string             // the configuration file of a node
+	Settings       []planfile.Setting // the settings of Config as a list, for a Sharder
+	FailoverNotes  []string           // sentences about the preconditions of an automatic failover
+	Warnings       []string
+	LostGuarantees []string // the guarantees in the requirements that the configuration does not keep
+	ExcludedCosts  []string // costs that the bill does not include
 }
 
 // These sentences are shared by the Guarantees of several stores.
@@ -61,7 +61,7 @@ const (
 func PartitionedGuarantees(r *requirements.Requirements) []string {
 	list := []string{"Replication is synchronous: a server failure loses no acknowledged write, but a network partition can.",
 		"The remaining servers restore lost replicas automatically."}
-	if r.Redundancy.Strong {
+	if r.Redundancy.StrongConsistency {
 		list[0] = "Replication is synchronous and strongly consistent: a failover loses no acknowledged write."
 	} else if slices.ContainsFunc(r.Namespaces, func(n requirements.Namespace) bool { return !n.CommitAll }) {
 		list[0] = AsyncGuarantee

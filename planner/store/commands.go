@@ -10,14 +10,14 @@ import (
 // ElementBytes is the size of the elements with which every CommandCost was measured.
 const ElementBytes = 32
 
-// CommandCost is the default cost of one kind of command. Each Triple holds the values for a light, a typical and a
+// CommandCost is the default cost of one kind of command. Each Estimate holds the values for a light, a typical and a
 // heavy command. For reads of a collection, these commands return 1, 10 and 100 elements.
 type CommandCost struct {
 	Kind requirements.Feature
 	// Read and Write are CPU times, relative to a plain read and a plain write in a long pipeline.
-	Read, Write model.Triple
+	Read, Write model.Estimate
 	// ReadBytes is the size of a response, and WriteBytes that of a request. They are zero for scripts.
-	ReadBytes, WriteBytes model.Triple
+	ReadBytes, WriteBytes model.Estimate
 	// ElementMemory is the bytes of memory for each element of a large collection. It is zero for scripts.
 	ElementMemory float64
 	Encoding      Encoding
@@ -54,6 +54,6 @@ func (c *CommandCost) Memory(elements, bytes float64) float64 {
 	return keyOverheadBytes + e.HeaderBytes + bytes
 }
 
-// AppendCost is the CPU time that an append-only file adds. Write and Byte are multiples of the model's costs per
+// AOFCost is the CPU time that an append-only file adds. Write and Byte are multiples of the model's costs per
 // write and per byte. Flush is a multiple of the cost per batch, and applies to each fsync that clients wait for.
-type AppendCost struct{ Write, Byte, Flush float64 }
+type AOFCost struct{ Write, Byte, Flush float64 }

@@ -10,14 +10,14 @@ import (
 	"headroom/planner/topology"
 )
 
-// AtSameFill returns requirements under which all stores fill their devices to the same limit. A store's default
+// WithSameDeviceFill returns requirements under which all stores fill their devices to the same limit. A store's default
 // fill is an operating margin, which must not decide a comparison. If the defaults differ and r has no
-// limits.device, AtSameFill returns a copy of r with the lowest default. Otherwise it returns r. It considers only
+// limits.device, WithSameDeviceFill returns a copy of r with the lowest default. Otherwise it returns r. It considers only
 // the stores that can serve the application from devices.
-func AtSameFill(r *requirements.Requirements, stores ...Store) *requirements.Requirements {
+func WithSameDeviceFill(r *requirements.Requirements, stores ...Store) *requirements.Requirements {
 	var fills []float64
 	for _, s := range stores {
-		if t := s.Traits(); t.Storage.Flash && len(Unserved(s, r)) == 0 {
+		if t := s.Traits(); t.Storage.Flash && len(UnsupportedFeatures(s, r)) == 0 {
 			fills = append(fills, cmp.Or(t.Limits.DeviceFill, model.MaxPlannedFill()))
 		}
 	}
@@ -25,24 +25,24 @@ func AtSameFill(r *requirements.Requirements, stores ...Store) *requirements.Req
 		return r
 	}
 	r = r.Clone()
-	r.Limits.Device = model.Point(slices.Min(fills))
+	r.Limits.Device = model.Exact(slices.Min(fills))
 	return r
 }
 
-// MachineFailover returns the failover time after the loss of a machine. afterCrash is the failover time after a
+// MachineFailoverTime returns the failover time after the loss of a machine. afterCrash is the failover time after a
 // process crash, which is the value that models hold and tests measure. Both times are in seconds.
-func MachineFailover(s Store, afterCrash float64) float64 {
+func MachineFailoverTime(s Store, afterCrash float64) float64 {
 	return afterCrash + s.Traits().Replication.SilentFailureDelay
 }
 
 // SurvivesZoneFailures reports whether any of the replication factors and zone counts of r lets the
 // store tolerate the zone failures of r on a machine type.
-func SurvivesZoneFailures(s Store, r *requirements.Requirements, k *catalog.Type) bool {
+func SurvivesZoneFailures(s Store, r *requirements.Requirements, k *catalog.MachineType) bool {
 	d, t := &r.Redundancy, s.Topology()
 	zones := slices.Max(d.Racks)
-	if d.Strong && zones <= 2*d.FailRacks { // no majority would remain
+	if d.StrongConsistency && zones <= 2*d.FailRacks { // no majority would remain
 		return false
 	}
 	l := topology.Layout{Copies: min(slices.Max(d.Copies), t.MaxCopies()), Racks: zones, FailRacks: d.FailRacks}
-	return t.Reject(t.Arrange(l, r, topology.Machine{Managed: k.Managed()})) == ""
+	return t.RejectingRule(t.CompleteLayout(l, r, topology.Machine{Managed: k.Managed()})) == ""
 }

@@ -14,8 +14,8 @@ import (
 func TestAnySetOfStoresGetsOneFill(t *testing.T) {
 	random, names := rand.New(rand.NewPCG(1, 2)), registry.Names()
 	for range 500 {
-		r, stated := requirements.Blank(), float64(random.IntN(2))*random.Float64()
-		r.Limits.Device = model.Point(stated)
+		r, stated := requirements.Minimal(), float64(random.IntN(2))*random.Float64()
+		r.Limits.Device = model.Exact(stated)
 		var stores []store.Store
 		for range 1 + random.IntN(4) {
 			s, err := registry.Open(model.StoreID{Name: names[random.IntN(len(names))]})
@@ -24,7 +24,7 @@ func TestAnySetOfStoresGetsOneFill(t *testing.T) {
 			}
 			stores = append(stores, s)
 		}
-		got, fills := store.AtSameFill(r, stores...), map[float64]bool{}
+		got, fills := store.WithSameDeviceFill(r, stores...), map[float64]bool{}
 		for _, s := range stores {
 			if s.Traits().Storage.Flash {
 				alone := cmp.Or(stated, s.Traits().Limits.DeviceFill, 1)

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// Ignores reports whether a key of the requirements describes a feature that the store lacks or does not model. A
+// IgnoresKey reports whether a key of the requirements describes a feature that the store lacks or does not model. A
 // key that belongs to a namespace may be prefixed with the namespace's name and a dot.
-func Ignores(s Store, key string) bool {
+func IgnoresKey(s Store, key string) bool {
 	t := s.Traits()
 	_, sharded := s.(Sharder)
 	is := func(names ...string) bool {

@@ -36,23 +36,23 @@ func (pigeon) IndexBytes(records float64) float64 { return pigeonIndex * records
 
 func (pigeon) Defaults() *model.Model {
 	m := model.Priors()
-	m.Store, m.Failover = "pigeon", model.Point(42)
+	m.Store, m.Failover = "pigeon", model.Exact(42)
 	return m
 }
 
 func (pigeon) Check(n *requirements.Namespace) error {
-	if n.LargestRecord().Value > pigeonSlot {
+	if n.LargestRecord().ValueBytes > pigeonSlot {
 		return errors.New("a value does not fit a slot")
 	}
 	return nil
 }
 
-func (pigeon) RecordSize(r model.Record, _ float64) store.Size {
-	return store.Size{Body: r.Value, Memory: pigeonSlot}
+func (pigeon) RecordSize(r model.RecordShape, _ float64) store.RecordSize {
+	return store.RecordSize{Body: r.ValueBytes, Memory: pigeonSlot}
 }
 
-func (pigeon) DeadRecords(*requirements.Requirements, *requirements.Namespace, store.Turnover) store.Dead {
-	return store.Dead{}
+func (pigeon) DeadRecords(*requirements.Requirements, *requirements.Namespace, store.RecordChurn) store.DeadRecords {
+	return store.DeadRecords{}
 }
 
 func (pigeon) Guarantees(*requirements.Requirements) []string { return []string{"Most writes arrive."} }
@@ -62,7 +62,7 @@ func (pigeon) Caveats(*requirements.Requirements) store.Caveats {
 }
 
 func (pigeon) Deploy(c *store.Cluster) store.Deployment {
-	return store.Deployment{Config: fmt.Sprintf("lofts = %d\n", c.Nodes), Excluded: []string{"birdseed"}}
+	return store.Deployment{Config: fmt.Sprintf("lofts = %d\n", c.Nodes), ExcludedCosts: []string{"birdseed"}}
 }
 
 func planPigeon(t *testing.T, sets ...string) *planfile.Plan {
@@ -80,7 +80,7 @@ draws: 100
 		t.Fatal(err)
 	}
 	stores := append(registry.All(), func(string) store.Store { return pigeon{} })
-	p, err := analysis.Make(t.Context(), plan.Input{Requirements: r, Store: pigeon{}.ID(), Stores: stores})
+	p, err := analysis.MakePlan(t.Context(), plan.Input{Requirements: r, Store: pigeon{}.ID(), Stores: stores})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,7 +109,7 @@ func TestAnInventedStoreGetsAPlanAndAReport(t *testing.T) {
 		t.Fatal(err)
 	}
 	var report bytes.Buffer
-	if err := page.HTML(&report, doc); err != nil {
+	if err := page.WriteHTML(&report, doc); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"Pigeon on 5", "Most writes arrive.", "the store is invented", "lofts = 5", "birdseed", "about 42", "keeps all data in memory"} {

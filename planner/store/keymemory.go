@@ -20,7 +20,7 @@ func IndexBytesPerKey(s Store, keys float64) float64 {
 
 // KeyMemory returns the mean memory of a record, including its share of the index. index is the result of
 // IndexBytesPerKey, and expiring is the share of records with a TTL.
-func KeyMemory(s Store, r model.Record, expiring, index float64) float64 {
+func KeyMemory(s Store, r model.RecordShape, expiring, index float64) float64 {
 	if _, ok := s.(Sharder); ok {
 		index *= 1 + expiring // for the table of expiry times
 	}
@@ -42,7 +42,7 @@ func checkHitRatio(s Store, r *requirements.Requirements) error {
 
 // ProcessMemory predicts the memory that the given number of keys take in one process. Every key has the shape r,
 // and expiring is the share of keys with a TTL. shards is the number of shards in the cluster.
-func ProcessMemory(s Sharder, r model.Record, expiring, keys float64, shards int) float64 {
+func ProcessMemory(s Sharder, r model.RecordShape, expiring, keys float64, shards int) float64 {
 	each, slots := s.RecordSize(r, expiring).Memory, 0
 	if shards > 1 {
 		each += s.ClusterKeyBytes()
@@ -51,9 +51,9 @@ func ProcessMemory(s Sharder, r model.Record, expiring, keys float64, shards int
 	return keys*each + s.TableBytes(keys, slots) + s.TableBytes(keys*expiring, slots)
 }
 
-// ForkShare returns the share of a process's memory that copy-on-write duplicates if the given number of uniformly
+// CopyOnWriteShare returns the share of a process's memory that copy-on-write duplicates if the given number of uniformly
 // distributed writes happen while a forked child runs. A write touches about two pages, or more for a large value.
-func ForkShare(memory, writes, valueBytes float64) float64 {
+func CopyOnWriteShare(memory, writes, valueBytes float64) float64 {
 	const page = 4096
 	if memory <= 0 {
 		return 0

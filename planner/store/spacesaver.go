@@ -8,11 +8,11 @@ import (
 	"headroom/planner/requirements"
 )
 
-// SpaceSaver is a Store that compresses records. Storage.Compression of its Traits lists the algorithms.
-type SpaceSaver interface {
+// Compressor is a Store that compresses records. Storage.Compression of its Traits lists the algorithms.
+type Compressor interface {
 	Store
 	// Compress returns the size of a record that is stored at the given share of its uncompressed size.
-	Compress(s Size, share float64) Size
+	Compress(s RecordSize, share float64) RecordSize
 	// CompressionCPU returns the cost of an algorithm.
 	CompressionCPU(algorithm string) CompressionCPU
 }
@@ -33,7 +33,7 @@ type FlashIndexer interface {
 
 // HasDictionary reports whether a store can compress records with a dictionary.
 func HasDictionary(s Store) bool {
-	return slices.Contains(s.Traits().Storage.Compression, requirements.Dictionary)
+	return slices.Contains(s.Traits().Storage.Compression, requirements.DictionaryCompression)
 }
 
 // adaptStorageOptions clears the storage options that the store lacks. It returns a warning if n sets an option
@@ -49,17 +49,17 @@ func adaptStorageOptions(s Store, n *requirements.Namespace) (warnings []string)
 	}
 	switch {
 	case n.CompressionRatio.P90 == 0:
-	case !slices.ContainsFunc(algorithms, func(a string) bool { return a != requirements.Dictionary }):
+	case !slices.ContainsFunc(algorithms, func(a string) bool { return a != requirements.DictionaryCompression }):
 		settings = append(settings, "compression-ratio="+n.CompressionRatio.String())
-		n.CompressionRatio = model.Triple{}
+		n.CompressionRatio = model.Estimate{}
 	case n.Compression == "":
 		warnings = append(warnings, n.Name+": compression-ratio has no effect without compression: lz4, snappy or zstd")
 	}
 	if !HasDictionary(s) {
-		n.DictionaryRatio = model.Triple{}
+		n.DictionaryRatio = model.Estimate{}
 	}
 	if len(settings) > 0 {
-		warnings = append(warnings, fmt.Sprintf("%s: setting %s has no effect on %s", n.Name, requirements.Join(settings), s.ID().Title()))
+		warnings = append(warnings, fmt.Sprintf("%s: setting %s has no effect on %s", n.Name, requirements.JoinList(settings), s.ID().Title()))
 	}
 	return warnings
 }

@@ -37,11 +37,11 @@ type Store interface {
 	Check(*requirements.Namespace) error
 
 	// RecordSize returns the mean size of a record. expiring is the share of records with a TTL.
-	RecordSize(r model.Record, expiring float64) Size
+	RecordSize(r model.RecordShape, expiring float64) RecordSize
 	// IndexBytes returns the memory of the index for one replica of the given number of records.
 	IndexBytes(records float64) float64
 	// DeadRecords counts the deleted and expired records that a namespace holds in the steady state.
-	DeadRecords(*requirements.Requirements, *requirements.Namespace, Turnover) Dead
+	DeadRecords(*requirements.Requirements, *requirements.Namespace, RecordChurn) DeadRecords
 
 	// Guarantees describes replication, failover and durability with the planned configuration.
 	Guarantees(*requirements.Requirements) []string
@@ -66,7 +66,7 @@ type Sharder interface {
 	// ClusterKeyBytes returns the additional bytes that each key takes if there are several shards.
 	ClusterKeyBytes() float64
 	// Process returns the threading and the extra CPU costs of a process with the given settings.
-	Process(*requirements.Store) Process
+	Process(*requirements.Store) ProcessCPUModel
 	// MinBacklog returns the smallest size of the replication backlog in bytes.
 	MinBacklog() float64
 	// LoadsSnapshotsOf reports whether the server can load the snapshots of another server of its family, and replicate
@@ -82,58 +82,58 @@ type Licensor interface {
 	FreeNodes() int
 }
 
-// Size is the size of a record in bytes.
-type Size struct {
+// RecordSize is the size of a record in bytes.
+type RecordSize struct {
 	Body          int     // the encoded size on the network
 	Memory, Flash float64 // the stored size in memory and on a device, without the index
 	Pages         float64 // the mean number of pages that a read from a device touches
 }
 
-// Turnover holds the live records of a namespace, their TTL in seconds, and the average writes
+// RecordChurn holds the live records of a namespace, their TTL in seconds, and the average writes
 // and deletes per second.
-type Turnover struct{ Records, TTL, Puts, Deletes float64 }
+type RecordChurn struct{ Records, TTL, Puts, Deletes float64 }
 
-// Dead counts the records of one replica that are stored but not live.
-type Dead struct {
+// DeadRecords counts the records of one replica that are stored but not live.
+type DeadRecords struct {
 	Tombstones, Expired float64
 	// TombstoneBytes is the size of a tombstone on a device.
 	TombstoneBytes float64
-	// Waits lists the dead records that stay on flash for longer, until a scan of the device frees them. Scan is
+	// DelayedRemovals lists the dead records that stay on flash for longer, until a scan of the device frees them. Scan is
 	// the speed of that scan.
-	Waits []Wait
-	Scan  Scan
+	DelayedRemovals []DelayedRemoval
+	Scan            DeviceScan
 }
 
-// Scan is the pace at which a store scans a device for dead records.
-type Scan struct {
-	Block float64 // the bytes that are read in one step
-	Step  float64 // the seconds for each step
-	Pause float64 // the seconds between two scans
+// DeviceScan is the pace at which a store scans a device for dead records.
+type DeviceScan struct {
+	BlockBytes   float64 // the bytes that are read in one step
+	StepSeconds  float64 // the seconds for each step
+	PauseSeconds float64 // the seconds between two scans
 }
 
-// Wait describes a class of dead records whose removal is delayed. Such a record stays until a scan of the device
+// DelayedRemoval describes a class of dead records whose removal is delayed. Such a record stays until a scan of the device
 // finds that the record's older version has been overwritten.
-type Wait struct {
+type DelayedRemoval struct {
 	Rate float64 // records per second
-	// Ahead is the age of the older version, in seconds, when the dead record would normally be removed. The device
+	// OlderVersionAge is the age of the older version, in seconds, when the dead record would normally be removed. The device
 	// has had that long to overwrite the older version, which shortens the wait.
-	Ahead float64
+	OlderVersionAge float64
 	// Tombstone is true if the records are tombstones, and false if they are expired records. An expired record still
 	// takes the space of its body.
 	Tombstone bool
-	// Moved reports that only the records which defragmentation has moved must wait, because the others have no second
+	// OnlyIfDefragmented reports that only the records which defragmentation has moved must wait, because the others have no second
 	// copy on the device.
-	Moved bool
+	OnlyIfDefragmented bool
 }
 
 // Caveats holds the limitations that a plan states for a store.
 type Caveats struct {
 	Unverified  []string // the parts of a plan that verify cannot check
 	Assumptions []planfile.Assumption
-	// Calibration is a sentence that replaces the plan's advice to measure the CPU costs with the size command.
-	Calibration string
-	// NoCapture suppresses the advice to capture the traffic of a running server.
-	NoCapture bool
+	// CalibrationAdvice is a sentence that replaces the plan's advice to measure the CPU costs with the size command.
+	CalibrationAdvice string
+	// NoTrafficCapture suppresses the advice to capture the traffic of a running server.
+	NoTrafficCapture bool
 }
 
 // Registry lists the constructors of stores. An empty version selects the default version.
@@ -161,9 +161,9 @@ func (r Registry) Open(id model.StoreID) (Store, error) {
 	return r[i](id.Version), nil
 }
 
-// Release returns a store's version as 100 times the major number plus the minor number, such as 702 for "7.2". It
+// ReleaseNumber returns a store's version as 100 times the major number plus the minor number, such as 702 for "7.2". It
 // uses defaultVersion if version is empty or is a prefix of defaultVersion, as "8" is of "8.1".
-func Release(version, defaultVersion string) int {
+func ReleaseNumber(version, defaultVersion string) int {
 	if strings.HasPrefix(defaultVersion, version+".") {
 		version = defaultVersion
 	}
@@ -174,17 +174,17 @@ func Release(version, defaultVersion string) int {
 	return 100*a + b
 }
 
-// Checked reports whether the memory formula of the store's version was compared with a real server.
-func Checked(s Store) bool {
+// IsMemoryFormulaChecked reports whether the memory formula of the store's version was compared with a real server.
+func IsMemoryFormulaChecked(s Store) bool {
 	version := s.Traits().DefaultVersion
-	return Release(s.ID().Version, version) == Release("", version)
+	return ReleaseNumber(s.ID().Version, version) == ReleaseNumber("", version)
 }
 
 // Replicates reports whether a store can copy data, so that it has replicas and rebuilds.
 func Replicates(s Store) bool { return s.Topology().MaxCopies() > 1 }
 
-// CheckAll returns the first error of s.Check for the namespaces of r.
-func CheckAll(s Store, r *requirements.Requirements) error {
+// CheckNamespaces returns the first error of s.Check for the namespaces of r.
+func CheckNamespaces(s Store, r *requirements.Requirements) error {
 	for i := range r.Namespaces {
 		if err := s.Check(&r.Namespaces[i]); err != nil {
 			return fmt.Errorf("namespace %q exceeds a limit of %s: %w", r.Namespaces[i].Name, s.ID().Title(), err)
@@ -193,9 +193,9 @@ func CheckAll(s Store, r *requirements.Requirements) error {
 	return nil
 }
 
-// Adapt returns the complete requirements for a store: a copy with the planner's choices and the store's defaults, and
+// AdaptRequirements returns the complete requirements for a store: a copy with the planner's choices and the store's defaults, and
 // without the settings that the store lacks. The copy's Warnings describe the ignored settings.
-func Adapt(s Store, r *requirements.Requirements) *requirements.Requirements {
+func AdaptRequirements(s Store, r *requirements.Requirements) *requirements.Requirements {
 	r = r.Clone()
 	f, title := s.Traits().Storage, s.ID().Title()
 	r.SpreadAssumedSizes()
@@ -204,10 +204,10 @@ func Adapt(s Store, r *requirements.Requirements) *requirements.Requirements {
 	}
 	for i := range r.Namespaces {
 		n := &r.Namespaces[i]
-		n.Flash = n.Flash || r.Chosen.Flash && f.Flash
+		n.Flash = n.Flash || r.PlannerChoices.Flash && f.Flash
 		r.Warnings = append(r.Warnings, adaptStorageOptions(s, n)...)
-		if r.Chosen.Dictionary && n.MayChooseDictionary() { // the ratio was cleared above if the store has no dictionary
-			n.Compression = requirements.Dictionary
+		if r.PlannerChoices.DictionaryCompression && n.MayChooseDictionary() { // the ratio was cleared above if the store has no dictionary
+			n.Compression = requirements.DictionaryCompression
 		}
 		toMemory := n.Flash && !f.Flash && f.Snapshots
 		if toMemory && r.Store.AOF != "" { // the append-only file provides durability in place of flash
@@ -227,8 +227,8 @@ func Adapt(s Store, r *requirements.Requirements) *requirements.Requirements {
 	return r
 }
 
-// Unfit returns the reason why the store cannot meet the requirements at any cluster size, or nil.
-func Unfit(s Store, r *requirements.Requirements) error {
+// CheckSuitability returns the reason why the store cannot meet the requirements at any cluster size, or nil.
+func CheckSuitability(s Store, r *requirements.Requirements) error {
 	t, title := s.Traits(), s.ID().Title()
 	memoryOnly := !t.Storage.Flash && !t.Storage.Snapshots
 	switch {
@@ -236,19 +236,19 @@ func Unfit(s Store, r *requirements.Requirements) error {
 		return fmt.Errorf("%s keeps all data in memory and cannot use devices: set storage=memory", title)
 	case memoryOnly && r.Store.Forks():
 		return fmt.Errorf("%s cannot write its data to a disk: remove store.snapshots and store.aof", title)
-	case r.Redundancy.Strong && !t.Replication.Strong:
-		return fmt.Errorf("%s %s and cannot provide redundancy.mode=sc", title, s.Topology().Wording().Replication)
-	case r.Redundancy.Strong && r.Linked() && !t.Replication.StrongXDR:
+	case r.Redundancy.StrongConsistency && !t.Replication.Strong:
+		return fmt.Errorf("%s %s and cannot provide redundancy.mode=sc", title, s.Topology().Phrases().Replication)
+	case r.Redundancy.StrongConsistency && r.UsesXDR() && !t.Replication.StrongXDR:
 		return errors.New("XDR cannot ship a strong-consistency namespace: " +
 			"set redundancy.mode=ap, or remove xdr.targets and redundancy.sites")
 	}
-	return cmp.Or(checkApplicationFeatures(s, r), s.Topology().Check(r), checkHitRatio(s, r), CheckAll(s, r))
+	return cmp.Or(checkApplicationFeatures(s, r), s.Topology().Check(r), checkHitRatio(s, r), CheckNamespaces(s, r))
 }
 
-// Reads reports whether the plans of a store depend on a key of the requirements. The keys of the store section
+// UsesKey reports whether the plans of a store depend on a key of the requirements. The keys of the store section
 // apply only to a Sharder, and most observations apply only to a store with API.Collections. Any other key applies
-// unless Ignores reports true.
-func Reads(s Store, key string) bool {
+// unless IgnoresKey reports true.
+func UsesKey(s Store, key string) bool {
 	last := key[strings.LastIndex(key, ".")+1:]
 	switch {
 	case requirements.IsStoreKey(key):
@@ -261,7 +261,7 @@ func Reads(s Store, key string) bool {
 	case strings.HasPrefix(last, "observed-"), last == "collection-share", last == "hash-share":
 		return s.Traits().API.Collections
 	}
-	return !Ignores(s, key)
+	return !IgnoresKey(s, key)
 }
 
 // SameFamily reports whether two stores are versions or forks of one server.

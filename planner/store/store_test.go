@@ -29,10 +29,10 @@ func requirementsWith(t *testing.T, sets ...string) *requirements.Requirements {
 
 func TestRelease(t *testing.T) {
 	for version, want := range map[string]int{"": 901, "9": 901, "8": 800, "9.0": 900, "7.2.4": 702, "10.12": 1012} {
-		if got := store.Release(version, "9.1"); got != want {
+		if got := store.ReleaseNumber(version, "9.1"); got != want {
 			t.Errorf("Release(%q) = %d, want %d", version, got, want)
 		}
-		if got := store.Checked(valkey.New(version)); got != (want == 901) {
+		if got := store.IsMemoryFormulaChecked(valkey.New(version)); got != (want == 901) {
 			t.Errorf("Checked(%q) = %v", version, got)
 		}
 	}
@@ -46,7 +46,7 @@ func TestMemoryOfKeysIncludesTheirIndex(t *testing.T) {
 		}
 	}
 	// Redis 7 needs 32 + 32 + 16 + 1,024 bytes for the key, 32 for a TTL and 8 for each table slot.
-	redis, r := valkey.NewRedis("7.0").(store.Sharder), model.Record{Key: 20, Value: 980}
+	redis, r := valkey.NewRedis("7.0").(store.Sharder), model.RecordShape{KeyBytes: 20, ValueBytes: 980}
 	const key = 1104 + 32/4
 	f("one shard", store.ProcessMemory(redis, r, 0.25, 1000, 1), 1000*key+8*(1024+256))
 	f("one of two shards", store.ProcessMemory(redis, r, 0.25, 1000, 2), 1000*(key+16)+8*(1024+256))
@@ -69,7 +69,7 @@ func TestAdaptKeepsFlashDataDurable(t *testing.T) {
 		t.Helper()
 		before := requirementsWith(t, sets...)
 		flash := before.OnFlash()
-		r := store.Adapt(s, before)
+		r := store.AdaptRequirements(s, before)
 		if got := (result{r.OnFlash(), r.Namespaces[0].SyncWrite, r.Store.Snapshots, r.Store.AOF,
 			len(r.Warnings)}); got != want || before.OnFlash() != flash {
 			t.Errorf("%s, %v: %+v, want %+v in a copy", s.ID(), sets, got, want)
@@ -86,7 +86,7 @@ func TestAdaptKeepsFlashDataDurable(t *testing.T) {
 func TestUnfitNamesTheReason(t *testing.T) {
 	f := func(s store.Store, want string, sets ...string) {
 		t.Helper()
-		if err := store.Unfit(s, requirementsWith(t, sets...)); (err == nil) != (want == "") ||
+		if err := store.CheckSuitability(s, requirementsWith(t, sets...)); (err == nil) != (want == "") ||
 			!strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s, %v: %v, want %q", s.ID(), sets, err, want)
 		}
@@ -124,7 +124,7 @@ func TestGuaranteesOfAPartitionedStore(t *testing.T) {
 	f(store.PartitionedGuarantees, []string{"strongly consistent", "restore"}, "redundancy.mode=sc", "storage=flash")
 	f(store.PartitionedGuarantees, []string{store.AsyncGuarantee, "restore"}, "commit=master", "storage=flash")
 
-	changes := store.PartitionedChanges
+	changes := store.PartitionedGuaranteeGaps
 	f(changes, nil)
 	f(changes, []string{"only in memory"}, "store.aof=always", "today.shards=1")
 	f(changes, []string{"set commit-to-device"}, "store.aof=always", "today.shards=1", "storage=flash")
@@ -138,7 +138,7 @@ func TestGuaranteesOfAPartitionedStore(t *testing.T) {
 func TestForkShareIsThatOfTheTouchedPages(t *testing.T) {
 	f := func(memory, value, want float64) {
 		t.Helper()
-		if got := store.ForkShare(memory, 250, value); !(math.Abs(got-want) < 1e-12) {
+		if got := store.CopyOnWriteShare(memory, 250, value); !(math.Abs(got-want) < 1e-12) {
 			t.Errorf("ForkShare(%g, 250, %g) = %g, want %g", memory, value, got, want)
 		}
 	}

@@ -13,21 +13,21 @@ import (
 type Meter interface {
 	// Testbed returns how tests start the store, or false if the testbed cannot start it.
 	Testbed() (Testbed, bool)
-	// Offers reports whether run folders of the store contain a measurement.
-	Offers(Measurement) bool
+	// ProvidesMeasurement reports whether run folders of the store contain a measurement.
+	ProvidesMeasurement(Measurement) bool
 	// Servers interprets the settings and versions that the servers of a run reported.
-	Servers(*result.Run) Servers
+	Servers(*result.Run) RunServers
 	// KeyMemory returns the memory per key that was measured on a run's servers, and the formula's prediction for
 	// keys of the given shape. Both are NaN if the run does not contain the measurement KeyBytes.
-	KeyMemory(r *result.Run, key model.Record) (measured, predicted float64)
+	KeyMemory(r *result.Run, key model.RecordShape) (measured, predicted float64)
 	// Footprint returns the space that a record of a run takes, given the size of its encoded body.
 	Footprint(body int) Footprint
 	// Priors returns a new model with the CPU costs from which fit starts. Their ranges must cover
 	// every test machine. Nil means the store's defaults.
 	Priors() *model.Model
-	// ShippingCaveat returns a clause that says where the costs of cross-datacenter replication (XDR) were measured. It
+	// XDRCostCaveat returns a clause that says where the costs of cross-datacenter replication (XDR) were measured. It
 	// returns "" if they were measured on this store.
-	ShippingCaveat() string
+	XDRCostCaveat() string
 }
 
 // Footprint is the space that one record takes without its index entry, as the measurements
@@ -57,8 +57,8 @@ const (
 	RebuildProgress
 )
 
-// Servers describes the servers of a run. A field is zero if the servers did not report its value.
-type Servers struct {
+// RunServers describes the servers of a run. A field is zero if the servers did not report its value.
+type RunServers struct {
 	// Machine is the hardware of the first server.
 	Machine result.Environment
 	// Copies is the replication factor that follows from the servers' roles.
@@ -89,13 +89,13 @@ type Testbed interface {
 
 // TestbedTraits are the facts about a store under test. A zero field does not apply.
 type TestbedTraits struct {
-	// Installed reports that the user installs the server on each test machine. Otherwise hosts get a
+	// InstalledByUser reports that the user installs the server on each test machine. Otherwise hosts get a
 	// copy of this machine's program.
-	Installed bool
+	InstalledByUser bool
 	// SharedConnections reports that all workers of a load generator share one connection to a node.
 	SharedConnections bool
-	// UncountedBytes is the size of the packet headers that the servers leave out of their traffic.
-	UncountedBytes float64
+	// UncountedHeaderBytes is the size of the packet headers that the servers leave out of their traffic.
+	UncountedHeaderBytes float64
 	// CompressionSetting is the node setting whose value "true" compresses records with a dictionary.
 	CompressionSetting string
 	// MemoryCaveat is a clause that names the memory which no test measures.
@@ -117,20 +117,20 @@ type BasicMeter struct{}
 // Testbed returns false.
 func (BasicMeter) Testbed() (Testbed, bool) { return nil, false }
 
-// Offers returns false.
-func (BasicMeter) Offers(Measurement) bool { return false }
+// ProvidesMeasurement returns false.
+func (BasicMeter) ProvidesMeasurement(Measurement) bool { return false }
 
 // Servers returns the hardware of the first server.
-func (BasicMeter) Servers(r *result.Run) Servers {
+func (BasicMeter) Servers(r *result.Run) RunServers {
 	if len(r.Summary.Servers) == 0 {
-		return Servers{}
+		return RunServers{}
 	}
 	first := &r.Summary.Servers[0]
-	return Servers{Machine: result.Environment{CPUModel: first.CPUModel, CPUID: first.CPUID, Cores: int(math.Ceil(first.Cores))}}
+	return RunServers{Machine: result.Environment{CPUModel: first.CPUModel, CPUID: first.CPUID, Cores: int(math.Ceil(first.Cores))}}
 }
 
 // KeyMemory returns NaN.
-func (BasicMeter) KeyMemory(*result.Run, model.Record) (measured, predicted float64) {
+func (BasicMeter) KeyMemory(*result.Run, model.RecordShape) (measured, predicted float64) {
 	return math.NaN(), math.NaN()
 }
 
@@ -142,13 +142,13 @@ func (BasicMeter) Footprint(body int) Footprint {
 // Priors returns nil.
 func (BasicMeter) Priors() *model.Model { return nil }
 
-// ShippingCaveat names the store on which model.LinkCostOf was measured.
-func (BasicMeter) ShippingCaveat() string {
+// XDRCostCaveat names the store on which model.XDRCostOf was measured.
+func (BasicMeter) XDRCostCaveat() string {
 	return "replication between sites is sized with the costs of Headroom's XDR"
 }
 
-// CommitsAll reports whether any namespace requires that all replicas have a write before it is acknowledged.
-func CommitsAll(r *requirements.Requirements) bool {
+// WaitsForAllReplicas reports whether any namespace requires that all replicas have a write before it is acknowledged.
+func WaitsForAllReplicas(r *requirements.Requirements) bool {
 	for i := range r.Namespaces {
 		if r.Namespaces[i].CommitAll {
 			return true

@@ -10,7 +10,7 @@ type Traits struct {
 	Replication Replication
 	API         API
 	Limits      Limits
-	// IgnoredKeys lists keys of the requirements that have no effect on the store. It omits the keys that Ignores
+	// IgnoredKeys lists keys of the requirements that have no effect on the store. It omits the keys that IgnoresKey
 	// derives from the other traits.
 	IgnoredKeys []string
 }
@@ -26,10 +26,10 @@ type Product struct {
 	DefaultVersion string
 	// ConfigFile is the name under which the configuration of a node is saved.
 	ConfigFile string
-	// Licensed reports that the store has an edition with a paid license.
-	Licensed bool
-	// Reference marks the store that plans show for comparison if the user has chosen none, because it is the usual choice.
-	Reference bool
+	// HasPaidEdition reports that the store has an edition with a paid license.
+	HasPaidEdition bool
+	// ShownByDefault marks the store that plans show for comparison if the user has chosen none, because it is the usual choice.
+	ShownByDefault bool
 	// Monitoring selects how the drift command queries a running cluster.
 	Monitoring Monitoring
 }
@@ -50,7 +50,7 @@ type Storage struct {
 	Snapshots  bool // a forked process writes the records in memory to a disk
 	Eviction   bool // a full process can evict the least recently used keys
 	StoredKeys bool // every record contains its key
-	// Compression lists the values of the key compression that the store supports, if it is a SpaceSaver.
+	// Compression lists the values of the key compression that the store supports, if it is a Compressor.
 	Compression []string
 }
 
@@ -66,9 +66,9 @@ type Replication struct {
 	// whose closed port reveals the crash. It is zero if the same timeout detects both failures.
 	SilentFailureDelay float64
 
-	// ThrottleFloor is the lowest rate, in bytes per second, to which a node slows a rebuild to protect its clients.
+	// MinMigrateRate is the lowest rate, in bytes per second, to which a node slows a rebuild to protect its clients.
 	// It is zero if the store has no adaptive throttle.
-	ThrottleFloor float64
+	MinMigrateRate float64
 }
 
 // API describes the interface that a store offers to applications.
@@ -77,13 +77,13 @@ type API struct {
 	// share a batch only if the client sends them as one.
 	ExclusiveConnections bool
 	// Collections reports that commands read and change parts of a value in place. An update is
-	// then a single write, and the costs in requirements.Observed apply.
+	// then a single write, and the costs in requirements.ObservedCosts apply.
 	Collections bool
 	// Commands holds the default costs of commands, which apply if the requirements have no observed costs.
 	Commands []CommandCost
-	// Serves lists the features that the store provides to any application. ServesOwn lists the features that count
+	// Features lists the features that the store provides to any application. FeaturesIfCurrentStore lists the features that count
 	// as provided only if the application already runs on this store.
-	Serves, ServesOwn []requirements.Feature
+	Features, FeaturesIfCurrentStore []requirements.Feature
 }
 
 // Limits bound the clusters of a store.
@@ -94,16 +94,16 @@ type Limits struct {
 	MemoryFill float64
 	// DeviceFill is the default of limits.device. If it is zero, only defragmentation limits the fill of a device.
 	DeviceFill float64
-	// MinMark is the lowest low-water mark of defragmentation that a plan configures.
-	MinMark float64
+	// MinLowWaterMark is the lowest low-water mark of defragmentation that a plan configures.
+	MinLowWaterMark float64
 	// MeasuredCores is the most cores that a node had in the benchmarks behind the default costs.
 	MeasuredCores float64
-	// Sections are the serial sections of a multi-threaded process.
-	Sections []Section
-	// DataLimit names the setting that limits the data of a process.
-	DataLimit string
-	// EmptyData is the number of bytes that a process without keys counts against the DataLimit setting.
-	EmptyData float64
+	// SerialSections are the serial sections of a multi-threaded process.
+	SerialSections []SerialSection
+	// DataLimitSetting names the setting that limits the data of a process.
+	DataLimitSetting string
+	// BaseDataBytes is the number of bytes that a process without keys counts against the DataLimitSetting setting.
+	BaseDataBytes float64
 	// ConnectionBytes is the memory that each client connection takes in one process,
 	// including the kernel's. If it is zero, limits.memory-reserve must cover the connections.
 	ConnectionBytes float64

@@ -6,15 +6,15 @@ import (
 	"headroom/planner/planfile"
 )
 
-// Replicated implements the rules that hold wherever data survives a failure through its replicas.
+// ReplicationRules implements the rules that hold wherever data survives a failure through its replicas.
 // Topologies embed it.
-type Replicated struct{}
+type ReplicationRules struct{}
 
 // MaxCopies sets no limit.
-func (Replicated) MaxCopies() int { return math.MaxInt }
+func (ReplicationRules) MaxCopies() int { return math.MaxInt }
 
-// Reject requires that a replica and a rack remain after every failure.
-func (Replicated) Reject(l Layout) planfile.Rule {
+// RejectingRule requires that a replica and a rack remain after every failure.
+func (ReplicationRules) RejectingRule(l Layout) planfile.Rule {
 	switch {
 	case l.Copies <= l.FailNodes:
 		return planfile.RuleNodeReplicas
@@ -26,14 +26,14 @@ func (Replicated) Reject(l Layout) planfile.Rule {
 	return ""
 }
 
-// Servers returns the number of replicas that are on different nodes.
-func (Replicated) Servers(l *Layout) int { return min(l.Copies, l.Nodes) }
+// NodesServingRecord returns the number of replicas that are on different nodes.
+func (ReplicationRules) NodesServingRecord(l *Layout) int { return min(l.Copies, l.Nodes) }
 
 // Wording returns the phrases about replicas.
-func (Replicated) Wording() Wording {
-	return Wording{
-		Replication: "replicates asynchronously",
-		Tolerated:   "every record keeps a replica, and the remaining servers carry the load",
+func (ReplicationRules) Wording() Phrases {
+	return Phrases{
+		Replication:      "replicates asynchronously",
+		ToleratedFailure: "every record keeps a replica, and the remaining servers carry the load",
 		Unreplicated: "There is only one replica. When a server fails, its records are unavailable until it returns, " +
 			"and records in memory are lost.",
 	}

@@ -17,28 +17,28 @@ type Layout struct {
 
 // ShardRule determines the number of shards. It is zero if each node runs a single process.
 type ShardRule struct {
-	// VCPUs is the number of processes that one machine may run.
-	VCPUs int
+	// MaxProcessesPerNode is the number of processes that one machine may run.
+	MaxProcessesPerNode int
 	// Count, if not zero, fixes the number of shards. It applies only to a cluster of ForNodes machines or, if ForNodes
 	// is zero, to every cluster size.
 	Count, ForNodes int
 	// Managed reports that every process is a node of its own.
 	Managed bool
-	// Several rules out a single shard.
-	Several bool
+	// RequiresMultiple rules out a single shard.
+	RequiresMultiple bool
 }
 
-// Scalable undoes Topology.Simpler, so that the layout uses its machines fully as the load grows.
-func (l Layout) Scalable() Layout {
+// WithoutFixedShards undoes Topology.SimplerLayouts, so that the layout uses its machines fully as the load grows.
+func (l Layout) WithoutFixedShards() Layout {
 	if l.Shards.ForNodes > 0 {
 		l.Shards.Count, l.Shards.ForNodes = 0, 0
 	}
 	return l
 }
 
-// Step returns the number of nodes by which a cluster grows: one node per rack or, in a managed service, the nodes of
+// NodeIncrement returns the number of nodes by which a cluster grows: one node per rack or, in a managed service, the nodes of
 // one shard.
-func (l Layout) Step() int {
+func (l Layout) NodeIncrement() int {
 	if l.Shards.Managed {
 		return l.Copies
 	}
@@ -53,31 +53,31 @@ func (l Layout) NodesInFailedRacks() int {
 // Spread describes the placement in one state. Each share is a fraction of one replica of all data, and is the maximum
 // over all nodes.
 type Spread struct {
-	Used        bool // the requirements include this state
-	Alive       int
-	Masters     float64 // the share that the node serves
-	Writes      float64 // the share of the writes that the node applies, as master or replica
-	Pair        float64 // the share of the writes that the node sends to one peer; zero for an even placement
-	Stored      float64 // the share that the node stores
-	Fill        float64 // the share that the node receives in a rebuild
-	Send        float64 // the share that the node sends in a rebuild
-	Unavailable int     // the partitions or shards that no node serves
+	IsRequiredState     bool // the requirements include this state
+	LiveNodes           int
+	MasterShare         float64 // the share that the node serves
+	WriteShare          float64 // the share of the writes that the node applies, as master or replica
+	PeerWriteShare      float64 // the share of the writes that the node sends to one peer; zero for an even placement
+	StoredShare         float64 // the share that the node stores
+	RebuildReceiveShare float64 // the share that the node receives in a rebuild
+	RebuildSendShare    float64 // the share that the node sends in a rebuild
+	Unavailable         int     // the partitions or shards that no node serves
 }
 
 // Shape is a Layout with its placement in each state. Shapes are shared and must not be changed.
 type Shape struct {
 	Layout
 	States [planfile.NumStates]Spread
-	// Survives returns, for each number of failed nodes, the probability that no data is lost.
-	Survives func() []float64
-	// RackLosses returns the combinations of failures that include a rack and lose data. It is nil in a shape that only
+	// SurvivalProbabilities returns, for each number of failed nodes, the probability that no data is lost.
+	SurvivalProbabilities func() []float64
+	// RackLossCutSets returns the combinations of failures that include a rack and lose data. It is nil in a shape that only
 	// approximates the placement; see Shapes.Even.
-	RackLosses func() model.CutSets
-	// QuorumLosses returns the combinations of failures that prevent a failover. It is nil if a failover needs no quorum.
-	QuorumLosses func() model.CutSets
-	// LostUnits returns the number of partitions or shards that are lost if as many nodes fail as there are replicas.
+	RackLossCutSets func() model.CutSets
+	// QuorumLossCutSets returns the combinations of failures that prevent a failover. It is nil if a failover needs no quorum.
+	QuorumLossCutSets func() model.CutSets
+	// NumLostPartitions returns the number of partitions or shards that are lost if as many nodes fail as there are replicas.
 	// It is nil in a shape that only approximates the placement; see Shapes.Even.
-	LostUnits func() int
+	NumLostPartitions func() int
 
 	// Placement lists the nodes of each shard, counted from 0 and with the primary first. ShardShare
 	// is the share of the data in the largest shard. Both are zero if the layout has no ShardRule.

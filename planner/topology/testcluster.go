@@ -12,33 +12,33 @@ type Tester interface {
 	// CheckPlanned returns an error if a plan file does not describe a cluster of this topology.
 	CheckPlanned(planned *planfile.Candidate) error
 
-	// Group returns the part of a cluster whose nodes exchange replica writes with each other. CPU
+	// ReplicationGroup returns the part of a cluster whose nodes exchange replica writes with each other. CPU
 	// costs are measured on one group.
-	Group(nodes, copies int) TestCluster
+	ReplicationGroup(nodes, copies int) TestCluster
 	// MemoryCluster returns the smallest cluster without replicas that stores a record as planned.
 	MemoryCluster(planned *planfile.Candidate) TestCluster
 	// FailoverCluster returns the smallest cluster that fails over as the planned one does.
 	FailoverCluster(planned *planfile.Candidate) TestCluster
 	// FailureCluster returns the planned cluster, or the largest similar cluster within the budget.
-	FailureCluster(planned *planfile.Candidate, b Budget) TestCluster
+	FailureCluster(planned *planfile.Candidate, b TestClusterLimits) TestCluster
 
-	// Victim returns the number, counted from 1, of a node to kill. Rank 0 is the worst node to lose.
+	// NodeToKill returns the number, counted from 1, of a node to kill. Rank 0 is the worst node to lose.
 	// Consecutive ranks are in consecutive racks, so those nodes share the most data.
-	Victim(c TestCluster, rank int) int
+	NodeToKill(c TestCluster, rank int) int
 	// PlacementRisk says why the planned placement does not survive a loss, which a smaller test
 	// cluster may not show. It returns "" if the placement survives.
 	PlacementRisk(planned *planfile.Candidate, l Loss) string
-	// Expect returns the behavior that a test expects after a failure.
-	Expect() Expectation
+	// ExpectedRecovery returns the behavior that a test expects after a failure.
+	ExpectedRecovery() ExpectedRecovery
 
 	// ProcessCores returns how many of a node's cores one primary can use.
 	ProcessCores(nodeCores float64) float64
 	// PrimaryLoad returns the part of a rate that the busiest primary serves, if the busiest node
 	// serves the given share.
 	PrimaryLoad(planned *planfile.Candidate, rate, nodeShare float64) float64
-	// PrimaryUse returns the CPU utilization of the primaries of a run, given the mean utilization of
+	// PrimaryUtilization returns the CPU utilization of the primaries of a run, given the mean utilization of
 	// all nodes and the cores that the busiest node used.
-	PrimaryUse(mean, busiestCores float64) float64
+	PrimaryUtilization(mean, busiestCores float64) float64
 }
 
 // TestCluster describes a cluster that a test starts.
@@ -55,8 +55,8 @@ type TestCluster struct {
 // Primaries returns the number of processes that serve clients.
 func (c TestCluster) Primaries() int { return cmp.Or(c.Shards, c.Nodes) }
 
-// Planned returns a plan's cluster at its full size, without a placement.
-func Planned(planned *planfile.Candidate) TestCluster {
+// PlannedTestCluster returns a plan's cluster at its full size, without a placement.
+func PlannedTestCluster(planned *planfile.Candidate) TestCluster {
 	c := TestCluster{Nodes: planned.Nodes, Copies: planned.Copies, Racks: planned.Racks}
 	if planned.Sharding != nil {
 		c.Shards = planned.Sharding.Shards
@@ -64,8 +64,8 @@ func Planned(planned *planfile.Candidate) TestCluster {
 	return c
 }
 
-// Budget bounds the cluster of a failure test.
-type Budget struct {
+// TestClusterLimits bounds the cluster of a failure test.
+type TestClusterLimits struct {
 	// MinNodes is the fewest nodes that survive the failures. It takes precedence over MaxNodes.
 	MinNodes, MaxNodes int
 	// MaxProcesses bounds the processes of a topology that runs several on a node.
@@ -74,7 +74,7 @@ type Budget struct {
 
 // ScaleDown returns the nodes and racks of a planned cluster within the budget. If it has to remove nodes, all racks
 // keep the same number of nodes.
-func (b Budget) ScaleDown(planned *planfile.Candidate) TestCluster {
+func (b TestClusterLimits) ScaleDown(planned *planfile.Candidate) TestCluster {
 	c := TestCluster{Nodes: planned.Nodes, Copies: planned.Copies, Racks: planned.Racks}
 	if c.Nodes <= b.MaxNodes {
 		return c
@@ -94,14 +94,14 @@ type Loss struct {
 	Text  string // names the nodes, such as "2 of 9 nodes"
 }
 
-// Expectation describes the expected behavior of a cluster after it loses a node.
-type Expectation struct {
+// ExpectedRecovery describes the expected behavior of a cluster after it loses a node.
+type ExpectedRecovery struct {
 	// Rebuilds reports that the remaining nodes restore the lost replicas.
 	Rebuilds bool
 	// Outcome is a clause that describes a successful recovery.
 	Outcome string
-	// NoRebuild is a clause that says why no rebuild is measured. It is empty if Rebuilds is set.
-	NoRebuild string
+	// WhyNoRebuild is a clause that says why no rebuild is measured. It is empty if Rebuilds is set.
+	WhyNoRebuild string
 }
 
 // ProcessPerNode is a Tester for a topology in which every node runs one multi-threaded process
@@ -111,8 +111,8 @@ type ProcessPerNode struct{}
 // CheckPlanned accepts every cluster.
 func (ProcessPerNode) CheckPlanned(*planfile.Candidate) error { return nil }
 
-// Group returns the whole cluster.
-func (ProcessPerNode) Group(nodes, copies int) TestCluster {
+// ReplicationGroup returns the whole cluster.
+func (ProcessPerNode) ReplicationGroup(nodes, copies int) TestCluster {
 	return TestCluster{Nodes: nodes, Copies: copies}
 }
 
@@ -129,19 +129,19 @@ func (ProcessPerNode) FailoverCluster(planned *planfile.Candidate) TestCluster {
 }
 
 // FailureCluster scales the planned cluster down to the budget.
-func (ProcessPerNode) FailureCluster(planned *planfile.Candidate, b Budget) TestCluster {
+func (ProcessPerNode) FailureCluster(planned *planfile.Candidate, b TestClusterLimits) TestCluster {
 	return b.ScaleDown(planned)
 }
 
-// Victim selects the nodes in ascending order, starting with the first.
-func (ProcessPerNode) Victim(_ TestCluster, rank int) int { return rank + 1 }
+// NodeToKill selects the nodes in ascending order, starting with the first.
+func (ProcessPerNode) NodeToKill(_ TestCluster, rank int) int { return rank + 1 }
 
 // PlacementRisk returns "", because the placement follows the same rule at any size.
 func (ProcessPerNode) PlacementRisk(*planfile.Candidate, Loss) string { return "" }
 
-// Expect returns the expectation that the remaining nodes serve requests.
-func (ProcessPerNode) Expect() Expectation {
-	return Expectation{Outcome: "the cluster served requests", NoRebuild: "no data moves after a failure"}
+// ExpectedRecovery returns the expectation that the remaining nodes serve requests.
+func (ProcessPerNode) ExpectedRecovery() ExpectedRecovery {
+	return ExpectedRecovery{Outcome: "the cluster served requests", WhyNoRebuild: "no data moves after a failure"}
 }
 
 // ProcessCores returns all cores of the node.
@@ -152,5 +152,5 @@ func (ProcessPerNode) PrimaryLoad(_ *planfile.Candidate, rate, nodeShare float64
 	return rate * nodeShare
 }
 
-// PrimaryUse returns the mean, because every node is a primary.
-func (ProcessPerNode) PrimaryUse(mean, _ float64) float64 { return mean }
+// PrimaryUtilization returns the mean, because every node is a primary.
+func (ProcessPerNode) PrimaryUtilization(mean, _ float64) float64 { return mean }

@@ -20,35 +20,35 @@ type Topology interface {
 
 	// Check returns the reason why no cluster with this topology meets the requirements, or nil.
 	Check(*requirements.Requirements) error
-	// Arrange completes a layout for a kind of machine. The result is valid for any number of nodes.
-	Arrange(Layout, *requirements.Requirements, Machine) Layout
-	// Existing completes the layout of a cluster that already runs.
-	Existing(Layout, *requirements.Today) Layout
+	// CompleteLayout completes a layout for a kind of machine. The result is valid for any number of nodes.
+	CompleteLayout(Layout, *requirements.Requirements, Machine) Layout
+	// ExistingLayout completes the layout of a cluster that already runs.
+	ExistingLayout(Layout, *requirements.CurrentCluster) Layout
 	// MaxCopies returns the highest replication factor. If it is 1, no data is ever copied.
 	MaxCopies() int
-	// Reject returns the rule by which no number of nodes survives the layout's failures, or "".
-	Reject(Layout) planfile.Rule
+	// RejectingRule returns the rule by which no number of nodes survives the layout's failures, or "".
+	RejectingRule(Layout) planfile.Rule
 	// MinNodes returns the fewest nodes that survive the layout's node failures, and the rule that
 	// sets that number.
 	MinNodes(Layout, *requirements.Requirements) (int, planfile.Rule)
 
 	// NewShapes returns an empty cache of placements.
 	NewShapes() Shapes
-	// Simpler returns the layouts that run fewer processes than a shape on the same nodes, the
+	// SimplerLayouts returns the layouts that run fewer processes than a shape on the same nodes, the
 	// simplest first.
-	Simpler(*Shape) []Layout
+	SimplerLayouts(*Shape) []Layout
 
 	// Failover returns the seconds for which the data of a failed node is not served.
-	Failover(*requirements.Requirements, *model.Model) model.Triple
+	Failover(*requirements.Requirements, *model.Model) model.Estimate
 	// Repairs returns how redundancy is restored after the failure of one node, and of one rack.
-	Repairs(*Layout, Outage) (node, rack Repair)
-	// Servers returns the number of nodes that can serve a given record without copying it first.
-	Servers(*Layout) int
+	Repairs(*Layout, OutageDurations) (node, rack Repair)
+	// NodesServingRecord returns the number of nodes that can serve a given record without copying it first.
+	NodesServingRecord(*Layout) int
 
-	// Wording returns the phrases with which a plan describes the topology.
-	Wording() Wording
-	// Obstacles returns a sentence for each requirement that makes adding nodes ineffective.
-	Obstacles(*requirements.Requirements) []string
+	// Phrases returns the phrases with which a plan describes the topology.
+	Phrases() Phrases
+	// ScalingObstacles returns a sentence for each requirement that makes adding nodes ineffective.
+	ScalingObstacles(*requirements.Requirements) []string
 }
 
 // Machine holds the properties of a machine type that a layout depends on.
@@ -59,8 +59,8 @@ type Machine struct {
 	Managed bool
 }
 
-// Outage holds the durations, in seconds, that follow the failure of one node.
-type Outage struct {
+// OutageDurations holds the durations, in seconds, that follow the failure of one node.
+type OutageDurations struct {
 	Failover float64
 	Delay    float64 // the configured wait before any copying starts
 	Rebuild  float64 // the time to copy the node's data; zero if nothing is copied
@@ -71,37 +71,37 @@ type Outage struct {
 
 // Repair describes the restoring of redundancy after one failure. Times are in seconds.
 type Repair struct {
-	Wait, Copy float64 // the time until the copying starts, and its duration
-	// Contention is the mean relative increase of Copy when repairs overlap, as they do in the series of failures that
+	WaitSeconds, CopySeconds float64 // the time until the copying starts, and its duration
+	// Contention is the mean relative increase of CopySeconds when repairs overlap, as they do in the series of failures that
 	// precedes a data loss.
 	Contention float64
 }
 
-// Exposure returns the time in which further failures can combine with this one to lose data.
-func (r Repair) Exposure() float64 { return r.Wait + r.Copy*(1+r.Contention) }
+// VulnerabilityWindow returns the time in which further failures can combine with this one to lose data.
+func (r Repair) VulnerabilityWindow() float64 { return r.WaitSeconds + r.CopySeconds*(1+r.Contention) }
 
-// Wording holds the phrases that differ between topologies. An empty phrase does not apply.
-type Wording struct {
+// Phrases holds the phrases that differ between topologies. An empty phrase does not apply.
+type Phrases struct {
 	// Unit names the data that is lost as a whole, such as "shard".
 	Unit string
 	// Rebuild names the copying of data after a failure, such as "the rebuild".
 	Rebuild string
 	// Replication is a verb phrase that says why a store may lack strong consistency.
 	Replication string
-	// Tolerated is a clause that states the guarantee after a tolerated failure.
-	Tolerated string
+	// ToleratedFailure is a clause that states the guarantee after a tolerated failure.
+	ToleratedFailure string
 	// Unreplicated holds the sentences that describe a node failure if records have one replica.
 	Unreplicated string
 	// Recovery returns the sentences that describe a node failure if records have several replicas.
-	Recovery func(Recovery) string
+	Recovery func(RecoveryTexts) string
 	// Placement is a clause that states the assumption behind the planned placement.
 	Placement string
-	// Existing is a sentence that states the assumption behind the placement of a running cluster.
-	Existing string
+	// ExistingPlacement is a sentence that states the assumption behind the placement of a running cluster.
+	ExistingPlacement string
 }
 
-// Recovery holds the formatted durations that follow the failure of one node.
-type Recovery struct {
+// RecoveryTexts holds the formatted durations that follow the failure of one node.
+type RecoveryTexts struct {
 	Nodes, Copies int
 
 	Failover string // the failover time, with a remark if it is a default estimate

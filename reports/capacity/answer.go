@@ -13,16 +13,16 @@ import (
 	"headroom/workloads/display"
 )
 
-// answerTable returns the table of options, which starts both the terminal output and the report. The first option is
+// recommendationTable returns the table of options, which starts both the terminal output and the report. The first option is
 // the recommended one. It returns nil without options.
-func answerTable(options []planfile.PlanOption) *page.Table {
+func recommendationTable(options []planfile.PlanOption) *page.Table {
 	if len(options) == 0 {
 		return nil
 	}
 	t := &page.Table{Name: "answer", Label: "Ways to run the workload; the first is recommended", MarkFirst: true,
 		Head:        []string{"Option", "Servers", "Server cost", "Traffic", "Per month", "Change", "Note (% of a server)"},
 		TextColumns: map[int]bool{1: true, 6: true}, CSVHead: releasedNames}
-	best, today := &options[0], (&planfile.Plan{Options: options}).Option(planfile.OptionToday)
+	best, today := &options[0], (&planfile.Plan{Options: options}).Option(planfile.OptionCurrent)
 	hasTraffic := slices.ContainsFunc(options, func(o planfile.PlanOption) bool { return o.Cost != nil && o.Cost.Traffic() >= 1 })
 	for i := range options {
 		o := &options[i]
@@ -47,26 +47,26 @@ func answerTable(options []planfile.PlanOption) *page.Table {
 			empty = append(empty, header)
 		}
 	}
-	return t.Without(empty...)
+	return t.WithoutColumns(empty...)
 }
 
-// narrowAnswerTable shortens answerTable for a terminal. As long as a cell wraps, it drops these parts in order: the
+// narrowRecommendationTable shortens recommendationTable for a terminal. As long as a cell wraps, it drops these parts in order: the
 // server cost column, the product names of network disks, and the Traffic column.
-func narrowAnswerTable(options []planfile.PlanOption) *page.Table {
-	t := answerTable(options)
+func narrowRecommendationTable(options []planfile.PlanOption) *page.Table {
+	t := recommendationTable(options)
 	wraps := func() bool { return strings.Count(t.String(), "\n") > len(t.Rows) }
 	if wraps() {
-		t = t.Without("Server cost")
+		t = t.WithoutColumns("Server cost")
 	}
 	for i := len(t.Rows) - 1; i >= 0 && wraps(); i-- {
 		if machine, disk, _ := strings.Cut(options[i].Type, "+"); len(disk) > len("disk") {
 			short := options[i]
 			short.Type = machine + "+disk"
-			t.Rows[i][1] = answerTable([]planfile.PlanOption{short}).Rows[0][1]
+			t.Rows[i][1] = recommendationTable([]planfile.PlanOption{short}).Rows[0][1]
 		}
 	}
 	if wraps() {
-		t = t.Without("Traffic")
+		t = t.WithoutColumns("Traffic")
 	}
 	return t
 }
@@ -82,8 +82,8 @@ func changeCell(o, today *planfile.PlanOption) page.Cell {
 	return page.Cell{Text: sign + display.Dollars(math.Abs(change)), Raw: formatCSVNumber(&change)}
 }
 
-// answerHeading describes the workload in one line.
-func answerHeading(p *Source) string {
+// workloadHeading describes the workload in one line.
+func workloadHeading(p *ReportInput) string {
 	const maxNameLength = 24 // longer names would wrap the line
 	n := p.readRequirements()
 	name := n.Name
@@ -92,21 +92,21 @@ func answerHeading(p *Source) string {
 	}
 	load := ""
 	if r := p.Requirements; r != nil {
-		data, rate := r.Volume()
-		load = formatDataSize(data) + ", " + display.Amount(rate) + " operations/s"
+		data, rate := r.DataSizeAndRate()
+		load = formatDataSize(data) + ", " + display.LargeCount(rate) + " operations/s"
 	}
 	tolerance := ""
-	if b := p.Best(); b != nil && toleratedFailures(b) == (planfile.Tolerance{}) {
+	if b := p.Best(); b != nil && toleratedFailures(b) == (planfile.FailureTolerance{}) {
 		tolerance = "survives no failure"
 	} else if b != nil {
-		tolerance = "survives the loss of " + explain.Survives(toleratedFailures(b))
+		tolerance = "survives the loss of " + explain.FormatTolerance(toleratedFailures(b))
 	}
 	return joinNonEmpty(": ", name, joinNonEmpty(", ", load, tolerance))
 }
 
-// confidenceText formats the probability that a cluster meets the requirements; see explain.Confidence.
+// confidenceText formats the probability that a cluster meets the requirements; see explain.ConfidenceText.
 func confidenceText(p *planfile.Plan, probability float64) string {
-	text, _ := explain.Confidence(p, probability)
+	text, _ := explain.ConfidenceText(p, probability)
 	return text
 }
 
@@ -119,20 +119,20 @@ func formatDataSize(bytes float64) string {
 	return display.Quantity(bytes, units[0])
 }
 
-// maxAnswerLines limits the lines of the short answer, which is the default terminal output for a plan. One more line
+// maxRecommendationLines limits the lines of the short answer, which is the default terminal output for a plan. One more line
 // may name a file that was written.
-const maxAnswerLines = 14
+const maxRecommendationLines = 14
 
-// addAnswer adds the short answer of a plan that has options: the workload, the table, the plan's remarks and the
+// addRecommendation adds the short answer of a plan that has options: the workload, the table, the plan's remarks and the
 // additional remarks in the parameter more. It drops optional remarks from the end until the answer fits in
-// maxAnswerLines.
-func addAnswer(d *page.Document, p *Source, more ...explain.Remark) {
-	t := narrowAnswerTable(p.Options)
-	maxLines := maxAnswerLines - min(len(p.Warnings), 1) // warnings follow on standard error
+// maxRecommendationLines.
+func addRecommendation(d *page.Document, p *ReportInput, more ...explain.Remark) {
+	t := narrowRecommendationTable(p.Options)
+	maxLines := maxRecommendationLines - min(len(p.Warnings), 1) // warnings follow on standard error
 	remarks := append(explain.Remarks(p.Plan), more...)
 	for {
 		answer := &page.Document{}
-		answer.Place(page.Bare, "answer", "", page.Text(answerHeading(p)), t)
+		answer.AddWithLayout(page.NoCard, "answer", "", page.Text(workloadHeading(p)), t)
 		addText(answer, remarkTexts(remarks)...)
 		last := len(remarks) - 1
 		for last >= 0 && !remarks[last].Optional {
@@ -156,6 +156,6 @@ func remarkTexts(remarks []explain.Remark) (list []string) {
 // countLines returns the length of a document on a terminal.
 func countLines(d *page.Document) int {
 	var text strings.Builder
-	_ = page.PlainText(&text, d) // a strings.Builder never fails
+	_ = page.WritePlainText(&text, d) // a strings.Builder never fails
 	return strings.Count(text.String(), "\n")
 }

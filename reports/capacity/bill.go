@@ -46,13 +46,13 @@ func dollarCell(v *float64) page.Cell {
 }
 
 // costNote lists the components of a candidate's total cost, and names its price type.
-func costNote(c *planfile.Candidate, price catalog.Price) string {
+func costNote(c *planfile.Candidate, price catalog.PriceType) string {
 	b := c.Cost
 	where := ""
 	if price != "" {
 		where = ", " + explain.PriceName(price)
 	}
-	if w := explain.Where(c.Provider, c.Region); w != "" {
+	if w := explain.ProviderAndRegion(c.Provider, c.Region); w != "" {
 		where += ", on " + w
 	}
 	if b == nil || b.USDPerMonth == b.Machines {
@@ -76,10 +76,10 @@ func billParts(b *planfile.Bill) string {
 }
 
 // billBlocks returns the itemized cost of the recommended cluster and the costs it excludes.
-func billBlocks(p *Source) []page.Block {
+func billBlocks(p *ReportInput) []page.Block {
 	t := billTable(p)
 	if t == nil {
-		return []page.Block{page.Absent("The catalog has no price for this server type.")}
+		return []page.Block{page.Placeholder("The catalog has no price for this server type.")}
 	}
 	blocks := []page.Block{t}
 	if len(p.CostExcluded) > 0 {
@@ -89,7 +89,7 @@ func billBlocks(p *Source) []page.Block {
 }
 
 // billTable itemizes the bill of the recommended cluster. It returns nil without a price.
-func billTable(p *Source) *page.Table {
+func billTable(p *ReportInput) *page.Table {
 	b := p.Best()
 	if monthlyTotal(b) == nil {
 		return nil
@@ -107,20 +107,20 @@ func billTable(p *Source) *page.Table {
 }
 
 // addTradeOffs adds the servers, cost and risk of each level of redundancy.
-func addTradeOffs(d *page.Document, p *Source) {
+func addTradeOffs(d *page.Document, p *ReportInput) {
 	if p.Best() != nil && len(p.TradeOffs) > 0 {
-		d.Add("options", "Redundancy options with "+p.Best().Type, tradeOffFigure(p), tradeOffTable(p),
+		d.Add("options", "Redundancy options with "+p.Best().Type, tradeOffChart(p), tradeOffTable(p),
 			page.Note(explain.TradeOffNote(p.TradeOffs)))
 	}
 }
 
-func tradeOffTable(p *Source) *page.Table {
+func tradeOffTable(p *ReportInput) *page.Table {
 	t := &page.Table{Name: "redundancy-options", Label: "The fewest servers of type " + p.Best().Type + " for each level of redundancy",
 		Head: []string{"Survives the loss of", "RF", "Zones", "Servers", "Per month",
 			"Mean time to data loss", "Mean downtime per record and year", "Requirements not met"},
 		CSVHead: releasedNames, TextColumns: map[int]bool{7: true}}
 	for _, o := range p.TradeOffs {
-		level, misses := labelCell(o.Tolerates), keyCell(strings.Join(o.Misses, ", "))
+		level, misses := labelCell(o.ToleranceText), keyCell(strings.Join(o.MissedRequirements, ", "))
 		if o.Nodes == 0 {
 			t.AddRow(level, countCell(o.Copies), countCell(o.Racks),
 				textCell("none"), textCell(""), textCell(""), textCell(""), textCell(o.Reason))
@@ -138,7 +138,7 @@ func tradeOffTable(p *Source) *page.Table {
 		}
 		t.AddRow(level, countCell(o.Copies), countCell(o.Racks), countCell(o.Nodes), cost,
 			page.Cell{Text: formatYears(o.MTTDLYears), Raw: formatCSVNumber(o.MTTDLYears)},
-			page.Cell{Text: formatDuration(o.Unavailable), Raw: formatCSVNumber(o.Unavailable)}, misses)
+			page.Cell{Text: formatDuration(o.DowntimeSecPerYear), Raw: formatCSVNumber(o.DowntimeSecPerYear)}, misses)
 	}
 	return t
 }

@@ -21,7 +21,7 @@ draws: 200
 	if err != nil {
 		t.Fatal(err)
 	}
-	made, err := analysis.Make(t.Context(), plan.Input{Requirements: r})
+	made, err := analysis.MakePlan(t.Context(), plan.Input{Requirements: r})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -29,7 +29,7 @@ var (
 )
 
 // addCandidates adds the smallest cluster of each machine type and layout.
-func addCandidates(d *page.Document, p *Source, view candidateView) {
+func addCandidates(d *page.Document, p *ReportInput, view candidateView) {
 	t := candidateTable(p, view)
 	if t == nil {
 		return
@@ -38,7 +38,7 @@ func addCandidates(d *page.Document, p *Source, view candidateView) {
 	if len(t.Rows) < len(p.Candidates) {
 		rest = page.Note(describeFeasibleCount(p.Candidates))
 	}
-	d.Add("cost", "Servers and cost by server type", machineFigure(p), collapseIfLong("All server types", t), rest)
+	d.Add("cost", "Servers and cost by server type", machineChart(p), collapseIfLong("All server types", t), rest)
 }
 
 // describeFeasibleCount counts the candidates that are feasible, and those that were not evaluated.
@@ -48,7 +48,7 @@ func describeFeasibleCount(list []planfile.Candidate) string {
 		if c.Feasible {
 			feasible++
 		}
-		if c.TooDear {
+		if c.TooExpensive {
 			skipped++
 		}
 	}
@@ -60,7 +60,7 @@ func describeFeasibleCount(list []planfile.Candidate) string {
 }
 
 // candidateTable lists the feasible candidates in the plan's order, and then the infeasible ones.
-func candidateTable(p *Source, view candidateView) *page.Table {
+func candidateTable(p *ReportInput, view candidateView) *page.Table {
 	if len(p.Candidates) == 0 {
 		return nil
 	}
@@ -93,9 +93,9 @@ func candidateTable(p *Source, view candidateView) *page.Table {
 	}
 	t.Rows = t.Rows[:min(len(t.Rows), view.maxRows)]
 	if !storeHasReplicas(p.Plan) {
-		t = t.Without("Rebuild time")
+		t = t.WithoutColumns("Rebuild time")
 	}
-	return t.Without(view.omittedColumns...)
+	return t.WithoutColumns(view.omittedColumns...)
 }
 
 // feasibleCells returns the cells of a feasible candidate's row, starting at the Servers column.
@@ -105,7 +105,7 @@ func feasibleCells(c *planfile.Candidate) []page.Cell {
 		disks, traffic = &c.Cost.Disks, new(c.Cost.Traffic())
 	}
 	var bottleneck, use page.Cell
-	if b := c.Binding; b != nil {
+	if b := c.BusiestResource; b != nil {
 		bottleneck = textCell(planfile.ResourceName(b.Resource) + " (" + planfile.StateName(b.State) + ")")
 		use = shareCell(b.Utilisation)
 	}

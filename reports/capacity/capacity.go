@@ -21,12 +21,12 @@ import (
 )
 
 // Document returns the capacity report of a plan.
-func Document(p *Source) *page.Document {
+func Document(p *ReportInput) *page.Document {
 	needs := p.readRequirements()
 	d := &page.Document{Kind: reportKind, Title: joinNonEmpty(": ", "Capacity plan", needs.Name), Lead: leadSentence(p, needs),
 		Footer: "Format: " + p.Format + "."}
 	if p.Verification != nil {
-		date, _, _ := strings.Cut(p.Verification.When, "T")
+		date, _, _ := strings.Cut(p.Verification.Time, "T")
 		d.Meta = "tested " + date
 	}
 	feasible := p.Best() != nil
@@ -42,7 +42,7 @@ func Document(p *Source) *page.Document {
 	if n := len(warnings.Failures()); feasible && n > 0 { // the summary shows the failures, which come first
 		title, warnings = "Other warnings and notes", warnings[n:]
 	}
-	d.Add("verdicts", title, page.Checks(warnings)...)
+	d.Add("verdicts", title, page.VerdictBlocks(warnings)...)
 	if feasible {
 		d.Add("scenarios", "Other loads, failures and prices", scenarioBlocks(p)...)
 	}
@@ -53,8 +53,8 @@ func Document(p *Source) *page.Document {
 	}
 	addHealth(d, p.Headroom)
 	addHeadroom(d, p.Headroom, true)
-	if p.Headroom == nil && p.comparison != nil && len(p.comparison.Today) > 0 {
-		d.Add("today", headroomTitle, page.Text(strings.Join(p.comparison.Today, " ")))
+	if p.Headroom == nil && p.comparison != nil && len(p.comparison.CurrentHeadroomText) > 0 {
+		d.Add("today", headroomTitle, page.Text(strings.Join(p.comparison.CurrentHeadroomText, " ")))
 	}
 	addMemoryBreakdown(d, p)
 	addMemory(d, p.Plan, true)
@@ -73,7 +73,7 @@ func Document(p *Source) *page.Document {
 		collapseIfLong("Catalog entries, with source and date", catalogTable(p)))
 	if feasible {
 		d.Add("signature", "Approval", page.Text("The undersigned have read the assumptions and approve this capacity plan."),
-			page.Sign{"Capacity engineer, date", "Service owner, date", "Budget owner, date"})
+			page.SignatureBlock{"Capacity engineer, date", "Service owner, date", "Budget owner, date"})
 	}
 	d.Add("downloads", "Downloads", downloadLinks(p, d)...)
 	d.OmitInPrint("what-if", "summary", "requirements", "downloads")
@@ -82,7 +82,7 @@ func Document(p *Source) *page.Document {
 
 const reportKind = "Headroom capacity report"
 
-func addConfiguration(d *page.Document, p *Source) {
+func addConfiguration(d *page.Document, p *ReportInput) {
 	if p.NodeConfig != "" {
 		d.Add("configuration", "Node configuration", page.Code(p.NodeConfig))
 	}
@@ -95,40 +95,40 @@ func addConfiguration(d *page.Document, p *Source) {
 	}
 }
 
-func addAssumptions(d *page.Document, p *Source) {
+func addAssumptions(d *page.Document, p *ReportInput) {
 	if t := assumptionTable(p); t != nil {
 		d.Add("assumptions", "All assumptions", t, page.Note("A range is [p10, p50, p90]."))
 	}
 }
 
 // addAnalysis adds the sections that explain the size of the recommended cluster.
-func addAnalysis(d *page.Document, p *Source) {
+func addAnalysis(d *page.Document, p *ReportInput) {
 	b := p.Best()
 	d.Add("states", "Utilization in each failure scenario", page.Text(joinNonEmpty(" ", bottleneckText(b), whyNotFewerText(b))),
-		page.OrAbsent(stateFigure(b), "The plan lists no failure scenario."), serialNote(b),
+		page.OrPlaceholder(utilizationHeatMap(b), "The plan lists no failure scenario."), serialNote(b),
 		collapseTable("Table", stateTable(b)), shadowPriceTable(p))
 	title := "Predicted latency"
 	if p.HasDefaultLatency() {
 		title += " (default estimate)"
 	}
-	d.Add("latency", title, page.OrAbsent(latencyFigure(b), noLatencyText(p)), collapseTable("Table", latencyTable(b)))
+	d.Add("latency", title, page.OrPlaceholder(latencyChart(b), noLatencyText(p)), collapseTable("Table", latencyTable(b)))
 	d.Add("redundancy", "Recovery and durability", redundancyTable(p.Plan, b))
-	d.Place(page.Half, "uncertainty", "Probability by cluster size",
-		page.OrAbsent(probabilityFigure(p), "The plan has no probabilities by cluster size."), regretNote(p),
+	d.AddWithLayout(page.Half, "uncertainty", "Probability by cluster size",
+		page.OrPlaceholder(probabilityChart(p), "The plan has no probabilities by cluster size."), regretNote(p),
 		collapseTable("Table", probabilityTable(p)))
-	d.Place(page.Half, "sensitivity", "Sensitivity to each input",
-		page.OrAbsent(tornadoFigure(p), "No single input changes the number of servers between its p10 and its p90."),
+	d.AddWithLayout(page.Half, "sensitivity", "Sensitivity to each input",
+		page.OrPlaceholder(tornadoChart(p), "No single input changes the number of servers between its p10 and its p90."),
 		collapseTable("Table", tornadoTable(p)))
 }
 
 // regretNote names the cluster size with the least regret, which is the expected cost of over- or undersizing. It
 // also points out a cluster size that does worse than a smaller size.
-func regretNote(p *Source) page.Block {
-	if p.LeastRegret == nil {
+func regretNote(p *ReportInput) page.Block {
+	if p.LeastRegretNodes == nil {
 		return nil
 	}
-	text := fmt.Sprintf("The expected cost of over- or undersizing (the regret) is lowest with %s.", formatServers(*p.LeastRegret))
-	if dip := explain.CurveNote(p.Plan); dip != "" {
+	text := fmt.Sprintf("The expected cost of over- or undersizing (the regret) is lowest with %s.", formatServers(*p.LeastRegretNodes))
+	if dip := explain.ProbabilityDropNote(p.Plan); dip != "" {
 		text += " " + dip + "."
 	}
 	return page.Note(text)
@@ -138,7 +138,7 @@ func regretNote(p *Source) page.Block {
 const serialResourceNote = "Single-thread capacity limits the work that more cores do not speed up."
 
 func serialNote(b *planfile.Candidate) page.Block {
-	if !slices.Contains(resourceNames(b), planfile.Serial.Key()) {
+	if !slices.Contains(resourceNames(b), planfile.SerialSection.Key()) {
 		return nil
 	}
 	return page.Note(serialResourceNote)
@@ -171,10 +171,10 @@ func noteBlocks(texts ...string) (blocks []page.Block) {
 }
 
 // plannerSummary returns the summary that the planner stored in the plan, or nil.
-func plannerSummary(p *Source) page.Block {
+func plannerSummary(p *ReportInput) page.Block {
 	all := page.Details{Summary: "Text"}
-	for _, s := range p.Page {
-		all.Blocks = append(all.Blocks, page.Heading(s.About), page.List(planfile.Texts(s.Lines)))
+	for _, s := range p.SummarySections {
+		all.Blocks = append(all.Blocks, page.Heading(s.Title), page.List(planfile.Texts(s.Lines)))
 	}
 	if len(all.Blocks) == 0 {
 		if p.Summary == "" || p.Best() == nil {
@@ -185,7 +185,7 @@ func plannerSummary(p *Source) page.Block {
 	return all
 }
 
-func infeasibleText(p *Source) string {
+func infeasibleText(p *ReportInput) string {
 	if p.Summary != "" {
 		return p.Summary
 	}
@@ -193,7 +193,7 @@ func infeasibleText(p *Source) string {
 }
 
 // evidenceVerdicts lists the failures, warnings and notes about the plan's evidence, the most severe first.
-func evidenceVerdicts(p *Source) page.Verdicts {
+func evidenceVerdicts(p *ReportInput) page.Verdicts {
 	var v page.Verdicts
 	add := func(level, name string, texts ...string) {
 		for _, text := range texts {
@@ -207,11 +207,11 @@ func evidenceVerdicts(p *Source) page.Verdicts {
 	if outcomeOf(p.Plan) == planfile.Refuted {
 		add("fail", "Plan refuted", replaceKeysWithNames(p.Verification.Text))
 	}
-	if s := p.Sizing; s != nil && b != nil && s.Missed() {
+	if s := p.Sizing; s != nil && b != nil && s.AllOptionsFail() {
 		add("fail", "Latency target", missedTargetsText)
 	}
-	if s := p.Sizing; s.InDoubt() {
-		add("fail", "Disturbed", explain.Disturbance(s))
+	if s := p.Sizing; s.DisturbanceMatters() {
+		add("fail", "Disturbed", explain.DisturbanceText(s))
 	}
 	warnings := planfile.Texts(p.Warnings)
 	add("warn", "Input", warnings...)
@@ -222,20 +222,20 @@ func evidenceVerdicts(p *Source) page.Verdicts {
 			}
 		}
 	}
-	add("warn", "Not tested", planfile.Texts(p.OnPaper)...)
-	add("warn", "Target not evaluated", explain.Unevaluated(p.Unevaluated)...)
+	add("warn", "Not tested", planfile.Texts(p.UntestedNotes)...)
+	add("warn", "Target not evaluated", explain.UnevaluatedTargetTexts(p.UnevaluatedTargets)...)
 	switch {
-	case p.Model.Prior:
+	case p.Model.IsDefaultEstimate:
 		add("warn", "Default estimates",
 			"nothing was measured, so the plan uses default performance estimates; run headroom-planner size or fit to calibrate them")
-	case p.Model.PriorCPU:
+	case p.Model.UsesDefaultCPU:
 		add("warn", "Default estimates", "the model was fitted, but some or all of its CPU costs are default estimates")
 	}
-	if b != nil && b.Transferred && !p.Model.Prior {
+	if b != nil && b.CPUCostsScaled && !p.Model.IsDefaultEstimate {
 		add("warn", "Extrapolated",
 			"the measurements were not made on "+b.Type+"; its CPU and device performance are scaled from the catalog")
 	}
-	if !p.Model.Prior && p.Model.Name != "" {
+	if !p.Model.IsDefaultEstimate && p.Model.Name != "" {
 		add("info", "Model", fmt.Sprintf("%s, fitted to %s", p.Model.Name, describeRuns(p.Model.Runs)))
 	}
 	if b != nil && b.Confidence != "" && b.Confidence != "measured" {
@@ -258,11 +258,11 @@ func describeRuns(list []string) string {
 const minimumSizeText = "The failures to survive set the number of servers."
 
 func bottleneckText(b *planfile.Candidate) string {
-	x := b.Binding
+	x := b.BusiestResource
 	switch {
 	case x == nil || x.Utilisation == nil:
 		return minimumSizeText
-	case b.WhyNotFewer != nil && b.WhyNotFewer.Structural():
+	case b.WhyNotFewer != nil && b.WhyNotFewer.LacksRedundancy():
 		return minimumSizeText + fmt.Sprintf(" The busiest resource is %s, at %s of its limit (%s).",
 			planfile.ResourceName(x.Resource), display.Percent(*x.Utilisation), planfile.StateName(x.State))
 	}
@@ -285,8 +285,8 @@ func whyNotFewerText(b *planfile.Candidate) string {
 	}
 }
 
-func noLatencyText(p *Source) string {
-	if p.Model.Prior {
+func noLatencyText(p *ReportInput) string {
+	if p.Model.IsDefaultEstimate {
 		return "Latency is not predicted, because nothing was measured."
 	}
 	return "The plan predicts no latency."

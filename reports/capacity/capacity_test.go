@@ -14,19 +14,19 @@ import (
 	"headroom/workloads/display"
 )
 
-func render(t *testing.T, p *Source) (html, md string) {
+func render(t *testing.T, p *ReportInput) (html, md string) {
 	t.Helper()
 	var a, b bytes.Buffer
 	d := Document(p)
 	for _, f := range d.Figures() {
-		for _, x := range append(f.Wide.Flaws(), f.Narrow.Flaws()...) {
+		for _, x := range append(f.Wide.LayoutProblems(), f.Narrow.LayoutProblems()...) {
 			t.Errorf("figure %s: %s", f.Name, x)
 		}
 	}
-	if err := page.HTML(&a, d); err != nil {
+	if err := page.WriteHTML(&a, d); err != nil {
 		t.Fatal(err)
 	}
-	if err := page.Markdown(&b, d); err != nil {
+	if err := page.WriteMarkdown(&b, d); err != nil {
 		t.Fatal(err)
 	}
 	visible := regexp.MustCompile(`(?s)base64,[^"]*|<script>.*`).ReplaceAllString(a.String(), "") // without downloads and code
@@ -36,7 +36,7 @@ func render(t *testing.T, p *Source) (html, md string) {
 	return a.String(), strings.ReplaceAll(b.String(), " %", "%")
 }
 
-func load(t *testing.T) *Source {
+func load(t *testing.T) *ReportInput {
 	t.Helper()
 	p, err := Load(filepath.Join("testdata", "plan.json"))
 	if err != nil {
@@ -80,7 +80,7 @@ func TestTheAnswerIsSaidWithWhatItRestsOn(t *testing.T) {
 func TestAUtilizationNearTheLimitHasOneValue(t *testing.T) {
 	p := load(t)
 	b, use := p.Best(), 0.9967
-	b.Binding.Utilisation, b.States[1].Resources["index_memory"] = &use, &use
+	b.BusiestResource.Utilisation, b.States[1].Resources["index_memory"] = &use, &use
 	p.Summary = "Index memory is at " + display.Percent(use) + " of its limit."
 	html, _ := render(t, p)
 	values := regexp.MustCompile(`99\.\d+[\s\x{a0}]?%`).FindAllString(html, -1)
@@ -96,7 +96,7 @@ func TestAUtilizationNearTheLimitHasOneValue(t *testing.T) {
 
 func TestAnInfeasiblePlanSaysWhatStopsEachType(t *testing.T) {
 	p := load(t)
-	p.Answer, p.Summary, p.Candidates = nil, "", p.Candidates[:1]
+	p.RecommendedIndex, p.Summary, p.Candidates = nil, "", p.Candidates[:1]
 	html, md := render(t, p)
 	if !strings.Contains(html, `<p class="stamp">Not feasible</p>`) {
 		t.Error("no stamp")
@@ -110,10 +110,10 @@ func TestAnInfeasiblePlanSaysWhatStopsEachType(t *testing.T) {
 
 func TestPriorsGiveNoPercentileAndSaySo(t *testing.T) {
 	p := load(t)
-	p.Model.Prior = true
+	p.Model.IsDefaultEstimate = true
 	for i := range p.Candidates[1].States {
 		s := &p.Candidates[1].States[i]
-		s.P50, s.P99, s.WriteP50, s.WriteP99, s.P99Range, s.Infinite = nil, nil, nil, nil, nil, nil
+		s.P50, s.P99, s.WriteP50, s.WriteP99, s.P99Range, s.InfiniteFields = nil, nil, nil, nil, nil, nil
 	}
 	_, md := render(t, p)
 	for _, want := range []string{"from default estimates only", "Latency is not predicted", "Default estimates: nothing was measured"} {
@@ -126,24 +126,25 @@ func TestPriorsGiveNoPercentileAndSaySo(t *testing.T) {
 func TestHostileAndEmptyPlansAreShownSafely(t *testing.T) {
 	evil := `</style><script>alert("x")</script>|` + "\x00\n# h"
 	p := load(t)
-	p.Summary, p.NodeConfig, p.Model.Name, p.OnPaper = evil, evil, evil, planfile.Notes("", evil)
+	p.Summary, p.NodeConfig, p.Model.Name, p.UntestedNotes = evil, evil, evil, planfile.Notes("", evil)
 	for i := range p.Candidates {
 		c := &p.Candidates[i]
 		c.Type, c.Reason, c.Source, c.Note, c.Confidence = evil, evil, evil, evil, evil
-		c.Binding = &planfile.Binding{State: evil, Resource: evil}
+		c.BusiestResource = &planfile.Bottleneck{State: evil, Resource: evil}
 	}
 	p.Candidates[1].States[0].Resources[evil] = p.Candidates[1].RebuildSec
-	p.Tornado[0].Input, p.Growth[0].Step, p.Growth[0].Type = evil, evil, evil
+	p.Sensitivities[0].Input, p.Growth[0].Step, p.Growth[0].Type = evil, evil, evil
 	p.Guarantees, p.comparison = []string{evil}, &planfile.StoreComparison{Stores: []planfile.StoreResult{
 		{Store: "valkey", Version: evil, Type: evil, Servers: 3, Guarantees: []string{evil}, Settings: map[string]string{evil: evil}},
 		{Store: "redis", Reason: evil}}}
-	p.Headroom = &planfile.Headroom{Text: evil, Cluster: evil, Resources: []planfile.ResourceHeadroom{{Name: evil, Healthy: new(0.5)}}}
+	p.Headroom = &planfile.Headroom{Text: evil, Cluster: evil,
+		Resources: []planfile.ResourceHeadroom{{Name: evil, HealthyUtilization: new(0.5)}}}
 	html, md := render(t, p)
 	if strings.Contains(html, "<script>alert") || strings.Contains(md, "\n# h") {
 		t.Error("a plan's text is read as markup")
 	}
-	p.Working, p.Page = []string{evil, evil}, []planfile.Section{{About: evil, Lines: planfile.Notes("", evil)}}
-	all := Detail{Verbose: true, AllCandidates: true, Arithmetic: true}
+	p.Calculation, p.SummarySections = []string{evil, evil}, []planfile.Section{{Title: evil, Lines: planfile.Notes("", evil)}}
+	all := OptionalSections{Verbose: true, AllCandidates: true, Calculation: true}
 	for _, d := range []*page.Document{Document(p), PlanOutput(p.Plan, all)} {
 		if text := plainText(t, d); strings.Contains(text, "\x00") || strings.Contains(text, "\n# h") {
 			t.Errorf("a control character reaches the terminal:\n%q", text)
@@ -151,7 +152,8 @@ func TestHostileAndEmptyPlansAreShownSafely(t *testing.T) {
 	}
 	zero := 0
 	render(t, sourceOf(&planfile.Plan{Format: planfile.Format}))
-	render(t, sourceOf(&planfile.Plan{Format: planfile.Format, Answer: &zero, Candidates: []planfile.Candidate{{Feasible: true}}}))
+	render(t, sourceOf(&planfile.Plan{Format: planfile.Format, RecommendedIndex: &zero,
+		Candidates: []planfile.Candidate{{Feasible: true}}}))
 }
 
 func TestOtherFilesAreRefused(t *testing.T) {
@@ -195,25 +197,25 @@ func TestEveryFigureOfAPlanHasLabelsApart(t *testing.T) {
 			s.Resources[fmt.Sprint(long, "resource_", k)] = &v
 		}
 		b.States = append(b.States, s)
-		p.Tornado = append(p.Tornado, planfile.Swing{Input: fmt.Sprint(long, i), P10: i, P90: 3 * i})
-		p.Curve = append(p.Curve, planfile.Chance{Nodes: 8 + i, PFeasible: 1})
+		p.Sensitivities = append(p.Sensitivities, planfile.InputSensitivity{Input: fmt.Sprint(long, i), NodesAtP10: i, NodesAtP90: 3 * i})
+		p.ProbabilityCurve = append(p.ProbabilityCurve, planfile.ProbabilityPoint{Nodes: 8 + i, PFeasible: 1})
 		c := *b
 		c.Type = fmt.Sprint("other", i, long)
 		p.Candidates = append(p.Candidates, c)
 	}
 	regret := b.Nodes + 1
-	p.LeastRegret = &regret
+	p.LeastRegretNodes = &regret
 	render(t, p)
-	p.Full.P50, p.Full.P10 = nil, p.Full.P90
+	p.MonthsUntilFull.P50, p.MonthsUntilFull.P10 = nil, p.MonthsUntilFull.P90
 	render(t, p)
 }
 
-func sourceOf(p *planfile.Plan) *Source { return &Source{File: planfile.File{Plan: p}} }
+func sourceOf(p *planfile.Plan) *ReportInput { return &ReportInput{File: planfile.File{Plan: p}} }
 
 func plainText(t *testing.T, d *page.Document) string {
 	t.Helper()
 	var out strings.Builder
-	if err := page.PlainText(&out, d); err != nil {
+	if err := page.WritePlainText(&out, d); err != nil {
 		t.Fatal(err)
 	}
 	return out.String()

@@ -11,22 +11,22 @@ import (
 )
 
 // Summarize returns the recommendation of the plan in brief.
-func (p *Source) Summarize() planfile.Answer {
+func (p *ReportInput) Summarize() planfile.Recommendation {
 	if b := p.Best(); b != nil {
-		return planfile.NewAnswer(b, p.readRequirements().sites())
+		return planfile.NewRecommendation(b, p.readRequirements().sites())
 	}
-	return planfile.Answer{}
+	return planfile.Recommendation{}
 }
 
 // Compare returns a report with a column for each plan: its recommendation, and the requirements
 // in which the plans differ. names has a heading for each plan. The first plan is the baseline.
-func Compare(names []string, plans []*Source) *page.Document {
+func Compare(names []string, plans []*ReportInput) *page.Document {
 	d := &page.Document{Kind: reportKind, Title: "Plans compared"}
 	t := &page.Table{Name: "plans", Label: "The recommendation of each plan", Head: append([]string{"Plan"}, names...)}
 	base := plans[0].Summarize()
 	for i, p := range plans {
 		a := p.Summarize()
-		facts, where := explain.Facts(&a), explain.Where(a.Provider, a.Region)
+		facts, where := explain.KeyResults(&a), explain.ProviderAndRegion(a.Provider, a.Region)
 		facts[1].Detail = "" // the provider has its own row
 		cost := ""
 		if a.USDPerMonth != nil {
@@ -38,9 +38,9 @@ func Compare(names []string, plans []*Source) *page.Document {
 			change = explain.CostChange(&base, &a)
 		}
 		if b := p.Best(); b != nil {
-			survives, confidence = explain.Survives(toleratedFailures(b)), confidenceText(p.Plan, b.PFeasible)
+			survives, confidence = explain.FormatTolerance(toleratedFailures(b)), confidenceText(p.Plan, b.PFeasible)
 		}
-		addFactColumn(t, []explain.Fact{
+		addFactColumn(t, []explain.LabeledResult{
 			{Label: "Store", Text: p.Store.Title()}, {Label: "Provider", Text: where}, facts[0], facts[1],
 			{Label: "Change in cost", Text: change}, facts[2], facts[3], {Label: "Survives the loss of", Text: survives},
 			{Label: "Confidence", Text: confidence}, {Label: "Verification", Text: verificationValue(p).Text},
@@ -52,17 +52,17 @@ func Compare(names []string, plans []*Source) *page.Document {
 }
 
 // addFactColumn adds a cell to each row of t. The first column also creates the rows.
-func addFactColumn(t *page.Table, facts []explain.Fact) {
+func addFactColumn(t *page.Table, facts []explain.LabeledResult) {
 	for row, f := range facts {
 		if row == len(t.Rows) {
-			t.Rows = append(t.Rows, page.Plain(f.Label))
+			t.Rows = append(t.Rows, page.TextCells(f.Label))
 		}
 		t.Rows[row] = append(t.Rows[row], page.Cell{Text: f.Text, Note: f.Detail})
 	}
 }
 
 // differingRequirements returns a table of the requirements in which the plans differ, or nil if there are none.
-func differingRequirements(names []string, plans []*Source) *page.Table {
+func differingRequirements(names []string, plans []*ReportInput) *page.Table {
 	values := map[string][]string{}
 	for i, p := range plans {
 		var tree any
@@ -77,7 +77,7 @@ func differingRequirements(names []string, plans []*Source) *page.Table {
 	t := &page.Table{Name: "requirements", Label: "Requirements that differ", Head: append([]string{"Requirement"}, names...)}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		if v := values[key]; slices.Min(v) != slices.Max(v) && len(t.Rows) < maxRequirementRows {
-			t.AddRow(append([]page.Cell{keyCell(key)}, page.Plain(v...)...)...)
+			t.AddRow(append([]page.Cell{keyCell(key)}, page.TextCells(v...)...)...)
 		}
 	}
 	if len(t.Rows) == 0 {

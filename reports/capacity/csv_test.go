@@ -31,7 +31,7 @@ var releasedHeaders = map[string][]string{
 }
 
 // readCSV exports a table of a plan's report, and returns its first row by header.
-func readCSV(t *testing.T, p *Source, name string) map[string]string {
+func readCSV(t *testing.T, p *ReportInput, name string) map[string]string {
 	t.Helper()
 	table, err := Document(p).Table(name)
 	if err != nil {
@@ -54,11 +54,11 @@ func readCSV(t *testing.T, p *Source, name string) map[string]string {
 
 func TestReleasedCSVColumnsKeepTheirNamesAndUnits(t *testing.T) {
 	p := load(t)
-	p.TradeOffs = []planfile.TradeOff{{Tolerates: "1 node", Copies: 2, Nodes: 7}}
-	p.Headroom = &planfile.Headroom{Resources: []planfile.ResourceHeadroom{{Name: "memory", Months: new(7.5)}}}
+	p.TradeOffs = []planfile.RedundancyTradeOff{{ToleranceText: "1 node", Copies: 2, Nodes: 7}}
+	p.Headroom = &planfile.Headroom{Resources: []planfile.ResourceHeadroom{{Name: "memory", MonthsUntilLimit: new(7.5)}}}
 	p.comparison = &planfile.StoreComparison{Stores: []planfile.StoreResult{
-		{Store: "valkey", Servers: 9, Kill: &planfile.KillTest{ReadP99US: new(400.0), FailoverMS: new(2500.0)}}}}
-	p.Sizing = &planfile.Sizing{Curves: []result.Curve{curveOf("dram", 30_000, "")}, Options: []planfile.Option{
+		{Store: "valkey", Servers: 9, KillTest: &planfile.KillTest{ReadP99US: new(400.0), FailoverMS: new(2500.0)}}}}
+	p.Sizing = &planfile.Sizing{Curves: []result.Curve{curveOf("dram", 30_000, "")}, Options: []planfile.SizingOption{
 		{Device: "file", Type: "small", Copies: 2},
 		{Device: "dram", Type: "r7g.large", Copies: 2, Nodes: 9, USDPerMonth: new(900.0), Measured: &result.CurvePoint{OpsPerSec: 2823}}}}
 	p.Sizing.Rank()
@@ -84,7 +84,7 @@ func TestReleasedCSVColumnsKeepTheirNamesAndUnits(t *testing.T) {
 	f("stores", "Failover time", "2500")
 
 	// A predicted latency has the unit of a measured one.
-	p.comparison.Stores[0].Kill, p.storePlans = nil, map[int]*planfile.Plan{0: load(t).Plan}
+	p.comparison.Stores[0].KillTest, p.storePlans = nil, map[int]*planfile.Plan{0: load(t).Plan}
 	p.storePlans[0].Best().States[0].P99 = new(0.4)
 	f("stores", "Read p99", "400")
 }

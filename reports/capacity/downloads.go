@@ -9,7 +9,7 @@ import (
 )
 
 // downloadLinks returns links to the plan, its node configuration and the tables of d.
-func downloadLinks(p *Source, d *page.Document) []page.Block {
+func downloadLinks(p *ReportInput, d *page.Document) []page.Block {
 	var files, tables page.Downloads
 	var compact bytes.Buffer
 	if json.Compact(&compact, p.Content) == nil {

@@ -13,8 +13,8 @@ import (
 	"headroom/workloads/display"
 )
 
-// stateFigure is the heat map of utilization by resource and scenario.
-func stateFigure(b *planfile.Candidate) *page.Figure {
+// utilizationHeatMap is the heat map of utilization by resource and scenario.
+func utilizationHeatMap(b *planfile.Candidate) *page.Figure {
 	m := chart.Matrix{Unit: "share of the allowed limit"}
 	keys := resourceNames(b)
 	if len(b.States) == 0 || len(keys) == 0 {
@@ -42,23 +42,23 @@ func stateFigure(b *planfile.Candidate) *page.Figure {
 	if worst < 0 {
 		return nil
 	}
-	if x := b.Binding; x != nil && x.Utilisation != nil && display.Percent(*x.Utilisation) == display.Percent(worst) {
+	if x := b.BusiestResource; x != nil && x.Utilisation != nil && display.Percent(*x.Utilisation) == display.Percent(worst) {
 		where = planfile.ResourceName(x.Resource) + " (" + planfile.StateName(x.State) + ")" // on a tie, name the plan's bottleneck
 	}
 	m.Alt = fmt.Sprintf("Utilization of each resource in each scenario; 100%% is the limit. The highest is %s at %s.",
 		where, display.Percent(worst))
-	if slices.ContainsFunc(b.States, func(s planfile.StateLoad) bool { return len(s.Required) > 0 }) {
+	if slices.ContainsFunc(b.States, func(s planfile.StateLoad) bool { return len(s.RequiredUtilizations) > 0 }) {
 		m.Alt += " A rebuild also uses spare capacity, which does not determine the size of the cluster."
 	}
 	if empty {
 		m.Alt += " An empty cell was not evaluated."
 	}
-	return page.Draw("states", m.Alt, m, chart.Wide)
+	return page.Draw("states", m.Alt, m, chart.WideWidth)
 }
 
-// latencyFigure shows p50 to p99 of reads and writes in every state. It returns nil if no p99 is finite.
-func latencyFigure(b *planfile.Candidate) *page.Figure {
-	r := chart.Rows{Unit: "p50 to p99, with the uncertainty of p99 (log scale)", Log: true}
+// latencyChart shows p50 to p99 of reads and writes in every state. It returns nil if no p99 is finite.
+func latencyChart(b *planfile.Candidate) *page.Figure {
+	r := chart.RowChart{Unit: "p50 to p99, with the uncertainty of p99 (log scale)", LogScale: true}
 	worst, where, finite := -1.0, "", 0
 	var infinite []string
 	for _, s := range b.States {
@@ -66,26 +66,26 @@ func latencyFigure(b *planfile.Candidate) *page.Figure {
 			what, field string
 			p50, p99    *float64
 			interval    *[2]float64
-			ink         chart.Ink
-			wash        chart.Ink
-		}{{"reads", "p99_ms", s.P50, s.P99, s.P99Range, chart.Blue, chart.BlueWash},
-			{"writes", "write_p99_ms", s.WriteP50, s.WriteP99, nil, chart.Green, chart.GreenWash}} {
-			if x.p99 == nil && slices.Contains(s.Infinite, x.field) {
+			ink         chart.ThemeColor
+			wash        chart.ThemeColor
+		}{{"reads", "p99_ms", s.P50, s.P99, s.P99Range, chart.Blue, chart.BlueTint},
+			{"writes", "write_p99_ms", s.WriteP50, s.WriteP99, nil, chart.Green, chart.GreenTint}} {
+			if x.p99 == nil && slices.Contains(s.InfiniteFields, x.field) {
 				infinite = append(infinite, x.what+" ("+planfile.StateName(s.State)+")")
 				r.Rows = append(r.Rows, chart.Row{Label: x.what + ", " + planfile.StateName(s.State), Text: "∞, overloaded",
-					Ink: &chart.Red})
+					TextColor: &chart.Red})
 			}
 			if x.p99 == nil {
 				continue
 			}
 			finite++
 			row := chart.Row{Label: x.what + ", " + planfile.StateName(s.State), Text: formatMillis(x.p99),
-				Dots: []chart.Dot{{At: *x.p99 * 1000, Ink: x.ink}}}
+				Dots: []chart.Dot{{At: *x.p99 * 1000, Color: x.ink}}}
 			if x.p50 != nil {
-				row.Bars = []chart.Bar{{From: *x.p50 * 1000, To: *x.p99 * 1000, Ink: x.wash}}
+				row.Bars = []chart.Bar{{From: *x.p50 * 1000, To: *x.p99 * 1000, Color: x.wash}}
 			}
 			if x.interval != nil {
-				row.Spans = []chart.Span{{From: x.interval[0] * 1000, To: x.interval[1] * 1000, Ink: x.ink}}
+				row.Spans = []chart.Span{{From: x.interval[0] * 1000, To: x.interval[1] * 1000, Color: x.ink}}
 			}
 			if *x.p99 > worst {
 				worst, where = *x.p99, x.what+" ("+planfile.StateName(s.State)+")"
@@ -101,7 +101,7 @@ func latencyFigure(b *planfile.Candidate) *page.Figure {
 		r.Alt = fmt.Sprintf("Overloaded, with an infinite p99: %s. The highest finite p99 is %s, for %s.",
 			strings.Join(infinite[:min(n, 3)], ", ")+andMoreSuffix(n-3), formatMillis(&worst), where)
 	}
-	return page.Draw("latency", r.Alt, r, chart.Wide)
+	return page.Draw("latency", r.Alt, r, chart.WideWidth)
 }
 
 // andMoreSuffix returns " and n more", or nothing if n is not positive.
@@ -112,59 +112,60 @@ func andMoreSuffix(n int) string {
 	return fmt.Sprintf(" and %d more", n)
 }
 
-// probabilityFigure draws the probability of meeting the requirements for each cluster size.
-func probabilityFigure(p *Source) *page.Figure {
-	if len(p.Curve) == 0 {
+// probabilityChart draws the probability of meeting the requirements for each cluster size.
+func probabilityChart(p *ReportInput) *page.Figure {
+	if len(p.ProbabilityCurve) == 0 {
 		return nil
 	}
-	s := chart.Series{Ink: chart.Blue, Dots: true, Step: true}
-	for _, c := range p.Curve {
+	s := chart.Series{Color: chart.Blue, Dots: true, Step: true}
+	for _, c := range p.ProbabilityCurve {
 		s.Points = append(s.Points, chart.Point{X: float64(c.Nodes), Y: c.PFeasible})
 	}
 	lo, hi := s.Points[0].X, s.Points[len(s.Points)-1].X
 	pad := max((hi-lo)*0.03, 0.5)
-	panel := chart.Panel{Unit: "probability of meeting the requirements", X: chart.Wholes, XUnit: "servers", Y: chart.Shares,
-		From: lo - pad, To: hi + pad, MinYMax: 1, Height: 170, NameBands: true, Series: []chart.Series{s}}
+	panel := chart.Panel{Unit: "probability of meeting the requirements", X: chart.UnitInteger, XUnit: "servers", Y: chart.UnitFraction,
+		From: lo - pad, To: hi + pad, MinYMax: 1, Height: 170, ShowBandLabels: true, Series: []chart.Series{s}}
 	b := p.Best()
 	if n := float64(b.Nodes); n >= panel.From && n <= panel.To {
 		panel.Bands = append(panel.Bands, chart.Band{From: n, To: n, Edge: &chart.Green, Label: fmt.Sprintf("recommended: %d", b.Nodes)})
 	}
-	if p.LeastRegret != nil {
-		if n := float64(*p.LeastRegret); n >= panel.From && n <= panel.To && *p.LeastRegret != b.Nodes {
+	if p.LeastRegretNodes != nil {
+		if n := float64(*p.LeastRegretNodes); n >= panel.From && n <= panel.To && *p.LeastRegretNodes != b.Nodes {
 			panel.Bands = append(panel.Bands,
-				chart.Band{From: n, To: n, Edge: &chart.Amber, Label: fmt.Sprintf("least regret: %d", *p.LeastRegret)})
+				chart.Band{From: n, To: n, Edge: &chart.Amber, Label: fmt.Sprintf("least regret: %d", *p.LeastRegretNodes)})
 		}
 	}
 	panel.Alt = fmt.Sprintf("With %s, the probability is %s. It comes from Monte Carlo samples of the uncertain inputs.",
-		formatServers(b.Nodes), display.Odds(b.PFeasible))
-	if _, inputs := explain.Confidence(p.Plan, b.PFeasible); inputs != "" {
+		formatServers(b.Nodes), display.Probability(b.PFeasible))
+	if _, inputs := explain.ConfidenceText(p.Plan, b.PFeasible); inputs != "" {
 		panel.Alt += " It holds only for " + inputs + "."
 	}
-	return page.Draw("probability", panel.Alt, panel, chart.Half)
+	return page.Draw("probability", panel.Alt, panel, chart.HalfWidth)
 }
 
-// tornadoFigure draws the effect of each uncertain input on the number of servers.
-func tornadoFigure(p *Source) *page.Figure {
+// tornadoChart draws the effect of each uncertain input on the number of servers.
+func tornadoChart(p *ReportInput) *page.Figure {
 	// An input with no feasible cluster at its p10 or its p90 cannot be drawn, and appears only in the table.
-	swings := slices.DeleteFunc(slices.Clone(p.Tornado), func(s planfile.Swing) bool { return s.P10 == 0 || s.P90 == 0 })
+	swings := slices.DeleteFunc(slices.Clone(p.Sensitivities),
+		func(s planfile.InputSensitivity) bool { return s.NodesAtP10 == 0 || s.NodesAtP90 == 0 })
 	if len(swings) == 0 {
 		return nil
 	}
 	answer := float64(p.Best().Nodes)
-	r := chart.Rows{Unit: "servers needed with the input at its p10 and its p90", X: chart.Wholes, Zero: &answer}
+	r := chart.RowChart{Unit: "servers needed with the input at its p10 and its p90", X: chart.UnitInteger, Baseline: &answer}
 	widest := swings[0]
 	for i, s := range swings {
 		if i == maxChartRows {
 			break
 		}
-		if math.Abs(float64(s.P10-s.P90)) > math.Abs(float64(widest.P10-widest.P90)) {
+		if math.Abs(float64(s.NodesAtP10-s.NodesAtP90)) > math.Abs(float64(widest.NodesAtP10-widest.NodesAtP90)) {
 			widest = s
 		}
-		r.Rows = append(r.Rows, chart.Row{Label: inputName(s.Input), Text: fmt.Sprintf("%d to %d", s.P10, s.P90),
-			Bars: []chart.Bar{{From: float64(s.P10), To: float64(s.P90), Ink: chart.BlueWash}},
-			Dots: []chart.Dot{{At: float64(s.P10), Ink: chart.Grey}, {At: float64(s.P90), Ink: chart.Blue}}})
+		r.Rows = append(r.Rows, chart.Row{Label: inputName(s.Input), Text: fmt.Sprintf("%d to %d", s.NodesAtP10, s.NodesAtP90),
+			Bars: []chart.Bar{{From: float64(s.NodesAtP10), To: float64(s.NodesAtP90), Color: chart.BlueTint}},
+			Dots: []chart.Dot{{At: float64(s.NodesAtP10), Color: chart.Grey}, {At: float64(s.NodesAtP90), Color: chart.Blue}}})
 	}
 	r.Alt = fmt.Sprintf("The most influential input is %s: %d servers at its p10 (gray) and %d at its p90 (blue), with all other inputs at their medians. The line marks the recommended %d.",
-		inputName(widest.Input), widest.P10, widest.P90, p.Best().Nodes)
-	return page.Draw("tornado", r.Alt, r, chart.Half)
+		inputName(widest.Input), widest.NodesAtP10, widest.NodesAtP90, p.Best().Nodes)
+	return page.Draw("tornado", r.Alt, r, chart.HalfWidth)
 }

@@ -13,7 +13,7 @@ import (
 	"headroom/workloads/display"
 )
 
-var formatServers = explain.Nodes
+var formatServers = explain.FormatNodeCount
 
 func formatCluster(nodes int, machine string) string { return fmt.Sprintf("%d × %s", nodes, machine) }
 
@@ -44,7 +44,9 @@ func scaleOptional(v *float64, factor float64) *float64 {
 }
 
 // inputName returns the key of an uncertain input with spaces instead of underscores.
-func inputName(key string) string { return strings.ReplaceAll(requirements.Respell(key), "_", " ") }
+func inputName(key string) string {
+	return strings.ReplaceAll(requirements.DisplayedKey(key), "_", " ")
+}
 
 // joinNonEmpty joins the parts that are not empty.
 func joinNonEmpty(separator string, parts ...string) string {
@@ -55,7 +57,9 @@ func textCell(text string) page.Cell { return page.Cell{Text: text} }
 
 // keyCell returns a cell with requirement keys, spelled as in the example files. CSV output keeps the spelling of the
 // plan file.
-func keyCell(keys string) page.Cell { return page.Cell{Text: requirements.Respell(keys), Raw: keys} }
+func keyCell(keys string) page.Cell {
+	return page.Cell{Text: requirements.DisplayedKey(keys), Raw: keys}
+}
 
 // labelCell returns a cell with a short label of a plan file. CSV output keeps the spelling of the plan file.
 func labelCell(label string) page.Cell { return page.Cell{Text: explain.Reword(label), Raw: label} }
@@ -75,7 +79,7 @@ var releasedNames = map[string]string{
 func countCell(n int) page.Cell { return textCell(strconv.Itoa(n)) }
 
 func probabilityCell(probability float64) page.Cell {
-	return page.Cell{Text: display.Odds(probability), Raw: fmt.Sprint(probability)}
+	return page.Cell{Text: display.Probability(probability), Raw: fmt.Sprint(probability)}
 }
 
 func shareCell(v *float64) page.Cell {

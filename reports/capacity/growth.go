@@ -10,36 +10,36 @@ import (
 	"headroom/reports/page"
 )
 
-func addGrowth(d *page.Document, p *Source) {
+func addGrowth(d *page.Document, p *ReportInput) {
 	if p.Best() != nil {
 		d.Add("growth", "Growth", growthBlocks(p)...)
 	}
 }
 
 // growthBlocks shows when the cluster becomes too small and how it should grow.
-func growthBlocks(p *Source) []page.Block {
-	f := p.Full
+func growthBlocks(p *ReportInput) []page.Block {
+	f := p.MonthsUntilFull
 	if f == nil {
-		return []page.Block{page.Absent("The requirements state no growth. Set growth-per-month to see when the cluster runs out of capacity.")}
+		return []page.Block{page.Placeholder("The requirements state no growth. Set growth-per-month to see when the cluster runs out of capacity.")}
 	}
 	text := "At the stated growth rate, the cluster has enough capacity for more than ten years."
 	if f.P50 != nil {
-		text = "At the median growth rate, the recommended cluster runs out of capacity in " + explain.Months(f.P50) + "."
+		text = "At the median growth rate, the recommended cluster runs out of capacity in " + explain.FormatMonths(f.P50) + "."
 	}
 	if len(p.Growth) > 0 {
 		text += " Each quarter starts from the cluster of the quarter before."
 	}
 	t := &page.Table{Name: "growth", Label: "Time until the cluster is full", Head: []string{"Growth rate", "Full in"},
-		Rows: [][]page.Cell{page.Plain("Fast (90th percentile)", explain.Months(f.P10)), page.Plain("Median", explain.Months(f.P50)),
-			page.Plain("Slow (10th percentile)", explain.Months(f.P90))}}
-	return []page.Block{page.Text(text), growthFigure(p), quarterTable(p), collapseTable("Range of the estimate", t)}
+		Rows: [][]page.Cell{page.TextCells("Fast (90th percentile)", explain.FormatMonths(f.P10)), page.TextCells("Median", explain.FormatMonths(f.P50)),
+			page.TextCells("Slow (10th percentile)", explain.FormatMonths(f.P90))}}
+	return []page.Block{page.Text(text), growthChart(p), quarterTable(p), collapseTable("Range of the estimate", t)}
 }
 
-// growthFigure draws the monthly cost over time, or the number of servers if there is no price.
+// growthChart draws the monthly cost over time, or the number of servers if there is no price.
 // Each expansion is labeled with the new cluster.
-func growthFigure(p *Source) *page.Figure {
+func growthChart(p *ReportInput) *page.Figure {
 	b := p.Best()
-	panel := chart.Panel{Unit: "cost per month", Y: chart.Dollars, X: chart.Wholes, XUnit: "months from now", NameBands: true, Height: 150,
+	panel := chart.Panel{Unit: "cost per month", Y: chart.UnitDollars, X: chart.UnitInteger, XUnit: "months from now", ShowBandLabels: true, Height: 150,
 		Alt: "The cheapest cluster that keeps up with the stated growth, evaluated every three months."}
 	value := func(nodes int, usd *float64) float64 { return *cmp.Or(usd, new(float64(nodes))) }
 	now := monthlyTotal(b)
@@ -49,10 +49,10 @@ func growthFigure(p *Source) *page.Figure {
 		}
 	}
 	if now == nil {
-		panel.Unit, panel.Y = "servers", chart.Wholes
+		panel.Unit, panel.Y = "servers", chart.UnitInteger
 		value = func(nodes int, _ *float64) float64 { return float64(nodes) }
 	}
-	s := chart.Series{Ink: chart.Blue, Step: true, Dots: true, Points: []chart.Point{{Y: value(b.Nodes, now)}}}
+	s := chart.Series{Color: chart.Blue, Step: true, Dots: true, Points: []chart.Point{{Y: value(b.Nodes, now)}}}
 	panel.Bands = []chart.Band{{Edge: &chart.Grey, Label: formatCluster(b.Nodes, b.Type)}}
 	for _, q := range p.Growth {
 		panel.To = max(panel.To, q.Months*1.02)
@@ -71,34 +71,34 @@ func growthFigure(p *Source) *page.Figure {
 		}
 	}
 	if len(p.Growth) == 0 {
-		return timeUntilFullFigure(p.Full)
+		return timeUntilFullChart(p.MonthsUntilFull)
 	}
 	panel.Series = []chart.Series{s}
-	return page.Draw("growth", panel.Alt, panel, chart.Wide)
+	return page.Draw("growth", panel.Alt, panel, chart.WideWidth)
 }
 
-func quarterCost(q *planfile.Quarter) *float64 {
+func quarterCost(q *planfile.GrowthQuarter) *float64 {
 	return cmp.Or(q.USDPerMonth, hourlyToMonthly(q.USDPerHour))
 }
 
-// timeUntilFullFigure shows the time until the cluster is full, for a plan without expansion steps.
-func timeUntilFullFigure(f *planfile.TimeUntil) *page.Figure {
+// timeUntilFullChart shows the time until the cluster is full, for a plan without expansion steps.
+func timeUntilFullChart(f *planfile.MonthsUntilFull) *page.Figure {
 	if f.P10 == nil {
 		return nil
 	}
 	const tenYears = 120.0
-	row := chart.Row{Label: "Full in", Text: explain.Months(f.P50),
-		Spans: []chart.Span{{From: *f.P10, To: *cmp.Or(f.P90, new(tenYears)), Ink: chart.Blue}}}
+	row := chart.Row{Label: "Full in", Text: explain.FormatMonths(f.P50),
+		Spans: []chart.Span{{From: *f.P10, To: *cmp.Or(f.P90, new(tenYears)), Color: chart.Blue}}}
 	if f.P50 != nil {
-		row.Dots = []chart.Dot{{At: *f.P50, Ink: chart.Blue}}
+		row.Dots = []chart.Dot{{At: *f.P50, Color: chart.Blue}}
 	}
-	r := chart.Rows{Unit: "months from now", Rows: []chart.Row{row},
+	r := chart.RowChart{Unit: "months from now", Rows: []chart.Row{row},
 		Alt: "Time until the cluster is full, from fast to slow growth. The line ends at ten years at most."}
-	return page.Draw("growth", r.Alt, r, chart.Wide)
+	return page.Draw("growth", r.Alt, r, chart.WideWidth)
 }
 
 // quarterTable lists the cheapest expansion for each quarter.
-func quarterTable(p *Source) *page.Table {
+func quarterTable(p *ReportInput) *page.Table {
 	if len(p.Growth) == 0 {
 		return nil
 	}
@@ -110,7 +110,7 @@ func quarterTable(p *Source) *page.Table {
 			after = formatCluster(q.Nodes, q.Type)
 		}
 		t.Rows = append(t.Rows, []page.Cell{{Text: fmt.Sprintf("%.0f months", q.Months)},
-			{Text: fmt.Sprintf("× %.2f", q.Records)}, probabilityCell(q.PBefore),
+			{Text: fmt.Sprintf("× %.2f", q.RecordsFactor)}, probabilityCell(q.PFeasibleBeforeStep),
 			labelCell(cmp.Or(q.Step, "none")), {Text: after}, dollarCell(quarterCost(&q))})
 	}
 	return t

@@ -10,21 +10,21 @@ import (
 
 func TestGrowthShowsEachQuarterAndTheRangeOfTheEstimate(t *testing.T) {
 	p := sixServers()
-	p.Full = &planfile.TimeUntil{P10: new(2.5), P50: new(4.5), P90: new(8.5)}
-	reporttest.Lines(t, "chart without quarters", reporttest.Chart(growthFigure(p)), "Full in: 4.5 months, span 2.5 to 8.5, dot 4.5")
+	p.MonthsUntilFull = &planfile.MonthsUntilFull{P10: new(2.5), P50: new(4.5), P90: new(8.5)}
+	reporttest.EqualLines(t, "chart without quarters", reporttest.ChartLines(growthChart(p)), "Full in: 4.5 months, span 2.5 to 8.5, dot 4.5")
 
-	p.Growth = []planfile.Quarter{
-		{Months: 3, Records: 1.25, PBefore: 0.6, Cluster: planfile.Cluster{Nodes: 7, Type: "big", USDPerHour: new(3.0)}},
+	p.Growth = []planfile.GrowthQuarter{
+		{Months: 3, RecordsFactor: 1.25, PFeasibleBeforeStep: 0.6, Cluster: planfile.Cluster{Nodes: 7, Type: "big", USDPerHour: new(3.0)}},
 		{Months: 6, Cluster: planfile.Cluster{Nodes: 9, Type: "big", USDPerHour: new(4.0), USDPerMonth: new(3100.0)}}, {Months: 9}}
 	d := &page.Document{}
 	d.Add("", "", growthBlocks(p)...)
-	reporttest.Lines(t, "range", reporttest.Named(t, d, "growth")[1:], "Fast (90th percentile) | 2.5 months",
+	reporttest.EqualLines(t, "range", reporttest.NamedTableLines(t, d, "growth")[1:], "Fast (90th percentile) | 2.5 months",
 		"Median | 4.5 months", "Slow (10th percentile) | 8.5 months")
 	// A month has 730 hours.
-	reporttest.Contains(t, reporttest.Named(t, d, "quarters")[1], "3 months | × 1.25 | 60% =0.6 | ", " | 7 × big | $2,190 =2190")
-	reporttest.Lines(t, "cost", reporttest.Chart(reporttest.Figure(t, d, "growth")), ": (0, 1460) (3, 2190) (6, 3100)")
+	reporttest.Contains(t, reporttest.NamedTableLines(t, d, "quarters")[1], "3 months | × 1.25 | 60% =0.6 | ", " | 7 × big | $2,190 =2190")
+	reporttest.EqualLines(t, "cost", reporttest.ChartLines(reporttest.Figure(t, d, "growth")), ": (0, 1460) (3, 2190) (6, 3100)")
 	p.Growth[0].USDPerHour = nil
-	reporttest.Lines(t, "servers without a price", reporttest.Chart(growthFigure(p)), ": (0, 6) (3, 7) (6, 9)")
+	reporttest.EqualLines(t, "servers without a price", reporttest.ChartLines(growthChart(p)), ": (0, 6) (3, 7) (6, 9)")
 }
 
 func TestOptionsAreDrawnByCostWithTheServersOfAllSites(t *testing.T) {
@@ -34,19 +34,19 @@ func TestOptionsAreDrawnByCostWithTheServersOfAllSites(t *testing.T) {
 	p.Candidates = append(p.Candidates, planfile.Candidate{Type: "own", Nodes: 2, Copies: 2, Feasible: true},
 		planfile.Candidate{Type: "tiny"},
 		planfile.Candidate{Type: "small", Nodes: 11, Copies: 3, Feasible: true, Cost: &planfile.Bill{USDPerMonth: 3400}})
-	reporttest.Lines(t, "server types", reporttest.Chart(machineFigure(p)), "big, RF 2, 3 zones: 12 servers, $3,000, bar 0 to 3000",
+	reporttest.EqualLines(t, "server types", reporttest.ChartLines(machineChart(p)), "big, RF 2, 3 zones: 12 servers, $3,000, bar 0 to 3000",
 		"small, RF 3: 22 servers, $3,400, bar 0 to 3400", "own, RF 2: 4 servers, no price")
-	p.TradeOffs = []planfile.TradeOff{{Tolerates: "1 server", Copies: 2, Nodes: 5}, {Tolerates: "2 servers", Copies: 3}}
-	reporttest.Lines(t, "redundancy", reporttest.Chart(tradeOffFigure(p)), "Survives 1 server, RF 2: 10 servers, bar 0 to 10")
-	p.Shadow = []planfile.Shadow{{Resource: "cpu", More: 0.25, Saves: 1, USD: 1}}
-	reporttest.Lines(t, "larger servers", reporttest.Table(shadowPriceTable(p))[1:], "CPU | 25% =0.25 | 2 | $730 =730")
+	p.TradeOffs = []planfile.RedundancyTradeOff{{ToleranceText: "1 server", Copies: 2, Nodes: 5}, {ToleranceText: "2 servers", Copies: 3}}
+	reporttest.EqualLines(t, "redundancy", reporttest.ChartLines(tradeOffChart(p)), "Survives 1 server, RF 2: 10 servers, bar 0 to 10")
+	p.ShadowPrices = []planfile.ShadowPrice{{Resource: "cpu", ExtraShare: 0.25, NodesSaved: 1, SavedUSD: 1}}
+	reporttest.EqualLines(t, "larger servers", reporttest.TableLines(shadowPriceTable(p))[1:], "CPU | 25% =0.25 | 2 | $730 =730")
 }
 
 func TestTodaysUtilizationIsShownHealthyAndAfterAFailure(t *testing.T) {
 	d := &page.Document{}
 	addHeadroom(d, &planfile.Headroom{Survives: true, Resources: []planfile.ResourceHeadroom{
-		{Name: "memory", Healthy: new(0.5), AfterFailure: new(1.25), Spare: new(-0.2)}}}, true)
-	reporttest.Lines(t, "chart", reporttest.Chart(reporttest.Figure(t, d, "headroom")), "Memory: 50% → 125%, bar 0 to 0.5, bar 0 to 1.25")
-	reporttest.Contains(t, reporttest.Named(t, d, "headroom")[1], "Memory | 50% =0.5 | 125% =1.25 ! | ", "=-0.2 !")
+		{Name: "memory", HealthyUtilization: new(0.5), UtilizationAfterFailure: new(1.25), Spare: new(-0.2)}}}, true)
+	reporttest.EqualLines(t, "chart", reporttest.ChartLines(reporttest.Figure(t, d, "headroom")), "Memory: 50% → 125%, bar 0 to 0.5, bar 0 to 1.25")
+	reporttest.Contains(t, reporttest.NamedTableLines(t, d, "headroom")[1], "Memory | 50% =0.5 | 125% =1.25 ! | ", "=-0.2 !")
 	wantAll(t, plainText(t, d), "Spare capacity is the growth")
 }

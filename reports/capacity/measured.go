@@ -30,14 +30,15 @@ func measuredTable(s *planfile.Sizing) *page.Table {
 		}
 		cpu, machine := notMeasured, notMeasured
 		if m.CPUUS != nil {
-			cpu = estimateCell(m.CPUUS, "≈ ", units.Micros)
+			cpu = estimateCell(m.CPUUS, "≈ ", units.FormatMicros)
 		}
-		if m.MachineP99US != nil {
-			machine = estimateCell(m.MachineP99US, "", units.Micros)
+		if m.EchoServerP99US != nil {
+			machine = estimateCell(m.EchoServerP99US, "", units.FormatMicros)
 		}
 		t.AddRow(deviceCell(s, c.Name), estimateCell(&m.OpsPerSecPerCore, "≥ ", formatRate), cpu,
 			page.Cell{Text: formatRate(m.LoadPerCore), Raw: formatCSVNumber(&m.LoadPerCore)},
-			estimateCell(m.P50US, "≤ ", units.Micros), estimateCell(m.P99US, "≤ ", units.Micros), machine, measurementMethodCell(&c))
+			estimateCell(m.P50US, "≤ ", units.FormatMicros), estimateCell(m.P99US, "≤ ", units.FormatMicros),
+			machine, measurementMethodCell(&c))
 	}
 	if len(t.Rows) == 0 {
 		return nil
@@ -51,7 +52,7 @@ func narrowMeasuredTable(s *planfile.Sizing) *page.Table {
 	for _, row := range t.Rows {
 		row[0].Note = row[len(row)-1].Text
 	}
-	return t.Without("Origin")
+	return t.WithoutColumns("Origin")
 }
 
 // estimateCell shows an estimate and its interval. If the test machines limited the measurement, the value is prefixed
@@ -114,7 +115,7 @@ func measuredNotes(s *planfile.Sizing) []string {
 	lines := []string{fmt.Sprintf("%s %s. %s kept up to %d requests in flight. Results are per node core and include the work of all replicas. "+
 		"CPU per op is measured at the maximum throughput. Each value is a robust mean of the rounds, with the 95 %% interval for a repetition.",
 		display.Plural(r.Nodes, "test node"), where, display.Plural(r.Clients, "client"), r.InFlight)}
-	if slices.ContainsFunc(s.Curves, func(c result.Curve) bool { return c.Summary != nil && c.Summary.MachineP99US != nil }) {
+	if slices.ContainsFunc(s.Curves, func(c result.Curve) bool { return c.Summary != nil && c.Summary.EchoServerP99US != nil }) {
 		lines = append(lines, "The machine's p99 is that of a server that does nothing. It is part of every p99, and no store can lower it.")
 	}
 	if s.OverSSH {
@@ -126,8 +127,8 @@ func measuredNotes(s *planfile.Sizing) []string {
 				"with the node's part from the runs in memory.", display.Capitalize(s.DeviceName(c.Name)), c.Device.Dilation))
 		}
 	}
-	if s.Disturbed && !s.InDoubt() {
-		lines = append(lines, display.Capitalize(explain.Disturbance(s)))
+	if s.Disturbed && !s.DisturbanceMatters() {
+		lines = append(lines, display.Capitalize(explain.DisturbanceText(s)))
 	}
 	return append(lines, rigLimitNotes(namedCurves(s))...)
 }
@@ -174,7 +175,7 @@ func latencyCurves(s *planfile.Sizing) *page.Figure {
 	if measuredTable(s) != nil {
 		unit += " core"
 	}
-	return curves.Figure(namedCurves(s), unit, cmp.Or(s.ReadP99US, s.WriteP99US))
+	return curves.LatencyThroughputChart(namedCurves(s), unit, cmp.Or(s.ReadP99US, s.WriteP99US))
 }
 
 // namedCurves returns copies of the curves with the names of their device types in place of the labels.
@@ -188,15 +189,15 @@ func namedCurves(s *planfile.Sizing) []result.Curve {
 
 // pointDetails returns the chart of the maximum throughputs and the table of all measured points.
 func pointDetails(s *planfile.Sizing) []page.Block {
-	return []page.Block{throughputFigure(namedCurves(s)), collapseTable("Every measured point", pointTable(s))}
+	return []page.Block{throughputChart(namedCurves(s)), collapseTable("Every measured point", pointTable(s))}
 }
 
-// throughputFigure draws the maximum throughput of each device type, or returns nil if there is
+// throughputChart draws the maximum throughput of each device type, or returns nil if there is
 // nothing to compare.
-func throughputFigure(list []result.Curve) *page.Figure {
-	r := chart.Rows{Unit: "maximum operations per second per node core",
+func throughputChart(list []result.Curve) *page.Figure {
+	r := chart.RowChart{Unit: "maximum operations per second per node core",
 		Alt: "Maximum throughput of each device type, with its 95 % interval."}
-	exact, bound := chart.Swatch{Name: "throughput", Ink: chart.Heats[2]}, chart.Swatch{Name: "lower bound", Ink: chart.Gold}
+	exact, bound := chart.Swatch{Name: "throughput", Color: chart.HeatMapColors[2]}, chart.Swatch{Name: "lower bound", Color: chart.Gold}
 	for _, c := range list {
 		if c.Summary == nil {
 			return nil
@@ -212,13 +213,13 @@ func throughputFigure(list []result.Curve) *page.Figure {
 			r.Legend = append(r.Legend, kind)
 		}
 		r.Rows = append(r.Rows, chart.Row{Label: c.Name, Text: estimateCell(e, "≥ ", formatRate).Text,
-			Bars:  []chart.Bar{{To: e.Value, Ink: kind.Ink}},
-			Spans: []chart.Span{{From: e.Low, To: e.High, Ink: chart.Slate}}})
+			Bars:  []chart.Bar{{To: e.Value, Color: kind.Color}},
+			Spans: []chart.Span{{From: e.Low, To: e.High, Color: chart.Slate}}})
 	}
 	if len(r.Rows) < 2 {
 		return nil
 	}
-	return page.Draw("throughput", r.Alt, r, chart.Wide)
+	return page.Draw("throughput", r.Alt, r, chart.WideWidth)
 }
 
 func pointTable(s *planfile.Sizing) *page.Table {
@@ -231,20 +232,20 @@ func pointTable(s *planfile.Sizing) *page.Table {
 			t.Head[2] = "Throughput per core (ops/s)"
 		}
 		for _, p := range c.Points {
-			loop, reads, ops, slower := "open", "", formatRate(c.PerUnit(p.OpsPerSec)), "≤ "
-			if p.Closed { // closed-loop latency depends on the number of clients, so it is not a bound
+			loop, reads, ops, slower := "open", "", formatRate(c.RatePerCoreOrNode(p.OpsPerSec)), "≤ "
+			if p.ClosedLoop { // closed-loop latency depends on the number of clients, so it is not a bound
 				loop, slower = "closed", ""
 			}
-			if p.Closed && p.LimitedBy != "" {
+			if p.ClosedLoop && p.LimitedBy != "" {
 				ops = "≥ " + ops
 			}
 			if p.DeviceReadsPerGet != nil {
 				reads = fmt.Sprintf("%.2f", *p.DeviceReadsPerGet)
 			}
-			row := page.Plain(c.Name, loop, ops, formatLatency(p.P50US), formatLatency(p.P99US), reads, p.Dir, p.LimitedBy.Cause())
+			row := page.TextCells(c.Name, loop, ops, formatLatency(p.P50US), formatLatency(p.P99US), reads, p.Dir, p.LimitedBy.Cause())
 			row[0] = deviceCell(s, c.Name)
 			if c.Summary != nil {
-				row[3], row[4] = estimateCell(p.P50, slower, units.Micros), estimateCell(p.P99, slower, units.Micros)
+				row[3], row[4] = estimateCell(p.P50, slower, units.FormatMicros), estimateCell(p.P99, slower, units.FormatMicros)
 			}
 			row[2].Raw = fmt.Sprintf("%.0f", p.OpsPerSec/float64(max(c.Nodes, 1)))
 			row[3].Raw, row[4].Raw = formatLatency(p.P50US), formatLatency(p.P99US)
@@ -259,7 +260,7 @@ func pointTable(s *planfile.Sizing) *page.Table {
 // device type. cells holds the throughput, the p50 and the p99 of the point p.
 func hideMemoryResults(c *result.Curve, p *result.CurvePoint, cells []page.Cell) {
 	var throughput *result.Estimate
-	if p.Closed && c.Summary != nil {
+	if p.ClosedLoop && c.Summary != nil {
 		throughput = &c.Summary.OpsPerSecPerCore
 	}
 	for i, e := range []*result.Estimate{throughput, p.P50, p.P99} {
@@ -269,4 +270,4 @@ func hideMemoryResults(c *result.Curve, p *result.CurvePoint, cells []page.Cell)
 	}
 }
 
-func formatLatency(us *float64) string { return display.Optional(us, units.Micros, "infinite") }
+func formatLatency(us *float64) string { return display.Optional(us, units.FormatMicros, "infinite") }

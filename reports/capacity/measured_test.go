@@ -16,20 +16,21 @@ func curveOf(name string, ops float64, by result.Interference) result.Curve {
 	return result.Curve{Name: name, Nodes: 2, Cores: 1,
 		Summary: &result.CurveSummary{OpsPerSecPerCore: *around(ops), CPUUS: around(40), LoadPerCore: 2000,
 			P50US: around(300), P99US: around(900)},
-		Points: []result.CurvePoint{{OpsPerSec: 2000, P99US: new(900.0), P50: around(300), P99: around(900), LimitedBy: by, Holds: true},
-			{OpsPerSec: ops, Closed: true, P99US: new(9000.0), P50: around(3000), P99: around(9000), LimitedBy: by}}}
+		Points: []result.CurvePoint{{OpsPerSec: 2000, P99US: new(900.0), P50: around(300), P99: around(900),
+			LimitedBy: by, MeetsLimits: true},
+			{OpsPerSec: ops, ClosedLoop: true, P99US: new(9000.0), P50: around(3000), P99: around(9000), LimitedBy: by}}}
 }
 
 func TestMeasurementsAndPurchasesAreShownSeparately(t *testing.T) {
-	buy := func(device, machine string, nodes int, usd float64) planfile.Option {
-		return planfile.Option{Device: device, Type: machine, Copies: 2, Nodes: nodes, USDPerMonth: &usd,
+	buy := func(device, machine string, nodes int, usd float64) planfile.SizingOption {
+		return planfile.SizingOption{Device: device, Type: machine, Copies: 2, Nodes: nodes, USDPerMonth: &usd,
 			Flash: device != "dram", Measured: &result.CurvePoint{},
-			Coverage: &planfile.Coverage{Servers: nodes - 1, OpsPerSecPerServer: 21_000, LoadOpsPerSec: 100_000}}
+			CapacityAfterFailure: &planfile.CapacityAfterFailure{Servers: nodes - 1, OpsPerSecPerServer: 21_000, LoadOpsPerSec: 100_000}}
 	}
 	p := load(t)
 	p.Sizing = &planfile.Sizing{Rig: &planfile.Rig{Nodes: 2, NodeCores: 1, GeneratorCPUs: []int{1}, Clients: 64, InFlight: 64},
 		Curves: []result.Curve{curveOf("dram", 30_000, ""), curveOf("file", 12_000, result.BySteal)},
-		Options: []planfile.Option{buy("dram", "r7g.large", 9, 900), buy("file", "c6gd.large", 7, 700),
+		Options: []planfile.SizingOption{buy("dram", "r7g.large", 9, 900), buy("file", "c6gd.large", 7, 700),
 			buy("emulated:nvme", "c6gd.large", 6, 600)}}
 	p.Sizing.Options[2].Measured = nil
 	p.Sizing.Rank()

@@ -15,7 +15,7 @@ import (
 // table if itemized is true, and otherwise a single line.
 func addMemory(d *page.Document, p *planfile.Plan, itemized bool) {
 	if b := p.Memory; b != nil {
-		blocks := []page.Block{page.Text(b.Text), page.Text(explain.MemorySum(b))}
+		blocks := []page.Block{page.Text(b.Text), page.Text(explain.MemoryBudgetLine(b))}
 		if itemized {
 			blocks[1] = memoryTable(b)
 		}
@@ -25,9 +25,9 @@ func addMemory(d *page.Document, p *planfile.Plan, itemized bool) {
 }
 
 // addMemoryBreakdown adds a breakdown of the current cluster's memory use, by key pattern if the requirements have patterns.
-func addMemoryBreakdown(d *page.Document, p *Source) {
+func addMemoryBreakdown(d *page.Document, p *ReportInput) {
 	var blocks []page.Block
-	text, head, rows := explain.StoredAccount(p.RawRequirements)
+	text, head, rows := explain.MemoryBreakdownFromJSON(p.RawRequirements)
 	if text != "" {
 		blocks = append(blocks, page.Text(text))
 	}
@@ -47,15 +47,15 @@ func addMemoryBreakdown(d *page.Document, p *Source) {
 
 func memoryTable(b *planfile.MemoryBudget) *page.Table {
 	size := func(bytes float64) page.Cell {
-		return page.Cell{Text: explain.MiB(bytes), Raw: formatCSVNumber(&bytes)}
+		return page.Cell{Text: explain.FormatMiB(bytes), Raw: formatCSVNumber(&bytes)}
 	}
 	t := &page.Table{Name: "memory", Label: "Memory for each process", TextColumns: map[int]bool{2: true, 3: true},
 		Head: []string{"Use", "Memory", "Origin", "Basis"}}
 	for _, it := range b.Items {
 		t.AddRow(textCell(display.Capitalize(string(it.Use))), size(it.Bytes), textCell(string(it.Origin)), textCell(it.Text))
 	}
-	t.AddRow(textCell(b.Setting), size(b.Limit), textCell(""), textCell("data and spare"))
-	t.AddRow(textCell("Container limit"), size(b.Container), textCell(""), textCell("all uses"))
+	t.AddRow(textCell(b.Setting), size(b.DataLimit), textCell(""), textCell("data and spare"))
+	t.AddRow(textCell("Container limit"), size(b.ContainerLimit), textCell(""), textCell("all uses"))
 	return t
 }
 
@@ -67,38 +67,38 @@ func hitRatioBlocks(h *planfile.HitRatio) []page.Block {
 	t := &page.Table{Name: "hit-ratio", Label: "Hit ratio against memory", Head: []string{"Memory", "Hit ratio", "Starting empty"}}
 	for _, r := range explain.HitRatioRows(h) {
 		t.Rows = append(t.Rows, []page.Cell{{Text: display.Bytes(r.Bytes), Raw: formatCSVNumber(&r.Bytes), Note: r.Mark},
-			{Text: explain.RatioRange(r.HitPoint), Raw: formatCSVNumber(&r.Low)},
-			{Text: explain.Ratio(r.FromEmpty), Raw: formatCSVNumber(&r.FromEmpty)}})
+			{Text: explain.FormatHitRatioRange(r.HitPoint), Raw: formatCSVNumber(&r.Low)},
+			{Text: explain.FormatHitRatio(r.ColdStartRatio), Raw: formatCSVNumber(&r.ColdStartRatio)}})
 	}
-	return append([]page.Block{page.Text(h.Text), hitRatioFigure(h), t, page.Note(explain.HitRatioSource(h))}, noteBlocks(h.Notes...)...)
+	return append([]page.Block{page.Text(h.Text), hitRatioChart(h), t, page.Note(explain.HitRatioSource(h))}, noteBlocks(h.Notes...)...)
 }
 
-func hitRatioFigure(h *planfile.HitRatio) *page.Figure {
-	panel := chart.Panel{Unit: "hit ratio", Y: chart.Shares, MinYMax: 1, X: chart.Sizes, XUnit: "memory of all primaries", NameBands: true,
+func hitRatioChart(h *planfile.HitRatio) *page.Figure {
+	panel := chart.Panel{Unit: "hit ratio", Y: chart.UnitFraction, MinYMax: 1, X: chart.UnitBytes, XUnit: "memory of all primaries", ShowBandLabels: true,
 		To: h.Points[len(h.Points)-1].Bytes, Alt: "The hit ratio of an LRU cache against its memory."}
-	mark := func(bytes float64, ink *chart.Ink, label string) {
+	mark := func(bytes float64, ink *chart.ThemeColor, label string) {
 		panel.Bands = append(panel.Bands, chart.Band{From: bytes, To: bytes, Edge: ink, Label: label + ": " + display.Bytes(bytes)})
 		panel.To = max(panel.To, 1.1*bytes)
 	}
-	if h.Today != nil {
-		mark(h.Today.Bytes, &chart.Grey, "today")
+	if h.AtCurrentSize != nil {
+		mark(h.AtCurrentSize.Bytes, &chart.Grey, "today")
 	}
-	if h.Target != nil && h.Target.Planned > 0 {
-		mark(h.Target.Planned, &chart.Blue, "planned")
+	if h.Target != nil && h.Target.PlannedBytes > 0 {
+		mark(h.Target.PlannedBytes, &chart.Blue, "planned")
 	}
 	points := append(slices.Clone(h.Points), h.At(panel.To))
-	curve := chart.Series{Ink: chart.Blue, FillColor: chart.BlueWash}
+	curve := chart.Series{Color: chart.Blue, FillColor: chart.BlueTint}
 	for _, p := range points {
 		curve.Points = append(curve.Points, chart.Point{X: p.Bytes, Y: p.Low})
 		curve.Range = append(curve.Range, chart.Extent{X: p.Bytes, Low: p.Low, High: p.High})
 	}
-	if slices.ContainsFunc(points, func(p model.HitPoint) bool { return !p.Decided() }) {
+	if slices.ContainsFunc(points, func(p model.HitPoint) bool { return !p.IsConclusive() }) {
 		panel.Alt += " The shaded area holds the values that the trace is too short to rule out."
 	}
 	panel.Series = []chart.Series{curve}
 	if h.Target != nil {
-		panel.Series = append(panel.Series, chart.Series{Name: "target", Ink: chart.Grey, Dashed: true, AlwaysVisible: true,
+		panel.Series = append(panel.Series, chart.Series{Name: "target", Color: chart.Grey, Dashed: true, AlwaysVisible: true,
 			Points: []chart.Point{{Y: h.Target.Ratio}, {X: panel.To, Y: h.Target.Ratio}}})
 	}
-	return page.Draw("hit-ratio", panel.Alt, panel, chart.Wide)
+	return page.Draw("hit-ratio", panel.Alt, panel, chart.WideWidth)
 }

@@ -10,7 +10,8 @@ import (
 )
 
 func TestHitRatioChartMarksTodayAndThePlan(t *testing.T) {
-	h := &planfile.HitRatio{Today: &model.HitPoint{Bytes: 8 << 30}, Target: &planfile.HitRatioTarget{Ratio: 0.9, Planned: 3 << 30}}
+	h := &planfile.HitRatio{AtCurrentSize: &model.HitPoint{Bytes: 8 << 30},
+		Target: &planfile.HitRatioTarget{Ratio: 0.9, PlannedBytes: 3 << 30}}
 	h.Points = []model.HitPoint{{Bytes: 1 << 20}, {Bytes: 1 << 30, Low: 0.8, High: 0.8}, {Bytes: 4 << 30, Low: 0.93, High: 0.99}}
 	f := hitRatioBlocks(h)[1].(*page.Figure)
 	for _, want := range []string{"today: 8 GiB", "planned: 3 GiB", "target", "too short"} {
@@ -18,13 +19,13 @@ func TestHitRatioChartMarksTodayAndThePlan(t *testing.T) {
 			t.Errorf("the chart lacks %q", want)
 		}
 	}
-	if flaws := append(f.Wide.Flaws(), f.Narrow.Flaws()...); len(flaws) > 0 || f.Wide.Frame.To < h.Today.Bytes {
+	if flaws := append(f.Wide.LayoutProblems(), f.Narrow.LayoutProblems()...); len(flaws) > 0 || f.Wide.Frame.To < h.AtCurrentSize.Bytes {
 		t.Errorf("the axis ends at %v; flaws: %v", f.Wide.Frame.To, flaws)
 	}
 }
 
 func TestMemoryTableEndsWithBothLimits(t *testing.T) {
-	b := &planfile.MemoryBudget{Setting: "maxmemory", Limit: 2 << 30, Container: 3 << 30,
+	b := &planfile.MemoryBudget{Setting: "maxmemory", DataLimit: 2 << 30, ContainerLimit: 3 << 30,
 		Items: []planfile.MemoryItem{{Use: planfile.UseData, Bytes: 2 << 30}, {Use: planfile.UseFork, Bytes: 1 << 30}}}
 	var got []string
 	for _, row := range memoryTable(b).Rows {

@@ -38,10 +38,10 @@ func TestTheReportOpensWithTheAnswerTheOptionsAndTheCurves(t *testing.T) {
 		t.Errorf("the report starts with %v, want %v", got, want)
 	}
 	for _, name := range []string{"curves", "throughput"} {
-		reporttest.Contains(t, strings.Join(reporttest.Chart(reporttest.Figure(t, d, name)), "\n"), "memory: ", "local flash: ", "network disk: ")
+		reporttest.Contains(t, strings.Join(reporttest.ChartLines(reporttest.Figure(t, d, name)), "\n"), "memory: ", "local flash: ", "network disk: ")
 	}
 	var digest strings.Builder
-	if err := page.Terminal(&digest, d, false); err != nil {
+	if err := page.WriteTerminal(&digest, d, false); err != nil {
 		t.Fatal(err)
 	}
 	reporttest.Contains(t, digest.String(), "Verification: the tests passed", "Still an estimate: the capacity")
@@ -68,10 +68,10 @@ func TestAStoredPlanListsEachPurchaseOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	var got []string
-	for _, row := range answerTable(p.Options).Rows {
+	for _, row := range recommendationTable(p.Options).Rows {
 		got = append(got, row[0].Text)
 	}
-	reporttest.Lines(t, "options", got, "Headroom on local flash", "on file", "on file:/a")
+	reporttest.EqualLines(t, "options", got, "Headroom on local flash", "on file", "on file:/a")
 }
 
 func TestEveryWarningAppearsOnce(t *testing.T) {
@@ -79,10 +79,10 @@ func TestEveryWarningAppearsOnce(t *testing.T) {
 		p := disturbedSizing(t)
 		p.Verification = &planfile.Verification{Outcome: planfile.Refuted, Text: "the CPU is too slow", Checks: []planfile.Check{{Name: "CPU"}}}
 		p.Warnings = planfile.Notes("", "an odd input")
-		p.Sizing.Options = []planfile.Option{{Device: "file:/mnt/0", Type: "big", Nodes: 7}} // it missed the latency target
+		p.Sizing.Options = []planfile.SizingOption{{Device: "file:/mnt/0", Type: "big", Nodes: 7}} // it missed the latency target
 		p.Sizing.Rank()
 		if !feasible {
-			p.Answer = nil
+			p.RecommendedIndex = nil
 		}
 		_, md := render(t, p)
 		warnings := evidenceVerdicts(p)

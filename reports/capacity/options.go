@@ -60,13 +60,13 @@ func optionChart(name, caption string, list []option, width float64) *page.Figur
 	}
 	priced := slices.ContainsFunc(list, func(o option) bool { return o.usdPerMonth != nil })
 	mixed := slices.ContainsFunc(list, func(o option) bool { return o.provider != list[0].provider })
-	r := chart.Rows{Unit: "servers", X: chart.Wholes, Alt: caption, Pitch: rowHeight(len(list), width),
-		Legend: []chart.Swatch{{Name: "recommended", Ink: chart.Blue}, {Name: "alternative", Ink: chart.Heats[2]}}}
+	r := chart.RowChart{Unit: "servers", X: chart.UnitInteger, Alt: caption, MinRowHeight: rowHeight(len(list), width),
+		Legend: []chart.Swatch{{Name: "recommended", Color: chart.Blue}, {Name: "alternative", Color: chart.HeatMapColors[2]}}}
 	if priced {
-		r.Unit, r.X = "cost per month", chart.Dollars
+		r.Unit, r.X = "cost per month", chart.UnitDollars
 	}
 	for _, o := range list {
-		row, ink := chart.Row{Label: o.label, Text: formatServers(o.nodes)}, chart.Heats[2]
+		row, ink := chart.Row{Label: o.label, Text: formatServers(o.nodes)}, chart.HeatMapColors[2]
 		if mixed {
 			row.Label = joinNonEmpty(": ", o.provider, o.label)
 		}
@@ -76,11 +76,11 @@ func optionChart(name, caption string, list []option, width float64) *page.Figur
 		switch {
 		case o.usdPerMonth != nil:
 			row.Text += ", " + formatDollars(o.usdPerMonth)
-			row.Bars = []chart.Bar{{To: *o.usdPerMonth, Ink: ink}}
+			row.Bars = []chart.Bar{{To: *o.usdPerMonth, Color: ink}}
 		case priced:
 			row.Text += ", no price"
 		default:
-			row.Bars = []chart.Bar{{To: float64(o.nodes), Ink: ink}}
+			row.Bars = []chart.Bar{{To: float64(o.nodes), Color: ink}}
 		}
 		r.Rows = append(r.Rows, row)
 	}
@@ -89,15 +89,15 @@ func optionChart(name, caption string, list []option, width float64) *page.Figur
 
 // rowHeight returns a row height with which a half-width chart of n rows fills its card.
 func rowHeight(n int, width float64) float64 {
-	if width > chart.Half {
+	if width > chart.HalfWidth {
 		return 0
 	}
 	return min(216/float64(n), 56)
 }
 
-// optionFigure returns the summary's main chart and its title. It compares the stores if there
+// summaryChart returns the summary's main chart and its title. It compares the stores if there
 // are several, and otherwise the machine types.
-func optionFigure(p *Source) (title string, f *page.Figure) {
+func summaryChart(p *ReportInput) (title string, f *page.Figure) {
 	list, title := storeOptions(p.stores()), "Servers and cost by store"
 	caption := "The smallest clusters that meet the requirements. RF is the replication factor."
 	if len(list) < 2 {
@@ -106,18 +106,18 @@ func optionFigure(p *Source) (title string, f *page.Figure) {
 			caption += " At nearly equal cost, the plan prefers fewer servers, a measured type and a newer processor."
 		}
 	}
-	return title, optionChart("options", caption, shortlistOptions(list, maxSummaryRows), chart.Half)
+	return title, optionChart("options", caption, shortlistOptions(list, maxSummaryRows), chart.HalfWidth)
 }
 
 // machineOptions returns the cheapest feasible layout of each machine type.
-func machineOptions(p *Source) (list []option) {
+func machineOptions(p *ReportInput) (list []option) {
 	seen := map[string]bool{}
 	if b := p.Best(); b != nil {
 		seen[b.Type] = true
 	}
 	sites := p.readRequirements().sites()
 	for i, c := range p.Candidates {
-		chosen := p.Answer != nil && *p.Answer == i
+		chosen := p.RecommendedIndex != nil && *p.RecommendedIndex == i
 		if !c.Feasible || seen[c.Type] && !chosen {
 			continue
 		}
@@ -134,16 +134,16 @@ func machineOptions(p *Source) (list []option) {
 // maxChartRows limits the rows of a full-width chart. Tables may have more rows.
 const maxChartRows = 12
 
-func machineFigure(p *Source) *page.Figure {
+func machineChart(p *ReportInput) *page.Figure {
 	return optionChart("cost", "The cheapest cluster of each server type that meets the requirements.",
-		shortlistOptions(machineOptions(p), maxChartRows), chart.Wide)
+		shortlistOptions(machineOptions(p), maxChartRows), chart.WideWidth)
 }
 
-func tradeOffFigure(p *Source) *page.Figure {
+func tradeOffChart(p *ReportInput) *page.Figure {
 	var list []option
 	sites := p.readRequirements().sites()
 	for _, t := range p.TradeOffs {
-		o := option{label: fmt.Sprintf("Survives %s, RF %d", explain.Reword(t.Tolerates), t.Copies), nodes: t.Nodes * sites, recommended: t.Chosen}
+		o := option{label: fmt.Sprintf("Survives %s, RF %d", explain.Reword(t.ToleranceText), t.Copies), nodes: t.Nodes * sites, recommended: t.Chosen}
 		if t.Racks > 1 && t.FailRacks == 0 {
 			o.label += fmt.Sprintf(", %d zones", t.Racks)
 		}
@@ -154,18 +154,18 @@ func tradeOffFigure(p *Source) *page.Figure {
 			list = append(list, o)
 		}
 	}
-	return optionChart("redundancy", "The smallest cluster of "+p.Best().Type+" for each level of redundancy.", list, chart.Wide)
+	return optionChart("redundancy", "The smallest cluster of "+p.Best().Type+" for each level of redundancy.", list, chart.WideWidth)
 }
 
 // remedyTable lists the changes that would make infeasible requirements feasible.
-func remedyTable(p *Source) *page.Table {
+func remedyTable(p *ReportInput) *page.Table {
 	if len(p.Remedies) == 0 {
 		return nil
 	}
 	t := &page.Table{Name: "remedies", Label: "Changes that make the requirements feasible",
 		Head: []string{"Change to the requirements", "Cluster", "Per month"}, TextColumns: map[int]bool{1: true}}
 	for _, r := range p.Remedies {
-		t.AddRow(keyCell(strings.Join(append([]string{r.Set}, r.Also...), ", ")), textCell(formatCluster(r.Nodes, r.Type)),
+		t.AddRow(keyCell(strings.Join(append([]string{r.Override}, r.ExtraOverrides...), ", ")), textCell(formatCluster(r.Nodes, r.Type)),
 			dollarCell(cmp.Or(r.USDPerMonth, hourlyToMonthly(r.USDPerHour))))
 	}
 	return t

@@ -27,7 +27,7 @@ type requirementsView struct {
 	Redundancy struct {
 		Sites medianValue `json:"sites"`
 	} `json:"redundancy"`
-	Catalog struct{ Price catalog.Price } `json:"catalog"`
+	Catalog struct{ Price catalog.PriceType } `json:"catalog"`
 }
 
 // medianValue is a value in the requirements, or the median of a range. It is zero if unreadable.
@@ -46,7 +46,7 @@ func (n *medianValue) UnmarshalJSON(b []byte) error {
 }
 
 // readRequirements reads the requirements. Values that it cannot read stay zero and are not shown.
-func (p *Source) readRequirements() *requirementsView {
+func (p *ReportInput) readRequirements() *requirementsView {
 	n := &requirementsView{}
 	_ = json.Unmarshal(p.RawRequirements, n)
 	return n
@@ -63,9 +63,9 @@ func (n *requirementsView) describeLoad(c *planfile.Candidate) string {
 	}
 	text := "records " + n.describeStorage(c)
 	if records > 0 {
-		text = display.Amount(float64(records)) + " " + text
+		text = display.LargeCount(float64(records)) + " " + text
 	}
-	rate, peak := display.Amount(float64(ops)), display.Amount(n.peakRate())
+	rate, peak := display.LargeCount(float64(ops)), display.LargeCount(n.peakRate())
 	if ops >= 1 {
 		text += " and " + rate + " operations per second"
 	}

@@ -15,12 +15,12 @@ const maxSizingLines = 32
 
 // SizingOutput returns the output of `headroom-planner size`: the short answer, the result of the verification, and
 // the measurements. detail.Verbose adds the test conditions, all clusters and the evidence of the verification.
-func SizingOutput(p *planfile.Plan, detail Detail) *page.Document {
+func SizingOutput(p *planfile.Plan, detail OptionalSections) *page.Document {
 	d, s := &page.Document{}, p.Sizing
 	if len(p.Options) > 0 {
-		addAnswer(d, newSource(p))
+		addRecommendation(d, newReportInput(p))
 	} else {
-		addText(d, answerHeading(newSource(p)), "No option meets the requirements.")
+		addText(d, workloadHeading(newReportInput(p)), "No option meets the requirements.")
 	}
 	addText(d, slices.Concat(sizingAlerts(s), describeInfeasibleDevices(s))...)
 	var verdict []string
@@ -42,7 +42,7 @@ func SizingOutput(p *planfile.Plan, detail Detail) *page.Document {
 	// If the output is too long, the notes of the table are omitted first, and then the end of the verdict.
 	withoutTable := countLines(d)
 	narrow := narrowMeasuredTable(s)
-	d.Place(page.Bare, "measured", "", narrow)
+	d.AddWithLayout(page.NoCard, "measured", "", narrow)
 	if countLines(d) > maxSizingLines {
 		t.Notes = page.NotesHidden
 		*narrow = *t
@@ -50,7 +50,7 @@ func SizingOutput(p *planfile.Plan, detail Detail) *page.Document {
 	tableLines := countLines(d) - withoutTable
 	d.Sections = answer
 	addTextWithinLimit(d, maxSizingLines-tableLines, verdict)
-	d.Place(page.Bare, "measured", "", narrow)
+	d.AddWithLayout(page.NoCard, "measured", "", narrow)
 	return d
 }
 
@@ -66,11 +66,11 @@ func addSizingDetails(d *page.Document, p *planfile.Plan) {
 				results = append(results, display.Capitalize(k.Name)+": "+k.Text+".")
 			}
 		}
-		for _, t := range v.Trials {
-			results = append(results, "Failure test: "+t.Why+".")
+		for _, t := range v.FailureTests {
+			results = append(results, "Failure test: "+t.Reason+".")
 		}
 	}
-	for _, text := range explain.Unevaluated(p.Unevaluated) {
+	for _, text := range explain.UnevaluatedTargetTexts(p.UnevaluatedTargets) {
 		results = append(results, "Not evaluated: "+text)
 	}
 	d.Add("verification", "Verification", results)
@@ -78,11 +78,11 @@ func addSizingDetails(d *page.Document, p *planfile.Plan) {
 
 // sizingAlerts lists the reasons to doubt the recommendation of a sizing. s may be nil.
 func sizingAlerts(s *planfile.Sizing) (list []string) {
-	if s != nil && s.Recommended != nil && s.Missed() {
+	if s != nil && s.Recommended != nil && s.AllOptionsFail() {
 		list = append(list, missedTargetsText)
 	}
-	if s.InDoubt() {
-		list = append(list, "DISTURBED: "+explain.Disturbance(s))
+	if s.DisturbanceMatters() {
+		list = append(list, "DISTURBED: "+explain.DisturbanceText(s))
 	}
 	for i := 0; s != nil && i < len(s.Notes); i++ {
 		if s.Notes[i].Code == planfile.CodeStringsOnly {
@@ -97,7 +97,7 @@ func describeInfeasibleDevices(s *planfile.Sizing) []string {
 	var names []string
 	reason := ""
 	for _, o := range s.Options {
-		if slices.ContainsFunc(s.Options, func(other planfile.Option) bool { return other.Device == o.Device && other.Nodes > 0 }) {
+		if slices.ContainsFunc(s.Options, func(other planfile.SizingOption) bool { return other.Device == o.Device && other.Nodes > 0 }) {
 			continue
 		}
 		if len(names) == 0 {
@@ -113,12 +113,12 @@ func describeInfeasibleDevices(s *planfile.Sizing) []string {
 
 // StoreSizingOutput returns the output of `headroom-planner size --store`: the short answer, and the verification and
 // the failure test of each store. plans has the plan of each store. detail.Verbose adds guarantees and measurements.
-func StoreSizingOutput(c *planfile.StoreComparison, plans []*planfile.Plan, detail Detail) *page.Document {
+func StoreSizingOutput(c *planfile.StoreComparison, plans []*planfile.Plan, detail OptionalSections) *page.Document {
 	d, rows := &page.Document{}, newStoreRows(c, plans)
 	if c.Recommended == nil {
 		addText(d, "No store meets the requirements.")
 	} else {
-		addAnswer(d, newSource(withComparisonOptions(plans[*c.Recommended], c)))
+		addRecommendation(d, newReportInput(withComparisonOptions(plans[*c.Recommended], c)))
 	}
 	if detail.Verbose {
 		addStoreSizingDetails(d, c, rows)
@@ -128,9 +128,9 @@ func StoreSizingOutput(c *planfile.StoreComparison, plans []*planfile.Plan, deta
 		for i := range run {
 			run[i].whyNotChecked = "" // listed below the table instead
 		}
-		t := storeTable(run).Columns("Store", "Verification", "Failure test at", "Read p99", "Write p99", "Failover time",
+		t := storeTable(run).SelectColumns("Store", "Verification", "Failure test at", "Read p99", "Write p99", "Failover time",
 			"Failed operations", "Acknowledged writes lost").Transposed()
-		d.Place(page.Bare, "stores", "", t)
+		d.AddWithLayout(page.NoCard, "stores", "", t)
 	}
 	addTextWithinLimit(d, maxSizingLines, storeCaveats(rows))
 	return d
@@ -191,9 +191,9 @@ func addStoreSizingDetails(d *page.Document, c *planfile.StoreComparison, rows [
 		}
 		r.whyNotChecked = "" // listed below the table instead
 	}
-	d.Place(page.Bare, "stores", "", storeTable(rows).Without("CPU costs").Transposed())
-	d.Place(page.Bare, "results", "", results)
-	addText(d, c.Today...)
+	d.AddWithLayout(page.NoCard, "stores", "", storeTable(rows).WithoutColumns("CPU costs").Transposed())
+	d.AddWithLayout(page.NoCard, "results", "", results)
+	addText(d, c.CurrentHeadroomText...)
 	for _, r := range rows {
 		if r.plan.Sizing != nil {
 			addText(d, strings.ToUpper(r.title))

@@ -17,7 +17,7 @@ func optionOf(machine string, servers int) *planfile.PlanOption {
 }
 
 // disturbedSizing returns a verified plan of 7 servers with full tables of options and device types.
-func disturbedSizing(t *testing.T) *Source {
+func disturbedSizing(t *testing.T) *ReportInput {
 	p := load(t)
 	p.Verification = &planfile.Verification{Outcome: planfile.Consistent}
 	p.Sizing = &planfile.Sizing{Rig: &planfile.Rig{}, Disturbed: true,
@@ -36,8 +36,8 @@ func TestADisturbanceRaisesTheAlarmOnlyIfTheAnswerMoves(t *testing.T) {
 	p, seven := disturbedSizing(t), optionOf("big", 7)
 	f := func(planned, best, worst *planfile.PlanOption, want string) {
 		t.Helper()
-		p.Sizing.Range = planfile.NewAnswerRange(planned, best, worst)
-		text := strings.Join(strings.Fields(plainText(t, SizingOutput(p.Plan, Detail{}))), " ")
+		p.Sizing.RecommendationRange = planfile.NewRecommendationRange(planned, best, worst)
+		text := strings.Join(strings.Fields(plainText(t, SizingOutput(p.Plan, OptionalSections{}))), " ")
 		html, _ := render(t, p)
 		if alarm := want != ""; strings.Contains(text, "DISTURBED") != alarm || strings.Contains(html, "Disturbed") != alarm {
 			t.Errorf("want an alarm in the terminal and the report: %v\n%s", alarm, text)
@@ -58,7 +58,7 @@ func TestADisturbanceRaisesTheAlarmOnlyIfTheAnswerMoves(t *testing.T) {
 func TestSizeSaysBrieflyWhichCommandsItMeasured(t *testing.T) {
 	p := disturbedSizing(t)
 	p.Sizing.Notes = []planfile.Note{{Text: "A detail."}, {Code: planfile.CodeStringsOnly, Text: "Only GET."}}
-	if text := plainText(t, SizingOutput(p.Plan, Detail{})); !strings.Contains(text, "Only GET.") || strings.Contains(text, "A detail.") {
+	if text := plainText(t, SizingOutput(p.Plan, OptionalSections{})); !strings.Contains(text, "Only GET.") || strings.Contains(text, "A detail.") {
 		t.Errorf("want only the note about the commands:\n%s", text)
 	}
 }
@@ -68,10 +68,12 @@ func TestSizePrintsTheAnswerFirstAndFitsOnAScreen(t *testing.T) {
 	c := &planfile.StoreComparison{Recommended: new(0), Options: p.Options}
 	var plans []*planfile.Plan
 	for _, name := range []string{"headroom", "valkey", "redis", "aerospike", "memcached"} {
-		c.Stores = append(c.Stores, planfile.StoreResult{Store: name, Servers: 7, Outcome: planfile.NotChecked, Kill: &planfile.KillTest{}})
+		c.Stores = append(c.Stores, planfile.StoreResult{Store: name, Servers: 7, Outcome: planfile.NotChecked,
+			KillTest: &planfile.KillTest{}})
 		plans = append(plans, p)
 	}
-	for _, text := range []string{plainText(t, SizingOutput(p, Detail{})), plainText(t, StoreSizingOutput(c, plans, Detail{}))} {
+	for _, text := range []string{plainText(t, SizingOutput(p, OptionalSections{})),
+		plainText(t, StoreSizingOutput(c, plans, OptionalSections{}))} {
 		lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 		if t.Log("\n" + text); len(lines) > 32 {
 			t.Errorf("%d lines, want at most 32 before the names of the files", len(lines))
@@ -86,10 +88,10 @@ func TestEveryMeasuredValueIsShownButNoneFromMemory(t *testing.T) {
 	c.Summary.OpsPerSecPerCore.FromMemory = true
 	c.Summary.P99US = &result.Estimate{Value: 9800, Low: 249, High: 387_000}
 	c.Points[0].P99 = c.Summary.P99US
-	c.Summary.MachineP99US = &result.Estimate{Value: 123, Low: 100, High: 150}
+	c.Summary.EchoServerP99US = &result.Estimate{Value: 123, Low: 100, High: 150}
 	p.Sizing.Curves[0] = c
 	html, md := render(t, p)
-	for _, text := range []string{html, md, plainText(t, SizingOutput(p.Plan, Detail{}))} {
+	for _, text := range []string{html, md, plainText(t, SizingOutput(p.Plan, OptionalSections{}))} {
 		wantAll(t, text, "not measured", "9.8", "123 ")
 		if strings.Contains(text, "43,200") {
 			t.Errorf("the throughput of memory is shown as that of a device:\n%.3000s", text)
@@ -106,7 +108,7 @@ func TestOptionsOnMeasuredDevicesTakeOneLineEach(t *testing.T) {
 		return o
 	}
 	options := []planfile.PlanOption{option("network disk", "aws", "i8g.xlarge"), option("local flash", "gcp", "z3-highmem-8-highlssd")}
-	text := narrowAnswerTable(options).String()
+	text := narrowRecommendationTable(options).String()
 	if lines := strings.Count(text, "\n") + 1; lines != 3 {
 		t.Errorf("the header and two options take %d lines:\n%s", lines, text)
 	}
@@ -119,7 +121,7 @@ func TestSizeShortensALongVerdict(t *testing.T) {
 		p.Verification.Checks = append(p.Verification.Checks,
 			planfile.Check{Name: fmt.Sprint("a resource with the number ", i), Verdict: planfile.Confirmed})
 	}
-	d := SizingOutput(p.Plan, Detail{})
+	d := SizingOutput(p.Plan, OptionalSections{})
 	text := plainText(t, d)
 	if n := countLines(d); n > maxSizingLines {
 		t.Errorf("%d lines, want at most %d:\n%s", n, maxSizingLines, text)
@@ -131,9 +133,9 @@ func TestWideIntervalsFitOneLine(t *testing.T) {
 	c := curveOf("emulated:cloud-network", 30_000, "")
 	c.Device = &result.Device{Class: "network", Profile: "cloud-network"}
 	wide := &result.Estimate{Value: 1760, Low: 635, High: 4880}
-	c.Summary.P50US, c.Summary.P99US, c.Summary.MachineP99US = wide, wide, wide
+	c.Summary.P50US, c.Summary.P99US, c.Summary.EchoServerP99US = wide, wide, wide
 	c.Summary.OpsPerSecPerCore = result.Estimate{Value: 30_000, Low: 19_500, High: 46_100}
-	text := plainText(t, SizingOutput(&planfile.Plan{Sizing: &planfile.Sizing{Curves: []result.Curve{c}}}, Detail{}))
+	text := plainText(t, SizingOutput(&planfile.Plan{Sizing: &planfile.Sizing{Curves: []result.Curve{c}}}, OptionalSections{}))
 	if strings.Count(text, "635 us–4.88 ms") != 3 || !strings.Contains(text, "emulated      19,500–46,100") {
 		t.Errorf("want the origin below the device type, and whole intervals:\n%s", text)
 	}

@@ -17,8 +17,8 @@ import (
 // narrowClusterTable.
 func addClusterOptions(d *page.Document, s *planfile.Sizing, t *page.Table) {
 	title := "What to buy"
-	if i := slices.IndexFunc(s.Options, func(o planfile.Option) bool { return o.Coverage != nil }); i >= 0 {
-		title += " for " + display.Thousands(s.Options[i].Coverage.LoadOpsPerSec) + " operations/s" // the same in all options
+	if i := slices.IndexFunc(s.Options, func(o planfile.SizingOption) bool { return o.CapacityAfterFailure != nil }); i >= 0 {
+		title += " for " + display.Thousands(s.Options[i].CapacityAfterFailure.LoadOpsPerSec) + " operations/s" // the same in all options
 	}
 	d.Add("devices", title, append([]page.Block{t}, noteBlocks(clusterTableNotes(s)...)...)...)
 }
@@ -33,7 +33,7 @@ func clusterTable(p *planfile.Plan) *page.Table {
 	t := &page.Table{Name: "clusters", Label: "What to buy", Notes: page.NotesBelow,
 		Head:        []string{"Servers", "Records on", "RF", "Per month", "Ops/s after a failure", "Load", "Bottleneck", "Origin"},
 		TextColumns: map[int]bool{1: true, 6: true, 7: true}, Units: map[int]string{3: "USD"}}
-	for _, i := range s.Distinct() {
+	for _, i := range s.DistinctClusters() {
 		o := &s.Options[i]
 		name := page.Cell{Text: formatCluster(o.Nodes, o.Type), Note: joinNonEmpty(", ", providerOf(p, o.Type), recommendedMark(s, i))}
 		price := textCell("no price")
@@ -42,7 +42,7 @@ func clusterTable(p *planfile.Plan) *page.Table {
 		}
 		capacity := page.Cell{Text: page.Missing, Faint: true}
 		load := capacity
-		if c := o.Coverage; c != nil {
+		if c := o.CapacityAfterFailure; c != nil {
 			factors, product := capacityAfterFailure(c)
 			capacity = page.Cell{Text: factors + " = " + display.Thousands(product), Raw: formatCSVNumber(&product)}
 			if c.VCPU > 0 {
@@ -66,14 +66,14 @@ func clusterTable(p *planfile.Plan) *page.Table {
 // narrowClusterTable shortens clusterTable to the width of a terminal.
 func narrowClusterTable(p *planfile.Plan) *page.Table {
 	t, s := clusterTable(p), p.Sizing
-	for row, i := range s.Distinct() {
+	for row, i := range s.DistinctClusters() {
 		t.Rows[row][serversColumn].Note = recommendedMark(s, i)
-		if c := s.Options[i].Coverage; c != nil {
+		if c := s.Options[i].CapacityAfterFailure; c != nil {
 			factors, product := capacityAfterFailure(c)
 			t.Rows[row][capacityColumn] = page.Cell{Text: factors, Note: "= " + display.Thousands(product)}
 		}
 	}
-	return t.Without("Load")
+	return t.WithoutColumns("Load")
 }
 
 func recommendedMark(s *planfile.Sizing, option int) string {
@@ -85,7 +85,7 @@ func recommendedMark(s *planfile.Sizing, option int) string {
 
 // capacityAfterFailure multiplies the number of servers that survive a failure by the operations per second of
 // each. It returns the two factors as text, and their product.
-func capacityAfterFailure(c *planfile.Coverage) (factors string, product float64) {
+func capacityAfterFailure(c *planfile.CapacityAfterFailure) (factors string, product float64) {
 	return fmt.Sprintf("%d × %s", c.Servers, display.Thousands(c.OpsPerSecPerServer)), float64(c.Servers) * c.OpsPerSecPerServer
 }
 
@@ -95,7 +95,7 @@ func deviceCell(s *planfile.Sizing, label string) page.Cell {
 }
 
 // storageCell says where an option keeps its records. The cell's note gives any caveat about the device's rates.
-func storageCell(s *planfile.Sizing, o *planfile.Option) page.Cell {
+func storageCell(s *planfile.Sizing, o *planfile.SizingOption) page.Cell {
 	c := textCell(storageOf(s, o))
 	switch {
 	case o.TooSlow():
@@ -117,12 +117,12 @@ func optionTable(s *planfile.Sizing) *page.Table {
 		TextColumns: map[int]bool{4: true, 5: true, 9: true}, CSVHead: map[string]string{"Server type": "Machine"},
 		Head: []string{"Device type", "Throughput per node (ops/s)", "Latency p50", "Latency p99", "Server type", "Bottleneck",
 			"RF", "Servers", "Cost per month", "Origin"}}
-	key := func(o planfile.Option) option {
+	key := func(o planfile.SizingOption) option {
 		return option{nodes: cmp.Or(o.Nodes, math.MaxInt), usdPerMonth: o.USDPerMonth}
 	}
-	byCost := func(a, b planfile.Option) int { return compareByCost(key(a), key(b)) }
+	byCost := func(a, b planfile.SizingOption) int { return compareByCost(key(a), key(b)) }
 	for _, o := range slices.SortedStableFunc(slices.Values(s.Options), byCost) {
-		row := page.Plain(o.Device, "target missed", "", "", o.Type, o.Bottleneck, strconv.Itoa(o.Copies), "none", "", string(o.Origin))
+		row := page.TextCells(o.Device, "target missed", "", "", o.Type, o.Bottleneck, strconv.Itoa(o.Copies), "none", "", string(o.Origin))
 		row[0] = deviceCell(s, o.Device)
 		if at := o.Measured; at != nil {
 			row[1] = page.Cell{Text: display.Thousands(at.OpsPerSec), Raw: formatCSVNumber(&at.OpsPerSec)}
@@ -148,12 +148,12 @@ func optionTable(s *planfile.Sizing) *page.Table {
 }
 
 // usesCatalogDevices reports whether an option keeps its records on the devices of a catalog machine.
-func usesCatalogDevices(s *planfile.Sizing, o *planfile.Option) bool {
+func usesCatalogDevices(s *planfile.Sizing, o *planfile.SizingOption) bool {
 	return s.Rig != nil && o.Flash && o.Type != planfile.MeasuredType
 }
 
 // storageOf says where the servers of an option keep their records.
-func storageOf(s *planfile.Sizing, o *planfile.Option) string {
+func storageOf(s *planfile.Sizing, o *planfile.SizingOption) string {
 	switch {
 	case s.Rig == nil || o.Flash && o.Type == planfile.MeasuredType:
 		return s.DeviceName(o.Device)
@@ -174,7 +174,7 @@ func clusterTableNotes(s *planfile.Sizing) []string {
 		lines = append(lines, "Ops/s after a failure is the servers that remain, times the predicted load that each can serve within the utilization limits "+
 			"and targets, with the required probability. It comes from the measured CPU costs and device limits, scaled to the server type.")
 	}
-	if slices.ContainsFunc(s.Distinct(), func(i int) bool { return usesCatalogDevices(s, &s.Options[i]) }) {
+	if slices.ContainsFunc(s.DistinctClusters(), func(i int) bool { return usesCatalogDevices(s, &s.Options[i]) }) {
 		lines = append(lines, "A catalog server comes with the provider's devices, which its price includes. Those marked ≤ are planned as no faster than the measured device.")
 	}
 	for _, o := range s.Options {

@@ -10,8 +10,8 @@ import (
 	"headroom/reports/page"
 )
 
-// Source holds the input of a report: a plan and, optionally, the comparison of stores that recommends the plan.
-type Source struct {
+// ReportInput holds the input of a report: a plan and, optionally, the comparison of stores that recommends the plan.
+type ReportInput struct {
 	planfile.File
 	comparison *planfile.StoreComparison // nil for a single plan
 	storePlans map[int]*planfile.Plan    // the readable plans of the compared stores, by index
@@ -28,7 +28,7 @@ func Open(path string) (*page.Document, error) {
 }
 
 // Load reads a plan file, or a comparison of stores with their plans.
-func Load(path string) (*Source, error) {
+func Load(path string) (*ReportInput, error) {
 	if planfile.IsComparison(path) {
 		return loadComparison(path)
 	}
@@ -37,7 +37,7 @@ func Load(path string) (*Source, error) {
 		return nil, err
 	}
 	f.Options = mergeDeviceRows(f.Options)
-	return &Source{File: *f}, nil
+	return &ReportInput{File: *f}, nil
 }
 
 // mergeDeviceRows removes each option that has the same kind and machines as an earlier option, but another device
@@ -54,12 +54,12 @@ func mergeDeviceRows(options []planfile.PlanOption) (list []planfile.PlanOption)
 	return list
 }
 
-func loadComparison(path string) (*Source, error) {
+func loadComparison(path string) (*ReportInput, error) {
 	c, err := planfile.ReadComparison(path)
 	if err != nil {
 		return nil, err
 	}
-	p := &Source{comparison: c, storePlans: map[int]*planfile.Plan{}}
+	p := &ReportInput{comparison: c, storePlans: map[int]*planfile.Plan{}}
 	for i := range c.Stores {
 		f, err := readStorePlan(path, &c.Stores[i])
 		if c.Recommended != nil && *c.Recommended == i {
@@ -88,15 +88,15 @@ func readStorePlan(comparison string, s *planfile.StoreResult) (*planfile.File, 
 	return planfile.ReadFile(path)
 }
 
-// newSource returns a Source for a plan that was not read from a file.
-func newSource(p *planfile.Plan) *Source {
+// newReportInput returns a ReportInput for a plan that was not read from a file.
+func newReportInput(p *planfile.Plan) *ReportInput {
 	raw, _ := json.Marshal(p.Requirements) // if this fails, the document only omits the description of the load
-	return &Source{File: planfile.File{Plan: p, RawRequirements: raw}}
+	return &ReportInput{File: planfile.File{Plan: p, RawRequirements: raw}}
 }
 
 // newStoreRows returns a row for each store of a comparison. plans[i] is the plan of c.Stores[i].
 func newStoreRows(c *planfile.StoreComparison, plans []*planfile.Plan) []storeRow {
-	p := Source{comparison: c, storePlans: maps.Collect(slices.All(plans))}
+	p := ReportInput{comparison: c, storePlans: maps.Collect(slices.All(plans))}
 	return p.stores()
 }
 

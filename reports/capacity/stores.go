@@ -47,7 +47,7 @@ func withOrigin(c page.Cell, origin string) page.Cell {
 }
 
 // stores returns the compared stores, or nil if the plan is about one store only.
-func (p *Source) stores() (rows []storeRow) {
+func (p *ReportInput) stores() (rows []storeRow) {
 	c := p.comparison
 	if c == nil {
 		return nil
@@ -69,10 +69,10 @@ func newStoreRow(s *planfile.StoreResult, p *planfile.Plan) storeRow {
 		r.whyNotChecked = explain.WhyNotChecked(p.Verification)
 	case s.Outcome == planfile.NotChecked:
 		r.whyNotChecked = s.OutcomeText
-	case s.Outcome == planfile.Consistent && len(s.Extrapolated) > 0:
+	case s.Outcome == planfile.Consistent && len(s.UnconfirmedReasons) > 0:
 		r.whyNotChecked = "the capacity is an estimate"
 	}
-	if k := s.Kill; k != nil {
+	if k := s.KillTest; k != nil {
 		r.readP99 = optionalCell(k.ReadP99US, formatLatency(k.ReadP99US))
 		r.writeP99 = optionalCell(k.WriteP99US, formatLatency(k.WriteP99US))
 		r.failover = optionalCell(k.FailoverMS, formatMillis(k.FailoverMS))
@@ -91,8 +91,8 @@ func newStoreRow(s *planfile.StoreResult, p *planfile.Plan) storeRow {
 			r.readP99 = optionalCell(scaleOptional(healthy.P99, 1e3), formatMillis(healthy.P99))
 			r.writeP99 = optionalCell(scaleOptional(healthy.WriteP99, 1e3), formatMillis(healthy.WriteP99))
 		}
-		if p.Basis != nil && p.Basis.Model != nil {
-			seconds := new(r.machineFailover(p.Basis.Model.Failover.P50))
+		if p.VerificationBasis != nil && p.VerificationBasis.Model != nil {
+			seconds := new(r.machineFailover(p.VerificationBasis.Model.Failover.P50))
 			r.failover = optionalCell(scaleOptional(seconds, 1e3), formatDuration(seconds))
 		}
 	}
@@ -105,7 +105,7 @@ func (r *storeRow) machineFailover(seconds float64) float64 {
 	if err != nil { // the file may come from a later release that knows more stores
 		return seconds
 	}
-	return store.MachineFailover(s, seconds)
+	return store.MachineFailoverTime(s, seconds)
 }
 
 // notes returns the notes on the store, its verification and its failure test.
@@ -116,7 +116,7 @@ func (r *storeRow) notes() []string {
 	} else if r.OutcomeText != "" {
 		list = append(list, "Verification: "+strings.TrimSuffix(r.OutcomeText, ".")+".")
 	}
-	if k := r.Kill; k != nil {
+	if k := r.KillTest; k != nil {
 		list = append(list, fmt.Sprintf("Failure test: 1 of %d nodes was killed at %s operations per second, and %s operations failed or are in doubt. Run folder: %s.",
 			k.Nodes, display.Thousands(k.OpsPerSec), r.failedOps.Text, k.Run))
 	}
@@ -161,8 +161,8 @@ func storeTable(rows []storeRow) *page.Table {
 			r.failover = withOrigin(r.failover, "estimated")
 		}
 		load := textCell("not run")
-		if r.Kill != nil {
-			load = textCell(display.Thousands(r.Kill.OpsPerSec) + " ops/s")
+		if r.KillTest != nil {
+			load = textCell(display.Thousands(r.KillTest.OpsPerSec) + " ops/s")
 		}
 		t.AddRow(append(purchase, verdict, load, r.readP99, r.writeP99, r.failover, r.failedOps, r.lostWrites)...)
 	}
@@ -171,7 +171,7 @@ func storeTable(rows []storeRow) *page.Table {
 
 // storeSummaryTable returns the columns of storeTable that fit on the first page of a report.
 func storeSummaryTable(rows []storeRow) *page.Table {
-	return storeTable(rows).Columns("Store", "Servers", "Per month", "Read p99", "Write p99", "Failover time",
+	return storeTable(rows).SelectColumns("Store", "Servers", "Per month", "Read p99", "Write p99", "Failover time",
 		"Failed operations", "Acknowledged writes lost", "Verification")
 }
 
@@ -181,13 +181,13 @@ func storeLoadNote(rows []storeRow, n *requirementsView) page.Block {
 	if len(rows) == 0 {
 		return nil
 	}
-	text := "Servers and cost are for a peak of " + display.Amount(n.peakRate()) + " operations per second."
+	text := "Servers and cost are for a peak of " + display.LargeCount(n.peakRate()) + " operations per second."
 	var loads []string
 	for _, r := range rows {
-		if r.Kill == nil || r.Kill.OpsPerSec == 0 {
+		if r.KillTest == nil || r.KillTest.OpsPerSec == 0 {
 			continue
 		}
-		if load := display.Thousands(r.Kill.OpsPerSec); !slices.Contains(loads, load) {
+		if load := display.Thousands(r.KillTest.OpsPerSec); !slices.Contains(loads, load) {
 			loads = append(loads, load)
 		}
 	}
@@ -213,7 +213,7 @@ func storeFillText(rows []storeRow) string {
 
 // storeDetails describes the layout, guarantees and settings of each compared store, or the
 // guarantees of the plan's only store.
-func storeDetails(p *Source) (blocks []page.Block) {
+func storeDetails(p *ReportInput) (blocks []page.Block) {
 	rows := p.stores()
 	if len(rows) == 0 && len(p.Guarantees) > 0 {
 		return []page.Block{page.Heading(p.Store.Title()), page.Text(strings.Join(p.Guarantees, " "))}

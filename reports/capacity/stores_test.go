@@ -28,8 +28,8 @@ func TestAPlanComparesStoresAndShowsTheCurrentHeadroom(t *testing.T) {
 		{Store: "aerospike", Reason: "no machine has enough memory"},
 	}}
 	p.Headroom = &planfile.Headroom{Text: "Memory runs out first.", Survives: true,
-		Resources: []planfile.ResourceHeadroom{{Name: "memory", Healthy: new(0.5), AfterFailure: new(0.8), Spare: new(0.25),
-			Months: new(7.5), Origin: "measured"}}}
+		Resources: []planfile.ResourceHeadroom{{Name: "memory", HealthyUtilization: new(0.5), UtilizationAfterFailure: new(0.8), Spare: new(0.25),
+			MonthsUntilLimit: new(7.5), Origin: "measured"}}}
 	_, md := render(t, p)
 	wantAll(t, md, "Servers and cost by store",
 		"| Headroom (recommended) | 7 × big.2x | $1,825 | not measured | not measured | not measured | not measured | not measured | not verified |",
@@ -44,11 +44,11 @@ func TestAComparisonFileShowsMeasurementsAndTheRecommendedPlan(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := &planfile.StoreComparison{Format: planfile.ComparisonFormat, Recommended: new(0),
-		Today: []string{"Today's cluster has room for 40% more."}, Stores: []planfile.StoreResult{
+		CurrentHeadroomText: []string{"Today's cluster has room for 40% more."}, Stores: []planfile.StoreResult{
 			{Store: "headroom", Servers: 7, Type: "big.2x", Copies: 2, USDPerMonth: new(1825.0), Plan: "plan.json"},
 			{Store: "valkey", Version: "9.1", Servers: 9, Type: "big.2x", Copies: 2, USDPerMonth: new(2346.0),
 				Outcome: planfile.Confirmed, Settings: map[string]string{"appendonly": "no"},
-				Kill: &planfile.KillTest{Nodes: 3, OpsPerSec: 4000, Failed: 1234, ReadP99US: new(400.0), FailoverMS: new(2500.0),
+				KillTest: &planfile.KillTest{Nodes: 3, OpsPerSec: 4000, Failed: 1234, ReadP99US: new(400.0), FailoverMS: new(2500.0),
 					AcknowledgedWrites: 1000, LostWrites: new(int64(3))}},
 		}}
 	open := func() (string, error) {
@@ -62,7 +62,7 @@ func TestAComparisonFileShowsMeasurementsAndTheRecommendedPlan(t *testing.T) {
 			return "", err
 		}
 		var md strings.Builder
-		err = page.Markdown(&md, d)
+		err = page.WriteMarkdown(&md, d)
 		return md.String(), err
 	}
 	md, err := open()
@@ -86,7 +86,7 @@ func TestAComparisonFileShowsMeasurementsAndTheRecommendedPlan(t *testing.T) {
 func TestAnUncheckedOutcomeHasOneNameAndItsReason(t *testing.T) {
 	p := load(t)
 	p.Verification = &planfile.Verification{Outcome: planfile.NotChecked, Checks: []planfile.Check{
-		{Name: "memory", Verdict: planfile.NotChecked, Bottleneck: true, Busiest: true, Reason: "hashes were not tested"},
+		{Name: "memory", Verdict: planfile.NotChecked, Bottleneck: true, BottleneckByUtilization: true, Reason: "hashes were not tested"},
 		{Name: "redundancy", Verdict: planfile.Confirmed, Bottleneck: true}}}
 	const reason = "memory (busiest resource): hashes were not tested"
 	if v := verificationValue(p); v.Text != "Not checked" {
@@ -98,5 +98,5 @@ func TestAnUncheckedOutcomeHasOneNameAndItsReason(t *testing.T) {
 	if c := storeSummaryTable(newStoreRows(c, plans)).Rows[0][8]; c.Text != "not checked" || c.Note != reason {
 		t.Errorf("table: %+v", c)
 	}
-	wantAll(t, plainText(t, StoreSizingOutput(c, plans, Detail{})), "Valkey: not checked: "+reason+".")
+	wantAll(t, plainText(t, StoreSizingOutput(c, plans, OptionalSections{})), "Valkey: not checked: "+reason+".")
 }

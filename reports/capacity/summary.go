@@ -18,13 +18,13 @@ import (
 )
 
 // leadSentence states the recommendation in one sentence.
-func leadSentence(p *Source, n *requirementsView) string {
+func leadSentence(p *ReportInput, n *requirementsView) string {
 	b := p.Best()
 	if b == nil {
 		return "No cluster meets the requirements."
 	}
 	if len(p.Options) > 0 && p.Options[0].Obstacle == planfile.Unchecked {
-		return strings.Join(planfile.Texts(p.Page[0].Lines), " ")
+		return strings.Join(planfile.Texts(p.SummarySections[0].Lines), " ")
 	}
 	text := formatCluster(b.Nodes, b.Type)
 	if p.Store.Name != "" || len(p.stores()) > 0 {
@@ -36,35 +36,35 @@ func leadSentence(p *Source, n *requirementsView) string {
 	if usd := monthlyTotal(b); usd != nil {
 		text += " for " + formatDollars(usd) + " a month"
 	}
-	if where := explain.Where(b.Provider, b.Region); where != "" {
+	if where := explain.ProviderAndRegion(b.Provider, b.Region); where != "" {
 		text += " on " + where
 	}
 	text += ", with " + n.describeLoad(b) + "."
 	switch {
 	case outcomeOf(p.Plan) == planfile.Refuted:
 		return "Do not deploy: " + text
-	case p.Instead != nil && p.Instead.Keep:
+	case p.CurrentComparison != nil && p.CurrentComparison.KeepsCurrent:
 		return "Keep today's cluster: " + text
 	}
 	return "Recommended: " + text
 }
 
 // addSummary adds the first printed page of a plan that has a recommendation.
-func addSummary(d *page.Document, p *Source, n *requirementsView) {
+func addSummary(d *page.Document, p *ReportInput, n *requirementsView) {
 	b := p.Best()
 	if outcomeOf(p.Plan) == planfile.Refuted {
 		d.Stamp = "Refuted by measurement"
 	}
 	if len(p.Options) > 0 {
-		d.Add("ranking", "Options", answerTable(p.Options), page.Text(strings.Join(remarkTexts(explain.Remarks(p.Plan)), " ")))
+		d.Add("ranking", "Options", recommendationTable(p.Options), page.Text(strings.Join(remarkTexts(explain.Remarks(p.Plan)), " ")))
 	}
 	d.Add("curves", "Latency against throughput", latencyCurves(p.Sizing))
-	d.Place(page.Bare, "alerts", "Failures", evidenceVerdicts(p).Failures())
+	d.AddWithLayout(page.NoCard, "alerts", "Failures", evidenceVerdicts(p).Failures())
 	if p.Verification != nil {
 		lines := verdictLines(p.Plan)
 		d.Add("verdict", strings.TrimSuffix(lines[0], "."), page.List(lines[1:]))
 	}
-	values := page.Values{serversValue(b, n), costValue(b, n)}
+	values := page.KeyNumbers{serversValue(b, n), costValue(b, n)}
 	if v, ok := savingValue(p); ok {
 		values = append(values, v)
 	}
@@ -76,30 +76,30 @@ func addSummary(d *page.Document, p *Source, n *requirementsView) {
 	if p.Verification == nil {
 		values = append(values, verificationValue(p))
 	}
-	d.Place(page.Bare, "answer", "Key numbers", values)
-	if text := describeCurrentCluster(p); text != "" && p.Option(planfile.OptionToday) == nil {
-		d.Place(page.Bare, "current", "Current cluster", page.Text(text))
+	d.AddWithLayout(page.NoCard, "answer", "Key numbers", values)
+	if text := describeCurrentCluster(p); text != "" && p.Option(planfile.OptionCurrent) == nil {
+		d.AddWithLayout(page.NoCard, "current", "Current cluster", page.Text(text))
 	}
 	d.Add("what-if", "What if?", scenarioSelector(p))
 	addCharts := func() {
-		title, options := optionFigure(p)
-		d.Place(page.Half, "alternatives", title, options)
-		d.Place(page.Half, "binding", "Predicted utilization", utilizationFigure(b))
+		title, options := summaryChart(p)
+		d.AddWithLayout(page.Half, "alternatives", title, options)
+		d.AddWithLayout(page.Half, "binding", "Predicted utilization", utilizationBarChart(b))
 	}
 	if p.Sizing == nil {
 		addCharts()
 	}
 	d.Add("stores", "Stores compared on the same workload", storeSummaryTable(p.stores()), storeLoadNote(p.stores(), n))
-	d.Place(page.Half, "bill", "Monthly cost", billBlocks(p)...)
-	d.Place(page.Half, "evidence", "Origin of the inputs", evidenceTable(p))
+	d.AddWithLayout(page.Half, "bill", "Monthly cost", billBlocks(p)...)
+	d.AddWithLayout(page.Half, "evidence", "Origin of the inputs", evidenceTable(p))
 	d.EndPage()
 	if p.Sizing != nil { // the first page shows the measured curves, so these charts follow it
 		addCharts()
 	}
 }
 
-func serversValue(b *planfile.Candidate, n *requirementsView) page.Value {
-	v := page.Value{Label: "Servers", Text: fmt.Sprint(b.Nodes * n.sites()),
+func serversValue(b *planfile.Candidate, n *requirementsView) page.KeyNumber {
+	v := page.KeyNumber{Label: "Servers", Text: fmt.Sprint(b.Nodes * n.sites()),
 		Note: fmt.Sprintf("%s, replication factor %d", b.Type, b.Copies)}
 	if b.Sharding != nil {
 		v.Note += shardText(b.Sharding.Shards)
@@ -113,29 +113,29 @@ func serversValue(b *planfile.Candidate, n *requirementsView) page.Value {
 	return v
 }
 
-func costValue(b *planfile.Candidate, n *requirementsView) page.Value {
+func costValue(b *planfile.Candidate, n *requirementsView) page.KeyNumber {
 	if monthlyTotal(b) == nil {
-		return page.Value{Label: "Cost per month", Text: "no price", Note: "the catalog has no price for this server"}
+		return page.KeyNumber{Label: "Cost per month", Text: "no price", Note: "the catalog has no price for this server"}
 	}
 	price := cmp.Or(b.Price, n.Catalog.Price)
 	caveat := priceCaveat(price, "")
-	return page.Value{Label: "Cost per month", Text: formatDollars(monthlyTotal(b)),
+	return page.KeyNumber{Label: "Cost per month", Text: formatDollars(monthlyTotal(b)),
 		Note: joinNonEmpty("; ", costNote(b, price), caveat), Caution: caveat != ""}
 }
 
 // savingValue compares the recommended bill with today's, if both are known. Older plan files have only the price of
 // today's machines, which is comparable only if the recommended bill has no other item.
-func savingValue(p *Source) (v page.Value, ok bool) {
-	x, today, bill := p.Instead, p.Option(planfile.OptionToday), p.Best().Cost
+func savingValue(p *ReportInput) (v page.KeyNumber, ok bool) {
+	x, today, bill := p.CurrentComparison, p.Option(planfile.OptionCurrent), p.Best().Cost
 	var saved float64
 	switch {
-	case x == nil || x.Keep || x.USDPerHour == nil || x.SavesUSD == nil:
+	case x == nil || x.KeepsCurrent || x.USDPerHour == nil || x.SavedUSDPerHour == nil:
 		return v, false
 	case today != nil && today.USDPerMonth != nil && p.Options[0].USDPerMonth != nil:
 		saved = explain.BillDifference(today, &p.Options[0])
 		v.Note = "today's whole bill is " + formatDollars(today.USDPerMonth)
 	case bill == nil || bill.USDPerMonth == bill.Machines:
-		saved = *hourlyToMonthly(x.SavesUSD)
+		saved = *hourlyToMonthly(x.SavedUSDPerHour)
 		v.Note = fmt.Sprintf("on servers; today's %s cost %s", formatServers(x.Servers), formatDollars(hourlyToMonthly(x.USDPerHour)))
 	default:
 		return v, false
@@ -148,10 +148,10 @@ func savingValue(p *Source) (v page.Value, ok bool) {
 }
 
 // toleratedFailures returns the simultaneous failures that a candidate survives.
-func toleratedFailures(b *planfile.Candidate) (t planfile.Tolerance) {
+func toleratedFailures(b *planfile.Candidate) (t planfile.FailureTolerance) {
 	for _, s := range b.States {
 		switch lost := b.Nodes - s.Nodes; {
-		case lost <= 0 || s.Unavailable > 0:
+		case lost <= 0 || s.UnavailablePartitions > 0:
 		case s.State == planfile.NodesLost.Key():
 			t.FailNodes = lost
 		case s.State == planfile.RackLost.Key():
@@ -161,12 +161,12 @@ func toleratedFailures(b *planfile.Candidate) (t planfile.Tolerance) {
 	return t
 }
 
-func toleranceValue(p *Source) page.Value {
+func toleranceValue(p *ReportInput) page.KeyNumber {
 	t := toleratedFailures(p.Best())
-	if t == (planfile.Tolerance{}) {
-		return page.Value{Label: "Survives", Text: "no failure", Note: "the cluster is not sized for the loss of a server", Caution: true}
+	if t == (planfile.FailureTolerance{}) {
+		return page.KeyNumber{Label: "Survives", Text: "no failure", Note: "the cluster is not sized for the loss of a server", Caution: true}
 	}
-	v := page.Value{Label: "Survives the loss of", Text: explain.Survives(t), Note: "calculated for full load"}
+	v := page.KeyNumber{Label: "Survives the loss of", Text: explain.FormatTolerance(t), Note: "calculated for full load"}
 	if s := p.Best().RebuildSec; s != nil && *s > 0 {
 		v.Note += "; predicted rebuild time " + formatRebuild(p.Best())
 		if p.Best().Sharding != nil {
@@ -176,29 +176,29 @@ func toleranceValue(p *Source) page.Value {
 	return v
 }
 
-func confidenceValue(p *Source) page.Value {
+func confidenceValue(p *ReportInput) page.KeyNumber {
 	b := p.Best()
-	if p.Sizing.InDoubt() {
-		return page.Value{Label: "Confidence", Text: "Unknown", Caution: true,
-			Note: display.Odds(b.PFeasible) + " if the disturbed measurements are right"}
+	if p.Sizing.DisturbanceMatters() {
+		return page.KeyNumber{Label: "Confidence", Text: "Unknown", Caution: true,
+			Note: display.Probability(b.PFeasible) + " if the disturbed measurements are right"}
 	}
-	if _, inputs := explain.Confidence(p.Plan, b.PFeasible); inputs != "" {
-		return page.Value{Label: "Confidence", Text: "Unknown", Note: "it depends on " + inputs, Caution: true}
+	if _, inputs := explain.ConfidenceText(p.Plan, b.PFeasible); inputs != "" {
+		return page.KeyNumber{Label: "Confidence", Text: "Unknown", Note: "it depends on " + inputs, Caution: true}
 	}
-	v := page.Value{Label: "Confidence", Text: display.Odds(b.PFeasible),
-		Caution: p.Model.Prior || p.Model.PriorCPU || len(p.Unevaluated) > 0}
+	v := page.KeyNumber{Label: "Confidence", Text: display.Probability(b.PFeasible),
+		Caution: p.Model.IsDefaultEstimate || p.Model.UsesDefaultCPU || len(p.UnevaluatedTargets) > 0}
 	switch {
-	case p.Model.Prior:
+	case p.Model.IsDefaultEstimate:
 		v.Note = "from default estimates only"
-	case p.Model.PriorCPU:
+	case p.Model.UsesDefaultCPU:
 		v.Note = "partly from default estimates"
-	case b.Transferred:
+	case b.CPUCostsScaled:
 		v.Note = "extrapolated from measurements"
 	default:
 		v.Note = "from measurements"
 	}
 	v.Note = "probability that it is enough under the stated conditions, " + v.Note
-	if n := len(p.Unevaluated); n > 0 {
+	if n := len(p.UnevaluatedTargets); n > 0 {
 		v.Note += "; " + display.Plural(n, "target") + " not evaluated"
 	}
 	return v
@@ -218,12 +218,12 @@ func storeHasReplicas(p *planfile.Plan) bool {
 }
 
 // evidenceTable lists the origin of the plan's inputs, and says if the plan was not verified.
-func evidenceTable(p *Source) *page.Table {
+func evidenceTable(p *ReportInput) *page.Table {
 	t := &page.Table{Name: "evidence", Label: "Origin of the inputs",
 		Head: []string{"Status", "Items"}, TextColumns: map[int]bool{1: true}}
 	add := func(status string, items []string) {
 		if len(items) > 0 {
-			t.AddRow(page.Plain(status, strings.Join(items, ", "))...)
+			t.AddRow(page.TextCells(status, strings.Join(items, ", "))...)
 		}
 	}
 	for _, origin := range []model.Origin{model.Measured, model.Emulated, model.Published, model.Default} {
@@ -235,7 +235,7 @@ func evidenceTable(p *Source) *page.Table {
 		}
 		add(display.Capitalize(string(origin))+" inputs", items)
 	}
-	if len(p.Origins) == 0 && p.Model.Prior {
+	if len(p.Origins) == 0 && p.Model.IsDefaultEstimate {
 		add("Default inputs", []string{"all performance estimates"})
 	} else if len(p.Origins) == 0 {
 		add("Measured inputs", []string{"a model fitted to " + display.Plural(len(p.Model.Runs), "run")})
@@ -251,7 +251,7 @@ func evidenceTable(p *Source) *page.Table {
 }
 
 // targetResources are the resources of a plan that are targets rather than hardware.
-var targetResources = []planfile.Resource{planfile.Redundant, planfile.Durability, planfile.Availability, planfile.Cost,
+var targetResources = []planfile.Resource{planfile.Redundancy, planfile.Durability, planfile.Availability, planfile.Cost,
 	planfile.ReadLatency, planfile.WriteLatency}
 
 // minSerialUtilization is the lowest utilization at which the summary shows single-thread capacity. That resource
@@ -261,8 +261,8 @@ const minSerialUtilization = 0.5
 // maxSummaryRows is the number of bars that fit on the first screen.
 const maxSummaryRows = 6
 
-// utilizationFigure compares each resource in the healthy cluster with its worst failure scenario.
-func utilizationFigure(b *planfile.Candidate) *page.Figure {
+// utilizationBarChart compares each resource in the healthy cluster with its worst failure scenario.
+func utilizationBarChart(b *planfile.Candidate) *page.Figure {
 	type use struct {
 		name            string
 		healthy, failed float64
@@ -271,15 +271,15 @@ func utilizationFigure(b *planfile.Candidate) *page.Figure {
 	for _, name := range resourceNames(b) {
 		u := use{name: name}
 		for _, s := range b.States {
-			if v := s.RequiredUse(name); v != nil && s.State == planfile.Healthy.Key() {
+			if v := s.RequiredUtilization(name); v != nil && s.State == planfile.Healthy.Key() {
 				u.healthy = *v
 			} else if v != nil {
 				u.failed = max(u.failed, *v)
 			}
 		}
 		minor := slices.Contains(targetResources, planfile.ParseResource(name)) ||
-			name == planfile.Serial.Key() && max(u.healthy, u.failed) < minSerialUtilization
-		if u.healthy+u.failed > 0 && (!minor || b.Binding != nil && b.Binding.Resource == name) {
+			name == planfile.SerialSection.Key() && max(u.healthy, u.failed) < minSerialUtilization
+		if u.healthy+u.failed > 0 && (!minor || b.BusiestResource != nil && b.BusiestResource.Resource == name) {
 			list = append(list, u)
 		}
 	}
@@ -288,28 +288,28 @@ func utilizationFigure(b *planfile.Candidate) *page.Figure {
 	}
 	slices.SortStableFunc(list, func(a, b use) int { return cmp.Compare(max(b.healthy, b.failed), max(a.healthy, a.failed)) })
 	list = list[:min(len(list), maxSummaryRows)]
-	r := utilizationChart(joinNonEmpty(" ", bottleneckText(b), whyNotFewerText(b)))
-	if slices.ContainsFunc(list, func(u use) bool { return u.name == planfile.Serial.Key() }) {
+	r := newUtilizationRows(joinNonEmpty(" ", bottleneckText(b), whyNotFewerText(b)))
+	if slices.ContainsFunc(list, func(u use) bool { return u.name == planfile.SerialSection.Key() }) {
 		r.Alt += " " + serialResourceNote
 	}
-	r.Pitch = rowHeight(len(list), chart.Half)
+	r.MinRowHeight = rowHeight(len(list), chart.HalfWidth)
 	for _, u := range list {
 		r.Rows = append(r.Rows, utilizationRow(planfile.ResourceName(u.name), u.healthy, u.failed))
 	}
-	return page.Draw("utilization", r.Alt, r, chart.Half)
+	return page.Draw("utilization", r.Alt, r, chart.HalfWidth)
 }
 
-// utilizationChart returns an empty chart, to which the caller adds rows from utilizationRow.
-func utilizationChart(caption string) chart.Rows {
-	return chart.Rows{Unit: "share of the allowed limit", X: chart.Shares, Limit: 1, Alt: caption,
-		Legend: []chart.Swatch{{Name: "healthy", Ink: chart.Blue}, {Name: "after a failure", Ink: chart.Gold}}}
+// newUtilizationRows returns an empty chart, to which the caller adds rows from utilizationRow.
+func newUtilizationRows(caption string) chart.RowChart {
+	return chart.RowChart{Unit: "share of the allowed limit", X: chart.UnitFraction, Limit: 1, Alt: caption,
+		Legend: []chart.Swatch{{Name: "healthy", Color: chart.Blue}, {Name: "after a failure", Color: chart.Gold}}}
 }
 
 // utilizationRow returns the bars of one resource. It omits a utilization of zero.
 func utilizationRow(name string, healthy, failed float64) chart.Row {
 	row := chart.Row{Label: display.Capitalize(name)}
 	var texts []string
-	for _, bar := range []chart.Bar{{To: healthy, Ink: chart.Blue, Lane: 1}, {To: failed, Ink: chart.Gold, Lane: -1}} {
+	for _, bar := range []chart.Bar{{To: healthy, Color: chart.Blue, PairPosition: 1}, {To: failed, Color: chart.Gold, PairPosition: -1}} {
 		if bar.To > 0 {
 			row.Bars = append(row.Bars, bar)
 			texts = append(texts, display.Percent(bar.To))

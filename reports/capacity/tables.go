@@ -13,20 +13,20 @@ import (
 	"headroom/workloads/display"
 )
 
-func shadowPriceTable(p *Source) *page.Table {
+func shadowPriceTable(p *ReportInput) *page.Table {
 	t := &page.Table{Name: "shadow-prices", Label: "Savings from larger servers",
 		Head: []string{"With more", "Extra per server", "Servers saved", "Saving per month"}}
-	for _, s := range p.Shadow {
+	for _, s := range p.ShadowPrices {
 		amount := explain.Reword(s.Amount)
 		if amount == "" {
-			amount = display.Percent(s.More)
+			amount = display.Percent(s.ExtraShare)
 		}
-		if s.Together {
+		if s.NeededJointly {
 			amount += ", only together with the other row"
 		}
-		servers := s.Saves * p.readRequirements().sites()
+		servers := s.NodesSaved * p.readRequirements().sites()
 		t.Rows = append(t.Rows, []page.Cell{{Text: planfile.ResourceName(s.Resource)},
-			{Text: amount, Raw: fmt.Sprint(s.More)}, {Text: fmt.Sprint(servers)}, dollarCell(hourlyToMonthly(&s.USD))})
+			{Text: amount, Raw: fmt.Sprint(s.ExtraShare)}, {Text: fmt.Sprint(servers)}, dollarCell(hourlyToMonthly(&s.SavedUSD))})
 	}
 	if len(t.Rows) == 0 {
 		return nil
@@ -71,7 +71,7 @@ func latencyTable(b *planfile.Candidate) *page.Table {
 			v    *float64
 		}{{"p50_ms", s.P50}, {"p99_ms", s.P99}, {"p99_9_ms", s.P999}, {"write_p50_ms", s.WriteP50}, {"write_p99_ms", s.WriteP99}} {
 			c := page.Cell{Text: formatMillis(x.v), Raw: formatCSVNumber(x.v), Faint: x.v == nil}
-			if x.v == nil && slices.Contains(s.Infinite, x.name) {
+			if x.v == nil && slices.Contains(s.InfiniteFields, x.name) {
 				c = page.Cell{Text: "∞", Note: "overloaded", Bad: true}
 			}
 			if x.name == "p99_ms" && s.P99Range != nil {
@@ -115,8 +115,8 @@ func redundancyTable(p *planfile.Plan, b *planfile.Candidate) *page.Table {
 		if s.RebuildSec != nil && formatDuration(s.RebuildSec) != formatDuration(b.RebuildSec) {
 			add("Time to restore redundancy", formatDuration(s.RebuildSec), planfile.StateName(s.State))
 		}
-		if s.Unavailable > 0 {
-			add("Unavailable partitions", fmt.Sprint(s.Unavailable), planfile.StateName(s.State))
+		if s.UnavailablePartitions > 0 {
+			add("Unavailable partitions", fmt.Sprint(s.UnavailablePartitions), planfile.StateName(s.State))
 		}
 	}
 	scope := "covers independent failures only"
@@ -124,26 +124,26 @@ func redundancyTable(p *planfile.Plan, b *planfile.Candidate) *page.Table {
 		scope += ", with an unthrottled rebuild"
 	}
 	add("Mean time to data loss", formatYears(b.MTTDLYears), scope)
-	add("Mean downtime per record and year", formatDuration(b.Unavailable),
+	add("Mean downtime per record and year", formatDuration(b.DowntimeSecPerYear),
 		"counts only "+outages+" after independent failures of servers, and of zones with zone-mttf; not network or operator faults")
 	add("Data on the fullest server", display.Bytes(b.BytesPerNode), "index and records, healthy")
 	return t
 }
 
-func probabilityTable(p *Source) *page.Table {
-	if len(p.Curve) == 0 {
+func probabilityTable(p *ReportInput) *page.Table {
+	if len(p.ProbabilityCurve) == 0 {
 		return nil
 	}
 	t := &page.Table{Name: "probability", Label: "Probability of meeting the requirements by cluster size",
 		Head: []string{"Servers", "Probability", "Expected regret"}}
-	for _, c := range p.Curve {
+	for _, c := range p.ProbabilityCurve {
 		t.AddRow(countCell(c.Nodes), probabilityCell(c.PFeasible), page.Cell{Text: fmt.Sprintf("%.2f", c.Regret), Raw: fmt.Sprint(c.Regret)})
 	}
 	return t
 }
 
-func tornadoTable(p *Source) *page.Table {
-	if len(p.Tornado) == 0 {
+func tornadoTable(p *ReportInput) *page.Table {
+	if len(p.Sensitivities) == 0 {
 		return nil
 	}
 	t := &page.Table{Name: "tornado", Label: "Servers with one input at its p10 and its p90",
@@ -154,23 +154,23 @@ func tornadoTable(p *Source) *page.Table {
 		}
 		return countCell(nodes)
 	}
-	for _, s := range p.Tornado {
-		t.AddRow(textCell(inputName(s.Input)), needed(s.P10), needed(s.P90))
+	for _, s := range p.Sensitivities {
+		t.AddRow(textCell(inputName(s.Input)), needed(s.NodesAtP10), needed(s.NodesAtP90))
 	}
 	return t
 }
 
-func catalogTable(p *Source) *page.Table {
+func catalogTable(p *ReportInput) *page.Table {
 	t := &page.Table{Name: "catalog", Label: "Catalog rows of the candidates",
 		Head: []string{"Server type", "Origin", "Source", "Date", "Note"}, CSVHead: releasedNames,
 		TextColumns: map[int]bool{1: true, 2: true, 3: true, 4: true}}
 	seen := map[string]bool{}
 	for _, c := range p.Candidates {
-		if seen[c.Type] || !c.Feasible && p.Answer != nil || len(t.Rows) == maxCandidates {
+		if seen[c.Type] || !c.Feasible && p.RecommendedIndex != nil || len(t.Rows) == maxCandidates {
 			continue
 		}
 		seen[c.Type] = true
-		row := page.Plain(c.Type, c.Confidence, c.Source, strings.ReplaceAll(c.Date, "-", "\u2011"), c.Note) // non-breaking hyphens
+		row := page.TextCells(c.Type, c.Confidence, c.Source, strings.ReplaceAll(c.Date, "-", "\u2011"), c.Note) // non-breaking hyphens
 		row[3].Raw = c.Date
 		t.Rows = append(t.Rows, row)
 	}
@@ -180,7 +180,7 @@ func catalogTable(p *Source) *page.Table {
 	return t
 }
 
-func assumptionTable(p *Source) *page.Table {
+func assumptionTable(p *ReportInput) *page.Table {
 	if len(p.Assumptions) == 0 {
 		return nil
 	}
@@ -188,10 +188,10 @@ func assumptionTable(p *Source) *page.Table {
 		TextColumns: map[int]bool{1: true}}
 	for _, a := range p.Assumptions {
 		on := "measured, stated or calculated"
-		if a.Prior {
+		if a.IsDefaultEstimate {
 			on = "default estimate"
 		}
-		t.AddRow(page.Plain(a.Text, on)...)
+		t.AddRow(page.TextCells(a.Text, on)...)
 	}
 	return t
 }
@@ -199,7 +199,7 @@ func assumptionTable(p *Source) *page.Table {
 // maxRequirementRows limits the rows of a table of requirements.
 const maxRequirementRows = 200
 
-func requirementTable(p *Source) *page.Table {
+func requirementTable(p *ReportInput) *page.Table {
 	t := &page.Table{Name: "requirements", Label: "The requirements as planned", Head: []string{"Requirement", "Value"},
 		TextColumns: map[int]bool{1: true}}
 	var tree any

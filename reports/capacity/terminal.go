@@ -14,43 +14,43 @@ import (
 	"headroom/workloads/display"
 )
 
-// Detail selects the optional sections of a plan's output.
-type Detail struct {
+// OptionalSections selects the optional sections of a plan's output.
+type OptionalSections struct {
 	Verbose       bool // the alternatives, the analyses, the configuration and the assumptions
 	AllCandidates bool // every candidate, including the infeasible ones
-	Arithmetic    bool // the calculation of the bottleneck
+	Calculation   bool // the calculation of the bottleneck
 }
 
 // PlanOutput returns the output of `headroom-planner plan`. By default it is the short answer.
-func PlanOutput(p *planfile.Plan, detail Detail) *page.Document {
+func PlanOutput(p *planfile.Plan, detail OptionalSections) *page.Document {
 	d := &page.Document{}
 	addPlan(d, p, detail)
 	return d
 }
 
-func addPlan(d *page.Document, plan *planfile.Plan, detail Detail) {
-	p := newSource(plan)
+func addPlan(d *page.Document, plan *planfile.Plan, detail OptionalSections) {
+	p := newReportInput(plan)
 	if len(p.Options) > 0 {
-		addAnswer(d, p, nextStepRemarks(plan, detail)...)
+		addRecommendation(d, p, nextStepRemarks(plan, detail)...)
 	} else {
-		addText(d, answerHeading(p))
+		addText(d, workloadHeading(p))
 	}
 	if detail.Verbose {
 		addLeadingSections(d, p.Headroom, detail, plan)
-		if len(p.Unserved) == 0 { // otherwise addLeadingSections has shown the whole summary
-			for _, s := range p.Page {
+		if len(p.UnsupportedFeatures) == 0 { // otherwise addLeadingSections has shown the whole summary
+			for _, s := range p.SummarySections {
 				lines := planfile.Texts(s.Lines)
 				if s.Topic == planfile.TopicRecommendation && p.Best() != nil {
 					v := confidenceValue(p)
 					lines = slices.Insert(lines, min(len(lines), 1), "Confidence: "+v.Text+" ("+v.Note+").")
 				}
-				d.Add(string(s.Topic), s.About, page.List(lines))
+				d.Add(string(s.Topic), s.Title, page.List(lines))
 			}
 		}
 		addHeadroom(d, p.Headroom, true)
 	} else if len(p.Options) == 0 {
 		addText(d, explain.HealthAlert(p.Headroom))
-		for _, s := range p.Page {
+		for _, s := range p.SummarySections {
 			addText(d, planfile.Texts(s.Lines)...)
 		}
 	}
@@ -59,8 +59,8 @@ func addPlan(d *page.Document, plan *planfile.Plan, detail Detail) {
 	} else if detail.Verbose {
 		addCandidates(d, p, bestCandidateView)
 	}
-	if detail.Arithmetic {
-		addArithmetic(d, p)
+	if detail.Calculation {
+		addCalculation(d, p)
 	}
 	if !detail.Verbose {
 		return
@@ -72,12 +72,12 @@ func addPlan(d *page.Document, plan *planfile.Plan, detail Detail) {
 	addGrowth(d, p)
 	addConfiguration(d, p)
 	addAssumptions(d, p)
-	d.Add("untested", "Not verified", page.List(planfile.Texts(p.OnPaper)))
+	d.Add("untested", "Not verified", page.List(planfile.Texts(p.UntestedNotes)))
 }
 
 // nextStepRemarks returns remarks that introduce a store which the reader may not know, and suggest commands to run next.
-func nextStepRemarks(p *planfile.Plan, detail Detail) (list []explain.Remark) {
-	if s, err := registry.Open(p.Store); err == nil && s.Traits().Description != "" && p.Requirements.Today.Store.Name == "" {
+func nextStepRemarks(p *planfile.Plan, detail OptionalSections) (list []explain.Remark) {
+	if s, err := registry.Open(p.Store); err == nil && s.Traits().Description != "" && p.Requirements.CurrentCluster.Store.Name == "" {
 		text := fmt.Sprintf("%s is %s; --store selects another.", p.Store.Title(), s.Traits().Description)
 		list = append(list, explain.Remark{Text: text, Optional: true})
 	}
@@ -85,7 +85,7 @@ func nextStepRemarks(p *planfile.Plan, detail Detail) (list []explain.Remark) {
 		return list
 	}
 	text := "Next: --verbose and the report (-o report.html) explain the plan."
-	if p.Model.Prior && isStoreTestable(p) {
+	if p.Model.IsDefaultEstimate && isStoreTestable(p) {
 		text = "Next: size measures and verifies the plan; --verbose and the report (-o) explain it."
 	}
 	return append(list, explain.Remark{Text: text, Optional: true})
@@ -99,18 +99,18 @@ func addText(d *page.Document, paragraphs ...string) {
 			blocks = append(blocks, page.Text(text))
 		}
 	}
-	d.Place(page.Bare, "", "", blocks...)
+	d.AddWithLayout(page.NoCard, "", "", blocks...)
 }
 
 // addLeadingSections adds the sections that precede a recommendation: why stores are ruled out, the health of
 // today's cluster, and the memory for today's servers. The health comes first if the cluster is failing.
-func addLeadingSections(d *page.Document, today *planfile.Headroom, detail Detail, plans ...*planfile.Plan) {
-	failing := today != nil && today.Health != nil && today.Health.Status == planfile.Failing
+func addLeadingSections(d *page.Document, today *planfile.Headroom, detail OptionalSections, plans ...*planfile.Plan) {
+	failing := today != nil && today.Health != nil && today.Health.Status == planfile.StatusFailing
 	if failing {
 		addHealth(d, today)
 	}
 	for _, p := range plans {
-		if len(p.Unserved) > 0 {
+		if len(p.UnsupportedFeatures) > 0 {
 			addText(d, p.Summary)
 		}
 	}
@@ -120,21 +120,21 @@ func addLeadingSections(d *page.Document, today *planfile.Headroom, detail Detai
 	addMemory(d, plans[0], detail.Verbose) // all plans have the same memory budget
 }
 
-func addArithmetic(d *page.Document, p *Source) {
-	if len(p.Working) > 0 {
-		d.Add("arithmetic", p.Working[0], page.Code(strings.Join(p.Working[1:], "\n")))
+func addCalculation(d *page.Document, p *ReportInput) {
+	if len(p.Calculation) > 0 {
+		d.Add("arithmetic", p.Calculation[0], page.Code(strings.Join(p.Calculation[1:], "\n")))
 	} else if b := p.Best(); b != nil {
-		addText(d, fmt.Sprintf("The bottleneck, %s, has no short calculation.", planfile.ResourceName(b.Binding.Resource)))
+		addText(d, fmt.Sprintf("The bottleneck, %s, has no short calculation.", planfile.ResourceName(b.BusiestResource.Resource)))
 	}
 }
 
 // ComparisonOutput returns the output of `headroom-planner plan` for several stores. plans has the
 // plan of each store. If any field of detail is set, the output includes each store's guarantees and plan.
-func ComparisonOutput(c *planfile.StoreComparison, plans []*planfile.Plan, detail Detail) *page.Document {
-	d, rows, today := &page.Document{}, newStoreRows(c, plans), c.PlanOfToday(plans).Headroom
+func ComparisonOutput(c *planfile.StoreComparison, plans []*planfile.Plan, detail OptionalSections) *page.Document {
+	d, rows, today := &page.Document{}, newStoreRows(c, plans), c.CurrentStorePlan(plans).Headroom
 	if c.Recommended != nil {
-		addAnswer(d, newSource(withComparisonOptions(plans[*c.Recommended], c)), comparisonRemarks(rows)...)
-		if detail == (Detail{}) {
+		addRecommendation(d, newReportInput(withComparisonOptions(plans[*c.Recommended], c)), comparisonRemarks(rows)...)
+		if detail == (OptionalSections{}) {
 			return d
 		}
 	}
@@ -142,14 +142,14 @@ func ComparisonOutput(c *planfile.StoreComparison, plans []*planfile.Plan, detai
 	for i := range rows {
 		rows[i].isPredicted = false // omit the labels, because the short answer already says that nothing was measured
 	}
-	t := storeTable(rows).Columns("Store", "Servers", "Layout", "Per month", "Bottleneck", "Read p99", "Failover time", "CPU costs")
+	t := storeTable(rows).SelectColumns("Store", "Servers", "Layout", "Per month", "Bottleneck", "Read p99", "Failover time", "CPU costs")
 	if !slices.ContainsFunc(rows, func(r storeRow) bool { return r.readP99 != notMeasured }) {
-		t = t.Without("Read p99")
+		t = t.WithoutColumns("Read p99")
 	}
 	t.Notes = page.NotesHidden
-	d.Place(page.Bare, "stores", "", t)
-	d.Place(page.Bare, "guarantees", "", storeRemarks(rows))
-	if detail != (Detail{}) {
+	d.AddWithLayout(page.NoCard, "stores", "", t)
+	d.AddWithLayout(page.NoCard, "guarantees", "", storeRemarks(rows))
+	if detail != (OptionalSections{}) {
 		addHeadroom(d, today, detail.Verbose)
 		for _, p := range plans {
 			own := *p
@@ -166,8 +166,8 @@ func comparisonRemarks(rows []storeRow) []explain.Remark {
 	var infeasible, failovers, licenses []string
 	for _, r := range rows {
 		switch {
-		case len(r.Unserved) > 0:
-			infeasible = append(infeasible, explain.Lacks(r.plan))
+		case len(r.UnsupportedFeatures) > 0:
+			infeasible = append(infeasible, explain.MissingFeaturesText(r.plan))
 		case r.Servers == 0:
 			infeasible = append(infeasible, r.title+" has no feasible cluster")
 		case r.Copies > 1:
@@ -196,10 +196,10 @@ func storeRemarks(rows []storeRow) page.List {
 	var guarantees, notes page.List
 	prices := page.List{storeFillText(rows)}
 	for _, r := range rows {
-		if len(r.Unserved) == 0 {
+		if len(r.UnsupportedFeatures) == 0 {
 			guarantees = append(guarantees, r.title+": "+cmp.Or(r.Reason, strings.Join(r.Guarantees, " ")))
 		}
-		prices = append(prices, explain.UnpricedLicense(r.plan), explain.Managed(r.plan))
+		prices = append(prices, explain.UnpricedLicense(r.plan), explain.DescribeManagedOffer(r.plan))
 		for _, note := range r.Notes {
 			if !slices.Contains(notes, note) {
 				notes = append(notes, note)
@@ -213,24 +213,24 @@ func storeRemarks(rows []storeRow) page.List {
 func VerificationOutput(p *planfile.Plan) *page.Document {
 	d := &page.Document{}
 	addText(d, verdictLines(p)...)
-	d.Place(page.Bare, "verification", "", append(verificationBlocks(p), page.List(planfile.Texts(p.OnPaper)))...)
+	d.AddWithLayout(page.NoCard, "verification", "", append(verificationBlocks(p), page.List(planfile.Texts(p.UntestedNotes)))...)
 	return d
 }
 
 // DifferenceOutput returns the output of `headroom-planner whatif` and `diff`: the inputs that
 // differ, and both recommendations even if they are the same.
 func DifferenceOutput(a, b *planfile.Plan, differences []planfile.Difference) *page.Document {
-	var before, after []explain.Fact
+	var before, after []explain.LabeledResult
 	add := func(label, from, to string) {
-		before = append(before, explain.Fact{Label: label, Text: from})
-		after = append(after, explain.Fact{Label: label, Text: to})
+		before = append(before, explain.LabeledResult{Label: label, Text: from})
+		after = append(after, explain.LabeledResult{Label: label, Text: to})
 	}
 	for _, x := range differences {
 		if x.Kind == planfile.DiffInput {
-			add(requirements.Respell(x.What), x.Before, x.After)
+			add(requirements.DisplayedKey(x.Subject), x.Before, x.After)
 		}
 	}
-	from, to := explain.Facts(new(a.Summarize())), explain.Facts(new(b.Summarize()))
+	from, to := explain.KeyResults(new(a.Summarize())), explain.KeyResults(new(b.Summarize()))
 	before, after = append(before, from[:]...), append(after, to[:]...)
 	var parts []explain.BillChange
 	if a.Best() != nil && b.Best() != nil {
@@ -247,13 +247,13 @@ func DifferenceOutput(a, b *planfile.Plan, differences []planfile.Difference) *p
 	if len(differences) > 0 {
 		d.Lead = describeChange(a, b, parts)
 	}
-	d.Place(page.Bare, "plans", "", t)
+	d.AddWithLayout(page.NoCard, "plans", "", t)
 	return d
 }
 
 // describeChange states how the store, the cluster and the parts of the bill change.
 func describeChange(a, b *planfile.Plan, parts []explain.BillChange) string {
-	text := explain.Change(new(a.Summarize()), new(b.Summarize()))
+	text := explain.RecommendationChangeText(new(a.Summarize()), new(b.Summarize()))
 	var changes []string
 	for _, part := range parts {
 		changes = append(changes, part.String())

@@ -11,14 +11,14 @@ import (
 )
 
 // describeCurrentCluster describes the cluster that runs today in a sentence or two, or is empty.
-func describeCurrentCluster(p *Source) string {
+func describeCurrentCluster(p *ReportInput) string {
 	switch {
 	case p.Headroom != nil:
 		return p.Headroom.Text
-	case p.comparison != nil && len(p.comparison.Today) > 0:
-		return p.comparison.Today[0]
-	case p.Instead != nil && p.Instead.SavesUSD == nil: // otherwise savingValue reports the comparison
-		return p.Instead.Text
+	case p.comparison != nil && len(p.comparison.CurrentHeadroomText) > 0:
+		return p.comparison.CurrentHeadroomText[0]
+	case p.CurrentComparison != nil && p.CurrentComparison.SavedUSDPerHour == nil: // otherwise savingValue reports the comparison
+		return p.CurrentComparison.Text
 	}
 	return ""
 }
@@ -66,7 +66,7 @@ func addHeadroom(d *page.Document, h *planfile.Headroom, assumptions bool) {
 	if h.Health == nil { // otherwise addHealth shows the text among the findings
 		blocks = append(blocks, page.Text(h.Text))
 	}
-	blocks = append(blocks, headroomFigure(h), headroomTable(h))
+	blocks = append(blocks, headroomChart(h), headroomTable(h))
 	if len(h.Resources) > 0 {
 		blocks = append(blocks, page.Note(spareCapacityNote))
 	}
@@ -96,28 +96,28 @@ func headroomTable(h *planfile.Headroom) *page.Table {
 	for _, r := range h.Resources {
 		failed := page.Cell{Text: "outage", Raw: "does not survive", Bad: true}
 		if h.Survives {
-			failed = use(r.AfterFailure)
+			failed = use(r.UtilizationAfterFailure)
 		}
 		left := page.Cell{Text: "–", Faint: true}
-		if r.Months != nil {
-			left = page.Cell{Text: explain.RunsOut(&r), Raw: formatCSVNumber(r.Months)}
+		if r.MonthsUntilLimit != nil {
+			left = page.Cell{Text: explain.TimeToLimitText(&r), Raw: formatCSVNumber(r.MonthsUntilLimit)}
 		}
-		spare := page.Cell{Text: explain.Spare(&r), Raw: formatCSVNumber(r.Spare), Bad: r.Spare != nil && *r.Spare < 0}
-		t.AddRow(textCell(display.Capitalize(r.Name)), use(r.Healthy), failed, spare, left, textCell(string(r.Origin)))
+		spare := page.Cell{Text: explain.FormatSpareCapacity(&r), Raw: formatCSVNumber(r.Spare), Bad: r.Spare != nil && *r.Spare < 0}
+		t.AddRow(textCell(display.Capitalize(r.Name)), use(r.HealthyUtilization), failed, spare, left, textCell(string(r.Origin)))
 	}
 	return t
 }
 
-func headroomFigure(h *planfile.Headroom) *page.Figure {
+func headroomChart(h *planfile.Headroom) *page.Figure {
 	failure := cmp.Or(explain.Reword(h.Failure), "a server")
-	rows := utilizationChart("Utilization of " + h.Cluster + " at the peak rate, healthy and after the loss of " + failure + ".")
+	rows := newUtilizationRows("Utilization of " + h.Cluster + " at the peak rate, healthy and after the loss of " + failure + ".")
 	for _, r := range h.Resources {
-		if r.Healthy != nil {
-			rows.Rows = append(rows.Rows, utilizationRow(r.Name, *r.Healthy, *cmp.Or(r.AfterFailure, new(0.0))))
+		if r.HealthyUtilization != nil {
+			rows.Rows = append(rows.Rows, utilizationRow(r.Name, *r.HealthyUtilization, *cmp.Or(r.UtilizationAfterFailure, new(0.0))))
 		}
 	}
 	if len(rows.Rows) == 0 {
 		return nil
 	}
-	return page.Draw("headroom", rows.Alt, rows, chart.Wide)
+	return page.Draw("headroom", rows.Alt, rows, chart.WideWidth)
 }

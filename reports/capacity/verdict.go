@@ -17,16 +17,16 @@ func outcomeOf(p *planfile.Plan) planfile.Verdict {
 	if v == nil {
 		return ""
 	}
-	if v.Result() == planfile.Confirmed && b != nil && b.Transferred && len(v.Confirmed) == 0 {
+	if v.Result() == planfile.Confirmed && b != nil && b.CPUCostsScaled && len(v.Confirmed) == 0 {
 		return planfile.Consistent // older verifications ignored the machine type
 	}
 	return v.Result()
 }
 
 // verificationValue returns the result of a plan's verification for the key numbers at the top of the report.
-func verificationValue(p *Source) page.Value {
+func verificationValue(p *ReportInput) page.KeyNumber {
 	outcome := outcomeOf(p.Plan)
-	v := page.Value{Label: "Verification", Text: display.Capitalize(cmp.Or(outcome.Label(), "not verified")),
+	v := page.KeyNumber{Label: "Verification", Text: display.Capitalize(cmp.Or(outcome.Label(), "not verified")),
 		Note: "not tested on a running cluster", Good: outcome == planfile.Confirmed, Bad: outcome == planfile.Refuted}
 	v.Caution = !v.Good && !v.Bad
 	return v
@@ -71,17 +71,17 @@ func verdictLines(p *planfile.Plan) []string {
 	}
 	add("Tested", describeTests(&v))
 	add("Did not hold", names[planfile.Refuted])
-	add("Held", names[planfile.Confirmed], labeled("under the test's conditions", names[planfile.Consistent]))
+	add("Held", names[planfile.Confirmed], withLabel("under the test's conditions", names[planfile.Consistent]))
 	add("Worse than planned", worse)
-	add("Still an estimate", capacity, labeled("not checked", names[planfile.NotChecked]))
+	add("Still an estimate", capacity, withLabel("not checked", names[planfile.NotChecked]))
 	if v.Outcome == planfile.NotChecked {
 		add("Reason", explain.WhyNotChecked(&v))
 	}
 	return lines
 }
 
-// labeled puts a label before text, unless text is empty.
-func labeled(label, text string) string {
+// withLabel puts a label before text, unless text is empty.
+func withLabel(label, text string) string {
 	if text == "" {
 		return ""
 	}
@@ -91,11 +91,11 @@ func labeled(label, text string) string {
 // describeTests describes the test cluster and its last failure test.
 func describeTests(v *planfile.Verification) string {
 	text := "real nodes"
-	if v.Miniature.Dilation > 0 {
+	if v.TestCluster.TimeDilation > 0 {
 		text += " with emulated devices"
 	}
-	if n := len(v.Trials); n > 0 {
-		t := &v.Trials[n-1]
+	if n := len(v.FailureTests); n > 0 {
+		t := &v.FailureTests[n-1]
 		text += fmt.Sprintf(", and the loss of %d of %d nodes", t.Killed, t.Nodes)
 		if t.LoadShare != nil {
 			text += " at " + explain.LoadText(*t.LoadShare)
@@ -111,10 +111,10 @@ func verdictReasons(v *planfile.Verification) (list page.List) {
 			list = append(list, label+text+".")
 		}
 	}
-	add("The capacity is an estimate, because ", strings.Join(v.Extrapolated, "; "))
+	add("The capacity is an estimate, because ", strings.Join(v.UnconfirmedReasons, "; "))
 	add("Measurements that agree with the plan: ", strings.Join(v.Confirmed, ", "))
-	add("Measurements that are worse than planned: ", explain.CostsText(v.Higher()))
+	add("Measurements that are worse than planned: ", explain.CostsText(v.HigherThanPlanned()))
 	add("The plan includes these measurements from the verification of an earlier plan: ", explain.CostsText(v.ReplannedWith))
-	add("", strings.TrimSuffix(v.Fewer, "."))
+	add("", strings.TrimSuffix(v.SmallerClusterText, "."))
 	return list
 }

@@ -15,18 +15,18 @@ import (
 func verificationBlocks(p *planfile.Plan) []page.Block {
 	v := p.Verification
 	if v == nil && !isStoreTestable(p) {
-		return []page.Block{page.Absent("This plan was not verified on a running cluster. " +
+		return []page.Block{page.Placeholder("This plan was not verified on a running cluster. " +
 			"headroom-planner verify does not start " + p.Store.Title() + ".")}
 	}
 	if v == nil {
-		return []page.Block{page.Absent("This plan was not verified on a running cluster. " +
+		return []page.Block{page.Placeholder("This plan was not verified on a running cluster. " +
 			"headroom-planner verify measures its costs on real nodes and injects the failures that it must survive.")}
 	}
 	if len(v.Checks) == 0 {
 		return legacyVerification(v)
 	}
 	note := fmt.Sprintf("Measured at %s on %s. Utilization is the share of the limit in the worst scenario, with the planned and with the measured costs.",
-		v.When, v.Host)
+		v.Time, v.Host)
 	return []page.Block{verdictReasons(v), checkTable(v), page.Note(note)}
 }
 
@@ -42,7 +42,7 @@ func checkTable(v *planfile.Verification) *page.Table {
 	for _, k := range v.Checks {
 		name := textCell(display.Capitalize(k.Name))
 		if k.Bottleneck {
-			name.Note, name.Raw = k.Role(), name.Text+" ("+k.Role()+")"
+			name.Note, name.Raw = k.WhyDecisive(), name.Text+" ("+k.WhyDecisive()+")"
 		}
 		t.AddRow(name, verdictCell(k.Verdict), use(k.Planned), use(k.Measured), textCell(k.Text))
 	}
@@ -52,19 +52,19 @@ func checkTable(v *planfile.Verification) *page.Table {
 // legacyVerification shows a verification that has no verdicts per resource.
 func legacyVerification(c *planfile.Verification) []page.Block {
 	text := "Recorded result: " + replaceKeysWithNames(c.Text)
-	if c.ByArithmetic {
+	if c.SmallerIsCalculated {
 		text += " (the claim about fewer servers is calculated, not tested)"
 	}
-	m := c.Miniature
+	m := c.TestCluster
 	blocks := []page.Block{page.Text(text + "."),
 		page.Text("This verification throttled the nodes to the plan's own assumptions, so it does not check them. Run headroom-planner verify again."),
 		page.Text(fmt.Sprintf("Run at %s on %s on a scaled-down cluster: %d nodes, %s operations per second (the plan's divided by %s), %s records of %s (divided by %s). Emulated: %s.",
-			c.When, c.Host, m.Nodes, formatSignificant(m.OpsPerSec), formatSignificant(m.Rates), display.Thousands(float64(m.Records)),
-			m.ValueSize, formatSignificant(m.Bytes), m.Emulates))}
-	if m.Dilation > 1 {
+			c.Time, c.Host, m.Nodes, formatSignificant(m.OpsPerSec), formatSignificant(m.RateScale), display.Thousands(float64(m.Records)),
+			m.ValueSize, formatSignificant(m.DataScale), m.EmulatedDevice))}
+	if m.TimeDilation > 1 {
 		blocks = append(blocks,
 			page.Text(fmt.Sprintf("The devices were emulated and slowed down %.4g times: the measured times are longer than on real devices by that factor.",
-				m.Dilation)))
+				m.TimeDilation)))
 	}
 	return blocks
 }
@@ -76,17 +76,17 @@ func measurementBlocks(c *planfile.Verification) (blocks []page.Block) {
 	}
 	trials := &page.Table{Name: "trials", Label: "Failure tests", Head: []string{"Nodes", "Killed", "Outcome", "Run folder"},
 		ScreenOnly: map[int]bool{3: true}, TextColumns: map[int]bool{2: true, 3: true}}
-	for _, t := range c.Trials {
-		trials.AddRow(page.Plain(fmt.Sprint(t.Nodes), fmt.Sprint(t.Killed), t.Why, t.Run)...)
+	for _, t := range c.FailureTests {
+		trials.AddRow(page.TextCells(fmt.Sprint(t.Nodes), fmt.Sprint(t.Killed), t.Reason, t.Run)...)
 	}
 	compared := &page.Table{Name: "verification", Label: "Predicted and measured",
 		Head: []string{"Metric", "Predicted", "Measured", "Error", "Test load"}, TextColumns: map[int]bool{0: true}}
-	for _, r := range c.Compared {
+	for _, r := range c.CostComparisons {
 		load := "–"
 		if r.OpsPerSec > 0 {
 			load = display.Thousands(r.OpsPerSec) + " ops/s"
 		}
-		compared.Rows = append(compared.Rows, page.Plain(display.Capitalize(r.Name), formatMeasured(r.Predicted, r.Unit),
+		compared.Rows = append(compared.Rows, page.TextCells(display.Capitalize(r.Name), formatMeasured(r.Predicted, r.Unit),
 			formatMeasured(r.Measured, r.Unit), formatRelativeError(r.Error), load))
 	}
 	for _, t := range []*page.Table{trials, compared} {

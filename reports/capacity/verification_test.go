@@ -31,7 +31,7 @@ func TestAVerifiedPlanShowsPredictedBesideMeasured(t *testing.T) {
 	if strings.Contains(md, "was not verified") || strings.Contains(html, "<b>89") {
 		t.Error("it says that nothing was verified, or lets a trial's text through as HTML")
 	}
-	p.Verification.ByArithmetic = true
+	p.Verification.SmallerIsCalculated = true
 	if _, md := render(t, p); !strings.Contains(md, "is calculated, not tested") {
 		t.Error("a bound by a rule is not marked as arithmetic")
 	}
@@ -56,7 +56,7 @@ func TestTheReportGivesAVerdictOnEachResource(t *testing.T) {
 	if strings.Contains(md, "the tests confirm") || strings.Contains(md, "under emulation") || strings.Contains(html, "<b>4") {
 		t.Error("the headline claims more than the bottleneck's verdict, or a check's text became HTML")
 	}
-	reporttest.Contains(t, reporttest.Named(t, Document(p), "checks")[2], "=consistent under emulation")
+	reporttest.Contains(t, reporttest.NamedTableLines(t, Document(p), "checks")[2], "=consistent under emulation")
 	p.Verification.Verdict, p.Verification.Outcome = "refuted", "refuted"
 	if _, md := render(t, p); !strings.Contains(md, "**Refuted by measurement**") || !strings.Contains(md, "Do not deploy: 7 ×") {
 		t.Error("a refuted plan is not flagged at the top of the report")
@@ -85,8 +85,8 @@ func TestTheReportSaysWhatWasConfirmedAndAtWhichLoad(t *testing.T) {
 		}
 	}
 	// An earlier release wrote this.
-	p.Verification.Outcome, p.Verification.Confirmed, p.Verification.Extrapolated = "confirmed", nil, nil
-	p.Best().Transferred = true
+	p.Verification.Outcome, p.Verification.Confirmed, p.Verification.UnconfirmedReasons = "confirmed", nil, nil
+	p.Best().CPUCostsScaled = true
 	if _, md := render(t, p); !strings.Contains(md, "part of the plan remains an estimate") {
 		t.Error("an old verification on another server type is shown as confirmed")
 	}

@@ -16,7 +16,7 @@ import (
 const maxScenarios = 256
 
 // scenarioNote returns the note that explains the scope of the what-if scenarios.
-func scenarioNote(p *Source) string {
+func scenarioNote(p *ReportInput) string {
 	own := p.plannedScenario()
 	text := "Planner results without a budget. Load multiplies the request rates. Charts, bill and downloads still describe the planned case."
 	if slices.ContainsFunc(p.Scenarios, func(s planfile.Scenario) bool { return otherProviderTitle(p, &s) != "" }) {
@@ -31,7 +31,7 @@ func scenarioNote(p *Source) string {
 }
 
 // otherProviderTitle returns the title of a scenario's provider, or "" if the recommended cluster has the same provider.
-func otherProviderTitle(p *Source, s *planfile.Scenario) string {
+func otherProviderTitle(p *ReportInput, s *planfile.Scenario) string {
 	if s.Provider == "" || s.Provider == p.Best().Provider {
 		return ""
 	}
@@ -39,7 +39,7 @@ func otherProviderTitle(p *Source, s *planfile.Scenario) string {
 }
 
 // priceCaveat states the risks of a price. staleDate is empty for a recent price.
-func priceCaveat(p catalog.Price, staleDate string) (text string) {
+func priceCaveat(p catalog.PriceType, staleDate string) (text string) {
 	if staleDate != "" {
 		text = "price from " + staleDate
 	}
@@ -60,8 +60,8 @@ func priceFallbackNote(s *planfile.Scenario) string {
 func loadFactorLabel(factor float64) string { return fmt.Sprintf("%g×", factor) }
 
 // plannedScenario returns the scenario of the plan's own requirements, or nil if the plan has no scenarios.
-func (p *Source) plannedScenario() *planfile.Scenario {
-	i := slices.IndexFunc(p.Scenarios, func(s planfile.Scenario) bool { return s.Planned })
+func (p *ReportInput) plannedScenario() *planfile.Scenario {
+	i := slices.IndexFunc(p.Scenarios, func(s planfile.Scenario) bool { return s.IsBaseline })
 	if i < 0 || p.Best() == nil || len(p.Scenarios) > maxScenarios {
 		return nil
 	}
@@ -69,9 +69,9 @@ func (p *Source) plannedScenario() *planfile.Scenario {
 }
 
 // scenario returns the scenario with the given load factor, failure tolerance and price type, or nil.
-func (p *Source) scenario(load float64, t planfile.Tolerance, price catalog.Price) *planfile.Scenario {
+func (p *ReportInput) scenario(load float64, t planfile.FailureTolerance, price catalog.PriceType) *planfile.Scenario {
 	for i := range p.Scenarios {
-		if s := &p.Scenarios[i]; s.Load == load && s.Tolerance == t && s.Price == price {
+		if s := &p.Scenarios[i]; s.LoadFactor == load && s.FailureTolerance == t && s.Price == price {
 			return s
 		}
 	}
@@ -80,7 +80,7 @@ func (p *Source) scenario(load float64, t planfile.Tolerance, price catalog.Pric
 
 // scenarioControl returns the radio buttons for one property of the scenarios, and the value that each button selects.
 func scenarioControl[T comparable](
-	p *Source, name, label string, value func(*planfile.Scenario) T, text func(T) string,
+	p *ReportInput, name, label string, value func(*planfile.Scenario) T, text func(T) string,
 ) (page.Control, []T) {
 	c := page.Control{Name: name, Label: label}
 	var values []T
@@ -96,14 +96,14 @@ func scenarioControl[T comparable](
 
 // scenarioSelector returns the controls that offer a choice of scenarios. It returns nil unless every
 // combination has a scenario.
-func scenarioSelector(p *Source) page.Block {
+func scenarioSelector(p *ReportInput) page.Block {
 	if p.plannedScenario() == nil {
 		return nil
 	}
-	load, loads := scenarioControl(p, "load", "Load", func(s *planfile.Scenario) float64 { return s.Load }, loadFactorLabel)
-	failure, tolerances := scenarioControl(p, "failure", "Survives", func(s *planfile.Scenario) planfile.Tolerance { return s.Tolerance },
-		explain.Survives)
-	price, prices := scenarioControl(p, "price", "Price", func(s *planfile.Scenario) catalog.Price { return s.Price }, explain.PriceName)
+	load, loads := scenarioControl(p, "load", "Load", func(s *planfile.Scenario) float64 { return s.LoadFactor }, loadFactorLabel)
+	failure, tolerances := scenarioControl(p, "failure", "Survives", func(s *planfile.Scenario) planfile.FailureTolerance { return s.FailureTolerance },
+		explain.FormatTolerance)
+	price, prices := scenarioControl(p, "price", "Price", func(s *planfile.Scenario) catalog.PriceType { return s.Price }, explain.PriceName)
 	sel := &page.Selector{Controls: []page.Control{load, failure, price}, Note: scenarioNote(p)}
 	sel.Controls = slices.DeleteFunc(sel.Controls, func(c page.Control) bool { return len(c.Options) < 2 })
 	for _, l := range loads {
@@ -122,16 +122,16 @@ func scenarioSelector(p *Source) page.Block {
 
 // scenarioValues returns the key numbers of a scenario: the servers with their confidence, the cost,
 // the bottleneck, the utilization and the verification.
-func scenarioValues(p *Source, s *planfile.Scenario) (list page.Values) {
-	for _, f := range explain.Facts(&s.Answer) {
-		list = append(list, page.Value{Label: f.Label, Text: f.Text, Note: f.Detail})
+func scenarioValues(p *ReportInput, s *planfile.Scenario) (list page.KeyNumbers) {
+	for _, f := range explain.KeyResults(&s.Recommendation) {
+		list = append(list, page.KeyNumber{Label: f.Label, Text: f.Text, Note: f.Detail})
 	}
 	own, cost := p.plannedScenario(), &list[1]
-	if change := explain.CostChange(&own.Answer, &s.Answer); !s.Planned {
+	if change := explain.CostChange(&own.Recommendation, &s.Recommendation); !s.IsBaseline {
 		cost.Note = joinNonEmpty(", ", change, cost.Note)
 	}
-	cost.Note = joinNonEmpty("; ", cost.Note, machineCostText(&s.Answer))
-	caveat := joinNonEmpty("; ", priceFallbackNote(s), priceCaveat(cmp.Or(s.BilledPrice, s.Price), s.StalePrice))
+	cost.Note = joinNonEmpty("; ", cost.Note, machineCostText(&s.Recommendation))
+	caveat := joinNonEmpty("; ", priceFallbackNote(s), priceCaveat(cmp.Or(s.BilledPrice, s.Price), s.StalePriceDate))
 	if caveat != "" && s.USDPerMonth != nil {
 		cost.Note = joinNonEmpty("; ", cost.Note, caveat)
 		cost.Caution = true
@@ -149,8 +149,8 @@ func scenarioValues(p *Source, s *planfile.Scenario) (list page.Values) {
 		list[0].Text += " (" + name + ")"
 	}
 	// A verification covers the planned cluster at the planned load, whatever its price.
-	v := page.Value{Label: "Verification", Text: "Not verified", Note: "calculated only", Caution: true}
-	if s.Load == own.Load && s.Tolerance == own.Tolerance && s.SameCluster(&own.Answer) {
+	v := page.KeyNumber{Label: "Verification", Text: "Not verified", Note: "calculated only", Caution: true}
+	if s.LoadFactor == own.LoadFactor && s.FailureTolerance == own.FailureTolerance && s.SameCluster(&own.Recommendation) {
 		v = verificationValue(p)
 		v.Note = "the recommended cluster"
 	}
@@ -158,10 +158,10 @@ func scenarioValues(p *Source, s *planfile.Scenario) (list page.Values) {
 }
 
 // scenarioBlocks returns the table of all scenarios, for print and for browsers without scripts.
-func scenarioBlocks(p *Source) []page.Block {
+func scenarioBlocks(p *ReportInput) []page.Block {
 	own := p.plannedScenario()
 	if own == nil {
-		return []page.Block{page.Absent("This plan file has no results for other loads, failures and prices. headroom-planner plan --out adds them.")}
+		return []page.Block{page.Placeholder("This plan file has no results for other loads, failures and prices. headroom-planner plan --out adds them.")}
 	}
 	t := &page.Table{Name: "what-if", Label: "Servers and cost by load, tolerated failure and price type",
 		TextColumns: map[int]bool{1: true, 2: true, 3: true, 5: true, 7: true},
@@ -175,34 +175,35 @@ func scenarioBlocks(p *Source) []page.Block {
 		if s.Price == own.Price {
 			return -1
 		}
-		return slices.Index(catalog.Prices, s.Price)
+		return slices.Index(catalog.PriceTypes, s.Price)
 	}
 	slices.SortStableFunc(list, func(a, b planfile.Scenario) int { return cmp.Compare(order(a), order(b)) })
 	for _, s := range list {
 		v := scenarioValues(p, &s)
-		row := page.Plain(loadFactorLabel(s.Load), explain.Survives(s.Tolerance), explain.PriceName(s.Price), v[0].Text,
+		row := page.TextCells(loadFactorLabel(s.LoadFactor), explain.FormatTolerance(s.FailureTolerance),
+			explain.PriceName(s.Price), v[0].Text,
 			v[1].Text, v[2].Text, v[3].Text, v[4].Text, "")
-		row[0].Raw, row[4].Raw = fmt.Sprint(s.Load), formatCSVNumber(s.USDPerMonth)
-		if s.Planned {
+		row[0].Raw, row[4].Raw = fmt.Sprint(s.LoadFactor), formatCSVNumber(s.USDPerMonth)
+		if s.IsBaseline {
 			row[0].Note = "planned"
 		}
-		row[4].Note = joinNonEmpty(", ", priceFallbackNote(&s), priceCaveat("", s.StalePrice))
+		row[4].Note = joinNonEmpty(", ", priceFallbackNote(&s), priceCaveat("", s.StalePriceDate))
 		if s.OverBudget {
 			row[4].Note = joinNonEmpty(", ", "over budget", row[4].Note)
 		}
 		if own.Shards > 0 {
-			row = append(row, page.Cell{Text: explain.ShardCount(&s.Answer)})
+			row = append(row, page.Cell{Text: explain.ShardCount(&s.Recommendation)})
 		}
 		if s.Nodes > 0 {
 			row[8] = page.Cell{Text: confidenceText(p.Plan, s.PFeasible), Raw: formatCSVNumber(&s.PFeasible)}
 		}
-		if s.Binding != nil {
-			row[6] = shareCell(s.Binding.Utilisation)
+		if s.BusiestResource != nil {
+			row[6] = shareCell(s.BusiestResource.Utilisation)
 		}
 		t.Rows = append(t.Rows, row)
 	}
 	note := page.Note(scenarioNote(p) + " Each cost is the whole bill, including traffic between zones.")
-	if p.scenario(1, own.Tolerance, catalog.Spot) != nil {
+	if p.scenario(1, own.FailureTolerance, catalog.Spot) != nil {
 		note += " The provider may reclaim several spot servers at once, which can exceed the tolerated failures."
 	}
 	return []page.Block{note, page.Details{Summary: fmt.Sprintf("All %d combinations", len(list)), Blocks: []page.Block{t}, Fallback: true}}
@@ -211,23 +212,24 @@ func scenarioBlocks(p *Source) []page.Block {
 // zoneToleranceValue returns the cost of a cluster that survives the loss of a zone. ok is false if no such cluster
 // is known, or if the recommended cluster already survives that loss. Without scenarios, the cost comes from
 // p.TradeOffs, which covers only the recommended machine type.
-func zoneToleranceValue(p *Source, n *requirementsView) (v page.Value, ok bool) {
-	b, zone := p.Best(), planfile.Tolerance{FailNodes: 1, FailRacks: 1}
-	var a planfile.Answer
-	if i := slices.IndexFunc(p.TradeOffs, func(t planfile.TradeOff) bool { return t.FailRacks > 0 && t.Nodes > 0 }); i >= 0 {
+func zoneToleranceValue(p *ReportInput, n *requirementsView) (v page.KeyNumber, ok bool) {
+	b, zone := p.Best(), planfile.FailureTolerance{FailNodes: 1, FailRacks: 1}
+	var a planfile.Recommendation
+	if i := slices.IndexFunc(p.TradeOffs, func(t planfile.RedundancyTradeOff) bool { return t.FailRacks > 0 && t.Nodes > 0 }); i >= 0 {
 		t := &p.TradeOffs[i]
-		a = planfile.NewAnswer(&planfile.Candidate{Feasible: true, Type: b.Type, Nodes: t.Nodes, Racks: t.Racks, Cost: t.Cost}, n.sites())
+		a = planfile.NewRecommendation(&planfile.Candidate{Feasible: true, Type: b.Type, Nodes: t.Nodes, Racks: t.Racks, Cost: t.Cost},
+			n.sites())
 	}
 	if own := p.plannedScenario(); own != nil {
 		if s := p.scenario(1, zone, own.Price); s != nil && otherProviderTitle(p, s) == "" { // older plans may name another provider
-			a = s.Answer
+			a = s.Recommendation
 		}
 	}
 	if a.Nodes == 0 || toleratedFailures(b).FailRacks > 0 {
 		return v, false
 	}
-	own := planfile.NewAnswer(b, n.sites())
-	v = page.Value{Label: "To survive a zone", Text: formatServers(a.Servers), Note: "in " + display.Plural(a.Racks, "zone")}
+	own := planfile.NewRecommendation(b, n.sites())
+	v = page.KeyNumber{Label: "To survive a zone", Text: formatServers(a.Servers), Note: "in " + display.Plural(a.Racks, "zone")}
 	if a.USDPerMonth != nil {
 		v.Text, v.Note = formatDollars(a.USDPerMonth), joinNonEmpty(", ", "per month for "+v.Text+" "+v.Note, explain.CostChange(&own, &a))
 		v.Note = joinNonEmpty("; ", v.Note, machineCostText(&a))
@@ -237,7 +239,7 @@ func zoneToleranceValue(p *Source, n *requirementsView) (v page.Value, ok bool) 
 
 // machineCostText states the cost of the machines, or returns "" if they make up the whole bill. The split matters
 // because traffic between zones can cost several times as much as the machines.
-func machineCostText(a *planfile.Answer) string {
+func machineCostText(a *planfile.Recommendation) string {
 	if a.USDPerMonth == nil || a.USDPerHour == nil || a.Nodes == 0 {
 		return ""
 	}

@@ -13,8 +13,8 @@ func TestAScenarioHasItsBottlenecksAndConfidenceInSelectorsAndCSV(t *testing.T) 
 	p := load(t)
 	a := p.Summarize()
 	a.USDPerMonth, a.PFeasible = new(1208.8799999999999), 0.9
-	a.Bottleneck, a.Binding = "cpu", &planfile.Binding{Resource: "memory", Utilisation: new(0.74)}
-	p.Scenarios = []planfile.Scenario{{Load: 1, Price: catalog.OnDemand, Planned: true, Answer: a}}
+	a.Bottleneck, a.BusiestResource = "cpu", &planfile.Bottleneck{Resource: "memory", Utilisation: new(0.74)}
+	p.Scenarios = []planfile.Scenario{{LoadFactor: 1, Price: catalog.OnDemand, IsBaseline: true, Recommendation: a}}
 	if v := scenarioValues(p, &p.Scenarios[0]); v[2].Text != "memory and CPU" || !strings.Contains(v[0].Note, "90% confidence") {
 		t.Errorf("the selectors show %+v", v)
 	}
@@ -26,10 +26,11 @@ func TestAScenarioHasItsBottlenecksAndConfidenceInSelectorsAndCSV(t *testing.T) 
 }
 
 // scenarios returns the plan's own answer for two loads at each price type.
-func scenarios(p *Source, prices ...catalog.Price) (list []planfile.Scenario) {
+func scenarios(p *ReportInput, prices ...catalog.PriceType) (list []planfile.Scenario) {
 	for _, factor := range []float64{1, 2} {
 		for _, price := range prices {
-			list = append(list, planfile.Scenario{Load: factor, Price: price, Planned: len(list) == 0, Answer: p.Summarize()})
+			list = append(list, planfile.Scenario{LoadFactor: factor, Price: price, IsBaseline: len(list) == 0,
+				Recommendation: p.Summarize()})
 		}
 	}
 	return list
@@ -59,8 +60,9 @@ func TestAScenarioAtAnotherProviderSaysSo(t *testing.T) {
 		t.Errorf("servers at Azure: %q, at AWS: %q", own, other)
 	}
 	wantAll(t, scenarioNote(p), "on Azure unless")
-	zone := planfile.Scenario{Load: 1, Price: catalog.OnDemand, Tolerance: planfile.Tolerance{FailNodes: 1, FailRacks: 1},
-		Answer: p.Scenarios[1].Answer}
+	zone := planfile.Scenario{LoadFactor: 1, Price: catalog.OnDemand,
+		FailureTolerance: planfile.FailureTolerance{FailNodes: 1, FailRacks: 1},
+		Recommendation:   p.Scenarios[1].Recommendation}
 	p.Scenarios = append(p.Scenarios, zone)
 	tile, _ := zoneToleranceValue(p, p.readRequirements())
 	if strings.Contains(tile.Text, formatDollars(zone.USDPerMonth)) {
@@ -72,7 +74,7 @@ func TestACostNamesItsPriceTypeAndRisks(t *testing.T) {
 	p := load(t)
 	p.RawRequirements = []byte(`{"catalog": {"price": "spot"}}`)
 	p.Scenarios = scenarios(p, catalog.Spot, catalog.Reserved1Yr)
-	p.Scenarios[1].StalePrice = "2023-08-30"
+	p.Scenarios[1].StalePriceDate = "2023-08-30"
 	wantAll(t, costValue(p.Best(), p.readRequirements()).Note, "spot", "reclaimed")
 	wantAll(t, scenarioValues(p, &p.Scenarios[0])[1].Note, "reclaimed")
 	wantAll(t, scenarioValues(p, &p.Scenarios[1])[1].Note, "price from 2023-08-30")
@@ -108,7 +110,7 @@ func TestMixedProvidersAreNamed(t *testing.T) {
 
 func TestRedundancyIsNotCalledABottleneck(t *testing.T) {
 	p := load(t)
-	p.Best().WhyNotFewer.State = planfile.Structure
+	p.Best().WhyNotFewer.State = planfile.StateLacksRedundancy
 	p.Scenarios = scenarios(p, catalog.OnDemand)
 	_, md := render(t, p)
 	wantAll(t, md, "| minimum cluster size |", minimumSizeText)
@@ -117,8 +119,9 @@ func TestRedundancyIsNotCalledABottleneck(t *testing.T) {
 func TestACostWithTrafficNamesThePartOfTheMachines(t *testing.T) {
 	p := load(t)
 	p.Scenarios = scenarios(p, catalog.OnDemand)
-	zone := planfile.Scenario{Load: 1, Price: catalog.OnDemand, Tolerance: planfile.Tolerance{FailNodes: 1, FailRacks: 1},
-		Answer: p.Summarize()}
+	zone := planfile.Scenario{LoadFactor: 1, Price: catalog.OnDemand,
+		FailureTolerance: planfile.FailureTolerance{FailNodes: 1, FailRacks: 1},
+		Recommendation:   p.Summarize()}
 	zone.USDPerHour, zone.USDPerMonth = new(2.0), new(6000.0)
 	p.Scenarios = append(p.Scenarios, zone)
 	tile, _ := zoneToleranceValue(p, p.readRequirements())
@@ -132,12 +135,12 @@ func TestACostWithTrafficNamesThePartOfTheMachines(t *testing.T) {
 func TestACheaperAlternativeIsExplained(t *testing.T) {
 	p := load(t)
 	const reason = "the plan prefers fewer servers"
-	if _, f := optionFigure(p); strings.Contains(f.Caption, reason) {
+	if _, f := summaryChart(p); strings.Contains(f.Caption, reason) {
 		t.Errorf("the cheapest is recommended, but the caption is %q", f.Caption)
 	}
 	cheaper := *p.Best()
 	cheaper.Type, cheaper.USDPerHour = "small.1x", new(*cheaper.USDPerHour*0.98)
 	p.Candidates = append(p.Candidates, cheaper)
-	_, f := optionFigure(p)
+	_, f := summaryChart(p)
 	wantAll(t, f.Caption, reason)
 }

@@ -19,7 +19,7 @@ import (
 
 // Missing is printed in place of a value that was not measured. It is text rather than a dash,
 // so that screen readers announce it.
-const Missing = display.Missing
+const Missing = display.NotRecorded
 
 // Table and Cell are defined in a package that does not depend on charts.
 type (
@@ -30,8 +30,8 @@ type (
 // The placements of a table's notes in plain text, other than the default.
 const NotesBelow, NotesHidden = tabular.NotesBelow, tabular.NotesHidden
 
-// Plain is tabular.Plain.
-var Plain = tabular.Plain
+// TextCells is tabular.TextCells.
+var TextCells = tabular.TextCells
 
 // Document is a report, independent of its output format.
 type Document struct {
@@ -64,13 +64,13 @@ type Layout string
 
 // The layouts of a section.
 const (
-	Full Layout = "full" // a card across the page
-	Half Layout = "half" // a card beside the next or previous Half section
-	Bare Layout = "bare" // no card and no visible title
+	Full   Layout = "full" // a card across the page
+	Half   Layout = "half" // a card beside the next or previous Half section
+	NoCard Layout = "bare" // no card and no visible title
 )
 
-// Block is one of Text, Note, List, Absent, Heading, Verdicts, Values, *Figure, *Table,
-// Code, Key, Details, Sign, Chooser, *Selector and Downloads.
+// Block is one of Text, Note, List, Placeholder, Heading, Verdicts, KeyNumbers, *Figure, *Table,
+// Code, Legend, Details, SignatureBlock, TimeRangePanel, *Selector and Downloads.
 type Block interface{ TemplateName() string }
 
 // Text is a paragraph.
@@ -82,8 +82,8 @@ type Note string
 // List is a list of sentences.
 type List []string
 
-// Absent is a paragraph that explains why something cannot be shown.
-type Absent string
+// Placeholder is a paragraph that explains why something cannot be shown.
+type Placeholder string
 
 // Heading is a heading inside a section.
 type Heading string
@@ -100,8 +100,8 @@ type Verdicts []Verdict
 // maxExpandedNotes is the maximum number of notes that are listed with the warnings. If there are more, all notes are collapsed.
 const maxExpandedNotes = 3
 
-// Checks returns the blocks that show a list of verdicts: failures and warnings, then notes.
-func Checks(list Verdicts) []Block {
+// VerdictBlocks returns the blocks that show a list of verdicts: failures and warnings, then notes.
+func VerdictBlocks(list Verdicts) []Block {
 	var bad, notes Verdicts
 	for _, v := range list {
 		if v.Level == "fail" || v.Level == "warn" {
@@ -131,15 +131,15 @@ func (list Verdicts) Failures() Verdicts {
 	return slices.DeleteFunc(slices.Clone(list), func(v Verdict) bool { return v.Level != "fail" })
 }
 
-// Value is a key number at the top of a report.
-type Value struct {
+// KeyNumber is a key number at the top of a report.
+type KeyNumber struct {
 	Label, Text, Note string
 	// At most one of these is set. They color the value red, amber and green.
 	Bad, Caution, Good bool
 }
 
-// Values is a row of key numbers.
-type Values []Value
+// KeyNumbers is a row of key numbers.
+type KeyNumbers []KeyNumber
 
 // Figure is a chart with its caption, drawn once for desktops and paper and once for phones.
 type Figure struct {
@@ -155,9 +155,9 @@ type Drawable interface {
 	Draw(width float64) chart.Figure
 }
 
-// Draw returns the figure of a chart. Width is chart.Wide, or chart.Half for a Half section.
+// Draw returns the figure of a chart. Width is chart.WideWidth, or chart.HalfWidth for a Half section.
 func Draw(name, caption string, c Drawable, width float64) *Figure {
-	return &Figure{Name: name, Caption: caption, Wide: c.Draw(width), Narrow: c.Draw(chart.Narrow)}
+	return &Figure{Name: name, Caption: caption, Wide: c.Draw(width), Narrow: c.Draw(chart.NarrowWidth)}
 }
 
 // Hover holds the formatted value of each series at each X, in the chart's series order.
@@ -168,11 +168,11 @@ type Hover struct {
 	Values [][]string `json:"values"` // by series, then X
 }
 
-// Key is the legend for the event marks in time series charts.
-type Key []Mark
+// Legend is the legend for the event marks in time series charts.
+type Legend []LegendEntry
 
-// Mark is an entry of a Key. Class is its CSS class.
-type Mark struct{ Class, Text string }
+// LegendEntry is an entry of a Legend. Class is its CSS class.
+type LegendEntry struct{ Class, Text string }
 
 // Details holds blocks that are collapsed on screen and expanded in print.
 type Details struct {
@@ -187,7 +187,7 @@ type Details struct {
 type Selector struct {
 	Controls []Control
 	// Results has one entry for each combination of options. The last control varies fastest.
-	Results []Values
+	Results []KeyNumbers
 	Note    string
 }
 
@@ -207,11 +207,11 @@ type Download struct {
 	Data        []byte
 }
 
-// Sign is a block of signature lines for approving a report. Each element is the label of one line.
-type Sign []string
+// SignatureBlock is a block of signature lines for approving a report. Each element is the label of one line.
+type SignatureBlock []string
 
-// Chooser is a placeholder in which the page's script shows the percentiles of the time range that the reader selects.
-type Chooser struct{ Note string }
+// TimeRangePanel is a placeholder in which the page's script shows the percentiles of the time range that the reader selects.
+type TimeRangePanel struct{ Note string }
 
 // TemplateName implements Block.
 func (Text) TemplateName() string { return "text" }
@@ -223,7 +223,7 @@ func (Note) TemplateName() string { return "note" }
 func (List) TemplateName() string { return "list" }
 
 // TemplateName implements Block.
-func (Absent) TemplateName() string { return "absent" }
+func (Placeholder) TemplateName() string { return "absent" }
 
 // TemplateName implements Block.
 func (Heading) TemplateName() string { return "heading" }
@@ -235,22 +235,22 @@ func (Code) TemplateName() string { return "code" }
 func (Verdicts) TemplateName() string { return "verdicts" }
 
 // TemplateName implements Block.
-func (Values) TemplateName() string { return "values" }
+func (KeyNumbers) TemplateName() string { return "values" }
 
 // TemplateName implements Block.
 func (*Figure) TemplateName() string { return "figure" }
 
 // TemplateName implements Block.
-func (Key) TemplateName() string { return "key" }
+func (Legend) TemplateName() string { return "key" }
 
 // TemplateName implements Block.
 func (Details) TemplateName() string { return "details" }
 
 // TemplateName implements Block.
-func (Chooser) TemplateName() string { return "chooser" }
+func (TimeRangePanel) TemplateName() string { return "chooser" }
 
 // TemplateName implements Block.
-func (Sign) TemplateName() string { return "sign" }
+func (SignatureBlock) TemplateName() string { return "sign" }
 
 // TemplateName implements Block.
 func (*Selector) TemplateName() string { return "selector" }
@@ -259,7 +259,9 @@ func (*Selector) TemplateName() string { return "selector" }
 func (Downloads) TemplateName() string { return "downloads" }
 
 // Add appends a full-width section. It skips nil blocks, empty lists, and sections without blocks.
-func (d *Document) Add(id, title string, blocks ...Block) { d.Place(Full, id, title, blocks...) }
+func (d *Document) Add(id, title string, blocks ...Block) {
+	d.AddWithLayout(Full, id, title, blocks...)
+}
 
 // EndPage starts a new printed page after the sections that were added so far.
 func (d *Document) EndPage() {
@@ -277,8 +279,8 @@ func (d *Document) OmitInPrint(ids ...string) {
 	}
 }
 
-// Place is like Add with a choice of layout.
-func (d *Document) Place(layout Layout, id, title string, blocks ...Block) {
+// AddWithLayout is like Add with a choice of layout.
+func (d *Document) AddWithLayout(layout Layout, id, title string, blocks ...Block) {
 	var kept []Block
 	for _, b := range blocks {
 		switch x := b.(type) {
@@ -375,15 +377,15 @@ func unknownNameError(what, name string, names []string) error {
 	return fmt.Errorf("no %s %q; available: %s", what, name, strings.Join(names, ", "))
 }
 
-// OrAbsent returns block, which is a figure or a table. If block is nil, it returns an Absent paragraph with the text
+// OrPlaceholder returns block, which is a figure or a table. If block is nil, it returns a Placeholder paragraph with the text
 // why.
-func OrAbsent[B interface {
+func OrPlaceholder[B interface {
 	comparable
 	Block
 }](block B, why string) Block {
 	var none B
 	if block == none {
-		return Absent(why)
+		return Placeholder(why)
 	}
 	return block
 }

@@ -12,8 +12,8 @@ import (
 
 var escape = tabular.EscapeMarkdown
 
-// Markdown writes the document as Markdown. Each chart is replaced by its caption.
-func Markdown(w io.Writer, d *Document) error {
+// WriteMarkdown writes the document as Markdown. Each chart is replaced by its caption.
+func WriteMarkdown(w io.Writer, d *Document) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "# %s\n\n%s\n", escape(d.Title), escape(strings.Trim(d.Kind+" · "+d.Meta, " ·")))
 	if d.Lead != "" {
@@ -49,7 +49,7 @@ func writeMarkdownBlock(b *strings.Builder, block Block) {
 		for _, item := range x {
 			fmt.Fprintf(b, "- %s\n", escape(item))
 		}
-	case Absent:
+	case Placeholder:
 		fmt.Fprintf(b, "\n*%s*\n", escape(string(x)))
 	case Heading:
 		fmt.Fprintf(b, "\n### %s\n", escape(string(x)))
@@ -63,7 +63,7 @@ func writeMarkdownBlock(b *strings.Builder, block Block) {
 		for _, v := range x {
 			fmt.Fprintf(b, "- **%s** %s: %s\n", levelLabel(v.Level), escape(v.Rule), escape(v.Text))
 		}
-	case Values:
+	case KeyNumbers:
 		b.WriteString("\n")
 		for _, v := range x {
 			fmt.Fprintf(b, "- %s: **%s** %s\n", escape(v.Label), escape(v.Text), escape(v.Note))
@@ -72,7 +72,7 @@ func writeMarkdownBlock(b *strings.Builder, block Block) {
 		fmt.Fprintf(b, "\n%s\n", escape(x.Caption))
 	case *Table:
 		b.WriteString("\n" + x.Markdown() + "\n")
-	case Sign:
+	case SignatureBlock:
 		for _, l := range x {
 			fmt.Fprintf(b, "\n\n\\_\\_\\_\\_\\_\\_\\_\\_ %s\n", escape(l))
 		}
@@ -92,14 +92,14 @@ func LevelName(l string) string {
 	return levelLabel(l)
 }
 
-// Terminal writes a digest of the document: its lead, key numbers, the section "verdict", tables and checks. Unless
+// WriteTerminal writes a digest of the document: its lead, key numbers, the section "verdict", tables and checks. Unless
 // verbose is set, it omits the notes and prints only the first table.
-func Terminal(w io.Writer, d *Document, verbose bool) error {
+func WriteTerminal(w io.Writer, d *Document, verbose bool) error {
 	var head, checks, tables strings.Builder
 	if d.Stamp != "" {
 		fmt.Fprintf(&head, "*** %s ***\n", strings.ToUpper(display.Printable(d.Stamp)))
 	}
-	fmt.Fprintln(&head, display.Wrap(display.Printable(cmp.Or(d.Lead, d.Title)), display.Width))
+	fmt.Fprintln(&head, display.Wrap(display.Printable(cmp.Or(d.Lead, d.Title)), display.TerminalWidth))
 	omitted, seen := false, map[Verdict]bool{}
 	d.eachBlock(func(block Block) {
 		switch x := block.(type) {
@@ -112,10 +112,10 @@ func Terminal(w io.Writer, d *Document, verbose bool) error {
 				}
 				seen[v] = true
 			}
-		case Values:
+		case KeyNumbers:
 			head.WriteString("\n")
 			for _, v := range x {
-				fmt.Fprintln(&head, v.Wrapped())
+				fmt.Fprintln(&head, v.WrappedLine())
 			}
 		case *Table:
 			if verbose || tables.Len() == 0 {
@@ -126,7 +126,7 @@ func Terminal(w io.Writer, d *Document, verbose bool) error {
 		}
 	})
 	for _, s := range d.Sections {
-		if text, ok := s.Blocks[0].(Text); ok && s.Layout == Bare {
+		if text, ok := s.Blocks[0].(Text); ok && s.Layout == NoCard {
 			fmt.Fprintf(&head, "\n%s\n", display.Printable(string(text)))
 		}
 		if list, ok := s.Blocks[0].(List); ok && s.ID == "verdict" {
@@ -146,24 +146,24 @@ func Terminal(w io.Writer, d *Document, verbose bool) error {
 // VerboseHint ends terminal output from which details were omitted.
 const VerboseHint = "Use --verbose for all tables and notes."
 
-// labelWidth is the column in which a terminal shows the text of a Value.
+// labelWidth is the column in which a terminal shows the text of a KeyNumber.
 const labelWidth = 26
 
 // Line formats the value as one line for a terminal.
-func (v Value) Line() string { return v.withLabel(v.textAndNote()) }
+func (v KeyNumber) Line() string { return v.withLabel(v.textAndNote()) }
 
-// Wrapped is like Line, but stays within display.Width and indents the further lines.
-func (v Value) Wrapped() string {
-	text := display.Wrap(v.textAndNote(), display.Width-labelWidth)
+// WrappedLine is like Line, but stays within display.TerminalWidth and indents the further lines.
+func (v KeyNumber) WrappedLine() string {
+	text := display.Wrap(v.textAndNote(), display.TerminalWidth-labelWidth)
 	return v.withLabel(strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", labelWidth)))
 }
 
 // withLabel returns text after the padded label.
-func (v Value) withLabel(text string) string {
+func (v KeyNumber) withLabel(text string) string {
 	return fmt.Sprintf("%-*s %s", labelWidth-1, display.Printable(v.Label), text)
 }
 
-func (v Value) textAndNote() string {
+func (v KeyNumber) textAndNote() string {
 	if v.Note == "" {
 		return display.Printable(v.Text)
 	}
@@ -173,10 +173,10 @@ func (v Value) textAndNote() string {
 // maxCommandLineLen is the longest command that is printed on one line.
 const maxCommandLineLen = 72
 
-// Command is like Shell, but puts each flag of a long command on its own line. Automatic
+// FormatCommand is like ShellQuote, but puts each flag of a long command on its own line. Automatic
 // wrapping could break a line at a hyphen inside a flag.
-func Command(words []string) string {
-	whole := display.Shell(words...)
+func FormatCommand(words []string) string {
+	whole := display.ShellQuote(words...)
 	if len(whole) <= maxCommandLineLen {
 		return whole
 	}
@@ -189,7 +189,7 @@ func Command(words []string) string {
 		default:
 			out.WriteByte(' ')
 		}
-		out.WriteString(display.Shell(w))
+		out.WriteString(display.ShellQuote(w))
 	}
 	return out.String()
 }

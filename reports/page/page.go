@@ -54,8 +54,8 @@ type templateData struct {
 	Policy string
 }
 
-// HTML writes a document as one file.
-func HTML(w io.Writer, d *Document) error {
+// WriteHTML writes a document as one file.
+func WriteHTML(w io.Writer, d *Document) error {
 	t := template.New("page")
 	t.Funcs(template.FuncMap{
 		"nb":          keepUnitsTogether,
@@ -65,7 +65,7 @@ func HTML(w io.Writer, d *Document) error {
 		"whole":       keepNamesTogether,
 		"crowded":     needsFullWidth,
 		"hasLongWord": hasLongWord,
-		"half":        func(f chart.Figure) bool { return f.Width <= chart.Half },
+		"half":        func(f chart.Figure) bool { return f.Width <= chart.HalfWidth },
 		"svg":         func(f chart.Figure) template.HTML { return template.HTML(f.SVG) }, //nolint:gosec // escaped by chart
 		"block_": func(b Block) (template.HTML, error) {
 			var out bytes.Buffer

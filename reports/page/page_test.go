@@ -14,23 +14,23 @@ const hostileText = `</script><script>alert(1)</script>|*_[x](y)` + "\x1b[31m\n#
 func document() *Document {
 	d := &Document{Kind: "Kind", Title: hostileText, Lead: hostileText, Meta: hostileText, Stamp: hostileText, Footer: hostileText}
 	f := chart.Panel{To: 9, Unit: hostileText, Alt: hostileText,
-		Series: []chart.Series{{Name: hostileText, Ink: chart.Blue, Points: []chart.Point{{X: 1, Y: 1}, {X: 2, Y: 3}}}}}
-	d.Add("a", "A", Text(hostileText), Note(hostileText), Absent(hostileText), Heading("H"), Code(hostileText),
-		Verdicts{{Level: "fail", Rule: hostileText, Text: hostileText}}, Values{{Label: hostileText, Text: hostileText, Note: hostileText}},
-		&Figure{Name: "fig", Caption: hostileText, Wide: f.Draw(chart.Wide), Narrow: f.Draw(chart.Narrow),
+		Series: []chart.Series{{Name: hostileText, Color: chart.Blue, Points: []chart.Point{{X: 1, Y: 1}, {X: 2, Y: 3}}}}}
+	d.Add("a", "A", Text(hostileText), Note(hostileText), Placeholder(hostileText), Heading("H"), Code(hostileText),
+		Verdicts{{Level: "fail", Rule: hostileText, Text: hostileText}}, KeyNumbers{{Label: hostileText, Text: hostileText, Note: hostileText}},
+		&Figure{Name: "fig", Caption: hostileText, Wide: f.Draw(chart.WideWidth), Narrow: f.Draw(chart.NarrowWidth),
 			Hover: &Hover{X: []float64{1}, Labels: []string{hostileText}, Names: []string{hostileText}, Values: [][]string{{hostileText}}}},
 		&Table{Name: "tab", Label: hostileText, Head: []string{"x", "y"},
 			Rows: [][]Cell{{{Text: hostileText}, {Text: "1.2 ms", Raw: "1200", Note: hostileText, Bad: true}}}},
-		Key{{Class: "k-line", Text: hostileText}}, Details{Summary: hostileText,
+		Legend{{Class: "k-line", Text: hostileText}}, Details{Summary: hostileText,
 			Blocks: []Block{&Table{Name: "inner", Head: []string{"z"}, Rows: [][]Cell{{{Text: "1"}}}}}},
-		Chooser{Note: hostileText}, Sign{hostileText})
+		TimeRangePanel{Note: hostileText}, SignatureBlock{hostileText})
 	d.AddWindows(hostileText, 1, []byte{1, 2, 3})
 	return d
 }
 
 func TestEveryBlockIsEscapedInEveryForm(t *testing.T) {
 	var html, md, glance bytes.Buffer
-	for _, err := range []error{HTML(&html, document()), Markdown(&md, document()), Terminal(&glance, document(), true)} {
+	for _, err := range []error{WriteHTML(&html, document()), WriteMarkdown(&md, document()), WriteTerminal(&glance, document(), true)} {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -90,7 +90,7 @@ func TestPagesWithoutDataForAScriptHaveNone(t *testing.T) {
 	d := &Document{Title: "t"}
 	d.Add("a", "A", Text("x"))
 	var b bytes.Buffer
-	if err := HTML(&b, d); err != nil {
+	if err := WriteHTML(&b, d); err != nil {
 		t.Fatal(err)
 	}
 	if strings.Contains(b.String(), "<script") || strings.Contains(b.String(), "script-src") {
@@ -103,7 +103,7 @@ func TestViolationsStandBeforeNotes(t *testing.T) {
 	f := func(list Verdicts, want ...string) {
 		t.Helper()
 		var got []string
-		for _, b := range Checks(list) {
+		for _, b := range VerdictBlocks(list) {
 			switch x := b.(type) {
 			case Text:
 				got = append(got, string(x))
@@ -127,9 +127,9 @@ func TestViolationsStandBeforeNotes(t *testing.T) {
 func TestTheTerminalWrapsLongKeyNumbers(t *testing.T) {
 	long := strings.Repeat("several words ", 20)
 	d := &Document{Lead: long}
-	d.Add("answer", "Key numbers", Values{{Label: "Servers", Text: "7", Note: long}})
+	d.Add("answer", "Key numbers", KeyNumbers{{Label: "Servers", Text: "7", Note: long}})
 	var out strings.Builder
-	if err := Terminal(&out, d, false); err != nil {
+	if err := WriteTerminal(&out, d, false); err != nil {
 		t.Fatal(err)
 	}
 	for line := range strings.Lines(out.String()) {

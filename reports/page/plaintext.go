@@ -8,10 +8,10 @@ import (
 	"headroom/workloads/display"
 )
 
-// PlainText writes the document as text for a terminal, with a blank line between its sections. It
-// omits charts, Absent blocks and controls, and expands Details. The paragraphs of a section become
-// a list under its title, unless the section is Bare.
-func PlainText(w io.Writer, d *Document) error {
+// WritePlainText writes the document as text for a terminal, with a blank line between its sections. It
+// omits charts, Placeholder blocks and controls, and expands Details. The paragraphs of a section become
+// a list under its title, unless the section is NoCard.
+func WritePlainText(w io.Writer, d *Document) error {
 	var parts []string
 	add := func(text string) {
 		if text != "" {
@@ -22,9 +22,9 @@ func PlainText(w io.Writer, d *Document) error {
 	add(formatParagraph(strings.ToUpper(d.Stamp)))
 	add(formatParagraph(d.Lead))
 	for _, s := range d.Sections {
-		body := plainSection{noBullets: s.Layout == Bare}
+		body := plainSection{noBullets: s.Layout == NoCard}
 		body.write(s.Blocks)
-		if s.Layout == Bare || body.Len() == 0 {
+		if s.Layout == NoCard || body.Len() == 0 {
 			add(body.String())
 		} else {
 			add(display.Printable(s.Title) + "\n" + body.String())
@@ -63,9 +63,9 @@ func (s *plainSection) write(blocks []Block) {
 			for _, v := range x {
 				fmt.Fprintln(s, v.plainLine())
 			}
-		case Values:
+		case KeyNumbers:
 			for _, v := range x {
-				fmt.Fprintln(s, v.Wrapped())
+				fmt.Fprintln(s, v.WrappedLine())
 			}
 		case *Table:
 			s.writeTable(x)
@@ -95,18 +95,20 @@ func (s *plainSection) writeTable(t *Table) {
 		fmt.Fprintln(s, t.Render(t.Notes))
 		return
 	}
-	fmt.Fprintln(s, t.Without(t.Head[t.Prose]).Render(t.Notes))
+	fmt.Fprintln(s, t.WithoutColumns(t.Head[t.Prose]).Render(t.Notes))
 	for _, row := range t.Rows {
 		fmt.Fprintln(s, Bullet(row[0].Text+": "+row[t.Prose].Text))
 	}
 }
 
-func formatParagraph(text string) string { return display.Wrap(display.Printable(text), display.Width) }
+func formatParagraph(text string) string {
+	return display.Wrap(display.Printable(text), display.TerminalWidth)
+}
 
 // Bullet formats one item of a list for a terminal.
 func Bullet(text string) string {
 	const marker, indent = "  - ", "    "
-	wrapped := display.Wrap(display.Printable(text), display.Width-len(marker))
+	wrapped := display.Wrap(display.Printable(text), display.TerminalWidth-len(marker))
 	return marker + strings.ReplaceAll(wrapped, "\n", "\n"+indent)
 }
 

@@ -7,32 +7,32 @@ import (
 
 func fruitTable() *Table {
 	return &Table{Head: []string{"Fruit", "Count", "Taste"}, TextColumns: map[int]bool{2: true}, Units: map[int]string{1: "kg"},
-		Rows: [][]Cell{{{Text: "fig", Note: "ripe"}, {Text: "7"}, {Text: "sweet"}}, Plain("lime", "12", "sour")}}
+		Rows: [][]Cell{{{Text: "fig", Note: "ripe"}, {Text: "7"}, {Text: "sweet"}}, TextCells("lime", "12", "sour")}}
 }
 
 func TestPlainTextShowsSectionsAndPlacesNotes(t *testing.T) {
 	f := func(layout Layout, want string, blocks ...Block) {
 		t.Helper()
 		d := &Document{}
-		d.Place(layout, "id", "Title", blocks...)
-		d.Add("chart", "Only a chart", &Figure{Caption: "caption"}, Absent("nothing"))
+		d.AddWithLayout(layout, "id", "Title", blocks...)
+		d.Add("chart", "Only a chart", &Figure{Caption: "caption"}, Placeholder("nothing"))
 		var out strings.Builder
-		if err := PlainText(&out, d); err != nil || out.String() != want {
+		if err := WritePlainText(&out, d); err != nil || out.String() != want {
 			t.Errorf("got %v\n%s\nwant\n%s", err, &out, want)
 		}
 	}
 	f(Full, "Title\n  - a\n  - b\n  - c [2J\n  x: 1\n", Text("a"), Details{Blocks: []Block{Note("b")}}, List{"c\x1b[2J"}, Code("x: 1\n"))
-	f(Bare, "a\n  - b\n", Text("a"), List{"b"})
+	f(NoCard, "a\n  - b\n", Text("a"), List{"b"})
 	t1 := fruitTable()
-	f(Bare, " Fruit       Count  Taste\n fig (ripe)      7  sweet\n lime           12  sour\n", t1)
+	f(NoCard, " Fruit       Count  Taste\n fig (ripe)      7  sweet\n lime           12  sour\n", t1)
 	t1.Notes = NotesBelow
-	f(Bare, " Fruit  Count  Taste\n fig        7  sweet\n ripe\n lime      12  sour\n", t1)
+	f(NoCard, " Fruit  Count  Taste\n fig        7  sweet\n ripe\n lime      12  sour\n", t1)
 	t1.Notes, t1.Prose = NotesHidden, 2
-	f(Bare, " Fruit  Count\n fig        7\n lime      12\n  - fig: sweet\n  - lime: sour\n", t1)
+	f(NoCard, " Fruit  Count\n fig        7\n lime      12\n  - fig: sweet\n  - lime: sour\n", t1)
 }
 
 func TestColumnsKeepTheirAlignmentAndUnits(t *testing.T) {
-	selected := fruitTable().Columns("Fruit", "Taste", "Count")
+	selected := fruitTable().SelectColumns("Fruit", "Taste", "Count")
 	var csv strings.Builder
 	if err := selected.CSV(&csv); err != nil || !strings.Contains(csv.String(), "Fruit,Taste,Count [kg]\nfig,sweet,7\n") {
 		t.Errorf("CSV: %v\n%s", err, &csv)
@@ -40,7 +40,7 @@ func TestColumnsKeepTheirAlignmentAndUnits(t *testing.T) {
 	if got := selected.Markdown(); !strings.Contains(got, "|:--|:--|--:|") {
 		t.Errorf("alignment:\n%s", got)
 	}
-	if got, want := fruitTable().Without("Taste").Transposed().String(), " Fruit  fig  lime\n Count  7    12"; got != want {
+	if got, want := fruitTable().WithoutColumns("Taste").Transposed().String(), " Fruit  fig  lime\n Count  7    12"; got != want {
 		t.Errorf("transposed:\n%s\nwant\n%s", got, want)
 	}
 }

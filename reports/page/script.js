@@ -7,7 +7,7 @@ const make = (tag, cls, text) => { const e = document.createElement(tag); if (cl
 const svgNS = "http://www.w3.org/2000/svg";
 
 // ---- histograms -------------------------------------------------------------
-// The shape of every histogram: see hlog.Value in the sources of the reports.
+// The shape of every histogram: see hlog.BucketRange in the sources of the reports.
 const unitBits = 7, halfBits = 10, half = 1024;
 const highest = i => {
   let b = (i >> halfBits) - 1, sub = (i & (half - 1)) + half;

@@ -36,7 +36,7 @@ func (c *checker) compareAudits(want, got result.Audit, from string) {
 }
 
 // checkHistories recomputes the linearizability counts from histories.csv.
-func (c *checker) checkHistories(l *result.Linearity) {
+func (c *checker) checkHistories(l *result.LinearizabilityCheck) {
 	list, err := c.run.Histories()
 	c.reportReadError(err)
 	if err != nil && !(c.hasFileList() && errors.Is(err, os.ErrNotExist)) {
@@ -49,11 +49,11 @@ func (c *checker) checkHistories(l *result.Linearity) {
 		n[h.Verdict]++
 		operations += h.Operations
 	}
-	c.compareLinearizability(l, &result.Linearity{Keys: len(keys), Windows: len(list), Operations: operations,
-		Violations: n[result.HistoryViolates], Undecided: n[result.HistoryUndecided]}, "histories.csv")
+	c.compareLinearizability(l, &result.LinearizabilityCheck{Keys: len(keys), Windows: len(list), Operations: operations,
+		Violations: n[result.HistoryNotLinearizable], Undecided: n[result.HistoryUndecided]}, "histories.csv")
 }
 
-func (c *checker) compareLinearizability(want, got *result.Linearity, from string) {
+func (c *checker) compareLinearizability(want, got *result.LinearizabilityCheck, from string) {
 	c.compareFields("audit.linearizability.", want, got, from, "keys", "windows", "operations", "violations", "undecided")
 }
 
@@ -66,7 +66,7 @@ func (c *checker) checkConflicts() {
 		// In a run on remote hosts, the controller records the events. In any other merged run the
 		// first shard polled the nodes, and checkShards compares that shard's counts.
 		s := &c.run.Summary
-		if first, err := c.run.Shard(s.Merged[0].Index); err != nil || len(first.Conflicts) > 0 || len(s.Conflicts) == 0 {
+		if first, err := c.run.Shard(s.MergedShards[0].Index); err != nil || len(first.Conflicts) > 0 || len(s.Conflicts) == 0 {
 			return
 		}
 	}
@@ -82,6 +82,6 @@ func (c *checker) checkConflicts() {
 		delete(sums, k)
 	}
 	for k, n := range sums {
-		c.addFinding("conflicts_discarded", "nothing", fmt.Sprintf("%d of %s (%s)", n, k[0], k[1]), "events.csv", Differs)
+		c.addFinding("conflicts_discarded", "nothing", fmt.Sprintf("%d of %s (%s)", n, k[0], k[1]), "events.csv", StateDiffers)
 	}
 }

@@ -75,11 +75,11 @@ func (c *checker) listUnchecked() error {
 		switch {
 		case seen:
 		case isConfigField(field):
-			c.addFinding(field, number, "", "configuration", Given)
+			c.addFinding(field, number, "", "configuration", StateConfigured)
 		case c.hasFileList():
-			c.addFinding(field, number, "", "", Unknown)
+			c.addFinding(field, number, "", "", StateNoRawFile)
 		default:
-			c.addFinding(field, number, "", "", Older)
+			c.addFinding(field, number, "", "", StateOlderVersion)
 		}
 		c.report.Numbers[c.report.Findings[c.findingIndex[field]].State]++
 	})

@@ -22,7 +22,7 @@ import (
 func writeCompleteRun(t *testing.T) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "run")
-	if err := sample.Complete(dir); err != nil {
+	if err := sample.WriteComplete(dir); err != nil {
 		t.Fatal(err)
 	}
 	return dir
@@ -61,10 +61,10 @@ func TestNoNumberOfRunJSONIsForgotten(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, f := range r.Findings {
-			if f.State == Unknown || f.State == Older {
+			if f.State == StateNoRawFile || f.State == StateOlderVersion {
 				t.Errorf("%s: %s: %s", filepath.Base(dir), f.Field, f.State)
 			}
-			if f.State != Given {
+			if f.State != StateConfigured {
 				seen[f.Field] = true
 			}
 		}
@@ -75,7 +75,7 @@ func TestNoNumberOfRunJSONIsForgotten(t *testing.T) {
 	}
 	for _, pattern := range list {
 		if strings.Contains(pattern, "service_us.boot95") || strings.Contains(pattern, "lateness_us.boot95") {
-			continue // only response times have bootstrap intervals; any other is reported as Differs
+			continue // only response times have bootstrap intervals; any other is reported as StateDiffers
 		}
 		if pattern == "all.ops_per_s" {
 			continue // the total is achieved_ops_per_s
@@ -94,7 +94,7 @@ func TestACompleteFolderIsCleanAndExact(t *testing.T) {
 			t.Fatal(err, r.Problems)
 		}
 		for _, f := range r.Findings {
-			if f.State != Same && f.State != Given && !strings.HasSuffix(f.Field, "samples") {
+			if f.State != StateEqual && f.State != StateConfigured && !strings.HasSuffix(f.Field, "samples") {
 				t.Errorf("%+v", f)
 			}
 		}
@@ -195,7 +195,7 @@ func TestEveryRawFileTamperedWithIsFound(t *testing.T) {
 			t.Helper()
 			c := &checker{dir: dir, run: run, report: &Report{}, findingIndex: map[string]int{}}
 			c.checkFiles()
-			if c.report.Count(Differs) == 0 {
+			if c.report.Count(StateDiffers) == 0 {
 				t.Errorf("%s is not found", what)
 			}
 		}
@@ -222,8 +222,8 @@ func TestEveryRawFileTamperedWithIsFound(t *testing.T) {
 		writeFile(t, filepath.Join(dir, "nodes", "node9.csv"), []byte("t_s\n"))
 		f("an added file")
 		r, err := Check(dir)
-		if err != nil || r.Count(Differs) != 1 {
-			t.Errorf("Check finds %d, want the added file: %v", r.Count(Differs), err)
+		if err != nil || r.Count(StateDiffers) != 1 {
+			t.Errorf("Check finds %d, want the added file: %v", r.Count(StateDiffers), err)
 		}
 	}
 }
@@ -264,7 +264,7 @@ func TestARawFileChangedWithItsChecksumIsFound(t *testing.T) {
 		if err := os.WriteFile(path, []byte(changed), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		if err := sample.Alter(dir, func(s *result.Summary) { s.Files, err = result.Files(dir) }); err != nil {
+		if err := sample.EditSummary(dir, func(s *result.Summary) { s.Files, err = result.Files(dir) }); err != nil {
 			t.Fatal(err)
 		}
 		if got := differingFields(t, dir); len(got) == 0 {
@@ -298,7 +298,7 @@ func convertToOldFormat(t *testing.T, dir string) {
 			t.Fatal(err)
 		}
 	}
-	if err := sample.Alter(dir, func(s *result.Summary) { s.Files = nil }); err != nil {
+	if err := sample.EditSummary(dir, func(s *result.Summary) { s.Files = nil }); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -314,12 +314,12 @@ func TestAnOlderFolderIsAccepted(t *testing.T) {
 		t.Errorf("an older folder differs in %v", got)
 	}
 	for _, f := range r.Findings {
-		if f.State == Unknown {
+		if f.State == StateNoRawFile {
 			t.Errorf("%+v", f)
 		}
 	}
-	if n := r.Count(Older); n < 20 || r.Count(Unknown) > 0 || r.Count(Same) < 100 {
-		t.Errorf("%d numbers of an older version, %d unknown, %d same", n, r.Count(Unknown), r.Count(Same))
+	if n := r.Count(StateOlderVersion); n < 20 || r.Count(StateNoRawFile) > 0 || r.Count(StateEqual) < 100 {
+		t.Errorf("%d numbers of an older version, %d unknown, %d same", n, r.Count(StateNoRawFile), r.Count(StateEqual))
 	}
 }
 
@@ -327,7 +327,7 @@ func TestAnOlderFolderIsAccepted(t *testing.T) {
 func writeMergedRun(t *testing.T) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "merged")
-	if err := sample.Merged(dir); err != nil {
+	if err := sample.WriteMerged(dir); err != nil {
 		t.Fatal(err)
 	}
 	return dir

@@ -43,15 +43,15 @@ func (c *checker) checkFaults() {
 		name := fmt.Sprintf("faults[%d].", i)
 		c.checkFaultTime(name, x)
 		if err == nil || c.hasFileList() {
-			c.checkWaits(name, x, waits)
-			c.checkSettledEvents(name, i, x)
+			c.checkFaultLatencies(name, x, waits)
+			c.checkRecoveryEvents(name, i, x)
 		}
 		c.checkFaultBounds(name, x, err != nil && !c.hasFileList())
 	}
 }
 
-// checkWaits recomputes the failures and the longest response time in the window of a fault.
-func (c *checker) checkWaits(name string, x result.Fault, waits []result.Wait) {
+// checkFaultLatencies recomputes the failures and the longest response time in the window of a fault.
+func (c *checker) checkFaultLatencies(name string, x result.Fault, waits []result.WaitSample) {
 	const from = "waits.csv"
 	warmup := int64(math.Round(c.run.Summary.Generator.WarmupSec * 1e9))
 	at := (int64(math.Round(x.AtSec*1e9)) + warmup) / 1e6 // ms since the warm-up began
@@ -71,14 +71,14 @@ func (c *checker) checkWaits(name string, x result.Fault, waits []result.Wait) {
 	if worst >= 0 {
 		gap = &worst
 	}
-	c.compareNullable(name+"gap_ms", x.GapMS, gap, from)
+	c.compareNullable(name+"gap_ms", x.MaxResponseMS, gap, from)
 }
 
-// checkSettledEvents compares the recovery times of the i-th fault with the events that mark its recovery.
-func (c *checker) checkSettledEvents(name string, i int, x result.Fault) {
+// checkRecoveryEvents compares the recovery times of the i-th fault with the events that mark its recovery.
+func (c *checker) checkRecoveryEvents(name string, i int, x result.Fault) {
 	find := func(state result.SettledState) *float64 {
 		for _, e := range c.run.Events {
-			if e.Settles(state, i) {
+			if e.MarksSettled(state, i) {
 				v := e.TSec - x.AtSec
 				return &v
 			}
@@ -91,14 +91,14 @@ func (c *checker) checkSettledEvents(name string, i int, x result.Fault) {
 		unit     float64 // seconds
 		seen     *float64
 	}{
-		{"one_view_ms", x.OneViewMS, 1e-3, find(result.OneView)},
+		{"one_view_ms", x.ViewAgreedMS, 1e-3, find(result.ViewAgreed)},
 		{"redundancy_restored_s", x.RedundancyRestoredSec, 1, find(result.FullRedundancy)},
 	} {
 		switch {
 		case y.recorded == nil && y.seen == nil:
 		case y.recorded == nil || y.seen == nil:
 			c.addFinding(name+y.field, display.Optional(y.recorded, formatNumber, "null"),
-				display.Optional(y.seen, formatNumber, "null"), "events.csv", Differs)
+				display.Optional(y.seen, formatNumber, "null"), "events.csv", StateDiffers)
 		default:
 			c.compareWithin(name+y.field, *y.recorded, *y.seen/y.unit, eventToleranceSec/y.unit, "events.csv")
 		}
@@ -107,7 +107,7 @@ func (c *checker) checkSettledEvents(name string, i int, x result.Fault) {
 
 // checkFaultBounds checks the results of a fault against bounds derived from the views, series.csv and the logs.
 // onlySource means that the run has no exact data on the fault. If onlySource is false, only violations are recorded,
-// so that a number that was recomputed exactly is not downgraded to Within.
+// so that a number that was recomputed exactly is not downgraded to StateWithinBounds.
 func (c *checker) checkFaultBounds(name string, x result.Fault, onlySource bool) {
 	all := c.report
 	if !onlySource {
@@ -117,8 +117,8 @@ func (c *checker) checkFaultBounds(name string, x result.Fault, onlySource bool)
 			found := c.report.Findings
 			c.report, c.findingIndex = all, saved
 			for _, f := range found {
-				if f.State == Differs {
-					c.addFinding(f.Field, f.Recorded, f.Recomputed, f.From, Differs)
+				if f.State == StateDiffers {
+					c.addFinding(f.Field, f.Recorded, f.Recomputed, f.From, StateDiffers)
 				}
 			}
 		}()
@@ -140,16 +140,16 @@ func (c *checker) checkFaultBounds(name string, x result.Fault, onlySource bool)
 	c.checkAtMost(name+"failed", float64(x.Failed), float64(failed), "series.csv")
 	c.checkAtMost(name+"in_doubt", float64(x.InDoubt), float64(inDoubt), "series.csv")
 	switch {
-	case x.GapMS == nil:
+	case x.MaxResponseMS == nil:
 	case worst == 0 && failed+inDoubt == 0:
-		c.addFinding(name+"gap_ms", formatNumber(*x.GapMS), "", "no response log holds an operation of its window", Older)
+		c.addFinding(name+"gap_ms", formatNumber(*x.MaxResponseMS), "", "no response log holds an operation of its window", StateOlderVersion)
 	default:
 		upper := worst
 		if x.Failed+x.InDoubt > 0 || failed+inDoubt > 0 {
 			// The response time of a failed operation is its deadline, plus any delay in reporting the failure.
 			upper = max(upper, c.run.Summary.Generator.DeadlineMS*1.5)
 		}
-		c.checkBetween(name+"gap_ms", *x.GapMS, lower, upper, "response logs, deadline")
+		c.checkBetween(name+"gap_ms", *x.MaxResponseMS, lower, upper, "response logs, deadline")
 	}
 	if onlySource {
 		c.checkViewTime(name, x)
@@ -181,7 +181,7 @@ func (c *checker) gapLowerBound(op string, at float64) (ms float64) {
 			continue
 		}
 		for _, b := range iv.Bins {
-			low, high := hlog.Value(b.Index)
+			low, high := hlog.BucketRange(b.Index)
 			if float64(high) <= maxNS {
 				ms = max(ms, float64(low/1000)/1e3) // run.json has whole microseconds
 			}
@@ -197,12 +197,12 @@ func (c *checker) checkFaultTime(name string, x result.Fault) {
 	}
 	node, _, _ := strings.Cut(x.Node, " ")
 	for _, e := range c.run.Events {
-		if e.Injects(x.What) && e.Node == node && math.Abs(e.TSec-x.AtSec) <= tolerance {
-			c.addFinding(name+"at_s", formatNumber(x.AtSec), formatNumber(e.TSec), "events.csv", Same)
+		if e.MarksFault(x.Action) && e.Node == node && math.Abs(e.TSec-x.AtSec) <= tolerance {
+			c.addFinding(name+"at_s", formatNumber(x.AtSec), formatNumber(e.TSec), "events.csv", StateEqual)
 			return
 		}
 	}
-	c.addFinding(name+"at_s", formatNumber(x.AtSec), "no such event", "events.csv", Differs)
+	c.addFinding(name+"at_s", formatNumber(x.AtSec), "no such event", "events.csv", StateDiffers)
 }
 
 // maxResponseMS returns the highest response time, in milliseconds, of the seconds that overlap
@@ -225,10 +225,10 @@ func maxFiniteValue(c *hlog.Counts) float64 {
 // checkViewTime recomputes one_view_ms: the time from the fault until all members of a new view have committed that
 // view. The view must include the affected nodes if the fault leaves them running, and must exclude them otherwise.
 func (c *checker) checkViewTime(name string, x result.Fault) {
-	if x.OneViewMS == nil {
+	if x.ViewAgreedMS == nil {
 		return
 	}
-	wantMembers := x.What == "start" || x.What == "cont" || x.What == "fail-device" || x.What == "heal"
+	wantMembers := x.Action == "start" || x.Action == "cont" || x.Action == "fail-device" || x.Action == "heal"
 	affected := c.affectedNodes(x)
 	committed := map[string]map[string]bool{}
 	for _, e := range c.run.Events {
@@ -244,11 +244,11 @@ func (c *checker) checkViewTime(name string, x result.Fault) {
 		}
 		committed[key][e.Node] = true
 		if len(committed[key]) >= len(members) {
-			c.comparePolledTimes(name+"one_view_ms", *x.OneViewMS/1e3, e.TSec-x.AtSec)
+			c.comparePolledTimes(name+"one_view_ms", *x.ViewAgreedMS/1e3, e.TSec-x.AtSec)
 			return
 		}
 	}
-	c.addFinding(name+"one_view_ms", formatNumber(*x.OneViewMS), "", "events.csv does not hold the Views", Older)
+	c.addFinding(name+"one_view_ms", formatNumber(*x.ViewAgreedMS), "", "events.csv does not hold the Views", StateOlderVersion)
 }
 
 // nextFaultTime returns the time of the first fault after at, or +Inf if there is none.
@@ -264,9 +264,9 @@ func (c *checker) nextFaultTime(at float64) float64 {
 
 // comparePolledTimes compares two durations in seconds, with pollToleranceSec.
 func (c *checker) comparePolledTimes(field string, recorded, recomputed float64) {
-	s := Differs
+	s := StateDiffers
 	if math.Abs(recorded-recomputed) <= pollToleranceSec {
-		s = Same
+		s = StateEqual
 	}
 	c.addFinding(field, formatNumber(recorded)+" s", formatNumber(math.Round(recomputed*1000)/1000)+" s", "events.csv", s)
 }
@@ -281,15 +281,15 @@ func (c *checker) checkRedundancyTime(name string, x result.Fault) {
 	}
 	name += "redundancy_restored_s"
 	recorded, view := *x.RedundancyRestoredSec, 0.0
-	if x.OneViewMS != nil {
-		view = *x.OneViewMS / 1e3
+	if x.ViewAgreedMS != nil {
+		view = *x.ViewAgreedMS / 1e3
 	}
 	active, early := map[string]bool{}, false
 	until := c.nextFaultTime(x.AtSec) - x.AtSec
 	affected := c.affectedNodes(x)
 	for _, e := range c.run.Events {
 		since := e.TSec - x.AtSec
-		isolated := x.What == "cut" && slices.Contains(affected, e.Node) // an isolated site migrates on its own
+		isolated := x.Action == "cut" && slices.Contains(affected, e.Node) // an isolated site migrates on its own
 		if e.Kind != result.EventMigration || since < 0 || early && since > recorded || isolated {
 			continue
 		}
@@ -308,12 +308,12 @@ func (c *checker) checkRedundancyTime(name string, x result.Fault) {
 		}
 	}
 	if !early {
-		c.addFinding(name, formatNumber(recorded), "", "events.csv holds no migration that ended", Older)
+		c.addFinding(name, formatNumber(recorded), "", "events.csv holds no migration that ended", StateOlderVersion)
 		return
 	}
-	s := Within
+	s := StateWithinBounds
 	if recorded < view-oldEventToleranceSec {
-		s = Differs
+		s = StateDiffers
 	}
 	c.addFinding(name, formatNumber(recorded)+" s", "at least "+formatNumber(view)+" s", "events.csv", s)
 }

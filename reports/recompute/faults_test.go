@@ -11,14 +11,14 @@ import (
 
 func TestAFaultCoversOneSecondBeforeAndFiveAfter(t *testing.T) {
 	c := checkerOf(&result.Run{Summary: result.Summary{Generator: result.Generator{WarmupSec: 3}}})
-	c.checkWaits("", result.Fault{AtSec: 10}, []result.Wait{
+	c.checkFaultLatencies("", result.Fault{AtSec: 10}, []result.WaitSample{
 		{TSec: 8.999, WorstUS: 9e6, Failed: 100, InDoubt: 100},
 		{TSec: 9, WorstUS: 2500, Failed: 1, InDoubt: 10},
 		{TSec: 14.999, WorstUS: 700, Failed: 2, InDoubt: 20},
 		{TSec: 15, WorstUS: 9e6, Failed: 100, InDoubt: 100}})
 	wantRecomputed(t, c, "", "failed=3 in_doubt=30 gap_ms=2.5")
-	c.checkWaits("none.", result.Fault{AtSec: 10}, nil)
-	c.checkWaits("zero.", result.Fault{AtSec: 10}, []result.Wait{{TSec: 10}})
+	c.checkFaultLatencies("none.", result.Fault{AtSec: 10}, nil)
+	c.checkFaultLatencies("zero.", result.Fault{AtSec: 10}, []result.WaitSample{{TSec: 10}})
 	wantRecomputed(t, c, "", "none.gap_ms=null zero.gap_ms=0")
 }
 
@@ -28,15 +28,15 @@ func TestSettlingTimesComeFromTheEventsOfTheirFault(t *testing.T) {
 		{TSec: 4, Kind: result.EventPhase, What: "one view after fault 2, kill b"},
 		{TSec: 10.25, Kind: result.EventSettled, What: "one view after fault 2, kill b"},
 		{TSec: 12, Kind: result.EventSettled, What: "full redundancy after fault 2, kill b"}}})
-	c.checkSettledEvents("a.", 0, result.Fault{})
-	c.checkSettledEvents("b.", 1, result.Fault{AtSec: 10, OneViewMS: new(250.002), RedundancyRestoredSec: new(2.000003)})
-	c.checkSettledEvents("c.", 2, result.Fault{OneViewMS: new(1.0)})
+	c.checkRecoveryEvents("a.", 0, result.Fault{})
+	c.checkRecoveryEvents("b.", 1, result.Fault{AtSec: 10, ViewAgreedMS: new(250.002), RedundancyRestoredSec: new(2.000003)})
+	c.checkRecoveryEvents("c.", 2, result.Fault{ViewAgreedMS: new(1.0)})
 	wantRecomputed(t, c, "b.", "one_view_ms=250 redundancy_restored_s=2")
 	var got []string
 	for _, f := range c.report.Findings {
 		got = append(got, fmt.Sprint(f.Field, " ", f.State))
 	}
-	reporttest.Lines(t, "findings", got, "a.one_view_ms differs", "b.one_view_ms same", "b.redundancy_restored_s differs",
+	reporttest.EqualLines(t, "findings", got, "a.one_view_ms differs", "b.one_view_ms same", "b.redundancy_restored_s differs",
 		"c.one_view_ms differs")
 }
 
@@ -44,14 +44,14 @@ func TestAFaultNeedsAnEventOfItsKindNodeAndTime(t *testing.T) {
 	f := func(kind result.EventKind, node, what string, at float64, want State) {
 		t.Helper()
 		c := checkerOf(&result.Run{Events: []result.Event{{TSec: at, Kind: kind, Node: node, What: what}}})
-		c.checkFaultTime("", result.Fault{AtSec: 3, What: "kill", Node: "a b"})
+		c.checkFaultTime("", result.Fault{AtSec: 3, Action: "kill", Node: "a b"})
 		reporttest.Equal(t, fmt.Sprint(c.run.Events), c.finding("at_s").State, want)
 	}
-	f(result.EventFault, "a", "kill", 2.998, Same)
-	f(result.EventFault, "a", "kill", 2.9978, Differs)
-	f(result.EventFault, "c", "kill", 3, Differs)
-	f(result.EventFault, "a", "stop", 3, Differs)
-	f(result.EventView, "a", "kill", 3, Differs)
+	f(result.EventFault, "a", "kill", 2.998, StateEqual)
+	f(result.EventFault, "a", "kill", 2.9978, StateDiffers)
+	f(result.EventFault, "c", "kill", 3, StateDiffers)
+	f(result.EventFault, "a", "stop", 3, StateDiffers)
+	f(result.EventView, "a", "kill", 3, StateDiffers)
 }
 
 func TestTheSecondsAroundAnOldFaultBoundItsImpact(t *testing.T) {
@@ -73,7 +73,7 @@ func TestTheSecondsAroundAnOldFaultBoundItsImpact(t *testing.T) {
 	f := func(x result.Fault, least, most float64) {
 		t.Helper()
 		c = checkerOf(c.run)
-		x.AtSec, x.GapMS = 10, new(2000.0)
+		x.AtSec, x.MaxResponseMS = 10, new(2000.0)
 		c.checkFaultBounds("", x, true)
 		var got [2]float64
 		if _, err := fmt.Sscanf(c.finding("gap_ms").Recomputed, "%g to %g", &got[0], &got[1]); err != nil {
@@ -82,7 +82,7 @@ func TestTheSecondsAroundAnOldFaultBoundItsImpact(t *testing.T) {
 		reporttest.Equal(t, "bounds of the gap", got, [2]float64{least, most})
 	}
 	f(result.Fault{}, 1500, 1.5*2000) // a failed operation may take half as long again as its deadline
-	reporttest.Lines(t, "failures", []string{c.finding("failed").Recomputed, c.finding("in_doubt").Recomputed}, "at most 3", "at most 30")
+	reporttest.EqualLines(t, "failures", []string{c.finding("failed").Recomputed, c.finding("in_doubt").Recomputed}, "at most 3", "at most 30")
 	c.run.Series = nil
 	f(result.Fault{}, 1500, 2500)
 	f(result.Fault{Failed: 1}, 1500, 3000)
@@ -91,13 +91,13 @@ func TestTheSecondsAroundAnOldFaultBoundItsImpact(t *testing.T) {
 	c = checkerOf(c.run)
 	c.checkFaultBounds("", result.Fault{AtSec: 10, InDoubt: 1}, false)
 	reporttest.Equal(t, "a new run reports only violations", c.report.Findings,
-		[]Finding{{"in_doubt", "1", "at most 0", "series.csv", Differs}})
-	c.checkFaultBounds("", result.Fault{AtSec: 50, GapMS: new(1.0)}, true)
-	reporttest.Equal(t, "no operation near the fault", c.finding("gap_ms").State, Older)
+		[]Finding{{"in_doubt", "1", "at most 0", "series.csv", StateDiffers}})
+	c.checkFaultBounds("", result.Fault{AtSec: 50, MaxResponseMS: new(1.0)}, true)
+	reporttest.Equal(t, "no operation near the fault", c.finding("gap_ms").State, StateOlderVersion)
 }
 
 func TestAViewIsAgreedWhenItsLastMemberCommitsIt(t *testing.T) {
-	run := &result.Run{Sites: &result.Sites{Sites: []result.SiteList{{Site: 1, Nodes: []string{"a"}},
+	run := &result.Run{Sites: &result.Sites{Sites: []result.SiteNodes{{Site: 1, Nodes: []string{"a"}},
 		{Site: 2, Nodes: []string{"c", "d"}}}}}
 	commit := func(at float64, view string, nodes ...string) {
 		for i, node := range nodes {
@@ -111,18 +111,18 @@ func TestAViewIsAgreedWhenItsLastMemberCommitsIt(t *testing.T) {
 	f := func(what, node string, ms float64, want State) {
 		t.Helper()
 		c := checkerOf(run)
-		c.checkViewTime("", result.Fault{AtSec: 10, What: what, Node: node, OneViewMS: &ms})
-		if got := c.finding("one_view_ms"); got.State != want || want == Same && got.Recomputed != fmt.Sprint(ms/1000, " s") {
+		c.checkViewTime("", result.Fault{AtSec: 10, Action: what, Node: node, ViewAgreedMS: &ms})
+		if got := c.finding("one_view_ms"); got.State != want || want == StateEqual && got.Recomputed != fmt.Sprint(ms/1000, " s") {
 			t.Errorf("%s %s: %+v, want %s at %v ms", what, node, got, want, ms)
 		}
 	}
-	f("kill", "c", 200, Same)
-	f("kill", "c", 100, Differs)
-	f("kill", "c d", 1200, Same)
-	f("cut", "site2", 1200, Same)
-	f("kill", "a", 200, Older)
+	f("kill", "c", 200, StateEqual)
+	f("kill", "c", 100, StateDiffers)
+	f("kill", "c d", 1200, StateEqual)
+	f("cut", "site2", 1200, StateEqual)
+	f("kill", "a", 200, StateOlderVersion)
 	for _, what := range []string{"start", "cont", "fail-device", "heal"} {
-		f(what, "c d", 2300, Same)
+		f(what, "c d", 2300, StateEqual)
 	}
 }
 
@@ -134,13 +134,13 @@ func TestRedundancyIsRestoredWhenTheLastMigrationEnds(t *testing.T) {
 	f := func(what string, next, recorded float64, want State) {
 		t.Helper()
 		c := checkerOf(run)
-		run.Summary.Faults = []result.Fault{{AtSec: 10, What: what, Node: "b", RedundancyRestoredSec: &recorded}, {AtSec: next},
+		run.Summary.Faults = []result.Fault{{AtSec: 10, Action: what, Node: "b", RedundancyRestoredSec: &recorded}, {AtSec: next},
 			{AtSec: 99}}
 		c.checkRedundancyTime("", run.Summary.Faults[0])
 		reporttest.Equal(t, fmt.Sprint(what, " with the next fault at ", next), c.finding("redundancy_restored_s").State, want)
 	}
-	f("kill", 10.5, 3.5, Same)
-	f("kill", 20, 2.5, Differs)
-	f("cut", 20, 2.5, Same)     // the migrations of a node that is cut off do not count
-	f("kill", 10.4, 3.5, Older) // the migrations belong to the next fault
+	f("kill", 10.5, 3.5, StateEqual)
+	f("kill", 20, 2.5, StateDiffers)
+	f("cut", 20, 2.5, StateEqual)           // the migrations of a node that is cut off do not count
+	f("kill", 10.4, 3.5, StateOlderVersion) // the migrations belong to the next fault
 }

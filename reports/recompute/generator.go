@@ -44,19 +44,19 @@ func (c *checker) checkGenerator() {
 		sum.WallStepMS = max(sum.WallStepMS, x.WallStepMS)
 	}
 	c.compareInt("generator.in_flight_peak", int64(g.InFlightPeak), int64(sum.InFlightPeak), from)
-	c.compareInt("generator.queued", g.Queued, sum.Queued, from)
+	c.compareInt("generator.queued", g.TimesHeldBack, sum.Queued, from)
 	c.compareInt("generator.shed", g.Shed, sum.Shed, from)
 	c.compareInt("generator.in_flight_samples", g.InFlightSamples, sum.Looks, from)
 	c.compareWithin("generator.gc_pause_max_us", g.GCPauseMaxUS, sum.GCPauseMaxUS, 0.00051, from)
-	c.compareWithin("generator.wall_step_ms", g.WallStepMS, sum.WallStepMS, 0.00051, from)
+	c.compareWithin("generator.wall_step_ms", g.WallClockJumpMS, sum.WallStepMS, 0.00051, from)
 	mean := 0.0
 	if sum.LookedSec > 0 {
 		mean = sum.InFlightSec / sum.LookedSec
 	}
 	c.compareWithin("generator.in_flight_mean", g.InFlightMean, mean, 1e-6*max(mean, 1), from)
-	if g.LittleResidual != nil && c.run.Summary.DurationSec > 0 {
+	if g.LittlesLawResidual != nil && c.run.Summary.DurationSec > 0 {
 		expectedInFlight := sum.TargetSec / c.run.Summary.DurationSec
-		c.compareWithin("generator.little_residual", *g.LittleResidual, (mean-expectedInFlight)/max(mean, expectedInFlight), 1e-6, from)
+		c.compareWithin("generator.little_residual", *g.LittlesLawResidual, (mean-expectedInFlight)/max(mean, expectedInFlight), 1e-6, from)
 	}
 }
 
@@ -80,9 +80,9 @@ func (c *checker) checkGeneratorCPUBounds() {
 	if n < 5 {
 		return
 	}
-	state, mean := Differs, sum/float64(n)
+	state, mean := StateDiffers, sum/float64(n)
 	if math.Abs(mean-g.CPUPct) <= 0.25*max(mean, g.CPUPct)+5 {
-		state = Within
+		state = StateWithinBounds
 	}
 	c.addFinding("generator.cpu_pct", formatNumber(g.CPUPct), "about "+formatNumber(math.Round(mean*10)/10), "generator.csv", state)
 }
@@ -101,31 +101,32 @@ func (c *checker) checkMeters() {
 		}
 		return 0
 	}
-	c.compareFloat("generator.cpu_pct", g.CPUPct, ratio(result.MeterCPU, result.MeterMeasured, 100), from)
-	c.compareFloat("generator.gc_cpu_pct", g.GCCPUPct, ratio(result.MeterGCCPU, result.MeterMeasured, 100), from)
+	c.compareFloat("generator.cpu_pct", g.CPUPct, ratio(result.MeterCPU, result.MeterMeasuredNS, 100), from)
+	c.compareFloat("generator.gc_cpu_pct", g.GCCPUPct, ratio(result.MeterGCCPU, result.MeterMeasuredNS, 100), from)
 	c.compareFloat("generator.steal_pct", g.StealPct, ratio(result.MeterSteal, result.MeterTicks, 100), from)
-	c.compareFloat("generator.load_s", g.LoadSec, c.meters[result.MeterLoad].Diff()/1e9, from)
-	c.compareInt("generator.loaded_records", g.LoadedRecs, int64(c.meters[result.MeterLoaded].Diff()), from)
+	c.compareFloat("generator.load_s", g.LoadSec, c.meters[result.MeterLoadNS].Diff()/1e9, from)
+	c.compareInt("generator.loaded_records", g.LoadedRecs, int64(c.meters[result.MeterLoadedRecords].Diff()), from)
 	c.compareFloat("generator.calibrated_ops_per_s",
-		g.CalibratedOpsPerSec, ratio(result.MeterCalibratedOK, result.MeterCalibrated, 1e9), from)
-	maxSendRate := ratio(result.MeterCouldSent, result.MeterCould, 1e9)
-	c.compareFloat("generator.could_ops_per_s", g.CouldOpsPerSec, maxSendRate, from)
-	if g.CouldOverOffered != nil && s.OfferedOpsPerSec > 0 {
-		c.compareFloat("generator.could_over_offered", *g.CouldOverOffered, maxSendRate/s.OfferedOpsPerSec, from)
+		g.CalibratedOpsPerSec, ratio(result.MeterCalibrationOps, result.MeterCalibrationNS, 1e9), from)
+	maxSendRate := ratio(result.MeterSendTestOps, result.MeterSendTestNS, 1e9)
+	c.compareFloat("generator.could_ops_per_s", g.MaxSendOpsPerSec, maxSendRate, from)
+	if g.MaxSendRateRatio != nil && s.OfferedOpsPerSec > 0 {
+		c.compareFloat("generator.could_over_offered", *g.MaxSendRateRatio, maxSendRate/s.OfferedOpsPerSec, from)
 	}
-	c.compareWithin("generator.sched_p99_us", g.SchedP99US, c.schedulerDelayP99(), 1e-6*g.SchedP99US, from)
+	c.compareWithin("generator.sched_p99_us", g.GoSchedDelayP99US, c.schedulerDelayP99(), 1e-6*g.GoSchedDelayP99US, from)
 	if g.Health != nil {
 		c.compareHealth(*g.Health, slices.Collect(maps.Values(c.meters)), from)
 	}
 	if c.hasFileList() {
 		a := s.Audit
-		read := ratio(result.MeterAuditRead, result.MeterAuditReads, 1)
-		write := ratio(result.MeterAuditWrite, result.MeterAuditWrites, 1)
+		read := ratio(result.MeterAuditReadNS, result.MeterAuditSampleReads, 1)
+		write := ratio(result.MeterAuditWriteNS, result.MeterAuditSampleWrites, 1)
 		c.compareFloat("audit.cost_read_ns", a.CostReadNS, read, from)
 		c.compareFloat("audit.cost_write_ns", a.CostWriteNS, write, from)
 		cost := 0.0
 		if s.DurationSec > 0 {
-			cost = 100 * (c.meters[result.MeterReads].Diff()*read + c.meters[result.MeterWrites].Diff()*write) / 1e9 / s.DurationSec
+			cost = 100 * (c.meters[result.MeterAuditedReads].Diff()*read +
+				c.meters[result.MeterAuditedWrites].Diff()*write) / 1e9 / s.DurationSec
 		}
 		c.compareFloat("audit.cost_cpu_pct", a.CostCPUPct, cost, from)
 	}
@@ -153,7 +154,7 @@ func (c *checker) schedulerDelayP99() float64 {
 	var list []bucket
 	total := 0.0
 	for name, m := range c.meters {
-		edge, ok := strings.CutPrefix(name, result.MeterSched)
+		edge, ok := strings.CutPrefix(name, result.MeterSchedDelayPrefix)
 		us, err := strconv.ParseFloat(edge, 64)
 		if !ok || err != nil {
 			continue
@@ -174,7 +175,7 @@ func (c *checker) schedulerDelayP99() float64 {
 
 // checkWorkers recomputes the number of workers and the highest p99 scheduling lag of any of them.
 func (c *checker) checkWorkers() {
-	log, err := hlog.Open(result.LanesLog(c.dir))
+	log, err := hlog.Open(result.LanesLogPath(c.dir))
 	if err != nil {
 		c.reportReadError(err)
 		return
@@ -198,5 +199,5 @@ func (c *checker) checkWorkers() {
 		n++
 	}
 	c.compareInt("generator.lanes", int64(c.run.Summary.Generator.Lanes), n, "lanes.hlog")
-	c.compareNullable("generator.worst_lane_lateness_p99_us", c.run.Summary.Generator.WorstLaneLatenessUS, worst, "lanes.hlog")
+	c.compareNullable("generator.worst_lane_lateness_p99_us", c.run.Summary.Generator.WorstLaneLagP99US, worst, "lanes.hlog")
 }

@@ -27,7 +27,7 @@ func checkerWithFiles(t *testing.T, s result.Summary, fill func(*result.Writer))
 	}
 	fill(w)
 	s.Format = result.Format
-	w.Summary(&s)
+	w.WriteSummary(&s)
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func checkerWithFiles(t *testing.T, s result.Summary, fill func(*result.Writer))
 func checkerWithSeconds(t *testing.T, s result.Summary, seconds ...sample.Second) *checker {
 	t.Helper()
 	dir := t.TempDir()
-	if err := sample.Exact(dir, s, seconds); err != nil {
+	if err := sample.WriteExact(dir, s, seconds); err != nil {
 		t.Fatal(err)
 	}
 	return openChecker(t, dir)
@@ -75,7 +75,7 @@ func TestComparisonsHaveTheirStatedTolerances(t *testing.T) {
 	c := checkerOf(&result.Run{})
 	f := func(compare func(field string, recorded float64), want State, accepted, rejected float64) {
 		t.Helper()
-		for recorded, want := range map[float64]State{accepted: want, rejected: Differs} {
+		for recorded, want := range map[float64]State{accepted: want, rejected: StateDiffers} {
 			field := fmt.Sprint(len(c.findingIndex))
 			compare(field, recorded)
 			if c.finding(field).State != want {
@@ -83,24 +83,24 @@ func TestComparisonsHaveTheirStatedTolerances(t *testing.T) {
 			}
 		}
 	}
-	f(func(field string, v float64) { c.compareFloat(field, v, 1e9, "") }, Same, 1e9+0.9, 1e9+1.1)
-	f(func(field string, v float64) { c.compareFloat(field, v, 0, "") }, Same, -1e-9, -1.1e-9)
-	f(func(field string, v float64) { c.compareWithin(field, v, 10, 0.5, "") }, Same, 9.5, 9.49)
-	f(func(field string, v float64) { c.comparePolledTimes(field, v, 3) }, Same, 2.981, 2.979)
+	f(func(field string, v float64) { c.compareFloat(field, v, 1e9, "") }, StateEqual, 1e9+0.9, 1e9+1.1)
+	f(func(field string, v float64) { c.compareFloat(field, v, 0, "") }, StateEqual, -1e-9, -1.1e-9)
+	f(func(field string, v float64) { c.compareWithin(field, v, 10, 0.5, "") }, StateEqual, 9.5, 9.49)
+	f(func(field string, v float64) { c.comparePolledTimes(field, v, 3) }, StateEqual, 2.981, 2.979)
 	for _, edge := range [][2]float64{{1e9, 1}, {0, 1e-9}} { // a limit and its tolerance
 		limit, near, far := edge[0], 0.9*edge[1], 1.1*edge[1]
-		f(func(field string, v float64) { c.checkAtMost(field, v, limit, "") }, Within, limit+near, limit+far)
-		f(func(field string, v float64) { c.checkBetween(field, v, -5, limit, "") }, Within, limit+near, limit+far)
-		f(func(field string, v float64) { c.checkBetween(field, v, limit, 2e9, "") }, Within, limit-near, limit-far)
+		f(func(field string, v float64) { c.checkAtMost(field, v, limit, "") }, StateWithinBounds, limit+near, limit+far)
+		f(func(field string, v float64) { c.checkBetween(field, v, -5, limit, "") }, StateWithinBounds, limit+near, limit+far)
+		f(func(field string, v float64) { c.checkBetween(field, v, limit, 2e9, "") }, StateWithinBounds, limit-near, limit-far)
 	}
 	c.compareSets("words", []string{"b", "a", "c"}, []string{"c", "b", "a"}, "")
 	c.compareIntervals("ci", nil, map[string][2]*float64{"p99": {nil, new(7.0)}}, "")
 	reporttest.Equal(t, "states", []State{c.finding("words").State, c.finding("ci.p99[0]").State, c.finding("ci.p99[1]").State},
-		[]State{Same, Same, Differs})
+		[]State{StateEqual, StateEqual, StateDiffers})
 }
 
 func TestTheMoreSevereOfTwoFindingsIsKept(t *testing.T) {
-	order := []State{Given, Same, Within, Older, Unknown, Differs}
+	order := []State{StateConfigured, StateEqual, StateWithinBounds, StateOlderVersion, StateNoRawFile, StateDiffers}
 	for i, first := range order {
 		for k, second := range order {
 			c := checkerOf(&result.Run{})
@@ -112,7 +112,7 @@ func TestTheMoreSevereOfTwoFindingsIsKept(t *testing.T) {
 }
 
 func TestEachNumberOfRunJSONIsCountedOnce(t *testing.T) {
-	for want, files := range map[State][]result.File{Older: nil, Unknown: {{}}} {
+	for want, files := range map[State][]result.File{StateOlderVersion: nil, StateNoRawFile: {{}}} {
 		c := checkerOf(&result.Run{Dir: t.TempDir(), Summary: result.Summary{Files: files}})
 		writeFile(t, c.dir+"/run.json",
 			[]byte(`{"duration_s": 1, "id": "x", "generator": {"seed": 2, "lanes": 3}, "new": [4, {"x": 5}, 6]}`))
@@ -120,7 +120,7 @@ func TestEachNumberOfRunJSONIsCountedOnce(t *testing.T) {
 		if err := c.listUnchecked(); err != nil {
 			t.Fatal(err)
 		}
-		reporttest.Equal(t, "numbers", c.report.Numbers, map[State]int{Same: 1, Given: 2, want: 3})
+		reporttest.Equal(t, "numbers", c.report.Numbers, map[State]int{StateEqual: 1, StateConfigured: 2, want: 3})
 		reporttest.Equal(t, "nested number", c.finding("new[1].x").Recorded, "5")
 	}
 }
@@ -129,9 +129,9 @@ func TestRatesAndTargetsFollowFromTheSeconds(t *testing.T) {
 	limit := func(op string, us float64) result.LimitTest {
 		return result.LimitTest{Limit: result.Limit{Op: op, LatencyUS: us}}
 	}
-	c := checkerWithSeconds(t, result.Summary{DurationSec: 4, NothingFromSec: new(0.0),
+	c := checkerWithSeconds(t, result.Summary{DurationSec: 4, NoSuccessFromSec: new(0.0),
 		SLO: []result.LimitTest{limit("", 1600), limit("put", 800), limit("scan", 1)}},
-		sample.Second{T: 0, Op: "get", OK: sample.Ladder(1), Backlog: 100},
+		sample.Second{T: 0, Op: "get", OK: sample.DistinctPercentiles(1), Backlog: 100},
 		sample.Second{T: 2, Op: "get", OK: sample.Latencies{400: 80}, Failed: 1},
 		sample.Second{T: 2, Op: "put", OK: sample.Latencies{700: 10, 900: 30}, InDoubt: 1},
 		sample.Second{T: 3, Op: "put", Failed: 2})
@@ -143,7 +143,7 @@ func TestRatesAndTargetsFollowFromTheSeconds(t *testing.T) {
 	// 1,120 operations succeeded and 4 did not. Ten gets took more than 1,600 µs, and 30 puts more than 800 µs.
 	wantRecomputed(t, c, "", "offered_ops_per_s=306 achieved_ops_per_s=280 goodput_ops_per_s=277.5 nothing_from_s=3 "+
 		"slo[0].samples=1124 slo[0].beyond=14 slo[1].samples=43 slo[1].beyond=33")
-	reporttest.Equal(t, "target of an unknown operation", c.finding("slo[2].beyond").State, Unknown)
+	reporttest.Equal(t, "target of an unknown operation", c.finding("slo[2].beyond").State, StateNoRawFile)
 	reporttest.Equal(t, "p99 by second", []float64{c.perSecond[0].p99, c.perSecond[1].p99, c.perSecond[2].p99},
 		[]float64{1500, math.NaN(), math.Inf(1)})
 }
@@ -152,9 +152,9 @@ func TestTheSteadyPartEndsAtTheFirstFault(t *testing.T) {
 	f := func(want string, interrupted bool, files int, faults ...result.Fault) {
 		t.Helper()
 		s := result.Summary{DurationSec: 3, Interrupted: interrupted, Faults: faults,
-			Steady: result.Steady{Rule: "any", Why: result.ScheduleChanges}}
+			Steady: result.SteadyState{Rule: "any", Reason: result.ReasonRateScheduled}}
 		c := checkerWithSeconds(t, s,
-			sample.Second{T: 0, Op: "get", OK: sample.Ladder(1)}, sample.Second{T: 3, Op: "get", OK: sample.Ladder(1)})
+			sample.Second{T: 0, Op: "get", OK: sample.DistinctPercentiles(1)}, sample.Second{T: 3, Op: "get", OK: sample.DistinctPercentiles(1)})
 		c.run.Summary.Files = make([]result.File, files)
 		c.readResponseLogs()
 		c.checkSteadyState()
@@ -169,7 +169,7 @@ func TestTheSteadyPartEndsAtTheFirstFault(t *testing.T) {
 
 func TestAnOldRunEndsSoonAfterItsLastArrival(t *testing.T) {
 	// The last arrival is in the tenth second. At about 7 a second, a pause of 14 / 7 s is plausible.
-	for duration, want := range map[float64]State{8.9: Differs, 9: Within, 12.9: Within, 13.1: Differs} {
+	for duration, want := range map[float64]State{8.9: StateDiffers, 9: StateWithinBounds, 12.9: StateWithinBounds, 13.1: StateDiffers} {
 		c := checkerOf(&result.Run{Summary: result.Summary{DurationSec: duration},
 			Series: []result.SeriesRow{{TSec: 9, Offered: 1}, {TSec: 0, Offered: 90}, {TSec: 11}}})
 		c.readResponseLogs()
@@ -185,25 +185,27 @@ func TestMergedRunsAddCountsAndKeepTheHighestTimes(t *testing.T) {
 		return &result.Summary{Format: result.Format, OfferedOpsPerSec: 5 * x, AchievedOpsPerSec: 4 * x,
 			GoodputOpsPerSec: 3 * x, DurationSec: 2 * x,
 			Conflicts: []result.Conflict{{Discarded: 6 * n}},
-			Faults: []result.Fault{{AtSec: x, Failed: 2 * n, InDoubt: 3 * n, GapMS: new(4 * x), OneViewMS: new(5 * x),
+			Faults: []result.Fault{{AtSec: x, Failed: 2 * n, InDoubt: 3 * n, MaxResponseMS: new(4 * x), ViewAgreedMS: new(5 * x),
 				RedundancyRestoredSec: new(6 * x)}},
 			Audit: result.Audit{AcknowledgedWrites: n, InDoubtWrites: 2 * n, StaleReads: 3 * n, Corrupt: 4 * n,
 				FalseNotFound: 5 * n, Lost: 6 * n, LostIncrements: 7 * n,
 				KeysWritten: 8 * n, ReadBack: 9 * n, ReadBackFailed: 10 * n, Evicted: 11 * n, EvictedReads: 12 * n,
 				StaleAgeMaxMS: 13 * x,
-				Linear:        &result.Linearity{Keys: i, Windows: 2 * i, Operations: 3 * i, Violations: 4 * i, Undecided: 5 * i}},
+				Linear: &result.LinearizabilityCheck{Keys: i, Windows: 2 * i, Operations: 3 * i,
+					Violations: 4 * i, Undecided: 5 * i}},
 			Generator: result.Generator{Lanes: i, GOMAXPROCS: 2 * i, InFlightMax: 3 * i, InFlightPeak: 4 * i,
-				InFlightMean: 5 * x, Queued: 6 * n, Shed: 7 * n,
-				LoadedRecs: 8 * n, CPUPct: 9 * x, CouldOpsPerSec: 10 * x, GCCPUPct: 11 * x,
-				LoadSec: x, StealPct: 2 * x, GCPauseMaxUS: 3 * x, SchedP99US: 4 * x, WallStepMS: 5 * x, WorstLaneLatenessUS: new(6 * x)}}
+				InFlightMean: 5 * x, TimesHeldBack: 6 * n, Shed: 7 * n,
+				LoadedRecs: 8 * n, CPUPct: 9 * x, MaxSendOpsPerSec: 10 * x, GCCPUPct: 11 * x,
+				LoadSec: x, StealPct: 2 * x, GCPauseMaxUS: 3 * x, GoSchedDelayP99US: 4 * x,
+				WallClockJumpMS: 5 * x, WorstLaneLagP99US: new(6 * x)}}
 	}
-	s := result.Summary{Merged: []result.Shard{{Index: 0}, {Index: 1}}, Faults: make([]result.Fault, 1),
+	s := result.Summary{MergedShards: []result.Shard{{Index: 0}, {Index: 1}}, Faults: make([]result.Fault, 1),
 		Conflicts:        make([]result.Conflict, 1),
-		Audit:            result.Audit{Linear: &result.Linearity{}},
-		OfferedOpsPerSec: 55, Generator: result.Generator{CouldOverOffered: new(0.0)}}
+		Audit:            result.Audit{Linear: &result.LinearizabilityCheck{}},
+		OfferedOpsPerSec: 55, Generator: result.Generator{MaxSendRateRatio: new(0.0)}}
 	c := checkerWithFiles(t, s, func(w *result.Writer) {
-		w.Shard(0, shard(10))
-		w.Shard(1, shard(1))
+		w.WriteShardSummary(0, shard(10))
+		w.WriteShardSummary(1, shard(1))
 	})
 	c.checkConflicts()
 	c.checkShards()
@@ -220,44 +222,46 @@ func TestMergedRunsAddCountsAndKeepTheHighestTimes(t *testing.T) {
 			"load_s=10 steal_pct=20 gc_pause_max_us=30 sched_p99_us=40 wall_step_ms=50 worst_lane_lateness_p99_us=60")
 
 	c = checkerOf(c.run)
-	c.run.Summary.Merged[1].Index = 7
+	c.run.Summary.MergedShards[1].Index = 7
 	c.checkShards()
-	reporttest.Equal(t, "a missing shard", c.finding("merged[1].index").State, Differs)
+	reporttest.Equal(t, "a missing shard", c.finding("merged[1].index").State, StateDiffers)
 }
 
 func TestHistoriesAndDiscardedVersionsAreCounted(t *testing.T) {
 	c := checkerWithFiles(t, result.Summary{Conflicts: []result.Conflict{{Namespace: "a", Cause: "merge"}}}, func(w *result.Writer) {
 		for i, verdict := range []string{"fits", "violates", "undecided", "fits", "undecided", "fits"} {
-			w.History(result.History{Key: uint64(i % 4), Operations: 10 * i, Verdict: verdict})
+			w.WriteHistoryWindow(result.HistoryWindow{Key: uint64(i % 4), Operations: 10 * i, Verdict: verdict})
 		}
 		const format = "%d acknowledged versions of namespace %s discarded after a split (merge)"
-		w.Event(result.Event{Kind: result.EventPhase, What: fmt.Sprintf(format, 100, "a")})
-		w.Event(result.Event{Kind: result.EventAudit, What: fmt.Sprintf(format+"; "+format, 3, "a", 9, "b")})
-		w.Event(result.Event{Kind: result.EventAudit, What: fmt.Sprintf(format, 4, "a")})
+		w.WriteEvent(result.Event{Kind: result.EventPhase, What: fmt.Sprintf(format, 100, "a")})
+		w.WriteEvent(result.Event{Kind: result.EventAudit, What: fmt.Sprintf(format+"; "+format, 3, "a", 9, "b")})
+		w.WriteEvent(result.Event{Kind: result.EventAudit, What: fmt.Sprintf(format, 4, "a")})
 	})
-	c.checkHistories(&result.Linearity{})
+	c.checkHistories(&result.LinearizabilityCheck{})
 	c.checkConflicts()
 	wantRecomputed(t, c, "audit.linearizability.", "keys=4 windows=6 operations=150 violations=1 undecided=2")
 	wantRecomputed(t, c, "", "conflicts_discarded[0].discarded=7")
 	reporttest.Equal(t, "a conflict that run.json omits", c.finding("conflicts_discarded"),
-		Finding{"conflicts_discarded", "nothing", "9 of b (merge)", "events.csv", Differs})
+		Finding{"conflicts_discarded", "nothing", "9 of b (merge)", "events.csv", StateDiffers})
 }
 
 func TestGeneratorResultsFollowFromItsSamples(t *testing.T) {
-	c := checkerWithFiles(t, result.Summary{DurationSec: 2, Generator: result.Generator{LittleResidual: new(0.0)}}, func(w *result.Writer) {
-		w.Generator(result.GeneratorSample{InFlightPeak: 9, Queued: 1, Shed: 20, InFlightSec: 1, LookedSec: 0.2, TargetSec: 12,
-			GCPauseMaxUS: 70, WallStepMS: 8})
-		w.Generator(result.GeneratorSample{InFlightPeak: 4, Queued: 2, Shed: 30, InFlightSec: 2, LookedSec: 0.3, Looks: 50,
-			TargetSec: 4, GCPauseMaxUS: 60, WallStepMS: 7})
-		var lanes []*hdr.Histogram
-		for _, ns := range []int64{1000, 12_700, 5000} { // 12,700 ns lie in the bucket that ends at 100 * 128 ns
-			lanes = append(lanes, result.NewHistogram())
-			if err := lanes[len(lanes)-1].RecordValues(ns, 1000); err != nil {
-				t.Fatal(err)
+	c := checkerWithFiles(t, result.Summary{DurationSec: 2, Generator: result.Generator{LittlesLawResidual: new(0.0)}},
+		func(w *result.Writer) {
+			w.WriteGeneratorSample(result.GeneratorSample{InFlightPeak: 9, Queued: 1, Shed: 20,
+				InFlightSec: 1, LookedSec: 0.2, TargetSec: 12,
+				GCPauseMaxUS: 70, WallStepMS: 8})
+			w.WriteGeneratorSample(result.GeneratorSample{InFlightPeak: 4, Queued: 2, Shed: 30, InFlightSec: 2, LookedSec: 0.3, Looks: 50,
+				TargetSec: 4, GCPauseMaxUS: 60, WallStepMS: 7})
+			var lanes []*hdr.Histogram
+			for _, ns := range []int64{1000, 12_700, 5000} { // 12,700 ns lie in the bucket that ends at 100 * 128 ns
+				lanes = append(lanes, result.NewHistogram())
+				if err := lanes[len(lanes)-1].RecordValues(ns, 1000); err != nil {
+					t.Fatal(err)
+				}
 			}
-		}
-		w.Lanes(lanes, time.Unix(1e9, 0), time.Unix(1e9+2, 0))
-	})
+			w.WriteLaneHistograms(lanes, time.Unix(1e9, 0), time.Unix(1e9+2, 0))
+		})
 	c.checkGenerator()
 	// On average 3 / 0.5 operations were in flight, and Little's law gives 16 / 2.
 	wantRecomputed(t, c, "generator.",
@@ -266,10 +270,10 @@ func TestGeneratorResultsFollowFromItsSamples(t *testing.T) {
 
 	c = checkerOf(&result.Run{Summary: result.Summary{Files: make([]result.File, 1), Generator: result.Generator{Shed: 1}}})
 	c.checkGenerator()
-	reporttest.Equal(t, "without samples", []int{c.report.Count(Differs), c.report.Count(Same)}, []int{1, 6})
+	reporttest.Equal(t, "without samples", []int{c.report.Count(StateDiffers), c.report.Count(StateEqual)}, []int{1, 6})
 	for slow, want := range map[int64]float64{2: 20, 3: 300} { // the 198th of 200
-		c.meters = map[string]result.Meter{"9": {To: 500}, result.MeterSched + "300": {To: slow},
-			result.MeterSched + "20": {To: 3 - slow}, result.MeterSched + "5": {To: 197}}
+		c.meters = map[string]result.Meter{"9": {To: 500}, result.MeterSchedDelayPrefix + "300": {To: slow},
+			result.MeterSchedDelayPrefix + "20": {To: 3 - slow}, result.MeterSchedDelayPrefix + "5": {To: 197}}
 		reporttest.Equal(t, "p99 of the scheduling delay", c.schedulerDelayP99(), want)
 	}
 }
@@ -286,10 +290,10 @@ func TestAnOldRunsCPUMustBeNearTheMeanOfItsSamples(t *testing.T) {
 			t.Errorf("%v %% in %v s: %+v, want %s", recorded, duration, got, want)
 		}
 	}
-	f(25, 4.6, Within) // a quarter of the larger value, plus 5
-	f(24.9, 5.5, Differs)
-	f(60, 5, Within)
-	f(60.1, 5, Differs)
+	f(25, 4.6, StateWithinBounds) // a quarter of the larger value, plus 5
+	f(24.9, 5.5, StateDiffers)
+	f(60, 5, StateWithinBounds)
+	f(60.1, 5, StateDiffers)
 	f(40, 4.5, "") // four samples are too few
 }
 
@@ -305,10 +309,10 @@ func TestUtilizationIsTheMeanOverTheMeasuredPhase(t *testing.T) {
 				{TSec: 1, Up: true, CPUPct: 100, DevicePct: 0, NetBusyPct: -1},
 				{TSec: 3, Up: true, CPUPct: 260, DevicePct: 50, NetBusyPct: 8}, late}},
 		Generator: []result.GeneratorSample{{TSec: 0.9, HostCPUPct: 99}, {TSec: 1, HostCPUPct: 20, NetBusyPct: 3, NetDropped: 1}}})
-	c.meters = map[string]result.Meter{result.MeterDevice: {To: 30}, result.MeterDeviceOver: {To: 40}}
+	c.meters = map[string]result.Meter{result.MeterDeviceUseNS: {To: 30}, result.MeterDeviceCapacityNS: {To: 40}}
 	f := func(resource, node string, want float64) {
 		t.Helper()
-		got, _, ok := c.recomputeUtilization(result.Use{Resource: resource, Node: node})
+		got, _, ok := c.recomputeUtilization(result.ResourceUse{Resource: resource, Node: node})
 		if ok != (want > 0) || math.Abs(got-want) > 1e-12 {
 			t.Errorf("%s of %q = %v, %v; want %v", resource, node, got, ok, want)
 		}
@@ -325,13 +329,13 @@ func TestUtilizationIsTheMeanOverTheMeasuredPhase(t *testing.T) {
 	f("host-buffers", "", 1)
 	f("unknown", "", 0)
 	f("device", "", 0.75)
-	c.meters[result.MeterDevice] = result.Meter{To: 50}
+	c.meters[result.MeterDeviceUseNS] = result.Meter{To: 50}
 	f("device", "", 1)
 	c.meters, c.run.Summary.Servers = nil, make([]result.Server, 1)
 	f("device", "", 0)
 	f("node-cpu", "a", 0)
-	c.run.Summary.Use = []result.Use{{Resource: "in-flight", Utilisation: 0.3505}, {Resource: "unknown"},
+	c.run.Summary.ResourceUse = []result.ResourceUse{{Resource: "in-flight", Utilisation: 0.3505}, {Resource: "unknown"},
 		{Resource: "in-flight", Utilisation: 0.3506}}
 	c.checkUtilization()
-	reporttest.Equal(t, "one decimal of a percentage", []int{c.report.Count(Same), c.report.Count(Differs)}, []int{1, 1})
+	reporttest.Equal(t, "one decimal of a percentage", []int{c.report.Count(StateEqual), c.report.Count(StateDiffers)}, []int{1, 1})
 }

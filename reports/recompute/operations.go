@@ -130,7 +130,7 @@ const maxRunSeconds = 366 * 86400
 func binValues(list []hlog.Bin) iter.Seq2[int64, int64] {
 	return func(yield func(int64, int64) bool) {
 		for _, b := range list {
-			if _, high := hlog.Value(b.Index); !yield(high, b.Count) {
+			if _, high := hlog.BucketRange(b.Index); !yield(high, b.Count) {
 				return
 			}
 		}
@@ -166,7 +166,7 @@ func (c *checker) measuredSeconds() int { return int(math.Ceil(c.run.Summary.Dur
 // checkRates recomputes the duration, the offered and achieved rates, and the goodput.
 func (c *checker) checkRates() {
 	s, sum := c.run.Summary, c.ops[""].seriesTotals
-	if m, ok := c.meters[result.MeterMeasured]; ok {
+	if m, ok := c.meters[result.MeterMeasuredNS]; ok {
 		c.compareFloat("duration_s", s.DurationSec, m.Diff()/1e9, "meters.csv")
 	} else if c.hasFileList() && !c.isMerged() {
 		c.compareFloat("duration_s", s.DurationSec, 0, "meters.csv") // nothing was measured
@@ -203,12 +203,12 @@ func (c *checker) checkRates() {
 // checkDurationBounds checks the duration of a run without meters.csv against its last arrival.
 func (c *checker) checkDurationBounds() {
 	s, sum := c.run.Summary, c.ops[""].seriesTotals
-	state, maxIdleSec, seconds := Differs, 1.0, sum.TSec+1
+	state, maxIdleSec, seconds := StateDiffers, 1.0, sum.TSec+1
 	if rate := float64(sum.Offered) / max(s.DurationSec, 1); rate > 0 {
 		maxIdleSec += 14 / rate // a longer pause between Poisson arrivals has a chance of one in a million
 	}
 	if diff := s.DurationSec - float64(seconds); diff >= -1 && diff <= maxIdleSec {
-		state = Within
+		state = StateWithinBounds
 	}
 	c.addFinding("duration_s", formatNumber(s.DurationSec), fmt.Sprintf("within %.3g of %d seconds up to the last arrival", maxIdleSec, seconds),
 		"series.csv", state)
@@ -216,7 +216,7 @@ func (c *checker) checkDurationBounds() {
 
 // checkTotalFailureStart recomputes the second from which no operation succeeded.
 func (c *checker) checkTotalFailureStart() {
-	if c.run.Summary.NothingFromSec == nil {
+	if c.run.Summary.NoSuccessFromSec == nil {
 		return
 	}
 	first := 0
@@ -225,17 +225,18 @@ func (c *checker) checkTotalFailureStart() {
 			first = max(first, r.TSec+1)
 		}
 	}
-	c.compareFloat("nothing_from_s", *c.run.Summary.NothingFromSec, float64(first), "series.csv")
+	c.compareFloat("nothing_from_s", *c.run.Summary.NoSuccessFromSec, float64(first), "series.csv")
 }
 
 // checkOperation checks the counts, response times, service times and scheduling lag of one operation.
 func (c *checker) checkOperation(op string) {
 	recorded := c.run.Summary.Operations[op]
 	c.checkResponses("operations."+op+".", op, recorded)
-	if m, ok := c.meters[result.MeterActive+op]; ok && recorded.OpsPerSec > 0 {
+	if m, ok := c.meters[result.MeterActiveNSPrefix+op]; ok && recorded.OpsPerSec > 0 {
 		c.compareFloat("operations."+op+".ops_per_s", recorded.OpsPerSec, 1e9*float64(c.ops[op].seriesTotals.OK)/m.Diff(), "series.csv, meters.csv")
 	}
-	for kind, want := range map[result.Kind]result.Percentiles{result.Service: recorded.Service, result.Lateness: recorded.Lateness} {
+	for kind, want := range map[result.Kind]result.Percentiles{result.Service: recorded.Service,
+		result.SchedulingLag: recorded.SchedulingLag} {
 		field := "operations." + op + "." + string(kind) + "_us"
 		file := filepath.Base(stats.LogPath(c.dir, op, kind))
 		sum, err := c.sumLog(op, kind)
@@ -264,8 +265,8 @@ func (c *checker) checkResponses(name, op string, want result.Operation) {
 		return
 	}
 	var boot map[string][2]*float64 // older versions resampled a longer period for all operations together
-	if len(want.Response.Boot95) > 0 && (op != "" || c.hasFileList()) {
-		boot = o.bootstrapBlocks.Percentiles(0, c.measuredSeconds()+1).Boot95
+	if len(want.Response.BootstrapCI95) > 0 && (op != "" || c.hasFileList()) {
+		boot = o.bootstrapBlocks.Percentiles(0, c.measuredSeconds()+1).BootstrapCI95
 	}
 	c.comparePercentiles(name+"response_us",
 		want.Response, result.Summarize(o.responseTimes.Histogram(), c.countInfiniteSamples(op, result.Response)), boot, from)
@@ -273,7 +274,7 @@ func (c *checker) checkResponses(name, op string, want result.Operation) {
 
 // countInfiniteSamples returns how many operations count as infinitely slow in a histogram of the given kind.
 func (c *checker) countInfiniteSamples(op string, kind result.Kind) int64 {
-	if kind == result.Lateness {
+	if kind == result.SchedulingLag {
 		return 0
 	}
 	return c.ops[op].seriesTotals.Failed + c.ops[op].seriesTotals.InDoubt
@@ -281,10 +282,10 @@ func (c *checker) countInfiniteSamples(op string, kind result.Kind) int64 {
 
 func (c *checker) reportUnreadableLog(field, file string, err error) {
 	if errors.Is(err, os.ErrNotExist) {
-		c.addFinding(field, "", "", file, Unknown)
+		c.addFinding(field, "", "", file, StateNoRawFile)
 		return
 	}
-	c.addFinding(field, "", "the log is corrupt: "+err.Error(), file, Differs)
+	c.addFinding(field, "", "the log is corrupt: "+err.Error(), file, StateDiffers)
 }
 
 // checkAllOperations checks the summary of all operations together.
@@ -294,7 +295,7 @@ func (c *checker) checkAllOperations() {
 		return // early versions did not write this summary
 	}
 	c.checkResponses("all.", "", s.All)
-	for kind, want := range map[result.Kind]result.Percentiles{result.Service: s.All.Service, result.Lateness: s.All.Lateness} {
+	for kind, want := range map[result.Kind]result.Percentiles{result.Service: s.All.Service, result.SchedulingLag: s.All.SchedulingLag} {
 		sum := hlog.NewCounts()
 		for _, op := range stats.Operations(c.run) {
 			x, err := c.sumLog(op, kind)
@@ -306,8 +307,8 @@ func (c *checker) checkAllOperations() {
 		}
 		got := result.Summarize(sum.Histogram(), c.countInfiniteSamples("", kind))
 		c.comparePercentiles("all."+string(kind)+"_us", want, got, nil, string(kind)+" logs")
-		if kind == result.Lateness {
-			c.comparePercentiles("generator.lateness_us", s.Generator.Lateness, got, nil, "lateness logs")
+		if kind == result.SchedulingLag {
+			c.comparePercentiles("generator.lateness_us", s.Generator.SchedulingLag, got, nil, "lateness logs")
 		}
 	}
 }
@@ -369,11 +370,11 @@ func (c *checker) checkSLO() {
 		name := fmt.Sprintf("slo[%d].", i)
 		samples, beyond, err := c.countOverLimit(l.Limit)
 		if err != nil {
-			c.addFinding(name+"beyond", fmt.Sprint(l.Beyond), "", "a response log is missing or corrupt", Unknown)
+			c.addFinding(name+"beyond", fmt.Sprint(l.OverLimit), "", "a response log is missing or corrupt", StateNoRawFile)
 			continue
 		}
 		c.compareInt(name+"samples", l.Samples, samples, "response logs, series.csv")
-		c.compareInt(name+"beyond", l.Beyond, beyond, "response logs, series.csv")
+		c.compareInt(name+"beyond", l.OverLimit, beyond, "response logs, series.csv")
 	}
 }
 
@@ -381,7 +382,7 @@ func (c *checker) checkSLO() {
 // the whole bucket that contains ns as slower.
 func countAbove(c *hlog.Counts, ns float64) (n int64) {
 	c.Each(func(i int32, count int64) {
-		if _, high := hlog.Value(i); float64(high) > ns {
+		if _, high := hlog.BucketRange(i); float64(high) > ns {
 			n += count
 		}
 	})
@@ -394,7 +395,7 @@ func (c *checker) checkSteadyState() {
 	for op, want := range s.Response {
 		if o := c.ops[op]; o != nil {
 			p := o.bootstrapBlocks.Percentiles(int(s.FromSec), int(s.ToSec))
-			c.comparePercentiles("steady.response_us."+op, want, p, p.Boot95, "response log, series.csv")
+			c.comparePercentiles("steady.response_us."+op, want, p, p.BootstrapCI95, "response log, series.csv")
 		}
 	}
 	if s.Rule == "" { // the run did not test for a steady state
@@ -405,7 +406,7 @@ func (c *checker) checkSteadyState() {
 	if c.ops[""].readErr != nil || c.run.Summary.Interrupted && !c.hasFileList() {
 		return
 	}
-	list := make([]runstats.Second, min(len(c.perSecond), int(c.run.Summary.DurationSec)))
+	list := make([]runstats.SecondStats, min(len(c.perSecond), int(c.run.Summary.DurationSec)))
 	for i := range list {
 		list[i].P99US = c.perSecond[i].p99
 	}
@@ -418,9 +419,9 @@ func (c *checker) checkSteadyState() {
 	for _, f := range c.run.Summary.Faults {
 		to = min(to, max(0, int(f.AtSec)))
 	}
-	got := result.Steady{ToSec: float64(to)}
-	if s.Why != result.ScheduleChanges {
-		got = runstats.Steady(list, to)
+	got := result.SteadyState{ToSec: float64(to)}
+	if s.Reason != result.ReasonRateScheduled {
+		got = runstats.FindSteadyState(list, to)
 	}
 	const from = "series.csv, response logs"
 	c.compareFloat("steady.from_s", s.FromSec, got.FromSec, from)

@@ -18,11 +18,11 @@ func (c *checker) checkOutages() {
 		return
 	}
 	if want == nil || got == nil {
-		c.addFinding("outages", fmt.Sprint(want != nil), fmt.Sprint(got != nil), from, Differs)
+		c.addFinding("outages", fmt.Sprint(want != nil), fmt.Sprint(got != nil), from, StateDiffers)
 		return
 	}
-	c.compareFloat("outages.stall_ms", want.StallMS, got.StallMS, from)
-	c.compareInt("outages.failed_outside", want.FailedOutside, got.FailedOutside, from)
+	c.compareFloat("outages.stall_ms", want.StallThresholdMS, got.StallThresholdMS, from)
+	c.compareInt("outages.failed_outside", want.FailedOutsideOutages, got.FailedOutsideOutages, from)
 	c.compareInt("outages.list", int64(len(want.List)), int64(len(got.List)), from)
 	for i := range min(len(want.List), len(got.List)) {
 		recomputed := outageNumbers(got.List[i])

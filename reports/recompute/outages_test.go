@@ -21,7 +21,7 @@ func TestOutagesAreRecomputedFromTheTimeline(t *testing.T) {
 	check := func(recorded *result.Outages, rows []result.TimelineRow) *checker {
 		c := checkerWithFiles(t, result.Summary{DurationSec: 20, Outages: recorded}, func(w *result.Writer) {
 			for _, r := range rows {
-				w.Timeline(r)
+				w.WriteTimelineRow(r)
 			}
 		})
 		c.checkOutages()
@@ -29,7 +29,7 @@ func TestOutagesAreRecomputedFromTheTimeline(t *testing.T) {
 	}
 	findings := func(c *checker) (list []string) {
 		for _, f := range c.report.Findings {
-			if f.State == Differs {
+			if f.State == StateDiffers {
 				list = append(list, f.Field+": "+f.Recorded+", not "+f.Recomputed)
 			}
 		}
@@ -37,17 +37,17 @@ func TestOutagesAreRecomputedFromTheTimeline(t *testing.T) {
 	}
 	wrong := result.Outage{StartSec: 11, DurationSec: 12, Failed: 13, InDoubt: 14, Stalled: 15, LongestWaitMS: 16,
 		GeneratorPauseMS: 17}
-	reporttest.Lines(t, "wrong numbers",
-		findings(check(&result.Outages{StallMS: 18, FailedOutside: 19, List: []result.Outage{wrong, wrong}}, timeline)),
+	reporttest.EqualLines(t, "wrong numbers",
+		findings(check(&result.Outages{StallThresholdMS: 18, FailedOutsideOutages: 19, List: []result.Outage{wrong, wrong}}, timeline)),
 		"outages.stall_ms: 18, not 250", "outages.failed_outside: 19, not 2", "outages.list: 2, not 1",
 		"outages.list[0].start_s: 11, not 2.5", "outages.list[0].duration_s: 12, not 1.2", "outages.list[0].failed: 13, not 3",
 		"outages.list[0].in_doubt: 14, not 1", "outages.list[0].stalled: 15, not 9", "outages.list[0].longest_wait_ms: 16, not 900",
 		"outages.list[0].generator_pause_ms: 17, not 400")
-	reporttest.Lines(t, "an omitted outage", findings(check(&result.Outages{StallMS: 250, FailedOutside: 2}, timeline)),
+	reporttest.EqualLines(t, "an omitted outage", findings(check(&result.Outages{StallThresholdMS: 250, FailedOutsideOutages: 2}, timeline)),
 		"outages.list: 0, not 1")
-	reporttest.Lines(t, "only in the timeline", findings(check(nil, timeline)), "outages: false, not true")
-	reporttest.Lines(t, "only in the summary", findings(check(&result.Outages{}, nil)), "outages: true, not false")
-	reporttest.Lines(t, "in neither", findings(check(nil, nil)))
+	reporttest.EqualLines(t, "only in the timeline", findings(check(nil, timeline)), "outages: false, not true")
+	reporttest.EqualLines(t, "only in the summary", findings(check(&result.Outages{}, nil)), "outages: true, not false")
+	reporttest.EqualLines(t, "in neither", findings(check(nil, nil)))
 
 	c := check(nil, timeline)
 	writeFile(t, filepath.Join(c.dir, "timeline.csv"), []byte("not a timeline\nx\n"))

@@ -28,21 +28,22 @@ type State string
 
 // The states of a number, in ascending order of severity.
 const (
-	// Given marks configuration, which is not measured.
-	Given State = "given"
-	// Same marks a number that equals its recomputed value.
-	Same State = "same"
-	// Within marks a number that lies within the bounds that the raw files give.
-	Within State = "within"
-	// Older marks a number for which an older version wrote no raw file.
-	Older State = "written by an older version: not recomputed"
-	// Unknown marks a number whose raw file is missing or corrupt.
-	Unknown State = "no raw file"
-	// Differs marks a number that contradicts the raw files.
-	Differs State = "differs"
+	// StateConfigured marks configuration, which is not measured.
+	StateConfigured State = "given"
+	// StateEqual marks a number that equals its recomputed value.
+	StateEqual State = "same"
+	// StateWithinBounds marks a number that lies within the bounds that the raw files give.
+	StateWithinBounds State = "within"
+	// StateOlderVersion marks a number for which an older version wrote no raw file.
+	StateOlderVersion State = "written by an older version: not recomputed"
+	// StateNoRawFile marks a number whose raw file is missing or corrupt.
+	StateNoRawFile State = "no raw file"
+	// StateDiffers marks a number that contradicts the raw files.
+	StateDiffers State = "differs"
 )
 
-var severityByState = map[State]int{Given: 0, Same: 1, Within: 2, Older: 3, Unknown: 4, Differs: 5}
+var severityByState = map[State]int{StateConfigured: 0, StateEqual: 1, StateWithinBounds: 2,
+	StateOlderVersion: 3, StateNoRawFile: 4, StateDiffers: 5}
 
 // Finding is the result of checking one field of run.json. Field is its JSON path, and From names
 // the source of the recomputed value. Most fields are numbers; some are texts or lists.
@@ -132,7 +133,7 @@ func (c *checker) hasFileList() bool { return len(c.run.Summary.Files) > 0 }
 
 // isMerged reports whether the run was merged from shards. The shards' summaries are then the raw
 // data for the numbers that cannot be added up second by second.
-func (c *checker) isMerged() bool { return len(c.run.Summary.Merged) > 0 }
+func (c *checker) isMerged() bool { return len(c.run.Summary.MergedShards) > 0 }
 
 // reportReadError reports a raw file that exists but cannot be read.
 func (c *checker) reportReadError(err error) {
@@ -163,9 +164,9 @@ func (c *checker) compareFloat(field string, recorded, recomputed float64, from 
 
 // compareWithin compares with an absolute tolerance, such as the rounding error of a raw file.
 func (c *checker) compareWithin(field string, recorded, recomputed, tolerance float64, from string) {
-	s := Differs
+	s := StateDiffers
 	if math.Abs(recorded-recomputed) <= tolerance {
-		s = Same
+		s = StateEqual
 	}
 	c.addFinding(field, formatNumber(recorded), formatNumber(recomputed), from, s)
 }
@@ -176,18 +177,18 @@ func (c *checker) compareInt(field string, recorded, recomputed int64, from stri
 
 // checkAtMost checks a number for which the raw files give only an upper bound.
 func (c *checker) checkAtMost(field string, recorded, upper float64, from string) {
-	s := Differs
+	s := StateDiffers
 	if recorded <= upper*(1+1e-9)+1e-9 {
-		s = Within
+		s = StateWithinBounds
 	}
 	c.addFinding(field, formatNumber(recorded), "at most "+formatNumber(upper), from, s)
 }
 
 // checkBetween checks a number for which the raw files give a lower and an upper bound.
 func (c *checker) checkBetween(field string, recorded, lower, upper float64, from string) {
-	s := Differs
+	s := StateDiffers
 	if recorded >= lower*(1-1e-9)-1e-9 && recorded <= upper*(1+1e-9)+1e-9 {
-		s = Within
+		s = StateWithinBounds
 	}
 	c.addFinding(field, formatNumber(recorded), formatNumber(lower)+" to "+formatNumber(upper), from, s)
 }
@@ -196,9 +197,9 @@ func (c *checker) checkBetween(field string, recorded, lower, upper float64, fro
 func (c *checker) compareNullable(field string, want, got *float64, from string) {
 	switch {
 	case want == nil && got == nil:
-		c.addFinding(field, "null", "null", from, Same)
+		c.addFinding(field, "null", "null", from, StateEqual)
 	case want == nil || got == nil:
-		c.addFinding(field, display.Optional(want, formatNumber, "null"), display.Optional(got, formatNumber, "null"), from, Differs)
+		c.addFinding(field, display.Optional(want, formatNumber, "null"), display.Optional(got, formatNumber, "null"), from, StateDiffers)
 	default:
 		c.compareFloat(field, *want, *got, from)
 	}
@@ -211,9 +212,9 @@ func (c *checker) compareSets(field string, want, got []string, from string) {
 }
 
 func (c *checker) compareText(field, recorded, recomputed, from string) {
-	s := Differs
+	s := StateDiffers
 	if recorded == recomputed {
-		s = Same
+		s = StateEqual
 	}
 	c.addFinding(field, recorded, recomputed, from, s)
 }
@@ -245,12 +246,12 @@ func (c *checker) checkFiles() {
 		known[f.Name] = true
 		field := fmt.Sprintf("files[%d].", i)
 		if !filepath.IsLocal(filepath.FromSlash(f.Name)) {
-			c.addFinding(field+"sha256", f.SHA256, "no file of the folder", f.Name, Differs)
+			c.addFinding(field+"sha256", f.SHA256, "no file of the folder", f.Name, StateDiffers)
 			continue
 		}
 		now, err := result.FileAt(c.dir, f.Name)
 		if err != nil {
-			c.addFinding(field+"bytes", strconv.FormatInt(f.Bytes, 10), "the file is missing", f.Name, Differs)
+			c.addFinding(field+"bytes", strconv.FormatInt(f.Bytes, 10), "the file is missing", f.Name, StateDiffers)
 			continue
 		}
 		c.compareInt(field+"bytes", f.Bytes, now.Bytes, f.Name)
@@ -260,7 +261,7 @@ func (c *checker) checkFiles() {
 	c.reportReadError(err)
 	for _, f := range list {
 		if !known[f.Name] && f.Name != "sites.json" { // releases up to 0.4 did not list that file
-			c.addFinding("files", "", "it was not there when run.json was written", f.Name, Differs)
+			c.addFinding("files", "", "it was not there when run.json was written", f.Name, StateDiffers)
 		}
 	}
 }
@@ -272,7 +273,7 @@ func (c *checker) checkWorkload() {
 	}
 	b, err := os.ReadFile(filepath.Join(c.dir, "workload.yaml"))
 	if err != nil {
-		c.addFinding("workload.sha256", want, "", "workload.yaml", Unknown)
+		c.addFinding("workload.sha256", want, "", "workload.yaml", StateNoRawFile)
 		return
 	}
 	c.compareText("workload.sha256", want, fmt.Sprintf("%x", sha256.Sum256(b)), "workload.yaml")
@@ -283,15 +284,15 @@ func (c *checker) checkWorkload() {
 func (c *checker) comparePercentiles(field string, want, got result.Percentiles, boot map[string][2]*float64, from string) {
 	c.compareInt(field+".samples", want.Samples, got.Samples, from)
 	c.compareFields(field+".", want, got, from, result.PercentileNames...)
-	if want.Samples == 0 && got.Samples == 0 && want.Unsupported == nil {
+	if want.Samples == 0 && got.Samples == 0 && want.TooFewSamples == nil {
 		return // nothing was measured, and run.json gives no reasons
 	}
-	c.compareSets(field+".unsupported", want.Unsupported, got.Unsupported, from)
+	c.compareSets(field+".unsupported", want.TooFewSamples, got.TooFewSamples, from)
 	c.compareSets(field+".infinite", want.Infinite, got.Infinite, from)
 	c.compareSets(field+".wide", want.Wide, got.Wide, from)
 	c.compareIntervals(field+".ci99", want.CI99, got.CI99, from)
-	if len(want.Boot95) > 0 && (boot != nil || c.hasFileList()) {
-		c.compareIntervals(field+".boot95", want.Boot95, boot, from)
+	if len(want.BootstrapCI95) > 0 && (boot != nil || c.hasFileList()) {
+		c.compareIntervals(field+".boot95", want.BootstrapCI95, boot, from)
 	}
 }
 

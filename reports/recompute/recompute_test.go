@@ -15,11 +15,11 @@ import (
 func writeOldRun(t *testing.T) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "run")
-	if err := sample.Large(dir, sample.Size{Seconds: 20, Operations: 2, Nodes: 1, Samples: 700}); err != nil {
+	if err := sample.WriteLarge(dir, sample.LargeRunConfig{Seconds: 20, Operations: 2, Nodes: 1, Samples: 700}); err != nil {
 		t.Fatal(err)
 	}
 	// Without a file list, the folder looks like that of an older version.
-	if err := sample.Alter(dir, func(s *result.Summary) { s.Files = nil }); err != nil {
+	if err := sample.EditSummary(dir, func(s *result.Summary) { s.Files = nil }); err != nil {
 		t.Fatal(err)
 	}
 	return dir
@@ -32,7 +32,7 @@ func differingFields(t *testing.T, dir string) (out []string) {
 		t.Fatal(err)
 	}
 	for _, f := range r.Findings {
-		if f.State == Differs {
+		if f.State == StateDiffers {
 			out = append(out, f.Field)
 		}
 	}
@@ -45,7 +45,7 @@ func TestAnHonestFolderIsClean(t *testing.T) {
 		t.Errorf("an honest folder differs in %v", got)
 	}
 	r, _ := Check(dir)
-	if n := r.Count(Same); n < 60 {
+	if n := r.Count(StateEqual); n < 60 {
 		t.Errorf("%d numbers were recomputed, want all of two operations", n)
 	}
 }
@@ -76,39 +76,39 @@ func TestEveryChangedNumberIsFound(t *testing.T) {
 		"operations.op01.not_found":           changeOp("op01", func(o *result.Operation) { o.NotFound = 3 }),
 		"operations.op02.response_us.p99":     changeOp("op02", func(o *result.Operation) { o.Response.P99 = up(o.Response.P99) }),
 		"operations.op02.service_us.p50":      changeOp("op02", func(o *result.Operation) { o.Service.P50 = nil }),
-		"operations.op02.lateness_us.max":     changeOp("op02", func(o *result.Operation) { o.Lateness.Max = up(o.Lateness.Max) }),
+		"operations.op02.lateness_us.max":     changeOp("op02", func(o *result.Operation) { o.SchedulingLag.Max = up(o.SchedulingLag.Max) }),
 		"operations.op01.response_us.samples": changeOp("op01", func(o *result.Operation) { o.Response.Samples++ }),
 		"operations.op01.response_us.wide":    changeOp("op01", func(o *result.Operation) { o.Response.Wide = nil }),
 		"operations.op01.response_us.ci99.p90[1]": func(s *result.Summary) {
 			ci := s.Operations["op01"].Response.CI99
 			ci["p90"] = [2]*float64{ci["p90"][0], up(ci["p90"][1])}
 		},
-		"faults[0].at_s":   func(s *result.Summary) { s.Faults = []result.Fault{{AtSec: 3, What: "kill", Node: "node1"}} },
+		"faults[0].at_s":   func(s *result.Summary) { s.Faults = []result.Fault{{AtSec: 3, Action: "kill", Node: "node1"}} },
 		"faults[0].failed": func(s *result.Summary) { s.Faults = []result.Fault{{AtSec: 3, Failed: 9}} },
 		"faults[0].gap_ms": func(s *result.Summary) {
 			v := 9e3
-			s.Faults = []result.Fault{{AtSec: 3, GapMS: &v}}
+			s.Faults = []result.Fault{{AtSec: 3, MaxResponseMS: &v}}
 		},
 		"faults[0].gap_ms ": func(s *result.Summary) {
 			v := 0.3 // too low: responses took up to a millisecond
-			s.Faults = []result.Fault{{AtSec: 3, GapMS: &v}}
+			s.Faults = []result.Fault{{AtSec: 3, MaxResponseMS: &v}}
 		},
 		"operations.op01.response_us.boot95.p50[0]": func(s *result.Summary) {
 			lo, hi := 1.0, 2.0
 			o := s.Operations["op01"]
-			o.Response.Boot95 = map[string][2]*float64{"p50": {&lo, &hi}}
+			o.Response.BootstrapCI95 = map[string][2]*float64{"p50": {&lo, &hi}}
 			s.Operations["op01"] = o
 		},
 		"slo[0].beyond": func(s *result.Summary) {
-			s.SLO = []result.LimitTest{{Limit: result.Limit{P: 0.99, LatencyUS: 1e9}, Samples: 28_000, Beyond: 1}}
+			s.SLO = []result.LimitTest{{Limit: result.Limit{P: 0.99, LatencyUS: 1e9}, Samples: 28_000, OverLimit: 1}}
 		},
 		"steady.response_us.op01.p50": func(s *result.Summary) {
 			v := 1.0
-			s.Steady = result.Steady{Reached: true, FromSec: 2, ToSec: 9, Response: map[string]result.Percentiles{"op01": {P50: &v}}}
+			s.Steady = result.SteadyState{Reached: true, FromSec: 2, ToSec: 9, Response: map[string]result.Percentiles{"op01": {P50: &v}}}
 		},
 	} {
 		dir := writeOldRun(t)
-		if err := sample.Alter(dir, change); err != nil {
+		if err := sample.EditSummary(dir, change); err != nil {
 			t.Fatal(err)
 		}
 		if got := strings.Join(differingFields(t, dir), " "); !strings.Contains(got, strings.TrimSpace(want)) {
@@ -137,7 +137,7 @@ func TestDamagedLogsAreFound(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.Count(Unknown) == 0 || len(r.Problems) == 0 {
+	if r.Count(StateNoRawFile) == 0 || len(r.Problems) == 0 {
 		t.Error("a missing log is not named")
 	}
 }
@@ -151,22 +151,22 @@ func TestCopiesMadeBeforeTheViewOnlyBoundTheRestoration(t *testing.T) {
 	f := func(recorded float64, view *float64, want State) {
 		t.Helper()
 		c := &checker{run: &result.Run{Events: events}, report: &Report{}, findingIndex: map[string]int{}}
-		c.checkRedundancyTime("", result.Fault{AtSec: 3, What: "term", OneViewMS: view, RedundancyRestoredSec: &recorded})
+		c.checkRedundancyTime("", result.Fault{AtSec: 3, Action: "term", ViewAgreedMS: view, RedundancyRestoredSec: &recorded})
 		if got := c.report.Findings[0]; got.State != want {
 			t.Errorf("recorded %v s: %+v, want %s", recorded, got, want)
 		}
 	}
-	f(1.163, &ms, Within)
-	f(0.98, &ms, Differs)
-	f(0.98, nil, Same)
-	f(1.163, nil, Differs)
+	f(1.163, &ms, StateWithinBounds)
+	f(0.98, &ms, StateDiffers)
+	f(0.98, nil, StateEqual)
+	f(1.163, nil, StateDiffers)
 }
 
 // A limit of 600 µs lies inside a bucket. The generator counts that whole bucket as beyond the limit.
 func TestALimitWithinABucketCountsItAsSlower(t *testing.T) {
 	const limit = 600_000
-	i := hlog.Index(limit)
-	low, high := hlog.Value(i)
+	i := hlog.BucketIndex(limit)
+	low, high := hlog.BucketRange(i)
 	if low > limit || high <= limit {
 		t.Fatalf("bucket %d to %d does not reach beyond %d: nothing is tested", low, high, limit)
 	}
@@ -203,12 +203,12 @@ func TestQuirksOfValidRunsAreAccepted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := sample.Alter(dir, func(s *result.Summary) {
+	if err := sample.EditSummary(dir, func(s *result.Summary) {
 		view, quick, slow := 50.0, 0.3, 0.9
 		s.Generator.CPUPct = 10
 		s.Faults = []result.Fault{
-			{AtSec: 3, What: "term", Node: "node1", RedundancyRestoredSec: &quick, OneViewMS: &view},
-			{AtSec: 9, What: "start", Node: "node1", RedundancyRestoredSec: &slow},
+			{AtSec: 3, Action: "term", Node: "node1", RedundancyRestoredSec: &quick, ViewAgreedMS: &view},
+			{AtSec: 9, Action: "start", Node: "node1", RedundancyRestoredSec: &slow},
 		}
 	}); err != nil {
 		t.Fatal(err)
@@ -217,7 +217,7 @@ func TestQuirksOfValidRunsAreAccepted(t *testing.T) {
 		t.Errorf("a valid run differs in %v", got)
 	}
 	early := 0.4
-	if err := sample.Alter(dir, func(s *result.Summary) { s.Faults[1].RedundancyRestoredSec = &early }); err != nil {
+	if err := sample.EditSummary(dir, func(s *result.Summary) { s.Faults[1].RedundancyRestoredSec = &early }); err != nil {
 		t.Fatal(err)
 	}
 	if got := strings.Join(differingFields(t, dir), " "); got != "faults[1].redundancy_restored_s" {

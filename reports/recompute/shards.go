@@ -17,12 +17,12 @@ func (c *checker) checkShards() {
 	var sum result.Summary
 	var audits []result.Audit
 	var clients []*result.Clients
-	for i, m := range s.Merged {
+	for i, m := range s.MergedShards {
 		t, err := c.run.Shard(m.Index)
 		if err != nil {
 			if c.hasFileList() {
 				c.addFinding(fmt.Sprintf("merged[%d].index", i), strconv.Itoa(m.Index), err.Error(),
-					fmt.Sprintf("shards/%d.json", m.Index), Differs)
+					fmt.Sprintf("shards/%d.json", m.Index), StateDiffers)
 			}
 			return
 		}
@@ -43,7 +43,7 @@ func (c *checker) checkShards() {
 	sum.Audit = result.SumAudits(audits)
 	c.compareAudits(s.Audit, sum.Audit, from)
 	if s.Audit.Linear != nil { // releases up to 0.4 did not merge the linearizability results
-		c.compareLinearizability(s.Audit.Linear, cmp.Or(sum.Audit.Linear, &result.Linearity{}), from)
+		c.compareLinearizability(s.Audit.Linear, cmp.Or(sum.Audit.Linear, &result.LinearizabilityCheck{}), from)
 	}
 	c.compareFields("audit.", s.Audit, result.Audit{}, "each shard's own", "cost_read_ns", "cost_write_ns", "cost_cpu_pct")
 	c.compareClients(s.Clients, result.SumClients(clients), from)
@@ -57,7 +57,7 @@ func (c *checker) checkShards() {
 	}
 }
 
-// compareShard compares an entry of Summary.Merged with the shard's own summary.
+// compareShard compares an entry of Summary.MergedShards with the shard's own summary.
 func (c *checker) compareShard(i int, m result.Shard, t *result.Summary) {
 	name, from := fmt.Sprintf("merged[%d].", i), fmt.Sprintf("shards/%d.json", m.Index)
 	c.compareFields(name, m, cmp.Or(t.Shard, &result.Shard{}), from, "index", "of", "clock_offset_ms", "clock_error_ms")
@@ -70,8 +70,8 @@ func (c *checker) compareGenerators(want, got *result.Generator, from string) {
 	if want.Health != nil {
 		c.compareHealth(*want.Health, cmp.Or(got.Health, &result.Health{}).Meters(), from)
 	}
-	if want.CouldOverOffered != nil {
+	if want.MaxSendRateRatio != nil {
 		c.compareFloat("generator.could_over_offered",
-			*want.CouldOverOffered, got.CouldOpsPerSec/max(c.run.Summary.OfferedOpsPerSec, 1e-9), from)
+			*want.MaxSendRateRatio, got.MaxSendOpsPerSec/max(c.run.Summary.OfferedOpsPerSec, 1e-9), from)
 	}
 }

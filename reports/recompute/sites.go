@@ -19,21 +19,21 @@ func (c *checker) checkSites() {
 	seconds, err := c.run.SiteSeconds()
 	c.reportReadError(err)
 	for i, cut := range s.Cuts {
-		got := result.CostOf(seconds, cut.AtSec, cut.HealedSec)
+		got := result.CutImpactOf(seconds, cut.AtSec, cut.HealedSec)
 		name := fmt.Sprintf("sites.json: cuts[%d].cost", i)
 		c.compareInt(name, int64(len(cut.Cost)), int64(len(got)), "sites.csv")
 		for j := range min(len(got), len(cut.Cost)) {
 			a, b := cut.Cost[j], got[j]
 			field := fmt.Sprintf("%s[%d].", name, j)
-			c.compareInt(field+"client", int64(a.Client), int64(b.Client), "sites.csv")
+			c.compareInt(field+"client", int64(a.ClientSite), int64(b.ClientSite), "sites.csv")
 			c.compareInt(field+"ok", a.OK, b.OK, "sites.csv")
 			c.compareInt(field+"failed", a.Failed, b.Failed, "sites.csv")
 			c.compareInt(field+"in_doubt", a.InDoubt, b.InDoubt, "sites.csv")
-			c.compareFloat(field+"worst_ms", a.WorstMS, b.WorstMS, "sites.csv")
-			c.compareFloat(field+"slowest_ms", a.SlowestMS, b.SlowestMS, "sites.csv")
+			c.compareFloat(field+"worst_ms", a.MaxResponseMS, b.MaxResponseMS, "sites.csv")
+			c.compareFloat(field+"slowest_ms", a.MaxOKResponseMS, b.MaxOKResponseMS, "sites.csv")
 		}
 	}
-	log, err := hlog.Open(result.SitesLog(c.dir))
+	log, err := hlog.Open(result.SitesLogPath(c.dir))
 	if err != nil {
 		c.reportReadError(err)
 		return

@@ -15,7 +15,7 @@ func (c *checker) checkStages() {
 	}
 	samples, err := c.run.Stages()
 	if err != nil {
-		c.addFinding("stages", "", err.Error(), from, Unknown)
+		c.addFinding("stages", "", err.Error(), from, StateNoRawFile)
 		c.reportReadError(err)
 		return
 	}
@@ -23,8 +23,8 @@ func (c *checker) checkStages() {
 		got := result.SummarizeStages(samples[op])
 		field := "stages.operations." + op + "."
 		c.compareInt(field+"samples", want.Samples, got.Samples, from)
-		if want.Samples > want.Answered {
-			c.addFinding(field+"samples", fmt.Sprint(want.Samples), fmt.Sprintf("at most %d", want.Answered), field+"answered", Differs)
+		if want.Samples > want.OpsWithStages {
+			c.addFinding(field+"samples", fmt.Sprint(want.Samples), fmt.Sprintf("at most %d", want.OpsWithStages), field+"answered", StateDiffers)
 		}
 		c.checkSampleCounts(field, op, want)
 		c.compareInt(field+"rows", int64(len(want.Rows)), int64(len(got.Rows)), from)
@@ -45,8 +45,8 @@ func (c *checker) checkSampleCounts(field, op string, want result.StageSummary) 
 	if o == nil || o.seriesTotals.StagesAsked < 0 {
 		return // older versions did not write these columns
 	}
-	c.compareInt(field+"asked", want.Asked, o.seriesTotals.StagesAsked, "series.csv")
-	c.compareInt(field+"answered", want.Answered, o.seriesTotals.StagesAnswered, "series.csv")
+	c.compareInt(field+"asked", want.SampledOps, o.seriesTotals.StagesAsked, "series.csv")
+	c.compareInt(field+"answered", want.OpsWithStages, o.seriesTotals.StagesAnswered, "series.csv")
 }
 
 func (c *checker) compareStageRow(field string, want, got *result.StageRow) {
@@ -55,11 +55,11 @@ func (c *checker) compareStageRow(field string, want, got *result.StageRow) {
 	c.compareFloat(field+"from_us", want.FromUS, got.FromUS, from)
 	c.compareFloat(field+"to_us", want.ToUS, got.ToUS, from)
 	c.compareFloat(field+"response_us", want.ResponseUS, got.ResponseUS, from)
-	sum := got.RestUS
+	sum := got.UnaccountedUS
 	for _, name := range result.StageNames {
 		c.compareFloat(field+"stages_us."+name, want.StagesUS[name], got.StagesUS[name], from)
 		sum += want.StagesUS[name]
 	}
-	c.compareFloat(field+"rest_us", want.RestUS, got.RestUS, from)
+	c.compareFloat(field+"rest_us", want.UnaccountedUS, got.UnaccountedUS, from)
 	c.compareFloat(field+"sum of stages", want.ResponseUS, sum, "the row itself")
 }

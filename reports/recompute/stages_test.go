@@ -21,7 +21,7 @@ func stageFindings(t *testing.T, dir string) (differ string, checked int) {
 			continue
 		}
 		checked++
-		if f.State == Differs {
+		if f.State == StateDiffers {
 			differ += " " + f.Field
 		}
 	}
@@ -41,7 +41,7 @@ func TestStagesAreRecomputedFromTheirSamples(t *testing.T) {
 	}
 	for want, change := range map[string]func(*result.StageSummary){
 		"stages.operations.get.rows[0].stages_us.queue": func(s *result.StageSummary) { s.Rows[0].StagesUS["queue"] += 0.01 },
-		"stages.operations.get.rows[1].rest_us":         func(s *result.StageSummary) { s.Rows[1].RestUS += 0.01 },
+		"stages.operations.get.rows[1].rest_us":         func(s *result.StageSummary) { s.Rows[1].UnaccountedUS += 0.01 },
 		"stages.operations.get.rows[1].response_us":     func(s *result.StageSummary) { s.Rows[1].ResponseUS++ },
 		"stages.operations.get.rows[0].sum of stages":   func(s *result.StageSummary) { s.Rows[0].StagesUS["network"] = 0 },
 		"stages.operations.get.stages_us.storage.p99":   func(s *result.StageSummary) { s.StagesUS["storage"] = result.StagePercentiles{} },
@@ -51,7 +51,7 @@ func TestStagesAreRecomputedFromTheirSamples(t *testing.T) {
 		if err := sample.Write(dir); err != nil {
 			t.Fatal(err)
 		}
-		if err := sample.Alter(dir, func(s *result.Summary) {
+		if err := sample.EditSummary(dir, func(s *result.Summary) {
 			x := s.Stages.Operations["get"]
 			change(&x)
 			s.Stages.Operations["get"] = x

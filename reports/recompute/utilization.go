@@ -26,7 +26,7 @@ func (c *checker) checkUtilization() {
 			c.compareWithin("device_reads_per_get", *v, *recomputed, 0.001*max(*v, 1), "devices/*.csv")
 		}
 	}
-	for i, u := range c.run.Summary.Use {
+	for i, u := range c.run.Summary.ResourceUse {
 		share, from, ok := c.recomputeUtilization(u)
 		if !ok {
 			continue
@@ -37,7 +37,7 @@ func (c *checker) checkUtilization() {
 
 // recomputeUtilization recomputes the utilization that u records, and returns the name of its source.
 // ok is false if there is no raw data for the resource.
-func (c *checker) recomputeUtilization(u result.Use) (share float64, from string, ok bool) {
+func (c *checker) recomputeUtilization(u result.ResourceUse) (share float64, from string, ok bool) {
 	g := c.run.Summary.Generator
 	switch {
 	case u.Node != "":
@@ -48,8 +48,8 @@ func (c *checker) recomputeUtilization(u result.Use) (share float64, from string
 	case u.Resource == "in-flight" && g.InFlightMax > 0:
 		return float64(g.InFlightPeak) / float64(g.InFlightMax), "generator.in_flight_peak", true
 	case u.Resource == "device":
-		capacity := c.meters[result.MeterDeviceOver].Diff()
-		return min(c.meters[result.MeterDevice].Diff()/max(capacity, 1), 1), "meters.csv", capacity > 0
+		capacity := c.meters[result.MeterDeviceCapacityNS].Diff()
+		return min(c.meters[result.MeterDeviceUseNS].Diff()/max(capacity, 1), 1), "meters.csv", capacity > 0
 	}
 	m := c.meanHostUtilization(u.Resource)
 	return m.sum / max(m.count, 1), "generator.csv", m.count > 0
@@ -57,7 +57,7 @@ func (c *checker) recomputeUtilization(u result.Use) (share float64, from string
 
 // meanNodeUtilization averages a node's samples over the measured phase. Each sample covers the
 // period before its timestamp.
-func (c *checker) meanNodeUtilization(u result.Use) (m runningMean) {
+func (c *checker) meanNodeUtilization(u result.ResourceUse) (m runningMean) {
 	cores := c.run.Environment.Cores
 	if n := c.run.Summary.Generator.LocalNodes; n > 0 {
 		cores = max(1, cores/n) // the testbed divides the cores evenly

@@ -23,13 +23,14 @@ func Faults(s *result.Summary) *tabular.Table {
 		Units: map[int]string{1: "s", 2: "ms", 5: "ms", 6: "s"},
 	}
 	for _, x := range s.Faults {
-		failover := tabular.Optional(s.FailoverMS(&x), display.MeasuredMillis)
-		if failover.Raw == "" && x.GapMS != nil {
+		failover := tabular.OptionalCell(s.FailoverMS(&x), display.MeasuredMillis)
+		if failover.Raw == "" && x.MaxResponseMS != nil {
 			failover.Text = "not recovered"
 		}
-		t.AddRow(tabular.Cell{Text: strings.TrimSpace(x.What + " " + x.Node)}, tabular.Number(x.AtSec, Time), failover,
-			tabular.Count(x.Failed, false), tabular.Count(x.InDoubt, false),
-			tabular.Optional(x.OneViewMS, display.MeasuredMillis), tabular.Optional(x.RedundancyRestoredSec, display.MeasuredSeconds))
+		t.AddRow(tabular.Cell{Text: strings.TrimSpace(x.Action + " " + x.Node)}, tabular.NumberCell(x.AtSec, FormatTime), failover,
+			tabular.CountCell(x.Failed, false), tabular.CountCell(x.InDoubt, false),
+			tabular.OptionalCell(x.ViewAgreedMS, display.MeasuredMillis),
+			tabular.OptionalCell(x.RedundancyRestoredSec, display.MeasuredSeconds))
 	}
 	return t.OrNil()
 }
@@ -44,18 +45,18 @@ func Outages(list []result.Outage) *tabular.Table {
 		TextColumns: map[int]bool{6: true},
 	}
 	for _, o := range list {
-		duration := tabular.Number(o.DurationSec, display.MeasuredSeconds)
+		duration := tabular.NumberCell(o.DurationSec, display.MeasuredSeconds)
 		if o.Ongoing {
 			duration.Text = "at least " + duration.Text
 		}
 		t.Rows = append(t.Rows, []tabular.Cell{
-			tabular.Number(o.StartSec, Time),
+			tabular.NumberCell(o.StartSec, FormatTime),
 			duration,
-			tabular.Count(o.Failed, true),
-			tabular.Count(o.InDoubt, true),
-			tabular.Count(o.Stalled, false),
-			tabular.Number(o.LongestWaitMS, display.MeasuredMillis),
-			{Text: outage.Cause(o)},
+			tabular.CountCell(o.Failed, true),
+			tabular.CountCell(o.InDoubt, true),
+			tabular.CountCell(o.Stalled, false),
+			tabular.NumberCell(o.LongestWaitMS, display.MeasuredMillis),
+			{Text: outage.DescribeCause(o)},
 		})
 	}
 	return t.OrNil()
@@ -85,20 +86,20 @@ func SiteLatency(s *result.Sites) *tabular.Table {
 			row := []tabular.Cell{{Text: SiteName(client.Site)}, {Text: SiteName(node.Site)}}
 			for _, p := range s.Pairs {
 				if p.A == min(client.Site, node.Site) && p.B == max(client.Site, node.Site) {
-					latency := tabular.Number(p.LatencyMS, display.MeasuredMillis)
+					latency := tabular.NumberCell(p.LatencyMS, display.MeasuredMillis)
 					row = append(row, latency,
-						tabular.Optional(p.AddedP50US, display.Micros), tabular.Optional(p.AddedP99US, display.Micros))
+						tabular.OptionalCell(p.AddedDelayP50US, display.Micros), tabular.OptionalCell(p.AddedDelayP99US, display.Micros))
 				}
 			}
 			for _, op := range ops {
 				var r result.Percentiles
 				for _, x := range s.Latency {
-					if x.Client == client.Site && x.Node == node.Site && x.Op == op {
+					if x.ClientSite == client.Site && x.NodeSite == node.Site && x.Op == op {
 						r = x.Response
 					}
 				}
-				row = append(row, tabular.Optional(r.P50, display.Micros), tabular.Optional(r.P90, display.Micros),
-					tabular.Optional(r.P99, display.Micros))
+				row = append(row, tabular.OptionalCell(r.P50, display.Micros), tabular.OptionalCell(r.P90, display.Micros),
+					tabular.OptionalCell(r.P99, display.Micros))
 			}
 			t.Rows = append(t.Rows, row)
 		}
@@ -106,8 +107,8 @@ func SiteLatency(s *result.Sites) *tabular.Table {
 	return t
 }
 
-// SiteCuts lists the effect of isolating a site on the clients of each site.
-func SiteCuts(s *result.Sites) *tabular.Table {
+// SiteIsolation lists the effect of isolating a site on the clients of each site.
+func SiteIsolation(s *result.Sites) *tabular.Table {
 	t := &tabular.Table{
 		Name:        "site-cuts",
 		Label:       "Impact of isolating a site",
@@ -119,22 +120,22 @@ func SiteCuts(s *result.Sites) *tabular.Table {
 		for _, x := range c.Cost {
 			t.Rows = append(t.Rows, []tabular.Cell{
 				{Text: SiteName(c.Site)},
-				tabular.Number(c.AtSec, Time),
-				tabular.Number(c.HealedSec, Time),
-				{Text: SiteName(x.Client)},
-				tabular.Count(x.OK, false),
-				tabular.Count(x.Failed, x.Client != c.Site),
-				tabular.Count(x.InDoubt, false),
-				tabular.Number(x.SlowestMS, display.MeasuredMillis),
-				tabular.Number(x.WorstMS, display.MeasuredMillis),
+				tabular.NumberCell(c.AtSec, FormatTime),
+				tabular.NumberCell(c.HealedSec, FormatTime),
+				{Text: SiteName(x.ClientSite)},
+				tabular.CountCell(x.OK, false),
+				tabular.CountCell(x.Failed, x.ClientSite != c.Site),
+				tabular.CountCell(x.InDoubt, false),
+				tabular.NumberCell(x.MaxOKResponseMS, display.MeasuredMillis),
+				tabular.NumberCell(x.MaxResponseMS, display.MeasuredMillis),
 			})
 		}
 	}
 	return t.OrNil()
 }
 
-// Lag lists the replication lag between two clusters, in each direction.
-func Lag(l *result.Links) *tabular.Table {
+// ReplicationLag lists the replication lag between two clusters, in each direction.
+func ReplicationLag(l *result.Links) *tabular.Table {
 	lag := &tabular.Table{
 		Name:  "lag",
 		Label: "Cross-datacenter replication lag, without the markers that a cut delayed",
@@ -144,9 +145,10 @@ func Lag(l *result.Links) *tabular.Table {
 	for _, x := range l.Lag {
 		row := []tabular.Cell{{Text: x.Link}}
 		for _, v := range []*float64{x.P50MS, x.P99MS, x.MaxMS} {
-			row = append(row, tabular.Optional(v, display.MeasuredMillis))
+			row = append(row, tabular.OptionalCell(v, display.MeasuredMillis))
 		}
-		lag.AddRow(append(row, tabular.Count(x.Markers, false), tabular.Count(x.Cut, false), tabular.Count(x.Missing, true))...)
+		lag.AddRow(append(row, tabular.CountCell(x.Markers, false), tabular.CountCell(x.MarkersDuringCut, false),
+			tabular.CountCell(x.MarkersMissing, true))...)
 	}
 	return lag
 }
@@ -161,12 +163,12 @@ func LinkFaults(l *result.Links) *tabular.Table {
 	}
 	for _, x := range l.Faults {
 		caught := tabular.Cell{} // the catch-up time applies only to a healed link
-		if x.What == "heal" {
-			caught = tabular.Optional(x.CaughtUpSec, display.MeasuredSeconds)
+		if x.Action == "heal" {
+			caught = tabular.OptionalCell(x.CaughtUpSec, display.MeasuredSeconds)
 		}
 		t.Rows = append(t.Rows, []tabular.Cell{
-			{Text: x.What + " " + x.Node},
-			tabular.Number(x.AtSec, Time),
+			{Text: x.Action + " " + x.Node},
+			tabular.NumberCell(x.AtSec, FormatTime),
 			caught,
 		})
 	}
@@ -176,8 +178,8 @@ func LinkFaults(l *result.Links) *tabular.Table {
 // SiteName returns the name of a site in faults and tables.
 func SiteName(site int) string { return "site" + strconv.Itoa(site) }
 
-// Time formats a time relative to the start of the measured phase. It may be negative.
-func Time(sec float64) string {
+// FormatTime formats a time relative to the start of the measured phase. It may be negative.
+func FormatTime(sec float64) string {
 	if math.Abs(sec) < 0.005 {
 		sec = 0 // no negative zero
 	}

@@ -14,7 +14,7 @@ import (
 	"headroom/loadgen/runstats"
 )
 
-// The parameters of the run that Complete writes.
+// The parameters of the run that WriteComplete writes.
 const (
 	completeRunSeconds = 24
 	completeRunRate    = 60 // gets per second; there are half as many puts
@@ -29,13 +29,13 @@ type completeRun struct {
 	summary         result.Summary
 	histograms      map[string]map[result.Kind]*hdr.Histogram // "" is all operations
 	bootstrapBlocks map[string]*runstats.Blocks
-	seconds         []runstats.Second
+	seconds         []runstats.SecondStats
 	busySeconds     float64
 }
 
-// Complete writes a run into dir whose run.json has every number that a single generator can record,
+// WriteComplete writes a run into dir whose run.json has every number that a single generator can record,
 // each consistent with the raw files. Use it to test recomputation, and Write to test rendering.
-func Complete(dir string) error {
+func WriteComplete(dir string) error {
 	c, err := beginCompleteRun(dir)
 	if err != nil {
 		return err
@@ -53,14 +53,14 @@ func Complete(dir string) error {
 	return c.finish()
 }
 
-// Merged is like Complete, but writes a run that was merged from two shards.
-func Merged(dir string) error {
+// WriteMerged is like WriteComplete, but writes a run that was merged from two shards.
+func WriteMerged(dir string) error {
 	c, err := beginCompleteRun(dir)
 	if err != nil {
 		return err
 	}
 	c.summarizeOperations()
-	c.summary.All.Response.Boot95 = nil
+	c.summary.All.Response.BootstrapCI95 = nil
 	markAsMerged(c)
 	return c.finish()
 }
@@ -75,8 +75,8 @@ func beginCompleteRun(dir string) (*completeRun, error) {
 		histograms: map[string]map[result.Kind]*hdr.Histogram{}, bootstrapBlocks: map[string]*runstats.Blocks{}}
 	c.summary = newSummary(c.start)
 	workload := []byte("name: ycsb-a\n")
-	w.Workload(workload)
-	w.Environment(&result.Environment{Kernel: "6.18.5", Cores: 4, GOOS: "linux", GOARCH: "amd64"})
+	w.WriteWorkload(workload)
+	w.WriteEnvironment(&result.Environment{Kernel: "6.18.5", Cores: 4, GOOS: "linux", GOARCH: "amd64"})
 	c.summary.Workload = result.Workload{Name: "ycsb-a", SHA256: fmt.Sprintf("%x", sha256.Sum256(workload))}
 	c.summary.ID = "complete"
 	c.summary.DurationSec = completeRunSeconds
@@ -114,8 +114,8 @@ func (c *completeRun) addOutage() error {
 		Slowest:     result.Span{At: 2500 * ms, Length: 900 * ms},
 		Pause:       result.Span{At: 3000 * ms, Length: 300 * ms},
 	}}
-	c.writer.Timeline(timeline[0])
-	c.writer.Summary(&c.summary)
+	c.writer.WriteTimelineRow(timeline[0])
+	c.writer.WriteSummary(&c.summary)
 	run, err := result.Open(c.writer.Dir())
 	if err == nil {
 		c.summary.Outages = outage.Detect(outage.Input{Summary: &c.summary, Timeline: timeline, Series: run.Series, Nodes: run.Nodes})
@@ -126,12 +126,12 @@ func (c *completeRun) addOutage() error {
 func (c *completeRun) finish() error {
 	c.summary.Stages = writeStages(c.writer, c.rng)
 	for op, x := range c.summary.Stages.Operations { // match the counts in series.csv
-		x.Asked, x.Answered = completeRunSeconds*stagesRequested(op), completeRunSeconds*stagesReceived(op)
+		x.SampledOps, x.OpsWithStages = completeRunSeconds*stagesRequested(op), completeRunSeconds*stagesReceived(op)
 		c.summary.Stages.Operations[op] = x
 	}
-	c.writer.Device("node1", result.DeviceSample{TSec: completeRunSeconds, Device: "node1.device", OverSec: completeRunSeconds, ReadsPerS: 700})
+	c.writer.WriteDeviceSample("node1", result.DeviceSample{TSec: completeRunSeconds, Device: "node1.device", OverSec: completeRunSeconds, ReadsPerS: 700})
 	c.summary.DeviceReadsPerGet = new(700 * completeRunSeconds / float64(c.summary.Operations["get"].OK-c.summary.Operations["get"].NotFound))
-	c.writer.Summary(&c.summary)
+	c.writer.WriteSummary(&c.summary)
 	return c.writer.Close()
 }
 
@@ -140,33 +140,33 @@ func markAsMerged(c *completeRun) {
 	s, g := &c.summary, &c.summary.Generator
 	worst := 700.0
 	s.GoodputOpsPerSec = s.AchievedOpsPerSec
-	lateness := g.Lateness
+	lateness := g.SchedulingLag
 	*g = result.Generator{Seed: 7, WarmupSec: completeRunWarmup, DeadlineMS: 2000}
 	c.writeShards(&worst)
 	over := 1e5 / s.OfferedOpsPerSec
 	*g = result.Generator{
-		Seed:                g.Seed,
-		WarmupSec:           g.WarmupSec,
-		DeadlineMS:          g.DeadlineMS,
-		Lanes:               2,
-		GOMAXPROCS:          2,
-		InFlightMax:         1024,
-		InFlightPeak:        6,
-		InFlightMean:        1.5,
-		Queued:              8,
-		Shed:                10,
-		LoadedRecs:          1000,
-		LoadSec:             2,
-		CouldOpsPerSec:      1e5,
-		CouldOverOffered:    &over,
-		CPUPct:              40,
-		GCCPUPct:            2,
-		StealPct:            0.25,
-		GCPauseMaxUS:        90,
-		SchedP99US:          40.96,
-		WallStepMS:          1.5,
-		WorstLaneLatenessUS: &worst,
-		Lateness:            lateness,
+		Seed:              g.Seed,
+		WarmupSec:         g.WarmupSec,
+		DeadlineMS:        g.DeadlineMS,
+		Lanes:             2,
+		GOMAXPROCS:        2,
+		InFlightMax:       1024,
+		InFlightPeak:      6,
+		InFlightMean:      1.5,
+		TimesHeldBack:     8,
+		Shed:              10,
+		LoadedRecs:        1000,
+		LoadSec:           2,
+		MaxSendOpsPerSec:  1e5,
+		MaxSendRateRatio:  &over,
+		CPUPct:            40,
+		GCCPUPct:          2,
+		StealPct:          0.25,
+		GCPauseMaxUS:      90,
+		GoSchedDelayP99US: 40.96,
+		WallClockJumpMS:   1.5,
+		WorstLaneLagP99US: &worst,
+		SchedulingLag:     lateness,
 	}
 	s.Audit = result.Audit{
 		Enabled:            true,
@@ -187,35 +187,35 @@ func markAsMerged(c *completeRun) {
 func (c *completeRun) writeShards(worstLagUS *float64) {
 	s := &c.summary
 	one := result.Generator{
-		Lanes:               1,
-		GOMAXPROCS:          1,
-		InFlightMax:         512,
-		InFlightPeak:        3,
-		InFlightMean:        0.75,
-		Queued:              4,
-		Shed:                5,
-		LoadedRecs:          500,
-		LoadSec:             2,
-		CouldOpsPerSec:      5e4,
-		CPUPct:              20,
-		GCCPUPct:            1,
-		StealPct:            0.25,
-		GCPauseMaxUS:        90,
-		SchedP99US:          40.96,
-		WallStepMS:          1.5,
-		WorstLaneLatenessUS: worstLagUS,
+		Lanes:             1,
+		GOMAXPROCS:        1,
+		InFlightMax:       512,
+		InFlightPeak:      3,
+		InFlightMean:      0.75,
+		TimesHeldBack:     4,
+		Shed:              5,
+		LoadedRecs:        500,
+		LoadSec:           2,
+		MaxSendOpsPerSec:  5e4,
+		CPUPct:            20,
+		GCCPUPct:          1,
+		StealPct:          0.25,
+		GCPauseMaxUS:      90,
+		GoSchedDelayP99US: 40.96,
+		WallClockJumpMS:   1.5,
+		WorstLaneLagP99US: worstLagUS,
 	}
 	for i := range 2 {
 		offset, within := float64(i)-0.5, 0.125
 		shard := result.Shard{
 			ID:            fmt.Sprint("shard", i),
 			Index:         i,
-			Of:            2,
+			NumShards:     2,
 			ClockSource:   "target",
 			ClockOffsetMS: &offset,
 			ClockErrorMS:  &within,
 		}
-		s.Merged = append(s.Merged, shard)
+		s.MergedShards = append(s.MergedShards, shard)
 		t := result.Summary{
 			Format:            result.Format,
 			OfferedOpsPerSec:  s.OfferedOpsPerSec / 2,
@@ -227,7 +227,7 @@ func (c *completeRun) writeShards(worstLagUS *float64) {
 			Audit: result.Audit{AcknowledgedWrites: 2000, InDoubtWrites: 1, StaleReads: 2, Corrupt: 3,
 				FalseNotFound: 4, Lost: 5, KeysWritten: 400, ReadBack: 390, ReadBackFailed: 10, StaleAgeMaxMS: 17},
 		}
-		c.writer.Shard(i, &t)
+		c.writer.WriteShardSummary(i, &t)
 	}
 }
 
@@ -268,7 +268,7 @@ func (c *completeRun) writeSecond(t int) {
 		for k, kind := range result.Kinds {
 			c.histogramOf(op, kind).Merge(h[k])
 			c.histogramOf("", kind).Merge(h[k])
-			c.writer.Interval(op, kind, h[k], from, from.Add(time.Second))
+			c.writer.WriteInterval(op, kind, h[k], from, from.Add(time.Second))
 		}
 		all.Merge(h[0])
 		c.bootstrapBlocks[op].Add(t, h[0], failed+doubt)
@@ -279,7 +279,7 @@ func (c *completeRun) writeSecond(t int) {
 		o.InDoubt += doubt
 		o.NotFound += int64(i)
 		c.summary.Operations[op] = o
-		c.writer.Series(result.SeriesRow{
+		c.writer.WriteSeriesRow(result.SeriesRow{
 			TSec:           t,
 			Op:             op,
 			Offered:        n,
@@ -296,7 +296,7 @@ func (c *completeRun) writeSecond(t int) {
 	}
 	c.bootstrapBlocks[""].Add(t, all, gone)
 	p99, _ := result.Quantile(all, gone, 0.99)
-	c.seconds = append(c.seconds, runstats.Second{Rate: float64(ok), P99US: p99 / 1000})
+	c.seconds = append(c.seconds, runstats.SecondStats{Rate: float64(ok), P99US: p99 / 1000})
 	c.writeSamples(t)
 }
 
@@ -320,15 +320,15 @@ func (c *completeRun) writeSamples(t int) {
 		TargetSec:    c.busySeconds,
 	}
 	c.busySeconds = 0
-	c.writer.Generator(x)
+	c.writer.WriteGeneratorSample(x)
 	g.GCPauseMaxUS, g.InFlightPeak = max(g.GCPauseMaxUS, x.GCPauseMaxUS), max(g.InFlightPeak, x.InFlightPeak)
-	g.Queued += x.Queued
+	g.TimesHeldBack += x.Queued
 	g.Shed += x.Shed
 	g.InFlightSamples += x.Looks
 	g.InFlightMean += x.InFlightSec / (0.1 * completeRunSeconds)
 	c.summary.GoodputOpsPerSec += x.TargetSec // temporarily holds the busy time for Little's law; addSLO overwrites it
 	for n, at := range []float64{0.25, 0.75} {
-		c.writer.Node(fmt.Sprintf("node%d", n+1), result.NodeSample{
+		c.writer.WriteNodeSample(fmt.Sprintf("node%d", n+1), result.NodeSample{
 			TSec:       float64(t) + at,
 			Up:         true,
 			Members:    2,
@@ -345,9 +345,9 @@ func (c *completeRun) summarizeOperations() {
 	all := result.Operation{}
 	describe := func(op string, o *result.Operation) {
 		o.Response = result.Summarize(c.histogramOf(op, result.Response), o.Failed+o.InDoubt)
-		o.Response.Boot95 = c.bootstrapBlocks[op].Percentiles(0, completeRunSeconds+1).Boot95
+		o.Response.BootstrapCI95 = c.bootstrapBlocks[op].Percentiles(0, completeRunSeconds+1).BootstrapCI95
 		o.Service = result.Summarize(c.histogramOf(op, result.Service), o.Failed+o.InDoubt)
-		o.Lateness = result.Summarize(c.histogramOf(op, result.Lateness), 0)
+		o.SchedulingLag = result.Summarize(c.histogramOf(op, result.SchedulingLag), 0)
 	}
 	for op, o := range c.summary.Operations {
 		describe(op, &o)
@@ -359,26 +359,26 @@ func (c *completeRun) summarizeOperations() {
 		all.NotFound += o.NotFound
 	}
 	describe("", &all)
-	c.summary.All, c.summary.Generator.Lateness = all, all.Lateness
+	c.summary.All, c.summary.Generator.SchedulingLag = all, all.SchedulingLag
 	law := c.summary.GoodputOpsPerSec / completeRunSeconds
 	residual := (c.summary.Generator.InFlightMean - law) / max(c.summary.Generator.InFlightMean, law)
-	c.summary.Generator.LittleResidual = &residual
+	c.summary.Generator.LittlesLawResidual = &residual
 	c.summary.OfferedOpsPerSec, c.summary.AchievedOpsPerSec = float64(all.Count)/completeRunSeconds, float64(all.OK)/completeRunSeconds
 }
 
 // addSLO adds an SLO and the steady state.
 func (c *completeRun) addSLO() {
 	l := result.Limit{Percentile: "p90", P: 0.9, LatencyUS: 700}
-	beyond := runstats.Above(c.histogramOf("", result.Response), 1000*l.LatencyUS) + c.summary.All.Failed + c.summary.All.InDoubt
-	c.summary.SLO = []result.LimitTest{{Limit: l, Samples: c.summary.All.Count, Beyond: beyond, Outcome: result.Fails}}
+	beyond := runstats.CountAbove(c.histogramOf("", result.Response), 1000*l.LatencyUS) + c.summary.All.Failed + c.summary.All.InDoubt
+	c.summary.SLO = []result.LimitTest{{Limit: l, Samples: c.summary.All.Count, OverLimit: beyond, Outcome: result.SLOMissed}}
 	c.summary.GoodputOpsPerSec = min(c.summary.AchievedOpsPerSec, float64(c.summary.All.Count-beyond)/completeRunSeconds)
-	c.summary.Steady = runstats.Steady(c.seconds, 16)
+	c.summary.Steady = runstats.FindSteadyState(c.seconds, 16)
 	c.summary.Steady.Response = map[string]result.Percentiles{}
 	for _, op := range []string{"get", "put"} {
 		c.summary.Steady.Response[op] = c.bootstrapBlocks[op].Percentiles(int(c.summary.Steady.FromSec), 16)
 	}
 	v := float64(completeRunSeconds)
-	c.summary.NothingFromSec = &v
+	c.summary.NoSuccessFromSec = &v
 }
 
 // addFault adds a fault and the response times and failures around it.
@@ -386,21 +386,21 @@ func (c *completeRun) addFault() {
 	const at = 16.2503
 	gap, view, back := 41.5, 130.25, 1.75
 	for ms := -900; ms < 4900; ms += 100 {
-		x := result.Wait{TSec: math.Floor(at*1000)/1000 + float64(ms)/1000, WorstUS: 900}
+		x := result.WaitSample{TSec: math.Floor(at*1000)/1000 + float64(ms)/1000, WorstUS: 900}
 		switch ms {
 		case 0:
 			x.WorstUS = int64(gap * 1000)
 		case 100:
 			x.Failed, x.InDoubt = 3, 1
 		}
-		c.writer.Wait(x)
+		c.writer.WriteWaitSample(x)
 	}
-	c.writer.Wait(result.Wait{TSec: at + 5.01, WorstUS: 1e6, Failed: 9}) // after the window
-	c.writer.Event(result.Event{TSec: 0, Kind: result.EventPhase, What: result.PhaseMeasured})
-	c.writer.Event(result.Event{TSec: at, Kind: result.EventFault, Node: "node1", What: "kill"})
-	c.writer.Event(result.Event{TSec: at + view/1000, Kind: result.EventSettled, What: "one view after fault 1, kill node1 node2"})
-	c.writer.Event(result.Event{TSec: at + back, Kind: result.EventSettled, What: "full redundancy after fault 1, kill node1 node2"})
-	c.writer.Event(result.Event{
+	c.writer.WriteWaitSample(result.WaitSample{TSec: at + 5.01, WorstUS: 1e6, Failed: 9}) // after the window
+	c.writer.WriteEvent(result.Event{TSec: 0, Kind: result.EventPhase, What: result.PhaseMeasured})
+	c.writer.WriteEvent(result.Event{TSec: at, Kind: result.EventFault, Node: "node1", What: "kill"})
+	c.writer.WriteEvent(result.Event{TSec: at + view/1000, Kind: result.EventSettled, What: "one view after fault 1, kill node1 node2"})
+	c.writer.WriteEvent(result.Event{TSec: at + back, Kind: result.EventSettled, What: "full redundancy after fault 1, kill node1 node2"})
+	c.writer.WriteEvent(result.Event{
 		TSec: 19,
 		Kind: result.EventAudit,
 		Node: "node2",
@@ -409,12 +409,12 @@ func (c *completeRun) addFault() {
 	c.summary.Conflicts = []result.Conflict{{Namespace: "default", Cause: "merge", Discarded: 7}}
 	c.summary.Faults = []result.Fault{{
 		AtSec:                 at,
-		What:                  "kill",
+		Action:                "kill",
 		Node:                  "node1 node2",
-		GapMS:                 &gap,
+		MaxResponseMS:         &gap,
 		Failed:                3,
 		InDoubt:               1,
-		OneViewMS:             &view,
+		ViewAgreedMS:          &view,
 		RedundancyRestoredSec: &back,
 	}}
 }
@@ -427,7 +427,7 @@ func (c *completeRun) addAudit() {
 			Audit: result.Audit{AcknowledgedWrites: 200, InDoubtWrites: int64(t / 23), StaleReads: int64(t / 22), Corrupt: int64(t / 21),
 				FalseNotFound: int64(t / 20), StaleAgeMaxMS: float64(t)},
 		}
-		c.writer.Audit(x)
+		c.writer.WriteAuditSample(x)
 		a.AcknowledgedWrites += 200
 		a.InDoubtWrites += x.InDoubtWrites
 		a.StaleReads += x.StaleReads
@@ -435,15 +435,16 @@ func (c *completeRun) addAudit() {
 		a.FalseNotFound += x.FalseNotFound
 		a.StaleAgeMaxMS = x.StaleAgeMaxMS
 	}
-	c.writer.Audit(result.AuditSample{
+	c.writer.WriteAuditSample(result.AuditSample{
 		TSec:  completeRunSeconds + 2,
 		Audit: result.Audit{Lost: 2, KeysWritten: 900, ReadBack: 890, ReadBackFailed: 10, StaleAgeMaxMS: a.StaleAgeMaxMS},
 	})
 	a.Lost, a.KeysWritten, a.ReadBack, a.ReadBackFailed = 2, 900, 890, 10
-	for i, v := range []string{result.HistoryFits, result.HistoryFits, result.HistoryViolates, result.HistoryUndecided} {
-		c.writer.History(result.History{TSec: float64(i), Key: uint64(i / 2), Operations: 100 + i, Verdict: v})
+	for i, v := range []string{result.HistoryLinearizable, result.HistoryLinearizable,
+		result.HistoryNotLinearizable, result.HistoryUndecided} {
+		c.writer.WriteHistoryWindow(result.HistoryWindow{TSec: float64(i), Key: uint64(i / 2), Operations: 100 + i, Verdict: v})
 	}
-	a.Linear = &result.Linearity{Promised: true, Keys: 2, Windows: 4, Operations: 406, Violations: 1, Undecided: 1}
+	a.Linear = &result.LinearizabilityCheck{Promised: true, Keys: 2, Windows: 4, Operations: 406, Violations: 1, Undecided: 1}
 }
 
 // addMeters adds the counters and the scheduling lag of each worker.
@@ -453,63 +454,66 @@ func (c *completeRun) addMeters() {
 		HitRatio: c.summary.Operations["get"].HitRatio(),
 		Trace:    result.Trace{File: "sample.csv", Format: "capture"},
 	}
-	c.summary.Delivered = []result.Delivered{{Aspect: "mix", Of: "get", Unit: result.UnitShare, Intended: 0.5, Delivered: 0.51, Samples: 4000}}
+	c.summary.Delivered = []result.DeliveredProperty{{Aspect: "mix", Subject: "get", Unit: result.UnitShare,
+		Intended: 0.5, Delivered: 0.51, Samples: 4000}}
 	for _, m := range c.summary.Delivered[0].Meters(0) {
-		c.writer.Meter(m)
+		c.writer.WriteMeter(m)
 	}
 	get := c.summary.Operations["get"]
 	get.OpsPerSec = float64(get.OK) / completeRunSeconds
 	c.summary.Operations["get"] = get
 	counters := map[string]int64{
-		result.MeterActive + "get":  completeRunSeconds * 1e9,
-		result.MeterMeasured:        completeRunSeconds * 1e9,
-		result.MeterCPU:             9e9,
-		result.MeterGCCPU:           6e8,
-		result.MeterTicks:           5000,
-		result.MeterSteal:           20,
-		result.MeterLoad:            4e9,
-		result.MeterLoaded:          1000,
-		result.MeterCalibrated:      2e9,
-		result.MeterCalibratedOK:    18000,
-		result.MeterCould:           2e8,
-		result.MeterCouldSent:       90_000,
-		result.MeterAuditRead:       400_000,
-		result.MeterAuditReads:      2000,
-		result.MeterAuditWrite:      600_000,
-		result.MeterAuditWrites:     2000,
-		result.MeterReads:           completeRunRate * completeRunSeconds,
-		result.MeterWrites:          completeRunRate * completeRunSeconds / 2,
-		result.MeterClockOffset:     -1_250_000,
-		result.MeterClockError:      90_000,
-		result.MeterSched + "1.5":   970,
-		result.MeterSched + "40.96": 29,
-		result.MeterSched + "81.92": 1,
+		result.MeterActiveNSPrefix + "get":     completeRunSeconds * 1e9,
+		result.MeterMeasuredNS:                 completeRunSeconds * 1e9,
+		result.MeterCPU:                        9e9,
+		result.MeterGCCPU:                      6e8,
+		result.MeterTicks:                      5000,
+		result.MeterSteal:                      20,
+		result.MeterLoadNS:                     4e9,
+		result.MeterLoadedRecords:              1000,
+		result.MeterCalibrationNS:              2e9,
+		result.MeterCalibrationOps:             18000,
+		result.MeterSendTestNS:                 2e8,
+		result.MeterSendTestOps:                90_000,
+		result.MeterAuditReadNS:                400_000,
+		result.MeterAuditSampleReads:           2000,
+		result.MeterAuditWriteNS:               600_000,
+		result.MeterAuditSampleWrites:          2000,
+		result.MeterAuditedReads:               completeRunRate * completeRunSeconds,
+		result.MeterAuditedWrites:              completeRunRate * completeRunSeconds / 2,
+		result.MeterClockOffset:                -1_250_000,
+		result.MeterClockError:                 90_000,
+		result.MeterSchedDelayPrefix + "1.5":   970,
+		result.MeterSchedDelayPrefix + "40.96": 29,
+		result.MeterSchedDelayPrefix + "81.92": 1,
 	}
 	for name, n := range counters {
-		c.writer.Meter(result.Meter{Name: name, From: 11, To: 11 + n})
+		c.writer.WriteMeter(result.Meter{Name: name, From: 11, To: 11 + n})
 	}
 	g := &c.summary.Generator
 	g.Health = &result.Health{Pauses: 3, Paused: 320 * time.Millisecond, LongestPause: 300 * time.Millisecond, Throttled: time.Millisecond}
-	c.summary.Clients = &result.Clients{Connections: 50, Pipeline: 4, Servers: 3, Opened: 151, Requests: 90_000, Writes: 60_000}
+	c.summary.Clients = &result.Clients{Connections: 50, Pipeline: 4, Servers: 3, ConnectionsOpened: 151,
+		Requests: 90_000, SocketWrites: 60_000}
 	for _, m := range append(g.Health.Meters(), c.summary.Clients.Meters()...) {
-		c.writer.Meter(m)
+		c.writer.WriteMeter(m)
 	}
 	offset, within := -1.25, 0.09
 	g.CPUPct, g.GCCPUPct, g.StealPct = 100*9.0/completeRunSeconds, 100*0.6/completeRunSeconds, 0.4
 	g.LoadSec, g.LoadedRecs = 4, 1000
-	g.CalibratedOpsPerSec, g.CouldOpsPerSec = 9000, 450_000
-	g.SchedP99US = 40.96
-	over := g.CouldOpsPerSec / c.summary.OfferedOpsPerSec
-	g.CouldOverOffered = &over
+	g.CalibratedOpsPerSec, g.MaxSendOpsPerSec = 9000, 450_000
+	g.GoSchedDelayP99US = 40.96
+	over := g.MaxSendOpsPerSec / c.summary.OfferedOpsPerSec
+	g.MaxSendRateRatio = &over
 	a := &c.summary.Audit
 	a.CostReadNS, a.CostWriteNS = 200, 300
 	a.CostCPUPct = 100 * (completeRunRate*200 + completeRunRate/2*300) / 1e9
-	c.summary.Shard = &result.Shard{Index: 2, Of: 5, ClockSource: "target", ClockOffsetMS: &offset, ClockErrorMS: &within}
+	c.summary.Shard = &result.Shard{Index: 2, NumShards: 5, ClockSource: "target", ClockOffsetMS: &offset, ClockErrorMS: &within}
 	slow := result.NewHistogram()
-	slow.Merge(c.histogramOf("", result.Lateness))
+	slow.Merge(c.histogramOf("", result.SchedulingLag))
 	_ = slow.RecordValues(5e6, 1000)
-	c.writer.Lanes([]*hdr.Histogram{c.histogramOf("", result.Lateness), slow}, c.start, c.start.Add(completeRunSeconds*time.Second))
-	g.Lanes, g.WorstLaneLatenessUS = 2, result.Summarize(slow, 0).P99
+	c.writer.WriteLaneHistograms([]*hdr.Histogram{c.histogramOf("", result.SchedulingLag), slow},
+		c.start, c.start.Add(completeRunSeconds*time.Second))
+	g.Lanes, g.WorstLaneLagP99US = 2, result.Summarize(slow, 0).P99
 }
 
 // addSites puts the two nodes in separate sites, and isolates the second site for three seconds.
@@ -517,32 +521,32 @@ func (c *completeRun) addSites() {
 	s := &result.Sites{
 		Format:   result.SitesFormat,
 		UntilSec: 15,
-		Sites:    []result.SiteList{{Site: 1, Nodes: []string{"node1"}}, {Site: 2, Nodes: []string{"node2"}}},
+		Sites:    []result.SiteNodes{{Site: 1, Nodes: []string{"node1"}}, {Site: 2, Nodes: []string{"node2"}}},
 	}
 	var logs []*hdr.Histogram
 	for i, op := range []string{"get", "put"} {
 		h := c.histogramOf(op, result.Response)
-		s.Latency = append(s.Latency, result.SiteLatency{Client: 1, Node: 1 + i, Op: op, Response: result.Summarize(h, 0)})
+		s.Latency = append(s.Latency, result.SiteLatency{ClientSite: 1, NodeSite: 1 + i, Op: op, Response: result.Summarize(h, 0)})
 		logs = append(logs, h)
 	}
 	for i, p := range [][2]int{{1, 1}, {1, 2}, {2, 2}} {
 		p50, p99 := 40.5, 400.25
 		s.Pairs = append(s.Pairs, result.SitePair{
-			A:          p[0],
-			B:          p[1],
-			LatencyMS:  float64(5 * (i % 2)),
-			Datagrams:  9000,
-			Bytes:      1e6,
-			AddedP50US: &p50,
-			AddedP99US: &p99,
+			A:               p[0],
+			B:               p[1],
+			LatencyMS:       float64(5 * (i % 2)),
+			Datagrams:       9000,
+			Bytes:           1e6,
+			AddedDelayP50US: &p50,
+			AddedDelayP99US: &p99,
 		})
 	}
 	var seconds []result.SiteSecond
 	for t := range completeRunSeconds {
-		seconds = append(seconds, result.SiteSecond{TSec: t, Site: 1, OK: 45, WorstUS: 9000, SlowestUS: 9000})
-		alone := result.SiteSecond{TSec: t, Site: 2, OK: 45, WorstUS: 8000, SlowestUS: 8000}
+		seconds = append(seconds, result.SiteSecond{TSec: t, Site: 1, OK: 45, MaxResponseUS: 9000, MaxOKResponseUS: 9000})
+		alone := result.SiteSecond{TSec: t, Site: 2, OK: 45, MaxResponseUS: 8000, MaxOKResponseUS: 8000}
 		if t >= 17 && t < 20 {
-			alone = result.SiteSecond{TSec: t, Site: 2, Failed: 40, InDoubt: 5, WorstUS: 2e6}
+			alone = result.SiteSecond{TSec: t, Site: 2, Failed: 40, InDoubt: 5, MaxResponseUS: 2e6}
 		}
 		seconds = append(seconds, alone)
 	}
@@ -550,15 +554,15 @@ func (c *completeRun) addSites() {
 		Site:      2,
 		AtSec:     16.99,
 		HealedSec: 19.5,
-		Cost: []result.SiteCost{{Client: 1, OK: 135, WorstMS: 9, SlowestMS: 9},
-			{Client: 2, Failed: 120, InDoubt: 15, WorstMS: 2000}},
+		Cost: []result.CutImpact{{ClientSite: 1, OK: 135, MaxResponseMS: 9, MaxOKResponseMS: 9},
+			{ClientSite: 2, Failed: 120, InDoubt: 15, MaxResponseMS: 2000}},
 	}}
-	c.writer.Sites(s, seconds, logs, c.start, c.start.Add(completeRunSeconds*time.Second))
+	c.writer.WriteSites(s, seconds, logs, c.start, c.start.Add(completeRunSeconds*time.Second))
 }
 
 func (c *completeRun) addUtilization() {
 	g := &c.summary.Generator
-	c.summary.Use = []result.Use{
+	c.summary.ResourceUse = []result.ResourceUse{
 		{Resource: "device", Node: "node1", Utilisation: 0.6},
 		{Resource: "node-cpu", Node: "node2", Utilisation: 0.25},
 		{Resource: "network", Node: "node2", Utilisation: 0.05},

@@ -13,10 +13,10 @@ import (
 // Latencies maps a response time in microseconds to the number of operations that took it.
 type Latencies map[float64]int64
 
-// Ladder returns 1,000 response times in which a single operation determines each percentile, so
+// DistinctPercentiles returns 1,000 response times in which a single operation determines each percentile, so
 // that a rank that is off by one gives another result. With a scale of 1, the p50 is 400 µs, the
 // p90 700 µs, the p99 1,500 µs, the p99.9 6,000 µs and the maximum 20,000 µs.
-func Ladder(scale float64) Latencies {
+func DistinctPercentiles(scale float64) Latencies {
 	out := Latencies{}
 	for us, n := range (Latencies{300: 499, 400: 1, 600: 399, 700: 1, 1000: 89, 1500: 1, 3000: 8, 6000: 1, 20000: 1}) {
 		out[us*scale] = n
@@ -34,40 +34,40 @@ type Second struct {
 	Backlog int64
 }
 
-// shareByKind is the part of each response time that Exact records for each kind of latency.
-var shareByKind = map[result.Kind]float64{result.Response: 1, result.Service: 0.75, result.Lateness: 0.25}
+// shareByKind is the part of each response time that WriteExact records for each kind of latency.
+var shareByKind = map[result.Kind]float64{result.Response: 1, result.Service: 0.75, result.SchedulingLag: 0.25}
 
-// Exact writes a run folder that contains exactly the given seconds, for tests that work out their
+// WriteExact writes a run folder that contains exactly the given seconds, for tests that work out their
 // expected values. Three quarters of each response time are service time, and one quarter is
 // scheduling lag. The seconds of each operation must be in ascending order.
 //
 // Exact fills in the format, the start of the measured phase and the counts of the operations in s.
 // The percentiles in run.json and series.csv are left empty.
-func Exact(dir string, s result.Summary, seconds []Second) error {
+func WriteExact(dir string, s result.Summary, seconds []Second) error {
 	w, err := result.Create(dir)
 	if err != nil {
 		return err
 	}
 	s.Format, s.MeasuredFrom = result.Format, time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	s.Operations = map[string]result.Operation{}
-	w.Workload([]byte("name: exact\n"))
-	w.Environment(&result.Environment{})
-	w.Event(result.Event{Kind: result.EventPhase, What: result.PhaseMeasured})
+	w.WriteWorkload([]byte("name: exact\n"))
+	w.WriteEnvironment(&result.Environment{})
+	w.WriteEvent(result.Event{Kind: result.EventPhase, What: result.PhaseMeasured})
 	h, nan := result.NewHistogram(), math.NaN()
 	for _, x := range seconds {
 		from := s.MeasuredFrom.Add(time.Duration(x.T) * time.Second)
 		for kind, share := range shareByKind {
 			err = errors.Join(err, x.OK.record(h, share))
-			w.Interval(x.Op, kind, h, from, from.Add(time.Second))
+			w.WriteInterval(x.Op, kind, h, from, from.Add(time.Second))
 		}
 		ok, o := h.TotalCount(), s.Operations[x.Op]
 		ended := ok + x.Failed + x.InDoubt
 		s.Operations[x.Op] = result.Operation{Count: o.Count + ended, OK: o.OK + ok, Failed: o.Failed + x.Failed,
 			InDoubt: o.InDoubt + x.InDoubt}
-		w.Series(result.SeriesRow{TSec: x.T, Op: x.Op, Offered: ended + x.Backlog, OK: ok, Failed: x.Failed, InDoubt: x.InDoubt,
+		w.WriteSeriesRow(result.SeriesRow{TSec: x.T, Op: x.Op, Offered: ended + x.Backlog, OK: ok, Failed: x.Failed, InDoubt: x.InDoubt,
 			ResponseP50US: nan, ResponseP90US: nan, ResponseP99US: nan, ResponseMaxUS: nan, ServiceP99US: nan, LatenessP99US: nan})
 	}
-	w.Summary(&s)
+	w.WriteSummary(&s)
 	return errors.Join(err, w.Close())
 }
 

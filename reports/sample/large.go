@@ -16,29 +16,29 @@ import (
 	hdr "github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// Size holds the parameters of Large.
-type Size struct {
+// LargeRunConfig holds the parameters of WriteLarge.
+type LargeRunConfig struct {
 	Seconds, Operations, Nodes int
 	Samples                    int // samples per operation and second
-	// Scale multiplies all latencies; zero means 1. Seed selects other samples from the same
+	// LatencyFactor multiplies all latencies; zero means 1. Seed selects other samples from the same
 	// distributions. Day shifts the start by that many days.
-	Scale float64
-	Seed  uint64
-	Day   int
-	// Fresh samples a new histogram for every second, which takes a millisecond each.
-	Fresh bool
+	LatencyFactor float64
+	Seed          uint64
+	Day           int
+	// NewHistogramEachSecond samples a new histogram for every second, which takes a millisecond each.
+	NewHistogramEachSecond bool
 }
 
-// Hour is the size of a run whose report must render within five seconds and stay below 10 MB.
-var Hour = Size{Seconds: 3600, Operations: 20, Nodes: 8, Samples: 500}
+// HourLongRun is the size of a run whose report must render within five seconds and stay below 10 MB.
+var HourLongRun = LargeRunConfig{Seconds: 3600, Operations: 20, Nodes: 8, Samples: 500}
 
 // numTemplates is the number of distinct histograms that an operation's log cycles through. Reusing them saves time:
 // encoding one takes about a millisecond, and a run may hold 200,000.
 const numTemplates = 12
 
-// Large writes a long run with many operations into dir. It has no faults, and its latencies vary
+// WriteLarge writes a long run with many operations into dir. It has no faults, and its latencies vary
 // periodically. The same size always gives the same bytes.
-func Large(dir string, size Size) error {
+func WriteLarge(dir string, size LargeRunConfig) error {
 	w, err := result.Create(dir)
 	if err != nil {
 		return err
@@ -53,9 +53,9 @@ func Large(dir string, size Size) error {
 	s.AchievedOpsPerSec = s.OfferedOpsPerSec
 	s.Generator.LocalNodes = size.Nodes
 	workload := []byte("name: large\n")
-	w.Workload(workload)
+	w.WriteWorkload(workload)
 	s.Workload = result.Workload{Name: "large", SHA256: fmt.Sprintf("%x", sha256.Sum256(workload))}
-	w.Environment(&result.Environment{Kernel: "6.18.5", Cores: 2, GoVersion: "go1.26.0", GOOS: "linux", GOARCH: "amd64"})
+	w.WriteEnvironment(&result.Environment{Kernel: "6.18.5", Cores: 2, GoVersion: "go1.26.0", GOOS: "linux", GOARCH: "amd64"})
 	names := make([]string, size.Operations)
 	for i := range names {
 		names[i] = fmt.Sprintf("op%02d", i+1)
@@ -68,7 +68,7 @@ func Large(dir string, size Size) error {
 	for t := range size.Seconds {
 		slow := latencyFactor(t)
 		for _, op := range names {
-			w.Series(result.SeriesRow{
+			w.WriteSeriesRow(result.SeriesRow{
 				TSec:          t,
 				Op:            op,
 				Offered:       int64(size.Samples),
@@ -82,7 +82,7 @@ func Large(dir string, size Size) error {
 			})
 		}
 		for n := range size.Nodes {
-			w.Node(fmt.Sprintf("node%d", n+1), result.NodeSample{
+			w.WriteNodeSample(fmt.Sprintf("node%d", n+1), result.NodeSample{
 				TSec:     float64(t),
 				Up:       true,
 				ViewKey:  "1",
@@ -94,8 +94,8 @@ func Large(dir string, size Size) error {
 			})
 		}
 	}
-	w.Event(result.Event{Kind: result.EventPhase, What: "measured"})
-	w.Summary(&s)
+	w.WriteEvent(result.Event{Kind: result.EventPhase, What: "measured"})
+	w.WriteSummary(&s)
 	return w.Close()
 }
 
@@ -104,23 +104,23 @@ func latencyFactor(t int) float64 { return 1 + 0.3*math.Sin(float64(t)/200) }
 
 // writeLargeOperation writes the three logs of an operation. Each second uses the template histogram that
 // is closest to its latency factor.
-func writeLargeOperation(dir, op string, size Size, zero time.Time, i int) (o result.Operation, err error) {
+func writeLargeOperation(dir, op string, size LargeRunConfig, zero time.Time, i int) (o result.Operation, err error) {
 	base := 200e3 * math.Exp(float64(i*7%20)/20*1.5)
-	if size.Scale > 0 {
-		base *= size.Scale
+	if size.LatencyFactor > 0 {
+		base *= size.LatencyFactor
 	}
 	rnd := rand.New(rand.NewPCG(uint64(i), 3+size.Seed))
 	for _, kind := range result.Kinds {
-		scale := map[result.Kind]float64{result.Response: base * 1.05, result.Service: base, result.Lateness: 15e3}[kind]
+		scale := map[result.Kind]float64{result.Response: base * 1.05, result.Service: base, result.SchedulingLag: 15e3}[kind]
 		n := numTemplates
-		if size.Fresh {
+		if size.NewHistogramEachSecond {
 			n = size.Seconds
 		}
 		hists, texts := make([]*hdr.Histogram, n), make([][]byte, n)
 		for i := range hists {
 			hists[i] = result.NewHistogram()
 			slow := 0.7 + 0.6*float64(i)/(numTemplates-1)
-			if size.Fresh {
+			if size.NewHistogramEachSecond {
 				slow = latencyFactor(i)
 			}
 			for range size.Samples {
@@ -141,7 +141,7 @@ func writeLargeOperation(dir, op string, size Size, zero time.Time, i int) (o re
 		case result.Service:
 			o.Service = p
 		default:
-			o.Lateness = p
+			o.SchedulingLag = p
 		}
 		o.Count, o.OK = sum.TotalCount(), sum.TotalCount()
 	}

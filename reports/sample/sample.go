@@ -20,7 +20,7 @@ import (
 const (
 	Seconds     = 40
 	KillAt      = 10.0
-	StartAt     = 25.0
+	RestartAt   = 25.0
 	offeredRate = 3000
 )
 
@@ -38,8 +38,8 @@ func Write(dir string) error {
 	}
 	zero := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	s := newSummary(zero)
-	w.Workload([]byte("name: ycsb-b\nrecords: 100k\noperations:\n  get: 95%\n  put: 5%\n"))
-	w.Environment(&result.Environment{Kernel: "6.18.5", CPUModel: "AMD EPYC 7B13", Cores: 2, MemBytes: 8 << 30,
+	w.WriteWorkload([]byte("name: ycsb-b\nrecords: 100k\noperations:\n  get: 95%\n  put: 5%\n"))
+	w.WriteEnvironment(&result.Environment{Kernel: "6.18.5", CPUModel: "AMD EPYC 7B13", Cores: 2, MemBytes: 8 << 30,
 		GoVersion: "go1.26.0", GOMAXPROCS: 2, GOOS: "linux", GOARCH: "amd64", GitSHA: "4b552e2", Governor: "performance",
 		Clock: "kvm-clock", LoadAvg: "0.31 0.20 0.11", StealPct: 0.4, Flags: map[string]string{"replication-factor": "2"}})
 	rnd := rand.New(rand.NewPCG(1, 2))
@@ -50,7 +50,7 @@ func Write(dir string) error {
 	writeSeries(w)
 	writeEvents(w)
 	writeNodeSamples(w)
-	w.Summary(&s)
+	w.WriteSummary(&s)
 	return w.Close()
 }
 
@@ -70,8 +70,8 @@ func Main(path *string, run func() int) int {
 	return run()
 }
 
-// Alter changes the summary of the run in dir.
-func Alter(dir string, change func(*result.Summary)) error {
+// EditSummary changes the summary of the run in dir.
+func EditSummary(dir string, change func(*result.Summary)) error {
 	path := filepath.Join(dir, "run.json")
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -107,15 +107,15 @@ func newSummary(zero time.Time) result.Summary {
 		Faults: []result.Fault{
 			{
 				AtSec:                 KillAt,
-				What:                  "kill",
+				Action:                "kill",
 				Node:                  "node3",
-				GapMS:                 new(310.0),
+				MaxResponseMS:         new(310.0),
 				Failed:                38,
 				InDoubt:               12,
-				OneViewMS:             new(184.0),
+				ViewAgreedMS:          new(184.0),
 				RedundancyRestoredSec: new(4.2),
 			},
-			{AtSec: StartAt, What: "start", Node: "node3", GapMS: new(21.0), OneViewMS: new(96.0), RedundancyRestoredSec: new(2.6)}},
+			{AtSec: RestartAt, Action: "start", Node: "node3", MaxResponseMS: new(21.0), ViewAgreedMS: new(96.0), RedundancyRestoredSec: new(2.6)}},
 		Verdicts: []result.Verdict{
 			{Rule: result.RuleInterference, Level: result.Warn, Text: "the generator shared the host with the 4 nodes under test"},
 			{Rule: result.RuleRepetitions, Level: result.Info, Text: "a single run: differences below about 10% mean nothing"}},
@@ -131,7 +131,7 @@ func faultImpactAt(t int) (slow float64, failed int64) {
 		return 8, 430
 	case float64(t) > KillAt && float64(t) < KillAt+4.2:
 		return 1.7, 0
-	case float64(t) >= StartAt && float64(t) < StartAt+2.6:
+	case float64(t) >= RestartAt && float64(t) < RestartAt+2.6:
 		return 1.4, 0
 	default:
 		return 1, 0
@@ -160,14 +160,15 @@ func writeOperation(w *result.Writer, op string, share float64, zero time.Time, 
 			if slow > 4 && rnd.Float64() < 0.05 {
 				service += 300e6 * rnd.Float64()
 			}
-			for k, v := range map[result.Kind]float64{result.Response: service + late, result.Service: service, result.Lateness: late} {
+			for k, v := range map[result.Kind]float64{result.Response: service + late, result.Service: service,
+				result.SchedulingLag: late} {
 				_ = h[k].RecordValue(int64(v)) // far below MaxLatency
 			}
 		}
 		from := zero.Add(time.Duration(t) * time.Second)
 		for _, k := range result.Kinds {
 			sums[k].Merge(h[k])
-			w.Interval(op, k, h[k], from, from.Add(time.Second))
+			w.WriteInterval(op, k, h[k], from, from.Add(time.Second))
 		}
 		o.OK += n
 		o.Failed += failed
@@ -175,7 +176,7 @@ func writeOperation(w *result.Writer, op string, share float64, zero time.Time, 
 	o.Count = o.OK + o.Failed
 	o.Response = result.Summarize(sums[result.Response], o.Failed)
 	o.Service = result.Summarize(sums[result.Service], o.Failed)
-	o.Lateness = result.Summarize(sums[result.Lateness], 0)
+	o.SchedulingLag = result.Summarize(sums[result.SchedulingLag], 0)
 	return o
 }
 
@@ -201,11 +202,11 @@ func writeStages(w *result.Writer, rnd *rand.Rand) *result.Stages {
 			list = append(list, x)
 		}
 		s := result.SummarizeStages(list)
-		s.Every, s.Asked, s.Answered = 100, int64(len(list))+1, int64(len(list))
+		s.SamplingInterval, s.SampledOps, s.OpsWithStages = 100, int64(len(list))+1, int64(len(list))
 		out.Operations[op.name] = s
 		all = append(all, list...)
 	}
-	w.Stages(all)
+	w.WriteStages(all)
 	return out
 }
 
@@ -220,7 +221,7 @@ func writeSeries(w *result.Writer) {
 				answered = int64(Seconds * offeredRate * op.share / 100)
 				asked = answered + 1
 			}
-			w.Series(result.SeriesRow{
+			w.WriteSeriesRow(result.SeriesRow{
 				TSec:           t,
 				Op:             op.name,
 				StagesAsked:    asked,
@@ -245,10 +246,10 @@ func writeEvents(w *result.Writer) {
 		{TSec: 0, Kind: result.EventPhase, What: "measured"},
 		{TSec: KillAt, Kind: result.EventFault, Node: "node3", What: "kill"},
 		{TSec: KillAt + 0.184, Kind: result.EventView, Node: "node4", What: "view 2: node4 node2 node1"},
-		{TSec: StartAt, Kind: result.EventFault, Node: "node3", What: "start"},
-		{TSec: StartAt + 0.096, Kind: result.EventView, Node: "node4", What: "view 3: node4 node3 node2 node1"},
+		{TSec: RestartAt, Kind: result.EventFault, Node: "node3", What: "start"},
+		{TSec: RestartAt + 0.096, Kind: result.EventView, Node: "node4", What: "view 3: node4 node3 node2 node1"},
 	} {
-		w.Event(e)
+		w.WriteEvent(e)
 	}
 }
 
@@ -258,8 +259,8 @@ func writeNodeSamples(w *result.Writer) {
 		t := float64(i) / 4
 		for n := 1; n <= 4; n++ {
 			name := fmt.Sprintf("node%d", n)
-			if n == 3 && t >= KillAt && t < StartAt {
-				w.Node(name, result.NodeSample{TSec: t})
+			if n == 3 && t >= KillAt && t < RestartAt {
+				w.WriteNodeSample(name, result.NodeSample{TSec: t})
 				continue
 			}
 			s := result.NodeSample{TSec: t, Up: true, ViewKey: "1", Members: 4, Masters: 1024, Copies: 2048,
@@ -268,17 +269,17 @@ func writeNodeSamples(w *result.Writer) {
 			if t < KillAt+0.3 {
 				left = 0
 			}
-			if t >= StartAt+0.2 {
-				left = max(0, 1-(t-StartAt-0.2)/2.4)
+			if t >= RestartAt+0.2 {
+				left = max(0, 1-(t-RestartAt-0.2)/2.4)
 			}
-			if t >= KillAt && t < StartAt && n != 3 {
+			if t >= KillAt && t < RestartAt && n != 3 {
 				s.Masters, s.Copies, s.Members = 1365, 2731, 3
 			}
 			s.PartitionsLeft = int64(left * 690)
 			s.BytesLeft = s.PartitionsLeft * 4096
-			w.Node(name, s)
+			w.WriteNodeSample(name, s)
 			if i%4 == 3 {
-				w.Device(name, result.DeviceSample{
+				w.WriteDeviceSample(name, result.DeviceSample{
 					TSec:       t,
 					Device:     "/var/lib/headroom/" + name + ".dev",
 					OverSec:    1,

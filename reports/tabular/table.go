@@ -51,11 +51,11 @@ type Cell struct {
 	Bad, Faint bool
 }
 
-// Plain returns a cell for each text. Missing values are shown faint.
-func Plain(texts ...string) []Cell {
+// TextCells returns a cell for each text. Missing values are shown faint.
+func TextCells(texts ...string) []Cell {
 	out := make([]Cell, len(texts))
 	for i, t := range texts {
-		out[i] = Cell{Text: t, Faint: t == display.Missing}
+		out[i] = Cell{Text: t, Faint: t == display.NotRecorded}
 	}
 	return out
 }
@@ -66,9 +66,9 @@ func (t *Table) AddRow(cells ...Cell) {
 	t.Rows = append(t.Rows, slices.Concat(cells, padding))
 }
 
-// Columns returns a copy of t with only the columns that have the given headers, in that order. It returns nil for a
+// SelectColumns returns a copy of t with only the columns that have the given headers, in that order. It returns nil for a
 // nil table, and panics if t has no column for one of the headers.
-func (t *Table) Columns(headers ...string) *Table {
+func (t *Table) SelectColumns(headers ...string) *Table {
 	if t == nil {
 		return nil
 	}
@@ -98,13 +98,13 @@ func (t *Table) Columns(headers ...string) *Table {
 	return out
 }
 
-// Without is like Columns, but names the columns to leave out.
-func (t *Table) Without(headers ...string) *Table {
+// WithoutColumns is like SelectColumns, but names the columns to leave out.
+func (t *Table) WithoutColumns(headers ...string) *Table {
 	if t == nil {
 		return nil
 	}
 	kept := slices.DeleteFunc(slices.Clone(t.Head), func(h string) bool { return slices.Contains(headers, h) })
-	return t.Columns(kept...)
+	return t.SelectColumns(kept...)
 }
 
 // selectColumns returns the entries of byColumn for the given column indexes, renumbered by their position in indexes.
@@ -123,7 +123,7 @@ func selectColumns[T any](byColumn map[int]T, indexes []int) map[int]T {
 func (t *Table) Transposed() *Table {
 	out := &Table{Name: t.Name, Label: t.Label, Head: []string{t.Head[0]}, TextColumns: map[int]bool{}, Notes: t.Notes}
 	for _, h := range t.Head[1:] {
-		out.Rows = append(out.Rows, Plain(h))
+		out.Rows = append(out.Rows, TextCells(h))
 	}
 	for _, row := range t.Rows {
 		out.TextColumns[len(out.Head)] = true
@@ -143,19 +143,19 @@ func (t *Table) OrNil() *Table {
 	return t
 }
 
-// Number returns a cell with the formatted value, and the exact one for CSV.
-func Number(v float64, format func(float64) string) Cell { return Optional(&v, format) }
+// NumberCell returns a cell with the formatted value, and the exact one for CSV.
+func NumberCell(v float64, format func(float64) string) Cell { return OptionalCell(&v, format) }
 
-// Optional is like Number for a value that is nil if it was not measured.
-func Optional(v *float64, format func(float64) string) Cell {
+// OptionalCell is like NumberCell for a value that is nil if it was not measured.
+func OptionalCell(v *float64, format func(float64) string) Cell {
 	if v == nil {
-		return Cell{Text: display.Missing}
+		return Cell{Text: display.NotRecorded}
 	}
 	return Cell{Text: format(*v), Raw: strconv.FormatFloat(*v, 'f', -1, 64)}
 }
 
-// Count returns a cell with n. If bad is set, a positive count is red.
-func Count(n int64, bad bool) Cell {
+// CountCell returns a cell with n. If bad is set, a positive count is red.
+func CountCell(n int64, bad bool) Cell {
 	return Cell{Text: display.Count(n), Raw: strconv.FormatInt(n, 10), Bad: bad && n > 0}
 }
 

@@ -23,7 +23,7 @@ func (t *Table) Render(placement NotePlacement) string {
 	for i, h := range t.Head {
 		head = append(head, display.Printable(h))
 		if i > 0 && !t.TextColumns[i] {
-			w.Right = append(w.Right, i)
+			w.RightAligned = append(w.RightAligned, i)
 		}
 	}
 	w.AppendHeader(t.withMark(head, false))

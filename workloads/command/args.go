@@ -8,21 +8,21 @@ import (
 	"strings"
 )
 
-// Kind describes an upper-case placeholder in Args or in a flag's usage. FILE and DIR are predefined.
-type Kind struct {
-	Text  string             // a description, such as "a folder that headroom-loadgen wrote"
-	Words func() []string    // returns the known values; may be nil
-	Path  Path               // the kind of path that completion offers in addition to Words; empty for none
-	Check func(string) error // rejects an argument before the verb runs; may be nil
+// Placeholder describes an upper-case placeholder in Args or in a flag's usage. FILE and DIR are predefined.
+type Placeholder struct {
+	Description string             // a description, such as "a folder that headroom-loadgen wrote"
+	KnownValues func() []string    // returns the known values; may be nil
+	Path        PathCompletion     // the kind of path that completion offers in addition to KnownValues; empty for none
+	Check       func(string) error // rejects an argument before the verb runs; may be nil
 }
 
-// Path is a kind of path that completion offers.
-type Path string
+// PathCompletion is a kind of path that completion offers.
+type PathCompletion string
 
 // The kinds of path.
 const (
-	Files Path = ":files"
-	Dirs  Path = ":dirs"
+	Files PathCompletion = ":files"
+	Dirs  PathCompletion = ":dirs"
 )
 
 // argSpec describes one positional argument of a verb, or any number of them if variadic is set.
@@ -32,7 +32,7 @@ type argSpec struct {
 	variadic bool
 }
 
-// parseArgSpecs parses Verb.Args: "RUN [PLOT…]" is one RUN and any
+// parseArgSpecs parses Subcommand.Args: "RUN [PLOT…]" is one RUN and any
 // number of PLOTs, "RUN RUN…" at least two RUNs, "bash|zsh" one of two words.
 func parseArgSpecs(form string) []argSpec {
 	var list []argSpec
@@ -59,8 +59,8 @@ func argAt(list []argSpec, i int) *argSpec {
 	return nil
 }
 
-// checkArgs checks the number of arguments, and each argument against its Kind.
-func (p *Program) checkArgs(v *Verb, args []string) error {
+// checkArgs checks the number of arguments, and each argument against its Placeholder.
+func (p *Program) checkArgs(v *Subcommand, args []string) error {
 	places := parseArgSpecs(v.Args)
 	least := 0
 	for _, x := range places {
@@ -96,11 +96,11 @@ func (p *Program) checkArgs(v *Verb, args []string) error {
 }
 
 // describeArgs describes each placeholder in v.Args, by applying format to its name and its description.
-func (p *Program) describeArgs(v *Verb, format string) []string {
+func (p *Program) describeArgs(v *Subcommand, format string) []string {
 	var list []string
 	for _, x := range parseArgSpecs(v.Args) {
 		for _, n := range x.names {
-			if k, _ := p.kindOf(n); k.Text != "" {
+			if k, _ := p.kindOf(n); k.Description != "" {
 				list = append(list, fmt.Sprintf(format, n, k.describe()))
 			}
 		}
@@ -108,31 +108,31 @@ func (p *Program) describeArgs(v *Verb, format string) []string {
 	return slices.Compact(list)
 }
 
-func (k Kind) describe() string {
-	if k.Words == nil {
-		return k.Text
+func (k Placeholder) describe() string {
+	if k.KnownValues == nil {
+		return k.Description
 	}
-	return k.Text + joinWithOr(k.Words())
+	return k.Description + joinWithOr(k.KnownValues())
 }
 
-// kindOf returns the Kind of a placeholder.
-func (p *Program) kindOf(name string) (Kind, bool) {
-	k, ok := p.Kinds[name]
+// kindOf returns the Placeholder of a placeholder.
+func (p *Program) kindOf(name string) (Placeholder, bool) {
+	k, ok := p.Placeholders[name]
 	switch {
 	case ok:
 		return k, true
 	case name == "FILE", name == "PATH":
-		return Kind{Path: Files}, true
+		return Placeholder{Path: Files}, true
 	case name == "DIR":
-		return Kind{Path: Dirs}, true
+		return Placeholder{Path: Dirs}, true
 	case name == "COMMAND":
-		return Kind{Words: p.commandNames}, true
+		return Placeholder{KnownValues: p.commandNames}, true
 	}
-	return Kind{}, false
+	return Placeholder{}, false
 }
 
-// Exists returns a Kind.Check that rejects a path that does not exist. what is a hint for the error message.
-func Exists(what string) func(string) error {
+// CheckExists returns a Placeholder.Check that rejects a path that does not exist. what is a hint for the error message.
+func CheckExists(what string) func(string) error {
 	return func(path string) error {
 		if _, err := os.Stat(path); os.IsNotExist(err) {
 			return fmt.Errorf("there is no %s: %s", path, what)

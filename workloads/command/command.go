@@ -5,7 +5,7 @@
 // A Program is one table of subcommands (verbs). Help, completion and the manual page are all
 // generated from it.
 //
-// Start reading at Program, then Do.
+// Start reading at Program, then Execute.
 package command
 
 import (
@@ -24,55 +24,55 @@ import (
 
 // Program describes a program and its subcommands.
 type Program struct {
-	Name  string // such as headroom-node
-	About string // the rest of a sentence that starts with Name, such as "runs a node"
-	Start string // the first commands for a new user, one per line
-	Verbs []Verb
-	// Common names the verbs of the program's main jobs, separated by spaces. The short help describes only these.
-	Common string
-	// VerbGroups sorts the verbs by task, with the main ones first. FlagGroups sorts the flags of
+	Name        string // such as headroom-node
+	About       string // the rest of a sentence that starts with Name, such as "runs a node"
+	QuickStart  string // the first commands for a new user, one per line
+	Subcommands []Subcommand
+	// MainSubcommands names the verbs of the program's main jobs, separated by spaces. The short help describes only these.
+	MainSubcommands string
+	// SubcommandGroups sorts the verbs by task, with the main ones first. FlagGroups sorts the flags of
 	// each verb that has many, with the common ones first. Both may be incomplete.
-	VerbGroups, FlagGroups []Group
-	Kinds                  map[string]Kind // the kinds of values, by placeholder, such as WORKLOAD
-	// Hide removes secrets of the command line, such as passwords, from an error's text. It may be nil.
-	Hide func(text string, line []string) string
+	SubcommandGroups, FlagGroups []Group
+	Placeholders                 map[string]Placeholder // the kinds of values, by placeholder, such as WORKLOAD
+	// RedactSecrets removes secrets of the command line, such as passwords, from an error's text. It may be nil.
+	RedactSecrets func(text string, line []string) string
 }
 
-// Verb is one subcommand of a program.
-type Verb struct {
-	Name    string // "run", or two words: "certs init"
-	Args    string // the arguments it takes: "RUN [PLOT…]", "A|B"; see parseArgSpecs
-	Needs   string // required flags, for the usage line
-	About   string // one line
-	Text    string // further paragraphs for the help and the manual page; may be empty
-	Example string // a whole command line, or several
-	// Common names the flags that most people need, separated by spaces. If it is set, the short help has only these
-	// flags, each with the first line of its usage, and only the first paragraph of Text.
-	Common string
-	// Formats lists the extensions that --out selects among, separated by spaces. Any other name gets the
+// Subcommand is one subcommand of a program.
+type Subcommand struct {
+	Name          string // "run", or two words: "certs init"
+	Args          string // the arguments it takes: "RUN [PLOT…]", "A|B"; see parseArgSpecs
+	RequiredFlags string // required flags, for the usage line
+	About         string // one line
+	LongHelp      string // further paragraphs for the help and the manual page; may be empty
+	Example       string // a whole command line, or several
+	// MainFlags names the flags that most people need, separated by spaces. If it is set, the short help has only these
+	// flags, each with the first line of its usage, and only the first paragraph of LongHelp.
+	MainFlags string
+	// OutputFormats lists the extensions that --out selects among, separated by spaces. Any other name gets the
 	// first format. It is empty if --out names a folder. See also TextOrJSON.
-	Formats string
-	// Saves is set if the verb keeps its results when its context ends. A terminating signal then cancels the context
+	OutputFormats string
+	// SavesOnInterrupt is set if the verb keeps its results when its context ends. A terminating signal then cancels the context
 	// instead of ending the process, and SIGPIPE is ignored. Only another signal after saveGracePeriod forces an
 	// exit.
-	Saves bool
-	// Make adds the verb's flags to f, and returns the function that runs the verb with their values.
-	Make func(f *pflag.FlagSet) Run
+	SavesOnInterrupt bool
+	// Setup adds the verb's flags to f, and returns the function that runs the verb with their values.
+	Setup func(f *pflag.FlagSet) RunFunc
 }
 
-// Run executes a verb.
-type Run func(ctx context.Context, c *Call) error
+// RunFunc executes a verb.
+type RunFunc func(ctx context.Context, c *Invocation) error
 
-// Call is a parsed command line.
-type Call struct {
+// Invocation is a parsed command line.
+type Invocation struct {
 	Line     []string // program, verb and the rest as given
 	Args     []string // the arguments without the flags
 	Flags    *pflag.FlagSet
 	Out, Err io.Writer
 }
 
-// Do executes a command line, whose first word is the program's name. Code returns the exit code for its error.
-func (p *Program) Do(ctx context.Context, line []string, out, errOut io.Writer) error {
+// Execute executes a command line, whose first word is the program's name. Code returns the exit code for its error.
+func (p *Program) Execute(ctx context.Context, line []string, out, errOut io.Writer) error {
 	args := expandTildes(line[min(1, len(line)):])
 	all := slices.Contains(args, "--all") // only for --help
 	if len(args) == 0 {
@@ -99,7 +99,7 @@ func (p *Program) Do(ctx context.Context, line []string, out, errOut io.Writer) 
 		c.Line = slices.Concat([]string{line[0]}, strings.Fields(v.Name), rest)
 		c.Out = out
 		c.Err = errOut
-		if v.Saves {
+		if v.SavesOnInterrupt {
 			var release func()
 			ctx, release = signalContext(ctx, errOut)
 			defer release()
@@ -108,7 +108,7 @@ func (p *Program) Do(ctx context.Context, line []string, out, errOut io.Writer) 
 		if warning, err = v.checkExtension(c); err != nil {
 			return err
 		}
-		if err = run(ctx, c); Code(err) != Wrong && warning != "" {
+		if err = run(ctx, c); ExitCode(err) != ExitUsage && warning != "" {
 			fmt.Fprintln(errOut, "warning:", warning)
 		}
 	}
@@ -120,19 +120,19 @@ func (p *Program) Do(ctx context.Context, line []string, out, errOut io.Writer) 
 }
 
 // parse parses the flags and arguments of v.
-func (p *Program) parse(v *Verb, args []string) (*Call, Run, error) {
+func (p *Program) parse(v *Subcommand, args []string) (*Invocation, RunFunc, error) {
 	f, run := v.newFlags()
 	if err := f.Parse(args); err != nil { // flagError wraps pflag.ErrHelp
 		return nil, nil, p.flagError(v, f, err)
 	}
-	return &Call{Args: f.Args(), Flags: f}, run, p.checkArgs(v, f.Args())
+	return &Invocation{Args: f.Args(), Flags: f}, run, p.checkArgs(v, f.Args())
 }
 
 // flagAliases maps alternative flag names to the name that all programs use.
 var flagAliases = map[string]pflag.NormalizedName{"output": "out", "rf": "replication-factor"}
 
-// Flags returns an empty set of flags for a verb.
-func Flags(verb string) *pflag.FlagSet {
+// NewFlagSet returns an empty set of flags for a verb.
+func NewFlagSet(verb string) *pflag.FlagSet {
 	f := pflag.NewFlagSet(verb, pflag.ContinueOnError)
 	f.SortFlags = false
 	f.SetOutput(io.Discard) // an error is printed once, by Main
@@ -148,7 +148,7 @@ func Flags(verb string) *pflag.FlagSet {
 
 // findCommand returns the verb that args name, and args without that name. Flags may also precede the verb. It returns
 // neither a verb nor an error if args request help.
-func (p *Program) findCommand(args []string) (*Verb, []string, error) {
+func (p *Program) findCommand(args []string) (*Subcommand, []string, error) {
 	for i := range args {
 		v := p.matchCommand(args[i:])
 		if v == nil || i > 0 && !v.areOnlyFlags(args[:i]) {
@@ -171,7 +171,7 @@ func (p *Program) findCommand(args []string) (*Verb, []string, error) {
 
 // areOnlyFlags reports whether args are complete flags of v, so that the next word is the verb and not the value of the
 // last flag.
-func (v *Verb) areOnlyFlags(args []string) bool {
+func (v *Subcommand) areOnlyFlags(args []string) bool {
 	f, _ := v.newFlags()
 	err := f.Parse(args)
 	var value *pflag.ValueRequiredError
@@ -179,7 +179,7 @@ func (v *Verb) areOnlyFlags(args []string) bool {
 }
 
 // matchCommand returns the verb whose name args begin with.
-func (p *Program) matchCommand(args []string) *Verb {
+func (p *Program) matchCommand(args []string) *Subcommand {
 	for _, v := range p.allCommands() {
 		name := strings.Fields(v.Name)
 		if len(args) >= len(name) && slices.Equal(name, args[:len(name)]) {
@@ -192,7 +192,7 @@ func (p *Program) matchCommand(args []string) *Verb {
 // groupMembers returns the second words of the verbs whose first word is name.
 func (p *Program) groupMembers(name string) []string {
 	var list []string
-	for _, v := range p.Verbs {
+	for _, v := range p.Subcommands {
 		if second, ok := strings.CutPrefix(v.Name, name+" "); ok {
 			list = append(list, second)
 		}
@@ -201,7 +201,7 @@ func (p *Program) groupMembers(name string) []string {
 }
 
 // findInGroup handles the first word of a two-word verb that lacks a valid second word.
-func (p *Program) findInGroup(args, group []string) (*Verb, []string, error) {
+func (p *Program) findInGroup(args, group []string) (*Subcommand, []string, error) {
 	if len(args) == 1 || slices.Contains([]string{"-h", "--help"}, args[1]) {
 		return p.matchCommand([]string{"help"}), args[:1], nil
 	}
@@ -218,8 +218,8 @@ func (p *Program) commandNames() []string {
 }
 
 // allCommands returns the program's verbs and those that every program has.
-func (p *Program) allCommands() []Verb {
-	return append(slices.Clone(p.Verbs), p.builtinCommands()...)
+func (p *Program) allCommands() []Subcommand {
+	return append(slices.Clone(p.Subcommands), p.builtinCommands()...)
 }
 
 // IsTerminal reports whether w is a terminal. A file, a pipe and /dev/null are not.

@@ -19,7 +19,7 @@ import (
 
 // sample is a program whose verbs print what they were given.
 func sample() *Program {
-	verb := func(f *pflag.FlagSet) Run {
+	verb := func(f *pflag.FlagSet) RunFunc {
 		var wait time.Duration
 		var size units.Bytes
 		var share float64
@@ -27,35 +27,35 @@ func sample() *Program {
 		out := f.StringP("out", "o", "", "`FILE` to write\nIt is replaced.")
 		all := f.Bool("all", false, "everything")
 		f.StringSlice("types", nil, "`TYPE,…` to use")
-		Var(f, &wait, "wait", "10s", "how long", Between(units.ParseDuration, time.Second, time.Minute))
+		Var(f, &wait, "wait", "10s", "how long", RangeParser(units.ParseDuration, time.Second, time.Minute))
 		Var(f, &size, "size", "", "how much (default all)", units.ParseBytes)
-		Var(f, &share, "share", "5%", "of the whole", Percent(1, 50))
-		Choice(f, &color, "color", "red", "of the plot", "red", "green")
-		return func(_ context.Context, c *Call) error {
+		Var(f, &share, "share", "5%", "of the whole", PercentParser(1, 50))
+		ChoiceVar(f, &color, "color", "red", "of the plot", "red", "green")
+		return func(_ context.Context, c *Invocation) error {
 			_, err := fmt.Fprintln(c.Out, c.Line[1:], c.Args, *out, *all, wait, size, share, color)
 			return err
 		}
 	}
-	ends := func(err error) func(*pflag.FlagSet) Run {
-		return func(*pflag.FlagSet) Run { return func(context.Context, *Call) error { return err } }
+	ends := func(err error) func(*pflag.FlagSet) RunFunc {
+		return func(*pflag.FlagSet) RunFunc { return func(context.Context, *Invocation) error { return err } }
 	}
-	return &Program{Name: "prog", About: "tries things", Start: "prog show a", Common: "show list", Kinds: map[string]Kind{
-		"THING": {Text: "one of ", Words: func() []string { return []string{"lamp", "lime"} }, Check: func(s string) error {
+	return &Program{Name: "prog", About: "tries things", QuickStart: "prog show a", MainSubcommands: "show list", Placeholders: map[string]Placeholder{
+		"THING": {Description: "one of ", KnownValues: func() []string { return []string{"lamp", "lime"} }, Check: func(s string) error {
 			if s == "void" {
 				return fmt.Errorf("there is no %s", s)
 			}
 			return nil
 		}},
-		"TYPE": {Words: func() []string { return []string{"big", "small"} }},
-	}, Verbs: []Verb{
-		{Name: "show", Args: "THING [NAME…]", About: "show things", Text: "First.\n\nSecond.", Example: "prog show lamp -o x",
-			Common: "color out", Formats: ".json .md", Make: verb},
-		{Name: "list", About: "list things", Text: "It's .quoted\n.and \\ literal", Example: "prog list", Make: verb},
-		{Name: "key make", About: "make a key", Example: "prog key make", Make: verb},
-		{Name: "key drop", Args: "on|off", About: "drop a key", Example: "prog key drop on", Make: verb},
-		{Name: "fail", About: "fail", Example: "prog fail", Make: ends(fmt.Errorf("no luck"))},
-		{Name: "miss", About: "miss", Example: "prog miss", Make: ends(fmt.Errorf("late: %w", Missedf("above 2 ms")))},
-		{Name: "hush", About: "miss in silence", Example: "prog hush", Make: ends(Missedf(""))},
+		"TYPE": {KnownValues: func() []string { return []string{"big", "small"} }},
+	}, Subcommands: []Subcommand{
+		{Name: "show", Args: "THING [NAME…]", About: "show things", LongHelp: "First.\n\nSecond.", Example: "prog show lamp -o x",
+			MainFlags: "color out", OutputFormats: ".json .md", Setup: verb},
+		{Name: "list", About: "list things", LongHelp: "It's .quoted\n.and \\ literal", Example: "prog list", Setup: verb},
+		{Name: "key make", About: "make a key", Example: "prog key make", Setup: verb},
+		{Name: "key drop", Args: "on|off", About: "drop a key", Example: "prog key drop on", Setup: verb},
+		{Name: "fail", About: "fail", Example: "prog fail", Setup: ends(fmt.Errorf("no luck"))},
+		{Name: "miss", About: "miss", Example: "prog miss", Setup: ends(fmt.Errorf("late: %w", TargetMissedf("above 2 ms")))},
+		{Name: "hush", About: "miss in silence", Example: "prog hush", Setup: ends(TargetMissedf(""))},
 	}}
 }
 
@@ -132,51 +132,51 @@ func TestCommandLines(t *testing.T) {
 			t.Errorf("%q: exit %d, stdout %q, stderr %q; want %d, %q, %q", line, got, o.String(), e.String(), code, out, errOut)
 		}
 	}
-	f(Done, "[show lamp] [lamp]  false 10s 0B 0.05 red\n", "", "show lamp")
-	f(Done, "[show -o x lamp --all] [lamp] x true", "", "-o x show lamp --all")
-	f(Done, "[lamp] x false", "", "show lamp --output x")
-	f(Done, "[show -o show lamp] [lamp] show", "", "-o show show lamp")
-	f(Done, "1m0s 1KiB 0.125 green", "", "list --wait 1m --size 1KiB --share 12.5% --color=green")
-	f(Done, "[key make --size=] []", "", "key make --size=")
-	f(Done, "[key drop on] [on]", "", "key drop on")
-	f(Done, "start here:\n  prog show a\n", "", "--help")
-	f(Done, "show THING [NAME…]", "", "help")
-	f(Done, "usage: prog show THING [NAME…] [flags]", "", "help show")
-	f(Done, "THING: one of lamp or lime", "", "show --help")
-	f(Done, "example:\n  prog show lamp -o x\n", "", "--help show")
-	f(Done, "prog key drop on|off [flags]\n  drop a key", "", "key")
-	f(Done, "prog key make [flags]\n  make a key", "", "help key")
-	f(Done, "usage: prog key make [flags]", "", "help key make")
-	f(Done, "prog ", "", "--version")
-	f(Done, "complete -F _prog prog", "", "completion bash")
-	f(Done, "x.MD", "", "show lamp -o x.MD")
-	f(Done, "plan", "", "show lamp -o plan")
-	f(Done, "/dev/stdout", "", "show lamp -o /dev/stdout")
-	f(Done, "v1.2", "", "list -o v1.2")
-	f(Done, "x.yaml", "warning: -o x.yaml: show cannot write .yaml, and uses the format of .json; name a .json or .md file\n", "show lamp -o x.yaml")
-	f(Done, "x.html", "list writes a folder, not a .html file", "list --out x.html")
-	f(Wrong, "", `did you mean "--share"?`, "show lamp --shar 5%") // not among the common flags
-	f(Wrong, "", "start here", "")
-	f(Wrong, "", `unknown command "lits", did you mean "list"?`, "lits")
-	f(Wrong, "", `unknown command "zebra"; see 'prog --help'`, "zebra --all")
-	f(Wrong, "", `unknown command "zebra"`, "help zebra")
-	f(Wrong, "", "give a command, not only --all", "--all")
-	f(Wrong, "", "key fly: want make or drop", "key fly")
-	f(Wrong, "", "drop other: want on or off", "key drop other")
-	f(Wrong, "", `unknown flag "--siz", did you mean "--size"?`, "list --siz 1")
-	f(Wrong, "", `unknown flag "--zebra"; see 'prog list --help'`, "list --zebra")
-	f(Wrong, "", "flag needs an argument: --size", "list --size")
-	f(Wrong, "", "--wait: 2m: want 1s to 1m0s", "list --wait 2m")
-	f(Wrong, "", `--size: size "many"`, "list --size many")
-	f(Wrong, "", `--share: "80%": want 1% to 50%`, "list --share 80%")
-	f(Wrong, "", `--color: "blue": want red or green`, "list --color blue")
-	f(Wrong, "", `--all: "maybe" must be true or false`, "list --all=maybe")
-	f(Wrong, "", `"stray" is not a flag, and list takes no arguments`, "list stray")
-	f(Wrong, "", "show takes THING [NAME…] (one of lamp or lime); none given", "show")
-	f(Wrong, "", "show: there is no void", "show void")
-	f(Failed, "", "prog: no luck\n", "fail")
-	f(Missed, "", "prog: late: above 2 ms\n", "miss")
-	f(Missed, "", "", "hush")
+	f(ExitOK, "[show lamp] [lamp]  false 10s 0B 0.05 red\n", "", "show lamp")
+	f(ExitOK, "[show -o x lamp --all] [lamp] x true", "", "-o x show lamp --all")
+	f(ExitOK, "[lamp] x false", "", "show lamp --output x")
+	f(ExitOK, "[show -o show lamp] [lamp] show", "", "-o show show lamp")
+	f(ExitOK, "1m0s 1KiB 0.125 green", "", "list --wait 1m --size 1KiB --share 12.5% --color=green")
+	f(ExitOK, "[key make --size=] []", "", "key make --size=")
+	f(ExitOK, "[key drop on] [on]", "", "key drop on")
+	f(ExitOK, "start here:\n  prog show a\n", "", "--help")
+	f(ExitOK, "show THING [NAME…]", "", "help")
+	f(ExitOK, "usage: prog show THING [NAME…] [flags]", "", "help show")
+	f(ExitOK, "THING: one of lamp or lime", "", "show --help")
+	f(ExitOK, "example:\n  prog show lamp -o x\n", "", "--help show")
+	f(ExitOK, "prog key drop on|off [flags]\n  drop a key", "", "key")
+	f(ExitOK, "prog key make [flags]\n  make a key", "", "help key")
+	f(ExitOK, "usage: prog key make [flags]", "", "help key make")
+	f(ExitOK, "prog ", "", "--version")
+	f(ExitOK, "complete -F _prog prog", "", "completion bash")
+	f(ExitOK, "x.MD", "", "show lamp -o x.MD")
+	f(ExitOK, "plan", "", "show lamp -o plan")
+	f(ExitOK, "/dev/stdout", "", "show lamp -o /dev/stdout")
+	f(ExitOK, "v1.2", "", "list -o v1.2")
+	f(ExitOK, "x.yaml", "warning: -o x.yaml: show cannot write .yaml, and uses the format of .json; name a .json or .md file\n", "show lamp -o x.yaml")
+	f(ExitOK, "x.html", "list writes a folder, not a .html file", "list --out x.html")
+	f(ExitUsage, "", `did you mean "--share"?`, "show lamp --shar 5%") // not among the common flags
+	f(ExitUsage, "", "start here", "")
+	f(ExitUsage, "", `unknown command "lits", did you mean "list"?`, "lits")
+	f(ExitUsage, "", `unknown command "zebra"; see 'prog --help'`, "zebra --all")
+	f(ExitUsage, "", `unknown command "zebra"`, "help zebra")
+	f(ExitUsage, "", "give a command, not only --all", "--all")
+	f(ExitUsage, "", "key fly: want make or drop", "key fly")
+	f(ExitUsage, "", "drop other: want on or off", "key drop other")
+	f(ExitUsage, "", `unknown flag "--siz", did you mean "--size"?`, "list --siz 1")
+	f(ExitUsage, "", `unknown flag "--zebra"; see 'prog list --help'`, "list --zebra")
+	f(ExitUsage, "", "flag needs an argument: --size", "list --size")
+	f(ExitUsage, "", "--wait: 2m: want 1s to 1m0s", "list --wait 2m")
+	f(ExitUsage, "", `--size: size "many"`, "list --size many")
+	f(ExitUsage, "", `--share: "80%": want 1% to 50%`, "list --share 80%")
+	f(ExitUsage, "", `--color: "blue": want red or green`, "list --color blue")
+	f(ExitUsage, "", `--all: "maybe" must be true or false`, "list --all=maybe")
+	f(ExitUsage, "", `"stray" is not a flag, and list takes no arguments`, "list stray")
+	f(ExitUsage, "", "show takes THING [NAME…] (one of lamp or lime); none given", "show")
+	f(ExitUsage, "", "show: there is no void", "show void")
+	f(ExitFailed, "", "prog: no luck\n", "fail")
+	f(ExitTargetMissed, "", "prog: late: above 2 ms\n", "miss")
+	f(ExitTargetMissed, "", "", "hush")
 }
 
 func TestShortHelpOmitsWhatTheLongHelpHas(t *testing.T) {
@@ -266,8 +266,8 @@ func TestCompletionKnowsWhatMayStandWhere(t *testing.T) {
 func TestFlagsTakeEverySpellingOfANumber(t *testing.T) {
 	f := pflag.NewFlagSet("test", pflag.ContinueOnError)
 	clients, part := 0, 0.0
-	Count(f, &clients, "clients", "how many")
-	Var(f, &part, "part", "50%", "of the whole", Percent(1, 100))
+	CountVar(f, &clients, "clients", "how many")
+	Var(f, &part, "part", "50%", "of the whole", PercentParser(1, 100))
 	if err := f.Parse([]string{"--clients", "1,000", "--part", "5"}); err != nil || clients != 1000 || part != 0.05 {
 		t.Errorf("%d, %v, %v", clients, part, err)
 	}

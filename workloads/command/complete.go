@@ -55,7 +55,7 @@ func (p *Program) writeCompletions(w io.Writer, words []string) {
 type completions struct {
 	currentWord string
 	lines       []string
-	path        Path
+	path        PathCompletion
 }
 
 func (o *completions) add(word, about string) {
@@ -81,11 +81,11 @@ func (p *Program) complete(o *completions, before []string) {
 
 // areLeadingFlags reports whether words are flags that precede the verb.
 func (p *Program) areLeadingFlags(words []string) bool {
-	return strings.HasPrefix(words[0], "-") && slices.ContainsFunc(p.Verbs, func(v Verb) bool { return v.areOnlyFlags(words) })
+	return strings.HasPrefix(words[0], "-") && slices.ContainsFunc(p.Subcommands, func(v Subcommand) bool { return v.areOnlyFlags(words) })
 }
 
 func (p *Program) completeCommands(o *completions) {
-	for _, s := range p.commandSections(p.VerbGroups) {
+	for _, s := range p.commandSections(p.SubcommandGroups) {
 		for _, v := range s.members {
 			first, second, _ := strings.Cut(v.Name, " ")
 			if second != "" {
@@ -105,7 +105,7 @@ func (p *Program) completeNames(o *completions, before []string) {
 	if len(before) == 0 {
 		p.completeCommands(o)
 	}
-	for _, v := range p.Verbs {
+	for _, v := range p.Subcommands {
 		if first, second, _ := strings.Cut(v.Name, " "); len(before) == 1 && before[0] == first && second != "" {
 			o.add(second, v.About)
 		}
@@ -113,7 +113,7 @@ func (p *Program) completeNames(o *completions, before []string) {
 }
 
 // completeWords offers a flag of v, the value of one, or an argument.
-func (p *Program) completeWords(o *completions, v *Verb, before []string) {
+func (p *Program) completeWords(o *completions, v *Subcommand, before []string) {
 	f, _ := v.newFlags()
 	var open *pflag.Flag // the flag whose value comes next
 	args, dashed := 0, false
@@ -190,8 +190,8 @@ func (p *Program) completePlaceholders(o *completions, names []string, prefix st
 		case !known && strings.ToLower(n) == n && len(names) > 1:
 			o.add(prefix+n, "")
 		}
-		if k.Words != nil {
-			for _, w := range k.Words() {
+		if k.KnownValues != nil {
+			for _, w := range k.KnownValues() {
 				o.add(prefix+w, "")
 			}
 		}

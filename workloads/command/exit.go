@@ -19,42 +19,42 @@ import (
 
 // Exit codes of all programs; see package exit.
 const (
-	Done   = exit.Done
-	Failed = exit.Failed
-	Wrong  = exit.Wrong
-	Missed = exit.Missed
+	ExitOK           = exit.Done
+	ExitFailed       = exit.Failed
+	ExitUsage        = exit.BadUsage
+	ExitTargetMissed = exit.TargetMissed
 )
 
-// Usage marks err as wrong usage, with exit code Wrong. It returns nil for nil.
+// Usage marks err as wrong usage, with exit code ExitUsage. It returns nil for nil.
 func Usage(err error) error { return exit.Usage(err) }
 
-// Usagef returns an error for wrong usage, with exit code Wrong.
+// Usagef returns an error for wrong usage, with exit code ExitUsage.
 func Usagef(format string, args ...any) error { return exit.Usagef(format, args...) }
 
-// Missedf returns an error for a missed target, with exit code Missed.
-func Missedf(format string, args ...any) error { return exit.Missedf(format, args...) }
+// TargetMissedf returns an error for a missed target, with exit code ExitTargetMissed.
+func TargetMissedf(format string, args ...any) error { return exit.TargetMissedf(format, args...) }
 
-// Code returns the exit code for err.
-func Code(err error) int { return exit.Code(err) }
+// ExitCode returns the exit code for err.
+func ExitCode(err error) int { return exit.Code(err) }
 
 // Main executes a command line, prints its error, and returns the exit code.
 func (p *Program) Main(ctx context.Context, line []string, out, errOut io.Writer) int {
 	// quic-go would print its own warning about small UDP buffers, even for a single request.
 	// The node and the preflight check report them instead.
 	_ = os.Setenv("QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING", "true") // the name is valid
-	err := p.Do(ctx, line, out, errOut)
+	err := p.Execute(ctx, line, out, errOut)
 	if err != nil && err.Error() != "" {
 		message := err.Error()
-		if p.Hide != nil {
-			message = p.Hide(message, line)
+		if p.RedactSecrets != nil {
+			message = p.RedactSecrets(message, line)
 		}
-		fmt.Fprintf(errOut, "%s: %s\n", p.Name, text.Brief(message)) // after Hide, which needs whole words
+		fmt.Fprintf(errOut, "%s: %s\n", p.Name, text.ShortenQuotes(message)) // after RedactSecrets, which needs whole words
 	}
-	return Code(err)
+	return ExitCode(err)
 }
 
 // flagError turns an error from pflag into a usage error.
-func (p *Program) flagError(v *Verb, f *pflag.FlagSet, err error) error {
+func (p *Program) flagError(v *Subcommand, f *pflag.FlagSet, err error) error {
 	var unknown *pflag.NotExistError
 	var invalid *pflag.InvalidValueError
 	switch {
@@ -75,8 +75,8 @@ func (p *Program) flagError(v *Verb, f *pflag.FlagSet, err error) error {
 }
 
 // unknownNameError returns the error for an unknown name. It suggests the nearest known name, or else points to the help.
-func (p *Program) unknownNameError(v *Verb, what, dashes, got string, known []string) error {
-	near := strict.Nearest(got, known)
+func (p *Program) unknownNameError(v *Subcommand, what, dashes, got string, known []string) error {
+	near := strict.NearestName(got, known)
 	if i := slices.IndexFunc(known, func(k string) bool { return strings.HasPrefix(k, got) }); near == "" && i >= 0 && got != "" {
 		near = known[i]
 	}

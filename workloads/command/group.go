@@ -48,8 +48,8 @@ func groupIntoSections[T any](items []T, name func(T) string, groups []Group, re
 }
 
 // commandSections returns all commands in the given groups.
-func (p *Program) commandSections(groups []Group) []section[Verb] {
-	return groupIntoSections(p.allCommands(), func(v Verb) string { return strings.Fields(v.Name)[0] }, groups, "commands")
+func (p *Program) commandSections(groups []Group) []section[Subcommand] {
+	return groupIntoSections(p.allCommands(), func(v Subcommand) string { return strings.Fields(v.Name)[0] }, groups, "commands")
 }
 
 // flagSections returns the flags of a command, in groups if there are many.

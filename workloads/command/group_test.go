@@ -11,19 +11,20 @@ import (
 
 func TestGroupsOrderHelpManualAndCompletion(t *testing.T) {
 	p := sample()
-	p.Verbs = append(p.Verbs, Verb{Name: "tune", About: strings.Repeat("word ", 40), Example: "prog tune", Make: func(f *pflag.FlagSet) Run {
-		for i := range minGroupedFlags {
-			f.Bool(fmt.Sprintf("knob%02d", i), false, "a knob")
-		}
-		return nil
-	}})
-	p.VerbGroups = []Group{{"main things", "list show"}, {"unused", "gone"}, {"keys", "key"}}
+	p.Subcommands = append(p.Subcommands,
+		Subcommand{Name: "tune", About: strings.Repeat("word ", 40), Example: "prog tune", Setup: func(f *pflag.FlagSet) RunFunc {
+			for i := range minGroupedFlags {
+				f.Bool(fmt.Sprintf("knob%02d", i), false, "a knob")
+			}
+			return nil
+		}})
+	p.SubcommandGroups = []Group{{"main things", "list show"}, {"unused", "gone"}, {"keys", "key"}}
 	p.FlagGroups = []Group{{"common flags", "knob09 color knob02"}, {"unused", "gone"}, {"rare flags", "knob00 knob09"}}
 	// f checks that each of the texts appears once in the output of a command line, in this order.
 	f := func(line string, texts ...string) string {
 		t.Helper()
 		var out bytes.Buffer
-		if err := p.Do(t.Context(), strings.Fields("prog "+line), &out, &out); err != nil {
+		if err := p.Execute(t.Context(), strings.Fields("prog "+line), &out, &out); err != nil {
 			t.Fatal(err)
 		}
 		last := -1

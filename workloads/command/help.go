@@ -17,37 +17,37 @@ import (
 const helpWidth = 100
 
 // builtinCommands are the verbs that every program has.
-func (p *Program) builtinCommands() []Verb {
-	plain := func(run func(c *Call) error) func(*pflag.FlagSet) Run {
-		return func(*pflag.FlagSet) Run { return func(_ context.Context, c *Call) error { return run(c) } }
+func (p *Program) builtinCommands() []Subcommand {
+	plain := func(run func(c *Invocation) error) func(*pflag.FlagSet) RunFunc {
+		return func(*pflag.FlagSet) RunFunc { return func(_ context.Context, c *Invocation) error { return run(c) } }
 	}
-	return []Verb{
+	return []Subcommand{
 		{Name: "help", Args: "[COMMAND…]", About: "show help for the program or for one command",
-			Example: p.Name + " help --all " + p.Verbs[0].Name, Make: p.helpCommand},
+			Example: p.Name + " help --all " + p.Subcommands[0].Name, Setup: p.helpCommand},
 		{
-			Name:    "completion",
-			Args:    "bash|zsh|fish",
-			About:   "print a shell completion script",
-			Text:    "The first example applies to the current shell, and the others to each new shell.",
-			Example: fmt.Sprintf(completionExamples, p.Name),
-			Make:    plain(func(c *Call) error { return p.writeCompletionScript(c.Out, c.Args[0]) }),
+			Name:     "completion",
+			Args:     "bash|zsh|fish",
+			About:    "print a shell completion script",
+			LongHelp: "The first example applies to the current shell, and the others to each new shell.",
+			Example:  fmt.Sprintf(completionExamples, p.Name),
+			Setup:    plain(func(c *Invocation) error { return p.writeCompletionScript(c.Out, c.Args[0]) }),
 		},
 		{
 			Name:    "man",
 			About:   "print the manual page",
 			Example: p.Name + " man > " + p.Name + ".1 && man ./" + p.Name + ".1",
-			Make:    plain(func(c *Call) error { return p.writeManual(c.Out) }),
+			Setup:   plain(func(c *Invocation) error { return p.writeManual(c.Out) }),
 		},
-		{Name: "version", About: "print the version", Example: p.Name + " version", Make: plain(func(c *Call) error {
+		{Name: "version", About: "print the version", Example: p.Name + " version", Setup: plain(func(c *Invocation) error {
 			_, err := fmt.Fprintln(c.Out, p.Name, version.String(), runtime.Version(), runtime.GOOS+"/"+runtime.GOARCH)
 			return err
 		})},
 	}
 }
 
-func (p *Program) helpCommand(f *pflag.FlagSet) Run {
+func (p *Program) helpCommand(f *pflag.FlagSet) RunFunc {
 	all := f.Bool("all", false, "describe every command, or every flag of a command")
-	return func(_ context.Context, c *Call) error {
+	return func(_ context.Context, c *Invocation) error {
 		switch v := p.matchCommand(c.Args); {
 		case len(c.Args) == 0:
 			p.writeOverview(c.Out, *all)
@@ -63,14 +63,15 @@ func (p *Program) helpCommand(f *pflag.FlagSet) Run {
 	}
 }
 
-// writeOverview writes the program's help, beginning with Program.Start. It then describes all verbs by task if all is
+// writeOverview writes the program's help, beginning with Program.QuickStart. It then describes all verbs by task if all is
 // set. Otherwise it describes the common verbs, and names the others.
 func (p *Program) writeOverview(w io.Writer, all bool) {
-	fmt.Fprintf(w, "%s %s.\n\nstart here:\n%s\nusage: %s COMMAND [flags]\n", p.Name, p.About, indent(p.Start), p.Name)
-	sections, others := p.commandSections(p.VerbGroups), ""
+	fmt.Fprintf(w, "%s %s.\n\nstart here:\n%s\nusage: %s COMMAND [flags]\n", p.Name, p.About, indent(p.QuickStart), p.Name)
+	sections, others := p.commandSections(p.SubcommandGroups), ""
 	if !all {
-		sections = p.commandSections([]Group{{"main commands", p.Common}})[:1]
-		names := slices.DeleteFunc(p.commandNames(), func(name string) bool { return slices.Contains(strings.Fields(p.Common), name) })
+		sections = p.commandSections([]Group{{"main commands", p.MainSubcommands}})[:1]
+		names := slices.DeleteFunc(p.commandNames(),
+			func(name string) bool { return slices.Contains(strings.Fields(p.MainSubcommands), name) })
 		others = wrapText("other commands: "+strings.Join(names, ", "), 0) + "\n\n"
 	}
 	for _, s := range sections {
@@ -89,13 +90,13 @@ func (p *Program) writeOverview(w io.Writer, all bool) {
 const exitCodesHelp = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 a stated target was not met."
 
 // synopsis returns the name of the verb and its argument placeholders, such as "png RUN [PLOT…]".
-func (v *Verb) synopsis() string { return strings.TrimSpace(v.Name + " " + v.Args) }
+func (v *Subcommand) synopsis() string { return strings.TrimSpace(v.Name + " " + v.Args) }
 
 // usage returns the usage line of v. The line includes "[flags]" if flags is set or if v takes arguments after "--".
-func (p *Program) usage(v *Verb, flags bool) string {
+func (p *Program) usage(v *Subcommand, flags bool) string {
 	text := p.Name + " " + v.synopsis()
-	if v.Needs != "" {
-		text += " " + v.Needs
+	if v.RequiredFlags != "" {
+		text += " " + v.RequiredFlags
 	}
 	switch before, after, dash := strings.Cut(text, " -- "); {
 	case dash:
@@ -106,13 +107,13 @@ func (p *Program) usage(v *Verb, flags bool) string {
 	return text
 }
 
-// writeHelp writes the help for one verb. Unless all is set, it is the short help that Verb.Common describes.
-func (p *Program) writeHelp(w io.Writer, v *Verb, all bool) {
+// writeHelp writes the help for one verb. Unless all is set, it is the short help that Subcommand.MainFlags describes.
+func (p *Program) writeHelp(w io.Writer, v *Subcommand, all bool) {
 	f, _ := v.newFlags()
-	paragraphs, sections, end := strings.Split(v.Text, "\n\n"), p.flagSections(f), ""
-	if !all && v.Common != "" {
+	paragraphs, sections, end := strings.Split(v.LongHelp, "\n\n"), p.flagSections(f), ""
+	if !all && v.MainFlags != "" {
 		common := section[*pflag.Flag]{title: "common flags"}
-		for name := range strings.FieldsSeq(v.Common) {
+		for name := range strings.FieldsSeq(v.MainFlags) {
 			flag := f.Lookup(name)
 			flag.Usage = firstLine(flag.Usage)
 			common.members = append(common.members, flag)
@@ -130,7 +131,7 @@ func (p *Program) writeHelp(w io.Writer, v *Verb, all bool) {
 	}
 	fmt.Fprintf(w, "%sexample:\n%s", gap, indent(v.Example))
 	for _, s := range sections {
-		group := Flags(v.Name)
+		group := NewFlagSet(v.Name)
 		for _, flag := range s.members {
 			group.AddFlag(flag)
 		}
@@ -155,7 +156,7 @@ func (p *Program) writeGroupHelp(w io.Writer, name string) {
 }
 
 // withHelpHint returns a usage error that points to the help for v, or for the program if v is nil.
-func (p *Program) withHelpHint(v *Verb, err error) error {
+func (p *Program) withHelpHint(v *Subcommand, err error) error {
 	name := p.Name
 	if v != nil {
 		name += " " + v.Name

@@ -16,8 +16,8 @@ func (p *Program) writeManual(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, ".TH %s 1 \"\" \"Headroom %s\"\n.SH NAME\n%s \\- %s\n",
 		strings.ToUpper(p.Name), version.Number, roffEscape(p.Name), roffEscape(p.About))
-	fmt.Fprintf(&b, ".SH SYNOPSIS\n.B %s\n.I COMMAND\n[flags]\n.SH DESCRIPTION\nStart here:\n%s", roffEscape(p.Name), roffLiteral(p.Start))
-	for _, s := range p.commandSections(p.VerbGroups) {
+	fmt.Fprintf(&b, ".SH SYNOPSIS\n.B %s\n.I COMMAND\n[flags]\n.SH DESCRIPTION\nStart here:\n%s", roffEscape(p.Name), roffLiteral(p.QuickStart))
+	for _, s := range p.commandSections(p.SubcommandGroups) {
 		fmt.Fprintf(&b, ".SH %s\n", roffQuote(strings.ToUpper(s.title)))
 		for _, v := range s.members {
 			p.writeManualSection(&b, &v)
@@ -29,10 +29,10 @@ func (p *Program) writeManual(w io.Writer) error {
 }
 
 // writeManualSection writes the subsection of one verb.
-func (p *Program) writeManualSection(b *strings.Builder, v *Verb) {
+func (p *Program) writeManualSection(b *strings.Builder, v *Subcommand) {
 	f, _ := v.newFlags()
 	fmt.Fprintf(b, ".SS %s\n%s.\n.PP\n.B %s\n", roffQuote(v.synopsis()), roffEscape(v.About), roffEscape(p.usage(v, f.HasFlags())))
-	for _, what := range append(strings.Split(v.Text, "\n\n"), p.describeArgs(v, "%s: %s")...) {
+	for _, what := range append(strings.Split(v.LongHelp, "\n\n"), p.describeArgs(v, "%s: %s")...) {
 		if what != "" {
 			fmt.Fprintf(b, ".PP\n%s\n", roffEscape(what))
 		}

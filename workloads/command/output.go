@@ -13,19 +13,19 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// TextOrJSON is the Verb.Formats of a verb that prints its result as text, or with --json as JSON. Such a verb defines
+// TextOrJSON is the Subcommand.OutputFormats of a verb that prints its result as text, or with --json as JSON. Such a verb defines
 // no --out. This package adds the flag, and saves the verb's output in the file.
 const TextOrJSON = ".txt .json"
 
 // newFlags returns the flags of v, and the function that runs v with their values.
-func (v *Verb) newFlags() (*pflag.FlagSet, Run) {
-	f := Flags(v.Name)
-	run := v.Make(f)
-	if v.Formats != TextOrJSON {
+func (v *Subcommand) newFlags() (*pflag.FlagSet, RunFunc) {
+	f := NewFlagSet(v.Name)
+	run := v.Setup(f)
+	if v.OutputFormats != TextOrJSON {
 		return f, run
 	}
 	name := f.StringP("out", "o", "-", "`FILE` to write the result to, as .txt or .json")
-	return f, func(ctx context.Context, c *Call) error {
+	return f, func(ctx context.Context, c *Invocation) error {
 		if *name == "-" {
 			return run(ctx, c)
 		}
@@ -35,7 +35,7 @@ func (v *Verb) newFlags() (*pflag.FlagSet, Run) {
 
 // saveOutput runs a verb and writes its output to the named file, also if a target is missed. It prints the name, or
 // with --json the document. A verb that fails leaves the file unchanged.
-func saveOutput(ctx context.Context, c *Call, run Run, name string) error {
+func saveOutput(ctx context.Context, c *Invocation, run RunFunc, name string) error {
 	const writable = 2 // W_OK of access(2)
 	printsJSON := c.Flags.Changed("json")
 	switch ext := strings.ToLower(filepath.Ext(name)); {
@@ -72,9 +72,9 @@ var documentExtensions = strings.Fields(".json .yaml .yml .toml .xml .html .htm 
 // checkExtension returns a warning if the extension of --out implies a format that v cannot write. That alone is not an
 // error, because scripts may use any name. It returns an error if the file is a document that the command line also
 // names as an input.
-func (v *Verb) checkExtension(c *Call) (warning string, err error) {
+func (v *Subcommand) checkExtension(c *Invocation) (warning string, err error) {
 	name, _ := c.Flags.GetString("out") // empty if v has no such flag
-	ext, formats := strings.ToLower(filepath.Ext(name)), strings.Fields(v.Formats)
+	ext, formats := strings.ToLower(filepath.Ext(name)), strings.Fields(v.OutputFormats)
 	supported := slices.Contains(formats, ext)
 	_, missing := os.Stat(name)
 	switch {
@@ -82,10 +82,10 @@ func (v *Verb) checkExtension(c *Call) (warning string, err error) {
 		return "", nil
 	case c.Flags.Changed("plot"): // the verb exports one plot, and checks the extension itself
 		return "", nil
-	case v.Formats == "":
+	case v.OutputFormats == "":
 		return fmt.Sprintf("-o %s: %s writes a folder, not a %s file", name, v.Name, ext), nil
 	// A report may replace an earlier one in its run folder. Other files of an input folder may be inputs.
-	case c.isInput(name), missing == nil && (!supported || v.Formats == TextOrJSON) && c.isInput(filepath.Dir(name)):
+	case c.isInput(name), missing == nil && (!supported || v.OutputFormats == TextOrJSON) && c.isInput(filepath.Dir(name)):
 		return "", Usagef("-o %s: %s cannot write its result there, because that would overwrite the input", name, v.Name)
 	case supported:
 		return "", nil
@@ -95,7 +95,7 @@ func (v *Verb) checkExtension(c *Call) (warning string, err error) {
 }
 
 // isInput reports whether an argument, or a flag other than --out, names the file or folder at path.
-func (c *Call) isInput(path string) bool {
+func (c *Invocation) isInput(path string) bool {
 	inputs := slices.Clone(c.Args)
 	c.Flags.Visit(func(f *pflag.Flag) {
 		if list, ok := f.Value.(pflag.SliceValue); ok {

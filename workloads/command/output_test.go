@@ -14,21 +14,21 @@ import (
 
 func TestOutSavesTheOutputAndNeverAnInput(t *testing.T) {
 	ran := false
-	verb := func(f *pflag.FlagSet) Run {
+	verb := func(f *pflag.FlagSet) RunFunc {
 		asJSON := f.Bool("json", false, "")
 		f.StringArray("model", nil, "")
 		f.String("hosts", "", "")
-		return func(_ context.Context, c *Call) error {
+		return func(_ context.Context, c *Invocation) error {
 			ran = true
 			if c.Args[0] == "fail" {
 				return errors.New("no luck")
 			}
 			fmt.Fprintln(c.Out, map[bool]string{false: "text", true: "{}"}[*asJSON])
-			return map[string]error{"miss": Missedf("late")}[c.Args[0]]
+			return map[string]error{"miss": TargetMissedf("late")}[c.Args[0]]
 		}
 	}
-	p := &Program{Name: "prog", Verbs: []Verb{{Name: "show", Args: "FILE", Formats: TextOrJSON, Make: verb},
-		{Name: "own", Args: "FILE", Formats: ".json", Make: func(f *pflag.FlagSet) Run {
+	p := &Program{Name: "prog", Subcommands: []Subcommand{{Name: "show", Args: "FILE", OutputFormats: TextOrJSON, Setup: verb},
+		{Name: "own", Args: "FILE", OutputFormats: ".json", Setup: func(f *pflag.FlagSet) RunFunc {
 			f.StringP("out", "o", "", "")
 			return verb(f)
 		}}}}
@@ -44,26 +44,26 @@ func TestOutSavesTheOutputAndNeverAnInput(t *testing.T) {
 		words := strings.Fields("prog " + line)
 		code := p.Main(t.Context(), words, &out, &out)
 		text, _ := os.ReadFile(words[len(words)-1]) // a missing file is empty
-		if code != wantCode || !strings.Contains(out.String(), wantOutput) || string(text) != wantText || ran && code == Wrong {
+		if code != wantCode || !strings.Contains(out.String(), wantOutput) || string(text) != wantText || ran && code == ExitUsage {
 			t.Errorf("%s: exit %d, output %q, file %q, ran %v; want %d, %q, %q", line, code, &out, text, ran, wantCode, wantOutput, wantText)
 		}
 	}
-	f("show x -o b.txt", Done, "b.txt\n", "text\n")
-	f("show x -o b.JSON", Done, "b.JSON\n", "{}\n")
-	f("show x --json -o d/a.json", Done, "{}\n", "{}\n")
-	f("show x -o -", Done, "text\n", "")
-	f("show miss -o b.json", Missed, "late", "{}\n")
-	f("show fail -o d/a.json", Failed, "no luck", "old")
-	f("show fail -o no/b.txt", Failed, "cannot write no/b.txt", "")
-	f("show x -o b.html", Wrong, "name a .txt or .json file", "")
-	f("show x -o b", Wrong, "name a .txt or .json file", "")
-	f("show x --json -o b.txt", Wrong, "name a .json file", "")
-	f("show d -o d/b.json", Done, "d/b.json", "{}\n")
-	f("show d -o d/a.json", Wrong, "overwrite the input", "old")
-	f("own d -o d/a.json", Done, "text", "old")
+	f("show x -o b.txt", ExitOK, "b.txt\n", "text\n")
+	f("show x -o b.JSON", ExitOK, "b.JSON\n", "{}\n")
+	f("show x --json -o d/a.json", ExitOK, "{}\n", "{}\n")
+	f("show x -o -", ExitOK, "text\n", "")
+	f("show miss -o b.json", ExitTargetMissed, "late", "{}\n")
+	f("show fail -o d/a.json", ExitFailed, "no luck", "old")
+	f("show fail -o no/b.txt", ExitFailed, "cannot write no/b.txt", "")
+	f("show x -o b.html", ExitUsage, "name a .txt or .json file", "")
+	f("show x -o b", ExitUsage, "name a .txt or .json file", "")
+	f("show x --json -o b.txt", ExitUsage, "name a .json file", "")
+	f("show d -o d/b.json", ExitOK, "d/b.json", "{}\n")
+	f("show d -o d/a.json", ExitUsage, "overwrite the input", "old")
+	f("own d -o d/a.json", ExitOK, "text", "old")
 	for _, name := range []string{"show", "own"} {
 		for _, input := range []string{"./d/a.json", "link.json", "x --model y --model d/a.json", "x --hosts d/a.json"} {
-			f(name+" "+input+" -o d/a.json", Wrong, "overwrite the input", "old")
+			f(name+" "+input+" -o d/a.json", ExitUsage, "overwrite the input", "old")
 		}
 	}
 }

@@ -17,9 +17,9 @@ import (
 // impatient user all send two signals in quick succession.
 const saveGracePeriod = 15 * time.Second
 
-// Interrupted returns a context that the first Ctrl-C or SIGTERM ends. The second signal ends the process, except in
-// a Verb with Saves.
-func Interrupted() context.Context {
+// InterruptContext returns a context that the first Ctrl-C or SIGTERM ends. The second signal ends the process, except in
+// a Subcommand with SavesOnInterrupt.
+func InterruptContext() context.Context {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
 	return ctx

@@ -60,8 +60,8 @@ func addFlag[T any](f *pflag.FlagSet, v *flagValue[T], name, byDefault, usage st
 	f.Var(v, name, usage)
 }
 
-// Between wraps parse so that it accepts only values from least to most.
-func Between[T cmp.Ordered](parse func(string) (T, error), least, most T) func(string) (T, error) {
+// RangeParser wraps parse so that it accepts only values from least to most.
+func RangeParser[T cmp.Ordered](parse func(string) (T, error), least, most T) func(string) (T, error) {
 	return func(s string) (T, error) {
 		v, err := parse(s)
 		if err == nil && (v < least || v > most) {
@@ -71,8 +71,8 @@ func Between[T cmp.Ordered](parse func(string) (T, error), least, most T) func(s
 	}
 }
 
-// Choice adds a flag whose value is one of words.
-func Choice[T ~string](f *pflag.FlagSet, to *T, name string, byDefault T, usage string, words ...T) {
+// ChoiceVar adds a flag whose value is one of words.
+func ChoiceVar[T ~string](f *pflag.FlagSet, to *T, name string, byDefault T, usage string, words ...T) {
 	var texts []string
 	for _, w := range words {
 		texts = append(texts, string(w))
@@ -86,8 +86,8 @@ func Choice[T ~string](f *pflag.FlagSet, to *T, name string, byDefault T, usage 
 	addFlag(f, &flagValue[T]{dest: to, parse: one, placeholder: strings.Join(texts, "|")}, name, string(byDefault), usage)
 }
 
-// Choices is like Choice for a list of words with commas between them. The default is all words, and leaves *to nil.
-func Choices(f *pflag.FlagSet, to *[]string, name, usage string, words ...string) {
+// ChoicesVar is like ChoiceVar for a list of words with commas between them. The default is all words, and leaves *to nil.
+func ChoicesVar(f *pflag.FlagSet, to *[]string, name, usage string, words ...string) {
 	some := func(s string) ([]string, error) {
 		list := strings.Split(s, ",")
 		if slices.ContainsFunc(list, func(w string) bool { return !slices.Contains(words, w) }) {
@@ -98,8 +98,8 @@ func Choices(f *pflag.FlagSet, to *[]string, name, usage string, words ...string
 	addFlag(f, &flagValue[[]string]{dest: to, parse: some, placeholder: "LIST"}, name, "", usage+" (default "+strings.Join(words, ",")+")")
 }
 
-// Percent returns a parser for a percentage from least to most, such as "66.7%" or "66.7". The value of 50% is 0.5.
-func Percent(least, most float64) func(string) (float64, error) {
+// PercentParser returns a parser for a percentage from least to most, such as "66.7%" or "66.7". The value of 50% is 0.5.
+func PercentParser(least, most float64) func(string) (float64, error) {
 	return func(s string) (float64, error) {
 		v, err := units.ParsePercent(s)
 		if err == nil && !(100*v >= least-1e-9 && 100*v <= most+1e-9) {
@@ -109,8 +109,8 @@ func Percent(least, most float64) func(string) (float64, error) {
 	}
 }
 
-// Count adds a flag for a non-negative integer, such as 1000, 1,000 or 1k. If the flag is absent, *to is unchanged.
-func Count(f *pflag.FlagSet, to *int, name, usage string) {
+// CountVar adds a flag for a non-negative integer, such as 1000, 1,000 or 1k. If the flag is absent, *to is unchanged.
+func CountVar(f *pflag.FlagSet, to *int, name, usage string) {
 	addFlag(f, &flagValue[int]{dest: to, placeholder: "N", parse: func(s string) (int, error) {
 		n, err := units.ParseCount(s)
 		return int(n), err

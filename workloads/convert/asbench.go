@@ -62,7 +62,7 @@ func Asbench(name string, b []byte) (*workloads.Workload, []Note, error) {
 	for i := range stages {
 		a.stageNumber = i + 1
 		if err := a.convertStage(&stages[i]); err != nil {
-			return nil, a.notes, errors.New(text.Brief(fmt.Sprintf("%s:%d: %s", name, stages[i].startLine, err)))
+			return nil, a.notes, errors.New(text.ShortenQuotes(fmt.Sprintf("%s:%d: %s", name, stages[i].startLine, err)))
 		}
 	}
 	if len(w.Stages) == 0 {
@@ -70,17 +70,17 @@ func Asbench(name string, b []byte) (*workloads.Workload, []Note, error) {
 	}
 	w.Mix = w.Stages[slices.IndexFunc(w.Stages, func(s workloads.Stage) bool { return s.Mix != w.Mix })].Mix // skip pauses
 	if a.keysLine == 0 {
-		a.notes = append(a.notes, Note{Key: "keys", Kind: Close, Text: "asbench defaults to 1000000 keys (-k)"})
+		a.notes = append(a.notes, Note{Key: "keys", Kind: Approximated, Text: "asbench defaults to 1000000 keys (-k)"})
 	}
 	if a.sizeLine == 0 {
 		w.ValueSize = workloads.FixedSize(4)
-		a.notes = append(a.notes, Note{Key: "object-spec", Kind: Close, Text: "asbench defaults to one integer of 4 bytes (-o I4)"})
+		a.notes = append(a.notes, Note{Key: "object-spec", Kind: Approximated, Text: "asbench defaults to one integer of 4 bytes (-o I4)"})
 	}
 	return w, a.notes, nil
 }
 
 func parseStages(name string, b []byte) ([]asbenchStage, error) {
-	f, err := strict.Read(name, b, strict.Kind{What: "a file of stages", Limit: MaxFile})
+	f, err := strict.Read(name, b, strict.FileKind{Description: "a file of stages", MaxBytes: MaxFileSize})
 	if err != nil {
 		return nil, err
 	}
@@ -91,13 +91,13 @@ func parseStages(name string, b []byte) ([]asbenchStage, error) {
 	var stages []asbenchStage
 	for _, n := range list.Values {
 		s := asbenchStage{startLine: n.GetToken().Position.Line, lineByKey: map[string]int{}, valueByKey: map[string]string{}}
-		err := f.Block(n, strict.Label{Block: "a stage: "}, func(key *token.Token, v ast.Node) error {
+		err := f.ReadBlock(n, strict.ErrorPrefixes{Block: "a stage: "}, func(key *token.Token, v ast.Node) error {
 			value, single := strict.Scalar(v)
 			if !single && key.Value == "object-spec" {
-				return f.Fault(v.GetToken(), "object-spec: put a specification that starts with a list or a map in quotes")
+				return f.ErrorAt(v.GetToken(), "object-spec: put a specification that starts with a list or a map in quotes")
 			}
 			if !single && key.Value != "udf" && asbenchKeys[key.Value] {
-				return f.Fault(v.GetToken(), "%s: want a single value", key.Value)
+				return f.ErrorAt(v.GetToken(), "%s: want a single value", key.Value)
 			}
 			s.lineByKey[key.Value] = key.Position.Line
 			s.valueByKey[key.Value] = strings.TrimSpace(value)
@@ -111,7 +111,7 @@ func parseStages(name string, b []byte) ([]asbenchStage, error) {
 	return stages, nil
 }
 
-func (a *asbenchConverter) addNote(s *asbenchStage, key string, kind Kind, format string, args ...any) {
+func (a *asbenchConverter) addNote(s *asbenchStage, key string, kind NoteKind, format string, args ...any) {
 	a.notes = append(a.notes, Note{Line: s.lineByKey[key], Key: key, Kind: kind, Text: fmt.Sprintf(format, args...)})
 }
 
@@ -119,7 +119,7 @@ func (a *asbenchConverter) addNote(s *asbenchStage, key string, kind Kind, forma
 // value from its command line, which the file does not show. usual describes asbench's default for that value.
 func (a *asbenchConverter) noteEarlierStages(s *asbenchStage, key, usual string) {
 	if a.stageNumber > 1 {
-		a.addNote(s, key, Close, "applied to all stages; in asbench, earlier stages use the command line's value, %s by default", usual)
+		a.addNote(s, key, Approximated, "applied to all stages; in asbench, earlier stages use the command line's value, %s by default", usual)
 	}
 }
 
@@ -167,13 +167,13 @@ func (a *asbenchConverter) convertStage(s *asbenchStage) error {
 	_, timed := s.valueByKey["duration"]
 	switch {
 	case kind == "I" && a.stageNumber == 1:
-		a.addNote(s, "workload", Close, "the first insert stage becomes the load phase, which has no rate or time limit")
+		a.addNote(s, "workload", Approximated, "the first insert stage becomes the load phase, which has no rate or time limit")
 		return nil
 	case kind == "I" && !timed:
 		a.addNote(s, "workload", Dropped, "an insert stage without a duration is left out; give it a duration")
 		return nil
 	case kind == "I":
-		a.addNote(s, "workload", Close, "inserts for the stage's duration; asbench continues until all keys are inserted")
+		a.addNote(s, "workload", Approximated, "inserts for the stage's duration; asbench continues until all keys are inserted")
 	case kind == "DB":
 		a.addNote(s, "workload", Dropped, "DB deletes bins of a range of keys once; the whole stage is left out")
 		return nil
@@ -197,9 +197,9 @@ func (a *asbenchConverter) convertTiming(s *asbenchStage, st *workloads.Stage) e
 	}
 	if tps > 0 {
 		st.Rate, st.Factor = units.Rate(tps), 0
-		a.addNote(s, "tps", Close, "asbench's rate falls when the target stalls; here the load is open loop, so requests queue up")
+		a.addNote(s, "tps", Approximated, "asbench's rate falls when the target stalls; here the load is open loop, so requests queue up")
 	} else {
-		a.addNote(s, "stage", Flag,
+		a.addNote(s, "stage", UseFlag,
 			"--connections 16: the stage sets no tps, so asbench would run 16 unthrottled threads (-z); use --rate for a fixed rate")
 	}
 	pause, err := s.parseNumber("pause", 0)
@@ -207,7 +207,7 @@ func (a *asbenchConverter) convertTiming(s *asbenchStage, st *workloads.Stage) e
 		return err
 	}
 	if pause > 0 {
-		a.addNote(s, "pause", Close, "a random pause of 1 to %d s becomes a fixed pause of %.1f s", pause, float64(pause+1)/2)
+		a.addNote(s, "pause", Approximated, "a random pause of 1 to %d s becomes a fixed pause of %.1f s", pause, float64(pause+1)/2)
 		a.w.Stages = append(a.w.Stages, workloads.Stage{Name: "pause", Duration: time.Duration(pause+1) * time.Second / 2,
 			RampTo: -1, RampToFactor: -1})
 	}
@@ -236,7 +236,7 @@ func (a *asbenchConverter) convertMix(s *asbenchStage, st *workloads.Stage, kind
 	}
 	if len(share) == 0 && (kind == "RUF" || kind == "RUD") {
 		share = []float64{40, 40}
-		a.addNote(s, "workload", Close, "asbench defaults to 40 %% reads, 40 %% writes and 20 %% other operations")
+		a.addNote(s, "workload", Approximated, "asbench defaults to 40 %% reads, 40 %% writes and 20 %% other operations")
 	}
 	get, write := workloads.Get, workloads.Update
 	if n, _ := s.parseNumber("batch-read-size", a.batchSize(s)); n > 1 {
@@ -264,7 +264,7 @@ func (a *asbenchConverter) convertMix(s *asbenchStage, st *workloads.Stage, kind
 		st.Mix[get], st.Mix[write], st.Mix[workloads.Delete] = share[0], share[1], 100-share[0]-share[1]
 		if kind == "RUF" {
 			st.Mix[workloads.Operate], st.Mix[workloads.Delete] = st.Mix[workloads.Delete], 0
-			a.addNote(s, "workload", Close, "the %v %% of Lua UDF calls become operate, which increments and reads a counter",
+			a.addNote(s, "workload", Approximated, "the %v %% of Lua UDF calls become operate, which increments and reads a counter",
 				st.Mix[workloads.Operate])
 		}
 	default:
@@ -272,7 +272,7 @@ func (a *asbenchConverter) convertMix(s *asbenchStage, st *workloads.Stage, kind
 	}
 	for _, v := range share[min(whole, len(share)):] {
 		if v != 100 {
-			a.addNote(s, "workload", Close, "reads and writes of single bins (%v %% of whole records) access the whole record", v)
+			a.addNote(s, "workload", Approximated, "reads and writes of single bins (%v %% of whole records) access the whole record", v)
 		}
 	}
 	return nil
@@ -306,7 +306,7 @@ func (a *asbenchConverter) convertSharedSettings(s *asbenchStage) error {
 			a.w.Records = to - from
 			a.noteEarlierStages(s, ifElse(s.valueByKey["key-end"] != "", "key-end", "key-start"), "a million keys (-k)")
 			if from != 0 {
-				a.addNote(s, "key-start", Close, "keys begin at 0: %d records", to-from)
+				a.addNote(s, "key-start", Approximated, "keys begin at 0: %d records", to-from)
 			}
 		case from != a.keyRangeStart || to != a.keyRangeEnd:
 			return differingStagesError("the key range", a.keysLine)
@@ -359,7 +359,7 @@ func (a *asbenchConverter) convertBatchAndTTL(s *asbenchStage) error {
 		return differingStagesError(key, a.ttlLine)
 	}
 	if ttl < 0 {
-		a.addNote(s, key, Close, "%d: writes name no TTL, which is the same only if the namespace has no default TTL", ttl)
+		a.addNote(s, key, Approximated, "%d: writes name no TTL, which is the same only if the namespace has no default TTL", ttl)
 	}
 	return nil
 }
@@ -388,7 +388,7 @@ func (a *asbenchConverter) convertObjectSpec(s *asbenchStage) error {
 		return differingStagesError("object-spec", a.sizeLine)
 	}
 	if strings.ContainsAny(spec, "[{") {
-		a.addNote(s, "object-spec", Close, "the elements of the lists and maps are one value of %v", size)
+		a.addNote(s, "object-spec", Approximated, "the elements of the lists and maps are one value of %v", size)
 	}
 	return nil
 }

@@ -17,8 +17,8 @@ import (
 	"headroom/workloads/units"
 )
 
-// Tools names the programs whose command lines can be converted.
-const Tools = "memtier_benchmark, valkey-benchmark or redis-benchmark"
+// ToolNames names the programs whose command lines can be converted.
+const ToolNames = "memtier_benchmark, valkey-benchmark or redis-benchmark"
 
 const (
 	// stageLength is the nominal duration of the stage for a test that is limited by a number of requests, not by time.
@@ -106,7 +106,7 @@ func (c *scriptConverter) unwrap(words []string) []string {
 
 var toolPattern = regexp.MustCompile(`(memtier|redis|valkey)[-_]benchmark\s`)
 
-// MentionsTool reports whether text looks like a command line of one of Tools, even if Script rejects it. Such a text
+// MentionsTool reports whether text looks like a command line of one of ToolNames, even if Script rejects it. Such a text
 // may hold a password, so an error must not quote it.
 func MentionsTool(text string) bool { return IsScript(text) || toolPattern.MatchString(text) }
 
@@ -117,7 +117,7 @@ func IsScript(text string) bool {
 	return len(lines) > 0 && c.parserOf(c.unwrap(lines[0].words)[0]) != nil
 }
 
-// Script converts command lines of Tools in the syntax of a shell. The last one is the measured load. The earlier ones,
+// Script converts command lines of ToolNames in the syntax of a shell. The last one is the measured load. The earlier ones,
 // which may also be valkey-cli or redis-cli, become its load steps. After an error, the result has only the notes.
 func Script(name, text string) (Conversion, error) {
 	if len(text) > maxScriptBytes {
@@ -171,7 +171,7 @@ func convertLines(name string, lines []commandLine) (Conversion, error) {
 func (c *scriptConverter) convertLine(words []string) error {
 	parse := c.parserOf(words[0])
 	if parse == nil {
-		return fmt.Errorf("%.60q is not %s", strings.Split(words[0], "=")[0], Tools)
+		return fmt.Errorf("%.60q is not %s", strings.Split(words[0], "=")[0], ToolNames)
 	}
 	b, err := parse(words[1:])
 	if err = cmp.Or(c.err, err); err != nil {
@@ -199,7 +199,7 @@ func (c *scriptConverter) convertLine(words []string) error {
 	}
 	if !c.isLoading {
 		c.finishMix(b)
-		c.setTest(b, float64(totalWeight)/float64(opWeight))
+		c.setRunDefaults(b, float64(totalWeight)/float64(opWeight))
 	}
 	return nil
 }
@@ -218,17 +218,17 @@ func (c *scriptConverter) parseOperation(b *benchmark, op operation) (*template.
 	}
 	t, err := template.Parse(commands...)
 	if err == nil && t.Risk != "" {
-		c.note(t.Name(0), Flag, "--overwrite, because %s", t.Risk)
+		c.note(t.Name(0), UseFlag, "--overwrite, because %s", t.Risk)
 	}
 	return t, err
 }
 
 func (c *scriptConverter) addLoadStep(t *template.Template, times int64) error {
-	if t.Risk == template.ScriptRisk && len(t.Keys()) == 0 {
+	if t.Risk == template.UnsafeScriptReason && len(t.Keys()) == 0 {
 		return errors.New("the script loads keys that it does not declare, so they would lack the key prefix; load them with commands")
 	}
 	if times == 0 {
-		c.note(t.Name(0), Close, "the load is limited by time; the workload sends the command once for each key")
+		c.note(t.Name(0), Approximated, "the load is limited by time; the workload sends the command once for each key")
 	}
 	c.w.LoadSteps = append(c.w.LoadSteps, workloads.LoadStep{Template: t, Times: times})
 	return nil
@@ -244,7 +244,7 @@ func (c *scriptConverter) addCommand(op operation, t *template.Template) error {
 		name = fmt.Sprintf("%s-%d", base, n)
 	}
 	if len(t.Commands) > 1 {
-		c.note(name, Close, "its %d commands are sent together and count as one operation", len(t.Commands))
+		c.note(name, Approximated, "its %d commands are sent together and count as one operation", len(t.Commands))
 	}
 	id, err := c.w.AddCommand(name, t)
 	if err == nil {
@@ -273,10 +273,10 @@ func (c *scriptConverter) finishMix(b *benchmark) {
 	}
 }
 
-// setTest gives the workload the clients, the rate and the length of b. An operation may consist of several commands.
-func (c *scriptConverter) setTest(b *benchmark, commandsPerOp float64) {
+// setRunDefaults gives the workload the clients, the rate and the length of b. An operation may consist of several commands.
+func (c *scriptConverter) setRunDefaults(b *benchmark, commandsPerOp float64) {
 	tests := int64(max(len(c.w.Stages), 1))
-	c.w.Test = workloads.Test{Connections: int(b.clients), Pipeline: int(b.pipeline), Rate: units.Rate(b.rate),
+	c.w.Test = workloads.RunDefaults{Connections: int(b.clients), Pipeline: int(b.pipeline), Rate: units.Rate(b.rate),
 		Duration: time.Duration(tests) * b.duration, Requests: tests * int64(math.Ceil(float64(b.requests)/commandsPerOp))}
 	if b.sharesClients {
 		c.w.Test.Connections, c.w.Test.TotalConnections = 0, int(b.clients)
@@ -286,11 +286,11 @@ func (c *scriptConverter) setTest(b *benchmark, commandsPerOp float64) {
 // useFlag records that a flag of `headroom-loadgen run` replaces the option o. The value must not be secret.
 func (c *scriptConverter) useFlag(o option, flag, value string) {
 	c.flags[flag] = cmp.Or(value, "true")
-	c.note(o.name, Flag, "%s", strings.TrimSpace("--"+flag+" "+value))
+	c.note(o.name, UseFlag, "%s", strings.TrimSpace("--"+flag+" "+value))
 }
 
 // note adds a note on the current line, unless an earlier line has the same.
-func (c *scriptConverter) note(key string, kind Kind, format string, args ...any) {
+func (c *scriptConverter) note(key string, kind NoteKind, format string, args ...any) {
 	n := Note{Line: c.line, Key: key, Kind: kind, Text: fmt.Sprintf(format, args...)}
 	if !slices.ContainsFunc(c.notes, func(other Note) bool { return other.Key == n.Key && other.Text == n.Text }) {
 		c.notes = append(c.notes, n)
@@ -349,9 +349,9 @@ func quotePart(text string) string {
 	return template.Quote(text)
 }
 
-// noteOther handles an option that is not part of a workload, and adds a note on it. The note omits the value, which
+// noteIgnoredOption handles an option that is not part of a workload, and adds a note on it. The note omits the value, which
 // may be a password. irrelevant lists the options that need no note, because they do not affect the load.
-func (c *scriptConverter) noteOther(o option, irrelevant string) {
+func (c *scriptConverter) noteIgnoredOption(o option, irrelevant string) {
 	if o.value != "" && (o.name == "-a" || strings.HasPrefix(o.name, "--auth") || strings.Contains(o.name, "pass")) {
 		c.secrets = append(c.secrets, o.value)
 	}
@@ -359,7 +359,7 @@ func (c *scriptConverter) noteOther(o option, irrelevant string) {
 	case slices.Contains(strings.Fields(irrelevant), o.name):
 	case part != "":
 		c.targetParts[part] = o.value
-		c.note(o.name, Flag, "%s", cmp.Or(map[string]string{"password": "--target-password-file", "user": "--target-user"}[part], "--target"))
+		c.note(o.name, UseFlag, "%s", cmp.Or(map[string]string{"password": "--target-password-file", "user": "--target-user"}[part], "--target"))
 	case runFlags[o.name] != "":
 		c.useFlag(o, runFlags[o.name], o.value)
 	default:
@@ -371,7 +371,7 @@ func (c *scriptConverter) noteOther(o option, irrelevant string) {
 func (c *scriptConverter) parseCLI(args []string) (*benchmark, error) {
 	options, args := splitOptions(args, "-c -2 -3 --tls --insecure --no-auth-warning --raw --no-raw")
 	if len(args) == 0 || !c.isLoading {
-		return nil, fmt.Errorf("want a command that loads data, followed by a line of %s", Tools)
+		return nil, fmt.Errorf("want a command that loads data, followed by a line of %s", ToolNames)
 	}
 	b := &benchmark{requests: 1}
 	for _, o := range options {
@@ -379,7 +379,7 @@ func (c *scriptConverter) parseCLI(args []string) (*benchmark, error) {
 			b.requests = c.count(o)
 			continue
 		}
-		c.noteOther(o, "-c -2 -3 --no-auth-warning --raw --no-raw")
+		c.noteIgnoredOption(o, "-c -2 -3 --no-auth-warning --raw --no-raw")
 	}
 	quoted := make([]string, len(args))
 	for i, arg := range args {

@@ -20,14 +20,14 @@ import (
 	"headroom/workloads/text"
 )
 
-// Kind classifies a line that was not converted exactly.
-type Kind string
+// NoteKind classifies a line that was not converted exactly.
+type NoteKind string
 
 // The kinds of notes.
 const (
-	Dropped Kind = "not converted" // a workload has no equivalent setting
-	Close   Kind = "approximated"  // a workload has a similar setting, which differs in detail
-	Flag    Kind = "use"           // the setting corresponds to a flag of `run`
+	Dropped      NoteKind = "not converted" // a workload has no equivalent setting
+	Approximated NoteKind = "approximated"  // a workload has a similar setting, which differs in detail
+	UseFlag      NoteKind = "use"           // the setting corresponds to a flag of `run`
 )
 
 // Note describes how one line of the input was converted. Line is zero for a default of the other tool
@@ -35,7 +35,7 @@ const (
 type Note struct {
 	Line int
 	Key  string
-	Kind Kind
+	Kind NoteKind
 	Text string
 }
 
@@ -51,14 +51,14 @@ func (n Note) String() string {
 	return fmt.Sprintf("%s: %s: %s", at, n.Kind, n.Text)
 }
 
-// MaxFile limits the size of an input file in bytes. Real workloads have a few kilobytes.
-const MaxFile = 1 << 20
+// MaxFileSize limits the size of an input file in bytes. Real workloads have a few kilobytes.
+const MaxFileSize = 1 << 20
 
 // File converts a file in any common text encoding. It chooses the format by the file's extension: .properties for
 // YCSB, .yaml or .yml for asbench. Without one of these, it goes by the contents, as it does for a Script.
 func File(name string, b []byte) (*workloads.Workload, []Note, error) {
-	if len(b) > MaxFile {
-		return nil, nil, fmt.Errorf("%s: %d bytes, want at most %d", name, len(b), MaxFile)
+	if len(b) > MaxFileSize {
+		return nil, nil, fmt.Errorf("%s: %d bytes, want at most %d", name, len(b), MaxFileSize)
 	}
 	b, err := text.Decode(b)
 	if at := (*text.Error)(nil); errors.As(err, &at) {
@@ -78,9 +78,9 @@ func File(name string, b []byte) (*workloads.Workload, []Note, error) {
 	case ext == ".yaml" || ext == ".yml" || ext != ".properties" && stages:
 		w, notes, err = Asbench(name, b)
 	case ext == ".properties" || bytes.Contains(b, []byte("=")): // YCSB's own files have no extension: "workloads/workloada"
-		w, notes, err = Properties(name, b)
+		w, notes, err = YCSBProperties(name, b)
 	default:
-		return nil, nil, fmt.Errorf("%s: want a YCSB .properties file, an asbench .yaml file or a trace, or command lines of %s", name, Tools)
+		return nil, nil, fmt.Errorf("%s: want a YCSB .properties file, an asbench .yaml file or a trace, or command lines of %s", name, ToolNames)
 	}
 	slices.SortStableFunc(notes, func(a, b Note) int { return a.Line - b.Line })
 	if err != nil {
@@ -98,7 +98,7 @@ func baseWorkload(name string) (*workloads.Workload, error) {
 	if err != nil {
 		return nil, err
 	}
-	w.Mix = [workloads.Ops]float64{}
+	w.Mix = [workloads.NumOps]float64{}
 	w.Name = WorkloadName(name)
 	return w, nil
 }

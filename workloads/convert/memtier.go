@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// memtierIrrelevant lists the options that concern only the output, or describe what the generator always does.
-	memtierIrrelevant = `--hide-histogram --print-percentiles --print-all-runs --show-config -o --out-file --json-out-file
+	// memtierIgnoredOptions lists the options that concern only the output, or describe what the generator always does.
+	memtierIgnoredOptions = `--hide-histogram --print-percentiles --print-all-runs --show-config -o --out-file --json-out-file
 		--client-stats --hdr-file-prefix --command-stats-breakdown -D --debug --cluster-mode --distinct-client-seed --randomize
 		--reconnect-on-error`
 	memtierSwitches = `--hide-histogram --print-all-runs --show-config -D --debug --cluster-mode --distinct-client-seed
@@ -27,17 +27,17 @@ const (
 // memtier holds the options of memtier_benchmark.
 type memtier struct {
 	benchmark
-	c                   *scriptConverter
-	commands            []memtierCommand
-	threads, perThread  int64
-	requestsPerClient   int64 // zero for "allkeys"
-	ratePerClient       int64
-	keyMin, keyMax      int64
-	keyPrefix           string
-	keyPattern          string // SET:GET
-	zipfExponent        float64
-	sets, gets, getKeys int64
-	expiry              string // the placeholder for the TTL of a SET, or empty
+	c                         *scriptConverter
+	commands                  []memtierCommand
+	threads, clientsPerThread int64
+	requestsPerClient         int64 // zero for "allkeys"
+	ratePerClient             int64
+	keyMin, keyMax            int64
+	keyPrefix                 string
+	keyPattern                string // SET:GET
+	zipfExponent              float64
+	sets, gets, getKeys       int64
+	expiry                    string // the placeholder for the TTL of a SET, or empty
 }
 
 // memtierCommand is a --command with its ratio and key pattern.
@@ -50,7 +50,7 @@ type memtierCommand struct {
 func (c *scriptConverter) parseMemtier(args []string) (*benchmark, error) {
 	m := &memtier{
 		benchmark: benchmark{valueSize: workloads.FixedSize(32), pipeline: 1},
-		c:         c, threads: 4, perThread: 50, requestsPerClient: 10_000,
+		c:         c, threads: 4, clientsPerThread: 50, requestsPerClient: 10_000,
 		keyMax: 10_000_000, keyPrefix: "memtier-", keyPattern: "R:R", zipfExponent: 1, sets: 1, gets: 10,
 	}
 	options, rest := splitOptions(args, memtierSwitches)
@@ -65,10 +65,10 @@ func (c *scriptConverter) parseMemtier(args []string) (*benchmark, error) {
 	if m.keyMin > m.keyMax {
 		return nil, errors.New("--key-minimum exceeds --key-maximum")
 	}
-	m.clients = m.threads * m.perThread
+	m.clients = m.threads * m.clientsPerThread
 	m.rate = m.ratePerClient * m.clients
 	if m.rate > 0 && slices.Contains(args, "--cluster-mode") {
-		c.note("--rate-limiting", Close, "the rate applies to the whole cluster, and not to each of its servers")
+		c.note("--rate-limiting", Approximated, "the rate applies to the whole cluster, and not to each of its servers")
 	}
 	if m.duration == 0 {
 		m.requests = m.totalRequests()
@@ -90,15 +90,15 @@ func (m *memtier) totalRequests() int64 {
 	return min(perClient, workloads.MaxRecords+1) * m.clients
 }
 
-// maxClientsFactor bounds the threads, and the clients of each.
-const maxClientsFactor = 1 << 15
+// maxThreadsOrClients bounds the threads, and the clients of each.
+const maxThreadsOrClients = 1 << 15
 
 func (m *memtier) setOption(o option) (err error) {
 	switch c := m.c; o.name {
 	case "-t", "--threads":
-		m.threads = c.number(o, 1, maxClientsFactor)
+		m.threads = c.number(o, 1, maxThreadsOrClients)
 	case "-c", "--clients":
-		m.perThread = c.number(o, 1, maxClientsFactor)
+		m.clientsPerThread = c.number(o, 1, maxThreadsOrClients)
 	case "--pipeline":
 		m.pipeline = c.count(o)
 	case "--test-time":
@@ -115,7 +115,7 @@ func (m *memtier) setOption(o option) (err error) {
 		if strings.HasPrefix(o.value, "memcache") {
 			return errors.New("command templates need Redis or Valkey; for memcached, write a workload with get and put")
 		} else if o.value == "resp3" {
-			c.note(o.name, Close, "the generator speaks RESP 2")
+			c.note(o.name, Approximated, "the generator speaks RESP 2")
 		}
 	case "--key-minimum":
 		m.keyMin = c.number(o, 0, 1<<60)
@@ -169,19 +169,19 @@ func (m *memtier) setRequestOption(o option) error {
 		m.valueSize = c.size(o, "histogram("+o.value+")")
 	case "--data-size-pattern":
 		if o.value != "R" {
-			c.note(o.name, Close, "sizes are drawn at random, and do not depend on the key")
+			c.note(o.name, Approximated, "sizes are drawn at random, and do not depend on the key")
 		}
 	case "-R", "--random-data":
 		m.randomData = true
 	case "-s":
-		c.noteOther(option{"--server", o.value}, "")
+		c.noteIgnoredOption(option{"--server", o.value}, "")
 	case "-a", "--authenticate":
 		if user, password, ok := strings.Cut(o.value, ":"); ok {
 			c.targetParts["user"], o.value = user, password
 		}
-		c.noteOther(o, "")
+		c.noteIgnoredOption(o, "")
 	default:
-		c.noteOther(o, memtierIrrelevant)
+		c.noteIgnoredOption(o, memtierIgnoredOptions)
 	}
 	return nil
 }
@@ -275,13 +275,13 @@ func (m *memtier) keySpace(pattern string) (workloads.KeySpace, error) {
 		// The key range spans 6 standard deviations. The first three zones add up to the central 1, 2 and 4 of them.
 		k.Keys.Distribution = keys.Zoned
 		k.Keys.Zones = []keys.Zone{{Share: 38, Keys: 17}, {Share: 30, Keys: 16}, {Share: 27, Keys: 34}, {Share: 5, Keys: 33}}
-		m.c.note(key, Close, "four zones approximate the default Gaussian distribution")
+		m.c.note(key, Approximated, "four zones approximate the default Gaussian distribution")
 	case "P", "S":
 		k.Keys.Distribution = keys.Sequential
 		if m.clients > 1 && pattern == "S" {
-			m.c.note(key, Close, "all clients share one sequence of keys, instead of each going through all keys")
+			m.c.note(key, Approximated, "all clients share one sequence of keys, instead of each going through all keys")
 		} else if m.clients > 1 && m.c.isLoading && m.requests > 0 && m.requests < k.Count-1 {
-			m.c.note(key, Close, "the load writes the lowest keys, instead of the lowest of each client's range")
+			m.c.note(key, Approximated, "the load writes the lowest keys, instead of the lowest of each client's range")
 		}
 	default:
 		return k, fmt.Errorf("unknown key pattern %.20q: want R, Z, G, S or P", pattern)

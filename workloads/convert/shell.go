@@ -15,14 +15,14 @@ type commandLine struct {
 }
 
 var (
-	// typography undoes the changes that web pages and Windows make to a command line.
-	typography = strings.NewReplacer("\r\n", "\n", "\u00a0", " ", " \u2013-", " --", " \u2014", " --")
+	// typographyReplacer undoes the changes that web pages and Windows make to a command line.
+	typographyReplacer = strings.NewReplacer("\r\n", "\n", "\u00a0", " ", " \u2013-", " --", " \u2014", " --")
 	// continuationPattern matches a continued line with spaces after its backslash.
 	continuationPattern = regexp.MustCompile(`\\[ \t]+\n`)
 	// promptPattern matches a shell's prompt, such as "[root@db ~]# " or "> ".
 	promptPattern = regexp.MustCompile(`(?m)^(\[?[\w.-]+[@:][^\n]{0,60}?[$#%>]|(~ )?[$%>~]) `)
-	// blankPattern matches a value that the reader of a manual must fill in, such as <host>. It is not a redirection.
-	blankPattern = regexp.MustCompile(`^<[\w -]+>`)
+	// fillInPattern matches a value that the reader of a manual must fill in, such as <host>. It is not a redirection.
+	fillInPattern = regexp.MustCompile(`^<[\w -]+>`)
 )
 
 // splitScript splits a shell script into simple commands. It removes quotes and comments, and expands nothing. It
@@ -37,7 +37,7 @@ func splitScript(script string) (list []commandLine, err error) {
 		current, ignoring = commandLine{}, false
 	}
 	line := 1
-	script = continuationPattern.ReplaceAllString(typography.Replace(script), "\\\n")
+	script = continuationPattern.ReplaceAllString(typographyReplacer.Replace(script), "\\\n")
 	for s := promptPattern.ReplaceAllString(script, ""); s != "" && err == nil; {
 		before := s
 		switch {
@@ -80,8 +80,8 @@ func cutShellWord(s string) (word, rest string, err error) {
 	var quote byte
 	for ; s != "" && (quote != 0 || strings.IndexByte(" \t\n;&|>", s[0]) < 0); s = s[1:] {
 		switch c := s[0]; {
-		case quote == 0 && c == '<' && blankPattern.MatchString(s):
-			blank := blankPattern.FindString(s)
+		case quote == 0 && c == '<' && fillInPattern.MatchString(s):
+			blank := fillInPattern.FindString(s)
 			b.WriteString(blank)
 			s = s[len(blank)-1:]
 		case quote == 0 && (c == '"' || c == '\''):

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// valkeyIrrelevant lists the options that concern only the output or the tool's own threads and routing.
-	valkeyIrrelevant = `-q --csv --precision --threads -e`
-	valkeySwitches   = `-q --csv --cluster -e -l -I -x -3 --tls --insecure --enable-tracking --sequential --mptcp --fuzz`
+	// valkeyIgnoredOptions lists the options that concern only the output or the tool's own threads and routing.
+	valkeyIgnoredOptions = `-q --csv --precision --threads -e`
+	valkeySwitches       = `-q --csv --cluster -e -l -I -x -3 --tls --insecure --enable-tracking --sequential --mptcp --fuzz`
 	// valkeyDigits is the width of the numbers that replace __rand_int__.
 	valkeyDigits = 12
 )
@@ -114,7 +114,7 @@ func (v *valkeyBenchmark) setOption(o option) error {
 	case "-I", "-x", "--fuzz":
 		return fmt.Errorf("%s: the command line does not say which commands are sent", o.name)
 	default:
-		c.noteOther(o, valkeyIrrelevant)
+		c.noteIgnoredOption(o, valkeyIgnoredOptions)
 	}
 	return nil
 }
@@ -137,7 +137,7 @@ func (v *valkeyBenchmark) addTests() {
 		op.name = strings.ToUpper(test.name)
 		v.operations = append(v.operations, op)
 		if test.name == "ping_inline" {
-			v.c.note(op.name, Close, "it is sent like PING_MBULK")
+			v.c.note(op.name, Approximated, "it is sent like PING_MBULK")
 		}
 	}
 	for _, name := range unknown {

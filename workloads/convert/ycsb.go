@@ -31,8 +31,8 @@ type ycsbConverter struct {
 	err            error
 }
 
-// Properties converts a workload of YCSB (CoreWorkload) or go-ycsb. YCSB's defaults apply to missing properties.
-func Properties(name string, text []byte) (*workloads.Workload, []Note, error) {
+// YCSBProperties converts a workload of YCSB (CoreWorkload) or go-ycsb. YCSB's defaults apply to missing properties.
+func YCSBProperties(name string, text []byte) (*workloads.Workload, []Note, error) {
 	list, err := parseProperties(name, text)
 	if err != nil {
 		return nil, nil, err
@@ -78,7 +78,7 @@ func (y *ycsbConverter) addProperties(list []property) {
 		p := &list[i]
 		if lower := strings.ToLower(p.key); lower != p.key && slices.Contains(knownProperties, lower) {
 			y.props[lower] = *p
-			y.addNote(lower, Close, "taken as %s; YCSB itself ignores the name %s", lower, p.key)
+			y.addNote(lower, Approximated, "taken as %s; YCSB itself ignores the name %s", lower, p.key)
 			p.key = lower
 		} else if old, twice := y.props[p.key]; twice {
 			y.addNote(old.key, Dropped, "overridden by line %d", p.line)
@@ -87,14 +87,14 @@ func (y *ycsbConverter) addProperties(list []property) {
 	}
 }
 
-func (y *ycsbConverter) addNote(key string, kind Kind, format string, args ...any) {
+func (y *ycsbConverter) addNote(key string, kind NoteKind, format string, args ...any) {
 	y.notes = append(y.notes, Note{Line: y.props[key].line, Key: key, Kind: kind, Text: fmt.Sprintf(format, args...)})
 }
 
 // fail keeps the first error, with the line of its property.
 func (y *ycsbConverter) fail(key, format string, args ...any) {
 	if y.err == nil {
-		y.err = errors.New(text.Brief(fmt.Sprintf("%s:%d: %s: %s", y.file, y.props[key].line, key, fmt.Sprintf(format, args...))))
+		y.err = errors.New(text.ShortenQuotes(fmt.Sprintf("%s:%d: %s: %s", y.file, y.props[key].line, key, fmt.Sprintf(format, args...))))
 	}
 }
 
@@ -145,7 +145,7 @@ func (y *ycsbConverter) readCount(key string, standard, least int64) int64 {
 func (y *ycsbConverter) readBool(key string, standard bool) bool {
 	v := y.value(key, strconv.FormatBool(standard))
 	if !strings.EqualFold(v, "true") && !strings.EqualFold(v, "false") {
-		y.addNote(key, Close, "YCSB takes %.40q for false", v)
+		y.addNote(key, Approximated, "YCSB takes %.40q for false", v)
 	}
 	return strings.EqualFold(v, "true")
 }
@@ -164,12 +164,12 @@ func (y *ycsbConverter) convertRecords(w *workloads.Workload) {
 	}
 	w.Records = part
 	if y.has("insertstart") && start > 0 {
-		y.addNote("insertstart", Close,
+		y.addNote("insertstart", Approximated,
 			"the %d records from %d on are those from 0 on here; --shard I/N divides records among several generators",
 			w.Records, start)
 	}
 	if y.has("insertcount") && part != all {
-		y.addNote("insertcount", Close, "%d of the %d records of recordcount, which are loaded and used here", part, all)
+		y.addNote("insertcount", Approximated, "%d of the %d records of recordcount, which are loaded and used here", part, all)
 	}
 }
 
@@ -196,7 +196,7 @@ func (y *ycsbConverter) convertMix(w *workloads.Workload) {
 		w.Mix[op] = math.Round(w.Mix[op]/max(sum, 1e-9)*1e10) / 1e8
 	}
 	if w.Mix[workloads.ReadModifyWrite] > 0 {
-		y.addNote("readmodifywriteproportion", Close, "timed as one operation; YCSB also counts its two parts under READ and UPDATE")
+		y.addNote("readmodifywriteproportion", Approximated, "timed as one operation; YCSB also counts its two parts under READ and UPDATE")
 	}
 }
 
@@ -211,7 +211,7 @@ func (y *ycsbConverter) convertKeys(w *workloads.Workload) {
 		w.Keys.Distribution = d
 		w.Keys.HotFraction = y.readNumber("hotspotdatafraction", 0.2)
 		w.Keys.HotShare = y.readNumber("hotspotopnfraction", 0.8)
-		y.addNote("requestdistribution", Close, "the hot keys are spread over the key space instead of being the first keys")
+		y.addNote("requestdistribution", Approximated, "the hot keys are spread over the key space instead of being the first keys")
 	case "exponential":
 		w.Keys.Distribution = d
 		w.Keys.Percentile = y.readNumber("exponential.percentile", 95)
@@ -220,7 +220,7 @@ func (y *ycsbConverter) convertKeys(w *workloads.Workload) {
 		y.fail("requestdistribution", "%q is none of uniform, zipfian, latest, hotspot, sequential, exponential", d)
 	}
 	if w.Keys.Distribution == "latest" {
-		y.addNote("requestdistribution", Close,
+		y.addNote("requestdistribution", Approximated,
 			"YCSB approximates the zipfian of latest (its third rank is 17 %% too hot); here it is exact")
 	}
 }
@@ -246,7 +246,7 @@ func (y *ycsbConverter) convertSizes(w *workloads.Workload) {
 		w.ValueSize = workloads.Size{Kind: d, Min: units.Bytes(max(least, 1)), Max: units.Bytes(length)}
 	default:
 		w.ValueSize = recordSizeDistribution(int(fields), least, length, d == "zipfian")
-		y.addNote("fieldlengthdistribution", Close,
+		y.addNote("fieldlengthdistribution", Approximated,
 			"the %d fields of a record have equal lengths; the distribution of their total is a histogram with a mean of %.0f bytes",
 			fields, w.ValueSize.Mean())
 	}
@@ -259,12 +259,12 @@ func (y *ycsbConverter) convertFields(w *workloads.Workload) {
 	writeAll := y.readBool("writeallfields", false)
 	if n > workloads.MaxFields || int64(w.ValueSize.Max) < n ||
 		int64(w.ValueSize.Max)+n*workloads.FieldOverhead > workloads.MaxValueSize {
-		y.addNote("fieldcount", Close, "a hash cannot hold these %d fields, so they are one value of %v that is read and written whole",
+		y.addNote("fieldcount", Approximated, "a hash cannot hold these %d fields, so they are one value of %v that is read and written whole",
 			n, w.ValueSize)
 		return
 	}
 	w.Fields = int(n)
-	y.addNote("fieldcount", Flag,
+	y.addNote("fieldcount", UseFlag,
 		"--set fields=0 for plain values, which memcached needs; the %d fields are a hash in Redis and bins in Headroom and Aerospike", n)
 	if !readAll {
 		w.Mix[workloads.Get], w.Mix[workloads.GetField] = 0, w.Mix[workloads.Get]
@@ -273,10 +273,10 @@ func (y *ycsbConverter) convertFields(w *workloads.Workload) {
 		w.Mix[workloads.Update], w.Mix[workloads.Put] = 0, w.Mix[workloads.Update]
 	}
 	if !readAll && w.Mix[workloads.ReadModifyWrite]+w.Mix[workloads.Scan] > 0 {
-		y.addNote("readallfields", Close, "scans and read-modify-writes read all fields")
+		y.addNote("readallfields", Approximated, "scans and read-modify-writes read all fields")
 	}
 	if writeAll && n > 1 && w.Mix[workloads.ReadModifyWrite] > 0 {
-		y.addNote("writeallfields", Close, "a read-modify-write writes one field")
+		y.addNote("writeallfields", Approximated, "a read-modify-write writes one field")
 	}
 }
 
@@ -313,7 +313,7 @@ func recordSizeDistribution(fields int, least, most int64, zipfian bool) workloa
 		}
 		size.Max = units.Bytes(max(1, math.Round(sum/float64(perBar))))
 		if len(size.Bars) == 0 || size.Bars[len(size.Bars)-1].Size != size.Max {
-			size.Bars = append(size.Bars, workloads.Bar{Size: size.Max})
+			size.Bars = append(size.Bars, workloads.SizeBucket{Size: size.Max})
 		}
 		size.Bars[len(size.Bars)-1].Weight++
 	}
@@ -332,7 +332,7 @@ func (y *ycsbConverter) convertScans(w *workloads.Workload) {
 		y.fail("scanlengthdistribution", "%.40q cannot be converted: scan lengths are uniform from 1", d)
 	}
 	w.ScanLength = int(most)
-	y.addNote("scanproportion", Close, "a scan reads records in the target's own order, not by key")
+	y.addNote("scanproportion", Approximated, "a scan reads records in the target's own order, not by key")
 }
 
 // noteRunFlags adds notes for the properties that correspond to flags of a run.
@@ -341,22 +341,22 @@ func (y *ycsbConverter) noteRunFlags() {
 	target := y.readNumber("target", 0)
 	seconds := y.readCount("maxexecutiontime", 0, 0)
 	if target > 0 {
-		y.addNote("target", Flag, "--rate %s/s: unlike in YCSB, requests then do not wait for earlier responses",
+		y.addNote("target", UseFlag, "--rate %s/s: unlike in YCSB, requests then do not wait for earlier responses",
 			strconv.FormatFloat(target, 'f', -1, 64))
 	}
 	if y.has("threadcount") {
-		y.addNote("threadcount", Flag, "--connections %d for the same closed loop, instead of --rate", threads)
+		y.addNote("threadcount", UseFlag, "--connections %d for the same closed loop, instead of --rate", threads)
 	}
 	if seconds > 0 {
-		y.addNote("maxexecutiontime", Flag, "--duration %ds", seconds)
+		y.addNote("maxexecutiontime", UseFlag, "--duration %ds", seconds)
 	}
 	if s := y.readCount("warmuptime", 0, 0); s > 0 {
-		y.addNote("warmuptime", Flag, "--warmup %ds", s)
+		y.addNote("warmuptime", UseFlag, "--warmup %ds", s)
 	}
 	switch n := y.readCount("operationcount", 0, 0); {
 	case !y.has("operationcount"):
 	case n > 0 && target > 0 && seconds == 0:
-		y.addNote("operationcount", Flag, "--duration %.0fs: the time that %d operations take at that rate",
+		y.addNote("operationcount", UseFlag, "--duration %.0fs: the time that %d operations take at that rate",
 			math.Ceil(float64(n)/target), n)
 	default:
 		y.addNote("operationcount", Dropped, "a run is limited by --duration, not by a count")
@@ -389,7 +389,7 @@ func unsupportedReason(key string) string {
 	case key == "dotransactions":
 		return "a run loads, then measures"
 	}
-	if n := strict.Nearest(key, knownProperties); n != "" {
+	if n := strict.NearestName(key, knownProperties); n != "" {
 		return fmt.Sprintf("not a YCSB property: did you mean %q?", n)
 	}
 	return "unknown property of YCSB's CoreWorkload"

@@ -30,9 +30,9 @@ func Percent(share float64) string {
 	}
 }
 
-// Odds formats a probability, such as "97%". It rounds down, and never reports certainty, because
+// Probability formats a probability, such as "97%". It rounds down, and never reports certainty, because
 // Monte Carlo samples cannot prove it.
-func Odds(p float64) string {
+func Probability(p float64) string {
 	const roundingError = 1e-9
 	switch {
 	case p < 0.01:
@@ -105,8 +105,8 @@ func Number(v float64) string {
 	return Thousands(v)
 }
 
-// Amount formats a count, in millions or billions if it is that large: "1.5 million".
-func Amount(v float64) string {
+// LargeCount formats a count, in millions or billions if it is that large: "1.5 million".
+func LargeCount(v float64) string {
 	switch {
 	case v >= 1e12 || v < 1e6:
 		return Thousands(v)

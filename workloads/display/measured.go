@@ -12,9 +12,9 @@ import (
 // The functions of this file format measurements. Unlike predictions, they keep trailing zeros, so
 // that a column has the same number of digits throughout.
 
-// Missing is printed in place of a value that was not measured. It is text rather than a dash, so
+// NotRecorded is printed in place of a value that was not measured. It is text rather than a dash, so
 // that screen readers announce it.
-const Missing = "not recorded"
+const NotRecorded = "not recorded"
 
 // Count formats n with a comma between thousands: 1,234,567.
 func Count(n int64) string {
@@ -31,11 +31,11 @@ func Count(n int64) string {
 
 // Micros formats a duration given in microseconds with three significant
 // digits: 0 µs, 312 µs, 1.42 ms, 2.30 s, 4 min 05 s. A value that is not
-// finite or is negative formats as Missing.
+// finite or is negative formats as NotRecorded.
 func Micros(us float64) string {
 	switch {
 	case !numeric.IsFinite(us) || us < 0:
-		return Missing
+		return NotRecorded
 	case us < 999.5:
 		return formatThreeDigits(us) + " µs"
 	case us < 999.5e3:
@@ -69,7 +69,7 @@ func MeasuredBytes(v float64) string {
 // MeasuredPercent formats a share between 0 and 1 with at most two decimals.
 func MeasuredPercent(share float64) string {
 	if !numeric.IsFinite(share) {
-		return Missing
+		return NotRecorded
 	}
 	return trimZeros(strconv.FormatFloat(share*100, 'f', 2, 64)) + "%"
 }
@@ -81,7 +81,7 @@ func PercentileName(p float64) string {
 
 func formatScaled(v, base float64, units []string) string {
 	if !numeric.IsFinite(v) {
-		return Missing
+		return NotRecorded
 	}
 	sign := ""
 	if v < 0 {
@@ -120,9 +120,9 @@ func trimZeros(s string) string {
 	return strings.TrimRight(strings.TrimRight(s, "0"), ".")
 }
 
-// Between formats an interval, or one number where both ends print alike. A
+// Interval formats an interval, or one number where both ends print alike. A
 // unit that both ends share is printed once.
-func Between(lo, hi float64, f func(float64) string) string {
+func Interval(lo, hi float64, f func(float64) string) string {
 	a, b := f(lo), f(hi)
 	if a == b {
 		return a
@@ -134,8 +134,8 @@ func Between(lo, hi float64, f func(float64) string) string {
 	return a + " to " + b
 }
 
-// Times formats a factor, with a decimal only below 10: 1.3 times, 229 times.
-func Times(v float64) string {
+// Factor formats a factor, with a decimal only below 10: 1.3 times, 229 times.
+func Factor(v float64) string {
 	if v >= 10 {
 		return Count(int64(math.Round(v))) + " times"
 	}

@@ -17,8 +17,8 @@ func Printable(text string) string {
 	}, text)
 }
 
-// Shell quotes the arguments of a command for a POSIX shell.
-func Shell(words ...string) string {
+// ShellQuote quotes the arguments of a command for a POSIX shell.
+func ShellQuote(words ...string) string {
 	out := make([]string, len(words))
 	for i, w := range words {
 		if w != "" && strings.Trim(w, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_@%+=:,./-") == "" {

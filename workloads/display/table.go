@@ -10,20 +10,20 @@ import (
 )
 
 const (
-	// Width is the number of terminal columns that sentences and tables stay within.
-	Width = 100
+	// TerminalWidth is the number of terminal columns that sentences and tables stay within.
+	TerminalWidth = 100
 	// Cells up to minWrapWidth columns wide are not wrapped, nor are headers up to minHeaderWrapWidth.
 	minWrapWidth, minHeaderWrapWidth = 21, 10
 	columnGap                        = 2 // the spaces between two columns
 )
 
-// Table is a table for a terminal. To stay within Width, it wraps the headers, then the longest
+// Table is a table for a terminal. To stay within TerminalWidth, it wraps the headers, then the longest
 // cells, and then continues with the remaining columns in another table below. It never breaks a
 // word. The zero value is an empty table.
 type Table struct {
-	// Right lists the columns that are aligned to the right, counted from 0. Columns of numbers
+	// RightAligned lists the columns that are aligned to the right, counted from 0. Columns of numbers
 	// are aligned so anyway.
-	Right []int
+	RightAligned []int
 
 	header table.Row
 	rows   []table.Row
@@ -49,7 +49,7 @@ func (t *Table) Render() string {
 	var parts []string
 	for len(columns) > 0 {
 		n := len(columns)
-		for n > 2 && totalWidth(columns[:n], func(c column) int { return c.minWidth }) > Width {
+		for n > 2 && totalWidth(columns[:n], func(c column) int { return c.minWidth }) > TerminalWidth {
 			n--
 		}
 		parts = append(parts, t.render(fitColumns(columns[:n])))
@@ -90,11 +90,11 @@ func totalWidth(columns []column, width func(column) int) int {
 	return sum
 }
 
-// fitColumns returns a copy of the columns, narrowed until they fit into Width or cannot be narrowed.
+// fitColumns returns a copy of the columns, narrowed until they fit into TerminalWidth or cannot be narrowed.
 func fitColumns(columns []column) []column {
 	columns = slices.Clone(columns)
 	for _, floor := range []func(column) int{func(c column) int { return c.cellWidth }, func(c column) int { return c.minWidth }} {
-		for totalWidth(columns, func(c column) int { return c.width }) > Width {
+		for totalWidth(columns, func(c column) int { return c.width }) > TerminalWidth {
 			slack := func(c column) int { return c.width - floor(c) }
 			loosest := slices.MaxFunc(columns, func(a, b column) int { return slack(a) - slack(b) })
 			if slack(loosest) <= 0 {
@@ -113,7 +113,7 @@ func (t *Table) render(columns []column) string {
 	w.SuppressTrailingSpaces()
 	var aligned []table.ColumnConfig
 	for i, c := range columns {
-		if slices.Contains(t.Right, c.index) {
+		if slices.Contains(t.RightAligned, c.index) {
 			aligned = append(aligned, table.ColumnConfig{Number: i + 1, Align: text.AlignRight, AlignHeader: text.AlignRight})
 		}
 	}

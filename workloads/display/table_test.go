@@ -26,14 +26,14 @@ func TestATableStaysWithinTheWidthAndKeepsEveryWord(t *testing.T) {
 			return cells
 		}
 		columns := 1 + r.IntN(16)
-		tab := Table{Right: []int{1}}
+		tab := Table{RightAligned: []int{1}}
 		tab.AppendHeader(row(columns))
 		for range r.IntN(4) {
 			tab.AppendRow(row(1 + r.IntN(columns)))
 		}
 		got := tab.Render()
 		for line := range strings.SplitSeq(got, "\n") {
-			if n := utf8.RuneCountInString(line); n > Width {
+			if n := utf8.RuneCountInString(line); n > TerminalWidth {
 				t.Fatalf("seed %d: a line has %d columns:\n%s", seed, n, got)
 			}
 		}
@@ -57,7 +57,7 @@ func TestATableThatFitsIsNotWrapped(t *testing.T) {
 
 func TestAWrappedCellKeepsItsIndentation(t *testing.T) {
 	var tab Table
-	tab.AppendRow(table.Row{"  " + strings.Repeat("word ", 7) + "end", strings.Repeat("x", Width-42)})
+	tab.AppendRow(table.Row{"  " + strings.Repeat("word ", 7) + "end", strings.Repeat("x", TerminalWidth-42)})
 	for line := range strings.Lines(tab.Render()) {
 		if !strings.HasPrefix(line, "   ") {
 			t.Errorf("the line %q is not indented", line)

@@ -10,10 +10,10 @@ import (
 
 // Exit codes of all programs. Scripts rely on them.
 const (
-	Done   = 0
-	Failed = 1
-	Wrong  = 2 // the command line or an input is invalid
-	Missed = 3 // a stated target was not met
+	Done         = 0
+	Failed       = 1
+	BadUsage     = 2 // the command line or an input is invalid
+	TargetMissed = 3 // a stated target was not met
 )
 
 // codedError is an error that has its own exit code.
@@ -31,16 +31,16 @@ func Usage(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &codedError{Wrong, err}
+	return &codedError{BadUsage, err}
 }
 
 // Usagef returns an error for wrong usage of the program.
 func Usagef(format string, args ...any) error { return Usage(fmt.Errorf(format, args...)) }
 
-// Missedf returns the error for a command that ran but missed its target. An empty message is reported by the exit
+// TargetMissedf returns the error for a command that ran but missed its target. An empty message is reported by the exit
 // code alone.
-func Missedf(format string, args ...any) error {
-	return &codedError{Missed, fmt.Errorf(format, args...)}
+func TargetMissedf(format string, args ...any) error {
+	return &codedError{TargetMissed, fmt.Errorf(format, args...)}
 }
 
 // Code returns the exit code that err ends a program with.

@@ -18,17 +18,17 @@ func Equal[T comparable](t testing.TB, name string, got, want T) {
 	}
 }
 
-// Deep compares two values recursively. Floating-point numbers may differ by rounding errors, and an
+// DeepEqual compares two values recursively. Floating-point numbers may differ by rounding errors, and an
 // empty slice or map equals nil.
-func Deep(t testing.TB, name string, got, want any) {
+func DeepEqual(t testing.TB, name string, got, want any) {
 	t.Helper()
 	if d := cmp.Diff(want, got, cmpopts.EquateApprox(1e-9, 1e-12), cmpopts.EquateEmpty()); d != "" {
 		t.Errorf("%s (-want +got):\n%s", name, d)
 	}
 }
 
-// Digits compares two values as they print with six significant digits.
-func Digits(t testing.TB, name string, got, want any) {
+// EqualSixDigits compares two values as they print with six significant digits.
+func EqualSixDigits(t testing.TB, name string, got, want any) {
 	t.Helper()
 	if g, w := fmt.Sprintf("%.6g", got), fmt.Sprintf("%.6g", want); g != w {
 		t.Errorf("%s = %s, want %s", name, g, w)

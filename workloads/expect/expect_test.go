@@ -20,11 +20,11 @@ func TestOnlyDifferencesAreErrors(t *testing.T) {
 	}{
 		{func(t testing.TB) { Equal(t, "", 3, 3) }, 0},
 		{func(t testing.TB) { Equal(t, "", 3, 4) }, 1},
-		{func(t testing.TB) { Deep(t, "", []float64{1 + 1e-12}, []float64{1}) }, 0},
-		{func(t testing.TB) { Deep(t, "", []float64{1 + 1e-6}, []float64{1}) }, 1},
-		{func(t testing.TB) { Deep(t, "", math.NaN(), 1.0) }, 1},
-		{func(t testing.TB) { Digits(t, "", 1.2345671, 1.2345674) }, 0},
-		{func(t testing.TB) { Digits(t, "", 1.23456, 1.23457) }, 1},
+		{func(t testing.TB) { DeepEqual(t, "", []float64{1 + 1e-12}, []float64{1}) }, 0},
+		{func(t testing.TB) { DeepEqual(t, "", []float64{1 + 1e-6}, []float64{1}) }, 1},
+		{func(t testing.TB) { DeepEqual(t, "", math.NaN(), 1.0) }, 1},
+		{func(t testing.TB) { EqualSixDigits(t, "", 1.2345671, 1.2345674) }, 0},
+		{func(t testing.TB) { EqualSixDigits(t, "", 1.23456, 1.23457) }, 1},
 	} {
 		r := &recorder{TB: t}
 		if c.check(r); r.errors != c.errors {

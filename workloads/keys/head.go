@@ -5,10 +5,10 @@ import (
 	"slices"
 )
 
-// Head describes the most popular keys of a distribution, and the share of the draws that they should receive. The
+// PopularKeys describes the most popular keys of a distribution, and the share of the draws that they should receive. The
 // share is computed analytically, not by sampling, so that the load actually sent can be checked against it. A Head is
 // safe for concurrent use.
-type Head struct {
+type PopularKeys struct {
 	// Name describes the keys, such as "the hot keys".
 	Name string
 	// Contains reports whether key is in the head when there are n records.
@@ -17,13 +17,13 @@ type Head struct {
 	Share func(n uint64) float64
 }
 
-// minYCSBRecords is the minimum number of records for which ycsb-zipfian has a Head. With fewer, hash collisions add
+// minYCSBRecords is the minimum number of records for which ycsb-zipfian has a PopularKeys. With fewer, hash collisions add
 // noticeably to the share of the hottest key.
 const minYCSBRecords = 1000
 
-// NewHead returns the head of a valid Spec, or nil if the distribution has none.
-func NewHead(s Spec) *Head {
-	mix := NewScramble(s.Records, s.Seed)
+// NewPopularKeys returns the head of a valid Spec, or nil if the distribution has none.
+func NewPopularKeys(s Spec) *PopularKeys {
+	mix := NewPermutation(s.Records, s.Seed)
 	top := max(1, s.Records/100)
 	ranked := func(top uint64) func(key, _ uint64) bool {
 		return func(key, _ uint64) bool { return key < s.Records && mix.Unmap(key) < top }
@@ -34,35 +34,35 @@ func NewHead(s Spec) *Head {
 	switch s.Distribution {
 	case Uniform:
 		half := max(1, s.Records/2)
-		return &Head{"the first half of the keys", below(half), func(n uint64) float64 { return float64(half) / float64(n) }}
+		return &PopularKeys{"the first half of the keys", below(half), func(n uint64) float64 { return float64(half) / float64(n) }}
 	case Zipfian:
-		return &Head{"the hottest 1 % of the keys", ranked(top), fixed(harmonicSum(top, s.Exponent) / harmonicSum(s.Records, s.Exponent))}
+		return &PopularKeys{"the hottest 1 % of the keys", ranked(top), fixed(harmonicSum(top, s.Exponent) / harmonicSum(s.Records, s.Exponent))}
 	case YCSBZipfian:
 		if s.Records >= minYCSBRecords {
-			return &Head{"the hottest key", func(key, n uint64) bool { return key == FNV64(0)%n },
+			return &PopularKeys{"the hottest key", func(key, n uint64) bool { return key == FNV64(0)%n },
 				func(n uint64) float64 { return 1/ycsbZeta + 1/float64(n) }}
 		}
 	case Latest:
 		weight := harmonicSum(top, s.Exponent)
-		return &Head{"the newest 1 % of the keys", newest, func(n uint64) float64 { return weight / harmonicSum(n, s.Exponent) }}
+		return &PopularKeys{"the newest 1 % of the keys", newest, func(n uint64) float64 { return weight / harmonicSum(n, s.Exponent) }}
 	case Exponential:
 		gamma := s.gamma()
-		return &Head{"the newest 1 % of the keys", newest,
+		return &PopularKeys{"the newest 1 % of the keys", newest,
 			func(n uint64) float64 { return math.Expm1(-gamma*float64(top)) / math.Expm1(-gamma*float64(n)) }}
 	case Hotspot:
 		if hot := s.numHotKeys(); hot < s.Records {
-			return &Head{"the hot keys", ranked(hot), fixed(s.HotShare)}
+			return &PopularKeys{"the hot keys", ranked(hot), fixed(s.HotShare)}
 		}
 	case Zoned:
 		z := newZonedChooser(s.Zones, s.Records)
-		return &Head{"the first zone", below(z.zoneEnds[0]), fixed(z.cumulativeShares[0])}
+		return &PopularKeys{"the first zone", below(z.zoneEnds[0]), fixed(z.cumulativeShares[0])}
 	case HotPartition, HotNode:
 		isHot := func(key, _ uint64) bool {
-			_, ok := slices.BinarySearch(s.Hot, key)
+			_, ok := slices.BinarySearch(s.HotKeys, key)
 			return ok
 		}
-		share := func(n uint64) float64 { return s.HotShare + (1-s.HotShare)*float64(len(s.Hot))/float64(n) }
-		return &Head{"the hot keys", isHot, share}
+		share := func(n uint64) float64 { return s.HotShare + (1-s.HotShare)*float64(len(s.HotKeys))/float64(n) }
+		return &PopularKeys{"the hot keys", isHot, share}
 	}
 	return nil
 }

@@ -10,8 +10,8 @@ func TestHeadReceivesItsShareOfTheDraws(t *testing.T) {
 	const records, draws = 5000, 40_000
 	for _, distribution := range Distributions {
 		s := Spec{Distribution: distribution, Exponent: 0.99, HotFraction: 0.01, HotShare: 0.9, Percentile: 95, Fraction: 0.1,
-			Zones: []Zone{{60, 10}, {40, 90}}, Hot: []uint64{3, 77, 900}, Records: records, Seed: 5}
-		head := NewHead(s)
+			Zones: []Zone{{60, 10}, {40, 90}}, HotKeys: []uint64{3, 77, 900}, Records: records, Seed: 5}
+		head := NewPopularKeys(s)
 		if (head == nil) != (distribution == Sequential) {
 			t.Fatalf("%s: head %v", distribution, head)
 		}

@@ -4,7 +4,7 @@
 //
 // A Chooser draws from [0, n), where n is the number of acknowledged records, so a workload
 // never requests a record that was not written. Exact Zipfian and hotspot keys are spread by a
-// bijection (Scramble), so each rank maps to exactly one key and the hot keys can be listed.
+// bijection (Permutation), so each rank maps to exactly one key and the hot keys can be listed.
 //
 // Start reading at Chooser.
 package keys
@@ -57,25 +57,25 @@ type Spec struct {
 	// Exponent applies to zipfian and latest, and must be positive. ycsb-zipfian supports only 0.99.
 	Exponent float64
 	// HotFraction of the keys get HotShare of the draws (hotspot), both in (0, 1). HotShare is also the
-	// share of the draws that the keys in Hot get.
+	// share of the draws that the keys in HotKeys get.
 	HotFraction, HotShare float64
 	// Percentile percent of the draws fall on the newest Fraction of the keys
 	// (exponential).
 	Percentile, Fraction float64
 	// Zones applies to the zoned distribution. The shares of the draws and of the keys each sum to 100.
 	Zones []Zone
-	// Hot lists the keys of the hot partitions or node in ascending order; see HotKeys.
-	Hot []uint64
+	// HotKeys lists the keys of the hot partitions or node in ascending order; see HotKeys.
+	HotKeys []uint64
 	// Records is the number of records after the load phase. Zipfian, hotspot and zoned draw from these
 	// and not from later inserts, so that the hot keys stay the same.
 	Records uint64
 	// Seed picks which keys are hot.
 	Seed uint64
-	// Lane is this chooser's index among Lanes workers (sequential). Zero Lanes means one.
-	Lane, Lanes int
+	// Worker is this chooser's index among NumWorkers workers (sequential). Zero NumWorkers means one.
+	Worker, NumWorkers int
 }
 
-// Validate returns the error that New would return, except that it does not check Hot.
+// Validate returns the error that New would return, except that it does not check HotKeys.
 func (s *Spec) Validate() error {
 	share := func(name string, v float64) error {
 		if !(v > 0 && v < 1) {
@@ -143,27 +143,27 @@ func New(s Spec) (Chooser, error) {
 	}
 	switch s.Distribution {
 	case Zipfian:
-		return &zipfianChooser{zipf: NewZipf(s.Records, s.Exponent), scramble: NewScramble(s.Records, s.Seed)}, nil
+		return &zipfianChooser{zipf: NewZipf(s.Records, s.Exponent), scramble: NewPermutation(s.Records, s.Seed)}, nil
 	case YCSBZipfian:
 		return &ycsbChooser{zipf: newGrayZipf(ycsbItems, ycsbTheta, ycsbZeta)}, nil
 	case Latest:
 		return &latestChooser{zipf: NewZipf(s.Records, s.Exponent)}, nil
 	case Hotspot:
 		return &hotspotChooser{
-			numHot: s.numHotKeys(), numKeys: s.Records, hotShare: s.HotShare, scramble: NewScramble(s.Records, s.Seed),
+			numHot: s.numHotKeys(), numKeys: s.Records, hotShare: s.HotShare, scramble: NewPermutation(s.Records, s.Seed),
 		}, nil
 	case Exponential:
 		return &exponentialChooser{gamma: s.gamma()}, nil
 	case Zoned:
 		return newZonedChooser(s.Zones, s.Records), nil
 	case Sequential:
-		return &sequentialChooser{next: uint64(s.Lane), stride: uint64(max(s.Lanes, 1))}, nil
+		return &sequentialChooser{next: uint64(s.Worker), stride: uint64(max(s.NumWorkers, 1))}, nil
 	case HotPartition, HotNode:
-		if len(s.Hot) == 0 {
+		if len(s.HotKeys) == 0 {
 			return nil, fmt.Errorf("keys: %s: none of the %d records is in the hot partitions or on the hot node",
 				s.Distribution, s.Records)
 		}
-		return &hotListChooser{hotKeys: s.Hot, hotShare: s.HotShare}, nil
+		return &hotListChooser{hotKeys: s.HotKeys, hotShare: s.HotShare}, nil
 	}
 	return uniformChooser{}, nil
 }
@@ -184,7 +184,7 @@ func (uniformChooser) Next(r *rand.Rand, n uint64) uint64 { return r.Uint64N(n) 
 
 type zipfianChooser struct {
 	zipf     Zipf
-	scramble Scramble
+	scramble Permutation
 }
 
 func (z *zipfianChooser) Next(r *rand.Rand, n uint64) uint64 {
@@ -203,7 +203,7 @@ func (l *latestChooser) Next(r *rand.Rand, n uint64) uint64 {
 type hotspotChooser struct {
 	numHot, numKeys uint64
 	hotShare        float64
-	scramble        Scramble
+	scramble        Permutation
 }
 
 func (h *hotspotChooser) Next(r *rand.Rand, n uint64) uint64 {

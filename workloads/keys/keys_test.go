@@ -56,7 +56,7 @@ func TestEachChooserMatchesItsDistribution(t *testing.T) {
 	for _, name := range []string{Uniform, Zipfian, Latest, Hotspot, Exponential, Zoned, HotPartition, HotNode} {
 		pmf[name] = make([]float64, n)
 	}
-	mix := NewScramble(n, 5)
+	mix := NewPermutation(n, 5)
 	gamma := -math.Log(0.05) / (n * 0.5)
 	zones := []Zone{{60, 10}, {30, 20}, {10, 70}}
 	var hot []uint64
@@ -87,7 +87,7 @@ func TestEachChooserMatchesItsDistribution(t *testing.T) {
 	}
 	for name, want := range pmf {
 		c, err := New(Spec{Distribution: name, Exponent: 0.99, HotFraction: 0.2, HotShare: 0.8, Percentile: 95, Fraction: 0.5,
-			Zones: zones, Hot: hot, Records: n, Seed: 5})
+			Zones: zones, HotKeys: hot, Records: n, Seed: 5})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -114,7 +114,7 @@ func TestSequentialLanesVisitEveryKeyOnceARound(t *testing.T) {
 	const n, lanes = 12, 3
 	seen := make([]int, n)
 	for lane := range lanes {
-		c, err := New(Spec{Distribution: Sequential, Records: n, Lane: lane, Lanes: lanes})
+		c, err := New(Spec{Distribution: Sequential, Records: n, Worker: lane, NumWorkers: lanes})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -133,7 +133,7 @@ func TestChoosersStayBelowThePopulation(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for _, name := range Distributions {
 		c, err := New(Spec{Distribution: name, Exponent: 0.99, HotFraction: 0.2, HotShare: 0.8, Percentile: 95, Fraction: 0.5,
-			Zones: []Zone{{50, 50}, {50, 50}}, Hot: []uint64{5, 90, 99}, Records: 100})
+			Zones: []Zone{{50, 50}, {50, 50}}, HotKeys: []uint64{5, 90, 99}, Records: 100})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -159,7 +159,7 @@ func TestHotKeysAreThoseOfThePlace(t *testing.T) {
 
 func TestScrambleIsABijection(t *testing.T) {
 	for _, n := range []uint64{1, 2, 3, 5, 16, 17, 1000, 4097} {
-		s := NewScramble(n, n)
+		s := NewPermutation(n, n)
 		seen := make([]bool, n)
 		for k := range n {
 			m := s.Map(k)
@@ -169,7 +169,7 @@ func TestScrambleIsABijection(t *testing.T) {
 			seen[m] = true
 		}
 	}
-	big := NewScramble(1<<40+1, 3)
+	big := NewPermutation(1<<40+1, 3)
 	if big.Map(1) == big.Map(2) {
 		t.Error("two keys of a large domain collide")
 	}

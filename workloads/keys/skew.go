@@ -9,9 +9,9 @@ import (
 // records, and the second measures them. A single pass would mistake some records of a uniform distribution for hot.
 const skewSamplesPerRecord = 50
 
-// Skew measures how uneven a Chooser is. It returns the shares of the draws that hit the hottest record, the hottest
+// MeasureSkew measures how uneven a Chooser is. It returns the shares of the draws that hit the hottest record, the hottest
 // 1 % and the hottest 20 % of n records. It draws 100n numbers, which takes a second for 100,000 records.
-func Skew(c Chooser, n uint64, r *rand.Rand) (hottest, hundredth, fifth float64) {
+func MeasureSkew(c Chooser, n uint64, r *rand.Rand) (hottest, hundredth, fifth float64) {
 	counts := make([]uint32, n)
 	draw := func() {
 		for range skewSamplesPerRecord * n {

@@ -7,18 +7,18 @@ import (
 	"headroom/workloads/numeric"
 )
 
-// Scramble is a bijection on [0, size) that looks random: a four-round Feistel network over the next
+// Permutation is a bijection on [0, size) that looks random: a four-round Feistel network over the next
 // even number of bits, applied repeatedly until the result is in range (at most 4 expected steps).
-type Scramble struct {
+type Permutation struct {
 	size      uint64
 	halfBits  uint
 	mask      uint64
 	roundKeys [4]uint64
 }
 
-// NewScramble returns the bijection on [0, n) chosen by seed; n > 0.
-func NewScramble(n, seed uint64) Scramble {
-	s := Scramble{size: n, halfBits: 1}
+// NewPermutation returns the bijection on [0, n) chosen by seed; n > 0.
+func NewPermutation(n, seed uint64) Permutation {
+	s := Permutation{size: n, halfBits: 1}
 	for s.halfBits < 32 && n > 1<<(2*s.halfBits) {
 		s.halfBits++
 	}
@@ -30,8 +30,8 @@ func NewScramble(n, seed uint64) Scramble {
 	return s
 }
 
-// Map returns the scrambled value of k, which must be below the size given to NewScramble.
-func (s *Scramble) Map(k uint64) uint64 {
+// Map returns the scrambled value of k, which must be below the size given to NewPermutation.
+func (s *Permutation) Map(k uint64) uint64 {
 	for {
 		l, r := k>>s.halfBits, k&s.mask
 		for _, key := range s.roundKeys {
@@ -44,7 +44,7 @@ func (s *Scramble) Map(k uint64) uint64 {
 }
 
 // Unmap is the inverse of Map.
-func (s *Scramble) Unmap(k uint64) uint64 {
+func (s *Permutation) Unmap(k uint64) uint64 {
 	for {
 		l, r := k>>s.halfBits, k&s.mask
 		for i := len(s.roundKeys) - 1; i >= 0; i-- {

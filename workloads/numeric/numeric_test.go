@@ -11,8 +11,8 @@ func TestStatisticsLeaveTheListInOrder(t *testing.T) {
 	list := []float64{40, 10, 90, 20}
 	got := []float64{Mean(list), Median(list), Median(list[:3]),
 		Quantile(list, 0), Quantile(list, 0.5), Quantile(list, 0.51), Quantile(list, 1)}
-	expect.Deep(t, "statistics", got, []float64{40, 30, 40, 10, 20, 40, 90})
-	expect.Deep(t, "list", list, []float64{40, 10, 90, 20})
+	expect.DeepEqual(t, "statistics", got, []float64{40, 30, 40, 10, 20, 40, 90})
+	expect.DeepEqual(t, "list", list, []float64{40, 10, 90, 20})
 }
 
 func TestEmptyListsAndInfinitiesHaveNoValue(t *testing.T) {
@@ -21,5 +21,5 @@ func TestEmptyListsAndInfinitiesHaveNoValue(t *testing.T) {
 			t.Errorf("FiniteOrNil(%v) is not nil", v)
 		}
 	}
-	expect.Deep(t, "FiniteOrNil(2)", FiniteOrNil(2), new(2.0))
+	expect.DeepEqual(t, "FiniteOrNil(2)", FiniteOrNil(2), new(2.0))
 }

@@ -53,9 +53,9 @@ func (f *File) expandAnchors() error {
 	return nil
 }
 
-// IsTemplate reports whether key is a top-level key that holds an anchor which an alias
+// HoldsUsedAnchor reports whether key is a top-level key that holds an anchor which an alias
 // uses. A reader that does not know such a key may skip it.
-func (f *File) IsTemplate(key *token.Token) bool { return f.templateKeysUsed[key] }
+func (f *File) HoldsUsedAnchor(key *token.Token) bool { return f.templateKeysUsed[key] }
 
 func (e *expander) resolve(n ast.Node, root bool) (expandedNode, error) {
 	switch n := n.(type) {
@@ -97,7 +97,7 @@ func (v *expandedNode) add(child expandedNode) {
 
 func (e *expander) checkNesting(v expandedNode) error {
 	if v.depth > 2*maxNestingDepth {
-		return e.Fault(v.node.GetToken(), "aliases nest more than %d levels deep", 2*maxNestingDepth)
+		return e.ErrorAt(v.node.GetToken(), "aliases nest more than %d levels deep", 2*maxNestingDepth)
 	}
 	return nil
 }
@@ -106,13 +106,13 @@ func (e *expander) expandAlias(n *ast.AliasNode) (expandedNode, error) {
 	name := n.Value.GetToken().Value
 	a, ok := e.anchors[name]
 	if !ok {
-		return expandedNode{}, e.Fault(n.GetToken(),
+		return expandedNode{}, e.ErrorAt(n.GetToken(),
 			"alias *%s: no complete anchor &%s precedes it; put text that begins with * in quotation marks",
 			name, name)
 	}
 	e.aliasWeight += a.weight
 	if e.aliasWeight > maxAliasWeight {
-		return expandedNode{}, e.Fault(n.GetToken(), "alias *%s: aliases expand the file by more than %d values and bytes",
+		return expandedNode{}, e.ErrorAt(n.GetToken(), "alias *%s: aliases expand the file by more than %d values and bytes",
 			name, maxAliasWeight)
 	}
 	e.templateKeysUsed[a.topKey] = true
@@ -167,7 +167,7 @@ func (e *expander) mergedKeys(kv *ast.MappingValueNode) (keys []*ast.MappingValu
 	for _, b := range blocks {
 		m, ok := b.(*ast.MappingNode)
 		if !ok {
-			return nil, e.Fault(kv.Key.GetToken(), "<<: want a block of \"key: value\" lines, or a list of blocks")
+			return nil, e.ErrorAt(kv.Key.GetToken(), "<<: want a block of \"key: value\" lines, or a list of blocks")
 		}
 		keys = append(keys, m.Values...)
 	}

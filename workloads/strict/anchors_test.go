@@ -23,7 +23,7 @@ func flow(t *testing.T, f *File, n ast.Node) string {
 		}
 		return fmt.Sprint(parts)
 	}
-	err := f.Block(n, Label{}, func(key *token.Token, v ast.Node) error {
+	err := f.ReadBlock(n, ErrorPrefixes{}, func(key *token.Token, v ast.Node) error {
 		parts = append(parts, key.Value+":"+flow(t, f, v))
 		return nil
 	})
@@ -34,7 +34,7 @@ func flow(t *testing.T, f *File, n ast.Node) string {
 	return "{" + strings.Join(parts, " ") + "}"
 }
 
-var anchorKind = Kind{What: "a test", Limit: 1 << 20}
+var anchorKind = FileKind{Description: "a test", MaxBytes: 1 << 20}
 
 func TestAnchorsAndMergeKeysExpand(t *testing.T) {
 	f := func(text, want string) {

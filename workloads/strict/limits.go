@@ -111,11 +111,11 @@ func (f *File) checkDepthAndKeys(tokens token.Tokens) error {
 			top := &open[len(open)-1]
 			top.numKeys++
 			if top.numKeys > maxKeys {
-				return f.Fault(at, "more than %d keys in one block, which exceeds the limit; is this the right file?", maxKeys)
+				return f.ErrorAt(at, "more than %d keys in one block, which exceeds the limit; is this the right file?", maxKeys)
 			}
 		}
 		if len(open)+flow > maxNestingDepth {
-			return f.Fault(at, "more than %d levels deep, which exceeds the limit; is this the right file?", maxNestingDepth)
+			return f.ErrorAt(at, "more than %d levels deep, which exceeds the limit; is this the right file?", maxNestingDepth)
 		}
 	}
 	return nil

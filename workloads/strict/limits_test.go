@@ -31,7 +31,7 @@ func lines(n int, format string) string {
 func TestShapesThatParsersChokeOnAreRefused(t *testing.T) {
 	f := func(name, want string) {
 		t.Helper()
-		_, err := Read("f.yaml", []byte(hostile[name](1<<20-100)), Kind{What: "a test file", Limit: 1 << 20})
+		_, err := Read("f.yaml", []byte(hostile[name](1<<20-100)), FileKind{Description: "a test file", MaxBytes: 1 << 20})
 		if err == nil || !strings.Contains(err.Error(), want) || len(err.Error()) > 200 {
 			t.Errorf("%s: %v, want %q", name, err, want)
 		}
@@ -44,7 +44,7 @@ func TestShapesThatParsersChokeOnAreRefused(t *testing.T) {
 	f("words", "f.yaml:1:1: more than 150000 YAML tokens")
 	f("reserved signs", "f.yaml:1:1: more than 150000 YAML tokens")
 	hostile := strings.Repeat("[", 40) + strings.Repeat("]", 40)
-	if _, err := Read("f.yaml", []byte("a: 1\nb: "+hostile), Kind{"a test file", 1 << 20}); err == nil || err.Error() != "f.yaml:2:35: more than 32 levels deep, which exceeds the limit; is this the right file?" {
+	if _, err := Read("f.yaml", []byte("a: 1\nb: "+hostile), FileKind{"a test file", 1 << 20}); err == nil || err.Error() != "f.yaml:2:35: more than 32 levels deep, which exceeds the limit; is this the right file?" {
 		t.Error(err)
 	}
 }
@@ -52,11 +52,11 @@ func TestShapesThatParsersChokeOnAreRefused(t *testing.T) {
 func TestWhatPeopleBringIsBelowTheLimits(t *testing.T) {
 	quantiles := "  - op: read\n    size: 4KiB\n" + lines(1024, "    p%d: 100us\n")
 	text := "version: 1\nservice:\n" + strings.Repeat(quantiles, 64)
-	if _, err := Read("f.yaml", []byte(text), Kind{"a device profile", 2 << 20}); err != nil {
+	if _, err := Read("f.yaml", []byte(text), FileKind{"a device profile", 2 << 20}); err != nil {
 		t.Error(err)
 	}
 	comments := strings.Repeat("# "+strings.Repeat("=", 100)+"\n", 1000) + "a: 1\n"
-	if _, err := Read("f.yaml", []byte(comments), Kind{"a test file", 1 << 20}); err != nil {
+	if _, err := Read("f.yaml", []byte(comments), FileKind{"a test file", 1 << 20}); err != nil {
 		t.Error(err)
 	}
 }
@@ -75,7 +75,7 @@ func BenchmarkRead(b *testing.B) {
 			b.ReportAllocs()
 			b.SetBytes(int64(len(text)))
 			for b.Loop() {
-				if _, err := Read("f.yaml", []byte(text), Kind{"a test file", 2 << 20}); err != nil && n < 300_000 {
+				if _, err := Read("f.yaml", []byte(text), FileKind{"a test file", 2 << 20}); err != nil && n < 300_000 {
 					b.Fatal(err)
 				}
 			}

@@ -2,7 +2,7 @@
 // be known and unique. Errors include the line and column, and no content is silently ignored.
 // The caller defines the keys by passing a function for each block.
 //
-// Start reading at Read, then File.Block.
+// Start reading at Read, then File.ReadBlock.
 package strict
 
 import (
@@ -38,16 +38,16 @@ type File struct {
 	templateKeysUsed map[*token.Token]bool // top-level keys that hold an anchor; true if an alias uses it
 }
 
-// Kind describes a type of file, for size limits and error messages.
-type Kind struct {
-	What  string // names the contents, such as "a workload"
-	Limit int    // bytes
+// FileKind describes a type of file, for size limits and error messages.
+type FileKind struct {
+	Description string // names the contents, such as "a workload"
+	MaxBytes    int    // bytes
 }
 
 // Read parses the decoded text b as one YAML document, and expands anchors, aliases and merge keys. name is the file
 // name for errors, which are of type *Error if they have a position.
-func Read(name string, b []byte, k Kind) (*File, error) {
-	if err := k.Fits(name, int64(len(b))); err != nil {
+func Read(name string, b []byte, k FileKind) (*File, error) {
+	if err := k.CheckSize(name, int64(len(b))); err != nil {
 		return nil, err
 	}
 	f := &File{Name: name}
@@ -63,12 +63,12 @@ func Read(name string, b []byte, k Kind) (*File, error) {
 			if strings.Contains(message, "\t") {
 				message = "a tab: indent with spaces"
 			}
-			return nil, f.Fault(at.GetToken(), "%s", message)
+			return nil, f.ErrorAt(at.GetToken(), "%s", message)
 		}
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	if len(doc.Docs) > 1 {
-		return nil, f.Fault(doc.Docs[1].Start, "a second document, want one")
+		return nil, f.ErrorAt(doc.Docs[1].Start, "a second document, want one")
 	}
 	if len(doc.Docs) == 1 {
 		f.Body = doc.Docs[0].Body
@@ -79,63 +79,63 @@ func Read(name string, b []byte, k Kind) (*File, error) {
 	return f, nil
 }
 
-// Fits returns an error if a file of that size is too large.
-func (k Kind) Fits(name string, size int64) error {
-	if size > int64(k.Limit) {
-		return fmt.Errorf("%s: %d bytes, %s has at most %d", name, size, k.What, k.Limit)
+// CheckSize returns an error if a file of that size is too large.
+func (k FileKind) CheckSize(name string, size int64) error {
+	if size > int64(k.MaxBytes) {
+		return fmt.Errorf("%s: %d bytes, %s has at most %d", name, size, k.Description, k.MaxBytes)
 	}
 	return nil
 }
 
-// Fault returns an error at the position of t, or at the file's beginning when t is nil.
-func (f *File) Fault(t *token.Token, format string, args ...any) *Error {
-	e := &Error{f.Name, 1, 1, text.Brief(fmt.Sprintf(format, args...))}
+// ErrorAt returns an error at the position of t, or at the file's beginning when t is nil.
+func (f *File) ErrorAt(t *token.Token, format string, args ...any) *Error {
+	e := &Error{f.Name, 1, 1, text.ShortenQuotes(fmt.Sprintf(format, args...))}
 	if t != nil && t.Position != nil {
 		e.Line, e.Column = t.Position.Line, t.Position.Column
 	}
 	return e
 }
 
-// Set is a callback that receives one key of a block (a YAML mapping) and its value.
-type Set func(key *token.Token, v ast.Node) error
+// KeyHandler is a callback that receives one key of a block (a YAML mapping) and its value.
+type KeyHandler func(key *token.Token, v ast.Node) error
 
-// Versioned reads the file's top block, which must contain "version: 1", and calls set for the other keys. what
+// ReadVersioned reads the file's top block, which must contain "version: 1", and calls set for the other keys. what
 // describes the file's contents for errors.
-func (f *File) Versioned(what string, set Set) error {
+func (f *File) ReadVersioned(what string, set KeyHandler) error {
 	if f.Body == nil {
-		return f.Fault(nil, "empty, want \"version: 1\" and the keys of %s", what)
+		return f.ErrorAt(nil, "empty, want \"version: 1\" and the keys of %s", what)
 	}
 	version := false
-	err := f.Block(f.Body, Label{}, func(key *token.Token, v ast.Node) error {
+	err := f.ReadBlock(f.Body, ErrorPrefixes{}, func(key *token.Token, v ast.Node) error {
 		if key.Value != "version" {
 			return set(key, v)
 		}
 		if s, ok := Scalar(v); !ok || s != "1" {
-			return f.Fault(key, "version: this program reads version 1")
+			return f.ErrorAt(key, "version: this program reads version 1")
 		}
 		version = true
 		return nil
 	})
 	if err == nil && !version {
-		return f.Fault(nil, "no version, want \"version: 1\"")
+		return f.ErrorAt(nil, "no version, want \"version: 1\"")
 	}
 	return err
 }
 
-// Label holds the prefixes of error messages about a block as a whole, and about one of its keys.
-type Label struct{ Block, Key string }
+// ErrorPrefixes holds the prefixes of error messages about a block as a whole, and about one of its keys.
+type ErrorPrefixes struct{ Block, Key string }
 
-// Block calls set for each key of a block, in the order of the file.
-func (f *File) Block(n ast.Node, l Label, set Set) error {
+// ReadBlock calls set for each key of a block, in the order of the file.
+func (f *File) ReadBlock(n ast.Node, l ErrorPrefixes, set KeyHandler) error {
 	m, ok := n.(ast.MapNode)
 	if !ok {
-		return f.Fault(n.GetToken(), "%swant \"key: value\" lines", l.Block)
+		return f.ErrorAt(n.GetToken(), "%swant \"key: value\" lines", l.Block)
 	}
 	seen := map[string]bool{}
 	for it := m.MapRange(); it.Next(); {
 		key := it.Key().GetToken()
 		if seen[key.Value] {
-			return f.Fault(key, "%s%s: given twice", l.Key, key.Value)
+			return f.ErrorAt(key, "%s%s: given twice", l.Key, key.Value)
 		}
 		seen[key.Value] = true
 		if err := set(key, it.Value()); err != nil {
@@ -157,9 +157,9 @@ func Scalar(n ast.Node) (string, bool) {
 	return n.GetToken().Value, true
 }
 
-// Nearest returns the candidate with the smallest edit distance to got, or ""
+// NearestName returns the candidate with the smallest edit distance to got, or ""
 // when all differ in more than half of their letters.
-func Nearest(got string, candidates []string) string {
+func NearestName(got string, candidates []string) string {
 	best, name := math.MaxInt, ""
 	for _, c := range candidates {
 		if most := max(len(c), len(got)); 2*(most-min(len(c), len(got))) > most {

@@ -14,22 +14,22 @@ import (
 // read reads a file with the keys a, b and list.
 func read(text string) (got map[string]string, err error) {
 	got = map[string]string{}
-	f, err := Read("f.yaml", []byte(text), Kind{What: "a test file", Limit: 200})
+	f, err := Read("f.yaml", []byte(text), FileKind{Description: "a test file", MaxBytes: 200})
 	if err != nil {
 		return got, err
 	}
-	return got, f.Versioned("a test file", func(key *token.Token, v ast.Node) error {
+	return got, f.ReadVersioned("a test file", func(key *token.Token, v ast.Node) error {
 		s, ok := Scalar(v)
 		switch {
 		case key.Value == "block":
-			return f.Block(v, Label{Block: "block: ", Key: "block."}, func(inner *token.Token, v ast.Node) error {
+			return f.ReadBlock(v, ErrorPrefixes{Block: "block: ", Key: "block."}, func(inner *token.Token, v ast.Node) error {
 				got["block."+inner.Value], _ = Scalar(v)
 				return nil
 			})
 		case key.Value != "a" && key.Value != "b":
-			return f.Fault(key, "unknown key %q", key.Value)
+			return f.ErrorAt(key, "unknown key %q", key.Value)
 		case !ok:
-			return f.Fault(v.GetToken(), "%s: want a single value", key.Value)
+			return f.ErrorAt(v.GetToken(), "%s: want a single value", key.Value)
 		}
 		got[key.Value] = s
 		return nil
@@ -74,7 +74,7 @@ func TestFaultsHaveTheirPlace(t *testing.T) {
 func TestTheNearestNameIsWithinHalfItsLetters(t *testing.T) {
 	f := func(got, want string) {
 		t.Helper()
-		if n := Nearest(got, []string{"records", "rate", "mix"}); n != want {
+		if n := NearestName(got, []string{"records", "rate", "mix"}); n != want {
 			t.Errorf("nearest to %q is %q, want %q", got, n, want)
 		}
 	}

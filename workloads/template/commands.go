@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-// layout says which arguments of a command are keys.
-type layout uint8
+// keyLayout says which arguments of a command are keys.
+type keyLayout uint8
 
 const (
-	unknownCommand layout = iota
+	unknownCommand keyLayout = iota
 	noKeys
 	firstKey
 	secondKey // after a subcommand
@@ -22,17 +22,17 @@ const (
 	allButFirst
 	allButLast
 	keyValuePairs
-	countFirst  // the first argument is the number of keys that follow it
-	countSecond // the second argument is that number
-	storeCount  // a destination key, then as countSecond
-	streamKeys  // the first half of the arguments after STREAMS
-	wholeServer // no keys, and an effect on other clients or their data
-	stateful    // changes how the connection handles later commands
+	keyCountFirst      // the first argument is the number of keys that follow it
+	keyCountSecond     // the second argument is that number
+	destThenKeyCount   // a destination key, then as keyCountSecond
+	streamKeys         // the first half of the arguments after STREAMS
+	affectsWholeServer // no keys, and an effect on other clients or their data
+	changesConnState   // changes how the connection handles later commands
 )
 
 // commandsByLayout lists the commands of Redis and Valkey. A question mark follows those that only read.
 // The channel of PUBLISH counts as a key, so that it gets the key prefix.
-var commandsByLayout = map[layout]string{
+var commandsByLayout = map[keyLayout]string{
 	noKeys: `PING? ECHO? TIME? INFO? DBSIZE? SCAN? RANDOMKEY? LASTSAVE? ROLE? COMMAND? MULTI EXEC WAIT WAITAOF`,
 	firstKey: `GET? GETRANGE? SUBSTR? STRLEN? SET SETNX SETEX PSETEX SETRANGE GETSET GETDEL GETEX APPEND INCR INCRBY
 		INCRBYFLOAT DECR DECRBY DELIFEQ GETBIT? BITCOUNT? BITPOS? BITFIELD_RO? SETBIT BITFIELD PFADD
@@ -46,24 +46,24 @@ var commandsByLayout = map[layout]string{
 		ZREMRANGEBYLEX GEOPOS? GEODIST? GEOHASH? GEOSEARCH? GEORADIUS_RO? GEORADIUSBYMEMBER_RO? GEOADD GEORADIUS
 		GEORADIUSBYMEMBER XLEN? XRANGE? XREVRANGE? XPENDING? XADD XDEL XTRIM XACK XCLAIM XAUTOCLAIM XSETID XDELEX XACKDEL
 		PUBLISH SPUBLISH JSON.GET? JSON.TYPE? JSON.SET JSON.DEL JSON.NUMINCRBY JSON.ARRAPPEND`,
-	secondKey:     `OBJECT? XINFO? XGROUP`,
-	twoKeys:       `LCS? RENAME RENAMENX COPY SMOVE LMOVE BLMOVE RPOPLPUSH BRPOPLPUSH ZRANGESTORE GEOSEARCHSTORE`,
-	allKeys:       `MGET? EXISTS? SINTER? SUNION? SDIFF? TOUCH DEL UNLINK WATCH SINTERSTORE SUNIONSTORE SDIFFSTORE PFCOUNT PFMERGE`,
-	allButFirst:   `BITOP`,
-	allButLast:    `BLPOP BRPOP BZPOPMIN BZPOPMAX`,
-	keyValuePairs: `MSET MSETNX`,
-	countFirst:    `ZUNION? ZINTER? ZDIFF? ZINTERCARD? SINTERCARD? LMPOP ZMPOP`,
-	countSecond:   `EVAL_RO? EVALSHA_RO? FCALL_RO? EVAL EVALSHA FCALL BLMPOP BZMPOP`,
-	storeCount:    `ZUNIONSTORE ZINTERSTORE ZDIFFSTORE`,
-	streamKeys:    `XREAD? XREADGROUP`,
-	wholeServer: `FLUSHALL FLUSHDB SWAPDB KEYS CONFIG CLIENT CLUSTER ACL SCRIPT FUNCTION MODULE DEBUG MEMORY SLOWLOG LATENCY
+	secondKey:        `OBJECT? XINFO? XGROUP`,
+	twoKeys:          `LCS? RENAME RENAMENX COPY SMOVE LMOVE BLMOVE RPOPLPUSH BRPOPLPUSH ZRANGESTORE GEOSEARCHSTORE`,
+	allKeys:          `MGET? EXISTS? SINTER? SUNION? SDIFF? TOUCH DEL UNLINK WATCH SINTERSTORE SUNIONSTORE SDIFFSTORE PFCOUNT PFMERGE`,
+	allButFirst:      `BITOP`,
+	allButLast:       `BLPOP BRPOP BZPOPMIN BZPOPMAX`,
+	keyValuePairs:    `MSET MSETNX`,
+	keyCountFirst:    `ZUNION? ZINTER? ZDIFF? ZINTERCARD? SINTERCARD? LMPOP ZMPOP`,
+	keyCountSecond:   `EVAL_RO? EVALSHA_RO? FCALL_RO? EVAL EVALSHA FCALL BLMPOP BZMPOP`,
+	destThenKeyCount: `ZUNIONSTORE ZINTERSTORE ZDIFFSTORE`,
+	streamKeys:       `XREAD? XREADGROUP`,
+	affectsWholeServer: `FLUSHALL FLUSHDB SWAPDB KEYS CONFIG CLIENT CLUSTER ACL SCRIPT FUNCTION MODULE DEBUG MEMORY SLOWLOG LATENCY
 		PUBSUB SAVE BGSAVE BGREWRITEAOF SHUTDOWN FAILOVER REPLICAOF SLAVEOF MIGRATE`,
-	stateful: `SELECT AUTH HELLO RESET QUIT MONITOR SYNC PSYNC REPLCONF ASKING READONLY READWRITE DISCARD UNWATCH SUBSCRIBE
+	changesConnState: `SELECT AUTH HELLO RESET QUIT MONITOR SYNC PSYNC REPLCONF ASKING READONLY READWRITE DISCARD UNWATCH SUBSCRIBE
 		PSUBSCRIBE SSUBSCRIBE UNSUBSCRIBE PUNSUBSCRIBE SUNSUBSCRIBE`,
 }
 
 type commandInfo struct {
-	layout   layout
+	layout   keyLayout
 	readOnly bool
 }
 
@@ -80,9 +80,9 @@ var commandTable = func() map[string]commandInfo {
 
 // traits holds the properties of one command that determine Template.ReadOnly, Template.Risk and Template.Wait.
 type traits struct {
-	readOnly bool
-	risk     string
-	wait     time.Duration
+	readOnly     bool
+	unsafeReason string
+	blockTimeout time.Duration
 }
 
 // markKeys sets IsKey in the arguments of a command.
@@ -93,7 +93,7 @@ func markKeys(words []Word) (traits, error) {
 	}
 	name, args := upper[0], upper[1:]
 	info := commandTable[name]
-	if info.layout == stateful || name == "CLIENT" && len(args) > 0 && (args[0] == "REPLY" || args[0] == "TRACKING") {
+	if info.layout == changesConnState || name == "CLIENT" && len(args) > 0 && (args[0] == "REPLY" || args[0] == "TRACKING") {
 		return traits{}, errors.New("is not supported, because it changes the state of a connection that other operations share")
 	}
 	from, to, err := info.layout.keyRange(args)
@@ -103,7 +103,7 @@ func markKeys(words []Word) (traits, error) {
 	for i := from; i < to; i++ {
 		words[1+i].IsKey = info.layout != keyValuePairs || i%2 == 0
 	}
-	if info.layout == storeCount {
+	if info.layout == destThenKeyCount {
 		words[1].IsKey = true
 	}
 	for i := firstStoreOption[name]; i > 0 && i+1 < len(words); i++ {
@@ -112,20 +112,20 @@ func markKeys(words []Word) (traits, error) {
 			words[i].IsKey = true
 		}
 	}
-	t := traits{readOnly: info.readOnly, wait: blockingTime(name, args)}
+	t := traits{readOnly: info.readOnly, blockTimeout: blockingTime(name, args)}
 	switch {
 	case info.layout == unknownCommand:
-		t.risk = name + " is not a known command, so only its first argument is treated as a key"
-	case info.layout == wholeServer:
-		t.risk = name + " affects the whole server"
+		t.unsafeReason = name + " is not a known command, so only its first argument is treated as a key"
+	case info.layout == affectsWholeServer:
+		t.unsafeReason = name + " affects the whole server"
 	case name == "COPY" && slices.Contains(args, "DB"):
-		t.risk = "COPY writes to another database"
+		t.unsafeReason = "COPY writes to another database"
 	case strings.HasPrefix(name, "SORT") && (slices.Contains(args, "BY") || slices.Contains(args, "GET")):
-		t.risk = "the patterns of SORT read keys without the key prefix"
+		t.unsafeReason = "the patterns of SORT read keys without the key prefix"
 	case strings.HasPrefix(name, "EVALSHA") || strings.HasPrefix(name, "FCALL"):
-		t.risk = name + " runs code that is not part of the workload"
+		t.unsafeReason = name + " runs code that is not part of the workload"
 	case strings.HasPrefix(name, "EVAL") && !usesOnlyDeclaredKeys(words[1].text()):
-		t.risk = ScriptRisk
+		t.unsafeReason = UnsafeScriptReason
 	}
 	return t, nil
 }
@@ -145,22 +145,22 @@ func blockingTime(name string, args []string) time.Duration {
 		return 0
 	}
 	if n, _ := strconv.ParseFloat(args[at], 64); n > 0 { // zero waits forever, and a placeholder is unknown
-		return time.Duration(min(n*float64(unit), float64(MaxWait)))
+		return time.Duration(min(n*float64(unit), float64(MaxBlockTimeout)))
 	}
-	return MaxWait
+	return MaxBlockTimeout
 }
 
-// ScriptRisk is the Risk of a script that may use keys other than those in its arguments.
-const ScriptRisk = "the script does more than call single-key commands on KEYS[n]"
+// UnsafeScriptReason is the Risk of a script that may use keys other than those in its arguments.
+const UnsafeScriptReason = "the script does more than call single-key commands on KEYS[n]"
 
 // firstStoreOption is the index of the first word that may be a STORE option, which names a key.
 var firstStoreOption = map[string]int{"SORT": 2, "GEORADIUS": 6, "GEORADIUSBYMEMBER": 5}
 
 // keyRange returns the range of args that holds the keys.
-func (l layout) keyRange(args []string) (from, to int, err error) {
+func (l keyLayout) keyRange(args []string) (from, to int, err error) {
 	n := len(args)
 	switch l {
-	case noKeys, wholeServer:
+	case noKeys, affectsWholeServer:
 		return 0, 0, nil
 	case unknownCommand:
 		return 0, min(1, n), nil
@@ -195,9 +195,9 @@ func (l layout) keyRange(args []string) (from, to int, err error) {
 }
 
 // countedKeyRange is keyRange for a command that states its number of keys.
-func (l layout) countedKeyRange(args []string) (from, to int, err error) {
+func (l keyLayout) countedKeyRange(args []string) (from, to int, err error) {
 	from = 2
-	if l == countFirst {
+	if l == keyCountFirst {
 		from = 1
 	}
 	if from <= len(args) {
@@ -209,24 +209,24 @@ func (l layout) countedKeyRange(args []string) (from, to int, err error) {
 }
 
 var (
-	keyAlias     = regexp.MustCompile(`\blocal\s+(\w+)\s*=\s*KEYS\[\d+\]\s*(;|and\b|\b)`)
-	keyCall      = regexp.MustCompile(`\b(?:redis|server)\.p?call\(\s*['"]([\w.]+)['"]\s*,\s*(KEYS\[\d+\]|\w+)\s*([,)])`)
-	harmlessCall = regexp.MustCompile(`\b(?:redis|server)\.(?:error_reply|status_reply|sha1hex|p?call\(\s*['"](?i:time)['"]\s*\))`)
-	otherAccess  = regexp.MustCompile(`\b(?:redis|server|KEYS|_G|getfenv|load|loadstring)\b`)
+	keyAliasPattern     = regexp.MustCompile(`\blocal\s+(\w+)\s*=\s*KEYS\[\d+\]\s*(;|and\b|\b)`)
+	keyCallPattern      = regexp.MustCompile(`\b(?:redis|server)\.p?call\(\s*['"]([\w.]+)['"]\s*,\s*(KEYS\[\d+\]|\w+)\s*([,)])`)
+	harmlessCallPattern = regexp.MustCompile(`\b(?:redis|server)\.(?:error_reply|status_reply|sha1hex|p?call\(\s*['"](?i:time)['"]\s*\))`)
+	otherAccessPattern  = regexp.MustCompile(`\b(?:redis|server|KEYS|_G|getfenv|load|loadstring)\b`)
 )
 
 // usesOnlyDeclaredKeys reports whether each call in a Lua script is a single-key command on KEYS[n], or on a variable
 // that holds nothing else. The check catches mistakes; it is not a sandbox.
 func usesOnlyDeclaredKeys(script string) bool {
 	var aliases []string
-	for _, m := range keyAlias.FindAllStringSubmatch(script, -1) {
+	for _, m := range keyAliasPattern.FindAllStringSubmatch(script, -1) {
 		assignments := regexp.MustCompile(`\b`+m[1]+`\s*=[^=]`).FindAllString(script, 2)
 		if len(assignments) == 1 && m[2] != "and" {
 			aliases = append(aliases, m[1])
 		}
 	}
-	rest := keyCall.ReplaceAllStringFunc(script, func(call string) string {
-		m := keyCall.FindStringSubmatch(call)
+	rest := keyCallPattern.ReplaceAllStringFunc(script, func(call string) string {
+		m := keyCallPattern.FindStringSubmatch(call)
 		name := strings.ToUpper(m[1])
 		l := commandTable[name].layout
 		singleKey := l == firstKey && firstStoreOption[name] == 0 || l == allKeys && m[3] == ")"
@@ -235,6 +235,6 @@ func usesOnlyDeclaredKeys(script string) bool {
 		}
 		return call
 	})
-	rest = harmlessCall.ReplaceAllString(keyAlias.ReplaceAllString(rest, " "), " ")
-	return script != "" && !otherAccess.MatchString(rest)
+	rest = harmlessCallPattern.ReplaceAllString(keyAliasPattern.ReplaceAllString(rest, " "), " ")
+	return script != "" && !otherAccessPattern.MatchString(rest)
 }

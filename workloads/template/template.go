@@ -23,8 +23,8 @@ import (
 const (
 	// MaxCommands bounds the commands of one template.
 	MaxCommands = 255
-	// MaxWait caps the timeout that is assumed for a blocking command. A longer or unlimited timeout counts as MaxWait.
-	MaxWait = time.Minute
+	// MaxBlockTimeout caps the timeout that is assumed for a blocking command. A longer or unlimited timeout counts as MaxBlockTimeout.
+	MaxBlockTimeout = time.Minute
 	// defaultMaxInt is the highest value of {int}.
 	defaultMaxInt = 999_999
 )
@@ -34,7 +34,7 @@ type Template struct {
 	Source   []string // the text of each command
 	Commands [][]Word
 	ReadOnly bool // no command changes data
-	// Wait is how long the blocking commands ask the server to wait for data. It is at most MaxWait.
+	// Wait is how long the blocking commands ask the server to wait for data. It is at most MaxBlockTimeout.
 	Wait time.Duration
 	// Risk says why the template could reach more than its own keys. It is empty if the template cannot.
 	Risk string
@@ -51,11 +51,11 @@ type Kind uint8
 
 // The kinds of parts.
 const (
-	Literal Kind = iota
-	Index        // {NAME} or {NAME#2}: a number from a key space
-	Int          // {int} or {int:MIN..MAX}
-	Value        // {value} or {value:SIZE}: random bytes
-	Filler       // {filler} or {filler:SIZE}: a repeated letter
+	Literal        Kind = iota
+	KeySpaceNumber      // {NAME} or {NAME#2}: a number from a key space
+	Int                 // {int} or {int:MIN..MAX}
+	Value               // {value} or {value:SIZE}: random bytes
+	Filler              // {filler} or {filler:SIZE}: a repeated letter
 )
 
 // Part is literal text or a placeholder.
@@ -89,7 +89,7 @@ func Parse(commands ...string) (*Template, error) {
 		}
 		t.Commands = append(t.Commands, words)
 		t.ReadOnly = t.ReadOnly && traits.readOnly
-		t.Risk, t.Wait = cmp.Or(t.Risk, traits.risk), min(t.Wait+traits.wait, MaxWait)
+		t.Risk, t.Wait = cmp.Or(t.Risk, traits.unsafeReason), min(t.Wait+traits.blockTimeout, MaxBlockTimeout)
 	}
 	for _, key := range t.Keys() {
 		for _, p := range key.Parts {
@@ -204,17 +204,17 @@ func (w Word) text() string {
 
 var placeholderPattern = regexp.MustCompile(`^\{([a-z][a-z0-9-]*)(#[0-9]+|:[^{}\s]+)?\}`)
 
-// Reserved reports whether name is that of a placeholder that is not a key space.
-func Reserved(name string) bool { return name == "int" || name == "value" || name == "filler" }
+// IsReservedName reports whether name is that of a placeholder that is not a key space.
+func IsReservedName(name string) bool { return name == "int" || name == "value" || name == "filler" }
 
 // parsePlaceholder converts a match of placeholderPattern.
 func parsePlaceholder(match []string) (Part, error) {
 	name := match[1]
 	arg, hasArg := strings.CutPrefix(match[2], ":")
 	switch {
-	case !Reserved(name) && !hasArg:
-		return Part{Kind: Index, Text: name, Draw: arg}, nil
-	case !Reserved(name) || arg != "" && !hasArg:
+	case !IsReservedName(name) && !hasArg:
+		return Part{Kind: KeySpaceNumber, Text: name, Draw: arg}, nil
+	case !IsReservedName(name) || arg != "" && !hasArg:
 		return Part{}, fmt.Errorf("%.60s is not a placeholder; put literal braces in single quotes", match[0])
 	case name == "value":
 		return Part{Kind: Value, Text: arg}, nil

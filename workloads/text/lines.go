@@ -11,10 +11,10 @@ import (
 // maxLineBytes bounds a line of a stream.
 const maxLineBytes = 64 << 10
 
-// Lines reads a text line by line, for files that are too large to read at once. It detects UTF-16 and UTF-32 from
+// NewLineScanner reads a text line by line, for files that are too large to read at once. It detects UTF-16 and UTF-32 from
 // the first bytes, as Decode does, and passes any other encoding through unchanged. A line longer than 64 KiB yields
 // bufio.ErrTooLong.
-func Lines(r io.Reader) *bufio.Scanner { return LongLines(r, maxLineBytes) }
+func NewLineScanner(r io.Reader) *bufio.Scanner { return NewLongLineScanner(r, maxLineBytes) }
 
 // NewReader returns a reader that drops a byte-order mark and converts UTF-16 and UTF-32 to UTF-8.
 func NewReader(r io.Reader) io.Reader {
@@ -37,8 +37,8 @@ func NewReader(r io.Reader) io.Reader {
 	return r
 }
 
-// LongLines is Lines for lines of up to limit bytes.
-func LongLines(r io.Reader, limit int) *bufio.Scanner {
+// NewLongLineScanner is NewLineScanner for lines of up to limit bytes.
+func NewLongLineScanner(r io.Reader, limit int) *bufio.Scanner {
 	lines := bufio.NewScanner(NewReader(r))
 	lines.Buffer(nil, limit)
 	searched := 0 // bytes of an incomplete line; searching them again would take quadratic time

@@ -23,11 +23,11 @@ const maxTitleRows = 20
 // spreadsheets put on the clipboard.
 var cellSeparators = []rune{',', ';', '\t'}
 
-// Table parses decoded text as a table that a spreadsheet saved. The header is the first row with a cell named
+// ParseTable parses decoded text as a table that a spreadsheet saved. The header is the first row with a cell named
 // column, in any case; title rows may precede it. Empty rows, unnamed trailing columns and lines that start with "#"
 // are omitted. The first row returned is the header, in lower case and with "_" for spaces. The caller must check
 // that the other rows have the header's length. Errors are of type *Error, without File.
-func Table(b []byte, column string) ([]Row, error) {
+func ParseTable(b []byte, column string) ([]Row, error) {
 	for _, sep := range cellSeparators {
 		rows, err := splitCells(b, sep)
 		at := slices.IndexFunc(rows, func(r Row) bool {

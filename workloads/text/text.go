@@ -45,8 +45,8 @@ func (e *Error) Error() string {
 	return strings.TrimPrefix(place+": "+e.Text, ": ")
 }
 
-// Name returns the name of path for error messages: the path itself, or "standard input".
-func Name(path string) string {
+// DisplayName returns the name of path for error messages: the path itself, or "standard input".
+func DisplayName(path string) string {
 	if path == Stdin {
 		return "standard input"
 	}
@@ -63,7 +63,7 @@ func Read(path string, limit int64) ([]byte, error) {
 	}
 	b, err = Decode(b)
 	if at := (*Error)(nil); errors.As(err, &at) {
-		at.File = Name(path)
+		at.File = DisplayName(path)
 	}
 	return b, err
 }
@@ -94,7 +94,7 @@ func readRaw(path string, limit int64) ([]byte, error) {
 }
 
 func tooLongError(path string, limit int64) error {
-	return &Error{File: Name(path), Text: fmt.Sprintf("more than %s, the limit for this kind of file", formatSize(limit))}
+	return &Error{File: DisplayName(path), Text: fmt.Sprintf("more than %s, the limit for this kind of file", formatSize(limit))}
 }
 
 // withFileName prefixes a system error with the file's name, and drops the name of the system call.
@@ -102,7 +102,7 @@ func withFileName(path string, err error) error {
 	if at := (*fs.PathError)(nil); errors.As(err, &at) {
 		err = at.Err
 	}
-	return fmt.Errorf("%s: %w", Name(path), err)
+	return fmt.Errorf("%s: %w", DisplayName(path), err)
 }
 
 func formatSize(n int64) string {
@@ -136,9 +136,9 @@ func Quote(s string) string {
 // quotedPattern matches a quotation as %q writes it.
 var quotedPattern = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 
-// Brief shortens long quotations in the message of an error, so that an error never repeats a whole
+// ShortenQuotes shortens long quotations in the message of an error, so that an error never repeats a whole
 // file that consists of one long line.
-func Brief(message string) string {
+func ShortenQuotes(message string) string {
 	return quotedPattern.ReplaceAllStringFunc(message, func(q string) string {
 		if len(q) <= 2+maxQuotedChars {
 			return q
@@ -151,9 +151,9 @@ func Brief(message string) string {
 	})
 }
 
-// Stems returns the names, without the extension, of the embedded files that match a pattern such as "*.yaml".
+// FileStems returns the names, without the extension, of the embedded files that match a pattern such as "*.yaml".
 // They are in the order of the file names.
-func Stems(files embed.FS, pattern string) []string {
+func FileStems(files embed.FS, pattern string) []string {
 	names, _ := fs.Glob(files, pattern) // fails only for a malformed pattern
 	for i, name := range names {
 		names[i] = strings.TrimSuffix(path.Base(name), path.Ext(name))

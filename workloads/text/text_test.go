@@ -139,8 +139,8 @@ func TestDashIsStandardInput(t *testing.T) {
 	if got, err := Read("-", 100); err != nil || string(got) != "a=1\n" {
 		t.Errorf("%q, %v", got, err)
 	}
-	if Name("-") != "standard input" || Name("a.yaml") != "a.yaml" {
-		t.Errorf("named %q and %q", Name("-"), Name("a.yaml"))
+	if DisplayName("-") != "standard input" || DisplayName("a.yaml") != "a.yaml" {
+		t.Errorf("named %q and %q", DisplayName("-"), DisplayName("a.yaml"))
 	}
 }
 
@@ -164,7 +164,7 @@ func TestTablesAreTheSameHoweverASpreadsheetSavedThem(t *testing.T) {
 	want := [][]string{{"type", "ram", "price", "note"}, {"a", "32", "1.5", "x, y"}, {"b", "1200", "0.25", ""}}
 	f := func(in string, line int) {
 		t.Helper()
-		rows, err := Table([]byte(in), "type")
+		rows, err := ParseTable([]byte(in), "type")
 		var got [][]string
 		for _, r := range rows {
 			got = append(got, r.Cells)
@@ -186,7 +186,7 @@ func TestTablesAreTheSameHoweverASpreadsheetSavedThem(t *testing.T) {
 func TestTablesWithoutAHeaderAreRefused(t *testing.T) {
 	f := func(in, want string) {
 		t.Helper()
-		if _, err := Table([]byte(in), "type"); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := ParseTable([]byte(in), "type"); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", in, err, want)
 		}
 	}
@@ -201,10 +201,10 @@ func TestErrorsQuoteNoWholeFile(t *testing.T) {
 		t.Errorf("%s, want %s", got, want)
 	}
 	short := `no "a": it is neither a file nor one of ` + strings.Repeat("x", 100) + `, did you mean "b"?`
-	if got := Brief(short); got != short {
+	if got := ShortenQuotes(short); got != short {
 		t.Errorf("%s, want %s", got, short)
 	}
-	if got, want := Brief(fmt.Sprintf("unknown %q, want %q", long, "b")), "unknown "+Quote(long)+`, want "b"`; got != want {
+	if got, want := ShortenQuotes(fmt.Sprintf("unknown %q, want %q", long, "b")), "unknown "+Quote(long)+`, want "b"`; got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
 }
@@ -224,7 +224,7 @@ func TestSeparatorsDoNotChangeATable(t *testing.T) {
 			if err := w.WriteAll(want); err != nil {
 				t.Fatal(err)
 			}
-			rows, err := Table([]byte(b.String()), "TYPE")
+			rows, err := ParseTable([]byte(b.String()), "TYPE")
 			var got [][]string
 			for _, row := range rows {
 				got = append(got, row.Cells)
@@ -240,7 +240,7 @@ func FuzzTable(f *testing.F) {
 	f.Add("type,a\nx,1\n")
 	f.Add("title\n\ntype;a\nx;1,5\n")
 	f.Fuzz(func(t *testing.T, s string) {
-		rows, err := Table([]byte(s), "type")
+		rows, err := ParseTable([]byte(s), "type")
 		if err == nil && !slices.Contains(rows[0].Cells, "type") {
 			t.Errorf("%q: %v", s, rows)
 		}

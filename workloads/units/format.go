@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Micros prints microseconds with three digits: "850 us", "2.1 ms", "1.2 s".
-func Micros(us float64) string {
+// FormatMicros prints microseconds with three digits: "850 us", "2.1 ms", "1.2 s".
+func FormatMicros(us float64) string {
 	switch {
 	case math.IsNaN(us):
 		return "-"
@@ -21,8 +21,8 @@ func Micros(us float64) string {
 	return strings.TrimSuffix(fmt.Sprintf("%.3g", us/1e6), ".0") + " s"
 }
 
-// TwoDigits rounds a rate down to two significant digits, and to at least 1.
-func TwoDigits(v float64) Rate {
+// RoundDownRate rounds a rate down to two significant digits, and to at least 1.
+func RoundDownRate(v float64) Rate {
 	unit := math.Pow(10, math.Floor(math.Log10(max(v, 1)))-1)
 	return Rate(max(1, math.Floor(v/unit)*unit))
 }

@@ -18,9 +18,9 @@ const maxQuantityChars = 100
 type numeral struct {
 	digits   string // in Go's form, without exponent
 	exponent int
-	// groupedReading holds the digits if a point is read as a thousands separator, such as "1500" for "1.500". It is
+	// digitsIfGrouped holds the digits if a point is read as a thousands separator, such as "1500" for "1.500". It is
 	// empty if that reading is impossible.
-	groupedReading string
+	digitsIfGrouped string
 }
 
 // ambiguousError is the error for a number with two readings.
@@ -44,11 +44,11 @@ func (f numeral) value(shift int) (float64, error) {
 
 // checkUnambiguous returns an error if f has two readings. s is the whole text.
 func (f numeral) checkUnambiguous(s, unit string) error {
-	if f.groupedReading == "" {
+	if f.digitsIfGrouped == "" {
 		return nil
 	}
 	short := strings.TrimRight(strings.TrimRight(f.digits, "0"), ".")
-	return &ambiguousError{text.Quote(s), short + unit, f.groupedReading + unit}
+	return &ambiguousError{text.Quote(s), short + unit, f.digitsIfGrouped + unit}
 }
 
 // normalizeTypography replaces typographic characters with plain ones: all kinds of spaces, the minus sign and apostrophe of
@@ -93,7 +93,7 @@ func cutNumber(s string) (f numeral, rest string, err error) {
 		if f.exponent, err = strconv.Atoi(s[1:n]); err != nil {
 			return f, "", errSyntax
 		}
-		f.groupedReading = ""
+		f.digitsIfGrouped = ""
 		s = s[n:]
 	}
 	return f, strings.TrimSpace(s), nil
@@ -160,7 +160,7 @@ func parseDigits(m string) (numeral, error) {
 		}
 		return requireDigits(numeral{digits: joined})
 	case mark == "." && isGrouped(m, mark):
-		return requireDigits(numeral{digits: m, groupedReading: joined})
+		return requireDigits(numeral{digits: m, digitsIfGrouped: joined})
 	case mark == ".":
 		return requireDigits(numeral{digits: m})
 	case isGrouped(m, mark):

@@ -147,18 +147,18 @@ var byteSpeedUnitPattern = regexp.MustCompile(`B(/|p|$)`)
 
 const bitRateForms = "bits per second above zero, such as 100Mb/s, 10Gb/s or 25Gbit/s"
 
-// ParseBits reads "10Gb/s", "100Mbit/s", "10Gbps" or a bare number of bits per second. It rejects a capital B, which
+// ParseBitRate reads "10Gb/s", "100Mbit/s", "10Gbps" or a bare number of bits per second. It rejects a capital B, which
 // means bytes. It also rejects values below 1000, because no link is that slow and the unit was probably forgotten.
-func ParseBits(s string) (Bits, error) {
-	v, err := ParseBitsOrZero(s)
+func ParseBitRate(s string) (BitRate, error) {
+	v, err := ParseBitRateOrZero(s)
 	if err == nil && v == 0 {
 		err = parseError("speed", s, nil, bitRateForms)
 	}
 	return v, err
 }
 
-// ParseBitsOrZero is like ParseBits, but also accepts zero.
-func ParseBitsOrZero(s string) (Bits, error) {
+// ParseBitRateOrZero is like ParseBitRate, but also accepts zero.
+func ParseBitRateOrZero(s string) (BitRate, error) {
 	if byteSpeedUnitPattern.MatchString(normalizeTypography(s)) {
 		return 0, parseError("speed", s, nil, bitRateForms+"; a capital B means bytes, eight bits each")
 	}
@@ -166,7 +166,7 @@ func ParseBitsOrZero(s string) (Bits, error) {
 	if err != nil || v > 0 && v < 1000 {
 		return 0, parseError("speed", s, err, bitRateForms)
 	}
-	return Bits(v), nil
+	return BitRate(v), nil
 }
 
 // ParseCount reads a whole number: "1000", "100k", "1.5M", "2 billion", "2e9".

@@ -38,8 +38,8 @@ type Bytes int64
 // Rate is operations per second.
 type Rate float64
 
-// Bits is a speed in bits per second.
-type Bits float64
+// BitRate is a speed in bits per second.
+type BitRate float64
 
 var binaryUnits = []struct {
 	suffix string

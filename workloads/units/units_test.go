@@ -30,9 +30,9 @@ func TestSizesRatesCountsAndDurationsParse(t *testing.T) {
 	rate("1.1k/s", 1100)
 	rate("0.5/s", 0.5)
 	rate("2000", 2000)
-	bits := func(in string, want Bits) {
+	bits := func(in string, want BitRate) {
 		t.Helper()
-		if got, err := ParseBits(in); err != nil || got != want {
+		if got, err := ParseBitRate(in); err != nil || got != want {
 			t.Errorf("ParseBits(%q) = %v, %v, want %v", in, float64(got), err, float64(want))
 		}
 	}
@@ -80,9 +80,9 @@ func TestEverySpellingOfAQuantityIsRead(t *testing.T) {
 			check(t, "share", ParseShare, s, want)
 		}
 	}
-	for want, all := range map[Bits]string{10e9: "10Gb/s|10Gbit/s|10 Gbps|10gbit/s|10G|10GbE|10e9"} {
+	for want, all := range map[BitRate]string{10e9: "10Gb/s|10Gbit/s|10 Gbps|10gbit/s|10G|10GbE|10e9"} {
 		for s := range strings.SplitSeq(all, "|") {
-			check(t, "speed", ParseBits, s, want)
+			check(t, "speed", ParseBitRate, s, want)
 		}
 	}
 	check(t, "bandwidth", ParseByteRate, "1.5 GB/s", 1_500_000_000)
@@ -132,7 +132,7 @@ func TestBadUnitsAreRefused(t *testing.T) {
 	}
 	refused("size", func(s string) (any, error) { return ParseBytes(s) }, "-1B", "1.5B", "1 KiX", "1e300", "1kbit", "5/s", "1i", "10 % ")
 	refused("rate", func(s string) (any, error) { return ParseRate(s) }, "0/s", "-5/s", "5/m", "fast", "NaN/s", "5 apples/s", "5/x", "0")
-	refused("speed", func(s string) (any, error) { return ParseBits(s) }, "0Gb/s", "10", "-1Mb/s", "10GB/s", "10 GBps")
+	refused("speed", func(s string) (any, error) { return ParseBitRate(s) }, "0Gb/s", "10", "-1Mb/s", "10GB/s", "10 GBps")
 	refused("count", func(s string) (any, error) { return ParseCount(s) }, "1.5", "5s", "1e-3")
 	refused("duration", func(s string) (any, error) { return ParseDuration(s) }, "10", "-1s", "1h30", "5 foo", "1h,30m", "300y", "0 0", "1:30", "1 month")
 	refused("share", func(s string) (any, error) { return ParseShare(s) }, "-5%", "5%%", "5 of 6")
@@ -171,7 +171,7 @@ func FuzzParse(f *testing.F) {
 		r, _ := ParseRateOrZero(s)
 		n, _ := ParseCount(s)
 		v, _ := ParseShare(s)
-		w, _ := ParseBits(s)
+		w, _ := ParseBitRate(s)
 		if !(b >= 0 && r >= 0 && n >= 0 && v >= 0 && w >= 0 && max(float64(r), v, float64(w)) < 1e18) {
 			t.Errorf("%q: %v, %v, %v, %v, %v", s, b, r, n, v, w)
 		}

@@ -21,9 +21,9 @@ const (
 type Removed struct {
 	Records, Counters int64
 	CommandKeys       int64 // keys of command templates
-	Kept              int64 // keys named like the generator's that hold other data
-	Checked           uint64
-	Manifest          bool
+	ForeignKeysKept   int64 // keys named like the generator's that hold other data
+	KeysChecked       uint64
+	ManifestDeleted   bool
 }
 
 // Exists reports whether the key space has a manifest.
@@ -36,7 +36,7 @@ func (s *Set) Shards() int { return s.storedManifest.Shards }
 // keeps whatever the generator did not write. Without a manifest it checks at least the
 // workload's keys. An interrupted Clean can be repeated.
 func (s *Set) Clean(ctx context.Context) (r Removed, err error) {
-	extent, progress := s.storedManifest.Extent, s.cfg.Progress("clean")
+	extent, progress := s.storedManifest.UsedKeyEnd, s.cfg.Progress("clean")
 	if !s.Exists() {
 		extent = uint64(s.cfg.Workload.Records)
 	}
@@ -46,23 +46,23 @@ func (s *Set) Clean(ctx context.Context) (r Removed, err error) {
 		}
 	}
 	var c keyCounts
-	for found := true; found || r.Checked <= extent; {
-		n := min(cleanWindowKeys, extent-min(extent, r.Checked))
+	for found := true; found || r.KeysChecked <= extent; {
+		n := min(cleanWindowKeys, extent-min(extent, r.KeysChecked))
 		if n == 0 {
 			n = cleanGapKeys
 		}
 		before := r.Records + r.Counters
-		if err := s.cleanRange(ctx, r.Checked, n, &c, &r); err != nil {
+		if err := s.cleanRange(ctx, r.KeysChecked, n, &c, &r); err != nil {
 			return r, fmt.Errorf("clean %s: %w", s.cfg.Spec.DescribeKeySpace(), err)
 		}
-		if found, r.Checked = r.Records+r.Counters > before, r.Checked+n; r.Checked <= extent {
-			progress(drive.BulkProgress{Done: int64(r.Checked), Total: int64(extent)})
+		if found, r.KeysChecked = r.Records+r.Counters > before, r.KeysChecked+n; r.KeysChecked <= extent {
+			progress(drive.BulkProgress{Done: int64(r.KeysChecked), Total: int64(extent)})
 		}
 	}
 	if s.manifestKeyTaken {
-		r.Kept++
+		r.ForeignKeysKept++
 	}
-	if r.Manifest = s.Exists(); r.Manifest {
+	if r.ManifestDeleted = s.Exists(); r.ManifestDeleted {
 		err = s.deleteKeys(ctx, target.Delete, []uint64{target.ManifestKey})
 	}
 	return r, err
@@ -81,7 +81,7 @@ func (s *Set) cleanRange(ctx context.Context, first, n uint64, c *keyCounts, r *
 			case contentCounter:
 				counters = append(counters, key)
 			case contentForeign:
-				r.Kept++
+				r.ForeignKeysKept++
 			}
 		}})
 	}
@@ -94,7 +94,7 @@ func (s *Set) cleanRange(ctx context.Context, first, n uint64, c *keyCounts, r *
 	}
 	found, end := len(counters), s.counterKeyLimit(c)
 	counters = slices.DeleteFunc(counters, func(key uint64) bool { return key >= end })
-	r.Kept += int64(found - len(counters))
+	r.ForeignKeysKept += int64(found - len(counters))
 	// Delete the counters first: without a manifest, only the contents of the records show that the generator wrote them.
 	if err := s.deleteKeys(ctx, kind, counters); err != nil {
 		return err

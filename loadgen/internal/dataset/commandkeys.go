@@ -45,7 +45,7 @@ type keyPass struct {
 func (s *Set) eachCommandKey(
 	ctx context.Context, command string, patterns []workloads.KeyPattern, step string,
 ) (sum int64, example string, err error) {
-	c, ok := s.cfg.Target.(target.Commander)
+	c, ok := s.cfg.Target.(target.CommandTarget)
 	if !ok || !c.CommandSupport().Supported {
 		return 0, "", fmt.Errorf("the target does not execute %s", command)
 	}
@@ -76,13 +76,13 @@ func (s *Set) eachCommandKey(
 
 // send sends the command for pass.Count keys.
 func (p *keyPass) send(ctx context.Context, pass drive.Pass, name func(i uint64) []byte) error {
-	pass.Depth = p.set.pipelineDepth
+	pass.PipelineDepth = p.set.pipelineDepth
 	pass.Visit = func(i uint64, r *target.Result) {
 		if p.sum += r.Count; r.Count > 0 && p.example == "" {
 			p.example = string(name(i))
 		}
 	}
-	return p.set.driver.EachCommand(ctx, pass, func(op *target.Op, i uint64) { render.OnKey(op, p.command, name(i)) })
+	return p.set.driver.RunCommandPass(ctx, pass, func(op *target.Op, i uint64) { render.SetKeyCommand(op, p.command, name(i)) })
 }
 
 // scan sends the command for the matching keys of every primary. It returns errCannotScan if they hold more than maxKeys
@@ -90,7 +90,7 @@ func (p *keyPass) send(ctx context.Context, pass drive.Pass, name func(i uint64)
 func (p *keyPass) scan(ctx context.Context, maxKeys int64) error {
 	dial, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
-	consoles, err := redis.Consoles(dial, p.set.cfg.Spec)
+	consoles, err := redis.OpenConsoles(dial, p.set.cfg.Spec)
 	if err != nil {
 		return errCannotScan
 	}

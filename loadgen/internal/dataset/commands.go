@@ -20,8 +20,8 @@ import (
 // its writer, so the generator owns a key if the key was free when its pattern was stored here.
 type commandData struct {
 	Keys []workloads.KeyPattern `json:"keys"`
-	// Loaded is a fingerprint of the workload whose load steps have completed, or empty.
-	Loaded string `json:"loaded,omitempty"`
+	// LoadedFingerprint is a fingerprint of the workload whose load steps have completed, or empty.
+	LoadedFingerprint string `json:"loaded,omitempty"`
 	// OtherRecords is the number of other records before the load. A later count is too low if patterns overlap.
 	OtherRecords int64 `json:"other_records,omitempty"`
 }
@@ -73,13 +73,14 @@ func (s *Set) loadCommands(ctx context.Context, d *drive.Driver) (int64, error) 
 	if err := s.claimCommandKeys(ctx); err != nil {
 		return 0, err
 	}
-	watched, stop := s.watchUsage(ctx, d, true)
+	watched, stop := s.guardCommandUsage(ctx, d, true)
 	defer func(began time.Time) { s.writeTime += time.Since(began) }(time.Now())
 	n, err := d.LoadCommands(watched, s.cfg.Progress("load"))
 	if err = cmp.Or(stop(), err); err != nil {
 		return 0, err
 	}
-	return n, s.saveCommandData(ctx, &commandData{Keys: w.KeyPatterns(), Loaded: commandFingerprint(w), OtherRecords: s.foreignRecords})
+	return n, s.saveCommandData(ctx, &commandData{Keys: w.KeyPatterns(), LoadedFingerprint: commandFingerprint(w),
+		OtherRecords: s.foreignRecords})
 }
 
 // ReadExisting prepares d for commands that only read. It writes and deletes nothing. The commands read the key space if
@@ -151,12 +152,12 @@ func (s *Set) findOtherData(ctx context.Context, commandKeys, minOther int64) er
 		s.protectsOtherData = s.foreignRecords > 0 && !s.cfg.IgnoreCapacity
 		s.cfg.Logf("the target holds %d other records", s.foreignRecords)
 	}
-	if in.Unknown != "" && s.foreignRecords > 0 {
-		s.capacityWarning = "it could not be fully checked whether the load evicts other data or stops writes: " + in.Unknown
+	if in.UnknownLimit != "" && s.foreignRecords > 0 {
+		s.capacityWarning = "it could not be fully checked whether the load evicts other data or stops writes: " + in.UnknownLimit
 	}
 	for _, l := range in.Limits {
 		s.protectsMachine = s.protectsMachine || l.Effect == target.ExhaustsMemory && !s.cfg.IgnoreCapacity
-		if s.protectsOtherData && l.Used > l.Max && !s.cfg.Workload.OnlyReadsKeys() {
+		if s.protectsOtherData && l.Used > l.Max && !s.cfg.Workload.OnlyReadCommands() {
 			return s.stoppedError(l)
 		}
 	}
@@ -166,7 +167,7 @@ func (s *Set) findOtherData(ctx context.Context, commandKeys, minOther int64) er
 // reuseCommands checks that the workload's load steps have been executed.
 func (s *Set) reuseCommands(ctx context.Context) error {
 	stored := s.storedManifest.Commands
-	if stored == nil || stored.Loaded != commandFingerprint(s.cfg.Workload) {
+	if stored == nil || stored.LoadedFingerprint != commandFingerprint(s.cfg.Workload) {
 		return fmt.Errorf("--no-load: %s holds no data for the workload's commands; %s", s.cfg.Spec.DescribeKeySpace(), reloadAdvice)
 	}
 	n, _, err := s.eachCommandKey(ctx, "EXISTS", stored.Keys, "check")

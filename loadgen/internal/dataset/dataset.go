@@ -42,9 +42,9 @@ type Config struct {
 	Target   target.Target // opened from Spec
 	Workload *workloads.Workload
 	Shards   int // number of shards of the whole load; zero if it is not sharded
-	// Operations is how many operations the runs are expected to issue. Their inserts and
+	// ExpectedOps is how many operations the runs are expected to issue. Their inserts and
 	// counters need space too.
-	Operations     float64
+	ExpectedOps    float64
 	Overwrite      bool // replace other data under the generator's keys
 	IgnoreCapacity bool // load even if other data would be evicted or writes would stop
 	Logf           func(format string, args ...any)
@@ -55,14 +55,14 @@ type Config struct {
 type manifest struct {
 	Format string `json:"format"`
 	dataSetProperties
-	Loaded   uint64 `json:"loaded"`             // all records with lower keys have been written
-	Extent   uint64 `json:"extent"`             // all lower keys may be in use
-	Counters bool   `json:"counters,omitempty"` // a workload with increments has used the data set
-	Shards   int    `json:"shards,omitempty"`   // the generators that shared the load; zero if it was not sharded
-	// Largest is the value size distribution that had the largest mean among all loads so far. It is used to limit the
+	LoadedKeyEnd uint64 `json:"loaded"`             // all records with lower keys have been written
+	UsedKeyEnd   uint64 `json:"extent"`             // all lower keys may be in use
+	HasCounters  bool   `json:"counters,omitempty"` // a workload with increments has used the data set
+	Shards       int    `json:"shards,omitempty"`   // the generators that shared the load; zero if it was not sharded
+	// LargestValueSize is the value size distribution that had the largest mean among all loads so far. It is used to limit the
 	// number of reads in flight.
-	Largest  string       `json:"largest_value_size"`
-	Commands *commandData `json:"commands,omitempty"`
+	LargestValueSize string       `json:"largest_value_size"`
+	Commands         *commandData `json:"commands,omitempty"`
 }
 
 // dataSetProperties holds the properties in which a data set must match a workload.
@@ -88,8 +88,8 @@ type Set struct {
 	foreignRecords    int64         // records that are not the generator's, at the last inspection
 	countsBeforeLoad  keyCounts     // contents of the key space before the load
 	writeTime         time.Duration // time that the last load spent writing
-	protectsOtherData bool          // the target holds other data, so Watch must stop a run before it is full
-	protectsMachine   bool          // a server has no memory limit, so Watch must stop a run before its machine is full
+	protectsOtherData bool          // the target holds other data, so GuardCapacity must stop a run before it is full
+	protectsMachine   bool          // a server has no memory limit, so GuardCapacity must stop a run before its machine is full
 	capacityWarning   string        // warning from the capacity check, or empty
 }
 
@@ -97,21 +97,22 @@ type Set struct {
 func Open(ctx context.Context, cfg Config) (*Set, error) {
 	// Only the value size matters to this driver, and any target can do reads.
 	w := *cfg.Workload
-	w.Mix, w.Stages, w.Fields, w.Keys.Distribution = [workloads.Ops]float64{workloads.Get: 100}, nil, 0, keys.Uniform
+	w.Mix, w.Stages, w.Fields, w.Keys.Distribution = [workloads.NumOps]float64{workloads.Get: 100}, nil, 0, keys.Uniform
 	w.Commands, w.KeySpaces, w.LoadSteps = nil, nil, nil
-	ioConfig := drive.Config{Workload: &w, Target: cfg.Target, Closed: drive.MaxLanes, NoAudit: true}
+	ioConfig := drive.Config{Workload: &w, Target: cfg.Target, ClosedLoopClients: drive.MaxLanes, NoAudit: true}
 	io, err := drive.New(ioConfig)
 	if err != nil {
 		return nil, err
 	}
 	s := &Set{cfg: cfg, driver: io, sizeQuantiles: w.ValueSize.Quantiles(numSizeQuantiles)}
-	err = io.Each(ctx, drive.Pass{
-		Op:    target.Op{Kind: target.Read},
-		Count: 1,
-		Depth: 1,
-		Key:   consecutiveKeysFrom(target.ManifestKey),
+	err = io.RunPass(ctx, drive.Pass{
+		Op:            target.Op{Kind: target.Read},
+		Count:         1,
+		PipelineDepth: 1,
+		Key:           consecutiveKeysFrom(target.ManifestKey),
 		Visit: func(_ uint64, r *target.Result) {
-			if exists(r) && (r.Foreign || json.Unmarshal(r.Value, &s.storedManifest) != nil || s.storedManifest.Format != manifestFormat) {
+			if exists(r) && (r.ForeignData || json.Unmarshal(r.Value, &s.storedManifest) != nil ||
+				s.storedManifest.Format != manifestFormat) {
 				s.storedManifest, s.manifestKeyTaken = manifest{}, true
 			}
 		},
@@ -119,7 +120,7 @@ func Open(ctx context.Context, cfg Config) (*Set, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the manifest in %s: %w", cfg.Spec.DescribeKeySpace(), err)
 	}
-	stored, err := workloads.ParseSize(s.storedManifest.Largest)
+	stored, err := workloads.ParseSize(s.storedManifest.LargestValueSize)
 	if err == nil && stored.Validate() == nil && stored.Mean() > w.ValueSize.Mean() {
 		w.ValueSize = stored
 		if s.driver, err = drive.New(ioConfig); err != nil {
@@ -131,8 +132,8 @@ func Open(ctx context.Context, cfg Config) (*Set, error) {
 
 // runPass executes a pass outside the measurement.
 func (s *Set) runPass(ctx context.Context, p drive.Pass) error {
-	p.Depth = s.pipelineDepth
-	return s.driver.Each(ctx, p)
+	p.PipelineDepth = s.pipelineDepth
+	return s.driver.RunPass(ctx, p)
 }
 
 // readKind returns the kind of read that suits most records of the key space. A pass also finds records of
@@ -150,7 +151,7 @@ func consecutiveKeysFrom(first uint64) func(uint64) uint64 {
 }
 
 // exists reports whether a read found anything at all.
-func exists(r *target.Result) bool { return r.Outcome == target.OK || r.Foreign || r.Count != 0 }
+func exists(r *target.Result) bool { return r.Outcome == target.OK || r.ForeignData || r.Count != 0 }
 
 func (s *Set) properties() dataSetProperties {
 	w := s.cfg.Workload
@@ -222,9 +223,9 @@ func (s *Set) Load(ctx context.Context, d *drive.Driver, resume bool) (written i
 
 func (s *Set) loadRecords(ctx context.Context, d *drive.Driver, resume bool) (int64, error) {
 	loaded := uint64(0)
-	if resume && s.storedManifest.dataSetProperties == s.properties() && s.storedManifest.Loaded > 0 {
-		missing, n, err := s.checkSample(ctx, s.storedManifest.Loaded)
-		switch loaded = s.storedManifest.Loaded; {
+	if resume && s.storedManifest.dataSetProperties == s.properties() && s.storedManifest.LoadedKeyEnd > 0 {
+		missing, n, err := s.checkSample(ctx, s.storedManifest.LoadedKeyEnd)
+		switch loaded = s.storedManifest.LoadedKeyEnd; {
 		case err != nil:
 			return 0, err
 		case missing > 0:
@@ -243,11 +244,11 @@ func (s *Set) loadRecords(ctx context.Context, d *drive.Driver, resume bool) (in
 		return 0, err
 	}
 	// The watcher does not compete with the checkpoints for the manifest: it writes only after inserts, and a load has none.
-	watched, stop := s.watch(ctx, d, true)
+	watched, stop := s.guardCapacity(ctx, d, true)
 	defer func(began time.Time) { s.writeTime = time.Since(began) }(time.Now())
 	err := d.LoadFrom(watched, loaded, s.cfg.Progress("load"), func(loaded uint64) error {
 		m := s.storedManifest
-		m.Loaded = loaded
+		m.LoadedKeyEnd = loaded
 		return s.saveManifest(watched, m)
 	})
 	if full := stop(); full != nil {
@@ -266,8 +267,8 @@ func (s *Set) clearForHashes(ctx context.Context, first uint64) error {
 		return nil
 	}
 	end := uint64(w.Records)
-	if w.Issues(workloads.Insert) {
-		end = s.storedManifest.Extent
+	if w.IssuesOp(workloads.Insert) {
+		end = s.storedManifest.UsedKeyEnd
 	}
 	return s.deleteRange(ctx, target.Delete, first, end)
 }
@@ -299,7 +300,8 @@ func (s *Set) Preload(ctx context.Context, d *drive.Driver) error {
 			return err
 		}
 	}
-	if _, separate := s.cfg.Target.(target.CounterKeys); separate && e.counters+e.foreign > 0 && s.cfg.Workload.Issues(workloads.Operate) {
+	if _, separate := s.cfg.Target.(target.CounterKeys); separate && e.counters+e.foreign > 0 &&
+		s.cfg.Workload.IssuesOp(workloads.Operate) {
 		if err := s.deleteRange(ctx, target.DeleteCounter, 0, end); err != nil {
 			return err
 		}
@@ -309,7 +311,7 @@ func (s *Set) Preload(ctx context.Context, d *drive.Driver) error {
 			return err
 		}
 	}
-	watched, stop := s.watch(ctx, d, true)
+	watched, stop := s.guardCapacity(ctx, d, true)
 	defer func(began time.Time) { s.writeTime += time.Since(began) }(time.Now())
 	err := d.Preload(watched, s.cfg.Progress("preload"))
 	return cmp.Or(stop(), err)
@@ -340,23 +342,23 @@ func (s *Set) reuseRecords(ctx context.Context, d *drive.Driver) error {
 		return fmt.Errorf("--no-load: %s holds no data set; %s", where, advice)
 	case m.dataSetProperties != s.properties():
 		return fmt.Errorf("--no-load: the data set in %s does not match the workload: %s; %s", where, m.differences(s.properties()), advice)
-	case m.Loaded < uint64(m.Records):
-		return fmt.Errorf("--no-load: the load of %s stopped after %d of %d records; %s", where, m.Loaded, m.Records, advice)
+	case m.LoadedKeyEnd < uint64(m.Records):
+		return fmt.Errorf("--no-load: the load of %s stopped after %d of %d records; %s", where, m.LoadedKeyEnd, m.Records, advice)
 	}
-	missing, n, err := s.checkSample(ctx, m.Loaded)
+	missing, n, err := s.checkSample(ctx, m.LoadedKeyEnd)
 	if err != nil {
 		return err
 	}
 	if float64(missing) > maxMissingShare*float64(n) {
 		return fmt.Errorf("--no-load: %d of %d sampled records in %s were deleted, evicted or have expired; %s", missing, n, where, advice)
 	}
-	if s.cfg.Workload.Writes() {
-		if err := s.claimKeySpace(ctx, m.Loaded); err != nil {
+	if s.cfg.Workload.ModifiesRecords() {
+		if err := s.claimKeySpace(ctx, m.LoadedKeyEnd); err != nil {
 			return err
 		}
 	}
 	s.cfg.Logf("reusing %d records: the manifest matches, and %d of %d sampled records are present", m.Records, n-missing, n)
-	return d.Reuse(ctx)
+	return d.ReuseRecords(ctx)
 }
 
 // differences lists the properties in which a data set differs from the workload's.
@@ -376,7 +378,7 @@ func (have dataSetProperties) differences(want dataSetProperties) string {
 // workload, and the sample size n. Finding data that the generator did not write is an error.
 func (s *Set) checkSample(ctx context.Context, end uint64) (missing, n uint64, err error) {
 	s.limitPipeline(ctx)
-	mix, w := keys.NewScramble(end, end), s.cfg.Workload
+	mix, w := keys.NewPermutation(end, end), s.cfg.Workload
 	var c keyCounts
 	n = min(end, numSampledRecords)
 	err = s.runPass(ctx, drive.Pass{Op: target.Op{Kind: s.readKind()}, Count: n, Key: mix.Map, Visit: func(key uint64, r *target.Result) {
@@ -401,16 +403,16 @@ func (s *Set) Verdicts(d *drive.Driver, clean string) (list []result.Verdict) {
 		text := "the keys of the commands and a manifest remain in " + s.cfg.Spec.DescribeKeySpace() + "; remove them with: " + clean
 		return append(list, result.Verdict{Rule: result.RuleData, Level: result.Info, Text: text})
 	}
-	if s.storedManifest.Format == "" || d.Keys() == 0 {
+	if s.storedManifest.Format == "" || d.NumKeys() == 0 {
 		return list
 	}
-	w, records := s.cfg.Workload, int64(d.Keys())
+	w, records := s.cfg.Workload, int64(d.NumKeys())
 	bytes := float64(records) * w.ValueSize.Mean()
 	if more := s.countsBeforeLoad.records - records; more > 0 { // left by a larger data set
 		records, bytes = records+more, bytes+float64(more)*float64(s.countsBeforeLoad.bytes)/float64(s.countsBeforeLoad.records)
 	}
 	text := fmt.Sprintf("up to %d records (%s of values)", records, formatBytes(int64(bytes)))
-	if s.storedManifest.Counters {
+	if s.storedManifest.HasCounters {
 		text += " with their counters"
 	}
 	if s.storedManifest.Commands != nil {

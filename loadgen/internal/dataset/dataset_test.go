@@ -23,11 +23,11 @@ type store struct {
 
 func newStore() *store {
 	s := &store{Fake: targettest.NewFake(), limit: 1 << 30, effect: target.Evicts}
-	s.DecideFate = func(op *target.Op) targettest.Fate {
+	s.ChooseFault = func(op *target.Op) targettest.Fault {
 		if op.Kind == target.Write && op.Key != target.ManifestKey {
 			s.writes.Add(1)
 		}
-		return targettest.Good
+		return targettest.NoFault
 	}
 	return s
 }
@@ -36,7 +36,7 @@ func (s *store) Inspect(context.Context) (target.Inspection, error) {
 	return target.Inspection{
 		Records: s.records,
 		Limits: []target.Limit{{Server: "fake", Name: "limit", Effect: s.effect, Used: 100 * s.records, Max: s.limit, Reserve: s.reserve,
-			Need: func(d target.Demand) int64 { return int64(d.Records) * int64(d.Sizes[0]) }}},
+			BytesNeeded: func(d target.DataToAdd) int64 { return int64(d.Records) * int64(d.Sizes[0]) }}},
 	}, nil
 }
 
@@ -57,7 +57,7 @@ func open(t *testing.T, to *store, records int64, change func(*Config)) (*Set, *
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := drive.New(drive.Config{Workload: w, Target: to, Closed: 2})
+	d, err := drive.New(drive.Config{Workload: w, Target: to, ClosedLoopClients: 2})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,8 +74,8 @@ func wantError(t *testing.T, err error, want string) {
 func TestAnInterruptedLoadResumes(t *testing.T) {
 	to := newStore()
 	ctx, interrupt := context.WithCancel(t.Context())
-	count := to.DecideFate
-	to.DecideFate = func(op *target.Op) targettest.Fate {
+	count := to.ChooseFault
+	to.ChooseFault = func(op *target.Op) targettest.Fault {
 		if to.writes.Load() == 25_000 {
 			interrupt()
 		}
@@ -130,7 +130,7 @@ func TestCapacityProtectsOtherDataOnly(t *testing.T) {
 	f(unlimited, nil, "refusing to write: fake would run out of memory")
 	f(unlimited, func(c *Config) { c.IgnoreCapacity = true }, "")
 	f(with(500, 160_000), func(c *Config) {
-		c.Workload.Mix, c.Operations = [workloads.Ops]float64{workloads.Insert: 100}, 200
+		c.Workload.Mix, c.ExpectedOps = [workloads.NumOps]float64{workloads.Insert: 100}, 200
 	}, "--ignore-capacity")
 	again := with(500, 160_000)
 	f(again, nil, "")
@@ -147,14 +147,14 @@ func TestCleanFindsRecordsBeyondTheManifest(t *testing.T) {
 		_, d = open(t, to, 25_000, nil) // as inserts of a generator that was killed
 		wantError(t, d.Load(t.Context(), nil), "")
 		write := target.Op{Kind: target.Write, Value: []byte("mine")}
-		wantError(t, d.Each(t.Context(), drive.Pass{Op: write, Count: 1, Key: consecutiveKeysFrom(7)}), "")
+		wantError(t, d.RunPass(t.Context(), drive.Pass{Op: write, Count: 1, Key: consecutiveKeysFrom(7)}), "")
 		if !manifest {
 			to.Drop(target.ManifestKey)
 		}
-		for _, want := range []Removed{{Records: 24_999, Kept: 1, Manifest: manifest}, {Kept: 1}} {
+		for _, want := range []Removed{{Records: 24_999, ForeignKeysKept: 1, ManifestDeleted: manifest}, {ForeignKeysKept: 1}} {
 			s, _ = open(t, to, 100, nil)
 			got, err := s.Clean(t.Context())
-			if got.Checked = 0; err != nil || got != want {
+			if got.KeysChecked = 0; err != nil || got != want {
 				t.Errorf("Clean = %+v, %v, want %+v", got, err, want)
 			}
 		}
@@ -163,12 +163,13 @@ func TestCleanFindsRecordsBeyondTheManifest(t *testing.T) {
 
 // A number beyond the generator's keys is a user's counter, even after a workload with increments.
 func TestCountersBeyondTheDataSetAreKept(t *testing.T) {
-	increments := func(c *Config) { c.Workload.Mix = [workloads.Ops]float64{workloads.Operate: 100} }
+	increments := func(c *Config) { c.Workload.Mix = [workloads.NumOps]float64{workloads.Operate: 100} }
 	for _, manifest := range []bool{true, false} {
 		to := newStore()
 		s, d := open(t, to, 100, increments)
 		increment := func(key uint64) {
-			wantError(t, d.Each(t.Context(), drive.Pass{Op: target.Op{Kind: target.Operate}, Count: 1, Key: consecutiveKeysFrom(key)}), "")
+			wantError(t, d.RunPass(t.Context(),
+				drive.Pass{Op: target.Op{Kind: target.Operate}, Count: 1, Key: consecutiveKeysFrom(key)}), "")
 		}
 		increment(3000)
 		to.records = 1
@@ -184,7 +185,7 @@ func TestCountersBeyondTheDataSetAreKept(t *testing.T) {
 		wantError(t, err, "holds other data under at least 1 of the generator's keys")
 		s, _ = open(t, to, 100, nil)
 		got, err := s.Clean(t.Context())
-		want := Removed{Records: 99, Counters: 1, Kept: 1, Checked: got.Checked, Manifest: manifest}
+		want := Removed{Records: 99, Counters: 1, ForeignKeysKept: 1, KeysChecked: got.KeysChecked, ManifestDeleted: manifest}
 		if err != nil || got != want {
 			t.Errorf("Clean = %+v, %v, want %+v", got, err, want)
 		}
@@ -220,7 +221,7 @@ func TestALoadThatCannotFitReadsOnlyTheManifest(t *testing.T) {
 			wantError(t, err, "")
 		}
 		var requests atomic.Int64
-		to.DecideFate = func(*target.Op) targettest.Fate { requests.Add(1); return targettest.Good }
+		to.ChooseFault = func(*target.Op) targettest.Fault { requests.Add(1); return targettest.NoFault }
 		to.records, to.limit, to.reserve = 10_240, 950<<10, 50<<10
 		s, d := open(t, to, 50_000, nil)
 		_, err := s.Load(t.Context(), d, false)
@@ -240,7 +241,7 @@ func TestAnEmptyTargetMayFillItsOwnLimitButNotItsMachine(t *testing.T) {
 			t.Fatal(err)
 		}
 		to.limit, to.records = 1000, 11
-		watched, stop := s.watchUsage(t.Context(), d, false)
+		watched, stop := s.guardCommandUsage(t.Context(), d, false)
 		if wantStop {
 			<-watched.Done()
 		}

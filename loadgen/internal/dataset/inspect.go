@@ -62,11 +62,11 @@ func (c *keyCounts) add(key uint64, kind target.Kind, r *target.Result) keyConte
 	switch {
 	case !exists(r):
 		return contentNone
-	case !r.Foreign && (kind == target.ReadCounter || r.Outcome == target.NotFound):
+	case !r.ForeignData && (kind == target.ReadCounter || r.Outcome == target.NotFound):
 		c.counters, c.lastCounter = c.counters+1, max(c.lastCounter, key)
 		return contentCounter
 	}
-	if size, ok := drive.GeneratedRecord(key, r); ok {
+	if size, ok := drive.IsGeneratedRecord(key, r); ok {
 		c.records, c.bytes, c.recordEnd = c.records+1, c.bytes+int64(size), max(c.recordEnd, key+1)
 		return contentGenerated
 	}
@@ -77,13 +77,13 @@ func (c *keyCounts) add(key uint64, kind target.Kind, r *target.Result) keyConte
 }
 
 // counterKeyLimit returns the key below which counters are assumed to belong to the generator. A counter is a plain
-// number and does not identify its writer, so the limit is the manifest's Extent. If the generator's records reach
+// number and does not identify its writer, so the limit is the manifest's UsedKeyEnd. If the generator's records reach
 // further, or a cache has evicted the manifest, the limit is the end of those records.
 func (s *Set) counterKeyLimit(c *keyCounts) uint64 {
-	if s.Exists() && !s.storedManifest.Counters {
+	if s.Exists() && !s.storedManifest.HasCounters {
 		return 0
 	}
-	return max(s.storedManifest.Extent, c.recordEnd)
+	return max(s.storedManifest.UsedKeyEnd, c.recordEnd)
 }
 
 // rejectForeignData returns an error if the generator would overwrite other data.
@@ -114,7 +114,7 @@ func (s *Set) expectedOps(op workloads.Op) float64 {
 	for i := range w.Stages {
 		share = max(share, w.Stages[i].Mix[op])
 	}
-	return math.Ceil(s.cfg.Operations * share / 100)
+	return math.Ceil(s.cfg.ExpectedOps * share / 100)
 }
 
 // claimKeySpace checks that the keys are free and that the data fits, then records in the manifest which keys are in
@@ -127,12 +127,13 @@ func (s *Set) claimKeySpace(ctx context.Context, loaded uint64) error {
 	m := manifest{
 		Format:            manifestFormat,
 		dataSetProperties: s.properties(),
-		Loaded:            loaded,
+		LoadedKeyEnd:      loaded,
 		Shards:            s.cfg.Shards,
-		Largest:           s.driver.Config().Workload.ValueSize.String(),
-		Extent:            max(s.storedManifest.Extent, uint64(w.Records)+uint64(min(inserts, float64(max(w.Records, minInsertsChecked))))),
-		Counters:          s.storedManifest.Counters || w.Issues(workloads.Operate),
-		Commands:          s.storedManifest.Commands,
+		LargestValueSize:  s.driver.Config().Workload.ValueSize.String(),
+		UsedKeyEnd: max(s.storedManifest.UsedKeyEnd,
+			uint64(w.Records)+uint64(min(inserts, float64(max(w.Records, minInsertsChecked))))),
+		HasCounters: s.storedManifest.HasCounters || w.IssuesOp(workloads.Operate),
+		Commands:    s.storedManifest.Commands,
 	}
 	in, unknown := s.inspect(ctx)
 	c := &keyCounts{records: int64(loaded), bytes: int64(float64(loaded) * w.ValueSize.Mean())}
@@ -142,9 +143,9 @@ func (s *Set) claimKeySpace(ctx context.Context, loaded uint64) error {
 		}
 	}
 	if unknown != nil || in.Records > 0 {
-		err := s.countKeys(ctx, c, s.readKind(), loaded, m.Extent)
-		if _, separate := s.cfg.Target.(target.CounterKeys); err == nil && separate && m.Counters {
-			err = s.countKeys(ctx, c, target.ReadCounter, 0, m.Extent)
+		err := s.countKeys(ctx, c, s.readKind(), loaded, m.UsedKeyEnd)
+		if _, separate := s.cfg.Target.(target.CounterKeys); err == nil && separate && m.HasCounters {
+			err = s.countKeys(ctx, c, target.ReadCounter, 0, m.UsedKeyEnd)
 		}
 		if err != nil {
 			return fmt.Errorf("check %s for other data: %w", s.cfg.Spec.DescribeKeySpace(), err)
@@ -164,7 +165,7 @@ func (s *Set) claimKeySpace(ctx context.Context, loaded uint64) error {
 	if s.capacityWarning != "" {
 		s.cfg.Logf("warning: %s", s.capacityWarning)
 	}
-	m.Counters, s.countsBeforeLoad, s.keySpaceClaimed = m.Counters || c.counters > 0, *c, true
+	m.HasCounters, s.countsBeforeLoad, s.keySpaceClaimed = m.HasCounters || c.counters > 0, *c, true
 	return s.saveManifest(ctx, m)
 }
 
@@ -172,8 +173,8 @@ func (s *Set) claimKeySpace(ctx context.Context, loaded uint64) error {
 // evict. It assumes that all records in the manifest's range are present and reusable. Without a
 // manifest, it takes all records of the target for other data.
 func (s *Set) precheckCapacity(in target.Inspection) error {
-	c := keyCounts{records: min(int64(s.storedManifest.Extent), in.Records), bytes: math.MaxInt64}
-	if s.storedManifest.Counters {
+	c := keyCounts{records: min(int64(s.storedManifest.UsedKeyEnd), in.Records), bytes: math.MaxInt64}
+	if s.storedManifest.HasCounters {
 		c.counters = c.records
 	}
 	err := s.checkCapacity(in, &c)
@@ -183,7 +184,7 @@ func (s *Set) precheckCapacity(in target.Inspection) error {
 	return err
 }
 
-// pipelineDepth returns the drive.Pass.Depth for a target. It is small if a server has less free
+// pipelineDepth returns the drive.Pass.PipelineDepth for a target. It is small if a server has less free
 // memory than its connection buffers may need.
 func pipelineDepth(in target.Inspection) int {
 	if slices.ContainsFunc(in.Limits, func(l target.Limit) bool { return l.Reserve > 0 && l.Used > l.Max }) {
@@ -194,7 +195,7 @@ func pipelineDepth(in target.Inspection) int {
 
 // limitPipeline adapts the following passes to the target's free memory.
 func (s *Set) limitPipeline(ctx context.Context) {
-	if _, buffers := s.cfg.Target.(target.ReplyBuffer); buffers {
+	if _, buffers := s.cfg.Target.(target.ReplyLimiter); buffers {
 		in, _ := s.inspect(ctx) // an unknown limit leaves the default
 		s.pipelineDepth = pipelineDepth(in)
 	}
@@ -218,8 +219,8 @@ func (s *Set) inspect(ctx context.Context) (target.Inspection, error) {
 }
 
 // spaceNeeded returns the space requirement of the given numbers of new records and counters, with a margin.
-func (s *Set) spaceNeeded(records, counters float64) target.Demand {
-	return target.Demand{
+func (s *Set) spaceNeeded(records, counters float64) target.DataToAdd {
+	return target.DataToAdd{
 		Records:  capacityMargin * records,
 		Sizes:    s.sizeQuantiles,
 		Fields:   s.cfg.Workload.Fields,
@@ -242,7 +243,7 @@ func (s *Set) checkCapacity(in target.Inspection, c *keyCounts) error {
 	replaced := min(float64(c.records), float64(c.bytes)/w.ValueSize.Mean(), records)
 	d := s.spaceNeeded(records-replaced, max(0, min(records, s.expectedOps(workloads.Operate))-float64(c.counters)))
 	for _, l := range in.Limits {
-		other, need := s.foreignRecords+l.Neighbors, l.Need(d)
+		other, need := s.foreignRecords+l.OtherNamespaceRecords, l.BytesNeeded(d)
 		s.protectsOtherData = s.protectsOtherData || other > 0 && !s.cfg.IgnoreCapacity
 		s.protectsMachine = s.protectsMachine || l.Effect == target.ExhaustsMemory && !s.cfg.IgnoreCapacity
 		if need == 0 || l.Used+need <= l.Max {
@@ -254,15 +255,15 @@ func (s *Set) checkCapacity(in target.Inspection, c *keyCounts) error {
 				"use --ignore-capacity to proceed anyway, or reduce the number of records", other, text)
 		}
 		stopsFirst := func(o target.Limit) bool {
-			return o.Server == l.Server && o.Effect != target.ExhaustsMemory && o.Used+o.Need(d) > o.Max
+			return o.Server == l.Server && o.Effect != target.ExhaustsMemory && o.Used+o.BytesNeeded(d) > o.Max
 		}
 		if l.Effect == target.ExhaustsMemory && !s.cfg.IgnoreCapacity && !slices.ContainsFunc(in.Limits, stopsFirst) {
 			return fmt.Errorf("refusing to write: %s; use --ignore-capacity to proceed anyway, or reduce the number of records", text)
 		}
 		s.capacityWarning = text
 	}
-	if in.Unknown != "" && s.foreignRecords > 0 {
-		s.capacityWarning = "it could not be fully checked whether the load evicts other data or stops writes: " + in.Unknown
+	if in.UnknownLimit != "" && s.foreignRecords > 0 {
+		s.capacityWarning = "it could not be fully checked whether the load evicts other data or stops writes: " + in.UnknownLimit
 	}
 	return nil
 }
@@ -278,22 +279,22 @@ func describeUse(l target.Limit) string {
 
 func formatBytes(bytes int64) string { return units.Bytes(bytes).Human() }
 
-// Watch monitors a run of d. It extends the manifest's key range as records are inserted, and cancels the
+// GuardCapacity monitors a run of d. It extends the manifest's key range as records are inserted, and cancels the
 // returned context before inserts or commands fill a target that holds other data. The caller must call stop after
 // the run; it returns the reason for the cancellation, if there was one.
-func (s *Set) Watch(ctx context.Context, d *drive.Driver) (_ context.Context, stop func() error) {
+func (s *Set) GuardCapacity(ctx context.Context, d *drive.Driver) (_ context.Context, stop func() error) {
 	stopCommands := func() error { return nil }
 	if slices.ContainsFunc(s.cfg.Workload.IssuedCommands(), func(c workloads.Command) bool { return !c.ReadOnly }) {
-		ctx, stopCommands = s.watchUsage(ctx, d, false)
+		ctx, stopCommands = s.guardCommandUsage(ctx, d, false)
 	}
-	if !s.cfg.Workload.Issues(workloads.Insert) && !s.cfg.Workload.Issues(workloads.Operate) && d.Config().Replay == nil {
+	if !s.cfg.Workload.IssuesOp(workloads.Insert) && !s.cfg.Workload.IssuesOp(workloads.Operate) && d.Config().Replay == nil {
 		return ctx, stopCommands
 	}
-	ctx, stopRecords := s.watch(ctx, d, false)
+	ctx, stopRecords := s.guardCapacity(ctx, d, false)
 	return ctx, func() error { return cmp.Or(stopRecords(), stopCommands()) }
 }
 
-func (s *Set) watch(ctx context.Context, d *drive.Driver, loading bool) (_ context.Context, stop func() error) {
+func (s *Set) guardCapacity(ctx context.Context, d *drive.Driver, loading bool) (_ context.Context, stop func() error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	var full error
@@ -302,18 +303,18 @@ func (s *Set) watch(ctx context.Context, d *drive.Driver, loading bool) (_ conte
 		tick := time.NewTicker(watchInterval)
 		defer tick.Stop()
 		records, peak := uint64(s.cfg.Workload.Records), uint64(0)
-		for last := max(records, d.Keys()); full == nil; {
+		for last := max(records, d.NumKeys()); full == nil; {
 			select {
 			case <-ctx.Done():
 				return
 			case <-tick.C:
 			}
-			used := max(records, d.Keys())
+			used := max(records, d.NumKeys())
 			peak, last = max(peak, used-last), used
 			full = s.checkGrowth(ctx, float64(peak))
-			if m := &s.storedManifest; !loading && full == nil && used > m.Extent {
+			if m := &s.storedManifest; !loading && full == nil && used > m.UsedKeyEnd {
 				next := *m
-				next.Extent = used + (used - records)
+				next.UsedKeyEnd = used + (used - records)
 				_ = s.saveManifest(ctx, next) // tried again at the next tick; Clean also looks beyond the extent
 			}
 		}
@@ -336,8 +337,8 @@ func (s *Set) checkGrowth(ctx context.Context, inserted float64) error {
 		return nil // not an error, because the run may be measuring an outage
 	}
 	for _, l := range in.Limits {
-		isGuarded := s.foreignRecords+l.Neighbors > 0 || l.Effect == target.ExhaustsMemory
-		if isGuarded && l.Used+l.Need(s.spaceNeeded(watchAheadIntervals*inserted, 0)) > l.Max {
+		isGuarded := s.foreignRecords+l.OtherNamespaceRecords > 0 || l.Effect == target.ExhaustsMemory
+		if isGuarded && l.Used+l.BytesNeeded(s.spaceNeeded(watchAheadIntervals*inserted, 0)) > l.Max {
 			return s.stoppedError(l)
 		}
 	}
@@ -361,9 +362,9 @@ func (s *Set) CheckConnections(ctx context.Context, pool target.Pool) error {
 }
 
 func (s *Set) stoppedError(l target.Limit) error {
-	if s.foreignRecords+l.Neighbors == 0 {
+	if s.foreignRecords+l.OtherNamespaceRecords == 0 {
 		return fmt.Errorf("stopped: %s is about to %s, as %s; use --ignore-capacity to proceed anyway", l.Server, l.Effect, describeUse(l))
 	}
 	return fmt.Errorf("stopped to protect %d other records: %s is about to %s, as %s; use --ignore-capacity to proceed anyway",
-		s.foreignRecords+l.Neighbors, l.Server, l.Effect, describeUse(l))
+		s.foreignRecords+l.OtherNamespaceRecords, l.Server, l.Effect, describeUse(l))
 }

@@ -26,12 +26,12 @@ type usageGuard struct {
 	set           *Set
 	quota         target.Quota
 	trends        map[string]usageTrend // by server
-	wait          time.Duration         // the time from the last reading to the next
+	pollDelay     time.Duration         // the time from the last reading to the next
 	delayedWrites bool                  // a write has waited for a reading
 }
 
-// watchUsage is Watch for command templates. loading means that d is not being measured.
-func (s *Set) watchUsage(ctx context.Context, d *drive.Driver, loading bool) (_ context.Context, stop func() error) {
+// guardCommandUsage is GuardCapacity for command templates. loading means that d is not being measured.
+func (s *Set) guardCommandUsage(ctx context.Context, d *drive.Driver, loading bool) (_ context.Context, stop func() error) {
 	if !s.protectsOtherData && !s.protectsMachine {
 		return ctx, func() error { return nil }
 	}
@@ -43,7 +43,7 @@ func (s *Set) watchUsage(ctx context.Context, d *drive.Driver, loading bool) (_ 
 	wg.Go(func() {
 		defer cancel()
 		for full == nil {
-			if !timer.Sleep(ctx, max(g.wait, minPollInterval)) {
+			if !timer.Sleep(ctx, max(g.pollDelay, minPollInterval)) {
 				return
 			}
 			full = g.check(ctx)
@@ -53,7 +53,7 @@ func (s *Set) watchUsage(ctx context.Context, d *drive.Driver, loading bool) (_ 
 		cancel()
 		wg.Wait()
 		d.LimitGrowth(nil)
-		if !loading && (g.delayedWrites || g.quota.Denied() > 0) {
+		if !loading && (g.delayedWrites || g.quota.TakeDeniedGrowth() > 0) {
 			s.capacityWarning = "writes waited for a reading of the target's free memory, which " +
 				"lowers the throughput and adds to the latency; free more memory or use --ignore-capacity"
 		}
@@ -63,13 +63,13 @@ func (s *Set) watchUsage(ctx context.Context, d *drive.Driver, loading bool) (_ 
 
 // check reads the target's usage and renews the quota. It returns an error if the target is about to be full.
 func (g *usageGuard) check(ctx context.Context) (full error) {
-	g.wait = watchInterval
+	g.pollDelay = watchInterval
 	g.quota.Renew(func() (quota int64, ok bool) {
 		in, err := g.set.inspect(ctx)
 		if err != nil {
 			return 0, false // not an error, because the run may be measuring an outage
 		}
-		denied := g.quota.Denied()
+		denied := g.quota.TakeDeniedGrowth()
 		g.delayedWrites = g.delayedWrites || denied > 0
 		quota = math.MaxInt64
 		for _, l := range in.Limits {
@@ -84,7 +84,7 @@ func (g *usageGuard) check(ctx context.Context) (full error) {
 				full = g.set.stoppedError(l)
 				return 0, true
 			}
-			g.wait = min(g.wait, time.Duration(min(float64(quota)/maxFillRate, 1)*float64(time.Second)))
+			g.pollDelay = min(g.pollDelay, time.Duration(min(float64(quota)/maxFillRate, 1)*float64(time.Second)))
 		}
 		return quota, true
 	})

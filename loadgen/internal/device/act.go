@@ -16,10 +16,10 @@ type ACT struct {
 	Unit time.Duration // unit of the histograms: a microsecond or a millisecond
 	// Slices are consecutive. The last one may be Partial.
 	Slices []ACTSlice
-	// Stopped is the message with which ACT aborted. If it is set, the run failed regardless of the slices.
+	// AbortMessage is the message with which ACT aborted. If it is set, the run failed regardless of the slices.
 	// It is empty if ACT sustained the load.
-	Stopped string
-	Notes   []string // caveats about the results, as sentences for the user
+	AbortMessage string
+	Notes        []string // caveats about the results, as sentences for the user
 
 	config        map[string]float64 // the values from the log's configuration that Profile needs
 	readHistogram actHistogramCounts // the histogram of read latencies over the whole run
@@ -27,11 +27,11 @@ type ACT struct {
 
 // ACTSlice holds the results for the interval between two of ACT's reports.
 type ACTSlice struct {
-	FromSec, ToSec int64
-	Reads          int64     // zero if imported from a table, which has only percentages
-	Over           []float64 // fraction of reads that exceeded each limit
-	Partial        bool      // shorter than a full slice, so it neither passes nor fails
-	Passed         bool
+	FromSec, ToSec  int64
+	Reads           int64     // zero if imported from a table, which has only percentages
+	OverLimitShares []float64 // fraction of reads that exceeded each limit
+	Partial         bool      // shorter than a full slice, so it neither passes nor fails
+	Passed          bool
 }
 
 // ACTSliceTime is the slice length that ACT uses to certify a device.
@@ -125,8 +125,8 @@ func (r *actReader) parseLine(line string, number int) error {
 		return nil
 	}
 	switch {
-	case strings.HasPrefix(line, "ERROR") && r.Stopped == "", strings.Contains(line, "test stopped") && !strings.Contains(r.Stopped, "test stopped"):
-		r.Stopped = strings.TrimPrefix(r.Stopped+"; "+truncateLine(line), "; ")
+	case strings.HasPrefix(line, "ERROR") && r.AbortMessage == "", strings.Contains(line, "test stopped") && !strings.Contains(r.AbortMessage, "test stopped"):
+		r.AbortMessage = strings.TrimPrefix(r.AbortMessage+"; "+truncateLine(line), "; ")
 		return nil
 	case strings.HasPrefix(line, "("):
 		return r.parseBuckets(line)
@@ -236,21 +236,21 @@ func (r *actReader) finish(limits []Limit) (*ACT, error) {
 		r.Notes = append(r.Notes, fmt.Sprintf("the report after %d s is cut off and does not count", r.reportTime))
 	}
 	switch {
-	case r.reportLine == 0 && r.Stopped != "":
-		return nil, fmt.Errorf("ACT ended before its first report: %s", r.Stopped)
+	case r.reportLine == 0 && r.AbortMessage != "":
+		return nil, fmt.Errorf("ACT ended before its first report: %s", r.AbortMessage)
 	case r.reportLine == 0:
 		return nil, errors.New("no line \"after N sec:\": give the output of act_storage or act_index, or the table that act_latency.py makes of it")
-	case r.completeReports == 0 && r.Stopped == "":
+	case r.completeReports == 0 && r.AbortMessage == "":
 		return nil, errors.New("no report has a histogram \"reads\", which is needed to evaluate a device: run ACT with read-reqs-per-sec above zero")
 	}
 	if r.lastReportTime > r.sliceStartSec {
 		r.endSlice(true)
 	}
-	if len(r.rawSlices) == 0 && r.Stopped == "" {
+	if len(r.rawSlices) == 0 && r.AbortMessage == "" {
 		return nil, fmt.Errorf("the only report is that after %d s, and its counts start before the log does: give a log that includes a later report",
 			r.reportTime)
 	}
-	if r.Stopped == "" && r.lastReportTime < r.durationSec {
+	if r.AbortMessage == "" && r.lastReportTime < r.durationSec {
 		r.Notes = append(r.Notes, fmt.Sprintf("the log ends after %d of %d s: the run was not finished", r.lastReportTime, r.durationSec))
 	}
 	if err := r.inferUnit(); err != nil {
@@ -258,7 +258,7 @@ func (r *actReader) finish(limits []Limit) (*ACT, error) {
 	}
 	for _, s := range r.rawSlices {
 		judged, err := s.evaluate(r.Unit, limits)
-		if err != nil && r.Stopped == "" {
+		if err != nil && r.AbortMessage == "" {
 			return nil, err
 		} else if err == nil {
 			r.Slices = append(r.Slices, judged)
@@ -297,7 +297,7 @@ func (s *rawSlice) evaluate(unit time.Duration, limits []Limit) (ACTSlice, error
 		for _, n := range s.reads[first:] {
 			over += n
 		}
-		out.Over = append(out.Over, float64(over)/float64(out.Reads))
+		out.OverLimitShares = append(out.OverLimitShares, float64(over)/float64(out.Reads))
 	}
 	out.evaluate(limits)
 	return out, nil
@@ -306,7 +306,7 @@ func (s *rawSlice) evaluate(unit time.Duration, limits []Limit) (ACTSlice, error
 func (s *ACTSlice) evaluate(limits []Limit) {
 	s.Passed = !s.Partial
 	for i, l := range limits {
-		s.Passed = s.Passed && s.Over[i] < l.Share
+		s.Passed = s.Passed && s.OverLimitShares[i] < l.MaxShare
 	}
 }
 
@@ -314,8 +314,8 @@ func (s *ACTSlice) evaluate(limits []Limit) {
 // limit by 5 %, because microsecond histograms represent 1 ms as 1,024 us, and 1 s as 1,048,576 us.
 func (l Limit) firstBucketAbove(unit time.Duration) (int, error) {
 	for i := range maxACTBuckets - 1 {
-		if end := unit << i; end >= l.Over {
-			if float64(end) > 1.05*float64(l.Over) {
+		if end := unit << i; end >= l.Threshold {
+			if float64(end) > 1.05*float64(l.Threshold) {
 				break
 			}
 			return i + 1, nil
@@ -324,13 +324,13 @@ func (l Limit) firstBucketAbove(unit time.Duration) (int, error) {
 	return 0, fmt.Errorf("--limit %v: ACT's buckets are powers of two (1ms, 2ms, 4ms, 8ms …); give one of them", l)
 }
 
-// Worst returns the index of the complete slice with the highest ratio of actual to allowed slow reads, or -1
+// WorstSlice returns the index of the complete slice with the highest ratio of actual to allowed slow reads, or -1
 // if there is no complete slice.
-func (a *ACT) Worst(limits []Limit) int {
+func (a *ACT) WorstSlice(limits []Limit) int {
 	worst, most := -1, -1.0
 	for i := range a.Slices {
 		for k, l := range limits {
-			if b := a.Slices[i].Over[k] / l.Share; b > most && !a.Slices[i].Partial {
+			if b := a.Slices[i].OverLimitShares[k] / l.MaxShare; b > most && !a.Slices[i].Partial {
 				worst, most = i, b
 			}
 		}
@@ -341,12 +341,12 @@ func (a *ACT) Worst(limits []Limit) int {
 // Passed reports whether ACT sustained the load, at least one slice is complete, and every complete slice met
 // the limits.
 func (a *ACT) Passed() bool {
-	return a.Stopped == "" && slices.ContainsFunc(a.Slices, func(s ACTSlice) bool { return !s.Partial }) &&
+	return a.AbortMessage == "" && slices.ContainsFunc(a.Slices, func(s ACTSlice) bool { return !s.Partial }) &&
 		!slices.ContainsFunc(a.Slices, func(s ACTSlice) bool { return !s.Partial && !s.Passed })
 }
 
 // TooFewThreads reports whether ACT stopped because its own threads could not send the load.
-func (a *ACT) TooFewThreads() bool { return strings.Contains(a.Stopped, "requested load") }
+func (a *ACT) TooFewThreads() bool { return strings.Contains(a.AbortMessage, "requested load") }
 
 // truncateLine truncates a line for use in a message.
 func truncateLine(s string) string { return truncate(s, 100) }

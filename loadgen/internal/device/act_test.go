@@ -42,16 +42,16 @@ func TestACTSlicesAreDifferencesOfCumulativeCounts(t *testing.T) {
 		t.Fatalf("%+v, %v", a, err)
 	}
 	first, second := a.Slices[0], a.Slices[1]
-	if first.Reads != 10_000 || first.Over[0] != 0.10 || first.Over[1] != 0.01 || !first.Passed {
+	if first.Reads != 10_000 || first.OverLimitShares[0] != 0.10 || first.OverLimitShares[1] != 0.01 || !first.Passed {
 		t.Errorf("first slice %+v", first)
 	}
-	if second.FromSec != 10 || second.ToSec != 20 || second.Reads != 10_000 || second.Over[1] != 0.08 ||
-		second.Passed || a.Worst(limits) != 1 || a.Passed() {
+	if second.FromSec != 10 || second.ToSec != 20 || second.Reads != 10_000 || second.OverLimitShares[1] != 0.08 ||
+		second.Passed || a.WorstSlice(limits) != 1 || a.Passed() {
 		t.Errorf("second slice %+v", second)
 	}
 	us := strings.Replace(strings.ReplaceAll(actText, "(02:", "(11:"), "histograms: no", "histograms: yes", 1)
 	if a, err := ImportACT([]byte(us), 10*time.Second, limits[:1]); err != nil || a.Unit != time.Microsecond ||
-		a.Slices[0].Over[0] != 0.01 {
+		a.Slices[0].OverLimitShares[0] != 0.01 {
 		t.Errorf("in microseconds bucket 11 is above 1.024 ms: %+v, %v", a, err)
 	}
 }
@@ -73,8 +73,8 @@ func TestALogGivesWhatACTsOwnTableGives(t *testing.T) {
 		}
 		for i, s := range log.Slices {
 			of := table.Slices[i]
-			for k := range s.Over {
-				if math.Abs(s.Over[k]-of.Over[k]) > 0.00005+1e-9 || s.Passed != of.Passed ||
+			for k := range s.OverLimitShares {
+				if math.Abs(s.OverLimitShares[k]-of.OverLimitShares[k]) > 0.00005+1e-9 || s.Passed != of.Passed ||
 					s.FromSec != of.FromSec || s.ToSec != of.ToSec {
 					t.Errorf("%s: %+v, want %+v", name, s, of)
 				}
@@ -86,7 +86,7 @@ func TestALogGivesWhatACTsOwnTableGives(t *testing.T) {
 func TestARunThatCouldNotKeepUpHasFailed(t *testing.T) {
 	for name, want := range map[string]string{"act-too-few-threads.log": "can't do requested load", "act-drive-too-slow.log": "drive(s) can't keep up"} {
 		a, err := ImportACT(readTestdata(t, name), time.Hour, []Limit{{time.Second, 1}})
-		if err != nil || a.Passed() || !strings.Contains(a.Stopped, want) {
+		if err != nil || a.Passed() || !strings.Contains(a.AbortMessage, want) {
 			t.Errorf("%s: %+v, %v; want %q", name, a, err, want)
 		}
 	}
@@ -166,7 +166,7 @@ func TestSlicesOfAnyLog(t *testing.T) {
 			to := min(from+step, reports)
 			reads, over := fast[to]+slow[to]-fast[from]-slow[from], slow[to]-slow[from]
 			if s.FromSec != int64(from)*interval || s.ToSec != int64(to)*interval || s.Reads != reads ||
-				math.Abs(s.Over[0]-float64(over)/float64(reads)) > 1e-12 || s.Partial != (to-from < step) {
+				math.Abs(s.OverLimitShares[0]-float64(over)/float64(reads)) > 1e-12 || s.Partial != (to-from < step) {
 				t.Fatalf("seed %d: %+v, want reports %d to %d with %d of %d reads beyond", seed, s, from, to, over, reads)
 			}
 			from = to
@@ -191,11 +191,11 @@ func FuzzImportACT(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if len(a.Slices) == 0 && a.Stopped == "" {
+		if len(a.Slices) == 0 && a.AbortMessage == "" {
 			t.Error("no slice and no error")
 		}
 		for _, s := range a.Slices {
-			for _, v := range s.Over {
+			for _, v := range s.OverLimitShares {
 				if !(v >= 0 && v <= 1) || s.ToSec <= s.FromSec {
 					t.Errorf("slice %+v", s)
 				}

@@ -13,7 +13,7 @@ import (
 type ACTConfig struct {
 	Devices   []string
 	FileBytes int64 // the size of the files to test; zero if the devices are block devices
-	Load      Load  // the load of each device, without Align
+	Load      Load  // the load of each device, without AlignBytes
 	Duration  time.Duration
 	MaxLag    time.Duration
 }
@@ -37,7 +37,7 @@ type actSettings struct {
 func ParseACTConfig(text []byte) (*ACTConfig, error) {
 	s := actSettings{numbers: map[string]uint64{
 		"test-duration-sec": 0, "read-reqs-per-sec": 0, "write-reqs-per-sec": 0, "file-size-mbytes": 0, "update-pct": 0,
-		"record-bytes": ACTRecord, "large-block-op-kbytes": ACTBlock >> 10, "defrag-lwm-pct": 100 * ACTLowWater,
+		"record-bytes": ACTRecordBytes, "large-block-op-kbytes": ACTBlockBytes >> 10, "defrag-lwm-pct": 100 * ACTLowWater,
 		"replication-factor": 1, "max-lag-sec": uint64(DefaultMaxLag / time.Second),
 	}}
 	for i, line := range strings.Split(string(text), "\n") {
@@ -106,16 +106,16 @@ func (s *actSettings) config() (*ACTConfig, error) {
 		Duration:  time.Duration(n["test-duration-sec"]) * time.Second,
 		MaxLag:    time.Duration(n["max-lag-sec"]) * time.Second,
 		Load: Load{
-			Pattern:   PatternACT,
-			Commit:    s.commit,
-			Rate:      (reads + writes) / float64(len(s.devices)),
-			ReadShare: reads / (reads + writes),
-			Record:    int(n["record-bytes"]),
-			Block:     int(n["large-block-op-kbytes"] << 10),
-			LowWater:  float64(n["defrag-lwm-pct"]) / 100,
+			Pattern:        PatternACT,
+			CommitToDevice: s.commit,
+			Rate:           (reads + writes) / float64(len(s.devices)),
+			ReadShare:      reads / (reads + writes),
+			RecordBytes:    int(n["record-bytes"]),
+			BlockBytes:     int(n["large-block-op-kbytes"] << 10),
+			DefragLowWater: float64(n["defrag-lwm-pct"]) / 100,
 		},
 	}
 	smallest := c.Load
-	smallest.Align = sectorBytes
+	smallest.AlignBytes = sectorBytes
 	return c, smallest.Validate()
 }

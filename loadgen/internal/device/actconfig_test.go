@@ -17,8 +17,8 @@ func TestACTConfigGivesTheLoadOfEachDevice(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	x, standard := c.Load.X()
-	expect.Deep(t, "test", []any{c.Devices, c.Duration, c.MaxLag, x, standard},
+	x, standard := c.Load.ACTMultiple()
+	expect.DeepEqual(t, "test", []any{c.Devices, c.Duration, c.MaxLag, x, standard},
 		[]any{[]string{"a", "b"}, 24 * time.Hour, 10 * time.Second, 30.0, true})
 
 	c, err = ParseACTConfig([]byte(twoDevicesAt30x + "replication-factor: 2\nupdate-pct: 50\nrecord-bytes: 1000\n" +
@@ -27,7 +27,7 @@ func TestACTConfigGivesTheLoadOfEachDevice(t *testing.T) {
 		t.Fatal(err)
 	}
 	// These are the totals that act_storage prints as its derived configuration.
-	for k, total := range map[Kind]float64{Reads: 150_000, RecordWrites: 120_000, BlockReads: 288.46, BlockWrites: 173.08} {
+	for k, total := range map[StreamKind]float64{Reads: 150_000, RecordWrites: 120_000, BlockReads: 288.46, BlockWrites: 173.08} {
 		if got := 2 * c.Load.Rates()[k]; math.Abs(got-total) > 0.01 {
 			t.Errorf("%vs: %g a second, want %g", k, got, total)
 		}

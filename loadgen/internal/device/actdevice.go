@@ -34,8 +34,8 @@ func OpenLikeACT(ctx context.Context, d disk.Device) (disk.Device, error) {
 		return nil, err
 	}
 	a := &actDevice{Device: d, file: f, blockSize: sectorBytes}
-	err = await(ctx, 0, func() error {
-		for a.blockSize < d.BlockSize() && a.ReadAt(disk.Aligned(a.blockSize), 0) != nil {
+	err = callWithHangTimeout(ctx, 0, func() error {
+		for a.blockSize < d.BlockSize() && a.ReadAt(disk.AlignedBuffer(a.blockSize), 0) != nil {
 			a.blockSize *= 2
 		}
 		return nil

@@ -34,7 +34,7 @@ func (a *ACT) Profile() (*profile.Profile, error) {
 	p.IOPS.Total = math.Ceil((small + large) / devices)
 	p.Bandwidth.Total = math.Ceil((small*smallBytes + large*c["large-block-op-kbytes"]*1024) / devices)
 	points := a.quantilesOfReads()
-	p.Service = []profile.Service{{Op: profile.Read, Size: page, Points: points}, {Op: profile.Write, Size: page, Points: points}}
+	p.Service = []profile.ServiceTimes{{Op: profile.Read, Size: page, Points: points}, {Op: profile.Write, Size: page, Points: points}}
 	// Provide twice as many channels as the mean concurrency (Little's law), so that only the IOPS and
 	// bandwidth caps limit throughput.
 	p.Channels = int(min(math.Ceil(2*p.IOPS.Total*p.Mean(profile.Read, page).Seconds()), profile.MaxChannels))
@@ -48,7 +48,7 @@ func (a *ACT) Profile() (*profile.Profile, error) {
 // bound, so it is assumed to start at a tenth of the unit.
 func (a *ACT) quantilesOfReads() (points []profile.Point) {
 	end := func(bucket int) time.Duration {
-		return time.Duration(min(math.Ldexp(float64(a.Unit), bucket), float64(profile.MaxTime)))
+		return time.Duration(min(math.Ldexp(float64(a.Unit), bucket), float64(profile.MaxServiceTime)))
 	}
 	total, seen := float64(a.readHistogram.sum()), int64(0)
 	for i, n := range a.readHistogram {

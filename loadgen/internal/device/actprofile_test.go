@@ -14,7 +14,7 @@ func TestAPassedACTRunMakesAProfileOfItsLoad(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		a, err := ImportACT(text, time.Second, []Limit{{Over: over, Share: 0.01}})
+		a, err := ImportACT(text, time.Second, []Limit{{Threshold: over, MaxShare: 0.01}})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -68,7 +68,7 @@ func importACTTable(text []byte, slice time.Duration, limits []Limit) (*ACT, err
 			if err != nil || !(v >= 0 && v <= 100) || n != int64(len(a.Slices)+1) {
 				return nil, fmt.Errorf("line %d: %q is not a row of act_latency.py's table", head+i+2, truncateLine(line))
 			}
-			s.Over = append(s.Over, v/100)
+			s.OverLimitShares = append(s.OverLimitShares, v/100)
 		}
 		s.evaluate(limits)
 		a.Slices = append(a.Slices, s)
@@ -120,7 +120,7 @@ func findACTColumns(head []string, histogramIndex int, unit time.Duration, limit
 		}
 		i := slices.IndexFunc(all, func(c actColumn) bool { return c.threshold == unit<<(first-1) })
 		if i < 0 {
-			return nil, fmt.Errorf("the table has no column for %v: make it with -s 0 -n 17 -e 1, or give the log itself", l.Over)
+			return nil, fmt.Errorf("the table has no column for %v: make it with -s 0 -n 17 -e 1, or give the log itself", l.Threshold)
 		}
 		out = append(out, all[i])
 	}

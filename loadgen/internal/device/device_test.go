@@ -13,7 +13,8 @@ import (
 )
 
 func act(rate float64) Load {
-	return Load{Rate: rate, ReadShare: ACTReadShare, Record: ACTRecord, Block: ACTBlock, LowWater: ACTLowWater, Align: 512}
+	return Load{Rate: rate, ReadShare: ACTReadShare, RecordBytes: ACTRecordBytes, BlockBytes: ACTBlockBytes,
+		DefragLowWater: ACTLowWater, AlignBytes: 512}
 }
 
 // ACT's own derived configuration for 1x: 128 KiB hold 85 records of 1,536
@@ -21,12 +22,12 @@ func act(rate float64) Load {
 func TestRatesAreThoseThatACTDerives(t *testing.T) {
 	l := act(ACTRate)
 	got := l.Rates()
-	x, standard := l.X()
+	x, standard := l.ACTMultiple()
 	if math.Abs(got[0]-2000) > 1e-6 || math.Abs(got[1]-2000.0/85) > 1e-9 || got[2] != got[1] ||
 		l.ReadSize() != 1536 || x != 1 || !standard {
 		t.Errorf("1x is %v requests a second of %d bytes, want 2000, 23.53 and 23.53 of 1536", got, l.ReadSize())
 	}
-	l.LowWater, l.Align = 0, 4096
+	l.DefragLowWater, l.AlignBytes = 0, 4096
 	if got := l.Rates(); math.Abs(got[1]-1000.0/85) > 1e-9 || l.ReadSize() != 4096 {
 		t.Errorf("without defragmentation %v of %d bytes", got, l.ReadSize())
 	}
@@ -53,7 +54,7 @@ func TestMeasuredProfilesAreValid(t *testing.T) {
 			recordClamped(hist, time.Duration(ns))
 		}
 	}
-	p := &profile.Profile{Name: "m", Channels: concurrencyAt(59_000, 103e-6), Service: []profile.Service{
+	p := &profile.Profile{Name: "m", Channels: concurrencyAt(59_000, 103e-6), Service: []profile.ServiceTimes{
 		{Op: profile.Read, Size: 4096, Points: histogramQuantiles(hist)},
 		{Op: profile.Write, Size: 4096, Points: histogramQuantiles(hist)}}}
 	if err := p.Validate(); err != nil || p.Channels != 6 {
@@ -72,7 +73,7 @@ func TestGuardKeepsWhatIsThere(t *testing.T) {
 	}
 	refused := func(path string, overwrite bool, want string) {
 		t.Helper()
-		if _, err := Guard(path, overwrite); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := CheckSafeToWrite(path, overwrite); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Guard(%s, %v): %v, want %q", path, overwrite, err, want)
 		}
 	}
@@ -81,10 +82,10 @@ func TestGuardKeepsWhatIsThere(t *testing.T) {
 	refused(filepath.Join(dir, "no", "where"), true, "does not exist")
 	refused("/dev/headroom-no-such-device", true, "there is no device")
 	refused("/dev/null", true, "neither a file nor a block device")
-	if create, err := Guard(full, true); err != nil || create {
+	if create, err := CheckSafeToWrite(full, true); err != nil || create {
 		t.Errorf("told to overwrite: %v, %v", create, err)
 	}
-	if create, err := Guard(fresh, false); err != nil || !create {
+	if create, err := CheckSafeToWrite(fresh, false); err != nil || !create {
 		t.Errorf("a new file: %v, %v", create, err)
 	}
 }
@@ -102,7 +103,7 @@ func importFio(text []byte) (*profile.Profile, error) {
 	if err != nil {
 		return nil, err
 	}
-	return FromFio(run)
+	return ProfileFromFio(run)
 }
 
 func TestFioJobsBecomeAProfile(t *testing.T) {

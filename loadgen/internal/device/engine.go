@@ -19,8 +19,8 @@ type engineLog struct {
 	rng *rand.Rand
 
 	client, defrag openBlock // new records and moved records fill separate blocks
-	toMove         int       // records that defragmentation has yet to append
-	writes, reads  []extent  // the requests that have become due; see take
+	recordsToMove  int       // records that defragmentation has yet to append
+	writes, reads  []extent  // the requests that have become due; see takeDueRequests
 }
 
 // openBlock is a write block that is being filled.
@@ -34,19 +34,19 @@ func newEngineLog(c *Config) *engineLog {
 	g := &engineLog{cfg: c, rng: c.newRand(BlockWrites)}
 	// In the steady state, the open blocks are half full on average.
 	l := &c.Load
-	half := l.Block / 2 / l.Align * l.Align
+	half := l.BlockBytes / 2 / l.AlignBytes * l.AlignBytes
 	for _, b := range []*openBlock{&g.client, &g.defrag} {
 		*b = g.newBlock()
-		b.used, b.written, b.records = max(half, b.used), half, half/l.storedRecord()
+		b.used, b.written, b.records = max(half, b.used), half, half/l.storedRecordBytes()
 	}
 	return g
 }
 
-// liveAtDefrag returns the number of live records that a block holds when it falls below the low-water mark and is
+// liveRecordsAtDefrag returns the number of live records that a block holds when it falls below the low-water mark and is
 // defragmented.
-func (l *Load) liveAtDefrag() int {
-	below := int(math.Ceil(l.LowWater*float64(l.blockCapacity())/float64(l.storedRecord()))) - 1
-	return max(min(below, l.blockCapacity()/l.storedRecord()-1), 0)
+func (l *Load) liveRecordsAtDefrag() int {
+	below := int(math.Ceil(l.DefragLowWater*float64(l.blockCapacity())/float64(l.storedRecordBytes()))) - 1
+	return max(min(below, l.blockCapacity()/l.storedRecordBytes()-1), 0)
 }
 
 func (g *engineLog) newBlock() openBlock {
@@ -56,17 +56,17 @@ func (g *engineLog) newBlock() openBlock {
 // addRecord appends a client's record, and the records that defragmentation moves.
 func (g *engineLog) addRecord() {
 	g.appendTo(&g.client)
-	for ; g.toMove > 0; g.toMove-- {
+	for ; g.recordsToMove > 0; g.recordsToMove-- {
 		g.appendTo(&g.defrag)
 	}
 }
 
 func (g *engineLog) appendTo(b *openBlock) {
 	l := &g.cfg.Load
-	if b.used+l.storedRecord() > l.Block-blockHeaderBytes {
+	if b.used+l.storedRecordBytes() > l.BlockBytes-blockHeaderBytes {
 		g.closeBlock(b)
 	}
-	b.used += l.storedRecord()
+	b.used += l.storedRecordBytes()
 	b.records++
 }
 
@@ -74,12 +74,12 @@ func (g *engineLog) appendTo(b *openBlock) {
 // below the low-water mark, the engine moves its records at once, without reading the device.
 func (g *engineLog) closeBlock(b *openBlock) {
 	l := &g.cfg.Load
-	g.writes = append(g.writes, extent{b.off + int64(b.written), l.Block - b.written})
-	live := l.liveAtDefrag()
+	g.writes = append(g.writes, extent{b.off + int64(b.written), l.BlockBytes - b.written})
+	live := l.liveRecordsAtDefrag()
 	if b.records > live && live > 0 {
 		g.reads = append(g.reads, g.cfg.randomBlock(g.rng))
 	}
-	g.toMove += min(b.records, live)
+	g.recordsToMove += min(b.records, live)
 	*b = g.newBlock()
 }
 
@@ -87,9 +87,9 @@ func (g *engineLog) closeBlock(b *openBlock) {
 func (g *engineLog) flush() {
 	l := &g.cfg.Load
 	for _, b := range []*openBlock{&g.client, &g.defrag} {
-		switch to := roundUp(b.used, l.Align); {
+		switch to := roundUp(b.used, l.AlignBytes); {
 		case b.used == max(b.written, blockHeaderBytes):
-		case to == l.Block:
+		case to == l.BlockBytes:
 			g.closeBlock(b)
 		default:
 			g.writes = append(g.writes, extent{b.off + int64(b.written), to - b.written})
@@ -98,8 +98,8 @@ func (g *engineLog) flush() {
 	}
 }
 
-// take returns the writes and the reads that have become due since its last call.
-func (g *engineLog) take() (writes, reads []extent) {
+// takeDueRequests returns the writes and the reads that have become due since its last call.
+func (g *engineLog) takeDueRequests() (writes, reads []extent) {
 	writes, reads = g.writes, g.reads
 	g.writes, g.reads = nil, nil
 	return writes, reads
@@ -107,7 +107,7 @@ func (g *engineLog) take() (writes, reads []extent) {
 
 // engineSchedule yields the block writes, block reads or syncs of a node without commit-to-device. Each stream replays
 // the same log, so that a stream that falls behind does not delay the others.
-func (c *Config) engineSchedule(k Kind) iter.Seq[request] {
+func (c *Config) engineSchedule(k StreamKind) iter.Seq[request] {
 	return func(yield func(request) bool) {
 		g, interval := newEngineLog(c), float64(time.Second)/(c.Load.Rate*(1-c.Load.ReadShare))
 		period := cmp.Or(c.SyncPeriod, time.Second)
@@ -127,7 +127,7 @@ func (c *Config) engineSchedule(k Kind) iter.Seq[request] {
 				return
 			}
 			g.addRecord()
-			writes, reads := g.take()
+			writes, reads := g.takeDueRequests()
 			for i := 0; k == BlockWrites && i < len(writes); i++ {
 				if !yield(request{due: due, writes: writes[i : i+1]}) {
 					return

@@ -30,10 +30,10 @@ type fioProfileBuilder struct {
 // fioOps maps fio's request types to those of a profile.
 var fioOps = map[string]profile.Op{fio.Read: profile.Read, fio.Write: profile.Write, fio.Sync: profile.Sync}
 
-// FromFio fits a profile to the results of fio. It takes service times from the jobs with the lowest queue
+// ProfileFromFio fits a profile to the results of fio. It takes service times from the jobs with the lowest queue
 // depth, and rates and bandwidths from the fastest jobs. Rates are those of the smallest request size. The
 // number of channels is rate x service time.
-func FromFio(run *fio.Run) (*profile.Profile, error) {
+func ProfileFromFio(run *fio.Run) (*profile.Profile, error) {
 	f := fioProfileBuilder{profile: &profile.Profile{Name: "fio-import", Channels: 1}, run: run, usedRows: map[profile.Op][]*fio.Row{}}
 	for _, op := range []profile.Op{profile.Read, profile.Write, profile.Sync} {
 		if err := f.addServiceTimes(op); err != nil {
@@ -88,7 +88,7 @@ func (f *fioProfileBuilder) addServiceTimes(op profile.Op) error {
 	}
 	slices.SortFunc(f.usedRows[op], func(a, b *fio.Row) int { return cmp.Compare(a.Size, b.Size) })
 	for _, row := range f.usedRows[op] {
-		f.profile.Service = append(f.profile.Service, profile.Service{
+		f.profile.Service = append(f.profile.Service, profile.ServiceTimes{
 			Op:     op,
 			Size:   units.Bytes(row.Size),
 			Points: fioQuantiles(&row.Latency),
@@ -104,10 +104,10 @@ func (f *fioProfileBuilder) noteApproximations(op profile.Op, row *fio.Row) {
 	if row.Size > 0 {
 		what += " of " + units.Bytes(row.Size).String()
 	}
-	if row.Mixed {
+	if row.MixedSizes {
 		f.addNote("%s: the mean of several sizes", what)
 	}
-	if row.Latency.Of == fio.Total && op != profile.Sync {
+	if row.Latency.Kind == fio.TotalLatency && op != profile.Sync {
 		f.addNote("%s: total latency, which includes the submission", what)
 	}
 	if slices.ContainsFunc(row.Latency.Quantiles, func(q fio.Quantile) bool { return !q.Exact() }) {
@@ -131,7 +131,7 @@ func (f *fioProfileBuilder) copyIfUnmeasured(op, source profile.Op) {
 			f.profile.Service = append(f.profile.Service, s)
 		}
 	}
-	slices.SortFunc(f.profile.Service, func(a, b profile.Service) int {
+	slices.SortFunc(f.profile.Service, func(a, b profile.ServiceTimes) int {
 		return cmp.Or(cmp.Compare(a.Op, b.Op), cmp.Compare(a.Size, b.Size))
 	})
 }
@@ -180,14 +180,14 @@ func fioQuantiles(l *fio.Latency) []profile.Point {
 	for _, b := range l.Bins {
 		sum += b.Count
 		if q := sum / total; q-last >= quantileStep*(1-last) {
-			list = append(list, profile.Point{Q: q, Time: b.At})
+			list = append(list, profile.Point{Q: q, Time: b.Latency})
 			last = q
 		}
 	}
 	slices.SortStableFunc(list, func(a, b profile.Point) int { return cmp.Or(cmp.Compare(a.Q, b.Q), cmp.Compare(b.Time, a.Time)) })
 	var out []profile.Point
 	for _, x := range list {
-		x.Time = min(x.Time, profile.MaxTime)
+		x.Time = min(x.Time, profile.MaxServiceTime)
 		if k := len(out); k > 0 && (x.Q-out[k-1].Q < 1e-9 || x.Time < out[k-1].Time) {
 			continue
 		}
@@ -203,8 +203,8 @@ func truncate(s string, most int) string {
 	return strings.ToValidUTF8(s[:most-3], "") + "..."
 }
 
-// FioLatency formats the quantile q of l for display: as a duration, as a range, or as "-" if it is unknown.
-func FioLatency(l *fio.Latency, q float64) string {
+// FormatFioLatency formats the quantile q of l for display: as a duration, as a range, or as "-" if it is unknown.
+func FormatFioLatency(l *fio.Latency, q float64) string {
 	i := slices.IndexFunc(l.Quantiles, func(x fio.Quantile) bool { return math.Abs(x.Q-q) < 1e-9 })
 	switch {
 	case i < 0:

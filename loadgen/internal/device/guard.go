@@ -22,10 +22,10 @@ const (
 	emptyCheckSamples = 64
 )
 
-// Guard returns an error if testing path would destroy its contents. It always rejects a device that is
+// CheckSafeToWrite returns an error if testing path would destroy its contents. It always rejects a device that is
 // mounted or in use, and rejects a file or device that holds data unless overwrite is set. It reports whether
 // path must be created.
-func Guard(path string, overwrite bool) (create bool, err error) {
+func CheckSafeToWrite(path string, overwrite bool) (create bool, err error) {
 	info, err := os.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

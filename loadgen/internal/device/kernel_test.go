@@ -58,7 +58,7 @@ func newLoopDevice(t *testing.T, size int64) loopDevice {
 			t.Errorf("detach %s: %v: %s", path, err, out)
 		}
 	})
-	d, err := disk.Open(path, disk.Options{Threads: true})
+	d, err := disk.Open(path, disk.Options{BlockingIO: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,14 +118,14 @@ func TestTheACTPatternSyncsEachBlockAndReadsSectors(t *testing.T) {
 	const reads, blocks = 2000 * 5, 118 // 5 s of 1x
 	// Kernels differ in how they count a flush, so the test measures one.
 	synced := loop.count(func() {
-		if err := errors.Join(loop.WriteAt(disk.Aligned(ACTBlock), 0), loop.Sync()); err != nil {
+		if err := errors.Join(loop.WriteAt(disk.AlignedBuffer(ACTBlockBytes), 0), loop.Sync()); err != nil {
 			t.Error(err)
 		}
 	})
 	got := loop.count(func() {
 		synctest.Test(t, func(t *testing.T) {
 			cfg := newConfig(d)
-			cfg.Load.Rate, cfg.Load.Align, cfg.SyncedWrites, cfg.Duration = ACTRate, d.BlockSize(), true, 5*time.Second
+			cfg.Load.Rate, cfg.Load.AlignBytes, cfg.SyncedWrites, cfg.Duration = ACTRate, d.BlockSize(), true, 5*time.Second
 			wantFailure(t, mustRun(t, cfg), "", "")
 		})
 	})
@@ -136,16 +136,16 @@ func TestTheACTPatternSyncsEachBlockAndReadsSectors(t *testing.T) {
 }
 
 // testBlock is half of the default write block, so that a short test counts enough blocks.
-const testBlock = EngineBlock / 2
+const testBlock = EngineBlockBytes / 2
 
 func TestTheEnginePatternMatchesTheEngine(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	loop := newLoopDevice(t, 96<<20)
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // otherwise the engine's syncs race with its defragmentation
-	buffered := Load{Pattern: PatternEngine, Rate: 1200, ReadShare: 1.0 / 6, Record: ACTRecord, Block: testBlock,
-		LowWater: 0.5, Align: loop.BlockSize()}
+	buffered := Load{Pattern: PatternEngine, Rate: 1200, ReadShare: 1.0 / 6, RecordBytes: ACTRecordBytes, BlockBytes: testBlock,
+		DefragLowWater: 0.5, AlignBytes: loop.BlockSize()}
 	commits := buffered
-	commits.Commit, commits.Rate, commits.ReadShare = true, ACTRate, ACTReadShare
+	commits.CommitToDevice, commits.Rate, commits.ReadShare = true, ACTRate, ACTReadShare
 	configs := []Config{newConfig(loop), newConfig(loop)}
 	configs[0].Load, configs[0].Duration = buffered, time.Minute
 	configs[1].Load, configs[1].Duration = commits, 12*time.Second
@@ -153,12 +153,12 @@ func TestTheEnginePatternMatchesTheEngine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := openEngine(t, loop)
 		for _, cfg := range configs {
-			e.running(cfg.Load.Commit, func() { engine = append(engine, loop.count(func() { e.apply(cfg.Load, cfg.Duration) })) })
+			e.running(cfg.Load.CommitToDevice, func() { engine = append(engine, loop.count(func() { e.apply(cfg.Load, cfg.Duration) })) })
 		}
 	})
 	for i, cfg := range configs {
 		synctest.Test(t, func(t *testing.T) {
-			t.Logf("commit-to-device: %t", cfg.Load.Commit)
+			t.Logf("commit-to-device: %t", cfg.Load.CommitToDevice)
 			wantWithinFivePercent(t, loop.count(func() { wantFailure(t, mustRun(t, cfg), "", "") }), engine[i])
 		})
 	}
@@ -181,7 +181,7 @@ func openEngine(t *testing.T, d disk.Device) *testEngine {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { engine.Close() })
-	e := &testEngine{Engine: engine, t: t, rng: rand.New(rand.NewPCG(1, 2)), records: int(d.Size()) / 2 / ACTRecord}
+	e := &testEngine{Engine: engine, t: t, rng: rand.New(rand.NewPCG(1, 2)), records: int(d.Size()) / 2 / ACTRecordBytes}
 	e.running(false, func() {
 		for i := range 6 * e.records { // loads the records, and overwrites them until their ages are mixed
 			key := i
@@ -217,7 +217,7 @@ func (e *testEngine) write(key int) {
 	const recordHeader = 64
 	e.stamp++
 	meta := record.Meta{Version: record.Version{Regime: 1, Stamp: e.stamp, Node: 1}, Generation: 1}
-	if err := e.Put(digestOf(key), meta, make([]byte, ACTRecord-recordHeader)); err != nil {
+	if err := e.Put(digestOf(key), meta, make([]byte, ACTRecordBytes-recordHeader)); err != nil {
 		e.t.Fatal(err)
 	}
 }

@@ -19,26 +19,26 @@ import (
 	"headroom/workloads/units"
 )
 
-// Kind identifies a stream of requests.
-type Kind int
+// StreamKind identifies a stream of requests.
+type StreamKind int
 
 // The streams, in output order.
 const (
-	Reads        Kind = iota
-	BlockWrites       // full write blocks
-	BlockReads        // the reads of defragmentation
-	RecordWrites      // with commit-to-device: a record is written and synced
-	Syncs             // the engine pattern's periodic write and sync of its partly filled blocks
-	NumKinds
+	Reads        StreamKind = iota
+	BlockWrites             // full write blocks
+	BlockReads              // the reads of defragmentation
+	RecordWrites            // with commit-to-device: a record is written and synced
+	Syncs                   // the engine pattern's periodic write and sync of its partly filled blocks
+	NumStreamKinds
 )
 
 // String returns the stream's name in files and output.
-func (k Kind) String() string {
-	return [NumKinds]string{"read", "block-write", "block-read", "record-write", "sync"}[k]
+func (k StreamKind) String() string {
+	return [NumStreamKinds]string{"read", "block-write", "block-read", "record-write", "sync"}[k]
 }
 
 // hasLimits reports whether clients wait for the stream's requests, so that the latency limits apply to them.
-func (k Kind) hasLimits() bool { return k == Reads || k == RecordWrites }
+func (k StreamKind) hasLimits() bool { return k == Reads || k == RecordWrites }
 
 // Pattern names the program whose requests a load reproduces.
 type Pattern string
@@ -51,28 +51,28 @@ const (
 
 // Load describes a workload of record reads and writes, and how the storage engine lays out the records.
 type Load struct {
-	Pattern   Pattern // empty means PatternACT
-	Commit    bool    // commit-to-device: each write waits until its record is durable
-	Rate      float64 // record reads plus writes per second
-	ReadShare float64 // fraction of Rate that is reads, 0 to 1
-	Record    int     // size of a record on the device, in bytes
-	Block     int     // size of a write block in bytes, at most 8 MiB
-	LowWater  float64 // fraction of live bytes below which a block is defragmented, 0 to below 0.95
-	Align     int     // the device's block size; reads are multiples of it
+	Pattern        Pattern // empty means PatternACT
+	CommitToDevice bool    // commit-to-device: each write waits until its record is durable
+	Rate           float64 // record reads plus writes per second
+	ReadShare      float64 // fraction of Rate that is reads, 0 to 1
+	RecordBytes    int     // size of a record on the device, in bytes
+	BlockBytes     int     // size of a write block in bytes, at most 8 MiB
+	DefragLowWater float64 // fraction of live bytes below which a block is defragmented, 0 to below 0.95
+	AlignBytes     int     // the device's block size; reads are multiples of it
 }
 
 // These define ACT's unit of load ("1x"): 2,000 reads and 1,000 writes of 1.5 KiB per second per device, with
 // defragmentation at 50 %.
 const (
-	ACTRate      = 3000.0
-	ACTReadShare = 2.0 / 3
-	ACTRecord    = 1536
-	ACTBlock     = 128 << 10
-	ACTLowWater  = 0.5
+	ACTRate        = 3000.0
+	ACTReadShare   = 2.0 / 3
+	ACTRecordBytes = 1536
+	ACTBlockBytes  = 128 << 10
+	ACTLowWater    = 0.5
 )
 
-// EngineBlock is the default size of a node's write blocks.
-const EngineBlock = 1 << 20
+// EngineBlockBytes is the default size of a node's write blocks.
+const EngineBlockBytes = 1 << 20
 
 // recordAlignment is the multiple to which both patterns pad a record.
 const recordAlignment = 16
@@ -84,50 +84,50 @@ func (l *Load) Validate() error {
 		return fmt.Errorf("rate %g: want above zero and at most 10M/s", l.Rate)
 	case !(l.ReadShare >= 0 && l.ReadShare <= 1):
 		return fmt.Errorf("share of reads %g: want 0 to 1", l.ReadShare)
-	case l.Record < 1 || l.Record > l.blockCapacity():
-		return fmt.Errorf("records of %d bytes: want 1 to the block's %d", l.Record, l.blockCapacity())
-	case l.Align < 1 || l.Block < l.Align || l.Block > 8<<20 || l.Block%l.Align != 0:
-		return fmt.Errorf("blocks of %d bytes: want a multiple of the device's %d, at most 8 MiB", l.Block, l.Align)
-	case !(l.LowWater >= 0 && l.LowWater < 0.95):
-		return fmt.Errorf("low-water mark %g: want 0 to below 0.95", l.LowWater)
+	case l.RecordBytes < 1 || l.RecordBytes > l.blockCapacity():
+		return fmt.Errorf("records of %d bytes: want 1 to the block's %d", l.RecordBytes, l.blockCapacity())
+	case l.AlignBytes < 1 || l.BlockBytes < l.AlignBytes || l.BlockBytes > 8<<20 || l.BlockBytes%l.AlignBytes != 0:
+		return fmt.Errorf("blocks of %d bytes: want a multiple of the device's %d, at most 8 MiB", l.BlockBytes, l.AlignBytes)
+	case !(l.DefragLowWater >= 0 && l.DefragLowWater < 0.95):
+		return fmt.Errorf("low-water mark %g: want 0 to below 0.95", l.DefragLowWater)
 	}
 	return nil
 }
 
 func roundUp(n, multiple int) int { return (n + multiple - 1) / multiple * multiple }
 
-// ReadSize returns the size of a small read: the record size, rounded up to a multiple of Align. In the engine
+// ReadSize returns the size of a small read: the record size, rounded up to a multiple of AlignBytes. In the engine
 // pattern, a read is longer if its record crosses a further boundary.
-func (l *Load) ReadSize() int { return roundUp(l.Record, l.Align) }
+func (l *Load) ReadSize() int { return roundUp(l.RecordBytes, l.AlignBytes) }
 
-func (l *Load) storedRecord() int { return roundUp(l.Record, recordAlignment) }
+func (l *Load) storedRecordBytes() int { return roundUp(l.RecordBytes, recordAlignment) }
 
 // blockCapacity returns the bytes of a write block that can hold records.
 func (l *Load) blockCapacity() int {
 	if l.Pattern == PatternEngine {
-		return l.Block - 2*blockHeaderBytes
+		return l.BlockBytes - 2*blockHeaderBytes
 	}
-	return l.Block
+	return l.BlockBytes
 }
 
 // Rates returns the requests per second of each stream, which is zero for a stream that the load lacks.
-// Defragmentation rewrites a block's live records, so each block of new records causes 1/(1 - LowWater) block
+// Defragmentation rewrites a block's live records, so each block of new records causes 1/(1 - DefragLowWater) block
 // writes, and as many block reads. The block rates of the engine pattern are approximate; see engineLog.
-func (l *Load) Rates() (rates [NumKinds]float64) {
+func (l *Load) Rates() (rates [NumStreamKinds]float64) {
 	writes := l.Rate * (1 - l.ReadShare)
-	newBlocks := writes / float64(max(l.blockCapacity()/l.storedRecord(), 1))
-	blocks := newBlocks / (1 - l.LowWater)
+	newBlocks := writes / float64(max(l.blockCapacity()/l.storedRecordBytes(), 1))
+	blocks := newBlocks / (1 - l.DefragLowWater)
 	rates[Reads], rates[BlockWrites], rates[BlockReads] = l.Rate*l.ReadShare, blocks, blocks
-	if l.Commit {
+	if l.CommitToDevice {
 		rates[RecordWrites], rates[BlockWrites] = writes, blocks-newBlocks
 	}
 	if l.Pattern != PatternEngine {
 		return rates
 	}
-	if l.liveAtDefrag() == 0 {
+	if l.liveRecordsAtDefrag() == 0 {
 		rates[BlockReads] = 0
 	}
-	if l.Commit {
+	if l.CommitToDevice {
 		rates[BlockWrites] = 0 // the commits write the full blocks
 	} else {
 		rates[Syncs] = min(writes, 1)
@@ -135,17 +135,17 @@ func (l *Load) Rates() (rates [NumKinds]float64) {
 	return rates
 }
 
-// X returns the load as a multiple of ACT's "1x", and whether it is ACT's standard load, which published ratings use.
-func (l *Load) X() (x float64, standard bool) {
-	return l.Rate / ACTRate, l.Pattern != PatternEngine && !l.Commit && l.ReadShare == ACTReadShare &&
-		l.Record == ACTRecord && l.Block == ACTBlock && l.LowWater == ACTLowWater
+// ACTMultiple returns the load as a multiple of ACT's "1x", and whether it is ACT's standard load, which published ratings use.
+func (l *Load) ACTMultiple() (x float64, standard bool) {
+	return l.Rate / ACTRate, l.Pattern != PatternEngine && !l.CommitToDevice && l.ReadShare == ACTReadShare &&
+		l.RecordBytes == ACTRecordBytes && l.BlockBytes == ACTBlockBytes && l.DefragLowWater == ACTLowWater
 }
 
-// Limit is a latency requirement: in every slice, the fraction of small reads that take longer than Over must
-// be below Share. The same holds for record writes.
+// Limit is a latency requirement: in every slice, the fraction of small reads that take longer than Threshold must
+// be below MaxShare. The same holds for record writes.
 type Limit struct {
-	Over  time.Duration
-	Share float64
+	Threshold time.Duration
+	MaxShare  float64
 }
 
 // ACTLimits returns ACT's limits: in every slice, fewer than 5 % of reads exceed 1 ms, fewer than 1 % exceed
@@ -156,7 +156,7 @@ func ACTLimits() []Limit {
 
 // String formats the limit in the syntax of ParseLimit.
 func (l Limit) String() string {
-	return strconv.FormatFloat(100*l.Share, 'g', 6, 64) + "%>" + l.Over.String()
+	return strconv.FormatFloat(100*l.MaxShare, 'g', 6, 64) + "%>" + l.Threshold.String()
 }
 
 // ParseLimit parses a limit such as "5%>1ms", which means that fewer than 5 % of reads exceed 1 ms.
@@ -167,5 +167,5 @@ func ParseLimit(text string) (Limit, error) {
 	if !ok || errors.Join(err, err2) != nil || !(v > 0 && v <= 100) || d <= 0 {
 		return Limit{}, fmt.Errorf("limit %q: want PERCENT%%>TIME, such as 5%%>1ms: fewer than 5 %% of the reads take longer than 1 ms", text)
 	}
-	return Limit{Over: d, Share: v / 100}, nil
+	return Limit{Threshold: d, MaxShare: v / 100}, nil
 }

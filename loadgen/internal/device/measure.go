@@ -20,7 +20,7 @@ import (
 	"headroom/workloads/units"
 )
 
-// These are the durations of Measure's steps at queue depth 1 and at higher depths. Even a hard disk, at 100
+// These are the durations of MeasureProfile's steps at queue depth 1 and at higher depths. Even a hard disk, at 100
 // flushes per second, yields enough samples for a p99. All steps together take up to 12.5 s.
 const (
 	serialStepDuration     = time.Second
@@ -30,26 +30,26 @@ const (
 // queueDepths lists the queue depths that are tried to find how many small reads a device serves concurrently.
 var queueDepths = []int{4, 16, 64}
 
-// Measure fits a profile to a device. It measures service times at queue depth 1, and peak rates and
+// MeasureProfile fits a profile to a device. It measures service times at queue depth 1, and peak rates and
 // bandwidths at higher depths. The number of channels is rate x service time. The caller must set the
 // profile's name and capacity. Measure overwrites data anywhere on the device and blocks for up to about
 // 12.5 s.
-func Measure(ctx context.Context, d disk.Device, l Load, say func(string)) (*profile.Profile, error) {
+func MeasureProfile(ctx context.Context, d disk.Device, l Load, say func(string)) (*profile.Profile, error) {
 	m := &closedLoopMeter{ctx: ctx, dev: d, progress: say}
 	p := &profile.Profile{Channels: 1}
 	small := l.ReadSize()
 	alone := func(op profile.Op, size int) *hdr.Histogram {
 		h, _ := m.runClosedLoop(op, size, 1, serialStepDuration)
-		p.Service = append(p.Service, profile.Service{Op: op, Size: units.Bytes(size), Points: histogramQuantiles(h)})
+		p.Service = append(p.Service, profile.ServiceTimes{Op: op, Size: units.Bytes(size), Points: histogramQuantiles(h)})
 		return h
 	}
 	reads := alone(profile.Read, small)
-	if small < l.Block {
-		alone(profile.Read, l.Block)
+	if small < l.BlockBytes {
+		alone(profile.Read, l.BlockBytes)
 	}
 	alone(profile.Write, small)
-	if small < l.Block {
-		alone(profile.Write, l.Block)
+	if small < l.BlockBytes {
+		alone(profile.Write, l.BlockBytes)
 	}
 	alone(profile.Sync, 0)
 	highest := float64(reads.TotalCount()) / serialStepDuration.Seconds()
@@ -57,13 +57,13 @@ func Measure(ctx context.Context, d disk.Device, l Load, say func(string)) (*pro
 		_, rate := m.runClosedLoop(profile.Read, small, depth, concurrentStepDuration)
 		highest = max(highest, rate)
 	}
-	_, in := m.runClosedLoop(profile.Write, l.Block, 8, concurrentStepDuration)
-	_, out := m.runClosedLoop(profile.Read, l.Block, 8, concurrentStepDuration)
+	_, in := m.runClosedLoop(profile.Write, l.BlockBytes, 8, concurrentStepDuration)
+	_, out := m.runClosedLoop(profile.Read, l.BlockBytes, 8, concurrentStepDuration)
 	if m.err != nil {
 		return nil, m.err
 	}
 	p.IOPS.Read = math.Round(highest)
-	p.Bandwidth = profile.Caps{Read: math.Round(out * float64(l.Block)), Write: math.Round(in * float64(l.Block))}
+	p.Bandwidth = profile.Caps{Read: math.Round(out * float64(l.BlockBytes)), Write: math.Round(in * float64(l.BlockBytes))}
 	p.Channels = concurrencyAt(highest, reads.Mean()/1e9)
 	return p, nil
 }
@@ -113,7 +113,7 @@ func (m *closedLoopMeter) runClosedLoop(op profile.Op, size, depth int, length t
 		wg.Wait()
 		return nil
 	}
-	if m.err = await(m.ctx, length, wait); m.err != nil {
+	if m.err = callWithHangTimeout(m.ctx, length, wait); m.err != nil {
 		return result.NewHistogram(), 0 // not the histogram "all", to which the workers may still write
 	}
 	took := time.Since(began)
@@ -125,7 +125,7 @@ func (m *closedLoopMeter) runClosedLoop(op profile.Op, size, depth int, length t
 
 func (m *closedLoopMeter) runWorker(op profile.Op, size int, id uint64, until time.Time, h *hdr.Histogram) error {
 	rng := rand.New(rand.NewPCG(id, uint64(size)))
-	buf := disk.Aligned(max(size, m.dev.BlockSize()))
+	buf := disk.AlignedBuffer(max(size, m.dev.BlockSize()))
 	for i := range buf {
 		buf[i] = byte(rng.Uint32())
 	}
@@ -168,17 +168,17 @@ func markSectors(buf []byte) {
 }
 
 // errHung is the error for a device that stopped responding outside of Run.
-var errHung = fmt.Errorf("the device did not complete a request within %v", profile.MaxTime)
+var errHung = fmt.Errorf("the device did not complete a request within %v", profile.MaxServiceTime)
 
-// await calls do, which is expected to take the given time. A request to a device cannot be canceled, so await
+// callWithHangTimeout calls do, which is expected to take the given time. A request to a device cannot be canceled, so await
 // abandons the call if ctx ends or the device hangs.
-func await(ctx context.Context, expected time.Duration, do func() error) error {
+func callWithHangTimeout(ctx context.Context, expected time.Duration, do func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- do() }()
 	// Count ticks instead of setting a deadline, so that time in which this process is suspended does not count.
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	for range (expected + profile.MaxTime) / time.Second {
+	for range (expected + profile.MaxServiceTime) / time.Second {
 		select {
 		case err := <-done:
 			return err
@@ -195,7 +195,7 @@ func histogramQuantiles(h *hdr.Histogram) []profile.Point {
 	n := h.TotalCount()
 	var list []profile.Point
 	add := func(q float64, ns int64) {
-		t := time.Duration(min(max(ns, 1), int64(profile.MaxTime))).Round(100 * time.Nanosecond)
+		t := time.Duration(min(max(ns, 1), int64(profile.MaxServiceTime))).Round(100 * time.Nanosecond)
 		if k := len(list); k > 0 && t < list[k-1].Time {
 			t = list[k-1].Time
 		}
@@ -220,12 +220,12 @@ const fillChunkSize = 4 << 20
 // Fill writes random bytes to the whole device, because reads of blocks that were never
 // written do not touch the medium.
 func Fill(ctx context.Context, d disk.Device, seed uint64, say func(string)) error {
-	rng, buf := rand.NewChaCha8([32]byte{byte(seed)}), disk.Aligned(fillChunkSize)
+	rng, buf := rand.NewChaCha8([32]byte{byte(seed)}), disk.AlignedBuffer(fillChunkSize)
 	began, total := time.Now(), d.Size()
 	for off := int64(0); off < total && ctx.Err() == nil; off += fillChunkSize {
 		n := min(fillChunkSize, total-off)
 		rng.Read(buf[:n])
-		if err := await(ctx, 0, func() error { return d.WriteAt(buf[:n], off) }); err != nil {
+		if err := callWithHangTimeout(ctx, 0, func() error { return d.WriteAt(buf[:n], off) }); err != nil {
 			return err
 		}
 		if off/fillChunkSize%64 == 63 {
@@ -233,5 +233,5 @@ func Fill(ctx context.Context, d disk.Device, seed uint64, say func(string)) err
 				units.Bytes(float64(off+n)/time.Since(began).Seconds()).Human()))
 		}
 	}
-	return cmp.Or(ctx.Err(), await(ctx, 0, d.Sync))
+	return cmp.Or(ctx.Err(), callWithHangTimeout(ctx, 0, d.Sync))
 }

@@ -29,9 +29,9 @@ type request struct {
 const maxRecordsInFlight = 128
 
 // numWorkers returns how many requests of a stream the pattern has in flight at most.
-func (l *Load) numWorkers(k Kind) int {
+func (l *Load) numWorkers(k StreamKind) int {
 	if l.Pattern == PatternEngine {
-		return [NumKinds]int{Reads: maxRecordsInFlight, BlockWrites: 4, BlockReads: 3, RecordWrites: 1, Syncs: 1}[k]
+		return [NumStreamKinds]int{Reads: maxRecordsInFlight, BlockWrites: 4, BlockReads: 3, RecordWrites: 1, Syncs: 1}[k]
 	}
 	if k.hasLimits() {
 		return maxRecordsInFlight
@@ -41,20 +41,20 @@ func (l *Load) numWorkers(k Kind) int {
 
 // commitsInGroups reports whether waiting record writes share a sync. Their extents, and the block reads, then depend on
 // the device's speed, so they are not part of a schedule.
-func (l *Load) commitsInGroups() bool { return l.Pattern == PatternEngine && l.Commit }
+func (l *Load) commitsInGroups() bool { return l.Pattern == PatternEngine && l.CommitToDevice }
 
 // newRand returns the random number generator of a stream. Its seed depends on the rate, so that one step of a search
 // does not read the data that the previous step left in a cache.
-func (c *Config) newRand(k Kind) *rand.Rand {
+func (c *Config) newRand(k StreamKind) *rand.Rand {
 	return rand.New(rand.NewPCG(c.Seed, math.Float64bits(c.Load.Rate)+uint64(k)))
 }
 
 // schedule yields the requests of a stream in the order in which they are due.
-func (c *Config) schedule(k Kind) iter.Seq[request] {
+func (c *Config) schedule(k StreamKind) iter.Seq[request] {
 	if c.Load.Pattern == PatternEngine && !k.hasLimits() {
 		return c.engineSchedule(k)
 	}
-	rng, rate := c.newRand(k), pace.Steady(units.Rate(c.Load.Rates()[k]))
+	rng, rate := c.newRand(k), pace.ConstantProfile(units.Rate(c.Load.Rates()[k]))
 	var arrivals pace.Schedule = pace.NewConstant(rate, 0, 1)
 	if k.hasLimits() {
 		arrivals = pace.NewPoisson(rate, 1, rng)
@@ -80,8 +80,8 @@ func (c *Config) schedule(k Kind) iter.Seq[request] {
 }
 
 func (c *Config) randomBlock(rng *rand.Rand) extent {
-	block := int64(c.Load.Block)
-	return extent{block * rng.Int64N(c.Device.Size()/block), c.Load.Block}
+	block := int64(c.Load.BlockBytes)
+	return extent{block * rng.Int64N(c.Device.Size()/block), c.Load.BlockBytes}
 }
 
 // randomRecord returns the device blocks that hold a random record. ACT's records start at a device block. A node packs
@@ -89,13 +89,13 @@ func (c *Config) randomBlock(rng *rand.Rand) extent {
 func (c *Config) randomRecord(rng *rand.Rand) extent {
 	l := &c.Load
 	if l.Pattern != PatternEngine {
-		align := int64(l.Align)
+		align := int64(l.AlignBytes)
 		return extent{align * rng.Int64N((c.Device.Size()-int64(l.ReadSize()))/align+1), l.ReadSize()}
 	}
-	start := blockHeaderBytes + l.storedRecord()*rng.IntN(l.blockCapacity()/l.storedRecord())
-	if l.Commit && rng.IntN(2) == 0 { // about half of the records follow a sync's padding instead of the block's header
+	start := blockHeaderBytes + l.storedRecordBytes()*rng.IntN(l.blockCapacity()/l.storedRecordBytes())
+	if l.CommitToDevice && rng.IntN(2) == 0 { // about half of the records follow a sync's padding instead of the block's header
 		start -= blockHeaderBytes
 	}
-	from := start / l.Align * l.Align
-	return extent{c.randomBlock(rng).off + int64(from), roundUp(start+l.storedRecord(), l.Align) - from}
+	from := start / l.AlignBytes * l.AlignBytes
+	return extent{c.randomBlock(rng).off + int64(from), roundUp(start+l.storedRecordBytes(), l.AlignBytes) - from}
 }

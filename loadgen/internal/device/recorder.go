@@ -14,20 +14,20 @@ import (
 	"headroom/loadgen/result"
 )
 
-// Second holds the results of one second of a run, to be written to the run folder. Its histograms and its Report are
-// valid only during the call of Config.Second.
-type Second struct {
-	T        int // seconds since the start of the measured phase
+// SecondStats holds the results of one second of a run, to be written to the run folder. Its histograms and its Report are
+// valid only during the call of Config.OnSecond.
+type SecondStats struct {
+	TSec     int // seconds since the start of the measured phase
 	From, To time.Time
-	Kinds    [NumKinds]SecondOf // zero for a stream that the load lacks
+	Streams  [NumStreamKinds]StreamSecond // zero for a stream that the load lacks
 	// Report returns the results of the slices that have ended.
 	Report func() *Report
 }
 
-// SecondOf holds one second's results for one stream.
-type SecondOf struct {
-	Offered, OK, Failed         int64
-	Response, Service, Lateness *hdr.Histogram
+// StreamSecond holds one second's results for one stream.
+type StreamSecond struct {
+	Offered, OK, Failed              int64
+	Response, Service, SchedulingLag *hdr.Histogram
 }
 
 // requestStats holds the statistics of one stream over an interval. A request counts in the second in which it ends.
@@ -35,7 +35,7 @@ type requestStats struct {
 	ok, failed             int64   // failed includes the requests that were unfinished at the end of the run
 	overLimit              []int64 // the requests that exceeded each limit
 	overLimitByDevice      []int64 // the part of overLimit that the test machine's pauses do not explain
-	behind                 time.Duration
+	maxRequestAge          time.Duration
 	serviceTime, syncTime  time.Duration // sums over the successful requests
 	response, service, lag *hdr.Histogram
 }
@@ -59,7 +59,7 @@ func (c *requestStats) add(d *requestStats) {
 		c.overLimit[i] += d.overLimit[i]
 		c.overLimitByDevice[i] += d.overLimitByDevice[i]
 	}
-	c.behind = max(c.behind, d.behind)
+	c.maxRequestAge = max(c.maxRequestAge, d.maxRequestAge)
 	c.serviceTime += d.serviceTime
 	c.syncTime += d.syncTime
 	c.response.Merge(d.response)
@@ -78,12 +78,12 @@ func (c *requestStats) addFailures(n int64) {
 // summary summarises c for run.json.
 func (c *requestStats) summary() result.Operation {
 	return result.Operation{Count: c.count(), OK: c.ok, Failed: c.failed, Response: result.Summarize(c.response, c.failed),
-		Service: result.Summarize(c.service, c.failed), Lateness: result.Summarize(c.lag, 0)}
+		Service: result.Summarize(c.service, c.failed), SchedulingLag: result.Summarize(c.lag, 0)}
 }
 
 func (c *requestStats) reset() {
 	c.ok, c.failed = 0, 0
-	c.behind, c.serviceTime, c.syncTime = 0, 0, 0
+	c.maxRequestAge, c.serviceTime, c.syncTime = 0, 0, 0
 	clear(c.overLimit)
 	clear(c.overLimitByDevice)
 	c.response.Reset()
@@ -95,26 +95,26 @@ func (c *requestStats) reset() {
 type recorder struct {
 	cfg       *Config
 	clock     pace.Clock
-	streams   [NumKinds]*stream // nil for a stream that the load lacks
-	stoppedAt atomic.Int64      // the time.Duration at which the recorder stopped the run; zero until then
+	streams   [NumStreamKinds]*stream // nil for a stream that the load lacks
+	stoppedAt atomic.Int64            // the time.Duration at which the recorder stopped the run; zero until then
 
 	mu            sync.Mutex // guards the next two fields
-	currentSecond [NumKinds]requestStats
+	currentSecond [NumStreamKinds]requestStats
 	firstError    *Failure
 
 	// Only the goroutine of Run uses these fields.
-	lastSecond, slice, total [NumKinds]requestStats
+	lastSecond, slice, total [NumStreamKinds]requestStats
 	slices                   []devicefile.Slice
 	missedLimit              *Failure // the worst miss of a limit in any slice, or nil; see Failure.outranks
 	seconds                  int
 	machineBacklog           time.Duration // how far the test machine's pauses may have put a stream behind
-	stoppedBy                *Failure      // nil unless the run ended early, or ended behind its schedule
+	stopReason               *Failure      // nil unless the run ended early, or ended behind its schedule
 }
 
 func newRecorder(cfg *Config) *recorder {
 	r := &recorder{cfg: cfg}
 	for k, rate := range cfg.Load.Rates() {
-		for _, all := range []*[NumKinds]requestStats{&r.currentSecond, &r.lastSecond, &r.slice, &r.total} {
+		for _, all := range []*[NumStreamKinds]requestStats{&r.currentSecond, &r.lastSecond, &r.slice, &r.total} {
 			if rate > 0 {
 				all[k] = newRequestStats(len(cfg.Limits))
 			}
@@ -124,21 +124,21 @@ func newRecorder(cfg *Config) *recorder {
 }
 
 // activeStreams yields the streams of the load.
-func (r *recorder) activeStreams(yield func(Kind, *stream) bool) {
+func (r *recorder) activeStreams(yield func(StreamKind, *stream) bool) {
 	for k, s := range r.streams {
-		if s != nil && !yield(Kind(k), s) {
+		if s != nil && !yield(StreamKind(k), s) {
 			return
 		}
 	}
 }
 
 // record counts a request that has ended. lag is the generator's share of its latency.
-func (r *recorder) record(k Kind, due, lag time.Duration, e execution) {
+func (r *recorder) record(k StreamKind, due, lag time.Duration, e execution) {
 	took := e.done - due
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c := &r.currentSecond[k]
-	c.behind = max(c.behind, took)
+	c.maxRequestAge = max(c.maxRequestAge, took)
 	if e.err != nil && r.firstError == nil {
 		r.firstError = newRequestFailure(k, e.err)
 	}
@@ -151,10 +151,10 @@ func (r *recorder) record(k Kind, due, lag time.Duration, e execution) {
 		return
 	}
 	for i, l := range r.cfg.Limits {
-		if took > l.Over {
+		if took > l.Threshold {
 			c.overLimit[i]++
 		}
-		if took-lag > l.Over {
+		if took-lag > l.Threshold {
 			c.overLimitByDevice[i]++
 		}
 	}
@@ -184,13 +184,13 @@ func (r *recorder) watch(ctx context.Context, idle <-chan struct{}) {
 		select {
 		case <-tick.C:
 		case <-drained:
-			r.stoppedBy = r.check(at)
+			r.stopReason = r.check(at)
 			return
 		case <-ctx.Done():
-			r.stoppedBy = &Failure{Cause: devicefile.Interrupted}
+			r.stopReason = &Failure{Cause: devicefile.Interrupted}
 			return
 		}
-		if r.stoppedBy = r.check(at); r.stoppedBy != nil {
+		if r.stopReason = r.check(at); r.stopReason != nil {
 			r.stoppedAt.Store(int64(r.clock.Now()))
 			return
 		}
@@ -203,22 +203,22 @@ func (r *recorder) watch(ctx context.Context, idle <-chan struct{}) {
 
 // check returns the reason to stop the run in the second that ends at the given time, or nil.
 func (r *recorder) check(at time.Duration) *Failure {
-	if r.cfg.Lost != nil {
-		r.machineBacklog += r.cfg.Lost()
+	if r.cfg.MachinePauseTime != nil {
+		r.machineBacklog += r.cfg.MachinePauseTime()
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var worst *Failure
 	for k, s := range r.activeStreams {
 		c, now := &r.currentSecond[k], s.oldestRequestAge(r.clock.Now())
-		c.behind = max(c.behind, now)
-		tooFar := c.behind > r.cfg.maxLag() || at == r.cfg.end() && now > r.cfg.maxEndLag()
-		if !tooFar || worst != nil && worst.Behind >= c.behind {
+		c.maxRequestAge = max(c.maxRequestAge, now)
+		tooFar := c.maxRequestAge > r.cfg.maxLag() || at == r.cfg.end() && now > r.cfg.maxEndLag()
+		if !tooFar || worst != nil && worst.BehindSchedule >= c.maxRequestAge {
 			continue
 		}
-		worst = &Failure{Cause: devicefile.FellBehind, Stream: k, Behind: c.behind}
-		if r.machineBacklog+time.Duration(s.latestLag.Load()) > c.behind/2 {
-			worst.Cause = devicefile.Machine
+		worst = &Failure{Cause: devicefile.FellBehind, Stream: k, BehindSchedule: c.maxRequestAge}
+		if r.machineBacklog+time.Duration(s.latestLag.Load()) > c.maxRequestAge/2 {
+			worst.Cause = devicefile.TestMachineFault
 		}
 	}
 	if r.firstError != nil {
@@ -236,13 +236,13 @@ func (r *recorder) swapSecond() {
 // endSecond passes r.lastSecond to cfg.Second and adds it to the current slice, if it belongs to the measured phase.
 func (r *recorder) endSecond(measured bool) {
 	from := r.cfg.Warmup + time.Duration(r.seconds)*time.Second
-	s := Second{T: r.seconds, From: r.clock.Wall(from), To: r.clock.Wall(from + time.Second), Report: r.report}
+	s := SecondStats{TSec: r.seconds, From: r.clock.ToWall(from), To: r.clock.ToWall(from + time.Second), Report: r.report}
 	for k := range r.activeStreams {
 		c := &r.lastSecond[k]
 		defer c.reset()
 		if measured {
 			r.discountHostPauses(c)
-			s.Kinds[k] = SecondOf{c.count(), c.ok, c.failed, c.response, c.service, c.lag}
+			s.Streams[k] = StreamSecond{c.count(), c.ok, c.failed, c.response, c.service, c.lag}
 			r.slice[k].add(c)
 		}
 	}
@@ -251,11 +251,11 @@ func (r *recorder) endSecond(measured bool) {
 		return
 	}
 	r.seconds++
-	if r.seconds%int(max(r.cfg.Slice, time.Second)/time.Second) == 0 {
+	if r.seconds%int(max(r.cfg.SliceDuration, time.Second)/time.Second) == 0 {
 		r.closeSlice()
 	}
-	if r.cfg.Second != nil {
-		r.cfg.Second(s)
+	if r.cfg.OnSecond != nil {
+		r.cfg.OnSecond(s)
 	}
 }
 
@@ -271,8 +271,8 @@ func (r *recorder) discountHostPauses(c *requestStats) {
 	for i, l := range r.cfg.Limits {
 		// Pauses cannot explain a missed limit if they are far shorter than the limit. Nor can they if every request
 		// exceeded the limit, and there were more requests than can be in flight during a pause.
-		alwaysSlow := c.ok > maxRecordsInFlight && time.Duration(c.service.Min()) > l.Over
-		if catchUpFactor*r.machineBacklog >= l.Over && !alwaysSlow {
+		alwaysSlow := c.ok > maxRecordsInFlight && time.Duration(c.service.Min()) > l.Threshold
+		if catchUpFactor*r.machineBacklog >= l.Threshold && !alwaysSlow {
 			c.overLimitByDevice[i] = max(c.overLimitByDevice[i]-excused, 0)
 		}
 	}
@@ -281,8 +281,8 @@ func (r *recorder) discountHostPauses(c *requestStats) {
 // finish records the last second and returns the report. The dispatchers must have exited. Requests that were due but
 // have not completed count as failed. An interrupted run omits its last second instead.
 func (r *recorder) finish() *Report {
-	var unfinished [NumKinds]int64
-	interrupted := r.stoppedBy != nil && r.stoppedBy.Cause == devicefile.Interrupted
+	var unfinished [NumStreamKinds]int64
+	interrupted := r.stopReason != nil && r.stopReason.Cause == devicefile.Interrupted
 	if !interrupted && r.clock.Now() > r.cfg.Warmup {
 		r.swapSecond()
 		for k, s := range r.activeStreams {
@@ -292,7 +292,7 @@ func (r *recorder) finish() *Report {
 		r.endSecond(true)
 	}
 	r.closeSlice()
-	if n := len(r.slices); n > 0 && r.stoppedBy != nil && !interrupted {
+	if n := len(r.slices); n > 0 && r.stopReason != nil && !interrupted {
 		r.slices[n-1].Passed = false
 	}
 	report := r.report()

@@ -15,26 +15,26 @@ import (
 // Failure describes why a run did not pass.
 type Failure struct {
 	Cause  devicefile.Cause
-	Stream Kind // not set for Interrupted
+	Stream StreamKind // not set for Interrupted
 
-	Err       error         // the error of a request that failed
-	Behind    time.Duration // how far a stream fell behind
-	SyncShare float64       // the share of that stream's service time that its syncs took, if they are separate requests
-	Limit     Limit         // the limit that a slice missed
-	Over      float64       // the share of the slice's requests that exceeded Limit
-	FromSec   int           // the start of that slice, or the second in which a stream fell too far behind
+	Err            error         // the error of a request that failed
+	BehindSchedule time.Duration // how far a stream fell behind
+	SyncShare      float64       // the share of that stream's service time that its syncs took, if they are separate requests
+	Limit          Limit         // the limit that a slice missed
+	OverLimitShare float64       // the share of the slice's requests that exceeded Limit
+	FromSec        int           // the start of that slice, or the second in which a stream fell too far behind
 }
 
-func newRequestFailure(k Kind, err error) *Failure {
+func newRequestFailure(k StreamKind, err error) *Failure {
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.ENOMEM) {
-		return &Failure{Cause: devicefile.Machine, Stream: k, Err: err}
+		return &Failure{Cause: devicefile.TestMachineFault, Stream: k, Err: err}
 	}
 	return &Failure{Cause: devicefile.RequestFailed, Stream: k, Err: err}
 }
 
 // BlamesDevice reports whether the failure is the device's.
 func (f *Failure) BlamesDevice() bool {
-	return f.Cause != devicefile.Machine && f.Cause != devicefile.Interrupted
+	return f.Cause != devicefile.TestMachineFault && f.Cause != devicefile.Interrupted
 }
 
 // String explains the failure.
@@ -45,8 +45,8 @@ func (f *Failure) String() string {
 		return "the test was interrupted before the end of its duration"
 	case f.Err != nil:
 		text = fmt.Sprintf("a %v failed: %v", f.Stream, f.Err)
-	case f.Behind > 0:
-		text = fmt.Sprintf("%vs fell %.1f s behind the load", f.Stream, f.Behind.Seconds())
+	case f.BehindSchedule > 0:
+		text = fmt.Sprintf("%vs fell %.1f s behind the load", f.Stream, f.BehindSchedule.Seconds())
 		if f.FromSec > 0 {
 			text += fmt.Sprintf(" by second %d", f.FromSec)
 		}
@@ -55,9 +55,9 @@ func (f *Failure) String() string {
 		}
 	default:
 		text = fmt.Sprintf("%.3g %% of the %vs took longer than %v in the slice from second %d",
-			100*f.Over, f.Stream, f.Limit.Over, f.FromSec)
+			100*f.OverLimitShare, f.Stream, f.Limit.Threshold, f.FromSec)
 	}
-	if f.Cause == devicefile.Machine {
+	if f.Cause == devicefile.TestMachineFault {
 		text += ", but the test machine may have caused that"
 	}
 	return text
@@ -65,41 +65,41 @@ func (f *Failure) String() string {
 
 // Report holds the results of a run.
 type Report struct {
-	Clock      pace.Clock
-	From       time.Duration // start of the measured phase
-	Seconds    int
-	Operations map[string]result.Operation
-	All        result.Operation // all streams combined
-	Unfinished [NumKinds]int64  // the requests that were due, but not issued or not completed; they count as failed
-	Slices     []devicefile.Slice
-	Worst      int      // index into Slices; -1 if there are none
-	Failure    *Failure // nil if the run passed
-	Stopped    bool     // the run ended early
-	Hung       bool     // requests were still in flight long after the end
+	Clock        pace.Clock
+	MeasuredFrom time.Duration // start of the measured phase
+	Seconds      int
+	Operations   map[string]result.Operation
+	All          result.Operation      // all streams combined
+	Unfinished   [NumStreamKinds]int64 // the requests that were due, but not issued or not completed; they count as failed
+	Slices       []devicefile.Slice
+	WorstSlice   int      // index into Slices; -1 if there are none
+	Failure      *Failure // nil if the run passed
+	EndedEarly   bool     // the run ended early
+	Hung         bool     // requests were still in flight long after the end
 }
 
 // closeSlice ends the current slice, unless it is empty, and checks it against the limits.
 func (r *recorder) closeSlice() {
-	s := devicefile.Slice{Passed: true, Over: make([]float64, len(r.cfg.Limits))}
+	s := devicefile.Slice{Passed: true, OverLimitShares: make([]float64, len(r.cfg.Limits))}
 	if n := len(r.slices); n > 0 {
 		s.TSec = r.slices[n-1].TSec + r.slices[n-1].Seconds
 	}
 	if s.Seconds = r.seconds - s.TSec; s.Seconds == 0 {
 		return
 	}
-	for k := range NumKinds {
+	for k := range NumStreamKinds {
 		c := &r.slice[k]
 		if r.streams[k] == nil {
 			if k <= BlockReads {
-				s.Kinds = append(s.Kinds, devicefile.SliceOf{
-					Kind: k.String(), P: result.Summarize(result.NewHistogram(), 0), BehindUS: new(0.0),
+				s.Streams = append(s.Streams, devicefile.StreamSlice{
+					Kind: k.String(), Response: result.Summarize(result.NewHistogram(), 0), MaxRequestAgeUS: new(0.0),
 				})
 			}
 			continue
 		}
-		s.Kinds = append(s.Kinds, devicefile.SliceOf{
+		s.Streams = append(s.Streams, devicefile.StreamSlice{
 			Kind: k.String(), Count: c.count(), Failed: c.failed,
-			P: result.Summarize(c.response, c.failed), BehindUS: new(float64(c.behind) / 1e3),
+			Response: result.Summarize(c.response, c.failed), MaxRequestAgeUS: new(float64(c.maxRequestAge) / 1e3),
 		})
 		if k.hasLimits() {
 			r.checkLimits(&s, k)
@@ -111,22 +111,22 @@ func (r *recorder) closeSlice() {
 }
 
 // checkLimits checks one stream of the current slice against the limits.
-func (r *recorder) checkLimits(s *devicefile.Slice, k Kind) {
+func (r *recorder) checkLimits(s *devicefile.Slice, k StreamKind) {
 	c := &r.slice[k]
 	n := float64(max(c.count(), 1))
 	for i, l := range r.cfg.Limits {
-		f := &Failure{Cause: devicefile.Machine, Stream: k, Limit: l, Over: float64(c.overLimit[i]) / n, FromSec: s.TSec}
-		if float64(c.overLimitByDevice[i])/n >= l.Share {
+		f := &Failure{Cause: devicefile.TestMachineFault, Stream: k, Limit: l, OverLimitShare: float64(c.overLimit[i]) / n, FromSec: s.TSec}
+		if float64(c.overLimitByDevice[i])/n >= l.MaxShare {
 			f.Cause = devicefile.TooSlow
 		}
-		if c.count() == 0 && c.behind > l.Over { // every request is stalled
-			f.Over = 1
-			if r.machineBacklog < c.behind/2 {
+		if c.count() == 0 && c.maxRequestAge > l.Threshold { // every request is stalled
+			f.OverLimitShare = 1
+			if r.machineBacklog < c.maxRequestAge/2 {
 				f.Cause = devicefile.TooSlow
 			}
 		}
-		s.Over[i] = max(s.Over[i], f.Over)
-		if f.Over >= l.Share {
+		s.OverLimitShares[i] = max(s.OverLimitShares[i], f.OverLimitShare)
+		if f.OverLimitShare >= l.MaxShare {
 			s.Passed = false
 			if f.outranks(r.missedLimit) {
 				r.missedLimit = f
@@ -140,14 +140,14 @@ func (f *Failure) outranks(other *Failure) bool {
 	if other == nil || f.BlamesDevice() != other.BlamesDevice() {
 		return other == nil || f.BlamesDevice()
 	}
-	return f.Over/f.Limit.Share > other.Over/other.Limit.Share
+	return f.OverLimitShare/f.Limit.MaxShare > other.OverLimitShare/other.Limit.MaxShare
 }
 
 // report summarizes the time slices of the test that have ended so far.
 func (r *recorder) report() *Report {
-	rep := &Report{Clock: r.clock, From: r.cfg.Warmup, Seconds: r.seconds, Operations: map[string]result.Operation{},
-		Slices: r.slices, Worst: -1, Failure: r.missedLimit,
-		Stopped: r.stoppedBy != nil && r.seconds < int(r.cfg.Duration/time.Second)}
+	rep := &Report{Clock: r.clock, MeasuredFrom: r.cfg.Warmup, Seconds: r.seconds, Operations: map[string]result.Operation{},
+		Slices: r.slices, WorstSlice: -1, Failure: r.missedLimit,
+		EndedEarly: r.stopReason != nil && r.seconds < int(r.cfg.Duration/time.Second)}
 	all := newRequestStats(len(r.cfg.Limits))
 	for k := range r.activeStreams {
 		if t := &r.total[k]; t.count() > 0 {
@@ -158,11 +158,11 @@ func (r *recorder) report() *Report {
 	rep.All = all.summary()
 	for i := range r.slices {
 		s := &r.slices[i]
-		if rep.Worst < 0 || slices.Compare(r.severity(s), r.severity(&r.slices[rep.Worst])) > 0 {
-			rep.Worst = i
+		if rep.WorstSlice < 0 || slices.Compare(r.severity(s), r.severity(&r.slices[rep.WorstSlice])) > 0 {
+			rep.WorstSlice = i
 		}
 	}
-	if f := r.stoppedBy; f != nil && (f.BlamesDevice() || rep.Failure == nil || !rep.Failure.BlamesDevice()) {
+	if f := r.stopReason; f != nil && (f.BlamesDevice() || rep.Failure == nil || !rep.Failure.BlamesDevice()) {
 		rep.Failure = f
 		t := &r.total[f.Stream]
 		f.FromSec, f.SyncShare = r.seconds, t.syncTime.Seconds()/max(t.serviceTime, 1).Seconds()
@@ -178,10 +178,10 @@ func (r *recorder) severity(s *devicefile.Slice) []float64 {
 		failed = 1
 	}
 	for i, l := range r.cfg.Limits {
-		over = max(over, s.Over[i]/l.Share)
+		over = max(over, s.OverLimitShares[i]/l.MaxShare)
 	}
-	for _, k := range s.Kinds {
-		behind = max(behind, *k.BehindUS)
+	for _, k := range s.Streams {
+		behind = max(behind, *k.MaxRequestAgeUS)
 	}
 	return []float64{failed, over, behind}
 }

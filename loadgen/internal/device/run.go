@@ -29,20 +29,20 @@ type Config struct {
 	Device disk.Device // must already be filled with data
 	// SyncedWrites means that each write to Device is durable when it returns; see OpenLikeACT. Otherwise the ACT pattern
 	// syncs after each write.
-	SyncedWrites bool
-	Load         Load
-	Warmup       time.Duration // time under load before measurement starts; a whole number of seconds
-	Duration     time.Duration // a whole number of seconds
-	Slice        time.Duration // a whole number of seconds
-	Limits       []Limit
-	MaxLag       time.Duration // the run ends if a stream falls this far behind; zero means DefaultMaxLag
-	SyncPeriod   time.Duration // the time between the syncs of the engine pattern; zero means a second
-	Seed         uint64
+	SyncedWrites  bool
+	Load          Load
+	Warmup        time.Duration // time under load before measurement starts; a whole number of seconds
+	Duration      time.Duration // a whole number of seconds
+	SliceDuration time.Duration // a whole number of seconds
+	Limits        []Limit
+	MaxLag        time.Duration // the run ends if a stream falls this far behind; zero means DefaultMaxLag
+	SyncPeriod    time.Duration // the time between the syncs of the engine pattern; zero means a second
+	Seed          uint64
 
-	// Lost, if set, is called once a second. It returns how long the test machine was paused or out of CPU since the last call.
-	Lost func() time.Duration
-	// Second, if set, is called after each measured second.
-	Second func(Second)
+	// MachinePauseTime, if set, is called once a second. It returns how long the test machine was paused or out of CPU since the last call.
+	MachinePauseTime func() time.Duration
+	// OnSecond, if set, is called after each measured second.
+	OnSecond func(SecondStats)
 	// VirtualTime makes the run follow the clock of a synctest bubble.
 	VirtualTime bool
 }
@@ -63,12 +63,12 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	if err := cfg.Load.Validate(); err != nil {
 		return nil, err
 	}
-	if cfg.Device.Size() < 4*int64(cfg.Load.Block) {
+	if cfg.Device.Size() < 4*int64(cfg.Load.BlockBytes) {
 		return nil, fmt.Errorf("a size of %v is too small for blocks of %v: want at least four blocks",
-			units.Bytes(cfg.Device.Size()), units.Bytes(cfg.Load.Block))
+			units.Bytes(cfg.Device.Size()), units.Bytes(cfg.Load.BlockBytes))
 	}
 	r := newRecorder(&cfg)
-	var alarms [NumKinds]*timer.Timer
+	var alarms [NumStreamKinds]*timer.Timer
 	for k, rate := range cfg.Load.Rates() {
 		if rate <= 0 {
 			continue
@@ -78,7 +78,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 			return nil, err
 		}
 		defer alarm.Close()
-		alarms[k], r.streams[k] = alarm, newStream(r, Kind(k))
+		alarms[k], r.streams[k] = alarm, newStream(r, StreamKind(k))
 	}
 	r.clock = pace.NewClock()
 	running, stop := context.WithCancel(ctx)
@@ -125,9 +125,9 @@ func awaitIdle(ctx context.Context, idle <-chan struct{}, limit time.Duration) b
 // its scheduler (a runtime P), so there must be more schedulers than cores.
 const minProcs = 32
 
-// RaiseSchedulers raises GOMAXPROCS for driving a device, unless the environment sets it. It returns a
+// RaiseGOMAXPROCS raises GOMAXPROCS for driving a device, unless the environment sets it. It returns a
 // function that undoes the change.
-func RaiseSchedulers() (restore func()) {
+func RaiseGOMAXPROCS() (restore func()) {
 	if os.Getenv("GOMAXPROCS") != "" {
 		return func() {}
 	}

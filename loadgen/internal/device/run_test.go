@@ -55,7 +55,7 @@ func emulated(t *testing.T, sync, more string) disk.Device {
 
 // newConfig returns 30 s of a tenth of ACT's reads and of its writes, in virtual time. That is 308 kB/s of block writes.
 func newConfig(d disk.Device) Config {
-	return Config{Device: d, Load: act(300), Duration: 30 * time.Second, Slice: 10 * time.Second, Limits: ACTLimits(), Seed: 1,
+	return Config{Device: d, Load: act(300), Duration: 30 * time.Second, SliceDuration: 10 * time.Second, Limits: ACTLimits(), Seed: 1,
 		VirtualTime: true}
 }
 
@@ -81,7 +81,7 @@ func TestEachDriveFailsForItsOwnReason(t *testing.T) {
 		t.Skip("slow: run make test FULL=1")
 	}
 	headroom := func(c *Config) { c.Load.Pattern = PatternEngine }
-	commit := func(c *Config) { c.Load.Commit = true }
+	commit := func(c *Config) { c.Load.CommitToDevice = true }
 	type changes []func(*Config)
 	for _, c := range []struct {
 		name, sync, profile string
@@ -117,8 +117,8 @@ func TestEachDriveFailsForItsOwnReason(t *testing.T) {
 				}
 				r := mustRun(t, cfg)
 				wantFailure(t, r, c.cause, c.text)
-				if r.Failure != nil && len(r.Slices) > 0 && r.Slices[r.Worst].Passed {
-					t.Errorf("the worst slice, %d, passed", r.Worst)
+				if r.Failure != nil && len(r.Slices) > 0 && r.Slices[r.WorstSlice].Passed {
+					t.Errorf("the worst slice, %d, passed", r.WorstSlice)
 				}
 				if strings.HasPrefix(c.name, "hangs") && !r.Hung {
 					t.Error("the device does not count as hung")
@@ -134,13 +134,13 @@ func TestEveryRequestThatWasDueIsCounted(t *testing.T) {
 		cfg := newConfig(emulated(t, "0s", "bandwidth: {write: 1280KiB/s}"))
 		cfg.Load.Rate, cfg.Load.ReadShare, cfg.MaxLag = 11_000, 0, 20*time.Second
 		var offered int64
-		cfg.Second = func(s Second) { offered += s.Kinds[BlockWrites].Offered }
+		cfg.OnSecond = func(s SecondStats) { offered += s.Streams[BlockWrites].Offered }
 		r := mustRun(t, cfg)
 		writes := r.Operations["block-write"]
 		if due := 21 * 11_000.0 / 85 * 2; r.Seconds != 21 || math.Abs(float64(writes.Count)-due) > 1 || writes.OK < 209 || writes.OK > 210 {
 			t.Errorf("%d of %d writes in %d s, want 210 of %.0f in 21 s", writes.OK, writes.Count, r.Seconds, due)
 		}
-		expect.Deep(t, "unfinished, failed, in the seconds", []int64{r.Unfinished[BlockWrites], writes.Failed, offered},
+		expect.DeepEqual(t, "unfinished, failed, in the seconds", []int64{r.Unfinished[BlockWrites], writes.Failed, offered},
 			[]int64{writes.Count - writes.OK, writes.Count - writes.OK, writes.Count})
 	})
 }
@@ -153,9 +153,9 @@ func TestAQuickDevicePassesAndEveryReadIsCounted(t *testing.T) {
 		wantFailure(t, r, "", "")
 		reads, inSlices := r.Operations["read"], int64(0)
 		for _, s := range r.Slices {
-			inSlices += s.Kinds[Reads].Count
+			inSlices += s.Streams[Reads].Count
 		}
-		if r.Stopped || r.Seconds != 25 || len(r.Slices) != 3 || reads.OK != reads.Count || inSlices != reads.Count ||
+		if r.EndedEarly || r.Seconds != 25 || len(r.Slices) != 3 || reads.OK != reads.Count || inSlices != reads.Count ||
 			math.Abs(float64(reads.Count)-5000) > 4*math.Sqrt(5000) {
 			t.Errorf("%d reads of about 5,000: %+v", reads.Count, r)
 		}
@@ -167,11 +167,11 @@ func TestFailedReadsAreBeyondEveryLimit(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r := mustRun(t, newConfig(newStub(func(profile.Op, []byte) error { return err })))
 			wantFailure(t, r, want, err.Error())
-			expect.Deep(t, "reads beyond the limits", r.Slices[0].Over, []float64{1, 1, 1})
+			expect.DeepEqual(t, "reads beyond the limits", r.Slices[0].OverLimitShares, []float64{1, 1, 1})
 		})
 	}
 	f(syscall.EIO, devicefile.RequestFailed)
-	f(syscall.ENOSPC, devicefile.Machine)
+	f(syscall.ENOSPC, devicefile.TestMachineFault)
 }
 
 func TestASliceWithoutACompletedReadIsTheWorst(t *testing.T) {
@@ -183,10 +183,10 @@ func TestASliceWithoutACompletedReadIsTheWorst(t *testing.T) {
 			}
 			return nil
 		}))
-		cfg.Duration, cfg.Slice, cfg.Limits = 5*time.Second, time.Second, []Limit{{500 * time.Millisecond, 0.5}}
+		cfg.Duration, cfg.SliceDuration, cfg.Limits = 5*time.Second, time.Second, []Limit{{500 * time.Millisecond, 0.5}}
 		r := mustRun(t, cfg)
 		wantFailure(t, r, devicefile.TooSlow, "from second 2")
-		expect.Deep(t, "the worst slice", r.Worst, 2)
+		expect.DeepEqual(t, "the worst slice", r.WorstSlice, 2)
 	})
 }
 
@@ -195,7 +195,7 @@ func TestAnInterruptedTestDoesNotPass(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3500*time.Millisecond)
 		defer cancel()
 		r, err := Run(ctx, newConfig(emulated(t, "100us", "hang-after: 3400ms")))
-		if err != nil || !r.Stopped || r.Seconds != 3 {
+		if err != nil || !r.EndedEarly || r.Seconds != 3 {
 			t.Fatalf("%+v, %v", r, err)
 		}
 		wantFailure(t, r, devicefile.Interrupted, "interrupted")
@@ -214,7 +214,7 @@ func TestAPauseOfTheMachineIsNotBlamedOnTheDevice(t *testing.T) {
 				time.Sleep(readTime)
 				return nil
 			}))
-			cfg.Lost = func() time.Duration {
+			cfg.MachinePauseTime = func() time.Duration {
 				if !measured || reported || !time.Now().After(from) {
 					return 0
 				}
@@ -225,10 +225,10 @@ func TestAPauseOfTheMachineIsNotBlamedOnTheDevice(t *testing.T) {
 			wantFailure(t, mustRun(t, cfg), want, "")
 		})
 	}
-	f(200*time.Millisecond, true, 0, devicefile.Machine)
+	f(200*time.Millisecond, true, 0, devicefile.TestMachineFault)
 	f(200*time.Millisecond, false, 0, devicefile.TooSlow)
-	f(3*time.Second, true, 0, devicefile.Machine)
-	f(15*time.Second, true, 0, devicefile.Machine)
+	f(3*time.Second, true, 0, devicefile.TestMachineFault)
+	f(15*time.Second, true, 0, devicefile.TestMachineFault)
 	f(15*time.Second, false, 0, devicefile.FellBehind)
 	f(3*time.Second, true, 2*time.Millisecond, devicefile.TooSlow) // the pause does not excuse a device that is slow throughout
 }
@@ -270,7 +270,7 @@ func TestPreparingAHungDeviceEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := emulated(t, "100us", "hang-after: 10ms")
 		errFill := Fill(t.Context(), d, 1, func(string) {})
-		_, errMeasure := Measure(t.Context(), d, act(1), func(string) {})
+		_, errMeasure := MeasureProfile(t.Context(), d, act(1), func(string) {})
 		if !errors.Is(errFill, errHung) || !errors.Is(errMeasure, errHung) {
 			t.Errorf("Fill: %v; Measure: %v", errFill, errMeasure)
 		}

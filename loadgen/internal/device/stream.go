@@ -20,7 +20,7 @@ const maxQueuedRequests = 4096
 // requests in order.
 type stream struct {
 	cfg      *Config
-	kind     Kind
+	kind     StreamKind
 	recorder *recorder
 	queue    chan queuedRequest
 	workers  []*worker
@@ -46,16 +46,16 @@ type worker struct {
 
 const notBusy = -1
 
-func newStream(r *recorder, k Kind) *stream {
+func newStream(r *recorder, k StreamKind) *stream {
 	l := &r.cfg.Load
 	s := &stream{cfg: r.cfg, kind: k, recorder: r, queue: make(chan queuedRequest, maxQueuedRequests)}
-	size := l.Block
+	size := l.BlockBytes
 	if l.numWorkers(k) == maxRecordsInFlight {
-		size = l.ReadSize() + l.Align
+		size = l.ReadSize() + l.AlignBytes
 	}
 	for range l.numWorkers(k) {
 		// The contents do not depend on the seed, so that they differ between runs and between devices.
-		w := &worker{buf: disk.Aligned(size), contents: rand.NewPCG(rand.Uint64(), rand.Uint64())}
+		w := &worker{buf: disk.AlignedBuffer(size), contents: rand.NewPCG(rand.Uint64(), rand.Uint64())}
 		w.due.Store(notBusy)
 		s.workers = append(s.workers, w)
 	}
@@ -141,7 +141,7 @@ func (s *stream) commitGroups(ctx context.Context, w *worker) {
 			log.addRecord()
 		}
 		log.flush()
-		writes, reads := log.take()
+		writes, reads := log.takeDueRequests()
 		e := s.execute(w, request{due: first.due, writes: writes, sync: true})
 		for _, r := range group {
 			s.complete(r, e)

@@ -10,15 +10,15 @@ import (
 
 // Op is an operation on a key.
 type Op struct {
-	Call, Return time.Duration // Return is Never for a write in doubt
+	Call, Return time.Duration // Return is NeverReturned for a write in doubt
 	Write        bool
 	Deleted      bool   // the write is a delete
 	Sequence     uint32 // sequence number written or read; zero for a read that found no record
 	Site         int    // site of the responding node; zero if the run has no sites
 }
 
-// Never is the Return of a write that may be applied at any time.
-const Never = time.Duration(math.MaxInt64)
+// NeverReturned is the Return of a write that may be applied at any time.
+const NeverReturned = time.Duration(math.MaxInt64)
 
 // minimalCounterexample shrinks a non-linearizable window to a minimal counterexample, so that the violation is easy to
 // see. left is the approximate time limit. If time runs out, the result may not be minimal.
@@ -32,7 +32,7 @@ func (w *historyWindow) minimalCounterexample(left time.Duration) []Op {
 		}
 		try := *w
 		try.events = slices.Delete(slices.Clone(kept), i, i+1)
-		if try.check(time.Until(end)) == Violates {
+		if try.check(time.Until(end)) == NotLinearizable {
 			kept = try.events
 		}
 	}
@@ -64,7 +64,7 @@ func (o *Op) String() string {
 	if o.Site > 0 {
 		what += fmt.Sprintf(" at site%d", o.Site)
 	}
-	if o.Return == Never {
+	if o.Return == NeverReturned {
 		return fmt.Sprintf("%s from %.4f s, in doubt", what, o.Call.Seconds())
 	}
 	return fmt.Sprintf("%s from %.4f to %.4f s", what, o.Call.Seconds(), o.Return.Seconds())
@@ -74,7 +74,7 @@ func (o *Op) String() string {
 func FormatOps(ops []Op, since time.Duration) string {
 	var list []string
 	for _, o := range ops[:min(len(ops), 10)] {
-		if o.Call -= since; o.Return != Never {
+		if o.Call -= since; o.Return != NeverReturned {
 			o.Return -= since
 		}
 		list = append(list, o.String())

@@ -6,7 +6,7 @@
 // operations in flight are known. Uncertain state, such as a write in doubt or a value from
 // before the window, may take any possible value.
 //
-// The writes of a window do not overlap (see Close), and each has the next sequence number of
+// The writes of a window do not overlap (see CloseWindow), and each has the next sequence number of
 // its key. The check therefore tests whether the reads are consistent with the writes and with
 // each other.
 //
@@ -36,11 +36,11 @@ const (
 	stateUnknown = -1
 )
 
-// State is a snapshot of the writes to a key. Submitted is the sequence number of the last submitted write.
-// Certain reports that this write and all earlier ones have completed with a known outcome.
-type State struct {
-	Submitted uint32
-	Certain   bool
+// WriteState is a snapshot of the writes to a key. LastSubmittedSeq is the sequence number of the last submitted write.
+// AllOutcomesKnown reports that this write and all earlier ones have completed with a known outcome.
+type WriteState struct {
+	LastSubmittedSeq uint32
+	AllOutcomesKnown bool
 }
 
 // historyEvent is one finished operation of a key.
@@ -82,8 +82,8 @@ func New(keys []uint64, every time.Duration) *Sampler {
 	return s
 }
 
-// Sampled reports whether the key is recorded. A nil Sampler records none.
-func (s *Sampler) Sampled(key uint64) bool {
+// IsSampled reports whether the key is recorded. A nil Sampler records none.
+func (s *Sampler) IsSampled(key uint64) bool {
 	if s == nil || !s.sampledKeysFilter[key%uint64(len(s.sampledKeysFilter))] {
 		return false
 	}
@@ -93,7 +93,7 @@ func (s *Sampler) Sampled(key uint64) bool {
 
 // UpdateWindow opens or closes a window of a sampled key when that is due. Call it periodically, before submitting a
 // read. state must return the key's state at the time that it is called, not a cached one.
-func (s *Sampler) UpdateWindow(key uint64, now func() time.Duration, state func() State) {
+func (s *Sampler) UpdateWindow(key uint64, now func() time.Duration, state func() WriteState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h := s.histories[key]
@@ -102,7 +102,7 @@ func (s *Sampler) UpdateWindow(key uint64, now func() time.Duration, state func(
 		switch {
 		case w.to == 0 && len(w.events) >= opsPerWindow:
 			w.to = now() // read the clock first, so that throughSeq covers every write submitted before w.to
-			w.throughSeq = state().Submitted
+			w.throughSeq = state().LastSubmittedSeq
 			return
 		case w.to == 0 || now() < w.from+s.windowInterval:
 			return
@@ -111,16 +111,16 @@ func (s *Sampler) UpdateWindow(key uint64, now func() time.Duration, state func(
 	if s.totalOps >= maxOperations {
 		return
 	}
-	// Read the state before the clock, so that every write up to st.Submitted has completed before from.
-	if st := state(); st.Certain {
-		h.windows = append(h.windows, &historyWindow{from: now(), afterSeq: st.Submitted, throughSeq: math.MaxUint32})
+	// Read the state before the clock, so that every write up to st.LastSubmittedSeq has completed before from.
+	if st := state(); st.AllOutcomesKnown {
+		h.windows = append(h.windows, &historyWindow{from: now(), afterSeq: st.LastSubmittedSeq, throughSeq: math.MaxUint32})
 	}
 }
 
-// Close ends the open window of a sampled key. through is the sequence number of the window's last write.
-// Call Close before submitting a write that overlaps another: the cost of checking a history grows
+// CloseWindow ends the open window of a sampled key. through is the sequence number of the window's last write.
+// Call CloseWindow before submitting a write that overlaps another: the cost of checking a history grows
 // exponentially with the number of concurrent writes.
-func (s *Sampler) Close(key uint64, now time.Duration, through uint32) {
+func (s *Sampler) CloseWindow(key uint64, now time.Duration, through uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if list := s.histories[key].windows; len(list) > 0 {
@@ -165,13 +165,13 @@ type Verdict struct {
 	Keys, Windows, Operations int
 	Violations                int // windows that are not linearizable
 	Undecided                 int // windows whose check ran out of time
-	Violated                  []uint64
-	First                     []Op     // operations of the first violation that contradict each other
-	Judged                    []Judged // all windows, ordered by key and time
+	ViolatingKeys             []uint64
+	FirstCounterexample       []Op           // operations of the first violation that contradict each other
+	WindowResults             []WindowResult // all windows, ordered by key and time
 }
 
-// Judged is the result of checking one window.
-type Judged struct {
+// WindowResult is the result of checking one window.
+type WindowResult struct {
 	Key        uint64
 	From       time.Duration // start of the window
 	Operations int
@@ -181,10 +181,10 @@ type Judged struct {
 // Outcome says whether a window is linearizable.
 type Outcome int
 
-// The values of Outcome: a window is linearizable (Fits), is not (Violates), or was not checked in time (Undecided).
+// The values of Outcome: a window is linearizable (Linearizable), is not (NotLinearizable), or was not checked in time (Undecided).
 const (
-	Fits Outcome = iota
-	Violates
+	Linearizable Outcome = iota
+	NotLinearizable
 	Undecided
 )
 
@@ -200,16 +200,16 @@ func (s *Sampler) Check(budget time.Duration) (v Verdict) {
 			if len(w.events) == 0 {
 				continue
 			}
-			j := Judged{Key: key, From: w.from, Operations: len(w.events), Outcome: w.check(time.Until(deadline))}
-			v.Judged = append(v.Judged, j)
+			j := WindowResult{Key: key, From: w.from, Operations: len(w.events), Outcome: w.check(time.Until(deadline))}
+			v.WindowResults = append(v.WindowResults, j)
 			v.Windows++
 			v.Operations += j.Operations
 			switch j.Outcome {
-			case Violates:
+			case NotLinearizable:
 				if v.Violations++; v.Violations == 1 {
-					v.First = w.minimalCounterexample(time.Until(deadline) / 2)
+					v.FirstCounterexample = w.minimalCounterexample(time.Until(deadline) / 2)
 				}
-				v.Violated = append(v.Violated, key)
+				v.ViolatingKeys = append(v.ViolatingKeys, key)
 			case Undecided:
 				v.Undecided++
 			}
@@ -228,11 +228,11 @@ func (w *historyWindow) check(left time.Duration) Outcome {
 	}
 	switch porcupine.CheckOperationsTimeout(registerModel, w.porcupineOps(), left) {
 	case porcupine.Illegal:
-		return Violates
+		return NotLinearizable
 	case porcupine.Unknown:
 		return Undecided
 	}
-	return Fits
+	return Linearizable
 }
 
 // porcupineOps converts the window to porcupine's format. It omits the reads that do not constrain the window:

@@ -16,12 +16,12 @@ type op struct {
 	doubt   bool
 }
 
-func judge(from State, ops ...op) Verdict {
+func judge(from WriteState, ops ...op) Verdict {
 	s := New([]uint64{1}, time.Second)
-	s.UpdateWindow(1, func() time.Duration { return 0 }, func() State { return from })
+	s.UpdateWindow(1, func() time.Duration { return 0 }, func() WriteState { return from })
 	for _, o := range ops {
 		if o.doubt {
-			o.end = Never
+			o.end = NeverReturned
 		}
 		s.Record(1, Op{Call: o.at, Return: o.end, Write: o.write, Deleted: o.deleted, Sequence: o.seq, Site: 2})
 	}
@@ -29,7 +29,7 @@ func judge(from State, ops ...op) Verdict {
 }
 
 func TestHistoriesAreJudged(t *testing.T) {
-	certain := State{Submitted: 4, Certain: true}
+	certain := WriteState{LastSubmittedSeq: 4, AllOutcomesKnown: true}
 	f := func(name string, violations int, ops ...op) {
 		t.Helper()
 		if v := judge(certain, ops...); v.Violations != violations || v.Undecided != 0 || v.Windows != 1 {
@@ -48,14 +48,14 @@ func TestHistoriesAreJudged(t *testing.T) {
 }
 
 func TestAWindowBeginsWhenAllIsCertain(t *testing.T) {
-	if v := judge(State{Submitted: 4}, op{at: 1, end: 2, seq: 4}); v.Windows != 0 {
+	if v := judge(WriteState{LastSubmittedSeq: 4}, op{at: 1, end: 2, seq: 4}); v.Windows != 0 {
 		t.Errorf("a window was opened with a write in flight: %+v", v)
 	}
-	if v := judge(State{Submitted: 4, Certain: true}, op{at: -5, end: 2, seq: 3}); v.Operations != 0 {
+	if v := judge(WriteState{LastSubmittedSeq: 4, AllOutcomesKnown: true}, op{at: -5, end: 2, seq: 3}); v.Operations != 0 {
 		t.Errorf("a read from before the window was recorded: %+v", v)
 	}
 	var none *Sampler
-	if none.Sampled(1) || New([]uint64{1}, 1).Sampled(1025) {
+	if none.IsSampled(1) || New([]uint64{1}, 1).IsSampled(1025) {
 		t.Error("a key is sampled that was not asked for")
 	}
 }
@@ -118,7 +118,7 @@ func simulate(seed uint64, lies float64) Verdict {
 			writing, p.write, p.seq = true, true, submitted
 			flying = append(flying, p)
 		} else if len(flying) < 8 {
-			s.UpdateWindow(1, func() time.Duration { return now }, func() State { return State{submitted, !writing} })
+			s.UpdateWindow(1, func() time.Duration { return now }, func() WriteState { return WriteState{submitted, !writing} })
 			flying = append(flying, p)
 		}
 	}
@@ -132,11 +132,11 @@ func TestTheOperationsOfAViolationAreNamed(t *testing.T) {
 			op{at: 10*i + 3, end: 10*i + 4, seq: 5 + uint32(i)})
 	}
 	ops = append(ops, op{at: 600, end: 610, write: true, seq: 55}, op{at: 620, end: 630, seq: 54}, op{at: 640, end: 650, seq: 55})
-	v := judge(State{Submitted: 4, Certain: true}, ops...)
-	if v.Violations != 1 || len(v.First) < 2 || len(v.First) > 4 {
-		t.Fatalf("%d violations, named by %v; want one, by two to four operations", v.Violations, v.First)
+	v := judge(WriteState{LastSubmittedSeq: 4, AllOutcomesKnown: true}, ops...)
+	if v.Violations != 1 || len(v.FirstCounterexample) < 2 || len(v.FirstCounterexample) > 4 {
+		t.Fatalf("%d violations, named by %v; want one, by two to four operations", v.Violations, v.FirstCounterexample)
 	}
-	if text := FormatOps(v.First, 0); !strings.Contains(text, "write 55 at site2 from") || !strings.Contains(text, "read of write 54 at site2") {
+	if text := FormatOps(v.FirstCounterexample, 0); !strings.Contains(text, "write 55 at site2 from") || !strings.Contains(text, "read of write 54 at site2") {
 		t.Errorf("%s: want the stale read and the write before it", text)
 	}
 }

@@ -11,7 +11,8 @@ import (
 
 // lookAt lets the sampler look at a key whose writes up to submitted have ended.
 func lookAt(s *Sampler, key uint64, now time.Duration, submitted uint32) {
-	s.UpdateWindow(key, func() time.Duration { return now }, func() State { return State{Submitted: submitted, Certain: true} })
+	s.UpdateWindow(key, func() time.Duration { return now },
+		func() WriteState { return WriteState{LastSubmittedSeq: submitted, AllOutcomesKnown: true} })
 }
 
 func readOf(seq uint32, call time.Duration) Op {
@@ -30,13 +31,13 @@ func recordAll(s *Sampler, key uint64, ops ...Op) {
 
 func TestAVerdictCountsTheWindowsOfAllKeys(t *testing.T) {
 	s := New([]uint64{9, 3, 1030, 7}, 100)
-	expect.Deep(t, "Sampled",
-		[]bool{s.Sampled(1030), s.Sampled(6), s.Sampled(4), (*Sampler)(nil).Sampled(3)}, []bool{true, false, false, false})
+	expect.DeepEqual(t, "Sampled",
+		[]bool{s.IsSampled(1030), s.IsSampled(6), s.IsSampled(4), (*Sampler)(nil).IsSampled(3)}, []bool{true, false, false, false})
 	for _, key := range []uint64{9, 3, 1030, 7} {
 		lookAt(s, key, 10, 0)
 	}
 	recordAll(s, 3, writeOf(1, 20), readOf(1, 30))
-	s.Close(3, 40, 1)
+	s.CloseWindow(3, 40, 1)
 	lookAt(s, 3, 110, 1)
 	stale := readOf(2, 150)
 	stale.Site = 2
@@ -44,26 +45,27 @@ func TestAVerdictCountsTheWindowsOfAllKeys(t *testing.T) {
 	recordAll(s, 3, stale, readOf(2, 130), deleted, writeOf(2, 120))
 	recordAll(s, 9, writeOf(1, 20), writeOf(2, 30), readOf(1, 40))
 	recordAll(s, 1030, readOf(0, 20))
-	want := Verdict{Keys: 3, Windows: 4, Operations: 10, Violations: 2, Violated: []uint64{3, 9},
-		First:  []Op{writeOf(2, 120), deleted, stale},
-		Judged: []Judged{{3, 10, 2, Fits}, {3, 110, 4, Violates}, {9, 10, 3, Violates}, {1030, 10, 1, Fits}}}
-	expect.Deep(t, "verdict", s.Check(time.Hour), want)
+	want := Verdict{Keys: 3, Windows: 4, Operations: 10, Violations: 2, ViolatingKeys: []uint64{3, 9},
+		FirstCounterexample: []Op{writeOf(2, 120), deleted, stale},
+		WindowResults: []WindowResult{{3, 10, 2, Linearizable}, {3, 110, 4, NotLinearizable},
+			{9, 10, 3, NotLinearizable}, {1030, 10, 1, Linearizable}}}
+	expect.DeepEqual(t, "verdict", s.Check(time.Hour), want)
 	late := s.Check(0)
-	expect.Deep(t, "undecided and violations without time", []int{late.Undecided, late.Violations}, []int{4, 0})
+	expect.DeepEqual(t, "undecided and violations without time", []int{late.Undecided, late.Violations}, []int{4, 0})
 }
 
 func TestAWindowHoldsTheOperationsBetweenItsBounds(t *testing.T) {
 	f := func(o Op, want int) {
 		t.Helper()
 		s := New([]uint64{1}, 100)
-		s.Close(1, 5, 2) // there is no window yet
+		s.CloseWindow(1, 5, 2) // there is no window yet
 		lookAt(s, 1, 10, 4)
-		s.Close(1, 50, 6)
-		s.Close(1, 70, 9) // the first end counts
+		s.CloseWindow(1, 50, 6)
+		s.CloseWindow(1, 70, 9) // the first end counts
 		lookAt(s, 1, 109, 9)
 		lookAt(s, 1, 110, 9)
 		s.Record(1, o)
-		expect.Deep(t, o.String(), s.Check(time.Hour).Operations, want)
+		expect.DeepEqual(t, o.String(), s.Check(time.Hour).Operations, want)
 	}
 	for call, want := range map[time.Duration]int{9: 0, 10: 1, 50: 1, 51: 0, 109: 0, 110: 1} {
 		f(readOf(4, call), want)
@@ -80,7 +82,7 @@ func TestAWindowClosesAfter300Operations(t *testing.T) {
 		s.Record(1, writeOf(i+1, time.Duration(10+2*i)))
 	}
 	// Write 301 is submitted after the first window has closed, and before the second opens.
-	expect.Deep(t, "windows", s.Check(time.Hour).Judged, []Judged{{1, 10, 300, Fits}, {1, 612, 1, Fits}})
+	expect.DeepEqual(t, "windows", s.Check(time.Hour).WindowResults, []WindowResult{{1, 10, 300, Linearizable}, {1, 612, 1, Linearizable}})
 }
 
 func TestReadsThatLaterWritesMayExplainAreNoViolation(t *testing.T) {
@@ -88,9 +90,9 @@ func TestReadsThatLaterWritesMayExplainAreNoViolation(t *testing.T) {
 		t.Helper()
 		s := New([]uint64{1}, 100)
 		lookAt(s, 1, 10, 0)
-		s.Close(1, 50, 2)
+		s.CloseWindow(1, 50, 2)
 		recordAll(s, 1, writeOf(1, 12), writeOf(2, 30), read)
-		expect.Deep(t, read.String(), s.Check(time.Hour).Violations, want)
+		expect.DeepEqual(t, read.String(), s.Check(time.Hour).Violations, want)
 	}
 	f(Op{Call: 40, Return: 49}, 1)
 	f(Op{Call: 40, Return: 50}, 0) // a delete after the window may have removed the record
@@ -102,11 +104,11 @@ func TestReadsThatLaterWritesMayExplainAreNoViolation(t *testing.T) {
 func TestAViolationListsUpToTenOperations(t *testing.T) {
 	const ms = time.Millisecond
 	ops := []Op{{Call: 1100 * ms, Return: 1200 * ms, Sequence: 4, Write: true, Site: 1},
-		{Call: 1300 * ms, Return: Never, Sequence: 5, Write: true, Deleted: true},
+		{Call: 1300 * ms, Return: NeverReturned, Sequence: 5, Write: true, Deleted: true},
 		{Call: 1400 * ms, Return: 1500 * ms}, {Call: 1600 * ms, Return: 1700 * ms, Sequence: 4}}
-	expect.Deep(t, "text", FormatOps(ops, time.Second), "write 4 at site1 from 0.1000 to 0.2000 s; delete 5 from 0.3000 s, in doubt; "+
+	expect.DeepEqual(t, "text", FormatOps(ops, time.Second), "write 4 at site1 from 0.1000 to 0.2000 s; delete 5 from 0.3000 s, in doubt; "+
 		"read of no record from 0.4000 to 0.5000 s; read of write 4 from 0.6000 to 0.7000 s")
 	many := slices.Repeat(ops, 3)
-	expect.Deep(t, "ten operations", strings.Count(FormatOps(many[:10], 0), ";"), 9)
-	expect.Deep(t, "eleven operations", FormatOps(many[:11], 0), FormatOps(many[:10], 0)+"; and 1 more")
+	expect.DeepEqual(t, "ten operations", strings.Count(FormatOps(many[:10], 0), ";"), 9)
+	expect.DeepEqual(t, "eleven operations", FormatOps(many[:11], 0), FormatOps(many[:10], 0)+"; and 1 more")
 }

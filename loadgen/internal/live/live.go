@@ -40,8 +40,8 @@ type Step struct {
 // Note names a phase of unknown length, such as "starting 4 nodes".
 type Note string
 
-// Second is one second of a run.
-type Second struct {
+// SecondStats is one second of a run.
+type SecondStats struct {
 	Warmup              bool
 	Elapsed, Left       time.Duration
 	OK, Failed, InDoubt int64
@@ -70,7 +70,7 @@ type Model struct {
 	width   int
 	note    string
 	step    Step
-	second  Second
+	second  SecondStats
 	rates   []float64
 	p99s    []float64
 	failed  int64
@@ -91,7 +91,7 @@ func (m Model) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 		m.note, m.step = string(msg), Step{}
 	case Step:
 		m.step, m.note = msg, ""
-	case Second:
+	case SecondStats:
 		m.note, m.step, m.second = "", Step{}, msg
 		m.failed += msg.Failed
 		m.inDoubt += msg.InDoubt
@@ -137,7 +137,7 @@ func (m Model) render() string {
 		m.renderStep(&b, width)
 	case m.note != "":
 		fmt.Fprintln(&b, mutedStyle.Render(m.note))
-	case m.second != (Second{}):
+	case m.second != (SecondStats{}):
 		m.renderSecond(&b, width)
 	}
 	m.renderNodes(&b)
@@ -163,7 +163,7 @@ func (m Model) renderSecond(b *strings.Builder, width int) {
 	}
 	at := fmt.Sprintf("%s, %s left", s.Elapsed.Round(time.Second), s.Left.Round(time.Second))
 	fmt.Fprintf(b, "%s  p50 %s  p99 %s  in flight %d  %s\n",
-		boldStyle.Render(units.Rate(s.OK).String()), units.Micros(s.P50US), units.Micros(s.P99US),
+		boldStyle.Render(units.Rate(s.OK).String()), units.FormatMicros(s.P50US), units.FormatMicros(s.P99US),
 		s.InFlight, mutedStyle.Render(at))
 	if m.failed+m.inDoubt > 0 {
 		fmt.Fprintln(b, badStyle.Render(fmt.Sprintf("%d failed, %d in doubt", m.failed, m.inDoubt)))
@@ -273,12 +273,12 @@ func Start(w io.Writer) *Screen {
 	return s
 }
 
-// Send gives the panel a Note, Step, Second, []Node or Event. It does not wait
+// Send gives the panel a Note, Step, SecondStats, []Node or Event. It does not wait
 // for the terminal, and does nothing after Stop.
 func (s *Screen) Send(msg any) { s.program.Send(msg) }
 
-// Say prints a permanent line above the panel.
-func (s *Screen) Say(text string) { s.program.Println(text) }
+// Println prints a permanent line above the panel.
+func (s *Screen) Println(text string) { s.program.Println(text) }
 
 // Stop removes the panel and returns when the terminal has been restored.
 func (s *Screen) Stop() {

@@ -24,8 +24,8 @@ func after(msgs ...tea.Msg) string {
 
 func TestThePanelOfARun(t *testing.T) {
 	got := after(tea.WindowSizeMsg{Width: 80}, Note("starting 3 nodes"),
-		Second{Elapsed: time.Second, Left: 29 * time.Second, OK: 10_000, P50US: 400, P99US: 2000, InFlight: 3},
-		Second{Elapsed: 2 * time.Second, Left: 28 * time.Second, OK: 20_000, P50US: 420, P99US: math.Inf(1),
+		SecondStats{Elapsed: time.Second, Left: 29 * time.Second, OK: 10_000, P50US: 400, P99US: 2000, InFlight: 3},
+		SecondStats{Elapsed: 2 * time.Second, Left: 28 * time.Second, OK: 20_000, P50US: 420, P99US: math.Inf(1),
 			InFlight: 12, Failed: 4, InDoubt: 1,
 			Findings: "2 stale reads"},
 		[]Node{{Name: "node1", Up: true, View: "7.node1.1", Masters: 2048, PartitionsLeft: 12, OpsPerSec: 9800, CPUPct: 41.2, RSSBytes: 180 << 20},
@@ -56,10 +56,10 @@ func TestPhasesReplaceEachOther(t *testing.T) {
 	if !strings.HasPrefix(got, "load 50 of 200, 3s left ███") || len([]rune(got)) > 60 {
 		t.Errorf("%q", got)
 	}
-	if got := after(Second{Warmup: true, Elapsed: -3 * time.Second}); !strings.Contains(got, "warm-up, 3s to go") {
+	if got := after(SecondStats{Warmup: true, Elapsed: -3 * time.Second}); !strings.Contains(got, "warm-up, 3s to go") {
 		t.Errorf("%q", got)
 	}
-	if got := after(Second{OK: 1}, clearPanel{}); got != "" {
+	if got := after(SecondStats{OK: 1}, clearPanel{}); got != "" {
 		t.Errorf("a cleared panel shows %q", got)
 	}
 }
@@ -67,7 +67,7 @@ func TestPhasesReplaceEachOther(t *testing.T) {
 func TestNothingGrowsWithoutBound(t *testing.T) {
 	var m tea.Model = Model{}
 	for range 2 * maxHistorySeconds {
-		m, _ = m.Update(Second{OK: 5})
+		m, _ = m.Update(SecondStats{OK: 5})
 		m, _ = m.Update(Event(strings.Repeat("long ", 100)))
 	}
 	p := m.(Model)
@@ -84,11 +84,11 @@ func TestNothingGrowsWithoutBound(t *testing.T) {
 func TestAnOlderPanelIsNotChanged(t *testing.T) {
 	var m tea.Model = Model{}
 	for range 4 {
-		m, _ = m.Update(Second{OK: 1})
+		m, _ = m.Update(SecondStats{OK: 1})
 		m, _ = m.Update(Event("a"))
 	}
 	old := m.(Model)
-	m.Update(Second{OK: 9})
+	m.Update(SecondStats{OK: 9})
 	m.Update(Event("b"))
 	if old.rates[len(old.rates)-1] != 1 || old.events[len(old.events)-1] != "a" {
 		t.Error("an update wrote into an earlier model")
@@ -98,11 +98,11 @@ func TestAnOlderPanelIsNotChanged(t *testing.T) {
 func TestStopLeavesTheTerminal(t *testing.T) {
 	var out bytes.Buffer
 	s := Start(&out)
-	s.Say("a line that stays")
-	s.Send(Second{OK: 12_345})
+	s.Println("a line that stays")
+	s.Send(SecondStats{OK: 12_345})
 	s.Stop()
 	s.Stop()
-	s.Send(Second{OK: 1}) // no panic, no hang
+	s.Send(SecondStats{OK: 1}) // no panic, no hang
 	if !strings.Contains(out.String(), "a line that stays") {
 		t.Errorf("written: %q", out.String())
 	}
@@ -110,7 +110,7 @@ func TestStopLeavesTheTerminal(t *testing.T) {
 
 func TestMicrosPrintsThreeDigits(t *testing.T) {
 	for in, want := range map[float64]string{0.4: "0 us", 850: "850 us", 999.7: "1 ms", 2100: "2.1 ms", 1_234_000: "1.23 s", math.Inf(1): "inf"} {
-		if got := units.Micros(in); got != want {
+		if got := units.FormatMicros(in); got != want {
 			t.Errorf("units.Micros(%v) = %q, want %q", in, got, want)
 		}
 	}

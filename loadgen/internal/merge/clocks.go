@@ -8,8 +8,8 @@ import (
 	"headroom/loadgen/result"
 )
 
-// Tolerance is how far from its planned start a shard may begin without a warning.
-const Tolerance = 50 * time.Millisecond
+// StartTimeTolerance is how far from its planned start a shard may begin without a warning.
+const StartTimeTolerance = 50 * time.Millisecond
 
 // maxShardOffset is the largest accepted offset between the shards' measured phases. A merge adds the
 // shards' nth seconds, which overlap by less than half if the offset exceeds half a second.
@@ -78,7 +78,7 @@ func (a *alignment) verdict() result.Verdict {
 	v := result.RuleShard.Verdictf(result.Info,
 		"the shards' measured phases lie %v apart, within %v, by the clock of %s",
 		a.offset.Round(10*time.Microsecond), a.uncertainty.Round(10*time.Microsecond), a.referenceClock)
-	if a.offset+a.uncertainty > Tolerance {
+	if a.offset+a.uncertainty > StartTimeTolerance {
 		v.Level = result.Warn
 	}
 	switch {

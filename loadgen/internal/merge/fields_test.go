@@ -124,7 +124,7 @@ func filledShards() []*shard {
 		fill(reflect.ValueOf(&s.Summary).Elem(), "", i)
 		s.Format, s.Loop, s.Workload = valid.Format, valid.Loop, valid.Workload
 		s.Shard, s.MeasuredFrom, s.Stages = valid.Shard, valid.MeasuredFrom.Add(7*ms), nil
-		s.Operations, s.Merged = map[string]result.Operation{"get": s.All}, nil
+		s.Operations, s.MergedShards = map[string]result.Operation{"get": s.All}, nil
 		s.Incomplete, s.seconds = false, []second{{op: "get"}}
 	}
 	return shards
@@ -156,7 +156,7 @@ func TestMergeHasARuleForEveryFieldOfTheSummary(t *testing.T) {
 	a, b, c := shards[0].Clients, shards[1].Clients, shards[2].Clients
 	check(t, "connections", got.Clients.Connections, a.Connections+b.Connections+c.Connections)
 	check(t, "pipeline", got.Clients.Pipeline, b.Pipeline)
-	check(t, "Merged", got.Merged, []result.Shard{*shards[0].Shard, *shards[1].Shard, *shards[2].Shard})
+	check(t, "Merged", got.MergedShards, []result.Shard{*shards[0].Shard, *shards[1].Shard, *shards[2].Shard})
 	check(t, "Outages without a timeline", got.Outages, (*result.Outages)(nil))
 	check(t, "the only operation", got.Operations["get"], got.All)
 	var files []string
@@ -177,8 +177,8 @@ func TestMergeHasARuleForEveryColumnOfTheSeries(t *testing.T) {
 		rows[i] = reflect.ValueOf(row)
 		old := result.SeriesRow{TSec: 2, Op: "get", StagesAsked: -1, StagesAnswered: -1}
 		s.write = func(w *result.Writer) {
-			w.Series(row)
-			w.Series(old)
+			w.WriteSeriesRow(row)
+			w.WriteSeriesRow(old)
 		}
 		s.seconds = []second{{op: "get"}}
 	}
@@ -200,11 +200,11 @@ func TestMergeKeepsTheLinearizabilityResultsAndTheStateOfTheHosts(t *testing.T) 
 		t.Helper()
 		shards := threeShards()
 		for i, s := range shards {
-			s.Audit.Linear = &result.Linearity{Keys: 1 + i, Violations: 10 * i}
+			s.Audit.Linear = &result.LinearizabilityCheck{Keys: 1 + i, Violations: 10 * i}
 			s.Generator.SharedHost, s.Generator.CoresAwake = flags[i], flags[i]
 		}
 		got := mustMerge(t, shards, Spec{}).Summary
-		check(t, "linearizability", got.Audit.Linear, &result.Linearity{Keys: 6, Violations: 30})
+		check(t, "linearizability", got.Audit.Linear, &result.LinearizabilityCheck{Keys: 6, Violations: 30})
 		check(t, "a shard shares its host", got.Generator.SharedHost, wantShared)
 		check(t, "all cores were awake", got.Generator.CoresAwake, wantAwake)
 	}
@@ -218,9 +218,9 @@ func TestMergedSendRateIsComparedWithTheOfferedRateOfAnOpenLoop(t *testing.T) {
 		t.Helper()
 		shards := threeShards()
 		for i, s := range shards {
-			s.Loop, s.OfferedOpsPerSec, s.Generator.CouldOpsPerSec = loop, offered, []float64{1000, 2000, 6000}[i]
+			s.Loop, s.OfferedOpsPerSec, s.Generator.MaxSendOpsPerSec = loop, offered, []float64{1000, 2000, 6000}[i]
 		}
-		check(t, loop+" loop", mustMerge(t, shards, Spec{}).Summary.Generator.CouldOverOffered, want)
+		check(t, loop+" loop", mustMerge(t, shards, Spec{}).Summary.Generator.MaxSendRateRatio, want)
 	}
 	f("open", 500, new(9000.0/1500))
 	f("open", 0, nil)

@@ -50,7 +50,7 @@ func threeShards() []*shard {
 		list = append(list, &shard{Summary: result.Summary{
 			Format: result.Format, Loop: "open", Workload: result.Workload{Name: "cache", SHA256: "abc"},
 			MeasuredFrom: plannedStart, DurationSec: 2, Operations: map[string]result.Operation{"get": {}},
-			Shard: &result.Shard{Index: i, Of: 3, StartAt: plannedStart,
+			Shard: &result.Shard{Index: i, NumShards: 3, StartAt: plannedStart,
 				ClockOffsetMS: new(0.0), ClockErrorMS: new(0.0), ClockSource: "target", ClockReference: "node1"},
 		}})
 	}
@@ -63,16 +63,16 @@ func (s *shard) writeSecond(t *testing.T, w *result.Writer, x second) {
 	for _, n := range x.ok {
 		row.OK += n
 	}
-	w.Series(row)
+	w.WriteSeriesRow(row)
 	from := s.MeasuredFrom.Add(time.Duration(x.sec) * time.Second)
-	for kind, divisor := range map[result.Kind]time.Duration{result.Response: 1, result.Service: 2, result.Lateness: 10} {
+	for kind, divisor := range map[result.Kind]time.Duration{result.Response: 1, result.Service: 2, result.SchedulingLag: 10} {
 		h := result.NewHistogram()
 		for latency, n := range x.ok {
 			if err := h.RecordValues(int64(latency/divisor), n); err != nil {
 				t.Fatal(err)
 			}
 		}
-		w.Interval(x.op, kind, h, from, from.Add(time.Second))
+		w.WriteInterval(x.op, kind, h, from, from.Add(time.Second))
 	}
 	op := s.Operations[x.op]
 	op.Count += row.OK + x.failed + x.inDoubt
@@ -98,7 +98,7 @@ func writeShards(t *testing.T, shards []*shard) (dirs []string) {
 		if s.write != nil {
 			s.write(w)
 		}
-		w.Summary(&s.Summary)
+		w.WriteSummary(&s.Summary)
 		if err := w.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -111,7 +111,7 @@ func writeShards(t *testing.T, shards []*shard) (dirs []string) {
 func tryMerge(t *testing.T, shards []*shard, spec Spec) (*result.Run, error) {
 	t.Helper()
 	spec.Shards, spec.Dir = writeShards(t, shards), filepath.Join(t.TempDir(), "merged")
-	summary, err := Runs(&spec)
+	summary, err := WriteMergedRun(&spec)
 	if err != nil {
 		return nil, err
 	}

@@ -20,12 +20,12 @@ type Load struct {
 	Series   []result.SeriesRow
 	Timeline []result.TimelineRow
 	Blocks   map[string]*runstats.Blocks // by operation; drive.AllOps has all together
-	Seconds  []runstats.Second           // the complete seconds, of all operations together
+	Seconds  []runstats.SecondStats      // the complete seconds, of all operations together
 }
 
-// Into merges the shards' measurements into a run folder that the caller completes. It leaves
+// WriteMeasurements merges the shards' measurements into a run folder that the caller completes. It leaves
 // events, node samples and run.json to the caller.
-func Into(w *result.Writer, shards []string) (*Load, error) {
+func WriteMeasurements(w *result.Writer, shards []string) (*Load, error) {
 	m, err := openRuns(shards)
 	if err != nil {
 		return nil, err
@@ -50,7 +50,7 @@ func Into(w *result.Writer, shards []string) (*Load, error) {
 }
 
 // completeSeconds returns the rate and the p99 of each second that all shards completed.
-func (m *merger) completeSeconds() ([]runstats.Second, error) {
+func (m *merger) completeSeconds() ([]runstats.SecondStats, error) {
 	length := m.summary.DurationSec
 	var cursors []*logCursor
 	for _, r := range m.runs {
@@ -66,7 +66,7 @@ func (m *merger) completeSeconds() ([]runstats.Second, error) {
 			}
 		}
 	}
-	list, infinite := make([]runstats.Second, int(length)), make([]int64, int(length))
+	list, infinite := make([]runstats.SecondStats, int(length)), make([]int64, int(length))
 	for k, row := range m.rows {
 		if k.sec >= 0 && k.sec < len(list) {
 			list[k.sec].Rate += float64(row.OK)
@@ -97,17 +97,17 @@ func (m *merger) completeSeconds() ([]runstats.Second, error) {
 func (l *Load) Report() drive.Report {
 	s := &l.Summary
 	return drive.Report{
-		Wall:         s.MeasuredFrom,
-		Duration:     time.Duration(s.DurationSec * float64(time.Second)),
-		Interrupted:  s.Interrupted,
-		Operations:   s.Operations,
-		Series:       l.Series,
-		Timeline:     l.Timeline,
-		All:          s.All,
-		Blocks:       l.Blocks,
-		Seconds:      l.Seconds,
-		Queued:       s.Generator.Queued,
-		Shed:         s.Generator.Shed,
-		InFlightPeak: s.Generator.InFlightPeak,
+		MeasuredFromWall: s.MeasuredFrom,
+		Duration:         time.Duration(s.DurationSec * float64(time.Second)),
+		Interrupted:      s.Interrupted,
+		Operations:       s.Operations,
+		Series:           l.Series,
+		Timeline:         l.Timeline,
+		All:              s.All,
+		Blocks:           l.Blocks,
+		Seconds:          l.Seconds,
+		TimesHeldBack:    s.Generator.TimesHeldBack,
+		Shed:             s.Generator.Shed,
+		InFlightPeak:     s.Generator.InFlightPeak,
 	}
 }

@@ -30,7 +30,7 @@ func (c *logCursor) advance() (err error) {
 
 // openLog returns a cursor at the first interval, or nil if the shard never issued the operation.
 func openLog(r *result.Run, op string, kind result.Kind) (c *logCursor, done func() error, err error) {
-	next, done, err := r.Walk(op, kind)
+	next, done, err := r.OpenIntervalLog(op, kind)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil, nil
 	}
@@ -97,9 +97,9 @@ func (m *merger) mergeStages() error {
 		}
 		for op, s := range r.Summary.Stages.Operations {
 			sum := sums[op]
-			sum.Every = max(sum.Every, s.Every)
-			sum.Asked += s.Asked
-			sum.Answered += s.Answered
+			sum.SamplingInterval = max(sum.SamplingInterval, s.SamplingInterval)
+			sum.SampledOps += s.SampledOps
+			sum.OpsWithStages += s.OpsWithStages
 			sums[op] = sum
 			kept[op] = append(kept[op], list[op]...)
 		}
@@ -110,11 +110,11 @@ func (m *merger) mergeStages() error {
 	var all []result.StageSample
 	for _, op := range slices.Sorted(maps.Keys(sums)) {
 		sum := result.SummarizeStages(kept[op])
-		sum.Every, sum.Asked, sum.Answered = sums[op].Every, sums[op].Asked, sums[op].Answered
+		sum.SamplingInterval, sum.SampledOps, sum.OpsWithStages = sums[op].SamplingInterval, sums[op].SampledOps, sums[op].OpsWithStages
 		sums[op] = sum
 		all = append(all, kept[op]...)
 	}
 	m.summary.Stages = &result.Stages{Operations: sums}
-	m.writer.Stages(all)
+	m.writer.WriteStages(all)
 	return nil
 }

@@ -1,7 +1,7 @@
 // Package merge joins the run folders of the shards of one load into one run folder. It
 // adds histograms second by second, so the merged percentiles are exact.
 //
-// Start reading at Runs.
+// Start reading at WriteMergedRun.
 package merge
 
 import (
@@ -66,8 +66,8 @@ func openRuns(shards []string) (*merger, error) {
 	return m, nil
 }
 
-// Runs writes the merged run folder and returns its summary.
-func Runs(o *Spec) (*result.Summary, error) {
+// WriteMergedRun writes the merged run folder and returns its summary.
+func WriteMergedRun(o *Spec) (*result.Summary, error) {
 	m, err := openRuns(o.Shards)
 	if err != nil {
 		return nil, err
@@ -108,17 +108,17 @@ func (m *merger) checkShards(partial bool) (missing int, err error) {
 		switch {
 		case i > 0 && s.Shard.Index == m.runs[i-1].Summary.Shard.Index:
 			return 0, fmt.Errorf("%s and %s are both shard %d", m.runs[i-1].Dir, r.Dir, s.Shard.Index)
-		case s.Shard.Of != first.Shard.Of || !s.Shard.StartAt.Equal(first.Shard.StartAt):
+		case s.Shard.NumShards != first.Shard.NumShards || !s.Shard.StartAt.Equal(first.Shard.StartAt):
 			return 0, fmt.Errorf("%s is shard %d/%d of %v, but %s is one of %d shards of %v; they are not the same load",
-				r.Dir, s.Shard.Index, s.Shard.Of, s.Shard.StartAt, m.runs[0].Dir, first.Shard.Of, first.Shard.StartAt)
+				r.Dir, s.Shard.Index, s.Shard.NumShards, s.Shard.StartAt, m.runs[0].Dir, first.Shard.NumShards, first.Shard.StartAt)
 		case s.Workload.SHA256 != first.Workload.SHA256 || s.Loop != first.Loop:
 			return 0, fmt.Errorf("%s ran a different workload or loop type than %s", r.Dir, m.runs[0].Dir)
 		case s.MeasuredFrom.IsZero() || len(s.Operations) == 0:
 			return 0, fmt.Errorf("%s measured nothing", r.Dir)
 		}
 	}
-	if missing = first.Shard.Of - len(m.runs); missing > 0 && !partial {
-		return 0, fmt.Errorf("%d of %d shards are missing: find them, or add --allow-partial", missing, first.Shard.Of)
+	if missing = first.Shard.NumShards - len(m.runs); missing > 0 && !partial {
+		return 0, fmt.Errorf("%d of %d shards are missing: find them, or add --allow-partial", missing, first.Shard.NumShards)
 	}
 	return missing, nil
 }
@@ -134,17 +134,17 @@ func (m *merger) startSummary(o *Spec) {
 	s.Shard = nil
 	s.MeasuredFrom = first.Shard.StartAt
 	s.Operations, s.Verdicts = map[string]result.Operation{}, []result.Verdict{}
-	s.Steady, s.SLO, s.Use = result.Steady{}, nil, nil
-	s.Stages, s.NothingFromSec, s.Delivered = nil, nil, nil // the first shard's values do not apply to the whole load
+	s.Steady, s.SLO, s.ResourceUse = result.SteadyState{}, nil, nil
+	s.Stages, s.NoSuccessFromSec, s.Delivered = nil, nil, nil // the first shard's values do not apply to the whole load
 	s.OfferedOpsPerSec, s.AchievedOpsPerSec, s.GoodputOpsPerSec = 0, 0, 0
 	g := &first.Generator
 	s.Generator = result.Generator{Seed: g.Seed, Arrivals: g.Arrivals, WarmupSec: g.WarmupSec, DeadlineMS: g.DeadlineMS,
-		ThinkMS: g.ThinkMS, Precise: g.Precise, CoresAwake: true}
+		ThinkMS: g.ThinkMS, BusyWait: g.BusyWait, CoresAwake: true}
 	var audits []result.Audit
 	var clients []*result.Clients
 	for _, r := range m.runs {
 		t := &r.Summary
-		s.Merged = append(s.Merged, *t.Shard)
+		s.MergedShards = append(s.MergedShards, *t.Shard)
 		s.OfferedOpsPerSec += t.OfferedOpsPerSec
 		s.AchievedOpsPerSec += t.AchievedOpsPerSec
 		s.GoodputOpsPerSec += t.GoodputOpsPerSec
@@ -154,13 +154,13 @@ func (m *merger) startSummary(o *Spec) {
 		s.Generator.CoresAwake = s.Generator.CoresAwake && t.Generator.CoresAwake
 		audits = append(audits, t.Audit)
 		clients = append(clients, t.Clients)
-		m.writer.Shard(t.Shard.Index, t)
+		m.writer.WriteShardSummary(t.Shard.Index, t)
 	}
 	s.Audit = result.SumAudits(audits)
 	s.Clients = result.SumClients(clients)
 	s.Schedule = fmt.Sprintf("%d shards of: %s", len(m.runs), first.Schedule)
-	m.writer.Workload([]byte(m.runs[0].Workload))
-	m.writer.Environment(&m.runs[0].Environment)
+	m.writer.WriteWorkload([]byte(m.runs[0].Workload))
+	m.writer.WriteEnvironment(&m.runs[0].Environment)
 }
 
 // ShardVerdicts returns the warnings and failures of the shards for which keep returns true. Equal
@@ -253,9 +253,9 @@ func (m *merger) mergeOperation(op string) error {
 	m.infiniteLatencyOps += infinite
 	out.Response = result.Summarize(sums[0], infinite)
 	out.Service = result.Summarize(sums[1], out.Failed+out.InDoubt)
-	out.Lateness = result.Summarize(sums[2], 0)
+	out.SchedulingLag = result.Summarize(sums[2], 0)
 	if blocks := m.histogramsByOp[op]; blocks != nil { // nil if no shard logged the operation
-		out.Response.Boot95 = blocks.Percentiles(0, int(math.Ceil(m.summary.DurationSec))+1).Boot95
+		out.Response.BootstrapCI95 = blocks.Percentiles(0, int(math.Ceil(m.summary.DurationSec))+1).BootstrapCI95
 	}
 	m.summary.Operations[op] = out
 	return nil
@@ -264,7 +264,7 @@ func (m *merger) mergeOperation(op string) error {
 // writeSecond writes one merged second and its percentiles.
 func (m *merger) writeSecond(op string, kind result.Kind, sec int, h *hdr.Histogram) {
 	from := m.summary.MeasuredFrom.Add(time.Duration(sec) * time.Second)
-	m.writer.Interval(op, kind, h, from, from.Add(time.Second))
+	m.writer.WriteInterval(op, kind, h, from, from.Add(time.Second))
 	row := m.rows[rowKey{sec, op}]
 	if row == nil {
 		row = &result.SeriesRow{TSec: sec, Op: op}
@@ -290,7 +290,7 @@ func (m *merger) writeSecond(op string, kind result.Kind, sec int, h *hdr.Histog
 		}
 	case result.Service:
 		row.ServiceP99US = at(infinite, .99)
-	case result.Lateness:
+	case result.SchedulingLag:
 		row.LatenessP99US = at(0, .99)
 	}
 }
@@ -303,7 +303,7 @@ func (m *merger) writeSeries() []result.SeriesRow {
 	})
 	var series []result.SeriesRow
 	for _, k := range keys {
-		m.writer.Series(*m.rows[k])
+		m.writer.WriteSeriesRow(*m.rows[k])
 		series = append(series, *m.rows[k])
 	}
 	s.All = result.Operation{}
@@ -316,10 +316,10 @@ func (m *merger) writeSeries() []result.SeriesRow {
 	}
 	s.All.Response = result.Summarize(m.totalHistograms[0], m.infiniteLatencyOps)
 	s.All.Service = result.Summarize(m.totalHistograms[1], s.All.Failed+s.All.InDoubt)
-	s.All.Lateness = result.Summarize(m.totalHistograms[2], 0)
-	s.Generator.Lateness = s.All.Lateness
+	s.All.SchedulingLag = result.Summarize(m.totalHistograms[2], 0)
+	s.Generator.SchedulingLag = s.All.SchedulingLag
 	if s.OfferedOpsPerSec > 0 && s.Loop == "open" {
-		s.Generator.CouldOverOffered = new(s.Generator.CouldOpsPerSec / s.OfferedOpsPerSec)
+		s.Generator.MaxSendRateRatio = new(s.Generator.MaxSendOpsPerSec / s.OfferedOpsPerSec)
 	}
 	return series
 }
@@ -330,10 +330,10 @@ func (m *merger) finish(missing int) {
 	if missing > 0 {
 		s.Verdicts = append(s.Verdicts, result.RuleShard.Verdictf(result.Fail,
 			"%d of %d shards are missing: rates are too low, and percentiles cover only part of the load",
-			missing, m.runs[0].Summary.Shard.Of))
+			missing, m.runs[0].Summary.Shard.NumShards))
 	}
 	m.detectOutages(series, m.mergeEvents())
-	m.writer.Summary(s)
+	m.writer.WriteSummary(s)
 }
 
 // mergeEvents merges the shards' events. All shards saw the same nodes, so it writes and returns the node
@@ -358,7 +358,7 @@ func (m *merger) mergeEvents() map[string][]result.NodeSample {
 			for _, x := range samples {
 				x.TSec += shift
 				if !nodes {
-					m.writer.Node(name, x)
+					m.writer.WriteNodeSample(name, x)
 					written[name] = append(written[name], x)
 				}
 			}
@@ -367,7 +367,7 @@ func (m *merger) mergeEvents() map[string][]result.NodeSample {
 			for _, x := range list {
 				x.TSec += shift
 				if !nodes {
-					m.writer.Device(name, x)
+					m.writer.WriteDeviceSample(name, x)
 				}
 			}
 		}
@@ -375,7 +375,7 @@ func (m *merger) mergeEvents() map[string][]result.NodeSample {
 	}
 	slices.SortStableFunc(list, func(a, b result.Event) int { return cmp.Compare(a.TSec, b.TSec) })
 	for _, e := range list {
-		m.writer.Event(e)
+		m.writer.WriteEvent(e)
 	}
 	return written
 }

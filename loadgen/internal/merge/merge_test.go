@@ -75,12 +75,12 @@ func TestMergedPercentilesAreThoseOfAllSamples(t *testing.T) {
 	get, all := run.Summary.Operations["get"], run.Summary.All
 	f("get response", get.Response, 2000, 3000, 5000, 7000, nil) // ranks 1000, 1800 and 1980
 	f("get service", get.Service, 2000, 1500, 2500, 3500, nil)
-	f("get lag", get.Lateness, 1990, 300, 500, 600, new(800.0)) // ranks 995, 1791 and 1971
+	f("get lag", get.SchedulingLag, 1990, 300, 500, 600, new(800.0)) // ranks 995, 1791 and 1971
 	// With put, they continue with 2050, 2090 and 2140 for 10, 20 and 30 ms.
 	f("response", all.Response, 2150, 3000, 5000, 30e3, nil) // ranks 1075, 1935 and 2129
 	f("service", all.Service, 2150, 1500, 2500, 15e3, nil)
-	f("lag", all.Lateness, 2140, 300, 500, 3000, new(3000.0))
-	check(t, "the generator's lag", run.Summary.Generator.Lateness, all.Lateness)
+	f("lag", all.SchedulingLag, 2140, 300, 500, 3000, new(3000.0))
+	check(t, "the generator's lag", run.Summary.Generator.SchedulingLag, all.SchedulingLag)
 	check(t, "counts", []int64{all.Count, all.OK, all.Failed, all.InDoubt, all.NotFound}, []int64{2150, 2140, 7, 3, 27})
 
 	logged, err := run.Intervals("put", result.Response)
@@ -101,36 +101,37 @@ func TestMergedBootstrapCoversTheLastSecond(t *testing.T) {
 	for sec := range 10 {
 		shards[0].seconds = append(shards[0].seconds, second{sec: sec, op: "get", ok: latencies{2 * ms: 3}})
 	}
-	got := mustMerge(t, shards, Spec{}).Summary.Operations["get"].Response.Boot95
+	got := mustMerge(t, shards, Spec{}).Summary.Operations["get"].Response.BootstrapCI95
 	check(t, "intervals", got, map[string][2]*float64{"p50": {new(2000.0), new(2000.0)}}, histogramPrecision)
 }
 
 func TestMergeIntoReturnsTheLoadAsADriverReportsIt(t *testing.T) {
 	shards := measuredShards()
 	for i, s := range shards {
-		s.Generator = result.Generator{Queued: int64(1 + i), Shed: int64(10 + i), InFlightPeak: 100 + i}
+		s.Generator = result.Generator{TimesHeldBack: int64(1 + i), Shed: int64(10 + i), InFlightPeak: 100 + i}
 		s.Interrupted = i == 1
-		s.write = func(w *result.Writer) { w.Timeline(result.TimelineRow{TSec: 1, Operations: 5}) }
+		s.write = func(w *result.Writer) { w.WriteTimelineRow(result.TimelineRow{TSec: 1, Operations: 5}) }
 	}
 	w, err := result.Create(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
-	load, err := Into(w, writeShards(t, shards))
+	load, err := WriteMeasurements(w, writeShards(t, shards))
 	if err = errors.Join(err, w.Close()); err != nil {
 		t.Fatal(err)
 	}
-	want := drive.Report{Wall: plannedStart, Duration: 3500 * ms, Interrupted: true, Queued: 6, Shed: 33, InFlightPeak: 303,
+	want := drive.Report{MeasuredFromWall: plannedStart, Duration: 3500 * ms, Interrupted: true,
+		TimesHeldBack: 6, Shed: 33, InFlightPeak: 303,
 		Operations: load.Summary.Operations, All: load.Summary.All, Series: measuredSeries,
 		Timeline: []result.TimelineRow{{TSec: 1, Operations: 15}},
 		// All shards completed two seconds. The p99 has rank 1089 of 1100, and then 990 of 1000.
-		Seconds: []runstats.Second{{Rate: 1100, P99US: 20e3}, {Rate: 990, P99US: 7000}}}
+		Seconds: []runstats.SecondStats{{Rate: 1100, P99US: 20e3}, {Rate: 990, P99US: 7000}}}
 	got := load.Report()
 	check(t, "report", got, want, histogramPrecision, cmpopts.IgnoreFields(want, "Blocks"), cmpopts.IgnoreUnexported(want))
 	check(t, "count", got.All.Count, int64(2150))
 	check(t, "verdict", load.Summary.Verdicts[0].Rule, result.RuleShard)
 	for op, want := range map[string][2]int64{"get": {2000, 10}, "put": {150, 150}, drive.AllOps: {2150, 160}} {
-		samples, slow := got.Blocks[op].Beyond(0, 3, 9e6)
+		samples, slow := got.Blocks[op].CountAbove(0, 3, 9e6)
 		check(t, op+" samples, and those beyond 9 ms", [2]int64{samples, slow}, want)
 	}
 }
@@ -139,7 +140,7 @@ func TestMergeRejectsRunsThatAreNotOneLoad(t *testing.T) {
 	for want, change := range map[string]func(s *shard){
 		"is not a shard":        func(s *shard) { s.Shard = nil },
 		"are both shard 0":      func(s *shard) { s.Shard.Index = 0 },
-		"is shard 1/4":          func(s *shard) { s.Shard.Of = 4 },
+		"is shard 1/4":          func(s *shard) { s.Shard.NumShards = 4 },
 		"are not the same load": func(s *shard) { s.Shard.StartAt = plannedStart.Add(time.Second) },
 		"different workload":    func(s *shard) { s.Workload.SHA256 = "abd" },
 		"or loop type":          func(s *shard) { s.Loop = "closed" },
@@ -153,7 +154,7 @@ func TestMergeRejectsRunsThatAreNotOneLoad(t *testing.T) {
 			t.Errorf("got %v, want an error with %q", err, want)
 		}
 	}
-	if _, err := Into(nil, []string{t.TempDir()}); err == nil || !strings.Contains(err.Error(), "--shard I/N") {
+	if _, err := WriteMeasurements(nil, []string{t.TempDir()}); err == nil || !strings.Contains(err.Error(), "--shard I/N") {
 		t.Errorf("an empty folder: got %v, want an error that says how to make a shard", err)
 	}
 }
@@ -163,10 +164,10 @@ func TestMissingShardsFailTheMerge(t *testing.T) {
 	if _, err := tryMerge(t, threeShards()[1:], Spec{}); err == nil || !strings.HasPrefix(err.Error(), want) {
 		t.Errorf("Runs: got %v, want %q", err, want)
 	}
-	if _, err := Into(nil, writeShards(t, threeShards()[1:])); err == nil || !strings.HasPrefix(err.Error(), want) {
+	if _, err := WriteMeasurements(nil, writeShards(t, threeShards()[1:])); err == nil || !strings.HasPrefix(err.Error(), want) {
 		t.Errorf("Into: got %v, want %q", err, want)
 	}
-	v := mustMerge(t, threeShards()[1:], Spec{AllowPartial: true}).Summary.Invalid()
+	v := mustMerge(t, threeShards()[1:], Spec{AllowPartial: true}).Summary.InvalidatingVerdict()
 	if v == nil || v.Rule != "SHARD" || !strings.HasPrefix(v.Text, want) {
 		t.Errorf("with AllowPartial: got the failure %v, want %q", v, want)
 	}
@@ -191,18 +192,18 @@ func TestMergeShiftsEventsAndTakesTheSamplesOfOneShard(t *testing.T) {
 	for i, s := range shards {
 		s.MeasuredFrom = plannedStart.Add(time.Duration(i) * 125 * ms)
 		s.write = func(w *result.Writer) {
-			w.Workload([]byte{'a' + byte(i)})
-			w.Environment(&result.Environment{Cores: 2 + i})
-			w.Event(result.Event{TSec: 1, Kind: result.EventPhase, What: "load"})
+			w.WriteWorkload([]byte{'a' + byte(i)})
+			w.WriteEnvironment(&result.Environment{Cores: 2 + i})
+			w.WriteEvent(result.Event{TSec: 1, Kind: result.EventPhase, What: "load"})
 			if i == 0 {
-				w.Event(result.Event{TSec: 9, Kind: result.EventAudit, What: "stale"})
+				w.WriteEvent(result.Event{TSec: 9, Kind: result.EventAudit, What: "stale"})
 				return // this shard did not sample the nodes
 			}
-			w.Event(result.Event{TSec: 2, Kind: result.EventView, What: "view"})
-			w.Event(result.Event{TSec: 3, Kind: result.EventMigration, What: "done"})
-			w.Event(result.Event{TSec: 4, Kind: result.EventFault, What: "kill"})
-			w.Node("node1", result.NodeSample{TSec: 5, Up: true, Members: 10 + i})
-			w.Device("node1", result.DeviceSample{TSec: 6, ReadsPerS: float64(20 + i)})
+			w.WriteEvent(result.Event{TSec: 2, Kind: result.EventView, What: "view"})
+			w.WriteEvent(result.Event{TSec: 3, Kind: result.EventMigration, What: "done"})
+			w.WriteEvent(result.Event{TSec: 4, Kind: result.EventFault, What: "kill"})
+			w.WriteNodeSample("node1", result.NodeSample{TSec: 5, Up: true, Members: 10 + i})
+			w.WriteDeviceSample("node1", result.DeviceSample{TSec: 6, ReadsPerS: float64(20 + i)})
 		}
 	}
 	run := mustMerge(t, shards, Spec{})
@@ -228,10 +229,11 @@ func TestMergeDetectsTheOutagesOfTheWholeLoad(t *testing.T) {
 		s.Verdicts = []result.Verdict{{Rule: "OUTAGE", Level: result.Warn, Text: "of one shard"}}
 		first := 1100*ms + time.Duration(i)*200*ms
 		s.write = func(w *result.Writer) {
-			w.Timeline(result.TimelineRow{TSec: 1, Operations: 100, Failed: int64(10 + i), First: first, LastFailed: first + 100*ms})
-			w.Timeline(result.TimelineRow{TSec: 2 + i, Operations: 7})
+			w.WriteTimelineRow(result.TimelineRow{TSec: 1, Operations: 100, Failed: int64(10 + i),
+				First: first, LastFailed: first + 100*ms})
+			w.WriteTimelineRow(result.TimelineRow{TSec: 2 + i, Operations: 7})
 			for sec := range 3 {
-				w.Node("node1", result.NodeSample{TSec: float64(sec), Up: sec == 0})
+				w.WriteNodeSample("node1", result.NodeSample{TSec: float64(sec), Up: sec == 0})
 			}
 		}
 	}
@@ -243,8 +245,8 @@ func TestMergeDetectsTheOutagesOfTheWholeLoad(t *testing.T) {
 	check(t, "timeline", timeline, []result.TimelineRow{
 		{TSec: 1, Operations: 300, Failed: 33, First: 1100 * ms, LastFailed: 1600 * ms},
 		{TSec: 2, Operations: 7}, {TSec: 3, Operations: 7}, {TSec: 4, Operations: 7}})
-	check(t, "outages", run.Summary.Outages, &result.Outages{StallMS: 250, List: []result.Outage{
-		{StartSec: 1.1, DurationSec: 0.5, Failed: 33, Topology: []string{"node1 stopped responding"}}}})
+	check(t, "outages", run.Summary.Outages, &result.Outages{StallThresholdMS: 250, List: []result.Outage{
+		{StartSec: 1.1, DurationSec: 0.5, Failed: 33, TopologyChanges: []string{"node1 stopped responding"}}}})
 	if v := run.Summary.Verdicts; len(v) != 2 || !strings.HasPrefix(v[1].Text, "an outage started at 1.10 s") {
 		t.Errorf("got the verdicts %v, want one on the clocks and one on the merged outage", v)
 	}
@@ -254,14 +256,17 @@ func TestMergeDetectsTheOutagesOfTheWholeLoad(t *testing.T) {
 
 func TestMergeJoinsTheSampledStages(t *testing.T) {
 	shards := threeShards()
-	for i, sum := range map[int]result.StageSummary{1: {Every: 100, Asked: 9, Answered: 4}, 2: {Every: 10, Asked: 20, Answered: 6}} {
+	for i, sum := range map[int]result.StageSummary{1: {SamplingInterval: 100, SampledOps: 9, OpsWithStages: 4},
+		2: {SamplingInterval: 10, SampledOps: 20, OpsWithStages: 6}} {
 		shards[i].Stages = &result.Stages{Operations: map[string]result.StageSummary{"get": sum}}
 		sample := result.StageSample{Op: "get", ResponseUS: 500, StagesUS: [12]float64{float64(100 * i)}}
-		shards[i].write = func(w *result.Writer) { w.Stages(slices.Repeat([]result.StageSample{sample}, int(sum.Answered))) }
+		shards[i].write = func(w *result.Writer) {
+			w.WriteStages(slices.Repeat([]result.StageSample{sample}, int(sum.OpsWithStages)))
+		}
 	}
 	run := mustMerge(t, shards, Spec{})
 	got := run.Summary.Stages.Operations["get"]
-	check(t, "counts", []int64{int64(got.Every), got.Asked, got.Answered, got.Samples}, []int64{100, 29, 10, 10})
+	check(t, "counts", []int64{int64(got.SamplingInterval), got.SampledOps, got.OpsWithStages, got.Samples}, []int64{100, 29, 10, 10})
 	check(t, "the fifth of four lags of 100 us and six of 200 us", got.StagesUS["lateness"].P50, new(200.0))
 	if samples, err := run.Stages(); err != nil || len(samples["get"]) != 10 {
 		t.Errorf("stages.csv has %d samples (%v), want 10", len(samples["get"]), err)
@@ -273,14 +278,14 @@ func TestMergeReportsCorruptShards(t *testing.T) {
 	for file, text := range map[string]string{"get-service.hlog": "1,1,1,corrupt\n", "stages.csv": "corrupt\n"} {
 		shards := measuredShards()
 		shards[2].Stages = &result.Stages{}
-		shards[2].write = func(w *result.Writer) { w.Stages(nil) }
+		shards[2].write = func(w *result.Writer) { w.WriteStages(nil) }
 		dirs := writeShards(t, shards)
 		w, err := result.Create(t.TempDir())
 		if err = errors.Join(err, os.WriteFile(filepath.Join(dirs[0], file), []byte(text), 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		_, runsErr := Runs(&Spec{Shards: dirs, Dir: t.TempDir()})
-		_, intoErr := Into(w, dirs)
+		_, runsErr := WriteMergedRun(&Spec{Shards: dirs, Dir: t.TempDir()})
+		_, intoErr := WriteMeasurements(w, dirs)
 		for _, err := range []error{runsErr, errors.Join(intoErr, w.Close())} {
 			if err == nil || !strings.Contains(err.Error(), file) {
 				t.Errorf("got %v, want an error that names %s", err, file)
@@ -297,11 +302,11 @@ func TestMergeReportsWriteErrors(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := Runs(&Spec{Shards: dirs, Dir: out}); !errors.Is(err, syscall.EISDIR) {
+		if _, err := WriteMergedRun(&Spec{Shards: dirs, Dir: out}); !errors.Is(err, syscall.EISDIR) {
 			t.Errorf("%s is a directory: got %v, want EISDIR", blocked, err)
 		}
 	}
-	if _, err := Runs(&Spec{Shards: dirs, Dir: filepath.Join(dirs[0], "run.json", "out")}); !errors.Is(err, syscall.ENOTDIR) {
+	if _, err := WriteMergedRun(&Spec{Shards: dirs, Dir: filepath.Join(dirs[0], "run.json", "out")}); !errors.Is(err, syscall.ENOTDIR) {
 		t.Errorf("a folder below a file: got %v, want ENOTDIR", err)
 	}
 }

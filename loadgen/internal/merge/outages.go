@@ -26,7 +26,7 @@ func (m *merger) mergeTimelines() []result.TimelineRow {
 	timeline := []result.TimelineRow{}
 	for _, t := range slices.Sorted(maps.Keys(seconds)) {
 		timeline = append(timeline, *seconds[t])
-		m.writer.Timeline(*seconds[t])
+		m.writer.WriteTimelineRow(*seconds[t])
 	}
 	return timeline
 }

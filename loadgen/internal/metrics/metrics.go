@@ -37,7 +37,7 @@ var (
 		result.Service: prometheus.NewDesc("headroom_loadgen_service_seconds",
 			"Time from sending to the response. Failed operations are in the +Inf bucket only.",
 			[]string{"op"}, nil),
-		result.Lateness: prometheus.NewDesc("headroom_loadgen_lateness_seconds",
+		result.SchedulingLag: prometheus.NewDesc("headroom_loadgen_lateness_seconds",
 			"Time from the intended start to sending: the generator's scheduling lag.",
 			[]string{"op"}, nil),
 	}

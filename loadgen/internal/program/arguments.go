@@ -15,8 +15,8 @@ import (
 const (
 	// defaultWorkload, with defaultOverrides, is the workload of a command that names none. Its data fits any server.
 	defaultWorkload = "ycsb-b"
-	// maxCountedDuration limits a run that ends after a number of requests.
-	maxCountedDuration = 24 * time.Hour
+	// maxRequestsRunDuration limits a run that ends after a number of requests.
+	maxRequestsRunDuration = 24 * time.Hour
 )
 
 var defaultOverrides = []string{"workload.records=10k", "workload.value-size=100B"}
@@ -65,7 +65,7 @@ func (o *options) useCommandLine(words []string, r *rawFlags, hasTarget bool) er
 		}
 	}
 	for _, n := range c.Notes {
-		if n.Kind != convert.Flag {
+		if n.Kind != convert.UseFlag {
 			o.notes = append(o.notes, n.String())
 		}
 	}
@@ -92,7 +92,7 @@ func (o *options) applyTestDefaults(r *rawFlags) error {
 			o.Deadline = max(o.Deadline, deadline+c.Wait)
 		}
 	}
-	if !r.takesLoad {
+	if !r.offersSingleLoad {
 		return nil
 	}
 	o.defaultRate = cmp.Or(t.Rate, o.defaultRate)
@@ -105,7 +105,7 @@ func (o *options) applyTestDefaults(r *rawFlags) error {
 	if o.Duration, o.Requests = t.Duration, t.Requests; o.Requests == 0 {
 		return nil
 	}
-	o.Duration = maxCountedDuration
+	o.Duration = maxRequestsRunDuration
 	if o.Hosts != nil || r.shard != "" || len(r.faults)+len(o.Workload.Faults) > 0 || strings.Contains(strings.TrimSpace(r.rate), " ") {
 		return errors.New("the workload ends after a number of requests, but faults, shards, hosts and a changing rate need a --duration")
 	}

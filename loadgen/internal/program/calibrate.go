@@ -20,16 +20,16 @@ import (
 	"headroom/workloads/units"
 )
 
-func calibrateCommand(f *pflag.FlagSet) command.Run {
+func calibrateCommand(f *pflag.FlagSet) command.RunFunc {
 	o := &options{Spec: experiment.NewSpec(nil)}
-	command.Var(f, &o.Duration, "duration", "2s", "duration of each measurement", durationAtLeast(100*time.Millisecond))
-	command.Count(f, &o.Lanes, "lanes", "`N` workers that issue the load (default one per core)")
+	command.Var(f, &o.Duration, "duration", "2s", "duration of each measurement", durationParser(100*time.Millisecond))
+	command.CountVar(f, &o.Lanes, "lanes", "`N` workers that issue the load (default one per core)")
 	f.BoolVar(&o.Precise, "precise", true, "also measure workers that busy-wait (see run --precise)")
 	sets := f.StringArray("set", nil, "override `KEY=VALUE` of the workload; repeatable")
 	f.StringVarP(&o.Dir, "out", "o", "", "`DIR` for calibrate.json (default: none is written)")
 	o.folder.addFlags(f)
 	f.BoolVar(&o.json, "json", false, "print calibrate.json on stdout instead of the table")
-	return func(ctx context.Context, c *command.Call) error {
+	return func(ctx context.Context, c *command.Invocation) error {
 		o.Command = c.Line
 		if err := o.prepareCalibration(append(c.Args, "ycsb-b")[0], *sets); err != nil {
 			return command.Usage(err)
@@ -57,7 +57,7 @@ func (o *options) prepareCalibration(workload string, sets []string) (err error)
 	if o.Workload, err = workloads.Load(workload); err != nil {
 		return err
 	}
-	if err := o.Set(sets); err != nil {
+	if err := o.ApplySettings(sets); err != nil {
 		return err
 	}
 	return o.Workload.Validate()
@@ -69,9 +69,9 @@ func printCalibration(w io.Writer, doc *result.Calibration) error {
 	var t display.Table
 	t.AppendHeader(table.Row{"waiter", "rate", "achieved", "lateness p50", "p90", "p99", "p99.9", "max", "CPU of a core"})
 	for _, r := range doc.Rows {
-		l := &r.Lateness
+		l := &r.SchedulingLag
 		t.AppendRow(table.Row{
-			r.Waiter, units.Rate(r.RateOpsPerSec), units.Rate(math.Round(r.AchievedOpsPerSec)),
+			r.WaitMethod, units.Rate(r.RateOpsPerSec), units.Rate(math.Round(r.AchievedOpsPerSec)),
 			formatPercentileCell(l, "p50"), formatPercentileCell(l, "p90"), formatPercentileCell(l, "p99"),
 			formatPercentileCell(l, "p99_9"), formatPercentileCell(l, "max"),
 			fmt.Sprintf("%.0f %%", r.CPUPct),

@@ -39,17 +39,17 @@ type captureOptions struct {
 	login                login.Flags
 }
 
-func captureCommand(f *pflag.FlagSet) command.Run {
+func captureCommand(f *pflag.FlagSet) command.RunFunc {
 	o := &captureOptions{}
 	f.StringVarP(&o.outPath, "out", "o", "", "`FILE` to create, compressed if its name ends in .gz or .zst; - is standard output (default capture-TIME.csv.zst)")
 	command.Var(f, &o.duration, "duration", "10s", "how long to record, at most 1h",
-		command.Between(units.ParseDuration, time.Second, trace.MaxCapture))
+		command.RangeParser(units.ParseDuration, time.Second, trace.MaxCapture))
 	f.BoolVar(&o.lookUpKeys, "look-up-sizes", true, "look up the size, TTL and fields of each key that is used before it is written, because MONITOR does not show responses")
 	f.BoolVar(&o.insecure, "insecure", false, "do not verify the server's certificate")
 	o.login.Add(f)
-	return func(ctx context.Context, c *command.Call) error {
+	return func(ctx context.Context, c *command.Invocation) error {
 		spec, err := drivers.Parse(c.Args[0])
-		if err == nil && !redis.Handles(&spec) {
+		if err == nil && !redis.HandlesSpec(&spec) {
 			err = errors.New("capture needs a Redis or Valkey server: redis://HOST:PORT or rediss://HOST:PORT")
 		}
 		if err == nil {
@@ -66,7 +66,7 @@ func captureCommand(f *pflag.FlagSet) command.Run {
 	}
 }
 
-func (o *captureOptions) run(ctx context.Context, spec *target.Spec, c *command.Call) error {
+func (o *captureOptions) run(ctx context.Context, spec *target.Spec, c *command.Invocation) error {
 	out, finish, err := createTrace(o.outPath, c.Out)
 	if err != nil {
 		return err
@@ -93,36 +93,36 @@ func (o *captureOptions) run(ctx context.Context, spec *target.Spec, c *command.
 }
 
 // record connects to all primaries and records their requests.
-func (o *captureOptions) record(ctx context.Context, spec *target.Spec, out, stderr io.Writer) (trace.Captured, error) {
+func (o *captureOptions) record(ctx context.Context, spec *target.Spec, out, stderr io.Writer) (trace.CaptureResult, error) {
 	connect, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	watch, err := redis.WatchPrimaries(connect, spec)
 	if err != nil {
-		return trace.Captured{}, err
+		return trace.CaptureResult{}, err
 	}
-	monitors, err := redis.Consoles(connect, spec)
+	monitors, err := redis.OpenConsoles(connect, spec)
 	if err != nil {
-		return trace.Captured{}, err
+		return trace.CaptureResult{}, err
 	}
 	defer closeConsoles(monitors)
 	sources := make([]trace.Source, len(monitors))
-	queries, err := redis.Consoles(connect, spec) // connect before MONITOR starts, so that these logins are not recorded
+	queries, err := redis.OpenConsoles(connect, spec) // connect before MONITOR starts, so that these logins are not recorded
 	if err != nil {
-		return trace.Captured{}, err
+		return trace.CaptureResult{}, err
 	}
 	defer closeConsoles(queries)
 	check := func() error { return watch.Check(context.WithoutCancel(ctx), queries) } // also runs after Ctrl-C
 	if err := check(); err != nil {
-		return trace.Captured{}, fmt.Errorf("%w; try again", err)
+		return trace.CaptureResult{}, fmt.Errorf("%w; try again", err)
 	}
 	for i, m := range monitors {
 		at := slices.IndexFunc(queries, func(q *redis.Console) bool { return q.Addr == m.Addr })
 		if at < 0 {
-			return trace.Captured{}, fmt.Errorf("%s stopped being a primary; try again", m.Addr)
+			return trace.CaptureResult{}, fmt.Errorf("%s stopped being a primary; try again", m.Addr)
 		}
 		sources[i].Name, sources[i].Query = m.Addr, consoleQueryFunc(queries[at])
 		if sources[i].Monitor, err = m.Monitor(); err != nil {
-			return trace.Captured{}, fmt.Errorf("%s: %w", m.Addr, err)
+			return trace.CaptureResult{}, fmt.Errorf("%s: %w", m.Addr, err)
 		}
 	}
 	started := func(warnings []string) {
@@ -132,7 +132,7 @@ func (o *captureOptions) record(ctx context.Context, spec *target.Spec, out, std
 		fmt.Fprintf(stderr, "recording; primaries: %d\n", len(sources))
 	}
 	return trace.Capture(ctx, sources,
-		trace.CaptureOptions{Duration: o.duration, LookUp: o.lookUpKeys, Started: started, Check: check}, out)
+		trace.CaptureOptions{Duration: o.duration, LookUpKeys: o.lookUpKeys, OnStarted: started, CheckSources: check}, out)
 }
 
 func closeConsoles(list []*redis.Console) {
@@ -147,8 +147,8 @@ func consoleQueryFunc(c *redis.Console) func(...[]string) ([]trace.Reply, error)
 		replies, err := c.Do(commands...)
 		list := make([]trace.Reply, len(replies))
 		for i, r := range replies {
-			_, refused := errors.AsType[*target.Refusal](r.Err)
-			list[i] = trace.Reply{Text: r.Text, Words: r.Words(), Failed: r.Err != nil, Refused: refused, WrongType: r.WrongType()}
+			_, refused := errors.AsType[*target.PermanentError](r.Err)
+			list[i] = trace.Reply{Text: r.Text, Words: r.Words(), Failed: r.Err != nil, Rejected: refused, WrongType: r.WrongType()}
 		}
 		return list, err
 	}

@@ -48,7 +48,7 @@ func startDataServer(t *testing.T, name string) dataServer {
 	}
 	t.Cleanup(func() { cmd.Process.Kill(); cmd.Wait() })
 	for deadline := time.Now().Add(time.Minute); ; <-time.After(20 * time.Millisecond) {
-		consoles, err := redis.Consoles(t.Context(), spec)
+		consoles, err := redis.OpenConsoles(t.Context(), spec)
 		if err == nil {
 			t.Cleanup(func() { consoles[0].Close() })
 			return dataServer{t, consoles[0]}

@@ -24,11 +24,11 @@ func addClientFlags(f *pflag.FlagSet, o *options) {
 	command.Var(f, &o.Pool.Connections, "connections", "",
 		"`N` connections to each server, as in valkey-benchmark -c; without --rate, run is a closed loop that keeps them busy\n"+
 			fmt.Sprintf("(default one per worker, pipelined without limit; %d with --pipeline)", experiment.DefaultConnections),
-		countUpTo(drive.MaxClosed))
+		countParser(drive.MaxClosedLoopClients))
 	command.Var(f, &o.Pool.Pipeline, "pipeline", "",
-		"at most `N` requests in flight on each connection (default 1 with --connections)", countUpTo(drive.MaxClosed))
+		"at most `N` requests in flight on each connection (default 1 with --connections)", countParser(drive.MaxClosedLoopClients))
 	command.Var(f, &o.Pool.ReconnectInterval, "reconnect-interval", "",
-		"replace each connection after `N` requests (Redis, Valkey, memcached)", countUpTo(maxReconnectInterval))
+		"replace each connection after `N` requests (Redis, Valkey, memcached)", countParser(maxReconnectInterval))
 	f.Var(readFromFlag{o.Spec}, "read-from", "where to read: master; replica (Redis, Valkey); or, in an AP namespace of Headroom, "+
 		"the replicas in a `ZONE`: zoneN, siteN, siteN/zoneN, or local for each client's own site (run --sites)")
 }
@@ -36,12 +36,12 @@ func addClientFlags(f *pflag.FlagSet, o *options) {
 // printClients prints the clients of a study, if its target has connections.
 func printClients(w io.Writer, c *result.Clients) {
 	if c != nil {
-		fmt.Fprintln(w, "clients:", c.Settings())
+		fmt.Fprintln(w, "clients:", c.DescribeSettings())
 	}
 }
 
-// countUpTo returns a parser that accepts the numbers from 1 to limit.
-func countUpTo(limit int64) func(string) (int, error) {
+// countParser returns a parser that accepts the numbers from 1 to limit.
+func countParser(limit int64) func(string) (int, error) {
 	return func(text string) (int, error) {
 		n, err := units.ParseCount(text)
 		if err != nil || n < 1 || int64(n) > limit {
@@ -81,5 +81,5 @@ func (o *options) completePool(r *rawFlags) error {
 		return errors.New("--sites has one Headroom client at each site, so it excludes --connections, --pipeline and --read-from replica")
 	}
 	statesLoad := r.rate != "" || r.trace != "" || o.Replay != nil || o.defaultRate > 0
-	return o.CompletePool(!statesLoad && r.takesLoad)
+	return o.CompletePool(!statesLoad && r.offersSingleLoad)
 }

@@ -69,7 +69,7 @@ func TestClientFlagsThatCannotBeHonouredAreUsageErrors(t *testing.T) {
 	f := func(to, flags, want string) {
 		t.Helper()
 		code, _, stderr := runProgram(t.Context(), strings.Fields("run ycsb-a --target "+to+" "+flags)...)
-		if code != command.Wrong || !strings.Contains(stderr, want) {
+		if code != command.ExitUsage || !strings.Contains(stderr, want) {
 			t.Errorf("%s %s: exit %d, want 2 and %q:\n%s", to, flags, code, want, stderr)
 		}
 	}
@@ -98,20 +98,21 @@ func TestTheServerSeesTheConnectionsAndThePipeline(t *testing.T) {
 		summary, stdout := runClients(t, "redis://"+s.addr(), flags)
 		c, opened := summary.Clients, s.counter("total_connections_received:")
 		commands, reads := s.counter("total_commands_processed:"), s.counter("total_reads_processed:")
-		if opened < c.Opened || opened > c.Opened+others || !check(c, opened, commands, reads) || !strings.Contains(stdout, printed) {
+		if opened < c.ConnectionsOpened || opened > c.ConnectionsOpened+others ||
+			!check(c, opened, commands, reads) || !strings.Contains(stdout, printed) {
 			t.Errorf("%s: %+v; the server saw %d connections, %d commands and %d reads\n%s", flags, *c, opened, commands, reads, stdout)
 		}
 	}
 	f("--connections 101 --think 20ms", "101 connections, pipeline 1\n", func(c *result.Clients, _, _, reads int64) bool {
-		return c.Opened == 101 && reads >= c.Requests
+		return c.ConnectionsOpened == 101 && reads >= c.Requests
 	})
 	f("--connections 3 --pipeline 16", "3 connections, pipeline 16 (", func(c *result.Clients, _, commands, reads int64) bool {
-		return c.Opened == 3 && reads >= c.Requests/16 && commands > 2*reads
+		return c.ConnectionsOpened == 3 && reads >= c.Requests/16 && commands > 2*reads
 	})
 	f("--connections 4 --reconnect-interval 3 --think 10ms", "reconnect interval 3", func(c *result.Clients, _, _, _ int64) bool {
-		return c.Opened >= c.Requests/3 && c.Opened <= c.Requests/3+4
+		return c.ConnectionsOpened >= c.Requests/3 && c.ConnectionsOpened <= c.Requests/3+4
 	})
-	f("--closed 10 --think 5ms", "2 connections, pipeline 5 (", func(c *result.Clients, _, _, _ int64) bool { return c.Opened == 2 })
+	f("--closed 10 --think 5ms", "2 connections, pipeline 5 (", func(c *result.Clients, _, _, _ int64) bool { return c.ConnectionsOpened == 2 })
 }
 
 func TestTooManyConnectionsAreAnError(t *testing.T) {
@@ -230,7 +231,7 @@ func TestReadsGoToThePrimaryWhenItsReplicaIsGone(t *testing.T) {
 		t.Fatal(err)
 	}
 	await(t, "a read from the primary", func() bool {
-		c.submit(target.Op{Kind: target.Read, Budget: time.Second})
+		c.submit(target.Op{Kind: target.Read, Timeout: time.Second})
 		r := <-results
 		return r.Outcome == target.NotFound && !r.FromReplica
 	})

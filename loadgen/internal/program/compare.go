@@ -29,27 +29,27 @@ const compareHelp = "The first TARGET is the baseline, and the second the candid
 // infinite.
 const failedLatencyUS = 30e6
 
-func compareCommand(f *pflag.FlagSet) command.Run {
-	o, r := &options{Spec: experiment.NewSpec(nil)}, &rawFlags{flags: f, takesLoad: true, device: "dram"}
+func compareCommand(f *pflag.FlagSet) command.RunFunc {
+	o, r := &options{Spec: experiment.NewSpec(nil)}, &rawFlags{flags: f, offersSingleLoad: true, device: "dram"}
 	var cfg rounds.PairConfig
 	var rate units.Rate
 	var undecided result.Decision
 	command.Var(f, &rate, "rate", "", "compare the latencies at this rate, instead of the maximum throughput", units.ParseRate)
-	command.Var(f, &cfg.Budget, "budget", "100s", "time limit; the comparison ends earlier once it is decided", durationAtLeast(time.Second))
-	command.Var(f, &cfg.Gate.Threshold, "threshold", "5%", "largest regression that passes", command.Between(units.ParseShare, 0, 10))
-	command.Choices(f, &cfg.Gate.Metrics, "gate-on", "the metrics that decide", result.GateMetrics...)
-	command.Choice(f, &undecided, "undecided", result.GateFail, "result of an undecided comparison", result.GateFail, result.GatePass)
+	command.Var(f, &cfg.Budget, "budget", "100s", "time limit; the comparison ends earlier once it is decided", durationParser(time.Second))
+	command.Var(f, &cfg.Gate.Threshold, "threshold", "5%", "largest regression that passes", command.RangeParser(units.ParseShare, 0, 10))
+	command.ChoicesVar(f, &cfg.Gate.Metrics, "gate-on", "the metrics that decide", result.GateMetrics...)
+	command.ChoiceVar(f, &undecided, "undecided", result.GateFail, "result of an undecided comparison", result.GateFail, result.GatePass)
 	f.StringArrayVar(&r.overrides, "set", nil, "override `KEY=VALUE` of the workload (records, value-size, …); repeatable")
 	f.BoolVar(&o.NoLoad, "no-load", false, "reuse the data sets of an earlier load")
 	f.StringVarP(&o.Dir, "out", "o", "", "`DIR` to create for the results (default runs/compare-WORKLOAD-TIME)")
 	f.BoolVar(&o.json, "json", false, "print comparison.json on stdout instead of the table")
-	command.Var(f, &o.Deadline, "deadline", "2s", "timeout of each operation", durationAtLeast(time.Millisecond))
+	command.Var(f, &o.Deadline, "deadline", "2s", "timeout of each operation", durationParser(time.Millisecond))
 	o.folder.addFlags(f)
 	addOverrideFlags(f, o)
 	addConnectionFlags(f, o, r)
 	addClientFlags(f, o)
-	return func(ctx context.Context, c *command.Call) error {
-		o.Command = address.MaskAll(c.Line)
+	return func(ctx context.Context, c *command.Invocation) error {
+		o.Command = address.MaskArgs(c.Line)
 		specs, err := o.comparedSpecs(c, r, &rate)
 		if err != nil {
 			return command.Usage(err)
@@ -70,7 +70,7 @@ func compareCommand(f *pflag.FlagSet) command.Run {
 				printComparison(c.Out, dir, doc)
 			}
 			if doc.Gate == result.GateFail || doc.Gate == result.GateUndecided && undecided == result.GateFail {
-				return command.Missedf("target not met: the result of the regression gate is %q", doc.Gate)
+				return command.TargetMissedf("target not met: the result of the regression gate is %q", doc.Gate)
 			}
 			return err
 		})
@@ -78,7 +78,7 @@ func compareCommand(f *pflag.FlagSet) command.Run {
 }
 
 // comparedSpecs returns the experiments of the baseline and the candidate. It sets a zero rate to that of the workload.
-func (o *options) comparedSpecs(c *command.Call, r *rawFlags, rate *units.Rate) (specs [2]*experiment.Spec, _ error) {
+func (o *options) comparedSpecs(c *command.Invocation, r *rawFlags, rate *units.Rate) (specs [2]*experiment.Spec, _ error) {
 	workload, targets, err := o.parseArguments(c.Args, r)
 	if err != nil || len(targets) != len(specs) {
 		return specs, cmp.Or(err, errors.New("give two targets, such as redis://OLD:6379 redis://NEW:6379"))
@@ -108,17 +108,17 @@ func printComparison(w io.Writer, dir string, doc *result.Comparison) {
 	t.AppendHeader(table.Row{"metric", "baseline", "candidate", "change", "99 % interval", "gate"})
 	var resolution float64 // half of the widest undecided interval
 	for _, x := range doc.Rows {
-		row := table.Row{x.Metric, units.Micros(x.A), units.Micros(x.B), fmt.Sprintf("%+.1f %%", 100*x.Change),
+		row := table.Row{x.Metric, units.FormatMicros(x.Baseline), units.FormatMicros(x.Candidate), fmt.Sprintf("%+.1f %%", 100*x.Change),
 			fmt.Sprintf("%+.1f to %+.1f %%", 100*x.Low, 100*x.High), x.Decision}
 		switch x.Metric {
 		case result.GateThroughput:
-			row[1], row[2] = units.Rate(math.Round(x.A)), units.Rate(math.Round(x.B))
+			row[1], row[2] = units.Rate(math.Round(x.Baseline)), units.Rate(math.Round(x.Candidate))
 		case result.GateTails:
 			row[0] = "p99"
 		case result.GateErrors:
-			row[1], row[2], row[3], row[4] = fmt.Sprintf("%.3g %%", 100*x.A), fmt.Sprintf("%.3g %%", 100*x.B), "", ""
+			row[1], row[2], row[3], row[4] = fmt.Sprintf("%.3g %%", 100*x.Baseline), fmt.Sprintf("%.3g %%", 100*x.Candidate), "", ""
 		}
-		if x.Metric != result.GateThroughput && x.B > failedLatencyUS {
+		if x.Metric != result.GateThroughput && x.Candidate > failedLatencyUS {
 			row[2], row[3], row[4] = markInfinite.symbol, "", ""
 		}
 		if t.AppendRow(row); x.Decision == result.GateUndecided {

@@ -129,7 +129,7 @@ func TestRedisWorksBehindTwemproxy(t *testing.T) {
 	}
 	rejectedRun(t, []string{"invalid password"}, "redis://:apple@"+addr)
 	rejectedRun(t, []string{"SELECT"}, "redis://:plum@"+addr+"/1")
-	if code, _, stderr := runProgram(t.Context(), "capture", "redis://:plum@"+addr, "-o", "-"); code != command.Failed || !strings.Contains(stderr, "proxy") {
+	if code, _, stderr := runProgram(t.Context(), "capture", "redis://:plum@"+addr, "-o", "-"); code != command.ExitFailed || !strings.Contains(stderr, "proxy") {
 		t.Errorf("capture: exit %d\n%s", code, stderr)
 	}
 }
@@ -152,7 +152,7 @@ func TestKeysAreShardedOverIndependentServers(t *testing.T) {
 			}
 			holdAll(t, a, b)
 			if code, _, stderr := runProgram(t.Context(), "clean", "--target",
-				fmt.Sprintf("%s://%s,%s", scheme, b.addr(), a.addr())); code != command.Done || a.keys()+b.keys() != 0 {
+				fmt.Sprintf("%s://%s,%s", scheme, b.addr(), a.addr())); code != command.ExitOK || a.keys()+b.keys() != 0 {
 				t.Errorf("clean with the servers in reverse order: exit %d, %d keys remain\n%s", code, a.keys()+b.keys(), stderr)
 			}
 			dead := localhost + ":" + freePort(t)

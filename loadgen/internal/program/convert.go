@@ -22,12 +22,12 @@ import (
 const convertHelp = "FILE is a YCSB .properties file, a .yaml file for asbench's --workload-stages, " +
 	"or any trace that 'run --replay' accepts.\n" +
 	"A trace is summarized by its mix, number of keys, value sizes, skew and TTL.\n" +
-	"A command line of " + convert.Tools + " may follow '--'.\n" +
+	"A command line of " + convert.ToolNames + " may follow '--'.\n" +
 	"FILE may hold several such lines: the last one is measured, and the earlier ones load its data."
 
-func convertCommand(f *pflag.FlagSet) command.Run {
+func convertCommand(f *pflag.FlagSet) command.RunFunc {
 	out := f.StringP("out", "o", "", "workload `FILE` to create (default -, standard output)")
-	return func(ctx context.Context, c *command.Call) error {
+	return func(ctx context.Context, c *command.Invocation) error {
 		return convertFile(ctx, c.Args, *out, c.Out, c.Err)
 	}
 }
@@ -35,7 +35,7 @@ func convertCommand(f *pflag.FlagSet) command.Run {
 // importWorkload converts the file at path to a workload. The file is a trace, or a workload definition of YCSB
 // or asbench.
 func importWorkload(ctx context.Context, path string) (*workloads.Workload, []convert.Note, error) {
-	in, name := os.Stdin, text.Name(path)
+	in, name := os.Stdin, text.DisplayName(path)
 	if path != text.Stdin {
 		var err error
 		if in, err = os.Open(path); errors.Is(err, fs.ErrNotExist) {
@@ -45,14 +45,14 @@ func importWorkload(ctx context.Context, path string) (*workloads.Workload, []co
 		}
 		defer in.Close()
 	}
-	start, err := io.ReadAll(io.LimitReader(in, convert.MaxFile+1))
+	start, err := io.ReadAll(io.LimitReader(in, convert.MaxFileSize+1))
 	if err != nil {
 		return nil, nil, err
 	}
 	if w, notes, err := summarizeTrace(ctx, name, io.MultiReader(bytes.NewReader(start), in)); !errors.Is(err, trace.ErrUnknownFormat) {
 		return w, notes, err
 	}
-	if len(start) > convert.MaxFile {
+	if len(start) > convert.MaxFileSize {
 		return nil, nil, fmt.Errorf("%s: more than 1 MiB, and %w", name, trace.ErrUnknownFormat)
 	}
 	return convert.File(name, start)
@@ -67,7 +67,7 @@ func importArgs(ctx context.Context, args []string) (*workloads.Workload, []conv
 		c, err := convert.CommandLine(args)
 		return c.Workload, c.Notes, err
 	case len(args) > 1:
-		return nil, nil, fmt.Errorf("give one FILE, or a command line of %s", convert.Tools)
+		return nil, nil, fmt.Errorf("give one FILE, or a command line of %s", convert.ToolNames)
 	}
 	return importWorkload(ctx, args[0])
 }
@@ -86,7 +86,7 @@ func convertFile(ctx context.Context, args []string, out string, stdout, stderr 
 	if err != nil {
 		return command.Usage(err)
 	}
-	yaml := convert.YAML(text.Name(from), w, notes)
+	yaml := convert.YAML(text.DisplayName(from), w, notes)
 	if out == "" || out == text.Stdin {
 		_, err = stdout.Write(yaml)
 		return err

@@ -38,14 +38,14 @@ func addOverrideFlags(f *pflag.FlagSet, o *options) {
 
 // addDataFlags adds the flags of the load and clean commands. It returns their options, and a function that
 // checks and completes the options after the flags are parsed.
-func addDataFlags(f *pflag.FlagSet) (*options, func(c *command.Call, workload string) error) {
+func addDataFlags(f *pflag.FlagSet) (*options, func(c *command.Invocation, workload string) error) {
 	o, r := &options{Spec: experiment.NewSpec(nil)}, &rawFlags{flags: f, device: "dram"}
 	f.StringVar(&r.target, "target", "", "`TARGET`: quic://HOST:PORT,… (Headroom), redis://…, memcached://… or aerospike://HOST:PORT/NAMESPACE")
 	f.StringArrayVar(&r.overrides, "set", nil, "override `KEY=VALUE` of the workload (records, value-size, …); repeatable")
 	f.StringVar(&r.shard, "shard", "", "`I/N`: only the records of shard I (0 to N-1)")
 	addConnectionFlags(f, o, r)
-	return o, func(c *command.Call, workload string) (err error) {
-		o.Command = address.MaskAll(c.Line)
+	return o, func(c *command.Invocation, workload string) (err error) {
+		o.Command = address.MaskArgs(c.Line)
 		if r.target == "" {
 			return errors.New("give the --target of a running database")
 		}
@@ -58,7 +58,7 @@ func addDataFlags(f *pflag.FlagSet) (*options, func(c *command.Call, workload st
 		if o.Target.Scheme != "quic" && !o.Target.ThirdParty {
 			return fmt.Errorf("--target %s keeps no data set; give a running database", o.Address)
 		}
-		if err := errors.Join(o.UseKeySpace(r.keySpace), o.Set(r.overrides)); err != nil {
+		if err := errors.Join(o.UseKeySpace(r.keySpace), o.ApplySettings(r.overrides)); err != nil {
 			return err
 		}
 		if err := o.Workload.Validate(); err != nil || r.shard == "" {
@@ -74,11 +74,11 @@ func addDataFlags(f *pflag.FlagSet) (*options, func(c *command.Call, workload st
 	}
 }
 
-func loadDataCommand(f *pflag.FlagSet) command.Run {
+func loadDataCommand(f *pflag.FlagSet) command.RunFunc {
 	o, read := addDataFlags(f)
 	addOverrideFlags(f, o)
-	command.Var(f, &o.Deadline, "deadline", "2s", "timeout of each operation", durationAtLeast(time.Millisecond))
-	return func(ctx context.Context, c *command.Call) error {
+	command.Var(f, &o.Deadline, "deadline", "2s", "timeout of each operation", durationParser(time.Millisecond))
+	return func(ctx context.Context, c *command.Invocation) error {
 		if err := read(c, c.Args[0]); err != nil {
 			return command.Usage(err)
 		}
@@ -94,9 +94,9 @@ func loadDataCommand(f *pflag.FlagSet) command.Run {
 	}
 }
 
-func cleanCommand(f *pflag.FlagSet) command.Run {
+func cleanCommand(f *pflag.FlagSet) command.RunFunc {
 	o, read := addDataFlags(f)
-	return func(ctx context.Context, c *command.Call) error {
+	return func(ctx context.Context, c *command.Invocation) error {
 		workload := "ycsb-c" // any workload with the default number of records
 		if len(c.Args) > 0 {
 			workload = c.Args[0]
@@ -112,11 +112,11 @@ func cleanCommand(f *pflag.FlagSet) command.Run {
 			if r.CommandKeys > 0 {
 				fmt.Fprintf(c.Out, ", and %d keys of command templates", r.CommandKeys)
 			}
-			if r.Kept > 0 {
-				fmt.Fprintf(c.Out, "; kept %d keys that hold other data", r.Kept)
+			if r.ForeignKeysKept > 0 {
+				fmt.Fprintf(c.Out, "; kept %d keys that hold other data", r.ForeignKeysKept)
 			}
-			if !r.Manifest && err == nil {
-				fmt.Fprintf(c.Out, "; there was no manifest, so the first %d keys were checked", r.Checked)
+			if !r.ManifestDeleted && err == nil {
+				fmt.Fprintf(c.Out, "; there was no manifest, so the first %d keys were checked", r.KeysChecked)
 			}
 			fmt.Fprintln(c.Out)
 		}

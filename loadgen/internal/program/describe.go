@@ -17,8 +17,8 @@ import (
 // maxSkewRecords limits the number of records that are sampled to measure a workload's skew.
 const maxSkewRecords = 100_000
 
-func workloadsCommand(*pflag.FlagSet) command.Run {
-	return func(_ context.Context, c *command.Call) error {
+func workloadsCommand(*pflag.FlagSet) command.RunFunc {
+	return func(_ context.Context, c *command.Invocation) error {
 		if len(c.Args) == 0 {
 			return listWorkloads(c.Out)
 		}
@@ -27,7 +27,7 @@ func workloadsCommand(*pflag.FlagSet) command.Run {
 }
 
 func listWorkloads(stdout io.Writer) error {
-	for _, name := range workloads.Names() {
+	for _, name := range workloads.ShippedNames() {
 		w, err := workloads.Load(name)
 		if err != nil {
 			return err
@@ -52,16 +52,16 @@ func describeWorkload(name string, stdout io.Writer) error {
 	if err := w.Validate(); err != nil {
 		return command.Usagef("workload %s: %w", name, err)
 	}
-	if _, err := stdout.Write(w.YAML()); err != nil || w.Keys.Placed() || !w.UsesRecords() {
+	if _, err := stdout.Write(w.YAML()); err != nil || w.Keys.DependsOnPlacement() || !w.UsesRecords() {
 		return err
 	}
 	n := min(w.Records, maxSkewRecords)
 	w.Records = n
-	c, err := w.Chooser(workloads.Place{})
+	c, err := w.Chooser(workloads.ChooserContext{})
 	if err != nil {
 		return err
 	}
-	hottest, hundredth, fifth := keys.Skew(c, uint64(n), rand.New(rand.NewPCG(1, 2)))
+	hottest, hundredth, fifth := keys.MeasureSkew(c, uint64(n), rand.New(rand.NewPCG(1, 2)))
 	_, err = fmt.Fprintf(stdout, "# of %d records the hottest gets %.2g %% of the requests, the hottest 1 %% get %.3g %%, the hottest 20 %% get %.3g %%\n", n,
 		100*hottest, 100*hundredth, 100*fifth)
 	return err

@@ -25,7 +25,7 @@ import (
 )
 
 // errLimitsMissed is the error for a device that missed its latency limits.
-var errLimitsMissed = command.Missedf("the device does not meet the latency limits")
+var errLimitsMissed = command.TargetMissedf("the device does not meet the latency limits")
 
 // maxACTConfigBytes limits the size of ACT's configuration file.
 const maxACTConfigBytes = 1 << 20
@@ -47,10 +47,10 @@ large-block writes, syncs and the reads of defragmentation. A device passes if e
 keeps up, and the reads stay within their limits in every time slice. Several devices are
 loaded at once. An import does not access a device.`
 
-func deviceCommand(f *pflag.FlagSet) command.Run {
+func deviceCommand(f *pflag.FlagSet) command.RunFunc {
 	o := &deviceOptions{Spec: qualify.Spec{Load: device.Load{ReadShare: device.ACTReadShare}}}
 	limits := o.defineFlags(f)
-	return func(ctx context.Context, c *command.Call) error {
+	return func(ctx context.Context, c *command.Invocation) error {
 		o.Command, o.SaveProfile = c.Line, o.saveProfile
 		o.stdout, o.profileOut = c.Out, c.Out
 		if err := errors.Join(o.parseSource(c.Args), o.parseLimits(*limits)); err != nil {
@@ -60,7 +60,7 @@ func deviceCommand(f *pflag.FlagSet) command.Run {
 			return command.Usage(err)
 		}
 		if o.importACT+o.actConfig != "" && !f.Changed("slice") {
-			o.Slice = device.ACTSliceTime
+			o.SliceDuration = device.ACTSliceTime
 		}
 		if o.Dir == "" {
 			o.Dir = "runs/device-" + time.Now().UTC().Format("20060102-150405")
@@ -83,7 +83,7 @@ func (o *deviceOptions) setLoad(f *pflag.FlagSet) error {
 	if o.actConfig == "" {
 		o.Load.Pattern = device.Pattern(o.pattern)
 		if o.Load.Pattern == device.PatternEngine && !f.Changed("write-block") {
-			o.Load.Block = device.EngineBlock
+			o.Load.BlockBytes = device.EngineBlockBytes
 		}
 		return nil
 	}
@@ -122,12 +122,12 @@ func (o *deviceOptions) run(ctx context.Context, obs qualify.Observer) error {
 	switch {
 	case err != nil || r.Passed:
 		return err
-	case r.Cause == devicefile.Machine:
+	case r.Cause == devicefile.TestMachineFault:
 		return errors.New("the test is inconclusive, because the test machine may have caused its failure")
 	case r.Cause == devicefile.Interrupted:
-		return command.Missedf("the test is inconclusive: %s", r.Why)
+		return command.TargetMissedf("the test is inconclusive: %s", r.Reason)
 	}
-	return command.Missedf("the test failed: %s", r.Why)
+	return command.TargetMissedf("the test failed: %s", r.Reason)
 }
 
 // saveProfile writes a profile to the destination of --profile, if there is one.
@@ -141,31 +141,31 @@ func (o *deviceOptions) saveProfile(p *profile.Profile) (err error) {
 }
 
 func (o *deviceOptions) defineFlags(f *pflag.FlagSet) (limits *[]string) {
-	command.Choice(f, &o.pattern, "pattern", string(device.PatternACT), "whose requests to reproduce: ACT's, or those of a Headroom node",
+	command.ChoiceVar(f, &o.pattern, "pattern", string(device.PatternACT), "whose requests to reproduce: ACT's, or those of a Headroom node",
 		string(device.PatternACT), string(device.PatternEngine))
-	f.BoolVar(&o.Load.Commit, "commit-to-device", false, "make each record write durable, and apply the latency limits to it too")
+	f.BoolVar(&o.Load.CommitToDevice, "commit-to-device", false, "make each record write durable, and apply the latency limits to it too")
 	f.StringVar(&o.actConfig, "act-config", "", "take the devices, the load and the duration from act_storage's configuration `FILE`")
 	command.Var(f, &o.Load.Rate, "rate", "",
 		"record reads and writes per second and device, a `RATE` such as 3k/s, or 1x, 2x … of ACT's 2,000 reads and 1,000 writes "+
 			"(default: search for the highest rate that passes)",
 		parseACTRate)
-	command.Var(f, &o.Load.ReadShare, "read-share", "", "share of reads, in percent (default 66.7%)", command.Percent(0, 100))
-	command.Var(f, &o.Load.Record, "record-size", "1536B", "`SIZE` of a record on the device", parseBlockSize)
-	command.Var(f, &o.Load.Block, "write-block", "128KiB", "`SIZE` of the large writes; 1MiB by default with --pattern engine", parseBlockSize)
-	command.Var(f, &o.Load.LowWater, "low-water", "50%",
-		"utilization below which a block is defragmented; 0% disables defragmentation", command.Percent(0, 100))
+	command.Var(f, &o.Load.ReadShare, "read-share", "", "share of reads, in percent (default 66.7%)", command.PercentParser(0, 100))
+	command.Var(f, &o.Load.RecordBytes, "record-size", "1536B", "`SIZE` of a record on the device", parseBlockSize)
+	command.Var(f, &o.Load.BlockBytes, "write-block", "128KiB", "`SIZE` of the large writes; 1MiB by default with --pattern engine", parseBlockSize)
+	command.Var(f, &o.Load.DefragLowWater, "low-water", "50%",
+		"utilization below which a block is defragmented; 0% disables defragmentation", command.PercentParser(0, 100))
 	limits = f.StringArray("limit", nil, "latency limit `PERCENT%>TIME`: in every slice, fewer than PERCENT of the reads may take longer than TIME; repeatable (default 5%>1ms, 1%>8ms, 0.1%>64ms)")
-	command.Var(f, &o.Duration, "duration", "60s", "length of the measured phase; drives are certified over 24h", wholeSeconds(time.Second))
-	command.Var(f, &o.Warmup, "warmup", "5s", "duration of the warm-up, which is not measured", wholeSeconds(0))
-	command.Var(f, &o.Slice, "slice", "10s",
-		"length of the time slices; the worst slice decides the result; 1h by default with --import-act and --act-config", wholeSeconds(time.Second))
-	command.Var(f, &o.Step, "step", "5s", "length of each step of the search", wholeSeconds(time.Second))
+	command.Var(f, &o.Duration, "duration", "60s", "length of the measured phase; drives are certified over 24h", wholeSecondsParser(time.Second))
+	command.Var(f, &o.Warmup, "warmup", "5s", "duration of the warm-up, which is not measured", wholeSecondsParser(0))
+	command.Var(f, &o.SliceDuration, "slice", "10s",
+		"length of the time slices; the worst slice decides the result; 1h by default with --import-act and --act-config", wholeSecondsParser(time.Second))
+	command.Var(f, &o.StepDuration, "step", "5s", "length of each step of the search", wholeSecondsParser(time.Second))
 	command.Var(f, &o.Size, "size", "",
 		"size of the file to create (default 1GiB), or of the part of a block device to use (default all)", parseDeviceSize)
 	f.BoolVar(&o.Overwrite, "overwrite", false, "destroy the data that DEVICE holds")
-	f.BoolVar(&o.Filled, "filled", false, "skip filling DEVICE because an earlier test filled it; needs --overwrite")
-	f.BoolVar(&o.Keep, "keep", false, "do not remove the file afterwards")
-	f.BoolVar(&o.Fit, "fit", true, "measure a device profile before the load (11 s)")
+	f.BoolVar(&o.SkipFill, "filled", false, "skip filling DEVICE because an earlier test filled it; needs --overwrite")
+	f.BoolVar(&o.KeepFile, "keep", false, "do not remove the file afterwards")
+	f.BoolVar(&o.MeasureProfile, "fit", true, "measure a device profile before the load (11 s)")
 	f.StringVar(&o.profile, "profile", "", "also write the profile of the first device to `FILE`, for emulated:FILE and the planner")
 	f.StringVar(&o.importFio, "import-fio", "", "create a device profile from fio's output in `FILE` (--output-format=json or json+), without accessing a device")
 	f.StringVar(&o.importACT, "import-act", "", "evaluate the ACT log or act_latency.py table in `FILE`, without accessing a device")
@@ -189,7 +189,7 @@ func (o *deviceOptions) parseSource(args []string) error {
 		return errors.New("device needs a path: a file to create, a block device, or emulated:PROFILE:PATH")
 	case len(slices.Compact(slices.Sorted(slices.Values(args)))) < len(args):
 		return errors.New("a device is given twice")
-	case o.Filled && !o.Overwrite:
+	case o.SkipFill && !o.Overwrite:
 		return errors.New("--filled means that DEVICE holds data; add --overwrite")
 	}
 	o.Paths = args
@@ -226,7 +226,7 @@ func parseACTRate(text string) (float64, error) {
 	return float64(r), err
 }
 
-func wholeSeconds(least time.Duration) func(string) (time.Duration, error) {
+func wholeSecondsParser(least time.Duration) func(string) (time.Duration, error) {
 	return func(text string) (time.Duration, error) {
 		d, err := units.ParseDuration(text)
 		if err == nil && (d < least || d%time.Second != 0) {
@@ -265,21 +265,21 @@ func sliceNote(passed, worst bool) string {
 
 // printDevice prints the result of a device test as tables.
 func printDevice(w io.Writer, r *qualify.Result, o *deviceOptions) error {
-	for _, d := range r.Tested {
-		fmt.Fprintf(w, "\n%s, class %s: %s\n", d.Path, d.Class, d.ClassWhy)
+	for _, d := range r.DeviceResults {
+		fmt.Fprintf(w, "\n%s, class %s: %s\n", d.Path, d.Class, d.ClassEvidence)
 		fmt.Fprintln(w, describeDeviceLoad(&d.Document))
-		if d.Report != nil && d.Seconds > 0 {
+		if d.Report != nil && d.MeasuredSec > 0 {
 			fmt.Fprintln(w, formatStreamTable(d.Report))
 			fmt.Fprintln(w, formatSliceTable(&d.Document, o.Limits))
 		}
 		printVerdicts(w, d.Verdicts)
 	}
 	fmt.Fprintln(w)
-	for _, d := range r.Tested {
+	for _, d := range r.DeviceResults {
 		fmt.Fprintf(w, "%s: %s\n", d.Path, d.Outcome)
 	}
-	if len(r.Tested) > 1 {
-		fmt.Fprintf(w, "all %d devices together: %s\n", len(r.Tested), r.Outcome)
+	if len(r.DeviceResults) > 1 {
+		fmt.Fprintf(w, "all %d devices together: %s\n", len(r.DeviceResults), r.Outcome)
 	}
 	_, err := fmt.Fprintf(w, "run folder: %s\n", o.Dir)
 	return err
@@ -287,10 +287,10 @@ func printDevice(w io.Writer, r *qualify.Result, o *deviceOptions) error {
 
 func describeDeviceLoad(d *qualify.Document) string {
 	l, detail := &d.Load, ""
-	if d.ACTX != nil {
-		detail = fmt.Sprintf(", %.3gx of ACT", *d.ACTX)
+	if d.ACTMultiple != nil {
+		detail = fmt.Sprintf(", %.3gx of ACT", *d.ACTMultiple)
 	}
-	if l.Commit {
+	if l.CommitToDevice {
 		detail = " with commit-to-device"
 	}
 	return fmt.Sprintf("pattern %s, %v of records%s: %.0f reads of %v and %.4g blocks of %v a second",
@@ -300,7 +300,7 @@ func describeDeviceLoad(d *qualify.Document) string {
 func formatStreamTable(r *device.Report) string {
 	var t display.Table
 	t.AppendHeader(table.Row{"request", "due", "failed", "unfinished", "p50", "p99", "p99.9", "max", "service p99", "lag p99"})
-	for k := range device.NumKinds {
+	for k := range device.NumStreamKinds {
 		op, ok := r.Operations[k.String()]
 		if !ok {
 			continue
@@ -310,7 +310,7 @@ func formatStreamTable(r *device.Report) string {
 			k.String(), op.Count, op.Failed - r.Unfinished[k], r.Unfinished[k],
 			formatPercentileCell(p, "p50"), formatPercentileCell(p, "p99"),
 			formatPercentileCell(p, "p99_9"), formatPercentileCell(p, "max"),
-			formatPercentileCell(&op.Service, "p99"), formatPercentileCell(&op.Lateness, "p99"),
+			formatPercentileCell(&op.Service, "p99"), formatPercentileCell(&op.SchedulingLag, "p99"),
 		})
 	}
 	return t.Render()
@@ -323,28 +323,29 @@ func formatSliceTable(d *qualify.Document, limits []device.Limit) string {
 	var t display.Table
 	header := table.Row{"slice", "reads", "p99"}
 	for _, l := range limits {
-		name := "> " + l.Over.String()
+		name := "> " + l.Threshold.String()
 		if e := d.Emulation; e != nil && e.Dilation > 1 {
-			name = fmt.Sprintf("%s (%v here)", name, time.Duration(float64(l.Over)*e.Dilation))
+			name = fmt.Sprintf("%s (%v here)", name, time.Duration(float64(l.Threshold)*e.Dilation))
 		}
 		header = append(header, name)
 	}
 	t.AppendHeader(append(header, "furthest behind", ""))
 	for i := range d.Slices {
-		if i < len(d.Slices)-maxPrintedSlices && i != d.Worst {
+		if i < len(d.Slices)-maxPrintedSlices && i != d.WorstSlice {
 			continue
 		}
 		s := &d.Slices[i]
-		reads := &s.Kinds[device.Reads]
-		row := table.Row{fmt.Sprintf("%d to %d s", s.TSec, s.TSec+s.Seconds), reads.Count, formatPercentileCell(&reads.P, "p99")}
-		for _, v := range s.Over {
+		reads := &s.Streams[device.Reads]
+		row := table.Row{fmt.Sprintf("%d to %d s", s.TSec, s.TSec+s.Seconds), reads.Count, formatPercentileCell(&reads.Response, "p99")}
+		for _, v := range s.OverLimitShares {
 			row = append(row, formatPercent(v))
 		}
-		last := slices.MaxFunc(s.Kinds, func(a, b devicefile.SliceOf) int { return cmp.Compare(*a.BehindUS, *b.BehindUS) })
-		t.AppendRow(append(row, last.Kind+" "+units.Micros(*last.BehindUS), sliceNote(s.Passed, i == d.Worst)))
+		last := slices.MaxFunc(s.Streams,
+			func(a, b devicefile.StreamSlice) int { return cmp.Compare(*a.MaxRequestAgeUS, *b.MaxRequestAgeUS) })
+		t.AppendRow(append(row, last.Kind+" "+units.FormatMicros(*last.MaxRequestAgeUS), sliceNote(s.Passed, i == d.WorstSlice)))
 	}
 	if len(d.Slices) > maxPrintedSlices {
-		return t.Render() + fmt.Sprintf("\nthe worst and the last of %d slices; %s has all", len(d.Slices), devicefile.Name)
+		return t.Render() + fmt.Sprintf("\nthe worst and the last of %d slices; %s has all", len(d.Slices), devicefile.FileName)
 	}
 	return t.Render()
 }

@@ -44,16 +44,16 @@ type fioDocument struct {
 }
 
 type fioRow struct {
-	Group     int           `json:"group"`                 // rows of the same group ran concurrently
-	Op        string        `json:"op"`                    // read, write, trim or sync
-	SizeBytes int64         `json:"size_bytes"`            // the request size; zero for sync
-	Mixed     bool          `json:"mixed_sizes,omitempty"` // the requests had several sizes, and SizeBytes is their mean
-	Jobs      int           `json:"jobs"`                  // the processes that issued the requests
-	Depth     int64         `json:"depth"`                 // requests in flight, summed over the jobs
-	Rate      float64       `json:"rate_per_s"`
-	Bandwidth float64       `json:"bandwidth_bytes_per_s"`
-	Latency   string        `json:"latency"` // the latency that Quantiles describes: completion, total, or empty
-	Quantiles []fioQuantile `json:"quantiles"`
+	Group      int           `json:"group"`                 // rows of the same group ran concurrently
+	Op         string        `json:"op"`                    // read, write, trim or sync
+	SizeBytes  int64         `json:"size_bytes"`            // the request size; zero for sync
+	MixedSizes bool          `json:"mixed_sizes,omitempty"` // the requests had several sizes, and SizeBytes is their mean
+	Jobs       int           `json:"jobs"`                  // the processes that issued the requests
+	Depth      int64         `json:"depth"`                 // requests in flight, summed over the jobs
+	Rate       float64       `json:"rate_per_s"`
+	Bandwidth  float64       `json:"bandwidth_bytes_per_s"`
+	Latency    string        `json:"latency"` // the latency that Quantiles describes: completion, total, or empty
+	Quantiles  []fioQuantile `json:"quantiles"`
 }
 
 // fioQuantile is the range in which a percentile lies. It is exact if both ends are equal.
@@ -73,7 +73,7 @@ func (o *deviceOptions) runFioImport() error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", file, err)
 	}
-	p, err := device.FromFio(run)
+	p, err := device.ProfileFromFio(run)
 	if err != nil {
 		return fmt.Errorf("%s: %w", file, err)
 	}
@@ -110,7 +110,7 @@ func formatFioTable(run *fio.Run) string {
 		if r.Size > 0 {
 			size, bandwidth = units.Bytes(r.Size).String(), units.Bytes(r.Bandwidth).Human()+"/s"
 		}
-		if r.Mixed {
+		if r.MixedSizes {
 			size = "mean " + units.Bytes(r.Size).Human()
 		}
 		rate := "-"
@@ -119,8 +119,8 @@ func formatFioTable(run *fio.Run) string {
 		}
 		t.AppendRow(table.Row{
 			r.Group + 1, r.Op, size, r.Jobs, r.Depth, rate, bandwidth,
-			device.FioLatency(&r.Latency, 0.5), device.FioLatency(&r.Latency, 0.99), device.FioLatency(&r.Latency, 0.999),
-			r.Latency.Of,
+			device.FormatFioLatency(&r.Latency, 0.5), device.FormatFioLatency(&r.Latency, 0.99), device.FormatFioLatency(&r.Latency, 0.999),
+			r.Latency.Kind,
 		})
 	}
 	lines := append(strings.Split(t.Render(), "\n"), run.Notes...)
@@ -133,7 +133,7 @@ func formatFioTable(run *fio.Run) string {
 func newFioRows(run *fio.Run) []fioRow {
 	var out []fioRow
 	for _, r := range run.Rows {
-		row := fioRow{r.Group, r.Op, r.Size, r.Mixed, r.Jobs, r.Depth, r.Rate, r.Bandwidth, r.Latency.Of, []fioQuantile{}}
+		row := fioRow{r.Group, r.Op, r.Size, r.MixedSizes, r.Jobs, r.Depth, r.Rate, r.Bandwidth, r.Latency.Kind, []fioQuantile{}}
 		for _, q := range r.Latency.Quantiles {
 			row.Quantiles = append(row.Quantiles, fioQuantile{100 * q.Q, toMicros(q.Low), toMicros(q.High)})
 		}
@@ -146,22 +146,22 @@ func toMicros(d time.Duration) float64 { return float64(d) / 1e3 }
 
 // actDocument is the output of --import-act --json.
 type actDocument struct {
-	Format  string        `json:"format"` // headroom-act/1
-	Source  string        `json:"source"` // the imported file
-	Limits  []string      `json:"limits"` // the latency limits; "5%>1ms" lets 5 % of the reads exceed 1 ms
-	Passed  bool          `json:"passed"`
-	Stopped string        `json:"stopped,omitempty"` // the message with which ACT aborted, which fails the run
-	Slices  []actSliceRow `json:"slices"`
-	Notes   []string      `json:"notes"`
+	Format       string        `json:"format"` // headroom-act/1
+	Source       string        `json:"source"` // the imported file
+	Limits       []string      `json:"limits"` // the latency limits; "5%>1ms" lets 5 % of the reads exceed 1 ms
+	Passed       bool          `json:"passed"`
+	AbortMessage string        `json:"stopped,omitempty"` // the message with which ACT aborted, which fails the run
+	Slices       []actSliceRow `json:"slices"`
+	Notes        []string      `json:"notes"`
 }
 
 type actSliceRow struct {
-	FromSec int64     `json:"from_sec"`
-	ToSec   int64     `json:"to_sec"`
-	Reads   *int64    `json:"reads"`             // null if the input was a table, which has only percentages
-	Over    []float64 `json:"over"`              // share of the reads beyond each limit
-	Partial bool      `json:"partial,omitempty"` // shorter than a full slice, so it neither passes nor fails
-	Passed  bool      `json:"passed"`
+	FromSec         int64     `json:"from_sec"`
+	ToSec           int64     `json:"to_sec"`
+	Reads           *int64    `json:"reads"`             // null if the input was a table, which has only percentages
+	OverLimitShares []float64 `json:"over"`              // share of the reads beyond each limit
+	Partial         bool      `json:"partial,omitempty"` // shorter than a full slice, so it neither passes nor fails
+	Passed          bool      `json:"passed"`
 }
 
 func (o *deviceOptions) runACTImport() error {
@@ -170,7 +170,7 @@ func (o *deviceOptions) runACTImport() error {
 	if err != nil {
 		return err
 	}
-	a, err := device.ImportACT(output, o.Slice, limits)
+	a, err := device.ImportACT(output, o.SliceDuration, limits)
 	if err != nil {
 		return fmt.Errorf("%s: %w", file, err)
 	}
@@ -179,16 +179,16 @@ func (o *deviceOptions) runACTImport() error {
 	} else {
 		_, err = fmt.Fprint(o.stdout, formatACTTable(a, limits))
 	}
-	worst := a.Worst(limits)
+	worst := a.WorstSlice(limits)
 	switch {
 	case err != nil:
 		return err
-	case a.Stopped != "":
-		return command.Missedf("%s: the run failed: ACT could not keep up (%s)%s", file, a.Stopped, actAdvice(a))
+	case a.AbortMessage != "":
+		return command.TargetMissedf("%s: the run failed: ACT could not keep up (%s)%s", file, a.AbortMessage, actAdvice(a))
 	case worst < 0:
 		have := a.Slices[len(a.Slices)-1]
 		return fmt.Errorf("%s: the log holds %d s, less than one slice of %v, so there is no verdict: give a longer run, or --slice %ds",
-			file, have.ToSec-have.FromSec, o.Slice, have.ToSec-have.FromSec)
+			file, have.ToSec-have.FromSec, o.SliceDuration, have.ToSec-have.FromSec)
 	case !a.Passed():
 		return fmt.Errorf("%w: seconds %d to %d of %s", errLimitsMissed, a.Slices[worst].FromSec, a.Slices[worst].ToSec, file)
 	case o.profile == "":
@@ -214,16 +214,16 @@ func formatACTTable(a *device.ACT, limits []device.Limit) string {
 	var t display.Table
 	header := table.Row{"seconds", "reads"}
 	for _, l := range limits {
-		header = append(header, "> "+l.Over.String())
+		header = append(header, "> "+l.Threshold.String())
 	}
 	t.AppendHeader(append(header, ""))
-	worst := a.Worst(limits)
+	worst := a.WorstSlice(limits)
 	for i, s := range a.Slices {
 		row := table.Row{fmt.Sprintf("%d to %d", s.FromSec, s.ToSec), s.Reads}
 		if s.Reads == 0 {
 			row[1] = "-"
 		}
-		for _, v := range s.Over {
+		for _, v := range s.OverLimitShares {
 			row = append(row, formatPercent(v))
 		}
 		word := sliceNote(s.Passed, i == worst)
@@ -237,20 +237,20 @@ func formatACTTable(a *device.ACT, limits []device.Limit) string {
 
 func newACTDocument(file string, a *device.ACT, limits []device.Limit) *actDocument {
 	d := &actDocument{
-		Format:  "headroom-act/1",
-		Source:  file,
-		Limits:  []string{},
-		Passed:  a.Passed(),
-		Stopped: a.Stopped,
-		Slices:  []actSliceRow{},
-		Notes:   append([]string{}, a.Notes...),
+		Format:       "headroom-act/1",
+		Source:       file,
+		Limits:       []string{},
+		Passed:       a.Passed(),
+		AbortMessage: a.AbortMessage,
+		Slices:       []actSliceRow{},
+		Notes:        append([]string{}, a.Notes...),
 	}
 	for _, l := range limits {
 		d.Limits = append(d.Limits, l.String())
 	}
 	for i := range a.Slices {
 		s := &a.Slices[i]
-		row := actSliceRow{FromSec: s.FromSec, ToSec: s.ToSec, Over: s.Over, Partial: s.Partial, Passed: s.Passed}
+		row := actSliceRow{FromSec: s.FromSec, ToSec: s.ToSec, OverLimitShares: s.OverLimitShares, Partial: s.Partial, Passed: s.Passed}
 		if s.Reads > 0 {
 			row.Reads = &s.Reads
 		}

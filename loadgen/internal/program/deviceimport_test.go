@@ -26,26 +26,26 @@ func TestImportsOfOtherToolsFromOutside(t *testing.T) {
 	act := func(name string) string { return filepath.Join("..", "device", "testdata", name) }
 	file := filepath.Join(t.TempDir(), "p.yaml")
 
-	printed := run(command.Done, "11881/s", "--import-fio", fio("plain.json"))
+	printed := run(command.ExitOK, "11881/s", "--import-fio", fio("plain.json"))
 	if p, err := profile.Parse("stdout", []byte(printed)); err != nil || p.IOPS.Read != 11881 {
 		t.Errorf("stdout is no profile: %v\n%s", err, printed)
 	}
-	run(command.Done, "profile: "+file, "--import-fio", fio("jsonplus.json"), "--profile", file)
+	run(command.ExitOK, "profile: "+file, "--import-fio", fio("jsonplus.json"), "--profile", file)
 	if p, err := profile.Load(file); err != nil || p.Quantile(profile.Read, 4096, 0.99).Microseconds() != 440 {
 		t.Errorf("the profile that was written: %+v, %v", p, err)
 	}
-	run(command.Done, "659µs to 766µs", "--import-fio", fio("numjobs4.json"))
-	run(command.Failed, fio("error.json")+": fio failed: job \"rand-read\" ended with error 22", "--import-fio", fio("error.json"))
-	run(command.Failed, "recorded no percentiles", "--import-fio", fio("no-percentiles.json"))
-	run(command.Failed, "measured 1 reads, too few", "--import-fio", fio("one-request.json"))
-	run(command.Failed, "neither reads nor writes", "--import-fio", fio("trim.json"))
-	run(command.Wrong, "there is no file nowhere.json", "--import-fio", "nowhere.json")
+	run(command.ExitOK, "659µs to 766µs", "--import-fio", fio("numjobs4.json"))
+	run(command.ExitFailed, fio("error.json")+": fio failed: job \"rand-read\" ended with error 22", "--import-fio", fio("error.json"))
+	run(command.ExitFailed, "recorded no percentiles", "--import-fio", fio("no-percentiles.json"))
+	run(command.ExitFailed, "measured 1 reads, too few", "--import-fio", fio("one-request.json"))
+	run(command.ExitFailed, "neither reads nor writes", "--import-fio", fio("trim.json"))
+	run(command.ExitUsage, "there is no file nowhere.json", "--import-fio", "nowhere.json")
 
-	run(command.Missed, "seconds 1 to 2 of", "--import-act", act("act-storage.log"), "--slice", "1s")
-	run(command.Done, "0 to 4", "--import-act", act("act-storage.log"), "--slice", "4s", "--limit", "50%>1ms")
-	run(command.Failed, "less than one slice of 1h0m0s", "--import-act", act("act-storage.log"))
-	run(command.Missed, "ACT could not keep up", "--import-act", act("act-drive-too-slow.log"))
-	run(command.Missed, "raise service-threads", "--import-act", act("act-too-few-threads.log"))
+	run(command.ExitTargetMissed, "seconds 1 to 2 of", "--import-act", act("act-storage.log"), "--slice", "1s")
+	run(command.ExitOK, "0 to 4", "--import-act", act("act-storage.log"), "--slice", "4s", "--limit", "50%>1ms")
+	run(command.ExitFailed, "less than one slice of 1h0m0s", "--import-act", act("act-storage.log"))
+	run(command.ExitTargetMissed, "ACT could not keep up", "--import-act", act("act-drive-too-slow.log"))
+	run(command.ExitTargetMissed, "raise service-threads", "--import-act", act("act-too-few-threads.log"))
 
 	var doc struct {
 		Format string `json:"format"`
@@ -53,7 +53,7 @@ func TestImportsOfOtherToolsFromOutside(t *testing.T) {
 			Rate float64 `json:"rate_per_s"`
 		} `json:"rows"`
 	}
-	if err := json.Unmarshal([]byte(run(command.Done, "", "--import-fio", fio("plain.json"), "--json")), &doc); err != nil || doc.Format != "headroom-fio/1" || len(doc.Rows) != 1 {
+	if err := json.Unmarshal([]byte(run(command.ExitOK, "", "--import-fio", fio("plain.json"), "--json")), &doc); err != nil || doc.Format != "headroom-fio/1" || len(doc.Rows) != 1 {
 		t.Errorf("--json: %v, %+v", err, doc)
 	}
 }
@@ -73,7 +73,7 @@ func TestImportsReadWhatPowerShellSaved(t *testing.T) {
 		if err := os.WriteFile(file, wide, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if code, _, stderr := runProgram(context.Background(), "device", flag, file, "--slice", "1s", "--limit", "60%>1ms"); code != command.Done {
+		if code, _, stderr := runProgram(context.Background(), "device", flag, file, "--slice", "1s", "--limit", "60%>1ms"); code != command.ExitOK {
 			t.Errorf("%s: exit %d\n%s", from, code, stderr)
 		}
 	}

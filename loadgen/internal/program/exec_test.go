@@ -26,7 +26,7 @@ func TestExecFaultsRunAndReportTheirFailure(t *testing.T) {
 	if _, err := os.Stat(marker); err != nil {
 		t.Errorf("the run did not wait for its command: %v", err)
 	}
-	if code != command.Missed || !strings.Contains(out, "exec command2 failed: exit status 7: no such container") || len(run.Summary.Faults) != 2 {
+	if code != command.ExitTargetMissed || !strings.Contains(out, "exec command2 failed: exit status 7: no such container") || len(run.Summary.Faults) != 2 {
 		t.Errorf("exit %d, faults %+v:\n%s", code, run.Summary.Faults, out)
 	}
 }

@@ -41,7 +41,7 @@ func newClient(t *testing.T, address string) *client {
 	const inFlight = 16
 	c := &client{t: t, ends: make(chan target.Result, inFlight)}
 	c.lane, err = to.NewLane(inFlight, func(r *target.Result) {
-		if !r.More {
+		if !r.IsBatchItem {
 			c.ends <- target.Result{Outcome: r.Outcome, Err: r.Err}
 		}
 	})
@@ -54,8 +54,8 @@ func newClient(t *testing.T, address string) *client {
 
 func (c *client) submit(op target.Op) {
 	c.t.Helper()
-	if op.Budget == 0 {
-		op.Budget = patience
+	if op.Timeout == 0 {
+		op.Timeout = patience
 	}
 	if err := c.lane.Submit(&op); err != nil {
 		c.t.Fatal(err)
@@ -120,7 +120,7 @@ func TestWritesToADemotedPrimaryWaitForTheSentinel(t *testing.T) {
 		await(t, "the demotion", func() bool {
 			return strings.HasPrefix(replica.cli("role"), "master") && strings.Contains(primary.cli("info", "replication"), "no-failover")
 		})
-		c.submit(target.Op{Kind: target.Write, Key: 9, Budget: 300 * time.Millisecond})
+		c.submit(target.Op{Kind: target.Write, Key: 9, Timeout: 300 * time.Millisecond})
 		if r := <-c.ends; r.Outcome == target.OK {
 			t.Error("a write succeeded without a primary")
 		}
@@ -174,14 +174,14 @@ func TestAClusterFailoverIsFollowedWhileThePrimaryHangs(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer primary.process.Kill() // ends the requests that it holds
-		c.submit(target.Op{Kind: target.Read, Budget: time.Hour})
+		c.submit(target.Op{Kind: target.Read, Timeout: time.Hour})
 		replica.cli("cluster", "failover", "takeover")
 		polled := regexp.MustCompile(`cluster\|slots:calls=([4-9]|\d\d)`) // more often than the first connection explains
 		await(t, "requests for the slots", func() bool { return polled.MatchString(replica.cli("info", "commandstats")) })
 		key := uint64(1)
 		await(t, "a write to the new primary", func() bool {
 			key++
-			c.submit(target.Op{Kind: target.Write, Key: key, Budget: time.Second})
+			c.submit(target.Op{Kind: target.Write, Key: key, Timeout: time.Second})
 			return (<-c.ends).Outcome == target.OK
 		})
 	})

@@ -70,12 +70,12 @@ func (o *options) useHosts(h *experiment.Hosts, r *rawFlags) error {
 	}
 	h.Keep = r.keepCluster
 	o.LinkSpeed = int64(r.linkSpeed)
-	return errors.Join(r.login.Refuse(), o.UseHosts(h, o.Nodes, r.device))
+	return errors.Join(r.login.RejectIfSet(), o.UseHosts(h, o.Nodes, r.device))
 }
 
 // withFleet returns a command that connects to the hosts in the file named by its first argument, and then calls do.
-func withFleet(do func(context.Context, *host.Fleet, *command.Call) error) command.Run {
-	return func(ctx context.Context, c *command.Call) error {
+func withFleet(do func(context.Context, *host.Fleet, *command.Invocation) error) command.RunFunc {
+	return func(ctx context.Context, c *command.Invocation) error {
 		h, err := loadHosts(c.Args[0])
 		if err != nil {
 			return command.Usage(err)
@@ -86,10 +86,10 @@ func withFleet(do func(context.Context, *host.Fleet, *command.Call) error) comma
 	}
 }
 
-func hostsCheckCommand(*pflag.FlagSet) command.Run {
-	return withFleet(func(ctx context.Context, f *host.Fleet, c *command.Call) error {
+func hostsCheckCommand(*pflag.FlagSet) command.RunFunc {
+	return withFleet(func(ctx context.Context, f *host.Fleet, c *command.Invocation) error {
 		warnings, err := f.Preflight(ctx, host.Needs{Devices: true})
-		for _, a := range f.All() {
+		for _, a := range f.AllAgents() {
 			hw, clock := &a.Info.Hardware, a.Clock()
 			fmt.Fprintf(c.Out, "%s: %s, %s, %d cores, %.1f GiB, clock offset %+.1f ms (within %.1f ms)\n",
 				a.Name, a.Address, hw.GOARCH, hw.Cores,
@@ -105,25 +105,25 @@ func hostsCheckCommand(*pflag.FlagSet) command.Run {
 	})
 }
 
-func hostsCleanCommand(*pflag.FlagSet) command.Run {
-	return withFleet(func(ctx context.Context, f *host.Fleet, c *command.Call) error {
+func hostsCleanCommand(*pflag.FlagSet) command.RunFunc {
+	return withFleet(func(ctx context.Context, f *host.Fleet, c *command.Invocation) error {
 		removed, err := f.Purge(ctx)
 		fmt.Fprintf(c.Out, "kept or abandoned agents removed: %d\n", removed)
 		return err
 	})
 }
 
-func agentCommand(f *pflag.FlagSet) command.Run {
+func agentCommand(f *pflag.FlagSet) command.RunFunc {
 	listen := f.String("listen", "", "as a pod's main process, serve one controller on the Unix socket `PATH`")
 	connect := f.String("connect", "", "relay standard input and output to the agent at the Unix socket `PATH`")
-	return func(ctx context.Context, c *command.Call) error {
+	return func(ctx context.Context, c *command.Invocation) error {
 		switch {
 		case *listen != "" && *connect != "":
 			return command.Usagef("give either --listen or --connect")
 		case *listen != "":
 			return experiment.ServePod(ctx, *listen)
 		case *connect != "":
-			return host.Relay(ctx, *connect, os.Stdin, c.Out)
+			return host.RelayToAgent(ctx, *connect, os.Stdin, c.Out)
 		}
 		return experiment.ServeAgent(ctx, os.Stdin, c.Out)
 	}

@@ -20,7 +20,9 @@ import (
 	"headroom/workloads/units"
 )
 
-func kneeCommand(f *pflag.FlagSet) command.Run { return kneeLoadCommand(&study.KneeSpec{}).register(f) }
+func kneeCommand(f *pflag.FlagSet) command.RunFunc {
+	return kneeLoadCommand(&study.KneeSpec{}).register(f)
+}
 
 // kneeLoadCommand returns the knee command, which stores the values of its flags in k.
 func kneeLoadCommand(k *study.KneeSpec) loadCommand {
@@ -31,8 +33,8 @@ func kneeLoadCommand(k *study.KneeSpec) loadCommand {
 			addReplayFlags(f, r, "start the search at `N` times the speed of the trace")
 		},
 		finishOptions: func(o *options) error { return k.Check(o.Spec) },
-		run: func(ctx context.Context, o *options, c *command.Call) error {
-			doc, err := study.Knee(ctx, o.Spec, k, newProgressPrinter(c.Err))
+		run: func(ctx context.Context, o *options, c *command.Invocation) error {
+			doc, err := study.FindKnee(ctx, o.Spec, k, newProgressPrinter(c.Err))
 			switch {
 			case err != nil:
 			case o.json:
@@ -40,22 +42,22 @@ func kneeLoadCommand(k *study.KneeSpec) loadCommand {
 			default:
 				err = printKnee(c.Out, o.Dir, doc)
 			}
-			return cmp.Or(err, experiment.Failure(doc.Verdicts))
+			return cmp.Or(err, experiment.FailedVerdictError(doc.Verdicts))
 		}}
 }
 
 func addKneeFlags(f *pflag.FlagSet, k *study.KneeSpec) {
-	f.StringVar(&k.During, "during", "",
-		"`FAULT` to inject in every probe: "+strings.Join(study.Drills, ", ")+"; needs nodes that the generator starts")
-	command.Var(f, &k.Budget, "budget", "8m", "time limit for the whole search", durationAtLeast(time.Second))
-	command.Var(f, &k.Confirm, "confirm", "60s", "duration of the confirmation run at the resulting rate; 0s skips it", durationAtLeast(0))
-	command.Var(f, &k.Probe, "probe", "12s",
-		"maximum duration of a probe; a sequential test ends most probes earlier", durationAtLeast(5*time.Second))
-	command.Var(f, &k.Start, "start", "", "first rate to try (default a tenth of the throughput of a 3 s closed loop)", units.ParseRate)
-	command.Var(f, &k.Max, "max", "", "highest rate to try", units.ParseRate)
-	command.Var(f, &k.Resolution, "resolution", "5%", "stop when the passing and the failing rate are this close", command.Percent(1, 100))
+	f.StringVar(&k.DuringFault, "during", "",
+		"`FAULT` to inject in every probe: "+strings.Join(study.DrillFaults, ", ")+"; needs nodes that the generator starts")
+	command.Var(f, &k.Budget, "budget", "8m", "time limit for the whole search", durationParser(time.Second))
+	command.Var(f, &k.ConfirmDuration, "confirm", "60s", "duration of the confirmation run at the resulting rate; 0s skips it", durationParser(0))
+	command.Var(f, &k.MaxProbeDuration, "probe", "12s",
+		"maximum duration of a probe; a sequential test ends most probes earlier", durationParser(5*time.Second))
+	command.Var(f, &k.StartRate, "start", "", "first rate to try (default a tenth of the throughput of a 3 s closed loop)", units.ParseRate)
+	command.Var(f, &k.MaxRate, "max", "", "highest rate to try", units.ParseRate)
+	command.Var(f, &k.Resolution, "resolution", "5%", "stop when the passing and the failing rate are this close", command.PercentParser(1, 100))
 	f.BoolVar(&k.Hysteresis, "hysteresis", true, "overload the target at the end and check that it recovers")
-	command.Var(f, &k.Down, "down", "5s", "how long a node stays down with --during", durationAtLeast(0))
+	command.Var(f, &k.Downtime, "down", "5s", "how long a node stays down with --during", durationParser(0))
 }
 
 // printKnee prints the result of the search, then its probes.
@@ -65,12 +67,12 @@ func printKnee(w io.Writer, dir string, d *result.Knee) error {
 	for _, p := range d.Probes {
 		var slower, allowed []string
 		for _, x := range p.Tests {
-			slower = append(slower, fmt.Sprintf("%.3g %%", 100*float64(x.Beyond)/math.Max(1, float64(x.Samples))))
+			slower = append(slower, fmt.Sprintf("%.3g %%", 100*float64(x.OverLimit)/math.Max(1, float64(x.Samples))))
 			allowed = append(allowed, fmt.Sprintf("%.3g %%", 100*(1-x.Limit.P)))
 		}
 		r := &p.Response
-		if p.Migrating != nil {
-			r = p.Migrating
+		if p.MigrationResponse != nil {
+			r = p.MigrationResponse
 		}
 		t.AppendRow(table.Row{
 			p.Phase, units.Rate(p.RateOpsPerSec), units.Rate(math.Round(p.AchievedOpsPerSec)), fmt.Sprintf("%.0f", p.DurationSec),
@@ -94,10 +96,10 @@ func noResultText(d *result.Knee) string {
 	if len(d.Probes) == 0 {
 		return "No rate was tried that could hold "
 	}
-	if d.HeldOnce() {
+	if d.AnyProbePassed() {
 		return "No rate was confirmed to hold "
 	}
-	if d.Undecided() != nil || d.Inconclusive() {
+	if d.HighestUndecidedProbe() != nil || d.Inconclusive() {
 		return "No rate was shown to hold "
 	}
 	low, high := math.Inf(1), 0.0
@@ -111,16 +113,16 @@ func noResultText(d *result.Knee) string {
 func describeKnee(d *result.Knee) string {
 	var slo []string
 	for _, l := range d.SLO {
-		slo = append(slo, fmt.Sprintf("%s of %s <= %s", strings.ReplaceAll(l.Percentile, "_", "."), l.OpName(), units.Micros(l.LatencyUS)))
+		slo = append(slo, fmt.Sprintf("%s of %s <= %s", strings.ReplaceAll(l.Percentile, "_", "."), l.OpName(), units.FormatMicros(l.LatencyUS)))
 	}
 	what := strings.Join(slo, " and ")
-	if d.During != "" {
-		what += " while nodes go through " + d.During
+	if d.DuringFault != "" {
+		what += " while nodes go through " + d.DuringFault
 	}
-	if d.AnswerOpsPerSec == nil && d.HeldOnce() {
-		return noResultText(d) + what + ".\nIt held in short probes at " + study.DescribeHeldRange(d) + "."
+	if d.KneeOpsPerSec == nil && d.AnyProbePassed() {
+		return noResultText(d) + what + ".\nIt held in short probes at " + study.DescribePassedRates(d) + "."
 	}
-	if d.AnswerOpsPerSec == nil {
+	if d.KneeOpsPerSec == nil {
 		return noResultText(d) + what + "."
 	}
 	high := "no rate failed"
@@ -135,18 +137,18 @@ func describeKnee(d *result.Knee) string {
 	if d.Confirmed && d.ConfirmSec > 0 {
 		confirmed = fmt.Sprintf("confirmed over %.0f s", d.ConfirmSec)
 	}
-	if d.During != "" {
+	if d.DuringFault != "" {
 		confirmed += ", each probe with a fault of its own"
 	}
-	text := fmt.Sprintf("%v hold %s (%s; %s, %s).\nLimit: %s: %s.", units.Rate(math.Round(*d.AnswerOpsPerSec)), what, confirmed, low, high,
-		d.Limiting.Resource, d.Limiting.Text)
+	text := fmt.Sprintf("%v hold %s (%s; %s, %s).\nLimit: %s: %s.", units.Rate(math.Round(*d.KneeOpsPerSec)), what, confirmed, low, high,
+		d.Bottleneck.Resource, d.Bottleneck.Text)
 	if passed, failed := d.Contradiction(); passed != nil {
 		text += fmt.Sprintf("\nThe probes contradict each other: %v passed, but %v failed.",
 			units.Rate(passed.RateOpsPerSec), units.Rate(failed.RateOpsPerSec))
 	}
-	if d.AchievedOverOffered != nil && d.CouldOverOffered != nil {
+	if d.AchievedOverOffered != nil && d.MaxSendRateRatio != nil {
 		text += fmt.Sprintf("\nAchieved %.2f %% of what was offered; this generator could have sent %.1f times as much.",
-			100**d.AchievedOverOffered, *d.CouldOverOffered)
+			100**d.AchievedOverOffered, *d.MaxSendRateRatio)
 	}
 	return text
 }

@@ -56,7 +56,7 @@ func completed(code int, dir string) bool {
 	if err != nil {
 		return false
 	}
-	want := command.Done
+	want := command.ExitOK
 	for _, v := range r.Summary.Verdicts {
 		if v.Level != result.Fail {
 			continue
@@ -64,7 +64,7 @@ func completed(code int, dir string) bool {
 		if v.Rule != "GENERATOR-LIMITED" {
 			return false
 		}
-		want = command.Missed
+		want = command.ExitTargetMissed
 	}
 	return code == want
 }
@@ -144,7 +144,7 @@ func TestAnUnreachableTargetIsAClearError(t *testing.T) {
 	dead := localhost + ":" + freePort(t)
 	code, _, stderr := runProgram(ctx, "run", "ycsb-a", "--target", "quic://"+dead, "--insecure", "--rate", "1k/s",
 		"--out", filepath.Join(t.TempDir(), "x"))
-	if code != command.Failed || !strings.Contains(stderr, dead) && !strings.Contains(stderr, "stopped before") {
+	if code != command.ExitFailed || !strings.Contains(stderr, dead) && !strings.Contains(stderr, "stopped before") {
 		t.Errorf("exit %d: %s", code, stderr)
 	}
 }
@@ -153,7 +153,7 @@ func TestWrongUsageSaysWhatIsRight(t *testing.T) {
 	f := func(want string, args ...string) {
 		t.Helper()
 		code, _, stderr := runProgram(context.Background(), args...)
-		if code != command.Wrong || !strings.Contains(stderr, want) {
+		if code != command.ExitUsage || !strings.Contains(stderr, want) {
 			t.Errorf("%v: exit %d, %q, want 2 and %q", args, code, stderr, want)
 		}
 	}
@@ -187,26 +187,26 @@ func TestWrongUsageSaysWhatIsRight(t *testing.T) {
 }
 
 func TestWorkloadsAreListedAndDescribed(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
 	code, list, _ := runProgram(t.Context(), "workloads")
-	if code != command.Done || !strings.Contains(list, "pull-a-plug") || !strings.Contains(list, "get:95,update:5") {
+	if code != command.ExitOK || !strings.Contains(list, "pull-a-plug") || !strings.Contains(list, "get:95,update:5") {
 		t.Errorf("exit %d:\n%s", code, list)
 	}
 	code, one, _ := runProgram(t.Context(), "workloads", "ycsb-b")
-	if _, err := workloads.Parse("printed", []byte(one)); code != command.Done || err != nil || !strings.Contains(one, "the hottest 20 % get") {
+	if _, err := workloads.Parse("printed", []byte(one)); code != command.ExitOK || err != nil || !strings.Contains(one, "the hottest 20 % get") {
 		t.Errorf("exit %d, %v:\n%s", code, err, one)
 	}
-	if code, _, _ := runProgram(t.Context(), "workloads", "nope"); code != command.Wrong {
+	if code, _, _ := runProgram(t.Context(), "workloads", "nope"); code != command.ExitUsage {
 		t.Errorf("an unknown workload exits with %d", code)
 	}
 }
 
 // parseRun reads a `run` command line without running it.
 func parseRun(line []string) (*options, error) {
-	f := command.Flags("run")
+	f := command.NewFlagSet("run")
 	o, r := runLoadCommand.defineFlags(f)
 	if err := f.Parse(line[2:]); err != nil || line[1] != "run" || f.NArg() != 1 {
 		return nil, fmt.Errorf("not a run command: %v", err)

@@ -42,7 +42,7 @@ func TestThePasswordOfATargetIsNowhere(t *testing.T) {
 	} {
 		dir := filepath.Join(t.TempDir(), "run")
 		code, stdout, stderr := runProgram(context.Background(), append(args, "--out", dir, "--duration", "1s")...)
-		if code == command.Done || stderr == "" || strings.Contains(stdout+stderr, password) {
+		if code == command.ExitOK || stderr == "" || strings.Contains(stdout+stderr, password) {
 			t.Errorf("%s: exit %d\n%s%s", args, code, stdout, stderr)
 		}
 		lacks(t, dir, password)
@@ -112,8 +112,8 @@ func TestALoginComesFromFlagsFilesAndTheEnvironment(t *testing.T) {
 	f("//tls ", "--target", "rediss://h")
 	f("//tls name", "--target", "memcached://h", "--target-server-name", "name")
 	f("two files", "--target", "rediss://h", "--target-cert", "x")
-	t.Setenv(login.UserVariable, "eve")
-	t.Setenv(login.PasswordVariable, "env")
+	t.Setenv(login.UserEnvVar, "eve")
+	t.Setenv(login.PasswordEnvVar, "env")
 	f("eve/env", "--target", "redis://h")
 	f("u/env", "--target", "redis://u@h")
 	f("u/p", "--target", "redis://u:p@h")

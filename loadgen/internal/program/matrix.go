@@ -30,7 +30,7 @@ var axisFlags = []string{study.AxisWorkload, study.AxisDevice, study.AxisNodes, 
 
 // matrixCommand runs the cells of a matrix. The flags after "--" apply to each cell's run,
 // or with --slo to its knee search.
-func matrixCommand(f *pflag.FlagSet) command.Run {
+func matrixCommand(f *pflag.FlagSet) command.RunFunc {
 	m := &study.MatrixSpec{}
 	f.StringSliceVar(&m.Workloads, "workload", []string{"ycsb-a", "ycsb-b"}, "workloads to compare, as `WORKLOAD,…` (names or files)")
 	f.StringSliceVar(&m.Devices, "device", []string{"dram"}, "storage types to compare, as `STORAGE,…` (see run --device)")
@@ -40,15 +40,15 @@ func matrixCommand(f *pflag.FlagSet) command.Run {
 	f.StringSliceVar(&m.ValueSizes, "value-size", []string{"100B", "1KiB"}, "value sizes to compare, as `SIZE,…`")
 	slo := f.StringArray("slo", nil, "`p99=2ms`: search for the knee of each cell instead of running it once; repeatable")
 	f.StringVarP(&m.Dir, "out", "o", "", "`DIR` of the study (default runs/matrix-TIME); an existing study is resumed")
-	f.BoolVar(&m.Retry, "retry", false, "when resuming, also repeat the failed cells")
+	f.BoolVar(&m.RetryFailed, "retry", false, "when resuming, also repeat the failed cells")
 	metricsAddr := f.String("metrics", "", "serve the live results of all cells to Prometheus at http://`HOST:PORT`/metrics")
 	hosts := f.String("hosts", "", "`FILE` that lists machines to reach over SSH; a cell of N nodes uses the first N node hosts")
 	var store string
-	command.Choice(f, &store, "store", testbed.Stores[0], "the database that the nodes run", testbed.Stores...)
+	command.ChoiceVar(f, &store, "store", testbed.Stores[0], "the database that the nodes run", testbed.Stores...)
 	var kubernetes host.KubernetesFlags
 	kubernetes.Add(f)
 	asJSON := f.Bool("json", false, "print matrix.json on stdout instead of the table")
-	return func(ctx context.Context, c *command.Call) error {
+	return func(ctx context.Context, c *command.Invocation) error {
 		if dash := f.ArgsLenAtDash(); dash > 0 || dash < 0 && len(c.Args) > 0 {
 			return command.Usagef("matrix takes no argument %q: flags of the cells come after --", c.Args[0])
 		}
@@ -65,7 +65,7 @@ func matrixCommand(f *pflag.FlagSet) command.Run {
 			}
 			m.SLO = append(m.SLO, limit)
 		}
-		m.Command, m.Dir = address.MaskAll(c.Line), cmp.Or(m.Dir, defaultDir("run", "matrix"))
+		m.Command, m.Dir = address.MaskArgs(c.Line), cmp.Or(m.Dir, defaultDir("run", "matrix"))
 		cells := cellFlags{command: m.Command, flags: c.Args, slo: *slo, isKnee: len(m.SLO) > 0,
 			hosts: *hosts, store: store, kubernetes: kubernetes}
 		if _, err := kubernetes.Inventory(); err != nil {
@@ -78,9 +78,9 @@ func matrixCommand(f *pflag.FlagSet) command.Run {
 			}
 			defer cells.metrics.Close()
 		}
-		m.Cell = cells.spec
+		m.BuildCell = cells.spec
 		m.KeepRecords = slices.ContainsFunc(c.Args, setsRecordsPattern.MatchString)
-		doc, err := study.Matrix(ctx, m, newProgressPrinter(c.Err))
+		doc, err := study.RunMatrix(ctx, m, newProgressPrinter(c.Err))
 		switch {
 		case err != nil:
 			return err
@@ -112,7 +112,7 @@ func (cf cellFlags) spec(c study.CellSpec) (*experiment.Spec, *study.KneeSpec, e
 		knee = &study.KneeSpec{}
 		l = kneeLoadCommand(knee)
 	}
-	f := command.Flags("matrix")
+	f := command.NewFlagSet("matrix")
 	o, r := l.defineFlags(f)
 	o.Nodes, o.Store = c.Nodes, cf.store
 	r.device, r.hosts, r.kubernetes = c.Device, cf.hosts, cf.kubernetes
@@ -143,19 +143,21 @@ func printMatrix(w io.Writer, dir string, doc *result.Matrix) error {
 		rate = "ops/s within SLO"
 	}
 	cells := slices.Clone(doc.Cells)
-	slices.SortStableFunc(cells, func(a, b result.Cell) int { return cmp.Compare(b.RealTime().OpsPerSec, a.RealTime().OpsPerSec) })
+	slices.SortStableFunc(cells, func(a, b result.Cell) int {
+		return cmp.Compare(b.RealTimePoint().OpsPerSec, a.RealTimePoint().OpsPerSec)
+	})
 	var t display.Table
 	t.AppendHeader(table.Row{
 		"cell", "workload", "device", "nodes", "rf", "value",
 		rate, "p50", "p99", "device reads/get", "CPU", "memory", "bottleneck", "",
 	})
 	for _, c := range cells {
-		v, p, note := c.Values, c.RealTime(), c.VerdictName()
+		v, p, note := c.Values, c.RealTimePoint(), c.VerdictName()
 		if c.State != result.CellDone {
 			note = fmt.Sprintf("%s %s", c.State, c.Error)
 		}
 		device, ops, reads, cpu, mem := v[study.AxisDevice], "", "", "", ""
-		if f := c.Dilated(); f > 1 {
+		if f := c.Dilation(); f > 1 {
 			device += fmt.Sprintf(" (x%g)", f)
 		}
 		if p.OpsPerSec > 0 {
@@ -169,8 +171,8 @@ func printMatrix(w io.Writer, dir string, doc *result.Matrix) error {
 		}
 		t.AppendRow(table.Row{
 			c.N, v[study.AxisWorkload], device, v[study.AxisNodes], v[study.AxisRF], v[study.AxisSize],
-			ops, display.Optional(p.P50US, units.Micros, "-"), display.Optional(p.P99US, units.Micros, "-"),
-			reads, cpu, mem, c.Limiting, note,
+			ops, display.Optional(p.P50US, units.FormatMicros, "-"), display.Optional(p.P99US, units.FormatMicros, "-"),
+			reads, cpu, mem, c.Bottleneck, note,
 		})
 	}
 	fmt.Fprintln(w, t.Render())

@@ -13,7 +13,7 @@ import (
 	"headroom/workloads/command"
 )
 
-func mergeCommand(f *pflag.FlagSet) command.Run {
+func mergeCommand(f *pflag.FlagSet) command.RunFunc {
 	o, folder := &merge.Spec{}, outFolder{}
 	f.StringVarP(&o.Dir, "out", "o", "", "`DIR` to create as the merged run folder (required)")
 	folder.addFlags(f)
@@ -21,7 +21,7 @@ func mergeCommand(f *pflag.FlagSet) command.Run {
 	f.BoolVar(&o.AllowSkew, "allow-skew", false, "merge even if the shards' clocks are skewed, with a warning in the result")
 	asJSON := f.Bool("json", false, "print run.json on stdout instead of the table")
 	verbose := f.Bool("verbose", false, verboseUsage)
-	return func(_ context.Context, c *command.Call) error {
+	return func(_ context.Context, c *command.Invocation) error {
 		o.Shards, o.Command = c.Args, c.Line
 		switch {
 		case o.Dir == "":
@@ -31,13 +31,13 @@ func mergeCommand(f *pflag.FlagSet) command.Run {
 		}
 		var summary *result.Summary
 		err := folder.write(o.Dir, c.Err, func() (err error) {
-			summary, err = merge.Runs(o)
+			summary, err = merge.WriteMergedRun(o)
 			return err
 		})
 		if err != nil {
 			return err
 		}
 		err = printRun(c.Out, &experiment.Result{Dir: o.Dir, Summary: *summary}, outputOptions{json: *asJSON, verbose: *verbose})
-		return cmp.Or(err, experiment.Failure(summary.Verdicts))
+		return cmp.Or(err, experiment.FailedVerdictError(summary.Verdicts))
 	}
 }

@@ -57,19 +57,19 @@ func shardsBy(t *testing.T, root string, clock func(i int, s *result.Shard)) (di
 			sum += int64(n)
 			bad++
 			for _, k := range result.Kinds {
-				w.Interval("get", k, h, from.Add(time.Duration(sec)*time.Second), from.Add(time.Duration(sec+1)*time.Second))
+				w.WriteInterval("get", k, h, from.Add(time.Duration(sec)*time.Second), from.Add(time.Duration(sec+1)*time.Second))
 			}
-			w.Series(result.SeriesRow{TSec: sec, Op: "get", Offered: int64(n) + 1, OK: int64(n), Failed: 1})
+			w.WriteSeriesRow(result.SeriesRow{TSec: sec, Op: "get", Offered: int64(n) + 1, OK: int64(n), Failed: 1})
 		}
 		failed += bad
-		w.Event(result.Event{TSec: 0, Kind: result.EventPhase, What: "measured phase"})
+		w.WriteEvent(result.Event{TSec: 0, Kind: result.EventPhase, What: "measured phase"})
 		sampled, stages := shardStages(i)
 		if stages != nil {
-			w.Stages(sampled)
+			w.WriteStages(sampled)
 		}
-		shard := &result.Shard{Index: i, Of: shardsOf, StartAt: start, ClockSource: "unknown"}
+		shard := &result.Shard{Index: i, NumShards: shardsOf, StartAt: start, ClockSource: "unknown"}
 		clock(i, shard)
-		w.Summary(&result.Summary{Format: result.Format, ID: dir, Loop: "open",
+		w.WriteSummary(&result.Summary{Format: result.Format, ID: dir, Loop: "open",
 			Workload: result.Workload{Name: "w", SHA256: "x"}, MeasuredFrom: from,
 			DurationSec: shardsSecs, OfferedOpsPerSec: 100, AchievedOpsPerSec: 99,
 			Operations: map[string]result.Operation{"get": {Count: sum + bad, OK: sum, Failed: bad}},
@@ -95,7 +95,7 @@ func shardStages(i int) ([]result.StageSample, *result.Stages) {
 		s.StagesUS[5], s.StagesUS[10] = float64(100*i), float64(900*i+n)
 	}
 	sum := result.SummarizeStages(list)
-	sum.Every, sum.Asked, sum.Answered = 10*(i+1), int64(len(list)+2), int64(len(list))
+	sum.SamplingInterval, sum.SampledOps, sum.OpsWithStages = 10*(i+1), int64(len(list)+2), int64(len(list))
 	return list, &result.Stages{Operations: map[string]result.StageSummary{"get": sum}}
 }
 
@@ -105,7 +105,7 @@ func TestShardsStagesAreThoseOfAllTheirSamples(t *testing.T) {
 	root := t.TempDir()
 	dirs, _, _ := shards(t, root)
 	out := filepath.Join(root, "all")
-	if code, _, stderr := runProgram(context.Background(), append([]string{"merge", "--out", out}, dirs...)...); code != command.Done {
+	if code, _, stderr := runProgram(context.Background(), append([]string{"merge", "--out", out}, dirs...)...); code != command.ExitOK {
 		t.Fatalf("exit %d: %s", code, stderr)
 	}
 	var all []result.StageSample
@@ -114,7 +114,7 @@ func TestShardsStagesAreThoseOfAllTheirSamples(t *testing.T) {
 		all = append(all, list...)
 	}
 	want := result.SummarizeStages(all)
-	want.Every, want.Asked, want.Answered = 80, int64(len(all)+2*(shardsOf-1)), int64(len(all))
+	want.SamplingInterval, want.SampledOps, want.OpsWithStages = 80, int64(len(all)+2*(shardsOf-1)), int64(len(all))
 	r, err := result.Open(out)
 	if err != nil {
 		t.Fatal(err)
@@ -133,7 +133,7 @@ func TestShardsStagesAreThoseOfAllTheirSamples(t *testing.T) {
 		t.Fatal(err)
 	}
 	if code, _, stderr := runProgram(context.Background(), append([]string{"merge", "--out", out},
-		dirs...)...); code != command.Failed || !strings.Contains(stderr, "stages.csv") {
+		dirs...)...); code != command.ExitFailed || !strings.Contains(stderr, "stages.csv") {
 		t.Errorf("a shard whose samples are gone: exit %d, %q", code, stderr)
 	}
 }
@@ -143,7 +143,7 @@ func TestEightShardsMergeToOneHistogramExactly(t *testing.T) {
 	dirs, all, failed := shards(t, root)
 	out := filepath.Join(root, "all")
 	code, _, stderr := runProgram(context.Background(), append([]string{"merge", "--out", out}, dirs...)...)
-	if code != command.Done {
+	if code != command.ExitOK {
 		t.Fatalf("exit %d: %s", code, stderr)
 	}
 	r, err := result.Open(out)
@@ -166,9 +166,9 @@ func TestEightShardsMergeToOneHistogramExactly(t *testing.T) {
 	if rows != all.TotalCount() || offered != rows+failed || len(r.Series) != shardsSecs {
 		t.Errorf("series.csv: %d ok, %d offered in %d rows", rows, offered, len(r.Series))
 	}
-	if s := r.Summary; len(s.Merged) != shardsOf || s.OfferedOpsPerSec != 800 || s.Audit.AcknowledgedWrites != 80 ||
+	if s := r.Summary; len(s.MergedShards) != shardsOf || s.OfferedOpsPerSec != 800 || s.Audit.AcknowledgedWrites != 80 ||
 		len(s.Verdicts) != 2 || len(r.Events) != shardsOf {
-		t.Errorf("%d shards, %v offered, %d verdicts, %d events", len(s.Merged), s.OfferedOpsPerSec, len(s.Verdicts), len(r.Events))
+		t.Errorf("%d shards, %v offered, %d verdicts, %d events", len(s.MergedShards), s.OfferedOpsPerSec, len(s.Verdicts), len(r.Events))
 	}
 }
 
@@ -216,16 +216,16 @@ func TestOnlyShardsOfOneLoadMerge(t *testing.T) {
 			t.Errorf("merge %v: exit %d, %q, want %d and %q", args, got, stderr, code, want)
 		}
 	}
-	f(command.Failed, "1 of 8 shards are missing", dirs[:7]...)
-	f(command.Missed, "1 of 8 shards are missing", append([]string{"--allow-partial"}, dirs[1:]...)...)
-	f(command.Failed, "both shard 0", dirs[0], dirs[0])
-	f(command.Wrong, "is one of the shards", out)
-	f(command.Wrong, "not a run folder", t.TempDir())
+	f(command.ExitFailed, "1 of 8 shards are missing", dirs[:7]...)
+	f(command.ExitTargetMissed, "1 of 8 shards are missing", append([]string{"--allow-partial"}, dirs[1:]...)...)
+	f(command.ExitFailed, "both shard 0", dirs[0], dirs[0])
+	f(command.ExitUsage, "is one of the shards", out)
+	f(command.ExitUsage, "not a run folder", t.TempDir())
 	plain := filepath.Join(root, "plain")
 	if err := plainRun(plain); err != nil {
 		t.Fatal(err)
 	}
-	f(command.Failed, "not a shard", plain)
+	f(command.ExitFailed, "not a shard", plain)
 }
 
 func TestShardsRunAndMerge(t *testing.T) {
@@ -264,7 +264,7 @@ func TestShardsRunAndMerge(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s := r.Summary; s.OfferedOpsPerSec != 2000 || s.Generator.LoadedRecs != 1000 || s.All.Count != 2000 ||
-		!s.MeasuredFrom.Equal(s.Merged[0].StartAt) {
+		!s.MeasuredFrom.Equal(s.MergedShards[0].StartAt) {
 		t.Errorf("offered %v, %d records, %d operations", s.OfferedOpsPerSec, s.Generator.LoadedRecs, s.All.Count)
 	}
 	for _, dir := range append(dirs, out) {
@@ -276,7 +276,7 @@ func TestShardsWantACommonLoad(t *testing.T) {
 	f := func(want string, args ...string) {
 		t.Helper()
 		code, _, stderr := runProgram(context.Background(), append([]string{"run", "ycsb-a", "--target", "null"}, args...)...)
-		if code != command.Wrong || !strings.Contains(stderr, want) {
+		if code != command.ExitUsage || !strings.Contains(stderr, want) {
 			t.Errorf("%v: exit %d, %q, want 2 and %q", args, code, stderr, want)
 		}
 	}
@@ -291,7 +291,7 @@ func TestShardsWantACommonLoad(t *testing.T) {
 // TestShardsWhoseSecondsDifferAreRefused: a shard's start by its own clock, less
 // what that clock is off, is its start in true time.
 func TestShardsWhoseSecondsDifferAreRefused(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
@@ -312,12 +312,12 @@ func TestShardsWhoseSecondsDifferAreRefused(t *testing.T) {
 	}
 	// The folders say that shard i began 137 ms times i late by its own clock.
 	same := func(i int) float64 { return 137 * float64(i) }
-	f("their clocks explain it", command.Done, "lie 0s apart, within 400µs, by the clock of node1", by(same, 0.2, "node1"))
-	f("their clocks are right", command.Failed, "lie 959ms apart (by the clock of node1, within 0s)", by(func(int) float64 { return 0 }, 0.2, "node1"))
-	f("and that is taken", command.Done, "warn  SHARD: the shards' measured phases lie 959ms apart", by(func(int) float64 { return 0 }, 0.2, "node1"), "--allow-skew")
-	f("a bound that tells nothing", command.Failed, "known only within 800ms", by(same, 400, "node1"))
-	f("nobody knows", command.Done, "the shards' clocks were not compared", func(int, *result.Shard) {})
-	f("one was not compared", command.Done, "the clocks of shards [3] were not compared", func(i int, s *result.Shard) {
+	f("their clocks explain it", command.ExitOK, "lie 0s apart, within 400µs, by the clock of node1", by(same, 0.2, "node1"))
+	f("their clocks are right", command.ExitFailed, "lie 959ms apart (by the clock of node1, within 0s)", by(func(int) float64 { return 0 }, 0.2, "node1"))
+	f("and that is taken", command.ExitOK, "warn  SHARD: the shards' measured phases lie 959ms apart", by(func(int) float64 { return 0 }, 0.2, "node1"), "--allow-skew")
+	f("a bound that tells nothing", command.ExitFailed, "known only within 800ms", by(same, 400, "node1"))
+	f("nobody knows", command.ExitOK, "the shards' clocks were not compared", func(int, *result.Shard) {})
+	f("one was not compared", command.ExitOK, "the clocks of shards [3] were not compared", func(i int, s *result.Shard) {
 		if by(same, 0.2, "node1")(i, s); i == 3 {
 			s.ClockReference = "node2"
 		}
@@ -330,6 +330,6 @@ func plainRun(dir string) error {
 	if err != nil {
 		return err
 	}
-	w.Summary(&result.Summary{Format: result.Format, DurationSec: 2})
+	w.WriteSummary(&result.Summary{Format: result.Format, DurationSec: 2})
 	return w.Close()
 }

@@ -53,21 +53,21 @@ func (n *nodeTable) rows(now time.Time) []live.Node {
 		view, states := n.lister.NodeStates()
 		answers := map[string]int64{}
 		for _, s := range states {
-			answers[s.Name] = s.Answers
+			answers[s.Name] = s.OpsServed
 			row, sampled := all[s.Name]
 			if !sampled {
 				row = live.Node{
 					Name:           s.Name,
 					Up:             true,
 					View:           view,
-					Masters:        int64(s.Masters),
+					Masters:        int64(s.MasterPartitions),
 					PartitionsLeft: -1,
 					CPUPct:         -1,
 					OpsPerSec:      -1,
 				}
 			}
 			if old, ok := n.lastResponseCounts[s.Name]; ok && now.After(n.lastRowsAt) {
-				row.OpsPerSec = float64(s.Answers-old) / now.Sub(n.lastRowsAt).Seconds()
+				row.OpsPerSec = float64(s.OpsServed-old) / now.Sub(n.lastRowsAt).Seconds()
 			}
 			all[s.Name] = row
 		}

@@ -20,7 +20,7 @@ type lister struct {
 
 func (l *lister) NodeStates() (string, []target.NodeState) {
 	l.looks++
-	return "3.node2.1", []target.NodeState{{Name: "node10", Masters: 7}, {Name: "node2", Answers: 500 * l.looks, Masters: 9}}
+	return "3.node2.1", []target.NodeState{{Name: "node10", MasterPartitions: 7}, {Name: "node2", OpsServed: 500 * l.looks, MasterPartitions: 9}}
 }
 
 func TestTheNodeTableJoinsSamplesAndAnswers(t *testing.T) {

@@ -50,7 +50,7 @@ type rawFlags struct {
 	login                                                login.Flags
 	overrides, faults, slo                               []string
 	flags                                                *pflag.FlagSet
-	linkSpeed                                            units.Bits
+	linkSpeed                                            units.BitRate
 	sites                                                int
 	keySpace                                             string
 	hosts                                                string
@@ -59,38 +59,38 @@ type rawFlags struct {
 	replay                                               string
 	speed                                                float64
 	siteLatency                                          string
-	takesLoad                                            bool // the command is run or compare, which offer a single load
+	offersSingleLoad                                     bool // the command is run or compare, which offer a single load
 }
 
 // addRunFlags adds the flags that only `run` has, such as the load's schedule and the faults.
 func addRunFlags(f *pflag.FlagSet, o *options, r *rawFlags) {
-	r.takesLoad = true
+	r.offersSingleLoad = true
 	f.StringVar(&r.rate, "rate", "", "`LOAD` of an open loop, such as 20k/s or 'ramp 1k/s 20k/s 60s'\nAlso 'steps 1k/s,5k/s 10s', 'sine 10k/s 5k/s 30s'; auto is a quarter of the throughput of a 3 s closed loop (default auto, unless the workload or --connections sets the load)")
 	f.StringVar(&r.trace, "trace", "", "start the workload's operations at the times in `FILE`, in seconds, one per line")
 	addReplayFlags(f, r, "replay the trace `N` times as fast, and shorten its TTLs accordingly")
-	command.Count(f, &o.Closed, "closed", "run a closed loop of `N` clients instead of --rate; each waits for its response, but they share pipelined connections unless --pipeline 1 is given")
+	command.CountVar(f, &o.Closed, "closed", "run a closed loop of `N` clients instead of --rate; each waits for its response, but they share pipelined connections unless --pipeline 1 is given")
 	f.BoolVar(&o.verbose, "verbose", false, verboseUsage)
 	command.Var(f, &o.Think, "think", "0s",
-		"think time of a closed-loop client between a response and its next operation", durationAtLeast(0))
+		"think time of a closed-loop client between a response and its next operation", durationParser(0))
 	command.Var(f, &o.Duration, "duration", "",
-		"length of the measured phase (default 30s, or the length of the trace or the workload)", durationAtLeast(time.Second))
+		"length of the measured phase (default 30s, or the length of the trace or the workload)", durationParser(time.Second))
 	command.Var(f, &o.Warmup, "warmup", "5s",
-		"duration of the warm-up, which is not measured; 0s by default with --replay, and if the workload has a duration or requests", durationAtLeast(0))
+		"duration of the warm-up, which is not measured; 0s by default with --replay, and if the workload has a duration or requests", durationParser(0))
 	f.StringArrayVar(&r.faults, "fault", nil, "inject a fault such as `'kill node3 @10s'` (or @40%); repeatable\nLocal nodes support kill, term, stop, cont, start, fail-device, corrupt-device, fill and empty of node1…, all or random; 'cut link' and 'heal link' with --clusters 2; 'cut site2' and 'heal site2' with --sites; with --hosts, kill, term, stop, cont, start, cut or heal of node1… or zone1…; with --kubernetes the same without cut and heal, and kill deletes the pod; 'exec COMMAND @20s' runs a shell command, with any target (default those of the workload)")
 	command.Var(f, &o.Clusters, "clusters", "1",
 		"`2` starts two clusters of --local-nodes each, linked by XDR; the run writes to both and compares them at the end", parseClusters)
-	command.Count(f, &r.sites, "sites", "distribute local nodes and clients round-robin across `N` simulated sites")
+	command.CountVar(f, &r.sites, "sites", "distribute local nodes and clients round-robin across `N` simulated sites")
 	f.StringVar(&r.siteLatency, "site-latency", "5ms", "one-way latency `TIME` between sites; 5ms,1-3=20ms sets another latency between sites 1 and 3")
 	command.Var(f, &o.Settle, "settle", "60s",
-		"after a fault, how long to wait beyond the measured phase for full redundancy", durationAtLeast(0))
+		"after a fault, how long to wait beyond the measured phase for full redundancy", durationParser(0))
 	f.StringVar(&r.shard, "shard", "", "`I/N`: generate part I (0 to N-1) of the load, on separate records; merge combines the runs")
 	f.StringVar(&r.startAt, "start-at", "", "`TIME` at which all shards start measuring: 2026-11-22T22:00:00Z or seconds since 1970")
 	f.StringArrayVar(&r.slo, "slo", nil, "a limit such as `p99=2ms`; the exit code is 3 if the run misses it\nAlso get.p99_9=10ms, errors=0.1% or throughput=50k/s; repeatable (default errors=1% without faults)")
 }
 
-// durationAtLeast returns a parser that accepts durations between the given minimum and drive.MaxPhase.
-func durationAtLeast(least time.Duration) func(string) (time.Duration, error) {
-	return command.Between(units.ParseDuration, least, drive.MaxPhase)
+// durationParser returns a parser that accepts durations between the given minimum and drive.MaxPhaseDuration.
+func durationParser(least time.Duration) func(string) (time.Duration, error) {
+	return command.RangeParser(units.ParseDuration, least, drive.MaxPhaseDuration)
 }
 
 // addCommonFlags adds the flags of all commands that generate load.
@@ -98,14 +98,14 @@ func addCommonFlags(f *pflag.FlagSet, o *options, r *rawFlags) {
 	f.StringVar(&r.target, "target", "", "`TARGET` to load, such as redis://HOST:PORT or quic://HOST:PORT,… (Headroom)\nAlso redis+unix:///PATH, memcached://…, aerospike://HOST:PORT/NAMESPACE, device:PATH (a file to create, or a block device); null: measures the generator alone")
 	f.BoolVar(&o.NoLoad, "no-load", false, "reuse the data set of an earlier load or run on --target, after checking that it matches the workload")
 	addOverrideFlags(f, o)
-	command.Count(f, &o.Nodes, "local-nodes", "start `N` node processes on this machine, instead of a target")
-	command.Choice(f, &o.Store, "store", testbed.Stores[0], "the database that --local-nodes or --hosts run", testbed.Stores...)
+	command.CountVar(f, &o.Nodes, "local-nodes", "start `N` node processes on this machine, instead of a target")
+	command.ChoiceVar(f, &o.Store, "store", testbed.Stores[0], "the database that --local-nodes or --hosts run", testbed.Stores...)
 	f.StringVar(&r.hosts, "hosts", "", "`FILE` that lists machines to reach over SSH: run the generators there and, without --target, the nodes")
 	r.kubernetes.Add(f)
 	f.BoolVar(&r.keepCluster, "keep", false, "leave the nodes of --hosts or --kubernetes running, and print the command that removes them")
-	command.Choice(f, &o.Arrivals, "arrivals", drive.ArrivePoisson,
+	command.ChoiceVar(f, &o.Arrivals, "arrivals", drive.ArrivePoisson,
 		"arrival process of an open loop", drive.ArrivePoisson, drive.ArriveConstant)
-	command.Var(f, &o.Deadline, "deadline", "2s", "timeout of each operation", durationAtLeast(time.Millisecond))
+	command.Var(f, &o.Deadline, "deadline", "2s", "timeout of each operation", durationParser(time.Millisecond))
 	f.Uint64Var(&o.Seed, "seed", 1, "random seed `NUMBER` for arrival times, keys and values")
 	f.StringVarP(&o.Dir, "out", "o", "", "`DIR` to create as the run folder (default runs/WORKLOAD-TIME)")
 	o.folder.addFlags(f)
@@ -113,26 +113,26 @@ func addCommonFlags(f *pflag.FlagSet, o *options, r *rawFlags) {
 	f.StringVar(&r.device, "device", "dram", "`STORAGE` of local nodes: dram, file[:DIR], or emulated:PROFILE[@DILATION] (nvme, sata-ssd, hdd, cloud-network, FILE.yaml)")
 	f.StringArrayVar(&r.overrides, "set", nil, "override `KEY=VALUE` of the workload or of the nodes; repeatable\nKeys are records, value-size, mix.get, replication-factor, …; with --store, also shards and any setting of the server")
 	f.BoolVar(&o.Audit, "audit", true, "count lost writes, stale reads, corrupt values and false not-founds")
-	command.Var(f, &o.ReadBack, "read-back", "30s", "time limit for reading back all written keys at the end", durationAtLeast(0))
+	command.Var(f, &o.ReadBack, "read-back", "30s", "time limit for reading back all written keys at the end", durationParser(0))
 	command.Var(f, &o.Waterfall, "waterfall", "auto",
 		"record the latency breakdown of one operation in `N`; off disables it; auto samples about 100 per second of each kind", parseWaterfall)
 	addConnectionFlags(f, o, r)
 	command.Var(f, &r.linkSpeed, "link-speed", "",
-		"network speed of the target's machines, such as `10Gb/s`, if they do not report it (virtual machines); needed to detect a network bottleneck", units.ParseBits)
-	command.Count(f, &o.TargetCores, "target-cores", "`N` cores of each machine of --target, for servers that do not report them (Aerospike, memcached), so that their CPU can be named as the bottleneck")
+		"network speed of the target's machines, such as `10Gb/s`, if they do not report it (virtual machines); needed to detect a network bottleneck", units.ParseBitRate)
+	command.CountVar(f, &o.TargetCores, "target-cores", "`N` cores of each machine of --target, for servers that do not report them (Aerospike, memcached), so that their CPU can be named as the bottleneck")
 	f.StringVar(&o.metricsAddr, "metrics", "", "serve the live rate, errors and latency histograms to Prometheus at http://`HOST:PORT`/metrics")
-	command.Count(f, &o.Lanes, "lanes", "`N` workers that issue the load (default one per core)")
-	command.Count(f, &o.Clients, "clients", "`N` separate Headroom clients, as of N application processes: more clients batch less and cost the nodes more CPU (default one per core)")
+	command.CountVar(f, &o.Lanes, "lanes", "`N` workers that issue the load (default one per core)")
+	command.CountVar(f, &o.Clients, "clients", "`N` separate Headroom clients, as of N application processes: more clients batch less and cost the nodes more CPU (default one per core)")
 	addClientFlags(f, o)
-	command.Count(f, &o.InFlight, "in-flight", "at most `N` operations in flight (default 1.5 x deadline x rate)")
-	command.Choice(f, &r.precise, "precise", "auto", "on: each worker busy-waits on its own core for exact start times; off: workers use a timer; auto: on with at least 8 cores and no local nodes", "auto", "on", "off")
+	command.CountVar(f, &o.InFlight, "in-flight", "at most `N` operations in flight (default 1.5 x deadline x rate)")
+	command.ChoiceVar(f, &r.precise, "precise", "auto", "on: each worker busy-waits on its own core for exact start times; off: workers use a timer; auto: on with at least 8 cores and no local nodes", "auto", "on", "off")
 }
 
 // loadCommand is a command that puts a workload on a target.
 type loadCommand struct {
 	addFlags      func(*pflag.FlagSet, *options, *rawFlags)
 	finishOptions func(*options) error // called after all other flags are read; may be nil
-	run           func(context.Context, *options, *command.Call) error
+	run           func(context.Context, *options, *command.Invocation) error
 	// usesWorkloadFaults injects the workload's own faults when --fault names none.
 	usesWorkloadFaults bool
 }
@@ -145,7 +145,7 @@ var runLoadCommand = loadCommand{addFlags: addRunFlags, usesWorkloadFaults: true
 }}
 
 // runOnce executes the run command.
-func runOnce(ctx context.Context, o *options, c *command.Call) error {
+func runOnce(ctx context.Context, o *options, c *command.Invocation) error {
 	if o.isSurvey {
 		return runSurvey(ctx, o, c)
 	}
@@ -158,14 +158,14 @@ func runOnce(ctx context.Context, o *options, c *command.Call) error {
 	if err := errors.Join(err, printRun(c.Out, r, outputOptions{json: o.json, verbose: o.verbose})); err != nil {
 		return err
 	}
-	return experiment.Failure(r.Summary.Verdicts)
+	return experiment.FailedVerdictError(r.Summary.Verdicts)
 }
 
 // register adds the command's flags to f, and returns the function that runs the command.
-func (l loadCommand) register(f *pflag.FlagSet) command.Run {
+func (l loadCommand) register(f *pflag.FlagSet) command.RunFunc {
 	o, r := l.defineFlags(f)
-	return func(ctx context.Context, c *command.Call) error {
-		o.Command = address.MaskAll(c.Line)
+	return func(ctx context.Context, c *command.Invocation) error {
+		o.Command = address.MaskArgs(c.Line)
 		workload, err := o.chooseWorkload(c.Args, r)
 		if err != nil {
 			return command.Usage(err)
@@ -206,7 +206,7 @@ func (o *options) chooseWorkload(args []string, r *rawFlags) (string, error) {
 	case len(targets) == 1:
 		r.target = targets[0]
 	}
-	if r.takesLoad && workload == "" && r.replay == "" && strings.Contains(r.target, "://") {
+	if r.offersSingleLoad && workload == "" && r.replay == "" && strings.Contains(r.target, "://") {
 		workload, o.isSurvey = r.useDefaultWorkload(surveyConnections(r.target)), !slices.ContainsFunc(loadFlags, r.flags.Changed)
 	}
 	return workload, r.checkWorkloadOrReplay(workload)
@@ -260,7 +260,7 @@ func (l loadCommand) completeOptions(o *options, r *rawFlags, workload string) (
 	}
 	for _, step := range []func() error{
 		func() error { return o.parseTarget(r) },
-		func() error { return o.Set(r.overrides) },
+		func() error { return o.ApplySettings(r.overrides) },
 		func() error { return o.applyTestDefaults(r) },
 		func() error { return o.parseLoad(r) },
 		func() error { return o.parseSites(r) },
@@ -304,7 +304,7 @@ func (o *options) parseTarget(r *rawFlags) error {
 	case o.TargetCores < 0 || o.TargetCores > 0 && o.Nodes > 0:
 		return fmt.Errorf("--target-cores %d: want the number of cores of each machine of a --target", o.TargetCores)
 	case o.Nodes != 0:
-		if err := r.login.Refuse(); err != nil {
+		if err := r.login.RejectIfSet(); err != nil {
 			return err
 		}
 		return o.UseLocalNodes(o.Nodes, r.device)
@@ -331,8 +331,8 @@ func (o *options) parseLoad(r *rawFlags) (err error) {
 		return fmt.Errorf("--rate, --trace and --closed are mutually exclusive: give one of them")
 	}
 	switch {
-	case o.Closed < 0 || o.Closed > drive.MaxClosed || o.Closed == 0 && r.flags.Changed("closed"):
-		return fmt.Errorf("--closed %d: want 1 to %d", o.Closed, drive.MaxClosed)
+	case o.Closed < 0 || o.Closed > drive.MaxClosedLoopClients || o.Closed == 0 && r.flags.Changed("closed"):
+		return fmt.Errorf("--closed %d: want 1 to %d", o.Closed, drive.MaxClosedLoopClients)
 	case o.Closed > 0:
 	case o.Replay != nil:
 		if err := o.setReplayTiming(r); err != nil {
@@ -343,7 +343,7 @@ func (o *options) parseLoad(r *rawFlags) (err error) {
 			return err
 		}
 	case r.rate == "" && o.defaultRate > 0 && r.flags.Lookup("rate") != nil:
-		o.Profile = pace.Steady(o.defaultRate)
+		o.Profile = pace.ConstantProfile(o.defaultRate)
 	case r.rate == "" || r.rate == rateAuto:
 	default:
 		if o.Profile, err = pace.ParseProfile(r.rate); err != nil {
@@ -367,7 +367,7 @@ func (o *options) parseLoad(r *rawFlags) (err error) {
 	if o.Think > 0 && o.Closed == 0 {
 		return fmt.Errorf("--think needs --connections without --rate")
 	}
-	if p := o.Profile; p != nil && p.Flat() && len(o.Workload.Stages) > 0 {
+	if p := o.Profile; p != nil && p.IsConstant() && len(o.Workload.Stages) > 0 {
 		o.Profile = drive.StagesProfile(o.Workload, p.Peak(), o.Duration)
 	}
 	o.configureBusyWait(r.precise)
@@ -376,7 +376,7 @@ func (o *options) parseLoad(r *rawFlags) (err error) {
 
 func readStartTimes(path string) ([]time.Duration, error) {
 	if path == text.Stdin {
-		return pace.ReadTrace(text.Name(path), os.Stdin)
+		return pace.ReadTrace(text.DisplayName(path), os.Stdin)
 	}
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -408,13 +408,13 @@ func (o *options) chooseDuration() error {
 	case o.Duration != 0:
 	case len(o.Trace) > 0:
 		o.Duration = max(time.Second, o.Trace[len(o.Trace)-1]+time.Second-o.Warmup)
-	case o.Workload.Span() > 0:
-		o.Duration = o.Workload.Span()
+	case o.Workload.StagesDuration() > 0:
+		o.Duration = o.Workload.StagesDuration()
 	default:
 		o.Duration = experiment.DefaultDuration
 	}
-	if o.Duration < time.Second || o.Duration > drive.MaxPhase {
-		return fmt.Errorf("the load would last %v: give a --duration of %v to %v", o.Duration, time.Second, drive.MaxPhase)
+	if o.Duration < time.Second || o.Duration > drive.MaxPhaseDuration {
+		return fmt.Errorf("the load would last %v: give a --duration of %v to %v", o.Duration, time.Second, drive.MaxPhaseDuration)
 	}
 	if o.Audit && o.Replay == nil {
 		return drive.CheckAuditedLength(o.Warmup + o.Duration)

@@ -25,12 +25,12 @@ func (f *outFolder) write(dir string, stderr io.Writer, produce func() error) er
 	if dir == "" {
 		return produce()
 	}
-	earlier, err := result.SetAside(dir, f.replace)
+	earlier, err := result.MoveEarlierResult(dir, f.replace)
 	if err != nil {
 		return err
 	}
 	err = produce()
-	note, settleErr := earlier.Settle()
+	note, settleErr := earlier.RestoreOrCommit()
 	if note != "" {
 		fmt.Fprintln(stderr, note)
 	}

@@ -50,7 +50,7 @@ func TestTheSameOutTwiceLosesNothing(t *testing.T) {
 func TestARunWithoutOperationsFails(t *testing.T) {
 	code, stdout, stderr := runProgram(context.Background(), "run", "ycsb-b", "--target", "null", "--closed", "1", "--think", "1h", "--duration", "1s",
 		"--warmup", "1s", "--set", "records=100", "--out", filepath.Join(t.TempDir(), "run"))
-	if code == command.Done || !strings.Contains(stdout+stderr, "EMPTY") {
+	if code == command.ExitOK || !strings.Contains(stdout+stderr, "EMPTY") {
 		t.Errorf("exit %d\n%s%s", code, stdout, stderr)
 	}
 }
@@ -73,7 +73,7 @@ func TestARejectedRunLeavesTheEarlierResultInPlace(t *testing.T) {
 		for _, replace := range []string{"--replace=false", "--replace"} {
 			code, _, stderr := runProgram(t.Context(), append(args, replace, "--out", dir)...)
 			got, _ := os.ReadFile(filepath.Join(dir, "run.json"))
-			if folders, _ := os.ReadDir(root); code == command.Done || !bytes.Equal(got, want) || len(folders) != 1 {
+			if folders, _ := os.ReadDir(root); code == command.ExitOK || !bytes.Equal(got, want) || len(folders) != 1 {
 				t.Errorf("%s %s: exit %d, %d folders, same run.json: %t\n%s", args, replace, code, len(folders), bytes.Equal(got, want), stderr)
 			}
 		}
@@ -97,7 +97,7 @@ func TestARunThatEndsInItsWarmUpLeavesTheEarlierResultInPlace(t *testing.T) {
 	for _, replace := range []string{"--replace=false", "--replace"} {
 		code, _, stderr := runUntil(t, "to go", runArgs(dir, "null", "--warmup", "1h", replace)...)
 		got, _ := os.ReadFile(filepath.Join(dir, "run.json"))
-		if folders, _ := os.ReadDir(root); code == command.Done || !bytes.Equal(got, want) || len(folders) != 1 {
+		if folders, _ := os.ReadDir(root); code == command.ExitOK || !bytes.Equal(got, want) || len(folders) != 1 {
 			t.Errorf("%s: exit %d, %d folders, same run.json: %t\n%s", replace, code, len(folders), bytes.Equal(got, want), stderr)
 		}
 	}

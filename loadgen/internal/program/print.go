@@ -49,7 +49,7 @@ func printRun(w io.Writer, r *experiment.Result, o outputOptions) error {
 	s.printLinks()
 	shown := r.Summary.Verdicts
 	if !o.verbose {
-		shown = slices.DeleteFunc(slices.Clone(shown), result.Verdict.Routine)
+		shown = slices.DeleteFunc(slices.Clone(shown), result.Verdict.IsRoutine)
 	}
 	fmt.Fprintln(w)
 	printVerdicts(w, shown)
@@ -62,7 +62,7 @@ func printRun(w io.Writer, r *experiment.Result, o outputOptions) error {
 
 // printVerdicts prints one line for each verdict, the most severe first.
 func printVerdicts(w io.Writer, list []result.Verdict) {
-	for _, v := range result.BySeverity(list) {
+	for _, v := range result.SortedBySeverity(list) {
 		fmt.Fprintf(w, "%-4s  %s: %s\n", v.Level, result.RuleName(v.Rule), v.Text)
 	}
 }
@@ -91,7 +91,7 @@ func (s *runPrinter) printOperations() {
 		}
 		if s.verbose {
 			add(&o.Service, "p99")
-			add(&o.Lateness, "p99")
+			add(&o.SchedulingLag, "p99")
 		}
 		t.AppendRow(row)
 	}
@@ -113,9 +113,9 @@ func (s *runPrinter) printFaults() {
 	fmt.Fprintln(s.stdout, runtables.Faults(&s.Summary))
 	fmt.Fprintln(s.stdout, ` (failover time: the fault's outage, or else its slowest operation; "after": since the fault)`)
 	for _, f := range s.Summary.Faults {
-		if by := s.Summary.RestoredBy(&f); by != nil {
+		if by := s.Summary.RestoringFault(&f); by != nil {
 			fmt.Fprintf(s.stdout, " (after %s %s, redundancy was restored only after %s %s: both times end at %.2f s)\n",
-				f.What, f.Node, by.What, by.Node, f.AtSec+*f.RedundancyRestoredSec)
+				f.Action, f.Node, by.Action, by.Node, f.AtSec+*f.RedundancyRestoredSec)
 		}
 	}
 	for _, c := range s.Summary.Conflicts {
@@ -131,7 +131,7 @@ func (s *runPrinter) printLinks() {
 	if s.Links == nil {
 		return
 	}
-	s.printPercentiles(runtables.Lag(s.Links))
+	s.printPercentiles(runtables.ReplicationLag(s.Links))
 	fmt.Fprintln(s.stdout, " (lag from the start of the measured phase, without the markers that a cut delayed)")
 	if t := runtables.LinkFaults(s.Links); t != nil {
 		fmt.Fprintln(s.stdout, t)
@@ -150,7 +150,7 @@ var (
 // percentileMarkFor returns the mark for the named percentile of p.
 func percentileMarkFor(p *result.Percentiles, name string) percentileMark {
 	switch {
-	case slices.Contains(p.Unsupported, name):
+	case slices.Contains(p.TooFewSamples, name):
 		return markFewSamples
 	case p.At(name) == nil:
 		return markInfinite
@@ -166,7 +166,7 @@ func formatPercentileCell(p *result.Percentiles, name string) string {
 	if mark == markFewSamples || mark == markInfinite {
 		return mark.symbol
 	}
-	return mark.symbol + units.Micros(*p.At(name))
+	return mark.symbol + units.FormatMicros(*p.At(name))
 }
 
 // printSites prints the latency between each pair of sites, and the effect of each cut on the clients.
@@ -176,11 +176,11 @@ func (s *runPrinter) printSites() {
 	}
 	latency := runtables.SiteLatency(s.Sites)
 	for op := range s.Summary.Operations {
-		latency = latency.Without(op + " p99") // the table would be too wide
+		latency = latency.WithoutColumns(op + " p99") // the table would be too wide
 	}
 	s.printPercentiles(latency)
 	fmt.Fprintf(s.stdout, " (response times of the first %.1f s, before any fault)\n", s.Sites.UntilSec)
-	if t := runtables.SiteCuts(s.Sites); t != nil {
+	if t := runtables.SiteIsolation(s.Sites); t != nil {
 		fmt.Fprintln(s.stdout, t)
 	}
 }
@@ -189,7 +189,7 @@ func (s *runPrinter) printSites() {
 func (s *runPrinter) printPercentiles(t *tabular.Table) {
 	for _, row := range t.Rows {
 		for i := range row {
-			if row[i].Text == display.Missing {
+			if row[i].Text == display.NotRecorded {
 				row[i].Text = markFewSamples.symbol
 			}
 		}

@@ -14,7 +14,7 @@ import (
 func (s *runPrinter) printKeyResults() {
 	m := &s.Summary
 	fmt.Fprintln(s.stdout)
-	if v := m.Invalid(); v != nil {
+	if v := m.InvalidatingVerdict(); v != nil {
 		fmt.Fprintf(s.stdout, "INVALID RUN (%s): do not use these results\n", result.RuleName(v.Rule))
 	}
 	line := func(label, format string, args ...any) {
@@ -22,7 +22,7 @@ func (s *runPrinter) printKeyResults() {
 	}
 	achieved := units.Rate(math.Round(m.AchievedOpsPerSec))
 	if top := m.Generator.CalibratedOpsPerSec; top > 0 {
-		line("Maximum", "%v in a short closed loop; the run offered a quarter of that", units.TwoDigits(top))
+		line("Maximum", "%v in a short closed loop; the run offered a quarter of that", units.RoundDownRate(top))
 	}
 	sum := 0.0
 	for _, op := range m.Operations {
@@ -51,7 +51,7 @@ func (s *runPrinter) printKeyResults() {
 	line("Lost writes", "%s", describeLostWrites(m.Audit))
 	if m.Outages != nil {
 		if list := slices.DeleteFunc(slices.Clone(m.Outages.List), result.Outage.IsGeneratorPause); len(list) > 0 {
-			line("Outages", "%d, the longest %s", len(list), outage.Duration(outage.Longest(list)))
+			line("Outages", "%d, the longest %s", len(list), outage.FormatDuration(outage.Longest(list)))
 		}
 	}
 	fmt.Fprintln(s.stdout)

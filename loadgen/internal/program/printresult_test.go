@@ -61,8 +61,8 @@ func TestLatenciesAndRecoveryTimesNameTheirPeriod(t *testing.T) {
 	f := func(startRestoredSec float64, want string, present bool) {
 		t.Helper()
 		r := &experiment.Result{Summary: result.Summary{DurationSec: 30, Faults: []result.Fault{
-			{What: "kill", Node: "node3", AtSec: 5, RedundancyRestoredSec: new(14.7)},
-			{What: "start", Node: "node3", AtSec: 12.8, RedundancyRestoredSec: &startRestoredSec}}}}
+			{Action: "kill", Node: "node3", AtSec: 5, RedundancyRestoredSec: new(14.7)},
+			{Action: "start", Node: "node3", AtSec: 12.8, RedundancyRestoredSec: &startRestoredSec}}}}
 		var b strings.Builder
 		if err := printRun(&b, r, outputOptions{}); err != nil || strings.Contains(b.String(), want) != present {
 			t.Errorf("want %q in the output: %t; error %v:\n%s", want, present, err, &b)
@@ -75,10 +75,10 @@ func TestLatenciesAndRecoveryTimesNameTheirPeriod(t *testing.T) {
 
 func TestTheLatenciesBetweenSitesFitOneTable(t *testing.T) {
 	r := &experiment.Result{Sites: &result.Sites{
-		Sites: []result.SiteList{{Site: 1}},
+		Sites: []result.SiteNodes{{Site: 1}},
 		Pairs: []result.SitePair{{A: 1, B: 1, LatencyMS: 5}},
 		Latency: []result.SiteLatency{
-			{Client: 1, Node: 1, Op: "get", Response: result.Percentiles{P50: new(10_400.0)}}, {Client: 1, Node: 1, Op: "update"},
+			{ClientSite: 1, NodeSite: 1, Op: "get", Response: result.Percentiles{P50: new(10_400.0)}}, {ClientSite: 1, NodeSite: 1, Op: "update"},
 		},
 	}}
 	r.Summary.Operations = map[string]result.Operation{"get": {}, "update": {}}

@@ -28,7 +28,7 @@ func (s *runPrinter) printOutages() {
 		rows = maxOutageRows
 	}
 	fmt.Fprintln(s.stdout)
-	fmt.Fprintln(s.stdout, runtables.Outages(found.List[:min(len(found.List), rows)]).Without("slowest operation"))
+	fmt.Fprintln(s.stdout, runtables.Outages(found.List[:min(len(found.List), rows)]).WithoutColumns("slowest operation"))
 	if more := len(found.List) - rows; more > 0 {
 		fmt.Fprintf(s.stdout, "%d more outages are in run.json\n", more)
 	}
@@ -43,11 +43,12 @@ func (s *runPrinter) printServers() {
 	t.AppendHeader(table.Row{"server", "version", "process CPU utilization", "network utilization"})
 	for _, server := range s.Summary.Servers {
 		use := func(resource string) string {
-			i := slices.IndexFunc(s.Summary.Use, func(u result.Use) bool { return u.Node == server.Name && u.Resource == resource })
+			i := slices.IndexFunc(s.Summary.ResourceUse,
+				func(u result.ResourceUse) bool { return u.Node == server.Name && u.Resource == resource })
 			if i < 0 || resource == "network" && server.LinkSpeedUnknown() {
 				return "not measured"
 			}
-			return fmt.Sprintf("%.0f %%", 100*s.Summary.Use[i].Utilisation)
+			return fmt.Sprintf("%.0f %%", 100*s.Summary.ResourceUse[i].Utilisation)
 		}
 		version := server.Product + " " + display.Printable(cmp.Or(server.Version, "(version unknown)"))
 		t.AppendRow(table.Row{server.Addr, version, use("node-cpu"), use("network")})

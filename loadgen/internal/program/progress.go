@@ -24,7 +24,7 @@ type progressPrinter struct {
 	w              io.Writer
 	isTerminal     bool
 	lineOpen       bool      // the last line has no newline yet and may be rewritten
-	lastBulkLineAt time.Time // when Bulk last printed a line
+	lastBulkLineAt time.Time // when BulkProgressFunc last printed a line
 	screen         *live.Screen
 	nodes          nodeTable
 	printedErrors  []string // the errors printed so far; used only by the method Second
@@ -81,7 +81,7 @@ func (p *progressPrinter) Logf(format string, args ...any) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.screen != nil {
-		p.screen.Say(fmt.Sprintf(format, args...))
+		p.screen.Println(fmt.Sprintf(format, args...))
 		return
 	}
 	p.endLineLocked()
@@ -110,9 +110,9 @@ func (p *progressPrinter) endLineLocked() {
 	}
 }
 
-// Bulk shows the progress of loading or reading back. Without a terminal, it prints at most one
+// BulkProgressFunc shows the progress of loading or reading back. Without a terminal, it prints at most one
 // line per second, and the final count.
-func (p *progressPrinter) Bulk(verb string) func(drive.BulkProgress) {
+func (p *progressPrinter) BulkProgressFunc(verb string) func(drive.BulkProgress) {
 	return func(b drive.BulkProgress) {
 		if p.sendToPanel(live.Step{What: verb, Done: b.Done, Total: b.Total, Left: b.Left}) {
 			return
@@ -130,14 +130,15 @@ func (p *progressPrinter) Bulk(verb string) func(drive.BulkProgress) {
 	}
 }
 
-// Second shows the results of one second of the run.
-func (p *progressPrinter) Second(r drive.Progress) {
+// OnSecond shows the results of one second of the run.
+func (p *progressPrinter) OnSecond(r drive.Progress) {
 	p.printNewErrors(r.Errors)
 	findings := ""
 	if a := r.Audit; a.StaleReads+a.Corrupt+a.FalseNotFound > 0 {
 		findings = fmt.Sprintf("%d stale, %d corrupt, %d falsely not found", a.StaleReads, a.Corrupt, a.FalseNotFound)
 	}
-	if p.sendToPanel(live.Second{Warmup: r.Second < 0, Elapsed: r.Elapsed, Left: r.Left, OK: r.OK, Failed: r.Failed, InDoubt: r.InDoubt,
+	if p.sendToPanel(live.SecondStats{Warmup: r.Second < 0, Elapsed: r.Elapsed, Left: r.Left, OK: r.OK,
+		Failed: r.Failed, InDoubt: r.InDoubt,
 		P50US: r.P50US, P99US: r.P99US, InFlight: r.InFlight, Findings: findings}) {
 		p.sendToPanel(p.nodes.rows(time.Now()))
 		return
@@ -156,8 +157,8 @@ func (p *progressPrinter) Second(r drive.Progress) {
 	if findings != "" {
 		extra += ", AUDIT: " + findings
 	}
-	p.Statusf("%4ds %9v  p50 %s  p99 %s%s  in flight %d, %s left", r.Second+1, units.Rate(r.OK), units.Micros(r.P50US),
-		units.Micros(r.P99US), extra, r.InFlight, roundToSecond(r.Left))
+	p.Statusf("%4ds %9v  p50 %s  p99 %s%s  in flight %d, %s left", r.Second+1, units.Rate(r.OK), units.FormatMicros(r.P50US),
+		units.FormatMicros(r.P99US), extra, r.InFlight, roundToSecond(r.Left))
 }
 
 // maxErrorsPrinted is the maximum number of distinct error messages that are printed while a command runs.
@@ -173,21 +174,21 @@ func (p *progressPrinter) printNewErrors(counts map[string]int64) {
 	}
 }
 
-// Event shows an event on the panel, unless it marks a phase.
-func (p *progressPrinter) Event(e testbed.Event) {
+// OnEvent shows an event on the panel, unless it marks a phase.
+func (p *progressPrinter) OnEvent(e testbed.Event) {
 	switch e.Kind {
 	case result.EventPhase:
 	case result.EventMigration:
-		p.sendToPanel(live.Event(e.Node + " migration " + e.What))
+		p.sendToPanel(live.Event(e.Node + " migration " + e.Text))
 	default:
-		p.sendToPanel(live.Event(strings.TrimSpace(e.Node + " " + e.What)))
+		p.sendToPanel(live.Event(strings.TrimSpace(e.Node + " " + e.Text)))
 	}
 }
 
 func roundToSecond(d time.Duration) time.Duration { return d.Round(time.Second) }
 
-// Sample updates the panel's row of a node.
-func (p *progressPrinter) Sample(s testbed.Sample) { p.nodes.recordSample(s) }
+// OnSample updates the panel's row of a node.
+func (p *progressPrinter) OnSample(s testbed.Sample) { p.nodes.recordSample(s) }
 
-// Connected adds the client's view of the nodes to the panel.
-func (p *progressPrinter) Connected(t target.Target) { p.nodes.setTarget(t) }
+// OnConnected adds the client's view of the nodes to the panel.
+func (p *progressPrinter) OnConnected(t target.Target) { p.nodes.setTarget(t) }

@@ -22,7 +22,7 @@ func runLine(t *testing.T, wantCode int, flags, line string) (summary *result.Su
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "run")
 	code, stdout, stderr := runProgram(t.Context(), strings.Fields("run --deadline 1m --out "+dir+" "+flags+" "+line)...)
-	if code != wantCode && !(wantCode == command.Done && completed(code, dir)) {
+	if code != wantCode && !(wantCode == command.ExitOK && completed(code, dir)) {
 		t.Fatalf("%s %s: exit %d, want %d\n%s%s", flags, line, code, wantCode, stdout, stderr)
 	}
 	r, err := result.Open(dir)
@@ -70,7 +70,7 @@ func TestTheServersCountTheSameCommandsAsUnderValkeyBenchmark(t *testing.T) {
 			t.Fatalf("%s:\n%s", line, out)
 		}
 		theirs := commandCounts(servers)
-		s, stdout := runLine(t, command.Done, "--", line)
+		s, stdout := runLine(t, command.ExitOK, "--", line)
 		ours := commandCounts(servers)
 		for name := range strings.FieldsSeq("ping set get incr lpush rpush lpop rpop sadd hset spop zadd zpopmin lrange mset mget xadd") {
 			// The generator also keeps a manifest, and each of its connections begins with PING.
@@ -94,9 +94,9 @@ func TestACommandLineKeepsItsPasswordAndReadsExistingKeys(t *testing.T) {
 	line := "-- $ memtier_benchmark -s " + localhost + " -p " + s.port + " -a hunter2 -t 1 -c 2 -n 100 --key-maximum 1 --key-prefix "
 	f := func(flags, rest string, wantMisses int64) {
 		t.Helper()
-		m, out := runLine(t, command.Done, flags, line+rest)
+		m, out := runLine(t, command.ExitOK, flags, line+rest)
 		leaks := strings.Contains(fmt.Sprint(m.Command, out), "hunter")
-		expect.Deep(t, flags+rest, []any{m.All.Count, m.All.NotFound, strings.Contains(out, "reads missed"), leaks},
+		expect.DeepEqual(t, flags+rest, []any{m.All.Count, m.All.NotFound, strings.Contains(out, "reads missed"), leaks},
 			[]any{int64(200), wantMisses, wantMisses > 0, false})
 	}
 	f("", "user: --ratio 0:1", 0)
@@ -106,7 +106,7 @@ func TestACommandLineKeepsItsPasswordAndReadsExistingKeys(t *testing.T) {
 	f("", "own: --ratio 1:0", 0)
 	f("", "own: --ratio 0:1", 0)
 	f("--slo get.p50=1m", "user: --ratio 0:1 --password=hunter3", 0)
-	if _, out := runLine(t, command.Wrong, "--", "<prompt> memtier-benchmark -a hunter2"); strings.Contains(out, "hunter") {
+	if _, out := runLine(t, command.ExitUsage, "--", "<prompt> memtier-benchmark -a hunter2"); strings.Contains(out, "hunter") {
 		t.Error(out)
 	}
 }
@@ -123,12 +123,12 @@ func TestLimitsOnErrorsAndThroughput(t *testing.T) {
 			t.Errorf("%s: want %q:\n%s", flags, want, out)
 		}
 	}
-	f("", command.Missed, "errors <= 1 % missed")
-	f("--slo errors=4%", command.Missed, "errors <= 4 % missed")
-	f("--slo errors=20% --slo throughput=1/s", command.Done, "throughput >= 1/s held")
-	f("--slo errors=20% --slo throughput=100M/s", command.Missed, "throughput >= 100M/s")
-	f("--slo errors=120%", command.Wrong, "want a share")
-	f("--fault=exec --shard 0/2", command.Wrong, "need a --duration")
+	f("", command.ExitTargetMissed, "errors <= 1 % missed")
+	f("--slo errors=4%", command.ExitTargetMissed, "errors <= 4 % missed")
+	f("--slo errors=20% --slo throughput=1/s", command.ExitOK, "throughput >= 1/s held")
+	f("--slo errors=20% --slo throughput=100M/s", command.ExitTargetMissed, "throughput >= 100M/s")
+	f("--slo errors=120%", command.ExitUsage, "want a share")
+	f("--fault=exec --shard 0/2", command.ExitUsage, "need a --duration")
 }
 
 func TestGuardsCountConnectionsAndAreSilentOtherwise(t *testing.T) {
@@ -137,8 +137,8 @@ func TestGuardsCountConnectionsAndAreSilentOtherwise(t *testing.T) {
 	s.cli("set", "app", "x")
 	s.cli("config", "set", "maxmemory", fmt.Sprint(s.counter("used_memory:")+4<<20))
 	line := "-- redis-benchmark -h " + localhost + " -p " + s.port + " -t set -n 100 -c "
-	runLine(t, command.Done, "", line+"20")
-	if _, out := runLine(t, command.Failed, "", line+"200"); !strings.Contains(out, "200 connections need") {
+	runLine(t, command.ExitOK, "", line+"20")
+	if _, out := runLine(t, command.ExitFailed, "", line+"200"); !strings.Contains(out, "200 connections need") {
 		t.Error(out)
 	}
 	expect.Equal(t, "the other key", s.cli("get", "app"), "x")
@@ -156,7 +156,7 @@ func TestEachServerOfAClusterHasItsOwnConnectionsAndQueue(t *testing.T) {
 		done := make(chan *result.Summary, 1)
 		go func() {
 			defer close(done)
-			m, _ := runLine(t, command.Done, flags+" --key-space b", line)
+			m, _ := runLine(t, command.ExitOK, flags+" --key-space b", line)
 			done <- m
 		}()
 		await(t, "writes to the other servers", func() bool { return others[1].counter("cmdstat_set:calls=") > 300 })
@@ -201,15 +201,15 @@ func TestCompareFailsACandidateWithErrors(t *testing.T) {
 			t.Errorf("%s: exit %d, %v\n%s%s", flags, code, err, stdout, stderr)
 		}
 	}
-	f(a, "--gate-on errors", command.Done, result.GatePass)
-	f(b, "--gate-on errors", command.Missed, result.GateFail)
-	f(b, "--gate-on errors --rate 5k/s", command.Missed, result.GateFail)
+	f(a, "--gate-on errors", command.ExitOK, result.GatePass)
+	f(b, "--gate-on errors", command.ExitTargetMissed, result.GateFail)
+	f(b, "--gate-on errors --rate 5k/s", command.ExitTargetMissed, result.GateFail)
 	code, _, stderr := runProgram(t.Context(), "compare", "redis://"+b.addr(), "redis://"+b.addr(), "--budget", "1s", "--out",
 		filepath.Join(t.TempDir(), "compare"), "--", "redis-benchmark", "-c", "2", "get", "k:0")
-	if code != command.Failed || !strings.Contains(stderr, "no operation of the baseline succeeded") {
+	if code != command.ExitFailed || !strings.Contains(stderr, "no operation of the baseline succeeded") {
 		t.Errorf("only errors: exit %d\n%s", code, stderr)
 	}
-	if code, _, stderr := runProgram(t.Context(), "compare", "redis://"+a.addr(), "ycsb-a"); code != command.Wrong {
+	if code, _, stderr := runProgram(t.Context(), "compare", "redis://"+a.addr(), "ycsb-a"); code != command.ExitUsage {
 		t.Errorf("one target: exit %d\n%s", code, stderr)
 	}
 }
@@ -222,7 +222,7 @@ func TestATargetAloneGivesTheMaximumAndTwoLoads(t *testing.T) {
 	code, stdout, stderr := runProgram(t.Context(), "run", "redis://"+s.addr(), "--deadline", "1m", "--out", dir)
 	var doc result.Survey
 	text, _ := os.ReadFile(filepath.Join(dir, result.SurveyFile))
-	if err := json.Unmarshal(text, &doc); err != nil || len(doc.Rows) != 3 || code != command.Done && code != command.Missed {
+	if err := json.Unmarshal(text, &doc); err != nil || len(doc.Rows) != 3 || code != command.ExitOK && code != command.ExitTargetMissed {
 		t.Fatalf("exit %d, %v\n%s%s", code, err, stdout, stderr)
 	}
 	total := int64(0)

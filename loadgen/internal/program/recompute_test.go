@@ -18,12 +18,12 @@ func recomputed(t *testing.T, dir string) {
 		t.Fatal(err)
 	}
 	for _, f := range r.Findings {
-		if f.State != recompute.Same && f.State != recompute.Given {
+		if f.State != recompute.StateEqual && f.State != recompute.StateConfigured {
 			t.Errorf("%s: %+v", dir, f)
 		}
 	}
-	if len(r.Problems) > 0 || r.Numbers[recompute.Same] < 40 {
-		t.Errorf("%s: %d numbers follow from the raw files; problems %q", dir, r.Numbers[recompute.Same], r.Problems)
+	if len(r.Problems) > 0 || r.Numbers[recompute.StateEqual] < 40 {
+		t.Errorf("%s: %d numbers follow from the raw files; problems %q", dir, r.Numbers[recompute.StateEqual], r.Problems)
 	}
 }
 
@@ -31,7 +31,7 @@ func recomputed(t *testing.T, dir string) {
 // warm-up, and of one that reached no target, every number is still checked.
 func TestRunsThatMeasuredNothingSayNothingElse(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "warm")
-	if code, _, stderr := runUntil(t, "warm-up,", "run", "ycsb-b", "--target", "null", "--rate", "1k/s", "--duration", "1h", "--warmup", "1h", "--set", "records=100", "--out", dir); code == command.Wrong {
+	if code, _, stderr := runUntil(t, "warm-up,", "run", "ycsb-b", "--target", "null", "--rate", "1k/s", "--duration", "1h", "--warmup", "1h", "--set", "records=100", "--out", dir); code == command.ExitUsage {
 		t.Fatal(stderr)
 	}
 	recomputed(t, dir)
@@ -40,7 +40,7 @@ func TestRunsThatMeasuredNothingSayNothingElse(t *testing.T) {
 	stop()
 	dead := "quic://" + localhost + ":" + freePort(t)
 	code, _, _ := runProgram(done, "run", "ycsb-b", "--target", dead, "--insecure", "--rate", "1k/s", "--duration", "1h", "--out", dir)
-	if code == command.Done {
+	if code == command.ExitOK {
 		t.Fatal("a run without a target is done")
 	}
 	recomputed(t, dir)

@@ -29,7 +29,7 @@ const minReplaySpeed, maxReplaySpeed = 1e-6, 1e6
 // addReplayFlags adds the flags of a replay. speedUsage describes --speed.
 func addReplayFlags(f *pflag.FlagSet, r *rawFlags, speedUsage string) {
 	f.StringVar(&r.replay, "replay", "", "replay the requests in `FILE` instead of a workload: a capture, Redis MONITOR output, or a Twitter or Meta cache trace (plain, gzip or zstd)")
-	command.Var(f, &r.speed, "speed", "1", speedUsage, command.Between(func(s string) (float64, error) {
+	command.Var(f, &r.speed, "speed", "1", speedUsage, command.RangeParser(func(s string) (float64, error) {
 		return units.ParseNumber(strings.TrimSuffix(s, "x"))
 	}, minReplaySpeed, maxReplaySpeed))
 }
@@ -38,7 +38,7 @@ func addReplayFlags(f *pflag.FlagSet, r *rawFlags, speedUsage string) {
 func (r *rawFlags) checkWorkloadOrReplay(workload string) error {
 	switch {
 	case r.replay == "" && workload == "":
-		return fmt.Errorf("give a WORKLOAD (a file, or one of %s), or --replay FILE", strings.Join(workloads.Names(), ", "))
+		return fmt.Errorf("give a WORKLOAD (a file, or one of %s), or --replay FILE", strings.Join(workloads.ShippedNames(), ", "))
 	case r.replay == "" && r.flags.Changed("speed"):
 		return errors.New("--speed needs --replay")
 	case r.replay == "":
@@ -56,7 +56,7 @@ func (r *rawFlags) checkWorkloadOrReplay(workload string) error {
 	for _, set := range r.overrides {
 		key, _, _ := strings.Cut(set, "=")
 		key = strings.TrimPrefix(strings.TrimSpace(key), "workload.")
-		if slices.Contains(workloads.Keys(), key) && !slices.Contains([]string{"name", "compression-ratio", "dictionary-ratio"}, key) {
+		if slices.Contains(workloads.SettingKeys(), key) && !slices.Contains([]string{"name", "compression-ratio", "dictionary-ratio"}, key) {
 			return fmt.Errorf("--set %s: a replay takes this from the trace; only name, compression-ratio and dictionary-ratio can be set", set)
 		}
 	}
@@ -85,16 +85,16 @@ func traceName(path string) string {
 func (o *options) openReplay(ctx context.Context, r *rawFlags, stderr io.Writer) error {
 	device := strings.HasPrefix(r.target, "device:")
 	opts := trace.Options{SkipHashes: device || strings.HasPrefix(strings.ToLower(r.target), "memcache")}
-	opts.Collections = o.targetHasCollections(r)
+	opts.ReplayCollections = o.targetHasCollections(r)
 	if device {
-		opts.Skip = []workloads.Op{workloads.Operate, workloads.Touch}
+		opts.SkipOps = []workloads.Op{workloads.Operate, workloads.Touch}
 	}
 	t, err := openTrace(ctx, r.replay, opts, stderr)
 	if err != nil {
 		return err
 	}
 	o.Replay = &drive.Replay{Trace: t, Speed: r.speed}
-	if o.Workload, err = t.Footprint(traceName(t.Info.File)); err != nil {
+	if o.Workload, err = t.FootprintWorkload(traceName(t.Info.File)); err != nil {
 		return err
 	}
 	if device {
@@ -108,10 +108,10 @@ func (o *options) openReplay(ctx context.Context, r *rawFlags, stderr io.Writer)
 func (o *options) targetHasCollections(r *rawFlags) bool {
 	if r.target == "" {
 		store, _ := testbed.StoreNamed(o.Store)
-		return store.Supports(testbed.Commands)
+		return store.Supports(testbed.FeatureCommands)
 	}
 	spec, err := drivers.Parse(r.target)
-	return err == nil && redis.Handles(&spec)
+	return err == nil && redis.HandlesSpec(&spec)
 }
 
 // setReplayTiming sets the speed and the phases of a replay. By default, the whole trace is measured once.
@@ -148,37 +148,37 @@ func (o *options) setReplayTiming(r *rawFlags) error {
 
 // summarizeTrace converts a trace to a workload. The notes say what the workload leaves out.
 func summarizeTrace(ctx context.Context, name string, in io.Reader) (*workloads.Workload, []convert.Note, error) {
-	t, err := trace.Read(ctx, name, in, trace.Options{Collections: true})
+	t, err := trace.Read(ctx, name, in, trace.Options{ReplayCollections: true})
 	if err != nil {
 		return nil, nil, err
 	}
 	defer t.Close()
-	w, err := t.Summary(traceName(name))
+	w, err := t.SummaryWorkload(traceName(name))
 	if err != nil {
 		return nil, nil, err
 	}
 	var notes []convert.Note
-	note := func(applies bool, key string, kind convert.Kind, format string, args ...any) {
+	note := func(applies bool, key string, kind convert.NoteKind, format string, args ...any) {
 		if applies {
 			notes = append(notes, convert.Note{Key: key, Kind: kind, Text: fmt.Sprintf(format, args...)})
 		}
 	}
 	info := &t.Info
-	note(true, "trace", convert.Close, "%d rows, %d requests, %d keys; %v", info.Rows, info.Requests, info.Keys, info.Commands)
-	note(t.Timed, "mean rate", convert.Flag, "--rate %v", units.Rate(math.Max(0.01, float64(t.Rate()))))
-	note(true, "records", convert.Close, "the keys that appear in the trace; the data set may be larger")
-	note(true, "keys", convert.Close,
+	note(true, "trace", convert.Approximated, "%d rows, %d requests, %d keys; %v", info.Rows, info.Requests, info.Keys, info.Commands)
+	note(t.Timed, "mean rate", convert.UseFlag, "--rate %v", units.Rate(math.Max(0.01, float64(t.Rate()))))
+	note(true, "records", convert.Approximated, "the keys that appear in the trace; the data set may be larger")
+	note(true, "keys", convert.Approximated,
 		"the hottest key has %.3g %% of the trace's requests; order, misses and key sizes are not kept", 100*t.HottestShare())
-	note(info.AssumedSizes > 0, "value-size", convert.Close, "the trace does not state the size of %d keys", info.AssumedSizes)
-	note(info.Truncated > 0, "value-size", convert.Close,
-		"%d requests have values above the limit of %v", info.Truncated, units.Bytes(workloads.MaxValueSize))
-	note(w.TTL > 0, "ttl", convert.Close, "the most frequent TTL of the writes")
-	note(w.Fields > 0, "fields", convert.Close,
+	note(info.AssumedSizes > 0, "value-size", convert.Approximated, "the trace does not state the size of %d keys", info.AssumedSizes)
+	note(info.TruncatedValues > 0, "value-size", convert.Approximated,
+		"%d requests have values above the limit of %v", info.TruncatedValues, units.Bytes(workloads.MaxValueSize))
+	note(w.TTL > 0, "ttl", convert.Approximated, "the most frequent TTL of the writes")
+	note(w.Fields > 0, "fields", convert.Approximated,
 		"%.3g %% of the keys are hashes; all records get their mean number of fields, and each update or get-field uses one",
 		100*t.HashShare())
-	note(w.Fields == 0 && t.HashShare() > 0, "fields", convert.Close,
+	note(w.Fields == 0 && t.HashShare() > 0, "fields", convert.Approximated,
 		"%.3g %% of the keys are hashes; they become plain values", 100*t.HashShare())
-	note(len(w.Commands) > 0, "collections", convert.Close,
+	note(len(w.Commands) > 0, "collections", convert.Approximated,
 		"their commands become templates, which need Redis or Valkey; their keys are chosen uniformly")
 	note(len(info.Skipped) > 0, "commands", convert.Dropped, "%v", info.Skipped)
 	return w, notes, nil

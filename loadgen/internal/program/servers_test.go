@@ -285,7 +285,7 @@ func rejectedRun(t *testing.T, texts []string, to string, more ...string) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	code, _, stderr := runProgram(ctx, runArgs(filepath.Join(t.TempDir(), "run"), to, more...)...)
-	if code != command.Failed || strings.Contains(stderr, "completed nothing") ||
+	if code != command.ExitFailed || strings.Contains(stderr, "completed nothing") ||
 		slices.ContainsFunc(texts, func(s string) bool { return !strings.Contains(stderr, s) }) {
 		t.Errorf("run on %s: exit %d, want 1 and %q:\n%s", to, code, texts, stderr)
 	}

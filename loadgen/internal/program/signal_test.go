@@ -111,8 +111,8 @@ func TestAnInterruptedDeviceSearchKeepsItsSteps(t *testing.T) {
 	_, _, stderr := runUntil(t, afterRate, "device", "emulated:nvme:memory:64MiB", "--step", "1s", "--warmup", "0s",
 		"--limit", "50%>10s", "--fit=false", "--out", dir)
 	var doc qualify.Document
-	if err := result.ReadStudy(dir, devicefile.Name, devicefile.Format, &doc); err != nil || len(doc.Searched) == 0 || doc.Passed {
-		t.Errorf("%d steps, passed: %t, %v\n%s", len(doc.Searched), doc.Passed, err, stderr)
+	if err := result.ReadStudy(dir, devicefile.FileName, devicefile.Format, &doc); err != nil || len(doc.SearchSteps) == 0 || doc.Passed {
+		t.Errorf("%d steps, passed: %t, %v\n%s", len(doc.SearchSteps), doc.Passed, err, stderr)
 	}
 }
 
@@ -120,7 +120,7 @@ func TestAnInterruptedRunDoesNotPassItsSLO(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "run")
 	code, stdout, stderr := runUntil(t, "p99 ", runArgs(dir, "null", "--duration", "10m", "--slo", "p50=20s")...)
 	r, err := result.Open(dir)
-	if err != nil || code != command.Missed || r.Summary.SLO[0].Outcome != result.Undecided || !strings.Contains(stdout, "not tested over the whole duration") {
+	if err != nil || code != command.ExitTargetMissed || r.Summary.SLO[0].Outcome != result.Undecided || !strings.Contains(stdout, "not tested over the whole duration") {
 		t.Errorf("exit %d, %v\n%s%s", code, err, stdout, stderr)
 	}
 }

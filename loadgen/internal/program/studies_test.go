@@ -15,7 +15,7 @@ func TestAKneeWantsASensibleCommandLine(t *testing.T) {
 	f := func(want string, args ...string) {
 		t.Helper()
 		code, _, stderr := runProgram(context.Background(), append([]string{"knee", "ycsb-a", "--target", "null"}, args...)...)
-		if code != command.Wrong || !strings.Contains(stderr, want) {
+		if code != command.ExitUsage || !strings.Contains(stderr, want) {
 			t.Errorf("%v: exit %d, %q, want 2 and %q", args, code, stderr, want)
 		}
 	}
@@ -37,8 +37,8 @@ func TestAKneeThatCannotStartLeavesItsDocument(t *testing.T) {
 	dead := "quic://" + localhost + ":" + freePort(t)
 	code, _, stderr := runProgram(ctx, "knee", "ycsb-a", "--slo", "p99=2ms", "--target", dead, "--insecure", "--out", dir)
 	var k result.Knee
-	if err := result.ReadStudy(dir, result.KneeFile, result.KneeFormat, &k); err != nil || code != command.Failed ||
-		k.AnswerOpsPerSec != nil {
+	if err := result.ReadStudy(dir, result.KneeFile, result.KneeFormat, &k); err != nil || code != command.ExitFailed ||
+		k.KneeOpsPerSec != nil {
 		t.Errorf("exit %d, %v, %s", code, err, stderr)
 	}
 	if err := result.ReadStudy(t.TempDir(), result.KneeFile, result.KneeFormat, &k); err == nil {
@@ -50,7 +50,7 @@ func TestCalibrateAndOverloadWantSensibleCommandLines(t *testing.T) {
 	f := func(want string, args ...string) {
 		t.Helper()
 		code, _, stderr := runProgram(context.Background(), args...)
-		if code != command.Wrong || !strings.Contains(stderr, want) {
+		if code != command.ExitUsage || !strings.Contains(stderr, want) {
 			t.Errorf("%v: exit %d, %q, want 2 and %q", args, code, stderr, want)
 		}
 	}
@@ -85,7 +85,7 @@ func TestAMatrixWantsASensibleCommandLine(t *testing.T) {
 	f := func(want string, args ...string) {
 		t.Helper()
 		code, _, stderr := runProgram(context.Background(), append([]string{"matrix"}, args...)...)
-		if code != command.Wrong || !strings.Contains(stderr, want) {
+		if code != command.ExitUsage || !strings.Contains(stderr, want) {
 			t.Errorf("%v: exit %d, %q, want 2 and %q", args, code, stderr, want)
 		}
 	}

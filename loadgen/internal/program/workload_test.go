@@ -22,7 +22,7 @@ func TestARequirementsFileIsAWorkload(t *testing.T) {
 	needs := writeTemp(t, "needs.yaml", "version: 1\nnamespaces:\n- {name: a, records: 5k, value-size: 300B, reads: 150/s, writes: 50/s, peak-factor: 2}\n")
 	read := func(args ...string) *options {
 		t.Helper()
-		f := command.Flags("run")
+		f := command.NewFlagSet("run")
 		o, r := runLoadCommand.defineFlags(f)
 		if err := f.Parse(append(args, "--target", "null")); err != nil {
 			t.Fatal(err)

@@ -37,11 +37,11 @@ func outcomeOf(f *device.Failure) devicefile.Outcome {
 // setOutcome stores the verdict that f, which may be nil, implies.
 func (d *Document) setOutcome(f *device.Failure) {
 	d.Outcome, d.Passed = outcomeOf(f), f == nil
-	d.Cause, d.Stream, d.Why = "", "", ""
+	d.Cause, d.Stream, d.Reason = "", "", ""
 	if f == nil {
 		return
 	}
-	d.Cause, d.Why = f.Cause, f.String()
+	d.Cause, d.Reason = f.Cause, f.String()
 	if f.Cause != devicefile.Interrupted {
 		d.Stream = f.Stream.String()
 	}
@@ -52,15 +52,16 @@ func (d *Document) addVerdict(rule result.Rule, level result.Level, format strin
 }
 
 // setRate describes the load of the final run in the document.
-func (m *member) setRate(rate float64) {
+func (m *testedDevice) setRate(rate float64) {
 	l := m.load()
 	l.Rate, m.Rate = rate, rate
 	rates := l.Rates()
-	m.Load = devicefile.Load{Pattern: string(cmp.Or(l.Pattern, device.PatternACT)), Commit: l.Commit, ReadShare: l.ReadShare,
-		RecordBytes: l.Record, ReadBytes: l.ReadSize(), BlockBytes: l.Block, LowWater: l.LowWater,
+	m.Load = devicefile.Load{Pattern: string(cmp.Or(l.Pattern, device.PatternACT)),
+		CommitToDevice: l.CommitToDevice, ReadShare: l.ReadShare,
+		RecordBytes: l.RecordBytes, ReadBytes: l.ReadSize(), BlockBytes: l.BlockBytes, DefragLowWater: l.DefragLowWater,
 		ReadsPerS: rates[device.Reads], BlocksPerS: max(rates[device.BlockWrites], rates[device.BlockReads])}
-	if x, standard := l.X(); standard {
-		m.ACTX = &x
+	if x, standard := l.ACTMultiple(); standard {
+		m.ACTMultiple = &x
 	}
 }
 
@@ -69,37 +70,37 @@ func (m *member) setRate(rate float64) {
 const saveIntervalDivisor = 20
 
 // recordSecond writes one second of the final run to the run folder.
-func (m *member) recordSecond(s device.Second) {
+func (m *testedDevice) recordSecond(s device.SecondStats) {
 	micros := func(h *hdr.Histogram, failed int64, q float64) float64 {
 		if ns, ok := result.Quantile(h, failed, q); ok {
 			return ns / 1e3
 		}
 		return math.NaN()
 	}
-	status := fmt.Sprintf("%4ds", s.T+1)
-	for k := range device.NumKinds {
-		c, name := &s.Kinds[k], k.String()
+	status := fmt.Sprintf("%4ds", s.TSec+1)
+	for k := range device.NumStreamKinds {
+		c, name := &s.Streams[k], k.String()
 		if c.Response == nil {
 			continue
 		}
-		row := result.SeriesRow{TSec: s.T, Op: name, Offered: c.Offered, OK: c.OK, Failed: c.Failed,
+		row := result.SeriesRow{TSec: s.TSec, Op: name, Offered: c.Offered, OK: c.OK, Failed: c.Failed,
 			ResponseP50US: micros(c.Response, c.Failed, 0.5),
 			ResponseP90US: micros(c.Response, c.Failed, 0.9),
 			ResponseP99US: micros(c.Response, c.Failed, 0.99),
 			ResponseMaxUS: micros(c.Response, c.Failed, 1),
 			ServiceP99US:  micros(c.Service, c.Failed, 0.99),
-			LatenessP99US: micros(c.Lateness, 0, 0.99),
+			LatenessP99US: micros(c.SchedulingLag, 0, 0.99),
 		}
-		m.writer.Series(row)
-		m.writer.Interval(name, result.Response, c.Response, s.From, s.To)
-		m.writer.Interval(name, result.Service, c.Service, s.From, s.To)
-		m.writer.Interval(name, result.Lateness, c.Lateness, s.From, s.To)
+		m.writer.WriteSeriesRow(row)
+		m.writer.WriteInterval(name, result.Response, c.Response, s.From, s.To)
+		m.writer.WriteInterval(name, result.Service, c.Service, s.From, s.To)
+		m.writer.WriteInterval(name, result.SchedulingLag, c.SchedulingLag, s.From, s.To)
 		if c.OK > 0 {
-			status += fmt.Sprintf("  %s p99 %s", name, units.Micros(row.ResponseP99US))
+			status += fmt.Sprintf("  %s p99 %s", name, units.FormatMicros(row.ResponseP99US))
 		}
 	}
 	m.writer.Flush()
-	if s.T == 0 { // a reader of the incomplete run needs the start, to assign the intervals of the logs to seconds
+	if s.TSec == 0 { // a reader of the incomplete run needs the start, to assign the intervals of the logs to seconds
 		summary := m.newSummary()
 		summary.MeasuredFrom = s.From
 		m.writer.Checkpoint(summary)
@@ -109,51 +110,51 @@ func (m *member) recordSecond(s device.Second) {
 		m.observer.Logf("warning: the test goes on, but its run folder will lack measurements: %v", err)
 	}
 	m.reportStatus(status)
-	seconds := s.T + 1
-	if seconds%int(m.spec.Slice/time.Second) == 0 && seconds-m.Seconds > len(m.Slices)/saveIntervalDivisor {
+	seconds := s.TSec + 1
+	if seconds%int(m.spec.SliceDuration/time.Second) == 0 && seconds-m.MeasuredSec > len(m.Slices)/saveIntervalDivisor {
 		m.saveReport(s.Report())
 	}
 }
 
 // saveReport adds the results of the final run so far to the document, and saves it.
-func (m *member) saveReport(r *device.Report) {
-	m.Seconds, m.Slices, m.Worst = r.Seconds, append([]devicefile.Slice{}, r.Slices...), r.Worst
+func (m *testedDevice) saveReport(r *device.Report) {
+	m.MeasuredSec, m.Slices, m.WorstSlice = r.Seconds, append([]devicefile.Slice{}, r.Slices...), r.WorstSlice
 	m.failure = r.Failure
 	m.saveProgress()
 }
 
 // saveProgress writes device.json while the test is in progress. The outcome is inconclusive until the end, except that
 // a test at a fixed rate takes the outcome of a failure at once.
-func (m *member) saveProgress() {
+func (m *testedDevice) saveProgress() {
 	d := m.Document
 	d.Incomplete, d.Outcome = true, devicefile.Inconclusive
 	if m.spec.Load.Rate > 0 && m.failure != nil {
 		d.setOutcome(m.failure)
 	}
-	_ = result.WriteStudy(m.dir, devicefile.Name, &d) // the test continues; the final write reports a persistent error
+	_ = result.WriteStudy(m.dir, devicefile.FileName, &d) // the test continues; the final write reports a persistent error
 }
 
 // saveProgress writes the documents of all devices, and that of the set, while the test is in progress.
 func (q *qualification) saveProgress() {
-	for _, m := range q.members {
+	for _, m := range q.devices {
 		m.saveProgress()
 	}
-	if len(q.members) > 1 {
-		d := q.setDocument()
+	if len(q.devices) > 1 {
+		d := q.deviceSetDocument()
 		d.Incomplete, d.Outcome = true, devicefile.Inconclusive
-		_ = result.WriteStudy(q.spec.Dir, devicefile.Name, &d) // the final write reports a persistent error
+		_ = result.WriteStudy(q.spec.Dir, devicefile.FileName, &d) // the final write reports a persistent error
 	}
 }
 
-// setDocument returns the document of a set of devices, without a verdict.
-func (q *qualification) setDocument() Document {
-	d, first := q.doc, q.members[0]
-	d.Rate, d.ACTX, d.Load, d.Worst = first.Rate, first.ACTX, first.Load, -1
+// deviceSetDocument returns the document of a set of devices, without a verdict.
+func (q *qualification) deviceSetDocument() Document {
+	d, first := q.doc, q.devices[0]
+	d.Rate, d.ACTMultiple, d.Load, d.WorstSlice = first.Rate, first.ACTMultiple, first.Load, -1
 	d.Path = strings.Join(q.spec.Paths, ", ")
-	for _, m := range q.members {
+	for _, m := range q.devices {
 		d.Devices = append(d.Devices, filepath.Base(m.dir))
 		d.SizeBytes += m.SizeBytes
-		d.Seconds = max(d.Seconds, m.Seconds)
+		d.MeasuredSec = max(d.MeasuredSec, m.MeasuredSec)
 	}
 	return d
 }
@@ -162,13 +163,13 @@ func (q *qualification) setDocument() Document {
 // passes. A device's failure takes precedence over an inconclusive run.
 func (q *qualification) applyVerdictOfSet(d *Document) {
 	d.setOutcome(nil)
-	for _, m := range q.members {
+	for _, m := range q.devices {
 		if m.failure == nil || d.Outcome == devicefile.Failed || d.Outcome == outcomeOf(m.failure) {
 			continue
 		}
 		d.setOutcome(m.failure)
-		if len(q.members) > 1 {
-			d.Why = q.spec.Paths[m.index] + ": " + d.Why
+		if len(q.devices) > 1 {
+			d.Reason = q.spec.Paths[m.index] + ": " + d.Reason
 		}
 	}
 }
@@ -178,22 +179,22 @@ func (q *qualification) savePartialResult(ctx context.Context, cause error) erro
 	if ctx.Err() != nil {
 		cause = errors.New("interrupted before the final run")
 	}
-	if len(q.doc.Searched) == 0 && q.members[0].Profile == "" {
+	if len(q.doc.SearchSteps) == 0 && q.devices[0].Profile == "" {
 		return cause
 	}
 	errs := []error{cause}
 	save := func(dir string, d Document) {
-		d.Outcome, d.Why = devicefile.Inconclusive, cause.Error()
-		d.addVerdict(result.RuleInterrupted, result.Fail, "%s", d.Why)
-		errs = append(errs, result.WriteStudy(dir, devicefile.Name, &d))
+		d.Outcome, d.Reason = devicefile.Inconclusive, cause.Error()
+		d.addVerdict(result.RuleInterrupted, result.Fail, "%s", d.Reason)
+		errs = append(errs, result.WriteStudy(dir, devicefile.FileName, &d))
 	}
-	for _, m := range q.members {
+	for _, m := range q.devices {
 		save(m.dir, m.Document)
 	}
-	if len(q.members) > 1 {
-		save(q.spec.Dir, q.setDocument())
+	if len(q.devices) > 1 {
+		save(q.spec.Dir, q.deviceSetDocument())
 	}
-	q.observer.Logf("the measurements so far are in %s", filepath.Join(q.spec.Dir, devicefile.Name))
+	q.observer.Logf("the measurements so far are in %s", filepath.Join(q.spec.Dir, devicefile.FileName))
 	return errors.Join(errs...)
 }
 
@@ -201,22 +202,22 @@ func (q *qualification) savePartialResult(ctx context.Context, cause error) erro
 func (q *qualification) finish() (*Result, error) {
 	var errs []error
 	r := &Result{}
-	for _, m := range q.members {
+	for _, m := range q.devices {
 		errs = append(errs, m.finish())
-		r.Tested = append(r.Tested, &m.Tested)
+		r.DeviceResults = append(r.DeviceResults, &m.Tested)
 	}
-	r.Document = q.members[0].Document
-	if len(q.members) > 1 {
-		r.Document = q.setDocument()
+	r.Document = q.devices[0].Document
+	if len(q.devices) > 1 {
+		r.Document = q.deviceSetDocument()
 		q.applyVerdictOfSet(&r.Document)
 		r.addLimitsVerdict(&q.spec)
-		errs = append(errs, result.WriteStudy(q.spec.Dir, devicefile.Name, &r.Document))
+		errs = append(errs, result.WriteStudy(q.spec.Dir, devicefile.FileName, &r.Document))
 	}
 	return r, errors.Join(errs...)
 }
 
 // finish completes the device's document and run folder.
-func (m *member) finish() error {
+func (m *testedDevice) finish() error {
 	m.setOutcome(m.failure)
 	if m.Report == nil && m.Passed { // another device has ended the search
 		m.setOutcome(&device.Failure{Cause: devicefile.Interrupted})
@@ -227,30 +228,30 @@ func (m *member) finish() error {
 	m.addVerdicts()
 	r := m.Report
 	if r == nil {
-		return result.WriteStudy(m.dir, devicefile.Name, &m.Document)
+		return result.WriteStudy(m.dir, devicefile.FileName, &m.Document)
 	}
 	s := m.newSummary()
-	s.DurationSec, s.MeasuredFrom, s.Interrupted = float64(r.Seconds), r.Clock.Wall(r.From), r.Stopped
+	s.DurationSec, s.MeasuredFrom, s.Interrupted = float64(r.Seconds), r.Clock.ToWall(r.MeasuredFrom), r.EndedEarly
 	s.Operations, s.All = r.Operations, r.All
 	s.OfferedOpsPerSec = float64(r.All.Count) / float64(max(r.Seconds, 1))
 	s.AchievedOpsPerSec = float64(r.All.OK) / float64(max(r.Seconds, 1))
 	s.GoodputOpsPerSec = s.AchievedOpsPerSec
-	s.Generator.Lateness, s.Generator.Health = r.All.Lateness, &m.health
-	for _, meter := range append(m.health.Meters(), result.Meter{Name: result.MeterMeasured, To: int64(r.Seconds) * int64(time.Second)}) {
-		m.writer.Meter(meter)
+	s.Generator.SchedulingLag, s.Generator.Health = r.All.SchedulingLag, &m.health
+	for _, meter := range append(m.health.Meters(), result.Meter{Name: result.MeterMeasuredNS, To: int64(r.Seconds) * int64(time.Second)}) {
+		m.writer.WriteMeter(meter)
 	}
-	m.writer.Summary(&s)
-	return result.WriteStudy(m.dir, devicefile.Name, &m.Document)
+	m.writer.WriteSummary(&s)
+	return result.WriteStudy(m.dir, devicefile.FileName, &m.Document)
 }
 
 // newSummary returns run.json without its measurements.
-func (m *member) newSummary() result.Summary {
+func (m *testedDevice) newSummary() result.Summary {
 	s := result.Summary{
 		Format:    result.Format,
 		ID:        m.ID,
 		Command:   m.Command,
 		Started:   m.Started,
-		Target:    address.Text("device:" + m.Path),
+		Target:    address.MaskedAddress("device:" + m.Path),
 		Workload:  result.Workload{Name: "device"},
 		Loop:      "open",
 		Faults:    []result.Fault{},
@@ -267,26 +268,27 @@ func (d *Document) addLimitsVerdict(spec *Spec) {
 	switch {
 	case d.Passed:
 		d.addVerdict(result.RuleLimits, result.Info, "every stream kept up, and every slice of %v is within %s",
-			min(spec.Slice, spec.Duration), limits)
-	case d.Cause == devicefile.Machine:
-		d.addVerdict(result.RuleGeneratorLimited, result.Fail, "%s; run the test again on an idle machine", d.Why)
+			min(spec.SliceDuration, spec.Duration), limits)
+	case d.Cause == devicefile.TestMachineFault:
+		d.addVerdict(result.RuleGeneratorLimited, result.Fail, "%s; run the test again on an idle machine", d.Reason)
 	case d.Cause == devicefile.Interrupted:
-		d.addVerdict(result.RuleInterrupted, result.Fail, "%s, after %d s", d.Why, d.Seconds)
+		d.addVerdict(result.RuleInterrupted, result.Fail, "%s, after %d s", d.Reason, d.MeasuredSec)
 	case d.Cause == devicefile.TooSlow:
-		d.addVerdict(result.RuleLimits, result.Fail, "%s (limits %s)", d.Why, limits)
+		d.addVerdict(result.RuleLimits, result.Fail, "%s (limits %s)", d.Reason, limits)
 	default:
-		d.addVerdict(result.RuleLimits, result.Fail, "%s", d.Why)
+		d.addVerdict(result.RuleLimits, result.Fail, "%s", d.Reason)
 	}
 }
 
 // addVerdicts adds the verdicts on the final run to the document.
-func (m *member) addVerdicts() {
+func (m *testedDevice) addVerdicts() {
 	if m.dilation > 1 {
 		m.addVerdict(result.RuleDilated, result.Warn, "time-dilated %g times: driven at 1/%[1]g of the rate, "+
 			"limits and latencies here are %[1]g times the device's; compare only with runs of the same dilation", m.dilation)
 	}
-	if a := health.Assess(m.health, time.Duration(m.Seconds)*time.Second, 0); m.Cause == devicefile.Machine && a.State != health.Healthy {
-		m.Why += ": " + a.String()
+	if a := health.Assess(m.health, time.Duration(m.MeasuredSec)*time.Second, 0); m.Cause == devicefile.TestMachineFault &&
+		a.State != health.Healthy {
+		m.Reason += ": " + a.String()
 	}
 	m.addLimitsVerdict(m.spec)
 	if m.Passed && m.nextHigherStep().Outcome == devicefile.Inconclusive {
@@ -307,9 +309,9 @@ func (m *member) addVerdicts() {
 	}
 }
 
-// nextHigherStep returns the step with the lowest rate above d.Rate that did not pass, or the zero Step.
-func (d *Document) nextHigherStep() (next devicefile.Step) {
-	for _, s := range d.Searched {
+// nextHigherStep returns the step with the lowest rate above d.Rate that did not pass, or the zero SearchStep.
+func (d *Document) nextHigherStep() (next devicefile.SearchStep) {
+	for _, s := range d.SearchSteps {
 		if !s.Passed && s.Rate > d.Rate && (next.Rate == 0 || s.Rate < next.Rate) {
 			next = s
 		}

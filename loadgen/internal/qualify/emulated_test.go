@@ -43,17 +43,17 @@ const (
 
 func (d drive) profile() *profile.Profile {
 	ms := func(v float64) time.Duration { return time.Duration(v * 1e6) }
-	row := func(op profile.Op, size units.Bytes, v float64) profile.Service {
-		return profile.Service{Op: op, Size: size, Points: []profile.Point{{Q: 0.5, Time: ms(v)}}}
+	row := func(op profile.Op, size units.Bytes, v float64) profile.ServiceTimes {
+		return profile.ServiceTimes{Op: op, Size: size, Points: []profile.Point{{Q: 0.5, Time: ms(v)}}}
 	}
 	return &profile.Profile{Name: "drive", Channels: max(int(1/d[inverseChannels]), 1),
-		Service: []profile.Service{
+		Service: []profile.ServiceTimes{
 			row(profile.Read, 4096, d[readMS]), row(profile.Write, 4096, d[writeMS]), row(profile.Sync, 0, d[syncMS]),
 		},
 		Bandwidth: profile.Caps{Read: 1e9 / d[msPerMBRead], Write: 1e9 / d[msPerMBWritten]},
 		IOPS:      profile.Caps{Total: 1e3 / d[msPerRequest]},
-		Stalls:    profile.Stalls{Every: 1 << 20, For: ms(d[stallMS])},
-		Burst:     profile.Burst{Bytes: units.Bytes(1e6 / d[inverseBurstMB]), Then: 100e3},
+		Stalls:    profile.Stalls{EveryBytes: 1 << 20, Duration: ms(d[stallMS])},
+		Burst:     profile.Burst{Bytes: units.Bytes(1e6 / d[inverseBurstMB]), SustainedRate: 100e3},
 	}
 }
 
@@ -61,13 +61,13 @@ func (d drive) profile() *profile.Profile {
 func qualifyEmulated(t *testing.T, spec Spec, p *profile.Profile, afterSecond func(int)) *Result {
 	t.Helper()
 	r, err := runWithLoadRunner(t.Context(), spec, quiet{}, func(_ context.Context, cfg device.Config) (r *device.Report, err error) {
-		if record := cfg.Second; record != nil && afterSecond != nil {
-			cfg.Second = func(s device.Second) {
+		if record := cfg.OnSecond; record != nil && afterSecond != nil {
+			cfg.OnSecond = func(s device.SecondStats) {
 				record(s)
-				afterSecond(s.T + 1)
+				afterSecond(s.TSec + 1)
 			}
 		} else {
-			cfg.Second = nil // saves the time to write the logs
+			cfg.OnSecond = nil // saves the time to write the logs
 		}
 		synctest.Test(t, func(t *testing.T) {
 			var d *emulate.Device
@@ -76,7 +76,7 @@ func qualifyEmulated(t *testing.T, spec Spec, p *profile.Profile, afterSecond fu
 				return
 			}
 			defer d.Close()
-			cfg.Device, cfg.Lost, cfg.VirtualTime = d, nil, true
+			cfg.Device, cfg.MachinePauseTime, cfg.VirtualTime = d, nil, true
 			r, err = device.Run(t.Context(), cfg)
 		})
 		return r, err
@@ -92,15 +92,15 @@ var typicalDrive = drive{readMS: 6, writeMS: 30, syncMS: 40, msPerMBRead: 70, ms
 	inverseChannels: 1.0 / 16, inverseBurstMB: 1.0 / 12}
 
 func TestASlowerDeviceNeverGetsAHigherRating(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}
 	lower := 0
 	for seed := range uint64(2) {
 		rng, spec := rand.New(rand.NewPCG(seed, 62)), newSpec(t)
-		spec.Limits = []device.Limit{{Over: 30 * time.Millisecond, Share: 0.05}}
-		spec.Warmup, spec.Step, spec.Duration, spec.Seed = 0, time.Second, 4*time.Second, seed
+		spec.Limits = []device.Limit{{Threshold: 30 * time.Millisecond, MaxShare: 0.05}}
+		spec.Warmup, spec.StepDuration, spec.Duration, spec.Seed = 0, time.Second, 4*time.Second, seed
 		spec.Load.Pattern = []device.Pattern{device.PatternACT, device.PatternEngine}[seed%2]
 		rate := func(d drive) float64 {
 			if r := qualifyEmulated(t, spec, d.profile(), nil); r.Passed {
@@ -133,21 +133,21 @@ func TestASlowerDeviceNeverGetsAHigherRating(t *testing.T) {
 // The files that a reader sees during the run are also those that a crash leaves.
 func TestARunningTestCanBeRead(t *testing.T) {
 	spec := newSpec(t)
-	spec.Load.Rate, spec.Duration, spec.Slice = 300, 8*time.Second, 3*time.Second
+	spec.Load.Rate, spec.Duration, spec.SliceDuration = 300, 8*time.Second, 3*time.Second
 	f := func(readLimit time.Duration, want devicefile.Outcome) {
-		spec.Limits[0].Over = readLimit
+		spec.Limits[0].Threshold = readLimit
 		read := false
 		qualifyEmulated(t, spec, typicalDrive.profile(), func(seconds int) {
 			if seconds != 7 {
 				return
 			}
 			doc := readDocument(t, spec.Dir)
-			expect.Deep(t, "document", []any{doc.Incomplete, doc.Passed, doc.Outcome, len(doc.Slices)}, []any{true, false, want, 2})
+			expect.DeepEqual(t, "document", []any{doc.Incomplete, doc.Passed, doc.Outcome, len(doc.Slices)}, []any{true, false, want, 2})
 			run, err := result.Open(spec.Dir)
 			read = err == nil && run.Summary.Incomplete && run.Summary.DurationSec == 7 && run.Summary.Operations["block-write"].OK > 0 &&
 				!run.Summary.MeasuredFrom.IsZero()
 		})
-		expect.Deep(t, "read during the run, incomplete after it", []bool{read, readDocument(t, spec.Dir).Incomplete}, []bool{true, false})
+		expect.DeepEqual(t, "read during the run, incomplete after it", []bool{read, readDocument(t, spec.Dir).Incomplete}, []bool{true, false})
 	}
 	f(time.Second, devicefile.Inconclusive)
 	f(time.Millisecond, devicefile.Failed)

@@ -19,18 +19,18 @@ type machineWatch struct {
 }
 
 func watchMachine() *machineWatch {
-	return &machineWatch{Monitor: health.Start(pace.NewClock().Now), cores: testbed.Cores(), cpu: linux.OwnCPU()}
+	return &machineWatch{Monitor: health.Start(pace.NewClock().Now), cores: testbed.Cores(), cpu: linux.OwnCPUTime()}
 }
 
 // saturatedCPU is the CPU utilization, over all cores, above which the test delays its own requests.
 const saturatedCPU = 0.9
 
-// lost implements device.Config.Lost. A second in which this process saturated the cores counts as entirely lost.
-func (w *machineWatch) lost() time.Duration {
+// takePauseTime implements device.Config.MachinePauseTime. A second in which this process saturated the cores counts as entirely lost.
+func (w *machineWatch) takePauseTime() time.Duration {
 	before := w.cpu
-	w.latest, w.cpu = w.Take().Health, linux.OwnCPU()
+	w.latest, w.cpu = w.TakeReading().Health, linux.OwnCPUTime()
 	if (w.cpu - before).Seconds() > saturatedCPU*float64(w.cores) {
-		return max(w.latest.Lost(), time.Second)
+		return max(w.latest.TimeNotRunning(), time.Second)
 	}
-	return w.latest.Lost()
+	return w.latest.TimeNotRunning()
 }

@@ -22,8 +22,8 @@ import (
 // defaultFileSize is the default size of a file under test.
 const defaultFileSize = 1 << 30
 
-// member holds the state of one of the devices under test.
-type member struct {
+// testedDevice holds the state of one of the devices under test.
+type testedDevice struct {
 	Tested
 	spec     *Spec
 	observer Observer
@@ -43,23 +43,23 @@ type member struct {
 	health  result.Health   // the generator's health in the measured phase of the final run
 }
 
-func (m *member) seed() uint64 { return m.spec.Seed + uint64(m.index) }
+func (m *testedDevice) seed() uint64 { return m.spec.Seed + uint64(m.index) }
 
-func (m *member) load() device.Load {
+func (m *testedDevice) load() device.Load {
 	load := m.spec.Load
-	load.Align = m.loadDev.BlockSize()
+	load.AlignBytes = m.loadDev.BlockSize()
 	return load
 }
 
 // reportStatus reports the current activity. Only the first device reports, on behalf of all.
-func (m *member) reportStatus(text string) {
+func (m *testedDevice) reportStatus(text string) {
 	if m.index == 0 {
 		m.observer.Statusf("%s", text)
 	}
 }
 
 // checkLoadFits returns an error if the load does not fit the device. It precedes the first write.
-func (m *member) checkLoadFits() error {
+func (m *testedDevice) checkLoadFits() error {
 	load := m.load()
 	if load.Rate == 0 {
 		load.Rate = 1 // a placeholder, because the search chooses the rate
@@ -67,18 +67,18 @@ func (m *member) checkLoadFits() error {
 	if err := load.Validate(); err != nil {
 		return err
 	}
-	if least := 4 * int64(load.Block); m.dev.Size() < least {
+	if least := 4 * int64(load.BlockBytes); m.dev.Size() < least {
 		return fmt.Errorf("device size %v must be at least 4 times the write block size %v; increase --size or reduce --write-block",
-			units.Bytes(m.dev.Size()), units.Bytes(load.Block))
+			units.Bytes(m.dev.Size()), units.Bytes(load.BlockBytes))
 	}
 	return nil
 }
 
 // openDevice opens the device and collects the facts about it.
-func (m *member) openDevice(path string) (err error) {
+func (m *testedDevice) openDevice(path string) (err error) {
 	o := m.spec
 	backing, opts := path, disk.Options{Size: int64(o.Size)}
-	spec, isEmulated := emulate.Spec{}, strings.HasPrefix(path, emulate.Prefix)
+	spec, isEmulated := emulate.Spec{}, strings.HasPrefix(path, emulate.PathPrefix)
 	if isEmulated {
 		if spec, err = emulate.ParseSpec(path); err != nil {
 			return exit.Usage(err)
@@ -90,17 +90,17 @@ func (m *member) openDevice(path string) (err error) {
 		opts.Size = 0
 		m.Facts.Path = backing
 	} else {
-		create, err := device.Guard(backing, o.Overwrite)
+		create, err := device.CheckSafeToWrite(backing, o.Overwrite)
 		if err != nil {
 			return err
 		}
 		if info, err := os.Stat(backing); opts.Size == 0 && (err != nil || info.Mode().IsRegular()) {
 			opts.Size = defaultFileSize
 		}
-		if create && !o.Keep {
+		if create && !o.KeepFile {
 			m.createdFile = backing
 		}
-		if m.Facts, err = class.Collect(backing); err != nil {
+		if m.Facts, err = class.CollectFacts(backing); err != nil {
 			return err
 		}
 	}
@@ -119,18 +119,18 @@ func (m *member) openDevice(path string) (err error) {
 	if e, ok := m.dev.(*emulate.Device); ok {
 		rep := e.Report()
 		m.dilation = rep.Dilation
-		m.Class, m.ClassWhy = class.Class(rep.Class), "as profile "+rep.Profile+" says; emulated"
+		m.Class, m.ClassEvidence = class.Class(rep.Class), "as profile "+rep.Profile+" says; emulated"
 	}
 	return nil
 }
 
-func (m *member) isEmulated() bool {
+func (m *testedDevice) isEmulated() bool {
 	_, emulated := m.dev.(*emulate.Device)
 	return emulated
 }
 
-func (m *member) fill(ctx context.Context) error {
-	if m.spec.Filled || m.isEmulated() {
+func (m *testedDevice) fill(ctx context.Context) error {
+	if m.spec.SkipFill || m.isEmulated() {
 		return nil
 	}
 	if err := device.Fill(ctx, m.dev, m.seed(), m.reportStatus); err != nil {
@@ -140,7 +140,7 @@ func (m *member) fill(ctx context.Context) error {
 }
 
 // openForLoad opens a real device as ACT does, if the load has ACT's pattern.
-func (m *member) openForLoad(ctx context.Context) error {
+func (m *testedDevice) openForLoad(ctx context.Context) error {
 	if m.spec.Load.Pattern == device.PatternEngine || m.isEmulated() {
 		return nil
 	}
@@ -152,7 +152,7 @@ func (m *member) openForLoad(ctx context.Context) error {
 }
 
 // close closes the run folder and the device, and removes a file that the test created.
-func (m *member) close() (err error) {
+func (m *testedDevice) close() (err error) {
 	if m.writer != nil {
 		err = m.writer.Close()
 	}
@@ -169,15 +169,15 @@ func (m *member) close() (err error) {
 }
 
 // measure detects the device's class and measures its profile.
-func (m *member) measure(ctx context.Context) error {
-	if m.ClassWhy == "" {
+func (m *testedDevice) measure(ctx context.Context) error {
+	if m.ClassEvidence == "" {
 		m.classifyDevice(ctx)
 	}
-	m.observer.Logf("%s is %s (%s), %v", m.Path, m.Class, m.ClassWhy, units.Bytes(m.dev.Size()).Human())
-	if !m.spec.Fit || m.dilation != 1 { // a dilated device already has a profile
+	m.observer.Logf("%s is %s (%s), %v", m.Path, m.Class, m.ClassEvidence, units.Bytes(m.dev.Size()).Human())
+	if !m.spec.MeasureProfile || m.dilation != 1 { // a dilated device already has a profile
 		return nil
 	}
-	p, err := device.Measure(ctx, m.dev, m.load(), m.reportStatus)
+	p, err := device.MeasureProfile(ctx, m.dev, m.load(), m.reportStatus)
 	if err != nil {
 		return fmt.Errorf("measure %s: %w", m.Path, err)
 	}
@@ -205,12 +205,12 @@ func (m *member) measure(ctx context.Context) error {
 }
 
 // classifyDevice detects the class of the device. It may time reads, so the device must be filled.
-func (m *member) classifyDevice(ctx context.Context) {
+func (m *testedDevice) classifyDevice(ctx context.Context) {
 	f := &m.Facts
-	if !class.Decided(f) {
+	if !class.IsKnownWithoutProbe(f) {
 		if p, err := class.RunProbe(ctx, f.Path, class.ProbeTime); err == nil {
 			f.Probe = &p
 		}
 	}
-	m.Class, m.ClassWhy = class.Classify(f)
+	m.Class, m.ClassEvidence = class.Classify(f)
 }

@@ -37,14 +37,14 @@ type Spec struct {
 	Seed    uint64
 
 	Duration, Warmup time.Duration // the phases of the final run
-	Slice            time.Duration // the limits apply to each slice of this length
-	Step             time.Duration // the length of each step of the search
+	SliceDuration    time.Duration // the limits apply to each slice of this length
+	StepDuration     time.Duration // the length of each step of the search
 	MaxLag           time.Duration // see device.Config
 
-	Overwrite bool // destroy the data on the device
-	Filled    bool // skip filling the device, because an earlier test has filled it
-	Keep      bool // keep a file that Run created
-	Fit       bool // measure the device's profile
+	Overwrite      bool // destroy the data on the device
+	SkipFill       bool // skip filling the device, because an earlier test has filled it
+	KeepFile       bool // keep a file that Run created
+	MeasureProfile bool // measure the device's profile
 
 	// SaveProfile, if not nil, receives the profile of the first device as soon as it has been measured.
 	SaveProfile func(*profile.Profile) error
@@ -63,8 +63,8 @@ const maxDevices = 128
 
 // Result is the outcome of a qualification.
 type Result struct {
-	Document           // that of the device, or that of the set if there are several
-	Tested   []*Tested // one for each of Spec.Paths
+	Document                // that of the device, or that of the set if there are several
+	DeviceResults []*Tested // one for each of Spec.Paths
 }
 
 // Tested is the outcome for one device.
@@ -79,7 +79,7 @@ type qualification struct {
 	observer Observer
 	runLoad  loadRunner
 	doc      Document // the fields that the documents of all devices share
-	members  []*member
+	devices  []*testedDevice
 }
 
 // A loadRunner is device.Run, or a substitute in tests.
@@ -89,7 +89,7 @@ type loadRunner func(context.Context, device.Config) (*device.Report, error)
 // pass is not an error; see Document.Outcome. The folder can be read at any time, and holds the results so far.
 // If the test ran to its end but the folder could not be written, Run returns both the result and the error.
 func Run(ctx context.Context, spec Spec, obs Observer) (*Result, error) {
-	defer device.RaiseSchedulers()()
+	defer device.RaiseGOMAXPROCS()()
 	return runWithLoadRunner(ctx, spec, obs, device.Run)
 }
 
@@ -99,20 +99,20 @@ func runWithLoadRunner(ctx context.Context, spec Spec, obs Observer, runLoad loa
 	}
 	q, now := &qualification{spec: spec, observer: obs, runLoad: runLoad}, time.Now()
 	q.doc = Document{
-		Format:   devicefile.Format,
-		ID:       fmt.Sprintf("device-%s-%d", now.UTC().Format("20060102T150405Z"), os.Getpid()),
-		Command:  spec.Command,
-		Started:  now,
-		Limits:   []string{},
-		Searched: []devicefile.Step{},
-		Slices:   []devicefile.Slice{},
-		Verdicts: []result.Verdict{},
+		Format:      devicefile.Format,
+		ID:          fmt.Sprintf("device-%s-%d", now.UTC().Format("20060102T150405Z"), os.Getpid()),
+		Command:     spec.Command,
+		Started:     now,
+		Limits:      []string{},
+		SearchSteps: []devicefile.SearchStep{},
+		Slices:      []devicefile.Slice{},
+		Verdicts:    []result.Verdict{},
 	}
 	for _, l := range spec.Limits {
 		q.doc.Limits = append(q.doc.Limits, l.String())
 	}
 	defer func() {
-		for _, m := range q.members {
+		for _, m := range q.devices {
 			err = errors.Join(err, m.close())
 		}
 	}()
@@ -132,18 +132,18 @@ func runWithLoadRunner(ctx context.Context, spec Spec, obs Observer, runLoad loa
 func (q *qualification) openDevices() (err error) {
 	seen := map[string]bool{}
 	for i, path := range q.spec.Paths {
-		if abs, err := filepath.Abs(path); err == nil && !strings.HasPrefix(path, emulate.Prefix) {
+		if abs, err := filepath.Abs(path); err == nil && !strings.HasPrefix(path, emulate.PathPrefix) {
 			if seen[abs] {
 				return exit.Usagef("%s is listed twice", path)
 			}
 			seen[abs] = true
 		}
-		m := &member{spec: &q.spec, observer: q.observer, index: i, dir: q.spec.Dir, Tested: Tested{Document: q.doc}}
+		m := &testedDevice{spec: &q.spec, observer: q.observer, index: i, dir: q.spec.Dir, Tested: Tested{Document: q.doc}}
 		if len(q.spec.Paths) > 1 {
 			m.dir = filepath.Join(q.spec.Dir, fmt.Sprintf("device%d", i+1))
 			m.ID += fmt.Sprintf("-%d", i+1)
 		}
-		q.members = append(q.members, m)
+		q.devices = append(q.devices, m)
 		if err := m.openDevice(path); err != nil {
 			return err
 		}
@@ -151,7 +151,7 @@ func (q *qualification) openDevices() (err error) {
 			return exit.Usage(err)
 		}
 	}
-	for _, m := range q.members {
+	for _, m := range q.devices {
 		if m.writer, err = result.Create(m.dir); err != nil {
 			return err
 		}
@@ -161,10 +161,10 @@ func (q *qualification) openDevices() (err error) {
 
 // prepare fills all devices at once, and then measures each alone.
 func (q *qualification) prepare(ctx context.Context) error {
-	if err := q.forAllAtOnce(func(m *member) error { return m.fill(ctx) }); err != nil {
+	if err := q.forEachConcurrently(func(m *testedDevice) error { return m.fill(ctx) }); err != nil {
 		return err
 	}
-	for _, m := range q.members {
+	for _, m := range q.devices {
 		if err := m.measure(ctx); err != nil {
 			return err
 		}
@@ -175,10 +175,10 @@ func (q *qualification) prepare(ctx context.Context) error {
 	return nil
 }
 
-func (q *qualification) forAllAtOnce(do func(*member) error) error {
-	errs := make([]error, len(q.members))
+func (q *qualification) forEachConcurrently(do func(*testedDevice) error) error {
+	errs := make([]error, len(q.devices))
 	var wg sync.WaitGroup
-	for i, m := range q.members {
+	for i, m := range q.devices {
 		wg.Go(func() { errs[i] = do(m) })
 	}
 	wg.Wait()

@@ -34,10 +34,10 @@ const (
 // newSpec returns a search with ACT's load on a device that exists only in memory.
 func newSpec(t *testing.T) Spec {
 	return Spec{Dir: t.TempDir(), Paths: []string{"emulated:nvme@1:memory:1MiB"}, Seed: 7,
-		Load: device.Load{ReadShare: device.ACTReadShare, Record: device.ACTRecord, Block: device.ACTBlock,
-			LowWater: device.ACTLowWater},
-		Limits:   []device.Limit{{Over: time.Millisecond, Share: 0.05}},
-		Duration: finalLength, Warmup: 2 * time.Second, Slice: 10 * time.Second, Step: stepLength}
+		Load: device.Load{ReadShare: device.ACTReadShare, RecordBytes: device.ACTRecordBytes, BlockBytes: device.ACTBlockBytes,
+			DefragLowWater: device.ACTLowWater},
+		Limits:   []device.Limit{{Threshold: time.Millisecond, MaxShare: 0.05}},
+		Duration: finalLength, Warmup: 2 * time.Second, SliceDuration: 10 * time.Second, StepDuration: stepLength}
 }
 
 // qualifyWith runs spec without any load. report returns the outcome of each run.
@@ -57,8 +57,8 @@ func mustQualify(t *testing.T, spec Spec, report func(device.Config) device.Repo
 }
 
 var (
-	tooSlow     = &device.Failure{Cause: devicefile.TooSlow, Limit: device.Limit{Over: time.Millisecond}, Over: 0.5}
-	busyMachine = &device.Failure{Cause: devicefile.Machine, Behind: 2 * time.Second}
+	tooSlow     = &device.Failure{Cause: devicefile.TooSlow, Limit: device.Limit{Threshold: time.Millisecond}, OverLimitShare: 0.5}
+	busyMachine = &device.Failure{Cause: devicefile.TestMachineFault, BehindSchedule: 2 * time.Second}
 )
 
 func passesIf(ok bool) device.Report {
@@ -80,11 +80,11 @@ func TestTheSearchDoublesBisectsAndConfirms(t *testing.T) {
 		t.Helper()
 		r := searchUpTo(t, stepLimit, finalLimit)
 		var steps []float64 // negative if the rate failed
-		for _, s := range r.Searched {
+		for _, s := range r.SearchSteps {
 			steps = append(steps, map[bool]float64{true: s.Rate, false: -s.Rate}[s.Passed])
 		}
-		expect.Deep(t, "steps", steps, wantSteps)
-		expect.Deep(t, "result", []any{r.Rate, r.Passed}, []any{wantRate, wantPassed})
+		expect.DeepEqual(t, "steps", steps, wantSteps)
+		expect.DeepEqual(t, "result", []any{r.Rate, r.Passed}, []any{wantRate, wantPassed})
 	}
 	// The rungs from 3000 are 3200, 3500, 3800, 4200, 4600, 5000, 5500 and 6000.
 	f(4700, 4700, 4600, true, 375, 750, 1500, 3000, -6000, 4200, -5000, 4600)
@@ -92,14 +92,14 @@ func TestTheSearchDoublesBisectsAndConfirms(t *testing.T) {
 	f(4700, 3600, 3500, true, 375, 750, 1500, 3000, -6000, 4200, -5000, 4600, -4600, -4200, -3800)
 	f(800, 0, 375, false, 375, 750, -1500, -1000, -890, -810, -750, -680, -570, -400, -375)
 	f(0, 400, 375, true, -375)
-	expect.Deep(t, "the highest rate", searchUpTo(t, 1e9, 1e9).Rate, 1.5e6)
+	expect.DeepEqual(t, "the highest rate", searchUpTo(t, 1e9, 1e9).Rate, 1.5e6)
 }
 
 // A device with a write cache passes short steps at far higher rates than it sustains.
 func TestTheRatingDependsOnlyOnTheSustainedRate(t *testing.T) {
 	for _, stepLimit := range []float64{4100, 4700, 9000, 50_000} {
 		r := searchUpTo(t, stepLimit, 4100)
-		expect.Deep(t, "rating", []any{r.Rate, r.Passed}, []any{3800.0, true})
+		expect.DeepEqual(t, "rating", []any{r.Rate, r.Passed}, []any{3800.0, true})
 	}
 }
 
@@ -110,7 +110,7 @@ func TestAFailedRequestEndsTheSearch(t *testing.T) {
 		}
 		return device.Report{}
 	})
-	expect.Deep(t, "result", []any{r.Outcome, r.Cause, len(r.Searched)}, []any{devicefile.Failed, devicefile.RequestFailed, 3})
+	expect.DeepEqual(t, "result", []any{r.Outcome, r.Cause, len(r.SearchSteps)}, []any{devicefile.Failed, devicefile.RequestFailed, 3})
 }
 
 func TestARatingThatTheMachineLimitedIsALowerBound(t *testing.T) {
@@ -120,7 +120,7 @@ func TestARatingThatTheMachineLimitedIsALowerBound(t *testing.T) {
 		}
 		return device.Report{}
 	})
-	expect.Deep(t, "result", []any{r.Rate, levels(r.Verdicts)}, []any{3000.0, "info LIMITS warn LOWER-BOUND info EMULATED"})
+	expect.DeepEqual(t, "result", []any{r.Rate, levels(r.Verdicts)}, []any{3000.0, "info LIMITS warn LOWER-BOUND info EMULATED"})
 }
 
 func TestEachDeviceOfASetHasItsOwnVerdict(t *testing.T) {
@@ -139,7 +139,7 @@ func TestEachDeviceOfASetHasItsOwnVerdict(t *testing.T) {
 		for _, dir := range []string{"device1", "device2", "."} {
 			got = append(got, readDocument(t, filepath.Join(spec.Dir, dir)).Outcome)
 		}
-		expect.Deep(t, "outcomes", got, want)
+		expect.DeepEqual(t, "outcomes", got, want)
 	}
 	f(nil, nil, devicefile.Passed, devicefile.Passed, devicefile.Passed)
 	f(nil, tooSlow, devicefile.Passed, devicefile.Failed, devicefile.Failed)
@@ -171,7 +171,7 @@ func TestADeviceThatIsListedTwiceIsRejected(t *testing.T) {
 
 func readDocument(t *testing.T, dir string) (doc Document) {
 	t.Helper()
-	if err := result.ReadStudy(dir, devicefile.Name, devicefile.Format, &doc); err != nil {
+	if err := result.ReadStudy(dir, devicefile.FileName, devicefile.Format, &doc); err != nil {
 		t.Error(err)
 	}
 	return doc
@@ -184,8 +184,9 @@ func TestALateGeneratorIsNotBlamedOnTheDevice(t *testing.T) {
 		t.Errorf("got %v, want an error about the machine", err)
 	}
 	doc := readDocument(t, spec.Dir)
-	expect.Deep(t, "steps", doc.Searched, []devicefile.Step{{Rate: 375, Outcome: devicefile.Inconclusive, Why: busyMachine.String()}})
-	expect.Deep(t, "verdicts", levels(doc.Verdicts), "fail INTERRUPTED")
+	expect.DeepEqual(t, "steps", doc.SearchSteps,
+		[]devicefile.SearchStep{{Rate: 375, Outcome: devicefile.Inconclusive, Reason: busyMachine.String()}})
+	expect.DeepEqual(t, "verdicts", levels(doc.Verdicts), "fail INTERRUPTED")
 }
 
 func levels(list []result.Verdict) string {
@@ -201,45 +202,46 @@ func TestADilatedDeviceGetsLowerRatesAndLongerLimits(t *testing.T) {
 	spec.Paths[0] = "emulated:nvme@5:memory:1MiB"
 	var runs [][]any
 	r := mustQualify(t, spec, func(cfg device.Config) device.Report {
-		runs = append(runs, []any{cfg.Load.Rate, cfg.Limits, cfg.Warmup, cfg.Duration, cfg.Slice, cfg.Second != nil})
+		runs = append(runs, []any{cfg.Load.Rate, cfg.Limits, cfg.Warmup, cfg.Duration, cfg.SliceDuration, cfg.OnSecond != nil})
 		return passesIf(cfg.Duration == finalLength)
 	})
-	limits := []device.Limit{{Over: 5 * time.Millisecond, Share: 0.05}}
-	expect.Deep(t, "runs", runs, [][]any{{75.0, limits, time.Second, stepLength, stepLength, false},
+	limits := []device.Limit{{Threshold: 5 * time.Millisecond, MaxShare: 0.05}}
+	expect.DeepEqual(t, "runs", runs, [][]any{{75.0, limits, time.Second, stepLength, stepLength, false},
 		{75.0, limits, 2 * time.Second, finalLength, 10 * time.Second, true}})
-	expect.Deep(t, "result", []any{r.Rate, levels(r.Verdicts)}, []any{375.0, "warn DILATED info LIMITS info EMULATED"})
+	expect.DeepEqual(t, "result", []any{r.Rate, levels(r.Verdicts)}, []any{375.0, "warn DILATED info LIMITS info EMULATED"})
 }
 
 func TestTheFinalRunIsSummarized(t *testing.T) {
 	spec := newSpec(t)
 	spec.Load.Rate = 7650
 	r := mustQualify(t, spec, func(device.Config) device.Report {
-		return device.Report{Seconds: 4, All: result.Operation{Count: 448, OK: 324}, Failure: tooSlow, Worst: 1, Stopped: true}
+		return device.Report{Seconds: 4, All: result.Operation{Count: 448, OK: 324}, Failure: tooSlow, WorstSlice: 1, EndedEarly: true}
 	})
 	// A block holds 85 records. 2,550 writes fill 30 blocks, and defragmentation doubles that.
-	expect.Deep(t, "load", r.Load, devicefile.Load{Pattern: "act", ReadShare: 2.0 / 3, RecordBytes: 1536, ReadBytes: 4096, BlockBytes: 128 << 10,
-		LowWater: 0.5, ReadsPerS: 5100, BlocksPerS: 60})
-	expect.Deep(t, "result", []any{r.ACTX, r.Passed, r.Stream, r.Worst}, []any{new(7650.0 / 3000), false, "read", 1})
-	expect.Deep(t, "verdicts", levels(r.Verdicts), "fail LIMITS info EMULATED")
+	expect.DeepEqual(t, "load", r.Load, devicefile.Load{Pattern: "act", ReadShare: 2.0 / 3, RecordBytes: 1536,
+		ReadBytes: 4096, BlockBytes: 128 << 10,
+		DefragLowWater: 0.5, ReadsPerS: 5100, BlocksPerS: 60})
+	expect.DeepEqual(t, "result", []any{r.ACTMultiple, r.Passed, r.Stream, r.WorstSlice}, []any{new(7650.0 / 3000), false, "read", 1})
+	expect.DeepEqual(t, "verdicts", levels(r.Verdicts), "fail LIMITS info EMULATED")
 
 	run, err := result.Open(spec.Dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	s := run.Summary
-	expect.Deep(t, "summary", []any{s.DurationSec, s.OfferedOpsPerSec, s.AchievedOpsPerSec, s.GoodputOpsPerSec, s.All.Count,
+	expect.DeepEqual(t, "summary", []any{s.DurationSec, s.OfferedOpsPerSec, s.AchievedOpsPerSec, s.GoodputOpsPerSec, s.All.Count,
 		s.Interrupted, s.Verdicts},
 		[]any{4.0, 448.0 / 4, 324.0 / 4, 324.0 / 4, int64(448), true, r.Verdicts})
 	meters, err := run.Meters()
-	expect.Deep(t, "measured time", []any{meters[result.MeterMeasured].Diff(), err}, []any{4e9, nil})
+	expect.DeepEqual(t, "measured time", []any{meters[result.MeterMeasuredNS].Diff(), err}, []any{4e9, nil})
 
-	for _, change := range []func(l *device.Load){func(l *device.Load) { l.Record++ }, func(l *device.Load) { l.Block *= 2 },
-		func(l *device.Load) { l.LowWater = 0.4 }, func(l *device.Load) { l.ReadShare = 0.5 },
-		func(l *device.Load) { l.Commit = true }, func(l *device.Load) { l.Pattern = device.PatternEngine }} {
+	for _, change := range []func(l *device.Load){func(l *device.Load) { l.RecordBytes++ }, func(l *device.Load) { l.BlockBytes *= 2 },
+		func(l *device.Load) { l.DefragLowWater = 0.4 }, func(l *device.Load) { l.ReadShare = 0.5 },
+		func(l *device.Load) { l.CommitToDevice = true }, func(l *device.Load) { l.Pattern = device.PatternEngine }} {
 		other := spec
 		change(&other.Load)
-		expect.Deep(t, "ACT's unit for another load",
-			mustQualify(t, other, func(device.Config) device.Report { return device.Report{} }).ACTX, (*float64)(nil))
+		expect.DeepEqual(t, "ACT's unit for another load",
+			mustQualify(t, other, func(device.Config) device.Report { return device.Report{} }).ACTMultiple, (*float64)(nil))
 	}
 }
 
@@ -247,15 +249,16 @@ func TestASecondIsRecordedWithItsFailures(t *testing.T) {
 	spec := newSpec(t)
 	spec.Load.Rate = 100
 	mustQualify(t, spec, func(cfg device.Config) device.Report {
-		c := device.SecondOf{Offered: 101, OK: 99, Failed: 1, Response: result.NewHistogram(), Service: result.NewHistogram(),
-			Lateness: result.NewHistogram()}
+		c := device.StreamSecond{Offered: 101, OK: 99, Failed: 1, Response: result.NewHistogram(), Service: result.NewHistogram(),
+			SchedulingLag: result.NewHistogram()}
 		for rank := int64(1); rank <= 99; rank++ {
 			if err := errors.Join(c.Response.RecordValue(rank*4e6), c.Service.RecordValue(rank*3e6),
-				c.Lateness.RecordValue(rank*1e6)); err != nil {
+				c.SchedulingLag.RecordValue(rank*1e6)); err != nil {
 				t.Fatal(err)
 			}
 		}
-		cfg.Second(device.Second{T: 2, From: time.Unix(2e9, 0), To: time.Unix(2e9+1, 0), Kinds: [device.NumKinds]device.SecondOf{1: c}})
+		cfg.OnSecond(device.SecondStats{TSec: 2, From: time.Unix(2e9, 0), To: time.Unix(2e9+1, 0),
+			Streams: [device.NumStreamKinds]device.StreamSecond{1: c}})
 		return device.Report{}
 	})
 	run, err := result.Open(spec.Dir)
@@ -268,7 +271,7 @@ func TestASecondIsRecordedWithItsFailures(t *testing.T) {
 	if d := cmp.Diff(want, run.Series, threeDigits); d != "" {
 		t.Errorf("series (-want +got):\n%s", d)
 	}
-	for kind, want := range map[result.Kind]float64{result.Response: 396e6, result.Service: 297e6, result.Lateness: 99e6} {
+	for kind, want := range map[result.Kind]float64{result.Response: 396e6, result.Service: 297e6, result.SchedulingLag: 99e6} {
 		if h, err := run.Histogram(op, kind); err != nil || !cmp.Equal(float64(h.Max()), want, threeDigits) {
 			t.Errorf("the %s log (%v) does not end at %v ns", kind, err, want)
 		}
@@ -277,7 +280,7 @@ func TestASecondIsRecordedWithItsFailures(t *testing.T) {
 
 func TestADeviceMustHoldFourBlocks(t *testing.T) {
 	spec := newSpec(t)
-	spec.Load.Block = 512 << 10
+	spec.Load.BlockBytes = 512 << 10
 	if _, err := qualifyWith(t, spec, nil); err == nil || !strings.Contains(err.Error(), "at least 4 times") {
 		t.Errorf("got %v, want an error about the size", err)
 	}

@@ -26,7 +26,7 @@ const (
 )
 
 func rateAt(rung int) float64 {
-	return max(float64(units.TwoDigits(lowestRate*math.Exp2(float64(rung)/rungsPerDoubling))), lowestRate)
+	return max(float64(units.RoundDownRate(lowestRate*math.Exp2(float64(rung)/rungsPerDoubling))), lowestRate)
 }
 
 // errSearchEnded ends a search whose latest run is its result: a device is broken, or the final run was interrupted.
@@ -47,11 +47,11 @@ func (q *qualification) searchAndRunFinal(ctx context.Context) error {
 	return err
 }
 
-// searchSteps returns the highest rung (see lowestRate) that passes a short run of length Spec.Step. If even the lowest
+// searchSteps returns the highest rung (see lowestRate) that passes a short run of length Spec.StepDuration. If even the lowest
 // rung fails, it returns that rung, so that the final run reports the failure.
 func (q *qualification) searchSteps(ctx context.Context) (int, error) {
 	for rung := 0; rung <= highestRung; rung += rungsPerDoubling {
-		outcome, err := q.try(ctx, rung, false)
+		outcome, err := q.tryRung(ctx, rung, false)
 		switch {
 		case err != nil:
 			return 0, err
@@ -70,7 +70,7 @@ func (q *qualification) searchSteps(ctx context.Context) (int, error) {
 func (q *qualification) confirm(ctx context.Context, rung int) error {
 	failed := rung + 1
 	for stride := 1; ; stride *= 2 {
-		outcome, err := q.try(ctx, rung, true)
+		outcome, err := q.tryRung(ctx, rung, true)
 		if err != nil || outcome != devicefile.Passed && rung == 0 {
 			return err
 		}
@@ -80,7 +80,7 @@ func (q *qualification) confirm(ctx context.Context, rung int) error {
 		failed, rung = rung, max(rung-stride, 0)
 	}
 	rung, err := q.bisect(ctx, rung, failed, true)
-	if err != nil || q.members[0].Rate == rateAt(rung) {
+	if err != nil || q.devices[0].Rate == rateAt(rung) {
 		return err
 	}
 	return q.runOnce(ctx, rateAt(rung), true) // run it again: a later, failed run has overwritten the run folders
@@ -90,7 +90,7 @@ func (q *qualification) confirm(ctx context.Context, rung int) error {
 func (q *qualification) bisect(ctx context.Context, passed, failed int, final bool) (int, error) {
 	for failed-passed > 1 {
 		rung := (passed + failed) / 2
-		outcome, err := q.try(ctx, rung, final)
+		outcome, err := q.tryRung(ctx, rung, final)
 		switch {
 		case err != nil:
 			return 0, err
@@ -103,8 +103,8 @@ func (q *qualification) bisect(ctx context.Context, passed, failed int, final bo
 	return passed, nil
 }
 
-// try runs the rate of one rung. It records the run as a step of the search, unless it is a final run that passed.
-func (q *qualification) try(ctx context.Context, rung int, final bool) (devicefile.Outcome, error) {
+// tryRung runs the rate of one rung. It records the run as a step of the search, unless it is a final run that passed.
+func (q *qualification) tryRung(ctx context.Context, rung int, final bool) (devicefile.Outcome, error) {
 	rate := rateAt(rung)
 	err := q.runOnce(ctx, rate, final)
 	if err == nil && final && ctx.Err() != nil {
@@ -118,17 +118,18 @@ func (q *qualification) try(ctx context.Context, rung int, final bool) (devicefi
 	if all.Passed && final {
 		return devicefile.Passed, nil
 	}
-	q.doc.Searched = append(q.doc.Searched, devicefile.Step{Rate: rate, Passed: all.Passed, Outcome: all.Outcome, Why: all.Why})
-	for _, m := range q.members {
-		m.Searched = q.doc.Searched
+	q.doc.SearchSteps = append(q.doc.SearchSteps,
+		devicefile.SearchStep{Rate: rate, Passed: all.Passed, Outcome: all.Outcome, Reason: all.Reason})
+	for _, m := range q.devices {
+		m.SearchSteps = q.doc.SearchSteps
 	}
 	q.saveProgress()
 	if all.Passed {
 		q.observer.Logf("%9v  passed", units.Rate(rate))
 	} else {
-		q.observer.Logf("%9v  %s: %s", units.Rate(rate), all.Outcome, all.Why)
+		q.observer.Logf("%9v  %s: %s", units.Rate(rate), all.Outcome, all.Reason)
 	}
-	if slices.ContainsFunc(q.members, func(m *member) bool { return m.broken }) {
+	if slices.ContainsFunc(q.devices, func(m *testedDevice) bool { return m.broken }) {
 		return devicefile.Failed, errSearchEnded
 	}
 	return all.Outcome, nil
@@ -136,13 +137,13 @@ func (q *qualification) try(ctx context.Context, rung int, final bool) (devicefi
 
 // runOnce applies the load to all devices concurrently. Only a final run is written to the run folders.
 func (q *qualification) runOnce(ctx context.Context, rate float64, final bool) error {
-	length := q.spec.Step
-	for _, m := range q.members {
+	length := q.spec.StepDuration
+	for _, m := range q.devices {
 		m.setRate(rate)
 	}
 	if final {
 		length = q.spec.Duration
-		for _, m := range q.members {
+		for _, m := range q.devices {
 			if err := m.beginFinalRun(); err != nil {
 				return err
 			}
@@ -150,11 +151,11 @@ func (q *qualification) runOnce(ctx context.Context, rate float64, final bool) e
 		q.saveProgress()
 	}
 	q.observer.Statusf("driving %v for %v", units.Rate(rate), length)
-	return q.forAllAtOnce(func(m *member) error { return m.run(ctx, q.runLoad, length, final) })
+	return q.forEachConcurrently(func(m *testedDevice) error { return m.run(ctx, q.runLoad, length, final) })
 }
 
 // beginFinalRun recreates the run folder, because it may hold an earlier final run at another rate.
-func (m *member) beginFinalRun() error {
+func (m *testedDevice) beginFinalRun() error {
 	err := m.writer.Close()
 	m.writer = nil
 	if err != nil {
@@ -163,37 +164,37 @@ func (m *member) beginFinalRun() error {
 	if m.writer, err = result.Create(m.dir); err != nil {
 		return err
 	}
-	m.Seconds, m.Slices, m.Worst = 0, []devicefile.Slice{}, -1
+	m.MeasuredSec, m.Slices, m.WorstSlice = 0, []devicefile.Slice{}, -1
 	m.failure, m.health = nil, result.Health{}
-	m.writer.Environment(new(testbed.Machine()))
+	m.writer.WriteEnvironment(new(testbed.DescribeMachine()))
 	m.writer.Checkpoint(m.newSummary())
 	return nil
 }
 
 // run applies the load to the device at m.Rate.
-func (m *member) run(ctx context.Context, runLoad loadRunner, length time.Duration, final bool) error {
+func (m *testedDevice) run(ctx context.Context, runLoad loadRunner, length time.Duration, final bool) error {
 	machine := watchMachine()
 	defer machine.Close()
 	dilated := func(d time.Duration) time.Duration { return time.Duration(float64(d) * m.dilation) }
 	cfg := device.Config{
-		Device:       m.loadDev,
-		SyncedWrites: m.loadDev != m.dev,
-		Load:         m.load(),
-		Warmup:       min(m.spec.Warmup, time.Second),
-		Duration:     length,
-		Slice:        min(m.spec.Slice, length),
-		MaxLag:       m.spec.MaxLag,
-		SyncPeriod:   dilated(time.Second),
-		Seed:         m.seed(),
-		Lost:         machine.lost,
+		Device:           m.loadDev,
+		SyncedWrites:     m.loadDev != m.dev,
+		Load:             m.load(),
+		Warmup:           min(m.spec.Warmup, time.Second),
+		Duration:         length,
+		SliceDuration:    min(m.spec.SliceDuration, length),
+		MaxLag:           m.spec.MaxLag,
+		SyncPeriod:       dilated(time.Second),
+		Seed:             m.seed(),
+		MachinePauseTime: machine.takePauseTime,
 	}
 	cfg.Load.Rate = m.Rate / m.dilation
 	for _, l := range m.spec.Limits {
-		cfg.Limits = append(cfg.Limits, device.Limit{Over: dilated(l.Over), Share: l.Share})
+		cfg.Limits = append(cfg.Limits, device.Limit{Threshold: dilated(l.Threshold), MaxShare: l.MaxShare})
 	}
 	if final {
 		cfg.Warmup = m.spec.Warmup
-		cfg.Second = func(s device.Second) {
+		cfg.OnSecond = func(s device.SecondStats) {
 			m.health.Add(machine.latest)
 			m.recordSecond(s)
 		}

@@ -38,18 +38,18 @@ const (
 
 // Config configures a Search.
 type Config struct {
-	Start      float64       // the first rate, in operations per second
-	Max        float64       // the highest rate to try; 0 means no limit
-	Resolution float64       // the bisection ends when high/low - 1 is at most this value
-	Budget     time.Duration // the time for all steps together
-	Probe      time.Duration // the maximum length of a probe
-	Confirm    time.Duration // the length of the confirmation; 0 means none
-	Overhead   time.Duration // the time that each step needs for warm-up and draining
-	Hysteresis bool          // whether to end with a hysteresis check
-	// Elastic means that steps usually end long before their Length. The search then expects a
-	// step to take about as long as the longest so far, or Guess before the first.
-	Elastic bool
-	Guess   time.Duration
+	StartRate        float64       // the first rate, in operations per second
+	MaxRate          float64       // the highest rate to try; 0 means no limit
+	Resolution       float64       // the bisection ends when high/low - 1 is at most this value
+	Budget           time.Duration // the time for all steps together
+	MaxProbeDuration time.Duration // the maximum length of a probe
+	ConfirmDuration  time.Duration // the length of the confirmation; 0 means none
+	StepOverhead     time.Duration // the time that each step needs for warm-up and draining
+	Hysteresis       bool          // whether to end with a hysteresis check
+	// StepsEndEarly means that steps usually end long before their Length. The search then expects a
+	// step to take about as long as the longest so far, or InitialStepEstimate before the first.
+	StepsEndEarly       bool
+	InitialStepEstimate time.Duration
 }
 
 // Step is one run at a constant rate.
@@ -70,30 +70,30 @@ type Search struct {
 	passedRates       []float64 // the rates that were decided to pass
 	lowestFailedRate  float64   // the lowest rate that was decided to fail; 0 means none
 
-	longestStep  time.Duration // the duration of the longest step; Config.Guess until a step has been timed
+	longestStep  time.Duration // the duration of the longest step; Config.InitialStepEstimate until a step has been timed
 	hasTimedStep bool
 
 	numSteps            int
 	failedConfirmations int
-	hitCeiling          bool // the generator or Config.Max kept the rate from rising
+	hitCeiling          bool // the generator or Config.MaxRate kept the rate from rising
 
 	// Confirmed is set once a rate has passed the confirmation.
 	Confirmed bool
-	// Short is set if the search skipped a step to stay within the budget.
-	Short bool
+	// SkippedStep is set if the search skipped a step to stay within the budget.
+	SkippedStep bool
 }
 
 // New starts a search.
 func New(cfg Config) *Search {
-	if cfg.Max > 0 {
-		cfg.Start = min(cfg.Start, cfg.Max)
+	if cfg.MaxRate > 0 {
+		cfg.StartRate = min(cfg.StartRate, cfg.MaxRate)
 	}
 	return &Search{
 		cfg:         cfg,
 		phase:       result.PhaseProbe,
-		rate:        cfg.Start,
-		bracket:     Bracket{Min: minRate, Max: cfg.Max, Resolution: cfg.Resolution},
-		longestStep: cfg.Guess,
+		rate:        cfg.StartRate,
+		bracket:     Bracket{Min: minRate, Max: cfg.MaxRate, Resolution: cfg.Resolution},
+		longestStep: cfg.InitialStepEstimate,
 	}
 }
 
@@ -105,41 +105,41 @@ func (s *Search) Next(spent time.Duration) (Step, bool) {
 		return Step{}, false
 	}
 	left := s.cfg.Budget - spent
-	needed := s.expectedTime(s.cfg.Probe)
-	if s.cfg.Confirm > 0 {
-		needed += s.expectedTime(s.cfg.Confirm)
+	needed := s.expectedTime(s.cfg.MaxProbeDuration)
+	if s.cfg.ConfirmDuration > 0 {
+		needed += s.expectedTime(s.cfg.ConfirmDuration)
 	}
 	probing := s.phase == result.PhaseProbe || s.phase == result.PhaseBisect
 	if probing && s.bracket.Low > 0 && left < needed {
-		s.Short = true
+		s.SkippedStep = true
 		s.startConfirmation()
 	}
-	length := s.cfg.Probe
+	length := s.cfg.MaxProbeDuration
 	switch s.phase {
 	case phaseDone:
 		return Step{}, false
 	case result.PhaseConfirm:
-		length = s.cfg.Confirm // never shortened, because the result is stated for this length
+		length = s.cfg.ConfirmDuration // never shortened, because the result is stated for this length
 	}
 	if left < s.expectedTime(length) {
-		s.Short = true
+		s.SkippedStep = true
 		return Step{}, false
 	}
 	return Step{s.phase, s.rate, length}, true
 }
 
 // CanRepeat reports whether the budget allows the step that Next returned last to run again. To repeat a step, call Next
-// without calling Done.
+// without calling RecordOutcome.
 func (s *Search) CanRepeat(spent time.Duration) bool {
-	needed := s.cfg.Overhead + s.expectedTime(s.cfg.Confirm) // one Overhead is a margin until the call of Next
+	needed := s.cfg.StepOverhead + s.expectedTime(s.cfg.ConfirmDuration) // one StepOverhead is a margin until the call of Next
 	if s.phase != result.PhaseConfirm {
-		needed += s.expectedTime(s.cfg.Probe)
+		needed += s.expectedTime(s.cfg.MaxProbeDuration)
 	}
 	return s.numSteps < maxSteps && s.cfg.Budget-spent >= needed
 }
 
-// Took records the duration of the last step.
-func (s *Search) Took(d time.Duration) {
+// RecordDuration records the duration of the last step.
+func (s *Search) RecordDuration(d time.Duration) {
 	if !s.hasTimedStep {
 		s.longestStep, s.hasTimedStep = 0, true
 	}
@@ -148,34 +148,34 @@ func (s *Search) Took(d time.Duration) {
 
 // expectedTime estimates how much of the budget a step of the given maximum length uses.
 func (s *Search) expectedTime(length time.Duration) time.Duration {
-	if s.cfg.Elastic && s.longestStep > 0 {
+	if s.cfg.StepsEndEarly && s.longestStep > 0 {
 		length = min(length, s.longestStep+s.longestStep/4)
 	}
-	return length + s.cfg.Overhead
+	return length + s.cfg.StepOverhead
 }
 
-// Done records the outcome of the step that Next returned last. If the outcome is undecided, lean
+// RecordOutcome records the outcome of the step that Next returned last. If the outcome is undecided, lean
 // is the more likely one.
-func (s *Search) Done(outcome, lean result.Outcome) {
+func (s *Search) RecordOutcome(outcome, lean result.Outcome) {
 	if outcome == result.GeneratorLimited {
 		s.hitCeiling = true
-		outcome, lean = result.Undecided, result.Fails
+		outcome, lean = result.Undecided, result.SLOMissed
 	}
 	switch s.phase {
-	case result.PhaseUp:
-		s.phase, s.rate = result.PhaseDown, s.Answer()*recoveryShare
+	case result.PhaseOverload:
+		s.phase, s.rate = result.PhaseRecovery, s.BestRate()*recoveryShare
 		return
-	case result.PhaseDown:
+	case result.PhaseRecovery:
 		s.phase = phaseDone
 		return
 	}
 	switch {
-	case outcome == result.Holds:
+	case outcome == result.SLOMet:
 		s.passedRates = append(s.passedRates, s.rate)
-	case outcome == result.Fails && (s.lowestFailedRate == 0 || s.rate < s.lowestFailedRate):
+	case outcome == result.SLOMissed && (s.lowestFailedRate == 0 || s.rate < s.lowestFailedRate):
 		s.lowestFailedRate = s.rate
 	}
-	held := outcome == result.Holds || outcome == result.Undecided && lean == result.Holds
+	held := outcome == result.SLOMet || outcome == result.Undecided && lean == result.SLOMet
 	if held {
 		s.likelyPassedRates = append(s.likelyPassedRates, s.rate)
 		s.bracket.Low = max(s.bracket.Low, s.rate)
@@ -211,7 +211,7 @@ func (s *Search) chooseProbe() {
 
 func (s *Search) startConfirmation() {
 	s.phase, s.rate = result.PhaseConfirm, s.bracket.Low
-	if s.cfg.Confirm == 0 {
+	if s.cfg.ConfirmDuration == 0 {
 		s.startHysteresis()
 	}
 }
@@ -235,26 +235,26 @@ func (s *Search) finishConfirmation(held bool) {
 // Otherwise it ends the search.
 func (s *Search) startHysteresis() {
 	s.phase = phaseDone
-	if s.cfg.Hysteresis && s.bracket.High > 0 && s.Answer() > 0 && !s.hitCeiling {
-		s.phase, s.rate = result.PhaseUp, s.bracket.High*overloadShare
+	if s.cfg.Hysteresis && s.bracket.High > 0 && s.BestRate() > 0 && !s.hitCeiling {
+		s.phase, s.rate = result.PhaseOverload, s.bracket.High*overloadShare
 	}
 }
 
-// Answer returns the rate that passed the confirmation. If no rate was confirmed, it returns the highest rate that
+// BestRate returns the rate that passed the confirmation. If no rate was confirmed, it returns the highest rate that
 // conclusively passed a probe and is below every failed rate, or 0 if there is no such rate.
-func (s *Search) Answer() float64 {
+func (s *Search) BestRate() float64 {
 	if s.Confirmed {
 		return s.bracket.Low
 	}
 	return highestBelow(s.passedRates, cmp.Or(s.bracket.High, math.Inf(1)))
 }
 
-// Interval returns the rate that the search found, and the lowest rate that failed conclusively. Each is 0 if there
+// KneeBounds returns the rate that the search found, and the lowest rate that failed conclusively. Each is 0 if there
 // is none.
-func (s *Search) Interval() (low, high float64) { return s.Answer(), s.lowestFailedRate }
+func (s *Search) KneeBounds() (low, high float64) { return s.BestRate(), s.lowestFailedRate }
 
-// Ceiling reports whether the generator or Config.Max, not the target, kept the rate from rising.
-func (s *Search) Ceiling() bool { return s.hitCeiling }
+// ReachedCeiling reports whether the generator or Config.MaxRate, not the target, kept the rate from rising.
+func (s *Search) ReachedCeiling() bool { return s.hitCeiling }
 
 // highestBelow returns the highest rate that is less than limit, or 0.
 func highestBelow(rates []float64, limit float64) (highest float64) {

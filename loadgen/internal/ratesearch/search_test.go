@@ -20,12 +20,12 @@ type system struct {
 
 func (y *system) try(rate float64) (outcome, lean result.Outcome) {
 	if y.limit > 0 && rate > y.limit {
-		return result.GeneratorLimited, result.Fails
+		return result.GeneratorLimited, result.SLOMissed
 	}
 	x := math.Log(rate/y.knee) + y.noise*y.r.NormFloat64()
-	lean = result.Holds
+	lean = result.SLOMet
 	if x > 0 {
-		lean = result.Fails
+		lean = result.SLOMissed
 	}
 	if math.Abs(x) < y.noise {
 		return result.Undecided, lean
@@ -33,8 +33,8 @@ func (y *system) try(rate float64) (outcome, lean result.Outcome) {
 	return lean, lean
 }
 
-var plain = Config{Start: 1000, Resolution: 0.05, Budget: 8 * time.Minute, Probe: 10 * time.Second,
-	Confirm: time.Minute, Overhead: 2 * time.Second,
+var plain = Config{StartRate: 1000, Resolution: 0.05, Budget: 8 * time.Minute, MaxProbeDuration: 10 * time.Second,
+	ConfirmDuration: time.Minute, StepOverhead: 2 * time.Second,
 	Hysteresis: true}
 
 func search(cfg Config, y *system) (s *Search, phases []string, spent time.Duration) {
@@ -45,8 +45,8 @@ func search(cfg Config, y *system) (s *Search, phases []string, spent time.Durat
 			return s, phases, spent
 		}
 		phases = append(phases, step.Phase)
-		spent += step.Length + cfg.Overhead
-		s.Done(y.try(step.Rate))
+		spent += step.Length + cfg.StepOverhead
+		s.RecordOutcome(y.try(step.Rate))
 	}
 }
 
@@ -55,16 +55,16 @@ func TestTheKneeIsFoundFromAnyStart(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		y := &system{knee: math.Exp(5 + 8*r.Float64()), noise: 0.02, r: r}
 		cfg := plain
-		cfg.Start = y.knee * math.Exp(3*(2*r.Float64()-1)) // within a factor of 20
+		cfg.StartRate = y.knee * math.Exp(3*(2*r.Float64()-1)) // within a factor of 20
 		s, phases, spent := search(cfg, y)
-		if a := s.Answer(); !s.Confirmed || math.Abs(math.Log(a/y.knee)) > 0.15 {
+		if a := s.BestRate(); !s.Confirmed || math.Abs(math.Log(a/y.knee)) > 0.15 {
 			t.Errorf("seed %d: answer %.0f, confirmed %v, the knee is %.0f (%v)", seed, a, s.Confirmed, y.knee, phases)
 		}
-		low, high := s.Interval()
+		low, high := s.KneeBounds()
 		if low > y.knee*1.1 || high > 0 && high < y.knee*0.9 || high > 0 && low > high {
 			t.Errorf("seed %d: interval %.0f to %.0f, the knee is %.0f", seed, low, high, y.knee)
 		}
-		if spent > cfg.Budget || phases[len(phases)-1] != result.PhaseDown {
+		if spent > cfg.Budget || phases[len(phases)-1] != result.PhaseRecovery {
 			t.Errorf("seed %d: %v spent, last phase %s", seed, spent, phases[len(phases)-1])
 		}
 	}
@@ -76,8 +76,8 @@ func TestABudgetIsKept(t *testing.T) {
 		cfg.Budget = budget
 		y := &system{knee: 40_000, noise: 0.01, r: rand.New(rand.NewPCG(1, 1))}
 		s, _, spent := search(cfg, y)
-		if spent > budget || !s.Short {
-			t.Errorf("budget %v: %v spent, short %v", budget, spent, s.Short)
+		if spent > budget || !s.SkippedStep {
+			t.Errorf("budget %v: %v spent, short %v", budget, spent, s.SkippedStep)
 		}
 	}
 }
@@ -85,17 +85,18 @@ func TestABudgetIsKept(t *testing.T) {
 // TestATooLongGuessCostsNoTries: tries that end early make room for more.
 func TestATooLongGuessCostsNoTries(t *testing.T) {
 	cfg := plain
-	cfg.Elastic, cfg.Hysteresis = true, false
-	cfg.Guess, cfg.Probe, cfg.Confirm, cfg.Budget = 24*time.Second, 40*time.Second, 40*time.Second, 75*time.Second
+	cfg.StepsEndEarly, cfg.Hysteresis = true, false
+	cfg.InitialStepEstimate, cfg.MaxProbeDuration, cfg.ConfirmDuration, cfg.Budget =
+		24*time.Second, 40*time.Second, 40*time.Second, 75*time.Second
 	s, spent, tries := New(cfg), time.Duration(0), 0
 	for {
 		if _, ok := s.Next(spent); !ok {
 			break
 		}
 		tries++
-		spent += 5*time.Second + cfg.Overhead
-		s.Done(result.Holds, result.Holds)
-		s.Took(5 * time.Second)
+		spent += 5*time.Second + cfg.StepOverhead
+		s.RecordOutcome(result.SLOMet, result.SLOMet)
+		s.RecordDuration(5 * time.Second)
 	}
 	if tries < 8 || spent > cfg.Budget || !s.Confirmed {
 		t.Errorf("%d tries of 7 s in a budget of %v, confirmed %v", tries, cfg.Budget, s.Confirmed)
@@ -105,21 +106,21 @@ func TestATooLongGuessCostsNoTries(t *testing.T) {
 func TestAGeneratorsLimitIsNoKnee(t *testing.T) {
 	y := &system{knee: 1e6, noise: 0.01, limit: 50_000, r: rand.New(rand.NewPCG(1, 1))}
 	s, _, _ := search(plain, y)
-	if _, high := s.Interval(); high != 0 || !s.Ceiling() || s.Answer() > 50_000 || s.Answer() < 45_000 {
-		t.Errorf("answer %.0f, upper end %.0f, ceiling %v: want about 50,000, none, true", s.Answer(), high, s.Ceiling())
+	if _, high := s.KneeBounds(); high != 0 || !s.ReachedCeiling() || s.BestRate() > 50_000 || s.BestRate() < 45_000 {
+		t.Errorf("answer %.0f, upper end %.0f, ceiling %v: want about 50,000, none, true", s.BestRate(), high, s.ReachedCeiling())
 	}
 	cfg := plain
-	cfg.Max = 30_000
+	cfg.MaxRate = 30_000
 	s, phases, _ := search(cfg, &system{knee: 1e6, noise: 0.01, r: rand.New(rand.NewPCG(1, 1))})
-	if s.Answer() != 30_000 || !s.Ceiling() || !s.Confirmed {
-		t.Errorf("with a maximum of 30,000: answer %.0f, %v", s.Answer(), phases)
+	if s.BestRate() != 30_000 || !s.ReachedCeiling() || !s.Confirmed {
+		t.Errorf("with a maximum of 30,000: answer %.0f, %v", s.BestRate(), phases)
 	}
 }
 
 func TestATargetThatHoldsNothingHasNoAnswer(t *testing.T) {
 	s, phases, _ := search(plain, &system{knee: 0.01, noise: 0.01, r: rand.New(rand.NewPCG(1, 1))})
-	if s.Answer() != 0 || len(phases) > 8 || s.Confirmed {
-		t.Errorf("answer %v after %v", s.Answer(), phases)
+	if s.BestRate() != 0 || len(phases) > 8 || s.Confirmed {
+		t.Errorf("answer %v after %v", s.BestRate(), phases)
 	}
 }
 
@@ -138,9 +139,9 @@ func TestAKneeThatMovedDownIsFollowed(t *testing.T) {
 				y.knee = moved // what held for ten seconds does not hold for a minute
 			}
 			spent += step.Length
-			s.Done(y.try(step.Rate))
+			s.RecordOutcome(y.try(step.Rate))
 		}
-		if a := s.Answer(); !s.Confirmed || a > moved || a < least {
+		if a := s.BestRate(); !s.Confirmed || a > moved || a < least {
 			t.Errorf("a knee of 40,000 that becomes %.0f: answer %.0f, confirmed %v, want %.0f or more", moved, a, s.Confirmed, least)
 		}
 	}
@@ -152,27 +153,27 @@ func TestAKneeThatMovedDownIsFollowed(t *testing.T) {
 func TestTheAnswerIsARateThatPassed(t *testing.T) {
 	for seed := range uint64(3000) {
 		r, cfg := rand.New(rand.NewPCG(seed, 2)), plain
-		cfg.Budget, cfg.Confirm = time.Duration(12+r.IntN(600))*time.Second, time.Duration(r.IntN(3))*30*time.Second
+		cfg.Budget, cfg.ConfirmDuration = time.Duration(12+r.IntN(600))*time.Second, time.Duration(r.IntN(3))*30*time.Second
 		s, spent := New(cfg), time.Duration(0)
 		passed, confirmed, lowestFailed := map[float64]bool{}, 0.0, math.Inf(1)
-		for step, ok := s.Next(0); ok && step.Phase != result.PhaseUp; step, ok = s.Next(spent) {
-			lean := []result.Outcome{result.Holds, result.Fails}[r.IntN(2)]
+		for step, ok := s.Next(0); ok && step.Phase != result.PhaseOverload; step, ok = s.Next(spent) {
+			lean := []result.Outcome{result.SLOMet, result.SLOMissed}[r.IntN(2)]
 			outcome := lean
 			if step.Phase != result.PhaseConfirm && r.IntN(3) == 0 {
 				outcome = result.Undecided
 			}
 			switch outcome {
-			case result.Holds:
+			case result.SLOMet:
 				if passed[step.Rate] = true; step.Phase == result.PhaseConfirm {
 					confirmed = step.Rate
 				}
-			case result.Fails:
+			case result.SLOMissed:
 				lowestFailed = min(lowestFailed, step.Rate)
 			}
-			spent += step.Length + cfg.Overhead
-			s.Done(outcome, lean)
+			spent += step.Length + cfg.StepOverhead
+			s.RecordOutcome(outcome, lean)
 		}
-		a := s.Answer()
+		a := s.BestRate()
 		if a > 0 && !passed[a] || a >= lowestFailed || s.Confirmed != (confirmed > 0) || s.Confirmed && a != confirmed {
 			t.Fatalf("seed %d: answer %.0f (confirmed: %v), but the confirmation passed at %.0f, %.0f failed and these passed: %v",
 				seed, a, s.Confirmed, confirmed, lowestFailed, passed)

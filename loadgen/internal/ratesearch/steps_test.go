@@ -25,17 +25,17 @@ func replay(t *testing.T, cfg Config, outcomes string, want ending) (steps []Ste
 		if !ok {
 			t.Fatalf("%s: the search ended after %v", outcomes, steps)
 		}
-		steps, spent = append(steps, step), spent+step.Length+cfg.Overhead
-		o := map[rune][2]result.Outcome{'h': {result.Holds, result.Holds}, 'f': {result.Fails, result.Fails},
-			'g': {result.GeneratorLimited, result.Holds}, '+': {result.Undecided, result.Holds},
-			'-': {result.Undecided, result.Fails}}[letter]
-		s.Done(o[0], o[1])
+		steps, spent = append(steps, step), spent+step.Length+cfg.StepOverhead
+		o := map[rune][2]result.Outcome{'h': {result.SLOMet, result.SLOMet}, 'f': {result.SLOMissed, result.SLOMissed},
+			'g': {result.GeneratorLimited, result.SLOMet}, '+': {result.Undecided, result.SLOMet},
+			'-': {result.Undecided, result.SLOMissed}}[letter]
+		s.RecordOutcome(o[0], o[1])
 	}
 	if step, ok := s.Next(spent); ok {
 		t.Errorf("%s: the search continues with %v", outcomes, step)
 	}
-	low, high := s.Interval()
-	expect.Deep(t, outcomes, ending{low, high, s.Confirmed, s.Short, s.Ceiling()}, want)
+	low, high := s.KneeBounds()
+	expect.DeepEqual(t, outcomes, ending{low, high, s.Confirmed, s.SkippedStep, s.ReachedCeiling()}, want)
 	return steps
 }
 
@@ -54,36 +54,36 @@ func TestASearchDoublesBisectsConfirmsAndOverloads(t *testing.T) {
 	cfg.Resolution = 0.2 // the ratio of the bounds is 2, then 1.414, then 1.189
 	high, low := 2000*math.Sqrt2, 2000*math.Pow(2, 0.25)
 	steps := replay(t, cfg, "hhffhhff", ending{Low: low, High: high, Confirmed: true})
-	expect.Deep(t, "steps", steps, []Step{probe(1000), probe(2000), probe(4000),
-		{result.PhaseBisect, high, cfg.Probe}, {result.PhaseBisect, low, cfg.Probe}, confirm(low),
-		{result.PhaseUp, 1.2 * high, cfg.Probe}, {result.PhaseDown, 0.8 * low, cfg.Probe}})
+	expect.DeepEqual(t, "steps", steps, []Step{probe(1000), probe(2000), probe(4000),
+		{result.PhaseBisect, high, cfg.MaxProbeDuration}, {result.PhaseBisect, low, cfg.MaxProbeDuration}, confirm(low),
+		{result.PhaseOverload, 1.2 * high, cfg.MaxProbeDuration}, {result.PhaseRecovery, 0.8 * low, cfg.MaxProbeDuration}})
 }
 
 func TestASearchQuartersTheRateDownToOneOperationASecond(t *testing.T) {
 	cfg := coarse()
-	cfg.Start = 16
-	expect.Deep(t, "steps", replay(t, cfg, "fff", ending{High: 1}), []Step{probe(16), probe(4), probe(1)})
-	cfg.Start = 3.9
+	cfg.StartRate = 16
+	expect.DeepEqual(t, "steps", replay(t, cfg, "fff", ending{High: 1}), []Step{probe(16), probe(4), probe(1)})
+	cfg.StartRate = 3.9
 	replay(t, cfg, "f", ending{High: 3.9})
 }
 
 func TestAFailedConfirmationRetreatsFurtherEachTime(t *testing.T) {
 	at := func(power float64) float64 { return 1000 * math.Pow(0.92, power) }
 	steps := replay(t, coarse(), "hfffffff", ending{High: at(15)})
-	expect.Deep(t, "steps",
+	expect.DeepEqual(t, "steps",
 		steps[2:], []Step{confirm(at(0)), confirm(at(1)), confirm(at(3)), confirm(at(6)), confirm(at(10)), confirm(at(15))})
 	steps = replay(t, coarse(), "hffhhh", ending{Low: 920, High: 1000, Confirmed: true})
-	expect.Deep(t, "overload and return", []float64{steps[4].Rate, steps[5].Rate}, []float64{1200, 736})
+	expect.DeepEqual(t, "overload and return", []float64{steps[4].Rate, steps[5].Rate}, []float64{1200, 736})
 	cfg := coarse()
-	cfg.Start = 1.05
+	cfg.StartRate = 1.05
 	replay(t, cfg, "hff", ending{High: 1.05}) // 0.966 operations a second are not tried
 }
 
 func TestUndecidedProbesSteerASearchButDoNotBoundIt(t *testing.T) {
 	cfg := coarse()
-	cfg.Confirm = 0
+	cfg.ConfirmDuration = 0
 	steps := replay(t, cfg, "h+-hh", ending{Low: 1000})
-	expect.Deep(t, "overload and return", []float64{steps[3].Rate, steps[4].Rate}, []float64{1.2 * 4000, 0.8 * 1000})
+	expect.DeepEqual(t, "overload and return", []float64{steps[3].Rate, steps[4].Rate}, []float64{1.2 * 4000, 0.8 * 1000})
 	replay(t, cfg, "+f", ending{High: 2000})
 	replay(t, cfg, "hg", ending{Low: 1000, Ceiling: true})
 	cfg.Hysteresis = false
@@ -92,10 +92,10 @@ func TestUndecidedProbesSteerASearchButDoNotBoundIt(t *testing.T) {
 
 func TestASearchStopsAtItsMaximum(t *testing.T) {
 	cfg := coarse()
-	cfg.Max = 1500
+	cfg.MaxRate = 1500
 	steps := replay(t, cfg, "hhh", ending{Low: 1500, Confirmed: true, Ceiling: true})
-	expect.Deep(t, "steps", steps, []Step{probe(1000), probe(1500), confirm(1500)})
-	cfg.Max = 700
+	expect.DeepEqual(t, "steps", steps, []Step{probe(1000), probe(1500), confirm(1500)})
+	cfg.MaxRate = 700
 	replay(t, cfg, "hh", ending{Low: 700, Confirmed: true, Ceiling: true})
 }
 
@@ -121,13 +121,13 @@ func TestASearchReservesTimeForItsConfirmation(t *testing.T) {
 func TestAnElasticProbeIsPlannedAQuarterLongerThanTheLongest(t *testing.T) {
 	f := func(elastic bool, took []time.Duration, want time.Duration) {
 		t.Helper()
-		s := New(Config{Start: 1, Budget: 1000, Probe: 100, Elastic: elastic, Guess: 60})
+		s := New(Config{StartRate: 1, Budget: 1000, MaxProbeDuration: 100, StepsEndEarly: elastic, InitialStepEstimate: 60})
 		for _, d := range took {
-			s.Took(d)
+			s.RecordDuration(d)
 		}
 		_, fits := s.Next(1000 - want)
 		_, fitsInLess := s.Next(1001 - want)
-		expect.Deep(t, want.String(), []bool{fits, fitsInLess}, []bool{true, false})
+		expect.DeepEqual(t, want.String(), []bool{fits, fitsInLess}, []bool{true, false})
 	}
 	f(true, nil, 75)
 	f(true, []time.Duration{20, 40, 8}, 50)
@@ -139,8 +139,8 @@ func TestAnElasticProbeIsPlannedAQuarterLongerThanTheLongest(t *testing.T) {
 func TestASearchEndsAfter64Steps(t *testing.T) {
 	s, steps := New(coarse()), 0
 	for _, ok := s.Next(0); ok && steps < 100; _, ok = s.Next(0) {
-		s.Done(result.Holds, result.Holds)
+		s.RecordOutcome(result.SLOMet, result.SLOMet)
 		steps++
 	}
-	expect.Deep(t, "steps", steps, 64)
+	expect.DeepEqual(t, "steps", steps, 64)
 }

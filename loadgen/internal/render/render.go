@@ -20,7 +20,7 @@ import (
 	"headroom/workloads/template"
 )
 
-// These constants determine target.Op.Growth.
+// These constants determine target.Op.MemoryGrowth.
 const (
 	// growthPerByte covers the server's copy in the connection's buffer, and the size classes of its allocator.
 	growthPerByte = 3
@@ -35,7 +35,7 @@ const (
 type Config struct {
 	Workload *workloads.Workload // must be valid
 	Support  target.CommandSupport
-	Place    workloads.Place
+	Place    workloads.ChooserContext
 	Rand     *rand.Rand
 	// Fill writes a value that is derived from seed into buf.
 	Fill func(buf []byte, seed uint64)
@@ -46,16 +46,16 @@ type Renderer struct {
 	cfg         Config
 	kind        target.Kind
 	numCommands uint8
-	overhead    int64 // the part of target.Op.Growth that does not depend on the request's size
-	draws       []draw
+	overhead    int64 // the part of target.Op.MemoryGrowth that does not depend on the request's size
+	draws       []keyDraw
 	args        []argument
 	tail        []byte // the encoded text after the last of args
 	request     []byte
 	scratch     []byte
 }
 
-// draw is a number that is drawn from a key space once per operation.
-type draw struct {
+// keyDraw is a number that is drawn from a key space once per operation.
+type keyDraw struct {
 	chooser keys.Chooser
 	count   uint64
 	current int64
@@ -63,9 +63,9 @@ type draw struct {
 
 // argument is an argument that has placeholders or determines the slot.
 type argument struct {
-	before   []byte // the encoded constant text between the previous such argument and this one
-	parts    []part
-	setsSlot bool
+	precedingText []byte // the encoded constant text between the previous such argument and this one
+	parts         []part
+	setsSlot      bool
 	// hasFixedLen means that the argument's length never changes. Its RESP header and terminator are then already part
 	// of the constant text around it.
 	hasFixedLen bool
@@ -74,14 +74,14 @@ type argument struct {
 type part struct {
 	kind    template.Kind
 	text    []byte // the text of a Literal, or the longest Filler
-	draw    int    // the index in Renderer.draws of an Index
+	draw    int    // the index in Renderer.draws of a KeySpaceNumber
 	numbers workloads.NumberRange
 	size    workloads.Size
 }
 
-// Support returns how t executes commands, or an error if it cannot execute those of w.
-func Support(w *workloads.Workload, t target.Target) (support target.CommandSupport, err error) {
-	if c, ok := t.(target.Commander); ok {
+// CheckCommandSupport returns how t executes commands, or an error if it cannot execute those of w.
+func CheckCommandSupport(w *workloads.Workload, t target.Target) (support target.CommandSupport, err error) {
+	if c, ok := t.(target.CommandTarget); ok {
 		support = c.CommandSupport()
 	}
 	if !support.Supported {
@@ -140,9 +140,9 @@ func New(cfg Config, t *template.Template) (*Renderer, error) {
 
 // addArgument adds an argument after the text in r.tail.
 func (r *Renderer) addArgument(arg argument) {
-	arg.before, r.tail = r.tail, nil
+	arg.precedingText, r.tail = r.tail, nil
 	if n, ok := fixedLen(arg.parts); ok {
-		arg.before, arg.hasFixedLen, r.tail = stream.AppendRESPHeader(arg.before, '$', n), true, []byte("\r\n")
+		arg.precedingText, arg.hasFixedLen, r.tail = stream.AppendRESPHeader(arg.precedingText, '$', n), true, []byte("\r\n")
 	}
 	r.args = append(r.args, arg)
 }
@@ -153,7 +153,7 @@ func fixedLen(parts []part) (n int, ok bool) {
 		switch {
 		case p.kind == template.Literal:
 			n += len(p.text)
-		case p.kind == template.Index || p.kind == template.Int:
+		case p.kind == template.KeySpaceNumber || p.kind == template.Int:
 			if p.numbers.Width() == 0 {
 				return 0, false
 			}
@@ -181,7 +181,7 @@ func (r *Renderer) compilePart(p template.Part, drawOf map[template.Part]int) (c
 	case template.Filler:
 		c.size, err = w.SizeOf(p)
 		c.text = bytes.Repeat([]byte{'x'}, int(c.size.Max))
-	case template.Index:
+	case template.KeySpaceNumber:
 		if _, seen := drawOf[p]; !seen {
 			drawOf[p] = len(r.draws)
 			err = r.addDraw(p.Text, drawOf)
@@ -202,45 +202,45 @@ func (r *Renderer) addDraw(name string, drawOf map[template.Part]int) error {
 	}
 	space, _ := r.cfg.Workload.KeySpace(name)
 	chooser, err := space.Chooser(r.cfg.Place)
-	r.draws = append(r.draws, draw{chooser: chooser, count: uint64(space.Count)})
+	r.draws = append(r.draws, keyDraw{chooser: chooser, count: uint64(space.Count)})
 	return err
 }
 
-// Next sets op to the template with newly drawn placeholders. op.Value is valid until the next call on r.
-func (r *Renderer) Next(op *target.Op) {
+// RenderNext sets op to the template with newly drawn placeholders. op.Value is valid until the next call on r.
+func (r *Renderer) RenderNext(op *target.Op) {
 	for i := range r.draws {
 		d := &r.draws[i]
 		d.current = int64(d.chooser.Next(r.cfg.Rand, d.count))
 	}
-	r.Repeat(op)
+	r.RenderSameKeys(op)
 }
 
-// Combination is like Next, but uses combination i of the numbers of the key spaces; see Workload.LoadCount.
-func (r *Renderer) Combination(op *target.Op, i uint64) {
+// RenderCombination is like RenderNext, but uses combination i of the numbers of the key spaces; see Workload.LoadCount.
+func (r *Renderer) RenderCombination(op *target.Op, i uint64) {
 	for k := range r.draws {
 		d := &r.draws[k]
 		d.current, i = int64(i%d.count), i/d.count
 	}
-	r.Repeat(op)
+	r.RenderSameKeys(op)
 }
 
-// ForKey is like Next, but the first key space of the template yields key, and the others yield numbers below members.
-func (r *Renderer) ForKey(op *target.Op, key, members int64) {
+// RenderForKey is like RenderNext, but the first key space of the template yields key, and the others yield numbers below members.
+func (r *Renderer) RenderForKey(op *target.Op, key, members int64) {
 	r.draws[0].current = key
 	for i := 1; i < len(r.draws); i++ {
 		r.draws[i].current = r.cfg.Rand.Int64N(members)
 	}
-	r.Repeat(op)
+	r.RenderSameKeys(op)
 }
 
-// Repeat is like Next, but keeps the numbers that were last drawn from the key spaces.
-func (r *Renderer) Repeat(op *target.Op) {
-	op.Kind, op.Commands, op.Key = r.kind, r.numCommands, 0
+// RenderSameKeys is like RenderNext, but keeps the numbers that were last drawn from the key spaces.
+func (r *Renderer) RenderSameKeys(op *target.Op) {
+	op.Kind, op.NumCommands, op.Key = r.kind, r.numCommands, 0
 	hasSlot := !r.cfg.Support.Sharded
 	b := r.request[:0]
 	for i := range r.args {
 		arg := &r.args[i]
-		b = append(b, arg.before...)
+		b = append(b, arg.precedingText...)
 		var text []byte
 		if at := len(b); arg.hasFixedLen {
 			b = r.appendParts(b, arg.parts)
@@ -254,12 +254,12 @@ func (r *Renderer) Repeat(op *target.Op) {
 		}
 	}
 	if !hasSlot {
-		op.Key = r.cfg.Rand.Uint64N(stream.Slots) // commands without a key go to all servers
+		op.Key = r.cfg.Rand.Uint64N(stream.NumSlots) // commands without a key go to all servers
 	}
 	r.request = append(b, r.tail...)
-	op.Value, op.Growth = r.request, 0
+	op.Value, op.MemoryGrowth = r.request, 0
 	if r.kind == target.Command {
-		op.Growth = r.overhead + growthPerByte*int64(len(r.request))
+		op.MemoryGrowth = r.overhead + growthPerByte*int64(len(r.request))
 	}
 }
 
@@ -268,14 +268,14 @@ func (r *Renderer) appendParts(b []byte, parts []part) []byte {
 		switch p := &parts[i]; p.kind {
 		case template.Literal:
 			b = append(b, p.text...)
-		case template.Index:
+		case template.KeySpaceNumber:
 			b = p.numbers.Append(b, r.draws[p.draw].current)
 		case template.Int:
 			b = p.numbers.Append(b, r.cfg.Rand.Int64N(p.numbers.Count))
 		case template.Filler:
-			b = append(b, p.text[:p.size.At(r.cfg.Rand.Uint64())]...)
+			b = append(b, p.text[:p.size.Sample(r.cfg.Rand.Uint64())]...)
 		case template.Value:
-			at, n := len(b), p.size.At(r.cfg.Rand.Uint64())
+			at, n := len(b), p.size.Sample(r.cfg.Rand.Uint64())
 			b = slices.Grow(b, n)[:at+n]
 			r.cfg.Fill(b[at:], r.cfg.Rand.Uint64())
 		}
@@ -283,9 +283,9 @@ func (r *Renderer) appendParts(b []byte, parts []part) []byte {
 	return b
 }
 
-// OnKey sets op to a command whose only argument is key, which includes the key prefix.
-func OnKey(op *target.Op, command string, key []byte) {
-	op.Kind, op.Commands, op.Key = target.Command, 1, slotOf(key)
+// SetKeyCommand sets op to a command whose only argument is key, which includes the key prefix.
+func SetKeyCommand(op *target.Op, command string, key []byte) {
+	op.Kind, op.NumCommands, op.Key = target.Command, 1, slotOf(key)
 	op.Value = stream.AppendBulk(stream.AppendBulk(stream.AppendRESPHeader(nil, '*', 2), []byte(command)), key)
 }
 

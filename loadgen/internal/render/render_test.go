@@ -38,10 +38,10 @@ func TestArgumentsAreSentAsData(t *testing.T) {
 	r := newRenderer(t, "MSET a{n} {value} b{n#2} {filler:2B}{int:-5..-5}", "GET a{n}")
 	var op target.Op
 	for _, n := range []string{"78", "97"} {
-		r.Next(&op)
+		r.RenderNext(&op)
 		want := strings.NewReplacer("|", "\r\n", "A", n[:1], "B", n[1:]).
 			Replace("*5|$4|MSET|$4|p:aA|$4| |*|$4|p:bB|$4|xx-5|*2|$3|GET|$4|p:aA|")
-		if string(op.Value) != want || op.Commands != 2 || op.Kind != target.Command {
+		if string(op.Value) != want || op.NumCommands != 2 || op.Kind != target.Command {
 			t.Errorf("got %+v with %q, want %q", op, op.Value, want)
 		}
 	}
@@ -51,7 +51,7 @@ func TestEveryArgumentHasItsOwnLength(t *testing.T) {
 	r := newRenderer(t, "RPUSH k{n} {int:8..11} {int:10..99} {int:-10..100} {int:-1..10} {value} {filler:uniform(9B..10B)} a{n}b{filler:3B}")
 	var op target.Op
 	for range 200 {
-		r.Next(&op)
+		r.RenderNext(&op)
 		rest := strings.TrimPrefix(string(op.Value), "*9\r\n")
 		for range 9 {
 			header, text, _ := strings.Cut(rest, "\r\n")
@@ -70,7 +70,7 @@ func TestEveryArgumentHasItsOwnLength(t *testing.T) {
 // The slot is that of CLUSTER KEYSLOT foo.
 func TestHashTagSelectsTheSlot(t *testing.T) {
 	var op target.Op
-	newRenderer(t, "LLEN a'{foo}'{n}{}").Next(&op)
+	newRenderer(t, "LLEN a'{foo}'{n}{}").RenderNext(&op)
 	if op.Key != 12182 || op.Kind != target.ReadCommand {
 		t.Errorf("got slot %d and kind %d", op.Key, op.Kind)
 	}
@@ -79,7 +79,7 @@ func TestHashTagSelectsTheSlot(t *testing.T) {
 func TestRenderingAllocatesNothing(t *testing.T) {
 	r := newRenderer(t, "ZADD board:{key} {int} user:{member}", "SET board:{key} {value:uniform(1B..1KiB)}")
 	var op target.Op
-	if n := testing.AllocsPerRun(1000, func() { r.Next(&op) }); n != 0 {
+	if n := testing.AllocsPerRun(1000, func() { r.RenderNext(&op) }); n != 0 {
 		t.Errorf("%v allocations per operation", n)
 	}
 }
@@ -95,7 +95,7 @@ func TestALoadStepCoversEveryCombinationOnce(t *testing.T) {
 	var op target.Op
 	sent := map[string]bool{}
 	for i := range uint64(27) {
-		r.Combination(&op, i)
+		r.RenderCombination(&op, i)
 		sent[string(op.Value)] = true
 	}
 	for _, key := range "789" {

@@ -13,8 +13,8 @@ import (
 
 // Codec encodes the requests and decodes the replies of one connection.
 type Codec interface {
-	// Hello prepares a new connection, for example by logging in.
-	Hello(rw *bufio.ReadWriter) error
+	// Handshake prepares a new connection, for example by logging in.
+	Handshake(rw *bufio.ReadWriter) error
 	// Encode appends the request for op to b.
 	Encode(b []byte, op *target.Op) []byte
 	// Decode reads one reply into r, whose Token is set, and uses buf for the value. It first passes
@@ -28,10 +28,10 @@ type RequestSplitter interface {
 	RequestLen(buf []byte) int
 }
 
-// Relogger is a Codec whose Hello also checks the server. Relogin only logs in, so that connection churn adds no
+// Reauthenticator is a Codec whose Handshake also checks the server. Relogin only logs in, so that connection churn adds no
 // command that an application would not send.
-type Relogger interface {
-	Relogin(rw *bufio.ReadWriter) error
+type Reauthenticator interface {
+	Reauthenticate(rw *bufio.ReadWriter) error
 }
 
 // ReplicaReader is a Codec whose connections must be prepared before a replica serves their reads.
@@ -39,12 +39,12 @@ type ReplicaReader interface {
 	AllowReplicaReads(rw *bufio.ReadWriter) error
 }
 
-// Only codecs see these kinds. BatchExpiring is a BatchWrite with a TTL. HashExpiring is a write to a hash,
+// Only codecs see these kinds. BatchWriteWithTTL is a BatchWrite with a TTL. HashWriteWithTTL is a write to a hash,
 // followed by a command that sets its TTL. Asking is the ASKING command that precedes a request after an ASK
 // redirect.
 const (
-	BatchExpiring target.Kind = 200 + iota
-	HashExpiring
+	BatchWriteWithTTL target.Kind = 200 + iota
+	HashWriteWithTTL
 	Asking
 )
 
@@ -53,8 +53,8 @@ func RenewsHashTTL(op *target.Op) bool {
 	return op.TTL > 0 && !op.KeepTTL && (op.Kind == target.WriteHash || op.Kind == target.WriteFields)
 }
 
-// CounterStart is the value that a write gives to a counter.
-var CounterStart = []byte("1")
+// InitialCounterValue is the value that a write gives to a counter.
+var InitialCounterValue = []byte("1")
 
 // ErrReadOnly matches the error of a replica that rejects a write.
 var ErrReadOnly = errors.New("the server is a replica")
@@ -73,19 +73,19 @@ func (r *Redirect) Error() string {
 // ErrHungUp reports that the server closed a new connection, as it does if it requires TLS.
 var ErrHungUp = errors.New("the server closed the connection at the first request; it may require TLS (--target-tls)")
 
-// HungUp reports whether err means that the server closed the connection.
-func HungUp(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) }
+// IsHangUp reports whether err means that the server closed the connection.
+func IsHangUp(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) }
 
-// EachReply decodes the reply to one request into r. For a single-record request, it calls read once. For a batch, it
+// DecodeReplies decodes the reply to one request into r. For a single-record request, it calls read once. For a batch, it
 // calls read for each of the n records, and passes each record's result to item.
-func EachReply(kind target.Kind, n int, buf []byte, r *target.Result, item func(*target.Result),
+func DecodeReplies(kind target.Kind, n int, buf []byte, r *target.Result, item func(*target.Result),
 	read func([]byte, *target.Result) ([]byte, error)) ([]byte, error) {
-	if kind != target.BatchRead && kind != target.BatchWrite && kind != BatchExpiring {
+	if kind != target.BatchRead && kind != target.BatchWrite && kind != BatchWriteWithTTL {
 		return read(buf, r)
 	}
 	r.Outcome = target.OK
 	for i := range n {
-		one := target.Result{Token: r.Token, More: true, Item: i}
+		one := target.Result{Token: r.Token, IsBatchItem: true, ItemIndex: i}
 		var err error
 		if buf, err = read(buf, &one); err != nil {
 			return buf, err
@@ -96,14 +96,14 @@ func EachReply(kind target.Kind, n int, buf []byte, r *target.Result, item func(
 	return buf, nil
 }
 
-// setCountAndForeign sets Count and Foreign in a decoded reply from Redis or memcached.
+// setCountAndForeign sets Count and ForeignData in a decoded reply from Redis or memcached.
 func setCountAndForeign(r *target.Result, kind target.Kind) {
-	r.Foreign = r.Foreign || r.WrongType()
+	r.ForeignData = r.ForeignData || r.WrongType()
 	if kind != target.Operate && kind != target.ReadCounter || r.Outcome != target.OK || r.Count > 0 {
 		return
 	}
 	n, ok := ParseUint(bytes.TrimRight(r.Value, " ")) // memcached pads a number that became shorter
-	r.Count, r.Foreign = int64(n), !ok
+	r.Count, r.ForeignData = int64(n), !ok
 }
 
 // ReadLine reads a line and strips its CRLF. The result is valid until the next read.
@@ -133,13 +133,13 @@ func ParseUint(b []byte) (int, bool) {
 	return v, true
 }
 
-// MaxReply limits the size in bytes of a value in a reply. It is twice the largest value that the generator
+// MaxReplyValueBytes limits the size in bytes of a value in a reply. It is twice the largest value that the generator
 // writes.
-const MaxReply = 2 << 20
+const MaxReplyValueBytes = 2 << 20
 
 // ReadValue reads n bytes and the end of the line into buf.
 func ReadValue(in *bufio.Reader, n int, buf []byte) ([]byte, error) {
-	if n > MaxReply {
+	if n > MaxReplyValueBytes {
 		return buf, fmt.Errorf("a reply has a value of %d bytes, larger than any that the generator writes", n)
 	}
 	if cap(buf) < n+2 {

@@ -14,8 +14,8 @@ import (
 // replyTimeout is how long a server may take to respond to a query on a Conn.
 const replyTimeout = 10 * time.Second
 
-// Monitored is a target whose servers can be queried over a Conn.
-type Monitored interface {
+// QueryableTarget is a target whose servers can be queried over a Conn.
+type QueryableTarget interface {
 	// Servers returns the addresses of the servers that take operations.
 	Servers() []string
 	// Connect logs in at any server of the target, including a replica.
@@ -39,10 +39,10 @@ func (c *Conn) Host() string {
 // StartQuery sets the deadline for the next query.
 func (c *Conn) StartQuery() error { return c.SetDeadline(time.Now().Add(replyTimeout)) }
 
-// Servers implements Monitored.
+// Servers implements QueryableTarget.
 func (s *Server) Servers() []string { return s.Spec.Addrs[:1:1] }
 
-// Connect implements Monitored.
+// Connect implements QueryableTarget.
 func (s *Server) Connect(ctx context.Context, _ string) (*Conn, error) {
 	if s.Proxy {
 		return nil, ErrProxy
@@ -59,7 +59,7 @@ func (s *Server) Connect(ctx context.Context, _ string) (*Conn, error) {
 		Codec: s.Protocol.NewCodec(),
 	}
 	if err = c.StartQuery(); err == nil {
-		err = c.Codec.Hello(c.RW)
+		err = c.Codec.Handshake(c.RW)
 	}
 	if err != nil {
 		conn.Close()
@@ -68,7 +68,7 @@ func (s *Server) Connect(ctx context.Context, _ string) (*Conn, error) {
 	return c, nil
 }
 
-// ConnectAll opens a Monitored target and connects to each of its servers. It returns the result of wrap for
+// ConnectAll opens a QueryableTarget target and connects to each of its servers. It returns the result of wrap for
 // each connection.
 func ConnectAll[C io.Closer](ctx context.Context, s *target.Spec, d target.Driver, wrap func(*Conn) C) (list []C, err error) {
 	t, err := d.Open(ctx, s)
@@ -76,7 +76,7 @@ func ConnectAll[C io.Closer](ctx context.Context, s *target.Spec, d target.Drive
 		return nil, err
 	}
 	defer t.Close()
-	m := t.(Monitored)
+	m := t.(QueryableTarget)
 	for _, addr := range m.Servers() {
 		c, err := m.Connect(ctx, addr)
 		if err != nil {

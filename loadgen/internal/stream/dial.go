@@ -150,11 +150,11 @@ func tlsError(err error) error {
 	var verify *tls.CertificateVerificationError
 	switch {
 	case errors.As(err, &record):
-		return &target.Refusal{Text: "the server does not speak TLS on this port"}
+		return &target.PermanentError{Text: "the server does not speak TLS on this port"}
 	case errors.Is(err, context.DeadlineExceeded):
 		return errors.New("the TLS handshake timed out; check that this port uses TLS")
 	case errors.As(err, &verify):
-		return &target.Refusal{Text: err.Error() + ": give the authority's certificate with --target-ca, or the name in the server's with --target-server-name"}
+		return &target.PermanentError{Text: err.Error() + ": give the authority's certificate with --target-ca, or the name in the server's with --target-server-name"}
 	}
 	return fmt.Errorf("TLS: %w", err)
 }
@@ -163,8 +163,8 @@ func tlsError(err error) error {
 // use up the caller's deadline.
 const probeTimeout = 5 * time.Second
 
-// EachAddr calls f concurrently with the index of each address, and returns the errors by index.
-func EachAddr(ctx context.Context, addrs []string, f func(ctx context.Context, i int) error) []error {
+// ForEachAddr calls f concurrently with the index of each address, and returns the errors by index.
+func ForEachAddr(ctx context.Context, addrs []string, f func(ctx context.Context, i int) error) []error {
 	if len(addrs) > 1 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, probeTimeout)

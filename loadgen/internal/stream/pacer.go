@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	// minOpening and maxOpening bound the connections that are being opened to one server at a time.
+	// minConcurrentOpens and maxConcurrentOpens bound the connections that are being opened to one server at a time.
 	// The maximum is half of the listen backlog of Redis.
-	minOpening, maxOpening = 4, 256
+	minConcurrentOpens, maxConcurrentOpens = 4, 256
 	// maxAcceptDelay is how long a new connection may queue at the server before the pacer lowers its limit on
 	// concurrent attempts.
 	maxAcceptDelay = 250 * time.Millisecond
@@ -19,47 +19,47 @@ const (
 	firstOpenTimeout = 10 * time.Second
 )
 
-// pacer opens the connections to one server as fast as the server can accept them. A server that receives thousands of
+// dialLimiter opens the connections to one server as fast as the server can accept them. A server that receives thousands of
 // TLS handshakes at once completes none of them before its client times out. The pacer therefore limits the concurrent
 // attempts, and raises the limit only while attempts take little longer than the fastest one. The zero value is ready
 // for use.
-type pacer struct {
-	mu      sync.Mutex    // guards all below
-	fastest time.Duration // the shortest successful attempt; zero before the first
-	extra   int           // the limit on concurrent attempts is minOpening + extra
-	opening int
-	waiting []chan struct{} // the attempts that wait for their turn, oldest first
-	opened  int64
+type dialLimiter struct {
+	mu               sync.Mutex    // guards all below
+	fastestAttempt   time.Duration // the shortest successful attempt; zero before the first
+	extraConcurrency int           // the limit on concurrent attempts is minConcurrentOpens + extra
+	numOpening       int
+	waiting          []chan struct{} // the attempts that wait for their turn, oldest first
+	opened           int64
 }
 
 // timeout returns the time limit for connecting, logging in and a short query.
-func (p *pacer) timeout() time.Duration {
+func (p *dialLimiter) timeout() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.fastest == 0 {
+	if p.fastestAttempt == 0 {
 		return firstOpenTimeout
 	}
-	return minOpenTimeout + 4*p.fastest
+	return minOpenTimeout + 4*p.fastestAttempt
 }
 
 // observe records the duration of a successful login.
-func (p *pacer) observe(took time.Duration) {
+func (p *dialLimiter) observe(took time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.fastest == 0 || took < p.fastest {
-		p.fastest = took
+	if p.fastestAttempt == 0 || took < p.fastestAttempt {
+		p.fastestAttempt = took
 	}
 }
 
 // numOpened returns the number of attempts that have succeeded.
-func (p *pacer) numOpened() int64 {
+func (p *dialLimiter) numOpened() int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.opened
 }
 
 // open waits for its turn and calls attempt with a timeout.
-func (p *pacer) open(ctx context.Context, attempt func(context.Context) error) error {
+func (p *dialLimiter) open(ctx context.Context, attempt func(context.Context) error) error {
 	turn := make(chan struct{})
 	p.mu.Lock()
 	p.waiting = append(p.waiting, turn)
@@ -87,25 +87,25 @@ func (p *pacer) open(ctx context.Context, attempt func(context.Context) error) e
 }
 
 // finish ends an attempt and adjusts the limit.
-func (p *pacer) finish(took time.Duration, err error) {
+func (p *dialLimiter) finish(took time.Duration, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.opening--
+	p.numOpening--
 	if err == nil {
 		p.opened++
 	}
-	if err == nil && took <= 2*p.fastest+maxAcceptDelay {
-		p.extra = min(p.extra+1, maxOpening-minOpening)
+	if err == nil && took <= 2*p.fastestAttempt+maxAcceptDelay {
+		p.extraConcurrency = min(p.extraConcurrency+1, maxConcurrentOpens-minConcurrentOpens)
 	} else {
-		p.extra = max(p.extra-1, 0)
+		p.extraConcurrency = max(p.extraConcurrency-1, 0)
 	}
 	p.admitLocked()
 }
 
-func (p *pacer) admitLocked() {
-	for len(p.waiting) > 0 && p.opening < minOpening+p.extra {
+func (p *dialLimiter) admitLocked() {
+	for len(p.waiting) > 0 && p.numOpening < minConcurrentOpens+p.extraConcurrency {
 		close(p.waiting[0])
 		p.waiting = p.waiting[1:]
-		p.opening++
+		p.numOpening++
 	}
 }

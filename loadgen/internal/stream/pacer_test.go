@@ -14,7 +14,7 @@ func TestConnectionsOpenAtTheServersPace(t *testing.T) {
 	f := func(handshake, roundTrips, limit time.Duration) {
 		t.Helper()
 		synctest.Test(t, func(t *testing.T) {
-			var p pacer
+			var p dialLimiter
 			var timeouts atomic.Int64
 			var wg sync.WaitGroup
 			cpu, began := make(chan struct{}, 1), time.Now()
@@ -46,11 +46,11 @@ func TestConnectionsOpenAtTheServersPace(t *testing.T) {
 
 func TestCancelledAttemptsDoNotBlockLaterOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var p pacer
+		var p dialLimiter
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
 		var wg sync.WaitGroup
-		for range 10 * minOpening {
+		for range 10 * minConcurrentOpens {
 			wg.Go(func() {
 				_ = p.open(ctx, func(ctx context.Context) error {
 					<-ctx.Done()

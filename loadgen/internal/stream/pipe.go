@@ -101,39 +101,41 @@ func newPipe(l *serverLane, limit int, complete func(*target.Result)) *pipe {
 		timer:       time.NewTimer(never),
 		timerAt:     never,
 	}
-	p.offerLocked()
+	p.markAvailableLocked()
 	go p.run()
 	return p
 }
 
-// isSpentLocked reports whether the connection has taken its Pool.ReconnectInterval requests and must be replaced.
-func (p *pipe) isSpentLocked() bool {
+// needsReconnectLocked reports whether the connection has taken its Pool.ReconnectInterval requests and must be replaced.
+func (p *pipe) needsReconnectLocked() bool {
 	n := p.lane.pool.ReconnectInterval
 	return n > 0 && p.counts.requests-p.counts.retiredAt >= int64(n)
 }
 
-// acceptsLocked reports whether the pool's limits allow another request on this pipe.
-func (p *pipe) acceptsLocked() bool { return p.numPending < p.lane.pool.Pipeline && !p.isSpentLocked() }
+// canAcceptLocked reports whether the pool's limits allow another request on this pipe.
+func (p *pipe) canAcceptLocked() bool {
+	return p.numPending < p.lane.pool.Pipeline && !p.needsReconnectLocked()
+}
 
-// offerLocked adds the pipe to the lane's available pipes if it accepts a request.
-func (p *pipe) offerLocked() {
-	if !p.isAvailable && p.acceptsLocked() {
+// markAvailableLocked adds the pipe to the lane's available pipes if it accepts a request.
+func (p *pipe) markAvailableLocked() {
+	if !p.isAvailable && p.canAcceptLocked() {
 		p.isAvailable = true
 		p.lane.available <- p
 	}
 }
 
-// staysAvailable reports whether a pipe that was taken from the available pipes accepts a request. If
+// recheckAvailable reports whether a pipe that was taken from the available pipes accepts a request. If
 // it does not, the caller must drop it, and the pipe offers itself again later.
-func (p *pipe) staysAvailable() bool {
+func (p *pipe) recheckAvailable() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.isAvailable = p.acceptsLocked()
+	p.isAvailable = p.canAcceptLocked()
 	return p.isAvailable
 }
 
-// armLocked makes the timer fire no later than at, or after minTimerDelay if that is later.
-func (p *pipe) armLocked(at time.Duration) {
+// armTimerLocked makes the timer fire no later than at, or after minTimerDelay if that is later.
+func (p *pipe) armTimerLocked(at time.Duration) {
 	if at < p.timerAt {
 		p.timerAt = at
 		p.timer.Reset(max(at-time.Since(p.epoch), minTimerDelay))
@@ -167,20 +169,20 @@ func (p *pipe) queueLocked(op *target.Op, now time.Duration) {
 	size := len(p.unsentBytes) - at
 	kind := op.Kind
 	if kind == target.BatchWrite && op.TTL > 0 {
-		kind = BatchExpiring
+		kind = BatchWriteWithTTL
 	} else if RenewsHashTTL(op) {
-		kind = HashExpiring
+		kind = HashWriteWithTTL
 	}
 	tail := p.ringHead + p.numPending
 	if tail >= len(p.pendingRing) {
 		tail -= len(p.pendingRing)
 	}
-	p.pendingRing[tail] = pendingRequest{token: op.Token, kind: kind, batchLen: len(op.Keys) + int(op.Commands),
-		deadline: now + op.Budget, streamOffset: p.bytesQueued, size: size}
+	p.pendingRing[tail] = pendingRequest{token: op.Token, kind: kind, batchLen: len(op.Keys) + int(op.NumCommands),
+		deadline: now + op.Timeout, streamOffset: p.bytesQueued, size: size}
 	p.bytesQueued += uint64(size)
 	p.numPending++
 	p.counts.requests++
-	p.armLocked(now + op.Budget)
+	p.armTimerLocked(now + op.Timeout)
 }
 
 // flush writes as much of the buffer as the kernel accepts.
@@ -203,7 +205,7 @@ func (p *pipe) flush() {
 			p.bytesSent -= uint64(len(buf) - n)
 			p.unsentBytes = append(append(make([]byte, 0, len(buf)-n+len(p.unsentBytes)), buf[n:]...), p.unsentBytes...)
 		}
-		p.armLocked(0) // try again soon
+		p.armTimerLocked(0) // try again soon
 		break
 	}
 	p.mu.Unlock()
@@ -261,10 +263,10 @@ func (p *pipe) expireOverdue() (giveUp bool) {
 			giveUp = p.isUnresponsiveLocked(now)
 			p.timerAt = never
 			if p.numExpired < p.numPending {
-				p.armLocked(e.deadline)
+				p.armTimerLocked(e.deadline)
 			}
 			if p.numExpired > 0 {
-				p.armLocked(p.pendingRing[p.ringHead].deadline + maxOverdueTime)
+				p.armTimerLocked(p.pendingRing[p.ringHead].deadline + maxOverdueTime)
 			}
 			p.mu.Unlock()
 			return giveUp
@@ -336,12 +338,12 @@ func (p *pipe) popLocked() {
 		p.numExpired--
 	}
 	if p.numPending > 0 && p.numExpired == 0 {
-		p.armLocked(p.pendingRing[p.ringHead].deadline)
+		p.armTimerLocked(p.pendingRing[p.ringHead].deadline)
 	}
-	if p.numPending == 0 && p.isSpentLocked() {
+	if p.numPending == 0 && p.needsReconnectLocked() {
 		p.counts.retiredAt, p.conn = p.counts.requests, nil
 	}
-	p.offerLocked()
+	p.markAvailableLocked()
 }
 
 // readReplies completes requests as their replies come, and returns the reason why the connection ended.
@@ -354,7 +356,7 @@ func (p *pipe) readReplies() error {
 	if p.lane.server.Proxy {
 		item = func(r *target.Result) {
 			// The proxy's own errors, such as a timeout, do not say whether the server got the write.
-			if r.Outcome == target.Failed && !e.kind.ReadOnly() && !target.IsRefusal(r.Err) && r.Err != target.ErrWrongType {
+			if r.Outcome == target.Failed && !e.kind.ReadOnly() && !target.IsPermanent(r.Err) && r.Err != target.ErrWrongType {
 				r.Outcome = target.InDoubt
 			}
 			p.onComplete(r)
@@ -382,7 +384,7 @@ func (p *pipe) readReplies() error {
 		}
 		// A demoted primary keeps its connections open, but its DNS name or load balancer now leads to the new primary.
 		// The pipe therefore reconnects, once nothing is in flight, so that no write ends in doubt.
-		demoted = demoted || r.Err != nil && errors.Is(r.Err, ErrReadOnly) && time.Since(began) > MaxRedial
+		demoted = demoted || r.Err != nil && errors.Is(r.Err, ErrReadOnly) && time.Since(began) > MaxRedialDelay
 		p.mu.Lock()
 		expired := p.pendingRing[p.ringHead].expired
 		p.popLocked()

@@ -15,7 +15,7 @@ type echoProtocol struct{ Protocol }
 
 func (echoProtocol) NewCodec() Codec                      { return echoProtocol{} }
 func (echoProtocol) CheckTTL(time.Duration) error         { return nil }
-func (echoProtocol) Hello(*bufio.ReadWriter) error        { return nil }
+func (echoProtocol) Handshake(*bufio.ReadWriter) error    { return nil }
 func (echoProtocol) Encode(b []byte, _ *target.Op) []byte { return append(b, 0) }
 
 func (echoProtocol) Decode(in *bufio.Reader, _ target.Kind, _ int, buf []byte, r *target.Result, _ func(*target.Result)) ([]byte, error) {
@@ -66,7 +66,7 @@ func TestNoConnectionExceedsItsPipelineOrReconnectInterval(t *testing.T) {
 			completed <- struct{}{}
 		})
 		for range requests {
-			for l.Submit(&target.Op{Kind: target.Write, Budget: time.Minute}) == target.ErrFull {
+			for l.Submit(&target.Op{Kind: target.Write, Timeout: time.Minute}) == target.ErrFull {
 				l.Flush()
 				<-completed
 			}
@@ -89,7 +89,7 @@ func TestIdleConnectionsRunNoTimer(t *testing.T) {
 	if err := l.AwaitConnections(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.Submit(&target.Op{Kind: target.Read, Budget: 50 * time.Millisecond}); err != nil {
+	if err := l.Submit(&target.Op{Kind: target.Read, Timeout: 50 * time.Millisecond}); err != nil {
 		t.Fatal(err)
 	}
 	l.Flush()

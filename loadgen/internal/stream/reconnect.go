@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// minRedialDelay and MaxRedial bound the backoff between connection attempts.
+	// minRedialDelay and MaxRedialDelay bound the backoff between connection attempts.
 	minRedialDelay = 10 * time.Millisecond
-	MaxRedial      = 200 * time.Millisecond
+	MaxRedialDelay = 200 * time.Millisecond
 	// pipeReadSize is the read buffer of a connection of the default pool. Other pools may have
 	// thousands of connections, and use poolReadSize.
 	pipeReadSize = 64 << 10
@@ -34,7 +34,7 @@ func (p *pipe) run() {
 		}
 		if delay = 0; err != errRetired {
 			p.lane.failure.Store(&err)
-			delay, backoff = backoff, min(2*backoff, MaxRedial)
+			delay, backoff = backoff, min(2*backoff, MaxRedialDelay)
 		}
 		p.disconnect(err)
 	}
@@ -72,7 +72,7 @@ func (p *pipe) connectAndRead(ctx context.Context, delay time.Duration) (loggedI
 		return false, ctx.Err()
 	}
 	var c net.Conn
-	err = p.lane.server.pacer.open(ctx, func(ctx context.Context) (err error) {
+	err = p.lane.server.dialLimiter.open(ctx, func(ctx context.Context) (err error) {
 		c, err = p.logIn(ctx)
 		return err
 	})
@@ -103,10 +103,10 @@ func (p *pipe) logIn(ctx context.Context) (net.Conn, error) {
 	stop := context.AfterFunc(ctx, func() { c.Close() })
 	p.in.Reset(c)
 	rw := bufio.NewReadWriter(p.in, bufio.NewWriter(c))
-	if r, ok := p.codec.(Relogger); ok && isChurn {
-		err = r.Relogin(rw)
+	if r, ok := p.codec.(Reauthenticator); ok && isChurn {
+		err = r.Reauthenticate(rw)
 	} else {
-		err = p.codec.Hello(rw)
+		err = p.codec.Handshake(rw)
 	}
 	if r, ok := p.codec.(ReplicaReader); ok && err == nil && p.lane.pool.ReadReplicas {
 		err = r.AllowReplicaReads(rw)

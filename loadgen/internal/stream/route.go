@@ -53,7 +53,7 @@ func (l *routerLane) sendNewLocked(t *request, to route) error {
 func (l *routerLane) AwaitConnections(ctx context.Context) error {
 	var servers []*serverLane
 	l.mu.Lock()
-	for _, addr := range l.router.Slots.Load().loadedServers(l.pool.ReadReplicas) {
+	for _, addr := range l.router.Slots.Load().serversUnderLoad(l.pool.ReadReplicas) {
 		servers = append(servers, l.serverLocked(addr))
 	}
 	l.mu.Unlock()

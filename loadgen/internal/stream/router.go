@@ -25,17 +25,17 @@ type Router struct {
 	// Refresh reports that Slots may be out of date, and must not block. If addr is not empty,
 	// that server should be queried first.
 	Refresh func(addr string)
-	// HoldReadOnly makes a request that fails with ErrReadOnly wait until Resend finds a new primary.
-	HoldReadOnly bool
+	// HoldReadOnlyErrors makes a request that fails with ErrReadOnly wait until ResendWaiting finds a new primary.
+	HoldReadOnlyErrors bool
 
 	mu    sync.Mutex // guards lanes
 	lanes []*routerLane
 }
 
-// Shard returns the target for the independent servers at s.Addrs. errs[i] is the error from connecting to
+// NewShardedTarget returns the target for the independent servers at s.Addrs. errs[i] is the error from connecting to
 // servers[i]. The servers get equal ranges of hash slots in the sorted order of their addresses, so a key
 // maps to the same server regardless of the order of the list.
-func Shard(s *target.Spec, servers []*Server, errs []error) (target.Target, error) {
+func NewShardedTarget(s *target.Spec, servers []*Server, errs []error) (target.Target, error) {
 	if len(servers) == 1 {
 		return servers[0], errs[0]
 	}
@@ -44,14 +44,14 @@ func Shard(s *target.Spec, servers []*Server, errs []error) (target.Target, erro
 			return nil, fmt.Errorf("%s: %w", addr, errs[i])
 		}
 	}
-	return NewStaticRouter(s, EqualRanges(s.Addrs), servers), nil
+	return NewStaticRouter(s, EvenSlotMap(s.Addrs), servers), nil
 }
 
-// EqualRanges returns the map that Shard uses for the servers at addrs.
-func EqualRanges(addrs []string) *SlotMap {
+// EvenSlotMap returns the map that NewShardedTarget uses for the servers at addrs.
+func EvenSlotMap(addrs []string) *SlotMap {
 	m := &SlotMap{Nodes: slices.Compact(slices.Sorted(slices.Values(addrs)))}
 	for slot := range m.Owner {
-		m.Owner[slot] = int16(slot * len(m.Nodes) / Slots)
+		m.Owner[slot] = int16(slot * len(m.Nodes) / NumSlots)
 	}
 	return m
 }
@@ -68,7 +68,7 @@ func NewStaticRouter(s *target.Spec, m *SlotMap, servers []*Server) *Router {
 	return c
 }
 
-// Settings implements target.Configured for independent servers.
+// Settings implements target.SettingsReporter for independent servers.
 func (c *Router) Settings() map[string]string {
 	settings := c.Server(c.Spec.Addrs[0]).Settings()
 	if n := len(c.Servers()); n > 1 {
@@ -77,34 +77,34 @@ func (c *Router) Settings() map[string]string {
 	return settings
 }
 
-// Connect implements Monitored.
+// Connect implements QueryableTarget.
 func (c *Router) Connect(ctx context.Context, addr string) (*Conn, error) {
 	return c.Server(addr).Connect(ctx, addr)
 }
 
-// Servers implements Monitored.
+// Servers implements QueryableTarget.
 func (c *Router) Servers() []string { return append([]string(nil), c.Slots.Load().Nodes...) }
 
-// Refuse implements target.Refuser.
-func (c *Router) Refuse(k target.Kind) error {
+// CheckSupported implements target.Refuser.
+func (c *Router) CheckSupported(k target.Kind) error {
 	for _, addr := range c.Slots.Load().Nodes {
-		if err := c.Server(addr).Refuse(k); err != nil {
+		if err := c.Server(addr).CheckSupported(k); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// Connections implements target.Connector.
+// Connections implements target.ConnectionCounter.
 func (c *Router) Connections(int) int { return max(c.Spec.Connections, 1) * c.NumServers() }
 
 // NumServers implements target.Pooler.
-func (c *Router) NumServers() int { return len(c.Slots.Load().loadedServers(c.Spec.FindReplicas)) }
+func (c *Router) NumServers() int { return len(c.Slots.Load().serversUnderLoad(c.Spec.FindReplicas)) }
 
-// Evicted implements target.Evicter. It returns the sum over all primaries.
-func (c *Router) Evicted(ctx context.Context) (sum int64, err error) {
+// EvictionCount implements target.Evicter. It returns the sum over all primaries.
+func (c *Router) EvictionCount(ctx context.Context) (sum int64, err error) {
 	for _, addr := range c.Slots.Load().Nodes {
-		n, err := c.Server(addr).Evicted(ctx)
+		n, err := c.Server(addr).EvictionCount(ctx)
 		if err != nil {
 			return sum, err
 		}
@@ -121,12 +121,12 @@ func (c *Router) Inspect(ctx context.Context) (all target.Inspection, err error)
 		slots[owner]++
 	}
 	for i, addr := range m.Nodes {
-		one, err := c.Server(addr).inspect(ctx, slots[int16(i)]/Slots)
+		one, err := c.Server(addr).inspect(ctx, slots[int16(i)]/NumSlots)
 		if err != nil {
 			return all, fmt.Errorf("%s: %w", addr, err)
 		}
 		all.Records, all.Limits = all.Records+one.Records, append(all.Limits, one.Limits...)
-		all.Unknown = cmp.Or(all.Unknown, one.Unknown)
+		all.UnknownLimit = cmp.Or(all.UnknownLimit, one.UnknownLimit)
 	}
 	return all, nil
 }
@@ -152,17 +152,17 @@ func (c *Router) openLanes() []*routerLane {
 	return slices.Clone(c.lanes)
 }
 
-// Resend makes all lanes resend the requests that wait for former primaries. It reports whether
+// ResendWaiting makes all lanes resend the requests that wait for former primaries. It reports whether
 // any request still waits.
-func (c *Router) Resend() (waiting bool) {
+func (c *Router) ResendWaiting() (waiting bool) {
 	for _, l := range c.openLanes() {
 		waiting = l.reroute(c.Slots.Load()) || waiting
 	}
 	return waiting
 }
 
-// Stalled returns the servers that have not responded to a pending request since the previous call.
-func (c *Router) Stalled() (addrs []string) {
+// PollStalledServers returns the servers that have not responded to a pending request since the previous call.
+func (c *Router) PollStalledServers() (addrs []string) {
 	for _, l := range c.openLanes() {
 		l.mu.Lock()
 		for addr, server := range l.servers {
@@ -179,7 +179,7 @@ func (c *Router) Stalled() (addrs []string) {
 
 // shouldHold reports whether a request that failed with err waits for a new primary.
 func (c *Router) shouldHold(err error) bool {
-	return err != nil && c.HoldReadOnly && errors.Is(err, ErrReadOnly)
+	return err != nil && c.HoldReadOnlyErrors && errors.Is(err, ErrReadOnly)
 }
 
 // heldRequest is a request that a former primary has rejected with err.

@@ -86,12 +86,12 @@ func (l *routerLane) sendLocked(t *request, addr string, ask bool) error {
 	if t.addr, t.toReplica = addr, false; addr == "" {
 		return errNoNode
 	}
-	if t.op.Budget = time.Until(t.deadline); t.op.Budget <= 0 {
+	if t.op.Timeout = time.Until(t.deadline); t.op.Timeout <= 0 {
 		return errOverdue
 	}
 	var first *target.Op
 	if ask {
-		first = &target.Op{Kind: Asking, Token: ^uint64(0), Budget: t.op.Budget}
+		first = &target.Op{Kind: Asking, Token: ^uint64(0), Timeout: t.op.Timeout}
 	}
 	d := l.serverLocked(addr)
 	if d.isDown() {
@@ -190,7 +190,7 @@ func (l *routerLane) initRequestLocked(t *request, op *target.Op) {
 	token := t.op.Token
 	t.op.CopyFrom(op)
 	t.op.Token, t.userToken, t.redirects, t.batchIndexes = token, op.Token, 0, t.batchIndexes[:0]
-	t.deadline = time.Now().Add(op.Budget)
+	t.deadline = time.Now().Add(op.Timeout)
 }
 
 // sendBatchLocked sends each server its part of a batch. It returns an error if no part was sent.
@@ -209,7 +209,7 @@ func (l *routerLane) sendBatchLocked(op *target.Op) error {
 		t := parts[to]
 		if t == nil {
 			t = l.newRequestLocked()
-			l.initRequestLocked(t, &target.Op{Kind: op.Kind, TTL: op.TTL, Budget: op.Budget})
+			l.initRequestLocked(t, &target.Op{Kind: op.Kind, TTL: op.TTL, Timeout: op.Timeout})
 			t.batch, parts[to] = b, t
 			b.pendingParts++
 		}
@@ -261,7 +261,7 @@ func (l *routerLane) onResult(r *target.Result) {
 	case l.router.shouldHold(r.Err) && l.holdLocked(t, r):
 		l.mu.Unlock()
 		return
-	case to == nil && r.Outcome > target.NotFound && !r.More:
+	case to == nil && r.Outcome > target.NotFound && !r.IsBatchItem:
 		l.router.Refresh("") // perhaps a replica has taken over
 	}
 	out := *r
@@ -281,17 +281,17 @@ func (l *routerLane) onResult(r *target.Result) {
 
 // completePartLocked handles the result of a part of a batch, or of one of its records. It releases l.mu.
 func (l *routerLane) completePartLocked(t *request, out *target.Result) {
-	b, whole := t.batch, !out.More
+	b, whole := t.batch, !out.IsBatchItem
 	out.Token = b.userToken
 	single := t.op.Kind == target.Read || t.op.Kind == target.Write // a redirected record
 	if _, sentOn := out.Err.(*Redirect); (sentOn || l.router.shouldHold(out.Err)) && whole && !single {
 		out.Outcome, out.Err = target.OK, nil // each record of this part completes individually
 	}
-	if out.More || single {
-		out.Item, out.More = t.batchIndexes[out.Item], true
+	if out.IsBatchItem || single {
+		out.ItemIndex, out.IsBatchItem = t.batchIndexes[out.ItemIndex], true
 	}
 	b.result.Merge(out)
-	report, last := out.More, false
+	report, last := out.IsBatchItem, false
 	if whole {
 		l.freeLocked(t)
 		b.pendingParts--
@@ -314,7 +314,7 @@ func (l *routerLane) completePartLocked(t *request, out *target.Result) {
 // followRedirectLocked sends a request to the node that a redirect names. It returns false if the request was not
 // resent, in which case the caller must complete it.
 func (l *routerLane) followRedirectLocked(t *request, r *target.Result, to *Redirect) bool {
-	addr := WithHost(to.Addr, t.addr)
+	addr := FillMissingHost(to.Addr, t.addr)
 	if !to.Ask {
 		l.router.Refresh(addr)
 	}
@@ -337,7 +337,7 @@ func (l *routerLane) retryLocked(t *request, r *target.Result, send func(*reques
 	if t.redirects >= MaxRedirects || l.closed {
 		return false
 	}
-	if !r.More {
+	if !r.IsBatchItem {
 		if t.op.Kind == target.BatchRead || t.op.Kind == target.BatchWrite {
 			return false // its records were redirected individually
 		}
@@ -345,12 +345,12 @@ func (l *routerLane) retryLocked(t *request, r *target.Result, send func(*reques
 		return send(t) == nil
 	}
 	one := l.newRequestLocked()
-	op := target.Op{Kind: target.Read, Key: t.op.Keys[r.Item], TTL: t.op.TTL, Budget: time.Until(t.deadline)}
+	op := target.Op{Kind: target.Read, Key: t.op.Keys[r.ItemIndex], TTL: t.op.TTL, Timeout: time.Until(t.deadline)}
 	if t.op.Kind == target.BatchWrite {
-		op.Kind, op.Value = target.Write, t.op.Values[r.Item]
+		op.Kind, op.Value = target.Write, t.op.Values[r.ItemIndex]
 	}
 	l.initRequestLocked(one, &op)
-	one.redirects, one.batch, one.batchIndexes = t.redirects+1, t.batch, append(one.batchIndexes, t.batchIndexes[r.Item])
+	one.redirects, one.batch, one.batchIndexes = t.redirects+1, t.batch, append(one.batchIndexes, t.batchIndexes[r.ItemIndex])
 	if send(one) != nil {
 		l.freeLocked(one)
 		return false

@@ -27,8 +27,8 @@ type Protocol interface {
 	CheckTTL(time.Duration) error
 	// Describe names the dialect and says how it sends a batch.
 	Describe() (dialect, batch string)
-	// Evicted returns the number of records that the server has evicted since its start.
-	Evicted(*bufio.ReadWriter) (int64, error)
+	// EvictionCount returns the number of records that the server has evicted since its start.
+	EvictionCount(*bufio.ReadWriter) (int64, error)
 	// Inspect returns the limits of a server. share is the fraction of all keys that the server receives, and
 	// keyLen is the length of a key in bytes.
 	Inspect(c *Conn, keyLen int, share float64) (target.Inspection, error)
@@ -41,12 +41,12 @@ type Server struct {
 	Protocol Protocol
 	// Proxy reports that the server is a proxy such as twemproxy, which closes the connection when it
 	// receives a command without a key.
-	Proxy bool
-	pacer pacer
+	Proxy       bool
+	dialLimiter dialLimiter
 }
 
-// SpecAt returns a copy of s for the one server at addr, with at least one connection per lane.
-func SpecAt(s *target.Spec, addr string) *target.Spec {
+// SpecForServer returns a copy of s for the one server at addr, with at least one connection per lane.
+func SpecForServer(s *target.Spec, addr string) *target.Spec {
 	one := *s
 	one.Addrs, one.Connections = []string{addr}, max(s.Connections, 1)
 	return &one
@@ -56,7 +56,7 @@ func SpecAt(s *target.Spec, addr string) *target.Spec {
 var ErrProxy = errors.New("the target is a proxy that forwards only data commands, not statistics or MONITOR")
 
 // OpenTimeout returns the time limit for a login or a short query. It grows with the server's round-trip time.
-func (s *Server) OpenTimeout() time.Duration { return s.pacer.timeout() }
+func (s *Server) OpenTimeout() time.Duration { return s.dialLimiter.timeout() }
 
 // Exchange opens a new connection, calls exchange and closes the connection. If ctx has no deadline,
 // OpenTimeout applies.
@@ -74,7 +74,7 @@ func (s *Server) Exchange(ctx context.Context, exchange func(*bufio.ReadWriter) 
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now()) })()
 	if err = exchange(bufio.NewReadWriter(bufio.NewReader(c), bufio.NewWriter(c))); err == nil {
-		s.pacer.observe(time.Since(began))
+		s.dialLimiter.observe(time.Since(began))
 	}
 	return err
 }
@@ -84,16 +84,16 @@ func (s *Server) Dial(ctx context.Context) (net.Conn, error) {
 	return Dial(ctx, s.Spec.Addrs, s.Spec.TLS)
 }
 
-// Evicted implements target.Evicter.
-func (s *Server) Evicted(ctx context.Context) (n int64, err error) {
+// EvictionCount implements target.Evicter.
+func (s *Server) EvictionCount(ctx context.Context) (n int64, err error) {
 	if s.Proxy {
 		return 0, ErrProxy
 	}
 	err = s.Exchange(ctx, func(rw *bufio.ReadWriter) error {
-		if err := s.Protocol.NewCodec().Hello(rw); err != nil {
+		if err := s.Protocol.NewCodec().Handshake(rw); err != nil {
 			return err
 		}
-		n, err = s.Protocol.Evicted(rw)
+		n, err = s.Protocol.EvictionCount(rw)
 		return err
 	})
 	return n, err
@@ -113,7 +113,7 @@ func (s *Server) inspect(ctx context.Context, share float64) (target.Inspection,
 	return s.Protocol.Inspect(c, s.Spec.KeySpace.NameLen(1e9, target.Write), share)
 }
 
-// Settings implements target.Configured.
+// Settings implements target.SettingsReporter.
 func (s *Server) Settings() map[string]string {
 	dialect, batch := s.Protocol.Describe()
 	if s.Proxy {
@@ -123,12 +123,12 @@ func (s *Server) Settings() map[string]string {
 		"client":            "built in, " + dialect,
 		"connections":       strconv.Itoa(s.Spec.Connections) + " per lane and server, pipelined",
 		"connect_timeout":   minOpenTimeout.String() + " plus 4 times the fastest login",
-		"reconnect_backoff": fmt.Sprintf("%v to %v", minRedialDelay, MaxRedial),
+		"reconnect_backoff": fmt.Sprintf("%v to %v", minRedialDelay, MaxRedialDelay),
 		"read_retries":      "until the deadline while unsent; none once sent",
 		"write_retries":     "until the deadline while unsent; none once sent",
-		"put":               target.PutReplaces,
+		"put":               target.PutSemanticsText,
 		"batch":             batch,
-		"tls":               target.OnOff(s.Spec.TLS != nil),
+		"tls":               target.FormatOnOff(s.Spec.TLS != nil),
 	}
 }
 
@@ -138,14 +138,14 @@ type baseTarget struct{}
 // CounterKeys implements target.CounterKeys.
 func (baseTarget) CounterKeys() {}
 
-// MaxReplyBytes implements target.ReplyBuffer. It is half of the smallest Limit.Reserve of Redis.
+// MaxReplyBytes implements target.ReplyLimiter. It is half of the smallest Limit.Reserve of Redis.
 func (baseTarget) MaxReplyBytes() int { return 256 << 10 }
 
 // Close implements target.Target. It does nothing, because the lanes own all connections.
 func (baseTarget) Close() error { return nil }
 
-// Refuse implements target.Refuser.
-func (s *Server) Refuse(k target.Kind) error { return s.Protocol.Refuse(k) }
+// CheckSupported implements target.Refuser.
+func (s *Server) CheckSupported(k target.Kind) error { return s.Protocol.CheckSupported(k) }
 
 // Linearizable implements target.Linearizable. A single server is linearizable, but a proxy may move
 // keys.
@@ -155,7 +155,7 @@ func (s *Server) Linearizable() bool { return !s.Proxy }
 // proxy may spread them over several connections.
 func (s *Server) Ordered() bool { return s.Spec.Connections == 1 && !s.Proxy }
 
-// Connections implements target.Connector.
+// Connections implements target.ConnectionCounter.
 func (s *Server) Connections(inFlight int) int { return min(s.Spec.Connections, inFlight) }
 
 // NumServers implements target.Pooler.

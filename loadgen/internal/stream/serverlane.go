@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// connectPatience is how long AwaitConnections keeps waiting after a server has last accepted a connection.
-	connectPatience     = 3 * time.Second
+	// connectStallTimeout is how long AwaitConnections keeps waiting after a server has last accepted a connection.
+	connectStallTimeout = 3 * time.Second
 	connectPollInterval = 2 * time.Millisecond
 )
 
@@ -30,10 +30,10 @@ type serverLane struct {
 	numOpened atomic.Int64          // the number of pipes that have been connected at least once
 	failure   atomic.Pointer[error] // why a connection failed; nil if one was opened since
 
-	mu        sync.Mutex // guards all below; taken before a pipe's lock
-	nextPipe  int
-	filling   *pipe   // taken from available; nil after a Flush
-	unflushed []*pipe // the pipes that have received requests since their last flush
+	mu          sync.Mutex // guards all below; taken before a pipe's lock
+	nextPipe    int
+	currentPipe *pipe   // taken from available; nil after a Flush
+	unflushed   []*pipe // the pipes that have received requests since their last flush
 }
 
 // newLane opens a lane. Its pipes together hold capacity requests.
@@ -76,11 +76,11 @@ func (l *serverLane) hasCapacity() bool {
 }
 
 func (l *serverLane) hasCapacityLocked() bool {
-	for l.filling == nil || !l.filling.staysAvailable() {
+	for l.currentPipe == nil || !l.currentPipe.recheckAvailable() {
 		select {
-		case l.filling = <-l.available:
+		case l.currentPipe = <-l.available:
 		default:
-			l.filling = nil
+			l.currentPipe = nil
 			return false
 		}
 	}
@@ -105,7 +105,7 @@ func (l *serverLane) submitLocked(first, op *target.Op) error {
 	if len(l.pipes) == 1 {
 		return l.pipes[0].submit(first, op)
 	}
-	for p, tries := l.filling, 0; tries <= len(l.pipes); p, tries = nil, tries+1 {
+	for p, tries := l.currentPipe, 0; tries <= len(l.pipes); p, tries = nil, tries+1 {
 		if p == nil {
 			p, l.nextPipe = l.pipes[l.nextPipe], (l.nextPipe+1)%len(l.pipes)
 		}
@@ -133,17 +133,17 @@ func (l *serverLane) Flush() {
 		p.needsFlush = false
 	}
 	l.unflushed = l.unflushed[:0]
-	if l.filling != nil && l.filling.staysAvailable() {
-		l.available <- l.filling
+	if l.currentPipe != nil && l.currentPipe.recheckAvailable() {
+		l.available <- l.currentPipe
 	}
-	l.filling = nil
+	l.currentPipe = nil
 	l.mu.Unlock()
 	for _, p := range pipes {
 		p.flush()
 	}
 }
 
-// AfterBurst implements target.Burster.
+// AfterBurst implements target.BurstLane.
 func (l *serverLane) AfterBurst(f func()) {
 	for _, p := range l.pipes {
 		p.afterBurst = f
@@ -157,16 +157,16 @@ func (l *serverLane) isDown() bool { return l.failure.Load() != nil }
 func (l *serverLane) AwaitConnections(ctx context.Context) error {
 	poll := time.NewTicker(connectPollInterval)
 	defer poll.Stop()
-	opened, progressAt := l.server.pacer.numOpened(), time.Now()
+	opened, progressAt := l.server.dialLimiter.numOpened(), time.Now()
 	for l.numOpened.Load() < int64(len(l.pipes)) {
-		if n := l.server.pacer.numOpened(); n != opened { // other lanes share the pacer
+		if n := l.server.dialLimiter.numOpened(); n != opened { // other lanes share the pacer
 			opened, progressAt = n, time.Now()
 		}
 		switch err := l.failure.Load(); {
 		case err == nil:
 		case l.pool.Connections == 0:
 			return nil // the operations will report the error
-		case time.Since(progressAt) > connectPatience:
+		case time.Since(progressAt) > connectStallTimeout:
 			return fmt.Errorf("%s accepts no further connection: %w", l.server.Spec.Addrs[0], *err)
 		}
 		select {

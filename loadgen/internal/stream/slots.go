@@ -7,13 +7,13 @@ import (
 	"headroom/loadgen/target"
 )
 
-// Slots is the number of hash slots of a Redis Cluster.
-const Slots = 16384
+// NumSlots is the number of hash slots of a Redis Cluster.
+const NumSlots = 16384
 
 // SlotMap maps hash slots to primaries. It is immutable.
 type SlotMap struct {
-	Nodes []string     // host:port of the masters
-	Owner [Slots]int16 // an index into Nodes, or -1
+	Nodes []string        // host:port of the masters
+	Owner [NumSlots]int16 // an index into Nodes, or -1
 	// ReadReplicas lists the replicas of each of Nodes. It may be nil without Spec.FindReplicas.
 	ReadReplicas [][]string
 	// The remaining fields are empty unless the map comes from CLUSTER SLOTS.
@@ -30,8 +30,8 @@ func (m *SlotMap) Node(slot uint16) string {
 	return ""
 }
 
-// loadedServers returns the addresses of the primaries and, if replicas is set, of their replicas.
-func (m *SlotMap) loadedServers(replicas bool) []string {
+// serversUnderLoad returns the addresses of the primaries and, if replicas is set, of their replicas.
+func (m *SlotMap) serversUnderLoad(replicas bool) []string {
 	if !replicas {
 		return m.Nodes
 	}
@@ -46,8 +46,8 @@ func (m *SlotMap) replicasOf(slot uint16) []string {
 	return nil
 }
 
-// WithHost returns addr. If its host is empty or "?", the host of the address from is substituted.
-func WithHost(addr, from string) string {
+// FillMissingHost returns addr. If its host is empty or "?", the host of the address from is substituted.
+func FillMissingHost(addr, from string) string {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil || host != "" && host != "?" {
 		return addr
@@ -72,7 +72,7 @@ func SlotOfName(name []byte) uint16 {
 	for _, c := range name {
 		crc = crc<<8 ^ crcTable[byte(crc>>8)^c]
 	}
-	return crc % Slots
+	return crc % NumSlots
 }
 
 var crcTable = func() (table [256]uint16) {

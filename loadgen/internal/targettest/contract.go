@@ -45,7 +45,7 @@ func NewRecorder(t *testing.T, to target.Target, inFlight int) *Recorder {
 		kept.Value = bytes.Clone(r.Value)
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		if r.More {
+		if r.IsBatchItem {
 			d.Items[r.Token] = append(d.Items[r.Token], kept)
 			return
 		}
@@ -65,8 +65,8 @@ func NewRecorder(t *testing.T, to target.Target, inFlight int) *Recorder {
 // Do submits op and returns its result.
 func (d *Recorder) Do(t *testing.T, op target.Op) target.Result {
 	t.Helper()
-	if op.Budget == 0 {
-		op.Budget = time.Minute
+	if op.Timeout == 0 {
+		op.Timeout = time.Minute
 	}
 	if err := d.Submit(&op); err != nil {
 		t.Fatal(err)
@@ -120,8 +120,8 @@ func CheckKinds(t *testing.T, to target.Target) {
 	count := func(kind target.Kind, want int64) {
 		t.Helper()
 		token++
-		if r := d.Do(t, target.Op{Kind: kind, Key: 7, Token: token}); r.Count != want || r.Foreign {
-			t.Errorf("kind %d: counter %d (foreign: %v, %v), want %d", kind, r.Count, r.Foreign, r.Err, want)
+		if r := d.Do(t, target.Op{Kind: kind, Key: 7, Token: token}); r.Count != want || r.ForeignData {
+			t.Errorf("kind %d: counter %d (foreign: %v, %v), want %d", kind, r.Count, r.ForeignData, r.Err, want)
 		}
 	}
 	count(target.Operate, 3)
@@ -139,7 +139,7 @@ func CheckKinds(t *testing.T, to target.Target) {
 	f(target.Op{Kind: target.BatchRead, Keys: []uint64{5, 99, 1}}, target.OK, "")
 	items := map[int]string{}
 	for _, r := range d.Items[token] {
-		items[r.Item] = fmt.Sprint(r.Outcome, string(r.Value))
+		items[r.ItemIndex] = fmt.Sprint(r.Outcome, string(r.Value))
 	}
 	if want := map[int]string{
 		0: fmt.Sprint(target.OK, "e"),
@@ -167,11 +167,11 @@ func describeFields(r *target.Result) string {
 	return strings.Join(list, " ") + string(r.Value)
 }
 
-// Checker returns a function that executes one operation and checks its outcome and values.
-func Checker(t *testing.T, to target.Target) func(op target.Op, outcome target.Outcome, values string) {
+// NewOpChecker returns a function that executes one operation and checks its outcome and values.
+func NewOpChecker(t *testing.T, to target.Target) func(op target.Op, outcome target.Outcome, values string) {
 	results := make(chan string, 1)
 	lane, err := to.NewLane(4, func(r *target.Result) {
-		results <- fmt.Sprint(r.Outcome, " ", describeFields(r), " ", r.Foreign, " ", r.Err)
+		results <- fmt.Sprint(r.Outcome, " ", describeFields(r), " ", r.ForeignData, " ", r.Err)
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -179,7 +179,7 @@ func Checker(t *testing.T, to target.Target) func(op target.Op, outcome target.O
 	t.Cleanup(func() { lane.Close() })
 	return func(op target.Op, outcome target.Outcome, values string) {
 		t.Helper()
-		op.Budget = time.Minute
+		op.Timeout = time.Minute
 		if err := lane.Submit(&op); err != nil {
 			t.Fatal(err)
 		}
@@ -200,7 +200,7 @@ func makeFields(pairs ...any) (list []target.Field) {
 
 // CheckHashes tests the operations on hashes.
 func CheckHashes(t *testing.T, to target.Target) {
-	f, counter := Checker(t, to), []target.Field{{Number: 3, Counter: true}}
+	f, counter := NewOpChecker(t, to), []target.Field{{Number: 3, Counter: true}}
 	f(target.Op{Kind: target.ReadHash, Key: 1}, target.NotFound, "")
 	f(target.Op{Kind: target.ReadFields, Key: 1, Fields: makeFields(0, "")}, target.NotFound, "")
 	f(target.Op{Kind: target.DeleteFields, Key: 1, Fields: makeFields(0, "")}, target.NotFound, "")
@@ -229,7 +229,7 @@ func CheckHashes(t *testing.T, to target.Target) {
 // CheckExpiry checks which operations set, keep and remove a TTL. expires reports whether the
 // key that an operation of the given kind addresses has one.
 func CheckExpiry(t *testing.T, to target.Target, expires func(key uint64, kind target.Kind) bool) {
-	f := Checker(t, to)
+	f := NewOpChecker(t, to)
 	step := func(op target.Op, want bool) {
 		t.Helper()
 		if f(op, target.OK, "*"); expires(op.Key, op.Kind) != want {
@@ -266,8 +266,8 @@ func RecordExpires(t *testing.T, e target.Expirer) func(uint64, target.Kind) boo
 	}
 }
 
-// Certificate returns a self-signed certificate for 127.0.0.1, and the paths of its PEM files.
-func Certificate(t *testing.T) (pair tls.Certificate, crt, key string) {
+// SelfSignedCert returns a self-signed certificate for 127.0.0.1, and the paths of its PEM files.
+func SelfSignedCert(t *testing.T) (pair tls.Certificate, crt, key string) {
 	t.Helper()
 	signer, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -295,7 +295,7 @@ func Certificate(t *testing.T) (pair tls.Certificate, crt, key string) {
 	return pair, crt, key
 }
 
-// CheckBursts tests a target whose lanes implement target.Burster. It runs a closed loop that submits only
+// CheckBursts tests a target whose lanes implement target.BurstLane. It runs a closed loop that submits only
 // from the AfterBurst callback, so the loop hangs if the lane omits a call.
 func CheckBursts(t *testing.T, to target.Target) {
 	const inFlight, total = 8, 400
@@ -319,13 +319,13 @@ func CheckBursts(t *testing.T, to target.Target) {
 		mu.Lock()
 		defer mu.Unlock()
 		for range due.Swap(0) {
-			if err := lane.Submit(&target.Op{Kind: target.Write, Value: []byte("v"), Budget: time.Minute}); err != nil {
+			if err := lane.Submit(&target.Op{Kind: target.Write, Value: []byte("v"), Timeout: time.Minute}); err != nil {
 				t.Error(err)
 			}
 		}
 		lane.Flush()
 	}
-	lane.(target.Burster).AfterBurst(submit)
+	lane.(target.BurstLane).AfterBurst(submit)
 	due.Store(inFlight)
 	submit()
 	select {

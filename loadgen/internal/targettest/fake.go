@@ -19,25 +19,25 @@ const fakeQueueLimit = 1 << 16
 // ErrInjected is the error of every operation that a Fake fails on purpose.
 var ErrInjected = errors.New("fake: injected fault")
 
-// Fate is the fault, if any, that a Fake injects into one operation.
-type Fate uint8
+// Fault is the fault, if any, that a Fake injects into one operation.
+type Fault uint8
 
-// A fate that does not apply to an operation's kind acts like Good.
+// A fate that does not apply to an operation's kind acts like NoFault.
 const (
-	Good       Fate = iota
-	LoseWrite       // acknowledge a write without storing it
-	StaleRead       // return the value from before the last write
-	FlipByte        // return the value with one bit flipped
-	HideRecord      // return "not found"
-	FailIt          // complete as Failed without executing
-	DoubtIt         // execute a write, then complete as InDoubt
-	DoubtLost       // complete as InDoubt without executing
+	NoFault          Fault = iota
+	LoseWrite              // acknowledge a write without storing it
+	StaleRead              // return the value from before the last write
+	FlipByte               // return the value with one bit flipped
+	HideRecord             // return "not found"
+	FailUnapplied          // complete as Failed without executing
+	InDoubtApplied         // execute a write, then complete as InDoubt
+	InDoubtUnapplied       // complete as InDoubt without executing
 )
 
-// Fake is an in-memory target that completes operations inside Submit. If DecideFate is set, it decides the
+// Fake is an in-memory target that completes operations inside Submit. If ChooseFault is set, it decides the
 // fate of each operation. It is called under a lock, in the order of execution.
 type Fake struct {
-	DecideFate func(op *target.Op) Fate
+	ChooseFault func(op *target.Op) Fault
 
 	mu             sync.Mutex // guards all below; no callback is made under it
 	currentValues  map[uint64][]byte
@@ -74,7 +74,7 @@ func (f *Fake) NewLane(_ int, complete func(*target.Result)) (target.Lane, error
 	return l, nil
 }
 
-// Linearizable implements target.Linearizable, although DecideFate may inject violations.
+// Linearizable implements target.Linearizable, although ChooseFault may inject violations.
 func (f *Fake) Linearizable() bool { return true }
 
 // Close implements target.Target.
@@ -146,7 +146,7 @@ func (l *fakeLane) respond(op *target.Op) {
 			if op.Kind == target.BatchWrite {
 				one.Kind, one.Value = target.Write, op.Values[i]
 			}
-			item := target.Result{Token: op.Token, More: true, Item: i}
+			item := target.Result{Token: op.Token, IsBatchItem: true, ItemIndex: i}
 			l.fake.mu.Lock()
 			l.fake.execute(&one, &item)
 			l.fake.mu.Unlock()
@@ -165,19 +165,19 @@ func (l *fakeLane) respond(op *target.Op) {
 // execute runs op against the maps; values are never changed in place, so a
 // Result may be read without the lock.
 func (f *Fake) execute(op *target.Op, r *target.Result) {
-	fate := Good
-	if f.DecideFate != nil {
-		fate = f.DecideFate(op)
+	fate := NoFault
+	if f.ChooseFault != nil {
+		fate = f.ChooseFault(op)
 	}
 	r.Outcome = target.OK
 	switch fate {
-	case FailIt:
+	case FailUnapplied:
 		r.Outcome, r.Err = target.Failed, ErrInjected
 		return
-	case DoubtLost:
+	case InDoubtUnapplied:
 		r.Outcome, r.Err = target.InDoubt, ErrInjected
 		return
-	case DoubtIt:
+	case InDoubtApplied:
 		r.Outcome, r.Err = target.InDoubt, ErrInjected
 	}
 	switch op.Kind {
@@ -217,7 +217,7 @@ func (f *Fake) execute(op *target.Op, r *target.Result) {
 	}
 }
 
-func (f *Fake) read(key uint64, fate Fate, r *target.Result) {
+func (f *Fake) read(key uint64, fate Fault, r *target.Result) {
 	r.Count = f.counters[key]
 	if r.Value = fate.apply(f.currentValues[key], f.previousValues[key]); r.Value == nil {
 		r.Outcome = target.NotFound
@@ -237,7 +237,7 @@ func (f *Fake) writeFields(op *target.Op) {
 }
 
 // readFields executes a read of hash fields. The fate applies only to the first field that is read.
-func (f *Fake) readFields(op *target.Op, fate Fate, r *target.Result) {
+func (f *Fake) readFields(op *target.Op, fate Fault, r *target.Result) {
 	r.Outcome, r.Count = target.NotFound, f.counters[op.Key]
 	for _, n := range slices.Sorted(maps.Keys(f.hashes[op.Key])) {
 		if op.Kind == target.ReadFields && n != op.Fields[0].Number {
@@ -248,12 +248,12 @@ func (f *Fake) readFields(op *target.Op, fate Fate, r *target.Result) {
 		} else if v != nil {
 			r.Outcome, r.Fields = target.OK, append(r.Fields, target.Field{Number: n, Value: v})
 		}
-		fate = Good
+		fate = NoFault
 	}
 }
 
 // apply returns the value that a read with this fate finds, or nil for none.
-func (fate Fate) apply(value, previous []byte) []byte {
+func (fate Fault) apply(value, previous []byte) []byte {
 	switch {
 	case value == nil || fate == HideRecord:
 		return nil

@@ -18,12 +18,12 @@ const (
 
 // Audit reads every record that Run wrote from both clusters and compares the values. The clusters must be
 // quiescent. examples describes the first findings.
-func (l *Load) Audit(ctx context.Context) (sum result.LinkedRecords, examples []string) {
+func (l *Load) Audit(ctx context.Context) (sum result.ClusterComparison, examples []string) {
 	var mu sync.Mutex // guards sum and examples
 	var wg sync.WaitGroup
 	for w := range numWriters {
 		wg.Go(func() {
-			for key := w; key < Keys && ctx.Err() == nil; key += numWriters {
+			for key := w; key < NumKeys && ctx.Err() == nil; key += numWriters {
 				a, b := &l.histories[0][key], &l.histories[1][key]
 				if a.numAcked+b.numAcked+a.numInDoubt+b.numInDoubt == 0 {
 					continue
@@ -34,7 +34,7 @@ func (l *Load) Audit(ctx context.Context) (sum result.LinkedRecords, examples []
 				sum.AcknowledgedWrites += a.numAcked + b.numAcked
 				sum.InDoubtWrites += a.numInDoubt + b.numInDoubt
 				if err != nil {
-					sum.Unread++
+					sum.Unreadable++
 				} else if text := countFinding(&sum, checkRecord(a, b, answers)); text != "" && len(examples) < maxExamples {
 					examples = append(examples, fmt.Sprintf("%s: record %d is %s and %s; last acknowledged were %s and %s", text, key,
 						describeValue(answers[0]), describeValue(answers[1]), a.lastAcked, b.lastAcked))
@@ -48,10 +48,10 @@ func (l *Load) Audit(ctx context.Context) (sum result.LinkedRecords, examples []
 }
 
 // countFinding adds f to sum and returns its description, or "" if f is consistent.
-func countFinding(sum *result.LinkedRecords, f finding) string {
+func countFinding(sum *result.ClusterComparison, f finding) string {
 	switch f {
 	case findingDiverged:
-		sum.Differ++
+		sum.Diverged++
 		return "clusters differ"
 	case findingLost:
 		sum.Lost++

@@ -23,7 +23,7 @@ func TestAnOlderWriteMayRemainOnlyWithinTheSlack(t *testing.T) {
 			var a, b writeHistory
 			a.recordWrite(written("old", 0), err)
 			b.recordWrite(written("new", at), nil)
-			expect.Deep(t, "a new write at "+at.String(), checkRecord(&a, &b, [2]string{"old", "old"}), want)
+			expect.DeepEqual(t, "a new write at "+at.String(), checkRecord(&a, &b, [2]string{"old", "old"}), want)
 		}
 	}
 	var h writeHistory
@@ -32,18 +32,18 @@ func TestAnOlderWriteMayRemainOnlyWithinTheSlack(t *testing.T) {
 		h.recordWrite(written("doubt", 0), ErrInDoubt)
 	}
 	unknown := [2]string{"x", "x"}
-	expect.Deep(t, "an unknown value after 64 writes in doubt", checkRecord(&h, &writeHistory{}, unknown), findingLost)
+	expect.DeepEqual(t, "an unknown value after 64 writes in doubt", checkRecord(&h, &writeHistory{}, unknown), findingLost)
 	h.recordWrite(written("doubt", 0), ErrInDoubt)
-	expect.Deep(t, "after 65", checkRecord(&writeHistory{}, &h, unknown), findingConsistent)
+	expect.DeepEqual(t, "after 65", checkRecord(&writeHistory{}, &h, unknown), findingConsistent)
 	h.recordWrite(written("last", time.Hour), nil)
-	expect.Deep(t, "after a later acknowledged write", checkRecord(&h, &writeHistory{}, [2]string{"doubt", "doubt"}), findingLost)
+	expect.DeepEqual(t, "after a later acknowledged write", checkRecord(&h, &writeHistory{}, [2]string{"doubt", "doubt"}), findingLost)
 }
 
 // flaky is a store with fixed values, in which the first reads of a key fail.
 type flaky struct {
 	Store
-	values   [Keys]string
-	failures [Keys]int
+	values   [NumKeys]string
+	failures [NumKeys]int
 }
 
 func (f *flaky) Get(_ context.Context, _ string, key int) (string, error) {
@@ -55,7 +55,7 @@ func (f *flaky) Get(_ context.Context, _ string, key int) (string, error) {
 
 func TestTheAuditCountsEachKindOfRecord(t *testing.T) {
 	first, second := &flaky{}, &flaky{}
-	l, key := New([2]Store{first, second}, 1), Keys
+	l, key := New([2]Store{first, second}, 1), NumKeys
 	add := func(n int, last, atFirst, atSecond string, failures int) {
 		for range n {
 			key--
@@ -73,11 +73,12 @@ func TestTheAuditCountsEachKindOfRecord(t *testing.T) {
 	add(16, "", "b", "b", 0)
 	l.histories[0][0].recordWrite(written("e", 0), ErrInDoubt)
 	sum, examples := l.Audit(t.Context())
-	expect.Deep(t, "sum", sum, result.LinkedRecords{Keys: 32, AcknowledgedWrites: 3 * 31, InDoubtWrites: 32, Unread: 2, Differ: 4,
+	expect.DeepEqual(t, "sum", sum, result.ClusterComparison{Keys: 32, AcknowledgedWrites: 3 * 31,
+		InDoubtWrites: 32, Unreadable: 2, Diverged: 4,
 		Lost: 8, Resurrected: 16})
-	expect.Deep(t, "examples", len(examples), 20)
+	expect.DeepEqual(t, "examples", len(examples), 20)
 
 	at := time.Unix(2e9, 0)
 	l.markers[1].markers = []Marker{{At: at.Add(-1), Lag: 1}, {At: at, Lag: 2}}
-	expect.Deep(t, "markers", l.Markers(1, at), []Marker{{At: at, Lag: 2}})
+	expect.DeepEqual(t, "markers", l.Markers(1, at), []Marker{{At: at, Lag: 2}})
 }

@@ -32,7 +32,7 @@ func (h *writeHistory) recordWrite(w write, err error) {
 		h.numInDoubt++
 		w.end = w.end.Add(opTimeout) // a node may still apply the write after the client has timed out
 		h.recordInDoubt(w)
-	case errors.Is(err, ErrNothing):
+	case errors.Is(err, ErrNothingToDelete):
 		h.recordInDoubt(w)
 	}
 }

@@ -20,10 +20,10 @@ import (
 )
 
 const (
-	// Keys is the number of records, which are written at both clusters. At each cluster, the writers
+	// NumKeys is the number of records, which are written at both clusters. At each cluster, the writers
 	// own disjoint keys and together issue writeRate writes per second. With one write per key every
 	// two seconds, conflicts occur, but most final writes have no concurrent write.
-	Keys       = 1000
+	NumKeys    = 1000
 	numWriters = 10
 	writeRate  = 250
 	// deletePct is the percentage of writes that are deletes.
@@ -38,9 +38,9 @@ const (
 var (
 	// ErrInDoubt means that the write may have taken effect, or may still do so.
 	ErrInDoubt = errors.New("xdraudit: in doubt")
-	// ErrNothing means that a delete found no record. The client may have sent the delete twice, so the first
+	// ErrNothingToDelete means that a delete found no record. The client may have sent the delete twice, so the first
 	// attempt may have deleted the record.
-	ErrNothing = errors.New("xdraudit: nothing to delete")
+	ErrNothingToDelete = errors.New("xdraudit: nothing to delete")
 )
 
 // Store is one of the two clusters. A record is identified by its set and key. An empty value means that the
@@ -69,7 +69,7 @@ type Load struct {
 func New(stores [2]Store, seed uint64) *Load {
 	l := &Load{stores: stores, seed: seed}
 	for i := range l.histories {
-		l.histories[i] = make([]writeHistory, Keys)
+		l.histories[i] = make([]writeHistory, NumKeys)
 		l.markers[i].firstKey = i * numMarkerKeys
 	}
 	return l
@@ -100,7 +100,7 @@ func (l *Load) runWriter(ctx context.Context, c, w int) {
 			return
 		case <-tick.C:
 		}
-		key, value := r.IntN(Keys/numWriters)*numWriters+w, fmt.Sprintf("cluster%d-%d-%d", c+1, w, seq)
+		key, value := r.IntN(NumKeys/numWriters)*numWriters+w, fmt.Sprintf("cluster%d-%d-%d", c+1, w, seq)
 		if r.IntN(100) < deletePct {
 			value = ""
 		}

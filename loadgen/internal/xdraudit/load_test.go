@@ -13,7 +13,7 @@ import (
 )
 
 func TestErrorsStartWithThePackageName(t *testing.T) {
-	for _, err := range []error{ErrInDoubt, ErrNothing} {
+	for _, err := range []error{ErrInDoubt, ErrNothingToDelete} {
 		if !strings.HasPrefix(err.Error(), "xdraudit: ") {
 			t.Errorf("%q does not start with the package name", err)
 		}
@@ -64,7 +64,7 @@ func TestJudgeTellsLossFromConflict(t *testing.T) {
 	f("in doubt, had no effect", doubt, did(), "a", "a", findingConsistent)
 	f("in doubt, had its effect", doubt, did(), "x", "x", findingConsistent)
 	f("in doubt, long before another write", doubt, did(op{10_000, "b", nil}), "x", "x", findingLost)
-	nothing := did(op{0, "a", nil}, op{100, "", ErrNothing})
+	nothing := did(op{0, "a", nil}, op{100, "", ErrNothingToDelete})
 	f("a delete that found nothing may have been the second", nothing, did(), "", "", findingConsistent)
 	f("but not after a later write", nothing, did(op{1000, "b", nil}), "", "", findingLost)
 	f("refused", did(op{0, "a", nil}, op{100, "x", errors.New("stop-writes")}), did(), "x", "x", findingLost)
@@ -141,7 +141,7 @@ func TestEqualClustersPassTheAudit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := run(t, nil)
 		sum, examples := l.Audit(t.Context())
-		if sum.Bad()+sum.Unread != 0 || sum.Keys < Keys*9/10 || sum.AcknowledgedWrites < 2*writeRate*9 {
+		if sum.Bad()+sum.Unreadable != 0 || sum.Keys < NumKeys*9/10 || sum.AcknowledgedWrites < 2*writeRate*9 {
 			t.Errorf("%+v %v", sum, examples)
 		}
 		for c := range 2 {
@@ -163,7 +163,7 @@ func TestTheAuditFindsWhatALinkLoses(t *testing.T) {
 		var n atomic.Int64
 		l := run(t, func(v string) (string, bool) { return v, n.Add(1)%50 != 0 })
 		sum, examples := l.Audit(t.Context())
-		if sum.Differ == 0 || sum.Lost+sum.Resurrected != 0 || len(examples) == 0 || !strings.Contains(examples[0], "clusters differ") {
+		if sum.Diverged == 0 || sum.Lost+sum.Resurrected != 0 || len(examples) == 0 || !strings.Contains(examples[0], "clusters differ") {
 			t.Errorf("%+v %v", sum, examples)
 		}
 	})

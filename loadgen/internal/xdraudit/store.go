@@ -56,7 +56,7 @@ func (s *Cluster) Put(ctx context.Context, set string, key int, value string) er
 func (s *Cluster) Delete(ctx context.Context, set string, key int) error {
 	err := s.client.Delete(ctx, keyOf(set, key))
 	if errors.Is(err, client.ErrNotFound) {
-		return ErrNothing
+		return ErrNothingToDelete
 	}
 	return markInDoubt(err)
 }

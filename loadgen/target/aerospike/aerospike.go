@@ -24,7 +24,7 @@ import (
 
 // Driver returns the driver for aerospike://.
 func Driver() target.Driver {
-	return target.Driver{Schemes: []string{"aerospike"}, Forms: []string{"aerospike://[USER@]HOST:PORT/NAMESPACE"}, Parse: parseSpec,
+	return target.Driver{Schemes: []string{"aerospike"}, AddressForms: []string{"aerospike://[USER@]HOST:PORT/NAMESPACE"}, Parse: parseSpec,
 		Open: func(ctx context.Context, s *target.Spec) (target.Target, error) { return Dial(ctx, s) }}
 }
 
@@ -107,7 +107,7 @@ func Dial(ctx context.Context, cfg *target.Spec) (*Target, error) {
 	c, err := connect(ctx, policy, hosts)
 	switch {
 	case err == nil:
-	case cfg.TLS == nil && stream.HungUp(err):
+	case cfg.TLS == nil && stream.IsHangUp(err):
 		return nil, fmt.Errorf("aerospike: %w", stream.ErrHungUp)
 	default:
 		return nil, wrapError(err)
@@ -150,10 +150,10 @@ func (a *Target) prepareWorker() {
 	}
 }
 
-// LoadBatch implements target.Batcher. Servers before 6.0 do not support batch writes.
-func (a *Target) LoadBatch() int { return a.loadBatchSize }
+// LoadBatchSize implements target.Batcher. Servers before 6.0 do not support batch writes.
+func (a *Target) LoadBatchSize() int { return a.loadBatchSize }
 
-// Connections implements target.Connector. The client opens connections on demand, so the result is
+// Connections implements target.ConnectionCounter. The client opens connections on demand, so the result is
 // only a useful minimum.
 func (a *Target) Connections(inFlight int) int { return min(inFlight, spareFileDescriptors) }
 

@@ -121,7 +121,7 @@ func TestAerospikeOutcomesAreThoseOfItsClient(t *testing.T) {
 	f(target.Op{Kind: target.Read, Key: 1}, target.NotFound, "")
 	f(target.Op{Kind: target.Delete, Key: 1}, target.NotFound, "")
 	f(target.Op{Kind: target.Touch, Key: 1}, target.NotFound, "")
-	f(target.Op{Kind: target.Write, Key: 1, Value: []byte("x"), TTL: 1500 * time.Millisecond, Budget: time.Second}, target.OK, "")
+	f(target.Op{Kind: target.Write, Key: 1, Value: []byte("x"), TTL: 1500 * time.Millisecond, Timeout: time.Second}, target.OK, "")
 	if p := store.seen; p.Expiration != 2 || p.MaxRetries != 0 || p.TotalTimeout != time.Second {
 		t.Errorf("write policy: expiration %d, retries %d, timeout %v; want 2 s, none, the budget", p.Expiration, p.MaxRetries, p.TotalTimeout)
 	}

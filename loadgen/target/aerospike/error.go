@@ -64,7 +64,7 @@ func rootCause(err error) error {
 		switch e := e.(type) {
 		case *as.AerospikeError:
 			if why, ok := permanentErrors[e.ResultCode]; ok {
-				return &target.Refusal{Text: types.ResultCodeToString(e.ResultCode) + ": " + why}
+				return &target.PermanentError{Text: types.ResultCodeToString(e.ResultCode) + ": " + why}
 			}
 			switch e.ResultCode {
 			case types.NETWORK_ERROR:

@@ -53,8 +53,8 @@ func (a *Target) ServerInfo(ctx context.Context, addr string, commands ...string
 	return nil, fmt.Errorf("aerospike: %s is not in the cluster", addr)
 }
 
-// Evicted implements target.Evicter.
-func (a *Target) Evicted(ctx context.Context) (sum int64, err error) {
+// EvictionCount implements target.Evicter.
+func (a *Target) EvictionCount(ctx context.Context) (sum int64, err error) {
 	list, err := a.fetchStats(ctx)
 	for _, table := range list {
 		if text, ok := table["evicted_objects"]; ok {
@@ -84,16 +84,16 @@ func inspect(tables []map[string]string, setLen int) (in target.Inspection) {
 		s, limits := target.Statistics(table), len(in.Limits)
 		in.Records += s.Number("master_objects")
 		share := min(1, float64(max(1, s.Number("effective_replication_factor")))/float64(len(tables)))
-		index := func(d target.Demand) int64 { return int64(share * d.Records * target.IndexEntrySize) }
-		data := func(d target.Demand) int64 {
+		index := func(d target.DataToAdd) int64 { return int64(share * d.Records * target.IndexEntrySize) }
+		data := func(d target.DataToAdd) int64 {
 			return int64(share * (d.Counters*target.CounterBinSize + d.Bytes(func(value int) int {
 				return (recordOverheadBytes + setLen + value + 15) &^ 15
 			})))
 		}
-		add := func(name string, used, total, stopPct, evictPct int64, need func(target.Demand) int64) {
+		add := func(name string, used, total, stopPct, evictPct int64, need func(target.DataToAdd) int64) {
 			if total > 0 {
-				l := target.Limit{Server: fmt.Sprintf("node %d of %d", i+1, len(tables)), Used: used, Need: need}
-				in.Limits = append(in.Limits, l.At(name, total, float64(stopPct), float64(evictPct)))
+				l := target.Limit{Server: fmt.Sprintf("node %d of %d", i+1, len(tables)), Used: used, BytesNeeded: need}
+				in.Limits = append(in.Limits, l.WithThreshold(name, total, float64(stopPct), float64(evictPct)))
 			}
 		}
 		stop := s.Number("storage-engine.stop-writes-used-pct", "storage-engine.max-used-pct")
@@ -105,7 +105,7 @@ func inspect(tables []map[string]string, setLen int) (in target.Inspection) {
 		add("indexes-memory-budget", s.Number("index_used_bytes")+s.Number("set_index_used_bytes")+s.Number("sindex_used_bytes"),
 			s.Number("indexes-memory-budget"), 100, s.Number("evict-indexes-memory-pct"), index)
 		if stop := s.Number("stop-writes-pct"); stop > 0 {
-			add("memory-size", s.Number("memory_used_bytes"), s.Number("memory-size"), stop, s.Number("high-water-memory-pct"), func(d target.Demand) int64 {
+			add("memory-size", s.Number("memory_used_bytes"), s.Number("memory-size"), stop, s.Number("high-water-memory-pct"), func(d target.DataToAdd) int64 {
 				if s["storage-engine"] == "memory" || s["storage-engine.data-in-memory"] == "true" {
 					return index(d) + data(d)
 				}
@@ -113,7 +113,7 @@ func inspect(tables []map[string]string, setLen int) (in target.Inspection) {
 			})
 		}
 		if len(in.Limits) == limits {
-			in.Unknown = "the servers report no limit for the namespace"
+			in.UnknownLimit = "the servers report no limit for the namespace"
 		}
 	}
 	return in
@@ -146,9 +146,9 @@ func namespaceStats(ctx context.Context, c *as.Client, namespace string) ([]map[
 
 // SampleRequest selects the records that Sample reads.
 type SampleRequest struct {
-	Set               string // empty means all sets
-	First, Partitions int    // the first partition and the number of partitions
-	Limit             int    // maximum number of records
+	Set                        string // empty means all sets
+	FirstPartition, Partitions int    // the first partition and the number of partitions
+	Limit                      int    // maximum number of records
 }
 
 // SampledRecord describes a record.
@@ -175,7 +175,7 @@ func (a *Target) Sample(ctx context.Context, q SampleRequest) (list []SampledRec
 	if deadline, ok := ctx.Deadline(); ok {
 		p.TotalTimeout = time.Until(deadline)
 	}
-	set, failure := a.api.ScanPartitions(p, as.NewPartitionFilterByRange(q.First, q.Partitions), a.namespace, q.Set)
+	set, failure := a.api.ScanPartitions(p, as.NewPartitionFilterByRange(q.FirstPartition, q.Partitions), a.namespace, q.Set)
 	if failure != nil {
 		return nil, wrapError(failure)
 	}

@@ -30,8 +30,8 @@ func (l *lane) Close() error {
 	err := l.Workers.Close()
 	l.target.mu.Lock()
 	defer l.target.mu.Unlock()
-	l.target.activeWorkers -= l.Started() - l.releasedWorkers
-	l.releasedWorkers = l.Started()
+	l.target.activeWorkers -= l.NumStarted() - l.releasedWorkers
+	l.releasedWorkers = l.NumStarted()
 	return err
 }
 
@@ -100,7 +100,7 @@ func (l *lane) executeBatch(op *target.Op, r *target.Result) as.Error {
 		}
 		list[i] = as.NewBatchWrite(batchPutPolicy(op), key, as.PutOp(as.NewBin(target.ValueBin, op.Values[i])))
 	}
-	deadline := time.Now().Add(op.Budget)
+	deadline := time.Now().Add(op.Timeout)
 	err := l.target.api.BatchOperate(batchPolicy(op), list)
 	if err != nil && op.Kind == target.BatchRead {
 		l.target.retryKeysWithoutResponse(list, deadline)
@@ -110,7 +110,7 @@ func (l *lane) executeBatch(op *target.Op, r *target.Result) as.Error {
 	}
 	for i, b := range list {
 		rec := b.BatchRec()
-		item := target.Result{Token: r.Token, More: true, Item: i, Outcome: target.OK}
+		item := target.Result{Token: r.Token, IsBatchItem: true, ItemIndex: i, Outcome: target.OK}
 		switch {
 		case rec.ResultCode == types.KEY_NOT_FOUND_ERROR:
 			item.Outcome = target.NotFound
@@ -221,7 +221,7 @@ func setBins(r *target.Result, rec *as.Record) {
 			_, isInt := v.(int)
 			ok = r.AddBin(name, value, isBytes, isInt)
 		}
-		r.Foreign = r.Foreign || !ok
+		r.ForeignData = r.ForeignData || !ok
 	}
 }
 

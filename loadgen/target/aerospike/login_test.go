@@ -217,8 +217,8 @@ func TestAnAerospikeWithoutSecurityLetsALoginIn(t *testing.T) {
 }
 
 func TestAerospikeSpeaksTLS(t *testing.T) {
-	pair, crt, _ := targettest.Certificate(t)
-	_, other, _ := targettest.Certificate(t)
+	pair, crt, _ := targettest.SelfSignedCert(t)
+	_, other, _ := targettest.SelfSignedCert(t)
 	secure := startAeroServer(t, listen(t, pair), &aeroSecurity{user: "ada", password: "secret", ttl: 3600})
 	plain := newAeroServer(t)
 	silent := &aeroServer{ln: listen(t)} // its connections are taken, and never read

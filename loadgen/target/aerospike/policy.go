@@ -58,7 +58,7 @@ func allowRetries(p *as.BasePolicy, budget time.Duration, retries int) {
 
 func readPolicy(op *target.Op) *as.BasePolicy {
 	p := as.NewPolicy()
-	allowRetries(p, op.Budget, readRetries)
+	allowRetries(p, op.Timeout, readRetries)
 	return p
 }
 
@@ -67,7 +67,7 @@ func writePolicy(op *target.Op, ttl time.Duration) *as.WritePolicy {
 	if op.KeepTTL {
 		p.Expiration = as.TTLDontUpdate
 	}
-	p.TotalTimeout, p.SocketTimeout, p.MaxRetries = op.Budget, op.Budget, 0
+	p.TotalTimeout, p.SocketTimeout, p.MaxRetries = op.Timeout, op.Timeout, 0
 	return p
 }
 
@@ -81,10 +81,10 @@ func putPolicy(op *target.Op) *as.WritePolicy {
 
 func batchPolicy(op *target.Op) *as.BatchPolicy {
 	p := as.NewBatchPolicy()
-	p.TotalTimeout, p.SocketTimeout, p.MaxRetries = op.Budget, op.Budget, 0
+	p.TotalTimeout, p.SocketTimeout, p.MaxRetries = op.Timeout, op.Timeout, 0
 	p.ConcurrentNodes = 0 // all nodes at once
 	if op.Kind == target.BatchRead {
-		allowRetries(&p.BasePolicy, op.Budget, readRetries)
+		allowRetries(&p.BasePolicy, op.Timeout, readRetries)
 	}
 	return p
 }
@@ -101,11 +101,11 @@ func batchPutPolicy(op *target.Op) *as.BatchWritePolicy {
 func scanPolicy(op *target.Op) *as.ScanPolicy {
 	p := as.NewScanPolicy()
 	p.MaxRecords = int64(op.ScanLen)
-	allowRetries(&p.BasePolicy, op.Budget, scanRetries)
+	allowRetries(&p.BasePolicy, op.Timeout, scanRetries)
 	return p
 }
 
-// Settings implements target.Configured.
+// Settings implements target.SettingsReporter.
 func (a *Target) Settings() map[string]string {
 	p := a.policy
 	return map[string]string{
@@ -119,10 +119,10 @@ func (a *Target) Settings() map[string]string {
 		"scan_retries":        strconv.Itoa(scanRetries),
 		"read_socket_timeout": "half of the deadline",
 		"write_retries":       "0",
-		"put":                 target.PutReplaces,
+		"put":                 target.PutSemanticsText,
 		"write_commit":        "all replicas",
 		"batch":               "one request per node, concurrently",
-		"tls":                 target.OnOff(p.TlsConfig != nil),
+		"tls":                 target.FormatOnOff(p.TlsConfig != nil),
 	}
 }
 
@@ -145,7 +145,7 @@ func (a *Target) retryKeysWithoutResponse(list []as.BatchRecordIfc, deadline tim
 		}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			record, err := a.api.Get(readPolicy(&target.Op{Budget: left}), rec.Key, b.(*as.BatchRead).BinNames...)
+			record, err := a.api.Get(readPolicy(&target.Op{Timeout: left}), rec.Key, b.(*as.BatchRead).BinNames...)
 			if err == nil {
 				rec.ResultCode, rec.Record = types.OK, record
 			} else if err.Matches(types.KEY_NOT_FOUND_ERROR) {

@@ -12,7 +12,7 @@ import (
 )
 
 func TestAerospikeRetriesReadsAndNeverWrites(t *testing.T) {
-	op := func(k target.Kind) *target.Op { return &target.Op{Kind: k, Budget: 2 * time.Second} }
+	op := func(k target.Kind) *target.Op { return &target.Op{Kind: k, Timeout: 2 * time.Second} }
 	f := func(name string, p *as.BasePolicy, retries int, attempt time.Duration) {
 		t.Helper()
 		if p.MaxRetries != retries || p.SocketTimeout != attempt || p.TotalTimeout != 2*time.Second {
@@ -58,7 +58,7 @@ func TestAnAerospikeBatchReadSurvivesALostConnection(t *testing.T) {
 	s.mu.Lock()
 	s.cutAfter = 1
 	s.mu.Unlock()
-	r := d.Do(t, target.Op{Token: 2, Kind: target.BatchRead, Keys: []uint64{1, 2}, Budget: time.Minute})
+	r := d.Do(t, target.Op{Token: 2, Kind: target.BatchRead, Keys: []uint64{1, 2}, Timeout: time.Minute})
 	if items := d.Items[2]; r.Outcome != target.OK || len(items) != 2 || string(items[1].Value) != "b" {
 		t.Errorf("outcome %d, %v, items %+v; want both records", r.Outcome, r.Err, items)
 	}

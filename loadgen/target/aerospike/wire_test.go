@@ -391,7 +391,7 @@ func TestTheOfficialClientTalksToAServer(t *testing.T) {
 	do(target.Op{Kind: target.BatchRead, Keys: []uint64{3, 99, 1}}, target.OK)
 	items := map[int]string{}
 	for _, r := range d.Items[token] {
-		items[r.Item] = fmt.Sprint(r.Outcome, string(r.Value))
+		items[r.ItemIndex] = fmt.Sprint(r.Outcome, string(r.Value))
 	}
 	if want := map[int]string{
 		0: fmt.Sprint(target.OK, "c"),
@@ -429,7 +429,7 @@ func TestAnAerospikeBatchThatIsCutLeavesTheRestInDoubt(t *testing.T) {
 	}
 	got := map[int]target.Outcome{}
 	for _, m := range d.Items[1] {
-		got[m.Item] = m.Outcome
+		got[m.ItemIndex] = m.Outcome
 	}
 	if want := map[int]target.Outcome{0: target.OK, 1: target.InDoubt, 2: target.InDoubt}; !maps.Equal(got, want) {
 		t.Errorf("its records end as %v, want %v", got, want)
@@ -462,7 +462,7 @@ func TestTheClientsPoolHoldsNoOperationBack(t *testing.T) {
 	for token := range uint64(each) {
 		for _, d := range doors {
 			if err := d.Submit(&target.Op{Kind: target.Write, Key: token, Value: []byte("x"),
-				Token: token, Budget: time.Minute}); err != nil {
+				Token: token, Timeout: time.Minute}); err != nil {
 				t.Fatalf("operation %d: %v", token, err)
 			}
 		}
@@ -487,7 +487,7 @@ func TestAnAerospikeErrorNamesItsCause(t *testing.T) {
 		s.mu.Unlock()
 		for i, kind := range []target.Kind{target.Read, target.Write} {
 			r := d.Do(t, target.Op{Kind: kind, Key: 1, Value: []byte("x"), Token: uint64(code)*2 + uint64(i)})
-			if no := (*target.Refusal)(nil); r.Outcome != target.Failed || !strings.Contains(r.Err.Error(), want) ||
+			if no := (*target.PermanentError)(nil); r.Outcome != target.Failed || !strings.Contains(r.Err.Error(), want) ||
 				errors.As(r.Err, &no) != refusal {
 				t.Errorf("result %d of kind %d: outcome %d, %v; want %q", code, kind, r.Outcome, r.Err, want)
 			}
@@ -503,7 +503,7 @@ func TestAnAerospikeErrorNamesItsCause(t *testing.T) {
 	s.ln.Close()
 	seen := map[string]target.Outcome{}
 	for token := uint64(1000); len(seen) < 2 && token < 1050; token++ {
-		r := d.Do(t, target.Op{Kind: target.Write, Key: 1, Value: []byte("x"), Token: token, Budget: time.Second})
+		r := d.Do(t, target.Op{Kind: target.Write, Key: 1, Value: []byte("x"), Token: token, Timeout: time.Second})
 		if r.Outcome > target.NotFound {
 			seen[r.Err.Error()] = r.Outcome
 		}

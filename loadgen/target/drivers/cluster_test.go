@@ -18,18 +18,18 @@ type fakeCluster struct {
 	nodes []*fakeServer
 
 	mu    sync.Mutex // guards all below; taken after a node's
-	owner [stream.Slots]int
-	told  [stream.Slots]int // what CLUSTER SLOTS says
-	ask   map[uint16]int    // slots that are being moved there
-	asked map[int]bool      // nodes that were just told ASKING
-	moved int               // answers MOVED and ASK
+	owner [stream.NumSlots]int
+	told  [stream.NumSlots]int // what CLUSTER SLOTS says
+	ask   map[uint16]int       // slots that are being moved there
+	asked map[int]bool         // nodes that were just told ASKING
+	moved int                  // answers MOVED and ASK
 }
 
 func newFakeCluster(t *testing.T, n int) *fakeCluster {
 	t.Helper()
 	c := &fakeCluster{ask: map[uint16]int{}, asked: map[int]bool{}}
 	for slot := range c.owner {
-		c.owner[slot] = slot * n / stream.Slots
+		c.owner[slot] = slot * n / stream.NumSlots
 	}
 	c.told = c.owner
 	for i := range n {
@@ -76,9 +76,9 @@ func (c *fakeCluster) answer(i int, w []string) string {
 
 func (c *fakeCluster) slotsLocked() string {
 	var ranges []string
-	for from := 0; from < stream.Slots; {
+	for from := 0; from < stream.NumSlots; {
 		to := from
-		for to+1 < stream.Slots && c.told[to+1] == c.told[from] {
+		for to+1 < stream.NumSlots && c.told[to+1] == c.told[from] {
 			to++
 		}
 		host, port, _ := strings.Cut(c.nodes[c.told[from]].l.Addr().String(), ":")
@@ -141,7 +141,7 @@ func TestSlotsThatMoveLoseNothing(t *testing.T) {
 	}
 	got := make([]string, len(keys))
 	for _, r := range d.Items[2] {
-		got[r.Item] = string(r.Value)
+		got[r.ItemIndex] = string(r.Value)
 	}
 	for i, v := range values {
 		if got[i] != string(v) {
@@ -190,7 +190,7 @@ func TestASlotUnderWayIsAskedFor(t *testing.T) {
 	if r := d.Do(t, target.Op{Kind: target.BatchRead, Keys: []uint64{5, 6}, Token: 2}); r.Outcome != target.OK || len(d.Items[2]) != 2 {
 		t.Fatalf("the batch ends as %d, %v, with %d records", r.Outcome, r.Err, len(d.Items[2]))
 	}
-	if i := slices.IndexFunc(d.Items[2], func(r target.Result) bool { return r.Item == 0 }); string(d.Items[2][i].Value) != "x" {
+	if i := slices.IndexFunc(d.Items[2], func(r target.Result) bool { return r.ItemIndex == 0 }); string(d.Items[2][i].Value) != "x" {
 		t.Errorf("the batch has %q", d.Items[2][i].Value)
 	}
 	c.nodes[to].mu.Lock()
@@ -215,12 +215,12 @@ func TestANodeThatIsGoneFailsItsOperationsOnly(t *testing.T) {
 		if want {
 			budget = time.Minute
 		}
-		if r := d.Do(t, target.Op{Kind: target.Read, Key: k, Token: 100 + k, Budget: budget}); (r.Outcome == target.OK) != want {
+		if r := d.Do(t, target.Op{Kind: target.Read, Key: k, Token: 100 + k, Timeout: budget}); (r.Outcome == target.OK) != want {
 			t.Errorf("key %d of node %d ends as %d, %v", k, c.owner[stream.SlotOf(target.DefaultKeySpace, target.Read, k)], r.Outcome, r.Err)
 		}
 	}
 	if r := d.Do(t, target.Op{Kind: target.BatchRead, Keys: []uint64{1, 2, 3, 4, 5, 6, 7, 8}, Token: 200,
-		Budget: 50 * time.Millisecond}); r.Outcome != target.Failed {
+		Timeout: 50 * time.Millisecond}); r.Outcome != target.Failed {
 		t.Errorf("a batch over both nodes ends as %d, %v", r.Outcome, r.Err)
 	}
 }
@@ -252,7 +252,7 @@ func TestWhatWaitsForADeadMasterGoesToItsSuccessor(t *testing.T) {
 	c.nodes[1].cut()
 	// A write fails for certain only once the client has noticed the loss.
 	for token := uint64(1000); ; token++ {
-		op := target.Op{Kind: target.Write, Key: token, Value: []byte("x"), Token: token, Budget: 20 * time.Millisecond}
+		op := target.Op{Kind: target.Write, Key: token, Value: []byte("x"), Token: token, Timeout: 20 * time.Millisecond}
 		if c.owner[stream.SlotOf(target.DefaultKeySpace, op.Kind, op.Key)] == 1 && d.Do(t, op).Outcome == target.Failed {
 			break
 		}
@@ -266,14 +266,14 @@ func TestWhatWaitsForADeadMasterGoesToItsSuccessor(t *testing.T) {
 		{Kind: target.Write, Key: 2, Value: []byte("y"), Token: 101},
 		{Kind: target.BatchRead, Keys: keys, Token: 102},
 	} {
-		op.Budget = time.Minute
+		op.Timeout = time.Minute
 		if err := d.Submit(&op); err != nil {
 			t.Fatal(err)
 		}
 	}
 	d.Flush()
 	c.mu.Lock()
-	c.owner, c.told = [stream.Slots]int{}, [stream.Slots]int{} // node 0 has all
+	c.owner, c.told = [stream.NumSlots]int{}, [stream.NumSlots]int{} // node 0 has all
 	c.mu.Unlock()
 	for token := uint64(100); token <= 102; token++ {
 		if token > 100 { // what asks for the map again

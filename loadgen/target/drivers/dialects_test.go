@@ -21,7 +21,7 @@ import (
 func TestAnOldMemcachedHasNoTouch(t *testing.T) {
 	for v, refused := range map[string]bool{"1.4.5": true, "1.4.8": false, "1.6.18": false} {
 		to := dialStream(t, "memcached", newFakeServer(t, "memcached "+v).l.Addr().String(), 1)
-		if err := to.(target.Refuser).Refuse(target.Touch); (err != nil) != refused {
+		if err := to.(target.Refuser).CheckSupported(target.Touch); (err != nil) != refused {
 			t.Errorf("memcached %s refuses touch with %v", v, err)
 		}
 	}
@@ -33,7 +33,7 @@ func TestEvictedRecordsAreCounted(t *testing.T) {
 		s.mu.Lock()
 		s.evicted = 42
 		s.mu.Unlock()
-		if n, err := dialStream(t, proto, s.l.Addr().String(), 1).(target.Evicter).Evicted(t.Context()); n != 42 || err != nil {
+		if n, err := dialStream(t, proto, s.l.Addr().String(), 1).(target.Evicter).EvictionCount(t.Context()); n != 42 || err != nil {
 			t.Errorf("%s: %d evicted, %v; want 42", proto, n, err)
 		}
 	}
@@ -69,7 +69,7 @@ func TestMemcachedTakesALoginByToken(t *testing.T) {
 			targettest.CheckKinds(t, to)
 			return
 		}
-		if no := (*target.Refusal)(nil); err == nil || !errors.As(err, &no) || !strings.Contains(err.Error(), want) ||
+		if no := (*target.PermanentError)(nil); err == nil || !errors.As(err, &no) || !strings.Contains(err.Error(), want) ||
 			strings.Contains(err.Error(), "wrong") {
 			t.Errorf("login %q gives %v, want %q", login, err, want)
 		}
@@ -99,7 +99,7 @@ func TestWhatNoFurtherTryMendsIsARefusal(t *testing.T) {
 		s.refuse["SET"] = text
 		s.mu.Unlock()
 		r := d.Do(t, target.Op{Kind: target.Write, Key: 1, Token: token, Value: []byte("x")})
-		if no := (*target.Refusal)(nil); r.Outcome != target.Failed || errors.As(r.Err, &no) != refusal ||
+		if no := (*target.PermanentError)(nil); r.Outcome != target.Failed || errors.As(r.Err, &no) != refusal ||
 			!strings.Contains(r.Err.Error(), want) {
 			t.Errorf("%s: outcome %d, %v; want %q", text, r.Outcome, r.Err, want)
 		}
@@ -121,7 +121,7 @@ func TestWhatNoFurtherTryMendsIsARefusal(t *testing.T) {
 }
 
 func TestEveryKindWorksOverTLS(t *testing.T) {
-	pair, crt, key := targettest.Certificate(t)
+	pair, crt, key := targettest.SelfSignedCert(t)
 	for _, proto := range protos {
 		l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequireAnyClientCert})
 		if err != nil {
@@ -148,7 +148,7 @@ func TestEveryKindWorksOverTLS(t *testing.T) {
 // While the server reads nothing, the writes exceed the kernel's buffers. The rest must be sent
 // later, although no further operation is submitted.
 func TestWritesBeyondTheSocketBufferArriveOverTLS(t *testing.T) {
-	pair, crt, _ := targettest.Certificate(t)
+	pair, crt, _ := targettest.SelfSignedCert(t)
 	l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{pair}})
 	if err != nil {
 		t.Fatal(err)
@@ -163,10 +163,10 @@ func TestWritesBeyondTheSocketBufferArriveOverTLS(t *testing.T) {
 	}
 	const writes = 16
 	d := targettest.NewRecorder(t, to, writes)
-	d.Do(t, target.Op{Kind: target.Read, Token: writes, Budget: time.Minute})
+	d.Do(t, target.Op{Kind: target.Read, Token: writes, Timeout: time.Minute})
 	s.stall()
 	for token := range uint64(writes) {
-		if err := d.Submit(&target.Op{Kind: target.Write, Value: make([]byte, 1<<20), Token: token, Budget: time.Minute}); err != nil {
+		if err := d.Submit(&target.Op{Kind: target.Write, Value: make([]byte, 1<<20), Token: token, Timeout: time.Minute}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -180,7 +180,7 @@ func TestWritesBeyondTheSocketBufferArriveOverTLS(t *testing.T) {
 }
 
 func TestTheDamagedFileIsNamed(t *testing.T) {
-	_, crt, key := targettest.Certificate(t)
+	_, crt, key := targettest.SelfSignedCert(t)
 	junk := filepath.Join(t.TempDir(), "junk")
 	if err := os.WriteFile(junk, []byte("no PEM"), 0o600); err != nil {
 		t.Fatal(err)

@@ -30,7 +30,7 @@ const nullScheme = "null"
 func addressSyntax() string {
 	var list []string
 	for _, d := range allDrivers(headroom.Config{}) {
-		list = append(list, d.Forms...)
+		list = append(list, d.AddressForms...)
 	}
 	return strings.Join(append(list, nullScheme), ", ")
 }
@@ -59,9 +59,9 @@ func parseAddress(text string) (spec target.Spec, err error) {
 	scheme, rest, _ := strings.Cut(text, ":")
 	scheme = strings.ToLower(scheme)
 	for _, d := range list {
-		if hosts, isURL := strings.CutPrefix(rest, "//"); slices.Contains(d.Schemes, scheme) && (isURL || d.Local) {
+		if hosts, isURL := strings.CutPrefix(rest, "//"); slices.Contains(d.Schemes, scheme) && (isURL || d.OpaqueAddress) {
 			spec.Scheme = d.Schemes[0]
-			if !d.Local {
+			if !d.OpaqueAddress {
 				rest = hosts
 			}
 			err = d.Parse(&spec, scheme, rest)

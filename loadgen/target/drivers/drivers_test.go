@@ -100,7 +100,7 @@ func TestPipelinedRepliesFindTheirRequests(t *testing.T) {
 		d := targettest.NewRecorder(t, dialStream(t, proto, newFakeServer(t, proto).l.Addr().String(), 3), 100)
 		const n = 5000
 		for i := range uint64(2 * n) {
-			op := target.Op{Kind: target.Write, Key: i % n, Value: strconv.AppendUint(nil, i%n, 10), Token: i, Budget: time.Minute}
+			op := target.Op{Kind: target.Write, Key: i % n, Value: strconv.AppendUint(nil, i%n, 10), Token: i, Timeout: time.Minute}
 			if i >= n {
 				op.Kind = target.Read
 			}
@@ -131,7 +131,7 @@ func TestABrokenConnectionLeavesWritesInDoubtAndIsReplaced(t *testing.T) {
 		d.Do(t, target.Op{Kind: target.Write, Key: 1, Value: []byte("a"), Token: 1})
 		s.stall()
 		for token, kind := range map[uint64]target.Kind{2: target.Read, 3: target.Write, 4: target.Delete} {
-			if err := d.Submit(&target.Op{Kind: kind, Key: 1, Value: []byte("b"), Token: token, Budget: time.Minute}); err != nil {
+			if err := d.Submit(&target.Op{Kind: kind, Key: 1, Value: []byte("b"), Token: token, Timeout: time.Minute}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -155,8 +155,8 @@ func TestAStallEndsOperationsAtTheirDeadlineAndLateRepliesAreDropped(t *testing.
 		d := targettest.NewRecorder(t, dialStream(t, proto, s.l.Addr().String(), 1), 4)
 		d.Do(t, target.Op{Kind: target.Write, Key: 1, Value: []byte("old"), Token: 1})
 		s.stall()
-		d.Submit(&target.Op{Kind: target.Write, Key: 1, Value: []byte("new"), Token: 2, Budget: 50 * time.Millisecond})
-		d.Submit(&target.Op{Kind: target.Read, Key: 1, Token: 3, Budget: 50 * time.Millisecond})
+		d.Submit(&target.Op{Kind: target.Write, Key: 1, Value: []byte("new"), Token: 2, Timeout: 50 * time.Millisecond})
+		d.Submit(&target.Op{Kind: target.Read, Key: 1, Token: 3, Timeout: 50 * time.Millisecond})
 		d.Flush()
 		// A connection that is closed for its silence ends them too, but with another error.
 		w, r := d.Await(t, 2), d.Await(t, 3)
@@ -179,7 +179,7 @@ func TestWhatWasNeverSentIsNotInDoubt(t *testing.T) {
 		s.l.Close()
 		s.cut()
 		for i := uint64(2); ; i++ { // until the loss is noticed an operation may be in doubt
-			r := d.Do(t, target.Op{Kind: target.Write, Key: 1, Value: []byte("b"), Token: i, Budget: 100 * time.Millisecond})
+			r := d.Do(t, target.Op{Kind: target.Write, Key: 1, Value: []byte("b"), Token: i, Timeout: 100 * time.Millisecond})
 			if r.Outcome == target.Failed && r.Err != nil {
 				break
 			}
@@ -226,7 +226,7 @@ func TestNothingIsAllocatedPerPipelinedOperation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	op := target.Op{Kind: target.Write, Value: make([]byte, 100), Budget: time.Minute}
+	op := target.Op{Kind: target.Write, Value: make([]byte, 100), Timeout: time.Minute}
 	for range 1000 { // the buffers grow
 		op.Key++
 		l.Submit(&op)
@@ -314,7 +314,7 @@ func TestHashesAndExpiryOnRedis(t *testing.T) {
 	addr := realServer(t, "redis")
 	to := dialStream(t, "redis", addr, 1)
 	targettest.CheckHashes(t, to)
-	consoles, err := redis.Consoles(t.Context(), &target.Spec{Addrs: []string{addr}})
+	consoles, err := redis.OpenConsoles(t.Context(), &target.Spec{Addrs: []string{addr}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -326,24 +326,24 @@ func TestHashesAndExpiryOnRedis(t *testing.T) {
 		}
 		return replies[0].Text != "-1"
 	})
-	if _, err := consoles[0].Do([]string{"HSET", "headroom:20", "field0", "x", "name", strings.Repeat("x", stream.MaxReply+1)}); err != nil {
+	if _, err := consoles[0].Do([]string{"HSET", "headroom:20", "field0", "x", "name", strings.Repeat("x", stream.MaxReplyValueBytes+1)}); err != nil {
 		t.Fatal(err)
 	}
 	d := targettest.NewRecorder(t, to, 4)
-	if r := d.Do(t, target.Op{Kind: target.ReadHash, Key: 20, Budget: time.Minute}); !r.Foreign || r.Outcome != target.OK {
-		t.Errorf("another program's hash: outcome %d, foreign %v, %v", r.Outcome, r.Foreign, r.Err)
+	if r := d.Do(t, target.Op{Kind: target.ReadHash, Key: 20, Timeout: time.Minute}); !r.ForeignData || r.Outcome != target.OK {
+		t.Errorf("another program's hash: outcome %d, foreign %v, %v", r.Outcome, r.ForeignData, r.Err)
 	}
-	if r := d.Do(t, target.Op{Kind: target.Read, Key: 20, Token: 1, Budget: time.Minute}); !r.WrongType() {
+	if r := d.Do(t, target.Op{Kind: target.Read, Key: 20, Token: 1, Timeout: time.Minute}); !r.WrongType() {
 		t.Errorf("a hash read as a string: %v", r.Err)
 	}
 }
 
 func TestMemcachedExpiresCountersAndRefusesHashes(t *testing.T) {
 	to := dialStream(t, "memcached", realServer(t, "memcached"), 1)
-	if err := to.(target.Refuser).Refuse(target.WriteFields); err == nil {
+	if err := to.(target.Refuser).CheckSupported(target.WriteFields); err == nil {
 		t.Error("memcached accepts hashes")
 	}
-	f := targettest.Checker(t, to)
+	f := targettest.NewOpChecker(t, to)
 	f(target.Op{Kind: target.TouchCounter, Key: 1, TTL: time.Hour}, target.NotFound, "")
 	f(target.Op{Kind: target.WriteCounter, Key: 1, TTL: time.Hour}, target.OK, "")
 	f(target.Op{Kind: target.Operate, Key: 1}, target.OK, "2")

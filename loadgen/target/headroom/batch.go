@@ -10,9 +10,9 @@ import (
 )
 
 func (l *lane) executeScanOrBatch(op *target.Op, r *target.Result) {
-	ctx, cancel := context.WithTimeout(context.Background(), op.Budget)
+	ctx, cancel := context.WithTimeout(context.Background(), op.Timeout)
 	defer cancel()
-	s := stageSum{sampled: op.Sample}
+	s := stageSum{sampled: op.SampleStages}
 	switch op.Kind {
 	case target.Scan:
 		if r.Err = l.scan(ctx, op, r, &s); r.Err != nil {
@@ -54,8 +54,8 @@ func (s *stageSum) addCall() {
 	s.numCalls++
 	s.incomplete = s.incomplete || !s.current.Known
 	s.sum.Node = one.Node
-	for i, d := range one.D {
-		s.sum.D[i] += d
+	for i, d := range one.Durations {
+		s.sum.Durations[i] += d
 	}
 }
 
@@ -122,7 +122,7 @@ func (l *lane) reportItems(list []client.Result, err error, r *target.Result, re
 		return
 	}
 	for i := range list {
-		item := target.Result{Token: r.Token, More: true, Item: i, Outcome: outcomeOf(list[i].Err), Err: list[i].Err}
+		item := target.Result{Token: r.Token, IsBatchItem: true, ItemIndex: i, Outcome: outcomeOf(list[i].Err), Err: list[i].Err}
 		refine(i, &item)
 		r.Merge(&item)
 		l.onComplete(&item)

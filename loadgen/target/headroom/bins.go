@@ -59,7 +59,7 @@ func setBins(r *target.Result, bins record.Bins) {
 			_, isInt := bin.Value.Int()
 			ok = r.AddBin(bin.Name, value, isBytes, isInt)
 		}
-		r.Foreign = r.Foreign || !ok
+		r.ForeignData = r.ForeignData || !ok
 	}
 }
 

@@ -97,8 +97,8 @@ func (f *Filler) isMaster(node string, k client.Key) (bool, error) {
 	return false, errors.New("the cluster has no namespace")
 }
 
-// Empty deletes the records that Fill wrote.
-func (f *Filler) Empty(ctx context.Context) error {
+// DeleteRecords deletes the records that Fill wrote.
+func (f *Filler) DeleteRecords(ctx context.Context) error {
 	return f.forEachKey(ctx, 0, f.nextRecord, func(k client.Key) (bool, error) {
 		for try := 0; try < 3; try++ {
 			err := f.client.Delete(ctx, k)

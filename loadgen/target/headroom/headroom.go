@@ -31,9 +31,9 @@ import (
 // space from the Spec unless cfg has seeds.
 func Driver(cfg Config) target.Driver {
 	return target.Driver{
-		Schemes: []string{"quic"},
-		Forms:   []string{"[quic://]HOST:PORT,… (Headroom)"},
-		Parse:   parseSpec,
+		Schemes:      []string{"quic"},
+		AddressForms: []string{"[quic://]HOST:PORT,… (Headroom)"},
+		Parse:        parseSpec,
 		Open: func(ctx context.Context, s *target.Spec) (target.Target, error) {
 			cfg := cfg
 			if len(cfg.Seeds) == 0 {
@@ -80,8 +80,8 @@ type Config struct {
 // ClientSites distributes the lanes round-robin across simulated sites. The source address identifies
 // a client's site, and the clients use QUIC.
 type ClientSites struct {
-	From []netip.Addr          // the source addresses of sites 1, 2, …
-	Of   func(node uint64) int // the site of a node, by its id
+	SourceAddrs []netip.Addr          // the source addresses of sites 1, 2, …
+	SiteOfNode  func(node uint64) int // the site of a node, by its id
 }
 
 // dial opens the UDP socket of client i. It returns nil without sites.
@@ -89,7 +89,7 @@ func (s *ClientSites) dial(i int) (net.PacketConn, error) {
 	if s == nil {
 		return nil, nil
 	}
-	return net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(s.From[i], 0)))
+	return net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(s.SourceAddrs[i], 0)))
 }
 
 // maxClients limits a Target's clients to the maximum number of lanes. Further clients would stay idle.
@@ -144,7 +144,7 @@ func Dial(ctx context.Context, cfg Config) (*Target, error) {
 func (h *Target) dialClients(ctx context.Context) error {
 	n := min(cmp.Or(h.cfg.Connections, runtime.GOMAXPROCS(0)), maxClients)
 	if h.sites != nil {
-		n = len(h.sites.From)
+		n = len(h.sites.SourceAddrs)
 	}
 	all, errs := make([]*session, n), make([]error, n)
 	if all[0], errs[0] = h.dialClient(ctx, 0); errs[0] != nil {
@@ -229,12 +229,12 @@ func (h *Target) Close() error {
 // SharedConnections implements target.Multiplexer.
 func (h *Target) SharedConnections() int { return len(h.clients) }
 
-// LoadBatch implements target.Batcher. With 256 records each node gets enough of them for its
+// LoadBatchSize implements target.Batcher. With 256 records each node gets enough of them for its
 // replicas to share packets.
-func (h *Target) LoadBatch() int { return 256 }
+func (h *Target) LoadBatchSize() int { return 256 }
 
-// Sampled implements target.Stager. Nodes report the stages of every kind of operation.
-func (h *Target) Sampled(target.Kind) bool { return true }
+// ReportsStages implements target.StageReporter. Nodes report the stages of every kind of operation.
+func (h *Target) ReportsStages(target.Kind) bool { return true }
 
 // Linearizable implements target.Linearizable. It is true for a strong-consistency namespace, which a
 // client recognizes after its first write.
@@ -254,7 +254,7 @@ func (h *Target) Expiry(ctx context.Context, key uint64) (at time.Time, found bo
 	return at, err == nil, err
 }
 
-// Settings implements target.Configured.
+// Settings implements target.SettingsReporter.
 func (h *Target) Settings() map[string]string {
 	s := map[string]string{
 		"client":        "headroom/node/client",
@@ -262,7 +262,7 @@ func (h *Target) Settings() map[string]string {
 		"transport":     cmp.Or(string(h.transport), "auto"),
 		"read_retries":  "until the deadline",
 		"write_retries": "until the deadline, if not applied; also an unconditional put, delete or touch in doubt, in an AP namespace",
-		"put":           target.PutReplaces,
+		"put":           target.PutSemanticsText,
 		"batch":         "one request per node, concurrently",
 	}
 	if h.cfg.ReadFrom != (ReadFrom{}) {

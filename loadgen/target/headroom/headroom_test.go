@@ -92,21 +92,21 @@ func TestEveryKindWorksOnANode(t *testing.T) {
 	if r := d.Do(t, target.Op{Kind: target.Read, Key: 9999, Token: 5002}); r.Outcome != target.NotFound {
 		t.Errorf("a record with a counter only reads as %d %q", r.Outcome, r.Value)
 	}
-	if r := d.Do(t, target.Op{Kind: target.Read, Key: 1000, Token: 5003, Sample: true}); !isComplete(r.Stages) {
+	if r := d.Do(t, target.Op{Kind: target.Read, Key: 1000, Token: 5003, SampleStages: true}); !isComplete(r.Stages) {
 		t.Errorf("a sampled read tells %+v", r.Stages)
 	}
 	for i, op := range []target.Op{{Kind: target.Scan, Key: 1000, ScanLen: 20}, {Kind: target.BatchRead, Keys: []uint64{1000, 1001}},
 		{Kind: target.BatchWrite, Keys: []uint64{1000, 1001}, Values: [][]byte{{'a'}, {'b'}}}} {
-		op.Token, op.Sample = 6000+uint64(i), true
+		op.Token, op.SampleStages = 6000+uint64(i), true
 		if r := d.Do(t, op); !isComplete(r.Stages) {
 			t.Errorf("a sampled operation of kind %d tells %+v", op.Kind, r.Stages)
 		}
-		if op.Token, op.Sample = op.Token+100, false; d.Do(t, op).Stages != nil {
+		if op.Token, op.SampleStages = op.Token+100, false; d.Do(t, op).Stages != nil {
 			t.Errorf("an operation of kind %d tells stages that nobody asked for", op.Kind)
 		}
 	}
 	view, nodes := h.NodeStates()
-	if view == "" || len(nodes) != 1 || nodes[0].Name != "node1" || nodes[0].Answers < 400 || nodes[0].Masters != h.Partitions() {
+	if view == "" || len(nodes) != 1 || nodes[0].Name != "node1" || nodes[0].OpsServed < 400 || nodes[0].MasterPartitions != h.Partitions() {
 		t.Errorf("node states %q %+v", view, nodes)
 	}
 	if p := h.Partition(17); p < 0 || p >= h.Partitions() || h.Nodes() != 1 || h.Node(17) != 0 {
@@ -117,15 +117,15 @@ func TestEveryKindWorksOnANode(t *testing.T) {
 // isComplete reports whether s has the stages of an operation on a single node. The client attributes
 // to the network only what Send and Receive leave, which is nothing if its goroutines run late.
 func isComplete(s *target.Stages) bool {
-	return s != nil && s.Node == "node1" && s.D[target.StageStorage] > 0 && s.D[target.StageReplication] == 0 &&
-		s.D[target.StageSend]+s.D[target.StageNetwork]+s.D[target.StageReceive] > 0
+	return s != nil && s.Node == "node1" && s.Durations[target.StageStorage] > 0 && s.Durations[target.StageReplication] == 0 &&
+		s.Durations[target.StageSend]+s.Durations[target.StageNetwork]+s.Durations[target.StageReceive] > 0
 }
 
 func TestEachStageOfTheClientKeepsItsMeaning(t *testing.T) {
 	node := wire.Stages{Queue: 3, Admission: 4, Storage: 5, Replication: 6, Durable: 7, Forward: 8, Reply: 9}
 	got := convertStages(&client.Stages{From: 2, Wait: 1, Send: 2, Node: node, Network: 10, Receive: 11})
 	// The constants of target.Stage are in the order in which the stages happen.
-	want := target.Stages{Node: "node2", D: [target.NumStages]time.Duration{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11}}
+	want := target.Stages{Node: "node2", Durations: [target.NumStages]time.Duration{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11}}
 	if got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
@@ -147,7 +147,7 @@ func TestANodesClockIsComparedWithinItsBound(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer a.Close()
-	c, err := a.Clock(ctx, n.Addr())
+	c, err := a.MeasureClockOffset(ctx, n.Addr())
 	if err != nil || c.Node != "node1" || c.Error <= 0 || c.Offset.Abs() > c.Error {
 		t.Errorf("offset %v within %v of %q, %v", c.Offset, c.Error, c.Node, err)
 	}
@@ -204,7 +204,7 @@ func TestReadFromParsesWhatItPrints(t *testing.T) {
 }
 
 func TestReadFromNeedsANodeInTheZone(t *testing.T) {
-	members := []client.Member{{Rack: 1}, {Rack: cluster.Place(2, 3)}}
+	members := []client.Member{{Rack: 1}, {Rack: cluster.RackAtSite(2, 3)}}
 	for zone, want := range map[string]bool{"master": true, "rack1": true, "site2": true, "site2/rack3": true, "rack3": false, "site1": false, "site2/rack1": false,
 		"zone1": true, "site2/zone3": true, "zone3": false} {
 		var r ReadFrom

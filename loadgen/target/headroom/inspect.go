@@ -66,7 +66,7 @@ func (h *Target) Inspect(ctx context.Context) (in target.Inspection, err error) 
 	}
 	var records, partitions float64
 	for _, m := range h.client.Members() {
-		text, err := h.statusClient.Ask(ctx, m.Addr)
+		text, err := h.statusClient.FetchStatus(ctx, m.Addr)
 		if err != nil {
 			return in, err
 		}
@@ -107,10 +107,10 @@ func (s *storageStatus) limitsOf(ns *namespaceStatus) namespaceLimits {
 func (s *storageStatus) addLimits(ns *namespaceStatus, setLen int, in *target.Inspection) {
 	limits, partitions := s.limitsOf(ns), float64(ns.Copies[s.Node])
 	if ns.Limits == nil && ns.Eviction != "off" {
-		in.Unknown = s.Node + " runs an older release, which does not report evict-used"
+		in.UnknownLimit = s.Node + " runs an older release, which does not report evict-used"
 	}
 	share := partitions / cluster.Partitions
-	inMemory := func(d target.Demand) int64 {
+	inMemory := func(d target.DataToAdd) int64 {
 		have := float64(ns.Records)
 		newTables := min(partitions, have+share*d.Records) - min(partitions, have)
 		need := share*d.Records*(target.IndexEntrySize+bucketBytesPerRecord) + minTableSize*newTables
@@ -121,21 +121,21 @@ func (s *storageStatus) addLimits(ns *namespaceStatus, setLen int, in *target.In
 		return int64(need)
 	}
 	if limits.MemoryLimit > 0 {
-		l := target.Limit{Server: s.Node, Used: limits.MemoryUsed, Need: inMemory}
-		in.Limits = append(in.Limits, l.At("memory-limit", limits.MemoryLimit, memoryStopPct, limits.EvictPct))
+		l := target.Limit{Server: s.Node, Used: limits.MemoryUsed, BytesNeeded: inMemory}
+		in.Limits = append(in.Limits, l.WithThreshold("memory-limit", limits.MemoryLimit, memoryStopPct, limits.EvictPct))
 	}
 	machine := target.Limit{
-		Server: s.Node,
-		Name:   "machine memory",
-		Effect: target.ExhaustsMemory,
-		Max:    s.Process.Memory,
-		Need:   inMemory,
+		Server:      s.Node,
+		Name:        "machine memory",
+		Effect:      target.ExhaustsMemory,
+		Max:         s.Process.Memory,
+		BytesNeeded: inMemory,
 	}
 	for i := range s.Namespaces {
 		other := &s.Namespaces[i]
 		machine.Used += s.limitsOf(other).MemoryUsed
 		if other != ns {
-			machine.Neighbors += other.Records
+			machine.OtherNamespaceRecords += other.Records
 		}
 	}
 	if machine.Max > 0 {
@@ -146,11 +146,11 @@ func (s *storageStatus) addLimits(ns *namespaceStatus, setLen int, in *target.In
 		return strings.HasPrefix(d.Path, "memory:") || d.State == "failed" || d.Size == 0 || otherNamespace
 	})
 	for _, d := range devices {
-		l := target.Limit{Server: s.Node, Used: d.Used, Need: func(d target.Demand) int64 {
+		l := target.Limit{Server: s.Node, Used: d.Used, BytesNeeded: func(d target.DataToAdd) int64 {
 			stored := d.Bytes(func(value int) int { return (deviceHeaderSize + bodyOverheadBytes + setLen + value + 15) &^ 15 })
 			return int64(share * (stored + d.Counters*target.CounterBinSize) / float64(len(devices)))
 		}}
-		in.Limits = append(in.Limits, l.At("device "+d.Path, d.Size, limits.StopPct, limits.EvictPct))
+		in.Limits = append(in.Limits, l.WithThreshold("device "+d.Path, d.Size, limits.StopPct, limits.EvictPct))
 	}
 }
 

@@ -104,7 +104,7 @@ func (l *lane) releaseCall(c *call) {
 	}
 }
 
-// AfterBurst implements target.Burster.
+// AfterBurst implements target.BurstLane.
 func (l *lane) AfterBurst(f func()) {
 	s := l.client
 	s.mu.Lock()
@@ -143,9 +143,9 @@ func (l *lane) Submit(op *target.Op) error {
 
 // setRequest fills in c's request from op.
 func (c *call) setRequest(op *target.Op, digest record.Digest) (err error) {
-	c.Token, c.kind, c.Digest, c.Deadline = op.Token, op.Kind, digest, op.Budget
+	c.Token, c.kind, c.Digest, c.Deadline = op.Token, op.Kind, digest, op.Timeout
 	c.TTL, c.Body, c.Stages = wire.TTLDefault, c.Body[:0], nil
-	if op.Sample {
+	if op.SampleStages {
 		c.Stages = &c.sampledStages
 	}
 	switch op.Kind {
@@ -216,7 +216,7 @@ func (c *call) onDone(*client.Call) {
 	if r.Outcome == target.OK || r.Outcome == target.NotFound {
 		l.client.responses.add(c.Node)
 		if l.target.sites != nil {
-			r.Site = l.target.sites.Of(uint64(c.Node))
+			r.Site = l.target.sites.SiteOfNode(uint64(c.Node))
 		}
 	} else {
 		r.Err = c.Err
@@ -245,7 +245,7 @@ func convertStages(s *client.Stages) target.Stages {
 	n := &s.Node
 	return target.Stages{
 		Node: s.From.String(),
-		D: [target.NumStages]time.Duration{
+		Durations: [target.NumStages]time.Duration{
 			target.StageWait:        s.Wait,
 			target.StageSend:        s.Send,
 			target.StageQueue:       n.Queue,
@@ -274,7 +274,7 @@ func outcomeOf(err error) target.Outcome {
 	return target.Failed
 }
 
-// Site implements target.Sited.
+// Site implements target.SiteLane.
 func (l *lane) Site() int { return l.client.site }
 
 // Flush implements target.Lane.

@@ -70,7 +70,7 @@ func (h *Target) NodeStates() (view string, nodes []target.NodeState) {
 		s := target.NodeState{Name: m.Members[i].Node.String()}
 		for _, client := range h.clients {
 			if c := client.responses.find(m.Members[i].Node); c != nil {
-				s.Answers += c.count.Load()
+				s.OpsServed += c.count.Load()
 			}
 		}
 		nodes = append(nodes, s)
@@ -78,17 +78,17 @@ func (h *Target) NodeStates() (view string, nodes []target.NodeState) {
 	if int(h.namespaceID) < len(m.Namespaces) {
 		for _, master := range m.Namespaces[h.namespaceID].Masters {
 			if master != wire.NoMaster && int(master) < len(nodes) {
-				nodes[master].Masters++
+				nodes[master].MasterPartitions++
 			}
 		}
 	}
 	return m.View.String(), nodes
 }
 
-// Partitions implements target.Placer.
+// Partitions implements target.RecordLocator.
 func (h *Target) Partitions() int { return cluster.Partitions }
 
-// Partition implements target.Placer.
+// Partition implements target.RecordLocator.
 func (h *Target) Partition(key uint64) int {
 	d, err := record.NewDigest(h.set, record.Int(int64(key)))
 	if err != nil {
@@ -97,10 +97,10 @@ func (h *Target) Partition(key uint64) int {
 	return d.Partition()
 }
 
-// Nodes implements target.Placer. Nodes are ordered by their ids, ascending.
+// Nodes implements target.RecordLocator. Nodes are ordered by their ids, ascending.
 func (h *Target) Nodes() int { return len(h.client.Map().Members) }
 
-// Node implements target.Placer.
+// Node implements target.RecordLocator.
 func (h *Target) Node(key uint64) int {
 	m, p := h.client.Map(), h.Partition(key)
 	if p < 0 || int(h.namespaceID) >= len(m.Namespaces) {

@@ -48,8 +48,8 @@ func NewStatusClient(cfg Config) (*StatusClient, error) {
 	return &StatusClient{dialer: dialer, conns: map[string]*statusConn{}}, nil
 }
 
-// Ask returns the status of the node at addr as a headroom-status/1 JSON document.
-func (a *StatusClient) Ask(ctx context.Context, addr string) ([]byte, error) {
+// FetchStatus returns the status of the node at addr as a headroom-status/1 JSON document.
+func (a *StatusClient) FetchStatus(ctx context.Context, addr string) ([]byte, error) {
 	text, _, _, err := a.command(ctx, addr, statusCommand)
 	return text, err
 }
@@ -88,7 +88,7 @@ func (a *StatusClient) command(ctx context.Context, addr, command string) (text 
 // Close closes the connections. No request may be in flight.
 func (a *StatusClient) Close() error { return a.dialer.Close() }
 
-// numClockSamples is the number of round trips that Clock measures; it uses the fastest. With 16, at least one usually
+// numClockSamples is the number of round trips that MeasureClockOffset measures; it uses the fastest. With 16, at least one usually
 // avoids queueing, even on a busy network path.
 const numClockSamples = 16
 
@@ -99,9 +99,9 @@ type ClockOffset struct {
 	Offset, Error time.Duration
 }
 
-// Clock compares this machine's wall clock with that of the node at addr. It returns an error if the
+// MeasureClockOffset compares this machine's wall clock with that of the node at addr. It returns an error if the
 // node does not report its clock.
-func (a *StatusClient) Clock(ctx context.Context, addr string) (ClockOffset, error) {
+func (a *StatusClient) MeasureClockOffset(ctx context.Context, addr string) (ClockOffset, error) {
 	best := ClockOffset{Error: time.Hour}
 	for range numClockSamples {
 		text, sent, got, err := a.command(ctx, addr, clockCommand)

@@ -28,8 +28,8 @@ type binaryCodec struct {
 	header [binaryHeaderLen]byte // the header of the current reply
 }
 
-// Hello logs in with the SASL PLAIN mechanism (RFC 4616).
-func (c *binaryCodec) Hello(rw *bufio.ReadWriter) error {
+// Handshake logs in with the SASL PLAIN mechanism (RFC 4616).
+func (c *binaryCodec) Handshake(rw *bufio.ReadWriter) error {
 	b := appendBinaryHeader(nil, opcodeAuth, len("PLAIN"), 0, 2+len(c.login.Spec.User)+len(c.login.Spec.Password.Reveal()))
 	b = append(b, "PLAIN\x00"+c.login.Spec.User+"\x00"+c.login.Spec.Password.Reveal()...)
 	if _, err := rw.Write(b); err != nil {
@@ -40,7 +40,7 @@ func (c *binaryCodec) Hello(rw *bufio.ReadWriter) error {
 	}
 	var r target.Result
 	switch _, err := c.decodeOne(rw.Reader, nil, &r); {
-	case stream.HungUp(err):
+	case stream.IsHangUp(err):
 		return errLogin
 	case err != nil:
 		return err
@@ -67,7 +67,7 @@ func (c *binaryCodec) Encode(b []byte, op *target.Op) []byte {
 	case target.Write:
 		b = appendBinarySet(b, names, op, op.Key, op.Value)
 	case target.WriteCounter:
-		b = appendBinarySet(b, names, op, op.Key, stream.CounterStart)
+		b = appendBinarySet(b, names, op, op.Key, stream.InitialCounterValue)
 	case target.Delete, target.DeleteCounter:
 		b = names.AppendName(appendBinaryHeader(b, opcodeDelete, n, 0, 0), op.Key, op.Kind)
 	case target.Operate: // add 1, or create the counter with the value 1 and no expiry
@@ -108,7 +108,8 @@ func appendBinarySet(b []byte, names target.KeySpace, op *target.Op, key uint64,
 // Decode implements stream.Codec.
 func (c *binaryCodec) Decode(in *bufio.Reader, kind target.Kind, n int, buf []byte, r *target.Result,
 	item func(*target.Result)) ([]byte, error) {
-	return stream.EachReply(kind, n, buf, r, item, func(buf []byte, r *target.Result) ([]byte, error) { return c.decodeOne(in, buf, r) })
+	return stream.DecodeReplies(kind, n, buf, r, item,
+		func(buf []byte, r *target.Result) ([]byte, error) { return c.decodeOne(in, buf, r) })
 }
 
 // decodeOne reads one reply.
@@ -127,11 +128,11 @@ func (c *binaryCodec) decodeOne(in *bufio.Reader, buf []byte, r *target.Result) 
 	case statusNotFound:
 		r.Outcome = target.NotFound
 	case statusTooLarge:
-		r.Err = &target.Refusal{Text: "memcached: value too large" + adviceTooLarge}
+		r.Err = &target.PermanentError{Text: "memcached: value too large" + adviceTooLarge}
 	case statusAuthError:
 		r.Err = errLogin
 	case statusOutOfMemory:
-		r.Err = &target.Refusal{Text: "memcached: out of memory" + adviceOutOfMemory}
+		r.Err = &target.PermanentError{Text: "memcached: out of memory" + adviceOutOfMemory}
 	default:
 		r.Err = fmt.Errorf("memcached: status %#x", status)
 	}
@@ -147,7 +148,7 @@ func (c *binaryCodec) readBody(in *bufio.Reader, buf []byte) (_ []byte, key int,
 	key, extras := int(binary.BigEndian.Uint16(c.header[2:])), int(c.header[4])
 	status = binary.BigEndian.Uint16(c.header[6:])
 	size := int(binary.BigEndian.Uint32(c.header[8:]))
-	if c.header[0] != magicResponse || size > stream.MaxReply || key+extras > size {
+	if c.header[0] != magicResponse || size > stream.MaxReplyValueBytes || key+extras > size {
 		return buf, 0, 0, fmt.Errorf("memcached: unexpected reply starting with %.12x", c.header[:])
 	}
 	if _, err := in.Discard(extras); err != nil {

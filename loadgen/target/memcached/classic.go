@@ -19,8 +19,8 @@ type classicCodec struct {
 	isProxy bool // the server is a proxy that forwards only commands with a key
 }
 
-// Hello logs in and checks that the server responds.
-func (c classicCodec) Hello(rw *bufio.ReadWriter) error {
+// Handshake logs in and checks that the server responds.
+func (c classicCodec) Handshake(rw *bufio.ReadWriter) error {
 	if err := c.login.logIn(rw); err != nil || c.isProxy {
 		return err
 	}
@@ -40,7 +40,7 @@ func (c classicCodec) Encode(b []byte, op *target.Op) []byte {
 	case target.Write:
 		b = appendClassicSet(b, names, op, op.Key, op.Value)
 	case target.WriteCounter:
-		b = appendClassicSet(b, names, op, op.Key, stream.CounterStart)
+		b = appendClassicSet(b, names, op, op.Key, stream.InitialCounterValue)
 	case target.Delete, target.DeleteCounter:
 		b = append(names.AppendName(append(b, "delete "...), op.Key, op.Kind), '\r', '\n')
 	case target.Operate:
@@ -79,7 +79,7 @@ func appendClassicSet(b []byte, names target.KeySpace, op *target.Op, key uint64
 // Decode implements stream.Codec.
 func (c classicCodec) Decode(in *bufio.Reader, kind target.Kind, n int, buf []byte, r *target.Result,
 	item func(*target.Result)) ([]byte, error) {
-	return stream.EachReply(kind, n, buf, r, item, func(buf []byte, r *target.Result) ([]byte, error) {
+	return stream.DecodeReplies(kind, n, buf, r, item, func(buf []byte, r *target.Result) ([]byte, error) {
 		if kind == target.Operate { // the reply to add matters only if it is an error
 			if buf, err := c.decodeOne(in, buf, r); err != nil || r.Outcome == target.Failed && r.Err != errNotStored {
 				_, _ = stream.ReadLine(in)

@@ -19,9 +19,9 @@ type Console struct{ *stream.Conn }
 // NewConsole returns a console that uses c.
 func NewConsole(c *stream.Conn) *Console { return &Console{c} }
 
-// Consoles connects to each server that s names. The caller must close them all. The context
+// OpenConsoles connects to each server that s names. The caller must close them all. The context
 // applies only to connecting.
-func Consoles(ctx context.Context, s *target.Spec) ([]*Console, error) {
+func OpenConsoles(ctx context.Context, s *target.Spec) ([]*Console, error) {
 	return stream.ConnectAll(ctx, s, Driver(), NewConsole)
 }
 
@@ -84,7 +84,7 @@ func readTextLines(rw *bufio.ReadWriter, command string, each func(string)) erro
 	return errStatsTooLong
 }
 
-func (p *protocol) Evicted(rw *bufio.ReadWriter) (int64, error) {
+func (p *protocol) EvictionCount(rw *bufio.ReadWriter) (int64, error) {
 	stats, all := readTextStats, map[string]string{}
 	if p.usesSASL {
 		stats = readBinaryStats
@@ -121,7 +121,7 @@ func (*protocol) Inspect(conn *stream.Conn, keyLen int, share float64) (in targe
 		l.Effect = target.StopsWrites
 	}
 	chunks := slabChunkSizes(settings)
-	l.Need = func(d target.Demand) (need int64) {
+	l.BytesNeeded = func(d target.DataToAdd) (need int64) {
 		// A slab class evicts when it has no free chunk and no page is left.
 		counts := make([]float64, len(chunks))
 		add := func(value int, items float64) {

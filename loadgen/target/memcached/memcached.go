@@ -21,8 +21,8 @@ import (
 
 // Driver returns the driver for memcached://.
 func Driver() target.Driver {
-	return target.Driver{Schemes: []string{"memcached", "memcached+unix"}, Pools: true, Parse: parseSpec, Open: Dial,
-		Forms: []string{"memcached://[USER@]HOST:PORT", "memcached+unix:///PATH"}}
+	return target.Driver{Schemes: []string{"memcached", "memcached+unix"}, SupportsPools: true, Parse: parseSpec, Open: Dial,
+		AddressForms: []string{"memcached://[USER@]HOST:PORT", "memcached+unix:///PATH"}}
 }
 
 func parseSpec(s *target.Spec, scheme, text string) error {
@@ -41,12 +41,12 @@ func parseSpec(s *target.Spec, scheme, text string) error {
 // Dial connects to memcached 1.4 or later, and shards the keys if there are several addresses.
 func Dial(ctx context.Context, s *target.Spec) (target.Target, error) {
 	servers := make([]*stream.Server, len(s.Addrs))
-	errs := stream.EachAddr(ctx, s.Addrs, func(ctx context.Context, i int) error {
-		p := &protocol{login: login{stream.SpecAt(s, s.Addrs[i])}}
+	errs := stream.ForEachAddr(ctx, s.Addrs, func(ctx context.Context, i int) error {
+		p := &protocol{login: login{stream.SpecForServer(s, s.Addrs[i])}}
 		servers[i] = &stream.Server{Spec: p.login.Spec, Protocol: p}
 		return p.detectDialect(ctx, servers[i])
 	})
-	return stream.Shard(s, servers, errs)
+	return stream.NewShardedTarget(s, servers, errs)
 }
 
 // protocol implements stream.Protocol for one server.
@@ -79,7 +79,7 @@ func (p *protocol) Describe() (dialect, batch string) {
 	return dialect, "single commands in one write"
 }
 
-func (p *protocol) Refuse(k target.Kind) error {
+func (p *protocol) CheckSupported(k target.Kind) error {
 	switch {
 	case k == target.Scan:
 		return errors.New("memcached does not support scans")
@@ -131,24 +131,24 @@ func (p *protocol) detectDialect(ctx context.Context, s *stream.Server) error {
 	text, open := strings.CutPrefix(first, "VERSION ")
 	switch given := p.login.hasCredentials(); {
 	case open && given:
-		return &target.Refusal{Text: "memcached: authentication is not enabled (no -S or -Y): omit the user and password"}
+		return &target.PermanentError{Text: "memcached: authentication is not enabled (no -S or -Y): omit the user and password"}
 	case open:
 		p.version = parseVersion(text)
 		return p.detectProxy(ctx, s)
-	case stream.HungUp(err) && given:
+	case stream.IsHangUp(err) && given:
 		p.usesSASL = true
-		return s.Exchange(ctx, p.NewCodec().Hello)
-	case stream.HungUp(err) && s.Exchange(ctx, p.checkClassicGet) == nil: // a proxy without "version"
+		return s.Exchange(ctx, p.NewCodec().Handshake)
+	case stream.IsHangUp(err) && s.Exchange(ctx, p.checkClassicGet) == nil: // a proxy without "version"
 		s.Proxy, p.isProxy = true, true
 		return nil
-	case stream.HungUp(err):
+	case stream.IsHangUp(err):
 		return errors.New("the server closed the connection; it requires SASL (--target-user, --target-password-file) or TLS (--target-tls), or it is not memcached")
 	case err != nil:
 		return err
 	case !strings.HasPrefix(first, "CLIENT_ERROR unauthenticated"):
 		return fmt.Errorf("not a memcached server: its response to version is %.40q", first)
 	case !given:
-		return &target.Refusal{Text: "memcached: the server requires authentication: give --target-user and --target-password-file"}
+		return &target.PermanentError{Text: "memcached: the server requires authentication: give --target-user and --target-password-file"}
 	}
 	return s.Exchange(ctx, func(rw *bufio.ReadWriter) error { // the server reports its version after the login
 		if err := p.login.logIn(rw); err != nil {
@@ -164,13 +164,13 @@ func (p *protocol) detectDialect(ctx context.Context, s *stream.Server) error {
 // as a proxy does. The version cannot identify a proxy, which may report that of the server behind it or its own.
 func (p *protocol) detectProxy(ctx context.Context, s *stream.Server) error {
 	err := s.Exchange(ctx, func(rw *bufio.ReadWriter) error {
-		if err := p.NewCodec().Hello(rw); err != nil {
+		if err := p.NewCodec().Handshake(rw); err != nil {
 			return err
 		}
 		_, err := query(rw, "stats\r\n")
 		return err
 	})
-	if err != nil && s.Exchange(ctx, p.checkClassicGet) == nil && (stream.HungUp(err) || errors.Is(err, errNoMeta)) {
+	if err != nil && s.Exchange(ctx, p.checkClassicGet) == nil && (stream.IsHangUp(err) || errors.Is(err, errNoMeta)) {
 		s.Proxy, p.isProxy, p.version = true, true, version{}
 		return nil
 	}
@@ -228,7 +228,7 @@ type login struct{ Spec *target.Spec }
 func (l login) hasCredentials() bool { return l.Spec.User != "" || !l.Spec.Password.Empty() }
 
 // errLogin reports a wrong user or password.
-var errLogin = &target.Refusal{Text: "memcached: invalid user name or password"}
+var errLogin = &target.PermanentError{Text: "memcached: invalid user name or password"}
 
 // logIn authenticates with a server that runs with -Y. Such a server expects a set command with any key and
 // the value "user password".
@@ -259,9 +259,9 @@ const (
 func parseError(line []byte) error {
 	switch text := string(line); {
 	case strings.Contains(text, "out of memory"):
-		return &target.Refusal{Text: "memcached: " + text + adviceOutOfMemory}
+		return &target.PermanentError{Text: "memcached: " + text + adviceOutOfMemory}
 	case strings.Contains(text, "too large"):
-		return &target.Refusal{Text: "memcached: " + text + adviceTooLarge}
+		return &target.PermanentError{Text: "memcached: " + text + adviceTooLarge}
 	default:
 		return errors.New("memcached: " + text)
 	}

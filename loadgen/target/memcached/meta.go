@@ -17,8 +17,8 @@ type metaCodec struct{ login login }
 
 var errNoMeta = errors.New("not memcached 1.6 or later")
 
-// Hello logs in and checks that the server responds.
-func (c metaCodec) Hello(rw *bufio.ReadWriter) error {
+// Handshake logs in and checks that the server responds.
+func (c metaCodec) Handshake(rw *bufio.ReadWriter) error {
 	if err := c.login.logIn(rw); err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (c metaCodec) Encode(b []byte, op *target.Op) []byte {
 	case target.Write:
 		b = appendMetaSet(b, names, op, op.Key, op.Value)
 	case target.WriteCounter:
-		b = appendMetaSet(b, names, op, op.Key, stream.CounterStart)
+		b = appendMetaSet(b, names, op, op.Key, stream.InitialCounterValue)
 	case target.Delete, target.DeleteCounter:
 		b = append(names.AppendName(append(b, "md "...), op.Key, op.Kind), '\r', '\n')
 	case target.Operate:
@@ -93,7 +93,8 @@ func appendMetaSet(b []byte, names target.KeySpace, op *target.Op, key uint64, v
 // Decode implements stream.Codec.
 func (c metaCodec) Decode(in *bufio.Reader, kind target.Kind, n int, buf []byte, r *target.Result,
 	item func(*target.Result)) ([]byte, error) {
-	return stream.EachReply(kind, n, buf, r, item, func(buf []byte, r *target.Result) ([]byte, error) { return c.decodeOne(in, buf, r) })
+	return stream.DecodeReplies(kind, n, buf, r, item,
+		func(buf []byte, r *target.Result) ([]byte, error) { return c.decodeOne(in, buf, r) })
 }
 
 // decodeOne reads one reply: VA (a value), HD (success), EN or NF (not found), NS (not stored), or an error.

@@ -23,11 +23,11 @@ import (
 // Driver returns the driver for device:PATH.
 func Driver() target.Driver {
 	return target.Driver{
-		Schemes: []string{"device"},
-		Forms:   []string{"device:PATH[?size=SIZE]"},
-		Local:   true,
-		Parse:   parseSpec,
-		Open:    func(_ context.Context, s *target.Spec) (target.Target, error) { return Open(s.Device) },
+		Schemes:       []string{"device"},
+		AddressForms:  []string{"device:PATH[?size=SIZE]"},
+		OpaqueAddress: true,
+		Parse:         parseSpec,
+		Open:          func(_ context.Context, s *target.Spec) (target.Target, error) { return Open(s.Device) },
 	}
 }
 
@@ -98,7 +98,7 @@ func Open(cfg target.DeviceConfig) (*Target, error) {
 	block := int64(d.BlockSize())
 	slot := (int64(cfg.Value) + headerSize + block - 1) / block * block
 	t := &Target{dev: d, slotSize: slot, numSlots: uint64(d.Size() / slot)}
-	t.bufs.New = func() any { return new(disk.Aligned(int(slot))) }
+	t.bufs.New = func() any { return new(disk.AlignedBuffer(int(slot))) }
 	if t.numSlots == 0 {
 		err := fmt.Errorf("device %s of %d bytes is too small for one record of %d", cfg.Path, d.Size(), slot)
 		return nil, errors.Join(err, d.Close())
@@ -112,8 +112,8 @@ func (d *Target) Capacity() int64 { return int64(d.numSlots) }
 // RecordBytes returns the space that a record takes on the device.
 func (d *Target) RecordBytes() int64 { return d.slotSize }
 
-// Emulated returns the report of an emulated device, or nil for a real one.
-func (d *Target) Emulated() *emulate.Report {
+// EmulationReport returns the report of an emulated device, or nil for a real one.
+func (d *Target) EmulationReport() *emulate.Report {
 	e, ok := d.dev.(*emulate.Device)
 	if !ok {
 		return nil
@@ -122,8 +122,8 @@ func (d *Target) Emulated() *emulate.Report {
 	return &r
 }
 
-// Use returns the usage since Open.
-func (d *Target) Use() Usage {
+// Usage returns the usage since Open.
+func (d *Target) Usage() Usage {
 	u := Usage{
 		Reads:     d.reads.Load(),
 		Writes:    d.writes.Load(),
@@ -153,11 +153,11 @@ func (d *Target) writeAt(p []byte, off int64) error {
 	return err
 }
 
-// Places returns the queue depth of one lane: the maximum number of its requests in flight at the device.
-func (d *Target) Places() int { return queueDepth }
+// QueueDepth returns the queue depth of one lane: the maximum number of its requests in flight at the device.
+func (d *Target) QueueDepth() int { return queueDepth }
 
-// Refuse implements target.Refuser.
-func (d *Target) Refuse(k target.Kind) error {
+// CheckSupported implements target.Refuser.
+func (d *Target) CheckSupported(k target.Kind) error {
 	if k == target.Operate || k == target.Touch {
 		return errors.New("a device target supports neither counters nor TTLs")
 	}
@@ -210,7 +210,7 @@ func (l *lane) runOp(op *target.Op, r *target.Result) {
 func (l *lane) executeBatch(op *target.Op, buf []byte, r *target.Result) {
 	one := target.Op{Kind: target.Read}
 	for i, key := range op.Keys {
-		item := target.Result{Token: r.Token, More: true, Item: i, Outcome: target.OK}
+		item := target.Result{Token: r.Token, IsBatchItem: true, ItemIndex: i, Outcome: target.OK}
 		one.Key = key
 		if op.Kind == target.BatchWrite {
 			one.Kind, one.Value = target.Write, op.Values[i]
@@ -286,7 +286,7 @@ func (d *Target) scan(key uint64, n int) (target.Outcome, error) {
 	from := int64(min(key, d.numSlots-1)) * d.slotSize
 	left := min(int64(n)*d.slotSize, int64(d.numSlots)*d.slotSize-from)
 	step := max(d.slotSize, maxScanReadBytes/d.slotSize*d.slotSize)
-	buf := disk.Aligned(int(min(left, step)))
+	buf := disk.AlignedBuffer(int(min(left, step)))
 	for ; left > 0; left -= step {
 		part := buf[:min(left, step)]
 		if err := d.readAt(part, from); err != nil {

@@ -60,10 +60,10 @@ func TestADeviceKeepsWhatWasWritten(t *testing.T) {
 	if r := rec.Do(t, target.Op{Kind: target.Scan, Key: 120, ScanLen: 50, Token: 2004}); r.Outcome != target.OK {
 		t.Errorf("a scan over the end: %d %v", r.Outcome, r.Err)
 	}
-	if u := d.Use(); u.Reads < 100 || u.Writes < 100 || u.ReadTime <= 0 || u.Busy != nil {
+	if u := d.Usage(); u.Reads < 100 || u.Writes < 100 || u.ReadTime <= 0 || u.Busy != nil {
 		t.Errorf("use %+v", u)
 	}
-	if d.Refuse(target.Operate) == nil || d.Refuse(target.Touch) == nil || d.Refuse(target.BatchWrite) != nil {
+	if d.CheckSupported(target.Operate) == nil || d.CheckSupported(target.Touch) == nil || d.CheckSupported(target.BatchWrite) != nil {
 		t.Error("a device counts, or writes no batches")
 	}
 }

@@ -41,7 +41,7 @@ type cluster struct {
 
 func newCluster(s *target.Spec, m *stream.SlotMap) *cluster {
 	c := new(cluster)
-	c.Spec, c.Server, c.Refresh, c.HoldReadOnly = s, c.serverAt, c.refreshSlots, s.Sentinel != ""
+	c.Spec, c.Server, c.Refresh, c.HoldReadOnlyErrors = s, c.serverAt, c.refreshSlots, s.Sentinel != ""
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.Slots.Store(m)
 	return c
@@ -65,7 +65,7 @@ func (c *cluster) serverAt(addr string) *stream.Server {
 // specFor returns the spec of the server at addr, which need not be listed in base. announced is the host
 // name that the server announces, if known.
 func specFor(base *target.Spec, addr, announced string) *target.Spec {
-	s := stream.SpecAt(base, addr)
+	s := stream.SpecForServer(base, addr)
 	if s.TLS != nil && !slices.Contains(base.Addrs, addr) {
 		host, _, _ := net.SplitHostPort(addr)
 		seed, _, _ := net.SplitHostPort(base.Addrs[0])
@@ -74,7 +74,7 @@ func specFor(base *target.Spec, addr, announced string) *target.Spec {
 	return s
 }
 
-// Settings implements target.Configured.
+// Settings implements target.SettingsReporter.
 func (c *cluster) Settings() map[string]string {
 	settings := c.serverAt(c.Spec.Addrs[0]).Settings()
 	if c.Spec.Sentinel != "" {
@@ -93,9 +93,9 @@ func (c *cluster) Settings() map[string]string {
 // address is reported before the load starts.
 func (c *cluster) checkPrimaries(ctx context.Context) error {
 	nodes := c.Slots.Load().Nodes
-	for i, err := range stream.EachAddr(ctx, nodes, func(ctx context.Context, i int) error {
+	for i, err := range stream.ForEachAddr(ctx, nodes, func(ctx context.Context, i int) error {
 		s := c.Server(nodes[i])
-		return s.Exchange(ctx, s.Protocol.NewCodec().Hello)
+		return s.Exchange(ctx, s.Protocol.NewCodec().Handshake)
 	}) {
 		if err != nil {
 			return fmt.Errorf("the cluster's primary %s: %w", nodes[i], err)
@@ -122,10 +122,10 @@ func (c *cluster) refreshSlots(addr string) {
 			if c.Spec.Sentinel == "" {
 				c.fetchSlotsFromAny(addr)
 			}
-			c.Resend()
+			c.ResendWaiting()
 			c.refreshReplicas()
 			open := timer.Sleep(c.ctx, minRefreshInterval)
-			waiting := c.Resend()
+			waiting := c.ResendWaiting()
 			c.mu.Lock()
 			again = open && (waiting || c.refreshPending)
 			c.refreshing, c.refreshPending = again, false
@@ -138,7 +138,7 @@ func (c *cluster) refreshSlots(addr string) {
 // causes no error before the deadline of its requests, which may be long after its failover.
 func (c *cluster) watchStalls() {
 	for timer.Sleep(c.ctx, minRefreshInterval) {
-		stalled := c.Stalled()
+		stalled := c.PollStalledServers()
 		c.mu.Lock()
 		c.stalledNodes = stalled
 		c.mu.Unlock()
@@ -171,7 +171,7 @@ func (c *cluster) fetchSlotsFromAny(first string) {
 func (c *cluster) fetchSlots(addr string) error {
 	s := c.Server(addr)
 	return s.Exchange(c.ctx, func(rw *bufio.ReadWriter) error {
-		if err := s.Protocol.NewCodec().Hello(rw); err != nil {
+		if err := s.Protocol.NewCodec().Handshake(rw); err != nil {
 			return err
 		}
 		r, err := query(rw, "CLUSTER", "SLOTS")
@@ -194,7 +194,7 @@ func sameCluster(m, other *stream.SlotMap) bool {
 // parseSlotNode parses a node entry of a slot range (host, port, ID and metadata), records its host name in m, and
 // returns its address.
 func parseSlotNode(m *stream.SlotMap, node []respReply, from string) string {
-	addr := stream.WithHost(net.JoinHostPort(node[0].text, node[1].text), from)
+	addr := stream.FillMissingHost(net.JoinHostPort(node[0].text, node[1].text), from)
 	if len(node) > 3 && node[3].field("hostname") != "" {
 		m.Hostnames[addr] = node[3].field("hostname")
 	}
@@ -215,7 +215,7 @@ func parseSlots(r respReply, from string) (*stream.SlotMap, error) {
 		}
 		first, ok1 := stream.ParseUint([]byte(x.elements[0].text))
 		last, ok2 := stream.ParseUint([]byte(x.elements[1].text))
-		if !ok1 || !ok2 || first > last || last >= stream.Slots {
+		if !ok1 || !ok2 || first > last || last >= stream.NumSlots {
 			return nil, fmt.Errorf("redis: CLUSTER SLOTS has the range %.20q to %.20q", x.elements[0].text, x.elements[1].text)
 		}
 		master := x.elements[2].elements

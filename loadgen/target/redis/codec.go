@@ -35,7 +35,7 @@ func (c *codec) Encode(b []byte, op *target.Op) []byte {
 	case target.Write:
 		b = c.appendSet(b, op, op.Key, op.Value)
 	case target.WriteCounter:
-		b = c.appendSet(b, op, op.Key, stream.CounterStart)
+		b = c.appendSet(b, op, op.Key, stream.InitialCounterValue)
 	case target.ReadHash, target.WriteHash, target.ReadFields, target.WriteFields, target.DeleteFields, target.IncrementField:
 		b = c.encodeHash(b, op, asked)
 	case target.Delete, target.DeleteCounter:
@@ -107,12 +107,12 @@ func (c *codec) Decode(in *bufio.Reader, kind target.Kind, n int, buf []byte, r 
 		return c.decodeFields(in, kind, buf, r)
 	case kind.IsCommand():
 		return buf, decodeCommands(in, n, r)
-	case kind == stream.HashExpiring:
+	case kind == stream.HashWriteWithTTL:
 		return c.decodeHashWriteWithTTL(in, buf, r)
 	case kind == target.BatchRead && !c.splitsBatches:
 		return c.decodeArray(in, n, buf, r, item)
-	case kind == stream.BatchExpiring, c.splitsBatches && (kind == target.BatchRead || kind == target.BatchWrite):
-		return stream.EachReply(kind, n, buf, r, item, func(buf []byte, r *target.Result) ([]byte, error) {
+	case kind == stream.BatchWriteWithTTL, c.splitsBatches && (kind == target.BatchRead || kind == target.BatchWrite):
+		return stream.DecodeReplies(kind, n, buf, r, item, func(buf []byte, r *target.Result) ([]byte, error) {
 			return c.decodeOne(in, target.Write, buf, r)
 		})
 	}
@@ -174,7 +174,7 @@ func (c *codec) decodeArray(in *bufio.Reader, n int, buf []byte, r *target.Resul
 		return buf, fmt.Errorf("redis: got %.40q instead of an array of %d", line, n)
 	}
 	for i := range n {
-		one := target.Result{Token: r.Token, More: true, Item: i}
+		one := target.Result{Token: r.Token, IsBatchItem: true, ItemIndex: i}
 		if buf, err = c.decodeOne(in, target.Read, buf, &one); err != nil {
 			return buf, err
 		}

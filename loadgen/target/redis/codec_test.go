@@ -26,7 +26,7 @@ func TestARedirectedWriteToAHashStillSetsItsTTL(t *testing.T) {
 	in := bufio.NewReader(strings.NewReader(":1\r\n+OK\r\n:1\r\n" + ":0\r\n:1\r\n" + ":0\r\n-ERR no\r\n" + "-ERR no\r\n:0\r\n"))
 	for _, want := range []target.Outcome{target.OK, target.OK, target.InDoubt, target.Failed} {
 		var r target.Result
-		if _, err := c.Decode(in, stream.HashExpiring, 0, nil, &r, nil); err != nil || r.Outcome != want {
+		if _, err := c.Decode(in, stream.HashWriteWithTTL, 0, nil, &r, nil); err != nil || r.Outcome != want {
 			t.Errorf("outcome %d, %v, want %d", r.Outcome, err, want)
 		}
 	}
@@ -51,7 +51,7 @@ func FuzzAReplyIsReadOrRefused(f *testing.F) {
 func FuzzDecodeNeverPanics(f *testing.F) {
 	f.Add([]byte("*2\r\n$1\r\na\r\n$-1\r\n"), uint8(target.BatchRead))
 	f.Add([]byte("$3\r\nabc\r\n"), uint8(target.Read))
-	f.Add([]byte("-ERR x\r\n:0\r\n"), uint8(stream.BatchExpiring))
+	f.Add([]byte("-ERR x\r\n:0\r\n"), uint8(stream.BatchWriteWithTTL))
 	f.Fuzz(func(t *testing.T, text []byte, kind uint8) {
 		c := &codec{}
 		in := bufio.NewReader(bytes.NewReader(text))

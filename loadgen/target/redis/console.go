@@ -21,9 +21,9 @@ type Console struct {
 // NewConsole returns a console that uses c.
 func NewConsole(c *stream.Conn) *Console { return &Console{Conn: c} }
 
-// Consoles connects to each server that s names, or to each primary of a cluster. The caller must
+// OpenConsoles connects to each server that s names, or to each primary of a cluster. The caller must
 // close them all. The context applies only to connecting.
-func Consoles(ctx context.Context, s *target.Spec) ([]*Console, error) {
+func OpenConsoles(ctx context.Context, s *target.Spec) ([]*Console, error) {
 	return stream.ConnectAll(ctx, s, Driver(), NewConsole)
 }
 
@@ -123,9 +123,9 @@ func (c *Console) Monitor() (io.ReadCloser, error) {
 	}{c.RW, c.Conn}, c.Conn.SetDeadline(time.Time{})
 }
 
-// Commands sends commands to one server over a new connection. Unlike Consoles, it also works
+// RunCommands sends commands to one server over a new connection. Unlike OpenConsoles, it also works
 // while the server is loading its data set.
-func Commands(ctx context.Context, addr, password string, commands ...[]string) ([]Reply, error) {
+func RunCommands(ctx context.Context, addr, password string, commands ...[]string) ([]Reply, error) {
 	conn, err := stream.Dial(ctx, []string{addr}, nil)
 	if err != nil {
 		return nil, err

@@ -36,7 +36,7 @@ var errorAdvice = map[replyClass]string{
 	"CROSSSLOT":   "this is a node of a cluster: allow CLUSTER SLOTS",
 }
 
-// replyError is an error reply. A permanent one wraps a Refusal.
+// replyError is an error reply. A permanent one wraps a PermanentError.
 type replyError struct {
 	class     replyClass
 	text      string // the server's message, followed by advice
@@ -51,7 +51,7 @@ func (e *replyError) Is(err error) bool {
 
 func (e *replyError) Unwrap() error {
 	if e.permanent {
-		return &target.Refusal{Text: e.text}
+		return &target.PermanentError{Text: e.text}
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func (c *codec) encodeHash(b []byte, op *target.Op, asked bool) []byte {
 	for i := range op.Fields {
 		f := &op.Fields[i]
 		if b = stream.AppendBulk(b, f.Name()); words == 2 && f.Counter {
-			b = stream.AppendBulk(b, stream.CounterStart)
+			b = stream.AppendBulk(b, stream.InitialCounterValue)
 		} else if words == 2 {
 			b = stream.AppendBulk(b, f.Value)
 		}
@@ -110,7 +110,7 @@ func (c *codec) decodeFields(in *bufio.Reader, kind target.Kind, buf []byte, r *
 			if r.Outcome, f.Value = target.OK, value; ours && len(value) > 0 && len(c.fields) < 2*target.MaxFields {
 				c.fields = append(c.fields, f)
 			} else {
-				r.Foreign = true
+				r.ForeignData = true
 			}
 		}
 	}
@@ -129,7 +129,7 @@ func appendElement(in *bufio.Reader, buf []byte) (_, value []byte, err error) {
 	if !ok || line[0] != '$' {
 		return buf, nil, fmt.Errorf("redis: got %.40q instead of a string", line)
 	}
-	if size > stream.MaxReply || len(buf)+size > maxHashReplyBytes {
+	if size > stream.MaxReplyValueBytes || len(buf)+size > maxHashReplyBytes {
 		_, err = in.Discard(size + 2)
 		return buf, []byte{}, err
 	}

@@ -55,12 +55,12 @@ func (protocol) Inspect(conn *stream.Conn, keyLen int, share float64) (in target
 		l.Effect = target.StopsWrites
 	}
 	if l.Max == 0 {
-		in.Unknown = "the server reports no memory limit"
+		in.UnknownLimit = "the server reports no memory limit"
 		return in, nil
 	}
 	l.Reserve = min(max(l.Max/20, minReserveBytes), maxReserveBytes, l.Max/8)
 	l.Max -= l.Reserve
-	l.Need = func(d target.Demand) int64 {
+	l.BytesNeeded = func(d target.DataToAdd) int64 {
 		key := entryOverheadBytes + target.SizeClass(keyLen+len(target.CounterSuffix)+2, 4)
 		counters := d.Counters * float64(key)
 		if d.Records > 0 {
@@ -78,8 +78,8 @@ func (protocol) Inspect(conn *stream.Conn, keyLen int, share float64) (in target
 	return in, nil
 }
 
-// Evicted reads how many keys were evicted since the server's start.
-func (protocol) Evicted(rw *bufio.ReadWriter) (int64, error) {
+// EvictionCount reads how many keys were evicted since the server's start.
+func (protocol) EvictionCount(rw *bufio.ReadWriter) (int64, error) {
 	r, err := query(rw, "INFO", "stats")
 	if err = errors.Join(err, r.err); err != nil {
 		return 0, err

@@ -24,14 +24,14 @@ import (
 func Driver() target.Driver {
 	return target.Driver{
 		Schemes: []string{"redis", "valkey", "rediss", "valkeys", "redis+unix", "valkey+unix", "unix"},
-		Forms: []string{"redis://[USER@]HOST:PORT[/DB]", "valkey://…", "rediss://… or valkeys://… (over TLS)",
+		AddressForms: []string{"redis://[USER@]HOST:PORT[/DB]", "valkey://…", "rediss://… or valkeys://… (over TLS)",
 			"redis+unix:///PATH[?db=N]"},
-		Pools: true, Replicas: true, Parse: parseSpec, Open: Dial,
+		SupportsPools: true, SupportsReplicas: true, Parse: parseSpec, Open: Dial,
 	}
 }
 
-// Handles reports whether s is an address of this driver.
-func Handles(s *target.Spec) bool { return s.Scheme == Driver().Schemes[0] }
+// HandlesSpec reports whether s is an address of this driver.
+func HandlesSpec(s *target.Spec) bool { return s.Scheme == Driver().Schemes[0] }
 
 func parseSpec(s *target.Spec, scheme, text string) error {
 	if s.KeyPrefix = true; scheme == "rediss" || scheme == "valkeys" {
@@ -69,8 +69,8 @@ func Dial(ctx context.Context, cfg *target.Spec) (target.Target, error) {
 		return dialSentinel(ctx, cfg)
 	}
 	servers, maps := make([]*stream.Server, len(cfg.Addrs)), make([]*stream.SlotMap, len(cfg.Addrs))
-	errs := stream.EachAddr(ctx, cfg.Addrs, func(ctx context.Context, i int) (err error) {
-		servers[i] = newServer(stream.SpecAt(cfg, cfg.Addrs[i]), false)
+	errs := stream.ForEachAddr(ctx, cfg.Addrs, func(ctx context.Context, i int) (err error) {
+		servers[i] = newServer(stream.SpecForServer(cfg, cfg.Addrs[i]), false)
 		maps[i], err = identifyServer(ctx, servers[i])
 		return err
 	})
@@ -79,7 +79,7 @@ func Dial(ctx context.Context, cfg *target.Spec) (target.Target, error) {
 	case first < 0 && cfg.FindReplicas && errors.Join(errs...) == nil:
 		return shardWithReplicas(ctx, cfg, servers)
 	case first < 0:
-		return stream.Shard(cfg, servers, errs)
+		return stream.NewShardedTarget(cfg, servers, errs)
 	case target.IsSocketPath(cfg.Addrs[first]):
 		return nil, errors.New("this is a node of a cluster, whose clients connect over TCP: give redis://HOST:PORT")
 	}
@@ -116,7 +116,7 @@ func (p protocol) NewCodec() stream.Codec { return &codec{protocol: p} }
 
 func (protocol) CheckTTL(time.Duration) error { return nil }
 
-func (protocol) Refuse(k target.Kind) error {
+func (protocol) CheckSupported(k target.Kind) error {
 	if k == target.Scan {
 		return errors.New("redis does not support range scans; SCAN only iterates over the whole key space")
 	}
@@ -133,12 +133,12 @@ func (p protocol) Describe() (dialect, batch string) {
 // identifyServer logs in and returns the server's slot map, which is nil outside a cluster. It sets s.Proxy.
 func identifyServer(ctx context.Context, s *stream.Server) (m *stream.SlotMap, err error) {
 	err = s.Exchange(ctx, func(rw *bufio.ReadWriter) error {
-		if err := s.Protocol.NewCodec().Hello(rw); err != nil {
+		if err := s.Protocol.NewCodec().Handshake(rw); err != nil {
 			return err
 		}
 		reply, err := query(rw, "CLUSTER", "SLOTS")
 		switch {
-		case stream.HungUp(err): // twemproxy closes the connection at a command that it does not support
+		case stream.IsHangUp(err): // twemproxy closes the connection at a command that it does not support
 			s.Proxy = true
 			return nil
 		case err != nil:
@@ -146,8 +146,8 @@ func identifyServer(ctx context.Context, s *stream.Server) (m *stream.SlotMap, e
 		case reply.err == nil:
 			m, err = parseSlots(reply, s.Spec.Addrs[0])
 			return err
-		case target.IsRefusal(reply.err) && detectRedirects(rw, s.Spec.KeySpace):
-			return &target.Refusal{Text: fmt.Sprintf("this is a node of a cluster, and clients need CLUSTER SLOTS (ACL rule +cluster|slots) to find the others: %v", reply.err)}
+		case target.IsPermanent(reply.err) && detectRedirects(rw, s.Spec.KeySpace):
+			return &target.PermanentError{Text: fmt.Sprintf("this is a node of a cluster, and clients need CLUSTER SLOTS (ACL rule +cluster|slots) to find the others: %v", reply.err)}
 		}
 		return nil
 	})
@@ -166,9 +166,9 @@ func detectRedirects(rw *bufio.ReadWriter, names target.KeySpace) bool {
 	return false
 }
 
-// Hello logs in, selects the database and checks that the server responds.
-func (c *codec) Hello(rw *bufio.ReadWriter) error {
-	if err := c.Relogin(rw); err != nil {
+// Handshake logs in, selects the database and checks that the server responds.
+func (c *codec) Handshake(rw *bufio.ReadWriter) error {
+	if err := c.Reauthenticate(rw); err != nil {
 		return err
 	}
 	if err := expectStatus(rw, "PONG", "PING"); errorClass(err) != classNoPerm { // a restricted user does not need PING
@@ -177,14 +177,14 @@ func (c *codec) Hello(rw *bufio.ReadWriter) error {
 	return nil
 }
 
-// Relogin implements stream.Relogger. It logs in and selects the database.
-func (c *codec) Relogin(rw *bufio.ReadWriter) error {
+// Reauthenticate implements stream.Reauthenticator. It logs in and selects the database.
+func (c *codec) Reauthenticate(rw *bufio.ReadWriter) error {
 	if err := logIn(rw, c.Spec); err != nil {
 		return err
 	}
 	if c.Spec.DB != 0 {
 		if err := expectStatus(rw, "OK", "SELECT", strconv.Itoa(c.Spec.DB)); err == stream.ErrHungUp {
-			return &target.Refusal{Text: "the server closed the connection at SELECT: a proxy has no numbered databases, and a TLS port needs --target-tls"}
+			return &target.PermanentError{Text: "the server closed the connection at SELECT: a proxy has no numbered databases, and a TLS port needs --target-tls"}
 		} else if err != nil {
 			return fmt.Errorf("database %d: %w", c.Spec.DB, err)
 		}
@@ -199,7 +199,7 @@ func logIn(rw *bufio.ReadWriter, cfg *target.Spec) error {
 	}
 	// redis-cli treats WORD in redis://WORD@host as a password, but it may also be a user without a password.
 	err := authenticate(rw, "", address.NewSecret(cfg.User))
-	if target.IsRefusal(err) && authenticate(rw, cfg.User, cfg.Password) == nil {
+	if target.IsPermanent(err) && authenticate(rw, cfg.User, cfg.Password) == nil {
 		return nil
 	}
 	return err
@@ -217,7 +217,7 @@ func authenticate(rw *bufio.ReadWriter, user string, password address.Secret) er
 	if e, ok := errors.AsType[*replyError](err); ok { // every error response to AUTH is permanent
 		text := e.text
 		if e.class == classErr && !password.Empty() { // a proxy may quote the request
-			text = strings.ReplaceAll(text, password.Reveal(), address.Hidden)
+			text = strings.ReplaceAll(text, password.Reveal(), address.MaskedPlaceholder)
 		}
 		return &replyError{class: e.class, text: text, permanent: true}
 	}
@@ -227,7 +227,7 @@ func authenticate(rw *bufio.ReadWriter, user string, password address.Secret) er
 // expectStatus sends a command whose reply must be the given status.
 func expectStatus(rw *bufio.ReadWriter, status string, words ...string) error {
 	r, err := query(rw, words...)
-	if stream.HungUp(err) {
+	if stream.IsHangUp(err) {
 		return stream.ErrHungUp
 	}
 	if err = cmp.Or(err, r.err); err == nil && r.text != status {

@@ -28,7 +28,7 @@ func queryReplicas(ctx context.Context, s *stream.Server) (addrs []string, err e
 		return nil, errors.New("a proxy does not name its replicas")
 	}
 	err = s.Exchange(ctx, func(rw *bufio.ReadWriter) error {
-		if err := s.Protocol.NewCodec().Hello(rw); err != nil {
+		if err := s.Protocol.NewCodec().Handshake(rw); err != nil {
 			return err
 		}
 		r, err := query(rw, "ROLE")
@@ -54,7 +54,7 @@ func withReplicas(ctx context.Context, m *stream.SlotMap, server func(addr strin
 	next := *m
 	next.ReadReplicas = make([][]string, len(m.Nodes))
 	copy(next.ReadReplicas, m.ReadReplicas)
-	errs := stream.EachAddr(ctx, m.Nodes, func(ctx context.Context, i int) (err error) {
+	errs := stream.ForEachAddr(ctx, m.Nodes, func(ctx context.Context, i int) (err error) {
 		if len(next.ReadReplicas[i]) == 0 {
 			next.ReadReplicas[i], err = queryReplicas(ctx, server(m.Nodes[i]))
 		}
@@ -69,11 +69,11 @@ func withReplicas(ctx context.Context, m *stream.SlotMap, server func(addr strin
 // checkReplicas logs in at every replica in m, so that one that is unusable is reported before the load starts.
 func checkReplicas(ctx context.Context, m *stream.SlotMap, server func(addr string) *stream.Server) error {
 	addrs := slices.Concat(m.ReadReplicas...)
-	return cmp.Or(stream.EachAddr(ctx, addrs, func(ctx context.Context, i int) error {
+	return cmp.Or(stream.ForEachAddr(ctx, addrs, func(ctx context.Context, i int) error {
 		s := server(addrs[i])
 		c := &codec{protocol: s.Protocol.(protocol)}
 		err := s.Exchange(ctx, func(rw *bufio.ReadWriter) error {
-			if err := c.Hello(rw); err != nil {
+			if err := c.Handshake(rw); err != nil {
 				return err
 			}
 			return c.AllowReplicaReads(rw)
@@ -87,7 +87,7 @@ func checkReplicas(ctx context.Context, m *stream.SlotMap, server func(addr stri
 
 // shardWithReplicas returns the target for one or more independent primaries and their replicas.
 func shardWithReplicas(ctx context.Context, cfg *target.Spec, servers []*stream.Server) (target.Target, error) {
-	m := stream.EqualRanges(cfg.Addrs)
+	m := stream.EvenSlotMap(cfg.Addrs)
 	m, err := withReplicas(ctx, m, stream.NewStaticRouter(cfg, m, servers).Server)
 	if err != nil {
 		return nil, err

@@ -29,7 +29,7 @@ const (
 func dialSentinel(ctx context.Context, cfg *target.Spec) (target.Target, error) {
 	c := newCluster(cfg, &stream.SlotMap{})
 	primaries, peers := make([]string, len(cfg.Addrs)), make([][]string, len(cfg.Addrs))
-	errs := stream.EachAddr(ctx, cfg.Addrs, func(ctx context.Context, i int) error {
+	errs := stream.ForEachAddr(ctx, cfg.Addrs, func(ctx context.Context, i int) error {
 		err := c.Server(cfg.Addrs[i]).Exchange(ctx, func(rw *bufio.ReadWriter) (err error) {
 			if primaries[i], err = c.querySentinel(rw); err == nil {
 				peers[i] = c.queryPeerSentinels(rw)
@@ -43,7 +43,7 @@ func dialSentinel(ctx context.Context, cfg *target.Spec) (target.Target, error) 
 	})
 	at := slices.Index(errs, nil)
 	if at < 0 {
-		return nil, errs[max(0, slices.IndexFunc(errs, target.IsRefusal))]
+		return nil, errs[max(0, slices.IndexFunc(errs, target.IsPermanent))]
 	}
 	c.Slots.Store(&stream.SlotMap{Nodes: primaries[at : at+1]})
 	if err := c.requireReplicas(ctx); err != nil {
@@ -74,7 +74,7 @@ func (c *cluster) querySentinel(rw *bufio.ReadWriter) (string, error) {
 	if err = logIn(rw, c.Spec); err == nil {
 		primary, err = c.queryPrimaryAddr(rw)
 	}
-	if target.IsRefusal(err) {
+	if target.IsPermanent(err) {
 		err = fmt.Errorf("%w; give the Sentinel's own password with --target-sentinel-password-file", err)
 	}
 	return primary, err
@@ -83,14 +83,14 @@ func (c *cluster) querySentinel(rw *bufio.ReadWriter) (string, error) {
 // queryPrimaryAddr returns the address that a Sentinel gives for the primary.
 func (c *cluster) queryPrimaryAddr(rw *bufio.ReadWriter) (string, error) {
 	r, err := query(rw, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", c.Spec.Sentinel)
-	if stream.HungUp(err) {
+	if stream.IsHangUp(err) {
 		return "", stream.ErrHungUp
 	}
 	if err = cmp.Or(err, r.err); err != nil {
 		return "", err
 	}
 	if len(r.elements) != 2 {
-		return "", &target.Refusal{Text: fmt.Sprintf("it monitors no primary named %q", c.Spec.Sentinel)}
+		return "", &target.PermanentError{Text: fmt.Sprintf("it monitors no primary named %q", c.Spec.Sentinel)}
 	}
 	return net.JoinHostPort(r.elements[0].text, r.elements[1].text), nil
 }
@@ -133,7 +133,7 @@ func DownReplicas(ctx context.Context, s *target.Spec) (addrs []string, err erro
 func (c *cluster) confirmPrimary(ctx context.Context, addr string) error {
 	s := c.Server(addr)
 	err := s.Exchange(ctx, func(rw *bufio.ReadWriter) error {
-		if err := s.Protocol.NewCodec().Hello(rw); err != nil {
+		if err := s.Protocol.NewCodec().Handshake(rw); err != nil {
 			return err
 		}
 		r, err := query(rw, "ROLE")
@@ -151,7 +151,7 @@ func (c *cluster) confirmPrimary(ctx context.Context, addr string) error {
 // followSentinel polls one Sentinel until the target is closed. known is the last primary that this Sentinel reported.
 // Only a change from known causes a switch, so a lagging Sentinel cannot undo a failover.
 func (c *cluster) followSentinel(addr, known string) {
-	for open := true; open; open = timer.Sleep(c.ctx, stream.MaxRedial) {
+	for open := true; open; open = timer.Sleep(c.ctx, stream.MaxRedialDelay) {
 		known = c.pollSentinel(addr, known)
 	}
 }
@@ -187,6 +187,6 @@ func (c *cluster) switchPrimary(addr string) error {
 		return err
 	}
 	c.Slots.Store(&stream.SlotMap{Nodes: []string{addr}})
-	c.Resend()
+	c.ResendWaiting()
 	return nil
 }

@@ -20,7 +20,7 @@ type PrimaryWatch struct {
 	wasPrimary       map[string]bool // whether the server at each address has reported that it is a primary
 }
 
-// WatchPrimaries records the current primaries. Call it before Consoles, so that Check also detects a
+// WatchPrimaries records the current primaries. Call it before OpenConsoles, so that Check also detects a
 // failover between the two calls. The watch keeps no connection open.
 func WatchPrimaries(ctx context.Context, s *target.Spec) (*PrimaryWatch, error) {
 	t, err := Dial(ctx, s)
@@ -100,7 +100,7 @@ func (w *PrimaryWatch) checkSlots(c *Console) error {
 // causes no error.
 func (w *PrimaryWatch) checkSentinels(ctx context.Context, primary string) error {
 	c, named := w.cluster, make([]string, len(w.initialPrimaries))
-	errs := stream.EachAddr(ctx, c.sentinels, func(ctx context.Context, i int) error {
+	errs := stream.ForEachAddr(ctx, c.sentinels, func(ctx context.Context, i int) error {
 		return c.Server(c.sentinels[i]).Exchange(ctx, func(rw *bufio.ReadWriter) (err error) {
 			named[i], err = c.querySentinel(rw)
 			return err

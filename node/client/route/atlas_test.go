@@ -35,7 +35,7 @@ func TestWhichMapIsBelieved(t *testing.T) {
 			if o.m == nil {
 				a.Forget(o.from)
 			} else {
-				a.Offer(o.from, o.m)
+				a.MergeMap(o.from, o.m)
 			}
 		}
 		if got := a.current.Namespaces[0].Masters[0]; got != want {
@@ -58,8 +58,8 @@ func TestWhichMapIsBelieved(t *testing.T) {
 func TestMergingLeavesSharedMapsAlone(t *testing.T) {
 	var a MapMerger
 	first := mapOf(2, 1, 1)
-	a.Offer(1, first)
-	a.Offer(1, mapOf(2, 2, 2))
+	a.MergeMap(1, first)
+	a.MergeMap(1, mapOf(2, 2, 2))
 	if got := first.Namespaces[0].Masters[0]; got != 1 {
 		t.Errorf("the first map was changed to %d", got)
 	}
@@ -76,20 +76,20 @@ func TestANamespaceKeepsItsIndexWhateverNumberNodesUse(t *testing.T) {
 	var a MapMerger
 	f := func(m *wire.Map, wantNames []string, wantNumbers ...uint8) {
 		t.Helper()
-		a.Offer(1, m)
+		a.MergeMap(1, m)
 		var names []string
 		for _, x := range a.Map().Namespaces {
 			names = append(names, x.Name)
 		}
-		if numbers := a.Numbers(m); !slices.Equal(names, wantNames) || !slices.Equal(numbers, wantNumbers) {
+		if numbers := a.NamespaceNumbers(m); !slices.Equal(names, wantNames) || !slices.Equal(numbers, wantNumbers) {
 			t.Errorf("namespaces %q with the numbers %v, want %q with %v", names, numbers, wantNames, wantNumbers)
 		}
 	}
 	f(mapOf(1, "default"), []string{"default"}, 0)
 	f(mapOf(2, "archive", "default"), []string{"default", "archive"}, 1, 0)
-	f(mapOf(3, "archive"), []string{"", "archive"}, NoNumber, 0)
+	f(mapOf(3, "archive"), []string{"", "archive"}, NoNamespaceNumber, 0)
 	if got := a.Map().Namespaces[0].Masters[0]; got != wire.NoMaster {
 		t.Errorf("a removed namespace has the master %d", got)
 	}
-	f(mapOf(4, "", "default", "zoo"), []string{"default", "", "zoo"}, 1, NoNumber, 2)
+	f(mapOf(4, "", "default", "zoo"), []string{"default", "", "zoo"}, 1, NoNamespaceNumber, 2)
 }

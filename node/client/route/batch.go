@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// BatchItems is the maximum number of records in one frame. With a few hundred, the fixed cost of a frame is
+	// MaxBatchItems is the maximum number of records in one frame. With a few hundred, the fixed cost of a frame is
 	// negligible, and the reply must still fit into a frame.
-	BatchItems = 512
+	MaxBatchItems = 512
 	// maxBatchBytes bounds a frame of puts, unless it holds a single record. It is half of
 	// wire.MaxPayload.
 	maxBatchBytes = 512 << 10
@@ -40,17 +40,17 @@ type Chunk struct {
 
 // NewBatch begins a batch of kind KindBatchGet or KindBatchPut, of n items at most.
 func NewBatch(kind wire.Kind, n int) Batch {
-	return Batch{kind: kind, unsent: make([]int, 0, n), items: make([]batchItem, n), maxItemsPerFrame: BatchItems}
+	return Batch{kind: kind, unsent: make([]int, 0, n), items: make([]batchItem, n), maxItemsPerFrame: MaxBatchItems}
 }
 
 // Add makes item i part of the batch.
 func (b *Batch) Add(i int) { b.unsent = append(b.unsent, i) }
 
-// Left returns the remaining items: those that have no outcome and are not in flight.
-func (b *Batch) Left() []int { return b.unsent }
+// Remaining returns the remaining items: those that have no outcome and are not in flight.
+func (b *Batch) Remaining() []int { return b.unsent }
 
-// Split moves the items of Left into chunks, grouped by master and in their order. Items for which master returns zero
-// stay in Left.
+// Split moves the items of Remaining into chunks, grouped by master and in their order. Items for which master returns zero
+// stay in Remaining.
 func (b *Batch) Split(master func(i int) cluster.NodeID, size func(i int) int) []*Chunk {
 	var all []*Chunk
 	var c *Chunk // the last chunk for master m
@@ -87,9 +87,9 @@ func lastChunkTo(all []*Chunk, to cluster.NodeID) *Chunk {
 	return nil
 }
 
-// Answered processes the payload of a node's response to a chunk. It calls done for each item with a final outcome,
+// HandleResponse processes the payload of a node's response to a chunk. It calls done for each item with a final outcome,
 // and leaves the others for the next round.
-func (b *Batch) Answered(c *Chunk, payload []byte, done func(i int, s wire.Status, r *wire.Reply)) {
+func (b *Batch) HandleResponse(c *Chunk, payload []byte, done func(i int, s wire.Status, r *wire.Reply)) {
 	rd := wire.NewReader(payload)
 	var r wire.Reply // shared by all items, because it escapes to the heap
 	for _, i := range c.Items {
@@ -102,20 +102,20 @@ func (b *Batch) Answered(c *Chunk, payload []byte, done func(i int, s wire.Statu
 			b.unsent = append(b.unsent, i)
 			continue
 		}
-		done(i, Outcome(b.kind, b.items[i].inDoubt, r.Status), &r)
+		done(i, FinalStatus(b.kind, b.items[i].inDoubt, r.Status), &r)
 	}
 }
 
-// Ended completes all items of a chunk with status s.
-func (b *Batch) Ended(c *Chunk, s wire.Status, done func(i int, s wire.Status, r *wire.Reply)) {
+// FinishChunk completes all items of a chunk with status s.
+func (b *Batch) FinishChunk(c *Chunk, s wire.Status, done func(i int, s wire.Status, r *wire.Reply)) {
 	for _, i := range c.Items {
-		done(i, Outcome(b.kind, b.items[i].inDoubt, s), &wire.Reply{Status: s})
+		done(i, FinalStatus(b.kind, b.items[i].inDoubt, s), &wire.Reply{Status: s})
 	}
 }
 
-// Unanswered leaves the items of a chunk for the next round, with s as the reason. inDoubt means that a node may have
+// RequeueChunk leaves the items of a chunk for the next round, with s as the reason. inDoubt means that a node may have
 // applied them anyway.
-func (b *Batch) Unanswered(c *Chunk, s wire.Status, inDoubt bool) {
+func (b *Batch) RequeueChunk(c *Chunk, s wire.Status, inDoubt bool) {
 	for _, i := range c.Items {
 		b.items[i].lastStatus = s
 		b.items[i].inDoubt = b.items[i].inDoubt || inDoubt && b.kind == wire.KindBatchPut
@@ -123,38 +123,38 @@ func (b *Batch) Unanswered(c *Chunk, s wire.Status, inDoubt bool) {
 	b.unsent = append(b.unsent, c.Items...)
 }
 
-// Smaller reduces the frame size for later rounds. Call it when a connection was lost, because the reply may have
+// ReduceFrameSize reduces the frame size for later rounds. Call it when a connection was lost, because the reply may have
 // exceeded the frame limit.
-func (b *Batch) Smaller() { b.maxItemsPerFrame = max(1, b.maxItemsPerFrame/4) }
+func (b *Batch) ReduceFrameSize() { b.maxItemsPerFrame = max(1, b.maxItemsPerFrame/4) }
 
-// GivenUp returns the outcome and the last retryable status of item i. Call it for an item that was still
+// UnfinishedOutcome returns the outcome and the last retryable status of item i. Call it for an item that was still
 // unfinished when the batch ended.
-func (b *Batch) GivenUp(i int) (outcome, last wire.Status) {
+func (b *Batch) UnfinishedOutcome(i int) (outcome, last wire.Status) {
 	if b.items[i].inDoubt {
 		return wire.StatusInDoubt, b.items[i].lastStatus
 	}
 	return wire.StatusTimeout, b.items[i].lastStatus
 }
 
-// Pages tracks the scan of one partition, which reads page after page from one master. If the master changes, the
+// PartitionScan tracks the scan of one partition, which reads page after page from one master. If the master changes, the
 // scan restarts.
-type Pages struct {
-	First  uint64 // where the scan begins
-	master cluster.NodeID
-	cursor uint64
+type PartitionScan struct {
+	StartCursor uint64 // where the scan begins
+	master      cluster.NodeID
+	cursor      uint64
 }
 
-// Cursor returns the start of the next page on master. That is First if another node served the previous page.
-func (p *Pages) Cursor(master cluster.NodeID) uint64 {
+// Cursor returns the start of the next page on master. That is StartCursor if another node served the previous page.
+func (p *PartitionScan) Cursor(master cluster.NodeID) uint64 {
 	if master != p.master {
-		p.master, p.cursor = master, p.First
+		p.master, p.cursor = master, p.StartCursor
 	}
 	return p.cursor
 }
 
-// Answered processes the status of a page and the cursor of the next one. It reports whether the page is valid and,
+// HandleResponse processes the status of a page and the cursor of the next one. It reports whether the page is valid and,
 // if not, whether to request it again.
-func (p *Pages) Answered(s wire.Status, next uint64) (counts, again bool) {
+func (p *PartitionScan) HandleResponse(s wire.Status, next uint64) (counts, again bool) {
 	if s == wire.StatusOK {
 		p.cursor = next
 		return true, false

@@ -18,7 +18,7 @@ import (
 // A namespace keeps its index in Map().Namespaces for the life of the MapMerger, whatever number the nodes use for it.
 // The entry of a removed namespace has no name.
 type MapMerger struct {
-	names        []string                     // every namespace ever seen, by index; at most NoNumber
+	names        []string                     // every namespace ever seen, by index; at most NoNamespaceNumber
 	current      *wire.Map                    // nil until the first map
 	mapsByMember map[cluster.NodeID]*wire.Map // newest map of each connected member in the current map's View
 
@@ -28,17 +28,17 @@ type MapMerger struct {
 // Map returns the current map, or nil before the first one.
 func (a *MapMerger) Map() *wire.Map { return a.current }
 
-// NoNumber is the element of Numbers for a namespace that a node's map does not list.
-const NoNumber = math.MaxUint8
+// NoNamespaceNumber is the element of NamespaceNumbers for a namespace that a node's map does not list.
+const NoNamespaceNumber = math.MaxUint8
 
-// Numbers returns, for each index in Map().Namespaces, the number that the namespace has in m, or NoNumber. A request
+// NamespaceNumbers returns, for each index in Map().Namespaces, the number that the namespace has in m, or NoNamespaceNumber. A request
 // must use the numbers of the last map that arrived on its own connection: a node that has restarted, or is in another
 // View, may have different namespace numbers.
-func (a *MapMerger) Numbers(m *wire.Map) []uint8 {
+func (a *MapMerger) NamespaceNumbers(m *wire.Map) []uint8 {
 	for i := range m.Namespaces {
 		a.addName(m.Namespaces[i].Name, i)
 	}
-	numbers := slices.Repeat([]uint8{NoNumber}, len(a.names))
+	numbers := slices.Repeat([]uint8{NoNamespaceNumber}, len(a.names))
 	for i := range m.Namespaces {
 		if at := slices.Index(a.names, m.Namespaces[i].Name); at >= 0 && a.names[at] != "" {
 			numbers[at] = uint8(i)
@@ -57,18 +57,18 @@ func (a *MapMerger) addName(name string, preferred int) {
 	}
 	if a.names[preferred] == "" {
 		a.names[preferred] = name
-	} else if len(a.names) < NoNumber {
+	} else if len(a.names) < NoNamespaceNumber {
 		a.names = append(a.names, name)
 	}
 }
 
 // reorderNamespaces returns m with each namespace at its index in a.names.
 func (a *MapMerger) reorderNamespaces(m *wire.Map) *wire.Map {
-	numbers := a.Numbers(m)
+	numbers := a.NamespaceNumbers(m)
 	moved := false
 	count := 0
 	for at, number := range numbers {
-		if number != NoNumber {
+		if number != NoNamespaceNumber {
 			moved = moved || int(number) != at
 			count = at + 1
 		}
@@ -80,7 +80,7 @@ func (a *MapMerger) reorderNamespaces(m *wire.Map) *wire.Map {
 	arranged.Namespaces = make([]wire.MapNamespace, count)
 	for at, number := range numbers[:count] {
 		x := &arranged.Namespaces[at]
-		if number != NoNumber {
+		if number != NoNamespaceNumber {
 			*x = m.Namespaces[number]
 			continue
 		}
@@ -91,9 +91,9 @@ func (a *MapMerger) reorderNamespaces(m *wire.Map) *wire.Map {
 	return &arranged
 }
 
-// Offer processes a map pushed by the member whose ID is from. It reports whether the merged map changed, and never
+// MergeMap processes a map pushed by the member whose ID is from. It reports whether the merged map changed, and never
 // modifies m.
-func (a *MapMerger) Offer(from cluster.NodeID, m *wire.Map) bool {
+func (a *MapMerger) MergeMap(from cluster.NodeID, m *wire.Map) bool {
 	m = a.reorderNamespaces(m)
 	if a.mapsByMember == nil {
 		a.mapsByMember = make(map[cluster.NodeID]*wire.Map)

@@ -21,13 +21,13 @@ func (z Zone) Contains(r cluster.RackID) bool {
 	return !z.IsZero() && r.Site() == z.Site && (z.Rack == 0 || r.Number() == uint32(z.Rack))
 }
 
-// Nearby lists, for each partition whose master is in another zone, a member in the client's zone that has a
-// complete replica. It is indexed by namespace and partition, is valid for one map, and is immutable. A nil Nearby
+// ZoneReplicas lists, for each partition whose master is in another zone, a member in the client's zone that has a
+// complete replica. It is indexed by namespace and partition, is valid for one map, and is immutable. A nil ZoneReplicas
 // lists no replicas.
-type Nearby []*[cluster.Partitions]uint16
+type ZoneReplicas []*[cluster.Partitions]uint16
 
 // Replica returns the index in Map.Members of the replica to read a partition from.
-func (n Nearby) Replica(namespace, partition int) (member int, ok bool) {
+func (n ZoneReplicas) Replica(namespace, partition int) (member int, ok bool) {
 	if namespace >= len(n) || n[namespace] == nil {
 		return 0, false
 	}
@@ -35,21 +35,21 @@ func (n Nearby) Replica(namespace, partition int) (member int, ok bool) {
 	return int(i), i != wire.NoMaster
 }
 
-// OfferReplicas takes the list of complete replicas that a member pushed.
-func (a *MapMerger) OfferReplicas(from cluster.NodeID, r *wire.Replicas) {
+// MergeReplicas takes the list of complete replicas that a member pushed.
+func (a *MapMerger) MergeReplicas(from cluster.NodeID, r *wire.Replicas) {
 	if a.replicas == nil {
 		a.replicas = make(map[cluster.NodeID]*wire.Replicas)
 	}
 	a.replicas[from] = r
 }
 
-// Nearby returns the replicas in a zone for the present map. Lists of other Views are ignored.
-func (a *MapMerger) Nearby(z Zone) Nearby {
+// ReplicasInZone returns the replicas in a zone for the present map. Lists of other Views are ignored.
+func (a *MapMerger) ReplicasInZone(z Zone) ZoneReplicas {
 	m := a.current
 	if m == nil || z.IsZero() {
 		return nil
 	}
-	near := make(Nearby, len(m.Namespaces))
+	near := make(ZoneReplicas, len(m.Namespaces))
 	for i, x := range m.Members {
 		r := a.replicas[x.Node]
 		if !z.Contains(x.Rack) || r == nil || r.View != m.View {
@@ -63,7 +63,7 @@ func (a *MapMerger) Nearby(z Zone) Nearby {
 }
 
 // add records the replicas of one namespace that one member holds.
-func (n Nearby) add(m *wire.Map, z Zone, member uint16, set *wire.ReplicaSet) {
+func (n ZoneReplicas) add(m *wire.Map, z Zone, member uint16, set *wire.ReplicaSet) {
 	at := 0
 	for at < len(m.Namespaces) && m.Namespaces[at].Name != set.Name {
 		at++

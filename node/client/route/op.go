@@ -25,10 +25,10 @@ const (
 	// node that stays down costs one handshake a second.
 	RedialMin = 20 * time.Millisecond
 	RedialMax = time.Second
-	// Linger is how long the connection to a node that left the View is kept. A node that is shutting down still
+	// DepartedNodeLinger is how long the connection to a node that left the View is kept. A node that is shutting down still
 	// responds, and operations that must not be resent would be in doubt if the connection closed. A dead node delays
 	// such operations by at most this time.
-	Linger = 500 * time.Millisecond
+	DepartedNodeLinger = 500 * time.Millisecond
 	// dialFailuresToRelay is the number of consecutive failed dials after which requests for a previously connected
 	// node are sent through other members.
 	dialFailuresToRelay = 2
@@ -37,19 +37,19 @@ const (
 // Op is one operation in progress. It is in flight to one node, parked until RetryAt, or held by its owner, who is
 // deciding the next step.
 type Op struct {
-	Deadline   cluster.Instant
-	Once       bool   // part of a batch or scan, which does its own retries
-	Strong     bool   // the namespace is known to use strong consistency
-	Number     uint64 // sequence number of a strong-consistency read; see Votes.Next
-	readOnly   bool   // the operation changes nothing
-	idempotent bool   // the operation is a write that may be resent while it is in doubt
+	Deadline      cluster.Instant
+	CallerRetries bool   // part of a batch or scan, which does its own retries
+	Strong        bool   // the namespace is known to use strong consistency
+	ReadSeq       uint64 // sequence number of a strong-consistency read; see Votes.NextSeq
+	readOnly      bool   // the operation changes nothing
+	idempotent    bool   // the operation is a write that may be resent while it is in doubt
 
-	Master      cluster.NodeID  // the master when the operation was last sent or parked; zero if none
-	Waiting     bool            // parked because there is no connection to its master
-	RetryAt     cluster.Instant // when to try again, if parked
-	InDoubt     bool            // an attempt may have taken effect
-	AtReplica   bool            // this attempt of a read goes to a replica; any further one goes to the master
-	numBackoffs uint8
+	Master           cluster.NodeID  // the master when the operation was last sent or parked; zero if none
+	AwaitsConnection bool            // parked because there is no connection to its master
+	RetryAt          cluster.Instant // when to try again, if parked
+	InDoubt          bool            // an attempt may have taken effect
+	SentToReplica    bool            // this attempt of a read goes to a replica; any further one goes to the master
+	numBackoffs      uint8
 }
 
 // OpTraits holds the properties of an operation that the retry rules depend on.
@@ -60,9 +60,9 @@ type OpTraits struct {
 	Strong   bool // the namespace is known to use strong consistency, so a write that is in doubt is never resent
 }
 
-// Reads reports whether the operation changes nothing, so that it may be sent any
+// IsReadOnly reports whether the operation changes nothing, so that it may be sent any
 // number of times.
-func (n OpTraits) Reads() bool {
+func (n OpTraits) IsReadOnly() bool {
 	switch n.Kind {
 	case wire.KindGet, wire.KindGetHeader, wire.KindBatchGet, wire.KindScan:
 		return true
@@ -83,26 +83,26 @@ func (n OpTraits) isIdempotent() bool {
 
 // NewOp starts an operation with the given deadline.
 func NewOp(n OpTraits, deadline cluster.Instant) Op {
-	return Op{Deadline: deadline, Strong: n.Strong, readOnly: n.Reads(), idempotent: n.isIdempotent()}
+	return Op{Deadline: deadline, Strong: n.Strong, readOnly: n.IsReadOnly(), idempotent: n.isIdempotent()}
 }
 
 // Flags returns the flags for the operation's frames.
 func (o *Op) Flags() uint8 {
 	if o.Strong && !o.readOnly {
-		return wire.FlagOnce
+		return wire.FlagAtMostOnce
 	}
-	if o.AtReplica {
+	if o.SentToReplica {
 		return wire.FlagReplica
 	}
 	return 0
 }
 
-// Learn records that a write's namespace uses strong consistency, after a node has rejected the write for that
-// reason. No earlier attempt can have been applied, because those also lacked wire.FlagOnce.
-func (o *Op) Learn() { o.Strong, o.idempotent, o.InDoubt = true, false, false }
+// MarkStrong records that a write's namespace uses strong consistency, after a node has rejected the write for that
+// reason. No earlier attempt can have been applied, because those also lacked wire.FlagAtMostOnce.
+func (o *Op) MarkStrong() { o.Strong, o.idempotent, o.InDoubt = true, false, false }
 
-// Reads reports whether the operation changes nothing.
-func (o *Op) Reads() bool { return o.readOnly }
+// IsReadOnly reports whether the operation changes nothing.
+func (o *Op) IsReadOnly() bool { return o.readOnly }
 
 // Step is the next action for an operation.
 type Step uint8
@@ -114,23 +114,23 @@ const (
 	Park               // wait until RetryAt, or until the master changes or is connected
 )
 
-// Replied returns the next step after a node has responded with s. master is the current master.
-func (o *Op) Replied(s wire.Status, master cluster.NodeID) Step {
+// HandleReply returns the next step after a node has responded with s. master is the current master.
+func (o *Op) HandleReply(s wire.Status, master cluster.NodeID) Step {
 	again := s.Retryable()
-	if s == wire.StatusStrong && !o.Strong && !o.Once {
-		o.Learn()
+	if s == wire.StatusStrong && !o.Strong && !o.CallerRetries {
+		o.MarkStrong()
 		return Resend
 	}
 	if s == wire.StatusInDoubt && o.idempotent {
 		again = true
 		o.InDoubt = true // treat the write like one whose connection was lost
 	}
-	if !again || o.Once {
+	if !again || o.CallerRetries {
 		return End
 	}
-	o.Waiting = false
-	if o.AtReplica {
-		o.AtReplica = false
+	o.AwaitsConnection = false
+	if o.SentToReplica {
+		o.SentToReplica = false
 		return Resend
 	}
 	if master != 0 && master != o.Master {
@@ -139,32 +139,32 @@ func (o *Op) Replied(s wire.Status, master cluster.NodeID) Step {
 	return Park
 }
 
-// Lost returns the next step for an operation whose node will never respond. A write is then in doubt.
-func (o *Op) Lost() Step {
+// HandleNodeLost returns the next step for an operation whose node will never respond. A write is then in doubt.
+func (o *Op) HandleNodeLost() Step {
 	o.InDoubt = o.InDoubt || !o.readOnly
-	o.AtReplica = false
-	if o.Once || !o.readOnly && !o.idempotent {
+	o.SentToReplica = false
+	if o.CallerRetries || !o.readOnly && !o.idempotent {
 		return End
 	}
 	return Resend
 }
 
-// Expired notes that the deadline has passed. sent is true if the operation was in flight.
-func (o *Op) Expired(sent bool) { o.InDoubt = o.InDoubt || sent && !o.readOnly }
+// MarkExpired notes that the deadline has passed. sent is true if the operation was in flight.
+func (o *Op) MarkExpired(sent bool) { o.InDoubt = o.InDoubt || sent && !o.readOnly }
 
-// Failed returns the outcome of an operation that ended without a final response: StatusInDoubt if an attempt may have
+// FailureStatus returns the outcome of an operation that ended without a final response: StatusInDoubt if an attempt may have
 // taken effect, and otherwise s, the reason for the failure.
-func (o *Op) Failed(s wire.Status) wire.Status {
+func (o *Op) FailureStatus(s wire.Status) wire.Status {
 	if o.InDoubt {
 		return wire.StatusInDoubt
 	}
 	return s
 }
 
-// Outcome returns the status to report to the caller when a node has responded with s. inDoubt means that an earlier
+// FinalStatus returns the status to report to the caller when a node has responded with s. inDoubt means that an earlier
 // attempt may have taken effect. A rejection then does not prove that nothing was applied, and a delete that finds no
 // record counts as successful.
-func Outcome(k wire.Kind, inDoubt bool, s wire.Status) wire.Status {
+func FinalStatus(k wire.Kind, inDoubt bool, s wire.Status) wire.Status {
 	switch {
 	case !inDoubt || s == wire.StatusOK:
 		return s
@@ -176,15 +176,15 @@ func Outcome(k wire.Kind, inDoubt bool, s wire.Status) wire.Status {
 	return wire.StatusInDoubt
 }
 
-// Misplaced reports whether an operation in flight to a node should be sent elsewhere at once. left means that the
+// ShouldReroute reports whether an operation in flight to a node should be sent elsewhere at once. left means that the
 // node has left the View.
 //
 // Reads follow the master. A write that may be resent is redirected only when its node has left, because a member may
 // still be forwarding it. The forwarded duplicate could then arrive after a newer write from the same client, and
 // undo it. All other writes wait for the reply.
-func (o *Op) Misplaced(master cluster.NodeID, left bool) bool {
+func (o *Op) ShouldReroute(master cluster.NodeID, left bool) bool {
 	switch {
-	case o.Once:
+	case o.CallerRetries:
 		return left
 	case o.readOnly:
 		return left || master != 0 && master != o.Master
@@ -192,14 +192,14 @@ func (o *Op) Misplaced(master cluster.NodeID, left bool) bool {
 	return left && o.idempotent
 }
 
-// Moved reports whether a parked operation has a new route. connected means that there is a connection to the master.
-func (o *Op) Moved(master cluster.NodeID, connected bool) bool {
-	return master != 0 && (master != o.Master || o.Waiting && connected)
+// HasNewRoute reports whether a parked operation has a new route. connected means that there is a connection to the master.
+func (o *Op) HasNewRoute(master cluster.NodeID, connected bool) bool {
+	return master != 0 && (master != o.Master || o.AwaitsConnection && connected)
 }
 
-// Pause sets RetryAt, with exponential backoff. Jitter keeps the operations that one failure has stopped from all
+// ScheduleRetry sets RetryAt, with exponential backoff. Jitter keeps the operations that one failure has stopped from all
 // retrying at the same moment.
-func (o *Op) Pause(now cluster.Instant, r *rand.Rand) {
+func (o *Op) ScheduleRetry(now cluster.Instant, r *rand.Rand) {
 	d := Backoff(o.numBackoffs)
 	o.numBackoffs++
 	o.RetryAt = now.Add(d/2 + time.Duration(r.Int64N(int64(d/2)+1)))
@@ -208,9 +208,9 @@ func (o *Op) Pause(now cluster.Instant, r *rand.Rand) {
 // Backoff returns the length of the next pause, given the number of earlier pauses.
 func Backoff(pauses uint8) time.Duration { return min(BackoffMin<<min(pauses, 16), BackoffMax) }
 
-// Relayed reports whether a request for a node without a connection is sent through another member. That is the case
+// ShouldRelay reports whether a request for a node without a connection is sent through another member. That is the case
 // if the node was never connected, or is unreachable from this client. Just after losing a connection, the client
 // instead waits for a new map or connection: the node is probably dead, and other members cannot reach it either.
-func Relayed(wasUp bool, failedDials uint32) bool {
+func ShouldRelay(wasUp bool, failedDials uint32) bool {
 	return !wasUp || failedDials >= dialFailuresToRelay
 }

@@ -33,20 +33,20 @@ const (
 
 // Facts are the system's information about a path. Empty fields are unknown.
 type Facts struct {
-	Path       string `json:"path"`
-	Filesystem string `json:"filesystem,omitempty"` // "ext4", "tmpfs"; empty for a block device
-	Device     string `json:"device,omitempty"`     // the whole drive, such as "vda", even for a partition
-	SysPath    string `json:"sys_path,omitempty"`   // the drive's path under /sys/devices
-	Model      string `json:"model,omitempty"`
-	Vendor     string `json:"vendor,omitempty"`
-	Firmware   string `json:"firmware,omitempty"`
-	Transport  string `json:"transport,omitempty"`      // NVMe transport: pcie, tcp, rdma or fc
-	Rotational string `json:"rotational,omitempty"`     // "0" or "1", as the kernel says
-	Scheduler  string `json:"scheduler,omitempty"`      // the kernel's I/O scheduler
-	WriteCache string `json:"write_cache,omitempty"`    // the cache mode; "write back" can lose unflushed data
-	Logical    int    `json:"logical_block,omitempty"`  // in bytes
-	Physical   int    `json:"physical_block,omitempty"` // in bytes
-	SizeBytes  int64  `json:"size_bytes,omitempty"`
+	Path              string `json:"path"`
+	Filesystem        string `json:"filesystem,omitempty"` // "ext4", "tmpfs"; empty for a block device
+	Device            string `json:"device,omitempty"`     // the whole drive, such as "vda", even for a partition
+	SysPath           string `json:"sys_path,omitempty"`   // the drive's path under /sys/devices
+	Model             string `json:"model,omitempty"`
+	Vendor            string `json:"vendor,omitempty"`
+	Firmware          string `json:"firmware,omitempty"`
+	Transport         string `json:"transport,omitempty"`      // NVMe transport: pcie, tcp, rdma or fc
+	Rotational        string `json:"rotational,omitempty"`     // "0" or "1", as the kernel says
+	Scheduler         string `json:"scheduler,omitempty"`      // the kernel's I/O scheduler
+	WriteCache        string `json:"write_cache,omitempty"`    // the cache mode; "write back" can lose unflushed data
+	LogicalBlockSize  int    `json:"logical_block,omitempty"`  // in bytes
+	PhysicalBlockSize int    `json:"physical_block,omitempty"` // in bytes
+	SizeBytes         int64  `json:"size_bytes,omitempty"`
 	// Backing is a loop device's file, or the drives below a volume.
 	Backing []string `json:"backing,omitempty"`
 	Probe   *Probe   `json:"probe,omitempty"`
@@ -169,9 +169,9 @@ func isVirtual(f *Facts) bool {
 	return slices.ContainsFunc(virtualDriveNames, func(v string) bool { return strings.Contains(text, v) })
 }
 
-// Decided reports whether the facts determine the class without a latency probe. That is the case for memory, network
+// IsKnownWithoutProbe reports whether the facts determine the class without a latency probe. That is the case for memory, network
 // storage, loop devices and drives with a known model.
-func Decided(f *Facts) bool {
+func IsKnownWithoutProbe(f *Facts) bool {
 	g := *f
 	g.Probe = &Probe{Reads: 1, P50: 2 * minRotatingReadLatency, Direct: true}
 	slow, _ := Classify(&g)

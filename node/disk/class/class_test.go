@@ -68,12 +68,12 @@ func TestTheTransportIsFoundBelowTheSubsystem(t *testing.T) {
 
 func TestOnlyDrivesAreProbed(t *testing.T) {
 	for _, f := range []Facts{{Filesystem: "tmpfs"}, {Device: "loop0"}, {Model: "Amazon Elastic Block Store"}} {
-		if !Decided(&f) {
+		if !IsKnownWithoutProbe(&f) {
 			t.Errorf("%+v would be probed", f)
 		}
 	}
 	for _, f := range []Facts{{Device: "vda", SysPath: "/virtio0/"}, {Device: "sda", Rotational: "0"}} {
-		if Decided(&f) {
+		if IsKnownWithoutProbe(&f) {
 			t.Errorf("%+v would not be probed", f)
 		}
 	}
@@ -96,15 +96,15 @@ func TestTheSchedulerIsTheOneInBrackets(t *testing.T) {
 
 func TestAMissingFileIsOfTheClassOfItsDirectory(t *testing.T) {
 	dir := t.TempDir()
-	whole, err := Collect(dir)
+	whole, err := CollectFacts(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	missing, err := Collect(filepath.Join(dir, "not-there"))
+	missing, err := CollectFacts(filepath.Join(dir, "not-there"))
 	if err != nil || missing.Device != whole.Device || missing.Filesystem != whole.Filesystem || missing.Filesystem == "" {
 		t.Errorf("directory %+v, file to be in it %+v, %v", whole, missing, err)
 	}
-	if _, err := Collect(filepath.Join(dir, "no", "such", "place")); err == nil {
+	if _, err := CollectFacts(filepath.Join(dir, "no", "such", "place")); err == nil {
 		t.Error("a path without a directory has facts")
 	}
 }

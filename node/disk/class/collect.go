@@ -15,9 +15,9 @@ import (
 	"headroom/node/linux"
 )
 
-// Collect gathers the facts about a file, a directory or a block device. If path does not exist, it
+// CollectFacts gathers the facts about a file, a directory or a block device. If path does not exist, it
 // describes the parent directory.
-func Collect(path string) (Facts, error) {
+func CollectFacts(path string) (Facts, error) {
 	f := Facts{Path: path}
 	if err := linux.Require("inspecting a device"); err != nil {
 		return f, err
@@ -40,7 +40,7 @@ func Collect(path string) (Facts, error) {
 		f.Filesystem = mount.FSType
 		upper, _ := strconv.Unquote(`"` + mount.SuperOptions["upperdir"] + `"`) // the mount table escapes a space as \040
 		if mount.FSType == "overlay" && upper != "" && upper != at {
-			if g, err := Collect(upper); err == nil {
+			if g, err := CollectFacts(upper); err == nil {
 				g.Path = path
 				return g, nil
 			}
@@ -75,8 +75,8 @@ func (f *Facts) readDrive(dev uint64) {
 	f.Rotational = read("queue/rotational")
 	f.WriteCache = read("queue/write_cache")
 	f.Scheduler = bracketedWord(read("queue/scheduler"))
-	f.Logical = int(readNumber(filepath.Join(real, "queue/logical_block_size")))
-	f.Physical = int(readNumber(filepath.Join(real, "queue/physical_block_size")))
+	f.LogicalBlockSize = int(readNumber(filepath.Join(real, "queue/logical_block_size")))
+	f.PhysicalBlockSize = int(readNumber(filepath.Join(real, "queue/physical_block_size")))
 	if file := read("loop/backing_file"); file != "" {
 		f.Backing = []string{file}
 	}

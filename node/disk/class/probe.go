@@ -30,11 +30,11 @@ const (
 // Detect collects the facts about a path and classifies it. If the facts are not
 // enough, it also probes the path, and blocks for up to ProbeTime.
 func Detect(ctx context.Context, path string) (Facts, Class, string, error) {
-	f, err := Collect(path)
+	f, err := CollectFacts(path)
 	if err != nil {
 		return f, Unknown, "", err
 	}
-	if !Decided(&f) {
+	if !IsKnownWithoutProbe(&f) {
 		p, err := RunProbe(ctx, path, ProbeTime)
 		if err == nil {
 			f.Probe = &p
@@ -71,7 +71,7 @@ func RunProbe(ctx context.Context, path string, d time.Duration) (Probe, error) 
 		return Probe{}, err
 	}
 	h := hdr.New(1, int64(time.Minute/time.Microsecond), 3)
-	buf := disk.Aligned(probeReadSize)
+	buf := disk.AlignedBuffer(probeReadSize)
 	rng := rand.New(rand.NewPCG(1, 2))
 	for began := time.Now(); time.Since(began) < d && ctx.Err() == nil; {
 		at := time.Now()

@@ -20,7 +20,7 @@ type Config struct {
 	// Profile describes the real device, at its true speed. It is required.
 	Profile *profile.Profile
 	// Dilation is the factor by which the device is slower than its profile. Zero means the profile's own Dilation.
-	// If that is zero too, Choose derives it from this machine's timers, so it may differ between machines. All nodes
+	// If that is zero too, ChooseDilation derives it from this machine's timers, so it may differ between machines. All nodes
 	// of a run should use the same value.
 	Dilation float64
 	// Seed seeds the random service times.
@@ -40,7 +40,7 @@ type Device struct {
 
 	mu       sync.Mutex // guards all below
 	schedule *Schedule
-	stats    [profile.Ops]opStats
+	stats    [profile.NumOps]opStats
 }
 
 // New makes a backing device as slow as the profile says. It owns the backing
@@ -62,11 +62,11 @@ func (d *Device) init(cfg Config) error {
 		cfg.Dilation = cfg.Profile.Dilation
 	}
 	if cfg.Dilation == 0 {
-		late, err := Calibrate()
+		late, err := MeasureTimerLag()
 		if err != nil {
 			return err
 		}
-		cfg.Dilation = Choose(cfg.Profile, late)
+		cfg.Dilation = ChooseDilation(cfg.Profile, late)
 	}
 	if !(cfg.Dilation >= 1 && cfg.Dilation <= profile.MaxDilation) {
 		return fmt.Errorf("dilation %g: must be 1 (real time) to %d", cfg.Dilation, profile.MaxDilation)
@@ -128,11 +128,11 @@ func (d *Device) serve(op profile.Op, size int64, do func() error) error {
 	return err
 }
 
-// BusyUS returns Schedule.Busy in microseconds, keyed by resource, such as "channels", "read-iops" or
+// BusyUS returns Schedule.BusyTimes in microseconds, keyed by resource, such as "channels", "read-iops" or
 // "total-bandwidth".
 func (d *Device) BusyUS() map[string]uint64 {
 	d.mu.Lock()
-	b := d.schedule.Busy()
+	b := d.schedule.BusyTimes()
 	d.mu.Unlock()
 	m := map[string]uint64{"channels": uint64(b.Channels.Microseconds())}
 	for i, what := range [numCaps]string{capRead: "read", capWrite: "write", capTotal: "total"} {
@@ -146,13 +146,13 @@ func (d *Device) BusyUS() map[string]uint64 {
 	return m
 }
 
-// Check implements disk.Checker. The device counts as gone once Profile.DieAfter has elapsed, even if it has had no
+// Check implements disk.PresenceChecker. The device counts as gone once Profile.DieAfter has elapsed, even if it has had no
 // requests, or when its backing device is gone.
 func (d *Device) Check() error {
 	if d.dilated.DieAfter > 0 && d.now() >= d.dilated.DieAfter {
 		return fmt.Errorf("%s: %w (%w)", d.backing.Info().Path, ErrDead, disk.ErrGone)
 	}
-	if c, ok := d.backing.(disk.Checker); ok {
+	if c, ok := d.backing.(disk.PresenceChecker); ok {
 		return c.Check()
 	}
 	return nil

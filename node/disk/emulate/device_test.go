@@ -196,7 +196,7 @@ func TestTheDilationIsTheLeastThatTheTimersCanFollow(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := Choose(p, late); got != want {
+		if got := ChooseDilation(p, late); got != want {
 			t.Errorf("Choose(%s, %v) = %g, want %g", name, late, got, want)
 		}
 	}
@@ -205,7 +205,7 @@ func TestTheDilationIsTheLeastThatTheTimersCanFollow(t *testing.T) {
 	choose("hdd", 100*time.Microsecond, 1)
 	choose("cloud-network", 100*time.Microsecond, 2)
 	choose("nvme", time.Minute, profile.MaxDilation)
-	if late, err := Calibrate(); err != nil || late <= 0 {
+	if late, err := MeasureTimerLag(); err != nil || late <= 0 {
 		t.Errorf("Calibrate = %v, %v, want a time above zero", late, err)
 	}
 }
@@ -267,7 +267,7 @@ func TestSpecsRoundTripAndNonsenseIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer d.Close()
-	if r := d.Report(); r.Dilation < 1 || !slices.Contains(profile.Names(), r.Profile) {
+	if r := d.Report(); r.Dilation < 1 || !slices.Contains(profile.ShippedNames(), r.Profile) {
 		t.Errorf("an emulated disk reports %+v", r)
 	}
 	// What this host's timers did just now is its own affair.
@@ -275,7 +275,7 @@ func TestSpecsRoundTripAndNonsenseIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if f := Choose(hdd, 500*time.Microsecond); f != 1 {
+	if f := ChooseDilation(hdd, 500*time.Microsecond); f != 1 {
 		t.Errorf("a disk on a host with timers 0.5 ms late is slowed down %v times, it needs none", f)
 	}
 }

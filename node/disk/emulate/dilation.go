@@ -9,11 +9,11 @@ import (
 )
 
 const (
-	// These are the number and the length of the sleeps that Calibrate measures, 64 ms in total.
+	// These are the number and the length of the sleeps that MeasureTimerLag measures, 64 ms in total.
 	calibrationSamples = 64
 	calibrateWait      = time.Millisecond
 	// The median service time must be at least minLagRatio times the lag of the machine's timers, so that the lag stays
-	// within Tolerance. It must also be at least minServiceTime: below 2 ms, the scheduler of a loaded machine would
+	// within P99Tolerance. It must also be at least minServiceTime: below 2 ms, the scheduler of a loaded machine would
 	// distort the tail latency.
 	minLagRatio    = 10
 	minServiceTime = 2 * time.Millisecond
@@ -26,9 +26,9 @@ const (
 // get the same dilation and their runs can be compared.
 var dilationChoices = []float64{1, 2, 5, 10, 20, 50, 100, 200, 500, profile.MaxDilation}
 
-// Calibrate measures how late this host's timers wake a goroutine, at the
+// MeasureTimerLag measures how late this host's timers wake a goroutine, at the
 // ninetieth percentile. It blocks for about 70 ms.
-func Calibrate() (time.Duration, error) {
+func MeasureTimerLag() (time.Duration, error) {
 	t, err := timer.New()
 	if err != nil {
 		return 0, err
@@ -49,9 +49,9 @@ func Calibrate() (time.Duration, error) {
 	return late[len(late)*9/10], nil
 }
 
-// Choose returns the smallest dilation (slowdown factor) at which the profile can be emulated accurately. late is the
-// lag of this machine's timers, as measured by Calibrate. Choose returns 1 if no dilation is needed.
-func Choose(p *profile.Profile, late time.Duration) float64 {
+// ChooseDilation returns the smallest dilation (slowdown factor) at which the profile can be emulated accurately. late is the
+// lag of this machine's timers, as measured by MeasureTimerLag. ChooseDilation returns 1 if no dilation is needed.
+func ChooseDilation(p *profile.Profile, late time.Duration) float64 {
 	quickest := min(p.Quantile(profile.Read, smallReadSize, 0.5), p.Quantile(profile.Write, largeWriteSize, 0.5))
 	need := max(minServiceTime, minLagRatio*late)
 	for _, f := range dilationChoices {

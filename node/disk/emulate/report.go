@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// Tolerance is the relative difference between the measured and the scheduled p99 up to which an emulation is
+	// P99Tolerance is the relative difference between the measured and the scheduled p99 up to which an emulation is
 	// faithful.
-	Tolerance = 0.10
+	P99Tolerance = 0.10
 	// minSamples is the number of requests needed to evaluate a p99: 657 give an upper bound with 99% confidence (n
 	// >= 6.635 p/(1-p)).
 	minSamples = 657
@@ -65,7 +65,7 @@ func (d *Device) Report() Report {
 	r := Report{Profile: d.undilated.Name, Class: d.undilated.Class, Dilation: d.dilated.Dilation, Ops: []OpReport{}}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for op := range profile.Ops {
+	for op := range profile.NumOps {
 		s := &d.stats[op]
 		n := s.measured.TotalCount()
 		if n == 0 {
@@ -89,10 +89,10 @@ func (d *Device) Report() Report {
 	return r
 }
 
-// Faithful reports whether this machine kept to the schedule: every p99 with enough samples is within Tolerance.
+// Faithful reports whether this machine kept to the schedule: every p99 with enough samples is within P99Tolerance.
 func (r *Report) Faithful() bool {
 	for _, o := range r.Ops {
-		if o.Judged && math.Abs(o.Error) > Tolerance {
+		if o.Judged && math.Abs(o.Error) > P99Tolerance {
 			return false
 		}
 	}
@@ -107,16 +107,16 @@ func (r *Report) String() string {
 		fmt.Fprintf(&b, ", time-dilated %g times", r.Dilation)
 	}
 	for _, o := range r.Ops {
-		fmt.Fprintf(&b, "; %s p99 %s", o.Op, units.Micros(o.MeasuredP99))
+		fmt.Fprintf(&b, "; %s p99 %s", o.Op, units.FormatMicros(o.MeasuredP99))
 		if r.Dilation > 1 {
-			fmt.Fprintf(&b, " here, %s on the device", units.Micros(o.RealP99))
+			fmt.Fprintf(&b, " here, %s on the device", units.FormatMicros(o.RealP99))
 		}
 		if o.Judged {
 			fmt.Fprintf(&b, " (%+.0f %% of its schedule)", 100*o.Error)
 		}
 	}
 	if !r.Faithful() {
-		fmt.Fprintf(&b, "; INACCURATE EMULATION: request times deviated from the profile by more than %g %%", 100*Tolerance)
+		fmt.Fprintf(&b, "; INACCURATE EMULATION: request times deviated from the profile by more than %g %%", 100*P99Tolerance)
 	}
 	return b.String()
 }

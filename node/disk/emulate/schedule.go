@@ -30,19 +30,19 @@ type Schedule struct {
 	stalledUntil    time.Duration // no request starts before this time
 	bytesSinceStall int64         // bytes written since the last stall
 	bytesWritten    int64
-	busy            Busy
+	busy            BusyTimes
 }
 
-// Busy holds the time for which each resource of a device was fully used since the start. Its growth over a period,
+// BusyTimes holds the time for which each resource of a device was fully used since the start. Its growth over a period,
 // divided by the period, is the utilization. A resource without a limit stays zero.
-type Busy struct {
+type BusyTimes struct {
 	Channels  time.Duration
 	IOPS      [numCaps]time.Duration // indexed by reads, writes, and both together
 	Bandwidth [numCaps]time.Duration
 }
 
-// Busy returns the busy times that the requests submitted so far have caused.
-func (s *Schedule) Busy() Busy { return s.busy }
+// BusyTimes returns the busy times that the requests submitted so far have caused.
+func (s *Schedule) BusyTimes() BusyTimes { return s.busy }
 
 // Indexes of the caps: on reads, on writes, and on both together.
 const (
@@ -156,16 +156,16 @@ func (s *Schedule) capsFor(op profile.Op, c *profile.Caps) [numCaps]float64 {
 	return [numCaps]float64{capWrite: c.Write, capTotal: c.Total}
 }
 
-// stallIfDue counts written bytes. After every Stalls.Every bytes, the device pauses from the start of that write:
+// stallIfDue counts written bytes. After every Stalls.EveryBytes bytes, the device pauses from the start of that write:
 // requests in progress continue, and no others start.
 func (s *Schedule) stallIfDue(start time.Duration, size int64) {
-	every := int64(s.profile.Stalls.Every)
+	every := int64(s.profile.Stalls.EveryBytes)
 	if every <= 0 {
 		return
 	}
 	s.bytesSinceStall += size
 	if rounds := s.bytesSinceStall / every; rounds > 0 {
 		s.bytesSinceStall -= rounds * every
-		s.stalledUntil = max(s.stalledUntil, start) + time.Duration(rounds)*s.profile.Stalls.For
+		s.stalledUntil = max(s.stalledUntil, start) + time.Duration(rounds)*s.profile.Stalls.Duration
 	}
 }

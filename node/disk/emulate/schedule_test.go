@@ -174,7 +174,7 @@ func TestADeviceDiesAtItsTime(t *testing.T) {
 }
 
 func TestADilatedScheduleIsTheRealOneSlowedDown(t *testing.T) {
-	for _, name := range profile.Names() {
+	for _, name := range profile.ShippedNames() {
 		p, err := profile.Load(name)
 		if err != nil {
 			t.Fatal(err)
@@ -233,7 +233,7 @@ func BenchmarkSubmit(b *testing.B) {
 func TestBusyTellsTheResourceThatEndsTheRate(t *testing.T) {
 	s := NewSchedule(device(t, "channels: 2", oneMS, "iops: {read: 10000/s}", "bandwidth: {write: 40960000/s}"), 1)
 	poisson(s, 2000, 1000, 1) // a millisecond each: half of what two channels can
-	b := s.Busy()
+	b := s.BusyTimes()
 	share := func(d time.Duration) float64 { return d.Seconds() / s.lastSubmit.Seconds() }
 	near := func(what string, got, want float64) {
 		t.Helper()
@@ -250,7 +250,7 @@ func TestBusyTellsTheResourceThatEndsTheRate(t *testing.T) {
 	for range 100 {
 		s.Submit(s.lastSubmit, profile.Write, 4096)
 	}
-	if got, want := s.Busy().Bandwidth[capWrite], 10*time.Millisecond; got != want {
+	if got, want := s.BusyTimes().Bandwidth[capWrite], 10*time.Millisecond; got != want {
 		t.Errorf("100 writes of 4 KiB at 40.96 MB/s took the pipe for %v after %v, want %v", got, before, want)
 	}
 }

@@ -11,11 +11,11 @@ import (
 	"headroom/workloads/units"
 )
 
-// Prefix is the prefix of an emulated device's configured path.
-const Prefix = "emulated:"
+// PathPrefix is the prefix of an emulated device's configured path.
+const PathPrefix = "emulated:"
 
-// Memory is the prefix of a backing device that is in memory.
-const Memory = "memory:"
+// MemoryPrefix is the prefix of a backing device that is in memory.
+const MemoryPrefix = "memory:"
 
 // Spec names an emulated device. It is written
 // "emulated:PROFILE[@DILATION]:BACKING". PROFILE is a shipped profile or a .yaml
@@ -32,17 +32,17 @@ func (s Spec) String() string {
 	if s.Dilation > 0 {
 		at = "@" + strconv.FormatFloat(s.Dilation, 'f', -1, 64)
 	}
-	return Prefix + s.Profile + at + ":" + s.Backing
+	return PathPrefix + s.Profile + at + ":" + s.Backing
 }
 
 // ParseSpec parses a spec. It does not read the profile.
 func ParseSpec(text string) (Spec, error) {
-	rest, ok := strings.CutPrefix(text, Prefix)
+	rest, ok := strings.CutPrefix(text, PathPrefix)
 	name, backing, both := strings.Cut(rest, ":")
 	if !ok || !both || name == "" || backing == "" {
 		return Spec{}, fmt.Errorf("device %q: expected emulated:PROFILE:PATH, such as emulated:nvme:/var/lib/headroom/d1, "+
 			"where PROFILE is one of %s or a .yaml file; append @N to PROFILE to slow the device N times",
-			text, strings.Join(profile.Names(), ", "))
+			text, strings.Join(profile.ShippedNames(), ", "))
 	}
 	s := Spec{Profile: name, Backing: backing}
 	if i := strings.LastIndexByte(name, '@'); i >= 0 {
@@ -84,13 +84,13 @@ func (s Spec) LoadProfile(size int64) (p *profile.Profile, memory int64, err err
 	if int64(p.Capacity) > 0 && size > int64(p.Capacity) {
 		return nil, 0, fmt.Errorf("device %q: %v exceeds the capacity %v of profile %s", s, units.Bytes(size), p.Capacity, p.Name)
 	}
-	text, ok := strings.CutPrefix(s.Backing, Memory)
+	text, ok := strings.CutPrefix(s.Backing, MemoryPrefix)
 	if !ok {
 		return p, 0, nil
 	}
 	b, err := units.ParseBytes(text)
 	if err != nil || b < memoryBlockSize {
-		return nil, 0, fmt.Errorf("device %q: expected %sSIZE, such as memory:256MiB", s, Memory)
+		return nil, 0, fmt.Errorf("device %q: expected %sSIZE, such as memory:256MiB", s, MemoryPrefix)
 	}
 	return p, int64(b), nil
 }
@@ -99,7 +99,7 @@ func (s Spec) LoadProfile(size int64) (p *profile.Profile, memory int64, err err
 // Prefix, and otherwise calls disk.Open. size is used as disk.Options.Size. An emulated device has the same service
 // times each time it is opened.
 func OpenPath(path string, size int64) (disk.Device, error) {
-	if !strings.HasPrefix(path, Prefix) {
+	if !strings.HasPrefix(path, PathPrefix) {
 		return disk.Open(path, disk.Options{Size: size})
 	}
 	h := fnv.New64a()

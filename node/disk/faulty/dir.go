@@ -34,13 +34,13 @@ func NewDir() *Dir {
 	return &Dir{&files{current: map[string]*file{}, durable: map[string]*file{}}, New(nil)}
 }
 
-// Dir returns a view of d whose operations fail as the schedule decides.
-func (s *Schedule) Dir(d *Dir) *Dir { return &Dir{d.files, s} }
+// WrapDir returns a view of d whose operations fail as the schedule decides.
+func (s *Schedule) WrapDir(d *Dir) *Dir { return &Dir{d.files, s} }
 
-// Crashed returns the directory as it may be found after a crash at this moment. keep decides whether
+// CloneAfterCrash returns the directory as it may be found after a crash at this moment. keep decides whether
 // unsynced changes survive. It is called once for the names, and then, in the order of names, for the
 // contents of each file. nil keeps none.
-func (d *Dir) Crashed(keep func() bool) *Dir {
+func (d *Dir) CloneAfterCrash(keep func() bool) *Dir {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	from := d.durable
@@ -62,7 +62,7 @@ func (d *Dir) Crashed(keep func() bool) *Dir {
 
 // changeEntries applies a change to the directory's entries, subject to the schedule.
 func (d *Dir) changeEntries(name string, do func() error) error {
-	return d.schedule.runWithFault(OpNames, name, func() error {
+	return d.schedule.runWithFault(OpDirEntry, name, func() error {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		return do()

@@ -28,13 +28,13 @@ const (
 	OpRead OpKind = iota
 	OpWrite
 	OpSync
-	OpNames // creates, renames or removes a file, or syncs the directory
+	OpDirEntry // creates, renames or removes a file, or syncs the directory
 )
 
 // Op is one operation for which a Schedule chooses a fault.
 type Op struct {
 	Kind OpKind
-	N    uint64 // sequence number of the operation within its schedule, starting at 1
+	Seq  uint64 // sequence number of the operation within its schedule, starting at 1
 	Path string
 }
 
@@ -57,11 +57,11 @@ type Schedule struct {
 }
 
 // New returns a schedule that calls decide before each operation. The calls do not overlap. A nil decide means no
-// faults. decide must not call any method of the schedule's devices except Crashed.
+// faults. decide must not call any method of the schedule's devices except CloneAfterCrash.
 func New(decide func(op Op) Fault) *Schedule { return &Schedule{chooseFault: decide} }
 
-// Count returns the number of operations so far.
-func (s *Schedule) Count() uint64 {
+// OpCount returns the number of operations so far.
+func (s *Schedule) OpCount() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.opCount
@@ -74,7 +74,7 @@ func (s *Schedule) nextFault(kind OpKind, path string) Fault {
 	if s.chooseFault == nil {
 		return None
 	}
-	return s.chooseFault(Op{Kind: kind, N: s.opCount, Path: path})
+	return s.chooseFault(Op{Kind: kind, Seq: s.opCount, Path: path})
 }
 
 // runWithFault runs an operation, unless the schedule makes it fail. half, if not nil, performs the first half of
@@ -98,8 +98,8 @@ type Device struct {
 	schedule *Schedule
 }
 
-// Device returns a wrapper for d whose operations fail as the schedule decides.
-func (s *Schedule) Device(d disk.Device) *Device { return &Device{d, s} }
+// WrapDevice returns a wrapper for d whose operations fail as the schedule decides.
+func (s *Schedule) WrapDevice(d disk.Device) *Device { return &Device{d, s} }
 
 // ReadAt implements disk.Device.
 func (d *Device) ReadAt(p []byte, off int64) error {

@@ -18,18 +18,18 @@ func TestReplaceLeavesOldOrNewAtEveryFault(t *testing.T) {
 		for _, fault := range []Fault{Error, Torn} {
 			for _, kept := range []func() bool{nil, func() bool { return true }} {
 				files := NewDir()
-				if err := disk.Replace(files, "f", fill("old")); err != nil {
+				if err := disk.ReplaceFile(files, "f", fill("old")); err != nil {
 					t.Fatal(err)
 				}
 				s := New(func(op Op) Fault {
-					if op.N == n {
+					if op.Seq == n {
 						return fault
 					}
 					return None
 				})
-				err := disk.Replace(s.Dir(files), "f", fill("new text"))
+				err := disk.ReplaceFile(s.WrapDir(files), "f", fill("new text"))
 				if err == nil {
-					if s.Count() >= n {
+					if s.OpCount() >= n {
 						t.Errorf("fault %d in operation %d went unreported", fault, n)
 					}
 					return
@@ -37,7 +37,7 @@ func TestReplaceLeavesOldOrNewAtEveryFault(t *testing.T) {
 				if !errors.Is(err, ErrInjected) || !errors.Is(err, syscall.EIO) {
 					t.Errorf("operation %d: %v", n, err)
 				}
-				for _, d := range []*Dir{files, files.Crashed(kept)} {
+				for _, d := range []*Dir{files, files.CloneAfterCrash(kept)} {
 					got, err := disk.ReadFile(d, "f", 100)
 					if err != nil || !bytes.Equal(got, []byte("old")) && !bytes.Equal(got, []byte("new text")) {
 						t.Errorf("fault %d in operation %d left %q, %v", fault, n, got, err)
@@ -51,7 +51,7 @@ func TestReplaceLeavesOldOrNewAtEveryFault(t *testing.T) {
 func TestFaultsDoWhatTheySay(t *testing.T) {
 	next := None
 	m := disk.NewMemory("m", 1<<20, 512)
-	d := New(func(Op) Fault { return next }).Device(m)
+	d := New(func(Op) Fault { return next }).WrapDevice(m)
 	two, got := bytes.Repeat([]byte{9}, 1024), make([]byte, 1024)
 	next = Torn
 	if err := d.WriteAt(two, 0); !errors.Is(err, ErrInjected) {

@@ -6,9 +6,9 @@ import (
 	"os"
 )
 
-// Flip corrupts a file: it finds each of the given strings in the file and flips one bit of it. Each string must occur
+// FlipBits corrupts a file: it finds each of the given strings in the file and flips one bit of it. Each string must occur
 // exactly once.
-func Flip(path string, texts ...string) error {
+func FlipBits(path string, texts ...string) error {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return err

@@ -14,8 +14,8 @@ import (
 	"headroom/workloads/units"
 )
 
-// profileFileKind limits the size of a profile file to what MaxRows rows of MaxPoints quantiles need.
-var profileFileKind = strict.Kind{What: "a device profile", Limit: 2 << 20}
+// profileFileKind limits the size of a profile file to what MaxServiceRows rows of MaxPoints quantiles need.
+var profileFileKind = strict.FileKind{Description: "a device profile", MaxBytes: 2 << 20}
 
 // Error is an error in a profile file, with its position.
 type Error = strict.Error
@@ -29,12 +29,12 @@ func Parse(name string, text []byte) (*Profile, error) {
 	}
 	p := &Profile{}
 	r := profileParser{File: f, profile: p}
-	if err := f.Versioned("a device profile", r.strictSetter("", r.topLevelKeys())); err != nil {
+	if err := f.ReadVersioned("a device profile", r.strictSetter("", r.topLevelKeys())); err != nil {
 		return nil, err
 	}
 	slices.SortStableFunc(p.Service, compareRows)
 	if err := p.Validate(); err != nil {
-		return nil, f.Fault(nil, "%s", err)
+		return nil, f.ErrorAt(nil, "%s", err)
 	}
 	return p, nil
 }
@@ -64,12 +64,12 @@ func (r *profileParser) topLevelKeys() keySetters {
 		"bandwidth": r.blockSetter("bandwidth", rateKeys(&p.Bandwidth, units.ParseByteRate)),
 		"iops":      r.blockSetter("iops", rateKeys(&p.IOPS, units.ParseRate)),
 		"stalls": r.blockSetter("stalls", keySetters{
-			"every": valueSetter(&p.Stalls.Every, units.ParseBytes),
-			"for":   valueSetter(&p.Stalls.For, units.ParseDuration),
+			"every": valueSetter(&p.Stalls.EveryBytes, units.ParseBytes),
+			"for":   valueSetter(&p.Stalls.Duration, units.ParseDuration),
 		}),
 		"burst": r.blockSetter("burst", keySetters{
 			"bytes": valueSetter(&p.Burst.Bytes, units.ParseBytes),
-			"then":  rateSetter(&p.Burst.Then, units.ParseByteRate),
+			"then":  rateSetter(&p.Burst.SustainedRate, units.ParseByteRate),
 		}),
 		"die-after":  valueSetter(&p.DieAfter, units.ParseDuration),
 		"hang-after": valueSetter(&p.HangAfter, units.ParseDuration),
@@ -77,15 +77,15 @@ func (r *profileParser) topLevelKeys() keySetters {
 	}
 }
 
-// strictSetter returns a strict.Set that calls the setter for each key, and rejects unknown keys.
-func (r *profileParser) strictSetter(label string, known keySetters) strict.Set {
+// strictSetter returns a strict.KeyHandler that calls the setter for each key, and rejects unknown keys.
+func (r *profileParser) strictSetter(label string, known keySetters) strict.KeyHandler {
 	return func(t *token.Token, v ast.Node) error {
 		set := known[t.Value]
 		if set == nil && label != "" && strings.HasPrefix(t.Value, "p") {
 			set = known["p"]
 		}
 		if set == nil {
-			return r.Fault(t, "%sunknown key %q: want one of %s", label, t.Value, known)
+			return r.ErrorAt(t, "%sunknown key %q: want one of %s", label, t.Value, known)
 		}
 		return r.set(t, v, set)
 	}
@@ -93,7 +93,7 @@ func (r *profileParser) strictSetter(label string, known keySetters) strict.Set 
 
 // readMapping reads a nested YAML mapping.
 func (r *profileParser) readMapping(label string, n ast.Node, known keySetters) error {
-	return r.Block(n, strict.Label{Block: label, Key: label}, r.strictSetter(label, known))
+	return r.ReadBlock(n, strict.ErrorPrefixes{Block: label, Key: label}, r.strictSetter(label, known))
 }
 
 func (r *profileParser) set(key *token.Token, v ast.Node, set func(ast.Node) error) error {
@@ -102,7 +102,7 @@ func (r *profileParser) set(key *token.Token, v ast.Node, set func(ast.Node) err
 	if err == nil || errors.As(err, &placed) {
 		return err
 	}
-	return r.Fault(v.GetToken(), "%s: %v", key.Value, err)
+	return r.ErrorAt(v.GetToken(), "%s: %v", key.Value, err)
 }
 
 // String lists the keys for an error.
@@ -126,7 +126,7 @@ func (r *profileParser) blockSetter(name string, known keySetters) func(ast.Node
 func (r *profileParser) readServiceRows(n ast.Node) error {
 	list, ok := n.(*ast.SequenceNode)
 	if !ok {
-		return r.Fault(n.GetToken(), "service: want a list, \"- op: read\"")
+		return r.ErrorAt(n.GetToken(), "service: want a list, \"- op: read\"")
 	}
 	for _, item := range list.Values {
 		row, err := r.readRow(item)
@@ -134,21 +134,21 @@ func (r *profileParser) readServiceRows(n ast.Node) error {
 			return err
 		}
 		if err := row.validate(); err != nil {
-			return r.Fault(item.GetToken(), "service: %v", err)
+			return r.ErrorAt(item.GetToken(), "service: %v", err)
 		}
-		if slices.ContainsFunc(r.profile.Service, func(s Service) bool { return compareRows(s, row) == 0 }) {
-			return r.Fault(item.GetToken(), "service: %v of %v is given twice", row.Op, row.Size)
+		if slices.ContainsFunc(r.profile.Service, func(s ServiceTimes) bool { return compareRows(s, row) == 0 }) {
+			return r.ErrorAt(item.GetToken(), "service: %v of %v is given twice", row.Op, row.Size)
 		}
 		r.profile.Service = append(r.profile.Service, row)
-		if len(r.profile.Service) > MaxRows {
-			return r.Fault(item.GetToken(), "service: more than %d rows", MaxRows)
+		if len(r.profile.Service) > MaxServiceRows {
+			return r.ErrorAt(item.GetToken(), "service: more than %d rows", MaxServiceRows)
 		}
 	}
 	return nil
 }
 
-func (r *profileParser) readRow(item ast.Node) (Service, error) {
-	row := Service{Op: Ops}
+func (r *profileParser) readRow(item ast.Node) (ServiceTimes, error) {
+	row := ServiceTimes{Op: NumOps}
 	known := keySetters{"size": valueSetter(&row.Size, units.ParseBytes), "op": scalarSetter(func(s string) error {
 		i := slices.Index(opNames[:], s)
 		if i < 0 {
@@ -161,8 +161,8 @@ func (r *profileParser) readRow(item ast.Node) (Service, error) {
 	if err := r.readMapping("service: ", item, known); err != nil {
 		return row, err
 	}
-	if row.Op == Ops {
-		return row, r.Fault(item.GetToken(), "service: a row has no op: set it to read, write or sync")
+	if row.Op == NumOps {
+		return row, r.ErrorAt(item.GetToken(), "service: a row has no op: set it to read, write or sync")
 	}
 	for it := item.(ast.MapNode).MapRange(); it.Next(); {
 		key := it.Key().GetToken()
@@ -171,10 +171,10 @@ func (r *profileParser) readRow(item ast.Node) (Service, error) {
 		}
 		percent, err := strconv.ParseFloat(key.Value[1:], 64)
 		if err != nil {
-			return row, r.Fault(key, "service: unknown key %q: want op, size, or p0 to p100", key.Value)
+			return row, r.ErrorAt(key, "service: unknown key %q: want op, size, or p0 to p100", key.Value)
 		}
 		if len(row.Points) == MaxPoints {
-			return row, r.Fault(key, "service: more than %d quantiles", MaxPoints)
+			return row, r.ErrorAt(key, "service: more than %d quantiles", MaxPoints)
 		}
 		pt := Point{Q: percent / 100}
 		if err := r.set(key, it.Value(), valueSetter(&pt.Time, units.ParseDuration)); err != nil {

@@ -36,11 +36,11 @@ func (p *Profile) YAML() []byte {
 	}
 	printRateLimits(&b, "bandwidth", p.Bandwidth, func(v float64) string { return units.Bytes(math.Round(v)).String() + "/s" })
 	printRateLimits(&b, "iops", p.IOPS, func(v float64) string { return strconv.FormatFloat(math.Round(v*100)/100, 'f', -1, 64) + "/s" })
-	if p.Stalls.Every > 0 {
-		line("stalls: {every: %v, for: %v}", p.Stalls.Every, p.Stalls.For)
+	if p.Stalls.EveryBytes > 0 {
+		line("stalls: {every: %v, for: %v}", p.Stalls.EveryBytes, p.Stalls.Duration)
 	}
 	if p.Burst.Bytes > 0 {
-		line("burst: {bytes: %v, then: %v/s}", p.Burst.Bytes, units.Bytes(math.Round(p.Burst.Then)))
+		line("burst: {bytes: %v, then: %v/s}", p.Burst.Bytes, units.Bytes(math.Round(p.Burst.SustainedRate)))
 	}
 	if p.DieAfter > 0 {
 		line("die-after: %v", p.DieAfter)

@@ -29,15 +29,15 @@ type Op uint8
 const (
 	Read Op = iota
 	Write
-	Sync // flush of the device's volatile cache; has no size
-	Ops  // the number of kinds
+	Sync   // flush of the device's volatile cache; has no size
+	NumOps // the number of kinds
 )
 
-var opNames = [Ops]string{"read", "write", "sync"}
+var opNames = [NumOps]string{"read", "write", "sync"}
 
 // String returns the name used in files and output.
 func (o Op) String() string {
-	if o >= Ops {
+	if o >= NumOps {
 		return fmt.Sprintf("op(%d)", o)
 	}
 	return opNames[o]
@@ -48,12 +48,12 @@ const (
 	// MaxChannels bounds the state of the emulator. The largest NVMe drives have
 	// some hundred independent dies.
 	MaxChannels = 4096
-	// MaxRows limits the service time rows of a profile, and MaxPoints the quantiles per row. Imported benchmark
+	// MaxServiceRows limits the service time rows of a profile, and MaxPoints the quantiles per row. Imported benchmark
 	// results stay below both limits: fio's json+ output has a few hundred histogram bins.
-	MaxRows   = 64
-	MaxPoints = 1024
-	// MaxTime is the longest service time. A slower device counts as dead.
-	MaxTime = time.Minute
+	MaxServiceRows = 64
+	MaxPoints      = 1024
+	// MaxServiceTime is the longest service time. A slower device counts as dead.
+	MaxServiceTime = time.Minute
 	// MaxDilation is the largest slowdown factor. It keeps a dilated run of an SSD within a day.
 	MaxDilation = 1000
 	// MaxText limits the length of About and Source.
@@ -71,7 +71,7 @@ type Profile struct {
 	// Capacity is the device's size in bytes, zero when unknown.
 	Capacity units.Bytes
 	// Service holds the service time distributions, one row per request kind and size, sorted by kind and then size.
-	Service   []Service
+	Service   []ServiceTimes
 	Bandwidth Caps // bytes per second; zero: not limited
 	IOPS      Caps // requests per second; zero: not limited
 	Stalls    Stalls
@@ -87,9 +87,9 @@ type Profile struct {
 	Dilation float64
 }
 
-// Service is the distribution of the service time for one kind and size of request. It includes the transfer, but no
+// ServiceTimes is the distribution of the service time for one kind and size of request. It includes the transfer, but no
 // queueing.
-type Service struct {
+type ServiceTimes struct {
 	Op     Op
 	Size   units.Bytes // zero for Sync
 	Points []Point     // ascending in both fields
@@ -104,18 +104,18 @@ type Point struct {
 // Caps are limits per second on reads, on writes, and on both together.
 type Caps struct{ Read, Write, Total float64 }
 
-// Stalls describes a device's pauses for garbage collection. Every is the number of bytes written between two pauses,
-// and For is the length of a pause.
+// Stalls describes a device's pauses for garbage collection. EveryBytes is the number of bytes written between two pauses,
+// and Duration is the length of a pause.
 type Stalls struct {
-	Every units.Bytes
-	For   time.Duration
+	EveryBytes units.Bytes
+	Duration   time.Duration
 }
 
 // Burst describes a write cache or burst credits that run out. Once Bytes have been written, the device writes at most
 // Then bytes per second. The zero value means that the device never slows down.
 type Burst struct {
-	Bytes units.Bytes
-	Then  float64
+	Bytes         units.Bytes
+	SustainedRate float64
 }
 
 // Validate returns an error for the first invalid field.
@@ -129,11 +129,12 @@ func (p *Profile) Validate() error {
 		return fmt.Errorf("channels %d: want 1 to %d", p.Channels, MaxChannels)
 	case p.Capacity < 0:
 		return errors.New("capacity: cannot be negative")
-	case len(p.Service) > MaxRows:
-		return fmt.Errorf("service: %d rows, want at most %d", len(p.Service), MaxRows)
-	case (p.Stalls.Every > 0) != (p.Stalls.For > 0) || p.Stalls.Every < 0 || p.Stalls.For < 0 || p.Stalls.For > MaxTime:
-		return fmt.Errorf("stalls: every (bytes written) and for (at most %v) must both be above zero", MaxTime)
-	case p.Burst != Burst{} && !(p.Burst.Bytes > 0 && p.Burst.Then >= 1 && p.Burst.Then < math.Inf(1)):
+	case len(p.Service) > MaxServiceRows:
+		return fmt.Errorf("service: %d rows, want at most %d", len(p.Service), MaxServiceRows)
+	case (p.Stalls.EveryBytes > 0) != (p.Stalls.Duration > 0) || p.Stalls.EveryBytes < 0 ||
+		p.Stalls.Duration < 0 || p.Stalls.Duration > MaxServiceTime:
+		return fmt.Errorf("stalls: every (bytes written) and for (at most %v) must both be above zero", MaxServiceTime)
+	case p.Burst != Burst{} && !(p.Burst.Bytes > 0 && p.Burst.SustainedRate >= 1 && p.Burst.SustainedRate < math.Inf(1)):
 		return errors.New("burst: bytes (written at full speed) and then (the write bandwidth afterwards) must both be above zero")
 	case p.DieAfter < 0 || p.HangAfter < 0:
 		return errors.New("die-after, hang-after: cannot be negative")
@@ -156,10 +157,10 @@ func (c Caps) validate(what string) error {
 }
 
 func (p *Profile) validateService() error {
-	var rows [Ops]int
+	var rows [NumOps]int
 	for i := range p.Service {
 		s := &p.Service[i]
-		if s.Op >= Ops {
+		if s.Op >= NumOps {
 			return fmt.Errorf("service: unknown kind %v", s.Op)
 		}
 		rows[s.Op]++
@@ -176,7 +177,7 @@ func (p *Profile) validateService() error {
 	return nil
 }
 
-func (s *Service) validate() error {
+func (s *ServiceTimes) validate() error {
 	switch {
 	case s.Op == Sync && s.Size != 0:
 		return errors.New("a sync has no size")
@@ -186,8 +187,8 @@ func (s *Service) validate() error {
 		return fmt.Errorf("want 1 to %d quantiles, such as p50: 90us", MaxPoints)
 	}
 	for i, pt := range s.Points {
-		if !(pt.Q >= 0 && pt.Q <= 1) || pt.Time < 0 || pt.Time > MaxTime {
-			return fmt.Errorf("quantile %g of %v: want p0 to p100 and 0 to %v", 100*pt.Q, pt.Time, MaxTime)
+		if !(pt.Q >= 0 && pt.Q <= 1) || pt.Time < 0 || pt.Time > MaxServiceTime {
+			return fmt.Errorf("quantile %g of %v: want p0 to p100 and 0 to %v", 100*pt.Q, pt.Time, MaxServiceTime)
 		}
 		if i > 0 && (pt.Q <= s.Points[i-1].Q || pt.Time < s.Points[i-1].Time) {
 			return fmt.Errorf("p%g (%v) must be a higher quantile than p%g (%v), with at least the same time",
@@ -197,7 +198,7 @@ func (s *Service) validate() error {
 	return nil
 }
 
-func compareRows(a, b Service) int {
+func compareRows(a, b ServiceTimes) int {
 	return cmp.Or(cmp.Compare(a.Op, b.Op), cmp.Compare(a.Size, b.Size))
 }
 
@@ -205,18 +206,18 @@ func compareRows(a, b Service) int {
 // listed sizes it interpolates. Outside the listed sizes it uses the nearest row, because the bandwidth limits larger
 // requests. A kind without rows takes no time.
 func (p *Profile) Quantile(op Op, size int64, q float64) time.Duration {
-	return time.Duration(math.Round(p.interpolate(op, size, func(s *Service) float64 { return s.quantile(q) })))
+	return time.Duration(math.Round(p.interpolate(op, size, func(s *ServiceTimes) float64 { return s.quantile(q) })))
 }
 
 // Mean is the mean service time of a request, exact for the distribution that
 // Quantile describes.
 func (p *Profile) Mean(op Op, size int64) time.Duration {
-	return time.Duration(math.Round(p.interpolate(op, size, (*Service).mean)))
+	return time.Duration(math.Round(p.interpolate(op, size, (*ServiceTimes).mean)))
 }
 
 // interpolate evaluates f on the rows just below and above size, and interpolates linearly.
-func (p *Profile) interpolate(op Op, size int64, f func(*Service) float64) float64 {
-	var below, above *Service
+func (p *Profile) interpolate(op Op, size int64, f func(*ServiceTimes) float64) float64 {
+	var below, above *ServiceTimes
 	for i := range p.Service {
 		s := &p.Service[i]
 		if s.Op != op {
@@ -241,7 +242,7 @@ func (p *Profile) interpolate(op Op, size int64, f func(*Service) float64) float
 }
 
 // quantile interpolates linearly. Outside the given quantiles it uses the nearest one.
-func (s *Service) quantile(q float64) float64 {
+func (s *ServiceTimes) quantile(q float64) float64 {
 	i, found := slices.BinarySearchFunc(s.Points, q, func(pt Point, q float64) int { return cmp.Compare(pt.Q, q) })
 	switch {
 	case found || i == 0:
@@ -254,7 +255,7 @@ func (s *Service) quantile(q float64) float64 {
 }
 
 // mean integrates quantile over 0 to 1.
-func (s *Service) mean() float64 {
+func (s *ServiceTimes) mean() float64 {
 	first, last := s.Points[0], s.Points[len(s.Points)-1]
 	sum := first.Q*float64(first.Time) + (1-last.Q)*float64(last.Time)
 	for i := 1; i < len(s.Points); i++ {
@@ -289,7 +290,7 @@ func (p *Profile) MaxRate(op Op, size int64) float64 {
 // SustainedBandwidth returns the bandwidth caps after the end of the burst.
 func (p *Profile) SustainedBandwidth() Caps {
 	c := p.Bandwidth
-	if then := p.Burst.Then; then > 0 && (c.Write == 0 || then < c.Write) {
+	if then := p.Burst.SustainedRate; then > 0 && (c.Write == 0 || then < c.Write) {
 		c.Write = then
 	}
 	return c
@@ -311,7 +312,7 @@ func (c Caps) limitFor(op Op) float64 {
 func (p *Profile) Dilate(f float64) *Profile {
 	slow := *p
 	slow.Dilation = f
-	slow.Service = make([]Service, len(p.Service))
+	slow.Service = make([]ServiceTimes, len(p.Service))
 	for i, s := range p.Service {
 		s.Points = slices.Clone(s.Points)
 		for k := range s.Points {
@@ -321,8 +322,8 @@ func (p *Profile) Dilate(f float64) *Profile {
 	}
 	slow.Bandwidth = Caps{p.Bandwidth.Read / f, p.Bandwidth.Write / f, p.Bandwidth.Total / f}
 	slow.IOPS = Caps{p.IOPS.Read / f, p.IOPS.Write / f, p.IOPS.Total / f}
-	slow.Burst.Then = p.Burst.Then / f
-	slow.Stalls.For = time.Duration(float64(p.Stalls.For) * f)
+	slow.Burst.SustainedRate = p.Burst.SustainedRate / f
+	slow.Stalls.Duration = time.Duration(float64(p.Stalls.Duration) * f)
 	return &slow
 }
 

@@ -31,10 +31,10 @@ func parse(t *testing.T, text string) *Profile {
 }
 
 func TestShippedProfilesParseAndRoundTrip(t *testing.T) {
-	if n := len(Names()); n != 4 {
+	if n := len(ShippedNames()); n != 4 {
 		t.Fatalf("%d shipped profiles, want 4", n)
 	}
-	for _, name := range Names() {
+	for _, name := range ShippedNames() {
 		p, err := Load(name)
 		if err != nil {
 			t.Fatal(err)
@@ -91,7 +91,7 @@ func TestDilationScalesTimesAndRatesAlike(t *testing.T) {
 	if got := d.Quantile(Read, 4096, 0.5); got != 40*time.Millisecond {
 		t.Errorf("dilated median %v, want 40ms", got)
 	}
-	if d.Stalls.For != 200*time.Millisecond || d.Stalls.Every != 1<<20 || d.DieAfter != 30*time.Second || d.Dilation != 20 {
+	if d.Stalls.Duration != 200*time.Millisecond || d.Stalls.EveryBytes != 1<<20 || d.DieAfter != 30*time.Second || d.Dilation != 20 {
 		t.Errorf("dilated to %+v", d)
 	}
 	if p.Service[0].Points[0].Time != time.Millisecond {
@@ -140,7 +140,7 @@ func TestLoadSaysWhatItTakes(t *testing.T) {
 
 func FuzzParsedProfilesAreValidAndPrintBack(f *testing.F) {
 	f.Add([]byte(small))
-	for _, name := range Names() {
+	for _, name := range ShippedNames() {
 		text, _ := shippedProfiles.ReadFile("shipped/" + name + ".yaml")
 		f.Add(text)
 	}

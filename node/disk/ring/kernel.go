@@ -21,9 +21,9 @@ const (
 	opAdvise = 25
 
 	fsyncDatasync = 1 // for submissionEntry.flags
-	sqeFixedFile  = 1 // for submissionEntry.options: the descriptor is the index of a registered file
+	sqeFixedFile  = 1 // for submissionEntry.sqeFlags: the descriptor is the index of a registered file
 
-	sqeAsync = 16 // for submissionEntry.options: a kernel worker thread executes the request
+	sqeAsync = 16 // for submissionEntry.sqeFlags: a kernel worker thread executes the request
 
 	registerFiles = 2
 
@@ -56,7 +56,7 @@ type ringOffsets struct {
 // submissionEntry is struct io_uring_sqe.
 type submissionEntry struct {
 	op       uint8
-	options  uint8
+	sqeFlags uint8
 	priority uint16
 	file     int32
 	off      uint64
@@ -222,7 +222,7 @@ func (q *queues) unmap() (err error) {
 func (q *submissionQueue) push(op uint8, p []byte, off int64, slot uint32) {
 	tail := *q.tail // not atomic, as the kernel does not write it
 	at := tail & q.mask
-	e := submissionEntry{op: op, options: sqeFixedFile, off: uint64(off), len: uint32(len(p)), userData: uint64(slot)}
+	e := submissionEntry{op: op, sqeFlags: sqeFixedFile, off: uint64(off), len: uint32(len(p)), userData: uint64(slot)}
 	if len(p) > 0 {
 		e.addr = uint64(uintptr(unsafe.Pointer(&p[0])))
 	}
@@ -230,7 +230,7 @@ func (q *submissionQueue) push(op uint8, p []byte, off int64, slot uint32) {
 	case opFsync:
 		e.flags = fsyncDatasync
 	case opAdvise:
-		e.options, e.flags = sqeAsync, linux.MadvPopulateWrite
+		e.sqeFlags, e.flags = sqeAsync, linux.MadvPopulateWrite
 	}
 	q.sqes[at], q.array[at] = e, at
 	atomic.StoreUint32(q.tail, tail+1)

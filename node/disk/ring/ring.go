@@ -61,7 +61,7 @@ type Ring struct {
 const maxBlockingStreams = 8
 
 // New returns a ring for the file with descriptor target, which must stay open as long as the ring. A target of -1
-// supports only Populate. lanes is the number of threads that may block while the device is fast, and should be less
+// supports only PopulateMemory. lanes is the number of threads that may block while the device is fast, and should be less
 // than GOMAXPROCS. If the kernel or the container has no io_uring, the error wraps ErrUnsupported.
 func New(target, lanes int) (*Ring, error) {
 	r := &Ring{
@@ -141,10 +141,10 @@ func (r *Ring) Sync() error {
 	return err
 }
 
-// Populate makes mapped memory resident; it does not use the file. A thread of the
+// PopulateMemory makes mapped memory resident; it does not use the file. A thread of the
 // kernel finds and clears the pages. The caller waits as a goroutine, and keeps no
 // processor of the Go scheduler busy.
-func (r *Ring) Populate(p []byte) error {
+func (r *Ring) PopulateMemory(p []byte) error {
 	_, err := r.submitAndWait(opAdvise, p, 0)
 	return err
 }
@@ -170,7 +170,7 @@ func (r *Ring) Abandon() {
 		close(r.abandonedC)
 	}
 	for _, s := range r.streams {
-		s.Ring()
+		s.Wake()
 	}
 	r.mu.Unlock()
 	r.forEachSlot((*slot).abandon)

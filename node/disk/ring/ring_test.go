@@ -265,7 +265,7 @@ func TestPopulatedMemoryIsResident(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer unix.Munmap(p)
-	if err := r.Populate(p[:32*page]); errors.Is(err, syscall.EINVAL) {
+	if err := r.PopulateMemory(p[:32*page]); errors.Is(err, syscall.EINVAL) {
 		t.Skip("a kernel before Linux 5.14 does not populate")
 	} else if err != nil {
 		t.Fatal(err)

@@ -37,18 +37,18 @@ const (
 // Ring.Read (BenchmarkStream). Registered buffers, fewer interrupts and deferred completions gained nothing: each was
 // within 10% of 4 µs per read.
 //
-// Only the owner may call its methods, except for the wake-up method Ring.
+// Only the owner may call its methods, except for the wake-up method Wake.
 type Stream struct {
 	queues
 	waitArgs       *getEventsArg
 	ring           *Ring
 	slots          [StreamDepth]slot
 	freeSlots      []uint32    // numbers of slots that are not in use
-	readBuffers    []byte      // streamBufferSize for each slot; nil before the first Begin
+	readBuffers    []byte      // streamBufferSize for each slot; nil before the first StartRead
 	inFlight       int         // number of reads in flight
 	numUnsubmitted uint32      // entries that are not submitted yet
 	failedSubmits  int         // consecutive submissions that failed for lack of kernel resources
-	inWait         atomic.Bool // the owner is in Wait, and Ring has not been called since
+	inWait         atomic.Bool // the owner is in Wait, and Wake has not been called since
 
 	// A stream that Ring.Read uses has no file, so that its completions do not wake the runtime's poller.
 	file       *os.File // the descriptor of the queues, which the runtime's poller watches
@@ -81,36 +81,36 @@ func (r *Ring) newStream(polled bool) *Stream {
 	return s
 }
 
-// Quick reports whether recent reads were fast. If not, submitting a read may block, and Ring.Read is better.
-func (s *Stream) Quick() bool { return s.ring.isDeviceFast() }
+// IsDeviceFast reports whether recent reads were fast. If not, submitting a read may block, and Ring.Read is better.
+func (s *Stream) IsDeviceFast() bool { return s.ring.isDeviceFast() }
 
-// Room returns the number of further reads that may be started.
-func (s *Stream) Room() int { return len(s.freeSlots) }
+// FreeSlots returns the number of further reads that may be started.
+func (s *Stream) FreeSlots() int { return len(s.freeSlots) }
 
 // Busy reports whether a read is in flight.
 func (s *Stream) Busy() bool { return s.inFlight > 0 }
 
-// Ready reports whether the next Wait has a completion to handle without waiting.
-func (s *Stream) Ready() bool { return s.cq.hasEntries() }
+// HasCompletion reports whether the next Wait has a completion to handle without waiting.
+func (s *Stream) HasCompletion() bool { return s.cq.hasEntries() }
 
-// Begin starts a read of n bytes at off, and returns its number, which is below StreamDepth. It reports false if all
+// StartRead starts a read of n bytes at off, and returns its number, which is below StreamDepth. It reports false if all
 // slots are in use, or the ring was abandoned.
-func (s *Stream) Begin(n int, off int64) (number int, ok bool) {
+func (s *Stream) StartRead(n int, off int64) (number int, ok bool) {
 	if len(s.freeSlots) == 0 {
 		return 0, false
 	}
 	if n > streamBufferSize {
-		return s.BeginInto(Aligned(n), off)
+		return s.StartReadInto(AlignedBuffer(n), off)
 	}
 	if s.readBuffers == nil {
-		s.readBuffers = Aligned(StreamDepth * streamBufferSize)
+		s.readBuffers = AlignedBuffer(StreamDepth * streamBufferSize)
 	}
-	return s.BeginInto(s.readBuffers[s.freeSlots[len(s.freeSlots)-1]*streamBufferSize:][:n], off)
+	return s.StartReadInto(s.readBuffers[s.freeSlots[len(s.freeSlots)-1]*streamBufferSize:][:n], off)
 }
 
-// BeginInto is like Begin, but reads into memory that the caller provides. The caller must not use that
+// StartReadInto is like StartRead, but reads into memory that the caller provides. The caller must not use that
 // memory until the read has ended, and never again if it ended with ErrAbandoned.
-func (s *Stream) BeginInto(p []byte, off int64) (number int, ok bool) {
+func (s *Stream) StartReadInto(p []byte, off int64) (number int, ok bool) {
 	if len(s.freeSlots) == 0 {
 		return 0, false
 	}
@@ -128,7 +128,7 @@ func (s *Stream) BeginInto(p []byte, off int64) (number int, ok bool) {
 
 // read performs Ring.Read on a stream that has no other read in flight. It blocks its thread.
 func (s *Stream) read(p []byte, off int64) (n int, err error) {
-	if _, ok := s.BeginInto(p, off); !ok {
+	if _, ok := s.StartReadInto(p, off); !ok {
 		return 0, ErrAbandoned
 	}
 	for s.Busy() {
@@ -142,15 +142,15 @@ func (s *Stream) read(p []byte, off int64) (n int, err error) {
 	return n, err
 }
 
-// Aligned returns a zeroed buffer of n bytes that is aligned for any device.
-func Aligned(n int) []byte {
+// AlignedBuffer returns a zeroed buffer of n bytes that is aligned for any device.
+func AlignedBuffer(n int) []byte {
 	b := make([]byte, n+pageSize)
 	skip := -uintptr(unsafe.Pointer(&b[0])) % pageSize
 	return b[skip:][:n:n]
 }
 
-// Wait submits the started reads, and waits until a read completes or Ring is called. It may return earlier. It does not
-// wait if stay returns false; a nil stay means to wait. A call of Ring is not missed if it comes during or after the
+// Wait submits the started reads, and waits until a read completes or Wake is called. It may return earlier. It does not
+// wait if stay returns false; a nil stay means to wait. A call of Wake is not missed if it comes during or after the
 // call of stay.
 //
 // It calls ended for at most two reads that have ended; the next Wait handles
@@ -173,7 +173,7 @@ func (s *Stream) Wait(stay func() bool, ended func(number int, p []byte, err err
 	if stays {
 		began := time.Now()
 		if s.poller.Read(s.hasEntries) != nil {
-			_ = s.file.SetReadDeadline(time.Time{}) // Ring has set it; fails only after Close
+			_ = s.file.SetReadDeadline(time.Time{}) // Wake has set it; fails only after Close
 		}
 		s.recordWait(began)
 	}
@@ -188,8 +188,8 @@ func (s *Stream) recordWait(began time.Time) {
 	}
 }
 
-// Ring wakes the owner if it is in Wait, and otherwise does nothing. Any goroutine may call it.
-func (s *Stream) Ring() {
+// Wake wakes the owner if it is in Wait, and otherwise does nothing. Any goroutine may call it.
+func (s *Stream) Wake() {
 	if s.inWait.CompareAndSwap(true, false) {
 		_ = s.file.SetReadDeadline(time.Unix(1, 0)) // fails only after Close
 	}

@@ -59,12 +59,12 @@ func aStreamGivesEachReadItsBytes(t *testing.T, lanes int) {
 	var want [StreamDepth]uint64
 	begun, ended := 0, 0
 	for ended < reads {
-		for begun < reads && s.Room() > 0 {
+		for begun < reads && s.FreeSlots() > 0 {
 			at, size := uint64(begun*7%parts), 512
 			if begun%100 == 0 { // longer than a slot's memory
 				at, size = uint64(begun%900), 100*512
 			}
-			i, ok := s.Begin(size, int64(at)*512)
+			i, ok := s.StartRead(size, int64(at)*512)
 			if !ok {
 				t.Fatal("there is room and nothing was begun")
 			}
@@ -83,8 +83,8 @@ func aStreamGivesEachReadItsBytes(t *testing.T, lanes int) {
 			}
 		})
 	}
-	if s.Busy() || s.Room() != StreamDepth {
-		t.Errorf("at the end: busy %v, room %d", s.Busy(), s.Room())
+	if s.Busy() || s.FreeSlots() != StreamDepth {
+		t.Errorf("at the end: busy %v, room %d", s.Busy(), s.FreeSlots())
 	}
 }
 
@@ -94,7 +94,7 @@ func TestAStreamGoesOnWithTheNextReadBeforeItHasToldOfAll(t *testing.T) {
 	s := stream(t, r)
 	defer s.Close()
 	begin := func() {
-		if _, ok := s.Begin(512, 0); !ok {
+		if _, ok := s.StartRead(512, 0); !ok {
 			t.Fatal("not begun")
 		}
 	}
@@ -139,7 +139,7 @@ func readsOfAStreamEndWithTheFile(t *testing.T, lanes int) {
 	defer s.Close()
 	f := func(off int64, n int, failed bool) {
 		t.Helper()
-		if _, ok := s.Begin(1024, off); !ok {
+		if _, ok := s.StartRead(1024, off); !ok {
 			t.Fatal("not begun")
 		}
 		for s.Busy() {
@@ -162,7 +162,7 @@ func TestRingWakesAStream(t *testing.T) { bothWays(t, ringWakesAStream) }
 func ringWakesAStream(t *testing.T, lanes int) {
 	r, to := pipe(t, lanes)
 	s := stream(t, r)
-	if _, ok := s.Begin(8, 0); !ok {
+	if _, ok := s.StartRead(8, 0); !ok {
 		t.Fatal("not begun")
 	}
 	none := func(int, []byte, error) { t.Error("a read has ended") }
@@ -172,7 +172,7 @@ func ringWakesAStream(t *testing.T, lanes int) {
 	wg.Go(func() {
 		for range rounds {
 			<-woken
-			s.Ring()
+			s.Wake()
 		}
 	})
 	for range rounds {
@@ -196,7 +196,7 @@ func ringWakesAStream(t *testing.T, lanes int) {
 	if err := errors.Join(s.Close(), r.Close()); err != nil {
 		t.Error(err)
 	}
-	s.Ring() // of no effect
+	s.Wake() // of no effect
 }
 
 func TestAnAbandonedStreamLeavesItsReads(t *testing.T) { bothWays(t, anAbandonedStreamLeavesItsReads) }
@@ -205,7 +205,7 @@ func anAbandonedStreamLeavesItsReads(t *testing.T, lanes int) {
 	r, to := pipe(t, lanes)
 	s := stream(t, r)
 	for range StreamDepth {
-		s.Begin(8, 0)
+		s.StartRead(8, 0)
 	}
 	s.Wait(func() bool { return false }, nil)
 	for range 4 {
@@ -229,7 +229,7 @@ func anAbandonedStreamLeavesItsReads(t *testing.T, lanes int) {
 	if left != StreamDepth {
 		t.Errorf("%d reads were left, want %d", left, StreamDepth)
 	}
-	if _, ok := s.Begin(8, 0); ok {
+	if _, ok := s.StartRead(8, 0); ok {
 		t.Error("a read of an abandoned ring was begun")
 	}
 	if _, err := to.Write(make([]byte, 8*StreamDepth)); err != nil { // the answers come after all
@@ -256,7 +256,7 @@ func readsOfAStreamEndWhenTheKernelTakesNone(t *testing.T, lanes int) {
 	defer s.Close()
 	good := s.fd
 	s.fd = -1
-	s.Begin(512, 0)
+	s.StartRead(512, 0)
 	ended := 0
 	for s.Busy() {
 		s.Wait(nil, func(_ int, _ []byte, err error) {
@@ -267,7 +267,7 @@ func readsOfAStreamEndWhenTheKernelTakesNone(t *testing.T, lanes int) {
 		})
 	}
 	s.fd = good
-	s.Begin(512, 0)
+	s.StartRead(512, 0)
 	for s.Busy() {
 		s.Wait(nil, func(_ int, p []byte, err error) {
 			ended++

@@ -50,7 +50,7 @@ func (b *Batch) Next(q *Request) error {
 		b.unread = p
 		return nil
 	}
-	h := Head{Info1: b.batchHead.Info1 &^ BatchOfAny, Info2: b.batchHead.Info2, Info3: b.batchHead.Info3, Timeout: index}
+	h := Head{Info1: b.batchHead.Info1 &^ FlagBatch, Info2: b.batchHead.Info2, Info3: b.batchHead.Info3, Timeout: index}
 	size := 4
 	for _, part := range [...]struct{ flag, size byte }{{itemInfo, 3}, {itemInfo4, 1}, {itemGeneration, 2}, {itemTTL, 4}} {
 		if flags&part.flag != 0 {
@@ -85,8 +85,8 @@ func (b *Batch) Next(q *Request) error {
 	return err
 }
 
-// Done returns an error if bytes are left after the last item.
-func (b *Batch) Done() error {
+// CheckEnd returns an error if bytes are left after the last item.
+func (b *Batch) CheckEnd() error {
 	if len(b.unread) > 0 {
 		return malformedError("trailing bytes after a batch")
 	}

@@ -16,7 +16,7 @@ func Inflate(b []byte) ([]byte, error) {
 		return nil, malformedError("truncated compressed message")
 	}
 	size := binary.BigEndian.Uint64(b)
-	if size < FrameSize || size > MaxFrame+FrameSize {
+	if size < FrameHeaderSize || size > MaxFrame+FrameHeaderSize {
 		return nil, malformedError(fmt.Sprintf("%d compressed bytes, limit %d", size, MaxFrame))
 	}
 	z, err := zlib.NewReader(bytes.NewReader(b[8:]))
@@ -31,9 +31,9 @@ func Inflate(b []byte) ([]byte, error) {
 	if uint64(len(plain)) != size {
 		return nil, malformedError("compressed message does not match its declared size")
 	}
-	f, err := ParseFrame(plain)
-	if err != nil || f.Type != TypeRecord || f.Size != len(plain)-FrameSize {
+	f, err := ParseFrameHeader(plain)
+	if err != nil || f.Type != TypeRecord || f.Size != len(plain)-FrameHeaderSize {
 		return nil, malformedError("compressed payload is not a record message")
 	}
-	return plain[FrameSize:], nil
+	return plain[FrameHeaderSize:], nil
 }

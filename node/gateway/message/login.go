@@ -56,16 +56,16 @@ func ParseLogin(b []byte) (m Login, err error) {
 // AppendLogin appends a framed response. fields is indexed by field type; nil entries are omitted.
 func AppendLogin(b []byte, res Result, fields [][]byte) []byte {
 	at := len(b)
-	b = append(Begin(b), make([]byte, loginHeaderSize)...)
-	head := b[at+FrameSize:]
+	b = append(BeginFrame(b), make([]byte, loginHeaderSize)...)
+	head := b[at+FrameHeaderSize:]
 	head[1] = byte(res)
 	for i, v := range fields {
 		if v != nil {
 			head[3]++
 			b = AppendField(b, byte(i), v)
-			head = b[at+FrameSize:]
+			head = b[at+FrameHeaderSize:]
 		}
 	}
-	End(b, at, TypeLogin)
+	EndFrame(b, at, TypeLogin)
 	return b
 }

@@ -8,7 +8,7 @@
 // github.com/aerospike/aerospike-client-go/v8 v8.5.0; each group names its source file. Integers
 // are big-endian unless a comment says otherwise.
 //
-// Start reading at Frame, then Request, then Batch.
+// Start reading at FrameHeader, then Request, then Batch.
 package message
 
 import (
@@ -27,7 +27,7 @@ const (
 
 const (
 	protocolVersion = 2 // the protocol version (command.go)
-	FrameSize       = 8 // before each frame: version u8, type u8, size u48
+	FrameHeaderSize = 8 // before each frame: version u8, type u8, size u48
 	HeadSize        = 22
 	fieldHeaderSize = 5 // length u32, type u8
 	opHeaderSize    = 8 // length u32, op u8, particle u8, version u8, length of the name u8
@@ -42,16 +42,16 @@ var ErrFormat = errors.New("malformed message")
 
 func malformedError(what string) error { return fmt.Errorf("%w: %s", ErrFormat, what) }
 
-// Frame is the header that precedes each message.
-type Frame struct {
+// FrameHeader is the header that precedes each message.
+type FrameHeader struct {
 	Type byte
 	Size int // bytes that follow
 }
 
-// ParseFrame reads the FrameSize bytes at the front of b.
-func ParseFrame(b []byte) (Frame, error) {
+// ParseFrameHeader reads the FrameHeaderSize bytes at the front of b.
+func ParseFrameHeader(b []byte) (FrameHeader, error) {
 	v := binary.BigEndian.Uint64(b)
-	f := Frame{Type: byte(v >> 48), Size: int(v & (1<<48 - 1))}
+	f := FrameHeader{Type: byte(v >> 48), Size: int(v & (1<<48 - 1))}
 	switch {
 	case v>>56 != protocolVersion:
 		return f, malformedError(fmt.Sprintf("version %d", v>>56))
@@ -63,29 +63,29 @@ func ParseFrame(b []byte) (Frame, error) {
 	return f, nil
 }
 
-// Begin appends space for a frame header, which End fills in after the message has been appended.
-func Begin(b []byte) []byte { return append(b, 0, 0, 0, 0, 0, 0, 0, 0) }
+// BeginFrame appends space for a frame header, which EndFrame fills in after the message has been appended.
+func BeginFrame(b []byte) []byte { return append(b, 0, 0, 0, 0, 0, 0, 0, 0) }
 
-// End completes the frame that began at b[at].
-func End(b []byte, at int, frameType byte) {
-	binary.BigEndian.PutUint64(b[at:], protocolVersion<<56|uint64(frameType)<<48|uint64(len(b)-at-FrameSize))
+// EndFrame completes the frame that began at b[at].
+func EndFrame(b []byte, at int, frameType byte) {
+	binary.BigEndian.PutUint64(b[at:], protocolVersion<<56|uint64(frameType)<<48|uint64(len(b)-at-FrameHeaderSize))
 }
 
 // Flags of a record message (command.go).
 const (
-	Read       = 1 << 0 // Info1
-	AllBins    = 1 << 1
-	BatchOfAny = 1 << 3
-	NoBins     = 1 << 5
+	Read      = 1 << 0 // Info1
+	AllBins   = 1 << 1
+	FlagBatch = 1 << 3
+	NoBins    = 1 << 5
 
 	Write             = 1 << 0 // Info2
 	Delete            = 1 << 1
 	GenerationEqual   = 1 << 2
 	GenerationGreater = 1 << 3
 	CreateOnly        = 1 << 5
-	RespondToAll      = 1 << 7
+	RespondToAllOps   = 1 << 7
 
-	Last            = 1 << 0 // Info3
+	LastMessage     = 1 << 0 // Info3
 	PartitionDone   = 1 << 2
 	UpdateOnly      = 1 << 3
 	CreateOrReplace = 1 << 4
@@ -97,7 +97,7 @@ type Head struct {
 	Info1, Info2, Info3, Info4 byte
 	Result                     Result
 	Generation                 uint32 // in the end marker of a partition: the partition's ID
-	TTL                        uint32 // in a response: when the record expires, see Expiry
+	TTL                        uint32 // in a response: when the record expires, see ExpiryFromUnix
 	Timeout                    uint32 // milliseconds; in a response to a batch: the item's index
 	Fields, Ops                uint16
 }
@@ -111,7 +111,7 @@ func (h *Head) parse(b []byte) {
 	h.Fields, h.Ops = binary.BigEndian.Uint16(b[18:]), binary.BigEndian.Uint16(b[20:])
 }
 
-// Append appends the head; PutOps corrects its count of ops later.
+// Append appends the head; SetOpCount corrects its count of ops later.
 func (h *Head) Append(b []byte) []byte {
 	b = append(b, HeadSize, h.Info1, h.Info2, h.Info3, h.Info4, byte(h.Result))
 	b = binary.BigEndian.AppendUint32(b, h.Generation)
@@ -121,15 +121,15 @@ func (h *Head) Append(b []byte) []byte {
 	return binary.BigEndian.AppendUint16(b, h.Ops)
 }
 
-// PutOps sets the number of ops in the head at b[at].
-func PutOps(b []byte, at, ops int) { binary.BigEndian.PutUint16(b[at+20:], uint16(ops)) }
+// SetOpCount sets the number of ops in the head at b[at].
+func SetOpCount(b []byte, at, ops int) { binary.BigEndian.PutUint16(b[at+20:], uint16(ops)) }
 
 // expiryEpoch is when the protocol's expiry times begin: 2010-01-01, in seconds since the
 // Unix epoch (types/epoc.go).
 const expiryEpoch = 1262304000
 
-// Expiry converts seconds since the Unix epoch to the protocol's epoch. Zero means never in both.
-func Expiry(unix uint32) uint32 {
+// ExpiryFromUnix converts seconds since the Unix epoch to the protocol's epoch. Zero means never in both.
+func ExpiryFromUnix(unix uint32) uint32 {
 	if unix <= expiryEpoch {
 		return 0
 	}

@@ -35,7 +35,7 @@ func TestARequestIsReadWhole(t *testing.T) {
 		t.Errorf("request = %+v", r)
 	}
 	var got []string
-	r.Each(func(op *Op) bool {
+	r.EachOp(func(op *Op) bool {
 		got = append(got, string(op.Name)+"="+string(op.Value))
 		return true
 	})
@@ -60,7 +60,7 @@ func TestEveryCutRequestIsRefused(t *testing.T) {
 func TestFramesAreBounded(t *testing.T) {
 	f := func(b string, want error) {
 		t.Helper()
-		if _, err := ParseFrame([]byte(b)); !errors.Is(err, want) {
+		if _, err := ParseFrameHeader([]byte(b)); !errors.Is(err, want) {
 			t.Errorf("frame %q: %v, want %v", b, err, want)
 		}
 	}
@@ -71,9 +71,9 @@ func TestFramesAreBounded(t *testing.T) {
 	f("\x01\x03\x00\x00\x00\x00\x00\x16", ErrFormat)
 	f("\x02\x05\x00\x00\x00\x00\x00\x16", ErrFormat)
 	f("GET / HT", ErrFormat)
-	b := append(Begin(nil), "abc"...)
-	End(b, 0, TypeInfo)
-	if got, err := ParseFrame(b); err != nil || got != (Frame{TypeInfo, 3}) {
+	b := append(BeginFrame(nil), "abc"...)
+	EndFrame(b, 0, TypeInfo)
+	if got, err := ParseFrameHeader(b); err != nil || got != (FrameHeader{TypeInfo, 3}) {
 		t.Errorf("frame = %v, %v", got, err)
 	}
 }
@@ -91,7 +91,7 @@ func batch() []byte {
 	item(2, itemInfo|itemInfo4|itemGeneration|itemTTL, 0, Write, 0, 0, 0, 3, 0, 0, 0, 8, 0, 1, 0, 1)
 	b = AppendField(b, FieldNamespace, "other")
 	b = append(b, op(OpWrite, String, "a", "x")...)
-	return build(Head{Info1: BatchOfAny, Fields: 1}, AppendField(nil, FieldBatch, b))
+	return build(Head{Info1: FlagBatch, Fields: 1}, AppendField(nil, FieldBatch, b))
 }
 
 func TestABatchIsReadItemByItem(t *testing.T) {
@@ -116,7 +116,7 @@ func TestABatchIsReadItemByItem(t *testing.T) {
 			t.Errorf("item %+v of %q, %v, want %+v", it.Head, it.Namespace, err, want)
 		}
 	}
-	if err := b.Done(); err != nil {
+	if err := b.CheckEnd(); err != nil {
 		t.Error(err)
 	}
 }
@@ -130,7 +130,7 @@ func TestABatchEndsWithTheMessage(t *testing.T) {
 	items := bytes.Clone(r.Batch)
 	field := AppendField(nil, FieldBatch, items)
 	binary.BigEndian.PutUint32(field, uint32(len(items)+1+30))
-	if err := r.Parse(build(Head{Info1: BatchOfAny, Fields: 2}, AppendField(nil, FieldFilter, "expression"),
+	if err := r.Parse(build(Head{Info1: FlagBatch, Fields: 2}, AppendField(nil, FieldFilter, "expression"),
 		field)); err != nil || !bytes.Equal(r.Batch, items) || r.Filter == nil {
 		t.Errorf("%v, %d bytes of a batch, want %d", err, len(r.Batch), len(items))
 	}
@@ -144,8 +144,8 @@ func TestACompressedMessageIsBoundedByWhatItSays(t *testing.T) {
 		z.Close()
 		return append(binary.BigEndian.AppendUint64(nil, uint64(size)), out.Bytes()...)
 	}
-	plain := append(Begin(nil), sample()...)
-	End(plain, 0, TypeRecord)
+	plain := append(BeginFrame(nil), sample()...)
+	EndFrame(plain, 0, TypeRecord)
 	if got, err := Inflate(squeeze(len(plain), plain)); err != nil || !bytes.Equal(got, sample()) {
 		t.Errorf("Inflate = %d bytes, %v", len(got), err)
 	}
@@ -181,7 +181,7 @@ func FuzzRequest(f *testing.F) {
 			return
 		}
 		n := 0
-		r.Each(func(op *Op) bool {
+		r.EachOp(func(op *Op) bool {
 			n++
 			return len(op.Name) <= 255
 		})
@@ -196,7 +196,7 @@ func FuzzRequest(f *testing.F) {
 			if items.Next(&it) != nil {
 				return
 			}
-			it.Each(func(*Op) bool { return true })
+			it.EachOp(func(*Op) bool { return true })
 			if len(it.Digest) != 20 {
 				t.Errorf("an item's digest has %d bytes", len(it.Digest))
 			}

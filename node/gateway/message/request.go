@@ -14,10 +14,10 @@ type Fields struct {
 	MaxRecords     uint64
 	Rate           uint32 // records per second
 	Filter         []byte
-	Index          bool // the request uses a secondary index
-	Function       bool // the request calls a UDF
+	UsesIndex      bool // the request uses a secondary index
+	UsesUDF        bool // the request calls a UDF
 	Txn            bool // the request belongs to a multi-record transaction
-	Old            bool // the request has an obsolete form
+	Obsolete       bool // the request has an obsolete form
 }
 
 // Request is a record message from a client. Set it up with Parse only.
@@ -101,13 +101,13 @@ func (f *Fields) set(kind byte, v []byte) error {
 		}
 		f.Rate = binary.BigEndian.Uint32(v)
 	case FieldIndexRange:
-		f.Index = true
+		f.UsesIndex = true
 	case FieldFunction:
-		f.Function = true
+		f.UsesUDF = true
 	case FieldBatch:
 		f.Batch = v
 	case FieldScanOptions, FieldBatchOld:
-		f.Old = true
+		f.Obsolete = true
 	case FieldFilter:
 		f.Filter = v
 	}
@@ -124,8 +124,8 @@ func skipOps(b []byte, count int) (rest []byte, err error) {
 	return b, nil
 }
 
-// Each calls f for each op, until f returns false.
-func (r *Request) Each(f func(op *Op) bool) {
+// EachOp calls f for each op, until f returns false.
+func (r *Request) EachOp(f func(op *Op) bool) {
 	b := r.ops
 	for range r.Ops {
 		var op Op

@@ -5,27 +5,27 @@ type Result byte
 
 // The results that a node returns.
 const (
-	OK            Result = 0
-	ServerError   Result = 1
-	NotFound      Result = 2
-	Generation    Result = 3
-	Parameter     Result = 4
-	Exists        Result = 5
-	NoRoom        Result = 8
-	Timeout       Result = 9
-	Unavailable   Result = 11 // this node cannot serve the partition at the moment
-	BinType       Result = 12
-	TooBig        Result = 13
-	Busy          Result = 14
-	Unsupported   Result = 16
-	Overload      Result = 18
-	OtherKey      Result = 19
-	NoNamespace   Result = 20
-	BinName       Result = 21
-	NoSecurity    Result = 52
-	BadCredential Result = 65
-	NotLoggedIn   Result = 80
-	BatchTooLarge Result = 151
+	OK                 Result = 0
+	ServerError        Result = 1
+	NotFound           Result = 2
+	GenerationMismatch Result = 3
+	BadParameter       Result = 4
+	Exists             Result = 5
+	OutOfSpace         Result = 8
+	Timeout            Result = 9
+	Unavailable        Result = 11 // this node cannot serve the partition at the moment
+	BinTypeMismatch    Result = 12
+	TooBig             Result = 13
+	Busy               Result = 14
+	Unsupported        Result = 16
+	Overload           Result = 18
+	KeyMismatch        Result = 19
+	NoNamespace        Result = 20
+	BadBinName         Result = 21
+	SecurityDisabled   Result = 52
+	BadCredential      Result = 65
+	NotLoggedIn        Result = 80
+	BatchTooLarge      Result = 151
 )
 
 // Particle types: how a value is encoded (types/particle_type/particle_type.go).

@@ -14,15 +14,15 @@ import "net"
 // it has started.
 const maxReservedFDs = 512
 
-// Reserve returns the number of descriptors that clients must leave free, given the process's limit on open files.
-func Reserve(limit uint64) uint64 { return min(limit/4, maxReservedFDs) }
+// ReservedFDs returns the number of descriptors that clients must leave free, given the process's limit on open files.
+func ReservedFDs(limit uint64) uint64 { return min(limit/4, maxReservedFDs) }
 
 // A Guard decides whether an accepted connection may stay open. A nil Guard admits all connections.
 type Guard struct {
 	// Ceiling returns the first reserved descriptor. A connection is admitted only if its descriptor is lower.
 	Ceiling func() uint64
-	// Rejected is called for each connection that is not admitted. It must not block.
-	Rejected func()
+	// OnReject is called for each connection that is not admitted. It must not block.
+	OnReject func()
 }
 
 // IsBelowCeiling reports whether fd is not a reserved descriptor.
@@ -33,7 +33,7 @@ func (g *Guard) AdmitsFD(fd uintptr) bool {
 	if g.IsBelowCeiling(fd) {
 		return true
 	}
-	g.Rejected()
+	g.OnReject()
 	return false
 }
 

@@ -10,9 +10,9 @@ package inflight
 
 import "sync/atomic"
 
-// Large is the size from which a request, or the backlog of a connection, counts as large. Large requests
+// LargeRequestBytes is the size from which a request, or the backlog of a connection, counts as large. Large requests
 // wait once three quarters of the limit are in use, which reserves the rest for small ones.
-const Large = 64 << 10
+const LargeRequestBytes = 64 << 10
 
 // Budget counts bytes in flight. Its methods are safe for concurrent use. A nil Budget is
 // unlimited.
@@ -47,7 +47,7 @@ func (q *waitQueue) init(below int64) {
 }
 
 func (b *Budget) queueFor(size int) *waitQueue {
-	if size >= Large {
+	if size >= LargeRequestBytes {
 		return &b.largeRequests
 	}
 	return &b.smallRequests
@@ -82,8 +82,8 @@ func (b *Budget) Exceeded(size int) bool {
 	return b != nil && b.used.Load() >= b.queueFor(size).admitBelowBytes
 }
 
-// Blocks reports whether a request of that size has to wait.
-func (b *Budget) Blocks(size int) bool {
+// WouldBlock reports whether a request of that size has to wait.
+func (b *Budget) WouldBlock(size int) bool {
 	if b == nil {
 		return false
 	}
@@ -94,7 +94,7 @@ func (b *Budget) Blocks(size int) bool {
 // Wait blocks until a request of that size is admitted, and then adds charge bytes. It returns
 // false, and adds nothing, if done is closed first.
 func (b *Budget) Wait(size, charge int, done <-chan struct{}) bool {
-	if !b.Blocks(size) {
+	if !b.WouldBlock(size) {
 		b.Add(charge)
 		return true
 	}
@@ -119,8 +119,8 @@ func (b *Budget) Wait(size, charge int, done <-chan struct{}) bool {
 	return true
 }
 
-// Reject counts a request that was rejected because it could not wait.
-func (b *Budget) Reject() {
+// CountRejection counts a request that was rejected because it could not wait.
+func (b *Budget) CountRejection() {
 	if b != nil {
 		b.rejectedRequests.Add(1)
 	}

@@ -8,27 +8,27 @@ import (
 
 func TestLargeRequestsWaitInOrderWhileSmallOnesPass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := New(4 * Large)
-		b.Add(3 * Large)
+		b := New(4 * LargeRequestBytes)
+		b.Add(3 * LargeRequestBytes)
 		var admitted []int
 		for i := range 3 {
 			go func() {
-				b.Wait(Large, Large, nil)
+				b.Wait(LargeRequestBytes, LargeRequestBytes, nil)
 				admitted = append(admitted, i)
 			}()
 			synctest.Wait()
 		}
-		if len(admitted) != 0 || b.Blocks(100) {
-			t.Errorf("at three quarters: admitted %v, small requests blocked %v", admitted, b.Blocks(100))
+		if len(admitted) != 0 || b.WouldBlock(100) {
+			t.Errorf("at three quarters: admitted %v, small requests blocked %v", admitted, b.WouldBlock(100))
 		}
 		for i := range 3 {
-			b.Add(-Large)
+			b.Add(-LargeRequestBytes)
 			if synctest.Wait(); !slices.Equal(admitted, []int{0, 1, 2}[:i+1]) {
 				t.Errorf("after %d releases: admitted %v", i+1, admitted)
 			}
 		}
-		if s := b.Stats(); s.Peak != 3*Large || s.Delayed != 3 {
-			t.Errorf("Stats = %+v, want a peak of %d and 3 delayed", s, 3*Large)
+		if s := b.Stats(); s.Peak != 3*LargeRequestBytes || s.Delayed != 3 {
+			t.Errorf("Stats = %+v, want a peak of %d and 3 delayed", s, 3*LargeRequestBytes)
 		}
 	})
 }

@@ -13,17 +13,18 @@ import (
 // encodes Settings as an extra namespace, and the first release rejects a report with more than 32
 // namespaces.
 func (n *Node) settingsForReport() *partition.Settings {
-	hasStrong := slices.ContainsFunc(n.spaces, func(s *Space) bool { return s.votes != nil })
-	if len(n.spaces) == 0 || len(n.spaces) == partition.MaxNamespaces && !hasStrong && !n.control.knownNamespaces.Upgraded {
+	hasStrong := slices.ContainsFunc(n.namespaces, func(s *Namespace) bool { return s.votes != nil })
+	if len(n.namespaces) == 0 || len(n.namespaces) == partition.MaxNamespaces && !hasStrong &&
+		!n.control.knownNamespaces.AllMembersUpgraded {
 		return nil
 	}
 	return &partition.Settings{
-		Cluster: n.cfg.ClusterNumber,
-		Lease:   n.control.heartbeat.Lease(),
-		Running: n.view.Load() != nil,
-		Empty:   n.holdsNoData(),
-		Numbers: n.control.knownNamespaces.Numbers,
-		Removed: n.control.knownNamespaces.Removed(n.spaceNames()),
+		ClusterNumber:     n.cfg.ClusterNumber,
+		Lease:             n.control.heartbeat.LeaseDuration(),
+		HasCommittedView:  n.view.Load() != nil,
+		Empty:             n.holdsNoData(),
+		NamesByNumber:     n.control.knownNamespaces.NamesByNumber,
+		RemovedNamespaces: n.control.knownNamespaces.Removed(n.namespaceNames()),
 
 		ReportsDevices: true,
 	}
@@ -31,15 +32,15 @@ func (n *Node) settingsForReport() *partition.Settings {
 
 // holdsNoData reports whether this node holds neither records nor tombstones.
 func (n *Node) holdsNoData() bool {
-	return !slices.ContainsFunc(n.spaces, func(s *Space) bool {
+	return !slices.ContainsFunc(n.namespaces, func(s *Namespace) bool {
 		st := s.store.Stats()
 		return st.Records+st.Tombstones > 0
 	})
 }
 
-// admitView reports whether this node may install a View. It is membership.Config.Admit.
+// admitView reports whether this node may install a View. It is membership.Config.AdmitView.
 func (n *Node) admitView(c *wire.Commit) bool {
-	if len(n.spaces) == 0 || n.control.saidGoodbye {
+	if len(n.namespaces) == 0 || n.control.saidGoodbye {
 		return !n.control.saidGoodbye
 	}
 	m := n.planForCommit(c)
@@ -63,16 +64,16 @@ func (n *Node) admitView(c *wire.Commit) bool {
 	return ok && !m.HasForeignMembers() && n.clockAllowsView(m)
 }
 
-// CannotJoin is the prefix of Node.Problem if the node's configuration conflicts with the cluster's.
-const CannotJoin = "cannot join the cluster: "
+// CannotJoinPrefix is the prefix of Node.FatalProblem if the node's configuration conflicts with the cluster's.
+const CannotJoinPrefix = "cannot join the cluster: "
 
 // refuseToJoin records why this node cannot join the cluster, announces its departure, and stops the process.
 func (n *Node) refuseToJoin(why string) {
-	text := CannotJoin + why
+	text := CannotJoinPrefix + why
 	if !n.fatalProblem.CompareAndSwap(nil, &text) {
 		return
 	}
 	n.log.Error("configuration conflicts with the cluster's", "why", why)
-	n.Goodbye(n.host.Now())
+	n.SendGoodbye(n.host.Now())
 	n.host.Stop(text)
 }

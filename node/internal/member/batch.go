@@ -30,7 +30,7 @@ func newBatchReply(n *Node, c framing.Conn, id uint64, items int) *batchReply {
 		conn:         c,
 		id:           id,
 		replies:      make(encodedReplies, items),
-		sharedBuf:    make([]byte, 0, items*wire.ReplyHead),
+		sharedBuf:    make([]byte, 0, items*wire.ReplyHeaderSize),
 		pendingItems: items,
 	}
 }
@@ -61,7 +61,7 @@ func (j *batchReply) setItemReply(item int, r *wire.Reply, m *txn.StageTimes) {
 	// A reply with bins gets its own array. Appending it could reallocate the shared buffer, and the earlier
 	// replies would then keep the old arrays alive.
 	if len(r.Bins) > 0 {
-		j.replies[item] = r.Append(make([]byte, 0, wire.ReplyHead+len(r.Bins)))
+		j.replies[item] = r.Append(make([]byte, 0, wire.ReplyHeaderSize+len(r.Bins)))
 	} else {
 		at := len(j.sharedBuf)
 		j.sharedBuf = r.Append(j.sharedBuf)
@@ -86,11 +86,11 @@ func (n *Node) receiveBatch(c framing.Conn, s *Session, h wire.Header, payload [
 		c.Close(err)
 		return
 	}
-	if int(q.Namespace) >= len(n.spaces) || len(q.Items) == 0 {
+	if int(q.Namespace) >= len(n.namespaces) || len(q.Items) == 0 {
 		n.rejectBatch(c, h.ID, len(q.Items), wire.StatusNamespace)
 		return
 	}
-	space, m := n.spaces[q.Namespace], n.stageTimesIfRequested(c, h)
+	space, m := n.namespaces[q.Namespace], n.stageTimesIfRequested(c, h)
 	s.digests = s.digests[:0]
 	for i := range q.Items {
 		s.digests = append(s.digests, q.Items[i].Digest)
@@ -111,8 +111,8 @@ func (n *Node) receiveBatch(c framing.Conn, s *Session, h wire.Header, payload [
 		j.reservedBytes = space.batchReplySize(s.digests)
 		n.reserveResponseBytes(c, j.reservedBytes)
 	}
-	var now txn.Now
-	item := txn.Request{Kind: kind, From: txn.Origin{Conn: j}, Deadline: deadline,
+	var now txn.ClockReading
+	item := txn.Request{Kind: kind, From: txn.RequestSource{Conn: j}, Deadline: deadline,
 		Request: wire.Request{Namespace: q.Namespace, View: q.View, SentMS: q.SentMS, DeadlineMS: q.DeadlineMS, TTL: q.TTL}}
 	for i := range q.Items {
 		if i%recordsPerClockRead == 0 {
@@ -133,7 +133,7 @@ func (n *Node) receiveBatch(c framing.Conn, s *Session, h wire.Header, payload [
 			space.submitDeviceGet(&s.req) // does not wait, so that the devices read many items at once
 			continue
 		}
-		space.withPartitionCore(it.Digest.Partition(), func(core *txn.Core) { core.Request(now, &s.req) })
+		space.withPartitionCore(it.Digest.Partition(), func(core *txn.Core) { core.HandleRequest(now, &s.req) })
 	}
 }
 
@@ -151,7 +151,7 @@ func (n *Node) rejectBatch(c framing.Conn, id uint64, items int, st wire.Status)
 
 // tryFastBatchGet serves a batch of gets if this node is the master of every partition in it, and reports
 // whether it did. m is nil unless the batch is sampled.
-func (n *Node) tryFastBatchGet(c framing.Conn, s *Session, space *Space, id uint64, m *txn.StageTimes) bool {
+func (n *Node) tryFastBatchGet(c framing.Conn, s *Session, space *Namespace, id uint64, m *txn.StageTimes) bool {
 	if !s.captureRoutes(space) {
 		return false
 	}
@@ -169,14 +169,14 @@ func (n *Node) tryFastBatchGet(c framing.Conn, s *Session, space *Space, id uint
 	})
 	s.batchReplyBuf = out
 	now := n.Now()
-	if full || len(out)+wire.StagesSize > wire.MaxPayload || now.Mono >= now.Lease || !s.routesStillValid(space) {
+	if full || len(out)+wire.StagesSize > wire.MaxPayload || now.Mono >= now.LeaseExpiry || !s.routesStillValid(space) {
 		return false
 	}
 	if m != nil {
-		m.Executed, m.Stored = m.Started, now.Mono
+		m.ExecutionStarted, m.StorageDone = m.Started, now.Mono
 	}
 	items := len(s.digests)
-	space.Stats.FastReads.Add(s.Number, uint64(items))
+	space.Stats.FastReads.Add(s.CounterStripe, uint64(items))
 	if space.votes != nil {
 		kept := framing.Encoded(slices.Clone(out))
 		n.reserveResponseBytes(c, len(kept))
@@ -196,10 +196,10 @@ func (n *Node) tryFastBatchGet(c framing.Conn, s *Session, space *Space, id uint
 
 // captureRoutes saves the route of each record of a batch before the records are read. It reports whether
 // this node serves all of the records.
-func (s *Session) captureRoutes(space *Space) bool {
+func (s *Session) captureRoutes(space *Namespace) bool {
 	s.routes = s.routes[:0]
 	for i := range s.digests {
-		route := space.Routes.Route(s.digests[i].Partition())
+		route := space.Routes.RouteVersion(s.digests[i].Partition())
 		if route&1 == 0 {
 			return false
 		}
@@ -209,10 +209,10 @@ func (s *Session) captureRoutes(space *Space) bool {
 }
 
 // routesStillValid reports whether the routes saved by captureRoutes are unchanged, and none of the records
-// has a write in flight. Unlike Space.isReadValid, it does not check the lease.
-func (s *Session) routesStillValid(space *Space) bool {
+// has a write in flight. Unlike Namespace.isReadValid, it does not check the lease.
+func (s *Session) routesStillValid(space *Namespace) bool {
 	for i := range s.digests {
-		if d := &s.digests[i]; space.Routes.Route(d.Partition()) != s.routes[i] || !space.Routes.Settled(d) {
+		if d := &s.digests[i]; space.Routes.RouteVersion(d.Partition()) != s.routes[i] || !space.Routes.IsReplicated(d) {
 			return false
 		}
 	}
@@ -228,5 +228,5 @@ func appendBatchItemReply(b []byte, m *record.Meta, body []byte, ok bool, sec ui
 	} else if ok && m.Live(sec) {
 		r = wire.Reply{Generation: m.Generation, Expiry: m.Expiry, Bins: record.Body(body).RawBins()}
 	}
-	return r.Append(wire.AppendUvarint(b, uint64(wire.ReplyHead+len(r.Bins))))
+	return r.Append(wire.AppendUvarint(b, uint64(wire.ReplyHeaderSize+len(r.Bins))))
 }

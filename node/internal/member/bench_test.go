@@ -14,9 +14,9 @@ type sink struct {
 	b []byte
 }
 
-func (s *sink) Put(_ wire.Header, m framing.Message)         { s.b = m.Append(s.b[:0]) }
-func (s *sink) Reply(h wire.Header, m framing.Message)       { s.Put(h, m) }
-func (s *sink) ReplyOrDrop(h wire.Header, m framing.Message) { s.Put(h, m) }
+func (s *sink) ReplyBuffered(_ wire.Header, m framing.Message) { s.b = m.Append(s.b[:0]) }
+func (s *sink) Reply(h wire.Header, m framing.Message)         { s.ReplyBuffered(h, m) }
+func (s *sink) ReplyOrDrop(h wire.Header, m framing.Message)   { s.ReplyBuffered(h, m) }
 
 // A get and a put of 100 bytes on a node alone, one and 64 in a batch, from the payload
 // of the request to that of the reply: what a node costs without its machine.
@@ -39,7 +39,7 @@ func BenchmarkRequest(b *testing.B) {
 			for i := 0; b.Loop(); i++ {
 				h.node.Receive(c, &c.session, wire.Header{Kind: k, ID: 1}, payload)
 				if i%1000 == 0 {
-					h.node.Sweep() // as each 10 ms in production
+					h.node.SweepRequests() // as each 10 ms in production
 				}
 			}
 		})

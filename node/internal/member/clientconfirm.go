@@ -21,17 +21,17 @@ type sentVoters struct {
 
 // sendVoters sends a session's client the voters to query, unless it has them already. It returns
 // the term in which they are valid, and false if clients cannot confirm the View themselves.
-func (n *Node) sendVoters(c framing.Conn, s *Session, space *Space) (term uint64, canConfirm bool) {
+func (n *Node) sendVoters(c framing.Conn, s *Session, space *Namespace) (term uint64, canConfirm bool) {
 	if s.voters == nil {
-		s.voters = make([]sentVoters, len(n.spaces))
+		s.voters = make([]sentVoters, len(n.namespaces))
 	}
 	t := &s.voters[space.id]
 	if now := space.votes.Barrier.Term(); now != t.barrierTerm {
-		m := wire.Voters{Namespace: uint8(slices.Index(n.numbering.Load().spaces[:], space))}
-		m.View, m.Ask = space.votes.Barrier.Voters(now)
-		*t = sentVoters{now, len(m.Ask) > 0}
+		m := wire.Voters{Namespace: uint8(slices.Index(n.numbering.Load().namespaces[:], space))}
+		m.View, m.Nodes = space.votes.Barrier.Voters(now)
+		*t = sentVoters{now, len(m.Nodes) > 0}
 		if t.clientCanConfirm {
-			c.Put(wire.Header{Kind: wire.KindVoters}, &m)
+			c.ReplyBuffered(wire.Header{Kind: wire.KindVoters}, &m)
 		}
 	}
 	return t.barrierTerm, t.clientCanConfirm
@@ -39,7 +39,7 @@ func (n *Node) sendVoters(c framing.Conn, s *Session, space *Space) (term uint64
 
 // serveUnconfirmedGet responds to a strong get immediately, and leaves the confirmation of the View to the
 // client. The client must have received the voters for the given term. It reports whether it responded.
-func (n *Node) serveUnconfirmedGet(c framing.Conn, s *Session, space *Space, q *txn.Request, term uint64) bool {
+func (n *Node) serveUnconfirmedGet(c framing.Conn, s *Session, space *Namespace, q *txn.Request, term uint64) bool {
 	r := &s.reply
 	var ok bool
 	if *r, ok = n.tryLockFreeRead(s, space, q); !ok || term != space.votes.Barrier.Term() || !space.allWritesDurable() {
@@ -47,12 +47,12 @@ func (n *Node) serveUnconfirmedGet(c framing.Conn, s *Session, space *Space, q *
 	}
 	h, m := n.replyFrame(q.From.ID, q.From.StageTimes, r.Status, r)
 	h.Flags |= wire.FlagUnconfirmed
-	c.Put(h, m)
+	c.ReplyBuffered(h, m)
 	return true
 }
 
 // allWritesDurable reports whether everything that a read could have seen survives a crash. It is always
 // true without CommitToDevice.
-func (s *Space) allWritesDurable() bool {
-	return !s.cfg.CommitToDevice || s.store.Mark() <= s.store.DurableMark()
+func (s *Namespace) allWritesDurable() bool {
+	return !s.cfg.CommitToDevice || s.store.LogPosition() <= s.store.DurablePosition()
 }

@@ -10,9 +10,9 @@ import (
 	"headroom/node/wire"
 )
 
-// MapDelay is how long the push of a partition map is delayed during a migration. The delay batches master changes, so
+// MapPushDelay is how long the push of a partition map is delayed during a migration. The delay batches master changes, so
 // that clients get at most 50 maps a second. The map of a new View is pushed immediately.
-const MapDelay = 20 * time.Millisecond
+const MapPushDelay = 20 * time.Millisecond
 
 // partitionMapHeader is the frame header of every partition map. Its flag announces that this node responds to View
 // confirmation queries from clients.
@@ -34,7 +34,7 @@ type clientRegistry struct {
 func (n *Node) receiveHello(c framing.Conn, s *Session, flags uint8, payload []byte) {
 	var h wire.Hello
 	if err := h.Parse(payload); err != nil || h.Protocol != wire.ProtocolV1 {
-		c.Close(framing.BadFrame(err))
+		c.Close(framing.BadFrameError(err))
 		return
 	}
 	n.clients.mu.Lock()
@@ -57,8 +57,8 @@ func (n *Node) receiveHello(c framing.Conn, s *Session, flags uint8, payload []b
 	}
 }
 
-// Disconnected forgets a client's connection.
-func (n *Node) Disconnected(c framing.Conn) {
+// ClientDisconnected forgets a client's connection.
+func (n *Node) ClientDisconnected(c framing.Conn) {
 	n.clients.mu.Lock()
 	if i := slices.Index(n.clients.conns, c); i >= 0 {
 		n.clients.conns = slices.Delete(n.clients.conns, i, i+1)
@@ -69,7 +69,7 @@ func (n *Node) Disconnected(c framing.Conn) {
 }
 
 // PushMap sends the current partition map to every client. The Host calls it in response to
-// Host.PushMap: immediately if that call was urgent, otherwise after MapDelay.
+// Host.PushMap: immediately if that call was urgent, otherwise after MapPushDelay.
 func (n *Node) PushMap() {
 	x := n.numbering.Load()
 	m := n.buildMap(x)
@@ -99,8 +99,8 @@ func (n *Node) buildMap(x *namespaceNumbering) *wire.Map {
 	for i, o := range x.View.Members {
 		m.Members[i] = wire.MapMember{Node: o.Node, Rack: o.Rack, Addr: o.Addr}
 	}
-	count := len(x.Numbers)
-	for count > 0 && x.Spaces[x.Numbers[count-1]] == nil {
+	count := len(x.NamesByNumber)
+	for count > 0 && x.Namespaces[x.NamesByNumber[count-1]] == nil {
 		count--
 	}
 	m.Namespaces = make([]wire.MapNamespace, count)
@@ -114,16 +114,16 @@ func (n *Node) buildMap(x *namespaceNumbering) *wire.Map {
 // masters. If this node lacks the namespace, it cannot track the migrations, so the entry lists the final
 // masters. The maps from the other nodes list the acting masters.
 func (x *namespaceNumbering) fillMapEntry(number int, to *wire.MapNamespace) {
-	c, s := x.Spaces[x.Numbers[number]], x.spaces[number]
+	c, s := x.Namespaces[x.NamesByNumber[number]], x.namespaces[number]
 	if c != nil {
-		to.Name, to.RF = x.Numbers[number], uint8(c.Policy.RF)
+		to.Name, to.RF = x.NamesByNumber[number], uint8(c.Policy.RF)
 	}
 	for pid := range to.Masters {
 		i, ok := uint16(0), false
 		if s != nil {
 			i, ok = s.Routes.Master(pid)
 		} else if c != nil {
-			i, ok = c.Plan.Parts[pid].Final, c.Plan.Parts[pid].Available
+			i, ok = c.Plan.Partitions[pid].FinalMaster, c.Plan.Partitions[pid].Available
 		}
 		to.Masters[pid] = wire.NoMaster
 		if ok && int(i) < len(c.ClusterIndex) {

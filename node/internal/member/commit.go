@@ -14,7 +14,7 @@ import (
 
 // freeze stops everything that could change a replica or acknowledge a write. It returns the replica states, which
 // stay fixed until the next View is committed. The argument lists the members of the proposed View.
-func (s *Space) freeze(members []cluster.Member) *partition.Report {
+func (s *Namespace) freeze(members []cluster.Member) *partition.Report {
 	s.migration.mu.Lock()
 	defer s.migration.mu.Unlock()
 	s.migration.writesOutsideLock.Wait()
@@ -32,16 +32,16 @@ func (s *Space) freeze(members []cluster.Member) *partition.Report {
 	}
 	r := s.migration.core.Freeze(members)
 	for _, pid := range writing {
-		r.MayDiffer[pid] |= lineage.Writing
+		r.MayDiffer[pid] |= lineage.WritesInFlight
 	}
-	s.repairs.divergence.Report(r)
+	s.repairs.divergence.AddToReport(r)
 	s.reportOutdatedAsSubsetLocked(r, members)
 	return r
 }
 
 // commitView installs a View. The migration core commits first, because it determines which versions of
 // a record the shards treat as conflicting.
-func (s *Space) commitView(now cluster.Instant, c *viewplan.Namespace) {
+func (s *Namespace) commitView(now cluster.Instant, c *viewplan.Namespace) {
 	self := c.View.Index(s.n.id)
 	if self < 0 {
 		return
@@ -49,18 +49,18 @@ func (s *Space) commitView(now cluster.Instant, c *viewplan.Namespace) {
 	s.migration.mu.Lock()
 	s.migration.writesOutsideLock.Wait()
 	s.plan.Store(c)
-	for pid := range c.Plan.Parts {
+	for pid := range c.Plan.Partitions {
 		m := uint32(wire.NoMaster)
-		if c.Plan.Parts[pid].Available {
-			m = uint32(c.Plan.Parts[pid].Master)
+		if c.Plan.Partitions[pid].Available {
+			m = uint32(c.Plan.Partitions[pid].Master)
 		}
 		s.Routes.SetMaster(pid, m)
 	}
-	s.repairs.divergence.Committed()
+	s.repairs.divergence.ForgetReported()
 	s.repairs.hasDeclinedReplicas.Store(false)
 	s.repairs.drainedForNextView.Store(false)
 	s.migration.core.SetStandIn(s.standInPredicate(c))
-	s.migration.core.SetStoring(c.AnnouncesStored)
+	s.migration.core.SetAnnouncesStored(c.AnnouncesStored)
 	s.migration.core.DelayFills(s.n.absentees.DelayedUntil())
 	s.demoteOutdatedLocked(c)
 	s.demoteRolledBackLocked(c)
@@ -73,7 +73,7 @@ func (s *Space) commitView(now cluster.Instant, c *viewplan.Namespace) {
 }
 
 // installViewLocked installs a View in the shards. The caller holds the migration lock.
-func (s *Space) installViewLocked(c *viewplan.Namespace, self uint16) {
+func (s *Namespace) installViewLocked(c *viewplan.Namespace, self uint16) {
 	for i := range s.shards {
 		sh := &s.shards[i]
 		list := s.shardAssignments(c, i, self)
@@ -91,9 +91,9 @@ func (s *Space) installViewLocked(c *viewplan.Namespace, self uint16) {
 }
 
 // confirmMemberCommitted notifies the migration core that a member has committed the current View.
-func (s *Space) confirmMemberCommitted(m cluster.NodeID) {
+func (s *Namespace) confirmMemberCommitted(m cluster.NodeID) {
 	s.withMigrationCore(func(core *migrate.Core) {
-		if core.Confirm(m) {
+		if core.NoteViewCommitted(m) {
 			s.n.host.WakeMigration(s)
 		}
 	})
@@ -101,22 +101,22 @@ func (s *Space) confirmMemberCommitted(m cluster.NodeID) {
 
 // shardAssignments returns this node's roles in the partitions of one shard. The migration core must
 // already have committed the plan.
-func (s *Space) shardAssignments(c *viewplan.Namespace, index int, self uint16) []txn.Assignment {
+func (s *Namespace) shardAssignments(c *viewplan.Namespace, index int, self uint16) []txn.Assignment {
 	list := make([]txn.Assignment, 0, cluster.Partitions/len(s.shards)+1)
 	members := c.View.Members
 	for pid := index; pid < cluster.Partitions; pid += len(s.shards) {
-		part := &c.Plan.Parts[pid]
-		a := txn.Assignment{Partition: pid, Dropped: s.migration.core.Declined(pid)}
+		part := &c.Plan.Partitions[pid]
+		a := txn.Assignment{Partition: pid, ReplicaDropped: s.migration.core.HasDeclined(pid)}
 		if part.Available {
-			a.Master, a.Replica = members[part.Master].Node, slices.Contains(part.WriteSet, self)
+			a.Master, a.InWriteSet = members[part.Master].Node, slices.Contains(part.WriteSet, self)
 		}
 		if part.Available && part.Master == self {
 			a.WriteSet = writeSetWithout(c, pid, s.n.id)
 			for i, m := range part.Duplicates {
-				a.Duplicates = append(a.Duplicates, txn.Duplicate{Node: members[m].Node, Sides: s.migration.core.Sides(pid, i)})
+				a.Duplicates = append(a.Duplicates, txn.Duplicate{Node: members[m].Node, Lineages: s.migration.core.MergeLineages(pid, i)})
 			}
-			for _, m := range s.migration.core.Compare(pid) {
-				a.Compare = append(a.Compare, members[m].Node)
+			for _, m := range s.migration.core.ReplicasToCompare(pid) {
+				a.ReplicasToCompare = append(a.ReplicasToCompare, members[m].Node)
 			}
 		}
 		list = append(list, a)
@@ -129,7 +129,7 @@ func (s *Space) shardAssignments(c *viewplan.Namespace, index int, self uint16) 
 // replica.
 func writeSetWithout(c *viewplan.Namespace, pid int, self cluster.NodeID) []cluster.NodeID {
 	var list []cluster.NodeID
-	for _, m := range c.Plan.Parts[pid].WriteSet {
+	for _, m := range c.Plan.Partitions[pid].WriteSet {
 		if n := c.View.Members[m].Node; n != self {
 			list = append(list, n)
 		}
@@ -139,10 +139,12 @@ func writeSetWithout(c *viewplan.Namespace, pid int, self cluster.NodeID) []clus
 
 // publishShardRoutesLocked publishes the routes of a shard's partitions to lock-free readers. The caller
 // holds the shard's lock.
-func (s *Space) publishShardRoutesLocked(index int) {
+func (s *Namespace) publishShardRoutesLocked(index int) {
 	for pid := index; pid < cluster.Partitions; pid += len(s.shards) {
 		s.publishRouteLocked(s.shards[index].core, pid)
 	}
 }
 
-func (s *Space) publishRouteLocked(core *txn.Core, pid int) { s.Routes.Publish(pid, core.Serves(pid)) }
+func (s *Namespace) publishRouteLocked(core *txn.Core, pid int) {
+	s.Routes.Publish(pid, core.Serves(pid))
+}

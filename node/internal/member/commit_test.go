@@ -23,15 +23,18 @@ import (
 // migrations, and reads of devices, lie in a queue that it shares with others.
 type table struct {
 	alone
-	space *Space
+	space *Namespace
 	all   *[]*table
 	queue *[]func()
 }
 
-func (h *table) later(f func())               { *h.queue = append(*h.queue, f) }
-func (h *table) Fetch(_ *Space, f Fetch) bool { h.later(func() { f.Read(); f.Done() }); return true }
+func (h *table) later(f func()) { *h.queue = append(*h.queue, f) }
+func (h *table) Fetch(_ *Namespace, f Fetch) bool {
+	h.later(func() { f.Read(); f.Done() })
+	return true
+}
 
-func (h *table) Send(to cluster.NodeID, _ framing.Class, head wire.Header, msg framing.Message) bool {
+func (h *table) Send(to cluster.NodeID, _ framing.TrafficClass, head wire.Header, msg framing.Message) bool {
 	b := msg.Append(nil)
 	h.later(func() {
 		var m wire.Migrate
@@ -42,7 +45,7 @@ func (h *table) Send(to cluster.NodeID, _ framing.Class, head wire.Header, msg f
 	return true
 }
 
-func (h *table) SendStriped(to cluster.NodeID, c framing.Class, _ int, head wire.Header, msg framing.Message) bool {
+func (h *table) SendStriped(to cluster.NodeID, c framing.TrafficClass, _ int, head wire.Header, msg framing.Message) bool {
 	return h.Send(to, c, head, msg)
 }
 
@@ -65,7 +68,7 @@ func sit(t *testing.T, n int, wrap func(*storage.Engine, int) Store) []*table {
 			Rand: func() *rand.Rand { return rand.New(rand.NewPCG(1, uint64(i))) }})
 		h.node.leaseExpiry.Store(int64(cluster.Never))
 		h.node.ResetSleepBaseline(h.Clocks())
-		if h.space, err = h.node.Open(SpaceConfig{Name: "default", RF: 2, Store: store, Shards: 2}); err != nil {
+		if h.space, err = h.node.OpenNamespace(NamespaceConfig{Name: "default", RF: 2, Store: store, Shards: 2}); err != nil {
 			t.Fatal(err)
 		}
 		*all = append(*all, h)
@@ -101,7 +104,7 @@ func TestACopyThatWentDoesNotRefuseTheWritesOfTheNextView(t *testing.T) {
 	}
 	gone := 0
 	s.WithReplicaStates(func(r *partition.Report) {
-		for _, c := range r.Copies {
+		for _, c := range r.Replicas {
 			if c.State == lineage.None {
 				gone++
 			}
@@ -112,11 +115,11 @@ func TestACopyThatWentDoesNotRefuseTheWritesOfTheNextView(t *testing.T) {
 	}
 	commitAll(all, 3, 2, 1)
 
-	c, refused := s.Committed(), 0
+	c, refused := s.CommittedPlan(), 0
 	self := uint16(c.View.Index(1))
 	for i := range 1 << 12 {
 		d := record.Digest{byte(i), byte(i >> 8)}
-		part := &c.Plan.Parts[d.Partition()]
+		part := &c.Plan.Partitions[d.Partition()]
 		if part.Master == self || !slices.Contains(part.WriteSet, self) {
 			continue
 		}
@@ -124,7 +127,7 @@ func TestACopyThatWentDoesNotRefuseTheWritesOfTheNextView(t *testing.T) {
 			Meta: record.Meta{Generation: 1, Version: record.Version{Regime: 3, Stamp: 1, Node: 2}}}
 		from := &replica{}
 		s.withPartitionCore(d.Partition(), func(core *txn.Core) {
-			core.Receive(all[0].node.Now(), txn.Origin{Conn: from}, wire.KindReplicate, rep, &wire.Resolve{})
+			core.Receive(all[0].node.Now(), txn.RequestSource{Conn: from}, wire.KindReplicate, rep, &wire.ResolveRequest{})
 		})
 		if !slices.Equal(from.got, []byte{byte(wire.StatusOK)}) {
 			refused++
@@ -149,7 +152,8 @@ func (c *replica) ReplyOrDrop(_ wire.Header, m framing.Message) { c.got = m.Appe
 func TestNewMasterWritesToAllThatStillHoldFullCopies(t *testing.T) {
 	committed := &viewplan.Namespace{View: &cluster.View{Members: []cluster.Member{{Node: 4}, {Node: 3}, {Node: 2}, {Node: 1}}},
 		Plan: new(partition.Plan)}
-	committed.Plan.Parts[5] = partition.Part{Available: true, Master: 3, Final: 0, Replicas: []uint16{0, 1}, WriteSet: []uint16{3, 0, 1}}
+	committed.Plan.Partitions[5] = partition.PartitionPlan{Available: true, Master: 3, FinalMaster: 0,
+		Replicas: []uint16{0, 1}, WriteSet: []uint16{3, 0, 1}}
 	if got := writeSetWithout(committed, 5, 4); !slices.Equal(got, []cluster.NodeID{1, 3}) {
 		t.Errorf("write set of the new master: %v, want the former one and the other replica", got)
 	}
@@ -181,7 +185,7 @@ func TestAReadIsAnsweredOnlyIfTheLeaseHoldsAfterIt(t *testing.T) {
 		n.leaseExpiry.Store(2)
 		n.wallClockOffset.Store(0)
 		c := &caller{t: t}
-		all[0].space.runRequest(&txn.Request{Kind: wire.KindGet, From: txn.Origin{Conn: c}, Deadline: 100})
+		all[0].space.runRequest(&txn.Request{Kind: wire.KindGet, From: txn.RequestSource{Conn: c}, Deadline: 100})
 		if c.answers != 1 || c.reply.Status != want {
 			t.Errorf("lease until look %d: %d replies, %v, want %v", looks, c.answers, c.reply.Status, want)
 		}
@@ -210,7 +214,7 @@ func TestNoViewComesBetweenAMessageAndTheWriteSet(t *testing.T) {
 	sh.mu.Lock() // so that the message gets no further than to the write set
 	done := make(chan struct{})
 	go func() {
-		s.receiveMigrate(1, &wire.Migrate{View: s.Committed().View.Key, Step: wire.StepDone, Answers: wire.StepAllDone})
+		s.receiveMigrate(1, &wire.Migrate{View: s.CommittedPlan().View.Key, Step: wire.StepAck, AckedStep: wire.StepDropReplica})
 		close(done)
 	}()
 	held := 0 // looks in a row at which no View could be committed

@@ -28,15 +28,15 @@ func (n *Node) respondToConfirmQuery(c framing.Conn, h wire.Header, payload []by
 func (n *Node) receiveConfirmVote(c framing.Conn, from cluster.NodeID, h wire.Header, payload []byte) {
 	r := wire.NewReader(payload)
 	confirmed, space := r.Bool(), int(uint8(h.ID))
-	if err := r.Done(); err != nil || space >= len(n.spaces) || n.spaces[space].votes == nil {
-		c.Close(framing.BadFrame(err))
+	if err := r.Done(); err != nil || space >= len(n.namespaces) || n.namespaces[space].votes == nil {
+		c.Close(framing.BadFrameError(err))
 		return
 	}
-	n.spaces[space].votes.Barrier.Receive(from, h.ID>>8, confirmed)
+	n.namespaces[space].votes.Barrier.Receive(from, h.ID>>8, confirmed)
 }
 
 // replyWhenViewConfirmed sends a reply once the View is confirmed. The caller holds the shard's lock.
-func (s *Space) replyWhenViewConfirmed(to txn.Origin, r *wire.Reply) {
+func (s *Namespace) replyWhenViewConfirmed(to txn.RequestSource, r *wire.Reply) {
 	kept := *r
 	kept.Bins = slices.Clone(r.Bins)
 	s.votes.Barrier.WhenConfirmed(s.votes.Barrier.Term(), 1, len(kept.Bins), func(ok bool) {
@@ -49,7 +49,7 @@ func (s *Space) replyWhenViewConfirmed(to txn.Origin, r *wire.Reply) {
 
 // sendPageWhenConfirmed sends a page of a scan once the View is confirmed.
 func (p *scanner) sendPageWhenConfirmed(r wire.ScanReply) {
-	p.space.votes.Barrier.WhenConfirmed(p.barrierTerm, 1, p.pageBytes, func(ok bool) {
+	p.namespace.votes.Barrier.WhenConfirmed(p.barrierTerm, 1, p.pageBytes, func(ok bool) {
 		if !ok {
 			r = wire.ScanReply{Status: wire.StatusNotMaster, Next: p.request.Cursor}
 		}

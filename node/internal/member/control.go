@@ -32,7 +32,7 @@ type controlPlane struct {
 
 	nextRelease    cluster.Instant // when ReleaseTombstones may next request a view
 	nextClockCheck cluster.Instant // when the next regular check of the clock is due
-	withdrawn      bool            // at the last clock check, Withdraw had taken the node out of service
+	withdrawn      bool            // at the last clock check, SetWithdrawn had taken the node out of service
 }
 
 // linkCheckInterval is the interval at which the broken links are recomputed for status. Polling is needed
@@ -42,7 +42,7 @@ const linkCheckInterval = 250 * time.Millisecond
 // PeerSnapshot is a snapshot of the peers and broken links that the heartbeat core knows.
 type PeerSnapshot struct {
 	Peers  []heartbeat.Peer
-	Broken []heartbeat.Link
+	Broken []heartbeat.BrokenLink
 }
 
 // JoinConfig configures how a node finds its cluster.
@@ -54,7 +54,7 @@ type JoinConfig struct {
 	State    membership.State
 }
 
-// Join makes the node look for its cluster from the first Turn on.
+// Join makes the node look for its cluster from the first RunControlPlane on.
 func (n *Node) Join(j JoinConfig) {
 	now := n.host.Now()
 	rack := n.cfg.Rack
@@ -62,28 +62,28 @@ func (n *Node) Join(j JoinConfig) {
 		rack = rack.OfWitness()
 	}
 	n.control.self = cluster.Member{Node: n.id, Inc: n.cfg.Inc, Rack: rack, Addr: j.Addr}
-	n.absentees.Resume(&j.State.View)
+	n.absentees.RestoreLastView(&j.State.View)
 	n.control.heartbeat = heartbeat.New(now, heartbeat.Config{
 		Self:           n.selfMember(),
-		Cluster:        hashName(n.cfg.Cluster),
+		ClusterHash:    hashName(n.cfg.Cluster),
 		Interval:       j.Interval,
 		Seeds:          j.Seeds,
 		FormerMembers:  j.State.View.Members,
-		Announce:       j.Announce,
+		Multicast:      j.Announce,
 		Rand:           n.cfg.Rand(),
 		ClockTolerance: n.cfg.ClockTolerance,
 	})
 	n.control.membership = membership.New(now, membership.Config{
-		Self:  n.selfMember(),
-		State: j.State,
-		Host:  n,
-		Rand:  n.cfg.Rand(),
-		Admit: n.admitView,
+		Self:      n.selfMember(),
+		State:     j.State,
+		Host:      n,
+		Rand:      n.cfg.Rand(),
+		AdmitView: n.admitView,
 	})
 	if err := n.control.knownNamespaces.Load(n.cfg.Dir); err != nil { // the node learns the numbers from the others
 		n.log.Warn("ignoring the stored namespace numbers", "err", err)
 	}
-	for _, s := range n.spaces {
+	for _, s := range n.namespaces {
 		s.holdTornReplicasForComparison(&j.State.View)
 	}
 	n.Identity.Start(n.control.heartbeat, j.Addr, !j.State.View.Key.IsZero())
@@ -115,10 +115,10 @@ func (n *Node) Membership() *membership.Core { return n.control.membership }
 // goroutine.
 func (n *Node) PeerSnapshot() *PeerSnapshot { return n.livePeers.Load() }
 
-// ReceiveHeartbeat handles a heartbeat datagram and returns the deadline for the next Turn. The deadline is
+// ReceiveHeartbeat handles a heartbeat datagram and returns the deadline for the next RunControlPlane. The deadline is
 // now if the heartbeat changed anything. Most heartbeats only show that their sender is alive,
 // which renews the lease.
-func (n *Node) ReceiveHeartbeat(now cluster.Instant, p *wire.Pulse, from string) (next cluster.Instant) {
+func (n *Node) ReceiveHeartbeat(now cluster.Instant, p *wire.Heartbeat, from string) (next cluster.Instant) {
 	foreign, changed := n.Identity.Receive(now, p)
 	if changed {
 		n.checkClock(now) // takes this node out of service if its seeds belong to a cluster that it cannot join
@@ -133,28 +133,28 @@ func (n *Node) ReceiveHeartbeat(now cluster.Instant, p *wire.Pulse, from string)
 	return n.control.heartbeat.Deadline()
 }
 
-// PortRefused records that a peer's host reported the peer's port as closed. Call Turn after one or
+// PortRefused records that a peer's host reported the peer's port as closed. Call RunControlPlane after one or
 // more calls of PortRefused.
 func (n *Node) PortRefused(now cluster.Instant, peer cluster.NodeID) {
 	n.control.heartbeat.PortRefused(now, peer)
 }
 
-// Resumed releases the lease and discards the evidence of earlier heartbeats. Call it after the
+// HandleResume releases the lease and discards the evidence of earlier heartbeats. Call it after the
 // machine slept or the control plane stalled, because the other nodes saw this node as silent
 // during that time.
-func (n *Node) Resumed() {
+func (n *Node) HandleResume() {
 	n.leaseExpiry.Store(0)
-	n.control.heartbeat.Resumed(n.host.Now())
+	n.control.heartbeat.HandleResume(n.host.Now())
 }
 
-// Suspend releases the lease while the control plane is stalled. It may be called from any
+// DropLease releases the lease while the control plane is stalled. It may be called from any
 // goroutine.
-func (n *Node) Suspend() { n.leaseExpiry.Store(0) }
+func (n *Node) DropLease() { n.leaseExpiry.Store(0) }
 
-// Withdraw(true) takes the node out of service, with the same effect as a wrong clock. The node holds no
+// SetWithdrawn(true) takes the node out of service, with the same effect as a wrong clock. The node holds no
 // lease and joins no View, and its heartbeats tell the other nodes to continue without it. Withdraw(false)
-// lets the node rejoin. Withdraw reports whether the setting changed, and may be called from any goroutine.
-func (n *Node) Withdraw(on bool) (changed bool) {
+// lets the node rejoin. SetWithdrawn reports whether the setting changed, and may be called from any goroutine.
+func (n *Node) SetWithdrawn(on bool) (changed bool) {
 	changed = n.withdrawn.Swap(on) != on
 	if on {
 		n.leaseExpiry.Store(0)
@@ -162,18 +162,18 @@ func (n *Node) Withdraw(on bool) (changed bool) {
 	return changed
 }
 
-// IsWithdrawn reports whether Withdraw has taken the node out of service.
+// IsWithdrawn reports whether SetWithdrawn has taken the node out of service.
 func (n *Node) IsWithdrawn() bool { return n.withdrawn.Load() }
 
-// Turn runs the control plane's due timers, applies all effects, and returns the deadline for the
+// RunControlPlane runs the control plane's due timers, applies all effects, and returns the deadline for the
 // next call.
-func (n *Node) Turn(now cluster.Instant) (next cluster.Instant) {
+func (n *Node) RunControlPlane(now cluster.Instant) (next cluster.Instant) {
 	if n.control.heartbeat.Deadline() <= now {
 		n.control.heartbeat.Tick(now)
 	}
 	if now >= n.control.nextClockCheck || n.control.withdrawn != n.withdrawn.Load() {
 		n.control.nextClockCheck = now.Add(wallclock.CheckEvery)
-		n.Identity.Check(now)
+		n.Identity.Refresh(now)
 		n.checkClock(now)
 		n.finishCompletedMerges()
 		n.storeTimesFile(now)
@@ -187,7 +187,7 @@ func (n *Node) Turn(now cluster.Instant) (next cluster.Instant) {
 	n.renewLease()
 	n.publishBrokenLinks(now)
 	if n.view.Load() != nil { // do not cut links before the first View, which is slow if many nodes start at once
-		n.Peers.Check(n.control.heartbeat, now)
+		n.Peers.CheckReachability(n.control.heartbeat, now)
 	}
 	n.control.sealer.CheckStored()
 	n.finishTruncations(now)
@@ -198,17 +198,17 @@ func (n *Node) Turn(now cluster.Instant) (next cluster.Instant) {
 // ends because each core reacts to a change in the other at most once.
 func (n *Node) applyControlEffects(now cluster.Instant) {
 	for {
-		hb := n.control.heartbeat.Take()
-		if hb.Changed || hb.ClocksChanged {
+		hb := n.control.heartbeat.TakeEffects()
+		if hb.PeersChanged || hb.ClocksChanged {
 			n.checkClock(now)
 		}
-		if hb.Changed {
+		if hb.PeersChanged {
 			n.updateLivePeers(now)
 		}
-		ms := n.control.membership.Take()
+		ms := n.control.membership.TakeEffects()
 		n.applyMembershipEffects(now, &ms)
 		n.applyHeartbeatEffects(&hb)
-		if len(hb.Heartbeats) == 0 && len(hb.Events) == 0 && !hb.Changed && !hb.ClocksChanged &&
+		if len(hb.Heartbeats) == 0 && len(hb.Events) == 0 && !hb.PeersChanged && !hb.ClocksChanged &&
 			ms.Persist == nil && ms.Commit == nil && len(ms.Send) == 0 {
 			return
 		}
@@ -236,7 +236,7 @@ func (n *Node) updateLivePeers(now cluster.Instant) {
 	}
 	n.publishLivePeers()
 	n.host.Connect(connect)
-	n.control.membership.Observe(now, peers)
+	n.control.membership.SetPeers(now, peers)
 }
 
 // publishLivePeers publishes the live peers for status and migration.
@@ -268,7 +268,7 @@ func (n *Node) confirmCommittedPeers(peers []heartbeat.Peer) {
 		if peers[i].View != v.Key {
 			continue
 		}
-		for _, s := range n.spaces {
+		for _, s := range n.namespaces {
 			s.confirmMemberCommitted(peers[i].Member.Node)
 		}
 	}
@@ -278,24 +278,24 @@ func (n *Node) applyHeartbeatEffects(e *heartbeat.Effects) {
 	for i := range e.Heartbeats {
 		n.host.SendHeartbeat(&e.Heartbeats[i])
 	}
-	if e.Announce != nil {
-		n.host.Announce(e.Announce)
+	if e.Announcement != nil {
+		n.host.MulticastHeartbeat(e.Announcement)
 	}
 	for i := range e.Events {
 		ev := &e.Events[i]
-		n.host.Event(ev)
-		if v := n.view.Load(); ev.Kind == heartbeat.Left && v != nil && ev.View == v.Key {
+		n.host.OnHeartbeatEvent(ev)
+		if v := n.view.Load(); ev.Kind == heartbeat.PeerLeft && v != nil && ev.View == v.Key {
 			n.control.departedMembers = append(n.control.departedMembers, ev.Node)
 		}
 		switch ev.Kind {
-		case heartbeat.Silent, heartbeat.Refused, heartbeat.Left, heartbeat.Restarted:
+		case heartbeat.PeerSilent, heartbeat.PeerPortClosed, heartbeat.PeerLeft, heartbeat.PeerRestarted:
 			n.PeerDisconnected(ev.Node)
 		}
 	}
-	if e.DuplicateSelf != "" && n.fatalProblem.Load() == nil {
-		text := "another node at " + e.DuplicateSelf + " already uses the ID " + n.id.String() + ": give this node a different --node-id"
+	if e.DuplicateSelfAddr != "" && n.fatalProblem.Load() == nil {
+		text := "another node at " + e.DuplicateSelfAddr + " already uses the ID " + n.id.String() + ": give this node a different --node-id"
 		n.fatalProblem.Store(&text)
-		n.log.Error("duplicate node id", "other", e.DuplicateSelf)
+		n.log.Error("duplicate node id", "other", e.DuplicateSelfAddr)
 		n.host.Stop(text)
 	}
 }
@@ -303,7 +303,7 @@ func (n *Node) applyHeartbeatEffects(e *heartbeat.Effects) {
 // applyMembershipEffects applies effects in the order that membership.Effects requires: persist, update
 // heartbeat, publish, send.
 func (n *Node) applyMembershipEffects(now cluster.Instant, e *membership.Effects) {
-	if e.Persist != nil && !n.host.Persist(e.Persist, e.Durable) {
+	if e.Persist != nil && !n.host.Persist(e.Persist, e.MustSync) {
 		return // the node must not send a promise that it would forget in a restart
 	}
 	frozen := n.control.membership.Frozen()
@@ -329,20 +329,20 @@ func (n *Node) Freeze(ballot cluster.ViewKey, members []cluster.Member) []byte {
 	n.frozen.Store(true)
 	n.leaseExpiry.Store(0)
 	n.control.heartbeat.Freeze() // stop granting leases, so that the lease limits sent with the report (wire.Fence) stay valid
-	n.host.Frozen(ballot)
+	n.host.OnFreeze(ballot)
 	n.control.sealer.Close()
 	return n.freezeAndReport(members)
 }
 
-// GrantedUntil implements membership.Host. It returns the expiry of the lease granted to a node. The expiry is extended
+// GrantedLeaseExpiry implements membership.Host. It returns the expiry of the lease granted to a node. The expiry is extended
 // for a member whose heartbeat interval, and thus lease, is longer than this node's.
-func (n *Node) GrantedUntil(node cluster.NodeID, inc cluster.Incarnation) cluster.Instant {
-	until := n.control.heartbeat.GrantedUntil(node, inc)
+func (n *Node) GrantedLeaseExpiry(node cluster.NodeID, inc cluster.Incarnation) cluster.Instant {
+	until := n.control.heartbeat.GrantedLeaseExpiry(node, inc)
 	if x := n.numbering.Load(); until != 0 && x != nil && x.View.Has(node, inc) && !planted.Is(planted.OwnLeaseAssumed) {
-		return until.Add(max(0, x.Members[x.View.Index(node)].Lease-n.control.heartbeat.Lease()))
+		return until.Add(max(0, x.Members[x.View.Index(node)].Lease-n.control.heartbeat.LeaseDuration()))
 	}
 	return until
 }
 
-// Closed implements membership.Host.
-func (n *Node) Closed(node cluster.NodeID) bool { return n.control.heartbeat.Closed(node) }
+// IsPortClosed implements membership.Host.
+func (n *Node) IsPortClosed(node cluster.NodeID) bool { return n.control.heartbeat.IsPortClosed(node) }

@@ -42,11 +42,11 @@ func (c *queueDelayEstimator) queuedMS(sentMS uint32, nowMS int64) uint32 {
 const maxTimeout = time.Minute
 
 // requestDeadline returns the deadline of a request on this node's clock, and false if it has passed.
-// timeoutMS is the timeout that remained at sentMS; zero means Config.Deadline.
+// timeoutMS is the timeout that remained at sentMS; zero means Config.DefaultTimeout.
 func (n *Node) requestDeadline(s *Session, now cluster.Instant, sentMS, timeoutMS uint32) (cluster.Instant, bool) {
 	timeout := min(time.Duration(timeoutMS)*time.Millisecond, maxTimeout)
 	if timeoutMS == 0 {
-		timeout = n.cfg.Deadline
+		timeout = n.cfg.DefaultTimeout
 	}
 	queued := time.Duration(s.queueDelay.queuedMS(sentMS, time.Duration(now).Milliseconds())) * time.Millisecond
 	if queued >= timeout {

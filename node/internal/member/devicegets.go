@@ -13,9 +13,9 @@ import (
 )
 
 // DeviceGet implements Fetch for a get request whose record is on a device. A Host that reads the record from the
-// device itself calls Begin, Found and Done instead of Read and Done.
+// device itself calls Begin, SetRecord and Done instead of Read and Done.
 type DeviceGet struct {
-	space       *Space
+	namespace   *Namespace
 	request     txn.Request
 	read        optimisticRead
 	reply       wire.Reply // kept in the struct to save an allocation
@@ -27,17 +27,17 @@ type DeviceGet struct {
 var deviceGetPool = sync.Pool{New: func() any { return new(DeviceGet) }}
 
 // needsDeviceRead reports whether a record has to be read from a device.
-func (s *Space) needsDeviceRead(c *Session, d *record.Digest) bool {
-	_, body, _, ready := s.store.GetNow(d, c.recordBuf[:0])
+func (s *Namespace) needsDeviceRead(c *Session, d *record.Digest) bool {
+	_, body, _, ready := s.store.GetNonblocking(d, c.recordBuf[:0])
 	c.recordBuf = body[:0]
 	return !ready
 }
 
 // submitDeviceGet submits a get to the device's readers, so that the connection's other requests do not
 // wait for the device. q.Deadline must be set. Writes that need the record fetch it themselves.
-func (s *Space) submitDeviceGet(q *txn.Request) {
+func (s *Namespace) submitDeviceGet(q *txn.Request) {
 	g := deviceGetPool.Get().(*DeviceGet)
-	g.space = s
+	g.namespace = s
 	g.request = *q
 	g.request.Body = slices.Clone(q.Body)
 	if !s.n.host.Fetch(s, g) {
@@ -48,8 +48,8 @@ func (s *Space) submitDeviceGet(q *txn.Request) {
 // Partition implements Fetch.
 func (g *DeviceGet) Partition() int { return g.request.Digest.Partition() }
 
-// Bulk implements Fetch.
-func (g *DeviceGet) Bulk() bool { return false }
+// IsBulk implements Fetch.
+func (g *DeviceGet) IsBulk() bool { return false }
 
 // Digest returns the digest of the record.
 func (g *DeviceGet) Digest() *record.Digest { return &g.request.Digest }
@@ -61,7 +61,7 @@ func (g *DeviceGet) Conn() framing.Conn {
 }
 
 // Elapsed returns the time since Begin.
-func (g *DeviceGet) Elapsed() time.Duration { return g.space.n.host.Now().Sub(g.beganAt) }
+func (g *DeviceGet) Elapsed() time.Duration { return g.namespace.n.host.Now().Sub(g.beganAt) }
 
 // Begin reports whether the caller should read the record. If not, the get has been served or
 // passed to the transaction core.
@@ -70,7 +70,7 @@ func (g *DeviceGet) Elapsed() time.Duration { return g.space.n.host.Now().Sub(g.
 // would miss its deadline is rejected immediately. Otherwise an overloaded device would complete every get,
 // but all of them too late.
 func (g *DeviceGet) Begin(inTime func(left time.Duration) bool) bool {
-	n, now := g.space.n, g.space.n.host.Now()
+	n, now := g.namespace.n, g.namespace.n.host.Now()
 	g.beganAt = now
 	if m := g.request.From.StageTimes; m != nil {
 		m.Started = now
@@ -80,15 +80,15 @@ func (g *DeviceGet) Begin(inTime func(left time.Duration) bool) bool {
 		n.reply(g.request.From, &wire.Reply{Status: wire.StatusTimeout})
 		return false
 	}
-	g.read, g.readStarted = g.space.beginGet(&g.request)
+	g.read, g.readStarted = g.namespace.beginGet(&g.request)
 	if !g.readStarted {
-		g.space.runRequest(&g.request)
+		g.namespace.runRequest(&g.request)
 	}
 	return g.readStarted
 }
 
-// Found supplies the record that was read. body must stay valid until Done returns.
-func (g *DeviceGet) Found(m record.Meta, body []byte, ok bool) {
+// SetRecord supplies the record that was read. body must stay valid until Done returns.
+func (g *DeviceGet) SetRecord(m record.Meta, body []byte, ok bool) {
 	g.read.meta, g.read.body, g.read.found = m, body, ok
 }
 
@@ -97,14 +97,14 @@ func (g *DeviceGet) Read() (waited int) {
 	if !g.Begin(nil) {
 		return 0
 	}
-	g.Found(g.space.store.Get(&g.request.Digest, nil))
+	g.SetRecord(g.namespace.store.Get(&g.request.Digest, nil))
 	return 1
 }
 
 // Done implements Fetch. It sends the response.
 func (g *DeviceGet) Done() {
 	if r, ok := g.result(); ok {
-		g.space.n.reply(g.request.From, &r)
+		g.namespace.n.reply(g.request.From, &r)
 	}
 }
 
@@ -112,14 +112,14 @@ func (g *DeviceGet) Done() {
 // responses share one write. It returns that connection, which the caller must flush, or nil. The caller must
 // not use g afterwards.
 func (g *DeviceGet) DoneBuffered() (c framing.Conn) {
-	n, to := g.space.n, &g.request.From
+	n, to := g.namespace.n, &g.request.From
 	var ok bool
 	if g.reply, ok = g.result(); ok {
 		c = g.Conn()
 		if c == nil {
 			n.reply(*to, &g.reply)
 		} else {
-			c.Put(n.replyFrame(to.ID, to.StageTimes, g.reply.Status, &g.reply))
+			c.ReplyBuffered(n.replyFrame(to.ID, to.StageTimes, g.reply.Status, &g.reply))
 			n.reserveResponseBytes(c, -to.ReservedBytes)
 		}
 	}
@@ -133,13 +133,13 @@ func (g *DeviceGet) result() (r wire.Reply, ok bool) {
 	if !g.readStarted {
 		return r, false
 	}
-	s, now := g.space, g.space.n.Now()
+	s, now := g.namespace, g.namespace.n.Now()
 	if !s.isReadValid(&g.read, &g.request.Digest, now) {
 		s.runRequest(&g.request)
 		return r, false
 	}
 	if m := g.request.From.StageTimes; m != nil {
-		m.Executed, m.Stored = m.Started, now.Mono
+		m.ExecutionStarted, m.StorageDone = m.Started, now.Mono
 	}
 	s.Stats.FastReads.Add(uint32(g.Partition()), 1)
 	return g.read.reply(now, g.request.Kind == wire.KindGet), true

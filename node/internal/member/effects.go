@@ -13,24 +13,24 @@ import (
 
 // TickMigration does one bounded step of migration work (under 1 ms). It reports whether more work
 // is ready, and otherwise when to call it again.
-func (s *Space) TickMigration(now cluster.Instant) (busy bool, deadline cluster.Instant) {
+func (s *Namespace) TickMigration(now cluster.Instant) (busy bool, deadline cluster.Instant) {
 	s.migration.mu.Lock()
 	defer s.unlockMigration()
 	for _, pid := range s.migration.takeDrained() {
-		s.migration.core.Drained(now, pid)
+		s.migration.core.HandleDrained(now, pid)
 	}
 	s.migration.core.Tick(now)
 	s.applyMigrationEffectsLocked()
 	return s.migration.core.Busy(), s.migration.core.Deadline()
 }
 
-// SetPace sets the migration rate and limits the bytes that one step of a fill sends. Zero means no
+// SetMigrationPace sets the migration rate and limits the bytes that one step of a fill sends. Zero means no
 // limit.
-func (s *Space) SetPace(rate float64, sliceBytes int) {
+func (s *Namespace) SetMigrationPace(rate float64, sliceBytes int) {
 	s.migration.mu.Lock()
 	defer s.migration.mu.Unlock()
 	s.migration.core.SetRate(rate)
-	s.migration.core.SetSliceBytes(sliceBytes)
+	s.migration.core.SetMaxStepBytes(sliceBytes)
 }
 
 // takeDrained returns and clears the list of partitions that the shards have finished draining.
@@ -43,14 +43,14 @@ func (m *migrator) takeDrained() []int {
 }
 
 // withMigrationCore calls f on the migration core under its lock, and carries out the effects.
-func (s *Space) withMigrationCore(f func(core *migrate.Core)) {
+func (s *Namespace) withMigrationCore(f func(core *migrate.Core)) {
 	s.migration.mu.Lock()
 	defer s.unlockMigration()
 	f(s.migration.core)
 	s.applyMigrationEffectsLocked()
 }
 
-func (s *Space) receiveMigrate(from cluster.NodeID, m *wire.Migrate) {
+func (s *Namespace) receiveMigrate(from cluster.NodeID, m *wire.Migrate) {
 	s.storeRecordsOutsideLock(from, m)
 	s.migration.mu.Lock()
 	s.migration.core.Receive(s.n.host.Now(), from, m)
@@ -63,9 +63,9 @@ func (s *Space) receiveMigrate(from cluster.NodeID, m *wire.Migrate) {
 // removeFromWriteSetLocked removes a member from a partition's write set if m reports that the member has
 // dropped or declined its replica. Writes then do not wait for that member if it stops. The caller holds the
 // migration lock, because the next View may put the member back in the write set.
-func (s *Space) removeFromWriteSetLocked(from cluster.NodeID, m *wire.Migrate) {
+func (s *Namespace) removeFromWriteSetLocked(from cluster.NodeID, m *wire.Migrate) {
 	c, pid := s.plan.Load(), int(m.Partition)
-	dropped := m.Step == wire.StepDone && m.Answers == wire.StepAllDone || m.Declines()
+	dropped := m.Step == wire.StepAck && m.AckedStep == wire.StepDropReplica || m.DeclinesReplica()
 	if dropped && c != nil && m.View == c.View.Key && pid < cluster.Partitions {
 		s.withPartitionCore(pid, func(core *txn.Core) { core.RemoveFromWriteSet(pid, from) })
 	}
@@ -73,19 +73,19 @@ func (s *Space) removeFromWriteSetLocked(from cluster.NodeID, m *wire.Migrate) {
 
 // applyMigrationEffectsLocked applies the migration core's effects in the order that migrate.Effects
 // requires. The caller holds the migration lock.
-func (s *Space) applyMigrationEffectsLocked() {
-	out := s.migration.core.Take()
-	for _, pid := range out.Resolved {
-		s.changeRoute(int(pid), func(core *txn.Core) { core.Resolved(int(pid)) })
+func (s *Namespace) applyMigrationEffectsLocked() {
+	out := s.migration.core.TakeEffects()
+	for _, pid := range out.MergedPartitions {
+		s.changeRoute(int(pid), func(core *txn.Core) { core.NoteDuplicatesMerged(int(pid)) })
 	}
-	for _, m := range out.Master {
+	for _, m := range out.MasterChanges {
 		s.handleMasterChange(m)
 		s.announceReplicaLocked(int(m.Partition))
 	}
-	for _, pid := range out.Complete {
+	for _, pid := range out.FilledPartitions {
 		s.announceReplicaLocked(int(pid))
 	}
-	for _, pid := range out.Dropped {
+	for _, pid := range out.DroppedPartitions {
 		s.handleReplicaDropped(int(pid))
 	}
 	for i := range out.Rewrite {
@@ -93,7 +93,7 @@ func (s *Space) applyMigrationEffectsLocked() {
 	}
 	for i := range out.Sends { // the core retransmits lost messages
 		x := &out.Sends[i]
-		if x.Msg.Declines() && !s.IsWithoutDevice() && !s.repairs.hasDeclinedReplicas.Swap(true) {
+		if x.Msg.DeclinesReplica() && !s.IsWithoutDevice() && !s.repairs.hasDeclinedReplicas.Swap(true) {
 			s.n.log.Warn("no space for more replicas: their partitions stay under-replicated so that writes can continue; "+
 				"add a node or capacity", "namespace", s.cfg.Name)
 		}
@@ -103,7 +103,7 @@ func (s *Space) applyMigrationEffectsLocked() {
 		}
 	}
 	if out.WantView && !s.repairs.drainedForNextView.Swap(true) {
-		s.n.host.Post(func(cluster.Instant) {}) // triggers a Turn, which requests the View
+		s.n.host.Post(func(cluster.Instant) {}) // triggers a RunControlPlane, which requests the View
 	}
 	if out.Persist {
 		s.n.host.StoreReplicaStatesSoon(s)
@@ -116,9 +116,9 @@ func (s *Space) applyMigrationEffectsLocked() {
 
 // handleReplicaDropped notifies a partition's transaction core that the replica was dropped, and removes the
 // records that were stored after the drop. It does nothing if a later View has given this node the replica again.
-func (s *Space) handleReplicaDropped(pid int) {
+func (s *Namespace) handleReplicaDropped(pid int) {
 	s.changeRoute(pid, func(core *txn.Core) {
-		if s.migration.core.ReplicaStates().Copies[pid].State == lineage.None {
+		if s.migration.core.ReplicaStates().Replicas[pid].State == lineage.None {
 			core.ReplicaDropped(pid)
 			s.dropPartitionRecords(pid)
 		}
@@ -126,7 +126,7 @@ func (s *Space) handleReplicaDropped(pid int) {
 }
 
 // handleMasterChange moves a partition's requests to the node that serves it now.
-func (s *Space) handleMasterChange(m migrate.Mastership) {
+func (s *Namespace) handleMasterChange(m migrate.MasterChange) {
 	c, pid := s.plan.Load(), int(m.Partition)
 	i := c.View.Index(m.Node)
 	if i < 0 {
@@ -145,11 +145,11 @@ func (s *Space) handleMasterChange(m migrate.Mastership) {
 
 // withPartitionCore calls f on a partition's transaction core under its lock, and carries out the
 // effects.
-func (s *Space) withPartitionCore(pid int, f func(core *txn.Core)) {
+func (s *Namespace) withPartitionCore(pid int, f func(core *txn.Core)) {
 	s.withShardCore(pid%len(s.shards), f)
 }
 
-func (s *Space) withShardCore(index int, f func(core *txn.Core)) {
+func (s *Namespace) withShardCore(index int, f func(core *txn.Core)) {
 	sh := &s.shards[index]
 	sh.mu.Lock()
 	f(sh.core)
@@ -159,7 +159,7 @@ func (s *Space) withShardCore(index int, f func(core *txn.Core)) {
 
 // changeRoute is like withPartitionCore, for calls that change which node serves a partition. It publishes
 // the new route to lock-free readers.
-func (s *Space) changeRoute(pid int, f func(core *txn.Core)) {
+func (s *Namespace) changeRoute(pid int, f func(core *txn.Core)) {
 	s.withPartitionCore(pid, func(core *txn.Core) {
 		f(core)
 		s.publishRouteLocked(core, pid)
@@ -167,28 +167,28 @@ func (s *Space) changeRoute(pid int, f func(core *txn.Core)) {
 }
 
 // applyShardEffectsLocked applies the effects of a shard's core. The caller holds the shard's lock.
-func (s *Space) applyShardEffectsLocked(index int) {
+func (s *Namespace) applyShardEffectsLocked(index int) {
 	for s.applyShardEffectsOnceLocked(index) {
 	}
 	sh := &s.shards[index]
-	sh.budgetShare.Set(s.n.cfg.InFlight, sh.core.Bytes())
+	sh.budgetShare.Set(s.n.cfg.InFlightBudget, sh.core.MemoryBytes())
 }
 
 // applyShardEffectsOnceLocked applies one batch of effects and reports whether doing so produced new effects. That
 // happens when an overloaded device fails an operation and the next one starts.
-func (s *Space) applyShardEffectsOnceLocked(index int) (again bool) {
+func (s *Namespace) applyShardEffectsOnceLocked(index int) (again bool) {
 	core := s.shards[index].core
-	out := core.Take()
-	if len(out.Executed) > 0 {
-		s.markStoredStage(out.Executed)
+	out := core.PendingEffects()
+	if len(out.ExecutedSamples) > 0 {
+		s.markStoredStage(out.ExecutedSamples)
 	}
-	late := slices.ContainsFunc(out.Replies, func(r txn.Reply) bool { return r.Read }) && s.leaseExpired()
+	late := slices.ContainsFunc(out.Replies, func(r txn.Reply) bool { return r.RevealsState }) && s.leaseExpired()
 	for i := range out.Replies {
 		r := &out.Replies[i]
-		if r.Read && late {
+		if r.RevealsState && late {
 			r.Reply = wire.Reply{Status: wire.StatusUnavailable} // the client retries
 		}
-		if r.Read && s.votes != nil && !late {
+		if r.RevealsState && s.votes != nil && !late {
 			s.replyWhenViewConfirmed(r.To, &r.Reply)
 			continue
 		}
@@ -206,9 +206,9 @@ func (s *Space) applyShardEffectsOnceLocked(index int) (again bool) {
 	if len(out.MissedWrites) > 0 {
 		s.repairs.divergence.AddMissedWrites(out.MissedWrites)
 	}
-	if len(out.Drained) > 0 {
+	if len(out.DrainedPartitions) > 0 {
 		s.migration.drainMu.Lock()
-		s.migration.drainedPartitions = append(s.migration.drainedPartitions, out.Drained...)
+		s.migration.drainedPartitions = append(s.migration.drainedPartitions, out.DrainedPartitions...)
 		s.migration.drainMu.Unlock()
 		s.n.host.WakeMigration(s)
 	}
@@ -223,23 +223,23 @@ func (s *Space) applyShardEffectsOnceLocked(index int) (again bool) {
 
 // markStoredStage sets the Stored timestamp of the sampled requests whose record was just read or written.
 // Requests that ran in the same call of the core are each charged the duration of the whole call.
-func (s *Space) markStoredStage(list []*txn.StageTimes) {
+func (s *Namespace) markStoredStage(list []*txn.StageTimes) {
 	now := s.n.host.Now()
 	for _, m := range list {
-		m.Stored = now
+		m.StorageDone = now
 	}
 }
 
 // leaseExpired reports whether the lease has expired. Call it after reading records, because a node that was paused
 // after the read must not return stale data.
-func (s *Space) leaseExpired() bool {
+func (s *Namespace) leaseExpired() bool {
 	now := s.n.Now()
-	return now.Mono >= now.Lease
+	return now.Mono >= now.LeaseExpiry
 }
 
 // sendTxnMessage sends a message of a transaction core, which retransmits it if it is lost. The frame ID
 // also encodes the namespace and shard, so that the response reaches the same core.
-func (s *Space) sendTxnMessage(index int, m *txn.Send) {
+func (s *Namespace) sendTxnMessage(index int, m *txn.Send) {
 	h := wire.Header{Kind: m.Kind, ID: m.ID<<16 | uint64(s.id)<<8 | uint64(index)}
 	msg := framing.Message(&m.Replicate)
 	if m.Kind == wire.KindResolve {
@@ -255,7 +255,7 @@ func (s *Space) sendTxnMessage(index int, m *txn.Send) {
 // tickShards retransmits unanswered messages, times out overdue operations, and runs the requests that
 // were parked without a lease. It reports whether a transaction core has anything in flight or
 // parked.
-func (s *Space) tickShards() (busy bool) {
+func (s *Namespace) tickShards() (busy bool) {
 	for i := range s.shards {
 		sh := &s.shards[i]
 		sh.mu.Lock()
@@ -270,20 +270,20 @@ func (s *Space) tickShards() (busy bool) {
 }
 
 // handleConnectionLost notifies the transaction cores that a connection with a node has ended.
-func (s *Space) handleConnectionLost(peer cluster.NodeID) {
+func (s *Namespace) handleConnectionLost(peer cluster.NodeID) {
 	now := s.n.host.Now()
 	s.eachShard(func(core *txn.Core) { core.ConnectionLost(now, peer) })
 }
 
 // Busy reports whether a transaction core has anything in flight or parked.
-func (s *Space) Busy() (busy bool) {
+func (s *Namespace) Busy() (busy bool) {
 	s.eachShard(func(core *txn.Core) { busy = busy || core.Deadline(0) != cluster.Never })
 	return busy
 }
 
 // eachShard calls f on each transaction core under its lock. It does not apply effects, so f must not produce
 // any.
-func (s *Space) eachShard(f func(core *txn.Core)) {
+func (s *Namespace) eachShard(f func(core *txn.Core)) {
 	for i := range s.shards {
 		sh := &s.shards[i]
 		sh.mu.Lock()

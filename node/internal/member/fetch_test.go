@@ -14,13 +14,13 @@ import (
 type slowEngine struct {
 	*storage.Engine
 	t     *testing.T
-	space *Space
+	space *Namespace
 	reads int
 }
 
-func (e *slowEngine) Waits() bool { return true }
+func (e *slowEngine) GetMayBlock() bool { return true }
 
-func (e *slowEngine) GetNow(d *record.Digest, dst []byte) (record.Meta, []byte, bool, bool) {
+func (e *slowEngine) GetNonblocking(d *record.Digest, dst []byte) (record.Meta, []byte, bool, bool) {
 	m, ok := e.Meta(d)
 	return m, dst, ok, !ok
 }
@@ -76,7 +76,7 @@ func TestNoRecordIsReadUnderALock(t *testing.T) {
 	for i := range 100 {
 		d := record.Digest{byte(i), 0, 0, 0, byte(i)}
 		for _, kind := range []wire.Kind{wire.KindPut, wire.KindGet, wire.KindTouch} {
-			all[0].space.runRequest(&txn.Request{Kind: kind, From: txn.Origin{Conn: c}, Deadline: 1 << 40,
+			all[0].space.runRequest(&txn.Request{Kind: kind, From: txn.RequestSource{Conn: c}, Deadline: 1 << 40,
 				Request: wire.Request{Digest: d, Body: body}})
 			if run(); c.reply.Status != wire.StatusOK {
 				t.Fatalf("%v of record %d is answered %v", kind, i, c.reply.Status)

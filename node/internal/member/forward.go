@@ -14,7 +14,7 @@ import (
 
 // forward sends a request to another node. A request is forwarded at most once. If it cannot be
 // sent, the client gets StatusNotMaster and retries, which is safe because nothing was applied.
-func (s *Space) forward(to cluster.NodeID, q *txn.Request) {
+func (s *Namespace) forward(to cluster.NodeID, q *txn.Request) {
 	n := s.n
 	space, ok := s.idOnPeer(to)
 	var id uint32
@@ -27,12 +27,12 @@ func (s *Space) forward(to cluster.NodeID, q *txn.Request) {
 	}
 	now := n.host.Now()
 	q.SentMS = uint32(time.Duration(now).Milliseconds()) // the receiver measures queueing against this node's clock
-	q.DeadlineMS = wire.Patience(q.Deadline.Sub(now))
+	q.DeadlineMS = wire.TimeoutMS(q.Deadline.Sub(now))
 	h := wire.Header{Kind: q.Kind, Flags: wire.FlagForwarded, ID: s.nameHashTag | uint64(id)}
-	if m := q.From.StageTimes; m != nil && !m.Private {
+	if m := q.From.StageTimes; m != nil && !m.NodeSampledOnly {
 		h.Flags |= wire.FlagStages
 	}
-	if q.Gateway {
+	if q.FromGateway {
 		h.Flags |= wire.FlagGateway
 	}
 	q.Namespace = space
@@ -59,7 +59,7 @@ func (n *Node) matchesLocalNamespace(from cluster.NodeID, id uint64, number uint
 		v := n.view.Load()
 		return v != nil && v.Index(from) >= 0
 	}
-	return int(number) < len(n.spaces) && n.spaces[number].nameHashTag == id>>32<<32
+	return int(number) < len(n.namespaces) && n.namespaces[number].nameHashTag == id>>32<<32
 }
 
 // relayForwardedReply relays the response to a forwarded request.
@@ -85,7 +85,7 @@ func (n *Node) relayForwardedReply(c framing.Conn, h wire.Header, payload []byte
 		r = wire.Reply{Status: wire.StatusBusy}
 	}
 	if e.origin.StageTimes != nil {
-		e.origin.StageTimes.Relayed = &s
+		e.origin.StageTimes.MasterStages = &s
 	}
 	n.reply(e.origin, &r)
 }
@@ -106,18 +106,18 @@ func (n *Node) PeerDisconnected(peer cluster.NodeID) {
 // replication connection has closed. For an optional stripe this is sufficient, because such a stripe carries no
 // forwarded requests.
 func (n *Node) StripeLost(peer cluster.NodeID) {
-	for _, s := range n.spaces {
+	for _, s := range n.namespaces {
 		s.handleConnectionLost(peer)
 	}
 }
 
-// SweepEvery is the interval at which Sweep must be called while anything is in flight.
+// SweepEvery is the interval at which SweepRequests must be called while anything is in flight.
 const SweepEvery = 10 * time.Millisecond
 
-// Sweep retransmits unanswered messages and times out overdue requests. It reports whether anything
+// SweepRequests retransmits unanswered messages and times out overdue requests. It reports whether anything
 // is in flight.
-func (n *Node) Sweep() (busy bool) {
-	for _, s := range n.spaces {
+func (n *Node) SweepRequests() (busy bool) {
+	for _, s := range n.namespaces {
 		busy = s.tickShards() || busy
 		busy = s.votes != nil && s.votes.Barrier.Tick() || busy
 	}
@@ -138,7 +138,7 @@ type forwardTable struct {
 
 // forwardedRequest is a request that was sent to the master of its partition.
 type forwardedRequest struct {
-	origin   txn.Origin
+	origin   txn.RequestSource
 	id       uint32
 	node     cluster.NodeID
 	isRead   bool

@@ -14,18 +14,18 @@ import (
 // Session is a node's state for one connection. Only the goroutine that receives the connection's
 // frames uses it.
 type Session struct {
-	Class framing.Class
+	Class framing.TrafficClass
 	Peer  cluster.NodeID // the node at the other end; zero for a client
 	// Stripe is the index of this connection among those of the same class to Peer; see Host.SendStriped.
 	Stripe int
-	// Number selects which cache line of each stats.Counter this connection updates, so that connections do not
+	// CounterStripe selects which cache line of each stats.Counter this connection updates, so that connections do not
 	// contend for one.
-	Number uint32
+	CounterStripe uint32
 	// Limits are the restrictions of a client's credentials; nil means none.
-	Limits *Limits
+	Limits *ClientLimits
 
 	numberingEpoch       uint64          // the version of the namespace numbers in the client's first map
-	firstRejectedWriteAt cluster.Instant // when a write was first rejected for lacking wire.FlagOnce; Never once that is logged
+	firstRejectedWriteAt cluster.Instant // when a write was first rejected for lacking wire.FlagAtMostOnce; Never once that is logged
 	voters               []sentVoters    // per namespace, the voters last sent to the client
 	acceptsShipments     []bool          // per namespace, whether it accepts records from the XDR cluster
 
@@ -33,7 +33,7 @@ type Session struct {
 	requestCount  uint32 // number of single-record requests, for sampling
 	req           txn.Request
 	replicateMsg  wire.Replicate
-	resolveMsg    wire.Resolve
+	resolveMsg    wire.ResolveRequest
 	batch         wire.Batch
 	digests       []record.Digest // the digests in batch
 	routes        []uint64        // the route of each digest before it was read
@@ -47,7 +47,7 @@ type Session struct {
 
 // Receive handles a frame from a client or another node. payload is valid only during the call, and
 // Receive may modify it. The caller passes the frames of one connection in order, one at a time,
-// and calls Drained when no more have arrived.
+// and calls HandleInputDrained when no more have arrived.
 func (n *Node) Receive(c framing.Conn, s *Session, h wire.Header, payload []byte) {
 	if s.heldBatch != nil {
 		s.countHeldFrame()
@@ -73,19 +73,19 @@ func (n *Node) Receive(c framing.Conn, s *Session, h wire.Header, payload []byte
 
 func (n *Node) receiveClientFrame(c framing.Conn, s *Session, h wire.Header, payload []byte) bool {
 	requestedScanFlags := h.Flags & scanFlags
-	once := h.Flags&wire.FlagOnce != 0
+	once := h.Flags&wire.FlagAtMostOnce != 0
 	h.Flags &= wire.FlagStages | wire.FlagUnconfirmed | wire.FlagReplica // a client may not set FlagForwarded
 	if startsWithNamespace(h.Kind) && len(payload) > 0 && !n.translateNamespaceNumber(c, s, h, payload) {
 		return true
 	}
 	if s.Limits != nil && !n.isRequestAllowed(s.Limits, h.Kind, payload) {
 		n.recordDeniedRequest(s.Limits)
-		c.Put(wire.Header{Kind: wire.KindReply, ID: h.ID}, &wire.Reply{Status: wire.StatusNotAllowed})
+		c.ReplyBuffered(wire.Header{Kind: wire.KindReply, ID: h.ID}, &wire.Reply{Status: wire.StatusNotAllowed})
 		return true
 	}
 	if !once && n.isStrongWrite(h.Kind, payload) {
 		n.warnAboutUnsafeRetries(s)
-		c.Put(wire.Header{Kind: wire.KindReply, ID: h.ID}, &wire.Reply{Status: wire.StatusStrong})
+		c.ReplyBuffered(wire.Header{Kind: wire.KindReply, ID: h.ID}, &wire.Reply{Status: wire.StatusStrong})
 		return true
 	}
 	switch h.Kind {
@@ -139,7 +139,7 @@ func (n *Node) ReceiveDatagram(c framing.Conn, from cluster.NodeID, h wire.Heade
 	case wire.KindConfirmed:
 		n.receiveConfirmVote(c, from, h, payload)
 	default:
-		c.Close(framing.BadFrame(nil))
+		c.Close(framing.BadFrameError(nil))
 	}
 }
 
@@ -170,8 +170,8 @@ func (n *Node) receiveMigrate(c framing.Conn, s *Session, payload []byte) {
 	m := &s.migrateMsg
 	if err := m.Parse(payload); err != nil {
 		c.Close(err)
-	} else if int(m.Namespace) < len(n.spaces) { // an unknown namespace was meant for an earlier process of this node
-		n.spaces[m.Namespace].receiveMigrate(s.Peer, m)
+	} else if int(m.Namespace) < len(n.namespaces) { // an unknown namespace was meant for an earlier process of this node
+		n.namespaces[m.Namespace].receiveMigrate(s.Peer, m)
 	}
 }
 
@@ -193,30 +193,31 @@ func (n *Node) receiveReplicaRequest(c framing.Conn, s *Session, h wire.Header, 
 		c.Close(err)
 		return
 	}
-	if int(space) >= len(n.spaces) {
+	if int(space) >= len(n.namespaces) {
 		return // meant for an earlier process of this node; the sender retries in the next View
 	}
-	n.spaces[space].withPartitionCore(pid, func(core *txn.Core) {
-		core.Receive(n.Now(), txn.Origin{Conn: c, ID: h.ID}, h.Kind, &s.replicateMsg, &s.resolveMsg)
+	n.namespaces[space].withPartitionCore(pid, func(core *txn.Core) {
+		core.Receive(n.Now(), txn.RequestSource{Conn: c, ID: h.ID}, h.Kind, &s.replicateMsg, &s.resolveMsg)
 	})
-	n.spaces[space].checkReplicaSpace(pid)
+	n.namespaces[space].checkReplicaSpace(pid)
 }
 
 // receiveReplicaResponse passes a response to the transaction core that sendTxnMessage encoded in the frame ID.
 func (n *Node) receiveReplicaResponse(c framing.Conn, s *Session, h wire.Header, payload []byte) {
 	id, space, shard := h.ID>>16, int(uint8(h.ID>>8)), int(uint8(h.ID))
-	if space >= len(n.spaces) || shard >= len(n.spaces[space].shards) || len(payload) < 1 {
-		c.Close(framing.BadFrame(nil))
+	if space >= len(n.namespaces) || shard >= len(n.namespaces[space].shards) || len(payload) < 1 {
+		c.Close(framing.BadFrameError(nil))
 		return
 	}
 	if h.Kind == wire.KindReplicated {
-		n.spaces[space].withShardCore(shard, func(core *txn.Core) { core.ReceiveReplicated(n.Now(), s.Peer, id, wire.Status(payload[0])) })
+		n.namespaces[space].withShardCore(shard,
+			func(core *txn.Core) { core.ReceiveReplicated(n.Now(), s.Peer, id, wire.Status(payload[0])) })
 		return
 	}
-	var res wire.Resolved
+	var res wire.ResolveReply
 	if err := res.Parse(payload); err != nil {
 		c.Close(err)
 		return
 	}
-	n.spaces[space].withShardCore(shard, func(core *txn.Core) { core.ReceiveResolved(n.Now(), s.Peer, id, &res) })
+	n.namespaces[space].withShardCore(shard, func(core *txn.Core) { core.ReceiveResolved(n.Now(), s.Peer, id, &res) })
 }

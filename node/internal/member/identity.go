@@ -7,13 +7,13 @@ import (
 )
 
 // originSource implements identity.Source. It supplies a namespace's evictions, truncations and roster.
-type originSource struct{ s *Space }
+type originSource struct{ s *Namespace }
 
 func (x originSource) IncludeMarks(o *origin.Origin) {
 	s := x.s
 	viewplan.IncludeMarks(o, s.Eviction.KnownCutoffs(), s.Truncation.Marks().List())
 	if s.commands.truncations.Len() > 0 {
-		o.TruncatedMS = max(o.TruncatedMS, s.n.Now().WallMS)
+		o.TruncatedUpToMS = max(o.TruncatedUpToMS, s.n.Now().WallMS)
 	}
 }
 
@@ -23,11 +23,11 @@ func (x originSource) HasRoster() bool { return x.s.votes != nil && x.s.votes.Ha
 // goroutine, and does not block.
 func (n *Node) NoteRevocation() { n.host.Post(n.Identity.NoteRevocation) }
 
-// Rejection explains why a foreign cluster keeps this node out of service, or is empty. It may be
+// RejectionReason explains why a foreign cluster keeps this node out of service, or is empty. It may be
 // called from any goroutine.
-func (n *Node) Rejection() string {
-	if why := n.Identity.Rejection(); why != "" {
-		return CannotJoin + why
+func (n *Node) RejectionReason() string {
+	if why := n.Identity.RejectionReason(); why != "" {
+		return CannotJoinPrefix + why
 	}
 	return ""
 }
@@ -35,9 +35,9 @@ func (n *Node) Rejection() string {
 // abandonHistory gives this node the state of a new node: it forgets absences, removed namespaces and successors, and
 // stops trusting its replicas. Call it when the plan for a View treats the node as new.
 func (n *Node) abandonHistory() {
-	n.absences.Core.Abandon()
+	n.absences.Core.AbandonCluster()
 	n.control.knownNamespaces.ForgetRemoved()
-	for _, s := range n.spaces {
+	for _, s := range n.namespaces {
 		s.withMigrationCore(func(core *migrate.Core) {
 			core.DistrustReplicas()
 			s.migration.successors, s.migration.reportedAsSubset = nil, nil

@@ -10,11 +10,11 @@ import (
 // A small request can have a large response. If the response is not ready at once, its expected size is reserved in the
 // in-flight memory budget, so that backpressure begins before the records are read.
 
-// Throttled is a framing.Conn with backpressure: it stops reading requests while too many response bytes are
+// ThrottledConn is a framing.Conn with backpressure: it stops reading requests while too many response bytes are
 // pending.
-type Throttled interface {
+type ThrottledConn interface {
 	// Reserve accounts for pending responses of the given size; a negative size releases them. The
-	// connection charges them to Config.InFlight in batches, to limit contention.
+	// connection charges them to Config.InFlightBudget in batches, to limit contention.
 	Reserve(bytes int)
 	// Backlogged reports whether further large responses should be avoided.
 	Backlogged() bool
@@ -29,26 +29,26 @@ func (n *Node) reserveResponseBytes(conn any, bytes int) {
 	if -minReservedBytes < bytes && bytes < minReservedBytes {
 		return
 	}
-	if t, ok := conn.(Throttled); ok {
+	if t, ok := conn.(ThrottledConn); ok {
 		t.Reserve(bytes)
 	} else {
-		n.cfg.InFlight.Add(bytes)
+		n.cfg.InFlightBudget.Add(bytes)
 	}
 }
 
 // reserveRecordBytes reserves the size of the stored record if a request reads it. Node.reply
 // releases the reservation.
-func (s *Space) reserveRecordBytes(q *txn.Request) {
+func (s *Namespace) reserveRecordBytes(q *txn.Request) {
 	if q.Kind != wire.KindPut && q.Kind != wire.KindDelete {
-		q.From.ReservedBytes = s.store.Size(&q.Digest)
+		q.From.ReservedBytes = s.store.BodySize(&q.Digest)
 		s.n.reserveResponseBytes(q.From.Conn, q.From.ReservedBytes)
 	}
 }
 
 // batchReplySize is the expected size of the response to a batch of gets.
-func (s *Space) batchReplySize(digests []record.Digest) (bytes int) {
+func (s *Namespace) batchReplySize(digests []record.Digest) (bytes int) {
 	for i := 0; i < len(digests) && bytes < maxBatchReplyBytes; i++ {
-		bytes += wire.ReplyHead + s.store.Size(&digests[i])
+		bytes += wire.ReplyHeaderSize + s.store.BodySize(&digests[i])
 	}
 	return min(bytes, maxBatchReplyBytes)
 }
@@ -56,9 +56,9 @@ func (s *Space) batchReplySize(digests []record.Digest) (bytes int) {
 // shedRequestIfBusy reports whether work of the given size must be rejected with StatusBusy. It applies to
 // frames from other nodes, which cannot wait until the in-flight budget has space.
 func (n *Node) shedRequestIfBusy(conn any, size int) bool {
-	t, ok := conn.(Throttled)
-	if n.cfg.InFlight.Exceeded(size) || ok && t.Backlogged() {
-		n.cfg.InFlight.Reject()
+	t, ok := conn.(ThrottledConn)
+	if n.cfg.InFlightBudget.Exceeded(size) || ok && t.Backlogged() {
+		n.cfg.InFlightBudget.CountRejection()
 		return true
 	}
 	return false
@@ -68,11 +68,12 @@ func (n *Node) shedRequestIfBusy(conn any, size int) bool {
 // This node did not know the record's size when it forwarded the read, so it reserved no memory for the
 // response.
 func (n *Node) shedRelayedReplyIfBusy(e *forwardedRequest, r *wire.Reply) bool {
-	return e.isRead && len(r.Bins) >= inflight.Large/16 && len(r.Bins) > e.origin.ReservedBytes && n.shedRequestIfBusy(e.origin.Conn, 0)
+	return e.isRead && len(r.Bins) >= inflight.LargeRequestBytes/16 && len(r.Bins) > e.origin.ReservedBytes &&
+		n.shedRequestIfBusy(e.origin.Conn, 0)
 }
 
-// Trim frees the session's scratch buffers that are larger than limit bytes. Call it after Drained.
-func (s *Session) Trim(limit int) {
+// TrimBuffers frees the session's scratch buffers that are larger than limit bytes. Call it after HandleInputDrained.
+func (s *Session) TrimBuffers(limit int) {
 	if cap(s.recordBuf) > limit {
 		s.recordBuf, s.reply = nil, wire.Reply{}
 	}
@@ -91,7 +92,7 @@ func (s *Session) Trim(limit int) {
 }
 
 // HeldBytes is the memory of the requests and messages in the namespace's transaction cores.
-func (s *Space) HeldBytes() (bytes int) {
-	s.eachShard(func(core *txn.Core) { bytes += core.Bytes() })
+func (s *Namespace) HeldBytes() (bytes int) {
+	s.eachShard(func(core *txn.Core) { bytes += core.MemoryBytes() })
 	return bytes
 }

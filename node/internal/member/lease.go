@@ -6,15 +6,15 @@ import (
 	"headroom/node/cluster"
 )
 
-// SleepLimit is how far the wall clock may move against the monotonic clock before the lease is
+// MaxClockDivergence is how far the wall clock may move against the monotonic clock before the lease is
 // distrusted. The monotonic clock stops while the machine sleeps, so an expired lease would appear
 // valid.
-const SleepLimit = 50 * time.Millisecond
+const MaxClockDivergence = 50 * time.Millisecond
 
 // renewLease publishes the lease's expiry. If the node has just regained its lease, the parked
 // requests run immediately.
 func (n *Node) renewLease() {
-	until := n.control.heartbeat.LeaseUntil(n.control.membership.View())
+	until := n.control.heartbeat.LeaseExpiry(n.control.membership.View())
 	now := n.host.Now()
 	if n.control.membership.Frozen() || n.control.saidGoodbye || n.fatalProblem.Load() != nil || n.withdrawn.Load() {
 		until = 0
@@ -24,7 +24,7 @@ func (n *Node) renewLease() {
 		return
 	}
 	n.recordServingTime(now)
-	for _, s := range n.spaces {
+	for _, s := range n.namespaces {
 		s.tickShards()
 	}
 }
@@ -33,7 +33,7 @@ func (n *Node) renewLease() {
 // have diverged, the machine may have slept, and leaseExpiryAt returns zero until the control plane has
 // checked. A read that was in flight during the sleep is therefore not served.
 func (n *Node) leaseExpiryAt(now cluster.Instant, wall int64) cluster.Instant {
-	if d := wall - int64(now) - n.wallClockOffset.Load(); d > int64(SleepLimit) || d < -int64(SleepLimit) {
+	if d := wall - int64(now) - n.wallClockOffset.Load(); d > int64(MaxClockDivergence) || d < -int64(MaxClockDivergence) {
 		return 0
 	}
 	return cluster.Instant(n.leaseExpiry.Load())
@@ -41,7 +41,7 @@ func (n *Node) leaseExpiryAt(now cluster.Instant, wall int64) cluster.Instant {
 
 // ResetSleepBaseline records the current offset between the wall clock and the monotonic clock as the baseline for
 // detecting sleep. The caller reads the clocks first, and then checks whether the machine has slept. If it
-// has, the caller must call Resumed before ResetSleepBaseline.
+// has, the caller must call HandleResume before ResetSleepBaseline.
 func (n *Node) ResetSleepBaseline(now cluster.Instant, wall int64) {
 	n.wallClockOffset.Store(wall - int64(now))
 }

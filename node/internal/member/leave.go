@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// LeavePoll is the interval at which a leaving node polls HandedOver.
-	LeavePoll = 20 * time.Millisecond
+	// LeavePollInterval is the interval at which a leaving node polls IsHandoverComplete.
+	LeavePollInterval = 20 * time.Millisecond
 	// A node sends its goodbye GoodbyeCount times, GoodbyeGap apart, because datagrams can be lost. If none arrives,
 	// the other nodes have to detect the departure from the node's closed port.
 	GoodbyeCount = 3
@@ -31,12 +31,12 @@ func (n *Node) BeginLeaving() {
 // IsLeaving reports whether BeginLeaving was called.
 func (n *Node) IsLeaving() bool { return n.leaving.Load() }
 
-// Goodbye announces that this node is stopping. Afterwards the node serves nothing and installs no
-// View. Only the control plane may call it, and must then call Turn.
-func (n *Node) Goodbye(now cluster.Instant) {
+// SendGoodbye announces that this node is stopping. Afterwards the node serves nothing and installs no
+// View. Only the control plane may call it, and must then call RunControlPlane.
+func (n *Node) SendGoodbye(now cluster.Instant) {
 	n.control.saidGoodbye = true
 	n.leaseExpiry.Store(0)
-	n.control.heartbeat.Goodbye(now)
+	n.control.heartbeat.SendGoodbye(now)
 }
 
 // AllQuiesced reports whether every member is quiesced, as when the whole cluster is stopped
@@ -46,10 +46,10 @@ func (n *Node) AllQuiesced() bool {
 	return v != nil && len(repair.ActiveMembers(v.Members)) == 0
 }
 
-// HandedOver reports whether the other nodes no longer need this node. That is true if the node is alone. It is
+// IsHandoverComplete reports whether the other nodes no longer need this node. That is true if the node is alone. It is
 // also true if the node is quiesced in the View, is the master of no partition, and no migration is running. Fills
 // that are delayed or declined do not count.
-func (n *Node) HandedOver() bool {
+func (n *Node) IsHandoverComplete() bool {
 	v := n.view.Load()
 	if v == nil || len(v.Members) <= 1 {
 		return true
@@ -125,9 +125,10 @@ func (n *Node) IsQuiesced() bool { return n.quiesced.Load() }
 // isMasterOfAnyPartition reports whether this node is the acting master of any partition. A namespace that no
 // other member has, or has a working device for, does not count, because no node could take it over.
 func (n *Node) isMasterOfAnyPartition() bool {
-	for _, s := range n.spaces {
-		c := s.Committed()
-		if c == nil || len(c.MembersWithout)+len(c.WithoutDevice) > 0 && len(c.View.Members)-len(c.WithoutDevice) == 1 {
+	for _, s := range n.namespaces {
+		c := s.CommittedPlan()
+		if c == nil || len(c.MembersWithoutNamespace)+len(c.MembersWithoutDevice) > 0 &&
+			len(c.View.Members)-len(c.MembersWithoutDevice) == 1 {
 			continue
 		}
 		self := c.View.Index(n.id)
@@ -141,10 +142,10 @@ func (n *Node) isMasterOfAnyPartition() bool {
 }
 
 // holdsAnyReplica reports whether this node has a replica of any partition, complete or not.
-func (s *Space) holdsAnyReplica() (any bool) {
+func (s *Namespace) holdsAnyReplica() (any bool) {
 	s.WithReplicaStates(func(r *partition.Report) {
-		for pid := range r.Copies {
-			any = any || r.Copies[pid].State != lineage.None
+		for pid := range r.Replicas {
+			any = any || r.Replicas[pid].State != lineage.None
 		}
 	})
 	return any

@@ -12,7 +12,7 @@ import (
 // Otherwise it returns false, and the caller must use Submit. It appends the record to dst, and r.Bins
 // aliases that memory.
 func (n *Node) Lookup(space int, d *record.Digest, dst []byte) (r wire.Reply, body []byte, ok bool) {
-	s := n.spaces[space]
+	s := n.namespaces[space]
 	if s.votes != nil { // a majority has to confirm the View first
 		return r, dst, false
 	}
@@ -20,7 +20,7 @@ func (n *Node) Lookup(space int, d *record.Digest, dst []byte) (r wire.Reply, bo
 	if !ok {
 		return r, dst, false
 	}
-	read.meta, read.body, read.found, ok = s.store.GetNow(d, dst)
+	read.meta, read.body, read.found, ok = s.store.GetNonblocking(d, dst)
 	now := n.Now()
 	if !ok || !s.isReadValid(&read, d, now) {
 		return r, dst, false
@@ -29,11 +29,11 @@ func (n *Node) Lookup(space int, d *record.Digest, dst []byte) (r wire.Reply, bo
 	return read.reply(now, true), read.body, true
 }
 
-// Submit runs a Caller's single-record request, forwarding it to the record's master if necessary.
-// q.From.Conn must be the Caller, which may get the response before Submit returns. q is valid only
+// Submit runs a LocalCaller's single-record request, forwarding it to the record's master if necessary.
+// q.From.Conn must be the LocalCaller, which may get the response before Submit returns. q is valid only
 // during the call.
 func (n *Node) Submit(q *txn.Request) {
-	s := n.spaces[q.Namespace]
+	s := n.namespaces[q.Namespace]
 	if n.leaving.Load() && !n.isMember() {
 		n.reply(q.From, &wire.Reply{Status: wire.StatusShuttingDown})
 		return
@@ -44,7 +44,7 @@ func (n *Node) Submit(q *txn.Request) {
 	}
 	s.reserveRecordBytes(q)
 	if s.readsFromDevice && s.votes == nil && (q.Kind == wire.KindGet || q.Kind == wire.KindGetHeader) {
-		if _, _, _, ready := s.store.GetNow(&q.Digest, nil); !ready {
+		if _, _, _, ready := s.store.GetNonblocking(&q.Digest, nil); !ready {
 			s.submitDeviceGet(q)
 			return
 		}
@@ -55,7 +55,7 @@ func (n *Node) Submit(q *txn.Request) {
 // skipsReadTouch reports whether q is a read-touch (a TTL renewal caused by a read) for a record that, according to
 // the index, needs no renewal yet. Most read-touches are skipped, and then cost neither the shard's lock nor a
 // device read.
-func (s *Space) skipsReadTouch(q *txn.Request) bool {
+func (s *Namespace) skipsReadTouch(q *txn.Request) bool {
 	percent, ok := q.ReadTouch(q.Kind)
 	if !ok || !s.Routes.Serves(q.Digest.Partition()) {
 		return false
@@ -67,8 +67,8 @@ func (s *Space) skipsReadTouch(q *txn.Request) bool {
 
 // ScanPage runs q and sends the wire.ScanReply to c.
 func (n *Node) ScanPage(c framing.Conn, q wire.Scan) {
-	p := &scanner{n: n, space: n.spaces[q.Namespace], conn: c, request: q}
-	if p.space.readsFromDevice && n.host.Fetch(p.space, p) {
+	p := &scanner{n: n, namespace: n.namespaces[q.Namespace], conn: c, request: q}
+	if p.namespace.readsFromDevice && n.host.Fetch(p.namespace, p) {
 		return
 	}
 	p.Read()
@@ -78,8 +78,8 @@ func (n *Node) ScanPage(c framing.Conn, q wire.Scan) {
 // Replicas returns a namespace's View, and a function that appends the members that hold a
 // partition, acting master first. Both are nil before the first View.
 func (n *Node) Replicas(space int) (v *cluster.View, of func(pid int, dst []uint16) []uint16) {
-	s := n.spaces[space]
-	c := s.Committed()
+	s := n.namespaces[space]
+	c := s.CommittedPlan()
 	if c == nil {
 		return nil, nil
 	}
@@ -89,7 +89,7 @@ func (n *Node) Replicas(space int) (v *cluster.View, of func(pid int, dst []uint
 			return dst
 		}
 		dst = append(dst, master)
-		for _, m := range c.Plan.Parts[pid].Replicas {
+		for _, m := range c.Plan.Partitions[pid].Replicas {
 			if m != master {
 				dst = append(dst, m)
 			}

@@ -20,7 +20,7 @@
 // # Terms
 //
 // A core is a protocol state machine without I/O. The control plane is the code that runs heartbeats
-// and membership; each call of Turn is one iteration. A View is a membership on which the nodes have
+// and membership; each call of RunControlPlane is one iteration. A View is a membership on which the nodes have
 // agreed, and its principal is its first member. A ballot identifies a proposed View. A node that
 // accepts a ballot freezes, and sends a report of its replicas. When the View is committed, every
 // member computes the same plan from the reports: which node serves each partition, and which replicas
@@ -34,7 +34,7 @@
 //
 // # Layout
 //
-// The packages below this one each do one job, and do not know Node or Space:
+// The packages below this one each do one job, and do not know Node or Namespace:
 //
 //	framing     the connections and messages that the Host supplies
 //	routing     which partitions this node serves, for reads without a lock
@@ -50,8 +50,8 @@
 //	statefile   the state files for the next process
 //	stats       request counters and latencies
 //
-// Start reading at Node, then Turn (control.go), commitView (view.go), Receive (frames.go), receiveRequest
-// (requests.go), and Space with its effects (effects.go).
+// Start reading at Node, then RunControlPlane (control.go), commitView (view.go), Receive (frames.go), receiveRequest
+// (requests.go), and Namespace with its effects (effects.go).
 package member
 
 import (
@@ -90,17 +90,17 @@ type Host interface {
 	// wall clock is in nanoseconds since the Unix epoch.
 	Clocks() (now cluster.Instant, wall int64)
 
-	// SendHeartbeat sends a heartbeat datagram to a peer, and Announce sends one to the multicast
+	// SendHeartbeat sends a heartbeat datagram to a peer, and MulticastHeartbeat sends one to the multicast
 	// group.
 	SendHeartbeat(o *heartbeat.Outgoing)
-	Announce(p *wire.Pulse)
+	MulticastHeartbeat(p *wire.Heartbeat)
 	// Connect sets the nodes to keep connections with, and their addresses.
 	Connect(peers map[cluster.NodeID]string)
 	framing.Sender
 	// SendStriped is like Send, for a class that may have several connections with a node, called stripes.
 	// key selects the stripe, and Send uses stripe 0. Frames with the same key arrive in order unless a
 	// stripe opens, closes or is full.
-	SendStriped(to cluster.NodeID, c framing.Class, key int, h wire.Header, m framing.Message) bool
+	SendStriped(to cluster.NodeID, c framing.TrafficClass, key int, h wire.Header, m framing.Message) bool
 	// CanReach reports whether the connections with a node are open and make progress. The Host
 	// replaces a single connection that hangs. Reconnect closes all of them, and opens new ones.
 	CanReach(peer cluster.NodeID) bool
@@ -111,32 +111,32 @@ type Host interface {
 	// returns false if that is impossible; then the node promises nothing that
 	// relies on the state.
 	Persist(st *membership.State, durable bool) bool
-	// StoreReplicaStatesNow calls Space.StoreReplicaStates for a View that was just committed. It returns when the
+	// StoreReplicaStatesNow calls Namespace.StoreReplicaStates for a View that was just committed. It returns when the
 	// replica states are stored, or storing them has failed.
-	StoreReplicaStatesNow(s *Space)
+	StoreReplicaStatesNow(s *Namespace)
 	// RunInBackground runs f in the background, so f may block on a device. The returned function waits for f to
 	// finish.
 	RunInBackground(f func()) (await func())
 	// Fetch schedules f.Read, which blocks on the device of f's partition, and then f.Done. Both
 	// run without a lock. It returns false if the device's queue is full.
-	Fetch(s *Space, f Fetch) bool
+	Fetch(s *Namespace, f Fetch) bool
 
-	// Post schedules f to run in the control plane, followed by a call of Node.Turn. It returns false if the queue
+	// Post schedules f to run in the control plane, followed by a call of Node.RunControlPlane. It returns false if the queue
 	// is full.
 	Post(f func(now cluster.Instant)) bool
-	// WakeMigration requests a call of Space.TickMigration.
-	WakeMigration(s *Space)
+	// WakeMigration requests a call of Namespace.TickMigration.
+	WakeMigration(s *Namespace)
 	// PushMap requests a call of Node.PushMap, without delay if urgent.
 	PushMap(urgent bool)
-	// StoreReplicaStatesSoon requests a call of Space.StoreReplicaStates.
-	StoreReplicaStatesSoon(s *Space)
+	// StoreReplicaStatesSoon requests a call of Namespace.StoreReplicaStates.
+	StoreReplicaStatesSoon(s *Namespace)
 
-	// Event reports an event from the heartbeat core.
-	Event(e *heartbeat.Event)
-	// Frozen reports that the node has accepted a ballot, and has stopped serving until the next View is committed.
-	Frozen(ballot cluster.ViewKey)
-	// Commit reports that a View is about to be installed.
-	Commit(c *wire.Commit)
+	// OnHeartbeatEvent reports an event from the heartbeat core.
+	OnHeartbeatEvent(e *heartbeat.Event)
+	// OnFreeze reports that the node has accepted a ballot, and has stopped serving until the next View is committed.
+	OnFreeze(ballot cluster.ViewKey)
+	// OnCommit reports that a View is about to be installed.
+	OnCommit(c *wire.Commit)
 	// Stop ends the process, which cannot continue for the given reason.
 	Stop(reason string)
 	// Leave ends the process after a leaving node has handed everything over.
@@ -145,19 +145,19 @@ type Host interface {
 
 // Config configures a Node. Node, Inc, Host, Rand and Log are required.
 type Config struct {
-	Node          cluster.NodeID
-	Inc           cluster.Incarnation
-	Rack          cluster.RackID
-	Witness       bool             // the node votes for strong-consistency namespaces, but holds no replicas
-	Cluster       string           // the cluster's name, as reported to clients
-	Deadline      time.Duration    // timeout of requests that specify none
-	ClusterNumber uint8            // the cluster's number among XDR clusters; zero if it has none
-	Accepts       []Accept         // the clusters and namespaces from which shipped records are accepted
-	Dir           disk.Dir         // stores the namespace numbers; may be nil
-	InFlight      *inflight.Budget // accounts for the memory of requests; may be nil
-	Host          Host
-	Rand          func() *rand.Rand // returns a new source at each call
-	Log           *slog.Logger
+	Node           cluster.NodeID
+	Inc            cluster.Incarnation
+	Rack           cluster.RackID
+	Witness        bool             // the node votes for strong-consistency namespaces, but holds no replicas
+	Cluster        string           // the cluster's name, as reported to clients
+	DefaultTimeout time.Duration    // timeout of requests that specify none
+	ClusterNumber  uint8            // the cluster's number among XDR clusters; zero if it has none
+	XDRAcceptRules []XDRAcceptRule  // the clusters and namespaces from which shipped records are accepted
+	Dir            disk.Dir         // stores the namespace numbers; may be nil
+	InFlightBudget *inflight.Budget // accounts for the memory of requests; may be nil
+	Host           Host
+	Rand           func() *rand.Rand // returns a new source at each call
+	Log            *slog.Logger
 	// RoundTrip returns the network round-trip time to a peer, without blocking. If RoundTrip is nil, round-trip times
 	// count as negligible.
 	RoundTrip func(peer cluster.NodeID) time.Duration
@@ -175,14 +175,14 @@ type Config struct {
 	NewTable func(v *cluster.View, rf int) *partition.Table
 }
 
-// Node is a node of the cluster. Call Open for each namespace, then Join.
+// Node is a node of the cluster. Call OpenNamespace for each namespace, then Join.
 type Node struct {
-	cfg     Config
-	id      cluster.NodeID
-	host    Host
-	log     *slog.Logger
-	control controlPlane
-	spaces  []*Space
+	cfg        Config
+	id         cluster.NodeID
+	host       Host
+	log        *slog.Logger
+	control    controlPlane
+	namespaces []*Namespace
 
 	// The Host may use these components, but only their methods that are safe for concurrent use.
 	Clock      *nodetime.Clock
@@ -207,7 +207,7 @@ type Node struct {
 	frozen            atomic.Bool
 	leaving           atomic.Bool
 	quiesced          atomic.Bool            // set by an operator, or when all devices have failed; not persisted
-	withdrawn         atomic.Bool            // the node is taken out of service; see Withdraw
+	withdrawn         atomic.Bool            // the node is taken out of service; see SetWithdrawn
 	fatalProblem      atomic.Pointer[string] // why this node has permanently stopped serving, or nil
 	forwardsWaitStart atomic.Int64           // the cluster.Instant at which a leaving node began to wait for its forwarded requests
 	overdueRequests   atomic.Uint64
@@ -234,21 +234,21 @@ func New(cfg Config) *Node {
 // ID returns the node's ID.
 func (n *Node) ID() cluster.NodeID { return n.id }
 
-// Spaces returns the namespaces in the order in which they were opened.
-func (n *Node) Spaces() []*Space { return n.spaces }
+// Namespaces returns the namespaces in the order in which they were opened.
+func (n *Node) Namespaces() []*Namespace { return n.namespaces }
 
 // View returns the View that this node has committed, or nil before the first.
 func (n *Node) View() *cluster.View { return n.view.Load() }
 
-// CommittedMS returns when the current View took effect on this node, in milliseconds since the Unix epoch. It returns
+// ViewCommittedAtMS returns when the current View took effect on this node, in milliseconds since the Unix epoch. It returns
 // zero if no View has taken effect yet.
-func (n *Node) CommittedMS() int64 { return n.viewCommittedAtMS.Load() }
+func (n *Node) ViewCommittedAtMS() int64 { return n.viewCommittedAtMS.Load() }
 
 // IsFrozen reports whether this node is frozen for a View change.
 func (n *Node) IsFrozen() bool { return n.frozen.Load() }
 
-// Problem returns the reason why this node has permanently stopped serving, or "".
-func (n *Node) Problem() string {
+// FatalProblem returns the reason why this node has permanently stopped serving, or "".
+func (n *Node) FatalProblem() string {
 	if p := n.fatalProblem.Load(); p != nil {
 		return *p
 	}
@@ -262,9 +262,9 @@ func (n *Node) OverdueRequests() uint64 { return n.overdueRequests.Load() }
 func (n *Node) ForwardsInFlight() int { return n.forwards.len() }
 
 // Now reads the node's clocks once.
-func (n *Node) Now() txn.Now {
+func (n *Node) Now() txn.ClockReading {
 	now, wall := n.host.Clocks()
-	return txn.Now{Mono: now, WallMS: n.Clock.NowMS(now), Lease: n.leaseExpiryAt(now, wall)}
+	return txn.ClockReading{Mono: now, WallMS: n.Clock.NowMS(now), LeaseExpiry: n.leaseExpiryAt(now, wall)}
 }
 
 // isMember reports whether this node, in this incarnation, is a member of its committed View.

@@ -22,7 +22,7 @@ import (
 type alone struct {
 	now      cluster.Instant
 	node     *Node
-	pulses   []*wire.Pulse
+	pulses   []*wire.Heartbeat
 	posted   []func(cluster.Instant)
 	slow     bool // the disk hangs
 	aside    []func()
@@ -31,29 +31,31 @@ type alone struct {
 
 func (h *alone) Now() cluster.Instant                { return h.now }
 func (h *alone) Clocks() (cluster.Instant, int64)    { return h.now, int64(h.now) + 1e18 }
-func (h *alone) SendHeartbeat(o *heartbeat.Outgoing) { h.pulses = append(h.pulses, o.Pulse) }
+func (h *alone) SendHeartbeat(o *heartbeat.Outgoing) { h.pulses = append(h.pulses, o.Heartbeat) }
 func (h *alone) Post(f func(cluster.Instant)) bool {
 	h.posted = append(h.posted, f)
 	return true
 }
-func (h *alone) Announce(*wire.Pulse)                                                  {}
-func (h *alone) Connect(map[cluster.NodeID]string)                                     {}
-func (alone) CanReach(cluster.NodeID) bool                                             { return true }
-func (alone) Reconnect(cluster.NodeID)                                                 {}
-func (h *alone) Send(cluster.NodeID, framing.Class, wire.Header, framing.Message) bool { return false }
-func (h *alone) Persist(*membership.State, bool) bool                                  { return true }
-func (h *alone) StoreReplicaStatesNow(*Space)                                          {}
-func (h *alone) Fetch(*Space, Fetch) bool                                              { return false }
-func (h *alone) WakeMigration(*Space)                                                  {}
-func (h *alone) PushMap(bool)                                                          {}
-func (h *alone) StoreReplicaStatesSoon(*Space)                                         {}
-func (h *alone) Event(*heartbeat.Event)                                                {}
-func (h *alone) Frozen(cluster.ViewKey)                                                {}
-func (h *alone) Commit(*wire.Commit)                                                   {}
-func (h *alone) Stop(string)                                                           {}
-func (h *alone) Leave(string)                                                          {}
+func (h *alone) MulticastHeartbeat(*wire.Heartbeat) {}
+func (h *alone) Connect(map[cluster.NodeID]string)  {}
+func (alone) CanReach(cluster.NodeID) bool          { return true }
+func (alone) Reconnect(cluster.NodeID)              {}
+func (h *alone) Send(cluster.NodeID, framing.TrafficClass, wire.Header, framing.Message) bool {
+	return false
+}
+func (h *alone) Persist(*membership.State, bool) bool { return true }
+func (h *alone) StoreReplicaStatesNow(*Namespace)     {}
+func (h *alone) Fetch(*Namespace, Fetch) bool         { return false }
+func (h *alone) WakeMigration(*Namespace)             {}
+func (h *alone) PushMap(bool)                         {}
+func (h *alone) StoreReplicaStatesSoon(*Namespace)    {}
+func (h *alone) OnHeartbeatEvent(*heartbeat.Event)    {}
+func (h *alone) OnFreeze(cluster.ViewKey)             {}
+func (h *alone) OnCommit(*wire.Commit)                {}
+func (h *alone) Stop(string)                          {}
+func (h *alone) Leave(string)                         {}
 
-func (*alone) SendStriped(cluster.NodeID, framing.Class, int, wire.Header, framing.Message) bool {
+func (*alone) SendStriped(cluster.NodeID, framing.TrafficClass, int, wire.Header, framing.Message) bool {
 	return false
 }
 
@@ -76,7 +78,7 @@ func (h *alone) run(d time.Duration) {
 			f(h.now)
 		}
 		h.posted = nil
-		h.node.Turn(h.now)
+		h.node.RunControlPlane(h.now)
 	}
 }
 
@@ -88,9 +90,9 @@ func startAlone(t testing.TB) *alone {
 	}
 	t.Cleanup(func() { store.Close() })
 	h := &alone{now: 1}
-	h.node = New(Config{Node: 2, Inc: 1, Cluster: "test", Deadline: time.Second, Host: h, Log: slog.New(slog.DiscardHandler),
+	h.node = New(Config{Node: 2, Inc: 1, Cluster: "test", DefaultTimeout: time.Second, Host: h, Log: slog.New(slog.DiscardHandler),
 		Rand: func() *rand.Rand { return rand.New(rand.NewPCG(1, 1)) }})
-	if _, err := h.node.Open(SpaceConfig{Name: "default", RF: 2, Store: store}); err != nil {
+	if _, err := h.node.OpenNamespace(NamespaceConfig{Name: "default", RF: 2, Store: store}); err != nil {
 		t.Fatal(err)
 	}
 	h.node.Join(JoinConfig{Addr: "10.0.0.2:1"})
@@ -109,21 +111,21 @@ type caller struct {
 	answers int
 }
 
-func (c *caller) Put(_ wire.Header, m framing.Message) {
+func (c *caller) ReplyBuffered(_ wire.Header, m framing.Message) {
 	c.answers++
 	if err := c.reply.Parse(m.Append(nil)); err != nil {
 		c.t.Error(err)
 	}
 }
-func (c *caller) Reply(h wire.Header, m framing.Message)       { c.Put(h, m) }
-func (c *caller) ReplyOrDrop(h wire.Header, m framing.Message) { c.Put(h, m) }
+func (c *caller) Reply(h wire.Header, m framing.Message)       { c.ReplyBuffered(h, m) }
+func (c *caller) ReplyOrDrop(h wire.Header, m framing.Message) { c.ReplyBuffered(h, m) }
 func (c *caller) ReplyAll(n int, answer func(i int) (wire.Header, framing.Message)) {
 	for i := range n {
-		c.Put(answer(i))
+		c.ReplyBuffered(answer(i))
 	}
 }
-func (c *caller) Close(reason error)    { c.t.Errorf("closed: %v", reason) }
-func (c *caller) Waited() time.Duration { return 0 }
+func (c *caller) Close(reason error)      { c.t.Errorf("closed: %v", reason) }
+func (c *caller) FrameAge() time.Duration { return 0 }
 
 func (c *caller) ask(n *Node, k wire.Kind, q wire.Request) wire.Status {
 	c.t.Helper()
@@ -177,12 +179,12 @@ func TestARequestThatQueuedBeyondItsDeadlineIsRefused(t *testing.T) {
 func TestNoPulseGrantsALeaseAfterFreeze(t *testing.T) {
 	h := startAlone(t)
 	hear := func(seq uint64, ask bool) {
-		h.node.ReceiveHeartbeat(h.now, &wire.Pulse{
-			Cluster: hashName("test"), To: 2, Node: 1, Inc: 1, Seq: seq, Sent: h.now, Ask: ask, Addr: "10.0.0.1:1",
+		h.node.ReceiveHeartbeat(h.now, &wire.Heartbeat{
+			ClusterHash: hashName("test"), To: 2, Node: 1, Inc: 1, Seq: seq, SentAt: h.now, WantReply: ask, Addr: "10.0.0.1:1",
 		}, "10.0.0.1:1")
 	}
 	hear(1, false)
-	h.node.Turn(h.now)
+	h.node.RunControlPlane(h.now)
 	h.pulses = nil
 	h.node.Freeze(cluster.ViewKey{Counter: 99, Proposer: 2, Inc: 1}, nil)
 	h.now = h.now.Add(10 * time.Millisecond)
@@ -200,7 +202,7 @@ func TestNoPulseGrantsALeaseAfterFreeze(t *testing.T) {
 
 // startStoringVotes returns a node with the strong namespace bank, whose first roster waits for a
 // write of the votes that hangs.
-func startStoringVotes(t *testing.T) (h *alone, bank *Space) {
+func startStoringVotes(t *testing.T) (h *alone, bank *Namespace) {
 	t.Helper()
 	h = startAlone(t)
 	n := h.node
@@ -209,7 +211,7 @@ func startStoringVotes(t *testing.T) (h *alone, bank *Space) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { store.Close() })
-	bank, err = n.Open(SpaceConfig{Name: "bank", RF: 2, Store: store, VotesDir: faulty.NewDir()})
+	bank, err = n.OpenNamespace(NamespaceConfig{Name: "bank", RF: 2, Store: store, VotesDir: faulty.NewDir()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -229,14 +231,14 @@ func TestAvailableNamespacesDoNotWaitForVotes(t *testing.T) {
 	n := h.node
 	c := &caller{t: t}
 	if s := c.ask(n, wire.KindGet, wire.Request{Digest: record.Digest{1}}); s != wire.StatusNotFound ||
-		bank.Strong().Open || len(h.aside) != 1 {
-		t.Errorf("while votes are stored, an available namespace answers %v, the strong one is open: %v, after %d beginnings", s, bank.Strong().Open, len(h.aside))
+		bank.QuorumStatus().Open || len(h.aside) != 1 {
+		t.Errorf("while votes are stored, an available namespace answers %v, the strong one is open: %v, after %d beginnings", s, bank.QuorumStatus().Open, len(h.aside))
 	}
 	h.slow = false
 	h.aside[0]()
 	h.run(10 * time.Millisecond)
-	if s := bank.Strong(); !s.Open || len(h.aside) != 2 {
-		t.Errorf("open %v (%s), votes stored %d times", s.Open, s.Why, len(h.aside))
+	if s := bank.QuorumStatus(); !s.Open || len(h.aside) != 2 {
+		t.Errorf("open %v (%s), votes stored %d times", s.Open, s.Reason, len(h.aside))
 	}
 }
 

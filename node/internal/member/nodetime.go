@@ -15,9 +15,10 @@ import (
 
 // reportAbsences adds the absence times and the age of this node's data to its report for a proposed view.
 func (n *Node) reportAbsences(r *partition.MemberReport, members []cluster.Member) {
-	n.absences.Core.Report(n.absences.Time(n.host.Now()), r, n.view.Load(), members)
+	n.absences.Core.AddToReport(n.absences.Time(n.host.Now()), r, n.view.Load(), members)
 	if r.Settings != nil {
-		r.Settings.DataAge.SetAside = slices.ContainsFunc(n.spaces, func(s *Space) bool { return len(s.setAsidePartitions()) > 0 })
+		r.Settings.DataAge.HasSetAside = slices.ContainsFunc(n.namespaces,
+			func(s *Namespace) bool { return len(s.setAsidePartitions()) > 0 })
 	}
 }
 
@@ -32,7 +33,7 @@ func (n *Node) tickAbsences(now cluster.Instant) {
 // recordServingTime records that this node's replicas are current, if it holds a lease.
 func (n *Node) recordServingTime(now cluster.Instant) {
 	v := n.view.Load()
-	if v == nil || cluster.Instant(n.leaseExpiry.Load()) <= now || len(n.spaces) == 0 {
+	if v == nil || cluster.Instant(n.leaseExpiry.Load()) <= now || len(n.namespaces) == 0 {
 		return
 	}
 	if n.absences.Core.NoteServing(n.absences.Time(now), v.Key) {
@@ -53,21 +54,21 @@ func (n *Node) finishCompletedMerges() {
 			a.NoteMigrated(v)
 		}
 	}
-	n.finishRelease()
-	if a.Core.IsUnmerged() && !slices.ContainsFunc(n.spaces, (*Space).hasUnmergedReplica) {
+	n.finishTombstoneRelease()
+	if a.Core.IsUnmerged() && !slices.ContainsFunc(n.namespaces, (*Namespace).hasUnmergedReplica) {
 		a.Core.SetMerged()
 	}
-	counter, awaits := a.Core.Awaits()
-	if awaits && !slices.ContainsFunc(n.spaces, func(s *Space) bool { return s.hasFullReplicaUpToView(counter) }) {
+	counter, awaits := a.Core.AwaitedView()
+	if awaits && !slices.ContainsFunc(n.namespaces, func(s *Namespace) bool { return s.hasFullReplicaUpToView(counter) }) {
 		a.Core.StopWaiting() // the replicas were revived or replaced
 	}
 }
 
 // hasFullReplicaUpToView reports whether an AP namespace has a Full replica whose view counter is at most
 // counter.
-func (s *Space) hasFullReplicaUpToView(counter uint64) (found bool) {
+func (s *Namespace) hasFullReplicaUpToView(counter uint64) (found bool) {
 	s.WithReplicaStates(func(r *partition.Report) {
-		found = slices.ContainsFunc(r.Copies[:], func(k lineage.Copy) bool {
+		found = slices.ContainsFunc(r.Replicas[:], func(k lineage.Replica) bool {
 			return k.State == lineage.Full && k.Key.Counter <= counter
 		})
 	})
@@ -75,21 +76,21 @@ func (s *Space) hasFullReplicaUpToView(counter uint64) (found bool) {
 }
 
 // hasUnmergedReplica reports whether this node has a non-empty, outdated replica of an available partition.
-func (s *Space) hasUnmergedReplica() (found bool) {
-	c := s.Committed()
+func (s *Namespace) hasUnmergedReplica() (found bool) {
+	c := s.CommittedPlan()
 	if c == nil || s.votes != nil {
 		return false
 	}
 	s.WithReplicaStates(func(r *partition.Report) {
-		for pid, k := range r.Copies {
+		for pid, k := range r.Replicas {
 			behind := k.State == lineage.Subset && !k.IsSetAside() || k.State == lineage.Full && k.Key != c.View.Key
-			found = found || behind && c.Plan.Parts[pid].Available && !s.store.Partition(pid).Empty()
+			found = found || behind && c.Plan.Partitions[pid].Available && !s.store.Partition(pid).Empty()
 		}
 	})
 	return found
 }
 
-// storeTimesFileSoon makes the next Turn check the clock and write nodetime.TimesFile.
+// storeTimesFileSoon makes the next RunControlPlane check the clock and write nodetime.TimesFile.
 func (n *Node) storeTimesFileSoon(now cluster.Instant) {
 	n.control.nextClockCheck = now
 	n.absences.StoreSoon(now)
@@ -106,8 +107,8 @@ func (n *Node) storeTimesFile(now cluster.Instant) {
 	if n.cfg.Dir == nil || v == nil {
 		return
 	}
-	isStoredAP := func(s *Space) bool { return s.cfg.Dir != nil && s.votes == nil }
-	if n.absences.IsFileStale(now, v.Key) && slices.ContainsFunc(n.spaces, isStoredAP) {
+	isStoredAP := func(s *Namespace) bool { return s.cfg.Dir != nil && s.votes == nil }
+	if n.absences.IsFileStale(now, v.Key) && slices.ContainsFunc(n.namespaces, isStoredAP) {
 		n.control.membership.WantView(now)
 	}
 	n.absences.Store(now, v.Key)
@@ -117,7 +118,7 @@ func (n *Node) storeTimesFile(now cluster.Instant) {
 func (n *Node) loadTimesFile(st *membership.State) {
 	storedMS, byOlderRelease := n.absences.Load(n.id, n.cfg.MaxAbsence, st)
 	if byOlderRelease { // that release does not update the provenance files, so they may be outdated
-		for _, s := range n.spaces {
+		for _, s := range n.namespaces {
 			s.provenance.Add(partition.UnknownProvenance(st.View.Key.Counter))
 		}
 	}
@@ -135,18 +136,18 @@ func (n *Node) AbsentNodes() map[cluster.NodeID]time.Duration {
 func (n *Node) checkClock(now cluster.Instant) {
 	before := n.Clock.State()
 	state := n.Clock.Check(n.control.heartbeat, n.view.Load() != nil)
-	if !state.Verdict.Serves() {
+	if !state.Verdict.AllowsServing() {
 		n.leaseExpiry.Store(0)
 	}
 	n.tickAbsences(now)
 	report := n.Clock.Publish(now, &state)
 	n.control.withdrawn = n.withdrawn.Load()
-	withdrawn := n.control.withdrawn || n.Identity.Rejection() != ""
+	withdrawn := n.control.withdrawn || n.Identity.RejectionReason() != ""
 	if withdrawn {
-		report.Standing = max(report.Standing, wire.ClockWithdrawn)
+		report.Status = max(report.Status, wire.ClockWithdrawn)
 	}
 	n.control.heartbeat.SetClock(now, report)
-	n.control.membership.SetWithdrawn(now, withdrawn || !state.Verdict.Serves())
+	n.control.membership.SetWithdrawn(now, withdrawn || !state.Verdict.AllowsServing())
 	n.Clock.LogChange(&before, &state)
 }
 
@@ -157,5 +158,5 @@ func (n *Node) clockAllowsView(m *viewplan.Cluster) bool {
 		return true
 	}
 	n.control.nextClockCheck = n.host.Now()
-	return n.Clock.Admit(m, n.id)
+	return n.Clock.AllowsFirstView(m, n.id)
 }

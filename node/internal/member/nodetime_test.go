@@ -21,7 +21,7 @@ import (
 // After a downgrade, release 0.4 rewrites node.times without the dataAges, and leaves the provenance
 // file as it was.
 func TestAProvenanceFromBeforeADowngradeIsNotTrusted(t *testing.T) {
-	stored := partition.Provenance{Founded: 1}
+	stored := partition.Provenance{FoundedInView: 1}
 	f := func(release string, times []byte, want partition.Provenance) {
 		t.Helper()
 		dir := faulty.NewDir()
@@ -35,7 +35,7 @@ func TestAProvenanceFromBeforeADowngradeIsNotTrusted(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer store.Close()
-		s, err := n.Open(SpaceConfig{Name: "default", RF: 2, Store: store})
+		s, err := n.OpenNamespace(NamespaceConfig{Name: "default", RF: 2, Store: store})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -43,7 +43,7 @@ func TestAProvenanceFromBeforeADowngradeIsNotTrusted(t *testing.T) {
 		n.loadTimesFile(&membership.State{View: cluster.View{Key: cluster.ViewKey{Counter: 9, Proposer: 1}}})
 		if got := s.provenance.Current(); *got != want {
 			t.Errorf("after %s: founded in view %d, deleted in view %d; want %d and %d",
-				release, got.Founded, got.Deleted, want.Founded, want.Deleted)
+				release, got.FoundedInView, got.LastDeleteView, want.FoundedInView, want.LastDeleteView)
 		}
 	}
 	// The fields of release 0.4, all zero: six numbers and four empty lists.
@@ -56,5 +56,5 @@ func TestAProvenanceFromBeforeADowngradeIsNotTrusted(t *testing.T) {
 		t.Fatal(err)
 	}
 	f("this release", tracker.Encode(0), stored)
-	f("release 0.4", old, partition.Provenance{Founded: 9, Deleted: 9})
+	f("release 0.4", old, partition.Provenance{FoundedInView: 9, LastDeleteView: 9})
 }

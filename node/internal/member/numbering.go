@@ -12,7 +12,7 @@ import (
 
 // Frames identify a namespace by a one-byte number, and members may have different sets of namespaces.
 //
-// Between nodes, the number is the receiver's Space.ID, which the sender learns from the receiver's report.
+// Between nodes, the number is the receiver's Namespace.ID, which the sender learns from the receiver's report.
 // These frames carry the key of their View, so the receiver ignores them if it has restarted. Forwarded
 // requests carry a hash of the namespace's name instead of the View key (forward.go).
 //
@@ -22,8 +22,8 @@ import (
 // used, or when two merging clusters have used it for different namespaces. A connection that uses such a
 // number is closed.
 
-// idOnPeer returns the Space.ID of this namespace on another member of its View.
-func (s *Space) idOnPeer(peer cluster.NodeID) (id uint8, ok bool) {
+// idOnPeer returns the Namespace.ID of this namespace on another member of its View.
+func (s *Namespace) idOnPeer(peer cluster.NodeID) (id uint8, ok bool) {
 	c := s.plan.Load()
 	if c == nil {
 		return 0, false
@@ -35,17 +35,17 @@ func (s *Space) idOnPeer(peer cluster.NodeID) (id uint8, ok bool) {
 	if planted.Is(planted.NamespaceByPosition) {
 		return s.id, true
 	}
-	return c.IDs[i], c.IDs[i] != viewplan.NoID
+	return c.IDs[i], c.IDs[i] != viewplan.NoNamespaceID
 }
 
 // namespaceNumbering maps the namespace numbers that clients use to namespaces, for one View. It is
 // immutable.
 type namespaceNumbering struct {
 	*viewplan.Cluster
-	epoch           uint64                     // counts the Views of this process
-	spaces          [wire.MaxNamespaces]*Space // indexed by number; nil if this node lacks the namespace
-	lastNames       [wire.MaxNamespaces]string // the last name that each number had in this process
-	reassignedEpoch [wire.MaxNamespaces]uint64 // the epoch in which the number was reassigned; zero if never
+	epoch           uint64                         // counts the Views of this process
+	namespaces      [wire.MaxNamespaces]*Namespace // indexed by number; nil if this node lacks the namespace
+	lastNames       [wire.MaxNamespaces]string     // the last name that each number had in this process
+	reassignedEpoch [wire.MaxNamespaces]uint64     // the epoch in which the number was reassigned; zero if never
 }
 
 // installNamespaceNumbers publishes the namespace numbers of a View for use by clients, and stores them.
@@ -55,7 +55,7 @@ func (n *Node) installNamespaceNumbers(m *viewplan.Cluster) {
 		next.epoch = last.epoch + 1
 		next.lastNames, next.reassignedEpoch = last.lastNames, last.reassignedEpoch
 	}
-	for at, name := range m.Numbers {
+	for at, name := range m.NamesByNumber {
 		if name == "" {
 			continue
 		}
@@ -63,12 +63,12 @@ func (n *Node) installNamespaceNumbers(m *viewplan.Cluster) {
 			next.reassignedEpoch[at] = next.epoch
 		}
 		next.lastNames[at] = name
-		next.spaces[at], _ = n.spaceByName(name) // nil if this node does not have it
+		next.namespaces[at], _ = n.namespaceByName(name) // nil if this node does not have it
 	}
 	n.numbering.Store(next)
 	n.Rejections.Forget(m.View)
 	n.joinHistory.recordView(m, m.View.Index(n.id))
-	if err := n.control.knownNamespaces.Commit(n.cfg.Dir, m, n.spaceNames()); err != nil {
+	if err := n.control.knownNamespaces.Commit(n.cfg.Dir, m, n.namespaceNames()); err != nil {
 		n.log.Warn("cannot store the namespace numbers", "err", err)
 	}
 }
@@ -86,22 +86,22 @@ func isXDRKind(k wire.Kind) bool {
 	return k == wire.KindShip || k == wire.KindSums || k == wire.KindOffer
 }
 
-// translateNamespaceNumber replaces the client's number at the start of payload by the Space.ID, or by
-// viewplan.NoID. It returns false if it has responded to the frame or closed the connection instead.
+// translateNamespaceNumber replaces the client's number at the start of payload by the Namespace.ID, or by
+// viewplan.NoNamespaceID. It returns false if it has responded to the frame or closed the connection instead.
 func (n *Node) translateNamespaceNumber(c framing.Conn, s *Session, h wire.Header, payload []byte) bool {
 	x, number := n.numbering.Load(), int(payload[0])
 	retry := wire.StatusOK
-	payload[0] = viewplan.NoID
+	payload[0] = viewplan.NoNamespaceID
 	switch {
 	case x == nil:
 		retry = wire.StatusUnavailable
-	case number >= len(x.Numbers):
+	case number >= len(x.NamesByNumber):
 	case x.reassignedEpoch[number] > s.numberingEpoch:
 		c.Close(ErrRenumbered)
 		return false
-	case x.spaces[number] != nil:
-		payload[0] = x.spaces[number].id
-	case x.Spaces[x.Numbers[number]] != nil:
+	case x.namespaces[number] != nil:
+		payload[0] = x.namespaces[number].id
+	case x.Namespaces[x.NamesByNumber[number]] != nil:
 		retry = wire.StatusNotMaster // other members have the namespace
 	}
 	if retry == wire.StatusOK || isXDRKind(h.Kind) { // an XDR frame cannot be answered with a KindReply
@@ -111,9 +111,9 @@ func (n *Node) translateNamespaceNumber(c framing.Conn, s *Session, h wire.Heade
 	return false
 }
 
-// spaceNames returns the names of this node's namespaces, in the order of their IDs.
-func (n *Node) spaceNames() (names []string) {
-	for _, s := range n.spaces {
+// namespaceNames returns the names of this node's namespaces, in the order of their IDs.
+func (n *Node) namespaceNames() (names []string) {
+	for _, s := range n.namespaces {
 		names = append(names, s.cfg.Name)
 	}
 	return names

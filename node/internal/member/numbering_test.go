@@ -20,7 +20,7 @@ func TestAConnectionNeverUsesANumberForTwoNamespaces(t *testing.T) {
 	n := startAlone(t).node
 	install := func(numbers ...string) {
 		m := *n.numbering.Load().Cluster
-		m.Numbers, m.Spaces = numbers, map[string]*viewplan.Namespace{"default": m.Spaces["default"], "other": m.Spaces["default"]}
+		m.NamesByNumber, m.Namespaces = numbers, map[string]*viewplan.Namespace{"default": m.Namespaces["default"], "other": m.Namespaces["default"]}
 		n.installNamespaceNumbers(&m)
 	}
 	get := func(c *refusing, number uint8) {

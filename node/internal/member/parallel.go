@@ -8,7 +8,7 @@ import (
 	"headroom/node/wire"
 )
 
-// With SpaceConfig.Parallel, a migration copies no record while it holds the migration lock. The sender reads
+// With NamespaceConfig.ParallelMigration, a migration copies no record while it holds the migration lock. The sender reads
 // the records with a Fetch, and encodes them when it flushes the outbox. The receiver stores the records
 // before it passes the message to the migration core, which finds them already stored.
 
@@ -62,22 +62,22 @@ func (o *outbox) flush(send func(migrationMessage)) {
 }
 
 // sendMigrateLocked sends a message of the migration core, or leaves that to unlockMigration.
-func (s *Space) sendMigrateLocked(to cluster.NodeID, m *wire.Migrate) {
-	if s.cfg.Parallel {
+func (s *Namespace) sendMigrateLocked(to cluster.NodeID, m *wire.Migrate) {
+	if s.cfg.ParallelMigration {
 		s.migration.outbox.add(to, m)
 	} else {
 		s.sendMigrate(migrationMessage{to, int(m.Partition), m})
 	}
 }
 
-func (s *Space) sendMigrate(x migrationMessage) {
+func (s *Namespace) sendMigrate(x migrationMessage) {
 	s.n.host.SendStriped(x.to, framing.Bulk, x.partition, wire.Header{Kind: wire.KindMigrate}, x.message)
 }
 
 // unlockMigration releases the migration's lock and sends the messages that were queued under it.
-func (s *Space) unlockMigration() {
+func (s *Namespace) unlockMigration() {
 	s.migration.mu.Unlock()
-	if s.cfg.Parallel {
+	if s.cfg.ParallelMigration {
 		s.migration.outbox.flush(s.sendMigrate)
 	}
 }
@@ -86,8 +86,8 @@ func (s *Space) unlockMigration() {
 // would accept them now. The caller still passes m to the core afterwards. The core has not counted m yet, so it
 // applies m as usual and finds the records already stored. Freezes, commits and drops first wait for
 // migrator.writesOutsideLock, so this function never stores a record after one of them.
-func (s *Space) storeRecordsOutsideLock(from cluster.NodeID, m *wire.Migrate) {
-	if !s.cfg.Parallel || m.Step != wire.StepRecords || !s.beginStoring(from, m) {
+func (s *Namespace) storeRecordsOutsideLock(from cluster.NodeID, m *wire.Migrate) {
+	if !s.cfg.ParallelMigration || m.Step != wire.StepRecords || !s.beginStoring(from, m) {
 		return
 	}
 	defer s.migration.writesOutsideLock.Done()
@@ -101,7 +101,7 @@ func (s *Space) storeRecordsOutsideLock(from cluster.NodeID, m *wire.Migrate) {
 
 // beginStoring reports whether the migration core would store the records of m. If so, the caller must call
 // migrator.writesOutsideLock.Done after it has stored them.
-func (s *Space) beginStoring(from cluster.NodeID, m *wire.Migrate) bool {
+func (s *Namespace) beginStoring(from cluster.NodeID, m *wire.Migrate) bool {
 	s.migration.mu.Lock()
 	defer s.migration.mu.Unlock()
 	ok := s.migration.core.WouldStore(from, m)

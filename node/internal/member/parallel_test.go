@@ -16,7 +16,7 @@ import (
 // lockWatcher is an engine that counts the records that are copied with and without the migration's lock.
 type lockWatcher struct {
 	*storage.Engine
-	space        *Space
+	space        *Namespace
 	locked, free int
 	storing      func() // called before a record is stored without the lock
 }
@@ -37,9 +37,9 @@ func (e *lockWatcher) count(copied bool) {
 	}
 }
 
-func (e *lockWatcher) GetNow(d *record.Digest, dst []byte) (record.Meta, []byte, bool, bool) {
+func (e *lockWatcher) GetNonblocking(d *record.Digest, dst []byte) (record.Meta, []byte, bool, bool) {
 	e.count(true)
-	return e.Engine.GetNow(d, dst)
+	return e.Engine.GetNonblocking(d, dst)
 }
 
 func (e *lockWatcher) PutNewer(d *record.Digest, m record.Meta, body []byte) (bool, record.Meta, bool, error) {
@@ -60,7 +60,7 @@ func fillInParallel(t *testing.T, records int, prepare func(*lockWatcher)) (send
 		return engines[i]
 	})
 	for i, h := range all {
-		engines[i].space, h.space.cfg.Parallel = h.space, true
+		engines[i].space, h.space.cfg.ParallelMigration = h.space, true
 	}
 	commitAll(all, 1, 1)
 	body, err := record.AppendBody(nil, "", record.Value{}, []record.Bin{{Name: "v", Value: record.Int(1)}})
@@ -69,7 +69,8 @@ func fillInParallel(t *testing.T, records int, prepare func(*lockWatcher)) (send
 	}
 	for i := range records {
 		q := wire.Request{Digest: record.Digest{0, 0, 0, 0, byte(i)}, Body: body}
-		all[0].space.runRequest(&txn.Request{Kind: wire.KindPut, From: txn.Origin{Conn: &caller{t: t}}, Deadline: 1 << 40, Request: q})
+		all[0].space.runRequest(&txn.Request{Kind: wire.KindPut, From: txn.RequestSource{Conn: &caller{t: t}},
+			Deadline: 1 << 40, Request: q})
 	}
 	prepare(engines[1])
 	commitAll(all, 2, 2, 1)
@@ -104,7 +105,7 @@ func TestAFreezeWaitsForRecordsThatAreBeingStored(t *testing.T) {
 			e.storing = nil
 			frozen := make(chan struct{})
 			wg.Go(func() {
-				e.space.freeze(e.space.Committed().View.Members)
+				e.space.freeze(e.space.CommittedPlan().View.Members)
 				reported = e.Stats().Records
 				close(frozen)
 			})

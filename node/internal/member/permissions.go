@@ -10,28 +10,28 @@ import (
 	"headroom/node/wire"
 )
 
-// Limits are the restrictions of a client's credentials. The node that receives a request from the
+// ClientLimits are the restrictions of a client's credentials. The node that receives a request from the
 // client enforces them, so they are not sent with forwarded requests.
-type Limits struct {
-	Client     string // the client's name, for the log
-	ReadOnly   bool
-	Namespaces []string // the namespaces that the client may use; empty means all
-	Link       uint8    // if not zero, the client is a link from this cluster and may do nothing else
+type ClientLimits struct {
+	Client           string // the client's name, for the log
+	ReadOnly         bool
+	Namespaces       []string // the namespaces that the client may use; empty means all
+	XDRSourceCluster uint8    // if not zero, the client is a link from this cluster and may do nothing else
 }
 
 // isRequestAllowed reports whether a client may send a frame. Unknown kinds are rejected.
-func (n *Node) isRequestAllowed(l *Limits, k wire.Kind, payload []byte) bool {
-	if k == wire.KindHello || l.Link != 0 {
+func (n *Node) isRequestAllowed(l *ClientLimits, k wire.Kind, payload []byte) bool {
+	if k == wire.KindHello || l.XDRSourceCluster != 0 {
 		return k == wire.KindHello || k >= wire.KindLinkHello && k <= wire.KindWanted
 	}
 	if k == wire.KindConfirm {
 		return true
 	}
 	// Every request for records begins with the index of its namespace.
-	if len(payload) == 0 || int(payload[0]) >= len(n.spaces) {
+	if len(payload) == 0 || int(payload[0]) >= len(n.namespaces) {
 		return false
 	}
-	if len(l.Namespaces) > 0 && !slices.Contains(l.Namespaces, n.spaces[payload[0]].cfg.Name) {
+	if len(l.Namespaces) > 0 && !slices.Contains(l.Namespaces, n.namespaces[payload[0]].cfg.Name) {
 		return false
 	}
 	switch k {
@@ -58,7 +58,7 @@ func hasOnlyReadOps(payload []byte) bool {
 // isStrongWrite reports whether a frame is a write to a strong-consistency namespace. Clients may retry writes in
 // other namespaces, but here a retry could apply the write again after a later one.
 func (n *Node) isStrongWrite(k wire.Kind, payload []byte) bool {
-	if len(payload) == 0 || int(payload[0]) >= len(n.spaces) || n.spaces[payload[0]].votes == nil {
+	if len(payload) == 0 || int(payload[0]) >= len(n.namespaces) || n.namespaces[payload[0]].votes == nil {
 		return false
 	}
 	switch k {
@@ -70,11 +70,11 @@ func (n *Node) isStrongWrite(k wire.Kind, payload []byte) bool {
 	return false
 }
 
-// unsafeRetryGracePeriod is the grace period after the first rejection, in which writes without wire.FlagOnce
+// unsafeRetryGracePeriod is the grace period after the first rejection, in which writes without wire.FlagAtMostOnce
 // that were already in flight may still arrive.
 const unsafeRetryGracePeriod = 5 * time.Second
 
-// warnAboutUnsafeRetries logs, once per connection, that a client keeps sending writes without wire.FlagOnce
+// warnAboutUnsafeRetries logs, once per connection, that a client keeps sending writes without wire.FlagAtMostOnce
 // after a rejection. Only clients of an older release do that.
 func (n *Node) warnAboutUnsafeRetries(s *Session) {
 	now := n.host.Now()
@@ -88,10 +88,10 @@ func (n *Node) warnAboutUnsafeRetries(s *Session) {
 	}
 }
 
-// MayCommand reports whether a session's client may run an admin command. changes is set if the command modifies the
+// MayRunAdminCommand reports whether a session's client may run an admin command. changes is set if the command modifies the
 // node. Only clients without limits may run modifying commands, because they affect all namespaces.
-func (n *Node) MayCommand(s *Session, changes bool) bool {
-	if s.Limits == nil || !changes && s.Limits.Link == 0 {
+func (n *Node) MayRunAdminCommand(s *Session, changes bool) bool {
+	if s.Limits == nil || !changes && s.Limits.XDRSourceCluster == 0 {
 		return true
 	}
 	n.recordDeniedRequest(s.Limits)
@@ -107,12 +107,12 @@ type denialCounter struct {
 	lastLoggedAt atomic.Int64 // Host.Now of the last log line; zero if none
 }
 
-// DeniedRequests counts the requests that were rejected because of the client's Limits.
+// DeniedRequests counts the requests that were rejected because of the client's ClientLimits.
 func (n *Node) DeniedRequests() uint64 { return n.deniedRequests.count.Load() }
 
 // recordDeniedRequest counts a request that the client's limits forbid, and logs at most one per
 // denialLogInterval.
-func (n *Node) recordDeniedRequest(l *Limits) {
+func (n *Node) recordDeniedRequest(l *ClientLimits) {
 	total := n.deniedRequests.count.Add(1)
 	now, said := int64(n.host.Now()), n.deniedRequests.lastLoggedAt.Load()
 	if said != 0 && now-said < int64(denialLogInterval) || !n.deniedRequests.lastLoggedAt.CompareAndSwap(said, now) {

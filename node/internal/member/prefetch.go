@@ -23,10 +23,10 @@ func (n *Node) PrefetchRequests(s *Session, inputs [][]byte) {
 		return
 	}
 	number := first[wire.HeaderSize]
-	if int(number) >= len(x.spaces) || x.spaces[number] == nil {
+	if int(number) >= len(x.namespaces) || x.namespaces[number] == nil {
 		return
 	}
-	space := x.spaces[number]
+	space := x.namespaces[number]
 	s.digests = s.digests[:0]
 	for _, frames := range inputs {
 		for len(frames) >= digestEnd && frames[wire.HeaderSize] == number {
@@ -41,12 +41,12 @@ func (n *Node) PrefetchRequests(s *Session, inputs [][]byte) {
 		}
 	}
 	if len(s.digests) >= minPrefetchRequests {
-		space.store.Fetch(s.digests)
+		space.store.PrefetchRecords(s.digests)
 	}
 }
 
 // prefetch prefetches the state that a request for a record uses, apart from the record itself.
-func (s *Space) prefetch(kind wire.Kind, d *record.Digest) {
+func (s *Namespace) prefetch(kind wire.Kind, d *record.Digest) {
 	pid := d.Partition()
 	if kind == wire.KindGet || kind == wire.KindGetHeader {
 		s.Routes.Prefetch(d)
@@ -55,13 +55,13 @@ func (s *Space) prefetch(kind wire.Kind, d *record.Digest) {
 	part := unsafe.Pointer(s.shards[pid%len(s.shards)].core.PrefetchAddress(pid))
 	storage.Prefetch(part)
 	storage.Prefetch(unsafe.Add(part, 64)) // the state spans two cache lines
-	s.store.PrefetchSummary(d)
+	s.store.PrefetchBucketHash(d)
 }
 
 // prefetchAll prefetches the records of a batch, and the state that their requests use.
-func (s *Space) prefetchAll(kind wire.Kind, digests []record.Digest) {
+func (s *Namespace) prefetchAll(kind wire.Kind, digests []record.Digest) {
 	for i := range digests {
 		s.prefetch(kind, &digests[i])
 	}
-	s.store.Fetch(digests)
+	s.store.PrefetchRecords(digests)
 }

@@ -11,31 +11,31 @@ import (
 // namespaces have committed the same View.
 func (n *Node) OwnProgress() progress.Report {
 	var p progress.Report
-	for i, s := range n.spaces {
+	for i, s := range n.namespaces {
 		// The View is read first, so that an older View's progress is never reported under it.
-		committed := s.Committed()
-		m := s.Progress()
+		committed := s.CommittedPlan()
+		m := s.MigrationProgress()
 		if committed == nil || i > 0 && committed.View.Key != p.View {
 			return progress.Report{}
 		}
 		p.View = committed.View.Key
-		if committed.Removing { // missing replicas of a namespace that is being removed must not block a rolling restart
+		if committed.BeingRemoved { // missing replicas of a namespace that is being removed must not block a rolling restart
 			m.UnderReplicated, m.Delayed, m.NoSpace = 0, 0, 0
 		}
-		p.Partitions += uint32(m.Partitions + m.UnderReplicated)
-		p.Migrating = p.Migrating || m.Partitions > 0
-		p.Delayed = p.Delayed || m.Delayed > 0
-		p.Declined = p.Declined || m.NoSpace > 0
+		p.Partitions += uint32(m.PartitionsLeft + m.UnderReplicated)
+		p.Migrating = p.Migrating || m.PartitionsLeft > 0
+		p.FillsDelayed = p.FillsDelayed || m.Delayed > 0
+		p.FillsDeclined = p.FillsDeclined || m.NoSpace > 0
 		// Do not count partitions as unavailable if some members lack the namespace, because those members may
 		// still have the missing replicas.
-		if !s.hasNoRoster() && len(committed.MembersWithout) == 0 {
+		if !s.hasNoRoster() && len(committed.MembersWithoutNamespace) == 0 {
 			p.Unavailable += uint32(m.Unavailable)
 		}
 		p.Bytes += uint64(m.BytesLeft)
 		if s.rejectsWrites() {
 			p.Stopped |= 1 << i
 		}
-		if m.Stored {
+		if m.ViewStored {
 			p.Stored |= 1 << i
 		}
 	}
@@ -56,8 +56,8 @@ func (n *Node) SendProgress() {
 			n.absentees.Forget(v.Key)
 		}
 	}
-	p.CaughtUp = !p.Migrating && p.Unavailable == 0 && n.linksCaughtUp()
-	if p.CaughtUp && p.View == v.Key {
+	p.XDRCaughtUp = !p.Migrating && p.Unavailable == 0 && n.linksCaughtUp()
+	if p.XDRCaughtUp && p.View == v.Key {
 		at := n.Now()
 		n.Progress.NoteCaughtUp(at.Mono, at.WallMS, v)
 	}
@@ -77,7 +77,7 @@ func (n *Node) receiveProgress(c framing.Conn, from cluster.NodeID, h wire.Heade
 // applyStopWrites notifies each namespace of the members that reject writes to it. It implements
 // progress.Config.OnStopWrites.
 func (n *Node) applyStopWrites(reports map[cluster.NodeID]progress.Report) {
-	for _, s := range n.spaces {
+	for _, s := range n.namespaces {
 		var list []cluster.NodeID
 		for m, p := range reports {
 			if id, ok := s.idOnPeer(m); ok && p.Stopped>>id&1 == 1 {

@@ -21,7 +21,7 @@ func (a *joinHistory) recordView(m *viewplan.Cluster, self int) {
 		return
 	}
 	for i := range m.Members {
-		if i != self && m.Members[i].Running {
+		if i != self && m.Members[i].HasCommittedView {
 			a.joinedRunningCluster.Store(true)
 		}
 	}
@@ -47,15 +47,15 @@ func (n *Node) WhyMigrating() string {
 	return ""
 }
 
-// NoRoster is the result of WhyNoRecords if all namespaces wait for their first roster.
-const NoRoster = "no namespace has a roster yet; see headroom-node roster set"
+// NoRosterReason is the result of WhyNoRecords if all namespaces wait for their first roster.
+const NoRosterReason = "no namespace has a roster yet; see headroom-node roster set"
 
 // WhyNoRecords returns the reason why no record can be read through this node, or "". No record can be read if some
 // partitions are unavailable, and all others are empty.
 func (n *Node) WhyNoRecords() string {
 	why, begun := "", false
-	for _, s := range n.spaces {
-		c := s.Committed()
+	for _, s := range n.namespaces {
+		c := s.CommittedPlan()
 		if c == nil || s.hasNoRoster() {
 			continue
 		}
@@ -64,22 +64,22 @@ func (n *Node) WhyNoRecords() string {
 			return ""
 		}
 		switch {
-		case c.Decision != nil && !c.Decision.Open:
-			why = "namespace " + s.cfg.Name + " is unavailable: " + c.Decision.Why
-		case slices.ContainsFunc(c.Plan.Parts[:], func(p partition.Part) bool { return !p.Available }):
+		case c.RosterDecision != nil && !c.RosterDecision.MayServe:
+			why = "namespace " + s.cfg.Name + " is unavailable: " + c.RosterDecision.ClosedReason
+		case slices.ContainsFunc(c.Plan.Partitions[:], func(p partition.PartitionPlan) bool { return !p.Available }):
 			why = "namespace " + s.cfg.Name + " has no available partition with records; see headroom-node diagnose"
 		}
 	}
 	if !begun {
-		return NoRoster
+		return NoRosterReason
 	}
 	return why
 }
 
 // servesRecords reports whether any available partition of the namespace is known to hold records.
-func (s *Space) servesRecords(c *viewplan.Namespace) bool {
-	for pid := range c.Plan.Parts {
-		if p := &c.Plan.Parts[pid]; p.Available && (!p.Fresh || !s.store.Partition(pid).Empty()) {
+func (s *Namespace) servesRecords(c *viewplan.Namespace) bool {
+	for pid := range c.Plan.Partitions {
+		if p := &c.Plan.Partitions[pid]; p.Available && (!p.StartsEmpty || !s.store.Partition(pid).Empty()) {
 			return true
 		}
 	}

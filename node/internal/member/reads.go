@@ -11,32 +11,32 @@ import (
 	"headroom/node/wire"
 )
 
-// optimisticRead is a read that skips the shard's lock. The caller reads the record first. Space.isReadValid
+// optimisticRead is a read that skips the shard's lock. The caller reads the record first. Namespace.isReadValid
 // then checks that this node served the partition throughout, and that no write of the record is in flight. A
 // node that was paused in between therefore does not return stale data.
 type optimisticRead struct {
-	space  *Space
-	ticket routing.Ticket
-	meta   record.Meta
-	body   []byte
-	found  bool
+	namespace *Namespace
+	ticket    routing.ReadTicket
+	meta      record.Meta
+	body      []byte
+	found     bool
 }
 
 // beginRead starts a read if this node serves the partition. The caller then reads the record.
-func (s *Space) beginRead(d *record.Digest) (r optimisticRead, serves bool) {
-	r.space = s
-	r.ticket, serves = s.Routes.Begin(d.Partition())
+func (s *Namespace) beginRead(d *record.Digest) (r optimisticRead, serves bool) {
+	r.namespace = s
+	r.ticket, serves = s.Routes.BeginMasterRead(d.Partition())
 	return r, serves && !(planted.Is(planted.LeaseBeforeRead) && s.leaseExpired())
 }
 
 // isReadValid reports whether the result of a read may be returned at now.
-func (s *Space) isReadValid(r *optimisticRead, d *record.Digest, now txn.Now) bool {
-	return (now.Mono < now.Lease || planted.Is(planted.LeaseBeforeRead)) && r.ticket.Valid() && s.Routes.Settled(d)
+func (s *Namespace) isReadValid(r *optimisticRead, d *record.Digest, now txn.ClockReading) bool {
+	return (now.Mono < now.LeaseExpiry || planted.Is(planted.LeaseBeforeRead)) && r.ticket.Valid() && s.Routes.IsReplicated(d)
 }
 
 // reply returns the response to a get of the record.
-func (r *optimisticRead) reply(now txn.Now, withBins bool) wire.Reply {
-	if r.found && r.space.Truncation.Truncated(r.meta.Version, r.body) {
+func (r *optimisticRead) reply(now txn.ClockReading, withBins bool) wire.Reply {
+	if r.found && r.namespace.Truncation.Truncated(r.meta.Version, r.body) {
 		return wire.Reply{Status: wire.StatusNotFound}
 	}
 	if r.found && r.meta.Unreadable {
@@ -54,7 +54,7 @@ func (r *optimisticRead) reply(now txn.Now, withBins bool) wire.Reply {
 
 // expiryTimeMS returns the time against which a read checks expiry. It is zero in a strong-consistency namespace,
 // where an expired record exists until its master has deleted it.
-func (s *Space) expiryTimeMS(wallMS int64) int64 {
+func (s *Namespace) expiryTimeMS(wallMS int64) int64 {
 	if s.votes != nil && !planted.Is(planted.ExpiredByOwnClock) {
 		return 0
 	}
@@ -62,20 +62,20 @@ func (s *Space) expiryTimeMS(wallMS int64) int64 {
 }
 
 // runRequest runs a single-record request whose deadline is set.
-func (s *Space) runRequest(q *txn.Request) {
-	s.withPartitionCore(q.Digest.Partition(), func(core *txn.Core) { core.Request(s.n.Now(), q) })
+func (s *Namespace) runRequest(q *txn.Request) {
+	s.withPartitionCore(q.Digest.Partition(), func(core *txn.Core) { core.HandleRequest(s.n.Now(), q) })
 }
 
 // deleteVersion deletes a record if it still has the given version. A nonzero backdate is the stamp for the
-// tombstone (see txn.Request.Backdate). The reply goes to caller.
-func (s *Space) deleteVersion(v record.DigestVersion, backdate hlc.Stamp, caller framing.Caller, deadline cluster.Instant) {
+// tombstone (see txn.Request.BackdatedStamp). The reply goes to caller.
+func (s *Namespace) deleteVersion(v record.DigestVersion, backdate hlc.Stamp, caller framing.LocalCaller, deadline cluster.Instant) {
 	s.runRequest(&txn.Request{
-		Request:     wire.Request{Namespace: s.id, Digest: v.Digest},
-		OnlyVersion: v.Version,
-		Backdate:    backdate,
-		Kind:        wire.KindDelete,
-		From:        txn.Origin{Conn: caller},
-		Forwarded:   true, // a node that has stopped being the master does not pass the delete on
-		Deadline:    deadline,
+		Request:         wire.Request{Namespace: s.id, Digest: v.Digest},
+		ExpectedVersion: v.Version,
+		BackdatedStamp:  backdate,
+		Kind:            wire.KindDelete,
+		From:            txn.RequestSource{Conn: caller},
+		Forwarded:       true, // a node that has stopped being the master does not pass the delete on
+		Deadline:        deadline,
 	})
 }

@@ -22,7 +22,7 @@ import (
 const TombstoneHorizon = partition.MaxAbsence + retention.ClockMargin
 
 // initReclaimers creates the namespace's Reaper and Evictor.
-func (s *Space) initReclaimers() {
+func (s *Namespace) initReclaimers() {
 	s.Reaper = reclaim.NewReaper(reclaim.Config{
 		Self:       s.n.id,
 		Name:       s.cfg.Name,
@@ -36,11 +36,11 @@ func (s *Space) initReclaimers() {
 		Namespace:  reclaimAdapter{s},
 	})
 	s.Eviction = reclaim.NewEvictor(s.Reaper, reclaimAdapter{s})
-	s.Eviction.SetThreshold(s.cfg.EvictUsed)
+	s.Eviction.SetThreshold(s.cfg.EvictUsedPct)
 }
 
-// reclaimAdapter adapts a Space to reclaim.Namespace and reclaim.Replicas.
-type reclaimAdapter struct{ *Space }
+// reclaimAdapter adapts a Namespace to reclaim.Namespace and reclaim.Replicas.
+type reclaimAdapter struct{ *Namespace }
 
 func (s reclaimAdapter) HasDeclinedReplicas() bool { return s.repairs.hasDeclinedReplicas.Load() }
 
@@ -50,7 +50,7 @@ func (s reclaimAdapter) Backdate(at hlc.Stamp) hlc.Stamp { return s.backdatedSta
 
 func (s reclaimAdapter) ExpiryTimeMS(wallMS int64) int64 { return s.expiryTimeMS(wallMS) }
 
-func (s reclaimAdapter) Delete(v record.DigestVersion, backdate hlc.Stamp, caller framing.Caller, deadline cluster.Instant) {
+func (s reclaimAdapter) Delete(v record.DigestVersion, backdate hlc.Stamp, caller framing.LocalCaller, deadline cluster.Instant) {
 	s.deleteVersion(v, backdate, caller, deadline)
 }
 
@@ -58,12 +58,12 @@ func (s reclaimAdapter) Delete(v record.DigestVersion, backdate hlc.Stamp, calle
 // that may have missed the deletes is being merged, or would be merged if its node returned. A replica that is set
 // aside also keeps its tombstones, for a later merge.
 func (s reclaimAdapter) KeepsTombstones(pid int) bool {
-	a, c := s.n.absences, s.Committed()
+	a, c := s.n.absences, s.CommittedPlan()
 	if c == nil || a.InGracePeriod() {
 		return true
 	}
-	part := &c.Plan.Parts[pid]
-	setAside := len(part.Aside) > 0 && slices.Contains(part.Aside, uint16(c.View.Index(s.n.id)))
+	part := &c.Plan.Partitions[pid]
+	setAside := len(part.SetAside) > 0 && slices.Contains(part.SetAside, uint16(c.View.Index(s.n.id)))
 	return setAside || a.Merging() && len(part.Duplicates) > 0
 }
 
@@ -72,21 +72,21 @@ func (s reclaimAdapter) Deliveries() *xdr.Deliveries {
 	if !s.hasXDRLinks() || planted.Is(planted.LinkExpiryForgotten) {
 		return nil
 	}
-	d := &xdr.Deliveries{UntilMS: s.n.Progress.DeliveredMS()}
+	d := &xdr.Deliveries{DeliveredUntilMS: s.n.Progress.XDRDeliveredUntilMS()}
 	if len(s.shippers) == 0 {
-		d.UntilMS = s.n.Now().WallMS
+		d.DeliveredUntilMS = s.n.Now().WallMS
 	}
 	var targets []uint8
 	for _, x := range s.shippers {
 		if to := x.Destination(); to.Accepts {
-			targets = append(targets, to.Number)
+			targets = append(targets, to.ClusterNumber)
 		} else if to.HasNamespace { // the destination cluster may accept the namespace later
-			d.UntilMS = 0
+			d.DeliveredUntilMS = 0
 		}
 	}
-	for _, a := range s.n.cfg.Accepts {
+	for _, a := range s.n.cfg.XDRAcceptRules {
 		if a.includesNamespace(s.cfg.Name) && !slices.Contains(targets, a.Cluster) {
-			d.Sources = append(d.Sources, a.Cluster)
+			d.OneWaySources = append(d.OneWaySources, a.Cluster)
 		}
 	}
 	return d
@@ -101,9 +101,9 @@ func (n *Node) receiveCutoffs(c framing.Conn, from cluster.NodeID, h wire.Header
 		c.Close(err)
 		return
 	}
-	at := slices.IndexFunc(n.spaces, func(s *Space) bool { return s.cfg.Name == m.Namespace })
+	at := slices.IndexFunc(n.namespaces, func(s *Namespace) bool { return s.cfg.Name == m.Namespace })
 	if at < 0 {
 		return
 	}
-	n.spaces[at].Eviction.Receive(from, theirs, &m)
+	n.namespaces[at].Eviction.Receive(from, theirs, &m)
 }

@@ -24,7 +24,7 @@ func (n *Node) replicationStatus(v *cluster.View) (sum progress.Report, why stri
 		return progress.Report{}, silent.String() + " has not reported its migration progress yet; try again in a second"
 	case sum.Migrating:
 		why = "the cluster is still copying partitions"
-	case sum.Partitions > 0 && sum.Declined:
+	case sum.Partitions > 0 && sum.FillsDeclined:
 		why = "some partitions are under-replicated because nodes have no space for them; start the missing node, or add capacity"
 	case sum.Partitions > 0:
 		why = "some partitions are under-replicated until the missing node returns or migrate-fill-delay ends"
@@ -52,7 +52,7 @@ func (n *Node) WhyNotRedundant() string {
 	if n.UnderReplicatedByFailedDevices() {
 		return "some partitions are under-replicated because a node has no working device; see headroom-node diagnose"
 	}
-	for _, s := range n.spaces {
+	for _, s := range n.namespaces {
 		if s.votes != nil && s.votes.LostVote() {
 			return fmt.Sprintf("this node is on the roster of namespace %s but has no vote; see headroom-node roster", s.cfg.Name)
 		}
@@ -69,26 +69,26 @@ func (n *Node) SafeToStop() (bool, string) {
 		return true, "this node is not a member of a cluster"
 	}
 	whySafe := "every partition has a complete replica on another node"
-	if n.StoresNothing() && n.numbering.Load() != nil { // numbering is set once a View is committed
-		whySafe = NoDevice
+	if n.AllDevicesFailed() && n.numbering.Load() != nil { // numbering is set once a View is committed
+		whySafe = NoDeviceReason
 	} else if why := cmp.Or(n.whyDegraded(v), n.whySetAsideBlocksStop(), n.whyQuiesceIncomplete(v)); why != "" {
 		return false, why
 	}
-	for _, s := range n.spaces {
+	for _, s := range n.namespaces {
 		why := ""
 		if s.votes != nil {
-			why = s.votes.NeedsVote()
+			why = s.votes.WhyVoteNeeded()
 		}
-		c := s.Committed()
+		c := s.CommittedPlan()
 		if why == "" && c.Table.RF() < 2 && s.holdsAnyReplica() {
 			why = "namespace " + s.cfg.Name + ": this node holds the only replica of its partitions"
-			if len(c.View.Members)-len(c.WithoutDevice) > 1 && !n.quiesced.Load() {
+			if len(c.View.Members)-len(c.MembersWithoutDevice) > 1 && !n.quiesced.Load() {
 				why += "; run `headroom-node quiesce --wait 5m` to move them to other nodes first"
 			}
 		}
 		switch {
 		case why == "":
-		case c.Removing:
+		case c.BeingRemoved:
 			whySafe += "; except in namespace " + s.cfg.Name + ", which is being removed and becomes unavailable"
 		default:
 			return false, why

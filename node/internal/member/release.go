@@ -23,7 +23,7 @@ func (n *Node) ReleaseTombstones() {
 	n.host.Post(func(now cluster.Instant) {
 		if now >= n.control.nextRelease && n.WhyTombstonesStay() == "" {
 			n.control.nextRelease = now.Add(minReleaseInterval)
-			n.absences.Core.WantRelease()
+			n.absences.Core.RequestTombstoneRelease()
 			n.control.membership.WantView(now)
 		}
 	})
@@ -31,7 +31,7 @@ func (n *Node) ReleaseTombstones() {
 
 // WhyTombstonesStay returns the reason why AP namespaces cannot release their tombstones, or "".
 func (n *Node) WhyTombstonesStay() string {
-	switch r, absent := n.absences.Releases(), n.AbsentNodes(); {
+	switch r, absent := n.absences.TombstoneReleases(), n.AbsentNodes(); {
 	case n.cfg.ClusterNumber != 0:
 		return "linked clusters may need them until keep-deletes ends"
 	case len(absent) > 0:
@@ -44,19 +44,19 @@ func (n *Node) WhyTombstonesStay() string {
 	return ""
 }
 
-// ReleasedView returns the counter of the last view that released tombstones.
-func (n *Node) ReleasedView() uint64 { return n.absences.Releases().Counter }
+// TombstoneReleaseView returns the counter of the last view that released tombstones.
+func (n *Node) TombstoneReleaseView() uint64 { return n.absences.TombstoneReleases().ViewCounter }
 
-// finishRelease releases the tombstones if the current view calls for that, and all members have stored it.
-func (n *Node) finishRelease() {
-	if n.absences.Core.ReleaseDue() && !slices.ContainsFunc(n.spaces, (*Space).awaitsStoredView) {
-		n.absences.Release()
+// finishTombstoneRelease releases the tombstones if the current view calls for that, and all members have stored it.
+func (n *Node) finishTombstoneRelease() {
+	if n.absences.Core.IsTombstoneReleaseDue() && !slices.ContainsFunc(n.namespaces, (*Namespace).awaitsStoredView) {
+		n.absences.ReleaseTombstones()
 		n.log.Info("tombstones released")
 	}
 }
 
 // awaitsStoredView reports whether a crash could still take a member's replicas of an AP namespace back to an earlier view.
-func (s *Space) awaitsStoredView() (awaits bool) {
+func (s *Namespace) awaitsStoredView() (awaits bool) {
 	s.WithReplicaStates(func(*partition.Report) { awaits = s.votes == nil && !s.migration.core.IsEstablished() })
 	return awaits
 }
@@ -64,12 +64,12 @@ func (s *Space) awaitsStoredView() (awaits bool) {
 // marksReplaceTombstones reports whether truncated records may be removed without tombstones, because the
 // truncation marks suffice. They do not suffice with XDR, because a remote cluster learns of a truncation only
 // through deletes. Nor do they while a member runs an older release, whose replicas wait for the master's deletes.
-func (s *Space) marksReplaceTombstones() bool {
-	return s.n.cfg.ClusterNumber == 0 && s.n.absences.Releases().Supported
+func (s *Namespace) marksReplaceTombstones() bool {
+	return s.n.cfg.ClusterNumber == 0 && s.n.absences.TombstoneReleases().Supported
 }
 
-// IsReleased reports whether no replica needs a tombstone of the version v, because a view has released it or a
+// IsTombstoneReleased reports whether no replica needs a tombstone of the version v, because a view has released it or a
 // truncation of the namespace covers it. It implements reclaim.Namespace.
-func (s *Space) IsReleased(v record.Version) bool {
-	return uint64(v.Regime) < s.n.ReleasedView() || s.marksReplaceTombstones() && s.Truncation.Truncated(v, nil)
+func (s *Namespace) IsTombstoneReleased(v record.Version) bool {
+	return uint64(v.Regime) < s.n.TombstoneReleaseView() || s.marksReplaceTombstones() && s.Truncation.Truncated(v, nil)
 }

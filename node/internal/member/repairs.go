@@ -27,30 +27,30 @@ type repairState struct {
 	failedDeviceSlots []int      // devices that have failed since this node's last report
 
 	// Only the control plane uses these fields.
-	refill            repair.Refill
+	refill            repair.RefillLimiter
 	nextViewRequestAt cluster.Instant // earliest time for the next View request
 }
 
 // DeviceFailed reports that a device was marked failed. Writes that were waiting to become durable
 // are in doubt. This node's next report lists the device's replicas as lost.
-func (s *Space) DeviceFailed(slot int) {
-	s.Gate.Fail()
-	if s.store.Healthy() == 0 && !s.repairs.withoutDevice.Swap(true) {
+func (s *Namespace) DeviceFailed(slot int) {
+	s.DurabilityGate.Fail()
+	if s.store.NumHealthyDevices() == 0 && !s.repairs.withoutDevice.Swap(true) {
 		s.n.log.Error("all devices have failed, so this node holds no replicas of the namespace; replace the devices and restart it",
 			"namespace", s.cfg.Name)
 	}
 	s.repairs.mu.Lock()
 	s.repairs.failedDeviceSlots = append(s.repairs.failedDeviceSlots, slot)
 	s.repairs.mu.Unlock()
-	s.n.host.Post(func(cluster.Instant) {}) // triggers a Turn; if the queue is full, one follows anyway
+	s.n.host.Post(func(cluster.Instant) {}) // triggers a RunControlPlane; if the queue is full, one follows anyway
 }
 
 // ReportCorruptRecord reports that a record of a partition is corrupt. In the next View the replicas are
 // compared, and this node gets the record from another. If no node has it, the record is
 // unavailable everywhere until it is rewritten; see record.Version.Damaged.
-func (s *Space) ReportCorruptRecord(pid int) {
+func (s *Namespace) ReportCorruptRecord(pid int) {
 	// Without a second replica there is nothing to compare. A replica whose node returns later is compared anyway.
-	if c := s.Committed(); c != nil && len(c.Plan.Parts[pid].WriteSet) > 1 {
+	if c := s.CommittedPlan(); c != nil && len(c.Plan.Partitions[pid].WriteSet) > 1 {
 		// The entry names no node, so the comparison does not wait for free space.
 		s.repairs.divergence.AddMissedWrites([]txn.MissedWrite{{Partition: pid}})
 	}
@@ -63,7 +63,7 @@ func (n *Node) requestViewForRepairs(now cluster.Instant) {
 		n.control.heartbeat.SetQuiesced(now, true)
 		n.control.membership.SetSelf(now, n.selfMember())
 	}
-	for _, s := range n.spaces {
+	for _, s := range n.namespaces {
 		r := &s.repairs
 		// Requests for the drained partitions are waiting for a new View, so request one without delay.
 		if !n.frozen.Load() && s.repairs.drainedForNextView.Swap(false) {
@@ -85,27 +85,27 @@ func (n *Node) requestViewForRepairs(now cluster.Instant) {
 }
 
 // WantsComparison reports whether a new View is needed to compare replicas that may have diverged.
-func (s *Space) WantsComparison() bool {
-	c := s.Committed()
+func (s *Namespace) WantsComparison() bool {
+	c := s.CommittedPlan()
 	return c != nil && s.repairs.divergence.WantsComparison(c.View, s.n.id, s.rejectsWrites)
 }
 
 // WantsRepair reports whether replicas were lost since this node's last report.
-func (s *Space) WantsRepair() bool {
+func (s *Namespace) WantsRepair() bool {
 	s.repairs.mu.Lock()
 	defer s.repairs.mu.Unlock()
 	return len(s.repairs.failedDeviceSlots) > 0
 }
 
 // IsWithoutDevice reports whether all devices of the namespace have failed.
-func (s *Space) IsWithoutDevice() bool { return s.repairs.withoutDevice.Load() }
+func (s *Namespace) IsWithoutDevice() bool { return s.repairs.withoutDevice.Load() }
 
-// NoDevice is the reason why a node stores nothing; see StoresNothing.
-const NoDevice = "this node has no working device and holds no replicas; replace the devices and restart it"
+// NoDeviceReason is the reason why a node stores nothing; see AllDevicesFailed.
+const NoDeviceReason = "this node has no working device and holds no replicas; replace the devices and restart it"
 
-// StoresNothing reports whether all devices of all namespaces have failed.
-func (n *Node) StoresNothing() bool {
-	return len(n.spaces) > 0 && !slices.ContainsFunc(n.spaces, func(s *Space) bool { return !s.IsWithoutDevice() })
+// AllDevicesFailed reports whether all devices of all namespaces have failed.
+func (n *Node) AllDevicesFailed() bool {
+	return len(n.namespaces) > 0 && !slices.ContainsFunc(n.namespaces, func(s *Namespace) bool { return !s.IsWithoutDevice() })
 }
 
 // mustStayQuiesced reports whether failed devices require that the whole node is quiesced. That is the case if the
@@ -113,31 +113,31 @@ func (n *Node) StoresNothing() bool {
 // failed devices, because only quiescing then moves the namespace's partitions to other nodes.
 func (n *Node) mustStayQuiesced() bool {
 	x := n.numbering.Load()
-	return n.StoresNothing() || slices.ContainsFunc(n.spaces, (*Space).IsWithoutDevice) && x != nil && x.IgnoresFailedDevices()
+	return n.AllDevicesFailed() || slices.ContainsFunc(n.namespaces, (*Namespace).IsWithoutDevice) && x != nil && x.IgnoresFailedDevices()
 }
 
 // UnderReplicatedByFailedDevices reports whether a namespace has fewer replicas than configured because members have no
 // working device for it.
 func (n *Node) UnderReplicatedByFailedDevices() bool {
-	return slices.ContainsFunc(n.spaces, func(s *Space) bool {
-		c := s.Committed()
-		return c != nil && len(c.WithoutDevice) > 0 && c.Table.RF() < c.Policy.RF
+	return slices.ContainsFunc(n.namespaces, func(s *Namespace) bool {
+		c := s.CommittedPlan()
+		return c != nil && len(c.MembersWithoutDevice) > 0 && c.Table.RF() < c.Policy.RF
 	})
 }
 
 // rejectsWrites reports whether this node rejects the namespace's writes. It still accepts deletes.
-func (s *Space) rejectsWrites() bool { return s.store.Stats().StopWrites }
+func (s *Namespace) rejectsWrites() bool { return s.store.Stats().StopWrites }
 
 // markLostReplicas passes the lost replicas to the migration core, for the report that is about to be made. It
 // reports whether no working device is left.
-func (s *Space) markLostReplicas() (withoutDevice bool) {
+func (s *Namespace) markLostReplicas() (withoutDevice bool) {
 	r := &s.repairs
 	r.mu.Lock()
 	slots := r.failedDeviceSlots
 	r.failedDeviceSlots = nil
 	r.mu.Unlock()
 	for _, slot := range slots {
-		pids := s.store.Lost(slot)
+		pids := s.store.DropFailedDevice(slot)
 		s.migration.mu.Lock()
 		s.migration.core.MarkLost(pids)
 		s.migration.mu.Unlock()

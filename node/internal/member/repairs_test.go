@@ -32,7 +32,7 @@ func TestCopiesAreComparedOnceThereIsRoomAndAViewHasHeard(t *testing.T) {
 	tells := func(pids ...int) {
 		t.Helper()
 		var got, want partition.Report
-		s.repairs.divergence.Report(&got)
+		s.repairs.divergence.AddToReport(&got)
 		for _, pid := range pids {
 			want.MayDiffer[pid] = lineage.Uncompared
 		}
@@ -43,28 +43,28 @@ func TestCopiesAreComparedOnceThereIsRoomAndAViewHasHeard(t *testing.T) {
 	s.plan.Store(&viewplan.Namespace{View: &cluster.View{Members: []cluster.Member{{Node: 3}, {Node: 2}, {Node: 1}}},
 		IDs: make([]uint8, 3)})
 	wants("nothing is known", false, false)
-	s.repairs.divergence.SetStopped([]cluster.NodeID{2, 9})
+	s.repairs.divergence.SetStopWritesNodes([]cluster.NodeID{2, 9})
 	s.repairs.divergence.AddMissedWrites([]txn.MissedWrite{{Partition: 7, Node: 2}, {Partition: 7, Node: 2}, {Partition: 8, Node: 2}})
 	wants("who lacks a write has no room", false, false)
-	s.repairs.divergence.SetStopped([]cluster.NodeID{9})
+	s.repairs.divergence.SetStopWritesNodes([]cluster.NodeID{9})
 	wants("it has room", true, true)
 	s.repairs.divergence.AddMissedWrites([]txn.MissedWrite{{Partition: 8, Node: 9}})
 	wants("the other one is no member", false, true)
 	tells(7, 8)
 	s.repairs.divergence.AddMissedWrites([]txn.MissedWrite{{Partition: 9, Node: 1}}) // after the report
-	s.repairs.divergence.Committed()
+	s.repairs.divergence.ForgetReported()
 	wants("this node has no room", true, false)
 	wants("it has", false, true)
 	tells(9)
-	s.repairs.divergence.Committed()
+	s.repairs.divergence.ForgetReported()
 	wants("all is told", false, false)
 	tells()
-	s.repairs.divergence.SetStopped([]cluster.NodeID{2})
+	s.repairs.divergence.SetStopWritesNodes([]cluster.NodeID{2})
 	s.repairs.divergence.AddMissedWrites([]txn.MissedWrite{{Partition: 7, Node: 2}})
 	wants("who lacks a write has no room again", false, false)
-	c := *s.Committed()
+	c := *s.CommittedPlan()
 	c.Plan = &partition.Plan{}
-	c.Plan.Parts[8].WriteSet = []uint16{0, 1}
+	c.Plan.Partitions[8].WriteSet = []uint16{0, 1}
 	s.plan.Store(&c)
 	s.ReportCorruptRecord(8)
 	wants("another copy may have it", false, true)

@@ -9,16 +9,16 @@ import (
 
 // A client may read from a complete replica instead of the master. Like a master, the replica node needs a
 // lease, which guarantees that no later View has acknowledged a write without it. In the current View, the
-// master acknowledges a write only after the replica has stored it, unless SpaceConfig.CommitMaster is set.
+// master acknowledges a write only after the replica has stored it, unless NamespaceConfig.CommitMaster is set.
 
 // beginGet starts a read as the master or, if the request allows it, as a replica in the
 // client's View.
-func (s *Space) beginGet(q *txn.Request) (r optimisticRead, serves bool) {
+func (s *Namespace) beginGet(q *txn.Request) (r optimisticRead, serves bool) {
 	r, serves = s.beginRead(&q.Digest)
 	if serves || !q.AnyReplica {
 		return r, serves
 	}
-	r.ticket, serves = s.Routes.BeginReplica(q.Digest.Partition(), q.View)
+	r.ticket, serves = s.Routes.BeginReplicaRead(q.Digest.Partition(), q.View)
 	return r, serves
 }
 
@@ -28,7 +28,7 @@ func allowReplicaRead(q *txn.Request) { q.AnyReplica, q.Forwarded = true, true }
 
 // publishReplicaLocked starts serving reads from a partition's replica if it is complete, and
 // reports whether that is a change. The migration's lock is held.
-func (s *Space) publishReplicaLocked(pid int) bool {
+func (s *Namespace) publishReplicaLocked(pid int) bool {
 	if !s.migration.core.HasCompleteReplica(pid) {
 		return false
 	}
@@ -37,7 +37,7 @@ func (s *Space) publishReplicaLocked(pid int) bool {
 
 // announceReplicaLocked publishes a replica that has become complete during a View, and notifies the
 // subscribed clients. The caller holds the migration lock.
-func (s *Space) announceReplicaLocked(pid int) {
+func (s *Namespace) announceReplicaLocked(pid int) {
 	if s.publishReplicaLocked(pid) && s.n.clients.hasReplicaSubscribers.Load() {
 		s.n.host.PushMap(false)
 	}
@@ -45,9 +45,9 @@ func (s *Space) announceReplicaLocked(pid int) {
 
 // listServedReplicas returns the partitions that this node serves as a replica in a View.
 func (n *Node) listServedReplicas(view cluster.ViewKey) *wire.Replicas {
-	m := &wire.Replicas{View: view, Namespaces: make([]wire.ReplicaSet, len(n.spaces))}
+	m := &wire.Replicas{View: view, Namespaces: make([]wire.ReplicaSet, len(n.namespaces))}
 	tag := view.Tag()
-	for i, s := range n.spaces {
+	for i, s := range n.namespaces {
 		m.Namespaces[i].Name = s.cfg.Name
 		for pid := range cluster.Partitions {
 			if s.Routes.ServesReplica(pid, tag) {

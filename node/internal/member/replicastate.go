@@ -23,22 +23,22 @@ type replicaFiles struct {
 	maybeTornPartitions    []int // partitions with a block that the crash has probably torn
 
 	uptimeStoredAtMS int64  // when StoreUptime last stored the uptime, in Unix milliseconds
-	uptimeRelease    uint64 // the last Node.ReleasedView that StoreUptime has seen
+	uptimeRelease    uint64 // the last Node.TombstoneReleaseView that StoreUptime has seen
 
 	mu                sync.Mutex // guards all below; taken before the locks of the cores
 	storedStates      string     // contents of the replica state file
-	storedChangeCount uint64     // migrate.Core.Changes when storedStates was encoded
+	storedChangeCount uint64     // migrate.Core.ChangeCount when storedStates was encoded
 	storedSuccessors  string     // contents of the successors file
 }
 
 // StoreReplicaStates persists the replica states if they have changed. It first flushes the replicas'
 // records to the devices.
-func (s *Space) StoreReplicaStates() error {
+func (s *Namespace) StoreReplicaStates() error {
 	k := &s.files
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	var mark uint64
-	s.WithReplicaStates(func(*partition.Report) { mark = s.migration.core.Changes() })
+	s.WithReplicaStates(func(*partition.Report) { mark = s.migration.core.ChangeCount() })
 	if k.storedStates != "" && mark == k.storedChangeCount {
 		return s.storeProvenance()
 	}
@@ -51,7 +51,7 @@ func (s *Space) StoreReplicaStates() error {
 		return unflushed
 	}
 	if string(b) != k.storedStates {
-		if err := disk.Rewrite(s.cfg.Dir, statefile.ReplicasName(s.cfg.Name), b); err != nil {
+		if err := disk.RewriteFile(s.cfg.Dir, statefile.ReplicasFileName(s.cfg.Name), b); err != nil {
 			return err
 		}
 		k.storedStates = string(b)
@@ -62,8 +62,8 @@ func (s *Space) StoreReplicaStates() error {
 		return nil
 	}
 	k.storedChangeCount = mark
-	announced := s.Progress().Stored
-	s.withMigrationCore(func(core *migrate.Core) { core.Persisted(mark) })
+	announced := s.MigrationProgress().ViewStored
+	s.withMigrationCore(func(core *migrate.Core) { core.NotePersisted(mark) })
 	s.n.host.WakeMigration(s)
 	if !announced && !s.n.OwnProgress().View.IsZero() {
 		s.n.SendProgress()
@@ -73,7 +73,7 @@ func (s *Space) StoreReplicaStates() error {
 
 // Shutdown persists the records and replica states for a clean restart, and closes the engine. The node
 // must not be used afterwards.
-func (s *Space) Shutdown() error {
+func (s *Namespace) Shutdown() error {
 	if s.cfg.Dir == nil {
 		return s.store.Shutdown()
 	}
@@ -83,12 +83,12 @@ func (s *Space) Shutdown() error {
 	if err := errors.Join(s.storeSuccessorsLocked(true), s.storeProvenance(), s.store.Shutdown()); err != nil {
 		return err
 	}
-	return disk.Rewrite(s.cfg.Dir, statefile.ReplicasName(s.cfg.Name), file)
+	return disk.RewriteFile(s.cfg.Dir, statefile.ReplicasFileName(s.cfg.Name), file)
 }
 
 // encodeReplicaStates returns the current contents of the replica state file, and the value of
-// migrate.Core.Changes that they reflect.
-func (s *Space) encodeReplicaStates(clean bool) (file []byte, mark uint64) {
+// migrate.Core.ChangeCount that they reflect.
+func (s *Namespace) encodeReplicaStates(clean bool) (file []byte, mark uint64) {
 	state := statefile.Running
 	if clean {
 		state = statefile.Clean
@@ -98,29 +98,29 @@ func (s *Space) encodeReplicaStates(clean bool) (file []byte, mark uint64) {
 	var c *partition.Report
 	s.WithReplicaStates(func(*partition.Report) {
 		c = s.migration.core.DurableStates()
-		s.migration.core.EachPendingDrop(func(pid int) { c.Copies[pid] = lineage.Copy{} })
+		s.migration.core.EachPendingDrop(func(pid int) { c.Replicas[pid] = lineage.Replica{} })
 		if clean {
 			s.markHandedOverAsSpare(c)
 		}
-		mark = s.migration.core.Changes()
+		mark = s.migration.core.ChangeCount()
 	})
 	return statefile.EncodeReplicas(s.cfg.Name, s.cfg.RF, c, state), mark
 }
 
 // markHandedOverAsSpare marks as spare the replicas that this node handed over while leaving but still has on
 // its devices. When the node returns, migration then sends only the differences.
-func (s *Space) markHandedOverAsSpare(r *partition.Report) {
-	c := s.Committed()
-	for pid := range r.Copies {
-		if c != nil && r.Copies[pid].State == lineage.None && !s.store.Partition(pid).Empty() {
-			r.Copies[pid] = lineage.Copy{State: lineage.Spare, Key: c.View.Key}
+func (s *Namespace) markHandedOverAsSpare(r *partition.Report) {
+	c := s.CommittedPlan()
+	for pid := range r.Replicas {
+		if c != nil && r.Replicas[pid].State == lineage.None && !s.store.Partition(pid).Empty() {
+			r.Replicas[pid] = lineage.Replica{State: lineage.Leftover, Key: c.View.Key}
 		}
 	}
 }
 
 // loadReplicaStates restores the replica states that the previous process stored, for the partitions whose
 // records are still on the devices.
-func (s *Space) loadReplicaStates() error {
+func (s *Namespace) loadReplicaStates() error {
 	if s.cfg.Dir == nil {
 		return nil
 	}
@@ -130,7 +130,7 @@ func (s *Space) loadReplicaStates() error {
 		if !rec.Fresh {
 			s.n.log.Warn("the replica state file (.copies) is missing, so the records on the devices are dropped", "namespace", s.cfg.Name)
 			for pid := range cluster.Partitions {
-				s.store.Drop(pid)
+				s.store.DropPartition(pid)
 			}
 		}
 		return nil
@@ -147,9 +147,9 @@ func (s *Space) loadReplicaStates() error {
 	}
 	clean := state == statefile.Clean
 	s.downgradeReplicaStates(r, rec, clean && rec.Clean, state != statefile.Unsynced && s.cfg.CommitToDevice)
-	s.migration.core.Load(r)
+	s.migration.core.LoadReplicaStates(r)
 	if s.cfg.RF > 1 { // request a comparison, which replicas that were shut down together would otherwise skip
-		for _, pid := range rec.NeedRepair {
+		for _, pid := range rec.PartitionsToRepair {
 			s.repairs.divergence.AddMissedWrites([]txn.MissedWrite{{Partition: pid}})
 		}
 	}
@@ -157,17 +157,17 @@ func (s *Space) loadReplicaStates() error {
 	s.files.previousProcessCrashed = !clean || !rec.Clean
 	s.Reaper.NoteTTLOrTombstone() // the recovered records have not been checked for expiry times
 	s.n.log.Info("records found on devices", "namespace", s.cfg.Name, "records", s.store.Stats().Records,
-		"clean", rec.Clean, "warm", rec.Warm, "torn", rec.Torn, "corrupt", rec.Corrupt, "lost_partitions", len(rec.LostPartitions))
+		"clean", rec.Clean, "warm", rec.WarmStart, "torn", rec.TornRegions, "corrupt", rec.CorruptRegions, "lost_partitions", len(rec.LostPartitions))
 	return nil
 }
 
 // downgradeReplicaStates downgrades the states of replicas that may lack records. synced means that the
 // previous process acknowledged only writes that were on the devices.
-func (s *Space) downgradeReplicaStates(r *partition.Report, rec storage.Recovery, clean, synced bool) {
-	for pid := range r.Copies {
-		k := &r.Copies[pid]
+func (s *Namespace) downgradeReplicaStates(r *partition.Report, rec storage.Recovery, clean, synced bool) {
+	for pid := range r.Replicas {
+		k := &r.Replicas[pid]
 		if k.State == lineage.None {
-			s.store.Drop(pid)
+			s.store.DropPartition(pid)
 		}
 		kept := s.votes != nil && synced // every acknowledged write is present, and unacknowledged ones do not matter
 		if k.State == lineage.Full && !clean && !kept {
@@ -175,24 +175,24 @@ func (s *Space) downgradeReplicaStates(r *partition.Report, rec storage.Recovery
 		}
 	}
 	for _, pid := range rec.LostPartitions {
-		r.Copies[pid] = lineage.Copy{}
+		r.Replicas[pid] = lineage.Replica{}
 	}
-	if rec.Corrupt == 0 || s.cfg.RF == 1 {
+	if rec.CorruptRegions == 0 || s.cfg.RF == 1 {
 		return
 	}
-	for _, pid := range rec.Doubtful {
+	for _, pid := range rec.SuspectPartitions {
 		switch {
-		case r.Copies[pid].State != lineage.Full:
-		case rec.Corrupt == rec.MaybeTorn:
+		case r.Replicas[pid].State != lineage.Full:
+		case rec.CorruptRegions == rec.MaybeTornRegions:
 			s.files.maybeTornPartitions = append(s.files.maybeTornPartitions, pid)
 		default:
-			r.Copies[pid].State = lineage.Subset
+			r.Replicas[pid].State = lineage.Subset
 		}
 	}
 }
 
 // storeProvenance writes the provenance file if it has changed. A strong-consistency namespace has none.
-func (s *Space) storeProvenance() error {
+func (s *Namespace) storeProvenance() error {
 	if s.votes != nil {
 		return nil
 	}

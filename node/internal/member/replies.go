@@ -9,14 +9,14 @@ import (
 )
 
 // reply sends the response to a request. With CommitToDevice it waits until the write is durable.
-func (s *Space) reply(to txn.Origin, r *wire.Reply) {
+func (s *Namespace) reply(to txn.RequestSource, r *wire.Reply) {
 	if !s.cfg.CommitToDevice || r.Status != wire.StatusOK {
 		s.n.reply(to, r)
 		return
 	}
 	kept := *r
 	kept.Bins = slices.Clone(r.Bins)
-	held, full := s.Gate.Hold(func(ok bool) {
+	held, full := s.DurabilityGate.Hold(func(ok bool) {
 		if !ok {
 			kept = wire.Reply{Status: wire.StatusInDoubt}
 		}
@@ -36,13 +36,13 @@ func (s *Space) reply(to txn.Origin, r *wire.Reply) {
 // respondToPeer sends the response to another node's message. With CommitToDevice, a write is acknowledged
 // when it is durable. If it does not become durable, no response is sent and the other node
 // retries.
-func (s *Space) respondToPeer(a *txn.PeerResponse) {
+func (s *Namespace) respondToPeer(a *txn.PeerResponse) {
 	if !s.cfg.CommitToDevice || a.Kind != wire.KindReplicated || a.Status != wire.StatusOK {
 		sendPeerResponse(a)
 		return
 	}
 	kept := *a
-	held, full := s.Gate.Hold(func(ok bool) {
+	held, full := s.DurabilityGate.Hold(func(ok bool) {
 		if ok {
 			sendPeerResponse(&kept)
 		}

@@ -9,8 +9,8 @@ import (
 // receiveRequest handles a single-record request, from a client or forwarded by another node.
 func (n *Node) receiveRequest(c framing.Conn, s *Session, h wire.Header, payload []byte) {
 	q := &s.req
-	*q = txn.Request{Kind: h.Kind, From: txn.Origin{Conn: c, ID: h.ID}, Forwarded: h.Flags&wire.FlagForwarded != 0}
-	q.Gateway = h.Flags&wire.FlagGateway != 0
+	*q = txn.Request{Kind: h.Kind, From: txn.RequestSource{Conn: c, ID: h.ID}, Forwarded: h.Flags&wire.FlagForwarded != 0}
+	q.FromGateway = h.Flags&wire.FlagGateway != 0
 	if err := q.Parse(payload); err != nil {
 		c.Close(err)
 		return
@@ -20,11 +20,11 @@ func (n *Node) receiveRequest(c framing.Conn, s *Session, h wire.Header, payload
 		n.reply(q.From, &wire.Reply{Status: wire.StatusShuttingDown})
 		return
 	}
-	if int(q.Namespace) >= len(n.spaces) {
+	if int(q.Namespace) >= len(n.namespaces) {
 		n.reply(q.From, &wire.Reply{Status: wire.StatusNamespace})
 		return
 	}
-	space := n.spaces[q.Namespace]
+	space := n.namespaces[q.Namespace]
 	if q.Forwarded && n.shedRequestIfBusy(c, len(payload)) {
 		n.reply(q.From, &wire.Reply{Status: wire.StatusBusy})
 		return
@@ -65,27 +65,27 @@ func (n *Node) setDeadlineOrReject(s *Session, q *txn.Request) (ok bool) {
 }
 
 // tryFastGet serves a get without the shard's lock if this node serves the partition.
-func (n *Node) tryFastGet(c framing.Conn, s *Session, space *Space, q *txn.Request) (ok bool) {
+func (n *Node) tryFastGet(c framing.Conn, s *Session, space *Namespace, q *txn.Request) (ok bool) {
 	r := &s.reply
 	if *r, ok = n.tryLockFreeRead(s, space, q); ok {
-		c.Put(n.replyFrame(q.From.ID, q.From.StageTimes, r.Status, r))
+		c.ReplyBuffered(n.replyFrame(q.From.ID, q.From.StageTimes, r.Status, r))
 	}
 	return ok
 }
 
 // tryLockFreeRead returns the response to a get, if this node serves the partition and need not wait. In a
 // strong-consistency namespace the response is valid only once a majority confirms the View.
-func (n *Node) tryLockFreeRead(s *Session, space *Space, q *txn.Request) (r wire.Reply, ok bool) {
+func (n *Node) tryLockFreeRead(s *Session, space *Namespace, q *txn.Request) (r wire.Reply, ok bool) {
 	m := q.From.StageTimes
 	if m != nil {
-		m.Executed = n.host.Now()
+		m.ExecutionStarted = n.host.Now()
 	}
 	read, ok := space.beginGet(q)
 	if !ok {
 		return r, false
 	}
 	if space.readsFromDevice {
-		read.meta, read.body, read.found, ok = space.store.GetNow(&q.Digest, s.recordBuf[:0])
+		read.meta, read.body, read.found, ok = space.store.GetNonblocking(&q.Digest, s.recordBuf[:0])
 	} else {
 		read.meta, read.body, read.found = space.store.Get(&q.Digest, s.recordBuf[:0])
 	}
@@ -95,12 +95,12 @@ func (n *Node) tryLockFreeRead(s *Session, space *Space, q *txn.Request) (r wire
 		return r, false
 	}
 	if m != nil {
-		m.Stored = now.Mono
+		m.StorageDone = now.Mono
 	}
 	if _, ok := n.requestDeadline(s, now.Mono, q.SentMS, q.DeadlineMS); !ok {
 		return wire.Reply{Status: wire.StatusTimeout}, true
 	}
-	space.Stats.FastReads.Add(s.Number, 1)
+	space.Stats.FastReads.Add(s.CounterStripe, 1)
 	now.WallMS = space.expiryTimeMS(now.WallMS)
 	return read.reply(now, q.Kind == wire.KindGet), true
 }
@@ -110,7 +110,7 @@ func (n *Node) tryLockFreeRead(s *Session, space *Space, q *txn.Request) (r wire
 func (n *Node) replyFrame(id uint64, m *txn.StageTimes, s wire.Status, r framing.Message) (wire.Header, framing.Message) {
 	if m != nil {
 		n.recordLatency(m, s)
-		if m.Private {
+		if m.NodeSampledOnly {
 			m = nil
 		}
 	}
@@ -118,14 +118,14 @@ func (n *Node) replyFrame(id uint64, m *txn.StageTimes, s wire.Status, r framing
 }
 
 // reply sends a reply to the origin of its request: a connection, an item of a
-// batch, or a Caller.
-func (n *Node) reply(to txn.Origin, r *wire.Reply) {
+// batch, or a LocalCaller.
+func (n *Node) reply(to txn.RequestSource, r *wire.Reply) {
 	switch o := to.Conn.(type) {
 	case framing.Conn:
 		o.Reply(n.replyFrame(to.ID, to.StageTimes, r.Status, r))
 	case *batchReply:
 		o.setItemReply(int(to.ID), r, to.StageTimes)
-	case framing.Caller:
+	case framing.LocalCaller:
 		o.Replied(to.ID, r)
 	}
 	n.reserveResponseBytes(to.Conn, -to.ReservedBytes)

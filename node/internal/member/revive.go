@@ -16,14 +16,14 @@ import (
 // within a second. A much later View, formed for another reason, must not execute the command.
 const reviveCommandTTL = 10 * time.Second
 
-// NotPrincipal is the error for a command that only the principal can execute.
-type NotPrincipal struct {
+// NotPrincipalError is the error for a command that only the principal can execute.
+type NotPrincipalError struct {
 	Principal cluster.NodeID
 	Addr      string // the principal's address
 }
 
 // Error implements error.
-func (e *NotPrincipal) Error() string {
+func (e *NotPrincipalError) Error() string {
 	return "only the principal can do this, " + e.Principal.String() + " at " + e.Addr
 }
 
@@ -32,9 +32,9 @@ func (e *NotPrincipal) Error() string {
 // undone, but a node that returns later still merges its records or sets them aside.
 //
 // Revive returns a description of the action for the operator. On a node that is not the principal,
-// the error is a *NotPrincipal.
+// the error is a *NotPrincipalError.
 func (n *Node) Revive(name string) (string, error) {
-	s, err := n.spaceByName(name)
+	s, err := n.namespaceByName(name)
 	v := s.view()
 	switch {
 	case err != nil:
@@ -42,14 +42,14 @@ func (n *Node) Revive(name string) (string, error) {
 	case v == nil:
 		return "", errors.New("this node has not joined a cluster yet")
 	case v.Principal() != n.id:
-		return "", &NotPrincipal{v.Principal(), v.Members[0].Addr}
-	case s.Committed().Table.RF() == 0:
+		return "", &NotPrincipalError{v.Principal(), v.Members[0].Addr}
+	case s.CommittedPlan().Table.RF() == 0:
 		return "", errors.New("no member can store replicas of " + name + ": replace the failed devices or start the other nodes first")
 	}
 	if err := s.checkRevivable(); err != nil {
 		return "", err
 	}
-	lost := s.Progress().Unavailable
+	lost := s.MigrationProgress().Unavailable
 	if lost == 0 {
 		return "has nothing to revive: every partition of " + name + " is served", nil
 	}
@@ -64,25 +64,25 @@ func (n *Node) Revive(name string) (string, error) {
 }
 
 // checkRevivable returns the reason why a strong-consistency namespace cannot be revived now, or nil.
-func (s *Space) checkRevivable() error {
+func (s *Namespace) checkRevivable() error {
 	if s.votes == nil {
 		return nil
 	}
-	switch t := s.Strong(); {
+	switch t := s.QuorumStatus(); {
 	case t.Open:
 		return nil
 	case t.IsChanging():
-		return quorum.ErrChanging
+		return quorum.ErrViewChanging
 	default:
-		return errors.New(s.cfg.Name + " is unavailable: " + t.Why +
+		return errors.New(s.cfg.Name + " is unavailable: " + t.Reason +
 			"; its partitions can be revived once it has a quorum, or after roster set --force")
 	}
 }
 
-// ReviveLoss returns the data of a strong-consistency namespace that Revive would lose. On a node that is not
-// the principal, the error is a *NotPrincipal.
-func (n *Node) ReviveLoss(name string) (partition.Loss, error) {
-	s, plan, err := n.strongSpaceOnPrincipal(name)
+// DataLossIfRevived returns the data of a strong-consistency namespace that Revive would lose. On a node that is not
+// the principal, the error is a *NotPrincipalError.
+func (n *Node) DataLossIfRevived(name string) (partition.Loss, error) {
+	s, plan, err := n.strongNamespaceOnPrincipal(name)
 	if err != nil {
 		return partition.Loss{}, err
 	}
@@ -96,32 +96,32 @@ func (n *Node) ReviveLoss(name string) (partition.Loss, error) {
 	return l, nil
 }
 
-func (n *Node) spaceByName(name string) (*Space, error) {
-	for _, s := range n.spaces {
+func (n *Node) namespaceByName(name string) (*Namespace, error) {
+	for _, s := range n.namespaces {
 		if s.cfg.Name == name {
 			return s, nil
 		}
 	}
-	return nil, fmt.Errorf("unknown namespace %q; this node has %s", name, strings.Join(n.spaceNames(), ", "))
+	return nil, fmt.Errorf("unknown namespace %q; this node has %s", name, strings.Join(n.namespaceNames(), ", "))
 }
 
 // view returns the View of the members that have the namespace. Its principal executes the commands
 // for the namespace. The result is nil before the first View, and for a nil s.
-func (s *Space) view() *cluster.View {
-	if s == nil || s.Committed() == nil {
+func (s *Namespace) view() *cluster.View {
+	if s == nil || s.CommittedPlan() == nil {
 		return nil
 	}
-	return s.Committed().View
+	return s.CommittedPlan().View
 }
 
 // isRevivePending reports whether an operator's revive command is pending.
-func (s *Space) isRevivePending() bool {
+func (s *Namespace) isRevivePending() bool {
 	return cluster.Instant(s.commands.reviveExpiry.Load()) > s.n.host.Now()
 }
 
 // continueReviveAfterCommit advances an operator's revive command after a commit. If the View accepted the
 // loss of some partitions' data, the principal requests another View, in which those partitions are served.
-func (s *Space) continueReviveAfterCommit(c *viewplan.Namespace) {
+func (s *Namespace) continueReviveAfterCommit(c *viewplan.Namespace) {
 	plan := c.Plan
 	if s.commands.reviveReported {
 		s.commands.reviveExpiry.Store(0)
@@ -132,8 +132,8 @@ func (s *Space) continueReviveAfterCommit(c *viewplan.Namespace) {
 		return
 	}
 	count := 0
-	for pid := range plan.Parts {
-		if !plan.Parts[pid].Available {
+	for pid := range plan.Partitions {
+		if !plan.Partitions[pid].Available {
 			count++
 		}
 	}

@@ -30,7 +30,7 @@ const (
 // buffers are reused for the next page.
 type scanner struct {
 	n             *Node
-	space         *Space
+	namespace     *Namespace
 	conn          framing.Conn
 	requestID     uint64
 	stageTimes    *txn.StageTimes // nil unless the scan is sampled
@@ -60,23 +60,24 @@ func (n *Node) receiveScan(c framing.Conn, s *Session, h wire.Header, payload []
 	p.requestID = h.ID
 	p.stageTimes = n.stageTimesIfRequested(c, h)
 	p.flags = h.Flags & scanFlags
-	if int(p.request.Namespace) >= len(n.spaces) {
+	if int(p.request.Namespace) >= len(n.namespaces) {
 		p.sendPage(wire.ScanReply{Status: wire.StatusNamespace, Next: p.request.Cursor})
 		return
 	}
-	p.space = n.spaces[p.request.Namespace]
-	if p.space.readsFromDevice {
-		own := &scanner{n: n, space: p.space, conn: c, requestID: h.ID, stageTimes: p.stageTimes, flags: p.flags, request: p.request}
+	p.namespace = n.namespaces[p.request.Namespace]
+	if p.namespace.readsFromDevice {
+		own := &scanner{n: n, namespace: p.namespace, conn: c, requestID: h.ID, stageTimes: p.stageTimes,
+			flags: p.flags, request: p.request}
 		own.reservePageBytes()
-		if n.host.Fetch(p.space, own) {
+		if n.host.Fetch(p.namespace, own) {
 			return
 		}
 		n.reserveResponseBytes(c, -own.reservedBytes)
 		// The device's queue is full, so this goroutine reads the page itself. It takes no further
 		// frames from the connection meanwhile.
 	}
-	if p.space.votes != nil { // the page waits until the View is confirmed
-		p = &scanner{n: n, space: p.space, conn: c, requestID: h.ID, stageTimes: p.stageTimes, flags: p.flags, request: p.request}
+	if p.namespace.votes != nil { // the page waits until the View is confirmed
+		p = &scanner{n: n, namespace: p.namespace, conn: c, requestID: h.ID, stageTimes: p.stageTimes, flags: p.flags, request: p.request}
 		p.reservePageBytes()
 	}
 	p.Read()
@@ -85,14 +86,14 @@ func (n *Node) receiveScan(c framing.Conn, s *Session, h wire.Header, payload []
 
 // reservePageBytes counts the expected size of the page as in flight.
 func (p *scanner) reservePageBytes() {
-	st := p.space.store.Partition(int(p.request.Partition))
+	st := p.namespace.store.Partition(int(p.request.Partition))
 	p.reservedBytes = int(min(st.Bytes, st.Bytes/max(st.Records, 1)*int64(max(p.request.Max, 1)), wire.MaxPayload))
 	p.n.reserveResponseBytes(p.conn, p.reservedBytes)
 }
 
 func (p *scanner) Partition() int { return int(p.request.Partition) }
 
-func (p *scanner) Bulk() bool { return false }
+func (p *scanner) IsBulk() bool { return false }
 
 // Read implements Fetch. It fills p.reply, and copies the bodies because the engine's buffers are valid only under the
 // engine's lock.
@@ -106,10 +107,10 @@ func (p *scanner) Read() (waited int) {
 	p.pageBytes = 0
 	p.pageFull = false
 	p.lastCursor = endCursor
-	if p.space.votes != nil {
-		p.barrierTerm = p.space.votes.Barrier.Term()
+	if p.namespace.votes != nil {
+		p.barrierTerm = p.namespace.votes.Barrier.Term()
 	}
-	p.routeVersion = p.space.Routes.Route(p.Partition())
+	p.routeVersion = p.namespace.Routes.RouteVersion(p.Partition())
 	if p.routeVersion&1 == 0 {
 		p.reply.Status = wire.StatusNotMaster
 		return 0
@@ -120,7 +121,7 @@ func (p *scanner) Read() (waited int) {
 		len(p.bodies) < targetScanPageBytes && p.n.host.Now().Sub(began) < maxScanPageTime {
 		from, had := cursor, len(p.items)
 		next, done := p.scanNextBatch(cursor, min(scanRecordsPerLock, limit-had))
-		if slices.ContainsFunc(p.visited, func(d record.Digest) bool { return !p.space.Routes.Settled(&d) }) {
+		if slices.ContainsFunc(p.visited, func(d record.Digest) bool { return !p.namespace.Routes.IsReplicated(&d) }) {
 			// A write to one of the records is in flight and may still fail, so the page ends
 			// before this batch of records.
 			cursor, p.items = from, p.items[:had]
@@ -144,7 +145,7 @@ func (p *scanner) scanNextBatch(from storage.Cursor, limit int) (next storage.Cu
 		return next, done
 	}
 	p.pageFull = true
-	fitting := slices.DeleteFunc(p.items[had:], func(it wire.ScanItem) bool { return storage.Place(&it.Digest) >= full })
+	fitting := slices.DeleteFunc(p.items[had:], func(it wire.ScanItem) bool { return storage.ScanPosition(&it.Digest) >= full })
 	p.items = append(p.items[:had], fitting...)
 	if len(p.items) > 0 {
 		return full, false
@@ -160,14 +161,14 @@ const endCursor = ^storage.Cursor(0)
 // appendRecords appends to the page the records up to p.lastCursor that fit. full is the position of the
 // first record that does not fit, or endCursor if all fit.
 func (p *scanner) appendRecords(from storage.Cursor, limit int) (next storage.Cursor, done bool, full storage.Cursor) {
-	sec := uint32(p.space.expiryTimeMS(p.n.Now().WallMS) / 1000)
+	sec := uint32(p.namespace.expiryTimeMS(p.n.Now().WallMS) / 1000)
 	full = endCursor
-	next, done = p.space.store.Scan(int(p.request.Partition), from, limit, func(d *record.Digest, m *record.Meta, body []byte) {
-		if storage.Place(d) > p.lastCursor {
+	next, done = p.namespace.store.Scan(int(p.request.Partition), from, limit, func(d *record.Digest, m *record.Meta, body []byte) {
+		if storage.ScanPosition(d) > p.lastCursor {
 			return
 		}
 		p.visited = append(p.visited, *d)
-		if !m.Live(sec) || p.space.Truncation.Truncated(m.Version, body) {
+		if !m.Live(sec) || p.namespace.Truncation.Truncated(m.Version, body) {
 			return
 		}
 		if !m.Unreadable && p.request.Set != "" && record.Body(body).Set() != p.request.Set {
@@ -179,7 +180,7 @@ func (p *scanner) appendRecords(from storage.Cursor, limit int) (next storage.Cu
 		}
 		p.pageBytes += len(body) + wire.ScanItemSize
 		if p.pageBytes > wire.MaxPayload-scanHeaderReserve {
-			full = min(full, storage.Place(d))
+			full = min(full, storage.ScanPosition(d))
 			return
 		}
 		at := len(p.bodies)
@@ -197,10 +198,10 @@ func (p *scanner) Done() {
 	if r.Status != wire.StatusOK {
 		r = wire.ScanReply{Status: r.Status, Next: p.request.Cursor}
 	}
-	if now := p.n.Now(); now.Mono >= now.Lease || p.space.Routes.Route(p.Partition()) != p.routeVersion {
+	if now := p.n.Now(); now.Mono >= now.LeaseExpiry || p.namespace.Routes.RouteVersion(p.Partition()) != p.routeVersion {
 		r = wire.ScanReply{Status: wire.StatusNotMaster, Next: p.request.Cursor}
 	}
-	if p.space.votes != nil && r.Status == wire.StatusOK {
+	if p.namespace.votes != nil && r.Status == wire.StatusOK {
 		p.sendPageWhenConfirmed(r)
 		return
 	}
@@ -210,7 +211,7 @@ func (p *scanner) Done() {
 // sendPage sends the scan reply and releases its reservation.
 func (p *scanner) sendPage(r wire.ScanReply) {
 	if p.stageTimes != nil {
-		p.stageTimes.Executed, p.stageTimes.Stored = p.stageTimes.Started, p.n.host.Now()
+		p.stageTimes.ExecutionStarted, p.stageTimes.StorageDone = p.stageTimes.Started, p.n.host.Now()
 	}
 	p.reply = r
 	p.reply.Stamped = p.flags&wire.FlagStamps != 0

@@ -14,7 +14,7 @@ import (
 
 // A replica that is too old to merge safely may be set aside: it stays on its node's storage, but serves no
 // requests and gets no writes. That state is stored in NAME.copies, so it survives restarts. Package
-// partition decides which replicas are set aside, and an operator merges or drops them with Node.Resolve.
+// partition decides which replicas are set aside, and an operator merges or drops them with Node.ResolveSetAside.
 
 // setAsideState is the state of a namespace's replicas that are set aside.
 type setAsideState struct {
@@ -30,17 +30,17 @@ type oldReplicaDecision struct {
 
 // planOldReplicaDisposal decides what happens to this node's replicas that a new view finds too old to
 // merge. Call it before the view is installed.
-func (s *Space) planOldReplicaDisposal(c *viewplan.Namespace) (list []oldReplicaDecision) {
+func (s *Namespace) planOldReplicaDisposal(c *viewplan.Namespace) (list []oldReplicaDecision) {
 	if s.votes != nil {
 		return nil
 	}
 	s.provenance.Commit(c)
 	self := uint16(c.View.Index(s.n.id))
 	s.WithReplicaStates(func(r *partition.Report) {
-		for pid := range c.Plan.Parts {
-			if k := r.Copies[pid]; slices.Contains(c.Plan.Parts[pid].Aside, self) && !k.IsSetAside() {
+		for pid := range c.Plan.Partitions {
+			if k := r.Replicas[pid]; slices.Contains(c.Plan.Partitions[pid].SetAside, self) && !k.IsSetAside() {
 				old := partition.OldReplica{Partition: pid, Member: self, Copy: k, Regimes: s.store.Regimes(pid)}
-				list = append(list, oldReplicaDecision{pid, c.Plan.Dispose(s.cfg.Name, &old)})
+				list = append(list, oldReplicaDecision{pid, c.Plan.DecideDisposal(s.cfg.Name, &old)})
 			}
 		}
 	})
@@ -49,7 +49,7 @@ func (s *Space) planOldReplicaDisposal(c *viewplan.Namespace) (list []oldReplica
 
 // finishOldReplicas carries out the result of planOldReplicaDisposal after the view is installed, and requests the view in
 // which the decisions take effect.
-func (s *Space) finishOldReplicas(c *viewplan.Namespace, list []oldReplicaDecision) {
+func (s *Namespace) finishOldReplicas(c *viewplan.Namespace, list []oldReplicaDecision) {
 	n := s.n
 	counts := s.applyOldReplicaDecisions(list)
 	// Both the decisions in list and an operator's pending decision need another view. The operator's decision is
@@ -65,13 +65,13 @@ func (s *Space) finishOldReplicas(c *viewplan.Namespace, list []oldReplicaDecisi
 	if counts[partition.Keep] > 0 || reported && !s.commands.setAside.logged {
 		s.commands.setAside.logged = true
 		n.log.Error("replicas set aside: they are too old to merge, and may hold the only copy of some records", "namespace", s.cfg.Name,
-			"partitions", len(s.setAsidePartitions()), "records", s.SetAsideRecords(), "next", ResolveAdvice(s.cfg.Name, n.control.self.Addr))
+			"partitions", len(s.setAsidePartitions()), "records", s.SetAsideRecords(), "next", SetAsideAdvice(s.cfg.Name, n.control.self.Addr))
 	}
 }
 
 // applyOldReplicaDecisions merges, drops or sets aside each listed replica, and returns the number of
 // replicas per outcome. Only the control plane may call it.
-func (s *Space) applyOldReplicaDecisions(list []oldReplicaDecision) (counts [partition.Merge + 1]int) {
+func (s *Namespace) applyOldReplicaDecisions(list []oldReplicaDecision) (counts [partition.Merge + 1]int) {
 	if len(list) == 0 {
 		return counts
 	}
@@ -79,7 +79,7 @@ func (s *Space) applyOldReplicaDecisions(list []oldReplicaDecision) (counts [par
 		for _, d := range list {
 			core.ApplyDisposal(d.pid, d.Disposal)
 			if d.Disposal == partition.Drop {
-				s.store.Drop(d.pid) // drop explicitly, because a leaving node keeps the records of dropped replicas
+				s.store.DropPartition(d.pid) // drop explicitly, because a leaving node keeps the records of dropped replicas
 			}
 			counts[d.Disposal]++
 		}
@@ -91,7 +91,7 @@ func (s *Space) applyOldReplicaDecisions(list []oldReplicaDecision) (counts [par
 }
 
 // applyOperatorDecision carries out an operator's decision. Call it just before the replicas are reported.
-func (s *Space) applyOperatorDecision() {
+func (s *Namespace) applyOperatorDecision() {
 	d := s.commands.setAside.decision.Swap(nil)
 	if d == nil {
 		return
@@ -104,10 +104,10 @@ func (s *Space) applyOperatorDecision() {
 }
 
 // setAsidePartitions lists the partitions whose replica this node has set aside.
-func (s *Space) setAsidePartitions() (pids []int) {
+func (s *Namespace) setAsidePartitions() (pids []int) {
 	s.WithReplicaStates(func(r *partition.Report) {
-		for pid := range r.Copies {
-			if r.Copies[pid].IsSetAside() {
+		for pid := range r.Replicas {
+			if r.Replicas[pid].IsSetAside() {
 				pids = append(pids, pid)
 			}
 		}
@@ -116,23 +116,23 @@ func (s *Space) setAsidePartitions() (pids []int) {
 }
 
 // SetAsideRecords counts the records in the replicas that this node has set aside.
-func (s *Space) SetAsideRecords() (records int64) {
+func (s *Namespace) SetAsideRecords() (records int64) {
 	for _, pid := range s.setAsidePartitions() {
 		records += s.store.Partition(pid).Records
 	}
 	return records
 }
 
-// ResolveAdvice returns instructions on how to resolve the replicas that the node at addr has set aside.
-func ResolveAdvice(namespace, addr string) string {
+// SetAsideAdvice returns instructions on how to resolve the replicas that the node at addr has set aside.
+func SetAsideAdvice(namespace, addr string) string {
 	return fmt.Sprintf("run `headroom-node resolve --namespace %s --addr %s` with --merge to keep their records, "+
 		"which can bring deleted records back, or with --drop to erase them", namespace, addr)
 }
 
-// Resolve merges or drops the replicas of a namespace that this node has set aside. It returns a description
+// ResolveSetAside merges or drops the replicas of a namespace that this node has set aside. It returns a description
 // of the action for the operator.
-func (n *Node) Resolve(name string, d partition.Disposal) (string, error) {
-	s, err := n.spaceByName(name)
+func (n *Node) ResolveSetAside(name string, d partition.Disposal) (string, error) {
+	s, err := n.namespaceByName(name)
 	if err != nil {
 		return "", err
 	}
@@ -140,7 +140,7 @@ func (n *Node) Resolve(name string, d partition.Disposal) (string, error) {
 	if count == 0 {
 		return "has set aside no replicas of " + name, nil
 	}
-	if s.Committed() == nil {
+	if s.CommittedPlan() == nil {
 		return "", errors.New("this node has not joined a cluster yet")
 	}
 	if !n.host.Post(func(now cluster.Instant) {
@@ -161,15 +161,15 @@ func (n *Node) Resolve(name string, d partition.Disposal) (string, error) {
 // UnderReplicatedBySetAside reports whether a partition lacks replicas because the only nodes that could hold them have
 // set their own replicas aside.
 func (n *Node) UnderReplicatedBySetAside() bool {
-	return slices.ContainsFunc(n.spaces, func(s *Space) bool {
-		c := s.Committed()
+	return slices.ContainsFunc(n.namespaces, func(s *Namespace) bool {
+		c := s.CommittedPlan()
 		return c != nil && c.Plan.SetAside.UnderReplicated > 0
 	})
 }
 
 // whySetAsideBlocksStop returns the reason why replicas that are set aside make it unsafe to stop this node, or "".
 func (n *Node) whySetAsideBlocksStop() string {
-	for _, s := range n.spaces {
+	for _, s := range n.namespaces {
 		if len(s.setAsidePartitions()) > 0 {
 			return "namespace " + s.cfg.Name + ": this node has set aside replicas that may hold the only copy of some records; " +
 				"see headroom-node status"

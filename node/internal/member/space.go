@@ -29,20 +29,20 @@ import (
 	"headroom/node/record"
 )
 
-// SpaceConfig configures a namespace. Name, RF and Store are required.
-type SpaceConfig struct {
+// NamespaceConfig configures a namespace. Name, RF and Store are required.
+type NamespaceConfig struct {
 	Name         string
 	RF           int // the replication factor
 	CommitMaster bool
 	KeepDeletes  time.Duration // how long deletes are remembered; zero means partition.MaxAbsence
 	DefaultTTL   uint32        // seconds; zero means records never expire
-	EvictUsed    int           // the initial usage, in percent, above which the node evicts; zero means never
+	EvictUsedPct int           // the initial usage, in percent, above which the node evicts; zero means never
 	// AutoRevive starts a partition from the most complete remaining replica when no member has a
 	// complete one.
 	AutoRevive bool
 	Store      Store
-	// MaxRecord is the size of the largest record that Store accepts; zero means unknown.
-	MaxRecord int
+	// MaxRecordBytes is the size of the largest record that Store accepts; zero means unknown.
+	MaxRecordBytes int
 	// Dir holds the replica state file. It is nil if the records are only in memory.
 	Dir            disk.Dir
 	CommitToDevice bool // acknowledge when the write survives a crash
@@ -53,24 +53,24 @@ type SpaceConfig struct {
 	LeaseReads bool
 
 	Shards int // transaction cores, at most 256; zero means 32
-	// Parallel lets several goroutines copy the records of migrations; see parallel.go. Host.Fetch
+	// ParallelMigration lets several goroutines copy the records of migrations; see parallel.go. Host.Fetch
 	// then also gets the migration reads of a namespace in memory.
-	Parallel bool
+	ParallelMigration bool
 	// These are passed to migrate.Config.
-	Rate      float64
-	MaxActive int
-	Window    int
-	Reads     int
-	// Discarded, if not nil, is called for each version that this node counts as discarded by a
+	MigrationRate        float64
+	MaxActiveMigrations  int
+	MigrationWindowBytes int
+	MaxMigrationReads    int
+	// OnDiscard, if not nil, is called for each version that this node counts as discarded by a
 	// merge. It is called under locks, like Host's methods.
-	Discarded func(d record.Digest, v record.Version, cause lineage.Cause)
+	OnDiscard func(d record.Digest, v record.Version, cause lineage.DiscardCause)
 }
 
 // defaultShards is the default number of transaction cores in a namespace. With 2 to 16 CPUs, two
 // requests rarely contend for one of 32 locks. A View change visits each core once.
 const defaultShards = 32
 
-// ShardsFor returns SpaceConfig.Shards for a node with the given number of processors: two shards per processor,
+// ShardsFor returns NamespaceConfig.Shards for a node with the given number of processors: two shards per processor,
 // between defaultShards and 256, so that lock contention does not grow on large machines.
 func ShardsFor(processors int) int { return min(max(defaultShards, 2*processors), 256) }
 
@@ -97,14 +97,14 @@ type migrator struct {
 	drainedPartitions []int      // partitions that the shards have finished draining
 }
 
-// Space is the part of a node that belongs to one namespace. Its partitions are spread over shards,
+// Namespace is the part of a node that belongs to one namespace. Its partitions are spread over shards,
 // each with a transaction core. One migration core moves the replicas. Its methods may be called
 // from any goroutine unless documented otherwise.
-type Space struct {
+type Namespace struct {
 	n               *Node
 	id              uint8
 	nameHashTag     uint64
-	cfg             SpaceConfig
+	cfg             NamespaceConfig
 	store           Store
 	readsFromDevice bool // records may have to be read from a device
 
@@ -115,18 +115,18 @@ type Space struct {
 	Routes    routing.Table
 
 	// The Host calls or reads these components.
-	Stats      *stats.Requests
-	Gate       *durable.Gate
-	Truncation *truncation.State
-	Reaper     *reclaim.Reaper
-	Eviction   *reclaim.Evictor
+	Stats          *stats.Requests
+	DurabilityGate *durable.Gate
+	Truncation     *truncation.State
+	Reaper         *reclaim.Reaper
+	Eviction       *reclaim.Evictor
 
 	votes          *quorum.Votes      // nil if the namespace is not strong
 	shippers       []*xdrlink.Shipper // one per link; immutable after Join
 	origin         *identity.Namespace
 	provenance     statefile.Provenance
 	files          replicaFiles
-	names          storedNames
+	setsAndKeys    setAndKeyTracker
 	repairs        repairState
 	commands       pendingCommands
 	discardCounter discardCounter
@@ -140,23 +140,23 @@ type pendingCommands struct {
 	reviveReported bool         // the last report included the revive command
 }
 
-// Open adds a namespace, which queues all requests until the first View. Call it for all namespaces before
+// OpenNamespace adds a namespace, which queues all requests until the first View. Call it for all namespaces before
 // Join, in order of name, as older releases do.
-func (n *Node) Open(c SpaceConfig) (*Space, error) {
+func (n *Node) OpenNamespace(c NamespaceConfig) (*Namespace, error) {
 	c.Shards = cmp.Or(c.Shards, defaultShards)
-	s := &Space{
+	s := &Namespace{
 		n:               n,
-		id:              uint8(len(n.spaces)),
+		id:              uint8(len(n.namespaces)),
 		nameHashTag:     nameHashTag(c.Name),
 		cfg:             c,
 		store:           c.Store,
-		readsFromDevice: c.Store.Waits(),
+		readsFromDevice: c.Store.GetMayBlock(),
 		shards:          make([]shard, c.Shards),
 		Stats:           stats.New(),
-		Gate:            durable.NewGate(c.Store),
+		DurabilityGate:  durable.NewGate(c.Store),
 	}
 	s.initReclaimers()
-	s.Truncation = truncation.New(truncation.Config{Name: c.Name, Dir: c.Dir, Store: s.store, Namespace: &truncationAdapter{Space: s}})
+	s.Truncation = truncation.New(truncation.Config{Name: c.Name, Dir: c.Dir, Store: s.store, Namespace: &truncationAdapter{Namespace: s}})
 	s.origin = identity.NewNamespace(c.Name, c.VotesDir != nil, originSource{s})
 	s.initCores()
 	s.Routes.Init()
@@ -172,53 +172,53 @@ func (n *Node) Open(c SpaceConfig) (*Space, error) {
 	if err := s.loadVotes(); err != nil {
 		return nil, err
 	}
-	if err := n.Identity.Open(s.origin, s.store); err != nil {
+	if err := n.Identity.AddNamespace(s.origin, s.store); err != nil {
 		return nil, err
 	}
 	if s.votes != nil {
 		n.control.sealer.Add(s.votes)
 	}
-	n.spaces = append(n.spaces, s)
+	n.namespaces = append(n.namespaces, s)
 	return s, nil
 }
 
 // initCores creates the migration core and the shards' transaction cores.
-func (s *Space) initCores() {
+func (s *Namespace) initCores() {
 	n, c := s.n, &s.cfg
-	s.names.since = s.store.NextStamp()
+	s.setsAndKeys.since = s.store.NextStamp()
 	s.migration.core = migrate.New(migrate.Config{
-		Self:       n.id,
-		Namespace:  s.id,
-		Store:      migrationStore{trackingStore{s.store, s}},
-		Rand:       n.cfg.Rand(),
-		Rate:       c.Rate,
-		MaxActive:  c.MaxActive,
-		Window:     c.Window,
-		Reads:      c.Reads,
-		Persistent: c.Dir != nil,
-		Strong:     c.VotesDir != nil,
-		Discarded:  s.discardCallback(lineage.Merge),
-		Fullness:   c.Store.Fullness,
+		Self:               n.id,
+		Namespace:          s.id,
+		Store:              migrationStore{trackingStore{s.store, s}},
+		Rand:               n.cfg.Rand(),
+		BytesPerSec:        c.MigrationRate,
+		MaxActiveJobs:      c.MaxActiveMigrations,
+		WindowBytes:        c.MigrationWindowBytes,
+		MaxConcurrentReads: c.MaxMigrationReads,
+		Persistent:         c.Dir != nil,
+		Strong:             c.VotesDir != nil,
+		OnDiscard:          s.discardCallback(lineage.CauseMerge),
+		Fullness:           c.Store.Fullness,
 	})
 	for i := range s.shards {
 		s.shards[i].core = txn.New(txn.Config{
-			Self:          n.id,
-			Namespace:     s.id,
-			Shards:        c.Shards,
-			Store:         trackingStore{s.store, s},
-			CommitMaster:  c.CommitMaster,
-			DefaultTTL:    c.DefaultTTL,
-			Deadline:      n.cfg.Deadline,
-			Strong:        c.VotesDir != nil,
-			Discarded:     s.discardCallback(lineage.Access),
-			ClusterNumber: n.cfg.ClusterNumber,
-			Unsettled:     s.trackUnsettledWrite,
-			Truncations:   s.Truncation,
-			Evictions:     s.Eviction,
-			MayDropName:   s.mayDropName,
-			Reaped:        s.Reaper.LastReaped,
-			SafeMS:        n.Clock.SafeMS,
-			RoundTrip:     n.cfg.RoundTrip,
+			Self:            n.id,
+			Namespace:       s.id,
+			Shards:          c.Shards,
+			Store:           trackingStore{s.store, s},
+			CommitMaster:    c.CommitMaster,
+			DefaultTTL:      c.DefaultTTL,
+			DefaultTimeout:  n.cfg.DefaultTimeout,
+			Strong:          c.VotesDir != nil,
+			OnDiscard:       s.discardCallback(lineage.CauseAccess),
+			ClusterNumber:   n.cfg.ClusterNumber,
+			OnWriteInFlight: s.trackUnsettledWrite,
+			Truncations:     s.Truncation,
+			Evictions:       s.Eviction,
+			MayDropSetOrKey: s.mayDropSetOrKey,
+			MaxReapedStamp:  s.Reaper.MaxReapedStamp,
+			SafeMS:          n.Clock.SafeMS,
+			RoundTrip:       n.cfg.RoundTrip,
 		})
 	}
 }
@@ -226,78 +226,78 @@ func (s *Space) initCores() {
 // trackUnsettledWrite counts the writes that are not on all replicas yet, and reports finished writes to the
 // XDR links. by is +1 when a write starts, -1 when it has reached all replicas, and 0 for a write that is on
 // all replicas from the start.
-func (s *Space) trackUnsettledWrite(d *record.Digest, by int32, origin uint8) {
+func (s *Namespace) trackUnsettledWrite(d *record.Digest, by int32, origin uint8) {
 	if by != 0 {
-		s.Routes.AddUnsettled(d, by)
+		s.Routes.AddWritesInFlight(d, by)
 	}
 	if by <= 0 {
 		for _, x := range s.shippers {
-			x.Changed(d, origin)
+			x.NoteWrite(d, origin)
 		}
 	}
 }
 
 // ID returns the namespace's position on this node. It may differ on other nodes and for clients.
-func (s *Space) ID() int { return int(s.id) }
+func (s *Namespace) ID() int { return int(s.id) }
 
 // Name returns the namespace's name.
-func (s *Space) Name() string { return s.cfg.Name }
+func (s *Namespace) Name() string { return s.cfg.Name }
 
-// Committed returns the namespace's state in the current View, or nil before the first.
-func (s *Space) Committed() *viewplan.Namespace { return s.plan.Load() }
+// CommittedPlan returns the namespace's state in the current View, or nil before the first.
+func (s *Namespace) CommittedPlan() *viewplan.Namespace { return s.plan.Load() }
 
-// Progress returns the remaining and the completed migration work.
-func (s *Space) Progress() migrate.Progress {
+// MigrationProgress returns the remaining and the completed migration work.
+func (s *Namespace) MigrationProgress() migrate.Progress {
 	s.migration.mu.Lock()
 	defer s.migration.mu.Unlock()
 	return s.migration.core.Progress()
 }
 
 // WithReplicaStates calls f with the states of this node's replicas. f must not retain or modify them.
-func (s *Space) WithReplicaStates(f func(r *partition.Report)) {
+func (s *Namespace) WithReplicaStates(f func(r *partition.Report)) {
 	s.migration.mu.Lock()
 	defer s.migration.mu.Unlock()
 	f(s.migration.core.ReplicaStates())
 }
 
-// SetRate sets the migration rate limit in bytes per second. Zero means no limit.
-func (s *Space) SetRate(rate float64) {
+// SetMigrationRate sets the migration rate limit in bytes per second. Zero means no limit.
+func (s *Namespace) SetMigrationRate(rate float64) {
 	s.migration.mu.Lock()
 	defer s.migration.mu.Unlock()
 	s.migration.core.SetRate(rate)
 }
 
 // setStopWritesMembers sets the members that reject writes. Call it when they have changed.
-func (s *Space) setStopWritesMembers(nodes []cluster.NodeID) {
-	s.repairs.divergence.SetStopped(nodes)
-	s.eachShard(func(core *txn.Core) { core.SetStopped(nodes) })
+func (s *Namespace) setStopWritesMembers(nodes []cluster.NodeID) {
+	s.repairs.divergence.SetStopWritesNodes(nodes)
+	s.eachShard(func(core *txn.Core) { core.SetStopWritesNodes(nodes) })
 }
 
-// EachShard calls f with the counters of each shard.
-func (s *Space) EachShard(f func(s txn.Stats)) {
+// EachShardStats calls f with the counters of each shard.
+func (s *Namespace) EachShardStats(f func(s txn.Stats)) {
 	s.eachShard(func(core *txn.Core) { f(core.Stats()) })
 }
 
 // discardCounter counts the versions that this node discarded when a network partition healed.
 type discardCounter struct {
-	mu     sync.Mutex // a leaf lock; only SpaceConfig.Discarded is called under it
-	counts lineage.Discarded
+	mu     sync.Mutex // a leaf lock; only NamespaceConfig.OnDiscard is called under it
+	counts lineage.DiscardCounter
 }
 
 // discardCallback returns the callback through which a core reports the versions that it discards.
-func (s *Space) discardCallback(c lineage.Cause) func(d record.Digest, v record.Version) {
+func (s *Namespace) discardCallback(c lineage.DiscardCause) func(d record.Digest, v record.Version) {
 	return func(d record.Digest, v record.Version) {
 		s.discardCounter.mu.Lock()
 		defer s.discardCounter.mu.Unlock()
-		if s.discardCounter.counts.Add(d, v, c) && s.cfg.Discarded != nil {
-			s.cfg.Discarded(d, v, c)
+		if s.discardCounter.counts.Add(d, v, c) && s.cfg.OnDiscard != nil {
+			s.cfg.OnDiscard(d, v, c)
 		}
 	}
 }
 
-// Discarded returns the number of versions that this node has discarded for a cause.
-func (s *Space) Discarded(c lineage.Cause) uint64 {
+// DiscardedVersions returns the number of versions that this node has discarded for a cause.
+func (s *Namespace) DiscardedVersions(c lineage.DiscardCause) uint64 {
 	s.discardCounter.mu.Lock()
 	defer s.discardCounter.mu.Unlock()
-	return s.discardCounter.counts.Of(c)
+	return s.discardCounter.counts.Count(c)
 }

@@ -16,12 +16,12 @@ func (n *Node) sampleRequest(c framing.Conn, s *Session, q *txn.Request, h wire.
 	if !wanted && !own {
 		return
 	}
-	if own && int(q.Namespace) < len(n.spaces) {
-		n.spaces[q.Namespace].Stats.Keys.Add(&q.Digest)
+	if own && int(q.Namespace) < len(n.namespaces) {
+		n.namespaces[q.Namespace].Stats.HotKeys.Add(&q.Digest)
 	}
 	m := n.newStageTimes(c)
-	m.Private = !wanted
-	m.Timed = own
+	m.NodeSampledOnly = !wanted
+	m.CountsInStats = own
 	m.Namespace = q.Namespace
 	m.Write = q.Kind != wire.KindGet && q.Kind != wire.KindGetHeader
 	q.From.StageTimes = m
@@ -30,10 +30,10 @@ func (n *Node) sampleRequest(c framing.Conn, s *Session, q *txn.Request, h wire.
 // recordLatency records the latency of a request that is being served, if it was sampled for the node's own latency
 // statistics.
 func (n *Node) recordLatency(m *txn.StageTimes, st wire.Status) {
-	if !m.Timed || st != wire.StatusOK && st != wire.StatusNotFound {
+	if !m.CountsInStats || st != wire.StatusOK && st != wire.StatusNotFound {
 		return
 	}
-	s, now := n.spaces[m.Namespace], n.host.Now()
+	s, now := n.namespaces[m.Namespace], n.host.Now()
 	l := s.Stats.Reads
 	if m.Write {
 		l = s.Stats.Writes
@@ -45,7 +45,7 @@ func (n *Node) recordLatency(m *txn.StageTimes, st wire.Status) {
 // pay for this allocation.
 func (n *Node) newStageTimes(c framing.Conn) *txn.StageTimes {
 	now := n.host.Now()
-	return &txn.StageTimes{Arrived: now.Add(-c.Waited()), Started: now}
+	return &txn.StageTimes{Arrived: now.Add(-c.FrameAge()), Started: now}
 }
 
 // stageTimesIfRequested returns stage timestamps for a batch or scan whose client wants its stages, and nil

@@ -17,13 +17,13 @@ import (
 // that includes the absent nodes. The second placement is computed on first use, so a failover without a fill delay
 // does not wait for it. Members without a working device count as absent. So do members that no longer have a
 // namespace that is being removed.
-func (s *Space) standInPredicate(c *viewplan.Namespace) migrate.StandIn {
+func (s *Namespace) standInPredicate(c *viewplan.Namespace) migrate.StandInFunc {
 	v := c.View
 	withAbsent := s.n.absentees.ViewWithAbsentNodes(v)
-	if c.Removing {
+	if c.BeingRemoved {
 		withAbsent = cmp.Or(s.n.absentees.ViewWithAbsentNodes(s.n.View()), s.n.View())
 	}
-	if len(c.WithoutDevice) > 0 {
+	if len(c.MembersWithoutDevice) > 0 {
 		withAbsent = cmp.Or(withAbsent, v)
 	}
 	if withAbsent == nil {
@@ -40,7 +40,7 @@ func (s *Space) standInPredicate(c *viewplan.Namespace) migrate.StandIn {
 // re-replicate its partitions. A change also applies to fills that are waiting.
 func (n *Node) SetFillDelay(d time.Duration) {
 	n.absentees.SetDelay(d)
-	for _, s := range n.spaces {
+	for _, s := range n.namespaces {
 		s.migration.mu.Lock()
 		s.migration.core.DelayFills(n.absentees.DelayedUntil())
 		s.migration.mu.Unlock()
@@ -54,24 +54,24 @@ func (n *Node) FillDelayLeft() time.Duration {
 }
 
 // checkReplicaSpace is called after a replicated write. If the partition is being filled and its storage is
-// fuller than migrate.StandInLimit, the migration core may decline the replica.
-func (s *Space) checkReplicaSpace(pid int) {
-	c := s.Committed()
-	if c != nil && len(c.Plan.Parts[pid].Fill) > 0 && s.store.Fullness(pid, 0) > migrate.StandInLimit {
+// fuller than migrate.StandInUsageLimit, the migration core may decline the replica.
+func (s *Namespace) checkReplicaSpace(pid int) {
+	c := s.CommittedPlan()
+	if c != nil && len(c.Plan.Partitions[pid].ReplicasToFill) > 0 && s.store.Fullness(pid, 0) > migrate.StandInUsageLimit {
 		s.withMigrationCore(func(core *migrate.Core) { core.CheckSpace(pid) })
 	}
 }
 
 // claimRefillAttempt reports whether to request a View because there is space for declined replicas again. If so, it
 // records the attempt, because attempts are rate-limited.
-func (s *Space) claimRefillAttempt(now cluster.Instant) bool {
+func (s *Namespace) claimRefillAttempt(now cluster.Instant) bool {
 	if !s.repairs.hasDeclinedReplicas.Load() || s.n.leaving.Load() {
 		return false
 	}
 	s.migration.mu.Lock()
 	fullness, ok := s.migration.core.HasSpaceForDeclined()
 	s.migration.mu.Unlock()
-	if !ok || !s.repairs.refill.Try(now, fullness) {
+	if !ok || !s.repairs.refill.Allow(now, fullness) {
 		return false
 	}
 	s.n.log.Info("there is space for declined replicas again: re-replication resumes", "namespace", s.cfg.Name)

@@ -19,27 +19,27 @@ import (
 type Store interface {
 	txn.Store
 	reclaim.Store
-	durable.Marks
+	durable.LogPositions
 
-	Waits() bool
+	GetMayBlock() bool
 	Get(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok bool)
 	GetMany(digests []record.Digest, f func(i int, m record.Meta, body []byte, ok bool))
-	Fetch(digests []record.Digest)
-	PrefetchSummary(d *record.Digest)
+	PrefetchRecords(digests []record.Digest)
+	PrefetchBucketHash(d *record.Digest)
 	Scan(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta, body []byte)) (next storage.Cursor, done bool)
-	Summary(p int, sums *[wire.SubBuckets]uint64)
+	BucketHashes(p int, sums *[wire.SubBuckets]uint64)
 	ListBucket(p, bucket int, dst []wire.DigestVersion) []wire.DigestVersion
 	NextStamp() hlc.Stamp
-	Drop(p int)
-	Erase(d *record.Digest, v record.Version) bool
+	DropPartition(p int)
+	RemoveDurably(d *record.Digest, v record.Version) bool
 	Regimes(p int) []uint32
 	AddUptime(d time.Duration) error
 
 	Fullness(p, extra int) float64
-	Size(d *record.Digest) int
+	BodySize(d *record.Digest) int
 	OnDevices() bool
-	Healthy() int
-	Lost(slot int) []int
+	NumHealthyDevices() int
+	DropFailedDevice(slot int) []int
 	Recovery() storage.Recovery
 	Flush() error
 	RetireDictionaries() error
@@ -50,45 +50,45 @@ type Store interface {
 // with a TTL, and of truncated records.
 type trackingStore struct {
 	Store
-	space *Space
+	namespace *Namespace
 }
 
-// storedNames tracks whether stored records may contain a set name or a key. The index does not show that.
-type storedNames struct {
+// setAndKeyTracker tracks whether stored records may contain a set name or a key. The index does not show that.
+type setAndKeyTracker struct {
 	since      hlc.Stamp   // records with an earlier stamp may predate this process, and so may contain both
 	sets, keys atomic.Bool // a record with a set, or with a key, was stored since startup
 }
 
-// mayDropName reports whether the stored record may have a set name or a key that body lacks. It implements
-// txn.Config.MayDropName.
-func (s *Space) mayDropName(d *record.Digest, body record.Body) bool {
+// mayDropSetOrKey reports whether the stored record may have a set name or a key that body lacks. It implements
+// txn.Config.MayDropSetOrKey.
+func (s *Namespace) mayDropSetOrKey(d *record.Digest, body record.Body) bool {
 	m, ok := s.store.Meta(d)
-	unknown := m.Version.Stamp < s.names.since
-	return ok && (!body.HasSet() && (unknown || s.names.sets.Load()) || !body.HasKey() && (unknown || s.names.keys.Load()))
+	unknown := m.Version.Stamp < s.setsAndKeys.since
+	return ok && (!body.HasSet() && (unknown || s.setsAndKeys.sets.Load()) || !body.HasKey() && (unknown || s.setsAndKeys.keys.Load()))
 }
 
-// trackWrite updates the namespace's storedNames, origin, provenance and Reaper for a version that is about to be
+// trackWrite updates the namespace's setAndKeyTracker, origin, provenance and Reaper for a version that is about to be
 // stored. It may set m.Shortens.
 func (r trackingStore) trackWrite(m *record.Meta, body record.Body) {
-	names := &r.space.names
+	names := &r.namespace.setsAndKeys
 	if body.HasSet() && !names.sets.Load() {
 		names.sets.Store(true)
 	}
 	if body.HasKey() && !names.keys.Load() {
 		names.keys.Store(true)
 	}
-	r.space.markIfExpiredOnArrival(m)
-	r.space.origin.TrackVersion(m)
+	r.namespace.markIfExpiredOnArrival(m)
+	r.namespace.origin.TrackVersion(m)
 	if m.Expiry == 0 && !m.Tombstone {
 		return
 	}
-	r.space.provenance.NoteDelete(m.Version.Regime)
-	r.space.Reaper.NoteTTLOrTombstone()
+	r.namespace.provenance.NoteDelete(m.Version.Regime)
+	r.namespace.Reaper.NoteTTLOrTombstone()
 }
 
 // Put implements txn.Store. It rejects a record that another member could not store.
 func (r trackingStore) Put(d *record.Digest, m record.Meta, body []byte) error {
-	if c := r.space.plan.Load(); c != nil && c.Policy.MaxRecord != 0 && len(body) > int(c.Policy.MaxRecord) {
+	if c := r.namespace.plan.Load(); c != nil && c.Policy.MaxRecordBytes != 0 && len(body) > int(c.Policy.MaxRecordBytes) {
 		return record.ErrTooBig
 	}
 	r.trackWrite(&m, body)
@@ -98,15 +98,15 @@ func (r trackingStore) Put(d *record.Digest, m record.Meta, body []byte) error {
 // PutNewer implements txn.Store and migrate.Store.
 func (r trackingStore) PutNewer(d *record.Digest, m record.Meta, body []byte) (bool, record.Meta, bool, error) {
 	r.trackWrite(&m, body)
-	if n := r.space.n; m.Version.Node != n.id {
+	if n := r.namespace.n; m.Version.Node != n.id {
 		n.Clock.NoteStamp(m.Version.Stamp.Millis())
 	}
-	if !m.Tombstone && r.space.Truncation.Truncated(m.Version, body) && r.space.marksReplaceTombstones() {
+	if !m.Tombstone && r.namespace.Truncation.Truncated(m.Version, body) && r.namespace.marksReplaceTombstones() {
 		return false, record.Meta{}, false, nil // ignore a truncated record, such as one sent by a node that was absent
 	}
 	applied, old, existed, err := r.Store.PutNewer(d, m, body)
-	if applied && !m.Tombstone && r.space.Truncation.Truncated(m.Version, body) {
-		r.space.Truncation.RequestSweep(d.Partition())
+	if applied && !m.Tombstone && r.namespace.Truncation.Truncated(m.Version, body) {
+		r.namespace.Truncation.RequestSweep(d.Partition())
 	}
 	return applied, old, existed, err
 }
@@ -114,23 +114,25 @@ func (r trackingStore) PutNewer(d *record.Digest, m record.Meta, body []byte) (b
 // migrationStore adapts the engine for the migration core.
 type migrationStore struct{ trackingStore }
 
-func (c migrationStore) Partition(p int) migrate.Size {
+func (c migrationStore) Partition(p int) migrate.PartitionSize {
 	st := c.Store.Partition(p)
-	return migrate.Size{Records: int(st.Records + st.Tombstones), Bytes: st.Bytes}
+	return migrate.PartitionSize{Records: int(st.Records + st.Tombstones), Bytes: st.Bytes}
 }
 
-// Waits implements migrate.Store. A parallel migration reads outside its lock even from memory.
-func (c migrationStore) Waits() bool { return c.space.readsFromDevice || c.space.cfg.Parallel }
+// GetMayBlock implements migrate.Store. A parallel migration reads outside its lock even from memory.
+func (c migrationStore) GetMayBlock() bool {
+	return c.namespace.readsFromDevice || c.namespace.cfg.ParallelMigration
+}
 
-func (c migrationStore) Drop(pid int) { c.space.dropPartitionRecords(pid) }
+func (c migrationStore) DropPartition(pid int) { c.namespace.dropPartitionRecords(pid) }
 
 // dropPartitionRecords removes the records of a partition, unless they are on devices and the node is
 // leaving. When the node returns, migration then sends only the differences. The caller holds the migration
 // lock.
-func (s *Space) dropPartitionRecords(pid int) {
+func (s *Namespace) dropPartitionRecords(pid int) {
 	s.migration.writesOutsideLock.Wait()
 	s.Routes.WithdrawReplica(pid)
 	if !s.n.leaving.Load() || !s.store.OnDevices() {
-		s.store.Drop(pid)
+		s.store.DropPartition(pid)
 	}
 }

@@ -16,7 +16,7 @@ import (
 //   - In a strong-consistency namespace's first view of this process, because statefile.Unsynced must be stored before the
 //     first write.
 //   - In the first view of a node without a state file, because it has no earlier view to fall back on.
-func (s *Space) persistCommittedView(first bool) {
+func (s *Namespace) persistCommittedView(first bool) {
 	switch {
 	case s.cfg.Dir == nil:
 	case s.cfg.CommitToDevice, first && (s.votes != nil || !s.files.hadStateFile):
@@ -28,9 +28,9 @@ func (s *Space) persistCommittedView(first bool) {
 
 // applyStoredViewReport notifies the migration core of the namespaces that a member has stored in the view of its report.
 func (n *Node) applyStoredViewReport(from cluster.NodeID, p *progress.Report) {
-	for _, s := range n.spaces {
+	for _, s := range n.namespaces {
 		if id, ok := s.idOnPeer(from); ok && p.Stored>>id&1 == 1 {
-			s.withMigrationCore(func(core *migrate.Core) { core.Stored(p.View, from) })
+			s.withMigrationCore(func(core *migrate.Core) { core.NoteViewStored(p.View, from) })
 		}
 	}
 }

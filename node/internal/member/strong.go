@@ -14,17 +14,17 @@ import (
 )
 
 // strongNamespace implements quorum.Namespace.
-type strongNamespace struct{ *Space }
+type strongNamespace struct{ *Namespace }
 
 func (s strongNamespace) Seal() { s.withMigrationCore((*migrate.Core).Seal) }
 
 func (s strongNamespace) Open() {
-	c := s.Committed()
+	c := s.CommittedPlan()
 	s.migration.mu.Lock()
 	s.migration.core.Open(s.n.host.Now())
 	s.installViewLocked(c, uint16(c.View.Index(s.n.id)))
 	s.unlockMigration()
-	s.n.host.WakeMigration(s.Space)
+	s.n.host.WakeMigration(s.Namespace)
 }
 
 func (s strongNamespace) WantView(now cluster.Instant) { s.n.control.membership.WantView(now) }
@@ -39,7 +39,7 @@ func (s strongNamespace) Leave(why string) {
 }
 
 // newVotes creates this node's voting state for a strong-consistency namespace.
-func (s *Space) newVotes() *quorum.Votes {
+func (s *Namespace) newVotes() *quorum.Votes {
 	c := quorum.Config{
 		Self:       s.n.id,
 		Name:       s.cfg.Name,
@@ -53,13 +53,13 @@ func (s *Space) newVotes() *quorum.Votes {
 		Log:        s.n.log,
 	}
 	if s.cfg.CommitToDevice {
-		c.Gate = s.Gate
+		c.Gate = s.DurabilityGate
 	}
 	return quorum.New(c)
 }
 
 // loadVotes reads the votes file of a strong-consistency namespace. Without the file, the replicas are not trusted.
-func (s *Space) loadVotes() error {
+func (s *Namespace) loadVotes() error {
 	if s.votes == nil {
 		return nil
 	}
@@ -73,19 +73,19 @@ func (s *Space) loadVotes() error {
 	}
 	s.migration.core.LoadEstablished(established)
 	if s.files.previousProcessCrashed {
-		s.votes.NoteServed(s.newestWriteMS())
+		s.votes.NoteServedUntil(s.newestWriteMS())
 	}
 	return nil
 }
 
 // newestWriteMS returns the write time of this node's newest record, in Unix milliseconds.
-func (s *Space) newestWriteMS() (ms int64) {
+func (s *Namespace) newestWriteMS() (ms int64) {
 	const batch = 256 // index entries visited under one lock of the engine
 	visit := func(_ *record.Digest, m *record.Meta) { ms = max(ms, m.Version.Stamp.Millis()) }
 	for pid := range cluster.Partitions {
 		var at storage.Cursor
 		for done := false; !done; {
-			at, done = s.store.Each(pid, at, batch, visit)
+			at, done = s.store.ScanMeta(pid, at, batch, visit)
 		}
 	}
 	return ms
@@ -101,43 +101,43 @@ func (n *Node) receiveSeal(c framing.Conn, from cluster.NodeID, payload []byte) 
 	n.host.Post(func(cluster.Instant) { n.control.sealer.Receive(from, m) })
 }
 
-// Strong returns the status of a strong-consistency namespace, or nil for an AP namespace.
-func (s *Space) Strong() *quorum.Status {
+// QuorumStatus returns the status of a strong-consistency namespace, or nil for an AP namespace.
+func (s *Namespace) QuorumStatus() *quorum.Status {
 	if s.votes == nil {
 		return nil
 	}
-	return s.votes.Status(s.Committed)
+	return s.votes.Status(s.CommittedPlan)
 }
 
 // hasNoRoster reports whether the namespace is strong and waits for its first roster.
-func (s *Space) hasNoRoster() bool { return s.votes != nil && s.votes.AwaitsFirstRoster() }
+func (s *Namespace) hasNoRoster() bool { return s.votes != nil && s.votes.AwaitsFirstRoster() }
 
 // SetRoster starts a roster change and returns a description of it, or rejects it. The next View
-// applies the change, with a majority of both the old and the new voters. Space.Strong reports the
-// outcome. On a node that is not the principal, the error is a *NotPrincipal.
+// applies the change, with a majority of both the old and the new voters. Namespace.QuorumStatus reports the
+// outcome. On a node that is not the principal, the error is a *NotPrincipalError.
 func (n *Node) SetRoster(name string, c quorum.RosterChange) (string, error) {
-	s, plan, err := n.strongSpaceOnPrincipal(name)
+	s, plan, err := n.strongNamespaceOnPrincipal(name)
 	if err != nil {
 		return "", err
 	}
 	return s.votes.SetRoster(plan, c)
 }
 
-// strongSpaceOnPrincipal looks up a strong-consistency namespace for a command that only the principal can execute. It also
+// strongNamespaceOnPrincipal looks up a strong-consistency namespace for a command that only the principal can execute. It also
 // returns the namespace's state in the View of which this node is the principal.
-func (n *Node) strongSpaceOnPrincipal(name string) (*Space, *viewplan.Namespace, error) {
-	s, err := n.spaceByName(name)
+func (n *Node) strongNamespaceOnPrincipal(name string) (*Namespace, *viewplan.Namespace, error) {
+	s, err := n.namespaceByName(name)
 	if err != nil {
 		return nil, nil, err
 	}
-	plan := s.Committed()
+	plan := s.CommittedPlan()
 	switch {
 	case s.votes == nil:
 		return nil, nil, fmt.Errorf("namespace %s has no roster, because it does not use strong consistency", name)
 	case plan == nil:
-		return nil, nil, fmt.Errorf("this node has not joined a cluster yet: %w", quorum.ErrChanging)
+		return nil, nil, fmt.Errorf("this node has not joined a cluster yet: %w", quorum.ErrViewChanging)
 	case plan.View.Principal() != n.id:
-		return nil, nil, &NotPrincipal{plan.View.Principal(), plan.View.Members[0].Addr}
+		return nil, nil, &NotPrincipalError{plan.View.Principal(), plan.View.Members[0].Addr}
 	}
 	return s, plan, nil
 }

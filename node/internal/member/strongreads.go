@@ -23,7 +23,7 @@ const (
 
 // heldBatch is a batch of one connection's responses that wait for the same confirmation round.
 type heldBatch struct {
-	space       *Space
+	namespace   *Namespace
 	barrierTerm uint64 // quorum.Barrier.Term from before the first record was read
 	conn        framing.Conn
 	replies     []heldReply
@@ -42,13 +42,13 @@ var heldBatchPool = sync.Pool{New: func() any { return new(heldBatch) }}
 
 // heldBatchFor returns the batch for a namespace's next response. It flushes a batch of another
 // namespace.
-func (s *Session) heldBatchFor(c framing.Conn, space *Space) *heldBatch {
-	if s.heldBatch != nil && s.heldBatch.space != space {
+func (s *Session) heldBatchFor(c framing.Conn, space *Namespace) *heldBatch {
+	if s.heldBatch != nil && s.heldBatch.namespace != space {
 		s.flushHeldBatch()
 	}
 	if s.heldBatch == nil {
 		s.heldBatch = heldBatchPool.Get().(*heldBatch)
-		s.heldBatch.space = space
+		s.heldBatch.namespace = space
 		s.heldBatch.conn = c
 		s.heldBatch.barrierTerm = space.votes.Barrier.Term()
 	}
@@ -71,12 +71,12 @@ func (s *Session) flushHeldBatch() {
 		h.free()
 		return
 	}
-	h.space.n.reserveResponseBytes(h.conn, len(h.replyBuf))
-	h.space.votes.Barrier.WhenConfirmed(h.barrierTerm, len(h.replies), len(h.replyBuf), h.send)
+	h.namespace.n.reserveResponseBytes(h.conn, len(h.replyBuf))
+	h.namespace.votes.Barrier.WhenConfirmed(h.barrierTerm, len(h.replies), len(h.replyBuf), h.send)
 }
 
-// Drained reports that Receive has been called for all frames that have arrived on a connection.
-func (n *Node) Drained(s *Session) {
+// HandleInputDrained reports that Receive has been called for all frames that have arrived on a connection.
+func (n *Node) HandleInputDrained(s *Session) {
 	if s.heldBatch != nil {
 		s.flushHeldBatch()
 	}
@@ -85,7 +85,7 @@ func (n *Node) Drained(s *Session) {
 // tryStrongGet serves a get in a strong-consistency namespace if this node is the partition's master and the
 // record is in memory. It reports whether it did. unconfirmed means that the client can confirm the
 // View with the voters itself.
-func (n *Node) tryStrongGet(c framing.Conn, s *Session, space *Space, q *txn.Request, unconfirmed bool) bool {
+func (n *Node) tryStrongGet(c framing.Conn, s *Session, space *Namespace, q *txn.Request, unconfirmed bool) bool {
 	if unconfirmed && space.allWritesDurable() {
 		if term, canConfirm := n.sendVoters(c, s, space); canConfirm {
 			return n.serveUnconfirmedGet(c, s, space, q, term)
@@ -105,7 +105,7 @@ func (n *Node) tryStrongGet(c framing.Conn, s *Session, space *Space, q *txn.Req
 }
 
 func (h *heldBatch) send(ok bool) {
-	n, at := h.space.n, 0
+	n, at := h.namespace.n, 0
 	var b framing.Encoded
 	h.conn.ReplyAll(len(h.replies), func(i int) (wire.Header, framing.Message) {
 		x := &h.replies[i]

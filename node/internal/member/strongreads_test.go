@@ -18,7 +18,7 @@ type asked struct {
 	ids []uint64
 }
 
-func (h *asked) Send(to cluster.NodeID, _ framing.Class, head wire.Header, _ framing.Message) bool {
+func (h *asked) Send(to cluster.NodeID, _ framing.TrafficClass, head wire.Header, _ framing.Message) bool {
 	h.to, h.ids = append(h.to, to), append(h.ids, head.ID>>8)
 	return true
 }
@@ -26,11 +26,11 @@ func (h *asked) Send(to cluster.NodeID, _ framing.Class, head wire.Header, _ fra
 var threeVoters = &roster.Roster{Number: 1, Voters: []roster.Voter{{Node: 1}, {Node: 2}, {Node: 3}}, TieBreaker: 1}
 
 // openBarrier returns a strong namespace on node 1, in a View of three voters.
-func openBarrier() (*asked, *Space) {
+func openBarrier() (*asked, *Namespace) {
 	h := &asked{}
 	votes := quorum.New(quorum.Config{Self: 1, Host: h, Rand: func() *rand.Rand { return rand.New(rand.NewPCG(1, 1)) }})
 	votes.Barrier.Open(cluster.ViewKey{Counter: 7, Proposer: 1}, threeVoters, []cluster.NodeID{1, 2, 3})
-	return h, &Space{n: &Node{id: 1, host: h}, votes: votes}
+	return h, &Namespace{n: &Node{id: 1, host: h}, votes: votes}
 }
 
 // A busy client sends one frame after the other, so its input is never drained.

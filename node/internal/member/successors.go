@@ -22,18 +22,18 @@ import (
 
 const successorsMagic = "HDRMSUC1"
 
-func (s *Space) successorsFileName() string { return s.cfg.Name + ".successors" }
+func (s *Namespace) successorsFileName() string { return s.cfg.Name + ".successors" }
 
 // holdTornReplicasForComparison handles the replicas with an unreadable block that was probably torn by the crash,
 // but may be corrupt. These replicas serve only after all members of the last view have returned, so that each is
 // first compared with all other replicas. They are not simply demoted, because a power cut can tear a block on
 // every node.
-func (s *Space) holdTornReplicasForComparison(last *cluster.View) {
+func (s *Namespace) holdTornReplicasForComparison(last *cluster.View) {
 	s.migration.mu.Lock()
 	defer s.migration.mu.Unlock()
 	for _, pid := range s.files.maybeTornPartitions {
 		x := s.migration.successors[pid]
-		x.Counter = max(x.Counter, s.migration.core.ReplicaStates().Copies[pid].Key.Counter)
+		x.ViewCounter = max(x.ViewCounter, s.migration.core.ReplicaStates().Replicas[pid].Key.Counter)
 		for _, m := range last.Members {
 			if m.Node != s.n.id && !slices.Contains(x.Nodes, m.Node) {
 				x.Nodes = append(x.Nodes, m.Node)
@@ -48,20 +48,20 @@ func (s *Space) holdTornReplicasForComparison(last *cluster.View) {
 
 // reportOutdatedAsSubsetLocked turns the outdated replicas in a report into Subsets. The caller holds the
 // migration lock.
-func (s *Space) reportOutdatedAsSubsetLocked(r *partition.Report, members []cluster.Member) {
+func (s *Namespace) reportOutdatedAsSubsetLocked(r *partition.Report, members []cluster.Member) {
 	s.migration.reportedAsSubset = s.migration.reportedAsSubset[:0]
 	hide := func(pid int) {
-		r.Copies[pid].State = lineage.Subset
+		r.Replicas[pid].State = lineage.Subset
 		s.migration.reportedAsSubset = append(s.migration.reportedAsSubset, pid)
 	}
 	for pid, x := range s.migration.successors {
-		if x.Outdates(r.Copies[pid], members) {
+		if x.Outdates(r.Replicas[pid], members) {
 			hide(pid)
 		}
 	}
 	if a := &s.n.absences.Core; s.votes == nil && a.LacksAwaited(members) {
-		counter, _ := a.Awaits()
-		for pid, k := range r.Copies {
+		counter, _ := a.AwaitedView()
+		for pid, k := range r.Replicas {
 			if k.State == lineage.Full && k.Key.Counter <= counter {
 				hide(pid)
 			}
@@ -72,27 +72,27 @@ func (s *Space) reportOutdatedAsSubsetLocked(r *partition.Report, members []clus
 // demoteOutdatedLocked demotes the replicas that reportOutdatedAsSubsetLocked reported as Subsets, if another member
 // serves the partition. The remaining replicas stay Full, because their successors may have left at the same
 // time and have nothing newer. The caller holds the migration lock.
-func (s *Space) demoteOutdatedLocked(c *viewplan.Namespace) {
+func (s *Namespace) demoteOutdatedLocked(c *viewplan.Namespace) {
 	for _, pid := range s.migration.reportedAsSubset {
-		if c.Plan.Parts[pid].Available {
+		if c.Plan.Partitions[pid].Available {
 			s.migration.core.Demote(pid)
 		}
 	}
-	maps.DeleteFunc(s.migration.successors, func(pid int, _ absence.Successors) bool { return c.Plan.Parts[pid].Available })
+	maps.DeleteFunc(s.migration.successors, func(pid int, _ absence.Successors) bool { return c.Plan.Partitions[pid].Available })
 }
 
 // AwaitedNodes lists the absent nodes that took over partitions from this node before it restarted, or that may have
 // taken them over during its long downtime. Those partitions are unavailable until these nodes return or an operator
 // revives them.
-func (s *Space) AwaitedNodes() (list []cluster.NodeID) {
-	c := s.Committed()
+func (s *Namespace) AwaitedNodes() (list []cluster.NodeID) {
+	c := s.CommittedPlan()
 	if c == nil {
 		return nil
 	}
 	s.migration.mu.Lock()
 	defer s.migration.mu.Unlock()
 	if len(s.migration.reportedAsSubset) > 0 {
-		list = slices.Clone(s.n.absences.Missing())
+		list = slices.Clone(s.n.absences.MissingNodes())
 	}
 	for _, x := range s.migration.successors {
 		for _, id := range x.Nodes {
@@ -107,27 +107,27 @@ func (s *Space) AwaitedNodes() (list []cluster.NodeID) {
 
 // currentSuccessors returns, for each partition, the successors that this node's replica would have if the process
 // ended now. stopping is true if the process is ending and the control plane has stopped.
-func (s *Space) currentSuccessors(stopping bool) map[int]absence.Successors {
+func (s *Namespace) currentSuccessors(stopping bool) map[int]absence.Successors {
 	s.migration.mu.Lock()
 	defer s.migration.mu.Unlock()
-	c := s.Committed()
+	c := s.CommittedPlan()
 	all := map[int]absence.Successors{}
 	maps.Copy(all, s.migration.successors)
 	if c == nil || s.votes != nil || !s.n.leaving.Load() && !s.n.quiesced.Load() {
 		return all
 	}
 	self := uint16(c.View.Index(s.n.id))
-	for pid := range c.Plan.Parts {
-		part, full := &c.Plan.Parts[pid], s.migration.core.IsDurablyFull(pid)
+	for pid := range c.Plan.Partitions {
+		part, full := &c.Plan.Partitions[pid], s.migration.core.IsDurablyFull(pid)
 		if !part.Available || !full && !slices.Contains(part.WriteSet, self) {
 			continue
 		}
-		x := absence.Successors{Counter: c.View.Key.Counter, Nodes: writeSetWithout(c, pid, s.n.id)}
+		x := absence.Successors{ViewCounter: c.View.Key.Counter, Nodes: writeSetWithout(c, pid, s.n.id)}
 		if m, ok := s.Routes.Master(pid); ok && stopping {
 			x.Nodes = slices.DeleteFunc(x.Nodes, func(id cluster.NodeID) bool { return slices.Contains(s.n.control.departedMembers, id) })
 			master := c.View.Members[m]
 			// After a handover, the new master may not have stored yet that its replica is Full.
-			stored := s.migration.core.ReplicaStates().Established[pid] == c.View.Key && m == part.Master
+			stored := s.migration.core.ReplicaStates().EstablishedViews[pid] == c.View.Key && m == part.Master
 			// A View that this node has accepted but not installed may rely on this node's replica.
 			x.MasterStayed = stored && !master.Quiesced && slices.Contains(x.Nodes, master.Node) && !s.n.frozen.Load()
 		}
@@ -139,7 +139,7 @@ func (s *Space) currentSuccessors(stopping bool) map[int]absence.Successors {
 }
 
 // storeSuccessorsLocked writes the successors file if it has changed. The caller holds files.mu.
-func (s *Space) storeSuccessorsLocked(stopping bool) error {
+func (s *Namespace) storeSuccessorsLocked(stopping bool) error {
 	b := absence.EncodeSuccessors(s.currentSuccessors(stopping))
 	if string(b) == s.files.storedSuccessors {
 		return nil
@@ -152,7 +152,7 @@ func (s *Space) storeSuccessorsLocked(stopping bool) error {
 }
 
 // loadSuccessors reads the file that the previous process stored.
-func (s *Space) loadSuccessors() error {
+func (s *Namespace) loadSuccessors() error {
 	b, err := statefile.Read(s.cfg.Dir, s.successorsFileName(), successorsMagic)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

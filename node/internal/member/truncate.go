@@ -18,7 +18,7 @@ import (
 //
 // Truncate calls done exactly once, possibly from the control plane, so done must not block.
 // A nil error means that every member has stored the truncation.
-func (s *Space) Truncate(set string, beforeMS int64, done func(error)) {
+func (s *Namespace) Truncate(set string, beforeMS int64, done func(error)) {
 	if len(set) > record.MaxSet {
 		done(record.ErrSet)
 		return
@@ -41,16 +41,16 @@ func (s *Space) Truncate(set string, beforeMS int64, done func(error)) {
 	}
 }
 
-func (s *Space) truncationRetention() truncate.Retention {
-	return truncate.Retention{Horizon: s.TombstoneRetention(), Namespaces: len(s.n.spaces)}
+func (s *Namespace) truncationRetention() truncate.Retention {
+	return truncate.Retention{Horizon: s.TombstoneRetention(), Namespaces: len(s.n.namespaces)}
 }
 
 // neededTruncationMarks returns the truncation marks that the cluster must still remember. A mark is kept as
 // long as a tombstone. It is kept longer while records that it may cover are unswept, unavailable or awaiting
 // a merge.
-func (s *Space) neededTruncationMarks() []truncate.Mark {
+func (s *Namespace) neededTruncationMarks() []truncate.Mark {
 	list := s.Truncation.Marks().List()
-	if len(list) == 0 || s.Truncation.Pending() || s.Progress().Unavailable > 0 || s.n.absences.AwaitsMerges() {
+	if len(list) == 0 || s.Truncation.IsSweepPending() || s.MigrationProgress().Unavailable > 0 || s.n.absences.AwaitsMerges() {
 		return list
 	}
 	return s.truncationRetention().Unexpired(list, s.n.Now().WallMS, s.n.Clock.SafeMS())
@@ -58,7 +58,7 @@ func (s *Space) neededTruncationMarks() []truncate.Mark {
 
 // reportTruncation encodes the truncation marks and pending commands for this node's report. The shards must
 // be frozen.
-func (s *Space) reportTruncation() []byte {
+func (s *Namespace) reportTruncation() []byte {
 	r := s.commands.truncations.Report(s.neededTruncationMarks(), s.truncationRetention())
 	now := s.n.Now()
 	r.Clock = s.store.NextStamp() // covers records from earlier processes and migrations, whose stamps the shards have not seen
@@ -70,7 +70,7 @@ func (s *Space) reportTruncation() []byte {
 
 // commitTruncation installs and stores the marks of a View. Call it before the shards install the
 // View, and before a heartbeat shows the other members that this node has committed it.
-func (s *Space) commitTruncation(o *truncate.Outcome) {
+func (s *Namespace) commitTruncation(o *truncate.Outcome) {
 	storeErr := s.Truncation.Install(o.Marks)
 	if storeErr != nil {
 		s.n.log.Error("cannot store the truncations", "namespace", s.cfg.Name, "err", storeErr)
@@ -86,7 +86,7 @@ func (s *Space) commitTruncation(o *truncate.Outcome) {
 // finishTruncations acknowledges the truncations that all members have stored, and fails those
 // that are overdue.
 func (n *Node) finishTruncations(now cluster.Instant) {
-	for _, s := range n.spaces {
+	for _, s := range n.namespaces {
 		if requests := &s.commands.truncations; requests.Len() > 0 {
 			requests.Tick(now, n.allMembersCommitted())
 		}
@@ -102,9 +102,9 @@ func (n *Node) allMembersCommitted() bool {
 	})
 }
 
-// truncationAdapter adapts a Space to truncate.Namespace, and receives the replies to the sweep's deletes.
+// truncationAdapter adapts a Namespace to truncate.Namespace, and receives the replies to the sweep's deletes.
 type truncationAdapter struct {
-	*Space
+	*Namespace
 	pendingDeletes atomic.Int64
 }
 
@@ -121,7 +121,7 @@ func (s *truncationAdapter) Serves(pid int) bool { return s.Routes.Serves(pid) }
 func (s *truncationAdapter) Erase(v record.DigestVersion) bool {
 	// Do not erase a corrupt record: its tombstone would be older than the intact version on the device, and lose
 	// against it.
-	return s.marksReplaceTombstones() && !v.Version.IsDamaged() && s.store.Erase(&v.Digest, v.Version)
+	return s.marksReplaceTombstones() && !v.Version.IsDamaged() && s.store.RemoveDurably(&v.Digest, v.Version)
 }
 
 func (s *truncationAdapter) Delete(v record.DigestVersion, at hlc.Stamp, deadline cluster.Instant) {
@@ -129,12 +129,12 @@ func (s *truncationAdapter) Delete(v record.DigestVersion, at hlc.Stamp, deadlin
 	s.deleteVersion(v, s.backdatedStamp(at), s, deadline)
 }
 
-func (s *truncationAdapter) Deletes() int { return int(s.pendingDeletes.Load()) }
+func (s *truncationAdapter) PendingDeletes() int { return int(s.pendingDeletes.Load()) }
 
 func (s *truncationAdapter) Replied(uint64, *wire.Reply) { s.pendingDeletes.Add(-1) }
 
 // backdatedStamp returns the stamp for a delete that logically happened at the given time. It moves the stamp
 // forward if necessary, so that the tombstone is kept for at least half of keep-deletes.
-func (s *Space) backdatedStamp(at hlc.Stamp) hlc.Stamp {
+func (s *Namespace) backdatedStamp(at hlc.Stamp) hlc.Stamp {
 	return max(at, hlc.Stamp(s.n.Now().WallMS-s.deleteRetention().Milliseconds()/2)<<16)
 }

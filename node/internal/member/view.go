@@ -15,25 +15,26 @@ import (
 // members.
 func (n *Node) freezeAndReport(members []cluster.Member) []byte {
 	r := partition.MemberReport{History: n.control.membership.History(), Settings: n.settingsForReport()}
-	for _, s := range n.spaces {
+	for _, s := range n.namespaces {
 		if s.markLostReplicas() && r.Settings != nil {
 			r.Settings.WithoutDevice = append(r.Settings.WithoutDevice, s.cfg.Name)
 		}
 		s.applyOperatorDecision()
 		s.commands.reviveReported = s.isRevivePending()
-		x := partition.NamespaceReport{Name: s.cfg.Name, RF: s.cfg.RF, Fresh: s.cfg.AutoRevive,
-			Revive: s.commands.reviveReported, Report: s.freeze(members), MaxRecord: uint32(s.cfg.MaxRecord), Shipped: len(s.shippers) > 0}
-		x.Storing = s.cfg.Dir != nil
+		x := partition.NamespaceReport{Name: s.cfg.Name, RF: s.cfg.RF, AutoRevive: s.cfg.AutoRevive,
+			Revive: s.commands.reviveReported, Report: s.freeze(members), MaxRecordBytes: uint32(s.cfg.MaxRecordBytes),
+			ShippedByXDR: len(s.shippers) > 0}
+		x.AnnouncesStored = s.cfg.Dir != nil
 		x.Provenance = s.provenance.Current()
 		if s.votes != nil {
-			s.votes.Report(&x)
+			s.votes.AddToReport(&x)
 		}
 		x.Truncation = s.reportTruncation()
 		x.Cutoffs = s.Eviction.Report()
 		r.Namespaces = append(r.Namespaces, x)
 	}
 	n.reportAbsences(&r, members)
-	n.Identity.Report(&r)
+	n.Identity.AddToReport(&r)
 	return r.Append(nil)
 }
 
@@ -41,20 +42,20 @@ func (n *Node) freezeAndReport(members []cluster.Member) []byte {
 func (n *Node) commitView(c *wire.Commit) {
 	v := c.View
 	began := n.host.Now()
-	n.host.Commit(c)
+	n.host.OnCommit(c)
 	n.viewCommittedAtMS.Store(0)
 	n.control.departedMembers = nil
 	n.view.Store(&v)
 	n.absentees.Commit(began, &v)
-	if len(n.spaces) > 0 {
+	if len(n.namespaces) > 0 {
 		m := n.planForCommit(c)
 		if m.AbandonsHistory(m.View.Index(n.id)) {
 			n.abandonHistory()
 		}
 		n.Identity.Commit(m)
-		n.absences.Commit(m, n.control.membership.History(), n.id, n.spaceNames())
+		n.absences.Commit(m, n.control.membership.History(), n.id, n.namespaceNames())
 		n.tickAbsences(n.host.Now())
-		n.commitSpaces(m)
+		n.commitNamespaces(m)
 	}
 	n.storeTimesFileSoon(began)
 	now, wall := n.host.Clocks()
@@ -64,10 +65,10 @@ func (n *Node) commitView(c *wire.Commit) {
 	n.log.Info("view committed", "view", v.String(), "took", now.Sub(began).Round(10*time.Microsecond))
 }
 
-func (n *Node) commitSpaces(m *viewplan.Cluster) {
-	for _, s := range n.spaces {
-		c, before := m.Spaces[s.cfg.Name], s.Progress().DroppedAsTooOld
-		if r := c.Decision; r != nil && r.Open && r.IsOutdated(n.id) {
+func (n *Node) commitNamespaces(m *viewplan.Cluster) {
+	for _, s := range n.namespaces {
+		c, before := m.Namespaces[s.cfg.Name], s.MigrationProgress().DroppedAsTooOld
+		if r := c.RosterDecision; r != nil && r.MayServe && r.IsOutdated(n.id) {
 			s.withMigrationCore((*migrate.Core).DistrustReplicas)
 		}
 		s.commitTruncation(&c.Truncation)
@@ -78,7 +79,7 @@ func (n *Node) commitSpaces(m *viewplan.Cluster) {
 		if s.votes != nil {
 			s.votes.Commit(c)
 		}
-		if dropped := s.Progress().DroppedAsTooOld - before; dropped > 0 {
+		if dropped := s.MigrationProgress().DroppedAsTooOld - before; dropped > 0 {
 			n.log.Warn("replicas dropped: they are too old to merge, and are refilled from other nodes",
 				"namespace", s.cfg.Name, "partitions", dropped, "limit", n.cfg.MaxAbsence)
 		}
@@ -90,7 +91,7 @@ func (n *Node) commitSpaces(m *viewplan.Cluster) {
 				"namespace", s.cfg.Name, "nodes", fmt.Sprint(list))
 		}
 	}
-	for _, s := range n.spaces {
+	for _, s := range n.namespaces {
 		s.persistCommittedView(n.numbering.Load() == nil)
 	}
 	n.applyEarlyStoredViewReports(m.View)
@@ -101,10 +102,10 @@ func (n *Node) commitSpaces(m *viewplan.Cluster) {
 
 // logConfigDifferences reports where the other members are configured differently, as they are
 // during a rolling restart.
-func (s *Space) logConfigDifferences(c *viewplan.Namespace) {
-	if len(c.MembersWithout) > 0 {
+func (s *Namespace) logConfigDifferences(c *viewplan.Namespace) {
+	if len(c.MembersWithoutNamespace) > 0 {
 		s.n.log.Warn("some members do not have this namespace and hold no replicas of it",
-			"namespace", s.cfg.Name, "members", fmt.Sprint(c.MembersWithout))
+			"namespace", s.cfg.Name, "members", fmt.Sprint(c.MembersWithoutNamespace))
 	}
 	if c.Policy.RF != s.cfg.RF {
 		s.n.log.Warn("using the principal's replication-factor instead of the configured one",
@@ -127,7 +128,7 @@ func (n *Node) planForCommit(c *wire.Commit) *viewplan.Cluster {
 }
 
 func (n *Node) computePlan(c *wire.Commit) *viewplan.Cluster {
-	m := viewplan.Compute(c, viewplan.Config{MaxAbsence: n.cfg.MaxAbsence, ClockTolerance: n.cfg.ClockTolerance, Table: n.cfg.NewTable})
+	m := viewplan.Compute(c, viewplan.Config{MaxAbsence: n.cfg.MaxAbsence, ClockTolerance: n.cfg.ClockTolerance, NewTable: n.cfg.NewTable})
 	for i := range m.Members {
 		if err := m.Members[i].Err; err != nil {
 			n.log.Error("cannot parse a member's report; treating it as empty", "member", m.View.Members[i].Node.String(), "err", err)

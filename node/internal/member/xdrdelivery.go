@@ -14,18 +14,18 @@ import (
 // whether its links are caught up.
 
 // hasXDRLinks reports whether the namespace ships to another cluster or accepts records from one.
-func (s *Space) hasXDRLinks() bool {
+func (s *Namespace) hasXDRLinks() bool {
 	return len(s.shippers) > 0 ||
-		s.votes == nil && slices.ContainsFunc(s.n.cfg.Accepts, func(a Accept) bool { return a.includesNamespace(s.cfg.Name) })
+		s.votes == nil && slices.ContainsFunc(s.n.cfg.XDRAcceptRules, func(a XDRAcceptRule) bool { return a.includesNamespace(s.cfg.Name) })
 }
 
 // linksCaughtUp reports whether this node has links, and they have delivered all but the latest
 // changes of the partitions that it masters.
 func (n *Node) linksCaughtUp() bool {
-	if !slices.ContainsFunc(n.spaces, func(s *Space) bool { return len(s.shippers) > 0 }) || n.frozen.Load() {
+	if !slices.ContainsFunc(n.namespaces, func(s *Namespace) bool { return len(s.shippers) > 0 }) || n.frozen.Load() {
 		return false
 	}
-	for _, s := range n.spaces {
+	for _, s := range n.namespaces {
 		if len(s.shippers) > 0 && s.Reaper.HasTTLsOrTombstones() &&
 			(s.countUnmergedPartitions() > 0 || slices.ContainsFunc(s.shippers, isLinkLagging)) {
 			return false
@@ -38,13 +38,13 @@ func (n *Node) linksCaughtUp() bool {
 // serves.
 func isLinkLagging(x *xdrlink.Shipper) bool {
 	st, current := x.Progress()
-	return !current || st.Behind > 0 || st.Lag > progress.CaughtUpLag && !planted.Is(planted.LinkLagIgnored)
+	return !current || st.PartitionsBehind > 0 || st.Lag > progress.CaughtUpLag && !planted.Is(planted.LinkLagIgnored)
 }
 
 // markIfExpiredOnArrival sets m.Shortens if the version has already expired when it is stored in a namespace
 // with XDR links. The version then leaves a tombstone, because the links' delivery time does not prove that
 // it was shipped.
-func (s *Space) markIfExpiredOnArrival(m *record.Meta) {
+func (s *Namespace) markIfExpiredOnArrival(m *record.Meta) {
 	if m.Expiry != 0 && len(s.shippers) > 0 && m.Expired(uint32(s.n.Now().WallMS/1000)) {
 		m.Shortens = true
 	}

@@ -12,13 +12,13 @@ import (
 	"headroom/node/wire"
 )
 
-// Accept lists the namespaces that accept records shipped by another cluster.
-type Accept struct {
+// XDRAcceptRule lists the namespaces that accept records shipped by another cluster.
+type XDRAcceptRule struct {
 	Cluster    uint8    // the shipping cluster's number
 	Namespaces []string // empty means all
 }
 
-func (a Accept) includesNamespace(namespace string) bool {
+func (a XDRAcceptRule) includesNamespace(namespace string) bool {
 	return len(a.Namespaces) == 0 || slices.Contains(a.Namespaces, namespace)
 }
 
@@ -54,13 +54,14 @@ func (n *Node) receiveLinkHello(c framing.Conn, s *Session, h wire.Header, paylo
 	if err := q.Parse(payload); err != nil {
 		return err
 	}
-	w := wire.LinkWelcome{Status: wire.StatusNotAllowed, Number: n.cfg.ClusterNumber, WallMS: n.Now().WallMS}
-	i := slices.IndexFunc(n.cfg.Accepts, func(a Accept) bool { return a.Cluster == q.Number })
+	w := wire.LinkWelcome{Status: wire.StatusNotAllowed, ClusterNumber: n.cfg.ClusterNumber, WallMS: n.Now().WallMS}
+	i := slices.IndexFunc(n.cfg.XDRAcceptRules, func(a XDRAcceptRule) bool { return a.Cluster == q.ClusterNumber })
 	s.acceptsShipments = nil
-	if i >= 0 && q.Number != n.cfg.ClusterNumber && q.Protocol == wire.ProtocolV1 && (s.Limits == nil || s.Limits.Link == q.Number) {
-		w.Status, s.acceptsShipments = wire.StatusOK, make([]bool, len(n.spaces))
-		for j, x := range n.spaces {
-			if x.votes == nil && n.cfg.Accepts[i].includesNamespace(x.cfg.Name) {
+	if i >= 0 && q.ClusterNumber != n.cfg.ClusterNumber && q.Protocol == wire.ProtocolV1 &&
+		(s.Limits == nil || s.Limits.XDRSourceCluster == q.ClusterNumber) {
+		w.Status, s.acceptsShipments = wire.StatusOK, make([]bool, len(n.namespaces))
+		for j, x := range n.namespaces {
+			if x.votes == nil && n.cfg.XDRAcceptRules[i].includesNamespace(x.cfg.Name) {
 				s.acceptsShipments[j] = true
 				w.Namespaces = append(w.Namespaces, x.cfg.Name)
 			}
@@ -70,15 +71,15 @@ func (n *Node) receiveLinkHello(c framing.Conn, s *Session, h wire.Header, paylo
 	return nil
 }
 
-// acceptingSpace returns the namespace with the given index, or nil if the session may not ship records to it.
-func (n *Node) acceptingSpace(s *Session, index uint8) *Space {
+// acceptingNamespace returns the namespace with the given index, or nil if the session may not ship records to it.
+func (n *Node) acceptingNamespace(s *Session, index uint8) *Namespace {
 	if int(index) >= len(s.acceptsShipments) || !s.acceptsShipments[index] {
 		return nil
 	}
-	return n.spaces[index]
+	return n.namespaces[index]
 }
 
-// shipmentReply is a Caller that collects the results for the records of one frame.
+// shipmentReply is a LocalCaller that collects the results for the records of one frame.
 type shipmentReply struct {
 	conn           framing.Conn
 	id             uint64
@@ -87,7 +88,7 @@ type shipmentReply struct {
 	pendingRecords int
 }
 
-// Replied implements Caller.
+// Replied implements LocalCaller.
 func (x *shipmentReply) Replied(id uint64, r *wire.Reply) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -100,12 +101,12 @@ func (x *shipmentReply) Replied(id uint64, r *wire.Reply) {
 
 // receiveShipment stores shipped records, each with a separate write.
 func (n *Node) receiveShipment(c framing.Conn, s *Session, h wire.Header, payload []byte) error {
-	var q wire.Ship
+	var q wire.ShipRequest
 	if err := q.Parse(payload); err != nil || len(q.Records) == 0 {
-		return framing.BadFrame(err)
+		return framing.BadFrameError(err)
 	}
 	x := &shipmentReply{conn: c, id: h.ID, statuses: make(framing.Encoded, len(q.Records)), pendingRecords: len(q.Records)}
-	space := n.acceptingSpace(s, q.Namespace)
+	space := n.acceptingNamespace(s, q.Namespace)
 	deadline := n.host.Now().Add(shipmentTimeout)
 	for i := range q.Records {
 		r := &q.Records[i]
@@ -114,13 +115,13 @@ func (n *Node) receiveShipment(c framing.Conn, s *Session, h wire.Header, payloa
 			continue
 		}
 		space.runRequest(&txn.Request{Request: wire.Request{Namespace: uint8(space.ID()), Digest: r.Digest, Body: r.Body},
-			Kind: wire.KindPut, From: txn.Origin{Conn: x, ID: uint64(i)}, Forwarded: true, Deadline: deadline, Shipped: &r.Meta})
+			Kind: wire.KindPut, From: txn.RequestSource{Conn: x, ID: uint64(i)}, Forwarded: true, Deadline: deadline, ShippedMeta: &r.Meta})
 	}
 	return nil
 }
 
 // checkShipment returns the status with which to reject a record, or StatusOK to accept it.
-func (n *Node) checkShipment(s *Space, r *wire.Shipment) wire.Status {
+func (n *Node) checkShipment(s *Namespace, r *wire.Shipment) wire.Status {
 	m := &r.Meta
 	switch {
 	case s == nil:
@@ -133,11 +134,11 @@ func (n *Node) checkShipment(s *Space, r *wire.Shipment) wire.Status {
 	return wire.StatusOK
 }
 
-// servingSpace returns the namespace if the session may ship to it and this node serves the partition.
+// servingNamespace returns the namespace if the session may ship to it and this node serves the partition.
 // Otherwise it returns nil.
-func (n *Node) servingSpace(s *Session, index uint8, pid int) *Space {
-	space := n.acceptingSpace(s, index)
-	if now := n.Now(); space == nil || !space.Routes.Serves(pid) || now.Mono >= now.Lease {
+func (n *Node) servingNamespace(s *Session, index uint8, pid int) *Namespace {
+	space := n.acceptingNamespace(s, index)
+	if now := n.Now(); space == nil || !space.Routes.Serves(pid) || now.Mono >= now.LeaseExpiry {
 		return nil
 	}
 	return space
@@ -146,12 +147,12 @@ func (n *Node) servingSpace(s *Session, index uint8, pid int) *Space {
 // receiveBucketHashes responds with the buckets of a partition whose hashes differ from the other
 // cluster's.
 func (n *Node) receiveBucketHashes(c framing.Conn, s *Session, h wire.Header, payload []byte) error {
-	var q wire.Sums
+	var q wire.BucketHashes
 	if err := q.Parse(payload); err != nil {
 		return err
 	}
 	var answer framing.Encoded
-	if space := n.servingSpace(s, q.Namespace, int(q.Partition)); space != nil {
+	if space := n.servingNamespace(s, q.Namespace, int(q.Partition)); space != nil {
 		buckets := uint64(0)
 		for i, sum := range xdr.BucketHashes(space.store, n.cfg.ClusterNumber, &q) {
 			if sum != q.Sums[i] {
@@ -167,14 +168,14 @@ func (n *Node) receiveBucketHashes(c framing.Conn, s *Session, h wire.Header, pa
 // receiveVersionOffer responds with one status per offered version, which shows whether this cluster lacks
 // it. An empty response means that the sender should retry later.
 func (n *Node) receiveVersionOffer(c framing.Conn, s *Session, h wire.Header, payload []byte) error {
-	var q wire.Offer
+	var q wire.VersionOffer
 	if err := q.Parse(payload); err != nil {
 		return err
 	}
 	answers := make(framing.Encoded, 0, len(q.Versions))
 	for i := range q.Versions {
 		v := &q.Versions[i]
-		space := n.servingSpace(s, q.Namespace, v.Digest.Partition())
+		space := n.servingNamespace(s, q.Namespace, v.Digest.Partition())
 		if space == nil {
 			answers = nil
 			break

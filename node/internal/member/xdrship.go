@@ -11,15 +11,15 @@ import (
 	"headroom/node/retention"
 )
 
-// OpenLink adds a link that ships the AP namespaces to another cluster. Call it after Open and before
+// OpenLink adds a link that ships the AP namespaces to another cluster. Call it after OpenNamespace and before
 // Join. xdrreceive.go receives what such a link sends.
 func (n *Node) OpenLink(c xdrlink.Config) *xdrlink.Link {
-	l := xdrlink.New(c, xdrlink.Node{Cluster: n.cfg.Cluster, Number: n.cfg.ClusterNumber, Mono: n.host.Now, Now: n.Now})
-	for _, s := range n.spaces {
+	l := xdrlink.New(c, xdrlink.Node{Cluster: n.cfg.Cluster, ClusterNumber: n.cfg.ClusterNumber, Mono: n.host.Now, Now: n.Now})
+	for _, s := range n.namespaces {
 		if s.votes != nil {
 			continue
 		}
-		x := l.Add(xdrlink.Namespace{
+		x := l.AddNamespace(xdrlink.Namespace{
 			Name:        s.cfg.Name,
 			Store:       s.store,
 			Routes:      linkRoutes{s},
@@ -34,27 +34,27 @@ func (n *Node) OpenLink(c xdrlink.Config) *xdrlink.Link {
 }
 
 // linkRoutes implements xdrlink.Routes: it shows an XDR link which partitions this node serves.
-type linkRoutes struct{ s *Space }
+type linkRoutes struct{ s *Namespace }
 
-func (r linkRoutes) Route(pid int) uint64 { return r.s.Routes.Route(pid) }
+func (r linkRoutes) RouteVersion(pid int) uint64 { return r.s.Routes.RouteVersion(pid) }
 
-func (r linkRoutes) Changes() uint64 { return r.s.Routes.Changes() }
+func (r linkRoutes) RouteChanges() uint64 { return r.s.Routes.RouteChanges() }
 
 func (r linkRoutes) BeginRead(d *record.Digest) (route uint64, serves bool) {
 	read, serves := r.s.beginRead(d)
-	return read.ticket.Route(), serves
+	return read.ticket.RouteVersion(), serves
 }
 
-func (r linkRoutes) Settled(d *record.Digest) bool { return r.s.Routes.Settled(d) }
+func (r linkRoutes) IsReplicated(d *record.Digest) bool { return r.s.Routes.IsReplicated(d) }
 
 func (r linkRoutes) UnsyncedPartitions() int {
-	return r.s.countUnmergedPartitions() + r.s.Truncation.Unswept(r.s.Routes.Serves)
+	return r.s.countUnmergedPartitions() + r.s.Truncation.CountUnswept(r.s.Routes.Serves)
 }
 
 // countUnmergedPartitions counts the partitions that this node masters but must merge before it serves them. The
 // link compares them only after the merge.
-func (s *Space) countUnmergedPartitions() (count int) {
-	committed := s.Committed()
+func (s *Namespace) countUnmergedPartitions() (count int) {
+	committed := s.CommittedPlan()
 	if committed == nil {
 		return 0
 	}
@@ -68,9 +68,11 @@ func (s *Space) countUnmergedPartitions() (count int) {
 }
 
 // deleteRetention returns the age up to which deletes take part in comparisons with other replicas and XDR clusters.
-func (s *Space) deleteRetention() time.Duration { return max(s.cfg.KeepDeletes, partition.MaxAbsence) }
+func (s *Namespace) deleteRetention() time.Duration {
+	return max(s.cfg.KeepDeletes, partition.MaxAbsence)
+}
 
 // TombstoneRetention returns how long tombstones are kept: deleteRetention plus an hour for clock skew.
-func (s *Space) TombstoneRetention() time.Duration {
+func (s *Namespace) TombstoneRetention() time.Duration {
 	return s.deleteRetention() + retention.ClockMargin
 }

@@ -62,14 +62,14 @@ func (a *adminFlags) printOutcome(o *server.Outcome, stdout io.Writer) error {
 const waitPollInterval = 200 * time.Millisecond
 
 // quiesceCommand takes a node out of service without stopping it.
-func quiesceCommand(f *pflag.FlagSet) command.Run {
+func quiesceCommand(f *pflag.FlagSet) command.RunFunc {
 	a := newAdminFlags(f)
 	var wait time.Duration
 	command.Var(f, &wait, "wait", "",
 		"how long to wait until the node is safe to stop; exit 3 on timeout (default: do not wait)",
 		units.ParseDuration)
 	unlessAlone := f.Bool("unless-alone", false, "do nothing if the cluster has no other node, instead of waiting for one to join")
-	return func(_ context.Context, c *command.Call) error {
+	return func(_ context.Context, c *command.Invocation) error {
 		if *unlessAlone {
 			var s safeToStopResult
 			if err := a.SendCommand(server.AdminSafeToStop, &s); err != nil {
@@ -115,11 +115,11 @@ func (a *adminFlags) awaitSafeToStop(wait time.Duration, stdout io.Writer) error
 }
 
 // reviveCommand makes a namespace's unavailable partitions available, accepting the loss of data.
-func reviveCommand(f *pflag.FlagSet) command.Run {
+func reviveCommand(f *pflag.FlagSet) command.RunFunc {
 	a := newAdminFlags(f)
 	name := f.String("namespace", "", "`NAME` of the namespace (required)")
 	accept := f.Bool("accept-loss", false, "confirm the data loss; without this flag, a strong-consistency namespace only reports it")
-	return func(_ context.Context, c *command.Call) error {
+	return func(_ context.Context, c *command.Invocation) error {
 		if *name == "" {
 			return command.Usagef("revive needs --namespace, because it permanently accepts the loss of data")
 		}

@@ -21,9 +21,9 @@ func caFlag(f *pflag.FlagSet) *string {
 	return f.String("ca", "headroom-ca", "`DIR` of the certificate authority")
 }
 
-func certsInitCommand(f *pflag.FlagSet) command.Run {
+func certsInitCommand(f *pflag.FlagSet) command.RunFunc {
 	ca := caFlag(f)
-	return func(_ context.Context, c *command.Call) error {
+	return func(_ context.Context, c *command.Invocation) error {
 		if err := certs.InitCA(*ca); err != nil {
 			return err
 		}
@@ -32,12 +32,12 @@ func certsInitCommand(f *pflag.FlagSet) command.Run {
 	}
 }
 
-func certsNodeCommand(f *pflag.FlagSet) command.Run {
+func certsNodeCommand(f *pflag.FlagSet) command.RunFunc {
 	ca := caFlag(f)
 	id := f.String("node-id", "", "`ID` of the node")
 	out := f.StringP("out", "o", "", "`DIR` to create for the credentials")
 	hosts := f.String("hosts", "", "`HOST,…`: host names and addresses to put in the certificate; needed only for third-party TLS clients")
-	return func(_ context.Context, c *command.Call) error {
+	return func(_ context.Context, c *command.Invocation) error {
 		n, err := cluster.ParseNodeID(*id)
 		if err != nil || *out == "" {
 			return command.Usagef("certs node needs --node-id and --out")
@@ -47,13 +47,13 @@ func certsNodeCommand(f *pflag.FlagSet) command.Run {
 	}
 }
 
-func certsClientCommand(f *pflag.FlagSet) command.Run {
+func certsClientCommand(f *pflag.FlagSet) command.RunFunc {
 	ca := caFlag(f)
 	name := f.String("name", "", "`NAME` of the client")
 	out := f.StringP("out", "o", "", "`DIR` to create for the credentials")
 	readOnly := f.Bool("read-only", false, "allow the client only to read")
 	namespaces := f.StringSlice("namespace", nil, "`NAME,…`: the namespaces that the client may use (default: all)")
-	return func(_ context.Context, c *command.Call) error {
+	return func(_ context.Context, c *command.Invocation) error {
 		if *name == "" || *out == "" {
 			return command.Usagef("certs client needs --name and --out")
 		}
@@ -64,35 +64,35 @@ func certsClientCommand(f *pflag.FlagSet) command.Run {
 		if err != nil {
 			return command.Usage(err)
 		}
-		return reportIssuedCredentials(*out, c, certs.IssueLimited(*ca, *out, *name, limits))
+		return reportIssuedCredentials(*out, c, certs.IssueLimitedClient(*ca, *out, *name, limits))
 	}
 }
 
 // certsLinkCommand issues the credentials with which another cluster ships its changes to this one.
-func certsLinkCommand(f *pflag.FlagSet) command.Run {
+func certsLinkCommand(f *pflag.FlagSet) command.RunFunc {
 	ca := caFlag(f)
 	number := f.Uint8("cluster-number", 0, "cluster `NUMBER` of the source cluster, which will ship to this one")
 	out := f.StringP("out", "o", "", "`DIR` to create for the credentials")
-	return func(_ context.Context, c *command.Call) error {
+	return func(_ context.Context, c *command.Invocation) error {
 		if *number == 0 || *out == "" {
 			return command.Usagef("certs link needs --cluster-number and --out")
 		}
-		return reportIssuedCredentials(*out, c, certs.IssueLimited(*ca, *out, fmt.Sprintf("cluster%d", *number), certs.Limits{Link: *number}))
+		return reportIssuedCredentials(*out, c, certs.IssueLimitedClient(*ca, *out, fmt.Sprintf("cluster%d", *number), certs.Limits{Link: *number}))
 	}
 }
 
-func certsRevokeCommand(f *pflag.FlagSet) command.Run {
+func certsRevokeCommand(f *pflag.FlagSet) command.RunFunc {
 	name := f.String("name", "", "revoke all certificates of the client `NAME`, including those issued later")
 	serial := f.String("serial", "", "revoke the certificate with the serial number `HEX`")
 	undo := f.Bool("undo", false, "undo a revocation in the running cluster")
 	a := newAdminFlags(f)
-	return func(_ context.Context, c *command.Call) error {
+	return func(_ context.Context, c *command.Invocation) error {
 		if (*name == "") == (*serial == "") {
 			return command.Usagef("certs revoke needs --name or --serial")
 		}
-		revoke, of := certs.RevokeClient, *name
+		revoke, of := certs.ClientRevocation, *name
 		if *name == "" {
-			revoke, of = certs.RevokeSerial, *serial
+			revoke, of = certs.SerialRevocation, *serial
 		}
 		r, err := revoke(of)
 		switch {
@@ -123,10 +123,10 @@ func certsRevokeCommand(f *pflag.FlagSet) command.Run {
 
 // revokeOwnCredentials revokes the credentials that the command itself uses. A node then closes the connection
 // instead of responding, so success means that the node rejects a new connection.
-func (a *adminFlags) revokeOwnCredentials(r certs.Revocation, c *command.Call) error {
+func (a *adminFlags) revokeOwnCredentials(r certs.Revocation, c *command.Invocation) error {
 	err := a.forEachMember(func(node string) error {
 		err := a.execute(server.AdminRevoke+" "+string(r), c.Out)
-		if err == nil || !errors.Is(a.SendCommand(server.AdminClock, new(server.Clock)), adminclient.ErrRejected) {
+		if err == nil || !errors.Is(a.SendCommand(server.AdminClock, new(server.Clock)), adminclient.ErrCredentialsRejected) {
 			return err
 		}
 		return a.printOutcome(&server.Outcome{Node: node, Done: "refuses " + string(r)}, c.Out)
@@ -139,7 +139,7 @@ func (a *adminFlags) revokeOwnCredentials(r certs.Revocation, c *command.Call) e
 
 // reportIssuedCredentials reports the result of issuing credentials to dir. It warns if their lifetime is cut short by
 // the expiry of the certificate authority.
-func reportIssuedCredentials(dir string, c *command.Call, err error) error {
+func reportIssuedCredentials(dir string, c *command.Invocation, err error) error {
 	if err != nil {
 		return err
 	}
@@ -156,10 +156,10 @@ func reportIssuedCredentials(dir string, c *command.Call, err error) error {
 	return err
 }
 
-func certsRotateCommand(f *pflag.FlagSet) command.Run {
+func certsRotateCommand(f *pflag.FlagSet) command.RunFunc {
 	ca := caFlag(f)
 	out := f.StringP("out", "o", "", "`DIR` to create for the new certificate authority")
-	return func(_ context.Context, c *command.Call) error {
+	return func(_ context.Context, c *command.Invocation) error {
 		if *out == "" {
 			return command.Usagef("certs rotate needs --out")
 		}
@@ -175,9 +175,9 @@ func certsRotateCommand(f *pflag.FlagSet) command.Run {
 	}
 }
 
-func certsRetireCommand(f *pflag.FlagSet) command.Run {
+func certsRetireCommand(f *pflag.FlagSet) command.RunFunc {
 	ca := caFlag(f)
-	return func(_ context.Context, c *command.Call) error {
+	return func(_ context.Context, c *command.Invocation) error {
 		removed, err := certs.RetireCAs(*ca)
 		if err != nil {
 			return err

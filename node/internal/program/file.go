@@ -16,24 +16,24 @@ import (
 )
 
 // configFileKind limits the size of a configuration file. All keys of 32 namespaces take 10 KB.
-var configFileKind = strict.Kind{What: "a configuration", Limit: 1 << 20}
+var configFileKind = strict.FileKind{Description: "a configuration", MaxBytes: 1 << 20}
 
 // readConfigFile applies a configuration file to c. An unknown or repeated key is an error that gives the
 // file, line and column, and suggests the most similar key.
 func readConfigFile(path string, c *server.Config) error {
-	b, err := text.Read(path, int64(configFileKind.Limit))
+	b, err := text.Read(path, int64(configFileKind.MaxBytes))
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("file %s does not exist: --config takes a YAML file with the same keys as the flags", path)
 	}
 	if err != nil {
 		return err
 	}
-	file, err := strict.Read(text.Name(path), b, configFileKind)
+	file, err := strict.Read(text.DisplayName(path), b, configFileKind)
 	if err != nil || file.Body == nil {
 		return err // an empty file: all defaults
 	}
 	f := &configFile{File: file, c: c}
-	return f.Block(file.Body, strict.Label{}, f.setTopLevelKey)
+	return f.ReadBlock(file.Body, strict.ErrorPrefixes{}, f.setTopLevelKey)
 }
 
 type configFile struct {
@@ -50,7 +50,7 @@ func (f *configFile) setTopLevelKey(key *token.Token, v ast.Node) (err error) {
 	case key.Value == "xdr-accept":
 		f.c.Accepts, err = readConfigBlocks(f, key, v, acceptSettings, nil)
 	case slices.Contains(namespaceKeys.keysInFile(), key.Value):
-		err = f.Fault(key, "%s is a namespace key: put it under \"namespaces:\", after \"- name: …\"", key.Value)
+		err = f.ErrorAt(key, "%s is a namespace key: put it under \"namespaces:\", after \"- name: …\"", key.Value)
 	case nodeKeys.find(key.Value) == nil:
 		err = f.unknownKeyError(key, slices.Concat(nodeKeys.keysInFile(), namespaceKeys.keysInFile(), []string{"namespaces", "xdr", "xdr-accept"}))
 	default:
@@ -66,16 +66,16 @@ func readConfigBlocks[T any](
 ) (all []T, err error) {
 	list, ok := v.(*ast.SequenceNode)
 	if !ok {
-		return nil, f.Fault(v.GetToken(), "%s: expected a list, such as \"- %s: …\"", key.Value, known(new(T)).keysInFile()[0])
+		return nil, f.ErrorAt(v.GetToken(), "%s: expected a list, such as \"- %s: …\"", key.Value, known(new(T)).keysInFile()[0])
 	}
 	for _, item := range list.Values {
 		var one T
-		err := f.Block(item, strict.Label{}, func(key *token.Token, v ast.Node) error { return f.setKey(known(&one), key, v) })
+		err := f.ReadBlock(item, strict.ErrorPrefixes{}, func(key *token.Token, v ast.Node) error { return f.setKey(known(&one), key, v) })
 		if err != nil {
 			return nil, err
 		}
 		if named != nil && !named(&one) {
-			return nil, f.Fault(item.GetToken(), "namespace has no name")
+			return nil, f.ErrorAt(item.GetToken(), "namespace has no name")
 		}
 		all = append(all, one)
 	}
@@ -95,18 +95,18 @@ func (f *configFile) setKey(known settings, key *token.Token, v ast.Node) error 
 	for _, v := range values {
 		text, ok := strict.Scalar(v)
 		if !ok {
-			return f.Fault(v.GetToken(), "%s: expected a single value", key.Value)
+			return f.ErrorAt(v.GetToken(), "%s: expected a single value", key.Value)
 		}
 		if err := s.set(text); err != nil {
-			return f.Fault(v.GetToken(), "%s: %v", key.Value, err)
+			return f.ErrorAt(v.GetToken(), "%s: %v", key.Value, err)
 		}
 	}
 	return nil
 }
 
 func (f *configFile) unknownKeyError(key *token.Token, keys []string) error {
-	if near := strict.Nearest(key.Value, keys); near != "" {
-		return f.Fault(key, "unknown key %q, did you mean %q?", key.Value, near)
+	if near := strict.NearestName(key.Value, keys); near != "" {
+		return f.ErrorAt(key, "unknown key %q, did you mean %q?", key.Value, near)
 	}
-	return f.Fault(key, "unknown key %q; see `headroom-node help --all run`", key.Value)
+	return f.ErrorAt(key, "unknown key %q; see `headroom-node help --all run`", key.Value)
 }

@@ -38,7 +38,7 @@ func showLinks(a *adminFlags, stdout io.Writer) error {
 		return errors.Join(append(errs, json.NewEncoder(stdout).Encode(all))...)
 	}
 	if !slices.ContainsFunc(order, func(node string) bool { return len(all[node]) > 0 }) {
-		return errors.Join(append(errs, command.Missedf("this cluster has no XDR links: add xdr to the configuration"))...)
+		return errors.Join(append(errs, command.TargetMissedf("this cluster has no XDR links: add xdr to the configuration"))...)
 	}
 	fmt.Fprintf(stdout, "%-16s %-20s %-16s %-8s %10s %9s %11s %12s\n", "link", "node", "namespace", "state", "lag",
 		"waiting", "partitions", "shipped")

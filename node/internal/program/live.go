@@ -123,7 +123,7 @@ func (l *liveConfig) findUnsaved(overrides []settingChange) map[string]string {
 	}
 	for _, c := range overrides {
 		next, level, err := c.applyTo(saved, l.source.logLevel)
-		if err != nil || level != l.source.logLevel || !reflect.DeepEqual(next, withOwnNamespaces(saved)) {
+		if err != nil || level != l.source.logLevel || !reflect.DeepEqual(next, withClonedNamespaces(saved)) {
 			unsaved[c.name()] = c.Value
 		}
 	}
@@ -150,7 +150,7 @@ func (c *settingChange) name() string { return strings.TrimPrefix(c.Namespace+".
 
 // applyTo returns cfg and level with the change.
 func (c *settingChange) applyTo(cfg server.Config, level slog.Level) (_ server.Config, _ slog.Level, err error) {
-	cfg = withOwnNamespaces(cfg)
+	cfg = withClonedNamespaces(cfg)
 	switch {
 	case c.Key == "log-level":
 		level, err = parseLogLevel(c.Value)
@@ -167,8 +167,8 @@ func (c *settingChange) applyTo(cfg server.Config, level slog.Level) (_ server.C
 	return cfg, level, err
 }
 
-// withOwnNamespaces returns cfg with a copy of its namespaces, or with the default one.
-func withOwnNamespaces(cfg server.Config) server.Config {
+// withClonedNamespaces returns cfg with a copy of its namespaces, or with the default one.
+func withClonedNamespaces(cfg server.Config) server.Config {
 	cfg.Namespaces = slices.Clone(cfg.Namespaces)
 	if len(cfg.Namespaces) == 0 {
 		cfg.Namespaces = []server.NamespaceConfig{{Name: "default"}}
@@ -196,7 +196,7 @@ func (l *liveConfig) reload(n *server.Node) (string, error) {
 // withoutLiveSettings returns cfg without the settings that can change at runtime.
 func withoutLiveSettings(cfg server.Config) server.Config {
 	cfg.MigrateRate, cfg.MigrateFillDelay = 0, 0
-	cfg = withOwnNamespaces(cfg)
+	cfg = withClonedNamespaces(cfg)
 	for i := range cfg.Namespaces {
 		ns := &cfg.Namespaces[i]
 		ns.MemoryLimit, ns.EvictUsed, ns.Compression = 0, 0, false
@@ -240,8 +240,8 @@ func (a *adminFlags) forEachMember(f func(node string) error) error {
 	return errors.Join(errs...)
 }
 
-func reloadConfigCommand(f *pflag.FlagSet) command.Run {
+func reloadConfigCommand(f *pflag.FlagSet) command.RunFunc {
 	a := newAdminFlags(f)
 	execute := allNodesFlag(f, a)
-	return func(_ context.Context, c *command.Call) error { return execute(adminReload, c.Out) }
+	return func(_ context.Context, c *command.Invocation) error { return execute(adminReload, c.Out) }
 }

@@ -146,9 +146,10 @@ func (l *plannedLoad) plan(t *testing.T) *planfile.Plan {
 	if err != nil {
 		t.Fatal(err)
 	}
-	machine := catalog.Type{Name: "test", VCPU: 8, RAMBytes: 8 << 30, Devices: 1, DeviceBytes: float64(l.device), ReadIOPS: 1e5, WriteIOPS: 1e5,
-		ReadBytes: 1e9, WriteBytes: 1e9, NetBase: 1e9, Confidence: catalog.Measured}
-	p, err := analysis.Make(t.Context(), plan.Input{Requirements: r, Types: []catalog.Type{machine}})
+	machine := catalog.MachineType{Name: "test", VCPU: 8, RAMBytes: 8 << 30, Devices: 1,
+		DeviceBytes: float64(l.device), ReadIOPS: 1e5, WriteIOPS: 1e5,
+		ReadBytesPerSec: 1e9, WriteBytesPerSec: 1e9, BaselineBandwidth: 1e9, Confidence: catalog.Measured}
+	p, err := analysis.MakePlan(t.Context(), plan.Input{Requirements: r, Types: []catalog.MachineType{machine}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -281,7 +282,7 @@ func (l *plannedLoad) run(t *testing.T, node *server.Node, c *client.Client) (me
 }
 
 func TestANodeStoresWhatItsPlanSays(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}

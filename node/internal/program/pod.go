@@ -14,22 +14,22 @@ import (
 	"headroom/workloads/command"
 )
 
-func initPodCommand(f *pflag.FlagSet) command.Run {
+func initPodCommand(f *pflag.FlagSet) command.RunFunc {
 	// The default directory of credentials lets commands in the pod work without flags.
 	cfg := pod.Config{
-		Credentials:    filepath.Join(adminclient.DataDir, "certs"),
-		Out:            filepath.Join(adminclient.DataDir, "node.yaml"),
+		Credentials:    filepath.Join(adminclient.DefaultDataDir, "certs"),
+		OutputPath:     filepath.Join(adminclient.DefaultDataDir, "node.yaml"),
 		ServiceAccount: pod.ServiceAccountDir,
-		API:            net.JoinHostPort(os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT")),
+		APIServerAddr:  net.JoinHostPort(os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT")),
 	}
 	ca := caFlag(f)
 	f.StringVar(&cfg.Name, "pod", "", "`NAME` of the pod; ordinal 0 becomes node1")
-	f.StringVar(&cfg.Config, "config", "", "configuration `FILE` of all nodes")
+	f.StringVar(&cfg.ConfigPath, "config", "", "configuration `FILE` of all nodes")
 	f.StringSliceVar(&cfg.Zones, "zones", nil, "`NAME,…` of the zones, which become racks 1, 2, …")
 	f.StringVar(&cfg.Machine, "machine", "", "`NAME` of the Kubernetes node whose zone label is read")
-	return func(ctx context.Context, c *command.Call) error {
-		cfg.CA = *ca
-		if cfg.Name == "" || cfg.Config == "" || len(cfg.Zones) > 0 && cfg.Machine == "" {
+	return func(ctx context.Context, c *command.Invocation) error {
+		cfg.CADir = *ca
+		if cfg.Name == "" || cfg.ConfigPath == "" || len(cfg.Zones) > 0 && cfg.Machine == "" {
 			return command.Usagef("init-pod needs --pod and --config, and with --zones also --machine")
 		}
 		id, rack, err := pod.Prepare(ctx, cfg)
@@ -39,7 +39,7 @@ func initPodCommand(f *pflag.FlagSet) command.Run {
 		if rack > 0 {
 			fmt.Fprintf(c.Out, "zone %s is rack %d\n", cfg.Zones[rack-1], rack)
 		}
-		_, err = fmt.Fprintf(c.Out, "credentials of %v in %s, configuration in %s\n", id, cfg.Credentials, cfg.Out)
+		_, err = fmt.Fprintf(c.Out, "credentials of %v in %s, configuration in %s\n", id, cfg.Credentials, cfg.OutputPath)
 		return err
 	}
 }

@@ -20,7 +20,7 @@ import (
 )
 
 // errTargetNotMet causes exit code 3. It has no text, because the result is already on stdout.
-var errTargetNotMet = command.Missedf("")
+var errTargetNotMet = command.TargetMissedf("")
 
 // Main runs the command line of the process and returns its exit code.
 func Main() int { return program().Main(context.Background(), os.Args, os.Stdout, os.Stderr) }
@@ -30,186 +30,186 @@ func program() *command.Program {
 	return &command.Program{
 		Name:  "headroom-node",
 		About: "runs and administers the nodes of a Headroom cluster",
-		Start: `headroom-node run                              # start a single-node cluster on loopback
+		QuickStart: `headroom-node run                              # start a single-node cluster on loopback
 headroom-node status                           # show the state of the cluster
 headroom-node check --config node.yaml         # validate a configuration file`,
-		Kinds: map[string]command.Kind{
-			"LEVEL":   {Words: func() []string { return []string{"debug", "info", "warn", "error"} }},
-			"PROFILE": {Words: profile.Names, Path: command.Files},
+		Placeholders: map[string]command.Placeholder{
+			"LEVEL":   {KnownValues: func() []string { return []string{"debug", "info", "warn", "error"} }},
+			"PROFILE": {KnownValues: profile.ShippedNames, Path: command.Files},
 		},
-		Common:     "run status diagnose safe-to-stop backup restore",
-		VerbGroups: commandGroups,
-		FlagGroups: flagGroups,
-		Verbs: slices.Concat(nodeCommands(), clusterCommands(), certsCommands(),
+		MainSubcommands:  "run status diagnose safe-to-stop backup restore",
+		SubcommandGroups: commandGroups,
+		FlagGroups:       flagGroups,
+		Subcommands: slices.Concat(nodeCommands(), clusterCommands(), certsCommands(),
 			console.Commands(), recordcmd.Commands(), backup.Commands()),
 	}
 }
 
 // nodeCommands returns the subcommands that run, inspect and maintain a node.
-func nodeCommands() []command.Verb {
-	return []command.Verb{
+func nodeCommands() []command.Subcommand {
+	return []command.Subcommand{
 		{
-			Name:    "run",
-			About:   "run a node; SIGTERM or Ctrl-C hands its partitions over and stops it",
-			Common:  "config listen seed credentials data-dir namespace replication-factor device memory-limit",
-			Example: "headroom-node run --listen 10.0.0.2:4300 --seed 10.0.0.1:4300 --credentials node2\nheadroom-node run --namespace users --device users.dev",
-			Make:    runNodeCommand,
+			Name:      "run",
+			About:     "run a node; SIGTERM or Ctrl-C hands its partitions over and stops it",
+			MainFlags: "config listen seed credentials data-dir namespace replication-factor device memory-limit",
+			Example:   "headroom-node run --listen 10.0.0.2:4300 --seed 10.0.0.1:4300 --credentials node2\nheadroom-node run --namespace users --device users.dev",
+			Setup:     runNodeCommand,
 		},
 		{
-			Name:    "check",
-			About:   "validate a configuration without starting a node",
-			Text:    "It takes the same flags as run.",
-			Common:  "config",
-			Example: "headroom-node check --config node.yaml",
-			Make:    checkConfigCommand,
+			Name:      "check",
+			About:     "validate a configuration without starting a node",
+			LongHelp:  "It takes the same flags as run.",
+			MainFlags: "config",
+			Example:   "headroom-node check --config node.yaml",
+			Setup:     checkConfigCommand,
 		},
 		{
 			Name:    "status",
 			About:   "show the cluster as one node sees it",
 			Example: "headroom-node status --addr 10.0.0.2:4300 --credentials ada",
-			Make:    newAdminCommand(showStatus),
+			Setup:   newAdminCommand(showStatus),
 		},
 		{
 			Name:    "links",
 			About:   "show the state and lag of cross-datacenter replication (XDR)",
 			Example: "headroom-node links --addr 10.0.0.2:4300 --credentials ada",
-			Make:    newAdminCommand(showLinks),
+			Setup:   newAdminCommand(showLinks),
 		},
 		{
 			Name:    "safe-to-stop",
 			About:   "check whether the node can be stopped safely; exit 3 if not",
 			Example: "headroom-node safe-to-stop && systemctl stop headroom-node",
-			Make:    newAdminCommand(showSafeToStop),
+			Setup:   newAdminCommand(showSafeToStop),
 		},
 		{
 			Name:    "quiesce",
 			About:   "hand the node's partitions over to other nodes before maintenance",
 			Example: "headroom-node quiesce --wait 5m",
-			Make:    quiesceCommand,
+			Setup:   quiesceCommand,
 		},
 		{
 			Name:    "unquiesce",
 			About:   "let a quiesced node take partitions again",
 			Example: "headroom-node unquiesce",
-			Make:    newAdminCommand(func(a *adminFlags, out io.Writer) error { return a.execute(server.AdminUnquiesce, out) }),
+			Setup:   newAdminCommand(func(a *adminFlags, out io.Writer) error { return a.execute(server.AdminUnquiesce, out) }),
 		},
 		{
-			Name:    "set",
-			Args:    "KEY=VALUE…",
-			About:   "change a setting of a running node: " + strings.Join(reloadableKeys, ", "),
-			Text:    "The change lasts until the node restarts or reloads its configuration. status, diagnose and safe-to-stop list such overrides.",
-			Example: "headroom-node set migrate-rate=50MiB/s log-level=debug --all",
-			Make:    setConfigCommand,
+			Name:     "set",
+			Args:     "KEY=VALUE…",
+			About:    "change a setting of a running node: " + strings.Join(reloadableKeys, ", "),
+			LongHelp: "The change lasts until the node restarts or reloads its configuration. status, diagnose and safe-to-stop list such overrides.",
+			Example:  "headroom-node set migrate-rate=50MiB/s log-level=debug --all",
+			Setup:    setConfigCommand,
 		},
 		{
 			Name:    "reload",
 			About:   "make a running node reload its configuration file",
 			Example: "headroom-node reload --all",
-			Make:    reloadConfigCommand,
+			Setup:   reloadConfigCommand,
 		},
 	}
 }
 
 // clusterCommands returns the subcommands for recovery, rosters and Kubernetes.
-func clusterCommands() []command.Verb {
-	return []command.Verb{
+func clusterCommands() []command.Subcommand {
+	return []command.Subcommand{
 		{
-			Name:    "revive",
-			Needs:   "--namespace NAME",
-			About:   "make partitions without a complete replica available again, accepting data loss",
-			Text:    "For a strong-consistency namespace, revive only reports the possible loss unless you pass --accept-loss.",
-			Example: "headroom-node revive --namespace users",
-			Make:    reviveCommand,
+			Name:          "revive",
+			RequiredFlags: "--namespace NAME",
+			About:         "make partitions without a complete replica available again, accepting data loss",
+			LongHelp:      "For a strong-consistency namespace, revive only reports the possible loss unless you pass --accept-loss.",
+			Example:       "headroom-node revive --namespace users",
+			Setup:         reviveCommand,
 		},
 		{
-			Name:    "resolve",
-			Needs:   "--namespace NAME --merge|--drop",
-			About:   "merge or drop the replicas that a node has set aside",
-			Text:    "A node sets a replica aside if it is too old to merge and may hold the only copy of a record. status lists such nodes.",
-			Example: "headroom-node resolve --namespace users --merge --addr 10.0.0.2:4300 --credentials admin",
-			Make:    resolveCommand,
+			Name:          "resolve",
+			RequiredFlags: "--namespace NAME --merge|--drop",
+			About:         "merge or drop the replicas that a node has set aside",
+			LongHelp:      "A node sets a replica aside if it is too old to merge and may hold the only copy of a record. status lists such nodes.",
+			Example:       "headroom-node resolve --namespace users --merge --addr 10.0.0.2:4300 --credentials admin",
+			Setup:         resolveCommand,
 		},
 		{
-			Name:    "roster set",
-			Needs:   "--nodes all|ID,…",
-			About:   "set the voting nodes of a strong-consistency namespace",
-			Text:    "The namespace serves requests while a majority of these nodes is connected. A change needs a majority of both the old and the new roster, and fails no request.",
-			Example: "headroom-node roster set --namespace bank --nodes all\nheadroom-node roster set --namespace bank --nodes 1,2,4 --dry-run",
-			Make:    rosterSetCommand,
+			Name:          "roster set",
+			RequiredFlags: "--nodes all|ID,…",
+			About:         "set the voting nodes of a strong-consistency namespace",
+			LongHelp:      "The namespace serves requests while a majority of these nodes is connected. A change needs a majority of both the old and the new roster, and fails no request.",
+			Example:       "headroom-node roster set --namespace bank --nodes all\nheadroom-node roster set --namespace bank --nodes 1,2,4 --dry-run",
+			Setup:         rosterSetCommand,
 		},
 		{
-			Name:    "roster",
-			About:   "show the voters of a strong-consistency namespace, and how many may fail",
-			Text:    "'roster set' changes them.",
-			Example: "headroom-node roster --namespace bank",
-			Make:    rosterCommand,
+			Name:     "roster",
+			About:    "show the voters of a strong-consistency namespace, and how many may fail",
+			LongHelp: "'roster set' changes them.",
+			Example:  "headroom-node roster --namespace bank",
+			Setup:    rosterCommand,
 		},
 		{
-			Name:    "init-pod",
-			Needs:   "--pod NAME --config FILE",
-			About:   "write the credentials and configuration of a Kubernetes pod's node",
-			Text:    "The init container of the Helm chart runs this command. It writes to the directory headroom-data.",
-			Example: "headroom-node init-pod --pod headroom-0 --ca /ca --config /config/node.yaml",
-			Make:    initPodCommand,
+			Name:          "init-pod",
+			RequiredFlags: "--pod NAME --config FILE",
+			About:         "write the credentials and configuration of a Kubernetes pod's node",
+			LongHelp:      "The init container of the Helm chart runs this command. It writes to the directory headroom-data.",
+			Example:       "headroom-node init-pod --pod headroom-0 --ca /ca --config /config/node.yaml",
+			Setup:         initPodCommand,
 		},
 	}
 }
 
 // certsCommands returns the subcommands that manage credentials.
-func certsCommands() []command.Verb {
-	return []command.Verb{
+func certsCommands() []command.Subcommand {
+	return []command.Subcommand{
 		{
 			Name:    "certs init",
 			About:   "create a certificate authority and the cluster secret; keep them offline",
 			Example: "headroom-node certs init --ca headroom-ca",
-			Make:    certsInitCommand,
+			Setup:   certsInitCommand,
 		},
 		{
-			Name:    "certs node",
-			Needs:   "--node-id ID --out DIR",
-			About:   "create the credentials of a node",
-			Text:    "Copy DIR to the node's machine, and start the node with --credentials DIR.",
-			Example: "headroom-node certs node --ca headroom-ca --node-id 2 --out node2",
-			Make:    certsNodeCommand,
+			Name:          "certs node",
+			RequiredFlags: "--node-id ID --out DIR",
+			About:         "create the credentials of a node",
+			LongHelp:      "Copy DIR to the node's machine, and start the node with --credentials DIR.",
+			Example:       "headroom-node certs node --ca headroom-ca --node-id 2 --out node2",
+			Setup:         certsNodeCommand,
 		},
 		{
-			Name:    "certs client",
-			Needs:   "--name NAME --out DIR",
-			About:   "create the credentials of a client application, operator or load generator",
-			Example: "headroom-node certs client --ca headroom-ca --name ada --out ada",
-			Make:    certsClientCommand,
+			Name:          "certs client",
+			RequiredFlags: "--name NAME --out DIR",
+			About:         "create the credentials of a client application, operator or load generator",
+			Example:       "headroom-node certs client --ca headroom-ca --name ada --out ada",
+			Setup:         certsClientCommand,
 		},
 		{
-			Name:    "certs link",
-			Needs:   "--cluster-number NUMBER --out DIR",
-			About:   "create the credentials that let another cluster ship its changes to this one (XDR)",
-			Text:    "The credentials permit only shipping. Copy DIR to each node of the other cluster, and set it as the credentials of its xdr link.",
-			Example: "headroom-node certs link --ca headroom-ca --cluster-number 2 --out from-london",
-			Make:    certsLinkCommand,
+			Name:          "certs link",
+			RequiredFlags: "--cluster-number NUMBER --out DIR",
+			About:         "create the credentials that let another cluster ship its changes to this one (XDR)",
+			LongHelp:      "The credentials permit only shipping. Copy DIR to each node of the other cluster, and set it as the credentials of its xdr link.",
+			Example:       "headroom-node certs link --ca headroom-ca --cluster-number 2 --out from-london",
+			Setup:         certsLinkCommand,
 		},
 		{
-			Name:    "certs rotate",
-			Needs:   "--out DIR",
-			About:   "create the successor of a certificate authority",
-			Text:    "The new ca.crt lists both authorities, so that the cluster keeps serving while you replace the certificates.",
-			Example: "headroom-node certs rotate --ca headroom-ca --out new-ca",
-			Make:    certsRotateCommand,
+			Name:          "certs rotate",
+			RequiredFlags: "--out DIR",
+			About:         "create the successor of a certificate authority",
+			LongHelp:      "The new ca.crt lists both authorities, so that the cluster keeps serving while you replace the certificates.",
+			Example:       "headroom-node certs rotate --ca headroom-ca --out new-ca",
+			Setup:         certsRotateCommand,
 		},
 		{
 			Name:    "certs retire",
 			About:   "end a rotation: remove the earlier certificate authorities from ca.crt",
 			Example: "headroom-node certs retire --ca new-ca",
-			Make:    certsRetireCommand,
+			Setup:   certsRetireCommand,
 		},
 		{
 			Name:  "certs revoke",
 			Args:  "[DIR…]",
 			About: "revoke a client's credentials on all nodes",
-			Text: `The nodes pass the revocation on to nodes that are down or join later.
+			LongHelp: `The nodes pass the revocation on to nodes that are down or join later.
 With DIR, a node's credentials directory, the revocation is written there, and that node passes it on.`,
 			Example: `headroom-node certs revoke --name ada --addr 10.0.0.2:4300 --credentials admin
 headroom-node certs revoke --name ada --undo --addr 10.0.0.2:4300 --credentials admin`,
-			Make: certsRevokeCommand,
+			Setup: certsRevokeCommand,
 		},
 	}
 }

@@ -15,12 +15,12 @@ import (
 )
 
 // resolveCommand merges or drops the replicas that a node has set aside.
-func resolveCommand(f *pflag.FlagSet) command.Run {
+func resolveCommand(f *pflag.FlagSet) command.RunFunc {
 	a := newAdminFlags(f)
 	name := f.String("namespace", "", "`NAME` of the namespace (required)")
 	merge := f.Bool("merge", false, "merge the records by last-write-wins; records that were deleted meanwhile can come back")
 	drop := f.Bool("drop", false, "erase the records permanently")
-	return func(_ context.Context, c *command.Call) error {
+	return func(_ context.Context, c *command.Invocation) error {
 		if *name == "" || *merge == *drop {
 			return command.Usagef("resolve needs --namespace, and either --merge or --drop")
 		}

@@ -24,10 +24,10 @@ func strongNamespaceFlag(f *pflag.FlagSet) *string {
 }
 
 // rosterCommand shows the voters of a strong-consistency namespace.
-func rosterCommand(f *pflag.FlagSet) command.Run {
+func rosterCommand(f *pflag.FlagSet) command.RunFunc {
 	a := newAdminFlags(f)
 	name := strongNamespaceFlag(f)
-	return func(_ context.Context, c *command.Call) error {
+	return func(_ context.Context, c *command.Invocation) error {
 		s, ns, err := a.findStrongNamespace(*name)
 		if err != nil {
 			return err
@@ -163,7 +163,7 @@ func faultToleranceText(t *server.StatusStrong) string {
 }
 
 // rosterSetCommand changes the voters of a strong-consistency namespace.
-func rosterSetCommand(f *pflag.FlagSet) command.Run {
+func rosterSetCommand(f *pflag.FlagSet) command.RunFunc {
 	a := newAdminFlags(f)
 	name := strongNamespaceFlag(f)
 	nodes := f.String("nodes", "", "`ID,…` of up to 9 voting nodes, or all for the current members")
@@ -174,7 +174,7 @@ func rosterSetCommand(f *pflag.FlagSet) command.Run {
 	dry := f.Bool("dry-run", false, "show the result without changing the roster")
 	var wait time.Duration
 	command.Var(f, &wait, "wait", "10s", "how long to wait for the roster to take effect", units.ParseDuration)
-	return func(_ context.Context, c *command.Call) error {
+	return func(_ context.Context, c *command.Invocation) error {
 		change := server.RosterChange{MastersAt: *mastersAt, Force: *force, DryRun: *dry}
 		var err error
 		if change.Nodes, err = parseNodeIDs(*nodes); err != nil {

@@ -22,9 +22,9 @@ import (
 )
 
 // runNodeCommand runs one node until SIGTERM or SIGINT, or until the node fails.
-func runNodeCommand(f *pflag.FlagSet) command.Run {
+func runNodeCommand(f *pflag.FlagSet) command.RunFunc {
 	g := addConfigFlags(f)
-	return func(_ context.Context, c *command.Call) error {
+	return func(_ context.Context, c *command.Invocation) error {
 		abortOnCrash()
 		cfg, level, err := g.buildConfig()
 		if err != nil {
@@ -36,7 +36,7 @@ func runNodeCommand(f *pflag.FlagSet) command.Run {
 			return err
 		}
 		cfg.Log = slog.New(slog.NewTextHandler(c.Err, &slog.HandlerOptions{Level: l.logLevel}))
-		return l.run(command.Interrupted(), cfg, c.Out, f.NFlag() == 0)
+		return l.run(command.InterruptContext(), cfg, c.Out, f.NFlag() == 0)
 	}
 }
 
@@ -63,7 +63,7 @@ func (l *liveConfig) run(ctx context.Context, cfg server.Config, stdout io.Write
 	if err != nil {
 		return usageIfConfigError(err)
 	}
-	if have := n.Status().Network.ReceiveBuffer; have > 0 && have < health.UDPBufferWanted {
+	if have := n.Status().Network.ReceiveBuffer; have > 0 && have < health.MinUDPBufferBytes {
 		cfg.Log.Warn("the UDP receive buffer is small, so bursts may be dropped; set net.core.rmem_max and net.core.wmem_max to 7500000 on the machine",
 			"bytes", have)
 	}
@@ -104,9 +104,9 @@ Ctrl-C stops the node.
 `
 
 // checkConfigCommand validates a configuration as run does, without starting a node.
-func checkConfigCommand(f *pflag.FlagSet) command.Run {
+func checkConfigCommand(f *pflag.FlagSet) command.RunFunc {
 	g := addConfigFlags(f)
-	return func(_ context.Context, c *command.Call) error {
+	return func(_ context.Context, c *command.Invocation) error {
 		cfg, _, err := g.buildConfig()
 		if err != nil {
 			return err
@@ -163,7 +163,7 @@ func (g *configSource) buildConfig() (server.Config, slog.Level, error) {
 		return cfg, g.logLevel, err
 	}
 	if cfg.DataDir == "" {
-		cfg.DataDir = adminclient.DataDir
+		cfg.DataDir = adminclient.DefaultDataDir
 	}
 	return cfg, g.logLevel, nil
 }

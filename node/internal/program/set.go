@@ -18,12 +18,12 @@ import (
 // stopWritesPct is the percentage of memory-limit at which writes stop.
 const stopWritesPct = 90
 
-func setConfigCommand(f *pflag.FlagSet) command.Run {
+func setConfigCommand(f *pflag.FlagSet) command.RunFunc {
 	a := newAdminFlags(f)
 	namespace := f.String("namespace", "", "`NAME` of the namespace to change (default: all)")
 	yes := f.Bool("yes", false, "on a terminal, do not ask before a limit is lowered below the present usage")
 	execute := allNodesFlag(f, a)
-	return func(_ context.Context, c *command.Call) error {
+	return func(_ context.Context, c *command.Invocation) error {
 		var changes []settingChange
 		for _, arg := range c.Args {
 			key, value, ok := strings.Cut(arg, "=")
@@ -55,16 +55,16 @@ func setConfigCommand(f *pflag.FlagSet) command.Run {
 }
 
 // confirmLimits asks the user if the changes would stop writes or evict records. It reports whether to go on.
-func (a *adminFlags) confirmLimits(changes []settingChange, all bool, c *command.Call) bool {
+func (a *adminFlags) confirmLimits(changes []settingChange, all bool, c *command.Invocation) bool {
 	defer func(addr string) { a.Addr = addr }(a.Addr)
 	var warnings string
 	check := func(string) error {
 		var s server.Status
 		err := a.SendCommand(server.AdminStatus, &s)
 		for i := range s.Namespaces {
-			if ns := &s.Namespaces[i]; loadAfter(ns, changes) > max(loadAfter(ns, nil), 1) {
+			if ns := &s.Namespaces[i]; usageAfterChanges(ns, changes) > max(usageAfterChanges(ns, nil), 1) {
 				warnings += fmt.Sprintf("%s: namespace %s would be at %.0f %% of the usage at which it evicts or stops writes\n",
-					s.Node, ns.Name, 100*loadAfter(ns, changes))
+					s.Node, ns.Name, 100*usageAfterChanges(ns, changes))
 			}
 		}
 		return err
@@ -83,8 +83,8 @@ func (a *adminFlags) confirmLimits(changes []settingChange, all bool, c *command
 	return strings.EqualFold(answer, "y") || strings.EqualFold(answer, "yes")
 }
 
-// loadAfter returns a namespace's usage after the changes, as a multiple of the usage at which it evicts or stops writes.
-func loadAfter(ns *server.StatusNamespace, changes []settingChange) (load float64) {
+// usageAfterChanges returns a namespace's usage after the changes, as a multiple of the usage at which it evicts or stops writes.
+func usageAfterChanges(ns *server.StatusNamespace, changes []settingChange) (load float64) {
 	cfg := server.NamespaceConfig{MemoryLimit: ns.Limits.MemoryLimitBytes, EvictUsed: ns.Limits.EvictUsedPct}
 	for _, c := range changes {
 		if c.Namespace == "" || c.Namespace == ns.Name {

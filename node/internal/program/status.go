@@ -24,16 +24,16 @@ type adminFlags struct {
 }
 
 func newAdminFlags(f *pflag.FlagSet) *adminFlags {
-	a := &adminFlags{Flags: adminclient.New(f)}
+	a := &adminFlags{Flags: adminclient.AddFlags(f)}
 	f.BoolVar(&a.json, "json", false, "print the result as JSON")
 	return a
 }
 
 // newAdminCommand builds a subcommand that queries a running node and has no flags of its own.
-func newAdminCommand(run func(*adminFlags, io.Writer) error) func(*pflag.FlagSet) command.Run {
-	return func(f *pflag.FlagSet) command.Run {
+func newAdminCommand(run func(*adminFlags, io.Writer) error) func(*pflag.FlagSet) command.RunFunc {
+	return func(f *pflag.FlagSet) command.RunFunc {
 		a := newAdminFlags(f)
-		return func(_ context.Context, c *command.Call) error { return run(a, c.Out) }
+		return func(_ context.Context, c *command.Invocation) error { return run(a, c.Out) }
 	}
 }
 

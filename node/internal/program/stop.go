@@ -39,7 +39,7 @@ func (a *adminFlags) stopWarnings() []string {
 
 const spaceNotCheckedText = "the free space of the other nodes was not checked"
 
-func isMember(r health.Round, node string) bool {
+func isMember(r health.PollRound, node string) bool {
 	for _, l := range r.Responses {
 		if l.Status == nil {
 			continue

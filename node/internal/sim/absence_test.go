@@ -14,48 +14,48 @@ import (
 // without tombstones. It returns how many keys any node holds after node 1 has returned, and how many
 // replicas node 1 has dropped as too old.
 func cutOff(t *testing.T, away time.Duration) (held, forgotten int) {
-	d := NewData(Config{Nodes: 3, Seed: 1}, DataConfig{MaxAbsence: 5 * time.Second})
+	d := NewDataPlane(Config{Nodes: 3, Seed: 1}, DataConfig{MaxAbsence: 5 * time.Second})
 	defer d.Close()
 	if err := d.Start(); err != nil {
 		t.Fatal(err)
 	}
 	c := d.NewClient(1)
-	_ = d.W.Run(200 * time.Millisecond) // a later call returns any error
-	if err := d.Fill(c); err != nil {
+	_ = d.World.Run(200 * time.Millisecond) // a later call returns any error
+	if err := d.WriteAllKeys(c); err != nil {
 		t.Fatal(err)
 	}
 	for _, id := range []cluster.NodeID{2, 3} {
-		d.W.Net.Cut(1, id)
-		d.W.Net.Cut(id, 1)
+		d.World.Net.Cut(1, id)
+		d.World.Net.Cut(id, 1)
 	}
-	if err := d.W.Run(away); err != nil {
+	if err := d.World.Run(away); err != nil {
 		t.Fatal(err)
 	}
-	if v := d.W.Node(2).View(); len(v.Members) != 2 {
+	if v := d.World.Node(2).View(); len(v.Members) != 2 {
 		t.Fatalf("node2 has view %v, want one without node1", v)
 	}
 	for i, k := range d.keys {
 		for _, id := range []cluster.NodeID{2, 3} {
-			store := d.W.Node(id).proc.spaces[k.space].store
+			store := d.World.Node(id).proc.namespaces[k.namespaceIndex].store
 			if m, _, ok := store.Get(&k.digest, nil); ok && i%2 == 0 {
 				store.Remove(&k.digest, m.Version)
 			}
 		}
 	}
-	d.W.Net.HealAll()
-	_ = d.W.Run(time.Second)
-	if err := d.Await("redundancy", 10*time.Second, d.Settled); err != nil {
+	d.World.Net.HealAll()
+	_ = d.World.Run(time.Second)
+	if err := d.Await("redundancy", 10*time.Second, d.IsConverged); err != nil {
 		t.Fatal(err)
 	}
 	for _, k := range d.keys {
-		for _, n := range d.W.Nodes {
-			if _, _, ok := n.proc.spaces[k.space].store.Get(&k.digest, nil); ok {
+		for _, n := range d.World.Nodes {
+			if _, _, ok := n.proc.namespaces[k.namespaceIndex].store.Get(&k.digest, nil); ok {
 				held++
 				break
 			}
 		}
 	}
-	return held, int(d.W.Node(1).proc.spaces[0].Progress().DroppedAsTooOld)
+	return held, int(d.World.Node(1).proc.namespaces[0].MigrationProgress().DroppedAsTooOld)
 }
 
 func TestHistoryLengthMatchesPackagePartition(t *testing.T) {
@@ -80,36 +80,36 @@ func TestANodeAbsentForTooLongRestoresNoDeletedRecord(t *testing.T) {
 
 // absences pauses one node at a time, for less or more than MaxAbsence, while clients delete records and
 // old tombstones are removed. No deleted record may return.
-func absences(seed uint64, log func(string)) (*Data, int, error) {
+func absences(seed uint64, log func(string)) (*DataPlane, int, error) {
 	const most = 6 * time.Second
 	r := rand.New(rand.NewPCG(seed, 11))
-	d := NewData(Config{Nodes: 3 + r.IntN(3), Seed: seed, Log: log, Net: NetConfig{ReportClosedPorts: true}},
-		DataConfig{Spaces: []SpaceConfig{{RF: 2 + r.IntN(2)}},
-			Keys: 400, Parts: 8, DeletableKeys: 400, Skew: 200 * time.Millisecond,
+	d := NewDataPlane(Config{Nodes: 3 + r.IntN(3), Seed: seed, Log: log, Net: NetConfig{ReportClosedPorts: true}},
+		DataConfig{Namespaces: []NamespaceConfig{{RF: 2 + r.IntN(2)}},
+			Keys: 400, UsedPartitions: 8, DeletableKeys: 400, MaxClockSkew: 200 * time.Millisecond,
 			MaxAbsence: most, TombstoneRetention: most + 2*time.Second,
 			ReapEvery: 300 * time.Millisecond})
 	if err := beginLoad(d, r); err != nil {
 		return d, 0, err
 	}
 	for _, c := range d.Clients {
-		c.Load = Load{Writes: 0.1, Deletes: 0.1, Pause: 100 * time.Millisecond}
+		c.Workload = Workload{Writes: 0.1, Deletes: 0.1, ThinkTime: 100 * time.Millisecond}
 	}
 	faults := 0
-	for end := d.W.now.Add(2 * minRunTime); d.W.now < end; faults++ {
-		n := d.W.Nodes[r.IntN(len(d.W.Nodes))]
-		d.W.countFault(FaultPause)
+	for end := d.World.now.Add(2 * minRunTime); d.World.now < end; faults++ {
+		n := d.World.Nodes[r.IntN(len(d.World.Nodes))]
+		d.World.countFault(FaultPause)
 		n.Pause()
-		_ = d.W.Run(time.Duration(float64(most) / 8 * approxPow10(r.Float64()*1.3))) // up to 2.5 times MaxAbsence
+		_ = d.World.Run(time.Duration(float64(most) / 8 * approxPow10(r.Float64()*1.3))) // up to 2.5 times MaxAbsence
 		n.Resume()
-		_ = d.W.Run(time.Second)
-		if err := d.Await("redundancy after the absence", 20*time.Second, d.Settled); err != nil {
+		_ = d.World.Run(time.Second)
+		if err := d.Await("redundancy after the absence", 20*time.Second, d.IsConverged); err != nil {
 			return d, faults, err
 		}
 	}
-	if err := d.Stop(); err != nil {
+	if err := d.StopLoad(); err != nil {
 		return d, faults, err
 	}
-	_ = d.W.Run(most + 4*time.Second) // replicas do not reap at the same moment
+	_ = d.World.Run(most + 4*time.Second) // replicas do not reap at the same moment
 	if err := d.stopAndCheck(); err != nil {
 		return d, faults, err
 	}
@@ -129,8 +129,8 @@ func TestDeletedRecordsStayDeletedAcrossPauses(t *testing.T) {
 			}
 			defer d.Close()
 			reaped += d.Stats.Reaped
-			for _, n := range d.W.Nodes {
-				forgotten += n.proc.spaces[0].Progress().DroppedAsTooOld
+			for _, n := range d.World.Nodes {
+				forgotten += n.proc.namespaces[0].MigrationProgress().DroppedAsTooOld
 			}
 		})
 	}

@@ -16,21 +16,21 @@ const majorityLead = 20 * time.Second
 
 // setAsideRecords counts the records that the running nodes have set aside.
 func (t *timeline) setAsideRecords() (count int64) {
-	t.eachSpace(func(s *space) { count += s.SetAsideRecords() })
+	t.eachSpace(func(s *namespace) { count += s.SetAsideRecords() })
 	return count
 }
 
 func (t *timeline) expectNothingSetAside() {
 	if count := t.setAsideRecords(); count > 0 {
-		t.W.fail("%d records are set aside, want none", count)
+		t.World.fail("%d records are set aside, want none", count)
 	}
 }
 
 // resolve is an operator's decision on all nodes.
 func (t *timeline) resolve(d partition.Disposal) {
-	for n := range t.W.liveNodes() {
-		if _, err := n.proc.core.Resolve(spaceName(durableSpace), d); err != nil {
-			t.W.fail("resolve on node%d: %v", n.ID, err)
+	for n := range t.World.liveNodes() {
+		if _, err := n.proc.core.ResolveSetAside(namespaceName(durableSpace), d); err != nil {
+			t.World.fail("resolve on node%d: %v", n.ID, err)
 		}
 		n.runControlTurn()
 		n.scheduleTick()
@@ -41,7 +41,7 @@ func (t *timeline) resolve(d partition.Disposal) {
 // split divides records by whether a node holds them.
 func (t *timeline) split(n *Node, records []*expected) (held, missing []*expected) {
 	for _, x := range records {
-		if _, ok := n.proc.spaces[durableSpace].store.Meta(&x.digest); ok {
+		if _, ok := n.proc.namespaces[durableSpace].store.Meta(&x.digest); ok {
 			held = append(held, x)
 		} else {
 			missing = append(missing, x)
@@ -53,7 +53,7 @@ func (t *timeline) split(n *Node, records []*expected) (held, missing []*expecte
 // reviveWithout stops all nodes but the first, and makes that one serve all partitions. It returns
 // the records that the first node has, and the others.
 func (t *timeline) reviveWithout() (held, missing []*expected) {
-	n := t.W.Nodes
+	n := t.World.Nodes
 	held, missing = t.split(n[0], t.records)
 	for _, o := range n[1:] {
 		t.stop(o, true)
@@ -64,13 +64,13 @@ func (t *timeline) reviveWithout() (held, missing []*expected) {
 	}
 	t.settle()
 	if len(held) == 0 || len(missing) == 0 {
-		t.W.fail("proves nothing: node1 has %d records and lacks %d", len(held), len(missing))
+		t.World.fail("proves nothing: node1 has %d records and lacks %d", len(held), len(missing))
 	}
 	return held, missing
 }
 
 func (t *timeline) startAll() {
-	for _, n := range t.W.Nodes {
+	for _, n := range t.World.Nodes {
 		n.Start()
 	}
 	t.settle()
@@ -81,13 +81,13 @@ func (t *timeline) startAll() {
 func (t *timeline) expectSetAside(records []*expected) {
 	var hidden []*expected
 	for _, x := range records {
-		if !slices.ContainsFunc(t.W.Nodes, func(n *Node) bool { held, _ := t.split(n, []*expected{x}); return len(held) > 0 }) {
-			t.W.fail("%v was erased", x)
+		if !slices.ContainsFunc(t.World.Nodes, func(n *Node) bool { held, _ := t.split(n, []*expected{x}); return len(held) > 0 }) {
+			t.World.fail("%v was erased", x)
 		}
 		hidden = append(hidden, &expected{space: x.space, digest: x.digest})
 	}
 	if t.audit(hidden); t.setAsideRecords() < int64(len(records)) {
-		t.W.fail("%d records are set aside, want at least %d", t.setAsideRecords(), len(records))
+		t.World.fail("%d records are set aside, want at least %d", t.setAsideRecords(), len(records))
 	}
 }
 
@@ -120,7 +120,7 @@ func TestTheOnlyCopyIsSetAsideAfterARevive(t *testing.T) {
 				l.startAll()
 				l.expectSetAside(missing)
 				if safe, _ := n[0].proc.core.SafeToStop(); safe {
-					l.W.fail("safe-to-stop allows node1 to stop, although it has the only serving replicas")
+					l.World.fail("safe-to-stop allows node1 to stop, although it has the only serving replicas")
 				}
 				l.insert(durableSpace, 30, 0)
 				l.idle(2 * day)
@@ -163,13 +163,13 @@ func TestTheWritesOfTheLosingSideAreSetAside(t *testing.T) {
 		others := slices.DeleteFunc(held, func(x *expected) bool { return x.digest.Partition() == written[0].digest.Partition() })
 		l.deleteAndWait(others, 26*time.Hour)
 		l.expectTombstonesGone()
-		l.W.Net.HealAll()
+		l.World.Net.HealAll()
 		l.through = nil
 		l.startAll()
 		l.expectSetAside(written)
-		got := n[0].proc.spaces[durableSpace].Committed().Plan.SetAside
+		got := n[0].proc.namespaces[durableSpace].CommittedPlan().Plan.SetAside
 		if slices.Max(append(got.Replicas, 0)) != 1 || got.UnderReplicated > 0 {
-			l.W.fail("set aside: %+v; want one replica, for which another node stands in", got)
+			l.World.fail("set aside: %+v; want one replica, for which another node stands in", got)
 		}
 		l.resolve(partition.Merge)
 	})
@@ -189,13 +189,13 @@ func TestAShortReturnDoesNotCountAsAMerge(t *testing.T) {
 		written := l.insert(durableSpace, 200, 0)
 		l.through, l.usedPartitions = n[0], pids
 
-		l.eachSpace(func(s *space) { s.SetRate(1) })
-		l.W.Net.HealAll()
-		_ = l.Await("the node is a member", 10*time.Second, l.W.OneView)
+		l.eachSpace(func(s *namespace) { s.SetMigrationRate(1) })
+		l.World.Net.HealAll()
+		_ = l.Await("the node is a member", 10*time.Second, l.World.AllServeOneView)
 		l.run(1500 * time.Millisecond)
 		l.changeViews(n[0], 1)
 		l.stop(n[2], true)
-		l.eachSpace(func(s *space) { s.SetRate(0) })
+		l.eachSpace(func(s *namespace) { s.SetMigrationRate(0) })
 		l.settle()
 		_, unmerged := l.split(n[0], written)
 		if len(unmerged) == 0 {
@@ -218,7 +218,7 @@ func TestAReviveBeforeTheUpgradeErasesNothing(t *testing.T) {
 		l.stop(n[0], true)
 		for _, x := range n {
 			l.unplug(x)
-			if err := l.mediaOf(x.ID, durableSpace).dir.Remove(spaceName(durableSpace) + ".provenance"); err != nil {
+			if err := l.mediaOf(x.ID, durableSpace).dir.Remove(namespaceName(durableSpace) + ".provenance"); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -253,13 +253,13 @@ func TestACrashAtTheEndOfALongPartitionRestoresNoDeletedRecord(t *testing.T) {
 		for _, n := range nodes {
 			n.DelaySyncs(time.Hour)
 		}
-		l.W.Net.HealAll()
-		_ = l.Await("one view", 10*time.Second, l.W.OneView)
+		l.World.Net.HealAll()
+		_ = l.Await("one view", 10*time.Second, l.World.AllServeOneView)
 		l.run(300 * time.Millisecond)
 		for _, n := range nodes {
 			n.Crash(false)
 			l.setMedia(n.ID, durableSpace, l.mediaOf(n.ID, durableSpace).afterCrash(nil))
-			n.proc.spaces[durableSpace].volume.closed = true
+			n.proc.namespaces[durableSpace].volume.closed = true
 			n.DelaySyncs(0)
 		}
 	}
@@ -272,19 +272,19 @@ func TestACrashAtTheEndOfALongPartitionRestoresNoDeletedRecord(t *testing.T) {
 		},
 		"before the commit arrives": func(l *timeline, n []*Node) {
 			l.changeViews(n[1], membership.HistoryLen)
-			l.W.onCrashPoint = func(x *Node, _ bool) {
+			l.World.onCrashPoint = func(x *Node, _ bool) {
 				if len(x.Disk.View.Members) == len(n) {
 					n[0].Crash(false)
 				}
 			}
-			l.W.Net.HealAll()
+			l.World.Net.HealAll()
 			_ = l.Await("the principal commits", 10*time.Second, func() bool { return !n[0].Up })
-			l.W.onCrashPoint = nil
+			l.World.onCrashPoint = nil
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onAPTimeline(t, 3, func(l *timeline, n []*Node) {
-				l.cfg.Spaces[durableSpace].CommitToDevice = false // a commit does not wait for the replica states
+				l.cfg.Namespaces[durableSpace].CommitToDevice = false // a commit does not wait for the replica states
 				l.restart(0, n...)
 				l.settle()
 				l.isolate(n[0])
@@ -317,9 +317,9 @@ func TestReplicasThatTheClusterContainsAreRefilledWithoutAnOperator(t *testing.T
 				l.deleteAndWait(l.records, 26*time.Hour)
 				l.changeViews(n[0], membership.HistoryLen)
 				l.expectTombstonesGone()
-				l.W.Net.HealAll()
+				l.World.Net.HealAll()
 				if l.startAll(); l.dropped() == 0 {
-					l.W.fail("proves nothing: no replica was dropped")
+					l.World.fail("proves nothing: no replica was dropped")
 				}
 			})
 		})

@@ -18,9 +18,9 @@ func (c *Client) submitTo(r *remoteNode, kind wire.Kind, payload []byte, deadlin
 	if !l.servesNamespace(int(payload[0])) {
 		return false
 	}
-	nature := route.OpTraits{Kind: kind, Strong: c.d.cfg.Spaces[payload[0]].Strong}
-	x := &call{Op: route.NewOp(nature, deadline), kind: kind, chunk: &requestChunk{done}, start: c.d.W.now}
-	x.Once = true
+	nature := route.OpTraits{Kind: kind, Strong: c.d.cfg.Namespaces[payload[0]].Strong}
+	x := &call{Op: route.NewOp(nature, deadline), kind: kind, chunk: &requestChunk{done}, start: c.d.World.now}
+	x.CallerRetries = true
 	c.scheduleTimeout(deadline, x)
 	l.sendCall(x, payload)
 	return true
@@ -47,7 +47,7 @@ func (c *Client) Batch(kind wire.Kind, keys []*testKey, done func()) {
 		c:        c,
 		kind:     kind,
 		keys:     keys,
-		deadline: c.d.W.now.Add(opTimeout),
+		deadline: c.d.World.now.Add(opTimeout),
 		done:     done,
 	}
 	op := opGet
@@ -65,13 +65,13 @@ func (c *Client) Batch(kind wire.Kind, keys []*testKey, done func()) {
 
 // sendRound sends the next round, or finishes the batch.
 func (b *batch) sendRound() {
-	w := b.c.d.W
-	if len(b.Left()) == 0 || w.now >= b.deadline {
-		for _, i := range b.Left() {
-			outcome, _ := b.GivenUp(i)
+	w := b.c.d.World
+	if len(b.Remaining()) == 0 || w.now >= b.deadline {
+		for _, i := range b.Remaining() {
+			outcome, _ := b.UnfinishedOutcome(i)
 			b.recordItem(i, outcome, &wire.Reply{})
 		}
-		if len(b.Left()) == 0 {
+		if len(b.Remaining()) == 0 {
 			b.c.d.Stats.Batches++
 		}
 		b.c.unfinishedOps--
@@ -84,7 +84,7 @@ func (b *batch) sendRound() {
 	for _, c := range chunks {
 		onReply := func(r *wire.Reply) { b.handleReply(c, r) }
 		if !b.c.submitTo(b.c.nodes[c.To], b.kind, b.encode(c.Items), b.deadline, onReply) {
-			b.Unanswered(c, wire.StatusUnavailable, false)
+			b.RequeueChunk(c, wire.StatusUnavailable, false)
 			b.finishChunk()
 		}
 	}
@@ -92,12 +92,12 @@ func (b *batch) sendRound() {
 }
 
 func (b *batch) encode(items []int) []byte {
-	now := b.c.d.W.now
+	now := b.c.d.World.now
 	q := wire.Batch{
-		Namespace:  uint8(b.keys[0].space),
+		Namespace:  uint8(b.keys[0].namespaceIndex),
 		View:       b.c.partitionMaps.Map().View.Tag(),
 		SentMS:     uint32(time.Duration(now).Milliseconds()),
-		DeadlineMS: wire.Patience(b.deadline.Sub(now)),
+		DeadlineMS: wire.TimeoutMS(b.deadline.Sub(now)),
 		TTL:        wire.TTLNever,
 	}
 	for _, i := range items {
@@ -110,7 +110,7 @@ func (b *batch) encode(items []int) []byte {
 func (b *batch) handleReply(c *route.Chunk, r *wire.Reply) {
 	strong := b.c.d.isStrong(b.keys[0])
 	if r == nil && strong && b.kind == wire.KindBatchPut {
-		b.Ended(c, wire.StatusInDoubt, b.recordItem)
+		b.FinishChunk(c, wire.StatusInDoubt, b.recordItem)
 		b.finishChunk()
 		return
 	}
@@ -118,19 +118,19 @@ func (b *batch) handleReply(c *route.Chunk, r *wire.Reply) {
 		for _, i := range c.Items {
 			b.operations[i].inDoubtAttempts++
 		}
-		b.Unanswered(c, wire.StatusUnavailable, true)
+		b.RequeueChunk(c, wire.StatusUnavailable, true)
 		b.finishChunk()
 		return
 	}
 	if r.Status.Retryable() { // the node does not have the namespace
-		b.Unanswered(c, r.Status, false)
+		b.RequeueChunk(c, r.Status, false)
 		b.finishChunk()
 		return
 	}
-	before := len(b.Left())
-	b.Answered(c, r.Bins, b.recordItem)
-	for _, i := range b.Left()[before:] {
-		if _, last := b.GivenUp(i); last == wire.StatusNotMaster && !strong {
+	before := len(b.Remaining())
+	b.HandleResponse(c, r.Bins, b.recordItem)
+	for _, i := range b.Remaining()[before:] {
+		if _, last := b.UnfinishedOutcome(i); last == wire.StatusNotMaster && !strong {
 			b.operations[i].inDoubtAttempts++
 		}
 	}
@@ -143,11 +143,11 @@ func (b *batch) finishChunk() {
 	if b.inFlight > 0 {
 		return
 	}
-	if len(b.Left()) == 0 {
+	if len(b.Remaining()) == 0 {
 		b.sendRound()
 		return
 	}
-	b.c.d.W.After(route.Backoff(b.backoffCount), b.sendRound)
+	b.c.d.World.After(route.Backoff(b.backoffCount), b.sendRound)
 	b.backoffCount++
 }
 

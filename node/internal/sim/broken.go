@@ -10,7 +10,7 @@ import (
 // its namespaces.
 func (n *Node) BreakDevice(slot int, kind faulty.OpKind) {
 	n.w.logf("node%d: %s of device%d fails from now on", n.ID, []string{"each read", "each write", "each sync"}[kind], slot)
-	for _, s := range n.proc.spaces {
+	for _, s := range n.proc.namespaces {
 		if s.volume != nil {
 			s.volume.failingOps = map[string]faulty.OpKind{s.volume.devices[slot].Info().Path: kind}
 		}
@@ -27,25 +27,25 @@ func (v *volume) injectFault(op faulty.Op) faulty.Fault {
 }
 
 // deviceFailed is called when the engine marks a device as failed.
-func (s *space) deviceFailed(slot int, err error) {
+func (s *namespace) deviceFailed(slot int, err error) {
 	switch {
 	case s.volume.failFromOp != 0:
 		return
 	case !s.p.d.cfg.AllowDeviceFaults:
-		s.p.d.W.fail("node%d marked a device as failed, but no device fault was injected: %v", s.p.n.ID, err)
+		s.p.d.World.fail("node%d marked a device as failed, but no device fault was injected: %v", s.p.n.ID, err)
 		return
 	}
-	s.p.d.W.logf("node%d: device%d is marked failed: %v", s.p.n.ID, slot, err)
+	s.p.d.World.logf("node%d: device%d is marked failed: %v", s.p.n.ID, slot, err)
 	s.p.Post(func(cluster.Instant) { s.DeviceFailed(slot) })
 }
 
 // reportCorruptRecord is called when the engine finds a corrupt record.
-func (s *space) reportCorruptRecord(d record.Digest) {
+func (s *namespace) reportCorruptRecord(d record.Digest) {
 	pid := d.Partition()
 	if !s.p.d.cfg.AllowDeviceFaults {
-		s.p.d.W.fail("node%d: record %x is corrupt, but no corruption was injected", s.p.n.ID, d[:])
+		s.p.d.World.fail("node%d: record %x is corrupt, but no corruption was injected", s.p.n.ID, d[:])
 		return
 	}
-	s.p.d.W.logf("node%d: a record of partition %d is corrupt", s.p.n.ID, pid)
+	s.p.d.World.logf("node%d: a record of partition %d is corrupt", s.p.n.ID, pid)
 	s.p.Post(func(cluster.Instant) { s.ReportCorruptRecord(pid) })
 }

@@ -79,23 +79,23 @@ func (w *World) checkLease(m *Node) {
 		}
 		if ov := o.View(); v.Key.Less(ov.Key) {
 			w.fail("lease outlived its view: node%d can serve in %v for another %v, but node%d has committed %v", m.ID, v,
-				m.Heartbeat.LeaseUntil(v).Sub(m.Now()), o.ID, ov)
+				m.Heartbeat.LeaseExpiry(v).Sub(m.Now()), o.ID, ov)
 		}
 	}
 }
 
 // checkHeartbeat asserts that a node stops granting leases in its View once it has accepted a later ballot. The
-// check tolerates one microsecond, because heartbeats sent at the same instant have Sent times that differ by
+// check tolerates one microsecond, because heartbeats sent at the same instant have SentAt times that differ by
 // nanoseconds.
-func (w *World) checkHeartbeat(n *Node, p *wire.Pulse) {
-	if v := n.View(); v != nil && v.Key.Less(n.acceptedBallot) && p.Sent > n.acceptedAt.Add(time.Microsecond) && !p.Frozen {
+func (w *World) checkHeartbeat(n *Node, p *wire.Heartbeat) {
+	if v := n.View(); v != nil && v.Key.Less(n.acceptedBallot) && p.SentAt > n.acceptedAt.Add(time.Microsecond) && !p.Frozen {
 		w.fail("node%d granted a lease in view %v after accepting the later ballot %v", n.ID, p.View, n.acceptedBallot)
 	}
 }
 
-// OneView reports whether all nodes that are up have committed the same View, are its only
+// AllServeOneView reports whether all nodes that are up have committed the same View, are its only
 // members, and may serve reads.
-func (w *World) OneView() bool {
+func (w *World) AllServeOneView() bool {
 	var first *cluster.View
 	up := 0
 	for n := range w.liveNodes() {

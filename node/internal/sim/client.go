@@ -17,11 +17,11 @@ import (
 // partition map, the destination of each request, and the time of each retry. Each worker runs one
 // operation at a time.
 type Client struct {
-	d    *Data
+	d    *DataPlane
 	ID   cluster.NodeID // identifies the client in Network.Cut; higher than all node IDs
 	rand *rand.Rand
-	// Load describes the operations of the client's workers. The workers are idle while Load is zero.
-	Load Load
+	// Workload describes the operations of the client's workers. The workers are idle while Workload is zero.
+	Workload Workload
 
 	runWorkerFunc   func() // the method value c.runWorker, allocated once
 	partitionMaps   route.MapMerger
@@ -37,16 +37,16 @@ type Client struct {
 	Failed int
 	// ReadZone is the zone whose replicas the client prefers for reads, as in client.Config.
 	ReadZone       route.Zone
-	nearbyReplicas route.Nearby
+	nearbyReplicas route.ZoneReplicas
 }
 
-// Load describes the operations of each worker of a client.
-type Load struct {
-	Writes, Deletes float64       // fractions of all operations; the rest are gets
-	Pause           time.Duration // the mean time between two operations
-	From, To        int           // the range of keys, excluding To; zero means all
-	Pad             int           // the approximate padding of a put in bytes; zero means at most 64
-	Mix             *Mix          // if set, replaces Writes and Deletes with operations of all kinds
+// Workload describes the operations of each worker of a client.
+type Workload struct {
+	Writes, Deletes  float64       // fractions of all operations; the rest are gets
+	ThinkTime        time.Duration // the mean time between two operations
+	FirstKey, EndKey int           // the range of keys, excluding EndKey; zero means all
+	PaddingBytes     int           // the approximate padding of a put in bytes; zero means at most 64
+	Mix              *Mix          // if set, replaces Writes and Deletes with operations of all kinds
 }
 
 // remoteNode is a node as the client sees it.
@@ -80,8 +80,8 @@ type call struct {
 // opTimeout is the time after which a client abandons an operation.
 const opTimeout = 2 * time.Second
 
-// NewClient adds a client with some workers, which begin when Load is set.
-func (d *Data) NewClient(workers int) *Client {
+// NewClient adds a client with some workers, which begin when Workload is set.
+func (d *DataPlane) NewClient(workers int) *Client {
 	c := &Client{
 		d:     d,
 		ID:    cluster.NodeID(1000 + len(d.Clients)),
@@ -92,39 +92,39 @@ func (d *Data) NewClient(workers int) *Client {
 	if racks := d.cfg.ReadRacks; len(racks) > 0 {
 		c.ReadZone.Rack = racks[len(d.Clients)%len(racks)]
 	}
-	c.votes.Next, c.votes.Newest = c.nextVoteNumber, c.newestUnconfirmedRead
+	c.votes.NextSeq, c.votes.NewestReadSeq = c.nextVoteNumber, c.newestUnconfirmedRead
 	d.Clients = append(d.Clients, c)
-	for _, n := range d.W.Nodes {
+	for _, n := range d.World.Nodes {
 		c.addNode(n.ID)
 	}
 	for range workers {
-		d.W.After(time.Duration(c.rand.Int64N(int64(10*time.Millisecond))), c.runWorkerFunc)
+		d.World.After(time.Duration(c.rand.Int64N(int64(10*time.Millisecond))), c.runWorkerFunc)
 	}
 	return c
 }
 
 // runWorker runs a worker's next operation, and schedules the following one after a random pause.
 func (c *Client) runWorker() {
-	if c.Load.Pause == 0 || c.partitionMaps.Map() == nil {
-		c.d.W.After(10*time.Millisecond, c.runWorkerFunc)
+	if c.Workload.ThinkTime == 0 || c.partitionMaps.Map() == nil {
+		c.d.World.After(10*time.Millisecond, c.runWorkerFunc)
 		return
 	}
-	rest := c.Load.Pause
-	pause := func() { c.d.W.After(time.Duration(c.rand.Int64N(int64(2*rest))), c.runWorkerFunc) }
-	to := c.Load.To
+	rest := c.Workload.ThinkTime
+	pause := func() { c.d.World.After(time.Duration(c.rand.Int64N(int64(2*rest))), c.runWorkerFunc) }
+	to := c.Workload.EndKey
 	if to == 0 {
 		to = len(c.d.keys)
 	}
-	k := c.d.keys[c.Load.From+c.rand.IntN(to-c.Load.From)]
-	if c.Load.Mix != nil {
+	k := c.d.keys[c.Workload.FirstKey+c.rand.IntN(to-c.Workload.FirstKey)]
+	if c.Workload.Mix != nil {
 		c.runMixed(k, pause)
 		return
 	}
 	switch x := c.rand.Float64(); {
-	// With Releases, deletable keys get more deletes and fewer puts, so that tombstones last until a release.
-	case k.deletable && (x < c.Load.Deletes || c.d.cfg.Releases && x < c.Load.Writes):
+	// With ReleaseTombstones, deletable keys get more deletes and fewer puts, so that tombstones last until a release.
+	case k.deletable && (x < c.Workload.Deletes || c.d.cfg.ReleaseTombstones && x < c.Workload.Writes):
 		c.Do(wire.KindDelete, k, pause)
-	case x < c.Load.Deletes+c.Load.Writes:
+	case x < c.Workload.Deletes+c.Workload.Writes:
 		c.Do(wire.KindPut, k, pause)
 	default:
 		c.Do(wire.KindGet, k, pause)
@@ -133,7 +133,7 @@ func (c *Client) runWorker() {
 
 // Do submits one operation; done is called after its outcome is recorded in the key's history.
 func (c *Client) Do(kind wire.Kind, k *testKey, done func()) {
-	now := c.d.W.now
+	now := c.d.World.now
 	x := &call{
 		Op:    route.NewOp(route.OpTraits{Kind: kind, Strong: c.d.isStrong(k)}, now.Add(opTimeout)),
 		kind:  kind,
@@ -145,7 +145,7 @@ func (c *Client) Do(kind wire.Kind, k *testKey, done func()) {
 		x.write = c.d.beginWrite(k, kind == wire.KindDelete)
 		x.body = nil
 		if kind == wire.KindPut {
-			x.body = encodeBody(x.write.id, cmp.Or(c.d.cfg.Pad, c.rand.IntN(64)))
+			x.body = encodeBody(x.write.id, cmp.Or(c.d.cfg.PaddingBytes, c.rand.IntN(64)))
 		}
 	}
 	c.submit(x)
@@ -153,8 +153,8 @@ func (c *Client) Do(kind wire.Kind, k *testKey, done func()) {
 
 // submit starts a call. A strong-consistency read gets a sequence number for route.Votes.
 func (c *Client) submit(x *call) {
-	if x.Strong && x.Reads() {
-		x.Number = c.votes.Next()
+	if x.Strong && x.IsReadOnly() {
+		x.ReadSeq = c.votes.NextSeq()
 	}
 	c.unfinishedOps++
 	c.scheduleTimeout(x.Deadline, x)
@@ -164,10 +164,10 @@ func (c *Client) submit(x *call) {
 // sendFirstAttempt sends a get to a connected replica in ReadZone, if one exists. It sends all other calls to
 // the master.
 func (c *Client) sendFirstAttempt(x *call) {
-	if c.nearbyReplicas != nil && x.kind == wire.KindGet && c.namespaceIndex(x.key.space) >= 0 {
-		if i, ok := c.nearbyReplicas.Replica(c.namespaceIndex(x.key.space), x.key.pid()); ok {
-			if l := c.nodes[c.partitionMaps.Map().Members[i].Node].link; l.servesNamespace(x.key.space) {
-				x.Master, x.AtReplica = c.masterOfKey(x.key), true
+	if c.nearbyReplicas != nil && x.kind == wire.KindGet && c.namespaceIndex(x.key.namespaceIndex) >= 0 {
+		if i, ok := c.nearbyReplicas.Replica(c.namespaceIndex(x.key.namespaceIndex), x.key.pid()); ok {
+			if l := c.nodes[c.partitionMaps.Map().Members[i].Node].link; l.servesNamespace(x.key.namespaceIndex) {
+				x.Master, x.SentToReplica = c.masterOfKey(x.key), true
 				c.send(l, x)
 				return
 			}
@@ -180,10 +180,10 @@ func (c *Client) sendFirstAttempt(x *call) {
 func (c *Client) handleReplicaList(from cluster.NodeID, payload []byte) {
 	r := new(wire.Replicas)
 	if err := r.Parse(payload); err != nil {
-		c.d.W.fail("node%d sent an invalid replica list: %v", from, err)
+		c.d.World.fail("node%d sent an invalid replica list: %v", from, err)
 	}
-	c.partitionMaps.OfferReplicas(from, r)
-	c.nearbyReplicas = c.partitionMaps.Nearby(c.ReadZone)
+	c.partitionMaps.MergeReplicas(from, r)
+	c.nearbyReplicas = c.partitionMaps.ReplicasInZone(c.ReadZone)
 }
 
 // markInDoubt records that an attempt of the call may have taken effect.
@@ -194,7 +194,9 @@ func (x *call) markInDoubt() {
 }
 
 // masterOfKey returns the master of a key's partition according to the client's map, or zero.
-func (c *Client) masterOfKey(k *testKey) cluster.NodeID { return c.masterOfPartition(k.space, k.pid()) }
+func (c *Client) masterOfKey(k *testKey) cluster.NodeID {
+	return c.masterOfPartition(k.namespaceIndex, k.pid())
+}
 
 func (c *Client) masterOfPartition(space, pid int) cluster.NodeID {
 	m := c.partitionMaps.Map()
@@ -215,14 +217,14 @@ func (c *Client) masterOfPartition(space, pid int) cluster.NodeID {
 func (c *Client) sendToMaster(x *call) {
 	m := c.masterOfKey(x.key)
 	if m == 0 {
-		x.Master, x.Waiting = 0, false
+		x.Master, x.AwaitsConnection = 0, false
 		c.scheduleRetry(x)
 		return
 	}
 	x.Master = m
 	l := c.directOrRelayLink(c.nodes[m])
-	if !l.servesNamespace(x.key.space) {
-		x.Waiting = true
+	if !l.servesNamespace(x.key.namespaceIndex) {
+		x.AwaitsConnection = true
 		c.scheduleRetry(x)
 		return
 	}
@@ -230,14 +232,14 @@ func (c *Client) sendToMaster(x *call) {
 }
 
 func (c *Client) send(l *clientLink, x *call) {
-	now := c.d.W.now
+	now := c.d.World.now
 	q := &wire.Request{
-		Namespace:  uint8(x.key.space),
+		Namespace:  uint8(x.key.namespaceIndex),
 		Digest:     x.key.digest,
 		TTL:        wire.TTLNever,
 		View:       c.partitionMaps.Map().View.Tag(),
 		SentMS:     uint32(time.Duration(now).Milliseconds()),
-		DeadlineMS: wire.Patience(x.Deadline.Sub(now)),
+		DeadlineMS: wire.TimeoutMS(x.Deadline.Sub(now)),
 		Body:       x.body,
 	}
 	if a := x.operation; a != nil {
@@ -251,7 +253,7 @@ func (c *Client) directOrRelayLink(r *remoteNode) *clientLink {
 	if r.link != nil {
 		return r.link
 	}
-	if !route.Relayed(r.everConnected, r.dialFailures) {
+	if !route.ShouldRelay(r.everConnected, r.dialFailures) {
 		return nil
 	}
 	for _, m := range c.partitionMaps.Map().Members {
@@ -264,10 +266,10 @@ func (c *Client) directOrRelayLink(r *remoteNode) *clientLink {
 
 func (c *Client) scheduleRetry(x *call) {
 	x.link = nil
-	x.Pause(c.d.W.now, c.rand)
+	x.ScheduleRetry(c.d.World.now, c.rand)
 	c.awaitingRetry = append(c.awaitingRetry, x)
 	at := x.RetryAt
-	c.d.W.scheduleAt(at, func() {
+	c.d.World.scheduleAt(at, func() {
 		if !x.ended && x.RetryAt == at && c.cancelRetry(x) {
 			c.resend(x)
 		}
@@ -303,20 +305,20 @@ func (c *Client) handleReply(l *clientLink, id uint64, r *wire.Reply, view clust
 	if r.Status == wire.StatusInDoubt || r.Status == wire.StatusNotMaster && !c.d.isStrong(x.key) {
 		x.markInDoubt()
 	}
-	switch x.Replied(r.Status, c.masterOfKey(x.key)) {
+	switch x.HandleReply(r.Status, c.masterOfKey(x.key)) {
 	case route.Resend:
 		c.resend(x)
 	case route.Park:
 		c.scheduleRetry(x)
 	default:
-		c.finish(x, route.Outcome(x.kind, x.InDoubt, r.Status), r, view)
+		c.finish(x, route.FinalStatus(x.kind, x.InDoubt, r.Status), r, view)
 	}
 }
 
 // handleLostCall handles a call whose reply will never arrive.
 func (c *Client) handleLostCall(x *call) {
 	x.markInDoubt()
-	step := x.Lost()
+	step := x.HandleNodeLost()
 	switch {
 	case x.chunk != nil:
 		x.ended = true
@@ -339,19 +341,19 @@ type callDeadline struct {
 // event.
 func (c *Client) scheduleTimeout(at cluster.Instant, x *call) {
 	if n := len(c.deadlines); n > 0 && at < c.deadlines[n-1].at {
-		c.d.W.scheduleAt(at, func() { c.expire(x) })
+		c.d.World.scheduleAt(at, func() { c.expire(x) })
 		return
 	}
 	c.deadlines = append(c.deadlines, callDeadline{at, x})
 	if !c.expiryScheduled {
 		c.expiryScheduled = true
-		c.d.W.scheduleAt(at, c.expireOverdueCalls)
+		c.d.World.scheduleAt(at, c.expireOverdueCalls)
 	}
 }
 
 // expireOverdueCalls ends the calls whose deadline has passed.
 func (c *Client) expireOverdueCalls() {
-	for len(c.deadlines) > 0 && (c.deadlines[0].call.ended || c.deadlines[0].at <= c.d.W.now) {
+	for len(c.deadlines) > 0 && (c.deadlines[0].call.ended || c.deadlines[0].at <= c.d.World.now) {
 		x := c.deadlines[0].call
 		c.deadlines[0].call = nil
 		c.deadlines = c.deadlines[1:]
@@ -359,7 +361,7 @@ func (c *Client) expireOverdueCalls() {
 	}
 	c.expiryScheduled = len(c.deadlines) > 0
 	if c.expiryScheduled {
-		c.d.W.scheduleAt(c.deadlines[0].at, c.expireOverdueCalls)
+		c.d.World.scheduleAt(c.deadlines[0].at, c.expireOverdueCalls)
 	}
 }
 
@@ -379,8 +381,8 @@ func (c *Client) expire(x *call) {
 		x.link.removeCall(x.id)
 		x.markInDoubt()
 	}
-	x.Expired(sent)
-	c.finish(x, x.Failed(wire.StatusTimeout), &wire.Reply{}, cluster.ViewKey{})
+	x.MarkExpired(sent)
+	c.finish(x, x.FailureStatus(wire.StatusTimeout), &wire.Reply{}, cluster.ViewKey{})
 }
 
 // finish ends a call, and records its outcome in the history.
@@ -408,10 +410,10 @@ func (c *Client) finish(x *call, st wire.Status, r *wire.Reply, view cluster.Vie
 
 // handleMap handles a partition map that a node pushed.
 func (c *Client) handleMap(from cluster.NodeID, m *wire.Map) {
-	if !c.partitionMaps.Offer(from, m) {
+	if !c.partitionMaps.MergeMap(from, m) {
 		return
 	}
-	c.nearbyReplicas = c.partitionMaps.Nearby(c.ReadZone)
+	c.nearbyReplicas = c.partitionMaps.ReplicasInZone(c.ReadZone)
 	listed := map[cluster.NodeID]bool{}
 	for _, x := range c.partitionMaps.Map().Members {
 		listed[x.Node] = true
@@ -423,8 +425,8 @@ func (c *Client) handleMap(from cluster.NodeID, m *wire.Map) {
 		if r := c.nodes[id]; listed[id] {
 			r.leftMapAt = 0
 		} else if r.leftMapAt == 0 {
-			r.leftMapAt = c.d.W.now
-			c.d.W.After(route.Linger, func() { c.dropDepartedNode(r) })
+			r.leftMapAt = c.d.World.now
+			c.d.World.After(route.DepartedNodeLinger, func() { c.dropDepartedNode(r) })
 		}
 	}
 	c.rerouteCalls()
@@ -444,28 +446,28 @@ func (c *Client) rerouteCalls() {
 			if x.key != nil {
 				m = c.masterOfKey(x.key)
 			}
-			return x.Misplaced(m, r.leftMapAt != 0)
+			return x.ShouldReroute(m, r.leftMapAt != 0)
 		}) {
 			c.handleLostCall(x)
 		}
 	}
 	for _, x := range slices.Clone(c.awaitingRetry) {
 		m := c.masterOfKey(x.key)
-		if x.Moved(m, m != 0 && c.nodes[m].link != nil) && c.cancelRetry(x) {
+		if x.HasNewRoute(m, m != 0 && c.nodes[m].link != nil) && c.cancelRetry(x) {
 			c.resend(x)
 		}
 	}
 }
 
 func (c *Client) addNode(id cluster.NodeID) {
-	r := &remoteNode{node: c.d.W.Node(id)}
+	r := &remoteNode{node: c.d.World.Node(id)}
 	c.nodes[id] = r
 	c.stayConnected(r, route.RedialMin)
 }
 
-// dropDepartedNode disconnects from a node that has been missing from the partition map for route.Linger.
+// dropDepartedNode disconnects from a node that has been missing from the partition map for route.DepartedNodeLinger.
 func (c *Client) dropDepartedNode(r *remoteNode) {
-	if r.leftMapAt == 0 || c.d.W.now.Sub(r.leftMapAt) < route.Linger || r.dropped {
+	if r.leftMapAt == 0 || c.d.World.now.Sub(r.leftMapAt) < route.DepartedNodeLinger || r.dropped {
 		return
 	}
 	r.dropped = true
@@ -498,11 +500,11 @@ func (c *Client) forgetLink(r *remoteNode) {
 // stayConnected dials a node with exponential backoff until it connects, and redials whenever the link is lost.
 func (c *Client) stayConnected(r *remoteNode, pause time.Duration) {
 	d := pause/2 + time.Duration(c.rand.Int64N(int64(pause/2)))
-	c.d.W.After(d, func() {
+	c.d.World.After(d, func() {
 		n := r.node
 		switch {
 		case r.dropped:
-		case n.Up && !n.Paused && !c.d.W.Net.IsCut(c.ID, n.ID) && !c.d.W.Net.IsCut(n.ID, c.ID):
+		case n.Up && !n.Paused && !c.d.World.Net.IsCut(c.ID, n.ID) && !c.d.World.Net.IsCut(n.ID, c.ID):
 			l := dial(c, n)
 			r.link, r.everConnected, r.dialFailures = l, true, 0
 			l.onLost = func() {

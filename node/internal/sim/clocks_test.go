@@ -18,13 +18,13 @@ func onTimeline(t *testing.T, nodes int, f func(l *timeline, n []*Node)) {
 	l.insert(durableSpace, 100, day)
 	l.insert(strongSpace, 100, day)
 	l.settle()
-	f(l, l.W.Nodes)
+	f(l, l.World.Nodes)
 	l.settle()
 	l.expectNothingSetAside()
 	before := l.checked
 	l.audit(l.records)
-	if l.W.Err != nil {
-		t.Fatal(l.W.Err)
+	if l.World.Err != nil {
+		t.Fatal(l.World.Err)
 	}
 	if got := l.checked - before; got != len(l.records) {
 		t.Fatalf("%d of %d records were checked", got, len(l.records))
@@ -81,7 +81,7 @@ func TestAnOutvotedNodeStaysOutWhenItLosesItsPeers(t *testing.T) {
 		l.idle(time.Hour)
 		l.run(3 * time.Second)
 		l.expectWithdrawn(n[2], wallclock.Outvoted)
-		l.W.Net.HealAll()
+		l.World.Net.HealAll()
 		n[2].WallOffset = 0
 	})
 }
@@ -101,8 +101,8 @@ func TestAStepOfOneClockIsNeverFollowed(t *testing.T) {
 					l.stop(n[0], true) // the node with the wrong clock may be alone now
 					l.run(2 * time.Second)
 					l.idle(time.Hour)
-					if got := n[1].proc.core.Clock.State().Step; (got - off).Abs() > time.Second {
-						l.W.fail("the node reports a step of %v, want %v", got, off)
+					if got := n[1].proc.core.Clock.State().IgnoredStep; (got - off).Abs() > time.Second {
+						l.World.fail("the node reports a step of %v, want %v", got, off)
 					}
 					n[0].Start()
 				})
@@ -113,7 +113,7 @@ func TestAStepOfOneClockIsNeverFollowed(t *testing.T) {
 
 func TestAnImplausibleStepOfAllClocksIsFollowedOnlyIfItLasts(t *testing.T) {
 	onTimeline(t, 3, func(l *timeline, n []*Node) {
-		l.idle(wallclock.Probation) // an earlier step would count as a correction
+		l.idle(wallclock.ProbationPeriod) // an earlier step would count as a correction
 		view := n[0].View().Key
 		step := func(off, lasting, want time.Duration) {
 			for _, m := range n {
@@ -124,13 +124,13 @@ func TestAnImplausibleStepOfAllClocksIsFollowedOnlyIfItLasts(t *testing.T) {
 			l.run(15 * time.Second)
 			for _, m := range n {
 				if got := m.timeError(); (got-want).Abs() > time.Second || m.View().Key != view {
-					l.W.fail("after a step to %v for %v, node%d is off by %v in %v; want %v and no view change", off, lasting, m.ID, got, m.View(), want)
+					l.World.fail("after a step to %v for %v, node%d is off by %v in %v; want %v and no view change", off, lasting, m.ID, got, m.View(), want)
 				}
 			}
 		}
 		step(30*day, 5*time.Minute, 0)
 		step(-2*day, 5*time.Minute, 0)
-		step(-time.Hour, wallclock.Probation, -time.Hour)
+		step(-time.Hour, wallclock.ProbationPeriod, -time.Hour)
 	})
 }
 
@@ -171,8 +171,8 @@ func TestAColdStartOutvotesAWrongClock(t *testing.T) {
 					n[0].Start()
 					n[1].Start()
 					l.run(3 * time.Second)
-					if !n[0].Serves() || !n[1].Serves() || n[2].verdict().Serves() {
-						l.W.fail("clock verdicts are %v, %v and %v, want only node1 and node2 to serve: %s", n[0].verdict(), n[1].verdict(), n[2].verdict(), l.W.describeNodes())
+					if !n[0].Serves() || !n[1].Serves() || n[2].verdict().AllowsServing() {
+						l.World.fail("clock verdicts are %v, %v and %v, want only node1 and node2 to serve: %s", n[0].verdict(), n[1].verdict(), n[2].verdict(), l.World.describeNodes())
 					}
 					n[2].WallOffset = 0
 				})
@@ -198,8 +198,8 @@ func TestTwoNodesThatStartWithDifferentClocks(t *testing.T) {
 			n[0].WallOffset = -2 * day
 			l.restart(0, n...)
 			l.run(12 * time.Second)
-			if n[0].verdict().Serves() || !n[1].Serves() {
-				l.W.fail("clock verdicts are %v and %v, want only node2 to serve: %s", n[0].verdict(), n[1].verdict(), l.W.describeNodes())
+			if n[0].verdict().AllowsServing() || !n[1].Serves() {
+				l.World.fail("clock verdicts are %v and %v, want only node2 to serve: %s", n[0].verdict(), n[1].verdict(), l.World.describeNodes())
 			}
 			n[0].WallOffset = 0
 		})
@@ -232,7 +232,7 @@ func TestASingleNodeWithAWrongClock(t *testing.T) {
 			l.restart(3*day, n[0])
 			l.settle()
 			l.audit(l.insert(durableSpace, 10, day))
-			l.idle(wallclock.Probation)
+			l.idle(wallclock.ProbationPeriod)
 			l.checkMemory(50)
 		})
 	})
@@ -241,29 +241,29 @@ func TestASingleNodeWithAWrongClock(t *testing.T) {
 func TestANodeWhoseIncarnationDecreasedRejoins(t *testing.T) {
 	w := NewWorld(Config{Nodes: 3, Seed: 1})
 	w.Node(1).Inc = 1000 // as if derived from a clock that was ahead
-	w.Recover()
+	w.EndAllFaults()
 	_ = w.Run(time.Second)
 	w.Node(1).Crash(false)
 	w.Node(1).Inc = 0
 	w.Node(1).Start()
-	if !w.RunUntil(w.now.Add(15*time.Second), w.OneView) {
+	if !w.RunUntil(w.now.Add(15*time.Second), w.AllServeOneView) {
 		t.Errorf("no common view: %v; %s", w.Err, w.describeNodes())
 	}
 }
 
 // wrongClocks sets the clock of one node at a time wrong under load, at a restart or by fast
 // drift, and corrects it a few seconds later.
-func wrongClocks(seed uint64, strong bool) (d *Data, withdrawn int, err error) {
+func wrongClocks(seed uint64, strong bool) (d *DataPlane, withdrawn int, err error) {
 	r := rand.New(rand.NewPCG(seed, 0xc10c))
-	space := SpaceConfig{RF: 2, Strong: strong, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 16 << 10,
+	space := NamespaceConfig{RF: 2, Strong: strong, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 16 << 10,
 		CommitToDevice: true, Latency: 200 * time.Microsecond}}
-	d = NewData(Config{Nodes: 3 + r.IntN(2), Seed: seed, Net: NetConfig{ReportClosedPorts: true}},
-		DataConfig{Spaces: []SpaceConfig{space}, Keys: 64, Parts: 8, DeletableKeys: 20})
+	d = NewDataPlane(Config{Nodes: 3 + r.IntN(2), Seed: seed, Net: NetConfig{ReportClosedPorts: true}},
+		DataConfig{Namespaces: []NamespaceConfig{space}, Keys: 64, UsedPartitions: 8, DeletableKeys: 20})
 	if err := beginLoad(d, r); err != nil {
 		return d, 0, err
 	}
 	for range 4 {
-		n := d.W.Nodes[r.IntN(len(d.W.Nodes))]
+		n := d.World.Nodes[r.IntN(len(d.World.Nodes))]
 		off := clockErrors[r.IntN(len(clockErrors))]
 		if r.IntN(2) == 0 {
 			n.Crash(false)
@@ -272,17 +272,17 @@ func wrongClocks(seed uint64, strong bool) (d *Data, withdrawn int, err error) {
 		} else {
 			for range 20 { // steps that are small enough to look like drift
 				n.WallOffset += off / off.Abs() * time.Second
-				_ = d.W.Run(1100 * time.Millisecond)
-				if !n.verdict().Serves() {
+				_ = d.World.Run(1100 * time.Millisecond)
+				if !n.verdict().AllowsServing() {
 					break
 				}
 			}
 		}
-		if _ = d.W.Run(2 * time.Second); !n.verdict().Serves() && !n.Serves() {
+		if _ = d.World.Run(2 * time.Second); !n.verdict().AllowsServing() && !n.Serves() {
 			withdrawn++
 		}
 		n.WallOffset = 0
-		if err := d.Await("redundancy after the correction", 20*time.Second, d.Settled); err != nil {
+		if err := d.Await("redundancy after the correction", 20*time.Second, d.IsConverged); err != nil {
 			return d, withdrawn, err
 		}
 	}

@@ -19,23 +19,23 @@ var compressedScenarios = []scenario{
 const compressedSeed = 1 << 53
 
 // loseDictionaries restarts a node without one or both of its dictionary files.
-func (d *Data) loseDictionaries(n *Node, r *rand.Rand) {
+func (d *DataPlane) loseDictionaries(n *Node, r *rand.Rand) {
 	n.Crash(r.IntN(2) == 0)
 	d.unplug(n)
 	lost := []string{".dictionaries", ".dictionaries-copy"}[r.IntN(2):]
 	if len(lost) == 2 {
 		d.cfg.AllowDeviceFaults = true
 	}
-	for i := range d.cfg.Spaces {
+	for i := range d.cfg.Namespaces {
 		for _, suffix := range lost {
-			_ = d.mediaOf(n.ID, i).dir.Remove(spaceName(i) + suffix) // it is missing before the first dictionary
+			_ = d.mediaOf(n.ID, i).dir.Remove(namespaceName(i) + suffix) // it is missing before the first dictionary
 		}
 	}
 	n.Start()
 }
 
 func withCompression(run dataScenario) dataScenario {
-	return func(seed uint64, log func(string)) (*Data, int, error) {
+	return func(seed uint64, log func(string)) (*DataPlane, int, error) {
 		d, faults, err := run(seed|compressedSeed, log)
 		if err == nil && d.Stats.CompressedRounds == 0 {
 			err = errors.New("proves nothing: no node held a compressed record")

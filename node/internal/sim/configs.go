@@ -10,36 +10,36 @@ import (
 
 // configChanges holds an operator's changes to the nodes' configuration files.
 type configChanges struct {
-	removedSpaces map[nodeSpace]bool // namespaces that a node does not have from its next start on
-	rfOverrides   map[nodeSpace]int  // replication factors that differ from SpaceConfig.RF
+	removedNamespaces map[nodeNamespace]bool // namespaces that a node does not have from its next start on
+	rfOverrides       map[nodeNamespace]int  // replication factors that differ from NamespaceConfig.RF
 }
 
-// nodeFilesSpaceIndex is the pseudo namespace index under which Data.stateDirs keeps the files that belong to
+// nodeFilesNamespaceIndex is the pseudo namespace index under which DataPlane.stateDirs keeps the files that belong to
 // no namespace.
-const nodeFilesSpaceIndex = -1
+const nodeFilesNamespaceIndex = -1
 
-// Configure adds a namespace to the configuration of a node, or removes it. It takes effect
+// SetHasNamespace adds a namespace to the configuration of a node, or removes it. It takes effect
 // at the node's next start. The devices of a removed namespace stay as they are.
-func (d *Data) Configure(n *Node, space int, has bool) {
-	if d.removedSpaces == nil {
-		d.removedSpaces = map[nodeSpace]bool{}
+func (d *DataPlane) SetHasNamespace(n *Node, space int, has bool) {
+	if d.removedNamespaces == nil {
+		d.removedNamespaces = map[nodeNamespace]bool{}
 	}
-	d.removedSpaces[nodeSpace{n.ID, space}] = !has
+	d.removedNamespaces[nodeNamespace{n.ID, space}] = !has
 }
 
 // SetRF changes the replication factor in the configuration of a node.
-func (d *Data) SetRF(n *Node, space, rf int) {
+func (d *DataPlane) SetRF(n *Node, space, rf int) {
 	if d.rfOverrides == nil {
-		d.rfOverrides = map[nodeSpace]int{}
+		d.rfOverrides = map[nodeNamespace]int{}
 	}
-	d.rfOverrides[nodeSpace{n.ID, space}] = rf
+	d.rfOverrides[nodeNamespace{n.ID, space}] = rf
 }
 
-// newPlaceholderSpace returns a stand-in for a namespace that a process does not have, so that the checks need
+// placeholderNamespace returns a stand-in for a namespace that a process does not have, so that the checks need
 // no special case. The stand-in belongs to a member that never joins the cluster, so it is empty and serves
 // nothing.
-func newPlaceholderSpace(p *process, index int) *space {
-	s := &space{p: p, id: index}
+func placeholderNamespace(p *process, index int) *namespace {
+	s := &namespace{p: p, id: index}
 	s.store, _ = storage.Open(storage.Config{}) // cannot fail without devices
 	idle := member.New(member.Config{
 		Node: p.n.ID,
@@ -49,13 +49,13 @@ func newPlaceholderSpace(p *process, index int) *space {
 		Log:  slog.New(slog.DiscardHandler),
 	})
 	// Open cannot fail, because the namespace has no files.
-	s.Space, _ = idle.Open(member.SpaceConfig{Name: spaceName(index), RF: 1, Store: s.store, Shards: 1})
+	s.Namespace, _ = idle.OpenNamespace(member.NamespaceConfig{Name: namespaceName(index), RF: 1, Store: s.store, Shards: 1})
 	return s
 }
 
 // namespaceIndex returns the index of a namespace in the client's map, or -1.
 func (c *Client) namespaceIndex(space int) int {
-	m, name := c.partitionMaps.Map(), spaceName(space)
+	m, name := c.partitionMaps.Map(), namespaceName(space)
 	for i := 0; m != nil && i < len(m.Namespaces); i++ {
 		if m.Namespaces[i].Name == name {
 			return i
@@ -70,5 +70,5 @@ func (l *clientLink) servesNamespace(space int) bool {
 		return false
 	}
 	i := l.c.namespaceIndex(space)
-	return i >= 0 && i < len(l.namespaceNumbers) && l.namespaceNumbers[i] != route.NoNumber
+	return i >= 0 && i < len(l.namespaceNumbers) && l.namespaceNumbers[i] != route.NoNamespaceNumber
 }

@@ -20,15 +20,15 @@ type inboundKey struct {
 // replyAdapter implements all of framing.Conn except Close, by passing each reply to one function.
 type replyAdapter func(h wire.Header, m framing.Message)
 
-func (a replyAdapter) Put(h wire.Header, m framing.Message)         { a(h, m) }
-func (a replyAdapter) Reply(h wire.Header, m framing.Message)       { a(h, m) }
-func (a replyAdapter) ReplyOrDrop(h wire.Header, m framing.Message) { a(h, m) }
+func (a replyAdapter) ReplyBuffered(h wire.Header, m framing.Message) { a(h, m) }
+func (a replyAdapter) Reply(h wire.Header, m framing.Message)         { a(h, m) }
+func (a replyAdapter) ReplyOrDrop(h wire.Header, m framing.Message)   { a(h, m) }
 func (a replyAdapter) ReplyAll(n int, answer func(i int) (wire.Header, framing.Message)) {
 	for i := range n {
 		a(answer(i))
 	}
 }
-func (replyAdapter) Waited() time.Duration { return 0 }
+func (replyAdapter) FrameAge() time.Duration { return 0 }
 
 // nodeConn is the framing.Conn of a connection from another node.
 type nodeConn struct {
@@ -56,7 +56,7 @@ func (p *process) receive(from inboundKey, kind wire.Kind, payload []byte) {
 		payload = r.Rest()
 	}
 	p.core.Receive(c, &c.session, h, payload)
-	p.core.Drained(&c.session)
+	p.core.HandleInputDrained(&c.session)
 	p.relayedView = cluster.ViewKey{}
 	if from.class == framing.Replication {
 		p.scheduleSweep(true)

@@ -18,63 +18,63 @@ import (
 // resetClientLinks disconnects the clients from n's previous process, as the new process does by answering
 // their packets with a reset. An idle connection sends no packets and stays open. A connection is not idle if
 // it has calls in flight or is still requesting its first partition map.
-func (d *Data) resetClientLinks(n *Node) {
+func (d *DataPlane) resetClientLinks(n *Node) {
 	for _, c := range d.Clients {
 		r := c.nodes[n.ID]
 		if r == nil || r.link == nil || len(r.link.calls) == 0 && r.link.namespaceNumbers != nil {
 			continue
 		}
 		l := r.link
-		d.W.After(time.Duration(d.rand.Int64N(int64(200*time.Millisecond))), l.disconnect)
+		d.World.After(time.Duration(d.rand.Int64N(int64(200*time.Millisecond))), l.disconnect)
 	}
 }
 
 // Leave stops a node as SIGTERM does. The node hands over its partitions for at most limit, says
 // goodbye and exits.
-func (d *Data) Leave(n *Node, limit time.Duration) {
+func (d *DataPlane) Leave(n *Node, limit time.Duration) {
 	if !n.Up || n.Paused {
 		return
 	}
 	n.leaving = true
-	d.W.addToTrace("leave", uint64(n.ID))
-	d.W.logf("node%d is leaving", n.ID)
+	d.World.addToTrace("leave", uint64(n.ID))
+	d.World.logf("node%d is leaving", n.ID)
 	n.proc.core.BeginLeaving()
 	n.runControlTurn()
 	n.scheduleTick()
-	d.continueLeaving(n.proc, d.W.now.Add(limit), 0)
+	d.continueLeaving(n.proc, d.World.now.Add(limit), 0)
 }
 
 // continueLeaving runs the next step of a graceful shutdown. goodbyes counts the goodbye messages sent so far.
-func (d *Data) continueLeaving(p *process, end cluster.Instant, goodbyes int) {
+func (d *DataPlane) continueLeaving(p *process, end cluster.Instant, goodbyes int) {
 	n := p.n
 	switch {
 	case !p.alive():
 	case goodbyes == member.GoodbyeCount:
 		n.Crash(false)
-		for _, s := range p.spaces {
+		for _, s := range p.namespaces {
 			s.shutDownStore()
 		}
 		d.closeClientLinks(n)
-	case goodbyes > 0 || d.W.now >= end || !n.Paused && (p.core.HandedOver() || p.core.AllQuiesced()):
+	case goodbyes > 0 || d.World.now >= end || !n.Paused && (p.core.IsHandoverComplete() || p.core.AllQuiesced()):
 		if n.Paused {
-			d.W.After(member.LeavePoll, func() { d.continueLeaving(p, end, goodbyes) })
+			d.World.After(member.LeavePollInterval, func() { d.continueLeaving(p, end, goodbyes) })
 			return
 		}
 		if goodbyes == 0 {
-			d.W.logf("node%d says goodbye, handed over %v", n.ID, p.core.HandedOver())
+			d.World.logf("node%d says goodbye, handed over %v", n.ID, p.core.IsHandoverComplete())
 		}
-		p.core.Goodbye(n.Now())
+		p.core.SendGoodbye(n.Now())
 		n.runControlTurn()
 		n.scheduleTick()
-		d.W.After(member.GoodbyeGap, func() { d.continueLeaving(p, end, goodbyes+1) })
+		d.World.After(member.GoodbyeGap, func() { d.continueLeaving(p, end, goodbyes+1) })
 	default:
-		d.W.After(member.LeavePoll, func() { d.continueLeaving(p, end, goodbyes) })
+		d.World.After(member.LeavePollInterval, func() { d.continueLeaving(p, end, goodbyes) })
 	}
 }
 
 // closeClientLinks ends the clients' connections as an exiting process does: the replies already
 // sent still arrive.
-func (d *Data) closeClientLinks(n *Node) {
+func (d *DataPlane) closeClientLinks(n *Node) {
 	for _, c := range d.Clients {
 		if r := c.nodes[n.ID]; r != nil && r.link != nil {
 			l := r.link
@@ -85,41 +85,41 @@ func (d *Data) closeClientLinks(n *Node) {
 
 // checkNotStale asserts that the replica in s is not stale: no other node can serve the partition in a later
 // View. The check is skipped if AllowSplitBrain is set.
-func (d *Data) checkNotStale(s *space, pid int) {
+func (d *DataPlane) checkNotStale(s *namespace, pid int) {
 	n, v := s.p.n, s.p.view()
 	if d.AllowSplitBrain {
 		return
 	}
-	for _, o := range d.W.Nodes {
+	for _, o := range d.World.Nodes {
 		if o == n || !o.Up || o.Paused || o.proc.view() == nil {
 			continue
 		}
 		p := o.proc
 		w := p.view()
-		if v.Key.Less(w.Key) && w.Has(o.ID, p.inc) && p.core.Now().Lease > o.Now() && p.spaces[s.id].Routes.Serves(pid) {
-			d.W.fail("stale replica: node%d responded for partition %d in view %v while node%d serves it in the later view %v",
+		if v.Key.Less(w.Key) && w.Has(o.ID, p.inc) && p.core.Now().LeaseExpiry > o.Now() && p.namespaces[s.id].Routes.Serves(pid) {
+			d.World.fail("stale replica: node%d responded for partition %d in view %v while node%d serves it in the later view %v",
 				n.ID, pid, v, o.ID, w)
 		}
 	}
 }
 
 // checkMasters asserts that at most one node serves a partition in each View.
-func (d *Data) checkMasters() {
-	for space := range d.cfg.Spaces {
+func (d *DataPlane) checkMasters() {
+	for space := range d.cfg.Namespaces {
 		for _, pid := range d.usedPartitions {
 			d.checkMaster(space, pid)
 		}
 	}
 }
 
-func (d *Data) checkMaster(space, pid int) {
+func (d *DataPlane) checkMaster(space, pid int) {
 	var first *process
-	for _, n := range d.W.Nodes {
-		if !n.Up || n.proc.view() == nil || !n.proc.spaces[space].Routes.Serves(pid) {
+	for _, n := range d.World.Nodes {
+		if !n.Up || n.proc.view() == nil || !n.proc.namespaces[space].Routes.Serves(pid) {
 			continue
 		}
 		if first != nil && first.view().Key == n.proc.view().Key {
-			d.W.fail("partition %d has two masters, %v and %v, in view %v", pid, first.n.ID, n.ID, first.view())
+			d.World.fail("partition %d has two masters, %v and %v, in view %v", pid, first.n.ID, n.ID, first.view())
 		}
 		if first == nil {
 			first = n.proc
@@ -128,22 +128,22 @@ func (d *Data) checkMaster(space, pid int) {
 }
 
 // CheckReplicas asserts that every partition has one master, that its replicas are complete (Full) and
-// identical, and that no other node has its records. Call it when Settled is true.
-func (d *Data) CheckReplicas() error {
+// identical, and that no other node has its records. Call it when IsConverged is true.
+func (d *DataPlane) CheckReplicas() error {
 	d.checkMasters()
-	for space := range d.cfg.Spaces {
+	for space := range d.cfg.Namespaces {
 		for _, pid := range d.usedPartitions {
 			d.checkReplicas(space, pid)
 		}
 	}
-	return d.W.Err
+	return d.World.Err
 }
 
-func (d *Data) checkReplicas(index, pid int) {
+func (d *DataPlane) checkReplicas(index, pid int) {
 	masters := 0
-	var first *space
-	for n := range d.W.liveNodes() {
-		s := n.proc.spaces[index]
+	var first *namespace
+	for n := range d.World.liveNodes() {
+		s := n.proc.namespaces[index]
 		if s.Routes.Serves(pid) {
 			masters++
 		}
@@ -155,27 +155,27 @@ func (d *Data) checkReplicas(index, pid int) {
 			first = s
 		}
 		if d.contentsHash(first, pid) != d.contentsHash(s, pid) {
-			d.W.fail("replicas diverged: node%d and node%d have different record contents in partition %d: %s",
+			d.World.fail("replicas diverged: node%d and node%d have different record contents in partition %d: %s",
 				first.p.n.ID, n.ID, pid, d.describeDifferences(first, s, pid))
 		}
 		if d.versionsHash(first, pid) != d.versionsHash(s, pid) {
-			d.W.fail("replicas diverged: node%d and node%d have different record versions in partition %d: %s",
+			d.World.fail("replicas diverged: node%d and node%d have different record versions in partition %d: %s",
 				first.p.n.ID, n.ID, pid, d.describeDifferences(first, s, pid))
 		}
 	}
 	if masters != 1 {
-		d.W.fail("partition %d has %d masters, want one; %s", pid, masters, d.W.describeNodes())
+		d.World.fail("partition %d has %d masters, want one; %s", pid, masters, d.World.describeNodes())
 	}
 }
 
 // versionsHash returns a hash of all versions in a replica. It omits tombstones if each replica removes them
 // independently: with strong consistency, and after a release.
-func (d *Data) versionsHash(s *space, pid int) (sum uint64) {
-	if !d.cfg.Spaces[s.id].Strong && !d.cfg.Releases {
-		return s.store.Partition(pid).Digest64
+func (d *DataPlane) versionsHash(s *namespace, pid int) (sum uint64) {
+	if !d.cfg.Namespaces[s.id].Strong && !d.cfg.ReleaseTombstones {
+		return s.store.Partition(pid).ContentHash
 	}
 	for _, k := range d.keys {
-		if m, ok := s.store.Meta(&k.digest); ok && d.isCompared(&m) && k.pid() == pid && k.space == s.id {
+		if m, ok := s.store.Meta(&k.digest); ok && d.isCompared(&m) && k.pid() == pid && k.namespaceIndex == s.id {
 			sum ^= storage.Fingerprint(&k.digest, m.Version)
 		}
 	}
@@ -183,16 +183,16 @@ func (d *Data) versionsHash(s *space, pid int) (sum uint64) {
 }
 
 // isCompared reports whether all replicas must hold a version. It is false for a tombstone. With
-// DataConfig.Releases it is also false for a record with a TTL, because the scenario does not wait for the reapers,
+// DataConfig.ReleaseTombstones it is also false for a record with a TTL, because the scenario does not wait for the reapers,
 // which may have removed the record from only some replicas.
-func (d *Data) isCompared(m *record.Meta) bool {
-	return !m.Tombstone && (!d.cfg.Releases || m.Expiry == 0)
+func (d *DataPlane) isCompared(m *record.Meta) bool {
+	return !m.Tombstone && (!d.cfg.ReleaseTombstones || m.Expiry == 0)
 }
 
 // contentsHash returns a hash of the writes in a replica, regardless of their versions.
-func (d *Data) contentsHash(s *space, pid int) (sum uint64) {
+func (d *DataPlane) contentsHash(s *namespace, pid int) (sum uint64) {
 	for _, k := range d.keys {
-		if k.pid() != pid || k.space != s.id {
+		if k.pid() != pid || k.namespaceIndex != s.id {
 			continue
 		}
 		if m, b, ok := s.store.Get(&k.digest, nil); ok && d.isCompared(&m) {
@@ -206,31 +206,33 @@ func (d *Data) contentsHash(s *space, pid int) (sum uint64) {
 
 // checkReplicaState asserts that a node has a Full replica of a partition if it is assigned one, and no
 // records otherwise.
-func (d *Data) checkReplicaState(s *space, pid int) {
+func (d *DataPlane) checkReplicaState(s *namespace, pid int) {
 	st, v := s.store.Partition(pid), s.p.view()
-	var k lineage.Copy
-	s.WithReplicaStates(func(r *partition.Report) { k = r.Copies[pid] })
+	var k lineage.Replica
+	s.WithReplicaStates(func(r *partition.Report) { k = r.Replicas[pid] })
 	if !containsMember(s.partitionPlan(pid).Replicas, s.memberIndex()) {
 		if !st.Empty() {
-			d.W.fail("node%d holds %d records of partition %d, which is not assigned to it in view %v; its replica state is %v",
+			d.World.fail("node%d holds %d records of partition %d, which is not assigned to it in view %v; its replica state is %v",
 				s.p.n.ID, st.Records+st.Tombstones, pid, v, k)
 		}
 	} else if k.State != lineage.Full || k.Key != v.Key {
-		d.W.fail("node%d: the replica state of partition %d is %v in view %v, want Full in that view", s.p.n.ID, pid, k, v)
+		d.World.fail("node%d: the replica state of partition %d is %v in view %v, want Full in that view", s.p.n.ID, pid, k, v)
 	}
 }
 
 // partitionPlan returns the plan of a partition in the current View of s.
-func (s *space) partitionPlan(pid int) *partition.Part { return &s.Committed().Plan.Parts[pid] }
+func (s *namespace) partitionPlan(pid int) *partition.PartitionPlan {
+	return &s.CommittedPlan().Plan.Partitions[pid]
+}
 
 // memberIndex returns the index of s's node among the members of its View.
-func (s *space) memberIndex() uint16 { return uint16(s.p.view().Index(s.p.n.ID)) }
+func (s *namespace) memberIndex() uint16 { return uint16(s.p.view().Index(s.p.n.ID)) }
 
 // describeDifferences lists the keys of partition pid whose metadata differs between two nodes.
-func (d *Data) describeDifferences(a, b *space, pid int) string {
+func (d *DataPlane) describeDifferences(a, b *namespace, pid int) string {
 	var s bytes.Buffer
 	for _, k := range d.keys {
-		if k.pid() != pid || k.space != a.id {
+		if k.pid() != pid || k.namespaceIndex != a.id {
 			continue
 		}
 		x, _ := a.store.Meta(&k.digest)
@@ -244,8 +246,8 @@ func (d *Data) describeDifferences(a, b *space, pid int) string {
 
 func containsMember(list []uint16, m uint16) bool { return slices.Contains(list, m) }
 
-// Fill writes every key once, and then waits until all are acknowledged.
-func (d *Data) Fill(c *Client) error {
+// WriteAllKeys writes every key once, and then waits until all are acknowledged.
+func (d *DataPlane) WriteAllKeys(c *Client) error {
 	return d.retryForEachKey(d.keys, 10*time.Second, func(k *testKey, ended func(ok bool)) {
 		c.Do(wire.KindPut, k, func() { ended(k.writes[len(k.writes)-1].acked) })
 	})
@@ -253,7 +255,7 @@ func (d *Data) Fill(c *Client) error {
 
 // retryForEachKey calls do for every key, and repeats each failed call. It fails the run unless all keys
 // succeed within limit.
-func (d *Data) retryForEachKey(keys []*testKey, limit time.Duration, do func(k *testKey, ended func(ok bool))) error {
+func (d *DataPlane) retryForEachKey(keys []*testKey, limit time.Duration, do func(k *testKey, ended func(ok bool))) error {
 	left := len(keys)
 	var try func(k *testKey)
 	try = func(k *testKey) {
@@ -261,7 +263,7 @@ func (d *Data) retryForEachKey(keys []*testKey, limit time.Duration, do func(k *
 			if ok {
 				left--
 			} else { // back off: the usual causes, a full store or a missing master, take time to clear
-				d.W.After(10*time.Millisecond, func() { try(k) })
+				d.World.After(10*time.Millisecond, func() { try(k) })
 			}
 		})
 	}
@@ -271,10 +273,10 @@ func (d *Data) retryForEachKey(keys []*testKey, limit time.Duration, do func(k *
 	return d.Await("all keys are written or deleted", limit, func() bool { return left == 0 })
 }
 
-// Stop ends the load, and waits until every operation has ended.
-func (d *Data) Stop() error {
+// StopLoad ends the load, and waits until every operation has ended.
+func (d *DataPlane) StopLoad() error {
 	for _, c := range d.Clients {
-		c.Load = Load{}
+		c.Workload = Workload{}
 	}
 	running := func() (n int) {
 		for _, c := range d.Clients {
@@ -287,11 +289,11 @@ func (d *Data) Stop() error {
 		return err
 	}
 	return d.Await("no node has a request in flight", opTimeout+time.Second, func() bool {
-		for _, n := range d.W.Nodes {
+		for _, n := range d.World.Nodes {
 			if !n.Up || n.Paused {
 				continue
 			}
-			for _, s := range n.proc.spaces {
+			for _, s := range n.proc.namespaces {
 				if s.Busy() {
 					return false
 				}
@@ -305,11 +307,11 @@ func (d *Data) Stop() error {
 }
 
 // ReadAll reads every key once. All reads must succeed, and are checked like any other read.
-func (d *Data) ReadAll(c *Client) error {
+func (d *DataPlane) ReadAll(c *Client) error {
 	return d.readAll(c, func(k *testKey, done func()) { c.Do(wire.KindGet, k, done) })
 }
 
-func (d *Data) readAll(c *Client, get func(k *testKey, done func())) error {
+func (d *DataPlane) readAll(c *Client, get func(k *testKey, done func())) error {
 	d.lateReadsDisabled = true
 	defer func() { d.lateReadsDisabled = false }()
 	failed, left := c.Failed, len(d.keys)
@@ -320,16 +322,16 @@ func (d *Data) readAll(c *Client, get func(k *testKey, done func())) error {
 		return err
 	}
 	if c.Failed != failed {
-		d.W.fail("%d of the final reads failed; %s", c.Failed-failed, d.W.describeNodes())
+		d.World.fail("%d of the final reads failed; %s", c.Failed-failed, d.World.describeNodes())
 	}
-	return d.W.Err
+	return d.World.Err
 }
 
 // CheckLineage asserts that a key never reverts from an acknowledged write to an older write, if the master must have
 // known the older write when it executed the newer write. The final value of a key must be the latest write, or come
 // from another side of a network partition. A key is skipped if its final write was sent more than once, because both
 // sides may have applied that write.
-func (d *Data) CheckLineage() error {
+func (d *DataPlane) CheckLineage() error {
 	clear(d.knownWrites.viewsByReplica)
 	for _, k := range d.keys {
 		final := d.finalWrite(k)
@@ -338,18 +340,18 @@ func (d *Data) CheckLineage() error {
 		}
 		for _, y := range k.writes {
 			if y.acked && final.precedes(y) &&
-				(y.view == final.view || d.knownWrites.viewsKnownToMaster(d, k.space, k.partitionSlot, y.view)[final.view]) {
-				d.W.fail("lost write: key %d of partition %d has the final value of %v, but %v was acknowledged later by a master that knew it",
+				(y.view == final.view || d.knownWrites.viewsKnownToMaster(d, k.namespaceIndex, k.partitionSlot, y.view)[final.view]) {
+				d.World.fail("lost write: key %d of partition %d has the final value of %v, but %v was acknowledged later by a master that knew it",
 					k.index, k.pid(), final, y)
 			}
 		}
 	}
-	return d.W.Err
+	return d.World.Err
 }
 
 // finalWrite returns the write that a key's master holds, or nil if there is no record.
-func (d *Data) finalWrite(k *testKey) *write {
-	s := d.masterSpace(k.space, k.pid())
+func (d *DataPlane) finalWrite(k *testKey) *write {
+	s := d.masterNamespace(k.namespaceIndex, k.pid())
 	if s == nil {
 		return nil
 	}
@@ -360,10 +362,10 @@ func (d *Data) finalWrite(k *testKey) *write {
 	return k.findPut(writeID(b))
 }
 
-// masterSpace returns the namespace of the node that serves a partition, or nil if no node does.
-func (d *Data) masterSpace(space, pid int) *space {
-	for n := range d.W.liveNodes() {
-		if s := n.proc.spaces[space]; s.Routes.Serves(pid) {
+// masterNamespace returns the namespace of the node that serves a partition, or nil if no node does.
+func (d *DataPlane) masterNamespace(space, pid int) *namespace {
+	for n := range d.World.liveNodes() {
+		if s := n.proc.namespaces[space]; s.Routes.Serves(pid) {
 			return s
 		}
 	}
@@ -371,8 +373,8 @@ func (d *Data) masterSpace(space, pid int) *space {
 }
 
 // masterMeta returns a key's metadata on its master.
-func (d *Data) masterMeta(k *testKey) (m record.Meta, ok bool) {
-	if s := d.masterSpace(k.space, k.pid()); s != nil {
+func (d *DataPlane) masterMeta(k *testKey) (m record.Meta, ok bool) {
+	if s := d.masterNamespace(k.namespaceIndex, k.pid()); s != nil {
 		m, ok = s.store.Meta(&k.digest)
 	}
 	return m, ok

@@ -27,9 +27,9 @@ func (t *timeline) setClocks(off time.Duration, nodes ...*Node) {
 		n.WallOffset = off
 	}
 	t.run(3 * time.Second)
-	for n := range t.W.liveNodes() {
+	for n := range t.World.liveNodes() {
 		if (n.timeError()-off).Abs() > time.Second || !n.Serves() {
-			t.W.fail("node%d is off by %v, want %v and a node that serves: %+v", n.ID, n.timeError(), off, n.proc.core.Clock.State())
+			t.World.fail("node%d is off by %v, want %v and a node that serves: %+v", n.ID, n.timeError(), off, n.proc.core.Clock.State())
 		}
 	}
 }
@@ -37,16 +37,16 @@ func (t *timeline) setClocks(off time.Duration, nodes ...*Node) {
 // coldStart crashes all nodes and starts them after the given downtime. wrong is the number of nodes,
 // counted from the first, whose clocks are off by off.
 func (t *timeline) coldStart(down, off time.Duration, wrong int) {
-	for _, n := range t.W.Nodes[:wrong] {
+	for _, n := range t.World.Nodes[:wrong] {
 		n.WallOffset = off
 	}
-	t.restart(down, t.W.Nodes...)
+	t.restart(down, t.World.Nodes...)
 	t.run(3 * time.Second)
 }
 
 // entries counts the records and tombstones of a namespace on all nodes.
 func (t *timeline) entries(id int) (records, tombstones int64) {
-	t.eachSpace(func(s *space) {
+	t.eachSpace(func(s *namespace) {
 		if st := s.store.Stats(); s.id == id {
 			records, tombstones = records+st.Records, tombstones+st.Tombstones
 		}
@@ -56,10 +56,10 @@ func (t *timeline) entries(id int) (records, tombstones int64) {
 
 // truncateAll truncates a namespace, and expects its records to be gone.
 func (t *timeline) truncateAll(space int) {
-	n, done := t.W.Nodes[0], false
-	n.proc.spaces[space].Truncate("", 0, func(err error) {
+	n, done := t.World.Nodes[0], false
+	n.proc.namespaces[space].Truncate("", 0, func(err error) {
 		if done = true; err != nil {
-			t.W.fail("truncate: %v", err)
+			t.World.fail("truncate: %v", err)
 		}
 	})
 	n.runControlTurn()
@@ -89,10 +89,10 @@ func TestAColdStartWithWrongClocksRemovesNothing(t *testing.T) {
 				l.run(3 * time.Second)
 				l.idle(0)
 				if _, got := l.entries(durableSpace); got < 20 {
-					l.W.fail("%d tombstones are left, want 20", got)
+					l.World.fail("%d tombstones are left, want 20", got)
 				}
 				l.setClocks(0, n...)
-				l.idle(wallclock.Probation)
+				l.idle(wallclock.ProbationPeriod)
 			})
 		})
 	}
@@ -101,7 +101,7 @@ func TestAColdStartWithWrongClocksRemovesNothing(t *testing.T) {
 func TestAnEmptyNodeThatStartsFirstDoesNotProveAWrongTime(t *testing.T) {
 	l := newTimeline(3, 1, nil, 0)
 	defer l.Close()
-	n := l.W.Nodes
+	n := l.World.Nodes
 	l.stop(n[2], true)
 	l.run(3 * time.Second)
 	l.insert(durableSpace, 100, day)
@@ -117,8 +117,8 @@ func TestAnEmptyNodeThatStartsFirstDoesNotProveAWrongTime(t *testing.T) {
 	l.setClocks(0, n...)
 	l.settle()
 	l.audit(l.records)
-	if l.W.Err != nil || l.checked < 100 {
-		t.Errorf("%d of 100 records were checked: %v", l.checked, l.W.Err)
+	if l.World.Err != nil || l.checked < 100 {
+		t.Errorf("%d of 100 records were checked: %v", l.checked, l.World.Err)
 	}
 }
 
@@ -138,15 +138,15 @@ func TestExpiryResumesAfterARealDowntime(t *testing.T) {
 		t.Run(fmt.Sprint(off), func(t *testing.T) {
 			onTimeline(t, 3, func(l *timeline, n []*Node) {
 				l.coldStart(3*day, off, 1)
-				l.idle(wallclock.Probation)
+				l.idle(wallclock.ProbationPeriod)
 				for _, m := range n[1:] {
-					if s := m.proc.core.Clock.State(); s.Lead != 0 {
-						l.W.fail("node%d has not proven its time: %+v", m.ID, s)
+					if s := m.proc.core.Clock.State(); s.LeadOverSafeTime != 0 {
+						l.World.fail("node%d has not proven its time: %+v", m.ID, s)
 					}
 				}
 				l.setClocks(0, n[0])
-				if s := n[0].proc.core.Clock.State(); s.Lead != 0 {
-					l.W.fail("the peers have not proven the time to node1: %+v", s)
+				if s := n[0].proc.core.Clock.State(); s.LeadOverSafeTime != 0 {
+					l.World.fail("the peers have not proven the time to node1: %+v", s)
 				}
 				l.settle()
 				l.idle(0)
@@ -161,7 +161,7 @@ func TestAWrongStepOfAllClocksLosesNoRecord(t *testing.T) {
 		for _, nodes := range []int{1, 3} {
 			t.Run(fmt.Sprint(off, " of ", nodes), func(t *testing.T) {
 				onTimeline(t, nodes, func(l *timeline, n []*Node) {
-					l.idle(wallclock.Probation)
+					l.idle(wallclock.ProbationPeriod)
 					for _, m := range n {
 						m.WallOffset = off
 					}
@@ -179,13 +179,13 @@ func TestAClusterThatWasFoundedWithWrongClocksFollowsTheCorrection(t *testing.T)
 	for _, off := range []time.Duration{year, -50 * year} {
 		for _, nodes := range []int{1, 3} {
 			l := newTimeline(nodes, 1, nil, 0)
-			for _, n := range l.W.Nodes {
+			for _, n := range l.World.Nodes {
 				n.WallOffset = off
 			}
 			l.coldStart(0, off, nodes)
-			l.setClocks(0, l.W.Nodes...)
-			if l.Close(); l.W.Err != nil {
-				t.Errorf("%d nodes off by %v: %v", nodes, off, l.W.Err)
+			l.setClocks(0, l.World.Nodes...)
+			if l.Close(); l.World.Err != nil {
+				t.Errorf("%d nodes off by %v: %v", nodes, off, l.World.Err)
 			}
 		}
 	}
@@ -200,9 +200,9 @@ func TestNodesFollowTheirClocksAfterASuspension(t *testing.T) {
 		for _, late := range []time.Duration{0, 5 * time.Second} { // how long NTP takes to step the clocks
 			t.Run(fmt.Sprintf("%d of %d after %v", c[0], c[1], late), func(t *testing.T) {
 				onTimeline(t, c[1], func(l *timeline, n []*Node) {
-					l.W.cfg.Unchecked = true // a lease does not expire while the monotonic clock is stopped
+					l.World.cfg.SkipInvariants = true // a lease does not expire while the monotonic clock is stopped
 					expiring := l.insert(durableSpace, 20, time.Hour)
-					l.idle(wallclock.Probation)
+					l.idle(wallclock.ProbationPeriod)
 					for _, m := range n[:c[0]] {
 						m.Pause()
 						m.clocksSuspended = true
@@ -214,7 +214,7 @@ func TestNodesFollowTheirClocksAfterASuspension(t *testing.T) {
 					}
 					for _, m := range n[:c[0]] {
 						if late == 0 {
-							m.WallOffset = l.W.now.Sub(m.pausedAt) // Resume subtracts this
+							m.WallOffset = l.World.now.Sub(m.pausedAt) // Resume subtracts this
 						}
 						m.Resume()
 					}
@@ -222,7 +222,7 @@ func TestNodesFollowTheirClocksAfterASuspension(t *testing.T) {
 					l.setClocks(0, n...)
 					l.settle()
 					l.audit(slices.Concat(expiring, l.insert(durableSpace, 20, time.Hour)))
-					l.idle(wallclock.Probation + time.Hour)
+					l.idle(wallclock.ProbationPeriod + time.Hour)
 					l.checkMemory(10)
 				})
 			})
@@ -261,9 +261,9 @@ func TestATruncationByAClockThatWasAheadLastsAndItsMarkExpires(t *testing.T) {
 			l.idle(2 * day)
 		}
 		const noMarks = 8 + 4 + 1 + 1 // magic, checksum, swept and count
-		b, err := disk.ReadFile(l.mediaOf(n[1].ID, durableSpace).dir, spaceName(durableSpace)+".truncations", 1<<10)
+		b, err := disk.ReadFile(l.mediaOf(n[1].ID, durableSpace).dir, namespaceName(durableSpace)+".truncations", 1<<10)
 		if err != nil || len(b) != noMarks {
-			l.W.fail("the file of truncation marks has %d bytes, want %d: %v", len(b), noMarks, err)
+			l.World.fail("the file of truncation marks has %d bytes, want %d: %v", len(b), noMarks, err)
 		}
 	})
 }
@@ -280,7 +280,7 @@ func TestRecordsThatWereStampedAheadCanBeChanged(t *testing.T) {
 					l.delete(list[:10])
 					l.send([]request{l.change(list[10], wire.KindPut, 0), l.change(list[11], wire.KindPut, time.Minute)})
 				}
-				l.idle(2 * retention.ReapLap)
+				l.idle(2 * retention.ReapPassDuration)
 				if restart {
 					l.coldStart(0, 0, 0)
 				}
@@ -299,7 +299,7 @@ func TestRecordsThatWereStampedAheadCanBeChanged(t *testing.T) {
 
 // setClocks steps the clocks of all nodes.
 func (r *cacheRun) setClocks(off time.Duration) {
-	for _, n := range r.d.W.Nodes {
+	for _, n := range r.d.World.Nodes {
 		n.WallOffset = off
 	}
 	r.run(3 * time.Second)
@@ -307,7 +307,7 @@ func (r *cacheRun) setClocks(off time.Duration) {
 
 // restart crashes and starts all nodes.
 func (r *cacheRun) restart() {
-	for _, n := range r.d.W.Nodes {
+	for _, n := range r.d.World.Nodes {
 		n.Crash(false)
 		n.Start()
 	}
@@ -316,8 +316,8 @@ func (r *cacheRun) restart() {
 
 // latestCutoff returns how far the latest cutoff of the first node is ahead of the true time.
 func (r *cacheRun) latestCutoff() time.Duration {
-	cutoffs := append(storage.Cutoffs{{}}, r.d.W.Nodes[0].proc.spaces[0].store.Cutoffs()...)
-	return time.Duration(cutoffs[len(cutoffs)-1].Before.Millis()*1e6 - wallClockStart - int64(r.d.W.now))
+	cutoffs := append(storage.Cutoffs{{}}, r.d.World.Nodes[0].proc.namespaces[0].store.Cutoffs()...)
+	return time.Duration(cutoffs[len(cutoffs)-1].Before.Millis()*1e6 - wallClockStart - int64(r.d.World.now))
 }
 
 func TestACacheKeepsItsNewestRecordsAfterACorrection(t *testing.T) {
@@ -334,7 +334,7 @@ func TestACacheKeepsItsNewestRecordsAfterACorrection(t *testing.T) {
 		{1, 4000, 8 * time.Second, false, false}, {1, 500, 8 * time.Hour, false, false}, {1, 4000, -8 * time.Second, false, false},
 	} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
-			medium := cacheMedia[1].SpaceConfig
+			medium := cacheMedia[1].NamespaceConfig
 			medium.RF = min(c.nodes, 2)
 			r, next := newCacheRun(t, c.nodes, medium, 50, 8), 0
 			write := func(count int) {
@@ -366,7 +366,7 @@ func TestACacheKeepsItsNewestRecordsAfterACorrection(t *testing.T) {
 
 // The device still holds the evicted version, whose stamp is later than the true time.
 func TestARecordReplacesAnEvictedVersionThatWasStampedAhead(t *testing.T) {
-	medium := cacheMedia[1].SpaceConfig
+	medium := cacheMedia[1].NamespaceConfig
 	medium.RF = 1
 	r := newCacheRun(t, 1, medium, 50, 8)
 	r.setClocks(8 * time.Hour)
@@ -402,7 +402,7 @@ func TestAWrongClockDoesNotTurnAShortAbsenceIntoALongOne(t *testing.T) {
 					l.run(3 * time.Second)
 					l.setClocks(2*day, n...)
 				}
-				l.W.Net.HealAll()
+				l.World.Net.HealAll()
 				l.settle()
 				l.setClocks(0, n...)
 			})

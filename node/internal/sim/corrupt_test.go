@@ -9,9 +9,9 @@ import (
 // corruptNewestVersions makes n write records while all other nodes are paused, and then corrupts some
 // of them on its devices. The returning nodes have older versions, which they must not serve: such a
 // record is unavailable until it is written again.
-func (d *Data) corruptNewestVersions(n *Node, r *rand.Rand) {
-	w, others := d.W, d.W.nodesExcept(n)
-	w.countFault(FaultNewest)
+func (d *DataPlane) corruptNewestVersions(n *Node, r *rand.Rand) {
+	w, others := d.World, d.World.nodesExcept(n)
+	w.countFault(FaultCorruptNewest)
 	_ = w.Run(opTimeout) // no write in flight may complete on the other nodes alone
 	for _, o := range others {
 		o.Pause()
@@ -34,7 +34,7 @@ func (d *Data) corruptNewestVersions(n *Node, r *rand.Rand) {
 	if d.Await("the node has stopped", 5*time.Second, func() bool { return !n.Up }) != nil {
 		return
 	}
-	for i := range d.cfg.Spaces {
+	for i := range d.cfg.Namespaces {
 		d.mediaOf(n.ID, i).damage(100+r.IntN(400), r)
 	}
 	n.Start() // a restart empties the buffers that hide the corruption
@@ -65,9 +65,9 @@ func (d *Data) corruptNewestVersions(n *Node, r *rand.Rand) {
 }
 
 // checkScansReportCorrupt scans all partitions. The scans must report exactly the given keys as corrupt.
-func (d *Data) checkScansReportCorrupt(damaged []*testKey) {
+func (d *DataPlane) checkScansReportCorrupt(damaged []*testKey) {
 	told, left := map[*testKey]bool{}, 0
-	for space := range d.cfg.Spaces {
+	for space := range d.cfg.Namespaces {
 		for slot := range d.usedPartitions {
 			left++
 			var s *partitionScan
@@ -84,37 +84,38 @@ func (d *Data) checkScansReportCorrupt(damaged []*testKey) {
 	}
 	for _, k := range damaged {
 		m, _ := d.masterMeta(k) // a client may have rewritten the record, or it may have expired
-		if !told[k] && m.Unreadable && m.Live(uint32(d.masterSpace(k.space, k.pid()).p.core.Now().WallMS/1000)) {
-			d.W.fail("no scan reported key %d as corrupt", k.index)
+		if !told[k] && m.Unreadable && m.Live(uint32(d.masterNamespace(k.namespaceIndex, k.pid()).p.core.Now().WallMS/1000)) {
+			d.World.fail("no scan reported key %d as corrupt", k.index)
 		}
 		delete(told, k)
 	}
 	if len(told) > 0 {
-		d.W.fail("scans reported %d readable keys as corrupt", len(told))
+		d.World.fail("scans reported %d readable keys as corrupt", len(told))
 	}
 }
 
 // newestVersionsCorrupt runs corruptNewestVersions once on a cluster of three nodes.
 func newestVersionsCorrupt(seed uint64) error {
 	r := rand.New(rand.NewPCG(seed, 5))
-	space := SpaceConfig{RF: 2, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 32, WriteBlock: 4096, Latency: 100 * time.Microsecond}}
-	d := NewData(Config{Nodes: 3, Seed: seed}, DataConfig{Keys: 64, Parts: 8, AllowDeviceFaults: true, Spaces: []SpaceConfig{space}})
+	space := NamespaceConfig{RF: 2, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 32, WriteBlock: 4096, Latency: 100 * time.Microsecond}}
+	d := NewDataPlane(Config{Nodes: 3, Seed: seed},
+		DataConfig{Keys: 64, UsedPartitions: 8, AllowDeviceFaults: true, Namespaces: []NamespaceConfig{space}})
 	defer d.Close()
 	if err := d.startTwoClients(); err != nil {
 		return err
 	}
-	if err := d.FillRecorded(d.Clients[0]); err != nil {
+	if err := d.WriteAllKeysRecorded(d.Clients[0]); err != nil {
 		return err
 	}
-	if err := d.Await("redundancy", 20*time.Second, d.Settled); err != nil {
+	if err := d.Await("redundancy", 20*time.Second, d.IsConverged); err != nil {
 		return err
 	}
-	d.corruptNewestVersions(d.W.Nodes[r.IntN(3)], r)
+	d.corruptNewestVersions(d.World.Nodes[r.IntN(3)], r)
 	return d.stopAndCheckOperations()
 }
 
 // readEach reads each key once. A read may fail.
-func (d *Data) readEach(keys []*testKey) {
+func (d *DataPlane) readEach(keys []*testKey) {
 	left := len(keys)
 	for _, k := range keys {
 		d.Clients[0].Execute(k, d.newOperation(k, opGet), func() { left-- })

@@ -18,7 +18,7 @@ var crowdedScenarios = []scenario{
 }
 
 // The crowded scenarios have many small records rather than few large ones. An incomplete replica
-// receives writes until it can be declined, and those should fit between migrate.StandInLimit and the
+// receives writes until it can be declined, and those should fit between migrate.StandInUsageLimit and the
 // stop-writes limit, as they do on a real node.
 const (
 	crowdedKeys = 512
@@ -27,18 +27,19 @@ const (
 
 // crowdedWorld starts a cluster under load whose nodes are at 65 to 85 % of their
 // stop-writes limit.
-func crowdedWorld(seed uint64, log func(string), strong, ledger bool) (*Data, *rand.Rand, error) {
+func crowdedWorld(seed uint64, log func(string), strong, ledger bool) (*DataPlane, *rand.Rand, error) {
 	r := rand.New(rand.NewPCG(seed, 0xf111))
-	s := SpaceConfig{RF: 2 + r.IntN(2), Strong: strong}
+	s := NamespaceConfig{RF: 2 + r.IntN(2), Strong: strong}
 	if r.IntN(3) == 0 {
 		s.DeviceConfig = DeviceConfig{Devices: 1, Blocks: 128, WriteBlock: 64 << 10, InMemory: true,
 			CommitToDevice: r.IntN(2) == 0, Latency: 200 * time.Microsecond}
 	}
-	dc := DataConfig{Spaces: []SpaceConfig{s}, Keys: crowdedKeys, Parts: 64, DeletableKeys: 4, Pad: crowdedPad,
+	dc := DataConfig{Namespaces: []NamespaceConfig{s}, Keys: crowdedKeys, UsedPartitions: 64, DeletableKeys: 4, PaddingBytes: crowdedPad,
 		Shards: 1 + r.IntN(4), InterruptedReads: 0.05, MaxActiveMigrations: r.IntN(5),
-		FillDelay: []time.Duration{0, 300 * time.Millisecond, 2 * time.Second, time.Hour}[r.IntN(4)], Limits: map[cluster.NodeID]int64{}}
-	d := NewData(Config{Nodes: s.RF + 1 + r.IntN(2), Seed: seed, Log: log,
-		Net: NetConfig{Batch: 0.5 * float64(r.IntN(2)), SendFailure: 0.03 * float64(r.IntN(2))}}, dc)
+		FillDelay:    []time.Duration{0, 300 * time.Millisecond, 2 * time.Second, time.Hour}[r.IntN(4)],
+		MemoryLimits: map[cluster.NodeID]int64{}}
+	d := NewDataPlane(Config{Nodes: s.RF + 1 + r.IntN(2), Seed: seed, Log: log,
+		Net: NetConfig{EventBatching: 0.5 * float64(r.IntN(2)), SendFailure: 0.03 * float64(r.IntN(2))}}, dc)
 	d.checkWritesSucceed()
 	if ledger {
 		d.ledger = newConflictLedger(d)
@@ -46,11 +47,11 @@ func crowdedWorld(seed uint64, log func(string), strong, ledger bool) (*Data, *r
 	if err := beginLoad(d, r); err != nil {
 		return d, r, err
 	}
-	for _, n := range d.W.Nodes {
-		store := n.proc.spaces[0].store
+	for _, n := range d.World.Nodes {
+		store := n.proc.namespaces[0].store
 		st := store.Stats()
-		d.cfg.Limits[n.ID] = int64(float64(st.IndexBytes+st.DataBytes) / 0.9 / (0.65 + 0.2*r.Float64()))
-		store.SetLimit(d.cfg.Limits[n.ID])
+		d.cfg.MemoryLimits[n.ID] = int64(float64(st.IndexBytes+st.DataBytes) / 0.9 / (0.65 + 0.2*r.Float64()))
+		store.SetMemoryLimit(d.cfg.MemoryLimits[n.ID])
 	}
 	d.watchSpace(&spaceWatch{views: map[cluster.NodeID]cluster.ViewKey{}})
 	return d, r, nil
@@ -65,31 +66,31 @@ const declineWindow = 2 * minStateStoreGap
 type spaceWatch struct {
 	views    map[cluster.NodeID]cluster.ViewKey
 	changed  cluster.Instant // when a node was last seen in a new View
-	rejected int             // Stats.Stopped at the last check
+	rejected int             // Stats.StopWritesRejections at the last check
 }
 
 // watchSpace fails the run if a node stops writes outside declineWindow, and counts the fills that wait.
-func (d *Data) watchSpace(w *spaceWatch) {
-	d.eachSpace(func(s *space) {
-		if c := s.Committed(); c != nil && c.View.Key != w.views[s.p.n.ID] {
-			w.views[s.p.n.ID], w.changed = c.View.Key, d.W.now
+func (d *DataPlane) watchSpace(w *spaceWatch) {
+	d.eachSpace(func(s *namespace) {
+		if c := s.CommittedPlan(); c != nil && c.View.Key != w.views[s.p.n.ID] {
+			w.views[s.p.n.ID], w.changed = c.View.Key, d.World.now
 		}
 	})
-	rejected := d.Stats.Stopped > w.rejected
-	w.rejected = d.Stats.Stopped
-	d.eachSpace(func(s *space) {
-		if (s.store.Stats().StopWrites || rejected) && d.W.now.Sub(w.changed) > declineWindow {
-			d.W.fail("writes stopped although no record grew: node%d is at %.2f of its limit", s.p.n.ID, s.store.Fullness(0, 0))
+	rejected := d.Stats.StopWritesRejections > w.rejected
+	w.rejected = d.Stats.StopWritesRejections
+	d.eachSpace(func(s *namespace) {
+		if (s.store.Stats().StopWrites || rejected) && d.World.now.Sub(w.changed) > declineWindow {
+			d.World.fail("writes stopped although no record grew: node%d is at %.2f of its limit", s.p.n.ID, s.store.Fullness(0, 0))
 		}
-		p := s.Progress()
-		if p.NoSpace > 0 && d.W.FaultCounts[FaultNoSpace] == 0 {
-			d.W.countFault(FaultNoSpace)
+		p := s.MigrationProgress()
+		if p.NoSpace > 0 && d.World.FaultCounts[FaultNoSpace] == 0 {
+			d.World.countFault(FaultNoSpace)
 		}
-		if p.Delayed > 0 && d.W.FaultCounts[FaultFillDelay] == 0 {
-			d.W.countFault(FaultFillDelay)
+		if p.Delayed > 0 && d.World.FaultCounts[FaultFillDelay] == 0 {
+			d.World.countFault(FaultFillDelay)
 		}
 	})
-	d.W.After(50*time.Millisecond, func() { d.watchSpace(w) })
+	d.World.After(50*time.Millisecond, func() { d.watchSpace(w) })
 }
 
 // crowdedRecovery allows for the pause between two attempts to fill declined replicas.
@@ -97,8 +98,8 @@ const crowdedRecovery = 80 * time.Second
 
 // absence crashes, stops or quiesces a node for up to 5 s. Meanwhile the partitions are
 // under-replicated, and another node may pause.
-func (d *Data) absence(r *rand.Rand) {
-	w := d.W
+func (d *DataPlane) absence(r *rand.Rand) {
+	w := d.World
 	n := w.Nodes[r.IntN(len(w.Nodes))]
 	switch r.IntN(3) {
 	case 0:
@@ -118,7 +119,7 @@ func (d *Data) absence(r *rand.Rand) {
 		o.Pause()
 		_ = w.Run(time.Duration(r.Int64N(int64(2 * time.Second))))
 		o.Resume()
-		_ = d.Await("one view after the pause", 10*time.Second, w.OneView)
+		_ = d.Await("one view after the pause", 10*time.Second, w.AllServeOneView)
 	}
 	n.Start()
 	_ = w.Run(100 * time.Millisecond)
@@ -126,10 +127,10 @@ func (d *Data) absence(r *rand.Rand) {
 
 // crowdedRounds repeats a fault, each time after full redundancy is back, and runs the
 // final checks.
-func (d *Data) crowdedRounds(settled func() bool, fault func()) (faults int, err error) {
-	for end := d.W.now.Add(minRunTime); d.W.now < end || d.W.totalFaults() == 0; faults++ {
+func (d *DataPlane) crowdedRounds(settled func() bool, fault func()) (faults int, err error) {
+	for end := d.World.now.Add(minRunTime); d.World.now < end || d.World.totalFaults() == 0; faults++ {
 		fault()
-		_ = d.W.Run(500 * time.Millisecond) // a later call returns any error
+		_ = d.World.Run(500 * time.Millisecond) // a later call returns any error
 		if err := d.Await("redundancy after the fault", crowdedRecovery, settled); err != nil {
 			return faults, err
 		}
@@ -137,12 +138,12 @@ func (d *Data) crowdedRounds(settled func() bool, fault func()) (faults int, err
 	return faults, d.stopAndCheck()
 }
 
-func crowdedAbsences(seed uint64, log func(string)) (*Data, int, error) {
+func crowdedAbsences(seed uint64, log func(string)) (*DataPlane, int, error) {
 	d, r, err := crowdedWorld(seed, log, false, false)
 	if err != nil {
 		return d, 0, err
 	}
-	faults, err := d.crowdedRounds(d.Settled, func() {
+	faults, err := d.crowdedRounds(d.IsConverged, func() {
 		if r.IntN(4) == 0 {
 			d.singleFault(r)
 		} else {
@@ -155,44 +156,44 @@ func crowdedAbsences(seed uint64, log func(string)) (*Data, int, error) {
 	return d, faults, d.checkLinear()
 }
 
-func crowdedSplits(seed uint64, log func(string)) (*Data, int, error) {
+func crowdedSplits(seed uint64, log func(string)) (*DataPlane, int, error) {
 	d, r, err := crowdedWorld(seed, log, false, true)
 	if err != nil {
 		return d, 0, err
 	}
 	d.AllowSplitBrain = true
-	faults, err := d.crowdedRounds(d.Settled, func() {
+	faults, err := d.crowdedRounds(d.IsConverged, func() {
 		for range 1 + r.IntN(3) { // the next split may interrupt the merge
-			a, b := d.W.randomSplit()
+			a, b := d.World.randomSplit()
 			last := time.Second + time.Duration(r.Int64N(int64(3*time.Second)))
-			d.W.countSplit(a, b)
+			d.World.countSplit(a, b)
 			d.split(a, b, last)
-			_ = d.W.Run(last + time.Duration(r.Int64N(int64(time.Second))))
+			_ = d.World.Run(last + time.Duration(r.Int64N(int64(time.Second))))
 		}
 	})
 	if err == nil {
 		d.ledger.check()
 	}
-	return d, faults, d.W.Err
+	return d, faults, d.World.Err
 }
 
-func crowdedStrong(seed uint64, log func(string)) (*Data, int, error) {
+func crowdedStrong(seed uint64, log func(string)) (*DataPlane, int, error) {
 	d, r, err := crowdedWorld(seed, log, true, false)
 	if err != nil {
 		return d, 0, err
 	}
-	plan := DefaultPlan
-	plan.Crash, plan.Restart, plan.Storm, plan.Leave, plan.Every = 0, 0, 0, 0, time.Second
+	plan := DefaultFaultPlan
+	plan.Crash, plan.Restart, plan.RestartStorm, plan.Leave, plan.MeanInterval = 0, 0, 0, 0, time.Second
 	faults, err := d.crowdedRounds(d.settledWithAllVotes, func() {
-		d.W.faultsEnded = false
+		d.World.faultsEnded = false
 		if r.IntN(2) == 0 {
 			d.absence(r)
 			return
 		}
 		last := time.Duration(2+r.IntN(6)) * time.Second
-		d.W.Schedule(plan, last)
-		_ = d.W.Run(last + 100*time.Millisecond)
-		d.W.Recover()
+		d.World.ScheduleFaults(plan, last)
+		_ = d.World.Run(last + 100*time.Millisecond)
+		d.World.EndAllFaults()
 	})
 	if err != nil {
 		return d, faults, err
@@ -203,8 +204,8 @@ func crowdedStrong(seed uint64, log func(string)) (*Data, int, error) {
 // A full node returns from a network partition with writes that no other node has. It may drop its
 // incomplete replicas only after the master has merged those writes.
 func TestAFullNodeKeepsWritesThatOnlyItHas(t *testing.T) {
-	d := NewData(Config{Nodes: 3, Seed: 1}, DataConfig{Spaces: []SpaceConfig{{RF: 3}}, Keys: 256, Parts: 8,
-		Pad: 15 << 10, Rate: 2000, MaxActiveMigrations: 1})
+	d := NewDataPlane(Config{Nodes: 3, Seed: 1}, DataConfig{Namespaces: []NamespaceConfig{{RF: 3}}, Keys: 256, UsedPartitions: 8,
+		PaddingBytes: 15 << 10, MigrationRate: 2000, MaxActiveMigrations: 1})
 	defer d.Close()
 	d.ledger, d.AllowSplitBrain = newConflictLedger(d), true
 	must := func(err error) {
@@ -214,28 +215,28 @@ func TestAFullNodeKeepsWritesThatOnlyItHas(t *testing.T) {
 		}
 	}
 	must(d.startTwoClients())
-	must(d.Fill(d.Clients[0]))
-	d.split(d.W.Nodes[:1], d.W.Nodes[1:], time.Hour)
-	must(d.W.Run(3 * time.Second))
+	must(d.WriteAllKeys(d.Clients[0]))
+	d.split(d.World.Nodes[:1], d.World.Nodes[1:], time.Hour)
+	must(d.World.Run(3 * time.Second))
 	for _, c := range d.Clients {
-		c.Load = Load{Writes: 1, Pause: 100 * time.Millisecond}
+		c.Workload = Workload{Writes: 1, ThinkTime: 100 * time.Millisecond}
 	}
-	must(d.W.Run(3 * time.Second))
-	d.eachSpace(func(s *space) {
+	must(d.World.Run(3 * time.Second))
+	d.eachSpace(func(s *namespace) {
 		st := s.store.Stats()
-		s.store.SetLimit(int64(float64(st.IndexBytes+st.DataBytes) / 0.9 / 0.99))
+		s.store.SetMemoryLimit(int64(float64(st.IndexBytes+st.DataBytes) / 0.9 / 0.99))
 	})
-	d.W.Net.HealAll()
-	must(d.W.Run(10 * time.Second))
+	d.World.Net.HealAll()
+	must(d.World.Run(10 * time.Second))
 	declined := 0
-	d.eachSpace(func(s *space) {
-		declined += s.Progress().Declined
-		s.store.SetLimit(0)
+	d.eachSpace(func(s *namespace) {
+		declined += s.MigrationProgress().Declined
+		s.store.SetMemoryLimit(0)
 	})
 	if declined == 0 {
 		t.Error("proves nothing: no replica was declined")
 	}
 	must(d.stopAndCheck())
 	d.ledger.check()
-	must(d.W.Err)
+	must(d.World.Err)
 }

@@ -17,8 +17,8 @@ import (
 	"headroom/node/wire"
 )
 
-// SpaceConfig describes a namespace.
-type SpaceConfig struct {
+// NamespaceConfig describes a namespace.
+type NamespaceConfig struct {
 	RF           int
 	CommitMaster bool
 	MemoryLimit  int64 // bytes; zero means none
@@ -29,17 +29,17 @@ type SpaceConfig struct {
 // DataConfig describes the data plane of a World: the namespaces of every node, and their keys. Zero fields
 // mean the default in brackets.
 type DataConfig struct {
-	Spaces              []SpaceConfig // the namespaces [one with RF 2]
-	Shards              int           // the number of transaction cores per node and namespace [4]
-	Parts               int           // the number of partitions that have keys; the others stay empty [16]
-	Keys                int           // the number of keys, spread evenly over Parts [160]
-	DeletableKeys       int           // how many of the keys the load may also delete [0]
-	Rate                float64       // the approximate migration rate in records per second [no limit]
-	MaxActiveMigrations int           // the partitions that a node migrates at once
-	Window              int           // the unacknowledged migration bytes per peer
-	Skew                time.Duration // wall clocks of the nodes differ by up to this [0]
-	// Parallel makes migrations copy records outside their lock; see member.SpaceConfig.
-	Parallel bool
+	Namespaces           []NamespaceConfig // the namespaces [one with RF 2]
+	Shards               int               // the number of transaction cores per node and namespace [4]
+	UsedPartitions       int               // the number of partitions that have keys; the others stay empty [16]
+	Keys                 int               // the number of keys, spread evenly over UsedPartitions [160]
+	DeletableKeys        int               // how many of the keys the load may also delete [0]
+	MigrationRate        float64           // the approximate migration rate in records per second [no limit]
+	MaxActiveMigrations  int               // the partitions that a node migrates at once
+	MigrationWindowBytes int               // the unacknowledged migration bytes per peer
+	MaxClockSkew         time.Duration     // wall clocks of the nodes differ by up to this [0]
+	// ParallelMigration makes migrations copy records outside their lock; see member.NamespaceConfig.
+	ParallelMigration bool
 	// IgnoreClockSkew lets nodes serve however far their clocks are apart, as nodes of older releases do.
 	IgnoreClockSkew bool
 	// InterruptedReads is the probability that a read is interrupted between fetching the record and checking
@@ -52,13 +52,13 @@ type DataConfig struct {
 	Compression bool
 	// ReapEvery is the interval at which a node removes expired records [never].
 	ReapEvery time.Duration
-	// Releases makes a node request, in some passes of its reaper, that tombstones are removed before their
+	// ReleaseTombstones makes a node request, in some passes of its reaper, that tombstones are removed before their
 	// retention ends; see member.Node.ReleaseTombstones.
-	Releases bool
-	// Pad is the number of padding bytes in a value [random, below 64].
-	Pad int
-	// Limits overrides SpaceConfig.MemoryLimit for individual nodes.
-	Limits map[cluster.NodeID]int64
+	ReleaseTombstones bool
+	// PaddingBytes is the number of padding bytes in a value [random, below 64].
+	PaddingBytes int
+	// MemoryLimits overrides NamespaceConfig.MemoryLimit for individual nodes.
+	MemoryLimits map[cluster.NodeID]int64
 	// ReadRacks are assigned round-robin to the Client.ReadZone of the clients.
 	ReadRacks []cluster.RackID
 	// FillDelay is the setting migrate-fill-delay.
@@ -72,17 +72,17 @@ type DataConfig struct {
 func (c DataConfig) withDefaults() DataConfig {
 	c.TombstoneRetention = cmp.Or(c.TombstoneRetention, member.TombstoneHorizon)
 	c.MaxAbsence = cmp.Or(c.MaxAbsence, partition.MaxAbsence)
-	c.Shards, c.Parts, c.Keys = cmp.Or(c.Shards, 4), cmp.Or(c.Parts, 16), cmp.Or(c.Keys, 160)
-	if len(c.Spaces) == 0 {
-		c.Spaces = []SpaceConfig{{RF: 2}}
+	c.Shards, c.UsedPartitions, c.Keys = cmp.Or(c.Shards, 4), cmp.Or(c.UsedPartitions, 16), cmp.Or(c.Keys, 160)
+	if len(c.Namespaces) == 0 {
+		c.Namespaces = []NamespaceConfig{{RF: 2}}
 	}
 	return c
 }
 
-// Data holds the namespaces of a World, its clients, and the history of their operations. It
+// DataPlane holds the namespaces of a World, its clients, and the history of their operations. It
 // observes all nodes at once, which no real node can, so protocol code must not depend on it.
-type Data struct {
-	W              *World
+type DataPlane struct {
+	World          *World
 	cfg            DataConfig
 	rand           *rand.Rand
 	keys           []*testKey
@@ -98,7 +98,7 @@ type Data struct {
 	lateReadsDisabled          bool // set during the final reads, which a late device read could make time out
 	knownWrites                *knownWrites
 	media                      []*storageMedia // the storage of each node and namespace; see mediaOf
-	stateDirs                  map[nodeSpace]*faulty.Dir
+	stateDirs                  map[nodeNamespace]*faulty.Dir
 	conflictsOfExitedProcesses uint64          // the conflicts counted by processes that have exited
 	ledger                     *conflictLedger // nil unless the run has network partitions
 	xdrCluster                 *linkedCluster  // nil unless the cluster is linked with another
@@ -112,16 +112,16 @@ type Data struct {
 
 // DataStats counts the outcomes that clients have observed.
 type DataStats struct {
-	Acked, Reads, NotFound, InDoubt, Refused int
-	CompressedRounds                         int                // rounds of background work after which a node held compressed records
-	Reaped                                   int                // records removed completely
-	Tombstoned                               int                // expired records that left a tombstone
-	MaxLatency                               time.Duration      // the longest latency of an operation
-	Discarded, Counted                       uint64             // puts that merges discarded; puts counted as conflicts
-	Stopped                                  int                // writes rejected for lack of space
-	ByKind                                   [opMasterCrash]int // finished operations by kind
-	ReplicaReads                             int                // reads that a replica served
-	Batches, Scans                           int                // batches and scans with a result for every record
+	Acked, Reads, NotFound, InDoubt, Rejected int
+	CompressedRounds                          int                // rounds of background work after which a node held compressed records
+	Reaped                                    int                // records removed completely
+	Tombstoned                                int                // expired records that left a tombstone
+	MaxLatency                                time.Duration      // the longest latency of an operation
+	Discarded, CountedConflicts               uint64             // puts that merges discarded; puts counted as conflicts
+	StopWritesRejections                      int                // writes rejected for lack of space
+	ByKind                                    [opMasterCrash]int // finished operations by kind
+	ReplicaReads                              int                // reads that a replica served
+	Batches, Scans                            int                // batches and scans with a result for every record
 }
 
 // cachedTable is the partition table for a list of members.
@@ -131,24 +131,24 @@ type cachedTable struct {
 	table   *partition.Table
 }
 
-// NewData returns a World whose nodes run the data plane.
-func NewData(cfg Config, dc DataConfig) *Data {
-	d := &Data{
+// NewDataPlane returns a World whose nodes run the data plane.
+func NewDataPlane(cfg Config, dc DataConfig) *DataPlane {
+	d := &DataPlane{
 		cfg:         dc.withDefaults(),
 		rand:        rand.New(rand.NewPCG(cfg.Seed, 0xda7a)),
 		viewPlans:   map[cluster.ViewKey]*viewplan.Cluster{},
-		stateDirs:   map[nodeSpace]*faulty.Dir{},
+		stateDirs:   map[nodeNamespace]*faulty.Dir{},
 		knownWrites: newKnownWrites(),
 	}
-	d.W = NewWorld(cfg)
-	d.W.data = d
-	for _, n := range d.W.Nodes {
-		if s := d.cfg.Skew.Milliseconds(); s > 0 {
+	d.World = NewWorld(cfg)
+	d.World.data = d
+	for _, n := range d.World.Nodes {
+		if s := d.cfg.MaxClockSkew.Milliseconds(); s > 0 {
 			n.WallOffset = time.Duration(d.rand.Int64N(2*s+1)-s) * time.Millisecond
 		}
 	}
 	used := map[int]bool{}
-	for len(d.usedPartitions) < d.cfg.Parts {
+	for len(d.usedPartitions) < d.cfg.UsedPartitions {
 		if p := d.rand.IntN(cluster.Partitions); !used[p] {
 			used[p] = true
 			d.usedPartitions = append(d.usedPartitions, p)
@@ -159,7 +159,7 @@ func NewData(cfg Config, dc DataConfig) *Data {
 		for j := 0; j < len(k.digest); j += 4 {
 			binary.LittleEndian.PutUint32(k.digest[j:], d.rand.Uint32())
 		}
-		k.partitionSlot, k.space = i%len(d.usedPartitions), i/len(d.usedPartitions)%len(d.cfg.Spaces)
+		k.partitionSlot, k.namespaceIndex = i%len(d.usedPartitions), i/len(d.usedPartitions)%len(d.cfg.Namespaces)
 		pid := d.usedPartitions[k.partitionSlot]
 		k.digest[0], k.digest[1] = byte(pid), k.digest[1]&0xf0|byte(pid>>8)
 		k.writes = []*write{{removesRecord: true}}
@@ -169,32 +169,32 @@ func NewData(cfg Config, dc DataConfig) *Data {
 }
 
 // clockTolerance returns the clock offset beyond which a node stops serving. It exceeds the offsets
-// caused by Skew and Config.Suspends, so that the data plane has to cope with those offsets.
-func (d *Data) clockTolerance() time.Duration {
-	if d.cfg.IgnoreClockSkew || d.W.cfg.Suspends {
+// caused by MaxClockSkew and Config.PausesStopClocks, so that the data plane has to cope with those offsets.
+func (d *DataPlane) clockTolerance() time.Duration {
+	if d.cfg.IgnoreClockSkew || d.World.cfg.PausesStopClocks {
 		return 365 * 24 * time.Hour
 	}
-	return wallclock.DefaultTolerance + 2*d.cfg.Skew
+	return wallclock.DefaultTolerance + 2*d.cfg.MaxClockSkew
 }
 
 // Start starts all nodes and waits until they serve.
-func (d *Data) Start() error {
-	for _, n := range d.W.Nodes {
+func (d *DataPlane) Start() error {
+	for _, n := range d.World.Nodes {
 		n.Start()
 	}
 	if err := d.setInitialRosters(); err != nil {
 		return err
 	}
-	return d.Await("all nodes serve", 10*time.Second, d.Settled)
+	return d.Await("all nodes serve", 10*time.Second, d.IsConverged)
 }
 
 // Await runs the simulation until ok returns true, and fails the run if that takes longer than limit.
-func (d *Data) Await(what string, limit time.Duration, ok func() bool) error {
-	w := d.W
+func (d *DataPlane) Await(what string, limit time.Duration, ok func() bool) error {
+	w := d.World
 	end := w.now.Add(limit)
 	for w.Err == nil && !ok() {
 		if w.now >= end {
-			w.fail("timed out after %v waiting for: %s; %s", limit, what, d.W.describeNodes())
+			w.fail("timed out after %v waiting for: %s; %s", limit, what, d.World.describeNodes())
 			break
 		}
 		_ = w.Run(10 * time.Millisecond) // an error is in w.Err
@@ -202,13 +202,13 @@ func (d *Data) Await(what string, limit time.Duration, ok func() bool) error {
 	return w.Err
 }
 
-// Settled reports whether all nodes that are up share a View in which every
+// IsConverged reports whether all nodes that are up share a View in which every
 // partition is served and nothing is left to migrate.
-func (d *Data) Settled() bool {
-	if !d.W.OneView() {
+func (d *DataPlane) IsConverged() bool {
+	if !d.World.AllServeOneView() {
 		return false
 	}
-	for n := range d.W.liveNodes() {
+	for n := range d.World.liveNodes() {
 		if p := n.proc.core.OwnProgress(); p.View != n.View().Key || !p.Done() || p.Unavailable > 0 {
 			return false
 		}
@@ -217,7 +217,7 @@ func (d *Data) Settled() bool {
 }
 
 // sharedViewPlan returns the tables and plans of a View. They are computed once for all nodes.
-func (d *Data) sharedViewPlan(c *wire.Commit, compute func() *viewplan.Cluster) *viewplan.Cluster {
+func (d *DataPlane) sharedViewPlan(c *wire.Commit, compute func() *viewplan.Cluster) *viewplan.Cluster {
 	if m := d.viewPlans[c.View.Key]; m != nil {
 		return m
 	}
@@ -232,7 +232,7 @@ func (d *Data) sharedViewPlan(c *wire.Commit, compute func() *viewplan.Cluster) 
 
 // sharedTable returns the partition table of a View. It reuses the table of an earlier View with
 // the same nodes, because placement does not depend on incarnations.
-func (d *Data) sharedTable(v *cluster.View, rf int) *partition.Table {
+func (d *DataPlane) sharedTable(v *cluster.View, rf int) *partition.Table {
 	for _, t := range d.tables {
 		if t.rf == rf && slices.EqualFunc(t.members, v.Members, func(a, b cluster.Member) bool {
 			return a.Node == b.Node && a.Rack == b.Rack && a.Quiesced == b.Quiesced
@@ -246,10 +246,10 @@ func (d *Data) sharedTable(v *cluster.View, rf int) *partition.Table {
 }
 
 // Conflicts returns the total number of discarded versions that the nodes have counted.
-func (d *Data) Conflicts() uint64 {
+func (d *DataPlane) Conflicts() uint64 {
 	sum := d.conflictsOfExitedProcesses
-	for n := range d.W.liveNodes() {
-		for _, s := range n.proc.spaces {
+	for n := range d.World.liveNodes() {
+		for _, s := range n.proc.namespaces {
 			sum += s.conflictCount()
 		}
 	}
@@ -282,8 +282,8 @@ func writeID(b []byte) uint64 {
 }
 
 // cleanUpProcess collects the counters of a process that has ended, and releases its resources.
-func (d *Data) cleanUpProcess(p *process) {
-	for _, s := range p.spaces {
+func (d *DataPlane) cleanUpProcess(p *process) {
+	for _, s := range p.namespaces {
 		d.conflictsOfExitedProcesses += s.conflictCount()
 		s.crashStore()
 	}
@@ -291,8 +291,8 @@ func (d *Data) cleanUpProcess(p *process) {
 }
 
 // Close releases the memory of all nodes.
-func (d *Data) Close() {
-	for _, n := range d.W.Nodes {
+func (d *DataPlane) Close() {
+	for _, n := range d.World.Nodes {
 		if n.proc != nil {
 			n.proc.close()
 		}

@@ -9,15 +9,15 @@ import (
 // owners prints the number of masters and replicas on each node, and how many partitions have two
 // replicas in one rack.
 func (s *dataScript) owners() {
-	for _, n := range s.d.W.Nodes {
+	for _, n := range s.d.World.Nodes {
 		if !n.Up {
 			continue
 		}
 		a := n.proc
 		masters, copies := 0, 0
-		a.spaces[0].WithReplicaStates(func(r *partition.Report) {
-			for pid, c := range r.Copies {
-				if m, ok := a.spaces[0].Routes.Master(pid); ok && a.view().Members[m].Node == n.ID {
+		a.namespaces[0].WithReplicaStates(func(r *partition.Report) {
+			for pid, c := range r.Replicas {
+				if m, ok := a.namespaces[0].Routes.Master(pid); ok && a.view().Members[m].Node == n.ID {
 					masters++
 				}
 				if c.State != lineage.None {
@@ -27,7 +27,7 @@ func (s *dataScript) owners() {
 		})
 		s.log("node%d masters %d, holds %d", n.ID, masters, copies)
 	}
-	for _, n := range s.d.W.Nodes {
+	for _, n := range s.d.World.Nodes {
 		if n.Up {
 			s.log("%d partitions have two copies in one rack", shareRack(n.proc))
 			return
@@ -36,7 +36,7 @@ func (s *dataScript) owners() {
 }
 
 func shareRack(a *process) (count int) {
-	parts := &a.spaces[0].Committed().Plan.Parts
+	parts := &a.namespaces[0].CommittedPlan().Plan.Partitions
 	for pid := range parts {
 		seen := map[cluster.RackID]bool{}
 		for _, m := range parts[pid].Replicas {

@@ -70,7 +70,7 @@ func runDataScript(t *testing.T, in string) string {
 			t.Fatalf("script must begin with data, not %q", line)
 		}
 		s.command(f)
-		if err := s.d.W.Err; err != nil {
+		if err := s.d.World.Err; err != nil {
 			log("%v", err)
 			t.Errorf("%q: %v", line, err)
 			break
@@ -81,7 +81,7 @@ func runDataScript(t *testing.T, in string) string {
 
 type dataScript struct {
 	t      *testing.T
-	d      *Data
+	d      *DataPlane
 	log    func(string, ...any)
 	failed int
 }
@@ -92,7 +92,7 @@ func newDataScript(t *testing.T, args []string, log func(string, ...any)) *dataS
 		name, v, _ := strings.Cut(a, "=")
 		switch name {
 		case "rf":
-			dc.Spaces = []SpaceConfig{{RF: int(number(t, v))}}
+			dc.Namespaces = []NamespaceConfig{{RF: int(number(t, v))}}
 		case "seed":
 			cfg.Seed = number(t, v)
 		case "missing-copies":
@@ -100,26 +100,26 @@ func newDataScript(t *testing.T, args []string, log func(string, ...any)) *dataS
 		case "racks":
 			cfg.Racks = racks(t, v)
 		case "rate":
-			dc.Rate = float64(number(t, v))
+			dc.MigrationRate = float64(number(t, v))
 		default:
 			t.Fatalf("unknown option %q", a)
 		}
 	}
-	s := &dataScript{t: t, d: NewData(cfg, dc), log: log}
+	s := &dataScript{t: t, d: NewDataPlane(cfg, dc), log: log}
 	if err := s.d.Start(); err != nil {
 		t.Fatal(err)
 	}
 	s.d.NewClient(8)
 	s.d.NewClient(8)
-	_ = s.d.W.Run(200 * time.Millisecond) // a later call returns any error
-	if err := s.d.Fill(s.d.Clients[0]); err != nil {
+	_ = s.d.World.Run(200 * time.Millisecond) // a later call returns any error
+	if err := s.d.WriteAllKeys(s.d.Clients[0]); err != nil {
 		t.Fatal(err)
 	}
 	return s
 }
 
 func (s *dataScript) command(f []string) {
-	d, w := s.d, s.d.W
+	d, w := s.d, s.d.World
 	switch f[0] {
 	case "load":
 		writes, err := strconv.ParseFloat(f[1], 64)
@@ -127,7 +127,7 @@ func (s *dataScript) command(f []string) {
 			s.t.Fatal(err)
 		}
 		for _, c := range d.Clients {
-			c.Load = Load{Writes: writes, Pause: duration(s.t, f[2])}
+			c.Workload = Workload{Writes: writes, ThinkTime: duration(s.t, f[2])}
 		}
 	case "leave":
 		n := w.Node(cluster.NodeID(number(s.t, f[1])))
@@ -140,19 +140,19 @@ func (s *dataScript) command(f []string) {
 		d.Revive(w.Node(cluster.NodeID(number(s.t, f[1]))))
 	case "kept":
 		n := w.Node(cluster.NodeID(number(s.t, f[1])))
-		s.log("%d partitions unavailable; %d of %d keys served", d.Unavailable(n), d.KeysServed(), len(d.keys))
+		s.log("%d partitions unavailable; %d of %d keys served", d.UnavailablePartitions(n), d.KeysServed(), len(d.keys))
 	case "owners":
 		s.owners()
 	case "handed-over":
 		a := w.Node(cluster.NodeID(number(s.t, f[1]))).proc
-		_ = d.Await("hand-over", duration(s.t, f[2]), a.core.HandedOver)
+		_ = d.Await("hand-over", duration(s.t, f[2]), a.core.IsHandoverComplete)
 	case "settle":
-		_ = d.Await("redundancy", duration(s.t, f[1]), d.Settled)
+		_ = d.Await("redundancy", duration(s.t, f[1]), d.IsConverged)
 	case "failed":
 		s.log("%d operations failed", d.failed()-s.failed)
 		s.failed = d.failed()
 	case "stop":
-		_ = d.Stop()
+		_ = d.StopLoad()
 	case "check":
 		s.check()
 	default:

@@ -6,12 +6,12 @@ import (
 )
 
 // dataWorld returns a random cluster of three to nine nodes.
-func dataWorld(seed uint64, log func(string)) (*Data, *rand.Rand) {
-	return dataWorldOn(seed, log, func(*rand.Rand, *SpaceConfig) {})
+func dataWorld(seed uint64, log func(string)) (*DataPlane, *rand.Rand) {
+	return dataWorldOn(seed, log, func(*rand.Rand, *NamespaceConfig) {})
 }
 
 // dataWorldOn is like dataWorld, but calls more to randomize each namespace further.
-func dataWorldOn(seed uint64, log func(string), more func(r *rand.Rand, s *SpaceConfig)) (*Data, *rand.Rand) {
+func dataWorldOn(seed uint64, log func(string), more func(r *rand.Rand, s *NamespaceConfig)) (*DataPlane, *rand.Rand) {
 	r := rand.New(rand.NewPCG(seed, 3))
 	net := NetConfig{ReportClosedPorts: r.IntN(2) == 0}
 	if r.IntN(2) == 0 {
@@ -20,7 +20,7 @@ func dataWorldOn(seed uint64, log func(string), more func(r *rand.Rand, s *Space
 		net.Jitter = time.Duration(100+r.IntN(1000)) * time.Microsecond
 	}
 	if r.IntN(2) == 0 {
-		net.Batch = 0.5
+		net.EventBatching = 0.5
 	}
 	if r.IntN(2) == 0 {
 		net.SendFailure = r.Float64() * 0.05
@@ -29,25 +29,25 @@ func dataWorldOn(seed uint64, log func(string), more func(r *rand.Rand, s *Space
 		net.SlowFrame = r.Float64() * 0.05
 	}
 	dc := DataConfig{
-		Spaces: []SpaceConfig{{RF: 2 + r.IntN(2)}}, InterruptedReads: 0.05,
-		Keys: 64, Parts: 8, DeletableKeys: 20, Shards: 1 + r.IntN(4),
+		Namespaces: []NamespaceConfig{{RF: 2 + r.IntN(2)}}, InterruptedReads: 0.05,
+		Keys: 64, UsedPartitions: 8, DeletableKeys: 20, Shards: 1 + r.IntN(4),
 	}
 	if r.IntN(4) == 0 {
-		dc.Spaces = append(dc.Spaces, SpaceConfig{RF: 2})
+		dc.Namespaces = append(dc.Namespaces, NamespaceConfig{RF: 2})
 	}
 	if r.IntN(4) == 0 {
-		dc.Window = 1 << (8 + r.IntN(10))
+		dc.MigrationWindowBytes = 1 << (8 + r.IntN(10))
 	}
-	dc.Skew = []time.Duration{0, 200 * time.Millisecond, 3 * time.Second, 20 * time.Second}[r.IntN(4)]
+	dc.MaxClockSkew = []time.Duration{0, 200 * time.Millisecond, 3 * time.Second, 20 * time.Second}[r.IntN(4)]
 	if r.IntN(4) == 0 { // a partition needs more than one migration batch
-		dc.Parts, dc.Keys = 2, 300
+		dc.UsedPartitions, dc.Keys = 2, 300
 	}
 	if r.IntN(2) == 0 {
-		dc.Rate = 50 + 400*r.Float64()
+		dc.MigrationRate = 50 + 400*r.Float64()
 		dc.MaxActiveMigrations = 1 + r.IntN(4)
 	}
-	for i := range dc.Spaces {
-		more(r, &dc.Spaces[i])
+	for i := range dc.Namespaces {
+		more(r, &dc.Namespaces[i])
 	}
 	cfg := Config{Nodes: 3 + r.IntN(r.IntN(7)+1), Seed: seed, Net: net, Log: log}
 	if seed&smallSeed != 0 {
@@ -55,7 +55,7 @@ func dataWorldOn(seed uint64, log func(string), more func(r *rand.Rand, s *Space
 	}
 	dc.Compression = seed&compressedSeed != 0
 	if seed&releasingSeed != 0 {
-		dc.Releases, dc.ReapEvery = true, 300*time.Millisecond
+		dc.ReleaseTombstones, dc.ReapEvery = true, 300*time.Millisecond
 	}
 	if seed&rackedSeed != 0 {
 		drawRacks(r, &cfg, &dc)
@@ -63,22 +63,22 @@ func dataWorldOn(seed uint64, log func(string), more func(r *rand.Rand, s *Space
 	if seed&stripedSeed != 0 {
 		drawStripes(r, &cfg, &dc)
 	}
-	d := NewData(cfg, dc)
+	d := NewDataPlane(cfg, dc)
 	if seed&stripedSeed != 0 {
-		d.W.loseStripes(rand.New(rand.NewPCG(seed, 4)))
+		d.World.loseStripes(rand.New(rand.NewPCG(seed, 4)))
 	}
 	if seed&narrowSeed != 0 {
 		d.narrowPaths(rand.New(rand.NewPCG(seed, 56)), seed&blockedSeed != 0)
 	}
 	d.checkWritesSucceed()
-	for _, n := range d.W.Nodes {
-		n.Drift = r.Int64N(2*maxDriftPPM+1) - maxDriftPPM
+	for _, n := range d.World.Nodes {
+		n.ClockDriftPPM = r.Int64N(2*maxDriftPPM+1) - maxDriftPPM
 	}
 	return d, r
 }
 
 // startTwoClients starts the cluster and two clients, which get the map.
-func (d *Data) startTwoClients() error {
+func (d *DataPlane) startTwoClients() error {
 	if err := d.Start(); err != nil {
 		return err
 	}
@@ -91,11 +91,11 @@ func (d *Data) startTwoClients() error {
 }
 
 // beginLoad starts the cluster, writes all keys, and starts the load.
-func beginLoad(d *Data, r *rand.Rand) error {
+func beginLoad(d *DataPlane, r *rand.Rand) error {
 	if err := d.startTwoClients(); err != nil {
 		return err
 	}
-	if err := d.Fill(d.Clients[0]); err != nil {
+	if err := d.WriteAllKeys(d.Clients[0]); err != nil {
 		return err
 	}
 	for _, c := range d.Clients {
@@ -103,28 +103,28 @@ func beginLoad(d *Data, r *rand.Rand) error {
 		if r.IntN(8) == 0 {
 			pause /= 20 // a busy client, so that queues and batches fill
 		}
-		c.Load = Load{Writes: 0.2 + 0.5*r.Float64(), Deletes: 0.05, Pause: pause}
+		c.Workload = Workload{Writes: 0.2 + 0.5*r.Float64(), Deletes: 0.05, ThinkTime: pause}
 	}
 	return nil
 }
 
 // singleFaults crashes, pauses or stops one node at a time, and waits for full redundancy before each
 // fault. No acknowledged write may be lost, and no read may be stale.
-func singleFaults(seed uint64, log func(string)) (*Data, int, error) {
+func singleFaults(seed uint64, log func(string)) (*DataPlane, int, error) {
 	d, r := dataWorld(seed, log)
 	if err := beginLoad(d, r); err != nil {
 		return d, 0, err
 	}
 	faults := 0
-	for end := d.W.now.Add(minRunTime); d.W.now < end; {
-		_ = d.W.Run(time.Duration(r.Int64N(int64(2 * time.Second))))
-		if err := d.Await("redundancy after the fault", 20*time.Second, d.Settled); err != nil {
+	for end := d.World.now.Add(minRunTime); d.World.now < end; {
+		_ = d.World.Run(time.Duration(r.Int64N(int64(2 * time.Second))))
+		if err := d.Await("redundancy after the fault", 20*time.Second, d.IsConverged); err != nil {
 			return d, faults, err
 		}
 		d.singleFault(r)
 		faults++
 	}
-	if err := d.Await("redundancy at the end", 20*time.Second, d.Settled); err != nil {
+	if err := d.Await("redundancy at the end", 20*time.Second, d.IsConverged); err != nil {
 		return d, faults, err
 	}
 	if err := d.stopAndCheck(); err != nil {
@@ -134,8 +134,8 @@ func singleFaults(seed uint64, log func(string)) (*Data, int, error) {
 }
 
 // singleFault injects one fault into one node, and ends it.
-func (d *Data) singleFault(r *rand.Rand) {
-	w := d.W
+func (d *DataPlane) singleFault(r *rand.Rand) {
+	w := d.World
 	n := w.Nodes[r.IntN(len(w.Nodes))]
 	last := time.Duration(float64(5*time.Millisecond) * approxPow10(r.Float64()*3))
 	x := r.IntN(16)
@@ -174,30 +174,30 @@ func (d *Data) singleFault(r *rand.Rand) {
 }
 
 // leaveAndReturn stops a node gracefully and starts it again later. That must not fail any operation.
-func (d *Data) leaveAndReturn(n *Node, last time.Duration) {
-	d.W.countFault(FaultLeave)
+func (d *DataPlane) leaveAndReturn(n *Node, last time.Duration) {
+	d.World.countFault(FaultLeave)
 	d.lateReadsDisabled = true
 	defer func() { d.lateReadsDisabled = false }()
-	if d.W.cfg.Seed&narrowSeed != 0 {
+	if d.World.cfg.Seed&narrowSeed != 0 {
 		d.widenPaths()
 	}
-	if d.Clients[0].Load.Mix != nil || d.cfg.Spaces[0].Devices > 0 {
-		_ = d.W.Run(opTimeout) // wait out in-doubt writes and late reads from earlier faults
+	if d.Clients[0].Workload.Mix != nil || d.cfg.Namespaces[0].Devices > 0 {
+		_ = d.World.Run(opTimeout) // wait out in-doubt writes and late reads from earlier faults
 	}
 	failed := d.failed()
 	d.Leave(n, 10*time.Second)
 	if d.Await("the node has left", 11*time.Second, func() bool { return !n.Up }) != nil {
 		return
 	}
-	_ = d.W.Run(last / 4)
+	_ = d.World.Run(last / 4)
 	n.Start()
-	if d.Await("redundancy after a node left and came back", 20*time.Second, d.Settled) == nil && d.failed() != failed {
-		d.W.fail("%d operations failed during the graceful restart of node%d, want none", d.failed()-failed, n.ID)
+	if d.Await("redundancy after a node left and came back", 20*time.Second, d.IsConverged) == nil && d.failed() != failed {
+		d.World.fail("%d operations failed during the graceful restart of node%d, want none", d.failed()-failed, n.ID)
 	}
 }
 
 // failed returns the number of operations whose result was neither OK nor not found.
-func (d *Data) failed() (sum int) {
+func (d *DataPlane) failed() (sum int) {
 	for _, c := range d.Clients {
 		sum += c.Failed
 	}
@@ -205,11 +205,11 @@ func (d *Data) failed() (sum int) {
 }
 
 // stopAndCheck ends the load, waits for full redundancy and runs the final checks.
-func (d *Data) stopAndCheck() error {
-	if err := d.Stop(); err != nil {
+func (d *DataPlane) stopAndCheck() error {
+	if err := d.StopLoad(); err != nil {
 		return err
 	}
-	if err := d.Await("redundancy at the end", 20*time.Second, d.Settled); err != nil {
+	if err := d.Await("redundancy at the end", 20*time.Second, d.IsConverged); err != nil {
 		return err
 	}
 	if err := d.CheckReplicas(); err != nil {
@@ -226,27 +226,27 @@ func (d *Data) stopAndCheck() error {
 
 // pauses pauses a minority of the nodes at random times. The others continue in one view, so no write
 // may be lost and no read may be stale, although partitions may be unavailable.
-func pauses(seed uint64, log func(string)) (*Data, int, error) {
+func pauses(seed uint64, log func(string)) (*DataPlane, int, error) {
 	d, r := dataWorld(seed, log)
 	if err := beginLoad(d, r); err != nil {
 		return d, 0, err
 	}
 	faults := 0
 	every := time.Duration(200+r.IntN(3000)) * time.Millisecond
-	for end := d.W.now.Add(minRunTime); d.W.now < end; faults++ {
-		n := d.W.Nodes[r.IntN(len(d.W.Nodes))]
+	for end := d.World.now.Add(minRunTime); d.World.now < end; faults++ {
+		n := d.World.Nodes[r.IntN(len(d.World.Nodes))]
 		last := time.Duration(float64(20*time.Millisecond) * approxPow10(r.Float64()*2.5))
-		if d.paused() < (len(d.W.Nodes)-1)/2 {
-			d.W.countFault(FaultPause)
+		if d.paused() < (len(d.World.Nodes)-1)/2 {
+			d.World.countFault(FaultPause)
 			n.Pause()
-			d.W.After(last, n.Resume)
+			d.World.After(last, n.Resume)
 		}
-		if err := d.W.Run(time.Duration(r.Int64N(int64(2 * every)))); err != nil {
+		if err := d.World.Run(time.Duration(r.Int64N(int64(2 * every)))); err != nil {
 			return d, faults, err
 		}
 	}
-	d.W.Recover()
-	if err := d.Await("redundancy after the pauses", 20*time.Second, d.Settled); err != nil {
+	d.World.EndAllFaults()
+	if err := d.Await("redundancy after the pauses", 20*time.Second, d.IsConverged); err != nil {
 		return d, faults, err
 	}
 	if err := d.stopAndCheck(); err != nil {
@@ -255,8 +255,8 @@ func pauses(seed uint64, log func(string)) (*Data, int, error) {
 	return d, faults, d.checkLinear()
 }
 
-func (d *Data) paused() (count int) {
-	for _, n := range d.W.Nodes {
+func (d *DataPlane) paused() (count int) {
+	for _, n := range d.World.Nodes {
 		if n.Paused {
 			count++
 		}

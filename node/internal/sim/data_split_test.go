@@ -10,109 +10,109 @@ import (
 // splits cuts links and pauses nodes at random, and then ends the faults. No read may wrongly return not
 // found. At the end, all replicas must be identical, and every acknowledged write must survive, unless
 // it lost a conflict with another side of a network partition and was counted.
-func splits(seed uint64, log func(string)) (*Data, int, error) {
+func splits(seed uint64, log func(string)) (*DataPlane, int, error) {
 	d, r := dataWorld(seed, log)
 	d.ledger = newConflictLedger(d)
 	if err := beginLoad(d, r); err != nil {
 		return d, 0, err
 	}
 	d.AllowSplitBrain = true
-	plan := Plan{Pause: 2, OneWay: 2, Isolate: 2, Flap: 1, Split: 2, Bridge: 1, Ring: 1, Clog: 2, Slow: 1, Jump: 1,
-		Every: time.Duration(800+r.IntN(4000)) * time.Millisecond}
-	d.W.Schedule(plan, minRunTime)
+	plan := FaultPlan{Pause: 2, OneWay: 2, Isolate: 2, Flap: 1, NetworkPartition: 2, Bridge: 1, Ring: 1, Clog: 2, Slow: 1, ClockJump: 1,
+		MeanInterval: time.Duration(800+r.IntN(4000)) * time.Millisecond}
+	d.World.ScheduleFaults(plan, minRunTime)
 	faults := 0
-	for end := d.W.now.Add(minRunTime); d.W.now < end; faults++ {
-		a, b := d.W.randomSplit()
+	for end := d.World.now.Add(minRunTime); d.World.now < end; faults++ {
+		a, b := d.World.randomSplit()
 		last := time.Duration(float64(20*time.Millisecond) * approxPow10(r.Float64()*2.5))
-		d.W.countSplit(a, b)
+		d.World.countSplit(a, b)
 		d.split(a, b, last)
-		if err := d.W.Run(last + time.Duration(r.Int64N(int64(2*time.Second)))); err != nil {
+		if err := d.World.Run(last + time.Duration(r.Int64N(int64(2*time.Second)))); err != nil {
 			return d, faults, err
 		}
 	}
-	d.W.Recover()
-	if err := d.Await("redundancy after the faults", 20*time.Second, d.Settled); err != nil {
+	d.World.EndAllFaults()
+	if err := d.Await("redundancy after the faults", 20*time.Second, d.IsConverged); err != nil {
 		return d, faults, err
 	}
 	if err := d.stopAndCheck(); err != nil {
 		return d, faults, err
 	}
 	d.ledger.check()
-	return d, faults, d.W.Err
+	return d, faults, d.World.Err
 }
 
 // split cuts all links between a and b for the given time, and cuts each client off from one side.
-func (d *Data) split(a, b []*Node, last time.Duration) {
-	d.W.cutLinksFor(last, a, b, true)
+func (d *DataPlane) split(a, b []*Node, last time.Duration) {
+	d.World.cutLinksFor(last, a, b, true)
 	for i, c := range d.Clients {
 		other := a
 		if (i+len(a))%2 == 0 {
 			other = b
 		}
 		for _, n := range other {
-			d.W.cutDirection(c.ID, n.ID, last)
-			d.W.cutDirection(n.ID, c.ID, last)
+			d.World.cutDirection(c.ID, n.ID, last)
+			d.World.cutDirection(n.ID, c.ID, last)
 		}
 	}
 }
 
 // oneSplit partitions the network once, writes on both sides, and heals it. The right version of each
 // record must survive, and every discarded version must be counted.
-func oneSplit(seed uint64, log func(string)) (*Data, int, error) {
+func oneSplit(seed uint64, log func(string)) (*DataPlane, int, error) {
 	d, r := dataWorld(seed, log)
 	d.ledger = newConflictLedger(d)
 	if err := beginLoad(d, r); err != nil {
 		return d, 0, err
 	}
-	_ = d.W.Run(time.Duration(r.Int64N(int64(15 * time.Second)))) // a later call returns any error
-	if err := d.Await("redundancy before the split", 10*time.Second, d.Settled); err != nil {
+	_ = d.World.Run(time.Duration(r.Int64N(int64(15 * time.Second)))) // a later call returns any error
+	if err := d.Await("redundancy before the split", 10*time.Second, d.IsConverged); err != nil {
 		return d, 0, err
 	}
 	d.AllowSplitBrain = true
-	d.W.countFault(FaultSplit)
-	parted := d.W.Nodes[0].View().Key.Counter
-	cut := 1 + r.IntN(len(d.W.Nodes)-1)
-	d.split(d.W.Nodes[:cut], d.W.Nodes[cut:], time.Hour)
-	_ = d.W.Run(time.Second + time.Duration(r.Int64N(int64(4*time.Second))))
-	load := d.Clients[0].Load
-	if err := d.Stop(); err != nil {
+	d.World.countFault(FaultNetworkPartition)
+	parted := d.World.Nodes[0].View().Key.Counter
+	cut := 1 + r.IntN(len(d.World.Nodes)-1)
+	d.split(d.World.Nodes[:cut], d.World.Nodes[cut:], time.Hour)
+	_ = d.World.Run(time.Second + time.Duration(r.Int64N(int64(4*time.Second))))
+	load := d.Clients[0].Workload
+	if err := d.StopLoad(); err != nil {
 		return d, 1, err
 	}
 	want := d.countConflicts(parted)
-	d.W.Net.HealAll()
-	if err := d.Await("one view after the split", 5*time.Second, d.W.OneView); err != nil {
+	d.World.Net.HealAll()
+	if err := d.Await("one view after the split", 5*time.Second, d.World.AllServeOneView); err != nil {
 		return d, 1, err
 	}
 	d.expectMergeWinners(parted)
 	for _, c := range d.Clients {
-		c.Load = load
+		c.Workload = load
 	}
-	if err := d.Await("redundancy after the split", 20*time.Second, d.Settled); err != nil {
+	if err := d.Await("redundancy after the split", 20*time.Second, d.IsConverged); err != nil {
 		return d, 1, err
 	}
-	// Migrations and requests may find the same conflict, which counts once; see lineage.Discarded.
+	// Migrations and requests may find the same conflict, which counts once; see lineage.DiscardCounter.
 	got := d.Conflicts()
 	if got != want {
-		d.W.fail("%d conflicts were counted, want %d", got, want)
+		d.World.fail("%d conflicts were counted, want %d", got, want)
 	}
-	_ = d.W.Run(max(0, minRunTime-d.W.now.Sub(0))) // a later call returns any error
+	_ = d.World.Run(max(0, minRunTime-d.World.now.Sub(0))) // a later call returns any error
 	if err := d.stopAndCheck(); err != nil {
 		return d, int(1 + want), err
 	}
 	d.ledger.check()
-	return d, int(1 + want), d.W.Err
+	return d, int(1 + want), d.World.Err
 }
 
 // expectMergeWinners records the version of each key that must survive a merge as its last acknowledged
 // write. Among versions written after the view with the counter parted, the latest stamp wins. Otherwise
 // the newest version does. Every later read must return the winner or a later write.
-func (d *Data) expectMergeWinners(parted uint64) {
+func (d *DataPlane) expectMergeWinners(parted uint64) {
 	d.AllowSplitBrain = false
 	for _, k := range d.keys {
 		var best record.Meta
 		var winner *write
-		for _, n := range d.W.Nodes {
-			m, b, ok := n.proc.spaces[k.space].store.Get(&k.digest, nil)
+		for _, n := range d.World.Nodes {
+			m, b, ok := n.proc.namespaces[k.namespaceIndex].store.Get(&k.digest, nil)
 			if !ok || !wins(m.Version, best.Version, parted) {
 				continue
 			}
@@ -125,9 +125,9 @@ func (d *Data) expectMergeWinners(parted uint64) {
 			winner = &write{removesRecord: true, id: 1 << 60}
 			k.writes = append(k.writes, winner)
 		}
-		winner.start, winner.end, winner.acked, winner.notApplied = d.W.now, d.W.now, true, false
+		winner.start, winner.end, winner.acked, winner.notApplied = d.World.now, d.World.now, true, false
 	}
-	_ = d.W.Run(time.Microsecond) // later reads start strictly after the winners
+	_ = d.World.Run(time.Microsecond) // later reads start strictly after the winners
 }
 
 func wins(a, b record.Version, parted uint64) bool {
@@ -140,12 +140,12 @@ func wins(a, b record.Version, parted uint64) bool {
 // countConflicts returns the number of versions that a merge must discard. For each key, those are all
 // but one of the distinct versions that the masters of different views wrote after the view with the
 // counter parted.
-func (d *Data) countConflicts(parted uint64) (sum uint64) {
+func (d *DataPlane) countConflicts(parted uint64) (sum uint64) {
 	for _, k := range d.keys {
 		versions := map[record.Version]bool{}
 		seen := map[cluster.ViewKey]bool{}
-		for _, n := range d.W.Nodes {
-			s := n.proc.spaces[k.space]
+		for _, n := range d.World.Nodes {
+			s := n.proc.namespaces[k.namespaceIndex]
 			if !s.Routes.Serves(k.pid()) || seen[s.p.view().Key] {
 				continue
 			}

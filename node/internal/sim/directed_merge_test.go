@@ -14,28 +14,28 @@ import (
 
 // halfWritten makes the master m of k apply a write that reaches all replicas except without. The client
 // is cut off, so it cannot retry.
-func (d *Data) halfWritten(m *Node, writer *Client, k *testKey, without cluster.NodeID) {
-	d.W.Net.Drop = func(from, to cluster.NodeID, kind wire.Kind, _ []byte) bool {
+func (d *DataPlane) halfWritten(m *Node, writer *Client, k *testKey, without cluster.NodeID) {
+	d.World.Net.Drop = func(from, to cluster.NodeID, kind wire.Kind, _ []byte) bool {
 		return from == m.ID && (kind == wire.KindReplicate && to == without || kind == wire.KindAdopt)
 	}
 	writer.Do(wire.KindPut, k, nil)
-	_ = d.W.Run(5 * time.Millisecond) // errors are in W.Err
-	for _, n := range d.W.Nodes {
-		d.W.Net.Cut(writer.ID, n.ID)
+	_ = d.World.Run(5 * time.Millisecond) // errors are in World.Err
+	for _, n := range d.World.Nodes {
+		d.World.Net.Cut(writer.ID, n.ID)
 	}
 }
 
 // healClients waits until the clients' operations have timed out, and then heals all links.
-func (d *Data) healClients() {
-	_ = d.W.Run(opTimeout) // errors are in W.Err
-	d.W.Net.HealAll()
+func (d *DataPlane) healClients() {
+	_ = d.World.Run(opTimeout) // errors are in World.Err
+	d.World.Net.HealAll()
 }
 
 // replicasOf returns the nodes other than the master m that have a replica of k's partition, in the
 // order in which they would become master.
-func (d *Data) replicasOf(m *Node, k *testKey) (ids []cluster.NodeID) {
-	c := m.proc.spaces[k.space].Committed()
-	for _, i := range c.Plan.Parts[k.pid()].WriteSet {
+func (d *DataPlane) replicasOf(m *Node, k *testKey) (ids []cluster.NodeID) {
+	c := m.proc.namespaces[k.namespaceIndex].CommittedPlan()
+	for _, i := range c.Plan.Partitions[k.pid()].WriteSet {
 		if n := c.View.Members[i].Node; n != m.ID {
 			ids = append(ids, n)
 		}
@@ -45,25 +45,25 @@ func (d *Data) replicasOf(m *Node, k *testKey) (ids []cluster.NodeID) {
 
 // masters reports whether n is the acting master of k's partition. It may still have to query other
 // replicas before it responds.
-func (d *Data) masters(n *Node, k *testKey) bool {
-	i, ok := n.proc.spaces[k.space].Routes.Master(k.pid())
+func (d *DataPlane) masters(n *Node, k *testKey) bool {
+	i, ok := n.proc.namespaces[k.namespaceIndex].Routes.Master(k.pid())
 	return ok && n.View().Members[i].Node == n.ID
 }
 
 // formerMasterLost moves a partition away from a master whose write in flight has reached only one of
 // two replicas. That node then crashes before it has passed the write to the new master.
 func formerMasterLost(seed uint64) error {
-	d := directedData(Config{Nodes: 5, Seed: seed}, DataConfig{Spaces: []SpaceConfig{{RF: 3}}})
+	d := directedData(Config{Nodes: 5, Seed: seed}, DataConfig{Namespaces: []NamespaceConfig{{RF: 3}}})
 	defer d.Close()
 	k := d.keys[0]
 	m := d.master(k)
 	d.halfWritten(m, d.Clients[0], k, d.replicasOf(m, k)[seed%2])
 	m.Quiesce()
-	d.W.step("another node serves the partition", func() bool {
-		return slices.ContainsFunc(d.W.nodesExcept(m), func(n *Node) bool { return n.Serves() && d.masters(n, k) })
+	d.World.step("another node serves the partition", func() bool {
+		return slices.ContainsFunc(d.World.nodesExcept(m), func(n *Node) bool { return n.Serves() && d.masters(n, k) })
 	})
 	m.Crash(true)
-	_ = d.Await("redundancy after the crash", 20*time.Second, d.Settled)
+	_ = d.Await("redundancy after the crash", 20*time.Second, d.IsConverged)
 	d.healClients()
 	return d.settleAndCheck()
 }
@@ -73,51 +73,52 @@ func formerMasterLost(seed uint64) error {
 // other. This second crash exceeds the redundancy, so the unacknowledged write may be rolled back, which
 // takenBack reports. The remaining replicas must still be identical.
 func lostWhileComparing(seed uint64) (takenBack bool, err error) {
-	d := directedData(Config{Nodes: 5, Seed: seed}, DataConfig{Spaces: []SpaceConfig{{RF: 3}}})
+	d := directedData(Config{Nodes: 5, Seed: seed}, DataConfig{Namespaces: []NamespaceConfig{{RF: 3}}})
 	defer d.Close()
 	k := d.keys[0]
 	m, writer, reader := d.master(k), d.Clients[0], d.NewClient(0)
-	_ = d.W.Run(200 * time.Millisecond) // errors are in W.Err
+	_ = d.World.Run(200 * time.Millisecond) // errors are in World.Err
 	d.halfWritten(m, writer, k, d.replicasOf(m, k)[seed%2])
 	m.Crash(true)
-	d.W.Net.Drop = func(_, _ cluster.NodeID, kind wire.Kind, _ []byte) bool { return kind == wire.KindMigrate }
+	d.World.Net.Drop = func(_, _ cluster.NodeID, kind wire.Kind, _ []byte) bool { return kind == wire.KindMigrate }
 	var next *Node
-	d.W.step("the next master serves", func() bool {
-		i := slices.IndexFunc(d.W.Nodes, func(n *Node) bool { return n.Up && n.View().Index(m.ID) < 0 && n.Serves() && d.masters(n, k) })
+	d.World.step("the next master serves", func() bool {
+		i := slices.IndexFunc(d.World.Nodes,
+			func(n *Node) bool { return n.Up && n.View().Index(m.ID) < 0 && n.Serves() && d.masters(n, k) })
 		if i >= 0 {
-			next = d.W.Nodes[i]
+			next = d.World.Nodes[i]
 		}
 		return i >= 0
 	})
 	if next == nil {
-		return false, d.W.Err
+		return false, d.World.Err
 	}
 	told := false
 	reader.Do(wire.KindGet, k, func() { told = true })
-	d.W.step("the read returns", func() bool { return told })
+	d.World.step("the read returns", func() bool { return told })
 	shown := d.holds(next, k) == k.writes[len(k.writes)-1] // the new master does not know that the write is incomplete
 	next.Crash(true)
-	d.W.Net.Drop = nil
+	d.World.Net.Drop = nil
 	d.AllowSplitBrain = true // the value that was read may be rolled back
-	_ = d.Await("redundancy after both crashes", 20*time.Second, d.Settled)
+	_ = d.Await("redundancy after both crashes", 20*time.Second, d.IsConverged)
 	d.healClients()
 	err = d.settleAndCheck()
 	return shown && d.finalWrite(k) != k.writes[len(k.writes)-1], err
 }
 
 // holds returns the write of k that a node has stored.
-func (d *Data) holds(n *Node, k *testKey) *write {
-	_, b, _ := n.proc.spaces[k.space].store.Get(&k.digest, nil)
+func (d *DataPlane) holds(n *Node, k *testKey) *write {
+	_, b, _ := n.proc.namespaces[k.namespaceIndex].store.Get(&k.digest, nil)
 	return k.findPut(writeID(b))
 }
 
 // twoSided starts the cluster with one client for each side of a network partition, and writes all keys.
-func (d *Data) twoSided() {
-	_ = d.Start() // errors are in W.Err
+func (d *DataPlane) twoSided() {
+	_ = d.Start() // errors are in World.Err
 	d.NewClient(0)
 	d.NewClient(0)
-	_ = d.W.Run(200 * time.Millisecond)
-	_ = d.Fill(d.Clients[0])
+	_ = d.World.Run(200 * time.Millisecond)
+	_ = d.WriteAllKeys(d.Clients[0])
 	d.AllowSplitBrain = true
 }
 
@@ -125,54 +126,54 @@ func (d *Data) twoSided() {
 // partition that has the older view. In the merge with the other side, the replica without the write
 // represents both, and the node with the write is assigned a replica.
 func representedWrite(seed uint64) error {
-	d := NewData(Config{Nodes: 6, Seed: seed}, DataConfig{Spaces: []SpaceConfig{{RF: 3}}})
+	d := NewDataPlane(Config{Nodes: 6, Seed: seed}, DataConfig{Namespaces: []NamespaceConfig{{RF: 3}}})
 	defer d.Close()
 	d.twoSided()
-	d.splitInto(d.W.Nodes[:3], d.W.Nodes[3:])
-	_ = d.Await("full replicas on both sides", 20*time.Second, func() bool { return d.isMigrated(d.W.Nodes[:3]) && d.isMigrated(d.W.Nodes[3:]) })
-	older, writer := d.W.Nodes[:3], d.Clients[0]
-	if d.W.Nodes[3].View().Key.Less(older[0].View().Key) {
-		older, writer = d.W.Nodes[3:], d.Clients[1]
+	d.splitInto(d.World.Nodes[:3], d.World.Nodes[3:])
+	_ = d.Await("full replicas on both sides", 20*time.Second, func() bool { return d.isMigrated(d.World.Nodes[:3]) && d.isMigrated(d.World.Nodes[3:]) })
+	older, writer := d.World.Nodes[:3], d.Clients[0]
+	if d.World.Nodes[3].View().Key.Less(older[0].View().Key) {
+		older, writer = d.World.Nodes[3:], d.Clients[1]
 	}
 	k, m, without := d.representable(older)
 	if k == nil {
-		d.W.fail("proves nothing: no key has the required placement")
-		return d.W.Err
+		d.World.fail("proves nothing: no key has the required placement")
+		return d.World.Err
 	}
 	d.halfWritten(m, writer, k, without)
 	m.Crash(true)
-	d.W.Net.Drop = func(_, _ cluster.NodeID, kind wire.Kind, _ []byte) bool { return kind == wire.KindPrepare }
-	for _, x := range d.W.Nodes {
-		for _, y := range d.W.Nodes {
-			d.W.Net.Heal(x.ID, y.ID)
+	d.World.Net.Drop = func(_, _ cluster.NodeID, kind wire.Kind, _ []byte) bool { return kind == wire.KindPrepare }
+	for _, x := range d.World.Nodes {
+		for _, y := range d.World.Nodes {
+			d.World.Net.Heal(x.ID, y.ID)
 		}
 	}
-	d.W.step("the surviving nodes hear exactly each other", func() bool {
-		return !slices.ContainsFunc(d.W.nodesExcept(m), func(n *Node) bool {
+	d.World.step("the surviving nodes hear exactly each other", func() bool {
+		return !slices.ContainsFunc(d.World.nodesExcept(m), func(n *Node) bool {
 			ps := n.Heartbeat.Peers()
-			return len(ps) != len(d.W.Nodes)-2 || slices.ContainsFunc(ps, func(p heartbeat.Peer) bool { return p.Member.Node == m.ID })
+			return len(ps) != len(d.World.Nodes)-2 || slices.ContainsFunc(ps, func(p heartbeat.Peer) bool { return p.Member.Node == m.ID })
 		})
 	})
-	d.W.Net.Drop = nil
-	d.W.step("one view of the surviving nodes", d.W.OneView)
-	_ = d.Await("redundancy after the merge", 20*time.Second, d.Settled)
+	d.World.Net.Drop = nil
+	d.World.step("one view of the surviving nodes", d.World.AllServeOneView)
+	_ = d.Await("redundancy after the merge", 20*time.Second, d.IsConverged)
 	d.healClients()
 	return d.settleAndCheck()
 }
 
 // isMigrated reports whether the nodes of a side serve and have finished their migrations.
-func (d *Data) isMigrated(side []*Node) bool {
+func (d *DataPlane) isMigrated(side []*Node) bool {
 	return !slices.ContainsFunc(side, func(n *Node) bool { return !n.Serves() || n.proc.core.OwnProgress().Partitions > 0 })
 }
 
 // representable finds a key for representedWrite. Both sides serve it, and m is its master on side. In a
 // view of all nodes but m, the replica on standsFor represents the side's other replica, whose node is
 // assigned the partition.
-func (d *Data) representable(side []*Node) (k *testKey, m *Node, standsFor cluster.NodeID) {
+func (d *DataPlane) representable(side []*Node) (k *testKey, m *Node, standsFor cluster.NodeID) {
 	for _, k := range d.keys {
 		i := slices.IndexFunc(side, func(n *Node) bool { return n.Serves() && d.serves(n, k) })
 		serve := 0
-		for _, n := range d.W.Nodes {
+		for _, n := range d.World.Nodes {
 			if n.Serves() && d.serves(n, k) {
 				serve++
 			}
@@ -181,14 +182,14 @@ func (d *Data) representable(side []*Node) (k *testKey, m *Node, standsFor clust
 			continue
 		}
 		v := &cluster.View{}
-		for _, n := range d.W.nodesExcept(side[i]) {
+		for _, n := range d.World.nodesExcept(side[i]) {
 			v.Members = append(v.Members, cluster.Member{Node: n.ID, Inc: n.Inc, Addr: n.addr()})
 		}
 		cluster.SortMembers(v.Members)
 		var row []cluster.NodeID // the nodes of this side, in the order of the table
-		table := partition.NewTable(v, d.cfg.Spaces[0].RF)
-		for _, x := range table.Row(k.pid()) {
-			if n := v.Members[x].Node; slices.Contains(side, d.W.Node(n)) {
+		table := partition.NewTable(v, d.cfg.Namespaces[0].RF)
+		for _, x := range table.RankedMembers(k.pid()) {
+			if n := v.Members[x].Node; slices.Contains(side, d.World.Node(n)) {
 				row = append(row, n)
 			}
 		}
@@ -203,55 +204,55 @@ func (d *Data) representable(side []*Node) (k *testKey, m *Node, standsFor clust
 // with a third node instead, which has written the same record in isolation. The discarded write must be
 // counted.
 func interruptedMerge(seed uint64) error {
-	d := NewData(Config{Nodes: 3, Seed: seed}, DataConfig{Spaces: []SpaceConfig{{RF: 3}}})
+	d := NewDataPlane(Config{Nodes: 3, Seed: seed}, DataConfig{Namespaces: []NamespaceConfig{{RF: 3}}})
 	defer d.Close()
-	_ = d.Start() // errors are in W.Err
-	two, three, four := d.W.Node(1), d.W.Node(2), d.W.Node(3)
+	_ = d.Start() // errors are in World.Err
+	two, three, four := d.World.Node(1), d.World.Node(2), d.World.Node(3)
 	of4, of2 := d.NewClient(0), d.NewClient(0)
-	_ = d.W.Run(200 * time.Millisecond)
-	_ = d.Fill(of4)
+	_ = d.World.Run(200 * time.Millisecond)
+	_ = d.WriteAllKeys(of4)
 	k := d.keys[0]
 	d.AllowSplitBrain = true
 	d.splitInto([]*Node{three, four}, []*Node{two})
 	_ = d.Await("full replicas on both sides", 20*time.Second, func() bool { return d.isMigrated([]*Node{three, four}) && d.isMigrated([]*Node{two}) })
 	d.putBy(of2, k)
-	d.W.Net.Drop = func(_, _ cluster.NodeID, kind wire.Kind, _ []byte) bool { return kind == wire.KindMigrate }
+	d.World.Net.Drop = func(_, _ cluster.NodeID, kind wire.Kind, _ []byte) bool { return kind == wire.KindMigrate }
 	d.splitInto([]*Node{four}, []*Node{three, two})
 	if !d.masters(three, k) {
-		d.W.fail("proves nothing: node%d is not the master of the merge", three.ID)
+		d.World.fail("proves nothing: node%d is not the master of the merge", three.ID)
 	}
 	done := false
 	of2.Do(wire.KindGet, k, func() { done = true })
-	d.W.step("the master has queried the unmerged replica", func() bool { return done })
+	d.World.step("the master has queried the unmerged replica", func() bool { return done })
 	d.putBy(of4, k)
 	last := k.writes[len(k.writes)-1]
-	d.W.Net.Drop = nil
+	d.World.Net.Drop = nil
 	d.splitInto([]*Node{three, four}, []*Node{two})
 	_ = d.Await("the second merge", 20*time.Second, func() bool { return d.isMigrated([]*Node{three, four}) })
-	if lost := d.Conflicts(); d.W.Err == nil && lost != 1 {
-		d.W.fail("%d conflicts were counted, want 1", lost)
+	if lost := d.Conflicts(); d.World.Err == nil && lost != 1 {
+		d.World.fail("%d conflicts were counted, want 1", lost)
 	}
-	d.W.Net.HealAll()
+	d.World.Net.HealAll()
 	if d.settleAndCheck() == nil && d.finalWrite(k) != last {
-		d.W.fail("key %d has the final value of %v, want %v", k.index, d.finalWrite(k), last)
+		d.World.fail("key %d has the final value of %v, want %v", k.index, d.finalWrite(k), last)
 	}
-	return d.W.Err
+	return d.World.Err
 }
 
 // awayForManyViews pauses or isolates a node for more views than any history or lineage remembers, while
 // the others overwrite and delete its records.
 func awayForManyViews(seed uint64) error {
-	d := directedData(Config{Nodes: 4, Seed: seed}, DataConfig{Spaces: []SpaceConfig{{RF: 3}}, DeletableKeys: 160})
+	d := directedData(Config{Nodes: 4, Seed: seed}, DataConfig{Namespaces: []NamespaceConfig{{RF: 3}}, DeletableKeys: 160})
 	defer d.Close()
 	outer := d.NewClient(0)
-	_ = d.W.Run(200 * time.Millisecond) // errors are in W.Err
-	away, alone := d.W.Nodes[seed%4], seed%3 == 0
-	others := d.W.nodesExcept(away)
+	_ = d.World.Run(200 * time.Millisecond) // errors are in World.Err
+	away, alone := d.World.Nodes[seed%4], seed%3 == 0
+	others := d.World.nodesExcept(away)
 	if d.AllowSplitBrain = alone; alone {
 		d.splitInto(others, []*Node{away})
 	} else {
 		away.Pause()
-		d.W.step("a view without the paused node", func() bool { return len(others[0].View().Members) == len(others) })
+		d.World.step("a view without the paused node", func() bool { return len(others[0].View().Members) == len(others) })
 	}
 	began := others[0].View().Key.Counter
 	for i, k := range d.keys {
@@ -264,21 +265,21 @@ func awayForManyViews(seed uint64) error {
 			d.putBy(outer, k)
 		}
 	}
-	for d.W.Err == nil && others[0].View().Key.Counter <= began+lineage.MaxViews+2 {
+	for d.World.Err == nil && others[0].View().Key.Counter <= began+lineage.MaxViews+2 {
 		next := others[0].View().Key.Counter + 1
 		for _, n := range others {
 			n.Membership.Recluster(n.Now())
 			n.runControlTurn()
 		}
-		d.W.step("another view", func() bool { return others[0].View().Key.Counter >= next })
-		_ = d.W.Run(50 * time.Millisecond)
+		d.World.step("another view", func() bool { return others[0].View().Key.Counter >= next })
+		_ = d.World.Run(50 * time.Millisecond)
 	}
 	newest := others[0].Membership.History()
-	if known := partition.CommonAncestor(newest, away.Membership.History()); d.W.Err == nil && !known.IsZero() {
-		d.W.fail("proves nothing: node%d and the others still have the common view %v in their histories", away.ID, known)
+	if known := partition.CommonAncestor(newest, away.Membership.History()); d.World.Err == nil && !known.IsZero() {
+		d.World.fail("proves nothing: node%d and the others still have the common view %v in their histories", away.ID, known)
 	}
 	away.Resume()
-	d.W.Net.HealAll()
+	d.World.Net.HealAll()
 	return d.settleAndCheck()
 }
 

@@ -94,7 +94,7 @@ func (w *World) startAll(nodes ...*Node) {
 	for _, n := range nodes {
 		n.Start()
 	}
-	w.step("one view", w.OneView)
+	w.step("one view", w.AllServeOneView)
 }
 
 // late pauses the principal just after it has sent a message of the given kind. The message reaches node
@@ -115,7 +115,7 @@ func late(seed uint64, kind wire.Kind) error {
 	hold = false
 	_ = w.Run(50 * time.Millisecond) // errors are in w.Err
 	w.Node(5).Resume()
-	w.step("one view after the pause", w.OneView)
+	w.step("one view after the pause", w.AllServeOneView)
 	return w.Err
 }
 
@@ -163,7 +163,7 @@ func sameCounter(seed uint64) error {
 	w.step("node 5 has proposed to node 1, which has committed node 4's view", func() bool { return late && !first.IsZero() })
 	_ = w.Run(time.Second) // errors are in w.Err
 	w.Net.HealAll()
-	w.step("one view in the end", w.OneView)
+	w.step("one view in the end", w.AllServeOneView)
 	return w.Err
 }
 
@@ -183,7 +183,7 @@ func overlappingPauses(seed uint64) error {
 		last = max(last, w.now.Add(from+d))
 	}
 	_ = w.Run(last.Sub(w.now)) // errors are in w.Err
-	w.step("one view after the pauses", w.OneView)
+	w.step("one view after the pauses", w.AllServeOneView)
 	for _, n := range w.Nodes {
 		for _, c := range n.Commits {
 			if c.View.Index(live.ID) < 0 {
@@ -206,7 +206,7 @@ func longPause(seed uint64) error {
 	_ = w.Run(time.Second) // errors are in w.Err
 	had := len(n.Commits)
 	n.Resume()
-	w.step("one view after the pause", w.OneView)
+	w.step("one view after the pause", w.AllServeOneView)
 	for _, c := range n.Commits[had:] {
 		if len(c.View.Members) < 4 {
 			w.fail("node%d committed the partial view %v after its pause, although all other nodes are up", n.ID, c.View)
@@ -224,7 +224,7 @@ func slowAcceptance(seed uint64) error {
 	w.Node(1).Start()
 	_ = w.Run(time.Second) // errors are in w.Err
 	hold = false
-	w.step("one view after the delay", w.OneView)
+	w.step("one view after the delay", w.AllServeOneView)
 	return w.Err
 }
 
@@ -239,7 +239,7 @@ func deafMember(seed uint64) error {
 	w.step("a view without the deaf node", func() bool { v := w.Node(6).View(); return v.Index(1) >= 0 && v.Index(2) < 0 })
 	_ = w.Run(time.Second) // errors are in w.Err
 	deaf = false
-	w.step("one view after that", w.OneView)
+	w.step("one view after that", w.AllServeOneView)
 	return w.Err
 }
 
@@ -258,7 +258,7 @@ func lostCommit(seed uint64) error {
 	w.step("a commit is lost", func() bool { return lost })
 	w.step("the principal has committed", func() bool { v := w.Node(4).View(); return v != nil && len(v.Members) == 4 })
 	want := w.Node(4).View().Key
-	w.step("one view after the loss", w.OneView)
+	w.step("one view after the loss", w.AllServeOneView)
 	if got := w.Node(1).View(); w.Err == nil && got.Key != want {
 		w.fail("the lost commit of %v was not sent again: node1 has view %v", want, got)
 	}
@@ -270,7 +270,7 @@ func firewall(seed uint64) error {
 	w := NewWorld(Config{Nodes: 4, Seed: seed, Net: NetConfig{ReportClosedPorts: true}})
 	w.startAll(w.Nodes...)
 	w.OnEvent = func(n *Node, e heartbeat.Event) {
-		if e.Kind == heartbeat.Refused && w.Node(e.Node).Up {
+		if e.Kind == heartbeat.PeerPortClosed && w.Node(e.Node).Up {
 			w.fail("node%d declared node%d dead because a firewall reported its port as closed", n.ID, e.Node)
 		}
 	}
@@ -278,50 +278,50 @@ func firewall(seed uint64) error {
 	w.Net.Reject(3, 1)
 	_ = w.Run(2 * time.Second) // errors are in w.Err
 	w.Net.HealAll()
-	w.step("one view without the firewall", w.OneView)
+	w.step("one view without the firewall", w.AllServeOneView)
 	return w.Err
 }
 
 // directedData starts a cluster whose keys are all written.
-func directedData(cfg Config, dc DataConfig) *Data {
-	d := NewData(cfg, dc)
-	_ = d.Start() // errors are in W.Err
+func directedData(cfg Config, dc DataConfig) *DataPlane {
+	d := NewDataPlane(cfg, dc)
+	_ = d.Start() // errors are in World.Err
 	d.NewClient(0)
-	_ = d.W.Run(200 * time.Millisecond)
-	_ = d.Fill(d.Clients[0])
+	_ = d.World.Run(200 * time.Millisecond)
+	_ = d.WriteAllKeys(d.Clients[0])
 	return d
 }
 
 // master returns the node that serves k.
-func (d *Data) master(k *testKey) *Node {
-	for _, n := range d.W.Nodes {
-		if n.Up && n.proc.spaces[k.space].Routes.Serves(k.pid()) {
+func (d *DataPlane) master(k *testKey) *Node {
+	for _, n := range d.World.Nodes {
+		if n.Up && n.proc.namespaces[k.namespaceIndex].Routes.Serves(k.pid()) {
 			return n
 		}
 	}
-	d.W.fail("no node serves key %d; %s", k.index, d.W.describeNodes())
-	return d.W.Nodes[0]
+	d.World.fail("no node serves key %d; %s", k.index, d.World.describeNodes())
+	return d.World.Nodes[0]
 }
 
 // put writes k and waits until the write is acknowledged.
-func (d *Data) put(k *testKey) { d.putBy(d.Clients[0], k) }
+func (d *DataPlane) put(k *testKey) { d.putBy(d.Clients[0], k) }
 
-func (d *Data) putBy(c *Client, k *testKey) {
+func (d *DataPlane) putBy(c *Client, k *testKey) {
 	done := false
 	c.Do(wire.KindPut, k, func() { done = true })
-	d.W.step("the write ends", func() bool { return done })
-	if w := k.writes[len(k.writes)-1]; d.W.Err == nil && !w.acked {
-		d.W.fail("%v of key %d failed", w, k.index)
+	d.World.step("the write ends", func() bool { return done })
+	if w := k.writes[len(k.writes)-1]; d.World.Err == nil && !w.acked {
+		d.World.fail("%v of key %d failed", w, k.index)
 	}
 }
 
 // settleAndCheck waits for full redundancy and runs the final checks.
-func (d *Data) settleAndCheck() error {
-	_ = d.Await("redundancy at the end", 20*time.Second, d.Settled) // errors are in W.Err
-	if d.W.Err == nil && d.CheckReplicas() == nil && d.CheckLineage() == nil {
+func (d *DataPlane) settleAndCheck() error {
+	_ = d.Await("redundancy at the end", 20*time.Second, d.IsConverged) // errors are in World.Err
+	if d.World.Err == nil && d.CheckReplicas() == nil && d.CheckLineage() == nil {
 		return d.ReadAll(d.Clients[0])
 	}
-	return d.W.Err
+	return d.World.Err
 }
 
 // ghostWrite leaves a write in the socket buffer of a paused master. Its client retries on the new
@@ -333,10 +333,10 @@ func ghostWrite(seed uint64) error {
 	m := d.master(k)
 	m.Pause()
 	d.put(k)
-	_ = d.W.Run(time.Millisecond) // the first write ends before the second begins; errors are in W.Err
+	_ = d.World.Run(time.Millisecond) // the first write ends before the second begins; errors are in World.Err
 	d.put(k)
 	m.Resume()
-	_ = d.W.Run(time.Second)
+	_ = d.World.Run(time.Second)
 	return d.settleAndCheck()
 }
 
@@ -347,19 +347,19 @@ func tornRead(seed uint64) error {
 	defer d.Close()
 	k := d.keys[0]
 	m, reader := d.master(k), d.NewClient(0)
-	_ = d.W.Run(200 * time.Millisecond)    // errors are in W.Err
-	for _, n := range d.W.nodesExcept(m) { // the reader gets no new map, so it waits for the old master
-		d.W.Net.Cut(n.ID, reader.ID)
+	_ = d.World.Run(200 * time.Millisecond)    // errors are in World.Err
+	for _, n := range d.World.nodesExcept(m) { // the reader gets no new map, so it waits for the old master
+		d.World.Net.Cut(n.ID, reader.ID)
 	}
 	for range 20 { // the pause interrupts some of these between the fetch and the reply
 		reader.Do(wire.KindGet, k, nil)
 	}
-	_ = d.W.Run(1200 * time.Microsecond)
+	_ = d.World.Run(1200 * time.Microsecond)
 	m.Pause()
 	d.put(k)
 	m.Resume()
-	_ = d.W.Run(time.Second)
-	d.W.Net.HealAll()
+	_ = d.World.Run(time.Second)
+	d.World.Net.HealAll()
 	return d.settleAndCheck()
 }
 
@@ -370,21 +370,21 @@ func lateReplica(seed uint64) error {
 	defer d.Close()
 	k := d.keys[0]
 	m, hold := d.master(k), true
-	d.W.Net.Hold = func(from, _ cluster.NodeID, k wire.Kind) bool { return hold && from == m.ID && k == wire.KindReplicate }
+	d.World.Net.Hold = func(from, _ cluster.NodeID, k wire.Kind) bool { return hold && from == m.ID && k == wire.KindReplicate }
 	a := d.newOperation(k, opAdd)
 	d.Clients[0].Execute(k, a, func() {})
-	_ = d.W.Run(20 * time.Millisecond) // errors are in W.Err
+	_ = d.World.Run(20 * time.Millisecond) // errors are in World.Err
 	m.Crash(true)
-	d.W.step("a view without the master", d.W.OneView)
-	_ = d.Await("redundancy after the crash", 20*time.Second, d.Settled)
+	d.World.step("a view without the master", d.World.AllServeOneView)
+	_ = d.Await("redundancy after the crash", 20*time.Second, d.IsConverged)
 	hold = false
-	_ = d.W.Run(time.Second)
+	_ = d.World.Run(time.Second)
 	return d.settleAndCheck()
 }
 
 // dropReplication drops all writes that the master m sends to its replicas.
-func (d *Data) dropReplication(m *Node) {
-	d.W.Net.Drop = func(from, _ cluster.NodeID, k wire.Kind, _ []byte) bool {
+func (d *DataPlane) dropReplication(m *Node) {
+	d.World.Net.Drop = func(from, _ cluster.NodeID, k wire.Kind, _ []byte) bool {
 		return from == m.ID && k == wire.KindReplicate
 	}
 }
@@ -399,14 +399,14 @@ func halfWrite(seed uint64) error {
 	d.dropReplication(m)
 	done := false
 	d.Clients[0].Do(wire.KindPut, k, func() { done = true })
-	_ = d.W.Run(20 * time.Millisecond) // errors are in W.Err
+	_ = d.World.Run(20 * time.Millisecond) // errors are in World.Err
 	m.Pause()
-	d.W.step("the write ends elsewhere", func() bool { return done })
-	d.W.Net.Drop = nil
-	_ = d.W.Run(time.Millisecond)
+	d.World.step("the write ends elsewhere", func() bool { return done })
+	d.World.Net.Drop = nil
+	_ = d.World.Run(time.Millisecond)
 	d.put(k)
 	m.Resume()
-	_ = d.W.Run(time.Second)
+	_ = d.World.Run(time.Second)
 	return d.settleAndCheck()
 }
 
@@ -416,27 +416,27 @@ func unsettledRead(seed uint64) error {
 	d := directedData(Config{Nodes: 4, Seed: seed}, DataConfig{})
 	defer d.Close()
 	writer, reader := d.Clients[0], d.NewClient(0)
-	_ = d.W.Run(200 * time.Millisecond) // errors are in W.Err
+	_ = d.World.Run(200 * time.Millisecond) // errors are in World.Err
 	k := d.keys[0]
 	m := d.master(k)
 	d.dropReplication(m)
 	writer.Do(wire.KindPut, k, nil)
-	_ = d.W.Run(20 * time.Millisecond)
-	for _, n := range d.W.Nodes { // the writer cannot retry
-		d.W.Net.Cut(writer.ID, n.ID)
+	_ = d.World.Run(20 * time.Millisecond)
+	for _, n := range d.World.Nodes { // the writer cannot retry
+		d.World.Net.Cut(writer.ID, n.ID)
 	}
 	left := 2
 	reader.Do(wire.KindGet, k, func() { left-- })
-	_ = d.W.Run(20 * time.Millisecond)
+	_ = d.World.Run(20 * time.Millisecond)
 	m.Pause()
-	d.W.step("a view without the master", func() bool { return d.W.nodesExcept(m)[0].View().Index(m.ID) < 0 })
-	d.W.Net.Drop = nil
+	d.World.step("a view without the master", func() bool { return d.World.nodesExcept(m)[0].View().Index(m.ID) < 0 })
+	d.World.Net.Drop = nil
 	reader.Do(wire.KindGet, k, func() { left-- })
-	d.W.step("both reads end", func() bool { return left == 0 })
-	_ = d.W.Run(opTimeout)
-	d.W.Net.HealAll()
+	d.World.step("both reads end", func() bool { return left == 0 })
+	_ = d.World.Run(opTimeout)
+	d.World.Net.HealAll()
 	m.Resume()
-	_ = d.W.Run(time.Second)
+	_ = d.World.Run(time.Second)
 	_ = d.settleAndCheck()
 	return d.checkLinear()
 }
@@ -451,33 +451,33 @@ func inDoubtWrite(seed uint64) error {
 	d.dropReplication(m)
 	done := false
 	d.Clients[0].Do(wire.KindPut, k, func() { done = true })
-	d.W.step("the write ends", func() bool { return done })
+	d.World.step("the write ends", func() bool { return done })
 	if w := k.writes[len(k.writes)-1]; w.acked {
-		d.W.fail("%v was acknowledged before its replica had it", w)
+		d.World.fail("%v was acknowledged before its replica had it", w)
 	}
-	d.W.Net.Drop = nil
-	_ = d.W.Run(time.Second) // errors are in W.Err
+	d.World.Net.Drop = nil
+	_ = d.World.Run(time.Second) // errors are in World.Err
 	return d.settleAndCheck()
 }
 
 // readWhileMerging reads every key repeatedly during the slow merge after a network partition.
 func readWhileMerging(seed uint64) error {
-	d := directedData(Config{Nodes: 4, Seed: seed}, DataConfig{Keys: 64, Parts: 8, Rate: 20})
+	d := directedData(Config{Nodes: 4, Seed: seed}, DataConfig{Keys: 64, UsedPartitions: 8, MigrationRate: 20})
 	defer d.Close()
 	d.NewClient(0)
-	_ = d.W.Run(200 * time.Millisecond) // errors are in W.Err
+	_ = d.World.Run(200 * time.Millisecond) // errors are in World.Err
 	d.AllowSplitBrain = true
-	parted := d.W.Nodes[0].View().Key.Counter
-	d.split(d.W.Nodes[:2], d.W.Nodes[2:], time.Hour)
-	_ = d.W.Run(2 * time.Second)
+	parted := d.World.Nodes[0].View().Key.Counter
+	d.split(d.World.Nodes[:2], d.World.Nodes[2:], time.Hour)
+	_ = d.World.Run(2 * time.Second)
 	for i, k := range d.keys {
 		d.Clients[i/2%2].Do(wire.KindPut, k, nil)
 	}
-	_ = d.Stop()
-	d.W.Net.HealAll()
-	_ = d.Await("one view after the split", 5*time.Second, d.W.OneView)
-	if d.W.Err != nil {
-		return d.W.Err
+	_ = d.StopLoad()
+	d.World.Net.HealAll()
+	_ = d.Await("one view after the split", 5*time.Second, d.World.AllServeOneView)
+	if d.World.Err != nil {
+		return d.World.Err
 	}
 	d.expectMergeWinners(parted)
 	for range 10 {
@@ -490,11 +490,11 @@ func readWhileMerging(seed uint64) error {
 
 // lostFill loses one message of a fill that needs several.
 func lostFill(seed uint64) error {
-	d := directedData(Config{Nodes: 3, Seed: seed}, DataConfig{Keys: 1200, Parts: 2})
+	d := directedData(Config{Nodes: 3, Seed: seed}, DataConfig{Keys: 1200, UsedPartitions: 2})
 	defer d.Close()
 	lost := false
 	n := d.master(d.keys[0])
-	d.W.Net.Drop = func(_, to cluster.NodeID, k wire.Kind, payload []byte) bool {
+	d.World.Net.Drop = func(_, to cluster.NodeID, k wire.Kind, payload []byte) bool {
 		var m wire.Migrate
 		if lost || to != n.ID || k != wire.KindMigrate || m.Parse(payload) != nil || m.Step != wire.StepRecords || m.Seq != 1 {
 			return false
@@ -503,9 +503,9 @@ func lostFill(seed uint64) error {
 		return true
 	}
 	n.Crash(false)
-	_ = d.W.Run(100 * time.Millisecond) // errors are in W.Err
+	_ = d.World.Run(100 * time.Millisecond) // errors are in World.Err
 	n.Start()
-	d.W.step("a message of a fill is lost", func() bool { return lost })
+	d.World.step("a message of a fill is lost", func() bool { return lost })
 	return d.settleAndCheck()
 }
 
@@ -518,79 +518,80 @@ func crashBeforeReplica(seed uint64) error {
 	m := d.master(k)
 	d.dropReplication(m)
 	d.Clients[0].Do(wire.KindPut, k, nil)
-	_ = d.W.Run(20 * time.Millisecond) // errors are in W.Err
+	_ = d.World.Run(20 * time.Millisecond) // errors are in World.Err
 	m.Crash(true)
-	_ = d.Await("redundancy after the crash", 20*time.Second, d.Settled)
+	_ = d.Await("redundancy after the crash", 20*time.Second, d.IsConverged)
 	return d.settleAndCheck()
 }
 
 // crashBetweenReplicas crashes a master when only one of its two replicas has a write. The client does
 // not retry.
 func crashBetweenReplicas(seed uint64) error {
-	d := directedData(Config{Nodes: 5, Seed: seed}, DataConfig{Spaces: []SpaceConfig{{RF: 3}}})
+	d := directedData(Config{Nodes: 5, Seed: seed}, DataConfig{Namespaces: []NamespaceConfig{{RF: 3}}})
 	defer d.Close()
 	k := d.keys[0]
 	m := d.master(k)
-	c := m.proc.spaces[0].Committed()
-	set := c.Plan.Parts[k.pid()].WriteSet
+	c := m.proc.namespaces[0].CommittedPlan()
+	set := c.Plan.Partitions[k.pid()].WriteSet
 	without := c.View.Members[set[1+seed%2]].Node // the next master, or the other replica
-	d.W.Net.Drop = func(from, to cluster.NodeID, kind wire.Kind, _ []byte) bool {
+	d.World.Net.Drop = func(from, to cluster.NodeID, kind wire.Kind, _ []byte) bool {
 		return from == m.ID && kind == wire.KindReplicate && to == without
 	}
 	writer := d.Clients[0]
 	writer.Do(wire.KindPut, k, nil)
-	_ = d.W.Run(5 * time.Millisecond) // errors are in W.Err
-	for _, n := range d.W.Nodes {
-		d.W.Net.Cut(writer.ID, n.ID)
+	_ = d.World.Run(5 * time.Millisecond) // errors are in World.Err
+	for _, n := range d.World.Nodes {
+		d.World.Net.Cut(writer.ID, n.ID)
 	}
 	m.Crash(true)
-	_ = d.Await("redundancy after the crash", 20*time.Second, d.Settled)
-	d.W.Net.HealAll()
+	_ = d.Await("redundancy after the crash", 20*time.Second, d.IsConverged)
+	d.World.Net.HealAll()
 	return d.settleAndCheck()
 }
 
 // crashWhileFilling crashes a node while a new node is being filled. One of the two original replicas of
 // each partition survives.
 func crashWhileFilling(seed uint64) error {
-	d := NewData(Config{Nodes: 4, Seed: seed}, DataConfig{Rate: 10})
+	d := NewDataPlane(Config{Nodes: 4, Seed: seed}, DataConfig{MigrationRate: 10})
 	defer d.Close()
-	d.W.startAll(d.W.Nodes[:3]...)
+	d.World.startAll(d.World.Nodes[:3]...)
 	d.NewClient(0)
-	_ = d.Await("all nodes serve", 10*time.Second, d.Settled) // errors are in W.Err
-	_ = d.Fill(d.Clients[0])
-	d.W.startAll(d.W.Node(4))
-	_ = d.W.Run(50 * time.Millisecond)
-	d.W.Node(1 + cluster.NodeID(seed%3)).Crash(true)
-	_ = d.Await("redundancy after the crash", 60*time.Second, d.Settled)
+	_ = d.Await("all nodes serve", 10*time.Second, d.IsConverged) // errors are in World.Err
+	_ = d.WriteAllKeys(d.Clients[0])
+	d.World.startAll(d.World.Node(4))
+	_ = d.World.Run(50 * time.Millisecond)
+	d.World.Node(1 + cluster.NodeID(seed%3)).Crash(true)
+	_ = d.Await("redundancy after the crash", 60*time.Second, d.IsConverged)
 	return d.settleAndCheck()
 }
 
 // receiverPowerCut cuts the power of a node as soon as the sender of a migration to it has dropped the
 // only other replica.
 func receiverPowerCut(seed uint64) error {
-	d := NewData(Config{Nodes: 3, Seed: seed}, DataConfig{Spaces: []SpaceConfig{{RF: 1,
+	d := NewDataPlane(Config{Nodes: 3, Seed: seed}, DataConfig{Namespaces: []NamespaceConfig{{RF: 1,
 		DeviceConfig: DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 16 << 10, Latency: time.Millisecond}}}})
 	defer d.Close()
-	d.W.startAll(d.W.Nodes[:2]...)
+	d.World.startAll(d.World.Nodes[:2]...)
 	d.NewClient(0)
-	_ = d.Await("all nodes serve", 10*time.Second, d.Settled) // errors are in W.Err
-	_ = d.Fill(d.Clients[0])
-	_ = d.W.Run(3 * time.Second) // all records reach the devices
-	to := d.W.Node(3)
+	_ = d.Await("all nodes serve", 10*time.Second, d.IsConverged) // errors are in World.Err
+	_ = d.WriteAllKeys(d.Clients[0])
+	_ = d.World.Run(3 * time.Second) // all records reach the devices
+	to := d.World.Node(3)
 	to.Start()
-	d.W.step("a replica that migrated to node 3 is dropped by its sender", func() bool {
+	d.World.step("a replica that migrated to node 3 is dropped by its sender", func() bool {
 		return slices.ContainsFunc(d.usedPartitions, func(pid int) bool {
-			return to.View() != nil && to.proc.spaces[0].Routes.Serves(pid) && !slices.ContainsFunc(d.W.Nodes[:2], func(n *Node) bool {
-				return !n.proc.spaces[0].store.Partition(pid).Empty()
-			})
+			return to.View() != nil && to.proc.namespaces[0].Routes.Serves(pid) &&
+				!slices.ContainsFunc(d.World.Nodes[:2], func(n *Node) bool {
+					return !n.proc.namespaces[0].store.Partition(pid).Empty()
+				})
 		})
 	})
 	to.Crash(true)
-	for _, s := range to.proc.spaces {
+	for _, s := range to.proc.namespaces {
 		s.volume.closed = true
 		s.replaceMedia(nil) // only synced data survives
 	}
-	_ = d.W.Run(time.Second)
+	_ = d.World.Run(time.Second)
 	to.Start()
 	return d.settleAndCheck()
 }
@@ -598,27 +599,27 @@ func receiverPowerCut(seed uint64) error {
 // leaverPowerCut cuts the power of all nodes soon after one has dropped a full replica. If recovery
 // finds that replica again, it lacks the later writes, and the node must not serve it alone.
 func leaverPowerCut(seed uint64) error {
-	d := directedData(Config{Nodes: 3, Seed: seed}, DataConfig{Spaces: []SpaceConfig{{RF: 2,
+	d := directedData(Config{Nodes: 3, Seed: seed}, DataConfig{Namespaces: []NamespaceConfig{{RF: 2,
 		DeviceConfig: DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 16 << 10, Latency: time.Millisecond, CommitToDevice: true}}}})
 	defer d.Close()
-	d.W.Node(1).Crash(true)
-	_ = d.Await("re-replication without node 1", 10*time.Second, func() bool { return d.W.Node(2).View().Index(1) < 0 && d.Settled() })
-	d.W.Node(1).Start()
-	_ = d.Await("node 1 has its replicas again", 10*time.Second, d.Settled)
+	d.World.Node(1).Crash(true)
+	_ = d.Await("re-replication without node 1", 10*time.Second, func() bool { return d.World.Node(2).View().Index(1) < 0 && d.IsConverged() })
+	d.World.Node(1).Start()
+	_ = d.Await("node 1 has its replicas again", 10*time.Second, d.IsConverged)
 	for _, k := range d.keys[:len(d.usedPartitions)] {
 		d.put(k)
 	}
-	for _, n := range d.W.Nodes {
+	for _, n := range d.World.Nodes {
 		n.Crash(true)
 	}
-	alone := d.W.Node(1 + cluster.NodeID(seed%3))
+	alone := d.World.Node(1 + cluster.NodeID(seed%3))
 	alone.Start()
-	_ = d.W.Run(12 * time.Second) // longer than a restarted node waits for its former members
+	_ = d.World.Run(12 * time.Second) // longer than a restarted node waits for its former members
 	for _, k := range d.keys {
 		d.Clients[0].Do(wire.KindGet, k, nil) // the result is checked if the read succeeds
 	}
-	_ = d.W.Run(opTimeout)
-	d.W.startAll(d.W.Nodes...)
+	_ = d.World.Run(opTimeout)
+	d.World.startAll(d.World.Nodes...)
 	return d.settleAndCheck()
 }
 
@@ -630,45 +631,45 @@ func oldReplicaReturns(seed uint64) error {
 	k := d.keys[0]
 	old := d.master(k)
 	old.Pause()
-	others := d.W.nodesExcept(old)
-	d.W.step("a view without the paused node", func() bool {
+	others := d.World.nodesExcept(old)
+	d.World.step("a view without the paused node", func() bool {
 		return !slices.ContainsFunc(others, func(n *Node) bool { return n.View() == nil || n.View().Index(old.ID) >= 0 })
 	})
 	d.put(k)
 	for _, n := range others { // all that hold the new version, at once
-		if _, ok := n.proc.spaces[k.space].store.Meta(&k.digest); ok {
+		if _, ok := n.proc.namespaces[k.namespaceIndex].store.Meta(&k.digest); ok {
 			n.Crash(true)
 		}
 	}
 	old.Resume()
-	d.W.step("one view with the outdated replica", d.W.OneView)
+	d.World.step("one view with the outdated replica", d.World.AllServeOneView)
 	left := 5
 	for range left { // a read may fail, but must not return the old version
 		d.Clients[0].Do(wire.KindGet, k, func() { left-- })
 	}
-	d.W.step("the reads end", func() bool { return left == 0 })
-	return d.W.Err
+	d.World.step("the reads end", func() bool { return left == 0 })
+	return d.World.Err
 }
 
 // clockBehind writes a record on a node whose clock is far ahead, and then on one whose clock is
 // correct. The second write must get the later stamp.
 func clockBehind(seed uint64) error {
-	d := NewData(Config{Nodes: 3, Seed: seed}, DataConfig{IgnoreClockSkew: true})
+	d := NewDataPlane(Config{Nodes: 3, Seed: seed}, DataConfig{IgnoreClockSkew: true})
 	defer d.Close()
-	m := d.W.Node(1)
+	m := d.World.Node(1)
 	m.WallOffset = 24 * time.Hour
-	_ = d.Start() // errors are in W.Err
+	_ = d.Start() // errors are in World.Err
 	d.NewClient(0)
-	_ = d.W.Run(200 * time.Millisecond)
-	_ = d.Fill(d.Clients[0])
+	_ = d.World.Run(200 * time.Millisecond)
+	_ = d.WriteAllKeys(d.Clients[0])
 	k := d.keys[slices.IndexFunc(d.keys, func(k *testKey) bool { return d.master(k) == m })]
 	m.Crash(true)
-	_ = d.Await("redundancy after the crash", 20*time.Second, d.Settled)
-	before, _ := d.master(k).proc.spaces[k.space].store.Meta(&k.digest)
+	_ = d.Await("redundancy after the crash", 20*time.Second, d.IsConverged)
+	before, _ := d.master(k).proc.namespaces[k.namespaceIndex].store.Meta(&k.digest)
 	d.put(k)
-	after, _ := d.master(k).proc.spaces[k.space].store.Meta(&k.digest)
-	if d.W.Err == nil && after.Version.Stamp <= before.Version.Stamp {
-		d.W.fail("key %d: the stamp did not increase from version %+v to %+v", k.index, before.Version, after.Version)
+	after, _ := d.master(k).proc.namespaces[k.namespaceIndex].store.Meta(&k.digest)
+	if d.World.Err == nil && after.Version.Stamp <= before.Version.Stamp {
+		d.World.fail("key %d: the stamp did not increase from version %+v to %+v", k.index, before.Version, after.Version)
 	}
 	return d.settleAndCheck()
 }
@@ -680,14 +681,14 @@ func clockBehind(seed uint64) error {
 // counted as discarded.
 func meetingWithoutAReplica(seed uint64) error {
 	slow := 1.0 // so that z is not filled
-	d := NewData(Config{Nodes: 3, Seed: seed}, DataConfig{Rate: slow, IgnoreClockSkew: true})
+	d := NewDataPlane(Config{Nodes: 3, Seed: seed}, DataConfig{MigrationRate: slow, IgnoreClockSkew: true})
 	defer d.Close()
-	x := d.W.Node(1) // of two views with the same counter, the one with the higher proposer is newer
+	x := d.World.Node(1) // of two views with the same counter, the one with the higher proposer is newer
 	x.WallOffset = time.Hour
-	_ = d.Start() // errors are in W.Err
+	_ = d.Start() // errors are in World.Err
 	inner, outer := d.NewClient(0), d.NewClient(0)
-	_ = d.W.Run(200 * time.Millisecond)
-	_ = d.Fill(inner)
+	_ = d.World.Run(200 * time.Millisecond)
+	_ = d.WriteAllKeys(inner)
 	k := d.keys[slices.IndexFunc(d.keys, func(k *testKey) bool { return d.master(k) == x })]
 	y, z := d.holders(k, x)
 	d.AllowSplitBrain = true
@@ -695,31 +696,31 @@ func meetingWithoutAReplica(seed uint64) error {
 	d.putBy(inner, k)
 	first := k.writes[len(k.writes)-1]
 	d.splitInto([]*Node{y}, []*Node{x, z})
-	if d.W.Err == nil && d.serves(x, k) {
-		d.W.fail("%v serves key %d in view %v from an outdated replica: %v has served the partition since", x.ID, k.index, x.View(), y.ID)
+	if d.World.Err == nil && d.serves(x, k) {
+		d.World.fail("%v serves key %d in view %v from an outdated replica: %v has served the partition since", x.ID, k.index, x.View(), y.ID)
 	}
 	d.splitInto([]*Node{x}, []*Node{y, z})
 	d.putBy(outer, k)
-	for _, n := range d.W.Nodes {
-		n.proc.spaces[k.space].SetRate(0)
+	for _, n := range d.World.Nodes {
+		n.proc.namespaces[k.namespaceIndex].SetMigrationRate(0)
 	}
-	d.W.Net.HealAll()
+	d.World.Net.HealAll()
 	if err := d.settleAndCheck(); err != nil {
 		return err
 	}
 	if got, lost := d.finalWrite(k), d.Conflicts(); got != first || lost != 1 {
-		d.W.fail("key %d has the final value of %v and %d conflicts were counted, want %v and 1", k.index, got, lost, first)
+		d.World.fail("key %d has the final value of %v and %d conflicts were counted, want %v and 1", k.index, got, lost, first)
 	}
-	return d.W.Err
+	return d.World.Err
 }
 
 // splitInto partitions the network into two sides with one client each, and waits until each side has
 // its own view.
-func (d *Data) splitInto(a, b []*Node) {
-	d.W.Net.HealAll()
+func (d *DataPlane) splitInto(a, b []*Node) {
+	d.World.Net.HealAll()
 	cut := func(x, y cluster.NodeID) {
-		d.W.Net.Cut(x, y)
-		d.W.Net.Cut(y, x)
+		d.World.Net.Cut(x, y)
+		d.World.Net.Cut(y, x)
 	}
 	for _, x := range a {
 		for _, y := range b {
@@ -730,7 +731,7 @@ func (d *Data) splitInto(a, b []*Node) {
 	for _, y := range b {
 		cut(d.Clients[0].ID, y.ID)
 	}
-	d.W.step("a view on each side", func() bool {
+	d.World.step("a view on each side", func() bool {
 		for _, side := range [2][]*Node{a, b} {
 			for _, n := range side {
 				if v := n.View(); !n.Serves() || v == nil || len(v.Members) != len(side) || v.Index(side[0].ID) < 0 {
@@ -740,13 +741,13 @@ func (d *Data) splitInto(a, b []*Node) {
 		}
 		return true
 	})
-	_ = d.W.Run(300 * time.Millisecond) // the members learn the view's masters; errors are in W.Err
+	_ = d.World.Run(300 * time.Millisecond) // the members learn the view's masters; errors are in World.Err
 }
 
 // holders returns the node other than x that has a replica of a key, and the third node, which has none.
-func (d *Data) holders(k *testKey, x *Node) (y, z *Node) {
-	for _, n := range d.W.Nodes {
-		_, ok := n.proc.spaces[k.space].store.Meta(&k.digest)
+func (d *DataPlane) holders(k *testKey, x *Node) (y, z *Node) {
+	for _, n := range d.World.Nodes {
+		_, ok := n.proc.namespaces[k.namespaceIndex].store.Meta(&k.digest)
 		switch {
 		case n == x:
 		case ok:
@@ -758,4 +759,6 @@ func (d *Data) holders(k *testKey, x *Node) (y, z *Node) {
 	return y, z
 }
 
-func (d *Data) serves(n *Node, k *testKey) bool { return n.proc.spaces[k.space].Routes.Serves(k.pid()) }
+func (d *DataPlane) serves(n *Node, k *testKey) bool {
+	return n.proc.namespaces[k.namespaceIndex].Routes.Serves(k.pid())
+}

@@ -62,32 +62,32 @@ func newDevice(c *DeviceConfig, slot int) *disk.Memory {
 // afterCrash returns the media as the next process finds them after a crash. keep decides whether each unsynced
 // block or file survives. If keep is nil, all unsynced data is lost.
 func (m *storageMedia) afterCrash(keep func() bool) *storageMedia {
-	c := &storageMedia{dir: m.dir.Crashed(keep)}
+	c := &storageMedia{dir: m.dir.CloneAfterCrash(keep)}
 	for _, d := range m.devices {
-		c.devices = append(c.devices, d.Crashed(keep))
+		c.devices = append(c.devices, d.CloneAfterCrash(keep))
 	}
 	return c
 }
 
 // mediaOf returns a node's media for a namespace, or nil if the namespace has no devices.
-func (d *Data) mediaOf(n cluster.NodeID, space int) *storageMedia {
-	c := &d.cfg.Spaces[space].DeviceConfig
+func (d *DataPlane) mediaOf(n cluster.NodeID, space int) *storageMedia {
+	c := &d.cfg.Namespaces[space].DeviceConfig
 	if c.Devices == 0 {
 		return nil
 	}
-	for len(d.media) <= int(n)*len(d.cfg.Spaces)+space {
+	for len(d.media) <= int(n)*len(d.cfg.Namespaces)+space {
 		d.media = append(d.media, nil)
 	}
-	m := &d.media[int(n)*len(d.cfg.Spaces)+space]
+	m := &d.media[int(n)*len(d.cfg.Namespaces)+space]
 	if *m == nil {
 		*m = newMedia(c)
 	}
 	return *m
 }
 
-func (d *Data) setMedia(n cluster.NodeID, space int, m *storageMedia) {
+func (d *DataPlane) setMedia(n cluster.NodeID, space int, m *storageMedia) {
 	d.mediaOf(n, space)
-	d.media[int(n)*len(d.cfg.Spaces)+space] = m
+	d.media[int(n)*len(d.cfg.Namespaces)+space] = m
 }
 
 // volume holds a namespace's devices during one incarnation of its node. It performs the work that
@@ -107,43 +107,44 @@ type volume struct {
 }
 
 // openStore opens a space's engine, with its devices if it has any.
-func (s *space) openStore() {
-	c := storage.Config{MemoryLimit: cmp.Or(s.p.d.cfg.Limits[s.p.n.ID], s.p.d.cfg.Spaces[s.id].MemoryLimit)}
+func (s *namespace) openStore() {
+	c := storage.Config{MemoryLimit: cmp.Or(s.p.d.cfg.MemoryLimits[s.p.n.ID], s.p.d.cfg.Namespaces[s.id].MemoryLimit)}
 	c.Compression, c.MinTrainingRecords = s.p.d.cfg.Compression, minTrainingRecords
 	if m := s.p.d.mediaOf(s.p.n.ID, s.id); m != nil {
 		v := &volume{
 			storageMedia:  m,
-			cfg:           &s.p.d.cfg.Spaces[s.id].DeviceConfig,
+			cfg:           &s.p.d.cfg.Namespaces[s.id].DeviceConfig,
 			rand:          s.p.n.newRand(),
 			flushAt:       cluster.Never,
 			storeStatesAt: s.p.n.Now().Add(stateStoreInterval + s.p.n.randomSyncDelay()),
 		}
 		v.faults = faulty.New(func(op faulty.Op) faulty.Fault {
-			if v.failFromOp != 0 && op.N >= v.failFromOp {
+			if v.failFromOp != 0 && op.Seq >= v.failFromOp {
 				return faulty.Error
 			}
 			return v.injectFault(op)
 		})
 		l := &storage.LogConfig{
-			Name:       spaceName(s.id),
+			Name:       namespaceName(s.id),
 			Node:       uint64(s.p.n.ID),
-			Dir:        v.faults.Dir(m.dir),
+			Dir:        v.faults.WrapDir(m.dir),
 			WriteBlock: v.cfg.WriteBlock,
 			InMemory:   v.cfg.InMemory,
-			Serial:     true,
-			Replicated: c.Compression && s.p.d.cfg.Spaces[s.id].RF > 1, // lets other replicas repair records whose dictionary is lost
-			NewID:      v.rand.Uint64,
-			Failed:     s.deviceFailed,
-			Damaged:    s.reportCorruptRecord,
+			SerialIO:   true,
+			// Lets other replicas repair records whose dictionary is lost.
+			Replicated:      c.Compression && s.p.d.cfg.Namespaces[s.id].RF > 1,
+			NewID:           v.rand.Uint64,
+			OnDeviceFailed:  s.deviceFailed,
+			OnRecordCorrupt: s.reportCorruptRecord,
 		}
 		for _, x := range m.devices {
-			l.Devices = append(l.Devices, v.faults.Device(x))
+			l.Devices = append(l.Devices, v.faults.WrapDevice(x))
 		}
 		c.Log, s.volume = l, v
 	}
 	store, err := storage.Open(c)
 	if err != nil {
-		s.p.d.W.fail("node%d cannot open the storage engine of %s: %v", s.p.n.ID, spaceName(s.id), err)
+		s.p.d.World.fail("node%d cannot open the storage engine of %s: %v", s.p.n.ID, namespaceName(s.id), err)
 		store, _ = storage.Open(storage.Config{}) // an in-memory stand-in for the failed run; this call cannot fail
 		s.volume = nil
 	}
@@ -151,42 +152,42 @@ func (s *space) openStore() {
 }
 
 // metadataDir returns the directory of the metadata files, with faults injected.
-func (v *volume) metadataDir() disk.Dir { return v.faults.Dir(v.dir) }
+func (v *volume) metadataDir() disk.Dir { return v.faults.WrapDir(v.dir) }
 
 // largeRecordBytes is the size beyond which a record spans several pages of a device.
 const largeRecordBytes = 8 << 10
 
 // checkRecovery asserts that recovery does not mistake a torn write for corruption.
-func (s *space) checkRecovery() {
+func (s *namespace) checkRecovery() {
 	if s.volume == nil {
 		return
 	}
-	w, rec := s.p.d.W, s.store.Recovery()
+	w, rec := s.p.d.World, s.store.Recovery()
 	// A crash may overwrite part of a free block without completing any new record, most often with large
 	// records. The engine cannot distinguish such a block from a corrupt block, so it reports corruption and
 	// the replicas are compared.
-	ambiguous := s.p.d.cfg.Pad > largeRecordBytes && !rec.Clean
-	if rec.Corrupt > rec.MaybeTorn && !s.p.d.cfg.AllowDeviceFaults && !ambiguous {
+	ambiguous := s.p.d.cfg.PaddingBytes > largeRecordBytes && !rec.Clean
+	if rec.CorruptRegions > rec.MaybeTornRegions && !s.p.d.cfg.AllowDeviceFaults && !ambiguous {
 		w.fail("node%d: recovery reported corruption after a mere crash: %+v", s.p.n.ID, rec)
 	}
-	if rec.WithoutDictionary > 0 && !s.p.d.cfg.AllowDeviceFaults {
+	if rec.RecordsWithoutDictionary > 0 && !s.p.d.cfg.AllowDeviceFaults {
 		w.fail("node%d: recovery found records without their dictionary: %+v", s.p.n.ID, rec)
 	}
-	w.addToTrace("recovery", uint64(s.p.n.ID), uint64(rec.Records), uint64(rec.Torn), uint64(len(rec.LostPartitions)))
+	w.addToTrace("recovery", uint64(s.p.n.ID), uint64(rec.Records), uint64(rec.TornRegions), uint64(len(rec.LostPartitions)))
 	w.logf("node%d finds %d records, clean %v, torn %d, lost partitions %d",
-		s.p.n.ID, s.store.Stats().Records, rec.Clean, rec.Torn, len(rec.LostPartitions))
+		s.p.n.ID, s.store.Stats().Records, rec.Clean, rec.TornRegions, len(rec.LostPartitions))
 }
 
 // scheduleEarlyStateStore makes the node write its replica states soon, without waiting for stateStoreInterval.
-func (s *space) scheduleEarlyStateStore() {
+func (s *namespace) scheduleEarlyStateStore() {
 	soon := time.Duration(s.volume.rand.Int64N(int64(minStateStoreGap))) + s.p.n.randomSyncDelay()
 	s.volume.storeStatesAt = min(s.volume.storeStatesAt, s.p.n.Now().Add(soon))
 }
 
 // scheduleFlush schedules a flush if the engine has data that is not durable.
-func (s *space) scheduleFlush() {
+func (s *namespace) scheduleFlush() {
 	v := s.volume
-	if v == nil || v.flushAt != cluster.Never || s.store.Mark() <= s.store.DurableMark() {
+	if v == nil || v.flushAt != cluster.Never || s.store.LogPosition() <= s.store.DurablePosition() {
 		return
 	}
 	wait := maxFlushDelay
@@ -197,7 +198,7 @@ func (s *space) scheduleFlush() {
 }
 
 // runDeviceWork flushes and defragments the devices, and stores the replica states, if these are due.
-func (s *space) runDeviceWork(now cluster.Instant) {
+func (s *namespace) runDeviceWork(now cluster.Instant) {
 	v := s.volume
 	if now >= v.flushAt {
 		v.flushAt = cluster.Never
@@ -206,9 +207,9 @@ func (s *space) runDeviceWork(now cluster.Instant) {
 			if !s.store.Defragment() {
 				break
 			}
-			s.store.Write()
+			s.store.WriteFullBuffers()
 		}
-		s.Gate.Release()
+		s.DurabilityGate.Release()
 		s.scheduleFlush()
 	}
 	if now >= v.storeStatesAt {
@@ -220,22 +221,22 @@ func (s *space) runDeviceWork(now cluster.Instant) {
 
 // storeReplicaStates stores the replica states if they have changed. If a device has failed, the next
 // call tries again.
-func (s *space) storeReplicaStates() {
+func (s *namespace) storeReplicaStates() {
 	if err := s.StoreReplicaStates(); err != nil && s.volume.failedOps == 0 {
-		s.p.d.W.fail("node%d cannot store its replica states: %v", s.p.n.ID, err)
+		s.p.d.World.fail("node%d cannot store its replica states: %v", s.p.n.ID, err)
 	}
 }
 
-func (s *space) commitsToDevice() bool { return s.volume != nil && s.volume.cfg.CommitToDevice }
+func (s *namespace) commitsToDevice() bool { return s.volume != nil && s.volume.cfg.CommitToDevice }
 
 // shutDownStore closes the engine gracefully, so that the next process finds all data.
-func (s *space) shutDownStore() {
+func (s *namespace) shutDownStore() {
 	if s.volume == nil || s.volume.closed {
 		return
 	}
 	s.volume.closed = true
 	if err := s.Shutdown(); err != nil {
-		s.p.d.W.fail("node%d: graceful shutdown of the storage engine failed: %v", s.p.n.ID, err)
+		s.p.d.World.fail("node%d: graceful shutdown of the storage engine failed: %v", s.p.n.ID, err)
 	}
 	s.replaceMedia(func() bool { return true })
 }
@@ -243,15 +244,15 @@ func (s *space) shutDownStore() {
 // crashStore simulates the effect of a crash on the devices, half of the time in the middle of a
 // flush. None, some or all of the unsynced data survives, because either the machine or only the
 // process may have died.
-func (s *space) crashStore() {
+func (s *namespace) crashStore() {
 	v := s.volume
 	if v == nil || v.closed {
 		return
 	}
 	v.closed = true
 	if v.rand.IntN(2) == 0 {
-		v.failFromOp = v.faults.Count() + 1 + uint64(v.rand.IntN(12))
-		if s.store.Flush() == nil && s.Committed() != nil {
+		v.failFromOp = v.faults.OpCount() + 1 + uint64(v.rand.IntN(12))
+		if s.store.Flush() == nil && s.CommittedPlan() != nil {
 			_ = s.StoreReplicaStates() // the crash may interrupt this write too
 		}
 	}
@@ -261,6 +262,6 @@ func (s *space) crashStore() {
 
 // replaceMedia saves the state of the media that the next process will find. keep selects the unsynced data
 // that survives.
-func (s *space) replaceMedia(keep func() bool) {
+func (s *namespace) replaceMedia(keep func() bool) {
 	s.p.d.setMedia(s.p.n.ID, s.id, s.volume.afterCrash(keep))
 }

@@ -16,8 +16,9 @@ import (
 func slowCluster(t *testing.T, seed, nodes int, commitToDevice bool) (*outage, *rand.Rand) {
 	t.Helper()
 	devices := DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 4096, CommitToDevice: commitToDevice, Latency: time.Millisecond}
-	d := NewData(Config{Nodes: nodes, Seed: uint64(seed), Net: NetConfig{ReportClosedPorts: true}},
-		DataConfig{Spaces: []SpaceConfig{{RF: 2, DeviceConfig: devices}}, Keys: 32, Parts: 8, Rate: 20, MaxActiveMigrations: 1})
+	d := NewDataPlane(Config{Nodes: nodes, Seed: uint64(seed), Net: NetConfig{ReportClosedPorts: true}},
+		DataConfig{Namespaces: []NamespaceConfig{{RF: 2, DeviceConfig: devices}}, Keys: 32,
+			UsedPartitions: 8, MigrationRate: 20, MaxActiveMigrations: 1})
 	r := rand.New(rand.NewPCG(uint64(seed), 1))
 	if err := beginLoad(d, r); err != nil {
 		t.Fatal(err)
@@ -28,10 +29,10 @@ func slowCluster(t *testing.T, seed, nodes int, commitToDevice bool) (*outage, *
 // endOutage restarts all nodes, checks the recovery and releases the cluster.
 func (o *outage) endOutage(r *rand.Rand) error {
 	defer o.Close()
-	_ = o.W.Run(time.Second) // errors are in W.Err, here and below
+	_ = o.World.Run(time.Second) // errors are in World.Err, here and below
 	o.restartAll(r)
 	o.checkRecovered()
-	return o.W.Err
+	return o.World.Err
 }
 
 // A node returns and is filled, but its syncs hang. The node that filled it restarts, which
@@ -39,17 +40,17 @@ func (o *outage) endOutage(r *rand.Rand) error {
 func TestADemotedReplicaOutlastsAMasterThatHasNotStoredTheView(t *testing.T) {
 	for seed := range 3 {
 		o, r := slowCluster(t, seed, 2, false)
-		first, second := o.W.Node(1), o.W.Node(2)
+		first, second := o.World.Node(1), o.World.Node(2)
 		second.Crash(false)
-		_ = o.W.Run(time.Second)
+		_ = o.World.Run(time.Second)
 		second.Start()
-		_ = o.Await("the node has joined", time.Second, o.W.OneView)
-		_ = o.W.Run(2 * minStateStoreGap)
+		_ = o.Await("the node has joined", time.Second, o.World.AllServeOneView)
+		_ = o.World.Run(2 * minStateStoreGap)
 		second.DelaySyncs(time.Hour)
-		_ = o.Await("the node is filled", 10*time.Second, o.Settled)
+		_ = o.Await("the node is filled", 10*time.Second, o.IsConverged)
 		first.Crash(false)
 		first.Start()
-		o.W.RunUntil(o.W.now.Add(time.Second), func() bool { return first.View() != nil && len(first.Commits) > 0 })
+		o.World.RunUntil(o.World.now.Add(time.Second), func() bool { return first.View() != nil && len(first.Commits) > 0 })
 		second.Crash(true)
 		if err := o.endOutage(r); err != nil {
 			t.Errorf("seed %d: %v", seed, err)
@@ -62,22 +63,22 @@ func TestADemotedReplicaOutlastsAMasterThatHasNotStoredTheView(t *testing.T) {
 func TestMergedRecordsOutlastACrashOfAllTheirNewReplicas(t *testing.T) {
 	for seed := range 3 {
 		o, r := slowCluster(t, seed, 3, true)
-		alone, others := o.W.Node(3), o.W.Nodes[:2]
+		alone, others := o.World.Node(3), o.World.Nodes[:2]
 		o.split([]*Node{alone}, others, time.Hour)
-		_ = o.W.Run(3 * time.Second)
-		_ = o.Stop()
+		_ = o.World.Run(3 * time.Second)
+		_ = o.StopLoad()
 		alone.Quiesce()
 		for range 2 { // the side with the newer view merges the other
 			others[0].Quiesce()
-			_ = o.W.Run(time.Second)
+			_ = o.World.Run(time.Second)
 			others[0].Unquiesce()
-			_ = o.W.Run(time.Second)
+			_ = o.World.Run(time.Second)
 		}
 		for _, n := range others {
 			n.DelaySyncs(time.Hour)
 		}
-		o.W.Net.HealAll()
-		_ = o.W.Run(4 * time.Second)
+		o.World.Net.HealAll()
+		_ = o.World.Run(4 * time.Second)
 		for _, n := range others {
 			n.Crash(true)
 		}
@@ -118,14 +119,14 @@ type failoverCrash struct {
 // runAt runs the case at one step, and reports whether the failover has that step.
 func (c failoverCrash) runAt(t *testing.T, step int) bool {
 	o, r := slowCluster(t, step, 3, c.commitToDevice)
-	for _, n := range o.W.Nodes {
+	for _, n := range o.World.Nodes {
 		n.DelaySyncs(time.Second)
 	}
-	o.W.Node(3).Crash(false)
+	o.World.Node(3).Crash(false)
 	crash := func(n *Node) {
 		n.Crash(false)
 		if c.all {
-			o.W.Node(3 - n.ID).Crash(true)
+			o.World.Node(3 - n.ID).Crash(true)
 		}
 	}
 	reached := o.runToStep(step, false, func(n *Node) {
@@ -133,7 +134,7 @@ func (c failoverCrash) runAt(t *testing.T, step int) bool {
 			crash(n)
 			return
 		}
-		o.W.After(c.gap, func() { crash(n) })
+		o.World.After(c.gap, func() { crash(n) })
 	})
 	if err := o.endOutage(r); err != nil {
 		t.Fatalf("step %d: %v", step, err)
@@ -146,28 +147,29 @@ func (c failoverCrash) runAt(t *testing.T, step int) bool {
 func TestABlockThatMayBeTornOnEveryReplicaNeedsNoOperator(t *testing.T) {
 	for _, strong := range []bool{false, true} {
 		devices := DeviceConfig{Devices: 1, Blocks: 256, WriteBlock: 4096, CommitToDevice: true, Latency: time.Millisecond}
-		space := SpaceConfig{RF: 2, Strong: strong, DeviceConfig: devices}
-		d := NewData(Config{Nodes: 2, Seed: 1, Net: NetConfig{ReportClosedPorts: true}}, DataConfig{Spaces: []SpaceConfig{space}, Keys: 8})
+		space := NamespaceConfig{RF: 2, Strong: strong, DeviceConfig: devices}
+		d := NewDataPlane(Config{Nodes: 2, Seed: 1, Net: NetConfig{ReportClosedPorts: true}},
+			DataConfig{Namespaces: []NamespaceConfig{space}, Keys: 8})
 		r := rand.New(rand.NewPCG(1, 1))
 		if err := beginLoad(d, r); err != nil {
 			t.Fatal(err)
 		}
 		o := d.beginOutage() // its writes supersede all records of the first block
-		for _, n := range d.W.Nodes {
+		for _, n := range d.World.Nodes {
 			n.Crash(false)
 			d.unplug(n)
 			if err := tearFirstBlock(d.mediaOf(n.ID, 0).devices[0]); err != nil {
 				t.Fatal(err)
 			}
 		}
-		first := d.W.Node(1)
+		first := d.World.Node(1)
 		first.Start()
-		_ = d.W.Run(2 * time.Second)
-		s := first.proc.spaces[0]
-		if got := s.store.Recovery().MaybeTorn; got != 1 {
+		_ = d.World.Run(2 * time.Second)
+		s := first.proc.namespaces[0]
+		if got := s.store.Recovery().MaybeTornRegions; got != 1 {
 			t.Errorf("strong %v: %d blocks may be torn, want 1", strong, got)
 		}
-		if got := s.Progress().Unavailable; got != cluster.Partitions {
+		if got := s.MigrationProgress().Unavailable; got != cluster.Partitions {
 			t.Errorf("strong %v: %d partitions are unavailable on one node, want all", strong, got)
 		}
 		if err := o.endOutage(r); err != nil {
@@ -178,7 +180,7 @@ func TestABlockThatMayBeTornOnEveryReplicaNeedsNoOperator(t *testing.T) {
 
 // tearFirstBlock overwrites the second sector of a device's first write block.
 func tearFirstBlock(device *disk.Memory) error {
-	sector := disk.Aligned(deviceBlockSize)
+	sector := disk.AlignedBuffer(deviceBlockSize)
 	copy(sector, bytes.Repeat([]byte{0xa5}, deviceBlockSize))
 	const superblocks = 128 << 10
 	return errors.Join(device.WriteAt(sector, superblocks+deviceBlockSize), device.Sync())

@@ -18,18 +18,18 @@ import (
 // discardConn is a client connection that discards all replies.
 type discardConn struct{}
 
-func (discardConn) Put(wire.Header, framing.Message)                       {}
+func (discardConn) ReplyBuffered(wire.Header, framing.Message)             {}
 func (discardConn) Reply(wire.Header, framing.Message)                     {}
 func (discardConn) ReplyOrDrop(wire.Header, framing.Message)               {}
 func (discardConn) ReplyAll(int, func(int) (wire.Header, framing.Message)) {}
 func (discardConn) Close(error)                                            {}
-func (discardConn) Waited() time.Duration                                  { return 0 }
+func (discardConn) FrameAge() time.Duration                                { return 0 }
 
 // masterOf returns the space in which a partition is served.
-func masterOf(d *Data, pid int) *space {
-	for _, n := range d.W.Nodes {
-		if n.Up && n.proc.spaces[0].Routes.Serves(pid) {
-			return n.proc.spaces[0]
+func masterOf(d *DataPlane, pid int) *namespace {
+	for _, n := range d.World.Nodes {
+		if n.Up && n.proc.namespaces[0].Routes.Serves(pid) {
+			return n.proc.namespaces[0]
 		}
 	}
 	return nil
@@ -44,7 +44,7 @@ const (
 type cacheRun struct {
 	discardConn
 	t           *testing.T
-	d           *Data
+	d           *DataPlane
 	threshold   int
 	pad         int
 	thresholdOf map[cluster.NodeID]int // overrides threshold for individual nodes
@@ -55,9 +55,9 @@ type cacheRun struct {
 	busy        []uint64 // the writes to repeat, as a client would
 }
 
-func newCacheRun(t *testing.T, nodes int, c SpaceConfig, threshold, pad int) *cacheRun {
+func newCacheRun(t *testing.T, nodes int, c NamespaceConfig, threshold, pad int) *cacheRun {
 	t.Helper()
-	d := NewData(Config{Nodes: nodes, Seed: 1}, DataConfig{Spaces: []SpaceConfig{c}, Parts: 32})
+	d := NewDataPlane(Config{Nodes: nodes, Seed: 1}, DataConfig{Namespaces: []NamespaceConfig{c}, UsedPartitions: 32})
 	t.Cleanup(d.Close)
 	if err := d.Start(); err != nil {
 		t.Fatal(err)
@@ -103,8 +103,8 @@ func (r *cacheRun) delete(key int) {
 // run lets time pass, with a step of eviction on every node each 10 ms.
 func (r *cacheRun) run(d time.Duration) {
 	r.t.Helper()
-	for end := r.d.W.Now().Add(d); r.d.W.Now() < end || len(r.busy) > 0; {
-		if r.d.W.Now() > end.Add(2*time.Second) {
+	for end := r.d.World.Now().Add(d); r.d.World.Now() < end || len(r.busy) > 0; {
+		if r.d.World.Now() > end.Add(2*time.Second) {
 			r.t.Fatalf("%d writes are still rejected as busy after 2 s", len(r.busy))
 		}
 		again := r.busy
@@ -112,11 +112,11 @@ func (r *cacheRun) run(d time.Duration) {
 		for _, id := range again {
 			r.sent[id]()
 		}
-		r.d.eachSpace(func(s *space) {
+		r.d.eachSpace(func(s *namespace) {
 			s.Eviction.SetThreshold(cmp.Or(r.thresholdOf[s.p.n.ID], r.threshold))
 			s.Eviction.Step()
 		})
-		if err := r.d.W.Run(10 * time.Millisecond); err != nil {
+		if err := r.d.World.Run(10 * time.Millisecond); err != nil {
 			r.t.Fatal(err)
 		}
 	}
@@ -135,7 +135,7 @@ func (r *cacheRun) insert(first, end int, write func(key int)) {
 func (r *cacheRun) settle() {
 	r.t.Helper()
 	r.run(2 * time.Second)
-	if err := r.d.Await("redundancy", time.Minute, r.d.Settled); err != nil {
+	if err := r.d.Await("redundancy", time.Minute, r.d.IsConverged); err != nil {
 		r.t.Fatal(err)
 	}
 }
@@ -145,7 +145,7 @@ func (r *cacheRun) settle() {
 func (r *cacheRun) live() map[int]bool {
 	r.t.Helper()
 	keys := map[int]bool{}
-	r.d.eachSpace(func(s *space) {
+	r.d.eachSpace(func(s *namespace) {
 		sec := uint32(s.p.core.Now().WallMS / 1000)
 		for key, last := range r.last {
 			k := r.digest(key)
@@ -163,12 +163,12 @@ func (r *cacheRun) live() map[int]bool {
 var cacheMedia = []struct {
 	name string
 	pad  int
-	SpaceConfig
+	NamespaceConfig
 }{
-	{"memory", 8, SpaceConfig{RF: 2, MemoryLimit: cacheMemory}},
-	{"index", 8, SpaceConfig{RF: 2, MemoryLimit: cacheMemory * 3 / 4,
+	{"memory", 8, NamespaceConfig{RF: 2, MemoryLimit: cacheMemory}},
+	{"index", 8, NamespaceConfig{RF: 2, MemoryLimit: cacheMemory * 3 / 4,
 		DeviceConfig: DeviceConfig{Devices: 1, Blocks: 256, WriteBlock: 16 << 10, Latency: time.Millisecond}}},
-	{"device", 160, SpaceConfig{RF: 2, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 48, WriteBlock: 16 << 10, Latency: time.Millisecond}}},
+	{"device", 160, NamespaceConfig{RF: 2, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 48, WriteBlock: 16 << 10, Latency: time.Millisecond}}},
 }
 
 func TestAFullCacheKeepsItsSize(t *testing.T) {
@@ -190,17 +190,17 @@ func TestAFullCacheKeepsItsSize(t *testing.T) {
 	for _, m := range cacheMedia {
 		for name, load := range loads {
 			t.Run(m.name+"/"+name, func(t *testing.T) {
-				r, rnd := newCacheRun(t, 3, m.SpaceConfig, 50, m.pad), rand.New(rand.NewPCG(1, 2))
+				r, rnd := newCacheRun(t, 3, m.NamespaceConfig, 50, m.pad), rand.New(rand.NewPCG(1, 2))
 				var sizes []int
 				for round := range 4 {
 					r.insert(round*3000, (round+1)*3000, func(key int) { load(r, rnd, key) })
 					r.run(2 * time.Second)
 					sizes = append(sizes, len(r.live()))
 					if round == 2 && m.Devices > 0 {
-						for _, n := range r.d.W.Nodes {
+						for _, n := range r.d.World.Nodes {
 							n.Crash(false)
 						}
-						for _, n := range r.d.W.Nodes {
+						for _, n := range r.d.World.Nodes {
 							n.Start()
 						}
 						r.settle()
@@ -219,7 +219,7 @@ func TestAFullCacheKeepsItsSize(t *testing.T) {
 }
 
 func TestEvictionRemovesTheRecordsClosestToExpiry(t *testing.T) {
-	r := newCacheRun(t, 3, cacheMedia[0].SpaceConfig, 0, 8)
+	r := newCacheRun(t, 3, cacheMedia[0].NamespaceConfig, 0, 8)
 	const records = 2400
 	ttl := func(key int) uint32 { return uint32(60 * (1 + key*7%records)) }
 	r.insert(0, records, func(key int) {
@@ -244,9 +244,9 @@ func TestEvictionRemovesTheRecordsClosestToExpiry(t *testing.T) {
 		}
 	}
 	fullest := 0.0
-	r.d.eachSpace(func(s *space) {
+	r.d.eachSpace(func(s *namespace) {
 		st := s.store.Stats()
-		counted, fullest = counted+int(s.Eviction.Evicted()), max(fullest, 100*float64(st.IndexBytes+st.DataBytes)/cacheMemory)
+		counted, fullest = counted+int(s.Eviction.EvictedRecords()), max(fullest, 100*float64(st.IndexBytes+st.DataBytes)/cacheMemory)
 	})
 	if gone := records - len(live); gone == 0 || gone != counted || longestGone > shortestKept || fullest > 35 || fullest < 33 {
 		t.Errorf("%d records are gone and %d counted; TTLs up to %d s are gone and from %d s kept; usage is %.1f %%, want just below 35",
@@ -261,10 +261,10 @@ func TestEvictedRecordsDoNotReturnWithAnAbsentNode(t *testing.T) {
 	}
 	for _, restartAll := range []bool{false, true} {
 		t.Run(fmt.Sprint("restart-all=", restartAll), func(t *testing.T) {
-			r := newCacheRun(t, 3, cacheMedia[1].SpaceConfig, 50, 8)
+			r := newCacheRun(t, 3, cacheMedia[1].NamespaceConfig, 50, 8)
 			r.insert(0, 600, func(key int) { r.put(key, []uint32{cacheDay, 30 * cacheDay, wire.TTLNever}[key%3]) })
 			r.settle()
-			r.d.W.Node(3).Crash(false)
+			r.d.World.Node(3).Crash(false)
 			r.settle()
 			r.insert(0, 600, func(key int) {
 				if key%2 == 0 {
@@ -276,13 +276,13 @@ func TestEvictedRecordsDoNotReturnWithAnAbsentNode(t *testing.T) {
 			r.insert(600, 5000, func(key int) { r.put(key, cacheDay) })
 			r.settle()
 			if restartAll {
-				r.d.W.Node(1).Crash(false)
-				r.d.W.Node(2).Crash(false)
-				r.d.W.Node(1).Start()
-				r.d.W.Node(2).Start()
+				r.d.World.Node(1).Crash(false)
+				r.d.World.Node(2).Crash(false)
+				r.d.World.Node(1).Start()
+				r.d.World.Node(2).Start()
 			}
-			r.d.W.Node(3).Start()
-			if err := r.d.W.Run(10 * time.Second); err != nil { // without a step of eviction
+			r.d.World.Node(3).Start()
+			if err := r.d.World.Run(10 * time.Second); err != nil { // without a step of eviction
 				t.Fatal(err)
 			}
 			if live := r.live(); live[0] || !live[4999] {
@@ -296,12 +296,12 @@ func TestEvictedRecordsDoNotReturnWithAnAbsentNode(t *testing.T) {
 
 // At this threshold, a node is too full to accept the replicas of another.
 func TestAFullCacheFreesSpaceForReReplication(t *testing.T) {
-	r := newCacheRun(t, 3, SpaceConfig{RF: 2, MemoryLimit: 8 * cacheMemory}, 85, 400)
+	r := newCacheRun(t, 3, NamespaceConfig{RF: 2, MemoryLimit: 8 * cacheMemory}, 85, 400)
 	r.insert(0, 7000, func(key int) { r.put(key, cacheDay) })
-	r.d.W.Node(3).Crash(false)
+	r.d.World.Node(3).Crash(false)
 	complete := func() bool {
-		p, silent := r.d.W.Node(1).proc.core.ClusterProgress(r.d.W.Node(1).View())
-		return silent == 0 && p.Done() && len(r.d.W.Node(1).View().Members) == 2
+		p, silent := r.d.World.Node(1).proc.core.ClusterProgress(r.d.World.Node(1).View())
+		return silent == 0 && p.Done() && len(r.d.World.Node(1).View().Members) == 2
 	}
 	for i := 0; !complete(); i++ {
 		if i == 60 {
@@ -324,13 +324,13 @@ func TestEvictionThatCannotHelpStops(t *testing.T) {
 		"tombstones": func(r *cacheRun, key int) { r.put(key, wire.TTLNever); r.put(key, cacheDay) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := cacheMedia[1].SpaceConfig
+			c := cacheMedia[1].NamespaceConfig
 			c.RF, c.MemoryLimit = 1, cacheMemory
 			r := newCacheRun(t, 1, c, 50, 8)
 			r.insert(0, 3100, func(key int) { fill(r, key) })
 			r.insert(3100, 3120, func(key int) { r.put(key, cacheDay) })
 			r.run(10 * time.Second)
-			s := r.d.W.Node(1).proc.spaces[0]
+			s := r.d.World.Node(1).proc.namespaces[0]
 			if n := len(r.live()); !s.Eviction.Stalled() || n != 3120 {
 				t.Errorf("stalled: %v, with %d records; want true, with all 3120", s.Eviction.Stalled(), n)
 			}
@@ -338,7 +338,7 @@ func TestEvictionThatCannotHelpStops(t *testing.T) {
 			if len(r.failed) > 0 {
 				t.Errorf("writes failed with %v, although eviction could keep them going", r.failed)
 			}
-			s.store.SetLimit(4 * cacheMemory)
+			s.store.SetMemoryLimit(4 * cacheMemory)
 			if r.run(time.Second); s.Eviction.Stalled() {
 				t.Error("eviction is still stalled after the limit was raised")
 			}
@@ -348,7 +348,7 @@ func TestEvictionThatCannotHelpStops(t *testing.T) {
 
 // Evicting small records frees slots that large ones can use only after compaction.
 func TestEvictionFreesSpaceForRecordsOfAnotherSize(t *testing.T) {
-	r, rnd := newCacheRun(t, 1, SpaceConfig{RF: 1, MemoryLimit: 8 * cacheMemory}, 80, 200), rand.New(rand.NewPCG(1, 2))
+	r, rnd := newCacheRun(t, 1, NamespaceConfig{RF: 1, MemoryLimit: 8 * cacheMemory}, 80, 200), rand.New(rand.NewPCG(1, 2))
 	r.insert(0, 8000, func(key int) { r.put(key, cacheDay+rnd.Uint32N(cacheDay)) })
 	r.pad = 900
 	r.insert(8000, 15000, func(key int) { r.put(key, 3*cacheDay) })

@@ -12,10 +12,10 @@ import (
 // Conditions describes a bad network and stalling hosts, under which no healthy node may be
 // declared dead.
 type Conditions struct {
-	Loss   float64       // the fraction of heartbeats that are lost
-	Jitter time.Duration // the longest extra delay of a heartbeat
-	Pause  time.Duration // the length of each pause of a node
-	Every  time.Duration // the mean time between two pauses of a node
+	Loss          float64       // the fraction of heartbeats that are lost
+	Jitter        time.Duration // the longest extra delay of a heartbeat
+	Pause         time.Duration // the length of each pause of a node
+	PauseInterval time.Duration // the mean time between two pauses of a node
 }
 
 // FalsePositives runs a healthy cluster for the duration d, and returns how often a node was
@@ -43,7 +43,7 @@ type detectorNode struct {
 	core    *heartbeat.Core
 	timerAt cluster.Instant // when onTimer is next scheduled, or Never
 	paused  bool
-	inbox   []*wire.Pulse // the heartbeats that arrived during a pause
+	inbox   []*wire.Heartbeat // the heartbeats that arrived during a pause
 }
 
 func newDetectorCluster(nodes int, seed uint64, w Conditions) *detectorCluster {
@@ -55,7 +55,7 @@ func newDetectorCluster(nodes int, seed uint64, w Conditions) *detectorCluster {
 		seeds = append(seeds, detectorAddr(i-1))
 	}
 	for i := range nodes {
-		c := heartbeat.New(0, heartbeat.Config{Self: v.Members[nodes-1-i], Cluster: 1, Seeds: seeds,
+		c := heartbeat.New(0, heartbeat.Config{Self: v.Members[nodes-1-i], ClusterHash: 1, Seeds: seeds,
 			Rand: rand.New(rand.NewPCG(s.rand.Uint64(), s.rand.Uint64()))})
 		c.SetView(0, v, false)
 		s.nodes = append(s.nodes, &detectorNode{core: c, timerAt: cluster.Never})
@@ -63,7 +63,7 @@ func newDetectorCluster(nodes int, seed uint64, w Conditions) *detectorCluster {
 	for _, n := range s.nodes {
 		s.applyEffects(n)
 		if s.Pause > 0 {
-			s.world.After(time.Duration(s.rand.Int64N(int64(s.Every-s.Pause))), func() { s.pause(n) })
+			s.world.After(time.Duration(s.rand.Int64N(int64(s.PauseInterval-s.Pause))), func() { s.pause(n) })
 		}
 	}
 	return s
@@ -82,30 +82,30 @@ func (s *detectorCluster) pause(n *detectorNode) {
 		n.inbox = n.inbox[:0]
 		n.core.Tick(s.world.now)
 		s.applyEffects(n)
-		s.world.After(s.Every/2+time.Duration(s.rand.Int64N(int64(s.Every))), func() { s.pause(n) })
+		s.world.After(s.PauseInterval/2+time.Duration(s.rand.Int64N(int64(s.PauseInterval))), func() { s.pause(n) })
 	})
 }
 
 // applyEffects sends the heartbeats that n's failure detector has produced, counts the peers that the detector
 // has declared dead, and schedules the next tick.
 func (s *detectorCluster) applyEffects(n *detectorNode) {
-	out := n.core.Take()
+	out := n.core.TakeEffects()
 	for _, o := range out.Heartbeats {
 		if to := s.nodes[o.Addr[0]-'a']; to != n && s.rand.Float64() >= s.Loss {
-			p := o.Pulse
+			p := o.Heartbeat
 			s.world.After(200*time.Microsecond+time.Duration(s.rand.Int64N(int64(s.Jitter)+1)), func() { s.deliverHeartbeat(to, p) })
 		}
 	}
 	for _, e := range out.Events {
 		switch e.Kind {
-		case heartbeat.Silent, heartbeat.LinkBroken, heartbeat.Refused:
+		case heartbeat.PeerSilent, heartbeat.LinkBroken, heartbeat.PeerPortClosed:
 			s.falsePositives++
 		}
 	}
 	s.armTimer(n)
 }
 
-func (s *detectorCluster) deliverHeartbeat(to *detectorNode, p *wire.Pulse) {
+func (s *detectorCluster) deliverHeartbeat(to *detectorNode, p *wire.Heartbeat) {
 	if to.paused {
 		to.inbox = append(to.inbox, p)
 		return

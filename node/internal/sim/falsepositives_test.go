@@ -12,7 +12,7 @@ import (
 var nodeHours = flag.Int("node-hours", 4, "how many node-hours on a bad network must pass without a node being declared dead")
 
 // badNetwork describes the conditions under which the false positive rate is measured.
-var badNetwork = Conditions{Loss: 0.1, Jitter: 20 * time.Millisecond, Pause: 300 * time.Millisecond, Every: time.Minute}
+var badNetwork = Conditions{Loss: 0.1, Jitter: 20 * time.Millisecond, Pause: 300 * time.Millisecond, PauseInterval: time.Minute}
 
 const (
 	badNetworkNodes   = 4
@@ -42,7 +42,7 @@ func TestNoHealthyNodeIsDeclaredDeadOnABadNetwork(t *testing.T) {
 	wg.Wait()
 	hours := float64(legs) * badNetworkNodes
 	t.Logf("%d false positives in %.0f node-hours (%d nodes, %.0f %% loss, up to %v jitter, a pause of %v every %v); %.0f node-hours per minute",
-		verdicts.Load(), hours, badNetworkNodes, badNetwork.Loss*100, badNetwork.Jitter, badNetwork.Pause, badNetwork.Every,
+		verdicts.Load(), hours, badNetworkNodes, badNetwork.Loss*100, badNetwork.Jitter, badNetwork.Pause, badNetwork.PauseInterval,
 		hours/time.Since(began).Minutes())
 }
 
@@ -53,8 +53,8 @@ func TestTimeoutsAdaptToNetworkConditions(t *testing.T) {
 		t.Skip("slow: run make test FULL=1")
 	}
 	for _, w := range []Conditions{
-		{Loss: 0.1, Jitter: 150 * time.Millisecond, Pause: 450 * time.Millisecond, Every: time.Minute},
-		{Loss: 0.05, Jitter: 20 * time.Millisecond, Pause: 450 * time.Millisecond, Every: 10 * time.Second},
+		{Loss: 0.1, Jitter: 150 * time.Millisecond, Pause: 450 * time.Millisecond, PauseInterval: time.Minute},
+		{Loss: 0.05, Jitter: 20 * time.Millisecond, Pause: 450 * time.Millisecond, PauseInterval: 10 * time.Second},
 	} {
 		if v := FalsePositives(badNetworkNodes, 1, time.Hour, w); v > 0 {
 			t.Errorf("%d healthy nodes were declared dead under %+v", v, w)

@@ -7,63 +7,63 @@ import (
 	"headroom/node/cluster"
 )
 
-// Plan is a random fault schedule. Each field is the weight of that fault.
-type Plan struct {
-	Crash, Pause, OneWay, Split, Isolate, Flap, Leave int
-	Bridge, Ring, Clog, Slow, Jump, Restart, Storm    int
-	Swizzle, Hang                                     int
-	Every                                             time.Duration // mean time between faults
+// FaultPlan is a random fault schedule. Each field is the weight of that fault.
+type FaultPlan struct {
+	Crash, Pause, OneWay, NetworkPartition, Isolate, Flap, Leave int
+	Bridge, Ring, Clog, Slow, ClockJump, Restart, RestartStorm   int
+	Swizzle, Hang                                                int
+	MeanInterval                                                 time.Duration // mean time between faults
 }
 
 // The kinds of faults, which are the keys of World.FaultCounts. The strings are part of the trace hash.
 const (
-	FaultCrash   = "crash"
-	FaultRestart = "restart within the timeout"
-	FaultStorm   = "restart storm"
-	FaultPause   = "pause"
-	FaultSlow    = "slow node"
-	FaultJump    = "clock jump"
-	FaultLeave   = "leave"
-	FaultOneWay  = "one-way cut"
-	FaultBridge  = "bridge"
-	FaultRing    = "majority ring"
-	FaultSplit   = "split"
-	FaultIsolate = "isolated node"
-	FaultFlap    = "flapping link"
-	FaultClog    = "clogged paths"
-	FaultHang    = "hung connections"
-	FaultSwizzle = "swizzle-clog"
+	FaultCrash            = "crash"
+	FaultRestart          = "restart within the timeout"
+	FaultRestartStorm     = "restart storm"
+	FaultPause            = "pause"
+	FaultSlow             = "slow node"
+	FaultClockJump        = "clock jump"
+	FaultLeave            = "leave"
+	FaultOneWay           = "one-way cut"
+	FaultBridge           = "bridge"
+	FaultRing             = "majority ring"
+	FaultNetworkPartition = "split"
+	FaultIsolate          = "isolated node"
+	FaultFlap             = "flapping link"
+	FaultClog             = "clogged paths"
+	FaultHang             = "hung connections"
+	FaultSwizzle          = "swizzle-clog"
 	// These conditions last for a whole run; see countNetworkFaults.
-	FaultLoss      = "lost heartbeats"
-	FaultDuplicate = "duplicated heartbeats"
-	FaultLate      = "delayed heartbeats and frames"
-	FaultDrift     = "drifting clocks"
+	FaultLoss           = "lost heartbeats"
+	FaultDuplicate      = "duplicated heartbeats"
+	FaultDelayedPackets = "delayed heartbeats and frames"
+	FaultDrift          = "drifting clocks"
 	// These faults apply to nodes with devices.
-	FaultWiped     = "wiped disk"
-	FaultStale     = "stale disk"
-	FaultPowerCut  = "power cut"
-	FaultCascade   = "crashes during a view change"
-	FaultSlowSync  = "slow syncs"
-	FaultHungSync  = "hanging syncs"
-	FaultRoster    = "roster changed"
-	FaultLateRead  = "late read"
-	FaultDevice    = "failed device"
-	FaultDamage    = "damaged records"
-	FaultNewest    = "damaged newest versions"
-	FaultWipedDir  = "wiped data directory"
-	FaultFull      = "stop writes"
-	FaultAbandoned = "a write given up for want of room"
-	FaultNoSpace   = "a replica declined for lack of space"
-	FaultFillDelay = "delayed fill"
+	FaultWipedDisk      = "wiped disk"
+	FaultStaleDisk      = "stale disk"
+	FaultPowerCut       = "power cut"
+	FaultCascade        = "crashes during a view change"
+	FaultSlowSync       = "slow syncs"
+	FaultHungSync       = "hanging syncs"
+	FaultRoster         = "roster changed"
+	FaultLateRead       = "late read"
+	FaultDevice         = "failed device"
+	FaultCorruptRecords = "damaged records"
+	FaultCorruptNewest  = "damaged newest versions"
+	FaultWipedDir       = "wiped data directory"
+	FaultStopWrites     = "stop writes"
+	FaultAbandonedWrite = "a write given up for want of room"
+	FaultNoSpace        = "a replica declined for lack of space"
+	FaultFillDelay      = "delayed fill"
 )
 
 // faultKinds lists the kinds of faults.
 var faultKinds = []string{
-	FaultCrash, FaultRestart, FaultStorm, FaultPause, FaultSlow, FaultJump, FaultLeave, FaultOneWay, FaultBridge,
-	FaultRing, FaultSplit, FaultIsolate, FaultFlap, FaultClog, FaultHang, FaultWiped, FaultStale, FaultPowerCut,
-	FaultRoster, FaultLateRead, FaultDevice, FaultDamage, FaultNewest, FaultFull, FaultAbandoned, FaultWipedDir,
-	FaultSwizzle, FaultLoss, FaultDuplicate, FaultLate, FaultDrift, FaultNoSpace, FaultFillDelay, FaultCascade,
-	FaultSlowSync, FaultHungSync, FaultNarrow,
+	FaultCrash, FaultRestart, FaultRestartStorm, FaultPause, FaultSlow, FaultClockJump, FaultLeave, FaultOneWay, FaultBridge,
+	FaultRing, FaultNetworkPartition, FaultIsolate, FaultFlap, FaultClog, FaultHang, FaultWipedDisk, FaultStaleDisk, FaultPowerCut,
+	FaultRoster, FaultLateRead, FaultDevice, FaultCorruptRecords, FaultCorruptNewest, FaultStopWrites, FaultAbandonedWrite, FaultWipedDir,
+	FaultSwizzle, FaultLoss, FaultDuplicate, FaultDelayedPackets, FaultDrift, FaultNoSpace, FaultFillDelay, FaultCascade,
+	FaultSlowSync, FaultHungSync, FaultMTUBlackHole,
 }
 
 // maxDriftPPM is the largest clock drift in parts per million. It is twice the drift of a poor quartz oscillator.
@@ -78,7 +78,7 @@ func (w *World) countFault(kind string) {
 // countSplit counts a network partition if both sides have nodes.
 func (w *World) countSplit(a, b []*Node) {
 	if len(a) > 0 && len(b) > 0 {
-		w.countFault(FaultSplit)
+		w.countFault(FaultNetworkPartition)
 	}
 }
 
@@ -90,9 +90,10 @@ func (w *World) totalFaults() (sum int) {
 	return sum
 }
 
-// DefaultPlan includes every kind of fault that a Plan can select.
-var DefaultPlan = Plan{Crash: 4, Pause: 4, OneWay: 3, Split: 2, Isolate: 2, Flap: 1, Leave: 1,
-	Bridge: 1, Ring: 1, Clog: 2, Slow: 1, Jump: 1, Restart: 2, Storm: 1, Swizzle: 1, Hang: 2, Every: 900 * time.Millisecond}
+// DefaultFaultPlan includes every kind of fault that a FaultPlan can select.
+var DefaultFaultPlan = FaultPlan{Crash: 4, Pause: 4, OneWay: 3, NetworkPartition: 2, Isolate: 2, Flap: 1, Leave: 1,
+	Bridge: 1, Ring: 1, Clog: 2, Slow: 1, ClockJump: 1, Restart: 2, RestartStorm: 1, Swizzle: 1,
+	Hang: 2, MeanInterval: 900 * time.Millisecond}
 
 // RandomNet returns random network conditions. Half of the seeds get a network without packet loss.
 func RandomNet(r *rand.Rand) NetConfig {
@@ -105,7 +106,7 @@ func RandomNet(r *rand.Rand) NetConfig {
 		c.Jitter = time.Duration(r.IntN(5_000)) * time.Microsecond
 	}
 	if r.IntN(2) == 0 {
-		c.Batch = 0.5
+		c.EventBatching = 0.5
 	}
 	if r.IntN(3) == 0 {
 		c.SlowFrame = r.Float64() * 0.6
@@ -116,11 +117,11 @@ func RandomNet(r *rand.Rand) NetConfig {
 	return c
 }
 
-// Schedule injects faults of the plan for the duration d. Each fault ends by itself within seconds,
-// or is ended by Recover.
-func (w *World) Schedule(p Plan, d time.Duration) {
+// ScheduleFaults injects faults of the plan for the duration d. Each fault ends by itself within seconds,
+// or is ended by EndAllFaults.
+func (w *World) ScheduleFaults(p FaultPlan, d time.Duration) {
 	for t := time.Duration(0); ; {
-		t += time.Duration(w.rand.Int64N(int64(2*p.Every))) + time.Millisecond
+		t += time.Duration(w.rand.Int64N(int64(2*p.MeanInterval))) + time.Millisecond
 		if t >= d {
 			return
 		}
@@ -129,7 +130,7 @@ func (w *World) Schedule(p Plan, d time.Duration) {
 }
 
 // injectRandomFault injects one fault, chosen at random according to the weights in p.
-func (w *World) injectRandomFault(p Plan) {
+func (w *World) injectRandomFault(p FaultPlan) {
 	n := w.Nodes[w.rand.IntN(len(w.Nodes))]
 	// Durations range from 5 ms to 5 s: from below a heartbeat interval to above every timeout.
 	duration := time.Duration(float64(5*time.Millisecond) * approxPow10(w.rand.Float64()*3))
@@ -151,7 +152,7 @@ func (w *World) injectRandomFault(p Plan) {
 		{p.OneWay, FaultOneWay, true, func() { w.cutLinksFor(duration, []*Node{n}, []*Node{w.randomOtherNode(n)}, false) }},
 		{p.Bridge, FaultBridge, true, func() { w.cutLinksFor(duration, []*Node{n}, []*Node{w.randomOtherNode(n)}, true) }},
 		{p.Ring, FaultRing, len(w.Nodes) > 3, func() { w.cutLinksToRing(duration) }}, // with three nodes, a ring is fully connected
-		{p.Split, FaultSplit, false, func() {
+		{p.NetworkPartition, FaultNetworkPartition, false, func() {
 			a, b := w.randomSplit()
 			w.countSplit(a, b)
 			w.cutLinksFor(duration, a, b, true)
@@ -164,12 +165,12 @@ func (w *World) injectRandomFault(p Plan) {
 		}},
 		{p.Clog, FaultClog, true, func() { w.delayRandomPaths(duration) }},
 		{p.Slow, FaultSlow, up, func() { w.slowDownNode(n, time.Duration(1+w.rand.IntN(100))*time.Millisecond, duration) }},
-		{p.Jump, FaultJump, true, func() { w.jumpClock(n, w.rand.IntN(2) == 0) }},
+		{p.ClockJump, FaultClockJump, true, func() { w.jumpClock(n, w.rand.IntN(2) == 0) }},
 		{p.Restart, FaultRestart, up, func() {
 			n.Crash(false)
 			w.After(duration/50, n.Start)
 		}},
-		{p.Storm, FaultStorm, true, func() { w.restartAllNodes(duration / 10) }},
+		{p.RestartStorm, FaultRestartStorm, true, func() { w.restartAllNodes(duration / 10) }},
 		{p.Swizzle, FaultSwizzle, true, func() { w.delayNodesInTurn(duration) }},
 		{p.Hang, FaultHang, true, func() { w.hangConnections(n, w.randomOtherNode(n), 2*duration) }},
 	}
@@ -181,8 +182,8 @@ func (w *World) injectRandomFault(p Plan) {
 	for _, k := range kinds {
 		pick -= k.weight
 		if pick < 0 {
-			// k.do counts FaultSlow, FaultJump and FaultSplit itself.
-			if k.hasEffect && k.kind != FaultSlow && k.kind != FaultJump {
+			// k.do counts FaultSlow, FaultClockJump and FaultNetworkPartition itself.
+			if k.hasEffect && k.kind != FaultSlow && k.kind != FaultClockJump {
 				w.countFault(k.kind)
 			}
 			k.do()
@@ -261,9 +262,9 @@ func (w *World) countNetworkFaults() {
 	n := w.Net
 	w.FaultCounts[FaultLoss] += n.lostDatagrams
 	w.FaultCounts[FaultDuplicate] += n.duplicatedDatagrams
-	w.FaultCounts[FaultLate] += n.latePackets
+	w.FaultCounts[FaultDelayedPackets] += n.latePackets
 	for _, m := range w.Nodes {
-		if m.Drift != 0 {
+		if m.ClockDriftPPM != 0 {
 			w.FaultCounts[FaultDrift]++
 		}
 	}
@@ -283,7 +284,7 @@ func (w *World) slowDownNode(n *Node, maxDelay, d time.Duration) {
 // jumpClock steps a host's wall clock forward or backward by a second, a minute, an hour or a day. If revert is
 // set, the step is undone within five seconds.
 func (w *World) jumpClock(n *Node, revert bool) {
-	w.countFault(FaultJump)
+	w.countFault(FaultClockJump)
 	by := []time.Duration{time.Second, time.Minute, time.Hour, 24 * time.Hour}[w.rand.IntN(4)]
 	if w.rand.IntN(2) == 0 {
 		by = -by
@@ -382,9 +383,9 @@ func (w *World) flapLink(a, b *Node, times int) {
 	w.After(2*d, func() { w.flapLink(a, b, times-1) })
 }
 
-// Recover ends all faults: links heal, paused nodes resume, crashed ones
+// EndAllFaults ends all faults: links heal, paused nodes resume, crashed ones
 // start.
-func (w *World) Recover() {
+func (w *World) EndAllFaults() {
 	w.addToTrace("recover")
 	w.logf("all faults end")
 	w.faultsEnded = true

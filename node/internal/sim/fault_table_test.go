@@ -124,7 +124,7 @@ func faultOnce(t *testing.T, row *faultRow, seed uint64) (r faultResult) {
 	}
 	at = w.Now()
 	row.back(w)
-	if !w.RunUntil(at.Add(10*time.Second), func() bool { return w.OneView() && len(w.Node(5).View().Members) == 5 }) {
+	if !w.RunUntil(at.Add(10*time.Second), func() bool { return w.AllServeOneView() && len(w.Node(5).View().Members) == 5 }) {
 		t.Fatalf("%s, seed %d: no common view after the repair: %v %s", row.name, seed, w.Err, w.describeNodes())
 	}
 	r.back = w.Now().Sub(at)

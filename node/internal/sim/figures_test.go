@@ -34,7 +34,7 @@ func TestFourNodesFormOneViewWithinASecond(t *testing.T) {
 			w.After(time.Duration(i)*50*time.Millisecond/3, n.Start)
 		}
 		if !w.RunUntil(w.Now().Add(5*time.Second),
-			func() bool { return w.Nodes[3].Up && w.OneView() && len(w.Nodes[0].View().Members) == 4 }) {
+			func() bool { return w.Nodes[3].Up && w.AllServeOneView() && len(w.Nodes[0].View().Members) == 4 }) {
 			t.Fatalf("seed %d: no common view within 5 s: %v %s", seed, w.Err, w.describeNodes())
 		}
 		return w.Now().Sub(0)
@@ -55,7 +55,7 @@ func failoverTime(t *testing.T, seed uint64, refuse bool) time.Duration {
 	at := w.Now()
 	dead := w.Nodes[r.IntN(4)]
 	dead.Crash(!refuse)
-	if !w.RunUntil(at.Add(5*time.Second), w.OneView) {
+	if !w.RunUntil(at.Add(5*time.Second), w.AllServeOneView) {
 		t.Fatalf("seed %d: no common view within 5 s: %v %s", seed, w.Err, w.describeNodes())
 	}
 	return w.commitTime(dead.ID).Sub(at)
@@ -82,7 +82,7 @@ func TestRejoinIsFast(t *testing.T) {
 		_ = w.Run(2 * time.Second)
 		at := w.Now()
 		w.Nodes[2].Start()
-		if !w.RunUntil(at.Add(5*time.Second), w.OneView) {
+		if !w.RunUntil(at.Add(5*time.Second), w.AllServeOneView) {
 			t.Fatalf("seed %d: no common view within 5 s: %v %s", seed, w.Err, w.describeNodes())
 		}
 		return w.Now().Sub(at)
@@ -104,7 +104,7 @@ func TestMergeIsFast(t *testing.T) {
 		_ = w.Run(10 * time.Second)
 		w.Net.HealAll()
 		at := w.Now()
-		if !w.RunUntil(at.Add(5*time.Second), w.OneView) {
+		if !w.RunUntil(at.Add(5*time.Second), w.AllServeOneView) {
 			t.Fatalf("seed %d: no common view within 5 s: %v %s", seed, w.Err, w.describeNodes())
 		}
 		return w.Now().Sub(at)
@@ -130,7 +130,8 @@ func TestLossJitterAndShortPausesCauseNoFalsePositive(t *testing.T) {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 		for _, n := range w.Nodes {
-			verdicts += n.DetectorEvents[heartbeat.Silent] + n.DetectorEvents[heartbeat.LinkBroken] + n.DetectorEvents[heartbeat.Refused]
+			verdicts += n.DetectorEvents[heartbeat.PeerSilent] + n.DetectorEvents[heartbeat.LinkBroken] +
+				n.DetectorEvents[heartbeat.PeerPortClosed]
 			if !n.Serves() {
 				leaseless++
 			}

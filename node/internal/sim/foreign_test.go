@@ -18,7 +18,7 @@ import (
 
 // otherCluster lets two separately founded clusters with the same name reach each other. They must stay
 // apart if one could harm the records of the other, and merge otherwise. No record may be lost.
-var otherCluster = scenario{"other-cluster", onData(func(seed uint64, log func(string)) (*Data, int, error) {
+var otherCluster = scenario{"other-cluster", onData(func(seed uint64, log func(string)) (*DataPlane, int, error) {
 	e := encounters[rand.New(rand.NewPCG(seed, 0xe)).IntN(len(encounters))]
 	return runEncounter(e, seed, log)
 })}
@@ -103,7 +103,7 @@ var encounters = []encounter{
 	}},
 	{name: "reused machines", aways: 2, unicast: true, prepare: func(m *twoClusters) {
 		m.connect()
-		m.use(&subcluster{nodes: m.W.Nodes})
+		m.use(&subcluster{nodes: m.World.Nodes})
 		m.run(settleTime)
 		m.stopAll(m.away)
 		m.separate()
@@ -140,36 +140,36 @@ func newTwoClusters(seed uint64, log func(string), e encounter) *twoClusters {
 		media = DeviceConfig{Devices: 1, Blocks: timelineBlocks, WriteBlock: timelineBlock, CommitToDevice: true,
 			Latency: 200 * time.Microsecond}
 	}
-	spaces := []SpaceConfig{{RF: 2, DeviceConfig: media}, {RF: 2, Strong: true, DeviceConfig: media},
+	spaces := []NamespaceConfig{{RF: 2, DeviceConfig: media}, {RF: 2, Strong: true, DeviceConfig: media},
 		{RF: 2, MemoryLimit: weeksCacheLimit, DeviceConfig: media}}
 	homes := 2 + r.IntN(2)
-	d := NewData(Config{Nodes: homes + cmp.Or(e.aways, 1+r.IntN(3)), Seed: seed, Log: log, Multicast: r.IntN(4) == 0 && !e.unicast,
+	d := NewDataPlane(Config{Nodes: homes + cmp.Or(e.aways, 1+r.IntN(3)), Seed: seed, Log: log, Multicast: r.IntN(4) == 0 && !e.unicast,
 		Net: NetConfig{ReportClosedPorts: true}},
-		DataConfig{Spaces: spaces, Shards: 1, Keys: 16, ReapEvery: retention.ReapLap})
+		DataConfig{Namespaces: spaces, Shards: 1, Keys: 16, ReapEvery: retention.ReapPassDuration})
 	d.lateReadsDisabled = true
-	m.timeline = &timeline{Data: d, r: r}
-	for i, at := range r.Perm(len(d.W.Nodes)) { // either cluster may have the principal
+	m.timeline = &timeline{DataPlane: d, r: r}
+	for i, at := range r.Perm(len(d.World.Nodes)) { // either cluster may have the principal
 		c := m.home
 		if i >= homes {
 			c = m.away
 		}
-		c.nodes = append(c.nodes, d.W.Nodes[at])
+		c.nodes = append(c.nodes, d.World.Nodes[at])
 	}
 	return m
 }
 
 // runEncounter checks that no record of either cluster is lost when the two meet.
-func runEncounter(e encounter, seed uint64, log func(string)) (*Data, int, error) {
+func runEncounter(e encounter, seed uint64, log func(string)) (*DataPlane, int, error) {
 	m := newTwoClusters(seed, log, e)
-	m.W.logf("encounter: %s", e.name)
+	m.World.logf("encounter: %s", e.name)
 	m.separate()
-	for _, i := range m.r.Perm(len(m.W.Nodes)) {
-		m.W.Nodes[i].Start()
+	for _, i := range m.r.Perm(len(m.World.Nodes)) {
+		m.World.Nodes[i].Start()
 		m.run(time.Duration(m.r.IntN(400)) * time.Millisecond)
 	}
 	e.prepare(m)
 	m.use(m.home)
-	m.W.countFault(faultOtherCluster)
+	m.World.countFault(faultOtherCluster)
 	m.connect()
 	if !e.merges {
 		m.checkApart()
@@ -185,13 +185,13 @@ func runEncounter(e encounter, seed uint64, log func(string)) (*Data, int, error
 	m.connect()
 	m.use(&subcluster{nodes: slices.Concat(m.home.nodes, m.away.nodes)})
 	m.skip(minRunTime)
-	return m.Data, 1, m.W.Err
+	return m.DataPlane, 1, m.World.Err
 }
 
 // checkApart checks that the clusters report and ignore each other. Then it wipes the away nodes so that
 // they join, as the documentation tells an operator to do.
 func (m *twoClusters) checkApart() {
-	if m.W.Err != nil {
+	if m.World.Err != nil {
 		return
 	}
 	view := m.home.nodes[0].View().Key
@@ -199,7 +199,7 @@ func (m *twoClusters) checkApart() {
 	m.checkRecords(m.home.records)
 	for _, n := range m.home.nodes {
 		if got := n.proc.core.Identity.ForeignNodes(); n.View().Key != view || len(got) != len(m.away.nodes) {
-			m.W.fail("node%d is in %v and lists %v as foreign; want the view %v, and %d nodes", n.ID, n.View(), got, view, len(m.away.nodes))
+			m.World.fail("node%d is in %v and lists %v as foreign; want the view %v, and %d nodes", n.ID, n.View(), got, view, len(m.away.nodes))
 		}
 	}
 	m.restart(0, m.home.nodes[0]) // it must rejoin its own cluster, although the other one contacts it
@@ -218,19 +218,19 @@ func (m *twoClusters) checkApart() {
 }
 
 func (m *twoClusters) connect() {
-	m.W.Net.HealAll()
-	clear(m.W.Net.cutFromMulticast)
+	m.World.Net.HealAll()
+	clear(m.World.Net.cutFromMulticast)
 }
 
 func (m *twoClusters) separate() {
 	for _, n := range m.away.nodes {
-		m.W.Net.CutGroup(n, true)
+		m.World.Net.CutMulticast(n, true)
 	}
 	for _, a := range m.home.nodes {
-		for _, b := range m.W.Nodes {
+		for _, b := range m.World.Nodes {
 			if !slices.Contains(m.home.nodes, b) {
-				m.W.Net.Cut(a.ID, b.ID)
-				m.W.Net.Cut(b.ID, a.ID)
+				m.World.Net.Cut(a.ID, b.ID)
+				m.World.Net.Cut(b.ID, a.ID)
 			}
 		}
 	}
@@ -252,7 +252,7 @@ func (m *twoClusters) use(c *subcluster) {
 // checkRecords fails unless all records are as they were written.
 func (m *twoClusters) checkRecords(records []*expected) {
 	if evicted := m.audit(records); len(evicted) > 0 {
-		m.W.fail("%d records were evicted by another cluster, such as %v", len(evicted), evicted[0])
+		m.World.fail("%d records were evicted by another cluster, such as %v", len(evicted), evicted[0])
 	}
 }
 
@@ -282,8 +282,8 @@ func (m *twoClusters) evict(c *subcluster) {
 	added := m.insert(cacheSpace, 500*max(len(c.nodes), 2), weeksCacheTTL)
 	m.step = func() {
 		for _, n := range c.nodes {
-			n.proc.spaces[cacheSpace].Eviction.SetThreshold(weeksEvictUsed)
-			n.proc.spaces[cacheSpace].Eviction.Step()
+			n.proc.namespaces[cacheSpace].Eviction.SetThreshold(weeksEvictUsed)
+			n.proc.namespaces[cacheSpace].Eviction.Step()
 			n.scheduleTick()
 		}
 	}
@@ -291,11 +291,11 @@ func (m *twoClusters) evict(c *subcluster) {
 	m.step = nil
 	m.run(300 * time.Millisecond)
 	for _, n := range c.nodes {
-		_ = n.proc.spaces[cacheSpace].store.Flush() // stores the cutoffs, as the next write would
+		_ = n.proc.namespaces[cacheSpace].store.Flush() // stores the cutoffs, as the next write would
 	}
 	evicted := m.audit(added)
 	if len(evicted) == 0 {
-		m.W.fail("proves nothing: the cache has not evicted")
+		m.World.fail("proves nothing: the cache has not evicted")
 	}
 	for _, x := range evicted {
 		x.value = 0
@@ -307,9 +307,9 @@ func (m *twoClusters) evict(c *subcluster) {
 func (m *twoClusters) truncate(c *subcluster) {
 	m.use(c)
 	n, done := c.nodes[0], false
-	n.proc.spaces[durableSpace].Truncate("", 0, func(err error) {
+	n.proc.namespaces[durableSpace].Truncate("", 0, func(err error) {
 		if done = true; err != nil {
-			m.W.fail("truncate: %v", err)
+			m.World.fail("truncate: %v", err)
 		}
 	})
 	n.runControlTurn()
@@ -323,9 +323,9 @@ func (m *twoClusters) setRosterOf(c *subcluster) {
 	for _, n := range c.nodes {
 		ids = append(ids, n.ID)
 	}
-	principal := m.W.Node(slices.Max(ids))
-	if _, err := principal.proc.core.SetRoster(spaceName(strongSpace), quorum.RosterChange{Nodes: ids}); err != nil {
-		m.W.fail("cannot set the roster: %v", err)
+	principal := m.World.Node(slices.Max(ids))
+	if _, err := principal.proc.core.SetRoster(namespaceName(strongSpace), quorum.RosterChange{Nodes: ids}); err != nil {
+		m.World.fail("cannot set the roster: %v", err)
 	}
 	principal.runControlTurn()
 	principal.scheduleTick()
@@ -362,10 +362,10 @@ func (m *twoClusters) stopAll(c *subcluster) {
 // wipe deletes the data directory and the devices of a node that is down.
 func (m *twoClusters) wipe(n *Node) {
 	m.unplug(n)
-	for i := range m.cfg.Spaces {
+	for i := range m.cfg.Namespaces {
 		m.wipeSpace(n, i)
 	}
-	delete(m.stateDirs, nodeSpace{n.ID, nodeFilesSpaceIndex})
+	delete(m.stateDirs, nodeNamespace{n.ID, nodeFilesNamespaceIndex})
 	n.Disk, n.newestCommitted = membership.State{}, cluster.ViewKey{}
 	n.Inc += 1 << 10
 }
@@ -373,14 +373,14 @@ func (m *twoClusters) wipe(n *Node) {
 // wipeSpace deletes the devices and files of a namespace.
 func (m *twoClusters) wipeSpace(n *Node, space int) {
 	if m.devices {
-		m.setMedia(n.ID, space, newMedia(&m.cfg.Spaces[space].DeviceConfig))
+		m.setMedia(n.ID, space, newMedia(&m.cfg.Namespaces[space].DeviceConfig))
 	}
-	delete(m.stateDirs, nodeSpace{n.ID, space})
-	m.removeFile(n, spaceName(space)+".origin")
+	delete(m.stateDirs, nodeNamespace{n.ID, space})
+	m.removeFile(n, namespaceName(space)+".origin")
 }
 
 func (m *twoClusters) removeFile(n *Node, name string) {
-	dir := m.stateDirs[nodeSpace{n.ID, nodeFilesSpaceIndex}]
+	dir := m.stateDirs[nodeNamespace{n.ID, nodeFilesNamespaceIndex}]
 	_ = dir.Remove(name) // it may not exist
 	_ = dir.Sync()
 }
@@ -388,8 +388,8 @@ func (m *twoClusters) removeFile(n *Node, name string) {
 func (m *twoClusters) finish(t *testing.T) {
 	t.Helper()
 	m.Close()
-	if m.W.Err != nil {
-		t.Fatal(m.W.Err)
+	if m.World.Err != nil {
+		t.Fatal(m.World.Err)
 	}
 }
 
@@ -410,10 +410,10 @@ func TestNodesOfAnotherCluster(t *testing.T) {
 
 // startAsOne starts all nodes as one cluster.
 func (m *twoClusters) startAsOne() *subcluster {
-	for _, n := range m.W.Nodes {
+	for _, n := range m.World.Nodes {
 		n.Start()
 	}
-	all := &subcluster{nodes: m.W.Nodes}
+	all := &subcluster{nodes: m.World.Nodes}
 	m.use(all)
 	return all
 }
@@ -433,14 +433,14 @@ func TestANamespaceThatWasCreatedAgainIgnoresTheEvictionsOfItsPredecessor(t *tes
 	m.use(m.home)
 	sessions := m.insert(cacheSpace, 50, day)
 	for _, n := range m.away.nodes { // they hold few partitions, but a cutoff covers all
-		n.proc.spaces[cacheSpace].store.Evict(cutoffAt(n))
+		n.proc.namespaces[cacheSpace].store.Evict(cutoffAt(n))
 	}
 	m.connect()
 	m.run(3 * time.Second)
 	m.use(m.home)
 	m.checkRecords(sessions)
 	if len(m.home.nodes[0].proc.core.Peers.Conflicts()) == 0 {
-		m.W.fail("no node is reported as excluded")
+		m.World.fail("no node is reported as excluded")
 	}
 	m.stopAll(m.away)
 	for _, n := range m.away.nodes {
@@ -467,8 +467,8 @@ func TestNodesThatWereUpgradedApartKeepTheirCutoffsAndMerge(t *testing.T) {
 	m.separate()
 	m.use(m.home)
 	for _, n := range m.home.nodes {
-		n.proc.spaces[cacheSpace].store.Evict(cutoffAt(n))
-		_ = n.proc.spaces[cacheSpace].store.Flush()
+		n.proc.namespaces[cacheSpace].store.Evict(cutoffAt(n))
+		_ = n.proc.namespaces[cacheSpace].store.Flush()
 	}
 	for _, x := range all.records {
 		if x.space == cacheSpace {
@@ -478,8 +478,8 @@ func TestNodesThatWereUpgradedApartKeepTheirCutoffsAndMerge(t *testing.T) {
 	m.stopAll(all)
 	for _, n := range all.nodes {
 		m.removeFile(n, "node.cluster")
-		for i := range m.cfg.Spaces {
-			m.removeFile(n, spaceName(i)+".origin")
+		for i := range m.cfg.Namespaces {
+			m.removeFile(n, namespaceName(i)+".origin")
 		}
 		n.Start()
 	}
@@ -494,21 +494,21 @@ func TestARevocationDuringAViewChangeKeepsNoMemberOut(t *testing.T) {
 	m := newTwoClusters(2, nil, encounter{aways: 1, devices: true})
 	defer m.finish(t)
 	m.separate()
-	for _, n := range m.W.Nodes {
+	for _, n := range m.World.Nodes {
 		n.Start()
 	}
 	m.use(m.away)
 	m.write(m.home)
 	m.connect()
 	n := m.away.nodes[0]
-	if !m.W.RunUntil(m.W.now.Add(time.Minute), n.Membership.Frozen) {
-		m.W.fail("proves nothing: node%d is never frozen", n.ID)
+	if !m.World.RunUntil(m.World.now.Add(time.Minute), n.Membership.Frozen) {
+		m.World.fail("proves nothing: node%d is never frozen", n.ID)
 	}
 	n.proc.core.NoteRevocation()
 	n.runControlTurn()
 	n.Crash(false)
 	m.unplug(n)
 	n.Start()
-	m.use(&subcluster{nodes: m.W.Nodes})
+	m.use(&subcluster{nodes: m.World.Nodes})
 	m.checkRecords(m.home.records)
 }

@@ -20,7 +20,7 @@ func foundedTooSoon(seed uint64) error {
 	if alone && len(n.View().Members) == 1 {
 		w.fail("node3 formed a cluster of its own while the other members are up: %v", n.View())
 	}
-	w.step("one view of all", func() bool { return w.OneView() && len(n.View().Members) == 3 })
+	w.step("one view of all", func() bool { return w.AllServeOneView() && len(n.View().Members) == 3 })
 	return w.Err
 }
 
@@ -71,7 +71,7 @@ func TestARestartedMajorityDoesNotWaitForTheRest(t *testing.T) {
 	for _, id := range []cluster.NodeID{1, 3, 4} {
 		w.Node(id).Start()
 	}
-	w.step("one view of three", func() bool { return w.OneView() && len(w.Node(1).View().Members) == 3 })
+	w.step("one view of three", func() bool { return w.AllServeOneView() && len(w.Node(1).View().Members) == 3 })
 	if took := w.Now().Sub(at); w.Err != nil || took > 400*time.Millisecond {
 		t.Errorf("the view formed after %v, want at most 400ms; error: %v", took, w.Err)
 	}
@@ -89,7 +89,7 @@ func TestANewNodeDoesNotEndTheWaitForFormerMembers(t *testing.T) {
 	if w.RunUntil(w.now.Add(1900*time.Millisecond), func() bool { return one.View() != nil }) {
 		t.Errorf("node1 committed %v while the members of its last view may be up", one.View())
 	}
-	w.step("one view of all", func() bool { return w.OneView() && len(one.View().Members) == 4 })
+	w.step("one view of all", func() bool { return w.AllServeOneView() && len(one.View().Members) == 4 })
 	if w.Err != nil {
 		t.Error(w.Err)
 	}

@@ -12,8 +12,8 @@ import (
 // A connection stalls at the first frame that cannot pass: it accepts further frames but
 // delivers none. The sender then runs the watchdog, as package transport does.
 
-// FaultNarrow is a link that drops only large packets.
-const FaultNarrow = "link that drops large packets"
+// FaultMTUBlackHole is a link that drops only large packets.
+const FaultMTUBlackHole = "link that drops large packets"
 
 // pathFault makes the connections between two nodes stall, while their heartbeats pass.
 type pathFault struct {
@@ -105,12 +105,12 @@ func (n *Network) stallIfBlocked(d connDirection, size int) bool {
 		return false
 	}
 	if tooLarge && f.maxFrameBytes > 0 {
-		n.w.countFault(FaultNarrow)
+		n.w.countFault(FaultMTUBlackHole)
 	}
 	n.w.logf("the %v connection %d from node%d to node%d stalls", d.class, d.stripe, d.from, d.to)
-	s := &stalledConn{watchdog.Monitor{Patience: watchdog.NodePatience}, n.w.Node(d.from).Inc, n.w.Node(d.to).Inc}
+	s := &stalledConn{watchdog.Monitor{IntervalsBeforeProbe: watchdog.NodeSilentIntervals}, n.w.Node(d.from).Inc, n.w.Node(d.to).Inc}
 	n.stalledConns[d] = s
-	n.w.After(watchdog.Interval, func() { n.runWatchdog(d, s) })
+	n.w.After(watchdog.TickInterval, func() { n.runWatchdog(d, s) })
 	return true
 }
 
@@ -138,7 +138,7 @@ func (n *Network) runWatchdog(d connDirection, s *stalledConn) {
 			return
 		}
 	}
-	n.w.After(watchdog.Interval, func() { n.runWatchdog(d, s) })
+	n.w.After(watchdog.TickInterval, func() { n.runWatchdog(d, s) })
 }
 
 // reconnect implements member.Host.Reconnect.

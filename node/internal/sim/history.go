@@ -11,15 +11,15 @@ import (
 
 // testKey is one record with the history of its operations.
 type testKey struct {
-	index         int
-	space         int // the index of its namespace
-	partitionSlot int // the index of its partition in Data.usedPartitions
-	digest        record.Digest
-	deletable     bool // the load may delete the record
-	writes        []*write
-	reads         []completedRead
-	operations    []*operation
-	lastSeenGen   uint16 // the generation that an operation observed last
+	index          int
+	namespaceIndex int // the index of its namespace
+	partitionSlot  int // the index of its partition in DataPlane.usedPartitions
+	digest         record.Digest
+	deletable      bool // the load may delete the record
+	writes         []*write
+	reads          []completedRead
+	operations     []*operation
+	lastSeenGen    uint16 // the generation that an operation observed last
 
 	// These fields cache the work of countInDoubt. All of operations[:endedPrefixLen] have ended, and
 	// inDoubtInPrefix counts how many of those ended in doubt.
@@ -50,21 +50,21 @@ type write struct {
 func (w *write) precedes(o *write) bool { return w.acked && w.end < o.start || w.id == 0 && o.id != 0 }
 
 // beginWrite adds a put or a delete that starts at the current time to the history of k.
-func (d *Data) beginWrite(k *testKey, isDelete bool) *write {
+func (d *DataPlane) beginWrite(k *testKey, isDelete bool) *write {
 	d.lastOpID++
-	w := &write{id: d.lastOpID, start: d.W.now, end: cluster.Never, removesRecord: isDelete}
+	w := &write{id: d.lastOpID, start: d.World.now, end: cluster.Never, removesRecord: isDelete}
 	k.writes = append(k.writes, w)
 	return w
 }
 
 // finishCall records the outcome of a call of Client.Do, and checks the result of a read.
-func (d *Data) finishCall(c *Client, x *call, st wire.Status, bins record.Bins, view cluster.ViewKey) {
-	now := d.W.now
+func (d *DataPlane) finishCall(c *Client, x *call, st wire.Status, bins record.Bins, view cluster.ViewKey) {
+	now := d.World.now
 	took := now.Sub(x.start)
 	d.Stats.MaxLatency = max(d.Stats.MaxLatency, took)
-	d.W.addToTrace("op", uint64(x.kind), uint64(x.key.index), uint64(st))
-	if d.W.cfg.Log != nil && (took > time.Second || st == wire.StatusInDoubt) {
-		d.W.logf("client%d: %v of key %d in partition %d ends as %v after %v",
+	d.World.addToTrace("op", uint64(x.kind), uint64(x.key.index), uint64(st))
+	if d.World.cfg.Log != nil && (took > time.Second || st == wire.StatusInDoubt) {
+		d.World.logf("client%d: %v of key %d in partition %d ends as %v after %v",
 			c.ID, kindName(x.kind), x.key.index, x.key.pid(), st, took)
 	}
 	switch {
@@ -83,15 +83,15 @@ func (d *Data) finishCall(c *Client, x *call, st wire.Status, bins record.Bins, 
 		d.Stats.Acked++
 		x.write.acked, x.write.end, x.write.view = true, now, view
 	case st == wire.StatusStopWrites:
-		d.Stats.Stopped++
+		d.Stats.StopWritesRejections++
 		x.write.notApplied = true
-	case isRetryableOrTimeout(st), st == wire.StatusNamespace && d.removedSpaces != nil:
-		d.Stats.Refused++
+	case isRetryableOrTimeout(st), st == wire.StatusNamespace && d.removedNamespaces != nil:
+		d.Stats.Rejected++
 		if x.write != nil {
 			x.write.notApplied = true
 		}
 	default:
-		d.W.fail("%v of key %d returned the unexpected status %v", kindName(x.kind), x.key.index, st)
+		d.World.fail("%v of key %d returned the unexpected status %v", kindName(x.kind), x.key.index, st)
 	}
 }
 
@@ -108,28 +108,28 @@ func kindName(k wire.Kind) string {
 }
 
 // checkRead checks the result of a get, or of a delete that found nothing.
-func (d *Data) checkRead(x *call, st wire.Status, bins record.Bins, view cluster.ViewKey) {
-	if x.AtReplica {
+func (d *DataPlane) checkRead(x *call, st wire.Status, bins record.Bins, view cluster.ViewKey) {
+	if x.SentToReplica {
 		d.Stats.ReplicaReads++
 	}
 	if st == wire.StatusNotFound {
 		d.Stats.NotFound++
-		x.recordRead(d.W.now, 0)
+		x.recordRead(d.World.now, 0)
 		d.checkNotFound(x, view)
 		return
 	}
 	v, _ := bins.Get("v")
 	id, ok := v.Int()
 	w := x.key.findPut(uint64(id))
-	x.recordRead(d.W.now, uint64(id))
+	x.recordRead(d.World.now, uint64(id))
 	switch {
 	case !ok || w == nil:
-		d.W.fail("a read of key %d returned a value that no client wrote: %v", x.key.index, bins)
+		d.World.fail("a read of key %d returned a value that no client wrote: %v", x.key.index, bins)
 	case w.notApplied:
-		d.W.fail("a read of key %d returned write %d, which was reported as not applied", x.key.index, w.id)
+		d.World.fail("a read of key %d returned write %d, which was reported as not applied", x.key.index, w.id)
 	default:
 		if y := d.missedWrite(x, w, view); y != nil {
-			d.W.fail("stale read of key %d in partition %d in view %v: returned %v, but %v was acknowledged before the read began at %v",
+			d.World.fail("stale read of key %d in partition %d in view %v: returned %v, but %v was acknowledged before the read began at %v",
 				x.key.index, x.key.pid(), view, w, y, x.start)
 		}
 	}
@@ -138,16 +138,16 @@ func (d *Data) checkRead(x *call, st wire.Status, bins record.Bins, view cluster
 // recordRead adds a read to the history that must be linearizable. It omits reads from replicas: they must not
 // be stale, but they may return a write before the master makes that write visible.
 func (x *call) recordRead(now cluster.Instant, id uint64) {
-	if !x.AtReplica {
+	if !x.SentToReplica {
 		x.key.reads = append(x.key.reads, completedRead{start: x.start, end: now, id: id})
 	}
 }
 
 // checkNotFound asserts that a "not found" result is explained by a delete or by the key's initial state.
-func (d *Data) checkNotFound(x *call, view cluster.ViewKey) {
+func (d *DataPlane) checkNotFound(x *call, view cluster.ViewKey) {
 	var last *write
 	for _, w := range x.key.writes {
-		if !w.removesRecord || w.notApplied || w == x.write || w.start > d.W.now {
+		if !w.removesRecord || w.notApplied || w == x.write || w.start > d.World.now {
 			continue
 		}
 		if last = d.missedWrite(x, w, view); last == nil {
@@ -160,14 +160,14 @@ func (d *Data) checkNotFound(x *call, view cluster.ViewKey) {
 	if d.AllowSplitBrain && x.key.deletable {
 		return
 	}
-	d.W.fail("lost write: key %d of partition %d was not found in view %v, but %v was acknowledged before the request began at %v",
+	d.World.fail("lost write: key %d of partition %d was not found in view %v, but %v was acknowledged before the request began at %v",
 		x.key.index, x.key.pid(), view, last, x.start)
 }
 
 // missedWrite returns an acknowledged write that the reader should have seen instead of w, or nil
 // if w is a correct result. While both sides of a network partition serve, it considers only writes
 // acknowledged in the reader's own View, and no write at all if w may have arrived late.
-func (d *Data) missedWrite(x *call, w *write, view cluster.ViewKey) *write {
+func (d *DataPlane) missedWrite(x *call, w *write, view cluster.ViewKey) *write {
 	for _, y := range x.key.writes {
 		if y == w || !y.acked || y.end >= x.start || !w.precedes(y) {
 			continue
@@ -183,12 +183,12 @@ func (d *Data) missedWrite(x *call, w *write, view cluster.ViewKey) *write {
 // mayHaveArrivedLate reports whether a delayed attempt of w may have reached the given View. That can happen if
 // the client resent w, and the other side of a network partition acknowledged the retry. The master of the
 // given View then treats the delayed attempt as a new write.
-func (d *Data) mayHaveArrivedLate(k *testKey, w *write, view cluster.ViewKey) bool {
+func (d *DataPlane) mayHaveArrivedLate(k *testKey, w *write, view cluster.ViewKey) bool {
 	if w.sendCount < 2 || w.view == view {
 		return false
 	}
 	clear(d.knownWrites.viewsByReplica)
-	return !d.knownWrites.viewsKnownToMaster(d, k.space, k.partitionSlot, view)[w.view]
+	return !d.knownWrites.viewsKnownToMaster(d, k.namespaceIndex, k.partitionSlot, view)[w.view]
 }
 
 func (k *testKey) findPut(id uint64) *write {

@@ -9,12 +9,13 @@ import (
 // both nodes must continue once the connections are replaced. If a firewall blocks new connections, one
 // of the two nodes leaves the view until the fault ends.
 func hungConnections(seed uint64, how pathFault) error {
-	d := NewData(Config{Nodes: 4, Seed: seed}, DataConfig{Keys: 64, Parts: 16, Spaces: []SpaceConfig{{RF: 2}}})
+	d := NewDataPlane(Config{Nodes: 4, Seed: seed}, DataConfig{Keys: 64, UsedPartitions: 16, Namespaces: []NamespaceConfig{{RF: 2}}})
 	defer d.Close()
-	if err := errors.Join(d.startTwoClients(), d.FillRecorded(d.Clients[0]), d.Await("redundancy", 5*time.Second, d.Settled)); err != nil {
+	if err := errors.Join(d.startTwoClients(), d.WriteAllKeysRecorded(d.Clients[0]),
+		d.Await("redundancy", 5*time.Second, d.IsConverged)); err != nil {
 		return err
 	}
-	w := d.W
+	w := d.World
 	before := w.commits()
 	w.Net.startPathFault(1, 2, how)
 	limit := 2 * time.Second
@@ -22,7 +23,7 @@ func hungConnections(seed uint64, how pathFault) error {
 		limit = 8 * time.Second
 	}
 	at := w.now
-	if err := d.FillRecorded(d.Clients[0]); err != nil {
+	if err := d.WriteAllKeysRecorded(d.Clients[0]); err != nil {
 		return err
 	}
 	if took := w.now.Sub(at); took < time.Second || took > limit {
@@ -33,7 +34,7 @@ func hungConnections(seed uint64, how pathFault) error {
 		w.fail("stalled connections caused %d view commits, want none if they can be replaced and otherwise at most 4", n)
 	}
 	w.Net.endPathFault(w.Node(1), w.Node(2))
-	if err := d.Await("redundancy when connections work again", 5*time.Second, d.Settled); err != nil {
+	if err := d.Await("redundancy when connections work again", 5*time.Second, d.IsConverged); err != nil {
 		return err
 	}
 	return d.stopAndCheckOperations()

@@ -25,9 +25,9 @@ type knownWrites struct {
 
 // viewReports holds the replicas that the members of a View reported.
 type viewReports struct {
-	view     *cluster.View
-	spaces   []*viewplan.Namespace
-	replicas [][][]lineage.Copy // by namespace, index in Data.usedPartitions, and member
+	view       *cluster.View
+	namespaces []*viewplan.Namespace
+	replicas   [][][]lineage.Replica // by namespace, index in DataPlane.usedPartitions, and member
 }
 
 // viewMember refers to one member's reports in a View.
@@ -37,8 +37,8 @@ type viewMember struct {
 }
 
 type replicaKey struct {
-	space, slot int
-	key         cluster.ViewKey
+	namespaceIndex, slot int
+	key                  cluster.ViewKey
 }
 
 type viewSet map[cluster.ViewKey]bool
@@ -58,24 +58,24 @@ func newKnownWrites() *knownWrites {
 }
 
 // addView records a View and its members' reports.
-func (l *knownWrites) addView(d *Data, c *wire.Commit) {
+func (l *knownWrites) addView(d *DataPlane, c *wire.Commit) {
 	reports := make([]*partition.MemberReport, len(c.Payloads))
 	for i, p := range c.Payloads {
 		r, err := partition.ParseMemberReport(p)
 		if err != nil {
-			d.W.fail("%v sent an invalid member report: %v", c.View.Members[i].Node, err)
+			d.World.fail("%v sent an invalid member report: %v", c.View.Members[i].Node, err)
 			return
 		}
 		reports[i] = r
 	}
-	m := &viewReports{view: &c.View, replicas: make([][][]lineage.Copy, len(d.cfg.Spaces))}
-	for space := range d.cfg.Spaces {
-		m.spaces = append(m.spaces, d.viewPlans[c.View.Key].Spaces[spaceName(space)])
+	m := &viewReports{view: &c.View, replicas: make([][][]lineage.Replica, len(d.cfg.Namespaces))}
+	for space := range d.cfg.Namespaces {
+		m.namespaces = append(m.namespaces, d.viewPlans[c.View.Key].Namespaces[namespaceName(space)])
 		for _, pid := range d.usedPartitions {
-			list := make([]lineage.Copy, len(reports))
+			list := make([]lineage.Replica, len(reports))
 			for i, r := range reports {
-				if x := r.Namespace(spaceName(space)); x != nil {
-					list[i] = x.Report.Copies[pid]
+				if x := r.Namespace(namespaceName(space)); x != nil {
+					list[i] = x.Report.Replicas[pid]
 				}
 			}
 			m.replicas[space] = append(m.replicas[space], list)
@@ -93,7 +93,7 @@ func (l *knownWrites) addView(d *Data, c *wire.Commit) {
 // viewsKnownToMaster returns the Views whose acknowledged writes a partition's master must have known in the
 // View with the given key. The master either stored those writes, or queried the replicas that it had not
 // merged yet.
-func (l *knownWrites) viewsKnownToMaster(d *Data, space, slot int, key cluster.ViewKey) viewSet {
+func (l *knownWrites) viewsKnownToMaster(d *DataPlane, space, slot int, key cluster.ViewKey) viewSet {
 	for _, c := range l.pendingCommits {
 		l.addView(d, c)
 	}
@@ -103,7 +103,7 @@ func (l *knownWrites) viewsKnownToMaster(d *Data, space, slot int, key cluster.V
 		return nil
 	}
 	set := viewSet{}
-	part := &m.spaces[space].Plan.Parts[d.usedPartitions[slot]]
+	part := &m.namespaces[space].Plan.Partitions[d.usedPartitions[slot]]
 	for i, c := range m.replicas[space][slot] {
 		if part.InSync(c) || m.mergesReplica(part, i) {
 			set.add(l.viewsHeldByReplica(d, space, slot, c))
@@ -113,14 +113,14 @@ func (l *knownWrites) viewsKnownToMaster(d *Data, space, slot int, key cluster.V
 }
 
 // mergesReplica reports whether the plan merges the replica of member i.
-func (m *viewReports) mergesReplica(part *partition.Part, i int) bool {
-	return containsMember(part.Duplicates, uint16(i)) || containsMember(part.Represented, uint16(i))
+func (m *viewReports) mergesReplica(part *partition.PartitionPlan, i int) bool {
+	return containsMember(part.Duplicates, uint16(i)) || containsMember(part.EqualToDuplicates, uint16(i))
 }
 
 // viewsHeldByReplica returns the Views whose acknowledged writes a replica is sure to hold, unless
 // later writes replaced them. A Subset replica yields only its own View, because older records may
 // be missing. A replica that may have lost records in a crash yields no View.
-func (l *knownWrites) viewsHeldByReplica(d *Data, space, slot int, c lineage.Copy) viewSet {
+func (l *knownWrites) viewsHeldByReplica(d *DataPlane, space, slot int, c lineage.Replica) viewSet {
 	m := l.views[c.Key]
 	switch {
 	case m == nil || c.State != lineage.Full && c.State != lineage.Subset:
@@ -133,7 +133,7 @@ func (l *knownWrites) viewsHeldByReplica(d *Data, space, slot int, c lineage.Cop
 		return set
 	}
 	set := viewSet{c.Key: true}
-	part := &m.spaces[space].Plan.Parts[d.usedPartitions[slot]]
+	part := &m.namespaces[space].Plan.Partitions[d.usedPartitions[slot]]
 	absorbed := l.mergeFinished(part, m, space, slot)
 	for i, c := range m.replicas[space][slot] {
 		if part.InSync(c) || absorbed && m.mergesReplica(part, i) {
@@ -148,7 +148,7 @@ func (l *knownWrites) viewsHeldByReplica(d *Data, space, slot int, c lineage.Cop
 // are the divergent replicas that the plan merges. The nodes that hold duplicates are the last to learn that
 // the merge has ended. So if any of these nodes reports the end in its next View, the merge has finished
 // everywhere.
-func (l *knownWrites) mergeFinished(part *partition.Part, m *viewReports, space, slot int) bool {
+func (l *knownWrites) mergeFinished(part *partition.PartitionPlan, m *viewReports, space, slot int) bool {
 	for _, a := range l.nextViews[m.view.Key] {
 		who := a.reports.view.Members[a.member]
 		i := m.view.Index(who.Node)

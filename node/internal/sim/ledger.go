@@ -15,13 +15,13 @@ import (
 //
 // It observes every change of every store, and shares no state with the nodes.
 type conflictLedger struct {
-	d       *Data
+	d       *DataPlane
 	records map[recordKey]*writeGraph
 }
 
 type recordKey struct {
-	space  int
-	digest record.Digest
+	namespaceIndex int
+	digest         record.Digest
 }
 
 // writeGraph is the graph of one record's writes. Each write points to the writes that it replaced.
@@ -47,7 +47,7 @@ type versionID struct {
 
 func versionIDOf(v record.Version) versionID { return versionID{v.Stamp, v.Node} }
 
-func newConflictLedger(d *Data) *conflictLedger {
+func newConflictLedger(d *DataPlane) *conflictLedger {
 	return &conflictLedger{d: d, records: map[recordKey]*writeGraph{}}
 }
 
@@ -70,7 +70,7 @@ type storedVersion struct {
 
 // recordStoredVersion records that a store has replaced old with v. isOriginal is true if the node executed the
 // write itself, and false if it received v from another replica.
-func (l *conflictLedger) recordStoredVersion(s *space, d *record.Digest, isOriginal bool, old, v storedVersion) {
+func (l *conflictLedger) recordStoredVersion(s *namespace, d *record.Digest, isOriginal bool, old, v storedVersion) {
 	p, id := l.graphOf(s.id, d), versionIDOf(v.meta.Version)
 	x := p.versions[id]
 	if x == nil && !v.meta.Tombstone {
@@ -89,21 +89,21 @@ func (l *conflictLedger) recordStoredVersion(s *space, d *record.Digest, isOrigi
 }
 
 // recordConflict records that a node has counted a version as discarded.
-func (l *conflictLedger) recordConflict(s *space, d *record.Digest, v record.Version) {
+func (l *conflictLedger) recordConflict(s *namespace, d *record.Digest, v record.Version) {
 	p := l.graphOf(s.id, d)
 	x := p.versions[versionIDOf(v)]
 	if x == nil {
-		l.d.W.fail("node%d counted a conflict for a version that no node stored: %+v", s.p.n.ID, v)
+		l.d.World.fail("node%d counted a conflict for a version that no node stored: %+v", s.p.n.ID, v)
 		return
 	}
 	x.countedAsConflict = true
 	if x.isPut {
-		l.d.Stats.Counted++
+		l.d.Stats.CountedConflicts++
 	}
-	key, maxConflicts := s.Committed().View.Key, len(s.partitionPlan(d.Partition()).Duplicates)
+	key, maxConflicts := s.CommittedPlan().View.Key, len(s.partitionPlan(d.Partition()).Duplicates)
 	p.conflictsByView[key]++
 	if p.conflictsByView[key] > maxConflicts {
-		l.d.W.fail("node%d counted %d conflicts for one record in one view, but the master merges only %d replicas",
+		l.d.World.fail("node%d counted %d conflicts for one record in one view, but the master merges only %d replicas",
 			s.p.n.ID, p.conflictsByView[key], maxConflicts)
 	}
 }
@@ -111,11 +111,11 @@ func (l *conflictLedger) recordConflict(s *space, d *record.Digest, v record.Ver
 // check asserts that nodes counted the discarded writes as conflicts. Call it when all replicas are identical.
 func (l *conflictLedger) check() {
 	for _, k := range l.d.keys {
-		p := l.graphOf(k.space, &k.digest)
+		p := l.graphOf(k.namespaceIndex, &k.digest)
 		for _, w := range l.discardedWrites(k, p) {
 			l.d.Stats.Discarded++
 			if !p.isCounted(p.puts[w.id]) {
-				l.d.W.fail("key %d of partition %d: a merge discarded %v, but no conflict was counted for it or for a write that replaced it",
+				l.d.World.fail("key %d of partition %d: a merge discarded %v, but no conflict was counted for it or for a write that replaced it",
 					k.index, k.pid(), w)
 			}
 		}
@@ -132,7 +132,7 @@ func (l *conflictLedger) discardedWrites(k *testKey, p *writeGraph) []*write {
 	for _, x := range p.versions {
 		// After a tombstone is released, the next write has no link to the delete. So no delete or its ancestors
 		// count as discarded.
-		if l.d.cfg.Releases && !x.isPut {
+		if l.d.cfg.ReleaseTombstones && !x.isPut {
 			x.addAncestors(gone)
 		}
 	}
@@ -155,7 +155,7 @@ func (l *conflictLedger) checkCoalesced(k *testKey, p *writeGraph, w *write) boo
 	}
 	replaces := func(o *write) bool { return p.puts[o.id] != nil && o.start <= w.end && !o.precedes(w) }
 	if !slices.ContainsFunc(k.writes, replaces) {
-		l.d.W.fail("key %d of partition %d: %v was never stored, and no concurrent put replaced it", k.index, k.pid(), w)
+		l.d.World.fail("key %d of partition %d: %v was never stored, and no concurrent put replaced it", k.index, k.pid(), w)
 	}
 	return true
 }

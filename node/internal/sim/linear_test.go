@@ -38,17 +38,17 @@ var register = porcupine.NondeterministicModel{
 
 // checkLinear asserts that the history of each key is linearizable. In-doubt operations stay open until
 // the end.
-func (d *Data) checkLinear() error {
+func (d *DataPlane) checkLinear() error {
 	model := register.ToModel()
 	for _, k := range d.keys {
 		switch porcupine.CheckOperationsTimeout(model, k.history(), linearLimit) {
 		case porcupine.Illegal:
-			d.W.fail("the history of key %d in partition %d is not linearizable: %v; %v", k.index, k.pid(), k.writes, k.reads)
+			d.World.fail("the history of key %d in partition %d is not linearizable: %v; %v", k.index, k.pid(), k.writes, k.reads)
 		case porcupine.Unknown:
-			d.W.fail("the linearizability check of key %d in partition %d timed out after %v", k.index, k.pid(), linearLimit)
+			d.World.fail("the linearizability check of key %d in partition %d timed out after %v", k.index, k.pid(), linearLimit)
 		}
 	}
-	return d.W.Err
+	return d.World.Err
 }
 
 func (k *testKey) history() []porcupine.Operation {

@@ -60,7 +60,7 @@ func dial(c *Client, n *Node) *clientLink {
 		c:        c,
 		to:       n,
 		inc:      n.Inc,
-		dialedAt: c.d.W.now,
+		dialedAt: c.d.World.now,
 		calls:    map[uint64]*call{},
 		voters:   map[uint8]*wire.Voters{},
 		session:  member.Session{Class: framing.Client},
@@ -89,7 +89,7 @@ func (l *clientLink) endpoints(p *pipe) (from, to cluster.NodeID) {
 
 // send queues fn to run at the receiving end of the pipe after a random network delay.
 func (l *clientLink) send(p *pipe, fn func()) {
-	w := l.c.d.W
+	w := l.c.d.World
 	cfg := &w.Net.cfg
 	d := cfg.Latency + time.Duration(-math.Log(1-l.c.rand.Float64())*float64(cfg.Jitter))
 	if cfg.Spike > 0 && l.c.rand.Float64() < cfg.Spike {
@@ -102,7 +102,7 @@ func (l *clientLink) send(p *pipe, fn func()) {
 
 // deliverDue delivers the frames of p whose arrival time has passed, unless the network is cut.
 func (l *clientLink) deliverDue(p *pipe) {
-	w := l.c.d.W
+	w := l.c.d.World
 	if len(p.queue) == 0 || p.queue[0].at > w.now {
 		return
 	}
@@ -136,11 +136,11 @@ func (l *clientLink) sendRequest(x *call, q *wire.Request) {
 	if x.write != nil {
 		x.write.sendCount++
 	}
-	l.sendCall(x, l.c.d.W.encode(nil, q))
+	l.sendCall(x, l.c.d.World.encode(nil, q))
 }
 
 // sendCall registers a call on the link and sends its frame. The first byte of payload must be an index in
-// DataConfig.Spaces; sendCall replaces that byte with the node's number for the namespace.
+// DataConfig.Namespaces; sendCall replaces that byte with the node's number for the namespace.
 func (l *clientLink) sendCall(x *call, payload []byte) {
 	payload[0] = l.namespaceNumbers[l.c.namespaceIndex(int(payload[0]))]
 	l.nextID++
@@ -166,7 +166,7 @@ func (l *clientLink) receive(k *testKey, h wire.Header, payload []byte) {
 	take := func() {
 		l.key = k
 		p.core.Receive(l, &l.session, h, payload)
-		p.core.Drained(&l.session)
+		p.core.HandleInputDrained(&l.session)
 	}
 	isRead := h.Kind == wire.KindGet || h.Kind == wire.KindGetHeader || h.Kind == wire.KindBatchGet
 	switch {
@@ -192,11 +192,11 @@ func (l *clientLink) resumeBlockedFrames() {
 	}
 }
 
-// Put implements framing.Conn. The node calls Put to reply from its own replica, so Put asserts that the
+// ReplyBuffered implements framing.Conn. The node calls Put to reply from its own replica, so Put asserts that the
 // replica is not stale.
-func (l *clientLink) Put(h wire.Header, m framing.Message) {
+func (l *clientLink) ReplyBuffered(h wire.Header, m framing.Message) {
 	if l.alive() && h.Flags&wire.FlagUnconfirmed == 0 && h.Kind != wire.KindVoters {
-		l.c.d.checkNotStale(l.to.proc.spaces[l.key.space], l.key.pid())
+		l.c.d.checkNotStale(l.to.proc.namespaces[l.key.namespaceIndex], l.key.pid())
 	}
 	l.reply(h, m)
 }
@@ -208,13 +208,13 @@ func (l *clientLink) reply(h wire.Header, m framing.Message) {
 	if h.Kind == wire.KindMap {
 		x := l.to.proc.parseMapCached(m)
 		l.send(&l.toClient, func() {
-			l.namespaceNumbers = l.c.partitionMaps.Numbers(x)
+			l.namespaceNumbers = l.c.partitionMaps.NamespaceNumbers(x)
 			l.c.handleMap(l.to.ID, x)
 		})
 		return
 	}
 	r := &wire.Reply{}
-	b := l.c.d.W.encode(nil, m)
+	b := l.c.d.World.encode(nil, m)
 	view := l.to.proc.replyView()
 	if h.Kind == wire.KindReplicas {
 		l.send(&l.toClient, func() { l.c.handleReplicaList(l.to.ID, b) })
@@ -227,7 +227,7 @@ func (l *clientLink) reply(h wire.Header, m framing.Message) {
 	if h.Kind != wire.KindReply {
 		r.Bins = b // the unparsed reply to a batch or a scan
 	} else if err := r.Parse(b); err != nil {
-		l.c.d.W.fail("node%d sent an invalid reply: %v", l.to.ID, err)
+		l.c.d.World.fail("node%d sent an invalid reply: %v", l.to.ID, err)
 	}
 	l.send(&l.toClient, func() {
 		if h.Flags&wire.FlagUnconfirmed != 0 {
@@ -245,7 +245,7 @@ func (l *clientLink) Close(reason error) {
 		l.send(&l.toClient, l.disconnect)
 		return
 	}
-	l.c.d.W.fail("node%d closed the connection from client%d because of a protocol error: %v", l.to.ID, l.c.ID, reason)
+	l.c.d.World.fail("node%d closed the connection from client%d because of a protocol error: %v", l.to.ID, l.c.ID, reason)
 }
 
 // disconnect ends the link at both sides and retries or fails its calls in flight.
@@ -254,10 +254,10 @@ func (l *clientLink) disconnect() {
 		return
 	}
 	l.dead = true
-	w := l.c.d.W
+	w := l.c.d.World
 	w.After(maxLinkLossDetectionDelay-w.now.Sub(l.dialedAt)%maxLinkLossDetectionDelay, l.onLost)
 	if l.alive() {
-		l.to.proc.core.Disconnected(l)
+		l.to.proc.core.ClientDisconnected(l)
 	}
 	for _, x := range l.removeCallsIf(func(*call) bool { return true }) {
 		l.c.handleLostCall(x)

@@ -22,16 +22,16 @@ type Clusters struct {
 	clusters []*linkedCluster
 	rand     *rand.Rand
 	now      cluster.Instant
-	// Ships reports whether the cluster with index from replicates to the cluster with index to.
-	Ships func(from, to int) bool
+	// ShipsTo reports whether the cluster with index from replicates to the cluster with index to.
+	ShipsTo func(from, to int) bool
 	// Delay is how long a frame takes from one cluster to another, at least clusterTimeSlice.
-	Delay      time.Duration
-	QueueSize  int    // a link's capacity for pending changes; zero means the default
-	TTL        uint32 // the TTL of writes in seconds; zero means no expiry
-	Expires    bool   // records expire, so a key may be gone without a tombstone
-	cutLinks   map[[2]int]bool
-	keys       []record.Digest
-	writeCount uint64
+	Delay         time.Duration
+	QueueSize     int    // a link's capacity for pending changes; zero means the default
+	TTL           uint32 // the TTL of writes in seconds; zero means no expiry
+	RecordsExpire bool   // records expire, so a key may be gone without a tombstone
+	cutLinks      map[[2]int]bool
+	keys          []record.Digest
+	writeCount    uint64
 	// Frames counts the frames between clusters.
 	Frames map[wire.Kind]int
 	Acked  int
@@ -42,7 +42,7 @@ const clusterTimeSlice = time.Millisecond
 
 // linkedCluster is one of the clusters that XDR links connect.
 type linkedCluster struct {
-	*Data
+	*DataPlane
 	group *Clusters
 	index int
 	// latestAcked holds the version of the latest write that this cluster acknowledged, by key.
@@ -57,7 +57,7 @@ func NewClusters(n int, cfg Config, dc DataConfig) *Clusters {
 		Delay:    5 * time.Millisecond,
 		cutLinks: map[[2]int]bool{},
 		Frames:   map[wire.Kind]int{},
-		Ships:    func(int, int) bool { return true },
+		ShipsTo:  func(int, int) bool { return true },
 	}
 	for i := range n {
 		c, log := cfg, cfg.Log
@@ -66,7 +66,7 @@ func NewClusters(n int, cfg Config, dc DataConfig) *Clusters {
 			c.Log = func(line string) { log(fmt.Sprintf("cluster%d %s", i+1, line)) }
 		}
 		x := &linkedCluster{
-			Data:          NewData(c, dc),
+			DataPlane:     NewDataPlane(c, dc),
 			group:         s,
 			index:         i,
 			latestAcked:   map[record.Digest]record.Version{},
@@ -74,11 +74,11 @@ func NewClusters(n int, cfg Config, dc DataConfig) *Clusters {
 		}
 		x.xdrCluster = x
 		if i > 0 { // all clusters use the keys of the first cluster
-			x.Data.keys, x.Data.usedPartitions = s.clusters[0].Data.keys, s.clusters[0].Data.usedPartitions
+			x.DataPlane.keys, x.DataPlane.usedPartitions = s.clusters[0].DataPlane.keys, s.clusters[0].DataPlane.usedPartitions
 		}
 		s.clusters = append(s.clusters, x)
 	}
-	for _, k := range s.clusters[0].Data.keys {
+	for _, k := range s.clusters[0].DataPlane.keys {
 		s.keys = append(s.keys, k.digest)
 	}
 	return s
@@ -87,10 +87,10 @@ func NewClusters(n int, cfg Config, dc DataConfig) *Clusters {
 // Start starts all clusters, and waits until they serve.
 func (s *Clusters) Start() error {
 	for _, x := range s.clusters {
-		if err := x.Data.Start(); err != nil {
+		if err := x.DataPlane.Start(); err != nil {
 			return err
 		}
-		s.now = max(s.now, x.W.now)
+		s.now = max(s.now, x.World.now)
 	}
 	return s.Run(0)
 }
@@ -99,7 +99,7 @@ func (s *Clusters) Start() error {
 func (s *Clusters) Run(d time.Duration) error {
 	for end := s.now.Add(d); ; s.now = min(s.now.Add(clusterTimeSlice), end) {
 		for _, x := range s.clusters {
-			if err := x.W.Run(s.now.Sub(x.W.now)); err != nil {
+			if err := x.World.Run(s.now.Sub(x.World.now)); err != nil {
 				return fmt.Errorf("cluster%d: %w", x.index+1, err)
 			}
 		}
@@ -113,13 +113,13 @@ func (s *Clusters) Run(d time.Duration) error {
 func (s *Clusters) Cut(from, to int, cut bool) { s.cutLinks[[2]int{from, to}] = cut }
 
 // xdrIdentity returns the cluster's number, and the clusters from which it accepts changes.
-func (x *linkedCluster) xdrIdentity() (number uint8, accepts []member.Accept) {
+func (x *linkedCluster) xdrIdentity() (number uint8, accepts []member.XDRAcceptRule) {
 	if x == nil || len(x.group.clusters) == 1 {
 		return 0, nil
 	}
 	for i := range x.group.clusters {
-		if i != x.index && x.group.Ships(i, x.index) {
-			accepts = append(accepts, member.Accept{Cluster: uint8(i + 1)})
+		if i != x.index && x.group.ShipsTo(i, x.index) {
+			accepts = append(accepts, member.XDRAcceptRule{Cluster: uint8(i + 1)})
 		}
 	}
 	return uint8(x.index + 1), accepts
@@ -131,7 +131,7 @@ func (x *linkedCluster) openLinks(p *process) {
 		return
 	}
 	for _, to := range x.group.clusters {
-		if to != x && x.group.Ships(x.index, to.index) {
+		if to != x && x.group.ShipsTo(x.index, to.index) {
 			l := &linkHost{p: p, from: x, to: to, conns: map[cluster.NodeID]*xdrConn{}}
 			l.core = p.core.OpenLink(xdrlink.Config{Name: fmt.Sprintf("cluster%d", to.index+1), Host: l, QueueSize: x.group.QueueSize})
 			p.links = append(p.links, l)
@@ -168,7 +168,7 @@ func (l *linkHost) Send(to cluster.NodeID, h wire.Header, m framing.Message) boo
 	if c == nil || !l.p.alive() || l.p.n.w.Net.chance(l.p.n.w.Net.cfg.SendFailure) {
 		return false
 	}
-	c.send(&c.requests, l.to, h, l.from.W.encode(nil, m))
+	c.send(&c.requests, l.to, h, l.from.World.encode(nil, m))
 	return true
 }
 
@@ -179,18 +179,18 @@ const dialInterval = 200 * time.Millisecond
 func (l *linkHost) tick(now cluster.Instant) {
 	if now >= l.dialAt {
 		l.dialAt = now.Add(dialInterval)
-		for _, n := range l.to.W.Nodes {
+		for _, n := range l.to.World.Nodes {
 			if l.conns[n.ID] == nil && n.Up && !l.from.group.cutLinks[[2]int{l.from.index, l.to.index}] {
 				c := &xdrConn{l: l, to: n, inc: n.Inc, session: member.Session{Class: framing.Client}}
 				c.replyAdapter = c.reply
 				l.conns[n.ID] = c
-				l.core.Opened(n.ID)
+				l.core.ConnOpened(n.ID)
 			}
 		}
 	}
 	if now >= l.turnAt {
 		l.turnAt = cluster.Never
-		rest, next := l.core.Turn(now)
+		rest, next := l.core.Tick(now)
 		l.earliestTurnAt, l.turnAt = rest, min(l.turnAt, next, l.dialAt)
 	}
 }
@@ -224,16 +224,16 @@ type xdrFrame struct {
 func (c *xdrConn) send(direction *xdrPipe, to *linkedCluster, h wire.Header, payload []byte) {
 	s := c.l.from.group
 	delay := s.Delay + time.Duration(s.rand.Int64N(int64(s.Delay)))
-	direction.lastArrivalAt = max(direction.lastArrivalAt, to.W.now, s.now.Add(clusterTimeSlice+delay))
+	direction.lastArrivalAt = max(direction.lastArrivalAt, to.World.now, s.now.Add(clusterTimeSlice+delay))
 	direction.queue = append(direction.queue, xdrFrame{direction.lastArrivalAt, h, payload})
 	s.Frames[h.Kind]++
-	to.W.scheduleAt(direction.lastArrivalAt, func() { c.deliverDue(direction, to) })
+	to.World.scheduleAt(direction.lastArrivalAt, func() { c.deliverDue(direction, to) })
 }
 
 // deliverDue delivers the frames whose arrival time has passed. It closes the connection instead if either
 // process has ended, or if a cut has blocked the frames for longer than connTimeout.
 func (c *xdrConn) deliverDue(direction *xdrPipe, to *linkedCluster) {
-	if c.dead || len(direction.queue) == 0 || direction.queue[0].at > to.W.now {
+	if c.dead || len(direction.queue) == 0 || direction.queue[0].at > to.World.now {
 		return
 	}
 	if !c.l.p.alive() || !c.to.Up || c.to.Inc != c.inc {
@@ -242,17 +242,17 @@ func (c *xdrConn) deliverDue(direction *xdrPipe, to *linkedCluster) {
 	}
 	if c.l.from.group.cutLinks[[2]int{c.l.from.index, c.l.to.index}] {
 		if direction.blockedSince == 0 {
-			direction.blockedSince = to.W.now
+			direction.blockedSince = to.World.now
 		}
-		if to.W.now.Sub(direction.blockedSince) > connTimeout {
+		if to.World.now.Sub(direction.blockedSince) > connTimeout {
 			c.disconnect()
 			return
 		}
-		to.W.After(retransmitDelay, func() { c.deliverDue(direction, to) })
+		to.World.After(retransmitDelay, func() { c.deliverDue(direction, to) })
 		return
 	}
 	direction.blockedSince = 0
-	for len(direction.queue) > 0 && direction.queue[0].at <= to.W.now {
+	for len(direction.queue) > 0 && direction.queue[0].at <= to.World.now {
 		f := direction.queue[0]
 		direction.queue = direction.queue[1:]
 		c.deliver(direction, f)
@@ -286,14 +286,14 @@ func (c *xdrConn) disconnect() {
 	}
 	c.dead = true
 	if c.to.Up && c.to.Inc == c.inc {
-		c.to.proc.core.Disconnected(c)
+		c.to.proc.core.ClientDisconnected(c)
 	}
 	if n := c.l.p.n; c.l.p.alive() {
 		n.w.After(0, func() {
 			n.deliver(c, func() {
 				if c.l.conns[c.to.ID] == c {
 					delete(c.l.conns, c.to.ID)
-					c.l.core.Closed(c.to.ID)
+					c.l.core.ConnClosed(c.to.ID)
 				}
 			})
 		})
@@ -314,7 +314,7 @@ func (c *xdrConn) Close(reason error) {
 // Write writes or deletes a key in one cluster, unless a write to that key is in flight there.
 func (s *Clusters) Write(index int, d record.Digest, remove bool) {
 	x := s.clusters[index]
-	n := x.W.Nodes[s.rand.IntN(len(x.W.Nodes))]
+	n := x.World.Nodes[s.rand.IntN(len(x.World.Nodes))]
 	if x.writeInFlight[d] || !n.Up || n.Paused {
 		return
 	}
@@ -322,7 +322,7 @@ func (s *Clusters) Write(index int, d record.Digest, remove bool) {
 	w := &linkedWrite{cluster: x, digest: d, id: s.writeCount, isDelete: remove}
 	q := &txn.Request{
 		Kind:    wire.KindPut,
-		From:    txn.Origin{Conn: w},
+		From:    txn.RequestSource{Conn: w},
 		Request: wire.Request{Digest: d, TTL: cmp.Or(s.TTL, wire.TTLNever)},
 	}
 	q.Body = encodeBody(w.id, s.rand.IntN(64))
@@ -330,7 +330,7 @@ func (s *Clusters) Write(index int, d record.Digest, remove bool) {
 		q.Kind, q.Body = wire.KindDelete, nil
 	}
 	x.writeInFlight[d] = true
-	x.W.After(opTimeout+time.Second, func() { w.end() }) // ends the write if its node never replies
+	x.World.After(opTimeout+time.Second, func() { w.end() }) // ends the write if its node never replies
 	n.proc.core.Submit(q)
 	n.proc.scheduleSweep(true)
 	n.scheduleTick()
@@ -352,7 +352,7 @@ func (w *linkedWrite) end() {
 	}
 }
 
-// Replied implements framing.Caller. It records the acknowledged version in latestAcked.
+// Replied implements framing.LocalCaller. It records the acknowledged version in latestAcked.
 func (w *linkedWrite) Replied(_ uint64, r *wire.Reply) {
 	if w.ended {
 		return
@@ -362,8 +362,8 @@ func (w *linkedWrite) Replied(_ uint64, r *wire.Reply) {
 		return
 	}
 	w.cluster.group.Acked++
-	for n := range w.cluster.W.liveNodes() {
-		m, b, ok := n.proc.spaces[0].store.Get(&w.digest, nil)
+	for n := range w.cluster.World.liveNodes() {
+		m, b, ok := n.proc.namespaces[0].store.Get(&w.digest, nil)
 		if ok && m.Tombstone == w.isDelete && (w.isDelete || writeID(b) == w.id) {
 			if v := m.Version.Global(uint8(w.cluster.index + 1)); v.Later(w.cluster.latestAcked[w.digest]) {
 				w.cluster.latestAcked[w.digest] = v
@@ -380,7 +380,7 @@ type keyState struct {
 
 // stateOfKey returns the state of a key on its master in this cluster.
 func (x *linkedCluster) stateOfKey(d *record.Digest) (h keyState) {
-	s := x.masterSpace(0, d.Partition())
+	s := x.masterNamespace(0, d.Partition())
 	if s == nil {
 		return h
 	}
@@ -401,7 +401,7 @@ func (s *Clusters) Check() error {
 		first := s.clusters[0].stateOfKey(d)
 		for _, x := range s.clusters {
 			h := x.stateOfKey(d)
-			if s.Expires && h.id == 0 && first.id == 0 {
+			if s.RecordsExpire && h.id == 0 && first.id == 0 {
 				continue
 			}
 			if h != first {
@@ -420,9 +420,9 @@ func (s *Clusters) Check() error {
 // IsCaughtUp reports whether all clusters have settled, with no replication lag and no pending truncation.
 func (s *Clusters) IsCaughtUp() bool {
 	return !slices.ContainsFunc(s.clusters, func(x *linkedCluster) bool {
-		return !x.Settled() || slices.ContainsFunc(x.W.Nodes, func(n *Node) bool {
+		return !x.IsConverged() || slices.ContainsFunc(x.World.Nodes, func(n *Node) bool {
 			lags := func(l *linkHost) bool { return l.core.Lag() > 0 }
-			return n.Up && (slices.ContainsFunc(n.proc.links, lags) || n.proc.spaces[0].Truncation.Pending())
+			return n.Up && (slices.ContainsFunc(n.proc.links, lags) || n.proc.namespaces[0].Truncation.IsSweepPending())
 		})
 	})
 }
@@ -430,6 +430,6 @@ func (s *Clusters) IsCaughtUp() bool {
 // Close releases the memory of all clusters.
 func (s *Clusters) Close() {
 	for _, x := range s.clusters {
-		x.Data.Close()
+		x.DataPlane.Close()
 	}
 }

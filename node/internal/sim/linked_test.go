@@ -27,7 +27,7 @@ func (s *Clusters) load(d time.Duration, each time.Duration, clusters ...int) er
 // recover ends all faults, and then settles.
 func (s *Clusters) recover() error {
 	for _, x := range s.clusters {
-		x.W.Recover()
+		x.World.EndAllFaults()
 	}
 	return s.settle()
 }
@@ -58,8 +58,8 @@ func (s *Clusters) settle() error {
 
 func (s *Clusters) describe() (text string) {
 	for _, x := range s.clusters {
-		text += fmt.Sprintf("cluster%d settled=%v", x.index+1, x.Settled())
-		for _, n := range x.W.Nodes {
+		text += fmt.Sprintf("cluster%d settled=%v", x.index+1, x.IsConverged())
+		for _, n := range x.World.Nodes {
 			if !n.Up {
 				continue
 			}
@@ -73,21 +73,21 @@ func (s *Clusters) describe() (text string) {
 
 // isHealthy reports whether all nodes are running and have nothing to migrate.
 func (x *linkedCluster) isHealthy() bool {
-	return x.Settled() && !slices.ContainsFunc(x.W.Nodes, func(n *Node) bool { return !n.Up || n.Paused })
+	return x.IsConverged() && !slices.ContainsFunc(x.World.Nodes, func(n *Node) bool { return !n.Up || n.Paused })
 }
 
 // oneFault crashes, pauses or slows down a node for a random time.
 func (x *linkedCluster) oneFault(r *rand.Rand) {
-	n, last := x.W.Nodes[r.IntN(len(x.W.Nodes))], time.Duration(20+r.IntN(1500))*time.Millisecond
+	n, last := x.World.Nodes[r.IntN(len(x.World.Nodes))], time.Duration(20+r.IntN(1500))*time.Millisecond
 	switch r.IntN(4) {
 	case 0:
-		x.W.slowDownNode(n, time.Duration(1+r.IntN(30))*time.Millisecond, last)
+		x.World.slowDownNode(n, time.Duration(1+r.IntN(30))*time.Millisecond, last)
 	case 1:
 		n.Pause()
-		x.W.After(last, n.Resume)
+		x.World.After(last, n.Resume)
 	default:
 		n.Crash(r.IntN(3) == 0)
-		x.W.After(last, n.Start)
+		x.World.After(last, n.Start)
 	}
 }
 
@@ -96,20 +96,20 @@ func runClusters(seed uint64, log func(string)) (*Clusters, error) {
 	r := rand.New(rand.NewPCG(seed, 77))
 	n := 2 + r.IntN(2)
 	s := NewClusters(n, Config{Nodes: 1 + r.IntN(3), Seed: seed, Log: log, Net: NetConfig{ReportClosedPorts: true}},
-		DataConfig{Parts: 6, Keys: 40, Skew: 200 * time.Millisecond})
+		DataConfig{UsedPartitions: 6, Keys: 40, MaxClockSkew: 200 * time.Millisecond})
 	s.Delay = time.Duration(1+r.IntN(40)) * time.Millisecond
 	switch r.IntN(3) {
 	case 0: // a ring, which for two clusters is bidirectional
-		s.Ships = func(from, to int) bool { return (from+1)%n == to }
+		s.ShipsTo = func(from, to int) bool { return (from+1)%n == to }
 	case 1: // a star
-		s.Ships = func(from, to int) bool { return from == 0 || to == 0 }
+		s.ShipsTo = func(from, to int) bool { return from == 0 || to == 0 }
 	}
 	if err := s.Start(); err != nil {
 		return s, err
 	}
 	all := []int{0, 1, 2}[:n]
 	for range 4 {
-		if x := s.clusters[r.IntN(n)]; len(x.W.Nodes) > 1 && x.isHealthy() { // otherwise a second fault may lose data permanently
+		if x := s.clusters[r.IntN(n)]; len(x.World.Nodes) > 1 && x.isHealthy() { // otherwise a second fault may lose data permanently
 			x.oneFault(r)
 		}
 		a, b := r.IntN(n), r.IntN(n)
@@ -127,7 +127,8 @@ func runClusters(seed uint64, log func(string)) (*Clusters, error) {
 // change triggers a comparison, which would hide a change that was never shipped.
 func runOneFault(seed uint64, log func(string)) (*Clusters, error) {
 	r := rand.New(rand.NewPCG(seed, 78))
-	s := NewClusters(2, Config{Nodes: 3, Seed: seed, Log: log, Net: NetConfig{ReportClosedPorts: true}}, DataConfig{Parts: 3, Keys: 9})
+	s := NewClusters(2, Config{Nodes: 3, Seed: seed, Log: log, Net: NetConfig{ReportClosedPorts: true}},
+		DataConfig{UsedPartitions: 3, Keys: 9})
 	s.Delay = time.Duration(1+r.IntN(20)) * time.Millisecond
 	s.QueueSize = []int{0, 4, 200}[r.IntN(3)] // a queue of 4 often overflows; with 200, the link holds changes back
 	if err := s.Start(); err != nil {
@@ -137,16 +138,16 @@ func runOneFault(seed uint64, log func(string)) (*Clusters, error) {
 		return s, err
 	}
 	x := s.clusters[r.IntN(2)]
-	n := x.W.Nodes[r.IntN(3)]
+	n := x.World.Nodes[r.IntN(3)]
 	switch r.IntN(3) {
 	case 0:
 		s.Cut(x.index, 1-x.index, true)
-		x.W.After(3*time.Second, func() { s.Cut(x.index, 1-x.index, false) })
+		x.World.After(3*time.Second, func() { s.Cut(x.index, 1-x.index, false) })
 	case 1:
 		n.Crash(false)
 	case 2:
 		s.Cut(x.index, 1-x.index, true)
-		x.W.After(time.Second, func() { n.Crash(false); s.Cut(x.index, 1-x.index, false) })
+		x.World.After(time.Second, func() { n.Crash(false); s.Cut(x.index, 1-x.index, false) })
 	}
 	if err := s.load(2*time.Second, 2*time.Millisecond, r.IntN(2)); err != nil {
 		return s, err
@@ -159,7 +160,7 @@ func runOneFault(seed uint64, log func(string)) (*Clusters, error) {
 
 // One cluster loses all its data. The other must refill it, and lose nothing itself.
 func TestLinkedClusterIsRefilled(t *testing.T) {
-	s := NewClusters(2, Config{Nodes: 2, Seed: 9}, DataConfig{Parts: 4, Keys: 30, AutoRevive: true})
+	s := NewClusters(2, Config{Nodes: 2, Seed: 9}, DataConfig{UsedPartitions: 4, Keys: 30, AutoRevive: true})
 	defer s.Close()
 	do := func(err error) {
 		t.Helper()
@@ -170,12 +171,12 @@ func TestLinkedClusterIsRefilled(t *testing.T) {
 	do(s.Start())
 	do(s.load(2*time.Second, 2*time.Millisecond, 0, 1))
 	do(s.settle())
-	for _, n := range s.clusters[1].W.Nodes {
+	for _, n := range s.clusters[1].World.Nodes {
 		n.Crash(false)
 	}
 	do(s.Run(time.Second))
 	do(s.load(time.Second, 2*time.Millisecond, 0))
-	for _, n := range s.clusters[1].W.Nodes {
+	for _, n := range s.clusters[1].World.Nodes {
 		n.Start()
 	}
 	do(s.Run(2 * time.Second))
@@ -186,9 +187,9 @@ func TestLinkedClusterIsRefilled(t *testing.T) {
 // third. The link is one-way, so only the shipping cluster can detect the loss, although its connection
 // to the third node stays open.
 func TestLinkedClusterReceivesItsLostPartitions(t *testing.T) {
-	s := NewClusters(2, Config{Nodes: 3, Seed: 9}, DataConfig{Parts: 12, Keys: 60, AutoRevive: true})
+	s := NewClusters(2, Config{Nodes: 3, Seed: 9}, DataConfig{UsedPartitions: 12, Keys: 60, AutoRevive: true})
 	defer s.Close()
-	s.Ships = func(from, _ int) bool { return from == 0 }
+	s.ShipsTo = func(from, _ int) bool { return from == 0 }
 	do := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -198,7 +199,7 @@ func TestLinkedClusterReceivesItsLostPartitions(t *testing.T) {
 	do(s.Start())
 	do(s.load(2*time.Second, 2*time.Millisecond, 0))
 	do(s.settle())
-	for _, n := range s.clusters[1].W.Nodes[:2] {
+	for _, n := range s.clusters[1].World.Nodes[:2] {
 		n.Crash(false)
 	}
 	do(s.Run(2 * time.Second))
@@ -210,8 +211,8 @@ func TestLinkedClusterReceivesItsLostPartitions(t *testing.T) {
 func runLastWrites(seed uint64, log func(string)) (*Clusters, error) {
 	r := rand.New(rand.NewPCG(seed, 79))
 	s := NewClusters(2, Config{Nodes: 3, Seed: seed, Log: log, Net: NetConfig{ReportClosedPorts: true, SlowFrame: 0.3}},
-		DataConfig{Parts: 6, Keys: 24})
-	s.Ships = func(from, _ int) bool { return from == 0 }
+		DataConfig{UsedPartitions: 6, Keys: 24})
+	s.ShipsTo = func(from, _ int) bool { return from == 0 }
 	s.Delay = time.Duration(1+r.IntN(5)) * time.Millisecond
 	if err := s.Start(); err != nil {
 		return s, err
@@ -222,7 +223,7 @@ func runLastWrites(seed uint64, log func(string)) (*Clusters, error) {
 	if i := r.IntN(3); i == 2 {
 		s.Cut(0, 1, true)
 	} else {
-		s.clusters[i].W.Nodes[r.IntN(3)].Crash(r.IntN(2) == 0)
+		s.clusters[i].World.Nodes[r.IntN(3)].Crash(r.IntN(2) == 0)
 	}
 	if err := s.Run(3 * time.Second); err != nil {
 		return s, err
@@ -232,7 +233,7 @@ func runLastWrites(seed uint64, log func(string)) (*Clusters, error) {
 
 // The clocks are equal, and frames take 300 to 600 ms.
 func TestALinkDoesNotMistakeLatencyForClockSkew(t *testing.T) {
-	s := NewClusters(2, Config{Nodes: 1, Seed: 3}, DataConfig{Parts: 1, Keys: 1})
+	s := NewClusters(2, Config{Nodes: 1, Seed: 3}, DataConfig{UsedPartitions: 1, Keys: 1})
 	defer s.Close()
 	s.Delay = 300 * time.Millisecond
 	if err := s.Start(); err != nil {
@@ -241,16 +242,16 @@ func TestALinkDoesNotMistakeLatencyForClockSkew(t *testing.T) {
 	if err := s.Run(5 * time.Second); err != nil {
 		t.Fatal(err)
 	}
-	st := s.clusters[0].W.Nodes[0].proc.links[0].core.State()
-	if st.Number != 2 || st.Ahead.Abs() > 160*time.Millisecond {
-		t.Errorf("the link reports cluster %d as %v ahead, want cluster 2 within 160ms", st.Number, st.Ahead)
+	st := s.clusters[0].World.Nodes[0].proc.links[0].core.State()
+	if st.ClusterNumber != 2 || st.MaxClockOffset.Abs() > 160*time.Millisecond {
+		t.Errorf("the link reports cluster %d as %v ahead, want cluster 2 within 160ms", st.ClusterNumber, st.MaxClockOffset)
 	}
 }
 
 // After a network partition heals, writes to a partition that is being merged are shipped only after the
 // merge. The link must report that it is behind until then.
 func TestALinkReportsABacklogDuringAMerge(t *testing.T) {
-	s := NewClusters(2, Config{Nodes: 2, Seed: 4}, DataConfig{Parts: 6, Keys: 60})
+	s := NewClusters(2, Config{Nodes: 2, Seed: 4}, DataConfig{UsedPartitions: 6, Keys: 60})
 	defer s.Close()
 	do := func(err error) {
 		t.Helper()
@@ -261,18 +262,18 @@ func TestALinkReportsABacklogDuringAMerge(t *testing.T) {
 	do(s.Start())
 	do(s.load(time.Second, 2*time.Millisecond, 0))
 	x := s.clusters[0]
-	a, b := x.W.Nodes[0], x.W.Nodes[1]
-	x.W.Net.Cut(a.ID, b.ID)
-	x.W.Net.Cut(b.ID, a.ID)
+	a, b := x.World.Nodes[0], x.World.Nodes[1]
+	x.World.Net.Cut(a.ID, b.ID)
+	x.World.Net.Cut(b.ID, a.ID)
 	do(s.load(5*time.Second, 2*time.Millisecond, 0))
-	x.W.Net.HealAll()
+	x.World.Net.HealAll()
 	merging := 0
 	for end := s.now.Add(5 * time.Second); s.now < end; {
 		do(s.load(time.Millisecond, time.Millisecond, 0))
-		for _, n := range x.W.Nodes {
-			space, left := n.proc.spaces[0], 0
+		for _, n := range x.World.Nodes {
+			space, left := n.proc.namespaces[0], 0
 			for _, d := range s.keys {
-				v := space.Committed().View
+				v := space.CommittedPlan().View
 				if m, ok := space.Routes.Master(d.Partition()); ok && v.Members[m].Node == n.ID && !space.Routes.Serves(d.Partition()) {
 					left++
 				}
@@ -281,7 +282,7 @@ func TestALinkReportsABacklogDuringAMerge(t *testing.T) {
 				continue
 			}
 			merging++
-			if st := n.proc.links[0].core.State().Namespaces[0]; st.Accepted && st.Behind == 0 {
+			if st := n.proc.links[0].core.State().Namespaces[0]; st.Accepted && st.PartitionsBehind == 0 {
 				t.Fatalf("node%d has %d keys in unmerged partitions, but its link reports no backlog", n.ID, left)
 			}
 		}
@@ -295,9 +296,9 @@ func TestALinkReportsABacklogDuringAMerge(t *testing.T) {
 // A record expires after it has won a conflict against one without a TTL. The loser must not return from
 // the cluster that never received the winner.
 func TestLinkedClustersDoNotRestoreTheLoserOfAnExpiredRecord(t *testing.T) {
-	s := NewClusters(2, Config{Nodes: 2, Seed: 5}, DataConfig{Parts: 2, Keys: 2, ReapEvery: 500 * time.Millisecond})
+	s := NewClusters(2, Config{Nodes: 2, Seed: 5}, DataConfig{UsedPartitions: 2, Keys: 2, ReapEvery: 500 * time.Millisecond})
 	defer s.Close()
-	s.Ships = func(from, _ int) bool { return from == 1 }
+	s.ShipsTo = func(from, _ int) bool { return from == 1 }
 	fail := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -318,7 +319,7 @@ func TestLinkedClustersDoNotRestoreTheLoserOfAnExpiredRecord(t *testing.T) {
 		t.Fatalf("cluster1 has write %d, want its own, 2", got.id)
 	}
 	fail(s.Run(70 * time.Second))
-	s.clusters[0].W.Nodes[0].Crash(false) // so that the partitions are compared
+	s.clusters[0].World.Nodes[0].Crash(false) // so that the partitions are compared
 	fail(s.Run(5 * time.Second))
 	if got := s.clusters[0].stateOfKey(&d); got.id != 0 {
 		t.Errorf("cluster1 has write %d again, which a later one had replaced", got.id)
@@ -329,7 +330,7 @@ func TestLinkedClustersDoNotRestoreTheLoserOfAnExpiredRecord(t *testing.T) {
 // and later with a TTL in the other. It expires before the link is back, and may be reaped.
 func TestLinkedClustersAgreeAfterAnExpiryDuringACut(t *testing.T) {
 	for _, reapEvery := range []time.Duration{0, 500 * time.Millisecond} {
-		s := NewClusters(2, Config{Nodes: 2, Seed: 6}, DataConfig{Parts: 1, Keys: 1, ReapEvery: reapEvery})
+		s := NewClusters(2, Config{Nodes: 2, Seed: 6}, DataConfig{UsedPartitions: 1, Keys: 1, ReapEvery: reapEvery})
 		defer s.Close()
 		do := func(err error) {
 			t.Helper()
@@ -346,7 +347,7 @@ func TestLinkedClustersAgreeAfterAnExpiryDuringACut(t *testing.T) {
 		s.TTL = 2
 		s.Write(1, s.keys[0], false)
 		do(s.Run(70 * time.Second))
-		for _, n := range s.clusters[1].W.Nodes { // so that the cluster forgets what it had to ship
+		for _, n := range s.clusters[1].World.Nodes { // so that the cluster forgets what it had to ship
 			s.clusters[1].crashFor(n, time.Second)
 			do(s.Run(4 * time.Second))
 		}
@@ -361,9 +362,9 @@ func TestLinkedClustersAgreeAfterAnExpiryDuringACut(t *testing.T) {
 // one way and both ways.
 func TestLinkedClustersKeepNoTombstonesOfDeliveredRecords(t *testing.T) {
 	for _, bothWays := range []bool{false, true} {
-		s := NewClusters(2, Config{Nodes: 3, Seed: 7}, DataConfig{Parts: 4, Keys: 40, ReapEvery: time.Second})
+		s := NewClusters(2, Config{Nodes: 3, Seed: 7}, DataConfig{UsedPartitions: 4, Keys: 40, ReapEvery: time.Second})
 		defer s.Close()
-		s.Ships, s.TTL = func(from, _ int) bool { return from == 0 || bothWays }, 5
+		s.ShipsTo, s.TTL = func(from, _ int) bool { return from == 0 || bothWays }, 5
 		if err := errors.Join(s.Start(), s.Run(2*time.Second)); err != nil {
 			t.Fatal(err)
 		}
@@ -384,9 +385,9 @@ func TestLinkedClustersKeepNoTombstonesOfDeliveredRecords(t *testing.T) {
 // TestLinkedEvictionSparesAVersionThatIsStillToBeShipped evicts a record in the receiving
 // cluster while a later version without a TTL waits behind a cut link.
 func TestLinkedEvictionSparesAVersionThatIsStillToBeShipped(t *testing.T) {
-	s := NewClusters(2, Config{Nodes: 1, Seed: 8}, DataConfig{Parts: 1, Keys: 1})
+	s := NewClusters(2, Config{Nodes: 1, Seed: 8}, DataConfig{UsedPartitions: 1, Keys: 1})
 	defer s.Close()
-	s.Ships, s.TTL = func(from, _ int) bool { return from == 0 }, 3600
+	s.ShipsTo, s.TTL = func(from, _ int) bool { return from == 0 }, 3600
 	do := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -400,13 +401,13 @@ func TestLinkedEvictionSparesAVersionThatIsStillToBeShipped(t *testing.T) {
 	s.TTL = 0
 	s.Write(0, s.keys[0], false)
 	do(s.Run(time.Second))
-	e := s.clusters[1].W.Nodes[0].proc.spaces[0].Eviction
-	s.clusters[1].W.Nodes[0].proc.spaces[0].store.SetLimit(1000)
+	e := s.clusters[1].World.Nodes[0].proc.namespaces[0].Eviction
+	s.clusters[1].World.Nodes[0].proc.namespaces[0].store.SetMemoryLimit(1000)
 	e.SetThreshold(1)
 	e.Step()
-	s.clusters[1].W.Nodes[0].proc.spaces[0].store.SetLimit(0)
-	if e.Evicted() != 1 {
-		t.Fatalf("%d records were evicted, want 1", e.Evicted())
+	s.clusters[1].World.Nodes[0].proc.namespaces[0].store.SetMemoryLimit(0)
+	if e.EvictedRecords() != 1 {
+		t.Fatalf("%d records were evicted, want 1", e.EvictedRecords())
 	}
 	do(s.settle())
 }

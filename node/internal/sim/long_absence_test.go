@@ -24,9 +24,9 @@ func (t *timeline) deleteWhileAway(away ...*Node) {
 // expectTombstonesGone fails unless most tombstones are removed, so that records could come back.
 func (t *timeline) expectTombstonesGone() {
 	t.raid()
-	for n := range t.W.liveNodes() {
-		if left := n.proc.spaces[durableSpace].store.Stats().Tombstones; left > 40 {
-			t.W.fail("proves nothing: node%d has %d tombstones", n.ID, left)
+	for n := range t.World.liveNodes() {
+		if left := n.proc.namespaces[durableSpace].store.Stats().Tombstones; left > 40 {
+			t.World.fail("proves nothing: node%d has %d tombstones", n.ID, left)
 		}
 	}
 }
@@ -45,7 +45,7 @@ func TestDeletedRecordsStayDeletedAfterALongAbsence(t *testing.T) {
 		"the others are down": func(l *timeline, others []*Node) {
 			l.restart(26*time.Hour, others...)
 			l.settle()
-			l.idle(wallclock.Probation)
+			l.idle(wallclock.ProbationPeriod)
 		},
 		"the history of views overflows": func(l *timeline, others []*Node) {
 			l.idle(26 * time.Hour)
@@ -78,7 +78,7 @@ func TestNodesThatLeftTogetherCanReturnSeparately(t *testing.T) {
 		l.run(2 * time.Second)
 		var list []*expected
 		for _, x := range records {
-			if _, served := n[0].proc.spaces[durableSpace].Routes.Master(x.digest.Partition()); served {
+			if _, served := n[0].proc.namespaces[durableSpace].Routes.Master(x.digest.Partition()); served {
 				list = append(list, x)
 			}
 		}
@@ -96,14 +96,14 @@ func TestAShortReturnDoesNotEndAnAbsence(t *testing.T) {
 	onTimeline(t, 3, func(l *timeline, n []*Node) {
 		l.deleteWhileAway(n[2])
 		l.idle(20 * time.Hour)
-		l.cfg.Rate = 1 // too slow for the merge to finish
-		l.eachSpace(func(s *space) { s.SetRate(1) })
+		l.cfg.MigrationRate = 1 // too slow for the merge to finish
+		l.eachSpace(func(s *namespace) { s.SetMigrationRate(1) })
 		n[2].Start()
-		_ = l.Await("the node is a member", 10*time.Second, l.W.OneView)
+		_ = l.Await("the node is a member", 10*time.Second, l.World.AllServeOneView)
 		l.run(1500 * time.Millisecond)
 		l.stop(n[2], true)
-		l.cfg.Rate = 0
-		l.eachSpace(func(s *space) { s.SetRate(0) })
+		l.cfg.MigrationRate = 0
+		l.eachSpace(func(s *namespace) { s.SetMigrationRate(0) })
 		l.settle()
 		l.idle(6 * time.Hour)
 		l.expectTombstonesGone()
@@ -120,9 +120,9 @@ func TestANodeServesNothingIfItStartsFirstAfterALongAbsence(t *testing.T) {
 		for range 3 { // each start makes a newer view
 			l.restart(0, n[2])
 			l.run(2 * time.Second)
-			s := n[2].proc.spaces[durableSpace]
-			if s.Progress().Unavailable == 0 || len(s.AwaitedNodes()) != 2 || masterOf(l.Data, l.usedPartitions[0]) != nil {
-				l.W.fail("node3 serves outdated replicas, and awaits %v", s.AwaitedNodes())
+			s := n[2].proc.namespaces[durableSpace]
+			if s.MigrationProgress().Unavailable == 0 || len(s.AwaitedNodes()) != 2 || masterOf(l.DataPlane, l.usedPartitions[0]) != nil {
+				l.World.fail("node3 serves outdated replicas, and awaits %v", s.AwaitedNodes())
 			}
 		}
 		n[0].Start()
@@ -145,7 +145,7 @@ func TestTheSideThatServedLongerKeepsItsReplicas(t *testing.T) {
 		l.insert(durableSpace, 50, 0)
 		l.idle(26 * time.Hour)
 		n[2].Resume()
-		l.W.Net.HealAll()
+		l.World.Net.HealAll()
 	})
 }
 
@@ -162,11 +162,11 @@ func TestAClusterThatWasShutDownForAWeekDropsNoReplica(t *testing.T) {
 		n[2].Start()
 		l.settle()
 		for _, m := range n {
-			if dropped := m.proc.spaces[durableSpace].Progress().DroppedAsTooOld; dropped > 0 {
-				l.W.fail("node%d has dropped %d replicas", m.ID, dropped)
+			if dropped := m.proc.namespaces[durableSpace].MigrationProgress().DroppedAsTooOld; dropped > 0 {
+				l.World.fail("node%d has dropped %d replicas", m.ID, dropped)
 			}
 		}
-		l.idle(wallclock.Probation)
+		l.idle(wallclock.ProbationPeriod)
 		l.checkMemory(50)
 	})
 }
@@ -178,9 +178,9 @@ func TestTruncatedRecordsStayDeletedAfterALongAbsence(t *testing.T) {
 			l.settle()
 			l.stop(n[2], true)
 			l.settle()
-			n[0].proc.spaces[durableSpace].Truncate("", 0, func(err error) {
+			n[0].proc.namespaces[durableSpace].Truncate("", 0, func(err error) {
 				if err != nil {
-					l.W.fail("truncate: %v", err)
+					l.World.fail("truncate: %v", err)
 				}
 			})
 			for _, x := range l.records {
@@ -200,19 +200,19 @@ func TestTruncatedRecordsStayDeletedAfterALongAbsence(t *testing.T) {
 func TestANodeWhosePeersAreLostAfterALongDowntimeCanBeRevived(t *testing.T) {
 	l := newTimeline(2, 1, nil, 0)
 	defer l.Close()
-	n := l.W.Nodes
+	n := l.World.Nodes
 	records := l.insert(durableSpace, 200, 0)
 	l.stop(n[1], true)
 	l.restart(2*day, n[0])
 	l.run(2 * time.Second)
-	if _, err := n[0].proc.core.Revive(spaceName(durableSpace)); err != nil || masterOf(l.Data, l.usedPartitions[0]) != nil {
+	if _, err := n[0].proc.core.Revive(namespaceName(durableSpace)); err != nil || masterOf(l.DataPlane, l.usedPartitions[0]) != nil {
 		t.Fatalf("revive: %v; want it to find unavailable partitions", err)
 	}
 	l.run(3 * time.Second)
 	l.delete(records[:160])
 	l.idle(2 * day)
 	l.expectTombstonesGone()
-	if l.audit(records); l.W.Err != nil {
-		t.Fatal(l.W.Err)
+	if l.audit(records); l.World.Err != nil {
+		t.Fatal(l.World.Err)
 	}
 }

@@ -8,22 +8,23 @@ import (
 )
 
 // setRate limits all migrations to the given records per second. Zero means no limit.
-func (d *Data) setRate(records float64) {
-	for _, n := range d.W.Nodes {
-		for _, s := range n.proc.spaces {
-			s.SetRate(records * typicalRecordBytes)
+func (d *DataPlane) setRate(records float64) {
+	for _, n := range d.World.Nodes {
+		for _, s := range n.proc.namespaces {
+			s.SetMigrationRate(records * typicalRecordBytes)
 		}
 	}
 }
 
 // discardWorld returns a cluster in a network partition, with one client for each side. Migration is so
 // slow that only requests copy records. The first node is the master of the returned key.
-func discardWorld(seed uint64, commitMaster bool) (*Data, *testKey) {
-	d := NewData(Config{Nodes: 4, Seed: seed}, DataConfig{Spaces: []SpaceConfig{{RF: 4, CommitMaster: commitMaster}}, Rate: 1})
+func discardWorld(seed uint64, commitMaster bool) (*DataPlane, *testKey) {
+	d := NewDataPlane(Config{Nodes: 4, Seed: seed},
+		DataConfig{Namespaces: []NamespaceConfig{{RF: 4, CommitMaster: commitMaster}}, MigrationRate: 1})
 	d.ledger = newConflictLedger(d)
 	d.twoSided()
-	d.splitInto(d.W.Nodes[:2], d.W.Nodes[2:])
-	return d, d.masteredBy(d.W.Nodes[0])[0]
+	d.splitInto(d.World.Nodes[:2], d.World.Nodes[2:])
+	return d, d.masteredBy(d.World.Nodes[0])[0]
 }
 
 // inFlightWriteLoses makes one side acknowledge a write and start a second that replaces it. The second
@@ -33,20 +34,20 @@ func discardWorld(seed uint64, commitMaster bool) (*Data, *testKey) {
 func inFlightWriteLoses(seed uint64, half bool) error {
 	d, k := discardWorld(seed, false)
 	defer d.Close()
-	n, c := d.W.Nodes, d.Clients[0]
+	n, c := d.World.Nodes, d.Clients[0]
 	d.putBy(c, k)
-	_ = d.W.Run(10 * time.Millisecond) // errors are in W.Err
-	d.W.Net.Drop = func(from, to cluster.NodeID, kind wire.Kind, _ []byte) bool {
+	_ = d.World.Run(10 * time.Millisecond) // errors are in World.Err
+	d.World.Net.Drop = func(from, to cluster.NodeID, kind wire.Kind, _ []byte) bool {
 		if half {
 			return from == n[0].ID && (kind == wire.KindReplicate || kind == wire.KindAdopt)
 		}
 		return from == n[1].ID && kind == wire.KindReplicated
 	}
 	c.Do(wire.KindPut, k, nil)
-	_ = d.W.Run(10 * time.Millisecond)
+	_ = d.World.Run(10 * time.Millisecond)
 	for _, x := range n { // the client cannot retry
-		d.W.Net.Cut(c.ID, x.ID)
-		d.W.Net.Cut(x.ID, c.ID)
+		d.World.Net.Cut(c.ID, x.ID)
+		d.World.Net.Cut(x.ID, c.ID)
 	}
 	return d.laterElsewhere(k)
 }
@@ -57,36 +58,36 @@ func inFlightWriteLoses(seed uint64, half bool) error {
 func acknowledgedByMaster(seed uint64) error {
 	d, k := discardWorld(seed, true)
 	defer d.Close()
-	master := d.W.Nodes[0].ID
-	d.W.Net.Drop = func(from, to cluster.NodeID, kind wire.Kind, _ []byte) bool {
+	master := d.World.Nodes[0].ID
+	d.World.Net.Drop = func(from, to cluster.NodeID, kind wire.Kind, _ []byte) bool {
 		return from == master && kind == wire.KindReplicate
 	}
 	d.putBy(d.Clients[0], k)
-	_ = d.W.Run(10 * time.Millisecond) // errors are in W.Err
+	_ = d.World.Run(10 * time.Millisecond) // errors are in World.Err
 	return d.laterElsewhere(k)
 }
 
 // laterElsewhere writes k on the other side of the network partition, and heals it. Exactly one version
 // must be discarded.
-func (d *Data) laterElsewhere(k *testKey) error {
-	n := d.W.Nodes
+func (d *DataPlane) laterElsewhere(k *testKey) error {
+	n := d.World.Nodes
 	d.putBy(d.Clients[1], k)
-	_ = d.W.Run(10 * time.Millisecond) // errors are in W.Err
+	_ = d.World.Run(10 * time.Millisecond) // errors are in World.Err
 	for _, a := range n[:2] {
 		for _, b := range n[2:] {
-			d.W.Net.Heal(a.ID, b.ID)
-			d.W.Net.Heal(b.ID, a.ID)
+			d.World.Net.Heal(a.ID, b.ID)
+			d.World.Net.Heal(b.ID, a.ID)
 		}
 	}
-	d.W.step("one view after the split", d.W.OneView)
-	d.W.Net.Drop = nil
-	_ = d.W.Run(3 * time.Second)
+	d.World.step("one view after the split", d.World.AllServeOneView)
+	d.World.Net.Drop = nil
+	_ = d.World.Run(3 * time.Second)
 	d.setRate(0)
-	d.W.Net.HealAll()
+	d.World.Net.HealAll()
 	_ = d.settleAndCheck()
-	if got := d.Conflicts(); d.W.Err == nil && got != 1 {
-		d.W.fail("%d conflicts were counted, want 1", got)
+	if got := d.Conflicts(); d.World.Err == nil && got != 1 {
+		d.World.fail("%d conflicts were counted, want 1", got)
 	}
 	d.ledger.check()
-	return d.W.Err
+	return d.World.Err
 }

@@ -26,7 +26,7 @@ const maxInDoubtWritesPerKey = 8
 
 // runMixed runs one operation of the client's mix, and calls done when it has ended.
 func (c *Client) runMixed(k *testKey, done func()) {
-	m := c.Load.Mix
+	m := c.Workload.Mix
 	if k.countInDoubt() >= maxInDoubtWritesPerKey {
 		c.Execute(k, c.d.newOperation(k, opGet), done)
 		return
@@ -50,7 +50,7 @@ func (c *Client) runMixed(k *testKey, done func()) {
 	case pick(m.Batch):
 		c.runMixedBatch(k, done)
 	case pick(m.Scan):
-		c.Scan(k.space, k.partitionSlot, 1+c.rand.IntN(16), done)
+		c.Scan(k.namespaceIndex, k.partitionSlot, 1+c.rand.IntN(16), done)
 	default:
 		c.Execute(k, c.d.newOperation(k, opGet), done)
 	}
@@ -72,9 +72,9 @@ func (k *testKey) countInDoubt() int {
 	return n
 }
 
-// runMixedWrite runs one write of kind v. It adds a generation check and a TTL with the probabilities given in Load.Mix.
+// runMixedWrite runs one write of kind v. It adds a generation check and a TTL with the probabilities given in Workload.Mix.
 func (c *Client) runMixedWrite(k *testKey, v opKind, done func()) {
-	m := c.Load.Mix
+	m := c.Workload.Mix
 	a := c.d.newOperation(k, v)
 	a.delta = 1 + c.rand.Int64N(1000)
 	if v == opAdd {
@@ -103,7 +103,7 @@ func (c *Client) runMixedBatch(k *testKey, done func()) {
 	keys := []*testKey{k}
 	for range c.rand.IntN(maxBatchKeys) {
 		o := c.d.keys[c.rand.IntN(len(c.d.keys))]
-		if o.space == k.space && !slices.Contains(keys, o) {
+		if o.namespaceIndex == k.namespaceIndex && !slices.Contains(keys, o) {
 			keys = append(keys, o)
 		}
 	}
@@ -114,17 +114,17 @@ func (c *Client) runMixedBatch(k *testKey, done func()) {
 const maxRandomPadding = 64
 
 func (c *Client) randomPadding() int {
-	if c.Load.Pad > 0 {
-		return c.Load.Pad - c.rand.IntN(maxRandomPadding)
+	if c.Workload.PaddingBytes > 0 {
+		return c.Workload.PaddingBytes - c.rand.IntN(maxRandomPadding)
 	}
 	return c.rand.IntN(maxRandomPadding)
 }
 
-// FillRecorded is like Fill, but records the puts for the linearizability check.
-func (d *Data) FillRecorded(c *Client) error { return d.runOnAllKeys(c, opPut, d.keys) }
+// WriteAllKeysRecorded is like WriteAllKeys, but records the puts for the linearizability check.
+func (d *DataPlane) WriteAllKeysRecorded(c *Client) error { return d.runOnAllKeys(c, opPut, d.keys) }
 
 // runOnAllKeys runs one operation on each key, and retries until all have succeeded.
-func (d *Data) runOnAllKeys(c *Client, v opKind, keys []*testKey) error {
+func (d *DataPlane) runOnAllKeys(c *Client, v opKind, keys []*testKey) error {
 	return d.retryForEachKey(keys, 40*opTimeout, func(k *testKey, ended func(ok bool)) {
 		a := d.newOperation(k, v)
 		c.Execute(k, a, func() { ended(a.outcome == outcomeDone || a.outcome == outcomeNotFound) })
@@ -132,6 +132,6 @@ func (d *Data) runOnAllKeys(c *Client, v opKind, keys []*testKey) error {
 }
 
 // ReadAllRecorded is like ReadAll, but records the reads for the linearizability check.
-func (d *Data) ReadAllRecorded(c *Client) error {
+func (d *DataPlane) ReadAllRecorded(c *Client) error {
 	return d.readAll(c, func(k *testKey, done func()) { c.Execute(k, d.newOperation(k, opGet), done) })
 }

@@ -225,17 +225,17 @@ func (c recordState) narrowed(expiry uint32, strict bool) (recordState, bool) {
 const inDoubtWindow = 10 * time.Second
 
 // checkOperations asserts that the operations on each key are linearizable.
-func (d *Data) checkOperations() error {
+func (d *DataPlane) checkOperations() error {
 	model := records.ToModel()
 	for _, k := range d.keys {
 		switch porcupine.CheckOperationsTimeout(model, d.historyOf(k), linearLimit) {
 		case porcupine.Illegal:
-			d.W.fail("the operations on key %d in partition %d of %s are not linearizable:\n%s", k.index, k.pid(), spaceName(k.space), k.describeOperations())
+			d.World.fail("the operations on key %d in partition %d of %s are not linearizable:\n%s", k.index, k.pid(), namespaceName(k.namespaceIndex), k.describeOperations())
 		case porcupine.Unknown:
-			d.W.fail("the linearizability check of key %d in partition %d timed out after %v:\n%s", k.index, k.pid(), linearLimit, k.describeOperations())
+			d.World.fail("the linearizability check of key %d in partition %d timed out after %v:\n%s", k.index, k.pid(), linearLimit, k.describeOperations())
 		}
 	}
-	return d.W.Err
+	return d.World.Err
 }
 
 func (k *testKey) describeOperations() string {
@@ -246,9 +246,9 @@ func (k *testKey) describeOperations() string {
 	return b.String()
 }
 
-func (d *Data) historyOf(k *testKey) []porcupine.Operation {
+func (d *DataPlane) historyOf(k *testKey) []porcupine.Operation {
 	h := make([]porcupine.Operation, 0, len(k.operations))
-	lead := d.cfg.Skew.Milliseconds() + 1000
+	lead := d.cfg.MaxClockSkew.Milliseconds() + 1000
 	add := func(a *operation, may bool, end cluster.Instant, again int) {
 		i := input{operation: a, may: may, again: again, lead: lead, from: (wallClockStart + int64(a.start)) / 1e6,
 			to: (wallClockStart + int64(min(end, a.start.Add(inDoubtWindow)))) / 1e6}

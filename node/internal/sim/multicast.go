@@ -2,9 +2,9 @@ package sim
 
 import "headroom/node/wire"
 
-// multicastHeartbeat sends a heartbeat to all other nodes, as a multicast group does. Only CutGroup
+// multicastHeartbeat sends a heartbeat to all other nodes, as a multicast group does. Only CutMulticast
 // blocks it. Cut and Reject do not, because multicast may take another route than unicast.
-func (n *Node) multicastHeartbeat(p *wire.Pulse) {
+func (n *Node) multicastHeartbeat(p *wire.Heartbeat) {
 	if p == nil {
 		return
 	}
@@ -22,5 +22,5 @@ func (n *Node) multicastHeartbeat(p *wire.Pulse) {
 	}
 }
 
-// CutGroup takes a node off the multicast group, or puts it back.
-func (n *Network) CutGroup(node *Node, cut bool) { n.cutFromMulticast[node.ID] = cut }
+// CutMulticast takes a node off the multicast group, or puts it back.
+func (n *Network) CutMulticast(node *Node, cut bool) { n.cutFromMulticast[node.ID] = cut }

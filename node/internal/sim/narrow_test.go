@@ -23,22 +23,22 @@ const (
 )
 
 func withNarrowPaths(run dataScenario, bits uint64) dataScenario {
-	return func(seed uint64, log func(string)) (*Data, int, error) { return run(seed|bits, log) }
+	return func(seed uint64, log func(string)) (*DataPlane, int, error) { return run(seed|bits, log) }
 }
 
 // narrowPaths lowers the MTU of four random links, twice. The gap lets migrations finish, and all
 // links are repaired before a scenario makes its final checks.
-func (d *Data) narrowPaths(r *rand.Rand, mayBlock bool) {
+func (d *DataPlane) narrowPaths(r *rand.Rand, mayBlock bool) {
 	for _, start := range []time.Duration{2 * time.Second, 16 * time.Second} {
 		for range 4 {
-			d.W.After(start+time.Duration(r.Int64N(int64(2*time.Second))), func() { d.narrowPath(r, mayBlock) })
+			d.World.After(start+time.Duration(r.Int64N(int64(2*time.Second))), func() { d.narrowPath(r, mayBlock) })
 		}
 	}
 }
 
 // narrowPath lowers the MTU of one link. The simulator's frames are small, so the limits are as well.
-func (d *Data) narrowPath(r *rand.Rand, mayBlock bool) {
-	w := d.W
+func (d *DataPlane) narrowPath(r *rand.Rand, mayBlock bool) {
+	w := d.World
 	if w.faultsEnded || d.lateReadsDisabled { // no operation may fail at present
 		return
 	}
@@ -51,33 +51,34 @@ func (d *Data) narrowPath(r *rand.Rand, mayBlock bool) {
 }
 
 // widenPaths ends the faults of narrowPaths, and waits until they can fail no further operation.
-func (d *Data) widenPaths() {
-	for _, a := range d.W.Nodes {
-		for _, b := range d.W.Nodes[:a.ID-1] {
-			d.W.Net.endPathFault(a, b)
+func (d *DataPlane) widenPaths() {
+	for _, a := range d.World.Nodes {
+		for _, b := range d.World.Nodes[:a.ID-1] {
+			d.World.Net.endPathFault(a, b)
 		}
 	}
-	_ = d.W.Run(3 * time.Second) // a cut link is restored; errors stay in World.Err
-	_ = d.Await("redundancy on repaired links", 20*time.Second, d.Settled)
-	_ = d.W.Run(opTimeout)
+	_ = d.World.Run(3 * time.Second) // a cut link is restored; errors stay in World.Err
+	_ = d.Await("redundancy on repaired links", 20*time.Second, d.IsConverged)
+	_ = d.World.Run(opTimeout)
 }
 
 // failoverOnFaultyPaths starts a fault on all links of an idle cluster, and then crashes a node.
 func failoverOnFaultyPaths(seed uint64, f pathFault) error {
-	d := NewData(Config{Nodes: 3, Seed: seed}, DataConfig{Keys: 64, Parts: 16, Spaces: []SpaceConfig{{RF: 2}}})
+	d := NewDataPlane(Config{Nodes: 3, Seed: seed}, DataConfig{Keys: 64, UsedPartitions: 16, Namespaces: []NamespaceConfig{{RF: 2}}})
 	defer d.Close()
-	if err := errors.Join(d.startTwoClients(), d.FillRecorded(d.Clients[0]), d.Await("redundancy", 5*time.Second, d.Settled)); err != nil {
+	if err := errors.Join(d.startTwoClients(), d.WriteAllKeysRecorded(d.Clients[0]),
+		d.Await("redundancy", 5*time.Second, d.IsConverged)); err != nil {
 		return err
 	}
-	w := d.W
+	w := d.World
 	for _, a := range w.Nodes {
 		for _, b := range w.Nodes[:a.ID-1] {
 			w.Net.startPathFault(a.ID, b.ID, f)
 		}
 	}
 	w.Node(3).Crash(false)
-	recovered := func() bool { return w.OneView() && d.Settled() }
-	if err := errors.Join(d.Await("redundancy on two nodes", 10*time.Second, recovered), d.FillRecorded(d.Clients[0])); err != nil {
+	recovered := func() bool { return w.AllServeOneView() && d.IsConverged() }
+	if err := errors.Join(d.Await("redundancy on two nodes", 10*time.Second, recovered), d.WriteAllKeysRecorded(d.Clients[0])); err != nil {
 		return err
 	}
 	if len(w.Net.backoffs) == 0 {

@@ -24,8 +24,8 @@ type NetConfig struct {
 	SlowFrame float64       // probability that a frame is late by up to 100 ms, which prolongs view changes [0]
 	// SendFailure is the probability that a data plane frame cannot be sent, because its connection is
 	// down or full [0].
-	SendFailure float64
-	Batch       float64 // probability that a node waits for more events before it acts [0]
+	SendFailure   float64
+	EventBatching float64 // probability that a node waits for more events before it acts [0]
 	// Stripes is the number of connections for replication, and for migration, between two nodes [1].
 	Stripes int
 	// ReportClosedPorts makes the host of a killed process report the closed port. Otherwise the host is

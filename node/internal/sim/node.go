@@ -34,12 +34,12 @@ type Node struct {
 	Disk membership.State // survives crashes
 	// Seeds, if set, replaces the seeds of the World from the next Start on.
 	Seeds []string
-	// Drift is how much faster than true time the host's clock runs, in parts
+	// ClockDriftPPM is how much faster than true time the host's clock runs, in parts
 	// per million, at most maxDriftPPM either way. Set it before Start.
-	Drift      int64
-	Interval   time.Duration // the heartbeat interval from the next Start on; zero means Config.Interval
-	WallOffset time.Duration // how far the host's wall clock is ahead of the true time
-	clockJump  time.Duration // the offset that jumpClock has added to WallOffset; Start resets it
+	ClockDriftPPM int64
+	Interval      time.Duration // the heartbeat interval from the next Start on; zero means Config.Interval
+	WallOffset    time.Duration // how far the host's wall clock is ahead of the true time
+	clockJump     time.Duration // the offset that jumpClock has added to WallOffset; Start resets it
 
 	syncDelay           time.Duration // the longest extra time that a sync in the background takes
 	failTimesFileWrites bool          // writes of nodetime.TimesFile fail
@@ -57,12 +57,12 @@ type Node struct {
 	newestCommitted  cluster.ViewKey // the newest View committed in any incarnation
 	// DetectorEvents counts the failure detector's events by kind.
 	DetectorEvents map[heartbeat.EventKind]int
-	Commits        []Committed   // the commits of this incarnation
-	LongestFreeze  time.Duration // longest time from an acceptance to a commit
+	Commits        []CommitRecord // the commits of this incarnation
+	LongestFreeze  time.Duration  // longest time from an acceptance to a commit
 }
 
-// Committed records when a node adopted a View.
-type Committed struct {
+// CommitRecord records when a node adopted a View.
+type CommitRecord struct {
 	At   cluster.Instant // world time
 	View *cluster.View
 }
@@ -77,7 +77,7 @@ func (n *Node) addr() string { return n.w.addrs[n.hostIndex] }
 // Now returns the time on the node's own monotonic clock.
 func (n *Node) Now() cluster.Instant {
 	d := int64(n.w.now.Sub(n.Started))
-	return cluster.Instant(d+d/partsPerMillion*n.Drift+d%partsPerMillion*n.Drift/partsPerMillion) + 1
+	return cluster.Instant(d+d/partsPerMillion*n.ClockDriftPPM+d%partsPerMillion*n.ClockDriftPPM/partsPerMillion) + 1
 }
 
 const partsPerMillion = 1_000_000
@@ -85,8 +85,9 @@ const partsPerMillion = 1_000_000
 // worldTime converts a time on the node's own clock to world time, rounding up.
 func (n *Node) worldTime(at cluster.Instant) cluster.Instant {
 	d := int64(at - 1)
-	if n.Drift != 0 {
-		d = d/(partsPerMillion+n.Drift)*partsPerMillion + d%(partsPerMillion+n.Drift)*partsPerMillion/(partsPerMillion+n.Drift) + 2
+	if n.ClockDriftPPM != 0 {
+		d = d/(partsPerMillion+n.ClockDriftPPM)*partsPerMillion +
+			d%(partsPerMillion+n.ClockDriftPPM)*partsPerMillion/(partsPerMillion+n.ClockDriftPPM) + 2
 	}
 	return n.Started.Add(time.Duration(d))
 }
@@ -152,7 +153,7 @@ func (n *Node) Crash(host bool) {
 func (n *Node) Pause() {
 	if n.Up && !n.Paused {
 		n.Paused, n.pausedAt = true, n.w.now
-		n.clocksSuspended = n.w.cfg.Suspends && n.w.rand.IntN(2) == 0
+		n.clocksSuspended = n.w.cfg.PausesStopClocks && n.w.rand.IntN(2) == 0
 		n.nextTickAt = cluster.Never
 		n.w.addToTrace("pause", uint64(n.ID))
 		n.w.logf("node%d is paused", n.ID)
@@ -226,7 +227,7 @@ func (n *Node) Leave(drain time.Duration) {
 	inc := n.Inc
 	n.w.After(drain, func() {
 		if n.Up && n.Inc == inc && !n.Paused {
-			n.proc.core.Goodbye(n.Now())
+			n.proc.core.SendGoodbye(n.Now())
 			n.runControlTurn()
 			n.Crash(false)
 		}
@@ -285,7 +286,7 @@ func (n *Node) runOrDelay(stream any, fn func()) {
 }
 
 func (n *Node) receiveHeartbeat(b []byte, from string) {
-	p, err := wire.ParsePulse(b)
+	p, err := wire.ParseHeartbeat(b)
 	if err != nil {
 		n.w.fail("node%d received an invalid heartbeat: %v", n.ID, err)
 		return
@@ -355,7 +356,7 @@ func (n *Node) recordAcceptedBallot(ballot cluster.ViewKey) {
 // runOrDelayControlTurn runs a turn of the control plane, either immediately or after a short delay. The delay
 // models a node that takes a burst of events from its queue before it acts on them.
 func (n *Node) runOrDelayControlTurn() {
-	if !n.w.Net.chance(n.w.Net.cfg.Batch) {
+	if !n.w.Net.chance(n.w.Net.cfg.EventBatching) {
 		n.runControlTurn()
 		n.scheduleTick()
 		return
@@ -383,7 +384,7 @@ func (n *Node) runControlTurn() {
 // recordCommit records that the node adopts a View, and checks the commit.
 func (n *Node) recordCommit(c *wire.Commit) {
 	v := c.View
-	n.Commits = append(n.Commits, Committed{At: n.w.now, View: &v})
+	n.Commits = append(n.Commits, CommitRecord{At: n.w.now, View: &v})
 	n.LongestFreeze = max(n.LongestFreeze, n.Now().Sub(n.acceptedAt))
 	n.w.addToTrace("commit", uint64(n.ID), v.Key.Counter, uint64(v.Key.Proposer))
 	n.w.logf("node%d commits %v", n.ID, &v)
@@ -396,15 +397,15 @@ func (n *Node) recordDetectorEvent(e heartbeat.Event) {
 		n.w.OnEvent(n, e)
 	}
 	n.w.addToTrace("event", uint64(n.ID), uint64(e.Node), uint64(e.Kind))
-	if e.Kind != heartbeat.Appeared {
+	if e.Kind != heartbeat.PeerAppeared {
 		n.w.logf("node%d: %v %v", n.ID, e.Node, e.Kind)
 	}
 }
 
 func (n *Node) sendHeartbeat(o *heartbeat.Outgoing) {
-	n.w.checkHeartbeat(n, o.Pulse)
+	n.w.checkHeartbeat(n, o.Heartbeat)
 	if i := slices.Index(n.w.addrs, o.Addr); i >= 0 {
-		n.w.Net.sendHeartbeat(n, n.w.Nodes[i], o.Node, n.w.encode(nil, o.Pulse))
+		n.w.Net.sendHeartbeat(n, n.w.Nodes[i], o.Node, n.w.encode(nil, o.Heartbeat))
 	}
 }
 
@@ -480,5 +481,5 @@ func (n *Node) View() *cluster.View {
 // Serves reports whether the node may serve reads now: it has a View, is
 // not frozen and holds a lease.
 func (n *Node) Serves() bool {
-	return n.Up && n.View() != nil && !n.Membership.Frozen() && n.Heartbeat.LeaseUntil(n.View()) > n.Now()
+	return n.Up && n.View() != nil && !n.Membership.Frozen() && n.Heartbeat.LeaseExpiry(n.View()) > n.Now()
 }

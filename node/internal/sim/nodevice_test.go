@@ -21,17 +21,17 @@ var noDeviceScenario = scenario{"no-device", onData(noDevice)}
 // noDevice fails all devices of a namespace on one node after another, while one node with a working device remains.
 // Then it replaces the devices. All keys must be writable throughout, and no write may be lost. In a third of the
 // runs, one node reports like a release that ignores failed devices.
-func noDevice(seed uint64, log func(string)) (*Data, int, error) {
+func noDevice(seed uint64, log func(string)) (*DataPlane, int, error) {
 	strong := seed%3 == 0
-	d, r := dataWorldOn(seed|smallSeed, log, func(r *rand.Rand, s *SpaceConfig) {
+	d, r := dataWorldOn(seed|smallSeed, log, func(r *rand.Rand, s *NamespaceConfig) {
 		s.Strong = strong
 		s.DeviceConfig = DeviceConfig{Devices: 1 + r.IntN(2), Blocks: 64 + r.IntN(32), WriteBlock: 4096 << r.IntN(2),
 			CommitToDevice: r.IntN(2) == 0, InMemory: r.IntN(3) == 0, Latency: 200 * time.Microsecond}
 	})
-	d.cfg.AllowDeviceFaults, d.cfg.Skew = true, max(d.cfg.Skew, 2*time.Second) // without records that expire
-	x := &deviceFailures{Data: d, r: r}
+	d.cfg.AllowDeviceFaults, d.cfg.MaxClockSkew = true, max(d.cfg.MaxClockSkew, 2*time.Second) // without records that expire
+	x := &deviceFailures{DataPlane: d, r: r}
 	if r.IntN(3) == 0 {
-		x.older = d.W.Nodes[r.IntN(len(d.W.Nodes))]
+		x.older = d.World.Nodes[r.IntN(len(d.World.Nodes))]
 		d.editReports = x.reportAsOlderRelease
 	}
 	if err := d.startTwoClients(); err != nil {
@@ -40,34 +40,34 @@ func noDevice(seed uint64, log func(string)) (*Data, int, error) {
 	if r.IntN(3) == 0 { // all partitions are empty, so no migration reveals the failure to their masters
 		x.failOneNode()
 	}
-	if err := d.FillRecorded(d.Clients[0]); err != nil {
+	if err := d.WriteAllKeysRecorded(d.Clients[0]); err != nil {
 		return d, 0, err
 	}
 	for _, c := range d.Clients {
-		c.Load = Load{Pause: time.Duration(60+r.IntN(200)) * time.Millisecond, Mix: randomMix(r, d)}
+		c.Workload = Workload{ThinkTime: time.Duration(60+r.IntN(200)) * time.Millisecond, Mix: randomMix(r, d)}
 	}
-	for end := d.W.now.Add(minRunTime); d.W.now < end && d.W.Err == nil; {
+	for end := d.World.now.Add(minRunTime); d.World.now < end && d.World.Err == nil; {
 		for range 1 + r.IntN(3) {
 			x.failOneNode()
 			x.interruptOneNode()
 		}
 		x.replaceDevices()
 	}
-	if d.W.Err != nil {
-		return d, 0, d.W.Err
+	if d.World.Err != nil {
+		return d, 0, d.World.Err
 	}
-	return d, d.W.FaultCounts[FaultDevice], d.stopAndCheckOperations()
+	return d, d.World.FaultCounts[FaultDevice], d.stopAndCheckOperations()
 }
 
 // deviceFailures is the state of the scenario no-device. Its methods leave their errors in World.Err.
 type deviceFailures struct {
-	*Data
+	*DataPlane
 	r      *rand.Rand
-	older  *Node       // the node of an older release, whose devices never fail; nil if there is none
-	failed []nodeSpace // the namespaces without a working device
+	older  *Node           // the node of an older release, whose devices never fail; nil if there is none
+	failed []nodeNamespace // the namespaces without a working device
 }
 
-// reportAsOlderRelease implements Data.editReports.
+// reportAsOlderRelease implements DataPlane.editReports.
 func (x *deviceFailures) reportAsOlderRelease(c *wire.Commit) (undo func()) {
 	original := c.Payloads
 	if i := c.View.Index(x.older.ID); i >= 0 {
@@ -83,12 +83,12 @@ func (x *deviceFailures) reportAsOlderRelease(c *wire.Commit) (undo func()) {
 }
 
 func (x *deviceFailures) hasFailed(node cluster.NodeID, space int) bool {
-	return slices.Contains(x.failed, nodeSpace{node, space})
+	return slices.Contains(x.failed, nodeNamespace{node, space})
 }
 
 // workingNodes counts the nodes that have a working device for a namespace.
 func (x *deviceFailures) workingNodes(space int) (count int) {
-	for _, n := range x.W.Nodes {
+	for _, n := range x.World.Nodes {
 		if !x.hasFailed(n.ID, space) {
 			count++
 		}
@@ -98,33 +98,33 @@ func (x *deviceFailures) workingNodes(space int) (count int) {
 
 // failOneNode fails all devices of one or all namespaces on a random node, except where it has the last working ones.
 func (x *deviceFailures) failOneNode() {
-	n := x.W.Nodes[x.r.IntN(len(x.W.Nodes))]
+	n := x.World.Nodes[x.r.IntN(len(x.World.Nodes))]
 	if n == x.older {
-		n = x.W.randomOtherNode(n)
+		n = x.World.randomOtherNode(n)
 	}
-	only := x.r.IntN(len(x.cfg.Spaces) + 1)
-	for _, s := range n.proc.spaces {
-		if (only == s.id || only == len(x.cfg.Spaces)) && !x.hasFailed(n.ID, s.id) && x.workingNodes(s.id) > 1 {
+	only := x.r.IntN(len(x.cfg.Namespaces) + 1)
+	for _, s := range n.proc.namespaces {
+		if (only == s.id || only == len(x.cfg.Namespaces)) && !x.hasFailed(n.ID, s.id) && x.workingNodes(s.id) > 1 {
 			x.failDevices(s)
 		}
 	}
-	_ = x.W.Run(3 * time.Second) // puts that meet the failure are in doubt, which slows the linearizability check
+	_ = x.World.Run(3 * time.Second) // puts that meet the failure are in doubt, which slows the linearizability check
 	if x.Stats.Acked > 0 {
-		_ = x.FillRecorded(x.Clients[0])
+		_ = x.WriteAllKeysRecorded(x.Clients[0])
 	}
 	x.awaitPlacement()
 }
 
 // failDevices fails the devices of s one at a time. Each returns errors or disappears.
-func (x *deviceFailures) failDevices(s *space) {
-	x.W.countFault(FaultDevice)
-	x.failed = append(x.failed, nodeSpace{s.p.n.ID, s.id})
+func (x *deviceFailures) failDevices(s *namespace) {
+	x.World.countFault(FaultDevice)
+	x.failed = append(x.failed, nodeNamespace{s.p.n.ID, s.id})
 	s.volume.failedOps++
 	for slot, device := range s.volume.devices {
 		kind := []faulty.OpKind{faulty.OpRead, faulty.OpWrite, faulty.OpSync}[x.r.IntN(3)]
 		s.volume.failingOps = map[string]faulty.OpKind{device.Info().Path: kind}
 		if x.r.IntN(2) == 0 {
-			_ = x.W.Run(time.Duration(x.r.Int64N(int64(1500 * time.Millisecond))))
+			_ = x.World.Run(time.Duration(x.r.Int64N(int64(1500 * time.Millisecond))))
 		}
 		s.store.MarkDeviceFailed(slot, syscall.ENOENT)
 	}
@@ -136,32 +136,32 @@ func (x *deviceFailures) awaitPlacement() {
 	if x.Await("the migrations end", 40*time.Second, x.migrationsEnded) != nil {
 		return
 	}
-	x.eachSpace(func(s *space) {
-		id, c, failed := s.p.n.ID, s.Committed(), x.hasFailed(s.p.n.ID, s.id)
-		if failed != slices.Contains(c.WithoutDevice, id) || failed && s.store.Stats().Records > 0 {
-			x.W.fail("node%d has %d records of %s, and the view lists %v as without a device, but %v have failed",
-				id, s.store.Stats().Records, spaceName(s.id), c.WithoutDevice, x.failed)
+	x.eachSpace(func(s *namespace) {
+		id, c, failed := s.p.n.ID, s.CommittedPlan(), x.hasFailed(s.p.n.ID, s.id)
+		if failed != slices.Contains(c.MembersWithoutDevice, id) || failed && s.store.Stats().Records > 0 {
+			x.World.fail("node%d has %d records of %s, and the view lists %v as without a device, but %v have failed",
+				id, s.store.Stats().Records, namespaceName(s.id), c.MembersWithoutDevice, x.failed)
 		}
-		want := min(x.cfg.Spaces[s.id].RF, x.workingNodes(s.id))
-		if x.older == nil && (c.Table.RF() != want || failed != (c.Table.Balance().Copies[s.memberIndex()] == 0)) {
-			x.W.fail("%s has %d replicas of each partition, and %v for each member; want %d, on all nodes but %v",
-				spaceName(s.id), c.Table.RF(), c.Table.Balance().Copies, want, x.failed)
+		want := min(x.cfg.Namespaces[s.id].RF, x.workingNodes(s.id))
+		if x.older == nil && (c.Table.RF() != want || failed != (c.Table.Balance().Replicas[s.memberIndex()] == 0)) {
+			x.World.fail("%s has %d replicas of each partition, and %v for each member; want %d, on all nodes but %v",
+				namespaceName(s.id), c.Table.RF(), c.Table.Balance().Replicas, want, x.failed)
 		}
-		if want < min(x.cfg.Spaces[s.id].RF, len(x.W.Nodes)) && s.p.core.WhyNotRedundant() == "" {
-			x.W.fail("node%d reports full redundancy, but %s has only %d replicas", id, spaceName(s.id), want)
+		if want < min(x.cfg.Namespaces[s.id].RF, len(x.World.Nodes)) && s.p.core.WhyNotRedundant() == "" {
+			x.World.fail("node%d reports full redundancy, but %s has only %d replicas", id, namespaceName(s.id), want)
 		}
 		if safe, why := s.p.core.SafeToStop(); safe && want == 1 && !failed {
-			x.W.fail("node%d has the only replica of %s, but is safe to stop: %s", id, spaceName(s.id), why)
+			x.World.fail("node%d has the only replica of %s, but is safe to stop: %s", id, namespaceName(s.id), why)
 		}
 	})
 }
 
-// migrationsEnded is like Settled, but accepts partitions whose replicas a node has declined.
+// migrationsEnded is like IsConverged, but accepts partitions whose replicas a node has declined.
 func (x *deviceFailures) migrationsEnded() bool {
-	if !x.W.OneView() {
+	if !x.World.AllServeOneView() {
 		return false
 	}
-	for n := range x.W.liveNodes() {
+	for n := range x.World.liveNodes() {
 		sum, silent := n.proc.core.ClusterProgress(n.View())
 		if p := n.proc.core.OwnProgress(); p.Migrating || p.Unavailable > 0 || silent != 0 || sum.Migrating {
 			return false
@@ -169,8 +169,8 @@ func (x *deviceFailures) migrationsEnded() bool {
 		if n.View().Members[n.View().Index(n.ID)].Quiesced != n.proc.core.IsQuiesced() {
 			return false
 		}
-		for _, s := range n.proc.spaces {
-			if t := s.Strong(); s.WantsRepair() || t != nil && !t.Open {
+		for _, s := range n.proc.namespaces {
+			if t := s.QuorumStatus(); s.WantsRepair() || t != nil && !t.Open {
 				return false
 			}
 		}
@@ -180,17 +180,17 @@ func (x *deviceFailures) migrationsEnded() bool {
 
 // interruptOneNode sometimes pauses a node, or restarts one whose devices all work.
 func (x *deviceFailures) interruptOneNode() {
-	n := x.W.Nodes[x.r.IntN(len(x.W.Nodes))]
+	n := x.World.Nodes[x.r.IntN(len(x.World.Nodes))]
 	switch x.r.IntN(4) {
 	case 0:
-		x.W.countFault(FaultPause)
+		x.World.countFault(FaultPause)
 		n.Pause()
-		_ = x.W.Run(time.Duration(x.r.Int64N(int64(3 * time.Second))))
+		_ = x.World.Run(time.Duration(x.r.Int64N(int64(3 * time.Second))))
 		n.Resume()
-		_ = x.W.Run(time.Second)
+		_ = x.World.Run(time.Second)
 		x.awaitPlacement()
 	case 1:
-		if !slices.ContainsFunc(x.failed, func(f nodeSpace) bool { return f.node == n.ID }) {
+		if !slices.ContainsFunc(x.failed, func(f nodeNamespace) bool { return f.node == n.ID }) {
 			x.restart(n)
 		}
 	}
@@ -198,33 +198,33 @@ func (x *deviceFailures) interruptOneNode() {
 
 // replaceDevices restarts the nodes with failed devices one at a time, and waits for full redundancy.
 func (x *deviceFailures) replaceDevices() {
-	for len(x.failed) > 0 && x.W.Err == nil {
-		x.restart(x.W.Node(x.failed[x.r.IntN(len(x.failed))].node))
+	for len(x.failed) > 0 && x.World.Err == nil {
+		x.restart(x.World.Node(x.failed[x.r.IntN(len(x.failed))].node))
 	}
-	_ = x.Await("redundancy after the devices were replaced", 20*time.Second, x.Settled)
+	_ = x.Await("redundancy after the devices were replaced", 20*time.Second, x.IsConverged)
 }
 
 // restart stops a node, replaces its failed devices and starts it again. The node crashes only if it stores nothing,
 // because it may have the only replica of its other namespaces.
 func (x *deviceFailures) restart(n *Node) {
-	if n.proc.core.StoresNothing() && x.r.IntN(2) == 0 {
-		x.W.countFault(FaultCrash)
+	if n.proc.core.AllDevicesFailed() && x.r.IntN(2) == 0 {
+		x.World.countFault(FaultCrash)
 		n.Crash(x.r.IntN(2) == 0)
 	} else {
-		x.W.countFault(FaultLeave)
+		x.World.countFault(FaultLeave)
 		x.Leave(n, 10*time.Second)
 	}
 	if x.Await("the node has stopped", 11*time.Second, func() bool { return !n.Up }) != nil {
 		return
 	}
-	_ = x.W.Run(time.Duration(x.r.Int64N(int64(2 * time.Second))))
+	_ = x.World.Run(time.Duration(x.r.Int64N(int64(2 * time.Second))))
 	x.unplug(n)
-	for i := range x.cfg.Spaces {
+	for i := range x.cfg.Namespaces {
 		if x.hasFailed(n.ID, i) {
-			x.mediaOf(n.ID, i).devices = newMedia(&x.cfg.Spaces[i].DeviceConfig).devices
+			x.mediaOf(n.ID, i).devices = newMedia(&x.cfg.Namespaces[i].DeviceConfig).devices
 		}
 	}
-	x.failed = slices.DeleteFunc(x.failed, func(f nodeSpace) bool { return f.node == n.ID })
+	x.failed = slices.DeleteFunc(x.failed, func(f nodeNamespace) bool { return f.node == n.ID })
 	n.Start()
 	x.awaitPlacement()
 }
@@ -233,25 +233,25 @@ func (x *deviceFailures) restart(n *Node) {
 func TestANodeWithoutADeviceDeclinesItsReplicasBesideAnOlderRelease(t *testing.T) {
 	for _, strong := range []bool{false, true} {
 		devices := DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 4096, Latency: time.Millisecond}
-		d := NewData(Config{Nodes: 3, Seed: 1}, DataConfig{Keys: 32, Parts: 8, AllowDeviceFaults: true,
-			Spaces: []SpaceConfig{{RF: 2, Strong: strong, DeviceConfig: devices}}})
-		x := &deviceFailures{Data: d, r: rand.New(rand.NewPCG(1, 1)), older: d.W.Node(1)}
+		d := NewDataPlane(Config{Nodes: 3, Seed: 1}, DataConfig{Keys: 32, UsedPartitions: 8, AllowDeviceFaults: true,
+			Namespaces: []NamespaceConfig{{RF: 2, Strong: strong, DeviceConfig: devices}}})
+		x := &deviceFailures{DataPlane: d, r: rand.New(rand.NewPCG(1, 1)), older: d.World.Node(1)}
 		d.editReports = x.reportAsOlderRelease
 		d.checkWritesSucceed()
 		if d.startTwoClients() == nil {
-			for _, n := range d.W.Nodes[1:] {
-				x.failDevices(n.proc.spaces[0])
-				_ = d.W.Run(3 * time.Second)
+			for _, n := range d.World.Nodes[1:] {
+				x.failDevices(n.proc.namespaces[0])
+				_ = d.World.Run(3 * time.Second)
 				x.awaitPlacement()
 			}
-			_ = d.FillRecorded(d.Clients[0]) // into empty partitions
+			_ = d.WriteAllKeysRecorded(d.Clients[0]) // into empty partitions
 			x.restart(x.older)
-			_ = d.FillRecorded(d.Clients[0])
+			_ = d.WriteAllKeysRecorded(d.Clients[0])
 			x.replaceDevices()
 			_ = d.stopAndCheckOperations()
 		}
-		if d.Close(); d.W.Err != nil {
-			t.Errorf("strong = %v: %v", strong, d.W.Err)
+		if d.Close(); d.World.Err != nil {
+			t.Errorf("strong = %v: %v", strong, d.World.Err)
 		}
 	}
 }

@@ -85,9 +85,9 @@ var opFrameKinds = [...]wire.Kind{
 }
 
 // newOperation adds an operation that starts at the current time to the history of k.
-func (d *Data) newOperation(k *testKey, v opKind) *operation {
+func (d *DataPlane) newOperation(k *testKey, v opKind) *operation {
 	d.lastOpID++
-	a := &operation{id: d.lastOpID, kind: v, start: d.W.now, end: cluster.Never, ttl: wire.TTLNever, neverRetried: d.isStrong(k)}
+	a := &operation{id: d.lastOpID, kind: v, start: d.World.now, end: cluster.Never, ttl: wire.TTLNever, neverRetried: d.isStrong(k)}
 	k.operations = append(k.operations, a)
 	return a
 }
@@ -129,10 +129,10 @@ func (c *Client) Execute(k *testKey, a *operation, done func()) {
 }
 
 // recordOutcome records how an operation ended, and reports whether it failed.
-func (d *Data) recordOutcome(a *operation, st wire.Status, r *wire.Reply) (failed bool) {
-	a.end = d.W.now
+func (d *DataPlane) recordOutcome(a *operation, st wire.Status, r *wire.Reply) (failed bool) {
+	a.end = d.World.now
 	d.Stats.MaxLatency = max(d.Stats.MaxLatency, a.end.Sub(a.start))
-	d.W.addToTrace("act", a.id, uint64(a.kind), uint64(st))
+	d.World.addToTrace("act", a.id, uint64(a.kind), uint64(st))
 	d.Stats.ByKind[a.kind]++
 	switch {
 	case st == wire.StatusOK:
@@ -144,19 +144,19 @@ func (d *Data) recordOutcome(a *operation, st wire.Status, r *wire.Reply) (faile
 		a.outcome = outcomeMismatch
 	case st == wire.StatusInDoubt:
 		d.Stats.InDoubt++
-		d.W.logf("%v is in doubt", a)
+		d.World.logf("%v is in doubt", a)
 		// An in-doubt outcome counts as a failure only if the client was allowed to retry the operation.
 		return !a.checkGen && a.kind != opAdd && !a.neverRetried
 	case st == wire.StatusStopWrites:
 		a.outcome = outcomeNoEffect
-		d.Stats.Stopped++
+		d.Stats.StopWritesRejections++
 		return false
 	case isRetryableOrTimeout(st):
 		a.outcome = outcomeNoEffect
-		d.Stats.Refused++
+		d.Stats.Rejected++
 		return true
 	default:
-		d.W.fail("%s returned the unexpected status %v", opKindNames[a.kind], st)
+		d.World.fail("%s returned the unexpected status %v", opKindNames[a.kind], st)
 	}
 	if a.kind == opGet || a.kind == opHeader {
 		d.Stats.Reads++

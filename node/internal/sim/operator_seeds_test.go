@@ -22,17 +22,17 @@ func someDevices(r *rand.Rand) DeviceConfig {
 }
 
 // operatorWorld returns a random cluster of at most five nodes with the given namespaces.
-func operatorWorld(seed uint64, log func(string), minNodes int, spaces func(r *rand.Rand) []SpaceConfig) (*Data, *rand.Rand) {
+func operatorWorld(seed uint64, log func(string), minNodes int, spaces func(r *rand.Rand) []NamespaceConfig) (*DataPlane, *rand.Rand) {
 	drawn, r := dataWorld(seed, log)
-	cfg, dc := drawn.W.cfg, drawn.cfg
-	cfg.Nodes, dc.Spaces, dc.Rate = minNodes+r.IntN(6-minNodes), spaces(r), 4*dc.Rate
-	d := NewData(cfg, dc)
+	cfg, dc := drawn.World.cfg, drawn.cfg
+	cfg.Nodes, dc.Namespaces, dc.MigrationRate = minNodes+r.IntN(6-minNodes), spaces(r), 4*dc.MigrationRate
+	d := NewDataPlane(cfg, dc)
 	return d, r
 }
 
 // roller adds and removes namespaces by rolling restart.
 type roller struct {
-	*Data
+	*DataPlane
 	r      *rand.Rand
 	faults int
 }
@@ -41,23 +41,23 @@ type roller struct {
 // interval, by restarting one node at a time when safe-to-stop allows it. Single faults occur between
 // the restarts. No restart may fail an operation in the namespace that stays, and no namespace may lose
 // or gain a record. A removed namespace on devices must be complete when it is added again.
-func rollingChanges(seed uint64, log func(string)) (*Data, int, error) {
-	d, r := operatorWorld(seed, log, 3, func(r *rand.Rand) []SpaceConfig {
-		list := make([]SpaceConfig, 3)
+func rollingChanges(seed uint64, log func(string)) (*DataPlane, int, error) {
+	d, r := operatorWorld(seed, log, 3, func(r *rand.Rand) []NamespaceConfig {
+		list := make([]NamespaceConfig, 3)
 		for i := range list {
-			list[i] = SpaceConfig{RF: 2 + r.IntN(2), Strong: r.IntN(4) == 0}
+			list[i] = NamespaceConfig{RF: 2 + r.IntN(2), Strong: r.IntN(4) == 0}
 			if r.IntN(2) == 0 || list[i].Strong && i != keptSpace {
 				list[i].DeviceConfig = someDevices(r)
 			}
 		}
 		return list
 	})
-	x := &roller{Data: d, r: r}
+	x := &roller{DataPlane: d, r: r}
 	d.lateReadsDisabled = true // a late read of a device would count as a failure of the restart
 	if err := x.begin(); err != nil {
 		return d, 0, err
 	}
-	for end := d.W.now.Add(minRunTime / 2); d.W.now < end && d.W.Err == nil; {
+	for end := d.World.now.Add(minRunTime / 2); d.World.now < end && d.World.Err == nil; {
 		x.roll(2 * r.IntN(2))
 	}
 	for _, space := range []int{0, 2} {
@@ -65,7 +65,7 @@ func rollingChanges(seed uint64, log func(string)) (*Data, int, error) {
 			x.roll(space)
 		}
 	}
-	_ = d.W.Run(max(time.Second, minRunTime-d.W.now.Sub(0))) // an error is in W.Err
+	_ = d.World.Run(max(time.Second, minRunTime-d.World.now.Sub(0))) // an error is in World.Err
 	if err := d.stopAndCheck(); err != nil {
 		return d, x.faults, err
 	}
@@ -75,33 +75,34 @@ func rollingChanges(seed uint64, log func(string)) (*Data, int, error) {
 // begin starts the cluster and a client for each namespace.
 func (x *roller) begin() error {
 	for i, k := range x.keys {
-		k.space = i * len(x.cfg.Spaces) / len(x.keys)
+		k.namespaceIndex = i * len(x.cfg.Namespaces) / len(x.keys)
 	}
 	for _, space := range []int{0, 2} {
-		absent := !x.cfg.Spaces[space].Strong && x.r.IntN(2) == 0
-		for _, n := range x.W.Nodes {
-			x.Configure(n, space, !absent)
+		absent := !x.cfg.Namespaces[space].Strong && x.r.IntN(2) == 0
+		for _, n := range x.World.Nodes {
+			x.SetHasNamespace(n, space, !absent)
 		}
 	}
 	if err := x.Start(); err != nil {
 		return err
 	}
-	for space := range x.cfg.Spaces {
-		x.NewClient(6).Load = x.load(space)
+	for space := range x.cfg.Namespaces {
+		x.NewClient(6).Workload = x.load(space)
 	}
-	return x.W.Run(3 * time.Second)
+	return x.World.Run(3 * time.Second)
 }
 
 // load returns the load of a namespace's client.
-func (x *roller) load(space int) Load {
-	from := slices.IndexFunc(x.keys, func(k *testKey) bool { return k.space == space })
-	return Load{Writes: 0.5, Deletes: 0.05, Pause: 100 * time.Millisecond, From: from, To: from + len(x.keys)/len(x.cfg.Spaces)}
+func (x *roller) load(space int) Workload {
+	from := slices.IndexFunc(x.keys, func(k *testKey) bool { return k.namespaceIndex == space })
+	return Workload{Writes: 0.5, Deletes: 0.05, ThinkTime: 100 * time.Millisecond, FirstKey: from,
+		EndKey: from + len(x.keys)/len(x.cfg.Namespaces)}
 }
 
 // holders counts the nodes that are configured with a namespace.
 func (x *roller) holders(space int) (count int) {
-	for _, n := range x.W.Nodes {
-		if !x.removedSpaces[nodeSpace{n.ID, space}] {
+	for _, n := range x.World.Nodes {
+		if !x.removedNamespaces[nodeNamespace{n.ID, space}] {
 			count++
 		}
 	}
@@ -112,30 +113,30 @@ func (x *roller) holders(space int) (count int) {
 func (x *roller) roll(space int) {
 	add, rf := x.holders(space) == 0, 2+x.r.IntN(2)
 	interval := []time.Duration{0, 0, 50 * time.Millisecond, 150 * time.Millisecond}[x.r.IntN(4)]
-	for _, i := range x.r.Perm(len(x.W.Nodes)) {
-		if !add && x.holders(space) == 1 && x.cfg.Spaces[space].Devices == 0 {
+	for _, i := range x.r.Perm(len(x.World.Nodes)) {
+		if !add && x.holders(space) == 1 && x.cfg.Namespaces[space].Devices == 0 {
 			x.forget(space)
 		}
-		n := x.W.Nodes[i]
-		x.Configure(n, space, add)
+		n := x.World.Nodes[i]
+		x.SetHasNamespace(n, space, add)
 		x.SetRF(n, keptSpace, rf)
 		n.Interval = interval
 		x.restart(n)
-		if x.r.IntN(3) == 0 && x.holders(space) != 1 && !x.cfg.Spaces[space].Strong && x.W.Err == nil {
+		if x.r.IntN(3) == 0 && x.holders(space) != 1 && !x.cfg.Namespaces[space].Strong && x.World.Err == nil {
 			x.fault()
 		}
 	}
-	x.Clients[space].Load = x.load(space)
+	x.Clients[space].Workload = x.load(space)
 	x.faults++
 }
 
 // forget ends the load on an in-memory namespace and clears its history, because its records are lost
 // with its last node.
 func (x *roller) forget(space int) {
-	x.Clients[space].Load = Load{}
-	_ = x.W.Run(opTimeout + 100*time.Millisecond) // an error is in W.Err
+	x.Clients[space].Workload = Workload{}
+	_ = x.World.Run(opTimeout + 100*time.Millisecond) // an error is in World.Err
 	for _, k := range x.keys {
-		if k.space == space {
+		if k.namespaceIndex == space {
 			k.writes, k.reads = []*write{{removesRecord: true}}, nil
 		}
 	}
@@ -143,7 +144,7 @@ func (x *roller) forget(space int) {
 
 // restart restarts a node as an operator does.
 func (x *roller) restart(n *Node) {
-	x.W.countFault(FaultLeave)
+	x.World.countFault(FaultLeave)
 	if x.Await("safe-to-stop allows the restart", 20*time.Second, func() bool { ok, _ := n.proc.core.SafeToStop(); return ok }) != nil {
 		return
 	}
@@ -152,66 +153,66 @@ func (x *roller) restart(n *Node) {
 	if x.Await("the node has handed over and left", 20*time.Second, func() bool { return !n.Up }) != nil {
 		return
 	}
-	_ = x.W.Run(time.Duration(x.r.Int64N(int64(time.Second)))) // an error is in W.Err
+	_ = x.World.Run(time.Duration(x.r.Int64N(int64(time.Second)))) // an error is in World.Err
 	n.Start()
 	// A write that reaches the node after its goodbye is in doubt if the network delays it or its reply.
 	// Clients retry it, except in a strong-consistency namespace.
-	net := &x.W.Net.cfg
-	mayDoubt := x.cfg.Spaces[keptSpace].Strong && net.SlowFrame+net.Spike > 0
-	if x.Await("redundancy after the restart", 20*time.Second, x.Settled) == nil && !mayDoubt && x.Clients[keptSpace].Failed != failed {
-		x.W.fail("%d operations failed because node%d was restarted", x.Clients[keptSpace].Failed-failed, n.ID)
+	net := &x.World.Net.cfg
+	mayDoubt := x.cfg.Namespaces[keptSpace].Strong && net.SlowFrame+net.Spike > 0
+	if x.Await("redundancy after the restart", 20*time.Second, x.IsConverged) == nil && !mayDoubt && x.Clients[keptSpace].Failed != failed {
+		x.World.fail("%d operations failed because node%d was restarted", x.Clients[keptSpace].Failed-failed, n.ID)
 	}
 }
 
 // fault crashes or pauses one node, and waits until its effects are over.
 func (x *roller) fault() {
-	n, last := x.W.Nodes[x.r.IntN(len(x.W.Nodes))], time.Duration(x.r.Int64N(int64(2*time.Second)))
+	n, last := x.World.Nodes[x.r.IntN(len(x.World.Nodes))], time.Duration(x.r.Int64N(int64(2*time.Second)))
 	if x.r.IntN(2) == 0 {
-		x.W.countFault(FaultCrash)
+		x.World.countFault(FaultCrash)
 		n.Crash(x.r.IntN(3) == 0)
-		x.W.After(last, n.Start)
+		x.World.After(last, n.Start)
 	} else {
-		x.W.countFault(FaultPause)
+		x.World.countFault(FaultPause)
 		n.Pause()
-		x.W.After(last, n.Resume)
+		x.World.After(last, n.Resume)
 	}
-	_ = x.W.Run(last + opTimeout + time.Second) // an error is in W.Err, as below
-	for _, c := range x.Clients {               // an idle connection to the crashed process would fail a write in a later restart
+	_ = x.World.Run(last + opTimeout + time.Second) // an error is in World.Err, as below
+	for _, c := range x.Clients {                   // an idle connection to the crashed process would fail a write in a later restart
 		if r := c.nodes[n.ID]; r != nil && r.link != nil && r.link.inc != n.Inc {
 			r.link.disconnect()
 		}
 	}
-	_ = x.Await("redundancy after the fault", 20*time.Second, x.Settled)
+	_ = x.Await("redundancy after the fault", 20*time.Second, x.IsConverged)
 	x.dropDeadLinks()
-	_ = x.W.Run(opTimeout)
+	_ = x.World.Run(opTimeout)
 }
 
 // restartOrder stops some or all nodes in any order, one at a time or overlapping, with or
 // without time to hand over, and starts them in any other order. Clients write throughout.
 // Partitions may be unavailable meanwhile, but no read may be stale, and with all nodes back
 // everything must be served without `revive`.
-func restartOrder(seed uint64, log func(string)) (*Data, int, error) {
-	d, r := operatorWorld(seed, log, 2, func(r *rand.Rand) []SpaceConfig {
-		return []SpaceConfig{{RF: 1 + r.IntN(3), Strong: r.IntN(5) == 0, DeviceConfig: someDevices(r)}}
+func restartOrder(seed uint64, log func(string)) (*DataPlane, int, error) {
+	d, r := operatorWorld(seed, log, 2, func(r *rand.Rand) []NamespaceConfig {
+		return []NamespaceConfig{{RF: 1 + r.IntN(3), Strong: r.IntN(5) == 0, DeviceConfig: someDevices(r)}}
 	})
 	if err := beginLoad(d, r); err != nil {
 		return d, 0, err
 	}
 	faults := 0
-	for end := d.W.now.Add(minRunTime); d.W.now < end; faults++ {
+	for end := d.World.now.Add(minRunTime); d.World.now < end; faults++ {
 		down := d.stopInAnyOrder(r)
 		r.Shuffle(len(down), func(i, j int) { down[i], down[j] = down[j], down[i] })
 		for _, n := range down {
 			n.Start()
-			_ = d.W.Run(somePause(r)) // an error is in W.Err
+			_ = d.World.Run(somePause(r)) // an error is in World.Err
 		}
-		if err := d.Await("redundancy with all nodes back", 30*time.Second, d.Settled); err != nil {
+		if err := d.Await("redundancy with all nodes back", 30*time.Second, d.IsConverged); err != nil {
 			return d, faults, err
 		}
-		if d.cfg.Spaces[0].RF > 1 && r.IntN(3) == 0 {
-			(&roller{Data: d, r: r}).fault()
+		if d.cfg.Namespaces[0].RF > 1 && r.IntN(3) == 0 {
+			(&roller{DataPlane: d, r: r}).fault()
 		}
-		_ = d.W.Run(time.Second)
+		_ = d.World.Run(time.Second)
 	}
 	return d, faults, d.stopAndCheck()
 }
@@ -222,24 +223,24 @@ func somePause(r *rand.Rand) time.Duration {
 }
 
 // stopInAnyOrder sends SIGTERM to some nodes or to all, and returns them when they have ended.
-func (d *Data) stopInAnyOrder(r *rand.Rand) (down []*Node) {
-	order := r.Perm(len(d.W.Nodes))
+func (d *DataPlane) stopInAnyOrder(r *rand.Rand) (down []*Node) {
+	order := r.Perm(len(d.World.Nodes))
 	if r.IntN(3) == 0 {
 		order = order[:1+r.IntN(len(order))]
 	}
 	ended := func() bool { return !slices.ContainsFunc(down, func(n *Node) bool { return n.Up }) }
 	for _, i := range order {
-		n := d.W.Nodes[i]
-		d.W.countFault(FaultLeave)
+		n := d.World.Nodes[i]
+		d.World.countFault(FaultLeave)
 		if r.IntN(5) == 0 {
 			n.Quiesce()
-			_ = d.W.Run(somePause(r)) // an error is in W.Err, as below
+			_ = d.World.Run(somePause(r)) // an error is in World.Err, as below
 		}
 		d.Leave(n, somePause(r))
 		if down = append(down, n); r.IntN(2) == 0 {
 			_ = d.Await("the nodes have ended", 10*time.Second, ended)
 		}
-		_ = d.W.Run(somePause(r))
+		_ = d.World.Run(somePause(r))
 	}
 	_ = d.Await("the nodes have ended", 10*time.Second, ended)
 	return down

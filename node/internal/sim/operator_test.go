@@ -11,18 +11,18 @@ import (
 
 // operatorRun is a filled cluster on which a test acts step by step.
 type operatorRun struct {
-	*Data
+	*DataPlane
 	t *testing.T
 }
 
-func startOperatorRun(t *testing.T, nodes int, spaces ...SpaceConfig) operatorRun {
+func startOperatorRun(t *testing.T, nodes int, spaces ...NamespaceConfig) operatorRun {
 	t.Helper()
-	x := operatorRun{NewData(Config{Nodes: nodes, Seed: 1, Net: NetConfig{ReportClosedPorts: true}},
-		DataConfig{Spaces: spaces, Keys: 48, Parts: 8}), t}
+	x := operatorRun{NewDataPlane(Config{Nodes: nodes, Seed: 1, Net: NetConfig{ReportClosedPorts: true}},
+		DataConfig{Namespaces: spaces, Keys: 48, UsedPartitions: 8}), t}
 	t.Cleanup(x.Close)
 	x.lateReadsDisabled = true
 	x.must(x.startTwoClients())
-	x.must(x.Fill(x.Clients[0]))
+	x.must(x.WriteAllKeys(x.Clients[0]))
 	return x
 }
 
@@ -37,21 +37,21 @@ func (x operatorRun) must(err error) {
 func (x operatorRun) stop(drain time.Duration, ids ...cluster.NodeID) {
 	x.t.Helper()
 	for _, id := range ids {
-		x.Leave(x.W.Node(id), drain)
+		x.Leave(x.World.Node(id), drain)
 	}
 	x.must(x.Await("the nodes have ended", drain+time.Second, func() bool {
-		return !slices.ContainsFunc(ids, func(id cluster.NodeID) bool { return x.W.Node(id).Up })
+		return !slices.ContainsFunc(ids, func(id cluster.NodeID) bool { return x.World.Node(id).Up })
 	}))
-	x.must(x.W.Run(time.Second))
+	x.must(x.World.Run(time.Second))
 }
 
 func (x operatorRun) start(ids ...cluster.NodeID) {
 	x.t.Helper()
 	for _, id := range ids {
-		x.W.Node(id).Start()
+		x.World.Node(id).Start()
 	}
-	x.must(x.Await("one view", 15*time.Second, x.W.OneView))
-	x.must(x.W.Run(2 * time.Second))
+	x.must(x.Await("one view", 15*time.Second, x.World.AllServeOneView))
+	x.must(x.World.Run(2 * time.Second))
 }
 
 // countServed reads every key and returns how many reads succeeded. A stale read fails the run.
@@ -61,7 +61,7 @@ func (x operatorRun) countServed() int {
 	for _, k := range x.keys {
 		x.Clients[0].Do(wire.KindGet, k, nil)
 	}
-	x.must(x.W.Run(opTimeout + 100*time.Millisecond))
+	x.must(x.World.Run(opTimeout + 100*time.Millisecond))
 	return x.Stats.Reads - before
 }
 
@@ -72,25 +72,25 @@ func TestANodeThatLeftWaitsForThoseThatStayed(t *testing.T) {
 		"stopped":                      func(x operatorRun) { x.stop(10*time.Second, 2) },
 		"stopped without handing over": func(x operatorRun) { x.stop(0, 2) },
 		"quiesced and killed": func(x operatorRun) {
-			x.W.Node(2).Quiesce()
-			x.must(x.W.Run(3 * time.Second))
-			x.W.Node(2).Crash(false)
+			x.World.Node(2).Quiesce()
+			x.must(x.World.Run(3 * time.Second))
+			x.World.Node(2).Crash(false)
 		},
 		"stopped while the other was quiesced": func(x operatorRun) {
-			x.W.Node(3).Quiesce()
+			x.World.Node(3).Quiesce()
 			x.stop(time.Second, 2)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			x := startOperatorRun(t, 3, SpaceConfig{RF: 2, DeviceConfig: onOneDevice})
+			x := startOperatorRun(t, 3, NamespaceConfig{RF: 2, DeviceConfig: onOneDevice})
 			x.stop(10*time.Second, 1)
 			leave(x)
-			x.must(x.Fill(x.Clients[0]))
+			x.must(x.WriteAllKeys(x.Clients[0]))
 			x.stop(10*time.Second, 3)
 			for range 2 { // a restart of its own changes nothing
 				x.start(2)
 				n := x.countServed()
-				awaited := x.W.Node(2).proc.spaces[0].AwaitedNodes()
+				awaited := x.World.Node(2).proc.namespaces[0].AwaitedNodes()
 				if n > 0 || !slices.Equal(awaited, []cluster.NodeID{3}) {
 					t.Errorf("node2 alone served %d reads and waits for %v, want none and node3", n, awaited)
 				}
@@ -107,7 +107,7 @@ func TestANodeThatLeftWaitsForThoseThatStayed(t *testing.T) {
 }
 
 func TestTheNodeThatLeftLastServesAlone(t *testing.T) {
-	x := startOperatorRun(t, 3, SpaceConfig{RF: 2, DeviceConfig: onOneDevice})
+	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2, DeviceConfig: onOneDevice})
 	for id := range cluster.NodeID(3) {
 		x.stop(10*time.Second, id+1)
 	}
@@ -117,22 +117,22 @@ func TestTheNodeThatLeftLastServesAlone(t *testing.T) {
 
 // Nodes that hear each other's goodbyes know that none has newer records.
 func TestNodesThatLeftTogetherServeWithoutOne(t *testing.T) {
-	x := startOperatorRun(t, 3, SpaceConfig{RF: 2, DeviceConfig: onOneDevice})
+	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2, DeviceConfig: onOneDevice})
 	x.stop(time.Second, 1, 2, 3)
 	x.start(1, 2)
 	x.must(x.stopAndCheck())
 }
 
 func TestReviveEndsTheWaitForANodeThatIsGone(t *testing.T) {
-	x := startOperatorRun(t, 3, SpaceConfig{RF: 2, DeviceConfig: onOneDevice})
+	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2, DeviceConfig: onOneDevice})
 	x.stop(10*time.Second, 1)
-	x.must(x.Fill(x.Clients[0])) // node 2 has these writes, and node 1 does not
+	x.must(x.WriteAllKeys(x.Clients[0])) // node 2 has these writes, and node 1 does not
 	x.stop(10*time.Second, 2)
 	x.stop(10*time.Second, 3)
 	x.start(1, 2)
-	x.Revive(x.W.Node(2))
-	x.must(x.Await("all partitions are served", 10*time.Second, x.Settled))
-	if awaited := x.W.Node(2).proc.spaces[0].AwaitedNodes(); len(awaited) > 0 {
+	x.Revive(x.World.Node(2))
+	x.must(x.Await("all partitions are served", 10*time.Second, x.IsConverged))
+	if awaited := x.World.Node(2).proc.namespaces[0].AwaitedNodes(); len(awaited) > 0 {
 		t.Errorf("node2 still waits for %v", awaited)
 	}
 	x.must(x.stopAndCheck())
@@ -140,30 +140,30 @@ func TestReviveEndsTheWaitForANodeThatIsGone(t *testing.T) {
 
 // The run fails if a node holds a lease while another has committed a later view.
 func TestALongerHeartbeatIntervalIsWaitedFor(t *testing.T) {
-	x := startOperatorRun(t, 3, SpaceConfig{RF: 2})
-	slow := x.W.Node(1)
+	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2})
+	slow := x.World.Node(1)
 	x.stop(10*time.Second, 1)
 	slow.Interval = time.Second
 	x.start(1)
-	x.must(x.Await("redundancy", 10*time.Second, x.Settled))
+	x.must(x.Await("redundancy", 10*time.Second, x.IsConverged))
 	views := len(slow.Commits)
-	if x.must(x.W.Run(10 * time.Second)); len(slow.Commits) != views || x.countServed() != len(x.keys) {
+	if x.must(x.World.Run(10 * time.Second)); len(slow.Commits) != views || x.countServed() != len(x.keys) {
 		t.Errorf("different heartbeat intervals caused %d view changes or failed reads, want neither", len(slow.Commits)-views)
 	}
-	x.W.cutLinksFor(time.Minute, []*Node{slow}, x.W.nodesExcept(slow), true)
-	x.must(x.Await("a view without the slow node", 10*time.Second, func() bool { return len(x.W.Node(3).View().Members) == 2 }))
+	x.World.cutLinksFor(time.Minute, []*Node{slow}, x.World.nodesExcept(slow), true)
+	x.must(x.Await("a view without the slow node", 10*time.Second, func() bool { return len(x.World.Node(3).View().Members) == 2 }))
 }
 
 // A replica that may have lost writes in a crash does not become complete because the next process uses
 // commit-to-device.
 func TestCommitToDeviceDoesNotApplyToThePreviousProcess(t *testing.T) {
-	x := startOperatorRun(t, 3, SpaceConfig{RF: 2, Strong: true, DeviceConfig: onOneDevice})
-	x.must(x.W.Run(3 * time.Second))
-	x.must(x.Fill(x.Clients[0]))
-	for _, n := range x.W.Nodes {
+	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2, Strong: true, DeviceConfig: onOneDevice})
+	x.must(x.World.Run(3 * time.Second))
+	x.must(x.WriteAllKeys(x.Clients[0]))
+	for _, n := range x.World.Nodes {
 		n.Crash(true)
 	}
-	x.cfg.Spaces[0].CommitToDevice = true
+	x.cfg.Namespaces[0].CommitToDevice = true
 	x.start(1, 2, 3)
 	if n := x.countServed(); n > 0 {
 		t.Errorf("%d reads were served from replicas that may lack acknowledged writes", n)

@@ -42,8 +42,8 @@ func TestPlantedBugsAreFound(t *testing.T) {
 	var mu sync.Mutex
 	finds := maps.Clone(last) // -test.run may skip some bugs
 	t.Run("each", func(t *testing.T) {
-		for b := planted.Bug(1); b < planted.End; b++ {
-			rule := planted.Rules[b]
+		for b := planted.Bug(1); b < planted.BugLimit; b++ {
+			rule := planted.ViolatedRules[b]
 			t.Run(strings.ReplaceAll(rule, " ", "-"), func(t *testing.T) {
 				t.Parallel()
 				began := time.Now()
@@ -86,9 +86,9 @@ func readFinds(t *testing.T) map[string]string {
 func writeFinds(t *testing.T, finds map[string]string) {
 	t.Helper()
 	var b strings.Builder
-	for bug := planted.Bug(1); bug < planted.End; bug++ {
-		if args := finds[planted.Rules[bug]]; args != "" {
-			fmt.Fprintf(&b, "%s: %s\n", planted.Rules[bug], args)
+	for bug := planted.Bug(1); bug < planted.BugLimit; bug++ {
+		if args := finds[planted.ViolatedRules[bug]]; args != "" {
+			fmt.Fprintf(&b, "%s: %s\n", planted.ViolatedRules[bug], args)
 		}
 	}
 	if err := os.WriteFile(findsFile, []byte(b.String()), 0o644); err != nil {
@@ -153,14 +153,14 @@ func repeat(out, args string) string {
 // testFor returns the dedicated test for a bug that random seeds take too long to detect.
 func testFor(b planted.Bug) string {
 	switch b {
-	case planted.LinkTieByRegime, planted.LinkStampedAnew, planted.LinkEchoes, planted.LinkExpiryForgotten,
-		planted.LinkLagIgnored, planted.LinkShipsUnsettled, planted.LinkMasterNotCompared,
-		planted.LinkFarViewIgnored, planted.LinkOverflowForgotten, planted.LinkChangeForgotten,
-		planted.LinkLostForgotten, planted.LinkDeletesNotCompared:
+	case planted.LinkTieByRegime, planted.LinkRestampsVersion, planted.LinkEchoes, planted.LinkExpiryForgotten,
+		planted.LinkLagIgnored, planted.LinkShipsUnreplicated, planted.LinkMasterNotCompared,
+		planted.LinkRemoteViewIgnored, planted.LinkOverflowForgotten, planted.LinkChangeForgotten,
+		planted.LinkLostFramesNotResent, planted.LinkDeletesNotCompared:
 		return "TestLinked.*"
 	case planted.DemotedBeforeStored:
 		return "TestADemotedReplicaOutlastsAMasterThatHasNotStoredTheView"
-	case planted.AbsorbedBeforeStored:
+	case planted.MergeAckedBeforeStored:
 		return "TestMergedRecordsOutlastACrashOfAllTheirNewReplicas"
 	case planted.OwnLeaseAssumed:
 		return "TestALongerHeartbeatIntervalIsWaitedFor"
@@ -176,7 +176,7 @@ func testFor(b planted.Bug) string {
 		return "TestTheOnlyCopyIsSetAsideAfterARevive"
 	case planted.TombstoneReapedEarly:
 		return "TestDeletedRecordsStayDeletedAcrossPauses"
-	case planted.ExpiredForgotten, planted.ShorteningNotInherited:
+	case planted.ExpiredForgotten, planted.TTLShorteningNotInherited:
 		return "TestExpiredRecordsDoNotReturn"
 	case planted.EvictionLeavesTombstones:
 		return "TestAFullCacheKeepsItsSize"
@@ -184,11 +184,11 @@ func testFor(b planted.Bug) string {
 		return "TestEvictedRecordsDoNotReturnWithAnAbsentNode"
 	case planted.ForeignNodeAdmitted:
 		return "TestNodesOfAnotherCluster"
-	case planted.StoppedReplicaIgnored:
+	case planted.ReplicaStopWritesIgnored:
 		return "TestMastersRejectWritesWhileAReplicaIsFull"
-	case planted.DeclinedBeforeAbsorbed:
+	case planted.DeclinedBeforeMerged:
 		return "TestAFullNodeKeepsWritesThatOnlyItHas"
-	case planted.LoadedNotLookedAtAgain:
+	case planted.LoadedRecordNotRechecked:
 		return "TestADelayedDeviceReadIsRevalidated"
 	}
 	return "TestANodeAbsentForTooLongRestoresNoDeletedRecord"
@@ -204,7 +204,7 @@ func scenarioFor(b planted.Bug) string {
 		return "truncation"
 	case b == planted.LinkExpiryForgotten, b == planted.LinkLagIgnored:
 		return "linked-expiry"
-	case b >= planted.MergedNotMadeEqual && b <= planted.TornCopyServes, b == planted.OldVotesCount:
+	case b >= planted.StrongReplicaMerged && b <= planted.TornCopyServes, b == planted.OldVotesCount:
 		return "strong"
 	case b == planted.ForeignNodeAdmitted:
 		return "other-cluster"
@@ -216,11 +216,11 @@ func scenarioFor(b planted.Bug) string {
 		return "rolling-changes"
 	case b == planted.SuccessorsForgotten:
 		return "restart-order"
-	case b == planted.DamagedLeftOut:
+	case b == planted.CorruptVersionSkipped:
 		return "broken-disks"
 	case b >= planted.LinkTieByRegime:
 		return "linked"
-	case b == planted.TornIsDamage:
+	case b == planted.TornWriteIsCorruption:
 		return "disks"
 	case b == planted.RestartUnnoticed, b == planted.WritesNotRunAgain, b == planted.TombstoneForgotten:
 		return "single"
@@ -230,7 +230,7 @@ func scenarioFor(b planted.Bug) string {
 		return "one-split"
 	case b == planted.RefusedWriteForgotten:
 		return "full"
-	case b == planted.ExpiredForgotten, b == planted.ShorteningNotInherited:
+	case b == planted.ExpiredForgotten, b == planted.TTLShorteningNotInherited:
 		return "operations"
 	}
 	return "splits"

@@ -20,14 +20,14 @@ import (
 // and implements member.Host on the simulated clock, network and disks. Work that has its own
 // goroutine in production runs here as scheduled events.
 type process struct {
-	n            *Node
-	d            *Data // nil if the node has no namespaces
-	inc          cluster.Incarnation
-	core         *member.Node
-	spaces       []*space         // by index in DataConfig.Spaces
-	openedSpaces []*space         // by member.Space.ID; omits the namespaces removed from the configuration
-	budget       *inflight.Budget // too large to run out; CheckStores uses it to detect leaked bytes
-	links        []*linkHost      // the XDR links to other clusters
+	n                *Node
+	d                *DataPlane // nil if the node has no namespaces
+	inc              cluster.Incarnation
+	core             *member.Node
+	namespaces       []*namespace     // by index in DataConfig.Namespaces
+	openedNamespaces []*namespace     // by member.Namespace.ID; omits the namespaces removed from the configuration
+	budget           *inflight.Budget // too large to run out; CheckStores uses it to detect leaked bytes
+	links            []*linkHost      // the XDR links to other clusters
 
 	controlTurnAt  cluster.Instant // the control plane's next turn
 	migrateAt      cluster.Instant // the next turn of migrations
@@ -70,29 +70,29 @@ func newProcess(n *Node) *process {
 		reapAt:           cluster.Never,
 	}
 	cfg := member.Config{
-		Node:     n.ID,
-		Inc:      n.Inc,
-		Cluster:  "sim",
-		Deadline: opTimeout,
-		Host:     p,
-		Rand:     n.newRand,
-		Log:      slog.New(logHandler{n: n}),
+		Node:           n.ID,
+		Inc:            n.Inc,
+		Cluster:        "sim",
+		DefaultTimeout: opTimeout,
+		Host:           p,
+		Rand:           n.newRand,
+		Log:            slog.New(logHandler{n: n}),
 	}
 	if i := int(n.ID) - 1; i < len(n.w.cfg.Racks) {
 		cfg.Rack = n.w.cfg.Racks[i]
 	}
-	cfg.InFlight = p.budget
+	cfg.InFlightBudget = p.budget
 	cfg.Witness = n.w.cfg.Witness == n.ID
 	if d != nil {
 		p.sendProgressAt = 0
 		cfg.MaxAbsence, cfg.SharePlan, cfg.NewTable = d.cfg.MaxAbsence, d.sharedViewPlan, d.sharedTable
 		cfg.ClockTolerance = d.clockTolerance()
-		cfg.ClusterNumber, cfg.Accepts = d.xdrCluster.xdrIdentity()
-		cfg.Dir = nodeDir{d.reopenStateDir(n, nodeFilesSpaceIndex), n}
+		cfg.ClusterNumber, cfg.XDRAcceptRules = d.xdrCluster.xdrIdentity()
+		cfg.Dir = nodeDir{d.reopenStateDir(n, nodeFilesNamespaceIndex), n}
 	}
 	p.core = member.New(cfg)
 	if d != nil {
-		d.openSpaces(p)
+		d.openNamespaces(p)
 		if d.cfg.FillDelay > 0 {
 			p.core.SetFillDelay(d.cfg.FillDelay)
 		}
@@ -123,16 +123,16 @@ func (p *process) SendHeartbeat(o *heartbeat.Outgoing) {
 	}
 }
 
-func (p *process) Announce(b *wire.Pulse) { p.n.multicastHeartbeat(b) }
+func (p *process) MulticastHeartbeat(b *wire.Heartbeat) { p.n.multicastHeartbeat(b) }
 
 // Connect implements member.Host. Simulated connections open on first use.
 func (p *process) Connect(map[cluster.NodeID]string) {}
 
-func (p *process) Send(to cluster.NodeID, c framing.Class, h wire.Header, m framing.Message) bool {
+func (p *process) Send(to cluster.NodeID, c framing.TrafficClass, h wire.Header, m framing.Message) bool {
 	return p.send(to, channel{class: c}, h, m)
 }
 
-func (p *process) SendStriped(to cluster.NodeID, c framing.Class, key int, h wire.Header, m framing.Message) bool {
+func (p *process) SendStriped(to cluster.NodeID, c framing.TrafficClass, key int, h wire.Header, m framing.Message) bool {
 	return p.send(to, channel{c, p.n.w.Net.stripeFor(p.n.ID, to, key)}, h, m)
 }
 
@@ -161,13 +161,13 @@ func (p *process) Persist(st *membership.State, durable bool) bool {
 	return p.passCrashPoint()
 }
 
-func (p *process) StoreReplicaStatesNow(s *member.Space) {
+func (p *process) StoreReplicaStatesNow(s *member.Namespace) {
 	if !p.passCrashPoint() {
 		return
 	}
-	own := p.openedSpaces[s.ID()]
+	own := p.openedNamespaces[s.ID()]
 	own.storeReplicaStates()
-	own.Gate.Release()
+	own.DurabilityGate.Release()
 }
 
 // RunInBackground implements member.Host. It runs f after the time that a file write takes.
@@ -194,8 +194,8 @@ func (p *process) RunInBackground(f func()) (await func()) {
 // fileWriteTime is the time that storing a file takes.
 const fileWriteTime = 2 * time.Millisecond
 
-func (p *process) Fetch(s *member.Space, f member.Fetch) bool {
-	return p.openedSpaces[s.ID()].startFetch(f)
+func (p *process) Fetch(s *member.Namespace, f member.Fetch) bool {
+	return p.openedNamespaces[s.ID()].startFetch(f)
 }
 
 func (p *process) Post(f func(now cluster.Instant)) bool {
@@ -204,7 +204,7 @@ func (p *process) Post(f func(now cluster.Instant)) bool {
 	return true
 }
 
-func (p *process) WakeMigration(*member.Space) {
+func (p *process) WakeMigration(*member.Namespace) {
 	p.migrateAt = min(p.migrateAt, p.n.Now().Add(p.randomYieldTime()))
 }
 
@@ -212,7 +212,7 @@ func (p *process) PushMap(urgent bool) {
 	if p.d == nil {
 		return
 	}
-	d := member.MapDelay
+	d := member.MapPushDelay
 	if urgent {
 		d = 0
 	}
@@ -220,15 +220,15 @@ func (p *process) PushMap(urgent bool) {
 	p.mastersChanged = true
 }
 
-func (p *process) StoreReplicaStatesSoon(s *member.Space) {
-	p.openedSpaces[s.ID()].scheduleEarlyStateStore()
+func (p *process) StoreReplicaStatesSoon(s *member.Namespace) {
+	p.openedNamespaces[s.ID()].scheduleEarlyStateStore()
 }
 
-func (p *process) Event(e *heartbeat.Event) { p.n.recordDetectorEvent(*e) }
+func (p *process) OnHeartbeatEvent(e *heartbeat.Event) { p.n.recordDetectorEvent(*e) }
 
-func (p *process) Frozen(ballot cluster.ViewKey) { p.n.recordAcceptedBallot(ballot) }
+func (p *process) OnFreeze(ballot cluster.ViewKey) { p.n.recordAcceptedBallot(ballot) }
 
-func (p *process) Commit(c *wire.Commit) { p.n.recordCommit(c) }
+func (p *process) OnCommit(c *wire.Commit) { p.n.recordCommit(c) }
 
 // Stop implements member.Host: the process ends when it is done with this turn.
 func (p *process) Stop(reason string) {
@@ -253,7 +253,7 @@ func (p *process) Leave(reason string) {
 
 // receiveHeartbeat handles a heartbeat, and reports whether the control plane needs a turn before
 // the next scheduled one.
-func (p *process) receiveHeartbeat(m *wire.Pulse, from string) bool {
+func (p *process) receiveHeartbeat(m *wire.Heartbeat, from string) bool {
 	p.core.ResetSleepBaseline(p.Clocks())
 	return p.core.ReceiveHeartbeat(p.n.Now(), m, from) < p.controlTurnAt
 }
@@ -268,7 +268,7 @@ func (p *process) runControlTurn() {
 		f(p.n.Now())
 	}
 	p.controlTurnAt = cluster.Never
-	p.controlTurnAt = min(p.controlTurnAt, p.core.Turn(p.n.Now())) // Turn may call Post
+	p.controlTurnAt = min(p.controlTurnAt, p.core.RunControlPlane(p.n.Now())) // Turn may call Post
 	if len(p.postedFuncs) > 0 {
 		p.controlTurnAt = p.n.Now()
 	}
@@ -277,7 +277,7 @@ func (p *process) runControlTurn() {
 // deadline returns the time at which tick must next be called.
 func (p *process) deadline() cluster.Instant {
 	at := min(p.controlTurnAt, p.migrateAt, p.sweepAt, p.pushMapAt, p.sendProgressAt, p.reapAt)
-	for _, s := range p.spaces {
+	for _, s := range p.namespaces {
 		if s.volume != nil {
 			at = min(at, s.volume.flushAt, s.volume.storeStatesAt)
 		}
@@ -298,9 +298,9 @@ func (p *process) tick(now cluster.Instant) {
 	}
 	if now >= p.sweepAt {
 		p.sweepAt = cluster.Never
-		p.scheduleSweep(p.core.Sweep())
+		p.scheduleSweep(p.core.SweepRequests())
 	}
-	for _, s := range p.spaces {
+	for _, s := range p.namespaces {
 		if s.volume != nil {
 			s.runDeviceWork(now)
 		}
@@ -329,17 +329,17 @@ func (p *process) afterEvent() {
 		p.mastersChanged = false
 		p.d.checkMasters()
 	}
-	for _, s := range p.spaces {
+	for _, s := range p.namespaces {
 		s.scheduleFlush()
 	}
 }
 
 // reap runs a whole pass of the reaper at once.
 func (p *process) reap() {
-	if p.d.cfg.Releases && p.d.rand.IntN(16) == 0 {
+	if p.d.cfg.ReleaseTombstones && p.d.rand.IntN(16) == 0 {
 		p.core.ReleaseTombstones()
 	}
-	for _, s := range p.spaces {
+	for _, s := range p.namespaces {
 		for _, pid := range p.d.usedPartitions {
 			removed, buried := s.Reaper.Reap(pid, p.core.Clock.SafeMS(), p.d.cfg.TombstoneRetention)
 			p.d.Stats.Reaped += removed
@@ -355,7 +355,7 @@ func (p *process) compress(now cluster.Instant) {
 		return
 	}
 	const speedup = 10 // a simulation lasts only a few of the engine's intervals
-	for _, s := range p.openedSpaces {
+	for _, s := range p.openedNamespaces {
 		s.store.SetCompression(p.d.rand.IntN(16) > 0)
 		if p.d.rand.IntN(8) == 0 {
 			_ = s.store.RetireDictionaries() // it fails only with an injected fault
@@ -380,7 +380,7 @@ func (p *process) scheduleSweep(busy bool) {
 func (p *process) migrate() {
 	now := p.n.Now()
 	p.migrateAt = cluster.Never
-	for _, s := range p.spaces {
+	for _, s := range p.namespaces {
 		busy, deadline := s.TickMigration(now)
 		if busy {
 			deadline = now.Add(p.randomYieldTime())
@@ -402,7 +402,7 @@ func (p *process) close() {
 		end()
 	}
 	clear(p.interruptedReads)
-	for _, s := range p.spaces {
+	for _, s := range p.namespaces {
 		s.store.Close()
 	}
 }

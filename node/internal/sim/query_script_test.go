@@ -18,7 +18,7 @@ func query(t *testing.T, w *World, f []string, log func(string)) bool {
 	switch f[0] {
 	case "group":
 		for _, n := range nodesOf(t, w, f[1]) {
-			w.Net.CutGroup(n, f[2] == "cut")
+			w.Net.CutMulticast(n, f[2] == "cut")
 		}
 	case "links":
 		for _, n := range nodesOf(t, w, f[1]) {
@@ -30,7 +30,7 @@ func query(t *testing.T, w *World, f []string, log func(string)) bool {
 		rounds, views := uint64(0), map[string]bool{}
 		for _, n := range w.Nodes {
 			if n.Up {
-				rounds += n.Membership.Rounds()
+				rounds += n.Membership.RoundsProposed()
 			}
 			for _, c := range n.Commits {
 				views[c.View.Key.String()] = true

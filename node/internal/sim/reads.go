@@ -18,7 +18,7 @@ const (
 
 // startFetch reads a record in one event and delivers it in a later one, so that reads overtake each
 // other and other events occur in between. The read is dropped if the process ends.
-func (s *space) startFetch(f member.Fetch) bool {
+func (s *namespace) startFetch(f member.Fetch) bool {
 	v := s.volume
 	if v == nil {
 		s.fetchFromMemory(f)
@@ -28,7 +28,7 @@ func (s *space) startFetch(f member.Fetch) bool {
 		return false
 	}
 	v.pendingReads++
-	w := s.p.d.W
+	w := s.p.d.World
 	late := v.randomReadTime()
 	if v.rand.Float64() < lateReadFraction && !s.p.d.lateReadsDisabled {
 		w.countFault(FaultLateRead)
@@ -44,13 +44,13 @@ func (s *space) startFetch(f member.Fetch) bool {
 	return true
 }
 
-// fetchFromMemory reads in-memory records for a migration with DataConfig.Parallel. Other events may run
+// fetchFromMemory reads in-memory records for a migration with DataConfig.ParallelMigration. Other events may run
 // between the read and the delivery of its result.
-func (s *space) fetchFromMemory(f member.Fetch) {
-	s.p.d.W.After(s.p.randomYieldTime(), func() {
+func (s *namespace) fetchFromMemory(f member.Fetch) {
+	s.p.d.World.After(s.p.randomYieldTime(), func() {
 		if s.p.alive() {
 			f.Read()
-			s.p.d.W.After(s.p.randomYieldTime(), func() { s.finishFetch(f) })
+			s.p.d.World.After(s.p.randomYieldTime(), func() { s.finishFetch(f) })
 		}
 	})
 }
@@ -60,7 +60,7 @@ func (v *volume) randomReadTime() time.Duration {
 }
 
 // finishFetch delivers the result of a read as soon as the process is not paused.
-func (s *space) finishFetch(f member.Fetch) {
+func (s *namespace) finishFetch(f member.Fetch) {
 	if !s.p.alive() {
 		return
 	}

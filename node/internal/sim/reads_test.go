@@ -11,22 +11,22 @@ import (
 // A touch reads its record from the device. Before the read completes, the record is replaced, as in a
 // merge, and the new version is again only on the device.
 func TestADelayedDeviceReadIsRevalidated(t *testing.T) {
-	d := NewData(Config{Nodes: 1, Seed: 1}, DataConfig{Spaces: []SpaceConfig{{RF: 1,
+	d := NewDataPlane(Config{Nodes: 1, Seed: 1}, DataConfig{Namespaces: []NamespaceConfig{{RF: 1,
 		DeviceConfig: DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 4096, Latency: 5 * time.Millisecond}}}})
 	defer d.Close()
 	if err := d.Start(); err != nil {
 		t.Fatal(err)
 	}
 	c := d.NewClient(1)
-	_ = d.W.Run(200 * time.Millisecond) // a later call returns any error
-	if err := d.Fill(c); err != nil {
+	_ = d.World.Run(200 * time.Millisecond) // a later call returns any error
+	if err := d.WriteAllKeys(c); err != nil {
 		t.Fatal(err)
 	}
-	s := d.W.Node(1).proc.spaces[0]
+	s := d.World.Node(1).proc.namespaces[0]
 	k := &d.keys[0].digest
 	evict := func() {
 		for i := 1; ; i++ {
-			if _, _, _, ready := s.store.GetNow(k, nil); !ready {
+			if _, _, _, ready := s.store.GetNonblocking(k, nil); !ready {
 				return
 			}
 			other := &d.keys[i].digest
@@ -46,7 +46,7 @@ func TestADelayedDeviceReadIsRevalidated(t *testing.T) {
 	q := wire.Request{Digest: *k, TTL: wire.TTLNever}
 	s.p.core.Receive(discardConn{}, &member.Session{}, wire.Header{Kind: wire.KindTouch}, q.Append(nil))
 	for reads() == before {
-		if err := d.W.Run(10 * time.Microsecond); err != nil {
+		if err := d.World.Run(10 * time.Microsecond); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -56,7 +56,7 @@ func TestADelayedDeviceReadIsRevalidated(t *testing.T) {
 		t.Fatal(err)
 	}
 	evict()
-	_ = d.W.Run(10 * time.Second)
+	_ = d.World.Run(10 * time.Second)
 	now, b, _ := s.store.Get(k, nil)
 	if writeID(b) != 77 || now.Generation != m.Generation+1 {
 		t.Errorf("the touched record is write %d of generation %d, want 77 of %d", writeID(b), now.Generation, m.Generation+1)

@@ -22,14 +22,14 @@ var releasingScenarios = []scenario{
 const releasingSeed = 1 << 51
 
 func withReleases(run dataScenario) dataScenario {
-	return func(seed uint64, log func(string)) (*Data, int, error) { return run(seed|releasingSeed, log) }
+	return func(seed uint64, log func(string)) (*DataPlane, int, error) { return run(seed|releasingSeed, log) }
 }
 
 // release requests a release through n, lets the reapers run, and returns the number of tombstones that are left.
 func (t *timeline) release(n *Node) (left int64) {
 	n.proc.core.ReleaseTombstones()
 	t.run(3 * time.Second)
-	t.skip(retention.ReapLap)
+	t.skip(retention.ReapPassDuration)
 	t.raid()
 	_, left = t.entries(durableSpace)
 	return left
@@ -38,8 +38,8 @@ func (t *timeline) release(n *Node) (left int64) {
 // deleteAndRelease deletes all records, and fails unless a release removes their tombstones.
 func (t *timeline) deleteAndRelease() {
 	t.delete(t.records)
-	if left := t.release(t.W.Nodes[0]); left > 0 {
-		t.W.fail("%d tombstones are left after a release", left)
+	if left := t.release(t.World.Nodes[0]); left > 0 {
+		t.World.fail("%d tombstones are left after a release", left)
 	}
 	t.insert(durableSpace, 30, 0)
 }
@@ -60,7 +60,7 @@ func TestReleasedRecordsDoNotReturnFromASnapshot(t *testing.T) {
 			n[2].Start()
 			l.run(15 * time.Second)
 			l.changeViews(n[2], 5)
-			l.W.Net.HealAll()
+			l.World.Net.HealAll()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -77,7 +77,7 @@ func TestReleasedRecordsDoNotReturnFromASnapshot(t *testing.T) {
 func TestADeviceFromBeforeAReleaseIsRejected(t *testing.T) {
 	l := newAPTimeline(2, 1, nil)
 	defer l.Close()
-	n := l.W.Nodes[1]
+	n := l.World.Nodes[1]
 	l.insert(durableSpace, 100, 0)
 	l.settle()
 	s := l.snapshot(n)
@@ -86,7 +86,7 @@ func TestADeviceFromBeforeAReleaseIsRejected(t *testing.T) {
 	l.unplug(n)
 	l.mediaOf(n.ID, durableSpace).devices = s.media[durableSpace].devices
 	n.Start()
-	if err := l.W.Err; err == nil || !strings.Contains(err.Error(), "is an older copy") {
+	if err := l.World.Err; err == nil || !strings.Contains(err.Error(), "is an older copy") {
 		t.Errorf("the start with an old device: %v; want it rejected", err)
 	}
 }
@@ -97,12 +97,12 @@ func TestTombstonesStayWhileANodeMayNeedThem(t *testing.T) {
 		l.settle()
 		l.delete(l.records)
 		if why, left := n[0].proc.core.WhyTombstonesStay(), l.release(n[0]); left != 200 || !strings.Contains(why, "node3") {
-			l.W.fail("%d tombstones are left while node3 is absent (%q), want 200", left, why)
+			l.World.fail("%d tombstones are left while node3 is absent (%q), want 200", left, why)
 		}
 		n[2].Start()
 		l.settle()
 		if left := l.release(n[1]); left > 0 || l.dropped() > 0 {
-			l.W.fail("after node3 is back, %d tombstones are left and %d replicas were dropped, want none", left, l.dropped())
+			l.World.fail("after node3 is back, %d tombstones are left and %d replicas were dropped, want none", left, l.dropped())
 		}
 	})
 }
@@ -112,8 +112,8 @@ func TestAViewThatLosesANodeReleasesNothing(t *testing.T) {
 		l.delete(l.records[:50])
 		l.stop(n[2], true)
 		l.release(n[0]) // the request comes before the failure is detected
-		if got := n[0].proc.core.ReleasedView(); got > 1 {
-			l.W.fail("view %d has released tombstones without node3", got)
+		if got := n[0].proc.core.TombstoneReleaseView(); got > 1 {
+			l.World.fail("view %d has released tombstones without node3", got)
 		}
 		n[2].Start()
 	})
@@ -126,8 +126,8 @@ func TestAViewWithAnUnmergedReplicaReleasesNothing(t *testing.T) {
 		l.stop(n[0], true)
 		n[0].Start()
 		l.release(n[2]) // the view that it requests is the first with the new process
-		if got := n[2].proc.core.ReleasedView(); got > 1 {
-			l.W.fail("view %d has released tombstones before node1 was merged", got)
+		if got := n[2].proc.core.TombstoneReleaseView(); got > 1 {
+			l.World.fail("view %d has released tombstones before node1 was merged", got)
 		}
 	})
 }
@@ -135,9 +135,9 @@ func TestAViewWithAnUnmergedReplicaReleasesNothing(t *testing.T) {
 func TestAReleaseWaitsUntilAllMembersHaveStoredTheDeletes(t *testing.T) {
 	devices := timelineDevices
 	devices.CommitToDevice = false
-	l := startTimeline(Config{Nodes: 2, Seed: 1}, []SpaceConfig{{RF: 2, DeviceConfig: devices}})
+	l := startTimeline(Config{Nodes: 2, Seed: 1}, []NamespaceConfig{{RF: 2, DeviceConfig: devices}})
 	defer l.Close()
-	n := l.W.Nodes
+	n := l.World.Nodes
 	l.insert(durableSpace, 100, 0)
 	l.settle()
 	l.run(2 * time.Second)
@@ -145,13 +145,13 @@ func TestAReleaseWaitsUntilAllMembersHaveStoredTheDeletes(t *testing.T) {
 	l.run(2 * time.Second)
 	l.delete(l.records)
 	if left := l.release(n[0]); left != 200 {
-		l.W.fail("%d tombstones are left while node2 has not stored them, want 200", left)
+		l.World.fail("%d tombstones are left while node2 has not stored them, want 200", left)
 	}
 	l.stop(n[1], true)
 	n[1].DelaySyncs(0)
 	n[1].Start()
-	if l.settleAndAudit(); l.W.Err != nil {
-		t.Fatal(l.W.Err)
+	if l.settleAndAudit(); l.World.Err != nil {
+		t.Fatal(l.World.Err)
 	}
 }
 
@@ -160,9 +160,9 @@ func TestTruncatedRecordsLeaveNoTombstonesAndDoNotReturn(t *testing.T) {
 		l.delete(l.records[:10])
 		l.stop(n[2], true)
 		l.settle()
-		n[0].proc.spaces[durableSpace].Truncate("", 0, func(err error) {
+		n[0].proc.namespaces[durableSpace].Truncate("", 0, func(err error) {
 			if err != nil {
-				l.W.fail("truncate: %v", err)
+				l.World.fail("truncate: %v", err)
 			}
 		})
 		for _, x := range l.records {
@@ -170,10 +170,10 @@ func TestTruncatedRecordsLeaveNoTombstonesAndDoNotReturn(t *testing.T) {
 		}
 		l.run(time.Second)
 		for range 20 { // each pass of the reaper runs a part of the sweep
-			l.skip(retention.ReapLap)
+			l.skip(retention.ReapPassDuration)
 		}
 		if records, tombstones := l.entries(durableSpace); records+tombstones > 0 {
-			l.W.fail("%d records and %d tombstones are left while node3 is absent", records, tombstones)
+			l.World.fail("%d records and %d tombstones are left while node3 is absent", records, tombstones)
 		}
 		l.idle(20 * time.Hour)
 		n[2].Start()

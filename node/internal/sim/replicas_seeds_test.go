@@ -20,10 +20,10 @@ var replicaScenarios = []scenario{
 // rackedSeed marks a seed for which dataWorldOn assigns racks.
 const rackedSeed = 1 << 62
 
-type dataScenario = func(seed uint64, log func(string)) (*Data, int, error)
+type dataScenario = func(seed uint64, log func(string)) (*DataPlane, int, error)
 
 func withReplicaReads(run dataScenario) dataScenario {
-	return func(seed uint64, log func(string)) (*Data, int, error) {
+	return func(seed uint64, log func(string)) (*DataPlane, int, error) {
 		d, faults, err := run(seed|rackedSeed, log)
 		if err == nil && d.Stats.ReplicaReads == 0 && d.hasReplicaInReadRack() {
 			err = fmt.Errorf("proves nothing: no replica served a read: %+v", d.Stats)
@@ -34,14 +34,14 @@ func withReplicaReads(run dataScenario) dataScenario {
 
 // hasReplicaInReadRack reports whether a client's rack has a replica of some key, but not its master. With two
 // partitions, all replicas may be in the third rack.
-func (d *Data) hasReplicaInReadRack() bool {
-	racks := d.W.cfg.Racks
+func (d *DataPlane) hasReplicaInReadRack() bool {
+	racks := d.World.cfg.Racks
 	for _, k := range d.keys {
-		for _, m := range d.W.Nodes {
+		for _, m := range d.World.Nodes {
 			isNearby := func(id cluster.NodeID) bool {
 				return racks[id-1] != racks[m.ID-1] && slices.Contains(d.cfg.ReadRacks, racks[id-1])
 			}
-			if m.Up && m.proc.spaces[k.space].Routes.Serves(k.pid()) && slices.ContainsFunc(d.replicasOf(m, k), isNearby) {
+			if m.Up && m.proc.namespaces[k.namespaceIndex].Routes.Serves(k.pid()) && slices.ContainsFunc(d.replicasOf(m, k), isNearby) {
 				return true
 			}
 		}

@@ -25,19 +25,19 @@ type snapshot struct {
 }
 
 func (t *timeline) snapshot(n *Node) *snapshot {
-	files := t.stateDirs[nodeSpace{n.ID, nodeFilesSpaceIndex}].Crashed(func() bool { return true })
+	files := t.stateDirs[nodeNamespace{n.ID, nodeFilesNamespaceIndex}].CloneAfterCrash(func() bool { return true })
 	return &snapshot{diskImage: t.save(n), files: files, state: n.Disk}
 }
 
 // rollBack stops the nodes of the snapshots, and replaces their files and devices.
 func (t *timeline) rollBack(snapshots ...*snapshot) {
 	for _, s := range snapshots {
-		n := t.W.Node(s.node)
-		t.W.countFault(FaultStale)
+		n := t.World.Node(s.node)
+		t.World.countFault(FaultStaleDisk)
 		n.Crash(false)
 		t.unplug(n)
 		t.putBack(n, &s.diskImage, false)
-		t.stateDirs[nodeSpace{n.ID, nodeFilesSpaceIndex}], n.Disk = s.files.Crashed(nil), s.state
+		t.stateDirs[nodeNamespace{n.ID, nodeFilesNamespaceIndex}], n.Disk = s.files.CloneAfterCrash(nil), s.state
 		n.newestCommitted = s.state.View.Key
 	}
 }
@@ -66,16 +66,16 @@ func onAPTimeline(t *testing.T, nodes int, f func(l *timeline, n []*Node)) {
 	defer l.Close()
 	l.insert(durableSpace, 100, 0)
 	l.settle()
-	f(l, l.W.Nodes)
+	f(l, l.World.Nodes)
 	l.settleAndAudit()
-	if l.W.Err != nil {
-		t.Fatal(l.W.Err)
+	if l.World.Err != nil {
+		t.Fatal(l.World.Err)
 	}
 }
 
 // newAPTimeline is newTimeline with only durableSpace.
 func newAPTimeline(nodes int, seed uint64, log func(string)) *timeline {
-	return startTimeline(Config{Nodes: nodes, Seed: seed, Log: log}, []SpaceConfig{{RF: 2, DeviceConfig: timelineDevices}})
+	return startTimeline(Config{Nodes: nodes, Seed: seed, Log: log}, []NamespaceConfig{{RF: 2, DeviceConfig: timelineDevices}})
 }
 
 // settleAndAudit fails unless the cluster settles with no replica set aside, and all records are as
@@ -86,22 +86,22 @@ func (t *timeline) settleAndAudit() {
 	t.expectNothingSetAside()
 	before := t.checked
 	if t.audit(t.records); t.checked-before != len(t.records) {
-		t.W.fail("%d of %d records were checked", t.checked-before, len(t.records))
+		t.World.fail("%d of %d records were checked", t.checked-before, len(t.records))
 	}
 }
 
 // dropped returns how many replicas the running processes have dropped because of their age.
 func (t *timeline) dropped() (count uint64) {
-	t.eachSpace(func(s *space) { count += s.Progress().DroppedAsTooOld })
+	t.eachSpace(func(s *namespace) { count += s.MigrationProgress().DroppedAsTooOld })
 	return count
 }
 
 // runRollbacks rolls one node at a time back to a snapshot that is minutes to days old.
-func runRollbacks(seed uint64, log func(string)) (*Data, int, error) {
+func runRollbacks(seed uint64, log func(string)) (*DataPlane, int, error) {
 	r := rand.New(rand.NewPCG(seed, 0xbac))
 	t := newAPTimeline(2+r.IntN(3), seed, log)
 	t.insert(durableSpace, 200, 0)
-	anyNode := func() *Node { return t.W.Nodes[r.IntN(len(t.W.Nodes))] }
+	anyNode := func() *Node { return t.World.Nodes[r.IntN(len(t.World.Nodes))] }
 	ages := []time.Duration{26 * time.Hour, 3 * day, []time.Duration{5 * time.Minute, 3 * time.Hour, 23 * time.Hour}[r.IntN(3)]}
 	for _, i := range r.Perm(len(ages)) {
 		records, n := t.insert(durableSpace, 60, 0), anyNode()
@@ -120,14 +120,14 @@ func runRollbacks(seed uint64, log func(string)) (*Data, int, error) {
 		}
 		t.changeViews(anyNode(), []int{0, 0, 2, membership.HistoryLen}[r.IntN(4)])
 		if t.raid(); ages[i] > day {
-			t.W.countFault(faultOldSnapshot)
+			t.World.countFault(faultOldSnapshot)
 		}
 		t.rollBack(s)
 		t.run(time.Duration(r.IntN(2)) * time.Second)
 		n.Start()
 		t.settleAndAudit()
 	}
-	return t.Data, len(ages), t.W.Err
+	return t.DataPlane, len(ages), t.World.Err
 }
 
 func TestDeletedRecordsStayDeletedAfterARollback(t *testing.T) {
@@ -177,8 +177,8 @@ func TestARolledBackNodeThatStartsAloneServesNothing(t *testing.T) {
 		l.run(2 * time.Second)
 		l.restart(0, n[2]) // its times file is recent from here on
 		l.run(2 * time.Second)
-		if slices.ContainsFunc(l.usedPartitions, func(pid int) bool { return masterOf(l.Data, pid) != nil }) {
-			l.W.fail("node3 serves replicas from its snapshot")
+		if slices.ContainsFunc(l.usedPartitions, func(pid int) bool { return masterOf(l.DataPlane, pid) != nil }) {
+			l.World.fail("node3 serves replicas from its snapshot")
 		}
 		n[0].Start()
 		n[1].Start()
@@ -189,7 +189,7 @@ func TestPartitionsWhoseReplicasWereAllRolledBackAreUnavailable(t *testing.T) {
 	for _, age := range []time.Duration{2 * time.Hour, 26 * time.Hour} {
 		l := newAPTimeline(3, 1, nil)
 		defer l.Close()
-		n := l.W.Nodes
+		n := l.World.Nodes
 		l.insert(durableSpace, 100, 0)
 		l.settle()
 		second, third := l.snapshot(n[1]), l.snapshot(n[2])
@@ -200,10 +200,10 @@ func TestPartitionsWhoseReplicasWereAllRolledBackAreUnavailable(t *testing.T) {
 		n[2].Start()
 		l.run(3 * time.Second)
 		served := slices.DeleteFunc(slices.Clone(l.records), func(x *expected) bool {
-			return masterOf(l.Data, x.digest.Partition()) == nil
+			return masterOf(l.DataPlane, x.digest.Partition()) == nil
 		})
 		l.audit(served)
-		got := n[0].proc.spaces[durableSpace].Committed().RolledBack()
+		got := n[0].proc.namespaces[durableSpace].CommittedPlan().RolledBackNodes()
 		if len(got) != 2 || len(served) == 0 || len(served) == len(l.records) {
 			t.Errorf("after %v, %d of %d records are served and %v count as rolled back; want some, and two nodes",
 				age, len(served), len(l.records), got)
@@ -211,15 +211,15 @@ func TestPartitionsWhoseReplicasWereAllRolledBackAreUnavailable(t *testing.T) {
 		l.stop(n[0], true) // the only witness
 		l.run(2 * time.Second)
 		for _, x := range l.records {
-			if !slices.Contains(served, x) && masterOf(l.Data, x.digest.Partition()) != nil {
-				l.W.fail("%v is served from a snapshot", x)
+			if !slices.Contains(served, x) && masterOf(l.DataPlane, x.digest.Partition()) != nil {
+				l.World.fail("%v is served from a snapshot", x)
 			}
 		}
 		n[0].Start()
 		l.run(2 * time.Second)
 		l.Revive(n[2])
-		if l.settle(); l.W.Err != nil {
-			t.Fatalf("after %v: %v", age, l.W.Err)
+		if l.settle(); l.World.Err != nil {
+			t.Fatalf("after %v: %v", age, l.World.Err)
 		}
 	}
 }
@@ -266,14 +266,14 @@ func TestNodesThatCouldNotStoreTheirTimesAreNotRolledBack(t *testing.T) {
 func TestAMajorityThatWasRolledBackLosesToTheNodeThatWasNot(t *testing.T) {
 	l := newAPTimeline(3, 1, nil)
 	defer l.Close()
-	n := l.W.Nodes
+	n := l.World.Nodes
 	l.insert(durableSpace, 100, 0)
 	l.settle()
 	second, third := l.snapshot(n[1]), l.snapshot(n[2])
 	l.deleteAndWait(l.records, 26*time.Hour)
 	l.expectTombstonesGone()
 	onFirst := slices.DeleteFunc(slices.Clone(l.records), func(x *expected) bool {
-		return n[0].proc.spaces[durableSpace].store.Partition(x.digest.Partition()).Empty()
+		return n[0].proc.namespaces[durableSpace].store.Partition(x.digest.Partition()).Empty()
 	})
 	l.stop(n[0], true)
 	l.rollBack(second, third)
@@ -282,8 +282,8 @@ func TestAMajorityThatWasRolledBackLosesToTheNodeThatWasNot(t *testing.T) {
 	l.settle()
 	n[0].Start()
 	l.settle()
-	if l.audit(onFirst); l.W.Err != nil || len(onFirst) == 0 {
-		t.Fatalf("%d records: %v", len(onFirst), l.W.Err)
+	if l.audit(onFirst); l.World.Err != nil || len(onFirst) == 0 {
+		t.Fatalf("%d records: %v", len(onFirst), l.World.Err)
 	}
 }
 
@@ -319,7 +319,7 @@ func TestOldDataAloneCausesNoRefill(t *testing.T) {
 			onAPTimeline(t, 3, func(l *timeline, n []*Node) {
 				f(l, n)
 				if l.settle(); l.dropped() > 0 {
-					l.W.fail("%d replicas were dropped", l.dropped())
+					l.World.fail("%d replicas were dropped", l.dropped())
 				}
 			})
 		})
@@ -329,16 +329,16 @@ func TestOldDataAloneCausesNoRefill(t *testing.T) {
 func TestADeviceThatWasRolledBackAloneIsRejected(t *testing.T) {
 	l := newAPTimeline(2, 1, nil)
 	defer l.Close()
-	n := l.W.Nodes[0]
+	n := l.World.Nodes[0]
 	l.insert(durableSpace, 100, 0)
 	l.settle()
 	s := l.snapshot(n)
-	l.deleteAndWait(l.records, 4*storage.UptimeEvery)
+	l.deleteAndWait(l.records, 4*storage.UptimeInterval)
 	l.stop(n, true)
 	l.unplug(n)
 	l.mediaOf(n.ID, durableSpace).devices = s.media[durableSpace].devices
 	n.Start()
-	if err := l.W.Err; err == nil || !strings.Contains(err.Error(), "is an older copy") {
+	if err := l.World.Err; err == nil || !strings.Contains(err.Error(), "is an older copy") {
 		t.Errorf("the start with an old device: %v; want it rejected", err)
 	}
 }

@@ -33,9 +33,9 @@ type sightings struct {
 func (s *sightings) watch(w *World, victim cluster.NodeID) {
 	w.OnEvent = func(_ *Node, e heartbeat.Event) {
 		switch {
-		case e.Kind == heartbeat.Appeared:
+		case e.Kind == heartbeat.PeerAppeared:
 			s.appeared = w.Now()
-		case e.Node == victim && e.Kind != heartbeat.Restarted:
+		case e.Node == victim && e.Kind != heartbeat.PeerRestarted:
 			s.last = w.Now()
 			if s.first == 0 {
 				s.first = w.Now()
@@ -51,7 +51,9 @@ func agreement(t *testing.T, seed uint64, what string) (detected, agreed time.Du
 	victim := w.Nodes[int(seed)%4]
 	var s sightings
 	s.watch(w, victim.ID)
-	up := func(members int) bool { return w.OneView() && len(w.Nodes[(int(seed)+1)%4].View().Members) == members }
+	up := func(members int) bool {
+		return w.AllServeOneView() && len(w.Nodes[(int(seed)+1)%4].View().Members) == members
+	}
 	await := func(members int) {
 		if !w.RunUntil(w.Now().Add(5*time.Second), func() bool { return up(members) }) {
 			t.Fatalf("%s, seed %d: no common view within 5 s: %v %s", what, seed, w.Err, w.describeNodes())
@@ -118,7 +120,7 @@ type cost struct {
 }
 
 func costOf(t *testing.T, n int) (c cost) {
-	w := NewWorld(Config{Nodes: n, Seed: 1, Seeds: 3, Net: NetConfig{ReportClosedPorts: true}, Unchecked: true})
+	w := NewWorld(Config{Nodes: n, Seed: 1, Seeds: 3, Net: NetConfig{ReportClosedPorts: true}, SkipInvariants: true})
 	for _, m := range w.Nodes {
 		m.Start()
 	}
@@ -142,7 +144,7 @@ func costOf(t *testing.T, n int) (c cost) {
 // agree waits for a common view, and checks for it once per millisecond.
 func (c *cost) agree(t *testing.T, w *World) {
 	for range 5000 {
-		if _ = w.Run(time.Millisecond); w.OneView() {
+		if _ = w.Run(time.Millisecond); w.AllServeOneView() {
 			return
 		}
 	}
@@ -191,9 +193,9 @@ func commitAfterACrash(n int) (size int, table time.Duration) {
 func settled(tab *partition.Table, v *cluster.View, member uint16) *partition.Report {
 	r := &partition.Report{}
 	for pid := range cluster.Partitions {
-		r.Established[pid] = v.Key
+		r.EstablishedViews[pid] = v.Key
 		if slices.Contains(tab.Replicas(pid), member) {
-			r.Copies[pid] = lineage.Copy{State: lineage.Full, Key: v.Key}
+			r.Replicas[pid] = lineage.Replica{State: lineage.Full, Key: v.Key}
 		}
 	}
 	return r

@@ -13,39 +13,39 @@ import (
 // caller cancels.
 const scanTimeout = 5 * opTimeout
 
-// partitionScan scans one partition with route.Pages. The history records the scan as one get for each key of
+// partitionScan scans one partition with route.PartitionScan. The history records the scan as one get for each key of
 // the partition. A scan must visit every record that exists throughout the scan, so a key that it does not
 // visit counts as "not found".
 type partitionScan struct {
-	c             *Client
-	space         int
-	pid           int
-	partitionSlot int
-	pageSize      int // the records per page
-	startedAt     cluster.Instant
-	pages         route.Pages
-	keys          []*testKey // all keys of the partition
-	visited       map[*testKey]bool
-	corruptKeys   []*testKey // the keys that are corrupt on all replicas
-	backoffCount  uint8
-	done          func()
+	c              *Client
+	namespaceIndex int
+	pid            int
+	partitionSlot  int
+	pageSize       int // the records per page
+	startedAt      cluster.Instant
+	pages          route.PartitionScan
+	keys           []*testKey // all keys of the partition
+	visited        map[*testKey]bool
+	corruptKeys    []*testKey // the keys that are corrupt on all replicas
+	backoffCount   uint8
+	done           func()
 }
 
-// Scan reads all keys of a partition, pageSize records at a time. slot is an index in Data.usedPartitions.
+// Scan reads all keys of a partition, pageSize records at a time. slot is an index in DataPlane.usedPartitions.
 func (c *Client) Scan(space, slot, pageSize int, done func()) *partitionScan {
 	c.unfinishedOps++
 	s := &partitionScan{
-		c:             c,
-		space:         space,
-		pid:           c.d.usedPartitions[slot],
-		partitionSlot: slot,
-		pageSize:      pageSize,
-		startedAt:     c.d.W.now,
-		visited:       map[*testKey]bool{},
-		done:          done,
+		c:              c,
+		namespaceIndex: space,
+		pid:            c.d.usedPartitions[slot],
+		partitionSlot:  slot,
+		pageSize:       pageSize,
+		startedAt:      c.d.World.now,
+		visited:        map[*testKey]bool{},
+		done:           done,
 	}
 	for _, k := range c.d.keys {
-		if k.space == space && k.partitionSlot == slot {
+		if k.namespaceIndex == space && k.partitionSlot == slot {
 			s.keys = append(s.keys, k)
 		}
 	}
@@ -54,20 +54,20 @@ func (c *Client) Scan(space, slot, pageSize int, done func()) *partitionScan {
 }
 
 func (s *partitionScan) requestPage() {
-	w := s.c.d.W
+	w := s.c.d.World
 	if w.now.Sub(s.startedAt) > scanTimeout { // the visited keys are recorded, and nothing is known of the rest
 		s.finish()
 		return
 	}
-	m := s.c.masterOfPartition(s.space, s.pid)
-	q := wire.Scan{Namespace: uint8(s.space), Partition: uint16(s.pid), Cursor: s.pages.Cursor(m), Max: uint16(s.pageSize)}
+	m := s.c.masterOfPartition(s.namespaceIndex, s.pid)
+	q := wire.Scan{Namespace: uint8(s.namespaceIndex), Partition: uint16(s.pid), Cursor: s.pages.Cursor(m), Max: uint16(s.pageSize)}
 	if m == 0 || !s.c.submitTo(s.c.nodes[m], wire.KindScan, q.Append(nil), w.now.Add(opTimeout), s.handlePage) {
 		s.retry()
 	}
 }
 
 func (s *partitionScan) retry() {
-	s.c.d.W.After(route.Backoff(s.backoffCount), s.requestPage)
+	s.c.d.World.After(route.Backoff(s.backoffCount), s.requestPage)
 	s.backoffCount++
 }
 
@@ -76,11 +76,11 @@ func (s *partitionScan) handlePage(r *wire.Reply) {
 	p := wire.ScanReply{Status: wire.StatusTimeout, HasUnreadableFlags: true}
 	if r != nil && !r.Status.Retryable() {
 		if err := p.Parse(r.Bins); err != nil {
-			s.c.d.W.fail("invalid scan reply: %v", err)
+			s.c.d.World.fail("invalid scan reply: %v", err)
 			return
 		}
 	}
-	if counts, _ := s.pages.Answered(p.Status, p.Next); !counts {
+	if counts, _ := s.pages.HandleResponse(p.Status, p.Next); !counts {
 		s.retry()
 		return
 	}
@@ -104,7 +104,7 @@ func (s *partitionScan) handlePage(r *wire.Reply) {
 func (s *partitionScan) visit(it *wire.ScanItem) {
 	i := slices.IndexFunc(s.keys, func(k *testKey) bool { return k.digest == it.Digest })
 	if i < 0 {
-		s.c.d.W.fail("a scan of partition %d returned a record that no client wrote: %x", s.pid, it.Digest)
+		s.c.d.World.fail("a scan of partition %d returned a record that no client wrote: %x", s.pid, it.Digest)
 		return
 	}
 	k := s.keys[i]
@@ -112,7 +112,7 @@ func (s *partitionScan) visit(it *wire.ScanItem) {
 	if it.Unreadable {
 		s.corruptKeys = append(s.corruptKeys, k)
 		if !s.c.d.cfg.AllowDeviceFaults {
-			s.c.d.W.fail("a scan reported key %d as corrupt, but no corruption was injected", k.index)
+			s.c.d.World.fail("a scan reported key %d as corrupt, but no corruption was injected", k.index)
 		}
 		return
 	}

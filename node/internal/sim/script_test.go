@@ -124,7 +124,7 @@ func command(t *testing.T, w *World, f []string, log func(string)) {
 	case "leave":
 		each(func(n *Node) { n.Leave(500 * time.Millisecond) })
 	case "twin":
-		each(func(n *Node) { w.Twin(n.ID).Start() })
+		each(func(n *Node) { w.AddDuplicateNode(n.ID).Start() })
 	case "quiesce":
 		each((*Node).Quiesce)
 	case "unquiesce":
@@ -137,7 +137,7 @@ func command(t *testing.T, w *World, f []string, log func(string)) {
 		await(t, w, f[1])
 	case "until-one-view":
 		from := w.Now()
-		if !w.RunUntil(from.Add(duration(t, f[1])), w.OneView) {
+		if !w.RunUntil(from.Add(duration(t, f[1])), w.AllServeOneView) {
 			t.Errorf("no common view: %s", w.describeNodes())
 		}
 		log(fmt.Sprintf("one view after %.1f ms", float64(w.Now().Sub(from))/1e6))

@@ -15,9 +15,9 @@ func runViews(seed uint64, log func(string)) (result, error) {
 	w := NewWorld(Config{Nodes: 3 + r.IntN(7), Seed: seed, Net: RandomNet(r), Seeds: 1 + r.IntN(3), Log: log})
 	for _, n := range w.Nodes {
 		w.After(time.Duration(r.Int64N(int64(300*time.Millisecond))), n.Start)
-		n.Drift = r.Int64N(2*maxDriftPPM+1) - maxDriftPPM
+		n.ClockDriftPPM = r.Int64N(2*maxDriftPPM+1) - maxDriftPPM
 	}
-	w.Schedule(DefaultPlan, 25*time.Second)
+	w.ScheduleFaults(DefaultFaultPlan, 25*time.Second)
 	err := w.Run(26 * time.Second)
 	if err == nil {
 		err = w.agree()
@@ -27,12 +27,12 @@ func runViews(seed uint64, log func(string)) (result, error) {
 
 // agree ends all faults, and checks that all nodes reach one stable view.
 func (w *World) agree() error {
-	w.Recover()
+	w.EndAllFaults()
 	const bound = 3 * time.Second
 	if err := w.Run(bound); err != nil {
 		return err
 	}
-	if !w.OneView() {
+	if !w.AllServeOneView() {
 		w.fail("no common view %v after the faults ended: %s", bound, w.describeNodes())
 		return w.Err
 	}
@@ -41,7 +41,7 @@ func (w *World) agree() error {
 	if err := w.Run(2 * time.Second); err != nil {
 		return err
 	}
-	if !w.OneView() || w.commits() != commits {
+	if !w.AllServeOneView() || w.commits() != commits {
 		w.fail("the view changed without a fault: %d commits, then %d; %s", commits, w.commits(), w.describeNodes())
 	}
 	return w.Err
@@ -61,7 +61,7 @@ func form(t *testing.T, cfg Config) *World {
 	for _, n := range w.Nodes {
 		n.Start()
 	}
-	if !w.RunUntil(w.Now().Add(5*time.Second), w.OneView) {
+	if !w.RunUntil(w.Now().Add(5*time.Second), w.AllServeOneView) {
 		t.Fatalf("seed %d: no view: %v %s", cfg.Seed, w.Err, w.describeNodes())
 	}
 	return w

@@ -10,40 +10,40 @@ import (
 	"headroom/node/storage"
 )
 
-// space is one namespace of one process, with its engine and devices.
-type space struct {
-	*member.Space
+// namespace is one namespace of one process, with its engine and devices.
+type namespace struct {
+	*member.Namespace
 	p      *process
 	id     int
 	store  *storage.Engine
 	volume *volume // nil if the namespace has no devices
 }
 
-func spaceName(i int) string { return "space" + strconv.Itoa(i) }
+func namespaceName(i int) string { return "space" + strconv.Itoa(i) }
 
-// openSpaces opens the namespaces of a process.
-func (d *Data) openSpaces(p *process) {
-	for i, cfg := range d.cfg.Spaces {
-		if d.removedSpaces[nodeSpace{p.n.ID, i}] {
-			p.spaces = append(p.spaces, newPlaceholderSpace(p, i))
+// openNamespaces opens the namespaces of a process.
+func (d *DataPlane) openNamespaces(p *process) {
+	for i, cfg := range d.cfg.Namespaces {
+		if d.removedNamespaces[nodeNamespace{p.n.ID, i}] {
+			p.namespaces = append(p.namespaces, placeholderNamespace(p, i))
 			continue
 		}
-		s := &space{p: p, id: i}
+		s := &namespace{p: p, id: i}
 		s.openStore()
-		p.spaces, p.openedSpaces = append(p.spaces, s), append(p.openedSpaces, s)
-		c := member.SpaceConfig{
-			Name:           spaceName(i),
-			RF:             cmp.Or(d.rfOverrides[nodeSpace{p.n.ID, i}], cfg.RF),
-			CommitMaster:   cfg.CommitMaster,
-			AutoRevive:     d.cfg.AutoRevive,
-			Store:          watchedStore{s.store, s},
-			CommitToDevice: s.commitsToDevice(),
-			Shards:         d.cfg.Shards,
-			Parallel:       d.cfg.Parallel,
-			Rate:           d.cfg.Rate * typicalRecordBytes,
-			MaxActive:      d.cfg.MaxActiveMigrations,
-			Window:         d.cfg.Window,
-			Discarded:      s.onDiscarded,
+		p.namespaces, p.openedNamespaces = append(p.namespaces, s), append(p.openedNamespaces, s)
+		c := member.NamespaceConfig{
+			Name:                 namespaceName(i),
+			RF:                   cmp.Or(d.rfOverrides[nodeNamespace{p.n.ID, i}], cfg.RF),
+			CommitMaster:         cfg.CommitMaster,
+			AutoRevive:           d.cfg.AutoRevive,
+			Store:                watchedStore{s.store, s},
+			CommitToDevice:       s.commitsToDevice(),
+			Shards:               d.cfg.Shards,
+			ParallelMigration:    d.cfg.ParallelMigration,
+			MigrationRate:        d.cfg.MigrationRate * typicalRecordBytes,
+			MaxActiveMigrations:  d.cfg.MaxActiveMigrations,
+			MigrationWindowBytes: d.cfg.MigrationWindowBytes,
+			OnDiscard:            s.onDiscarded,
 		}
 		if s.volume != nil {
 			c.Dir = s.volume.metadataDir()
@@ -54,8 +54,8 @@ func (d *Data) openSpaces(p *process) {
 			c.VotesDir = d.reopenStateDir(p.n, i)
 		}
 		var err error
-		if s.Space, err = p.core.Open(c); err != nil {
-			d.W.fail("node%d: %v", p.n.ID, err)
+		if s.Namespace, err = p.core.OpenNamespace(c); err != nil {
+			d.World.fail("node%d: %v", p.n.ID, err)
 			return
 		}
 		s.checkRecovery()
@@ -63,7 +63,7 @@ func (d *Data) openSpaces(p *process) {
 }
 
 // onDiscarded passes a version that the node counts as discarded to the ledger.
-func (s *space) onDiscarded(digest record.Digest, v record.Version, _ lineage.Cause) {
+func (s *namespace) onDiscarded(digest record.Digest, v record.Version, _ lineage.DiscardCause) {
 	d := s.p.d
 	if d.ledger != nil {
 		d.ledger.recordConflict(s, &digest, v)
@@ -71,15 +71,15 @@ func (s *space) onDiscarded(digest record.Digest, v record.Version, _ lineage.Ca
 }
 
 // conflictCount returns the number of versions that the node has counted as discarded.
-func (s *space) conflictCount() uint64 {
-	return s.Discarded(lineage.Merge) + s.Discarded(lineage.Access)
+func (s *namespace) conflictCount() uint64 {
+	return s.DiscardedVersions(lineage.CauseMerge) + s.DiscardedVersions(lineage.CauseAccess)
 }
 
 // watchedStore is a member.Store that reports its changes to the ledger. Its reads
 // may be interrupted; see torn.go.
 type watchedStore struct {
 	*storage.Engine
-	s *space
+	s *namespace
 }
 
 func (w watchedStore) Get(d *record.Digest, dst []byte) (record.Meta, []byte, bool) {

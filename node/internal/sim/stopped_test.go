@@ -11,9 +11,9 @@ import (
 
 // putAll puts or deletes every key once, a few at a time, and returns how many writes were rejected for
 // lack of space.
-func putAll(t *testing.T, d *Data, kind wire.Kind, keys []*testKey) (refused int) {
+func putAll(t *testing.T, d *DataPlane, kind wire.Kind, keys []*testKey) (refused int) {
 	t.Helper()
-	before := d.Stats.Stopped
+	before := d.Stats.StopWritesRejections
 	next, running := 0, 0
 	var more func()
 	more = func() {
@@ -22,7 +22,7 @@ func putAll(t *testing.T, d *Data, kind wire.Kind, keys []*testKey) (refused int
 			next, running = next+1, running+1
 			d.Clients[0].Do(kind, k, func() {
 				running--
-				d.W.After(time.Millisecond, more)
+				d.World.After(time.Millisecond, more)
 			})
 		}
 	}
@@ -30,7 +30,7 @@ func putAll(t *testing.T, d *Data, kind wire.Kind, keys []*testKey) (refused int
 	if err := d.Await("every write has ended", time.Minute, func() bool { return running == 0 && next == len(keys) }); err != nil {
 		t.Fatal(err)
 	}
-	return d.Stats.Stopped - before
+	return d.Stats.StopWritesRejections - before
 }
 
 // One node has half of the space that its load needs. Once it reports that it is full, masters reject
@@ -38,8 +38,8 @@ func putAll(t *testing.T, d *Data, kind wire.Kind, keys []*testKey) (refused int
 // resume after records are deleted.
 func TestMastersRejectWritesWhileAReplicaIsFull(t *testing.T) {
 	const small = cluster.NodeID(1)
-	d := NewData(Config{Nodes: 3, Seed: 5}, DataConfig{Keys: 4500, DeletableKeys: 4500, Pad: 4000,
-		Limits: map[cluster.NodeID]int64{small: 8 << 20}})
+	d := NewDataPlane(Config{Nodes: 3, Seed: 5}, DataConfig{Keys: 4500, DeletableKeys: 4500, PaddingBytes: 4000,
+		MemoryLimits: map[cluster.NodeID]int64{small: 8 << 20}})
 	defer d.Close()
 	if err := d.Start(); err != nil {
 		t.Fatal(err)
@@ -50,21 +50,21 @@ func TestMastersRejectWritesWhileAReplicaIsFull(t *testing.T) {
 	}
 	refused := putAll(t, d, wire.KindPut, d.keys)
 	var elsewhere uint64
-	for _, n := range d.W.Nodes {
-		n.proc.spaces[0].EachShard(func(s txn.Stats) { elsewhere += s.Stopped })
+	for _, n := range d.World.Nodes {
+		n.proc.namespaces[0].EachShardStats(func(s txn.Stats) { elsewhere += s.StopWritesRejections })
 	}
 	if refused < 300 || elsewhere < 100 || d.Stats.InDoubt > 0 || d.Stats.Acked < 1500 {
 		t.Errorf("%d writes rejected, %d of them by masters with free space, %d in doubt, %d acknowledged", refused, elsewhere, d.Stats.InDoubt, d.Stats.Acked)
 	}
 	t.Logf("%d writes rejected, %d of them by masters with free space, %d acknowledged", refused, elsewhere, d.Stats.Acked)
-	_ = d.W.Run(time.Second)
+	_ = d.World.Run(time.Second)
 	if err := d.CheckReplicas(); err != nil {
 		t.Fatal(err)
 	}
 	if n := putAll(t, d, wire.KindDelete, d.keys[:1500]); n > 0 || d.Stats.InDoubt > 0 {
 		t.Errorf("%d deletes were rejected and %d are in doubt, want none", n, d.Stats.InDoubt)
 	}
-	_ = d.W.Run(time.Second)
+	_ = d.World.Run(time.Second)
 	if n := putAll(t, d, wire.KindPut, d.keys[:200]); n > 0 || d.Stats.InDoubt > 0 {
 		t.Errorf("after the deletes, %d writes were rejected and %d are in doubt, want none", n, d.Stats.InDoubt)
 	}

@@ -12,17 +12,17 @@ const scanStepRecords = 16
 
 // CheckStores asserts on each running node that a scan of the records, the per-partition counters and the
 // engine's totals agree.
-func (d *Data) CheckStores() error {
-	for n := range d.W.liveNodes() {
-		for _, s := range n.proc.spaces {
+func (d *DataPlane) CheckStores() error {
+	for n := range d.World.liveNodes() {
+		for _, s := range n.proc.namespaces {
 			s.checkStore()
 		}
 		d.checkBudget(n.proc)
 	}
-	return d.W.Err
+	return d.World.Err
 }
 
-func (s *space) checkStore() {
+func (s *namespace) checkStore() {
 	var records, tombstones int64
 	for pid := range cluster.Partitions {
 		got, want := s.countByScan(pid), s.store.Partition(pid)
@@ -30,24 +30,24 @@ func (s *space) checkStore() {
 			want.Bytes = got.Bytes // the engine estimates the size of compressed records
 		}
 		if got != want {
-			s.p.d.W.fail("node%d: a scan of partition %d found %+v, but the partition's counters are %+v", s.p.n.ID, pid, got, want)
+			s.p.d.World.fail("node%d: a scan of partition %d found %+v, but the partition's counters are %+v", s.p.n.ID, pid, got, want)
 		}
 		records, tombstones = records+got.Records, tombstones+got.Tombstones
 	}
 	if st := s.store.Stats(); st.Records != records || st.Tombstones != tombstones {
-		s.p.d.W.fail("node%d: the partitions hold %d records and %d tombstones, but the engine's counters are %d and %d",
+		s.p.d.World.fail("node%d: the partitions hold %d records and %d tombstones, but the engine's counters are %d and %d",
 			s.p.n.ID, records, tombstones, st.Records, st.Tombstones)
 	}
 	for _, v := range s.store.Devices() {
 		// Ignore the corrupt records that recovery found at startup, because checkRecovery covers them.
-		if (v.Err != nil || v.Corrupt > uint64(s.store.Recovery().Corrupt)) && !s.p.d.cfg.AllowDeviceFaults {
-			s.p.d.W.fail("node%d: device %d has the error %v and %d corrupt records, but no device fault was injected", s.p.n.ID, v.Slot, v.Err, v.Corrupt)
+		if (v.Err != nil || v.Corrupt > uint64(s.store.Recovery().CorruptRegions)) && !s.p.d.cfg.AllowDeviceFaults {
+			s.p.d.World.fail("node%d: device %d has the error %v and %d corrupt records, but no device fault was injected", s.p.n.ID, v.Slot, v.Err, v.Corrupt)
 		}
 	}
 }
 
 // countByScan counts the records of a partition.
-func (s *space) countByScan(pid int) (st storage.PartitionStats) {
+func (s *namespace) countByScan(pid int) (st storage.PartitionStats) {
 	if s.store.Partition(pid).Empty() {
 		return s.store.Partition(pid)
 	}
@@ -60,22 +60,22 @@ func (s *space) countByScan(pid int) (st storage.PartitionStats) {
 				st.Records++
 			}
 			st.Bytes += int64(len(body))
-			st.Digest64 ^= storage.Fingerprint(d, m.Version)
+			st.ContentHash ^= storage.Fingerprint(d, m.Version)
 		})
 	}
 	return st
 }
 
 // checkBudget asserts that a node without requests has released all its in-flight bytes.
-func (d *Data) checkBudget(p *process) {
+func (d *DataPlane) checkBudget(p *process) {
 	held := 0
-	for _, s := range p.spaces {
+	for _, s := range p.namespaces {
 		if s.Busy() || s.volume != nil && s.volume.pendingReads > 0 {
 			return
 		}
 		held += s.HeldBytes()
 	}
 	if used := p.budget.Stats().Used; used != 0 || held != 0 {
-		d.W.fail("node%d leaked in-flight bytes: it is idle, but its budget counts %d and its transactions %d", p.n.ID, used, held)
+		d.World.fail("node%d leaked in-flight bytes: it is idle, but its budget counts %d and its transactions %d", p.n.ID, used, held)
 	}
 }

@@ -12,7 +12,7 @@ const FaultStripe = "lost stripe"
 
 // channel is one of the connections between two nodes.
 type channel struct {
-	class  framing.Class
+	class  framing.TrafficClass
 	stripe int
 }
 

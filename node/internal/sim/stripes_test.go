@@ -28,17 +28,17 @@ const stripedSeeds = 56
 const stripedSeed = 1 << 61
 
 func withStripes(run dataScenario) dataScenario {
-	return func(seed uint64, log func(string)) (*Data, int, error) {
+	return func(seed uint64, log func(string)) (*DataPlane, int, error) {
 		d, faults, err := run(seed|stripedSeed, log)
-		if err == nil && (d.W.Net.stripedFrames == 0 || d.W.FaultCounts[FaultStripe] == 0) {
-			err = fmt.Errorf("proves nothing: %d frames on optional stripes, %d stripes lost", d.W.Net.stripedFrames, d.W.FaultCounts[FaultStripe])
+		if err == nil && (d.World.Net.stripedFrames == 0 || d.World.FaultCounts[FaultStripe] == 0) {
+			err = fmt.Errorf("proves nothing: %d frames on optional stripes, %d stripes lost", d.World.Net.stripedFrames, d.World.FaultCounts[FaultStripe])
 		}
 		return d, faults, err
 	}
 }
 
 func drawStripes(r *rand.Rand, cfg *Config, dc *DataConfig) {
-	cfg.Net.Stripes, dc.Shards, dc.Parallel = 2+r.IntN(3), 4, true
+	cfg.Net.Stripes, dc.Shards, dc.ParallelMigration = 2+r.IntN(3), 4, true
 }
 
 // loseStripes closes a random optional stripe about once a second, for as long as the world runs.
@@ -53,14 +53,14 @@ func (w *World) loseStripes(r *rand.Rand) {
 
 // The writes on the other stripes are acknowledged all the while, and must not hide the hung one.
 func TestOneHungStripeIsReplacedWithoutAViewChange(t *testing.T) {
-	d := NewData(Config{Nodes: 2, Seed: 1, Net: NetConfig{Stripes: 4}}, DataConfig{Keys: 256, Parts: 16})
+	d := NewDataPlane(Config{Nodes: 2, Seed: 1, Net: NetConfig{Stripes: 4}}, DataConfig{Keys: 256, UsedPartitions: 16})
 	defer d.Close()
-	w := d.W
-	if err := errors.Join(d.startTwoClients(), d.Fill(d.Clients[0]), d.Await("redundancy", 5*time.Second, d.Settled)); err != nil {
+	w := d.World
+	if err := errors.Join(d.startTwoClients(), d.WriteAllKeys(d.Clients[0]), d.Await("redundancy", 5*time.Second, d.IsConverged)); err != nil {
 		t.Fatal(err)
 	}
 	for range 8 { // enough that some never wait for the hung stripe
-		d.NewClient(32).Load = Load{Writes: 1, Pause: 500 * time.Millisecond}
+		d.NewClient(32).Workload = Workload{Writes: 1, ThinkTime: 500 * time.Millisecond}
 	}
 	if err := w.Run(time.Second); err != nil {
 		t.Fatal(err)

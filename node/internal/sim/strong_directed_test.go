@@ -13,31 +13,31 @@ import (
 // continuous load, and the history of each record must be linearizable.
 
 // strongWorld starts five nodes with a strong-consistency namespace under load.
-func strongWorld(seed uint64, rf, parts int) (*Data, error) {
-	d := NewData(Config{Nodes: 5, Seed: seed, Unchecked: true},
-		DataConfig{Spaces: []SpaceConfig{{RF: rf, Strong: true}}, Keys: 2 * parts, Parts: parts})
+func strongWorld(seed uint64, rf, parts int) (*DataPlane, error) {
+	d := NewDataPlane(Config{Nodes: 5, Seed: seed, SkipInvariants: true},
+		DataConfig{Namespaces: []NamespaceConfig{{RF: rf, Strong: true}}, Keys: 2 * parts, UsedPartitions: parts})
 	if err := d.startTwoClients(); err != nil {
 		return d, err
 	}
-	if err := d.FillRecorded(d.Clients[0]); err != nil {
+	if err := d.WriteAllKeysRecorded(d.Clients[0]); err != nil {
 		return d, err
 	}
 	for _, c := range d.Clients {
-		c.Load = Load{Pause: 20 * time.Millisecond, Mix: &Mix{Put: 0.3, Add: 0.1}}
+		c.Workload = Workload{ThinkTime: 20 * time.Millisecond, Mix: &Mix{Put: 0.3, Add: 0.1}}
 	}
-	return d, d.W.Err
+	return d, d.World.Err
 }
 
 // groups partitions the network into the given groups. The first client reaches only the first group,
 // and the second client only the second.
-func (d *Data) groups(list ...[]cluster.NodeID) {
-	d.W.Net.HealAll()
+func (d *DataPlane) groups(list ...[]cluster.NodeID) {
+	d.World.Net.HealAll()
 	for i, a := range list {
 		for j, c := range d.Clients {
 			for _, x := range a {
 				if i != j {
-					d.W.Net.Cut(c.ID, x)
-					d.W.Net.Cut(x, c.ID)
+					d.World.Net.Cut(c.ID, x)
+					d.World.Net.Cut(x, c.ID)
 				}
 			}
 		}
@@ -45,7 +45,7 @@ func (d *Data) groups(list ...[]cluster.NodeID) {
 			for _, x := range a {
 				for _, y := range b {
 					if i != j {
-						d.W.Net.Cut(x, y)
+						d.World.Net.Cut(x, y)
 					}
 				}
 			}
@@ -54,12 +54,12 @@ func (d *Data) groups(list ...[]cluster.NodeID) {
 }
 
 // awaitGroup waits until the nodes of a group have their own view and have restored all replicas.
-func (d *Data) awaitGroup(group ...cluster.NodeID) error {
+func (d *DataPlane) awaitGroup(group ...cluster.NodeID) error {
 	return d.Await("the group has restored all replicas", 20*time.Second, func() bool {
 		for _, id := range group {
-			n := d.W.Node(id)
+			n := d.World.Node(id)
 			v := n.View()
-			if v == nil || len(v.Members) != len(group) || !n.Serves() || v.Key != d.W.Node(group[0]).View().Key {
+			if v == nil || len(v.Members) != len(group) || !n.Serves() || v.Key != d.World.Node(group[0]).View().Key {
 				return false
 			}
 			if p := n.proc.core.OwnProgress(); p.View != v.Key || p.Partitions > 0 || p.Unavailable > 0 {
@@ -71,10 +71,10 @@ func (d *Data) awaitGroup(group ...cluster.NodeID) error {
 }
 
 // healAndCheck ends all faults, and runs the final checks.
-func (d *Data) healAndCheck() error {
-	d.W.Net.Drop = nil
-	d.W.Recover()
-	if err := d.Await("redundancy after the fault", 40*time.Second, d.Settled); err != nil {
+func (d *DataPlane) healAndCheck() error {
+	d.World.Net.Drop = nil
+	d.World.EndAllFaults()
+	if err := d.Await("redundancy after the fault", 40*time.Second, d.IsConverged); err != nil {
 		return err
 	}
 	return d.stopAndCheckOperations()
@@ -88,8 +88,8 @@ func voterLosesState(seed uint64, old bool) error {
 	if err != nil {
 		return err
 	}
-	votes := nodeSpace{3, 0}
-	before := d.stateDirs[votes].Crashed(func() bool { return true })
+	votes := nodeNamespace{3, 0}
+	before := d.stateDirs[votes].CloneAfterCrash(func() bool { return true })
 	if !old {
 		before = faulty.NewDir()
 	}
@@ -97,17 +97,17 @@ func voterLosesState(seed uint64, old bool) error {
 	if err := d.awaitGroup(1, 2, 3); err != nil {
 		return err
 	}
-	_ = d.W.Run(300 * time.Millisecond) // an error is in W.Err
+	_ = d.World.Run(300 * time.Millisecond) // an error is in World.Err
 	d.groups([]cluster.NodeID{2, 3, 4}, []cluster.NodeID{1}, []cluster.NodeID{5})
 	if err := d.awaitGroup(2, 3, 4); err != nil {
 		return err
 	}
-	_ = d.W.Run(time.Second)
-	d.W.Node(3).Crash(false)
+	_ = d.World.Run(time.Second)
+	d.World.Node(3).Crash(false)
 	d.stateDirs[votes] = before
 	d.groups([]cluster.NodeID{1, 3, 5}, []cluster.NodeID{2}, []cluster.NodeID{4})
-	d.W.Node(3).Start()
-	_ = d.W.Run(4 * time.Second)
+	d.World.Node(3).Start()
+	_ = d.World.Run(4 * time.Second)
 	return d.healAndCheck()
 }
 
@@ -119,7 +119,7 @@ func halfCommitted(seed uint64, wish bool) error {
 	if err != nil {
 		return err
 	}
-	w, first := d.W, cluster.NodeID(3) // the lowest node that receives the commit
+	w, first := d.World, cluster.NodeID(3) // the lowest node that receives the commit
 	if wish {
 		first = 4
 	}
@@ -154,9 +154,9 @@ func evenSplit(seed uint64) error {
 		return err
 	}
 	d.setRoster(0, 1, 2, 3, 4)
-	_ = d.W.Run(time.Second)
+	_ = d.World.Run(time.Second)
 	d.groups([]cluster.NodeID{1, 2, 5}, []cluster.NodeID{3, 4})
-	_ = d.W.Run(3 * time.Second)
+	_ = d.World.Run(3 * time.Second)
 	return d.healAndCheck()
 }
 
@@ -167,20 +167,20 @@ func readFromSuspendedNode(seed uint64) error {
 	if err != nil {
 		return err
 	}
-	n, c := d.W.Node(1+cluster.NodeID(seed%5)), d.Clients[1]
-	c.Load.Mix = &Mix{}
-	c.Load.Pause = time.Millisecond
-	_ = d.W.Run(100 * time.Millisecond) // the client receives votes from all nodes
-	for _, o := range d.W.nodesExcept(n) {
-		d.W.Net.Cut(c.ID, o.ID)
-		d.W.Net.Cut(o.ID, c.ID)
+	n, c := d.World.Node(1+cluster.NodeID(seed%5)), d.Clients[1]
+	c.Workload.Mix = &Mix{}
+	c.Workload.ThinkTime = time.Millisecond
+	_ = d.World.Run(100 * time.Millisecond) // the client receives votes from all nodes
+	for _, o := range d.World.nodesExcept(n) {
+		d.World.Net.Cut(c.ID, o.ID)
+		d.World.Net.Cut(o.ID, c.ID)
 	}
-	_ = d.W.Run(100 * time.Millisecond)
+	_ = d.World.Run(100 * time.Millisecond)
 	n.Pause()
 	n.clocksSuspended = true
-	_ = d.W.Run(3 * time.Second)
+	_ = d.World.Run(3 * time.Second)
 	n.Resume()
-	_ = d.W.Run(500 * time.Millisecond)
+	_ = d.World.Run(500 * time.Millisecond)
 	return d.healAndCheck()
 }
 
@@ -191,9 +191,9 @@ func readOfPartialWrite(seed uint64) error {
 	if err != nil {
 		return err
 	}
-	w := d.W
+	w := d.World
 	c := d.Clients[0]
-	if err := d.Stop(); err != nil {
+	if err := d.StopLoad(); err != nil {
 		return err
 	}
 	w.Net.Drop = func(_, to cluster.NodeID, kind wire.Kind, _ []byte) bool {
@@ -220,29 +220,29 @@ func readOfPartialWrite(seed uint64) error {
 // crashBeforeSync crashes all nodes with acknowledged writes that are not synced. The incomplete
 // replicas must not serve.
 func crashBeforeSync(seed uint64) error {
-	d := NewData(Config{Nodes: 3, Seed: seed, Unchecked: true}, DataConfig{Spaces: []SpaceConfig{{RF: 2, Strong: true,
+	d := NewDataPlane(Config{Nodes: 3, Seed: seed, SkipInvariants: true}, DataConfig{Namespaces: []NamespaceConfig{{RF: 2, Strong: true,
 		DeviceConfig: DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 16 << 10, Latency: time.Millisecond}}}})
 	defer d.Close()
 	if err := d.startTwoClients(); err != nil {
 		return err
 	}
-	if err := d.FillRecorded(d.Clients[0]); err != nil {
+	if err := d.WriteAllKeysRecorded(d.Clients[0]); err != nil {
 		return err
 	}
-	_ = d.W.Run(3 * time.Second) // all records are synced; errors are in W.Err
+	_ = d.World.Run(3 * time.Second) // all records are synced; errors are in World.Err
 	for _, c := range d.Clients {
-		c.Load = Load{Pause: 5 * time.Millisecond, Mix: &Mix{Put: 0.5}}
+		c.Workload = Workload{ThinkTime: 5 * time.Millisecond, Mix: &Mix{Put: 0.5}}
 	}
-	_ = d.W.Run(500 * time.Millisecond)
-	for _, n := range d.W.Nodes {
+	_ = d.World.Run(500 * time.Millisecond)
+	for _, n := range d.World.Nodes {
 		n.Crash(true)
-		for _, s := range n.proc.spaces {
+		for _, s := range n.proc.namespaces {
 			s.volume.closed = true
 			s.replaceMedia(nil) // only synced data survives
 		}
 	}
-	d.W.startAll(d.W.Nodes...)
-	_ = d.W.Run(3 * time.Second)
-	_ = d.Stop()
+	d.World.startAll(d.World.Nodes...)
+	_ = d.World.Run(3 * time.Second)
+	_ = d.StopLoad()
 	return d.checkOperations()
 }

@@ -14,24 +14,24 @@ import (
 // namespace serves again afterwards.
 
 // principal returns the principal of the first running node that has a view.
-func (d *Data) principal() *member.Node {
-	for _, n := range d.W.Nodes {
+func (d *DataPlane) principal() *member.Node {
+	for _, n := range d.World.Nodes {
 		if n.Up && n.View() != nil {
-			return d.W.Node(n.View().Principal()).proc.core
+			return d.World.Node(n.View().Principal()).proc.core
 		}
 	}
 	return nil
 }
 
 // command runs an operator's command on the principal, and then a turn on every node.
-func (d *Data) command(t *testing.T, do func(n *member.Node) (string, error)) {
+func (d *DataPlane) command(t *testing.T, do func(n *member.Node) (string, error)) {
 	t.Helper()
 	text, err := do(d.principal())
 	if err != nil {
 		t.Fatalf("the command was rejected: %v", err)
 	}
-	d.W.logf("operator: %s", text)
-	for _, n := range d.W.Nodes {
+	d.World.logf("operator: %s", text)
+	for _, n := range d.World.Nodes {
 		if n.Up {
 			n.runControlTurn()
 			n.scheduleTick()
@@ -40,10 +40,10 @@ func (d *Data) command(t *testing.T, do func(n *member.Node) (string, error)) {
 }
 
 // state returns the roster state of the first namespace on the principal.
-func (d *Data) state() *quorum.Status { return d.principal().Spaces()[0].Strong() }
+func (d *DataPlane) state() *quorum.Status { return d.principal().Namespaces()[0].QuorumStatus() }
 
 // readable counts the keys that exist. It retries failed reads, because a device may be slow.
-func (d *Data) readable(t *testing.T) int {
+func (d *DataPlane) readable(t *testing.T) int {
 	t.Helper()
 	found, left := 0, len(d.keys)
 	var read func(k *testKey)
@@ -70,63 +70,63 @@ func (d *Data) readable(t *testing.T) int {
 	return found
 }
 
-func disasterWorld(t *testing.T, space SpaceConfig, beside ...SpaceConfig) *Data {
+func disasterWorld(t *testing.T, space NamespaceConfig, beside ...NamespaceConfig) *DataPlane {
 	t.Helper()
 	space.Strong = true
-	d := NewData(Config{Nodes: 5, Seed: 3, Unchecked: true}, DataConfig{Spaces: append([]SpaceConfig{space}, beside...)})
+	d := NewDataPlane(Config{Nodes: 5, Seed: 3, SkipInvariants: true}, DataConfig{Namespaces: append([]NamespaceConfig{space}, beside...)})
 	t.Cleanup(d.Close)
 	if err := d.startTwoClients(); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.FillRecorded(d.Clients[0]); err != nil {
+	if err := d.WriteAllKeysRecorded(d.Clients[0]); err != nil {
 		t.Fatal(err)
 	}
 	return d
 }
 
 // restart ends the processes of all nodes at once, and starts them again.
-func (d *Data) restart(t *testing.T) {
+func (d *DataPlane) restart(t *testing.T) {
 	t.Helper()
-	for _, n := range d.W.Nodes {
+	for _, n := range d.World.Nodes {
 		n.Crash(true)
 	}
-	_ = d.W.Run(time.Second) // a later call returns any error
-	d.W.startAll(d.W.Nodes...)
-	if err := d.Await("the view is open", 20*time.Second, func() bool { return d.W.OneView() && d.state().Open }); err != nil {
+	_ = d.World.Run(time.Second) // a later call returns any error
+	d.World.startAll(d.World.Nodes...)
+	if err := d.Await("the view is open", 20*time.Second, func() bool { return d.World.AllServeOneView() && d.state().Open }); err != nil {
 		t.Fatal(err)
 	}
 }
 
 func TestAllCrashInMemory(t *testing.T) {
-	d := disasterWorld(t, SpaceConfig{RF: 2})
+	d := disasterWorld(t, NamespaceConfig{RF: 2})
 	d.restart(t)
-	loss, err := d.principal().ReviveLoss(spaceName(0))
+	loss, err := d.principal().DataLossIfRevived(namespaceName(0))
 	if err != nil || loss.Partitions < len(d.usedPartitions) || loss.Empty != loss.Partitions {
 		t.Fatalf("after a restart of all without devices: %+v, %v; want all partitions with records lost", loss, err)
 	}
-	d.command(t, func(n *member.Node) (string, error) { return n.Revive(spaceName(0)) })
+	d.command(t, func(n *member.Node) (string, error) { return n.Revive(namespaceName(0)) })
 	if err := d.Await("all partitions are served", 10*time.Second, d.settledWithAllVotes); err != nil {
 		t.Fatal(err)
 	}
 	if n := d.readable(t); n != 0 {
 		t.Errorf("%d records exist after all data was lost, want none", n)
 	}
-	if d.state().LossMS == 0 {
+	if d.state().LossAcceptedAtMS == 0 {
 		t.Error("the time of the data loss is not recorded")
 	}
 }
 
 func TestAllCrashWithoutCommitToDevice(t *testing.T) {
-	d := disasterWorld(t, SpaceConfig{RF: 2, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 16 << 10,
+	d := disasterWorld(t, NamespaceConfig{RF: 2, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 16 << 10,
 		Latency: time.Millisecond}})
-	_ = d.W.Run(5 * time.Second) // all is synced; a later call returns any error
+	_ = d.World.Run(5 * time.Second) // all is synced; a later call returns any error
 	d.restart(t)
-	loss, err := d.principal().ReviveLoss(spaceName(0))
+	loss, err := d.principal().DataLossIfRevived(namespaceName(0))
 	if err != nil || loss.Partitions < len(d.usedPartitions) || loss.Empty > loss.Partitions-len(d.usedPartitions) ||
 		loss.SinceMS < wallClockStart/1e6 {
 		t.Fatalf("after a crash of all nodes: %+v, %v; want incomplete replicas of all partitions with records", loss, err)
 	}
-	d.command(t, func(n *member.Node) (string, error) { return n.Revive(spaceName(0)) })
+	d.command(t, func(n *member.Node) (string, error) { return n.Revive(namespaceName(0)) })
 	if err := d.Await("all partitions are served", 10*time.Second, d.settledWithAllVotes); err != nil {
 		t.Fatal(err)
 	}
@@ -136,32 +136,32 @@ func TestAllCrashWithoutCommitToDevice(t *testing.T) {
 }
 
 func TestAForcedRosterServesWithoutTheMajority(t *testing.T) {
-	d := disasterWorld(t, SpaceConfig{RF: 3})
+	d := disasterWorld(t, NamespaceConfig{RF: 3})
 	for _, id := range []cluster.NodeID{3, 4, 5} {
-		d.W.Node(id).Crash(true)
+		d.World.Node(id).Crash(true)
 	}
-	if err := d.Await("the others have a view", 10*time.Second, func() bool { return d.W.OneView() }); err != nil {
+	if err := d.Await("the others have a view", 10*time.Second, func() bool { return d.World.AllServeOneView() }); err != nil {
 		t.Fatal(err)
 	}
 	two := quorum.RosterChange{Nodes: []cluster.NodeID{1, 2}}
-	if _, err := d.principal().SetRoster(spaceName(0), two); err == nil || !strings.Contains(err.Error(), "no majority: 2 of 5") {
+	if _, err := d.principal().SetRoster(namespaceName(0), two); err == nil || !strings.Contains(err.Error(), "no majority: 2 of 5") {
 		t.Fatalf("a change without a majority: %v", err)
 	}
 	two.Force = true
-	d.command(t, func(n *member.Node) (string, error) { return n.SetRoster(spaceName(0), two) })
+	d.command(t, func(n *member.Node) (string, error) { return n.SetRoster(namespaceName(0), two) })
 	if err := d.Await("the view is open", 10*time.Second, func() bool { return d.state().Open }); err != nil {
 		t.Fatal(err)
 	}
-	d.command(t, func(n *member.Node) (string, error) { return n.Revive(spaceName(0)) })
-	if err := d.Await("all partitions are served", 10*time.Second, d.Settled); err != nil {
+	d.command(t, func(n *member.Node) (string, error) { return n.Revive(namespaceName(0)) })
+	if err := d.Await("all partitions are served", 10*time.Second, d.IsConverged); err != nil {
 		t.Fatal(err)
 	}
 	before := d.readable(t) // 9 of 10 partitions have a replica on one of the two nodes
 	if before < len(d.keys)*7/10 {
 		t.Errorf("%d of %d records are left", before, len(d.keys))
 	}
-	d.W.startAll(d.W.Nodes...)
-	if err := d.Await("the others are back", 20*time.Second, d.Settled); err != nil {
+	d.World.startAll(d.World.Nodes...)
+	if err := d.Await("the others are back", 20*time.Second, d.IsConverged); err != nil {
 		t.Fatal(err)
 	}
 	if after := d.readable(t); after != before {
@@ -170,32 +170,33 @@ func TestAForcedRosterServesWithoutTheMajority(t *testing.T) {
 }
 
 func TestNodesOfAForcedRosterLeaveWhenTheyMeetTheMajority(t *testing.T) {
-	d := disasterWorld(t, SpaceConfig{RF: 3}, SpaceConfig{RF: 4})
-	d.W.rostersConflict = true
+	d := disasterWorld(t, NamespaceConfig{RF: 3}, NamespaceConfig{RF: 4})
+	d.World.rostersConflict = true
 	d.groups([]cluster.NodeID{1, 2}, []cluster.NodeID{3, 4, 5})
 	if err := d.awaitGroup(3, 4, 5); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.Await("a view of the smaller side", 10*time.Second, func() bool { return d.W.Node(2).View().Principal() == 2 }); err != nil {
+	if err := d.Await("a view of the smaller side", 10*time.Second, func() bool { return d.World.Node(2).View().Principal() == 2 }); err != nil {
 		t.Fatal(err)
 	}
 	d.command(t, func(*member.Node) (string, error) {
-		return d.W.Node(2).proc.core.SetRoster(spaceName(0), quorum.RosterChange{Nodes: []cluster.NodeID{1, 2}, Force: true})
+		return d.World.Node(2).proc.core.SetRoster(namespaceName(0), quorum.RosterChange{Nodes: []cluster.NodeID{1, 2}, Force: true})
 	})
-	if err := d.Await("the smaller side serves by force", 10*time.Second, func() bool { return d.W.Node(1).proc.spaces[0].Strong().Open }); err != nil {
+	if err := d.Await("the smaller side serves by force", 10*time.Second, func() bool { return d.World.Node(1).proc.namespaces[0].QuorumStatus().Open }); err != nil {
 		t.Fatal(err)
 	}
 	written := map[*testKey]uint64{} // in the AP namespace, and only on the smaller side
 	for _, k := range d.keys {
-		if k.space == 1 && (d.serves(d.W.Node(1), k) || d.serves(d.W.Node(2), k)) {
+		if k.namespaceIndex == 1 && (d.serves(d.World.Node(1), k) || d.serves(d.World.Node(2), k)) {
 			if err := d.runOnAllKeys(d.Clients[0], opPut, []*testKey{k}); err != nil {
 				t.Fatal(err)
 			}
 			written[k] = k.operations[len(k.operations)-1].id
 		}
 	}
-	d.W.Net.HealAll()
-	if err := d.Await("the smaller side has stopped", 10*time.Second, func() bool { return !d.W.Node(1).Up && !d.W.Node(2).Up && d.Settled() }); err != nil {
+	d.World.Net.HealAll()
+	if err := d.Await("the smaller side has stopped", 10*time.Second,
+		func() bool { return !d.World.Node(1).Up && !d.World.Node(2).Up && d.IsConverged() }); err != nil {
 		t.Fatal(err)
 	}
 	if n := d.readable(t); n != len(d.keys) {

@@ -21,11 +21,11 @@ func TestAnAcceptedRosterChangeIsNeverLost(t *testing.T) {
 			t.Fatal(err)
 		}
 		want := []cluster.NodeID{1, 2, 3}
-		d.W.Node(4).Crash(false)
-		d.W.step("the view changes", func() bool { return d.W.Node(5).Membership.Frozen() || d.W.Node(5).View().Index(4) < 0 })
-		_ = d.W.Run(time.Duration(seed) * time.Millisecond / 2) // errors are in W.Err
-		n := d.W.Node(d.W.Node(5).View().Principal())
-		_, err = n.proc.core.SetRoster(spaceName(0), quorum.RosterChange{Nodes: want})
+		d.World.Node(4).Crash(false)
+		d.World.step("the view changes", func() bool { return d.World.Node(5).Membership.Frozen() || d.World.Node(5).View().Index(4) < 0 })
+		_ = d.World.Run(time.Duration(seed) * time.Millisecond / 2) // errors are in World.Err
+		n := d.World.Node(d.World.Node(5).View().Principal())
+		_, err = n.proc.core.SetRoster(namespaceName(0), quorum.RosterChange{Nodes: want})
 		n.runControlTurn()
 		n.scheduleTick()
 		if err != nil {
@@ -34,11 +34,11 @@ func TestAnAcceptedRosterChangeIsNeverLost(t *testing.T) {
 		}
 		accepted++
 		_ = d.Await("the roster is in force", 5*time.Second, func() bool {
-			s := n.proc.spaces[0].Strong()
+			s := n.proc.namespaces[0].QuorumStatus()
 			return s.Open && slices.Equal(voterIDs(s.Roster.Voters), want)
 		})
-		if d.W.Err != nil {
-			t.Errorf("seed %d: %v", seed+1, d.W.Err)
+		if d.World.Err != nil {
+			t.Errorf("seed %d: %v", seed+1, d.World.Err)
 		}
 		d.Close()
 	}

@@ -12,39 +12,39 @@ import (
 func TestTheLossOfASiteCostsNoAcknowledgedWrite(t *testing.T) {
 	sites := [][]cluster.NodeID{{1, 2, 3}, {4, 5, 6}, {7}}
 	for lost := range sites {
-		cfg := Config{Nodes: 7, Seed: uint64(lost) + 1, Unchecked: true, Witness: 7}
+		cfg := Config{Nodes: 7, Seed: uint64(lost) + 1, SkipInvariants: true, Witness: 7}
 		for i, site := range sites {
 			for range site {
-				cfg.Racks = append(cfg.Racks, cluster.Place(cluster.SiteID(i+1), 0))
+				cfg.Racks = append(cfg.Racks, cluster.RackAtSite(cluster.SiteID(i+1), 0))
 			}
 		}
-		d := NewData(cfg, DataConfig{Spaces: []SpaceConfig{{RF: 2, Strong: true}}})
+		d := NewDataPlane(cfg, DataConfig{Namespaces: []NamespaceConfig{{RF: 2, Strong: true}}})
 		if err := d.startTwoClients(); err != nil {
 			t.Fatal(err)
 		}
-		if err := d.FillRecorded(d.Clients[0]); err != nil {
+		if err := d.WriteAllKeysRecorded(d.Clients[0]); err != nil {
 			t.Fatal(err)
 		}
-		if n := d.W.Node(7).proc.spaces[0].store.Stats().Records; n != 0 {
+		if n := d.World.Node(7).proc.namespaces[0].store.Stats().Records; n != 0 {
 			t.Errorf("the witness holds %d records", n)
 		}
 		for _, c := range d.Clients {
-			c.Load = Load{Pause: 20 * time.Millisecond, Mix: &Mix{Put: 0.3, Add: 0.1}}
+			c.Workload = Workload{ThinkTime: 20 * time.Millisecond, Mix: &Mix{Put: 0.3, Add: 0.1}}
 		}
-		_ = d.W.Run(time.Second) // a later call returns any error
+		_ = d.World.Run(time.Second) // a later call returns any error
 		for _, id := range sites[lost] {
-			d.W.Node(id).Crash(true)
+			d.World.Node(id).Crash(true)
 		}
-		at := d.W.now
+		at := d.World.now
 		if err := d.Await("the other sites serve all partitions", 5*time.Second, func() bool {
-			s := d.principal().Spaces()[0]
-			return d.W.OneView() && s.Strong().Open && s.Progress().Unavailable == 0
+			s := d.principal().Namespaces()[0]
+			return d.World.AllServeOneView() && s.QuorumStatus().Open && s.MigrationProgress().Unavailable == 0
 		}); err != nil {
 			t.Fatal(err)
 		}
-		t.Logf("without site %d, all partitions are served after %v", lost+1, d.W.now.Sub(at))
-		_ = d.W.Run(2 * time.Second)
-		d.W.startAll(d.W.Nodes...)
+		t.Logf("without site %d, all partitions are served after %v", lost+1, d.World.now.Sub(at))
+		_ = d.World.Run(2 * time.Second)
+		d.World.startAll(d.World.Nodes...)
 		if err := d.healAndCheck(); err != nil {
 			t.Errorf("site %d lost: %v", lost+1, err)
 		}

@@ -38,8 +38,8 @@ type scenario struct {
 // result is the outcome of one seed.
 type result struct {
 	w      *World
-	d      *Data     // nil in a scenario without data
-	linked *Clusters // nil except in XDR scenarios; w is then the first cluster
+	d      *DataPlane // nil in a scenario without data
+	linked *Clusters  // nil except in XDR scenarios; w is then the first cluster
 	faults int
 }
 
@@ -90,13 +90,13 @@ const (
 	minOps     = 20               // the minimum number of reads, and of acknowledged writes after the initial fill
 )
 
-func onData(run func(seed uint64, log func(string)) (*Data, int, error)) func(uint64, func(string)) (result, error) {
+func onData(run func(seed uint64, log func(string)) (*DataPlane, int, error)) func(uint64, func(string)) (result, error) {
 	return func(seed uint64, log func(string)) (result, error) {
 		d, faults, err := run(seed, log)
-		if err == nil && (faults == 0 || d.W.totalFaults() == 0 || d.Stats.Acked < len(d.keys)+minOps || d.Stats.Reads < minOps) {
+		if err == nil && (faults == 0 || d.World.totalFaults() == 0 || d.Stats.Acked < len(d.keys)+minOps || d.Stats.Reads < minOps) {
 			err = fmt.Errorf("proves nothing: too few faults or operations: %d faults, %+v", faults, d.Stats)
 		}
-		return result{w: d.W, d: d, faults: faults}, err
+		return result{w: d.World, d: d, faults: faults}, err
 	}
 }
 
@@ -106,7 +106,7 @@ func onClusters(run func(seed uint64, log func(string)) (*Clusters, error)) func
 		if err == nil && s.Acked < minOps {
 			err = fmt.Errorf("proves nothing: only %d writes were acknowledged", s.Acked)
 		}
-		return result{w: s.clusters[0].W, linked: s}, err
+		return result{w: s.clusters[0].World, linked: s}, err
 	}
 }
 
@@ -179,7 +179,7 @@ func (t *tally) one(h history) {
 	if r.d != nil {
 		t.ops += r.d.Stats.Acked + r.d.Stats.Reads
 		t.counted[0] += r.d.Stats.Discarded
-		t.counted[1] += r.d.Stats.Counted
+		t.counted[1] += r.d.Stats.CountedConflicts
 	}
 	if r.linked != nil {
 		t.ops += r.linked.Acked
@@ -353,7 +353,7 @@ func historiesOf(seed uint64, i int) (list []history) {
 
 func replay(t *testing.T, seed uint64) {
 	r, err := scenarioOf(seed).run(seed, func(l string) { fmt.Println(l) })
-	t.Logf("%s: %d faults (%s), %d events, trace %x", scenarioOf(seed).name, r.faults, describeFired(r.w.FaultCounts), r.w.Events, r.w.Trace())
+	t.Logf("%s: %d faults (%s), %d events, trace %x", scenarioOf(seed).name, r.faults, describeFired(r.w.FaultCounts), r.w.Events, r.w.TraceHash())
 	if r.d != nil {
 		t.Logf("%+v, %d conflicts", r.d.Stats, r.d.Conflicts())
 	}
@@ -403,8 +403,8 @@ func TestSameSeedGivesSameTrace(t *testing.T) {
 		for _, h := range historiesOf(seed, 0) {
 			a, _ := h.run(seed, nil)
 			b, _ := h.run(seed, nil)
-			if a.w.Trace() != b.w.Trace() || a.w.Events != b.w.Events {
-				t.Errorf("seed %d (%s) is not deterministic: trace %x after %d events, then %x after %d", seed, h.name, a.w.Trace(), a.w.Events, b.w.Trace(), b.w.Events)
+			if a.w.TraceHash() != b.w.TraceHash() || a.w.Events != b.w.Events {
+				t.Errorf("seed %d (%s) is not deterministic: trace %x after %d events, then %x after %d", seed, h.name, a.w.TraceHash(), a.w.Events, b.w.TraceHash(), b.w.Events)
 			}
 			a.close()
 			b.close()
@@ -415,30 +415,30 @@ func TestSameSeedGivesSameTrace(t *testing.T) {
 // BenchmarkFiveNodesUnderLoad measures the ratio of virtual time to CPU time for five nodes that serve
 // 100 operations per second: puts and gets, or all kinds.
 func BenchmarkFiveNodesUnderLoad(b *testing.B) {
-	b.Run("puts-gets", func(b *testing.B) { fiveNodes(b, Load{Writes: 0.3, Pause: 80 * time.Millisecond}) })
+	b.Run("puts-gets", func(b *testing.B) { fiveNodes(b, Workload{Writes: 0.3, ThinkTime: 80 * time.Millisecond}) })
 	b.Run("all-kinds", func(b *testing.B) {
-		fiveNodes(b, Load{Pause: 80 * time.Millisecond,
+		fiveNodes(b, Workload{ThinkTime: 80 * time.Millisecond,
 			Mix: &Mix{Header: 0.05, Put: 0.15, Delete: 0.03, Touch: 0.02, Add: 0.1, Batch: 0.02, Scan: 0.01, CheckGeneration: 0.2}})
 	})
 }
 
-func fiveNodes(b *testing.B, load Load) {
-	d := NewData(Config{Nodes: 5, Seed: 1}, DataConfig{})
+func fiveNodes(b *testing.B, load Workload) {
+	d := NewDataPlane(Config{Nodes: 5, Seed: 1}, DataConfig{})
 	defer d.Close()
 	if err := d.Start(); err != nil {
 		b.Fatal(err)
 	}
 	c := d.NewClient(8)
-	_ = d.W.Run(time.Second) // a later call returns any error
-	c.Load = load
+	_ = d.World.Run(time.Second) // a later call returns any error
+	c.Workload = load
 	began := processTime()
-	start := d.W.now
+	start := d.World.now
 	for b.Loop() {
-		if err := d.W.Run(10 * time.Second); err != nil {
+		if err := d.World.Run(10 * time.Second); err != nil {
 			b.Fatal(err)
 		}
 	}
-	virtual := d.W.now.Sub(start).Seconds()
+	virtual := d.World.now.Sub(start).Seconds()
 	b.ReportMetric(virtual/(processTime()-began).Seconds(), "x_real_time")
 	b.ReportMetric(float64(d.Stats.Acked+d.Stats.Reads)/virtual, "ops/virtual_s")
 }

@@ -33,7 +33,7 @@ func (n *Node) DelaySyncs(d time.Duration) {
 		}
 		n.proc.delayedSyncs = nil
 	}
-	for _, s := range n.proc.openedSpaces {
+	for _, s := range n.proc.openedNamespaces {
 		if v := s.volume; v != nil {
 			v.storeStatesAt = n.Now().Add(n.randomSyncDelay())
 			if v.flushAt != cluster.Never {

@@ -39,7 +39,7 @@ var timelinePads = [...]int{durableSpace: 300, strongSpace: 300, cacheSpace: 8}
 // timeline runs a cluster for days or weeks with the production values of all periods. It keeps
 // the expected state of every record by the true time, which no node knows.
 type timeline struct {
-	*Data
+	*DataPlane
 	r       *rand.Rand
 	records []*expected
 	step    func() // called for every 10 ms in which the nodes run; may be nil
@@ -78,41 +78,41 @@ var timelineDevices = DeviceConfig{Devices: 1, Blocks: timelineBlocks, WriteBloc
 // newTimeline starts a cluster whose namespaces are on devices and lose nothing in a crash.
 func newTimeline(nodes int, seed uint64, log func(string), cacheLimit int64) *timeline {
 	devices := timelineDevices
-	spaces := []SpaceConfig{{RF: 2, DeviceConfig: devices}, {RF: 2, Strong: true, DeviceConfig: devices}}
+	spaces := []NamespaceConfig{{RF: 2, DeviceConfig: devices}, {RF: 2, Strong: true, DeviceConfig: devices}}
 	if cacheLimit > 0 {
-		spaces = append(spaces, SpaceConfig{RF: 2, MemoryLimit: cacheLimit, DeviceConfig: devices})
+		spaces = append(spaces, NamespaceConfig{RF: 2, MemoryLimit: cacheLimit, DeviceConfig: devices})
 	}
 	return startTimeline(Config{Nodes: nodes, Seed: seed, Log: log}, spaces)
 }
 
-func startTimeline(cfg Config, spaces []SpaceConfig) *timeline {
+func startTimeline(cfg Config, spaces []NamespaceConfig) *timeline {
 	cfg.Net.ReportClosedPorts = true
-	d := NewData(cfg, DataConfig{Spaces: spaces, Shards: 1, ReapEvery: retention.ReapLap})
+	d := NewDataPlane(cfg, DataConfig{Namespaces: spaces, Shards: 1, ReapEvery: retention.ReapPassDuration})
 	d.lateReadsDisabled = true
 	// Partition 0 is reserved for raid.
 	d.usedPartitions = slices.DeleteFunc(d.usedPartitions, func(pid int) bool { return pid == 0 })
-	_ = d.Start() // errors of the timeline's methods are in W.Err
-	return &timeline{Data: d, r: rand.New(rand.NewPCG(cfg.Seed, 0xc10c))}
+	_ = d.Start() // errors of the timeline's methods are in World.Err
+	return &timeline{DataPlane: d, r: rand.New(rand.NewPCG(cfg.Seed, 0xc10c))}
 }
 
 // run lets the nodes run for d.
 func (t *timeline) run(d time.Duration) {
-	for ; d > 0 && t.W.Err == nil; d -= 10 * time.Millisecond {
+	for ; d > 0 && t.World.Err == nil; d -= 10 * time.Millisecond {
 		if t.step != nil {
 			t.step()
 		}
-		_ = t.W.Run(10 * time.Millisecond)
+		_ = t.World.Run(10 * time.Millisecond)
 	}
 }
 
 // skip lets d pass without the cost of its heartbeats: all nodes are paused meanwhile, and their
 // clocks run. Afterwards they run until their timers have fired.
 func (t *timeline) skip(d time.Duration) {
-	nodes := slices.DeleteFunc(slices.Collect(t.W.liveNodes()), func(n *Node) bool { return n.Paused })
+	nodes := slices.DeleteFunc(slices.Collect(t.World.liveNodes()), func(n *Node) bool { return n.Paused })
 	for _, n := range nodes {
 		n.Pause()
 	}
-	_ = t.W.Run(d)
+	_ = t.World.Run(d)
 	for _, n := range nodes {
 		n.Resume()
 	}
@@ -124,23 +124,23 @@ func (t *timeline) idle(d time.Duration) {
 	for ; d > 0; d -= 6 * time.Hour {
 		t.skip(min(d, 6*time.Hour))
 	}
-	t.skip(retention.ReapLap)
+	t.skip(retention.ReapPassDuration)
 }
 
 // raid frees the index entries that the reaper had to keep because an older version of the record
 // was on a device. First it overwrites the devices' free blocks, as a busy node would.
 func (t *timeline) raid() {
 	filler, data := record.Digest{19: 1}, encodeBody(0, timelineBlock/2)
-	t.eachSpace(func(s *space) {
+	t.eachSpace(func(s *namespace) {
 		for range 2 * timelineBlocks {
 			t.lastOpID++
 			m := record.Meta{Version: record.Version{Stamp: hlc.Stamp(t.lastOpID)}, Expiry: 1}
 			_ = s.store.Put(&filler, m, data) // a full node overwrites less
 			_ = s.store.Flush()
 			s.store.Defragment()
-			s.store.Write()
+			s.store.WriteFullBuffers()
 		}
-		s.store.Drop(filler.Partition())
+		s.store.DropPartition(filler.Partition())
 		s.store.CleanIndex(func() bool { return true })
 	})
 }
@@ -149,16 +149,16 @@ func (t *timeline) raid() {
 func (t *timeline) settle() {
 	_ = t.Await("one view without migrations", time.Minute, func() bool {
 		t.run(10 * time.Millisecond)
-		for n := range t.W.liveNodes() {
+		for n := range t.World.liveNodes() {
 			p := n.proc.core.OwnProgress()
-			if p.Declined && t.W.FaultCounts[FaultNoSpace] == 0 {
-				t.W.countFault(FaultNoSpace)
+			if p.FillsDeclined && t.World.FaultCounts[FaultNoSpace] == 0 {
+				t.World.countFault(FaultNoSpace)
 			}
 			if p.Migrating || p.Unavailable > 0 || n.View() == nil || p.View != n.View().Key {
 				return false
 			}
 		}
-		return t.W.OneView()
+		return t.World.AllServeOneView()
 	})
 	t.run(1200 * time.Millisecond) // the nodes exchange their progress and store their state
 }
@@ -166,11 +166,11 @@ func (t *timeline) settle() {
 // stop ends a node by a crash or gracefully.
 func (t *timeline) stop(n *Node, crash bool) {
 	if crash {
-		t.W.countFault(FaultCrash)
+		t.World.countFault(FaultCrash)
 		n.Crash(false)
 		return
 	}
-	t.W.countFault(FaultLeave)
+	t.World.countFault(FaultLeave)
 	t.Leave(n, 2*time.Second)
 	_ = t.Await("the node leaves", 10*time.Second, func() bool { return !n.Up })
 }
@@ -188,9 +188,9 @@ func (t *timeline) restart(down time.Duration, nodes ...*Node) {
 
 // isolate cuts all links of a node.
 func (t *timeline) isolate(n *Node) {
-	for _, o := range t.W.Nodes {
-		t.W.Net.Cut(n.ID, o.ID)
-		t.W.Net.Cut(o.ID, n.ID)
+	for _, o := range t.World.Nodes {
+		t.World.Net.Cut(n.ID, o.ID)
+		t.World.Net.Cut(o.ID, n.ID)
 	}
 }
 
@@ -204,12 +204,12 @@ type request struct {
 
 // send runs requests on different records through random nodes that serve, and waits for all replies.
 func (t *timeline) send(list []request) {
-	for len(list) > 0 && t.W.Err == nil {
+	for len(list) > 0 && t.World.Err == nil {
 		batch := list[:min(len(list), 32)]
 		list = slices.Clip(list[len(batch):])
 		var serving []*Node
 		if t.Await("a node serves", 10*time.Second, func() bool {
-			serving = slices.DeleteFunc(slices.Collect(t.W.liveNodes()), func(n *Node) bool {
+			serving = slices.DeleteFunc(slices.Collect(t.World.liveNodes()), func(n *Node) bool {
 				return n.Paused || !n.Serves() || t.side != nil && !slices.Contains(t.side, n)
 			})
 			return len(serving) > 0
@@ -227,7 +227,7 @@ func (t *timeline) send(list []request) {
 				r.Body = encodeBody(q.value, timelinePads[q.space])
 			}
 			n.proc.core.Submit(&txn.Request{Kind: q.kind, Request: r, Deadline: n.Now().Add(opTimeout),
-				From: txn.Origin{Conn: replyFunc(func(r *wire.Reply) {
+				From: txn.RequestSource{Conn: replyFunc(func(r *wire.Reply) {
 					if waiting--; r.Status == wire.StatusBusy {
 						list = append(list, q)
 					} else {
@@ -245,22 +245,22 @@ func (t *timeline) send(list []request) {
 func (t *timeline) change(x *expected, kind wire.Kind, ttl time.Duration) request {
 	before := *x
 	t.lastOpID++
-	x.value, x.writtenAt, x.expiresAt, x.unknown = t.lastOpID, t.W.now, cluster.Never, false
+	x.value, x.writtenAt, x.expiresAt, x.unknown = t.lastOpID, t.World.now, cluster.Never, false
 	if kind == wire.KindDelete {
 		x.value = 0
 	} else if ttl != 0 {
-		x.expiresAt = t.W.now.Add(ttl)
+		x.expiresAt = t.World.now.Add(ttl)
 	}
 	return request{x, kind, ttl, func(r *wire.Reply) {
 		switch r.Status {
 		case wire.StatusOK:
 			t.Stats.Acked++
 		case wire.StatusNotFound:
-			if before.live(t.W.now) && x.space != cacheSpace {
-				t.W.fail("%v is lost", &before)
+			if before.live(t.World.now) && x.space != cacheSpace {
+				t.World.fail("%v is lost", &before)
 			}
 		case wire.StatusStopWrites:
-			t.Stats.Stopped++
+			t.Stats.StopWritesRejections++
 			*x = before
 		default:
 			t.Stats.InDoubt++
@@ -303,20 +303,20 @@ func (t *timeline) audit(records []*expected) (evicted []*expected) {
 		list = append(list, request{expected: x, kind: wire.KindGet, done: func(r *wire.Reply) {
 			var got observation
 			got.addBins(record.Bins(r.Bins))
-			found, now := r.Status == wire.StatusOK, t.W.now
+			found, now := r.Status == wire.StatusOK, t.World.now
 			switch t.checked++; {
 			case !found && r.Status != wire.StatusNotFound:
-				t.W.fail("%v cannot be read: %v", x, r.Status)
+				t.World.fail("%v cannot be read: %v", x, r.Status)
 			case !found && x.live(now) && x.space == cacheSpace:
 				evicted = append(evicted, x)
 			case !found && x.live(now):
-				t.W.fail("%v is lost", x)
+				t.World.fail("%v is lost", x)
 			case found && x.value == 0:
-				t.W.fail("%v was deleted or evicted, but a read returned it", x)
+				t.World.fail("%v was deleted or evicted, but a read returned it", x)
 			case found && got.putID != x.value:
-				t.W.fail("%v has value %d, want %d", x, got.putID, x.value)
+				t.World.fail("%v has value %d, want %d", x, got.putID, x.value)
 			case found && now > t.visibleUntil(x):
-				t.W.fail("a read returned %v, which expired at %v", x, x.expiresAt)
+				t.World.fail("a read returned %v, which expired at %v", x, x.expiresAt)
 			}
 		}})
 	}
@@ -331,24 +331,24 @@ func (t *timeline) visibleUntil(x *expected) cluster.Instant {
 	case x.expiresAt == cluster.Never:
 		return cluster.Never
 	case x.space == strongSpace: // until the master has proven its time and deletes the record
-		return max(x.expiresAt, t.bootedAt).Add(wallclock.Probation + 2*retention.ReapLap)
+		return max(x.expiresAt, t.bootedAt).Add(wallclock.ProbationPeriod + 2*retention.ReapPassDuration)
 	}
 	return x.expiresAt.Add(expirySlack)
 }
 
 // checkMemory fails if a node stores too many expired records and old tombstones. Such an entry
 // stays while a block that is mostly live holds an older version, so their number is bounded by
-// the live records, plus slack. Call it when the nodes have run for longer than wallclock.Probation.
+// the live records, plus slack. Call it when the nodes have run for longer than wallclock.ProbationPeriod.
 func (t *timeline) checkMemory(slack int) {
 	t.raid()
-	nowMS := (wallClockStart + int64(t.W.now)) / 1e6
-	t.eachSpace(func(s *space) {
+	nowMS := (wallClockStart + int64(t.World.now)) / 1e6
+	t.eachSpace(func(s *namespace) {
 		live, overdue := 0, 0
 		var example record.Meta
 		for _, pid := range t.usedPartitions {
 			var cursor storage.Cursor
 			for done := false; !done; {
-				cursor, done = s.store.Each(pid, cursor, 256, func(_ *record.Digest, m *record.Meta) {
+				cursor, done = s.store.ScanMeta(pid, cursor, 256, func(_ *record.Digest, m *record.Meta) {
 					age := time.Duration(nowMS-m.Version.Stamp.Millis()) * time.Millisecond
 					if m.Tombstone && age > member.TombstoneHorizon+time.Hour || m.Expired(uint32(nowMS/1000)-3600) {
 						overdue, example = overdue+1, *m
@@ -359,7 +359,7 @@ func (t *timeline) checkMemory(slack int) {
 			}
 		}
 		if overdue > live/2+slack {
-			t.W.fail("node%d stores %d overdue expired records or tombstones in namespace %d, and %d other entries; for example %+v", s.p.n.ID, overdue, s.id, live, example)
+			t.World.fail("node%d stores %d overdue expired records or tombstones in namespace %d, and %d other entries; for example %+v", s.p.n.ID, overdue, s.id, live, example)
 		}
 	})
 }
@@ -371,12 +371,12 @@ func (n *Node) verdict() wallclock.Verdict { return n.proc.core.Clock.State().Ve
 // view.
 func (t *timeline) expectWithdrawn(n *Node, want wallclock.Verdict) {
 	state := n.proc.core.Clock.State()
-	if state.Verdict != want || n.Serves() || nodetime.Problem(&state) == "" {
-		t.W.fail("node%d, whose clock is off by %v, has the verdict %v and serves: %v; want %v", n.ID, n.WallOffset, state.Verdict, n.Serves(), want)
+	if state.Verdict != want || n.Serves() || nodetime.DescribeClockProblem(&state) == "" {
+		t.World.fail("node%d, whose clock is off by %v, has the verdict %v and serves: %v; want %v", n.ID, n.WallOffset, state.Verdict, n.Serves(), want)
 	}
-	for o := range t.W.liveNodes() {
+	for o := range t.World.liveNodes() {
 		if o.Serves() && o.View().Index(n.ID) >= 0 {
-			t.W.fail("node%d serves in view %v, which includes the withdrawn node%d", o.ID, o.View(), n.ID)
+			t.World.fail("node%d serves in view %v, which includes the withdrawn node%d", o.ID, o.View(), n.ID)
 		}
 	}
 }

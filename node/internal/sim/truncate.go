@@ -2,8 +2,8 @@ package sim
 
 // sweepTruncated removes some of the records that a truncation has deleted. It stops after a random number of
 // steps, so that faults can hit an unfinished sweep.
-func (s *space) sweepTruncated() {
-	if !s.Truncation.Pending() {
+func (s *namespace) sweepTruncated() {
+	if !s.Truncation.IsSweepPending() {
 		s.Truncation.Sweep() // persists the completion of the sweep
 		return
 	}

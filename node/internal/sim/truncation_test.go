@@ -23,14 +23,14 @@ const (
 
 var truncation = scenario{"truncation", onClusters(runTruncation)}
 
-// replyFunc is a framing.Caller.
+// replyFunc is a framing.LocalCaller.
 type replyFunc func(r *wire.Reply)
 
 func (f replyFunc) Replied(_ uint64, r *wire.Reply) { f(r) }
 
 // anyNode returns a random node if it is running, else nil.
 func (x *linkedCluster) anyNode() *Node {
-	if n := x.W.Nodes[x.group.rand.IntN(len(x.W.Nodes))]; n.Up && !n.Paused {
+	if n := x.World.Nodes[x.group.rand.IntN(len(x.World.Nodes))]; n.Up && !n.Paused {
 		return n
 	}
 	return nil
@@ -42,7 +42,7 @@ func (x *linkedCluster) ask(kind wire.Kind, q wire.Request, reply replyFunc) boo
 	if n == nil {
 		return false
 	}
-	n.proc.core.Submit(&txn.Request{Kind: kind, Request: q, From: txn.Origin{Conn: reply}})
+	n.proc.core.Submit(&txn.Request{Kind: kind, Request: q, From: txn.RequestSource{Conn: reply}})
 	n.proc.scheduleSweep(true)
 	n.scheduleTick()
 	return true
@@ -50,8 +50,8 @@ func (x *linkedCluster) ask(kind wire.Kind, q wire.Request, reply replyFunc) boo
 
 // truncate runs the operator's truncate command on a node.
 func (x *linkedCluster) truncate(n *Node, set string, done func(error)) {
-	x.W.countFault(actionTruncate)
-	n.proc.spaces[0].Truncate(set, 0, done)
+	x.World.countFault(actionTruncate)
+	n.proc.namespaces[0].Truncate(set, 0, done)
 	n.runControlTurn()
 	n.scheduleTick()
 }
@@ -104,7 +104,7 @@ func (c *counterLoad) bounds(key int, at interval) (least, most int64) {
 
 // access increments or reads a counter, and checks the value in the reply.
 func (c *counterLoad) access(key int, increment bool) {
-	w := c.x.W
+	w := c.x.World
 	if w.now < c.waitUntil[key] {
 		return
 	}
@@ -167,7 +167,7 @@ func (c *counterLoad) load(d time.Duration) error {
 
 // truncate truncates a set. acked is called soon after the acknowledgement, with the node that gave it.
 func (c *counterLoad) truncate(set string, acked func(n *Node)) {
-	w, n := c.x.W, c.x.anyNode()
+	w, n := c.x.World, c.x.anyNode()
 	if n == nil {
 		return
 	}
@@ -189,13 +189,13 @@ func (c *counterLoad) truncate(set string, acked func(n *Node)) {
 // acknowledged it may crash immediately, and with commit-to-device all nodes may.
 func runTruncation(seed uint64, log func(string)) (*Clusters, error) {
 	r := rand.New(rand.NewPCG(seed, 80))
-	space := SpaceConfig{RF: 2, Strong: r.IntN(3) == 0}
+	space := NamespaceConfig{RF: 2, Strong: r.IntN(3) == 0}
 	if r.IntN(2) == 0 {
 		space.DeviceConfig = DeviceConfig{Devices: 1, Blocks: 96, WriteBlock: 4096, CommitToDevice: r.IntN(3) > 0,
 			Latency: 200 * time.Microsecond}
 	}
 	s := NewClusters(1, Config{Nodes: 3 + r.IntN(2), Seed: seed, Log: log, Net: NetConfig{ReportClosedPorts: true, SlowFrame: 0.1}},
-		DataConfig{Spaces: []SpaceConfig{space}, Parts: 6, Keys: 24, Skew: time.Second,
+		DataConfig{Namespaces: []NamespaceConfig{space}, UsedPartitions: 6, Keys: 24, MaxClockSkew: time.Second,
 			ReapEvery: time.Duration(100+r.IntN(3000)) * time.Millisecond})
 	if err := s.Start(); err != nil {
 		return s, err
@@ -220,7 +220,7 @@ func runTruncation(seed uint64, log func(string)) (*Clusters, error) {
 		case 0:
 			x.oneFault(r)
 		case 1:
-			x.W.After(time.Duration(r.IntN(20))*time.Millisecond, func() { x.oneFault(r) })
+			x.World.After(time.Duration(r.IntN(20))*time.Millisecond, func() { x.oneFault(r) })
 		case 2:
 			acked = func(n *Node) { x.crashFor(n, 500*time.Millisecond) }
 		case 3:
@@ -238,7 +238,7 @@ func runTruncation(seed uint64, log func(string)) (*Clusters, error) {
 				break
 			}
 			if s.now > end {
-				return s, fmt.Errorf("no full redundancy 40 s after a truncation: %s", x.W.describeNodes())
+				return s, fmt.Errorf("no full redundancy 40 s after a truncation: %s", x.World.describeNodes())
 			}
 		}
 	}
@@ -251,28 +251,28 @@ func runTruncation(seed uint64, log func(string)) (*Clusters, error) {
 // TestATruncateCoversTheLastWritesOfAFailedNode crashes the node with the fastest clock while it stores increments, and
 // truncates before the other clocks have reached their stamps.
 func TestATruncateCoversTheLastWritesOfAFailedNode(t *testing.T) {
-	space := SpaceConfig{RF: 2, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 96, WriteBlock: 4096, CommitToDevice: true,
+	space := NamespaceConfig{RF: 2, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 96, WriteBlock: 4096, CommitToDevice: true,
 		Latency: 200 * time.Microsecond}}
 	for seed := range uint64(8) {
 		s := NewClusters(1, Config{Nodes: 3, Seed: seed, Net: NetConfig{ReportClosedPorts: true}},
-			DataConfig{Spaces: []SpaceConfig{space}, Parts: 6, Keys: 24})
+			DataConfig{Namespaces: []NamespaceConfig{space}, UsedPartitions: 6, Keys: 24})
 		x := s.clusters[0]
-		fast := x.W.Nodes[seed%3]
+		fast := x.World.Nodes[seed%3]
 		fast.WallOffset = 5 * time.Second
 		err := s.Start()
 		c := newCounterLoad(x)
 		if err := errors.Join(err, c.load(time.Second), s.Run(time.Second)); err != nil {
 			t.Fatal(err)
 		}
-		for _, other := range x.W.Nodes {
-			x.W.Net.Cut(fast.ID, other.ID)
+		for _, other := range x.World.Nodes {
+			x.World.Net.Cut(fast.ID, other.ID)
 		}
 		for key := range s.keys {
 			c.access(key, true)
 		}
-		x.W.After(10*time.Millisecond, func() { x.crashFor(fast, 3*time.Second) })
-		x.W.After(2*time.Second, x.W.Net.HealAll)
-		x.W.After(time.Second, func() {
+		x.World.After(10*time.Millisecond, func() { x.crashFor(fast, 3*time.Second) })
+		x.World.After(2*time.Second, x.World.Net.HealAll)
+		x.World.After(time.Second, func() {
 			for len(c.truncations) == 0 {
 				c.truncate("", func(*Node) {})
 			}
@@ -286,7 +286,7 @@ func TestATruncateCoversTheLastWritesOfAFailedNode(t *testing.T) {
 
 func (x *linkedCluster) crashFor(n *Node, d time.Duration) {
 	n.Crash(false)
-	x.W.After(d, n.Start)
+	x.World.After(d, n.Start)
 }
 
 // powerCut crashes all nodes at once, if that loses no acknowledged write.
@@ -294,7 +294,7 @@ func (x *linkedCluster) powerCut(durable bool) {
 	if !durable {
 		return
 	}
-	for _, n := range x.W.Nodes {
+	for _, n := range x.World.Nodes {
 		x.crashFor(n, 100*time.Millisecond)
 	}
 }
@@ -306,14 +306,15 @@ func runExpiryDuringCut(seed uint64, log func(string)) (*Clusters, error) {
 	r := rand.New(rand.NewPCG(seed, 81))
 	n := 2 + r.IntN(2)
 	s := NewClusters(n, Config{Nodes: 2 + r.IntN(2), Seed: seed, Log: log, Net: NetConfig{ReportClosedPorts: true}},
-		DataConfig{Parts: 6, Keys: 90, Skew: 200 * time.Millisecond, ReapEvery: time.Duration(300+r.IntN(4000)) * time.Millisecond})
+		DataConfig{UsedPartitions: 6, Keys: 90, MaxClockSkew: 200 * time.Millisecond,
+			ReapEvery: time.Duration(300+r.IntN(4000)) * time.Millisecond})
 	if r.IntN(2) == 0 {
-		s.Ships = func(from, to int) bool { return (from+1)%n == to }
+		s.ShipsTo = func(from, to int) bool { return (from+1)%n == to }
 	}
 	if err := s.Start(); err != nil {
 		return s, err
 	}
-	s.Expires = true
+	s.RecordsExpire = true
 	var truncated []map[record.Digest]record.Version
 	if err := s.Run(2 * time.Second); err != nil { // the links catch up
 		return s, err
@@ -322,7 +323,7 @@ func runExpiryDuringCut(seed uint64, log func(string)) (*Clusters, error) {
 		for i := range n * n {
 			s.Cut(i/n, i%n, true)
 		}
-		s.clusters[0].W.countFault(actionExpiry)
+		s.clusters[0].World.countFault(actionExpiry)
 		for range 4 {
 			if err := s.actDuringCut(r, s.clusters[r.IntN(n)], &truncated); err != nil {
 				return s, err

@@ -25,9 +25,9 @@ func (n *Node) endpoint() cluster.NodeID {
 	return firstTwinEndpoint + cluster.NodeID(n.hostIndex)
 }
 
-// Twin adds a duplicate process with the ID of an existing node, on a separate host. The caller must start
+// AddDuplicateNode adds a duplicate process with the ID of an existing node, on a separate host. The caller must start
 // it.
-func (w *World) Twin(id cluster.NodeID) *Node {
+func (w *World) AddDuplicateNode(id cluster.NodeID) *Node {
 	n := w.addNode(id, fmt.Sprintf("10.0.1.%d:3000", len(w.Nodes)+1))
 	n.Inc = firstTwinIncarnation
 	return n

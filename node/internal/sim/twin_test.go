@@ -27,7 +27,7 @@ func twinRun(seed uint64) (served bool, err error) {
 	for _, n := range nodes {
 		before += len(n.Commits)
 	}
-	t, open, alone := w.Twin(nodes[r.IntN(len(nodes))].ID), nodes[r.IntN(len(nodes))], r.IntN(3) == 0
+	t, open, alone := w.AddDuplicateNode(nodes[r.IntN(len(nodes))].ID), nodes[r.IntN(len(nodes))], r.IntN(3) == 0
 	for _, n := range nodes {
 		if alone || n != open && r.IntN(2) == 0 {
 			w.Net.Cut(n.endpoint(), t.endpoint())
@@ -49,7 +49,7 @@ func twinRun(seed uint64) (served bool, err error) {
 	_ = w.Run(4 * time.Second)
 	w.Net.HealAll()
 	w.step("the second process stops", func() bool { return !t.Up })
-	w.step("one view", w.OneView)
+	w.step("one view", w.AllServeOneView)
 	after := 0
 	for _, n := range nodes {
 		after += len(n.Commits)
@@ -88,7 +88,7 @@ func twinStorm(seed uint64) error {
 	w.Net.cfg.Loss = 0 // with packet loss, an open path may fail to notify the duplicate
 	nodes := w.Nodes
 	w.startAll(nodes...)
-	t, open := w.Twin(nodes[r.IntN(len(nodes))].ID), nodes[r.IntN(len(nodes))]
+	t, open := w.AddDuplicateNode(nodes[r.IntN(len(nodes))].ID), nodes[r.IntN(len(nodes))]
 	for _, n := range nodes {
 		if n != open && r.IntN(2) == 0 {
 			w.Net.Cut(n.endpoint(), t.endpoint())
@@ -111,7 +111,7 @@ func twinStorm(seed uint64) error {
 	w.Net.StopRandomFaults()
 	first := w.Node(t.ID)
 	w.step("one of two processes stops", func() bool { return first.Up != t.Up })
-	w.step("one view", w.OneView)
+	w.step("one view", w.AllServeOneView)
 	return w.Err
 }
 

@@ -15,7 +15,7 @@ type unconfirmedReply struct {
 	view  cluster.ViewKey
 }
 
-// nextVoteNumber implements route.Votes.Next.
+// nextVoteNumber implements route.Votes.NextSeq.
 func (c *Client) nextVoteNumber() uint64 {
 	c.lastVoteNumber++
 	return c.lastVoteNumber
@@ -25,15 +25,16 @@ func (c *Client) nextVoteNumber() uint64 {
 // one attempt of a read. It randomly chooses the client for three in four eligible attempts.
 func (c *Client) chooseClientConfirmation(x *call) bool {
 	isGet := x.kind == wire.KindGet || x.kind == wire.KindGetHeader
-	return x.Number != 0 && isGet && route.Asks(c.d.W.now, c.votes.Resume, route.AskFrom) && c.rand.IntN(4) > 0
+	return x.ReadSeq != 0 && isGet && route.ShouldCollectVotes(c.d.World.now, c.votes.ResumeAt, route.MinInFlightForVotes) &&
+		c.rand.IntN(4) > 0
 }
 
-// newestUnconfirmedRead implements route.Votes.Newest.
+// newestUnconfirmedRead implements route.Votes.NewestReadSeq.
 func (c *Client) newestUnconfirmedRead(to cluster.NodeID) (newest uint64) {
 	if r := c.nodes[to]; r != nil && r.link != nil {
 		for _, x := range r.link.calls {
 			if x.clientConfirms {
-				newest = max(newest, x.Number)
+				newest = max(newest, x.ReadSeq)
 			}
 		}
 	}
@@ -45,13 +46,13 @@ func (l *clientLink) handleVote(h wire.Header, payload []byte) {
 	if h.Kind == wire.KindVoters {
 		v := &wire.Voters{}
 		if err := v.Parse(payload); err != nil {
-			l.c.d.W.fail("node%d sent an invalid voter list: %v", l.to.ID, err)
+			l.c.d.World.fail("node%d sent an invalid voter list: %v", l.to.ID, err)
 		}
 		l.voters[v.Namespace] = v
 		return
 	}
 	r := wire.NewReader(payload)
-	confirmed, retries, requests := l.c.votes.Heard(l.c.d.W.now, l.to.ID, h.ID, r.Bool())
+	confirmed, retries, requests := l.c.votes.HandleVote(l.c.d.World.now, l.to.ID, h.ID, r.Bool())
 	l.c.applyVoteResults(confirmed, requests)
 	l.c.retryReads(retries)
 }
@@ -59,27 +60,27 @@ func (l *clientLink) handleVote(h wire.Header, payload []byte) {
 // holdReply holds back the reply to a read until the voters have confirmed the master's View.
 func (l *clientLink) holdReply(k *unconfirmedReply) {
 	x := l.calls[k.id]
-	if x == nil || !l.servesNamespace(x.key.space) {
+	if x == nil || !l.servesNamespace(x.key.namespaceIndex) {
 		return
 	}
-	voters := l.voters[l.namespaceNumbers[l.c.namespaceIndex(x.key.space)]]
-	answers := []route.Answer[*unconfirmedReply]{{What: k, Number: x.Number, Voters: voters}}
-	confirmed, requests := l.c.votes.AddResponses(l.c.d.W.now, l.to.ID, answers)
+	voters := l.voters[l.namespaceNumbers[l.c.namespaceIndex(x.key.namespaceIndex)]]
+	answers := []route.HeldResponse[*unconfirmedReply]{{Payload: k, ReadSeq: x.ReadSeq, Voters: voters}}
+	confirmed, requests := l.c.votes.AddResponses(l.c.d.World.now, l.to.ID, answers)
 	l.c.applyVoteResults(confirmed, requests)
 }
 
 // applyVoteResults sends the given requests for votes, and completes the reads whose replies are confirmed.
-func (c *Client) applyVoteResults(confirmed []route.Answer[*unconfirmedReply], requests []route.Question) {
+func (c *Client) applyVoteResults(confirmed []route.HeldResponse[*unconfirmedReply], requests []route.VoteRequest) {
 	for _, q := range requests {
 		if r := c.nodes[q.To]; r != nil && r.link != nil {
 			l := r.link
 			l.send(&l.toNode, func() {
-				l.receive(nil, wire.Header{Kind: wire.KindConfirm, ID: q.Number}, wire.AppendViewKey(nil, q.View))
+				l.receive(nil, wire.Header{Kind: wire.KindConfirm, ID: q.Seq}, wire.AppendViewKey(nil, q.View))
 			})
 		}
 	}
 	for _, a := range confirmed {
-		c.handleReply(a.What.link, a.What.id, a.What.reply, a.What.view)
+		c.handleReply(a.Payload.link, a.Payload.id, a.Payload.reply, a.Payload.view)
 	}
 	c.scheduleVoteTimeout()
 }
@@ -91,18 +92,18 @@ func (c *Client) scheduleVoteTimeout() {
 		return
 	}
 	c.voteTimeoutAt = at
-	c.d.W.scheduleAt(at, func() {
+	c.d.World.scheduleAt(at, func() {
 		c.voteTimeoutAt = 0
-		retries, _ := c.votes.Overdue(c.d.W.now) // at this deadline, Overdue returns only retries and no requests for votes
+		retries, _ := c.votes.TakeOverdue(c.d.World.now) // at this deadline, TakeOverdue returns only retries and no requests for votes
 		c.retryReads(retries)
 		c.scheduleVoteTimeout()
 	})
 }
 
 // retryReads resends the reads whose replies could not be confirmed.
-func (c *Client) retryReads(list []route.Answer[*unconfirmedReply]) {
+func (c *Client) retryReads(list []route.HeldResponse[*unconfirmedReply]) {
 	for _, a := range list {
-		if x := a.What.link.removeCall(a.What.id); x != nil {
+		if x := a.Payload.link.removeCall(a.Payload.id); x != nil {
 			c.resend(x)
 		}
 	}

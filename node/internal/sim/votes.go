@@ -10,19 +10,19 @@ import (
 	"headroom/node/internal/protocol/roster"
 )
 
-// nodeSpace identifies one namespace of one node.
-type nodeSpace struct {
-	node  cluster.NodeID
-	space int
+// nodeNamespace identifies one namespace of one node.
+type nodeNamespace struct {
+	node           cluster.NodeID
+	namespaceIndex int
 }
 
 // reopenStateDir returns the directory of a namespace's roster state, or of the node's own files,
 // as the next process finds it. Unsynced changes of the last process may be lost.
-func (d *Data) reopenStateDir(n *Node, space int) disk.Dir {
-	at := nodeSpace{n.ID, space}
+func (d *DataPlane) reopenStateDir(n *Node, space int) disk.Dir {
+	at := nodeNamespace{n.ID, space}
 	dir := faulty.NewDir()
 	if old := d.stateDirs[at]; old != nil {
-		dir = old.Crashed(func() bool { return d.rand.IntN(2) == 0 })
+		dir = old.CloneAfterCrash(func() bool { return d.rand.IntN(2) == 0 })
 	}
 	d.stateDirs[at] = dir
 	return dir
@@ -30,25 +30,27 @@ func (d *Data) reopenStateDir(n *Node, space int) disk.Dir {
 
 // isStrong reports whether a key's namespace has strong consistency. It returns false if k is nil, as in a
 // batch or scan.
-func (d *Data) isStrong(k *testKey) bool { return k != nil && d.cfg.Spaces[k.space].Strong }
+func (d *DataPlane) isStrong(k *testKey) bool {
+	return k != nil && d.cfg.Namespaces[k.namespaceIndex].Strong
+}
 
 // setInitialRosters sets the roster of each strong-consistency namespace to all nodes, as an
 // operator would.
-func (d *Data) setInitialRosters() error {
-	for i := range d.cfg.Spaces {
-		if !d.cfg.Spaces[i].Strong {
+func (d *DataPlane) setInitialRosters() error {
+	for i := range d.cfg.Namespaces {
+		if !d.cfg.Namespaces[i].Strong {
 			continue
 		}
-		if err := d.Await("one view of all nodes", 10*time.Second, d.W.OneView); err != nil {
+		if err := d.Await("one view of all nodes", 10*time.Second, d.World.AllServeOneView); err != nil {
 			return err
 		}
 		var all []cluster.NodeID
-		for _, n := range d.W.Nodes {
+		for _, n := range d.World.Nodes {
 			all = append(all, n.ID)
 		}
 		d.setRoster(i, all...)
 	}
-	return d.W.Err
+	return d.World.Err
 }
 
 func voterIDs(voters []roster.Voter) (list []cluster.NodeID) {
@@ -59,10 +61,10 @@ func voterIDs(voters []roster.Voter) (list []cluster.NodeID) {
 }
 
 // setRoster runs the admin command that sets a roster.
-func (d *Data) setRoster(space int, nodes ...cluster.NodeID) {
-	principal := d.W.Node(d.W.Nodes[0].View().Principal())
-	if _, err := principal.proc.core.SetRoster(spaceName(space), quorum.RosterChange{Nodes: nodes}); err != nil {
-		d.W.fail("cannot set the roster: %v", err)
+func (d *DataPlane) setRoster(space int, nodes ...cluster.NodeID) {
+	principal := d.World.Node(d.World.Nodes[0].View().Principal())
+	if _, err := principal.proc.core.SetRoster(namespaceName(space), quorum.RosterChange{Nodes: nodes}); err != nil {
+		d.World.fail("cannot set the roster: %v", err)
 	}
 	principal.runControlTurn()
 	principal.scheduleTick()

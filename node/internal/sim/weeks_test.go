@@ -42,12 +42,12 @@ type weeksRun struct {
 // runWeeks runs a cluster for three weeks, through all faults that involve the passing of time. After
 // each fault, every record must match its last acknowledged write, and be expired only if it is by the
 // true time.
-func runWeeks(seed uint64, log func(string)) (*Data, int, error) {
+func runWeeks(seed uint64, log func(string)) (*DataPlane, int, error) {
 	nodes := 3 + int(seed%2)
 	w := &weeksRun{timeline: newTimeline(nodes, seed, log, weeksCacheLimit)}
 	w.step = func() {
-		for n := range w.W.liveNodes() {
-			if e := n.proc.spaces[cacheSpace].Eviction; !n.Paused {
+		for n := range w.World.liveNodes() {
+			if e := n.proc.namespaces[cacheSpace].Eviction; !n.Paused {
 				e.SetThreshold(weeksEvictUsed)
 				e.Step()
 				n.scheduleTick()
@@ -59,11 +59,11 @@ func runWeeks(seed uint64, log func(string)) (*Data, int, error) {
 	w.settle()
 	evicted := len(w.audit(w.cached))
 	if w.cacheFloor = (len(w.cached) - evicted) / 3; evicted == 0 || w.cacheFloor < 50*nodes {
-		w.W.fail("the full cache holds %d of %d records", len(w.cached)-evicted, len(w.cached))
+		w.World.fail("the full cache holds %d of %d records", len(w.cached)-evicted, len(w.cached))
 	}
 	episodes := []func(){w.wrongBoot, w.clockStep, w.absence, w.absence, w.coldStart, w.quietDays}
 	faults := 0
-	for w.W.now.Sub(0) < weeksLast && w.W.Err == nil {
+	for w.World.now.Sub(0) < weeksLast && w.World.Err == nil {
 		for _, i := range w.r.Perm(len(episodes)) {
 			w.load()
 			episodes[i]()
@@ -73,7 +73,7 @@ func runWeeks(seed uint64, log func(string)) (*Data, int, error) {
 			faults++
 		}
 	}
-	return w.Data, faults, w.W.Err
+	return w.DataPlane, faults, w.World.Err
 }
 
 // load inserts, overwrites and deletes records in all namespaces.
@@ -97,17 +97,17 @@ func (w *weeksRun) check() {
 	newest := w.cached[len(w.cached)-w.cacheFloor:]
 	for _, x := range w.audit(append(others, w.cached...)) {
 		if x.value = 0; slices.Contains(newest, x) {
-			w.W.fail("%v was evicted without need: it is among the newest %d of the cache", x, w.cacheFloor)
+			w.World.fail("%v was evicted without need: it is among the newest %d of the cache", x, w.cacheFloor)
 		}
 	}
-	w.eachSpace(func(s *space) {
+	w.eachSpace(func(s *namespace) {
 		if s.id == cacheSpace && (s.Eviction.Stalled() || s.store.Stats().StopWrites) {
-			w.W.fail("the cache of node%d is out of memory: %+v", s.p.n.ID, s.store.Stats())
+			w.World.fail("the cache of node%d is out of memory: %+v", s.p.n.ID, s.store.Stats())
 		}
 	})
 }
 
-func (w *weeksRun) anyNode() *Node { return w.W.Nodes[w.r.IntN(len(w.W.Nodes))] }
+func (w *weeksRun) anyNode() *Node { return w.World.Nodes[w.r.IntN(len(w.World.Nodes))] }
 
 func (w *weeksRun) clockError() time.Duration {
 	return []time.Duration{2 * day, 2 * day, 400 * day, 2 * time.Hour, -2 * day, -30 * 365 * day}[w.r.IntN(6)]
@@ -123,15 +123,15 @@ func (w *weeksRun) correct(n *Node) {
 // prolongDoubt allows for a clock that has been wrong from began until this moment. If the time of a
 // cold start was still unproven then, its probation starts again.
 func (w *weeksRun) prolongDoubt(began cluster.Instant) {
-	if began < w.bootedAt.Add(wallclock.Probation) {
-		w.bootedAt = w.W.now
+	if began < w.bootedAt.Add(wallclock.ProbationPeriod) {
+		w.bootedAt = w.World.now
 	}
 }
 
 // wrongBoot restarts a node with a wrong clock, which is corrected a minute or an hour later.
 func (w *weeksRun) wrongBoot() {
-	defer w.prolongDoubt(w.W.now)
-	w.W.countFault(faultWrongBoot)
+	defer w.prolongDoubt(w.World.now)
+	w.World.countFault(faultWrongBoot)
 	n := w.anyNode()
 	w.bootWith(w.clockError(), n)
 	w.idle(time.Duration(w.r.IntN(2)) * time.Hour)
@@ -141,8 +141,8 @@ func (w *weeksRun) wrongBoot() {
 
 // clockStep sets the clock of a running node wrong for an hour.
 func (w *weeksRun) clockStep() {
-	defer w.prolongDoubt(w.W.now)
-	w.W.countFault(FaultJump)
+	defer w.prolongDoubt(w.World.now)
+	w.World.countFault(FaultClockJump)
 	n := w.anyNode()
 	n.WallOffset = w.clockError()
 	w.run(2 * time.Second)
@@ -155,18 +155,18 @@ func (w *weeksRun) clockStep() {
 func (w *weeksRun) absence() {
 	away := []time.Duration{10 * time.Hour, 26 * time.Hour, 2 * day, 4 * day}[w.r.IntN(4)]
 	if away > day {
-		w.W.countFault(faultLongAbsence)
+		w.World.countFault(faultLongAbsence)
 	}
 	w.stop(w.anyNode(), w.r.IntN(2) == 0)
 	w.settle()
 	w.load()
 	w.load()
 	w.idle(away - time.Hour)
-	w.restart(0, slices.Collect(w.W.liveNodes())...)
+	w.restart(0, slices.Collect(w.World.liveNodes())...)
 	w.settle()
 	w.idle(time.Hour)
 	w.raid()
-	for _, n := range w.W.Nodes {
+	for _, n := range w.World.Nodes {
 		n.Start()
 	}
 }
@@ -174,24 +174,24 @@ func (w *weeksRun) absence() {
 // coldStart stops all nodes for a minute to 3 days, and starts them in random order. The first one
 // runs alone for a minute, and may have a wrong clock.
 func (w *weeksRun) coldStart() {
-	w.W.countFault(faultColdStart)
+	w.World.countFault(faultColdStart)
 	crash := w.r.IntN(2) == 0
-	for _, n := range w.W.Nodes {
+	for _, n := range w.World.Nodes {
 		w.stop(n, crash)
 	}
 	w.skip([]time.Duration{time.Minute, 12 * time.Hour, 3 * day}[w.r.IntN(3)])
-	order := w.r.Perm(len(w.W.Nodes))
-	first := w.W.Nodes[order[0]]
+	order := w.r.Perm(len(w.World.Nodes))
+	first := w.World.Nodes[order[0]]
 	if w.r.IntN(2) == 0 {
-		w.W.countFault(faultWrongBoot)
+		w.World.countFault(faultWrongBoot)
 		first.WallOffset = w.clockError()
 	}
-	w.bootedAt = w.W.now
+	w.bootedAt = w.World.now
 	first.Start()
 	w.run(time.Second)
 	w.idle(0)
 	for _, i := range order[1:] {
-		w.W.Nodes[i].Start()
+		w.World.Nodes[i].Start()
 		w.run(time.Duration(w.r.IntN(1500)) * time.Millisecond)
 	}
 	w.run(3 * time.Second)
@@ -200,7 +200,7 @@ func (w *weeksRun) coldStart() {
 
 // quietDays lets two days pass without faults. Few entries other than live records may remain.
 func (w *weeksRun) quietDays() {
-	w.idle(2*day + wallclock.Probation)
+	w.idle(2*day + wallclock.ProbationPeriod)
 	w.checkMemory(timelineBlock / 64) // a block of tombstones
 }
 
@@ -215,8 +215,8 @@ func TestWeeksOfVirtualTime(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			t.Logf("%v of virtual time, faults %v, %+v", d.W.now.Sub(0).Round(time.Hour), d.W.FaultCounts, d.Stats)
-			if d.W.FaultCounts[faultLongAbsence] == 0 || d.W.FaultCounts[FaultNoSpace] == 0 || d.Stats.Reaped == 0 ||
+			t.Logf("%v of virtual time, faults %v, %+v", d.World.now.Sub(0).Round(time.Hour), d.World.FaultCounts, d.Stats)
+			if d.World.FaultCounts[faultLongAbsence] == 0 || d.World.FaultCounts[FaultNoSpace] == 0 || d.Stats.Reaped == 0 ||
 				d.Stats.InDoubt > d.Stats.Acked/100 {
 				t.Error("proves nothing: the run lacks a long absence, a declined replica or reaping, or too many writes are in doubt")
 			}

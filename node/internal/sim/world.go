@@ -1,5 +1,5 @@
 // Package sim runs whole clusters deterministically, on one thread and in virtual time. The same
-// seed reproduces the same run, which Trace verifies. The package provides the clock, the
+// seed reproduces the same run, which TraceHash verifies. The package provides the clock, the
 // network, disks that survive crashes, fault injection, load and invariant checks. The nodes are
 // those of package member.
 //
@@ -11,7 +11,7 @@
 // ballot and lease.
 //
 // Start reading at World, then Node (node.go), process.go (a node's simulated host), Network
-// (network.go), Plan (fault.go) and check.go. For the data plane, read Data (data.go), client.go
+// (network.go), FaultPlan (fault.go) and check.go. For the data plane, read DataPlane (data.go), client.go
 // and link.go, and the checks in history.go and converge.go.
 package sim
 
@@ -37,14 +37,14 @@ type Config struct {
 	Seeds     int           // the number of nodes in each node's seed list; zero means all
 	Multicast bool          // nodes announce themselves to a multicast group
 	NoSeeds   bool
-	// Unchecked leaves out the invariants that are checked after each event. Their cost is
+	// SkipInvariants leaves out the invariants that are checked after each event. Their cost is
 	// quadratic in the number of nodes, which would distort measurements of CPU time.
-	Unchecked bool
-	// Suspends makes half of the pauses stop the node's clocks too, as when its machine is
-	// suspended. Leases give no guarantee then, so set Unchecked.
-	Suspends bool
-	Racks    []cluster.RackID // by node ID − 1; a node without an entry has its own rack
-	Witness  cluster.NodeID   // the node that votes but holds no replicas, or zero
+	SkipInvariants bool
+	// PausesStopClocks makes half of the pauses stop the node's clocks too, as when its machine is
+	// suspended. Leases give no guarantee then, so set SkipInvariants.
+	PausesStopClocks bool
+	Racks            []cluster.RackID // by node ID − 1; a node without an entry has its own rack
+	Witness          cluster.NodeID   // the node that votes but holds no replicas, or zero
 	// Log, if not nil, receives a line for each notable event.
 	Log func(line string)
 }
@@ -59,7 +59,7 @@ type World struct {
 	Nodes           []*Node // by ID − 1, followed by the twins
 	addrs           []string
 	Net             *Network
-	data            *Data // nil if the nodes have no namespaces
+	data            *DataPlane // nil if the nodes have no namespaces
 	checker         checker
 	traceHash       uint64
 	frameBuf        []byte // the buffer in which frames are encoded
@@ -159,7 +159,7 @@ func (w *World) RunUntil(end cluster.Instant, done func() bool) bool {
 			w.fail("livelock: %d events ran without virtual time advancing; a core probably returns a Deadline in the past", maxEventsPerInstant)
 		}
 		e.fn()
-		if w.needsCheck && !w.cfg.Unchecked { // only a turn of a control plane can break these invariants
+		if w.needsCheck && !w.cfg.SkipInvariants { // only a turn of a control plane can break these invariants
 			w.needsCheck = false
 			w.checkAll()
 		}
@@ -173,8 +173,8 @@ func (w *World) RunUntil(end cluster.Instant, done func() bool) bool {
 	return false
 }
 
-// Trace returns a hash of everything that happened so far.
-func (w *World) Trace() uint64 { return w.traceHash }
+// TraceHash returns a hash of everything that happened so far.
+func (w *World) TraceHash() uint64 { return w.traceHash }
 
 // addToTrace mixes an event's name, arguments and time into the trace hash.
 func (w *World) addToTrace(what string, args ...uint64) {
@@ -204,7 +204,7 @@ const arenaSize = 16 << 10
 
 // encodeHeader encodes the flags and ID of a replication, progress or cutoffs frame. Other frames need neither, so
 // their header is empty. The result is valid until the next call.
-func (w *World) encodeHeader(c framing.Class, h wire.Header) []byte {
+func (w *World) encodeHeader(c framing.TrafficClass, h wire.Header) []byte {
 	w.headerBuf = w.headerBuf[:0]
 	if c == framing.Replication || h.Kind == wire.KindProgress || h.Kind == wire.KindCutoffs {
 		w.headerBuf = wire.AppendU64(append(w.headerBuf, h.Flags), h.ID)

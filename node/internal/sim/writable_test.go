@@ -28,10 +28,10 @@ type writeOutage struct {
 
 // checkWritesSucceed asserts for the rest of the run that writes succeed while the data is below the limit and one
 // replica is healthy. It only observes the load, so it does not change the run.
-func (d *Data) checkWritesSucceed() {
+func (d *DataPlane) checkWritesSucceed() {
 	outages := map[[2]int]writeOutage{}
 	d.onPut = func(k *testKey, st wire.Status) {
-		at := [2]int{k.space, k.pid()}
+		at := [2]int{k.namespaceIndex, k.pid()}
 		switch st {
 		case wire.StatusGeneration, wire.StatusNotFound: // the master rejects a conditional put without its replicas
 			return
@@ -39,20 +39,20 @@ func (d *Data) checkWritesSucceed() {
 			delete(outages, at)
 			return
 		}
-		view, ok := d.mustAcceptWrites(k.space, k.pid())
+		view, ok := d.mustAcceptWrites(k.namespaceIndex, k.pid())
 		if !ok {
 			delete(outages, at)
 			return
 		}
 		o := outages[at]
 		if o.view != view {
-			o = writeOutage{view: view, since: d.W.now}
+			o = writeOutage{view: view, since: d.World.now}
 		}
 		o.puts++
 		outages[at] = o
-		if took := d.W.now.Sub(o.since); o.puts >= minFailedPuts && took >= maxWriteOutage {
-			d.W.fail("partition %d of %s has a healthy replica and free space, but %d puts in a row failed over %v, the last as %v; %s",
-				k.pid(), spaceName(k.space), o.puts, took.Round(time.Millisecond), st, d.W.describeNodes())
+		if took := d.World.now.Sub(o.since); o.puts >= minFailedPuts && took >= maxWriteOutage {
+			d.World.fail("partition %d of %s has a healthy replica and free space, but %d puts in a row failed over %v, the last as %v; %s",
+				k.pid(), namespaceName(k.namespaceIndex), o.puts, took.Round(time.Millisecond), st, d.World.describeNodes())
 		}
 	}
 }
@@ -60,17 +60,17 @@ func (d *Data) checkWritesSucceed() {
 // mustAcceptWrites reports whether a partition has no excuse to fail a write, and returns the nodes' common view.
 // Failed devices and dead nodes are no excuse, as long as one node has a complete replica on working storage and a
 // strong-consistency namespace has its quorum.
-func (d *Data) mustAcceptWrites(space, pid int) (view cluster.ViewKey, ok bool) {
-	if d.W.Net.hasLinkFaults() || !d.W.OneView() {
+func (d *DataPlane) mustAcceptWrites(space, pid int) (view cluster.ViewKey, ok bool) {
+	if d.World.Net.hasLinkFaults() || !d.World.AllServeOneView() {
 		return view, false
 	}
-	for n := range d.W.liveNodes() {
-		s := n.proc.spaces[space]
-		c := s.Committed()
-		if !n.deliversNow() || n.syncDelay > 0 || c == nil || c.Decision != nil && !c.Decision.Open {
+	for n := range d.World.liveNodes() {
+		s := n.proc.namespaces[space]
+		c := s.CommittedPlan()
+		if !n.deliversNow() || n.syncDelay > 0 || c == nil || c.RosterDecision != nil && !c.RosterDecision.MayServe {
 			return view, false
 		}
-		if s.volume != nil && s.store.Healthy() == 0 {
+		if s.volume != nil && s.store.NumHealthyDevices() == 0 {
 			continue
 		}
 		if s.store.Fullness(pid, 0) >= maxWritableFullness {
@@ -78,7 +78,7 @@ func (d *Data) mustAcceptWrites(space, pid int) (view cluster.ViewKey, ok bool) 
 		}
 		view = c.View.Key
 		s.WithReplicaStates(func(r *partition.Report) {
-			ok = ok || r.Copies[pid].State == lineage.Full && r.Copies[pid].Key == view
+			ok = ok || r.Replicas[pid].State == lineage.Full && r.Replicas[pid].Key == view
 		})
 	}
 	return view, ok

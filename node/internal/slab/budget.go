@@ -14,10 +14,10 @@ var (
 
 // Budget limits and counts the memory of several allocators, in bytes.
 type Budget struct {
-	Limit  atomic.Int64 // bounds Held; zero means no limit
-	Held   atomic.Int64 // bytes of the pages that belong to spans
-	Mapped atomic.Int64 // bytes of address space that are mapped
-	// Resident is Held plus the free pages that may be resident.
+	Limit          atomic.Int64 // bounds AllocatedBytes; zero means no limit
+	AllocatedBytes atomic.Int64 // bytes of the pages that belong to spans
+	Mapped         atomic.Int64 // bytes of address space that are mapped
+	// Resident is AllocatedBytes plus the free pages that may be resident.
 	Resident atomic.Int64
 	// MayExceed, if not nil, reports whether an allocation may ignore Limit. It must not take locks.
 	MayExceed func() bool
@@ -26,11 +26,11 @@ type Budget struct {
 	classes []*sizeClass
 }
 
-// reserve adds n bytes to Held. If that would exceed the limit without permission, it adds nothing and reports false.
+// reserve adds n bytes to AllocatedBytes. If that would exceed the limit without permission, it adds nothing and reports false.
 func (b *Budget) reserve(n int64, force bool) bool {
-	if held, limit := b.Held.Add(n), b.Limit.Load(); limit == 0 || force || held <= limit || b.MayExceed != nil && b.MayExceed() {
+	if held, limit := b.AllocatedBytes.Add(n), b.Limit.Load(); limit == 0 || force || held <= limit || b.MayExceed != nil && b.MayExceed() {
 		return true
 	}
-	b.Held.Add(-n)
+	b.AllocatedBytes.Add(-n)
 	return false
 }

@@ -5,7 +5,7 @@ import (
 	"unsafe"
 )
 
-// Only the caller knows the references to slots. To compact, it calls Drain, and then Move for every slot in use.
+// Only the caller knows the references to slots. To compact, it calls MarkSpansToDrain, and then Move for every slot in use.
 
 // Reclaimable returns the bytes of the spans that compaction would free.
 func (b *Budget) Reclaimable() (bytes int64) {
@@ -17,9 +17,9 @@ func (b *Budget) Reclaimable() (bytes int64) {
 	return bytes
 }
 
-// Drain marks as many spans as compaction can free, so that Move empties them. It prefers high addresses, so that
+// MarkSpansToDrain marks as many spans as compaction can free, so that Move empties them. It prefers high addresses, so that
 // whole huge pages become free.
-func (b *Budget) Drain() {
+func (b *Budget) MarkSpansToDrain() {
 	for _, k := range b.classes {
 		k.drain()
 	}

@@ -43,18 +43,18 @@ func TestCompactionLeavesTheFewestSpansAtTheLowestAddresses(t *testing.T) {
 			}
 		}
 		want := int64((len(kept) + perSpan - 1) / perSpan * span)
-		if got := b.Held.Load() - b.Reclaimable(); got != want {
+		if got := b.AllocatedBytes.Load() - b.Reclaimable(); got != want {
 			t.Errorf("size %d: %d bytes are not reclaimable, want %d", size, got, want)
 		}
-		b.Drain()
+		b.MarkSpansToDrain()
 		for i, loc := range kept {
 			loc = s.Move(loc)
 			if int64(loc) >= want || bytes.Count(s.Bytes(loc, size), []byte{byte(i)}) != int(size) {
 				t.Fatalf("size %d: slot %d has changed or is at %d, want it below %d", size, i, loc, want)
 			}
 		}
-		if b.Held.Load() != want || b.Reclaimable() != 0 {
-			t.Errorf("size %d: %d bytes held and %d reclaimable, want %d and 0", size, b.Held.Load(), b.Reclaimable(), want)
+		if b.AllocatedBytes.Load() != want || b.Reclaimable() != 0 {
+			t.Errorf("size %d: %d bytes held and %d reclaimable, want %d and 0", size, b.AllocatedBytes.Load(), b.Reclaimable(), want)
 		}
 	}
 }
@@ -67,11 +67,11 @@ func TestCompactionAllocatesNoSpanWhenWritesHaveTakenTheFreeSlots(t *testing.T) 
 	for i := 0; i < len(locs); i += 2 {
 		s.Free(locs[i], size)
 	}
-	b.Drain()
+	b.MarkSpansToDrain()
 	fillSlots(t, s, 4*perSpan, size)
 	for i := 1; i < len(locs); i += 2 {
-		if s.Move(locs[i]); b.Held.Load() > 10*PageSize {
-			t.Fatalf("%d pages are held, want at most 10", b.Held.Load()/PageSize)
+		if s.Move(locs[i]); b.AllocatedBytes.Load() > 10*PageSize {
+			t.Fatalf("%d pages are held, want at most 10", b.AllocatedBytes.Load()/PageSize)
 		}
 	}
 }

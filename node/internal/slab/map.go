@@ -64,7 +64,7 @@ func (p *pagePopulator) populate(at unsafe.Pointer) bool {
 		p.triedRing = true
 	}
 	page := unsafe.Slice((*byte)(at), hugePageSize)
-	if p.ring != nil && p.ring.Populate(page) == nil {
+	if p.ring != nil && p.ring.PopulateMemory(page) == nil {
 		return true
 	}
 	return unix.Madvise(page, linux.MadvPopulateWrite) == nil

@@ -121,7 +121,7 @@ func (p *pagePool) alloc(n int, force bool) (uint32, error) {
 	defer p.mu.Unlock()
 	c, at, err := p.findFreePagesLocked(n)
 	if err != nil {
-		p.budget.Held.Add(-int64(n) * PageSize)
+		p.budget.AllocatedBytes.Add(-int64(n) * PageSize)
 		return 0, err
 	}
 	info := p.infos[c]
@@ -276,7 +276,7 @@ func (i *chunkInfo) takenIn(r int) uint32 {
 // free releases a span of n pages. Huge pages that become unused are returned to the system, except for maxIdleHugePages of
 // them.
 func (p *pagePool) free(id uint32, n int) {
-	p.budget.Held.Add(-int64(n) * PageSize)
+	p.budget.AllocatedBytes.Add(-int64(n) * PageSize)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	c, at := int(id/pagesPerChunk), int(id%pagesPerChunk)
@@ -323,7 +323,7 @@ func (p *pagePool) close() error {
 	err := errors.Join(p.populator.close(), unmapAll(p.chunks, &p.budget.Mapped))
 	p.populator = pagePopulator{}
 	clear(p.infos)
-	p.budget.Held.Add(-p.pagesInUse * PageSize)
+	p.budget.AllocatedBytes.Add(-p.pagesInUse * PageSize)
 	p.pagesInUse, p.lowestFreeChunk, p.idleHugePages = 0, 0, 0
 	return err
 }

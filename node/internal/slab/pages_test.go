@@ -83,8 +83,8 @@ func TestPoolNeverHandsOutAPageTwice(t *testing.T) {
 			}
 		}
 	}
-	if idle != p.idleHugePages || idle > maxIdleHugePages || p.budget.Held.Load() != int64(len(owner))*PageSize {
-		t.Errorf("%d huge pages are idle, pool says %d; %d pages taken, %d bytes held", idle, p.idleHugePages, len(owner), p.budget.Held.Load())
+	if idle != p.idleHugePages || idle > maxIdleHugePages || p.budget.AllocatedBytes.Load() != int64(len(owner))*PageSize {
+		t.Errorf("%d huge pages are idle, pool says %d; %d pages taken, %d bytes held", idle, p.idleHugePages, len(owner), p.budget.AllocatedBytes.Load())
 	}
 }
 

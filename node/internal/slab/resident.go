@@ -11,7 +11,7 @@ import (
 // spans are too short for new spans. One call releases about as much as one span can add.
 func (b *Budget) trim() {
 	limit := b.Limit.Load()
-	target := max(limit, b.Held.Load()+hugePageSize, b.Resident.Load()-2*hugePageSize)
+	target := max(limit, b.AllocatedBytes.Load()+hugePageSize, b.Resident.Load()-2*hugePageSize)
 	for _, p := range b.pools {
 		if limit == 0 || b.Resident.Load() <= target {
 			return

@@ -3,7 +3,7 @@
 // Memory is mapped in chunks, which are divided into pages. A span is a run of pages that is divided
 // into slots of one size. Each allocation is one slot, identified by its location (loc).
 //
-// Invariant: a slot moves only in Move, and Budget.Held counts every page that holds a slot in use.
+// Invariant: a slot moves only in Move, and Budget.AllocatedBytes counts every page that holds a slot in use.
 //
 // Lock order: sizeClass.mu, then pagePool.mu. Start reading at Slab and Arena, then pages.go and compact.go.
 package slab

@@ -5,7 +5,7 @@
 // Invariant: a record is shipped only if this node was its master, with a lease, throughout the read,
 // and no write of the record was in flight.
 //
-// Start reading at Link.Turn, then Shipper.sendPending (send.go).
+// Start reading at Link.Tick, then Shipper.sendPending (send.go).
 package xdrlink
 
 import (
@@ -27,12 +27,12 @@ type Message = interface {
 
 // Node describes the node on which a Link runs.
 type Node struct {
-	Cluster string // the name of the node's cluster
-	Number  uint8  // the number that identifies the node's cluster among the XDR clusters
+	Cluster       string // the name of the node's cluster
+	ClusterNumber uint8  // the number that identifies the node's cluster among the XDR clusters
 	// Mono reads the monotonic clock. Now returns the monotonic time, the node's wall time and the expiry of its
 	// lease.
 	Mono func() cluster.Instant
-	Now  func() txn.Now
+	Now  func() txn.ClockReading
 }
 
 // Host provides a Link's I/O. Its methods must not block or call the Link.
@@ -41,7 +41,7 @@ type Host interface {
 	Connect(peers map[cluster.NodeID]string)
 	// Send sends a frame to a remote node. It reports whether a connection accepted the frame.
 	Send(to cluster.NodeID, h wire.Header, m Message) bool
-	// Wake requests a call of Turn.
+	// Wake requests a call of Tick.
 	Wake()
 	// CPUWaitTime returns the total time that the process's threads have waited for a CPU, divided by
 	// the number of CPUs.
@@ -68,18 +68,18 @@ const (
 	helloInterval = time.Second
 )
 
-// Link ships the changes of this node's namespaces to another cluster. Calls of Turn must not
+// Link ships the changes of this node's namespaces to another cluster. Calls of Tick must not
 // overlap. The other methods may be called from any goroutine.
 type Link struct {
 	node     Node
 	cfg      Config
 	shippers []*Shipper
-	wokenAt  atomic.Int64 // time of the first wake since the last Turn; zero if none
+	wokenAt  atomic.Int64 // time of the first wake since the last Tick; zero if none
 
-	// Only the goroutine that calls Turn uses these fields.
+	// Only the goroutine that calls Tick uses these fields.
 	nextPollAt                   cluster.Instant // when the routes are next checked
 	nextHelloAt                  cluster.Instant // when the next LinkHello is due
-	earliestTurnAt, latestTurnAt cluster.Instant // the bounds for the next Turn that the previous Turn returned
+	earliestTurnAt, latestTurnAt cluster.Instant // the bounds for the next Tick that the previous Tick returned
 	limit                        xdr.RateLimit
 	cpu                          xdr.CPUMonitor
 
@@ -90,9 +90,9 @@ type Link struct {
 // New returns a Link without namespaces.
 func New(c Config, n Node) *Link { return &Link{node: n, cfg: c, limit: xdr.RateLimit{Rate: c.Rate}} }
 
-// Add makes the Link ship a namespace, and returns its Shipper. It returns nil if Config.Namespaces
+// AddNamespace makes the Link ship a namespace, and returns its Shipper. It returns nil if Config.Namespaces
 // excludes the namespace. Call it before all other methods.
-func (l *Link) Add(ns Namespace) *Shipper {
+func (l *Link) AddNamespace(ns Namespace) *Shipper {
 	if len(l.cfg.Namespaces) > 0 && !slices.Contains(l.cfg.Namespaces, ns.Name) {
 		return nil
 	}
@@ -100,7 +100,7 @@ func (l *Link) Add(ns Namespace) *Shipper {
 		link:         l,
 		ns:           ns,
 		index:        uint8(len(l.shippers)),
-		bodies:       make([]byte, 0, xdr.FrameBytes),
+		bodies:       make([]byte, 0, xdr.MaxFrameBytes),
 		readAheadBuf: make([]shipment, maxParallelReads),
 	}
 	x.core = xdr.New(l.cfg.QueueSize, &x.queuedSet)
@@ -108,11 +108,11 @@ func (l *Link) Add(ns Namespace) *Shipper {
 	return x
 }
 
-// Opened reports that a connection to a remote node has opened. The Link requests the partition map
+// ConnOpened reports that a connection to a remote node has opened. The Link requests the partition map
 // and introduces this cluster.
-func (l *Link) Opened(peer cluster.NodeID) {
+func (l *Link) ConnOpened(peer cluster.NodeID) {
 	l.mu.Lock()
-	l.remote.Opened(peer)
+	l.remote.ConnOpened(peer)
 	l.mu.Unlock()
 	l.cfg.Host.Send(peer, wire.Header{Kind: wire.KindHello}, &wire.Hello{Protocol: wire.ProtocolV1, Name: "link " + l.cfg.Name})
 	l.sendHello(peer)
@@ -120,16 +120,16 @@ func (l *Link) Opened(peer cluster.NodeID) {
 
 func (l *Link) sendHello(peer cluster.NodeID) {
 	now := l.node.Now()
-	hello := &wire.LinkHello{Protocol: wire.ProtocolV1, Number: l.node.Number, WallMS: now.WallMS, Cluster: l.node.Cluster}
+	hello := &wire.LinkHello{Protocol: wire.ProtocolV1, ClusterNumber: l.node.ClusterNumber, WallMS: now.WallMS, Cluster: l.node.Cluster}
 	l.cfg.Host.Send(peer, wire.Header{Kind: wire.KindLinkHello, ID: uint64(now.Mono)}, hello)
 }
 
-// Closed reports that a connection to a remote node is lost. If another connection remains, the
+// ConnClosed reports that a connection to a remote node is lost. If another connection remains, the
 // node counts as up again when it responds to the next LinkHello.
-func (l *Link) Closed(peer cluster.NodeID) {
+func (l *Link) ConnClosed(peer cluster.NodeID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.remote.Closed(peer) {
+	if !l.remote.ConnClosed(peer) {
 		return
 	}
 	for _, x := range l.shippers {
@@ -198,7 +198,7 @@ func (l *Link) receiveWelcome(peer cluster.NodeID, w wire.LinkWelcome, sentAt cl
 		x.destination.Accepts = l.remote.AnyAccepts(x.ns.Name)
 		x.core.SetDeclined(now.Mono, !x.destination.Accepts)
 		if l.remote.Accepts(peer, x.ns.Name) {
-			x.destination.Number = w.Number
+			x.destination.ClusterNumber = w.ClusterNumber
 			x.core.NodeConnected(peer)
 		} else {
 			x.core.NodeDisconnected(now.Mono, peer)
@@ -207,28 +207,28 @@ func (l *Link) receiveWelcome(peer cluster.NodeID, w wire.LinkWelcome, sentAt cl
 	}
 }
 
-// wake requests a call of Turn, and records the time of the first request.
+// wake requests a call of Tick, and records the time of the first request.
 func (l *Link) wake() {
 	l.wokenAt.CompareAndSwap(0, int64(l.node.Mono()))
 	l.cfg.Host.Wake()
 }
 
-// schedulingLag returns how late the current Turn started, and resets wokenAt. The Turn was due when the Link
-// was woken, or otherwise at the deadline that the previous Turn returned.
+// schedulingLag returns how late the current Tick started, and resets wokenAt. The Tick was due when the Link
+// was woken, or otherwise at the deadline that the previous Tick returned.
 func (l *Link) schedulingLag(now cluster.Instant) time.Duration {
 	due := l.latestTurnAt
 	if w := cluster.Instant(l.wokenAt.Swap(0)); w != 0 {
 		due = min(due, w)
 	}
 	if l.latestTurnAt == 0 {
-		return 0 // the first Turn has no deadline
+		return 0 // the first Tick has no deadline
 	}
 	return max(now.Sub(max(due, l.earliestTurnAt)), 0)
 }
 
-// Turn does the work that is due, and returns the earliest and the latest time for the next call. Within those
-// bounds, call Turn as soon as the Link is woken. Turn may block on devices.
-func (l *Link) Turn(now cluster.Instant) (earliest, latest cluster.Instant) {
+// Tick does the work that is due, and returns the earliest and the latest time for the next call. Within those
+// bounds, call Tick as soon as the Link is woken. Turn may block on devices.
+func (l *Link) Tick(now cluster.Instant) (earliest, latest cluster.Instant) {
 	cpuContended := l.cpu.IsContended(l.schedulingLag(now))
 	if now >= l.nextPollAt {
 		l.nextPollAt = now.Add(pollInterval)
@@ -239,7 +239,7 @@ func (l *Link) Turn(now cluster.Instant) (earliest, latest cluster.Instant) {
 	if now >= l.nextHelloAt {
 		l.nextHelloAt = now.Add(helloInterval)
 		l.mu.Lock()
-		peers := l.remote.Connected()
+		peers := l.remote.ConnectedNodes()
 		l.mu.Unlock()
 		for _, p := range peers {
 			l.sendHello(p)
@@ -286,7 +286,7 @@ func (l *Link) State() (s State) {
 		y := NamespaceState{Name: x.ns.Name, Accepted: x.destination.Accepts, State: x.core.State(l.node.Mono())}
 		x.mu.Unlock()
 		if y.Accepted {
-			y.Behind += x.ns.Routes.UnsyncedPartitions()
+			y.PartitionsBehind += x.ns.Routes.UnsyncedPartitions()
 		}
 		s.Namespaces = append(s.Namespaces, y)
 	}

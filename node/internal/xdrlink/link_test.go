@@ -20,10 +20,10 @@ type quick struct {
 	x     *Shipper
 }
 
-func (q *quick) Route(int) uint64                        { return 1 }
-func (q *quick) Changes() uint64                         { return 1 }
+func (q *quick) RouteVersion(int) uint64                 { return 1 }
+func (q *quick) RouteChanges() uint64                    { return 1 }
 func (q *quick) BeginRead(*record.Digest) (uint64, bool) { return 1, true }
-func (q *quick) Settled(*record.Digest) bool             { return true }
+func (q *quick) IsReplicated(*record.Digest) bool        { return true }
 func (q *quick) UnsyncedPartitions() int                 { return 0 }
 
 func (q *quick) Connect(map[cluster.NodeID]string) {}
@@ -37,9 +37,9 @@ func (q *quick) Send(_ cluster.NodeID, h wire.Header, m Message) bool {
 	}
 	q.now = q.now.Add(time.Millisecond)
 	switch m := x.m.(type) {
-	case *wire.Ship:
+	case *wire.ShipRequest:
 		q.x.receiveResponse(wire.Header{Kind: wire.KindShipped, ID: h.ID}, make([]byte, len(m.Records)))
-	case *wire.Sums:
+	case *wire.BucketHashes:
 		q.x.receiveResponse(wire.Header{Kind: wire.KindDiffer, ID: h.ID}, make([]byte, 8))
 	}
 	return true
@@ -55,13 +55,15 @@ func linked(t *testing.T) (*quick, *Link) {
 	q := &quick{now: 1, store: store}
 	l := New(Config{Name: "other", Host: q}, Node{
 		Mono: func() cluster.Instant { return q.now },
-		Now:  func() txn.Now { return txn.Now{Mono: q.now, WallMS: 1e12, Lease: cluster.Never} },
+		Now: func() txn.ClockReading {
+			return txn.ClockReading{Mono: q.now, WallMS: 1e12, LeaseExpiry: cluster.Never}
+		},
 	})
-	q.x = l.Add(Namespace{Name: "default", Store: store, Routes: q, KeepDeletes: 24 * time.Hour})
-	q.x.destination.Number = 2
-	q.x.core.UpdateRoutes(q.now, q.Route)
+	q.x = l.AddNamespace(Namespace{Name: "default", Store: store, Routes: q, KeepDeletes: 24 * time.Hour})
+	q.x.destination.ClusterNumber = 2
+	q.x.core.UpdateRoutes(q.now, q.RouteVersion)
 	q.x.core.SetRemoteMasters(q.now, cluster.ViewKey{Counter: 1}, func(int) cluster.NodeID { return 9 })
-	l.remote.Opened(9)
+	l.remote.ConnOpened(9)
 	l.remote.ReceiveMap(9, &wire.Map{Namespaces: []wire.MapNamespace{{Name: "default"}}})
 	q.x.core.NodeConnected(9)
 	return q, l
@@ -81,10 +83,10 @@ func TestALinkPassesDamagedRecords(t *testing.T) {
 		q.x.core.NoteWrite(q.now, &d, false)
 	}
 	for range 50 {
-		l.Turn(q.now)
+		l.Tick(q.now)
 		q.now = q.now.Add(retryInterval)
 	}
-	if s := q.x.core.State(q.now); s.Waiting+s.InFlight+s.Behind > 0 || s.Confirmed != 1 {
+	if s := q.x.core.State(q.now); s.Queued+s.InFlight+s.PartitionsBehind > 0 || s.Acknowledged != 1 {
 		t.Errorf("%+v, want one record confirmed and nothing left", s)
 	}
 }
@@ -94,7 +96,7 @@ func TestALinkPassesDamagedRecords(t *testing.T) {
 func TestATurnOfALinkEnds(t *testing.T) {
 	q, l := linked(t)
 	const frames = 200
-	for i := range frames * wire.MaxShip {
+	for i := range frames * wire.MaxShipRecords {
 		d := record.Digest{byte(i), byte(i >> 8), byte(i >> 16)}
 		m := record.Meta{Generation: 1, Version: record.Version{Stamp: hlc.Stamp(i + 1), Node: 1}}
 		if err := q.store.Put(&d, m, nil); err != nil {
@@ -104,12 +106,12 @@ func TestATurnOfALinkEnds(t *testing.T) {
 	}
 	for range frames {
 		began := q.now
-		if l.Turn(began); q.now.Sub(began) > 2*pollInterval {
+		if l.Tick(began); q.now.Sub(began) > 2*pollInterval {
 			t.Fatalf("a turn took %v, want at most %v", q.now.Sub(began), 2*pollInterval)
 		}
 	}
-	if s := q.x.core.State(q.now); s.Waiting > 0 || s.Behind > 0 || s.Confirmed != frames*wire.MaxShip {
+	if s := q.x.core.State(q.now); s.Queued > 0 || s.PartitionsBehind > 0 || s.Acknowledged != frames*wire.MaxShipRecords {
 		t.Errorf("%d records and %d partitions wait and %d records were confirmed, want none and all %d",
-			s.Waiting, s.Behind, s.Confirmed, frames*wire.MaxShip)
+			s.Queued, s.PartitionsBehind, s.Acknowledged, frames*wire.MaxShipRecords)
 	}
 }

@@ -23,12 +23,12 @@ type sendResult struct {
 func (x *Shipper) sendPending(now cluster.Instant, cpuContended bool) (p sendResult) {
 	clock := x.link.node.Mono
 	x.mu.Lock()
-	p.gatherDelay = x.core.Pace(now, cpuContended)
+	p.gatherDelay = x.core.GatherDelay(now, cpuContended)
 	x.mu.Unlock()
 	full := false
 	for end := clock().Add(pollInterval); clock() < end && x.link.limit.Allows(now); {
 		x.mu.Lock()
-		b, ok := x.core.Next(now)
+		b, ok := x.core.NextBatch(now)
 		full = x.core.IsWindowFull()
 		x.mu.Unlock()
 		if !ok {
@@ -58,14 +58,14 @@ func (x *Shipper) sendPending(now cluster.Instant, cpuContended bool) (p sendRes
 
 // sendBatch reads the records of a batch and sends as many as fit in a frame.
 func (x *Shipper) sendBatch(now cluster.Instant, b *xdr.Batch) {
-	remoteCluster := x.Destination().Number
-	m := wire.Ship{Records: x.records[:0]}
+	remoteCluster := x.Destination().ClusterNumber
+	m := wire.ShipRequest{Records: x.records[:0]}
 	sent, size := b.Items[:0], 0
 	x.bodies = x.bodies[:0]
 	var ahead []shipment
 	for i := range b.Items {
 		if len(ahead) == 0 {
-			ahead = x.readAhead(b.Items[i:], remoteCluster, size/max(len(sent), 1), xdr.FrameBytes-size)
+			ahead = x.readAhead(b.Items[i:], remoteCluster, size/max(len(sent), 1), xdr.MaxFrameBytes-size)
 		}
 		s := ahead[0]
 		ahead = ahead[1:]
@@ -73,7 +73,7 @@ func (x *Shipper) sendBatch(now cluster.Instant, b *xdr.Batch) {
 			x.reportUnsent(now, b.Items[i:i+1], s.outcome)
 			continue
 		}
-		if size > 0 && size+len(s.Body)+wire.ShipmentSize > xdr.FrameBytes { // the record starts the next frame
+		if size > 0 && size+len(s.Body)+wire.ShipmentSize > xdr.MaxFrameBytes { // the record starts the next frame
 			x.mu.Lock()
 			x.core.Requeue(b.Items[i:])
 			x.mu.Unlock()
@@ -83,7 +83,7 @@ func (x *Shipper) sendBatch(now cluster.Instant, b *xdr.Batch) {
 		m.Records = append(m.Records, s.Shipment)
 		sent = append(sent, b.Items[i])
 	}
-	if t := x.link.node.Now(); t.Mono >= t.Lease { // the lease expired, so the records just read may be stale
+	if t := x.link.node.Now(); t.Mono >= t.LeaseExpiry { // the lease expired, so the records just read may be stale
 		x.reportUnsent(now, sent, xdr.Blocked)
 		return
 	}
@@ -92,7 +92,7 @@ func (x *Shipper) sendBatch(now cluster.Instant, b *xdr.Batch) {
 	}
 	x.link.limit.Spend(size)
 	x.mu.Lock()
-	id := x.core.Sent(now, b.To, sent, size)
+	id := x.core.NoteSent(now, b.To, sent, size)
 	x.mu.Unlock()
 	x.send(now, b.To, wire.KindShip, id, &m)
 	clear(m.Records) // release the bodies that were read from devices
@@ -156,7 +156,7 @@ func (x renumberedMessage) Append(b []byte) []byte {
 // send sends a request to a remote node, using that node's number for the namespace. It reports a failure to the core.
 func (x *Shipper) send(now cluster.Instant, to cluster.NodeID, k wire.Kind, id uint64, m Message) {
 	x.link.mu.Lock()
-	number, ok := x.link.remote.NumberAt(to, x.ns.Name)
+	number, ok := x.link.remote.NamespaceNumber(to, x.ns.Name)
 	x.link.mu.Unlock()
 	if !ok || !x.link.cfg.Host.Send(to, wire.Header{Kind: k, ID: id<<8 | uint64(x.index)}, renumberedMessage{m, number}) {
 		x.mu.Lock()
@@ -181,7 +181,7 @@ func (x *Shipper) read(it *xdr.Item, remoteCluster uint8, dst []byte) (s shipmen
 	}
 	meta, body, found := x.ns.Store.Get(d, dst)
 	switch {
-	case !x.ns.Routes.Settled(d) && !planted.Is(planted.LinkShipsUnsettled):
+	case !x.ns.Routes.IsReplicated(d) && !planted.Is(planted.LinkShipsUnreplicated):
 		x.mu.Lock()
 		t, ok := x.core.Snapshot(d, route)
 		x.mu.Unlock()
@@ -189,7 +189,7 @@ func (x *Shipper) read(it *xdr.Item, remoteCluster uint8, dst []byte) (s shipmen
 		if ok {
 			s.Shipment, s.outcome = t, outcomeReadable
 		}
-	case x.ns.Routes.Route(d.Partition()) != route || meta.Failed():
+	case x.ns.Routes.RouteVersion(d.Partition()) != route || meta.Failed():
 		s.outcome = xdr.Blocked
 	case !found || meta.Unreadable || !it.Requested && meta.Version.Origin() == remoteCluster:
 		s.outcome = xdr.Done
@@ -203,13 +203,13 @@ func (x *Shipper) read(it *xdr.Item, remoteCluster uint8, dst []byte) (s shipmen
 // carries the bucket hashes, and later requests offer the records of the buckets that differ.
 func (x *Shipper) sendComparison(now cluster.Instant, c *xdr.Comparison) {
 	wallMS := x.link.node.Now().WallMS
-	if c.Buckets == 0 {
-		q := wire.Sums{
+	if c.DifferingBuckets == 0 {
+		q := wire.BucketHashes{
 			Partition: uint16(c.Partition),
 			Second:    uint32(wallMS / 1000),
 			OldestMS:  wallMS - x.ns.KeepDeletes.Milliseconds(),
 		}
-		q.Sums = xdr.BucketHashes(x.ns.Store, x.link.node.Number, &q)
+		q.Sums = xdr.BucketHashes(x.ns.Store, x.link.node.ClusterNumber, &q)
 		x.mu.Lock()
 		id := x.core.BeginRequest(now, c, nil)
 		if x.ns.Store.Partition(c.Partition).Empty() { // there is nothing to ship
@@ -221,8 +221,8 @@ func (x *Shipper) sendComparison(now cluster.Instant, c *xdr.Comparison) {
 		x.send(now, c.To, wire.KindSums, id, &q)
 		return
 	}
-	o := wire.Offer{}
-	digests := c.NextPage(x.ns.Store, x.link.node.Number, &o)
+	o := wire.VersionOffer{}
+	digests := c.NextPage(x.ns.Store, x.link.node.ClusterNumber, &o)
 	x.mu.Lock()
 	id := x.core.BeginRequest(now, c, digests)
 	x.mu.Unlock()

@@ -25,21 +25,21 @@ type Namespace struct {
 type Store interface {
 	xdr.Index
 	Get(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok bool)
-	GetNow(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok, ready bool)
+	GetNonblocking(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok, ready bool)
 	Partition(pid int) storage.PartitionStats
 }
 
 // Routes reports to a Link which records this node may ship. Any goroutine may call its methods.
 type Routes interface {
-	// Route returns a number that changes whenever the node starts or stops serving a partition, and
+	// RouteVersion returns a number that changes whenever the node starts or stops serving a partition, and
 	// that is odd while the node serves it.
-	Route(pid int) uint64
-	// Changes counts the changes of all routes.
-	Changes() uint64
+	RouteVersion(pid int) uint64
+	// RouteChanges counts the changes of all routes.
+	RouteChanges() uint64
 	// BeginRead returns the route of a record's partition, and whether the record may be read.
 	BeginRead(d *record.Digest) (route uint64, serves bool)
-	// Settled reports whether the version that was read before this call is on all replicas.
-	Settled(d *record.Digest) bool
+	// IsReplicated reports whether the version that was read before this call is on all replicas.
+	IsReplicated(d *record.Digest) bool
 	// UnsyncedPartitions counts the partitions that the node masters and is still merging or truncating. They
 	// cannot be in sync with the remote cluster yet.
 	UnsyncedPartitions() int
@@ -51,7 +51,7 @@ type Shipper struct {
 	ns    Namespace
 	index uint8 // the Shipper's index in link.shippers
 
-	// Only Turn uses these buffers, which are reused between frames.
+	// Only Tick uses these buffers, which are reused between frames.
 	records      []wire.Shipment
 	bodies       []byte
 	readAheadBuf []shipment
@@ -61,15 +61,15 @@ type Shipper struct {
 	mu                 sync.Mutex // guards all below; code that holds the lock may call only the core and read the clock and routes
 	core               *xdr.Core
 	destination        Destination
-	routeChanges       uint64          // Routes.Changes when the core last received the routes
+	routeChanges       uint64          // Routes.RouteChanges when the core last received the routes
 	nextRouteRefreshAt cluster.Instant // when the core next receives the routes, even if unchanged
 }
 
 // Destination describes the remote cluster with respect to one namespace.
 type Destination struct {
-	Number       uint8 // the cluster's number; zero until it has accepted the namespace
-	HasNamespace bool
-	Accepts      bool // the cluster accepts changes of the namespace
+	ClusterNumber uint8 // the cluster's number; zero until it has accepted the namespace
+	HasNamespace  bool
+	Accepts       bool // the cluster accepts changes of the namespace
 }
 
 // Destination returns the known state of the remote cluster.
@@ -84,18 +84,18 @@ func (x *Shipper) Progress() (s xdr.State, current bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	s = x.core.State(x.link.node.Mono())
-	return s, x.routeChanges == x.ns.Routes.Changes()
+	return s, x.routeChanges == x.ns.Routes.RouteChanges()
 }
 
-// Changed reports a write that has reached all replicas. origin is the number of the cluster that
+// NoteWrite reports a write that has reached all replicas. origin is the number of the cluster that
 // wrote the version, or zero for this cluster. No other write of the record may begin during the call.
-func (x *Shipper) Changed(d *record.Digest, origin uint8) {
+func (x *Shipper) NoteWrite(d *record.Digest, origin uint8) {
 	if x.queuedSet.has(d) {
 		return
 	}
 	now := x.link.node.Mono()
 	x.mu.Lock()
-	take, wake := x.core.NoteWrite(now, d, origin != 0 && origin == x.destination.Number)
+	take, wake := x.core.NoteWrite(now, d, origin != 0 && origin == x.destination.ClusterNumber)
 	x.mu.Unlock()
 	if take {
 		x.takeSnapshot(d)
@@ -109,7 +109,7 @@ func (x *Shipper) Changed(d *record.Digest, origin uint8) {
 // are in flight.
 func (x *Shipper) takeSnapshot(d *record.Digest) {
 	route, serves := x.ns.Routes.BeginRead(d)
-	m, body, ok, ready := x.ns.Store.GetNow(d, nil)
+	m, body, ok, ready := x.ns.Store.GetNonblocking(d, nil)
 	if !serves || !ok || !ready || m.Unreadable {
 		return
 	}
@@ -120,7 +120,7 @@ func (x *Shipper) takeSnapshot(d *record.Digest) {
 
 // toShipment converts a record to the form that other clusters receive.
 func (x *Shipper) toShipment(d *record.Digest, m record.Meta, body []byte) wire.Shipment {
-	m.Version = m.Version.Global(x.link.node.Number)
+	m.Version = m.Version.Global(x.link.node.ClusterNumber)
 	return wire.Shipment{Digest: *d, Meta: m, Body: body}
 }
 
@@ -157,7 +157,7 @@ func (x *Shipper) receiveResponse(h wire.Header, payload []byte) {
 		if buckets := r.U64(); r.Done() == nil {
 			x.core.ReceiveDifferingBuckets(id, buckets)
 		} else {
-			x.core.Postpone(now, id)
+			x.core.PostponeComparison(now, id)
 		}
 	}
 }
@@ -166,10 +166,10 @@ func (x *Shipper) receiveResponse(h wire.Header, payload []byte) {
 func (x *Shipper) poll(now cluster.Instant) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if moved := x.ns.Routes.Changes(); moved != x.routeChanges || now >= x.nextRouteRefreshAt {
+	if moved := x.ns.Routes.RouteChanges(); moved != x.routeChanges || now >= x.nextRouteRefreshAt {
 		x.routeChanges = moved
 		x.nextRouteRefreshAt = now.Add(routeRefreshInterval)
-		x.core.UpdateRoutes(now, x.ns.Routes.Route)
+		x.core.UpdateRoutes(now, x.ns.Routes.RouteVersion)
 	}
 	x.core.Tick(now)
 }

@@ -52,48 +52,48 @@ func IssueNode(dir, out string, id cluster.NodeID, hosts []string) error {
 
 // IssueClient writes the credentials of a client called name, signed by the
 // CA in dir, to the new directory out. They hold no cluster secret, and give all rights.
-func IssueClient(dir, out, name string) error { return IssueLimited(dir, out, name, Limits{}) }
+func IssueClient(dir, out, name string) error { return IssueLimitedClient(dir, out, name, Limits{}) }
 
-// IssueLimited is like IssueClient, but restricts the client to the limits l.
-func IssueLimited(dir, out, name string, l Limits) error {
+// IssueLimitedClient is like IssueClient, but restricts the client to the limits l.
+func IssueLimitedClient(dir, out, name string, l Limits) error {
 	return issueCredentials(dir, out, Identity{Role: RoleClient, Name: name, Limits: l}, nil)
 }
 
-// EnsureDev returns the credentials of node id of a development cluster in dir. It creates whichever of these is
+// EnsureDevCredentials returns the credentials of node id of a development cluster in dir. It creates whichever of these is
 // missing: the CA in dir/ca, the node's credentials in dir/nodeN, and a client's in dir/client. Several nodes may start
 // at the same moment on the same dir. Each directory is renamed into place atomically, so all nodes use the one that
 // was created first.
-func EnsureDev(dir string, id cluster.NodeID) (Credentials, error) {
+func EnsureDevCredentials(dir string, id cluster.NodeID) (Credentials, error) {
 	ca, node := filepath.Join(dir, dirCA), filepath.Join(dir, id.String())
-	if err := InitDev(dir); err != nil {
+	if err := InitDevCA(dir); err != nil {
 		return Credentials{}, err
 	}
 	issueNode := func() error { return IssueNode(ca, node, id, []string{"localhost", "127.0.0.1", "::1"}) }
 	if err := createIfMissing(node, fileNode, issueNode); err != nil {
 		return Credentials{}, err
 	}
-	client := DevClient(dir)
+	client := DevClientDir(dir)
 	if err := createIfMissing(client, fileClient, func() error { return IssueClient(ca, client, devClientName) }); err != nil {
 		return Credentials{}, err
 	}
 	return Load(node)
 }
 
-// InitDev makes the certificate authority of a development cluster in dir, unless
+// InitDevCA makes the certificate authority of a development cluster in dir, unless
 // there is one.
-func InitDev(dir string) error {
+func InitDevCA(dir string) error {
 	ca := filepath.Join(dir, dirCA)
 	return createIfMissing(ca, fileCA, func() error { return InitCA(ca) })
 }
 
-// IsDev reports whether dir is the directory of a development cluster.
-func IsDev(dir string) bool {
+// IsDevDir reports whether dir is the directory of a development cluster.
+func IsDevDir(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, dirCA, fileCA))
 	return err == nil
 }
 
-// DevClient returns the directory in which EnsureDev leaves a client's credentials.
-func DevClient(dir string) string { return filepath.Join(dir, dirClient) }
+// DevClientDir returns the directory in which EnsureDevCredentials leaves a client's credentials.
+func DevClientDir(dir string) string { return filepath.Join(dir, dirClient) }
 
 // createIfMissing calls make unless dir/name exists. It ignores make's error if another
 // process has made dir/name meanwhile.
@@ -111,9 +111,9 @@ func createIfMissing(dir, name string, make func() error) error {
 	return nil
 }
 
-// Throwaway returns credentials that authenticate nothing: a self-signed certificate for a new key, and a publicly
+// NewInsecure returns credentials that authenticate nothing: a self-signed certificate for a new key, and a publicly
 // known secret. They are for trusted networks, where reaching the port grants full access.
-func Throwaway(id Identity) (Credentials, error) {
+func NewInsecure(id Identity) (Credentials, error) {
 	if err := id.Validate(); err != nil {
 		return Credentials{}, err
 	}

@@ -179,7 +179,7 @@ type Credentials struct {
 	Roots       *x509.CertPool
 	// Secret is the cluster secret, SecretSize bytes; nil for a client.
 	Secret []byte
-	// Insecure is set by Throwaway: peers are not verified, and Secret is public.
+	// Insecure is set by NewInsecure: peers are not verified, and Secret is public.
 	Insecure bool
 
 	dir               string                          // the directory that the credentials were loaded from, if any

@@ -15,11 +15,11 @@ import (
 
 func TestDevCredentialsAreMadeOnceAndPrivate(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "dev")
-	a, err := EnsureDev(dir, 3)
+	a, err := EnsureDevCredentials(dir, 3)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := EnsureDev(dir, 3)
+	b, err := EnsureDevCredentials(dir, 3)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func TestDevCredentialsAreMadeOnceAndPrivate(t *testing.T) {
 		t.Errorf("identity = %v, want %v", got, want)
 	}
 	walk(t, dir)
-	c, err := Load(DevClient(dir))
+	c, err := Load(DevClientDir(dir))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +73,7 @@ func TestConcurrentFirstStartsShareOneAuthority(t *testing.T) {
 	for i := range creds {
 		wg.Go(func() {
 			var err error
-			if creds[i], err = EnsureDev(dir, cluster.NodeID(i%nodes+1)); err != nil {
+			if creds[i], err = EnsureDevCredentials(dir, cluster.NodeID(i%nodes+1)); err != nil {
 				t.Error(err)
 			}
 		})
@@ -94,11 +94,11 @@ func TestConcurrentFirstStartsShareOneAuthority(t *testing.T) {
 }
 
 func TestWrongAuthorityIsRefused(t *testing.T) {
-	a, err := EnsureDev(t.TempDir()+"/a", 1)
+	a, err := EnsureDevCredentials(t.TempDir()+"/a", 1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := EnsureDev(t.TempDir()+"/b", 1)
+	b, err := EnsureDevCredentials(t.TempDir()+"/b", 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,11 +109,11 @@ func TestWrongAuthorityIsRefused(t *testing.T) {
 
 func TestClientCertificateIsNoServer(t *testing.T) {
 	dir := t.TempDir() + "/d"
-	a, err := EnsureDev(dir, 1)
+	a, err := EnsureDevCredentials(dir, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := Load(DevClient(dir))
+	c, err := Load(DevClientDir(dir))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -156,7 +156,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 
 func TestThrowawayNamesItsHolder(t *testing.T) {
 	want := Identity{Role: RoleNode, Node: 0x1234567890abcdef}
-	c, err := Throwaway(want)
+	c, err := NewInsecure(want)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,7 +21,7 @@ func TestLimitsStandInTheCertificate(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := IssueLimited(ca, filepath.Join(dir, name), name, l); err != nil {
+		if err := IssueLimitedClient(ca, filepath.Join(dir, name), name, l); err != nil {
 			t.Fatal(err)
 		}
 		c, err := Load(filepath.Join(dir, name))

@@ -41,15 +41,15 @@ func (l *localRevocationList) current() revocations {
 	return *l.list.Load()
 }
 
-// RevokeClient revokes every certificate of the client called name, also those that are
+// ClientRevocation revokes every certificate of the client called name, also those that are
 // made later.
-func RevokeClient(name string) (Revocation, error) {
+func ClientRevocation(name string) (Revocation, error) {
 	return Revocation("client " + name), validateName(name)
 }
 
-// RevokeSerial revokes the certificate with a serial number in hexadecimal, as openssl
+// SerialRevocation revokes the certificate with a serial number in hexadecimal, as openssl
 // prints it: colons and upper case do not matter.
-func RevokeSerial(text string) (Revocation, error) {
+func SerialRevocation(text string) (Revocation, error) {
 	n, ok := new(big.Int).SetString(strings.ReplaceAll(text, ":", ""), 16)
 	if !ok || n.Sign() <= 0 {
 		return "", fmt.Errorf("serial number %q: expected hexadecimal digits", text)
@@ -125,9 +125,9 @@ func ParseRevocation(line string) (Revocation, error) {
 	kind, what, _ := strings.Cut(line, " ")
 	switch kind {
 	case "client":
-		return RevokeClient(strings.TrimSpace(what))
+		return ClientRevocation(strings.TrimSpace(what))
 	case "serial":
-		return RevokeSerial(strings.TrimSpace(what))
+		return SerialRevocation(strings.TrimSpace(what))
 	}
 	return "", fmt.Errorf("line %q: expected `client NAME` or `serial HEX`", line)
 }

@@ -41,7 +41,7 @@ func TestTheListOfRevokedCredentials(t *testing.T) {
 	look("no file", false, false, false)
 	write("# left the company\nclient bob") // an editor left the last line open
 	look("another client", true, false, false)
-	r, err := RevokeClient("ada")
+	r, err := ClientRevocation("ada")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -140,7 +140,7 @@ func TestAProcessKeepsAListOfItsOwn(t *testing.T) {
 	if _, err := c.RereadRevoked(); err != nil || !strings.HasPrefix(c.RevokedSum(), "3:") {
 		t.Errorf("%v, sum %q, want three lines", err, c.RevokedSum())
 	}
-	if err := client.Revoke("client ada"); !errors.Is(err, ErrNoList) {
+	if err := client.Revoke("client ada"); !errors.Is(err, ErrNoRevocationList) {
 		t.Errorf("a client revokes: %v", err)
 	}
 }

@@ -201,8 +201,8 @@ func replaceFile(dir, name string, b []byte) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// ErrNoList is returned when the credentials have no revocation list. Only a node with a certificate has such a list.
-var ErrNoList = errors.New("this node cannot keep revocations, because it has no certificates")
+// ErrNoRevocationList is returned when the credentials have no revocation list. Only a node with a certificate has such a list.
+var ErrNoRevocationList = errors.New("this node cannot keep revocations, because it has no certificates")
 
 // KeepRevoked loads the cluster's revocation list from dir, a node's data directory, and stores
 // all later changes there. Unless KeepRevoked is called, the list is kept only in memory.
@@ -236,7 +236,7 @@ func isSameDir(a, b string) bool {
 // Revoke adds r to the cluster's revocation list, with immediate effect on this node.
 func (c *Credentials) Revoke(r Revocation) error {
 	if c.sharedRevocations == nil {
-		return ErrNoList
+		return ErrNoRevocationList
 	}
 	return c.sharedRevocations.update(func(es revocationEntries) { es.recordDecision(entryKey{revocation: r}, false, time.Now()) })
 }
@@ -245,7 +245,7 @@ func (c *Credentials) Revoke(r Revocation) error {
 // lists r. Any other running node whose directory lists r revokes it again.
 func (c *Credentials) Allow(r Revocation) error {
 	if c.sharedRevocations == nil {
-		return ErrNoList
+		return ErrNoRevocationList
 	}
 	if _, listed := c.localRevocations.current()[r]; listed {
 		return fmt.Errorf("%s is revoked in %s: delete that line", r, filepath.Join(c.dir, fileRevoked))
@@ -295,7 +295,7 @@ func (c *Credentials) ExportRevocations() string {
 // MergeRevocations merges the result of ExportRevocations on another node into this node's list.
 func (c *Credentials) MergeRevocations(text string) error {
 	if c.sharedRevocations == nil {
-		return ErrNoList
+		return ErrNoRevocationList
 	}
 	other, err := decodeEntries(text)
 	if err != nil {

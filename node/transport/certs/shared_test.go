@@ -99,7 +99,7 @@ func check(t *testing.T, err error) {
 
 func devNode(t *testing.T, dir string, id cluster.NodeID) Credentials {
 	t.Helper()
-	c, err := EnsureDev(dir, id)
+	c, err := EnsureDevCredentials(dir, id)
 	check(t, err)
 	return c
 }

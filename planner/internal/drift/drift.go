@@ -24,16 +24,16 @@ import (
 	"headroom/workloads/exit"
 )
 
-// Config names the cluster to check. Exactly one of Metrics and System must be set.
+// Config names the cluster to check. Exactly one of MetricsURLs and System must be set.
 type Config struct {
-	// Metrics lists the URL of each node's metrics, for a store whose nodes export them.
-	Metrics []string
-	// System is the cluster of any other store. Its Watch is ignored.
+	// MetricsURLs lists the URL of each node's metrics, for a store whose nodes export them.
+	MetricsURLs []string
+	// System is the cluster of any other store. Its WatchDuration is ignored.
 	System *observe.Config
 	// Interval is how long rates and growth are measured.
 	Interval time.Duration
-	// Within is the forecast horizon. A cluster that will reach its data limit within this time counts as exceeding the plan.
-	Within time.Duration
+	// ForecastHorizon is the forecast horizon. A cluster that will reach its data limit within this time counts as exceeding the plan.
+	ForecastHorizon time.Duration
 }
 
 // Check compares the cluster with the recommendation of p. If it sees only a part of the cluster,
@@ -60,10 +60,10 @@ var checkByMonitoring = map[store.Monitoring]func(context.Context, store.Store, 
 }
 
 func checkNodes(ctx context.Context, s store.Store, p *planfile.Plan, cfg Config) (*planfile.Drift, error) {
-	if cfg.System != nil || len(cfg.Metrics) == 0 {
+	if cfg.System != nil || len(cfg.MetricsURLs) == 0 {
 		return nil, exit.Usagef("the plan is for %s: give --metrics with the URL of each node's metrics, and no TARGET", s.ID().Title())
 	}
-	seen, err := readNodes(ctx, cfg.Metrics, cfg.Interval)
+	seen, err := readNodes(ctx, cfg.MetricsURLs, cfg.Interval)
 	if err != nil {
 		return nil, err
 	}
@@ -72,24 +72,24 @@ func checkNodes(ctx context.Context, s store.Store, p *planfile.Plan, cfg Config
 }
 
 func checkSystem(ctx context.Context, s store.Store, p *planfile.Plan, cfg Config) (*planfile.Drift, error) {
-	if cfg.System == nil || len(cfg.Metrics) > 0 {
+	if cfg.System == nil || len(cfg.MetricsURLs) > 0 {
 		return nil, exit.Usagef("the plan is for %s: give a TARGET such as redis://10.0.0.1:6379, and no --metrics", s.ID().Title())
 	}
 	seen, err := readSystem(ctx, *cfg.System, cfg.Interval)
 	if err != nil {
 		return nil, err
 	}
-	if found, err := registry.Open(seen.Today.Store); err != nil || !store.SameFamily(found, s) {
+	if found, err := registry.Open(seen.CurrentCluster.Store); err != nil || !store.SameFamily(found, s) {
 		return nil, exit.Usagef("the plan is for %s, but the target is another kind of system", s.ID().Title())
 	}
-	return analysis.ShardDrift(s, p, seen, cfg.Within.Seconds()), nil
+	return analysis.ShardDrift(s, p, seen, cfg.ForecastHorizon.Seconds()), nil
 }
 
 // essentialAspects lists the aspects that must be observed. If any is unknown, the system's totals would be too low.
-var essentialAspects = []requirements.Unknown{requirements.UnknownTopology, requirements.UnknownReplicas, requirements.UnknownRates}
+var essentialAspects = []requirements.UnknownAspect{requirements.UnknownTopology, requirements.UnknownReplicas, requirements.UnknownRates}
 
 func readSystem(ctx context.Context, cfg observe.Config, interval time.Duration) (*requirements.Requirements, error) {
-	cfg.Watch, cfg.SkipSample = interval, true
+	cfg.WatchDuration, cfg.SkipSample = interval, true
 	seen, err := source.Run(ctx, &cfg)
 	if err != nil {
 		return nil, err
@@ -99,7 +99,7 @@ func readSystem(ctx context.Context, cfg observe.Config, interval time.Duration)
 		return nil, err
 	}
 	// Report a fault as drift instead of an error, even if the fault left a server unobserved.
-	if i := slices.IndexFunc(essentialAspects, r.Today.IsUnknown); i >= 0 && len(r.Today.Faults) == 0 {
+	if i := slices.IndexFunc(essentialAspects, r.CurrentCluster.IsUnknown); i >= 0 && len(r.CurrentCluster.Faults) == 0 {
 		errs := []error{fmt.Errorf("the view of the cluster is incomplete (unknown: %s), so the totals would be too low", essentialAspects[i])}
 		for _, w := range seen.AllWarnings() {
 			errs = append(errs, errors.New(w))

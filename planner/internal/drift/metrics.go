@@ -36,25 +36,25 @@ type metricsSnapshot struct {
 }
 
 // readNodes reads the metrics of all nodes twice, an interval apart, and adds them up.
-func readNodes(ctx context.Context, urls []string, interval time.Duration) (analysis.Observed, error) {
+func readNodes(ctx context.Context, urls []string, interval time.Duration) (analysis.ObservedCluster, error) {
 	if len(urls) > maxURLs {
-		return analysis.Observed{}, exit.Usagef("--metrics has %d URLs, want at most %d", len(urls), maxURLs)
+		return analysis.ObservedCluster{}, exit.Usagef("--metrics has %d URLs, want at most %d", len(urls), maxURLs)
 	}
 	for _, u := range urls {
 		if at, err := url.Parse(u); err != nil || at.Scheme != "http" && at.Scheme != "https" || at.Host == "" {
-			return analysis.Observed{}, exit.Usagef("--metrics %s: want a URL such as http://127.0.0.1:9310/metrics", u)
+			return analysis.ObservedCluster{}, exit.Usagef("--metrics %s: want a URL such as http://127.0.0.1:9310/metrics", u)
 		}
 	}
 	first, err := readCluster(ctx, urls)
 	if err != nil {
-		return analysis.Observed{}, err
+		return analysis.ObservedCluster{}, err
 	}
 	if !timer.Sleep(ctx, interval) {
-		return analysis.Observed{}, ctx.Err()
+		return analysis.ObservedCluster{}, ctx.Err()
 	}
 	second, err := readCluster(ctx, urls)
 	if err != nil {
-		return analysis.Observed{}, err
+		return analysis.ObservedCluster{}, err
 	}
 	return sumReadings(first, second)
 }
@@ -139,8 +139,8 @@ func httpGet(ctx context.Context, from string) ([]byte, error) {
 }
 
 // sumReadings adds up the nodes. Rates are measured between the two readings of each node.
-func sumReadings(first, second []*metricsSnapshot) (analysis.Observed, error) {
-	o := analysis.Observed{Nodes: len(second), Members: second[0].numMembers(), Namespaces: map[string]analysis.Seen{}}
+func sumReadings(first, second []*metricsSnapshot) (analysis.ObservedCluster, error) {
+	o := analysis.ObservedCluster{Nodes: len(second), Members: second[0].numMembers(), Namespaces: map[string]analysis.ObservedNamespace{}}
 	for i, r := range second {
 		before := first[i]
 		if before.nodeID != r.nodeID {
@@ -160,10 +160,10 @@ func sumReadings(first, second []*metricsSnapshot) (analysis.Observed, error) {
 			s := o.Namespaces[name]
 			s.Records += r.metricValue("headroom_records", name, "live") + r.metricValue("headroom_records", name, "tombstone")
 			s.ReadsPerSec += rate("read")
-			s.WritesPerS += rate("write")
+			s.WritesPerSec += rate("write")
 			s.MaxNodeBytes = max(s.MaxNodeBytes, r.metricValue("headroom_memory_used_bytes", name, ""))
-			s.Unavailable = max(s.Unavailable, r.metricValue("headroom_partitions_unavailable", name, ""))
-			s.Migrating += r.metricValue("headroom_migrate_partitions_left", name, "")
+			s.UnavailablePartitions = max(s.UnavailablePartitions, r.metricValue("headroom_partitions_unavailable", name, ""))
+			s.MigratingPartitions += r.metricValue("headroom_migrate_partitions_left", name, "")
 			o.Namespaces[name] = s
 		}
 	}

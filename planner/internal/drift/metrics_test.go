@@ -57,10 +57,10 @@ func TestOnlyACompleteClusterIsAddedUp(t *testing.T) {
 	oldA, oldB := &node{id: "a", old: true}, &node{id: "b", old: true}
 	f(exit.Done, "", a, b, c)
 	f(exit.Done, "", oldA, oldB, c)
-	f(exit.Wrong, "names only 2", a, b)
-	f(exit.Wrong, "the same node", a, a, a)
-	f(exit.Wrong, "the same node", oldA, oldB, oldA)
-	f(exit.Wrong, "different clusters", a, b, &node{id: "c", cluster: "other"})
+	f(exit.BadUsage, "names only 2", a, b)
+	f(exit.BadUsage, "the same node", a, a, a)
+	f(exit.BadUsage, "the same node", oldA, oldB, oldA)
+	f(exit.BadUsage, "different clusters", a, b, &node{id: "c", cluster: "other"})
 	f(exit.Failed, "restarted", a, b, &node{id: "c", reads: func(request int64) int64 { return 100 / request }})
 
 	var turn atomic.Int64 // a balancer that skips a node between the two readings
@@ -68,7 +68,7 @@ func TestOnlyACompleteClusterIsAddedUp(t *testing.T) {
 		n := turn.Add(1) - 1
 		[]*node{a, b, c}[(n+n/3)%3].ServeHTTP(w, r)
 	})
-	f(exit.Wrong, "two different nodes", balancer, balancer, balancer)
+	f(exit.BadUsage, "two different nodes", balancer, balancer, balancer)
 }
 
 const metricsText = `# TYPE headroom_view_members gauge
@@ -118,7 +118,7 @@ func TestMetricsOfAllNodesAreAddedUp(t *testing.T) {
 	}
 	o, err := sumReadings(first, second)
 	a := o.Namespaces["a"]
-	if err != nil || o.Nodes != 2 || o.Members != 2 || a.Records != 2000 || a.ReadsPerSec != 40 || a.WritesPerS != 0 ||
+	if err != nil || o.Nodes != 2 || o.Members != 2 || a.Records != 2000 || a.ReadsPerSec != 40 || a.WritesPerSec != 0 ||
 		a.MaxNodeBytes != 5e6 || o.DeviceBytes != 7e6 {
 		t.Errorf("%+v, %v", o, err)
 	}

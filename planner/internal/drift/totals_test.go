@@ -42,9 +42,10 @@ func TestTotalsAndMaximaOfUnequalNodes(t *testing.T) {
 	second := []*metricsSnapshot{readingAt(t, 10, 3, 1, 600), readingAt(t, 21, 2, 4, 1800),
 		readingAt(t, 7, 3, 2, 900)} // 30, 60 and 0 reads/s
 	got, err := sumReadings(first, second)
-	want := analysis.Observed{Nodes: 3, Members: 2, DeviceBytes: 28, Namespaces: map[string]analysis.Seen{
-		"a": {Records: 7 * 120, ReadsPerSec: 90, WritesPerS: 30, MaxNodeBytes: 20e3, Unavailable: 8, Migrating: 21},
-		"b": {Records: 7 * 1200, ReadsPerSec: 900, WritesPerS: 300, MaxNodeBytes: 200e3, Unavailable: 80, Migrating: 210}}}
+	want := analysis.ObservedCluster{Nodes: 3, Members: 2, DeviceBytes: 28, Namespaces: map[string]analysis.ObservedNamespace{
+		"a": {Records: 7 * 120, ReadsPerSec: 90, WritesPerSec: 30, MaxNodeBytes: 20e3, UnavailablePartitions: 8, MigratingPartitions: 21},
+		"b": {Records: 7 * 1200, ReadsPerSec: 900, WritesPerSec: 300, MaxNodeBytes: 200e3,
+			UnavailablePartitions: 80, MigratingPartitions: 210}}}
 	if err != nil || fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
 	}
@@ -61,17 +62,17 @@ func TestTheSourceMustSuitThePlannedStore(t *testing.T) {
 		says  string
 	}{
 		{"headroom", Config{}, "give --metrics"},
-		{"headroom", Config{Metrics: urls, System: system}, "give --metrics"},
-		{"headroom", Config{Metrics: urls}, "want a URL"},
-		{"headroom", Config{Metrics: make([]string, 1000)}, "want a URL"},
-		{"headroom", Config{Metrics: make([]string, 1001)}, "at most 1000"},
+		{"headroom", Config{MetricsURLs: urls, System: system}, "give --metrics"},
+		{"headroom", Config{MetricsURLs: urls}, "want a URL"},
+		{"headroom", Config{MetricsURLs: make([]string, 1000)}, "want a URL"},
+		{"headroom", Config{MetricsURLs: make([]string, 1001)}, "at most 1000"},
 		{"valkey", Config{}, "give a TARGET"},
-		{"valkey", Config{Metrics: urls, System: system}, "give a TARGET"},
+		{"valkey", Config{MetricsURLs: urls, System: system}, "give a TARGET"},
 		{"aerospike", Config{System: system}, "does not support"},
 	} {
-		p := &planfile.Plan{Answer: new(0), Candidates: make([]planfile.Candidate, 1)}
+		p := &planfile.Plan{RecommendedIndex: new(0), Candidates: make([]planfile.Candidate, 1)}
 		p.Store.Name = c.store
-		if _, err := Check(t.Context(), p, c.cfg); exit.Code(err) != exit.Wrong || !strings.Contains(err.Error(), c.says) {
+		if _, err := Check(t.Context(), p, c.cfg); exit.Code(err) != exit.BadUsage || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v, want a usage error with %q", c.store, err, c.says)
 		}
 	}

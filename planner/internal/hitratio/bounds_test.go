@@ -41,7 +41,7 @@ func wantRatios(t *testing.T, c *model.HitCurve, want ...model.HitPoint) {
 }
 
 func ratios(bytes, low, high, fromEmpty float64) model.HitPoint {
-	return model.HitPoint{Bytes: bytes, Low: low, High: high, FromEmpty: fromEmpty}
+	return model.HitPoint{Bytes: bytes, Low: low, High: high, ColdStartRatio: fromEmpty}
 }
 
 func TestSizesHaveSixteenStepsForEachDoubling(t *testing.T) {
@@ -57,7 +57,7 @@ func TestFirstReadOfAKeyThatExistedAtTheStart(t *testing.T) {
 	text := capture("1,get,p,3,,,GET,,", "1,size,p,3,128,,,no-ttl,", "2,get,p,3,,,GET,,")
 	f := func(used, limit float64, want ...model.HitPoint) {
 		t.Helper()
-		wantRatios(t, compute(t, readTrace(t, text), Options{EmptyBytes: 512, SourceUsed: used, SourceLimit: limit}), want...)
+		wantRatios(t, compute(t, readTrace(t, text), Options{EmptyBytes: 512, SourceUsedBytes: used, SourceLimitBytes: limit}), want...)
 	}
 	f(0, 0, ratios(512, 0, 0, 0), ratios(608, 0, 0, 0), ratios(640, 0.5, 0.5, 0.5), ratios(1472, 0.5, 0.5, 0.5),
 		ratios(1536, 0.5, 1, 0.5))
@@ -74,7 +74,7 @@ func TestAMissMightHaveHitInALargerCache(t *testing.T) {
 			request{5001, 2, 512, 0, "set"},
 			request{5001, 1, 0, 0, "get"}, request{5001, 3, 0, 0, "get"}, request{5001, 1, 64, ttl, "set"},
 			request{5001, 1, 64, 0, "get"})
-		wantRatios(t, compute(t, index(t, requests), Options{SourceLimit: limit}), want...)
+		wantRatios(t, compute(t, index(t, requests), Options{SourceLimitBytes: limit}), want...)
 	}
 	f(0, 0, ratios(992, 0.25, 0.25, 0.25), ratios(1024, 0.25, 0.75, 0.25))
 	f(0, 2048, ratios(2048, 0.25, 0.25, 0.25), ratios(2176, 0.25, 0.75, 0.25)) // it missed in 2,048 bytes
@@ -112,15 +112,15 @@ func TestACounterTakesEightBytesAndATouchKeepsTheSize(t *testing.T) {
 // and 16 in each table. An empty server takes 1,000 bytes.
 type flatStore struct{ store.Sharder }
 
-func (flatStore) RecordSize(r model.Record, expiring float64) store.Size {
-	return store.Size{Memory: float64(r.Key+r.Value+r.Bins*r.BinName) + 8*expiring}
+func (flatStore) RecordSize(r model.RecordShape, expiring float64) store.RecordSize {
+	return store.RecordSize{Memory: float64(r.KeyBytes+r.ValueBytes+r.Bins*r.BinNameBytes) + 8*expiring}
 }
 
 func (flatStore) TableBytes(keys float64, _ int) float64 { return 16 * keys }
 
 func (s flatStore) Traits() *store.Traits {
 	traits := new(*s.Sharder.Traits())
-	traits.Limits.EmptyData = 1000
+	traits.Limits.BaseDataBytes = 1000
 	return traits
 }
 
@@ -155,9 +155,9 @@ func TestLoadDescribesTodaysCache(t *testing.T) {
 		t.Fatal(err)
 	}
 	seconds := readTrace(t, text).Info.DurationSec
-	f := func(today requirements.Today, emptyBytes, certainBytes float64) {
+	f := func(today requirements.CurrentCluster, emptyBytes, certainBytes float64) {
 		t.Helper()
-		r.Today = today
+		r.CurrentCluster = today
 		if err := Load(t.Context(), r, openStore(t, "headroom"), flatStore{openStore(t, "valkey").(store.Sharder)},
 			openStore(t, "redis")); err != nil {
 			t.Fatal(err)
@@ -178,10 +178,10 @@ func TestLoadDescribesTodaysCache(t *testing.T) {
 		}
 	}
 	valkey := model.StoreID{Name: "valkey"}
-	f(requirements.Today{}, 1000, math.Inf(1))
-	f(requirements.Today{Buffers: 300, DataUsed: 8192, DataLimit: 4096}, 1000, 4096)
-	f(requirements.Today{Store: valkey, Shards: 2, Buffers: 300, DataUsed: 8192, DataLimit: 1e6}, 2*1300, 2*8192)
-	f(requirements.Today{Store: valkey, Buffers: 5000, DataUsed: 8192}, 1000+4096, 8192) // at most half is buffers
+	f(requirements.CurrentCluster{}, 1000, math.Inf(1))
+	f(requirements.CurrentCluster{Buffers: 300, DataUsed: 8192, DataLimit: 4096}, 1000, 4096)
+	f(requirements.CurrentCluster{Store: valkey, Shards: 2, Buffers: 300, DataUsed: 8192, DataLimit: 1e6}, 2*1300, 2*8192)
+	f(requirements.CurrentCluster{Store: valkey, Buffers: 5000, DataUsed: 8192}, 1000+4096, 8192) // at most half is buffers
 }
 
 func TestSampleHasAboutTheShareOfTheKeysThatFit(t *testing.T) {
@@ -208,14 +208,14 @@ func TestATargetCoversTheKeysThatCannotBeEvicted(t *testing.T) {
 		t.Fatal(err)
 	}
 	for policy, pinned := range map[string]bool{"noeviction": true, "volatile-lru": true, "allkeys-lru": false} {
-		r := requirements.Blank()
+		r := requirements.Minimal()
 		err := r.Set("cache.trace="+path, "targets.hit-ratio=95%", "store.maxmemory-policy="+policy, "today.shards=3", "today.persistent-keys=40MB")
 		if err = cmp.Or(err, Load(t.Context(), r, openStore(t, "redis"))); err != nil {
 			t.Fatal(err)
 		}
 		r.SizeForHitRatio()
 		if bytes := r.CacheBytes(); bytes == 0 || bytes > 120e6 != pinned || r.Store.EvictsAnyKey() == pinned {
-			t.Errorf("%s: planned for %.0f bytes with %s", policy, bytes, r.Store.Policy)
+			t.Errorf("%s: planned for %.0f bytes with %s", policy, bytes, r.Store.EvictionPolicy)
 		}
 	}
 }

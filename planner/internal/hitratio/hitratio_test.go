@@ -139,7 +139,7 @@ func TestCurveEqualsAnLRUCacheOfEachSize(t *testing.T) {
 		for i := int(seed) % 7; i < len(c.Points); i += 7 {
 			p := c.Points[i]
 			whole, warm := newLRU(p.Bytes).hitRatio(requests, 0), newLRU(p.Bytes).hitRatio(requests, len(requests)/2)
-			if math.Abs(p.FromEmpty-whole) > 1e-5 || math.Abs(p.Low-warm) > 1e-5 {
+			if math.Abs(p.ColdStartRatio-whole) > 1e-5 || math.Abs(p.Low-warm) > 1e-5 {
 				t.Fatalf("seed %d: %+v, but an LRU cache has %.5f from empty and %.5f after the warm-up", seed, p, whole, warm)
 			}
 		}
@@ -206,7 +206,7 @@ func TestRangeHoldsTheHitRatioOfAWarmCache(t *testing.T) {
 		all := cacheAside(zipfKeys(seed, 30_000, skipped), source)
 		requests := all[len(all)-6000:]
 		tr := index(t, requests)
-		unaware, aware := compute(t, tr, Options{}), compute(t, tr, Options{SourceUsed: source, SourceLimit: source})
+		unaware, aware := compute(t, tr, Options{}), compute(t, tr, Options{SourceUsedBytes: source, SourceLimitBytes: source})
 		for _, size := range []float64{64 << 10, 512 << 10, 1 << 20, source, 4 << 20, 16 << 20} {
 			c, hits, reads := newSimpleLRU(size), 0.0, 0.0
 			for i, r := range all {
@@ -224,7 +224,8 @@ func TestRangeHoldsTheHitRatioOfAWarmCache(t *testing.T) {
 				}
 			}
 		}
-		if !unaware.At(64<<10).Decided() || unaware.At(source).Decided() || !aware.At(source).Decided() || aware.At(16<<20).Decided() {
+		if !unaware.At(64<<10).IsConclusive() || unaware.At(source).IsConclusive() ||
+			!aware.At(source).IsConclusive() || aware.At(16<<20).IsConclusive() {
 			t.Errorf("seed %d: want only the small cache and the known source decided: %+v, %+v, %+v, %+v",
 				seed, unaware.At(64<<10), unaware.At(source), aware.At(source), aware.At(16<<20))
 		}

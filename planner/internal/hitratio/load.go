@@ -41,13 +41,14 @@ func loadTrace(ctx context.Context, r *requirements.Requirements, s store.Store)
 	defer t.Close()
 	info := &t.Info
 	opts := storeOptions(s, cmp.Or(int(info.MeanKeyBytes), r.Namespaces[0].KeyBytes(plan.P50)), info.Keys)
-	if today := &r.Today; today.Store.Name == s.ID().Name {
+	if today := &r.CurrentCluster; today.Store.Name == s.ID().Name {
 		// Buffers also count against the memory limit, except the temporary buffers of a full synchronization.
 		opts.EmptyBytes = (opts.EmptyBytes + min(today.Buffers, today.DataUsed/2)) * float64(max(today.Shards, 1))
 	}
-	if info.Format == trace.FormatCapture && info.ServerCounted { // only such a capture shows which keys existed at the start
-		opts.SourceLimit = r.Today.CacheSize()
-		opts.SourceUsed = min(cmp.Or(r.Today.DataUsed*float64(max(r.Today.Shards, 1)), opts.SourceLimit), opts.SourceLimit)
+	if info.Format == trace.FormatCapture && info.HasServerHitCounts { // only such a capture shows which keys existed at the start
+		opts.SourceLimitBytes = r.CurrentCluster.CacheSize()
+		opts.SourceUsedBytes = min(cmp.Or(r.CurrentCluster.DataUsed*float64(max(r.CurrentCluster.Shards, 1)), opts.SourceLimitBytes),
+			opts.SourceLimitBytes)
 	}
 	empty, pinned := opts.EmptyBytes, r.PinnedBytes()
 	opts.EmptyBytes += pinned
@@ -55,8 +56,9 @@ func loadTrace(ctx context.Context, r *requirements.Requirements, s store.Store)
 	if err != nil {
 		return fmt.Errorf("%s: %w", info.File, err)
 	}
-	facts := model.TraceFacts{File: info.File, Requests: info.Requests, Keys: info.Keys, Seconds: info.DurationSec, HitRatio: info.HitRatio,
-		Truncated: info.Truncated, AssumedSizes: info.AssumedSizes, Incomplete: info.Incomplete}
+	facts := model.TraceSummary{File: info.File, Requests: info.Requests, Keys: info.Keys,
+		Seconds: info.DurationSec, HitRatio: info.HitRatio,
+		Truncated: info.TruncatedValues, AssumedSizes: info.AssumedSizes, Incomplete: info.Incomplete}
 	for _, c := range info.Skipped {
 		facts.Skipped += c.Count
 	}
@@ -75,11 +77,12 @@ func loadTrace(ctx context.Context, r *requirements.Requirements, s store.Store)
 // approximate number of keys, which determines the index bytes per key.
 func storeOptions(s store.Store, keyBytes int, keys int64) Options {
 	index := store.IndexBytesPerKey(s, float64(keys))
-	return Options{EmptyBytes: s.Traits().Limits.EmptyData, KeyMemory: func(v Value) float64 {
+	return Options{EmptyBytes: s.Traits().Limits.BaseDataBytes, KeyMemory: func(v Value) float64 {
 		expiring := 0.0
 		if v.Expires {
 			expiring = 1
 		}
-		return store.KeyMemory(s, model.Record{Key: keyBytes, Value: v.Bytes, Bins: v.Fields, BinName: fieldNameBytes}, expiring, index)
+		return store.KeyMemory(s, model.RecordShape{KeyBytes: keyBytes, ValueBytes: v.Bytes,
+			Bins: v.Fields, BinNameBytes: fieldNameBytes}, expiring, index)
 	}}
 }

@@ -48,10 +48,10 @@ type Options struct {
 	KeyMemory func(Value) float64
 	// EmptyBytes is the memory that the cache uses without any key.
 	EmptyBytes float64
-	// SourceUsed and SourceLimit are the used and the maximum bytes of the source cache, from which the trace was
-	// recorded, or zero if unknown. A key that was in the source cache is in every cache of at least SourceUsed bytes.
-	// A key that was missing there is missing from every cache of up to SourceLimit bytes.
-	SourceUsed, SourceLimit float64
+	// SourceUsedBytes and SourceLimitBytes are the used and the maximum bytes of the source cache, from which the trace was
+	// recorded, or zero if unknown. A key that was in the source cache is in every cache of at least SourceUsedBytes bytes.
+	// A key that was missing there is missing from every cache of up to SourceLimitBytes bytes.
+	SourceUsedBytes, SourceLimitBytes float64
 	// MaxKeys is the number of keys above which the keys are sampled. Zero means 500,000.
 	MaxKeys int
 }
@@ -93,7 +93,7 @@ type readCount struct{ total, sampled int64 }
 // Compute returns the hit ratio of t against memory. It assumes that the application stores a key
 // again when a read misses only because the key was evicted.
 func Compute(ctx context.Context, t *trace.Trace, opts Options) (*model.HitCurve, error) {
-	load := float64(t.Info.Keys) + float64(t.Fields())/fieldsPerKey
+	load := float64(t.Info.Keys) + float64(t.NumFields())/fieldsPerKey
 	s := &simulator{
 		Options:     opts,
 		trace:       t,
@@ -157,7 +157,7 @@ func (s *simulator) apply(r *trace.Request) error {
 	if !seen {
 		k = &keyState{}
 		s.keys[r.Key] = k
-		if int64(r.Key) < s.trace.Info.Preloaded {
+		if int64(r.Key) < s.trace.Info.PreloadedKeys {
 			if err := s.preload(k, r, reads); err != nil || reads {
 				return err
 			}
@@ -179,7 +179,7 @@ func (s *simulator) cacheSizeAt(depth int64) float64 {
 // preload adds a key that existed at the start of the trace, when r first uses it. If r reads the
 // key, preload also counts that read.
 func (s *simulator) preload(k *keyState, r *trace.Request, reads bool) error {
-	put, err := s.trace.Preload(uint64(r.Key))
+	put, err := s.trace.PreloadRequest(uint64(r.Key))
 	k.stateKnown = true
 	if err != nil || put.TTL > 0 && put.TTL <= r.At {
 		return err
@@ -188,8 +188,8 @@ func (s *simulator) preload(k *keyState, r *trace.Request, reads bool) error {
 	least := s.cacheSizeAt(s.stack.totalBytes)
 	if reads && s.warmedUp {
 		s.possibleHits.add(least, 1)
-		if least < s.SourceLimit {
-			s.certainHits.add(max(least, s.SourceUsed), 1)
+		if least < s.SourceLimitBytes {
+			s.certainHits.add(max(least, s.SourceUsedBytes), 1)
 		}
 	}
 	s.write(k, &put) // at time zero
@@ -221,20 +221,20 @@ func (s *simulator) write(k *keyState, r *trace.Request) {
 		k.stateKnown = true
 		s.delete(k)
 		return
-	case !k.live && (r.Op == workloads.Touch || r.Remove):
+	case !k.live && (r.Op == workloads.Touch || r.DeletesFields):
 		return
 	case r.Op != workloads.Touch:
 		k.setValue(r)
 	}
-	if !r.KeepTTL && !r.Remove && s.trace.Timed {
+	if !r.KeepTTL && !r.DeletesFields && s.trace.Timed {
 		s.setExpiry(k, r)
 	}
 	// A value that was stored before the trace began has expired once its TTL has passed.
 	if k.undecidedReads > 0 && !k.stateKnown && (k.expiry == 0 || r.TTL > r.At) {
-		s.possibleHits.add(max(k.undecidedHitSize, math.Nextafter(s.SourceLimit, math.Inf(1))), k.undecidedReads)
+		s.possibleHits.add(max(k.undecidedHitSize, math.Nextafter(s.SourceLimitBytes, math.Inf(1))), k.undecidedReads)
 	}
 	v := k.value()
-	if r.Remove && v.Fields == 0 {
+	if r.DeletesFields && v.Fields == 0 {
 		s.delete(k)
 		return
 	}
@@ -267,7 +267,7 @@ func (s *simulator) setExpiry(k *keyState, r *trace.Request) {
 
 // setValue applies a put, update or increment to the value of k.
 func (k *keyState) setValue(r *trace.Request) {
-	if r.Shape != trace.Hash {
+	if r.DataKind != trace.Hash {
 		k.stringBytes, k.fieldBytes = cmp.Or(int(r.Size), k.stringBytes, counterBytes), nil
 		return
 	}
@@ -276,7 +276,7 @@ func (k *keyState) setValue(r *trace.Request) {
 		if missing := int(f.Number) + 1 - len(k.fieldBytes); missing > 0 {
 			k.fieldBytes = append(k.fieldBytes, make([]int32, missing)...)
 		}
-		if size := &k.fieldBytes[f.Number]; r.Remove {
+		if size := &k.fieldBytes[f.Number]; r.DeletesFields {
 			*size = 0
 		} else {
 			*size = cmp.Or(int32(f.Size), *size, counterBytes)
@@ -309,7 +309,7 @@ func (s *simulator) hitRatioCurve() *model.HitCurve {
 		if p.Bytes > s.EmptyBytes {
 			p.Low = ratio(s.certainHits, i, s.measuredReads)
 			p.High = ratio(s.possibleHits, i, s.measuredReads)
-			p.FromEmpty = ratio(s.hitsFromEmpty, i, s.allReads)
+			p.ColdStartRatio = ratio(s.hitsFromEmpty, i, s.allReads)
 		}
 		c.Points = append(c.Points, p)
 	}

@@ -16,11 +16,11 @@ type KeySample struct {
 	Complete                         bool // every key was measured
 }
 
-// account breaks down the memory of the process into keys with a TTL, keys without one, buffers and overhead. Without a
+// memoryBreakdown breaks down the memory of the process into keys with a TTL, keys without one, buffers and overhead. Without a
 // key sample, it assumes that all keys have the same size. The result is zero if the process does not report how many of
 // its keys expire.
-func (p *Process) account() (a requirements.Account) {
-	if !p.CountsExpiring && p.ExpiringKeys == 0 {
+func (p *Process) memoryBreakdown() (a requirements.MemoryBreakdown) {
+	if !p.ExpiringKeysKnown && p.ExpiringKeys == 0 {
 		return a
 	}
 	data := min(cmp.Or(p.DataBytes, p.UsedBytes), p.UsedBytes)
@@ -28,38 +28,38 @@ func (p *Process) account() (a requirements.Account) {
 	switch k := p.Sample; {
 	case p.Keys == 0:
 	case k == nil:
-		a.Expiring = keys * min(p.ExpiringKeys/p.Keys, 1)
-		a.Persistent = keys - a.Expiring
-		a.ByKeyCount = a.Expiring > 0 && a.Persistent > 0
+		a.ExpiringKeyBytes = keys * min(p.ExpiringKeys/p.Keys, 1)
+		a.PersistentKeyBytes = keys - a.ExpiringKeyBytes
+		a.EstimatedByKeyCount = a.ExpiringKeyBytes > 0 && a.PersistentKeyBytes > 0
 	default:
 		measured := k.ExpiringBytes + k.PersistentBytes
 		scale := min(keys/max(measured, 1), 1)
-		a.Expiring, a.Persistent = scale*k.ExpiringBytes, scale*k.PersistentBytes
+		a.ExpiringKeyBytes, a.PersistentKeyBytes = scale*k.ExpiringBytes, scale*k.PersistentBytes
 		if missed := keys - measured; !k.Complete && missed > sampleTolerance*keys { // large keys that the scan did not reach
 			if p.Keys > p.ExpiringKeys {
-				a.Persistent += missed
+				a.PersistentKeyBytes += missed
 			} else {
-				a.Expiring += missed
+				a.ExpiringKeyBytes += missed
 			}
 		}
 	}
-	a.Expiring, a.Persistent = math.Floor(a.Expiring), math.Floor(a.Persistent)
-	a.Buffers, a.Overhead = p.UsedBytes-data, data-a.Expiring-a.Persistent
+	a.ExpiringKeyBytes, a.PersistentKeyBytes = math.Floor(a.ExpiringKeyBytes), math.Floor(a.PersistentKeyBytes)
+	a.Buffers, a.Overhead = p.UsedBytes-data, data-a.ExpiringKeyBytes-a.PersistentKeyBytes
 	a.PersistentGrowth = p.persistentGrowth(&a).Times(3600)
 	if scripts := p.Growth.trend(func(g *Gauges) float64 { return g.CachedScriptBytes }, MemoryNoiseBytes); scripts.P10 > 0 {
 		a.ScriptGrowth = scripts.Times(3600)
 	}
 	a.Scripts = p.CachedScriptBytes
 	clients := cmp.Or(p.Growth.ClientBytes, p.Growth.trend(func(g *Gauges) float64 { return g.ClientBytes }, ClientNoiseBytes))
-	if clients.P10 > 0 && !p.disconnectsFirst() {
+	if clients.P10 > 0 && !p.hitsClientLimitFirst() {
 		a.BufferGrowth = clients.Times(3600)
 	}
 	return a
 }
 
-// disconnectsFirst reports whether the server would disconnect clients for exceeding their buffer limit before their
+// hitsClientLimitFirst reports whether the server would disconnect clients for exceeding their buffer limit before their
 // growing buffers fill its memory.
-func (p *Process) disconnectsFirst() bool {
+func (p *Process) hitsClientLimitFirst() bool {
 	largest := p.Saturation.ClientBuffer
 	return largest.Limit.Value > 0 && largest.Used.Value > 0 &&
 		p.ClientBytes*(largest.Limit.Value/largest.Used.Value-1) < cmp.Or(p.LimitBytes, math.Inf(1))-p.UsedBytes
@@ -67,21 +67,21 @@ func (p *Process) disconnectsFirst() bool {
 
 // persistentGrowth returns the bytes per second by which the keys without a TTL grow. It is estimated as the growth that
 // the keys with a TTL do not explain, so it is detected even in a full cache, whose total memory is constant.
-func (p *Process) persistentGrowth(a *requirements.Account) model.Triple {
+func (p *Process) persistentGrowth(a *requirements.MemoryBreakdown) model.Estimate {
 	// sizeError is the share by which the keys that are added and removed may differ from the mean size.
 	const sizeError = 0.25
 	g := &p.Growth
 	switch {
 	case p.Keys <= p.ExpiringKeys:
-		return model.Triple{}
+		return model.Estimate{}
 	case p.ExpiringKeys == 0 && p.Rates[Evictions] == 0:
 		return g.Bytes
 	case len(g.series) == 0:
-		return cmp.Or(g.PersistentBytes, model.Triple{P90: g.Bytes.P90})
+		return cmp.Or(g.PersistentBytes, model.Estimate{P90: g.Bytes.P90})
 	}
 	// rest is the memory growth that the change in the number of keys with a TTL does not explain. Those keys may still
 	// have caused it by growing in size.
-	each := a.Expiring / max(p.ExpiringKeys, 1)
+	each := a.ExpiringKeyBytes / max(p.ExpiringKeys, 1)
 	rest := g.trend(func(at *Gauges) float64 { return cmp.Or(at.DataBytes, at.UsedBytes) - each*at.ExpiringKeys }, MemoryNoiseBytes)
 	uncertain := each * (g.expiringKeys + sizeError*(p.Rates[Evictions]+p.Rates[Expirations]))
 	k := cmp.Or(p.Sample, &KeySample{})
@@ -94,31 +94,31 @@ func (p *Process) persistentGrowth(a *requirements.Account) model.Triple {
 	}
 	// Noise in the memory readings can hide slow growth, so also use the key count, which is exact.
 	count := g.trend(func(at *Gauges) float64 { return at.Keys - at.ExpiringKeys }, KeyCountNoise)
-	likely := min(cmp.Or(max(k.PersistentGrowth, 0), count.P50*a.Persistent/(p.Keys-p.ExpiringKeys)), rest.P90+uncertain)
+	likely := min(cmp.Or(max(k.PersistentGrowth, 0), count.P50*a.PersistentKeyBytes/(p.Keys-p.ExpiringKeys)), rest.P90+uncertain)
 	if count.P10 == 0 {
-		return model.Triple{P90: rest.P90}
+		return model.Estimate{P90: rest.P90}
 	}
-	return model.Between(0.5, 1, 2).Times(likely)
+	return model.NewEstimate(0.5, 1, 2).Times(likely)
 }
 
 // requirementsFor returns requirements that describe the memory of one process, so that the eviction policy can be
 // applied to that process.
-func (s *Seen) requirementsFor(p *Process) *requirements.Requirements {
+func (s *Observation) requirementsFor(p *Process) *requirements.Requirements {
 	return &requirements.Requirements{Store: s.Settings,
-		Today: requirements.Today{DataUsed: p.UsedBytes, DataLimit: p.LimitBytes, Account: p.account()}}
+		CurrentCluster: requirements.CurrentCluster{DataUsed: p.UsedBytes, DataLimit: p.LimitBytes, MemoryBreakdown: p.memoryBreakdown()}}
 }
 
-// recordAccount records the memory breakdown of the fullest process. If another process will run out of memory sooner,
+// recordMemoryBreakdown records the memory breakdown of the fullest process. If another process will run out of memory sooner,
 // the recorded growth rates are raised so that the forecast gives the time of that other process.
-func (s *Seen) recordAccount(primaries []Process, fullest *Process) {
-	a, queue := fullest.account(), s.Today.Account.Queue
-	free := func(p *Process) float64 { return p.LimitBytes - s.requirementsFor(p).Unevictable().Bytes }
+func (s *Observation) recordMemoryBreakdown(primaries []Process, fullest *Process) {
+	a, queue := fullest.memoryBreakdown(), s.CurrentCluster.MemoryBreakdown.ServesQueue
+	free := func(p *Process) float64 { return p.LimitBytes - s.requirementsFor(p).UnevictableMemory().Bytes }
 	for i := range primaries {
 		p, factor := &primaries[i], 1.0
 		if free(p) > 0 && fullest.LimitBytes > 0 {
 			factor = max(free(fullest), 0) / free(p)
 		}
-		other := p.account()
+		other := p.memoryBreakdown()
 		if g := other.PersistentGrowth.Times(factor); g.P10 > a.PersistentGrowth.P10 {
 			a.PersistentGrowth = g
 		}
@@ -126,6 +126,6 @@ func (s *Seen) recordAccount(primaries []Process, fullest *Process) {
 			a.BufferGrowth = g
 		}
 	}
-	a.Queue = queue
-	s.Today.Account = a
+	a.ServesQueue = queue
+	s.CurrentCluster.MemoryBreakdown = a
 }

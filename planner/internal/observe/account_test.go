@@ -18,11 +18,11 @@ func countedProcess(policy string, evicted float64,
 	for i := range 31 {
 		bytes, expiring, persistent := at(float64(i))
 		series = append(series, timedSnapshot{at: time.Unix(int64(i), 0), Snapshot: Snapshot{Gauges: Gauges{UsedBytes: bytes,
-			LimitBytes: 100e6, Keys: expiring + persistent, ExpiringKeys: expiring, CountsExpiring: true}}})
+			LimitBytes: 100e6, Keys: expiring + persistent, ExpiringKeys: expiring, ExpiringKeysKnown: true}}})
 	}
-	s := &Seen{Settings: requirements.Store{Policy: policy}, Today: requirements.Today{Watched: 30}}
-	s.RecordProcesses([]Process{{Gauges: series[30].Gauges, Growth: growthOf(series, 0), Rates: Counts{Evictions: evicted}}}, &Space{})
-	return &requirements.Requirements{Today: s.Today, Store: s.Settings}
+	s := &Observation{Settings: requirements.Store{EvictionPolicy: policy}, CurrentCluster: requirements.CurrentCluster{WatchedSeconds: 30}}
+	s.RecordProcesses([]Process{{Gauges: series[30].Gauges, Growth: growthOf(series, 0), Rates: Counts{Evictions: evicted}}}, &Namespace{})
+	return &requirements.Requirements{CurrentCluster: s.CurrentCluster, Store: s.Settings}
 }
 
 func TestKeyCountsAloneShowWhatCannotBeEvicted(t *testing.T) {
@@ -54,7 +54,7 @@ func TestKeyCountsAloneShowWhatCannotBeEvicted(t *testing.T) {
 			return 100e6, entries, 100
 		})
 		if !r.CanKeepEvicting() {
-			t.Errorf("seed %d: a full cache is not a cache: %+v", seed, r.Today.Account)
+			t.Errorf("seed %d: a full cache is not a cache: %+v", seed, r.CurrentCluster.MemoryBreakdown)
 		}
 	}
 }
@@ -69,12 +69,12 @@ func TestGrowthWithoutATTLDoesNotLevelOff(t *testing.T) {
 	}
 	p := Process{Gauges: series[10].Gauges, Growth: growthOf(series, 0),
 		Sample: &KeySample{ExpiringBytes: 65e3, PersistentBytes: 3.3e6, PersistentGrowth: 250e3, Complete: true}}
-	s := &Seen{Today: requirements.Today{Watched: 10}}
-	s.RecordProcesses([]Process{p}, &Space{longestTTL: 30, typicalTTL: 30})
-	r := requirements.Requirements{Today: s.Today}
+	s := &Observation{CurrentCluster: requirements.CurrentCluster{WatchedSeconds: 10}}
+	s.RecordProcesses([]Process{p}, &Namespace{longestTTL: 30, typicalTTL: 30})
+	r := requirements.Requirements{CurrentCluster: s.CurrentCluster}
 	f, _ := r.TimeUntilExhausted()
-	if f.Earliest > 81 || f.Latest < 81 || f.Latest > 160 || r.Unevictable().Growing != requirements.PersistentKeys {
-		t.Errorf("full in 81 s: forecast %+v of %+v", f, r.Unevictable())
+	if f.Earliest > 81 || f.Latest < 81 || f.Latest > 160 || r.UnevictableMemory().FastestGrowingPart != requirements.PersistentKeys {
+		t.Errorf("full in 81 s: forecast %+v of %+v", f, r.UnevictableMemory())
 	}
 }
 
@@ -89,7 +89,7 @@ func TestTheTotalDecidesAndTheScansAttribute(t *testing.T) {
 		}
 		p := Process{Gauges: series[30].Gauges, Growth: growthOf(series, 0), Sample: &KeySample{ExpiringBytes: 5e6, PersistentBytes: 44e6,
 			ExpiringGrowth: scannedWithTTL, PersistentGrowth: scannedWithout, Complete: true}}
-		observetest.Near(t, "growth without a TTL", p.account().PersistentGrowth.P50/3600, want, 1e-6)
+		observetest.WantNear(t, "growth without a TTL", p.memoryBreakdown().PersistentGrowth.P50/3600, want, 1e-6)
 	}
 	f(15e3, 0, 15e3, 15e3)
 	f(15e3, 0, -200e3, 15e3)

@@ -14,44 +14,44 @@ import (
 const maxServersPerSubject = 3
 
 // AddFault records a failure of the observed cluster, and the servers that have it.
-func (s *Seen) AddFault(f requirements.Fault, addrs ...string) {
-	s.Today.Faults = AddToSortedSet(s.Today.Faults, f)
+func (s *Observation) AddFault(f requirements.Fault, addrs ...string) {
+	s.CurrentCluster.Faults = AddToSortedSet(s.CurrentCluster.Faults, f)
 	for _, addr := range addrs {
-		s.addAffected(string(f), addr)
+		s.addAffectedServer(string(f), addr)
 	}
 }
 
-// addAffected records that a check or a fault concerns a server. It drops the credentials from an address.
-func (s *Seen) addAffected(subject, addr string) {
-	t, entry := &s.Today, fmt.Sprint(subject, " ", addr[strings.LastIndex(addr, "@")+1:])
-	isFull := len(t.ServersOf(subject)) == maxServersPerSubject
-	if requirements.AffectedPattern.MatchString(entry) && !isFull && !slices.Contains(t.Affected, entry) {
-		t.Affected = append(t.Affected, entry)
-		slices.Sort(t.Affected)
+// addAffectedServer records that a check or a fault concerns a server. It drops the credentials from an address.
+func (s *Observation) addAffectedServer(subject, addr string) {
+	t, entry := &s.CurrentCluster, fmt.Sprint(subject, " ", addr[strings.LastIndex(addr, "@")+1:])
+	isFull := len(t.ServersAffectedBy(subject)) == maxServersPerSubject
+	if requirements.AffectedPattern.MatchString(entry) && !isFull && !slices.Contains(t.AffectedServers, entry) {
+		t.AffectedServers = append(t.AffectedServers, entry)
+		slices.Sort(t.AffectedServers)
 	}
 }
 
-// pressures holds a scoring function for each check. The check's finding is about the process with the highest score.
-var pressures = map[planfile.CheckName]func(*Process) float64{
+// severityScoreByCheck holds a scoring function for each check. The check's finding is about the process with the highest score.
+var severityScoreByCheck = map[planfile.CheckName]func(*Process) float64{
 	planfile.CheckRejectedWrites: func(p *Process) float64 { return p.Saturation.RejectedWrites.Count.Value },
 	planfile.CheckResident:       func(p *Process) float64 { return p.ResidentBytes },
 	planfile.CheckCPU:            func(p *Process) float64 { cores, _ := p.coresForLoad(); return max(cores, p.Saturation.PeakCPU) },
-	planfile.CheckSlowCommands:   func(p *Process) float64 { return stallPressure(&p.Saturation) },
+	planfile.CheckSlowCommands:   func(p *Process) float64 { return stallSeverity(&p.Saturation) },
 	planfile.CheckNetwork:        func(p *Process) float64 { return max(p.Rates[BytesReceived], p.Rates[BytesSent]) },
-	planfile.CheckConnections:    func(p *Process) float64 { return levelShare(p.Saturation.Connections) },
-	planfile.CheckClientBuffers:  func(p *Process) float64 { return levelShare(p.Saturation.ClientBuffer) },
-	planfile.CheckReplicaLag:     func(p *Process) float64 { return levelShare(p.Saturation.ReplicaLag) },
+	planfile.CheckConnections:    func(p *Process) float64 { return projectedLimitShare(p.Saturation.Connections) },
+	planfile.CheckClientBuffers:  func(p *Process) float64 { return projectedLimitShare(p.Saturation.ClientBuffer) },
+	planfile.CheckReplicaLag:     func(p *Process) float64 { return projectedLimitShare(p.Saturation.ReplicaLag) },
 	planfile.CheckFullSyncs:      func(p *Process) float64 { return p.Saturation.FullSyncs.Count.Value },
 }
 
 // nameWorstProcesses records, for each check, the address of the process with the worst reading.
-func (s *Seen) nameWorstProcesses(list []Process) {
+func (s *Observation) nameWorstProcesses(list []Process) {
 	if len(list) < 2 {
 		return
 	}
-	for check, pressure := range pressures {
+	for check, pressure := range severityScoreByCheck {
 		if worst := slices.MaxFunc(list, func(a, b Process) int { return cmp.Compare(pressure(&a), pressure(&b)) }); pressure(&worst) > 0 {
-			s.addAffected(string(check), worst.Addr)
+			s.addAffectedServer(string(check), worst.Addr)
 		}
 	}
 }

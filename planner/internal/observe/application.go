@@ -13,19 +13,19 @@ import (
 const MinCommandCalls = 10
 
 // AddDependency records that the application needs a feature.
-func (s *Seen) AddDependency(f requirements.Feature) {
+func (s *Observation) AddDependency(f requirements.Feature) {
 	s.Application.Features = AddToSortedSet(s.Application.Features, f)
 }
 
 // MarkUnknown records an aspect that could not be observed.
-func (s *Seen) MarkUnknown(u requirements.Unknown) {
-	s.Today.Unknown = AddToSortedSet(s.Today.Unknown, u)
+func (s *Observation) MarkUnknown(u requirements.UnknownAspect) {
+	s.CurrentCluster.UnknownAspects = AddToSortedSet(s.CurrentCluster.UnknownAspects, u)
 }
 
 // AddToSortedSet adds a word to a sorted set, unless the word is invalid in a requirements file or the set is full.
 func AddToSortedSet[T ~string](set []T, word T) []T {
 	i, found := slices.BinarySearch(set, word)
-	if found || len(set) == requirements.MaxNames || !requirements.IsName(string(word)) {
+	if found || len(set) == requirements.MaxCommandNames || !requirements.IsCommandOrModuleName(string(word)) {
 		return set
 	}
 	return slices.Insert(set, i, word)
@@ -33,7 +33,7 @@ func AddToSortedSet[T ~string](set []T, word T) []T {
 
 // CountersInUse returns the counters that increased while rates were measured, or whose total is at least
 // MinCommandCalls. It adds a note about the features that are omitted as too rare.
-func (s *Seen) CountersInUse(rates, totals Counts) Counts {
+func (s *Observation) CountersInUse(rates, totals Counts) Counts {
 	used, rare := Counts{}, map[string]bool{}
 	for k, v := range rates {
 		if v > 0 {
@@ -57,7 +57,7 @@ func (s *Seen) CountersInUse(rates, totals Counts) Counts {
 }
 
 // AddDependencies records the features and modules among the counters that are in use.
-func (s *Seen) AddDependencies(used Counts) {
+func (s *Observation) AddDependencies(used Counts) {
 	for k := range used {
 		switch k.Class {
 		case ClassFeature:
@@ -73,7 +73,7 @@ const TTLEvictionPolicy = "volatile-ttl"
 
 // SetDurable records that today's writes are persisted, synchronously if sync is set. A store that keeps its data in
 // memory needs an append-only file for that.
-func (s *Seen) SetDurable(sync bool) {
+func (s *Observation) SetDurable(sync bool) {
 	if s.Settings.AOF != "always" {
 		s.Settings.AOF = "everysec"
 	}
@@ -83,20 +83,20 @@ func (s *Seen) SetDurable(sync bool) {
 }
 
 // AddRecordDependencies records the dependencies that follow from the records, whatever the source.
-func (s *Seen) AddRecordDependencies() {
-	for i := range s.Spaces {
-		space := &s.Spaces[i]
+func (s *Observation) AddRecordDependencies() {
+	for i := range s.Namespaces {
+		space := &s.Namespaces[i]
 		if space.HasLargeValues {
 			s.AddDependency(requirements.LargeValues)
 		}
 		switch {
-		case s.Settings.Policy == "" || space.Expiring >= allExpireShare:
-		case s.Settings.EvictsAnyKey() && (s.Today.Evicting || s.hasEvicted):
+		case s.Settings.EvictionPolicy == "" || space.ExpiringShare >= allExpireShare:
+		case s.Settings.EvictsAnyKey() && (s.CurrentCluster.Evicting || s.hasEvicted):
 			s.AddDependency(requirements.Eviction)
-		case s.Today.Account.Known(): // the memory check forecasts when keys without a TTL fill the memory
-		case !s.Settings.EvictsAnyKey() && s.Today.DataLimit > 0 && s.Today.DataUsed > s.Today.DataLimit/2:
+		case s.CurrentCluster.MemoryBreakdown.Known(): // the memory check forecasts when keys without a TTL fill the memory
+		case !s.Settings.EvictsAnyKey() && s.CurrentCluster.DataLimit > 0 && s.CurrentCluster.DataUsed > s.CurrentCluster.DataLimit/2:
 			space.Warn("Only keys with a TTL can be evicted, and %.3g %% have one. When the others fill the memory, writes are rejected.",
-				100*space.Expiring)
+				100*space.ExpiringShare)
 		}
 	}
 	if s.hasEvicted {

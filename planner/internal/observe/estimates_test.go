@@ -16,7 +16,7 @@ import (
 )
 
 func TestGrowthFollowsTheKeysIfTheMemoryIsTooNoisy(t *testing.T) {
-	f := func(bytesPerSec, keysPerSec, bytesPerKey float64, want model.Triple) {
+	f := func(bytesPerSec, keysPerSec, bytesPerKey float64, want model.Estimate) {
 		t.Helper()
 		var series []timedSnapshot
 		for s := -8.0; s <= 0; s++ {
@@ -24,20 +24,20 @@ func TestGrowthFollowsTheKeysIfTheMemoryIsTooNoisy(t *testing.T) {
 			series = append(series, timedSnapshot{at: time.Unix(int64(s), 0), Snapshot: Snapshot{Gauges: g}})
 		}
 		g := growthOf(series, 0)
-		expect.Digits(t, "bytes", g.Bytes, want)
-		expect.Digits(t, "keys", []float64{g.keys, g.expiringKeys}, []float64{math.Floor(keysPerSec), 2})
+		expect.EqualSixDigits(t, "bytes", g.Bytes, want)
+		expect.EqualSixDigits(t, "keys", []float64{g.keys, g.expiringKeys}, []float64{math.Floor(keysPerSec), 2})
 	}
 	const noise = 65536 / 8
-	f(10e3, 4, 100, model.Between(7500, 10e3, 13500))
-	f(0, 4, 100, model.Between(0.75*400/2, 400, noise))
-	f(0, 4, 2000, model.Between(0.75*8000/2, 8000, 1.35*8000))
-	f(0, 4, 2100, model.Between(0, 0, noise))    // keys of the mean size would show in the memory
-	f(0, 0.625, 100, model.Between(0, 0, noise)) // five keys are no trend
+	f(10e3, 4, 100, model.NewEstimate(7500, 10e3, 13500))
+	f(0, 4, 100, model.NewEstimate(0.75*400/2, 400, noise))
+	f(0, 4, 2000, model.NewEstimate(0.75*8000/2, 8000, 1.35*8000))
+	f(0, 4, 2100, model.NewEstimate(0, 0, noise))    // keys of the mean size would show in the memory
+	f(0, 0.625, 100, model.NewEstimate(0, 0, noise)) // five keys are no trend
 }
 
 func TestRatesAndGaugesOfEachProcess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		reads, seen, began := Counter{"a", ClassRead, ""}, &Seen{Spaces: []Space{{Name: "a"}}}, time.Now()
+		reads, seen, began := Counter{"a", ClassRead, ""}, &Observation{Namespaces: []Namespace{{Name: "a"}}}, time.Now()
 		w := Watcher{ListServers: func() []string { return []string{"1", "22"} }, ReadServer: func(name string) (Snapshot, error) {
 			s, n := time.Since(began).Seconds(), float64(len(name))
 			return Snapshot{Counts{reads: n * s * s, {"a", ClassUpdate, ""}: 3 * s, {"a", ClassRemove, ""}: 5 * s},
@@ -47,10 +47,12 @@ func TestRatesAndGaugesOfEachProcess(t *testing.T) {
 			t.Fatal(err)
 		}
 		// The last five seconds have 3 * (100 - 25) / 5 reads/s.
-		l, p := seen.Spaces[0].Load, w.Processes()[1]
-		expect.Digits(t, "load", []float64{l.Reads, l.Writes, l.Updates, l.Deletes, l.Peak, seen.Today.Watched, w.Totals()[reads]},
+		l, p := seen.Namespaces[0].Load, w.Processes()[1]
+		expect.EqualSixDigits(t, "load", []float64{l.Reads, l.Writes, l.Updates, l.Deletes, l.PeakFactor,
+			seen.CurrentCluster.WatchedSeconds, w.Totals()[reads]},
 			[]float64{30, 0, 6, 10, (45 + 16.0) / (30 + 16), 10, 300})
-		expect.Digits(t, "process", []float64{p.Rates[reads], p.UsedBytes, p.PeakBytes, p.BufferBytes, p.UsedCores}, []float64{20, 94, 100, 50, 5})
+		expect.EqualSixDigits(t, "process", []float64{p.Rates[reads], p.UsedBytes, p.PeakBytes, p.BufferBytes, p.UsedCores},
+			[]float64{20, 94, 100, 50, 5})
 		expect.Equal(t, "spins", p.BusyWaits, true)
 	})
 }
@@ -67,22 +69,22 @@ func TestTodayDescribesTheWorstProcess(t *testing.T) {
 		{Gauges: Gauges{Host: "b", UsedBytes: 990, LimitBytes: 1000, IsReplica: true, ResidentBytes: 60e6, UsedCores: 0.2},
 			Rates: Counts{BytesSent: 0}},
 	}
-	s := &Seen{}
-	s.RecordProcesses(list, &Space{})
-	d := &s.Today
-	expect.Digits(t, "memory", []float64{d.DataUsed, d.DataLimit, d.DataPeak, d.Resident, d.Fragmentation, d.ScriptMemory,
-		d.Buffers, d.Fork, d.ForkTime},
+	s := &Observation{}
+	s.RecordProcesses(list, &Namespace{})
+	d := &s.CurrentCluster
+	expect.EqualSixDigits(t, "memory", []float64{d.DataUsed, d.DataLimit, d.DataPeak, d.Resident, d.Fragmentation, d.ScriptMemory,
+		d.Buffers, d.ForkCopiedBytes, d.ForkTime},
 		[]float64{600, 1000, 1000, 90e6, 7e6, 1 << 20, 70, 40, 3})
-	expect.Digits(t, "activity", []float64{d.CPUUsed, d.NetworkUsed, d.Hits, d.Misses, d.Evictions, d.RejectedWrites,
+	expect.EqualSixDigits(t, "activity", []float64{d.CPUUsed, d.NetworkUsed, d.Hits, d.Misses, d.Evictions, d.RejectedWrites,
 		float64(d.Processes)},
 		[]float64{0.9, 800, 80, 6, 1, 6, 2})
-	expect.Equal(t, "unknown", fmt.Sprint(d.Unknown), fmt.Sprint([]requirements.Unknown{requirements.UnknownGrowth}))
+	expect.Equal(t, "unknown", fmt.Sprint(d.UnknownAspects), fmt.Sprint([]requirements.UnknownAspect{requirements.UnknownGrowth}))
 	expect.Equal(t, "faults", slices.Contains(d.Faults, requirements.WritesStopped) && slices.Contains(d.Faults,
 		requirements.ConnectionsRejected), true)
 
 	for _, c := range [][3]float64{{150 << 20, 64 << 20, 0}, {150 << 20, 65 << 20, 1}, {300 << 20, 100 << 20, 0},
 		{300 << 20, 101 << 20, 1}} {
-		s := &Seen{}
+		s := &Observation{}
 		s.recordResidentMemory([]Process{{Gauges: Gauges{ResidentBytes: c[0], FragmentationBytes: c[1]}}})
 		expect.Equal(t, fmt.Sprint("warnings of fragmentation at ", c), len(s.Warnings), int(c[2]))
 	}
@@ -99,32 +101,32 @@ func TestACacheIsFullFromNineTenthsOfItsLimit(t *testing.T) {
 		{"allkeys-lru", 900, 0, 1, 1, false}, {"volatile-lru", 900, 0.1, 0, 0, true}, {"volatile-lru", 900, 0, 0, 0, false},
 		{"", 900, 1, 1, 0, false},
 	} {
-		s := &Seen{Settings: requirements.Store{Policy: c.policy}}
+		s := &Observation{Settings: requirements.Store{EvictionPolicy: c.policy}}
 		p := Process{Gauges: Gauges{UsedBytes: c.used, LimitBytes: 1000, HasEvicted: true},
 			Rates: Counts{Evictions: c.evictions, Rejections: c.rejection}}
-		s.RecordProcesses([]Process{p}, &Space{Expiring: c.expiring})
-		expect.Equal(t, fmt.Sprintf("evicting with %+v", c), s.Today.Evicting, c.want)
+		s.RecordProcesses([]Process{p}, &Namespace{ExpiringShare: c.expiring})
+		expect.Equal(t, fmt.Sprintf("evicting with %+v", c), s.CurrentCluster.Evicting, c.want)
 	}
 }
 
 // growingProcess returns a process that gains 10 keys with a TTL a second.
 func growingProcess(used, limit, bytesPerSec float64) Process {
 	return Process{Gauges: Gauges{UsedBytes: used, LimitBytes: limit, Keys: 9000, ExpiringKeys: 1100}, Rates: Counts{},
-		Growth: growthRates{Known: true, Bytes: model.Between(0.5, 1, 1.5).Times(bytesPerSec), keys: 10, expiringKeys: 10}}
+		Growth: growthRates{Known: true, Bytes: model.NewEstimate(0.5, 1, 1.5).Times(bytesPerSec), keys: 10, expiringKeys: 10}}
 }
 
 func TestGrowthIsThatOfTheProcessThatFillsFirst(t *testing.T) {
 	// The second process has four times the free memory, so its 2,000 bytes/s count as 500.
-	s := &Seen{}
-	s.RecordProcesses([]Process{growingProcess(9e6, 10e6, 400), growingProcess(6e6, 10e6, 2000)}, &Space{longestTTL: 100})
-	expect.Digits(t, "growth per hour", s.Today.DataGrowth, model.Between(250, 500, 750).Times(3600))
-	expect.Digits(t, "ceiling", s.Today.DataCeiling, 9e6+750*100)
+	s := &Observation{}
+	s.RecordProcesses([]Process{growingProcess(9e6, 10e6, 400), growingProcess(6e6, 10e6, 2000)}, &Namespace{longestTTL: 100})
+	expect.EqualSixDigits(t, "growth per hour", s.CurrentCluster.DataGrowth, model.NewEstimate(250, 500, 750).Times(3600))
+	expect.EqualSixDigits(t, "ceiling", s.CurrentCluster.GrowthCeilingBytes, 9e6+750*100)
 
 	f := func(expiringPerSec, expiredPerSec, want float64) {
 		t.Helper()
 		p := growingProcess(1, 0, 2000)
 		p.Growth.expiringKeys, p.Rates[Expirations] = expiringPerSec, expiredPerSec
-		bytes, ends := p.growthUntilExpiry(100, &Space{})
+		bytes, ends := p.growthUntilExpiry(100, &Namespace{})
 		expect.Equal(t, "bytes until the growth ends", fmt.Sprint(bytes, ends), fmt.Sprint(want, want > 0))
 	}
 	f(9, 0, 1000*200)
@@ -138,9 +140,9 @@ func TestAPeakIsPlannedForFromATenthAndSixteenMiB(t *testing.T) {
 	const mib = 1 << 20
 	f := func(policy string, p Process, memory, want float64) {
 		t.Helper()
-		s, space := &Seen{Settings: requirements.Store{Policy: policy}}, &Space{MemoryBytes: memory, typicalTTL: 100}
+		s, space := &Observation{Settings: requirements.Store{EvictionPolicy: policy}}, &Namespace{MemoryBytes: memory, typicalTTL: 100}
 		s.recordDataPeak([]Process{p, p}, space)
-		expect.Digits(t, "peak factor", space.DataPeak.Value, want)
+		expect.EqualSixDigits(t, "peak factor", space.DataPeakFactor.Value, want)
 	}
 	past := func(used, peak float64) Process {
 		return Process{Gauges: Gauges{UsedBytes: used * mib, PeakBytes: peak * mib}}
@@ -158,35 +160,37 @@ func TestShapeAndTTLOfAWeightedSample(t *testing.T) {
 		{Weight: 10, ValueBytes: 1000, NumBins: 10, BinNameBytes: 56, SetNameBytes: 12, KeyBytes: 30, TTL: 700, Kind: "b"},
 		{Weight: 10, TTL: NeverExpires, SizeUnknown: true},
 		{Weight: 50, TTL: UnknownTTL, SizeUnknown: true}}
-	space := &Space{Records: Number{Value: 400}}
+	space := &Namespace{Records: SourcedValue{Value: 400}}
 	s.SetSizesAndTTL(space, "sample")
-	expect.Digits(t, "shape", []float64{space.Bins.Value, space.BinNameBytes.Value, space.SetBytes.Value,
+	expect.EqualSixDigits(t, "shape", []float64{space.Bins.Value, space.BinNameBytes.Value, space.SetBytes.Value,
 		space.KeyBytes.Value}, []float64{4, 5, 6, 15})
-	expect.Digits(t, "TTL", []float64{space.Expiring, space.longestTTL, space.typicalTTL, space.TTL.Value}, []float64{0.8, 700, 100, 0})
-	expect.Digits(t, "sizes", space.Sizes, []Size{{100, 0.75}, {1000, 0.25}})
-	observetest.WantText(t, space.From+strings.Join(space.Notes, ""), "325 bytes on average",
+	expect.EqualSixDigits(t, "TTL", []float64{space.ExpiringShare, space.longestTTL, space.typicalTTL, space.TTL.Value},
+		[]float64{0.8, 700, 100, 0})
+	expect.EqualSixDigits(t, "sizes", space.Sizes, []SizeClass{{100, 0.75}, {1000, 0.25}})
+	observetest.WantText(t, space.SizesSource+strings.Join(space.Notes, ""), "325 bytes on average",
 		"80 % of the records expire: half of them within 50s", "a 30 %, b 10 %")
 	for lasting, ttl := range map[float64]float64{1: 90, 1.1: 0} { // 99 % count as all
-		space := &Space{}
+		space := &Namespace{}
 		Sample{{Weight: 49.5, TTL: 90}, {Weight: 49.5, TTL: 30}, {Weight: lasting}}.setTTL(space)
-		expect.Digits(t, "TTL and typical TTL", []float64{space.TTL.Value, space.typicalTTL}, []float64{ttl, 60})
+		expect.EqualSixDigits(t, "TTL and typical TTL", []float64{space.TTL.Value, space.typicalTTL}, []float64{ttl, 60})
 	}
 }
 
 func TestSizeClassesAndLargeValues(t *testing.T) {
 	// Twelve classes from 1 to 4,096 bytes each span a factor of two. No class is narrower than 2 %.
-	expect.Digits(t, "wide", Sample{{Weight: 1, ValueBytes: 4096}, {Weight: 3, ValueBytes: 100}, {Weight: 1, ValueBytes: 200},
+	expect.EqualSixDigits(t, "wide", Sample{{Weight: 1, ValueBytes: 4096}, {Weight: 3, ValueBytes: 100}, {Weight: 1, ValueBytes: 200},
 		{Weight: 2, ValueBytes: 201}, {Weight: 1}}.sizeClasses(),
-		[]Size{{1, 0.125}, {125, 0.5}, {201, 0.25}, {4096, 0.125}})
-	expect.Digits(t, "narrow", Sample{{Weight: 1, ValueBytes: 1000}, {Weight: 1, ValueBytes: 1020}, {Weight: 2, ValueBytes: 1021}}.sizeClasses(),
-		[]Size{{1010, 0.5}, {1021, 0.5}})
+		[]SizeClass{{1, 0.125}, {125, 0.5}, {201, 0.25}, {4096, 0.125}})
+	expect.EqualSixDigits(t, "narrow", Sample{{Weight: 1, ValueBytes: 1000}, {Weight: 1, ValueBytes: 1020},
+		{Weight: 2, ValueBytes: 1021}}.sizeClasses(),
+		[]SizeClass{{1010, 0.5}, {1021, 0.5}})
 
 	const limit = 1<<20 - 1024 - 3*(5+4) - 20 - 7
-	space := &Space{Records: Number{Value: 100}, Bins: Number{Value: 3}, BinNameBytes: Number{Value: 5},
-		KeyBytes: Number{Value: 20}, SetBytes: Number{Value: 7}}
+	space := &Namespace{Records: SourcedValue{Value: 100}, Bins: SourcedValue{Value: 3}, BinNameBytes: SourcedValue{Value: 5},
+		KeyBytes: SourcedValue{Value: 20}, SetBytes: SourcedValue{Value: 7}}
 	s := Sample{{Weight: 94, ValueBytes: limit}, {Weight: 2, ValueBytes: limit + 2}, {Weight: 4, ValueBytes: 2.5e6}}
 	s.splitLargeValues(space) // into pieces of at most 512 KiB
-	expect.Digits(t, "records and pieces", []float64{space.Records.Value, s[0].Weight, s[1].Weight, s[2].Weight, s[2].ValueBytes},
+	expect.EqualSixDigits(t, "records and pieces", []float64{space.Records.Value, s[0].Weight, s[1].Weight, s[2].Weight, s[2].ValueBytes},
 		[]float64{118, 94, 4, 20, 500e3})
 }
 
@@ -198,7 +202,7 @@ func TestASampleIsFittedToTheServersTotal(t *testing.T) {
 		for _, it := range slices.Clone(s).Reconcile(t0, complete, &r) {
 			got = append(got, it.Weight, it.ValueBytes)
 		}
-		expect.Digits(t, fmt.Sprintf("weights and values for %+v", t0), got, want)
+		expect.EqualSixDigits(t, fmt.Sprintf("weights and values for %+v", t0), got, want)
 		expect.Equal(t, "warnings", len(r.Warnings), warnings)
 	}
 	even := Sample{{Weight: 9000, ValueBytes: 80, StoredBytes: 100}} // 900,000 bytes
@@ -226,36 +230,39 @@ func TestASampleIsFittedToTheServersTotal(t *testing.T) {
 }
 
 func TestRequirementsCarryEveryNumber(t *testing.T) {
-	space := Space{Name: "a", Records: Number{5000, "x"}, Sizes: []Size{{100, 0.75}, {900, 0.25}}, From: "x", Bins: Number{3, "x"},
-		BinNameBytes: Number{6, "x"}, SetBytes: Number{7, "x"}, KeyBytes: Number{22, "x"}, TTL: Number{59.1, "x"},
-		DataPeak: Number{1.25, "x"},
-		Load:     Load{Reads: 1234.4, Writes: 99.456, Updates: 0.001, Deletes: 8, Peak: 1.5, From: "x", PeakBy: "x"},
-		Costs: Costs{Collections: 0.4, Hashes: 0.3, MemoryPerKey: Number{333, "x"}, ReadCPU: 2.5, WriteCPU: 12.34,
-			ReadBytes: 140, WriteBytes: 250, HotShare: 0.2}}
-	today := requirements.Today{Store: model.StoreID{Name: "valkey"}, Shards: 2, VCPU: 4, Memory: 8e9, Processes: 3,
+	space := Namespace{Name: "a", Records: SourcedValue{5000, "x"}, Sizes: []SizeClass{{100, 0.75}, {900, 0.25}},
+		SizesSource: "x", Bins: SourcedValue{3, "x"},
+		BinNameBytes: SourcedValue{6, "x"}, SetBytes: SourcedValue{7, "x"}, KeyBytes: SourcedValue{22, "x"}, TTL: SourcedValue{59.1, "x"},
+		DataPeakFactor: SourcedValue{1.25, "x"},
+		Load:           Load{Reads: 1234.4, Writes: 99.456, Updates: 0.001, Deletes: 8, PeakFactor: 1.5, Source: "x", PeakSource: "x"},
+		Costs: Costs{CollectionShare: 0.4, HashShare: 0.3, MemoryPerKey: SourcedValue{333, "x"}, ReadCPU: 2.5, WriteCPU: 12.34,
+			ReadBytes: 140, WriteBytes: 250, HotShardShare: 0.2}}
+	today := requirements.CurrentCluster{Store: model.StoreID{Name: "valkey"}, Shards: 2, VCPU: 4, Memory: 8e9, Processes: 3,
 		DataUsed: 2e9, DataLimit: 5e9,
-		DataPeak: 3e9, DataGrowth: model.Between(9.1, 20, 30), DataCeiling: 4e9, Resident: 2.5e9, Fragmentation: 5e8,
+		DataPeak: 3e9, DataGrowth: model.NewEstimate(9.1, 20, 30), GrowthCeilingBytes: 4e9, Resident: 2.5e9, Fragmentation: 5e8,
 		ScriptMemory: 2e6, Buffers: 7e6,
-		Fork: 9e7, ForkTime: 11, Watched: 30, CPUUsed: 0.25, NetworkUsed: 6e6, RejectedWrites: 13, Hits: 900, Misses: 100,
+		ForkCopiedBytes: 9e7, ForkTime: 11, WatchedSeconds: 30, CPUUsed: 0.25, NetworkUsed: 6e6, RejectedWrites: 13, Hits: 900, Misses: 100,
 		Evictions: 17}
-	r := observetest.ParsedRequirements(t, &Seen{Name: "n", Spaces: []Space{space}, Today: today, Servers: Number{6, "x"},
-		Copies:  Number{3, "x"},
-		Clients: Clients{Number{40, "x"}, Number{2.54, "x"}}, Settings: requirements.Store{NodeTimeout: 1.5}})
-	n, o, d := &r.Namespaces[0], &r.Namespaces[0].Observed, &r.Today
-	expect.Digits(t, "namespace", []float64{n.Records.P50, observetest.BytesOf(n), n.Bins.P50, n.BinName.P50, n.TTL.P50, n.Reads.P50, n.Writes.P50,
+	r := observetest.ParsedRequirements(t,
+		&Observation{Name: "n", Namespaces: []Namespace{space}, CurrentCluster: today, Servers: SourcedValue{6, "x"},
+			Copies:  SourcedValue{3, "x"},
+			Clients: Clients{SourcedValue{40, "x"}, SourcedValue{2.54, "x"}}, Settings: requirements.Store{NodeTimeout: 1.5}})
+	n, o, d := &r.Namespaces[0], &r.Namespaces[0].Observed, &r.CurrentCluster
+	expect.EqualSixDigits(t, "namespace", []float64{n.Records.P50, observetest.MeanValueBytes(n), n.Bins.P50,
+		n.BinNameBytes.P50, n.TTL.P50, n.Reads.P50, n.Writes.P50,
 		n.Updates.P50, n.Deletes.P50, n.PeakFactor.P50}, []float64{5000, 300, 3, 6, 60, 1234, 99.46, 0.01, 8, 1.5})
-	expect.Digits(t, "costs", []float64{o.Collections, o.Hashes, o.MemoryPerKey, o.ReadBytes, o.WriteBytes},
+	expect.EqualSixDigits(t, "costs", []float64{o.CollectionShare, o.HashShare, o.MemoryPerKey, o.ReadBytes, o.WriteBytes},
 		[]float64{0.4, 0.3, 333, 140, 250})
-	expect.Digits(t, "clients and timeout", []float64{r.Connections.P50, r.Pipeline.P50, r.Store.NodeTimeout}, []float64{40, 2.5, 1.5})
-	describe := func(d *requirements.Today) []float64 {
+	expect.EqualSixDigits(t, "clients and timeout", []float64{r.Connections.P50, r.PipelineDepth.P50, r.Store.NodeTimeout}, []float64{40, 2.5, 1.5})
+	describe := func(d *requirements.CurrentCluster) []float64 {
 		return []float64{float64(d.Shards), d.VCPU, d.Memory, float64(d.Processes), d.DataUsed, d.DataLimit, d.DataPeak,
 			math.Ceil(d.DataGrowth.P10),
-			d.DataGrowth.P50, d.DataGrowth.P90, d.DataCeiling, d.Resident, d.Fragmentation, d.ScriptMemory, d.Buffers,
-			d.Fork, d.ForkTime, d.Watched,
+			d.DataGrowth.P50, d.DataGrowth.P90, d.GrowthCeilingBytes, d.Resident, d.Fragmentation, d.ScriptMemory, d.Buffers,
+			d.ForkCopiedBytes, d.ForkTime, d.WatchedSeconds,
 			d.CPUUsed, d.NetworkUsed, d.RejectedWrites, d.Hits, d.Misses, d.Evictions}
 	}
-	expect.Digits(t, "today", describe(d), describe(&today))
-	observetest.WantText(t, string((&Seen{Spaces: []Space{space}, Today: today}).Requirements(time.Time{})), "read-cpu: 2.5us",
+	expect.EqualSixDigits(t, "today", describe(d), describe(&today))
+	observetest.WantText(t, string((&Observation{Namespaces: []Namespace{space}, CurrentCluster: today}).Requirements(time.Time{})), "read-cpu: 2.5us",
 		"write-cpu: 12.3us",
 		"hot-share: 20%", "data-peak-factor: 1.25", "set-bytes: 7", "key-bytes: 22")
 }

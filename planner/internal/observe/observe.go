@@ -5,10 +5,10 @@
 // Invariants: nothing is written to the system, and every number states its source. Every
 // sample is compared with the server's own total. What could not be measured is reported.
 //
-// The "watch" is the period during which rates are measured (Config.Watch). A "space" is a part of the data that becomes
+// The "watch" is the period during which rates are measured (Config.WatchDuration). A "space" is a part of the data that becomes
 // one namespace of the requirements.
 //
-// Start reading at Seen, then sample.go, watch.go and process.go.
+// Start reading at Observation, then sample.go, watch.go and process.go.
 package observe
 
 import (
@@ -32,37 +32,37 @@ type Config struct {
 	Headroom headroom.Config
 	// Prometheus is used instead of Target if its URL is set.
 	Prometheus promql.Server
-	// Watch is how long rates are measured.
-	Watch time.Duration
+	// WatchDuration is how long rates are measured.
+	WatchDuration time.Duration
 	// SkipSample leaves the keys of Redis and Valkey unread. Their sizes and types are then unknown.
 	SkipSample bool
 	// SavePatterns adds key patterns without identifiers to the requirements.
 	SavePatterns bool
 }
 
-// Seen is the result of an observation.
-type Seen struct {
-	Name    string // the name of the resulting requirements
-	Servers Number // machines that the system runs on
-	Copies  Number // replication factor; zero: unknown
-	Strong  bool   // a namespace has strong consistency
-	Fragile string // why the loss of one server causes an outage; empty if it does not
-	Clients Clients
+// Observation is the result of an observation.
+type Observation struct {
+	Name                 string       // the name of the resulting requirements
+	Servers              SourcedValue // machines that the system runs on
+	Copies               SourcedValue // replication factor; zero: unknown
+	StrongConsistency    bool         // a namespace has strong consistency
+	SinglePointOfFailure string       // why the loss of one server causes an outage; empty if it does not
+	Clients              Clients
 
-	// These sections are written to the requirements unchanged, except that Servers, Copies and Fragile above replace
-	// the fields of Today with the same names.
-	Today       requirements.Today
-	Application requirements.Application
-	Settings    requirements.Store
+	// These sections are written to the requirements unchanged, except that Servers, Copies and SinglePointOfFailure above replace
+	// the fields of CurrentCluster with the same names.
+	CurrentCluster requirements.CurrentCluster
+	Application    requirements.Application
+	Settings       requirements.Store
 
 	// Patterns divides the keys of Redis and Valkey, and LargestKeys lists a few. They contain identifiers and whole keys,
 	// so they are for the terminal only.
-	Patterns, LargestKeys []requirements.Pattern
+	Patterns, LargestKeys []requirements.KeyPattern
 
 	hasEvicted      bool // a server has evicted keys since it started
 	CannotReplicate bool // the system supports only a replication factor of 1
 
-	Spaces []Space
+	Namespaces []Namespace
 	Remarks
 }
 
@@ -83,42 +83,42 @@ func (r *Remarks) Warn(format string, args ...any) {
 }
 
 // AllWarnings returns the warnings about the system and about each namespace.
-func (s *Seen) AllWarnings() (list []string) {
+func (s *Observation) AllWarnings() (list []string) {
 	for _, w := range s.Warnings {
 		list = append(list, display.Printable(w))
 	}
-	for i := range s.Spaces {
-		for _, w := range s.Spaces[i].Warnings {
-			list = append(list, display.Printable(s.Spaces[i].Name+": "+w))
+	for i := range s.Namespaces {
+		for _, w := range s.Namespaces[i].Warnings {
+			list = append(list, display.Printable(s.Namespaces[i].Name+": "+w))
 		}
 	}
 	return list
 }
 
-// Number is a value with its source.
-type Number struct {
-	Value float64
-	From  string
+// SourcedValue is a value with its source.
+type SourcedValue struct {
+	Value  float64
+	Source string
 }
 
-// Space is a part of the data that is planned as a namespace.
-type Space struct {
-	Name      string
-	Flash     bool // the records are on devices
-	SyncWrite bool // a write waits for the device
-	Storage   requirements.StorageOptions
-	Records   Number
-	Sizes     []Size // the distribution of value sizes; empty if unknown
-	From      string // the source of Sizes
+// Namespace is a part of the data that is planned as a namespace.
+type Namespace struct {
+	Name        string
+	Flash       bool // the records are on devices
+	SyncWrite   bool // a write waits for the device
+	Storage     requirements.StorageOptions
+	Records     SourcedValue
+	Sizes       []SizeClass // the distribution of value sizes; empty if unknown
+	SizesSource string      // the source of Sizes
 	// These are means per record, or zero if unknown.
-	Bins, BinNameBytes, SetBytes, KeyBytes Number
-	TTL                                    Number  // seconds; zero: unknown, or not all records expire
-	Expiring                               float64 // the share of records that have a TTL
-	DefaultTTL                             float64 // seconds, as configured
+	Bins, BinNameBytes, SetBytes, KeyBytes SourcedValue
+	TTL                                    SourcedValue // seconds; zero: unknown, or not all records expire
+	ExpiringShare                          float64      // the share of records that have a TTL
+	DefaultTTL                             float64      // seconds, as configured
 	Load                                   Load
 	Costs                                  Costs
-	DataPeak                               Number // the size of the data at its peak, as a multiple of today's
-	DictionaryRatio                        Number // the original size of the records divided by their size on a compressing node
+	DataPeakFactor                         SourcedValue // the size of the data at its peak, as a multiple of today's
+	CompressionRatio                       SourcedValue // the original size of the records divided by their size on a compressing node
 	Remarks
 
 	longestTTL, typicalTTL float64 // in seconds, among the records that have a TTL
@@ -127,15 +127,15 @@ type Space struct {
 	HasLargeValues         bool    // some values exceed the size limit of a Headroom record
 }
 
-// Size is a class of values: their size in bytes, and their share of the records.
-type Size struct{ Bytes, Share float64 }
+// SizeClass is a class of values: their size in bytes, and their share of the records.
+type SizeClass struct{ Bytes, Share float64 }
 
 // Load is the operations per second on the records of a namespace.
 type Load struct {
 	Reads, Writes, Updates, Deletes float64
-	Peak                            float64 // the peak rate as a multiple of the average
-	From                            string  // the source of the rates
-	PeakBy                          string  // the source of Peak; empty: not measured
+	PeakFactor                      float64 // the peak rate as a multiple of the average
+	Source                          string  // the source of the rates
+	PeakSource                      string  // the source of PeakFactor; empty: not measured
 }
 
 const (

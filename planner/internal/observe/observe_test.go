@@ -16,8 +16,8 @@ import (
 
 // watchSpace watches servers of one namespace. read gets the seconds since the start.
 func watchSpace(ctx context.Context, long time.Duration, servers []string,
-	read func(server string, seconds float64) (Counts, error)) (*Seen, error) {
-	seen, began := &Seen{Spaces: []Space{{Name: "a"}, {Name: "idle"}}}, time.Now()
+	read func(server string, seconds float64) (Counts, error)) (*Observation, error) {
+	seen, began := &Observation{Namespaces: []Namespace{{Name: "a"}, {Name: "idle"}}}, time.Now()
 	w := Watcher{ListServers: func() []string { return servers }, ReadServer: func(server string) (Snapshot, error) {
 		time.Sleep(50 * time.Millisecond) // the response takes time
 		c, err := read(server, time.Since(began).Seconds())
@@ -38,14 +38,14 @@ func TestRatesAreThoseBetweenTheReadings(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l := seen.Spaces[0].Load
-		observetest.Near(t, "reads", l.Reads, 1000*35.0/30, 0.01)
-		observetest.Near(t, "writes", l.Writes, 100, 0.01)
-		observetest.Near(t, "peak", l.Peak, 2100/(1100+1000*5/30.0), 0.01)
+		l := seen.Namespaces[0].Load
+		observetest.WantNear(t, "reads", l.Reads, 1000*35.0/30, 0.01)
+		observetest.WantNear(t, "writes", l.Writes, 100, 0.01)
+		observetest.WantNear(t, "peak", l.PeakFactor, 2100/(1100+1000*5/30.0), 0.01)
 		observetest.WantText(t, observetest.Warnings(seen), "idle: No reads or writes")
-		observetest.WantText(t, seen.Spaces[0].Notes[0], "scripts 3.00/s")
-		if strings.Contains(observetest.Warnings(seen), "old") || seen.Spaces[1].Load.PeakBy != "" {
-			t.Errorf("operations from before the watch are listed, or an idle namespace has a peak: %+v", seen.Spaces)
+		observetest.WantText(t, seen.Namespaces[0].Notes[0], "scripts 3.00/s")
+		if strings.Contains(observetest.Warnings(seen), "old") || seen.Namespaces[1].Load.PeakSource != "" {
+			t.Errorf("operations from before the watch are listed, or an idle namespace has a peak: %+v", seen.Namespaces)
 		}
 	})
 }
@@ -69,7 +69,7 @@ func TestRatesSurviveAServerThatDiesAndRestarts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		observetest.Near(t, "reads", seen.Spaces[0].Load.Reads, 1000, 0.01)
+		observetest.WantNear(t, "reads", seen.Namespaces[0].Load.Reads, 1000, 0.01)
 		observetest.WantText(t, observetest.Warnings(seen), "counters of x are incomplete", "connection refused")
 	})
 }
@@ -99,15 +99,15 @@ func TestRequirementsKeepTheTotalOfAnySample(t *testing.T) {
 		spread := r.Float64() * 14
 		for range 1 + r.IntN(500) {
 			bytes := math.Round(50 * math.Exp(r.Float64()*r.Float64()*spread))
-			s = append(s, Item{Weight: 1 + r.Float64()*50, ValueBytes: bytes, StoredBytes: bytes + 10,
+			s = append(s, SampledRecord{Weight: 1 + r.Float64()*50, ValueBytes: bytes, StoredBytes: bytes + 10,
 				NumBins: 3, BinNameBytes: 12, KeyBytes: 20})
 		}
-		space := Space{Name: "a", Records: Number{math.Round(1e3 + 1e8*r.Float64()), "a test"}}
+		space := Namespace{Name: "a", Records: SourcedValue{math.Round(1e3 + 1e8*r.Float64()), "a test"}}
 		s.ScaleTo(space.Records.Value)
 		want := s.ValueBytes() * math.Exp(r.NormFloat64())
 		s.Reconcile(ServerTotal{Bytes: want + 10*space.Records.Value, Name: "bytes"}, r.IntN(2) == 0, &space.Remarks).SetSizesAndTTL(&space, "a test")
-		n := &observetest.ParsedRequirements(t, &Seen{Spaces: []Space{space}}).Namespaces[0]
-		observetest.Near(t, "bytes", n.Records.P50*observetest.BytesOf(n), want, 0.03)
+		n := &observetest.ParsedRequirements(t, &Observation{Namespaces: []Namespace{space}}).Namespaces[0]
+		observetest.WantNear(t, "bytes", n.Records.P50*observetest.MeanValueBytes(n), want, 0.03)
 		if len(n.ValueSizes) > maxSizeClasses+1 {
 			t.Errorf("%d classes of sizes", len(n.ValueSizes))
 		}
@@ -121,7 +121,7 @@ func TestATotalCorrectsTheShareOfLargeRecords(t *testing.T) {
 		for i := range large {
 			s[i].ValueBytes, s[i].StoredBytes = 500_000, 500_000
 		}
-		space := Space{Name: "a", Records: Number{100_000, "a test"}}
+		space := Namespace{Name: "a", Records: SourcedValue{100_000, "a test"}}
 		s.Reconcile(ServerTotal{Bytes: 110e6, Name: "bytes"}, false, &space.Remarks).SetSizesAndTTL(&space, "a test")
 		if typical := space.Sizes[0]; typical.Bytes != 100 || typical.Share < 0.99 {
 			t.Errorf("with %d large records in the sample, the sizes are %v", large, space.Sizes)
@@ -131,9 +131,10 @@ func TestATotalCorrectsTheShareOfLargeRecords(t *testing.T) {
 }
 
 func TestTextFromAServerStaysInItsComment(t *testing.T) {
-	space := Space{Name: "a", Records: Number{5, "x\nttl: 1s"}}
+	space := Namespace{Name: "a", Records: SourcedValue{5, "x\nttl: 1s"}}
 	space.Warn("set %s", "y\n    reads: 9/s\u2028\x1b")
-	if n := observetest.ParsedRequirements(t, &Seen{Name: "n\nnamespaces:", Spaces: []Space{space}}).Namespaces[0]; n.Reads.P50 != 0 || n.TTL.P50 != 0 {
+	if n := observetest.ParsedRequirements(t, &Observation{Name: "n\nnamespaces:", Namespaces: []Namespace{space}}).Namespaces[0]; n.Reads.P50 != 0 ||
+		n.TTL.P50 != 0 {
 		t.Errorf("the comments set keys: %+v", n)
 	}
 }

@@ -57,7 +57,7 @@ func SamplePartitions(
 	return s, complete, err
 }
 
-// RemainingTTL returns the Item.TTL of a record that expires at the given Unix time. An expiry of zero means that the
+// RemainingTTL returns the SampledRecord.TTL of a record that expires at the given Unix time. An expiry of zero means that the
 // record never expires.
 func RemainingTTL(expiry uint32) float64 {
 	if expiry == 0 {

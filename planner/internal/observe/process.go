@@ -26,11 +26,11 @@ type Gauges struct {
 	ScriptBytes                                    float64 // the part of fragmentation that the Lua interpreters hold
 	ForkCopiedBytes, ForkSeconds                   float64 // the bytes that the last fork copied, and its duration
 	Keys, ExpiringKeys                             float64
-	CountsExpiring                                 bool    // ExpiringKeys is known, even if it is zero
+	ExpiringKeysKnown                              bool    // ExpiringKeys is known, even if it is zero
 	EmptyBytes                                     float64 // the part of DataBytes in an empty server and its scripts
 	CachedScriptBytes                              float64 // the part of EmptyBytes in those scripts
 	ClientBytes                                    float64 // the part of BufferBytes that clients other than replicas hold
-	PeakIsBuffers                                  bool    // no data was removed before the watch, so buffers caused any earlier peak
+	PeakCausedByBuffers                            bool    // no data was removed before the watch, so buffers caused any earlier peak
 	HasEvicted                                     bool    // the process has evicted keys since it started
 	BusyWaits                                      bool    // the process busy-waits for its I/O threads
 	UsedCores                                      float64 // the cores in use, if the server has no counter of CPU time
@@ -71,16 +71,16 @@ type Process struct {
 // growthRates is the increase per second of a process's gauges.
 type growthRates struct {
 	Known              bool
-	Bytes              model.Triple
+	Bytes              model.Estimate
 	keys, expiringKeys float64
 	series             []timedSnapshot // the readings
 	// PersistentBytes is the growth of the keys without a TTL, and ClientBytes that of the client buffers. They are set
 	// by a source that leaves series empty, such as Prometheus.
-	PersistentBytes, ClientBytes model.Triple
+	PersistentBytes, ClientBytes model.Estimate
 }
 
 // trend returns the growth per second of a value of the readings.
-func (g *growthRates) trend(value func(*Gauges) float64, noise float64) model.Triple {
+func (g *growthRates) trend(value func(*Gauges) float64, noise float64) model.Estimate {
 	points := make([]timeseries.Point, len(g.series))
 	for i := range g.series {
 		points[i] = timeseries.Point{At: g.series[i].at.Sub(g.series[0].at).Seconds(), Value: value(&g.series[i].Gauges)}
@@ -101,7 +101,7 @@ const (
 	// current memory use before a plan is sized for it.
 	minPeakExcessBytes, minPeakExcessShare = 16 << 20, 0.1
 	// fullMemoryShare is the share of its memory limit at which a process counts as full.
-	fullMemoryShare = requirements.NearlyFull
+	fullMemoryShare = requirements.NearlyFullShare
 )
 
 // growthOf returns the trend of a series of gauges. It also uses the key count, which is exact and reveals slow growth
@@ -117,7 +117,7 @@ func growthOf(series []timedSnapshot, expired float64) (g growthRates) {
 	if g.Known && bytes.P10 == 0 && keys.P10 > 0 {
 		if byKeys := keys.Times(each); byKeys.P50 <= bytes.P90 {
 			// The new keys may be much smaller than the mean.
-			bytes = model.Triple{P10: byKeys.P10 / 2, P50: byKeys.P50, P90: max(byKeys.P90, bytes.P90)}
+			bytes = model.Estimate{P10: byKeys.P10 / 2, P50: byKeys.P50, P90: max(byKeys.P90, bytes.P90)}
 		}
 	}
 	g.Bytes, g.keys, g.expiringKeys = bytes, keys.P50, expiring.P50
@@ -136,10 +136,10 @@ func (p *Process) coresForLoad() (float64, bool) {
 
 // compareFullness orders processes by the share of their limit that they use, and then by their size. Full processes are
 // ordered by the share that they cannot evict.
-func (s *Seen) compareFullness(a, b Process) int {
+func (s *Observation) compareFullness(a, b Process) int {
 	share := func(p *Process) float64 {
 		if p.LimitBytes > 0 && p.UsedBytes >= fullMemoryShare*p.LimitBytes {
-			return fullMemoryShare + s.requirementsFor(p).Unevictable().Bytes/p.LimitBytes
+			return fullMemoryShare + s.requirementsFor(p).UnevictableMemory().Bytes/p.LimitBytes
 		}
 		return p.UsedBytes / cmp.Or(p.LimitBytes, math.Inf(1))
 	}
@@ -148,7 +148,7 @@ func (s *Seen) compareFullness(a, b Process) int {
 
 // RecordProcesses completes an observation with the measurements of all processes. space is the namespace whose
 // records their gauges count.
-func (s *Seen) RecordProcesses(list []Process, space *Space) {
+func (s *Observation) RecordProcesses(list []Process, space *Namespace) {
 	defer s.AddRecordDependencies()
 	total := Counts{}
 	for i := range list {
@@ -158,7 +158,7 @@ func (s *Seen) RecordProcesses(list []Process, space *Space) {
 			s.AddFault(f, list[i].Addr)
 		}
 	}
-	s.recordOutcomes(total)
+	s.recordCacheRates(total)
 	s.recordBusiestProcess(list)
 	s.recordResidentMemory(list)
 	s.recordSaturation(list)
@@ -167,34 +167,34 @@ func (s *Seen) RecordProcesses(list []Process, space *Space) {
 	if len(primaries) == 0 {
 		return
 	}
-	fullest, t := slices.MaxFunc(primaries, s.compareFullness), &s.Today
+	fullest, t := slices.MaxFunc(primaries, s.compareFullness), &s.CurrentCluster
 	t.DataUsed = fullest.UsedBytes
 	t.DataLimit = fullest.LimitBytes
 	t.DataPeak = fullest.peakMemoryBytes()
-	t.Evicting = t.RejectedWrites == 0 && t.Evictions > 0 && s.Settings.Policy != "" || s.isFullCache(&fullest, space)
+	t.Evicting = t.RejectedWrites == 0 && t.Evictions > 0 && s.Settings.EvictionPolicy != "" || s.isFullCache(&fullest, space)
 	for i := range primaries {
 		if p := &primaries[i]; p.Addr != fullest.Addr && p.LimitBytes > 0 {
-			t.OthersUsed = max(t.OthersUsed, min(p.UsedBytes/p.LimitBytes, 1))
+			t.OtherPrimariesFill = max(t.OtherPrimariesFill, min(p.UsedBytes/p.LimitBytes, 1))
 		}
 	}
 	if len(primaries) > 1 {
-		s.addAffected(string(planfile.CheckMemory), fullest.Addr)
+		s.addAffectedServer(string(planfile.CheckMemory), fullest.Addr)
 	}
 	if rate := fullest.Rates[Evictions]; rate > 0 && space.typicalTTL > 0 {
-		t.EvictedAfter, t.EvictedTTL = cmp.Or(fullest.ExpiringKeys, fullest.Keys)/rate, space.typicalTTL
+		t.EvictionAgeSeconds, t.EvictedTTL = cmp.Or(fullest.ExpiringKeys, fullest.Keys)/rate, space.typicalTTL
 		if s.Settings.EvictsAnyKey() {
-			t.EvictedAfter = fullest.Keys / rate // by Little's law
+			t.EvictionAgeSeconds = fullest.Keys / rate // by Little's law
 		}
 	}
-	s.recordAccount(primaries, &fullest)
+	s.recordMemoryBreakdown(primaries, &fullest)
 	s.recordGrowth(primaries, &fullest, space)
 	s.recordDataPeak(primaries, space)
 }
 
 // isFullCache reports whether a process is at its limit, has evicted keys and can evict more.
-func (s *Seen) isFullCache(p *Process, space *Space) bool {
-	can := s.Settings.EvictsAnyKey() || s.Settings.Policy != "" && space.Expiring+p.ExpiringKeys > 0
-	return can && p.HasEvicted && p.LimitBytes > 0 && p.UsedBytes >= fullMemoryShare*p.LimitBytes && s.Today.RejectedWrites == 0
+func (s *Observation) isFullCache(p *Process, space *Namespace) bool {
+	can := s.Settings.EvictsAnyKey() || s.Settings.EvictionPolicy != "" && space.ExpiringShare+p.ExpiringKeys > 0
+	return can && p.HasEvicted && p.LimitBytes > 0 && p.UsedBytes >= fullMemoryShare*p.LimitBytes && s.CurrentCluster.RejectedWrites == 0
 }
 
 // peakMemoryBytes returns the highest memory use without the buffers that have been freed since. It is capped at the limit,
@@ -202,7 +202,7 @@ func (s *Seen) isFullCache(p *Process, space *Space) bool {
 func (p *Process) peakMemoryBytes() float64 {
 	buffers := max(p.UsedBytes-cmp.Or(p.DataBytes, p.UsedBytes), 0)
 	peak := p.PeakBytes - max(p.BufferBytes-buffers, 0)
-	if p.PeakIsBuffers {
+	if p.PeakCausedByBuffers {
 		peak = 0
 		for i := range p.Growth.series {
 			peak = max(peak, p.Growth.series[i].DataBytes+buffers)
@@ -211,14 +211,15 @@ func (p *Process) peakMemoryBytes() float64 {
 	return max(min(peak, cmp.Or(p.LimitBytes, peak)), p.UsedBytes)
 }
 
-// recordOutcomes records the cluster's rates of hits, evictions and rejected writes.
-func (s *Seen) recordOutcomes(rates Counts) {
-	t := &s.Today
+// recordCacheRates records the cluster's rates of hits, evictions and rejected writes.
+func (s *Observation) recordCacheRates(rates Counts) {
+	t := &s.CurrentCluster
 	t.Hits = rates[Hits]
 	t.Misses = rates[Misses]
 	t.Evictions = rates[Evictions]
 	t.RejectedWrites = rates[Rejections]
-	for c, aspect := range map[Counter]requirements.Unknown{Hits: requirements.UnknownHits, Rejections: requirements.UnknownRejections} {
+	for c, aspect := range map[Counter]requirements.UnknownAspect{Hits: requirements.UnknownHits,
+		Rejections: requirements.UnknownRejections} {
 		if _, ok := rates[c]; !ok {
 			s.MarkUnknown(aspect)
 		}
@@ -231,8 +232,8 @@ func (s *Seen) recordOutcomes(rates Counts) {
 	}
 }
 
-func (s *Seen) recordBusiestProcess(list []Process) {
-	t, spins := &s.Today, false
+func (s *Observation) recordBusiestProcess(list []Process) {
+	t, spins := &s.CurrentCluster, false
 	for i := range list {
 		p := &list[i]
 		cores, ok := p.coresForLoad()
@@ -251,8 +252,8 @@ func (s *Seen) recordBusiestProcess(list []Process) {
 	}
 }
 
-func (s *Seen) recordResidentMemory(list []Process) {
-	t, onHost := &s.Today, map[string]int{}
+func (s *Observation) recordResidentMemory(list []Process) {
+	t, onHost := &s.CurrentCluster, map[string]int{}
 	for i := range list {
 		p := &list[i]
 		if p.ResidentBytes > t.Resident {
@@ -267,12 +268,12 @@ func (s *Seen) recordResidentMemory(list []Process) {
 			onHost[p.Host]++
 		}
 		t.Processes, t.Buffers = max(t.Processes, onHost[p.Host]), max(t.Buffers, p.BufferBytes)
-		t.Fork, t.ForkTime = max(t.Fork, p.ForkCopiedBytes), max(t.ForkTime, p.ForkSeconds)
+		t.ForkCopiedBytes, t.ForkTime = max(t.ForkCopiedBytes, p.ForkCopiedBytes), max(t.ForkTime, p.ForkSeconds)
 	}
 	const noticeable = 64 << 20
 	if t.Resident == 0 {
 		s.MarkUnknown(requirements.UnknownResident)
-	} else if t.Fragmentation > noticeable && t.Fragmentation > t.Resident/3 && !t.HeldByScripts() {
+	} else if t.Fragmentation > noticeable && t.Fragmentation > t.Resident/3 && !t.FragmentedByScripts() {
 		s.Warn("A process has %s of resident memory, of which %s is fragmentation. New values may not fit into those gaps.",
 			display.Bytes(t.Resident), display.Bytes(t.Fragmentation))
 	}
@@ -280,12 +281,12 @@ func (s *Seen) recordResidentMemory(list []Process) {
 
 // recordGrowth records the growth rate of the fullest process. If another process will reach its limit sooner, the
 // recorded rate is raised so that the forecast gives the time at which that other process is full.
-func (s *Seen) recordGrowth(primaries []Process, fullest *Process, space *Space) {
+func (s *Observation) recordGrowth(primaries []Process, fullest *Process, space *Namespace) {
 	if !fullest.Growth.Known || fullest.UsedBytes == 0 {
 		s.MarkUnknown(requirements.UnknownGrowth)
 		return
 	}
-	t, first, rise := &s.Today, fullest, fullest.Growth.Bytes
+	t, first, rise := &s.CurrentCluster, fullest, fullest.Growth.Bytes
 	extra, ends := fullest.growthUntilExpiry(space.longestTTL, space)
 	for i := range primaries {
 		p, factor := &primaries[i], 1.0
@@ -300,16 +301,16 @@ func (s *Seen) recordGrowth(primaries []Process, fullest *Process, space *Space)
 	}
 	t.DataGrowth = rise.Times(3600)
 	if ends {
-		t.DataCeiling = t.DataBase() + extra*rise.P90/rise.P50
+		t.GrowthCeilingBytes = t.ForecastBaseBytes() + extra*rise.P90/rise.P50
 	}
 	if len(primaries) > 1 && rise.P10 > 0 {
-		s.addAffected(requirements.GrowthSubject, first.Addr)
+		s.addAffectedServer(requirements.GrowthSubject, first.Addr)
 	}
 }
 
 // growthUntilExpiry returns the bytes that a growing process gains until its new keys expire as fast as
 // they arrive. It reports false if the process does not grow, or grows by keys that never expire.
-func (p *Process) growthUntilExpiry(ttl float64, space *Space) (bytes float64, ends bool) {
+func (p *Process) growthUntilExpiry(ttl float64, space *Namespace) (bytes float64, ends bool) {
 	g := &p.Growth
 	if g.Bytes.P10 == 0 || g.keys == 0 || ttl == 0 || g.expiringKeys < 0.9*g.keys && space.TTL.Value == 0 {
 		return 0, false
@@ -320,18 +321,18 @@ func (p *Process) growthUntilExpiry(ttl float64, space *Space) (bytes float64, e
 			keys = min(keys, more)
 		}
 	}
-	growth := g.Bytes.P50 - p.account().PersistentGrowth.P50/3600
+	growth := g.Bytes.P50 - p.memoryBreakdown().PersistentGrowth.P50/3600
 	return keys * max(growth, 0) / g.keys, growth > 0
 }
 
 // recordDataPeak records the factor by which the data exceeded today's size in the past, or will exceed it when its
 // growth ends.
-func (s *Seen) recordDataPeak(primaries []Process, space *Space) {
+func (s *Observation) recordDataPeak(primaries []Process, space *Namespace) {
 	var used, past, future, buffers float64
 	for i := range primaries {
 		p := &primaries[i]
 		extra, _ := p.growthUntilExpiry(space.typicalTTL, space)
-		if s.Settings.Policy != "" && p.LimitBytes > 0 {
+		if s.Settings.EvictionPolicy != "" && p.LimitBytes > 0 {
 			extra = min(extra, max(p.LimitBytes-p.UsedBytes, 0))
 		}
 		used += p.UsedBytes
@@ -346,7 +347,7 @@ func (s *Seen) recordDataPeak(primaries []Process, space *Space) {
 	if extra < max(minPeakExcessBytes, minPeakExcessShare*used) || used == 0 {
 		return
 	}
-	space.DataPeak = Number{
+	space.DataPeakFactor = SourcedValue{
 		min(1+extra/cmp.Or(space.MemoryBytes, used), requirements.MaxDataPeak),
 		"the peak of the memory use; remove it if that peak will not return",
 	}
@@ -356,7 +357,7 @@ func (s *Seen) recordDataPeak(primaries []Process, space *Space) {
 			display.Bytes(used), display.Bytes(used+extra))
 		return
 	}
-	space.DataPeak.From = "new keys times their TTL"
+	space.DataPeakFactor.Source = "new keys times their TTL"
 	s.Warn("The data takes %s now. New keys times their TTL will take it to %s. Plans are sized for that (data-peak-factor).",
 		display.Bytes(used), display.Bytes(used+extra))
 }

@@ -13,10 +13,11 @@ import (
 )
 
 // watchProcesses observes simulated servers for 30 s of virtual time.
-func watchProcesses(t *testing.T, space Space, servers ...func(seconds float64) Snapshot) (r *requirements.Requirements, warned string) {
+func watchProcesses(t *testing.T, space Namespace,
+	servers ...func(seconds float64) Snapshot) (r *requirements.Requirements, warned string) {
 	synctest.Test(t, func(t *testing.T) {
-		space.Name, space.Records = "a", Number{1000, "a test"}
-		seen, began := &Seen{Spaces: []Space{space}, Today: requirements.Today{System: "test"}}, time.Now()
+		space.Name, space.Records = "a", SourcedValue{1000, "a test"}
+		seen, began := &Observation{Namespaces: []Namespace{space}, CurrentCluster: requirements.CurrentCluster{System: "test"}}, time.Now()
 		names := []string{"0", "1", "2"}[:len(servers)]
 		w := Watcher{ListServers: func() []string { return names }, ReadServer: func(name string) (Snapshot, error) {
 			return servers[slices.Index(names, name)](time.Since(began).Seconds()), nil
@@ -24,7 +25,7 @@ func watchProcesses(t *testing.T, space Space, servers ...func(seconds float64) 
 		if err := w.Watch(t.Context(), 30*time.Second, seen); err != nil {
 			t.Fatal(err)
 		}
-		seen.RecordProcesses(w.Processes(), &seen.Spaces[0])
+		seen.RecordProcesses(w.Processes(), &seen.Namespaces[0])
 		r, warned = observetest.ParsedRequirements(t, seen), observetest.Warnings(seen)
 	})
 	return r, warned
@@ -44,14 +45,14 @@ func TestTheTimeUntilFullLiesInTheStatedRange(t *testing.T) {
 		if limit-memory(30) > 1.2*size*rate*truth {
 			continue // a doubling that is far from the observation fills most of the space
 		}
-		r, _ := watchProcesses(t, Space{}, func(s float64) Snapshot {
+		r, _ := watchProcesses(t, Namespace{}, func(s float64) Snapshot {
 			return Snapshot{Gauges: Gauges{UsedBytes: memory(s) + 2000*random.Float64(), LimitBytes: limit, Keys: keys(s)}}
 		})
-		f, ok := r.Today.TimeUntilFull()
+		f, ok := r.CurrentCluster.TimeUntilFull()
 		if !ok || f.Earliest > truth || f.Latest < truth || math.IsInf(f.Latest, 1) {
 			t.Errorf("%.0f keys of %.0f bytes, %.0f more a second: full in %.0f s, forecast %+v", start, size, rate, truth, f)
 		}
-		if truth < 3600 && f.Short || f.Earliest > 3600 && !f.Short {
+		if truth < 3600 && f.ObservationTooShort || f.Earliest > 3600 && !f.ObservationTooShort {
 			t.Errorf("full in %.0f s: forecast %+v", truth, f)
 		}
 	}
@@ -60,11 +61,11 @@ func TestTheTimeUntilFullLiesInTheStatedRange(t *testing.T) {
 func TestNoiseIsNotGrowth(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 1))
 	for range 50 {
-		r, _ := watchProcesses(t, Space{}, func(float64) Snapshot {
+		r, _ := watchProcesses(t, Namespace{}, func(float64) Snapshot {
 			return Snapshot{Gauges: Gauges{UsedBytes: 1e8 + 1e6*random.Float64(), LimitBytes: 1e9,
 				Keys: 1e5 + math.Round(100*random.Float64())}}
 		})
-		if f, ok := r.Today.TimeUntilFull(); !ok || !math.IsInf(f.Latest, 1) || !f.Short {
+		if f, ok := r.CurrentCluster.TimeUntilFull(); !ok || !math.IsInf(f.Latest, 1) || !f.ObservationTooShort {
 			t.Errorf("forecast %+v, %v; want one that may never fill, from too short a window", f, ok)
 		}
 	}
@@ -73,12 +74,12 @@ func TestNoiseIsNotGrowth(t *testing.T) {
 func TestNewKeysTimesTheirTTLIsPlannedFor(t *testing.T) {
 	f := func(limit float64, fills bool) {
 		t.Helper()
-		r, warned := watchProcesses(t, Space{longestTTL: 3600, typicalTTL: 3600}, func(s float64) Snapshot {
+		r, warned := watchProcesses(t, Namespace{longestTTL: 3600, typicalTTL: 3600}, func(s float64) Snapshot {
 			keys := 100_000 + 100*s
 			return Snapshot{Gauges: Gauges{UsedBytes: 1000 * keys, LimitBytes: limit, Keys: keys, ExpiringKeys: keys}}
 		})
-		observetest.Near(t, "peak", r.Namespaces[0].Observed.DataPeak, (103+360)/103.0, 0.01)
-		if got, _ := r.Today.TimeUntilFull(); math.IsInf(got.Earliest, 1) == fills {
+		observetest.WantNear(t, "peak", r.Namespaces[0].Observed.DataPeakFactor, (103+360)/103.0, 0.01)
+		if got, _ := r.CurrentCluster.TimeUntilFull(); math.IsInf(got.Earliest, 1) == fills {
 			t.Errorf("limit %g: forecast %+v", limit, got)
 		}
 		observetest.WantText(t, warned, "times their TTL")
@@ -96,38 +97,38 @@ func TestTheBusiestAndTheFirstFullProcessDecide(t *testing.T) {
 			}
 		}
 	}
-	r, _ := watchProcesses(t, Space{}, server(8e8, 0, 0.1, 9e8), server(1e8, 1e6, 0.1, 2e8), server(1e8, 0, 0.7, 2e9))
-	observetest.Near(t, "used", r.Today.DataUsed, 8e8, 0)
-	observetest.Near(t, "cores", r.Today.CPUUsed, 0.7, 0.01)
-	observetest.Near(t, "network", r.Today.NetworkUsed, 7e5, 0.01)
-	observetest.Near(t, "resident", r.Today.Resident, 2e9, 0)
-	if f, _ := r.Today.TimeUntilFull(); f.Earliest > 870 || f.Latest < 870 || f.Latest > 1500 {
+	r, _ := watchProcesses(t, Namespace{}, server(8e8, 0, 0.1, 9e8), server(1e8, 1e6, 0.1, 2e8), server(1e8, 0, 0.7, 2e9))
+	observetest.WantNear(t, "used", r.CurrentCluster.DataUsed, 8e8, 0)
+	observetest.WantNear(t, "cores", r.CurrentCluster.CPUUsed, 0.7, 0.01)
+	observetest.WantNear(t, "network", r.CurrentCluster.NetworkUsed, 7e5, 0.01)
+	observetest.WantNear(t, "resident", r.CurrentCluster.Resident, 2e9, 0)
+	if f, _ := r.CurrentCluster.TimeUntilFull(); f.Earliest > 870 || f.Latest < 870 || f.Latest > 1500 {
 		t.Errorf("the second server is full in 870 s; forecast %+v", f)
 	}
 }
 
 func TestSpinningIsNotLoad(t *testing.T) {
 	for spins, want := range map[bool]float64{true: 0.2, false: 1} {
-		r, _ := watchProcesses(t, Space{}, func(s float64) Snapshot {
+		r, _ := watchProcesses(t, Namespace{}, func(s float64) Snapshot {
 			return Snapshot{Counts{CPUTime: s, ActiveCPUTime: 0.2 * s}, Gauges{BusyWaits: spins}}
 		})
-		observetest.Near(t, "cores", r.Today.CPUUsed, want, 0.01)
+		observetest.WantNear(t, "cores", r.CurrentCluster.CPUUsed, want, 0.01)
 	}
 }
 
 // The server restarts after 10 s and loads its data for 5 s.
 func TestLoadingAfterARestartIsNotGrowth(t *testing.T) {
-	r, _ := watchProcesses(t, Space{}, func(s float64) Snapshot {
+	r, _ := watchProcesses(t, Namespace{}, func(s float64) Snapshot {
 		if s < 10 {
 			return Snapshot{Gauges: Gauges{InstanceID: "old", UsedBytes: 5e8, LimitBytes: 1e9}}
 		}
 		return Snapshot{Gauges: Gauges{InstanceID: "new", UsedBytes: 1e8 * min(s-10, 5), LimitBytes: 1e9, IsLoading: s < 15}}
 	})
-	if r.Today.DataGrowth.P50 > 0 || !slices.Equal(r.Today.Faults, []requirements.Fault{requirements.Restarted}) {
-		t.Errorf("growth %v, faults %v", r.Today.DataGrowth, r.Today.Faults)
+	if r.CurrentCluster.DataGrowth.P50 > 0 || !slices.Equal(r.CurrentCluster.Faults, []requirements.Fault{requirements.Restarted}) {
+		t.Errorf("growth %v, faults %v", r.CurrentCluster.DataGrowth, r.CurrentCluster.Faults)
 	}
-	if !r.Today.IsUnknown(requirements.UnknownCPU) || !r.Today.IsUnknown(requirements.UnknownRejections) {
-		t.Errorf("the server reports neither CPU time nor rejections, but only %v is unknown", r.Today.Unknown)
+	if !r.CurrentCluster.IsUnknown(requirements.UnknownCPU) || !r.CurrentCluster.IsUnknown(requirements.UnknownRejections) {
+		t.Errorf("the server reports neither CPU time nor rejections, but only %v is unknown", r.CurrentCluster.UnknownAspects)
 	}
 }
 
@@ -136,7 +137,7 @@ func TestRandomTurnoverIsNotPlannedAsGrowth(t *testing.T) {
 	alarms := 0
 	for seed := range uint64(100) {
 		random, keys := rand.New(rand.NewPCG(seed, 3)), 6000.0
-		r, _ := watchProcesses(t, Space{longestTTL: 3600, typicalTTL: 3600}, func(s float64) Snapshot {
+		r, _ := watchProcesses(t, Namespace{longestTTL: 3600, typicalTTL: 3600}, func(s float64) Snapshot {
 			keys += math.Round(math.Sqrt(2*20) * random.NormFloat64())
 			return Snapshot{Counts{Expirations: 20 * s}, Gauges{UsedBytes: 2e4 * keys, LimitBytes: 1e9, Keys: keys, ExpiringKeys: keys}}
 		})

@@ -18,7 +18,7 @@ const (
 type ServerTotal struct {
 	Bytes float64 // zero: unknown
 	Name  string  // the name of the statistic
-	// SlackBytes is the allowed difference between the total and the sum of Item.StoredBytes over all records. Zero
+	// SlackBytes is the allowed difference between the total and the sum of SampledRecord.StoredBytes over all records. Zero
 	// means that the total is exact, so the sample is always adjusted to match it.
 	SlackBytes float64
 }
@@ -67,7 +67,7 @@ func (s Sample) Reconcile(t ServerTotal, complete bool, r *Remarks) Sample {
 // estimateUnsized divides the unexplained part of the total equally among the records that could not be measured. It
 // reports whether it did so, in which case no difference remains to reconcile.
 func (s Sample) estimateUnsized(t ServerTotal, r *Remarks) bool {
-	unsized := s.Filter(func(it *Item) bool { return it.SizeUnknown }).Records()
+	unsized := s.Filter(func(it *SampledRecord) bool { return it.SizeUnknown }).Records()
 	gap := t.Bytes - s.StoredBytes()
 	if unsized == 0 || gap <= 0 && unsized < s.Records() {
 		return false
@@ -89,8 +89,8 @@ func (s Sample) estimateUnsized(t ServerTotal, r *Remarks) bool {
 // sampling. It does nothing and reports false if a weight would change by more than maxReweightFactor.
 func (s Sample) calibrateWeights(gap float64) bool {
 	mean := s.StoredBytes() / s.Records()
-	slope := gap / s.WeightedSum(func(it *Item) float64 { return (it.StoredBytes - mean) * (it.StoredBytes - mean) })
-	factor := func(it *Item) float64 { return 1 + slope*(it.StoredBytes-mean) }
+	slope := gap / s.WeightedSum(func(it *SampledRecord) float64 { return (it.StoredBytes - mean) * (it.StoredBytes - mean) })
+	factor := func(it *SampledRecord) float64 { return 1 + slope*(it.StoredBytes-mean) }
 	for i := range s {
 		f := factor(&s[i])
 		inRange := f >= 1.0/maxReweightFactor && f <= maxReweightFactor
@@ -119,7 +119,7 @@ func (s Sample) ScaleValues(gap float64, t ServerTotal) {
 func (s Sample) addLargeRecords(gap float64) Sample {
 	records := s.Records()
 	extra := max(maxPieceBytes/2, 100*gap/records) // at most 1 % of the records change
-	large := Item{
+	large := SampledRecord{
 		Weight:      gap / extra,
 		ValueBytes:  s.ValueBytes()/records + extra,
 		StoredBytes: s.StoredBytes()/records + extra,

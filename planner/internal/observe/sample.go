@@ -25,14 +25,14 @@ const (
 	allExpireShare = 0.99
 )
 
-// Special values of Item.TTL.
+// Special values of SampledRecord.TTL.
 const (
 	NeverExpires = 0
 	UnknownTTL   = -1
 )
 
-// Item is a sampled record. Sizes are in bytes.
-type Item struct {
+// SampledRecord is a sampled record. Sizes are in bytes.
+type SampledRecord struct {
 	Weight       float64 // the number of records that the item represents
 	ValueBytes   float64 // the total size of all bins' values
 	StoredBytes  float64 // the bytes that the record adds to the server's total
@@ -47,10 +47,10 @@ type Item struct {
 }
 
 // Sample is a weighted sample of records.
-type Sample []Item
+type Sample []SampledRecord
 
 // WeightedSum returns the total of f over all records that the sample represents.
-func (s Sample) WeightedSum(f func(*Item) float64) (total float64) {
+func (s Sample) WeightedSum(f func(*SampledRecord) float64) (total float64) {
 	for i := range s {
 		total += s[i].Weight * f(&s[i])
 	}
@@ -58,16 +58,16 @@ func (s Sample) WeightedSum(f func(*Item) float64) (total float64) {
 }
 
 // Records returns the number of records that the sample represents.
-func (s Sample) Records() float64 { return s.WeightedSum(func(*Item) float64 { return 1 }) }
+func (s Sample) Records() float64 { return s.WeightedSum(func(*SampledRecord) float64 { return 1 }) }
 
 // StoredBytes returns the bytes that those records add to the server's total.
 func (s Sample) StoredBytes() float64 {
-	return s.WeightedSum(func(it *Item) float64 { return it.StoredBytes })
+	return s.WeightedSum(func(it *SampledRecord) float64 { return it.StoredBytes })
 }
 
 // ValueBytes returns the bytes of their values.
 func (s Sample) ValueBytes() float64 {
-	return s.WeightedSum(func(it *Item) float64 { return it.ValueBytes })
+	return s.WeightedSum(func(it *SampledRecord) float64 { return it.ValueBytes })
 }
 
 // ScaleTo scales the weights so that the sample represents n records.
@@ -79,16 +79,16 @@ func (s Sample) ScaleTo(n float64) {
 }
 
 // Filter returns a copy of the items for which keep is true.
-func (s Sample) Filter(keep func(*Item) bool) Sample {
-	return slices.DeleteFunc(slices.Clone(s), func(it Item) bool { return !keep(&it) })
+func (s Sample) Filter(keep func(*SampledRecord) bool) Sample {
+	return slices.DeleteFunc(slices.Clone(s), func(it SampledRecord) bool { return !keep(&it) })
 }
 
 // SetSizesAndTTL sets the sizes and the TTL of a namespace. from says how the sample was taken.
-func (s Sample) SetSizesAndTTL(to *Space, from string) {
+func (s Sample) SetSizesAndTTL(to *Namespace, from string) {
 	s.setRecordShape(to)
 	s.setTTL(to)
 	s.noteDataTypes(to)
-	sized := s.Filter(func(it *Item) bool { return !it.SizeUnknown && it.Weight > 0 })
+	sized := s.Filter(func(it *SampledRecord) bool { return !it.SizeUnknown && it.Weight > 0 })
 	if len(sized) == 0 {
 		to.Warn("The size of the values is not measured. Set value-size: the plan assumes 100 bytes otherwise.")
 		return
@@ -96,39 +96,39 @@ func (s Sample) SetSizesAndTTL(to *Space, from string) {
 	sized.ScaleTo(to.Records.Value)
 	sized = sized.splitLargeValues(to)
 	to.Sizes = sized.sizeClasses()
-	to.From = fmt.Sprintf("%s: %.0f bytes on average, %s in all", from, sized.ValueBytes()/sized.Records(), display.Bytes(sized.ValueBytes()))
+	to.SizesSource = fmt.Sprintf("%s: %.0f bytes on average, %s in all", from, sized.ValueBytes()/sized.Records(), display.Bytes(sized.ValueBytes()))
 }
 
-func (s Sample) setRecordShape(to *Space) {
-	known := s.Filter(func(it *Item) bool { return it.NumBins > 0 })
+func (s Sample) setRecordShape(to *Namespace) {
+	known := s.Filter(func(it *SampledRecord) bool { return it.NumBins > 0 })
 	if len(known) == 0 {
 		to.Warn("Key size and bins are not measured. The plan assumes one bin and no stored key.")
 		return
 	}
-	mean := func(f func(*Item) float64) float64 { return known.WeightedSum(f) / known.Records() }
-	bins := mean(func(it *Item) float64 { return it.NumBins })
-	to.Bins = Number{math.Round(bins), "mean of the sample"}
-	nameBytes := mean(func(it *Item) float64 { return it.BinNameBytes }) / to.Bins.Value
-	to.BinNameBytes = Number{math.Round(min(nameBytes, record.MaxBinName)), "mean of the sample"}
-	to.SetBytes = Number{math.Round(mean(func(it *Item) float64 { return it.SetNameBytes })), "mean of the sample"}
-	keyBytes := mean(func(it *Item) float64 { return it.KeyBytes })
-	to.KeyBytes = Number{math.Round(min(keyBytes, maxPieceBytes/2)), "mean of the sample; 0 if keys need not be stored"}
+	mean := func(f func(*SampledRecord) float64) float64 { return known.WeightedSum(f) / known.Records() }
+	bins := mean(func(it *SampledRecord) float64 { return it.NumBins })
+	to.Bins = SourcedValue{math.Round(bins), "mean of the sample"}
+	nameBytes := mean(func(it *SampledRecord) float64 { return it.BinNameBytes }) / to.Bins.Value
+	to.BinNameBytes = SourcedValue{math.Round(min(nameBytes, record.MaxBinName)), "mean of the sample"}
+	to.SetBytes = SourcedValue{math.Round(mean(func(it *SampledRecord) float64 { return it.SetNameBytes })), "mean of the sample"}
+	keyBytes := mean(func(it *SampledRecord) float64 { return it.KeyBytes })
+	to.KeyBytes = SourcedValue{math.Round(min(keyBytes, maxPieceBytes/2)), "mean of the sample; 0 if keys need not be stored"}
 	if to.Bins.Value > record.MaxBins {
 		to.Note("Records have %.0f bins on average. Headroom allows %d.", bins, record.MaxBins)
 		to.Bins.Value = record.MaxBins
 	}
 }
 
-func (s Sample) setTTL(to *Space) {
-	known := s.Filter(func(it *Item) bool { return it.TTL != UnknownTTL })
-	expiring := s.Filter(func(it *Item) bool { return it.TTL > 0 })
+func (s Sample) setTTL(to *Namespace) {
+	known := s.Filter(func(it *SampledRecord) bool { return it.TTL != UnknownTTL })
+	expiring := s.Filter(func(it *SampledRecord) bool { return it.TTL > 0 })
 	if len(known) == 0 {
 		to.Warn("TTLs are not measured.")
 	}
 	if len(expiring) == 0 {
 		return
 	}
-	slices.SortFunc(expiring, func(a, b Item) int { return cmp.Compare(a.TTL, b.TTL) })
+	slices.SortFunc(expiring, func(a, b SampledRecord) int { return cmp.Compare(a.TTL, b.TTL) })
 	longest := expiring[len(expiring)-1].TTL
 	half := expiring.Records() / 2
 	median := 0.0
@@ -142,15 +142,15 @@ func (s Sample) setTTL(to *Space) {
 	const maxTTL = 99 * 365 * 24 * 3600 // the largest TTL that requirements accept
 	share := expiring.Records() / known.Records()
 	to.longestTTL, to.typicalTTL = longest, min(longest, 2*median) // a record has half of its TTL left on average
-	to.Expiring = min(share, 1)
+	to.ExpiringShare = min(share, 1)
 	if share >= allExpireShare {
-		to.TTL = Number{min(longest, maxTTL), "the longest that a sampled record had left"}
+		to.TTL = SourcedValue{min(longest, maxTTL), "the longest that a sampled record had left"}
 	}
 	seconds := func(v float64) time.Duration { return time.Duration(math.Ceil(min(v, maxTTL))) * time.Second }
 	to.Note("%.3g %% of the records expire: half of them within %v, all within %v.", 100*share, seconds(median), seconds(longest))
 }
 
-func (s Sample) noteDataTypes(to *Space) {
+func (s Sample) noteDataTypes(to *Namespace) {
 	shares, all := map[string]float64{}, s.Records()
 	for _, it := range s {
 		if it.Kind != "" {
@@ -169,7 +169,7 @@ func (s Sample) noteDataTypes(to *Space) {
 // splitLargeValues replaces each value that no Headroom record can hold by several pieces, and adds
 // those to the number of records. The total bytes stay the same. If the server keeps such a value in
 // chunks, the pieces are those chunks, so that they take as much memory as the value does.
-func (s Sample) splitLargeValues(to *Space) Sample {
+func (s Sample) splitLargeValues(to *Namespace) Sample {
 	limit := record.MaxSize - blockOverheadBytes - to.Bins.Value*(to.BinNameBytes.Value+4) - to.KeyBytes.Value - to.SetBytes.Value
 	var large, bytes, pieces float64
 	for i := range s {
@@ -191,7 +191,7 @@ func (s Sample) splitLargeValues(to *Space) Sample {
 	}
 	to.HasLargeValues = large > 0
 	if to.HasLargeValues {
-		to.Records = Number{to.Records.Value + pieces - large, to.Records.From + ", with large values split"}
+		to.Records = SourcedValue{to.Records.Value + pieces - large, to.Records.Source + ", with large values split"}
 		to.Note("Values larger than Headroom's record limit of 1 MiB: about %.0f, with %s in all. Their bytes are listed as %.0f records.",
 			max(large, 1), display.Bytes(bytes), max(pieces, 2))
 	}
@@ -199,22 +199,22 @@ func (s Sample) splitLargeValues(to *Space) Sample {
 }
 
 // sizeClasses groups similar sizes. Each class has the mean of its members, in whole bytes.
-func (s Sample) sizeClasses() []Size {
-	var list []Size
+func (s Sample) sizeClasses() []SizeClass {
+	var list []SizeClass
 	for _, it := range s {
-		list = append(list, Size{max(it.ValueBytes, 1), it.Weight})
+		list = append(list, SizeClass{max(it.ValueBytes, 1), it.Weight})
 	}
-	slices.SortFunc(list, func(a, b Size) int { return cmp.Compare(a.Bytes, b.Bytes) })
+	slices.SortFunc(list, func(a, b SizeClass) int { return cmp.Compare(a.Bytes, b.Bytes) })
 	width := max(math.Pow(list[len(list)-1].Bytes/list[0].Bytes, 1.0/maxSizeClasses)*(1+1e-9), 1.02)
-	var out []Size
+	var out []SizeClass
 	total := s.Records()
 	for len(list) > 0 {
-		c, end := Size{}, list[0].Bytes*width
+		c, end := SizeClass{}, list[0].Bytes*width
 		for ; len(list) > 0 && list[0].Bytes <= end; list = list[1:] {
 			c.Bytes += list[0].Bytes * list[0].Share
 			c.Share += list[0].Share
 		}
-		c = Size{math.Round(c.Bytes / c.Share), c.Share / total}
+		c = SizeClass{math.Round(c.Bytes / c.Share), c.Share / total}
 		if n := len(out); n > 0 && out[n-1].Bytes == c.Bytes {
 			out[n-1].Share += c.Share
 		} else {

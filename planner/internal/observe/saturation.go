@@ -16,8 +16,8 @@ const minTopCommandTime = 0.01
 
 // recordSaturation records the worst levels and the total events of the processes. It derives the top command from
 // their rates, and the limits of the replicas from their LimitBytes, Connections.Limit and ReplicationID.
-func (s *Seen) recordSaturation(list []Process) {
-	all := &s.Today.Saturation
+func (s *Observation) recordSaturation(list []Process) {
+	all := &s.CurrentCluster.Saturation
 	for i := range list {
 		p := &list[i].Saturation
 		all.Connections = CloserToLimit(all.Connections, p.Connections)
@@ -25,7 +25,7 @@ func (s *Seen) recordSaturation(list []Process) {
 		all.ClientMemory = max(all.ClientMemory, p.ClientMemory)
 		all.ReplicaLag = CloserToLimit(all.ReplicaLag, p.ReplicaLag)
 		all.ReplicaDelay = max(all.ReplicaDelay, p.ReplicaDelay)
-		all.History = max(all.History, p.History)
+		all.HistorySeconds = max(all.HistorySeconds, p.HistorySeconds)
 		AddEvents(&all.RejectedWrites, p.RejectedWrites)
 		AddEvents(&all.RejectedConnections, p.RejectedConnections)
 		AddEvents(&all.Disconnects, p.Disconnects)
@@ -34,7 +34,7 @@ func (s *Seen) recordSaturation(list []Process) {
 		}
 		all.PeakCPU = max(all.PeakCPU, p.PeakCPU)
 		all.Stalls = requirements.Reading{Value: all.Stalls.Value + p.Stalls.Value, Known: p.Stalls.Known && (i == 0 || all.Stalls.Known)}
-		if stallPressure(p) > stallPressure(all) {
+		if stallSeverity(p) > stallSeverity(all) {
 			all.StallShare, all.LongestStall, all.StallCommand = p.StallShare, p.LongestStall, p.StallCommand
 		}
 		for c, us := range list[i].Rates {
@@ -50,21 +50,21 @@ func (s *Seen) recordSaturation(list []Process) {
 	all.ReplicaConnectionLimit = s.lowerReplicaLimit(list, func(p *Process) requirements.Reading { return p.Saturation.Connections.Limit })
 }
 
-// stallPressure returns a score that ranks processes by their stalls during the watch, and then by their longest stall.
-func stallPressure(s *requirements.Saturation) float64 {
+// stallSeverity returns a score that ranks processes by their stalls during the watch, and then by their longest stall.
+func stallSeverity(s *requirements.Saturation) float64 {
 	return cmp.Or(1e9*s.StallShare, s.LongestStall)
 }
 
-// levelShare returns the share of its limit that a level will reach in an hour. A level without a limit is compared with
+// projectedLimitShare returns the share of its limit that a level will reach in an hour. A level without a limit is compared with
 // a large constant, so that such levels can still be ranked.
-func levelShare(l requirements.Level) float64 {
+func projectedLimitShare(l requirements.LimitUsage) float64 {
 	const largeLimit = 1 << 30
 	return (l.Used.Value + l.Growth) / cmp.Or(l.Limit.Value, largeLimit)
 }
 
 // CloserToLimit returns the level that will be closer to its limit in an hour.
-func CloserToLimit(a, b requirements.Level) requirements.Level {
-	if !a.Used.Known || b.Used.Known && levelShare(b) > levelShare(a) {
+func CloserToLimit(a, b requirements.LimitUsage) requirements.LimitUsage {
+	if !a.Used.Known || b.Used.Known && projectedLimitShare(b) > projectedLimitShare(a) {
 		return b
 	}
 	return a
@@ -74,7 +74,7 @@ func CloserToLimit(a, b requirements.Level) requirements.Level {
 func AddEvents(total *requirements.Events, e requirements.Events) {
 	total.Count.Value += e.Count.Value
 	total.Count.Known = total.Count.Known || e.Count.Known
-	total.Ago = LowestPositive(total.Ago, e.Ago)
+	total.SecondsSinceLast = LowestPositive(total.SecondsSinceLast, e.SecondsSinceLast)
 }
 
 // LowestPositive returns the lower of two values for which zero means none.
@@ -82,7 +82,7 @@ func LowestPositive(a, b float64) float64 { return min(cmp.Or(a, b), cmp.Or(b, a
 
 // lowerReplicaLimit returns the lowest limit of a replica that is below the limit of its primary, or zero if there is
 // none. The result is unknown if no replica could be compared.
-func (s *Seen) lowerReplicaLimit(list []Process, limit func(*Process) requirements.Reading) (lowest requirements.Reading) {
+func (s *Observation) lowerReplicaLimit(list []Process, limit func(*Process) requirements.Reading) (lowest requirements.Reading) {
 	for i := range list {
 		replica := &list[i]
 		j := slices.IndexFunc(list, func(p Process) bool { return !p.IsReplica && p.ReplicationID == replica.ReplicationID })
@@ -92,7 +92,7 @@ func (s *Seen) lowerReplicaLimit(list []Process, limit func(*Process) requiremen
 		lowest.Known = true
 		if own := limit(replica).Value; own < cmp.Or(limit(&list[j]).Value, math.Inf(1)) {
 			lowest.Value = LowestPositive(lowest.Value, own)
-			s.addAffected(string(planfile.CheckReplicaLimits), replica.Addr)
+			s.addAffectedServer(string(planfile.CheckReplicaLimits), replica.Addr)
 		}
 	}
 	return lowest

@@ -10,12 +10,12 @@ import (
 
 // Costs holds the measurements of a namespace that replace formulas in a plan.
 type Costs struct {
-	Collections           float64 // the share of keys that are not strings
-	Hashes                float64 // the share of keys that are hashes and become a bin per field
-	MemoryPerKey          Number
+	CollectionShare       float64 // the share of keys that are not strings
+	HashShare             float64 // the share of keys that are hashes and become a bin per field
+	MemoryPerKey          SourcedValue
 	ReadCPU, WriteCPU     float64 // microseconds per operation
 	ReadBytes, WriteBytes float64
-	HotShare              float64 // the share of all operations that the busiest shard serves beyond an even share
+	HotShardShare         float64 // the share of all operations that the busiest shard serves beyond an even share
 	SizeFactor            float64 // the reported bytes divided by those of the store's formula; zero if they agree
 	IndexBytes            float64 // of secondary indexes and set indexes, per record
 }
@@ -29,9 +29,9 @@ func StoreID(name, version string) model.StoreID {
 	return model.StoreID{Name: name}
 }
 
-// writeToday writes the keys that describe the observed cluster.
-func (w *requirementsWriter) writeToday(s *Seen) {
-	t := &s.Today
+// writeCurrentCluster writes the keys that describe the observed cluster.
+func (w *requirementsWriter) writeCurrentCluster(s *Observation) {
+	t := &s.CurrentCluster
 	if t.Store.Name != "" {
 		w.writeLine(fmt.Sprintf("  store: %q", t.Store), "plan --store "+t.Store.Name+" sizes this store")
 	} else if t.System != "" {
@@ -40,22 +40,22 @@ func (w *requirementsWriter) writeToday(s *Seen) {
 		return
 	}
 	w.writeNumber("  replication-factor", s.Copies, "")
-	w.writeNumber("  shards", Number{float64(t.Shards), "primaries"}, "")
-	if s.Fragile != "" {
-		w.writeLine("  single-point-of-failure: true", s.Fragile)
+	w.writeNumber("  shards", SourcedValue{float64(t.Shards), "primaries"}, "")
+	if s.SinglePointOfFailure != "" {
+		w.writeLine("  single-point-of-failure: true", s.SinglePointOfFailure)
 	}
-	w.writeNumber("  vcpus", Number{t.VCPU, "that a process can use"}, "")
-	w.writeNumber("  memory", Number{t.Memory, "as the smallest server reports it; correct it if a container has less"}, "B")
+	w.writeNumber("  vcpus", SourcedValue{t.VCPU, "that a process can use"}, "")
+	w.writeNumber("  memory", SourcedValue{t.Memory, "as the smallest server reports it; correct it if a container has less"}, "B")
 	if t.Processes > 1 {
-		w.writeNumber("  processes", Number{float64(t.Processes), "on one server"}, "")
+		w.writeNumber("  processes", SourcedValue{float64(t.Processes), "on one server"}, "")
 	}
-	w.writeList("  faults", requirements.Join(t.Faults), "")
-	w.writeList("  affected", joinQuoted(t.Affected), "")
-	w.writeList("  unknown", requirements.Join(t.Unknown), "could not be observed")
+	w.writeList("  faults", requirements.JoinList(t.Faults), "")
+	w.writeList("  affected", joinQuoted(t.AffectedServers), "")
+	w.writeList("  unknown", requirements.JoinList(t.UnknownAspects), "could not be observed")
 	t.EachMeasurement(func(line, comment string) { w.writeLine("  "+line, comment) })
 	w.writePatterns(t.Patterns)
 	if w.parsed != nil && t.DataUsed+t.CPUUsed > 0 {
-		data, rate := w.parsed.Volume()
+		data, rate := w.parsed.DataSizeAndRate()
 		w.writeLine(fmt.Sprintf("  measured-data: %.0fB", data), "keys and values; if you change the namespaces, plans scale the use above")
 		w.writeLine("  measured-rate: "+requirements.FormatSignificant(rate, 4)+"/s", "all operations")
 	}
@@ -67,10 +67,10 @@ func (w *requirementsWriter) writeApplication(a *requirements.Application) {
 		return
 	}
 	w.writeLine("application:", "a store or layout that cannot serve this is not recommended")
-	w.writeList("  features", requirements.Join(a.Features), "")
+	w.writeList("  features", requirements.JoinList(a.Features), "")
 	w.writeList("  modules", joinQuoted(a.Modules), "")
 	w.writeList("  cross-slot", joinQuoted(a.CrossSlot), "these need a single shard; remove them if their keys share hash tags")
-	w.writeNumber("  largest-key", Number{a.LargestKey, "or group of keys with one hash tag; it cannot be divided"}, "B")
+	w.writeNumber("  largest-key", SourcedValue{a.LargestKey, "or group of keys with one hash tag; it cannot be divided"}, "B")
 }
 
 func joinQuoted(names []string) string {
@@ -81,48 +81,48 @@ func joinQuoted(names []string) string {
 }
 
 // writeSettings writes the guarantees that a new configuration must keep.
-func (w *requirementsWriter) writeSettings(s *Seen) {
+func (w *requirementsWriter) writeSettings(s *Observation) {
 	c, from := &s.Settings, "as configured"
-	if s.Today.Shards == 0 && c.Policy == "" && c.AOF == "" {
+	if s.CurrentCluster.Shards == 0 && c.EvictionPolicy == "" && c.AOF == "" {
 		return
 	}
-	if s.Today.IsUnknown(requirements.UnknownPersistence) {
+	if s.CurrentCluster.IsUnknown(requirements.UnknownPersistence) {
 		from = "assumed where the configuration is unknown"
 	}
 	w.writeLine("store:", "")
-	if c.Policy != "" {
-		w.writeLine("  maxmemory-policy: "+c.Policy, "as the servers evict")
+	if c.EvictionPolicy != "" {
+		w.writeLine("  maxmemory-policy: "+c.EvictionPolicy, "as the servers evict")
 	}
-	if s.Today.Shards > 0 {
+	if s.CurrentCluster.Shards > 0 {
 		w.writeLine(fmt.Sprintf("  snapshots: %v", c.Snapshots), from)
 	}
-	for _, text := range [][2]string{{"save", c.Save}, {"aof", c.AOF}, {"notify-keyspace-events", c.KeyspaceEvents}} {
+	for _, text := range [][2]string{{"save", c.SnapshotSchedule}, {"aof", c.AOF}, {"notify-keyspace-events", c.KeyspaceEvents}} {
 		if text[1] != "" {
 			w.writeLine(fmt.Sprintf("  %s: %q", text[0], text[1]), from)
 		}
 	}
-	w.writeNumber("  databases", Number{float64(c.Databases), "so that the highest database in use exists"}, "")
-	w.writeNumber("  min-replicas-to-write", Number{float64(c.MinReplicas), "as configured"}, "")
-	w.writeNumber("  node-timeout", Number{1000 * c.NodeTimeout, "cluster-node-timeout"}, "ms")
+	w.writeNumber("  databases", SourcedValue{float64(c.Databases), "so that the highest database in use exists"}, "")
+	w.writeNumber("  min-replicas-to-write", SourcedValue{float64(c.MinReplicas), "as configured"}, "")
+	w.writeNumber("  node-timeout", SourcedValue{1000 * c.NodeTimeout, "cluster-node-timeout"}, "ms")
 }
 
 // writeCosts writes the measured costs of a namespace.
-func (w *requirementsWriter) writeCosts(s *Space) {
+func (w *requirementsWriter) writeCosts(s *Namespace) {
 	c := &s.Costs
 	if s.TTL.Value == 0 {
-		w.writeShare("    expiring-share", s.Expiring, "of the sample")
+		w.writeShare("    expiring-share", s.ExpiringShare, "of the sample")
 	}
-	if s.DataPeak.Value > 1 {
-		w.writeLine("    data-peak-factor: "+requirements.FormatSignificant(s.DataPeak.Value, 3), s.DataPeak.From)
+	if s.DataPeakFactor.Value > 1 {
+		w.writeLine("    data-peak-factor: "+requirements.FormatSignificant(s.DataPeakFactor.Value, 3), s.DataPeakFactor.Source)
 	}
 	w.writeNumber("    observed-memory-per-key", c.MemoryPerKey, "B")
 	if c.SizeFactor > 0 {
 		w.writeLine("    observed-size-factor: "+requirements.FormatSignificant(c.SizeFactor, 3), "data_used_bytes divided by the store's formula")
 	}
-	w.writeNumber("    observed-index-size", Number{c.IndexBytes, "of secondary indexes and set indexes, per record"}, "B")
-	w.writeShare("    collection-share", c.Collections, "of the keys are not strings")
-	w.writeShare("    hash-share", c.Hashes, "of the keys are hashes")
-	w.writeShare("    observed-hot-share", c.HotShare, "of the operations go to the busiest shard beyond an even share")
+	w.writeNumber("    observed-index-size", SourcedValue{c.IndexBytes, "of secondary indexes and set indexes, per record"}, "B")
+	w.writeShare("    collection-share", c.CollectionShare, "of the keys are not strings")
+	w.writeShare("    hash-share", c.HashShare, "of the keys are hashes")
+	w.writeShare("    observed-hot-share", c.HotShardShare, "of the operations go to the busiest shard beyond an even share")
 	for _, cpu := range []struct {
 		key string
 		us  float64
@@ -131,12 +131,12 @@ func (w *requirementsWriter) writeCosts(s *Space) {
 			w.writeLine(fmt.Sprintf("    observed-%s-cpu: %sus", cpu.key, requirements.FormatSignificant(min(cpu.us, 1e9), 3)), "time in commands, per operation")
 		}
 	}
-	w.writeNumber("    observed-read-size", Number{min(c.ReadBytes, 1e12), "bytes sent to clients, per read"}, "B")
-	w.writeNumber("    observed-write-size", Number{min(c.WriteBytes, 1e12), "bytes received, per write"}, "B")
+	w.writeNumber("    observed-read-size", SourcedValue{min(c.ReadBytes, 1e12), "bytes sent to clients, per read"}, "B")
+	w.writeNumber("    observed-write-size", SourcedValue{min(c.WriteBytes, 1e12), "bytes received, per write"}, "B")
 }
 
 // writePatterns writes the key patterns, if the observation is to include them.
-func (w *requirementsWriter) writePatterns(list []requirements.Pattern) {
+func (w *requirementsWriter) writePatterns(list []requirements.KeyPattern) {
 	if len(list) > 0 {
 		w.writeLine("  patterns:", "pattern, type, keys, bytes, share with a TTL, growth in bytes per hour")
 	}

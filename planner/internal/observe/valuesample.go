@@ -35,9 +35,9 @@ type weightedBody struct {
 	weight float64 // the bytes of the data set that the body represents
 }
 
-// RandomPart divides a value into equal parts of at most MaxSampledValueBytes, and returns the bounds of a random one. The start
+// RandomValueRange divides a value into equal parts of at most MaxSampledValueBytes, and returns the bounds of a random one. The start
 // of a value, such as the header of an image, may compress unlike the rest. length must be positive.
-func RandomPart(length int) (from, to int) {
+func RandomValueRange(length int) (from, to int) {
 	parts := (length + MaxSampledValueBytes - 1) / MaxSampledValueBytes
 	i := rand.IntN(parts)
 	return i * length / parts, (i + 1) * length / parts
@@ -63,14 +63,14 @@ func RecordBody(set, key string, namesAndValues ...string) []byte {
 	return body
 }
 
-// Add adds a copy of a RandomPart of a record's body, which represents the given bytes of the data set. A nil body stands
+// Add adds a copy of a RandomValueRange of a record's body, which represents the given bytes of the data set. A nil body stands
 // for a record that could not be read, which counts as incompressible.
 func (s *ValueSample) Add(body []byte, bytes float64) {
 	if len(body) == 0 || s.Full() {
 		s.unreadBytes += bytes
 		return
 	}
-	from, to := RandomPart(len(body))
+	from, to := RandomValueRange(len(body))
 	body = slices.Clone(body[from:to])
 	s.bodies = append(s.bodies, weightedBody{body, bytes})
 	s.bytes += len(body)
@@ -133,20 +133,20 @@ func (s *ValueSample) Estimate() (e ratioEstimate, ok bool) {
 // trainingRecords is about as many records as a node trains its first dictionary on.
 const trainingRecords = 1000
 
-// SetDictionaryRatio sets the compression ratio of the records, unless too few of their values could be read.
-func (s *Space) SetDictionaryRatio(values *ValueSample) {
+// SetCompressionRatio sets the compression ratio of the records, unless too few of their values could be read.
+func (s *Namespace) SetCompressionRatio(values *ValueSample) {
 	e, ok := values.Estimate()
 	if !ok {
 		s.Note("dictionary-ratio is not measured, because too few values could be read.")
 		return
 	}
-	s.DictionaryRatio = Number{e.Ratio, fmt.Sprintf("Headroom's compression of %d sampled values with their stored keys", e.Records)}
+	s.CompressionRatio = SourcedValue{e.Ratio, fmt.Sprintf("Headroom's compression of %d sampled values with their stored keys", e.Records)}
 	if e.UnreadShare >= 0.01 {
-		s.DictionaryRatio.From += fmt.Sprintf("; %.0f %% of the data was not read, and counts as incompressible", 100*e.UnreadShare)
+		s.CompressionRatio.Source += fmt.Sprintf("; %.0f %% of the data was not read, and counts as incompressible", 100*e.UnreadShare)
 	}
 }
 
 // BodyBytes returns the size of a record without its framing.
-func (it *Item) BodyBytes() float64 {
+func (it *SampledRecord) BodyBytes() float64 {
 	return it.ValueBytes + it.BinNameBytes + it.KeyBytes + it.SetNameBytes
 }

@@ -53,11 +53,11 @@ type Counter struct {
 	Name      string // empty for the classes that are planned
 }
 
-// Of returns the counter of a planned class in a namespace.
-func (c OpClass) Of(namespace string) Counter { return Counter{Namespace: namespace, Class: c} }
+// Counter returns the counter of a planned class in a namespace.
+func (c OpClass) Counter(namespace string) Counter { return Counter{Namespace: namespace, Class: c} }
 
-// Named returns the counter with the given name in a namespace.
-func (c OpClass) Named(namespace, name string) Counter { return Counter{namespace, c, name} }
+// NamedCounter returns the counter with the given name in a namespace.
+func (c OpClass) NamedCounter(namespace, name string) Counter { return Counter{namespace, c, name} }
 
 // Counts holds a value for each counter: either a total since the server started, or a rate per second.
 type Counts map[Counter]float64
@@ -136,7 +136,7 @@ var errRestarted = errors.New("its counters decreased, because it was restarted 
 
 // Watch reads the servers for the given time and sets the load of each namespace. An interval in which a server fails,
 // joins or restarts is invalid, and is omitted.
-func (w *Watcher) Watch(ctx context.Context, long time.Duration, seen *Seen) error {
+func (w *Watcher) Watch(ctx context.Context, long time.Duration, seen *Observation) error {
 	w.readingsByServer = map[string][]timedSnapshot{}
 	w.countsByServer = map[string]Counts{}
 	w.peakRates = map[string]float64{}
@@ -158,21 +158,21 @@ func (w *Watcher) Watch(ctx context.Context, long time.Duration, seen *Seen) err
 	if err := w.reportFailures(seen); err != nil {
 		return err
 	}
-	seen.Today.Watched = w.validSeconds
+	seen.CurrentCluster.WatchedSeconds = w.validSeconds
 	rates := w.MeanRates()
-	for i := range seen.Spaces {
-		s := &seen.Spaces[i]
+	for i := range seen.Namespaces {
+		s := &seen.Namespaces[i]
 		s.SetRates(rates, fmt.Sprintf("the server's counters over %.3g s", w.validSeconds))
 		if mean := rates.PlannedOps(s.Name); w.validIntervals >= 2*peakWindowIntervals && mean > 0 {
-			s.Load.Peak = max(1, w.peakRates[s.Name]/mean)
-			s.Load.PeakBy = fmt.Sprintf("the busiest %d s of that time; the daily peak may be higher", peakWindowIntervals)
+			s.Load.PeakFactor = max(1, w.peakRates[s.Name]/mean)
+			s.Load.PeakSource = fmt.Sprintf("the busiest %d s of that time; the daily peak may be higher", peakWindowIntervals)
 		}
 	}
 	return nil
 }
 
 // reportFailures reports the servers that failed. It returns an error if no interval was valid.
-func (w *Watcher) reportFailures(seen *Seen) error {
+func (w *Watcher) reportFailures(seen *Observation) error {
 	for _, server := range slices.Sorted(maps.Keys(w.failures)) {
 		if w.validIntervals == 0 {
 			return fmt.Errorf("no rates could be measured: %s: %w; observe it again", server, w.failures[server])
@@ -304,9 +304,10 @@ func (w *Watcher) addInterval(byServer map[string]Counts, seconds float64) {
 }
 
 // SetRates sets the load of s, and lists the operations that a plan does not cover.
-func (s *Space) SetRates(rates Counts, from string) {
+func (s *Namespace) SetRates(rates Counts, from string) {
 	of := func(c OpClass) float64 { return rates[Counter{Namespace: s.Name, Class: c}] }
-	s.Load = Load{Reads: of(ClassRead), Writes: of(ClassWrite), Updates: of(ClassUpdate), Deletes: of(ClassRemove), Peak: 1, From: from}
+	s.Load = Load{Reads: of(ClassRead), Writes: of(ClassWrite), Updates: of(ClassUpdate),
+		Deletes: of(ClassRemove), PeakFactor: 1, Source: from}
 	list := func(c OpClass) string {
 		var names []string
 		for k, v := range rates {

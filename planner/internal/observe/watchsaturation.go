@@ -30,7 +30,7 @@ func saturationOf(series []timedSnapshot, totals, rates Counts) requirements.Sat
 		x.ClientBuffer = CloserToLimit(x.ClientBuffer, series[i].Saturation.ClientBuffer)
 		x.ClientMemory = max(x.ClientMemory, series[i].Saturation.ClientMemory)
 	}
-	growth := func(level func(*requirements.Saturation) requirements.Level, noise float64) float64 {
+	growth := func(level func(*requirements.Saturation) requirements.LimitUsage, noise float64) float64 {
 		var points []timeseries.Point
 		for i := range series {
 			if used := level(&series[i].Saturation).Used; used.Known {
@@ -40,12 +40,12 @@ func saturationOf(series []timedSnapshot, totals, rates Counts) requirements.Sat
 		trend, _ := timeseries.Trend(points, noise)
 		return 3600 * trend.P50
 	}
-	x.Connections.Growth = growth(func(s *requirements.Saturation) requirements.Level { return s.Connections },
+	x.Connections.Growth = growth(func(s *requirements.Saturation) requirements.LimitUsage { return s.Connections },
 		max(ConnectionNoise, connectionNoiseShare*x.Connections.Used.Value))
-	x.ClientBuffer.Growth = growth(func(s *requirements.Saturation) requirements.Level { return s.ClientBuffer }, BufferNoiseBytes)
+	x.ClientBuffer.Growth = growth(func(s *requirements.Saturation) requirements.LimitUsage { return s.ClientBuffer }, BufferNoiseBytes)
 	if x.ReplicaLag.Used.Value > 0 && seconds > 0 {
 		written := (last.ReplicationOffset - first.ReplicationOffset) / seconds
-		x.ReplicaLag.Growth = growth(func(s *requirements.Saturation) requirements.Level { return s.ReplicaLag },
+		x.ReplicaLag.Growth = growth(func(s *requirements.Saturation) requirements.LimitUsage { return s.ReplicaLag },
 			max(MemoryNoiseBytes, acknowledgementSeconds*written))
 		acknowledged := last.ReplicationOffset - x.ReplicaLag.Used.Value
 		oldest := slices.IndexFunc(series, func(r timedSnapshot) bool { return r.ReplicationOffset > acknowledged })
@@ -54,14 +54,14 @@ func saturationOf(series []timedSnapshot, totals, rates Counts) requirements.Sat
 	for c, e := range map[Counter]*requirements.Events{Rejections: &x.RejectedWrites, RefusedConns: &x.RejectedConnections} {
 		e.Count.Value, e.Count.Known = totals[c]
 		if rates[c] > 0 {
-			e.Ago = seconds
+			e.SecondsSinceLast = seconds
 		}
 	}
 	if x.Disconnects.Count.Value > first.Saturation.Disconnects.Count.Value {
-		x.Disconnects.Ago = seconds
+		x.Disconnects.SecondsSinceLast = seconds
 	}
 	if rates[FullSyncs] > 0 {
-		x.FullSyncs.Ago = seconds
+		x.FullSyncs.SecondsSinceLast = seconds
 	}
 	x.PeakCPU = peakCores(series)
 	return x

@@ -15,13 +15,13 @@ const commentColumn = 34
 
 // Requirements returns the observation as a requirements file for the planner. Each number is
 // followed by its source.
-func (s *Seen) Requirements(at time.Time) []byte {
+func (s *Observation) Requirements(at time.Time) []byte {
 	// Format twice, because the today section must state the volume that a plan computes from the rounded numbers.
 	parsed, _ := requirements.Parse("observed requirements", s.formatRequirements(at, nil)) // the caller validates the result
 	return s.formatRequirements(at, parsed)
 }
 
-func (s *Seen) formatRequirements(at time.Time, parsed *requirements.Requirements) []byte {
+func (s *Observation) formatRequirements(at time.Time, parsed *requirements.Requirements) []byte {
 	w := &requirementsWriter{parsed: parsed}
 	w.writeRemarks("", Remarks{Notes: []string{
 		fmt.Sprintf("Requirements of %s, observed on %s.", s.Name, at.Format("2006-01-02 at 15:04 MST")),
@@ -35,26 +35,26 @@ func (s *Seen) formatRequirements(at time.Time, parsed *requirements.Requirement
 	w.writeNumber("  servers", s.Servers, "")
 	w.writeLine(`  type: ""`, "of the catalog, such as r6gd.2xlarge")
 	w.writeLine("  usd-per-hour: 0", "of all servers together, if you do not pay the catalog's price")
-	w.writeToday(s)
+	w.writeCurrentCluster(s)
 	w.writeApplication(&s.Application)
 	w.writeSettings(s)
 	w.writeConfig(s.Settings.Config)
 	w.writeLine("redundancy:", "")
 	switch {
 	case s.CannotReplicate:
-		w.writeLine("  replication-factor: [1, 2]", "a choice: "+s.Copies.From+", and other stores need 2 to tolerate a failure")
+		w.writeLine("  replication-factor: [1, 2]", "a choice: "+s.Copies.Source+", and other stores need 2 to tolerate a failure")
 	case s.Copies.Value == 1:
-		w.writeLine("  replication-factor: 2", "a choice: today it is 1 ("+s.Copies.From+"), so a failure loses records")
+		w.writeLine("  replication-factor: 2", "a choice: today it is 1 ("+s.Copies.Source+"), so a failure loses records")
 	default:
 		w.writeNumber("  replication-factor", s.Copies, "")
 	}
-	if s.Strong {
+	if s.StrongConsistency {
 		w.writeLine("  mode: sc", "as configured")
 	}
 	w.writeLine("  fail-servers: 1", "a choice: the number of servers that may fail at once")
 	w.writeLine("namespaces:", "")
-	for i := range s.Spaces {
-		w.writeNamespace(&s.Spaces[i])
+	for i := range s.Namespaces {
+		w.writeNamespace(&s.Namespaces[i])
 	}
 	return []byte(w.String())
 }
@@ -81,9 +81,9 @@ func (w *requirementsWriter) writeLine(text, comment string) {
 }
 
 // writeNumber writes a key with a whole number, unless that is unknown.
-func (w *requirementsWriter) writeNumber(key string, n Number, unit string) {
+func (w *requirementsWriter) writeNumber(key string, n SourcedValue, unit string) {
 	if n.Value > 0 {
-		w.writeLine(fmt.Sprintf("%s: %.0f%s", key, max(n.Value, 1), unit), n.From)
+		w.writeLine(fmt.Sprintf("%s: %.0f%s", key, max(n.Value, 1), unit), n.Source)
 	}
 }
 
@@ -118,7 +118,7 @@ func (w *requirementsWriter) writeConfig(config []requirements.Directive) {
 	}
 }
 
-func (w *requirementsWriter) writeNamespace(s *Space) {
+func (w *requirementsWriter) writeNamespace(s *Namespace) {
 	w.writeLine(fmt.Sprintf("  - name: %q", s.Name), "")
 	if s.Flash {
 		w.writeLine("    storage: flash", "the records must survive a restart")
@@ -129,8 +129,8 @@ func (w *requirementsWriter) writeNamespace(s *Space) {
 	if s.Storage.Compression != "" {
 		w.writeLine("    compression: "+s.Storage.Compression, "")
 	}
-	if ratio := s.DictionaryRatio; ratio.Value > 0 {
-		w.writeLine(fmt.Sprintf("    dictionary-ratio: %.2f", ratio.Value), ratio.From)
+	if ratio := s.CompressionRatio; ratio.Value > 0 {
+		w.writeLine(fmt.Sprintf("    dictionary-ratio: %.2f", ratio.Value), ratio.Source)
 	}
 	if o := &s.Storage; o.CompressionRatio.P50 > 0 {
 		w.writeLine(fmt.Sprintf("    compression-ratio: %.3g", o.CompressionRatio.P50), "data_compression_ratio of one node")
@@ -142,9 +142,9 @@ func (w *requirementsWriter) writeNamespace(s *Space) {
 	switch len(s.Sizes) {
 	case 0:
 	case 1:
-		w.writeNumber("    value-size", Number{s.Sizes[0].Bytes, s.From}, "B")
+		w.writeNumber("    value-size", SourcedValue{s.Sizes[0].Bytes, s.SizesSource}, "B")
 	default:
-		w.writeLine("    value-sizes:", s.From)
+		w.writeLine("    value-sizes:", s.SizesSource)
 		for _, c := range s.Sizes {
 			w.writeLine(fmt.Sprintf("      %.0fB: %s", c.Bytes, requirements.FormatSignificant(c.Share*100, 4)), "")
 		}
@@ -153,14 +153,14 @@ func (w *requirementsWriter) writeNamespace(s *Space) {
 	w.writeNumber("    bin-name-bytes", s.BinNameBytes, "")
 	w.writeNumber("    set-bytes", s.SetBytes, "")
 	w.writeNumber("    key-bytes", s.KeyBytes, "")
-	w.writeNumber("    ttl", Number{math.Ceil(s.TTL.Value), s.TTL.From}, "s")
-	w.writeNumber("    default-ttl", Number{s.DefaultTTL, "as configured"}, "s")
-	w.writeRate("    reads", s.Load.Reads, s.Load.From)
-	w.writeRate("    writes", s.Load.Writes, s.Load.From)
-	w.writeRate("    updates", s.Load.Updates, s.Load.From)
-	w.writeRate("    deletes", s.Load.Deletes, s.Load.From)
-	if s.Load.PeakBy != "" {
-		w.writeLine(fmt.Sprintf("    peak-factor: %.2f", s.Load.Peak), s.Load.PeakBy)
+	w.writeNumber("    ttl", SourcedValue{math.Ceil(s.TTL.Value), s.TTL.Source}, "s")
+	w.writeNumber("    default-ttl", SourcedValue{s.DefaultTTL, "as configured"}, "s")
+	w.writeRate("    reads", s.Load.Reads, s.Load.Source)
+	w.writeRate("    writes", s.Load.Writes, s.Load.Source)
+	w.writeRate("    updates", s.Load.Updates, s.Load.Source)
+	w.writeRate("    deletes", s.Load.Deletes, s.Load.Source)
+	if s.Load.PeakSource != "" {
+		w.writeLine(fmt.Sprintf("    peak-factor: %.2f", s.Load.PeakFactor), s.Load.PeakSource)
 	}
 	w.writeCosts(s)
 	w.writeRemarks("    ", s.Remarks)

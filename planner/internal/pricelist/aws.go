@@ -60,7 +60,7 @@ func (l *List) matchProduct(p *product) (k priceKey, ok bool) {
 func (l *List) hasEngine(service, engine string) bool {
 	for i := range l.cfg.Types {
 		if t := &l.cfg.Types[i]; t.Service == service && t.Engines != "" {
-			if _, runs := t.EnginePrice(engine); runs {
+			if _, runs := t.EnginePriceFactor(engine); runs {
 				return true
 			}
 		}
@@ -127,7 +127,7 @@ func normalizeColumnName(name string) string {
 }
 
 // readHeader reads the preamble of a CSV file, and returns the position of each column and their number.
-func (l *List) readHeader(in *sheet) (columns map[string]int, width int, err error) {
+func (l *List) readHeader(in *csvReader) (columns map[string]int, width int, err error) {
 	const maxPreamble = 30 // AWS writes five lines, and users add titles
 	for range maxPreamble {
 		cells, err := in.Read()
@@ -155,7 +155,7 @@ func (l *List) readHeader(in *sheet) (columns map[string]int, width int, err err
 func isFilled(cell string) bool { return strings.Trim(cell, " \t\r\x1a") != "" }
 
 // readCSV reads an AWS price list that has a line for each rate.
-func (l *List) readCSV(items *itemReader, in *sheet) error {
+func (l *List) readCSV(items *itemReader, in *csvReader) error {
 	columns, width, err := l.readHeader(in)
 	if err != nil {
 		return err
@@ -186,7 +186,7 @@ func (l *List) readCSV(items *itemReader, in *sheet) error {
 }
 
 // addRow records the rate in a row of a CSV file.
-func (l *List) addRow(in *sheet, columns map[string]int, cells []string) error {
+func (l *List) addRow(in *csvReader, columns map[string]int, cells []string) error {
 	cell := func(name string) string {
 		if i, ok := columns[name]; ok {
 			return strings.TrimSpace(strings.ReplaceAll(cells[i], "\u00a0", " "))

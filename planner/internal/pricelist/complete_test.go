@@ -27,7 +27,7 @@ func azurePages(n, size int, filter string) []string {
 
 // summarize imports the files for two types of Azure.
 func summarize(t *testing.T, cfg Config, files []string) (Summary, error) {
-	cfg.Types = []catalog.Type{{Name: "E4ps_v6", Provider: "azure"}, {Name: "E4s_v5", Provider: "azure"}}
+	cfg.Types = []catalog.MachineType{{Name: "E4ps_v6", Provider: "azure"}, {Name: "E4s_v5", Provider: "azure"}}
 	cfg.Now = today
 	l := New(cfg)
 	for _, file := range files {
@@ -47,8 +47,8 @@ func TestMissingPagesAreNoticedInAnyOrder(t *testing.T) {
 		for _, files := range [][]string{pages, {strings.Join(pages, "\n")}, {"[" + strings.Join(pages, ",") + "]"}} {
 			_, strict := summarize(t, Config{}, files)
 			s, err := summarize(t, Config{AllowPartial: true}, files)
-			if !errors.Is(strict, want) || err != nil || !errors.Is(s.Gap, want) || s.DuplicatePages != duplicates ||
-				!slices.Contains(s.Unpriced, "E4s_v5") {
+			if !errors.Is(strict, want) || err != nil || !errors.Is(s.IncompleteErr, want) || s.DuplicatePages != duplicates ||
+				!slices.Contains(s.UnpricedTypes, "E4s_v5") {
 				t.Fatalf("error %v, want %v; with AllowPartial: %v, %+v", strict, want, err, s)
 			}
 		}

@@ -19,7 +19,7 @@ var gcpStartPattern = regexp.MustCompile(`^(---\s+)?about:\s`)
 
 // gcpRates maps each rate key of pricing.yml to its price type and to the number of hours that the amount pays for.
 var gcpRates = map[string]struct {
-	price catalog.Price
+	price catalog.PriceType
 	hours float64
 }{
 	"hour":      {catalog.OnDemand, 1},
@@ -34,7 +34,7 @@ func (l *List) readGCP(items *itemReader) error {
 	l.fileSource = "google-cloud-pricing-cost-calculator"
 	var path [6]string
 	complete := false // other keys follow the machines
-	lines := text.Lines(items)
+	lines := text.NewLineScanner(items)
 	for n := 1; lines.Scan(); n++ {
 		items.beginItem()
 		entry := strings.TrimLeft(lines.Text(), " ")
@@ -65,7 +65,7 @@ func (l *List) readGCP(items *itemReader) error {
 }
 
 // addGCP records a rate of t, which may be nil.
-func (l *List) addGCP(t *catalog.Type, key, value string) error {
+func (l *List) addGCP(t *catalog.MachineType, key, value string) error {
 	rate, ok := gcpRates[key]
 	if t == nil || !ok {
 		return nil

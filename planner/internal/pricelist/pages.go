@@ -123,7 +123,7 @@ func (l *List) tolerateIfPartial(err error) error {
 	if err == nil || !l.cfg.AllowPartial {
 		return err
 	}
-	l.gap = err
+	l.incompleteErr = err
 	return nil
 }
 

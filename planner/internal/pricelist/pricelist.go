@@ -43,7 +43,7 @@ var Payments = []Payment{AllUpfront, PartialUpfront, NoUpfront}
 // Config selects the prices to keep.
 type Config struct {
 	// Types are the machine types whose prices are kept.
-	Types []catalog.Type
+	Types []catalog.MachineType
 	// Region is a code such as eu-central-1 or westeurope. If it is empty, the files must have only one.
 	Region string
 	// Payment selects among the reservations of AWS. Empty means AllUpfront.
@@ -66,24 +66,24 @@ const hoursPerYear = 8760
 
 // List collects the prices of one or more files.
 type List struct {
-	cfg          Config
-	knownTypes   map[string]*catalog.Type // by provider and name in lower case
-	prices       map[priceKey]*price
-	region       string          // the region of the kept prices
-	seenRegions  map[string]bool // all regions that the files mention
-	unknownTypes map[string]bool // machine types of the region that the catalogs lack
-	fileSource   string          // the source of the file that is being read
-	fileDate     string          // the date of the file that is being read
-	fileNumber   int             // counts the files
-	pages        pageSet
-	gap          error // the missing part that AllowPartial accepted
+	cfg           Config
+	knownTypes    map[string]*catalog.MachineType // by provider and name in lower case
+	prices        map[priceKey]*price
+	region        string          // the region of the kept prices
+	seenRegions   map[string]bool // all regions that the files mention
+	unknownTypes  map[string]bool // machine types of the region that the catalogs lack
+	fileSource    string          // the source of the file that is being read
+	fileDate      string          // the date of the file that is being read
+	fileNumber    int             // counts the files
+	pages         pageSet
+	incompleteErr error // the missing part that AllowPartial accepted
 }
 
 // priceKey identifies a price. The engine is empty except for a managed service.
 type priceKey struct {
-	machineType *catalog.Type
+	machineType *catalog.MachineType
 	engine      string
-	price       catalog.Price
+	price       catalog.PriceType
 }
 
 type price struct {
@@ -102,7 +102,7 @@ func New(cfg Config) *List {
 	l := &List{
 		cfg:          cfg,
 		pages:        pageSet{seen: map[page]bool{}},
-		knownTypes:   map[string]*catalog.Type{},
+		knownTypes:   map[string]*catalog.MachineType{},
 		prices:       map[priceKey]*price{},
 		seenRegions:  map[string]bool{},
 		unknownTypes: map[string]bool{},
@@ -144,7 +144,7 @@ func (l *List) Read(ctx context.Context, r io.Reader) error {
 	case gcpStartPattern.Match(start):
 		err = l.readGCP(items)
 	default:
-		err = l.readCSV(items, newSheet(items, start))
+		err = l.readCSV(items, newCSVReader(items, start))
 	}
 	if err = cmp.Or(ctx.Err(), err); errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, csv.ErrQuote) ||
 		errors.Is(err, csv.ErrFieldCount) {
@@ -155,7 +155,7 @@ func (l *List) Read(ctx context.Context, r io.Reader) error {
 
 // findType returns the catalog's type for a machine. It returns nil if the machine is unknown or outside the selected
 // region. code and title both name the machine's region; old files have only the title.
-func (l *List) findType(provider, name, code, title string) *catalog.Type {
+func (l *List) findType(provider, name, code, title string) *catalog.MachineType {
 	region := cmp.Or(code, title)
 	addToBoundedSet(l.seenRegions, region)
 	if want := cmp.Or(l.cfg.Region, l.region, region); !strings.EqualFold(want, code) && !strings.EqualFold(want, title) &&
@@ -199,24 +199,24 @@ func (l *List) addPrice(k priceKey, p price, currency string) error {
 
 // Summary describes a written catalog.
 type Summary struct {
-	Region  string
-	Prices  map[catalog.Price]int // the number of types with each price
-	Types   int
-	Unknown int // machine types of the region that the catalogs lack
+	Region          string
+	Prices          map[catalog.PriceType]int // the number of types with each price
+	Types           int
+	NumUnknownTypes int // machine types of the region that the catalogs lack
 
-	Unpriced       []string // the known types of the imported providers and services that got no on-demand price
+	UnpricedTypes  []string // the known types of the imported providers and services that got no on-demand price
 	DuplicatePages int
-	Gap            error // the missing part that Config.AllowPartial accepted, or nil
+	IncompleteErr  error // the missing part that Config.AllowPartial accepted, or nil
 }
 
 // Write writes the prices as a catalog that amends the known types. It writes nothing and returns an error if the files
 // had no prices for the region, if the region is ambiguous, or if pages are missing and AllowPartial is not set.
 func (l *List) Write(w io.Writer) (Summary, error) {
-	s := Summary{Region: l.region, Prices: map[catalog.Price]int{}, Unknown: len(l.unknownTypes)}
+	s := Summary{Region: l.region, Prices: map[catalog.PriceType]int{}, NumUnknownTypes: len(l.unknownTypes)}
 	if err := l.tolerateIfPartial(l.pages.check()); err != nil {
 		return s, err
 	}
-	s.Unpriced, s.DuplicatePages, s.Gap = l.unpricedTypes(), l.pages.duplicates, l.gap
+	s.UnpricedTypes, s.DuplicatePages, s.IncompleteErr = l.unpricedTypes(), l.pages.duplicates, l.incompleteErr
 	switch {
 	case len(l.seenRegions) == 0:
 		return s, errors.New("the files have no prices of Linux servers or managed caches")
@@ -228,7 +228,7 @@ func (l *List) Write(w io.Writer) (Summary, error) {
 		return s, fmt.Errorf("none of the %d server types in %s is in the catalogs and has a price", len(l.unknownTypes), l.region)
 	}
 	rows := [][]string{{"type", "region", "od_usd_h", "ri1y_usd_h", "ri3y_usd_h", "spot_usd_h", "engines", "price_date", "note"}}
-	engines := map[*catalog.Type][]string{}
+	engines := map[*catalog.MachineType][]string{}
 	for k := range l.prices {
 		if !slices.Contains(engines[k.machineType], k.engine) {
 			engines[k.machineType] = append(engines[k.machineType], k.engine)
@@ -251,7 +251,7 @@ func (l *List) Write(w io.Writer) (Summary, error) {
 
 // unpricedTypes lists the types without an on-demand price whose provider and service the files cover.
 func (l *List) unpricedTypes() []string {
-	covered, priced := map[[2]string]bool{}, map[*catalog.Type]bool{}
+	covered, priced := map[[2]string]bool{}, map[*catalog.MachineType]bool{}
 	for k := range l.prices {
 		t := k.machineType
 		covered[[2]string{t.Provider, t.Service}] = true
@@ -268,13 +268,13 @@ func (l *List) unpricedTypes() []string {
 
 // catalogRow returns the CSV cells for a type, and counts its prices in counts. The price cells are for the
 // first engine. Each other engine gets a factor: its on-demand price divided by the first engine's.
-func (l *List) catalogRow(t *catalog.Type, engines []string, counts map[catalog.Price]int) []string {
+func (l *List) catalogRow(t *catalog.MachineType, engines []string, counts map[catalog.PriceType]int) []string {
 	slices.Sort(engines)
 	if i := slices.Index(engines, t.FirstEngine()); i > 0 {
 		engines[0], engines[i] = engines[i], engines[0]
 	}
 	cells, found := []string{t.Name, l.region}, (*price)(nil)
-	for _, by := range catalog.Prices {
+	for _, by := range catalog.PriceTypes {
 		p := l.prices[priceKey{t, engines[0], by}]
 		if p == nil {
 			cells = append(cells, "")

@@ -110,8 +110,8 @@ var ec2 = []line{
 	{sku: "C", kind: "r7g.xlarge", term: "OnDemand", unit: "Hrs", usd: "0.0000000000"},
 }
 
-func shippedTypes(t testing.TB) []catalog.Type {
-	types, err := catalog.Load(catalog.Default())
+func shippedTypes(t testing.TB) []catalog.MachineType {
+	types, err := catalog.Load(catalog.DefaultNames())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -119,7 +119,7 @@ func shippedTypes(t testing.TB) []catalog.Type {
 }
 
 // imported reads the files, and returns the default catalogs as the result amends them.
-func imported(t *testing.T, cfg Config, files ...string) ([]catalog.Type, Summary, error) {
+func imported(t *testing.T, cfg Config, files ...string) ([]catalog.MachineType, Summary, error) {
 	t.Helper()
 	cfg.Types = append(shippedTypes(t), cfg.Types...)
 	cfg.Now = today
@@ -138,17 +138,17 @@ func imported(t *testing.T, cfg Config, files ...string) ([]catalog.Type, Summar
 	if err := os.WriteFile(path, out.Bytes(), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	types, err := catalog.Load(append(catalog.Default(), path))
+	types, err := catalog.Load(append(catalog.DefaultNames(), path))
 	if err != nil {
 		t.Fatalf("%v\n%s", err, &out)
 	}
 	return types, s, nil
 }
 
-// checkPrices compares the prices in the order of catalog.Prices. Zero stands for unknown.
-func checkPrices(t *testing.T, k catalog.Type, want ...float64) {
+// checkPrices compares the prices in the order of catalog.PriceTypes. Zero stands for unknown.
+func checkPrices(t *testing.T, k catalog.MachineType, want ...float64) {
 	t.Helper()
-	for i, by := range catalog.Prices {
+	for i, by := range catalog.PriceTypes {
 		if got := k.Price(by); math.IsNaN(got) != (want[i] == 0) || math.Abs(got-want[i]) > 1e-6 {
 			t.Errorf("%s, %s: price %g, want %g", k.Name, by, got, want[i])
 		}
@@ -177,7 +177,7 @@ func TestEC2PricesAreTheSameInEveryFormat(t *testing.T) {
 			}
 			k, _ := catalog.Find(types, "r7g.large")
 			checkPrices(t, k, want...)
-			if k.Region != "eu-central-1" || k.PriceDate(catalog.Reserved1Yr) != "2026-11-20" || k.OtherRegion || s.Types != 1 || s.Unknown != 1 {
+			if k.Region != "eu-central-1" || k.PriceDate(catalog.Reserved1Yr) != "2026-11-20" || k.OtherRegion || s.Types != 1 || s.NumUnknownTypes != 1 {
 				t.Errorf("%+v, %+v", k, s)
 			}
 			if missing, _ := catalog.Find(types, "r7g.xlarge"); !missing.OtherRegion {
@@ -200,8 +200,8 @@ func TestElastiCachePricesDependOnTheEngine(t *testing.T) {
 		node("Memcached", "EUC1-", "0.5"),
 		node("Valkey", "EUC1-", "0.15"), node("Redis", "EUC1-", "0.25")}
 	for _, file := range []string{asCSV("AmazonElastiCache", lines), asJSON("AmazonElastiCache", lines)} {
-		unlisted := catalog.Type{Name: "cache.custom", Service: "ElastiCache"} // a row without engines admits no other engine
-		types, _, err := imported(t, Config{Types: []catalog.Type{unlisted}}, file)
+		unlisted := catalog.MachineType{Name: "cache.custom", Service: "ElastiCache"} // a row without engines admits no other engine
+		types, _, err := imported(t, Config{Types: []catalog.MachineType{unlisted}}, file)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -209,10 +209,10 @@ func TestElastiCachePricesDependOnTheEngine(t *testing.T) {
 		checkPrices(t, k.ForEngine("redis"), 0.25, 0, 0, 0)
 		checkPrices(t, k.ForEngine("valkey"), 0.15, 0, 0, 0)
 		checkPrices(t, k.ForEngine("memcached"), 0.5, 0, 0, 0)
-		if _, runs := k.EnginePrice("dragonfly"); runs {
+		if _, runs := k.EnginePriceFactor("dragonfly"); runs {
 			t.Errorf("engines %q, want only those of the catalog", k.Engines)
 		}
-		if plain, _ := catalog.Find(types, "r7g.large"); plain.OtherRegion || k.ReservedMemory != 0.25 {
+		if plain, _ := catalog.Find(types, "r7g.large"); plain.OtherRegion || k.ReservedMemoryShare != 0.25 {
 			t.Errorf("%+v, %+v", plain, k)
 		}
 	}

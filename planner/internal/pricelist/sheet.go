@@ -13,20 +13,20 @@ import (
 // maxSheetRows is the number of rows after which Excel and LibreOffice drop the rest of a file.
 const maxSheetRows = 1 << 20
 
-// sheet reads a CSV file as AWS publishes it, or as a spreadsheet has saved it again.
-type sheet struct {
+// csvReader reads a CSV file as AWS publishes it, or as a spreadsheet has saved it again.
+type csvReader struct {
 	*csv.Reader
 	decimalMark string // "." or ","; empty until an unambiguous price has been read
 }
 
 var separatorPattern = regexp.MustCompile(`(?i)price[ _]?per[ _]?unit[ "]*([,;\t|])|([,;\t|])[ "]*price[ _]?per[ _]?unit`)
 
-// newSheet returns a reader for the separator and the line endings that the start of the file shows.
-func newSheet(r io.Reader, start []byte) *sheet {
+// newCSVReader returns a reader for the separator and the line endings that the start of the file shows.
+func newCSVReader(r io.Reader, start []byte) *csvReader {
 	if !bytes.Contains(start, []byte("\n")) {
 		r = carriageReturnReader{r}
 	}
-	s := &sheet{Reader: csv.NewReader(r)}
+	s := &csvReader{Reader: csv.NewReader(r)}
 	if m := separatorPattern.FindSubmatch(start); m != nil {
 		s.Comma = rune(bytes.Join(m[1:], nil)[0])
 	}
@@ -61,7 +61,7 @@ var (
 // plainAmount rewrites a price with a decimal point and without thousands separators. Separators are accepted only if
 // isFee is set, because only an upfront fee is large enough to have them. An ambiguous amount such as "1,314" is read
 // with the decimal mark of earlier prices. Text that is not a number is passed through.
-func (s *sheet) plainAmount(cell string, isFee bool) (string, error) {
+func (s *csvReader) plainAmount(cell string, isFee bool) (string, error) {
 	amount := amountCleaner.Replace(cell)
 	read := func(mark, separator string) string {
 		number := amount

@@ -43,7 +43,7 @@ func TestTheShortAnswerAgreesWithThePlanFileAndTheReport(t *testing.T) {
 		code, terminal, errOut := run(t, args...)
 		_, text, _ := run(t, append(args, "--json")...)
 		file := filepath.Join(t.TempDir(), "plan.json")
-		if err := os.WriteFile(file, []byte(text), 0o644); err != nil || code != command.Done {
+		if err := os.WriteFile(file, []byte(text), 0o644); err != nil || code != command.ExitOK {
 			t.Fatalf("%v: exit code %d, %v: %s", args, code, err, errOut)
 		}
 		p, err := capacity.Load(file)
@@ -51,7 +51,7 @@ func TestTheShortAnswerAgreesWithThePlanFileAndTheReport(t *testing.T) {
 			t.Fatal(err)
 		}
 		var report strings.Builder
-		if err := page.Markdown(&report, capacity.Document(p)); err != nil {
+		if err := page.WriteMarkdown(&report, capacity.Document(p)); err != nil {
 			t.Fatal(err)
 		}
 		if strings.Count(terminal, "\n") > 15 || p.Store.Name != store {
@@ -74,12 +74,12 @@ func checkAgreement(t *testing.T, p *planfile.Plan, terminal, report string) {
 				t.Errorf("want %s for %s in row %d: %s\n%s", servers, bill, i, rows[i], terminal)
 			}
 		}
-		if p.Full != nil && !strings.Contains(text, "lasts "+explain.Months(p.Full.P10)) {
-			t.Errorf("the cluster is full in %s:\n%s", explain.Months(p.Full.P10), text)
+		if p.MonthsUntilFull != nil && !strings.Contains(text, "lasts "+explain.FormatMonths(p.MonthsUntilFull.P10)) {
+			t.Errorf("the cluster is full in %s:\n%s", explain.FormatMonths(p.MonthsUntilFull.P10), text)
 		}
 	}
 	saved := 0.0
-	if today := p.Option(planfile.OptionToday); today != nil {
+	if today := p.Option(planfile.OptionCurrent); today != nil {
 		saved = math.Round(today.Cost.USDPerMonth) - math.Round(p.Best().Cost.USDPerMonth)
 	}
 	if saved > 0 && !strings.Contains(report, "Saving per month: **"+display.Dollars(saved)) ||

@@ -34,13 +34,14 @@ func TestTheSameDataTakesThePlannedMemory(t *testing.T) {
 			today := startRedis(t, "redis", t.TempDir(), "save \"\"\nhash-max-ziplist-value 128\nmasterauth 31415926535\n")
 			fill(today, script)
 			needs := filepath.Join(t.TempDir(), "needs.yaml")
-			exits(t)(command.Done, "", "observe", "redis://"+today.addr, "--watch", "1s", "-o", needs)
+			exits(t)(command.ExitOK, "", "observe", "redis://"+today.addr, "--watch", "1s", "-o", needs)
 			if text, _ := os.ReadFile(needs); strings.Contains(string(text), "31415926535") {
 				t.Errorf("the requirements contain a password:\n%s", text)
 			}
 			for _, store := range []string{"redis", "valkey"} {
 				p, _ := planned(t, needs, store, "store.shards=1")
-				real, want := fill(startRedis(t, store, t.TempDir(), p.NodeConfig), script), p.Candidates[*p.Answer].Sharding.DataBytes
+				real, want := fill(startRedis(t, store, t.TempDir(), p.NodeConfig), script),
+					p.Candidates[*p.RecommendedIndex].Sharding.DataBytes
 				if t.Logf("%s: planned %.0f bytes, real %.0f", store, want, real); real > 1.1*want || real < 0.85*want {
 					t.Errorf("%s: planned %.0f bytes, but the data takes %.0f with:\n%s", store, want, real, p.NodeConfig)
 				}

@@ -26,15 +26,15 @@ func addProviderFlag(o *options, f *pflag.FlagSet) {
 
 // runCatalog lists the machine types.
 func runCatalog(_ context.Context, o *options, out io.Writer) error {
-	types, err := catalog.Load(append(catalog.Default(), o.catalogFiles...))
+	types, err := catalog.Load(append(catalog.DefaultNames(), o.catalogFiles...))
 	if err != nil {
 		return command.Usage(err)
 	}
 	for i := range types {
 		o.warn(types[i].Warning)
 	}
-	stale := func(t catalog.Type) bool {
-		return !t.OnRequest() && t.StalePrice(catalog.OnDemand, priceReferenceTime())
+	stale := func(t catalog.MachineType) bool {
+		return !t.SearchedOnlyOnRequest() && t.StalePrice(catalog.OnDemand, priceReferenceTime())
 	}
 	if i := slices.IndexFunc(types, stale); i >= 0 {
 		o.warn(fmt.Sprintf("prices are more than a year old, such as that of %s (%s); catalog import reads current ones",
@@ -42,10 +42,10 @@ func runCatalog(_ context.Context, o *options, out io.Writer) error {
 	}
 	if o.json {
 		return command.PrintJSON(out, struct {
-			Format     string              `json:"format"`
-			Types      []catalog.Type      `json:"types"`
-			Disks      []catalog.Disk      `json:"disks"`
-			Processors []catalog.Processor `json:"processors"`
+			Format     string                `json:"format"`
+			Types      []catalog.MachineType `json:"types"`
+			Disks      []catalog.Disk        `json:"disks"`
+			Processors []catalog.Processor   `json:"processors"`
 		}{"headroom-catalog/1", types, catalog.Disks(), catalog.Processors()})
 	}
 	fmt.Fprintf(out, "%s\n\nProcessors; speed 1 is a core of %s\n%s\n\nNetwork disks, in US dollars a month\n%s\n",
@@ -53,7 +53,7 @@ func runCatalog(_ context.Context, o *options, out io.Writer) error {
 	return nil
 }
 
-func typeTable(types []catalog.Type) string {
+func typeTable(types []catalog.MachineType) string {
 	var t display.Table
 	t.AppendHeader(table.Row{"type", "vCPU", "cores", "processor", "vCPU speed", "GiB", "devices", "TB", "read IOPS",
 		"write IOPS", "disk IOPS", "disk MB/s",
@@ -70,10 +70,10 @@ func typeTable(types []catalog.Type) string {
 			speed = fmt.Sprintf("%.2f", k.VCPUSpeed())
 		}
 		t.AppendRow(table.Row{k.Name, k.VCPU, formatCatalogValue(k.Cores, 1), k.Processor, speed, formatCatalogValue(k.RAMBytes, 1<<30),
-			formatCatalogValue(k.Devices, 1), local(k.Bytes(), 1e12), local(k.ReadIOPS, 1), local(k.WriteIOPS, 1),
-			formatCatalogValue(k.DiskIOPS, 1), formatCatalogValue(k.DiskBytes, 1e6),
-			formatCatalogValue(k.NetBase, 1e9/8), formatCatalogValue(k.NetBurst, 1e9/8),
-			formatCatalogValue(k.USDPerHour, 1), k.Region, k.Search, k.Confidence, k.File + ": " + k.Source, k.Date, k.Note})
+			formatCatalogValue(k.Devices, 1), local(k.TotalDeviceBytes(), 1e12), local(k.ReadIOPS, 1), local(k.WriteIOPS, 1),
+			formatCatalogValue(k.DiskIOPS, 1), formatCatalogValue(k.DiskBytesPerSec, 1e6),
+			formatCatalogValue(k.BaselineBandwidth, 1e9/8), formatCatalogValue(k.BurstBandwidth, 1e9/8),
+			formatCatalogValue(k.USDPerHour, 1), k.Region, k.SearchPolicy, k.Confidence, k.File + ": " + k.Source, k.Date, k.Note})
 	}
 	return t.Render()
 }
@@ -82,9 +82,9 @@ func processorTable() string {
 	var t display.Table
 	t.AppendHeader(table.Row{"processor", "year", "core speed", "kernel factor", "source", "date"})
 	for _, p := range catalog.Processors() {
-		t.AppendRow(table.Row{p.Name, p.Year, fmt.Sprintf("%.2f", p.Speed), fmt.Sprintf("%.2f", p.Kernel), p.Source, p.Date})
+		t.AppendRow(table.Row{p.Name, p.Year, fmt.Sprintf("%.2f", p.Speed), fmt.Sprintf("%.2f", p.KernelTimeFactor), p.Source, p.Date})
 	}
-	return t.Render() + "\nKernel factors are derived from " + catalog.KernelSource + "."
+	return t.Render() + "\nKernel factors are derived from " + catalog.KernelFactorSource + "."
 }
 
 // diskTable lists the types of network disk.
@@ -94,11 +94,11 @@ func diskTable() string {
 	for _, d := range catalog.Disks() {
 		var tiers []string
 		for _, tier := range d.IOPSTiers {
-			tiers = append(tiers, fmt.Sprintf("%g above %g", tier.USD, tier.From))
+			tiers = append(tiers, fmt.Sprintf("%g above %g", tier.USD, tier.FromIOPS))
 		}
 		t.AppendRow(table.Row{d.Name, d.Provider, d.USDPerGiB, strings.Join(tiers, ", "),
-			fmt.Sprintf("%.3g above %.0f", d.USDPerMBps, d.FreeBytes/1e6),
-			d.MaxIOPS, formatCatalogValue(d.MaxBytes, 1e6), d.Source, d.Date, d.Note})
+			fmt.Sprintf("%.3g above %.0f", d.USDPerMBps, d.IncludedBytesPerSec/1e6),
+			d.MaxIOPS, formatCatalogValue(d.MaxBytesPerSec, 1e6), d.Source, d.Date, d.Note})
 	}
 	return t.Render()
 }

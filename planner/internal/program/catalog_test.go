@@ -22,12 +22,12 @@ func TestImportedPricesReachThePlan(t *testing.T) {
 	if err := os.WriteFile(prices, []byte(`{"Items":[`+item+`]}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if code, out, errOut := run(t, "catalog", "import", prices, "-o", list); code != command.Done ||
+	if code, out, errOut := run(t, "catalog", "import", prices, "-o", list); code != command.ExitOK ||
 		!strings.Contains(out, "1 server type in brazilsouth") {
 		t.Fatalf("exit code %d: %s%s", code, out, errOut)
 	}
 	args := []string{"plan", "local", "--catalog", list, "--provider", "azure", "--set", "draws=100"}
-	if code, out, errOut := run(t, args...); code != command.Done || errOut != "" || !strings.Contains(out, "x E4ps_v6") ||
+	if code, out, errOut := run(t, args...); code != command.ExitOK || errOut != "" || !strings.Contains(out, "x E4ps_v6") ||
 		!strings.Contains(out, "Azure (brazilsouth)") {
 		t.Errorf("exit code %d, want the only type of the region: %s%s", code, out, errOut)
 	}
@@ -35,7 +35,7 @@ func TestImportedPricesReachThePlan(t *testing.T) {
 		{"catalog", "import", prices, "--payment", "later"}, {"catalog", "import", list},
 		{"catalog", "import", filepath.Join(dir, "none")}, {"plan", "local", "--provider", "mars"},
 		{"plan", "local", "--catalog", list, "--region", "westeurope"}} {
-		if code, out, _ := run(t, bad...); code != command.Wrong || out != "" {
+		if code, out, _ := run(t, bad...); code != command.ExitUsage || out != "" {
 			t.Errorf("%v: exit code %d, output %q", bad, code, out)
 		}
 	}

@@ -38,8 +38,8 @@ func TestObservePlanAndDriftReportTheSameRisk(t *testing.T) {
 	f("plan --verbose", out, "Client buffers ok", "Network not checked")
 	code, out, _ := run(t, "drift", plan, s.url, "--interval", "1s")
 	f("drift", out, "all could run")
-	if code != command.Missed {
-		t.Errorf("drift: exit code %d, want %d", code, command.Missed)
+	if code != command.ExitTargetMissed {
+		t.Errorf("drift: exit code %d, want %d", code, command.ExitTargetMissed)
 	}
 }
 

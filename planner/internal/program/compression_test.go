@@ -25,7 +25,7 @@ func TestCommandsAgreeWithThePlanOnCompression(t *testing.T) {
 
 		line := fmt.Sprintf("fleet%s --type %s --nodes %d,%d", input, best.Type, best.Nodes-1, best.Nodes)
 		list := runJSON[struct{ Capacities []planfile.Capacity }](t, line).Capacities
-		if fewer, planned := *list[0].Both, *list[1].Both; fewer >= 1 || planned < 1 {
+		if fewer, planned := *list[0].MaxCombinedFactor, *list[1].MaxCombinedFactor; fewer >= 1 || planned < 1 {
 			t.Errorf("%s: the planned %d nodes carry %g times the workload, and one fewer %g", mode, best.Nodes, planned, fewer)
 		}
 		expect.Equal(t, mode+": storage of fleet", list[1].RecordStorage, want)
@@ -47,7 +47,7 @@ func TestSitesChoosesStorageAndCompressionAsPlanDoes(t *testing.T) {
 	}
 	decode := func(result any, args ...string) {
 		code, out, errOut := run(t, append(args, path, "--json", "--provider", "azure", "--set", "draws=100")...)
-		if err := json.Unmarshal([]byte(out), result); err != nil || code != command.Done {
+		if err := json.Unmarshal([]byte(out), result); err != nil || code != command.ExitOK {
 			t.Fatalf("%q: exit code %d, %v: %s", args, code, err, errOut)
 		}
 	}

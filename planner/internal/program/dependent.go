@@ -13,7 +13,7 @@ var dependentSettings = []struct {
 	given, applies func(*requirements.Requirements) bool
 }{
 	{"traffic.read-from", zonesPrerequisite, readsFromZone, hasZones},
-	{"traffic.read-from", "redundancy.mode=ap", readsFromZone, func(r *requirements.Requirements) bool { return !r.Redundancy.Strong }},
+	{"traffic.read-from", "redundancy.mode=ap", readsFromZone, func(r *requirements.Requirements) bool { return !r.Redundancy.StrongConsistency }},
 	{"traffic.cross-zone-usd-per-gb", zonesPrerequisite, func(r *requirements.Requirements) bool { return r.Traffic.CrossZone != nil }, hasZones},
 	{"redundancy.zone-round-trip", zonesPrerequisite,
 		func(r *requirements.Requirements) bool { return r.Redundancy.ZoneRoundTrip.P90 > 0 }, hasZones},
@@ -24,7 +24,7 @@ var dependentSettings = []struct {
 	{"store.fsync-time", "store.aof=always", func(r *requirements.Requirements) bool { return r.Store.FsyncTime > 0 },
 		func(r *requirements.Requirements) bool { return r.Store.AOF == "always" }},
 	{"observed-memory-per-key", "today.store, the store on which it was observed", hasObservedStrings,
-		func(r *requirements.Requirements) bool { return r.Today.Store.Name != "" }},
+		func(r *requirements.Requirements) bool { return r.CurrentCluster.Store.Name != "" }},
 }
 
 const (
@@ -34,12 +34,14 @@ const (
 
 func hasZones(r *requirements.Requirements) bool      { return slices.Max(r.Redundancy.Racks) > 1 }
 func hasXDR(r *requirements.Requirements) bool        { return r.XDR.Targets > 0 || r.Redundancy.Sites > 1 }
-func hasXDRLink(r *requirements.Requirements) bool    { return r.XDR.Link.P90 > 0 }
+func hasXDRLink(r *requirements.Requirements) bool    { return r.XDR.LinkBandwidth.P90 > 0 }
 func hasXDROutage(r *requirements.Requirements) bool  { return r.XDR.Outage.P90 > 0 }
-func readsFromZone(r *requirements.Requirements) bool { return r.Traffic.ZoneReads }
+func readsFromZone(r *requirements.Requirements) bool { return r.Traffic.ZoneLocalReads }
 
 // hasObservedStrings reports whether a namespace without collections has a measured size.
 func hasObservedStrings(r *requirements.Requirements) bool {
 	return slices.ContainsFunc(r.Namespaces,
-		func(n requirements.Namespace) bool { return n.Observed.MemoryPerKey > 0 && n.Observed.Collections == 0 })
+		func(n requirements.Namespace) bool {
+			return n.Observed.MemoryPerKey > 0 && n.Observed.CollectionShare == 0
+		})
 }

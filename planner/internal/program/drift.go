@@ -17,7 +17,7 @@ import (
 )
 
 func runDrift(ctx context.Context, o *options, out io.Writer) error {
-	cfg := drift.Config{Metrics: o.metricsURLs, Interval: o.interval, Within: o.fullWithin}
+	cfg := drift.Config{MetricsURLs: o.metricsURLs, Interval: o.interval, ForecastHorizon: o.forecastHorizon}
 	if len(o.args) > 1 {
 		system, err := observeConfig(o, o.args[1])
 		if err != nil {
@@ -37,7 +37,7 @@ func runDrift(ctx context.Context, o *options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	exceeded := slices.ContainsFunc(result.Lines, func(l planfile.DriftLine) bool { return l.Over })
+	exceeded := slices.ContainsFunc(result.Lines, func(l planfile.DriftLine) bool { return l.ExceedsPlan })
 	if err := printDrift(o, out, result); err != nil || !exceeded {
 		return err
 	}
@@ -54,10 +54,10 @@ func printDrift(o *options, out io.Writer, result *planfile.Drift) error {
 	var t display.Table
 	for _, l := range result.Lines {
 		mark := ""
-		if l.Over {
+		if l.ExceedsPlan {
 			mark = "exceeds the plan"
 		}
-		t.AppendRow(table.Row{l.What, l.Text, mark})
+		t.AppendRow(table.Row{l.Subject, l.Text, mark})
 	}
 	_, err := fmt.Fprintln(out, strings.Join(append([]string{t.Render()}, wrapAll(explain.CheckSummary(result.Health))...), "\n"))
 	return err

@@ -68,7 +68,7 @@ func (k *keyTester) plan(settings []string) keyResult {
 	if result, ok := k.results[id]; ok {
 		return result
 	}
-	r := requirements.Blank()
+	r := requirements.Minimal()
 	base := []string{"records=1M", "value-size=100B", "key-bytes=20", "reads=1k/s", "writes=1k/s", "draws=100", "max-nodes=6",
 		"catalog.types=i4i.xlarge"}
 	if !store.Replicates(k.store) {
@@ -78,12 +78,12 @@ func (k *keyTester) plan(settings []string) keyResult {
 		k.t.Fatal(err)
 	}
 	k.input.Requirements = r
-	in, _ := analysis.Decide(k.t.Context(), k.input) // Make reports the error
-	p, err := analysis.Make(k.t.Context(), in)
+	in, _ := analysis.ChooseDeployment(k.t.Context(), k.input) // Make reports the error
+	p, err := analysis.MakePlan(k.t.Context(), in)
 	if err != nil {
 		k.t.Fatalf("%s: %v", id, err)
 	}
-	text, err := json.Marshal([]any{p.Candidates, p.Options, p.NodeConfig, p.Guarantees, p.Warnings, p.OnPaper, p.Unevaluated,
+	text, err := json.Marshal([]any{p.Candidates, p.Options, p.NodeConfig, p.Guarantees, p.Warnings, p.UntestedNotes, p.UnevaluatedTargets,
 		p.Headroom, p.Memory})
 	if err != nil {
 		k.t.Fatal(err)
@@ -92,7 +92,7 @@ func (k *keyTester) plan(settings []string) keyResult {
 	o := options{warnings: &warnings, printedWarnings: map[string]bool{}}
 	o.flags, o.overrides = &pflag.FlagSet{}, settings
 	o.warnUnusedSettings([]store.Store{k.store}, r)
-	k.results[id] = keyResult{string(text), warnings.String(), p.Answer != nil}
+	k.results[id] = keyResult{string(text), warnings.String(), p.RecommendedIndex != nil}
 	return k.results[id]
 }
 
@@ -114,7 +114,7 @@ func TestEveryKeyHasAnEffect(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	types = slices.DeleteFunc(slices.Clone(types), func(k catalog.Type) bool {
+	types = slices.DeleteFunc(slices.Clone(types), func(k catalog.MachineType) bool {
 		return !k.Match([]string{"i4i.xlarge", "r6i.xlarge", "n2-highmem-4"})
 	})
 	shapes := plan.NewShapes()
@@ -130,7 +130,7 @@ func TestEveryKeyHasAnEffect(t *testing.T) {
 			}
 			switch before, after := k.plan(change[1:]), k.plan(slices.Concat(change[1:], change[:1])); {
 			case !before.feasible: // the store rejects the needed settings, and says so
-			case store.Ignores(s, key) && before.plan != after.plan:
+			case store.IgnoresKey(s, key) && before.plan != after.plan:
 				t.Errorf("%s changes the plan for %s, but store.Ignores reports that it has no effect", change[0], name)
 			case before == after:
 				t.Errorf("%s ignores %s silently: model it, add a caveat, or list the key in Traits.IgnoredKeys", name, change[0])

@@ -28,7 +28,7 @@ func runFit(_ context.Context, o *options, out io.Writer) error {
 	if len(o.args) == 0 {
 		o.warnUnusedFlags("it selects among run folders, and none is given", "store")
 	}
-	m, r, err := fit.Make(cfg)
+	m, r, err := fit.FitModel(cfg)
 	if err != nil {
 		return err
 	}
@@ -55,11 +55,11 @@ func runFit(_ context.Context, o *options, out io.Writer) error {
 // noteUnknownType adds a note to r if no shipped catalog has the measured machine type. The name may be a typo,
 // which would make every plan treat the costs as extrapolated.
 func noteUnknownType(name string, r *fit.Report) error {
-	types, err := catalog.Load(catalog.Shipped())
+	types, err := catalog.Load(catalog.EmbeddedNames())
 	if err != nil {
 		return err
 	}
-	if name != "" && catalog.Index(types, name) < 0 {
+	if name != "" && catalog.IndexOfType(types, name) < 0 {
 		note := "no shipped catalog has the type %s: pass its catalog to plan with --catalog, " +
 			"or the costs are treated as extrapolated for every type"
 		r.Notes = append(r.Notes, fmt.Sprintf(note, name))
@@ -76,21 +76,21 @@ func printFit(out io.Writer, m *model.Model, r *fit.Report) {
 		for _, f := range r.Runs {
 			t.AppendRow(table.Row{f.ID, f.Nodes, fmt.Sprintf("%.4g", f.OpsPerSec), display.Percent(f.Utilisation),
 				display.Optionalf(f.CPU, "%.3g", ""), display.Optionalf(f.CPUPredicted, "%.3g", ""),
-				display.Optional(f.CPUError, display.Percent, ""), display.Optional(f.LeftOutError, display.Percent, ""),
-				display.Optional(f.P99, units.Micros, ""), display.Optional(f.P99Model, units.Micros, "")})
+				display.Optional(f.CPUError, display.Percent, ""), display.Optional(f.CrossValidationError, display.Percent, ""),
+				display.Optional(f.P99, units.FormatMicros, ""), display.Optional(f.P99Predicted, units.FormatMicros, "")})
 		}
 		fmt.Fprintf(out, "%s\n%s\n\n", t.Render(), r.Summary())
 	}
 	var t display.Table
 	t.AppendHeader(table.Row{"parameter", "value [p10, p50, p90]", "origin"})
-	for _, n := range m.Uncertain() {
+	for _, n := range m.UncertainInputs() {
 		name := strings.TrimPrefix(n.Name, "model.")
 		t.AppendRow(table.Row{name, n.Value.String(), originName(m.UsesDefault(name))})
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.Devices)) {
 		d := m.Devices[name]
 		t.AppendRow(table.Row{"device " + name,
-			fmt.Sprintf("%d channels, read %.4g us, write %.4g us, %.4g/%.4g IOPS", d.Channels, d.Read.Mean(), d.Write.Mean(),
+			fmt.Sprintf("%d channels, read %.4g us, write %.4g us, %.4g/%.4g IOPS", d.Channels, d.ReadLatency.Mean(), d.WriteLatency.Mean(),
 				d.ReadIOPS, d.WriteIOPS), d.Origin})
 	}
 	if b := r.Record; b != nil {
@@ -103,22 +103,22 @@ func printFit(out io.Writer, m *model.Model, r *fit.Report) {
 				fmt.Sprintf("p50 %.4g us, p99 %.4g us", p.P50.Value, p.P99.Value), originName(false)})
 		}
 	}
-	if !m.Read.IsZero() {
+	if !m.IdleReadLatency.IsZero() {
 		t.AppendRow(table.Row{"idle read latency",
-			fmt.Sprintf("p50 %.4g us, p99 %.4g us", m.Read.Quantile(0.5), m.Read.Quantile(0.99)), originName(m.UsesDefault("read_us"))})
+			fmt.Sprintf("p50 %.4g us, p99 %.4g us", m.IdleReadLatency.Quantile(0.5), m.IdleReadLatency.Quantile(0.99)), originName(m.UsesDefault("read_us"))})
 		t.AppendRow(table.Row{"idle write latency",
-			fmt.Sprintf("p50 %.4g us, p99 %.4g us", m.Write.Quantile(0.5), m.Write.Quantile(0.99)), originName(m.UsesDefault("write_us"))})
+			fmt.Sprintf("p50 %.4g us, p99 %.4g us", m.IdleWriteLatency.Quantile(0.5), m.IdleWriteLatency.Quantile(0.99)), originName(m.UsesDefault("write_us"))})
 	}
 	fmt.Fprintf(out, "%s\n", t.Render())
 	for _, n := range r.Notes {
 		fmt.Fprintf(out, "note: %s\n", n)
 	}
-	for _, s := range r.Skipped {
+	for _, s := range r.SkippedRuns {
 		fmt.Fprintf(out, "skipped: %s\n", s)
 	}
-	if len(r.Next) > 0 {
+	if len(r.SuggestedCommands) > 0 {
 		fmt.Fprintf(out, "\nTo measure the remaining defaults, use headroom-planner size, or add these runs and fit again:\n  %s\n",
-			strings.Join(r.Next, "\n  "))
+			strings.Join(r.SuggestedCommands, "\n  "))
 	}
 }
 

@@ -29,11 +29,11 @@ func (o *options) loadHosts() (*experiment.Hosts, error) {
 		if err != nil {
 			return nil, err
 		}
-		return h.Uniform(), nil
+		return h.WithUniformNodes(), nil
 	case o.hosts == "":
 		return nil, nil
 	}
-	loadgen, err := testbed.FindProgram(host.Loadgen)
+	loadgen, err := testbed.FindProgram(host.LoadgenProgram)
 	if err == nil {
 		loadgen, err = filepath.Abs(loadgen)
 	}
@@ -44,5 +44,5 @@ func (o *options) loadHosts() (*experiment.Hosts, error) {
 	if err != nil {
 		return nil, command.Usagef("--hosts: %v", err)
 	}
-	return h.Uniform(), nil
+	return h.WithUniformNodes(), nil
 }

@@ -19,7 +19,7 @@ import (
 )
 
 // importCommand makes the command that turns providers' price files into a catalog.
-func importCommand(f *pflag.FlagSet) command.Run {
+func importCommand(f *pflag.FlagSet) command.RunFunc {
 	var cfg pricelist.Config
 	f.StringVar(&cfg.Region, "region", "",
 		"`REGION` whose prices are kept, such as eu-central-1 or westeurope (default: the only one in the files)")
@@ -40,7 +40,7 @@ func runImport(ctx context.Context, o *options, cfg pricelist.Config, out io.Wri
 	if err := checkWritable(o.output); err != nil {
 		return command.Usage(err)
 	}
-	if cfg.Types, err = catalog.Load(append(catalog.Default(), o.catalogFiles...)); err != nil {
+	if cfg.Types, err = catalog.Load(append(catalog.DefaultNames(), o.catalogFiles...)); err != nil {
 		return command.Usage(err)
 	}
 	cfg.Now = priceReferenceTime()
@@ -55,8 +55,8 @@ func runImport(ctx context.Context, o *options, cfg pricelist.Config, out io.Wri
 	if err != nil {
 		return command.Usage(withPartialHint(err))
 	}
-	if s.Gap != nil {
-		o.warn(s.Gap.Error())
+	if s.IncompleteErr != nil {
+		o.warn(s.IncompleteErr.Error())
 	}
 	if o.output == "-" {
 		printImportSummary(o.stderr, s)
@@ -97,7 +97,7 @@ func readPrices(ctx context.Context, list *pricelist.List, path string) (err err
 
 func printImportSummary(out io.Writer, s pricelist.Summary) {
 	var counts []string
-	for _, p := range catalog.Prices {
+	for _, p := range catalog.PriceTypes {
 		counts = append(counts, fmt.Sprintf("%d %s", s.Prices[p], p))
 	}
 	fmt.Fprintf(out, "Imported the prices of %s in %s: %s.\n",
@@ -105,11 +105,11 @@ func printImportSummary(out io.Writer, s pricelist.Summary) {
 	if s.DuplicatePages > 0 {
 		fmt.Fprintf(out, "Found %s; check that no other page was overwritten.\n", display.Plural(s.DuplicatePages, "duplicate page"))
 	}
-	if len(s.Unpriced) > 0 {
+	if len(s.UnpricedTypes) > 0 {
 		fmt.Fprintf(out, "No on-demand price for %s, such as %s: either the region lacks them, or the list is incomplete.\n",
-			display.Plural(len(s.Unpriced), "known type"), s.Unpriced[0])
+			display.Plural(len(s.UnpricedTypes), "known type"), s.UnpricedTypes[0])
 	}
-	if s.Unknown > 0 {
-		fmt.Fprintf(out, "Skipped %s that the catalogs lack; --catalog adds your own.\n", display.Plural(s.Unknown, "type"))
+	if s.NumUnknownTypes > 0 {
+		fmt.Fprintf(out, "Skipped %s that the catalogs lack; --catalog adds your own.\n", display.Plural(s.NumUnknownTypes, "type"))
 	}
 }

@@ -333,12 +333,12 @@ func (c *scenario) observe(t *testing.T, program string) (s *subject, x *planfil
 	if err != nil {
 		t.Fatal(err)
 	}
-	var seen *observe.Seen
+	var seen *observe.Observation
 	synctest.Test(t, func(t *testing.T) {
 		watch, done := cmp.Or(c.watch, 10*time.Second), make(chan error)
 		go func() {
 			var err error
-			seen, err = source.Run(t.Context(), &observe.Config{Target: spec, Watch: watch})
+			seen, err = source.Run(t.Context(), &observe.Config{Target: spec, WatchDuration: watch})
 			done <- err
 		}()
 		for wait := watch / 20; ; wait = watch / 10 {
@@ -358,7 +358,7 @@ func (c *scenario) observe(t *testing.T, program string) (s *subject, x *planfil
 	if err != nil {
 		t.Fatal(err)
 	}
-	h, err := analysis.CheckToday(r)
+	h, err := analysis.CheckCurrentCluster(r)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -389,7 +389,8 @@ func TestTheVerdictNamesTheCauseOfALaterIncident(t *testing.T) {
 	runScenarios(t, incidents, func(t *testing.T, c *scenario, program string) {
 		s, x, next := c.observe(t, program)
 		risks := x.WithOutcome(planfile.CheckAtRisk)
-		if x.Status != planfile.AtRisk || risks[0].Name != c.want || !strings.Contains(risks[0].Evidence, c.says) || risks[0].Remedy == "" {
+		if x.Status != planfile.StatusAtRisk || risks[0].Name != c.want || !strings.Contains(risks[0].Evidence, c.says) ||
+			risks[0].Remedy == "" {
 			t.Errorf("the status is %s, want %s at risk first, with %q and a remedy", x.Status, c.want, c.says)
 		}
 		for steps := 0; !c.failed(s); steps++ {
@@ -405,7 +406,7 @@ func TestHealthyServersRaiseNoAlarm(t *testing.T) {
 	runScenarios(t, healthyServers, func(t *testing.T, c *scenario, program string) {
 		_, x, _ := c.observe(t, program)
 		skipped := x.WithOutcome(planfile.CheckNotRun)
-		if x.Status != planfile.Sound || len(skipped) != 2 || skipped[0].Name != planfile.CheckSlowCommands ||
+		if x.Status != planfile.StatusHealthy || len(skipped) != 2 || skipped[0].Name != planfile.CheckSlowCommands ||
 			skipped[1].Name != planfile.CheckNetwork {
 			t.Errorf("the status is %s, want healthy with every check but those of the network and of the slow log, whose threshold is too high", x.Status)
 		}

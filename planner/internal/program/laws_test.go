@@ -67,7 +67,7 @@ func (q question) ask(result any, verb string, flags ...string) bool {
 	}
 	args = append(args, flags...)
 	code, out, errs := run(q.T, append(args, "--json")...)
-	if code != 0 && code != command.Missed {
+	if code != 0 && code != command.ExitTargetMissed {
 		q.Errorf("%v: exit code %d: %s", args, code, errs)
 	} else if out != "" {
 		if err := json.Unmarshal([]byte(out), result); err != nil {
@@ -89,7 +89,7 @@ func (q question) checkAdvice(verb, text string) {
 }
 
 // purchase describes what a buyer orders and pays.
-func purchase(a *planfile.Answer) string {
+func purchase(a *planfile.Recommendation) string {
 	return fmt.Sprintf("%d x %s, RF %d, $%.0f", a.Servers, a.Type, a.Copies, planfile.OrInf(a.USDPerMonth))
 }
 
@@ -98,7 +98,7 @@ func (q question) wantAnswer(what, want string, flags ...string) *planfile.PlanO
 	q.Helper()
 	p := planfile.Plan{Options: make([]planfile.PlanOption, 1)} // an infeasible plan has no options
 	q.ask(&p, "plan", flags...)
-	if got := purchase(&p.Options[0].Answer); !strings.HasSuffix(got, want) {
+	if got := purchase(&p.Options[0].Recommendation); !strings.HasSuffix(got, want) {
 		q.Errorf("%s is %s, but plan %v recommends %s", what, want, flags, got)
 	}
 	return &p.Options[0]
@@ -135,9 +135,9 @@ func checkLaws(q question, rng *rand.Rand) (feasible bool) {
 	}
 	best := &p.Options[0]
 	for _, o := range p.Options[1:] {
-		q.wantAnswer("a row", purchase(&o.Answer), o.Flags...)
+		q.wantAnswer("a row", purchase(&o.Recommendation), o.Flags...)
 	}
-	for _, g := range p.Guesses {
+	for _, g := range p.SensitiveDefaults {
 		q.wantAnswer("the bill with another "+g.Key, fmt.Sprintf("$%.0f", planfile.OrInf(g.USDPerMonth)), g.Flags...)
 	}
 	if len(q.flags) == 0 && !slices.ContainsFunc(p.Options, func(o planfile.PlanOption) bool { return o.Store.Name == "valkey" }) &&
@@ -147,22 +147,22 @@ func checkLaws(q question, rng *rand.Rand) (feasible bool) {
 	checkRecommendedCluster(q, best)
 	var poor planfile.Plan
 	q.ask(&poor, "plan", "--set", "budget-usd-per-hour=0.01")
-	if len(poor.Remedies) == 0 || !q.ask(new(planfile.Plan), "plan", "--set", poor.Remedies[0].Set) {
+	if len(poor.Remedies) == 0 || !q.ask(new(planfile.Plan), "plan", "--set", poor.Remedies[0].Override) {
 		q.Errorf("the remedies for a low budget allow no plan: %+v", poor.Remedies)
 	}
 	for range 2 {
 		s := p.Scenarios[rng.IntN(len(p.Scenarios))]
-		flags := []string{"--provider", best.Provider, "--reads", fmt.Sprintf("%.0f/s", q.reads*s.Load),
-			"--writes", fmt.Sprintf("%.0f/s", q.writes*s.Load), "--set", "catalog.price=" + string(s.Price)}
+		flags := []string{"--provider", best.Provider, "--reads", fmt.Sprintf("%.0f/s", q.reads*s.LoadFactor),
+			"--writes", fmt.Sprintf("%.0f/s", q.writes*s.LoadFactor), "--set", "catalog.price=" + string(s.Price)}
 		if red := p.Requirements.Redundancy; s.FailNodes != red.FailNodes || s.FailRacks != red.FailRacks {
 			flags = append(flags, "--zones", fmt.Sprint(1+2*s.FailRacks), "--set", fmt.Sprint("redundancy.fail-nodes=", s.FailNodes))
 		}
 		if s.FailNodes > 1 && best.Copies > 1 {
 			flags = append(flags, "--set", "redundancy.replication-factor=3")
 		}
-		q.wantAnswer("a scenario", purchase(&s.Answer), flags...)
+		q.wantAnswer("a scenario", purchase(&s.Recommendation), flags...)
 	}
-	var change struct{ Before, After planfile.Answer }
+	var change struct{ Before, After planfile.Recommendation }
 	if (question{T: q.T, file: saved}).ask(&change, "whatif", "--set", "records=1M") {
 		q.wantAnswer("whatif of the saved plan", purchase(&change.After), "--keys", "1M")
 	}
@@ -176,17 +176,17 @@ func checkRecommendedCluster(q question, best *planfile.PlanOption) {
 	if best.Storage == planfile.OnNetworkDisks && best.Compressed { // --today does not state the size of the disks
 		want = ""
 	}
-	if o := q.wantAnswer("today's cluster", want, "--today", machines); o.Kind != planfile.OptionToday {
+	if o := q.wantAnswer("today's cluster", want, "--today", machines); o.Kind != planfile.OptionCurrent {
 		q.Errorf("%s is not kept as today's cluster", machines)
 	}
 	var reverse struct{ Capacities []planfile.Capacity }
 	if !q.ask(&reverse, "reverse", "--nodes", fmt.Sprint(best.Nodes), "--type", best.Type) ||
-		planfile.OrInf(reverse.Capacities[0].Both) < 1 || reverse.Capacities[0].Storage != best.Storage {
+		planfile.OrInf(reverse.Capacities[0].MaxCombinedFactor) < 1 || reverse.Capacities[0].Storage != best.Storage {
 		q.Errorf("reverse denies %s on %s: %+v", machines, best.Storage, reverse)
 	}
 	var r planfile.Replacement
 	if !q.ask(&r, "replace", "--from", machines) || r.To != (planfile.Machines{Nodes: best.Nodes, Type: best.Type}) ||
-		r.Store != best.Store || !r.Steps[0].Enough() {
+		r.Store != best.Store || !r.Steps[0].CarriesLoad() {
 		q.Errorf("replace does not start and end at %s: %+v", machines, r)
 	}
 }
@@ -230,11 +230,12 @@ func TestFlagsStateWhatWouldBeAssumed(t *testing.T) {
 		t.Errorf("records, value size, peak, growth, size classes and source: %s", got)
 	}
 	p = plan("--data 2TB")
-	data, _ := p.Requirements.Volume()
-	if g := p.Guesses; len(g) != 1 || g[0].Key != "value-size" || len(p.Requirements.Namespaces[0].ValueSizes) < 5 || math.Abs(data/2e12-1) > 1e-6 {
+	data, _ := p.Requirements.DataSizeAndRate()
+	if g := p.SensitiveDefaults; len(g) != 1 || g[0].Key != "value-size" || len(p.Requirements.Namespaces[0].ValueSizes) < 5 ||
+		math.Abs(data/2e12-1) > 1e-6 {
 		t.Errorf("an assumed value size gives %g bytes, the guesses %+v, and %+v", data, g, p.Requirements.Namespaces[0])
 	}
-	if g := plan("--data 2TB --value-size 1KiB").Guesses; len(g) > 0 {
+	if g := plan("--data 2TB --value-size 1KiB").SensitiveDefaults; len(g) > 0 {
 		t.Errorf("a stated value size gives the guesses %+v", g)
 	}
 	report := filepath.Join(t.TempDir(), "report.md")

@@ -14,7 +14,7 @@ import (
 // of today's store, or else of a store to be planned.
 func (o *options) loadHitRatioCurve(ctx context.Context, r *requirements.Requirements) error {
 	var stores []store.Store
-	for _, name := range slices.Concat([]string{r.Today.Store.String()}, o.stores, registry.Names()) {
+	for _, name := range slices.Concat([]string{r.CurrentCluster.Store.String()}, o.stores, registry.Names()) {
 		if id, err := registry.Parse(name); err == nil { // the error of an invalid name is reported later, by planning
 			s, _ := registry.Open(id)
 			stores = append(stores, s)

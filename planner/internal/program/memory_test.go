@@ -22,16 +22,16 @@ func TestHitRatioTargetSizesTheCluster(t *testing.T) {
 		p, path := planned(t, "carts", "redis", append(today, "targets.hit-ratio="+target)...)
 		h, shards := p.HitRatio, p.Best().Sharding
 		data := shards.DataBytes*float64(shards.Shards) + 1<<20
-		growth := math.Pow(1+p.Requirements.Namespaces[0].Growth.P50, p.Requirements.Horizon)
-		if size := h.Target.Planned; size <= previous || h.At(size).Low < h.Target.Ratio ||
+		growth := math.Pow(1+p.Requirements.Namespaces[0].Growth.P50, p.Requirements.HorizonMonths)
+		if size := h.Target.PlannedBytes; size <= previous || h.At(size).Low < h.Target.Ratio ||
 			h.At(size*0.8).Low >= h.Target.Ratio || math.Abs((data-1<<20)/growth/(size-1<<20)-1) > 0.05 {
 			t.Errorf("%s: the plan has %.0f bytes of data for %+v", target, data, h.Target)
 		}
-		if h.Today.Bytes != 2<<20 || p.Headroom.Text != stated.Headroom.Text || p.Memory.Basis != planfile.ForHitRatio {
-			t.Errorf("%s: today is %+v, %q, %s", target, h.Today, p.Headroom.Text, p.Memory.Basis)
+		if h.AtCurrentSize.Bytes != 2<<20 || p.Headroom.Text != stated.Headroom.Text || p.Memory.Basis != planfile.BasisHitRatio {
+			t.Errorf("%s: today is %+v, %q, %s", target, h.AtCurrentSize, p.Headroom.Text, p.Memory.Basis)
 		}
-		exits(t)(command.Done, "no difference", "diff", path, path)
-		previous = h.Target.Planned
+		exits(t)(command.ExitOK, "no difference", "diff", path, path)
+		previous = h.Target.PlannedBytes
 	}
 	if p, _ := planned(t, "carts", "valkey", trace, "targets.hit-ratio=90%"); !strings.Contains(p.NodeConfig, "allkeys-lru") {
 		t.Errorf("the planned cache does not evict:\n%s", p.NodeConfig)
@@ -48,12 +48,12 @@ func TestHitRatioTargetsThatCannotBePlanned(t *testing.T) {
 		}
 		exits(t)(code, says, args...)
 	}
-	f(command.Wrong, "needs cache.trace", "redis")
-	f(command.Wrong, "there is no file", "redis", "cache.trace=nowhere.csv")
+	f(command.ExitUsage, "needs cache.trace", "redis")
+	f(command.ExitUsage, "there is no file", "redis", "cache.trace=nowhere.csv")
 	short := "cache.trace=" + writeTrace(t, skewedKeys(100_000, 5000))
-	f(command.Done, "not evaluated: p99, hit-ratio", "redis", short)
-	f(command.Done, "too short to tell", "redis", "cache.trace="+writeTrace(t, skewedKeys(5, 100)))
-	f(command.Missed, "least recently used", "headroom", short)
+	f(command.ExitOK, "not evaluated: p99, hit-ratio", "redis", short)
+	f(command.ExitOK, "too short to tell", "redis", "cache.trace="+writeTrace(t, skewedKeys(5, 100)))
+	f(command.ExitTargetMissed, "least recently used", "headroom", short)
 	misses := writeFile(t, "key,op,size\n"+strings.Repeat("1,GET,100\n2,GET,0\n", 2000))
-	f(command.Missed, "at most 50.0% of the reads", "redis", "cache.trace="+misses)
+	f(command.ExitTargetMissed, "at most 50.0% of the reads", "redis", "cache.trace="+misses)
 }

@@ -28,7 +28,7 @@ import (
 
 // observeConfig turns the address of a system and the flags into a configuration.
 func observeConfig(o *options, at string) (cfg observe.Config, err error) {
-	cfg.Watch = o.watchDuration
+	cfg.WatchDuration = o.watchDuration
 	if strings.HasPrefix(at, "http://") || strings.HasPrefix(at, "https://") {
 		cfg.Prometheus, err = prometheusConfig(o, at)
 		return cfg, err
@@ -60,7 +60,7 @@ func (o *options) targetConfig() (observe.Config, error) {
 
 // observation is an observed system with its requirements.
 type observation struct {
-	*observe.Seen
+	*observe.Observation
 	file         []byte // the requirements as YAML
 	requirements *requirements.Requirements
 }
@@ -75,7 +75,7 @@ func (o *options) observeTarget(ctx context.Context, cfg observe.Config) (*obser
 	return newObservation(seen)
 }
 
-func newObservation(seen *observe.Seen) (*observation, error) {
+func newObservation(seen *observe.Observation) (*observation, error) {
 	file := seen.Requirements(time.Now())
 	r, err := requirements.Parse("observed requirements", file)
 	if err != nil {
@@ -100,7 +100,7 @@ func runObserve(ctx context.Context, o *options, out io.Writer) error {
 		return err
 	}
 	var health *planfile.Health
-	if h, err := analysis.CheckToday(seen.requirements); err != nil {
+	if h, err := analysis.CheckCurrentCluster(seen.requirements); err != nil {
 		o.warn("the checks could not run: " + err.Error())
 	} else if h != nil {
 		health = h.Health
@@ -114,7 +114,7 @@ func runObserve(ctx context.Context, o *options, out io.Writer) error {
 	if err := writeWithBackup(o.output, seen.file, &end); err != nil {
 		return err
 	}
-	fmt.Fprintf(&end, "requirements: %s; next: headroom-planner plan %s%s", o.output, o.output, suggestedStores(&seen.Today))
+	fmt.Fprintf(&end, "requirements: %s; next: headroom-planner plan %s%s", o.output, o.output, suggestedStores(&seen.CurrentCluster))
 	printObservation(out, seen, health, end.String())
 	return nil
 }
@@ -122,7 +122,7 @@ func runObserve(ctx context.Context, o *options, out io.Writer) error {
 // suggestedStores returns a --store flag, with a leading space, that compares today's store with the default store.
 // If t has a System but no Store, the flag lists Valkey instead, preceded by that system if the planner can size
 // it. The result is "" if the flag would list only one store.
-func suggestedStores(t *requirements.Today) string {
+func suggestedStores(t *requirements.CurrentCluster) string {
 	names := []string{t.Store.OrDefault().Name}
 	if t.Store.Name == "" && t.System != "" {
 		names = []string{"valkey"}

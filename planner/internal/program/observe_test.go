@@ -33,29 +33,29 @@ func TestObserveKeepsThePreviousFile(t *testing.T) {
 }
 
 func TestObserveSuggestsAPlanForTodaysStore(t *testing.T) {
-	f := func(today requirements.Today, want string) {
+	f := func(today requirements.CurrentCluster, want string) {
 		t.Helper()
 		if got := suggestedStores(&today); got != want {
 			t.Errorf("%s%s: got %q, want %q", today.Store.Name, today.System, got, want)
 		}
 	}
-	f(requirements.Today{System: "memcached 1.6.18"}, " --store memcached,valkey,headroom")
-	f(requirements.Today{System: "another 2.0"}, " --store valkey,headroom")
-	f(requirements.Today{Store: model.StoreID{Name: "redis"}}, " --store redis,headroom")
-	f(requirements.Today{Store: model.StoreID{Name: "headroom"}}, "")
+	f(requirements.CurrentCluster{System: "memcached 1.6.18"}, " --store memcached,valkey,headroom")
+	f(requirements.CurrentCluster{System: "another 2.0"}, " --store valkey,headroom")
+	f(requirements.CurrentCluster{Store: model.StoreID{Name: "redis"}}, " --store redis,headroom")
+	f(requirements.CurrentCluster{Store: model.StoreID{Name: "headroom"}}, "")
 }
 
 func TestAnObservationStartsWithItsVerdictAndFitsAScreen(t *testing.T) {
-	seen := &observation{Seen: &observe.Seen{LargestKeys: []requirements.Pattern{{Name: "a\x1b[2J\n\u202e\xff", Bytes: 1 << 20}}},
-		requirements: requirements.Blank()}
+	seen := &observation{Observation: &observe.Observation{LargestKeys: []requirements.KeyPattern{{Name: "a\x1b[2J\n\u202e\xff", Bytes: 1 << 20}}},
+		requirements: requirements.Minimal()}
 	for i := range requirements.MaxPatterns {
-		seen.Patterns = append(seen.Patterns, requirements.Pattern{Name: fmt.Sprint("p\a", i), Bytes: 1e6 / float64(i+1)})
+		seen.Patterns = append(seen.Patterns, requirements.KeyPattern{Name: fmt.Sprint("p\a", i), Bytes: 1e6 / float64(i+1)})
 		seen.Warnings = append(seen.Warnings, strings.Repeat("long ", 30))
 	}
-	risk := planfile.HealthCheck{Outcome: planfile.CheckAtRisk, Cause: planfile.Grows, Evidence: "it grows", Remedy: strings.Repeat("Act. ", 30)}
+	risk := planfile.HealthCheck{Outcome: planfile.CheckAtRisk, Cause: planfile.CauseGrowth, Evidence: "it grows", Remedy: strings.Repeat("Act. ", 30)}
 	for risks := 1; risks < 9; risks++ {
 		var out strings.Builder
-		printObservation(&out, seen, &planfile.Health{Status: planfile.AtRisk,
+		printObservation(&out, seen, &planfile.Health{Status: planfile.StatusAtRisk,
 			Checks: slices.Repeat([]planfile.HealthCheck{risk}, risks)}, "end")
 		text := out.String()
 		if !strings.HasPrefix(text, "Needs attention") || strings.Count(text, "\n") > 25 || strings.Count(text, "At risk: ") != risks ||

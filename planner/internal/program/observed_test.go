@@ -94,13 +94,13 @@ func TestThePlannedConfigurationServesTheObservedApplication(t *testing.T) {
 				"appendonly yes\nappendfsync always\nsave \"\"\ndatabases 32\nnotify-keyspace-events Ex\n")
 			today.runJobs(20)
 			needs, result := filepath.Join(dir, "needs.yaml"), filepath.Join(dir, "stores.json")
-			if code, _, errOut := run(t, "observe", "redis://"+today.addr, "--watch", "1s", "-o", needs); code != command.Done {
+			if code, _, errOut := run(t, "observe", "redis://"+today.addr, "--watch", "1s", "-o", needs); code != command.ExitOK {
 				t.Fatalf("observe: exit code %d: %s", code, errOut)
 			}
 			// At this size Headroom, or several shards, would be cheaper or as cheap.
 			code, out, errOut := run(t, "plan", needs, "--store", name+",headroom", "-o", result,
 				"--set", "records=10M", "--set", "draws=100", "--set", "catalog.types=r6gd.large,r6gd.xlarge")
-			if code != command.Done {
+			if code != command.ExitOK {
 				t.Fatalf("plan: exit code %d: %s%s", code, out, errOut)
 			}
 			if !strings.Contains(out, "Ruled out: Headroom lacks") || strings.Contains(out, "> Headroom") {

@@ -33,9 +33,9 @@ type options struct {
 	machineType   string // --type
 	deviceProfile string // --device
 
-	planInput          *plan.Input      // the input of the plan that the argument names, or nil
-	planInputErr       error            // the error from restoring that plan's model, or nil
-	planRecommendation *planfile.Answer // the recommendation of that plan
+	planInput          *plan.Input              // the input of the plan that the argument names, or nil
+	planInputErr       error                    // the error from restoring that plan's model, or nil
+	planRecommendation *planfile.Recommendation // the recommendation of that plan
 
 	inputOptions
 	outputOptions
@@ -47,14 +47,14 @@ type options struct {
 
 // inputOptions select and change the inputs of a plan.
 type inputOptions struct {
-	modelFiles   []string // the model files, one for each store
-	stores       []string
-	catalogFiles []string
-	provider     string
-	region       string
-	overrides    []string
-	outline      requirements.Outline
-	today        planfile.Machines
+	modelFiles      []string // the model files, one for each store
+	stores          []string
+	catalogFiles    []string
+	provider        string
+	region          string
+	overrides       []string
+	workloadFlags   requirements.WorkloadFlags
+	currentMachines planfile.Machines
 	// zoneFailureImplied reports that the requirement to survive a zone failure was implied by --zones, not stated explicitly.
 	zoneFailureImplied bool
 }
@@ -98,28 +98,28 @@ type fitOptions struct {
 
 // targetOptions select the running system that observe, plan and drift read, and say how to read it.
 type targetOptions struct {
-	metricsURLs   []string
-	selector      string
-	headers       []string
-	login         login.Flags
-	credentials   string
-	insecure      bool
-	watchDuration time.Duration
-	savePatterns  bool
-	interval      time.Duration
-	fullWithin    time.Duration
+	metricsURLs     []string
+	selector        string
+	headers         []string
+	login           login.Flags
+	credentials     string
+	insecure        bool
+	watchDuration   time.Duration
+	savePatterns    bool
+	interval        time.Duration
+	forecastHorizon time.Duration
 }
 
 // newCommand returns a command that registers the given flags and then calls run.
 func newCommand(
 	run func(context.Context, *options, io.Writer) error, flags ...func(*options, *pflag.FlagSet),
-) func(*pflag.FlagSet) command.Run {
-	return func(f *pflag.FlagSet) command.Run {
+) func(*pflag.FlagSet) command.RunFunc {
+	return func(f *pflag.FlagSet) command.RunFunc {
 		o := &options{flags: f}
 		for _, add := range flags {
 			add(o, f)
 		}
-		return func(ctx context.Context, c *command.Call) error {
+		return func(ctx context.Context, c *command.Invocation) error {
 			o.bindCall(c)
 			return run(ctx, o, c.Out)
 		}
@@ -127,7 +127,7 @@ func newCommand(
 }
 
 // bindCall stores the arguments and the standard error of a call in o.
-func (o *options) bindCall(c *command.Call) {
+func (o *options) bindCall(c *command.Invocation) {
 	o.args, o.stderr, o.printedWarnings = c.Args, c.Err, map[string]bool{}
 	o.warnings = c.Err
 }
@@ -173,7 +173,7 @@ func addVerifyFlags(o *options, f *pflag.FlagSet) {
 	command.Var(f, &o.rate, "rate", "",
 		"load during failures (default the planned load per core, up to 2k/s per core of this machine)", units.ParseRate)
 	command.Var(f, &o.phaseDuration, "phase", "", "length of each measurement (default 10s, or 3s with --quick)",
-		command.Between(units.ParseDuration, 3*time.Second, time.Hour))
+		command.RangeParser(units.ParseDuration, 3*time.Second, time.Hour))
 	f.StringVar(&o.model, "model", "", "model `FILE` whose errors are raised to the measured ones")
 }
 
@@ -185,7 +185,7 @@ func addObserveFlags(o *options, f *pflag.FlagSet) {
 // addWatchFlags adds the flags of an observation.
 func addWatchFlags(o *options, f *pflag.FlagSet) {
 	command.Var(f, &o.watchDuration, "watch", "30s", "how long the rates of a running system are measured",
-		command.Between(units.ParseDuration, time.Second, 7*24*time.Hour))
+		command.RangeParser(units.ParseDuration, time.Second, 7*24*time.Hour))
 	f.BoolVar(&o.savePatterns, "save-patterns", false, "include the key patterns of Redis or Valkey in files and JSON")
 	f.StringVar(&o.credentials, "credentials", "", "`DIR` with client credentials, for quic://")
 	addTargetFlags(o, f)
@@ -211,9 +211,9 @@ func addDriftFlags(o *options, f *pflag.FlagSet) {
 	f.StringSliceVar(&o.metricsURLs, "metrics", nil,
 		"`URL,…` of each Headroom node's metrics, such as http://127.0.0.1:9310/metrics; repeatable")
 	command.Var(f, &o.interval, "interval", "10s", "how long rates and growth are measured",
-		command.Between(units.ParseDuration, time.Second, time.Hour))
-	command.Var(f, &o.fullWithin, "within", "24h", "report a Valkey or Redis server that may be full within this time, and within 120 intervals",
-		command.Between(units.ParseDuration, time.Second, 366*24*time.Hour))
+		command.RangeParser(units.ParseDuration, time.Second, time.Hour))
+	command.Var(f, &o.forecastHorizon, "within", "24h", "report a Valkey or Redis server that may be full within this time, and within 120 intervals",
+		command.RangeParser(units.ParseDuration, time.Second, 366*24*time.Hour))
 	addTargetFlags(o, f)
 }
 
@@ -222,8 +222,8 @@ func addClusterFlags(o *options, f *pflag.FlagSet) {
 	f.Func("nodes", "the same as --servers `N`", o.parseNodes)
 	f.StringVar(&o.machineType, "type", "", "server `TYPE` of the catalog")
 	addZonesFlag(o, f)
-	command.Count(f, &o.racks, "racks", "like --zones `N`, but without requiring that the cluster survives the loss of a zone")
-	command.Count(f, &o.copies, "rf",
+	command.CountVar(f, &o.racks, "racks", "like --zones `N`, but without requiring that the cluster survives the loss of a zone")
+	command.CountVar(f, &o.copies, "rf",
 		"replication factor, a `NUMBER` (default: the one in the requirements that gives the highest capacity)")
 }
 
@@ -277,7 +277,7 @@ func (o *options) applyFlags(ctx context.Context, r *requirements.Requirements, 
 // selectCatalogs applies --catalog, --region and --provider.
 func (o *options) selectCatalogs(r *requirements.Requirements) error {
 	if len(o.catalogFiles) > 0 && len(r.Catalogs) == 0 {
-		r.Catalogs = catalog.Default()
+		r.Catalogs = catalog.DefaultNames()
 	}
 	r.Catalogs = append(r.Catalogs, o.catalogFiles...)
 	if o.region != "" {
@@ -296,8 +296,8 @@ func (o *options) applySettings(ctx context.Context, r *requirements.Requirement
 	if o.racks > r.Redundancy.Racks[0] { // apply --racks first, so that --set can require surviving a rack failure
 		r.Redundancy.Racks = []int{o.racks}
 	}
-	o.zoneFailureImplied = o.outline.Zones > 1 && r.Redundancy.FailRacks == 0 && !requirements.HasSetting(o.overrides, "redundancy.fail-zones")
-	if err := o.outline.Apply(r, append(o.todaySettings(r), o.overrides...)...); err != nil {
+	o.zoneFailureImplied = o.workloadFlags.Zones > 1 && r.Redundancy.FailRacks == 0 && !requirements.HasSetting(o.overrides, "redundancy.fail-zones")
+	if err := o.workloadFlags.Apply(r, append(o.currentClusterSettings(r), o.overrides...)...); err != nil {
 		return command.Usage(err)
 	}
 	return o.loadHitRatioCurve(ctx, r)

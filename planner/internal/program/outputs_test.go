@@ -43,8 +43,8 @@ func planOutputs(t *testing.T, rng *rand.Rand, name string) (p *planfile.Plan, t
 		t.Fatal(err)
 	}
 	m := s.Defaults()
-	m.Prior, m.Errors = false, model.Errors{Throughput: 0.1, P99: 0.2}
-	m.Read, m.Write = model.Lognormal(50+400*rng.Float64(), 0.5), model.Lognormal(400+400*rng.Float64(), 0.5)
+	m.IsDefaultEstimate, m.Errors = false, model.RelativeErrors{Throughput: 0.1, P99: 0.2}
+	m.IdleReadLatency, m.IdleWriteLatency = model.Lognormal(50+400*rng.Float64(), 0.5), model.Lognormal(400+400*rng.Float64(), 0.5)
 	text := fmt.Sprintf(`version: 1
 namespaces: [{name: n, records: %dM, value-size: %dB, reads: %dk/s, writes: %dk/s}]
 pipeline: %d
@@ -69,7 +69,7 @@ draws: 200
 		t.Fatal(err)
 	}
 	var b bytes.Buffer
-	if err := page.HTML(&b, capacity.Document(file)); err != nil {
+	if err := page.WriteHTML(&b, capacity.Document(file)); err != nil {
 		t.Fatal(err)
 	}
 	return p, plainText(terminal), plainText(b.String())
@@ -92,15 +92,15 @@ func TestAQuantityHasOneValueInTerminalJSONAndHTML(t *testing.T) {
 			}
 			f("cluster", fmt.Sprintf("%d x %s", best.Nodes, best.Type))
 			f("cost", "$"+display.Thousands(best.Cost.USDPerMonth))
-			f("conditions", p.Conditions)
+			f("conditions", p.ProbabilityConditions)
 			f("data per node", units.Bytes(best.BytesPerNode).Human())
 			if best.Copies > 1 {
 				f("rebuild time", display.Seconds(*best.RebuildSec))
-				f("time to data loss", strings.TrimPrefix(explain.Frequency(*best.MTTDLYears), "once in "))
+				f("time to data loss", strings.TrimPrefix(explain.FormatFrequency(*best.MTTDLYears), "once in "))
 			}
-			f("probability", display.Odds(best.PFeasible))
-			for _, c := range p.Curve {
-				f(fmt.Sprintf("probability of %d nodes", c.Nodes), display.Odds(c.PFeasible))
+			f("probability", display.Probability(best.PFeasible))
+			for _, c := range p.ProbabilityCurve {
+				f(fmt.Sprintf("probability of %d nodes", c.Nodes), display.Probability(c.PFeasible))
 			}
 			for _, s := range best.States {
 				f("read latency in "+s.State, display.Millis(*s.P50)+" "+display.Millis(*s.P99))

@@ -25,15 +25,15 @@ const (
 // includes as many warnings and patterns as fit in maxObservationLines. x may be nil.
 func printObservation(out io.Writer, seen *observation, x *planfile.Health, end ...string) {
 	head, warnings := explain.CheckSummary(x), seen.AllWarnings()
-	head = append(head, explain.GrowingPart(seen.requirements, seen.Patterns))
-	if ratio, ok := seen.Today.HitRatio(); ok {
-		end = slices.Insert(end, 0, fmt.Sprintf("hit ratio: %s; evictions: %s a second", display.Percent(ratio), display.Number(seen.Today.Evictions)))
+	head = append(head, explain.FastestGrowingPattern(seen.requirements, seen.Patterns))
+	if ratio, ok := seen.CurrentCluster.HitRatio(); ok {
+		end = slices.Insert(end, 0, fmt.Sprintf("hit ratio: %s; evictions: %s a second", display.Percent(ratio), display.Number(seen.CurrentCluster.Evictions)))
 	}
 	rows, shown := len(seen.Patterns), len(warnings)
 	for {
 		lines := slices.Concat(wrapAll(head), memoryLines(seen, rows))
 		for _, w := range warnings[:shown] {
-			lines = append(lines, display.Wrap("warning: "+w, display.Width))
+			lines = append(lines, display.Wrap("warning: "+w, display.TerminalWidth))
 		}
 		if more := len(warnings) - shown; more > 0 {
 			lines = append(lines, "warning: the requirements have "+display.Plural(more, "more warning"))
@@ -55,7 +55,7 @@ func printObservation(out io.Writer, seen *observation, x *planfile.Health, end 
 func wrapAll(texts []string) (lines []string) {
 	for _, text := range texts {
 		if text != "" {
-			lines = append(lines, display.Wrap(text, display.Width))
+			lines = append(lines, display.Wrap(text, display.TerminalWidth))
 		}
 	}
 	return lines
@@ -64,14 +64,14 @@ func wrapAll(texts []string) (lines []string) {
 // memoryLines says where the memory of an observed system goes, with a table of at most the given number of patterns.
 func memoryLines(seen *observation, maxRows int) (lines []string) {
 	if head, rows := explain.PatternTable(requirements.LimitPatterns(seen.Patterns, maxRows)); len(rows) > 0 {
-		t := display.Table{Right: []int{2, 3, 4, 5, 6}}
+		t := display.Table{RightAligned: []int{2, 3, 4, 5, 6}}
 		t.AppendHeader(tableRow(head))
 		for _, row := range rows {
 			t.AppendRow(tableRow(row))
 		}
 		lines = []string{"", t.Render(), ""}
 	}
-	return append(lines, wrapAll([]string{explain.LargestKeys(seen.LargestKeys), explain.Account(seen.requirements)})...)
+	return append(lines, wrapAll([]string{explain.LargestKeys(seen.LargestKeys), explain.DescribeMemoryBreakdown(seen.requirements)})...)
 }
 
 func tableRow(cells []string) (row table.Row) {

@@ -18,7 +18,7 @@ func TestPatternsAreOnTheTerminalAndInFilesOnlyOnRequest(t *testing.T) {
 	for _, flags := range [][]string{nil, {"--save-patterns"}} {
 		common, saved := append([]string{s.url, "--watch", "1s"}, flags...), len(flags) > 0
 		code, out, stderr := run(t, append([]string{"observe"}, common...)...)
-		if _, err := requirements.Parse("stdout", []byte(out)); code != command.Done || err != nil {
+		if _, err := requirements.Parse("stdout", []byte(out)); code != command.ExitOK || err != nil {
 			t.Fatal(err, stderr)
 		}
 		if strings.Contains(out, pattern) != saved || !strings.Contains(stderr, "user:*:cart") {
@@ -27,7 +27,7 @@ func TestPatternsAreOnTheTerminalAndInFilesOnlyOnRequest(t *testing.T) {
 		report := filepath.Join(t.TempDir(), "report.md")
 		args := []string{"plan", "--store", "redis", "--set", "catalog.types=r6g.large", "-o", report, fmt.Sprint("--verbose=", !saved)}
 		code, _, stderr = run(t, append(args, common...)...)
-		if code != command.Done {
+		if code != command.ExitOK {
 			t.Fatal(stderr)
 		}
 		text, _ := os.ReadFile(report)

@@ -42,10 +42,10 @@ func runPlan(ctx context.Context, o *options, out io.Writer) error {
 	if o.json {
 		err = command.PrintJSON(out, p)
 	} else {
-		err = page.PlainText(out, capacity.PlanOutput(p, o.detailSections()))
+		err = page.WritePlainText(out, capacity.PlanOutput(p, o.detailSections()))
 		o.printOutputName(out, "plan file: "+o.output)
 	}
-	if err == nil && p.Answer == nil {
+	if err == nil && p.RecommendedIndex == nil {
 		return errInfeasible
 	}
 	return err

@@ -39,48 +39,49 @@ func addWorkloadFlags(o *options, f *pflag.FlagSet) {
 		rate, err := units.ParseRateOrZero(text)
 		return &rate, err
 	}
-	command.Var(f, &o.outline.Data, "data", "", "size of the data without replicas and overhead, such as 2TB", parseSize)
-	command.Var(f, &o.outline.Reads, "reads", "", "`RATE` of reads, such as 160k/s", parseRate)
-	command.Var(f, &o.outline.Writes, "writes", "", "`RATE` of writes, such as 20k/s", parseRate)
-	command.Var(f, &o.outline.ValueSize, "value-size", "", "size of one value (default: as in the requirements, or 1KiB)", parseSize)
-	command.Var(f, &o.outline.Keys, "keys", "", "the `NUMBER` of keys, such as 200M", command.Between(units.ParseCount, 1, math.MaxInt64))
+	command.Var(f, &o.workloadFlags.Data, "data", "", "size of the data without replicas and overhead, such as 2TB", parseSize)
+	command.Var(f, &o.workloadFlags.Reads, "reads", "", "`RATE` of reads, such as 160k/s", parseRate)
+	command.Var(f, &o.workloadFlags.Writes, "writes", "", "`RATE` of writes, such as 20k/s", parseRate)
+	command.Var(f, &o.workloadFlags.ValueSize, "value-size", "", "size of one value (default: as in the requirements, or 1KiB)", parseSize)
+	command.Var(f, &o.workloadFlags.Keys, "keys", "", "the `NUMBER` of keys, such as 200M", command.RangeParser(units.ParseCount, 1, math.MaxInt64))
 	f.Func("peak", "`FACTOR` by which the peak load exceeds the given rates, such as 2 (default 1)", func(text string) error {
-		o.outline.Peak = strings.TrimSuffix(text, "x")
+		o.workloadFlags.Peak = strings.TrimSuffix(text, "x")
 		return nil
 	})
-	f.StringVar(&o.outline.Growth, "growth", "", "`SHARE` by which data and load grow each month, such as 3%")
-	f.Func("today", "the cluster that runs today, as `NxTYPE`, such as 6xcache.r6g.2xlarge", machinesFlagParser(&o.today))
+	f.StringVar(&o.workloadFlags.Growth, "growth", "", "`SHARE` by which data and load grow each month, such as 3%")
+	f.Func("today", "the cluster that runs today, as `NxTYPE`, such as 6xcache.r6g.2xlarge", machinesFlagParser(&o.currentMachines))
 	addZonesFlag(o, f)
 }
 
 func addZonesFlag(o *options, f *pflag.FlagSet) {
-	command.Var(f, &o.outline.Zones, "zones", "", "use `N` zones, and survive the loss of one if the store can",
+	command.Var(f, &o.workloadFlags.Zones, "zones", "", "use `N` zones, and survive the loss of one if the store can",
 		func(text string) (int, error) {
-			n, err := command.Between(units.ParseCount, 1, requirements.MaxNodes)(text)
+			n, err := command.RangeParser(units.ParseCount, 1, requirements.MaxNodes)(text)
 			return int(n), err
 		})
 }
 
-// todaySettings returns the settings that --today implies. If the requirements do not name today's store, it is the
+// currentClusterSettings returns the settings that --today implies. If the requirements do not name today's store, it is the
 // first store of --store. Without that flag, it is the service's first engine or Redis for a managed type, and otherwise
 // the default store.
-func (o *options) todaySettings(r *requirements.Requirements) []string {
-	if o.today.Nodes == 0 {
+func (o *options) currentClusterSettings(r *requirements.Requirements) []string {
+	if o.currentMachines.Nodes == 0 {
 		return nil
 	}
-	list := []string{fmt.Sprint("today.servers=", o.today.Nodes), "today.type=" + o.today.Type}
-	if r.Today.Servers > 0 && r.Today.Servers != o.today.Nodes { // the recorded shards and replicas belong to another cluster
-		r.Today.Shards, r.Today.Copies = 0, 0
+	list := []string{fmt.Sprint("today.servers=", o.currentMachines.Nodes), "today.type=" + o.currentMachines.Type}
+	if r.CurrentCluster.Servers > 0 && r.CurrentCluster.Servers != o.currentMachines.Nodes {
+		// The recorded shards and replicas belong to another cluster.
+		r.CurrentCluster.Shards, r.CurrentCluster.Copies = 0, 0
 	}
-	if r.Today.Store.Name != "" || requirements.HasSetting(o.overrides, "today.store") {
+	if r.CurrentCluster.Store.Name != "" || requirements.HasSetting(o.overrides, "today.store") {
 		return list
 	}
 	if len(o.stores) > 0 {
 		return append(list, "today.store="+o.stores[0])
 	}
 	id := model.StoreID{}.OrDefault()
-	t, _ := catalog.Find(nil, o.today.Type)
-	if _, service := catalog.Identify(o.today.Type); service != "" || t.Managed() {
+	t, _ := catalog.Find(nil, o.currentMachines.Type)
+	if _, service := catalog.IdentifyProvider(o.currentMachines.Type); service != "" || t.Managed() {
 		id.Name = cmp.Or(t.FirstEngine(), "redis")
 	}
 	o.warn("today's cluster is assumed to run " + id.Title() + "; --store names another store")
@@ -107,15 +108,15 @@ func (o *options) requirementsFromFileOrFlags(ctx context.Context) (*requirement
 	if len(o.args) > 0 {
 		return o.loadRequirements(ctx, true)
 	}
-	if o.outline.Data == 0 && o.outline.Keys == 0 {
+	if o.workloadFlags.Data == 0 && o.workloadFlags.Keys == 0 {
 		return nil, command.Usagef("the workload is missing: give --data SIZE or --keys NUMBER with --reads RATE and --writes RATE, "+
 			"or REQUIREMENTS (a file, or one of %s)", strings.Join(examples.Names(), ", "))
 	}
-	r, err := o.applyFlags(ctx, requirements.Blank(), true)
+	r, err := o.applyFlags(ctx, requirements.Minimal(), true)
 	if err != nil {
 		return nil, err
 	}
-	if _, rate := r.Volume(); rate == 0 {
+	if _, rate := r.DataSizeAndRate(); rate == 0 {
 		o.warn("the plan is for data without load; give --reads and --writes")
 	}
 	return r, nil
@@ -131,7 +132,7 @@ func (o *options) observeForPlan(ctx context.Context) (*requirements.Requirement
 		return nil, err
 	}
 	if cfg.Prometheus.URL == "" {
-		fmt.Fprintf(o.stderr, "observing %s for %v (--watch)\n", address.New(o.args[0]), cfg.Watch)
+		fmt.Fprintf(o.stderr, "observing %s for %v (--watch)\n", address.New(o.args[0]), cfg.WatchDuration)
 	}
 	seen, err := o.observeTarget(ctx, cfg)
 	if err != nil {
@@ -140,8 +141,8 @@ func (o *options) observeForPlan(ctx context.Context) (*requirements.Requirement
 	if o.verbose {
 		fmt.Fprintln(o.stderr, strings.Join(memoryLines(seen, len(seen.Patterns)), "\n"))
 	}
-	if text := explain.GrowingPart(seen.requirements, seen.Patterns); text != "" {
-		fmt.Fprintln(o.stderr, display.Wrap(text, display.Width))
+	if text := explain.FastestGrowingPattern(seen.requirements, seen.Patterns); text != "" {
+		fmt.Fprintln(o.stderr, display.Wrap(text, display.TerminalWidth))
 	}
 	warnings := seen.AllWarnings()
 	if more := len(warnings) - maxObservedWarnings; more > 1 && !o.verbose {
@@ -171,8 +172,8 @@ func (o *options) impliesImpossibleZoneFailure(r *requirements.Requirements, sto
 	return o.zoneFailureImplied && !slices.ContainsFunc(stores, func(s store.Store) bool {
 		pl, err := plan.New(plan.Input{Requirements: r, Store: s.ID()})
 		if err != nil { // planning reports the error
-			return store.SurvivesZoneFailures(s, r, &catalog.Type{})
+			return store.SurvivesZoneFailures(s, r, &catalog.MachineType{})
 		}
-		return slices.ContainsFunc(pl.Types, func(t catalog.Type) bool { return store.SurvivesZoneFailures(s, pl.Req, &t) })
+		return slices.ContainsFunc(pl.Types, func(t catalog.MachineType) bool { return store.SurvivesZoneFailures(s, pl.Req, &t) })
 	})
 }

@@ -21,7 +21,7 @@ const smallSearch = " --set draws=100 --set catalog.types=i4i.2xlarge --set max-
 func runJSON[T any](t *testing.T, line string) (result T) {
 	t.Helper()
 	code, out, errOut := run(t, strings.Fields(line+" --json"+smallSearch)...)
-	if err := json.Unmarshal([]byte(out), &result); err != nil || code != command.Done {
+	if err := json.Unmarshal([]byte(out), &result); err != nil || code != command.ExitOK {
 		t.Fatalf("%s: exit code %d, %v: %s", line, code, err, errOut)
 	}
 	return result
@@ -56,11 +56,11 @@ func TestFlagsDescribeTheWorkload(t *testing.T) {
 
 	write("[{name: a, records: 9}, {name: b, records: 9}]")
 	fails := exits(t)
-	fails(command.Wrong, "--set a.KEY", "plan", file, "--reads", "1/s")
-	fails(command.Wrong, "give --data", "plan", "--reads", "1/s")
-	fails(command.Wrong, "less than one record", "plan", "--data", "500")
-	fails(command.Wrong, "cannot be combined", "plan", "--data", "1GB", "--set", "records=5")
-	fails(command.Wrong, "--zones", "plan", "--data", "1GB", "--zones", "0")
+	fails(command.ExitUsage, "--set a.KEY", "plan", file, "--reads", "1/s")
+	fails(command.ExitUsage, "give --data", "plan", "--reads", "1/s")
+	fails(command.ExitUsage, "less than one record", "plan", "--data", "500")
+	fails(command.ExitUsage, "cannot be combined", "plan", "--data", "1GB", "--set", "records=5")
+	fails(command.ExitUsage, "--zones", "plan", "--data", "1GB", "--zones", "0")
 }
 
 func TestZonesImplyAZoneFailureWherePossible(t *testing.T) {
@@ -73,9 +73,9 @@ func TestZonesImplyAZoneFailureWherePossible(t *testing.T) {
 			t.Errorf("--zones %s: %+v, want %d failed zones", args, d, want)
 		}
 	}
-	exits(t)(command.Missed, "", strings.Fields("plan --data 1GB --zones 2 --store valkey --set redundancy.fail-racks=1"+smallSearch)...)
+	exits(t)(command.ExitTargetMissed, "", strings.Fields("plan --data 1GB --zones 2 --store valkey --set redundancy.fail-racks=1"+smallSearch)...)
 	const managed = "plan --data 1GB --zones 2 --store valkey --set draws=100 --set catalog.types=cache.r7g.large"
-	exits(t)(command.Done, "loss of 1 zone", strings.Fields(managed)...)
+	exits(t)(command.ExitOK, "loss of 1 zone", strings.Fields(managed)...)
 }
 
 func TestTheExtensionSelectsTheOutput(t *testing.T) {
@@ -107,7 +107,7 @@ func TestPlanObservesATargetAndKeepsItsPasswordOutOfFiles(t *testing.T) {
 		t.Fatal(err, errOut)
 	}
 	r := p.Requirements
-	if r.Namespaces[0].Records.P50 != 1000 || r.Namespaces[0].Reads.P50 != 5000 || r.Today.Store.String() != s.store() {
+	if r.Namespaces[0].Records.P50 != 1000 || r.Namespaces[0].Reads.P50 != 5000 || r.CurrentCluster.Store.String() != s.store() {
 		t.Errorf("the plan is not for the observed server and the flags: %+v", r)
 	}
 	if content, _ := os.ReadFile(file); strings.Contains(string(content)+out+errOut, password) {
@@ -137,7 +137,7 @@ func TestStoresAreComparedAtTheSameFill(t *testing.T) {
 			if err := os.WriteFile(file, runJSON[json.RawMessage](t, args), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			diff := runJSON[struct{ Before, After planfile.Answer }](t, "whatif "+file+" --store aerospike")
+			diff := runJSON[struct{ Before, After planfile.Recommendation }](t, "whatif "+file+" --store aerospike")
 			if diff.Before.Nodes != stores[0].Servers || diff.After.Nodes != stores[0].Servers {
 				t.Errorf("whatif: %+v, want %d servers for both stores", diff, stores[0].Servers)
 			}

@@ -20,9 +20,9 @@ import (
 func reportRenderer(path string) func(io.Writer, *page.Document) error {
 	switch strings.ToLower(filepath.Ext(path)) {
 	case ".html", ".htm":
-		return page.HTML
+		return page.WriteHTML
 	case ".md":
-		return page.Markdown
+		return page.WriteMarkdown
 	}
 	return nil
 }

@@ -10,8 +10,8 @@ import (
 )
 
 // detailSections returns the optional sections of a plan that the flags select.
-func (o *options) detailSections() capacity.Detail {
-	return capacity.Detail{Verbose: o.verbose, AllCandidates: o.allCandidates, Arithmetic: o.explain}
+func (o *options) detailSections() capacity.OptionalSections {
+	return capacity.OptionalSections{Verbose: o.verbose, AllCandidates: o.allCandidates, Calculation: o.explain}
 }
 
 // warn prints warnings to o.warnings. It skips warnings that are empty or were already printed.

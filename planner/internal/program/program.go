@@ -18,14 +18,14 @@ import (
 
 // These errors result in exit code 3.
 var (
-	errInfeasible     = command.Missedf("no cluster meets the requirements")
-	errTooFewMachines = command.Missedf("the new servers cannot carry the load")
-	errRefuted        = command.Missedf("the plan is refuted")
-	errDrift          = command.Missedf("the cluster exceeds its plan")
+	errInfeasible     = command.TargetMissedf("no cluster meets the requirements")
+	errTooFewMachines = command.TargetMissedf("the new servers cannot carry the load")
+	errRefuted        = command.TargetMissedf("the plan is refuted")
+	errDrift          = command.TargetMissedf("the cluster exceeds its plan")
 )
 
 // Main runs the command line of the process and returns its exit code.
-func Main() int { return newProgram().Main(command.Interrupted(), os.Args, os.Stdout, os.Stderr) }
+func Main() int { return newProgram().Main(command.InterruptContext(), os.Args, os.Stdout, os.Stderr) }
 
 // inputError turns the error of a computation into a usage error, because all inputs come from the command line. It
 // returns err unchanged if ctx is done.

@@ -35,7 +35,7 @@ func prometheusConfig(o *options, at string) (p promql.Server, err error) {
 	if u.Scheme == "https" {
 		login.TLS = &tls.Config{}
 	}
-	if err := o.login.Fill(&login, o.insecure); err != nil {
+	if err := o.login.FillSpec(&login, o.insecure); err != nil {
 		return p, err
 	}
 	if login.TLS != nil && u.Scheme != "https" {

@@ -66,7 +66,7 @@ func startServer(t *testing.T, program string, args ...string) *server {
 		t.Fatal(err)
 	}
 	for end := time.Now().Add(time.Minute); s.Console == nil; time.Sleep(20 * time.Millisecond) {
-		if list, err := redis.Consoles(t.Context(), &spec); err == nil {
+		if list, err := redis.OpenConsoles(t.Context(), &spec); err == nil {
 			s.Console = list[0]
 		} else if time.Now().After(end) {
 			t.Fatal(err)
@@ -115,7 +115,7 @@ func (s *server) fill(n, first, step, keys int) {
 // observe returns the path of the server's requirements.
 func (s *server) observe() string {
 	path := filepath.Join(s.t.TempDir(), "needs.yaml")
-	exits(s.t)(command.Done, "", "observe", s.url, "--watch", "1s", "-o", path)
+	exits(s.t)(command.ExitOK, "", "observe", s.url, "--watch", "1s", "-o", path)
 	return path
 }
 
@@ -127,7 +127,7 @@ func planned(t *testing.T, needs, store string, settings ...string) (*planfile.P
 	for _, setting := range settings {
 		args = append(args, "--set", setting)
 	}
-	if code, out, errOut := run(t, args...); code != command.Done {
+	if code, out, errOut := run(t, args...); code != command.ExitOK {
 		t.Fatalf("exit code %d:\n%s%s", code, out, errOut)
 	}
 	p, err := planfile.Read(path)
@@ -197,8 +197,8 @@ func checkHitRatios(t *testing.T, program string, keys []uint32, sizes ...int) {
 					"allkeys-lru").replay(keys)
 				want := p.HitRatio.At(float64(size << 20))
 				t.Logf("from empty: predicted %.3f, real %.3f; after the warm-up: predicted %.3f, real %.3f",
-					want.FromEmpty, whole, want.Low, warm)
-				if max(math.Abs(whole-want.FromEmpty), math.Abs(warm-want.Low)) > 0.03 {
+					want.ColdStartRatio, whole, want.Low, warm)
+				if max(math.Abs(whole-want.ColdStartRatio), math.Abs(warm-want.Low)) > 0.03 {
 					t.Error("the prediction is off by more than 3 points")
 				}
 			})
@@ -276,7 +276,7 @@ func TestContainerLimitHoldsARealServerDuringASnapshot(t *testing.T) {
 		s.fill(keys, 0, 1, keys)
 		p, _ := planned(t, s.observe(), s.store(), "writes="+rate)
 		b := p.Memory
-		for ; s.info().Number("used_memory") < b.Limit-1<<20; keys += 500 {
+		for ; s.info().Number("used_memory") < b.DataLimit-1<<20; keys += 500 {
 			s.fill(500, keys, 1, math.MaxInt32)
 		}
 		before := s.memory()
@@ -284,11 +284,11 @@ func TestContainerLimitHoldsARealServerDuringASnapshot(t *testing.T) {
 		s.fill(int(b.WritesPerSec*b.ForkSec), 0, 104_729, keys)
 		during := s.memory()
 		t.Logf("%s: maxmemory %.0f MiB, container %.0f MiB; resident %.0f MiB, and %.0f MiB during the snapshot",
-			rate, b.Limit/(1<<20), b.Container/(1<<20), before/(1<<20), during/(1<<20))
+			rate, b.DataLimit/(1<<20), b.ContainerLimit/(1<<20), before/(1<<20), during/(1<<20))
 		if s.info()["rdb_bgsave_in_progress"] != "1" || during < 1.1*before {
 			t.Fatal("the snapshot copied no pages")
 		}
-		if during > b.Container || during < 0.6*b.Container {
+		if during > b.ContainerLimit || during < 0.6*b.ContainerLimit {
 			t.Errorf("want 60%% to 100%% of the container limit; the items are %+v", b.Items)
 		}
 	}
@@ -310,17 +310,17 @@ func TestDriftOfARealServer(t *testing.T) {
 		}
 		var over []string
 		for _, l := range result.Lines {
-			if l.Over {
-				over = append(over, l.What)
+			if l.ExceedsPlan {
+				over = append(over, l.Subject)
 			}
 		}
 		if code != wantCode || strings.Join(over, ", ") != wantOver || s.info()["cmdstat_scan"] != scans {
 			t.Errorf("exit code %d, want %d with %q and no scan:\n%s", code, wantCode, wantOver, out)
 		}
 	}
-	f(command.Done, "")
+	f(command.ExitOK, "")
 	s.fill(20_000, 0, 1, 20_000)
 	s.do("CONFIG", "SET", "maxmemory", int(1.05*s.info().Number("used_memory")))
-	f(command.Missed, "keys, bytes per shard, maxmemory")
-	exits(t)(command.Wrong, "give a TARGET", "drift", path, "--metrics", "http://127.0.0.1:1/metrics")
+	f(command.ExitTargetMissed, "keys, bytes per shard, maxmemory")
+	exits(t)(command.ExitUsage, "give a TARGET", "drift", path, "--metrics", "http://127.0.0.1:1/metrics")
 }

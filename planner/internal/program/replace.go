@@ -48,12 +48,12 @@ func runReplace(ctx context.Context, o *options, out io.Writer) error {
 	}
 	from := o.from
 	if from.Nodes == 0 {
-		from = planfile.Machines{Nodes: r.Today.Servers, Type: r.Today.Type}
+		from = planfile.Machines{Nodes: r.CurrentCluster.Servers, Type: r.CurrentCluster.Type}
 	}
 	if from.Nodes == 0 || from.Type == "" {
 		return command.Usagef("replace needs --from NxTYPE, or today.servers and today.type in the requirements")
 	}
-	done, err := analysis.Replace(ctx, in, from, o.to)
+	done, err := analysis.PlanReplacement(ctx, in, from, o.to)
 	if err != nil {
 		return inputError(ctx, err)
 	}
@@ -68,7 +68,7 @@ func runReplace(ctx context.Context, o *options, out io.Writer) error {
 	} else {
 		printReplacement(out, done, in.Model == nil)
 	}
-	if err == nil && !done.Steps[len(done.Steps)-1].Enough() {
+	if err == nil && !done.Steps[len(done.Steps)-1].CarriesLoad() {
 		return errTooFewMachines
 	}
 	return err
@@ -84,10 +84,11 @@ func printReplacement(out io.Writer, r *planfile.Replacement, prior bool) {
 	t.AppendHeader(table.Row{r.From.Type, r.To.Type, "capacity", "enough", "bottleneck", "$/h"})
 	for _, x := range r.Steps {
 		enough := "no"
-		if x.Enough() {
+		if x.CarriesLoad() {
 			enough = "yes"
 		}
-		t.AppendRow(table.Row{x.Old, x.New, formatMultiple(x.Times), enough, x.Binds, display.Optionalf(x.USDPerHour, "%.2f", "?")})
+		t.AppendRow(table.Row{x.Old, x.New, formatMultiple(x.CapacityFactor), enough, x.BottleneckType,
+			display.Optionalf(x.USDPerHour, "%.2f", "?")})
 	}
 	fmt.Fprintf(out, "\nCapacity at each step as a multiple of the requirements, in every failure state\n%s\n%s",
 		t.Render(), defaultEstimatesNote(prior))

@@ -63,7 +63,7 @@ func (o *options) runCapacities(ctx context.Context, out io.Writer, sizes []int)
 	if err != nil {
 		return err
 	}
-	list, err := analysis.Reverse(ctx, in, o.machineType, o.copies, o.racks, sizes)
+	list, err := analysis.MaxCapacities(ctx, in, o.machineType, o.copies, o.racks, sizes)
 	if err != nil {
 		return inputError(ctx, err)
 	}
@@ -83,12 +83,12 @@ func printCapacities(out io.Writer, list []planfile.Capacity, prior bool) {
 		"writes", "rebuild", "data loss", "fullest/mean", "lost if RF servers fail", ""})
 	for i := range list {
 		c := &list[i]
-		t.AppendRow(table.Row{c.Nodes, c.Copies, display.Optionalf(c.USDPerHour, "%.2f", "?"), formatMultiple(c.Rates),
-			formatMultiple(c.Data), formatMultiple(c.Both),
-			planfile.ResourceName(c.Binding.Resource) + ", " + planfile.StateName(c.Binding.State),
-			fmt.Sprintf("%.3g", c.Records), units.Rate(c.ReadsPerSec), units.Rate(c.WritesPerS),
-			display.Optional(c.RebuildSec, display.Seconds, "?"), display.Optional(c.MTTDLYears, explain.Frequency, "?"),
-			fmt.Sprintf("%.3f", c.CopiesSpread), c.OneMore, c.Note})
+		t.AppendRow(table.Row{c.Nodes, c.Copies, display.Optionalf(c.USDPerHour, "%.2f", "?"), formatMultiple(c.MaxRateFactor),
+			formatMultiple(c.MaxDataFactor), formatMultiple(c.MaxCombinedFactor),
+			planfile.ResourceName(c.Bottleneck.Resource) + ", " + planfile.StateName(c.Bottleneck.State),
+			fmt.Sprintf("%.3g", c.Records), units.Rate(c.ReadsPerSec), units.Rate(c.WritesPerSec),
+			display.Optional(c.RebuildSec, display.Seconds, "?"), display.Optional(c.MTTDLYears, explain.FormatFrequency, "?"),
+			fmt.Sprintf("%.3f", c.PartitionImbalance), c.UnavailableAtRFFailures, c.Note})
 	}
 	racks := ""
 	if n := list[0].Racks; n > 1 {

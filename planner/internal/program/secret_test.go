@@ -12,7 +12,7 @@ func TestNoCommandRepeatsAPassword(t *testing.T) {
 	for _, verb := range []string{"observe", "plan", "size", "fit", "verify"} {
 		for _, address := range []string{"redis://" + password + "@127.0.0.1:x", "u:" + password + "@127.0.0.1",
 			"http://u:" + password + "/x@127.0.0.1:1"} {
-			if code, out, errOut := run(t, verb, address); code == command.Done || strings.Contains(out+errOut, password) {
+			if code, out, errOut := run(t, verb, address); code == command.ExitOK || strings.Contains(out+errOut, password) {
 				t.Errorf("%s %s: exit %d\n%s%s", verb, address, code, out, errOut)
 			}
 		}

@@ -63,7 +63,7 @@ func runSites(ctx context.Context, o *options, out io.Writer) error {
 	if s, err := in.Open(in.StoreID()); err == nil && !s.Traits().Replication.QuorumReads {
 		return command.Usagef("sites cannot plan %s; --store %s plans Headroom clusters instead", s.ID().Title(), model.DefaultStore)
 	}
-	list, err := analysis.Span(ctx, in, sites)
+	list, err := analysis.PlanMultiSite(ctx, in, sites)
 	if err != nil {
 		return inputError(ctx, err)
 	}
@@ -98,18 +98,18 @@ func printSites(out io.Writer, list []planfile.MultiSiteDesign, prior bool) {
 	for _, s := range list {
 		fmt.Fprintf(out, "\n%s\n", strings.ToUpper(s.Name[:1])+s.Name[1:])
 		if s.Nodes == 0 {
-			printBullet(out, s.Why)
+			printBullet(out, s.WhyInfeasible)
 			continue
 		}
 		printBullet(out, "Records are "+explain.RecordStorage(s.RecordStorage)+".")
 		for _, line := range s.Text {
 			printBullet(out, line)
 		}
-		if len(s.Ways) > 0 {
-			fmt.Fprintln(out, latencyTable(s.Ways))
+		if len(s.PathLatencies) > 0 {
+			fmt.Fprintln(out, latencyTable(s.PathLatencies))
 		}
 		for _, l := range s.Losses {
-			fmt.Fprintf(out, "  - Without %s: %s.\n", l.Site, l.Left)
+			fmt.Fprintf(out, "  - Without %s: %s.\n", l.Site, l.RemainingService)
 		}
 	}
 }

@@ -23,7 +23,7 @@ import (
 	"headroom/workloads/units"
 )
 
-func sizeCommand(f *pflag.FlagSet) command.Run {
+func sizeCommand(f *pflag.FlagSet) command.RunFunc {
 	o, cfg := &options{flags: f}, size.Config{}
 	f.StringSliceVar(&cfg.Devices, "device", nil,
 		"device types to compare, as `STORAGE,…`: dram, file:DIR or emulated:PROFILE (default dram; file if a namespace is on flash; both if plan chooses flash)")
@@ -33,12 +33,12 @@ func sizeCommand(f *pflag.FlagSet) command.Run {
 	f.StringVarP(&cfg.Dir, "out", "o", "",
 		"`DIR` for the report, the plan, the model and the run folders; an interrupted job in it is resumed (default runs/size-NAME)")
 	f.BoolVar(&cfg.Quick, "quick", false, "measure for about 5 minutes instead of 12, with wider intervals")
-	f.BoolVar(&cfg.Replace, "replace", false, "measure again instead of reusing the measurements in --out")
+	f.BoolVar(&cfg.RepeatMeasurements, "replace", false, "measure again instead of reusing the measurements in --out")
 	f.StringVar(&cfg.Type, "type", "", "catalog `TYPE` of this machine (default: it becomes the type this-machine)")
 	command.Var(f, &cfg.USDPerHour, "price", "", "`USD` per hour of a machine like this one (default unknown)", parsePrice)
 	command.Var(f, &cfg.LinkSpeed, "link-speed", "",
-		"network bandwidth of this machine, such as `10Gb/s` (default what its interfaces report)", units.ParseBits)
-	command.Count(f, &cfg.Clients, "clients",
+		"network bandwidth of this machine, such as `10Gb/s` (default what its interfaces report)", units.ParseBitRate)
+	command.CountVar(f, &cfg.Clients, "clients",
 		"`N` client processes for each core of a test node (default: the connections of the requirements, up to 64)")
 	f.StringArrayVar(&o.overrides, "set", nil, "`KEY=VALUE` overrides a key of the requirements; repeatable")
 	f.BoolVarP(&o.verbose, "verbose", "v", false, "also print the test conditions, all clusters and the evidence of the verification")
@@ -47,7 +47,7 @@ func sizeCommand(f *pflag.FlagSet) command.Run {
 	addCatalogFlag(o, f)
 	addProviderFlag(o, f)
 	addJSONFlag(o, f)
-	return func(ctx context.Context, c *command.Call) (err error) {
+	return func(ctx context.Context, c *command.Invocation) (err error) {
 		o.bindCall(c)
 		o.machineType, cfg.Command, cfg.Now = cfg.Type, c.Line, priceReferenceTime()
 		if cfg.Requirements, err = o.requirementsFromFileOrFlags(ctx); err != nil {
@@ -87,7 +87,7 @@ func parsePrice(text string) (float64, error) {
 
 // sizeOneStore is the size command without --store. It measures today's store, or else the default one.
 func (o *options) sizeOneStore(ctx context.Context, cfg size.Config, out io.Writer) error {
-	cfg.Store = registry.OfToday(&cfg.Requirements.Today).Name
+	cfg.Store = registry.CurrentStoreID(&cfg.Requirements.CurrentCluster).Name
 	stores, err := openStores([]model.StoreID{{Name: cfg.Store}})
 	if err != nil {
 		return err
@@ -109,7 +109,7 @@ func (o *options) sizeOneStore(ctx context.Context, cfg size.Config, out io.Writ
 		err = command.PrintJSON(out, r.Plan)
 	} else {
 		fmt.Fprintln(o.stderr) // ends the progress messages
-		err = page.PlainText(out, capacity.SizingOutput(r.Plan, capacity.Detail{Verbose: o.verbose}))
+		err = page.WritePlainText(out, capacity.SizingOutput(r.Plan, capacity.OptionalSections{Verbose: o.verbose}))
 		fmt.Fprintf(out, "\nReport: %s\n", filepath.Join(cfg.Dir, size.ReportFile))
 		if r.Plan.NodeConfig != "" {
 			fmt.Fprintf(out, "Node configuration: %s\n", filepath.Join(cfg.Dir, stores[0].Traits().ConfigFile))
@@ -118,7 +118,7 @@ func (o *options) sizeOneStore(ctx context.Context, cfg size.Config, out io.Writ
 	switch {
 	case err != nil:
 		return err
-	case r.Plan.Sizing.Missed():
+	case r.Plan.Sizing.AllOptionsFail():
 		return errInfeasible
 	case r.Plan.Verification != nil && r.Plan.Verification.Verdict == planfile.Refuted:
 		return errRefuted
@@ -133,7 +133,7 @@ func writeReport(file string) error {
 		return err
 	}
 	var html bytes.Buffer
-	if err := page.HTML(&html, doc); err != nil {
+	if err := page.WriteHTML(&html, doc); err != nil {
 		return err
 	}
 	return os.WriteFile(filepath.Join(filepath.Dir(file), size.ReportFile), html.Bytes(), 0o644)

@@ -37,7 +37,7 @@ func (o *options) sizeStores(ctx context.Context, cfg size.Config, out io.Writer
 			"price", "link-speed", "clients", "hosts", "kubernetes")
 	}
 	o.dropImpossibleZoneFailure(cfg.Requirements, stores)
-	cfg.Requirements = store.AtSameFill(cfg.Requirements, stores...)
+	cfg.Requirements = store.WithSameDeviceFill(cfg.Requirements, stores...)
 	c, err := size.Compare(ctx, cfg, ids, m)
 	if err != nil {
 		return err
@@ -52,7 +52,8 @@ func (o *options) sizeStores(ctx context.Context, cfg size.Config, out io.Writer
 		err = command.PrintJSON(out, c.StoreComparison)
 	} else {
 		fmt.Fprintln(o.stderr) // ends the progress messages
-		err = page.PlainText(out, capacity.StoreSizingOutput(c.StoreComparison, c.Plans, capacity.Detail{Verbose: o.verbose}))
+		err = page.WritePlainText(out, capacity.StoreSizingOutput(c.StoreComparison, c.Plans,
+			capacity.OptionalSections{Verbose: o.verbose}))
 		fmt.Fprintf(out, "\nReport, with settings and notes: %s\n", filepath.Join(cfg.Dir, size.ReportFile))
 		fmt.Fprintf(out, "Plan, configuration and runs of each store: %s\n", filepath.Join(cfg.Dir, "STORE"))
 	}

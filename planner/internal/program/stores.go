@@ -93,12 +93,12 @@ func (o *options) storeInputs(needs ...*requirements.Requirements) ([]plan.Input
 		if in, from := &list[i], o.planInput; from != nil && in.Model == nil && (in.Store.Name == "" || in.Store.Name == from.Store.Name) {
 			in.Store = cmp.Or(in.Store, from.Store)
 			in.Model = from.Model
-			in.FromBasis = from.FromBasis
+			in.ModelFromPlan = from.ModelFromPlan
 			ids[i] = in.Store
 		}
 	}
 	if ids[0].Name == "" {
-		ids[0] = registry.OfToday(&needs[0].Today)
+		ids[0] = registry.CurrentStoreID(&needs[0].CurrentCluster)
 		list[0].Store = ids[0]
 		if _, err := registry.Open(ids[0]); err != nil {
 			return nil, command.Usagef("today.store: %v", err)
@@ -137,10 +137,10 @@ func mayUseFlash(r *requirements.Requirements) bool {
 	return r.OnFlash() || r.IsAssumed(&r.Namespaces[0], "storage")
 }
 
-// checkStoreLimits returns the first error of store.CheckAll.
+// checkStoreLimits returns the first error of store.CheckNamespaces.
 func checkStoreLimits(s store.Store, needs []*requirements.Requirements) (err error) {
 	for _, r := range needs {
-		err = cmp.Or(err, store.CheckAll(s, r))
+		err = cmp.Or(err, store.CheckNamespaces(s, r))
 	}
 	return err
 }
@@ -158,7 +158,7 @@ func (o *options) singleStoreInput(needs ...*requirements.Requirements) (plan.In
 	return list[0], nil
 }
 
-// withSameDeviceFill applies store.AtSameFill to r for the stores of the inputs.
+// withSameDeviceFill applies store.WithSameDeviceFill to r for the stores of the inputs.
 func withSameDeviceFill(r *requirements.Requirements, inputs ...plan.Input) *requirements.Requirements {
 	var stores []store.Store
 	for _, in := range inputs {
@@ -166,7 +166,7 @@ func withSameDeviceFill(r *requirements.Requirements, inputs ...plan.Input) *req
 			stores = append(stores, s)
 		}
 	}
-	return store.AtSameFill(r, stores...)
+	return store.WithSameDeviceFill(r, stores...)
 }
 
 // compareStores plans each store and prints the comparison.
@@ -195,7 +195,7 @@ func (o *options) compareStores(ctx context.Context, r *requirements.Requirement
 	if o.json {
 		err = command.PrintJSON(out, c)
 	} else {
-		err = page.PlainText(out, capacity.ComparisonOutput(c, plans, o.detailSections()))
+		err = page.WritePlainText(out, capacity.ComparisonOutput(c, plans, o.detailSections()))
 		o.printOutputName(out, "comparison file: "+o.output+", with each store's plan beside it")
 	}
 	if err == nil && c.Recommended == nil {

@@ -56,11 +56,11 @@ func (o *options) listSystems(ctx context.Context, several *prometheus.SeveralSy
 // printSystems prints the table, followed by the selectors that are too long for it and by the errors.
 func printSystems(out io.Writer, rows []systemRow) {
 	const maxSelectorWidth = 40
-	t := display.Table{Right: []int{1, 2}}
+	t := display.Table{RightAligned: []int{1, 2}}
 	t.AppendHeader(table.Row{"--selector", "data", "spare capacity", "first limit", "checks"})
 	var notes []string
 	for i, r := range rows {
-		name := r.Selector.ShellWord()
+		name := r.Selector.ShellQuoted()
 		if len(name) > maxSelectorWidth {
 			notes = append(notes, fmt.Sprintf("[%d] --selector %s", i+1, name))
 			name = fmt.Sprintf("[%d] %s", i+1, r.Name)
@@ -78,9 +78,9 @@ func checkSystem(s prometheus.System) systemRow {
 	if s.Err != nil {
 		return row
 	}
-	seen, err := newObservation(s.Seen)
+	seen, err := newObservation(s.Observation)
 	if err == nil {
-		row.headroom, err = analysis.CheckToday(seen.requirements)
+		row.headroom, err = analysis.CheckCurrentCluster(seen.requirements)
 	}
 	row.Err = err
 	return row
@@ -93,7 +93,8 @@ func (r *systemRow) urgency() int {
 	} else if r.Err != nil {
 		return math.MaxInt
 	}
-	return slices.Index([]planfile.Status{planfile.Failing, planfile.AtRisk, planfile.Incomplete, planfile.Sound}, r.headroom.Health.Status)
+	return slices.Index([]planfile.Status{planfile.StatusFailing, planfile.StatusAtRisk,
+		planfile.StatusIncomplete, planfile.StatusHealthy}, r.headroom.Health.Status)
 }
 
 // cells returns the columns that follow the selector.
@@ -105,7 +106,7 @@ func (r *systemRow) cells() table.Row {
 		return table.Row{"", "", "", "not observed"}
 	}
 	health, data, spare := r.headroom.Health, unknown, unknown
-	if space := &r.Seen.Spaces[0]; len(space.Sizes) > 0 {
+	if space := &r.Observation.Namespaces[0]; len(space.Sizes) > 0 {
 		data = display.Bytes(space.Records.Value * space.Sizes[0].Bytes)
 	}
 	share, limit := spareCapacity(r.headroom)
@@ -126,7 +127,7 @@ func (r *systemRow) cells() table.Row {
 	if len(titles) > 0 {
 		checks = "at risk: " + strings.Join(titles, ", ") + "; " + checks
 	}
-	if health.Status == planfile.Incomplete {
+	if health.Status == planfile.StatusIncomplete {
 		checks = "incomplete view; " + checks
 	}
 	return table.Row{data, spare, cmp.Or(explain.FirstLimit(health), limit, unknown), checks}

@@ -44,10 +44,10 @@ func TestSeveralSystemsAreATableAndNeverAFile(t *testing.T) {
 	url, header := twoSystems(t), "--header=@"+writeFile(t, "Other: 1\r\nX-Scope-OrgID: team-a\n")
 	code, out, errOut := run(t, "observe", url, header)
 	rows := regexp.MustCompile(`(?s)"dead"[^\n]*availability.*'job="tight"'[^\n]* memory[^\n]*at risk: memory.*'job="roomy"'[^\n]* 300% +\w*memory`)
-	if code != command.Failed || out != "" || !rows.MatchString(errOut) {
+	if code != command.ExitFailed || out != "" || !rows.MatchString(errOut) {
 		t.Errorf("exit code %d:\n%s%s", code, out, errOut)
 	}
-	for device, want := range map[string]int{"/dev/ptmx": command.Done, os.DevNull: command.Failed} {
+	for device, want := range map[string]int{"/dev/ptmx": command.ExitOK, os.DevNull: command.ExitFailed} {
 		f, err := os.OpenFile(device, os.O_RDWR, 0)
 		if err != nil {
 			t.Fatal(err)
@@ -55,22 +55,22 @@ func TestSeveralSystemsAreATableAndNeverAFile(t *testing.T) {
 		defer f.Close()
 		var errOut strings.Builder
 		code := newProgram().Main(t.Context(), []string{"headroom-planner", "observe", url, header}, f, &errOut)
-		if code != want || rows.MatchString(errOut.String()) != (want == command.Failed) {
+		if code != want || rows.MatchString(errOut.String()) != (want == command.ExitFailed) {
 			t.Errorf("to %s: exit code %d, want %d; standard error:\n%s", device, code, want, &errOut)
 		}
 	}
 	path := filepath.Join(t.TempDir(), "needs.yaml")
-	exits(t)(command.Failed, "no requirements were written", "observe", url, header, "-o", path)
+	exits(t)(command.ExitFailed, "no requirements were written", "observe", url, header, "-o", path)
 	if _, err := os.Stat(path); err == nil {
 		t.Error("a file was written")
 	}
-	if code, out, _ := run(t, "observe", url, header, "-o", "-"); code != command.Failed || out != "" {
+	if code, out, _ := run(t, "observe", url, header, "-o", "-"); code != command.ExitFailed || out != "" {
 		t.Errorf("-o -: exit code %d, and the output %q", code, out)
 	}
-	exits(t)(command.Failed, `--selector 'job="roomy"'`, "plan", url, header)
-	exits(t)(command.Failed, "the server is down", "observe", url, header, "--selector", "job=dead")
-	exits(t)(command.Failed, "a tenant needs --header", "observe", url)
-	if code, _, errOut := run(t, "observe", url, "--header", "Authorization Bearer hunter2"); code == command.Done || strings.Contains(errOut, "hunter2") {
+	exits(t)(command.ExitFailed, `--selector 'job="roomy"'`, "plan", url, header)
+	exits(t)(command.ExitFailed, "the server is down", "observe", url, header, "--selector", "job=dead")
+	exits(t)(command.ExitFailed, "a tenant needs --header", "observe", url)
+	if code, _, errOut := run(t, "observe", url, "--header", "Authorization Bearer hunter2"); code == command.ExitOK || strings.Contains(errOut, "hunter2") {
 		t.Errorf("an invalid header: exit code %d: %s", code, errOut)
 	}
 }

@@ -41,7 +41,7 @@ func (o *options) warnUnusedSettings(stores []store.Store, needs ...*requirement
 	for _, setting := range o.overrides {
 		key, _, _ := strings.Cut(setting, "=")
 		last := key[strings.LastIndex(key, ".")+1:]
-		if !slices.ContainsFunc(stores, func(s store.Store) bool { return store.Reads(s, key) }) {
+		if !slices.ContainsFunc(stores, func(s store.Store) bool { return store.UsesKey(s, key) }) {
 			warn(last, fmt.Sprintf("--set %s has no effect on the recommendation: it applies to %s", key, storesUsingKey(key)))
 		}
 	}
@@ -67,7 +67,7 @@ func (o *options) warnUnusedSettings(stores []store.Store, needs ...*requirement
 func storesUsingKey(key string) string {
 	var flags []string
 	for _, name := range registry.Names() {
-		if s, err := registry.Open(model.StoreID{Name: name}); err == nil && store.Reads(s, key) {
+		if s, err := registry.Open(model.StoreID{Name: name}); err == nil && store.UsesKey(s, key) {
 			flags = append(flags, "--store "+name)
 		}
 	}
@@ -84,9 +84,9 @@ func (o *options) warnUnusedCatalogs(r *requirements.Requirements, more ...strin
 	if r.OnFlash() {
 		types = catalog.WithDisks(types)
 	}
-	considered := slices.Concat([]string{r.Today.Type, o.machineType, o.from.Type, o.to.Type}, r.Types, more)
+	considered := slices.Concat([]string{r.CurrentCluster.Type, o.machineType, o.from.Type, o.to.Type}, r.Types, more)
 	for _, name := range o.catalogFiles {
-		if !slices.ContainsFunc(types, func(t catalog.Type) bool {
+		if !slices.ContainsFunc(types, func(t catalog.MachineType) bool {
 			return (t.File == filepath.Base(name) || t.File == name+".csv") && t.Match(considered)
 		}) {
 			o.warn(fmt.Sprintf("--catalog %s has no effect: catalog.types selects none of its types", name))

@@ -21,14 +21,14 @@ func TestAFlagWithoutEffectIsReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	f := exits(t)
-	f(command.Done, "--store has no effect", "fit", "--device", "nvme", "--store", "valkey", "-o", modelFile)
-	f(command.Done, "", "fit", "--device", "nvme", "-o", modelFile)
+	f(command.ExitOK, "--store has no effect", "fit", "--device", "nvme", "--store", "valkey", "-o", modelFile)
+	f(command.ExitOK, "", "fit", "--device", "nvme", "-o", modelFile)
 	device := []string{needs, "--model", modelFile, "--device", "nvme"}
 	for _, args := range [][]string{{"plan"}, {"plan", "--store", "headroom,valkey"}, {"whatif", "--set", "a.reads=2k/s"},
 		{"reverse", "--nodes", "3", "--type", "i4i.xlarge"},
 		{"fleet", "--nodes", "3", "--type", "i4i.xlarge"}, {"replace", "--from", "3xi4i.xlarge", "--to", "3xi4i.xlarge"},
 		{"sites", "--rtt", "a-b=1ms"}} {
-		f(command.Done, "--device has no effect", append(args, device...)...)
+		f(command.ExitOK, "--device has no effect", append(args, device...)...)
 	}
 	for _, verb := range []string{"plan", "whatif"} {
 		if _, _, warnings := run(t, append([]string{verb, "--set", "a.storage=flash"}, device...)...); strings.Contains(warnings,
@@ -36,18 +36,18 @@ func TestAFlagWithoutEffectIsReported(t *testing.T) {
 			t.Errorf("%s with records on flash: %s", verb, warnings)
 		}
 	}
-	f(command.Done, "--explain has no effect", "plan", needs, "--json", "--explain")
-	f(command.Done, "--set store.shards has no effect", "plan", needs, "--set", "store.shards=3")
-	f(command.Done, "--catalog hetzner has no effect", "plan", needs, "--catalog", "hetzner")
-	f(command.Done, "--quick has no effect", "size", needs, "--store", "aerospike", "--quick", "--out", filepath.Join(dir, "out"))
-	f(command.Wrong, "both describe", "plan", needs, "--model", modelFile, "--model", modelFile)
+	f(command.ExitOK, "--explain has no effect", "plan", needs, "--json", "--explain")
+	f(command.ExitOK, "--set store.shards has no effect", "plan", needs, "--set", "store.shards=3")
+	f(command.ExitOK, "--catalog hetzner has no effect", "plan", needs, "--catalog", "hetzner")
+	f(command.ExitOK, "--quick has no effect", "size", needs, "--store", "aerospike", "--quick", "--out", filepath.Join(dir, "out"))
+	f(command.ExitUsage, "both describe", "plan", needs, "--model", modelFile, "--model", modelFile)
 }
 
 func TestObserveChecksItsFlagsBeforeItConnects(t *testing.T) {
 	f, target, missing := exits(t), "redis://127.0.0.1:1", filepath.Join(t.TempDir(), "missing", "needs.yaml")
-	f(command.Failed, "cannot write", "observe", target, "-o", missing)
-	f(command.Failed, "--credentials has no effect", "observe", target, "-o", missing, "--credentials", t.TempDir())
-	f(command.Failed, "--insecure has no effect", "observe", target, "-o", missing, "--insecure")
+	f(command.ExitFailed, "cannot write", "observe", target, "-o", missing)
+	f(command.ExitFailed, "--credentials has no effect", "observe", target, "-o", missing, "--credentials", t.TempDir())
+	f(command.ExitFailed, "--insecure has no effect", "observe", target, "-o", missing, "--insecure")
 }
 
 func TestASettingWithoutEffectIsReported(t *testing.T) {
@@ -73,6 +73,6 @@ func TestASettingWithoutEffectIsReported(t *testing.T) {
 	f("redundancy.zone-round-trip=2ms", "--set", "redundancy.zones=3", "--set", "store.reads=2k/s")
 	f("xdr.link=1Gbps", "--set", "redundancy.sites=2")
 	f("observed-memory-per-key=300B", "--store", "valkey", "--set", "today.store=valkey")
-	exits(t)(command.Done, "it needs today.store", "plan", needs, "--store", "valkey", "--set", "observed-memory-per-key=300B")
-	exits(t)(command.Done, "every input at its median, so a smaller one", "plan", needs, "--set", "probability=10%")
+	exits(t)(command.ExitOK, "it needs today.store", "plan", needs, "--store", "valkey", "--set", "observed-memory-per-key=300B")
+	exits(t)(command.ExitOK, "every input at its median, so a smaller one", "plan", needs, "--set", "probability=10%")
 }

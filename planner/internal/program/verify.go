@@ -44,7 +44,7 @@ func runVerify(ctx context.Context, o *options, out io.Writer) error {
 		err = command.PrintJSON(out, verification)
 	} else {
 		fmt.Fprintln(out)
-		err = page.PlainText(out, capacity.VerificationOutput(p))
+		err = page.WritePlainText(out, capacity.VerificationOutput(p))
 		fmt.Fprintf(out, "Run folders and %s are in %s. The result was also added to %s.\n", verificationFile, cfg.Dir, o.args[0])
 	}
 	if err == nil && verification.Verdict == planfile.Refuted {
@@ -55,8 +55,8 @@ func runVerify(ctx context.Context, o *options, out io.Writer) error {
 
 // verifyConfig turns the flags into a checked configuration.
 func (o *options) verifyConfig(p *planfile.Plan) (cfg verify.Config, err error) {
-	cfg = verify.Config{Plan: p, Dir: o.dir, Phase: o.phaseDuration, OpsPerSec: float64(o.rate), Device: o.deviceProfile,
-		Quick: o.quickVerify, Only: o.onlyResources, Type: o.machineType}
+	cfg = verify.Config{Plan: p, Dir: o.dir, PhaseDuration: o.phaseDuration, OpsPerSec: float64(o.rate), Device: o.deviceProfile,
+		Quick: o.quickVerify, OnlyResources: o.onlyResources, Type: o.machineType}
 	if cfg.Dir == "" {
 		cfg.Dir = filepath.Join("runs", "verify-"+strings.TrimSuffix(filepath.Base(o.args[0]), ".json"))
 	}
@@ -80,8 +80,8 @@ func (o *options) verifyConfig(p *planfile.Plan) (cfg verify.Config, err error) 
 	unused := verify.FindUnused(cfg)
 	o.warnUnusedFlags(unused.Device, "device")
 	o.warnUnusedFlags(unused.OpsPerSec, "rate")
-	o.warnUnusedFlags(unused.Phase, "phase")
-	for _, name := range unused.Only {
+	o.warnUnusedFlags(unused.PhaseDuration, "phase")
+	for _, name := range unused.OnlyResources {
 		o.warn(fmt.Sprintf("--only %s has no effect: no test of this plan measures it", name))
 	}
 	return cfg, checkWritable(o.args[0])
@@ -104,6 +104,6 @@ func (o *options) saveVerification(p *planfile.Plan, verification *planfile.Veri
 	if err != nil {
 		return err
 	}
-	verify.Widen(m, verification)
+	verify.WidenErrorMargins(m, verification)
 	return m.Save(o.model)
 }

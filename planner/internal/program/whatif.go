@@ -43,7 +43,7 @@ func runWhatIf(ctx context.Context, o *options, out io.Writer) error {
 	if err := printDifferences(o, out, list[0], list[1]); err != nil {
 		return err
 	}
-	if list[1].Answer == nil {
+	if list[1].RecommendedIndex == nil {
 		return errInfeasible
 	}
 	return nil
@@ -76,7 +76,7 @@ func (o *options) plansBeforeAndAfter(ctx context.Context, before, after *requir
 		}
 		in.Store = from.Store
 		in.Model = from.Model
-		in.FromBasis = from.FromBasis
+		in.ModelFromPlan = from.ModelFromPlan
 	}
 	in.Requirements = before
 	first, err := o.makePlan(ctx, in)
@@ -87,14 +87,14 @@ func (o *options) plansBeforeAndAfter(ctx context.Context, before, after *requir
 // saved plan's requirements.
 func (o *options) warnIfReplanned(baseline *planfile.Plan, r *requirements.Requirements) {
 	saved, now := o.planRecommendation, baseline.Summarize()
-	if saved == nil || saved.SameCluster(&now) && explain.Facts(saved)[1].Text == explain.Facts(&now)[1].Text {
+	if saved == nil || saved.SameCluster(&now) && explain.KeyResults(saved)[1].Text == explain.KeyResults(&now)[1].Text {
 		return
 	}
 	how := "with the current catalogs and flags"
 	if fill := baseline.Requirements.Limits.Device; fill != r.Limits.Device && baseline.Requirements.OnFlash() {
 		how = "with the same device fill as the other store (limits.device=" + display.Percent(fill.P50) + ")"
 	}
-	facts := explain.Facts(saved)
+	facts := explain.KeyResults(saved)
 	o.warn(fmt.Sprintf(`"before" was planned again %s, and differs from the saved plan (servers: %s; cost per month: %s)`,
 		how, facts[0].Text, facts[1].Text))
 }
@@ -114,7 +114,7 @@ func (o *options) loadRequirementsOrPlan(ctx context.Context) (*requirements.Req
 	if err != nil {
 		return nil, err
 	}
-	in, err := analysis.InputOf(p, filepath.Dir(path))
+	in, err := analysis.InputFromPlan(p, filepath.Dir(path))
 	if err != nil && (in.Requirements == nil || len(o.modelFiles) == 0) {
 		return nil, command.Usagef("%s: %v", path, err)
 	}
@@ -145,13 +145,13 @@ func printDifferences(o *options, out io.Writer, a, b *planfile.Plan) error {
 	}
 	if o.json {
 		return command.PrintJSON(out, struct {
-			Format      string                `json:"format"`
-			Before      planfile.Answer       `json:"before"`
-			After       planfile.Answer       `json:"after"`
-			Differences []planfile.Difference `json:"differences"`
+			Format      string                  `json:"format"`
+			Before      planfile.Recommendation `json:"before"`
+			After       planfile.Recommendation `json:"after"`
+			Differences []planfile.Difference   `json:"differences"`
 		}{"headroom-plan-diff/1", a.Summarize(), b.Summarize(), list})
 	}
-	err = page.PlainText(out, capacity.DifferenceOutput(a, b, list))
-	fmt.Fprint(out, defaultEstimatesNote(a.Model.Prior || b.Model.Prior))
+	err = page.WritePlainText(out, capacity.DifferenceOutput(a, b, list))
+	fmt.Fprint(out, defaultEstimatesNote(a.Model.IsDefaultEstimate || b.Model.IsDefaultEstimate))
 	return err
 }

@@ -19,7 +19,7 @@ import (
 func TestWhatIfShowsTheClusterEvenIfItStaysTheSame(t *testing.T) {
 	code, out, errOut := run(t, "whatif", "local", "--set", "reads=8001/s", "--set", "catalog.types=i4i.xlarge", "--catalog", "aws")
 	for _, want := range []string{"3 × i4i.xlarge", "Cost per month", "Bottleneck", "8001/s"} {
-		if code != command.Done || !strings.Contains(out, want) {
+		if code != command.ExitOK || !strings.Contains(out, want) {
 			t.Errorf("exit code %d, want %q in:\n%s%s", code, want, out, errOut)
 		}
 	}
@@ -38,7 +38,7 @@ func TestWhatIfTakesThePlanOfAMovedFolderWithItsModel(t *testing.T) {
 	}
 	args := []string{"local", "--catalog", catalog, "--model", modelFile, "--set", "catalog.types=ours", "--set",
 		"draws=100", "--set", "max-nodes=12"}
-	plan := func(more ...string) planfile.Answer {
+	plan := func(more ...string) planfile.Recommendation {
 		t.Helper()
 		_, out, errOut := run(t, slices.Concat([]string{"plan", "--json"}, args, more)...)
 		var p planfile.Plan
@@ -53,7 +53,7 @@ func TestWhatIfTakesThePlanOfAMovedFolderWithItsModel(t *testing.T) {
 	}
 	for _, arg := range []string{dir + "2", filepath.Join(dir+"2", "plan.json")} {
 		_, out, errOut := run(t, "whatif", arg, "--json", "--set", "reads=50k/s")
-		var got struct{ Before, After planfile.Answer }
+		var got struct{ Before, After planfile.Recommendation }
 		if err := json.Unmarshal([]byte(out), &got); err != nil {
 			t.Fatal(err, errOut)
 		}

@@ -34,8 +34,8 @@ const (
 	maxResponseBytes = 16 << 20
 	// queryTimeout bounds one query.
 	queryTimeout = 30 * time.Second
-	// maxLostQueries bounds the optional queries that get no response, because each can take queryTimeout.
-	maxLostQueries = 3
+	// maxUnansweredQueries bounds the optional queries that get no response, because each can take queryTimeout.
+	maxUnansweredQueries = 3
 	// maxAttempts limits the attempts of one query. maxTotalWait limits the total time spent waiting to retry any queries.
 	maxAttempts, maxTotalWait = 4, 2 * time.Minute
 	// maxURLBytes is the longest URL of a GET request. Gateways reject longer ones, so those queries use POST.
@@ -90,11 +90,11 @@ type Client struct {
 	Period time.Duration // how far back the queries of the history reach
 	Err    error
 
-	Warnings      []string      // from the responses; the data may be incomplete
-	FailedMetrics []string      // the first metric of each optional query that failed
-	Failure       error         // the first error of an optional query
-	lostQueries   int           // the optional queries that got no response
-	waited        time.Duration // the pauses before repeated queries
+	Warnings          []string      // from the responses; the data may be incomplete
+	FailedMetrics     []string      // the first metric of each optional query that failed
+	OptionalQueryErr  error         // the first error of an optional query
+	unansweredQueries int           // the optional queries that got no response
+	totalRetryWait    time.Duration // the pauses before repeated queries
 }
 
 // NewClient returns a client whose history queries cover the given period. The caller must close it.
@@ -173,12 +173,12 @@ func (p *Client) optionalRequest(ctx context.Context, route, query string, param
 		return list
 	}
 	if _, lost := errors.AsType[noResponseError](err); lost {
-		p.lostQueries++
+		p.unansweredQueries++
 	}
-	if p.lostQueries >= maxLostQueries || ctx.Err() != nil {
+	if p.unansweredQueries >= maxUnansweredQueries || ctx.Err() != nil {
 		p.Err = err
 	}
-	p.Failure = cmp.Or(p.Failure, err)
+	p.OptionalQueryErr = cmp.Or(p.OptionalQueryErr, err)
 	p.FailedMetrics = append(p.FailedMetrics, strings.TrimSuffix(metricPattern.FindString(query), "{"))
 	return nil
 }
@@ -227,11 +227,11 @@ func (p *Client) do(ctx context.Context, endpoint, form string) (*http.Request, 
 			return nil, nil, noResponseError{errors.Unwrap(err)} // the outer error would repeat the whole query
 		}
 		wait := retryDelay(resp, attempt)
-		if !slices.Contains(overloadStatuses, resp.StatusCode) || attempt == maxAttempts || p.waited+wait > maxTotalWait {
+		if !slices.Contains(overloadStatuses, resp.StatusCode) || attempt == maxAttempts || p.totalRetryWait+wait > maxTotalWait {
 			return req, resp, nil
 		}
 		resp.Body.Close()
-		p.waited += wait
+		p.totalRetryWait += wait
 		timer.Sleep(ctx, wait)
 	}
 }

@@ -50,8 +50,10 @@ func (s Selector) String() string {
 	return strings.Join(list, ",")
 }
 
-// ShellWord returns the matchers as one word of a shell command.
-func (s Selector) ShellWord() string { return "'" + strings.ReplaceAll(s.String(), "'", `'\''`) + "'" }
+// ShellQuoted returns the matchers as one word of a shell command.
+func (s Selector) ShellQuoted() string {
+	return "'" + strings.ReplaceAll(s.String(), "'", `'\''`) + "'"
+}
 
 // HasLabel reports whether a matcher names the label.
 func (s Selector) HasLabel(label string) bool {

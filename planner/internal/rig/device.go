@@ -9,7 +9,7 @@ import (
 // DeviceRates are the mean rates of a run's devices, per second and device.
 type DeviceRates struct {
 	Reads, ReadBytes, WriteBytes, Syncs float64
-	Busy                                float64 // the utilization of the busiest resource
+	Utilization                         float64 // the utilization of the busiest resource
 	Operations                          float64 // the operations that clients completed meanwhile
 }
 
@@ -26,11 +26,11 @@ func (r *Run) DeviceRates() (d DeviceRates) {
 			d.ReadBytes += s.ReadBPerS * s.OverSec
 			d.WriteBytes += s.WriteBPerS * s.OverSec
 			d.Syncs += s.SyncsPerS * s.OverSec
-			d.Busy += s.BusyPct / 100 * s.OverSec
+			d.Utilization += s.BusyPct / 100 * s.OverSec
 			d.Operations += r.completedOps("", s.TSec-s.OverSec, s.TSec)
 		}
 	}
-	for _, sum := range []*float64{&d.Reads, &d.ReadBytes, &d.WriteBytes, &d.Syncs, &d.Busy, &d.Operations} {
+	for _, sum := range []*float64{&d.Reads, &d.ReadBytes, &d.WriteBytes, &d.Syncs, &d.Utilization, &d.Operations} {
 		*sum /= seconds
 	}
 	return d

@@ -33,7 +33,7 @@ func (r *Run) cpuShares(from, to float64) (host, others float64) {
 		return 1, 1 // unknown, so no result may rely on a quiet machine
 	}
 	host, own = host/n, own/n
-	return host, max(host-(own+r.NodeCores(from, to))/float64(max(r.Environment.Cores, 1)), 0)
+	return host, max(host-(own+r.UsedNodeCores(from, to))/float64(max(r.Environment.Cores, 1)), 0)
 }
 
 // Disturbance says why other programs make timings unreliable. It is empty if they do not.
@@ -41,14 +41,14 @@ func (r *Run) Disturbance(from, to float64) string {
 	if _, others := r.cpuShares(from, to); others > maxOtherProcessShare {
 		return fmt.Sprintf("other programs used %s of this machine's CPU", display.Percent(others))
 	}
-	if r.Interference.Disturbance() {
+	if r.Interference.IsExternal() {
 		return r.Interference.Cause() + " disturbed the run"
 	}
 	return ""
 }
 
-// Starved reports whether other programs disturbed the run and left the machine no idle time.
-func (r *Run) Starved() bool {
+// WasCPUStarved reports whether other programs disturbed the run and left the machine no idle time.
+func (r *Run) WasCPUStarved() bool {
 	host, _ := r.cpuShares(0, r.Summary.DurationSec)
 	return host > maxHostBusyShare && r.Disturbance(0, r.Summary.DurationSec) != ""
 }
@@ -59,7 +59,7 @@ func (r *Run) Contention(from, to float64) string {
 		return fmt.Sprintf("the nodes and the load generator shared a machine that was %s busy", display.Percent(host))
 	}
 	// A rebuild is shorter than the sampled interval, which dilutes its CPU use. So the threshold is only half of the cores.
-	if cores := float64(r.PinnedCores); cores > 0 && float64(len(r.Nodes)) > cores && r.NodeCores(from, to) > cores/2 {
+	if cores := float64(r.PinnedCores); cores > 0 && float64(len(r.Nodes)) > cores && r.UsedNodeCores(from, to) > cores/2 {
 		return "several busy nodes shared a core"
 	}
 	return r.Disturbance(from, to)
@@ -88,10 +88,10 @@ func (r *Run) hostCPUShares() (busy, others float64, ok bool) {
 
 // Machine describes the machines that ran the nodes of a test.
 type Machine struct {
-	Type  string // the catalog type, if the hosts state one
-	CPU   string
-	Cores int
-	Mixed bool // the hosts differ from each other
+	Type          string // the catalog type, if the hosts state one
+	CPU           string
+	Cores         int
+	Heterogeneous bool // the hosts differ from each other
 }
 
 // Machine returns the machines of the nodes.
@@ -106,7 +106,7 @@ func (r *Run) Machine() Machine {
 		if _, isNode := r.Nodes[h.Role]; isNode {
 			first = cmp.Or(first, own)
 			if first != own {
-				first.Mixed = true
+				first.Heterogeneous = true
 			}
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"headroom/loadgen/result"
 )
 
-// Live returns the samples in the interval [from, to] that were taken while the node was up.
-func Live(samples []result.NodeSample, from, to float64) (live []result.NodeSample) {
+// LiveSamples returns the samples in the interval [from, to] that were taken while the node was up.
+func LiveSamples(samples []result.NodeSample, from, to float64) (live []result.NodeSample) {
 	for _, s := range samples {
 		if s.Up && s.TSec >= from && s.TSec <= to {
 			live = append(live, s)
@@ -23,7 +23,7 @@ func Live(samples []result.NodeSample, from, to float64) (live []result.NodeSamp
 // firstAndLastSample returns a node's first and last live sample between two times, and whether time passed
 // between them.
 func firstAndLastSample(samples []result.NodeSample, from, to float64) (first, last result.NodeSample, ok bool) {
-	live := Live(samples, from, to)
+	live := LiveSamples(samples, from, to)
 	if len(live) == 0 {
 		return first, last, false
 	}
@@ -49,9 +49,9 @@ func (r *Run) readStatus(node string, into any) bool {
 	return err == nil && json.Unmarshal(text, into) == nil
 }
 
-// PerOperation returns the growth of a counter on all nodes together, divided by the operations
+// CounterPerOp returns the growth of a counter on all nodes together, divided by the operations
 // that clients completed meanwhile. It is NaN if a node has too few samples.
-func (r *Run) PerOperation(counter Counter) (sum float64) {
+func (r *Run) CounterPerOp(counter Counter) (sum float64) {
 	for _, samples := range r.Nodes {
 		first, last, ok := firstAndLastSample(samples, 0, r.Summary.DurationSec)
 		if !ok {
@@ -62,8 +62,8 @@ func (r *Run) PerOperation(counter Counter) (sum float64) {
 	return sum
 }
 
-// NodeCores returns the cores that all nodes together used between two times.
-func (r *Run) NodeCores(from, to float64) (cores float64) {
+// UsedNodeCores returns the cores that all nodes together used between two times.
+func (r *Run) UsedNodeCores(from, to float64) (cores float64) {
 	for _, samples := range r.Nodes {
 		if first, last, ok := firstAndLastSample(samples, math.Floor(from), math.Ceil(to)); ok {
 			cores += (last.CPUSec - first.CPUSec) / (last.TSec - first.TSec)
@@ -91,8 +91,8 @@ func (r *Run) UnavailablePartitions() (n int64) {
 	return n
 }
 
-// Transfer is the part of a rebuild that one node sent.
-type Transfer struct {
+// RebuildTransfer is the part of a rebuild that one node sent.
+type RebuildTransfer struct {
 	Bytes    float64
 	From, To float64
 	CPUSec   float64 // the CPU time that the node used meanwhile
@@ -101,7 +101,7 @@ type Transfer struct {
 // LargestTransfer returns the transfer of the node with the largest migration backlog after the given time. That node
 // determines the duration of the rebuild. A transfer starts at the last sample with the full backlog, and ends at the
 // first sample with an empty backlog or at the end of the run.
-func (r *Run) LargestTransfer(after float64) (largest Transfer) {
+func (r *Run) LargestTransfer(after float64) (largest RebuildTransfer) {
 	var backlog int64
 	for _, samples := range r.Nodes {
 		var first, last result.NodeSample
@@ -114,7 +114,7 @@ func (r *Run) LargestTransfer(after float64) (largest Transfer) {
 				last = s
 			}
 		}
-		t := Transfer{float64(first.BytesLeft - last.BytesLeft), first.TSec, last.TSec, last.CPUSec - first.CPUSec}
+		t := RebuildTransfer{float64(first.BytesLeft - last.BytesLeft), first.TSec, last.TSec, last.CPUSec - first.CPUSec}
 		if t.To > t.From && (first.BytesLeft > backlog || first.BytesLeft == backlog && t.To > largest.To) {
 			largest, backlog = t, first.BytesLeft
 		}
@@ -126,20 +126,20 @@ func (r *Run) LargestTransfer(after float64) (largest Transfer) {
 // low side, because it misses the bytes that were sent before the first sample.
 func (r *Run) LargestBacklog(from, to float64) (bytes float64) {
 	for _, samples := range r.Nodes {
-		for _, s := range Live(samples, from, to) {
+		for _, s := range LiveSamples(samples, from, to) {
 			bytes = max(bytes, float64(s.BytesLeft))
 		}
 	}
 	return bytes
 }
 
-// PerSecond returns how fast the sum of a counter of all nodes grew between two times. It returns
+// CounterRate returns how fast the sum of a counter of all nodes grew between two times. It returns
 // NaN unless every node has two samples of the counter in that time.
-func (r *Run) PerSecond(counter Counter, from, to float64) (sum float64) {
+func (r *Run) CounterRate(counter Counter, from, to float64) (sum float64) {
 	for _, samples := range r.Nodes {
 		samples = slices.DeleteFunc(slices.Clone(samples), func(s result.NodeSample) bool { return !(counter(&s) > 0) })
 		first, last, ok := firstAndLastSample(samples, from, to)
-		seconds := r.Summary.LoadedSec(first.TSec, last.TSec)
+		seconds := r.Summary.SecondsUnderLoad(first.TSec, last.TSec)
 		if !ok || seconds <= 0 {
 			return math.NaN()
 		}

@@ -55,7 +55,7 @@ func New(s store.Store, cfg Config) (*Rig, error) {
 
 // NeedsLocalServer reports whether the store's server binary must be on this machine. If not, the preflight check looks
 // for the binary on the remote hosts.
-func (r *Rig) NeedsLocalServer() bool { return r.Hosts == nil || !r.Traits().Installed }
+func (r *Rig) NeedsLocalServer() bool { return r.Hosts == nil || !r.Traits().InstalledByUser }
 
 // FindServer sets Binary if it is empty and needed. Its error says how to install the server.
 func (r *Rig) FindServer() (err error) {
@@ -104,15 +104,15 @@ func (r *Rig) Spec(w *workloads.Workload, c Cluster) (*experiment.Spec, error) {
 			cfg.Racks, cfg.Placement = c.Racks, c.Placement
 		}
 		if c.Threads > 0 {
-			cfg.Schedulers = c.Threads
+			cfg.GOMAXPROCS = c.Threads
 		}
 	}
 	return spec, nil
 }
 
-// Kill adds faults to spec that kill the given nodes, which are numbered from 1. at is the time since the start of the
+// AddKillFaults adds faults to spec that kill the given nodes, which are numbered from 1. at is the time since the start of the
 // measured phase.
-func Kill(spec *experiment.Spec, at time.Duration, nodes ...int) {
+func AddKillFaults(spec *experiment.Spec, at time.Duration, nodes ...int) {
 	for _, n := range nodes {
 		spec.Faults = append(spec.Faults, testbed.Fault{Action: testbed.Kill, Node: fmt.Sprint("node", n), At: at})
 	}

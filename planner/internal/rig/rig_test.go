@@ -60,11 +60,11 @@ func TestSpecStartsTheDescribedCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	Kill(spec, time.Second, 3, 1)
+	AddKillFaults(spec, time.Second, 3, 1)
 	var cfg testbed.Config
 	spec.Configure(&cfg)
 	expect.Equal(t, "nodes", fmt.Sprintln(spec.Store, spec.Binary, spec.Nodes, spec.Pin), "valkey server 3 true\n")
 	expect.Equal(t, "settings", fmt.Sprint(spec.NodeFlags), "map[replication-factor:2 save: shards:1]")
-	expect.Equal(t, "racks, placement and threads", fmt.Sprint(cfg.Racks, cfg.Placement, cfg.Schedulers), "3 [[2 0]] 1")
+	expect.Equal(t, "racks, placement and threads", fmt.Sprint(cfg.Racks, cfg.Placement, cfg.GOMAXPROCS), "3 [[2 0]] 1")
 	expect.Equal(t, "faults", fmt.Sprint(spec.Faults), "[kill node3 @1s kill node1 @1s]")
 }

@@ -52,30 +52,32 @@ func (r *Run) Store() (store.Store, error) {
 	return s, nil
 }
 
-// Saturated reports whether the load was a closed loop without think time.
-func (r *Run) Saturated() bool { return r.Summary.Loop == "closed" && r.Summary.Generator.ThinkMS == 0 }
+// IsSaturatingLoad reports whether the load was a closed loop without think time.
+func (r *Run) IsSaturatingLoad() bool {
+	return r.Summary.Loop == "closed" && r.Summary.Generator.ThinkMS == 0
+}
 
 // Clients returns the number of connections and the pipeline depth that the run used for each primary. The pipeline
-// depth is 1 unless the run was Saturated.
+// depth is 1 unless the run was IsSaturatingLoad.
 func (r *Run) Clients(primaries int) model.Clients {
 	s := &r.Summary
 	lanes, connections := max(s.Generator.Lanes, 1), 0
-	setting, recorded := s.Driver["connections"]
+	setting, recorded := s.DriverSettings["connections"]
 	if _, err := fmt.Sscan(setting, &connections); recorded && err != nil {
-		return model.Clients{Pipeline: 1} // each operation in flight has its own connection
+		return model.Clients{PipelineDepth: 1} // each operation in flight has its own connection
 	}
 	if s.Clients != nil {
 		connections = s.Clients.Connections
 	} else if r.sharesConnections() {
-		connections *= max(len(s.Merged), 1)
+		connections *= max(len(s.MergedShards), 1)
 	} else {
 		connections *= lanes
 	}
 	connections = cmp.Or(max(connections, 0), lanes)
-	if r.Saturated() {
+	if r.IsSaturatingLoad() {
 		return model.ClosedLoop(connections, s.Generator.InFlightMax, primaries)
 	}
-	return model.Clients{Connections: float64(connections), Pipeline: 1}
+	return model.Clients{Connections: float64(connections), PipelineDepth: 1}
 }
 
 // completedOps returns the successful operations of one kind between two times. An empty op means
@@ -106,8 +108,8 @@ func (r *Run) ReadShare() float64 {
 	return reads / r.completedOps("", 0, end)
 }
 
-// Served returns the share of the operations that succeeded among those that ended after the given time.
-func (r *Run) Served(from float64) float64 {
+// SuccessShare returns the share of the operations that succeeded among those that ended after the given time.
+func (r *Run) SuccessShare(from float64) float64 {
 	var ok, all int64
 	for _, row := range r.Series {
 		if float64(row.TSec) >= from {
@@ -145,8 +147,8 @@ func (r *Run) Quantile(op string, kind result.Kind, percentile float64) float64 
 	return float64(h.ValueAtQuantile(percentile)) / 1e3
 }
 
-// BestSecond returns the lowest p99 of the service time in any second, in microseconds.
-func (r *Run) BestSecond(op string) float64 {
+// BestSecondP99 returns the lowest p99 of the service time in any second, in microseconds.
+func (r *Run) BestSecondP99(op string) float64 {
 	best := math.Inf(1)
 	for _, row := range r.Series {
 		if row.Op == op && row.TSec >= 0 && float64(row.TSec+1) <= r.Summary.DurationSec && row.ServiceP99US < best {

@@ -78,11 +78,11 @@ func TestCountersUseTheLiveSamplesOfTheMeasuredPhase(t *testing.T) {
 			{Up: true, TSec: 11, CPUSec: 99}},
 		"b": {{Up: true, TSec: 2, CPUSec: 1, UsedBytes: 7}, {Up: true, TSec: 6, CPUSec: 2, UsedBytes: 50}, {TSec: 8, CPUSec: 77}},
 	}
-	wantNear(t, "CPU time per operation", m.PerOperation(CPUTime), 4.0/4000+1.0/1600)
-	wantNear(t, "cores", m.NodeCores(0.5, 9.5), 0.4+0.25)
+	wantNear(t, "CPU time per operation", m.CounterPerOp(CPUTime), 4.0/4000+1.0/1600)
+	wantNear(t, "cores", m.UsedNodeCores(0.5, 9.5), 0.4+0.25)
 	wantNear(t, "used bytes", m.UsedBytes(10), 80)
 	m.Nodes["c"] = m.Nodes["b"][1:]
-	expect.Equal(t, "NaN with one sample", math.IsNaN(m.PerOperation(CPUTime)), true)
+	expect.Equal(t, "NaN with one sample", math.IsNaN(m.CounterPerOp(CPUTime)), true)
 }
 
 func TestOtherProgramsUseWhatTheTestDoesNot(t *testing.T) {
@@ -135,7 +135,7 @@ func TestOnHostsTheBusiestNodeHostCounts(t *testing.T) {
 		{Role: "node3", Type: "big", Hardware: eight, CPUPct: new(20.0)}}
 	run := func() *Run {
 		return withFiles(t, steadyRun(1, 1, nodeUse{cores: 4}, nodeUse{cores: 1}, nodeUse{cores: 1}), func(w *result.Writer) {
-			w.Hosts(&result.Hosts{Format: result.HostsFormat, Hosts: hosts})
+			w.WriteHosts(&result.Hosts{Format: result.HostsFormat, Hosts: hosts})
 		})
 	}
 	m := run()
@@ -147,7 +147,7 @@ func TestOnHostsTheBusiestNodeHostCounts(t *testing.T) {
 	m = run()
 	busy, others = m.cpuShares(0, 10)
 	expect.Equal(t, "shares with an unknown host", [2]float64{busy, others}, [2]float64{1, 1})
-	expect.Equal(t, "mixed", m.Machine().Mixed, true)
+	expect.Equal(t, "mixed", m.Machine().Heterogeneous, true)
 }
 
 func TestDeviceRatesAreWeightedByTheirDuration(t *testing.T) {
@@ -156,12 +156,12 @@ func TestDeviceRatesAreWeightedByTheirDuration(t *testing.T) {
 		{TSec: 2, OverSec: 2, ReadsPerS: 10, ReadBPerS: 200, WriteBPerS: 3000, SyncsPerS: 4, BusyPct: 100},
 		{TSec: 10, OverSec: 6, ReadsPerS: 50, ReadBPerS: 600, WriteBPerS: 7000, SyncsPerS: 8, BusyPct: 50},
 		{TSec: 11, OverSec: 1, ReadsPerS: 1e6}}}
-	expect.Equal(t, "rates", m.DeviceRates(), DeviceRates{Reads: 40, ReadBytes: 500, WriteBytes: 6000, Syncs: 7, Busy: 0.625,
+	expect.Equal(t, "rates", m.DeviceRates(), DeviceRates{Reads: 40, ReadBytes: 500, WriteBytes: 6000, Syncs: 7, Utilization: 0.625,
 		Operations: 400})
 }
 
 func TestTheNodeWithTheLargestBacklogSetsTheRebuildTime(t *testing.T) {
-	f := func(want Transfer, backlogs ...[]int64) {
+	f := func(want RebuildTransfer, backlogs ...[]int64) {
 		t.Helper()
 		m := steadyRun(0, 0)
 		for node, list := range backlogs {
@@ -174,9 +174,9 @@ func TestTheNodeWithTheLargestBacklogSetsTheRebuildTime(t *testing.T) {
 			expect.Equal(t, "transfer", m.LargestTransfer(2), want)
 		}
 	}
-	f(Transfer{500, 2, 3, 0.25}, []int64{7000, 500, 0, 0}, []int64{0, 400, 300, 0}) // the kill is at 2 s
-	f(Transfer{500, 2, 4, 0.5}, []int64{0, 500, 0, 0}, []int64{0, 500, 300, 0})
-	f(Transfer{300, 2, 4, 0.5}, []int64{0, 500, 9999, 200}, []int64{0, 400, 0, 0}, []int64{0, 0, 0, 800})
+	f(RebuildTransfer{500, 2, 3, 0.25}, []int64{7000, 500, 0, 0}, []int64{0, 400, 300, 0}) // the kill is at 2 s
+	f(RebuildTransfer{500, 2, 4, 0.5}, []int64{0, 500, 0, 0}, []int64{0, 500, 300, 0})
+	f(RebuildTransfer{300, 2, 4, 0.5}, []int64{0, 500, 9999, 200}, []int64{0, 400, 0, 0}, []int64{0, 0, 0, 800})
 }
 
 func TestATransferLastsFromTheWholeBacklogToNone(t *testing.T) {
@@ -185,7 +185,7 @@ func TestATransferLastsFromTheWholeBacklogToNone(t *testing.T) {
 		samples = append(samples, result.NodeSample{Up: true, TSec: 2 + float64(i), BytesLeft: left, CPUSec: float64(i) / 2})
 	}
 	m := &Run{Run: &result.Run{Nodes: map[string][]result.NodeSample{"node2": samples}}}
-	if got, want := m.LargestTransfer(2), (Transfer{900, 4, 7, 1.5}); got != want {
+	if got, want := m.LargestTransfer(2), (RebuildTransfer{900, 4, 7, 1.5}); got != want {
 		t.Errorf("largestTransfer() = %v, want %v", got, want)
 	}
 }
@@ -194,17 +194,17 @@ func TestClientsOfARun(t *testing.T) {
 	f := func(s result.Summary, want model.Clients) {
 		t.Helper()
 		r := &Run{Run: &result.Run{Summary: s}}
-		expect.Equal(t, fmt.Sprintf("clients of %v with %d lanes", s.Driver, s.Generator.Lanes), r.Clients(1), want)
+		expect.Equal(t, fmt.Sprintf("clients of %v with %d lanes", s.DriverSettings, s.Generator.Lanes), r.Clients(1), want)
 	}
 	six, three, valkey := result.Generator{Lanes: 6, InFlightMax: 48}, map[string]string{"connections": "3"},
 		[]result.Server{{Product: "valkey"}}
-	f(result.Summary{}, model.Clients{Connections: 1, Pipeline: 1})
-	f(result.Summary{Generator: six}, model.Clients{Connections: 6, Pipeline: 1})
-	f(result.Summary{Generator: six, Loop: "closed"}, model.Clients{Connections: 6, Pipeline: 8, Queued: true})
-	f(result.Summary{Generator: result.Generator{Lanes: 6, ThinkMS: 1}, Loop: "closed"}, model.Clients{Connections: 6, Pipeline: 1})
-	f(result.Summary{Generator: six, Driver: three}, model.Clients{Connections: 3, Pipeline: 1}) // Headroom's lanes share them
-	f(result.Summary{Generator: six, Driver: three, Servers: valkey}, model.Clients{Connections: 18, Pipeline: 1})
-	f(result.Summary{Generator: six, Driver: three, Merged: make([]result.Shard, 4)},
-		model.Clients{Connections: 12, Pipeline: 1})
-	f(result.Summary{Generator: six, Driver: map[string]string{"connections": "one per operation"}}, model.Clients{Pipeline: 1})
+	f(result.Summary{}, model.Clients{Connections: 1, PipelineDepth: 1})
+	f(result.Summary{Generator: six}, model.Clients{Connections: 6, PipelineDepth: 1})
+	f(result.Summary{Generator: six, Loop: "closed"}, model.Clients{Connections: 6, PipelineDepth: 8, KeepsThreadsBusy: true})
+	f(result.Summary{Generator: result.Generator{Lanes: 6, ThinkMS: 1}, Loop: "closed"}, model.Clients{Connections: 6, PipelineDepth: 1})
+	f(result.Summary{Generator: six, DriverSettings: three}, model.Clients{Connections: 3, PipelineDepth: 1}) // Headroom's lanes share them
+	f(result.Summary{Generator: six, DriverSettings: three, Servers: valkey}, model.Clients{Connections: 18, PipelineDepth: 1})
+	f(result.Summary{Generator: six, DriverSettings: three, MergedShards: make([]result.Shard, 4)},
+		model.Clients{Connections: 12, PipelineDepth: 1})
+	f(result.Summary{Generator: six, DriverSettings: map[string]string{"connections": "one per operation"}}, model.Clients{PipelineDepth: 1})
 }

@@ -89,8 +89,8 @@ type queueWatcher struct {
 	lastEmpty map[string]time.Time // the time of each node's latest sample, if its queue was empty
 }
 
-// Sample implements experiment.Observer.
-func (w *queueWatcher) Sample(s testbed.Sample) {
+// OnSample implements experiment.Observer.
+func (w *queueWatcher) OnSample(s testbed.Sample) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.lastEmpty, s.Node)

@@ -26,7 +26,7 @@ func IsNewPeak(value float64, earlier []Point) bool {
 //
 // It tries each hour as the start, and removes the daily cycle by subtracting the day before that start. The last day's
 // peak must exceed the usual one, which it does not on the day after a quiet weekend.
-func RecentTrend(hourly []Point, noise float64) (best model.Triple) {
+func RecentTrend(hourly []Point, noise float64) (best model.Estimate) {
 	n := len(hourly)
 	if n < hoursPerDay+minRecentHours {
 		return best

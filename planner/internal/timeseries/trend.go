@@ -23,10 +23,10 @@ type Point struct{ At, Value float64 }
 // Trend returns a range for the growth of a series per second. The range covers the slope of each half of the series,
 // and the overall slope plus or minus three standard errors. Its low end is positive only if each half rises by more
 // than its share of noise, so a single step does not count as growth. Trend reports false if there are too few points.
-func Trend(points []Point, noise float64) (model.Triple, bool) {
+func Trend(points []Point, noise float64) (model.Estimate, bool) {
 	n := len(points)
 	if n < MinTrendPoints || points[n-1].At <= points[0].At {
-		return model.Triple{}, false
+		return model.Estimate{}, false
 	}
 	slope, stdErr := fitLine(points)
 	early, _ := fitLine(points[:n/2+1])
@@ -34,9 +34,9 @@ func Trend(points []Point, noise float64) (model.Triple, bool) {
 	floor := noise / (points[n-1].At - points[0].At)
 	low, high := trendLowFactor*min(early, late, slope-3*stdErr), trendHighFactor*max(early, late, slope+3*stdErr)
 	if low <= 0 || min(early, late) <= floor {
-		return model.Triple{P90: max(high, floor)}, true
+		return model.Estimate{P90: max(high, floor)}, true
 	}
-	return model.Triple{P10: low, P50: slope, P90: high}, true
+	return model.Estimate{P10: low, P50: slope, P90: high}, true
 }
 
 // fitLine returns the least-squares slope and its standard error.

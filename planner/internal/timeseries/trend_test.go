@@ -11,27 +11,27 @@ import (
 )
 
 func TestRangeOfATrend(t *testing.T) {
-	f := func(noise float64, want model.Triple, values ...float64) {
+	f := func(noise float64, want model.Estimate, values ...float64) {
 		t.Helper()
 		var points []Point
 		for i, v := range values {
 			points = append(points, Point{100 + 2*float64(i), v})
 		}
 		got, ok := Trend(points, noise)
-		expect.Digits(t, fmt.Sprint("trend of ", values), got, want)
+		expect.EqualSixDigits(t, fmt.Sprint("trend of ", values), got, want)
 		expect.Equal(t, "known", ok, len(values) >= 4)
 	}
-	f(0, model.Triple{}, 0, 8, 16)
-	f(23, model.Between(0.75*4, 4, 1.35*4), 50, 58, 66, 74)
-	f(24, model.Between(0, 0, 1.35*4), 50, 58, 66, 74) // no more than the noise
-	f(0, model.Between(0.75*0.5, 0.5, 1.35*0.5), 0, 1, 2, 3)
-	f(60, model.Between(0, 0, 10), 74, 66, 58, 50)
+	f(0, model.Estimate{}, 0, 8, 16)
+	f(23, model.NewEstimate(0.75*4, 4, 1.35*4), 50, 58, 66, 74)
+	f(24, model.NewEstimate(0, 0, 1.35*4), 50, 58, 66, 74) // no more than the noise
+	f(0, model.NewEstimate(0.75*0.5, 0.5, 1.35*0.5), 0, 1, 2, 3)
+	f(60, model.NewEstimate(0, 0, 10), 74, 66, 58, 50)
 	// The residuals are 1, -1, -1 and 1, so the standard error is sqrt(4/2/20). The halves have slopes of 9.5 and 11.
-	f(0, model.Between(0.75*(10-3*math.Sqrt(0.1)), 10, 1.35*11), 1, 19, 39, 61)
-	f(0, model.Between(0.75*9, 10, 1.35*(10+3*math.Sqrt(0.1))), -1, 21, 41, 59) // mirrored
+	f(0, model.NewEstimate(0.75*(10-3*math.Sqrt(0.1)), 10, 1.35*11), 1, 19, 39, 61)
+	f(0, model.NewEstimate(0.75*9, 10, 1.35*(10+3*math.Sqrt(0.1))), -1, 21, 41, 59) // mirrored
 	// The halves of nine points have slopes of 9 and 11. Three standard errors are less than 1.
-	f(0, model.Between(0.75*9, 10, 1.35*11), 0, 18, 36, 54, 72, 94, 116, 138, 160)
-	f(0, model.Between(0.75*9, 10, 1.35*11), 0, 22, 44, 66, 88, 106, 124, 142, 160)
+	f(0, model.NewEstimate(0.75*9, 10, 1.35*11), 0, 18, 36, 54, 72, 94, 116, 138, 160)
+	f(0, model.NewEstimate(0.75*9, 10, 1.35*11), 0, 22, 44, 66, 88, 106, 124, 142, 160)
 }
 
 func TestASingleStepIsNoGrowth(t *testing.T) {

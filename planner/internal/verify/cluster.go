@@ -44,7 +44,7 @@ type dataset struct {
 // newDataset returns the largest data set within the limits on records and on bytes, but at least minRecords.
 func newDataset(bodyBytes float64, maxRecords, maxBytes int64) dataset {
 	body := func(value int) int {
-		n, _ := model.Record{Value: value}.BodyBytes() // it fails only beyond maxValueBytes
+		n, _ := model.RecordShape{ValueBytes: value}.BodyBytes() // it fails only beyond maxValueBytes
 		return n
 	}
 	value := min(max(int(math.Round(bodyBytes)), minValueBytes), maxValueBytes)
@@ -88,7 +88,7 @@ func (v *verifier) newSpec(s testSetup) (*experiment.Spec, error) {
 			return nil, err
 		}
 	}
-	w.DictionaryRatio = v.plannedRatio()
+	w.DictionaryRatio = v.plannedCompressionRatio()
 	c := rig.Cluster{TestCluster: s.TestCluster, Settings: v.rig.PlannedSettings(v.Plan, v.recommended, s.Copies), Threads: s.threads}
 	if s.onDevice {
 		c.Storage = &v.storage
@@ -119,7 +119,7 @@ func (v *verifier) deviceSettings(d dataset) map[string]string {
 // waitsForAllReplicas reports whether any namespace acknowledges writes only after all replicas have them.
 func (v *verifier) waitsForAllReplicas() bool {
 	r := v.Plan.Requirements
-	return v.store.Traits().Replication.Sync && (r.Redundancy.Strong || store.CommitsAll(r))
+	return v.store.Traits().Replication.Sync && (r.Redundancy.StrongConsistency || store.WaitsForAllReplicas(r))
 }
 
 // blockBytes returns the write block size. It is the node's default on a real device, and the smallest size on an
@@ -132,7 +132,7 @@ func (v *verifier) blockBytes(d dataset) int64 {
 	return min(max(block, 2<<bits.Len(uint(v.store.Footprint(d.bodyBytes).Device))), 8<<20)
 }
 
-// session is a rig.Session whose runs a Series can reuse.
+// session is a rig.Session whose runs a PlanSeries can reuse.
 type session struct {
 	*rig.Session
 	v    *verifier
@@ -150,11 +150,11 @@ func (s *session) measureClosedLoop(ctx context.Context, name string) (*rig.Run,
 	return s.measure(ctx, name, 0, s.v.closedLoopDuration())
 }
 
-func (v *verifier) closedLoopDuration() time.Duration { return min(v.Phase, 5*time.Second) }
+func (v *verifier) closedLoopDuration() time.Duration { return min(v.PhaseDuration, 5*time.Second) }
 
 // measureOpenLoop measures an open loop. Afterwards, the session cannot measure its closed loop.
 func (s *session) measureOpenLoop(ctx context.Context, name string, rate float64) (*rig.Run, error) {
-	return s.measure(ctx, name, rate, s.v.Phase)
+	return s.measure(ctx, name, rate, s.v.PhaseDuration)
 }
 
 // measure runs at a rate, or in the session's closed loop if the rate is zero.
@@ -168,7 +168,7 @@ func (s *session) measure(ctx context.Context, name string, rate float64, length
 // runOnce runs an experiment on a cluster of its own, at a constant rate.
 func (v *verifier) runOnce(ctx context.Context, name string, spec *experiment.Spec, rate float64) (*rig.Run, error) {
 	return v.cachedRun(name, fmt.Sprint(describeConditions(spec), rate), func(dir string) (*rig.Run, error) {
-		spec.Profile = pace.Steady(units.Rate(rate))
+		spec.Profile = pace.ConstantProfile(units.Rate(rate))
 		m, err := rig.Measure(ctx, spec, dir)
 		return v.withPinnedCores(m, spec), err
 	})

@@ -202,12 +202,12 @@ func (c *collectionShape) limitCPUVerdict(cost *measuredCost) {
 	}
 	cost.whyUnconfirmed += typicalCommandsText
 	if o := &c.namespace.Observed; o.ReadCPU+o.WriteCPU > 0 {
-		cost.whyNotRefuting = "the plan uses the observed cost of the application's commands"
+		cost.whyCannotRefute = "the plan uses the observed cost of the application's commands"
 	}
 }
 
-// leavesOut reports whether namespace n uses a kind of collection that a test with the keys c does not cover.
-func (v *verifier) leavesOut(c *collectionShape, n *requirements.Namespace) bool {
+// omitsCollectionKind reports whether namespace n uses a kind of collection that a test with the keys c does not cover.
+func (v *verifier) omitsCollectionKind(c *collectionShape, n *requirements.Namespace) bool {
 	has := func(kind requirements.Feature) bool {
 		return slices.ContainsFunc(c.Collections, func(cost *store.CommandCost) bool { return cost.Kind == kind })
 	}

@@ -46,7 +46,7 @@ func TestTestClustersCompressAsPlanned(t *testing.T) {
 }
 
 func TestALowerRatioThanPlannedRaisesTheMemory(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}

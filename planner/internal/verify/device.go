@@ -50,9 +50,9 @@ func (v *verifier) onRealDevice() bool { return v.onFlash() && strings.HasPrefix
 
 func (v *verifier) lowWaterMark() float64 {
 	if m := v.recommended.LowWaterMark; m != nil {
-		return min(max(*m, model.MinMark), model.MaxMark)
+		return min(max(*m, model.MinLowWaterMark), model.MaxLowWaterMark)
 	}
-	return model.MinMark
+	return model.MinLowWaterMark
 }
 
 // maxDeviceDataBytes returns the most bytes of records that a test keeps on one node's device.
@@ -85,14 +85,15 @@ func (v *verifier) checkDeviceDirectory() error {
 // deviceSpec returns Config.Device in the form of experiment.ParseStorage, or "" for no device.
 func (v *verifier) deviceSpec() (string, error) {
 	text := v.Device
-	if d := v.recommended.Device; text == "" && d != nil && d.Origin != model.Measured && slices.Contains(profile.Names(), d.Profile) {
+	if d := v.recommended.Device; text == "" && d != nil && d.Origin != model.Measured &&
+		slices.Contains(profile.ShippedNames(), d.Profile) {
 		text = d.Profile
 	}
 	if text == "" || text == "dram" {
 		return "", nil
 	}
 	dir, isFile := strings.CutPrefix(text, "file:")
-	if info, err := os.Stat(dir); err == nil && info.IsDir() && (isFile || !slices.Contains(profile.Names(), text)) {
+	if info, err := os.Stat(dir); err == nil && info.IsDir() && (isFile || !slices.Contains(profile.ShippedNames(), text)) {
 		return "file:" + dir, nil
 	}
 	if text == "file" || isFile && v.Hosts != nil {
@@ -101,7 +102,7 @@ func (v *verifier) deviceSpec() (string, error) {
 	if isFile {
 		return "", fmt.Errorf("device %s: %s is not a directory", text, dir)
 	}
-	text = emulate.Prefix + strings.TrimPrefix(text, emulate.Prefix)
+	text = emulate.PathPrefix + strings.TrimPrefix(text, emulate.PathPrefix)
 	spec, err := emulate.ParseSpec(text + ":file")
 	if err != nil {
 		return "", err
@@ -127,7 +128,7 @@ func (v *verifier) deviceTests() (list []test) {
 	reads := test{"measuring device reads", []string{resourceDeviceIO, resourceDeviceSpace}, length, v.runDeviceReads}
 	if v.emulatedReadTarget() != nil {
 		reads.resources = append(reads.resources, resourceLatency)
-		reads.duration = length + warmupDuration + v.Phase
+		reads.duration = length + warmupDuration + v.PhaseDuration
 	}
 	list = append(list, reads)
 	if v.evaluator.Demand.FlashWrites > 0 {
@@ -154,14 +155,14 @@ func (v *verifier) newDeviceSession(readShare float64) (*session, dataset, error
 	records, bytes := fullOrQuick[int64](v, 400_000, 100_000), v.maxDeviceDataBytes()
 	if v.storage.Profile != "" {
 		bytes = 12 << 20 // a slow device writes this much in about a second
-		v.result.Miniature.Emulates, v.result.Miniature.Dilation = "the device, as "+v.storage.Spec, v.storage.Dilation
+		v.result.TestCluster.EmulatedDevice, v.result.TestCluster.TimeDilation = "the device, as "+v.storage.Spec, v.storage.Dilation
 	}
 	if v.evaluator.Demand.SyncWrites {
 		records /= 10 // each write waits for the device
 	}
-	ratio, stored := max(v.plannedRatio(), 1), v.evaluator.Demand.FlashRecordBytes-float64(v.store.Footprint(0).Device)
+	ratio, stored := max(v.plannedCompressionRatio(), 1), v.evaluator.Demand.FlashRecordBytes-float64(v.store.Footprint(0).Device)
 	data := newDataset(stored*ratio, records, bytes)
-	spec, err := v.newSpec(testSetup{TestCluster: v.rig.Group(1, 1), data: data, readShare: readShare, onDevice: true})
+	spec, err := v.newSpec(testSetup{TestCluster: v.rig.ReplicationGroup(1, 1), data: data, readShare: readShare, onDevice: true})
 	if err != nil {
 		return nil, data, err
 	}
@@ -182,7 +183,7 @@ func (v *verifier) runDeviceReads(ctx context.Context) ([]finding, error) {
 		return nil, err
 	}
 	size := v.storedFootprint(data)
-	list := []finding{v.evaluateSpace(measuredCost{
+	list := []finding{v.evaluateStoredSize(measuredCost{
 		resource: resourceDeviceSpace, name: deviceBytesFindingName, unit: "B", tolerance: bytesTolerance,
 		deterministic: true, runDir: m.Dir,
 		planned:       multiplyFactor(v.evaluator.Model.DeviceFactor, float64(size.Device)),
@@ -203,12 +204,12 @@ func (v *verifier) runDeviceReads(ctx context.Context) ([]finding, error) {
 			planned: size.ReadPages * model.PageBytes, measured: r.ReadBytes / r.Operations,
 			whyUnreliable: whyCountUnreliable(m), setCorrection: atLeast}),
 		v.throughputFinding(m, measuredCost{name: "device read throughput", unit: "IOPS", measured: r.Reads, setCorrection: scale},
-			max(r.Reads/k.ReadIOPS, r.ReadBytes/k.ReadBytes)))
+			max(r.Reads/k.ReadIOPS, r.ReadBytes/k.ReadBytesPerSec)))
 	t := v.emulatedReadTarget()
 	if t == nil || !v.isSelected(resourceLatency) {
 		return list, nil
 	}
-	rate := d.FlashReads * d.Serve / d.Devices / v.storage.Dilation
+	rate := d.FlashReads * d.BusiestNodeShare / d.Devices / v.storage.Dilation
 	timed, err := s.measureOpenLoop(ctx, "device-latency", max(min(rate, maxOpenLoopShare*m.OpsPerSec()), 10))
 	if err != nil {
 		return nil, err
@@ -243,7 +244,7 @@ func (v *verifier) runDeviceWrites(ctx context.Context) ([]finding, error) {
 			measured:      float64(size.Device) * m.WriteAmplification(v.blockBytes(data)),
 			setCorrection: func(c *plan.Correction, ratio float64) { scale(c, max(ratio, 1)) }}),
 		v.throughputFinding(m, measuredCost{name: "device write throughput", unit: "MB/s", measured: r.WriteBytes / 1e6, setCorrection: scale},
-			max(requests, r.ReadBytes/k.ReadBytes+r.WriteBytes/k.WriteBytes)),
+			max(requests, r.ReadBytes/k.ReadBytesPerSec+r.WriteBytes/k.WriteBytesPerSec)),
 	}, nil
 }
 
@@ -276,7 +277,7 @@ func (v *verifier) throughputFinding(m *rig.Run, c measuredCost, plannedUse floa
 	c.tolerance = deviceTolerance
 	c.runDir = m.Dir
 	c.planned = c.measured / plannedUse
-	busy := m.DeviceRates().Busy
+	busy := m.DeviceRates().Utilization
 	if v.storage.Profile != "" {
 		// The emulator accounts for its time exactly, even if this machine cannot saturate it.
 		c.measured *= v.storage.Dilation / busy
@@ -287,7 +288,7 @@ func (v *verifier) throughputFinding(m *rig.Run, c measuredCost, plannedUse floa
 	c.conditions, c.whyUnreliable = " on "+v.storage.Spec, m.Disturbance(0, m.Summary.DurationSec)
 	// On the planned machine type, the node must reach the planned rate even if the device is not the bottleneck.
 	// Readers that wait for a core count as busy too.
-	cpuBound := m.PinnedCores > 0 && m.NodeCores(0, m.Summary.DurationSec) > cpuBoundUtilization*float64(m.PinnedCores)
+	cpuBound := m.PinnedCores > 0 && m.UsedNodeCores(0, m.Summary.DurationSec) > cpuBoundUtilization*float64(m.PinnedCores)
 	if c.whyUnreliable == "" && (busy < saturatedUtilization || cpuBound) && v.machineMismatch != "" {
 		c.whyUnreliable = "this machine could not saturate the device"
 	}

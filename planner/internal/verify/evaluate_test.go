@@ -24,8 +24,8 @@ func linkVerifier(t *testing.T, use float64) *verifier {
 	v := roundVerifier(t)
 	if linkEvaluators[use] == nil {
 		p := *roundOriginal.Plan
-		p.Basis = new(*p.Basis)
-		p.Basis.NetworkBytes *= v.evaluator.Use(plan.Correction{}, planfile.Network) / use
+		p.VerificationBasis = new(*p.VerificationBasis)
+		p.VerificationBasis.NetworkBytesPerSec *= v.evaluator.Utilization(plan.Correction{}, planfile.Network) / use
 		linkEvaluators[use] = newTestVerifier(t, Config{Plan: &p}).evaluator
 	}
 	v.evaluator = linkEvaluators[use]
@@ -68,7 +68,7 @@ func TestVerdictOfACostAtEachThreshold(t *testing.T) {
 		{2.4, 1.05, "busy", "batching", planfile.Refuted, ", which needs 252% of the limit"},
 	} {
 		measured := linkCost(c.ratio)
-		measured.whyUnreliable, measured.whyNotRefuting = c.doubt, c.excuse
+		measured.whyUnreliable, measured.whyCannotRefute = c.doubt, c.excuse
 		f := linkVerifier(t, c.use).evaluateCost(measured)
 		text := fmt.Sprintf("traffic is %.0f B (planned: 200 B)", 200*c.ratio) + c.suffix
 		if got := strings.Replace(f.text, "101.0%", "101%", 1); f.verdict != c.want || got != text {
@@ -138,62 +138,65 @@ func TestWhatACostConfirmsAndWhenItIsRaised(t *testing.T) {
 }
 
 func TestRaisedCostsAreThePlannedOnesTimesTheirFactors(t *testing.T) {
-	base := &model.Model{ReadCPU: model.Point(2), MigrateCPU: model.Point(7), MigrateBytes: model.Point(600),
-		MigrateRecords: model.Point(60),
-		Failover:       model.Point(3), EmptyBytes: 9, MemoryFactor: 1.5, RequestBytes: model.Point(90),
-		Devices: map[string]model.Device{"d": {ReadIOPS: 80, ReadBytes: 800, WriteIOPS: 50, WriteBytes: 500, MigrateRecords: 36}}}
+	base := &model.Model{ReadCPU: model.Exact(2), MigrateCPU: model.Exact(7), MigrateBytesPerSec: model.Exact(600),
+		MigrateRecordsPerSec: model.Exact(60),
+		Failover:             model.Exact(3), BaseMemoryBytes: 9, MemoryFactor: 1.5, MessageOverheadBytes: model.Exact(90),
+		Devices: map[string]model.Device{"d": {ReadIOPS: 80, ReadBytesPerSec: 800, WriteIOPS: 50,
+			WriteBytesPerSec: 500, MigrateRecordsPerSec: 36}}}
 	describe := func(m *model.Model) string {
 		d := m.Devices["d"]
-		return fmt.Sprintf("%.6g", []float64{m.ReadCPU.P50, m.MigrateCPU.P50, m.MigrateBytes.P50, m.MigrateRecords.P50,
-			m.Failover.P50, m.EmptyBytes,
-			m.MemoryFactor, m.DeviceFactor, m.RequestBytes.P50, d.ReadIOPS, d.ReadBytes, d.WriteIOPS, d.WriteBytes, d.MigrateRecords})
+		return fmt.Sprintf("%.6g", []float64{m.ReadCPU.P50, m.MigrateCPU.P50, m.MigrateBytesPerSec.P50, m.MigrateRecordsPerSec.P50,
+			m.Failover.P50, m.BaseMemoryBytes,
+			m.MemoryFactor, m.DeviceFactor, m.MessageOverheadBytes.P50, d.ReadIOPS, d.ReadBytesPerSec,
+			d.WriteIOPS, d.WriteBytesPerSec, d.MigrateRecordsPerSec})
 	}
 	raise := func(c plan.Correction) finding {
-		return finding{raiseModelCost: func(m *model.Model) { raiseCosts(m, c) }, comparedRows: []planfile.Compared{{}}}
+		return finding{raiseModelCost: func(m *model.Model) { raiseCosts(m, c) }, comparedRows: []planfile.CostComparison{{}}}
 	}
-	s := Series{costlierFindings: []finding{raise(plan.Correction{CPU: 2, MigrateCPU: 3, Rebuild: 4, Failover: 5, EmptyBytes: 6,
+	s := PlanSeries{costlierFindings: []finding{raise(plan.Correction{CPU: 2, MigrateCPU: 3, Rebuild: 4, Failover: 5, BaseMemory: 6,
 		Network: 11}), {},
 		raise(plan.Correction{Memory: 7, DeviceBytes: 9, DeviceRead: 8, DeviceWrite: 10})}}
-	m, rows := s.Raise(base)
+	m, rows := s.RaiseCosts(base)
 	expect.Equal(t, "raised model", describe(m), "[4 21 150 15 15 54 10.5 9 90 10 100 5 50 9]")
 	expect.Equal(t, "original model", describe(base), "[2 7 600 60 3 9 1.5 0 90 80 800 50 500 36]")
 	expect.Equal(t, "rows", len(rows), 2)
-	if m, _ := new(Series).Raise(base); m != nil {
+	if m, _ := new(PlanSeries).RaiseCosts(base); m != nil {
 		t.Error("a model was raised without a higher cost")
 	}
 }
 
 func TestWidenMapsEachMeasurementToItsError(t *testing.T) {
-	f := func(name, refuted string, predicted float64, want model.Errors) {
+	f := func(name, refuted string, predicted float64, want model.RelativeErrors) {
 		t.Helper()
-		m := &model.Model{Errors: model.Errors{Bytes: 0.125}}
-		Widen(m, &planfile.Verification{
-			Compared: []planfile.Compared{newComparedRow(name, "", 1, 0), newComparedRow(name, "", predicted, 8)},
+		m := &model.Model{Errors: model.RelativeErrors{Bytes: 0.125}}
+		WidenErrorMargins(m, &planfile.Verification{
+			CostComparisons: []planfile.CostComparison{newComparedRow(name, "", 1, 0), newComparedRow(name, "", predicted, 8)},
 			Checks: []planfile.Check{
 				{Resource: resourceCPU}, {Resource: resourceLatency}, {Resource: refuted, Verdict: planfile.Refuted},
 			}})
 		expect.Equal(t, name, m.Errors, want)
 	}
-	f(memoryFindingName, "", 6, model.Errors{Bytes: 0.25})
-	f(memoryFindingName, "", 8.5, model.Errors{Bytes: 0.125})
-	f(deviceBytesFindingName, "", 40, model.Errors{Bytes: 1})
-	f(rebuildFindingName, "", 12, model.Errors{Bytes: 0.125, Rebuild: 0.5})
-	f(cpuFindingName, resourceCPU, 2, model.Errors{Bytes: 0.125, Throughput: 0.75})
-	f(cpuFindingName, resourceLatency, 2, model.Errors{Bytes: 0.125})
-	f(planfile.ReadLatency.Name(), resourceLatency, 4, model.Errors{Bytes: 0.125, P99: 0.5})
-	f(planfile.WriteLatency.Name(), resourceLatency, 2, model.Errors{Bytes: 0.125, P99: 0.75})
-	f(planfile.ReadLatency.Name(), resourceCPU, 4, model.Errors{Bytes: 0.125})
+	f(memoryFindingName, "", 6, model.RelativeErrors{Bytes: 0.25})
+	f(memoryFindingName, "", 8.5, model.RelativeErrors{Bytes: 0.125})
+	f(deviceBytesFindingName, "", 40, model.RelativeErrors{Bytes: 1})
+	f(rebuildFindingName, "", 12, model.RelativeErrors{Bytes: 0.125, Rebuild: 0.5})
+	f(cpuFindingName, resourceCPU, 2, model.RelativeErrors{Bytes: 0.125, Throughput: 0.75})
+	f(cpuFindingName, resourceLatency, 2, model.RelativeErrors{Bytes: 0.125})
+	f(planfile.ReadLatency.Name(), resourceLatency, 4, model.RelativeErrors{Bytes: 0.125, P99: 0.5})
+	f(planfile.WriteLatency.Name(), resourceLatency, 2, model.RelativeErrors{Bytes: 0.125, P99: 0.75})
+	f(planfile.ReadLatency.Name(), resourceCPU, 4, model.RelativeErrors{Bytes: 0.125})
 }
 
 func TestARowHasThePlannedAndTheMeasuredUtilization(t *testing.T) {
 	v := linkVerifier(t, 0.4)
 	v.recommended.States = []planfile.StateLoad{{Resources: map[string]*float64{"network": new(0.4), "cpu": new(0.9)}},
 		{Resources: map[string]*float64{"network": new(0.3), "memory": nil}}}
-	v.recommended.WhyNotFewer.Resource, v.recommended.Binding.Resource, v.Only = "network", "cpu", []string{resourceNetwork, resourceMemory}
+	v.recommended.WhyNotFewer.Resource, v.recommended.BusiestResource.Resource, v.OnlyResources =
+		"network", "cpu", []string{resourceNetwork, resourceMemory}
 	v.setVerdicts([]finding{v.evaluateCost(linkCost(2)), {resource: resourceNetwork, verdict: planfile.Consistent, runDir: "run", text: "second"}})
 	var got []string
 	for _, c := range v.result.Checks {
-		got = append(got, fmt.Sprint(c.Resource, " ", c.Bottleneck, c.Busiest, c.Planned != nil, c.Measured != nil, c.Runs,
+		got = append(got, fmt.Sprint(c.Resource, " ", c.Bottleneck, c.BottleneckByUtilization, c.Planned != nil, c.Measured != nil, c.Runs,
 			" ", c.Reason))
 	}
 	expect.Equal(t, "rows", strings.Join(got, "\n"), `cpu true true true false [] not selected
@@ -207,7 +210,7 @@ redundancy false false false false [] not selected`)
 	wantNear(t, "measured", *link.Measured, 0.8)
 	expect.Equal(t, "verdict", link.Verdict, planfile.Consistent)
 	wantText(t, link.Text, "(planned: 200 B); second; the bandwidth of the link")
-	expect.Equal(t, "higher", v.result.Compared[0].Higher, true)
+	expect.Equal(t, "higher", v.result.CostComparisons[0].HigherThanPlanned, true)
 	wantText(t, v.result.Text, "Worse than planned: traffic of 400 B (planned: 200 B)")
 }
 
@@ -225,7 +228,7 @@ func TestARefutedRowQuotesOnlyItsRefutations(t *testing.T) {
 	v := roundVerifier(t)
 	v.setVerdicts([]finding{{resource: resourceMemory, verdict: planfile.Confirmed, text: "fine", confirmedMeasurement: "memory"},
 		{resource: resourceMemory, verdict: planfile.Refuted, text: "too much"}})
-	expect.Equal(t, "text|fewer|confirmed", fmt.Sprint(v.result.Text, "|", v.result.Fewer, "|", v.result.Confirmed), "memory: too much||[]")
+	expect.Equal(t, "text|fewer|confirmed", fmt.Sprint(v.result.Text, "|", v.result.SmallerClusterText, "|", v.result.Confirmed), "memory: too much||[]")
 }
 
 func TestOnlyTheGapsOfTheCPUAndTheBottleneckMakeTheCapacityExtrapolated(t *testing.T) {
@@ -233,7 +236,7 @@ func TestOnlyTheGapsOfTheCPUAndTheBottleneckMakeTheCapacityExtrapolated(t *testi
 		resourceNetwork:    planfile.Confirmed,
 		resourceRedundancy: planfile.Confirmed} {
 		v := roundVerifier(t)
-		v.recommended.WhyNotFewer.State, v.recommended.Binding.Resource = planfile.Structure, planfile.Memory.Key()
+		v.recommended.WhyNotFewer.State, v.recommended.BusiestResource.Resource = planfile.StateLacksRedundancy, planfile.Memory.Key()
 		list := []finding{{resource: gapIn, verdict: planfile.Confirmed, whyUnconfirmed: "a substitute"}}
 		for _, r := range []string{resourceCPU, resourceMemory, resourceNetwork, resourceRedundancy} {
 			list = append(list, finding{resource: r, verdict: planfile.Confirmed, confirmedMeasurement: "all"})
@@ -333,7 +336,7 @@ func TestEstimatedLengthsOfTheTests(t *testing.T) {
 	v.Plan.Requirements.Targets.ReadP99, v.Plan.Requirements.Targets.Rebuild = 1, 1
 	f(v, "[cpu network latency] 30s, [memory] 3s, [device_io device_bytes latency] 19s, [device_io] 8s, "+
 		"[rebuild failover cpu] 14s, [redundancy] 17s")
-	v.Only = []string{resourceRebuild}
+	v.OnlyResources = []string{resourceRebuild}
 	for _, c := range [][2]int{{2, 2}, {6, 1}} { // no spare node, no second replica
 		v.recommended.Nodes, v.recommended.Copies = c[0], c[1]
 		f(v, "")

@@ -25,8 +25,8 @@ const (
 	// settleTimeout and readBackTimeout bound the waits after the load. Each usually takes a second.
 	settleTimeout   = 30 * time.Second
 	readBackTimeout = 15 * time.Second
-	// minServedShare is the share of the operations after the recovery window that must succeed.
-	minServedShare = 0.999
+	// minSuccessShare is the share of the operations after the recovery window that must succeed.
+	minSuccessShare = 0.999
 	// These rates bound the load of a failure test. minFailureTestRate gives the audit enough writes. maxFailureTestRate is per
 	// core, and leaves enough CPU time for the recovery when one machine runs all nodes and the generator.
 	minFailureTestRate      = 1000
@@ -46,7 +46,7 @@ type failure struct {
 // for the test machines, with the same racks, replicas and tolerated failures.
 func (v *verifier) failureCluster() topology.TestCluster {
 	red := &v.Plan.Requirements.Redundancy
-	b := topology.Budget{
+	b := topology.TestClusterLimits{
 		MinNodes:     max(v.recommended.Copies+red.FailNodes, 2*red.FailNodes+1),
 		MaxProcesses: fullOrQuick(v, maxProcesses, maxProcessesQuick),
 	}
@@ -66,7 +66,7 @@ func (v *verifier) plannedFailures() (list []failure) {
 		f := failure{name: "rack-failure", racks: red.FailRacks}
 		for rank := c.Nodes - 1; rank >= 0; rank-- {
 			if rank%c.Racks < red.FailRacks {
-				f.nodes = append(f.nodes, v.rig.Victim(c, rank))
+				f.nodes = append(f.nodes, v.rig.NodeToKill(c, rank))
 			}
 		}
 		f.description = fmt.Sprintf("%d of %d zones (%d of %d nodes)", red.FailRacks, c.Racks, len(f.nodes), c.Nodes)
@@ -75,7 +75,7 @@ func (v *verifier) plannedFailures() (list []failure) {
 	if red.FailNodes > red.FailRacks { // otherwise the rack failure already kills that many nodes
 		f := failure{name: "node-failure", description: fmt.Sprintf("%d of %d nodes", red.FailNodes, c.Nodes)}
 		for rank := range red.FailNodes {
-			f.nodes = append(f.nodes, v.rig.Victim(c, rank))
+			f.nodes = append(f.nodes, v.rig.NodeToKill(c, rank))
 		}
 		list = append(list, f)
 	}
@@ -88,7 +88,7 @@ func (v *verifier) failureTests() (list []test) {
 	for _, f := range v.plannedFailures() {
 		t := test{"killing " + f.description + " under load", []string{resourceRedundancy}, startupTime + warmupDuration + v.failureTestDuration(),
 			func(ctx context.Context) ([]finding, error) { return v.runFailureTest(ctx, f) }}
-		if !v.rig.Expect().Rebuilds {
+		if !v.rig.ExpectedRecovery().Rebuilds {
 			t.resources = append(t.resources, resourceFailover)
 		}
 		list = append(list, t)
@@ -104,7 +104,7 @@ func (v *verifier) servingCores(c topology.TestCluster) float64 {
 // plannedRatePerCore returns the mean planned operations per second of a core that serves clients.
 func (v *verifier) plannedRatePerCore() float64 {
 	d := &v.evaluator.Demand
-	return (d.Reads + d.Writes) / v.servingCores(topology.Planned(v.recommended))
+	return (d.Reads + d.Writes) / v.servingCores(topology.PlannedTestCluster(v.recommended))
 }
 
 // failureTestCores returns the cores that the nodes of the failure test can use, if each test machine
@@ -126,7 +126,7 @@ func (v *verifier) localFailureTestRate(machineCores int) float64 {
 }
 
 func (v *verifier) failureTestDuration() time.Duration {
-	return timeBeforeKill + v.recoveryWindow() + v.Phase
+	return timeBeforeKill + v.recoveryWindow() + v.PhaseDuration
 }
 
 // recoveryWindow returns the time after a kill in which operations may fail.
@@ -148,17 +148,17 @@ func (v *verifier) runFailureTest(ctx context.Context, f failure) ([]finding, er
 	spec.ReadBack = readBackTimeout
 	spec.Settle = settleTimeout
 	spec.Pin = false // the test measures no rate, and its many nodes need every core
-	rig.Kill(spec, timeBeforeKill, f.nodes...)
+	rig.AddKillFaults(spec, timeBeforeKill, f.nodes...)
 	m, err := v.runOnce(ctx, f.name, spec, v.failureTestRate)
 	if err != nil {
 		return nil, err
 	}
-	scale := &v.result.Miniature
+	scale := &v.result.TestCluster
 	scale.Nodes, scale.OpsPerSec = c.Nodes, v.failureTestRate
 	scale.Records, scale.ValueSize = data.records, fmt.Sprintf("%dB", data.valueBytes)
-	scale.Rates, scale.Bytes = (d.Reads+d.Writes)/v.failureTestRate, d.Records/float64(data.records)
+	scale.RateScale, scale.DataScale = (d.Reads+d.Writes)/v.failureTestRate, d.Records/float64(data.records)
 	list := append(v.placementFindings(f), v.survivalFinding(m, f, c))
-	if !v.rig.Expect().Rebuilds {
+	if !v.rig.ExpectedRecovery().Rebuilds {
 		list = append(list, v.failoverFinding(m))
 	}
 	return list, nil
@@ -188,7 +188,7 @@ func (v *verifier) survivalProblems(m *rig.Run, mustRebuild bool) (problems []st
 	if len(problems) == 0 {
 		doubt = m.Contention(timeBeforeKill.Seconds(), m.Summary.DurationSec)
 	}
-	if share := m.Served((timeBeforeKill + v.recoveryWindow()).Seconds()); !(share >= minServedShare) {
+	if share := m.SuccessShare((timeBeforeKill + v.recoveryWindow()).Seconds()); !(share >= minSuccessShare) {
 		problems = append(problems, fmt.Sprintf("only %.1f%% of the operations succeeded after the failover", 100*share))
 	}
 	if mustRebuild && slices.ContainsFunc(m.Summary.Faults, func(f result.Fault) bool { return f.RedundancyRestoredSec == nil }) {
@@ -199,14 +199,14 @@ func (v *verifier) survivalProblems(m *rig.Run, mustRebuild bool) (problems []st
 
 // survivalFinding checks that a cluster kept its data, served requests and recovered as its topology should.
 func (v *verifier) survivalFinding(m *rig.Run, f failure, c topology.TestCluster) finding {
-	audit, expected := &m.Summary.Audit, v.rig.Expect()
+	audit, expected := &m.Summary.Audit, v.rig.ExpectedRecovery()
 	if expected.Rebuilds && c.Nodes-len(f.nodes) < v.recommended.Copies {
-		expected = topology.Expectation{Outcome: "the cluster served requests with fewer replicas than the replication factor"}
+		expected = topology.ExpectedRecovery{Outcome: "the cluster served requests with fewer replicas than the replication factor"}
 	}
 	problems, doubt := v.survivalProblems(m, expected.Rebuilds)
-	trial := planfile.Trial{
-		Nodes: c.Nodes, Killed: len(f.nodes), Racks: f.racks, Holds: len(problems) == 0, Run: m.Dir, OpsPerSec: v.failureTestRate,
-		LoadShare: planfile.Finite(v.failureTestRate / v.failureTestCores(m.Machine().Cores) / v.plannedRatePerCore()),
+	trial := planfile.FailureTest{
+		Nodes: c.Nodes, Killed: len(f.nodes), Racks: f.racks, Passed: len(problems) == 0, Run: m.Dir, OpsPerSec: v.failureTestRate,
+		LoadShare: planfile.FiniteOrNil(v.failureTestRate / v.failureTestCores(m.Machine().Cores) / v.plannedRatePerCore()),
 	}
 	load := fmt.Sprintf(" at %.0f operations/s", trial.OpsPerSec)
 	if trial.LoadShare != nil {
@@ -231,14 +231,14 @@ func (v *verifier) survivalFinding(m *rig.Run, f failure, c topology.TestCluster
 			out.text += " (" + smaller + ")"
 		}
 	}
-	trial.Why = out.text
-	v.result.Trials = append(v.result.Trials, trial)
+	trial.Reason = out.text
+	v.result.FailureTests = append(v.result.FailureTests, trial)
 	return out
 }
 
 // describeScaleDown says how a test cluster is smaller than the planned one, or returns "".
 func (v *verifier) describeScaleDown(c topology.TestCluster) string {
-	switch planned := topology.Planned(v.recommended); {
+	switch planned := topology.PlannedTestCluster(v.recommended); {
 	case c.Nodes < planned.Nodes:
 		return fmt.Sprintf("the plan has %d servers", planned.Nodes)
 	case c.Shards < planned.Shards:

@@ -85,7 +85,7 @@ func TestLoadOfTheFailureTest(t *testing.T) {
 func survivedRun() *rig.Run {
 	m := steadyRun(0, 0, nodeUse{})
 	m.Series = []result.SeriesRow{{TSec: 3, Failed: 900}, {TSec: 4, OK: 3000}, {TSec: 9, OK: 996}}
-	m.Summary.Faults = []result.Fault{{AtSec: 2, GapMS: new(150.0), RedundancyRestoredSec: new(1.0)}}
+	m.Summary.Faults = []result.Fault{{AtSec: 2, MaxResponseMS: new(150.0), RedundancyRestoredSec: new(1.0)}}
 	m.Summary.Audit.AcknowledgedWrites = 70
 	return m
 }
@@ -99,7 +99,7 @@ func TestSurvivalVerdictAtEachThreshold(t *testing.T) {
 		cluster.Nodes = 6
 		got := v.survivalFinding(m, failure{nodes: []int{6}}, cluster)
 		expect.Equal(t, got.text, got.verdict, want)
-		expect.Equal(t, "holds", v.result.Trials[0].Holds, want == planfile.Confirmed || want == planfile.Consistent)
+		expect.Equal(t, "holds", v.result.FailureTests[0].Passed, want == planfile.Confirmed || want == planfile.Consistent)
 		wantText(t, got.text, says)
 		return got
 	}
@@ -151,10 +151,10 @@ func TestFailureTestRecordsItsScale(t *testing.T) {
 	// 16 MiB hold 15,650 records. A tenth of the operations are writes, although the plan has fewer.
 	wantText(t, requests["node-failure"].setup, "node6", " 15650 ", "[90 10 ")
 	wantNear(t, "rate", requests["node-failure"].rate, 4000)
-	mini, trial := v.result.Miniature, v.result.Trials[0]
-	expect.Equal(t, "miniature", fmt.Sprint(mini.Nodes, mini.OpsPerSec, mini.Records, " ", mini.ValueSize, " ", mini.Rates),
+	mini, trial := v.result.TestCluster, v.result.FailureTests[0]
+	expect.Equal(t, "miniature", fmt.Sprint(mini.Nodes, mini.OpsPerSec, mini.Records, " ", mini.ValueSize, " ", mini.RateScale),
 		"6 4000 15650 1000B 30")
-	wantNear(t, "scale of the data", mini.Bytes, 8e6/15650)
+	wantNear(t, "scale of the data", mini.DataScale, 8e6/15650)
 	expect.Equal(t, "trial", fmt.Sprint(trial.Nodes, trial.Killed, trial.OpsPerSec), "6 1 4000")
 	wantNear(t, "share of the planned load", *trial.LoadShare, 4000.0/4/5000)
 }
@@ -190,7 +190,7 @@ func TestRebuildRateAndCPUTimePerMigratedRecord(t *testing.T) {
 	expect.Equal(t, "raised on a busy machine", find(withHostCPU(rebuildRun(1e3, 0.3), 60))[0].raiseModelCost != nil, false)
 
 	limit(90e3)
-	v.evaluator.Costs.MigrateRecords, v.evaluator.Demand.FlashRecordBytes = 70e3, 1072
+	v.evaluator.Costs.MigrateRecordsPerSec, v.evaluator.Demand.FlashRecordBytes = 70e3, 1072
 	list = find(rebuildRun(20e3, 0.3))
 	wantRow(t, list[0], "records/s", 50.3e6/1006, 20e3)
 	expect.Equal(t, "gaps", [2]string{list[0].whyUnconfirmed, list[1].whyUnconfirmed}, [2]string{withoutDevicesText, withoutDevicesText})
@@ -208,7 +208,7 @@ func TestFailoverTime(t *testing.T) {
 	v := roundVerifier(t)
 	find := func(gapMS float64, busySecond int) finding {
 		m := survivedRun()
-		m.Summary.Faults[0].AtSec, m.Summary.Faults[0].GapMS, m.Generator[busySecond].HostCPUPct = 5, &gapMS, 60
+		m.Summary.Faults[0].AtSec, m.Summary.Faults[0].MaxResponseMS, m.Generator[busySecond].HostCPUPct = 5, &gapMS, 60
 		m.Summary.Outages = &result.Outages{List: []result.Outage{{StartSec: 5, DurationSec: 3, Failed: 1}}}
 		return v.failoverFinding(m)
 	}

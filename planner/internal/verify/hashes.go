@@ -21,7 +21,7 @@ const (
 	minHashShare = 0.9
 )
 
-func median(t *model.Triple) float64 { return t.P50 }
+func median(t *model.Estimate) float64 { return t.P50 }
 
 // hashShape describes the records of a test that are hashes, or have several bins.
 type hashShape struct {
@@ -51,8 +51,8 @@ func (v *verifier) fieldCount(n *requirements.Namespace) int {
 	switch {
 	case fields > workloads.MaxFields:
 		return 0
-	case v.hasCollections() && o.Collections > 0:
-		if o.Hashes < max(minHashShare, o.Collections) {
+	case v.hasCollections() && o.CollectionShare > 0:
+		if o.HashShare < max(minHashShare, o.CollectionShare) {
 			return 0
 		}
 	case fields < 2:
@@ -63,7 +63,7 @@ func (v *verifier) fieldCount(n *requirements.Namespace) int {
 
 // isCollection reports whether a namespace has keys that are not strings.
 func isCollection(n *requirements.Namespace) bool {
-	return n.Observed.Collections > 0 || n.Bins.P50 >= 1.5
+	return n.Observed.CollectionShare > 0 || n.Bins.P50 >= 1.5
 }
 
 // untestedPart names the part of the planned workload that the test of a resource left out, or returns "".
@@ -84,12 +84,12 @@ func (v *verifier) hasUntestedCollections(resource string) bool {
 	valueBytes := meanValueBytes(tested)
 	if resource == resourceMemory {
 		n, key := v.dominantKeyShape()
-		tested, valueBytes = n, float64(key.Value)
+		tested, valueBytes = n, float64(key.ValueBytes)
 	} else if resource != resourceCPU {
 		return false
 	}
 	if c := v.collectionsOf(tested, valueBytes); c != nil {
-		leftOut := func(n requirements.Namespace) bool { return v.leavesOut(c, &n) }
+		leftOut := func(n requirements.Namespace) bool { return v.omitsCollectionKind(c, &n) }
 		return resource == resourceMemory && c.isTruncated || slices.ContainsFunc(v.Plan.Requirements.Namespaces, leftOut)
 	}
 	return v.hasCollections() && slices.ContainsFunc(v.Plan.Requirements.Namespaces, func(n requirements.Namespace) bool {
@@ -131,7 +131,7 @@ func (v *verifier) busiestRecordShape() hashShape {
 	if writes := writeRate(n); writes > 0 {
 		h.fieldWriteShare = n.Updates.P50 / writes
 	}
-	whole := meanValueBytes(n) + float64(v.fieldOverheadBytes(h.numFields, int(n.BinName.P50+0.5)))
+	whole := meanValueBytes(n) + float64(v.fieldOverheadBytes(h.numFields, int(n.BinNameBytes.P50+0.5)))
 	singleShare := func(bytes float64) float64 { return min(max((whole-bytes)/(whole-whole/float64(h.numFields)), 0), 1) }
 	if o := &n.Observed; v.hasCollections() && h.numFields > 1 {
 		if o.ReadBytes > 0 {
@@ -181,7 +181,7 @@ func (v *verifier) splitIntoFields(d dataset, h hashShape, minField int) dataset
 	}
 	body := func(value int) int {
 		// BodyBytes cannot fail, because limit bounds the value.
-		n, _ := model.Record{Value: value, Bins: h.numFields, BinName: h.fieldNameBytes()}.BodyBytes()
+		n, _ := model.RecordShape{ValueBytes: value, Bins: h.numFields, BinNameBytes: h.fieldNameBytes()}.BodyBytes()
 		return n
 	}
 	d.valueBytes = limit(d.bodyBytes - (body(limit(d.valueBytes)) - limit(d.valueBytes)))
@@ -208,7 +208,7 @@ func (d dataset) bytesPerOp(singleShare float64) float64 {
 }
 
 // operationMix returns the shares of the operations in percent.
-func (h hashShape) operationMix(readShare float64) (mix [workloads.Ops]float64) {
+func (h hashShape) operationMix(readShare float64) (mix [workloads.NumOps]float64) {
 	reads, writes := 100*readShare, 100-100*readShare
 	mix[workloads.Get], mix[workloads.GetField] = reads*(1-h.fieldReadShare), reads*h.fieldReadShare
 	mix[workloads.Put], mix[workloads.Update] = writes*(1-h.fieldWriteShare), writes*h.fieldWriteShare
@@ -228,5 +228,5 @@ func (h hashShape) mostFrequentOps() (read, write workloads.Op) {
 
 // fieldOverheadBytes returns the bytes that the names and headers of its fields add to a record as it is sent.
 func (v *verifier) fieldOverheadBytes(fields, nameBytes int) int {
-	return v.store.RecordSize(model.Record{Bins: fields, BinName: nameBytes}, 0).Body
+	return v.store.RecordSize(model.RecordShape{Bins: fields, BinNameBytes: nameBytes}, 0).Body
 }

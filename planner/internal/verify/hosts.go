@@ -13,8 +13,8 @@ import (
 // useHosts checks that the hosts suffice for the tests. If plannedLoad is set, it also sets the rate of the failure
 // tests to the planned load per node.
 func (v *verifier) useHosts(plannedLoad bool) error {
-	name, _, _ := strings.Cut(strings.TrimPrefix(v.Device, emulate.Prefix), "@")
-	if !slices.Contains(append(profile.Names(), "", "dram", "file"), name) && !strings.HasPrefix(name, "file:") {
+	name, _, _ := strings.Cut(strings.TrimPrefix(v.Device, emulate.PathPrefix), "@")
+	if !slices.Contains(append(profile.ShippedNames(), "", "dram", "file"), name) && !strings.HasPrefix(name, "file:") {
 		return fmt.Errorf("device %s: with hosts, want file for the first device of each node host, file:DIR or a shipped profile",
 			v.Device)
 	}
@@ -31,9 +31,9 @@ func (v *verifier) useHosts(plannedLoad bool) error {
 
 // recordHosts records in v.result where and at which scale the tests ran.
 func (v *verifier) recordHosts() {
-	inv, tested := v.Hosts.Inventory, &v.result.Miniature
+	inv, tested := v.Hosts.Inventory, &v.result.TestCluster
 	v.result.Host = fmt.Sprintf("the hosts of %s", inv.Path)
-	if tested.Nodes == 0 { // Config.Only left the failure tests out
+	if tested.Nodes == 0 { // Config.OnlyResources left the failure tests out
 		return
 	}
 	scale := fmt.Sprintf("all %d planned servers", tested.Nodes)

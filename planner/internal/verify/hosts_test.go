@@ -24,7 +24,7 @@ func TestWhichMachinesAreOfThePlannedType(t *testing.T) {
 	f("", rig.Machine{CPU: recordedCPU, Cores: 4, Type: "big"}, false)
 	f("", rig.Machine{CPU: "x", Cores: 4}, false)
 	f("small", rig.Machine{CPU: "x", Cores: 4, Type: "big"}, true)
-	f("small", rig.Machine{CPU: "x", Cores: 4, Mixed: true}, false)
+	f("small", rig.Machine{CPU: "x", Cores: 4, Heterogeneous: true}, false)
 	v := roundVerifier(t)
 	v.evaluator.Model.Host.CPU = ""
 	expect.Equal(t, "difference", v.machineDifference(rig.Machine{Cores: 4}), "the tests ran on 4 cores of an unknown processor, not on small")
@@ -43,10 +43,10 @@ func TestHostsGetThePlannedLoadPerNode(t *testing.T) {
 	}
 	wantNear(t, "rate", v.failureTestRate, 120e3*4/6)
 	wantNear(t, "cores", v.failureTestCores(2), 4*2)
-	v.result.Miniature.Nodes, v.result.Miniature.Records, v.result.Miniature.OpsPerSec = 4, 500, 60e3
+	v.result.TestCluster.Nodes, v.result.TestCluster.Records, v.result.TestCluster.OpsPerSec = 4, 500, 60e3
 	v.recordHosts()
 	wantText(t, v.result.Text, "only 4 of the 6 planned servers", "and 500 records", "15000 operations/s per node; the plan has 20000")
-	v.result.Miniature.Nodes = 6
+	v.result.TestCluster.Nodes = 6
 	v.recordHosts()
 	wantText(t, v.result.Text, "all 6 planned servers")
 

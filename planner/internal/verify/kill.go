@@ -22,11 +22,11 @@ const (
 	minP99Samples = 1000
 )
 
-// Kill runs a workload on the smallest cluster that has the plan's store, replication factor and
+// RunKillTest runs a workload on the smallest cluster that has the plan's store, replication factor and
 // settings, and kills a node that holds a primary. The load does not depend on the plan, so the
 // results of several stores are comparable. Without a replica, no node is killed. Config.Dir
 // becomes the run folder.
-func Kill(ctx context.Context, cfg Config, w workloads.Workload) (*planfile.KillTest, error) {
+func RunKillTest(ctx context.Context, cfg Config, w workloads.Workload) (*planfile.KillTest, error) {
 	v, err := newVerifier(cfg)
 	if err != nil {
 		return nil, err
@@ -45,7 +45,7 @@ func Kill(ctx context.Context, cfg Config, w workloads.Workload) (*planfile.Kill
 	return r.summarize(m), nil
 }
 
-// killRun is the run that Kill measures.
+// killRun is the run that RunKillTest measures.
 type killRun struct {
 	spec        *experiment.Spec
 	nodes       int
@@ -64,14 +64,14 @@ func (v *verifier) newKillRun(w workloads.Workload) (*killRun, error) {
 	healthy, rate := fullOrQuick(v, 10*time.Second, 5*time.Second), min(killTestOpsPerSec, killTestBytesPerSec/w.ValueSize.Mean())
 	w.Records = set.data.records
 	if w.Mix[workloads.Get] > maxKillReadPercent {
-		w.Mix = [workloads.Ops]float64{workloads.Get: maxKillReadPercent, workloads.Put: 100 - maxKillReadPercent}
+		w.Mix = [workloads.NumOps]float64{workloads.Get: maxKillReadPercent, workloads.Put: 100 - maxKillReadPercent}
 	}
 	spec.Workload, spec.Duration = &w, healthy
 	spec.Audit = true
 	spec.ReadBack = readBackTimeout
 	spec.Settle = settleTimeout
 	if set.Copies > 1 {
-		rig.Kill(spec, healthy, 1)
+		rig.AddKillFaults(spec, healthy, 1)
 		spec.Duration += v.recoveryWindow() + time.Second
 	}
 	return &killRun{spec: spec, nodes: set.Nodes, rate: rate, healthyTime: healthy}, nil

@@ -88,7 +88,7 @@ func TestKillReportsTheLatencyBeforeAndTheLossAfterTheFault(t *testing.T) {
 		[2]float64{2, 7})
 	expect.Equal(t, "no failover and no loss without a fault", k.FailoverMS == nil && k.LostWrites == nil, true)
 
-	s.Faults = []result.Fault{{GapMS: new(310.0)}}
+	s.Faults = []result.Fault{{MaxResponseMS: new(310.0)}}
 	k = r.summarize(m)
 	wantNear(t, "failover", *k.FailoverMS, 310)
 	expect.Equal(t, "lost writes", *k.LostWrites, 6)

@@ -52,10 +52,10 @@ type latencyRuns struct {
 	nearestRun        *rig.Run // the run whose load is nearest to the planned one
 	lightRun          *rig.Run // a run without queueing; it may be the same run
 	servedPlannedLoad bool     // nearestRun served the planned load
-	dilation          float64  // the time dilation of an emulated device; times are divided by it
+	timeDilation      float64  // the time dilation of an emulated device; times are divided by it
 }
 
-func (r latencyRuns) toRealMillis(us float64) float64 { return us / 1e3 / r.dilation }
+func (r latencyRuns) toRealMillis(us float64) float64 { return us / 1e3 / r.timeDilation }
 
 // p99Millis returns the p99 response time of t's operation in r.nearestRun, in milliseconds of real time.
 func (r latencyRuns) p99Millis(t latencyTarget) float64 {
@@ -83,10 +83,10 @@ func (v *verifier) latencyFindings(runs latencyRuns, onDevice bool) (list []find
 func latencyFinding(t latencyTarget, r latencyRuns) finding {
 	target := 1e3 * t.seconds
 	p99 := r.p99Millis(t)
-	load := r.nearestRun.OpsPerSec() * r.dilation
+	load := r.nearestRun.OpsPerSec() * r.timeDilation
 	f := finding{resource: resourceLatency, name: t.name, verdict: planfile.NotChecked, runDir: r.nearestRun.Dir,
 		whyUnconfirmed: "latency was measured without the planned network",
-		comparedRows:   []planfile.Compared{newComparedRow(t.name, "ms", t.plannedMS, p99)}}
+		comparedRows:   []planfile.CostComparison{newComparedRow(t.name, "ms", t.plannedMS, p99)}}
 	f.comparedRows[0].OpsPerSec = load
 	f.text = fmt.Sprintf("%s is %s at %.0f operations/s (target: %s)",
 		t.name, display.Quantity(p99, "ms"), load, display.Quantity(target, "ms"))
@@ -98,11 +98,11 @@ func latencyFinding(t latencyTarget, r latencyRuns) finding {
 		f.text += ", at the planned load per core"
 		return f
 	}
-	best, doubt := r.toRealMillis(r.lightRun.BestSecond(t.op)), r.lightRun.Contention(0, r.lightRun.Summary.DurationSec)
+	best, doubt := r.toRealMillis(r.lightRun.BestSecondP99(t.op)), r.lightRun.Contention(0, r.lightRun.Summary.DurationSec)
 	// Interference delays only some operations, so it cannot explain why even the fastest ones miss the target. The
 	// exception is that the nodes were starved of CPU time and all operations queued.
 	fastest := r.toRealMillis(r.lightRun.Quantile(t.op, result.Service, 1))
-	alwaysSlow := fastest > target && !math.IsInf(fastest, 0) && !r.lightRun.Starved()
+	alwaysSlow := fastest > target && !math.IsInf(fastest, 0) && !r.lightRun.WasCPUStarved()
 	switch {
 	case p99 <= target:
 		f.markNotChecked("this machine cannot generate the planned load")
@@ -110,7 +110,7 @@ func latencyFinding(t latencyTarget, r latencyRuns) finding {
 	case best > latencyTolerance*target && (doubt == "" || alwaysSlow):
 		f.verdict, f.runDir = planfile.Refuted, r.lightRun.Dir
 		f.text += fmt.Sprintf(", and even the best second at %.0f operations/s has %s",
-			r.lightRun.OpsPerSec()*r.dilation, display.Quantity(best, "ms"))
+			r.lightRun.OpsPerSec()*r.timeDilation, display.Quantity(best, "ms"))
 	case best > target:
 		f.markNotChecked("inconclusive, because " + cmp.Or(doubt, "measurement error could explain the difference"))
 	default:

@@ -47,10 +47,10 @@ const (
 // load is nearest to it.
 func (v *verifier) loadTest() test {
 	t := test{description: "measuring CPU time and network bytes at the planned load per core", resources: []string{resourceCPU, resourceNetwork},
-		duration: startupTime + v.closedLoopDuration() + v.Phase + 2*warmupDuration, run: v.runLoadTest}
-	if v.Plan.Requirements.Targets.Percentiles() {
+		duration: startupTime + v.closedLoopDuration() + v.PhaseDuration + 2*warmupDuration, run: v.runLoadTest}
+	if v.Plan.Requirements.Targets.HasLatencyTarget() {
 		t.resources = append(t.resources, resourceLatency)
-		t.duration = t.duration + v.Phase + warmupDuration
+		t.duration = t.duration + v.PhaseDuration + warmupDuration
 	}
 	return t
 }
@@ -64,7 +64,7 @@ func (v *verifier) clientsPerCore() int {
 
 // pipelineDepth returns the planned number of requests that a client sends together.
 func (v *verifier) pipelineDepth() int {
-	return int(min(max(math.Round(v.evaluator.Demand.Clients.Pipeline), 1), maxPipelineDepth))
+	return int(min(max(math.Round(v.evaluator.Demand.Clients.PipelineDepth), 1), maxPipelineDepth))
 }
 
 func (v *verifier) loadTestData() dataset {
@@ -76,7 +76,7 @@ func (v *verifier) loadTestData() dataset {
 func (v *verifier) runLoadTest(ctx context.Context) ([]finding, error) {
 	d := &v.evaluator.Demand
 	set := testSetup{
-		TestCluster: v.rig.Group(v.recommended.Copies, v.recommended.Copies),
+		TestCluster: v.rig.ReplicationGroup(v.recommended.Copies, v.recommended.Copies),
 		data:        v.loadTestData(),
 		readShare:   v.readShare(),
 		onDevice:    v.onRealDevice() && d.FlashReads >= d.Reads,
@@ -88,7 +88,7 @@ func (v *verifier) runLoadTest(ctx context.Context) ([]finding, error) {
 	}
 	spec.Clients, spec.Burst = v.clientsPerCore(), v.pipelineDepth()
 	serving := set.Primaries()
-	perCore := v.rig.PrimaryLoad(v.recommended, d.Reads+d.Writes, d.Serve) / v.rig.ProcessCores(d.VCPU)
+	perCore := v.rig.PrimaryLoad(v.recommended, d.Reads+d.Writes, d.BusiestNodeShare) / v.rig.ProcessCores(d.VCPU)
 	if v.pinnedCores > 0 { // nodes that share a core share its load
 		serving = min(serving, v.pinnedCores)
 	}
@@ -100,7 +100,7 @@ func (v *verifier) runLoadTest(ctx context.Context) ([]finding, error) {
 		return nil, err
 	}
 	highest := runs.closedLoop.OpsPerSec()
-	withLatency := v.Plan.Requirements.Targets.Percentiles() && v.isSelected(resourceLatency)
+	withLatency := v.Plan.Requirements.Targets.HasLatencyTarget() && v.isSelected(resourceLatency)
 	rate := max(min(runs.plannedRate(), maxOpenLoopShare*highest), minTestRate)
 	if runs.plannedRate() <= highest || withLatency {
 		if runs.openLoop, err = s.measureOpenLoop(ctx, "load-planned", rate); err != nil {
@@ -152,7 +152,7 @@ func (r *loadRuns) nearestRun() *rig.Run {
 // load refutes a plan only if the cost at saturation does too.
 func (v *verifier) cpuFinding(r *loadRuns) finding {
 	m, limit := r.nearestRun(), v.cpuCost(r, r.closedLoop)
-	if s := r.closedLoop; r.onDevice && s.DeviceRates().Busy > saturatedUtilization && s.Contention(0, s.Summary.DurationSec) == "" {
+	if s := r.closedLoop; r.onDevice && s.DeviceRates().Utilization > saturatedUtilization && s.Contention(0, s.Summary.DurationSec) == "" {
 		limit.whyUnreliable = "the nodes shared one device, which kept them from saturating their cores"
 	}
 	atLimit := v.evaluateCost(limit)
@@ -161,7 +161,7 @@ func (v *verifier) cpuFinding(r *loadRuns) finding {
 	}
 	c := v.cpuCost(r, m)
 	if atLimit.verdict != planfile.Refuted {
-		c.whyNotRefuting = fmt.Sprintf("the cost at saturation, %s, does not refute the plan", display.Quantity(limit.measured, "us"))
+		c.whyCannotRefute = fmt.Sprintf("the cost at saturation, %s, does not refute the plan", display.Quantity(limit.measured, "us"))
 	}
 	return v.evaluateCost(c)
 }
@@ -170,17 +170,17 @@ func (v *verifier) cpuCost(r *loadRuns, m *rig.Run) measuredCost {
 	set, rate := r.testSetup, m.OpsPerSec()
 	clients := m.Clients(set.Primaries())
 	if m != r.closedLoop { // the run folder does not record the bursts of an open loop
-		clients.Pipeline = float64(v.pipelineDepth())
+		clients.PipelineDepth = float64(v.pipelineDepth())
 	}
 	reads := m.ReadShare()
 	readBytes, writtenBytes := set.data.operationBytes()
 	bytes := reads*readBytes + (1-reads)*writtenBytes
-	cores := v.evaluator.Cores(plan.TestLoad{Nodes: set.Nodes, Copies: set.Copies, Reads: rate * reads, Writes: rate * (1 - reads),
+	cores := v.evaluator.PredictedCores(plan.TestLoad{Nodes: set.Nodes, Copies: set.Copies, Reads: rate * reads, Writes: rate * (1 - reads),
 		RecordBytes: bytes, OnDevice: set.onDevice, Clients: clients,
 		Hashes: set.data.numFields > 0 || set.data.collections != nil})
 	c := measuredCost{resource: resourceCPU, name: cpuFindingName, unit: "us", tolerance: cpuTolerance,
 		runDir: m.Dir, dependsOnProcessor: true, opsPerSec: rate,
-		measured:      1e6 * m.PerOperation(rig.CPUTime),
+		measured:      1e6 * m.CounterPerOp(rig.CPUTime),
 		setCorrection: func(c *plan.Correction, ratio float64) { c.CPU = ratio }}
 	c.conditions = fmt.Sprintf(" at %.0f operations/s per core, for the planned %.0f", rate/r.servingCores, r.ratePerCore)
 	if m == r.closedLoop {
@@ -211,17 +211,17 @@ func (v *verifier) cpuCost(r *loadRuns, m *rig.Run) measuredCost {
 // No test fills a link, so the bytes can be confirmed but the link's capacity cannot.
 func (v *verifier) networkFinding(m *rig.Run, set testSetup) finding {
 	reads, copies := m.ReadShare(), float64(set.Copies)
-	header := v.evaluator.Costs.RequestBytes
+	header := v.evaluator.Costs.MessageOverheadBytes
 	read, written := set.data.operationBytes()
 	read, written = read+header, written+header
 	plannedOut := reads*read + (1-reads)*(header+(copies-1)*written)
 	plannedIn := header + (1-reads)*copies*written
-	out := m.PerOperation(rig.SentBytes)
-	in := m.PerOperation(rig.ReceivedBytes)
+	out := m.CounterPerOp(rig.SentBytes)
+	in := m.CounterPerOp(rig.ReceivedBytes)
 	c := measuredCost{resource: resourceNetwork, name: "network traffic per operation", unit: "B", tolerance: countTolerance, runDir: m.Dir,
 		opsPerSec: m.OpsPerSec(), planned: math.Max(plannedIn, plannedOut), measured: math.Max(in, out),
 		setCorrection: func(c *plan.Correction, ratio float64) { c.Network = ratio }}
-	if headers := v.rig.Traits().UncountedBytes; headers > 0 {
+	if headers := v.rig.Traits().UncountedHeaderBytes; headers > 0 {
 		c.measured += headers
 		c.conditions = " with the headers of one packet added"
 	}
@@ -236,7 +236,7 @@ func (v *verifier) networkFinding(m *rig.Run, set testSetup) finding {
 		messages = 1 + (1-reads)*copies
 	}
 	c.raiseModelCost = func(m *model.Model) {
-		m.RequestBytes = m.RequestBytes.Times(1 + (c.measured-c.planned)/messages/max(header, 1))
+		m.MessageOverheadBytes = m.MessageOverheadBytes.Times(1 + (c.measured-c.planned)/messages/max(header, 1))
 	}
 	return v.evaluateCost(c)
 }

@@ -48,7 +48,7 @@ func TestLoadTestOffersThePlannedLoadPerCore(t *testing.T) {
 	wantText(t, f(v, 40000, 12000).setup, "2 map[replication-factor:2]", " 10 64 3 62601 ", "[75 25 ")
 	f(v, 12000, 0.9*12000)
 	f(v, 11996, 0) // the planned load is out of reach, so no open loop runs
-	v.pinnedCores, v.evaluator.Demand.Clients = 1, model.Clients{Connections: 1000, Pipeline: 100}
+	v.pinnedCores, v.evaluator.Demand.Clients = 1, model.Clients{Connections: 1000, PipelineDepth: 100}
 	wantText(t, f(v, 40000, 6000).setup, " 64 4096 64 ")
 	v.evaluator.Demand.Reads, v.evaluator.Demand.Writes, v.evaluator.Demand.Clients = 30, 10, model.Clients{}
 	wantText(t, f(v, 40000, 200).setup, " 1 32 1 ")
@@ -133,9 +133,9 @@ func TestNetworkBytesOfTheBusierDirection(t *testing.T) {
 		got := v.networkFinding(steadyRun(gets, puts, half, half), set)
 		wantRow(t, got, "B", planned, measured)
 		wantCorrection(t, plan.Correction{Network: measured / planned}, got)
-		m := &model.Model{RequestBytes: model.Point(94)}
+		m := &model.Model{MessageOverheadBytes: model.Exact(94)}
 		got.raiseModelCost(m)
-		wantNear(t, "raised bytes per message", m.RequestBytes.P50, 94+(measured-planned)/messages)
+		wantNear(t, "raised bytes per message", m.MessageOverheadBytes.P50, 94+(measured-planned)/messages)
 	}
 	f(750, 250, 2000, 900, 0.75*1100+0.25*(94+2*1100), 2000, 1+0.25*2)
 	f(250, 750, 900, 4000, 94+0.75*3*1100, 4000, 1+0.75*3)
@@ -197,7 +197,7 @@ func TestLatencyVerdictAtEachThreshold(t *testing.T) {
 func TestPercentilesCountFailuresAndWholeSeconds(t *testing.T) {
 	m := withFiles(t, steadyRun(1, 1), nil, samples{"get", result.Response, 0, 985, time.Millisecond},
 		samples{"get", result.Response, 1, 10, 3 * time.Millisecond}, samples{"get", result.Response, 2, 5, 9 * time.Millisecond})
-	runs, gets := latencyRuns{nearestRun: m, lightRun: m, dilation: 1}, latencyTarget{op: "get"}
+	runs, gets := latencyRuns{nearestRun: m, lightRun: m, timeDilation: 1}, latencyTarget{op: "get"}
 	for ok, want := range map[int64]float64{990: 3, 989: math.Inf(1)} {
 		m.Summary.Operations["get"] = result.Operation{Count: 1000, OK: ok}
 		expect.Equal(t, fmt.Sprint("p99 in ms with successes: ", ok), math.Round(100*runs.p99Millis(gets))/100, want)
@@ -209,7 +209,7 @@ func TestPercentilesCountFailuresAndWholeSeconds(t *testing.T) {
 	for sec, want := range map[int]float64{-1: 50, 0: 7, 9: 7, 10: 50} {
 		m.Series = []result.SeriesRow{{TSec: sec, Op: "get", ServiceP99US: 7}, {TSec: 3, Op: "get", ServiceP99US: 50},
 			{TSec: 3, Op: "put"}}
-		expect.Equal(t, fmt.Sprint("best second with a fast second ", sec), m.BestSecond("get"), want)
+		expect.Equal(t, fmt.Sprint("best second with a fast second ", sec), m.BestSecondP99("get"), want)
 	}
 }
 

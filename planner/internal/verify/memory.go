@@ -30,10 +30,10 @@ const (
 
 // memoryTests returns a test for each measurement of memory that the store offers.
 func (v *verifier) memoryTests() (list []test) {
-	if v.store.Offers(store.RecordBytes) {
+	if v.store.ProvidesMeasurement(store.RecordBytes) {
 		list = append(list, test{"measuring memory per record", []string{resourceMemory}, time.Second + memoryTestDuration, v.runRecordMemoryTest})
 	}
-	if v.store.Offers(store.KeyBytes) {
+	if v.store.ProvidesMeasurement(store.KeyBytes) {
 		list = append(list, test{"measuring memory per key", []string{resourceMemory}, 2*startupTime + memoryTestDuration, v.runKeyMemoryTest})
 	}
 	return list
@@ -63,7 +63,7 @@ func (v *verifier) runRecordMemoryTest(ctx context.Context) ([]finding, error) {
 func (v *verifier) memoryFindings(m *rig.Run, set testSetup) []finding {
 	records := float64(set.data.records)
 	perRecord := v.store.IndexBytes(records)/records + float64(v.storedFootprint(set.data).Memory)
-	list := []finding{v.evaluateSpace(measuredCost{
+	list := []finding{v.evaluateStoredSize(measuredCost{
 		resource: resourceMemory, name: memoryFindingName, unit: "B", tolerance: bytesTolerance, deterministic: true, runDir: m.Dir,
 		planned:       multiplyFactor(v.evaluator.Model.MemoryFactor, perRecord),
 		measured:      m.UsedBytes(m.Summary.DurationSec) / records,
@@ -80,18 +80,18 @@ func (v *verifier) memoryFindings(m *rig.Run, set testSetup) []finding {
 	}
 	return append(list, v.evaluateCost(measuredCost{
 		resource: resourceMemory, name: "the resident size of an empty node", unit: "MB", tolerance: singleSampleTolerance, deterministic: true, runDir: m.Dir,
-		planned: v.evaluator.Costs.EmptyBytes / 1e6, measured: empty / 1e6,
-		setCorrection: func(c *plan.Correction, ratio float64) { c.EmptyBytes = ratio },
+		planned: v.evaluator.Costs.BaseMemoryBytes / 1e6, measured: empty / 1e6,
+		setCorrection: func(c *plan.Correction, ratio float64) { c.BaseMemory = ratio },
 	}))
 }
 
 // dominantKeyShape returns the namespace and the shape of the keys that hold most of the planned data.
-func (v *verifier) dominantKeyShape() (of *requirements.Namespace, k model.Record) {
+func (v *verifier) dominantKeyShape() (of *requirements.Namespace, k model.RecordShape) {
 	largest := -1.0
 	for i := range v.Plan.Requirements.Namespaces {
 		n := &v.Plan.Requirements.Namespaces[i]
 		for _, s := range n.Sizes(median) {
-			own := model.Record{Key: n.KeyBytes(median), Value: int(s.Bytes + 0.5)}
+			own := model.RecordShape{KeyBytes: n.KeyBytes(median), ValueBytes: int(s.Bytes + 0.5)}
 			records := max(n.Records.P50, n.InsertRate.P50*n.TTL.P50) * s.Share
 			if bytes := records * v.store.RecordSize(own, n.ExpiringShare()).Memory; bytes > largest {
 				of, k, largest = n, own, bytes
@@ -107,10 +107,11 @@ func (v *verifier) runKeyMemoryTest(ctx context.Context) ([]finding, error) {
 	const maxKeys, maxBytes, maxPrefix = 100_000, 128 << 20, 48
 	n, key := v.dominantKeyShape()
 	shape := hashShape{numFields: v.fieldCount(n)}
-	key.Value = min(max(key.Value, minValueBytes, shape.numFields), workloads.MaxValueSize-shape.numFields*workloads.FieldOverhead)
-	data := dataset{valueBytes: key.Value, hashShape: shape}
-	data.records = int64(min(maxKeys, maxBytes/key.Value, maxTestFields/max(shape.numFields, 1)))
-	data = data.withCollections(v.collectionsOf(n, float64(key.Value)), float64(key.Value))
+	key.ValueBytes = min(max(key.ValueBytes, minValueBytes, shape.numFields),
+		workloads.MaxValueSize-shape.numFields*workloads.FieldOverhead)
+	data := dataset{valueBytes: key.ValueBytes, hashShape: shape}
+	data.records = int64(min(maxKeys, maxBytes/key.ValueBytes, maxTestFields/max(shape.numFields, 1)))
+	data = data.withCollections(v.collectionsOf(n, float64(key.ValueBytes)), float64(key.ValueBytes))
 	spec, err := v.newSpec(testSetup{TestCluster: v.rig.MemoryCluster(v.recommended), readShare: 1, data: data})
 	if err != nil {
 		return nil, err
@@ -123,9 +124,9 @@ func (v *verifier) runKeyMemoryTest(ctx context.Context) ([]finding, error) {
 	if v.Hosts != nil {
 		suffix += len(":shard0")
 	}
-	prefix := min(max(key.Key-suffix, 1), maxPrefix)
-	key.Key = prefix + suffix
-	key.Bins, key.BinName = shape.numFields, shape.fieldNameBytes()
+	prefix := min(max(key.KeyBytes-suffix, 1), maxPrefix)
+	key.KeyBytes = prefix + suffix
+	key.Bins, key.BinNameBytes = shape.numFields, shape.fieldNameBytes()
 	spec.Target.KeySpace = target.KeySpace(strings.Repeat("k", prefix))
 	if n.ExpiringShare() >= 0.5 {
 		spec.Workload.TTL = time.Hour
@@ -137,17 +138,17 @@ func (v *verifier) runKeyMemoryTest(ctx context.Context) ([]finding, error) {
 	}
 	c := measuredCost{resource: resourceMemory, name: memoryFindingName, unit: "B", tolerance: keyMemoryTolerance,
 		deterministic: true, runDir: m.Dir,
-		conditions:    fmt.Sprintf(" for %d-byte keys with %d-byte values", key.Key, key.Value) + data.describe(),
+		conditions:    fmt.Sprintf(" for %d-byte keys with %d-byte values", key.KeyBytes, key.ValueBytes) + data.describe(),
 		setCorrection: func(c *plan.Correction, ratio float64) { c.Memory = ratio }}
 	if servers := m.Summary.Servers; len(servers) > 0 {
 		c.conditions += fmt.Sprintf(" on %s %s", servers[0].Product, servers[0].Version)
 	}
 	c.measured, c.planned = v.store.KeyMemory(m.Run, key)
 	if shape := data.collections; shape != nil {
-		c.planned = shape.MedianKeyMemory(n, float64(key.Value), c.planned)
+		c.planned = shape.MedianKeyMemory(n, float64(key.ValueBytes), c.planned)
 		c.hasCollections, c.whyUnconfirmed = true, "the test's collections have elements of one assumed size"
 	}
-	if (shape.numFields > 0 || data.collections != nil) && n.Observed.Collections > 0 && n.Observed.MemoryPerKey > 0 {
+	if (shape.numFields > 0 || data.collections != nil) && n.Observed.CollectionShare > 0 && n.Observed.MemoryPerKey > 0 {
 		return []finding{v.hashMemoryFinding(c, n.Observed.MemoryPerKey)}, nil
 	}
 	c.planned = multiplyFactor(v.evaluator.Model.MemoryFactor, c.planned)

@@ -26,7 +26,7 @@ const (
 // rebuildTests kill a node of the smallest cluster that can rebuild, so that the survivors compete
 // as little as possible for this machine's cores.
 func (v *verifier) rebuildTests() []test {
-	if !v.rig.Expect().Rebuilds || v.recommended.Copies < 2 || v.recommended.Nodes <= v.recommended.Copies {
+	if !v.rig.ExpectedRecovery().Rebuilds || v.recommended.Copies < 2 || v.recommended.Nodes <= v.recommended.Copies {
 		return nil
 	}
 	length := fullOrQuick(v, 14*time.Second, 10*time.Second)
@@ -38,7 +38,7 @@ func (v *verifier) rebuildTests() []test {
 }
 
 func (v *verifier) runRebuildTest(ctx context.Context) ([]finding, error) {
-	set := testSetup{TestCluster: v.rig.Group(v.recommended.Copies+1, v.recommended.Copies), readShare: v.readShare()}
+	set := testSetup{TestCluster: v.rig.ReplicationGroup(v.recommended.Copies+1, v.recommended.Copies), readShare: v.readShare()}
 	set.onDevice = v.onRealDevice() && !v.evaluator.Demand.SyncWrites
 	bytes := fullOrQuick[int64](v, 384<<20, 256<<20)
 	if set.onDevice {
@@ -50,7 +50,7 @@ func (v *verifier) runRebuildTest(ctx context.Context) ([]finding, error) {
 		return nil, err
 	}
 	spec.Duration = timeBeforeKill + 3*time.Second
-	rig.Kill(spec, timeBeforeKill, 1)
+	rig.AddKillFaults(spec, timeBeforeKill, 1)
 	m, err := v.runOnce(ctx, "rebuild", spec, v.OpsPerSec)
 	if err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func (v *verifier) rebuildFindings(m *rig.Run, set testSetup) []finding {
 	body := float64(set.data.bodyBytes)
 	sent := body + float64(v.store.Footprint(set.data.bodyBytes).MigrationOverhead)
 	records := t.Bytes / sent
-	capacity := min(k.MigrateBytes/body, k.MigrateRecords)
+	capacity := min(k.MigrateBytesPerSec/body, k.MigrateRecordsPerSec)
 	planned, limit := capacity, v.Plan.MigrateRate()
 	if limit > 0 { // migrate-rate caps both the rate that the plan relies on and the rate that the test can reach
 		planned = min(capacity, limit/planfile.MigrateRateMargin/sent)
@@ -87,7 +87,7 @@ func (v *verifier) rebuildFindings(m *rig.Run, set testSetup) []finding {
 	}
 	// On a busy machine, a slow rebuild is reliable evidence only if it would also be too slow with a whole core per node.
 	withWholeCore := plan.Correction{Rebuild: c.planned * t.CPUSec / records}
-	if c.planned <= rebuildTolerance*records/t.CPUSec || v.evaluator.Use(withWholeCore, planResourcesOf(resourceRebuild)...) <= 1 {
+	if c.planned <= rebuildTolerance*records/t.CPUSec || v.evaluator.Utilization(withWholeCore, planResourcesOf(resourceRebuild)...) <= 1 {
 		c.whyUnreliable = m.Contention(t.From, t.To)
 	}
 	c.conditions += fmt.Sprintf(" under %.0f operations/s", c.opsPerSec)
@@ -113,7 +113,7 @@ func (v *verifier) failoverFinding(m *rig.Run) finding {
 	if len(m.Summary.Faults) > 0 {
 		f := &m.Summary.Faults[0]
 		c.measured = *cmp.Or(v.rig.FailoverMS(&m.Summary, f), new(math.NaN()))
-		if f.GapMS != nil {
+		if f.MaxResponseMS != nil {
 			c.whyUnreliable = m.Disturbance(f.AtSec-1, f.AtSec+1)
 		}
 	}

@@ -33,7 +33,7 @@ type replay struct {
 	*testing.T
 	scenario    string
 	model       *model.Model
-	machineType catalog.Type
+	machineType catalog.MachineType
 	cfg         Config
 	// others is the share of the machine that other programs appear to use. It replaces the
 	// recorded share.
@@ -53,20 +53,20 @@ const (
 // because the package starts no goroutines and then needs no race detector.
 func newReplay(t *testing.T, scenario string) *replay {
 	m := model.Priors()
-	for _, n := range m.Uncertain() {
-		*n.Value = model.Point(n.Value.P50)
+	for _, n := range m.UncertainInputs() {
+		*n.Value = model.Exact(n.Value.P50)
 	}
 	for _, cost := range append(m.CPUCosts(), &m.MigrateCPU) {
-		*cost = model.Point(1e-4)
+		*cost = model.Exact(1e-4)
 	}
-	m.Prior, m.Name, m.IdleCPU, m.Host = false, "test", 0, model.Host{Type: "small", CPU: recordedCPU, Cores: recordedCores}
+	m.IsDefaultEstimate, m.Name, m.IdleCPU, m.Host = false, "test", 0, model.Host{Type: "small", CPU: recordedCPU, Cores: recordedCores}
 	types, err := catalog.Load([]string{"aws"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	kind := types[slices.IndexFunc(types, func(t catalog.Type) bool { return t.Name == "i4i.xlarge" })]
-	kind.Name, kind.VCPU, kind.Cores, kind.RAMBytes, kind.NetBase = "small", recordedCores, recordedCores, 64<<30, 1e11
-	kind.NetPackets, kind.Interference = 1e12, 0
+	kind := types[slices.IndexFunc(types, func(t catalog.MachineType) bool { return t.Name == "i4i.xlarge" })]
+	kind.Name, kind.VCPU, kind.Cores, kind.RAMBytes, kind.BaselineBandwidth = "small", recordedCores, recordedCores, 64<<30, 1e11
+	kind.PacketsPerSec, kind.ReadWriteContention = 1e12, 0
 	return &replay{T: t, scenario: scenario, model: m, machineType: kind}
 }
 
@@ -80,8 +80,8 @@ func (r *replay) plan(sets ...string) *planfile.Plan {
 	if err != nil {
 		r.Fatal(err)
 	}
-	p, err := analysis.Make(r.Context(),
-		plan.Input{Requirements: needs, Model: r.model, Types: []catalog.Type{r.machineType}, Shapes: shapes})
+	p, err := analysis.MakePlan(r.Context(),
+		plan.Input{Requirements: needs, Model: r.model, Types: []catalog.MachineType{r.machineType}, Shapes: shapes})
 	if err != nil || p.Best() == nil {
 		r.Fatalf("%v: no plan: %v %+v", sets, err, p)
 	}
@@ -94,7 +94,7 @@ var shapes = plan.NewShapes()
 func (r *replay) verify(p *planfile.Plan, resources ...string) (*planfile.Verification, planfile.Check) {
 	r.Helper()
 	cfg := r.cfg
-	cfg.Plan, cfg.Only, cfg.Quick, cfg.Dir = p, resources, true, r.TempDir()
+	cfg.Plan, cfg.OnlyResources, cfg.Quick, cfg.Dir = p, resources, true, r.TempDir()
 	if !*recordRuns {
 		cfg.NodeBinary = fakeNode
 	}
@@ -130,7 +130,7 @@ func (r *replay) open(key runKey, run func() (*rig.Run, error)) (*rig.Run, error
 	}
 	m.Environment.CPUModel, m.Environment.Cores = recordedCPU, recordedCores
 	for i := range m.Generator {
-		m.Generator[i].CPUPct, m.Generator[i].HostCPUPct = 0, 100*(r.others+m.NodeCores(0, m.Summary.DurationSec)/recordedCores)
+		m.Generator[i].CPUPct, m.Generator[i].HostCPUPct = 0, 100*(r.others+m.UsedNodeCores(0, m.Summary.DurationSec)/recordedCores)
 	}
 	if r.change != nil {
 		r.change(name, m)
@@ -143,7 +143,7 @@ var tempDir = regexp.MustCompile(`/[\w/.-]*headroom-\d+/`)
 // keepEssentials copies the parts of a run folder that verify reads.
 func keepEssentials(m *rig.Run, dir string) error {
 	s, err := m.Summary, os.MkdirAll(filepath.Join(dir, "nodes"), 0o755)
-	s.Verdicts, s.Command, s.Use, s.Files = nil, nil, nil, nil
+	s.Verdicts, s.Command, s.ResourceUse, s.Files = nil, nil, nil, nil
 	for i := range s.Servers {
 		s.Servers[i].Settings = nil
 	}
@@ -171,11 +171,11 @@ func keepEssentials(m *rig.Run, dir string) error {
 func (r *replay) measure(p *planfile.Plan, resource, name string) float64 {
 	r.Helper()
 	result, _ := r.verify(p, resource)
-	i := slices.IndexFunc(result.Compared, func(c planfile.Compared) bool { return c.Name == name && c.Measured != nil })
+	i := slices.IndexFunc(result.CostComparisons, func(c planfile.CostComparison) bool { return c.Name == name && c.Measured != nil })
 	if i < 0 {
 		r.Fatalf("%s was not measured: %+v", name, result.Checks)
 	}
-	return *result.Compared[i].Measured
+	return *result.CostComparisons[i].Measured
 }
 
 // wantVerdict checks the verdict on a resource, and that the outcome agrees with a refutation.
@@ -199,12 +199,12 @@ func (r *replay) checkRefutes(resource string, needs ...string) {
 	defer func() { r.model = was }()
 	r.model = r.raised
 	if result, c := r.verify(r.plan(needs...), resource); c.Verdict == planfile.Refuted || r.raised != nil {
-		r.Errorf("%v with the raised costs is %s: %s; higher: %s", needs, c.Verdict, c.Text, explain.CostsText(result.Higher()))
+		r.Errorf("%v with the raised costs is %s: %s; higher: %s", needs, c.Verdict, c.Text, explain.CostsText(result.HigherThanPlanned()))
 	}
 }
 
 // withInputDividedByThree makes an input three times too favourable while f runs.
-func withInputDividedByThree(input *model.Triple, f func()) {
+func withInputDividedByThree(input *model.Estimate, f func()) {
 	was := *input
 	*input = was.Times(1.0 / 3)
 	defer func() { *input = was }()

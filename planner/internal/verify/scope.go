@@ -20,7 +20,7 @@ func (v *verifier) isPlannedType(name string) bool { return catalog.SameName(nam
 
 // plannedType returns the planned machine type without its network disk.
 func (v *verifier) plannedType() string {
-	return (&catalog.Type{Name: v.recommended.Type, Volume: v.recommended.Volume}).Machine()
+	return (&catalog.MachineType{Name: v.recommended.Type, Volume: v.recommended.Volume}).MachineName()
 }
 
 // setTestMachine records the machine on which the tests run.
@@ -28,7 +28,7 @@ func (v *verifier) setTestMachine(m rig.Machine) {
 	v.machineMismatch = v.machineDifference(m)
 	host := v.evaluator.Model.Host
 	if v.machineMismatch != "" && host.Type != v.plannedType() && host.CPU != "" && host.CPU == m.CPU && host.Cores == m.Cores {
-		v.evaluator.TestOnMeasuredMachine()
+		v.evaluator.UseMeasuredMachine()
 	}
 }
 
@@ -38,11 +38,11 @@ func (v *verifier) setTestMachine(m rig.Machine) {
 func (v *verifier) machineDifference(m rig.Machine) string {
 	host, stated := v.evaluator.Model.Host, cmp.Or(v.Type, m.Type)
 	same := v.isPlannedType(stated) || stated == "" && host.Type == v.plannedType() && host.CPU != "" && host.CPU == m.CPU
-	if same && !m.Mixed && float64(m.Cores) == v.evaluator.Demand.VCPU {
+	if same && !m.Heterogeneous && float64(m.Cores) == v.evaluator.Demand.VCPU {
 		return ""
 	}
 	text := fmt.Sprintf("the tests ran on %d cores of %s, not on ", m.Cores, cmp.Or(m.CPU, "an unknown processor"))
-	if m.Mixed {
+	if m.Heterogeneous {
 		text = "the tests ran on hosts of several kinds, not on "
 	}
 	if host.Type == v.plannedType() && host.CPU != "" {
@@ -84,7 +84,7 @@ func (v *verifier) recordOverallScope(findings []finding) {
 			*list = append(*list, text)
 		}
 	}
-	add(&c.Extrapolated, v.machineMismatch)
+	add(&c.UnconfirmedReasons, v.machineMismatch)
 	for _, k := range c.Checks {
 		for _, f := range findings {
 			if f.resource != k.Resource || k.Verdict == planfile.Refuted {
@@ -92,24 +92,24 @@ func (v *verifier) recordOverallScope(findings []finding) {
 			}
 			add(&c.Confirmed, f.confirmedMeasurement)
 			if k.Bottleneck && k.Resource != resourceRedundancy || k.Resource == resourceCPU {
-				add(&c.Extrapolated, f.whyUnconfirmed)
+				add(&c.UnconfirmedReasons, f.whyUnconfirmed)
 			}
 		}
 		if k.Resource == resourceCPU && k.Verdict == planfile.NotChecked {
-			add(&c.Extrapolated, "the CPU was not checked")
+			add(&c.UnconfirmedReasons, "the CPU was not checked")
 		}
 	}
 	if c.Outcome == planfile.Refuted {
 		return
 	}
-	if len(c.Extrapolated) > 0 {
+	if len(c.UnconfirmedReasons) > 0 {
 		c.Outcome = weakestVerdict(c.Outcome, planfile.Consistent)
-		c.Text += ". The capacity is extrapolated: " + strings.Join(c.Extrapolated, "; ")
+		c.Text += ". The capacity is extrapolated: " + strings.Join(c.UnconfirmedReasons, "; ")
 	}
 	if len(c.Confirmed) > 0 {
 		c.Text += ". Confirmed: " + strings.Join(c.Confirmed, ", ")
 	}
-	if text := explain.CostsText(c.Higher()); text != "" {
+	if text := explain.CostsText(c.HigherThanPlanned()); text != "" {
 		c.Text += ". Worse than planned: " + text
 	}
 }

@@ -13,9 +13,9 @@ import (
 	"headroom/planner/planfile"
 )
 
-// Series verifies successive plans for the same requirements. It does not repeat a run whose
+// PlanSeries verifies successive plans for the same requirements. It does not repeat a run whose
 // conditions are the same for the next plan. The zero value is ready to use.
-type Series struct {
+type PlanSeries struct {
 	runs             map[runKey]*rig.Run
 	numPlans         int       // the number of plans verified so far
 	costlierFindings []finding // the findings of the last plan whose cost was higher than planned
@@ -26,7 +26,7 @@ type runKey struct{ name, conditions string }
 
 // Run verifies the next plan, like the package-level function Run. The run folders of each later plan
 // are in a subfolder of cfg.Dir.
-func (s *Series) Run(ctx context.Context, cfg Config) (*planfile.Verification, error) {
+func (s *PlanSeries) Run(ctx context.Context, cfg Config) (*planfile.Verification, error) {
 	s.numPlans++
 	if s.numPlans > 1 {
 		cfg.Dir = filepath.Join(cfg.Dir, fmt.Sprint("plan", s.numPlans))
@@ -55,13 +55,13 @@ func (s *Series) Run(ctx context.Context, cfg Config) (*planfile.Verification, e
 	return v.result, nil
 }
 
-// Raise returns a copy of m with the costs that the last verification found to be higher than planned, and the
+// RaiseCosts returns a copy of m with the costs that the last verification found to be higher than planned, and the
 // measurements of those costs. It returns nil if no cost was higher.
-func (s *Series) Raise(m *model.Model) (*model.Model, []planfile.Compared) {
+func (s *PlanSeries) RaiseCosts(m *model.Model) (*model.Model, []planfile.CostComparison) {
 	return withRaisedCosts(m, s.costlierFindings)
 }
 
-func withRaisedCosts(m *model.Model, findings []finding) (_ *model.Model, rows []planfile.Compared) {
+func withRaisedCosts(m *model.Model, findings []finding) (_ *model.Model, rows []planfile.CostComparison) {
 	c := *m
 	for _, f := range findings {
 		if f.raiseModelCost != nil {
@@ -78,7 +78,7 @@ func withRaisedCosts(m *model.Model, findings []finding) (_ *model.Model, rows [
 // raiseCosts multiplies the costs of m by the factors of c. It leaves out c.Network, which also
 // applies to the bytes of the records.
 func raiseCosts(m *model.Model, c plan.Correction) {
-	times := func(factor float64, list ...*model.Triple) {
+	times := func(factor float64, list ...*model.Estimate) {
 		for _, t := range list {
 			*t = t.Times(factor)
 		}
@@ -87,9 +87,9 @@ func raiseCosts(m *model.Model, c plan.Correction) {
 	*m = *m.ScaleCPU(or1(c.CPU))
 	rebuild := or1(c.Rebuild)
 	times(or1(c.MigrateCPU), &m.MigrateCPU)
-	times(1/rebuild, &m.MigrateBytes, &m.MigrateRecords)
+	times(1/rebuild, &m.MigrateBytesPerSec, &m.MigrateRecordsPerSec)
 	times(or1(c.Failover), &m.Failover)
-	m.EmptyBytes *= or1(c.EmptyBytes)
+	m.BaseMemoryBytes *= or1(c.BaseMemory)
 	if c.Memory > 0 {
 		m.MemoryFactor = multiplyFactor(m.MemoryFactor, c.Memory)
 	}
@@ -97,9 +97,9 @@ func raiseCosts(m *model.Model, c plan.Correction) {
 		m.DeviceFactor = multiplyFactor(m.DeviceFactor, c.DeviceBytes)
 	}
 	if name, d := m.PlanDevice(); name != "" {
-		d.ReadIOPS, d.ReadBytes = d.ReadIOPS/or1(c.DeviceRead), d.ReadBytes/or1(c.DeviceRead)
-		d.WriteIOPS, d.WriteBytes = d.WriteIOPS/or1(c.DeviceWrite), d.WriteBytes/or1(c.DeviceWrite)
-		d.MigrateRecords /= rebuild
+		d.ReadIOPS, d.ReadBytesPerSec = d.ReadIOPS/or1(c.DeviceRead), d.ReadBytesPerSec/or1(c.DeviceRead)
+		d.WriteIOPS, d.WriteBytesPerSec = d.WriteIOPS/or1(c.DeviceWrite), d.WriteBytesPerSec/or1(c.DeviceWrite)
+		d.MigrateRecordsPerSec /= rebuild
 		m.Devices[name] = d // ScaleCPU has copied the map
 	}
 }

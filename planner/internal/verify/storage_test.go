@@ -40,7 +40,7 @@ func TestMemoryPerRecordAndOfAnEmptyNode(t *testing.T) {
 	list := find(1200, 30e6)
 	wantRow(t, list[0], "B", planned, 1200)
 	wantRow(t, list[1], "MB", 20, 30)
-	wantCorrection(t, plan.Correction{Memory: 1200 / planned, EmptyBytes: 1.5}, list...)
+	wantCorrection(t, plan.Correction{Memory: 1200 / planned, BaseMemory: 1.5}, list...)
 	expect.Equal(t, "exact", list[0].deterministic && list[1].deterministic, true)
 	wantTolerance(t, 1.05, func(ratio float64) finding { return find(ratio*planned, 1)[0] })
 	wantTolerance(t, 2, func(ratio float64) finding { return find(planned, ratio*20e6)[1] })
@@ -142,7 +142,7 @@ func TestDeviceCostsOfAWrite(t *testing.T) {
 	v.recommended.LowWaterMark = new(0.5)
 	find := func(written float64, s result.DeviceSample) []finding {
 		m := withFiles(t, withDeviceUse(steadyRun(0, 1000), s), func(w *result.Writer) {
-			w.Status("node1", fmt.Appendf(nil, `{"devices":[{"written_bytes":%f,"user_bytes":%d,"queued_blocks":4}]}`,
+			w.WriteNodeStatus("node1", fmt.Appendf(nil, `{"devices":[{"written_bytes":%f,"user_bytes":%d,"queued_blocks":4}]}`,
 				written*(8<<20)-4<<20, 8<<20))
 		})
 		supplyRuns(t, v, map[string]*rig.Run{"device-writes": m})
@@ -188,7 +188,7 @@ func TestNodesGetThePlannedSettings(t *testing.T) {
 		" replication-factor:2 write-block-size:1048576"))
 	v.Plan.Requirements.Namespaces[0].CommitAll, v.Plan.NodeConfig = false, planfile.MigrateRateKey+" 5MB\n"
 	f(v, testSetup{TestCluster: topology.TestCluster{Copies: 2}}, "commit:master migrate-rate:5000000B replication-factor:2")
-	v.Plan.Requirements.Redundancy.Strong, v.Plan.NodeConfig = true, ""
+	v.Plan.Requirements.Redundancy.StrongConsistency, v.Plan.NodeConfig = true, ""
 	f(v, testSetup{TestCluster: topology.TestCluster{Copies: 2}}, "consistency:strong replication-factor:2")
 	f(v, testSetup{TestCluster: topology.TestCluster{Copies: 1}}, "replication-factor:1")
 
@@ -205,7 +205,7 @@ func TestKeyMemoryOfValkey(t *testing.T) {
 	setNamespaces(t, v, "records: 1M, value-size: 100B, key-bytes: 20, reads: 1/s", "records: 1k, value-size: 10KiB, reads: 9/s")
 	find := func(perKey float64) finding {
 		m := withFiles(t, steadyRun(1, 0, nodeUse{}), func(w *result.Writer) {
-			w.Status("node1", fmt.Appendf(nil, `{"servers":[{"db0":"keys=1000,expires=0,","used_memory":"%f"}]}`, 1000*perKey))
+			w.WriteNodeStatus("node1", fmt.Appendf(nil, `{"servers":[{"db0":"keys=1000,expires=0,","used_memory":"%f"}]}`, 1000*perKey))
 		})
 		requests := supplyRuns(t, v, map[string]*rig.Run{"memory": m})
 		list := runFindings(t, v.memoryTests()[0])
@@ -234,16 +234,16 @@ func TestBusiestAndLargestNamespace(t *testing.T) {
 	const small = "records: 1k, value-size: 100B, reads: 1/s"
 	setNamespaces(t, v, small, small, small)
 	n := v.Plan.Requirements.Namespaces
-	n[1].Reads, n[1].Writes, n[1].Updates, n[1].InsertRate, n[1].Deletes = model.Point(1), model.Point(2), model.Point(4),
-		model.Point(8), model.Point(16)
-	n[1].PeakFactor, n[2].PeakFactor = model.Point(3), model.Point(1)
+	n[1].Reads, n[1].Writes, n[1].Updates, n[1].InsertRate, n[1].Deletes = model.Exact(1), model.Exact(2), model.Exact(4),
+		model.Exact(8), model.Exact(16)
+	n[1].PeakFactor, n[2].PeakFactor = model.Exact(3), model.Exact(1)
 	for reads, want := range map[float64]string{92: "n1", 93: "n1", 94: "n2"} { // n1 peaks at 3 * 31/s
-		n[2].Reads = model.Point(reads)
+		n[2].Reads = model.Exact(reads)
 		expect.Equal(t, "busiest", v.busiestNamespace().Name, want)
 	}
-	n[2].Records = model.Point(8000)
+	n[2].Records = model.Exact(8000)
 	for ttl, want := range map[float64]string{990: "n2", 1100: "n1"} { // n1 inserts 8 keys/s
-		n[1].TTL, n[2].TTL = model.Point(ttl), model.Point(ttl)
+		n[1].TTL, n[2].TTL = model.Exact(ttl), model.Exact(ttl)
 		got, _ := v.dominantKeyShape()
 		expect.Equal(t, "largest", got.Name, want)
 	}
@@ -261,7 +261,7 @@ func TestFieldsOfTheTestRecords(t *testing.T) {
 	} {
 		v := valkeyVerifier(t, 3)
 		n := &v.Plan.Requirements.Namespaces[0]
-		n.Bins, n.Observed.Collections, n.Observed.Hashes = model.Point(c.bins), c.collections, c.hashes
+		n.Bins, n.Observed.CollectionShare, n.Observed.HashShare = model.Exact(c.bins), c.collections, c.hashes
 		got := fmt.Sprint(roundVerifier(t).fieldCount(n), v.fieldCount(n), v.hasUntestedCollections(resourceCPU),
 			v.hasUntestedCollections(resourceMemory), v.hasUntestedCollections(resourceNetwork))
 		expect.Equal(t, fmt.Sprintf("%+v", c), got, fmt.Sprint(c.headroom, c.valkey, c.untested, c.untested, false))
@@ -281,7 +281,7 @@ func TestSharesOfSingleFieldOperations(t *testing.T) {
 	expect.Equal(t, "audit of 40 bytes", v.failureTestShape(dataset{valueBytes: 40}).numFields, 2)
 
 	n := &v.Plan.Requirements.Namespaces[0]
-	n.BinName = model.Point(4)
+	n.BinNameBytes = model.Exact(4)
 	const whole = 1000 + 10*(4+13) // the protocol adds 13 bytes to the name of each field
 	n.Observed.ReadBytes, n.Observed.WriteBytes = 0.4*whole+0.6*whole/10, 20+0.2*whole+0.8*whole/10
 	wantNear(t, "observed field reads", v.busiestRecordShape().fieldReadShare, 0.6)
@@ -290,7 +290,7 @@ func TestSharesOfSingleFieldOperations(t *testing.T) {
 	expect.Equal(t, "clamped shares", v.busiestRecordShape(), hashShape{10, 0, 1})
 
 	expect.Equal(t, "mix", hashShape{10, 0.25, 0.125}.operationMix(0.75),
-		[workloads.Ops]float64{workloads.Get: 56.25, workloads.GetField: 18.75, workloads.Put: 21.875, workloads.Update: 3.125})
+		[workloads.NumOps]float64{workloads.Get: 56.25, workloads.GetField: 18.75, workloads.Put: 21.875, workloads.Update: 3.125})
 	expect.Equal(t, "main operations", fmt.Sprint(hashShape{10, 0.5, 0.51}.mostFrequentOps()), "get update")
 	expect.Equal(t, "main operations", fmt.Sprint(hashShape{10, 0.51, 0.5}.mostFrequentOps()), "get-field put")
 

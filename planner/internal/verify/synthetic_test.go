@@ -30,22 +30,25 @@ func roundVerifier(t *testing.T) *verifier {
 	if roundOriginal == nil {
 		r := newReplay(t, "")
 		for _, cost := range r.model.CPUCosts() {
-			*cost = model.Point(0)
+			*cost = model.Exact(0)
 		}
-		r.model.ReadCPU, r.model.WriteCPU, r.model.ReplicaCPU = model.Point(10), model.Point(20), model.Point(30)
-		r.model.PerKiBCPU = model.Point(1.024) // 1 us for 1,000 bytes
+		r.model.ReadCPU, r.model.WriteCPU, r.model.ReplicaCPU = model.Exact(10), model.Exact(20), model.Exact(30)
+		r.model.PerKiBCPU = model.Exact(1.024) // 1 us for 1,000 bytes
 		r.machineType.VCPU, r.machineType.Cores, r.model.Host.Cores = 4, 4, 4
 		roundOriginal = newTestVerifier(t, Config{Plan: r.plan("a.reads=10k/s"), NodeBinary: fakeNode})
 	}
 	v := new(*roundOriginal)
 	v.Plan, v.evaluator, v.result = new(*v.Plan), new(*v.evaluator), &planfile.Verification{}
 	v.evaluator.Model, v.Plan.NodeConfig, v.pinnedCores = new(*v.evaluator.Model), "", 0
-	v.recommended = &planfile.Candidate{Type: "small", Nodes: 6, Copies: 2, Racks: 1, Binding: &planfile.Binding{},
-		WhyNotFewer: &planfile.Fewer{}}
-	v.evaluator.Demand = plan.PeakLoad{Records: 8e6, RecordBytes: 1006, OpBytes: 1006, Reads: 90e3, Writes: 30e3, Serve: 0.2, VCPU: 4,
-		Devices: 2, Clients: model.Clients{Connections: 40, Pipeline: 3}}
-	v.evaluator.Costs = plan.Costs{PerByteCPU: 2e-9, MigrateCPU: 8e-6, RequestBytes: 94, MigrateBytes: 50.3e6, MigrateRecords: 40e3,
-		Failover: 0.15, EmptyBytes: 20e6, ReadIOPS: 50e3, WriteIOPS: 10e3, ReadBytes: 500e6, WriteBytes: 200e6, BlockBytes: 100e3}
+	v.recommended = &planfile.Candidate{Type: "small", Nodes: 6, Copies: 2, Racks: 1, BusiestResource: &planfile.Bottleneck{},
+		WhyNotFewer: &planfile.SmallerCluster{}}
+	v.evaluator.Demand = plan.PeakLoad{Records: 8e6, RecordBytes: 1006, OpBytes: 1006, Reads: 90e3,
+		Writes: 30e3, BusiestNodeShare: 0.2, VCPU: 4,
+		Devices: 2, Clients: model.Clients{Connections: 40, PipelineDepth: 3}}
+	v.evaluator.Costs = plan.Costs{PerByteCPU: 2e-9, MigrateCPU: 8e-6, MessageOverheadBytes: 94,
+		MigrateBytesPerSec: 50.3e6, MigrateRecordsPerSec: 40e3,
+		Failover: 0.15, BaseMemoryBytes: 20e6, ReadIOPS: 50e3, WriteIOPS: 10e3, ReadBytesPerSec: 500e6,
+		WriteBytesPerSec: 200e6, BlockBytes: 100e3}
 	setNamespaces(t, v, "records: 8M, value-size: 1000B, reads: 90k/s, writes: 30k/s")
 	return v
 }
@@ -140,7 +143,7 @@ func withFiles(t *testing.T, m *rig.Run, write func(*result.Writer), list ...sam
 		if err := h.RecordValues(int64(s.took), s.count); err != nil {
 			t.Fatal(err)
 		}
-		w.Interval(s.op, s.kind, h, from, from.Add(time.Second))
+		w.WriteInterval(s.op, s.kind, h, from, from.Add(time.Second))
 		m.Summary.Operations[s.op] = result.Operation{Count: 1000, OK: 1000}
 	}
 	if write != nil {

@@ -13,7 +13,7 @@ import (
 	"headroom/workloads/display"
 )
 
-// The resources that get a verdict, as Check.Resource and Config.Only name them.
+// The resources that get a verdict, as Check.Resource and Config.OnlyResources name them.
 const (
 	resourceCPU         = "cpu"
 	resourceMemory      = "memory"
@@ -43,7 +43,7 @@ var resources = []resource{
 	{resourceLatency, "latency", []planfile.Resource{planfile.ReadLatency, planfile.WriteLatency}},
 	{resourceRebuild, "rebuild", []planfile.Resource{planfile.Migration, planfile.Durability}},
 	{resourceFailover, "failover", []planfile.Resource{planfile.Availability}},
-	resourceRow(resourceRedundancy, planfile.Redundant),
+	resourceRow(resourceRedundancy, planfile.Redundancy),
 }
 
 // resourceRow returns a row that covers one resource of the plan, under that resource's name.
@@ -51,7 +51,7 @@ func resourceRow(key string, r planfile.Resource) resource {
 	return resource{key, r.Name(), []planfile.Resource{r}}
 }
 
-// Resources lists the names that Config.Only accepts.
+// Resources lists the names that Config.OnlyResources accepts.
 func Resources() []string {
 	var list []string
 	for _, r := range resources {
@@ -73,7 +73,7 @@ type finding struct {
 	reason        string // the part of text that explains NotChecked; empty if the whole text does
 	deterministic bool   // the result does not depend on timing
 	runDir        string
-	comparedRows  []planfile.Compared
+	comparedRows  []planfile.CostComparison
 	// applyCorrection applies the measured cost to the plan's calculation. It is nil if the finding is not a cost.
 	applyCorrection func(*plan.Correction)
 	// raiseModelCost applies the measured cost to a model. It is nil unless the cost is higher than planned, by more than the
@@ -113,11 +113,11 @@ type measuredCost struct {
 	whyUnreliable string
 	// disturbance, if not empty, names outside interference, even if that cannot explain the result.
 	disturbance string
-	// whyNotRefuting, if not empty, is why this cost cannot refute the plan even if it was measured
+	// whyCannotRefute, if not empty, is why this cost cannot refute the plan even if it was measured
 	// correctly and exceeds the tolerance. The finding is then reported as inconclusive.
-	whyNotRefuting string
-	deterministic  bool
-	runDir         string
+	whyCannotRefute string
+	deterministic   bool
+	runDir          string
 }
 
 func (c *measuredCost) ratio() float64 {
@@ -142,7 +142,7 @@ const minEffectFactor = 1.02
 // and is refuted if the ratio exceeds c.tolerance. A ratio in between is inconclusive.
 func (v *verifier) evaluateCost(c measuredCost) finding {
 	f := finding{resource: c.resource, name: c.name, deterministic: c.deterministic, runDir: c.runDir}
-	f.comparedRows = []planfile.Compared{newComparedRow(c.name, c.unit, c.planned, c.measured)}
+	f.comparedRows = []planfile.CostComparison{newComparedRow(c.name, c.unit, c.planned, c.measured)}
 	if !(c.measured > 0) || math.IsInf(c.measured, 0) {
 		f.verdict, f.text = planfile.NotChecked, c.name+" could not be measured"
 		return f
@@ -153,7 +153,7 @@ func (v *verifier) evaluateCost(c measuredCost) finding {
 	f.applyCorrection = func(into *plan.Correction) { c.setCorrection(into, ratio) }
 	var correction plan.Correction
 	f.applyCorrection(&correction)
-	use := v.evaluator.Use(correction, planResourcesOf(c.resource)...)
+	use := v.evaluator.Utilization(correction, planResourcesOf(c.resource)...)
 	f.text = c.describe()
 	cause := cmp.Or(c.disturbance, c.whyUnreliable)
 	if cause != "" && ratio > math.Sqrt(c.tolerance) && (use <= 1 || c.whyUnreliable == "") {
@@ -162,10 +162,10 @@ func (v *verifier) evaluateCost(c measuredCost) finding {
 	over := fmt.Sprintf(", which needs %s of the limit", display.Percent(use))
 	// An edited plan can exceed the limit even with its planned costs. Measurement error cannot explain that overload,
 	// so it multiplies the ratio that is compared with the tolerance.
-	planned := v.evaluator.Use(plan.Correction{}, planResourcesOf(c.resource)...)
+	planned := v.evaluator.Utilization(plan.Correction{}, planResourcesOf(c.resource)...)
 	excess := ratio * max(planned, 1)
 	if planned > c.tolerance && use > disturbedTolerance {
-		c.whyUnreliable, c.whyNotRefuting = "", ""
+		c.whyUnreliable, c.whyCannotRefute = "", ""
 	}
 	switch {
 	case use == 0 && ratio > c.tolerance:
@@ -180,9 +180,9 @@ func (v *verifier) evaluateCost(c measuredCost) finding {
 	case excess <= c.tolerance:
 		f.text += over
 		f.markNotChecked("inconclusive, because measurement error could explain the difference")
-	case c.whyUnreliable != "" || c.whyNotRefuting != "":
+	case c.whyUnreliable != "" || c.whyCannotRefute != "":
 		f.text += over
-		f.markNotChecked("inconclusive, because " + cmp.Or(c.whyUnreliable, c.whyNotRefuting))
+		f.markNotChecked("inconclusive, because " + cmp.Or(c.whyUnreliable, c.whyCannotRefute))
 	default:
 		f.verdict = planfile.Refuted
 		f.text += over
@@ -202,8 +202,8 @@ func (v *verifier) setVerdicts(findings []finding) {
 	var correction plan.Correction
 	for _, f := range findings {
 		for _, row := range f.comparedRows {
-			row.Higher = f.raiseModelCost != nil
-			v.result.Compared = append(v.result.Compared, row)
+			row.HigherThanPlanned = f.raiseModelCost != nil
+			v.result.CostComparisons = append(v.result.CostComparisons, row)
 		}
 		if f.applyCorrection != nil {
 			f.applyCorrection(&correction)
@@ -222,7 +222,7 @@ func (v *verifier) setVerdicts(findings []finding) {
 		v.result.Verdict = planfile.NotDistinguishable
 	}
 	if v.result.Outcome != planfile.Refuted {
-		v.result.Fewer = v.smallerClusterText(correction)
+		v.result.SmallerClusterText = v.smallerClusterText(correction)
 	}
 }
 
@@ -234,7 +234,7 @@ func (v *verifier) planCovers(r resource) bool {
 	case resourceEndurance:
 		return v.plannedUtilization(r) > 0
 	case resourceLatency:
-		return v.Plan.Requirements.Targets.Percentiles()
+		return v.Plan.Requirements.Targets.HasLatencyTarget()
 	case resourceRebuild, resourceFailover:
 		return v.recommended.Copies > 1 || v.plannedUtilization(r) > 0
 	case resourceRedundancy:
@@ -247,7 +247,7 @@ func (v *verifier) planCovers(r resource) bool {
 func (v *verifier) plannedUtilization(r resource) (use float64) {
 	for _, s := range v.recommended.States {
 		for name := range s.Resources {
-			if u := s.RequiredUse(name); u != nil && slices.Contains(r.planResources, planfile.ParseResource(name)) {
+			if u := s.RequiredUtilization(name); u != nil && slices.Contains(r.planResources, planfile.ParseResource(name)) {
 				use = max(use, *u)
 			}
 		}
@@ -259,16 +259,17 @@ func (v *verifier) plannedUtilization(r resource) (use float64) {
 // that can be measured.
 func (v *verifier) determinesNodeCount(r resource) bool {
 	fewer := v.recommended.WhyNotFewer
-	return r.key == resourceRedundancy && fewer.Structural() || slices.Contains(r.planResources, planfile.ParseResource(fewer.Resource))
+	return r.key == resourceRedundancy && fewer.LacksRedundancy() ||
+		slices.Contains(r.planResources, planfile.ParseResource(fewer.Resource))
 }
 
 func (v *verifier) checkResource(r resource, findings []finding, correction plan.Correction) planfile.Check {
 	c := planfile.Check{Resource: r.key, Name: r.name, Verdict: planfile.Confirmed, Bottleneck: v.determinesNodeCount(r)}
-	if !c.Bottleneck && slices.Contains(r.planResources, planfile.ParseResource(v.recommended.Binding.Resource)) {
-		c.Bottleneck, c.Busiest = true, slices.ContainsFunc(resources, v.determinesNodeCount)
+	if !c.Bottleneck && slices.Contains(r.planResources, planfile.ParseResource(v.recommended.BusiestResource.Resource)) {
+		c.Bottleneck, c.BottleneckByUtilization = true, slices.ContainsFunc(resources, v.determinesNodeCount)
 	}
 	if use := v.plannedUtilization(r); use > 0 {
-		c.Planned = planfile.Finite(use)
+		c.Planned = planfile.FiniteOrNil(use)
 	}
 	if len(findings) == 0 {
 		c.Verdict = planfile.NotChecked
@@ -286,7 +287,7 @@ func (v *verifier) checkResource(r resource, findings []finding, correction plan
 			c.Runs = append(c.Runs, f.runDir)
 		}
 		if f.applyCorrection != nil && c.Planned != nil {
-			c.Measured = planfile.Finite(v.evaluator.Use(correction, r.planResources...))
+			c.Measured = planfile.FiniteOrNil(v.evaluator.Utilization(correction, r.planResources...))
 		}
 	}
 	for _, f := range findings {
@@ -325,8 +326,8 @@ func (v *verifier) whyNotChecked(key string) string {
 		return "not selected"
 	case key == resourceEndurance:
 		return "wear cannot be measured in a short test"
-	case key == resourceRebuild && !v.rig.Expect().Rebuilds:
-		return v.rig.Expect().NoRebuild
+	case key == resourceRebuild && !v.rig.ExpectedRecovery().Rebuilds:
+		return v.rig.ExpectedRecovery().WhyNoRebuild
 	case key == resourceRebuild || key == resourceFailover:
 		return "the plan has no second replica, or no spare server to rebuild on"
 	}
@@ -363,7 +364,7 @@ func overallVerdict(checks []planfile.Check) (planfile.Verdict, string) {
 		case c.Bottleneck:
 			outcome = weakestVerdict(outcome, c.Verdict)
 			text := c.Name + " (" + strings.TrimSuffix(c.Verdict.Label()+": "+c.Reason, ": ") + ")"
-			if c.Busiest {
+			if c.BottleneckByUtilization {
 				busiest = ". Busiest resource: " + text
 			} else {
 				bottlenecks = append(bottlenecks, text)
@@ -392,12 +393,12 @@ func overallVerdict(checks []planfile.Check) (planfile.Verdict, string) {
 // smallerClusterText evaluates the next smaller cluster with the measured costs.
 func (v *verifier) smallerClusterText(correction plan.Correction) string {
 	fewer := v.recommended.WhyNotFewer
-	if fewer.Structural() || fewer.Nodes < v.recommended.Copies || fewer.Nodes >= v.recommended.Nodes {
+	if fewer.LacksRedundancy() || fewer.Nodes < v.recommended.Copies || fewer.Nodes >= v.recommended.Nodes {
 		return "Why not fewer: " + fewer.Text + "."
 	}
 	worst, use := resources[0], 0.0
 	for _, r := range resources {
-		if u := v.evaluator.UseWith(fewer.Nodes, correction, r.planResources...); u > use && r.key != resourceEndurance {
+		if u := v.evaluator.UtilizationWithNodes(fewer.Nodes, correction, r.planResources...); u > use && r.key != resourceEndurance {
 			worst, use = r, u
 		}
 	}
@@ -409,9 +410,10 @@ func (v *verifier) smallerClusterText(correction plan.Correction) string {
 	return text
 }
 
-func newComparedRow(name, unit string, predicted, measured float64) planfile.Compared {
-	return planfile.Compared{
+func newComparedRow(name, unit string, predicted, measured float64) planfile.CostComparison {
+	return planfile.CostComparison{
 		Name: name, Unit: unit,
-		Predicted: planfile.Finite(predicted), Measured: planfile.Finite(measured), Error: planfile.Finite(predicted/measured - 1),
+		Predicted: planfile.FiniteOrNil(predicted), Measured: planfile.FiniteOrNil(measured),
+		Error: planfile.FiniteOrNil(predicted/measured - 1),
 	}
 }

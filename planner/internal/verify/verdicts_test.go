@@ -36,7 +36,7 @@ func wantText(t *testing.T, text string, parts ...string) {
 // replay's model.
 func sameCostAtAnyLoad(us float64) func(string, *rig.Run) {
 	return func(name string, m *rig.Run) {
-		by := us / 1e6 / m.PerOperation(func(s *result.NodeSample) float64 { return s.CPUSec })
+		by := us / 1e6 / m.CounterPerOp(func(s *result.NodeSample) float64 { return s.CPUSec })
 		for _, samples := range m.Nodes {
 			for i := range samples {
 				samples[i].CPUSec *= by
@@ -48,7 +48,7 @@ func sameCostAtAnyLoad(us float64) func(string, *rig.Run) {
 func TestAFalseReadCostIsRefuted(t *testing.T) {
 	r := newReplay(t, "reads")
 	us := r.measure(r.plan(singleReplicaSettings("a.reads=50M/s")...), resourceCPU, cpuFindingName)
-	r.model.ReadCPU, r.change = model.Point(us), sameCostAtAnyLoad(us)
+	r.model.ReadCPU, r.change = model.Exact(us), sameCostAtAnyLoad(us)
 	needs := singleReplicaSettings(cpuLoad("reads", us))
 	if _, c := r.verify(r.plan(needs...), resourceCPU); c.Verdict == planfile.Refuted ||
 		c.Verdict == planfile.NotChecked || r.raised != nil {
@@ -56,14 +56,14 @@ func TestAFalseReadCostIsRefuted(t *testing.T) {
 	}
 	withInputDividedByThree(&r.model.ReadCPU, func() { r.checkRefutes(resourceCPU, needs...) })
 	r.model.Host.Type = "another"
-	r.machineType.Speed = 3 // the tests run on the measured machine, so a faster planned type is no error
+	r.machineType.StatedVCPUSpeed = 3 // the tests run on the measured machine, so a faster planned type is no error
 	if _, c := r.verify(r.plan(needs...), resourceCPU); c.Verdict == planfile.Refuted || r.raised != nil {
 		t.Errorf("a faster planned type raised the cost or is %s: %s", c.Verdict, c.Text)
 	}
-	r.model.Host.CPU, r.machineType.Speed = "another processor", 0
-	withInputDividedByThree(&r.model.Transfer, func() { r.checkRefutes(resourceCPU, needs...) })
+	r.model.Host.CPU, r.machineType.StatedVCPUSpeed = "another processor", 0
+	withInputDividedByThree(&r.model.CPUScalingError, func() { r.checkRefutes(resourceCPU, needs...) })
 
-	r.model.ReadCPU, r.others = model.Point(us/1.8), 0.5
+	r.model.ReadCPU, r.others = model.Exact(us/1.8), 0.5
 	if r.wantVerdict(planfile.NotChecked, r.plan(needs...), resourceCPU); r.raised != nil {
 		t.Error("a disturbed run raised a cost")
 	}
@@ -73,14 +73,14 @@ func TestFalseWriteAndReplicaCostsAreRefuted(t *testing.T) {
 	r := newReplay(t, "writes")
 	const flood, threeCopies, noReads = "a.writes=50M/s", "redundancy.replication-factor=3", "a.reads=0/s"
 	alone := r.measure(r.plan(singleReplicaSettings(flood, noReads)...), resourceCPU, cpuFindingName)
-	r.model.WriteCPU, r.change = model.Point(alone), sameCostAtAnyLoad(alone)
+	r.model.WriteCPU, r.change = model.Exact(alone), sameCostAtAnyLoad(alone)
 	withInputDividedByThree(&r.model.WriteCPU, func() {
 		r.checkRefutes(resourceCPU, singleReplicaSettings(cpuLoad("writes", alone), noReads)...)
 	})
 
-	r.scenario, r.change, r.model.WriteCPU = "replicas", nil, model.Point(1e-4)
+	r.scenario, r.change, r.model.WriteCPU = "replicas", nil, model.Exact(1e-4)
 	replicated := r.measure(r.plan(threeCopies, flood, noReads), resourceCPU, cpuFindingName)
-	r.model.ReplicaCPU, r.change = model.Point(replicated/2), sameCostAtAnyLoad(replicated)
+	r.model.ReplicaCPU, r.change = model.Exact(replicated/2), sameCostAtAnyLoad(replicated)
 	withInputDividedByThree(&r.model.ReplicaCPU, func() { r.checkRefutes(resourceCPU, threeCopies, cpuLoad("writes", replicated), noReads) })
 }
 
@@ -88,7 +88,7 @@ func TestAFalseCostPerKiBIsRefuted(t *testing.T) {
 	r := newReplay(t, "large")
 	const size, records = "a.value-size=64KiB", "a.records=100k"
 	us := r.measure(r.plan(singleReplicaSettings(size, records, "a.reads=500k/s")...), resourceCPU, cpuFindingName)
-	r.model.PerKiBCPU, r.change = model.Point(us/64), sameCostAtAnyLoad(us)
+	r.model.PerKiBCPU, r.change = model.Exact(us/64), sameCostAtAnyLoad(us)
 	withInputDividedByThree(&r.model.PerKiBCPU, func() {
 		r.checkRefutes(resourceCPU, singleReplicaSettings(size, records, cpuLoad("reads", us))...)
 	})
@@ -97,12 +97,12 @@ func TestAFalseCostPerKiBIsRefuted(t *testing.T) {
 func TestARateIsConfirmedOnlyOnThePlannedMachineAtThePlannedLoad(t *testing.T) {
 	r := newReplay(t, "light")
 	light := singleReplicaSettings("a.reads=2k/s")
-	r.model.ReadCPU = model.Point(r.measure(r.plan(light...), resourceCPU, cpuFindingName))
+	r.model.ReadCPU = model.Exact(r.measure(r.plan(light...), resourceCPU, cpuFindingName))
 	f := func(p *planfile.Plan, outcome planfile.Verdict, says ...string) {
 		t.Helper()
 		p.Best().WhyNotFewer.State, p.Best().WhyNotFewer.Resource = "healthy", "cpu"
 		result, c := r.verify(p, resourceCPU)
-		if result.Outcome != outcome || c.Verdict != outcome || (len(result.Extrapolated) == 0) != (outcome == planfile.Confirmed) {
+		if result.Outcome != outcome || c.Verdict != outcome || (len(result.UnconfirmedReasons) == 0) != (outcome == planfile.Confirmed) {
 			t.Errorf("CPU is %s and the plan is %s, want %s: %s", c.Verdict, result.Outcome, outcome, result.Text)
 		}
 		wantText(t, result.Text+c.Text, says...)
@@ -126,7 +126,7 @@ func TestARateIsConfirmedOnlyOnThePlannedMachineAtThePlannedLoad(t *testing.T) {
 func TestAHigherCostWithinTheLimitIsReportedAndRaised(t *testing.T) {
 	r := newReplay(t, "light")
 	us := r.measure(r.plan(singleReplicaSettings("a.reads=2k/s")...), resourceCPU, cpuFindingName)
-	r.model.ReadCPU = model.Point(us / 7)
+	r.model.ReadCPU = model.Exact(us / 7)
 	result, _ := r.verify(r.plan(singleReplicaSettings("a.reads=2k/s")...), resourceCPU)
 	if wantText(t, result.Text, "Worse than planned: CPU time per operation of", "operations/s (planned:"); len(result.Confirmed) > 0 {
 		t.Errorf("confirmed: %v", result.Confirmed)
@@ -143,28 +143,28 @@ func TestAHigherCostWithinTheLimitIsReportedAndRaised(t *testing.T) {
 func TestFalseRequestBytesAreRefutedAndLoopbackConfirmsNoLink(t *testing.T) {
 	r := newReplay(t, "small")
 	needs := singleReplicaSettings("a.value-size=40B", "a.reads=20k/s")
-	r.machineType.NetBase = 300e3
-	r.model.RequestBytes = model.Point(r.measure(r.plan(needs...), resourceNetwork, "network traffic per operation") - 45)
+	r.machineType.BaselineBandwidth = 300e3
+	r.model.MessageOverheadBytes = model.Exact(r.measure(r.plan(needs...), resourceNetwork, "network traffic per operation") - 45)
 	result := r.wantVerdict(planfile.Consistent, r.plan(needs...), resourceNetwork)
 	if wantText(t, result.Text, "loopback, which confirms no link", "Confirmed: network traffic per operation"); result.Outcome != planfile.Consistent {
 		t.Errorf("the plan is %s", result.Outcome)
 	}
-	withInputDividedByThree(&r.model.RequestBytes, func() { r.checkRefutes(resourceNetwork, needs...) })
+	withInputDividedByThree(&r.model.MessageOverheadBytes, func() { r.checkRefutes(resourceNetwork, needs...) })
 }
 
 func TestFalseMemorySizesAreRefuted(t *testing.T) {
 	r := newReplay(t, "memory")
 	const noReserve = "limits.memory-reserve=0"
 	empty := 1e6 * r.measure(r.plan(), resourceMemory, "the resident size of an empty node")
-	r.model.EmptyBytes, r.machineType.RAMBytes = empty, 3*empty
+	r.model.BaseMemoryBytes, r.machineType.RAMBytes = empty, 3*empty
 	result := r.wantVerdict(planfile.Confirmed, r.plan(noReserve), resourceMemory)
 	if wantText(t, result.Text, "Confirmed: memory per record", "extrapolated: the CPU was not checked"); result.Outcome != planfile.Consistent {
 		t.Errorf("without a CPU test the plan is %s", result.Outcome)
 	}
-	r.model.EmptyBytes = empty / 3
+	r.model.BaseMemoryBytes = empty / 3
 	r.checkRefutes(resourceMemory, noReserve)
 
-	r.model.EmptyBytes, r.machineType.RAMBytes, r.change = empty, 8<<30, usedBytesTimes(1.5)
+	r.model.BaseMemoryBytes, r.machineType.RAMBytes, r.change = empty, 8<<30, usedBytesTimes(1.5)
 	r.checkRefutes(resourceMemory, "a.records=100M")
 }
 
@@ -182,23 +182,23 @@ func TestAFalseRebuildRateIsRefuted(t *testing.T) {
 	r := newReplay(t, "rebuild")
 	records := r.measure(r.plan(), resourceRebuild, rebuildFindingName)
 	needs := []string{fmt.Sprintf("a.records=%.0f", 150*records), "targets.rebuild=30s"}
-	fast, bytes := model.Point(1e12), 105*records
-	r.model.MigrateRecords, r.model.MigrateBytes = model.Point(records), fast
+	fast, bytes := model.Exact(1e12), 105*records
+	r.model.MigrateRecordsPerSec, r.model.MigrateBytesPerSec = model.Exact(records), fast
 	r.wantVerdict(planfile.Confirmed, r.plan(needs...), resourceRebuild)
-	r.model.MigrateRecords = model.Point(3 * records)
+	r.model.MigrateRecordsPerSec = model.Exact(3 * records)
 	r.checkRefutes(resourceRebuild, needs...)
-	r.model.MigrateRecords, r.model.MigrateBytes = fast, model.Point(3*bytes)
+	r.model.MigrateRecordsPerSec, r.model.MigrateBytesPerSec = fast, model.Exact(3*bytes)
 	r.checkRefutes(resourceRebuild, needs...)
-	r.model.MigrateBytes, r.model.Host.Type = model.Point(bytes), "another"
+	r.model.MigrateBytesPerSec, r.model.Host.Type = model.Exact(bytes), "another"
 	r.wantVerdict(planfile.Consistent, r.plan(needs...), resourceRebuild)
 }
 
 func TestAFalseMigrationCostIsRefuted(t *testing.T) {
 	r := newReplay(t, "rebuild")
-	r.model.MigrateRecords, r.model.MigrateBytes = model.Point(1e7), model.Point(1e12)
+	r.model.MigrateRecordsPerSec, r.model.MigrateBytesPerSec = model.Exact(1e7), model.Exact(1e12)
 	const name = "CPU time per migrated record"
 	us := r.measure(r.plan("targets.rebuild=1h"), resourceCPU, name)
-	r.model.MigrateCPU = model.Point(us / 3)
+	r.model.MigrateCPU = model.Exact(us / 3)
 	result := r.wantVerdict(planfile.Refuted, r.plan(fmt.Sprintf("a.records=%.0f", 600e6/us), "targets.rebuild=30s"), resourceCPU)
 	wantText(t, result.Text, name)
 	if math.Abs(r.raised.MigrateCPU.P50/us-1) > 0.01 {
@@ -209,9 +209,9 @@ func TestAFalseMigrationCostIsRefuted(t *testing.T) {
 func TestAFalseFailoverTimeIsRefuted(t *testing.T) {
 	r := newReplay(t, "rebuild")
 	seconds := r.measure(r.plan(), resourceFailover, "failover time") / 1e3
-	r.model.Failover = model.Point(seconds / 3)
+	r.model.Failover = model.Exact(seconds / 3)
 	const down = "redundancy.node-downtime=1s"
-	allowed := 1.05 * *r.plan(down).Best().Unavailable
+	allowed := 1.05 * *r.plan(down).Best().DowntimeSecPerYear
 	p := r.plan(down, fmt.Sprintf("targets.unavailable-per-year=%.0fus", allowed*1e6))
 	if r.wantVerdict(planfile.Refuted, p, resourceFailover); math.Abs(r.raised.Failover.P50/seconds-1) > 0.01 {
 		t.Errorf("the raised failover time is %v, want %.3g s", r.raised.Failover, seconds)
@@ -232,9 +232,9 @@ func TestAFalseLatencyIsRefutedAndTheWholeRunIsQuoted(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		whole, best := m.Quantile(op.String(), result.Response, 99), m.BestSecond(op.String())
+		whole, best := m.Quantile(op.String(), result.Response, 99), m.BestSecondP99(op.String())
 		f(planfile.Refuted, best/3)
-		if row := f(planfile.NotChecked, (best+whole)/2).Compared[0]; *row.Measured != whole/1e3 || row.OpsPerSec != m.OpsPerSec() {
+		if row := f(planfile.NotChecked, (best+whole)/2).CostComparisons[0]; *row.Measured != whole/1e3 || row.OpsPerSec != m.OpsPerSec() {
 			t.Errorf("%s: quoted %.3g ms at %.0f/s, want %.3g ms at %.0f/s", name, *row.Measured, row.OpsPerSec, whole/1e3, m.OpsPerSec())
 		}
 	}
@@ -244,10 +244,10 @@ func TestAFalseLatencyIsRefutedAndTheWholeRunIsQuoted(t *testing.T) {
 func (r *replay) withDevice(change func(*model.Device)) {
 	// Only the profile limits the device.
 	r.machineType.ReadIOPS, r.machineType.WriteIOPS = 1e9, 1e9
-	r.machineType.ReadBytes, r.machineType.WriteBytes = 1e12, 1e12
+	r.machineType.ReadBytesPerSec, r.machineType.WriteBytesPerSec = 1e12, 1e12
 	r.Helper()
 	const name = "sata-ssd"
-	m, _, err := fit.Make(fit.Config{Devices: []string{name}})
+	m, _, err := fit.FitModel(fit.Config{Devices: []string{name}})
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -264,13 +264,13 @@ func TestFalseDeviceReadLimitsAreRefuted(t *testing.T) {
 	r.withDevice(func(*model.Device) {})
 	wantText(t, r.wantVerdict(planfile.Consistent, r.plan(small...), resourceDeviceIO).Text, "the device was emulated")
 	r.wantVerdict(planfile.Confirmed, r.plan(small...), resourceDeviceSpace)
-	r.withDevice(func(d *model.Device) { d.ReadIOPS, d.ReadBytes = 3*d.ReadIOPS, 3*d.ReadBytes })
+	r.withDevice(func(d *model.Device) { d.ReadIOPS, d.ReadBytesPerSec = 3*d.ReadIOPS, 3*d.ReadBytesPerSec })
 	r.checkRefutes(resourceDeviceIO, small...)
 	r.change, r.machineType.DeviceBytes = usedBytesTimes(1.5), 10e9
 	r.checkRefutes(resourceDeviceSpace, "a.storage=flash", "a.records=200M")
 
 	r.scenario, r.change, r.machineType.DeviceBytes = "device-large", nil, 1e12
-	r.withDevice(func(d *model.Device) { d.ReadBytes *= 3 })
+	r.withDevice(func(d *model.Device) { d.ReadBytesPerSec *= 3 })
 	r.checkRefutes(resourceDeviceIO, "a.storage=flash", "a.value-size=64KiB", "a.reads=30k/s")
 }
 
@@ -279,7 +279,7 @@ func TestAFalseDeviceWriteLimitIsRefuted(t *testing.T) {
 	needs := []string{"a.storage=flash", "a.value-size=16KiB", "a.reads=0/s", "a.writes=60k/s"}
 	r.withDevice(func(*model.Device) {})
 	r.wantVerdict(planfile.Consistent, r.plan(needs...), resourceDeviceIO)
-	r.withDevice(func(d *model.Device) { d.WriteBytes *= 3 })
+	r.withDevice(func(d *model.Device) { d.WriteBytesPerSec *= 3 })
 	r.checkRefutes(resourceDeviceIO, needs...)
 }
 
@@ -288,7 +288,7 @@ func TestAFailureTestStatesItsShareOfThePlannedLoad(t *testing.T) {
 	r.cfg.OpsPerSec = 1000
 	for reads, want := range map[string]string{"3k": "(the planned load per core)", "30k": "(10% of the planned load per core)", "600k": "(less than 1% of"} {
 		result := r.wantVerdict(planfile.Confirmed, r.plan("a.reads="+reads+"/s"), resourceRedundancy)
-		wantText(t, result.Trials[0].Why, "at 1000 operations/s "+want)
+		wantText(t, result.FailureTests[0].Reason, "at 1000 operations/s "+want)
 		wantText(t, result.Text, "recovery from the loss of 1 of 3 nodes at 1000 operations/s "+want)
 	}
 	r.change = func(_ string, m *rig.Run) { m.Summary.Audit.Lost = 1 }
@@ -303,8 +303,8 @@ func TestAFailureTestStatesItsShareOfThePlannedLoad(t *testing.T) {
 
 func TestAValkeyPlanWithTooFewShardsIsRefuted(t *testing.T) {
 	r := newReplay(t, "valkey")
-	r.model.Store, r.model.StoreVersion, r.model.Unmeasured = "valkey", "9.1.0", []string{"failover_s"}
-	r.model.EmptyBytes, r.machineType.RAMBytes, r.machineType.NetBase = 12e6, 16<<30, 1e12
+	r.model.Store, r.model.StoreVersion, r.model.UnmeasuredFields = "valkey", "9.1.0", []string{"failover_s"}
+	r.model.BaseMemoryBytes, r.machineType.RAMBytes, r.machineType.BaselineBandwidth = 12e6, 16<<30, 1e12
 	p := r.plan("a.reads=30M/s")
 	if shards := p.Best().Sharding.Shards; shards != 1 {
 		t.Fatalf("the plan has %d shards, want 1", shards)
@@ -317,20 +317,20 @@ func TestSettingsWithoutEffectAreFound(t *testing.T) {
 	f := func(cfg Config, want string) {
 		t.Helper()
 		u := FindUnused(cfg)
-		got := u.Only
-		for name, why := range map[string]string{"device": u.Device, "rate": u.OpsPerSec, "phase": u.Phase} {
+		got := u.OnlyResources
+		for name, why := range map[string]string{"device": u.Device, "rate": u.OpsPerSec, "phase": u.PhaseDuration} {
 			if why != "" {
 				got = append(got, name)
 			}
 		}
 		if slices.Sort(got); strings.Join(got, " ") != want {
-			t.Errorf("--only %v: %v have no effect, want %q", cfg.Only, got, want)
+			t.Errorf("--only %v: %v have no effect, want %q", cfg.OnlyResources, got, want)
 		}
 	}
 	f(Config{Plan: onFlash, Device: "nvme"}, "")
-	f(Config{Plan: onFlash, Device: "nvme", Only: []string{resourceCPU}}, "device rate")
+	f(Config{Plan: onFlash, Device: "nvme", OnlyResources: []string{resourceCPU}}, "device rate")
 	f(Config{Plan: inMemory, Device: "nvme"}, "device")
-	f(Config{Plan: inMemory, Only: []string{resourceMemory, resourceLatency, resourceDeviceIO}}, "device device_io latency phase rate")
+	f(Config{Plan: inMemory, OnlyResources: []string{resourceMemory, resourceLatency, resourceDeviceIO}}, "device device_io latency phase rate")
 	if err := Check(Config{Plan: inMemory, Type: "r6g.large"}); err == nil {
 		t.Error("a type other than the planned one was accepted")
 	}

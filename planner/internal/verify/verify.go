@@ -45,12 +45,12 @@ type Config struct {
 	// Type states that the test machines are of this catalog type, which must be the planned one.
 	// Without it, they count as that type if the hosts say so or the plan's model was measured on them.
 	Type string
-	// Only restricts the verification to some of Resources.
-	Only []string
+	// OnlyResources restricts the verification to some of Resources.
+	OnlyResources []string
 	// Quick shortens the tests to about 40 s in total.
 	Quick bool
-	// Phase is the length of a measurement at a fixed rate. The default is 10 s, or 3 s if Quick.
-	Phase time.Duration
+	// PhaseDuration is the length of a measurement at a fixed rate. The default is 10 s, or 3 s if Quick.
+	PhaseDuration time.Duration
 	// OpsPerSec is the load during failures. The default is the planned load per core, as far as
 	// this machine can serve and generate it.
 	OpsPerSec float64
@@ -102,7 +102,7 @@ func newVerifier(cfg Config) (*verifier, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range cfg.Only {
+	for _, name := range cfg.OnlyResources {
 		if !slices.Contains(Resources(), name) {
 			return nil, fmt.Errorf("unknown resource %q: want one of %s", name, strings.Join(Resources(), ", "))
 		}
@@ -115,7 +115,7 @@ func newVerifier(cfg Config) (*verifier, error) {
 	if cfg.Hosts == nil {
 		v.pinnedCores = len(testbed.SplitCPUs().Nodes)
 	}
-	v.Phase = cmp.Or(cfg.Phase, fullOrQuick(v, 10*time.Second, 3*time.Second))
+	v.PhaseDuration = cmp.Or(cfg.PhaseDuration, fullOrQuick(v, 10*time.Second, 3*time.Second))
 	v.OpsPerSec = cmp.Or(cfg.OpsPerSec, minFailureTestRate)
 	v.failureTestRate = cmp.Or(cfg.OpsPerSec, v.localFailureTestRate(runtime.NumCPU()))
 	if cfg.Hosts != nil {
@@ -138,7 +138,7 @@ func (v *verifier) openRig() (err error) {
 	if err := v.rig.CheckPlanned(v.recommended); err != nil {
 		return err
 	}
-	if v.rig.Traits().Installed { // the user must install a missing server, so Check reports it early
+	if v.rig.Traits().InstalledByUser { // the user must install a missing server, so Check reports it early
 		return v.rig.FindServer()
 	}
 	return nil
@@ -146,7 +146,7 @@ func (v *verifier) openRig() (err error) {
 
 // checkType rejects a Config.Type that cannot describe the test machines, or that would have no effect.
 func (v *verifier) checkType() error {
-	switch cores := testbed.Machine().Cores; {
+	switch cores := testbed.DescribeMachine().Cores; {
 	case v.Type == "":
 	case !v.isPlannedType(v.Type):
 		return fmt.Errorf("--type %s: the plan is for %s; leave out --type on other types", v.Type, v.plannedType())
@@ -171,15 +171,15 @@ func Check(cfg Config) error {
 	return err
 }
 
-// Unused describes the Config fields that would have no effect on a verification. Each string is empty if the Config
+// UnusedSettings describes the Config fields that would have no effect on a verification. Each string is empty if the Config
 // field of the same name has an effect.
-type Unused struct {
-	Device, OpsPerSec, Phase string
-	Only                     []string // the selected resources that no test of this plan measures
+type UnusedSettings struct {
+	Device, OpsPerSec, PhaseDuration string
+	OnlyResources                    []string // the selected resources that no test of this plan measures
 }
 
 // FindUnused returns the unused settings of a configuration that passes Check.
-func FindUnused(cfg Config) (u Unused) {
+func FindUnused(cfg Config) (u UnusedSettings) {
 	v, err := newVerifier(cfg)
 	if err != nil {
 		return u
@@ -190,7 +190,7 @@ func FindUnused(cfg Config) (u Unused) {
 			return slices.ContainsFunc(keys, func(key string) bool { return slices.Contains(t.resources, key) })
 		})
 	}
-	u.Only = slices.DeleteFunc(slices.Clone(cfg.Only), func(key string) bool { return tested(key) })
+	u.OnlyResources = slices.DeleteFunc(slices.Clone(cfg.OnlyResources), func(key string) bool { return tested(key) })
 	switch {
 	case !v.onFlash():
 		u.Device = "the plan keeps all records in memory"
@@ -203,7 +203,7 @@ func FindUnused(cfg Config) (u Unused) {
 		u.OpsPerSec = "no test injects a failure"
 	}
 	if !tested(resourceNetwork, resourceDeviceIO, resourceRedundancy) {
-		u.Phase = "the selected tests have a fixed length"
+		u.PhaseDuration = "the selected tests have a fixed length"
 	}
 	return u
 }
@@ -218,7 +218,7 @@ func totalDuration(tests []test) (sum time.Duration) {
 // Run verifies the cluster that a plan recommends. A refuted plan is a result, not an error. When ctx ends, Run
 // stops its nodes and returns the context's error.
 func Run(ctx context.Context, cfg Config) (*planfile.Verification, error) {
-	return new(Series).Run(ctx, cfg)
+	return new(PlanSeries).Run(ctx, cfg)
 }
 
 // run runs the tests and fills in v.result.
@@ -251,15 +251,15 @@ func (v *verifier) prepare() (err error) {
 	}
 	host, _ := os.Hostname() // the name is only a label
 	v.result = &planfile.Verification{
-		Format:       planfile.CardFormat,
-		When:         time.Now().UTC().Format(time.RFC3339),
-		Binding:      v.recommended.Binding,
-		Host:         fmt.Sprintf("%s, %d cores", host, runtime.NumCPU()),
-		ByArithmetic: true,
-		Trials:       []planfile.Trial{},
-		Compared:     []planfile.Compared{},
+		Format:              planfile.VerificationFormat,
+		Time:                time.Now().UTC().Format(time.RFC3339),
+		Bottleneck:          v.recommended.BusiestResource,
+		Host:                fmt.Sprintf("%s, %d cores", host, runtime.NumCPU()),
+		SmallerIsCalculated: true,
+		FailureTests:        []planfile.FailureTest{},
+		CostComparisons:     []planfile.CostComparison{},
 	}
-	v.result.Miniature.Emulates = "nothing"
+	v.result.TestCluster.EmulatedDevice = "nothing"
 	if v.onFlash() {
 		if v.storage, err = v.Hosts.ParseStorage(cmp.Or(v.Device, "file"), v.rig.Binary); err != nil {
 			return err
@@ -268,14 +268,14 @@ func (v *verifier) prepare() (err error) {
 	return os.MkdirAll(v.Dir, 0o755)
 }
 
-// selectedTests returns the tests that apply to the plan and that Config.Only selects.
+// selectedTests returns the tests that apply to the plan and that Config.OnlyResources selects.
 func (v *verifier) selectedTests() []test {
 	list := slices.Concat([]test{v.loadTest()}, v.memoryTests(), v.deviceTests(), v.rebuildTests(), v.failureTests())
 	return slices.DeleteFunc(list, func(t test) bool { return !slices.ContainsFunc(t.resources, v.isSelected) })
 }
 
 func (v *verifier) isSelected(resource string) bool {
-	return len(v.Only) == 0 || slices.Contains(v.Only, resource)
+	return len(v.OnlyResources) == 0 || slices.Contains(v.OnlyResources, resource)
 }
 
 // runTest runs a test. A refutation that depends on timing counts only if a second run repeats it.

@@ -43,10 +43,10 @@ func makePlan(t *testing.T, sets ...string) *planfile.Plan {
 		t.Fatal(err)
 	}
 	m := model.Priors()
-	for _, n := range m.Uncertain() {
-		*n.Value = model.Point(n.Value.P50)
+	for _, n := range m.UncertainInputs() {
+		*n.Value = model.Exact(n.Value.P50)
 	}
-	p, err := analysis.Make(t.Context(), plan.Input{Requirements: r, Model: m})
+	p, err := analysis.MakePlan(t.Context(), plan.Input{Requirements: r, Model: m})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,10 +85,11 @@ func TestACostRefutesOnlyBeyondItsToleranceAndItsLimit(t *testing.T) {
 	f(tight, cpuTimes(0), planfile.NotChecked)
 	full := newTestVerifier(t, Config{Plan: makePlan(t, "a.records=500M", "a.reads=1k/s")})
 	// The memory is exactly at its limit.
-	full.Plan.Basis.RAMBytes = 4<<30 + (full.Plan.Basis.RAMBytes-4<<30)*full.evaluator.Use(plan.Correction{}, planfile.Memory)
+	full.Plan.VerificationBasis.RAMBytes = 4<<30 +
+		(full.Plan.VerificationBasis.RAMBytes-4<<30)*full.evaluator.Utilization(plan.Correction{}, planfile.Memory)
 	f(newTestVerifier(t, Config{Plan: full.Plan}),
 		measuredCost{resource: resourceMemory, planned: 18, measured: 65, tolerance: singleSampleTolerance,
-			setCorrection: func(c *plan.Correction, ratio float64) { c.EmptyBytes = ratio }}, planfile.Confirmed)
+			setCorrection: func(c *plan.Correction, ratio float64) { c.BaseMemory = ratio }}, planfile.Confirmed)
 	doubted, emulated := cpuTimes(3), cpuTimes(1)
 	doubted.whyUnreliable, emulated.whyUnconfirmed = "the machine was busy", withoutDevicesText
 	f(tight, doubted, planfile.NotChecked)
@@ -128,7 +129,7 @@ func TestAnInconclusiveOverloadIsNotHiddenByAConfirmedBottleneck(t *testing.T) {
 
 func TestTheOutcomeTellsTheBusiestResourceFromTheBottleneck(t *testing.T) {
 	v := newTestVerifier(t, Config{Plan: makePlan(t)})
-	v.recommended.WhyNotFewer.State, v.recommended.WhyNotFewer.Resource = planfile.Structure, ""
+	v.recommended.WhyNotFewer.State, v.recommended.WhyNotFewer.Resource = planfile.StateLacksRedundancy, ""
 	v.setVerdicts([]finding{
 		{resource: resourceRedundancy, verdict: planfile.Confirmed},
 		{resource: resourceCPU, verdict: planfile.NotChecked, text: "CPU time is 9 us; the machine was busy", reason: "the machine was busy"},
@@ -197,7 +198,8 @@ func TestAFailureTestRefutesLossAndUnavailability(t *testing.T) {
 		r.Summary.Faults = []result.Fault{{RedundancyRestoredSec: new(float64)}}
 		r.Summary.DurationSec, r.Generator = 6, []result.GeneratorSample{{TSec: 4, HostCPUPct: 10}}
 		change(r)
-		if got := v.survivalFinding(&rig.Run{Run: r}, failure{nodes: []int{1}}, topology.Planned(v.recommended)); got.verdict != want {
+		if got := v.survivalFinding(&rig.Run{Run: r}, failure{nodes: []int{1}},
+			topology.PlannedTestCluster(v.recommended)); got.verdict != want {
 			t.Errorf("%s, want %s: %s", got.verdict, want, got.text)
 		}
 	}
@@ -221,7 +223,7 @@ func TestCheckRejectsBadInputBeforeAnyMeasurement(t *testing.T) {
 	for want, cfg := range map[string]Config{
 		"not a directory":   {Plan: p, Device: "file:" + dir + "/missing"},
 		"no device profile": {Plan: p, Device: "nope"},
-		"unknown resource":  {Plan: p, Only: []string{"disk"}},
+		"unknown resource":  {Plan: p, OnlyResources: []string{"disk"}},
 		"no recommendation": {Plan: &planfile.Plan{}},
 	} {
 		if err := Check(cfg); err == nil || !strings.Contains(err.Error(), want) {
@@ -232,29 +234,29 @@ func TestCheckRejectsBadInputBeforeAnyMeasurement(t *testing.T) {
 
 func TestAPlanFileWithoutItsModelKeepsItsUtilization(t *testing.T) {
 	p := makePlan(t)
-	p.Basis = nil
+	p.VerificationBasis = nil
 	for _, s := range p.Best().States {
-		*s.Resources["cpu"] = *s.RequiredUse("cpu") / 4 // as if a model with a quarter of the default costs had made it
-		clear(s.Required)
+		*s.Resources["cpu"] = *s.RequiredUtilization("cpu") / 4 // as if a model with a quarter of the default costs had made it
+		clear(s.RequiredUtilizations)
 	}
 	v := newTestVerifier(t, Config{Plan: p})
 	planned := v.plannedUtilization(resources[slices.IndexFunc(resources, func(r resource) bool { return r.key == resourceCPU })])
-	if got := v.evaluator.Use(plan.Correction{}, planfile.CPU); math.Abs(got/planned-1) > 1e-6 {
+	if got := v.evaluator.Utilization(plan.Correction{}, planfile.CPU); math.Abs(got/planned-1) > 1e-6 {
 		t.Errorf("CPU utilization %g, the plan file has %g", got, planned)
 	}
 }
 
 func TestWidenRaisesTheErrorsThatWereFound(t *testing.T) {
 	m := model.Priors()
-	result := &planfile.Verification{Compared: []planfile.Compared{
+	result := &planfile.Verification{CostComparisons: []planfile.CostComparison{
 		newComparedRow(rebuildFindingName, "", 130, 100),
 		newComparedRow(cpuFindingName, "", 5, 10),
 	}}
-	if Widen(m, result); math.Abs(m.Errors.Rebuild-0.3) > 1e-9 || m.Errors.Throughput != 0 {
+	if WidenErrorMargins(m, result); math.Abs(m.Errors.Rebuild-0.3) > 1e-9 || m.Errors.Throughput != 0 {
 		t.Errorf("errors %+v", m.Errors)
 	}
 	result.Checks = []planfile.Check{{Resource: resourceCPU, Verdict: planfile.Refuted}}
-	if Widen(m, result); m.Errors.Throughput != 0.5 {
+	if WidenErrorMargins(m, result); m.Errors.Throughput != 0.5 {
 		t.Errorf("errors %+v after a refuted CPU cost", m.Errors)
 	}
 }
@@ -263,7 +265,7 @@ func TestWidenRaisesTheErrorsThatWereFound(t *testing.T) {
 // for gapMS after the kill, and other programs use a share of the machine.
 func timedRun(set testSetup, recordsPerSec, gapMS, others float64) *rig.Run {
 	r := &result.Run{Nodes: map[string][]result.NodeSample{}, Environment: result.Environment{Cores: 2}}
-	r.Summary.Faults = []result.Fault{{AtSec: 2, GapMS: &gapMS}}
+	r.Summary.Faults = []result.Fault{{AtSec: 2, MaxResponseMS: &gapMS}}
 	backlog := int64(recordsPerSec * float64(set.data.bodyBytes+51))
 	for i, left := range []int64{0, 0, backlog, 0, 0} {
 		at := float64(i)
@@ -276,7 +278,7 @@ func timedRun(set testSetup, recordsPerSec, gapMS, others float64) *rig.Run {
 func TestASlowRebuildOrFailoverRefutesUnlessTheMachineWasBusy(t *testing.T) {
 	set := testSetup{data: newDataset(106, 1000, 1<<20)}
 	v := newTestVerifier(t, Config{Plan: makePlan(t, "a.reads=1k/s", "a.records=100M", "targets.rebuild=4m", "redundancy.node-downtime=1s", "targets.unavailable-per-year=172.5ms")})
-	pace, gap := v.evaluator.Costs.MigrateRecords, 1e3*v.evaluator.Costs.Failover
+	pace, gap := v.evaluator.Costs.MigrateRecordsPerSec, 1e3*v.evaluator.Costs.Failover
 	f := func(slower, others float64, wantRebuild, wantFailover planfile.Verdict) {
 		t.Helper()
 		m := timedRun(set, pace/slower, gap*slower, others)

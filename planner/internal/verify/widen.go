@@ -8,13 +8,13 @@ import (
 	"headroom/planner/planfile"
 )
 
-// Widen raises a model's error margins to the prediction errors that a verification measured, so that later plans have
+// WidenErrorMargins raises a model's error margins to the prediction errors that a verification measured, so that later plans have
 // wider intervals. CPU time and latency depend on the load, so their errors count only if they refuted the plan.
-func Widen(m *model.Model, c *planfile.Verification) {
+func WidenErrorMargins(m *model.Model, c *planfile.Verification) {
 	refuted := func(key string) bool {
 		return slices.ContainsFunc(c.Checks, func(k planfile.Check) bool { return k.Resource == key && k.Verdict == planfile.Refuted })
 	}
-	for _, row := range c.Compared {
+	for _, row := range c.CostComparisons {
 		if row.Error == nil {
 			continue
 		}

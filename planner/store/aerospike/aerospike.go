@@ -50,18 +50,18 @@ func New(version string) store.Store {
 		traits: store.Traits{
 			IgnoredKeys: []string{"multiplexing", "keep-deletes", "application.largest-key", "today.max-item-size"},
 
-			Product:     store.Product{DefaultVersion: defaultVersion, ConfigFile: Name + ".conf", Licensed: true},
+			Product:     store.Product{DefaultVersion: defaultVersion, ConfigFile: Name + ".conf", HasPaidEdition: true},
 			Storage:     store.Storage{Flash: true, Compression: requirements.CompressionAlgorithms},
 			Replication: store.Replication{Sync: true, Strong: true, StrongXDR: true, FillDelay: true},
 			API: store.API{
 				ExclusiveConnections: true,
-				Serves: []requirements.Feature{
+				Features: []requirements.Feature{
 					requirements.Hashes, requirements.Queries, requirements.UDFs, requirements.Expressions,
 				},
-				ServesOwn: []requirements.Feature{requirements.Transactions, requirements.LargeValues},
+				FeaturesIfCurrentStore: []requirements.Feature{requirements.Transactions, requirements.LargeValues},
 			},
 			Limits: store.Limits{Nodes: enterprise.nodes, MemoryFill: StopWritesFill,
-				DeviceFill: deviceFillShare, MinMark: defaultLowWaterMark, MeasuredCores: 64},
+				DeviceFill: deviceFillShare, MinLowWaterMark: defaultLowWaterMark, MeasuredCores: 64},
 		},
 	}
 }
@@ -74,10 +74,10 @@ func (s *server) Topology() topology.Topology { return partitioned.Topology{} }
 // (hack/docs/benchmarks.md). A get takes 0.93 times the CPU time of Headroom's, a put 1.04 times, and a put
 // with two replicas 1.23 times. The other costs are estimates.
 func (s *server) Defaults() *model.Model {
-	m, t := model.Priors(), model.Between
+	m, t := model.Priors(), model.NewEstimate
 	m.Store = Name
 	m.StoreVersion = s.id.Version
-	m.ReplicaKiBCPU = model.Triple{}
+	m.ReplicaKiBCPU = model.Estimate{}
 	m.ReadCPU, m.BatchCPU = t(0.75, 0.95, 1.3), t(3.8, 4.7, 5.9)
 	m.WriteCPU = t(2.4, 5.3, 8.2)
 	m.ReplicaCPU, m.ReplicaBatchCPU = t(7.5, 14.3, 23), t(6, 13, 24)
@@ -85,16 +85,16 @@ func (s *server) Defaults() *model.Model {
 	m.PerKiBCPU = t(0.2, 0.5, 1.5)
 	m.FlashReadCPU = 6.5
 	m.MigrateCPU = t(4, 10, 25)
-	m.RequestBytes = t(100, 130, 180)
-	m.MigrateBytes, m.MigrateRecords = t(50e6, 100e6, 200e6), t(20e3, 40e3, 100e3)
+	m.MessageOverheadBytes = t(100, 130, 180)
+	m.MigrateBytesPerSec, m.MigrateRecordsPerSec = t(50e6, 100e6, 200e6), t(20e3, 40e3, 100e3)
 	// Detection takes 10 heartbeats of 150 ms, and membership changes are batched every 1.8 s.
-	m.Failover, m.EmptyBytes = t(1.5, 2.4, 3.3), 1<<30 // an empty server allocates the first 1 GiB stage of its index
+	m.Failover, m.BaseMemoryBytes = t(1.5, 2.4, 3.3), 1<<30 // an empty server allocates the first 1 GiB stage of its index
 	return m
 }
 
 // Priors returns costs that also cover virtual machines with slow system calls.
 func (s *server) Priors() *model.Model {
-	m, t := s.Defaults(), model.Between
+	m, t := s.Defaults(), model.NewEstimate
 	m.ReadCPU = t(1.5, 3, 7)
 	m.WriteCPU = t(4, 9, 22)
 	m.ReplicaCPU = t(2.5, 5, 12)
@@ -109,7 +109,7 @@ func (s *server) Check(n *requirements.Namespace) error {
 	switch size := recordBytes(n.LargestRecord(), true); {
 	case len(n.Name) > maxNamespaceNameLen:
 		return fmt.Errorf("its name is longer than %d bytes", maxNamespaceNameLen)
-	case n.BinName.P90 > maxBinNameLen || n.SetName.P90 > maxSetNameLen:
+	case n.BinNameBytes.P90 > maxBinNameLen || n.SetNameBytes.P90 > maxSetNameLen:
 		return fmt.Errorf("the name of a bin has at most %d bytes, and that of a set %d", maxBinNameLen, maxSetNameLen)
 	case size > maxRecordBytes:
 		return fmt.Errorf("a record of %d bytes is larger than 8 MiB", size)
@@ -118,31 +118,31 @@ func (s *server) Check(n *requirements.Namespace) error {
 }
 
 // RecordSize returns the same size for memory, devices and the network.
-func (s *server) RecordSize(r model.Record, expiring float64) store.Size {
+func (s *server) RecordSize(r model.RecordShape, expiring float64) store.RecordSize {
 	return sizeFromStoredBytes((1-expiring)*float64(recordBytes(r, false)) + expiring*float64(recordBytes(r, true)))
 }
 
 // sizeFromStoredBytes returns the size of a record that is stored in n bytes.
-func sizeFromStoredBytes(n float64) store.Size {
-	return store.Size{Body: int(n), Memory: n, Flash: n, Pages: (n + model.PageBytes - recordAlignment) / model.PageBytes}
+func sizeFromStoredBytes(n float64) store.RecordSize {
+	return store.RecordSize{Body: int(n), Memory: n, Flash: n, Pages: (n + model.PageBytes - recordAlignment) / model.PageBytes}
 }
 
 // recordAlignment is the multiple of bytes to which a stored record is rounded up.
 const recordAlignment = 16
 
 // recordBytes returns the stored size of a record whose bins are strings or blobs.
-func recordBytes(r model.Record, ttl bool) int {
+func recordBytes(r model.RecordShape, ttl bool) int {
 	const header, expiry, particleHeader = 39, 4, 5
 	bins := max(r.Bins, 1)
-	n := header + varintLen(bins) + bins*(1+max(r.BinName, 1)+particleHeader) + r.Value
+	n := header + varintLen(bins) + bins*(1+max(r.BinNameBytes, 1)+particleHeader) + r.ValueBytes
 	if ttl {
 		n += expiry
 	}
-	if r.Set > 0 {
-		n += 1 + r.Set
+	if r.SetNameBytes > 0 {
+		n += 1 + r.SetNameBytes
 	}
-	if r.Key > 0 {
-		n += varintLen(r.Key) + 1 + r.Key
+	if r.KeyBytes > 0 {
+		n += varintLen(r.KeyBytes) + 1 + r.KeyBytes
 	}
 	return (n + recordAlignment - 1) / recordAlignment * recordAlignment
 }
@@ -160,12 +160,12 @@ func varintLen(n int) int {
 func (s *server) IndexBytes(records float64) float64 { return records * indexBytes }
 
 // DeadRecords counts tombstones only under strong consistency, which requires durable deletes.
-func (s *server) DeadRecords(r *requirements.Requirements, _ *requirements.Namespace, t store.Turnover) store.Dead {
-	d := store.Dead{TombstoneBytes: tombstoneBytes}
+func (s *server) DeadRecords(r *requirements.Requirements, _ *requirements.Namespace, t store.RecordChurn) store.DeadRecords {
+	d := store.DeadRecords{TombstoneBytes: tombstoneBytes}
 	if t.TTL > 0 {
 		d.Expired = min(t.Records/t.TTL, t.Puts) * expiryPeriodSeconds / 2
 	}
-	if r.Redundancy.Strong {
+	if r.Redundancy.StrongConsistency {
 		d.Tombstones = t.Deletes * 1.5 * tombstoneLifetime
 	}
 	return d

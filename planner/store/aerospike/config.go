@@ -28,12 +28,12 @@ func (s *server) Deploy(c *store.Cluster) store.Deployment {
 	for i := range c.Namespaces {
 		s.writeNamespace(&b, c, i)
 	}
-	d := store.Deployment{Config: b.String(), Changes: store.PartitionedChanges(c.Requirements)}
+	d := store.Deployment{Config: b.String(), LostGuarantees: store.PartitionedGuaranteeGaps(c.Requirements)}
 	r := c.Requirements
-	if !r.Redundancy.Strong && slices.ContainsFunc(r.Namespaces, func(n requirements.Namespace) bool { return n.SyncWrite }) {
+	if !r.Redundancy.StrongConsistency && slices.ContainsFunc(r.Namespaces, func(n requirements.Namespace) bool { return n.SyncWrite }) {
 		d.Warnings = append(d.Warnings, "commit-to-device needs redundancy.mode=sc, so the configuration does not set it")
 	}
-	if store.Release(s.id.Version, defaultVersion) < oldestSupportedRelease {
+	if store.ReleaseNumber(s.id.Version, defaultVersion) < oldestSupportedRelease {
 		d.Warnings = append(d.Warnings, "the sizes and the configuration need an upgrade to Aerospike 7 or later")
 	}
 	if t := &r.Targets; t.ReadP99+t.WriteP99+t.DegradedReadP99+t.DegradedWriteP99 > 0 && c.Total.FlashIndex > 0 {
@@ -42,7 +42,7 @@ func (s *server) Deploy(c *store.Cluster) store.Deployment {
 	if c.Requirements.License.Priced() {
 		return d
 	}
-	d.Excluded = []string{"Aerospike licenses (the license keys set their price)"}
+	d.ExcludedCosts = []string{"Aerospike licenses (the license keys set their price)"}
 	if text := editionWarning(c); text != "" {
 		d.Warnings = append(d.Warnings, text)
 	}
@@ -67,7 +67,7 @@ func writeService(b *strings.Builder, r *requirements.Requirements) {
 // allocates data-size in full, so their sum must stay below stop-writes-sys-memory-pct.
 func allocatableMemory(c *store.Cluster) float64 {
 	const margin = 0.01
-	return max(c.Memory-c.Model.EmptyBytes-(1-stopWritesSystemFill+margin)*c.Type.RAMBytes, 1)
+	return max(c.UsableMemory-c.Model.BaseMemoryBytes-(1-stopWritesSystemFill+margin)*c.Type.RAMBytes, 1)
 }
 
 func (s *server) writeNamespace(b *strings.Builder, c *store.Cluster, i int) {
@@ -76,7 +76,7 @@ func (s *server) writeNamespace(b *strings.Builder, c *store.Cluster, i int) {
 	if c.Racks > 1 {
 		fmt.Fprintf(b, "    rack-id 1    # the server's zone: 1 to %d\n", c.Racks)
 	}
-	if r.Redundancy.Strong {
+	if r.Redundancy.StrongConsistency {
 		b.WriteString("    strong-consistency true\n")
 	}
 	if !n.CommitAll {
@@ -86,11 +86,11 @@ func (s *server) writeNamespace(b *strings.Builder, c *store.Cluster, i int) {
 		fmt.Fprintf(b, "    default-ttl %.0f\n", math.Ceil(ttl))
 	}
 	large := recordBytes(n.LargestRecord(), true) > defaultMaxRecordBytes
-	blockLimitsRecords := store.Release(s.id.Version, defaultVersion) < 701
+	blockLimitsRecords := store.ReleaseNumber(s.id.Version, defaultVersion) < 701
 	if large && !blockLimitsRecords {
 		b.WriteString("    max-record-size 8M\n")
 	}
-	if n.ExpiringShare()+n.DefaultTTL > 0 || r.Store.Policy != "" {
+	if n.ExpiringShare()+n.DefaultTTL > 0 || r.Store.EvictionPolicy != "" {
 		fmt.Fprintf(b, "    nsup-period %d\n", expiryPeriodSeconds)
 	}
 	if n.Flash {
@@ -112,12 +112,12 @@ func (s *server) writeNamespace(b *strings.Builder, c *store.Cluster, i int) {
 // writeFillLimits places the thresholds of eviction and stop-writes above the planned fill.
 func writeFillLimits(b *strings.Builder, c *store.Cluster, n *requirements.Namespace) {
 	const margin, defaultStop, maxFill = 5, 100 * StopWritesFill, 85 // in percent
-	planned := c.MaxShare * (c.Total.Memory + c.Total.Index)
+	planned := c.FullestNodeShare * (c.Total.Memory + c.Total.Index)
 	fill := min(max(math.Ceil(100*planned/allocatableMemory(c)), defaultStop), maxFill)
 	if n.Flash {
 		fill = min(math.Ceil(100*max(c.DeviceFill, deviceFillShare)), maxFill)
 	}
-	evicts, stop := c.Requirements.Store.Policy != "", fill+2*margin
+	evicts, stop := c.Requirements.Store.EvictionPolicy != "", fill+2*margin
 	if evicts {
 		fmt.Fprintf(b, "        evict-used-pct %.0f\n", fill+margin)
 	}
@@ -143,7 +143,7 @@ func writeDevice(b *strings.Builder, c *store.Cluster, i int) {
 	}
 	share := c.Namespaces[i].Flash / all
 	if mounts > 0 {
-		share *= 1 - mounts/c.Type.Bytes()
+		share *= 1 - mounts/c.Type.TotalDeviceBytes()
 	}
 	bytes := share * c.Type.DeviceBytes
 	if parts := math.Ceil(bytes / maxDeviceBytes); parts > 1 || share < 1 {
@@ -151,8 +151,8 @@ func writeDevice(b *strings.Builder, c *store.Cluster, i int) {
 			display.Plural(int(parts), "partition"), display.Bytes(bytes/parts))
 	}
 	fmt.Fprintf(b, "    storage-engine device {\n        device DEVICE    # %s\n        defrag-lwm-pct %.0f\n", which,
-		math.Ceil(100*c.Mark))
-	if n := &c.Requirements.Namespaces[i]; n.SyncWrite && c.Requirements.Redundancy.Strong {
+		math.Ceil(100*c.LowWaterMark))
+	if n := &c.Requirements.Namespaces[i]; n.SyncWrite && c.Requirements.Redundancy.StrongConsistency {
 		b.WriteString("        commit-to-device true\n")
 	}
 }

@@ -28,8 +28,8 @@ var enterpriseOnlyFeatures = []struct {
 	name    string
 	applies func(*store.Cluster) bool
 }{
-	{"strong consistency", func(c *store.Cluster) bool { return c.Requirements.Redundancy.Strong }},
-	{"XDR", func(c *store.Cluster) bool { return c.Requirements.Linked() }},
+	{"strong consistency", func(c *store.Cluster) bool { return c.Requirements.Redundancy.StrongConsistency }},
+	{"XDR", func(c *store.Cluster) bool { return c.Requirements.UsesXDR() }},
 	{"rack awareness", func(c *store.Cluster) bool { return c.Racks > 1 }},
 	{"migrate-fill-delay", func(c *store.Cluster) bool { return c.Requirements.Redundancy.FillDelay > 0 }},
 	{"compression", func(c *store.Cluster) bool { return slices.ContainsFunc(c.Requirements.Namespaces, isCompressed) }},
@@ -61,7 +61,7 @@ func editionWarning(c *store.Cluster) string {
 	}
 	switch {
 	case len(needs) > 0:
-		return text + ", needed for " + requirements.Join(needs)
+		return text + ", needed for " + requirements.JoinList(needs)
 	case c.Nodes > community.nodes:
 		return fmt.Sprintf("%s; to need none, add --set max-servers=%d", text, community.nodes)
 	}

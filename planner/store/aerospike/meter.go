@@ -5,7 +5,7 @@ import (
 	"headroom/planner/store"
 )
 
-func (s *server) Servers(r *result.Run) store.Servers {
+func (s *server) Servers(r *result.Run) store.RunServers {
 	servers := s.BasicMeter.Servers(r)
 	servers.UnsampledDevice = r.NodeSetting("storage-engine") != "memory"
 	return servers

@@ -34,8 +34,8 @@ func (s *server) FlashIndex(records float64) (memory, device float64) {
 
 // Compress leaves size.Body unchanged, because clients send and receive uncompressed records. A compressed record
 // is at least as large as an empty record.
-func (s *server) Compress(size store.Size, ratio float64) store.Size {
-	compressed := sizeFromStoredBytes(max(size.Flash*min(ratio, 1), float64(recordBytes(model.Record{}, false))))
+func (s *server) Compress(size store.RecordSize, ratio float64) store.RecordSize {
+	compressed := sizeFromStoredBytes(max(size.Flash*min(ratio, 1), float64(recordBytes(model.RecordShape{}, false))))
 	compressed.Body = size.Body
 	return compressed
 }
@@ -59,7 +59,7 @@ func mountBytes(c *store.Cluster, n store.Usage) float64 {
 	if n.FlashIndex == 0 {
 		return 0
 	}
-	return max(c.MaxShare*n.FlashIndex, minMountsBudget*fileSystemFactor)
+	return max(c.FullestNodeShare*n.FlashIndex, minMountsBudget*fileSystemFactor)
 }
 
 // writeFlashIndex writes the index settings of a namespace, unless its index is in memory.

@@ -16,7 +16,7 @@ func TestFlashIndexMatchesThePublishedExample(t *testing.T) {
 	if 2*memory != 3328<<20 {
 		t.Errorf("one replica takes %g bytes of memory", memory)
 	}
-	c.MaxShare, c.Type.Devices, c.Namespaces[1].FlashIndex = 2.0/3, 1, device
+	c.FullestNodeShare, c.Type.Devices, c.Namespaces[1].FlashIndex = 2.0/3, 1, device
 	c.Requirements.Namespaces[1].StorageOptions = requirements.StorageOptions{FlashIndex: true, Compression: "zstd"}
 	d := s.Deploy(c)
 	got := d.Config + strings.Join(d.Warnings, "\n")

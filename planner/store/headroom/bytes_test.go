@@ -33,7 +33,7 @@ func TestMemoryIsWhatTheEngineUses(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r := model.Record{Value: value, BinName: 2}
+		r := model.RecordShape{ValueBytes: value, BinNameBytes: 2}
 		body, err := encode(value)
 		if err != nil {
 			t.Fatal(err)
@@ -68,7 +68,7 @@ func TestMemoryIsWhatTheEngineUses(t *testing.T) {
 
 func TestDeviceBytesAreWhatTheEngineUses(t *testing.T) {
 	for _, value := range []int{1, 100, 5000} {
-		e, err := storage.Open(storage.Config{Log: &storage.LogConfig{Name: "test", Node: 1, Serial: true, NewID: func() uint64 { return 7 },
+		e, err := storage.Open(storage.Config{Log: &storage.LogConfig{Name: "test", Node: 1, SerialIO: true, NewID: func() uint64 { return 7 },
 			Devices: []disk.Device{disk.NewMemory("device", 64<<20, 4096)}, Dir: faulty.NewDir()}})
 		if err != nil {
 			t.Fatal(err)
@@ -154,9 +154,10 @@ func TestSizesOnADevice(t *testing.T) {
 	expect.Equal(t, "bytes", [3]int{flashBytes(0), flashBytes(16), flashBytes(17)}, [3]int{64, 80, 96})
 	const largest = 1<<20 - 128 - 64
 	expect.Equal(t, "fits", [2]bool{fitsWriteBlock(largest), fitsWriteBlock(largest + 1)}, [2]bool{true, false})
-	expect.Digits(t, "block share", []float64{blockOverheadFactor(400e3 - 64), blockOverheadFactor(1<<19 - 64), blockOverheadFactor(1<<20 - 64)},
+	expect.EqualSixDigits(t, "block share", []float64{blockOverheadFactor(400e3 - 64), blockOverheadFactor(1<<19 - 64),
+		blockOverheadFactor(1<<20 - 64)},
 		[]float64{1048576 / 800e3, 2, 8.0 / 7})
-	expect.Digits(t, "pages", pagesPerRead(1040), 1+1088.0/4096)
+	expect.EqualSixDigits(t, "pages", pagesPerRead(1040), 1+1088.0/4096)
 }
 
 // partitionIndexBytes returns the size of the primary index for one replica of a partition: an entry

@@ -27,21 +27,21 @@ func (*headroomStore) Deploy(c *store.Cluster) store.Deployment {
 		fmt.Fprintf(&b, "migrate-fill-delay: %s\n", time.Duration(delay*1e9))
 	}
 	writeMigrateRate(&b, c)
-	if r.Linked() {
+	if r.UsesXDR() {
 		b.WriteString("cluster-number: 1             # another number in each cluster; also add xdr and xdr-accept\n")
 	}
 	b.WriteString("namespaces:\n")
 	for i := range r.Namespaces {
 		writeNamespace(&b, c, &r.Namespaces[i])
 		own := c.Namespaces[i]
-		limit := units.Bytes(c.Memory*(own.Index+own.Memory)/(c.Total.Index+c.Total.Memory)) >> 20 << 20
+		limit := units.Bytes(c.UsableMemory*(own.Index+own.Memory)/(c.Total.Index+c.Total.Memory)) >> 20 << 20
 		fmt.Fprintf(&b, "    memory-limit: %v\n", max(limit, 1<<20))
 	}
-	return store.Deployment{Config: b.String(), Changes: store.PartitionedChanges(r)}
+	return store.Deployment{Config: b.String(), LostGuarantees: store.PartitionedGuaranteeGaps(r)}
 }
 
-// throttleFloor is minMigrationRate of package node/server, in bytes per second.
-const throttleFloor = 5 << 19
+// minMigrateRate is minMigrationRate of package node/server, in bytes per second.
+const minMigrateRate = 5 << 19
 
 // writeMigrateRate writes the migrate-rate setting. A fixed rate achieves the planned rebuild time even under load,
 // whereas the adaptive throttle would yield to clients. The setting is commented out if the requirements have a
@@ -65,9 +65,9 @@ func writeNamespace(b *strings.Builder, c *store.Cluster, n *requirements.Namesp
 	if !n.CommitAll {
 		b.WriteString("    commit: master\n")
 	}
-	if r.Redundancy.Strong {
+	if r.Redundancy.StrongConsistency {
 		b.WriteString("    consistency: strong       # then choose the voters once: headroom-node roster set\n")
-	} else if r.Linked() || n.KeepDeletes.P50 > 0 {
+	} else if r.UsesXDR() || n.TombstoneRetention.P50 > 0 {
 		fmt.Fprintf(b, "    keep-deletes: %s\n", requirements.FormatDuration(tombstoneRetention(r, n)))
 	}
 	const maxTTL = 50 * model.HoursPerYear * 3600 // a node rejects a TTL that ends after 2106
@@ -80,7 +80,7 @@ func writeNamespace(b *strings.Builder, c *store.Cluster, n *requirements.Namesp
 	if n.Flash {
 		writeDevice(b, c, n)
 	}
-	if r.Store.Policy != "" {
+	if r.Store.EvictionPolicy != "" {
 		fmt.Fprintf(b, "    evict-used: %.0f\n", evictionThreshold(c, n))
 	}
 }
@@ -91,7 +91,7 @@ func evictionThreshold(c *store.Cluster, n *requirements.Namespace) float64 {
 	if !n.Flash {
 		return inMemory
 	}
-	return min(max(math.Ceil(c.DeviceFill*100/maxShareOfStopWrites), storage.DefaultStopUsed)-margin, inMemory)
+	return min(max(math.Ceil(c.DeviceFill*100/maxShareOfStopWrites), storage.DefaultStopWritesPct)-margin, inMemory)
 }
 
 // maxShareOfStopWrites limits the device fill in the worst failure scenario, as a share of stop-writes-used. At 88
@@ -112,8 +112,8 @@ func writeDevice(b *strings.Builder, c *store.Cluster, n *requirements.Namespace
 	if n.SyncWrite {
 		b.WriteString("    commit-to-device: true\n")
 	}
-	fmt.Fprintf(b, "    defrag-lwm: %.0f\n", math.Ceil(c.Mark*100))
-	if stop := math.Ceil(c.DeviceFill * 100 / maxShareOfStopWrites); stop > storage.DefaultStopUsed {
+	fmt.Fprintf(b, "    defrag-lwm: %.0f\n", math.Ceil(c.LowWaterMark*100))
+	if stop := math.Ceil(c.DeviceFill * 100 / maxShareOfStopWrites); stop > storage.DefaultStopWritesPct {
 		fmt.Fprintf(b, "    stop-writes-used: %.0f\n", min(stop, 95))
 	}
 }

@@ -16,10 +16,11 @@ import (
 func twoNamespaces() *store.Cluster {
 	r := requirements.Defaults()
 	r.Namespaces = []requirements.Namespace{{Name: "hot", CommitAll: true}, {Name: "cold", CommitAll: true, Flash: true}}
-	return &store.Cluster{Requirements: &r, Type: &catalog.Type{Devices: 1}, Nodes: 6, Copies: 2, Racks: 1, Memory: 16<<30 + 1000,
+	return &store.Cluster{Requirements: &r, Type: &catalog.MachineType{Devices: 1}, Nodes: 6, Copies: 2,
+		Racks: 1, UsableMemory: 16<<30 + 1000,
 		Namespaces: []store.Usage{{Index: 2e9, Memory: 5e9}, {Index: 1e9, Flash: 90e9}},
 		Total:      store.Usage{Index: 3e9, Memory: 5e9, Flash: 90e9},
-		DeviceFill: 0.59, Mark: 0.412}
+		DeviceFill: 0.59, LowWaterMark: 0.412}
 }
 
 var comment = regexp.MustCompile(`(?m)^#.*\n| +#.*`)
@@ -44,9 +45,9 @@ func TestConfigHasOnlyTheKeysThatThePlanNeeds(t *testing.T) {
 `)
 	r := c.Requirements
 	c.Racks, c.Copies, c.MigrateRate, c.DeviceFill = 2, 3, 1001*1024, 0.64
-	r.Redundancy.FillDelay, r.XDR.Targets, r.Store.Policy = 90, 1, "volatile-ttl"
-	r.Namespaces[0] = requirements.Namespace{Name: "null", TTL: model.Point(45), KeepDeletes: model.Point(3 * 86400)}
-	r.Namespaces[1].SyncWrite, r.Namespaces[1].ValueBytes = true, model.Point(1<<20-100)
+	r.Redundancy.FillDelay, r.XDR.Targets, r.Store.EvictionPolicy = 90, 1, "volatile-ttl"
+	r.Namespaces[0] = requirements.Namespace{Name: "null", TTL: model.Exact(45), TombstoneRetention: model.Exact(3 * 86400)}
+	r.Namespaces[1].SyncWrite, r.Namespaces[1].ValueBytes = true, model.Exact(1<<20-100)
 	// The migration rate has a margin of 10%. The fill of 64% is 85% of 75.3%, and eviction starts 3 points earlier.
 	check(`rack: 1
 migrate-fill-delay: 1m30s
@@ -84,26 +85,26 @@ func TestConfigAtItsLimits(t *testing.T) {
 		}
 	}
 	evicting := func(fill float64) func(*store.Cluster) {
-		return func(c *store.Cluster) { c.DeviceFill, c.Requirements.Store.Policy = fill, "volatile-ttl" }
+		return func(c *store.Cluster) { c.DeviceFill, c.Requirements.Store.EvictionPolicy = fill, "volatile-ttl" }
 	}
 	f(evicting(0.3), "defrag-lwm: 42\n    evict-used: 67\n")
 	f(evicting(0.6), "stop-writes-used: 71\n    evict-used: 68\n")
 	f(evicting(0.9), "stop-writes-used: 95\n    evict-used: 85\n")
 	f(func(c *store.Cluster) { c.Racks = 3 }, "1 to 3, 2 servers each")
-	f(func(c *store.Cluster) { c.Memory = 4 << 20 }, "defrag-lwm: 42\n    memory-limit: 1MiB\n")
+	f(func(c *store.Cluster) { c.UsableMemory = 4 << 20 }, "defrag-lwm: 42\n    memory-limit: 1MiB\n")
 	f(func(c *store.Cluster) { c.Type.Devices = 2 }, "the server's 2 devices")
 	f(func(c *store.Cluster) {}, "the server's device,")
 	f(func(c *store.Cluster) { c.Volume = "gp3" }, "a volume: gp3")
-	f(func(c *store.Cluster) { c.Requirements.Redundancy.Strong = true }, "    consistency: strong ")
-	f(func(c *store.Cluster) { c.Requirements.Namespaces[0].KeepDeletes = model.Point(3 * 86400) }, "keep-deletes: 72h\n")
+	f(func(c *store.Cluster) { c.Requirements.Redundancy.StrongConsistency = true }, "    consistency: strong ")
+	f(func(c *store.Cluster) { c.Requirements.Namespaces[0].TombstoneRetention = model.Exact(3 * 86400) }, "keep-deletes: 72h\n")
 	f(func(c *store.Cluster) { c.Requirements.Namespaces[0].Name = "a: b" }, `name: "a: b"`)
-	f(func(c *store.Cluster) { c.Requirements.Namespaces[0].TTL = model.Point(50 * 8766 * 3600) }, "default-ttl: 438300h")
-	f(func(c *store.Cluster) { c.Requirements.Namespaces[0].TTL = model.Point(50*8766*3600 + 1) }, "factor: 2\n    memory-limit: 14GiB")
+	f(func(c *store.Cluster) { c.Requirements.Namespaces[0].TTL = model.Exact(50 * 8766 * 3600) }, "default-ttl: 438300h")
+	f(func(c *store.Cluster) { c.Requirements.Namespaces[0].TTL = model.Exact(50*8766*3600 + 1) }, "factor: 2\n    memory-limit: 14GiB")
 
 	// The fixed rate is a comment if only latency has a target.
 	f(func(c *store.Cluster) { c.Requirements.Targets = requirements.Targets{ReadP99: 1} }, "\n# migrate-rate: 1102KiB")
 	for _, targets := range []requirements.Targets{{ReadP99: 1, Rebuild: 9}, {ReadP99: 1, Durability: 9},
-		{ReadP99: 1, Unavailable: 9}} {
+		{ReadP99: 1, DowntimePerYear: 9}} {
 		c := twoNamespaces()
 		c.MigrateRate, c.Requirements.Targets = 1001*1024, targets
 		if got := New("").Deploy(c).Config; !strings.HasPrefix(got, "migrate-rate: 1102KiB") {

@@ -40,18 +40,18 @@ func New(string) store.Store {
 			ConfigFile:  "node.yaml",
 			Monitoring:  store.MetricsEndpoints,
 		},
-		Storage: store.Storage{Flash: true, Compression: []string{requirements.Dictionary}},
+		Storage: store.Storage{Flash: true, Compression: []string{requirements.DictionaryCompression}},
 		Replication: store.Replication{Sync: true, Strong: true, QuorumReads: true, FillDelay: true, SilentFailureDelay: silentFailureDelay,
-			ThrottleFloor: throttleFloor},
+			MinMigrateRate: minMigrateRate},
 		API: store.API{
-			Serves:    []requirements.Feature{requirements.Hashes},
-			ServesOwn: []requirements.Feature{requirements.LargeValues},
+			Features:               []requirements.Feature{requirements.Hashes},
+			FeaturesIfCurrentStore: []requirements.Feature{requirements.LargeValues},
 		},
 		Limits: store.Limits{
-			Nodes:         cluster.MaxMembers,
-			MinMark:       model.MinMark,
-			Sections:      serialSections(),
-			MeasuredCores: 2, // hack/docs/benchmarks.md
+			Nodes:           cluster.MaxMembers,
+			MinLowWaterMark: model.MinLowWaterMark,
+			SerialSections:  serialSections(),
+			MeasuredCores:   2, // hack/docs/benchmarks.md
 		},
 	}}
 }
@@ -64,7 +64,7 @@ func (*headroomStore) Topology() topology.Topology { return partitioned.Topology
 // (planner/docs/internals/costs.md). A get takes 1.1 times the CPU time of Valkey's, a put 1.6 gets, and a put
 // with two replicas 4 gets.
 func (*headroomStore) Defaults() *model.Model {
-	m, t := model.Priors(), model.Between
+	m, t := model.Priors(), model.NewEstimate
 	m.ReadCPU, m.BatchCPU = t(0.8, 1, 1.4), t(3.7, 4.6, 5.8)
 	m.WriteCPU = t(2, 4.5, 7)
 	m.ReplicaCPU, m.ReplicaBatchCPU = t(5, 9.5, 15), t(6, 13, 24)
@@ -80,22 +80,22 @@ func (*headroomStore) Check(n *requirements.Namespace) error {
 	}
 	r := n.LargestRecord()
 	if _, err := r.BodyBytes(); err != nil {
-		return fmt.Errorf("a record with a value of %d bytes: %w", r.Value, err)
+		return fmt.Errorf("a record with a value of %d bytes: %w", r.ValueBytes, err)
 	}
 	return nil
 }
 
-func (*headroomStore) RecordSize(r model.Record, _ float64) store.Size {
+func (*headroomStore) RecordSize(r model.RecordShape, _ float64) store.RecordSize {
 	b, err := r.BodyBytes()
 	if err != nil {
-		b = r.Value // a rare sample may exceed the size limits, because Check tests only the p90
+		b = r.ValueBytes // a rare sample may exceed the size limits, because Check tests only the p90
 	}
 	return storedSize(b, b)
 }
 
 // storedSize returns the size of a record with a body of the given length, which the node stores in stored bytes.
-func storedSize(body, stored int) store.Size {
-	return store.Size{
+func storedSize(body, stored int) store.RecordSize {
+	return store.RecordSize{
 		Body:   body,
 		Memory: float64(slotBytes(stored)),
 		Flash:  float64(flashBytes(stored)) * blockOverheadFactor(stored),
@@ -104,21 +104,21 @@ func storedSize(body, stored int) store.Size {
 }
 
 // Compress shrinks only the stored body. The record's header, its index entry and all traffic stay the same.
-func (*headroomStore) Compress(s store.Size, share float64) store.Size {
+func (*headroomStore) Compress(s store.RecordSize, share float64) store.RecordSize {
 	if s.Body < compression.MinSize {
 		return s
 	}
 	return storedSize(s.Body, int(math.Ceil(float64(s.Body)*share)))
 }
 
-// compressTime and expandTime are the CPU seconds for each byte of a body. BenchmarkRecords of package
+// compressTime and decompressTime are the CPU seconds for each byte of a body. BenchmarkRecords of package
 // node/compression gives 20 and 3.4 ns on a machine that takes twice as long for a get as the one of the other
 // default costs.
-const compressTime, expandTime = 10e-9, 2e-9
+const compressTime, decompressTime = 10e-9, 2e-9
 
 // CompressionCPU counts both directions for migration, which carries uncompressed bodies.
 func (*headroomStore) CompressionCPU(string) store.CompressionCPU {
-	return store.CompressionCPU{Write: compressTime, Read: expandTime, Migrate: compressTime + expandTime}
+	return store.CompressionCPU{Write: compressTime, Read: decompressTime, Migrate: compressTime + decompressTime}
 }
 
 func (*headroomStore) IndexBytes(records float64) float64 { return clusterIndexBytes(records) }

@@ -14,10 +14,10 @@ import (
 
 // tombstoneRetention returns the seconds for which a namespace keeps the tombstone of a deleted record.
 func tombstoneRetention(r *requirements.Requirements, n *requirements.Namespace) float64 {
-	if r.Linked() {
-		return cmp.Or(n.KeepDeletes.P50, retention.LinkedKeepDeletes.Seconds())
+	if r.UsesXDR() {
+		return cmp.Or(n.TombstoneRetention.P50, retention.XDRKeepDeletes.Seconds())
 	}
-	return cmp.Or(n.KeepDeletes.P50, retention.KeepDeletes.Seconds())
+	return cmp.Or(n.TombstoneRetention.P50, retention.DefaultKeepDeletes.Seconds())
 }
 
 // DeadRecords follows the node's retention rules:
@@ -27,34 +27,37 @@ func tombstoneRetention(r *requirements.Requirements, n *requirements.Namespace)
 //     taken to expire as the TTL and the write rate allow.
 //   - On flash, both also stay while an older version of the record is on the device, because
 //     a cold restart would revive that version.
-func (*headroomStore) DeadRecords(r *requirements.Requirements, n *requirements.Namespace, t store.Turnover) store.Dead {
-	lap := retention.ReapLap.Seconds()
+func (*headroomStore) DeadRecords(r *requirements.Requirements, n *requirements.Namespace, t store.RecordChurn) store.DeadRecords {
+	lap := retention.ReapPassDuration.Seconds()
 	kept := tombstoneRetention(r, n) + retention.ClockMargin.Seconds() + lap/2
-	if r.Redundancy.Strong {
-		kept = retention.StrongTombstones.Seconds() + lap/2
+	if r.Redundancy.StrongConsistency {
+		kept = retention.MinStrongTombstoneAge.Seconds() + lap/2
 	}
-	d := store.Dead{Tombstones: t.Deletes * kept, TombstoneBytes: float64(flashBytes(0)),
-		Scan: store.Scan{Block: writeBlockBytes, Step: retention.CleanupStep.Seconds(), Pause: retention.RaidEvery.Seconds()}}
+	d := store.DeadRecords{Tombstones: t.Deletes * kept, TombstoneBytes: float64(flashBytes(0)),
+		Scan: store.DeviceScan{BlockBytes: writeBlockBytes, StepSeconds: retention.IndexCleanupPause.Seconds(),
+			PauseSeconds: retention.IndexCleanupInterval.Seconds()}}
 	if t.Deletes > 0 {
 		age := t.Records / max(t.Puts, t.Deletes) // the age of the version that a delete replaces
-		d.Waits = append(d.Waits, store.Wait{Rate: t.Deletes, Ahead: age + kept, Tombstone: true})
+		d.DelayedRemovals = append(d.DelayedRemovals, store.DelayedRemoval{Rate: t.Deletes, OlderVersionAge: age + kept, Tombstone: true})
 	}
 	if t.TTL <= 0 || t.Puts <= 0 {
 		return d
 	}
 	expiring := min(t.Records/t.TTL, t.Puts)
 	d.Expired = expiring * lap / 2
-	rewrites := t.Puts/expiring - 1 // the mean number of rewrites during a record's life
-	if r.Redundancy.Strong {        // the master deletes an expired record just after a pass of the reaper
+	rewrites := t.Puts/expiring - 1     // the mean number of rewrites during a record's life
+	if r.Redundancy.StrongConsistency { // the master deletes an expired record just after a pass of the reaper
 		d.Tombstones += expiring * (kept + lap/2)
-		d.Waits = append(d.Waits, store.Wait{Rate: expiring, Ahead: t.TTL/(1+rewrites) + kept + lap, Tombstone: true})
+		d.DelayedRemovals = append(d.DelayedRemovals,
+			store.DelayedRemoval{Rate: expiring, OlderVersionAge: t.TTL/(1+rewrites) + kept + lap, Tombstone: true})
 		return d
 	}
 	once := math.Exp(-rewrites) // the share of records that are never rewritten
 	// When most records of a block have expired, defragmentation moves the rest before the reaper reaches them. The
 	// copy left in the old block is not an older version, so the next scan frees the moved records.
-	d.Waits = append(d.Waits, store.Wait{Rate: expiring * once, Ahead: math.Inf(1), Moved: true},
-		store.Wait{Rate: expiring * (1 - once), Ahead: t.TTL*min(2/(1+rewrites), 1) + lap/2})
+	d.DelayedRemovals = append(d.DelayedRemovals,
+		store.DelayedRemoval{Rate: expiring * once, OlderVersionAge: math.Inf(1), OnlyIfDefragmented: true},
+		store.DelayedRemoval{Rate: expiring * (1 - once), OlderVersionAge: t.TTL*min(2/(1+rewrites), 1) + lap/2})
 	return d
 }
 
@@ -64,16 +67,16 @@ func (*headroomStore) Caveats(r *requirements.Requirements) store.Caveats {
 	for i := range r.Namespaces {
 		n := &r.Namespaces[i]
 		if n.Compression != "" {
-			c.Assumptions = append(c.Assumptions, planfile.Assumption{Prior: true,
+			c.Assumptions = append(c.Assumptions, planfile.Assumption{IsDefaultEstimate: true,
 				Text: fmt.Sprintf("%s: records compress %.3g times (dictionary-ratio), for a default estimate of CPU time",
 					n.Name, n.DictionaryRatio.P50)})
 		}
-		if n.Deletes.P50 > 0 && !r.Redundancy.Strong {
+		if n.Deletes.P50 > 0 && !r.Redundancy.StrongConsistency {
 			c.Assumptions = append(c.Assumptions, planfile.Assumption{
 				Text: fmt.Sprintf("%s: each delete leaves a tombstone for %s (keep-deletes)", n.Name, display.Seconds(tombstoneRetention(r, n)))})
 		}
 		if inserts, rewrites := n.InsertRate.P50, n.Writes.P50+n.Updates.P50; inserts > 0 && rewrites > 0 {
-			c.Assumptions = append(c.Assumptions, planfile.Assumption{Prior: true,
+			c.Assumptions = append(c.Assumptions, planfile.Assumption{IsDefaultEstimate: true,
 				Text: fmt.Sprintf("%s: updates keep a record's expiry time; if they renew its TTL, as clients do by default, "+
 					"there are about %.2g times as many records: "+
 					"then give records instead of insert-rate", n.Name, rewrites/inserts/math.Log1p(rewrites/inserts))})

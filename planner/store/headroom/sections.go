@@ -9,7 +9,7 @@ import (
 
 // serialSections returns the node's serial sections. Their costs are derived from profiles on two cores,
 // and node/docs/internals/scaling.md gives the numbers of instances.
-func serialSections() []store.Section {
+func serialSections() []store.SerialSection {
 	stripes := func(n store.Node) float64 {
 		return float64(sizing.ReplicationConnections(int(math.Ceil(n.VCPUs)), int(n.Peers)))
 	}
@@ -18,7 +18,7 @@ func serialSections() []store.Section {
 	readers := func(n store.Node) float64 {
 		return n.Devices * float64(sizing.DeviceReaders(int(n.VCPUs), int(math.Ceil(n.Devices))))
 	}
-	return []store.Section{
+	return []store.SerialSection{
 		{Name: "the busiest goroutine", Path: store.ReplicatedWrites, Cost: 0.02, Instances: one},
 		{
 			Name:      "the replication connections to the busiest peer",

@@ -13,11 +13,11 @@ import (
 
 func (*headroomStore) Testbed() (store.Testbed, bool) { return testServer{}, true }
 
-func (*headroomStore) Offers(m store.Measurement) bool {
+func (*headroomStore) ProvidesMeasurement(m store.Measurement) bool {
 	return m == store.NodeTraffic || m == store.RecordBytes || m == store.RebuildProgress
 }
 
-func (s *headroomStore) Servers(r *result.Run) store.Servers {
+func (s *headroomStore) Servers(r *result.Run) store.RunServers {
 	servers := s.BasicMeter.Servers(r)
 	if device := r.NodeSetting("device"); len(r.Summary.Servers) > 0 && device != "dram" {
 		servers.Device = "target:" + device
@@ -27,12 +27,12 @@ func (s *headroomStore) Servers(r *result.Run) store.Servers {
 
 func (*headroomStore) Priors() *model.Model {
 	m := model.Priors()
-	m.ReplicaKiBCPU = model.Between(1, 6, 20)
+	m.ReplicaKiBCPU = model.NewEstimate(1, 6, 20)
 	return m
 }
 
-// ShippingCaveat returns "", because the costs of XDR were measured on this store.
-func (*headroomStore) ShippingCaveat() string { return "" }
+// XDRCostCaveat returns "", because the costs of XDR were measured on this store.
+func (*headroomStore) XDRCostCaveat() string { return "" }
 
 // testServer implements store.Testbed.
 type testServer struct{}
@@ -45,7 +45,7 @@ func (testServer) CostSettings() map[string]string { return nil }
 
 func (testServer) CommitSettings(r *requirements.Requirements, onDevice bool) map[string]string {
 	settings := map[string]string{}
-	if !store.CommitsAll(r) {
+	if !store.WaitsForAllReplicas(r) {
 		settings["commit"] = "master"
 	}
 	if onDevice && slices.ContainsFunc(r.Namespaces, func(n requirements.Namespace) bool { return n.SyncWrite }) {
@@ -56,7 +56,7 @@ func (testServer) CommitSettings(r *requirements.Requirements, onDevice bool) ma
 
 func (t testServer) PlannedSettings(p *planfile.Plan, planned *planfile.Candidate, copies int) map[string]string {
 	settings := map[string]string{}
-	if !p.Requirements.Redundancy.Strong {
+	if !p.Requirements.Redundancy.StrongConsistency {
 		settings = t.CommitSettings(p.Requirements, false)
 	} else if copies == planned.Copies {
 		settings["consistency"] = "strong"
@@ -69,4 +69,4 @@ func (t testServer) PlannedSettings(p *planfile.Plan, planned *planfile.Candidat
 
 func (testServer) FailoverWait(*requirements.Requirements) float64 { return 0 }
 
-func (testServer) FailoverMS(_ *result.Summary, f *result.Fault) *float64 { return f.GapMS }
+func (testServer) FailoverMS(_ *result.Summary, f *result.Fault) *float64 { return f.MaxResponseMS }

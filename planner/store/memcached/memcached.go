@@ -46,13 +46,13 @@ func New(version string) store.Store {
 
 			Product: store.Product{DefaultVersion: defaultVersion, ConfigFile: "memcached.sh"},
 			Storage: store.Storage{StoredKeys: true, Eviction: true},
-			API:     store.API{Serves: []requirements.Feature{requirements.Eviction, requirements.LargeValues}},
+			API:     store.API{Features: []requirements.Feature{requirements.Eviction, requirements.LargeValues}},
 			Limits: store.Limits{
-				DataLimit:       "memory-limit",
-				ConnectionBytes: connectionBytes,
-				MeasuredCores:   16, // planner/docs/accuracy.md
+				DataLimitSetting: "memory-limit",
+				ConnectionBytes:  connectionBytes,
+				MeasuredCores:    16, // planner/docs/accuracy.md
 				// Published SET rates stop growing at about 1.4 million per second on Graviton4.
-				Sections: []store.Section{
+				SerialSections: []store.SerialSection{
 					{Name: "the locks of the write path", Path: store.Writes, Cost: 0.67, Instances: func(store.Node) float64 { return 1 }},
 				},
 			},
@@ -69,7 +69,7 @@ func (s *server) Topology() topology.Topology { return hashed.Topology{} }
 // because memcached's threads share locks. The failover time is a guess at the clients' timeouts. An
 // empty server had 4.7 MB of resident memory.
 func (s *server) Defaults() *model.Model {
-	m, t := model.Priors(), model.Between
+	m, t := model.Priors(), model.NewEstimate
 	m.Store, m.StoreVersion = Name, s.id.Version
 	m.ReadCPU = t(0.65, 0.85, 2.4)
 	m.WriteCPU = t(0.9, 1.15, 3.2)
@@ -78,21 +78,21 @@ func (s *server) Defaults() *model.Model {
 	m.WakeCPU = t(5, 12, 25)
 	m.IdleCPU = 3000
 	m.FlashReadCPU = 0
-	m.RequestBytes = t(70, 100, 150)
+	m.MessageOverheadBytes = t(70, 100, 150)
 	m.Failover = t(1, 5, 30)
-	m.EmptyBytes = 5e6
+	m.BaseMemoryBytes = 5e6
 	// Model.Validate requires costs for replication and rebuilds. memcached has neither, so these costs get no range.
-	m.ReplicaKiBCPU = model.Triple{}
-	m.ReplicaBatchCPU = model.Triple{}
-	m.ReplicaWakeCPU = model.Triple{}
-	for _, unused := range []*model.Triple{&m.ReplicaCPU, &m.MigrateCPU, &m.MigrateBytes, &m.MigrateRecords} {
-		*unused = model.Point(unused.P50)
+	m.ReplicaKiBCPU = model.Estimate{}
+	m.ReplicaBatchCPU = model.Estimate{}
+	m.ReplicaWakeCPU = model.Estimate{}
+	for _, unused := range []*model.Estimate{&m.ReplicaCPU, &m.MigrateCPU, &m.MigrateBytesPerSec, &m.MigrateRecordsPerSec} {
+		*unused = model.Exact(unused.P50)
 	}
 	return m
 }
 
 func (s *server) Check(n *requirements.Namespace) error {
-	if n.Key.P90 > maxKeyBytes {
+	if n.StoredKeyBytes.P90 > maxKeyBytes {
 		return fmt.Errorf("a key has at most %d bytes", maxKeyBytes)
 	}
 	if size := largestItemBytes(n); size > maxItemLimitBytes {
@@ -108,8 +108,8 @@ func largestItemBytes(n *requirements.Namespace) int {
 
 // DeadRecords returns zero. memcached has no tombstones, and a write reuses the chunk of an expired item before it
 // evicts a live item.
-func (s *server) DeadRecords(*requirements.Requirements, *requirements.Namespace, store.Turnover) store.Dead {
-	return store.Dead{}
+func (s *server) DeadRecords(*requirements.Requirements, *requirements.Namespace, store.RecordChurn) store.DeadRecords {
+	return store.DeadRecords{}
 }
 
 func (s *server) Guarantees(*requirements.Requirements) []string {
@@ -125,12 +125,12 @@ func (s *server) Caveats(*requirements.Requirements) store.Caveats {
 			"memcached's default CPU costs are estimated from Valkey's and were not measured; verify does not start memcached",
 		},
 		Assumptions: []planfile.Assumption{
-			{Prior: true, Text: "each item takes a chunk of the smallest slab class that holds it, and the mix of sizes does not change"},
+			{IsDefaultEstimate: true, Text: "each item takes a chunk of the smallest slab class that holds it, and the mix of sizes does not change"},
 			{Text: fmt.Sprintf("each client connection takes %.1f kB of memory, as during a small request", connectionBytes/1e3)},
-			{Prior: true, Text: "the system behind the cache can serve the additional misses after a server failure"},
+			{IsDefaultEstimate: true, Text: "the system behind the cache can serve the additional misses after a server failure"},
 		},
-		Calibration: "To calibrate them, measure a server with `headroom-loadgen run --target`, then run `fit`.",
-		NoCapture:   true,
+		CalibrationAdvice: "To calibrate them, measure a server with `headroom-loadgen run --target`, then run `fit`.",
+		NoTrafficCapture:  true,
 	}
 }
 
@@ -139,7 +139,7 @@ func (s *server) Deploy(c *store.Cluster) store.Deployment {
 	// The memory limit covers only the slabs. The hash table and the connections need the remaining memory.
 	const slabShare = 0.9
 	r := c.Requirements
-	data := c.Memory*max(slabShare, r.Limits.Memory.P50) - r.Connections.P50*connectionBytes
+	data := c.UsableMemory*max(slabShare, r.Limits.Memory.P50) - r.Connections.P50*connectionBytes
 	slabs := data * c.Total.Memory / (c.Total.Memory + c.Total.Index)
 	command := fmt.Sprintf("memcached --listen=ADDRESS --memory-limit=%.0f --threads=%.0f --conn-limit=%.0f",
 		math.Floor(slabs/mib), max(c.Type.VCPU, 1), max(2*r.Connections.P90, defaultConnections))
@@ -154,8 +154,8 @@ func (s *server) Deploy(c *store.Cluster) store.Deployment {
 	if c.Type.Managed() {
 		d.Config = fmt.Sprintf("# %s parameter group for %d x %s\nmax_item_size %.0f\n", c.Type.Service, c.Nodes, c.Type.Name, limit)
 	}
-	if p := r.Store.MaxMemoryPolicy(); p != evictionPolicy && (r.Store.Policy != "" || r.Today.Shards > 0) {
-		d.Changes = append(d.Changes, fmt.Sprintf("today's eviction policy is %s, but a full planned server evicts any item", p))
+	if p := r.Store.MaxMemoryPolicy(); p != evictionPolicy && (r.Store.EvictionPolicy != "" || r.CurrentCluster.Shards > 0) {
+		d.LostGuarantees = append(d.LostGuarantees, fmt.Sprintf("today's eviction policy is %s, but a full planned server evicts any item", p))
 	}
 	return d
 }
@@ -164,13 +164,13 @@ func (s *server) Deploy(c *store.Cluster) store.Deployment {
 // record sizes of the namespaces may understate the largest item, because the observe command lists a large value
 // as several records. Today's limit and application.largest-key therefore count too.
 func itemLimitBytes(r *requirements.Requirements, memoryLimit float64) (limit float64, warnings []string) {
-	limit = r.Today.MaxItemSize
+	limit = r.CurrentCluster.MaxItemSize
 	for i := range r.Namespaces {
 		limit = max(limit, float64(largestItemBytes(&r.Namespaces[i])))
 	}
 	if a := &r.Application; a.Uses(requirements.LargeValues) {
 		limit = max(limit, itemHeaderBytes+maxKeyBytes+a.LargestKey)
-		if limit <= defaultItemLimitBytes && r.Today.MaxItemSize == 0 {
+		if limit <= defaultItemLimitBytes && r.CurrentCluster.MaxItemSize == 0 {
 			warnings = append(warnings, "the application has values above 1 MiB, which the planned servers reject: "+
 				"set application.largest-key, or add --max-item-size to the command line")
 		}

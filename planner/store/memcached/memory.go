@@ -54,16 +54,16 @@ func itemMemory(key, value int) float64 {
 
 // valueBytes returns the size of a record as one value. The application stores several bins with
 // their names.
-func valueBytes(r model.Record) int {
+func valueBytes(r model.RecordShape) int {
 	if r.Bins > 1 {
-		return r.Value + r.Bins*r.BinName
+		return r.ValueBytes + r.Bins*r.BinNameBytes
 	}
-	return r.Value
+	return r.ValueBytes
 }
 
 // RecordSize is the same with and without a TTL, because every item has an expiry time.
-func (s *server) RecordSize(r model.Record, _ float64) store.Size {
-	return store.Size{Body: r.Key + valueBytes(r), Memory: itemMemory(r.Key, valueBytes(r))}
+func (s *server) RecordSize(r model.RecordShape, _ float64) store.RecordSize {
+	return store.RecordSize{Body: r.KeyBytes + valueBytes(r), Memory: itemMemory(r.KeyBytes, valueBytes(r))}
 }
 
 // IndexBytes returns the size of the hash tables just after they have doubled, which is their largest

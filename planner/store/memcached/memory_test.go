@@ -18,7 +18,7 @@ func TestItemsTakeTheChunksOfARealServer(t *testing.T) {
 			want += float64(c.usedChunks) / float64(1<<20/c.chunkSize) * (1 << 20) / float64(items)
 			pages += c.pages
 		}
-		got := New("").RecordSize(model.Record{Key: key, Value: value}, 0).Memory
+		got := New("").RecordSize(model.RecordShape{KeyBytes: key, ValueBytes: value}, 0).Memory
 		if math.Abs(got/want-1) > 1e-9 {
 			t.Errorf("key %d, value %d: %.2f bytes, the server's chunks take %.2f", key, value, got, want)
 		}
@@ -51,7 +51,8 @@ func TestItemsTakeTheChunksOfARealServer(t *testing.T) {
 func TestItemsAndIndexExplainTheResidentMemory(t *testing.T) {
 	s := New("")
 	for value, want := range map[int]float64{32: 131.7, 100: 205.4} {
-		if got := s.RecordSize(model.Record{Key: 16, Value: value}, 0).Memory + s.IndexBytes(1); math.Abs(got/want-1) > 0.015 {
+		if got := s.RecordSize(model.RecordShape{KeyBytes: 16, ValueBytes: value}, 0).Memory +
+			s.IndexBytes(1); math.Abs(got/want-1) > 0.015 {
 			t.Errorf("value %d: %.1f bytes for each item, measured %.1f", value, got, want)
 		}
 	}

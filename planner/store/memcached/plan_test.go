@@ -39,7 +39,7 @@ draws: 100
 
 func planCache(t *testing.T, sets ...string) *planfile.Plan {
 	t.Helper()
-	p, err := analysis.Make(t.Context(), cacheInput(t, sets...))
+	p, err := analysis.MakePlan(t.Context(), cacheInput(t, sets...))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,7 +95,7 @@ func TestAListOfReplicationFactorsNeedsNoRemedy(t *testing.T) {
 
 func TestTheRemedyForReplicasIsToDropThem(t *testing.T) {
 	p := planCache(t, "redundancy.replication-factor=2")
-	if len(p.Remedies) != 1 || p.Remedies[0].Set != "redundancy.replication-factor=1" || p.Remedies[0].Nodes != 4 {
+	if len(p.Remedies) != 1 || p.Remedies[0].Override != "redundancy.replication-factor=1" || p.Remedies[0].Nodes != 4 {
 		t.Errorf("remedies: %+v, want 4 nodes with one replica", p.Remedies)
 	}
 }
@@ -104,7 +104,7 @@ func TestRedundancyOptionsHaveSpareNodesInsteadOfReplicas(t *testing.T) {
 	p := planCache(t)
 	var got []string
 	for _, o := range p.TradeOffs {
-		got = append(got, fmt.Sprintf("%s: %d nodes, %d replica", o.Tolerates, o.Nodes, o.Copies))
+		got = append(got, fmt.Sprintf("%s: %d nodes, %d replica", o.ToleranceText, o.Nodes, o.Copies))
 	}
 	// Three nodes must remain. Three zones have equally many nodes, so that two zones need two each.
 	want := []string{"1 node: 4 nodes, 1 replica", "2 nodes: 5 nodes, 1 replica", "1 zone: 6 nodes, 1 replica"}
@@ -122,10 +122,10 @@ func TestScenariosTolerateMoreFailuresWithoutReplicas(t *testing.T) {
 		t.Fatalf("%d scenarios, %v", len(p.Scenarios), err)
 	}
 	// Memory is the bottleneck at every load.
-	want := map[planfile.Tolerance]int{{FailNodes: 1}: 4, {FailNodes: 2}: 5, {FailNodes: 1, FailRacks: 1}: 6}
+	want := map[planfile.FailureTolerance]int{{FailNodes: 1}: 4, {FailNodes: 2}: 5, {FailNodes: 1, FailRacks: 1}: 6}
 	for _, s := range p.Scenarios {
-		if s.Price == p.Requirements.Price && s.Nodes != want[s.Tolerance] {
-			t.Errorf("%+v at %g times the load: %d nodes, want %d; %s", s.Tolerance, s.Load, s.Nodes, want[s.Tolerance], s.Reason)
+		if s.Price == p.Requirements.Price && s.Nodes != want[s.FailureTolerance] {
+			t.Errorf("%+v at %g times the load: %d nodes, want %d; %s", s.FailureTolerance, s.LoadFactor, s.Nodes, want[s.FailureTolerance], s.Reason)
 		}
 	}
 }
@@ -140,7 +140,7 @@ func TestTheReportPromisesNoReplicas(t *testing.T) {
 		t.Fatal(err)
 	}
 	var report bytes.Buffer
-	if err := page.HTML(&report, doc); err != nil {
+	if err := page.WriteHTML(&report, doc); err != nil {
 		t.Fatal(err)
 	}
 	for text, want := range map[string]bool{"Memcached 1.6 on 4": true, "its share of the cache is lost": true, "were not measured": true,
@@ -198,8 +198,8 @@ func allForms(t *testing.T, p *planfile.Plan) string {
 		t.Fatal(err)
 	}
 	var b bytes.Buffer
-	terminal := capacity.PlanOutput(p, capacity.Detail{Verbose: true, Arithmetic: true})
-	if err := errors.Join(page.PlainText(&b, terminal), page.Markdown(&b, terminal), page.Markdown(&b, report)); err != nil {
+	terminal := capacity.PlanOutput(p, capacity.OptionalSections{Verbose: true, Calculation: true})
+	if err := errors.Join(page.WritePlainText(&b, terminal), page.WriteMarkdown(&b, terminal), page.WriteMarkdown(&b, report)); err != nil {
 		t.Fatal(err)
 	}
 	return strings.Join(strings.Fields(b.String()), " ")

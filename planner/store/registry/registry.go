@@ -36,9 +36,9 @@ func Parse(text string) (model.StoreID, error) {
 	return id, err
 }
 
-// OfToday returns the store of today's cluster: today.store, or else the store that today.system names. It returns
+// CurrentStoreID returns the store of today's cluster: today.store, or else the store that today.system names. It returns
 // the zero ID if neither key names a store.
-func OfToday(t *requirements.Today) model.StoreID {
+func CurrentStoreID(t *requirements.CurrentCluster) model.StoreID {
 	if name, _, _ := strings.Cut(t.System, " "); t.Store.Name == "" && slices.Contains(Names(), name) {
 		return model.StoreID{Name: name}
 	}

@@ -54,7 +54,7 @@ func TestEachStoreHasItsOwnLimits(t *testing.T) {
 	f(sized(9<<20), "valkey", "redis", "memcached")
 	f(sized(513<<20), "memcached")
 	f(sized(1 << 30))
-	f(requirements.Namespace{Name: "a", ValueBytes: model.Point(1e4), Bins: model.Point(2000)}, "valkey", "redis", "aerospike", "memcached")
-	f(requirements.Namespace{Name: "a", SetName: model.Point(64)}, "valkey", "redis", "memcached")
+	f(requirements.Namespace{Name: "a", ValueBytes: model.Exact(1e4), Bins: model.Exact(2000)}, "valkey", "redis", "aerospike", "memcached")
+	f(requirements.Namespace{Name: "a", SetNameBytes: model.Exact(64)}, "valkey", "redis", "memcached")
 	f(requirements.Namespace{Name: strings.Repeat("n", 32)}, "valkey", "redis", "memcached")
 }

@@ -17,88 +17,88 @@ import (
 type directiveUse int
 
 const (
-	kept         directiveUse = iota
-	keptEncoding              // kept, and the measured memory of collections depends on it
-	replaced                  // the plan chooses the value, and shows the difference
+	directiveKept         directiveUse = iota
+	directiveKeptEncoding              // kept, and the measured memory of collections depends on it
+	directiveReplaced                  // the plan chooses the value, and shows the difference
 )
 
-// carriedDirective is a directive that a plan reads from today's configuration.
-type carriedDirective struct {
+// inheritedDirective is a directive that a plan reads from today's configuration.
+type inheritedDirective struct {
 	name, defaultValue string
 	use                directiveUse
-	redis              int // the first release of Redis with the directive; every release of Valkey has it
+	firstRedisRelease  int // the first release of Redis with the directive; every release of Valkey has it
 }
 
 const bufferLimit = "client-output-buffer-limit"
 
-// carriedDirectives is the allow-list of the directives that are read from today's servers. It has no directive whose
+// inheritedDirectives is the allow-list of the directives that are read from today's servers. It has no directive whose
 // value is a secret, an address or a path. TestRealServersHaveTheCarriedDirectives checks the rows against the installed
 // servers.
-var carriedDirectives = []carriedDirective{
-	{"hash-max-listpack-entries", "512", keptEncoding, 0},
-	{"hash-max-listpack-value", "64", keptEncoding, 0},
-	{"zset-max-listpack-entries", "128", keptEncoding, 0},
-	{"zset-max-listpack-value", "64", keptEncoding, 0},
-	{"set-max-intset-entries", "512", keptEncoding, 0},
-	{"set-max-listpack-entries", "128", keptEncoding, firstReleaseWithCompactSets},
-	{"set-max-listpack-value", "64", keptEncoding, firstReleaseWithCompactSets},
-	{"list-max-listpack-size", "-2", keptEncoding, 302},
-	{"list-compress-depth", "0", keptEncoding, 302},
-	{"stream-node-max-bytes", "4096", keptEncoding, 500},
-	{"stream-node-max-entries", "100", keptEncoding, 500},
-	{"hll-sparse-max-bytes", "3000", keptEncoding, 0},
+var inheritedDirectives = []inheritedDirective{
+	{"hash-max-listpack-entries", "512", directiveKeptEncoding, 0},
+	{"hash-max-listpack-value", "64", directiveKeptEncoding, 0},
+	{"zset-max-listpack-entries", "128", directiveKeptEncoding, 0},
+	{"zset-max-listpack-value", "64", directiveKeptEncoding, 0},
+	{"set-max-intset-entries", "512", directiveKeptEncoding, 0},
+	{"set-max-listpack-entries", "128", directiveKeptEncoding, firstReleaseWithCompactSets},
+	{"set-max-listpack-value", "64", directiveKeptEncoding, firstReleaseWithCompactSets},
+	{"list-max-listpack-size", "-2", directiveKeptEncoding, 302},
+	{"list-compress-depth", "0", directiveKeptEncoding, 302},
+	{"stream-node-max-bytes", "4096", directiveKeptEncoding, 500},
+	{"stream-node-max-entries", "100", directiveKeptEncoding, 500},
+	{"hll-sparse-max-bytes", "3000", directiveKeptEncoding, 0},
 
-	{"maxmemory-samples", "5", kept, 0},
-	{"maxmemory-eviction-tenacity", "10", kept, 602},
-	{"maxmemory-clients", "0", kept, 700},
-	{"lfu-log-factor", "10", kept, 400},
-	{"lfu-decay-time", "1", kept, 400},
-	{"active-expire-effort", "1", kept, 600},
-	{"lazyfree-lazy-eviction", "no", kept, 400},
-	{"lazyfree-lazy-expire", "no", kept, 400},
-	{"lazyfree-lazy-server-del", "no", kept, 400},
-	{"lazyfree-lazy-user-del", "no", kept, 600},
-	{"lazyfree-lazy-user-flush", "no", kept, 602},
-	{"activedefrag", "no", kept, 400},
-	{"active-defrag-ignore-bytes", "104857600", kept, 400},
-	{"active-defrag-threshold-lower", "10", kept, 400},
-	{"active-defrag-threshold-upper", "100", kept, 400},
-	{"active-defrag-cycle-min", "1", kept, 400},
-	{"active-defrag-cycle-max", "25", kept, 400},
-	{"hz", "10", kept, 0},
+	{"maxmemory-samples", "5", directiveKept, 0},
+	{"maxmemory-eviction-tenacity", "10", directiveKept, 602},
+	{"maxmemory-clients", "0", directiveKept, 700},
+	{"lfu-log-factor", "10", directiveKept, 400},
+	{"lfu-decay-time", "1", directiveKept, 400},
+	{"active-expire-effort", "1", directiveKept, 600},
+	{"lazyfree-lazy-eviction", "no", directiveKept, 400},
+	{"lazyfree-lazy-expire", "no", directiveKept, 400},
+	{"lazyfree-lazy-server-del", "no", directiveKept, 400},
+	{"lazyfree-lazy-user-del", "no", directiveKept, 600},
+	{"lazyfree-lazy-user-flush", "no", directiveKept, 602},
+	{"activedefrag", "no", directiveKept, 400},
+	{"active-defrag-ignore-bytes", "104857600", directiveKept, 400},
+	{"active-defrag-threshold-lower", "10", directiveKept, 400},
+	{"active-defrag-threshold-upper", "100", directiveKept, 400},
+	{"active-defrag-cycle-min", "1", directiveKept, 400},
+	{"active-defrag-cycle-max", "25", directiveKept, 400},
+	{"hz", "10", directiveKept, 0},
 
-	{"maxclients", "10000", kept, 0},
-	{"timeout", "0", kept, 0},
-	{"tcp-keepalive", "300", kept, 0},
-	{"tcp-backlog", "511", kept, 0},
-	{"proto-max-bulk-len", "536870912", kept, 400},
-	{"client-query-buffer-limit", "1073741824", kept, 400},
-	{bufferLimit + " normal", "0 0 0", kept, 0},
-	{bufferLimit + " pubsub", "33554432 8388608 60", kept, 0},
-	{"lua-time-limit", "5000", kept, 0},
-	{"slowlog-log-slower-than", "10000", kept, 0},
-	{"slowlog-max-len", "128", kept, 0},
-	{"latency-monitor-threshold", "0", kept, 0},
+	{"maxclients", "10000", directiveKept, 0},
+	{"timeout", "0", directiveKept, 0},
+	{"tcp-keepalive", "300", directiveKept, 0},
+	{"tcp-backlog", "511", directiveKept, 0},
+	{"proto-max-bulk-len", "536870912", directiveKept, 400},
+	{"client-query-buffer-limit", "1073741824", directiveKept, 400},
+	{bufferLimit + " normal", "0 0 0", directiveKept, 0},
+	{bufferLimit + " pubsub", "33554432 8388608 60", directiveKept, 0},
+	{"lua-time-limit", "5000", directiveKept, 0},
+	{"slowlog-log-slower-than", "10000", directiveKept, 0},
+	{"slowlog-max-len", "128", directiveKept, 0},
+	{"latency-monitor-threshold", "0", directiveKept, 0},
 
-	{"stop-writes-on-bgsave-error", "yes", kept, 0},
-	{"rdbcompression", "yes", kept, 0},
-	{"no-appendfsync-on-rewrite", "no", kept, 0},
-	{"auto-aof-rewrite-percentage", "100", kept, 0},
-	{"auto-aof-rewrite-min-size", "67108864", kept, 0},
-	{"repl-timeout", "60", kept, 0},
-	{"repl-backlog-ttl", "3600", kept, 0},
-	{"min-replicas-max-lag", "10", kept, 500},
-	{"replica-serve-stale-data", "yes", kept, 500},
-	{"replica-read-only", "yes", kept, 500},
-	{"cluster-allow-reads-when-down", "no", kept, 600},
+	{"stop-writes-on-bgsave-error", "yes", directiveKept, 0},
+	{"rdbcompression", "yes", directiveKept, 0},
+	{"no-appendfsync-on-rewrite", "no", directiveKept, 0},
+	{"auto-aof-rewrite-percentage", "100", directiveKept, 0},
+	{"auto-aof-rewrite-min-size", "67108864", directiveKept, 0},
+	{"repl-timeout", "60", directiveKept, 0},
+	{"repl-backlog-ttl", "3600", directiveKept, 0},
+	{"min-replicas-max-lag", "10", directiveKept, 500},
+	{"replica-serve-stale-data", "yes", directiveKept, 500},
+	{"replica-read-only", "yes", directiveKept, 500},
+	{"cluster-allow-reads-when-down", "no", directiveKept, 600},
 
 	// Of these directives, only io-threads needs its default here, because a plan sets each of the others whenever it applies.
-	{"maxmemory", "", replaced, 0},
-	{"io-threads", "1", replaced, 600},
-	{"repl-backlog-size", "", replaced, 0},
-	{"repl-diskless-sync", "", replaced, 0},
-	{bufferLimit + " replica", "", replaced, 0},
-	{"cluster-require-full-coverage", "", replaced, 0},
+	{"maxmemory", "", directiveReplaced, 0},
+	{"io-threads", "1", directiveReplaced, 600},
+	{"repl-backlog-size", "", directiveReplaced, 0},
+	{"repl-diskless-sync", "", directiveReplaced, 0},
+	{bufferLimit + " replica", "", directiveReplaced, 0},
+	{"cluster-require-full-coverage", "", directiveReplaced, 0},
 }
 
 // The first releases with listpacks, and with listpacks for sets.
@@ -107,24 +107,24 @@ const firstReleaseWithListpacks, firstReleaseWithCompactSets = 700, 702
 // ziplistName returns the name of a directive before firstReleaseWithListpacks.
 func ziplistName(name string) string { return strings.Replace(name, "listpack", "ziplist", 1) }
 
-// CarriedNames returns the names under which CarriedConfig looks for directives.
-func CarriedNames() (names []string) {
-	for _, d := range carriedDirectives {
+// InheritedDirectiveNames returns the names under which InheritedConfig looks for directives.
+func InheritedDirectiveNames() (names []string) {
+	for _, d := range inheritedDirectives {
 		name, _, _ := strings.Cut(d.name, " ")
 		names = append(names, name, ziplistName(name))
 	}
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
-// CarriedConfig returns the directives of the allow-list that differ from the defaults of a server's version. config
+// InheritedConfig returns the directives of the allow-list that differ from the defaults of a server's version. config
 // holds the server's responses to CONFIG GET.
-func CarriedConfig(id model.StoreID, config map[string]string) (list []requirements.Directive) {
-	for _, d := range carriedDirectives {
+func InheritedConfig(id model.StoreID, config map[string]string) (list []requirements.Directive) {
+	for _, d := range inheritedDirectives {
 		value := cmp.Or(config[d.name], config[ziplistName(d.name)])
 		if class, ok := strings.CutPrefix(d.name, bufferLimit+" "); ok {
 			value = bufferLimitOf(class, config[bufferLimit])
 		}
-		if strings.HasPrefix(d.name, "lazyfree-") && id.Name == Name && store.Release(id.Version, "8.0") >= 800 {
+		if strings.HasPrefix(d.name, "lazyfree-") && id.Name == Name && store.ReleaseNumber(id.Version, "8.0") >= 800 {
 			d.defaultValue = "yes"
 		}
 		if parsed, ok := requirements.ParseDirective(d.name + " " + value); ok && value != d.defaultValue {
@@ -144,24 +144,24 @@ func bufferLimitOf(class, all string) string {
 	return ""
 }
 
-// findCarried returns the row of the allow-list for a name, in either spelling.
-func findCarried(name string) (carriedDirective, bool) {
-	i := slices.IndexFunc(carriedDirectives, func(d carriedDirective) bool { return d.name == name || ziplistName(d.name) == name })
+// findInheritedDirective returns the row of the allow-list for a name, in either spelling.
+func findInheritedDirective(name string) (inheritedDirective, bool) {
+	i := slices.IndexFunc(inheritedDirectives, func(d inheritedDirective) bool { return d.name == name || ziplistName(d.name) == name })
 	if i < 0 {
-		return carriedDirective{}, false
+		return inheritedDirective{}, false
 	}
-	return carriedDirectives[i], true
+	return inheritedDirectives[i], true
 }
 
-// carriedSettings returns the directives of today's configuration that a plan keeps, as this release spells them, and
+// inheritedSettings returns the directives of today's configuration that a plan keeps, as this release spells them, and
 // describes those that it cannot keep. The planned settings take precedence.
-func (s *server) carriedSettings(c *requirements.Store, planned []planfile.Setting) (list []planfile.Setting, lost []string) {
+func (s *server) inheritedSettings(c *requirements.Store, planned []planfile.Setting) (list []planfile.Setting, lost []string) {
 	for _, today := range c.Config {
-		switch d, ok := findCarried(today.Name); {
+		switch d, ok := findInheritedDirective(today.Name); {
 		case !ok:
 			lost = append(lost, fmt.Sprintf("the configuration leaves out %s, which plans do not carry over from store.config", today.Name))
-		case d.use == replaced || settingValue(planned, d.name) != "":
-		case s.id.Name == RedisName && s.release < d.redis:
+		case d.use == directiveReplaced || settingValue(planned, d.name) != "":
+		case s.id.Name == RedisName && s.release < d.firstRedisRelease:
 			lost = append(lost, fmt.Sprintf("%s has no %s, which is %s today", s.id.Title(), d.name, today.Value))
 		default:
 			if s.release < firstReleaseWithListpacks {
@@ -186,16 +186,18 @@ func settingValue(settings []planfile.Setting, name string) string {
 
 // encodingRisks names the reasons why the collections may take more memory than was measured on today's servers.
 func (s *server) encodingRisks(r *requirements.Requirements) (list []string) {
-	measured := func(n requirements.Namespace) bool { return n.Observed.Collections > 0 && n.Observed.MemoryPerKey > 0 }
+	measured := func(n requirements.Namespace) bool {
+		return n.Observed.CollectionShare > 0 && n.Observed.MemoryPerKey > 0
+	}
 	if !slices.ContainsFunc(r.Namespaces, measured) {
 		return nil
 	}
-	if r.Today.IsUnknown(requirements.UnknownPersistence) && len(r.Store.Config) == 0 {
+	if r.CurrentCluster.IsUnknown(requirements.UnknownPersistence) && len(r.Store.Config) == 0 {
 		list = append(list, "today's encoding limits, such as hash-max-listpack-entries, are unknown; "+
 			"if they were raised, list them in store.config, or the data can take several times the planned memory")
 	}
-	switch today := Open(r.Today.Store).(*server); {
-	case r.Today.Store.Name != today.id.Name:
+	switch today := Open(r.CurrentCluster.Store).(*server); {
+	case r.CurrentCluster.Store.Name != today.id.Name:
 	case today.release >= firstReleaseWithCompactSets && s.release < firstReleaseWithCompactSets && r.Application.Uses(requirements.Sets):
 		list = append(list, "this version has no listpack encoding for sets, so small sets can take several times their measured memory")
 	case s.layout() < today.layout() || today.usesBuckets() && !s.usesBuckets():
@@ -212,13 +214,13 @@ func writeDifferences(b *strings.Builder, today *requirements.Store, planned []p
 	}
 	b.WriteString("# Differences from today's configuration (today -> planned):\n")
 	for _, old := range today.Config {
-		d, ok := findCarried(old.Name)
+		d, ok := findInheritedDirective(old.Name)
 		value := cmp.Or(settingValue(planned, d.name), settingValue(planned, ziplistName(d.name)))
-		if d.use == replaced {
+		if d.use == directiveReplaced {
 			value = cmp.Or(value, d.defaultValue)
 		}
 		// A replaced directive without a value does not apply to the planned layout.
-		if from := inMegabytes(old.Value); ok && from != inMegabytes(value) && (value != "" || d.use != replaced) {
+		if from := inMegabytes(old.Value); ok && from != inMegabytes(value) && (value != "" || d.use != directiveReplaced) {
 			fmt.Fprintf(b, "#   %s: %s -> %s\n", d.name, from, cmp.Or(value, "not set"))
 		}
 	}

@@ -15,32 +15,32 @@ import (
 
 // valkeyCommands was measured on Valkey 9.1.0.
 var valkeyCommands = []store.CommandCost{
-	{Kind: requirements.Hashes, Read: model.Between(1.6, 5.5, 52.6), Write: model.Between(1.1, 1.2, 6.4),
-		ReadBytes: model.Between(39, 395, 3906), WriteBytes: model.Between(62, 89, 521), ElementMemory: 74},
-	{Kind: requirements.Lists, Read: model.Between(1.1, 2.7, 11.4), Write: model.Between(1.0, 1.5, 2.6),
-		ReadBytes: model.Between(39, 395, 3906), WriteBytes: model.Between(61, 87, 241), ElementMemory: 35},
-	{Kind: requirements.Sets, Read: model.Between(2.0, 22.2, 161.4), Write: model.Between(1.0, 1.2, 4.7),
-		ReadBytes: model.Between(4, 395, 3906), WriteBytes: model.Between(80, 80, 432), ElementMemory: 66},
-	{Kind: requirements.SortedSets, Read: model.Between(1.6, 2.8, 17.3), Write: model.Between(1.5, 2.5, 19.2),
-		ReadBytes: model.Between(9, 485, 4806), WriteBytes: model.Between(89, 97, 521), ElementMemory: 103},
-	{Kind: requirements.Streams, Read: model.Between(2.5, 6.4, 42.5), Write: model.Between(1.6, 2.0, 4.4),
-		ReadBytes: model.Between(80, 765, 7694), WriteBytes: model.Between(94, 123, 538), ElementMemory: 47},
-	{Kind: requirements.Scripts, Read: model.Between(3.7, 7.4, 18.0), Write: model.Between(3.6, 7.3, 18.6)},
+	{Kind: requirements.Hashes, Read: model.NewEstimate(1.6, 5.5, 52.6), Write: model.NewEstimate(1.1, 1.2, 6.4),
+		ReadBytes: model.NewEstimate(39, 395, 3906), WriteBytes: model.NewEstimate(62, 89, 521), ElementMemory: 74},
+	{Kind: requirements.Lists, Read: model.NewEstimate(1.1, 2.7, 11.4), Write: model.NewEstimate(1.0, 1.5, 2.6),
+		ReadBytes: model.NewEstimate(39, 395, 3906), WriteBytes: model.NewEstimate(61, 87, 241), ElementMemory: 35},
+	{Kind: requirements.Sets, Read: model.NewEstimate(2.0, 22.2, 161.4), Write: model.NewEstimate(1.0, 1.2, 4.7),
+		ReadBytes: model.NewEstimate(4, 395, 3906), WriteBytes: model.NewEstimate(80, 80, 432), ElementMemory: 66},
+	{Kind: requirements.SortedSets, Read: model.NewEstimate(1.6, 2.8, 17.3), Write: model.NewEstimate(1.5, 2.5, 19.2),
+		ReadBytes: model.NewEstimate(9, 485, 4806), WriteBytes: model.NewEstimate(89, 97, 521), ElementMemory: 103},
+	{Kind: requirements.Streams, Read: model.NewEstimate(2.5, 6.4, 42.5), Write: model.NewEstimate(1.6, 2.0, 4.4),
+		ReadBytes: model.NewEstimate(80, 765, 7694), WriteBytes: model.NewEstimate(94, 123, 538), ElementMemory: 47},
+	{Kind: requirements.Scripts, Read: model.NewEstimate(3.7, 7.4, 18.0), Write: model.NewEstimate(3.6, 7.3, 18.6)},
 }
 
 // redisCommands was measured on Redis 7.0.15.
 var redisCommands = []store.CommandCost{
-	{Kind: requirements.Hashes, Read: model.Between(1.2, 6.5, 38.7), Write: model.Between(0.6, 1.1, 5.9),
-		ReadBytes: model.Between(39, 395, 3906), WriteBytes: model.Between(62, 89, 521), ElementMemory: 97},
-	{Kind: requirements.Lists, Read: model.Between(0.6, 1.3, 6.7), Write: model.Between(0.6, 0.9, 1.6),
-		ReadBytes: model.Between(39, 395, 3906), WriteBytes: model.Between(61, 87, 241), ElementMemory: 35},
-	{Kind: requirements.Sets, Read: model.Between(1.1, 7.4, 42.6), Write: model.Between(1.0, 1.0, 5.1),
-		ReadBytes: model.Between(4, 395, 3906), WriteBytes: model.Between(80, 80, 432), ElementMemory: 89},
-	{Kind: requirements.SortedSets, Read: model.Between(1.6, 3.1, 22.0), Write: model.Between(1.3, 2.4, 17.8),
-		ReadBytes: model.Between(9, 485, 4806), WriteBytes: model.Between(89, 97, 521), ElementMemory: 143},
-	{Kind: requirements.Streams, Read: model.Between(1.4, 4.1, 25.3), Write: model.Between(1.1, 1.5, 3.0),
-		ReadBytes: model.Between(80, 765, 7695), WriteBytes: model.Between(94, 123, 538), ElementMemory: 46},
-	{Kind: requirements.Scripts, Read: model.Between(2.7, 5.6, 14.2), Write: model.Between(2.8, 5.6, 14.9)},
+	{Kind: requirements.Hashes, Read: model.NewEstimate(1.2, 6.5, 38.7), Write: model.NewEstimate(0.6, 1.1, 5.9),
+		ReadBytes: model.NewEstimate(39, 395, 3906), WriteBytes: model.NewEstimate(62, 89, 521), ElementMemory: 97},
+	{Kind: requirements.Lists, Read: model.NewEstimate(0.6, 1.3, 6.7), Write: model.NewEstimate(0.6, 0.9, 1.6),
+		ReadBytes: model.NewEstimate(39, 395, 3906), WriteBytes: model.NewEstimate(61, 87, 241), ElementMemory: 35},
+	{Kind: requirements.Sets, Read: model.NewEstimate(1.1, 7.4, 42.6), Write: model.NewEstimate(1.0, 1.0, 5.1),
+		ReadBytes: model.NewEstimate(4, 395, 3906), WriteBytes: model.NewEstimate(80, 80, 432), ElementMemory: 89},
+	{Kind: requirements.SortedSets, Read: model.NewEstimate(1.6, 3.1, 22.0), Write: model.NewEstimate(1.3, 2.4, 17.8),
+		ReadBytes: model.NewEstimate(9, 485, 4806), WriteBytes: model.NewEstimate(89, 97, 521), ElementMemory: 143},
+	{Kind: requirements.Streams, Read: model.NewEstimate(1.4, 4.1, 25.3), Write: model.NewEstimate(1.1, 1.5, 3.0),
+		ReadBytes: model.NewEstimate(80, 765, 7695), WriteBytes: model.NewEstimate(94, 123, 538), ElementMemory: 46},
+	{Kind: requirements.Scripts, Read: model.NewEstimate(2.7, 5.6, 14.2), Write: model.NewEstimate(2.8, 5.6, 14.9)},
 }
 
 // commandCosts returns valkeyCommands or redisCommands, whichever was measured with the kind of hash table that s uses.
@@ -76,14 +76,14 @@ func (s *server) encoding(kind requirements.Feature) store.Encoding {
 // Redis, plus 3.7 kB for the socket in Linux.
 const connectionBytes = 38_100 + 3700
 
-// appendCost returns the cost of an append-only file with the given appendfsync policy. Each number is the mean of
+// aofCost returns the cost of an append-only file with the given appendfsync policy. Each number is the mean of
 // the measurements on Valkey and Redis.
-func appendCost(policy string) store.AppendCost {
+func aofCost(policy string) store.AOFCost {
 	switch policy {
 	case "":
-		return store.AppendCost{}
+		return store.AOFCost{}
 	case "always":
-		return store.AppendCost{Write: 0.6, Byte: 9.8, Flush: 5.8}
+		return store.AOFCost{Write: 0.6, Byte: 9.8, Flush: 5.8}
 	}
-	return store.AppendCost{Write: 0.6, Byte: 1.3}
+	return store.AOFCost{Write: 0.6, Byte: 1.3}
 }

@@ -56,7 +56,7 @@ func TestCollectionMemoryOfRealServers(t *testing.T) {
 		t.Run(program, func(t *testing.T) {
 			s := startServer(t, program, false)
 			server := s.store()
-			if !store.Checked(server) || !strings.HasPrefix(s.info("mem_allocator"), "jemalloc") {
+			if !store.IsMemoryFormulaChecked(server) || !strings.HasPrefix(s.info("mem_allocator"), "jemalloc") {
 				t.Skipf("the formulas are not checked for %s with %s", server.id.Title(), s.info("mem_allocator"))
 			}
 			costs := server.Traits().API.Commands

@@ -17,10 +17,10 @@ import (
 func (s *server) Deploy(c *store.Cluster) store.Deployment {
 	r, sh := c.Requirements, c.Sharding
 	settings, lost := s.rewriteForRelease(append(processSettings(sh, r), s.clientSettings(sh, r)...))
-	carried, notCarried := s.carriedSettings(&r.Store, settings)
+	carried, notCarried := s.inheritedSettings(&r.Store, settings)
 	d := store.Deployment{
-		Settings: append(settings, carried...),
-		Changes:  slices.Concat(s.behaviorChanges(c), lost, notCarried, s.encodingRisks(r)),
+		Settings:       append(settings, carried...),
+		LostGuarantees: slices.Concat(s.behaviorChanges(c), lost, notCarried, s.encodingRisks(r)),
 	}
 	switch want, got := s.Process(&r.Store).Threads, max(sh.Threads, 1); {
 	case want > 1 && c.Type.Terms(s.id.Name, s.id.Version).IO != nil:
@@ -51,10 +51,10 @@ func (s *server) deploySelfHosted(d *store.Deployment, c *store.Cluster) {
 	writeSettings(&b, d.Settings)
 	writeDifferences(&b, &r.Store, d.Settings)
 	if len(r.Application.Modules) > 0 {
-		fmt.Fprintf(&b, "# Add a loadmodule line for each module that is not built in: %s\n", requirements.Join(r.Application.Modules))
+		fmt.Fprintf(&b, "# Add a loadmodule line for each module that is not built in: %s\n", requirements.JoinList(r.Application.Modules))
 	}
 	if r.Store.TLS && s.release < firstReleaseWithTLS {
-		d.Changes = append(d.Changes, s.id.Title()+" has no TLS, so it needs a proxy or an upgrade")
+		d.LostGuarantees = append(d.LostGuarantees, s.id.Title()+" has no TLS, so it needs a proxy or an upgrade")
 	} else if r.Store.TLS {
 		b.WriteString("# Also set port 0, tls-port, tls-cert-file, tls-key-file and tls-ca-cert-file.\n")
 	}
@@ -63,8 +63,8 @@ func (s *server) deploySelfHosted(d *store.Deployment, c *store.Cluster) {
 		fmt.Fprintf(&b, "#   sentinel monitor main PRIMARY PORT %d\n#   sentinel down-after-milliseconds main %.0f\n",
 			n/2+1, r.Store.NodeTimeout*1000)
 		if n > c.Nodes {
-			d.Excluded = []string{fmt.Sprintf("a host for %d of the %d Sentinels, such as a client machine", n-c.Nodes, n)}
-			d.Failover = []string{fmt.Sprintf("Automatic failover needs %d Sentinels on different servers, so run %d of them on other hosts, such as clients.",
+			d.ExcludedCosts = []string{fmt.Sprintf("a host for %d of the %d Sentinels, such as a client machine", n-c.Nodes, n)}
+			d.FailoverNotes = []string{fmt.Sprintf("Automatic failover needs %d Sentinels on different servers, so run %d of them on other hosts, such as clients.",
 				n, n-c.Nodes)}
 		}
 	}
@@ -87,10 +87,10 @@ func (s *server) behaviorChanges(c *store.Cluster) (list []string) {
 	if r.Application.Uses(requirements.Modules) && !c.Type.Managed() {
 		list = append(list, "the configuration loads no modules; add loadmodule lines for those of today's servers")
 	}
-	if r.Today.Shards == 1 && sh.Shards > 1 && r.Application.Uses(requirements.KeyspaceEvents) {
+	if r.CurrentCluster.Shards == 1 && sh.Shards > 1 && r.Application.Uses(requirements.KeyspaceEvents) {
 		list = append(list, "in a cluster, each node publishes only the keyspace events of its own keys, so subscribers must connect to all primaries")
 	}
-	if name := r.Today.Store.Name; name != "" && name != s.id.Name && r.Application.Uses(requirements.OtherCommands) {
+	if name := r.CurrentCluster.Store.Name; name != "" && name != s.id.Name && r.Application.Uses(requirements.OtherCommands) {
 		list = append(list, fmt.Sprintf("some commands were not observed or classified; check that %s has them", s.id.Title()))
 	}
 	return list
@@ -110,7 +110,7 @@ func processSettings(s *planfile.Sharding, r *requirements.Requirements) []planf
 	set("maxmemory", mb(s.MaxMemory))
 	set("maxmemory-policy", r.Store.MaxMemoryPolicy())
 	if r.Store.Snapshots {
-		set("save", cmp.Or(r.Store.Save, "3600 1 300 100 60 10000"))
+		set("save", cmp.Or(r.Store.SnapshotSchedule, "3600 1 300 100 60 10000"))
 	} else {
 		set("save", `""`)
 	}
@@ -129,7 +129,7 @@ func processSettings(s *planfile.Sharding, r *requirements.Requirements) []planf
 	if n := min(r.Store.MinReplicas, s.Replicas); n > 0 {
 		set("min-replicas-to-write", strconv.Itoa(n))
 	}
-	if s.Shards > 1 || s.Managed && r.Today.Shards > 1 { // a service runs one shard in cluster mode too
+	if s.Shards > 1 || s.Managed && r.CurrentCluster.Shards > 1 { // a service runs one shard in cluster mode too
 		set("cluster-enabled", "yes")
 		set("cluster-node-timeout", fmt.Sprintf("%.0f", r.Store.NodeTimeout*1000))
 		set("cluster-require-full-coverage", "no")

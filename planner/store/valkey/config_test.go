@@ -14,7 +14,7 @@ import (
 
 // threeShards returns three shards with one replica each, on three nodes.
 func threeShards() *store.Cluster {
-	return &store.Cluster{Requirements: new(requirements.Defaults()), Type: &catalog.Type{Name: "box"}, Nodes: 3, Copies: 2, Racks: 1,
+	return &store.Cluster{Requirements: new(requirements.Defaults()), Type: &catalog.MachineType{Name: "box"}, Nodes: 3, Copies: 2, Racks: 1,
 		Sharding: &planfile.Sharding{Shards: 3, Replicas: 1, MaxMemory: 900 << 20, BacklogBytes: 20<<20 + 1, BufferBytes: 150 << 20,
 			Placement: [][]int{{0, 1}, {1, 2}, {2, 0}}}}
 }
@@ -39,7 +39,7 @@ client-output-buffer-limit replica 300mb 0 0
 #   server 2 (zone 2): primaries [2], replicas [1]
 #   server 3 (zone 1): primaries [3], replicas [2]
 `
-	if d := valkey.Deploy(c); d.Config != want || len(d.Warnings)+len(d.Changes)+len(d.Failover)+len(d.Excluded) > 0 {
+	if d := valkey.Deploy(c); d.Config != want || len(d.Warnings)+len(d.LostGuarantees)+len(d.FailoverNotes)+len(d.ExcludedCosts) > 0 {
 		t.Errorf("%+v, want only\n%s", d, want)
 	}
 }
@@ -59,19 +59,19 @@ func TestSettingsFollowThePlan(t *testing.T) {
 			}
 		}
 	}
-	sh.BufferBytes, sh.Threads, r.Connections = 1<<20, 1, model.Between(1, 2, 9090)
+	sh.BufferBytes, sh.Threads, r.Connections = 1<<20, 1, model.NewEstimate(1, 2, 9090)
 	check(valkey, "client-output-buffer-limit", "replica 256mb 0 0", "maxclients", "", "io-threads", "")
-	sh.BacklogBytes, sh.Threads, r.Connections = 400<<20, 2, model.Between(1, 2, 9091)
+	sh.BacklogBytes, sh.Threads, r.Connections = 400<<20, 2, model.NewEstimate(1, 2, 9091)
 	check(valkey, "client-output-buffer-limit", "replica 400mb 0 0", "maxclients", "10001", "io-threads", "2")
 	check(New("8.0"), "io-threads-do-reads", "")
 	check(redis, "io-threads-do-reads", "yes")
 
 	r.Store = requirements.Store{Snapshots: true, AOF: "everysec", KeyspaceEvents: "Ex", Databases: 1, MinReplicas: 2,
-		TLS: true, Policy: "allkeys-lru"}
+		TLS: true, EvictionPolicy: "allkeys-lru"}
 	check(valkey, "save", "3600 1 300 100 60 10000", "appendonly", "yes", "appendfsync", "everysec", "notify-keyspace-events", "Ex",
 		"databases", "1", "min-replicas-to-write", "1", "tls-replication", "yes", "tls-cluster", "yes", "maxmemory-policy",
 		"allkeys-lru")
-	sh.Shards, sh.Replicas, r.Store.Save = 1, 0, "60 5"
+	sh.Shards, sh.Replicas, r.Store.SnapshotSchedule = 1, 0, "60 5"
 	check(valkey, "save", "60 5", "min-replicas-to-write", "", "tls-replication", "", "tls-cluster", "", "cluster-enabled", "",
 		"repl-backlog-size", "")
 }
@@ -83,9 +83,9 @@ func TestAMajorityOfSentinelsSurvives(t *testing.T) {
 		c.Nodes, c.Racks, c.Sharding.Shards, c.Sharding.Placement = nodes, racks, 1, [][]int{{0, 1}}
 		c.Requirements.Redundancy.FailNodes, c.Requirements.Redundancy.FailRacks = failNodes, failRacks
 		d := valkey.Deploy(c)
-		text := d.Config + strings.Join(slices.Concat(d.Excluded, d.Failover), "\n")
+		text := d.Config + strings.Join(slices.Concat(d.ExcludedCosts, d.FailoverNotes), "\n")
 		if slices.ContainsFunc(want, func(s string) bool { return !strings.Contains(text, s) }) ||
-			(len(d.Excluded) > 0) != (len(want) > 2) {
+			(len(d.ExcludedCosts) > 0) != (len(want) > 2) {
 			t.Errorf("%s\nwant %q", text, want)
 		}
 	}
@@ -101,13 +101,13 @@ func TestDeployNamesEachChangedGuarantee(t *testing.T) {
 		c := threeShards()
 		change(c.Requirements)
 		d := valkey.Deploy(c)
-		if got := slices.Concat(d.Changes, d.Warnings); !slices.EqualFunc(got, want, strings.Contains) {
+		if got := slices.Concat(d.LostGuarantees, d.Warnings); !slices.EqualFunc(got, want, strings.Contains) {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}
 	uses := func(feature requirements.Feature, today string, shards int) func(*requirements.Requirements) {
 		return func(r *requirements.Requirements) {
-			r.Application.Features, r.Today.Store.Name, r.Today.Shards = []requirements.Feature{feature}, today, shards
+			r.Application.Features, r.CurrentCluster.Store.Name, r.CurrentCluster.Shards = []requirements.Feature{feature}, today, shards
 		}
 	}
 	f(func(r *requirements.Requirements) { r.Store.MinReplicas, r.Redundancy.FailNodes = 1, 0 })

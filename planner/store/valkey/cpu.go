@@ -10,12 +10,12 @@ import (
 // Defaults returns the CPU costs of one process without TLS, and the rates of one full
 // synchronization. The CPU costs follow the published results in planner/docs/accuracy.md: a
 // command takes about 1.1 us in a long pipeline, and 4 to 6 us without pipelining. The ranges leave out the
-// differences between machines, which Model.Transfer covers. The defaults of the other stores are derived from these.
+// differences between machines, which Model.CPUScalingError covers. The defaults of the other stores are derived from these.
 func (s *server) Defaults() *model.Model {
-	m, t := model.Priors(), model.Between
+	m, t := model.Priors(), model.NewEstimate
 	m.Store = s.id.Name
 	m.StoreVersion = s.id.Version
-	m.ReplicaKiBCPU = model.Triple{}
+	m.ReplicaKiBCPU = model.Estimate{}
 	m.ReadCPU = t(0.65, 0.85, 1.2)
 	m.WriteCPU = t(0.9, 1.15, 1.6)
 	m.ReplicaCPU = t(0.7, 1, 1.8)
@@ -26,16 +26,16 @@ func (s *server) Defaults() *model.Model {
 	m.FlashReadCPU = 0
 	m.PerKiBCPU = t(0.2, 0.4, 1)
 	m.MigrateCPU = t(1, 2, 5)
-	m.RequestBytes = t(70, 100, 150)
-	m.MigrateBytes, m.MigrateRecords = t(50e6, 100e6, 250e6), t(200e3, 500e3, 1e6)
-	m.Failover, m.EmptyBytes = sharded.FailoverTime(requirements.DefaultNodeTimeout), 12e6
+	m.MessageOverheadBytes = t(70, 100, 150)
+	m.MigrateBytesPerSec, m.MigrateRecordsPerSec = t(50e6, 100e6, 250e6), t(200e3, 500e3, 1e6)
+	m.Failover, m.BaseMemoryBytes = sharded.FailoverTime(requirements.DefaultNodeTimeout), 12e6
 	return m
 }
 
 // Priors returns costs that also cover virtual machines with slow system calls, on which
 // a local run measured 11.5 us for a GET without pipelining.
 func (s *server) Priors() *model.Model {
-	m, t := s.Defaults(), model.Between
+	m, t := s.Defaults(), model.NewEstimate
 	m.ReadCPU = t(0.6, 1.3, 2.5)
 	m.WriteCPU = t(1, 2.2, 4)
 	m.ReplicaCPU = t(0.8, 1.6, 3.5)
@@ -47,9 +47,9 @@ func (s *server) Priors() *model.Model {
 
 // Process implements store.Sharder. The work left on the main thread depends on the release, because there are
 // three generations of I/O threads.
-func (s *server) Process(settings *requirements.Store) store.Process {
-	p := store.Process{Threads: max(settings.IOThreads, 1), BatchFactor: 1, ByteFactor: 1}
-	p.Append = appendCost(settings.AOF)
+func (s *server) Process(settings *requirements.Store) store.ProcessCPUModel {
+	p := store.ProcessCPUModel{Threads: max(settings.IOThreads, 1), BatchFactor: 1, ByteFactor: 1}
+	p.AOFCost = aofCost(settings.AOF)
 	if settings.TLS {
 		p.BatchFactor, p.ByteFactor = 1.9, 3
 	}
@@ -57,11 +57,11 @@ func (s *server) Process(settings *requirements.Store) store.Process {
 	case s.release < 600 || s.release < 800 && settings.TLS: // these versions cannot use the threads
 		p.Threads = 1
 	case s.release < 800:
-		p.MainCommands, p.MainBatches, p.Blocking = 1, 0.2, true
+		p.MainCommandShare, p.MainBatchShare, p.MainThreadBlocks = 1, 0.2, true
 	case s.id.Name == RedisName && s.release < 802:
-		p.MainCommands, p.MainBatches = 0.8, 0.12
+		p.MainCommandShare, p.MainBatchShare = 0.8, 0.12
 	default: // the main thread also prefetches the keys of a batch of commands
-		p.MainCommands, p.MainBatches = 0.4, 0.07
+		p.MainCommandShare, p.MainBatchShare = 0.4, 0.07
 		p.SerialPipelines = s.id.Name == RedisName || s.release < 900
 	}
 	return p

@@ -14,28 +14,28 @@ const neverReleased = math.MaxInt
 
 // directiveChange records the releases that introduced a directive, or one form of it.
 type directiveChange struct {
-	name          string
-	redis, valkey int // the first release of each server with the directive; see store.Release
+	name                                  string
+	firstRedisRelease, firstValkeyRelease int // the first release of each server with the directive; see store.ReleaseNumber
 	// rewrite returns the lines that an earlier release gets instead.
 	rewrite func(planfile.Setting) []planfile.Setting
-	// lost names the feature that the rewritten lines lack. It is empty if applications cannot notice a difference.
-	lost string
+	// lostFeature names the feature that the rewritten lines lack. It is empty if applications cannot notice a difference.
+	lostFeature string
 }
 
 // directiveChanges lists the differences between releases that concern a plan. TestRealServersKeepThePlannedSettings
 // checks the rows against the installed servers.
 var directiveChanges = []directiveChange{
-	{name: "save", redis: 700, rewrite: splitIntoPairs}, // earlier releases silently ignore a line with several pairs
+	{name: "save", firstRedisRelease: 700, rewrite: splitIntoPairs}, // earlier releases silently ignore a line with several pairs
 	// A migration barrier of 99 also disables replica migration, because no primary has that many replicas.
-	{name: "cluster-allow-replica-migration", redis: 602, rewrite: replaceText("allow-replica-migration no", "migration-barrier 99")},
-	{name: "min-replicas-to-write", redis: 500, rewrite: replaceText("replicas", "slaves")},
-	{name: "client-output-buffer-limit", redis: 500, rewrite: replaceText("replica", "slave")},
-	{name: "tls-replication", redis: firstReleaseWithTLS, rewrite: omitSetting},
-	{name: "tls-cluster", redis: firstReleaseWithTLS, rewrite: omitSetting},
-	{name: "cluster-databases", redis: neverReleased, valkey: 900, rewrite: omitSetting},
-	{name: "maxmemory-policy", redis: 400, rewrite: replaceText("lfu", "lru"), lost: "LFU eviction, so the configuration uses LRU"},
-	{name: "maxmemory-policy", redis: 806, valkey: neverReleased, rewrite: replaceText("lrm", "lru"),
-		lost: "LRM eviction, so the configuration uses LRU"},
+	{name: "cluster-allow-replica-migration", firstRedisRelease: 602, rewrite: replaceText("allow-replica-migration no", "migration-barrier 99")},
+	{name: "min-replicas-to-write", firstRedisRelease: 500, rewrite: replaceText("replicas", "slaves")},
+	{name: "client-output-buffer-limit", firstRedisRelease: 500, rewrite: replaceText("replica", "slave")},
+	{name: "tls-replication", firstRedisRelease: firstReleaseWithTLS, rewrite: omitSetting},
+	{name: "tls-cluster", firstRedisRelease: firstReleaseWithTLS, rewrite: omitSetting},
+	{name: "cluster-databases", firstRedisRelease: neverReleased, firstValkeyRelease: 900, rewrite: omitSetting},
+	{name: "maxmemory-policy", firstRedisRelease: 400, rewrite: replaceText("lfu", "lru"), lostFeature: "LFU eviction, so the configuration uses LRU"},
+	{name: "maxmemory-policy", firstRedisRelease: 806, firstValkeyRelease: neverReleased, rewrite: replaceText("lrm", "lru"),
+		lostFeature: "LRM eviction, so the configuration uses LRU"},
 	eventClassChange("t", 500, 0),
 	eventClassChange("m", 600, 0),
 	eventClassChange("d", 602, 0),
@@ -50,17 +50,17 @@ const firstReleaseWithTLS = 600
 // rewriteForRelease rewrites settings for the server's release, and describes the features that are lost.
 func (s *server) rewriteForRelease(list []planfile.Setting) (_ []planfile.Setting, lost []string) {
 	for _, change := range directiveChanges {
-		since := change.valkey
+		since := change.firstValkeyRelease
 		if s.id.Name == RedisName {
-			since = change.redis
+			since = change.firstRedisRelease
 		}
 		i := slices.IndexFunc(list, func(line planfile.Setting) bool { return line.Name == change.name })
 		if i < 0 || s.release >= since {
 			continue
 		}
 		lines := change.rewrite(list[i])
-		if change.lost != "" && !slices.Equal(lines, list[i:i+1]) {
-			lost = append(lost, fmt.Sprintf("%s has no %s", s.id.Title(), change.lost))
+		if change.lostFeature != "" && !slices.Equal(lines, list[i:i+1]) {
+			lost = append(lost, fmt.Sprintf("%s has no %s", s.id.Title(), change.lostFeature))
 		}
 		list = slices.Replace(list, i, i+1, lines...)
 	}

@@ -18,11 +18,11 @@ import (
 func TestConfigSuitsTheRelease(t *testing.T) {
 	c := threeShards()
 	c.Requirements.Store = requirements.Store{Snapshots: true, TLS: true, MinReplicas: 1, Databases: 4, KeyspaceEvents: "Exno",
-		Policy: "allkeys-lrm"}
+		EvictionPolicy: "allkeys-lrm"}
 	f := func(s store.Store, want, unwanted string) {
 		t.Helper()
 		d := s.Deploy(c)
-		if text := d.Config + strings.Join(d.Changes, "\n"); !strings.Contains(text, want) || strings.Contains(text, unwanted) {
+		if text := d.Config + strings.Join(d.LostGuarantees, "\n"); !strings.Contains(text, want) || strings.Contains(text, unwanted) {
 			t.Errorf("%s:\n%s\nwant %q and not %q", s.ID(), text, want, unwanted)
 		}
 	}
@@ -73,10 +73,10 @@ func TestRealServersKeepThePlannedSettings(t *testing.T) {
 		t.Skip("neither redis-server nor valkey-server is installed")
 	}
 	cases := map[string]requirements.Store{
-		"memory":    {Policy: "allkeys-lfu"},
+		"memory":    {EvictionPolicy: "allkeys-lfu"},
 		"snapshots": {Snapshots: true, Databases: 4},
-		"schedule":  {Snapshots: true, Save: "900 2 30 5000", MinReplicas: 1},
-		"aof":       {AOF: "always", IOThreads: 2, Policy: "allkeys-lrm", KeyspaceEvents: "ExtmdncoaISTV"},
+		"schedule":  {Snapshots: true, SnapshotSchedule: "900 2 30 5000", MinReplicas: 1},
+		"aof":       {AOF: "always", IOThreads: 2, EvictionPolicy: "allkeys-lrm", KeyspaceEvents: "ExtmdncoaISTV"},
 	}
 	for _, program := range programs {
 		s := startServer(t, program, false).store()
@@ -85,7 +85,7 @@ func TestRealServersKeepThePlannedSettings(t *testing.T) {
 				t.Run(fmt.Sprint(s.id, "/", name, "/", shards), func(t *testing.T) {
 					c := threeShards()
 					settings.NodeTimeout = 7
-					c.Requirements.Store, c.Requirements.Connections = settings, model.Point(100)
+					c.Requirements.Store, c.Requirements.Connections = settings, model.Exact(100)
 					c.Sharding.Shards, c.Sharding.Threads = shards, s.Process(&settings).Threads
 					checkSettings(t, program, s.Deploy(c), &settings)
 				})
@@ -108,7 +108,7 @@ func checkSettings(t *testing.T, program string, d store.Deployment, required *r
 	}
 	want["save"], want["appendonly"] = "", "no"
 	if required.Snapshots {
-		want["save"] = cmp.Or(required.Save, "3600 1 300 100 60 10000")
+		want["save"] = cmp.Or(required.SnapshotSchedule, "3600 1 300 100 60 10000")
 	}
 	if required.AOF != "" {
 		want["appendonly"], want["appendfsync"] = "yes", required.AOF

@@ -66,9 +66,9 @@ func TestKeyMemoryFollowsTheDocumentedTable(t *testing.T) {
 		for _, s := range stores {
 			for _, k := range []int{6, 7, 13, 14, 30, 31, 32, 127, 128, 135, 136} {
 				for _, v := range values {
-					want := store.Size{Body: k + v, Memory: 0.75*float64(documentedBytes(row, k, v,
+					want := store.RecordSize{Body: k + v, Memory: 0.75*float64(documentedBytes(row, k, v,
 						0)) + 0.25*float64(documentedBytes(row, k, v, 1))}
-					if got := s.RecordSize(model.Record{Key: k, Value: v, Bins: 1}, 0.25); got != want {
+					if got := s.RecordSize(model.RecordShape{KeyBytes: k, ValueBytes: v, Bins: 1}, 0.25); got != want {
 						t.Fatalf("%s, key of %d bytes, value of %d: %+v, want %+v", s.ID(), k, v, got, want)
 					}
 				}
@@ -81,8 +81,8 @@ func TestHashIsAListpackUpToItsLimits(t *testing.T) {
 	f := func(fields, value int, memory float64) {
 		t.Helper()
 		// Keys have 20 bytes and field names 6. The protocol adds 13 to a field, and a TTL takes 32.
-		want := store.Size{Body: 20 + value + fields*(6+13), Memory: 32 + 32 + 16 + memory + 32/4}
-		if got := redis.RecordSize(model.Record{Key: 20, Value: value, Bins: fields, BinName: 6}, 0.25); got != want {
+		want := store.RecordSize{Body: 20 + value + fields*(6+13), Memory: 32 + 32 + 16 + memory + 32/4}
+		if got := redis.RecordSize(model.RecordShape{KeyBytes: 20, ValueBytes: value, Bins: fields, BinNameBytes: 6}, 0.25); got != want {
 			t.Errorf("%d fields with %d bytes: %+v, want %+v", fields, value, got, want)
 		}
 	}
@@ -142,7 +142,7 @@ func TestHashTablesDoubleWhenFull(t *testing.T) {
 func TestDefaultsOfEachVersion(t *testing.T) {
 	f := func(s store.Store, backlog, clusterKey float64, fieldTTLs bool) {
 		t.Helper()
-		sh, serves := s.(store.Sharder), slices.Contains(s.Traits().API.Serves, requirements.FieldTTLs)
+		sh, serves := s.(store.Sharder), slices.Contains(s.Traits().API.Features, requirements.FieldTTLs)
 		if sh.MinBacklog() != backlog || sh.ClusterKeyBytes() != clusterKey || serves != fieldTTLs {
 			t.Errorf("%s: backlog %g, %g bytes per key in a cluster, field TTLs %v; want %g, %g, %v",
 				s.ID(), sh.MinBacklog(), sh.ClusterKeyBytes(), serves, backlog, clusterKey, fieldTTLs)
@@ -160,13 +160,13 @@ func TestDefaultsOfEachVersion(t *testing.T) {
 	if want := []float64{0.85, 1.15, 0.4, 4.2, 0, 1.25*15 + 1}; !slices.Equal(got, want) {
 		t.Errorf("default costs %v, want the documented %v", got, want)
 	}
-	if got, want := sharded.FailoverTime(8), model.Between(8.5, 11, 14); got != want {
+	if got, want := sharded.FailoverTime(8), model.NewEstimate(8.5, 11, 14); got != want {
 		t.Errorf("FailoverTime(8) = %v, want %v", got, want)
 	}
 }
 
 func TestProcessOfEachGenerationOfThreads(t *testing.T) {
-	f := func(s store.Store, settings requirements.Store, want store.Process, caveats int) {
+	f := func(s store.Store, settings requirements.Store, want store.ProcessCPUModel, caveats int) {
 		t.Helper()
 		if want.BatchFactor, want.ByteFactor = 1, 1; settings.TLS {
 			want.BatchFactor, want.ByteFactor = 1.9, 3
@@ -179,19 +179,20 @@ func TestProcessOfEachGenerationOfThreads(t *testing.T) {
 		}
 	}
 	four, tls := requirements.Store{IOThreads: 4}, requirements.Store{IOThreads: 4, TLS: true}
-	f(NewRedis("5.0"), four, store.Process{Threads: 1}, 1)
-	f(NewRedis("6.0"), four, store.Process{Threads: 4, MainCommands: 1, MainBatches: 0.2, Blocking: true}, 1)
-	f(NewRedis("7.4"), tls, store.Process{Threads: 1}, 2)
-	f(NewRedis("8.0"), tls, store.Process{Threads: 4, MainCommands: 0.8, MainBatches: 0.12}, 2)
-	f(NewRedis("8.2"), four, store.Process{Threads: 4, MainCommands: 0.4, MainBatches: 0.07, SerialPipelines: true}, 1)
-	f(New("8.0"), requirements.Store{}, store.Process{Threads: 1, MainCommands: 0.4, MainBatches: 0.07, SerialPipelines: true}, 0)
-	f(NewRedis("5.0"), requirements.Store{IOThreads: 1}, store.Process{Threads: 1}, 0)
+	f(NewRedis("5.0"), four, store.ProcessCPUModel{Threads: 1}, 1)
+	f(NewRedis("6.0"), four, store.ProcessCPUModel{Threads: 4, MainCommandShare: 1, MainBatchShare: 0.2, MainThreadBlocks: true}, 1)
+	f(NewRedis("7.4"), tls, store.ProcessCPUModel{Threads: 1}, 2)
+	f(NewRedis("8.0"), tls, store.ProcessCPUModel{Threads: 4, MainCommandShare: 0.8, MainBatchShare: 0.12}, 2)
+	f(NewRedis("8.2"), four, store.ProcessCPUModel{Threads: 4, MainCommandShare: 0.4, MainBatchShare: 0.07, SerialPipelines: true}, 1)
+	f(New("8.0"), requirements.Store{}, store.ProcessCPUModel{Threads: 1, MainCommandShare: 0.4,
+		MainBatchShare: 0.07, SerialPipelines: true}, 0)
+	f(NewRedis("5.0"), requirements.Store{IOThreads: 1}, store.ProcessCPUModel{Threads: 1}, 0)
 }
 
 func TestExpiredKeysCountOnlyWithAnInsertRate(t *testing.T) {
 	for rate, want := range map[float64]float64{0: 0, 5: 300} {
-		n := &requirements.Namespace{InsertRate: model.Point(rate)}
-		if got := valkey.DeadRecords(nil, n, store.Turnover{Records: 3000, Puts: 7, Deletes: 9}); got.Expired != want ||
+		n := &requirements.Namespace{InsertRate: model.Exact(rate)}
+		if got := valkey.DeadRecords(nil, n, store.RecordChurn{Records: 3000, Puts: 7, Deletes: 9}); got.Expired != want ||
 			got.Tombstones != 0 {
 			t.Errorf("%g inserts a second: %+v, want %g expired keys", rate, got, want)
 		}
@@ -200,7 +201,7 @@ func TestExpiredKeysCountOnlyWithAnInsertRate(t *testing.T) {
 
 func TestEachFieldMayHave512MiB(t *testing.T) {
 	for bytes, valid := range map[float64]bool{3 * 512 << 20: true, 3*512<<20 + 3: false} {
-		if err := valkey.Check(&requirements.Namespace{ValueBytes: model.Point(bytes), Bins: model.Point(3)}); (err == nil) != valid {
+		if err := valkey.Check(&requirements.Namespace{ValueBytes: model.Exact(bytes), Bins: model.Exact(3)}); (err == nil) != valid {
 			t.Errorf("three fields with %g bytes: %v", bytes, err)
 		}
 	}

@@ -44,8 +44,8 @@ func (s *server) deployManaged(d *store.Deployment, c *store.Cluster) {
 	if sh.Shards > 1 && 2*lostPrimaries >= sh.Shards {
 		d.Warnings = append(d.Warnings, "a failure can take half of the primaries, and "+service+" then fails over more slowly")
 	}
-	if allowed != nil && r.Store.Snapshots && r.Store.Save != "" && !slices.Contains(allowed, "save") {
-		d.Changes = append(d.Changes, service+" takes backups on its own schedule, not on that of store.save")
+	if allowed != nil && r.Store.Snapshots && r.Store.SnapshotSchedule != "" && !slices.Contains(allowed, "save") {
+		d.LostGuarantees = append(d.LostGuarantees, service+" takes backups on its own schedule, not on that of store.save")
 	}
 	if allowed != nil && r.Store.NodeTimeout < requirements.DefaultNodeTimeout && !slices.Contains(allowed, "cluster-node-timeout") {
 		d.Warnings = append(d.Warnings, service+" ignores store.node-timeout, so a failover may take longer than planned")
@@ -57,17 +57,17 @@ func (s *server) deployManaged(d *store.Deployment, c *store.Cluster) {
 func writeUnlistedParameters(b *strings.Builder, d *store.Deployment, all []planfile.Setting, service string) {
 	var encodings []string
 	for _, setting := range all {
-		row, ok := findCarried(setting.Name)
-		if !ok || row.use == replaced || row.name == "maxclients" || slices.Contains(d.Settings, setting) {
+		row, ok := findInheritedDirective(setting.Name)
+		if !ok || row.use == directiveReplaced || row.name == "maxclients" || slices.Contains(d.Settings, setting) {
 			continue
 		}
 		fmt.Fprintf(b, "# As today, if the service offers it: %s %s\n", setting.Name, setting.Value)
-		if row.use == keptEncoding {
+		if row.use == directiveKeptEncoding {
 			encodings = append(encodings, setting.Name+" "+setting.Value)
 		}
 	}
 	if len(encodings) > 0 {
-		d.Changes = append(d.Changes, fmt.Sprintf("the planned memory needs today's encoding limits; check that %s accepts %s",
+		d.LostGuarantees = append(d.LostGuarantees, fmt.Sprintf("the planned memory needs today's encoding limits; check that %s accepts %s",
 			service, strings.Join(encodings, ", ")))
 	}
 }

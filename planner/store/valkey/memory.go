@@ -18,14 +18,14 @@ type keyShape struct {
 }
 
 // RecordSize sizes a record with one bin as a string, and one with several bins as a hash.
-func (s *server) RecordSize(r model.Record, expiring float64) store.Size {
+func (s *server) RecordSize(r model.RecordShape, expiring float64) store.RecordSize {
 	const fieldFraming = 13 // the bytes that the protocol adds to each field of a hash
-	size := store.Size{Body: r.Key + r.Value}
-	plain, withTTL := keyShape{r.Key, r.Value, false}, keyShape{r.Key, r.Value, true}
+	size := store.RecordSize{Body: r.KeyBytes + r.ValueBytes}
+	plain, withTTL := keyShape{r.KeyBytes, r.ValueBytes, false}, keyShape{r.KeyBytes, r.ValueBytes, true}
 	a, b := s.keyBytes(plain), s.keyBytes(withTTL)
 	if r.Bins > 1 {
-		size.Body += r.Bins * (r.BinName + fieldFraming)
-		a, b = s.hashBytes(plain, r.Bins, r.BinName), s.hashBytes(withTTL, r.Bins, r.BinName)
+		size.Body += r.Bins * (r.BinNameBytes + fieldFraming)
+		a, b = s.hashBytes(plain, r.Bins, r.BinNameBytes), s.hashBytes(withTTL, r.Bins, r.BinNameBytes)
 	}
 	size.Memory = (1-expiring)*float64(a) + expiring*float64(b)
 	return size

@@ -68,7 +68,7 @@ func TestMemoryOfRecordedShapes(t *testing.T) {
 func TestForkShareFollowsMeasurements(t *testing.T) {
 	f := func(s *server, value int, writesPerKey, want float64) {
 		t.Helper()
-		got := store.ForkShare(store.ProcessMemory(s, model.Record{Key: 16, Value: value}, 0, 200_000, 1),
+		got := store.CopyOnWriteShare(store.ProcessMemory(s, model.RecordShape{KeyBytes: 16, ValueBytes: value}, 0, 200_000, 1),
 			writesPerKey*200_000, float64(value))
 		if math.Abs(got-want) > 0.12 {
 			t.Errorf("%s, %d bytes, %g writes per key: fork share %.2f, measured %.2f", s.id, value, writesPerKey, got, want)

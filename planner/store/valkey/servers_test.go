@@ -188,7 +188,7 @@ func TestMemoryOfRealServers(t *testing.T) {
 		for i, m := range shapes {
 			t.Run(fmt.Sprint(program, "/", i), func(t *testing.T) {
 				s := startServer(t, program, false)
-				if m.store = s.store(); !store.Checked(m.store) || !strings.HasPrefix(s.info("mem_allocator"), "jemalloc") {
+				if m.store = s.store(); !store.IsMemoryFormulaChecked(m.store) || !strings.HasPrefix(s.info("mem_allocator"), "jemalloc") {
 					t.Skipf("the formulas are not checked for %s with %s", m.store.id.Title(), s.info("mem_allocator"))
 				}
 				if m.cluster {

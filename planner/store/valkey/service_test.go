@@ -35,7 +35,7 @@ draws: 100
 	if err != nil {
 		t.Fatal(err)
 	}
-	return plan.Input{Requirements: r, Store: r.Today.Store, Shapes: sharedShapes}
+	return plan.Input{Requirements: r, Store: r.CurrentCluster.Store, Shapes: sharedShapes}
 }
 
 // search returns the planner and its best choice, which need not be feasible.
@@ -52,7 +52,7 @@ func search(t *testing.T, in plan.Input) (*plan.Planner, *plan.Choice) {
 	return pl, &choices[0]
 }
 
-func warns(pl *plan.Planner, c *plan.Choice, code planfile.Code) bool {
+func warns(pl *plan.Planner, c *plan.Choice, code planfile.NoteCode) bool {
 	return slices.ContainsFunc(explain.Warnings(pl, c), func(n planfile.Note) bool { return n.Code == code })
 }
 
@@ -60,8 +60,8 @@ func TestServiceLimitsRejectPlannedAndExistingClusters(t *testing.T) {
 	f := func(want planfile.Rule, sets ...string) {
 		t.Helper()
 		pl, c := search(t, managedInput(t, append([]string{"today.type=cache.r7g.large", "today.servers=42"}, sets...)...))
-		text := explain.Reason(pl, c)
-		today := pl.Existing().Reason.Rule
+		text := explain.WhyInfeasible(pl, c)
+		today := pl.EvaluateExistingCluster().Reason.Rule
 		if c.Reason.Rule != want || today != want || strings.Contains(text, "ElastiCache") == c.Feasible {
 			t.Errorf("%v: rule %q (%s), today %q, want %q", sets, c.Reason.Rule, text, today, want)
 		}
@@ -94,7 +94,7 @@ func TestServiceLimitsRejectPlannedAndExistingClusters(t *testing.T) {
 
 func TestSearchStopsAtTheServicesLargestCluster(t *testing.T) {
 	pl, c := search(t, managedInput(t, "records=3G", "max-nodes=1000"))
-	if text := explain.Reason(pl, c); c.Feasible || !strings.Contains(text, "ElastiCache allows 500 servers") {
+	if text := explain.WhyInfeasible(pl, c); c.Feasible || !strings.Contains(text, "ElastiCache allows 500 servers") {
 		t.Errorf("%d nodes: %s", c.Layout.Nodes, text)
 	}
 	for shards, want := range map[int]bool{45: false, 46: true} {
@@ -105,7 +105,7 @@ func TestSearchStopsAtTheServicesLargestCluster(t *testing.T) {
 }
 
 func TestManagedClusterGetsAParameterGroupAndNoSentinels(t *testing.T) {
-	p, err := analysis.Make(t.Context(), managedInput(t, "store.snapshots=true", "connections=20000"))
+	p, err := analysis.MakePlan(t.Context(), managedInput(t, "store.snapshots=true", "connections=20000"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,14 +123,15 @@ func TestExtendedSupportIsBilledFromItsDate(t *testing.T) {
 	f := func(kind, version, date string, share float64, warned bool) {
 		t.Helper()
 		listed, _ := catalog.Find(nil, kind)
-		for _, price := range []catalog.Price{catalog.OnDemand, catalog.Reserved1Yr} {
+		for _, price := range []catalog.PriceType{catalog.OnDemand, catalog.Reserved1Yr} {
 			in := managedInput(t, "today.store=redis@"+version, "today.servers=2", "today.type="+kind, "catalog.types="+kind)
 			in.Requirements.Price = price
 			in.Now, _ = time.Parse(time.DateOnly, date)
 			pl, c := search(t, in)
 			want := listed.Price(price) + share*listed.USDPerHour
-			repriced := pl.BestByPrice(t.Context(), []catalog.Price{price})[0]
-			for i, got := range []float64{pl.Today.USD / 2, pl.Existing().Kind.USDPerHour, c.Kind.USDPerHour, repriced.Kind.USDPerHour} {
+			repriced := pl.BestByPrice(t.Context(), []catalog.PriceType{price})[0]
+			for i, got := range []float64{pl.CurrentCluster.USDPerHour / 2,
+				pl.EvaluateExistingCluster().MachineType.USDPerHour, c.MachineType.USDPerHour, repriced.MachineType.USDPerHour} {
 				if !(math.Abs(got-want) < 1e-9) || warns(pl, c, planfile.CodeSurcharge) != warned {
 					t.Errorf("%s on %s, %s: price %d is %g, want %g and a warning: %v", version, date, price, i, got, want, warned)
 				}
@@ -154,11 +155,11 @@ func TestBurstableNodesAreNeverScaledOut(t *testing.T) {
 		return c
 	}
 	const mixed = "cache.t*,cache.m7g.large"
-	if c := best(mixed, 20e6, 500e3); !c.Feasible || c.Kind.Burstable() {
-		t.Errorf("a sustained load gets %d x %s", c.Layout.Nodes, c.Kind.Name)
+	if c := best(mixed, 20e6, 500e3); !c.Feasible || c.MachineType.Burstable() {
+		t.Errorf("a sustained load gets %d x %s", c.Layout.Nodes, c.MachineType.Name)
 	}
-	if c := best(mixed, 1e5, 100); !c.Feasible || !c.Kind.Burstable() {
-		t.Errorf("an almost idle cache gets %d x %s", c.Layout.Nodes, c.Kind.Name)
+	if c := best(mixed, 1e5, 100); !c.Feasible || !c.MachineType.Burstable() {
+		t.Errorf("an almost idle cache gets %d x %s", c.Layout.Nodes, c.MachineType.Name)
 	}
 	if c := best("cache.t4g.small", 20e6, 100); !c.Feasible || c.Layout.Nodes <= 2 {
 		t.Errorf("a type that is selected alone gets %d nodes: %q", c.Layout.Nodes, c.Reason.Rule)
@@ -166,8 +167,8 @@ func TestBurstableNodesAreNeverScaledOut(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 0))
 	for range 10 {
 		records, writes := 100_000<<rng.IntN(10), 500<<rng.IntN(10)
-		if c := best(mixed, records, writes); !c.Feasible || c.Kind.Burstable() && c.Layout.Nodes > 2 {
-			t.Errorf("%d records and %d writes/s get %d x %s", records, writes, c.Layout.Nodes, c.Kind.Name)
+		if c := best(mixed, records, writes); !c.Feasible || c.MachineType.Burstable() && c.Layout.Nodes > 2 {
+			t.Errorf("%d records and %d writes/s get %d x %s", records, writes, c.Layout.Nodes, c.MachineType.Name)
 		}
 	}
 }
@@ -176,11 +177,11 @@ func TestBurstableMachineNeedsAKnownBaseline(t *testing.T) {
 	fixed, _ := catalog.Find(nil, "r6g.large")
 	for speed, want := range map[float64]string{0: "r6g.large", 0.25: "t4g.xlarge"} {
 		cheap := fixed
-		cheap.Name, cheap.USDPerHour, cheap.Speed = "t4g.xlarge", 0.01, speed
+		cheap.Name, cheap.USDPerHour, cheap.StatedVCPUSpeed = "t4g.xlarge", 0.01, speed
 		in := managedInput(t, "catalog.types=*")
-		in.Types = []catalog.Type{fixed, cheap}
-		if _, c := search(t, in); c.Kind.Name != want {
-			t.Errorf("speed %g: %s, want %s", speed, c.Kind.Name, want)
+		in.Types = []catalog.MachineType{fixed, cheap}
+		if _, c := search(t, in); c.MachineType.Name != want {
+			t.Errorf("speed %g: %s, want %s", speed, c.MachineType.Name, want)
 		}
 	}
 }

@@ -20,26 +20,26 @@ import (
 
 func (*server) Testbed() (store.Testbed, bool) { return testServer{}, true }
 
-func (*server) Offers(m store.Measurement) bool { return m == store.KeyBytes }
+func (*server) ProvidesMeasurement(m store.Measurement) bool { return m == store.KeyBytes }
 
 // Servers derives the replication factor from the number of sampled servers per primary. It leaves Machine empty,
 // because a server reports only the cores of its own process.
-func (*server) Servers(r *result.Run) store.Servers {
+func (*server) Servers(r *result.Run) store.RunServers {
 	primaries := 0
 	for _, s := range r.Summary.Servers {
 		if s.Settings["role"] == "master" {
 			primaries++
 		}
 	}
-	return store.Servers{Copies: int(math.Round(float64(len(r.Summary.Servers)) / float64(max(primaries, 1))))}
+	return store.RunServers{Copies: int(math.Round(float64(len(r.Summary.Servers)) / float64(max(primaries, 1))))}
 }
 
-func (s *server) KeyMemory(r *result.Run, key model.Record) (measured, predicted float64) {
+func (s *server) KeyMemory(r *result.Run, key model.RecordShape) (measured, predicted float64) {
 	return keyMemory(r, s, key)
 }
 
 // keyMemory implements KeyMemory with the formulas of s.
-func keyMemory(r *result.Run, s store.Sharder, key model.Record) (measured, predicted float64) {
+func keyMemory(r *result.Run, s store.Sharder, key model.RecordShape) (measured, predicted float64) {
 	var allKeys float64
 	shards, _ := strconv.Atoi(r.NodeSetting("shards")) // zero for a single primary
 	for name := range r.Nodes {
@@ -69,10 +69,10 @@ type testServer struct{}
 
 func (testServer) Traits() store.TestbedTraits {
 	return store.TestbedTraits{
-		Installed:      true,
-		UncountedBytes: 66, // Ethernet, IPv4 and TCP
-		MemoryCaveat:   "the fork reserve, replication buffers and fragmentation are calculated, not measured",
-		FailoverSource: "the failover time follows store.node-timeout, and verify measures it",
+		InstalledByUser:      true,
+		UncountedHeaderBytes: 66, // Ethernet, IPv4 and TCP
+		MemoryCaveat:         "the fork reserve, replication buffers and fragmentation are calculated, not measured",
+		FailoverSource:       "the failover time follows store.node-timeout, and verify measures it",
 	}
 }
 

@@ -38,7 +38,7 @@ var firstReleaseWithFieldTTLs = map[string]int{Name: 900, RedisName: 704}
 type server struct {
 	store.BasicMeter
 	id      model.StoreID
-	release int // see store.Release
+	release int // see store.ReleaseNumber
 	traits  store.Traits
 }
 
@@ -63,25 +63,27 @@ func newRedis(version string) *server { return newServer(RedisName, version, "7.
 func newServer(name, version, defaultVersion string) *server {
 	s := &server{
 		id:      model.StoreID{Name: name, Version: cmp.Or(version, defaultVersion)},
-		release: store.Release(version, defaultVersion),
+		release: store.ReleaseNumber(version, defaultVersion),
 		traits: store.Traits{
 			IgnoredKeys: []string{"set-bytes", "keep-deletes", "today.max-item-size"},
 
-			Product: store.Product{Family: RedisName, DefaultVersion: defaultVersion, ConfigFile: name + ".conf", Reference: name != RedisName,
-				Monitoring: store.InfoCommand},
+			Product: store.Product{Family: RedisName, DefaultVersion: defaultVersion, ConfigFile: name + ".conf",
+				ShownByDefault: name != RedisName,
+				Monitoring:     store.InfoCommand},
 			Storage: store.Storage{StoredKeys: true, Snapshots: true, Eviction: true},
-			API:     store.API{Collections: true, Serves: builtinFeatures, ServesOwn: []requirements.Feature{requirements.Modules}},
+			API: store.API{Collections: true, Features: builtinFeatures,
+				FeaturesIfCurrentStore: []requirements.Feature{requirements.Modules}},
 			Limits: store.Limits{
-				DataLimit:       "maxmemory",
-				EmptyData:       1 << 20,
-				ConnectionBytes: connectionBytes,
-				MeasuredCores:   64, // planner/docs/accuracy.md
+				DataLimitSetting: "maxmemory",
+				BaseDataBytes:    1 << 20,
+				ConnectionBytes:  connectionBytes,
+				MeasuredCores:    64, // planner/docs/accuracy.md
 			},
 		},
 	}
 	s.traits.API.Commands = s.commandCosts()
 	if s.release >= firstReleaseWithFieldTTLs[name] {
-		s.traits.API.Serves = append(slices.Clone(builtinFeatures), requirements.FieldTTLs)
+		s.traits.API.Features = append(slices.Clone(builtinFeatures), requirements.FieldTTLs)
 	}
 	return s
 }
@@ -110,20 +112,20 @@ func (s *server) LoadsSnapshotsOf(id model.StoreID) bool {
 const maxStringBytes = 512 << 20
 
 func (s *server) Check(n *requirements.Namespace) error {
-	if r := n.LargestRecord(); r.Value/max(r.Bins, 1) > maxStringBytes {
-		return fmt.Errorf("a value of %d bytes is larger than proto-max-bulk-len, 512 MiB", r.Value)
+	if r := n.LargestRecord(); r.ValueBytes/max(r.Bins, 1) > maxStringBytes {
+		return fmt.Errorf("a value of %d bytes is larger than proto-max-bulk-len, 512 MiB", r.ValueBytes)
 	}
 	return nil
 }
 
 // DeadRecords counts the expired keys that active expiry has not yet removed. It returns zero if the requirements
 // state a number of keys instead of an insert rate, because that number includes expired keys, as DBSIZE does.
-func (s *server) DeadRecords(_ *requirements.Requirements, n *requirements.Namespace, t store.Turnover) store.Dead {
+func (s *server) DeadRecords(_ *requirements.Requirements, n *requirements.Namespace, t store.RecordChurn) store.DeadRecords {
 	const expiredShare = 0.1
 	if n.InsertRate.P90 == 0 {
-		return store.Dead{}
+		return store.DeadRecords{}
 	}
-	return store.Dead{Expired: t.Records * expiredShare}
+	return store.DeadRecords{Expired: t.Records * expiredShare}
 }
 
 func (s *server) Guarantees(r *requirements.Requirements) []string {
@@ -154,7 +156,7 @@ func (s *server) Caveats(r *requirements.Requirements) store.Caveats {
 	}
 	if r.Store.Snapshots {
 		c.Assumptions = append(c.Assumptions,
-			planfile.Assumption{Prior: true, Text: "snapshots are written with spare CPU time"})
+			planfile.Assumption{IsDefaultEstimate: true, Text: "snapshots are written with spare CPU time"})
 	}
 	if r.Store.TLS {
 		c.Unverified = append(c.Unverified, "the cost of TLS follows published benchmarks; size and verify run without TLS")

@@ -37,7 +37,7 @@ func (Topology) Check(r *requirements.Requirements) error {
 	switch {
 	case !slices.Contains(r.Redundancy.Copies, 1):
 		return errors.New("a cache with client-side hashing has no replicas: set redundancy.replication-factor=1")
-	case r.Linked():
+	case r.UsesXDR():
 		return errors.New("a cache with client-side hashing cannot replicate to other clusters: remove xdr.targets and redundancy.sites")
 	case r.Targets.Durability > 0:
 		return errors.New("a cache with client-side hashing loses data with every failed server: set targets.durability-nines=0")
@@ -45,13 +45,13 @@ func (Topology) Check(r *requirements.Requirements) error {
 	return nil
 }
 
-// Arrange returns l, because placement does not depend on the machine.
-func (Topology) Arrange(l topology.Layout, _ *requirements.Requirements, _ topology.Machine) topology.Layout {
+// CompleteLayout returns l, because placement does not depend on the machine.
+func (Topology) CompleteLayout(l topology.Layout, _ *requirements.Requirements, _ topology.Machine) topology.Layout {
 	return l
 }
 
-// Existing returns the layout with a replication factor of 1.
-func (Topology) Existing(l topology.Layout, _ *requirements.Today) topology.Layout {
+// ExistingLayout returns the layout with a replication factor of 1.
+func (Topology) ExistingLayout(l topology.Layout, _ *requirements.CurrentCluster) topology.Layout {
 	l.Copies = 1
 	return l
 }
@@ -59,8 +59,8 @@ func (Topology) Existing(l topology.Layout, _ *requirements.Today) topology.Layo
 // MaxCopies returns 1.
 func (Topology) MaxCopies() int { return 1 }
 
-// Reject requires a replication factor of 1, and that a rack remains after the failures.
-func (Topology) Reject(l topology.Layout) planfile.Rule {
+// RejectingRule requires a replication factor of 1, and that a rack remains after the failures.
+func (Topology) RejectingRule(l topology.Layout) planfile.Rule {
 	switch {
 	case l.Copies > 1:
 		return planfile.RuleNoReplicas
@@ -85,10 +85,10 @@ func (Topology) NewShapes() topology.Shapes { return topology.ExactShapes(comput
 // nodes.
 func computeShape(l topology.Layout) *topology.Shape {
 	s := &topology.Shape{Layout: l}
-	s.Survives = func() []float64 { return []float64{1, 0} }
+	s.SurvivalProbabilities = func() []float64 { return []float64{1, 0} }
 	rackLosses := model.CutSets{{Racks: 1, Count: min(l.Racks, l.Nodes)}}
-	s.RackLosses = func() model.CutSets { return rackLosses }
-	s.LostUnits = func() int { return 1 }
+	s.RackLossCutSets = func() model.CutSets { return rackLosses }
+	s.NumLostPartitions = func() int { return 1 }
 	s.States[planfile.Healthy] = ringSpread(l.Nodes, 1)
 	if l.FailNodes > 0 && l.FailNodes < l.Nodes {
 		s.States[planfile.NodesLost] = ringSpread(l.Nodes-l.FailNodes, binomial(l.Nodes, l.FailNodes))
@@ -103,7 +103,7 @@ func computeShape(l topology.Layout) *topology.Shape {
 // is the number of different failures that leave that many nodes.
 func ringSpread(nodes int, failures float64) topology.Spread {
 	share := largestShare(nodes, failures)
-	return topology.Spread{Used: true, Alive: nodes, Masters: share, Writes: share, Stored: share}
+	return topology.Spread{IsRequiredState: true, LiveNodes: nodes, MasterShare: share, WriteShare: share, StoredShare: share}
 }
 
 // largestShare returns a share of the ring that no live node exceeds after any of the failures, except
@@ -122,36 +122,36 @@ func largestShare(nodes int, failures float64) float64 {
 // binomial returns the number of ways to select k of n things.
 func binomial(n, k int) float64 { return combin.GeneralizedBinomial(float64(n), float64(k)) }
 
-// Simpler returns nil, because each node runs one process.
-func (Topology) Simpler(*topology.Shape) []topology.Layout { return nil }
+// SimplerLayouts returns nil, because each node runs one process.
+func (Topology) SimplerLayouts(*topology.Shape) []topology.Layout { return nil }
 
 // Failover returns the model's time, which the clients' settings determine.
-func (Topology) Failover(_ *requirements.Requirements, m *model.Model) model.Triple {
+func (Topology) Failover(_ *requirements.Requirements, m *model.Model) model.Estimate {
 	return m.Failover
 }
 
 // Repairs returns the downtime, because there are no replicas to restore.
-func (Topology) Repairs(_ *topology.Layout, o topology.Outage) (node, rack topology.Repair) {
-	node = topology.Repair{Wait: o.Downtime}
+func (Topology) Repairs(_ *topology.Layout, o topology.OutageDurations) (node, rack topology.Repair) {
+	node = topology.Repair{WaitSeconds: o.Downtime}
 	return node, node
 }
 
-// Servers counts all nodes, because any node can take over a key.
-func (Topology) Servers(l *topology.Layout) int { return l.Nodes }
+// NodesServingRecord counts all nodes, because any node can take over a key.
+func (Topology) NodesServingRecord(l *topology.Layout) int { return l.Nodes }
 
-// Wording returns the phrases about a cache without replicas.
-func (Topology) Wording() topology.Wording {
-	return topology.Wording{
-		Unit:        "server's share of the cache",
-		Replication: "has no replicas",
-		Tolerated:   "the remaining servers have the capacity for all keys and the whole load",
+// Phrases returns the phrases about a cache without replicas.
+func (Topology) Phrases() topology.Phrases {
+	return topology.Phrases{
+		Unit:             "server's share of the cache",
+		Replication:      "has no replicas",
+		ToleratedFailure: "the remaining servers have the capacity for all keys and the whole load",
 		Unreplicated: "There are no replicas. When a server fails, its share of the cache is lost. The clients send its keys " +
 			"to the other servers, where reads miss until the application has written the keys again.",
 		Placement: fmt.Sprintf("clients use consistent hashing with %d points for each server, and take a failed server off the ring; "+
 			"the fullest server's share holds for %.0f%% of such rings", ringPointsPerServer, 100*(1-maxOverloadedRingShare)),
-		Existing: "The clients are assumed to use consistent hashing, and to take a failed server off the ring.",
+		ExistingPlacement: "The clients are assumed to use consistent hashing, and to take a failed server off the ring.",
 	}
 }
 
-// Obstacles returns nil.
-func (Topology) Obstacles(*requirements.Requirements) []string { return nil }
+// ScalingObstacles returns nil.
+func (Topology) ScalingObstacles(*requirements.Requirements) []string { return nil }

@@ -59,7 +59,7 @@ func TestTheFullestNodesShareHoldsForNearlyAllRings(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	f := func(l topology.Layout, state planfile.State, losses ...uint) {
 		t.Helper()
-		share, exceeded := computeShape(l).States[state].Stored, 0
+		share, exceeded := computeShape(l).States[state].StoredShare, 0
 		worst := make([]float64, rings)
 		for i := range worst {
 			worst[i] = worstShare(randomRing(rng, l.Nodes), l.Nodes, losses)
@@ -96,7 +96,7 @@ func TestMoreNodesNeverHaveALargerShare(t *testing.T) {
 		previous := math.Inf(1)
 		for nodes := failures + 1; nodes <= 1000; nodes++ {
 			states := computeShape(topology.Layout{Nodes: nodes, Racks: 1, FailNodes: failures}).States
-			share := max(states[planfile.Healthy].Stored, states[planfile.NodesLost].Stored)
+			share := max(states[planfile.Healthy].StoredShare, states[planfile.NodesLost].StoredShare)
 			if !(share < previous && share <= 1) {
 				t.Fatalf("%d nodes with %d failures: share %g after %g", nodes, failures, share, previous)
 			}
@@ -107,12 +107,14 @@ func TestMoreNodesNeverHaveALargerShare(t *testing.T) {
 
 func TestTheRemainingNodesTakeAllKeysWithoutARebuild(t *testing.T) {
 	s := computeShape(topology.Layout{Nodes: 3, Copies: 1, Racks: 3, FailNodes: 2, FailRacks: 1})
-	if got, want := s.States[planfile.NodesLost], (topology.Spread{Used: true, Alive: 1, Masters: 1, Writes: 1, Stored: 1}); got != want {
+	if got, want := s.States[planfile.NodesLost], (topology.Spread{IsRequiredState: true, LiveNodes: 1,
+		MasterShare: 1, WriteShare: 1, StoredShare: 1}); got != want {
 		t.Errorf("the last node: %+v, want %+v", got, want)
 	}
 	alive := map[planfile.State]int{planfile.Healthy: 3, planfile.NodesLost: 1, planfile.RackLost: 2}
 	for state := range planfile.NumStates {
-		if sp := s.States[state]; sp.Alive != alive[state] || sp.Used != (sp.Alive > 0) || sp.Send+sp.Fill > 0 {
+		if sp := s.States[state]; sp.LiveNodes != alive[state] || sp.IsRequiredState != (sp.LiveNodes > 0) ||
+			sp.RebuildSendShare+sp.RebuildReceiveShare > 0 {
 			t.Errorf("%s: %+v, want %d live nodes that copy nothing", state.Key(), sp, alive[state])
 		}
 	}
@@ -124,7 +126,7 @@ func TestLayoutsNeedOneReplicaAndASurvivor(t *testing.T) {
 		{Copies: 2, Racks: 1}:                             planfile.RuleNoReplicas,
 		{Copies: 1, Racks: 2, FailRacks: 2}:               planfile.RuleRacks,
 	} {
-		if got := (Topology{}).Reject(l); got != want {
+		if got := (Topology{}).RejectingRule(l); got != want {
 			t.Errorf("Reject(%+v) = %q, want %q", l, got, want)
 		}
 	}

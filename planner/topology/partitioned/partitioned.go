@@ -20,20 +20,20 @@ import (
 
 // Topology implements topology.Topology.
 type Topology struct {
-	topology.Replicated
+	topology.ReplicationRules
 	topology.ProcessPerNode
 }
 
 // Check accepts all requirements.
 func (Topology) Check(*requirements.Requirements) error { return nil }
 
-// Arrange returns l, because placement does not depend on the machine.
-func (Topology) Arrange(l topology.Layout, _ *requirements.Requirements, _ topology.Machine) topology.Layout {
+// CompleteLayout returns l, because placement does not depend on the machine.
+func (Topology) CompleteLayout(l topology.Layout, _ *requirements.Requirements, _ topology.Machine) topology.Layout {
 	return l
 }
 
-// Existing caps the replication factor at the number of nodes.
-func (Topology) Existing(l topology.Layout, _ *requirements.Today) topology.Layout {
+// ExistingLayout caps the replication factor at the number of nodes.
+func (Topology) ExistingLayout(l topology.Layout, _ *requirements.CurrentCluster) topology.Layout {
 	l.Copies = min(l.Copies, l.Nodes)
 	return l
 }
@@ -49,23 +49,23 @@ func (Topology) MinNodes(l topology.Layout, _ *requirements.Requirements) (int, 
 // NewShapes returns an empty cache of placements.
 func (Topology) NewShapes() topology.Shapes { return newShapeCache() }
 
-// Simpler returns nil, because each node runs one process.
-func (Topology) Simpler(*topology.Shape) []topology.Layout { return nil }
+// SimplerLayouts returns nil, because each node runs one process.
+func (Topology) SimplerLayouts(*topology.Shape) []topology.Layout { return nil }
 
 // Failover returns the model's time, which no requirement changes.
-func (Topology) Failover(_ *requirements.Requirements, m *model.Model) model.Triple {
+func (Topology) Failover(_ *requirements.Requirements, m *model.Model) model.Estimate {
 	return m.Failover
 }
 
 // Repairs lets the remaining nodes restore the replicas. The copying cannot start until the failed nodes return if
 // every node has all data already, or if the cluster is not sized for the data of a failed rack.
-func (Topology) Repairs(l *topology.Layout, o topology.Outage) (node, rack topology.Repair) {
+func (Topology) Repairs(l *topology.Layout, o topology.OutageDurations) (node, rack topology.Repair) {
 	// Overlapping rebuilds slow each other, because the same nodes send the data. Copying the partitions with the
 	// fewest replicas first makes up for that, unless each failure removes a replica of every partition.
 	contention := float64(max(l.Copies-2, 0))
-	node = topology.Repair{Wait: o.Delay, Copy: max(o.Rebuild, o.Failover)}
+	node = topology.Repair{WaitSeconds: o.Delay, CopySeconds: max(o.Rebuild, o.Failover)}
 	if l.Nodes <= l.Copies {
-		node.Wait = o.Downtime
+		node.WaitSeconds = o.Downtime
 		node.Contention = contention
 	}
 	if l.Racks >= l.Nodes {
@@ -73,24 +73,24 @@ func (Topology) Repairs(l *topology.Layout, o topology.Outage) (node, rack topol
 	}
 	size := l.Nodes / max(l.Racks, 1)
 	rack = node
-	rack.Copy = o.Failover + float64(size)*(node.Copy-o.Failover)
+	rack.CopySeconds = o.Failover + float64(size)*(node.CopySeconds-o.Failover)
 	if l.FailRacks == 1 && l.Nodes-size >= l.Copies {
-		rack.Copy = max(o.RackRebuild, o.Failover)
+		rack.CopySeconds = max(o.RackRebuild, o.Failover)
 	}
 	if l.Racks == l.Copies {
 		rack.Contention = contention
 	}
 	if l.FailRacks == 0 {
-		rack.Wait = o.Downtime
+		rack.WaitSeconds = o.Downtime
 	}
 	return node, rack
 }
 
-// Wording returns the phrases about partitions.
-func (t Topology) Wording() topology.Wording {
-	w := t.Replicated.Wording()
+// Phrases returns the phrases about partitions.
+func (t Topology) Phrases() topology.Phrases {
+	w := t.ReplicationRules.Wording()
 	w.Unit, w.Rebuild = "data partition", "the rebuild"
-	w.Recovery = func(r topology.Recovery) string {
+	w.Recovery = func(r topology.RecoveryTexts) string {
 		if r.Nodes <= r.Copies {
 			return fmt.Sprintf("When a server fails, failover takes about %s. No other server can take over its replicas, so they are missing "+
 				"until it is replaced (%s, redundancy.server-downtime) and refilled, which takes about %s%s.",
@@ -100,9 +100,9 @@ func (t Topology) Wording() topology.Wording {
 			r.Failover, r.Copies, r.Rebuild, r.RebuildOrigin)
 	}
 	w.Placement = fmt.Sprintf("records are spread randomly over the partitions; only some failure combinations were evaluated, "+
-		"and the others may add up to %s to a server's load", display.Percent(PositionError))
+		"and the others may add up to %s to a server's load", display.Percent(FailurePositionError))
 	return w
 }
 
-// Obstacles returns nil.
-func (Topology) Obstacles(*requirements.Requirements) []string { return nil }
+// ScalingObstacles returns nil.
+func (Topology) ScalingObstacles(*requirements.Requirements) []string { return nil }

@@ -14,7 +14,9 @@ import (
 // Pools and tables depend only on their keys and never change, so each is computed once for the whole
 // process. The keys are bounded by requirements.MaxNodes.
 var (
-	poolOf   = topology.Memoize(func(nodes int) *partition.Pool { return partition.NewPool(membership{nodes: nodes}.viewWithout(nil)) })
+	poolOf = topology.Memoize(func(nodes int) *partition.RankedNodes {
+		return partition.RankNodes(membership{nodes: nodes}.viewWithout(nil))
+	})
 	tablesOf = topology.Memoize(func(m membership) *partitionTables { return newTables(m, poolOf(poolSize(m.nodes))) })
 )
 
@@ -30,7 +32,7 @@ func newShapeCache() *shapeCache {
 func (c *shapeCache) Of(l topology.Layout) *topology.Shape   { return c.realShapeOf(l) }
 func (c *shapeCache) Even(l topology.Layout) *topology.Shape { return c.evenShapeOf(l) }
 
-// poolSize returns the number of nodes in the partition.Pool from which the tables of a cluster are derived. Each size
+// poolSize returns the number of nodes in the partition.RankedNodes from which the tables of a cluster are derived. Each size
 // is 1.5 times the previous one, so there are few pools, and a cluster uses most of the nodes in its pool.
 func poolSize(nodes int) int {
 	size := 4
@@ -43,8 +45,8 @@ func poolSize(nodes int) int {
 // realShape computes a layout's spreads in each failure state.
 func realShape(l topology.Layout) *topology.Shape {
 	t := tablesOf(membershipOf(l))
-	s := &topology.Shape{Layout: l, Survives: t.survivalChances, RackLosses: t.rackLosses}
-	s.LostUnits = func() int { return t.countUnavailable(t.nodeRange(1, min(l.Copies, l.Nodes))) }
+	s := &topology.Shape{Layout: l, SurvivalProbabilities: t.survivalProbabilities, RackLossCutSets: t.rackLosses}
+	s.NumLostPartitions = func() int { return t.countUnavailable(t.nodeRange(1, min(l.Copies, l.Nodes))) }
 	s.States[planfile.Healthy] = t.healthySpread
 	firstNodes, firstRacks := []int{1}, []int{0}
 	if l.Nodes <= maxNodesForTwoPositions {
@@ -56,7 +58,7 @@ func realShape(l topology.Layout) *topology.Shape {
 			if k <= l.FailNodes {
 				mergeWorst(&s.States[planfile.NodesLost], lost.beforeRebuild)
 				mergeWorst(&s.States[planfile.NodesLostMigrating], lost.migrating)
-				mergeWorst(&s.States[planfile.Restored], lost.restored)
+				mergeWorst(&s.States[planfile.RedundancyRestored], lost.restored)
 			}
 			if k == 1 && l.Copies == 1 {
 				lost = t.afterFailure(failure{first: first, count: k, graceful: true})
@@ -78,54 +80,54 @@ func realShape(l topology.Layout) *topology.Shape {
 }
 
 // addRefillTraffic handles the states with fewer live nodes than replicas, in which the lost replicas can be restored
-// only on the failed nodes. It raises Fill and Send to cover refilling those nodes.
+// only on the failed nodes. It raises RebuildReceiveShare and RebuildSendShare to cover refilling those nodes.
 func addRefillTraffic(s *topology.Shape) {
 	held := min(float64(s.Copies)/float64(s.Nodes), 1)
 	for _, state := range []planfile.State{planfile.NodesLostMigrating, planfile.RackLost, planfile.RollingRestart} {
-		if sp := &s.States[state]; sp.Alive > 0 && sp.Alive < s.Copies {
-			sp.Fill = max(sp.Fill, held)
-			sp.Send = max(sp.Send, held*float64(s.Nodes-sp.Alive)/float64(sp.Alive))
+		if sp := &s.States[state]; sp.LiveNodes > 0 && sp.LiveNodes < s.Copies {
+			sp.RebuildReceiveShare = max(sp.RebuildReceiveShare, held)
+			sp.RebuildSendShare = max(sp.RebuildSendShare, held*float64(s.Nodes-sp.LiveNodes)/float64(sp.LiveNodes))
 		}
 	}
 }
 
 // Up to maxNodesForTwoPositions nodes, each failure is evaluated twice, starting at the first and at the middle node or
 // rack, and the worse result counts. Larger clusters are evaluated only at the first position, because their tables
-// take long to compute. A failure at any other position adds at most PositionError to a node's load.
+// take long to compute. A failure at any other position adds at most FailurePositionError to a node's load.
 const (
 	maxNodesForTwoPositions = 24
-	PositionError           = 0.05
+	FailurePositionError    = 0.05
 )
 
 // mergeWorst gives each field of s the worse of its values in s and o.
 func mergeWorst(s *topology.Spread, o topology.Spread) {
-	if !s.Used {
+	if !s.IsRequiredState {
 		*s = o
-		s.Used = true
+		s.IsRequiredState = true
 		return
 	}
-	s.Alive, s.Pair = min(s.Alive, o.Alive), max(s.Pair, o.Pair)
-	s.Masters = max(s.Masters, o.Masters)
-	s.Writes = max(s.Writes, o.Writes)
-	s.Stored = max(s.Stored, o.Stored)
-	s.Fill = max(s.Fill, o.Fill)
-	s.Send = max(s.Send, o.Send)
+	s.LiveNodes, s.PeerWriteShare = min(s.LiveNodes, o.LiveNodes), max(s.PeerWriteShare, o.PeerWriteShare)
+	s.MasterShare = max(s.MasterShare, o.MasterShare)
+	s.WriteShare = max(s.WriteShare, o.WriteShare)
+	s.StoredShare = max(s.StoredShare, o.StoredShare)
+	s.RebuildReceiveShare = max(s.RebuildReceiveShare, o.RebuildReceiveShare)
+	s.RebuildSendShare = max(s.RebuildSendShare, o.RebuildSendShare)
 	s.Unavailable = max(s.Unavailable, o.Unavailable)
 }
 
 // evenShape returns the shape of a perfectly even placement of whole partitions.
 func evenShape(l topology.Layout) *topology.Shape {
 	s := &topology.Shape{Layout: l}
-	s.Survives = sync.OnceValue(func() []float64 {
+	s.SurvivalProbabilities = sync.OnceValue(func() []float64 {
 		random := model.RandomSurvival(l.Nodes, l.Copies, cluster.Partitions)
 		return random[:min(len(random), l.Copies+maxFailuresBeyondRF+1)]
 	})
 	s.States[planfile.Healthy] = evenSpread(l, l.Nodes, 0)
 	if lost := min(l.FailNodes, l.Nodes-1); lost > 0 {
-		s.States[planfile.Restored] = evenSpread(l, l.Nodes-lost, 0)
+		s.States[planfile.RedundancyRestored] = evenSpread(l, l.Nodes-lost, 0)
 		s.States[planfile.NodesLostMigrating] = evenSpread(l, l.Nodes-lost, lost)
-		s.States[planfile.NodesLost] = s.States[planfile.Restored]
-		s.States[planfile.NodesLost].Stored = 0 // a node stores no more than in the healthy state
+		s.States[planfile.NodesLost] = s.States[planfile.RedundancyRestored]
+		s.States[planfile.NodesLost].StoredShare = 0 // a node stores no more than in the healthy state
 	}
 	if lost := l.NodesInFailedRacks(); l.FailRacks > 0 && lost < l.Nodes {
 		s.States[planfile.RackLost] = evenSpread(l, l.Nodes-lost, lost)
@@ -144,16 +146,16 @@ func evenSpread(l topology.Layout, alive, lost int) topology.Spread {
 	busiest := func(partitions int) float64 { return float64((partitions+alive-1)/alive) / cluster.Partitions }
 	replicas := cluster.Partitions * min(l.Copies, alive)
 	s := topology.Spread{
-		Used:    true,
-		Alive:   alive,
-		Masters: busiest(cluster.Partitions),
-		Writes:  busiest(replicas),
-		Stored:  busiest(replicas),
+		IsRequiredState: true,
+		LiveNodes:       alive,
+		MasterShare:     busiest(cluster.Partitions),
+		WriteShare:      busiest(replicas),
+		StoredShare:     busiest(replicas),
 	}
 	if lost > 0 {
 		surviving := cluster.Partitions*l.Copies - lost*(cluster.Partitions*l.Copies/l.Nodes)
-		s.Fill = busiest(max(replicas-surviving, 0))
-		s.Send = s.Fill
+		s.RebuildReceiveShare = busiest(max(replicas-surviving, 0))
+		s.RebuildSendShare = s.RebuildReceiveShare
 	}
 	return s
 }

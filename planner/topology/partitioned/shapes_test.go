@@ -22,10 +22,10 @@ func reportsOf(l membership) (reports map[cluster.NodeID]*partition.Report) {
 	}
 	for p := range cluster.Partitions {
 		for _, m := range t.Replicas(p) {
-			reports[v.Members[m].Node].Copies[p] = lineage.Copy{State: lineage.Full, Key: v.Key}
+			reports[v.Members[m].Node].Replicas[p] = lineage.Replica{State: lineage.Full, Key: v.Key}
 		}
 		for _, r := range reports {
-			r.Established[p] = v.Key
+			r.EstablishedViews[p] = v.Key
 		}
 	}
 	return reports
@@ -58,19 +58,20 @@ func checkLoss(t *testing.T, l membership, dead []int, real *partition.Plan) {
 	t.Helper()
 	n := l.nodes - len(dead)
 	unavailable, masters, fill := 0, make([]int, n), make([]int, n)
-	for p := range real.Parts {
-		part := &real.Parts[p]
+	for p := range real.Partitions {
+		part := &real.Partitions[p]
 		if !part.Available {
 			unavailable++
 			continue
 		}
 		masters[part.Master]++
-		for _, m := range part.Fill {
+		for _, m := range part.ReplicasToFill {
 			fill[m]++
 		}
 	}
 	got := tablesOf(l).spreadsWithout(dead, false).migrating
-	if got.Unavailable != unavailable || got.Masters != maxPartitionShare(masters) || got.Fill != maxPartitionShare(fill) {
+	if got.Unavailable != unavailable || got.MasterShare != maxPartitionShare(masters) ||
+		got.RebuildReceiveShare != maxPartitionShare(fill) {
 		t.Errorf("%+v without %v: %+v, the nodes plan %d unavailable, %g masters, %g fills",
 			l, dead, got, unavailable, maxPartitionShare(masters), maxPartitionShare(fill))
 	}
@@ -87,15 +88,15 @@ func TestEvenShapeIsNeverWorseThanTheRealOne(t *testing.T) {
 		low, real := evenShape(l), newShapeCache().Of(l)
 		for i := range planfile.NumStates {
 			a, b := low.States[i], real.States[i]
-			if a.Used != b.Used || a.Alive != b.Alive && a.Used {
+			if a.IsRequiredState != b.IsRequiredState || a.LiveNodes != b.LiveNodes && a.IsRequiredState {
 				t.Errorf("%+v, %s: even %+v, real %+v", l, i.Key(), a, b)
 			}
 			for _, pair := range [][2]float64{
-				{a.Masters, b.Masters},
-				{a.Writes, b.Writes},
-				{a.Stored, b.Stored},
-				{a.Fill, b.Fill},
-				{a.Send, b.Send},
+				{a.MasterShare, b.MasterShare},
+				{a.WriteShare, b.WriteShare},
+				{a.StoredShare, b.StoredShare},
+				{a.RebuildReceiveShare, b.RebuildReceiveShare},
+				{a.RebuildSendShare, b.RebuildSendShare},
 			} {
 				if pair[0] > pair[1]+1e-12 {
 					t.Errorf("%+v, %s: the even spread %+v is above the real %+v", l, i.Key(), a, b)
@@ -121,7 +122,7 @@ func TestRackAwarePlacementSurvivesARack(t *testing.T) {
 
 func TestReplicaSetsAreDistinct(t *testing.T) {
 	v := membership{nodes: 5}.viewWithout(nil)
-	sets := replicaSets(partition.NewPool(v).Assign(v, 2))
+	sets := replicaSets(partition.RankNodes(v).Assign(v, 2))
 	if len(sets) != 10 {
 		t.Errorf("%d pairs of 5 nodes share a partition, want all 10", len(sets))
 	}

@@ -56,12 +56,12 @@ func (m membership) nodesOfRacks(first, k int) []int {
 // takes milliseconds, so each is computed once, on demand.
 type partitionTables struct {
 	membership
-	pool            *partition.Pool       // has all nodes of the layout
-	replicas        *partition.Assignment // the assignment while all nodes are up
-	healthySpread   topology.Spread
-	survivalChances func() []float64
-	rackLosses      func() model.CutSets
-	afterFailure    func(failure) failureSpreads
+	pool                  *partition.RankedNodes // has all nodes of the layout
+	replicas              *partition.Assignment  // the assignment while all nodes are up
+	healthySpread         topology.Spread
+	survivalProbabilities func() []float64
+	rackLosses            func() model.CutSets
+	afterFailure          func(failure) failureSpreads
 }
 
 // failure is the simultaneous loss of count nodes or racks, starting at first. Nodes that leave gracefully hand over
@@ -78,10 +78,10 @@ type failureSpreads struct{ beforeRebuild, migrating, restored topology.Spread }
 // durability includes. Surviving that many has a probability far below 0.1%.
 const maxFailuresBeyondRF = 3
 
-func newTables(m membership, pool *partition.Pool) *partitionTables {
+func newTables(m membership, pool *partition.RankedNodes) *partitionTables {
 	t := &partitionTables{membership: m, pool: pool, replicas: pool.Assign(m.viewWithout(nil), m.copies)}
 	t.healthySpread = steadyStateSpread(t.replicas, m.nodes)
-	t.survivalChances = sync.OnceValue(func() []float64 {
+	t.survivalProbabilities = sync.OnceValue(func() []float64 {
 		return model.Survival(m.nodes, replicaSets(t.replicas), min(m.nodes, m.copies+maxFailuresBeyondRF), 1)
 	})
 	t.rackLosses = sync.OnceValue(func() model.CutSets { return model.RackCutSets(replicaSets(t.replicas), m.racks) })
@@ -97,8 +97,9 @@ func newTables(m membership, pool *partition.Pool) *partitionTables {
 // steadyStateSpread returns the spread of the given number of nodes that hold exactly their assigned replicas.
 func steadyStateSpread(a *partition.Assignment, nodes int) topology.Spread {
 	b := a.Balance()
-	return topology.Spread{Used: true, Alive: nodes, Masters: maxPartitionShare(b.Masters), Writes: maxPartitionShare(b.Copies),
-		Pair: busiestPairShare(a, nodes, nil), Stored: maxPartitionShare(b.Copies)}
+	return topology.Spread{IsRequiredState: true, LiveNodes: nodes, MasterShare: maxPartitionShare(b.Masters),
+		WriteShare:     maxPartitionShare(b.Replicas),
+		PeerWriteShare: busiestPairShare(a, nodes, nil), StoredShare: maxPartitionShare(b.Replicas)}
 }
 
 // countUnavailable returns the number of partitions whose replicas are all on the dead nodes.
@@ -147,7 +148,7 @@ func (t *partitionTables) spreadsWithout(dead []int, graceful bool) failureSprea
 		}
 		switch {
 		case len(survivingReplicas) > 0:
-			acting[p] = next.First(p, survivingReplicas)
+			acting[p] = next.BestRanked(p, survivingReplicas)
 		case graceful:
 			handedOver++
 		default:
@@ -170,11 +171,11 @@ func (t *partitionTables) spreadsWithout(dead []int, graceful bool) failureSprea
 	a.restored = steadyStateSpread(next, alive)
 	a.restored.Unavailable = unavailable
 	a.beforeRebuild = a.restored
-	a.beforeRebuild.Masters, a.beforeRebuild.Stored = maxPartitionShare(masters), maxPartitionShare(kept)
-	a.beforeRebuild.Pair = busiestPairShare(next, alive, acting)
+	a.beforeRebuild.MasterShare, a.beforeRebuild.StoredShare = maxPartitionShare(masters), maxPartitionShare(kept)
+	a.beforeRebuild.PeerWriteShare = busiestPairShare(next, alive, acting)
 	a.migrating = a.beforeRebuild
-	a.migrating.Stored, a.migrating.Fill = maxPartitionShare(stored), maxPartitionShare(fill)
-	a.migrating.Send = maxPartitionShare(append(send, handedOver/max(len(dead), 1)))
+	a.migrating.StoredShare, a.migrating.RebuildReceiveShare = maxPartitionShare(stored), maxPartitionShare(fill)
+	a.migrating.RebuildSendShare = maxPartitionShare(append(send, handedOver/max(len(dead), 1)))
 	return a
 }
 

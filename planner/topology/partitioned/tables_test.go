@@ -17,9 +17,10 @@ func TestNoLossIsMuchWorseThanTheOnesEvaluated(t *testing.T) {
 		for i := range all {
 			mergeWorst(&worst, g.afterFailure(lose(i)).migrating)
 		}
-		if worst.Masters > evaluated.Masters*(1+PositionError) || worst.Stored > evaluated.Stored*(1+PositionError) {
+		if worst.MasterShare > evaluated.MasterShare*(1+FailurePositionError) ||
+			worst.StoredShare > evaluated.StoredShare*(1+FailurePositionError) {
 			t.Errorf("%+v: %s, the worst gives a node %.4f of the masters and %.4f of the data, those evaluated %.4f and %.4f",
-				l, what, worst.Masters, worst.Stored, evaluated.Masters, evaluated.Stored)
+				l, what, worst.MasterShare, worst.StoredShare, evaluated.MasterShare, evaluated.StoredShare)
 		}
 	}
 	for _, n := range [][5]int{{6, 2, 1, 1, 0}, {12, 2, 1, 1, 0}, {24, 3, 3, 1, 1}, {30, 3, 3, 1, 1}, {40, 2, 1, 1, 0}, {60, 3, 5, 1, 1}} {

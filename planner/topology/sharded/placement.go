@@ -23,10 +23,10 @@ type Placement struct {
 	Shards [][]int
 }
 
-// Place spreads shards over the servers, each with the given number of replicas, counting the primary. The replicas of a
+// PlaceShards spreads shards over the servers, each with the given number of replicas, counting the primary. The replicas of a
 // shard are on different servers and in different zones if there are enough of those. The replicas of one server's
 // primaries are on as many servers as possible, so that a failover spreads the load.
-func Place(servers, zones, shards, copies int) Placement {
+func PlaceShards(servers, zones, shards, copies int) Placement {
 	p := Placement{Servers: servers, Zones: max(min(zones, servers), 1)}
 	used := make([]int, servers) // how often each distance from the primary was chosen
 	for servers%p.Zones == 0 && len(p.Shards)+servers <= shards {
@@ -86,26 +86,26 @@ type Failure struct {
 	Zones bool
 }
 
-// Outcome describes the cluster after a failure. Each number is the maximum over all servers and
+// FailureOutcome describes the cluster after a failure. Each number is the maximum over all servers and
 // all choices of the failed servers or zones.
-type Outcome struct {
+type FailureOutcome struct {
 	Processes int // the processes on one server
 	Primaries int // the primaries on one server, including the replicas that may be promoted
-	// Syncs is the number of primaries on one server that send a full synchronization when the
+	// FullSyncs is the number of primaries on one server that send a full synchronization when the
 	// failed servers are replaced.
-	Syncs int
-	// Lost is the number of shards that the failure can leave without any copy.
-	Lost int
+	FullSyncs int
+	// LostShards is the number of shards that the failure can leave without any copy.
+	LostShards int
 	// NoQuorum reports that half of the primaries or more can fail, so that no replica is promoted. A single shard
 	// relies on Sentinel instead.
 	NoQuorum bool
 }
 
 // Survives reports whether every shard is served again after the failover.
-func (o Outcome) Survives() bool { return o.Lost == 0 && !o.NoQuorum }
+func (o FailureOutcome) Survives() bool { return o.LostShards == 0 && !o.NoQuorum }
 
-// After returns the worst outcome of a failure. The zero Failure gives the healthy cluster.
-func (p Placement) After(f Failure) Outcome {
+// AfterFailure returns the worst outcome of a failure. The zero Failure gives the healthy cluster.
+func (p Placement) AfterFailure(f Failure) FailureOutcome {
 	domain := func(server int) int {
 		if f.Zones {
 			return server % p.Zones
@@ -122,7 +122,7 @@ func (p Placement) After(f Failure) Outcome {
 	for i := range servers {
 		servers[i].promoted, servers[i].syncs = map[int]int{}, map[int]int{}
 	}
-	var o Outcome
+	var o FailureOutcome
 	for _, shard := range p.Shards {
 		primary, home := &servers[shard[0]], domain(shard[0])
 		primary.processes++
@@ -145,13 +145,13 @@ func (p Placement) After(f Failure) Outcome {
 			slices.Sort(domains)
 			key := fmt.Sprint(domains)
 			shardsByDomains[key]++
-			o.Lost = max(o.Lost, shardsByDomains[key])
+			o.LostShards = max(o.LostShards, shardsByDomains[key])
 		}
 	}
 	for _, s := range servers {
 		o.Processes = max(o.Processes, s.processes)
 		o.Primaries = max(o.Primaries, min(s.primaries+sumOfLargest(s.promoted, f.Count), s.processes))
-		o.Syncs = max(o.Syncs, min(sumOfLargest(s.syncs, f.Count), s.processes))
+		o.FullSyncs = max(o.FullSyncs, min(sumOfLargest(s.syncs, f.Count), s.processes))
 	}
 	o.NoQuorum = len(p.Shards) > 1 && 2*sumOfLargest(voters, f.Count) >= len(p.Shards)
 	return o
@@ -166,8 +166,8 @@ func sumOfLargest(counts map[int]int, n int) (sum int) {
 	return sum
 }
 
-// Groups returns the number of different sets of servers that hold a shard.
-func (p Placement) Groups() int { return len(p.replicaSets()) }
+// NumReplicaSets returns the number of different sets of servers that hold a shard.
+func (p Placement) NumReplicaSets() int { return len(p.replicaSets()) }
 
 // replicaSets returns the different sets of servers that hold a shard, each sorted.
 func (p Placement) replicaSets() [][]int {

@@ -6,14 +6,14 @@ import (
 	"headroom/planner/model"
 )
 
-// domain is a server or a zone, which fails as a whole. It holds each server s for which s%period == index.
-type domain struct {
+// failureDomain is a server or a zone, which fails as a whole. It holds each server s for which s%period == index.
+type failureDomain struct {
 	index, period  int
 	zones, servers int // 1 and 0 for a zone; 0 and 1 for a server
 	primaries      int // the primaries in the domain before any failure
 }
 
-func (d domain) has(server int) bool { return server%d.period == d.index }
+func (d failureDomain) has(server int) bool { return server%d.period == d.index }
 
 // quorumLosses returns the sequences of up to three failures in which the last failure takes down half of the primaries
 // or more, so that no replica is promoted. The earlier failures move primaries onto the servers that fail last.
@@ -21,12 +21,12 @@ func (p Placement) quorumLosses() (cuts model.CutSets) {
 	if len(p.Shards) == 1 {
 		return nil // Sentinel promotes a replica
 	}
-	var domains []domain
+	var domains []failureDomain
 	for i := range p.Zones {
-		domains = append(domains, domain{index: i, period: p.Zones, zones: 1})
+		domains = append(domains, failureDomain{index: i, period: p.Zones, zones: 1})
 	}
 	for i := range p.Servers {
-		domains = append(domains, domain{index: i, period: p.Servers, servers: 1})
+		domains = append(domains, failureDomain{index: i, period: p.Servers, servers: 1})
 	}
 	processes := make([]int, len(domains))
 	for _, shard := range p.Shards {
@@ -37,7 +37,7 @@ func (p Placement) quorumLosses() (cuts model.CutSets) {
 			processes[p.Zones+server]++
 		}
 	}
-	var used []domain
+	var used []failureDomain
 	for i, d := range domains {
 		if processes[i] > 0 {
 			used = append(used, d)
@@ -52,13 +52,13 @@ func (p Placement) quorumLosses() (cuts model.CutSets) {
 }
 
 // addQuorumLosses adds to cuts the shortest failure sequences that lose the quorum when the domain last fails.
-func (p Placement) addQuorumLosses(cuts *model.CutSets, last domain, domains []domain) {
-	none := domain{index: -1, period: 1}
+func (p Placement) addQuorumLosses(cuts *model.CutSets, last failureDomain, domains []failureDomain) {
+	none := failureDomain{index: -1, period: 1}
 	if p.losesQuorum(none, none, last) {
 		cuts.Add(last.zones, last.servers)
 		return
 	}
-	var harmless []domain
+	var harmless []failureDomain
 	for _, a := range domains {
 		switch {
 		case a == last || p.losesQuorum(none, none, a):
@@ -78,7 +78,7 @@ func (p Placement) addQuorumLosses(cuts *model.CutSets, last domain, domains []d
 }
 
 // losesQuorum reports whether half of the primaries or more are down if last fails after the failovers from a and b.
-func (p Placement) losesQuorum(a, b, last domain) bool {
+func (p Placement) losesQuorum(a, b, last failureDomain) bool {
 	if 2*(a.primaries+b.primaries+last.primaries) < len(p.Shards) {
 		return false // most shards keep their original primary
 	}

@@ -12,52 +12,56 @@ import (
 // number that survives the failures and leaves a vCPU for each process. A single shard needs no quorum of primaries.
 func placeShards(l topology.Layout) Placement {
 	if r := l.Shards; r.Count > 0 && (r.ForNodes == 0 || r.ForNodes == l.Nodes) {
-		return Place(l.Nodes, l.Racks, r.Count, l.Copies)
+		return PlaceShards(l.Nodes, l.Racks, r.Count, l.Copies)
 	}
-	maxShards := min(l.Nodes*l.Shards.VCPUs, MaxProcesses) / l.Copies
+	maxShards := min(l.Nodes*l.Shards.MaxProcessesPerNode, MaxProcesses) / l.Copies
 	if maxShards > l.Nodes && maxShards-maxShards%l.Nodes >= MinClusterShards {
 		maxShards -= maxShards % l.Nodes // the same number of primaries on each machine
 	}
 	for shards := maxShards; shards >= MinClusterShards && l.Nodes > 2*l.FailNodes; shards-- {
-		p := Place(l.Nodes, l.Racks, shards, l.Copies)
-		nodes := p.After(Failure{Count: l.FailNodes})
-		zones := p.After(Failure{Count: l.FailRacks, Zones: true})
+		p := PlaceShards(l.Nodes, l.Racks, shards, l.Copies)
+		nodes := p.AfterFailure(Failure{Count: l.FailNodes})
+		zones := p.AfterFailure(Failure{Count: l.FailRacks, Zones: true})
 		if l.Shards.Managed && l.Racks <= 2*l.FailRacks { // no number of shards would keep a majority
 			zones.NoQuorum = false
 		}
-		if nodes.Processes <= l.Shards.VCPUs && nodes.Survives() && zones.Survives() {
+		if nodes.Processes <= l.Shards.MaxProcessesPerNode && nodes.Survives() && zones.Survives() {
 			return p
 		}
 	}
-	if l.Shards.Several {
-		return Place(l.Nodes, l.Racks, MinClusterShards, l.Copies)
+	if l.Shards.RequiresMultiple {
+		return PlaceShards(l.Nodes, l.Racks, MinClusterShards, l.Copies)
 	}
-	return Place(l.Nodes, l.Racks, 1, l.Copies)
+	return PlaceShards(l.Nodes, l.Racks, 1, l.Copies)
 }
 
 // computeShape computes a layout's spreads in each failure state.
 func (t Topology) computeShape(l topology.Layout) *topology.Shape {
 	p := placeShards(l)
 	s := &topology.Shape{Layout: l, Placement: p.Shards, ShardShare: float64(ShardSlots(t.Slots, len(p.Shards))) / float64(t.Slots)}
-	s.Survives = sync.OnceValue(func() []float64 { return model.DistinctSurvival(l.Nodes, min(l.Copies, l.Nodes), p.Groups()) })
-	s.RackLosses = sync.OnceValue(func() model.CutSets { return model.RackCutSets(p.replicaSets(), p.Zones) })
+	s.SurvivalProbabilities = sync.OnceValue(func() []float64 {
+		return model.DistinctSurvival(l.Nodes,
+			min(l.Copies, l.Nodes), p.NumReplicaSets())
+	})
+	s.RackLossCutSets = sync.OnceValue(func() model.CutSets { return model.RackCutSets(p.replicaSets(), p.Zones) })
 	if !l.Shards.Managed { // a managed service promotes replicas itself
-		s.QuorumLosses = sync.OnceValue(p.quorumLosses)
+		s.QuorumLossCutSets = sync.OnceValue(p.quorumLosses)
 	}
-	s.LostUnits = func() int { return p.After(Failure{Count: l.Copies}).Lost }
+	s.NumLostPartitions = func() int { return p.AfterFailure(Failure{Count: l.Copies}).LostShards }
 	// syncing returns the spread while the replacements of the failed machines synchronize.
 	syncing := func(f Failure, alive int) topology.Spread {
-		o := p.After(f)
+		o := p.AfterFailure(f)
 		held := float64(o.Processes) * s.ShardShare
-		sp := topology.Spread{Used: true, Alive: alive, Masters: float64(o.Primaries) * s.ShardShare, Writes: held, Stored: held,
-			Fill: held, Send: float64(o.Syncs) * s.ShardShare, Unavailable: o.Lost}
+		sp := topology.Spread{IsRequiredState: true, LiveNodes: alive, MasterShare: float64(o.Primaries) * s.ShardShare,
+			WriteShare: held, StoredShare: held,
+			RebuildReceiveShare: held, RebuildSendShare: float64(o.FullSyncs) * s.ShardShare, Unavailable: o.LostShards}
 		if o.NoQuorum && !l.Shards.Managed {
 			sp.Unavailable = len(p.Shards)
 		}
 		return sp
 	}
 	withoutSync := func(sp topology.Spread) topology.Spread {
-		sp.Fill, sp.Send = 0, 0
+		sp.RebuildReceiveShare, sp.RebuildSendShare = 0, 0
 		return sp
 	}
 	s.States[planfile.Healthy] = withoutSync(syncing(Failure{}, l.Nodes))

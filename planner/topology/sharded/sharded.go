@@ -21,7 +21,7 @@ import (
 
 // Topology implements topology.Topology.
 type Topology struct {
-	topology.Replicated
+	topology.ReplicationRules
 	// Slots is the number of hash slots that the shards divide among themselves.
 	Slots int
 }
@@ -30,34 +30,35 @@ type Topology struct {
 func (Topology) Check(r *requirements.Requirements) error {
 	if r.Store.Shards > 1 && len(r.Application.CrossSlot) > 0 {
 		return fmt.Errorf("store.shards is %d, but a cluster rejects the application's use of %s (application.cross-slot)",
-			r.Store.Shards, requirements.Join(r.Application.CrossSlot))
+			r.Store.Shards, requirements.JoinList(r.Application.CrossSlot))
 	}
 	return nil
 }
 
-// Arrange allows as many processes as the machine has vCPUs for, because more shards never increase the load per
-// process. [Topology.Simpler] later proposes layouts with fewer shards.
-func (Topology) Arrange(l topology.Layout, r *requirements.Requirements, m topology.Machine) topology.Layout {
-	l.Shards = topology.ShardRule{VCPUs: m.Processes, Count: r.FixedShards(), Managed: m.Managed, Several: r.Kept.ClusterMode && !m.Managed}
+// CompleteLayout allows as many processes as the machine has vCPUs for, because more shards never increase the load per
+// process. [Topology.SimplerLayouts] later proposes layouts with fewer shards.
+func (Topology) CompleteLayout(l topology.Layout, r *requirements.Requirements, m topology.Machine) topology.Layout {
+	l.Shards = topology.ShardRule{MaxProcessesPerNode: m.Processes, Count: r.FixedShards(),
+		Managed: m.Managed, RequiresMultiple: r.PreservedProperties.ClusterMode && !m.Managed}
 	if m.Managed {
-		l.Shards.VCPUs = 1
+		l.Shards.MaxProcessesPerNode = 1
 	}
 	return l
 }
 
-// Existing assumes that each server runs one process, unless the number of shards is known.
-func (Topology) Existing(l topology.Layout, t *requirements.Today) topology.Layout {
-	l.Shards = topology.ShardRule{VCPUs: 1, Count: cmp.Or(t.Shards, max(l.Nodes/l.Copies, 1))}
+// ExistingLayout assumes that each server runs one process, unless the number of shards is known.
+func (Topology) ExistingLayout(l topology.Layout, t *requirements.CurrentCluster) topology.Layout {
+	l.Shards = topology.ShardRule{MaxProcessesPerNode: 1, Count: cmp.Or(t.Shards, max(l.Nodes/l.Copies, 1))}
 	return l
 }
 
-// Reject also requires that a majority of the zones remains, because a failover needs a majority. A managed service can
+// RejectingRule also requires that a majority of the zones remains, because a failover needs a majority. A managed service can
 // promote a replica without a majority.
-func (t Topology) Reject(l topology.Layout) planfile.Rule {
+func (t Topology) RejectingRule(l topology.Layout) planfile.Rule {
 	if l.FailRacks > 0 && l.Racks <= 2*l.FailRacks && !l.Shards.Managed {
 		return planfile.RuleZoneQuorum
 	}
-	return t.Replicated.Reject(l)
+	return t.ReplicationRules.RejectingRule(l)
 }
 
 // MinNodes returns the fewest nodes that survive the failures. It adds no spare node for a shard, because a lost replica
@@ -74,7 +75,7 @@ func (Topology) MinNodes(l topology.Layout, r *requirements.Requirements) (n int
 	if processes := l.Shards.Count * l.Copies; l.Shards.Managed && processes > n {
 		n, rule = processes, planfile.RuleShardNodes
 	}
-	if quorum := 2*l.FailNodes + 1; (r.Store.Shards > 1 || l.Shards.Several) && quorum > n {
+	if quorum := 2*l.FailNodes + 1; (r.Store.Shards > 1 || l.Shards.RequiresMultiple) && quorum > n {
 		n, rule = quorum, planfile.RulePrimaryQuorum
 	}
 	return n, rule
@@ -83,15 +84,15 @@ func (Topology) MinNodes(l topology.Layout, r *requirements.Requirements) (n int
 // NewShapes returns an empty cache of placements.
 func (t Topology) NewShapes() topology.Shapes { return topology.ExactShapes(t.computeShape) }
 
-// Simpler returns the layouts with fewer shards that have the same number of primaries on every machine. It returns nil
+// SimplerLayouts returns the layouts with fewer shards that have the same number of primaries on every machine. It returns nil
 // if the number of shards is fixed.
-func (Topology) Simpler(s *topology.Shape) []topology.Layout {
+func (Topology) SimplerLayouts(s *topology.Shape) []topology.Layout {
 	if s.Shards.Count > 0 {
 		return nil
 	}
 	var list []topology.Layout
 	for shards := s.Nodes; shards < len(s.Placement); shards += s.Nodes {
-		if shards == 1 && !s.Shards.Several || shards >= MinClusterShards {
+		if shards == 1 && !s.Shards.RequiresMultiple || shards >= MinClusterShards {
 			l := s.Layout
 			l.Shards.Count, l.Shards.ForNodes = shards, s.Nodes
 			list = append(list, l)
@@ -101,7 +102,7 @@ func (Topology) Simpler(s *topology.Shape) []topology.Layout {
 }
 
 // Failover returns the model's time if that was measured, and otherwise FailoverTime.
-func (Topology) Failover(r *requirements.Requirements, m *model.Model) model.Triple {
+func (Topology) Failover(r *requirements.Requirements, m *model.Model) model.Estimate {
 	if m.UsesDefault("failover_s") {
 		return FailoverTime(r.Store.NodeTimeout)
 	}
@@ -110,34 +111,35 @@ func (Topology) Failover(r *requirements.Requirements, m *model.Model) model.Tri
 
 // FailoverTime returns the failover time for a failure detection timeout, both in seconds. It follows
 // these measurements: 19 and 22 s at a timeout of 15 s, and 2.8 and 4.7 s at 2 s.
-func FailoverTime(nodeTimeout float64) model.Triple {
-	return model.Between(nodeTimeout+0.5, 1.25*nodeTimeout+1, 1.5*nodeTimeout+2)
+func FailoverTime(nodeTimeout float64) model.Estimate {
+	return model.NewEstimate(nodeTimeout+0.5, 1.25*nodeTimeout+1, 1.5*nodeTimeout+2)
 }
 
 // Repairs starts copying only after the failed node is replaced, because no other node takes over the lost replicas.
 // All shards synchronize in parallel.
-func (Topology) Repairs(_ *topology.Layout, o topology.Outage) (node, rack topology.Repair) {
-	return topology.Repair{Wait: o.Downtime, Copy: o.Rebuild}, topology.Repair{Wait: o.Downtime, Copy: max(o.Rebuild, o.RackRebuild)}
+func (Topology) Repairs(_ *topology.Layout, o topology.OutageDurations) (node, rack topology.Repair) {
+	return topology.Repair{WaitSeconds: o.Downtime, CopySeconds: o.Rebuild},
+		topology.Repair{WaitSeconds: o.Downtime, CopySeconds: max(o.Rebuild, o.RackRebuild)}
 }
 
-// Wording returns the phrases about shards.
-func (t Topology) Wording() topology.Wording {
-	w := t.Replicated.Wording()
+// Phrases returns the phrases about shards.
+func (t Topology) Phrases() topology.Phrases {
+	w := t.ReplicationRules.Wording()
 	w.Unit, w.Rebuild = "shard", "the full synchronization"
-	w.Recovery = func(r topology.Recovery) string {
+	w.Recovery = func(r topology.RecoveryTexts) string {
 		return fmt.Sprintf("When a server fails, replicas are promoted after about %s. Full redundancy returns when the server is replaced "+
 			"(%s, redundancy.server-downtime) and has synchronized (about %s).", r.Failover, r.Downtime, r.Rebuild)
 	}
-	w.Existing = "The shards are assumed to be spread evenly over the servers."
+	w.ExistingPlacement = "The shards are assumed to be spread evenly over the servers."
 	return w
 }
 
-// Obstacles returns the reasons why the data cannot be divided among shards.
-func (Topology) Obstacles(r *requirements.Requirements) (list []string) {
+// ScalingObstacles returns the reasons why the data cannot be divided among shards.
+func (Topology) ScalingObstacles(r *requirements.Requirements) (list []string) {
 	a := &r.Application
 	if len(a.CrossSlot) > 0 && r.Store.Shards <= 1 {
 		list = append(list, fmt.Sprintf("Only a single shard can serve the application's use of %s (application.cross-slot).",
-			requirements.Join(a.CrossSlot)))
+			requirements.JoinList(a.CrossSlot)))
 	}
 	if limit := r.Store.MaxShardSize; limit > 0 && a.LargestKey > limit {
 		list = append(list, fmt.Sprintf("One key or hash tag holds %s (application.largest-key), "+

@@ -16,8 +16,8 @@ func (Topology) CheckPlanned(planned *planfile.Candidate) error {
 	return nil
 }
 
-// Group returns one shard, with a node for each replica.
-func (Topology) Group(_, copies int) topology.TestCluster {
+// ReplicationGroup returns one shard, with a node for each replica.
+func (Topology) ReplicationGroup(_, copies int) topology.TestCluster {
 	return topology.TestCluster{Nodes: copies, Copies: copies, Shards: 1}
 }
 
@@ -32,7 +32,7 @@ func (Topology) MemoryCluster(planned *planfile.Candidate) topology.TestCluster 
 // Otherwise each node runs one primary.
 func (t Topology) FailoverCluster(planned *planfile.Candidate) topology.TestCluster {
 	if planned.Sharding.Shards == 1 {
-		return t.Group(planned.Nodes, planned.Copies)
+		return t.ReplicationGroup(planned.Nodes, planned.Copies)
 	}
 	nodes := min(planned.Nodes, max(planned.Copies, MinClusterShards))
 	return topology.TestCluster{Nodes: nodes, Copies: planned.Copies, Shards: nodes}
@@ -41,7 +41,7 @@ func (t Topology) FailoverCluster(planned *planfile.Candidate) topology.TestClus
 // FailureCluster leaves out the planned nodes that run no process. The test cluster keeps the planned number of shards.
 // If it has fewer nodes than planned or too many processes, it is limited to one shard per node, or to MinClusterShards
 // if that is more.
-func (Topology) FailureCluster(planned *planfile.Candidate, b topology.Budget) topology.TestCluster {
+func (Topology) FailureCluster(planned *planfile.Candidate, b topology.TestClusterLimits) topology.TestCluster {
 	c := b.ScaleDown(planned)
 	c.Shards, c.Racks = planned.Sharding.Shards, min(c.Racks, c.Nodes)
 	processes := c.Shards * c.Copies
@@ -51,12 +51,12 @@ func (Topology) FailureCluster(planned *planfile.Candidate, b topology.Budget) t
 	if c.Nodes < planned.Nodes || processes > b.MaxProcesses {
 		c.Shards = min(c.Shards, max(c.Nodes, MinClusterShards))
 	}
-	c.Placement = Place(c.Nodes, c.Racks, c.Shards, c.Copies).Shards
+	c.Placement = PlaceShards(c.Nodes, c.Racks, c.Shards, c.Copies).Shards
 	return c
 }
 
-// Victim selects the nodes in ascending order, because the first nodes have the most primaries.
-func (Topology) Victim(_ topology.TestCluster, rank int) int { return rank + 1 }
+// NodeToKill selects the nodes in ascending order, because the first nodes have the most primaries.
+func (Topology) NodeToKill(_ topology.TestCluster, rank int) int { return rank + 1 }
 
 // PlacementRisk checks the planned placement against every choice of failed nodes or racks.
 func (Topology) PlacementRisk(planned *planfile.Candidate, l topology.Loss) string {
@@ -65,18 +65,18 @@ func (Topology) PlacementRisk(planned *planfile.Candidate, l topology.Loss) stri
 		lost = Failure{Count: l.Racks, Zones: true}
 	}
 	shards := planned.Sharding.Shards
-	if Place(planned.Nodes, planned.Racks, shards, planned.Copies).After(lost).Survives() {
+	if PlaceShards(planned.Nodes, planned.Racks, shards, planned.Copies).AfterFailure(lost).Survives() {
 		return ""
 	}
 	return fmt.Sprintf("with %d shards, the loss of %s can leave a shard without a replica or the primaries without a majority",
 		shards, l.Text)
 }
 
-// Expect requires a failover, but no rebuild.
-func (Topology) Expect() topology.Expectation {
-	return topology.Expectation{
-		Outcome:   "replicas were promoted and served requests",
-		NoRebuild: "a lost replica is restored only when its server is replaced, and the time of that synchronization is not measured",
+// ExpectedRecovery requires a failover, but no rebuild.
+func (Topology) ExpectedRecovery() topology.ExpectedRecovery {
+	return topology.ExpectedRecovery{
+		Outcome:      "replicas were promoted and served requests",
+		WhyNoRebuild: "a lost replica is restored only when its server is replaced, and the time of that synchronization is not measured",
 	}
 }
 
@@ -88,5 +88,5 @@ func (Topology) PrimaryLoad(planned *planfile.Candidate, rate, _ float64) float6
 	return rate / float64(planned.Sharding.Shards)
 }
 
-// PrimaryUse assumes that the busiest process is a primary, because replicas serve no clients.
-func (Topology) PrimaryUse(_, busiestCores float64) float64 { return busiestCores }
+// PrimaryUtilization assumes that the busiest process is a primary, because replicas serve no clients.
+func (Topology) PrimaryUtilization(_, busiestCores float64) float64 { return busiestCores }

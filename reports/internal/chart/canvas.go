@@ -27,8 +27,8 @@ func (b Box) Overlaps(o Box) bool {
 	return b.Left < o.Right && o.Left < b.Right && b.Top < o.Bottom && o.Top < b.Bottom
 }
 
-// Flaws lists the texts that leave the figure or overlap each other. A correct drawing has none.
-func (f Figure) Flaws() (out []string) {
+// LayoutProblems lists the texts that leave the figure or overlap each other. A correct drawing has none.
+func (f Figure) LayoutProblems() (out []string) {
 	for i, b := range f.Boxes {
 		if b.Left < -0.5 || b.Top < -0.5 || b.Right > f.Width+0.5 || b.Bottom > f.Height+0.5 {
 			out = append(out, fmt.Sprintf("%q at %.0f,%.0f to %.0f,%.0f leaves the frame of %g x %g",
@@ -268,7 +268,7 @@ func circlePath(x, y, r float64) string {
 }
 
 func cssClass(kind string, c color.Color) string {
-	if i, ok := c.(Ink); ok {
+	if i, ok := c.(ThemeColor); ok {
 		return kind + "-" + i.Name
 	}
 	return kind + "-" + Text.Name

@@ -1,10 +1,10 @@
 // Package chart draws the charts of a report as SVG, using gonum/plot with its own theme, tick marks and label
 // placement. Callers supply the numbers and all text. A frame is the plot area inside the axes.
 //
-// All text of a Figure lies inside its frame, and no two texts overlap; Figure.Flaws checks
-// this. An event label that does not fit is omitted and counted in Figure.Dropped.
+// All text of a Figure lies inside its frame, and no two texts overlap; Figure.LayoutProblems checks
+// this. An event label that does not fit is omitted and counted in Figure.DroppedLabels.
 //
-// A chart refers to colors by name (Ink), so it follows the page's light or dark scheme. The page
+// A chart refers to colors by name (ThemeColor), so it follows the page's light or dark scheme. The page
 // must include the style sheet that CSS returns.
 package chart
 
@@ -22,9 +22,9 @@ import (
 // paper and the narrow one on phones, where a scaled-down wide figure would
 // have unreadable labels.
 const (
-	Wide   = 880.0
-	Half   = 440.0 // one of two charts side by side
-	Narrow = 360.0
+	WideWidth   = 880.0
+	HalfWidth   = 440.0 // one of two charts side by side
+	NarrowWidth = 360.0
 )
 
 // Figure is a finished drawing.
@@ -35,11 +35,11 @@ type Figure struct {
 	Width, Height float64
 	// Boxes are the bounding boxes of all texts, in drawing order.
 	Boxes []Box
-	// Dropped counts the event labels that did not fit.
-	Dropped int
+	// DroppedLabels counts the event labels that did not fit.
+	DroppedLabels int
 	// Frame is the plot area. It is zero unless Data is a Panel or a HeatMap.
 	Frame Frame
-	// Data is the Panel, Rows, Nines, Matrix or HeatMap that the figure shows.
+	// Data is the Panel, RowChart, PercentileChart, Matrix or HeatMap that the figure shows.
 	Data any
 
 	drawOps []func(vg.Canvas)
@@ -55,12 +55,12 @@ type Point struct{ X, Y float64 }
 // is drawn at the upper edge of the frame.
 type Series struct {
 	Name   string // label at the end of the curve; empty for none
-	Ink    Ink
+	Color  ThemeColor
 	Points []Point // in the order in which they are connected
 	// Range is a band behind the curve, in the color FillColor. It shows the spread of the values that
 	// each point summarizes.
 	Range     []Extent
-	FillColor Ink
+	FillColor ThemeColor
 	// Bars are vertical intervals through the points.
 	Bars []Extent
 	Dots bool // mark each point
@@ -87,7 +87,7 @@ func finishFigure(c *canvas, data any, alt string, dropped int, f Frame) Figure 
 	b.WriteString(c.body.String())
 	b.WriteString("</svg>\n")
 	return Figure{SVG: b.String(), Width: c.width, Height: c.height, Boxes: c.textBoxes,
-		Dropped: dropped, Frame: f, Data: data, drawOps: c.drawOps}
+		DroppedLabels: dropped, Frame: f, Data: data, drawOps: c.drawOps}
 }
 
 // segments splits a series into segments at its missing points, and clamps each Y to at most top.
@@ -112,9 +112,9 @@ func (s Series) segments(top float64) [][]Point {
 	return out
 }
 
-// Thin downsamples a curve to about n points. It keeps the first, lowest, highest and last point
+// Downsample downsamples a curve to about n points. It keeps the first, lowest, highest and last point
 // of each interval, and preserves gaps.
-func Thin(points []Point, n int) []Point {
+func Downsample(points []Point, n int) []Point {
 	if len(points) <= n || n < 4 {
 		return points
 	}

@@ -24,7 +24,7 @@ func contrast(a, b color.NRGBA) float64 {
 }
 
 // checkContrast fails where text in one ink on another has less than 4.5:1.
-func checkContrast(t *testing.T, ink, ground Ink) {
+func checkContrast(t *testing.T, ink, ground ThemeColor) {
 	t.Helper()
 	if r := contrast(ink.Light, ground.Light); r < 4.5 {
 		t.Errorf("%s on %s, light: contrast %.2f, want 4.5", ink.Name, ground.Name, r)
@@ -35,14 +35,14 @@ func checkContrast(t *testing.T, ink, ground Ink) {
 }
 
 func TestInksAreReadableOnBothPages(t *testing.T) {
-	for _, i := range append([]Ink{Text, Muted, Grey}, Lines...) {
-		checkContrast(t, i, Paper)
+	for _, i := range append([]ThemeColor{Text, Muted, Grey}, LineColors...) {
+		checkContrast(t, i, Background)
 	}
-	for _, wash := range []Ink{BlueWash, GreenWash, RedWash, DownWash, AmberWash} {
+	for _, wash := range []ThemeColor{BlueTint, GreenTint, RedTint, NodeDownTint, AmberTint} {
 		checkContrast(t, Text, wash)
 	}
-	for _, i := range []Ink{Muted, Blue, Green, Red, Amber} { // labels of curves and bands that cross a time with a node down
-		checkContrast(t, i, DownWash)
+	for _, i := range []ThemeColor{Muted, Blue, Green, Red, Amber} { // labels of curves and bands that cross a time with a node down
+		checkContrast(t, i, NodeDownTint)
 	}
 }
 
@@ -61,11 +61,11 @@ func TestEveryShadeOfAMatrixCarriesReadableText(t *testing.T) {
 }
 
 func TestStepsOfHeatDifferInLightness(t *testing.T) {
-	for i := range Heats[1:] {
-		if r := contrast(Heats[i].Light, Heats[i+1].Light); r < 1.15 {
+	for i := range HeatMapColors[1:] {
+		if r := contrast(HeatMapColors[i].Light, HeatMapColors[i+1].Light); r < 1.15 {
 			t.Errorf("light steps %d and %d: %.2f", i, i+1, r)
 		}
-		if r := contrast(Heats[i].Dark, Heats[i+1].Dark); r < 1.15 {
+		if r := contrast(HeatMapColors[i].Dark, HeatMapColors[i+1].Dark); r < 1.15 {
 			t.Errorf("dark steps %d and %d: %.2f", i, i+1, r)
 		}
 	}

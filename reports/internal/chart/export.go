@@ -22,15 +22,15 @@ const (
 	captionLineHeight = 17.0
 )
 
-// Picture is a figure for export, with its caption above it.
-type Picture struct {
+// ExportedFigure is a figure for export, with its caption above it.
+type ExportedFigure struct {
 	Figure  Figure
 	Caption string
 	Dark    bool
 }
 
 // captionLines wraps the caption at the figure's width.
-func (p Picture) captionLines() []string {
+func (p ExportedFigure) captionLines() []string {
 	var out []string
 	cur := ""
 	for _, word := range strings.Fields(p.Caption) {
@@ -46,7 +46,7 @@ func (p Picture) captionLines() []string {
 	return out
 }
 
-func (p Picture) size() (w, h, top float64) {
+func (p ExportedFigure) size() (w, h, top float64) {
 	top = exportMargin
 	if n := len(p.captionLines()); n > 0 {
 		top += float64(n)*captionLineHeight + 6
@@ -55,7 +55,7 @@ func (p Picture) size() (w, h, top float64) {
 }
 
 // SVG writes the picture as a standalone file with an embedded style sheet.
-func (p Picture) SVG(w io.Writer) error {
+func (p ExportedFigure) SVG(w io.Writer) error {
 	width, height, top := p.size()
 	var b strings.Builder
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %s %s" width="%s" height="%s">`+"\n<style>%s</style>\n",
@@ -74,17 +74,17 @@ func (p Picture) SVG(w io.Writer) error {
 }
 
 // css returns a style sheet with fixed colors. An exported picture does not follow the reader's color scheme.
-func (p Picture) css() string {
+func (p ExportedFigure) css() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, ".chart{font-family:%s}.chart path{fill:none;stroke-linejoin:round;stroke-linecap:round}.chart .b{font-weight:700}.f-paper{fill:%s}",
-		fontStack, hexColor(p.colorOf(Paper)))
-	for _, i := range Inks() {
+		fontStack, hexColor(p.colorOf(Background)))
+	for _, i := range ThemeColors() {
 		fmt.Fprintf(&b, ".chart .s-%s{stroke:%s}.chart .f-%s{fill:%s}", i.Name, hexColor(p.colorOf(i)), i.Name, hexColor(p.colorOf(i)))
 	}
 	return b.String()
 }
 
-func (p Picture) colorOf(i Ink) color.NRGBA {
+func (p ExportedFigure) colorOf(i ThemeColor) color.NRGBA {
 	if p.Dark {
 		return i.Dark
 	}
@@ -92,17 +92,17 @@ func (p Picture) colorOf(i Ink) color.NRGBA {
 }
 
 // PNG writes the picture at 192 dots per inch.
-func (p Picture) PNG(w io.Writer) error {
+func (p ExportedFigure) PNG(w io.Writer) error {
 	width, height, _ := p.size()
 	c := vgimg.NewWith(vgimg.UseWH(vg.Length(width), vg.Length(height)), vgimg.UseDPI(exportDPI),
-		vgimg.UseBackgroundColor(p.colorOf(Paper)))
+		vgimg.UseBackgroundColor(p.colorOf(Background)))
 	p.drawOn(colorCanvas{c, p})
 	_, err := vgimg.PngCanvas{Canvas: c}.WriteTo(w)
 	return err
 }
 
 // Pictures are the pages of a document.
-type Pictures []Picture
+type Pictures []ExportedFigure
 
 // PDF writes the pictures as vector graphics, with text converted to outlines. All pages have the size of the largest.
 func (list Pictures) PDF(w io.Writer) error {
@@ -117,7 +117,7 @@ func (list Pictures) PDF(w io.Writer) error {
 			c.NextPage()
 		}
 		if p.Dark {
-			c.SetColor(p.colorOf(Paper))
+			c.SetColor(p.colorOf(Background))
 			c.Fill(vg.Rectangle{Max: size}.Path())
 		}
 		_, height, _ := p.size()
@@ -129,7 +129,7 @@ func (list Pictures) PDF(w io.Writer) error {
 }
 
 // drawOn draws the picture on a gonum canvas.
-func (p Picture) drawOn(to vg.Canvas) {
+func (p ExportedFigure) drawOn(to vg.Canvas) {
 	_, height, top := p.size()
 	dc := draw.Canvas{Canvas: to}
 	for i, l := range p.captionLines() {
@@ -147,12 +147,12 @@ func (p Picture) drawOn(to vg.Canvas) {
 // colorCanvas turns inks into the colors of one scheme.
 type colorCanvas struct {
 	vg.Canvas
-	picture Picture
+	picture ExportedFigure
 }
 
 // SetColor implements vg.Canvas.
 func (i colorCanvas) SetColor(c color.Color) {
-	if ink, ok := c.(Ink); ok {
+	if ink, ok := c.(ThemeColor); ok {
 		c = i.picture.colorOf(ink)
 	}
 	i.Canvas.SetColor(c)

@@ -11,13 +11,13 @@ import (
 
 // HeatMap shows the number of samples by time and latency.
 type HeatMap struct {
-	Unit, Alt string
-	From, To  float64 // range of the time axis, in seconds
-	Step      float64 // width of a column in seconds
-	Low       float64 // lower edge of the lowest row, log10 of microseconds
-	Row       float64 // height of a row, in the unit of Low
-	Columns   []HeatColumn
-	Bands     []Band // events: only their edges are drawn, over the cells
+	Unit, Alt    string
+	From, To     float64 // range of the time axis, in seconds
+	Step         float64 // width of a column in seconds
+	MinLogMicros float64 // lower edge of the lowest row, log10 of microseconds
+	RowHeight    float64 // height of a row, in the unit of MinLogMicros
+	Columns      []HeatColumn
+	Bands        []Band // events: only their edges are drawn, over the cells
 }
 
 // HeatColumn is one column: its counts from the lowest row up.
@@ -36,17 +36,17 @@ func (h HeatMap) maxCount() (n int64) {
 	return n
 }
 
-// heatLevel returns the index in Heats for a count of n, or -1 if n is zero. The scale is logarithmic,
+// heatLevel returns the index in HeatMapColors for a count of n, or -1 if n is zero. The scale is logarithmic,
 // so that a tail of one sample in a thousand is visible next to the bulk.
 func heatLevel(n, highest int64) int {
 	if n <= 0 {
 		return -1
 	}
 	if highest <= 1 {
-		return len(Heats) - 1
+		return len(HeatMapColors) - 1
 	}
 	l := math.Log(float64(n)) / math.Log(float64(highest))
-	return min(int(l*float64(len(Heats))), len(Heats)-1)
+	return min(int(l*float64(len(HeatMapColors))), len(HeatMapColors)-1)
 }
 
 // topLogMicros returns the upper edge of the rows, log10 of microseconds.
@@ -55,15 +55,16 @@ func (h HeatMap) topLogMicros() float64 {
 	for _, c := range h.Columns {
 		rows = max(rows, len(c.Counts))
 	}
-	return h.Low + float64(rows)*h.Row
+	return h.MinLogMicros + float64(rows)*h.RowHeight
 }
 
 // axisPanel returns a panel with the same y axis as the heat map, for computing margins.
 func (h HeatMap) axisPanel() Panel {
-	return Panel{Log: true, Series: []Series{{Points: []Point{{0, math.Pow(10, h.Low)}, {1, math.Pow(10, h.topLogMicros())}}}}}
+	return Panel{LogScale: true, Series: []Series{{Points: []Point{{0, math.Pow(10, h.MinLogMicros)},
+		{1, math.Pow(10, h.topLogMicros())}}}}}
 }
 
-// Draw draws the heat map alone. StackHeat draws it below panels with the same time axis.
+// Draw draws the heat map alone. DrawStackedWithHeatMap draws it below panels with the same time axis.
 func (h HeatMap) Draw(width float64) Figure {
 	return h.draw(width, stackMargins(width, []Panel{h.axisPanel()}))
 }
@@ -76,7 +77,7 @@ func (h HeatMap) draw(width float64, m margins) Figure {
 		h.To = h.From + 1
 	}
 	c, dc, frame := newFramedCanvas(width, height, m)
-	y := yAxis{h.Low, hi, DurationTicks(h.Low, hi)}
+	y := yAxis{h.MinLogMicros, hi, DurationTicks(h.MinLogMicros, hi)}
 	for len(y.ticks) < 2 && y.hi-y.lo < 3 {
 		y.lo, y.hi = y.lo-0.2, y.hi+0.2
 		y.ticks = DurationTicks(y.lo, y.hi)
@@ -90,8 +91,8 @@ func (h HeatMap) draw(width float64, m margins) Figure {
 	h.drawEdges(frame)
 	drawYLabels(dc, frame, y, m)
 	drawXLabels(dc, frame, xt, h.From, h.To, width)
-	legend := fmt.Sprintf("1 to %s per cell", Amount(roundToThreeDigits(float64(h.maxCount()))))
-	unitWidth := width - textWidth(legend, tickFontSize) - float64(len(Heats))*11 - 16
+	legend := fmt.Sprintf("1 to %s per cell", FormatAmount(roundToThreeDigits(float64(h.maxCount()))))
+	unitWidth := width - textWidth(legend, tickFontSize) - float64(len(HeatMapColors))*11 - 16
 	drawUnit(dc, h.Unit, unitWidth)
 	h.drawLegend(c, dc, legend, width)
 	return finishFigure(c, h, h.Alt, 0, Frame{m.left, width - m.right, m.top, c.height - m.bottom, h.From, h.To})
@@ -108,8 +109,8 @@ func roundToThreeDigits(v float64) float64 {
 
 // drawLegend draws the color scale at the upper right.
 func (h HeatMap) drawLegend(c *canvas, dc draw.Canvas, label string, width float64) {
-	left := width - textWidth(label, tickFontSize) - float64(len(Heats))*11 - 6
-	for i, ink := range Heats {
+	left := width - textWidth(label, tickFontSize) - float64(len(HeatMapColors))*11 - 6
+	for i, ink := range HeatMapColors {
 		x := left + float64(i)*11
 		dc.FillPolygon(ink, rectangleCorners(x, c.height-12, x+11, c.height-3))
 	}
@@ -125,12 +126,14 @@ func rectangleCorners[T ~float64](x0, y0, x1, y1 T) []vg.Point {
 // drawCells draws the cells with one path per ink. A map of 150 columns then takes 40 KB of SVG
 // instead of 400 KB.
 func (h HeatMap) drawCells(c *canvas, frame draw.Canvas, y yAxis) {
-	paths := make([]vg.Path, len(Heats))
+	paths := make([]vg.Path, len(HeatMapColors))
 	highest := h.maxCount()
 	atX := func(t float64) vg.Length {
 		return frame.X((min(max(t, h.From), h.To) - h.From) / (h.To - h.From))
 	}
-	atY := func(row int) vg.Length { return frame.Y((h.Low + float64(row)*h.Row - y.lo) / (y.hi - y.lo)) }
+	atY := func(row int) vg.Length {
+		return frame.Y((h.MinLogMicros + float64(row)*h.RowHeight - y.lo) / (y.hi - y.lo))
+	}
 	for _, col := range h.Columns {
 		x0, x1 := atX(col.At), atX(col.At+h.Step)
 		if x1 <= x0 {
@@ -153,7 +156,7 @@ func (h HeatMap) drawCells(c *canvas, frame draw.Canvas, y yAxis) {
 	}
 	for l, p := range paths {
 		if len(p) > 0 {
-			c.SetColor(Heats[l])
+			c.SetColor(HeatMapColors[l])
 			c.Fill(p)
 		}
 	}

@@ -29,12 +29,12 @@ type bandLabel struct {
 	label string
 	x     float64
 	row   int
-	ink   Ink
+	color ThemeColor
 }
 
 func (p bandLabel) draw(dc draw.Canvas, height, top float64) {
 	y := height - top + 4 + float64(p.row)*bandRowHeight
-	dc.FillText(tickStyle(p.ink, text.XLeft, text.YBottom),
+	dc.FillText(tickStyle(p.color, text.XLeft, text.YBottom),
 		vg.Point{X: vg.Length(p.x), Y: vg.Length(y)}, p.label)
 }
 
@@ -130,7 +130,7 @@ func drawEndLabels(dc, frame draw.Canvas, list []Series, y yAxis) {
 	}
 	spreadApart(at, frame.Min.Y.Points()+5, frame.Max.Y.Points()-5, minLabelSpacing)
 	for i, e := range ends {
-		sty := withAlignment(textStyle(e.s.Ink, labelFontSize, true), text.XLeft, text.YCenter)
+		sty := withAlignment(textStyle(e.s.Color, labelFontSize, true), text.XLeft, text.YCenter)
 		available := dc.Max.X.Points() - frame.Max.X.Points() - 7
 		inSeriesGroup(dc, e.i, func() {
 			dc.FillText(sty, vg.Point{X: frame.Max.X + 6, Y: vg.Length(at[i])}, truncateToWidth(e.s.Name, available, labelFontSize))
@@ -154,7 +154,7 @@ func spreadApart(at []float64, lo, hi, pitch float64) {
 }
 
 // tickStyle returns the style of small, regular text.
-func tickStyle(ink Ink, x text.XAlignment, y text.YAlignment) text.Style {
+func tickStyle(ink ThemeColor, x text.XAlignment, y text.YAlignment) text.Style {
 	return withAlignment(textStyle(ink, tickFontSize, false), x, y)
 }
 
@@ -164,8 +164,8 @@ func drawUnit(dc draw.Canvas, unit string, width float64) {
 }
 
 // drawDot draws a dot on a ring of the background color.
-func drawDot(dc draw.Canvas, at vg.Point, ink Ink, radius, ringRadius vg.Length) {
-	dc.DrawGlyph(draw.GlyphStyle{Color: Paper, Radius: ringRadius, Shape: draw.CircleGlyph{}}, at)
+func drawDot(dc draw.Canvas, at vg.Point, ink ThemeColor, radius, ringRadius vg.Length) {
+	dc.DrawGlyph(draw.GlyphStyle{Color: Background, Radius: ringRadius, Shape: draw.CircleGlyph{}}, at)
 	dc.DrawGlyph(draw.GlyphStyle{Color: ink, Radius: radius, Shape: draw.CircleGlyph{}}, at)
 }
 

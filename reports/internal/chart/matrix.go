@@ -27,20 +27,20 @@ const (
 
 // cellColors returns the background and text colors of a cell. The background darkens towards the limit
 // and is red above it.
-func cellColors(v float64) (ground, ink Ink) {
+func cellColors(v float64) (ground, ink ThemeColor) {
 	switch {
 	case v > 1:
-		return Red, Paper
+		return Red, Background
 	case v < 0.15:
-		return Heats[0], Text
+		return HeatMapColors[0], Text
 	case v < 0.35:
-		return Heats[1], Text
+		return HeatMapColors[1], Text
 	case v < 0.6:
-		return Heats[2], Text
+		return HeatMapColors[2], Text
 	case v < 0.85:
-		return Heats[5], Paper
+		return HeatMapColors[5], Background
 	default:
-		return Heats[6], Paper
+		return HeatMapColors[6], Background
 	}
 }
 

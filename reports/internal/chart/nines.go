@@ -16,17 +16,17 @@ import (
 // microseconds. Y is +Inf where operations failed.
 type Curve struct {
 	Name   string
-	Ink    Ink
+	Color  ThemeColor
 	Points []Point
-	// Supported is the highest quantile for which there are enough samples. The curve is dashed
+	// MaxSupportedQuantile is the highest quantile for which there are enough samples. The curve is dashed
 	// beyond it.
-	Supported float64
-	Width     float64 // line width; zero means 2
+	MaxSupportedQuantile float64
+	Width                float64 // line width; zero means 2
 }
 
-// Nines is a chart of percentile curves. The y axis shows latency on a log scale. The x axis counts nines, so that 90%,
+// PercentileChart is a chart of percentile curves. The y axis shows latency on a log scale. The x axis counts nines, so that 90%,
 // 99% and 99.9% are equally spaced.
-type Nines struct {
+type PercentileChart struct {
 	Unit, Alt string
 	Curves    []Curve
 	// Note is written at the upper edge in red, for example where the curve
@@ -44,7 +44,7 @@ type Limit struct {
 }
 
 // limitSeries returns a dashed horizontal line for each latency limit, from the left edge to the limit's percentile.
-func (n Nines) limitSeries() (out []Series) {
+func (n PercentileChart) limitSeries() (out []Series) {
 	for _, l := range n.Limits {
 		if !(l.P > 0 && l.P < 1) || !(l.US > 0) {
 			continue
@@ -52,7 +52,7 @@ func (n Nines) limitSeries() (out []Series) {
 		x := NinesX(l.P)
 		out = append(out, Series{
 			Name:   l.Name,
-			Ink:    Red,
+			Color:  Red,
 			Dashed: true,
 			Width:  1.4,
 			Points: []Point{{0, l.US}, {x, l.US}, {x, l.US / 1.001}},
@@ -62,11 +62,11 @@ func (n Nines) limitSeries() (out []Series) {
 }
 
 // Draw draws the figure.
-func (n Nines) Draw(width float64) Figure {
+func (n PercentileChart) Draw(width float64) Figure {
 	height := cmp.Or(n.Height, 260)
 	list, xhi := n.series()
 	list = append(list, n.limitSeries()...)
-	p := Panel{Log: true, Series: list}
+	p := Panel{LogScale: true, Series: list}
 	y := p.chooseYAxis()
 	m := margins{top: 24, bottom: 24}
 	if n.Note != "" {
@@ -101,7 +101,7 @@ func (n Nines) Draw(width float64) Figure {
 }
 
 // infiniteStrip returns a red strip along the upper edge for the quantiles whose latency is infinite.
-func (n Nines) infiniteStrip(xhi float64) stripPlotter {
+func (n PercentileChart) infiniteStrip(xhi float64) stripPlotter {
 	s := stripPlotter{from: math.Inf(1), to: xhi}
 	for _, c := range n.Curves {
 		for _, q := range c.Points {
@@ -115,7 +115,7 @@ func (n Nines) infiniteStrip(xhi float64) stripPlotter {
 
 // series converts each curve to a solid and a dashed line on the nines axis. It also returns the
 // upper end of the axis.
-func (n Nines) series() (list []Series, xhi float64) {
+func (n PercentileChart) series() (list []Series, xhi float64) {
 	xhi = 2
 	for _, c := range n.Curves {
 		var solid, loose []Point
@@ -130,7 +130,7 @@ func (n Nines) series() (list []Series, xhi float64) {
 			}
 			infinite = math.IsInf(q.Y, 1)
 			at := Point{NinesX(q.X), q.Y}
-			if q.X <= c.Supported {
+			if q.X <= c.MaxSupportedQuantile {
 				solid = append(solid, at)
 				continue
 			}
@@ -140,17 +140,17 @@ func (n Nines) series() (list []Series, xhi float64) {
 			loose = append(loose, at)
 		}
 		if len(loose) > 0 {
-			list = append(list, Series{Ink: c.Ink, Points: solid, Width: cmp.Or(c.Width, 2)},
-				Series{Name: c.Name, Ink: c.Ink, Points: loose, Width: 1.2, Dashed: true})
+			list = append(list, Series{Color: c.Color, Points: solid, Width: cmp.Or(c.Width, 2)},
+				Series{Name: c.Name, Color: c.Color, Points: loose, Width: 1.2, Dashed: true})
 			continue
 		}
-		list = append(list, Series{Name: c.Name, Ink: c.Ink, Points: solid, Width: cmp.Or(c.Width, 2)})
+		list = append(list, Series{Name: c.Name, Color: c.Color, Points: solid, Width: cmp.Or(c.Width, 2)})
 	}
 	return list, xhi
 }
 
 // drawMarks draws a dot where a curve crosses a labelled percentile for which it has enough samples.
-func (n Nines) drawMarks(frame draw.Canvas, xhi float64, y yAxis) {
+func (n PercentileChart) drawMarks(frame draw.Canvas, xhi float64, y yAxis) {
 	for _, c := range n.Curves {
 		for _, t := range NinesTicks(xhi) {
 			v, ok := c.valueNearTick(t)
@@ -158,7 +158,7 @@ func (n Nines) drawMarks(frame draw.Canvas, xhi float64, y yAxis) {
 				continue
 			}
 			pt := vg.Point{X: frame.X(t.Value / xhi), Y: frame.Y((log10Micros(v) - y.lo) / (y.hi - y.lo))}
-			drawDot(frame, pt, c.Ink, 3.2, 4.6)
+			drawDot(frame, pt, c.Color, 3.2, 4.6)
 		}
 	}
 }
@@ -168,7 +168,7 @@ func (n Nines) drawMarks(frame draw.Canvas, xhi float64, y yAxis) {
 func (c Curve) valueNearTick(t plot.Tick) (us float64, ok bool) {
 	best := math.Inf(1)
 	for _, q := range c.Points {
-		if !(q.X >= 0 && q.X < 1) || q.X > c.Supported || !numeric.IsFinite(q.Y) {
+		if !(q.X >= 0 && q.X < 1) || q.X > c.MaxSupportedQuantile || !numeric.IsFinite(q.Y) {
 			continue
 		}
 		if d := math.Abs(NinesX(q.X) - t.Value); d < best {

@@ -17,9 +17,9 @@ import (
 // Band shades a time range behind the curves, or draws a line if To equals From. Its Label is
 // written above the first panel of a stack.
 type Band struct {
-	From, To  float64 // seconds
-	FillColor Ink     // color of the area
-	Edge      *Ink    // color of the line at From; nil for no line
+	From, To  float64     // seconds
+	FillColor ThemeColor  // color of the area
+	Edge      *ThemeColor // color of the line at From; nil for no line
 	Label     string
 }
 
@@ -30,37 +30,37 @@ type Panel struct {
 	From, To float64
 	Series   []Series
 	Bands    []Band
-	// Failed lists the seconds in which operations failed. They are marked red at the upper edge.
-	Failed []float64
-	// Log selects a log10 y axis of microseconds. Otherwise the axis is linear and includes zero.
-	Log bool
-	// X and Y are the units of the axes. The defaults are Clock and Amounts. Log overrides Y.
-	X, Y Measure
+	// FailedSeconds lists the seconds in which operations failed. They are marked red at the upper edge.
+	FailedSeconds []float64
+	// LogScale selects a log10 y axis of microseconds. Otherwise the axis is linear and includes zero.
+	LogScale bool
+	// X and Y are the units of the axes. The defaults are UnitClockTime and UnitAmount. Log overrides Y.
+	X, Y AxisUnit
 	// XUnit is written below the right end of the x axis. It may be empty.
 	XUnit string
 	// MinYMax makes a linear y axis extend at least to this value.
 	MinYMax float64
-	// NameBands writes the bands' labels above the frame.
-	NameBands bool
-	Height    float64 // height of the frame without its margins; zero means 170
+	// ShowBandLabels writes the bands' labels above the frame.
+	ShowBandLabels bool
+	Height         float64 // height of the frame without its margins; zero means 170
 }
 
-// Measure is the unit of an axis.
-type Measure int
+// AxisUnit is the unit of an axis.
+type AxisUnit int
 
-// The values of Measure. Clock is the default of x axes, Amounts of y axes.
+// The values of AxisUnit. UnitClockTime is the default of x axes, UnitAmount of y axes.
 const (
-	Default Measure = iota
-	Clock
-	Amounts
-	Sizes   // bytes
-	Shares  // fractions from 0 to 1, printed as percentages
-	Wholes  // integers, such as node counts
-	Percent // percentages, which may be negative
-	Ratios  // log10 of a ratio; 0 means equal
-	Times   // durations in microseconds, linear
-	Decades // amounts as decimal logarithms
-	Dollars
+	UnitDefault AxisUnit = iota
+	UnitClockTime
+	UnitAmount
+	UnitBytes     // bytes
+	UnitFraction  // fractions from 0 to 1, printed as percentages
+	UnitInteger   // integers, such as node counts
+	UnitPercent   // percentages, which may be negative
+	UnitLogRatio  // log10 of a ratio; 0 means equal
+	UnitMicros    // durations in microseconds, linear
+	UnitLogAmount // amounts as decimal logarithms
+	UnitDollars
 )
 
 // margins holds the space on each side of the plot area, in SVG units.
@@ -73,13 +73,13 @@ type yAxis struct {
 	ticks  []plot.Tick
 }
 
-// Stack draws panels of one width with the same margins, so that their time axes align.
-func Stack(width float64, panels ...Panel) []Figure {
+// DrawStacked draws panels of one width with the same margins, so that their time axes align.
+func DrawStacked(width float64, panels ...Panel) []Figure {
 	return drawPanels(width, stackMargins(width, panels), panels)
 }
 
-// StackHeat is like Stack, but also draws a heat map whose time axis aligns with those of the panels.
-func StackHeat(width float64, h HeatMap, panels ...Panel) ([]Figure, Figure) {
+// DrawStackedWithHeatMap is like DrawStacked, but also draws a heat map whose time axis aligns with those of the panels.
+func DrawStackedWithHeatMap(width float64, h HeatMap, panels ...Panel) ([]Figure, Figure) {
 	m := stackMargins(width, append(panels[:len(panels):len(panels)], h.axisPanel()))
 	return drawPanels(width, m, panels), h.draw(width, m)
 }
@@ -111,7 +111,7 @@ func stackMargins(width float64, panels []Panel) margins {
 }
 
 // Draw draws a single panel. Stack draws several with aligned axes.
-func (p Panel) Draw(width float64) Figure { return Stack(width, p)[0] }
+func (p Panel) Draw(width float64) Figure { return DrawStacked(width, p)[0] }
 
 func (p Panel) draw(width float64, m margins) Figure {
 	height := cmp.Or(p.Height, 170)
@@ -122,7 +122,7 @@ func (p Panel) draw(width float64, m margins) Figure {
 	var names []bandLabel
 	dropped := 0
 	m.top = 24
-	if p.NameBands {
+	if p.ShowBandLabels {
 		var rows int
 		names, rows, dropped = placeBandLabels(p.Bands, x, width)
 		m.top += float64(rows) * bandRowHeight
@@ -148,7 +148,7 @@ func (p Panel) draw(width float64, m margins) Figure {
 
 func (p Panel) xTicks(n int) []plot.Tick {
 	switch p.X {
-	case Default, Clock:
+	case UnitDefault, UnitClockTime:
 		return ClockTicks(p.From, p.To, n)
 	default:
 		return valueTicks(p.X, p.From, p.To, n)
@@ -157,7 +157,7 @@ func (p Panel) xTicks(n int) []plot.Tick {
 
 // seriesInDrawingUnits returns the series with their y values converted to log10 if the axis is logarithmic.
 func (p Panel) seriesInDrawingUnits() []Series {
-	if !p.Log {
+	if !p.LogScale {
 		return p.Series
 	}
 	out := make([]Series, len(p.Series))
@@ -210,7 +210,7 @@ func (p Panel) chooseYAxis() yAxis {
 	if math.IsInf(lo, 0) {
 		lo, hi = 0, 1
 	}
-	if p.Log {
+	if p.LogScale {
 		return logAxis(lo, hi)
 	}
 	if lo < 0 { // the axis of a chart of differences covers both sides of zero
@@ -242,7 +242,7 @@ func (p Panel) drawCurves(frame draw.Canvas, y yAxis, xt []plot.Tick) {
 	pl := newBarePlot(p.From, p.To, y)
 	pl.Add(bandPlotter{p.Bands}, gridPlotter{y.ticks, nil})
 	addSeries(pl, p.seriesInDrawingUnits(), y)
-	pl.Add(stripPlotter{seconds: p.Failed})
+	pl.Add(stripPlotter{seconds: p.FailedSeconds})
 	setRanges(pl, p.From, p.To, y)
 	pl.Draw(frame)
 }
@@ -282,16 +282,16 @@ func addSeries(pl *plot.Plot, list []Series, y yAxis) {
 				xys[i].X, xys[i].Y = q.X, max(q.Y, y.lo)
 			}
 			if len(xys) == 1 { // an isolated point cannot be drawn as a line
-				pl.Add(pointPlotter{Point{xys[0].X, xys[0].Y}, s.Ink, i, max(width, 1.5)})
+				pl.Add(pointPlotter{Point{xys[0].X, xys[0].Y}, s.Color, i, max(width, 1.5)})
 				continue
 			}
 			l, err := plotter.NewLine(xys)
 			if err != nil {
 				continue // fails only for non-finite values, which segments has removed
 			}
-			l.LineStyle = lineStyle(s.Ink, width)
+			l.LineStyle = lineStyle(s.Color, width)
 			if s.Dashed {
-				l.LineStyle = lineStyle(s.Ink, width, 4, 3)
+				l.LineStyle = lineStyle(s.Color, width, 4, 3)
 			}
 			pl.Add(groupPlotter{l, i})
 		}
@@ -342,9 +342,9 @@ func (e extentPlotter) Plot(c draw.Canvas, pl *plot.Plot) {
 				continue
 			}
 			lo, hi := at(b.X, b.Low), at(b.X, b.High)
-			c.StrokeLine2(lineStyle(e.series.Ink, 1.2), lo.X, lo.Y, hi.X, hi.Y)
-			c.StrokeLine2(lineStyle(e.series.Ink, 1.2), lo.X-3, lo.Y, lo.X+3, lo.Y)
-			c.StrokeLine2(lineStyle(e.series.Ink, 1.2), hi.X-3, hi.Y, hi.X+3, hi.Y)
+			c.StrokeLine2(lineStyle(e.series.Color, 1.2), lo.X, lo.Y, hi.X, hi.Y)
+			c.StrokeLine2(lineStyle(e.series.Color, 1.2), lo.X-3, lo.Y, lo.X+3, lo.Y)
+			c.StrokeLine2(lineStyle(e.series.Color, 1.2), hi.X-3, hi.Y, hi.X+3, hi.Y)
 		}
 	})
 }
@@ -368,7 +368,7 @@ func extentSegments(list []Extent) (out [][]Extent) {
 // pointPlotter draws a point that has no neighbour.
 type pointPlotter struct {
 	point       Point
-	ink         Ink
+	color       ThemeColor
 	seriesIndex int
 	radius      float64
 }
@@ -377,7 +377,7 @@ type pointPlotter struct {
 func (l pointPlotter) Plot(c draw.Canvas, pl *plot.Plot) {
 	trX, trY := pl.Transforms(&c)
 	inSeriesGroup(c, l.seriesIndex, func() {
-		sty := draw.GlyphStyle{Color: l.ink, Radius: vg.Length(l.radius), Shape: draw.CircleGlyph{}}
+		sty := draw.GlyphStyle{Color: l.color, Radius: vg.Length(l.radius), Shape: draw.CircleGlyph{}}
 		c.DrawGlyph(sty, vg.Point{X: trX(l.point.X), Y: trY(l.point.Y)})
 	})
 }
@@ -398,7 +398,7 @@ func (d dotPlotter) Plot(c draw.Canvas, pl *plot.Plot) {
 				continue
 			}
 			pt := vg.Point{X: trX(q.X), Y: trY(min(max(q.Y, d.y.lo), d.y.hi))}
-			drawDot(c, pt, d.series.Ink, 3, 4.4)
+			drawDot(c, pt, d.series.Color, 3, 4.4)
 		}
 	})
 }

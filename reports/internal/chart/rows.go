@@ -12,27 +12,27 @@ import (
 	"headroom/workloads/numeric"
 )
 
-// Rows is a horizontal chart of bars, intervals and dots, such as a bar, tornado or forest plot.
-type Rows struct {
+// RowChart is a horizontal chart of bars, intervals and dots, such as a bar, tornado or forest plot.
+type RowChart struct {
 	Unit, Alt string
 	Rows      []Row
-	Log       bool    // values are microseconds on a log axis
-	X         Measure // unit of the axis; zero means Amounts
-	// Zero is the value at which the baseline is drawn. If it is nil, the axis includes zero and the
+	LogScale  bool     // values are microseconds on a log axis
+	X         AxisUnit // unit of the axis; zero means UnitAmount
+	// Baseline is the value at which the baseline is drawn. If it is nil, the axis includes zero and the
 	// baseline is drawn there. A log axis has no baseline.
-	Zero *float64
+	Baseline *float64
 	// Limit draws a dashed line at this value, if it is not zero.
 	Limit float64
-	// Pitch is the minimum height of a row, if it is not zero.
-	Pitch float64
+	// MinRowHeight is the minimum height of a row, if it is not zero.
+	MinRowHeight float64
 	// Legend names the colors. It is drawn beside Unit, which it may shorten.
 	Legend []Swatch
 }
 
 // Swatch is an entry of a legend.
 type Swatch struct {
-	Name string
-	Ink  Ink
+	Name  string
+	Color ThemeColor
 }
 
 // Row is one labeled item with its marks. Text is written at the right end.
@@ -41,27 +41,27 @@ type Row struct {
 	Bars        []Bar
 	Spans       []Span
 	Dots        []Dot
-	Ink         *Ink // color of Text; nil for the default
+	TextColor   *ThemeColor // color of Text; nil for the default
 }
 
 // Bar is a horizontal bar that spans From to To. On a log axis, a From of 0 means the start of the axis.
 type Bar struct {
 	From, To float64
-	Ink      Ink
-	// Lane is 1 for the upper and -1 for the lower bar of a pair, and 0 for a single bar.
-	Lane int
+	Color    ThemeColor
+	// PairPosition is 1 for the upper and -1 for the lower bar of a pair, and 0 for a single bar.
+	PairPosition int
 }
 
 // Span is an interval drawn as a line with ends.
 type Span struct {
 	From, To float64
-	Ink      Ink
+	Color    ThemeColor
 }
 
 // Dot marks a value.
 type Dot struct {
-	At  float64
-	Ink Ink
+	At    float64
+	Color ThemeColor
 }
 
 const (
@@ -72,7 +72,7 @@ const (
 )
 
 // Draw draws the figure.
-func (r Rows) Draw(width float64) Figure {
+func (r RowChart) Draw(width float64) Figure {
 	stacked := r.labelsAbove(width)
 	lo, hi := r.axisRange()
 	ticks := r.ticks(lo, hi, width)
@@ -90,10 +90,10 @@ func (r Rows) Draw(width float64) Figure {
 	if n := len(ticks); n > 0 { // half of the last label extends beyond its tick
 		right = max(right, textWidth(ticks[n-1].Label, tickFontSize)/2+2)
 	}
-	pitch = max(pitch, r.Pitch)
+	pitch = max(pitch, r.MinRowHeight)
 	c, dc, frame := newFramedCanvas(width, float64(len(r.Rows))*pitch, margins{left, right, 24, 24})
 	x := func(v float64) vg.Length {
-		if r.Log {
+		if r.LogScale {
 			v = log10Micros(v)
 		}
 		return frame.X((min(max(v, lo), hi) - lo) / (hi - lo))
@@ -132,21 +132,21 @@ func (r Rows) Draw(width float64) Figure {
 }
 
 // labelsAbove reports whether the labels go above the bars, because they do not fit beside them.
-func (r Rows) labelsAbove(width float64) bool {
+func (r RowChart) labelsAbove(width float64) bool {
 	return width < 600 && slices.ContainsFunc(r.Rows, func(row Row) bool {
 		return textWidth(row.Label, labelFontSize)+12 > width*0.3 || textWidth(row.Text, tickFontSize)+12 > width*0.25
 	})
 }
 
 // drawHeader writes the unit at the top left and the legend at the top right.
-func (r Rows) drawHeader(dc draw.Canvas, width, height float64) {
+func (r RowChart) drawHeader(dc draw.Canvas, width, height float64) {
 	sty := tickStyle(Muted, text.XLeft, text.YTop)
 	x := width
 	for _, s := range slices.Backward(r.Legend) {
 		name := truncateToWidth(s.Name, width/float64(len(r.Legend))-24, tickFontSize)
 		x -= sty.Width(name).Points() + 1
 		dc.FillText(sty, vg.Point{X: vg.Length(x), Y: vg.Length(height)}, name)
-		dc.FillPolygon(s.Ink, rectangleCorners(x-13, height-11.5, x-4, height-2.5))
+		dc.FillPolygon(s.Color, rectangleCorners(x-13, height-11.5, x-4, height-2.5))
 		x -= 23
 	}
 	if x > 40 {
@@ -162,10 +162,10 @@ type rowLayout struct {
 	left, right, width float64
 }
 
-func (r Rows) drawRow(dc draw.Canvas, row Row, p rowLayout) {
+func (r RowChart) drawRow(dc draw.Canvas, row Row, p rowLayout) {
 	for _, b := range row.Bars {
 		from := b.From
-		if r.Log && from <= 0 {
+		if r.LogScale && from <= 0 {
 			from = math.Pow(10, p.axisMin)
 		}
 		x0, x1 := p.valueToX(from), p.valueToX(b.To)
@@ -174,25 +174,25 @@ func (r Rows) drawRow(dc draw.Canvas, row Row, p rowLayout) {
 		}
 		x1 = max(x1, x0+1)
 		mid, half := p.centerY.Points(), barHeight/2
-		if b.Lane != 0 {
-			mid, half = mid+float64(b.Lane)*4, 3.5
+		if b.PairPosition != 0 {
+			mid, half = mid+float64(b.PairPosition)*4, 3.5
 		}
-		dc.FillPolygon(b.Ink, rectangleCorners(x0.Points(), mid-half, x1.Points(), mid+half))
+		dc.FillPolygon(b.Color, rectangleCorners(x0.Points(), mid-half, x1.Points(), mid+half))
 	}
 	for _, s := range row.Spans {
 		x0, x1 := p.valueToX(s.From), p.valueToX(s.To)
-		sty := lineStyle(s.Ink, 1.6)
+		sty := lineStyle(s.Color, 1.6)
 		dc.StrokeLine2(sty, x0, p.centerY, x1, p.centerY)
 		dc.StrokeLine2(sty, x0, p.centerY-4, x0, p.centerY+4)
 		dc.StrokeLine2(sty, x1, p.centerY-4, x1, p.centerY+4)
 	}
 	for _, d := range row.Dots {
 		pt := vg.Point{X: p.valueToX(d.At), Y: p.centerY}
-		drawDot(dc, pt, d.Ink, 4, 5.6)
+		drawDot(dc, pt, d.Color, 4, 5.6)
 	}
 	ink := Text
-	if row.Ink != nil {
-		ink = *row.Ink
+	if row.TextColor != nil {
+		ink = *row.TextColor
 	}
 	if p.labelAbove { // label and value share the line above the bar
 		value := truncateToWidth(row.Text, p.width*0.6, tickFontSize)
@@ -211,10 +211,10 @@ func (r Rows) drawRow(dc draw.Canvas, row Row, p rowLayout) {
 }
 
 // axisRange returns the range of the axis, as log10 values if it is logarithmic.
-func (r Rows) axisRange() (lo, hi float64) {
+func (r RowChart) axisRange() (lo, hi float64) {
 	lo, hi = math.Inf(1), math.Inf(-1)
 	take := func(v float64) {
-		if r.Log {
+		if r.LogScale {
 			if v <= 0 {
 				return
 			}
@@ -237,8 +237,8 @@ func (r Rows) axisRange() (lo, hi float64) {
 			take(d.At)
 		}
 	}
-	if r.Zero != nil {
-		take(*r.Zero)
+	if r.Baseline != nil {
+		take(*r.Baseline)
 	}
 	if r.Limit != 0 {
 		take(r.Limit)
@@ -246,29 +246,29 @@ func (r Rows) axisRange() (lo, hi float64) {
 	if math.IsInf(lo, 0) {
 		return 0, 1
 	}
-	if r.Log {
+	if r.LogScale {
 		y := logAxis(lo, hi)
 		return y.lo, y.hi
 	}
-	if r.Zero == nil {
+	if r.Baseline == nil {
 		lo, hi = min(lo, 0), max(hi, 0)
 	}
 	if hi-lo <= 0 {
 		hi = lo + 1
 	}
 	pad := (hi - lo) * 0.03
-	if lo < 0 || r.Zero != nil {
+	if lo < 0 || r.Baseline != nil {
 		lo -= pad
 	}
 	return lo, hi + pad
 }
 
-func (r Rows) zeroLine(lo, hi float64) float64 {
+func (r RowChart) zeroLine(lo, hi float64) float64 {
 	z := 0.0
-	if r.Zero != nil {
-		z = *r.Zero
+	if r.Baseline != nil {
+		z = *r.Baseline
 	}
-	if r.Log {
+	if r.LogScale {
 		return math.NaN()
 	}
 	if z < lo || z > hi {
@@ -277,8 +277,8 @@ func (r Rows) zeroLine(lo, hi float64) float64 {
 	return z
 }
 
-func (r Rows) ticks(lo, hi, width float64) []plot.Tick {
-	if r.Log {
+func (r RowChart) ticks(lo, hi, width float64) []plot.Tick {
+	if r.LogScale {
 		return DurationTicks(lo, hi)
 	}
 	return valueTicks(r.X, lo, hi, max(int(width/80), 3))

@@ -41,28 +41,28 @@ func linearTicks(lo, hi, s float64, label func(float64) string) []plot.Tick {
 }
 
 // valueTicks returns about n ticks for an axis from lo to hi.
-func valueTicks(m Measure, lo, hi float64, n int) []plot.Tick {
+func valueTicks(m AxisUnit, lo, hi float64, n int) []plot.Tick {
 	switch m {
-	case Sizes:
-		return linearTicks(lo, hi, byteTickStep(hi-lo, n), Size)
-	case Shares:
-		return linearTicks(lo, hi, tickStep(hi-lo, n), func(v float64) string { return Amount(v*100) + "%" })
-	case Percent:
-		return linearTicks(lo, hi, tickStep(hi-lo, n), func(v float64) string { return withMinusSign(Amount(v)) + "%" })
-	case Ratios:
-		return linearTicks(lo, hi, max(tickStep(hi-lo, n), 1), func(v float64) string { return Amount(math.Pow(10, v)) + "×" })
-	case Decades:
-		return linearTicks(lo, hi, max(tickStep(hi-lo, n), 1), func(v float64) string { return Amount(math.Pow(10, v)) })
-	case Dollars:
-		return linearTicks(lo, hi, tickStep(hi-lo, n), func(v float64) string { return "$" + Amount(v) })
-	case Wholes:
-		return linearTicks(lo, hi, max(tickStep(hi-lo, n), 1), Amount)
-	case Clock:
+	case UnitBytes:
+		return linearTicks(lo, hi, byteTickStep(hi-lo, n), FormatBytes)
+	case UnitFraction:
+		return linearTicks(lo, hi, tickStep(hi-lo, n), func(v float64) string { return FormatAmount(v*100) + "%" })
+	case UnitPercent:
+		return linearTicks(lo, hi, tickStep(hi-lo, n), func(v float64) string { return withMinusSign(FormatAmount(v)) + "%" })
+	case UnitLogRatio:
+		return linearTicks(lo, hi, max(tickStep(hi-lo, n), 1), func(v float64) string { return FormatAmount(math.Pow(10, v)) + "×" })
+	case UnitLogAmount:
+		return linearTicks(lo, hi, max(tickStep(hi-lo, n), 1), func(v float64) string { return FormatAmount(math.Pow(10, v)) })
+	case UnitDollars:
+		return linearTicks(lo, hi, tickStep(hi-lo, n), func(v float64) string { return "$" + FormatAmount(v) })
+	case UnitInteger:
+		return linearTicks(lo, hi, max(tickStep(hi-lo, n), 1), FormatAmount)
+	case UnitClockTime:
 		return ClockTicks(lo, hi, n)
-	case Times:
+	case UnitMicros:
 		return linearTicks(lo, hi, tickStep(hi-lo, n), func(v float64) string { return withMinusSign(formatTimeLabel(v)) })
 	default:
-		return linearTicks(lo, hi, tickStep(hi-lo, n), Amount)
+		return linearTicks(lo, hi, tickStep(hi-lo, n), FormatAmount)
 	}
 }
 
@@ -82,8 +82,8 @@ func byteTickStep(span float64, n int) float64 {
 	return math.Pow(2, math.Ceil(math.Log2(max(span/float64(max(n, 1)), 1))))
 }
 
-// Size formats bytes in a binary unit, with up to three decimals: 1.5 GiB.
-func Size(v float64) string {
+// FormatBytes formats bytes in a binary unit, with up to three decimals: 1.5 GiB.
+func FormatBytes(v float64) string {
 	for i, name := range []string{"PiB", "TiB", "GiB", "MiB", "KiB"} {
 		if size := math.Pow(2, float64(50-10*i)); math.Abs(v) >= size {
 			return formatDecimals(v/size) + " " + name
@@ -92,8 +92,8 @@ func Size(v float64) string {
 	return strconv.FormatFloat(math.Round(v), 'f', -1, 64) + " B"
 }
 
-// Amount formats an axis value with an SI suffix and up to three decimals: 2.5k.
-func Amount(v float64) string {
+// FormatAmount formats an axis value with an SI suffix and up to three decimals: 2.5k.
+func FormatAmount(v float64) string {
 	for _, u := range []struct {
 		size float64
 		name string
@@ -162,7 +162,7 @@ func DurationTicks(lo, hi float64) []plot.Tick {
 		for _, m := range marks {
 			v := d + math.Log10(m)
 			if v >= lo-1e-9 && v <= hi+1e-9 {
-				out = append(out, plot.Tick{Value: v, Label: Micros(math.Round(m*math.Pow(10, d)*1e3) / 1e3)})
+				out = append(out, plot.Tick{Value: v, Label: FormatMicros(math.Round(m*math.Pow(10, d)*1e3) / 1e3)})
 			}
 		}
 	}
@@ -174,11 +174,11 @@ func formatTimeLabel(us float64) string {
 	if us == 0 {
 		return "0"
 	}
-	return Micros(us)
+	return FormatMicros(us)
 }
 
-// Micros formats a duration in microseconds for a label.
-func Micros(us float64) string {
+// FormatMicros formats a duration in microseconds for a label.
+func FormatMicros(us float64) string {
 	switch {
 	case us < 1000:
 		return formatDecimals(us) + " µs"

@@ -12,25 +12,25 @@ import (
 	"headroom/reports/page"
 )
 
-// Figure draws the p99 of each curve against its throughput per node or per core. targetUS is the latency target in
-// microseconds, or zero for none. Figure draws at most len(chart.Lines) curves, and returns nil if there is nothing to
+// LatencyThroughputChart draws the p99 of each curve against its throughput per node or per core. targetUS is the latency target in
+// microseconds, or zero for none. Figure draws at most len(chart.LineColors) curves, and returns nil if there is nothing to
 // draw. A curve is dashed if the test machines, not the store, limited one of its runs.
-func Figure(list []result.Curve, xUnit string, targetUS float64) *page.Figure {
-	omitted := max(len(list)-len(chart.Lines), 0)
+func LatencyThroughputChart(list []result.Curve, xUnit string, targetUS float64) *page.Figure {
+	omitted := max(len(list)-len(chart.LineColors), 0)
 	list = list[:len(list)-omitted]
-	p := chart.Panel{Unit: "p99 latency, log scale", XUnit: xUnit, X: chart.Amounts, Log: true, Height: 200,
+	p := chart.Panel{Unit: "p99 latency, log scale", XUnit: xUnit, X: chart.UnitAmount, LogScale: true, Height: 200,
 		Alt: "p99 latency against throughput. Each dot is one open-loop run."}
 	var inRounds, limited bool
 	var emulated []string
 	for i, c := range list {
-		s := chart.Series{Name: c.Name, Ink: chart.Lines[i], Dots: true}
+		s := chart.Series{Name: c.Name, Color: chart.LineColors[i], Dots: true}
 		for _, at := range c.Points {
-			x, y := c.PerUnit(at.OpsPerSec), math.Inf(1)
+			x, y := c.RatePerCoreOrNode(at.OpsPerSec), math.Inf(1)
 			if at.P99US != nil {
 				y = *at.P99US
 			}
 			p.To = max(p.To, x)
-			if at.Closed || at.P99 != nil && at.P99.FromMemory { // a closed loop understates latency
+			if at.ClosedLoop || at.P99 != nil && at.P99.FromMemory { // a closed loop understates latency
 				continue
 			}
 			s.Points = append(s.Points, chart.Point{X: x, Y: y})
@@ -63,8 +63,8 @@ func Figure(list []result.Curve, xUnit string, targetUS float64) *page.Figure {
 	useLogXIfCrowded(&p)
 	if targetUS > 0 {
 		p.Series = append(p.Series, chart.Series{
-			Name:          "target " + chart.Micros(targetUS),
-			Ink:           chart.Grey,
+			Name:          "target " + chart.FormatMicros(targetUS),
+			Color:         chart.Grey,
 			Dashed:        true,
 			AlwaysVisible: true,
 			Points:        []chart.Point{{X: p.From, Y: targetUS}, {X: p.To, Y: targetUS}},
@@ -73,7 +73,7 @@ func Figure(list []result.Curve, xUnit string, targetUS float64) *page.Figure {
 	if omitted > 0 {
 		p.Alt += fmt.Sprintf(" Only the first %d of %d curves are drawn.", len(list), len(list)+omitted)
 	}
-	return page.Draw("curves", p.Alt, p, chart.Wide)
+	return page.Draw("curves", p.Alt, p, chart.WideWidth)
 }
 
 // minLinearAxisShare is the smallest part of a linear x axis on which a curve is readable.
@@ -95,7 +95,7 @@ func useLogXIfCrowded(p *chart.Panel) {
 		return
 	}
 	log := func(x float64) float64 { return math.Log10(max(x, 1)) }
-	p.X = chart.Decades
+	p.X = chart.UnitLogAmount
 	p.XUnit += ", log scale"
 	p.From, p.To = math.Floor(log(lowest)), log(p.To)
 	for _, s := range p.Series {

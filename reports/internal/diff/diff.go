@@ -45,8 +45,8 @@ type Run struct {
 	Ops map[string]*Run
 }
 
-// ErrWorkloads means that the runs are not comparable.
-var ErrWorkloads = errors.New("the runs differ in workload, loop type or time dilation")
+// ErrDifferentWorkloads means that the runs are not comparable.
+var ErrDifferentWorkloads = errors.New("the runs differ in workload, loop type or time dilation")
 
 // maxBlocks is the number of blocks that a long run is divided into. Sixty give stable intervals,
 // and longer blocks preserve more of the autocorrelation between seconds.
@@ -139,7 +139,7 @@ type Result struct {
 	Runs    []*Run
 	Options Options
 	Forced  string // why the runs are not comparable, if Options.Force overrode that
-	Shifts  []Shift
+	Shifts  []Comparison
 	// allRuns holds all runs given to Compare, including pairs that Runs omits because they repeat a run.
 	allRuns []*Run
 	// Repeated counts the pairs that were left out because they repeat a run.
@@ -158,25 +158,25 @@ func Compare(runs []*Run, o Options) (*Result, error) {
 	if why := whyIncomparable(runs); why != "" {
 		if !o.Force {
 			return nil, fmt.Errorf("%w: %s; a comparison would be misleading (--force compares them anyway and labels the result)",
-				ErrWorkloads, why)
+				ErrDifferentWorkloads, why)
 		}
 		r.Forced = why
 	}
 	if o.Pairs {
 		r.Runs, r.Repeated = independentPairs(runs)
-		r.Shifts = []Shift{compareFully(r.Runs, o.Threshold, comparePairedRuns)}
+		r.Shifts = []Comparison{compareRunsAndOps(r.Runs, o.Threshold, comparePairedRuns)}
 		return r, nil
 	}
 	for _, b := range runs[1:] {
-		single := func(pair []*Run) Shift { return compareSingleRuns(pair[0], pair[1]) }
-		r.Shifts = append(r.Shifts, compareFully([]*Run{runs[0], b}, o.Threshold, single))
+		single := func(pair []*Run) Comparison { return compareSingleRuns(pair[0], pair[1]) }
+		r.Shifts = append(r.Shifts, compareRunsAndOps([]*Run{runs[0], b}, o.Threshold, single))
 	}
 	return r, nil
 }
 
-// compareFully applies compare to the whole runs and to each operation that the baseline has, and adds the other
+// compareRunsAndOps applies compare to the whole runs and to each operation that the baseline has, and adds the other
 // regressions. runs alternates between baseline and candidate.
-func compareFully(runs []*Run, threshold float64, compare func([]*Run) Shift) Shift {
+func compareRunsAndOps(runs []*Run, threshold float64, compare func([]*Run) Comparison) Comparison {
 	s := compare(runs)
 	s.Regressions = findRegressions(runs, threshold)
 	for _, op := range slices.Sorted(maps.Keys(runs[0].Ops)) {

@@ -19,8 +19,9 @@ import (
 func newScaledRun(t *testing.T, name string, scale float64, seed uint64) *Run {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), name)
-	size := sample.Size{Seconds: 20, Operations: 1, Nodes: 1, Samples: 800, Scale: scale, Seed: seed, Fresh: true}
-	if err := sample.Large(dir, size); err != nil {
+	size := sample.LargeRunConfig{Seconds: 20, Operations: 1, Nodes: 1, Samples: 800, LatencyFactor: scale,
+		Seed: seed, NewHistogramEachSecond: true}
+	if err := sample.WriteLarge(dir, size); err != nil {
 		t.Fatal(err)
 	}
 	r, err := Read(dir)
@@ -35,7 +36,7 @@ func newScaledRun(t *testing.T, name string, scale float64, seed uint64) *Run {
 func checkLabelsApart(t *testing.T, d *page.Document, names ...string) {
 	t.Helper()
 	for _, f := range d.Figures() {
-		for _, x := range append(f.Wide.Flaws(), f.Narrow.Flaws()...) {
+		for _, x := range append(f.Wide.LayoutProblems(), f.Narrow.LayoutProblems()...) {
 			t.Errorf("figure %s: %s", f.Name, x)
 		}
 	}
@@ -46,7 +47,7 @@ func checkLabelsApart(t *testing.T, d *page.Document, names ...string) {
 	}
 }
 
-func differenceAt(s Shift, p float64) Difference {
+func differenceAt(s Comparison, p float64) Difference {
 	for _, d := range s.Points {
 		if d.P == p {
 			return d
@@ -63,7 +64,7 @@ func TestAShiftIsFoundWithItsSize(t *testing.T) {
 	}
 	for _, p := range []float64{0.5, 0.9, 0.99} {
 		d := differenceAt(r.Shifts[0], p)
-		if !d.Known() || d.ChangeLo > 0.2 || d.ChangeHi < 0.2 || d.ChangeLo < 0 {
+		if !d.HasInterval() || d.ChangeLo > 0.2 || d.ChangeHi < 0.2 || d.ChangeLo < 0 {
 			t.Errorf("p%g changed by %.3f in [%.3f, %.3f], want an interval around 0.2 above 0", p*100, d.Change, d.ChangeLo, d.ChangeHi)
 		}
 	}
@@ -110,7 +111,7 @@ func TestAGateSaysWhatChangedInItsOwnDirection(t *testing.T) {
 		t.Helper()
 		d := Difference{A: 1000, B: 1000 * (1 + change), Change: change, ChangeLo: lo, ChangeHi: hi, Supported: true}
 		d.P = map[string]float64{"p50": 0.5, "p99": 0.99}[of]
-		j := evaluateMetric(Shift{A: "a", B: "b"}, d, of, result.Gate{Threshold: 0.05})
+		j := evaluateMetric(Comparison{A: "a", B: "b"}, d, of, result.Gate{Threshold: 0.05})
 		if j.Decision != want || !strings.Contains(j.Text, says) {
 			t.Errorf("%s by %g: %s, %q; want %s and %q", of, change, j.Decision, j.Text, want, says)
 		}
@@ -121,7 +122,7 @@ func TestAGateSaysWhatChangedInItsOwnDirection(t *testing.T) {
 	f("throughput", 0.2, 0.15, 0.25, Pass, "it changed by +20%")
 	f("p50", 0.04, -0.02, 0.1, Undecided, "the interval is too wide")
 	f("p99", 0.04, -0.02, 0.1, Pass, "within its noise")
-	pairs := Shift{A: "a", B: "b", Pairs: 6}
+	pairs := Comparison{A: "a", B: "b", Pairs: 6}
 	d := Difference{P: 0.99, A: 1, B: 1.1, Change: 0.1, ChangeLo: 0.02, ChangeHi: 0.19, Supported: true}
 	if got := morePairsAdvice(pairs, d, 0.05); got != "a decision needs about 11 more pairs" {
 		t.Errorf("an interval of 0.08 around 0.1 at 0.05: %q", got)
@@ -130,7 +131,7 @@ func TestAGateSaysWhatChangedInItsOwnDirection(t *testing.T) {
 		t.Errorf("a change at the threshold: %q", got)
 	}
 	nothing := &Result{
-		Shifts:  []Shift{{A: "a", B: "b", Points: []Difference{{P: 0.99}}, Rate: Difference{A: 5, B: 5, Supported: true}}},
+		Shifts:  []Comparison{{A: "a", B: "b", Points: []Difference{{P: 0.99}}, Rate: Difference{A: 5, B: 5, Supported: true}}},
 		Options: Options{Threshold: 0.05},
 	}
 	if whole, list := nothing.Gate(); whole != Undecided || !strings.Contains(list[0].Text, "measure longer") {
@@ -141,7 +142,7 @@ func TestAGateSaysWhatChangedInItsOwnDirection(t *testing.T) {
 func TestOtherWorkloadsAreRefusedUnlessForced(t *testing.T) {
 	a, b := newScaledRun(t, "a", 1, 1), newScaledRun(t, "b", 1, 2)
 	b.Folder.Summary.Workload = result.Workload{Name: "other", SHA256: "ffff"}
-	if _, err := Compare([]*Run{a, b}, Options{}); !errors.Is(err, ErrWorkloads) || !strings.Contains(err.Error(), "--force") {
+	if _, err := Compare([]*Run{a, b}, Options{}); !errors.Is(err, ErrDifferentWorkloads) || !strings.Contains(err.Error(), "--force") {
 		t.Errorf("Compare = %v, want a refusal that names --force", err)
 	}
 	r, err := Compare([]*Run{a, b}, Options{Force: true})
@@ -159,7 +160,7 @@ func TestOtherWorkloadsAreRefusedUnlessForced(t *testing.T) {
 	}
 	b.Folder.Summary.Workload = a.Folder.Summary.Workload
 	b.Folder.Summary.Loop = "closed"
-	if _, err := Compare([]*Run{a, b}, Options{}); !errors.Is(err, ErrWorkloads) {
+	if _, err := Compare([]*Run{a, b}, Options{}); !errors.Is(err, ErrDifferentWorkloads) {
 		t.Errorf("open against closed loop = %v, want a refusal", err)
 	}
 }
@@ -186,7 +187,7 @@ func TestFewPairsAreUndecidedAndSayHowManyMore(t *testing.T) {
 				t.Fatal(err)
 			}
 			d := differenceAt(r.Shifts[0], 0.5)
-			if !d.Known() || d.ChangeLo > 0.2 || d.ChangeHi < 0.2 {
+			if !d.HasInterval() || d.ChangeLo > 0.2 || d.ChangeHi < 0.2 {
 				t.Errorf("six pairs: p50 changed by [%.3f, %.3f], want around 0.2", d.ChangeLo, d.ChangeHi)
 			}
 			if whole, _ := r.Gate(); whole != Fail {
@@ -199,7 +200,7 @@ func TestFewPairsAreUndecidedAndSayHowManyMore(t *testing.T) {
 			doc := Document(r, true)
 			checkLabelsApart(t, doc, "shift", "percentiles")
 			var b bytes.Buffer
-			if err := page.Markdown(&b, doc); err != nil {
+			if err := page.WriteMarkdown(&b, doc); err != nil {
 				t.Fatal(err)
 			}
 			for _, want := range []string{"b0…b5 is slower than a0…a5", "From pair to pair, but not within one, this differs: seed.", "| Differs | a0…a5 | b0…b5 |", "| kernel | 6.1 | 6.2 |", "all runs of a side pooled"} {
@@ -228,7 +229,7 @@ func TestTheSimultaneousIntervalCoversZeroMostly(t *testing.T) {
 				d[i][j] = common + rnd.NormFloat64()*0.02
 			}
 		}
-		s := Shift{Points: make([]Difference, len(comparedQuantiles)), Pairs: 8, Rate: Difference{Supported: true}}
+		s := Comparison{Points: make([]Difference, len(comparedQuantiles)), Pairs: 8, Rate: Difference{Supported: true}}
 		for j := range s.Points {
 			s.Points[j] = Difference{P: comparedQuantiles[j], Supported: true}
 		}
@@ -278,13 +279,14 @@ func TestTrendFollowsRunsAndLeavesOthersOut(t *testing.T) {
 			scale = 1.4
 		}
 		dir := filepath.Join(root, fmt.Sprint("r", i))
-		size := sample.Size{Seconds: 8, Operations: 1, Nodes: 1, Samples: 300, Scale: scale, Seed: uint64(i), Day: i, Fresh: true}
-		if err := sample.Large(dir, size); err != nil {
+		size := sample.LargeRunConfig{Seconds: 8, Operations: 1, Nodes: 1, Samples: 300, LatencyFactor: scale,
+			Seed: uint64(i), Day: i, NewHistogramEachSecond: true}
+		if err := sample.WriteLarge(dir, size); err != nil {
 			t.Fatal(err)
 		}
 		dirs = append(dirs, dir)
 	}
-	if err := sample.Alter(dirs[3], func(s *result.Summary) { s.Workload.SHA256 = "other" }); err != nil {
+	if err := sample.EditSummary(dirs[3], func(s *result.Summary) { s.Workload.SHA256 = "other" }); err != nil {
 		t.Fatal(err)
 	}
 	d, err := Trend(append(dirs, t.TempDir()))
@@ -296,7 +298,7 @@ func TestTrendFollowsRunsAndLeavesOthersOut(t *testing.T) {
 		t.Errorf("title = %q, want %q", d.Lead, want)
 	}
 	var b bytes.Buffer
-	if err := page.Markdown(&b, d); err != nil {
+	if err := page.WriteMarkdown(&b, d); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"another workload", "not a run folder", "p50 changed by +4"} {
@@ -308,7 +310,7 @@ func TestTrendFollowsRunsAndLeavesOthersOut(t *testing.T) {
 
 func TestShortRunsHaveNoInterval(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "short")
-	if err := sample.Large(dir, sample.Size{Seconds: 8, Operations: 1, Nodes: 1, Samples: 800}); err != nil {
+	if err := sample.WriteLarge(dir, sample.LargeRunConfig{Seconds: 8, Operations: 1, Nodes: 1, Samples: 800}); err != nil {
 		t.Fatal(err)
 	}
 	short, err := Read(dir)
@@ -320,7 +322,7 @@ func TestShortRunsHaveNoInterval(t *testing.T) {
 		t.Fatal(err)
 	}
 	var b bytes.Buffer
-	if err := page.Markdown(&b, Document(r, true)); err != nil {
+	if err := page.WriteMarkdown(&b, Document(r, true)); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"Whether short differs from a is not known: an interval needs ten seconds of each run", "without an interval", "| none |"} {
@@ -346,7 +348,7 @@ func TestNothingToCompareIsAnError(t *testing.T) {
 func TestRunsOfDifferentDilationAreNotCompared(t *testing.T) {
 	a, b := newScaledRun(t, "a", 1, 1), newScaledRun(t, "b", 1, 2)
 	b.Folder.Summary.Device = &result.Device{Spec: "emulated:nvme@20", Dilation: 20}
-	if _, err := Compare([]*Run{a, b}, Options{}); !errors.Is(err, ErrWorkloads) || !strings.Contains(err.Error(), "time-dilated 1 times, and those of b 20 times") {
+	if _, err := Compare([]*Run{a, b}, Options{}); !errors.Is(err, ErrDifferentWorkloads) || !strings.Contains(err.Error(), "time-dilated 1 times, and those of b 20 times") {
 		t.Errorf("Compare = %v, want a refusal that names the dilations", err)
 	}
 	a.Folder.Summary.Device = &result.Device{Spec: "emulated:hdd@20", Dilation: 20}
@@ -368,7 +370,7 @@ func TestWhatTheRecordsWereOnIsAmongTheDifferences(t *testing.T) {
 // TestFailedOperationsAreNotTakenForTooFewSamples: a run of which half failed has
 // an infinite p99, not one without samples.
 func TestFailedOperationsAreNotTakenForTooFewSamples(t *testing.T) {
-	p := result.Percentiles{P50: new(float64), Infinite: []string{"p99"}, Unsupported: []string{"p99_9"}}
+	p := result.Percentiles{P50: new(float64), Infinite: []string{"p99"}, TooFewSamples: []string{"p99_9"}}
 	if c := percentileCell(p, "p99", nil); c.Text != "∞" || !c.Bad {
 		t.Errorf("an infinite p99 of an operation: %+v", c)
 	}
@@ -387,7 +389,7 @@ func TestFailedOperationsAreNotTakenForTooFewSamples(t *testing.T) {
 	}
 	d := trendDocument(list, nil)
 	var b bytes.Buffer
-	if err := page.Markdown(&b, d); err != nil {
+	if err := page.WriteMarkdown(&b, d); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"**∞** (failed operations)", "not enough samples", "The p99 of 1 of 3 runs"} {
@@ -421,9 +423,10 @@ func TestPanelsOfATrendStandBelowEachOther(t *testing.T) {
 
 func TestARunThatFailsMoreOperationsDiffers(t *testing.T) {
 	nan := math.NaN()
-	worse := Shift{A: "a", B: "b", Points: []Difference{{P: 0.99, A: 900, B: math.Inf(1), ChangeLo: nan, ChangeHi: nan, Supported: true}}}
-	same := Shift{A: "a", B: "c", Points: []Difference{{P: 0.99, A: 900, B: 900, ChangeLo: -0.1, ChangeHi: 0.1, Supported: true}}}
-	r := &Result{Runs: []*Run{{Name: "a"}, {Name: "b"}, {Name: "c"}}, Shifts: []Shift{worse, same}}
+	worse := Comparison{A: "a", B: "b", Points: []Difference{{P: 0.99, A: 900, B: math.Inf(1), ChangeLo: nan,
+		ChangeHi: nan, Supported: true}}}
+	same := Comparison{A: "a", B: "c", Points: []Difference{{P: 0.99, A: 900, B: 900, ChangeLo: -0.1, ChangeHi: 0.1, Supported: true}}}
+	r := &Result{Runs: []*Run{{Name: "a"}, {Name: "b"}, {Name: "c"}}, Shifts: []Comparison{worse, same}}
 	if got, want := comparisonTitle(r), "1 of 2 runs differs significantly from a"; got != want {
 		t.Errorf("title = %q, want %q", got, want)
 	}
@@ -435,15 +438,15 @@ func TestARunThatFailsMoreOperationsDiffers(t *testing.T) {
 // TestGreatChangesAreDrawnAsMultiples: an interval of a million per cent must not
 // press the others on zero.
 func TestGreatChangesAreDrawnAsMultiples(t *testing.T) {
-	s := Shift{
+	s := Comparison{
 		A: "a",
 		B: "b",
 		Points: []Difference{{P: 0.5, A: 400, B: 160_000, Change: 399, ChangeLo: 4.6, ChangeHi: 26_852, Supported: true},
 			{P: 0.9, A: 900, B: 500, Change: -0.44, ChangeLo: -0.6, ChangeHi: -0.2, Supported: true}},
 		Rate: Difference{A: 800, B: 170, Change: -0.79, ChangeLo: math.NaN(), ChangeHi: math.NaN()},
 	}
-	f := shiftFigure(&Result{}, s, "shift")
-	for _, x := range append(f.Wide.Flaws(), f.Narrow.Flaws()...) {
+	f := comparisonChart(&Result{}, s, "shift")
+	for _, x := range append(f.Wide.LayoutProblems(), f.Narrow.LayoutProblems()...) {
 		t.Error(x)
 	}
 	for _, want := range []string{"1×", "10×", "1k×", "b as a multiple of a, log scale"} {
@@ -456,7 +459,7 @@ func TestGreatChangesAreDrawnAsMultiples(t *testing.T) {
 	}
 	s.Points[0].Change, s.Points[0].ChangeHi = 0.2, 0.5
 	s.Points[0].ChangeLo = 0.1
-	if f := shiftFigure(&Result{}, s, "shift"); !strings.Contains(f.Wide.SVG, "%") || strings.Contains(f.Wide.SVG, "×") {
+	if f := comparisonChart(&Result{}, s, "shift"); !strings.Contains(f.Wide.SVG, "%") || strings.Contains(f.Wide.SVG, "×") {
 		t.Error("small changes are not drawn in per cent")
 	}
 }

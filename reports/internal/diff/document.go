@@ -50,7 +50,7 @@ func Document(r *Result, gate bool) *page.Document {
 			}
 		}
 	}
-	v = append(v, shiftVerdicts(r, gate)...)
+	v = append(v, comparisonVerdicts(r, gate)...)
 	for _, x := range r.Runs {
 		v = append(v, runWarnings(x)...)
 	}
@@ -58,28 +58,28 @@ func Document(r *Result, gate bool) *page.Document {
 	if x.table != nil {
 		v = append(v, newVerdict("warn", result.RuleEnvironment, "the runs differ in: "+differingProperties(x.table)))
 	}
-	d.Place(page.Bare, "alerts", "Failed checks", v.Failures())
+	d.AddWithLayout(page.NoCard, "alerts", "Failed checks", v.Failures())
 	if len(r.Shifts) == 1 {
-		d.Place(page.Bare, "figures", "Key numbers", keyChanges(r.Shifts[0]))
+		d.AddWithLayout(page.NoCard, "figures", "Key numbers", keyChanges(r.Shifts[0]))
 	}
 	for i, s := range r.Shifts {
 		id, head := "shift", "Difference at every percentile"
 		if len(r.Shifts) > 1 {
 			id, head = fmt.Sprintf("shift%d", i+1), "Difference of "+s.B
 		}
-		d.Add(id, head, shiftFigure(r, s, id), shiftTable(s, id), page.Note(shiftCaption(s)))
+		d.Add(id, head, comparisonChart(r, s, id), comparisonTable(s, id), page.Note(comparisonCaption(s)))
 	}
 	d.Add("verdicts", "Checks", sortedBySeverity(v))
 	d.Add("environment", "Differences in the environment", page.Text(environmentSentence(x)), x.table)
-	d.Add("curves", "Percentiles", percentileCurvesFigure(r))
+	d.Add("curves", "Percentiles", percentileChart(r))
 	d.Add("operations", "By operation", operationTable(r))
 	d.Add("commands", "Commands", commandBlocks(r)...)
 	return d
 }
 
-// shiftVerdicts returns a verdict for each comparison with the baseline, and warnings about its validity. The gate
+// comparisonVerdicts returns a verdict for each comparison with the baseline, and warnings about its validity. The gate
 // has its own verdicts.
-func shiftVerdicts(r *Result, gate bool) (v page.Verdicts) {
+func comparisonVerdicts(r *Result, gate bool) (v page.Verdicts) {
 	warn := func(rule result.Rule, text string) {
 		v = append(v, newVerdict("warn", rule, text))
 	}
@@ -111,18 +111,18 @@ func differingProperties(t *page.Table) string {
 
 // keyChanges returns the changes in throughput, p50 and p99. A change is colored only if its
 // confidence interval excludes zero.
-func keyChanges(s Shift) page.Values {
+func keyChanges(s Comparison) page.KeyNumbers {
 	r := s.Rate
-	values := page.Values{{Label: "Throughput", Text: formatSignedChange(r.Change), Note: display.Rate(r.A) + " to " + display.Rate(r.B) + " ops/s",
-		Bad: r.Known() && r.ChangeHi < 0, Good: r.Known() && r.ChangeLo > 0}}
+	values := page.KeyNumbers{{Label: "Throughput", Text: formatSignedChange(r.Change), Note: display.Rate(r.A) + " to " + display.Rate(r.B) + " ops/s",
+		Bad: r.HasInterval() && r.ChangeHi < 0, Good: r.HasInterval() && r.ChangeLo > 0}}
 	for _, d := range s.Points {
 		if d.Supported && (d.P == 0.5 || d.P == 0.99) {
-			values = append(values, page.Value{
+			values = append(values, page.KeyNumber{
 				Label: "Latency " + display.PercentileName(d.P),
 				Text:  formatSignedChange(d.Change),
 				Note:  formatLatency(d.A) + " to " + formatLatency(d.B),
-				Bad:   d.Known() && d.ChangeLo > 0,
-				Good:  d.Known() && d.ChangeHi < 0,
+				Bad:   d.HasInterval() && d.ChangeLo > 0,
+				Good:  d.HasInterval() && d.ChangeHi < 0,
 			})
 		}
 	}
@@ -183,7 +183,7 @@ func environmentSentence(x environmentChanges) string {
 		display.Plural(len(x.table.Rows), "recorded difference"), x.numEqualProperties) + paired
 }
 
-func shiftCaption(s Shift) string {
+func comparisonCaption(s Comparison) string {
 	if s.Why != "" {
 		return fmt.Sprintf("Change from %s to %s at each percentile, without an interval: %s.", s.A, s.B, s.Why)
 	}
@@ -195,11 +195,11 @@ func shiftCaption(s Shift) string {
 }
 
 func comparisonTitle(r *Result) string {
-	if i := slices.IndexFunc(r.allRuns, func(x *Run) bool { return x.Folder.Summary.Invalid() != nil }); i >= 0 {
+	if i := slices.IndexFunc(r.allRuns, func(x *Run) bool { return x.Folder.Summary.InvalidatingVerdict() != nil }); i >= 0 {
 		return fmt.Sprintf("Do not use this comparison: %s is an invalid run (%s)",
-			r.allRuns[i].Name, result.RuleName(r.allRuns[i].Folder.Summary.Invalid().Rule))
+			r.allRuns[i].Name, result.RuleName(r.allRuns[i].Folder.Summary.InvalidatingVerdict().Rule))
 	}
-	if i := slices.IndexFunc(r.Shifts, func(s Shift) bool { return s.Confounded != "" }); i >= 0 {
+	if i := slices.IndexFunc(r.Shifts, func(s Comparison) bool { return s.Confounded != "" }); i >= 0 {
 		return "Not comparable: " + r.Shifts[i].Confounded
 	}
 	if len(r.Shifts) == 1 {
@@ -207,7 +207,8 @@ func comparisonTitle(r *Result) string {
 	}
 	n := 0
 	for _, s := range r.Shifts {
-		if slow, fast := significantChanges(s); len(slow)+len(fast) > 0 || firstInfinitePercentile(s) != nil || hiddenChanges(s) != "" {
+		if slow, fast := significantChanges(s); len(slow)+len(fast) > 0 || firstInfinitePercentile(s) != nil ||
+			hiddenRegressionsText(s) != "" {
 			n++
 		}
 	}
@@ -221,7 +222,7 @@ func comparisonTitle(r *Result) string {
 }
 
 // headline returns the verdict, shortened for a title.
-func headline(s Shift) string {
+func headline(s Comparison) string {
 	slower, faster := significantChanges(s)
 	if len(slower) == 0 || len(faster) == 0 {
 		return strings.TrimSuffix(verdictSentence(s), ".")
@@ -233,11 +234,11 @@ func headline(s Shift) string {
 		}
 		return fmt.Sprintf("%s (%s %s)", namePercentiles(list), display.PercentileName(d.P), formatSignedChange(d.Change))
 	}
-	return fmt.Sprintf("%s is slower than %s at %s, and faster at %s", s.B, s.A, brief(slower), brief(faster)) + hiddenChanges(s)
+	return fmt.Sprintf("%s is slower than %s at %s, and faster at %s", s.B, s.A, brief(slower), brief(faster)) + hiddenRegressionsText(s)
 }
 
 // firstInfinitePercentile returns the lowest percentile that is infinite only in the second run, or nil.
-func firstInfinitePercentile(s Shift) *Difference {
+func firstInfinitePercentile(s Comparison) *Difference {
 	for i := range s.Points {
 		if d := &s.Points[i]; math.IsInf(d.B, 1) && !math.IsInf(d.A, 1) && d.Supported {
 			return d
@@ -247,10 +248,10 @@ func firstInfinitePercentile(s Shift) *Difference {
 }
 
 // significantChanges returns the percentiles whose confidence interval excludes zero.
-func significantChanges(s Shift) (slower, faster []Difference) {
+func significantChanges(s Comparison) (slower, faster []Difference) {
 	for _, d := range s.Points {
 		switch {
-		case !d.Known():
+		case !d.HasInterval():
 		case d.ChangeLo > 0:
 			slower = append(slower, d)
 		case d.ChangeHi < 0:
@@ -295,40 +296,40 @@ func formatLatency(us float64) string {
 }
 
 // verdictSentence states the result of a comparison. It includes regressions that the overall latency does not show;
-// see hiddenChanges.
-func verdictSentence(s Shift) string {
-	hidden := hiddenChanges(s)
+// see hiddenRegressionsText.
+func verdictSentence(s Comparison) string {
+	hidden := hiddenRegressionsText(s)
 	if slower, faster := significantChanges(s); hidden != "" && len(slower)+len(faster) == 0 && firstInfinitePercentile(s) == nil {
 		return fmt.Sprintf("%s is worse than %s, although the overall latency shows no significant change%s.", s.B, s.A, hidden)
 	}
 	return strings.TrimSuffix(latencySentence(s), ".") + hidden + "."
 }
 
-// hiddenChanges describes the regressions that the overall latency does not show. These are a lower throughput, and the
+// hiddenRegressionsText describes the regressions that the overall latency does not show. These are a lower throughput, and the
 // operation that slowed down most, if it slowed down more than the overall median and tail. It returns "" if there is
 // neither.
-func hiddenChanges(s Shift) (text string) {
+func hiddenRegressionsText(s Comparison) (text string) {
 	var worst float64
 	for _, d := range s.Points {
-		if d.P >= 0.5 && d.Known() && d.ChangeLo > 0 {
+		if d.P >= 0.5 && d.HasInterval() && d.ChangeLo > 0 {
 			worst = max(worst, d.ChangeHi)
 		}
 	}
 	for _, op := range s.Ops {
 		for _, d := range op.Points {
-			if isGated(d.P) && d.Known() && d.ChangeLo > worst {
+			if isGated(d.P) && d.HasInterval() && d.ChangeLo > worst {
 				worst, text = d.ChangeLo, fmt.Sprintf("; %s is slower: %s", op.Op, changeClause(d))
 			}
 		}
 	}
-	if s.Rate.Known() && s.Rate.ChangeHi < 0 {
+	if s.Rate.HasInterval() && s.Rate.ChangeHi < 0 {
 		text += "; the throughput changed by " + formatSignedChange(s.Rate.Change)
 	}
 	return text
 }
 
 // latencySentence describes the change in the latency of all operations together.
-func latencySentence(s Shift) string {
+func latencySentence(s Comparison) string {
 	if d := firstInfinitePercentile(s); d != nil {
 		return fmt.Sprintf("%s fails more operations than %s: its %s is infinite, that of %s %s.",
 			s.B, s.A, display.PercentileName(d.P), s.A, formatLatency(d.A))
@@ -346,7 +347,7 @@ func latencySentence(s Shift) string {
 		return fmt.Sprintf("Whether %s differs from %s is not known: %s.", s.B, s.A, s.Why)
 	}
 	for _, d := range s.Points {
-		if d.P == 0.99 && d.Known() {
+		if d.P == 0.99 && d.HasInterval() {
 			return fmt.Sprintf("No significant difference between %s and %s: the change in p99 is between %s and %s.",
 				s.A, s.B, formatSignedChange(d.ChangeLo), formatSignedChange(d.ChangeHi))
 		}
@@ -366,32 +367,32 @@ func namePercentiles(list []Difference) string {
 	return fmt.Sprintf("%d percentiles from %s to %s", len(list), first, last)
 }
 
-// shiftFigure draws the changes with their intervals.
-func shiftFigure(r *Result, s Shift, id string) *page.Figure {
+// comparisonChart draws the changes with their intervals.
+func comparisonChart(r *Result, s Comparison, id string) *page.Figure {
 	zero := 0.0
-	rows := chart.Rows{Unit: "change from " + s.A + " to " + s.B, X: chart.Percent, Zero: &zero, Alt: verdictSentence(s)}
+	rows := chart.RowChart{Unit: "change from " + s.A + " to " + s.B, X: chart.UnitPercent, Baseline: &zero, Alt: verdictSentence(s)}
 	place := func(change float64) float64 { return change * 100 }
 	reading := "Right of zero is slower"
 	if needsLogScale(s) {
 		place = func(change float64) float64 { return math.Log10(max(1+change, minLogScaleRatio)) }
 		reading = "Right of 1× is slower"
-		rows.X = chart.Ratios
+		rows.X = chart.UnitLogRatio
 		rows.Unit = s.B + " as a multiple of " + s.A + ", log scale"
 	}
-	add := func(label string, d Difference, up, down chart.Ink, text string) {
+	add := func(label string, d Difference, up, down chart.ThemeColor, text string) {
 		if math.IsNaN(d.Change) {
 			return
 		}
 		ink := chart.Grey
 		switch {
-		case d.Known() && d.ChangeLo > 0:
+		case d.HasInterval() && d.ChangeLo > 0:
 			ink = up
-		case d.Known() && d.ChangeHi < 0:
+		case d.HasInterval() && d.ChangeHi < 0:
 			ink = down
 		}
-		row := chart.Row{Label: label, Text: text, Dots: []chart.Dot{{At: place(d.Change), Ink: ink}}}
-		if d.Known() {
-			row.Spans = []chart.Span{{From: place(d.ChangeLo), To: place(d.ChangeHi), Ink: ink}}
+		row := chart.Row{Label: label, Text: text, Dots: []chart.Dot{{At: place(d.Change), Color: ink}}}
+		if d.HasInterval() {
+			row.Spans = []chart.Span{{From: place(d.ChangeLo), To: place(d.ChangeHi), Color: ink}}
 		}
 		rows.Rows = append(rows.Rows, row)
 	}
@@ -409,7 +410,7 @@ func shiftFigure(r *Result, s Shift, id string) *page.Figure {
 		caption = "DIFFERENT WORKLOADS. " + caption
 		rows.Unit = "different workloads: " + rows.Unit
 	}
-	return page.Draw(id, caption, rows, chart.Wide)
+	return page.Draw(id, caption, rows, chart.WideWidth)
 }
 
 const (
@@ -420,7 +421,7 @@ const (
 )
 
 // needsLogScale reports whether a change, or an end of its interval, exceeds maxLinearRatio in either direction.
-func needsLogScale(s Shift) bool {
+func needsLogScale(s Comparison) bool {
 	for _, d := range append([]Difference{s.Rate}, s.Points...) {
 		for _, v := range []float64{d.Change, d.ChangeLo, d.ChangeHi} {
 			if v > maxLinearRatio-1 || v < 1.0/maxLinearRatio-1 {
@@ -431,7 +432,7 @@ func needsLogScale(s Shift) bool {
 	return false
 }
 
-func shiftTable(s Shift, id string) *page.Table {
+func comparisonTable(s Comparison, id string) *page.Table {
 	t := &page.Table{
 		Name:  id,
 		Label: "Difference at every percentile",
@@ -495,11 +496,11 @@ func formatWithSign(v float64, f func(float64) string) string {
 }
 
 func changeCell(d Difference) page.Cell {
-	return page.Cell{Text: formatSignedChange(d.Change), Raw: formatNumber(d.Change), Bad: d.P > 0 && d.Known() && d.ChangeLo > 0}
+	return page.Cell{Text: formatSignedChange(d.Change), Raw: formatNumber(d.Change), Bad: d.P > 0 && d.HasInterval() && d.ChangeLo > 0}
 }
 
 func intervalCell(d Difference) page.Cell {
-	if !d.Known() {
+	if !d.HasInterval() {
 		return page.Cell{Text: "none", Faint: true}
 	}
 	return page.Cell{
@@ -511,8 +512,8 @@ func intervalCell(d Difference) page.Cell {
 // maxCurves is the maximum number of runs in one chart. More curves cannot be told apart.
 const maxCurves = 6
 
-func percentileCurvesFigure(r *Result) *page.Figure {
-	n := chart.Nines{Unit: "response time, log scale, by share of operations"}
+func percentileChart(r *Result) *page.Figure {
+	n := chart.PercentileChart{Unit: "response time, log scale, by share of operations"}
 	if r.Forced != "" {
 		n.Note = "different workloads"
 	}
@@ -525,7 +526,8 @@ func percentileCurvesFigure(r *Result) *page.Figure {
 			break
 		}
 		c := stats.CurveOf(x.All)
-		cc := chart.Curve{Name: x.Name, Ink: chart.Lines[i%len(chart.Lines)], Supported: c.Supported, Width: 1.8}
+		cc := chart.Curve{Name: x.Name, Color: chart.LineColors[i%len(chart.LineColors)],
+			MaxSupportedQuantile: c.MaxSupportedQuantile, Width: 1.8}
 		for _, q := range c.Points {
 			cc.Points = append(cc.Points, chart.Point{X: q.P, Y: q.US})
 		}
@@ -538,7 +540,7 @@ func percentileCurvesFigure(r *Result) *page.Figure {
 	if len(list) > maxCurves {
 		n.Alt += fmt.Sprintf(" The first %d of %d runs.", maxCurves, len(list))
 	}
-	return page.Draw("percentiles", n.Alt, n, chart.Wide)
+	return page.Draw("percentiles", n.Alt, n, chart.WideWidth)
 }
 
 // poolRuns merges the latencies of all baseline runs (side 0) or all candidate runs (side 1) of the pairs.
@@ -586,7 +588,7 @@ func commandBlocks(r *Result) (out []page.Block) {
 		if i == 12 {
 			break
 		}
-		out = append(out, page.Heading(x.Name), page.Code(page.Command(x.Folder.Summary.Command)))
+		out = append(out, page.Heading(x.Name), page.Code(page.FormatCommand(x.Folder.Summary.Command)))
 	}
 	return out
 }

@@ -25,7 +25,7 @@ func environmentFields(r *Run) []environmentField {
 		{"offered rate", display.Rate(s.OfferedOpsPerSec) + " ops/s"},
 		{"loop", strings.Trim(s.Loop+", "+g.Arrivals, ", ")},
 		{"schedule", s.Schedule},
-		{"clients", s.Clients.Settings()},
+		{"clients", s.Clients.DescribeSettings()},
 		{"local nodes", fmt.Sprint(g.LocalNodes)},
 		{"device", describeDevice(s.Device)},
 		{"audit", formatYesNo(s.Audit.Enabled)},
@@ -67,8 +67,8 @@ func environmentFields(r *Run) []environmentField {
 			out = append(out, environmentField{"server " + k, first.Settings[k]})
 		}
 	}
-	for _, k := range slices.Sorted(maps.Keys(s.Driver)) {
-		out = append(out, environmentField{"client " + k, s.Driver[k]})
+	for _, k := range slices.Sorted(maps.Keys(s.DriverSettings)) {
+		out = append(out, environmentField{"client " + k, s.DriverSettings[k]})
 	}
 	return out
 }

@@ -30,7 +30,7 @@ type Evaluation struct {
 }
 
 // Gate applies the regression gate. It checks that each run is valid. For each candidate, it evaluates the throughput,
-// Shift.Regressions, and the gatedQuantiles overall and per operation. The overall decision is the worst of these, or
+// Comparison.Regressions, and the gatedQuantiles overall and per operation. The overall decision is the worst of these, or
 // Undecided if there is no candidate.
 func (r *Result) Gate() (Decision, []Evaluation) {
 	list := r.checkValidity()
@@ -62,7 +62,7 @@ func (r *Result) Gate() (Decision, []Evaluation) {
 }
 
 // evaluateLatency evaluates the gated percentiles that have enough samples. Without any, the result is undecided.
-func evaluateLatency(s Shift, g result.Gate) (list []Evaluation) {
+func evaluateLatency(s Comparison, g result.Gate) (list []Evaluation) {
 	prefix := ""
 	if s.Op != "" {
 		prefix = s.Op + "."
@@ -96,7 +96,7 @@ func isGated(p float64) bool {
 
 // evaluateMetric evaluates one metric, which is a latency percentile or the throughput. The text quotes the
 // change as measured, although a decrease is the regression for throughput.
-func evaluateMetric(s Shift, d Difference, of string, g result.Gate) Evaluation {
+func evaluateMetric(s Comparison, d Difference, of string, g result.Gate) Evaluation {
 	j, threshold := Evaluation{Of: of, Run: s.B}, g.Threshold
 	changed := fmt.Sprintf("%s (%s to %s)", formatSignedChange(d.Change), formatSignedChange(d.ChangeLo), formatSignedChange(d.ChangeHi))
 	if d.P == 0 { // invert the throughput, so that a regression is positive below
@@ -106,9 +106,9 @@ func evaluateMetric(s Shift, d Difference, of string, g result.Gate) Evaluation 
 	switch decision := g.Decide(d.ChangeLo, d.ChangeHi); {
 	case math.IsInf(d.B, 1) && !math.IsInf(d.A, 1):
 		j.Decision, j.Text = Fail, fmt.Sprintf("%s of %s is infinite: it includes failed operations", of, s.B)
-	case !d.Known() && s.Why != "": // the same text for every metric, so that a report states it once
+	case !d.HasInterval() && s.Why != "": // the same text for every metric, so that a report states it once
 		j.Decision, j.Text = Undecided, "no metric has an interval: "+s.Why
-	case !d.Known():
+	case !d.HasInterval():
 		j.Decision, j.Text = Undecided, fmt.Sprintf("%s: no interval, %s", of, whyNoInterval(d))
 	case d.P > 0.5 && decision != Pass && g.DecideTail(d.ChangeLo, width/2) == Pass:
 		j.Decision, j.Text = Pass, fmt.Sprintf("%s is within its noise: it changed by %s", of, changed)
@@ -138,7 +138,7 @@ const maxSuggestedPairs = 100
 
 // morePairsAdvice advises how many additional pairs would allow a decision. The width of the interval shrinks
 // with the square root of the number of pairs.
-func morePairsAdvice(s Shift, d Difference, threshold float64) string {
+func morePairsAdvice(s Comparison, d Difference, threshold float64) string {
 	if s.Pairs == 0 {
 		return fmt.Sprintf("use 'headroom-loadgen compare' on the live targets, or interleaved pairs (--pairs, at least %d)", minPairs)
 	}

@@ -26,7 +26,7 @@ func TestGateComparesTheWholeIntervalWithTheThreshold(t *testing.T) {
 		// 20 % less throughput is 25 % more time for each operation.
 		{0, -0.199, -0.1, Pass}, {0, -0.201, -0.1, Undecided}, {0, -0.3, -0.199, Undecided}, {0, -0.3, -0.201, Fail},
 	} {
-		j := evaluateMetric(Shift{}, relativeDifference(c.p, 1000, 0, c.lo, c.hi), "", result.Gate{Threshold: 0.25})
+		j := evaluateMetric(Comparison{}, relativeDifference(c.p, 1000, 0, c.lo, c.hi), "", result.Gate{Threshold: 0.25})
 		if j.Decision != c.want {
 			t.Errorf("share %v, interval %v to %v: %s, want %s", c.p, c.lo, c.hi, j.Decision, c.want)
 		}
@@ -36,7 +36,7 @@ func TestGateComparesTheWholeIntervalWithTheThreshold(t *testing.T) {
 		"p99: no interval, too few samples, or it includes failed operations": {A: 1, B: 2},
 	} {
 		d.ChangeLo = nan
-		reporttest.Equal(t, "reason", evaluateMetric(Shift{}, d, "p99", result.Gate{Threshold: 0.25}).Text, want)
+		reporttest.Equal(t, "reason", evaluateMetric(Comparison{}, d, "p99", result.Gate{Threshold: 0.25}).Text, want)
 	}
 }
 
@@ -44,11 +44,11 @@ func TestGateTakesTheWorstOfFourPercentilesAndTheThroughput(t *testing.T) {
 	interval := map[Decision][2]float64{"": {0, 0}, Undecided: {0, 0.2}, Fail: {0.1, 0.2}}
 	f := func(want Decision, by map[float64]Decision) {
 		t.Helper()
-		s := Shift{Rate: relativeDifference(0, 1000, 0, -interval[by[0]][1], -interval[by[0]][0])}
+		s := Comparison{Rate: relativeDifference(0, 1000, 0, -interval[by[0]][1], -interval[by[0]][0])}
 		for _, p := range comparedQuantiles {
 			s.Points = append(s.Points, relativeDifference(p, 1000, 0, interval[by[p]][0], interval[by[p]][1]))
 		}
-		got, list := (&Result{Shifts: []Shift{s}, Options: Options{Threshold: 0.05}}).Gate()
+		got, list := (&Result{Shifts: []Comparison{s}, Options: Options{Threshold: 0.05}}).Gate()
 		if got != want || len(list) != 5 {
 			t.Errorf("%v: %s from %v, want %s from five metrics", by, got, list, want)
 		}
@@ -60,10 +60,10 @@ func TestGateTakesTheWorstOfFourPercentilesAndTheThroughput(t *testing.T) {
 	f(Pass, map[float64]Decision{0.95: Fail, 0.9999: Fail})
 	f(Fail, map[float64]Decision{0.5: Fail, 0.99: Undecided})
 	f(Fail, map[float64]Decision{0.5: Undecided, 0.99: Fail})
-	bad := Shift{Rate: relativeDifference(0, 1000, 0, -0.3, -0.2), Regressions: []Evaluation{{Of: "get.failures", Decision: Fail}},
+	bad := Comparison{Rate: relativeDifference(0, 1000, 0, -0.3, -0.2), Regressions: []Evaluation{{Of: "get.failures", Decision: Fail}},
 		Points: []Difference{relativeDifference(0.5, 1000, 0, 0.1, 0.2), relativeDifference(0.99, 1000, 0, 0.1, 0.2)}}
 	for group, want := range map[string]string{"throughput": "throughput", "p50": "p50", "tails": "p99", "errors": "get.failures"} {
-		_, list := (&Result{Shifts: []Shift{bad}, Options: Options{GateOn: []string{group}}}).Gate()
+		_, list := (&Result{Shifts: []Comparison{bad}, Options: Options{GateOn: []string{group}}}).Gate()
 		if len(list) != 1 || list[0].Of != want {
 			t.Errorf("gate on %s: %v", group, list)
 		}
@@ -81,10 +81,10 @@ func TestMorePairsFollowFromTheSquareOfTheWidth(t *testing.T) {
 		half := 0.1 * math.Sqrt(squared)
 		for _, threshold := range []float64{0.2, 0.4} {
 			d := relativeDifference(0.99, 1, math.Expm1(0.3), math.Expm1(0.3-half), math.Expm1(0.3+half))
-			reporttest.Contains(t, morePairsAdvice(Shift{Pairs: 10}, d, math.Expm1(threshold)), want)
+			reporttest.Contains(t, morePairsAdvice(Comparison{Pairs: 10}, d, math.Expm1(threshold)), want)
 		}
 	}
-	reporttest.Contains(t, morePairsAdvice(Shift{}, Difference{}, 0.05), "--pairs, at least 6")
+	reporttest.Contains(t, morePairsAdvice(Comparison{}, Difference{}, 0.05), "--pairs, at least 6")
 }
 
 func TestChangesHaveOneDecimalBelowTenPercent(t *testing.T) {

@@ -81,7 +81,7 @@ func stalledSec(s *result.Summary) (sum float64) {
 // missesTargetOf reports whether the candidate missed a latency target that the baseline met.
 func missesTargetOf(candidate, baseline *result.Summary) bool {
 	return slices.ContainsFunc(candidate.SLO, func(b result.LimitTest) bool {
-		return b.Outcome == result.Fails &&
-			slices.ContainsFunc(baseline.SLO, func(a result.LimitTest) bool { return a.Limit == b.Limit && a.Outcome == result.Holds })
+		return b.Outcome == result.SLOMissed &&
+			slices.ContainsFunc(baseline.SLO, func(a result.LimitTest) bool { return a.Limit == b.Limit && a.Outcome == result.SLOMet })
 	})
 }

@@ -56,7 +56,7 @@ func TestGateSaysOnceThatTheRunsAreTooShort(t *testing.T) {
 	seconds := []sample.Second{{Op: "top-ten", OK: sample.Latencies{2500: 850}}, {Op: "add-score", OK: sample.Latencies{300: 850}}}
 	var text strings.Builder
 	r := compare(t, Options{Threshold: 0.05}, readExact(t, "a", 1, seconds...), readExact(t, "b", 1, seconds...))
-	if err := page.Markdown(&text, Document(r, true)); err != nil {
+	if err := page.WriteMarkdown(&text, Document(r, true)); err != nil {
 		t.Fatal(err)
 	}
 	reporttest.Equal(t, "warnings", strings.Count(text.String(), "GATE: "), 1)
@@ -69,7 +69,7 @@ func TestGateSeesRegressionsThatPercentilesHide(t *testing.T) {
 	}
 	a, b := mixedRun(t, "a", 300), mixedRun(t, "b", 300)
 	limit := result.Limit{P: 0.99, LatencyUS: 3000}
-	a.Folder.Summary.SLO = []result.LimitTest{{Limit: limit, Outcome: result.Holds}}
+	a.Folder.Summary.SLO = []result.LimitTest{{Limit: limit, Outcome: result.SLOMet}}
 	equal := b.Folder.Summary
 	f := func(change func(*result.Summary), want ...string) {
 		t.Helper()
@@ -94,7 +94,7 @@ func TestGateSeesRegressionsThatPercentilesHide(t *testing.T) {
 	f(outage(result.Outage{DurationSec: 3, Stalled: 4}), "outages", "fail")
 	f(outage(result.Outage{DurationSec: 0.3, Stalled: 4}), "outages", "undecided")
 	f(outage(result.Outage{DurationSec: 3, Stalled: 4, GeneratorPauseMS: 3000}), "pass")
-	f(func(s *result.Summary) { s.SLO = []result.LimitTest{{Limit: limit, Outcome: result.Fails}} }, "slo", "fail")
+	f(func(s *result.Summary) { s.SLO = []result.LimitTest{{Limit: limit, Outcome: result.SLOMissed}} }, "slo", "fail")
 }
 
 func TestFrozenSecondsLowerTheThroughput(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"headroom/workloads/numeric"
 )
 
-// Shift is the difference between runs A and B, or between the two sides of a series of pairs.
-type Shift struct {
+// Comparison is the difference between runs A and B, or between the two sides of a series of pairs.
+type Comparison struct {
 	A, B   string
 	Points []Difference
 	Rate   Difference // difference in mean throughput; its P is 0
@@ -21,15 +21,15 @@ type Shift struct {
 	Why string
 	// Confounded is the reason why the differences can neither show nor rule out a regression, or empty.
 	Confounded string
-	// Ops holds a Shift with the latency differences of each operation. In those, Op is the operation's name.
+	// Ops holds a Comparison with the latency differences of each operation. In those, Op is the operation's name.
 	Op  string
-	Ops []Shift
+	Ops []Comparison
 	// Regressions holds the findings that do not pass the gate, other than latency and throughput.
 	Regressions []Evaluation
 }
 
 // Difference compares B with A at one percentile. Change is B/A - 1, and ChangeLo and ChangeHi are
-// its confidence interval, or NaN if there is none. The intervals of a Shift hold simultaneously with
+// its confidence interval, or NaN if there is none. The intervals of a Comparison hold simultaneously with
 // 95 % confidence.
 type Difference struct {
 	P         float64
@@ -40,8 +40,8 @@ type Difference struct {
 	Supported bool // both A and B have enough samples for the percentile
 }
 
-// Known reports whether the difference has an interval.
-func (d Difference) Known() bool { return !math.IsNaN(d.ChangeLo) && !math.IsNaN(d.ChangeHi) }
+// HasInterval reports whether the difference has an interval.
+func (d Difference) HasInterval() bool { return !math.IsNaN(d.ChangeLo) && !math.IsNaN(d.ChangeHi) }
 
 // minBlocks is the minimum number of time blocks (Run.Blocks) in each run for a confidence interval.
 const minBlocks = 10
@@ -64,15 +64,15 @@ func latencyQuantiles(c *hlog.Counts) (v []float64, ok []bool) {
 	c.Quantiles(comparedQuantiles, v)
 	for i, p := range comparedQuantiles {
 		v[i] /= 1e3
-		ok[i] = result.Supported(p, c.Total+c.Infinite) && result.Supported(1-p, c.Total+c.Infinite)
+		ok[i] = result.CanBoundPercentile(p, c.Total+c.Infinite) && result.CanBoundPercentile(1-p, c.Total+c.Infinite)
 	}
 	return v, ok
 }
 
 // compareSingleRuns compares two single runs with a block bootstrap. Resampling whole blocks of seconds
 // preserves the autocorrelation within a block. The intervals do not include run-to-run variation.
-func compareSingleRuns(a, b *Run) Shift {
-	s := Shift{A: a.Name, B: b.Name, Points: pointEstimates(a.All, b.All), Confounded: whyConfounded(a, b)}
+func compareSingleRuns(a, b *Run) Comparison {
+	s := Comparison{A: a.Name, B: b.Name, Points: pointEstimates(a.All, b.All), Confounded: whyConfounded(a, b)}
 	s.Rate = rateDifference(numeric.Mean(a.Rates), numeric.Mean(b.Rates))
 	if len(a.Blocks) < minBlocks || len(b.Blocks) < minBlocks {
 		s.Why = "an interval needs ten seconds of each run"
@@ -155,7 +155,7 @@ func resampleBlocks(rnd *rand.Rand, r *Run, sum *hlog.Counts) []float64 {
 // setBootstrapIntervals computes simultaneous confidence intervals from bootstrap samples of the log ratios. Each
 // interval extends the same number of standard errors to either side. That number is the 95th
 // percentile, over the samples, of the largest standardized error.
-func setBootstrapIntervals(s *Shift, resamples [][]float64) {
+func setBootstrapIntervals(s *Comparison, resamples [][]float64) {
 	all := append(s.Points[:len(s.Points):len(s.Points)], s.Rate)
 	se := make([]float64, len(all))
 	use := make([]bool, len(all))
@@ -210,7 +210,7 @@ func sideName(runs []*Run, side int) string {
 
 // comparePairedRuns compares interleaved runs, A B A B …. The intervals include run-to-run variation,
 // while slow drift cancels out.
-func comparePairedRuns(runs []*Run) Shift {
+func comparePairedRuns(runs []*Run) Comparison {
 	n := len(runs) / 2
 	a, b := hlog.NewCounts(), hlog.NewCounts()
 	var ra, rb []float64
@@ -236,7 +236,7 @@ func comparePairedRuns(runs []*Run) Shift {
 			}
 		}
 	}
-	s := Shift{
+	s := Comparison{
 		A:      sideName(runs, 0),
 		B:      sideName(runs, 1),
 		Points: pointEstimates(a, b),
@@ -255,7 +255,7 @@ func comparePairedRuns(runs []*Run) Shift {
 
 // setPairedIntervals computes the intervals of paired differences with a sign-flip permutation test on the
 // centered differences. It tries all assignments of signs, or maxSignFlips random ones.
-func setPairedIntervals(s *Shift, d [][]float64) {
+func setPairedIntervals(s *Comparison, d [][]float64) {
 	n, k := len(d), len(d[0])
 	all := append(s.Points[:len(s.Points):len(s.Points)], s.Rate)
 	mean, se := make([]float64, k), make([]float64, k)

@@ -19,7 +19,7 @@ var inf, nan = math.Inf(1), math.NaN()
 func readExact(t *testing.T, name string, durationSec float64, seconds ...sample.Second) *Run {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), name)
-	if err := sample.Exact(dir, result.Summary{ID: name, DurationSec: durationSec}, seconds); err != nil {
+	if err := sample.WriteExact(dir, result.Summary{ID: name, DurationSec: durationSec}, seconds); err != nil {
 		t.Fatal(err)
 	}
 	r, err := Read(dir)
@@ -34,7 +34,7 @@ func inMemory(name string, latencies sample.Latencies, rate float64) *Run {
 	r := &Run{Name: name, Folder: &result.Run{Summary: result.Summary{ID: name, DurationSec: 1}}, All: hlog.NewCounts(),
 		Rates: []float64{rate}}
 	for us, n := range latencies {
-		r.All.Add([]hlog.Bin{{Index: hlog.Index(int64(us * 1000)), Count: n}})
+		r.All.Add([]hlog.Bin{{Index: hlog.BucketIndex(int64(us * 1000)), Count: n}})
 	}
 	r.Blocks = []*hlog.Counts{r.All}
 	return r
@@ -78,7 +78,7 @@ func TestReadMakesAtMost60BlocksAndSkipsACutSecond(t *testing.T) {
 	reporttest.Equal(t, "rates of a whole last second", readExact(t, "a", 2, seconds[1:3]...).Rates, []float64{100, 101})
 
 	dir := t.TempDir()
-	if err := sample.Exact(dir, result.Summary{}, []sample.Second{{Op: "get", Failed: 5}}); err != nil {
+	if err := sample.WriteExact(dir, result.Summary{}, []sample.Second{{Op: "get", Failed: 5}}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := Read(dir); err == nil {
@@ -130,7 +130,7 @@ func TestAnIntervalNeedsTenBlocksOfEachRun(t *testing.T) {
 	}
 	for blocks, known := range map[[2]int]bool{{9, 10}: false, {10, 9}: false, {10, 10}: true} {
 		s := compare(t, Options{}, run("a", 1, 1000, blocks[0]), run("b", 1.5, 800, blocks[1])).Shifts[0]
-		if (s.Why == "") != known || s.Rate.Known() != known {
+		if (s.Why == "") != known || s.Rate.HasInterval() != known {
 			t.Errorf("%v blocks: %q and %+v, want an interval: %v", blocks, s.Why, s.Rate, known)
 		}
 		if known { // all blocks are equal, so resampling changes nothing
@@ -150,7 +150,7 @@ func TestResamplingKeepsTheRatesOfABlockWithItsLatencies(t *testing.T) {
 	for range 30 {
 		rate, meanMS := resampleBlocks(rnd, r, sum)[len(comparedQuantiles)], 0.0
 		sum.Each(func(i int32, n int64) {
-			low, _ := hlog.Value(i)
+			low, _ := hlog.BucketRange(i)
 			meanMS += float64(low*n) / 1e6 / 11
 		})
 		rates[rate] = true
@@ -167,7 +167,7 @@ func TestBootstrapIntervalsShareOneMultipleOfTheirStandardErrors(t *testing.T) {
 	point := func(logRatio float64, supported bool) Difference {
 		return Difference{Change: math.Expm1(logRatio), ChangeLo: nan, ChangeHi: nan, Supported: supported}
 	}
-	s := Shift{Points: []Difference{point(0.5, true), point(0, true), point(0, false), point(0, true)}, Rate: point(-0.2, true)}
+	s := Comparison{Points: []Difference{point(0.5, true), point(0, true), point(0, false), point(0, true)}, Rate: point(-0.2, true)}
 	var draws [][]float64
 	for range 20 {
 		draws = append(draws, []float64{0.52, 0, 0, 0, -0.21})
@@ -189,8 +189,8 @@ func TestBootstrapIntervalsShareOneMultipleOfTheirStandardErrors(t *testing.T) {
 func pairs(n int) (runs []*Run) {
 	for i := range n {
 		slow := float64(i % 2)
-		runs = append(runs, inMemory(fmt.Sprint("a", i), sample.Ladder(1), 1000),
-			inMemory(fmt.Sprint("b", i), sample.Ladder(1+0.44*slow), 1000-360*slow))
+		runs = append(runs, inMemory(fmt.Sprint("a", i), sample.DistinctPercentiles(1), 1000),
+			inMemory(fmt.Sprint("b", i), sample.DistinctPercentiles(1+0.44*slow), 1000-360*slow))
 	}
 	return runs
 }
@@ -207,7 +207,7 @@ func TestPairsGiveTheGeometricMeanWithASignFlipInterval(t *testing.T) {
 		reporttest.Equal(t, "pooled", []float64{differenceAt(s, 0.99).A, differenceAt(s, 0.99).B, s.Rate.A, s.Rate.B},
 			[]float64{1500, 2160, 1000, 820})
 		reporttest.Equal(t, "pairs", s.Pairs, n)
-		if d := differenceAt(s, 0.995); d.Supported || d.Known() {
+		if d := differenceAt(s, 0.995); d.Supported || d.HasInterval() {
 			t.Errorf("p99.5 needs 1,321 samples in each run, but 1,000 give %+v", d)
 		}
 	}
@@ -220,7 +220,7 @@ func TestOneUnusableRunAffectsAllPairs(t *testing.T) {
 		runs[4+side] = inMemory("short", sample.Latencies{400: 656}, 1000)
 		runs[4+side].Folder.Summary.OfferedOpsPerSec, runs[4+side].Folder.Summary.Schedule = 5, "other"
 		s := compare(t, Options{Pairs: true}, runs...).Shifts[0]
-		reporttest.Equal(t, "p95 and p99 are known", []bool{differenceAt(s, 0.95).Known(), differenceAt(s, 0.99).Known()}, []bool{true, false})
+		reporttest.Equal(t, "p95 and p99 are known", []bool{differenceAt(s, 0.95).HasInterval(), differenceAt(s, 0.99).HasInterval()}, []bool{true, false})
 		reporttest.Contains(t, s.Confounded, "short", "different rates")
 
 		runs = pairs(3)
@@ -246,7 +246,7 @@ func TestOfferedRatesMayDifferByOnePercentAndByChance(t *testing.T) {
 }
 
 func TestRunsAreTheSameOnlyIfIdentityAndLatenciesAgree(t *testing.T) {
-	run := func(name string, scale float64) *Run { return inMemory(name, sample.Ladder(scale), 1) }
+	run := func(name string, scale float64) *Run { return inMemory(name, sample.DistinctPercentiles(scale), 1) }
 	a, later := run("a", 1), run("a", 1)
 	later.Folder.Summary.Started = later.Folder.Summary.Started.Add(1)
 	got := []bool{sameRun(a, run("a", 1)), sameRun(a, run("b", 1)), sameRun(a, run("a", 2)), sameRun(a, later)}

@@ -83,7 +83,7 @@ func Trend(dirs []string) (*page.Document, error) {
 				fmt.Sprintf("%s is left out: it ran another workload than the newest run", x.dir)))
 			continue
 		}
-		p := stats.Totals(x.run)
+		p := stats.OverallPercentiles(x.run)
 		for _, m := range trendMetrics {
 			x.values = append(x.values, m.valueOf(p, x.run))
 		}
@@ -96,11 +96,11 @@ func Trend(dirs []string) (*page.Document, error) {
 
 // dropInvalidRuns leaves out the invalid runs, unless all are invalid, and warns where the load changes.
 func dropInvalidRuns(list []trendRun) (kept []trendRun, v page.Verdicts) {
-	anyValid := slices.ContainsFunc(list, func(x trendRun) bool { return x.run.Summary.Invalid() == nil })
+	anyValid := slices.ContainsFunc(list, func(x trendRun) bool { return x.run.Summary.InvalidatingVerdict() == nil })
 	warned := false
 	for _, x := range list {
 		s := &x.run.Summary
-		if invalid := s.Invalid(); invalid != nil {
+		if invalid := s.InvalidatingVerdict(); invalid != nil {
 			text := x.dir + " is an invalid run"
 			if anyValid {
 				text += " and is left out"
@@ -149,7 +149,7 @@ func trendDocument(list []trendRun, v page.Verdicts) *page.Document {
 		}
 	}
 	if len(panels) > 0 { // stack the panels, so that their x axes align
-		wide, narrow := chart.Stack(chart.Wide, panels...), chart.Stack(chart.Narrow, panels...)
+		wide, narrow := chart.DrawStacked(chart.WideWidth, panels...), chart.DrawStacked(chart.NarrowWidth, panels...)
 		for i, name := range names {
 			figures = append(figures, &page.Figure{Name: name, Caption: panels[i].Alt, Wide: wide[i], Narrow: narrow[i]})
 		}
@@ -235,20 +235,20 @@ func changeRow(m metric, list []trendRun, values []float64, at []int, c changePo
 
 // trendPanel draws a metric over the runs. at holds the zero-based index of the run of each value.
 func trendPanel(m metric, values []float64, at []int, points []changePoint, runs int) chart.Panel {
-	dots := chart.Series{Ink: chart.Blue, Dots: true, Width: -1, Name: m.name}
+	dots := chart.Series{Color: chart.Blue, Dots: true, Width: -1, Name: m.name}
 	for i, v := range values {
 		dots.Points = append(dots.Points, chart.Point{X: float64(at[i] + 1), Y: v})
 	}
 	p := chart.Panel{
-		Unit:      m.unit,
-		X:         chart.Wholes,
-		XUnit:     "run",
-		From:      0.5,
-		To:        float64(runs) + 0.5,
-		Log:       m.logScale,
-		Height:    150,
-		NameBands: true,
-		Series:    []chart.Series{dots},
+		Unit:           m.unit,
+		X:              chart.UnitInteger,
+		XUnit:          "run",
+		From:           0.5,
+		To:             float64(runs) + 0.5,
+		LogScale:       m.logScale,
+		Height:         150,
+		ShowBandLabels: true,
+		Series:         []chart.Series{dots},
 	}
 	if m.logScale {
 		p.Unit += ", log scale"
@@ -257,7 +257,7 @@ func trendPanel(m metric, values []float64, at []int, points []changePoint, runs
 	for _, c := range append(points[:len(points):len(points)], changePoint{at: len(values)}) {
 		mid := numeric.Median(values[from:c.at])
 		p.Series = append(p.Series, chart.Series{
-			Ink:           chart.Slate,
+			Color:         chart.Slate,
 			AlwaysVisible: true,
 			Width:         1.4,
 			Points:        []chart.Point{{X: float64(at[from]) + 0.6, Y: mid}, {X: float64(at[c.at-1]) + 1.4, Y: mid}},
@@ -277,7 +277,7 @@ func trendPanel(m metric, values []float64, at []int, points []changePoint, runs
 	if n := len(values); n < runs {
 		of = fmt.Sprintf("%d of %s (the others have none: too few samples, or it includes failed operations)", n, of)
 	}
-	p.Alt = fmt.Sprintf("The %s of %s, %s: %s.", m.name, of, display.Between(slices.Min(values), slices.Max(values), m.format), found)
+	p.Alt = fmt.Sprintf("The %s of %s, %s: %s.", m.name, of, display.Interval(slices.Min(values), slices.Max(values), m.format), found)
 	return p
 }
 

@@ -82,15 +82,15 @@ func TestTrendShowsEachChangeAtItsRun(t *testing.T) {
 	}
 	d := trendDocument(list, nil)
 	reporttest.Equal(t, "lead", d.Lead, "Over 25 runs p99 changed once.")
-	reporttest.Lines(t, "table", reporttest.Named(t, d, "changes"), "Metric | from run | folder | before | after | change | p",
+	reporttest.EqualLines(t, "table", reporttest.NamedTableLines(t, d, "changes"), "Metric | from run | folder | before | after | change | p",
 		"p99 | 14 | dir14 | 2.00 ms (2.00 ms to 2.00 ms) =2000 | 3.00 ms (3.00 ms to 3.00 ms) =3000 | +50% =0.5 | 0.0005")
 	reporttest.Equal(t, "checks", reporttest.Blocks[page.Verdicts](d), []page.Verdicts{
 		{{Level: "info", Rule: "CHANGE-POINT", Text: "p99 changed by +50% at run 14 (id14): 2.00 ms to 3.00 ms"}}})
 	reporttest.Equal(t, "charts", len(d.Figures()), 1)
 	p := reporttest.Figure(t, d, "trend-p99").Wide.Data.(chart.Panel)
-	lines := reporttest.Series(p)
+	lines := reporttest.SeriesLines(p)
 	reporttest.Contains(t, lines[0], "p99: (2, 2000) ", " (13, 2000) (14, 3000) ", " (25, 3000)")
-	reporttest.Lines(t, "medians", lines[1:], ": (1.6, 2000) (13.4, 2000)", ": (13.6, 3000) (25.4, 3000)")
+	reporttest.EqualLines(t, "medians", lines[1:], ": (1.6, 2000) (13.4, 2000)", ": (13.6, 3000) (25.4, 3000)")
 	reporttest.Equal(t, "marks", p.Bands, []chart.Band{{From: 13.5, To: 13.5, Edge: &chart.Red, Label: "+50%"}})
 	reporttest.Equal(t, "axis", []float64{p.From, p.To}, []float64{0.5, 25.5})
 	reporttest.Contains(t, p.Alt, "24 of 25 runs", "2.00 to 3.00 ms: 1 change.")
@@ -106,7 +106,7 @@ func TestTrendListsTheMetricsOfEachRunByItsStart(t *testing.T) {
 		dir := t.TempDir()
 		s := result.Summary{Started: time.Date(2026, 3, day, 0, 0, 0, 0, time.UTC), Loop: loop, OfferedOpsPerSec: 999,
 			AchievedOpsPerSec: float64(100 * day), DurationSec: 1}
-		if err := sample.Exact(dir, s, []sample.Second{second}); err != nil {
+		if err := sample.WriteExact(dir, s, []sample.Second{second}); err != nil {
 			t.Fatal(err)
 		}
 		return dir
@@ -118,7 +118,7 @@ func TestTrendListsTheMetricsOfEachRunByItsStart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	reporttest.Lines(t, "runs", reporttest.Named(t, d, "runs"), "Run | folder | started | commit | p50 | p99 | throughput",
+	reporttest.EqualLines(t, "runs", reporttest.NamedTableLines(t, d, "runs"), "Run | folder | started | commit | p50 | p99 | throughput",
 		"1 | "+first+" | 2026-03-02 00:00 | not recorded | 524 µs =524.29 | 1.05 ms =1048.58 | 200 ops/s =200",
 		"2 | "+second+" | 2026-03-03 00:00 | not recorded | 262 µs =262.14 | ∞ (failed operations) ! | 300 ops/s =300")
 	reporttest.Contains(t, fmt.Sprint(reporttest.Blocks[page.Verdicts](d)), "another workload", "2 runs cannot show a change: at least 7")

@@ -24,7 +24,7 @@ func (r *Result) checkValidity() (list []Evaluation) {
 			continue
 		}
 		s := &x.Folder.Summary
-		if v := s.Invalid(); v != nil {
+		if v := s.InvalidatingVerdict(); v != nil {
 			list = append(list, Evaluation{
 				Of:       "validity",
 				Run:      x.Name,

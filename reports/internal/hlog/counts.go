@@ -23,11 +23,11 @@ const (
 )
 
 // numBuckets is the number of buckets in a histogram.
-var numBuckets = func() int64 { return int64(Index(highestValue)) + 1 }()
+var numBuckets = func() int64 { return int64(BucketIndex(highestValue)) + 1 }()
 
-// Index returns the bucket of a value in nanoseconds. For a value above the histogram's range,
-// the index can be Buckets() or more.
-func Index(ns int64) int32 {
+// BucketIndex returns the bucket of a value in nanoseconds. For a value above the histogram's range,
+// the index can be NumBuckets() or more.
+func BucketIndex(ns int64) int32 {
 	v := max(ns, 0) >> unitBits
 	if v < subBucketCount {
 		return int32(v)
@@ -36,9 +36,9 @@ func Index(ns int64) int32 {
 	return int32(int64(shift+1)<<subBucketHalfBits + v>>shift - subBucketHalfCount)
 }
 
-// Value returns the range of bucket i in nanoseconds. As in HdrHistogram, a percentile is the
+// BucketRange returns the range of bucket i in nanoseconds. As in HdrHistogram, a percentile is the
 // upper end of its bucket.
-func Value(i int32) (low, high int64) {
+func BucketRange(i int32) (low, high int64) {
 	b := i>>subBucketHalfBits - 1
 	sub := int64(i&(subBucketHalfCount-1)) + subBucketHalfCount
 	if b < 0 {
@@ -48,8 +48,8 @@ func Value(i int32) (low, high int64) {
 	return low, low + 1<<(int64(b)+unitBits) - 1
 }
 
-// Buckets returns the number of buckets in a histogram.
-func Buckets() int { return int(numBuckets) }
+// NumBuckets returns the number of buckets in a histogram.
+func NumBuckets() int { return int(numBuckets) }
 
 // Counts is a dense histogram with the layout of result.NewHistogram.
 type Counts struct {
@@ -129,7 +129,7 @@ func (c *Counts) Quantiles(p, out []float64) {
 			i++
 			cum += c.counts[i]
 		}
-		_, high := Value(i)
+		_, high := BucketRange(i)
 		out[k] = float64(high)
 	}
 }

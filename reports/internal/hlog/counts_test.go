@@ -24,13 +24,13 @@ func TestBucketsHaveThreeSignificantDigits(t *testing.T) {
 		index     int32
 		low, high int64
 	}{{0, 0, 127}, {1, 128, 255}, {2047, 1<<18 - 128, 1<<18 - 1}, {2048, 1 << 18, 1<<18 + 255}, {3072, 1 << 19, 1<<19 + 511}} {
-		if low, high := Value(c.index); low != c.low || high != c.high {
+		if low, high := BucketRange(c.index); low != c.low || high != c.high {
 			t.Errorf("Value(%d) = %d, %d; want %d, %d", c.index, low, high, c.low, c.high)
 		}
 	}
 	// Ten minutes lie 21 doublings above 2^18 ns, in buckets of 2^29 ns.
-	if want := 2048 + 21*1024 + (600_000_000_000-1<<39)>>29 + 1; Buckets() != want || Index(-500) != 0 {
-		t.Errorf("Buckets() = %d and Index(-500) = %d, want %d and 0", Buckets(), Index(-500), want)
+	if want := 2048 + 21*1024 + (600_000_000_000-1<<39)>>29 + 1; NumBuckets() != want || BucketIndex(-500) != 0 {
+		t.Errorf("Buckets() = %d and Index(-500) = %d, want %d and 0", NumBuckets(), BucketIndex(-500), want)
 	}
 }
 
@@ -111,7 +111,7 @@ func TestAnIntervalIsDecodedAsTheLogFormatDefines(t *testing.T) {
 			t.Errorf("Next = %+v, %v; want %+v", got, err, want)
 		}
 	}
-	last := int64(Buckets() - 1)
+	last := int64(NumBuckets() - 1)
 	h := encode(t, varints(3, 0, -1, -4, 300, -(last-8), 1), nil)
 	want := Interval{FromMS: 102_500, ToMS: 103_750, Total: 304, Bins: []Bin{{0, 3}, {7, 300}, {int32(last), 1}}}
 	check("102.5,1.25,0,"+h, want)
@@ -124,7 +124,7 @@ func TestAnIntervalIsDecodedAsTheLogFormatDefines(t *testing.T) {
 }
 
 func TestInvalidIntervalsAreRejectedWithTheirCause(t *testing.T) {
-	n, huge := int64(Buckets()), bytes.Repeat([]byte{0x80}, 9)
+	n, huge := int64(NumBuckets()), bytes.Repeat([]byte{0x80}, 9)
 	for want, logs := range map[string][]string{
 		io.EOF.Error():              {"", "#comment"},
 		"base time":                 {"#[BaseTime: x ]"},
@@ -165,7 +165,7 @@ func TestEachParameterOfAnotherHistogramCausesAConversion(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want := Interval{Total: 9, Beyond: c.beyond, Bins: []Bin{{7, 5}, {15, 4}}}
+		want := Interval{Total: 9, AboveRange: c.beyond, Bins: []Bin{{7, 5}, {15, 4}}}
 		if got, err := firstInterval(t, "0,0,0,"+string(text)); err != nil || !reflect.DeepEqual(*got, want) {
 			t.Errorf("Next = %+v, %v; want %+v", got, err, want)
 		}

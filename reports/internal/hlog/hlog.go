@@ -34,7 +34,7 @@ const (
 
 // Bin is one non-empty bucket of a histogram.
 type Bin struct {
-	Index int32 // the number of the bucket; Value returns its range
+	Index int32 // the number of the bucket; BucketRange returns its range
 	Count int64
 }
 
@@ -43,7 +43,7 @@ type Bin struct {
 type Interval struct {
 	FromMS, ToMS int64 // Unix milliseconds
 	Total        int64 // samples
-	Beyond       int64 // samples above the histogram's range, which are not in Bins
+	AboveRange   int64 // samples above the histogram's range, which are not in Bins
 	Bins         []Bin
 }
 
@@ -263,9 +263,9 @@ func (r *Reader) convertLayout(text []byte) (err error) {
 		if b.Count == 0 {
 			continue
 		}
-		i := Index(b.To)
+		i := BucketIndex(b.To)
 		if int64(i) >= numBuckets {
-			r.interval.Beyond += b.Count
+			r.interval.AboveRange += b.Count
 			continue
 		}
 		sum.add(i, b.Count)

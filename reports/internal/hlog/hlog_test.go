@@ -99,9 +99,9 @@ func TestReaderAgreesWithTheLibrary(t *testing.T) {
 
 func TestIndexAndValueAreInverse(t *testing.T) {
 	for i := int32(0); i < int32(numBuckets); i++ {
-		lo, hi := Value(i)
-		if Index(lo) != i || Index(hi) != i || hi < lo {
-			t.Fatalf("bucket %d is [%d, %d], whose indices are %d and %d", i, lo, hi, Index(lo), Index(hi))
+		lo, hi := BucketRange(i)
+		if BucketIndex(lo) != i || BucketIndex(hi) != i || hi < lo {
+			t.Fatalf("bucket %d is [%d, %d], whose indices are %d and %d", i, lo, hi, BucketIndex(lo), BucketIndex(hi))
 		}
 	}
 }

@@ -24,8 +24,8 @@ func pages(t *testing.T) map[string]string {
 	}
 	v := 900.0
 	if err := result.WriteStudy(knee, result.KneeFile, &result.Knee{Study: result.Study{Format: result.KneeFormat, ID: "k"},
-		SLO:             []result.Limit{{Percentile: "p99", P: 0.99, LatencyUS: 2000}},
-		AnswerOpsPerSec: &v, Probes: []result.Probe{{N: 1, OfferedOpsPerSec: 900, Outcome: result.Holds,
+		SLO:           []result.Limit{{Percentile: "p99", P: 0.99, LatencyUS: 2000}},
+		KneeOpsPerSec: &v, Probes: []result.Probe{{N: 1, OfferedOpsPerSec: 900, Outcome: result.SLOMet,
 			Response: result.Percentiles{P99: &v, P50: &v}}}}); err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +40,7 @@ func pages(t *testing.T) map[string]string {
 	}
 	if err := result.WriteStudy(overload, result.OverloadFile,
 		&result.Overload{Study: result.Study{Format: result.OverloadFormat, Machine: result.Environment{GOOS: "linux", Cores: 2}},
-			RateOpsPerSec: 3000, OverShare: 1.2, Dir: "run"}); err != nil {
+			RateOpsPerSec: 3000, OverloadShare: 1.2, Dir: "run"}); err != nil {
 		t.Fatal(err)
 	}
 	if err := sample.Write(filepath.Join(overload, "run")); err != nil {
@@ -54,7 +54,7 @@ func pages(t *testing.T) map[string]string {
 			t.Fatal(err)
 		}
 		var b bytes.Buffer
-		if err := page.HTML(&b, d); err != nil {
+		if err := page.WriteHTML(&b, d); err != nil {
 			t.Fatal(err)
 		}
 		out[name] = b.String()
@@ -65,7 +65,7 @@ func pages(t *testing.T) map[string]string {
 			t.Fatal(err)
 		}
 		var b bytes.Buffer
-		if err := page.HTML(&b, d); err != nil {
+		if err := page.WriteHTML(&b, d); err != nil {
 			t.Fatal(err)
 		}
 		out[name] = b.String()
@@ -74,7 +74,7 @@ func pages(t *testing.T) map[string]string {
 }
 
 func TestEveryPageIsAccessible(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	for name, text := range pages(t) {
 		text, _, _ = strings.Cut(text, "<script>\"use strict\"")
 		level := 0
@@ -113,7 +113,7 @@ func TestEveryPageIsAccessible(t *testing.T) {
 }
 
 func TestPlotsAndTablesComeByName(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}

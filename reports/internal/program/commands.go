@@ -36,9 +36,9 @@ func (o *options) newFlagSet() *pflag.FlagSet {
 	f.BoolVar(&o.force, "force", false, "compare runs of different workloads, and label the result accordingly")
 	f.BoolVar(&o.pairs, "pairs", false, "treat the runs as interleaved pairs: A B A B …")
 	f.BoolVar(&o.gate, "gate", false, "exit with code 3 if latency or throughput regressed by more than --threshold")
-	command.Var(f, &o.threshold, "threshold", "5%", "largest regression that --gate accepts", command.Between(units.ParseShare, 0, 10))
-	command.Choices(f, &o.gateOn, "gate-on", "the metrics that decide --gate", result.GateMetrics...)
-	command.Choice(f, &o.undecidedResult, "undecided", "fail", "result of --gate when the comparison is inconclusive", "fail", "pass")
+	command.Var(f, &o.threshold, "threshold", "5%", "largest regression that --gate accepts", command.RangeParser(units.ParseShare, 0, 10))
+	command.ChoicesVar(f, &o.gateOn, "gate-on", "the metrics that decide --gate", result.GateMetrics...)
+	command.ChoiceVar(f, &o.undecidedResult, "undecided", "fail", "result of --gate when the comparison is inconclusive", "fail", "pass")
 	f.BoolVar(&o.markdown, "markdown", false, "print Markdown, for example for a pull request")
 	f.StringVar(&o.plot, "plot", "", "write only the plot `NAME` to --out, which must end in .png, .svg or .pdf")
 	f.StringVar(&o.table, "table", "", "print only the table `NAME`, as CSV or with --markdown as Markdown")
@@ -48,15 +48,15 @@ func (o *options) newFlagSet() *pflag.FlagSet {
 	return f
 }
 
-// makeWithFlags returns a Verb.Make that registers the given flags and then calls run.
-func makeWithFlags(run func(words []string, o options, out io.Writer) error, flags ...string) func(*pflag.FlagSet) command.Run {
-	return func(f *pflag.FlagSet) command.Run {
+// makeWithFlags returns a Subcommand.Setup that registers the given flags and then calls run.
+func makeWithFlags(run func(words []string, o options, out io.Writer) error, flags ...string) func(*pflag.FlagSet) command.RunFunc {
+	return func(f *pflag.FlagSet) command.RunFunc {
 		var o options
 		all := o.newFlagSet()
 		for _, name := range flags {
 			f.AddFlag(all.Lookup(name))
 		}
-		return func(_ context.Context, c *command.Call) error { return run(c.Args, o, c.Out) }
+		return func(_ context.Context, c *command.Invocation) error { return run(c.Args, o, c.Out) }
 	}
 }
 
@@ -65,60 +65,60 @@ func newProgram() *command.Program {
 	return &command.Program{
 		Name:  "headroom-reports",
 		About: "turns load tests and plans into reports",
-		Start: `headroom-reports terminal runs/a                 # print the result of a run
+		QuickStart: `headroom-reports terminal runs/a                 # print the result of a run
 headroom-reports html runs/a                     # write an HTML report
 headroom-reports compare runs/before runs/after  # compare two runs`,
-		Kinds: map[string]command.Kind{
-			"RUN": {Text: "a result folder of headroom-loadgen or, except for summary, trend and verify, a plan file or a folder of headroom-planner size",
+		Placeholders: map[string]command.Placeholder{
+			"RUN": {Description: "a result folder of headroom-loadgen or, except for summary, trend and verify, a plan file or a folder of headroom-planner size",
 				Path:  command.Files,
-				Check: command.Exists("headroom-loadgen run --out DIR creates a run folder, and headroom-planner plan -o FILE a plan file")},
-			"DIR":  {Path: command.Dirs, Check: command.Exists("specify a directory that contains run folders")},
-			"PLOT": {Text: "the name of a plot, such as latency; the default is all plots"},
+				Check: command.CheckExists("headroom-loadgen run --out DIR creates a run folder, and headroom-planner plan -o FILE a plan file")},
+			"DIR":  {Path: command.Dirs, Check: command.CheckExists("specify a directory that contains run folders")},
+			"PLOT": {Description: "the name of a plot, such as latency; the default is all plots"},
 		},
-		Common:     "terminal html compare trend serve",
-		VerbGroups: commandGroups,
-		Verbs: []command.Verb{
+		MainSubcommands:  "terminal html compare trend serve",
+		SubcommandGroups: commandGroups,
+		Subcommands: []command.Subcommand{
 			{Name: "html", Args: "RUN", About: "write a self-contained HTML report",
-				Text: "By default, the report is written next to RUN. With -o FILE.md, it is Markdown.", Formats: ".html .htm .md",
-				Example: "headroom-reports html runs/a -o a.html", Make: makeWithFlags(runHTML, "out")},
+				LongHelp: "By default, the report is written next to RUN. With -o FILE.md, it is Markdown.", OutputFormats: ".html .htm .md",
+				Example: "headroom-reports html runs/a -o a.html", Setup: makeWithFlags(runHTML, "out")},
 			{Name: "terminal", Args: "RUN", About: "print the result as text, in about one screen",
-				Example: "headroom-reports terminal runs/a", Make: makeWithFlags(runTerminal, "report", "verbose")},
+				Example: "headroom-reports terminal runs/a", Setup: makeWithFlags(runTerminal, "report", "verbose")},
 			{Name: "summary", Args: "RUN", About: "print the key numbers of a run in five lines",
-				Example: "headroom-reports summary runs/a", Make: makeWithFlags(runSummary, "report")},
+				Example: "headroom-reports summary runs/a", Setup: makeWithFlags(runSummary, "report")},
 			plotCommand("png"), plotCommand("svg"), plotCommand("pdf"),
 			{Name: "compare", Args: "RUN RUN…", About: "compare saved runs, studies or plans with the first",
-				Text:    "Runs are compared with confidence intervals. Plans, and studies such as those of knee, are shown side by side. -o writes a .html, .md or .json file.",
-				Formats: ".html .htm .md .json", Common: "out gate threshold gate-on pairs verbose",
+				LongHelp:      "Runs are compared with confidence intervals. Plans, and studies such as those of knee, are shown side by side. -o writes a .html, .md or .json file.",
+				OutputFormats: ".html .htm .md .json", MainFlags: "out gate threshold gate-on pairs verbose",
 				Example: "headroom-reports compare runs/before runs/after --gate --threshold 5%",
-				Make: makeWithFlags(runCompare, "out", "force", "pairs", "gate", "threshold", "gate-on", "undecided", "markdown", "json", "plot",
+				Setup: makeWithFlags(runCompare, "out", "force", "pairs", "gate", "threshold", "gate-on", "undecided", "markdown", "json", "plot",
 					"table", "narrow", "dark", "verbose")},
 			{Name: "trend", Args: "RUN…", About: "plot runs over time and detect change points",
-				Text:    "Given one directory, it uses all runs below it. -o writes a .html or .md file.",
-				Formats: ".html .htm .md",
-				Example: "headroom-reports trend runs -o trend.html",
-				Make:    makeWithFlags(runTrend, "out", "markdown", "plot", "table", "narrow", "dark", "verbose")},
+				LongHelp:      "Given one directory, it uses all runs below it. -o writes a .html or .md file.",
+				OutputFormats: ".html .htm .md",
+				Example:       "headroom-reports trend runs -o trend.html",
+				Setup:         makeWithFlags(runTrend, "out", "markdown", "plot", "table", "narrow", "dark", "verbose")},
 			{Name: "verify", Args: "RUN", About: "recompute run.json from the raw data; exit with code 3 on a mismatch",
-				Example: "headroom-reports verify runs/a --all", Formats: command.TextOrJSON, Make: makeWithFlags(runVerify, "all", "json")},
+				Example: "headroom-reports verify runs/a --all", OutputFormats: command.TextOrJSON, Setup: makeWithFlags(runVerify, "all", "json")},
 			{Name: "serve", Args: "DIR", About: "serve a sortable list of the results below DIR on loopback",
-				Example: "headroom-reports serve runs", Make: makeWithFlags(serveDir, "listen")},
+				Example: "headroom-reports serve runs", Setup: makeWithFlags(serveDir, "listen")},
 			tableCommand("md", "print the report or some of its tables as Markdown"),
 			tableCommand("csv", "print tables as CSV, or list their names"),
 		},
 	}
 }
 
-func plotCommand(format string) command.Verb {
-	return command.Verb{Name: format, Args: "RUN [PLOT…]", About: "export plots as " + strings.ToUpper(format),
-		Text:    "-o names a directory, a file for one plot, or a .pdf file with a page for each plot. The default is the directory plots, next to the input.",
-		Example: "headroom-reports " + format + " runs/a -o plots", Formats: "." + format + " .png .svg .pdf",
-		Make: makeWithFlags(func(w []string, o options, out io.Writer) error {
+func plotCommand(format string) command.Subcommand {
+	return command.Subcommand{Name: format, Args: "RUN [PLOT…]", About: "export plots as " + strings.ToUpper(format),
+		LongHelp: "-o names a directory, a file for one plot, or a .pdf file with a page for each plot. The default is the directory plots, next to the input.",
+		Example:  "headroom-reports " + format + " runs/a -o plots", OutputFormats: "." + format + " .png .svg .pdf",
+		Setup: makeWithFlags(func(w []string, o options, out io.Writer) error {
 			return exportPlots(w[0], w[1:], plotOptions{format: format, output: o.output, narrow: o.narrow, dark: o.dark}, out)
 		}, "out", "narrow", "dark")}
 }
 
-func tableCommand(format, about string) command.Verb {
-	return command.Verb{Name: format, Args: "RUN [TABLE…]", About: about, Example: "headroom-reports " + format + " runs/a", Formats: "." + format,
-		Make: makeWithFlags(func(w []string, o options, out io.Writer) error {
+func tableCommand(format, about string) command.Subcommand {
+	return command.Subcommand{Name: format, Args: "RUN [TABLE…]", About: about, Example: "headroom-reports " + format + " runs/a", OutputFormats: "." + format,
+		Setup: makeWithFlags(func(w []string, o options, out io.Writer) error {
 			export := func(to io.Writer) error { return exportTables(w[0], w[1:], format, to) }
 			if o.output == "" {
 				return export(out)

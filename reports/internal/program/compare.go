@@ -56,9 +56,9 @@ func runCompare(dirs []string, o options, out io.Writer) error {
 	}
 	switch whole, _ := r.Gate(); {
 	case whole == diff.Fail:
-		return command.Missedf("target not met: the regression gate failed")
+		return command.TargetMissedf("target not met: the regression gate failed")
 	case whole == diff.Undecided && o.undecidedResult == "fail":
-		return command.Missedf("target not met: the comparison is inconclusive; use --undecided pass to accept that")
+		return command.TargetMissedf("target not met: the comparison is inconclusive; use --undecided pass to accept that")
 	}
 	return nil
 }
@@ -81,15 +81,15 @@ func comparePlans(paths []string, o options, out io.Writer) error {
 	type named struct {
 		Path  string `json:"path"` // the plan's file
 		Store string `json:"store"`
-		planfile.Answer
+		planfile.Recommendation
 	}
-	var plans []*capacity.Source
+	var plans []*capacity.ReportInput
 	var answers []named
 	for _, path := range paths {
 		if !isPlan(path) {
 			return command.Usagef("%s is not a plan: compare either plans or runs", path)
 		}
-		p, err := capacity.Load(planfile.Locate(path))
+		p, err := capacity.Load(planfile.ResultPath(path))
 		if err != nil {
 			return err
 		}
@@ -146,9 +146,9 @@ func writeDocument(d *page.Document, o options, data any, out io.Writer) error {
 	case o.json:
 		return command.PrintJSON(out, data)
 	case o.markdown:
-		return page.Markdown(out, d)
+		return page.WriteMarkdown(out, d)
 	}
-	return page.Terminal(out, d, o.verbose)
+	return page.WriteTerminal(out, d, o.verbose)
 }
 
 func writePlotOrTable(d *page.Document, o options, out io.Writer) error {
@@ -175,35 +175,35 @@ func writePlotOrTable(d *page.Document, o options, out io.Writer) error {
 
 // comparisonDocument is the JSON form of a comparison.
 type comparisonDocument struct {
-	Format   string `json:"format"`
-	Forced   string `json:"forced,omitempty"`         // why the runs are not comparable, if --force overrode that
-	Repeated int    `json:"repeated_pairs,omitempty"` // the pairs that were left out because they repeat a run
+	Format          string `json:"format"`
+	WhyIncomparable string `json:"forced,omitempty"`         // why the runs are not comparable, if --force overrode that
+	RepeatedPairs   int    `json:"repeated_pairs,omitempty"` // the pairs that were left out because they repeat a run
 	// Gate is the regression gate's decision for all runs and metrics: pass, fail or undecided.
-	Gate   string        `json:"gate"`
-	Judged []gateResult  `json:"judged"` // the gate's decision for each run and metric
-	Shifts []shiftResult `json:"shifts"` // the changes from the baseline to each candidate
+	Gate        string             `json:"gate"`
+	GateResults []gateResult       `json:"judged"` // the gate's decision for each run and metric
+	Comparisons []comparisonResult `json:"shifts"` // the changes from the baseline to each candidate
 }
 
 type gateResult struct {
 	Run      string `json:"run"`
-	Of       string `json:"of"`       // the metric, such as p99, get.p99 or throughput
+	Metric   string `json:"of"`       // the metric, such as p99, get.p99 or throughput
 	Decision string `json:"decision"` // pass, fail or undecided
 	Text     string `json:"text"`
 }
 
-type shiftResult struct {
-	A          string             `json:"a"`     // the name of the baseline
-	B          string             `json:"b"`     // the name of the candidate
-	Pairs      int                `json:"pairs"` // the number of pairs, or 0 for two single runs
-	Points     []percentileResult `json:"points"`
-	Throughput *float64           `json:"throughput_change"`     // the change relative to the baseline; 0.1 means 10 % more
-	Interval   *[2]float64        `json:"throughput_interval95"` // the 95 % confidence interval of that change
+type comparisonResult struct {
+	BaselineName  string             `json:"a"`     // the name of the baseline
+	CandidateName string             `json:"b"`     // the name of the candidate
+	Pairs         int                `json:"pairs"` // the number of pairs, or 0 for two single runs
+	Points        []percentileResult `json:"points"`
+	Throughput    *float64           `json:"throughput_change"`     // the change relative to the baseline; 0.1 means 10 % more
+	Interval      *[2]float64        `json:"throughput_interval95"` // the 95 % confidence interval of that change
 }
 
 type percentileResult struct {
 	Percentile float64     `json:"percentile"` // as a fraction, such as 0.99
-	A          *float64    `json:"a_us"`       // the baseline's latency; null if infinite or unknown
-	B          *float64    `json:"b_us"`       // the candidate's latency; null if infinite or unknown
+	Baseline   *float64    `json:"a_us"`       // the baseline's latency; null if infinite or unknown
+	Candidate  *float64    `json:"b_us"`       // the candidate's latency; null if infinite or unknown
 	Change     *float64    `json:"change"`     // the change relative to the baseline; 0.1 means 10 % more
 	Interval   *[2]float64 `json:"interval95"` // the 95 % confidence interval of that change
 }
@@ -212,23 +212,23 @@ type percentileResult struct {
 func comparisonJSON(r *diff.Result) comparisonDocument {
 	whole, list := r.Gate()
 	doc := comparisonDocument{
-		Format:   "headroom-compare/1",
-		Forced:   r.Forced,
-		Repeated: r.Repeated,
-		Gate:     string(whole),
-		Judged:   []gateResult{},
+		Format:          "headroom-compare/1",
+		WhyIncomparable: r.Forced,
+		RepeatedPairs:   r.Repeated,
+		Gate:            string(whole),
+		GateResults:     []gateResult{},
 	}
 	for _, j := range list {
-		doc.Judged = append(doc.Judged, gateResult{j.Run, j.Of, string(j.Decision), j.Text})
+		doc.GateResults = append(doc.GateResults, gateResult{j.Run, j.Of, string(j.Decision), j.Text})
 	}
 	for _, s := range r.Shifts {
-		x := shiftResult{
-			A:          s.A,
-			B:          s.B,
-			Pairs:      s.Pairs,
-			Points:     []percentileResult{},
-			Throughput: numeric.FiniteOrNil(s.Rate.Change),
-			Interval:   intervalOf(s.Rate),
+		x := comparisonResult{
+			BaselineName:  s.A,
+			CandidateName: s.B,
+			Pairs:         s.Pairs,
+			Points:        []percentileResult{},
+			Throughput:    numeric.FiniteOrNil(s.Rate.Change),
+			Interval:      intervalOf(s.Rate),
 		}
 		for _, d := range s.Points {
 			if d.Supported {
@@ -236,13 +236,13 @@ func comparisonJSON(r *diff.Result) comparisonDocument {
 					numeric.FiniteOrNil(d.Change), intervalOf(d)})
 			}
 		}
-		doc.Shifts = append(doc.Shifts, x)
+		doc.Comparisons = append(doc.Comparisons, x)
 	}
 	return doc
 }
 
 func intervalOf(d diff.Difference) *[2]float64 {
-	if !d.Known() {
+	if !d.HasInterval() {
 		return nil
 	}
 	return &[2]float64{d.ChangeLo, d.ChangeHi}

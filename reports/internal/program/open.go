@@ -18,12 +18,12 @@ import (
 // loadDocument returns the report of a plan file, or of the folder of a run, study or sizing job.
 func loadDocument(path string) (*page.Document, error) {
 	if isPlan(path) {
-		return capacity.Open(planfile.Locate(path))
+		return capacity.Open(planfile.ResultPath(path))
 	}
 	if d, err := studies.Document(path); !errors.Is(err, fs.ErrNotExist) {
 		return d, err
 	}
-	f, err := loadFacts(path)
+	f, err := loadRunStats(path)
 	if err != nil {
 		return nil, err
 	}
@@ -32,11 +32,11 @@ func loadDocument(path string) (*page.Document, error) {
 
 // isPlan reports whether path is a file, which can only be a plan, or a folder of headroom-planner size.
 func isPlan(path string) bool {
-	return hasFile(filepath.Split(planfile.Locate(path))) && !hasFile(path, "run.json")
+	return hasFile(filepath.Split(planfile.ResultPath(path))) && !hasFile(path, "run.json")
 }
 
-// loadFacts reads the run folder dir.
-func loadFacts(dir string) (*stats.Facts, error) {
+// loadRunStats reads the run folder dir.
+func loadRunStats(dir string) (*stats.RunStats, error) {
 	if isPlan(dir) {
 		return nil, fmt.Errorf("%s is not a run folder; headroom-reports terminal prints the summary of a plan", dir)
 	}

@@ -40,9 +40,9 @@ func extension(path string) string {
 
 // rendererFor returns a function that writes d as Markdown if path ends in .md, and otherwise as HTML.
 func rendererFor(path string, d *page.Document) func(io.Writer) error {
-	render := page.HTML
+	render := page.WriteHTML
 	if extension(path) == "md" {
-		render = page.Markdown
+		render = page.WriteMarkdown
 	}
 	return func(w io.Writer) error { return render(w, d) }
 }
@@ -75,13 +75,13 @@ func runTerminal(words []string, o options, out io.Writer) error {
 		if err != nil {
 			return err
 		}
-		return page.Terminal(out, d, o.verbose)
+		return page.WriteTerminal(out, d, o.verbose)
 	}
-	f, err := loadFacts(path)
+	f, err := loadRunStats(path)
 	if err != nil {
 		return err
 	}
-	return runs.Terminal(out, f, o.reportPath, o.verbose)
+	return runs.WriteTerminal(out, f, o.reportPath, o.verbose)
 }
 
 // runSummary prints the five-line summary of a run, or the verdict of a device test.
@@ -93,11 +93,11 @@ func runSummary(words []string, o options, out io.Writer) error {
 		}
 		return err
 	}
-	f, err := loadFacts(words[0])
+	f, err := loadRunStats(words[0])
 	if err != nil {
 		return err
 	}
-	for _, l := range runs.Lines(f, o.reportPath) {
+	for _, l := range runs.SummaryLines(f, o.reportPath) {
 		fmt.Fprintln(out, l)
 	}
 	return nil
@@ -159,7 +159,7 @@ func isDir(path string) bool {
 func (p plotOptions) write(path string, out io.Writer, figures ...*page.Figure) error {
 	var pics chart.Pictures
 	for _, f := range figures {
-		pic := chart.Picture{Figure: f.Wide, Caption: f.Caption, Dark: p.dark}
+		pic := chart.ExportedFigure{Figure: f.Wide, Caption: f.Caption, Dark: p.dark}
 		if p.narrow {
 			pic.Figure = f.Narrow
 		}
@@ -185,7 +185,7 @@ func exportTables(path string, names []string, format string, out io.Writer) err
 		return err
 	}
 	if len(names) == 0 && format == "md" {
-		return page.Markdown(out, d)
+		return page.WriteMarkdown(out, d)
 	}
 	if len(names) == 0 {
 		for _, t := range d.Tables() {

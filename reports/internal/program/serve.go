@@ -38,7 +38,7 @@ func serveDir(words []string, o options, out io.Writer) error {
 	} else if err != nil {
 		return err
 	}
-	ctx := command.Interrupted()
+	ctx := command.InterruptContext()
 	web := &http.Server{Handler: s, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute}
 	fmt.Fprintf(out, "http://%s/ shows the runs below %s; press Ctrl-C to stop\n", l.Addr(), dir)
 	ended := make(chan error, 1)

@@ -17,7 +17,7 @@ func runVerify(words []string, o options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	bad := r.Count(recompute.Differs)
+	bad := r.Count(recompute.StateDiffers)
 	if o.json {
 		if err := command.PrintJSON(out, r); err != nil {
 			return err
@@ -30,7 +30,7 @@ func runVerify(words []string, o options, out io.Writer) error {
 		if bad == 1 {
 			verb = "does"
 		}
-		return command.Missedf("target not met: %s of run.json %s not follow from the raw files of %s",
+		return command.TargetMissedf("target not met: %s of run.json %s not follow from the raw files of %s",
 			display.Plural(bad, "figure"), verb, dir)
 	}
 	return nil
@@ -40,8 +40,8 @@ func printVerification(r *recompute.Report, all bool, out io.Writer) {
 	t := &page.Table{Head: []string{"Number", "in run.json", "recomputed", "from", "state"},
 		TextColumns: map[int]bool{1: true, 2: true, 3: true, 4: true}}
 	for _, f := range r.Findings {
-		if all || f.State == recompute.Differs || f.State == recompute.Unknown {
-			t.Rows = append(t.Rows, page.Plain(f.Field, f.Recorded, f.Recomputed, f.From, string(f.State)))
+		if all || f.State == recompute.StateDiffers || f.State == recompute.StateNoRawFile {
+			t.Rows = append(t.Rows, page.TextCells(f.Field, f.Recorded, f.Recomputed, f.From, string(f.State)))
 		}
 	}
 	for _, p := range r.Problems {
@@ -54,19 +54,19 @@ func printVerification(r *recompute.Report, all bool, out io.Writer) {
 	for _, n := range r.Numbers {
 		total += n
 	}
-	fmt.Fprintf(out, "%s of run.json: %d follow from the raw files", display.Plural(total, "number"), r.Numbers[recompute.Same])
+	fmt.Fprintf(out, "%s of run.json: %d follow from the raw files", display.Plural(total, "number"), r.Numbers[recompute.StateEqual])
 	for _, x := range []struct {
 		state recompute.State
 		text  string
-	}{{recompute.Within, "%d are within the bounds from the raw files"}, {recompute.Differs, "%d differ"},
-		{recompute.Unknown, "%d have no raw file"},
-		{recompute.Given, "%d are configuration"}} {
-		if n := r.Numbers[x.state]; n > 0 || x.state == recompute.Differs {
+	}{{recompute.StateWithinBounds, "%d are within the bounds from the raw files"}, {recompute.StateDiffers, "%d differ"},
+		{recompute.StateNoRawFile, "%d have no raw file"},
+		{recompute.StateConfigured, "%d are configuration"}} {
+		if n := r.Numbers[x.state]; n > 0 || x.state == recompute.StateDiffers {
 			fmt.Fprintf(out, ", "+x.text, n)
 		}
 	}
 	fmt.Fprintln(out, " (--all lists them)")
-	if n := r.Numbers[recompute.Older]; n > 0 {
+	if n := r.Numbers[recompute.StateOlderVersion]; n > 0 {
 		fmt.Fprintf(out, "%s not recomputed: this folder was written by an older version, which left no raw file for them\n",
 			display.Plural(n, "number"))
 	}

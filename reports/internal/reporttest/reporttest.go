@@ -23,8 +23,8 @@ func Equal[T any](t testing.TB, name string, got, want T) {
 	}
 }
 
-// Lines is like Equal for a list of lines.
-func Lines(t testing.TB, name string, got []string, want ...string) {
+// EqualLines is like Equal for a list of lines.
+func EqualLines(t testing.TB, name string, got []string, want ...string) {
 	t.Helper()
 	Equal(t, name, got, want)
 }
@@ -39,10 +39,10 @@ func Contains(t testing.TB, text string, parts ...string) {
 	}
 }
 
-// Table returns the header and the rows of a table, with " | " between the cells. A cell has the
+// TableLines returns the header and the rows of a table, with " | " between the cells. A cell has the
 // form "text (note) =raw !": the note, a CSV value that differs from the text, and the mark of a
 // bad value appear only if the cell has them. A header is followed by its CSV unit in brackets.
-func Table(t *page.Table) []string {
+func TableLines(t *page.Table) []string {
 	if t == nil {
 		return nil
 	}
@@ -64,18 +64,18 @@ func Table(t *page.Table) []string {
 	return lines
 }
 
-// Named returns the lines of Table for the table of d with the given name.
-func Named(t testing.TB, d *page.Document, name string) []string {
+// NamedTableLines returns the lines of Table for the table of d with the given name.
+func NamedTableLines(t testing.TB, d *page.Document, name string) []string {
 	t.Helper()
 	table, err := d.Table(name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return Table(table)
+	return TableLines(table)
 }
 
-// Values returns a line "label: text (note)" for each key number, followed by its color, if any.
-func Values(list ...page.Value) (lines []string) {
+// ValueLines returns a line "label: text (note)" for each key number, followed by its color, if any.
+func ValueLines(list ...page.KeyNumber) (lines []string) {
 	for _, v := range list {
 		color := textIf(" bad", v.Bad) + textIf(" caution", v.Caution) + textIf(" good", v.Good)
 		lines = append(lines, v.Label+": "+v.Text+formatIfSet(" (%s)", v.Note)+color)
@@ -95,10 +95,10 @@ func Blocks[T page.Block](d *page.Document) (list []T) {
 	return list
 }
 
-// KeyNumbers returns the lines of Values for all key numbers of d.
+// KeyNumbers returns the lines of ValueLines for all key numbers of d.
 func KeyNumbers(d *page.Document) (lines []string) {
-	for _, list := range Blocks[page.Values](d) {
-		lines = append(lines, Values(list...)...)
+	for _, list := range Blocks[page.KeyNumbers](d) {
+		lines = append(lines, ValueLines(list...)...)
 	}
 	return lines
 }
@@ -113,16 +113,16 @@ func Figure(t testing.TB, d *page.Document, name string) *page.Figure {
 	return f
 }
 
-// Chart returns a line for each series of a chart.Panel, or for each row of a chart.Rows. Numbers
-// have four significant digits. Chart returns nil for other figures.
-func Chart(f *page.Figure) (lines []string) {
+// ChartLines returns a line for each series of a chart.Panel, or for each row of a chart.RowChart. Numbers
+// have four significant digits. ChartLines returns nil for other figures.
+func ChartLines(f *page.Figure) (lines []string) {
 	if f == nil {
 		return nil
 	}
 	switch c := f.Wide.Data.(type) {
 	case chart.Panel:
-		return Series(c)
-	case chart.Rows:
+		return SeriesLines(c)
+	case chart.RowChart:
 		for _, r := range c.Rows {
 			line := r.Label + ":" + formatIfSet(" %s", r.Text)
 			for _, b := range r.Bars {
@@ -140,8 +140,8 @@ func Chart(f *page.Figure) (lines []string) {
 	return lines
 }
 
-// Series returns a line "name: (x, y) …" for each series of p, followed by its ranges and bars.
-func Series(p chart.Panel) (lines []string) {
+// SeriesLines returns a line "name: (x, y) …" for each series of p, followed by its ranges and bars.
+func SeriesLines(p chart.Panel) (lines []string) {
 	for _, s := range p.Series {
 		line := s.Name + ":"
 		for _, q := range s.Points {

@@ -13,7 +13,7 @@ import (
 
 // throughputCaption names the second with the lowest share of completed operations, or for a
 // closed loop the second with the fewest.
-func throughputCaption(f *stats.Facts) string {
+func throughputCaption(f *stats.RunStats) string {
 	open := f.Run.Summary.Loop != "closed"
 	worst, share := -1, math.Inf(1)
 	for i, s := range f.Seconds {
@@ -49,10 +49,10 @@ func throughputCaption(f *stats.Facts) string {
 	return text + "."
 }
 
-func latencyCaption(f *stats.Facts) string {
+func latencyCaption(f *stats.RunStats) string {
 	of := ""
-	if f.SecondsOf != "" {
-		of = " of " + f.SecondsOf + " (no interval log could be read)"
+	if f.LatencyOp != "" {
+		of = " of " + f.LatencyOp + " (no interval log could be read)"
 	}
 	worst, at, infinite := -1.0, 0, 0
 	for _, s := range f.Seconds {
@@ -74,16 +74,16 @@ func latencyCaption(f *stats.Facts) string {
 }
 
 // binWidthNote returns a sentence on the period that each point covers if the bins are wider than one second.
-func binWidthNote(f *stats.Facts) string {
-	if f.Step <= 1 {
+func binWidthNote(f *stats.RunStats) string {
+	if f.BinSeconds <= 1 {
 		return ""
 	}
-	return fmt.Sprintf(" Each point is the percentile over %s; the band is the range of single seconds.", display.Plural(f.Step, "second"))
+	return fmt.Sprintf(" Each point is the percentile over %s; the band is the range of single seconds.", display.Plural(f.BinSeconds, "second"))
 }
 
-func redundancyCaption(f *stats.Facts) string {
+func redundancyCaption(f *stats.RunStats) string {
 	var peak int64
-	for _, m := range f.Redundancy {
+	for _, m := range f.MigrationBacklog {
 		peak = max(peak, m.Partitions)
 	}
 	if peak == 0 {
@@ -98,10 +98,10 @@ func redundancyCaption(f *stats.Facts) string {
 		sum += m.To - m.From
 	}
 	return text + fmt.Sprintf("; migrations ran for %s in all, between %s and %s. The time to full redundancy begins earlier, at the fault.",
-		display.MeasuredSeconds(sum), runtables.Time(first.From), runtables.Time(last.To))
+		display.MeasuredSeconds(sum), runtables.FormatTime(first.From), runtables.FormatTime(last.To))
 }
 
-func percentileCurvesCaption(f *stats.Facts) string {
+func percentileCurvesCaption(f *stats.RunStats) string {
 	for _, c := range f.Curves {
 		if c.Kind != result.Response {
 			continue
@@ -141,14 +141,14 @@ func balanceSentence(rows []stats.NodeRow) string {
 }
 
 // auditSentence states what the audit found and what it did not check.
-func auditSentence(f *stats.Facts) string {
+func auditSentence(f *stats.RunStats) string {
 	if skipped := f.Run.Summary.Audit.NotChecked; skipped != "" {
 		return auditFindings(f) + " Not checked: " + skipped + "."
 	}
 	return auditFindings(f)
 }
 
-func auditFindings(f *stats.Facts) string {
+func auditFindings(f *stats.RunStats) string {
 	a := f.Run.Summary.Audit
 	if !a.Enabled {
 		if a.Why != "" {
@@ -156,7 +156,7 @@ func auditFindings(f *stats.Facts) string {
 		}
 		return "The run was not audited."
 	}
-	wrong := wrongReadsText(a)
+	wrong := otherAuditFindingsText(a)
 	switch {
 	case !a.LossChecked() && wrong == "":
 		return "Whether a write was lost is not known: " + whyLossUnchecked(a) + "."
@@ -180,11 +180,11 @@ func auditFindings(f *stats.Facts) string {
 }
 
 // heatCaption names the latency band with the most operations and explains the cells.
-func heatCaption(f *stats.Facts) string {
-	h := f.Heat
+func heatCaption(f *stats.RunStats) string {
+	h := f.HeatMap
 	sums := make([]int64, h.Rows)
 	var total int64
-	for _, c := range h.Column {
+	for _, c := range h.Columns {
 		for i, n := range c.Counts {
 			sums[i] += n
 			total += n
@@ -198,7 +198,7 @@ func heatCaption(f *stats.Facts) string {
 	}
 	return fmt.Sprintf("The densest band holds %s of the operations, between %s and %s. A cell is %s wide, and a stronger color means more operations (log scale).",
 		display.MeasuredPercent(math.Round(1000*float64(sums[best])/float64(max(total, 1)))/1000),
-		display.Micros(h.Low(best)), display.Micros(h.Low(best+1)), display.Plural(h.Step, "second"))
+		display.Micros(h.RowLowerEdge(best)), display.Micros(h.RowLowerEdge(best+1)), display.Plural(h.Step, "second"))
 }
 
 // percentileClauses returns a clause for each of p50, p99 and p99.9, such as "99% within 2 ms".

@@ -12,11 +12,11 @@ import (
 	"headroom/workloads/numeric"
 )
 
-// timeFigures holds the charts that share the time axis. A chart without data is nil.
-type timeFigures struct{ throughput, latency, heat *page.Figure }
+// timeSeriesCharts holds the charts that share the time axis. A chart without data is nil.
+type timeSeriesCharts struct{ throughput, latency, heat *page.Figure }
 
-// drawTimeFigures draws throughput, latency and the heat map.
-func drawTimeFigures(f *stats.Facts) (out timeFigures) {
+// drawTimeSeriesCharts draws throughput, latency and the heat map.
+func drawTimeSeriesCharts(f *stats.RunStats) (out timeSeriesCharts) {
 	if len(f.Bins) == 0 {
 		return out
 	}
@@ -26,9 +26,9 @@ func drawTimeFigures(f *stats.Facts) (out timeFigures) {
 		panels = append(panels, lat)
 	}
 	for i := range panels {
-		panels[i].From, panels[i].To = 0, f.End()
+		panels[i].From, panels[i].To = 0, f.EndSec()
 		panels[i].Bands = eventBands(f)
-		panels[i].NameBands = i == 0
+		panels[i].ShowBandLabels = i == 0
 	}
 	panels[0].Alt = throughputCaption(f)
 	if ok {
@@ -37,12 +37,12 @@ func drawTimeFigures(f *stats.Facts) (out timeFigures) {
 	h := heatMap(f)
 	stack := func(width float64) ([]chart.Figure, chart.Figure) {
 		if h == nil {
-			return chart.Stack(width, panels...), chart.Figure{}
+			return chart.DrawStacked(width, panels...), chart.Figure{}
 		}
-		return chart.StackHeat(width, *h, panels...)
+		return chart.DrawStackedWithHeatMap(width, *h, panels...)
 	}
-	wide, wideHeat := stack(chart.Wide)
-	narrow, narrowHeat := stack(chart.Narrow)
+	wide, wideHeat := stack(chart.WideWidth)
+	narrow, narrowHeat := stack(chart.NarrowWidth)
 	out.throughput = &page.Figure{
 		Name:    "throughput",
 		Caption: panels[0].Alt,
@@ -61,10 +61,10 @@ func drawTimeFigures(f *stats.Facts) (out timeFigures) {
 }
 
 func droppedLabelsNote(f chart.Figure) string {
-	if f.Dropped == 0 {
+	if f.DroppedLabels == 0 {
 		return ""
 	}
-	return display.Plural(f.Dropped, "more event") + " without a label: see the availability table."
+	return display.Plural(f.DroppedLabels, "more event") + " without a label: see the availability table."
 }
 
 // maxBands limits the bands in a chart. More cannot be told apart, and a corrupt events.csv may
@@ -72,24 +72,24 @@ func droppedLabelsNote(f chart.Figure) string {
 const maxBands = 400
 
 // eventBands returns the events of the run as background bands for the time series charts.
-func eventBands(f *stats.Facts) []chart.Band {
+func eventBands(f *stats.RunStats) []chart.Band {
 	var out []chart.Band
-	end := f.End()
+	end := f.EndSec()
 	for _, p := range f.Phases {
-		out = append(out, chart.Band{From: p.From, To: min(p.To, end), FillColor: chart.BlueWash, Label: p.Name})
+		out = append(out, chart.Band{From: p.From, To: min(p.To, end), FillColor: chart.BlueTint, Label: p.Name})
 	}
-	for _, d := range f.Down {
-		out = append(out, chart.Band{From: d.From, To: min(d.To, end), FillColor: chart.DownWash})
+	for _, d := range f.NodeDownSpans {
+		out = append(out, chart.Band{From: d.From, To: min(d.To, end), FillColor: chart.NodeDownTint})
 	}
 	for _, m := range f.Migrations {
-		b := chart.Band{From: m.From, To: min(m.To, end), FillColor: chart.AmberWash}
+		b := chart.Band{From: m.From, To: min(m.To, end), FillColor: chart.AmberTint}
 		if b.To-b.From > end/100 {
 			b.Label = "migrating"
 		}
 		out = append(out, b)
 	}
 	for _, m := range f.StopWrites {
-		out = append(out, chart.Band{From: m.From, To: min(m.To, end), FillColor: chart.RedWash, Label: "writes stopped"})
+		out = append(out, chart.Band{From: m.From, To: min(m.To, end), FillColor: chart.RedTint, Label: "writes stopped"})
 	}
 	for _, e := range f.Run.Events {
 		if e.Kind == result.EventView && e.TSec >= 0 && len(out) < maxBands {
@@ -98,9 +98,9 @@ func eventBands(f *stats.Facts) []chart.Band {
 	}
 	out = append(out, outageBands(f)...)
 	for _, x := range f.Run.Summary.Faults {
-		b := chart.Band{From: x.AtSec, To: x.AtSec, FillColor: chart.RedWash, Edge: &chart.Red, Label: x.What + " " + x.Node}
-		if x.GapMS != nil && *x.GapMS > 0 && (x.What == "kill" || x.What == "term" || x.What == "stop" || x.What == "fail-device") {
-			b.To = x.AtSec + *x.GapMS/1e3
+		b := chart.Band{From: x.AtSec, To: x.AtSec, FillColor: chart.RedTint, Edge: &chart.Red, Label: x.Action + " " + x.Node}
+		if x.MaxResponseMS != nil && *x.MaxResponseMS > 0 && (x.Action == "kill" || x.Action == "term" || x.Action == "stop" || x.Action == "fail-device") {
+			b.To = x.AtSec + *x.MaxResponseMS/1e3
 		}
 		if len(out) < 2*maxBands {
 			out = append(out, b)
@@ -110,9 +110,9 @@ func eventBands(f *stats.Facts) []chart.Band {
 }
 
 // binCenter returns the center of a bin, where its point is drawn.
-func binCenter(f *stats.Facts, b stats.Bin) float64 { return float64(b.T) + float64(f.Step)/2 }
+func binCenter(f *stats.RunStats, b stats.Bin) float64 { return float64(b.T) + float64(f.BinSeconds)/2 }
 
-func secondsWithFailures(f *stats.Facts) (out []float64) {
+func secondsWithFailures(f *stats.RunStats) (out []float64) {
 	for _, s := range f.Seconds {
 		if s.Failed > 0 {
 			out = append(out, float64(s.T))
@@ -121,9 +121,9 @@ func secondsWithFailures(f *stats.Facts) (out []float64) {
 	return out
 }
 
-func throughputPanel(f *stats.Facts) chart.Panel {
-	ok := chart.Series{Name: "completed", Ink: chart.Blue, FillColor: chart.BlueWash}
-	offered := chart.Series{Name: "offered", Ink: chart.Grey, Dashed: true, Width: 1.2}
+func throughputPanel(f *stats.RunStats) chart.Panel {
+	ok := chart.Series{Name: "completed", Color: chart.Blue, FillColor: chart.BlueTint}
+	offered := chart.Series{Name: "offered", Color: chart.Grey, Dashed: true, Width: 1.2}
 	for _, b := range f.Bins {
 		if float64(b.T) >= f.Run.Summary.DurationSec && len(ok.Points) > 0 {
 			break // these bins hold only the operations that were in flight at the end
@@ -131,22 +131,22 @@ func throughputPanel(f *stats.Facts) chart.Panel {
 		x := binCenter(f, b)
 		ok.Points = append(ok.Points, chart.Point{X: x, Y: b.OK})
 		offered.Points = append(offered.Points, chart.Point{X: x, Y: b.Offered})
-		if f.Step > 1 {
+		if f.BinSeconds > 1 {
 			ok.Range = append(ok.Range, chart.Extent{X: x, Low: b.OKLow, High: b.OKHigh})
 		}
 	}
-	p := chart.Panel{Unit: "Throughput (operations per second)", Height: 95, Series: []chart.Series{ok}, Failed: secondsWithFailures(f)}
+	p := chart.Panel{Unit: "Throughput (operations per second)", Height: 95, Series: []chart.Series{ok}, FailedSeconds: secondsWithFailures(f)}
 	if f.Run.Summary.Loop != "closed" {
 		p.Series = append(p.Series, offered)
 	}
 	return p
 }
 
-func latencyPanel(f *stats.Facts) (p chart.Panel, ok bool) {
+func latencyPanel(f *stats.RunStats) (p chart.Panel, ok bool) {
 	list := []chart.Series{
-		{Name: "max", Ink: chart.Grey, Width: 1.1},
-		{Name: "p99", Ink: chart.Blue, Width: 2, FillColor: chart.BlueWash},
-		{Name: "p50", Ink: chart.Green, Width: 2},
+		{Name: "max", Color: chart.Grey, Width: 1.1},
+		{Name: "p99", Color: chart.Blue, Width: 2, FillColor: chart.BlueTint},
+		{Name: "p50", Color: chart.Green, Width: 2},
 	}
 	for _, b := range f.Bins {
 		x := binCenter(f, b)
@@ -154,65 +154,65 @@ func latencyPanel(f *stats.Facts) (p chart.Panel, ok bool) {
 			list[i].Points = append(list[i].Points, chart.Point{X: x, Y: v})
 			ok = ok || numeric.IsFinite(v)
 		}
-		if f.Step > 1 {
+		if f.BinSeconds > 1 {
 			list[1].Range = append(list[1].Range, chart.Extent{X: x, Low: b.P99Low, High: b.P99High})
 		}
 	}
 	for _, l := range sloLines(f) {
-		list = append(list, chart.Series{Name: "SLO " + l.name, Ink: chart.Red, Dashed: true, Width: 1.2, AlwaysVisible: true,
-			Points: []chart.Point{{X: 0, Y: l.limitUS}, {X: f.End(), Y: l.limitUS}}})
+		list = append(list, chart.Series{Name: "SLO " + l.name, Color: chart.Red, Dashed: true, Width: 1.2, AlwaysVisible: true,
+			Points: []chart.Point{{X: 0, Y: l.limitUS}, {X: f.EndSec(), Y: l.limitUS}}})
 	}
-	p = chart.Panel{Unit: "Response time (log scale)", Log: true, Height: 125, Series: list, Failed: secondsWithFailures(f)}
+	p = chart.Panel{Unit: "Response time (log scale)", LogScale: true, Height: 125, Series: list, FailedSeconds: secondsWithFailures(f)}
 	return p, ok
 }
 
-func redundancyFigure(f *stats.Facts) *page.Figure {
-	if len(f.Redundancy) < 2 {
+func redundancyChart(f *stats.RunStats) *page.Figure {
+	if len(f.MigrationBacklog) < 2 {
 		return nil
 	}
-	s := chart.Series{Ink: chart.Amber, Step: true, Name: "left"}
-	for _, m := range f.Redundancy {
+	s := chart.Series{Color: chart.Amber, Step: true, Name: "left"}
+	for _, m := range f.MigrationBacklog {
 		s.Points = append(s.Points, chart.Point{X: m.T, Y: float64(max(m.Partitions, 0))})
 	}
-	s.Points = chart.Thin(s.Points, 700)
+	s.Points = chart.Downsample(s.Points, 700)
 	p := chart.Panel{
-		Unit:      "partitions left to migrate",
-		Height:    130,
-		Series:    []chart.Series{s},
-		To:        f.End(),
-		Bands:     eventBands(f),
-		NameBands: true,
-		Alt:       redundancyCaption(f),
+		Unit:           "partitions left to migrate",
+		Height:         130,
+		Series:         []chart.Series{s},
+		To:             f.EndSec(),
+		Bands:          eventBands(f),
+		ShowBandLabels: true,
+		Alt:            redundancyCaption(f),
 	}
-	return page.Draw("redundancy", p.Alt, p, chart.Wide)
+	return page.Draw("redundancy", p.Alt, p, chart.WideWidth)
 }
 
-func heatMap(f *stats.Facts) *chart.HeatMap {
-	if f.Heat == nil {
+func heatMap(f *stats.RunStats) *chart.HeatMap {
+	if f.HeatMap == nil {
 		return nil
 	}
 	const sixth = 1.0 / 6
 	h := &chart.HeatMap{
-		Unit:  "Distribution (log scale)",
-		From:  0,
-		To:    f.End(),
-		Step:  float64(f.Heat.Step),
-		Row:   sixth,
-		Low:   float64(f.Heat.First) * sixth,
-		Bands: eventBands(f),
-		Alt:   heatCaption(f),
+		Unit:         "Distribution (log scale)",
+		From:         0,
+		To:           f.EndSec(),
+		Step:         float64(f.HeatMap.Step),
+		RowHeight:    sixth,
+		MinLogMicros: float64(f.HeatMap.FirstRow) * sixth,
+		Bands:        eventBands(f),
+		Alt:          heatCaption(f),
 	}
-	for _, c := range f.Heat.Column {
+	for _, c := range f.HeatMap.Columns {
 		h.Columns = append(h.Columns, chart.HeatColumn{At: float64(c.T), Counts: c.Counts})
 	}
 	return h
 }
 
-// percentileCurvesFigure draws response time, service time and scheduling lag by percentile. It returns nil without
+// percentileChart draws response time, service time and scheduling lag by percentile. It returns nil without
 // latency data.
-func percentileCurvesFigure(f *stats.Facts) *page.Figure {
-	inks := map[result.Kind]chart.Ink{result.Response: chart.Blue, result.Service: chart.Green, result.Lateness: chart.Grey}
-	n := chart.Nines{Unit: "latency, log scale, by share of operations"}
+func percentileChart(f *stats.RunStats) *page.Figure {
+	inks := map[result.Kind]chart.ThemeColor{result.Response: chart.Blue, result.Service: chart.Green, result.SchedulingLag: chart.Grey}
+	n := chart.PercentileChart{Unit: "latency, log scale, by share of operations"}
 	// The service curve often coincides with the response curve, so it is drawn first and wider.
 	widths := map[result.Kind]float64{result.Response: 1.8, result.Service: 4}
 	for i := range f.Curves {
@@ -220,13 +220,14 @@ func percentileCurvesFigure(f *stats.Facts) *page.Figure {
 		if len(c.Points) == 0 {
 			continue
 		}
-		cc := chart.Curve{Name: latencyKindName(c.Kind), Ink: inks[c.Kind], Supported: c.Supported, Width: widths[c.Kind]}
+		cc := chart.Curve{Name: latencyKindName(c.Kind), Color: inks[c.Kind],
+			MaxSupportedQuantile: c.MaxSupportedQuantile, Width: widths[c.Kind]}
 		for _, q := range c.Points {
 			cc.Points = append(cc.Points, chart.Point{X: q.P, Y: q.US})
 		}
 		n.Curves = append(n.Curves, cc)
-		if c.Kind == result.Response && c.FiniteTo < 1 {
-			n.Note = fmt.Sprintf("infinite beyond %s: failed operations", formatQuantile(c.FiniteTo))
+		if c.Kind == result.Response && c.CompletedShare < 1 {
+			n.Note = fmt.Sprintf("infinite beyond %s: failed operations", formatQuantile(c.CompletedShare))
 		}
 	}
 	if len(n.Curves) == 0 {
@@ -236,14 +237,14 @@ func percentileCurvesFigure(f *stats.Facts) *page.Figure {
 		n.Limits = append(n.Limits, chart.Limit{Name: "SLO " + l.name, P: l.quantile, US: l.limitUS})
 	}
 	n.Alt = percentileCurvesCaption(f)
-	wide := n.Draw(chart.Wide)
+	wide := n.Draw(chart.WideWidth)
 	n.Height = 240
-	return &page.Figure{Name: "percentiles", Caption: n.Alt, Wide: wide, Narrow: n.Draw(chart.Narrow)}
+	return &page.Figure{Name: "percentiles", Caption: n.Alt, Wide: wide, Narrow: n.Draw(chart.NarrowWidth)}
 }
 
 // latencyKindName returns the term for a kind of latency.
 func latencyKindName(k result.Kind) string {
-	if k == result.Lateness {
+	if k == result.SchedulingLag {
 		return "scheduling lag"
 	}
 	return string(k)
@@ -267,7 +268,7 @@ type sloLine struct {
 
 // sloLines returns the latency targets that apply to all operations. Targets for a single operation appear in the SLO
 // table.
-func sloLines(f *stats.Facts) (out []sloLine) {
+func sloLines(f *stats.RunStats) (out []sloLine) {
 	for _, l := range f.Run.Summary.SLO {
 		if l.Limit.Op == "" && l.Limit.P > 0 && l.Limit.P < 1 && l.Limit.LatencyUS > 0 {
 			name := fmt.Sprintf("%s %s", display.PercentileName(l.Limit.P), display.Micros(l.Limit.LatencyUS))

@@ -26,7 +26,7 @@ type deviceSamples struct {
 // deviceMetrics lists the metrics that are charted for every device.
 var deviceMetrics = []struct {
 	name, unit, what string
-	y                chart.Measure
+	y                chart.AxisUnit
 	of               func(result.DeviceSample) float64
 	print            func(float64) string
 }{
@@ -34,7 +34,7 @@ var deviceMetrics = []struct {
 		name:  "device-busy",
 		unit:  "device utilization",
 		what:  "device utilization",
-		y:     chart.Percent,
+		y:     chart.UnitPercent,
 		of:    func(s result.DeviceSample) float64 { return s.BusyPct },
 		print: formatWholePercent,
 	},
@@ -42,7 +42,7 @@ var deviceMetrics = []struct {
 		name:  "device-queue",
 		unit:  "requests in flight, mean per second",
 		what:  "mean queue depth",
-		y:     chart.Default,
+		y:     chart.UnitDefault,
 		of:    func(s result.DeviceSample) float64 { return s.Queue },
 		print: func(v float64) string { return strconv.FormatFloat(v, 'f', 2, 64) },
 	},
@@ -50,7 +50,7 @@ var deviceMetrics = []struct {
 		name:  "device-read-latency",
 		unit:  "read latency, mean per second",
 		what:  "mean read latency",
-		y:     chart.Times,
+		y:     chart.UnitMicros,
 		of:    func(s result.DeviceSample) float64 { return s.ReadUS },
 		print: display.Micros,
 	},
@@ -58,7 +58,7 @@ var deviceMetrics = []struct {
 		name:  "device-write-latency",
 		unit:  "write latency, mean per second",
 		what:  "mean write latency",
-		y:     chart.Times,
+		y:     chart.UnitMicros,
 		of:    func(s result.DeviceSample) float64 { return s.WriteUS },
 		print: display.Micros,
 	},
@@ -66,7 +66,7 @@ var deviceMetrics = []struct {
 		name:  "device-read-bytes",
 		unit:  "bytes read per second",
 		what:  "read bandwidth",
-		y:     chart.Sizes,
+		y:     chart.UnitBytes,
 		of:    func(s result.DeviceSample) float64 { return s.ReadBPerS },
 		print: formatBandwidth,
 	},
@@ -74,28 +74,28 @@ var deviceMetrics = []struct {
 		name:  "device-write-bytes",
 		unit:  "bytes written per second",
 		what:  "write bandwidth",
-		y:     chart.Sizes,
+		y:     chart.UnitBytes,
 		of:    func(s result.DeviceSample) float64 { return s.WriteBPerS },
 		print: formatBandwidth,
 	},
 }
 
 // addDevices adds the section on the nodes' devices, if there are any.
-func addDevices(d *page.Document, f *stats.Facts) {
+func addDevices(d *page.Document, f *stats.RunStats) {
 	list := samplesByDevice(f)
 	if len(list) == 0 {
 		return
 	}
 	blocks := []page.Block{page.Text(deviceSentence(f, len(list)))}
-	d.Add("devices", "Devices", append(append(blocks, deviceFigures(f, list)...), deviceTable(list))...)
+	d.Add("devices", "Devices", append(append(blocks, deviceCharts(f, list)...), deviceTable(list))...)
 }
 
 // samplesByDevice groups the samples by device, and sorts the devices by node and path.
-func samplesByDevice(f *stats.Facts) (out []deviceSamples) {
+func samplesByDevice(f *stats.RunStats) (out []deviceSamples) {
 	for node, samples := range f.Run.Devices {
 		paths := map[string][]result.DeviceSample{}
 		for _, s := range samples {
-			if s.TSec >= 0 && s.TSec <= f.End()+1 {
+			if s.TSec >= 0 && s.TSec <= f.EndSec()+1 {
 				paths[s.Device] = append(paths[s.Device], s)
 			}
 		}
@@ -116,7 +116,7 @@ func samplesByDevice(f *stats.Facts) (out []deviceSamples) {
 }
 
 // deviceSentence states the number of devices and their time dilation, if any.
-func deviceSentence(f *stats.Facts, n int) string {
+func deviceSentence(f *stats.RunStats, n int) string {
 	text := display.Plural(n, "device") + " held records. A sample covers the second before it."
 	if x := f.Run.Summary.Device; x != nil && x.Dilation > 1 {
 		text += fmt.Sprintf(" They are emulated (%s), slowed down %s times: latencies here are %[2]s times those of the real device, and rates are lower by the same factor.",
@@ -125,8 +125,8 @@ func deviceSentence(f *stats.Facts, n int) string {
 	return text
 }
 
-// deviceFigures draws each metric over time, devices side by side.
-func deviceFigures(f *stats.Facts, list []deviceSamples) []page.Block {
+// deviceCharts draws each metric over time, devices side by side.
+func deviceCharts(f *stats.RunStats, list []deviceSamples) []page.Block {
 	var panels []chart.Panel
 	var names, idle, unknown, labels []string
 	var hovers []*page.Hover
@@ -152,12 +152,12 @@ func deviceFigures(f *stats.Facts, list []deviceSamples) []page.Block {
 			idle = append(idle, m.what)
 			continue
 		}
-		p := chart.Panel{Unit: m.unit, Y: m.y, To: f.End(), Bands: eventBands(f), NameBands: len(panels) == 0, Height: 110,
+		p := chart.Panel{Unit: m.unit, Y: m.y, To: f.EndSec(), Bands: eventBands(f), ShowBandLabels: len(panels) == 0, Height: 110,
 			Alt: fmt.Sprintf("The highest %s was %s (%s, at %.0f s).", m.what, m.print(peak), of, at)}
 		hovers = append(hovers, addCurves(f, &p, labels, curves, of, m.print))
 		panels, names = append(panels, p), append(names, m.name)
 	}
-	return append(stackedFigures(panels, names, hovers), omittedChartNotes(idle, unknown)...)
+	return append(stackedCharts(panels, names, hovers), omittedChartNotes(idle, unknown)...)
 }
 
 // deviceTable summarizes each device over the measured phase.
@@ -224,7 +224,7 @@ func numberCell(v float64, print func(float64) string) page.Cell {
 	if math.IsNaN(v) {
 		return page.Cell{Text: "none", Faint: true}
 	}
-	return tabular.Number(v, print)
+	return tabular.NumberCell(v, print)
 }
 
 // hasValues reports whether the curves have any known value, and whether they have a nonzero one.
@@ -241,10 +241,10 @@ func hasValues(curves map[string][]chart.Point) (known, some bool) {
 // omittedChartNotes returns notes on the metrics that have no chart.
 func omittedChartNotes(zero, unknown []string) (out []page.Block) {
 	if len(zero) > 0 {
-		out = append(out, page.Absent("Not drawn because always zero: "+strings.Join(zero, ", ")+"."))
+		out = append(out, page.Placeholder("Not drawn because always zero: "+strings.Join(zero, ", ")+"."))
 	}
 	if len(unknown) > 0 {
-		out = append(out, page.Absent("Not drawn because not measured: "+strings.Join(unknown, ", ")+"."))
+		out = append(out, page.Placeholder("Not drawn because not measured: "+strings.Join(unknown, ", ")+"."))
 	}
 	return out
 }

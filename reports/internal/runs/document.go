@@ -15,7 +15,7 @@ import (
 )
 
 // Document returns the report of a run.
-func Document(f *stats.Facts) *page.Document {
+func Document(f *stats.RunStats) *page.Document {
 	s := f.Run.Summary
 	d := &page.Document{Kind: "Headroom run report", Meta: metaLine(f), Title: "Load test", Lead: Title(f) + ".", Stamp: statusLabel(f)}
 	if s.Workload.Name != "" {
@@ -26,31 +26,31 @@ func Document(f *stats.Facts) *page.Document {
 		d.Footer = "Run " + s.ID + ". " + d.Footer
 	}
 	checks := Checks(Verdicts(f))
-	d.Place(page.Bare, "alerts", "Failed checks", checks.Failures())
+	d.AddWithLayout(page.NoCard, "alerts", "Failed checks", checks.Failures())
 	if discardReason(f) != "" {
-		d.Add("verdicts", "Checks", append(page.Checks(checks), MethodNote)...)
+		d.Add("verdicts", "Checks", append(page.VerdictBlocks(checks), MethodNote)...)
 		addHosts(d, f)
 		addCommands(d, f)
 		return d
 	}
-	d.Place(page.Bare, "figures", "Key numbers", headlineValues(f))
+	d.AddWithLayout(page.NoCard, "figures", "Key numbers", headlineValues(f))
 	addTimeSeries(d, f)
-	d.Add("verdicts", "Checks", append(page.Checks(checks), MethodNote)...)
+	d.Add("verdicts", "Checks", append(page.VerdictBlocks(checks), MethodNote)...)
 	if t := sloTable(f); t != nil {
 		d.Add("slo", "Latency targets", t)
 	}
 	d.Add("percentiles", "Percentiles",
-		page.OrAbsent(percentileCurvesFigure(f), "Nothing to draw: no interval log (*.hlog) could be read, or it is empty."), latencyKindTable(f))
+		page.OrPlaceholder(percentileChart(f), "Nothing to draw: no interval log (*.hlog) could be read, or it is empty."), latencyKindTable(f))
 	addLatencyBreakdown(d, f)
 	addAvailability(d, f)
 	d.Add("audit", "Audit", page.Text(auditSentence(f)), auditTable(f), conflictTable(f))
 	if t := siteTables(f); t != nil {
 		d.Add("sites", "Sites", t...)
 	}
-	if t := linkTables(f); t != nil {
+	if t := xdrTables(f); t != nil {
 		d.Add("links", "Cross-datacenter replication (XDR)", t...)
 	}
-	d.Add("redundancy", "Redundancy over time", page.OrAbsent(redundancyFigure(f), "Not measured: no server reported its migrations."))
+	d.Add("redundancy", "Redundancy over time", page.OrPlaceholder(redundancyChart(f), "Not measured: no server reported its migrations."))
 	addNodes(d, f)
 	addHosts(d, f)
 	if t := serverTables(f); t != nil {
@@ -58,12 +58,12 @@ func Document(f *stats.Facts) *page.Document {
 	}
 	addDevices(d, f)
 	addOperations(d, f)
-	d.Add("environment", "Environment", page.OrAbsent(Environment(f.Run.Environment), "environment.json is missing or empty."))
-	workload := page.Block(page.Absent("workload.yaml is missing."))
+	d.Add("environment", "Environment", page.OrPlaceholder(EnvironmentTable(f.Run.Environment), "environment.json is missing or empty."))
+	workload := page.Block(page.Placeholder("workload.yaml is missing."))
 	if f.Run.Workload != "" {
 		workload = page.Code(f.Run.Workload)
 	}
-	d.Add("generator", "Generator", append(generatorFigures(f), generatorTable(f))...)
+	d.Add("generator", "Generator", append(generatorCharts(f), generatorTable(f))...)
 	d.Add("workload", "Workload", workload)
 	addCommands(d, f)
 	if f.Windows != nil {
@@ -74,32 +74,32 @@ func Document(f *stats.Facts) *page.Document {
 	return d
 }
 
-// OverTime returns the time series charts of a run with their legend.
-func OverTime(f *stats.Facts) []page.Block {
-	t := drawTimeFigures(f)
-	key := page.Key{{Class: "k-line", Text: "fault"}, {Class: "k-gap", Text: "outage"}, {Class: "k-down", Text: "node down"},
+// TimeSeriesBlocks returns the time series charts of a run with their legend.
+func TimeSeriesBlocks(f *stats.RunStats) []page.Block {
+	t := drawTimeSeriesCharts(f)
+	key := page.Legend{{Class: "k-line", Text: "fault"}, {Class: "k-gap", Text: "outage"}, {Class: "k-down", Text: "node down"},
 		{Class: "k-move", Text: "migrating"}, {Class: "k-stop", Text: "writes stopped"}, {Class: "k-view", Text: "new view"},
 		{Class: "k-fail", Text: "operations failed"}}
-	blocks := []page.Block{key, page.OrAbsent(t.throughput, "Nothing to draw: series.csv has no second of the measured phase."),
-		page.OrAbsent(t.latency, "Nothing to draw: no operation completed, or no latencies were recorded.")}
+	blocks := []page.Block{key, page.OrPlaceholder(t.throughput, "Nothing to draw: series.csv has no second of the measured phase."),
+		page.OrPlaceholder(t.latency, "Nothing to draw: no operation completed, or no latencies were recorded.")}
 	if t.heat != nil {
 		blocks = append(blocks, t.heat)
 	}
 	return blocks
 }
 
-func addTimeSeries(d *page.Document, f *stats.Facts) {
-	blocks := OverTime(f)
+func addTimeSeries(d *page.Document, f *stats.RunStats) {
+	blocks := TimeSeriesBlocks(f)
 	if f.Windows != nil {
 		step := f.Windows.Groups[0].Step
 		blocks = append(blocks,
-			page.Chooser{Note: fmt.Sprintf("Drag across a chart to see the exact percentiles of a time range, in steps of %s. "+
+			page.TimeRangePanel{Note: fmt.Sprintf("Drag across a chart to see the exact percentiles of a time range, in steps of %s. "+
 				"The arrow keys move the range. This requires JavaScript, but no network.", display.Plural(step, "second"))})
 	}
 	d.Add("time", "Throughput and latency over time", blocks...)
 }
 
-func addAvailability(d *page.Document, f *stats.Facts) {
+func addAvailability(d *page.Document, f *stats.RunStats) {
 	t := faultTable(f)
 	if t == nil {
 		d.Add("availability", "Availability", append(outageBlocks(f), page.Text("The generator injected no fault in this run."))...)
@@ -110,32 +110,32 @@ func addAvailability(d *page.Document, f *stats.Facts) {
 			"If it caused none, it is the highest response time of an operation from 1 s before to 5 s after the fault. The other times are counted from the fault."), t)...)
 }
 
-func addNodes(d *page.Document, f *stats.Facts) {
+func addNodes(d *page.Document, f *stats.RunStats) {
 	t := nodeTable(f)
 	if t == nil {
-		d.Add("nodes", "Nodes", page.Absent("No node was sampled."))
+		d.Add("nodes", "Nodes", page.Placeholder("No node was sampled."))
 		return
 	}
-	blocks := []page.Block{page.Text(balanceSentence(f.NodeRows)), balanceFigure(f)}
-	blocks = append(blocks, nodeFigures(f)...)
+	blocks := []page.Block{page.Text(balanceSentence(f.NodeRows)), partitionBalanceChart(f)}
+	blocks = append(blocks, nodeMetricCharts(f)...)
 	d.Add("nodes", "Nodes", append(blocks, t)...)
 }
 
-func addOperations(d *page.Document, f *stats.Facts) {
+func addOperations(d *page.Document, f *stats.RunStats) {
 	t := operationTable(f)
 	if t == nil {
-		d.Add("operations", "Operations", page.Absent("The run has no operations."))
+		d.Add("operations", "Operations", page.Placeholder("The run has no operations."))
 		return
 	}
 	d.Add("operations", "Operations",
 		page.Text("Response times are measured from the intended start, and failed operations count as infinite. The small print is the 99% confidence interval."),
-		operationFigure(f), t)
+		operationChart(f), t)
 }
 
-func addCommands(d *page.Document, f *stats.Facts) {
-	command := page.Block(page.Absent("The command was not recorded."))
+func addCommands(d *page.Document, f *stats.RunStats) {
+	command := page.Block(page.Placeholder("The command was not recorded."))
 	if words := f.Run.Summary.Command; len(words) > 0 {
-		command = page.Code(page.Command(words))
+		command = page.Code(page.FormatCommand(words))
 	}
 	blocks := []page.Block{command}
 	if t := eventTable(f); t != nil {
@@ -156,7 +156,7 @@ func Checks(list []result.Verdict) (out page.Verdicts) {
 }
 
 // metaLine is the line above the title: the target, date and duration.
-func metaLine(f *stats.Facts) string {
+func metaLine(f *stats.RunStats) string {
 	s := f.Run.Summary
 	var parts []string
 	if s.Target != "" {
@@ -169,13 +169,13 @@ func metaLine(f *stats.Facts) string {
 		parts = append(parts, display.MeasuredSeconds(s.DurationSec)+" measured")
 	}
 	if s.Clients != nil {
-		parts = append(parts, s.Clients.Settings())
+		parts = append(parts, s.Clients.DescribeSettings())
 	}
 	return strings.Join(parts, " · ")
 }
 
 // statusLabel labels a run that lost data, is invalid or missed its target.
-func statusLabel(f *stats.Facts) string {
+func statusLabel(f *stats.RunStats) string {
 	a := f.Run.Summary.Audit
 	switch {
 	case a.Enabled && a.Lost > 0:

@@ -22,13 +22,13 @@ func outline(d *page.Document) (lines []string) {
 				words = append(words, b.Name)
 			case *page.Table:
 				words = append(words, "["+b.Name+"]")
-			case page.Absent:
+			case page.Placeholder:
 				words = append(words, "absent")
 			case page.Code:
 				words = append(words, "code")
 			case page.Details:
 				words = append(words, "details")
-			case page.Chooser:
+			case page.TimeRangePanel:
 				words = append(words, "chooser")
 			}
 		}
@@ -67,19 +67,19 @@ func TestEverySectionOfARunAppearsInOrder(t *testing.T) {
 		}
 	}
 	reporttest.Equal(t, "groups of histograms", len(d.Windows.Groups), len(f.Windows.Groups))
-	reporttest.Lines(t, "labels", []string{d.Title, d.Stamp}, "Load test: ycsb-b", "Target missed")
+	reporttest.EqualLines(t, "labels", []string{d.Title, d.Stamp}, "Load test: ycsb-b", "Target missed")
 	reporttest.Contains(t, d.Footer, "Run sample-1. To check these results")
 }
 
 func TestARunWithoutDataExplainsWhatIsMissing(t *testing.T) {
 	f := factsOfSummary(result.Summary{})
 	d := Document(f)
-	reporttest.Lines(t, "outline", outline(d), "figures:", "time: absent absent", "verdicts:", "percentiles: absent",
+	reporttest.EqualLines(t, "outline", outline(d), "figures:", "time: absent absent", "verdicts:", "percentiles: absent",
 		"stages: absent",
 		"availability:", "audit:", "redundancy: absent", "nodes: absent", "operations: absent", "environment: absent",
 		"generator: [load]",
 		"workload: absent", "commands: absent")
-	reporttest.Lines(t, "labels", []string{d.Title, d.Meta, d.Stamp, d.Footer[:8]}, "Load test", "", "", "To check")
+	reporttest.EqualLines(t, "labels", []string{d.Title, d.Meta, d.Stamp, d.Footer[:8]}, "Load test", "", "", "To check")
 
 	// A run that was discarded because of its host shows no results.
 	f.Run.Events, f.Hosts = []result.Event{{What: result.PhaseMeasured}}, make([]stats.Host, 1)

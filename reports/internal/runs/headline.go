@@ -24,7 +24,7 @@ const minSustainedShare = 0.99
 const minLowerBoundShare = 0.9
 
 // Title summarizes the run in one sentence, without the final period.
-func Title(f *stats.Facts) string {
+func Title(f *stats.RunStats) string {
 	if why := discardReason(f); why != "" {
 		return "The measurements of " + describeCluster(f) + " were discarded, because a host failed: " + why
 	}
@@ -56,7 +56,7 @@ func Title(f *stats.Facts) string {
 	if m := missedTargetsClause(f.Run.Summary.SLO); m != "" {
 		parts = append(parts, m)
 	}
-	if w := wrongReadsText(f.Run.Summary.Audit); w != "" {
+	if w := otherAuditFindingsText(f.Run.Summary.Audit); w != "" {
 		parts = append(parts, w)
 	}
 	return strings.Join(parts, "; ")
@@ -66,7 +66,7 @@ func Title(f *stats.Facts) string {
 func missedTargetsClause(list []result.LimitTest) string {
 	var parts []string
 	for _, x := range list {
-		if x.Outcome == result.Fails {
+		if x.Outcome == result.SLOMissed {
 			parts = append(parts, DescribeTarget(x.Limit))
 		}
 	}
@@ -91,7 +91,7 @@ func DescribeTarget(l result.Limit) string {
 }
 
 // describeCluster names the cluster: its nodes and any store other than Headroom, or the target's address.
-func describeCluster(f *stats.Facts) string {
+func describeCluster(f *stats.RunStats) string {
 	servers, target := f.Run.Summary.Servers, string(f.Run.Summary.Target)
 	title := ""
 	if len(servers) > 0 {
@@ -107,11 +107,11 @@ func describeCluster(f *stats.Facts) string {
 }
 
 // discardReason returns the text of the failed host check that caused the run's measurements to be discarded, or "".
-func discardReason(f *stats.Facts) string {
+func discardReason(f *stats.RunStats) string {
 	measured := slices.ContainsFunc(f.Run.Events, func(e result.Event) bool { return e.What == result.PhaseMeasured })
 	for _, v := range f.Run.Summary.Verdicts {
 		if v.Rule == result.RuleHost && v.Level == result.Fail && measured && f.Run.Summary.Interrupted && f.Total.Count == 0 {
-			return strings.TrimPrefix(v.Text, result.Invalid)
+			return strings.TrimPrefix(v.Text, result.InvalidPrefix)
 		}
 	}
 	return ""
@@ -119,12 +119,12 @@ func discardReason(f *stats.Facts) string {
 
 // rateClause describes the throughput for the title. It says "sustained" only if an open loop kept up with
 // the offered rate in a steady state.
-func rateClause(f *stats.Facts) string {
+func rateClause(f *stats.RunStats) string {
 	s := f.Run.Summary
 	if f.Total.Count == 0 && len(f.Seconds) == 0 {
 		return "completed no operation"
 	}
-	if !f.Steady.OK {
+	if !f.Steady.Reached {
 		return fmt.Sprintf("completed %s ops/s on average, without reaching a steady state", display.Rate(s.AchievedOpsPerSec))
 	}
 	v, offered := f.Steady.Rate.Value, f.Steady.Offered.Value // use the offered rate of the same seconds, because arrivals vary
@@ -135,7 +135,7 @@ func rateClause(f *stats.Facts) string {
 		return fmt.Sprintf("completed %s of %s offered ops/s", display.Rate(v), display.Rate(offered))
 	case f.Steady.Rate.Low < minLowerBoundShare*offered:
 		return fmt.Sprintf("completed %s ops/s of %s offered, unevenly (%s from second to second)",
-			display.Rate(v), display.Rate(offered), display.Between(f.Steady.Rate.Low, f.Steady.Rate.High, display.Rate))
+			display.Rate(v), display.Rate(offered), display.Interval(f.Steady.Rate.Low, f.Steady.Rate.High, display.Rate))
 	case isSteadyStateUnconfirmed(f):
 		return fmt.Sprintf("completed %s ops/s (not confirmed as steady)", display.Rate(v))
 	default:
@@ -145,41 +145,41 @@ func rateClause(f *stats.Facts) string {
 
 // isSteadyStateUnconfirmed reports whether the load generator did not confirm a steady state, usually because too
 // little of the run was free of faults.
-func isSteadyStateUnconfirmed(f *stats.Facts) bool {
+func isSteadyStateUnconfirmed(f *stats.RunStats) bool {
 	s := f.Run.Summary.Steady
 	return s.Rule != "" && !s.Reached
 }
 
 // isDisruptive reports whether a fault makes a node, device or link unavailable.
 func isDisruptive(x result.Fault) bool {
-	return slices.Contains([]string{"kill", "term", "stop", "fail-device", "corrupt-device", "fill", "cut"}, x.What)
+	return slices.Contains([]string{"kill", "term", "stop", "fail-device", "corrupt-device", "fill", "cut"}, x.Action)
 }
 
 // affectsSite reports whether a fault cuts off or reconnects a site, rather than nodes or a rack.
 func affectsSite(x result.Fault) bool {
-	return (x.What == "cut" || x.What == "heal") && strings.HasPrefix(x.Node, "site")
+	return (x.Action == "cut" || x.Action == "heal") && strings.HasPrefix(x.Node, "site")
 }
 
-// faultsWithFailoverTime returns the faults with their failover time in GapMS. A restart or another repair is
+// faultsWithFailoverTime returns the faults with their failover time in MaxResponseMS. A restart or another repair is
 // included if its time is known. For a site that was cut off, the time is that of the clients at
 // the other sites, because the isolated site's clients cannot be served.
-func faultsWithFailoverTime(f *stats.Facts) []result.Fault {
+func faultsWithFailoverTime(f *stats.RunStats) []result.Fault {
 	var out []result.Fault
 	for _, x := range f.Run.Summary.Faults {
 		if ms, ok := longestWaitAtOtherSites(f, x); ok {
-			x.GapMS = &ms
+			x.MaxResponseMS = &ms
 		} else if !affectsSite(x) {
-			x.GapMS = f.Run.Summary.FailoverMS(&x)
+			x.MaxResponseMS = f.Run.Summary.FailoverMS(&x)
 		}
-		if isDisruptive(x) || x.GapMS != nil && !affectsSite(x) {
+		if isDisruptive(x) || x.MaxResponseMS != nil && !affectsSite(x) {
 			out = append(out, x)
 		}
 	}
 	return out
 }
 
-// disruptiveFaults returns the faults that make a node, device or link unavailable, with their failover time in GapMS.
-func disruptiveFaults(f *stats.Facts) []result.Fault {
+// disruptiveFaults returns the faults that make a node, device or link unavailable, with their failover time in MaxResponseMS.
+func disruptiveFaults(f *stats.RunStats) []result.Fault {
 	return slices.DeleteFunc(faultsWithFailoverTime(f), func(x result.Fault) bool { return !isDisruptive(x) })
 }
 
@@ -188,9 +188,9 @@ func describeFault(x result.Fault) string {
 	verbs := map[string]string{"kill": "killing", "term": "terminating", "stop": "pausing", "cont": "resuming", "start": "starting",
 		"fail-device": "failing a device of", "corrupt-device": "corrupting a device of", "fill": "filling", "empty": "emptying",
 		"cut": "cutting off", "heal": "reconnecting"}
-	verb, ok := verbs[x.What]
+	verb, ok := verbs[x.Action]
 	if !ok {
-		verb = x.What
+		verb = x.Action
 	}
 	return strings.TrimSpace(verb + " " + joinClauses(strings.Fields(x.Node)))
 }
@@ -205,7 +205,7 @@ func otherSitesSuffix(x result.Fault) string {
 
 // neverRecovered reports whether all operations failed after fault x. The longest response time is then just
 // the deadline, and not a failover time.
-func neverRecovered(f *stats.Facts, x result.Fault) bool {
+func neverRecovered(f *stats.RunStats, x result.Fault) bool {
 	after := false
 	for _, s := range f.Seconds {
 		if float64(s.T) <= x.AtSec {
@@ -220,14 +220,14 @@ func neverRecovered(f *stats.Facts, x result.Fault) bool {
 }
 
 // describeImpact describes the impact of a fault on requests.
-func describeImpact(f *stats.Facts, x result.Fault) string {
+func describeImpact(f *stats.RunStats, x result.Fault) string {
 	switch {
 	case neverRecovered(f, x):
 		return "stopped all service for the rest of the run"
-	case x.GapMS == nil:
+	case x.MaxResponseMS == nil:
 		return "had a failover time that could not be measured"
 	}
-	return "had a failover time of " + display.MeasuredMillis(*x.GapMS) + otherSitesSuffix(x)
+	return "had a failover time of " + display.MeasuredMillis(*x.MaxResponseMS) + otherSitesSuffix(x)
 }
 
 // longestFailover returns the fault with the longest failover time. An unmeasured time counts as the longest, so
@@ -235,10 +235,10 @@ func describeImpact(f *stats.Facts, x result.Fault) string {
 func longestFailover(list []result.Fault) result.Fault {
 	worst := list[0]
 	for _, x := range list[1:] {
-		if worst.GapMS == nil {
+		if worst.MaxResponseMS == nil {
 			break
 		}
-		if x.GapMS == nil || *x.GapMS > *worst.GapMS {
+		if x.MaxResponseMS == nil || *x.MaxResponseMS > *worst.MaxResponseMS {
 			worst = x
 		}
 	}
@@ -277,8 +277,8 @@ func readBackComplete(a result.Audit) bool {
 	return a.ReadBackFailed == 0 && a.ReadBack >= a.KeysWritten
 }
 
-// wrongReadsText describes the audit's findings other than lost writes, or returns "".
-func wrongReadsText(a result.Audit) string {
+// otherAuditFindingsText describes the audit's findings other than lost writes, or returns "".
+func otherAuditFindingsText(a result.Audit) string {
 	if !a.Enabled {
 		return ""
 	}
@@ -297,10 +297,10 @@ func wrongReadsText(a result.Audit) string {
 func joinClauses(parts []string) string { return display.List(parts, "and") }
 
 // headlineValues returns the key numbers at the top of a report, in a fixed order.
-func headlineValues(f *stats.Facts) page.Values {
-	list := page.Values{steadyRateValue(f), steadyP99Value(f), failoverValue(f), lostWritesValue(f), redundancyValue(f)}
-	if ratio, reads := f.Run.Summary.Hits(); reads > 0 && ratio < 1 {
-		list = append(list, page.Value{
+func headlineValues(f *stats.RunStats) page.KeyNumbers {
+	list := page.KeyNumbers{steadyRateValue(f), steadyP99Value(f), failoverValue(f), lostWritesValue(f), redundancyValue(f)}
+	if ratio, reads := f.Run.Summary.HitRatio(); reads > 0 && ratio < 1 {
+		list = append(list, page.KeyNumber{
 			Label: "Hit ratio",
 			Text:  display.MeasuredPercent(min(ratio, 0.999)),
 			Note:  "of " + display.Plural(reads, "read") + " found a record",
@@ -314,10 +314,10 @@ func headlineValues(f *stats.Facts) page.Values {
 	return list
 }
 
-func steadyRateValue(f *stats.Facts) page.Value {
-	v := page.Value{Label: "Steady throughput"}
-	if !f.Steady.OK {
-		v.Text, v.Note = "no steady state", f.Steady.Why
+func steadyRateValue(f *stats.RunStats) page.KeyNumber {
+	v := page.KeyNumber{Label: "Steady throughput"}
+	if !f.Steady.Reached {
+		v.Text, v.Note = "no steady state", f.Steady.WhyNotSteady
 		return v
 	}
 	if isSteadyStateUnconfirmed(f) {
@@ -326,15 +326,15 @@ func steadyRateValue(f *stats.Facts) page.Value {
 	r := f.Steady.Rate
 	v.Text = display.Rate(r.Value) + " ops/s"
 	v.Note = fmt.Sprintf("median of %s, 95%% interval %s",
-		display.Plural(r.N, steadySecondsLabel(f)), display.Between(r.Low, r.High, display.Rate))
+		display.Plural(r.N, steadySecondsLabel(f)), display.Interval(r.Low, r.High, display.Rate))
 	return v
 }
 
 // steadySecondsLabel returns the term for the seconds from which the steady throughput is computed, such as "fault-free
 // second".
-func steadySecondsLabel(f *stats.Facts) string {
+func steadySecondsLabel(f *stats.RunStats) string {
 	switch {
-	case len(f.Run.Summary.Faults) == 0 && (len(f.Down)+len(f.Migrations) == 0 || !f.Steady.Healthy):
+	case len(f.Run.Summary.Faults) == 0 && (len(f.NodeDownSpans)+len(f.Migrations) == 0 || !f.Steady.Healthy):
 		return "second"
 	case f.Steady.Healthy:
 		return "healthy second"
@@ -345,18 +345,18 @@ func steadySecondsLabel(f *stats.Facts) string {
 
 // steadyP99Value is the p99 of the steady seconds. Its note adds the p99 of the whole measured phase,
 // which is the one that the load generator prints.
-func steadyP99Value(f *stats.Facts) page.Value {
-	v := page.Value{Label: "Steady p99 latency", Text: "no steady state"}
-	if isSteadyStateUnconfirmed(f) && f.Steady.OK {
+func steadyP99Value(f *stats.RunStats) page.KeyNumber {
+	v := page.KeyNumber{Label: "Steady p99 latency", Text: "no steady state"}
+	if isSteadyStateUnconfirmed(f) && f.Steady.Reached {
 		v.Label = "p99 latency (not steady)"
 	}
 	var notes []string
-	if f.Steady.OK && f.Steady.Response.Samples > 0 {
+	if f.Steady.Reached && f.Steady.Response.Samples > 0 {
 		v.Text = formatPercentile(f.Steady.Response, "p99")
 		period := "over " + display.Plural(f.Steady.Seconds, steadySecondsLabel(f))
 		notes = append(notes, strings.TrimSpace(period+" "+formatConfidenceInterval(f.Steady.Response, "p99")))
-	} else if f.Steady.OK {
-		v.Text, notes = display.Missing, append(notes, "no interval log could be read")
+	} else if f.Steady.Reached {
+		v.Text, notes = display.NotRecorded, append(notes, "no interval log could be read")
 	}
 	if whole := overallP99Text(f); whole != "" {
 		notes = append(notes, whole)
@@ -366,7 +366,7 @@ func steadyP99Value(f *stats.Facts) page.Value {
 }
 
 // overallP99Text states the p99 of all operations of the measured phase, or is empty if it is unknown.
-func overallP99Text(f *stats.Facts) string {
+func overallP99Text(f *stats.RunStats) string {
 	p := f.Run.Summary.All.Response
 	if i := slices.IndexFunc(f.Curves, func(c stats.Curve) bool { return c.Kind == result.Response }); i >= 0 && p.Samples == 0 {
 		p = f.Curves[i].Percentiles
@@ -378,7 +378,7 @@ func overallP99Text(f *stats.Facts) string {
 }
 
 // measuredPhaseName describes the measured phase for the label of a latency, such as "the whole 30.0 s, including faults".
-func measuredPhaseName(f *stats.Facts) string {
+func measuredPhaseName(f *stats.RunStats) string {
 	text := "the whole " + display.MeasuredSeconds(f.Run.Summary.DurationSec)
 	if len(f.Run.Summary.Faults) > 0 {
 		text += ", including faults"
@@ -388,8 +388,8 @@ func measuredPhaseName(f *stats.Facts) string {
 
 // failoverValue returns the key number for the run's longest failover time. If a detected outage lasted longer than
 // every failover, it shows that outage instead.
-func failoverValue(f *stats.Facts) page.Value {
-	v := page.Value{Label: "Failover time"}
+func failoverValue(f *stats.RunStats) page.KeyNumber {
+	v := page.KeyNumber{Label: "Failover time"}
 	hit := disruptiveFaults(f)
 	switch list := headlineOutages(f); {
 	case len(list) > 0:
@@ -404,7 +404,7 @@ func failoverValue(f *stats.Facts) page.Value {
 	default:
 		all := faultsWithFailoverTime(f)
 		worst := longestFailover(all)
-		v.Text = display.Optional(worst.GapMS, display.MeasuredMillis, display.Missing)
+		v.Text = display.Optional(worst.MaxResponseMS, display.MeasuredMillis, display.NotRecorded)
 		v.Note = strings.TrimSpace(otherSitesSuffix(worst) + " after " + describeFault(worst))
 		if len(all) > 1 {
 			v.Note += fmt.Sprintf("; worst of %d faults", len(all))
@@ -422,9 +422,9 @@ func failoverValue(f *stats.Facts) page.Value {
 	return v
 }
 
-func lostWritesValue(f *stats.Facts) page.Value {
+func lostWritesValue(f *stats.RunStats) page.KeyNumber {
 	a := f.Run.Summary.Audit
-	v := page.Value{Label: "Lost acknowledged writes"}
+	v := page.KeyNumber{Label: "Lost acknowledged writes"}
 	if !a.Enabled {
 		v.Text, v.Note = "not audited", a.Why
 		return v
@@ -446,8 +446,8 @@ func lostWritesValue(f *stats.Facts) page.Value {
 	return v
 }
 
-func redundancyValue(f *stats.Facts) page.Value {
-	v := page.Value{Label: "Time to full redundancy"}
+func redundancyValue(f *stats.RunStats) page.KeyNumber {
+	v := page.KeyNumber{Label: "Time to full redundancy"}
 	hit := disruptiveFaults(f)
 	if len(hit) == 0 {
 		v.Text, v.Note = redundancyWithoutFault(f)
@@ -465,7 +465,7 @@ func redundancyValue(f *stats.Facts) page.Value {
 	}
 	v.Text = display.MeasuredSeconds(*worst.RedundancyRestoredSec)
 	v.Note = fmt.Sprintf("from %s at %s until %s",
-		describeFault(*worst), runtables.Time(worst.AtSec), runtables.Time(worst.AtSec+*worst.RedundancyRestoredSec))
+		describeFault(*worst), runtables.FormatTime(worst.AtSec), runtables.FormatTime(worst.AtSec+*worst.RedundancyRestoredSec))
 	if text := recoveryTriggerText(f, worst); text != "" {
 		v.Note += ", " + text
 	}
@@ -474,8 +474,8 @@ func redundancyValue(f *stats.Facts) page.Value {
 
 // recoveryTriggerText applies if redundancy was restored after fault x only by a later event, such as a restart. It
 // states the time from that event to the recovery, and returns "" if there was no such event.
-func recoveryTriggerText(f *stats.Facts, x *result.Fault) string {
-	by := f.Run.Summary.RestoredBy(x)
+func recoveryTriggerText(f *stats.RunStats, x *result.Fault) string {
+	by := f.Run.Summary.RestoringFault(x)
 	if by == nil {
 		return ""
 	}
@@ -483,12 +483,12 @@ func recoveryTriggerText(f *stats.Facts, x *result.Fault) string {
 }
 
 // whyNotRestored returns the text that replaces an unknown time to full redundancy. The text gives the number of
-// partitions left to migrate at the last sample, or is display.Missing if there were none.
-func whyNotRestored(f *stats.Facts) string {
-	if n := len(f.Redundancy); n > 0 && f.Redundancy[n-1].Partitions > 0 {
-		return "not reached: " + display.Plural(f.Redundancy[n-1].Partitions, "partition") + " left"
+// partitions left to migrate at the last sample, or is display.NotRecorded if there were none.
+func whyNotRestored(f *stats.RunStats) string {
+	if n := len(f.MigrationBacklog); n > 0 && f.MigrationBacklog[n-1].Partitions > 0 {
+		return "not reached: " + display.Plural(f.MigrationBacklog[n-1].Partitions, "partition") + " left"
 	}
-	return display.Missing
+	return display.NotRecorded
 }
 
 // percentileParts formats a percentile. If it is infinite or lacks samples, why gives the reason.
@@ -498,10 +498,10 @@ func percentileParts(p result.Percentiles, name string) (text, why string) {
 		return display.Micros(v), ""
 	case math.IsInf(v, 1):
 		return "∞", "failed operations"
-	case slices.Contains(p.Unsupported, name) && quantileByName[name] > 0:
-		return "not enough samples", fmt.Sprintf("%s of %s needed", display.Count(p.Samples), display.Count(stats.Needed(quantileByName[name])))
+	case slices.Contains(p.TooFewSamples, name) && quantileByName[name] > 0:
+		return "not enough samples", fmt.Sprintf("%s of %s needed", display.Count(p.Samples), display.Count(stats.SamplesNeeded(quantileByName[name])))
 	}
-	return display.Missing, ""
+	return display.NotRecorded, ""
 }
 
 // formatPercentile formats a percentile, or the reason why there is none.
@@ -524,12 +524,12 @@ func formatConfidenceInterval(p result.Percentiles, name string) string {
 	if ci[1] == nil {
 		return fmt.Sprintf("(99%% interval from %s up to failed operations)", display.Micros(*ci[0]))
 	}
-	return fmt.Sprintf("(99%% interval %s)", display.Between(*ci[0], *ci[1], display.Micros))
+	return fmt.Sprintf("(99%% interval %s)", display.Interval(*ci[0], *ci[1], display.Micros))
 }
 
 // Verdicts returns the run's verdicts, the most severe first. It adds those that follow from the
 // data but are missing from run.json.
-func Verdicts(f *stats.Facts) []result.Verdict {
+func Verdicts(f *stats.RunStats) []result.Verdict {
 	s := f.Run.Summary
 	var out []result.Verdict
 	add := func(rule result.Rule, level result.Level, text string) {
@@ -560,5 +560,5 @@ func Verdicts(f *stats.Facts) []result.Verdict {
 			out[i].Text = "the measurements were discarded, because they are incomplete after the failure of a host"
 		}
 	}
-	return result.BySeverity(out)
+	return result.SortedBySeverity(out)
 }

@@ -13,14 +13,14 @@ import (
 )
 
 // addHosts adds the Hosts section, which shows each machine's resource usage, if the run used remote hosts or pods.
-func addHosts(d *page.Document, f *stats.Facts) {
+func addHosts(d *page.Document, f *stats.RunStats) {
 	if t := hostTable(f); t != nil {
 		d.Add("hosts", "Hosts", page.Text("Usage of each whole machine, including other programs, during the measured phase. "+
 			"CPU, network and disk usage are means; CPU is a share of all cores."), t)
 	}
 }
 
-func hostTable(f *stats.Facts) *page.Table {
+func hostTable(f *stats.RunStats) *page.Table {
 	if len(f.Hosts) == 0 {
 		return nil
 	}
@@ -32,7 +32,7 @@ func hostTable(f *stats.Facts) *page.Table {
 		if math.IsNaN(v) {
 			return page.Cell{Text: notMeasured, Faint: true}
 		}
-		return tabular.Number(v, print)
+		return tabular.NumberCell(v, print)
 	}
 	for _, h := range f.Hosts {
 		details := slices.DeleteFunc([]string{h.Type, h.Hardware.CPUModel, h.Machine}, func(s string) bool { return s == "" })

@@ -29,7 +29,7 @@ func omits(t *testing.T, text string, unwanted ...string) {
 }
 
 func TestHostsAreListedWithTheirUsageInTheMeasuredPhase(t *testing.T) {
-	withHosts := func(doc string) *stats.Facts {
+	withHosts := func(doc string) *stats.RunStats {
 		return sampleFacts(t, nil, func(dir string) {
 			samples := "t_s,role,cpu_pct,mem_used_bytes,net_received_bytes_per_s,net_sent_bytes_per_s,disk_read_bytes_per_s,disk_write_bytes_per_s\n" +
 				"-1,node1,99,9000,9000,9000,9000,9000\n1,node1,30,700,100,10,,1\n2,node1,50,500,300,30,,3\n"
@@ -57,7 +57,7 @@ func TestHostsAreListedWithTheirUsageInTheMeasuredPhase(t *testing.T) {
 func TestNodeChartsNameTheMeasuredResource(t *testing.T) {
 	f := sampleFacts(t, nil, nil)
 	samples := map[string][]stats.Sample{"node1": {{T: 1, Value: 3}, {T: 2, Value: 4}}}
-	f.Extras = []stats.Extra{{Column: "cpu_busy_pct", Nodes: samples}, {Column: "net_busy_pct", Nodes: samples}}
+	f.ExtraColumns = []stats.ExtraColumn{{Column: "cpu_busy_pct", Nodes: samples}, {Column: "net_busy_pct", Nodes: samples}}
 	contains(t, html(t, f), "highest process CPU utilization", "highest network utilization")
 	f.Run.Summary.Servers = []result.Server{{Product: result.ProductHeadroom, NotMeasured: []string{"network utilization: the link speed is unknown"}}}
 	text := html(t, f)
@@ -75,7 +75,7 @@ func TestMeasurementsOfARunThatLostAHostAreDiscarded(t *testing.T) {
 	f := stats.Derive(&result.Run{Dir: t.TempDir(), Events: []result.Event{{Kind: "phase", What: "measured phase"}},
 		Summary: result.Summary{Interrupted: true, Verdicts: []result.Verdict{{Rule: "INTERRUPTED", Level: result.Fail, Text: "nothing was measured"},
 			{Rule: "HOST", Level: result.Fail, Text: "INVALID: lost the connection to db3 (EOF)"}}}}, nil)
-	text := html(t, f) + strings.Join(Lines(f, ""), "\n")
+	text := html(t, f) + strings.Join(SummaryLines(f, ""), "\n")
 	contains(t, text, "were discarded, because a host failed: lost the connection to db3", "discarded (lost the connection")
 	omits(t, text, "completed no operation", "nothing was measured", "injected no fault")
 }

@@ -11,14 +11,14 @@ import (
 )
 
 // binLabel formats the period that a bin covers.
-func binLabel(f *stats.Facts, b stats.Bin) string {
-	if f.Step == 1 {
+func binLabel(f *stats.RunStats, b stats.Bin) string {
+	if f.BinSeconds == 1 {
 		return fmt.Sprintf("second %d", b.T)
 	}
-	return fmt.Sprintf("%d to %d s", b.T, b.T+f.Step)
+	return fmt.Sprintf("%d to %d s", b.T, b.T+f.BinSeconds)
 }
 
-func newHover(f *stats.Facts, names []string, value func(b stats.Bin) []string) *page.Hover {
+func newHover(f *stats.RunStats, names []string, value func(b stats.Bin) []string) *page.Hover {
 	h := &page.Hover{Names: names, Values: make([][]string, len(names))}
 	for _, b := range f.Bins {
 		h.X = append(h.X, binCenter(f, b))
@@ -30,21 +30,21 @@ func newHover(f *stats.Facts, names []string, value func(b stats.Bin) []string) 
 	return h
 }
 
-func throughputHover(f *stats.Facts) *page.Hover {
+func throughputHover(f *stats.RunStats) *page.Hover {
 	names := []string{"completed", "offered"}
 	if f.Run.Summary.Loop == "closed" {
 		names = names[:1]
 	}
 	return newHover(f, names, func(b stats.Bin) []string {
 		ok := display.Rate(b.OK)
-		if f.Step > 1 {
-			ok += " (" + display.Between(b.OKLow, b.OKHigh, display.Rate) + ")"
+		if f.BinSeconds > 1 {
+			ok += " (" + display.Interval(b.OKLow, b.OKHigh, display.Rate) + ")"
 		}
 		return []string{ok, display.Rate(b.Offered)}[:len(names)]
 	})
 }
 
-func latencyHover(f *stats.Facts) *page.Hover {
+func latencyHover(f *stats.RunStats) *page.Hover {
 	return newHover(f, []string{"max", "p99", "p50"}, func(b stats.Bin) []string {
 		return []string{latencyText(b.Max), latencyText(b.P99), latencyText(b.P50)}
 	})
@@ -66,13 +66,13 @@ const maxSampleAgeSec = 3.0
 
 // curvesHover returns tooltips with the last sample of each curve before the end of each bin, or nil
 // if there are no bins. The points must be sorted by time.
-func curvesHover(f *stats.Facts, names []string, curves [][]chart.Point, print func(float64) string) *page.Hover {
+func curvesHover(f *stats.RunStats, names []string, curves [][]chart.Point, print func(float64) string) *page.Hover {
 	if len(f.Bins) == 0 {
 		return nil
 	}
 	next := make([]int, len(curves)) // for each curve, the index of the first point after the current bin
 	return newHover(f, names, func(b stats.Bin) []string {
-		end := float64(b.T + f.Step)
+		end := float64(b.T + f.BinSeconds)
 		out := make([]string, len(curves))
 		for i, c := range curves {
 			for next[i] < len(c) && c[next[i]].X < end {

@@ -7,9 +7,9 @@ import (
 	"headroom/reports/tabular"
 )
 
-// linkTables returns the tables on cross-datacenter replication: the lag, and whether the two clusters
+// xdrTables returns the tables on cross-datacenter replication: the lag, and whether the two clusters
 // converged. It returns nil for a run with one cluster.
-func linkTables(f *stats.Facts) []page.Block {
+func xdrTables(f *stats.RunStats) []page.Block {
 	l := f.Run.Links
 	if l == nil {
 		return nil
@@ -23,17 +23,18 @@ func linkTables(f *stats.Facts) []page.Block {
 		name string
 		r    []int64
 	}{
-		{"both clusters", []int64{l.Written.Keys, l.Written.Differ, l.Written.Lost, l.Written.Resurrected, l.Written.Unread}},
+		{"both clusters", []int64{l.WrittenToBoth.Keys, l.WrittenToBoth.Diverged, l.WrittenToBoth.Lost,
+			l.WrittenToBoth.Resurrected, l.WrittenToBoth.Unreadable}},
 		{
 			"the workload, on the first cluster",
-			[]int64{l.Workload.Keys, l.Workload.Differ, l.Workload.Lost, l.Workload.Resurrected, l.Workload.Unread},
+			[]int64{l.Workload.Keys, l.Workload.Diverged, l.Workload.Lost, l.Workload.Resurrected, l.Workload.Unreadable},
 		},
 	} {
 		row := []page.Cell{{Text: x.name}}
 		for i, n := range x.r {
-			row = append(row, tabular.Count(n, i > 0))
+			row = append(row, tabular.CountCell(n, i > 0))
 		}
 		records.Rows = append(records.Rows, row)
 	}
-	return []page.Block{runtables.Lag(l), records, runtables.LinkFaults(l)}
+	return []page.Block{runtables.ReplicationLag(l), records, runtables.LinkFaults(l)}
 }

@@ -24,7 +24,7 @@ const maxNodePoints = 300
 // nodeMetric is a metric that is sampled on every node.
 type nodeMetric struct {
 	name, unit  string
-	axisMeasure chart.Measure
+	axisMeasure chart.AxisUnit
 	valueOf     func(result.NodeSample) float64 // NaN when unknown
 	format      func(float64) string
 	captionName string // name of the metric in the caption
@@ -41,7 +41,7 @@ var nodeMetrics = []nodeMetric{
 	{
 		name:        "node-cpu",
 		unit:        "CPU, percent of one core",
-		axisMeasure: chart.Default,
+		axisMeasure: chart.UnitDefault,
 		valueOf:     func(s result.NodeSample) float64 { return nanIfNegative(s.CPUPct) },
 		format:      func(v float64) string { return fmt.Sprintf("%.0f%% of one core", v) },
 		captionName: "CPU",
@@ -49,15 +49,15 @@ var nodeMetrics = []nodeMetric{
 	{
 		name:        "node-memory",
 		unit:        "resident memory",
-		axisMeasure: chart.Sizes,
+		axisMeasure: chart.UnitBytes,
 		valueOf:     func(s result.NodeSample) float64 { return nanIfNegative(float64(s.RSSBytes)) },
 		format:      display.MeasuredBytes,
 		captionName: "resident memory",
 	},
 }
 
-// nodeFigures draws each metric over time, nodes side by side.
-func nodeFigures(f *stats.Facts) []page.Block {
+// nodeMetricCharts draws each metric over time, nodes side by side.
+func nodeMetricCharts(f *stats.RunStats) []page.Block {
 	var panels []chart.Panel
 	var names []string
 	curves := make([]map[string][]chart.Point, 0, len(nodeMetrics))
@@ -65,7 +65,7 @@ func nodeFigures(f *stats.Facts) []page.Block {
 	for _, m := range nodeMetrics {
 		curves = append(curves, nodeCurves(f, m))
 	}
-	for _, e := range f.Extras {
+	for _, e := range f.ExtraColumns {
 		switch e.Column {
 		case "stop_writes", "cpu_s":
 			continue // these columns are already drawn as bands or as cpu_pct
@@ -90,14 +90,14 @@ func nodeFigures(f *stats.Facts) []page.Block {
 			continue
 		}
 		p, peak := nodePanel(f, m, curves[i])
-		p.To = f.End()
+		p.To = f.EndSec()
 		p.Bands = eventBands(f)
-		p.NameBands = len(panels) == 0
+		p.ShowBandLabels = len(panels) == 0
 		p.Height = 130
 		hovers = append(hovers, addCurves(f, &p, nodeNames(f), curves[i], peak, m.format))
 		panels, names = append(panels, p), append(names, m.name)
 	}
-	return append(stackedFigures(panels, names, hovers), omittedChartNotes(idle, unknown)...)
+	return append(stackedCharts(panels, names, hovers), omittedChartNotes(idle, unknown)...)
 }
 
 // reportsBufferOnly reports whether net_busy_pct of a server covers only its receive buffer,
@@ -106,9 +106,9 @@ func reportsBufferOnly(s result.Server) bool {
 	return s.ReportsReceiveBuffer() && s.LinkSpeedUnknown()
 }
 
-// stackedFigures draws panels on one time axis, below each other.
-func stackedFigures(panels []chart.Panel, names []string, hovers []*page.Hover) (out []page.Block) {
-	wide, narrow := chart.Stack(chart.Wide, panels...), chart.Stack(chart.Narrow, panels...)
+// stackedCharts draws panels on one time axis, below each other.
+func stackedCharts(panels []chart.Panel, names []string, hovers []*page.Hover) (out []page.Block) {
+	wide, narrow := chart.DrawStacked(chart.WideWidth, panels...), chart.DrawStacked(chart.NarrowWidth, panels...)
 	for i := range panels {
 		out = append(out, &page.Figure{Name: names[i], Caption: panels[i].Alt, Wide: wide[i], Narrow: narrow[i], Hover: hovers[i]})
 	}
@@ -116,7 +116,7 @@ func stackedFigures(panels []chart.Panel, names []string, hovers []*page.Hover) 
 }
 
 // nodeNames returns the sampled nodes in natural order.
-func nodeNames(f *stats.Facts) (out []string) {
+func nodeNames(f *stats.RunStats) (out []string) {
 	for _, r := range f.NodeRows {
 		out = append(out, r.Node)
 	}
@@ -124,7 +124,7 @@ func nodeNames(f *stats.Facts) (out []string) {
 }
 
 // nodeCurves returns a metric of every node over time.
-func nodeCurves(f *stats.Facts, m nodeMetric) map[string][]chart.Point {
+func nodeCurves(f *stats.RunStats, m nodeMetric) map[string][]chart.Point {
 	curves := map[string][]chart.Point{}
 	for node, list := range f.Run.Nodes {
 		for _, s := range list {
@@ -157,7 +157,7 @@ var extraColumnDescriptions = map[string]string{
 }
 
 // extraColumnMetric returns the metric for an additional column. The suffix of the column's name gives the unit.
-func extraColumnMetric(e stats.Extra) nodeMetric {
+func extraColumnMetric(e stats.ExtraColumn) nodeMetric {
 	what := extraColumnDescriptions[e.Column]
 	if what == "" {
 		what = strings.ReplaceAll(e.Column, "_", " ")
@@ -170,16 +170,16 @@ func extraColumnMetric(e stats.Extra) nodeMetric {
 	}
 	switch {
 	case strings.HasSuffix(e.Column, "_bytes"):
-		m.axisMeasure, m.format = chart.Sizes, display.MeasuredBytes
+		m.axisMeasure, m.format = chart.UnitBytes, display.MeasuredBytes
 	case strings.HasSuffix(e.Column, "_pct"):
-		m.axisMeasure, m.format = chart.Percent, func(v float64) string { return display.MeasuredPercent(v / 100) }
+		m.axisMeasure, m.format = chart.UnitPercent, func(v float64) string { return display.MeasuredPercent(v / 100) }
 	}
 	return m
 }
 
 // counterToRate converts a cumulative column to its increase per second. A counter value of zero means unknown.
-func counterToRate(e stats.Extra) stats.Extra {
-	out := stats.Extra{Column: e.Column, Nodes: map[string][]stats.Sample{}}
+func counterToRate(e stats.ExtraColumn) stats.ExtraColumn {
+	out := stats.ExtraColumn{Column: e.Column, Nodes: map[string][]stats.Sample{}}
 	for node, list := range e.Nodes {
 		for i := 1; i < len(list); i++ {
 			was, now, rate := list[i-1], list[i], math.NaN()
@@ -192,7 +192,7 @@ func counterToRate(e stats.Extra) stats.Extra {
 	return out
 }
 
-func extraColumnCurves(e stats.Extra) map[string][]chart.Point {
+func extraColumnCurves(e stats.ExtraColumn) map[string][]chart.Point {
 	curves := map[string][]chart.Point{}
 	for node, list := range e.Nodes {
 		for _, s := range list {
@@ -206,7 +206,7 @@ func extraColumnCurves(e stats.Extra) map[string][]chart.Point {
 
 // nodePanel returns a panel that has the metric's caption but no series yet. peakNode is the node with the highest
 // value. The metric must have at least one value.
-func nodePanel(f *stats.Facts, m nodeMetric, curves map[string][]chart.Point) (p chart.Panel, peakNode string) {
+func nodePanel(f *stats.RunStats, m nodeMetric, curves map[string][]chart.Point) (p chart.Panel, peakNode string) {
 	p = chart.Panel{Unit: m.unit, Y: m.axisMeasure}
 	peak, at := math.Inf(-1), 0.0
 	for _, node := range nodeNames(f) {
@@ -226,7 +226,7 @@ func nodePanel(f *stats.Facts, m nodeMetric, curves map[string][]chart.Point) (p
 // addCurves adds the curves of nodes or devices to p, in the order of names, and returns their
 // tooltips. If there are more than maxNodeLines, it adds a summary instead; see summarizeCurves.
 func addCurves(
-	f *stats.Facts, p *chart.Panel, names []string, curves map[string][]chart.Point, peak string, print func(float64) string,
+	f *stats.RunStats, p *chart.Panel, names []string, curves map[string][]chart.Point, peak string, print func(float64) string,
 ) *page.Hover {
 	var whole [][]chart.Point
 	if len(curves) > maxNodeLines {
@@ -236,9 +236,9 @@ func addCurves(
 		for i, n := range names {
 			p.Series = append(p.Series, chart.Series{
 				Name:   n,
-				Ink:    chart.Lines[i%len(chart.Lines)],
+				Color:  chart.LineColors[i%len(chart.LineColors)],
 				Width:  1.4,
-				Points: chart.Thin(curves[n], maxNodePoints),
+				Points: chart.Downsample(curves[n], maxNodePoints),
 			})
 			whole = append(whole, curves[n])
 		}
@@ -265,7 +265,7 @@ func summarizeCurves(curves map[string][]chart.Point, peak string) []chart.Serie
 			}
 		}
 	}
-	mid := chart.Series{Name: "median", Ink: chart.Blue, FillColor: chart.BlueWash}
+	mid := chart.Series{Name: "median", Color: chart.Blue, FillColor: chart.BlueTint}
 	for i, list := range at {
 		if len(list) == 0 {
 			continue
@@ -275,12 +275,12 @@ func summarizeCurves(curves map[string][]chart.Point, peak string) []chart.Serie
 		mid.Points = append(mid.Points, chart.Point{X: x, Y: list[len(list)/2]})
 		mid.Range = append(mid.Range, chart.Extent{X: x, Low: list[0], High: list[len(list)-1]})
 	}
-	return []chart.Series{mid, {Name: peak, Ink: chart.Amber, Width: 1.2, Points: chart.Thin(curves[peak], maxNodePoints)}}
+	return []chart.Series{mid, {Name: peak, Color: chart.Amber, Width: 1.2, Points: chart.Downsample(curves[peak], maxNodePoints)}}
 }
 
-// balanceFigure shows how evenly the partitions are distributed at the last sample.
-func balanceFigure(f *stats.Facts) *page.Figure {
-	r := chart.Rows{Unit: "partitions at the last sample", Alt: balanceSentence(f.NodeRows)}
+// partitionBalanceChart shows how evenly the partitions are distributed at the last sample.
+func partitionBalanceChart(f *stats.RunStats) *page.Figure {
+	r := chart.RowChart{Unit: "partitions at the last sample", Alt: balanceSentence(f.NodeRows)}
 	for _, n := range f.NodeRows {
 		if !n.Up || n.Masters < 0 || n.Copies < 0 {
 			continue
@@ -288,25 +288,25 @@ func balanceFigure(f *stats.Facts) *page.Figure {
 		r.Rows = append(r.Rows, chart.Row{
 			Label: n.Node,
 			Text:  display.Count(n.Masters) + " masters, " + display.Count(n.Copies) + " copies",
-			Bars:  []chart.Bar{{To: float64(n.Copies), Ink: chart.BlueWash}, {To: float64(n.Masters), Ink: chart.Blue}},
+			Bars:  []chart.Bar{{To: float64(n.Copies), Color: chart.BlueTint}, {To: float64(n.Masters), Color: chart.Blue}},
 		})
 	}
 	if len(r.Rows) < 2 || len(r.Rows) > maxChartRows {
 		return nil
 	}
-	return page.Draw("balance", "Master partitions (stronger color) and all replicas on each node.", r, chart.Wide)
+	return page.Draw("balance", "Master partitions (stronger color) and all replicas on each node.", r, chart.WideWidth)
 }
 
 // maxChartRows is the maximum number of rows in a chart. Longer lists appear only as a table.
 const maxChartRows = 40
 
-// operationFigure shows p50, p99 and p99.9 of every operation.
-func operationFigure(f *stats.Facts) *page.Figure {
+// operationChart shows p50, p99 and p99.9 of every operation.
+func operationChart(f *stats.RunStats) *page.Figure {
 	ops := stats.Operations(f.Run)
 	if len(ops) < 2 || len(ops) > maxChartRows {
 		return nil
 	}
-	r := chart.Rows{Unit: "response time from p50 to p99.9, dot at p99, log scale", Log: true}
+	r := chart.RowChart{Unit: "response time from p50 to p99.9, dot at p99, log scale", LogScale: true}
 	worst, worstOp := -1.0, ""
 	for _, op := range ops {
 		p := f.Run.Summary.Operations[op].Response
@@ -316,10 +316,10 @@ func operationFigure(f *stats.Facts) *page.Figure {
 			if p.P999 != nil {
 				to = *p.P999
 			}
-			row.Bars = []chart.Bar{{From: *p.P50, To: to, Ink: chart.BlueWash}}
+			row.Bars = []chart.Bar{{From: *p.P50, To: to, Color: chart.BlueTint}}
 		}
 		if p.P99 != nil {
-			row.Dots = []chart.Dot{{At: *p.P99, Ink: chart.Blue}}
+			row.Dots = []chart.Dot{{At: *p.P99, Color: chart.Blue}}
 			if *p.P99 > worst {
 				worst, worstOp = *p.P99, op
 			}
@@ -330,12 +330,12 @@ func operationFigure(f *stats.Facts) *page.Figure {
 		return nil
 	}
 	r.Alt = slowestOperationCaption(f, worstOp, worst)
-	return page.Draw("operations", r.Alt, r, chart.Wide)
+	return page.Draw("operations", r.Alt, r, chart.WideWidth)
 }
 
 // slowestOperationCaption names the operation with the highest p99. It also mentions the other operations whose p99 has
 // an overlapping confidence interval.
-func slowestOperationCaption(f *stats.Facts, worst string, us float64) string {
+func slowestOperationCaption(f *stats.RunStats, worst string, us float64) string {
 	text := fmt.Sprintf("The operation with the highest p99 is %s, at %s", worst, display.Micros(us))
 	own, ok := f.Run.Summary.Operations[worst].Response.CI99["p99"]
 	if !ok || own[0] == nil {
@@ -359,16 +359,16 @@ func slowestOperationCaption(f *stats.Facts, worst string, us float64) string {
 	return text + "."
 }
 
-// generatorFigures draws the load generator's own metrics. It returns nil if there are no samples.
-func generatorFigures(f *stats.Facts) []page.Block {
+// generatorCharts draws the load generator's own metrics. It returns nil if there are no samples.
+func generatorCharts(f *stats.RunStats) []page.Block {
 	list := f.Run.Generator
 	if len(list) == 0 {
 		return nil
 	}
-	own := chart.Series{Name: "generator", Ink: chart.Blue, Width: 1.4}
-	host := chart.Series{Name: "host", Ink: chart.Grey, Width: 1.4}
-	steal := chart.Series{Name: "steal", Ink: chart.Red, Width: 1.4}
-	flight := chart.Series{Name: "in flight", Ink: chart.Blue, Width: 1.4}
+	own := chart.Series{Name: "generator", Color: chart.Blue, Width: 1.4}
+	host := chart.Series{Name: "host", Color: chart.Grey, Width: 1.4}
+	steal := chart.Series{Name: "steal", Color: chart.Red, Width: 1.4}
+	flight := chart.Series{Name: "in flight", Color: chart.Blue, Width: 1.4}
 	peak := 0
 	for _, s := range list {
 		if s.TSec < 0 || math.IsNaN(s.TSec) {
@@ -383,7 +383,7 @@ func generatorFigures(f *stats.Facts) []page.Block {
 	panels := []chart.Panel{
 		{
 			Unit:   "CPU (generator: % of one core; host, steal: % of all)",
-			Y:      chart.Percent,
+			Y:      chart.UnitPercent,
 			Series: []chart.Series{own, host, steal},
 			Alt:    "CPU usage of the generator and its host, and the time stolen by the hypervisor.",
 		},
@@ -397,18 +397,18 @@ func generatorFigures(f *stats.Facts) []page.Block {
 	hovers := make([]*page.Hover, len(panels))
 	for i := range panels {
 		p := &panels[i]
-		p.To = f.End()
+		p.To = f.EndSec()
 		p.Bands = eventBands(f)
-		p.NameBands = i == 0
+		p.ShowBandLabels = i == 0
 		p.Height = 110
 		var names []string
 		for k := range p.Series {
 			names = append(names, p.Series[k].Name)
-			p.Series[k].Points = chart.Thin(p.Series[k].Points, maxNodePoints)
+			p.Series[k].Points = chart.Downsample(p.Series[k].Points, maxNodePoints)
 		}
 		hovers[i] = curvesHover(f, names, whole[i], generatorFormatters[i])
 	}
-	return stackedFigures(panels, []string{"generator-cpu", "in-flight"}, hovers)
+	return stackedCharts(panels, []string{"generator-cpu", "in-flight"}, hovers)
 }
 
 // generatorFormatters holds the value formatter of each of the generator's panels.

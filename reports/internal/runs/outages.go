@@ -18,7 +18,7 @@ import (
 const notMeasured = "not measured"
 
 // detectedOutages returns the outages in run.json, or nil if there are none or detection did not run.
-func detectedOutages(f *stats.Facts) []result.Outage {
+func detectedOutages(f *stats.RunStats) []result.Outage {
 	if found := f.Run.Summary.Outages; found != nil {
 		return found.List
 	}
@@ -27,7 +27,7 @@ func detectedOutages(f *stats.Facts) []result.Outage {
 
 // unplannedOutages returns the detected outages, with two exceptions: pauses of the load generator itself, and outages
 // of an isolated site, whose clients are expected to fail.
-func unplannedOutages(f *stats.Facts) []result.Outage {
+func unplannedOutages(f *stats.RunStats) []result.Outage {
 	return slices.DeleteFunc(slices.Clone(detectedOutages(f)), func(o result.Outage) bool {
 		x := outage.FaultOf(o, f.Run.Summary.Faults)
 		return x != nil && affectsSite(*x) || o.IsGeneratorPause()
@@ -36,13 +36,13 @@ func unplannedOutages(f *stats.Facts) []result.Outage {
 
 // headlineOutages returns the unplanned outages that the report's title mentions: those that never ended, or that
 // lasted longer than the failover time of every fault.
-func headlineOutages(f *stats.Facts) []result.Outage {
+func headlineOutages(f *stats.RunStats) []result.Outage {
 	list := unplannedOutages(f)
 	if len(disruptiveFaults(f)) == 0 {
 		return list
 	}
 	const roundingMS = 0.001
-	worst := longestFailover(faultsWithFailoverTime(f)).GapMS
+	worst := longestFailover(faultsWithFailoverTime(f)).MaxResponseMS
 	return slices.DeleteFunc(list, func(o result.Outage) bool {
 		return !o.Ongoing && worst != nil && 1e3*o.DurationSec <= *worst+roundingMS
 	})
@@ -52,19 +52,19 @@ func headlineOutages(f *stats.Facts) []result.Outage {
 // if any of its operations failed or are in doubt.
 func describeLongestOutage(list []result.Outage) (text, note string, bad bool) {
 	o := outage.Longest(list)
-	text, note = display.MeasuredSeconds(o.DurationSec), "outage from "+runtables.Time(o.StartSec)
+	text, note = display.MeasuredSeconds(o.DurationSec), "outage from "+runtables.FormatTime(o.StartSec)
 	if o.Ongoing {
 		text, note = "at least "+text, note+" to the end of the run"
 	}
 	if len(list) > 1 {
 		note += fmt.Sprintf(", the longest of %d", len(list))
 	}
-	return text, note + ": " + outage.Effect(o), o.Failed+o.InDoubt > 0
+	return text, note + ": " + outage.DescribeEffect(o), o.Failed+o.InDoubt > 0
 }
 
 // describeNoOutage returns the text that replaces the failover time if a run had neither an outage nor a disruptive
 // fault.
-func describeNoOutage(f *stats.Facts) (text, note string) {
+func describeNoOutage(f *stats.RunStats) (text, note string) {
 	found, failed := f.Run.Summary.Outages, f.Total.Failed+f.Total.InDoubt
 	switch {
 	case found == nil && failed > 0:
@@ -73,14 +73,14 @@ func describeNoOutage(f *stats.Facts) (text, note string) {
 		return notMeasured, "the run has no timeline"
 	case slices.ContainsFunc(found.List, result.Outage.IsGeneratorPause):
 		return "none detected", "operations failed while the generator itself was paused"
-	case found.FailedOutside > 0:
-		return "none detected", display.Plural(found.FailedOutside, "operation") + " failed or are in doubt, but less than 1% in any second"
+	case found.FailedOutsideOutages > 0:
+		return "none detected", display.Plural(found.FailedOutsideOutages, "operation") + " failed or are in doubt, but less than 1% in any second"
 	}
-	return "none detected", "no operation failed, and the target did not stall for " + display.MeasuredMillis(found.StallMS)
+	return "none detected", "no operation failed, and the target did not stall for " + display.MeasuredMillis(found.StallThresholdMS)
 }
 
 // outageClause describes the outages in the title; it is empty without any.
-func outageClause(f *stats.Facts) string {
+func outageClause(f *stats.RunStats) string {
 	list := headlineOutages(f)
 	if len(list) == 0 {
 		return ""
@@ -94,18 +94,18 @@ func outageClause(f *stats.Facts) string {
 
 // redundancyWithoutFault describes the time to full redundancy when the load generator did not stop any node. It
 // derives the time from the detected outages and the sampled migrations.
-func redundancyWithoutFault(f *stats.Facts) (text, note string) {
+func redundancyWithoutFault(f *stats.RunStats) (text, note string) {
 	list := detectedOutages(f)
-	lost := slices.IndexFunc(list, func(o result.Outage) bool { return len(o.Topology) > 0 })
+	lost := slices.IndexFunc(list, func(o result.Outage) bool { return len(o.TopologyChanges) > 0 })
 	switch n := len(f.Migrations); {
-	case len(f.Redundancy) == 0:
+	case len(f.MigrationBacklog) == 0:
 		return notMeasured, "no server reported its migrations"
-	case n > 0 && f.Migrations[n-1].To > f.End():
+	case n > 0 && f.Migrations[n-1].To > f.EndSec():
 		return whyNotRestored(f), "migrations had not ended at the last sample"
 	case n > 0 && lost >= 0 && f.Migrations[n-1].To > list[lost].StartSec:
 		start := list[lost].StartSec
 		return display.MeasuredSeconds(f.Migrations[n-1].To - start),
-			"from the outage at " + runtables.Time(start) + " until the last migration ended"
+			"from the outage at " + runtables.FormatTime(start) + " until the last migration ended"
 	case lost >= 0:
 		return notMeasured, "the topology changed, but no sample shows a migration"
 	case n > 0:
@@ -114,10 +114,10 @@ func redundancyWithoutFault(f *stats.Facts) (text, note string) {
 	return "no node lost", "no sample shows a partition to migrate"
 }
 
-func outageBands(f *stats.Facts) (out []chart.Band) {
+func outageBands(f *stats.RunStats) (out []chart.Band) {
 	list, labelled := detectedOutages(f), unplannedOutages(f)
 	for _, o := range list[:min(len(list), maxBands)] {
-		b := chart.Band{From: o.StartSec, To: min(o.EndSec(), f.End()), FillColor: chart.RedWash}
+		b := chart.Band{From: o.StartSec, To: min(o.EndSec(), f.EndSec()), FillColor: chart.RedTint}
 		if slices.ContainsFunc(labelled, func(x result.Outage) bool { return x.StartSec == o.StartSec }) {
 			b.Edge, b.Label = &chart.Red, "outage "+display.MeasuredSeconds(o.DurationSec)+", "+display.Count(o.Failed+o.InDoubt)+" failed"
 		}
@@ -127,7 +127,7 @@ func outageBands(f *stats.Facts) (out []chart.Band) {
 }
 
 // outageBlocks returns the table of detected outages, or a sentence on why there is none.
-func outageBlocks(f *stats.Facts) []page.Block {
+func outageBlocks(f *stats.RunStats) []page.Block {
 	t := outageTable(f)
 	if t == nil {
 		text, note := describeNoOutage(f)
@@ -135,14 +135,14 @@ func outageBlocks(f *stats.Facts) []page.Block {
 	}
 	return []page.Block{
 		page.Text("An outage is a period in which operations failed or stalled for at least " +
-			display.MeasuredMillis(f.Run.Summary.Outages.StallMS) +
+			display.MeasuredMillis(f.Run.Summary.Outages.StallThresholdMS) +
 			", or in which the cluster lost a server. It may affect only some of the keys."),
 		t,
 	}
 }
 
 // serverTables returns tables of a remote target's servers and of the load generator's client settings.
-func serverTables(f *stats.Facts) (out []page.Block) {
+func serverTables(f *stats.RunStats) (out []page.Block) {
 	s := &f.Run.Summary
 	if len(s.Servers) > 0 {
 		t := &page.Table{
@@ -157,18 +157,18 @@ func serverTables(f *stats.Facts) (out []page.Block) {
 				settings = append(settings, key+"="+x.Settings[key])
 			}
 			t.Rows = append(t.Rows,
-				page.Plain(x.Addr, x.Product+" "+x.Version, strings.Join(settings, ", "), strings.Join(x.NotMeasured, "; ")))
+				page.TextCells(x.Addr, x.Product+" "+x.Version, strings.Join(settings, ", "), strings.Join(x.NotMeasured, "; ")))
 		}
 		out = append(out, t)
 	}
-	if len(s.Driver) > 0 {
+	if len(s.DriverSettings) > 0 {
 		t := &page.Table{Name: "driver", Label: "Client settings", Head: []string{"Client setting", "value"}, TextColumns: map[int]bool{1: true}}
-		for _, key := range slices.Sorted(maps.Keys(s.Driver)) {
-			t.Rows = append(t.Rows, page.Plain(strings.ReplaceAll(key, "_", " "), s.Driver[key]))
+		for _, key := range slices.Sorted(maps.Keys(s.DriverSettings)) {
+			t.Rows = append(t.Rows, page.TextCells(strings.ReplaceAll(key, "_", " "), s.DriverSettings[key]))
 		}
 		out = append(out, t)
 	}
 	return out
 }
 
-func outageTable(f *stats.Facts) *page.Table { return runtables.Outages(detectedOutages(f)) }
+func outageTable(f *stats.RunStats) *page.Table { return runtables.Outages(detectedOutages(f)) }

@@ -13,7 +13,7 @@ func TestUnmeasuredServiceIsNeverReportedAsFine(t *testing.T) {
 		t.Helper()
 		s.Operations = map[string]result.Operation{"get": {Count: 5000, OK: 4000, Failed: 1000}}
 		redis := map[string][]result.NodeSample{"cache_6379": {result.UnknownSample(), result.UnknownSample()}}
-		text := strings.Join(Lines(stats.Derive(&result.Run{Dir: t.TempDir(), Summary: s, Nodes: redis}, nil), ""), "\n")
+		text := strings.Join(SummaryLines(stats.Derive(&result.Run{Dir: t.TempDir(), Summary: s, Nodes: redis}, nil), ""), "\n")
 		for _, w := range append(want, "Time to full redundancy   not ") {
 			if !strings.Contains(text, w) {
 				t.Errorf("no %q in\n%s", w, text)
@@ -21,17 +21,17 @@ func TestUnmeasuredServiceIsNeverReportedAsFine(t *testing.T) {
 		}
 	}
 	f(result.Summary{}, "Failover time             not measured", "1,000 operations failed")
-	f(result.Summary{Outages: &result.Outages{FailedOutside: 1000}}, "none detected", "1,000 operations failed")
+	f(result.Summary{Outages: &result.Outages{FailedOutsideOutages: 1000}}, "none detected", "1,000 operations failed")
 	long := &result.Outages{List: []result.Outage{{StartSec: 5, DurationSec: 12, Failed: 1000, Ongoing: true}}}
 	f(result.Summary{Outages: long}, "at least 12.0 s (time without service: outage from 5.00 s to the end of the run: 1000 operations failed")
 	// The gap of a fault ends at the deadline of an operation; the outage does not.
-	f(result.Summary{Outages: long, Faults: []result.Fault{{AtSec: 5, What: "kill", Node: "node1", GapMS: new(2000.0)}}}, "at least 12.0 s")
+	f(result.Summary{Outages: long, Faults: []result.Fault{{AtSec: 5, Action: "kill", Node: "node1", MaxResponseMS: new(2000.0)}}}, "at least 12.0 s")
 }
 
 func TestTheFirstScreenShowsTheLongestOutage(t *testing.T) {
 	f := func(first, second result.Fault, want ...string) {
 		t.Helper()
-		first.AtSec, first.GapMS, second.GapMS = 5, new(304.0), new(530.0)
+		first.AtSec, first.MaxResponseMS, second.MaxResponseMS = 5, new(304.0), new(530.0)
 		found := &result.Outages{List: []result.Outage{{StartSec: 5.02, DurationSec: 0.31, Stalled: 8},
 			{StartSec: 10.84, DurationSec: 0.569, Stalled: 78}}}
 		facts := stats.Derive(&result.Run{
@@ -42,9 +42,9 @@ func TestTheFirstScreenShowsTheLongestOutage(t *testing.T) {
 		contains(t, text, want...)
 		omits(t, text, "other sites")
 	}
-	kill := result.Fault{What: "kill", Node: "node3"}
-	f(kill, result.Fault{What: "start", Node: "node3", AtSec: 10}, "killing node3 had a failover time of 310 ms; starting node3 had a failover time of 569 ms",
+	kill := result.Fault{Action: "kill", Node: "node3"}
+	f(kill, result.Fault{Action: "start", Node: "node3", AtSec: 10}, "killing node3 had a failover time of 310 ms; starting node3 had a failover time of 569 ms",
 		"Failover time             569 ms")
-	f(kill, result.Fault{What: "start", Node: "node3", AtSec: 20}, "an outage lasted 569 ms", "Longest outage            569 ms")
-	f(result.Fault{What: "cut", Node: "node2 node3"}, result.Fault{What: "heal", Node: "node2 node3", AtSec: 10}, "after reconnecting node2 and node3", "Failover time             569 ms")
+	f(kill, result.Fault{Action: "start", Node: "node3", AtSec: 20}, "an outage lasted 569 ms", "Longest outage            569 ms")
+	f(result.Fault{Action: "cut", Node: "node2 node3"}, result.Fault{Action: "heal", Node: "node2 node3", AtSec: 10}, "after reconnecting node2 and node3", "Failover time             569 ms")
 }

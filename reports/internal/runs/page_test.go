@@ -24,14 +24,14 @@ var sampleRunDir string
 func TestMain(m *testing.M) { os.Exit(sample.Main(&sampleRunDir, m.Run)) }
 
 // sampleFacts copies the sample run with change, lets spoil damage it and derives it.
-func sampleFacts(t *testing.T, change func(*result.Summary), spoil func(dir string)) *stats.Facts {
+func sampleFacts(t *testing.T, change func(*result.Summary), spoil func(dir string)) *stats.RunStats {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "run")
 	if err := os.CopyFS(dir, os.DirFS(sampleRunDir)); err != nil {
 		t.Fatal(err)
 	}
 	if change != nil {
-		if err := sample.Alter(dir, change); err != nil {
+		if err := sample.EditSummary(dir, change); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -45,11 +45,11 @@ func sampleFacts(t *testing.T, change func(*result.Summary), spoil func(dir stri
 	return stats.Derive(run, problems)
 }
 
-func html(t *testing.T, f *stats.Facts) string {
+func html(t *testing.T, f *stats.RunStats) string {
 	t.Helper()
 	var b bytes.Buffer
 	d := Document(f)
-	if err := page.HTML(&b, d); err != nil {
+	if err := page.WriteHTML(&b, d); err != nil {
 		t.Fatal(err)
 	}
 	checkLabelsApart(t, d)
@@ -60,7 +60,7 @@ func html(t *testing.T, f *stats.Facts) string {
 func checkLabelsApart(t *testing.T, d *page.Document) {
 	t.Helper()
 	for _, f := range d.Figures() {
-		for _, x := range append(f.Wide.Flaws(), f.Narrow.Flaws()...) {
+		for _, x := range append(f.Wide.LayoutProblems(), f.Narrow.LayoutProblems()...) {
 			t.Errorf("figure %s: %s", f.Name, x)
 		}
 		if len(f.Wide.Boxes) < 3 || len(f.Narrow.Boxes) < 3 {
@@ -99,7 +99,7 @@ func TestEveryFigureOfARunHasLabelsApart(t *testing.T) {
 	stress := func(n int, prefix string) {
 		f := sampleFacts(t, func(s *result.Summary) {
 			for i := range 30 {
-				s.Faults = append(s.Faults, result.Fault{AtSec: float64(i), What: "kill", Node: prefix})
+				s.Faults = append(s.Faults, result.Fault{AtSec: float64(i), Action: "kill", Node: prefix})
 			}
 			s.Operations[prefix+"op"] = s.Operations["get"]
 			s.Stages.Operations[prefix+"op"] = s.Stages.Operations["get"]
@@ -150,9 +150,9 @@ func TestTitleIsTrueOfTheRun(t *testing.T) {
 	check("4 nodes sustained 3.00k ops/s; killing node3 had a failover time of 310 ms; no acknowledged write was lost among the 5,730 of 5,740 keys read back",
 		func(s *result.Summary) { s.Audit.ReadBackFailed, s.Audit.ReadBack = 10, s.Audit.ReadBack-10 })
 	check("4 nodes sustained 3.00k ops/s; killing node3 had a failover time that could not be measured; lost writes were not audited",
-		func(s *result.Summary) { s.Faults[0].GapMS, s.Audit.Enabled = nil, false })
+		func(s *result.Summary) { s.Faults[0].MaxResponseMS, s.Audit.Enabled = nil, false })
 	check("4 nodes sustained 3.00k ops/s; killing node3, the worst of 2 faults, had a failover time of 310 ms; no acknowledged write was lost",
-		func(s *result.Summary) { s.Faults[1].What = "stop" })
+		func(s *result.Summary) { s.Faults[1].Action = "stop" })
 	check("4 nodes sustained 3.00k ops/s; killing node3 had a failover time of 310 ms; lost writes could not be checked", func(s *result.Summary) { s.Audit.ReadBackFailed, s.Audit.ReadBack = s.Audit.ReadBack, 0 })
 	check("4 nodes sustained 3.00k ops/s; killing node3 had a failover time of 310 ms; lost writes could not be checked", func(s *result.Summary) { s.Audit.KeysWritten, s.Audit.ReadBack = 0, 0 })
 	seconds := f.Seconds
@@ -162,7 +162,7 @@ func TestTitleIsTrueOfTheRun(t *testing.T) {
 	}
 	check("4 nodes sustained 3.00k ops/s; killing node3 stopped all service for the rest of the run; no acknowledged write was lost", func(*result.Summary) {})
 	check("4 nodes sustained 3.00k ops/s; killing node1, node2 and node3, the last of 2 faults, stopped all service for the rest of the run; no acknowledged write was lost", func(s *result.Summary) {
-		s.Faults[0].AtSec, s.Faults[1].What, s.Faults[1].Node, s.Faults[1].AtSec = 3, "kill", "node1 node2 node3", 10
+		s.Faults[0].AtSec, s.Faults[1].Action, s.Faults[1].Node, s.Faults[1].AtSec = 3, "kill", "node1 node2 node3", 10
 	})
 	if v := failoverValue(f); v.Text != "to the end" || !v.Bad {
 		t.Errorf("service never came back, and the headline says %+v", v)
@@ -203,7 +203,7 @@ func TestLinesTellTheStory(t *testing.T) {
 		"Time to full redundancy   4.20 s (from killing node3 at 10.00 s until 14.20 s)",
 		"Report                    out/demo/report.html",
 	}
-	got := Lines(f, "out/demo/report.html")
+	got := SummaryLines(f, "out/demo/report.html")
 	for i := range want {
 		if got[i] != want[i] {
 			t.Errorf("line %d\n got %s\nwant %s", i, got[i], want[i])
@@ -220,11 +220,11 @@ func TestPercentilesSayWhyTheyAreAbsent(t *testing.T) {
 		}
 	}
 	f(result.Percentiles{P99: &v}, "p99", "1.23 ms")
-	f(result.Percentiles{Samples: 100, Unsupported: []string{"p99"}}, "p99", "not enough samples (100 of 657 needed)")
+	f(result.Percentiles{Samples: 100, TooFewSamples: []string{"p99"}}, "p99", "not enough samples (100 of 657 needed)")
 	f(result.Percentiles{Infinite: []string{"p99"}}, "p99", "∞ (failed operations)")
-	f(result.Percentiles{}, "p99", display.Missing)
+	f(result.Percentiles{}, "p99", display.NotRecorded)
 	nan := math.NaN()
-	f(result.Percentiles{P99: &nan}, "p99", display.Missing)
+	f(result.Percentiles{P99: &nan}, "p99", display.NotRecorded)
 }
 
 func TestPageIsSelfContained(t *testing.T) {
@@ -267,10 +267,10 @@ func TestHeadingsAreInOrder(t *testing.T) {
 func TestNamesOfARunAreEscaped(t *testing.T) {
 	evil := `</style></title></text><script>alert("x")</script>'`
 	text := html(t, sampleFacts(t, func(s *result.Summary) {
-		s.ID, s.Target, s.Workload.Name, s.Command = evil, address.Text(evil), evil, []string{evil}
+		s.ID, s.Target, s.Workload.Name, s.Command = evil, address.MaskedAddress(evil), evil, []string{evil}
 		s.Operations[evil] = result.Operation{Count: 1}
 		for i := range s.Faults {
-			s.Faults[i].Node, s.Faults[i].What = evil, evil
+			s.Faults[i].Node, s.Faults[i].Action = evil, evil
 		}
 		s.Verdicts = append(s.Verdicts, result.Verdict{Rule: result.Rule(evil), Level: result.Level(evil), Text: evil})
 		s.Audit.Enabled, s.Audit.Why = false, evil
@@ -343,7 +343,7 @@ func TestDamagedRunsSayWhatIsMissing(t *testing.T) {
 			t.Errorf("%s: the page does not say %q", c.name, c.want)
 		}
 		var term bytes.Buffer
-		if err := Terminal(&term, f, "", true); err != nil {
+		if err := WriteTerminal(&term, f, "", true); err != nil {
 			t.Errorf("%s: %v", c.name, err)
 		}
 		if i := strings.LastIndex(text, "<script>"); i >= 0 {
@@ -369,11 +369,11 @@ func TestLostWritesAreStamped(t *testing.T) {
 }
 
 func TestCommandsCanBePasted(t *testing.T) {
-	got := display.Shell([]string{"headroom-loadgen", "--fault", "kill node3 @10s", "it's", ""}...)
+	got := display.ShellQuote([]string{"headroom-loadgen", "--fault", "kill node3 @10s", "it's", ""}...)
 	if want := `headroom-loadgen --fault 'kill node3 @10s' 'it'\''s' ''`; got != want {
 		t.Errorf("Shell = %s, want %s", got, want)
 	}
-	got = page.Command([]string{"headroom-loadgen", "run", "ycsb-a", "--local-nodes", "3", "--rate", "1k/s", "--duration", "15s", "--fault", "kill node3 @10s"})
+	got = page.FormatCommand([]string{"headroom-loadgen", "run", "ycsb-a", "--local-nodes", "3", "--rate", "1k/s", "--duration", "15s", "--fault", "kill node3 @10s"})
 	if want := "headroom-loadgen run ycsb-a \\\n  --local-nodes 3 \\\n  --rate 1k/s \\\n  --duration 15s \\\n  --fault 'kill node3 @10s'"; got != want {
 		t.Errorf("Command = %s, want %s", got, want)
 	}
@@ -381,8 +381,8 @@ func TestCommandsCanBePasted(t *testing.T) {
 
 func TestAMissedTargetIsInTheTitleAndTheStamp(t *testing.T) {
 	f := sampleFacts(t, func(s *result.Summary) {
-		s.SLO = []result.LimitTest{{Limit: result.Limit{P: 0.99, LatencyUS: 500}, Samples: 100, Beyond: 50, Outcome: result.Fails},
-			{Limit: result.Limit{Op: "get", P: 0.5, LatencyUS: 9e5}, Samples: 100, Outcome: result.Holds}}
+		s.SLO = []result.LimitTest{{Limit: result.Limit{P: 0.99, LatencyUS: 500}, Samples: 100, OverLimit: 50, Outcome: result.SLOMissed},
+			{Limit: result.Limit{Op: "get", P: 0.5, LatencyUS: 9e5}, Samples: 100, Outcome: result.SLOMet}}
 		s.Verdicts = append(s.Verdicts, result.Verdict{Rule: "SLO", Level: result.Fail, Text: "missed"})
 	}, nil)
 	if got := Title(f); !strings.HasSuffix(got, "; p99 of all operations within 500 µs was missed") {

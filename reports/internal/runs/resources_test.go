@@ -17,7 +17,7 @@ import (
 func charts(d *page.Document) map[string][]string {
 	out := map[string][]string{}
 	for _, f := range d.Figures() {
-		out[f.Name] = append(reporttest.Chart(f), f.Caption)
+		out[f.Name] = append(reporttest.ChartLines(f), f.Caption)
 	}
 	return out
 }
@@ -33,7 +33,7 @@ func TestDeviceMeansAreWeightedByTimeAndByRequests(t *testing.T) {
 	d := &page.Document{}
 	addDevices(d, f)
 	// The samples weigh 1:3 by time, 1:1 by reads and 1:4 by writes.
-	reporttest.Lines(t, "table", reporttest.Named(t, d, "devices"),
+	reporttest.EqualLines(t, "table", reporttest.NamedTableLines(t, d, "devices"),
 		"Device | busy [%] | queue | reads [1/s] | writes [1/s] | syncs [1/s] | read latency [us] | "+
 			"write latency [us] | sync latency [us] | read [B/s] | written [B/s]",
 		"a | 40% =40 | 2.50 =2.5 | 150/s =150 | 75/s =75 | 3/s =3 | 150 µs =150 | 700 µs =700 | 900 µs =900 | "+
@@ -60,7 +60,7 @@ func TestNodeChartsShowSamplesAndTheRatesOfCounters(t *testing.T) {
 		}
 		return out
 	}
-	f.Extras = []stats.Extra{{Column: "device_pct", Nodes: samples(-1, 99, 0, 62.5)},
+	f.ExtraColumns = []stats.ExtraColumn{{Column: "device_pct", Nodes: samples(-1, 99, 0, 62.5)},
 		{Column: "net_sent_bytes", Nodes: samples(0, 0, 1, 100, 3, 700, 4, 700, 5, 50)}} // zero is unknown, and the node restarts at 5 s
 	d := &page.Document{}
 	addNodes(d, f)
@@ -85,16 +85,16 @@ func TestMoreThanSixNodesAreShownAsMedianAndRange(t *testing.T) {
 			reporttest.Equal(t, fmt.Sprint("lines of ", i, " nodes"), len(p.Series), i)
 			continue
 		}
-		reporttest.Lines(t, "seven nodes", reporttest.Series(p),
+		reporttest.EqualLines(t, "seven nodes", reporttest.SeriesLines(p),
 			"median: (2, 16) (8, 40), range 1 to 49 at 2, range 10 to 70 at 8", "7: (2, 49) (6, NaN) (8, 70)")
 	}
 }
 
 func TestStagesOfAWaterfallAddUpToItsTotal(t *testing.T) {
-	row := result.StageRow{At: "p99", Samples: 7, FromUS: 980, ToUS: 1020, ResponseUS: 1000, RestUS: 98.5,
+	row := result.StageRow{Percentile: "p99", Samples: 7, FromUS: 980, ToUS: 1020, ResponseUS: 1000, UnaccountedUS: 98.5,
 		StagesUS: map[string]float64{"lateness": 1, "send": 0.5, "storage": 300, "network": 600}}
-	figure := waterfallFigure("get", row)
-	reporttest.Lines(t, "chart", reporttest.Chart(figure), "generator: lateness: 1.00 µs, 0.1%, bar 0 to 1",
+	figure := waterfallChart("get", row)
+	reporttest.EqualLines(t, "chart", reporttest.ChartLines(figure), "generator: lateness: 1.00 µs, 0.1%, bar 0 to 1",
 		"node: storage: 300 µs, 30%, bar 1 to 301",
 		"network, round trip: 600 µs, 60%, bar 301 to 901", "shorter stages, unaccounted: 99.0 µs, 9.9%, bar 901 to 1000",
 		"total: 1.00 ms, bar 0 to 1000")
@@ -103,10 +103,10 @@ func TestStagesOfAWaterfallAddUpToItsTotal(t *testing.T) {
 
 	f := factsOfSummary(result.Summary{Operations: map[string]result.Operation{"get": {Response: ascending(100)},
 		"put": {Response: ascending(200)}}})
-	s := result.StageSummary{Every: 100, Asked: 90, Answered: 80, Samples: 70,
-		Rows:     []result.StageRow{{At: "p50", ResponseUS: 400, RestUS: -10, StagesUS: map[string]float64{"network": 410}}},
+	s := result.StageSummary{SamplingInterval: 100, SampledOps: 90, OpsWithStages: 80, Samples: 70,
+		Rows:     []result.StageRow{{Percentile: "p50", ResponseUS: 400, UnaccountedUS: -10, StagesUS: map[string]float64{"network": 410}}},
 		StagesUS: map[string]result.StagePercentiles{"network": {P50: new(310.0), P99: new(320.0)}}}
-	reporttest.Lines(t, "table", reporttest.Table(stageTable(f, "put", s)), "Stage of put | near p50 [us] | own p50 [us] | own p99 [us]",
+	reporttest.EqualLines(t, "table", reporttest.TableLines(stageTable(f, "put", s)), "Stage of put | near p50 [us] | own p50 [us] | own p99 [us]",
 		"network (network: round trip) | 410 µs =410 | 310 µs =310 | 320 µs =320", "sum of stages | 410 µs =410 | – | –",
 		"unaccounted (the generator's own bookkeeping) | −10.0 µs =-10 | – | –",
 		"total (own percentiles cover all operations, traced or not) | 400 µs =400 | 201 µs =201 | 203 µs =203")
@@ -115,22 +115,23 @@ func TestStagesOfAWaterfallAddUpToItsTotal(t *testing.T) {
 }
 
 func TestAnOutageLeadsOnlyIfItIsLongerThanEveryFailover(t *testing.T) {
-	f := factsOfSummary(result.Summary{DurationSec: 60, Faults: []result.Fault{{AtSec: 5, What: "kill", Node: "a", GapMS: new(1500.0)}},
+	f := factsOfSummary(result.Summary{DurationSec: 60,
+		Faults: []result.Fault{{AtSec: 5, Action: "kill", Node: "a", MaxResponseMS: new(1500.0)}},
 		Outages: &result.Outages{List: []result.Outage{{StartSec: 40, DurationSec: 1.5, Failed: 11, InDoubt: 12, Stalled: 13,
 			LongestWaitMS: 140}}}})
-	table := reporttest.Table(outageTable(f))
+	table := reporttest.TableLines(outageTable(f))
 	reporttest.Equal(t, "header", table[0],
 		"Outage at [s] | duration [s] | failed | in doubt | stalled | slowest operation [ms] | observed")
 	reporttest.Contains(t, table[1], "40.00 s =40 | 1.50 s =1.5 | 11 ! | 12 ! | 13 | 140 ms =140 | ")
 	reporttest.Equal(t, "band", outageBands(f),
-		[]chart.Band{{From: 40, To: 41.5, FillColor: chart.RedWash, Edge: &chart.Red, Label: "outage 1.50 s, 23 failed"}})
-	reporttest.Lines(t, "equally long", reporttest.Values(failoverValue(f)),
+		[]chart.Band{{From: 40, To: 41.5, FillColor: chart.RedTint, Edge: &chart.Red, Label: "outage 1.50 s, 23 failed"}})
+	reporttest.EqualLines(t, "equally long", reporttest.ValueLines(failoverValue(f)),
 		"Failover time: 1.50 s (time without service: after killing a; 23 operations failed or are in doubt) bad")
 	f.Run.Summary.Outages.List[0].DurationSec = 1.51
-	reporttest.Contains(t, reporttest.Values(failoverValue(f))[0], "Longest outage: 1.51 s (time without service: outage from 40.00 s")
+	reporttest.Contains(t, reporttest.ValueLines(failoverValue(f))[0], "Longest outage: 1.51 s (time without service: outage from 40.00 s")
 
-	f.Run.Summary.Faults, f.Run.Summary.Outages.List[0].Topology = nil, []string{"a left"}
-	f.Redundancy, f.Migrations = []stats.Redundancy{{}}, []stats.Span{{From: 1, To: 2}, {From: 42, To: 47}}
-	reporttest.Lines(t, "redundancy", reporttest.Values(redundancyValue(f)),
+	f.Run.Summary.Faults, f.Run.Summary.Outages.List[0].TopologyChanges = nil, []string{"a left"}
+	f.MigrationBacklog, f.Migrations = []stats.MigrationBacklog{{}}, []stats.Span{{From: 1, To: 2}, {From: 42, To: 47}}
+	reporttest.EqualLines(t, "redundancy", reporttest.ValueLines(redundancyValue(f)),
 		"Time to full redundancy: 7.00 s (from the outage at 40.00 s until the last migration ended)")
 }

@@ -12,14 +12,14 @@ import (
 
 // siteTables returns the tables on the latency between sites and on the impact of isolating a site.
 // It returns nil for a run without sites.
-func siteTables(f *stats.Facts) []page.Block {
+func siteTables(f *stats.RunStats) []page.Block {
 	s := f.Run.Sites
 	if s == nil {
 		return nil
 	}
 	where := &page.Table{Name: "sites", Label: "Nodes by site", Head: []string{"Site", "nodes"}, TextColumns: map[int]bool{1: true}}
 	for _, x := range s.Sites {
-		where.Rows = append(where.Rows, page.Plain(runtables.SiteName(x.Site), joinClauses(x.Nodes)))
+		where.Rows = append(where.Rows, page.TextCells(runtables.SiteName(x.Site), joinClauses(x.Nodes)))
 	}
 	out := []page.Block{
 		page.Text(fmt.Sprintf("Response times of the operations scheduled before %s, by the sites of the client and of the record's master. "+
@@ -27,12 +27,12 @@ func siteTables(f *stats.Facts) []page.Block {
 		runtables.SiteLatency(s),
 		where,
 	}
-	return append(out, runtables.SiteCuts(s))
+	return append(out, runtables.SiteIsolation(s))
 }
 
 // longestWaitAtOtherSites returns the longest response time of the clients outside the site that fault x isolated.
-func longestWaitAtOtherSites(f *stats.Facts, x result.Fault) (ms float64, ok bool) {
-	if f.Run.Sites == nil || x.What != "cut" {
+func longestWaitAtOtherSites(f *stats.RunStats, x result.Fault) (ms float64, ok bool) {
+	if f.Run.Sites == nil || x.Action != "cut" {
 		return 0, false
 	}
 	for _, c := range f.Run.Sites.Cuts {
@@ -40,8 +40,8 @@ func longestWaitAtOtherSites(f *stats.Facts, x result.Fault) (ms float64, ok boo
 			continue
 		}
 		for _, y := range c.Cost {
-			if y.Client != c.Site {
-				ms, ok = max(ms, y.WorstMS), true
+			if y.ClientSite != c.Site {
+				ms, ok = max(ms, y.MaxResponseMS), true
 			}
 		}
 	}

@@ -12,7 +12,7 @@ import (
 
 func TestSitesAreShownWithWhatACutCost(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "run")
-	if err := sample.Complete(dir); err != nil {
+	if err := sample.WriteComplete(dir); err != nil {
 		t.Fatal(err)
 	}
 	run, err := result.Open(dir)
@@ -20,7 +20,7 @@ func TestSitesAreShownWithWhatACutCost(t *testing.T) {
 		t.Fatal(err)
 	}
 	tables := map[string]*page.Table{}
-	for _, b := range siteTables(&stats.Facts{Run: run}) {
+	for _, b := range siteTables(&stats.RunStats{Run: run}) {
 		if x, ok := b.(*page.Table); ok {
 			tables[x.Name] = x
 			for _, row := range x.Rows {
@@ -37,8 +37,8 @@ func TestSitesAreShownWithWhatACutCost(t *testing.T) {
 	if x == nil || len(x.Rows) != 2 || x.Rows[1][5].Raw != "120" || x.Rows[1][5].Bad {
 		t.Fatalf("cuts: %+v", x)
 	}
-	run.Summary.Faults = []result.Fault{{What: "cut", Node: "site2", AtSec: 16.99}}
-	f := &stats.Facts{Run: run}
+	run.Summary.Faults = []result.Fault{{Action: "cut", Node: "site2", AtSec: 16.99}}
+	f := &stats.RunStats{Run: run}
 	cut := disruptiveFaults(f)
 	if got := describeFault(cut[0]) + " " + describeImpact(f, cut[0]); got != "cutting off site2 had a failover time of 9.00 ms at the other sites" {
 		t.Errorf("%q", got)

@@ -17,25 +17,25 @@ import (
 )
 
 // faultTable lists the impact of each fault, and when its redundancy was restored.
-func faultTable(f *stats.Facts) *page.Table {
+func faultTable(f *stats.RunStats) *page.Table {
 	t := runtables.Faults(&f.Run.Summary)
 	for i, x := range f.Run.Summary.Faults {
 		if x.RedundancyRestoredSec != nil {
-			until := "until " + runtables.Time(x.AtSec+*x.RedundancyRestoredSec)
+			until := "until " + runtables.FormatTime(x.AtSec+*x.RedundancyRestoredSec)
 			t.Rows[i][len(t.Head)-1].Note = strings.TrimSuffix(until+", "+recoveryTriggerText(f, &x), ", ")
 		}
 	}
 	return t
 }
 
-func auditTable(f *stats.Facts) *page.Table {
+func auditTable(f *stats.RunStats) *page.Table {
 	a := f.Run.Summary.Audit
 	if !a.Enabled {
 		return nil
 	}
 	t := &page.Table{Name: "audit", Label: "Audit results", Head: []string{"Audit check", "count"}}
 	add := func(label string, n int64, broken bool, note string) {
-		t.Rows = append(t.Rows, []page.Cell{{Text: label, Note: note}, tabular.Count(n, broken)})
+		t.Rows = append(t.Rows, []page.Cell{{Text: label, Note: note}, tabular.CountCell(n, broken)})
 	}
 	add("Acknowledged writes", a.AcknowledgedWrites, false, "")
 	add("Lost", a.Lost, true, "missing at the final read-back")
@@ -74,7 +74,7 @@ func auditTable(f *stats.Facts) *page.Table {
 }
 
 // sloTable shows whether each latency target of the SLO was met.
-func sloTable(f *stats.Facts) *page.Table {
+func sloTable(f *stats.RunStats) *page.Table {
 	list := f.Run.Summary.SLO
 	if len(list) == 0 {
 		return nil
@@ -88,16 +88,16 @@ func sloTable(f *stats.Facts) *page.Table {
 	for _, x := range list {
 		t.Rows = append(t.Rows, []page.Cell{
 			{Text: DescribeTarget(x.Limit)},
-			{Text: display.Count(x.Beyond), Note: "of " + display.Count(x.Samples), Raw: fmt.Sprint(x.Beyond)},
-			{Text: display.Count(x.Limit.Allowed(x.Samples))},
-			{Text: string(x.Outcome), Bad: x.Outcome == result.Fails},
+			{Text: display.Count(x.OverLimit), Note: "of " + display.Count(x.Samples), Raw: fmt.Sprint(x.OverLimit)},
+			{Text: display.Count(x.Limit.AllowedOverLimit(x.Samples))},
+			{Text: string(x.Outcome), Bad: x.Outcome == result.SLOMissed},
 		})
 	}
 	return t
 }
 
 // countDiscarded counts the acknowledged versions that were discarded after a network partition.
-func countDiscarded(f *stats.Facts) (n int64) {
+func countDiscarded(f *stats.RunStats) (n int64) {
 	for _, x := range f.Run.Summary.Conflicts {
 		n += x.Discarded
 	}
@@ -105,7 +105,7 @@ func countDiscarded(f *stats.Facts) (n int64) {
 }
 
 // conflictTable lists discarded acknowledged versions.
-func conflictTable(f *stats.Facts) *page.Table {
+func conflictTable(f *stats.RunStats) *page.Table {
 	list := f.Run.Summary.Conflicts
 	if countDiscarded(f) == 0 {
 		return nil // the audit table already shows the zero
@@ -120,7 +120,7 @@ func conflictTable(f *stats.Facts) *page.Table {
 		t.Rows = append(t.Rows, []page.Cell{
 			{Text: x.Namespace},
 			{Text: "on " + x.Cause},
-			tabular.Count(x.Discarded, true),
+			tabular.CountCell(x.Discarded, true),
 		})
 	}
 	return t
@@ -133,7 +133,7 @@ func staleReadsNote(a result.Audit) string {
 	return "older than a write acknowledged before the read"
 }
 
-func nodeTable(f *stats.Facts) *page.Table {
+func nodeTable(f *stats.RunStats) *page.Table {
 	if len(f.NodeRows) == 0 {
 		return nil
 	}
@@ -164,12 +164,12 @@ func nodeTable(f *stats.Facts) *page.Table {
 // cellOrMissing returns a cell with text, or a placeholder if n is negative, which means unknown.
 func cellOrMissing(n int64, text string) page.Cell {
 	if n < 0 {
-		return page.Cell{Text: display.Missing, Faint: true}
+		return page.Cell{Text: display.NotRecorded, Faint: true}
 	}
 	return page.Cell{Text: text}
 }
 
-func operationTable(f *stats.Facts) *page.Table {
+func operationTable(f *stats.RunStats) *page.Table {
 	ops := stats.Operations(f.Run)
 	if len(ops) == 0 {
 		return nil
@@ -188,16 +188,16 @@ func operationTable(f *stats.Facts) *page.Table {
 		o := f.Run.Summary.Operations[op]
 		row := []page.Cell{
 			{Text: op},
-			tabular.Count(o.Count, false),
-			tabular.Count(o.Failed, true),
-			tabular.Count(o.InDoubt, true),
-			tabular.Count(o.NotFound, false),
+			tabular.CountCell(o.Count, false),
+			tabular.CountCell(o.Failed, true),
+			tabular.CountCell(o.InDoubt, true),
+			tabular.CountCell(o.NotFound, false),
 		}
 		for _, name := range result.PercentileNames {
 			row = append(row, percentileCell(o.Response, name))
 		}
 		if hasRates {
-			row = append(row, tabular.Number(o.OpsPerSec, display.Rate))
+			row = append(row, tabular.NumberCell(o.OpsPerSec, display.Rate))
 		}
 		t.Rows = append(t.Rows, row)
 	}
@@ -205,7 +205,7 @@ func operationTable(f *stats.Facts) *page.Table {
 }
 
 // latencyKindTable holds the values behind the percentile curves.
-func latencyKindTable(f *stats.Facts) *page.Table {
+func latencyKindTable(f *stats.RunStats) *page.Table {
 	if len(f.Curves) == 0 {
 		return nil
 	}
@@ -220,7 +220,7 @@ func latencyKindTable(f *stats.Facts) *page.Table {
 		if c.Percentiles.Samples == 0 {
 			continue // its logs are empty, which the data check reports
 		}
-		row := page.Plain(string(c.Kind))
+		row := page.TextCells(string(c.Kind))
 		for _, name := range result.PercentileNames {
 			row = append(row, percentileCell(c.Percentiles, name))
 		}
@@ -236,7 +236,7 @@ func percentileCell(p result.Percentiles, name string) page.Cell {
 		c.Raw = strconv.FormatFloat(*v, 'f', -1, 64)
 	}
 	if ci, ok := p.CI99[name]; ok && ci[0] != nil && ci[1] != nil {
-		c.Note = display.Between(*ci[0], *ci[1], display.Micros)
+		c.Note = display.Interval(*ci[0], *ci[1], display.Micros)
 		if c.Note == c.Text {
 			c.Note = ""
 		}
@@ -249,11 +249,11 @@ func percentileCell(p result.Percentiles, name string) page.Cell {
 			c.Raw = "inf"
 		}
 	}
-	c.Faint = c.Faint || c.Text == display.Missing
+	c.Faint = c.Faint || c.Text == display.NotRecorded
 	return c
 }
 
-func generatorTable(f *stats.Facts) *page.Table {
+func generatorTable(f *stats.RunStats) *page.Table {
 	s, g := f.Run.Summary, f.Run.Summary.Generator
 	t := &page.Table{
 		Name:        "load",
@@ -261,7 +261,7 @@ func generatorTable(f *stats.Facts) *page.Table {
 		Head:        []string{"Load", "value"},
 		TextColumns: map[int]bool{1: true},
 	}
-	add := func(label, text string) { t.Rows = append(t.Rows, page.Plain(label, text)) }
+	add := func(label, text string) { t.Rows = append(t.Rows, page.TextCells(label, text)) }
 	add("Workload", strings.TrimSpace(s.Workload.Name+" "+shortHash(s.Workload.SHA256)))
 	add("Target", string(s.Target))
 	if s.Replay != nil {
@@ -281,17 +281,17 @@ func generatorTable(f *stats.Facts) *page.Table {
 	if s.GoodputOpsPerSec > 0 {
 		add("Goodput", display.Rate(s.GoodputOpsPerSec)+" ops/s that succeeded in time")
 	}
-	if g.CouldOverOffered != nil {
-		add("Generator capacity", display.Times(*g.CouldOverOffered)+" this load, against a null target")
+	if g.MaxSendRateRatio != nil {
+		add("Generator capacity", display.Factor(*g.MaxSendRateRatio)+" this load, against a null target")
 	}
-	if n := len(s.Merged); n > 0 {
+	if n := len(s.MergedShards); n > 0 {
 		add("Merged from", display.Plural(n, "shard"))
 	}
 	add("Measured", display.MeasuredSeconds(s.DurationSec)+" after "+display.MeasuredSeconds(g.WarmupSec)+" of warm-up")
 	add("Records loaded", display.Count(g.LoadedRecs)+" in "+display.MeasuredSeconds(g.LoadSec))
 	add("Deadline", display.MeasuredMillis(g.DeadlineMS))
 	add("In flight", fmt.Sprintf("peak %s of at most %s", display.Count(int64(g.InFlightPeak)), display.Count(int64(g.InFlightMax))))
-	add("Delayed by the in-flight limit", display.Plural(g.Queued, "time"))
+	add("Delayed by the in-flight limit", display.Plural(g.TimesHeldBack, "time"))
 	add("Generator CPU", fmt.Sprintf("%.0f%% of one core, %s, seed %d", g.CPUPct, display.Plural(g.Lanes, "worker"), g.Seed))
 	return t
 }
@@ -306,17 +306,17 @@ func shortHash(sha string) string {
 	return "(sha256 " + sha + ")"
 }
 
-// Environment returns a table that describes the machine and the build of a run, or nil if they are unknown.
-func Environment(e result.Environment) *page.Table {
+// EnvironmentTable returns a table that describes the machine and the build of a run, or nil if they are unknown.
+func EnvironmentTable(e result.Environment) *page.Table {
 	if e.GOOS == "" && e.Kernel == "" && e.Cores == 0 {
 		return nil
 	}
 	t := &page.Table{Name: "environment", Label: "Environment", Head: []string{"Environment", "value"}, TextColumns: map[int]bool{1: true}}
 	add := func(label, text string) {
 		if strings.TrimSpace(text) == "" {
-			text = display.Missing
+			text = display.NotRecorded
 		}
-		t.Rows = append(t.Rows, page.Plain(label, text))
+		t.Rows = append(t.Rows, page.TextCells(label, text))
 	}
 	add("CPU", fmt.Sprintf("%s, %s", e.CPUModel, display.Plural(e.Cores, "core")))
 	add("Memory", display.MeasuredBytes(float64(e.MemBytes)))
@@ -339,7 +339,7 @@ func Environment(e result.Environment) *page.Table {
 // maxEventRows bounds the event list of a page; the file has them all.
 const maxEventRows = 200
 
-func eventTable(f *stats.Facts) *page.Table {
+func eventTable(f *stats.RunStats) *page.Table {
 	if len(f.Run.Events) == 0 {
 		return nil
 	}
@@ -351,12 +351,12 @@ func eventTable(f *stats.Facts) *page.Table {
 	}
 	for i, e := range f.Run.Events {
 		if i == maxEventRows {
-			t.Rows = append(t.Rows, page.Plain("…", "", "", fmt.Sprintf("%d more in events.csv", len(f.Run.Events)-maxEventRows)))
+			t.Rows = append(t.Rows, page.TextCells("…", "", "", fmt.Sprintf("%d more in events.csv", len(f.Run.Events)-maxEventRows)))
 			break
 		}
-		when := runtables.Time(e.TSec)
+		when := runtables.FormatTime(e.TSec)
 		if e.TSec != e.TSec { // NaN, from a corrupt line
-			when = display.Missing
+			when = display.NotRecorded
 		}
 		t.Rows = append(t.Rows, []page.Cell{{Text: when}, {Text: string(e.Kind)}, {Text: e.Node}, {Text: e.What}})
 	}

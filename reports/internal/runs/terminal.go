@@ -12,20 +12,20 @@ import (
 	"headroom/workloads/display"
 )
 
-// Lines summarizes a run in five lines: throughput and p99, failover time, lost
+// SummaryLines summarizes a run in five lines: throughput and p99, failover time, lost
 // acknowledged writes, time to full redundancy, and the path of the report, if there is one.
-func Lines(f *stats.Facts, report string) (lines []string) {
+func SummaryLines(f *stats.RunStats, report string) (lines []string) {
 	for _, v := range keyNumbers(f, report) {
 		lines = append(lines, v.Line())
 	}
 	return lines
 }
 
-func keyNumbers(f *stats.Facts, report string) page.Values {
+func keyNumbers(f *stats.RunStats, report string) page.KeyNumbers {
 	h := headlineValues(f)
-	rate := page.Value{Label: "Steady rate and p99", Text: h[0].Text + ", p99 " + h[1].Text, Note: h[0].Note}
+	rate := page.KeyNumber{Label: "Steady rate and p99", Text: h[0].Text + ", p99 " + h[1].Text, Note: h[0].Note}
 	switch {
-	case !f.Steady.OK || discardReason(f) != "":
+	case !f.Steady.Reached || discardReason(f) != "":
 		rate.Text = h[0].Text
 	case isSteadyStateUnconfirmed(f):
 		rate.Label = "Rate and p99, not steady"
@@ -39,26 +39,26 @@ func keyNumbers(f *stats.Facts, report string) page.Values {
 	if report == "" {
 		report = "none written; headroom-reports html " + f.Run.Dir + " creates one"
 	}
-	return page.Values{rate, h[2], h[3], h[4], {Label: "Report", Text: report}}
+	return page.KeyNumbers{rate, h[2], h[3], h[4], {Label: "Report", Text: report}}
 }
 
-// Terminal writes the result of a run as text: the summary, the key numbers, the operations and
+// WriteTerminal writes the result of a run as text: the summary, the key numbers, the operations and
 // faults, and the warnings. With verbose it adds the outages, the nodes and the routine notes.
-func Terminal(w io.Writer, f *stats.Facts, report string, verbose bool) error {
+func WriteTerminal(w io.Writer, f *stats.RunStats, report string, verbose bool) error {
 	var b strings.Builder
 	if s := statusLabel(f); s != "" {
 		fmt.Fprintf(&b, "*** %s ***\n", strings.ToUpper(s))
 	}
-	fmt.Fprintf(&b, "%s\n\n", display.Wrap(display.Printable(Title(f))+".", display.Width))
+	fmt.Fprintf(&b, "%s\n\n", display.Wrap(display.Printable(Title(f))+".", display.TerminalWidth))
 	for _, v := range keyNumbers(f, report) {
-		fmt.Fprintln(&b, v.Wrapped())
+		fmt.Fprintln(&b, v.WrappedLine())
 	}
 	tables := []*page.Table{operationTable(f), faultTable(f)}
 	verdicts := Verdicts(f)
 	if verbose {
 		tables = append(tables, outageTable(f), nodeTable(f), hostTable(f))
 	} else {
-		verdicts = slices.DeleteFunc(verdicts, result.Verdict.Routine)
+		verdicts = slices.DeleteFunc(verdicts, result.Verdict.IsRoutine)
 	}
 	for _, t := range tables {
 		if t != nil {

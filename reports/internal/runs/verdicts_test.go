@@ -19,7 +19,7 @@ func TestASingleAuditFindingChangesTheVerdict(t *testing.T) {
 		facts := factsOfSummary(result.Summary{Audit: a})
 		reporttest.Equal(t, "stamp", statusLabel(facts), wantStamp)
 		reporttest.Contains(t, auditSentence(facts), sentence)
-		reporttest.Contains(t, reporttest.Values(lostWritesValue(facts))[0]+".", value)
+		reporttest.Contains(t, reporttest.ValueLines(lostWritesValue(facts))[0]+".", value)
 		reporttest.Equal(t, "failed checks", len(Verdicts(facts)), int(a.Lost))
 	}
 	f(result.Audit{ReadBack: 4}, "", "All 9 acknowledged writes were read back", "0 (of 9; all 4 keys were read back).")
@@ -36,8 +36,8 @@ func TestASingleAuditFindingChangesTheVerdict(t *testing.T) {
 	f(result.Audit{StaleReads: 1}, "", "The run saw 1 stale read. Whether a write was lost is not known", "not known")
 
 	off := factsOfSummary(result.Summary{Audit: result.Audit{Lost: 1, Corrupt: 1, Why: "off"}})
-	reporttest.Lines(t, "without an audit", []string{statusLabel(off), auditSentence(off),
-		wrongReadsText(off.Run.Summary.Audit), lostWritesValue(off).Text},
+	reporttest.EqualLines(t, "without an audit", []string{statusLabel(off), auditSentence(off),
+		otherAuditFindingsText(off.Run.Summary.Audit), lostWritesValue(off).Text},
 		"", "The run was not audited: off.", "", "not audited")
 	reporttest.Contains(t, lostWritesClause(result.Audit{Enabled: true, ReadBack: 3, KeysWritten: 4}), "among the 3 of 4 keys")
 	reporttest.Contains(t, lostWritesClause(result.Audit{Enabled: true, Lost: 1}), "1 acknowledged write lost")
@@ -52,7 +52,7 @@ func TestVerdictsAreSortedBySeverityAndNotRepeated(t *testing.T) {
 	for _, v := range Verdicts(f) {
 		got = append(got, fmt.Sprintf("%s %s %.22s", v.Level, v.Rule, v.Text))
 	}
-	reporttest.Lines(t, "verdicts", got, "fail LIMITS ", "warn INTERRUPTED ", "warn DATA a file is missing", "other NEW ",
+	reporttest.EqualLines(t, "verdicts", got, "fail LIMITS ", "warn INTERRUPTED ", "warn DATA a file is missing", "other NEW ",
 		"info R1 closed loop, 8 clients")
 	reporttest.Equal(t, "stamp", statusLabel(f), "Target missed")
 	f.Run.Summary.Verdicts = append(f.Run.Summary.Verdicts, result.Verdict{Rule: "R4", Level: result.Fail})
@@ -61,7 +61,7 @@ func TestVerdictsAreSortedBySeverityAndNotRepeated(t *testing.T) {
 
 func TestTitleNamesTheWorstFaultAndTheMissedTargets(t *testing.T) {
 	fault := func(what, node string, ms float64) result.Fault {
-		return result.Fault{AtSec: 1, What: what, Node: node, GapMS: &ms}
+		return result.Fault{AtSec: 1, Action: what, Node: node, MaxResponseMS: &ms}
 	}
 	check := func(want string, faults ...result.Fault) {
 		t.Helper()
@@ -78,9 +78,9 @@ func TestTitleNamesTheWorstFaultAndTheMissedTargets(t *testing.T) {
 	f := factsOfSummary(result.Summary{Faults: []result.Fault{fault("kill", "a", 400), fault("kill", "b", 300)}})
 	f.Seconds = []stats.Second{{T: 2, Failed: 1}}
 	reporttest.Contains(t, Title(f), "killing b, the last of 2 faults, stopped all service")
-	reporttest.Contains(t, reporttest.Values(failoverValue(f))[0], "to the end", "after killing b) bad")
+	reporttest.Contains(t, reporttest.ValueLines(failoverValue(f))[0], "to the end", "after killing b) bad")
 
-	list := append(slices.Repeat([]result.LimitTest{{Outcome: result.Fails}}, 3), result.LimitTest{Outcome: result.Undecided})
+	list := append(slices.Repeat([]result.LimitTest{{Outcome: result.SLOMissed}}, 3), result.LimitTest{Outcome: result.Undecided})
 	reporttest.Equal(t, "three missed targets", missedTargetsClause(list), "3 of 4 targets were missed")
 	reporttest.Contains(t, missedTargetsClause(list[1:]), " and ", "µs were missed")
 }
@@ -89,7 +89,7 @@ func TestHitRatioIsShownOnlyIfAReadMissed(t *testing.T) {
 	f := func(reads, missed int64, want ...string) {
 		t.Helper()
 		s := result.Summary{Operations: map[string]result.Operation{"get": {OK: reads, NotFound: missed}}}
-		reporttest.Lines(t, "hit ratio", reporttest.Values(headlineValues(factsOfSummary(s))[5:]...), want...)
+		reporttest.EqualLines(t, "hit ratio", reporttest.ValueLines(headlineValues(factsOfSummary(s))[5:]...), want...)
 	}
 	f(0, 0)
 	f(50, 0)
@@ -101,7 +101,7 @@ func TestSteadySecondsAreNamedByWhatTheyExclude(t *testing.T) {
 	check := func(faults, down, migrations int, healthy bool, want string) {
 		t.Helper()
 		f := factsOfSummary(result.Summary{Faults: make([]result.Fault, faults)})
-		f.Down, f.Migrations, f.Steady.Healthy = make([]stats.Span, down), make([]stats.Span, migrations), healthy
+		f.NodeDownSpans, f.Migrations, f.Steady.Healthy = make([]stats.Span, down), make([]stats.Span, migrations), healthy
 		reporttest.Equal(t, "name", steadySecondsLabel(f), want)
 	}
 	check(0, 0, 0, true, "second")
@@ -110,11 +110,12 @@ func TestSteadySecondsAreNamedByWhatTheyExclude(t *testing.T) {
 	check(1, 0, 0, true, "healthy second")
 	check(1, 0, 0, false, "fault-free second")
 
-	f := factsOfSummary(result.Summary{Steady: result.Steady{Rule: "a rule"}})
-	reporttest.Lines(t, "no steady state", reporttest.Values(steadyRateValue(f), steadyP99Value(f)),
+	f := factsOfSummary(result.Summary{Steady: result.SteadyState{Rule: "a rule"}})
+	reporttest.EqualLines(t, "no steady state", reporttest.ValueLines(steadyRateValue(f), steadyP99Value(f)),
 		"Steady throughput: no steady state", "Steady p99 latency: no steady state")
-	f.Steady = stats.Steady{OK: true}
-	reporttest.Lines(t, "not evaluated", []string{steadyRateValue(f).Label, reporttest.Values(steadyP99Value(f))[0], keyNumbers(f, "")[0].Label},
+	f.Steady = stats.SteadyState{Reached: true}
+	reporttest.EqualLines(t, "not evaluated", []string{steadyRateValue(f).Label, reporttest.ValueLines(steadyP99Value(f))[0],
+		keyNumbers(f, "")[0].Label},
 		"Throughput (not steady)", "p99 latency (not steady): not recorded (no interval log could be read)", "Rate and p99, not steady")
 	open := result.Percentiles{CI99: map[string][2]*float64{"p99": {new(490.0), nil}}}
 	reporttest.Equal(t, "open interval", formatConfidenceInterval(open, "p99"), "(99% interval from 490 µs up to failed operations)")
@@ -122,13 +123,13 @@ func TestSteadySecondsAreNamedByWhatTheyExclude(t *testing.T) {
 
 func TestMissingPercentilesStateTheSamplesThatTheyNeed(t *testing.T) {
 	// A percentile p needs 6.6349 p/(1-p) samples.
-	p := result.Percentiles{Samples: 3, Unsupported: []string{"p50", "p90", "p99", "p99_9", "max"}}
+	p := result.Percentiles{Samples: 3, TooFewSamples: []string{"p50", "p90", "p99", "p99_9", "max"}}
 	for name, needed := range map[string]string{"p50": "7", "p90": "60", "p99": "657", "p99_9": "6,629"} {
 		reporttest.Equal(t, name, formatPercentile(p, name), "not enough samples (3 of "+needed+" needed)")
 	}
 	reporttest.Equal(t, "max", formatPercentile(p, "max"), page.Missing)
 	p.P50, p.Infinite = new(400.0), []string{"p99_9"}
-	reporttest.Lines(t, "caption", percentileClauses(p), "Half of all operations completed within 400 µs",
+	reporttest.EqualLines(t, "caption", percentileClauses(p), "Half of all operations completed within 400 µs",
 		"99% unknown: not enough samples (3 of 657 needed)", "99.9% not at all, because failed operations count as infinite")
 	for share, want := range map[float64]string{0: "0.0%", 0.8549: "85.4%", 0.99567: "99.56%", 0.9995678: "99.956%", 1: "100.0%"} {
 		reporttest.Equal(t, "share", formatQuantile(share), want)
@@ -137,34 +138,34 @@ func TestMissingPercentilesStateTheSamplesThatTheyNeed(t *testing.T) {
 
 func TestRunsWithoutFaultsStateTheirOutagesAndRedundancy(t *testing.T) {
 	f := factsOfSummary(result.Summary{DurationSec: 60})
-	check := func(v page.Value, want ...string) {
+	check := func(v page.KeyNumber, want ...string) {
 		t.Helper()
-		reporttest.Contains(t, reporttest.Values(v)[0]+".", want...)
+		reporttest.Contains(t, reporttest.ValueLines(v)[0]+".", want...)
 	}
 	check(failoverValue(f), "not measured", "no timeline).")
 	f.Total = result.Operation{Failed: 1, InDoubt: 1}
 	check(failoverValue(f), "not measured", "; 2 operations failed")
-	found := &result.Outages{StallMS: 250}
+	found := &result.Outages{StallThresholdMS: 250}
 	f.Run.Summary.Outages = found
 	check(failoverValue(f), "none detected", "did not stall for 250 ms).")
-	found.FailedOutside = 1
+	found.FailedOutsideOutages = 1
 	check(failoverValue(f), "none detected", "1 operation failed")
 
 	check(redundancyValue(f), "not measured (no server")
-	f.Redundancy = []stats.Redundancy{{}}
+	f.MigrationBacklog = []stats.MigrationBacklog{{}}
 	check(redundancyValue(f), "no node lost (no sample")
 	f.Migrations = []stats.Span{{From: 1, To: 10}}
 	check(redundancyValue(f), "no node lost (replicas were migrated")
-	found.List = []result.Outage{{StartSec: 10, DurationSec: 2, Topology: []string{"a left"}}}
+	found.List = []result.Outage{{StartSec: 10, DurationSec: 2, TopologyChanges: []string{"a left"}}}
 	check(redundancyValue(f), "not measured (the topology changed")
 	check(failoverValue(f), "Failover time: 2.00 s", "outage from 10.00 s: ", ").")
 	reporttest.Equal(t, "title", outageClause(f), "an outage lasted 2.00 s")
-	f.Migrations[0].To, f.Redundancy[0].Partitions = inf, 3
+	f.Migrations[0].To, f.MigrationBacklog[0].Partitions = inf, 3
 	check(redundancyValue(f), "not reached: 3 partitions left")
 	found.List = append(found.List, result.Outage{StartSec: 55, DurationSec: 5, Ongoing: true, InDoubt: 1})
 	check(failoverValue(f), "at least 5.00 s", "outage from 55.00 s to the end of the run, the longest of 2", ") bad.")
 	reporttest.Equal(t, "title", outageClause(f), "the longest of 2 outages lasted at least 5.00 s")
-	reporttest.Contains(t, reporttest.Table(outageTable(f))[2], "at least 5.00 s =5")
+	reporttest.Contains(t, reporttest.TableLines(outageTable(f))[2], "at least 5.00 s =5")
 }
 
 func TestMetricsWithoutAChartAreListedAsZeroOrNotMeasured(t *testing.T) {
@@ -175,12 +176,12 @@ func TestMetricsWithoutAChartAreListedAsZeroOrNotMeasured(t *testing.T) {
 	d := &page.Document{}
 	addNodes(d, f)
 	addDevices(d, f)
-	reporttest.Equal(t, "notes", reporttest.Blocks[page.Absent](d), []page.Absent{
+	reporttest.Equal(t, "notes", reporttest.Blocks[page.Placeholder](d), []page.Placeholder{
 		"Not drawn because always zero: CPU.", "Not drawn because not measured: resident memory.",
 		"Not drawn because always zero: device utilization, mean queue depth, read bandwidth, write bandwidth.",
 		"Not drawn because not measured: mean read latency, mean write latency."})
 	reporttest.Contains(t, fmt.Sprint(reporttest.Blocks[page.Text](d)), "No node was up", "2 devices", "slowed down 1.5 times")
-	table := reporttest.Named(t, d, "devices")
+	table := reporttest.NamedTableLines(t, d, "devices")
 	reporttest.Contains(t, table[1], "a x (/x) | 0% =0 | ", "| none | none | none |")
 }
 
@@ -192,7 +193,7 @@ func TestCaptionsHandleEvenAndExtremeRuns(t *testing.T) {
 
 	f := factsOfSummary(result.Summary{DurationSec: 2})
 	reporttest.Equal(t, "no second", throughputCaption(f), "Less than one whole second was measured.")
-	f.Step, f.Seconds = 1, []stats.Second{{T: 0, Offered: 1, OK: 1, P99: nan}, {T: 1, P99: nan}}
+	f.BinSeconds, f.Seconds = 1, []stats.Second{{T: 0, Offered: 1, OK: 1, P99: nan}, {T: 1, P99: nan}}
 	reporttest.Equal(t, "kept up", throughputCaption(f), "Throughput kept up with the offered load in every second.")
 	reporttest.Equal(t, "no latency", latencyCaption(f), "Response time per second.")
 	f.Seconds[1], f.Total.Failed = stats.Second{T: 1, Offered: 1000, OK: 999}, 1
@@ -205,24 +206,24 @@ func TestCaptionsHandleEvenAndExtremeRuns(t *testing.T) {
 		reporttest.Contains(t, slowestOperationCaption(f, "put", 203), want)
 	}
 	row := result.StageRow{ResponseUS: 10_000}
-	reporttest.Lines(t, "small stages", []string{stagePercent(0, row), stagePercent(4.9, row), stagePercent(5.1, row)}, "0%",
+	reporttest.EqualLines(t, "small stages", []string{stagePercent(0, row), stagePercent(4.9, row), stagePercent(5.1, row)}, "0%",
 		"<0.1%", "0.1%")
-	reporttest.Lines(t, "rounding errors", []string{microsCell(-0.0049).Text, microsCell(-0.0051).Text}, "0.00 µs", "−0.01 µs")
+	reporttest.EqualLines(t, "rounding errors", []string{microsCell(-0.0049).Text, microsCell(-0.0051).Text}, "0.00 µs", "−0.01 µs")
 }
 
 func TestEnvironmentAndEventsAreListed(t *testing.T) {
 	e := result.Environment{CPUModel: "cpu", Cores: 8, MemBytes: 16 << 30, Kernel: "6.1", Clock: "tsc", LoadAvg: "0.3", GoVersion: "go1",
 		GOOS: "linux", GOARCH: "arm64", GOMAXPROCS: 4, GitSHA: "abc", GitDirty: true, Flags: map[string]string{"b": "2", "a": "1"}}
-	reporttest.Lines(t, "environment", reporttest.Table(Environment(e))[1:], "CPU | cpu, 8 cores", "Memory | 16.0 GiB", "Kernel | 6.1",
+	reporttest.EqualLines(t, "environment", reporttest.TableLines(EnvironmentTable(e))[1:], "CPU | cpu, 8 cores", "Memory | 16.0 GiB", "Kernel | 6.1",
 		"Frequency governor | not recorded", "Clock source | tsc", "Load average at start | 0.3", "Go | go1 linux/arm64, GOMAXPROCS 4",
 		"Commit | abc with local changes", "node a | 1", "node b | 2")
-	reporttest.Equal(t, "no environment", Environment(result.Environment{}), nil)
+	reporttest.Equal(t, "no environment", EnvironmentTable(result.Environment{}), nil)
 	reporttest.Equal(t, "checksum", shortHash(strings.Repeat("0123456789", 2)), "(sha256 012345678901)")
 
 	f := factsOfSummary(result.Summary{})
 	f.Run.Events = slices.Repeat([]result.Event{{TSec: 1.5, Kind: result.EventFault, Node: "a", What: "kill"}}, 203)
 	f.Run.Events[0].TSec = nan
-	got := reporttest.Table(eventTable(f))
-	reporttest.Lines(t, "events", append(got[1:2], got[200:]...), "not recorded | fault | a | kill", "1.50 s | fault | a | kill",
+	got := reporttest.TableLines(eventTable(f))
+	reporttest.EqualLines(t, "events", append(got[1:2], got[200:]...), "not recorded | fault | a | kill", "1.50 s | fault | a | kill",
 		"… |  |  | 3 more in events.csv")
 }

@@ -19,7 +19,7 @@ import (
 type stageInfo struct {
 	component string // the part of the system that spends the time
 	activity  string // the work or the wait that the time is spent on
-	ink       chart.Ink
+	color     chart.ThemeColor
 }
 
 var stageInfos = map[string]stageInfo{
@@ -41,11 +41,11 @@ var stageInfos = map[string]stageInfo{
 const unaccountedLabel = "unaccounted"
 
 // addLatencyBreakdown adds the section with the latency breakdown of the traced operations.
-func addLatencyBreakdown(d *page.Document, f *stats.Facts) {
+func addLatencyBreakdown(d *page.Document, f *stats.RunStats) {
 	s := f.Run.Summary.Stages
 	if s == nil || len(s.Operations) == 0 {
 		d.Add("stages", "Latency breakdown",
-			page.Absent("No operation was traced: the run used --waterfall off, or the target does not support tracing."))
+			page.Placeholder("No operation was traced: the run used --waterfall off, or the target does not support tracing."))
 		return
 	}
 	blocks := []page.Block{page.Text("Over " + measuredPhaseName(f) +
@@ -61,14 +61,14 @@ func addLatencyBreakdown(d *page.Document, f *stats.Facts) {
 }
 
 // waterfallBlocks returns the latency breakdown of one operation.
-func waterfallBlocks(f *stats.Facts, op string, s result.StageSummary) []page.Block {
+func waterfallBlocks(f *stats.RunStats, op string, s result.StageSummary) []page.Block {
 	blocks := []page.Block{page.Heading(op), page.Text(tracedOperationsSentence(s) + multiRequestNote(op))}
 	for _, row := range s.Rows {
-		blocks = append(blocks, waterfallFigure(op, row))
+		blocks = append(blocks, waterfallChart(op, row))
 	}
 	if len(s.Rows) < 2 {
 		blocks = append(blocks,
-			page.Absent(fmt.Sprintf("Too few samples for a breakdown of %s; 500 are needed. Run longer, or with a smaller --waterfall.",
+			page.Placeholder(fmt.Sprintf("Too few samples for a breakdown of %s; 500 are needed. Run longer, or with a smaller --waterfall.",
 				missingPercentilesText(s.Rows))))
 	}
 	if s.Samples > 0 {
@@ -91,11 +91,11 @@ func missingPercentilesText(rows []result.StageRow) string {
 // tracedOperationsSentence states how many operations were traced.
 func tracedOperationsSentence(s result.StageSummary) string {
 	text := fmt.Sprintf("One operation in %s was traced; %s of %s returned a trace.",
-		display.Count(int64(s.Every)), display.Count(s.Answered), display.Count(s.Asked))
-	if s.Answered < s.Asked {
+		display.Count(int64(s.SamplingInterval)), display.Count(s.OpsWithStages), display.Count(s.SampledOps))
+	if s.OpsWithStages < s.SampledOps {
 		text += " The others failed, or their node does not support tracing."
 	}
-	if s.Samples < s.Answered {
+	if s.Samples < s.OpsWithStages {
 		text += fmt.Sprintf(" A uniform sample of %s was kept.", display.Count(s.Samples))
 	}
 	return text
@@ -122,17 +122,17 @@ func stagesShown(row result.StageRow) (out []string) {
 	return out
 }
 
-// waterfallFigure draws the mean stage times of the traced operations near one percentile as a waterfall.
-func waterfallFigure(op string, row result.StageRow) *page.Figure {
-	r := chart.Rows{
-		Unit: fmt.Sprintf("%s, operations near %s: from the intended start", op, row.At),
-		X:    chart.Times,
+// waterfallChart draws the mean stage times of the traced operations near one percentile as a waterfall.
+func waterfallChart(op string, row result.StageRow) *page.Figure {
+	r := chart.RowChart{
+		Unit: fmt.Sprintf("%s, operations near %s: from the intended start", op, row.Percentile),
+		X:    chart.UnitMicros,
 		Alt:  waterfallCaption(op, row),
 	}
 	from := 0.0
-	add := func(label string, us float64, ink chart.Ink) {
+	add := func(label string, us float64, ink chart.ThemeColor) {
 		r.Rows = append(r.Rows, chart.Row{Label: label, Text: fmt.Sprintf("%s, %s", display.Micros(us), stagePercent(us, row)),
-			Bars: []chart.Bar{{From: from, To: from + us, Ink: ink}}})
+			Bars: []chart.Bar{{From: from, To: from + us, Color: ink}}})
 		from += us
 	}
 	left := 0.0 // total time of the stages that are too short to show
@@ -142,19 +142,19 @@ func waterfallFigure(op string, row result.StageRow) *page.Figure {
 			continue
 		}
 		w := stageInfos[name]
-		add(stageLabel(name, w), row.StagesUS[name], w.ink)
+		add(stageLabel(name, w), row.StagesUS[name], w.color)
 	}
 	label := unaccountedLabel
 	if left > 0 {
 		label = "shorter stages, " + unaccountedLabel
 	}
-	add(label, max(0, left+row.RestUS), chart.Amber)
+	add(label, max(0, left+row.UnaccountedUS), chart.Amber)
 	r.Rows = append(r.Rows, chart.Row{
 		Label: "total",
 		Text:  display.Micros(row.ResponseUS),
-		Bars:  []chart.Bar{{To: row.ResponseUS, Ink: chart.Text}},
+		Bars:  []chart.Bar{{To: row.ResponseUS, Color: chart.Text}},
 	})
-	return page.Draw(fmt.Sprintf("stages-%s-%s", op, row.At), r.Alt, r, chart.Wide)
+	return page.Draw(fmt.Sprintf("stages-%s-%s", op, row.Percentile), r.Alt, r, chart.WideWidth)
 }
 
 func stageLabel(name string, w stageInfo) string {
@@ -177,17 +177,17 @@ func waterfallCaption(op string, row result.StageRow) string {
 	names := stagesShown(row)
 	slices.SortStableFunc(names, func(a, b string) int { return cmp.Compare(row.StagesUS[b], row.StagesUS[a]) })
 	text := fmt.Sprintf("%s of %s near %s (%s to %s) took %s on average",
-		display.Plural(row.Samples, "sample"), op, row.At, display.Micros(row.FromUS),
+		display.Plural(row.Samples, "sample"), op, row.Percentile, display.Micros(row.FromUS),
 		display.Micros(row.ToUS), display.Micros(row.ResponseUS))
 	for i, name := range names[:min(len(names), 2)] {
 		w := stageInfos[name]
 		text += []string{": ", ", then "}[i] + fmt.Sprintf("%s %s (%s)", stagePercent(row.StagesUS[name], row), name, w.activity)
 	}
-	return text + fmt.Sprintf("; no stage accounts for %s.", display.Micros(max(0, row.RestUS)))
+	return text + fmt.Sprintf("; no stage accounts for %s.", display.Micros(max(0, row.UnaccountedUS)))
 }
 
 // stageTable lists all stages of an operation that took any time.
-func stageTable(f *stats.Facts, op string, s result.StageSummary) *page.Table {
+func stageTable(f *stats.RunStats, op string, s result.StageSummary) *page.Table {
 	t := &page.Table{
 		Name:  "stages-" + op,
 		Label: "Stages of sampled operations: " + op,
@@ -195,7 +195,7 @@ func stageTable(f *stats.Facts, op string, s result.StageSummary) *page.Table {
 		Units: map[int]string{},
 	}
 	for _, row := range s.Rows {
-		t.Head = append(t.Head, "near "+row.At)
+		t.Head = append(t.Head, "near "+row.Percentile)
 	}
 	t.Head = append(t.Head, "own p50", "own p99")
 	for i := 1; i < len(t.Head); i++ {
@@ -214,8 +214,8 @@ func stageTable(f *stats.Facts, op string, s result.StageSummary) *page.Table {
 			line(name, w.component+": "+w.activity, func(r result.StageRow) float64 { return r.StagesUS[name] }, own)
 		}
 	}
-	line("sum of stages", "", func(r result.StageRow) float64 { return r.ResponseUS - r.RestUS }, result.StagePercentiles{})
-	line(unaccountedLabel, "the generator's own bookkeeping", func(r result.StageRow) float64 { return r.RestUS },
+	line("sum of stages", "", func(r result.StageRow) float64 { return r.ResponseUS - r.UnaccountedUS }, result.StagePercentiles{})
+	line(unaccountedLabel, "the generator's own bookkeeping", func(r result.StageRow) float64 { return r.UnaccountedUS },
 		result.StagePercentiles{})
 	all := f.Run.Summary.Operations[op].Response
 	line("total", "own percentiles cover all operations, traced or not",

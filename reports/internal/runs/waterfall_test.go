@@ -41,7 +41,7 @@ func TestAWaterfallThatCannotBeDrawnSaysWhy(t *testing.T) {
 	says := func(want string, change func(*result.Summary)) {
 		t.Helper()
 		var b bytes.Buffer
-		if err := page.Markdown(&b, Document(sampleFacts(t, change, nil))); err != nil {
+		if err := page.WriteMarkdown(&b, Document(sampleFacts(t, change, nil))); err != nil {
 			t.Fatal(err)
 		}
 		if !strings.Contains(b.String(), want) {
@@ -51,11 +51,11 @@ func TestAWaterfallThatCannotBeDrawnSaysWhy(t *testing.T) {
 	says("No operation was traced", func(s *result.Summary) { s.Stages = nil })
 	says("Too few samples for a breakdown of p99", nil)
 	says("Too few samples for a breakdown of the median or of p99", func(s *result.Summary) {
-		s.Stages.Operations = map[string]result.StageSummary{"get": {Every: 1000, Asked: 9, Answered: 0}}
+		s.Stages.Operations = map[string]result.StageSummary{"get": {SamplingInterval: 1000, SampledOps: 9, OpsWithStages: 0}}
 	})
 	says("does not support tracing", func(s *result.Summary) {
 		x := s.Stages.Operations["get"]
-		x.Asked += 5
+		x.SampledOps += 5
 		s.Stages.Operations["get"] = x
 	})
 }
@@ -64,7 +64,7 @@ func TestThePageTellsHowDevicesWereUsed(t *testing.T) {
 	f := sampleFacts(t, func(s *result.Summary) { s.Device = &result.Device{Profile: "nvme", Dilation: 20} }, nil)
 	var b bytes.Buffer
 	d := Document(f)
-	if err := page.Markdown(&b, d); err != nil {
+	if err := page.WriteMarkdown(&b, d); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"4 devices held records", "latencies here are 20 times those of the real device", "| node1 (/var/lib/headroom/node1.dev) | 6% | 0.07 | 700/s |"} {

@@ -93,15 +93,15 @@ func (e folderEntry) P99() string {
 type documentHeader struct {
 	Started  time.Time
 	Workload struct{ Name string }
-	Target   address.Text
+	Target   address.MaskedAddress
 	Verdicts []result.Verdict
 
-	Achieved *float64 `json:"achieved_ops_per_s"` // set for a run
-	All      struct {
+	AchievedRate *float64 `json:"achieved_ops_per_s"` // set for a run
+	All          struct {
 		Response result.Percentiles `json:"response_us"`
 	}
-	Answer   *float64           `json:"answer_ops_per_s"` // set for a rate search
-	Response result.Percentiles `json:"response_us"`
+	FoundRate *float64           `json:"answer_ops_per_s"` // set for a rate search
+	Response  result.Percentiles `json:"response_us"`
 }
 
 // readEntry returns the entry of the folder at path, if it has a report.
@@ -143,7 +143,7 @@ func (e *folderEntry) readMeasurement(document []byte) error {
 	if !h.Started.IsZero() {
 		e.Started = h.Started
 	}
-	e.rate = *cmp.Or(h.Achieved, h.Answer, &e.rate)
+	e.rate = *cmp.Or(h.AchievedRate, h.FoundRate, &e.rate)
 	e.p99US = *cmp.Or(h.All.Response.P99, h.Response.P99, &e.p99US)
 	if slices.Contains(h.All.Response.Infinite, "p99") {
 		e.p99US = math.Inf(1)

@@ -185,7 +185,7 @@ func (s *Server) renderCached(key string, render func() (*page.Document, error))
 		return nil, err
 	}
 	var b bytes.Buffer
-	if err := page.HTML(&b, d); err != nil {
+	if err := page.WriteHTML(&b, d); err != nil {
 		return nil, err
 	}
 	s.cache = append(s.cache, cachedPage{key, b.Bytes()})

@@ -21,15 +21,17 @@ func server(t *testing.T) (*Server, *int) {
 	root := t.TempDir()
 	dir := filepath.Join(root, "runs")
 	for i, name := range []string{"old", "week/new"} {
-		if err := sample.Large(filepath.Join(dir, name), sample.Size{Seconds: 2, Operations: 1, Nodes: 1, Samples: 9, Day: i}); err != nil {
+		if err := sample.WriteLarge(filepath.Join(dir, name),
+			sample.LargeRunConfig{Seconds: 2, Operations: 1, Nodes: 1, Samples: 9, Day: i}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := sample.Alter(filepath.Join(dir, "old"), func(s *result.Summary) { s.Workload.Name = "<script>alert(1)</script>" }); err != nil {
+	if err := sample.EditSummary(filepath.Join(dir, "old"), func(s *result.Summary) { s.Workload.Name = "<script>alert(1)</script>" }); err != nil {
 		t.Fatal(err)
 	}
 	// Beside the directory, and reachable by a link: neither may be shown.
-	if err := sample.Large(filepath.Join(root, "secret"), sample.Size{Seconds: 2, Operations: 1, Nodes: 1, Samples: 9}); err != nil {
+	if err := sample.WriteLarge(filepath.Join(root, "secret"),
+		sample.LargeRunConfig{Seconds: 2, Operations: 1, Nodes: 1, Samples: 9}); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Symlink(filepath.Join(root, "secret"), filepath.Join(dir, "link")); err != nil {
@@ -74,7 +76,7 @@ func TestTheListShowsResultsAndSortsByAnyColumn(t *testing.T) {
 		rate, p99 float64
 		verdict   result.Verdict
 	}{"old": {9000, 500, result.Verdict{Rule: "AUDIT", Level: result.Fail}}, "week/new": {10000, 2000, result.Verdict{Rule: "R10", Level: result.Warn}}} {
-		if err := sample.Alter(filepath.Join(s.cfg.Dir, name), func(s *result.Summary) {
+		if err := sample.EditSummary(filepath.Join(s.cfg.Dir, name), func(s *result.Summary) {
 			s.AchievedOpsPerSec, s.All.Response.P99, s.Verdicts = x.rate, &x.p99, []result.Verdict{x.verdict}
 		}); err != nil {
 			t.Fatal(err)

@@ -24,17 +24,17 @@ type NodeRow struct {
 	CPUPct          float64 // median, in percent of one core
 }
 
-// Derive computes the Facts of a run. run and problems are the results of Load.
-func Derive(run *result.Run, problems []string) *Facts {
-	f := &Facts{Run: run, Problems: problems}
+// Derive computes the RunStats of a run. run and problems are the results of Load.
+func Derive(run *result.Run, problems []string) *RunStats {
+	f := &RunStats{Run: run, Problems: problems}
 	f.Total = sumOperations(run)
 	f.Seconds = SecondsOf(run)
-	f.Redundancy = pendingMigrations(run)
-	f.Migrations = migrationPeriods(f.Redundancy)
-	f.Down = downPeriods(run)
+	f.MigrationBacklog = pendingMigrations(run)
+	f.Migrations = migrationPeriods(f.MigrationBacklog)
+	f.NodeDownSpans = downPeriods(run)
 	f.NodeRows = nodeRows(run)
-	f.Extras = readExtraColumns(run)
-	f.StopWrites = stopWritesPeriods(f.Extras)
+	f.ExtraColumns = readExtraColumns(run)
+	f.StopWrites = stopWritesPeriods(f.ExtraColumns)
 	f.Nodes = max(run.Summary.Generator.LocalNodes, len(run.Nodes))
 	f.readHosts()
 	f.readLatencies()
@@ -42,7 +42,7 @@ func Derive(run *result.Run, problems []string) *Facts {
 }
 
 // measuredEndSec returns the end of the measured phase in seconds.
-func (f *Facts) measuredEndSec() float64 {
+func (f *RunStats) measuredEndSec() float64 {
 	end := f.Run.Summary.DurationSec
 	if n := len(f.Seconds); n > 0 {
 		end = max(end, float64(f.Seconds[n-1].T+1))
@@ -50,12 +50,12 @@ func (f *Facts) measuredEndSec() float64 {
 	return end
 }
 
-// End returns the end of the time axis in seconds. The axis covers the measured phase and any
+// EndSec returns the end of the time axis in seconds. The axis covers the measured phase and any
 // later migrations and faults.
-func (f *Facts) End() float64 {
+func (f *RunStats) EndSec() float64 {
 	end := f.measuredEndSec()
-	for i, m := range f.Redundancy {
-		if m.Partitions > 0 || i > 0 && f.Redundancy[i-1].Partitions > 0 {
+	for i, m := range f.MigrationBacklog {
+		if m.Partitions > 0 || i > 0 && f.MigrationBacklog[i-1].Partitions > 0 {
 			end = max(end, m.T) // later samples show only idle nodes during the final audit
 		}
 	}
@@ -101,8 +101,8 @@ func SecondsOf(run *result.Run) []Second {
 }
 
 // countFailed counts the failed and in-doubt operations in the logs and seconds that m covers.
-func (f *Facts) countFailed(kind result.Kind, m mergeResult) (n int64) {
-	if kind == result.Lateness {
+func (f *RunStats) countFailed(kind result.Kind, m mergeResult) (n int64) {
+	if kind == result.SchedulingLag {
 		return 0 // an operation that failed was still submitted, late or not
 	}
 	if m.firstCorruptSecond == math.MaxInt {
@@ -122,11 +122,11 @@ func (f *Facts) countFailed(kind result.Kind, m mergeResult) (n int64) {
 
 // useSeriesLatencies takes the per-second latencies of the busiest operation from series.csv. It is used when
 // no interval log can be read, because the percentiles of several operations cannot be merged.
-func (f *Facts) useSeriesLatencies() {
+func (f *RunStats) useSeriesLatencies() {
 	var most int64
 	for _, op := range Operations(f.Run) {
 		if n := f.Run.Summary.Operations[op].Count; n > most {
-			most, f.SecondsOf = n, op
+			most, f.LatencyOp = n, op
 		}
 	}
 	index := map[int]int{}
@@ -134,7 +134,7 @@ func (f *Facts) useSeriesLatencies() {
 		index[s.T] = i
 	}
 	for _, r := range f.Run.Series {
-		if i, ok := index[r.TSec]; ok && r.Op == f.SecondsOf {
+		if i, ok := index[r.TSec]; ok && r.Op == f.LatencyOp {
 			s := &f.Seconds[i]
 			s.P50, s.P99, s.Max = r.ResponseP50US, r.ResponseP99US, r.ResponseMaxUS
 		}
@@ -144,7 +144,7 @@ func (f *Facts) useSeriesLatencies() {
 // steadySeconds returns the whole seconds after the warm-up that lie outside every fault's window.
 // If at least minSteadySeconds of them have all nodes up and no migration in progress, it returns only
 // those, and healthy is true.
-func (f *Facts) steadySeconds() (set map[int]bool, healthy bool) {
+func (f *RunStats) steadySeconds() (set map[int]bool, healthy bool) {
 	faultFree := map[int]bool{}
 	healthySeconds := map[int]bool{}
 	for _, s := range f.Seconds {
@@ -159,7 +159,7 @@ func (f *Facts) steadySeconds() (set map[int]bool, healthy bool) {
 			continue
 		}
 		faultFree[s.T] = true
-		if !overlapsAny(f.Migrations, from, to) && !overlapsAny(f.Down, from, to) {
+		if !overlapsAny(f.Migrations, from, to) && !overlapsAny(f.NodeDownSpans, from, to) {
 			healthySeconds[s.T] = true
 		}
 	}
@@ -169,7 +169,7 @@ func (f *Facts) steadySeconds() (set map[int]bool, healthy bool) {
 	return faultFree, false
 }
 
-func (f *Facts) outsideFaultWindows(from, to float64) bool {
+func (f *RunStats) outsideFaultWindows(from, to float64) bool {
 	for _, x := range f.Run.Summary.Faults {
 		if to > x.AtSec-faultWindowBeforeSec && from < x.AtSec+faultWindowAfterSec {
 			return false
@@ -190,13 +190,13 @@ func overlapsAny(spans []Span, from, to float64) bool {
 // unsteadyReason returns the load generator's reason why the run had no steady state, or "" if it had one or was not
 // checked. Only a warning, such as drift, or a failure counts. The note that faults or a schedule left too few seconds
 // to check does not.
-func (f *Facts) unsteadyReason() string {
+func (f *RunStats) unsteadyReason() string {
 	s := f.Run.Summary.Steady
 	for _, v := range f.Run.Summary.Verdicts {
 		switch {
 		case v.Rule != result.RuleSteadyState:
-		case v.Level == result.Warn && s.Rule != "" && !s.Reached && s.Why != "":
-			return s.Why
+		case v.Level == result.Warn && s.Rule != "" && !s.Reached && s.Reason != "":
+			return s.Reason
 		case v.Level == result.Fail:
 			return v.Text
 		}
@@ -205,13 +205,13 @@ func (f *Facts) unsteadyReason() string {
 }
 
 // summarizeSteady summarizes the steady seconds in set, whose response times are in response.
-func (f *Facts) summarizeSteady(set map[int]bool, healthy bool, response *hlog.Counts) Steady {
-	s := Steady{Seconds: len(set), Healthy: healthy, Why: f.unsteadyReason()}
-	if s.Why != "" {
+func (f *RunStats) summarizeSteady(set map[int]bool, healthy bool, response *hlog.Counts) SteadyState {
+	s := SteadyState{Seconds: len(set), Healthy: healthy, WhyNotSteady: f.unsteadyReason()}
+	if s.WhyNotSteady != "" {
 		return s
 	}
 	if len(set) < minSteadySeconds {
-		s.Why = fmt.Sprintf("only %s outside fault windows, %d needed", display.Plural(len(set), "whole second"), minSteadySeconds)
+		s.WhyNotSteady = fmt.Sprintf("only %s outside fault windows, %d needed", display.Plural(len(set), "whole second"), minSteadySeconds)
 		return s
 	}
 	var rates, offered []float64
@@ -223,7 +223,7 @@ func (f *Facts) summarizeSteady(set map[int]bool, healthy bool, response *hlog.C
 			failed += x.Failed
 		}
 	}
-	s.OK = true
+	s.Reached = true
 	s.Rate, s.Offered = Median(rates), Median(offered)
 	s.Response = result.Summarize(response.Histogram(), failed)
 	return s
@@ -231,7 +231,7 @@ func (f *Facts) summarizeSteady(set map[int]bool, healthy bool, response *hlog.C
 
 // pendingMigrations sums the pending migrations of all nodes over time. Each sample of a node counts
 // until its next one.
-func pendingMigrations(run *result.Run) []Redundancy {
+func pendingMigrations(run *result.Run) []MigrationBacklog {
 	type sample struct {
 		node string
 		s    result.NodeSample
@@ -249,9 +249,9 @@ func pendingMigrations(run *result.Run) []Redundancy {
 		}
 	}
 	slices.SortFunc(all, func(a, b sample) int { return cmp.Or(cmp.Compare(a.s.TSec, b.s.TSec), cmp.Compare(a.node, b.node)) })
-	var out []Redundancy
+	var out []MigrationBacklog
 	last := map[string]result.NodeSample{}
-	sum := Redundancy{}
+	sum := MigrationBacklog{}
 	for _, x := range all {
 		was := last[x.node]
 		if !x.s.Up {
@@ -271,12 +271,12 @@ func pendingMigrations(run *result.Run) []Redundancy {
 }
 
 // migrationPeriods returns the spans in which partitions were left to migrate.
-func migrationPeriods(list []Redundancy) []Span {
-	return periods(list, "", func(m Redundancy) (float64, bool) { return m.T, m.Partitions > 0 })
+func migrationPeriods(list []MigrationBacklog) []Span {
+	return spansWhere(list, "", func(m MigrationBacklog) (float64, bool) { return m.T, m.Partitions > 0 })
 }
 
-// periods returns the spans in which a condition holds. at returns a sample's time, and whether the condition holds then.
-func periods[T any](samples []T, node string, at func(T) (float64, bool)) (out []Span) {
+// spansWhere returns the spans in which a condition holds. at returns a sample's time, and whether the condition holds then.
+func spansWhere[T any](samples []T, node string, at func(T) (float64, bool)) (out []Span) {
 	open := false
 	for _, s := range samples {
 		t, holds := at(s)
@@ -300,7 +300,7 @@ func downPeriods(run *result.Run) []Span {
 	open := map[string]int{}
 	for _, x := range run.Summary.Faults {
 		i, isOpen := open[x.Node]
-		switch x.What {
+		switch x.Action {
 		case "kill", "term", "stop":
 			if !isOpen {
 				open[x.Node] = len(out)
@@ -318,7 +318,7 @@ func downPeriods(run *result.Run) []Span {
 
 func unresponsivePeriods(run *result.Run) (out []Span) {
 	for _, node := range slices.Sorted(maps.Keys(run.Nodes)) {
-		out = append(out, periods(run.Nodes[node], node, func(s result.NodeSample) (float64, bool) { return max(0, s.TSec), !s.Up })...)
+		out = append(out, spansWhere(run.Nodes[node], node, func(s result.NodeSample) (float64, bool) { return max(0, s.TSec), !s.Up })...)
 	}
 	return slices.DeleteFunc(out, func(s Span) bool { return s.To <= 0 || s.From >= run.Summary.DurationSec })
 }

@@ -30,7 +30,8 @@ func TestSteadyResultsComeFromTheSteadySecondsOnly(t *testing.T) {
 	}
 	seconds[0].OK = sample.Latencies{90_000: 500}
 	dir := t.TempDir()
-	if err := sample.Exact(dir, result.Summary{DurationSec: 7, Steady: result.Steady{Reached: true, FromSec: 1}}, seconds); err != nil {
+	if err := sample.WriteExact(dir, result.Summary{DurationSec: 7, Steady: result.SteadyState{Reached: true, FromSec: 1}},
+		seconds); err != nil {
 		t.Fatal(err)
 	}
 	got := load(t, dir).Steady
@@ -39,13 +40,13 @@ func TestSteadyResultsComeFromTheSteadySecondsOnly(t *testing.T) {
 	same(t, "percentiles", percentileList(got.Response), []float64{400, 400, 1500, nan, nan})
 	got.Response = result.Percentiles{}
 	same(t, "steady state", got,
-		Steady{OK: true, Healthy: true, Seconds: 6, Rate: Interval{1035, 1010, 1060, 6}, Offered: Interval{1135, 1110, 1160, 6}})
+		SteadyState{Reached: true, Healthy: true, Seconds: 6, Rate: Interval{1035, 1010, 1060, 6}, Offered: Interval{1135, 1110, 1160, 6}})
 }
 
 func TestSteadySecondsHaveExactBoundaries(t *testing.T) {
 	check := func(name string, s result.Summary, down, migrations []Span, healthy bool, want ...int) {
 		t.Helper()
-		f := &Facts{Run: &result.Run{Summary: s}, Down: down, Migrations: migrations}
+		f := &RunStats{Run: &result.Run{Summary: s}, NodeDownSpans: down, Migrations: migrations}
 		for s := range 10 {
 			f.Seconds = append(f.Seconds, Second{T: s})
 		}
@@ -60,7 +61,7 @@ func TestSteadySecondsHaveExactBoundaries(t *testing.T) {
 	check("cut last second", result.Summary{DurationSec: 7.99}, nil, nil, true, 0, 1, 2, 3, 4, 5, 6)
 	check("rounded duration", result.Summary{DurationSec: 7.9995}, nil, nil, true, 0, 1, 2, 3, 4, 5, 6, 7)
 	check("less than a second", result.Summary{DurationSec: 0.5}, nil, nil, false)
-	check("no steady state", result.Summary{DurationSec: 3, Steady: result.Steady{FromSec: 2}}, nil, nil, false, 0, 1, 2)
+	check("no steady state", result.Summary{DurationSec: 3, Steady: result.SteadyState{FromSec: 2}}, nil, nil, false, 0, 1, 2)
 	check("six healthy seconds", result.Summary{}, []Span{{From: 1, To: 3}}, []Span{{From: 5.5, To: 6.5}}, true, 0, 3, 4, 7, 8, 9)
 	check("five healthy seconds", result.Summary{}, []Span{{From: 1, To: 6}}, nil, false, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9)
 }
@@ -83,28 +84,28 @@ func TestRedundancyAddsTheLatestSampleOfEachNode(t *testing.T) {
 		"b":      {left(1, 12, 500), left(2, 5, 100), {TSec: 2.5, PartitionsLeft: 5, BytesLeft: 100}},
 		"idle":   {left(4.5, 0, 0)},
 		"silent": {left(0.5, -1, -1), {TSec: 0.7}}}}, nil)
-	same(t, "redundancy", f.Redundancy,
-		[]Redundancy{{0, 0, 0}, {1, 42, 1200}, {2, 35, 800}, {2.5, 30, 700}, {3, 1, 20}, {4, 0, 0}, {4.5, 0, 0}, {5, 0, 0}})
+	same(t, "redundancy", f.MigrationBacklog,
+		[]MigrationBacklog{{0, 0, 0}, {1, 42, 1200}, {2, 35, 800}, {2.5, 30, 700}, {3, 1, 20}, {4, 0, 0}, {4.5, 0, 0}, {5, 0, 0}})
 	same(t, "migrations", f.Migrations, []Span{{From: 1, To: 4}})
-	same(t, "end of the time axis", f.End(), 4)
+	same(t, "end of the time axis", f.EndSec(), 4)
 	same(t, "nodes", f.Nodes, 4)
-	same(t, "unfinished migration", migrationPeriods([]Redundancy{{T: 1, Partitions: 1}, {T: 2}, {T: 3, Partitions: 2}}),
+	same(t, "unfinished migration", migrationPeriods([]MigrationBacklog{{T: 1, Partitions: 1}, {T: 2}, {T: 3, Partitions: 2}}),
 		[]Span{{From: 1, To: 2}, {From: 3, To: inf}})
 }
 
 func TestTimeAxisCoversSecondsFaultsAndMigrations(t *testing.T) {
-	f := &Facts{Run: &result.Run{}}
-	same(t, "empty run", f.End(), 1)
+	f := &RunStats{Run: &result.Run{}}
+	same(t, "empty run", f.EndSec(), 1)
 	f.Run.Summary.DurationSec = 2.5
-	same(t, "duration", f.End(), 2.5)
+	same(t, "duration", f.EndSec(), 2.5)
 	f.Seconds = []Second{{T: 2}}
-	same(t, "last second", f.End(), 3)
+	same(t, "last second", f.EndSec(), 3)
 	f.Run.Summary.Faults = []result.Fault{{AtSec: 4.5}}
-	same(t, "late fault", f.End(), 4.5)
-	f.Redundancy = []Redundancy{{T: 6, Partitions: 1}}
-	same(t, "unfinished migration", f.End(), 6)
-	f.Redundancy = append(f.Redundancy, Redundancy{T: 7}, Redundancy{T: 8})
-	same(t, "finished migration", f.End(), 7)
+	same(t, "late fault", f.EndSec(), 4.5)
+	f.MigrationBacklog = []MigrationBacklog{{T: 6, Partitions: 1}}
+	same(t, "unfinished migration", f.EndSec(), 6)
+	f.MigrationBacklog = append(f.MigrationBacklog, MigrationBacklog{T: 7}, MigrationBacklog{T: 8})
+	same(t, "finished migration", f.EndSec(), 7)
 }
 
 func TestNodesAreDownFromAStopToTheirReturn(t *testing.T) {
@@ -112,15 +113,15 @@ func TestNodesAreDownFromAStopToTheirReturn(t *testing.T) {
 	for i, x := range [][2]string{
 		{"start", "a"}, {"stop", "a"}, {"term", "b"}, {"kill", "a"}, {"cont", "a"}, {"start", "b"}, {"cut", "b"}, {"kill", "a"},
 	} {
-		run.Summary.Faults = append(run.Summary.Faults, result.Fault{AtSec: float64(i + 1), What: x[0], Node: x[1]})
+		run.Summary.Faults = append(run.Summary.Faults, result.Fault{AtSec: float64(i + 1), Action: x[0], Node: x[1]})
 	}
-	same(t, "local nodes", Derive(run, nil).Down, []Span{{2, 5, "a"}, {3, 6, "b"}, {8, inf, "a"}})
+	same(t, "local nodes", Derive(run, nil).NodeDownSpans, []Span{{2, 5, "a"}, {3, 6, "b"}, {8, inf, "a"}})
 
 	run.Summary.Servers = make([]result.Server, 1)
 	run.Nodes = map[string][]result.NodeSample{
 		"a": {{TSec: -4}, {TSec: -3, Up: true}, {TSec: 4}, {TSec: 5}, {TSec: 6, Up: true}, {TSec: 7, Up: true}, {TSec: 20}},
 		"b": {{TSec: -1}, {TSec: 0.5, Up: true}, {TSec: 19}}}
-	same(t, "remote servers", Derive(run, nil).Down, []Span{{4, 6, "a"}, {0, 0.5, "b"}, {19, inf, "b"}})
+	same(t, "remote servers", Derive(run, nil).NodeDownSpans, []Span{{4, 6, "a"}, {0, 0.5, "b"}, {19, inf, "b"}})
 }
 
 func TestNodeRowsSummarizeTheSamplesOfRunningNodes(t *testing.T) {
@@ -147,7 +148,7 @@ func TestExtraColumnsAndStoppedWritesAreReadByNode(t *testing.T) {
 	put(t, dir, "nodes/a.csv", "t_s"+known+",stop_writes,queue\n1"+known+",0,7\nx"+known+",1,9\n3"+known+",1,inf\n4"+known+",1\n")
 	put(t, dir, "nodes/b.csv", "t_s"+known+",stop_writes\n2"+known+",1\n2.5"+known+",\n")
 	f := Derive(&result.Run{Dir: dir, Nodes: map[string][]result.NodeSample{"a": nil, "b": nil}}, nil)
-	same(t, "columns", f.Extras, []Extra{
+	same(t, "columns", f.ExtraColumns, []ExtraColumn{
 		{"queue", map[string][]Sample{"a": {{1, 7}, {3, nan}}}},
 		{"stop_writes", map[string][]Sample{"a": {{1, 0}, {3, 1}, {4, 1}}, "b": {{2, 1}, {2.5, nan}}}}})
 	same(t, "stopped writes", f.StopWrites, []Span{{2, 2.5, "b"}, {3, inf, "a"}})

@@ -19,8 +19,8 @@ const numKnownColumns = 10
 // maxExtraColumns is the maximum number of additional columns that are read.
 const maxExtraColumns = 24
 
-// Extra is an additional column of nodes/NODE.csv: one metric of each node or device.
-type Extra struct {
+// ExtraColumn is an additional column of nodes/NODE.csv: one metric of each node or device.
+type ExtraColumn struct {
 	Column string
 	Nodes  map[string][]Sample
 }
@@ -32,8 +32,8 @@ type Sample struct{ T, Value float64 }
 const stopWritesColumn = "stop_writes"
 
 // readExtraColumns reads the additional columns of all nodes, sorted by name.
-func readExtraColumns(run *result.Run) []Extra {
-	byName := map[string]*Extra{}
+func readExtraColumns(run *result.Run) []ExtraColumn {
+	byName := map[string]*ExtraColumn{}
 	for node := range run.Nodes {
 		f, err := os.Open(filepath.Join(run.Dir, "nodes", filepath.Base(node)+".csv"))
 		if err != nil {
@@ -42,7 +42,7 @@ func readExtraColumns(run *result.Run) []Extra {
 		readNodeExtraColumns(io.LimitReader(f, maxFileBytes), node, byName)
 		f.Close()
 	}
-	var out []Extra
+	var out []ExtraColumn
 	for _, e := range byName {
 		out = append(out, *e)
 	}
@@ -50,7 +50,7 @@ func readExtraColumns(run *result.Run) []Extra {
 	return out
 }
 
-func readNodeExtraColumns(in io.Reader, node string, byName map[string]*Extra) {
+func readNodeExtraColumns(in io.Reader, node string, byName map[string]*ExtraColumn) {
 	r := csv.NewReader(in)
 	r.FieldsPerRecord, r.ReuseRecord = -1, true
 	header, err := r.Read()
@@ -77,7 +77,7 @@ func readNodeExtraColumns(in io.Reader, node string, byName map[string]*Extra) {
 			}
 			e := byName[name]
 			if e == nil {
-				e = &Extra{Column: name, Nodes: map[string][]Sample{}}
+				e = &ExtraColumn{Column: name, Nodes: map[string][]Sample{}}
 				byName[name] = e
 			}
 			e.Nodes[node] = append(e.Nodes[node], Sample{t, v})
@@ -86,14 +86,14 @@ func readNodeExtraColumns(in io.Reader, node string, byName map[string]*Extra) {
 }
 
 // stopWritesPeriods returns the periods in which a node rejected writes.
-func stopWritesPeriods(list []Extra) []Span {
+func stopWritesPeriods(list []ExtraColumn) []Span {
 	var out []Span
 	for _, e := range list {
 		if e.Column != stopWritesColumn {
 			continue
 		}
 		for node, samples := range e.Nodes {
-			out = append(out, periods(samples, node, func(s Sample) (float64, bool) { return s.T, s.Value > 0 })...)
+			out = append(out, spansWhere(samples, node, func(s Sample) (float64, bool) { return s.T, s.Value > 0 })...)
 		}
 	}
 	sort.Slice(out, func(i, j int) bool { return out[i].From < out[j].From })

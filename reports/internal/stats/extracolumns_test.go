@@ -68,7 +68,7 @@ func TestFurtherColumnsOfNodesAreShown(t *testing.T) {
 		setStopWrites(t, dir, "node2", func(i int) bool { return i == 7 || i > 40 && i <= 60 })
 	})
 	var busy []Sample
-	for _, e := range f.Extras {
+	for _, e := range f.ExtraColumns {
 		if e.Column == "device_busy_pct" {
 			busy = e.Nodes["node2"]
 		}

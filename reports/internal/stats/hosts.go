@@ -21,7 +21,7 @@ type Host struct {
 }
 
 // readHosts fills in Hosts from hosts.json and hosts.csv.
-func (f *Facts) readHosts() {
+func (f *RunStats) readHosts() {
 	if _, err := os.Stat(filepath.Join(f.Run.Dir, result.HostsFile)); errors.Is(err, fs.ErrNotExist) {
 		return
 	}

@@ -33,7 +33,7 @@ func roundBinWidth(span float64, n int) int {
 // microseconds: NaN if nothing completed, and +Inf if the percentile falls among failed operations.
 type Bin struct {
 	T       int // first second
-	Seconds int // number of seconds with data, at most Facts.Step
+	Seconds int // number of seconds with data, at most RunStats.BinSeconds
 	// OK and Offered are the mean completed and offered operations per second. OKLow and OKHigh are the lowest and
 	// highest number completed in one second.
 	OK, OKLow, OKHigh, Offered float64
@@ -45,7 +45,7 @@ type Bin struct {
 
 // timeline collects latencies over time while the logs are read.
 type timeline struct {
-	facts          *Facts
+	facts          *RunStats
 	failedBySecond map[int]map[string]int64 // failed and in-doubt operations, by second and operation
 	indexOfSecond  map[int]int              // maps a second to its index in facts.Seconds
 	steadySeconds  map[int]bool
@@ -60,9 +60,9 @@ type timeline struct {
 
 // readLatencies reads the interval logs, once for each kind of latency. It computes the percentiles of
 // each second and bin, the heat map, the windows, the steady state and the percentile curves.
-func (f *Facts) readLatencies() {
+func (f *RunStats) readLatencies() {
 	steady, healthy := f.steadySeconds()
-	f.Step = roundBinWidth(f.measuredEndSec(), maxBins)
+	f.BinSeconds = roundBinWidth(f.measuredEndSec(), maxBins)
 	tl := newTimeline(f, steady)
 	kinds := make([]struct {
 		sum *hlog.Counts
@@ -96,7 +96,7 @@ func (f *Facts) readLatencies() {
 	f.Steady = f.summarizeSteady(steady, healthy, tl.steadyCounts)
 }
 
-func newTimeline(f *Facts, steady map[int]bool) *timeline {
+func newTimeline(f *RunStats, steady map[int]bool) *timeline {
 	tl := &timeline{facts: f, steadySeconds: steady, indexOfSecond: map[int]int{},
 		failedBySecond: map[int]map[string]int64{}, bins: map[int]*Bin{},
 		secondCounts: hlog.NewCounts(), binCounts: hlog.NewCounts(), allCounts: hlog.NewCounts(), steadyCounts: hlog.NewCounts(),
@@ -128,7 +128,7 @@ func (tl *timeline) addSecond(t int, parts []opInterval) {
 		failed += n
 	}
 	tl.secondCounts.Infinite = failed
-	if at := t - floorMod(t, tl.facts.Step); at != tl.binStart {
+	if at := t - floorMod(t, tl.facts.BinSeconds); at != tl.binStart {
 		tl.closeBin()
 		tl.binStart = at
 	}
@@ -166,16 +166,16 @@ func (tl *timeline) closeBin() {
 
 func (tl *timeline) finish() {
 	tl.closeBin()
-	tl.facts.Heat = tl.heat.finish()
+	tl.facts.HeatMap = tl.heat.finish()
 	tl.facts.Windows = tl.windows.finish()
 }
 
 // buildBins combines the counts of series.csv with the latencies of the interval logs.
-func (f *Facts) buildBins(latency map[int]*Bin) []Bin {
+func (f *RunStats) buildBins(latency map[int]*Bin) []Bin {
 	var out []Bin
 	nan := math.NaN()
 	for _, s := range f.Seconds {
-		at := s.T - floorMod(s.T, f.Step)
+		at := s.T - floorMod(s.T, f.BinSeconds)
 		if n := len(out); n == 0 || out[n-1].T != at {
 			b := Bin{T: at, P50: nan, P99: nan, P999: nan, Max: nan, P99Low: nan, P99High: nan, OKLow: math.Inf(1)}
 			if l := latency[at]; l != nil {
@@ -195,7 +195,7 @@ func (f *Facts) buildBins(latency map[int]*Bin) []Bin {
 			}
 			b.P99Low, b.P99High = min(b.P99Low, s.P99), max(b.P99High, s.P99)
 		}
-		if f.Step == 1 { // without interval logs, the seconds hold the latencies of series.csv
+		if f.BinSeconds == 1 { // without interval logs, the seconds hold the latencies of series.csv
 			b.P50, b.P99, b.Max = s.P50, s.P99, s.Max
 		}
 	}
@@ -218,10 +218,10 @@ func EachInterval(run *result.Run, visit func(t int, op string, bins []hlog.Bin)
 	return m.problems, len(m.openedOps) > 0
 }
 
-// Totals returns the response percentiles over all operations of a run. Failed operations count as
+// OverallPercentiles returns the response percentiles over all operations of a run. Failed operations count as
 // infinite latency.
-func Totals(run *result.Run) result.Percentiles {
-	f := &Facts{Run: run}
+func OverallPercentiles(run *result.Run) result.Percentiles {
+	f := &RunStats{Run: run}
 	sum, m := sumLogs(run, result.Response)
 	sum.Infinite = f.countFailed(result.Response, m)
 	return result.Summarize(sum.Histogram(), sum.Infinite)

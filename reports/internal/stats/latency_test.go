@@ -29,13 +29,13 @@ func same[T any](t *testing.T, name string, got, want T) {
 func writeExactRun(t *testing.T, durationSec float64, seconds ...sample.Second) string {
 	t.Helper()
 	dir := t.TempDir()
-	if err := sample.Exact(dir, result.Summary{DurationSec: durationSec}, seconds); err != nil {
+	if err := sample.WriteExact(dir, result.Summary{DurationSec: durationSec}, seconds); err != nil {
 		t.Fatal(err)
 	}
 	return dir
 }
 
-func load(t *testing.T, dir string) *Facts {
+func load(t *testing.T, dir string) *RunStats {
 	t.Helper()
 	run, problems, err := Load(dir)
 	if err != nil {
@@ -57,7 +57,7 @@ func percentileList(p result.Percentiles) (out []float64) {
 
 func TestPercentilesOfASecondCoverAllOperations(t *testing.T) {
 	f := load(t, writeExactRun(t, 4,
-		sample.Second{T: 0, Op: "get", OK: sample.Ladder(1), Backlog: 7},
+		sample.Second{T: 0, Op: "get", OK: sample.DistinctPercentiles(1), Backlog: 7},
 		// Of 200 operations, the 100th is a get and the 198th a put.
 		sample.Second{T: 1, Op: "get", OK: sample.Latencies{500: 100, 800: 50}},
 		sample.Second{T: 1, Op: "put", OK: sample.Latencies{2000: 48, 9000: 2}},
@@ -74,7 +74,7 @@ func TestPercentilesOfASecondCoverAllOperations(t *testing.T) {
 		P50: 400, P99: 1500, P999: 6000, Max: 20000, P99Low: 1500, P99High: 1500})
 	same(t, "last bin", f.Bins[3], Bin{T: 3, Seconds: 1, Offered: 5, P50: nan, P99: nan, P999: nan, Max: nan, P99Low: nan, P99High: nan})
 	same(t, "problems", f.Problems, nil)
-	same(t, "operation of the seconds", f.SecondsOf, "")
+	same(t, "operation of the seconds", f.LatencyOp, "")
 
 	visited := map[int]int64{}
 	_, ok := EachInterval(f.Run, func(t int, _ string, bins []hlog.Bin) {
@@ -88,9 +88,9 @@ func TestPercentilesOfASecondCoverAllOperations(t *testing.T) {
 }
 
 // longRun has 401 seconds: bins of 2 s, heat map columns of 5 s, and windows of 2 s per operation.
-func longRun(t *testing.T) *Facts {
+func longRun(t *testing.T) *RunStats {
 	return load(t, writeExactRun(t, 401,
-		sample.Second{T: 2, Op: "get", OK: sample.Ladder(1), Backlog: 30},
+		sample.Second{T: 2, Op: "get", OK: sample.DistinctPercentiles(1), Backlog: 30},
 		sample.Second{T: 3, Op: "get", OK: sample.Latencies{300: 1497, 400: 3, 600: 1470, 1200: 3, 3000: 24, 6000: 3}, Backlog: 10},
 		sample.Second{T: 4, Op: "put", OK: sample.Latencies{500: 298}, Failed: 2},
 		sample.Second{T: 5, Op: "put", OK: sample.Latencies{800: 699}, InDoubt: 1}))
@@ -98,7 +98,7 @@ func longRun(t *testing.T) *Facts {
 
 func TestABinMergesTheHistogramsOfItsSeconds(t *testing.T) {
 	f := longRun(t)
-	same(t, "step", f.Step, 2)
+	same(t, "step", f.BinSeconds, 2)
 	same(t, "bins", f.Bins, []Bin{
 		// Cumulative counts of the 4,000 operations: 2,000 at 400 µs, 3,959 at 1,000 µs, 3,962 at
 		// 1,200 µs, 3,995 at 3,000 µs and 3,999 at 6,000 µs. The p99 of second 3 is its 2,970th value.
@@ -115,17 +115,17 @@ func TestHeatMapHasSixRowsPerDecade(t *testing.T) {
 		sample.Second{T: 3, Op: "get", OK: sample.Latencies{110: 8, 500: 3}, InDoubt: 1},
 		sample.Second{T: 5, Op: "get", OK: sample.Latencies{250: 1}}))
 	// The edges of the rows are 10^(12/6) = 100, 147, 215, 316, 464 and 681 µs.
-	same(t, "heat map", f.Heat, &Heat{Step: 2, First: 12, Rows: 5, Most: 19, Column: []HeatColumn{
+	same(t, "heat map", f.HeatMap, &HeatMap{Step: 2, FirstRow: 12, Rows: 5, MaxCount: 19, Columns: []HeatColumn{
 		{T: 2, Counts: []int64{5 + 6 + 8, 7, 0, 0, 3}, Failed: 3},
 		{T: 4, Counts: []int64{0, 0, 1, 0, 0}}}})
-	same(t, "edges", []float64{f.Heat.Low(0), f.Heat.Low(3), f.Heat.Low(6)}, []float64{100, 316.2, 1000})
+	same(t, "edges", []float64{f.HeatMap.RowLowerEdge(0), f.HeatMap.RowLowerEdge(3), f.HeatMap.RowLowerEdge(6)}, []float64{100, 316.2, 1000})
 
 	// The shortest bucket ends at 127 ns, in the row from 0.1 µs. Ten minutes are 10^8.78 µs.
-	h := load(t, writeExactRun(t, 1, sample.Second{Op: "get", OK: sample.Latencies{0: 1, 599e6: 1}})).Heat
-	same(t, "extreme rows", []int{h.First, h.Rows}, []int{-6, 6 + 52 + 1})
-	h = load(t, writeExactRun(t, 1, sample.Second{Op: "get", OK: sample.Latencies{120: 1}})).Heat
-	same(t, "one row", []int{h.First, h.Rows}, []int{12, 1})
-	same(t, "no completed operation", load(t, writeExactRun(t, 1, sample.Second{Op: "get", Failed: 3})).Heat, nil)
+	h := load(t, writeExactRun(t, 1, sample.Second{Op: "get", OK: sample.Latencies{0: 1, 599e6: 1}})).HeatMap
+	same(t, "extreme rows", []int{h.FirstRow, h.Rows}, []int{-6, 6 + 52 + 1})
+	h = load(t, writeExactRun(t, 1, sample.Second{Op: "get", OK: sample.Latencies{120: 1}})).HeatMap
+	same(t, "one row", []int{h.FirstRow, h.Rows}, []int{12, 1})
+	same(t, "no completed operation", load(t, writeExactRun(t, 1, sample.Second{Op: "get", Failed: 3})).HeatMap, nil)
 }
 
 func TestStepIsTheSmallestRoundWidthThatFits(t *testing.T) {
@@ -135,7 +135,7 @@ func TestStepIsTheSmallestRoundWidthThatFits(t *testing.T) {
 		full := float64(400 * w)
 		same(t, "steps at and beyond a full chart", []int{roundBinWidth(full, 400), roundBinWidth(full+1, 400)}, widths[i:i+2])
 	}
-	same(t, "step of 400 s", Derive(&result.Run{Summary: result.Summary{DurationSec: 400}}, nil).Step, 1)
+	same(t, "step of 400 s", Derive(&result.Run{Summary: result.Summary{DurationSec: 400}}, nil).BinSeconds, 1)
 }
 
 // window is one decoded record of WindowGroup.Data. Counts maps microseconds, rounded to 10, to operations.
@@ -167,7 +167,7 @@ func decode(t *testing.T, g WindowGroup) (out []window) {
 		w, index := window{FromSec: next() * g.Step, Failed: next(), Counts: map[int]int{}}, -1
 		for range next() {
 			index += next()
-			low, high := hlog.Value(int32(index))
+			low, high := hlog.BucketRange(int32(index))
 			us := int(high / 10_000 * 10)
 			if int64(us)*1000 < low {
 				t.Fatalf("bucket %d holds none of the recorded values", index)
@@ -205,7 +205,8 @@ func TestWindowsAreMergedUntilTheyFitTheirBudget(t *testing.T) {
 		g := newWindowGroup("get", 5)
 		for i, at := range []int{0, 5, 20} {
 			g.moveTo(at)
-			g.currentCounts.Add([]hlog.Bin{{Index: hlog.Index(300_000), Count: int64(2 + i)}, {Index: hlog.Index(900_000), Count: 7}})
+			g.currentCounts.Add([]hlog.Bin{{Index: hlog.BucketIndex(300_000), Count: int64(2 + i)},
+				{Index: hlog.BucketIndex(900_000), Count: 7}})
 			g.currentCounts.Infinite = int64(1 + i)
 		}
 		return g
@@ -228,10 +229,10 @@ func TestCurvesCountFailedOperationsExceptInTheSchedulingLag(t *testing.T) {
 	same(t, "response", percentileList(f.Curves[0].Percentiles), []float64{4000, 8000, 16000, nan, nan})
 	same(t, "service", percentileList(f.Curves[1].Percentiles), []float64{3000, 6000, 12000, nan, nan})
 	same(t, "scheduling lag", percentileList(f.Curves[2].Percentiles), []float64{1000, 2000, 4000, 10000, 10000})
-	same(t, "totals", percentileList(Totals(f.Run)), []float64{4000, 8000, 16000, nan, nan})
+	same(t, "totals", percentileList(OverallPercentiles(f.Run)), []float64{4000, 8000, 16000, nan, nan})
 	for i, samples := range []int64{10_000, 10_000, 9980} {
-		if c := f.Curves[i]; c.Kind != result.Kinds[i] || c.Percentiles.Samples != samples || c.FiniteTo != 9980/float64(samples) {
-			t.Errorf("%s curve has %d samples and is finite to %v, want 9,980 of %d", c.Kind, c.Percentiles.Samples, c.FiniteTo, samples)
+		if c := f.Curves[i]; c.Kind != result.Kinds[i] || c.Percentiles.Samples != samples || c.CompletedShare != 9980/float64(samples) {
+			t.Errorf("%s curve has %d samples and is finite to %v, want 9,980 of %d", c.Kind, c.Percentiles.Samples, c.CompletedShare, samples)
 		}
 	}
 	// A curve has 50 points per nine, up to half a sample: log10(20,000) = 4.301 nines.
@@ -241,9 +242,9 @@ func TestCurvesCountFailedOperationsExceptInTheSchedulingLag(t *testing.T) {
 		[]Quantile{{0, 4000}, {0.6838, 8000}, {0.9684, 16000}, {0.9968, 40000}, {0.999, inf}})
 	same(t, "nines of the last two of these", []float64{-math.Log10(1 - c.Points[125].P), -math.Log10(1 - c.Points[150].P)}, []float64{2.5, 3})
 	// n >= 6.6349 p/(1-p) holds up to 1-p = 1/1508.2, which is 3.178 nines.
-	same(t, "supported nines", -math.Log10(1-c.Supported), 3.17)
+	same(t, "supported nines", -math.Log10(1-c.MaxSupportedQuantile), 3.17)
 	empty := CurveOf(hlog.NewCounts())
-	same(t, "empty curve", []float64{empty.FiniteTo, empty.Supported, float64(len(empty.Points))}, []float64{1, 0, 0})
+	same(t, "empty curve", []float64{empty.CompletedShare, empty.MaxSupportedQuantile, float64(len(empty.Points))}, []float64{1, 0, 0})
 }
 
 // edit replaces the lines of a file of a run folder.
@@ -303,10 +304,10 @@ func TestWithoutLogsTheSecondsShowTheBusiestOperation(t *testing.T) {
 			{TSec: -1, Op: "get", OK: 50},
 			{Op: "get", OK: 9, ResponseP50US: 400, ResponseP90US: 700, ResponseP99US: 1500, ResponseMaxUS: 6000},
 			{Op: "put", OK: 5, ResponseP50US: 900, ResponseP90US: 1100, ResponseP99US: 2500, ResponseMaxUS: 8000}}}, nil)
-	same(t, "operation", f.SecondsOf, "get")
+	same(t, "operation", f.LatencyOp, "get")
 	same(t, "bins", f.Bins,
 		[]Bin{{Seconds: 1, OK: 14, OKLow: 14, OKHigh: 14, P50: 400, P99: 1500, P999: nan, Max: 6000, P99Low: 1500, P99High: 1500}})
-	if _, ok := EachInterval(f.Run, nil); ok || f.Windows != nil || f.Heat != nil || f.Curves != nil {
+	if _, ok := EachInterval(f.Run, nil); ok || f.Windows != nil || f.HeatMap != nil || f.Curves != nil {
 		t.Errorf("a run without logs has histograms: %+v", f)
 	}
 }

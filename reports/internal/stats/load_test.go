@@ -68,7 +68,7 @@ func TestMissingFilesAreListedUpToALimit(t *testing.T) {
 		t.Fatal(err)
 	}
 	problems := func(change func(*result.Summary)) []string {
-		if err := sample.Alter(dir, change); err != nil {
+		if err := sample.EditSummary(dir, change); err != nil {
 			t.Fatal(err)
 		}
 		return load(t, dir).Problems

@@ -92,7 +92,7 @@ func (l *logReader) read(r *hlog.Reader, zero time.Time, done <-chan struct{}) {
 				second:           last,
 				bins:             b.binStorage[from:len(b.binStorage):len(b.binStorage)],
 				numSamples:       iv.Total,
-				beyondRange:      iv.Beyond,
+				beyondRange:      iv.AboveRange,
 				clockSteppedBack: back,
 			})
 		}
@@ -283,12 +283,12 @@ const curveSpacing = 0.02
 // percentileCurve converts a histogram to a percentile curve.
 func percentileCurve(kind result.Kind, c *hlog.Counts) Curve {
 	n := c.Total + c.Infinite
-	out := Curve{Kind: kind, Percentiles: result.Summarize(c.Histogram(), c.Infinite), FiniteTo: 1}
+	out := Curve{Kind: kind, Percentiles: result.Summarize(c.Histogram(), c.Infinite), CompletedShare: 1}
 	if n == 0 {
 		return out
 	}
-	out.FiniteTo = float64(c.Total) / float64(n)
-	out.Supported = maxSupportedQuantile(n)
+	out.CompletedShare = float64(c.Total) / float64(n)
+	out.MaxSupportedQuantile = maxSupportedQuantile(n)
 	end := -math.Log10(1 / (2 * float64(n))) // the curve ends half a sample below 100 %
 	var shares []float64
 	for x := 0.0; x <= end; x += curveSpacing {
@@ -307,7 +307,7 @@ func maxSupportedQuantile(n int64) float64 {
 	best := 0.0
 	for x := 0.01; x < 12; x += 0.01 {
 		p := 1 - math.Pow(10, -x)
-		if !result.Supported(p, n) {
+		if !result.CanBoundPercentile(p, n) {
 			break
 		}
 		best = p

@@ -3,7 +3,7 @@
 // replicas were missing.
 //
 // A value that was not measured is absent: nil, an empty list, a false flag or an entry in
-// Facts.Problems. It never becomes a zero that could be mistaken for a measurement.
+// RunStats.Problems. It never becomes a zero that could be mistaken for a measurement.
 package stats
 
 import (
@@ -26,31 +26,31 @@ const (
 // interval of a median needs six samples.
 const minSteadySeconds = 6
 
-// Facts are the derived numbers of one run.
-type Facts struct {
+// RunStats are the derived numbers of one run.
+type RunStats struct {
 	Run      *result.Run
 	Problems []string // what is missing or corrupt, one sentence each
 	Nodes    int      // nodes under test, zero when unknown
 	Total    result.Operation
-	Steady   Steady
+	Steady   SteadyState
 	Curves   []Curve
 	Seconds  []Second
-	// SecondsOf is empty if the latencies in Seconds cover all operations. Otherwise it names the one operation that
+	// LatencyOp is empty if the latencies in Seconds cover all operations. Otherwise it names the one operation that
 	// they cover.
-	SecondsOf string
-	// Bins groups the seconds into bins of Step seconds, few enough for a chart.
-	Step       int
-	Bins       []Bin
-	Heat       *Heat    // nil without interval logs
-	Windows    *Windows // nil without interval logs
-	Redundancy []Redundancy
-	Migrations []Span
-	Down       []Span
-	StopWrites []Span  // periods in which a node rejected writes because it was full
-	Phases     []Phase // phases of a study; set by the caller
-	Extras     []Extra
-	NodeRows   []NodeRow
-	Hosts      []Host // empty unless the run was on hosts or pods
+	LatencyOp string
+	// Bins groups the seconds into bins of BinSeconds seconds, few enough for a chart.
+	BinSeconds       int
+	Bins             []Bin
+	HeatMap          *HeatMap // nil without interval logs
+	Windows          *Windows // nil without interval logs
+	MigrationBacklog []MigrationBacklog
+	Migrations       []Span
+	NodeDownSpans    []Span
+	StopWrites       []Span  // periods in which a node rejected writes because it was full
+	Phases           []Phase // phases of a study; set by the caller
+	ExtraColumns     []ExtraColumn
+	NodeRows         []NodeRow
+	Hosts            []Host // empty unless the run was on hosts or pods
 }
 
 // Interval is an estimate with its 95 % confidence interval.
@@ -59,11 +59,11 @@ type Interval struct {
 	N                int // samples
 }
 
-// Steady summarizes the seconds of a run after its warm-up and away from its faults.
-type Steady struct {
-	// OK is false if the run has no steady state. Why then gives the reason.
-	OK  bool
-	Why string
+// SteadyState summarizes the seconds of a run after its warm-up and away from its faults.
+type SteadyState struct {
+	// Reached is false if the run has no steady state. Why then gives the reason.
+	Reached      bool
+	WhyNotSteady string
 	// Healthy is true when the seconds also exclude times with a node down or
 	// a migration in progress.
 	Healthy bool
@@ -87,10 +87,10 @@ type Curve struct {
 	Kind        result.Kind
 	Percentiles result.Percentiles
 	Points      []Quantile
-	// Supported is the highest quantile for which there are enough samples.
-	Supported float64
-	// FiniteTo is the share of operations that completed, 1 without failures.
-	FiniteTo float64
+	// MaxSupportedQuantile is the highest quantile for which there are enough samples.
+	MaxSupportedQuantile float64
+	// CompletedShare is the share of operations that completed, 1 without failures.
+	CompletedShare float64
 }
 
 // Quantile is a point of a percentile curve: the latency in microseconds at quantile P, which is
@@ -110,15 +110,15 @@ type Phase struct {
 	Name string
 }
 
-// Redundancy is the amount of data that remains to be migrated at time T.
-type Redundancy struct {
+// MigrationBacklog is the amount of data that remains to be migrated at time T.
+type MigrationBacklog struct {
 	T          float64
 	Partitions int64 // left to migrate, over all nodes
 	Bytes      int64
 }
 
-// Needed returns the number of samples needed to bound quantile p with 99 % confidence.
-func Needed(p float64) int64 { return result.Limit{P: p}.MinSamples() }
+// SamplesNeeded returns the number of samples needed to bound quantile p with 99 % confidence.
+func SamplesNeeded(p float64) int64 { return result.Limit{P: p}.MinSamples() }
 
 // Median returns the median of values and its 95 % confidence interval from order statistics.
 // With fewer than six values, the interval is their whole range.

@@ -18,14 +18,14 @@ var sampleRunDir string
 func TestMain(m *testing.M) { os.Exit(sample.Main(&sampleRunDir, m.Run)) }
 
 // derive copies the sample run with change, lets spoil damage the folder and derives it.
-func derive(t *testing.T, change func(*result.Summary), spoil func(dir string)) *Facts {
+func derive(t *testing.T, change func(*result.Summary), spoil func(dir string)) *RunStats {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "run")
 	if err := os.CopyFS(dir, os.DirFS(sampleRunDir)); err != nil {
 		t.Fatal(err)
 	}
 	if change != nil {
-		if err := sample.Alter(dir, change); err != nil {
+		if err := sample.EditSummary(dir, change); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -41,12 +41,12 @@ func derive(t *testing.T, change func(*result.Summary), spoil func(dir string)) 
 
 func TestNeededIsTheLeastSupportedCount(t *testing.T) {
 	for _, p := range []float64{0.5, 0.9, 0.99, 0.999} {
-		n := Needed(p)
-		if !result.Supported(p, n) || result.Supported(p, n-1) {
+		n := SamplesNeeded(p)
+		if !result.CanBoundPercentile(p, n) || result.CanBoundPercentile(p, n-1) {
 			t.Errorf("Needed(%g) = %d is not the border", p, n)
 		}
 	}
-	if n := Needed(0.99); n != 657 {
+	if n := SamplesNeeded(0.99); n != 657 {
 		t.Errorf("Needed(0.99) = %d, want 657", n)
 	}
 }
@@ -64,7 +64,7 @@ func TestMedianHasAnIntervalFromItsOwnSamples(t *testing.T) {
 func TestSteadySecondsExcludeFaultsAndMigrations(t *testing.T) {
 	f := derive(t, nil, nil)
 	// 0-8 before the kill's window, 31-39 after the start's; 25-27.6 migrates.
-	if !f.Steady.OK || !f.Steady.Healthy || f.Steady.Seconds != 19 {
+	if !f.Steady.Reached || !f.Steady.Healthy || f.Steady.Seconds != 19 {
 		t.Errorf("steady = %+v, want 19 healthy seconds", f.Steady)
 	}
 	if f.Steady.Rate.Value != 3000 {
@@ -73,8 +73,8 @@ func TestSteadySecondsExcludeFaultsAndMigrations(t *testing.T) {
 	if f.Steady.Response.P99 == nil || *f.Steady.Response.P99 > *f.Curves[0].Percentiles.P99 {
 		t.Error("the steady p99 must exist and lie below that of the whole run")
 	}
-	if len(f.Down) != 1 || f.Down[0] != (Span{From: sample.KillAt, To: sample.StartAt, Node: "node3"}) {
-		t.Errorf("down = %+v", f.Down)
+	if len(f.NodeDownSpans) != 1 || f.NodeDownSpans[0] != (Span{From: sample.KillAt, To: sample.RestartAt, Node: "node3"}) {
+		t.Errorf("down = %+v", f.NodeDownSpans)
 	}
 	if len(f.Migrations) != 2 || f.Migrations[0].From != 10.5 {
 		t.Errorf("migrations = %+v", f.Migrations)
@@ -87,17 +87,17 @@ func TestSteadySecondsExcludeFaultsAndMigrations(t *testing.T) {
 func TestTheRunsOwnWordOnSteadinessIsKept(t *testing.T) {
 	r5 := func(l result.Level) func(*result.Summary) {
 		return func(s *result.Summary) {
-			s.Steady = result.Steady{Rule: "a rule", Why: "p99 rose by 40%"}
+			s.Steady = result.SteadyState{Rule: "a rule", Reason: "p99 rose by 40%"}
 			s.Verdicts = []result.Verdict{{Rule: "R5", Level: l, Text: "in words"}}
 		}
 	}
-	if f := derive(t, r5(result.Warn), nil); f.Steady.OK || f.Steady.Why != "p99 rose by 40%" {
+	if f := derive(t, r5(result.Warn), nil); f.Steady.Reached || f.Steady.WhyNotSteady != "p99 rose by 40%" {
 		t.Errorf("a run that warns of no steady state has %+v", f.Steady)
 	}
-	if f := derive(t, r5(result.Info), nil); !f.Steady.OK {
+	if f := derive(t, r5(result.Info), nil); !f.Steady.Reached {
 		t.Errorf("a run that was not judged has %+v", f.Steady)
 	}
-	f := derive(t, func(s *result.Summary) { s.Steady = result.Steady{Rule: "a rule", Reached: true, FromSec: 5} }, nil)
+	f := derive(t, func(s *result.Summary) { s.Steady = result.SteadyState{Rule: "a rule", Reached: true, FromSec: 5} }, nil)
 	if f.Steady.Seconds != 14 || f.Steady.Offered.Value != 3000 {
 		t.Errorf("steady from 5 s on: %+v, want 14 of 19 seconds and 3000 offered", f.Steady)
 	}
@@ -108,8 +108,9 @@ func TestMergedHistogramsAgreeWithTheSummary(t *testing.T) {
 	if got, want := f.Curves[0].Percentiles.Samples, f.Total.Count; got != want {
 		t.Errorf("response curve has %d samples, the summary %d", got, want)
 	}
-	if c := f.Curves[0]; c.FiniteTo >= 1 || c.FiniteTo < 0.99 || len(c.Points) == 0 || !math.IsInf(c.Points[len(c.Points)-1].US, 1) {
-		t.Errorf("failed operations must end the response curve in infinity, finite to %v", c.FiniteTo)
+	if c := f.Curves[0]; c.CompletedShare >= 1 || c.CompletedShare < 0.99 || len(c.Points) == 0 ||
+		!math.IsInf(c.Points[len(c.Points)-1].US, 1) {
+		t.Errorf("failed operations must end the response curve in infinity, finite to %v", c.CompletedShare)
 	}
 	kill := f.Seconds[int(sample.KillAt)]
 	if kill.Failed == 0 || !math.IsInf(kill.P99, 1) || math.IsInf(kill.P50, 1) {
@@ -119,13 +120,13 @@ func TestMergedHistogramsAgreeWithTheSummary(t *testing.T) {
 
 func TestTooFewSteadySecondsGiveNoHeadline(t *testing.T) {
 	f := derive(t, func(s *result.Summary) { s.DurationSec = 4.5 }, nil)
-	if f.Steady.OK || !strings.Contains(f.Steady.Why, "6 needed") {
+	if f.Steady.Reached || !strings.Contains(f.Steady.WhyNotSteady, "6 needed") {
 		t.Errorf("steady = %+v, want none", f.Steady)
 	}
 	f = derive(t, func(s *result.Summary) {
 		s.Verdicts = append(s.Verdicts, result.Verdict{Rule: "R5", Level: result.Fail, Text: "throughput fell throughout"})
 	}, nil)
-	if f.Steady.OK {
+	if f.Steady.Reached {
 		t.Error("a run that fails R5 still has a headline")
 	}
 }
@@ -173,7 +174,7 @@ func TestDamagedFilesAreNamedAndTheRestIsUsed(t *testing.T) {
 
 func TestOtherVersionsAndOtherFoldersAreRefused(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "run")
-	if err := errors.Join(sample.Write(dir), sample.Alter(dir, func(s *result.Summary) { s.Format = "headroom-run/9" })); err != nil {
+	if err := errors.Join(sample.Write(dir), sample.EditSummary(dir, func(s *result.Summary) { s.Format = "headroom-run/9" })); err != nil {
 		t.Fatal(err)
 	}
 	if _, _, err := Load(dir); err == nil || !strings.Contains(err.Error(), "headroom-run/9") {

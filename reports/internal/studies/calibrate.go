@@ -12,7 +12,7 @@ import (
 func calibrationDocument(c *result.Calibration) *page.Document {
 	d := beginDocument("Generator calibration",
 		fmt.Sprintf("This generator offers up to %s at %.0f ns per operation", formatRate(c.NullOpsPerSec), c.NSPerOp), c.Study)
-	d.Place(page.Bare, "figures", "Key numbers", page.Values{
+	d.AddWithLayout(page.NoCard, "figures", "Key numbers", page.KeyNumbers{
 		{Label: "Highest rate into a null target", Text: formatRate(c.NullOpsPerSec), Note: display.Plural(c.Lanes, "worker")},
 		{Label: "Cost of an operation", Text: fmt.Sprintf("%.0f ns", c.NSPerOp), Note: fmt.Sprintf("%.2f allocations", c.AllocsPerOp)},
 		{Label: "One reading of the clock", Text: fmt.Sprintf("%.0f ns", c.ClockNS)}})
@@ -21,34 +21,34 @@ func calibrationDocument(c *result.Calibration) *page.Document {
 		Label: "Scheduling lag by rate",
 		Head:  []string{"Waiting", "rate", "achieved", "p50", "p99", "max", "CPU"},
 	}
-	r := chart.Rows{Unit: "scheduling lag from p50 to p99, log scale", Log: true}
+	r := chart.RowChart{Unit: "scheduling lag from p50 to p99, log scale", LogScale: true}
 	for _, x := range c.Rows {
 		t.Rows = append(t.Rows, []page.Cell{
-			{Text: x.Waiter},
+			{Text: x.WaitMethod},
 			rateValueCell(x.RateOpsPerSec),
 			rateValueCell(x.AchievedOpsPerSec),
-			latencyCell(x.Lateness, "p50"),
-			latencyCell(x.Lateness, "p99"),
-			latencyCell(x.Lateness, "max"),
+			latencyCell(x.SchedulingLag, "p50"),
+			latencyCell(x.SchedulingLag, "p99"),
+			latencyCell(x.SchedulingLag, "max"),
 			{Text: fmt.Sprintf("%.0f%%", x.CPUPct), Raw: formatCSVNumber(x.CPUPct)},
 		})
-		if x.Lateness.P50 != nil && x.Lateness.P99 != nil && len(r.Rows) < 40 {
+		if x.SchedulingLag.P50 != nil && x.SchedulingLag.P99 != nil && len(r.Rows) < 40 {
 			r.Rows = append(r.Rows, chart.Row{
-				Label: x.Waiter + " at " + display.Rate(x.RateOpsPerSec) + "/s",
-				Text:  display.Micros(*x.Lateness.P99),
-				Bars:  []chart.Bar{{From: *x.Lateness.P50, To: *x.Lateness.P99, Ink: chart.BlueWash}},
-				Dots:  []chart.Dot{{At: *x.Lateness.P99, Ink: chart.Blue}},
+				Label: x.WaitMethod + " at " + display.Rate(x.RateOpsPerSec) + "/s",
+				Text:  display.Micros(*x.SchedulingLag.P99),
+				Bars:  []chart.Bar{{From: *x.SchedulingLag.P50, To: *x.SchedulingLag.P99, Color: chart.BlueTint}},
+				Dots:  []chart.Dot{{At: *x.SchedulingLag.P99, Color: chart.Blue}},
 			})
 		}
 	}
 	if len(t.Rows) == 0 {
-		d.Add("lateness", "Scheduling lag", page.Absent("No rate was measured."))
+		d.Add("lateness", "Scheduling lag", page.Placeholder("No rate was measured."))
 		return endDocument(d, c.Study)
 	}
 	var fig *page.Figure
 	if len(r.Rows) > 0 {
 		r.Alt = "How late the generator submits operations, by rate and wait method. The dot is the p99."
-		fig = page.Draw("lateness", r.Alt, r, chart.Wide)
+		fig = page.Draw("lateness", r.Alt, r, chart.WideWidth)
 	}
 	d.Add("lateness", "Scheduling lag", fig, t)
 	return endDocument(d, c.Study)

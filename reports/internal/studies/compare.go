@@ -19,10 +19,10 @@ func Compare(dirs []string) (*page.Document, error) {
 		if err != nil {
 			return nil, err
 		}
-		values := page.Values{{Label: "Test", Text: d.Title, Note: d.Stamp}, {Label: "Result", Text: d.Lead}}
+		values := page.KeyNumbers{{Label: "Test", Text: d.Title, Note: d.Stamp}, {Label: "Result", Text: d.Lead}}
 		for _, s := range d.Sections {
 			for _, b := range s.Blocks {
-				more, _ := b.(page.Values)
+				more, _ := b.(page.KeyNumbers)
 				values = append(values, more...)
 			}
 		}

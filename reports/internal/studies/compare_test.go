@@ -12,7 +12,7 @@ import (
 
 func TestStudiesAreComparedSideBySide(t *testing.T) {
 	a, b, slower := t.TempDir(), t.TempDir(), knee()
-	slower.AnswerOpsPerSec = ptr(10_000)
+	slower.KneeOpsPerSec = ptr(10_000)
 	document(t, a, result.KneeFile, knee())
 	document(t, b, result.KneeFile, slower)
 	d, err := Compare([]string{a, b})
@@ -20,7 +20,7 @@ func TestStudiesAreComparedSideBySide(t *testing.T) {
 		t.Fatal(err)
 	}
 	var md bytes.Buffer
-	if err := page.Markdown(&md, d); err != nil {
+	if err := page.WriteMarkdown(&md, d); err != nil {
 		t.Fatal(err)
 	}
 	wantText(t, md.String(), "not tested for significance", "| 20.0k ops/s meets", "| 10.0k ops/s meets")

@@ -21,8 +21,8 @@ import (
 // deviceResult is the content of device.json.
 type deviceResult devicefile.Document
 
-// sectionsWithoutMeaning lists the sections of a run's report that do not apply to a device.
-var sectionsWithoutMeaning = []string{"alerts", "figures", "audit", "redundancy", "nodes", "availability", "stages", "generator", "workload"}
+// inapplicableSections lists the sections of a run's report that do not apply to a device.
+var inapplicableSections = []string{"alerts", "figures", "audit", "redundancy", "nodes", "availability", "stages", "generator", "workload"}
 
 // deviceDocument returns the report of a device or of a set of devices. It ends with the report of the final run, if
 // there is one.
@@ -33,49 +33,49 @@ func deviceDocument(dir string, v *deviceResult) (*page.Document, error) {
 	}
 	d := &page.Document{Kind: "Headroom device report", Title: "Device qualification", Lead: deviceTitle(v) + "."}
 	d.Stamp = map[devicefile.Outcome]string{"failed": "Failed", devicefile.Inconclusive: "Inconclusive"}[v.outcome()]
-	d.Place(page.Bare, "class", "Key numbers", append(verdict, deviceValues(v)...))
-	var facts *stats.Facts
+	d.AddWithLayout(page.NoCard, "class", "Key numbers", append(verdict, deviceValues(v)...))
+	var facts *stats.RunStats
 	if _, err := os.Stat(filepath.Join(dir, "run.json")); err == nil {
 		run, problems, err := stats.Load(dir)
 		if err != nil {
 			return nil, err
 		}
 		facts = stats.Derive(run, problems)
-		d.Add("streams", "Streams over time", streamFigures(run.Series)...)
+		d.Add("streams", "Streams over time", streamCharts(run.Series)...)
 	}
 	if t := ratingTable(v); t != nil {
 		d.Add("rating", "ACT rating", t, page.Text(ratingText(v)))
 	}
-	d.Add("device", "Latency against the limits", sliceFigure(v), page.Text(deviceText(v)), sliceTable(v), searchTable(v))
+	d.Add("device", "Latency against the limits", timeSliceChart(v), page.Text(deviceText(v)), sliceTable(v), searchTable(v))
 	if facts == nil {
-		d.Add("verdicts", "Checks", page.Checks(runs.Checks(v.Verdicts))...)
+		d.Add("verdicts", "Checks", page.VerdictBlocks(runs.Checks(v.Verdicts))...)
 		d.Add("commands", "Commands", commandBlock(v.Command))
 		return d, nil
 	}
 	run := runs.Document(facts)
 	d.Meta, d.Footer, d.Exports, d.Windows = run.Meta, run.Footer, run.Exports, run.Windows
 	d.Sections = append(d.Sections, slices.DeleteFunc(run.Sections, func(s page.Section) bool {
-		return slices.Contains(sectionsWithoutMeaning, s.ID)
+		return slices.Contains(inapplicableSections, s.ID)
 	})...)
 	return d, nil
 }
 
 // DeviceSummary returns the verdict of the device test in dir. The error is fs.ErrNotExist if dir holds none.
-func DeviceSummary(dir string) (page.Values, error) {
+func DeviceSummary(dir string) (page.KeyNumbers, error) {
 	var v deviceResult
-	if err := result.ReadStudy(dir, devicefile.Name, devicefile.Format, &v); err != nil {
+	if err := result.ReadStudy(dir, devicefile.FileName, devicefile.Format, &v); err != nil {
 		return nil, err
 	}
 	verdict, err := verdictValues(dir, &v)
-	return append(page.Values{{Label: "Device test", Text: deviceTitle(&v)}}, verdict...), err
+	return append(page.KeyNumbers{{Label: "Device test", Text: deviceTitle(&v)}}, verdict...), err
 }
 
 // verdictValues returns the overall verdict of a device test. For a set of devices, each device's verdict follows.
-func verdictValues(dir string, v *deviceResult) (page.Values, error) {
-	out := page.Values{v.verdict("Verdict")}
+func verdictValues(dir string, v *deviceResult) (page.KeyNumbers, error) {
+	out := page.KeyNumbers{v.verdict("Verdict")}
 	for _, folder := range v.Devices {
 		var member deviceResult
-		if err := result.ReadStudy(filepath.Join(dir, filepath.Base(folder)), devicefile.Name, devicefile.Format, &member); err != nil {
+		if err := result.ReadStudy(filepath.Join(dir, filepath.Base(folder)), devicefile.FileName, devicefile.Format, &member); err != nil {
 			return nil, fmt.Errorf("a device of the set: %v", err) // not wrapped: fs.ErrNotExist would mean no device test
 		}
 		value := member.verdict(folder)
@@ -92,18 +92,18 @@ func (v *deviceResult) outcome() devicefile.Outcome {
 	return cmp.Or(v.Outcome, devicefile.Failed)
 }
 
-func (v *deviceResult) verdict(label string) page.Value {
-	value := page.Value{Label: label, Text: string(v.outcome()), Note: v.Why,
+func (v *deviceResult) verdict(label string) page.KeyNumber {
+	value := page.KeyNumber{Label: label, Text: string(v.outcome()), Note: v.Reason,
 		Good: v.Passed, Caution: v.outcome() == devicefile.Inconclusive}
 	value.Bad = !value.Good && !value.Caution
 	switch {
-	case v.Incomplete && v.Why == "":
+	case v.Incomplete && v.Reason == "":
 		value.Note = "the test is still running, or was killed"
 		if len(v.Slices) > 0 && !slices.ContainsFunc(v.Slices, func(s devicefile.Slice) bool { return !s.Passed }) {
-			value.Note += "; the first " + display.MeasuredSeconds(float64(v.Seconds)) + " passed"
+			value.Note += "; the first " + display.MeasuredSeconds(float64(v.MeasuredSec)) + " passed"
 		}
-	case v.Passed && v.Seconds > 0:
-		value.Note = "every stream kept up for " + display.MeasuredSeconds(float64(v.Seconds))
+	case v.Passed && v.MeasuredSec > 0:
+		value.Note = "every stream kept up for " + display.MeasuredSeconds(float64(v.MeasuredSec))
 	}
 	for _, x := range v.Verdicts {
 		if x.Rule == result.RuleLowerBound || x.Rule == result.RuleIncomplete {
@@ -129,8 +129,8 @@ func deviceTitle(v *deviceResult) string {
 	if len(v.Devices) > 0 {
 		t += " each"
 	}
-	if v.ACTX != nil {
-		t += fmt.Sprintf(" (%.3gx of ACT)", *v.ACTX)
+	if v.ACTMultiple != nil {
+		t += fmt.Sprintf(" (%.3gx of ACT)", *v.ACTMultiple)
 		if len(v.Limits) > 0 && !slices.Equal(v.Limits, actLimits) {
 			t += ", with other limits than ACT's (" + strings.Join(v.Limits, ", ") + ")"
 		}
@@ -138,7 +138,7 @@ func deviceTitle(v *deviceResult) string {
 	if v.Load.Pattern == "engine" {
 		t += ", in the pattern of a Headroom node"
 	}
-	if v.Load.Commit {
+	if v.Load.CommitToDevice {
 		t += ", with commit-to-device"
 	}
 	if v.Emulation != nil && v.Emulation.Dilation != 1 {
@@ -147,9 +147,9 @@ func deviceTitle(v *deviceResult) string {
 	return t
 }
 
-func deviceValues(v *deviceResult) page.Values {
-	out := page.Values{
-		{Label: "Class", Text: string(v.Class), Note: v.ClassWhy},
+func deviceValues(v *deviceResult) page.KeyNumbers {
+	out := page.KeyNumbers{
+		{Label: "Class", Text: string(v.Class), Note: v.ClassEvidence},
 		{
 			Label: "Load",
 			Text:  formatRate(v.Rate),
@@ -161,7 +161,7 @@ func deviceValues(v *deviceResult) page.Values {
 		out = out[1:]
 	}
 	if e := v.Emulation; e != nil && e.Dilation > 0 && e.Dilation != 1 {
-		out = append(out, page.Value{
+		out = append(out, page.KeyNumber{
 			Label: "Dilation",
 			Text:  fmt.Sprintf("%g", e.Dilation),
 			Bad:   true,
@@ -177,26 +177,27 @@ func deviceText(v *deviceResult) string {
 	if len(v.Limits) == 0 {
 		text = "No limit was set."
 	}
-	if v.Why != "" {
-		text += " " + display.Capitalize(v.Why) + "."
+	if v.Reason != "" {
+		text += " " + display.Capitalize(v.Reason) + "."
 	}
 	return text
 }
 
-// sliceFigure draws the p99 of each kind of operation in each time slice of the measured phase. It returns nil if there
+// timeSliceChart draws the p99 of each kind of operation in each time slice of the measured phase. It returns nil if there
 // is no p99.
-func sliceFigure(v *deviceResult) *page.Figure {
+func timeSliceChart(v *deviceResult) *page.Figure {
 	byKind := map[string]*chart.Series{}
 	var order []string
 	end, n := 1.0, 0
 	for _, s := range v.Slices {
 		end = max(end, float64(s.TSec+s.Seconds))
-		for _, k := range s.Kinds {
+		for _, k := range s.Streams {
 			if byKind[k.Kind] == nil {
-				byKind[k.Kind] = &chart.Series{Name: k.Kind, Ink: chart.Lines[len(order)%len(chart.Lines)], Dots: len(v.Slices) <= 60}
+				byKind[k.Kind] = &chart.Series{Name: k.Kind, Color: chart.LineColors[len(order)%len(chart.LineColors)],
+					Dots: len(v.Slices) <= 60}
 				order = append(order, k.Kind)
 			}
-			p := k.P.Value("p99")
+			p := k.Response.Value("p99")
 			if !math.IsNaN(p) {
 				n++
 			}
@@ -206,12 +207,12 @@ func sliceFigure(v *deviceResult) *page.Figure {
 	if n == 0 {
 		return nil
 	}
-	p := chart.Panel{Unit: "p99 of a slice, log scale", Log: true, To: end, Height: 200}
+	p := chart.Panel{Unit: "p99 of a slice, log scale", LogScale: true, To: end, Height: 200}
 	for _, k := range order {
 		p.Series = append(p.Series, *byKind[k])
 	}
 	p.Alt = fmt.Sprintf("The p99 of each kind of operation in %s of the load. %s.", display.Plural(len(v.Slices), "slice"), deviceTitle(v))
-	return page.Draw("slices", p.Alt, p, chart.Wide)
+	return page.Draw("slices", p.Alt, p, chart.WideWidth)
 }
 
 // maxSliceRows limits the rows in the table of time slices. The worst slice is shown even if it lies beyond the limit.
@@ -225,21 +226,21 @@ func sliceTable(v *deviceResult) *page.Table {
 		TextColumns: map[int]bool{1: true},
 	}
 	for i, s := range v.Slices {
-		if i >= maxSliceRows && i != v.Worst {
+		if i >= maxSliceRows && i != v.WorstSlice {
 			continue
 		}
 		verdict := page.Cell{Text: "passed"}
 		if !s.Passed {
 			verdict = page.Cell{Text: "failed", Bad: true}
 		}
-		row := []page.Cell{{Text: fmt.Sprintf("%d to %d s", s.TSec, s.TSec+s.Seconds)}, verdict, {Text: formatWorstShareOverLimit(s.Over)}}
-		if i == v.Worst {
+		row := []page.Cell{{Text: fmt.Sprintf("%d to %d s", s.TSec, s.TSec+s.Seconds)}, verdict, {Text: formatWorstShareOverLimit(s.OverLimitShares)}}
+		if i == v.WorstSlice {
 			row[0].Note = "the worst"
 		}
-		for _, k := range s.Kinds {
-			head, cell := k.Kind+" p99", latencyCell(k.P, "p99")
-			if k.Kind != "read" && k.BehindUS != nil { // the other streams have too few requests for a p99
-				head, cell = k.Kind+" max", page.Cell{Text: display.Micros(*k.BehindUS), Raw: formatCSVNumber(*k.BehindUS)}
+		for _, k := range s.Streams {
+			head, cell := k.Kind+" p99", latencyCell(k.Response, "p99")
+			if k.Kind != "read" && k.MaxRequestAgeUS != nil { // the other streams have too few requests for a p99
+				head, cell = k.Kind+" max", page.Cell{Text: display.Micros(*k.MaxRequestAgeUS), Raw: formatCSVNumber(*k.MaxRequestAgeUS)}
 			}
 			if i == 0 {
 				t.Head = append(t.Head, head)
@@ -271,12 +272,12 @@ func searchTable(v *deviceResult) *page.Table {
 		Head:        []string{"Rate", "verdict", "why"},
 		TextColumns: map[int]bool{1: true, 2: true},
 	}
-	for _, s := range v.Searched {
+	for _, s := range v.SearchSteps {
 		verdict := page.Cell{Text: "passed"}
 		if !s.Passed {
 			verdict = page.Cell{Text: string(cmp.Or(s.Outcome, devicefile.Failed)), Bad: s.Outcome != devicefile.Inconclusive}
 		}
-		t.Rows = append(t.Rows, []page.Cell{rateValueCell(s.Rate), verdict, {Text: s.Why}})
+		t.Rows = append(t.Rows, []page.Cell{rateValueCell(s.Rate), verdict, {Text: s.Reason}})
 	}
 	return t.OrNil()
 }

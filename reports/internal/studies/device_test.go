@@ -19,11 +19,11 @@ func TestASetOfDevicesHasAVerdictForEach(t *testing.T) {
 		"device3": {"path": "/dev/c", "outcome": "inconclusive", "incomplete": true},
 	} {
 		doc["format"] = devicefile.Format
-		if err := result.WriteStudy(filepath.Join(dir, folder), devicefile.Name, doc); err != nil {
+		if err := result.WriteStudy(filepath.Join(dir, folder), devicefile.FileName, doc); err != nil {
 			t.Fatal(err)
 		}
 	}
-	wantText(t, document(t, dir, devicefile.Name, map[string]any{"format": devicefile.Format, "outcome": "failed", "why": "/dev/b is slow",
+	wantText(t, document(t, dir, devicefile.FileName, map[string]any{"format": devicefile.Format, "outcome": "failed", "why": "/dev/b is slow",
 		"rate_ops_per_s": 6000, "act_x": 2, "devices": []string{"device1", "device2", "device3"}}), "syncs fell behind")
 	values, err := DeviceSummary(dir)
 	if err != nil {
@@ -33,18 +33,18 @@ func TestASetOfDevicesHasAVerdictForEach(t *testing.T) {
 	for _, v := range values {
 		lines = append(lines, v.Label+" | "+v.Text+" | "+v.Note)
 	}
-	reporttest.Lines(t, "summary", lines, "Device test | The set of 3 devices does not pass at 6.00k ops/s each (2x of ACT) | ",
+	reporttest.EqualLines(t, "summary", lines, "Device test | The set of 3 devices does not pass at 6.00k ops/s each (2x of ACT) | ",
 		"Verdict | failed | /dev/b is slow", "device1 | passed | /dev/a; every stream kept up for 30.0 s",
 		"device2 | failed | /dev/b; syncs fell behind", "device3 | inconclusive | /dev/c; the test is still running, or was killed")
 }
 
 func TestARatingIsShownAmongThePublishedOnes(t *testing.T) {
-	v := deviceResult{Path: "/dev/a", Rate: 90_000, ACTX: new(30.0), Passed: true, Seconds: 60}
+	v := deviceResult{Path: "/dev/a", Rate: 90_000, ACTMultiple: new(30.0), Passed: true, MeasuredSec: 60}
 	if ratingTable(&v) != nil {
 		t.Error("an old folder, whose load had no flushes, has a rating")
 	}
 	v.Load.Pattern = "act"
-	reporttest.Lines(t, "ratings", reporttest.Table(ratingTable(&v))[1:4],
+	reporttest.EqualLines(t, "ratings", reporttest.TableLines(ratingTable(&v))[1:4],
 		"i3en.3xlarge, a drive of 7500 GB | 54x | 162k ops/s =162000 | from a published rating",
 		"The device /dev/a | 30x | 90.0k ops/s =90000 | measured; no higher rate was tried",
 		"i3en.xlarge, a drive of 2500 GB | 18x | 54.0k ops/s =54000 | from a published rating")
@@ -62,7 +62,7 @@ func TestTheCollapseOfOneStreamIsDrawn(t *testing.T) {
 		}
 		series = append(series, result.SeriesRow{TSec: s, Op: "read", OK: 2000, ResponseMaxUS: math.NaN()}, write)
 	}
-	figures := streamFigures(series)
+	figures := streamCharts(series)
 	reporttest.Contains(t, figures[0].(*page.Figure).Caption, "reads ran at 2.00k a second at the start, and at 2.00k at the end")
 	reporttest.Contains(t, figures[1].(*page.Figure).Caption, "block-writes ran at 24 a second at the start, and at 4 at the end")
 	_, longest := streamCurves(series, "block-write", 1201, 3)

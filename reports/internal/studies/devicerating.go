@@ -26,7 +26,7 @@ var actLimits = []string{"5%>1ms", "1%>8ms", "0.1%>64ms"}
 // ratingTable ranks the measured device among the published ACT ratings in the catalog, the highest first. It returns
 // nil unless the device passed ACT's standard test.
 func ratingTable(v *deviceResult) *page.Table {
-	if v.ACTX == nil || v.Load.Pattern == "" || !v.Passed {
+	if v.ACTMultiple == nil || v.Load.Pattern == "" || !v.Passed {
 		return nil
 	}
 	type rating struct {
@@ -37,14 +37,14 @@ func ratingTable(v *deviceResult) *page.Table {
 	if v.Emulation != nil {
 		own.origin = "emulated"
 	}
-	if len(v.Searched) == 0 {
+	if len(v.SearchSteps) == 0 {
 		own.origin += "; no higher rate was tried"
 	}
 	list := []rating{own}
-	types, _ := catalog.Load(catalog.Default()) // the shipped catalogs always load
+	types, _ := catalog.Load(catalog.DefaultNames()) // the shipped catalogs always load
 	for _, t := range types {
 		rate := t.RatedOps / t.Devices
-		if t.Rated() && !slices.ContainsFunc(list[1:], func(r rating) bool { return r.rate == rate }) {
+		if t.HasDeviceRating() && !slices.ContainsFunc(list[1:], func(r rating) bool { return r.rate == rate }) {
 			list = append(list, rating{fmt.Sprintf("%s, a drive of %.0f GB", t.Name, t.DeviceBytes/1e9), "from a published rating", rate})
 		}
 	}
@@ -64,9 +64,9 @@ func ratingText(v *deviceResult) string {
 	if !slices.Equal(v.Limits, actLimits) {
 		text += " This test had other latency limits than ACT, so its rating is not comparable."
 	}
-	if v.Seconds < actSeconds {
+	if v.MeasuredSec < actSeconds {
 		text += fmt.Sprintf(" It ran for %s; ACT certifies over 24 hours, because many drives slow down after hours.",
-			display.MeasuredSeconds(float64(v.Seconds)))
+			display.MeasuredSeconds(float64(v.MeasuredSec)))
 	}
 	return text
 }
@@ -74,8 +74,8 @@ func ratingText(v *deviceResult) string {
 // maxStreamPoints bounds the points of a stream's curve.
 const maxStreamPoints = 600
 
-// streamFigures draws the completed requests of each stream over time, and then the longest latency of all streams.
-func streamFigures(series []result.SeriesRow) (blocks []page.Block) {
+// streamCharts draws the completed requests of each stream over time, and then the longest latency of all streams.
+func streamCharts(series []result.SeriesRow) (blocks []page.Block) {
 	seconds, names := 0, []string(nil)
 	for _, row := range series {
 		seconds = max(seconds, row.TSec+1)
@@ -84,22 +84,22 @@ func streamFigures(series []result.SeriesRow) (blocks []page.Block) {
 		}
 	}
 	if seconds == 0 {
-		return []page.Block{page.Absent("Nothing to draw: no second was measured.")}
+		return []page.Block{page.Placeholder("Nothing to draw: no second was measured.")}
 	}
 	step := (seconds + maxStreamPoints - 1) / maxStreamPoints
-	latency := chart.Panel{Unit: "longest latency, log scale", Log: true, To: float64(seconds), Height: 200,
+	latency := chart.Panel{Unit: "longest latency, log scale", LogScale: true, To: float64(seconds), Height: 200,
 		Alt: "The longest latency in each stream, from when a request was due. It climbs if a stream falls behind."}
 	for i, name := range names {
 		rates, longest := streamCurves(series, name, seconds, step)
-		ink := chart.Lines[i%len(chart.Lines)]
-		latency.Series = append(latency.Series, chart.Series{Name: name, Ink: ink, Points: longest})
+		ink := chart.LineColors[i%len(chart.LineColors)]
+		latency.Series = append(latency.Series, chart.Series{Name: name, Color: ink, Points: longest})
 		p := chart.Panel{Unit: name + "s completed per second", To: float64(seconds),
-			Height: 90, Series: []chart.Series{{Ink: ink, Points: rates}},
+			Height: 90, Series: []chart.Series{{Color: ink, Points: rates}},
 			Alt: fmt.Sprintf("The %ss ran at %s a second at the start, and at %s at the end.",
 				name, display.Rate(rates[0].Y), display.Rate(rates[len(rates)-1].Y))}
-		blocks = append(blocks, page.Draw("stream-"+name, p.Alt, p, chart.Wide))
+		blocks = append(blocks, page.Draw("stream-"+name, p.Alt, p, chart.WideWidth))
 	}
-	return append(blocks, page.Draw("stream-latency", latency.Alt, latency, chart.Wide))
+	return append(blocks, page.Draw("stream-latency", latency.Alt, latency, chart.WideWidth))
 }
 
 // streamCurves returns the mean rate and the longest latency of a stream, for periods of step seconds.

@@ -16,17 +16,17 @@ func kneeDocument(dir string, k *result.Knee) *page.Document {
 	// Older files may record a rate as confirmed that passed only a short probe. Use the rate of the confirming probe
 	// instead.
 	if p := k.Confirmation(); p != nil && k.Confirmed {
-		k.AnswerOpsPerSec, k.LowOpsPerSec = &p.RateOpsPerSec, &p.RateOpsPerSec
+		k.KneeOpsPerSec, k.LowOpsPerSec = &p.RateOpsPerSec, &p.RateOpsPerSec
 		k.Response = p.Response
 	}
 	d := beginDocument("Maximum throughput", kneeTitle(k), k.Study)
-	d.Place(page.Bare, "figures", "Key numbers", kneeValues(k))
-	if f := kneeFigure(k); f != nil {
+	d.AddWithLayout(page.NoCard, "figures", "Key numbers", kneeValues(k))
+	if f := kneeChart(k); f != nil {
 		d.Add("curve", "Latency against throughput", f, probeTable(k))
 	} else {
-		d.Add("curve", "Latency against throughput", page.Absent("Nothing to draw: no probe measured a latency."), probeTable(k))
+		d.Add("curve", "Latency against throughput", page.Placeholder("Nothing to draw: no probe measured a latency."), probeTable(k))
 	}
-	d.Add("limit", "Bottleneck", page.Text(bottleneckText(k)), utilizationFigure(k))
+	d.Add("limit", "Bottleneck", page.Text(bottleneckText(k)), utilizationChart(k))
 	if h := k.Hysteresis; h != nil {
 		d.Add("hysteresis", "After an overload", page.Text(hysteresisText(h)))
 	}
@@ -48,16 +48,16 @@ func faultClause(during string) string {
 }
 
 func kneeTitle(k *result.Knee) string {
-	if k.AnswerOpsPerSec == nil {
+	if k.KneeOpsPerSec == nil {
 		word := "No rate met the SLO of"
 		if highestUnconfirmedRate(k) > 0 {
 			word = "No rate was confirmed to meet the SLO of"
-		} else if k.Undecided() != nil || k.Inconclusive() {
+		} else if k.HighestUndecidedProbe() != nil || k.Inconclusive() {
 			word = "No rate was shown to meet the SLO of"
 		}
-		return fmt.Sprintf("%s %s%s", word, formatSLO(k.SLO), faultClause(k.During))
+		return fmt.Sprintf("%s %s%s", word, formatSLO(k.SLO), faultClause(k.DuringFault))
 	}
-	t := fmt.Sprintf("%s meets the SLO of %s%s", formatRate(*k.AnswerOpsPerSec), formatSLO(k.SLO), faultClause(k.During))
+	t := fmt.Sprintf("%s meets the SLO of %s%s", formatRate(*k.KneeOpsPerSec), formatSLO(k.SLO), faultClause(k.DuringFault))
 	if k.HighOpsPerSec == nil {
 		t = "At least " + t
 	}
@@ -75,10 +75,10 @@ func probeCaveats(k *result.Knee) string {
 	held, undecided, above := false, false, 0.0
 	for _, x := range k.Probes {
 		switch rate := x.OfferedOpsPerSec; {
-		case x.Outcome == result.Holds && rate > *k.AnswerOpsPerSec*(1+rateTolerance):
+		case x.Outcome == result.SLOMet && rate > *k.KneeOpsPerSec*(1+rateTolerance):
 			above = max(above, rate)
-		case math.Abs(rate / *k.AnswerOpsPerSec - 1) > rateTolerance:
-		case x.Outcome == result.Holds:
+		case math.Abs(rate / *k.KneeOpsPerSec - 1) > rateTolerance:
+		case x.Outcome == result.SLOMet:
 			held = true
 		case x.Outcome == result.Undecided:
 			undecided = true
@@ -94,15 +94,15 @@ func probeCaveats(k *result.Knee) string {
 	return text
 }
 
-func kneeValues(k *result.Knee) page.Values {
-	rate := page.Value{Label: "Highest rate within the SLO", Text: display.Optional(k.AnswerOpsPerSec, formatRate, page.Missing)}
+func kneeValues(k *result.Knee) page.KeyNumbers {
+	rate := page.KeyNumber{Label: "Highest rate within the SLO", Text: display.Optional(k.KneeOpsPerSec, formatRate, page.Missing)}
 	once := highestUnconfirmedRate(k)
 	switch {
-	case k.AnswerOpsPerSec == nil:
+	case k.KneeOpsPerSec == nil:
 		rate.Text, rate.Bad = "none", true
 		if once > 0 {
 			rate.Note = formatRate(once) + " passed one probe but failed the confirmation"
-		} else if p := k.Undecided(); p != nil {
+		} else if p := k.HighestUndecidedProbe(); p != nil {
 			rate.Note = "the probe at " + formatRate(p.RateOpsPerSec) + " was undecided"
 		}
 	case k.Confirmed:
@@ -110,14 +110,14 @@ func kneeValues(k *result.Knee) page.Values {
 	default:
 		rate.Note = "not confirmed by a longer run"
 	}
-	if k.AnswerOpsPerSec != nil {
+	if k.KneeOpsPerSec != nil {
 		rate.Note += probeCaveats(k)
 	}
 	if passed, _ := k.Contradiction(); passed != nil {
 		rate.Note += "; the probes contradict each other"
 		rate.Caution = !rate.Bad
 	}
-	between := page.Value{Label: "The knee lies between", Text: page.Missing}
+	between := page.KeyNumber{Label: "The knee lies between", Text: page.Missing}
 	switch {
 	case k.LowOpsPerSec != nil && k.HighOpsPerSec != nil:
 		between.Text = display.Rate(*k.LowOpsPerSec) + " and " + formatRate(*k.HighOpsPerSec)
@@ -128,31 +128,31 @@ func kneeValues(k *result.Knee) page.Values {
 		between.Text, between.Note = "below "+formatRate(*k.HighOpsPerSec), "every rate tried failed"
 		if once > 0 {
 			between.Note = "no rate passed twice"
-		} else if k.Undecided() != nil {
+		} else if k.HighestUndecidedProbe() != nil {
 			between.Note = "the lowest failing rate"
 		}
 	}
-	if k.AnswerOpsPerSec == nil { // without a resulting rate there is no p99 to show
-		return page.Values{rate, between, bottleneckValue(k)}
+	if k.KneeOpsPerSec == nil { // without a resulting rate there is no p99 to show
+		return page.KeyNumbers{rate, between, bottleneckValue(k)}
 	}
-	p99 := page.Value{Label: "p99 at that rate", Text: display.Optional(k.Response.P99, display.Micros, page.Missing)}
+	p99 := page.KeyNumber{Label: "p99 at that rate", Text: display.Optional(k.Response.P99, display.Micros, page.Missing)}
 	if lo, hi, of := confidenceInterval(k.Response, "p99"); of != "" && !math.IsInf(hi, 1) {
-		p99.Note = of + " interval " + display.Between(lo, hi, display.Micros)
+		p99.Note = of + " interval " + display.Interval(lo, hi, display.Micros)
 	}
-	out := page.Values{rate, between, p99, bottleneckValue(k)}
-	if k.CouldOverOffered != nil {
-		out = append(out, page.Value{
+	out := page.KeyNumbers{rate, between, p99, bottleneckValue(k)}
+	if k.MaxSendRateRatio != nil {
+		out = append(out, page.KeyNumber{
 			Label: "Generator capacity",
-			Text:  display.Times(*k.CouldOverOffered),
+			Text:  display.Factor(*k.MaxSendRateRatio),
 			Note:  "its rate against a null target, relative to this load",
-			Bad:   *k.CouldOverOffered < 1.2,
+			Bad:   *k.MaxSendRateRatio < 1.2,
 		})
 	}
 	return out
 }
 
-func bottleneckValue(k *result.Knee) page.Value {
-	limit := page.Value{Label: "Bottleneck", Text: k.Limiting.Resource, Note: k.Limiting.Node}
+func bottleneckValue(k *result.Knee) page.KeyNumber {
+	limit := page.KeyNumber{Label: "Bottleneck", Text: k.Bottleneck.Resource, Note: k.Bottleneck.Node}
 	if limit.Text == "" {
 		limit.Text = "unknown"
 	}
@@ -163,7 +163,7 @@ func bottleneckValue(k *result.Knee) page.Value {
 // result, or if no probe passed.
 func highestUnconfirmedRate(k *result.Knee) (rate float64) {
 	for _, x := range k.Probes {
-		if x.Outcome == result.Holds && k.AnswerOpsPerSec == nil {
+		if x.Outcome == result.SLOMet && k.KneeOpsPerSec == nil {
 			rate = max(rate, x.OfferedOpsPerSec)
 		}
 	}
@@ -181,15 +181,15 @@ func chartedPercentile(list []result.Limit) (name string, p, us float64) {
 	return "p99", 0.99, 0
 }
 
-var outcomeInks = map[result.Outcome]chart.Ink{
-	result.Holds:            chart.Green,
-	result.Fails:            chart.Red,
+var outcomeColors = map[result.Outcome]chart.ThemeColor{
+	result.SLOMet:           chart.Green,
+	result.SLOMissed:        chart.Red,
 	result.Undecided:        chart.Amber,
 	result.GeneratorLimited: chart.Grey,
 }
 
-// kneeFigure draws latency against rate, with one dot per probe. It returns nil if no probe measured a latency.
-func kneeFigure(k *result.Knee) *page.Figure {
+// kneeChart draws latency against rate, with one dot per probe. It returns nil if no probe measured a latency.
+func kneeChart(k *result.Knee) *page.Figure {
 	name, p, slo := chartedPercentile(k.SLO)
 	var curve []chart.Point
 	top := 0.0
@@ -203,9 +203,9 @@ func kneeFigure(k *result.Knee) *page.Figure {
 		}
 		s := byOutcome[x.Outcome]
 		if s == nil {
-			s = &chart.Series{Ink: outcomeInks[x.Outcome], Dots: true, Width: -1, Name: string(x.Outcome)}
-			if s.Ink.Name == "" {
-				s.Ink = chart.Grey
+			s = &chart.Series{Color: outcomeColors[x.Outcome], Dots: true, Width: -1, Name: string(x.Outcome)}
+			if s.Color.Name == "" {
+				s.Color = chart.Grey
 			}
 			byOutcome[x.Outcome] = s
 		}
@@ -217,7 +217,7 @@ func kneeFigure(k *result.Knee) *page.Figure {
 			of = confidence + " "
 			s.Bars = append(s.Bars, chart.Extent{X: x.OfferedOpsPerSec, Low: lo, High: hi})
 		}
-		if x.Phase != result.PhaseDown && x.Outcome != result.GeneratorLimited && !x.Repeated {
+		if x.Phase != result.PhaseRecovery && x.Outcome != result.GeneratorLimited && !x.RepeatedByNext {
 			curve = append(curve, chart.Point{X: x.OfferedOpsPerSec, Y: v})
 		}
 	}
@@ -226,16 +226,16 @@ func kneeFigure(k *result.Knee) *page.Figure {
 	}
 	sort.Slice(curve, func(i, j int) bool { return curve[i].X < curve[j].X })
 	panel := chart.Panel{
-		Unit:      display.PercentileName(p) + " response time, log scale",
-		XUnit:     "offered operations per second",
-		X:         chart.Amounts,
-		Log:       true,
-		To:        top * 1.05,
-		Height:    260,
-		NameBands: true,
-		Series:    []chart.Series{{Ink: chart.Grey, Width: 1.2, Points: curve, AlwaysVisible: true}},
+		Unit:           display.PercentileName(p) + " response time, log scale",
+		XUnit:          "offered operations per second",
+		X:              chart.UnitAmount,
+		LogScale:       true,
+		To:             top * 1.05,
+		Height:         260,
+		ShowBandLabels: true,
+		Series:         []chart.Series{{Color: chart.Grey, Width: 1.2, Points: curve, AlwaysVisible: true}},
 	}
-	for _, o := range []result.Outcome{result.Holds, result.Fails, result.Undecided, result.GeneratorLimited, result.Disturbed} {
+	for _, o := range []result.Outcome{result.SLOMet, result.SLOMissed, result.Undecided, result.GeneratorLimited, result.Disturbed} {
 		if s := byOutcome[o]; s != nil {
 			sort.Slice(s.Points, func(i, j int) bool { return s.Points[i].X < s.Points[j].X })
 			panel.Series = append(panel.Series, *s)
@@ -244,7 +244,7 @@ func kneeFigure(k *result.Knee) *page.Figure {
 	if slo > 0 {
 		panel.Series = append(panel.Series, chart.Series{
 			Name:          "SLO " + display.Micros(slo),
-			Ink:           chart.Red,
+			Color:         chart.Red,
 			Dashed:        true,
 			Width:         1.2,
 			AlwaysVisible: true,
@@ -254,16 +254,16 @@ func kneeFigure(k *result.Knee) *page.Figure {
 	panel.Bands = kneeBands(k)
 	panel.Alt = fmt.Sprintf("Each dot is a probe at one rate with the %sinterval of its %s; the shaded band contains the knee. %s.",
 		of, display.PercentileName(p), kneeTitle(k))
-	return page.Draw("knee", panel.Alt, panel, chart.Wide)
+	return page.Draw("knee", panel.Alt, panel, chart.WideWidth)
 }
 
 func kneeBands(k *result.Knee) []chart.Band {
 	var out []chart.Band
 	if k.LowOpsPerSec != nil && k.HighOpsPerSec != nil {
-		out = append(out, chart.Band{From: *k.LowOpsPerSec, To: *k.HighOpsPerSec, FillColor: chart.AmberWash, Label: "knee"})
+		out = append(out, chart.Band{From: *k.LowOpsPerSec, To: *k.HighOpsPerSec, FillColor: chart.AmberTint, Label: "knee"})
 	}
-	if k.AnswerOpsPerSec != nil {
-		a := *k.AnswerOpsPerSec
+	if k.KneeOpsPerSec != nil {
+		a := *k.KneeOpsPerSec
 		out = append(out, chart.Band{From: a, To: a, FillColor: chart.Grid, Edge: &chart.Green, Label: display.Rate(a) + " holds"})
 	}
 	return out
@@ -279,8 +279,8 @@ func probeTable(k *result.Knee) *page.Table {
 	for _, x := range k.Probes {
 		var beyond, samples int64
 		for i, l := range x.Tests { // both counts come from the limit that the most operations exceeded
-			if i == 0 || l.Beyond > beyond {
-				beyond, samples = l.Beyond, l.Samples
+			if i == 0 || l.OverLimit > beyond {
+				beyond, samples = l.OverLimit, l.Samples
 			}
 		}
 		t.Rows = append(t.Rows, []page.Cell{
@@ -291,8 +291,8 @@ func probeTable(k *result.Knee) *page.Table {
 			latencyCell(x.Response, "p50"),
 			latencyCell(x.Response, "p99"),
 			{Text: display.Count(beyond), Note: "of " + display.Count(samples), Raw: fmt.Sprint(beyond)},
-			{Text: string(x.Outcome), Bad: x.Outcome == result.Fails},
-			{Text: x.Why},
+			{Text: string(x.Outcome), Bad: x.Outcome == result.SLOMissed},
+			{Text: x.Reason},
 			{Text: x.Dir},
 		})
 	}
@@ -309,43 +309,44 @@ func latencyCell(p result.Percentiles, name string) page.Cell {
 	}
 	c := page.Cell{Text: display.Micros(v), Raw: formatCSVNumber(v)}
 	if lo, hi, of := confidenceInterval(p, name); of != "" && !math.IsInf(hi, 1) {
-		c.Note = display.Between(lo, hi, display.Micros)
+		c.Note = display.Interval(lo, hi, display.Micros)
 	}
 	return c
 }
 
 func bottleneckText(k *result.Knee) string {
-	if k.Limiting.Text == "" {
+	if k.Bottleneck.Text == "" {
 		return "The bottleneck is unknown: no measured resource was busy at the knee."
 	}
-	return display.Capitalize(k.Limiting.Text) + "."
+	return display.Capitalize(k.Bottleneck.Text) + "."
 }
 
-// utilizationFigure shows the utilization of each resource at the lowest failing rate, or at the highest
+// utilizationChart shows the utilization of each resource at the lowest failing rate, or at the highest
 // rate if none failed. It returns nil if no utilization was recorded.
-func utilizationFigure(k *result.Knee) *page.Figure {
+func utilizationChart(k *result.Knee) *page.Figure {
 	var best *result.Probe
 	better := func(x, than *result.Probe) bool {
-		if (x.Outcome == result.Fails) != (than.Outcome == result.Fails) {
-			return x.Outcome == result.Fails
+		if (x.Outcome == result.SLOMissed) != (than.Outcome == result.SLOMissed) {
+			return x.Outcome == result.SLOMissed
 		}
-		return (x.OfferedOpsPerSec < than.OfferedOpsPerSec) == (x.Outcome == result.Fails)
+		return (x.OfferedOpsPerSec < than.OfferedOpsPerSec) == (x.Outcome == result.SLOMissed)
 	}
 	for i := range k.Probes {
-		if x := &k.Probes[i]; len(x.Use) > 0 && x.Outcome != result.GeneratorLimited && !x.Repeated && (best == nil || better(x, best)) {
+		if x := &k.Probes[i]; len(x.ResourceUse) > 0 && x.Outcome != result.GeneratorLimited &&
+			!x.RepeatedByNext && (best == nil || better(x, best)) {
 			best = x
 		}
 	}
 	if best == nil {
 		return nil
 	}
-	r := chart.Rows{Unit: "utilization at " + formatRate(best.OfferedOpsPerSec), X: chart.Shares}
-	for i, u := range best.Use {
+	r := chart.RowChart{Unit: "utilization at " + formatRate(best.OfferedOpsPerSec), X: chart.UnitFraction}
+	for i, u := range best.ResourceUse {
 		if i == 20 {
 			break
 		}
-		ink := chart.BlueWash
-		if u.Resource == k.Limiting.Resource && u.Node == k.Limiting.Node {
+		ink := chart.BlueTint
+		if u.Resource == k.Bottleneck.Resource && u.Node == k.Bottleneck.Node {
 			ink = chart.Amber
 		}
 		label := u.Resource
@@ -355,20 +356,20 @@ func utilizationFigure(k *result.Knee) *page.Figure {
 		r.Rows = append(r.Rows, chart.Row{
 			Label: label,
 			Text:  display.MeasuredPercent(math.Round(u.Utilisation*1000) / 1000),
-			Bars:  []chart.Bar{{To: max(u.Utilisation, 0), Ink: ink}},
+			Bars:  []chart.Bar{{To: max(u.Utilisation, 0), Color: ink}},
 		})
 	}
-	r.Alt = fmt.Sprintf("At %s the busiest resource is %s.", formatRate(best.OfferedOpsPerSec), best.Use[0].Resource)
-	return page.Draw("resources", r.Alt, r, chart.Wide)
+	r.Alt = fmt.Sprintf("At %s the busiest resource is %s.", formatRate(best.OfferedOpsPerSec), best.ResourceUse[0].Resource)
+	return page.Draw("resources", r.Alt, r, chart.WideWidth)
 }
 
 func hysteresisText(h *result.Hysteresis) string {
 	if h.Recovered {
 		return fmt.Sprintf("After an overload of %s the SLO was met again at %s: the cluster recovers by itself.",
-			formatRate(h.UpOpsPerSec), formatRate(h.DownOpsPerSec))
+			formatRate(h.OverloadOpsPerSec), formatRate(h.RecoveryOpsPerSec))
 	}
 	return fmt.Sprintf("After an overload of %s the SLO was still missed at %s, a rate that passed before (metastable failure). Plan for load shedding.",
-		formatRate(h.UpOpsPerSec), formatRate(h.DownOpsPerSec))
+		formatRate(h.OverloadOpsPerSec), formatRate(h.RecoveryOpsPerSec))
 }
 
 func auditTable(a result.Audit) *page.Table {
@@ -387,7 +388,7 @@ func auditTable(a result.Audit) *page.Table {
 		{"Corrupt values", a.Corrupt, true},
 		{"False not-found responses", a.FalseNotFound, true},
 	} {
-		t.Rows = append(t.Rows, []page.Cell{{Text: x.name}, tabular.Count(x.n, x.bad)})
+		t.Rows = append(t.Rows, []page.Cell{{Text: x.name}, tabular.CountCell(x.n, x.bad)})
 	}
 	if !a.LossChecked() {
 		t.Rows[1][1] = page.Cell{Text: "not measured", Faint: true}

@@ -20,7 +20,7 @@ func cellRate(c result.Cell) float64 {
 	if c.State != result.CellDone {
 		return math.NaN()
 	}
-	return c.RealTime().OpsPerSec
+	return c.RealTimePoint().OpsPerSec
 }
 
 func matrixDocument(m *result.Matrix) *page.Document {
@@ -30,15 +30,15 @@ func matrixDocument(m *result.Matrix) *page.Document {
 	}
 	d := beginDocument(title, matrixTitle(m), m.Study)
 	if len(m.Cells) == 0 {
-		d.Add("cells", "Ranking", page.Absent("The matrix has no combinations."))
+		d.Add("cells", "Ranking", page.Placeholder("The matrix has no combinations."))
 		return endDocument(d, m.Study)
 	}
-	d.Place(page.Bare, "figures", "Key numbers", matrixValues(m))
-	if curves := curveFigure(m); curves != nil {
+	d.AddWithLayout(page.NoCard, "figures", "Key numbers", matrixValues(m))
+	if curves := latencyThroughputChart(m); curves != nil {
 		d.Add("curves", "Latency against throughput", curves)
-		d.Add("cells", "Ranking", cellTable(m), page.Note(describeRateColumn(m)), cellFigure(m), runTable(m))
+		d.Add("cells", "Ranking", cellTable(m), page.Note(describeRateColumn(m)), cellChart(m), runTable(m))
 	} else {
-		d.Add("cells", "Ranking", cellFigure(m), cellTable(m), page.Note(describeRateColumn(m)), runTable(m))
+		d.Add("cells", "Ranking", cellChart(m), cellTable(m), page.Note(describeRateColumn(m)), runTable(m))
 	}
 	if t := pivotTable(m); t != nil {
 		d.Add("devices", "By "+t.Head[0], t)
@@ -47,29 +47,29 @@ func matrixDocument(m *result.Matrix) *page.Document {
 }
 
 // matrixValues returns the key numbers: the best throughput and latency, the SLO and the progress.
-func matrixValues(m *result.Matrix) (values page.Values) {
+func matrixValues(m *result.Matrix) (values page.KeyNumbers) {
 	done := slices.DeleteFunc(cellsByRate(m.Cells), func(c result.Cell) bool { return c.State != result.CellDone })
 	if len(done) > 0 {
 		best := slices.MaxFunc(done, func(a, b result.Cell) int { return cmp.Compare(cellRate(a), cellRate(b)) })
 		fastest := slices.MinFunc(done, func(a, b result.Cell) int { return cmp.Compare(cellP99(a), cellP99(b)) })
-		top := page.Value{Label: "Highest throughput", Text: formatRate(cellRate(best)), Note: cellName(m, best, "")}
+		top := page.KeyNumber{Label: "Highest throughput", Text: formatRate(cellRate(best)), Note: cellName(m, best, "")}
 		if n := countTies(m, cellRate(best)); n > 1 {
 			top.Note = fmt.Sprintf("reached by %d combinations", n)
 		}
 		values = append(values, top)
-		if p99 := fastest.RealTime().P99US; p99 != nil {
-			values = append(values, page.Value{
+		if p99 := fastest.RealTimePoint().P99US; p99 != nil {
+			values = append(values, page.KeyNumber{
 				Label: "Lowest p99",
 				Text:  display.Micros(*p99),
 				Note:  cellName(m, fastest, "") + ", at " + formatRate(cellRate(fastest)),
 			})
 		}
 	}
-	target := page.Value{Label: "Latency target", Text: "none", Note: "use --slo to find the highest rate within a target"}
+	target := page.KeyNumber{Label: "Latency target", Text: "none", Note: "use --slo to find the highest rate within a target"}
 	if len(m.SLO) > 0 {
 		target.Text, target.Note = display.Micros(m.SLO[0].LatencyUS), formatSLO(m.SLO)
 	}
-	return append(values, target, page.Value{
+	return append(values, target, page.KeyNumber{
 		Label:   "Combinations completed",
 		Text:    fmt.Sprintf("%d of %d", len(done), len(m.Cells)),
 		Caution: len(done) < len(m.Cells),
@@ -77,7 +77,7 @@ func matrixValues(m *result.Matrix) (values page.Values) {
 }
 
 // cellP99 is the cell's p99 in real time, or infinity if it has none.
-func cellP99(c result.Cell) float64 { return *cmp.Or(c.RealTime().P99US, new(math.Inf(1))) }
+func cellP99(c result.Cell) float64 { return *cmp.Or(c.RealTimePoint().P99US, new(math.Inf(1))) }
 
 func describeRateColumn(m *result.Matrix) string {
 	if len(m.SLO) > 0 {
@@ -212,22 +212,22 @@ func rateCell(c result.Cell) page.Cell {
 		}
 		return page.Cell{Text: text, Note: c.Error, Faint: c.State != result.CellFailed, Bad: c.State == result.CellFailed}
 	}
-	v := page.Cell{Text: formatRate(cellRate(c)), Raw: formatCSVNumber(cellRate(c)), Bad: c.Lost > 0}
-	if p99 := c.RealTime().P99US; p99 != nil {
+	v := page.Cell{Text: formatRate(cellRate(c)), Raw: formatCSVNumber(cellRate(c)), Bad: c.LostWrites > 0}
+	if p99 := c.RealTimePoint().P99US; p99 != nil {
 		v.Note = "p99 " + display.Micros(*p99)
 	}
-	if c.LimitingText != "" {
+	if c.BottleneckText != "" {
 		word := "; limited by "
 		if !rateIsCapacity(c) {
 			word = "; busiest: "
 		}
-		v.Note = strings.TrimPrefix(v.Note+word+c.Limiting, "; ")
+		v.Note = strings.TrimPrefix(v.Note+word+c.Bottleneck, "; ")
 	}
-	if f := c.Dilated(); f > 1 {
+	if f := c.Dilation(); f > 1 {
 		v.Note += "; " + dilationNote(f)
 	}
-	if c.Lost > 0 {
-		v.Note = display.Plural(c.Lost, "acknowledged write") + " lost"
+	if c.LostWrites > 0 {
+		v.Note = display.Plural(c.LostWrites, "acknowledged write") + " lost"
 	}
 	return v
 }
@@ -256,9 +256,9 @@ func cellsByRate(cells []result.Cell) []result.Cell {
 	return cells
 }
 
-// curveFigure draws latency against throughput for each cell. A cell without a rate search is one
+// latencyThroughputChart draws latency against throughput for each cell. A cell without a rate search is one
 // point.
-func curveFigure(m *result.Matrix) *page.Figure {
+func latencyThroughputChart(m *result.Matrix) *page.Figure {
 	// The best cell of each device type comes first, because only a few curves are drawn.
 	var best, others []result.Cell
 	for _, c := range cellsByRate(m.Cells) {
@@ -272,7 +272,7 @@ func curveFigure(m *result.Matrix) *page.Figure {
 	for _, c := range append(best, others...) {
 		points := c.Curve
 		if len(points) == 0 && c.State == result.CellDone && c.Loop == "open" && c.P99US != nil {
-			points = []result.CurvePoint{c.RealTime()}
+			points = []result.CurvePoint{c.RealTimePoint()}
 		}
 		if len(points) > 0 {
 			list = append(list, result.Curve{Name: cellName(m, c, ""), Nodes: 1, Points: points})
@@ -284,11 +284,11 @@ func curveFigure(m *result.Matrix) *page.Figure {
 			target = l.LatencyUS
 		}
 	}
-	return curves.Figure(list, "operations per second", target)
+	return curves.LatencyThroughputChart(list, "operations per second", target)
 }
 
-// cellFigure compares the rates of all cells, or their latencies if all rates tie.
-func cellFigure(m *result.Matrix) *page.Figure {
+// cellChart compares the rates of all cells, or their latencies if all rates tie.
+func cellChart(m *result.Matrix) *page.Figure {
 	var list []result.Cell
 	most, timed := 0.0, 0
 	for _, c := range cellsByRate(m.Cells) {
@@ -304,29 +304,29 @@ func cellFigure(m *result.Matrix) *page.Figure {
 		return nil
 	}
 	if countTies(m, most) >= len(list) && timed == len(list) {
-		return latencyRowsFigure(m, list)
+		return latencyRowsChart(m, list)
 	}
-	r := chart.Rows{Unit: "operations per second", Alt: matrixTitle(m) + "."}
+	r := chart.RowChart{Unit: "operations per second", Alt: matrixTitle(m) + "."}
 	for _, c := range list {
 		v := cellRate(c)
-		r.Rows = append(r.Rows, chart.Row{Label: cellName(m, c, ""), Text: formatRate(v), Bars: []chart.Bar{{To: v, Ink: chart.Blue}}})
+		r.Rows = append(r.Rows, chart.Row{Label: cellName(m, c, ""), Text: formatRate(v), Bars: []chart.Bar{{To: v, Color: chart.Blue}}})
 	}
-	return page.Draw("rates", r.Alt, r, chart.Wide)
+	return page.Draw("rates", r.Alt, r, chart.WideWidth)
 }
 
-// latencyRowsFigure shows p50 and p99 of cells that all reached the same rate.
-func latencyRowsFigure(m *result.Matrix, list []result.Cell) *page.Figure {
-	r := chart.Rows{
-		Unit: "response time from p50 to p99, dot at p99, log scale",
-		Log:  true,
-		Alt:  matrixTitle(m) + ". Each ran once; repeat the runs to confirm a difference.",
+// latencyRowsChart shows p50 and p99 of cells that all reached the same rate.
+func latencyRowsChart(m *result.Matrix, list []result.Cell) *page.Figure {
+	r := chart.RowChart{
+		Unit:     "response time from p50 to p99, dot at p99, log scale",
+		LogScale: true,
+		Alt:      matrixTitle(m) + ". Each ran once; repeat the runs to confirm a difference.",
 	}
 	for _, c := range list {
-		p := c.RealTime()
+		p := c.RealTimePoint()
 		r.Rows = append(r.Rows, chart.Row{Label: cellName(m, c, ""), Text: display.Micros(*p.P99US),
-			Bars: []chart.Bar{{From: *p.P50US, To: *p.P99US, Ink: chart.BlueWash}}, Dots: []chart.Dot{{At: *p.P99US, Ink: chart.Blue}}})
+			Bars: []chart.Bar{{From: *p.P50US, To: *p.P99US, Color: chart.BlueTint}}, Dots: []chart.Dot{{At: *p.P99US, Color: chart.Blue}}})
 	}
-	return page.Draw("latencies", r.Alt, r, chart.Wide)
+	return page.Draw("latencies", r.Alt, r, chart.WideWidth)
 }
 
 // axisCell returns a cell's value on an axis. For a device it adds the class and the device reads per get.
@@ -392,20 +392,20 @@ func measuredCells(c result.Cell) []page.Cell {
 		return append([]page.Cell{rate}, make([]page.Cell, 5)...)
 	}
 	rate.Note = ""
-	if c.Dilated() > 1 {
-		rate.Note = dilationNote(c.Dilated())
+	if c.Dilation() > 1 {
+		rate.Note = dilationNote(c.Dilation())
 	}
-	lost := page.Cell{Text: display.Count(c.Lost), Bad: c.Lost > 0}
+	lost := page.Cell{Text: display.Count(c.LostWrites), Bad: c.LostWrites > 0}
 	if c.LossUnchecked {
 		lost = page.Cell{Text: "not measured", Faint: true}
 	}
 	return []page.Cell{
 		rate,
-		{Text: display.Optional(c.RealTime().P50US, display.Micros, page.Missing)},
-		{Text: display.Optional(c.RealTime().P99US, display.Micros, page.Missing)},
+		{Text: display.Optional(c.RealTimePoint().P50US, display.Micros, page.Missing)},
+		{Text: display.Optional(c.RealTimePoint().P99US, display.Micros, page.Missing)},
 		{Text: display.Count(c.Failed), Bad: c.Failed > 0},
 		lost,
-		{Text: c.Limiting},
+		{Text: c.Bottleneck},
 	}
 }
 

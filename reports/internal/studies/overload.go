@@ -14,36 +14,36 @@ import (
 
 func overloadDocument(dir string, o *result.Overload) *page.Document {
 	d := beginDocument("Overload test", overloadTitle(o), o.Study)
-	d.Place(page.Bare, "figures", "Key numbers", overloadValues(o))
+	d.AddWithLayout(page.NoCard, "figures", "Key numbers", overloadValues(o))
 	sub, ok := joinWithinDir(dir, o.Dir)
 	if !ok {
 		sub = dir
 	}
 	run, problems, err := stats.Load(sub)
 	if err != nil {
-		d.Add("loop", "Hysteresis", page.Absent("Nothing to draw: the run cannot be read: "+err.Error()+"."))
+		d.Add("loop", "Hysteresis", page.Placeholder("Nothing to draw: the run cannot be read: "+err.Error()+"."))
 		return endDocument(d, o.Study)
 	}
 	f := stats.Derive(run, problems)
-	f.Phases = []stats.Phase{{Span: stats.Span{From: o.BeforeSec, To: o.BeforeSec + o.OverSec}, Name: "overload"}}
-	d.Add("time", "Throughput and latency over time", runs.OverTime(f)...)
-	if fig := hysteresisLoopFigure(f, o); fig != nil {
+	f.Phases = []stats.Phase{{Span: stats.Span{From: o.BeforeSec, To: o.BeforeSec + o.OverloadSec}, Name: "overload"}}
+	d.Add("time", "Throughput and latency over time", runs.TimeSeriesBlocks(f)...)
+	if fig := hysteresisLoopChart(f, o); fig != nil {
 		d.Add("loop", "Hysteresis", fig)
 	} else {
-		d.Add("loop", "Hysteresis", page.Absent("Nothing to draw: the run has no latencies per second."))
+		d.Add("loop", "Hysteresis", page.Placeholder("Nothing to draw: the run has no latencies per second."))
 	}
 	return endDocument(d, o.Study)
 }
 
 func overloadTitle(o *result.Overload) string {
 	over := fmt.Sprintf("%s at %s of %s",
-		display.MeasuredSeconds(o.OverSec), display.MeasuredPercent(o.OverShare), formatRate(o.RateOpsPerSec))
+		display.MeasuredSeconds(o.OverloadSec), display.MeasuredPercent(o.OverloadShare), formatRate(o.RateOpsPerSec))
 	switch {
 	case !o.OverloadReached:
 		return over + " did not overload the target: the test says nothing about recovery"
 	case o.RecoverSec == nil:
 		return fmt.Sprintf("After %s the latency did not recover within %s at %s",
-			over, display.MeasuredSeconds(o.AfterSec), display.MeasuredPercent(o.UnderShare))
+			over, display.MeasuredSeconds(o.AfterSec), display.MeasuredPercent(o.NormalShare))
 	case *o.RecoverSec <= 0:
 		return fmt.Sprintf("After %s the latency recovered in the first second", over)
 	default:
@@ -51,15 +51,15 @@ func overloadTitle(o *result.Overload) string {
 	}
 }
 
-func overloadValues(o *result.Overload) page.Values {
-	recover := page.Value{
+func overloadValues(o *result.Overload) page.KeyNumbers {
+	recover := page.KeyNumber{
 		Label: "Recovered after",
 		Text:  "never",
 		Bad:   true,
 		Note:  fmt.Sprintf("within the %s watched", display.MeasuredSeconds(o.AfterSec)),
 	}
 	if o.RecoverSec != nil {
-		recover = page.Value{
+		recover = page.KeyNumber{
 			Label: "Recovered after",
 			Text:  display.MeasuredSeconds(*o.RecoverSec),
 			Note: fmt.Sprintf("until p99 stayed at or below %s for %s",
@@ -70,31 +70,31 @@ func overloadValues(o *result.Overload) page.Values {
 		recover.Text = "at once"
 	}
 	if !o.OverloadReached {
-		recover = page.Value{Label: "Recovered after", Text: "not tested", Note: "the target was not overloaded"}
+		recover = page.KeyNumber{Label: "Recovered after", Text: "not tested", Note: "the target was not overloaded"}
 	}
-	over := page.Value{Label: "p99 during the overload", Text: display.Optional(o.OverP99US, display.Micros, page.Missing), Note: "median of its seconds"}
-	if o.OverP99US != nil && o.ThresholdUS > 0 && *o.OverP99US <= o.ThresholdUS && o.OverloadReached {
+	over := page.KeyNumber{Label: "p99 during the overload", Text: display.Optional(o.OverloadP99US, display.Micros, page.Missing), Note: "median of its seconds"}
+	if o.OverloadP99US != nil && o.ThresholdUS > 0 && *o.OverloadP99US <= o.ThresholdUS && o.OverloadReached {
 		over.Note += fmt.Sprintf("; mostly below the threshold of %s: a mild overload", display.Micros(o.ThresholdUS))
 	}
-	if o.OverP99US == nil {
+	if o.OverloadP99US == nil {
 		over.Text, over.Note = "∞ or too few", "failed operations, or too few samples"
 	}
-	return page.Values{
+	return page.KeyNumbers{
 		recover,
 		{
 			Label: "p99 before",
 			Text:  display.Optional(o.BaselineP99US, display.Micros, page.Missing),
-			Note:  "median of the seconds at " + display.MeasuredPercent(o.UnderShare) + " of the rate",
+			Note:  "median of the seconds at " + display.MeasuredPercent(o.NormalShare) + " of the rate",
 		},
 		over,
 		{Label: "Peak operations in flight", Text: display.Count(int64(o.InFlightPeak))},
 	}
 }
 
-// hysteresisLoopFigure draws p99 against the offered rate as a path through time. If the target does not
+// hysteresisLoopChart draws p99 against the offered rate as a path through time. If the target does not
 // recover, the path does not return to its start.
-func hysteresisLoopFigure(f *stats.Facts, o *result.Overload) *page.Figure {
-	phases := []chart.Series{{Name: "before", Ink: chart.Green}, {Name: "overload", Ink: chart.Red}, {Name: "after", Ink: chart.Blue}}
+func hysteresisLoopChart(f *stats.RunStats, o *result.Overload) *page.Figure {
+	phases := []chart.Series{{Name: "before", Color: chart.Green}, {Name: "overload", Color: chart.Red}, {Name: "after", Color: chart.Blue}}
 	low, top, n := math.Inf(1), 0.0, 0
 	for _, b := range f.Bins {
 		if math.IsNaN(b.P99) {
@@ -102,7 +102,7 @@ func hysteresisLoopFigure(f *stats.Facts, o *result.Overload) *page.Figure {
 		}
 		at, i := float64(b.T), 0
 		switch {
-		case at >= o.BeforeSec+o.OverSec:
+		case at >= o.BeforeSec+o.OverloadSec:
 			i = 2
 		case at >= o.BeforeSec:
 			i = 1
@@ -129,19 +129,19 @@ func hysteresisLoopFigure(f *stats.Facts, o *result.Overload) *page.Figure {
 	}
 	pad := max((top-low)*0.05, top*0.01)
 	p := chart.Panel{
-		Unit:   "p99 of a second, log scale",
-		XUnit:  "offered operations per second, not from zero",
-		X:      chart.Amounts,
-		Log:    true,
-		From:   max(low-pad, 0),
-		To:     top + pad,
-		Height: 260,
-		Series: list,
+		Unit:     "p99 of a second, log scale",
+		XUnit:    "offered operations per second, not from zero",
+		X:        chart.UnitAmount,
+		LogScale: true,
+		From:     max(low-pad, 0),
+		To:       top + pad,
+		Height:   260,
+		Series:   list,
 	}
 	if o.ThresholdUS > 0 {
-		p.Series = append(p.Series, chart.Series{Name: "threshold", Ink: chart.Grey, Dashed: true, Width: 1.2, AlwaysVisible: true,
+		p.Series = append(p.Series, chart.Series{Name: "threshold", Color: chart.Grey, Dashed: true, Width: 1.2, AlwaysVisible: true,
 			Points: []chart.Point{{X: p.From, Y: o.ThresholdUS}, {X: p.To, Y: o.ThresholdUS}}})
 	}
 	p.Alt = "Rate and p99, second by second. If the loop does not close, the target did not recover. " + overloadTitle(o) + "."
-	return page.Draw("hysteresis", p.Alt, p, chart.Wide)
+	return page.Draw("hysteresis", p.Alt, p, chart.WideWidth)
 }

@@ -23,15 +23,15 @@ import (
 	"headroom/workloads/numeric"
 )
 
-// Files are the documents that make a folder a study, in the order in which
+// StudyFiles are the documents that make a folder a study, in the order in which
 // they are looked for.
-var Files = []string{devicefile.Name, result.KneeFile, result.OverloadFile, result.MatrixFile, result.CalibrateFile}
+var StudyFiles = []string{devicefile.FileName, result.KneeFile, result.OverloadFile, result.MatrixFile, result.CalibrateFile}
 
 // Document reads the study in dir and returns its report. The error is
 // fs.ErrNotExist when dir holds no study.
 func Document(dir string) (*page.Document, error) {
 	var dev deviceResult
-	if err := result.ReadStudy(dir, devicefile.Name, devicefile.Format, &dev); !errors.Is(err, fs.ErrNotExist) {
+	if err := result.ReadStudy(dir, devicefile.FileName, devicefile.Format, &dev); !errors.Is(err, fs.ErrNotExist) {
 		if err != nil {
 			return nil, err
 		}
@@ -61,7 +61,7 @@ func Document(dir string) (*page.Document, error) {
 	var cal result.Calibration
 	err := result.ReadStudy(dir, result.CalibrateFile, result.CalibrateFormat, &cal)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%s holds no study (%s): %w", dir, strings.Join(Files, ", "), fs.ErrNotExist)
+		return nil, fmt.Errorf("%s holds no study (%s): %w", dir, strings.Join(StudyFiles, ", "), fs.ErrNotExist)
 	}
 	if err != nil {
 		return nil, err
@@ -88,14 +88,14 @@ func beginDocument(title, lead string, s result.Study) *page.Document {
 		parts = append(parts, "took "+display.MeasuredSeconds(s.SpentSec))
 	}
 	if s.Clients != nil {
-		parts = append(parts, s.Clients.Settings())
+		parts = append(parts, s.Clients.DescribeSettings())
 	}
 	d.Meta = strings.Join(parts, " · ")
 	failures := studyVerdicts(s).Failures()
 	if len(failures) > 0 {
 		d.Stamp = "Failed"
 	}
-	d.Place(page.Bare, "alerts", "Failed checks", failures)
+	d.AddWithLayout(page.NoCard, "alerts", "Failed checks", failures)
 	return d
 }
 
@@ -109,29 +109,29 @@ func studyVerdicts(s result.Study) page.Verdicts {
 			Text:  "the study was stopped early, so its results are partial",
 		})
 	}
-	return runs.Checks(result.BySeverity(list))
+	return runs.Checks(result.SortedBySeverity(list))
 }
 
 // endDocument appends the checks, the environment and the command.
 func endDocument(d *page.Document, s result.Study) *page.Document {
-	d.Add("verdicts", "Checks", append(page.Checks(studyVerdicts(s)), runs.MethodNote)...)
+	d.Add("verdicts", "Checks", append(page.VerdictBlocks(studyVerdicts(s)), runs.MethodNote)...)
 	d.Add("environment", "Environment", environmentBlock(s.Machine))
 	d.Add("commands", "Commands", commandBlock(s.Command))
 	return d
 }
 
 func environmentBlock(e result.Environment) page.Block {
-	if t := runs.Environment(e); t != nil {
+	if t := runs.EnvironmentTable(e); t != nil {
 		return t
 	}
-	return page.Absent("The environment was not recorded.")
+	return page.Placeholder("The environment was not recorded.")
 }
 
 func commandBlock(words []string) page.Block {
 	if len(words) == 0 {
-		return page.Absent("The command was not recorded.")
+		return page.Placeholder("The command was not recorded.")
 	}
-	return page.Code(page.Command(words))
+	return page.Code(page.FormatCommand(words))
 }
 
 // formatSLO prints an SLO: p99 of all operations within 2 ms.
@@ -149,7 +149,7 @@ func confidenceInterval(p result.Percentiles, name string) (lo, hi float64, conf
 	for _, x := range []struct {
 		of string
 		m  map[string][2]*float64
-	}{{"95%", p.Boot95}, {"99%", p.CI99}} {
+	}{{"95%", p.BootstrapCI95}, {"99%", p.CI99}} {
 		if ci, has := x.m[name]; has && ci[0] != nil {
 			if ci[1] == nil {
 				return *ci[0], math.Inf(1), x.of

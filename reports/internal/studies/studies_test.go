@@ -39,12 +39,12 @@ func document(t *testing.T, dir, name string, v any) string {
 	}
 	for _, f := range d.Figures() {
 		seenFigures[f.Name] = true
-		for _, x := range append(f.Wide.Flaws(), f.Narrow.Flaws()...) {
+		for _, x := range append(f.Wide.LayoutProblems(), f.Narrow.LayoutProblems()...) {
 			t.Errorf("figure %s: %s", f.Name, x)
 		}
 	}
 	var html, md bytes.Buffer
-	if err := errors.Join(page.HTML(&html, d), page.Markdown(&md, d)); err != nil {
+	if err := errors.Join(page.WriteHTML(&html, d), page.WriteMarkdown(&md, d)); err != nil {
 		t.Fatal(err)
 	}
 	broken := regexp.MustCompile(`NaN|[+-]?\bInf\b|%!|<nil>|<script>alert`)
@@ -65,22 +65,24 @@ func TestEveryFigureOfAStudyHasLabelsApart(t *testing.T) {
 		p := k.Probes[i%4]
 		p.OfferedOpsPerSec, p.RateOpsPerSec = 20_000+float64(i), 20_000+float64(i)
 		for n := range 30 {
-			p.Use = append(p.Use, result.Use{Resource: long, Node: fmt.Sprint(long, n), Utilisation: float64(n) / 20})
+			p.ResourceUse = append(p.ResourceUse,
+				result.ResourceUse{Resource: long, Node: fmt.Sprint(long, n), Utilisation: float64(n) / 20})
 		}
 		k.Probes = append(k.Probes, p)
 	}
 	document(t, t.TempDir(), result.KneeFile, k)
 	dir := t.TempDir()
-	if err := sample.Large(filepath.Join(dir, "run"), sample.Size{Seconds: 300, Operations: 2, Nodes: 1, Samples: 300}); err != nil {
+	if err := sample.WriteLarge(filepath.Join(dir, "run"),
+		sample.LargeRunConfig{Seconds: 300, Operations: 2, Nodes: 1, Samples: 300}); err != nil {
 		t.Fatal(err)
 	}
 	o := &result.Overload{
 		Study:           study(),
 		RateOpsPerSec:   900,
-		OverShare:       1.2,
-		UnderShare:      0.8,
+		OverloadShare:   1.2,
+		NormalShare:     0.8,
 		BeforeSec:       100,
-		OverSec:         100,
+		OverloadSec:     100,
 		AfterSec:        100,
 		ThresholdUS:     3000,
 		RecoverSec:      ptr(4),
@@ -104,10 +106,10 @@ func TestEveryFigureOfAStudyHasLabelsApart(t *testing.T) {
 	c := &result.Calibration{Study: study(), NullOpsPerSec: 1.2e6, NSPerOp: 410, Lanes: 2}
 	c.Format = result.CalibrateFormat
 	for n := range 30 {
-		c.Rows = append(c.Rows, result.Pace{
-			Waiter:        long,
+		c.Rows = append(c.Rows, result.CalibrationRow{
+			WaitMethod:    long,
 			RateOpsPerSec: 1e5 * float64(n),
-			Lateness:      result.Percentiles{P50: ptr(0), P99: ptr(80e6)},
+			SchedulingLag: result.Percentiles{P50: ptr(0), P99: ptr(80e6)},
 		})
 	}
 	document(t, t.TempDir(), result.CalibrateFile, c)
@@ -136,30 +138,30 @@ func knee() *result.Knee {
 			OfferedOpsPerSec:  rate,
 			AchievedOpsPerSec: rate * 0.99,
 			Outcome:           o,
-			Why:               "decided",
+			Reason:            "decided",
 			Response: result.Percentiles{
-				P50:     ptr(p99 / 3),
-				P99:     ptr(p99),
-				Samples: 9000,
-				Boot95:  map[string][2]*float64{"p99": {ptr(p99 * 0.9), ptr(p99 * 1.2)}},
+				P50:           ptr(p99 / 3),
+				P99:           ptr(p99),
+				Samples:       9000,
+				BootstrapCI95: map[string][2]*float64{"p99": {ptr(p99 * 0.9), ptr(p99 * 1.2)}},
 			},
-			Tests: []result.LimitTest{{Samples: 9000, Beyond: 12}},
-			Use:   []result.Use{{Resource: "node-cpu", Node: "node2", Utilisation: 0.96}},
+			Tests:       []result.LimitTest{{Samples: 9000, OverLimit: 12}},
+			ResourceUse: []result.ResourceUse{{Resource: "node-cpu", Node: "node2", Utilisation: 0.96}},
 		}
 	}
 	return &result.Knee{
-		Study:           func() result.Study { s := study(); s.Format = result.KneeFormat; return s }(),
-		SLO:             []result.Limit{{Percentile: "p99", P: 0.99, LatencyUS: 2000}},
-		AnswerOpsPerSec: ptr(20_000),
-		LowOpsPerSec:    ptr(20_000),
-		HighOpsPerSec:   ptr(22_000),
-		Confirmed:       true,
-		ConfirmSec:      60,
-		Response:        result.Percentiles{P99: ptr(1700)},
-		Limiting:        result.Limiting{Resource: "node-cpu", Node: "node2", Text: "The CPU of node2 is at 96%."},
-		Hysteresis:      &result.Hysteresis{UpOpsPerSec: 24_000, DownOpsPerSec: 16_000, Recovered: true},
-		Probes: []result.Probe{probe(1, 10_000, 900, result.Holds), probe(2, 20_000, 1700, result.Holds),
-			probe(3, 22_000, 4800, result.Fails), probe(4, 60_000, 9e5, result.GeneratorLimited)},
+		Study:         func() result.Study { s := study(); s.Format = result.KneeFormat; return s }(),
+		SLO:           []result.Limit{{Percentile: "p99", P: 0.99, LatencyUS: 2000}},
+		KneeOpsPerSec: ptr(20_000),
+		LowOpsPerSec:  ptr(20_000),
+		HighOpsPerSec: ptr(22_000),
+		Confirmed:     true,
+		ConfirmSec:    60,
+		Response:      result.Percentiles{P99: ptr(1700)},
+		Bottleneck:    result.Bottleneck{Resource: "node-cpu", Node: "node2", Text: "The CPU of node2 is at 96%."},
+		Hysteresis:    &result.Hysteresis{OverloadOpsPerSec: 24_000, RecoveryOpsPerSec: 16_000, Recovered: true},
+		Probes: []result.Probe{probe(1, 10_000, 900, result.SLOMet), probe(2, 20_000, 1700, result.SLOMet),
+			probe(3, 22_000, 4800, result.SLOMissed), probe(4, 60_000, 9e5, result.GeneratorLimited)},
 	}
 }
 
@@ -168,13 +170,13 @@ func TestAKneeIsSaidWithItsIntervalAndItsLimit(t *testing.T) {
 		"20.0k ops/s meets the SLO of p99 of all operations within 2.00 ms", "20.0k and 22.0k ops/s", "confirmed by a run of 60.0 s", "The CPU of node2 is at 96%.",
 		"the cluster recovers by itself", "generator-limited", "| 3 | bisect | 22.0k ops/s")
 	k := knee()
-	k.AnswerOpsPerSec, k.LowOpsPerSec, k.Probes, k.Hysteresis, k.During = nil, nil, nil, nil, "kill"
+	k.KneeOpsPerSec, k.LowOpsPerSec, k.Probes, k.Hysteresis, k.DuringFault = nil, nil, nil, nil, "kill"
 	wantText(t, document(t, t.TempDir(), result.KneeFile, k), "No rate met the SLO of p99 of all operations within 2.00 ms while a node is killed and restarted", "Nothing to draw: no probe measured a latency", "below 22.0k ops/s")
 	k = knee()
-	k.Confirmed, k.Probes[1].Outcome, k.Probes[3].Outcome = false, result.Undecided, result.Holds
+	k.Confirmed, k.Probes[1].Outcome, k.Probes[3].Outcome = false, result.Undecided, result.SLOMet
 	wantText(t, document(t, t.TempDir(), result.KneeFile, k), "within 2.00 ms, not confirmed by a longer run.", "its probe was inconclusive", "a probe at 60.0k ops/s also passed", "with the 95% interval of its p99")
 	k = knee() // a probe held, and not when its rate was confirmed
-	k.AnswerOpsPerSec, k.LowOpsPerSec, k.Confirmed = nil, nil, false
+	k.KneeOpsPerSec, k.LowOpsPerSec, k.Confirmed = nil, nil, false
 	text := document(t, t.TempDir(), result.KneeFile, k)
 	wantText(t, text, "No rate was confirmed to meet the SLO of p99 of all operations within 2.00 ms", "20.0k ops/s passed one probe but failed the confirmation", "no rate passed twice")
 	if strings.Contains(text, "at the answer") || strings.Contains(text, "every rate tried failed") {
@@ -188,16 +190,17 @@ func TestAKneeIsSaidWithItsIntervalAndItsLimit(t *testing.T) {
 
 func TestAnOverloadSaysWhetherTheTargetRecovers(t *testing.T) {
 	dir := t.TempDir()
-	if err := sample.Large(filepath.Join(dir, "run"), sample.Size{Seconds: 30, Operations: 1, Nodes: 1, Samples: 900}); err != nil {
+	if err := sample.WriteLarge(filepath.Join(dir, "run"),
+		sample.LargeRunConfig{Seconds: 30, Operations: 1, Nodes: 1, Samples: 900}); err != nil {
 		t.Fatal(err)
 	}
 	o := &result.Overload{
 		Study:           study(),
 		RateOpsPerSec:   900,
-		OverShare:       1.2,
-		UnderShare:      0.8,
+		OverloadShare:   1.2,
+		NormalShare:     0.8,
 		BeforeSec:       10,
-		OverSec:         10,
+		OverloadSec:     10,
 		AfterSec:        10,
 		ThresholdUS:     3000,
 		StableSec:       3,
@@ -207,7 +210,7 @@ func TestAnOverloadSaysWhetherTheTargetRecovers(t *testing.T) {
 	}
 	o.Format = result.OverloadFormat
 	wantText(t, document(t, dir, result.OverloadFile, o), "After 10.0 s at 120% of 900 ops/s the latency recovered within 4.00 s", "If the loop does not close", "Throughput")
-	o.RecoverSec, o.OverP99US = ptr(0), ptr(2900)
+	o.RecoverSec, o.OverloadP99US = ptr(0), ptr(2900)
 	wantText(t, document(t, dir, result.OverloadFile, o), "the latency recovered in the first second.", "at once", "mostly below the threshold of 3.00 ms: a mild overload")
 	o.RecoverSec = nil
 	wantText(t, document(t, dir, result.OverloadFile, o), "did not recover within 10.0 s at 80%", "**never**")
@@ -255,7 +258,7 @@ func TestDilatedCellsAreRankedInRealTime(t *testing.T) {
 	m.Format = result.MatrixFormat
 	for i, d := range []result.Device{{Class: "nvme", Dilation: 20}, {Class: "hdd", Dilation: 1}, {Class: "dram", Dilation: 1}} {
 		m.Cells = append(m.Cells, result.Cell{N: i + 1, Values: map[string]string{"workload": "ycsb-a", "device": m.Axes[1].Values[i]}, State: result.CellDone,
-			AchievedOpsPerSec: 500 * float64(i+1), P99US: ptr(4000), Device: &d, Limiting: "device", LimitingText: "node1's busiest device was used to 97%"})
+			AchievedOpsPerSec: 500 * float64(i+1), P99US: ptr(4000), Device: &d, Bottleneck: "device", BottleneckText: "node1's busiest device was used to 97%"})
 	}
 	text := document(t, t.TempDir(), result.MatrixFile, m)
 	wantText(t, text, "the highest throughput is 10.0k ops/s, with emulated:nvme", "10.0k ops/s (p99 200 µs; limited by device; converted to real time from an emulation 20 times slower)", "hdd")
@@ -280,11 +283,11 @@ func TestACalibrationSaysWhatTheGeneratorCanDo(t *testing.T) {
 		NullOpsPerSec: 1.2e6,
 		NSPerOp:       410,
 		Lanes:         2,
-		Rows: []result.Pace{{
-			Waiter:            "timer",
+		Rows: []result.CalibrationRow{{
+			WaitMethod:        "timer",
 			RateOpsPerSec:     1e5,
 			AchievedOpsPerSec: 1e5,
-			Lateness:          result.Percentiles{P50: ptr(20), P99: ptr(80)},
+			SchedulingLag:     result.Percentiles{P50: ptr(20), P99: ptr(80)},
 		}},
 	}
 	c.Format = result.CalibrateFormat
@@ -308,7 +311,7 @@ func TestFoldersWithoutAStudyAreToldApart(t *testing.T) {
 
 func TestADeviceIsQualifiedWithItsDilation(t *testing.T) {
 	dir := t.TempDir()
-	if err := sample.Large(dir, sample.Size{Seconds: 10, Operations: 2, Nodes: 1, Samples: 300}); err != nil {
+	if err := sample.WriteLarge(dir, sample.LargeRunConfig{Seconds: 10, Operations: 2, Nodes: 1, Samples: 300}); err != nil {
 		t.Fatal(err)
 	}
 	kinds := []map[string]any{
@@ -319,7 +322,7 @@ func TestADeviceIsQualifiedWithItsDilation(t *testing.T) {
 		},
 		{"kind": "block-write", "response_us": result.Percentiles{Infinite: []string{"p99"}}},
 	}
-	wantText(t, document(t, dir, devicefile.Name, map[string]any{"format": devicefile.Format, "path": "/dev/x",
+	wantText(t, document(t, dir, devicefile.FileName, map[string]any{"format": devicefile.Format, "path": "/dev/x",
 		"class": "nvme", "class_why": "its name", "size_bytes": 1 << 30, "rate_ops_per_s": 3000, "act_x": 1.0,
 		"limits": []string{"5% over 1 ms"}, "passed": true, "slices": []map[string]any{{"t_s": 0, "seconds": 5, "kinds": kinds, "over": []float64{0.013}, "passed": true}},
 		"searched": []map[string]any{{"rate_ops_per_s": 6000, "passed": false, "why": "too slow"}}, "emulation": map[string]any{"profile": "nvme-x", "dilation": 20}}),
@@ -332,7 +335,7 @@ func TestAKneeReportsTheConfirmedRateAndContradictions(t *testing.T) {
 	k.Probes[0].Phase, k.Probes[2].Phase, k.Probes[2].RateOpsPerSec = result.PhaseConfirm, result.PhaseConfirm, 15_000
 	wantText(t, document(t, t.TempDir(), result.KneeFile, k), "10.0k ops/s meets the SLO", "a probe at 20.0k ops/s also passed", "the probes contradict each other")
 	k = knee()
-	k.AnswerOpsPerSec, k.LowOpsPerSec, k.HighOpsPerSec, k.Confirmed, k.Probes = nil, nil, nil, false, k.Probes[:1]
+	k.KneeOpsPerSec, k.LowOpsPerSec, k.HighOpsPerSec, k.Confirmed, k.Probes = nil, nil, nil, false, k.Probes[:1]
 	k.Probes[0].Outcome = result.Undecided
 	wantText(t, document(t, t.TempDir(), result.KneeFile, k), "No rate was shown to meet", "the probe at 10.0k ops/s was undecided")
 }

@@ -43,20 +43,20 @@ func (n *lenientNumber) UnmarshalJSON(text []byte) error {
 }
 
 type job struct {
-	Name    string                   `json:"jobname"`
-	Group   *lenientNumber           `json:"groupid"`
-	Start   lenientNumber            `json:"job_start"`   // in milliseconds; since fio 3.37
-	Runtime lenientNumber            `json:"job_runtime"` // in milliseconds
-	Error   lenientNumber            `json:"error"`
-	Failed  lenientNumber            `json:"total_err"`   // number of failed requests, with continue_on_error
-	First   lenientNumber            `json:"first_error"` // errno of the first failed request
-	Options options                  `json:"job options"`
-	Read    directionResult          `json:"read"`
-	Write   directionResult          `json:"write"`
-	Trim    directionResult          `json:"trim"`
-	Mixed   directionResult          `json:"mixed"` // reads, writes and trims combined, with unified_rw_reporting
-	Sync    directionResult          `json:"sync"`
-	Levels  map[string]lenientNumber `json:"iodepth_level"` // percentage of requests at each queue depth
+	Name           string                   `json:"jobname"`
+	Group          *lenientNumber           `json:"groupid"`
+	Start          lenientNumber            `json:"job_start"`   // in milliseconds; since fio 3.37
+	Runtime        lenientNumber            `json:"job_runtime"` // in milliseconds
+	Error          lenientNumber            `json:"error"`
+	FailedRequests lenientNumber            `json:"total_err"`   // number of failed requests, with continue_on_error
+	FirstErrno     lenientNumber            `json:"first_error"` // errno of the first failed request
+	Options        options                  `json:"job options"`
+	Read           directionResult          `json:"read"`
+	Write          directionResult          `json:"write"`
+	Trim           directionResult          `json:"trim"`
+	Mixed          directionResult          `json:"mixed"` // reads, writes and trims combined, with unified_rw_reporting
+	Sync           directionResult          `json:"sync"`
+	QueueDepthPct  map[string]lenientNumber `json:"iodepth_level"` // percentage of requests at each queue depth
 }
 
 // directionResult holds a job's results for one I/O direction. Latencies are in microseconds up to fio 2.21, and in
@@ -113,7 +113,7 @@ func (d *document) numberOption(j *job, name string, byDefault int64) int64 {
 // queueDepth returns the number of requests that one process kept in flight. A synchronous I/O engine has a depth
 // of 1, regardless of iodepth.
 func (d *document) queueDepth(j *job) int64 {
-	if j.Levels["1"] >= 99 {
+	if j.QueueDepthPct["1"] >= 99 {
 		return 1
 	}
 	return d.numberOption(j, "iodepth", 1)

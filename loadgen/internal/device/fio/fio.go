@@ -34,15 +34,15 @@ type Run struct {
 
 // Row holds the combined results of concurrent jobs for one request type and size.
 type Row struct {
-	Group     int    // rows of the same group ran concurrently; different groups ran in sequence
-	Op        string // Read, Write, Trim or Sync
-	Size      int64  // request size in bytes; zero for Sync
-	Mixed     bool   // the requests had several sizes, and Size is their mean
-	Jobs      int    // number of processes that issued the requests
-	Depth     int64  // requests in flight, summed over the jobs
-	Rate      float64
-	Bandwidth float64 // bytes per second
-	Latency   Latency
+	Group      int    // rows of the same group ran concurrently; different groups ran in sequence
+	Op         string // Read, Write, Trim or Sync
+	Size       int64  // request size in bytes; zero for Sync
+	MixedSizes bool   // the requests had several sizes, and Size is their mean
+	Jobs       int    // number of processes that issued the requests
+	Depth      int64  // requests in flight, summed over the jobs
+	Rate       float64
+	Bandwidth  float64 // bytes per second
+	Latency    Latency
 }
 
 // Request types, the values of Row.Op.
@@ -68,10 +68,10 @@ type runBuilder struct {
 
 // rowKey identifies the row that a jobResult belongs to.
 type rowKey struct {
-	group int
-	op    string
-	size  int64
-	mixed bool
+	group      int
+	op         string
+	size       int64
+	mixedSizes bool
 }
 
 // Parse parses fio's output, which may be surrounded by other text. If text contains several documents, as
@@ -173,8 +173,8 @@ func processCount(d *document, jobs []job, i int) int {
 
 // addJob adds the results of one job entry to r.
 func (r *runBuilder) addJob(d *document, j *job, group, procs int) error {
-	if j.Failed > 0 {
-		r.addNote("%v requests of job %q failed (%v) and are not included in the results", j.Failed, j.Name, syscall.Errno(j.First))
+	if j.FailedRequests > 0 {
+		r.addNote("%v requests of job %q failed (%v) and are not included in the results", j.FailedRequests, j.Name, syscall.Errno(j.FirstErrno))
 	}
 	sides, err := j.resultsByDirection(d)
 	if err != nil {
@@ -192,7 +192,7 @@ func (r *runBuilder) addJob(d *document, j *job, group, procs int) error {
 			return fmt.Errorf("%ss: %w", op, err)
 		}
 		k := rowKey{group: group, op: op}
-		k.size, k.mixed = s.requestSize(d.blockSize(j, op))
+		k.size, k.mixedSizes = s.requestSize(d.blockSize(j, op))
 		if k.size <= 0 {
 			return fmt.Errorf("%ss: fio gives %v requests a second, but no bytes", op, p.rate)
 		}
@@ -224,7 +224,8 @@ func (r *runBuilder) buildRows() {
 		return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(opOrder(a.op), opOrder(b.op)), cmp.Compare(a.size, b.size))
 	})
 	for _, k := range keys {
-		row := Row{Group: k.group, Op: k.op, Size: k.size, Mixed: k.mixed, Depth: r.queueDepths[k], Latency: mergeLatencies(r.results[k])}
+		row := Row{Group: k.group, Op: k.op, Size: k.size, MixedSizes: k.mixedSizes, Depth: r.queueDepths[k],
+			Latency: mergeLatencies(r.results[k])}
 		for _, p := range r.results[k] {
 			row.Jobs += p.jobs
 			row.Rate += p.rate
@@ -236,7 +237,7 @@ func (r *runBuilder) buildRows() {
 			what += " of " + units.Bytes(k.size).String()
 		}
 		switch {
-		case row.Latency.Of == "":
+		case row.Latency.Kind == "":
 			r.addNote("fio recorded no latencies of %s (gtod_reduce, disable_clat, or all within the ramp time)", what)
 		case row.Latency.Count < MinRequests:
 			r.addNote("fio measured only %.0f %s: too few for percentiles", row.Latency.Count, what)

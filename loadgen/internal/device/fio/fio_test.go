@@ -38,7 +38,7 @@ func figures(r *Row) string {
 			}
 		}
 	}
-	return strings.TrimSpace(fmt.Sprintf("%s %d: %.0f/s, %d jobs, depth %d, p99 %s %s", r.Op, r.Size, r.Rate, r.Jobs, r.Depth, p99, r.Latency.Of))
+	return strings.TrimSpace(fmt.Sprintf("%s %d: %.0f/s, %d jobs, depth %d, p99 %s %s", r.Op, r.Size, r.Rate, r.Jobs, r.Depth, p99, r.Latency.Kind))
 }
 
 // The outputs in testdata are of real runs, without the figures that are not

@@ -13,8 +13,8 @@ import (
 
 // Latency is a distribution of request latencies.
 type Latency struct {
-	// Of is Completion or Total, and empty when fio recorded no latencies.
-	Of             string
+	// Kind is CompletionLatency or Total, and empty when fio recorded no latencies.
+	Kind           string
 	Min, Max, Mean time.Duration
 	Count          float64 // number of requests
 	// Quantiles are in ascending order. A quantile with less than one request above it is omitted. The list
@@ -25,10 +25,10 @@ type Latency struct {
 	Bins []Bin
 }
 
-// Kinds of latency, the values of Latency.Of.
+// Kinds of latency, the values of Latency.Kind.
 const (
-	Completion = "completion" // from submission to completion (fio's clat)
-	Total      = "total"      // also includes the time to submit (fio's lat)
+	CompletionLatency = "completion" // from submission to completion (fio's clat)
+	TotalLatency      = "total"      // also includes the time to submit (fio's lat)
 )
 
 // Quantile states that the Q-quantile of the latency lies between Low and High. The two differ if only
@@ -42,10 +42,10 @@ type Quantile struct {
 // Exact reports whether the quantile is a single value rather than a range.
 func (q Quantile) Exact() bool { return q.Low == q.High }
 
-// Bin is a histogram bucket: Count requests had a latency of about At.
+// Bin is a histogram bucket: Count requests had a latency of about Latency.
 type Bin struct {
-	At    time.Duration
-	Count float64
+	Latency time.Duration
+	Count   float64
 }
 
 // defaultPercentiles lists the percentiles that fio prints by default.
@@ -155,16 +155,16 @@ func mergeLatencies(parts []jobResult) Latency {
 		return list, known
 	}
 	list, known := pick(func(p *jobResult) *latencies { return p.completion })
-	of := Completion
+	of := CompletionLatency
 	if !known {
 		if both, ok := pick(func(p *jobResult) *latencies { return p.total }); ok || slices.Contains(list, nil) {
-			list, of = both, Total
+			list, of = both, TotalLatency
 		}
 	}
 	if slices.Contains(list, nil) {
 		return Latency{}
 	}
-	out := Latency{Of: of, Min: math.MaxInt64}
+	out := Latency{Kind: of, Min: math.MaxInt64}
 	sum, fewest := 0.0, math.Inf(1)
 	for i, l := range list {
 		out.Min, out.Max = min(out.Min, nanoseconds(l.min)), max(out.Max, nanoseconds(l.max))
@@ -195,7 +195,7 @@ func sumHistograms(list []*latencies) []Bin {
 	}
 	var out []Bin
 	for _, at := range slices.Sorted(maps.Keys(sum)) {
-		out = append(out, Bin{At: nanoseconds(at), Count: sum[at]})
+		out = append(out, Bin{Latency: nanoseconds(at), Count: sum[at]})
 	}
 	return out
 }
@@ -219,7 +219,7 @@ func exactPercentiles(bins []Bin, list []*latencies) []Quantile {
 			i++
 			sum += bins[i].Count
 		}
-		out = append(out, Quantile{Q: p / 100, Low: bins[i].At, High: bins[i].At})
+		out = append(out, Quantile{Q: p / 100, Low: bins[i].Latency, High: bins[i].Latency})
 	}
 	return out
 }

@@ -98,7 +98,7 @@ func (b *dutyCycleController) observe(r probeReading) float64 {
 }
 
 // startPolling polls the nodes until stop is called. It returns when it has their baselines.
-func (p *Pace) startPolling(probes []probeFunc) (stop func()) {
+func (p *Throttle) startPolling(probes []probeFunc) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	p.dutyCycles = slices.Repeat([]float64{1}, len(probes))
 	ready := make(chan struct{}, len(probes))
@@ -123,7 +123,7 @@ func (p *Pace) startPolling(probes []probeFunc) (stop func()) {
 
 // pollNode keeps the duty cycle of node i up to date until ctx ends. A node that does not respond imposes no
 // limit, so that a lost node does not slow down the work on the others.
-func (p *Pace) pollNode(ctx context.Context, i int, read probeFunc, ready chan<- struct{}) {
+func (p *Throttle) pollNode(ctx context.Context, i int, read probeFunc, ready chan<- struct{}) {
 	var before []probeReading
 	for len(before) < baselineProbes {
 		if r, err := read(ctx); err == nil {

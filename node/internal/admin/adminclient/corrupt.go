@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// RepairWait is how long a command waits at its end for records that were corrupt on all
+	// RepairTimeout is how long a command waits at its end for records that were corrupt on all
 	// reachable nodes. Another replica repairs such a record within seconds, and a restarted node
 	// has returned by then.
-	RepairWait = 10 * time.Second
+	RepairTimeout = 10 * time.Second
 	// maxListedRecords limits the number of records that ReportCorrupt lists.
 	maxListedRecords = 100
 )
@@ -29,7 +29,7 @@ func ReportCorrupt(w io.Writer, n int64, list []record.Digest) error {
 	for _, d := range list {
 		fmt.Fprintf(w, "skipped: digest:%x\n", d[:])
 	}
-	return command.Missedf("%d records were skipped because they are corrupt on all nodes; "+
+	return command.TargetMissedf("%d records were skipped because they are corrupt on all nodes; "+
 		"the first %d are listed above. "+
 		"Overwrite them, or delete them with: headroom-node delete digest:…", n, len(list))
 }

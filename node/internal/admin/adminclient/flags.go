@@ -26,11 +26,11 @@ import (
 	"headroom/workloads/units"
 )
 
-// DataDir is a node's default data-dir, relative to its working directory.
-const DataDir = "headroom-data"
+// DefaultDataDir is a node's default data-dir, relative to its working directory.
+const DefaultDataDir = "headroom-data"
 
-// ErrRejected is wrapped by the error for a node that rejects the credentials.
-var ErrRejected = errors.New("does not accept the certificates")
+// ErrCredentialsRejected is wrapped by the error for a node that rejects the credentials.
+var ErrCredentialsRejected = errors.New("does not accept the certificates")
 
 // Flags holds the connection flags of the commands that talk to a running node.
 type Flags struct {
@@ -40,11 +40,11 @@ type Flags struct {
 	Timeout     time.Duration // limit on each request
 }
 
-// New adds the flags to f.
-func New(f *pflag.FlagSet) *Flags {
+// AddFlags adds the flags to f.
+func AddFlags(f *pflag.FlagSet) *Flags {
 	a := &Flags{}
 	f.StringVar(&a.Addr, "addr", server.DefaultListen, "`HOST:PORT` of the node")
-	f.StringVar(&a.Credentials, "credentials", filepath.Join(DataDir, "certs"), "`DIR` with a client's or a node's certificates")
+	f.StringVar(&a.Credentials, "credentials", filepath.Join(DefaultDataDir, "certs"), "`DIR` with a client's or a node's certificates")
 	f.BoolVar(&a.Insecure, "insecure", false, "connect without certificates, to a node that was started with --insecure")
 	command.Var(f, &a.Timeout, "timeout", "3s", "how long to wait for a response", units.ParseDuration)
 	return a
@@ -127,12 +127,12 @@ func (a *Flags) explainDialError(ctx context.Context, err error) error {
 			a.Addr, invalid.Cert.NotAfter.Format(time.DateOnly), remedy)
 	case ctx.Err() != nil || errors.As(err, &idle):
 		return fmt.Errorf("%s did not respond within %v: is a node running there?", a.Addr, a.Timeout)
-	case errors.Is(err, transport.ErrPeer) && a.Insecure:
+	case errors.Is(err, transport.ErrPeerRejected) && a.Insecure:
 		return fmt.Errorf("the node at %s requires certificates: replace --insecure with --credentials DIR", a.Addr)
-	case errors.Is(err, transport.ErrPeer):
+	case errors.Is(err, transport.ErrPeerRejected):
 		return fmt.Errorf("the node at %s %w in %s: pass those of its cluster with --credentials "+
 			"(a loopback node keeps them in data-dir/certs), or --insecure if the node runs that way; "+
-			"if they worked before, they are revoked or expired", a.Addr, ErrRejected, a.Credentials)
+			"if they worked before, they are revoked or expired", a.Addr, ErrCredentialsRejected, a.Credentials)
 	}
 	return fmt.Errorf("ask %s: %w", a.Addr, err)
 }
@@ -149,7 +149,7 @@ func (a *Flags) loadCredentials() (certs.Credentials, error) {
 	if a.Insecure {
 		return certs.Credentials{}, nil
 	}
-	if dev := certs.DevClient(a.Credentials); pathExists(dev) {
+	if dev := certs.DevClientDir(a.Credentials); pathExists(dev) {
 		return certs.Load(dev)
 	}
 	return certs.Load(a.Credentials)

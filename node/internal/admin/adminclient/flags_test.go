@@ -12,7 +12,7 @@ import (
 )
 
 func TestANodeOfAnotherClusterIsToldFromASilentOne(t *testing.T) {
-	refused := fmt.Errorf("dial: %w", transport.ErrPeer)
+	refused := fmt.Errorf("dial: %w", transport.ErrPeerRejected)
 	for want, c := range map[string]struct {
 		a   Flags
 		err error

@@ -19,9 +19,9 @@ import (
 // been long for a reason unrelated to load.
 const maxPause = 5 * time.Second
 
-// Pace throttles bulk work. With a fixed rate it limits the bytes per second of all callers
+// Throttle throttles bulk work. With a fixed rate it limits the bytes per second of all callers
 // together. Otherwise it pauses between steps while a node reports rising foreground latency.
-type Pace struct {
+type Throttle struct {
 	nanosPerByte float64 // nanoseconds per byte; zero without a fixed rate
 	stopPolling  func()  // ends the polling; nil if the nodes are not polled
 
@@ -30,7 +30,7 @@ type Pace struct {
 	dutyCycles []float64  // the duty cycle that each node allows
 }
 
-// RateFlag adds --rate, the limit in bytes per second to pass to Flags.Pace. It is negative by default.
+// RateFlag adds --rate, the limit in bytes per second to pass to Flags.NewThrottle. It is negative by default.
 func RateFlag(f *pflag.FlagSet) *units.Bytes {
 	rate := units.Bytes(-1)
 	command.Var(f, &rate, "rate", "",
@@ -39,10 +39,10 @@ func RateFlag(f *pflag.FlagSet) *units.Bytes {
 	return &rate
 }
 
-// Pace returns a Pace for work on db's cluster. A rate of zero means no limit, and with a negative rate the
+// NewThrottle returns a Throttle for work on db's cluster. A rate of zero means no limit, and with a negative rate the
 // pace adapts to the foreground latency. The caller must call Close.
-func (a *Flags) Pace(db *client.Client, bytesPerSecond int64) (*Pace, error) {
-	p := newPace(bytesPerSecond)
+func (a *Flags) NewThrottle(db *client.Client, bytesPerSecond int64) (*Throttle, error) {
+	p := newThrottle(bytesPerSecond)
 	if bytesPerSecond >= 0 {
 		return p, nil
 	}
@@ -66,8 +66,8 @@ func (a *Flags) Pace(db *client.Client, bytesPerSecond int64) (*Pace, error) {
 	return p, nil
 }
 
-func newPace(bytesPerSecond int64) *Pace {
-	p := &Pace{nextStepAt: time.Now()}
+func newThrottle(bytesPerSecond int64) *Throttle {
+	p := &Throttle{nextStepAt: time.Now()}
 	if bytesPerSecond > 0 {
 		p.nanosPerByte = float64(time.Second) / float64(bytesPerSecond)
 	}
@@ -75,7 +75,7 @@ func newPace(bytesPerSecond int64) *Pace {
 }
 
 // Close ends the polling of the nodes.
-func (p *Pace) Close() {
+func (p *Throttle) Close() {
 	if p.stopPolling != nil {
 		p.stopPolling()
 	}
@@ -108,9 +108,9 @@ func newNodeProbe(d *transport.Dialer, addr string) probeFunc {
 	}
 }
 
-// Take records a step of bulk work, and waits until the next step is due. n is the number of bytes that the step
+// WaitAfterStep records a step of bulk work, and waits until the next step is due. n is the number of bytes that the step
 // transferred, and worked is its duration. Idle time earns no credit for a later burst.
-func (p *Pace) Take(ctx context.Context, n int, worked time.Duration) error {
+func (p *Throttle) WaitAfterStep(ctx context.Context, n int, worked time.Duration) error {
 	p.mu.Lock()
 	share := 1.0
 	for _, s := range p.dutyCycles {

@@ -13,9 +13,9 @@ func TestAFixedRateIsKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := func(rate int64, want time.Duration) {
 			t.Helper()
-			p, began := newPace(rate), time.Now()
+			p, began := newThrottle(rate), time.Now()
 			for range 3 {
-				if err := p.Take(t.Context(), 1<<20, time.Minute); err != nil {
+				if err := p.WaitAfterStep(t.Context(), 1<<20, time.Minute); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -60,7 +60,7 @@ func (n *fakeNode) read(context.Context) (probeReading, error) {
 }
 
 // work runs bulk work for 20 s, and returns the share of the last 10 s in which it was not paused.
-func (n *fakeNode) work(t *testing.T, p *Pace) float64 {
+func (n *fakeNode) work(t *testing.T, p *Throttle) float64 {
 	const step, half = 7 * time.Millisecond, 10 * time.Second
 	var worked time.Duration
 	for began := time.Now(); time.Since(began) < 2*half; {
@@ -70,7 +70,7 @@ func (n *fakeNode) work(t *testing.T, p *Pace) float64 {
 		if time.Since(began) > half {
 			worked += step
 		}
-		if err := p.Take(t.Context(), 1, step); err != nil {
+		if err := p.WaitAfterStep(t.Context(), 1, step); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -80,7 +80,7 @@ func (n *fakeNode) work(t *testing.T, p *Pace) float64 {
 func TestBulkWorkUsesIdleCapacityAndBacksOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const ms = time.Millisecond
-		n, p := &fakeNode{state: probeReading{hasCounts: true}, requests: 100, latency: ms}, newPace(-1)
+		n, p := &fakeNode{state: probeReading{hasCounts: true}, requests: 100, latency: ms}, newThrottle(-1)
 		lost := func(context.Context) (probeReading, error) { return probeReading{}, errors.New("no answer") }
 		defer p.startPolling([]probeFunc{n.read, lost})()
 		f := func(what string, change func(), least, most float64) {

@@ -62,13 +62,13 @@ func (a *Flags) Poller() (*Poller, error) {
 func (p *Poller) Close() error { return p.dialer.Close() }
 
 // PollAll polls all nodes once.
-func (p *Poller) PollAll(ctx context.Context) health.Round {
+func (p *Poller) PollAll(ctx context.Context) health.PollRound {
 	asked := map[string]bool{}
 	if len(p.nodes) == 0 {
 		first := &polledNode{Response: health.Response{Addr: p.seedAddr}}
 		p.pollNode(ctx, first)
 		if first.Status == nil {
-			return health.Round{At: time.Now()}
+			return health.PollRound{At: time.Now()}
 		}
 		first.Node, first.lastSeenAsMember = first.Status.Node, time.Now()
 		p.nodes[first.Node] = first
@@ -88,7 +88,7 @@ func (p *Poller) PollAll(ctx context.Context) health.Round {
 			break
 		}
 	}
-	r := health.Round{At: time.Now()}
+	r := health.PollRound{At: time.Now()}
 	maps.DeleteFunc(p.nodes, func(_ string, n *polledNode) bool {
 		return n.Status == nil && r.At.Sub(n.lastSeenAsMember) > silentNodeRetention
 	})

@@ -29,7 +29,7 @@ func TestANodeThatIsGoneForLongIsForgotten(t *testing.T) {
 	}
 	gone("node4", silentNodeRetention/2)
 	gone("node5", 2*silentNodeRetention)
-	ended := make(chan health.Round, 1)
+	ended := make(chan health.PollRound, 1)
 	go func() { ended <- p.PollAll(t.Context()) }()
 	select {
 	case r := <-ended:

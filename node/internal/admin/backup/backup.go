@@ -29,21 +29,21 @@ import (
 )
 
 // Commands are the commands of this package.
-func Commands() []command.Verb {
-	return []command.Verb{
-		{Name: "backup", Needs: "--out DIR", About: "back up a namespace to files while the cluster serves requests",
-			Text: `The backup is not a snapshot: each record is saved as it was at some moment during the run. To resume
+func Commands() []command.Subcommand {
+	return []command.Subcommand{
+		{Name: "backup", RequiredFlags: "--out DIR", About: "back up a namespace to files while the cluster serves requests",
+			LongHelp: `The backup is not a snapshot: each record is saved as it was at some moment during the run. To resume
 an interrupted backup, run the command again with the same directory. Records that are corrupt on all
 nodes are skipped and listed; the exit code is then 3, and the backup is valid for all other records.`,
 			Example: `headroom-node backup --namespace users --out sunday
-headroom-node backup --namespace users --out monday --since sunday   # incremental`, Make: backupCommand},
+headroom-node backup --namespace users --out monday --since sunday   # incremental`, Setup: backupCommand},
 		{Name: "restore", Args: "DIR…", About: "restore a backup into a cluster of any size",
-			Text: `Records keep their original write time. A record that is newer in the cluster is kept, unless
+			LongHelp: `Records keep their original write time. A record that is newer in the cluster is kept, unless
 --replace is given; one that was deleted there comes back. An incremental backup applies on top of
 an earlier restore, deletes included. If a restore is interrupted, run it again.`,
 			Example: `headroom-node restore sunday
 headroom-node restore monday sunday     # an incremental backup and its base
-headroom-node restore sunday --check    # verify the backup without restoring it`, Make: restoreCommand},
+headroom-node restore sunday --check    # verify the backup without restoring it`, Setup: restoreCommand},
 	}
 }
 
@@ -51,27 +51,27 @@ headroom-node restore sunday --check    # verify the backup without restoring it
 // because the partitions of a file are spread over all nodes.
 func workerCount(db *client.Client) int { return min(len(db.Members()), 32) }
 
-func backupCommand(f *pflag.FlagSet) command.Run {
-	a := adminclient.New(f)
+func backupCommand(f *pflag.FlagSet) command.RunFunc {
+	a := adminclient.AddFlags(f)
 	namespace := f.String("namespace", client.DefaultNamespace, "`NAME` of the namespace")
 	out := f.StringP("out", "o", "", "`DIR` to create for the backup")
 	since := f.String("since", "", "make an incremental backup, based on the earlier backup in `DIR`")
 	rate := adminclient.RateFlag(f)
-	return func(_ context.Context, c *command.Call) error {
+	return func(_ context.Context, c *command.Invocation) error {
 		if *out == "" {
 			return command.Usagef("backup needs --out DIR")
 		}
-		ctx := command.Interrupted()
+		ctx := command.InterruptContext()
 		db, err := a.Client(ctx, *namespace)
 		if err != nil {
 			return err
 		}
 		defer db.Close()
 		j := &backupJob{db: db, dir: *out, baseDir: *since}
-		if j.pace, err = a.Pace(db, int64(*rate)); err != nil {
+		if j.throttle, err = a.NewThrottle(db, int64(*rate)); err != nil {
 			return err
 		}
-		defer j.pace.Close()
+		defer j.throttle.Close()
 		unlock, err := j.prepareDirectory(*namespace)
 		if err != nil {
 			return err
@@ -202,7 +202,7 @@ func (j *backupJob) openManifest(namespace string) error {
 		Files:     []sliceFile{},
 	}
 	if j.baseManifest != nil {
-		j.manifest.Since = j.baseManifest.ID
+		j.manifest.BaseID = j.baseManifest.ID
 	}
 	// The directory is empty, or an earlier run was interrupted during this first save.
 	if !slices.ContainsFunc(list, func(e fs.DirEntry) bool { return e.Name() != unfinishedManifestName+".tmp" }) {
@@ -218,7 +218,7 @@ func (j *backupJob) openManifest(namespace string) error {
 	if err != nil {
 		return err
 	}
-	if m.Cluster != j.manifest.Cluster || m.Namespace != namespace || m.Since != j.manifest.Since {
+	if m.Cluster != j.manifest.Cluster || m.Namespace != namespace || m.BaseID != j.manifest.BaseID {
 		return command.Usagef("%s holds a different, unfinished backup, of namespace %s in cluster %s: choose another directory, or use the same --namespace and --since",
 			j.dir, m.Namespace, m.Cluster)
 	}
@@ -226,14 +226,14 @@ func (j *backupJob) openManifest(namespace string) error {
 	return nil
 }
 
-func restoreCommand(f *pflag.FlagSet) command.Run {
-	a := adminclient.New(f)
+func restoreCommand(f *pflag.FlagSet) command.RunFunc {
+	a := adminclient.AddFlags(f)
 	namespace := f.String("namespace", "", "`NAME` of the namespace to write to (default: that of the backup)")
 	replace := f.Bool("replace", false, "also overwrite records that were written after the backup")
 	check := f.Bool("check", false, "verify the backup without restoring it")
 	rate := adminclient.RateFlag(f)
-	return func(_ context.Context, c *command.Call) error {
-		ctx := command.Interrupted()
+	return func(_ context.Context, c *command.Invocation) error {
+		ctx := command.InterruptContext()
 		chain, err := openChain(c.Args)
 		if err != nil {
 			return err
@@ -259,10 +259,10 @@ func restoreCommand(f *pflag.FlagSet) command.Run {
 		}
 		defer db.Close()
 		r := &restorer{db: db, overwriteNewer: *replace}
-		if r.pace, err = a.Pace(db, int64(*rate)); err != nil {
+		if r.throttle, err = a.NewThrottle(db, int64(*rate)); err != nil {
 			return err
 		}
-		defer r.pace.Close()
+		defer r.throttle.Close()
 		if r.namespace, err = db.NamespaceIndex(*namespace); err != nil {
 			return err
 		}

@@ -53,7 +53,7 @@ func openOn(t *testing.T, dir string, spaces ...server.NamespaceConfig) (s *site
 func (s *site) call(code int, want string, args ...string) {
 	s.Helper()
 	var out, errs bytes.Buffer
-	p := command.Program{Name: "headroom-node", Verbs: Commands()}
+	p := command.Program{Name: "headroom-node", Subcommands: Commands()}
 	got := p.Main(context.Background(), append(append([]string{"headroom-node"}, args...), s.tail...), &out, &errs)
 	if text := out.String() + errs.String(); got != code || !strings.Contains(text, want) {
 		s.Fatalf("%q: exit %d, %s; want %d and %q", args, got, text, code, want)
@@ -127,7 +127,7 @@ func TestRestoredIsWhatWasBackedUp(t *testing.T) {
 }
 
 func TestABackupOfChangesNeedsTheOneBefore(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
@@ -150,7 +150,7 @@ func TestABackupOfChangesNeedsTheOneBefore(t *testing.T) {
 	}
 	other := open1(t)
 	other.call(1, "add the base's directory", "restore", tue, mon)
-	other.call(1, "tue is an incremental backup, and its base (id "+m.Since+") is missing", "restore", full, tue)
+	other.call(1, "tue is an incremental backup, and its base (id "+m.BaseID+") is missing", "restore", full, tue)
 	other.call(1, "list it once", "restore", full, full+"/../full", "--check")
 	other.call(1, "do not form one chain", "restore", full, emptyBackup(s))
 	other.call(0, "100 records written", "restore", full, tue, mon)

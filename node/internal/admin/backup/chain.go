@@ -30,13 +30,13 @@ func openChain(dirs []string) (*backupChain, error) {
 			return nil, fmt.Errorf("%s and %s are the same backup: list it once", dirOf[m.ID], dir)
 		}
 		byID[m.ID], dirOf[m.ID] = m, dir
-		older[m.Since] = true
+		older[m.BaseID] = true
 		named = append(named, m)
 	}
 	for _, m := range named {
-		if m.Since != "" && byID[m.Since] == nil {
+		if m.BaseID != "" && byID[m.BaseID] == nil {
 			return nil, fmt.Errorf("%s is an incremental backup, and its base (id %s) is missing: add the base's directory to the command",
-				dirOf[m.ID], m.Since)
+				dirOf[m.ID], m.BaseID)
 		}
 	}
 	c := &backupChain{}
@@ -50,10 +50,10 @@ func openChain(dirs []string) (*backupChain, error) {
 	}
 	for m := c.manifests[0]; ; {
 		c.dirs = append(c.dirs, dirOf[m.ID])
-		if m.Since == "" {
+		if m.BaseID == "" {
 			return c, nil
 		}
-		m = byID[m.Since]
+		m = byID[m.BaseID]
 		c.manifests = append(c.manifests, m)
 		if len(c.manifests) > len(dirs) {
 			return nil, fmt.Errorf("%w: the incremental backup chain contains a cycle", ErrCorrupt)
@@ -137,5 +137,6 @@ func visitPartition(readers []*sliceReader, p int, v recordVisitor) error {
 // mayHaveSkipped reports whether the backup may have skipped record d as corrupt. If so, the record's absence from the
 // file does not show that it was deleted.
 func (f *sliceFile) mayHaveSkipped(d record.Digest) bool {
-	return f.Unreadable > int64(len(f.Digests)) || f.Unreadable > 0 && slices.Contains(f.Digests, hex.EncodeToString(d[:]))
+	return f.Unreadable > int64(len(f.UnreadableDigests)) ||
+		f.Unreadable > 0 && slices.Contains(f.UnreadableDigests, hex.EncodeToString(d[:]))
 }

@@ -38,7 +38,7 @@ type manifest struct {
 	Namespace  string      `json:"namespace"`
 	Began      time.Time   `json:"began"`
 	Ended      *time.Time  `json:"ended"`           // null while the backup is unfinished
-	Since      string      `json:"since,omitempty"` // ID of the base backup, which has the unchanged records
+	BaseID     string      `json:"since,omitempty"` // ID of the base backup, which has the unchanged records
 	Records    int64       `json:"records"`         // all records, including unchanged ones
 	Unchanged  int64       `json:"unchanged"`       // records whose bodies are in an earlier backup
 	Unreadable int64       `json:"unreadable"`      // records skipped because all their replicas are corrupt
@@ -48,17 +48,17 @@ type manifest struct {
 
 // sliceFile is one file of records.
 type sliceFile struct {
-	Name       string   `json:"name"`
-	Slice      int      `json:"slice"` // the file holds 16 partitions, starting at 16*Slice
-	Records    int64    `json:"records"`
-	Unchanged  int64    `json:"unchanged"`
-	Unreadable int64    `json:"unreadable,omitempty"`
-	Digests    []string `json:"unreadable_digests,omitempty"` // the digests of the first 64 unreadable records
-	Bytes      int64    `json:"bytes"`
-	CRC32C     uint32   `json:"crc32c"` // the checksum of the whole file
+	Name              string   `json:"name"`
+	Slice             int      `json:"slice"` // the file holds 16 partitions, starting at 16*Slice
+	Records           int64    `json:"records"`
+	Unchanged         int64    `json:"unchanged"`
+	Unreadable        int64    `json:"unreadable,omitempty"`
+	UnreadableDigests []string `json:"unreadable_digests,omitempty"` // the digests of the first 64 unreadable records
+	Bytes             int64    `json:"bytes"`
+	CRC32C            uint32   `json:"crc32c"` // the checksum of the whole file
 }
 
-// maxListedDigests bounds sliceFile.Digests, so that a manifest stays below maxManifestSize.
+// maxListedDigests bounds sliceFile.UnreadableDigests, so that a manifest stays below maxManifestSize.
 const maxListedDigests = 64
 
 func sliceFileName(i int) string { return fmt.Sprintf("%03d.records", i) }

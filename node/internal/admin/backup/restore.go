@@ -57,7 +57,7 @@ type restorer struct {
 	db             *client.Client
 	namespace      uint8
 	overwriteNewer bool // also overwrite newer records
-	pace           *adminclient.Pace
+	throttle       *adminclient.Throttle
 	counts         restoreCounts
 }
 
@@ -98,7 +98,7 @@ func (r *restorer) restoreSlice(ctx context.Context, c *backupChain, i int) erro
 		}
 		err := r.applyChanges(ctx, index, block)
 		block = block[:0]
-		return cmp.Or(err, r.pace.Take(ctx, bytes, time.Since(began)))
+		return cmp.Or(err, r.throttle.WaitAfterStep(ctx, bytes, time.Since(began)))
 	}})
 }
 

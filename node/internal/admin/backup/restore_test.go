@@ -41,7 +41,7 @@ func twoBackups(s *site) (one, two string) {
 }
 
 func TestALaterBackupAppliesOnTopOfAnEarlierRestore(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
@@ -84,7 +84,7 @@ func TestALaterBackupKeepsWhatApplicationsWroteSince(t *testing.T) {
 
 // Tombstones are newer than both backups, so the restored records cannot have their own stamps.
 func TestBackupsApplyInOrderAfterAllRecordsWereDeleted(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
@@ -103,7 +103,7 @@ func TestBackupsApplyInOrderAfterAllRecordsWereDeleted(t *testing.T) {
 }
 
 func TestARecordThatExpiredInALaterBackupRemovesItsOlderVersion(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
@@ -124,7 +124,7 @@ func TestARecordThatExpiredInALaterBackupRemovesItsOlderVersion(t *testing.T) {
 }
 
 func TestARecordThatWasCorruptInALaterBackupIsNotDeleted(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}

@@ -37,7 +37,7 @@ func (j *backupJob) repairedSlices(ctx context.Context) (slices map[int]bool, er
 	}
 	damaged := map[record.Digest]bool{}
 	err = j.db.Scan(ctx, "", func(client.Record) error { return nil }, client.WithDigests(list),
-		client.WithUnreadable(adminclient.RepairWait, func(r client.Record) error {
+		client.WithUnreadable(adminclient.RepairTimeout, func(r client.Record) error {
 			damaged[r.Digest] = true
 			return nil
 		}))
@@ -53,14 +53,14 @@ func (j *backupJob) repairedSlices(ctx context.Context) (slices map[int]bool, er
 // countSkippedRecord counts a corrupt record that the file omits.
 func (w *sliceWriter) countSkippedRecord(d record.Digest) {
 	w.manifestEntry.Unreadable++
-	if len(w.manifestEntry.Digests) < maxListedDigests {
-		w.manifestEntry.Digests = append(w.manifestEntry.Digests, hex.EncodeToString(d[:]))
+	if len(w.manifestEntry.UnreadableDigests) < maxListedDigests {
+		w.manifestEntry.UnreadableDigests = append(w.manifestEntry.UnreadableDigests, hex.EncodeToString(d[:]))
 	}
 }
 
 func (m *manifest) skippedDigests() (list []record.Digest, err error) {
 	for i := range m.Files {
-		for _, s := range m.Files[i].Digests {
+		for _, s := range m.Files[i].UnreadableDigests {
 			var d record.Digest
 			b, err := hex.DecodeString(s)
 			if err != nil || copy(d[:], b) != len(b) || len(b) != len(d) {

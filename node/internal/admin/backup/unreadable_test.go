@@ -38,7 +38,7 @@ func text(key int64, round string) string { return fmt.Sprintf("record %04d, %s"
 func (w *worn) flip(texts ...string) {
 	w.Helper()
 	w.stop()
-	if err := faulty.Flip(w.device, texts...); err != nil {
+	if err := faulty.FlipBits(w.device, texts...); err != nil {
 		w.Fatal(err)
 	}
 	w.start(w.T)

@@ -21,7 +21,7 @@ type backupJob struct {
 	dir          string
 	baseDir      string // directory of the earlier backup, or empty
 	baseManifest *manifest
-	pace         *adminclient.Pace
+	throttle     *adminclient.Throttle
 
 	mu              sync.Mutex // guards all below
 	manifest        *manifest
@@ -101,7 +101,7 @@ func (j *backupJob) writeSlice(ctx context.Context, i int) (err error) {
 	if err != nil {
 		return err
 	}
-	w := &sliceWriter{f: f, pace: j.pace, manifestEntry: sliceFile{Name: sliceFileName(i), Slice: i}}
+	w := &sliceWriter{f: f, throttle: j.throttle, manifestEntry: sliceFile{Name: sliceFileName(i), Slice: i}}
 	defer func() {
 		if err != nil {
 			f.Close()
@@ -219,7 +219,7 @@ func binsOf(r *client.Record) (list []record.Bin) {
 // sliceWriter writes one record file, which holds a slice (a range of consecutive partitions).
 type sliceWriter struct {
 	f             *os.File
-	pace          *adminclient.Pace
+	throttle      *adminclient.Throttle
 	manifestEntry sliceFile // the manifest entry for the bytes written so far
 	block         []byte    // the current block, including the space for its header
 	blockEntries  uint32    // the number of entries in block
@@ -268,7 +268,7 @@ func (w *sliceWriter) flush(ctx context.Context, p int, last bool) error {
 	worked := time.Since(w.blockStart)
 	err := w.write(w.block)
 	if err == nil {
-		err = w.pace.Take(ctx, len(w.block), worked)
+		err = w.throttle.WaitAfterStep(ctx, len(w.block), worked)
 	}
 	w.blockStart = time.Now()
 	w.block, w.blockEntries = w.block[:0], 0

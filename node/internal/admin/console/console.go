@@ -4,7 +4,7 @@
 //
 // The console is read-only, and polls the nodes only while it is being viewed.
 //
-// Start reading at Pages, then Commands in verbs.go.
+// Start reading at Handler, then Commands in verbs.go.
 package console
 
 import (
@@ -32,22 +32,22 @@ const (
 //go:embed page.html
 var pageHTML []byte
 
-// Pages serves a node's web console: the page at /, and the JSON document at /cluster that it shows.
-type Pages struct {
+// Handler serves a node's web console: the page at /, and the JSON document at /cluster that it shows.
+type Handler struct {
 	node *server.Node
 	mux  *http.ServeMux
 
 	mu           sync.Mutex // guards all below; held while the nodes are polled
 	poller       *adminclient.Poller
-	recentRounds []health.Round // the results of the polls within the last rateWindow
-	cachedJSON   []byte         // the cached document
-	idleTimer    *time.Timer    // closes the poller after idleTimeout
+	recentRounds []health.PollRound // the results of the polls within the last rateWindow
+	cachedJSON   []byte             // the cached document
+	idleTimer    *time.Timer        // closes the poller after idleTimeout
 	closed       bool
 }
 
 // New returns the console of a node. It has the signature of server.Config.Pages.
 func New(n *server.Node) http.Handler {
-	p := &Pages{node: n, mux: http.NewServeMux()}
+	p := &Handler{node: n, mux: http.NewServeMux()}
 	p.mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
 		w.Header().Set("Content-Security-Policy",
@@ -68,17 +68,17 @@ func New(n *server.Node) http.Handler {
 }
 
 // ServeHTTP implements http.Handler.
-func (p *Pages) ServeHTTP(w http.ResponseWriter, r *http.Request) { p.mux.ServeHTTP(w, r) }
+func (p *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) { p.mux.ServeHTTP(w, r) }
 
 // Close ends the connections to the other nodes.
-func (p *Pages) Close() error {
+func (p *Handler) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closed = true
 	return p.closePollerLocked()
 }
 
-func (p *Pages) closePollerLocked() error {
+func (p *Handler) closePollerLocked() error {
 	if p.poller == nil {
 		return nil
 	}
@@ -89,7 +89,7 @@ func (p *Pages) closePollerLocked() error {
 }
 
 // closeIfIdle closes the connections if no request has arrived for idleTimeout.
-func (p *Pages) closeIfIdle() {
+func (p *Handler) closeIfIdle() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.recentRounds) > 0 && time.Since(p.recentRounds[len(p.recentRounds)-1].At) < idleTimeout {
@@ -99,7 +99,7 @@ func (p *Pages) closeIfIdle() {
 }
 
 // clusterDocument returns the cluster's state as JSON. It polls all nodes, unless the last round is recent.
-func (p *Pages) clusterDocument(ctx context.Context) ([]byte, error) {
+func (p *Handler) clusterDocument(ctx context.Context) ([]byte, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -122,11 +122,11 @@ func (p *Pages) clusterDocument(ctx context.Context) ([]byte, error) {
 		p.recentRounds = p.recentRounds[1:]
 	}
 	p.idleTimer.Reset(idleTimeout)
-	var before health.Round
+	var before health.PollRound
 	if len(p.recentRounds) > 1 {
 		before = p.recentRounds[0]
 	}
 	var err error
-	p.cachedJSON, err = json.Marshal(health.Examine(before, now))
+	p.cachedJSON, err = json.Marshal(health.Diagnose(before, now))
 	return p.cachedJSON, err
 }

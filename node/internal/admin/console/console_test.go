@@ -48,7 +48,7 @@ func TestEveryNodeShowsItsCluster(t *testing.T) {
 	f := func(code int, want string, args ...string) {
 		t.Helper()
 		var out, errs bytes.Buffer
-		p := command.Program{Name: "headroom-node", Verbs: Commands()}
+		p := command.Program{Name: "headroom-node", Subcommands: Commands()}
 		line := append(append([]string{"headroom-node"}, args...), "--addr", n.Addr(), "--credentials", dir+"/certs", "--timeout", "1m")
 		got := p.Main(context.Background(), line, &out, &errs)
 		if text := out.String() + errs.String(); got != code || !strings.Contains(text, want) {

@@ -19,26 +19,26 @@ import (
 )
 
 // Commands are the commands of this package.
-func Commands() []command.Verb {
-	return []command.Verb{
+func Commands() []command.Subcommand {
+	return []command.Subcommand{
 		{Name: "diagnose", About: "check all nodes and report problems with their remedies; exit 3 if there are any",
-			Example: "headroom-node diagnose --addr 10.0.0.2:4300 --credentials ada", Make: diagnoseCommand},
+			Example: "headroom-node diagnose --addr 10.0.0.2:4300 --credentials ada", Setup: diagnoseCommand},
 		{
 			Name:    "top",
 			About:   "show a live dashboard of the cluster in the terminal, until Ctrl-C",
 			Example: "headroom-node top",
-			Make:    topCommand,
+			Setup:   topCommand,
 		},
 	}
 }
 
-func diagnoseCommand(f *pflag.FlagSet) command.Run {
-	a := adminclient.New(f)
+func diagnoseCommand(f *pflag.FlagSet) command.RunFunc {
+	a := adminclient.AddFlags(f)
 	asJSON := f.Bool("json", false, "print the result as JSON")
 	var length time.Duration // the time between the two polling rounds; the default is long enough to detect a slow device
-	command.Var(f, &length, "for", "5s", "how long to observe the cluster", command.Between(units.ParseDuration, time.Second, time.Hour))
-	return func(_ context.Context, c *command.Call) error {
-		ctx := command.Interrupted()
+	command.Var(f, &length, "for", "5s", "how long to observe the cluster", command.RangeParser(units.ParseDuration, time.Second, time.Hour))
+	return func(_ context.Context, c *command.Invocation) error {
+		ctx := command.InterruptContext()
 		p, err := a.Poller()
 		if err != nil {
 			return err
@@ -48,7 +48,7 @@ func diagnoseCommand(f *pflag.FlagSet) command.Run {
 		if err := adminclient.Sleep(ctx, length); err != nil {
 			return err
 		}
-		now := health.Examine(before, p.PollAll(ctx))
+		now := health.Diagnose(before, p.PollAll(ctx))
 		if *asJSON {
 			err = json.NewEncoder(c.Out).Encode(now)
 		} else {
@@ -59,7 +59,7 @@ func diagnoseCommand(f *pflag.FlagSet) command.Run {
 		}
 		for _, x := range now.Findings {
 			if x.Urgency != "note" {
-				return command.Missedf("")
+				return command.TargetMissedf("")
 			}
 		}
 		return nil
@@ -76,16 +76,16 @@ func printFindings(w io.Writer, c *health.Cluster) error {
 		if f.Evidence != "" {
 			fmt.Fprintf(&b, "      %s\n", f.Evidence)
 		}
-		fmt.Fprintf(&b, "      → %s\n", f.Next)
+		fmt.Fprintf(&b, "      → %s\n", f.Remedy)
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
 }
 
-func topCommand(f *pflag.FlagSet) command.Run {
-	a := adminclient.New(f)
-	return func(_ context.Context, c *command.Call) error {
-		ctx := command.Interrupted()
+func topCommand(f *pflag.FlagSet) command.RunFunc {
+	a := adminclient.AddFlags(f)
+	return func(_ context.Context, c *command.Invocation) error {
+		ctx := command.InterruptContext()
 		p, err := a.Poller()
 		if err != nil {
 			return err
@@ -95,7 +95,7 @@ func topCommand(f *pflag.FlagSet) command.Run {
 		screen := command.IsTerminal(c.Out)
 		for adminclient.Sleep(ctx, time.Second) == nil {
 			now := p.PollAll(ctx)
-			text := renderTop(health.Examine(before, now))
+			text := renderTop(health.Diagnose(before, now))
 			if !screen { // print only once to a pipe
 				_, err := io.WriteString(c.Out, text)
 				return err
@@ -111,9 +111,9 @@ func topCommand(f *pflag.FlagSet) command.Run {
 // renderTop returns one screen of the top command: totals, a table of the nodes, and the findings.
 func renderTop(c *health.Cluster) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s  %d members  %.0f reads/s  %.0f writes/s", c.Name, c.Members, c.ReadsS, c.WritesS)
-	if c.PartsLeft > 0 {
-		fmt.Fprintf(&b, "  %d partitions to migrate, %v", c.PartsLeft, units.Bytes(c.BytesLeft).Human())
+	fmt.Fprintf(&b, "%s  %d members  %.0f reads/s  %.0f writes/s", c.Name, c.Members, c.ReadsPerSec, c.WritesPerSec)
+	if c.PartitionsLeft > 0 {
+		fmt.Fprintf(&b, "  %d partitions to migrate, %v", c.PartitionsLeft, units.Bytes(c.BytesLeft).Human())
 	}
 	b.WriteString("\n\n")
 	t := table.NewWriter()
@@ -123,7 +123,7 @@ func renderTop(c *health.Cluster) string {
 		"records", "to migrate", "storage"})
 	for _, n := range c.Nodes {
 		if n.State == "silent" || n.State == "stopped" {
-			t.AppendRow(table.Row{n.Node, n.Rack, n.State + fmt.Sprintf(" %.0f s", n.SilentS)})
+			t.AppendRow(table.Row{n.Node, n.Rack, n.State + fmt.Sprintf(" %.0f s", n.SilentSeconds)})
 			continue
 		}
 		var stores []string
@@ -137,9 +137,9 @@ func renderTop(c *health.Cluster) string {
 			}
 			stores = append(stores, text)
 		}
-		t.AppendRow(table.Row{n.Node, n.Rack, n.State, fmt.Sprintf("%.0f", n.ReadsS), fmt.Sprintf("%.0f", n.WritesS),
-			display.Optional(n.ReadP99US, units.Micros, "–"), display.Optional(n.WriteP99US, units.Micros, "–"),
-			fmt.Sprintf("%.1f", n.CPU), n.Records, n.PartsLeft, strings.Join(stores, ", ")})
+		t.AppendRow(table.Row{n.Node, n.Rack, n.State, fmt.Sprintf("%.0f", n.ReadsPerSec), fmt.Sprintf("%.0f", n.WritesPerSec),
+			display.Optional(n.ReadP99US, units.FormatMicros, "–"), display.Optional(n.WriteP99US, units.FormatMicros, "–"),
+			fmt.Sprintf("%.1f", n.UsedCores), n.Records, n.PartitionsLeft, strings.Join(stores, ", ")})
 	}
 	b.WriteString(t.Render() + "\n\n")
 	_ = printFindings(&b, c) // writing to a Builder cannot fail

@@ -24,7 +24,7 @@ func (s *capacityShortfall) evidence() string {
 
 // estimateShortfalls returns the namespaces in which another node would become too full by taking over its share of the
 // lost node's replicas. It skips namespaces that free space by eviction.
-func estimateShortfalls(now *Round, lost *Response) (list []capacityShortfall) {
+func estimateShortfalls(now *PollRound, lost *Response) (list []capacityShortfall) {
 	for i := range lost.Status.Namespaces {
 		ns := &lost.Status.Namespaces[i]
 		heirs := takeoverNodes(lost.Node, lost.Status.Members, ns.RF)
@@ -88,7 +88,7 @@ func takeoverNodes(lost string, members []server.StatusMember, rf int) []string 
 }
 
 // findCapacityShortfalls finds namespaces that would stay under-replicated after the loss of a node.
-func findCapacityShortfalls(_, now *Round) (list []Finding) {
+func findCapacityShortfalls(_, now *PollRound) (list []Finding) {
 	worst := map[string]capacityShortfall{}
 	for l := range now.respondingNodes() {
 		if l.Status.PartsLeft > 0 { // usage during migrations would give a wrong estimate
@@ -108,7 +108,7 @@ func findCapacityShortfalls(_, now *Round) (list []Finding) {
 			Node:          s.lostNode,
 			Evidence:      s.evidence(),
 			Text:          fmt.Sprintf("namespace %s cannot absorb the loss of a node: it would stay under-replicated until the node returns", name),
-			Next:          "add a node, or raise memory-limit or device-size; set migrate-fill-delay so that short restarts move no data",
+			Remedy:        "add a node, or raise memory-limit or device-size; set migrate-fill-delay so that short restarts move no data",
 		})
 	}
 	return list
@@ -116,7 +116,7 @@ func findCapacityShortfalls(_, now *Round) (list []Finding) {
 
 // StopWarnings lists the settings that a restart would lose, and the namespaces that would stay under-replicated
 // while a node is stopped.
-func StopWarnings(now Round, node string) (list []string) {
+func StopWarnings(now PollRound, node string) (list []string) {
 	l := now.responseOf(node)
 	if l == nil {
 		return nil
@@ -140,7 +140,7 @@ func StopWarnings(now Round, node string) (list []string) {
 }
 
 // sumWaitingPartitions counts, by namespace, the partitions whose migration waits for space or the fill delay.
-func sumWaitingPartitions(now *Round) map[string]server.StatusMigrations {
+func sumWaitingPartitions(now *PollRound) map[string]server.StatusMigrations {
 	sums := map[string]server.StatusMigrations{}
 	for l := range now.nodesInService() {
 		for i := range l.Status.Namespaces {
@@ -157,7 +157,7 @@ func sumWaitingPartitions(now *Round) map[string]server.StatusMigrations {
 }
 
 // findDelayedReplication finds partitions whose re-replication is declined or delayed.
-func findDelayedReplication(_, now *Round) (list []Finding) {
+func findDelayedReplication(_, now *PollRound) (list []Finding) {
 	waits := sumWaitingPartitions(now)
 	for _, name := range slices.Sorted(maps.Keys(waits)) {
 		m := waits[name]
@@ -166,14 +166,14 @@ func findDelayedReplication(_, now *Round) (list []Finding) {
 		case m.NoRoom > 0:
 			f.urgencyWeight, f.Cause = 52, "no-room"
 			f.Text = fmt.Sprintf("%d partitions of namespace %s cannot be copied: the nodes have no space for them", m.NoRoom, name)
-			f.Next = now.startNodesAdvice(", ") + "add a node, or raise memory-limit or device-size; writes continue"
+			f.Remedy = now.startNodesAdvice(", ") + "add a node, or raise memory-limit or device-size; writes continue"
 			if m.UnderReplicated > 0 {
 				f.urgencyWeight = 85
 			}
 		case m.Delayed > 0:
 			f.urgencyWeight, f.Cause = 35, "fill-delay"
 			f.Text = fmt.Sprintf("%d partitions of namespace %s wait another %.0f s for a node to return", m.Delayed, name, m.DelayLeftS)
-			f.Next = "start or unquiesce the node; if it will not return: headroom-node set migrate-fill-delay=0s --all"
+			f.Remedy = "start or unquiesce the node; if it will not return: headroom-node set migrate-fill-delay=0s --all"
 		default:
 			continue
 		}

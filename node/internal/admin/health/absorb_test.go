@@ -9,14 +9,14 @@ import (
 )
 
 // filledCluster is a round of one node in each of racks, all equally full.
-func filledCluster(rf int, filledPct float64, racks ...uint32) Round {
+func filledCluster(rf int, filledPct float64, racks ...uint32) PollRound {
 	var members []server.StatusMember
 	copies := map[string]int{}
 	for i, rack := range racks {
 		members = append(members, server.StatusMember{Node: fmt.Sprint("node", i+1), Rack: rack, Up: true})
 		copies[members[i].Node] = 4096 * rf / len(racks)
 	}
-	r := Round{At: noon}
+	r := PollRound{At: noon}
 	for _, m := range members {
 		r.Responses = append(r.Responses, Response{Node: m.Node, At: noon, Status: &server.Status{Node: m.Node, State: "serving", Members: members,
 			Namespaces: []server.StatusNamespace{{Name: "orders", RF: rf, FilledPct: filledPct, Copies: copies}}}})
@@ -24,8 +24,8 @@ func filledCluster(rf int, filledPct float64, racks ...uint32) Round {
 	return r
 }
 
-func hasCause(r Round, cause string) bool {
-	return slices.ContainsFunc(Examine(Round{}, r).Findings, func(f Finding) bool { return f.Cause == cause && f.Urgency != "note" })
+func hasCause(r PollRound, cause string) bool {
+	return slices.ContainsFunc(Diagnose(PollRound{}, r).Findings, func(f Finding) bool { return f.Cause == cause && f.Urgency != "note" })
 }
 
 func TestAClusterThatCannotAbsorbANodeIsReported(t *testing.T) {
@@ -50,7 +50,7 @@ func TestWaitingFillsAreReported(t *testing.T) {
 		s := r.Responses[0].Status
 		s.Namespaces[0].Migrations, s.PartsLeft, s.Waiting = m, 5, cause
 		if !hasCause(r, cause) || hasCause(r, "under-replicated") {
-			t.Errorf("%s: findings %+v", cause, Examine(Round{}, r).Findings)
+			t.Errorf("%s: findings %+v", cause, Diagnose(PollRound{}, r).Findings)
 		}
 	}
 }

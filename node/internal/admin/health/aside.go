@@ -10,7 +10,7 @@ import (
 
 // findSetAsideReplicas finds replicas that are out of service because they are too old to merge automatically. They
 // wait for an operator to merge or drop them.
-func findSetAsideReplicas(before, now *Round) []Finding {
+func findSetAsideReplicas(before, now *PollRound) []Finding {
 	return forEachNode(before, now, func(_, l *Response) (list []Finding) {
 		for i := range l.Status.Namespaces {
 			ns := &l.Status.Namespaces[i]
@@ -26,7 +26,7 @@ func findSetAsideReplicas(before, now *Round) []Finding {
 				Text: fmt.Sprintf("%s has set aside %d replicas of namespace %s: clients cannot read their %d records",
 					l.Node, a.Partitions, ns.Name, a.Records),
 				Evidence: "they were apart from the serving replicas for more than 24 hours, and may hold the only copy of some records",
-				Next:     a.Advice(ns.Name),
+				Remedy:   a.Advice(ns.Name),
 			})
 		}
 		return list
@@ -35,7 +35,7 @@ func findSetAsideReplicas(before, now *Round) []Finding {
 
 // findRolledBackPartitions finds partitions that are unavailable because their replicas were restored from disk
 // snapshots, and so may lack later writes.
-func findRolledBackPartitions(_, now *Round) (list []Finding) {
+func findRolledBackPartitions(_, now *PollRound) (list []Finding) {
 	seen := map[string]bool{}
 	for l := range now.respondingNodes() {
 		for i := range l.Status.Namespaces {
@@ -57,7 +57,7 @@ func findRolledBackPartitions(_, now *Round) (list []Finding) {
 				Text: fmt.Sprintf("the files of %s were rolled back, so their replicas of namespace %s are incomplete",
 					strings.Join(ns.RolledBack, ", "), ns.Name),
 				Evidence: "other members served together with them later than their files say",
-				Next:     next,
+				Remedy:   next,
 			})
 		}
 	}

@@ -15,7 +15,7 @@ const expectedRebootTime = 10 * time.Minute
 
 // downNodes returns the nodes that are known not to run, and the shortest time for which one of
 // them has been down.
-func (r *Round) downNodes() (nodes []string, shortest time.Duration) {
+func (r *PollRound) downNodes() (nodes []string, shortest time.Duration) {
 	down := map[string]time.Duration{}
 	for l := range r.nodesInService() {
 		for node, seconds := range l.Status.AbsentS {
@@ -44,7 +44,7 @@ func (r *Round) downNodes() (nodes []string, shortest time.Duration) {
 
 // expectsNodeToReturn reports whether a node is likely to return with its replicas: it runs but has a local fault,
 // or went down within expectedRebootTime.
-func (r *Round) expectsNodeToReturn() bool {
+func (r *PollRound) expectsNodeToReturn() bool {
 	for l := range r.respondingNodes() {
 		if _, faulty := stateFaults[l.Status.State]; faulty {
 			return true
@@ -55,7 +55,7 @@ func (r *Round) expectsNodeToReturn() bool {
 }
 
 // startNodesAdvice returns "start NODES" followed by separator, or "" if no node is known to be down.
-func (r *Round) startNodesAdvice(separator string) string {
+func (r *PollRound) startNodesAdvice(separator string) string {
 	nodes, _ := r.downNodes()
 	if len(nodes) == 0 {
 		return ""
@@ -64,7 +64,7 @@ func (r *Round) startNodesAdvice(separator string) string {
 }
 
 // findUnavailablePartitions finds partitions without a complete replica.
-func findUnavailablePartitions(_, now *Round) (list []Finding) {
+func findUnavailablePartitions(_, now *PollRound) (list []Finding) {
 	worst, evidence := map[string]int{}, map[string]string{}
 	for l := range now.nodesInService() {
 		for _, ns := range l.Status.Namespaces {
@@ -84,7 +84,7 @@ func findUnavailablePartitions(_, now *Round) (list []Finding) {
 				Cause:         "unavailable",
 				Text:          fmt.Sprintf("%d partitions of namespace %s cannot be read or written: no member has a complete replica", n, name),
 				Evidence:      evidence[name],
-				Next:          remedyForUnavailable(now, name),
+				Remedy:        remedyForUnavailable(now, name),
 			})
 		}
 	}
@@ -93,7 +93,7 @@ func findUnavailablePartitions(_, now *Round) (list []Finding) {
 
 // remedyForUnavailable returns the advice for unavailable partitions. It suggests the revive command only if
 // no replica is expected to return.
-func remedyForUnavailable(now *Round, namespace string) string {
+func remedyForUnavailable(now *PollRound, namespace string) string {
 	revive := "accept the loss with: headroom-node revive --namespace " + namespace
 	switch down, shortest := now.downNodes(); {
 	case len(down) > 0 && shortest < expectedRebootTime:
@@ -112,7 +112,7 @@ func remedyForUnavailable(now *Round, namespace string) string {
 
 // findLostQuorums finds strong-consistency namespaces that have no quorum, or would lose it with one more
 // node.
-func findLostQuorums(before, now *Round) (list []Finding) {
+func findLostQuorums(before, now *PollRound) (list []Finding) {
 	seen := map[string]bool{}
 	for l := range now.nodesInService() {
 		for i := range l.Status.Namespaces {
@@ -134,7 +134,7 @@ func findLostQuorums(before, now *Round) (list []Finding) {
 }
 
 // checkVotes evaluates the votes of a strong-consistency namespace as one node sees them.
-func checkVotes(now *Round, l *Response, ns *server.StatusNamespace) (f Finding, ok bool) {
+func checkVotes(now *PollRound, l *Response, ns *server.StatusNamespace) (f Finding, ok bool) {
 	t := ns.Strong
 	f = Finding{
 		urgencyWeight: 98,
@@ -145,17 +145,17 @@ func checkVotes(now *Round, l *Response, ns *server.StatusNamespace) (f Finding,
 	}
 	if t.Roster == nil {
 		f.Cause, f.Evidence = "no-roster", "it has no roster yet"
-		f.Next = "when all nodes are members: headroom-node roster set --namespace " + ns.Name + " --nodes all"
+		f.Remedy = "when all nodes are members: headroom-node roster set --namespace " + ns.Name + " --nodes all"
 		return f, !t.Open && !now.hasRoster(ns.Name)
 	}
 	missing := slices.DeleteFunc(slices.Clone(t.Roster.Nodes), func(node string) bool { return hasMember(l.Status, node) })
-	f.Next = "headroom-node roster --namespace " + ns.Name + " shows the state of each voter"
+	f.Remedy = "headroom-node roster --namespace " + ns.Name + " shows the state of each voter"
 	down, shortest := now.downNodes()
 	if len(missing) > 0 {
-		f.Next = "start " + strings.Join(missing, ", ") + "; " + f.Next
+		f.Remedy = "start " + strings.Join(missing, ", ") + "; " + f.Remedy
 	}
 	if len(missing) > len(down) {
-		f.Next += "; if a missing voter is running, repair the network to it"
+		f.Remedy += "; if a missing voter is running, repair the network to it"
 	}
 	switch {
 	case !t.Open:
@@ -168,7 +168,7 @@ func checkVotes(now *Round, l *Response, ns *server.StatusNamespace) (f Finding,
 		f.Text = fmt.Sprintf("strong-consistency namespace %s loses its quorum if one more node fails", ns.Name)
 		f.Evidence = fmt.Sprintf("%d of %d votes are present", t.Votes, len(t.Roster.Nodes))
 		if len(down) == 0 || shortest >= expectedRebootTime {
-			f.Next += "; if a voter will not return: headroom-node roster set --namespace " + ns.Name + " --nodes all"
+			f.Remedy += "; if a voter will not return: headroom-node roster set --namespace " + ns.Name + " --nodes all"
 		}
 	default:
 		return f, false
@@ -177,7 +177,7 @@ func checkVotes(now *Round, l *Response, ns *server.StatusNamespace) (f Finding,
 }
 
 // hasRoster reports whether any node knows a roster of the namespace.
-func (r *Round) hasRoster(namespace string) bool {
+func (r *PollRound) hasRoster(namespace string) bool {
 	for l := range r.respondingNodes() {
 		if ns := namespaceOf(l, namespace); ns != nil && ns.Strong != nil && ns.Strong.Roster != nil {
 			return true
@@ -187,7 +187,7 @@ func (r *Round) hasRoster(namespace string) bool {
 }
 
 // findFailedDevices finds devices that have failed, or have returned corrupt records.
-func findFailedDevices(_, now *Round) (list []Finding) {
+func findFailedDevices(_, now *PollRound) (list []Finding) {
 	for l := range now.respondingNodes() {
 		for _, d := range l.Status.Devices {
 			switch {
@@ -199,10 +199,10 @@ func findFailedDevices(_, now *Round) (list []Finding) {
 					Node:          l.Node,
 					Evidence:      d.Error,
 					Text:          fmt.Sprintf("device %s of %s failed", d.Path, l.Node),
-					Next:          "replace the device and restart the node; its records are re-replicated automatically",
+					Remedy:        "replace the device and restart the node; its records are re-replicated automatically",
 				}
 				if now.hasUnavailablePartitions(d.Namespace) {
-					f.Next = "replace the device and restart the node; records that only this device held need a backup, " +
+					f.Remedy = "replace the device and restart the node; records that only this device held need a backup, " +
 						"because the node does not read them from a repaired device"
 				}
 				list = append(list, f)
@@ -213,7 +213,7 @@ func findFailedDevices(_, now *Round) (list []Finding) {
 					Node:          l.Node,
 					Text:          fmt.Sprintf("device %s of %s returned corrupt records", d.Path, l.Node),
 					Evidence:      fmt.Sprintf("%d since the node started", d.Corrupt),
-					Next:          "replace the device soon; the records are repaired from other replicas",
+					Remedy:        "replace the device soon; the records are repaired from other replicas",
 				})
 			}
 		}
@@ -222,7 +222,7 @@ func findFailedDevices(_, now *Round) (list []Finding) {
 }
 
 // findUnreadableRecords finds records that are corrupt or have lost their dictionary, unless they are being repaired.
-func findUnreadableRecords(before, now *Round) (list []Finding) {
+func findUnreadableRecords(before, now *PollRound) (list []Finding) {
 	for l := range now.respondingNodes() {
 		for i := range l.Status.Namespaces {
 			ns := &l.Status.Namespaces[i]
@@ -239,7 +239,7 @@ func findUnreadableRecords(before, now *Round) (list []Finding) {
 				Node:          l.Node,
 				Text:          fmt.Sprintf("%s cannot read %d records of namespace %s", l.Node, ns.Damaged, ns.Name),
 				Evidence:      "damaged_records is not falling, so no replica is repairing them",
-				Next: "if the node's log reports a lost compression dictionary, restore its file; " +
+				Remedy: "if the node's log reports a lost compression dictionary, restore its file; " +
 					"otherwise overwrite or delete the records, which headroom-node scan lists",
 			})
 		}
@@ -247,7 +247,7 @@ func findUnreadableRecords(before, now *Round) (list []Finding) {
 	return list
 }
 
-func (r *Round) hasUnavailablePartitions(namespace string) bool {
+func (r *PollRound) hasUnavailablePartitions(namespace string) bool {
 	for l := range r.nodesInService() {
 		if ns := namespaceOf(l, namespace); ns != nil && ns.Unavailable > 0 {
 			return true
@@ -257,7 +257,7 @@ func (r *Round) hasUnavailablePartitions(namespace string) bool {
 }
 
 // findStalledXDRLinks finds XDR links that ship nothing. It reports each link once.
-func findStalledXDRLinks(before, now *Round) (list []Finding) {
+func findStalledXDRLinks(before, now *PollRound) (list []Finding) {
 	seen := map[string]bool{}
 	for l := range now.nodesInService() {
 		was := before.responseOf(l.Node)
@@ -272,10 +272,10 @@ func findStalledXDRLinks(before, now *Round) (list []Finding) {
 				Node:          l.Node,
 				Text:          fmt.Sprintf("XDR link %s of %s is down", x.Name, l.Node),
 				Evidence:      x.Why,
-				Next:          "check the remote cluster and the network to it; the link catches up by itself",
+				Remedy:        "check the remote cluster and the network to it; the link catches up by itself",
 			}
 			if x.State == "refused" {
-				f.Next = "correct xdr-accept in the remote cluster, or the link's credentials; the link catches up by itself"
+				f.Remedy = "correct xdr-accept in the remote cluster, or the link's credentials; the link catches up by itself"
 			}
 			list = append(list, f)
 		}

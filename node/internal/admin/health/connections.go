@@ -7,13 +7,13 @@ import (
 )
 
 // isLinkBlocked reports whether one of two running nodes has cut its link to the other for lack of connections.
-func (r *Round) isLinkBlocked(a, b string) bool {
+func (r *PollRound) isLinkBlocked(a, b string) bool {
 	x, y := r.responseOf(a), r.responseOf(b)
 	return x != nil && y != nil && (slices.Contains(x.Status.BlockedPeers, b) || slices.Contains(y.Status.BlockedPeers, a))
 }
 
 // findBlockedLinks finds the pairs of nodes that exchange heartbeats but cannot connect.
-func findBlockedLinks(_, now *Round) (list []Finding) {
+func findBlockedLinks(_, now *PollRound) (list []Finding) {
 	for a := range now.respondingNodes() {
 		for b := range now.respondingNodes() {
 			if a.Node >= b.Node || !now.isLinkBlocked(a.Node, b.Node) {
@@ -25,7 +25,7 @@ func findBlockedLinks(_, now *Round) (list []Finding) {
 				nodes:         []string{a.Node, b.Node},
 				Cause:         "blocked-link",
 				Text:          fmt.Sprintf("%s and %s cannot connect, although their heartbeats pass", a.Node, b.Node),
-				Next:          "check that the path MTU between the two is at least 1280 bytes, and that no firewall drops large UDP packets",
+				Remedy:        "check that the path MTU between the two is at least 1280 bytes, and that no firewall drops large UDP packets",
 			})
 		}
 	}
@@ -33,7 +33,7 @@ func findBlockedLinks(_, now *Round) (list []Finding) {
 }
 
 // findHungConnections finds the nodes that have recently closed a hung connection.
-func findHungConnections(before, now *Round) []Finding {
+func findHungConnections(before, now *PollRound) []Finding {
 	return forEachNode(before, now, func(_, l *Response) []Finding {
 		var hangs []string
 		for _, h := range l.Status.Hangs {
@@ -48,7 +48,7 @@ func findHungConnections(before, now *Round) []Finding {
 			Node:          l.Node,
 			Evidence:      strings.Join(hangs, "; "),
 			Text:          fmt.Sprintf("connections of %s hung and were closed; probably the path MTU fell, or a firewall or NAT dropped them", l.Node),
-			Next:          "they are replaced automatically; if this repeats, check the tunnels, firewalls and routes to those peers",
+			Remedy:        "they are replaced automatically; if this repeats, check the tunnels, firewalls and routes to those peers",
 		}}
 	})
 }

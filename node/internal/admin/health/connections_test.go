@@ -12,7 +12,7 @@ func TestABlockedLinkIsNotBlamedOnHeartbeats(t *testing.T) {
 		s.State, s.LinkFaults = "waiting", []server.StatusLink{{From: "node2", To: "node1"}, {From: "node1", To: "node2"}}
 		s.BlockedPeers = []string{"node1", "node9"} // node9 has stopped since
 	}
-	if list := Examine(before, now).Findings; len(list) != 1 || list[0].Cause != "blocked-link" {
+	if list := Diagnose(before, now).Findings; len(list) != 1 || list[0].Cause != "blocked-link" {
 		t.Errorf("findings %+v, want only blocked-link", list)
 	}
 }
@@ -20,7 +20,7 @@ func TestABlockedLinkIsNotBlamedOnHeartbeats(t *testing.T) {
 func TestAHungConnectionIsNamed(t *testing.T) {
 	before, now := rounds()
 	now.Responses[1].Status.Hangs = []server.StatusHang{{Peer: "node1", Class: "bulk", Count: 2, AgoS: 7}}
-	list := Examine(before, now).Findings
+	list := Diagnose(before, now).Findings
 	if want := "2 with node1 (bulk), last 7 s ago"; len(list) != 1 || list[0].Cause != "hung-connection" || list[0].Evidence != want {
 		t.Errorf("findings %+v, want hung-connection with the evidence %q", list, want)
 	}

@@ -18,17 +18,17 @@ type Finding struct {
 	Node     string `json:"node,omitempty"` // the node that the finding concerns, if there is one
 	Text     string `json:"text"`           // the problem, in words
 	Evidence string `json:"evidence,omitempty"`
-	Next     string `json:"next"` // the remedy
+	Remedy   string `json:"next"` // the remedy
 
 	urgencyWeight       int        // the urgency, from 0 to 99; see minWeightNow and minWeightSoon
 	layer               causeLayer // the finding's place in a chain of cause and effect
 	nodes               []string   // the nodes that are out of service, or the two ends of a link
-	remedyAlwaysApplies bool       // Next is valid even while another fault is unresolved
+	remedyAlwaysApplies bool       // Remedy is valid even while another fault is unresolved
 }
 
 // checks lists the checks. Each gives its findings a weight, and a layer if they can explain
 // other findings or be explained by them.
-var checks = []func(before, now *Round) []Finding{
+var checks = []func(before, now *PollRound) []Finding{
 	findForeignNodes, findUnreachedSeeds,
 	findOutOfServiceNodes, findHungDataDirs, findDuplicateIDs, findRejectedNodes, findExcludedNodes, findExpiringCertificates,
 	findSilentNodes, findFailedDevices, findUnreadableRecords, findRolledBackPartitions,
@@ -39,7 +39,7 @@ var checks = []func(before, now *Round) []Finding{
 	findUnevenUsage, findMismatchedNodes, findCapacityShortfalls, findStalledXDRLinks, findUnsavedSettings,
 }
 
-func runChecks(before, now Round) []Finding {
+func runChecks(before, now PollRound) []Finding {
 	var list []Finding
 	for _, f := range checks {
 		list = append(list, f(&before, &now)...)
@@ -49,7 +49,7 @@ func runChecks(before, now Round) []Finding {
 
 // forEachNode calls f for each node that responded, and collects the findings. was is the node's
 // response in the previous round, or nil.
-func forEachNode(before, now *Round, f func(was, l *Response) []Finding) (list []Finding) {
+func forEachNode(before, now *PollRound, f func(was, l *Response) []Finding) (list []Finding) {
 	for l := range now.respondingNodes() {
 		list = append(list, f(before.responseOf(l.Node), l)...)
 	}
@@ -57,7 +57,7 @@ func forEachNode(before, now *Round, f func(was, l *Response) []Finding) (list [
 }
 
 // findFullNamespaces finds namespaces that are full or nearly full, or whose eviction is stalled.
-func findFullNamespaces(before, now *Round) []Finding {
+func findFullNamespaces(before, now *PollRound) []Finding {
 	return forEachNode(before, now, func(was, l *Response) (list []Finding) {
 		for i := range l.Status.Namespaces {
 			ns := &l.Status.Namespaces[i]
@@ -77,7 +77,7 @@ func findFullNamespaces(before, now *Round) []Finding {
 				Node:          l.Node,
 				Text:          fmt.Sprintf("namespace %s is nearly full on %s: writes will stop", ns.Name, l.Node),
 				Evidence:      used,
-				Next:          "add a node, raise memory-limit with `headroom-node set`, or raise device-size and restart",
+				Remedy:        "add a node, raise memory-limit with `headroom-node set`, or raise device-size and restart",
 			}
 			stopped := ns.StopWrites || ns.Capacity == "stopped" || rejectsWritesBelowLimit(namespaceOf(was, ns.Name), ns)
 			if ns.Eviction == "stalled" || ns.EvictionHeldBack {
@@ -87,7 +87,7 @@ func findFullNamespaces(before, now *Round) []Finding {
 					ns.Name, l.Node)
 				if ns.EvictionHeldBack {
 					stalled.Text = fmt.Sprintf("%s does not evict from namespace %s, because that would remove most records from all nodes", l.Node, ns.Name)
-					stalled.Next = "correct memory-limit, device-size or evict-used on this node, or lower them with `headroom-node set --all`"
+					stalled.Remedy = "correct memory-limit, device-size or evict-used on this node, or lower them with `headroom-node set --all`"
 				}
 				if stopped {
 					stalled.urgencyWeight = 95 // rank the stalled eviction above the full namespace (94), which it causes
@@ -135,7 +135,7 @@ func estimateFullTime(was, l *Response, ns int) (time.Time, bool) {
 }
 
 // findLossyLinks finds links on which heartbeats get lost.
-func findLossyLinks(before, now *Round) []Finding {
+func findLossyLinks(before, now *PollRound) []Finding {
 	return forEachNode(before, now, func(was, l *Response) (list []Finding) {
 		if secondsBetween(was, l) == 0 || was.Vitals == nil || l.Vitals == nil {
 			return nil
@@ -157,7 +157,7 @@ func findLossyLinks(before, now *Round) []Finding {
 				Node:          l.Node,
 				Text:          fmt.Sprintf("packets from %s to %s are being lost", x.From, l.Node),
 				Evidence:      fmt.Sprintf("%d of the last %d heartbeats", lost, sent),
-				Next:          "check the network cards, cables and switches between the two",
+				Remedy:        "check the network cards, cables and switches between the two",
 			})
 		}
 		return list
@@ -165,7 +165,7 @@ func findLossyLinks(before, now *Round) []Finding {
 }
 
 // findHotKeys finds records that take a large share of a node's requests.
-func findHotKeys(before, now *Round) []Finding {
+func findHotKeys(before, now *PollRound) []Finding {
 	return forEachNode(before, now, func(was, l *Response) (list []Finding) {
 		if secondsBetween(was, l) == 0 || l.Vitals == nil {
 			return nil
@@ -184,7 +184,7 @@ func findHotKeys(before, now *Round) []Finding {
 				Node:          l.Node,
 				Text:          fmt.Sprintf("hot key: one record receives %.0f %% of the requests to %s", 100*share, l.Node),
 				Evidence:      fmt.Sprintf("%d of the last %d sampled, at %.0f requests a second", h.Requests, h.Samples, rate),
-				Next:          "headroom-node get digest:" + h.Digest + " --namespace " + h.Namespace + " shows the record; cache it in the clients, or spread it over several keys",
+				Remedy:        "headroom-node get digest:" + h.Digest + " --namespace " + h.Namespace + " shows the record; cache it in the clients, or spread it over several keys",
 			})
 		}
 		return list
@@ -192,7 +192,7 @@ func findHotKeys(before, now *Round) []Finding {
 }
 
 // findExpiringCertificates finds certificates and certificate authorities that have expired or expire soon.
-func findExpiringCertificates(before, now *Round) []Finding {
+func findExpiringCertificates(before, now *PollRound) []Finding {
 	return forEachNode(before, now, func(_, l *Response) []Finding {
 		when, expired := l.Status.CertificateExpiry(now.At)
 		if when == "" {
@@ -204,7 +204,7 @@ func findExpiringCertificates(before, now *Round) []Finding {
 			Cause:         "certificate",
 			Node:          l.Node,
 			Text:          fmt.Sprintf("%s of %s %s", what, l.Node, when),
-			Next:          remedy,
+			Remedy:        remedy,
 		}
 		if expired {
 			f.urgencyWeight, f.Evidence = 96, "new connections fail"
@@ -217,7 +217,7 @@ func findExpiringCertificates(before, now *Round) []Finding {
 }
 
 // findRevocationErrors finds nodes that cannot read or store all revocations.
-func findRevocationErrors(before, now *Round) []Finding {
+func findRevocationErrors(before, now *PollRound) []Finding {
 	return forEachNode(before, now, func(_, l *Response) []Finding {
 		if l.Status.RevocationError == "" {
 			return nil
@@ -228,7 +228,7 @@ func findRevocationErrors(before, now *Round) []Finding {
 			Node:          l.Node,
 			Text:          l.Node + " cannot read or store all revocations",
 			Evidence:      l.Status.RevocationError,
-			Next:          "correct the file: an invalid line revokes nothing, and keeps the node from starting again",
+			Remedy:        "correct the file: an invalid line revokes nothing, and keeps the node from starting again",
 		}}
 	})
 }
@@ -254,8 +254,8 @@ const (
 	minUsageGapPoints = 25.0
 )
 
-// UDPBufferWanted is the smallest UDP receive buffer that causes no warning, in bytes.
-const UDPBufferWanted = 4 << 20
+// MinUDPBufferBytes is the smallest UDP receive buffer that causes no warning, in bytes.
+const MinUDPBufferBytes = 4 << 20
 
 // deviceLatency is the mean duration of a device's requests between two rounds.
 type deviceLatency struct {
@@ -264,7 +264,7 @@ type deviceLatency struct {
 }
 
 // findSlowDevices finds devices that are much slower than the median device.
-func findSlowDevices(before, now *Round) (list []Finding) {
+func findSlowDevices(before, now *PollRound) (list []Finding) {
 	var all []deviceLatency
 	forEachNode(before, now, func(was, l *Response) []Finding {
 		if secondsBetween(was, l) == 0 {
@@ -297,7 +297,7 @@ func findSlowDevices(before, now *Round) (list []Finding) {
 				Node:          s.node,
 				Text:          fmt.Sprintf("device %s of %s is slow", s.path, s.node),
 				Evidence:      fmt.Sprintf("a request takes %.1f ms, compared with %.1f ms on the median device", 1000*s.seconds, 1000*median),
-				Next:          "it may be failing: check its SMART data and replace it; quiesce the node until then",
+				Remedy:        "it may be failing: check its SMART data and replace it; quiesce the node until then",
 			})
 		}
 	}
@@ -305,7 +305,7 @@ func findSlowDevices(before, now *Round) (list []Finding) {
 }
 
 // findCPUStarvation finds nodes whose threads wait for a CPU longer than they run.
-func findCPUStarvation(before, now *Round) []Finding {
+func findCPUStarvation(before, now *PollRound) []Finding {
 	return forEachNode(before, now, func(was, l *Response) []Finding {
 		t := secondsBetween(was, l)
 		if t == 0 || was.Vitals == nil || l.Vitals == nil {
@@ -323,13 +323,13 @@ func findCPUStarvation(before, now *Round) []Finding {
 			Text:          fmt.Sprintf("%s is short of CPU", l.Node),
 			Evidence: fmt.Sprintf("per second, its threads ran for %.2f s and waited %.2f s for a core; it may use %.3g cores",
 				used, waited, l.Status.Process.Cores),
-			Next: "check what else runs on " + l.Addr + ", or raise the CPU limit of its control group",
+			Remedy: "check what else runs on " + l.Addr + ", or raise the CPU limit of its control group",
 		}}
 	})
 }
 
 // findClockSkew finds the two clocks that are furthest apart, if they differ by minClockSkew or more.
-func findClockSkew(_, now *Round) []Finding {
+func findClockSkew(_, now *PollRound) []Finding {
 	looks := slices.DeleteFunc(slices.Clone(now.Responses), func(l Response) bool { return l.Vitals == nil })
 	if len(looks) == 0 {
 		return nil
@@ -355,12 +355,12 @@ func findClockSkew(_, now *Round) []Finding {
 		Node:          wrong.Node,
 		Text: fmt.Sprintf("the clocks of %s and %s are %v apart",
 			wrong.Node, other.Node, (last.ClockOffset - first.ClockOffset).Round(time.Millisecond)),
-		Next: "run an NTP client on every machine, because last-write-wins depends on these clocks",
+		Remedy: "run an NTP client on every machine, because last-write-wins depends on these clocks",
 	}}
 }
 
 // findRejectedConnections finds the nodes that reject connections.
-func findRejectedConnections(before, now *Round) []Finding {
+func findRejectedConnections(before, now *PollRound) []Finding {
 	return forEachNode(before, now, func(was, l *Response) []Finding {
 		n := l.Status.Network
 		f := Finding{urgencyWeight: 68, Node: l.Node, Evidence: fmt.Sprintf("%d rejected since the node started", n.RejectedConns)}
@@ -368,10 +368,10 @@ func findRejectedConnections(before, now *Round) []Finding {
 		case n.ExhaustedFileLimit > 0:
 			f.Cause = "open-files"
 			f.Text = fmt.Sprintf("%s rejects TCP connections: its limit on open files is %d", l.Node, n.ExhaustedFileLimit)
-			f.Next = "raise the limit of the running process with prlimit --nofile, and LimitNOFILE= in its systemd unit"
+			f.Remedy = "raise the limit of the running process with prlimit --nofile, and LimitNOFILE= in its systemd unit"
 		case secondsBetween(was, l) > 0 && n.RejectedConns > was.Status.Network.RejectedConns:
 			f.Cause, f.Text = "connection-limit", fmt.Sprintf("%s rejects connections: it has the maximum number of clients", l.Node)
-			f.Next = "use one SDK client for each application process"
+			f.Remedy = "use one SDK client for each application process"
 		default:
 			return nil
 		}
@@ -380,10 +380,10 @@ func findRejectedConnections(before, now *Round) []Finding {
 }
 
 // findSmallUDPBuffers finds nodes that drop datagrams because their receive buffer is too small.
-func findSmallUDPBuffers(before, now *Round) []Finding {
+func findSmallUDPBuffers(before, now *PollRound) []Finding {
 	return forEachNode(before, now, func(was, l *Response) []Finding {
 		n := l.Status.Network
-		if n.ReceiveBuffer == 0 || n.ReceiveBuffer >= UDPBufferWanted || secondsBetween(was, l) == 0 ||
+		if n.ReceiveBuffer == 0 || n.ReceiveBuffer >= MinUDPBufferBytes || secondsBetween(was, l) == 0 ||
 			n.Dropped <= was.Status.Network.Dropped {
 			return nil
 		}
@@ -394,13 +394,13 @@ func findSmallUDPBuffers(before, now *Round) []Finding {
 			Text:          fmt.Sprintf("the UDP buffers of %s are too small: it loses packets", l.Node),
 			Evidence: fmt.Sprintf("%d packets dropped, %d of them recently, with a buffer of %d KiB",
 				n.Dropped, n.Dropped-was.Status.Network.Dropped, n.ReceiveBuffer>>10),
-			Next: "install hack/deploy/90-headroom.conf as /etc/sysctl.d/90-headroom.conf, run sysctl --system, and restart the node",
+			Remedy: "install hack/deploy/90-headroom.conf as /etc/sysctl.d/90-headroom.conf, run sysctl --system, and restart the node",
 		}}
 	})
 }
 
 // findUnevenUsage finds one node that is much fuller than another.
-func findUnevenUsage(_, now *Round) (list []Finding) {
+func findUnevenUsage(_, now *PollRound) (list []Finding) {
 	type part struct {
 		node string
 		used float64
@@ -426,7 +426,7 @@ func findUnevenUsage(_, now *Round) (list []Finding) {
 				Node:          top.node,
 				Text:          fmt.Sprintf("%s is much fuller than %s in namespace %s", top.node, least.node, name),
 				Evidence:      fmt.Sprintf("%.0f %% and %.0f %% used", top.used, least.used),
-				Next:          "give all nodes the same memory-limit and device-size: each gets an equal share of the partitions",
+				Remedy:        "give all nodes the same memory-limit and device-size: each gets an equal share of the partitions",
 			})
 		}
 	}
@@ -434,7 +434,7 @@ func findUnevenUsage(_, now *Round) (list []Finding) {
 }
 
 // findDifferingRevocations finds nodes whose revocation lists differ.
-func findDifferingRevocations(_, now *Round) []Finding {
+func findDifferingRevocations(_, now *PollRound) []Finding {
 	lists := map[string][]string{}
 	for _, l := range now.Responses {
 		if l.Vitals != nil && l.Vitals.Revoked != "" { // an older release reports none
@@ -450,12 +450,12 @@ func findDifferingRevocations(_, now *Round) []Finding {
 		Cause:         "revocations",
 		Text:          "the nodes have different lists of revoked credentials",
 		Evidence:      joinGroups(lists, ", ", "; "),
-		Next:          "upgrade all nodes, which then exchange their lists; until then, repeat headroom-node certs revoke",
+		Remedy:        "upgrade all nodes, which then exchange their lists; until then, repeat headroom-node certs revoke",
 	}}
 }
 
 // findExcludedNodes finds nodes that keep another node out of the cluster because of that node's configuration.
-func findExcludedNodes(before, now *Round) []Finding {
+func findExcludedNodes(before, now *PollRound) []Finding {
 	return forEachNode(before, now, func(_, l *Response) (list []Finding) {
 		for _, why := range l.Status.Excluded {
 			list = append(list, Finding{
@@ -466,7 +466,7 @@ func findExcludedNodes(before, now *Round) []Finding {
 				Node:          l.Node,
 				Text:          l.Node + " has excluded a node whose configuration conflicts with its own",
 				Evidence:      why,
-				Next:          "stop the other node, correct its configuration or upgrade it, and start it again",
+				Remedy:        "stop the other node, correct its configuration or upgrade it, and start it again",
 			})
 		}
 		return list
@@ -474,7 +474,7 @@ func findExcludedNodes(before, now *Round) []Finding {
 }
 
 // findMismatchedNodes finds nodes that differ from each other in their software version or their namespaces.
-func findMismatchedNodes(_, now *Round) (list []Finding) {
+func findMismatchedNodes(_, now *PollRound) (list []Finding) {
 	versions, spaces := map[string][]string{}, map[string][]string{}
 	for l := range now.respondingNodes() {
 		version := "an older release"
@@ -495,7 +495,7 @@ func findMismatchedNodes(_, now *Round) (list []Finding) {
 			Cause:         "namespaces",
 			Text:          "the nodes are configured with different namespaces",
 			Evidence:      describeGroups(spaces),
-			Next:          "give all nodes the same namespaces, and restart them one by one",
+			Remedy:        "give all nodes the same namespaces, and restart them one by one",
 		})
 	}
 	if len(versions) > 1 {
@@ -504,7 +504,7 @@ func findMismatchedNodes(_, now *Round) (list []Finding) {
 			Cause:         "versions",
 			Text:          "the nodes run different versions",
 			Evidence:      describeGroups(versions),
-			Next:          "finish the upgrade",
+			Remedy:        "finish the upgrade",
 		})
 	}
 	return list
@@ -532,7 +532,7 @@ func joinGroups(groups map[string][]string, within, between string) string {
 }
 
 // findUnderReplication finds partitions that have too few replicas.
-func findUnderReplication(before, now *Round) []Finding {
+func findUnderReplication(before, now *PollRound) []Finding {
 	var worst, was *Response
 	for l := range now.nodesInService() {
 		if l.Status.PartsLeft > 0 && (worst == nil || l.Status.PartsLeft > worst.Status.PartsLeft) {
@@ -553,17 +553,17 @@ func findUnderReplication(before, now *Round) []Finding {
 		Cause:               "under-replicated",
 		Text:                fmt.Sprintf("%d partitions are under-replicated and are being copied", s.PartsLeft),
 		Evidence:            fmt.Sprintf("%.1f MB left", float64(s.BytesLeft)/1e6),
-		Next:                "do not stop another node until headroom-node safe-to-stop succeeds",
+		Remedy:              "do not stop another node until headroom-node safe-to-stop succeeds",
 	}
 	if secondsBetween(was, worst) >= 5 && was.Status.PartsLeft == s.PartsLeft && was.Status.BytesLeft == s.BytesLeft {
 		f.urgencyWeight, f.Text = 62, fmt.Sprintf("%d partitions are under-replicated, and migration is making no progress", s.PartsLeft)
-		f.remedyAlwaysApplies, f.Next = false, "check the other findings for full or failed devices and broken links, and read the nodes' logs"
+		f.remedyAlwaysApplies, f.Remedy = false, "check the other findings for full or failed devices and broken links, and read the nodes' logs"
 	}
 	return []Finding{f}
 }
 
 // findTooFewNodes finds namespaces whose replication factor exceeds the number of nodes with a working device.
-func findTooFewNodes(now *Round) []Finding {
+func findTooFewNodes(now *PollRound) []Finding {
 	for l := range now.nodesInService() {
 		for _, ns := range l.Status.Namespaces {
 			members := len(l.Status.Members)
@@ -572,7 +572,7 @@ func findTooFewNodes(now *Round) []Finding {
 					urgencyWeight: 32,
 					layer:         layerData,
 					Cause:         "under-replicated",
-					Next:          now.startNodesAdvice(", or ") + "add nodes",
+					Remedy:        now.startNodesAdvice(", or ") + "add nodes",
 					Text:          fmt.Sprintf("namespace %s has replication factor %d, but only %d of the nodes can store it", ns.Name, ns.RF, n),
 				}}
 			}

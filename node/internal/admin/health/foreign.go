@@ -3,7 +3,7 @@ package health
 import "fmt"
 
 // findForeignNodes finds nodes that reach each other, but belong to clusters that cannot be merged.
-func findForeignNodes(_, now *Round) (list []Finding) {
+func findForeignNodes(_, now *PollRound) (list []Finding) {
 	seen := map[string]bool{} // by address, because the IDs of two clusters may overlap
 	for l := range now.respondingNodes() {
 		if foreign := l.Status.Foreign; l.Status.State == "rejected" && len(foreign) > 0 {
@@ -16,7 +16,7 @@ func findForeignNodes(_, now *Round) (list []Finding) {
 				Text: fmt.Sprintf("%s cannot join: it has the data of another cluster than %s at %s",
 					l.Node, foreign[0].Node, foreign[0].Addr),
 				Evidence: describeConflict(l, foreign[0].Why),
-				Next:     foreign[0].Remedy,
+				Remedy:   foreign[0].Remedy,
 			})
 			seen[l.Status.Addr] = true
 		}
@@ -34,7 +34,7 @@ func findForeignNodes(_, now *Round) (list []Finding) {
 				Node:          f.Node,
 				Text:          fmt.Sprintf("%s at %s and %s belong to different clusters, which cannot merge", f.Node, f.Addr, l.Node),
 				Evidence:      describeConflict(l, f.Why),
-				Next:          f.Remedy,
+				Remedy:        f.Remedy,
 			}
 			if !hasMember(l.Status, f.Node) {
 				x.nodes = []string{f.Node}
@@ -46,7 +46,7 @@ func findForeignNodes(_, now *Round) (list []Finding) {
 }
 
 // findUnreachedSeeds finds new nodes that serve alone because they have not found their cluster.
-func findUnreachedSeeds(_, now *Round) (list []Finding) {
+func findUnreachedSeeds(_, now *PollRound) (list []Finding) {
 	for l := range now.nodesInService() {
 		if l.Status.AwaitsSeeds {
 			list = append(list, Finding{
@@ -57,7 +57,7 @@ func findUnreachedSeeds(_, now *Round) (list []Finding) {
 				Node:          l.Node,
 				Text:          l.Node + " has not found its cluster, and serves none of that cluster's records",
 				Evidence:      l.Status.Problem,
-				Next:          "check that a seed is running and reachable over UDP, with the same cluster-name and CA",
+				Remedy:        "check that a seed is running and reachable over UDP, with the same cluster-name and CA",
 			})
 		}
 	}

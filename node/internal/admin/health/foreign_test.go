@@ -11,7 +11,7 @@ import (
 func TestANodeOfAnotherClusterIsNamedOnceAndFirst(t *testing.T) {
 	for _, asked := range []bool{false, true} { // whether the foreign node has responded too
 		before, now := rounds()
-		for _, r := range []*Round{&before, &now} {
+		for _, r := range []*PollRound{&before, &now} {
 			for i := range 2 {
 				s := r.Responses[i].Status
 				s.Members = s.Members[:2]
@@ -27,8 +27,8 @@ func TestANodeOfAnotherClusterIsNamedOnceAndFirst(t *testing.T) {
 				r.Responses = r.Responses[:2]
 			}
 		}
-		list := slices.DeleteFunc(Examine(before, now).Findings, func(f Finding) bool { return f.Urgency != "now" })
-		if len(list) != 1 || list[0].Cause != "other-cluster" || list[0].Node != "node3" || list[0].Next != "wipe it" {
+		list := slices.DeleteFunc(Diagnose(before, now).Findings, func(f Finding) bool { return f.Urgency != "now" })
+		if len(list) != 1 || list[0].Cause != "other-cluster" || list[0].Node != "node3" || list[0].Remedy != "wipe it" {
 			t.Fatalf("asked %v: got %+v, want one urgent finding about node3", asked, list)
 		}
 		if !strings.Contains(list[0].Evidence, "holds 37 records") {

@@ -7,7 +7,7 @@
 //
 // A round is the result of polling every node once.
 //
-// Start reading at Examine, then the list of checks in findings.go.
+// Start reading at Diagnose, then the list of checks in findings.go.
 package health
 
 import (
@@ -30,14 +30,14 @@ type Response struct {
 	AnnouncedShutdown bool           // whether it announced its shutdown before it fell silent
 }
 
-// Round holds the results of polling all nodes once, sorted by node.
-type Round struct {
+// PollRound holds the results of polling all nodes once, sorted by node.
+type PollRound struct {
 	At        time.Time
 	Responses []Response
 }
 
 // respondingNodes yields the nodes that responded in the round.
-func (r *Round) respondingNodes() iter.Seq[*Response] {
+func (r *PollRound) respondingNodes() iter.Seq[*Response] {
 	return func(yield func(*Response) bool) {
 		for i := range r.Responses {
 			if r.Responses[i].Status != nil && !yield(&r.Responses[i]) {
@@ -48,7 +48,7 @@ func (r *Round) respondingNodes() iter.Seq[*Response] {
 }
 
 // responseOf returns a node's response in the round, or nil.
-func (r *Round) responseOf(node string) *Response {
+func (r *PollRound) responseOf(node string) *Response {
 	for l := range r.respondingNodes() {
 		if l.Node == node {
 			return l
@@ -60,38 +60,38 @@ func (r *Round) responseOf(node string) *Response {
 // Cluster is a summary of the cluster's health, in the format headroom-cluster/1. Fields may be added but
 // are never renamed.
 type Cluster struct {
-	Format    string    `json:"format"`
-	Name      string    `json:"cluster"`
-	UnixMS    int64     `json:"unix_ms"` // when the nodes were polled
-	Members   int       `json:"members"` // the number of nodes in the view
-	ReadsS    float64   `json:"reads_per_s"`
-	WritesS   float64   `json:"writes_per_s"`
-	PartsLeft uint32    `json:"partitions_left"` // partitions left to migrate in the whole cluster
-	BytesLeft uint64    `json:"bytes_left"`      // estimated bytes left to migrate in the whole cluster
-	ETAS      *float64  `json:"eta_s"`           // estimated seconds remaining; null if unknown or nothing is left
-	Nodes     []Node    `json:"nodes"`
-	Findings  []Finding `json:"findings"`
-	Latency   Latency   `json:"latency"`
+	Format         string    `json:"format"`
+	Name           string    `json:"cluster"`
+	UnixMS         int64     `json:"unix_ms"` // when the nodes were polled
+	Members        int       `json:"members"` // the number of nodes in the view
+	ReadsPerSec    float64   `json:"reads_per_s"`
+	WritesPerSec   float64   `json:"writes_per_s"`
+	PartitionsLeft uint32    `json:"partitions_left"` // partitions left to migrate in the whole cluster
+	BytesLeft      uint64    `json:"bytes_left"`      // estimated bytes left to migrate in the whole cluster
+	ETASeconds     *float64  `json:"eta_s"`           // estimated seconds remaining; null if unknown or nothing is left
+	Nodes          []Node    `json:"nodes"`
+	Findings       []Finding `json:"findings"`
+	Latency        Latency   `json:"latency"`
 }
 
 // Node is one row of the table of nodes.
 type Node struct {
-	Node       string    `json:"node"`
-	Addr       string    `json:"addr"`
-	Rack       uint32    `json:"rack"`
-	State      string    `json:"state"`    // the state in the node's own status, or quiesced, silent or stopped
-	SilentS    float64   `json:"silent_s"` // the time since a silent or stopped node last responded
-	ReadsS     float64   `json:"reads_per_s"`
-	WritesS    float64   `json:"writes_per_s"`
-	ReadP99US  *float64  `json:"read_p99_us"`     // the highest among the namespaces; null with too few samples
-	WriteP99US *float64  `json:"write_p99_us"`    // the highest among the namespaces; null with too few samples
-	CPU        float64   `json:"cpu_cores"`       // cores in use
-	Cores      float64   `json:"cores"`           // cores available to the process
-	Masters    int       `json:"masters"`         // partitions that it masters, in all namespaces
-	Records    uint64    `json:"records"`         // the records on this node, including replicas, in all namespaces
-	PartsLeft  int       `json:"partitions_left"` // partitions that it has yet to migrate
-	UptimeS    float64   `json:"uptime_s"`
-	Devices    []Storage `json:"devices"`
+	Node           string    `json:"node"`
+	Addr           string    `json:"addr"`
+	Rack           uint32    `json:"rack"`
+	State          string    `json:"state"`    // the state in the node's own status, or quiesced, silent or stopped
+	SilentSeconds  float64   `json:"silent_s"` // the time since a silent or stopped node last responded
+	ReadsPerSec    float64   `json:"reads_per_s"`
+	WritesPerSec   float64   `json:"writes_per_s"`
+	ReadP99US      *float64  `json:"read_p99_us"`     // the highest among the namespaces; null with too few samples
+	WriteP99US     *float64  `json:"write_p99_us"`    // the highest among the namespaces; null with too few samples
+	UsedCores      float64   `json:"cpu_cores"`       // cores in use
+	Cores          float64   `json:"cores"`           // cores available to the process
+	Masters        int       `json:"masters"`         // partitions that it masters, in all namespaces
+	Records        uint64    `json:"records"`         // the records on this node, including replicas, in all namespaces
+	PartitionsLeft int       `json:"partitions_left"` // partitions that it has yet to migrate
+	UptimeS        float64   `json:"uptime_s"`
+	Devices        []Storage `json:"devices"`
 }
 
 // Storage is a device, or the memory of a namespace.
@@ -103,25 +103,25 @@ type Storage struct {
 	Errors    uint64 `json:"errors"`     // corrupt records and regions
 }
 
-// Examine compares two rounds. If before is the zero Round, all rates are zero.
-func Examine(before, now Round) *Cluster {
+// Diagnose compares two rounds. If before is the zero PollRound, all rates are zero.
+func Diagnose(before, now PollRound) *Cluster {
 	c := &Cluster{Format: "headroom-cluster/1", UnixMS: now.At.UnixMilli(), Nodes: []Node{}, Findings: runChecks(before, now)}
 	for i := range now.Responses {
 		l := &now.Responses[i]
 		n := describeNode(before.responseOf(l.Node), l, now.At)
-		c.ReadsS += n.ReadsS
-		c.WritesS += n.WritesS
+		c.ReadsPerSec += n.ReadsPerSec
+		c.WritesPerSec += n.WritesPerSec
 		c.Nodes = append(c.Nodes, n)
 		c.Latency.add(before.responseOf(l.Node), l)
 		if s := l.Status; s != nil {
 			c.Name = s.ClusterName
 			if len(s.Members) >= c.Members {
-				c.Members, c.PartsLeft, c.BytesLeft = len(s.Members), s.PartsLeft, s.BytesLeft
+				c.Members, c.PartitionsLeft, c.BytesLeft = len(s.Members), s.PartsLeft, s.BytesLeft
 			}
 			for k := range s.Namespaces {
 				m := &s.Namespaces[k].Migrations
-				if m.ETAS != nil && m.PartitionsLeft > 0 && (c.ETAS == nil || *m.ETAS > *c.ETAS) {
-					c.ETAS = m.ETAS
+				if m.ETAS != nil && m.PartitionsLeft > 0 && (c.ETASeconds == nil || *m.ETAS > *c.ETASeconds) {
+					c.ETASeconds = m.ETAS
 				}
 			}
 		}
@@ -133,7 +133,7 @@ func describeNode(was, l *Response, now time.Time) Node {
 	n := Node{Node: l.Node, Addr: l.Addr, Rack: l.Rack, Devices: []Storage{}}
 	s := l.Status
 	if s == nil {
-		n.State, n.SilentS = "silent", now.Sub(l.At).Seconds()
+		n.State, n.SilentSeconds = "silent", now.Sub(l.At).Seconds()
 		if l.AnnouncedShutdown {
 			n.State = "stopped"
 		}
@@ -147,7 +147,7 @@ func describeNode(was, l *Response, now time.Time) Node {
 		ns := &s.Namespaces[k]
 		n.Masters += ns.Masters[l.Node]
 		n.Records += ns.Records
-		n.PartsLeft += ns.Migrations.PartitionsLeft
+		n.PartitionsLeft += ns.Migrations.PartitionsLeft
 		n.ReadP99US = maxOptional(n.ReadP99US, ns.ReadLatency.P99US)
 		n.WriteP99US = maxOptional(n.WriteP99US, ns.WriteLatency.P99US)
 	}
@@ -158,9 +158,9 @@ func describeNode(was, l *Response, now time.Time) Node {
 	if t := secondsBetween(was, l); t > 0 {
 		r0, w0 := operationCounts(was.Status)
 		r1, w1 := operationCounts(s)
-		n.ReadsS, n.WritesS = ratePerSecond(r0, r1, t), ratePerSecond(w0, w1, t)
+		n.ReadsPerSec, n.WritesPerSec = ratePerSecond(r0, r1, t), ratePerSecond(w0, w1, t)
 		if was.Vitals != nil && l.Vitals != nil {
-			n.CPU = max(0, l.Vitals.CPUS-was.Vitals.CPUS) / t
+			n.UsedCores = max(0, l.Vitals.CPUS-was.Vitals.CPUS) / t
 		}
 	}
 	return n

@@ -12,9 +12,9 @@ import (
 var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
 
 // rounds are two rounds, five seconds apart, of three nodes that are well.
-func rounds() (before, now Round) {
-	make := func(at time.Time, n uint64) Round {
-		r := Round{At: at}
+func rounds() (before, now PollRound) {
+	make := func(at time.Time, n uint64) PollRound {
+		r := PollRound{At: at}
 		for i := range 3 {
 			name := fmt.Sprintf("node%d", i+1)
 			s := &server.Status{Node: name, ClusterName: "shop", ClusterKey: "3.node1.1", State: "serving", Incarnation: 1, Redundant: true,
@@ -39,14 +39,14 @@ func rounds() (before, now Round) {
 
 func TestAHealthyClusterHasNoFindings(t *testing.T) {
 	before, now := rounds()
-	c := Examine(before, now)
+	c := Diagnose(before, now)
 	if len(c.Findings) != 0 {
 		t.Errorf("%+v", c.Findings)
 	}
-	if c.ReadsS != 3*100*1000/5 || c.WritesS != 3*100*100/5 || c.Name != "shop" || c.Members != 3 || c.Nodes[1].CPU != 0.2 {
+	if c.ReadsPerSec != 3*100*1000/5 || c.WritesPerSec != 3*100*100/5 || c.Name != "shop" || c.Members != 3 || c.Nodes[1].UsedCores != 0.2 {
 		t.Errorf("%+v", c)
 	}
-	if c := Examine(Round{}, now); len(c.Findings) != 0 || c.ReadsS != 0 {
+	if c := Diagnose(PollRound{}, now); len(c.Findings) != 0 || c.ReadsPerSec != 0 {
 		t.Errorf("without a round before: %+v", c)
 	}
 }
@@ -102,8 +102,8 @@ func TestPlantedTroubleIsNamedFirst(t *testing.T) {
 	} {
 		before, now := rounds()
 		plant(&before.Responses[1], &now.Responses[1])
-		c := Examine(before, now)
-		if len(c.Findings) == 0 || c.Findings[0].Cause != cause || c.Findings[0].Next == "" || c.Findings[0].Urgency == "" {
+		c := Diagnose(before, now)
+		if len(c.Findings) == 0 || c.Findings[0].Cause != cause || c.Findings[0].Remedy == "" || c.Findings[0].Urgency == "" {
 			t.Errorf("%s: %+v", cause, c.Findings)
 			continue
 		}
@@ -118,7 +118,7 @@ func TestTheDateWhenANodeIsFullIsTold(t *testing.T) {
 	l := &now.Responses[0]
 	before.Responses[0].Status.Namespaces[0].FilledPct = 89.9999
 	l.Status.Namespaces[0].FilledPct, l.Status.Namespaces[0].Capacity = 90, "nearly full"
-	f := Examine(before, now).Findings[0]
+	f := Diagnose(before, now).Findings[0]
 	if want := "writes stop on 8 January 2026, 06:53 UTC"; !strings.Contains(f.Evidence, want) { // 10 points at 0.0001 in 5 s
 		t.Errorf("%q, want %q in it", f.Evidence, want)
 	}
@@ -127,7 +127,7 @@ func TestTheDateWhenANodeIsFullIsTold(t *testing.T) {
 func TestAnExpiredCertificateIsUrgent(t *testing.T) {
 	before, now := rounds()
 	now.Responses[1].Status.CertEndsS = now.At.Unix() - 1
-	if f := Examine(before, now).Findings[0]; f.Urgency != "now" || !strings.Contains(f.Text, "expired on") {
+	if f := Diagnose(before, now).Findings[0]; f.Urgency != "now" || !strings.Contains(f.Text, "expired on") {
 		t.Errorf("%+v", f)
 	}
 }
@@ -137,7 +137,7 @@ func TestARevokedNodeIsNotBlamedOnTheNetwork(t *testing.T) {
 	for _, s := range []*server.Status{before.Responses[1].Status, now.Responses[1].Status} {
 		s.State, s.ClusterKey, s.LinkFaults = "revoked", "1.node2.1", []server.StatusLink{{From: "node2", To: "node1"}}
 	}
-	if list := Examine(before, now).Findings; len(list) != 1 || !strings.Contains(list[0].Text, "its certificate is revoked") {
+	if list := Diagnose(before, now).Findings; len(list) != 1 || !strings.Contains(list[0].Text, "its certificate is revoked") {
 		t.Errorf("%+v", list)
 	}
 }

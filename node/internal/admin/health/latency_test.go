@@ -14,12 +14,12 @@ func TestLatencyAddsTheNewSamplesOfAllNodes(t *testing.T) {
 			Status: &server.Status{Incarnation: incarnation, LatencyBoundsUS: []int64{100},
 				Namespaces: []server.StatusNamespace{{ReadHistogram: server.StatusHistogram{Counts: reads}}}}}
 	}
-	before := Round{Responses: []Response{look("node1", 1, 1, 10, 1), look("node2", 1, 1, 20, 0), look("node3", 1, 1, 5, 5)}}
-	now := Round{Responses: []Response{look("node1", 2, 1, 13, 2), look("node2", 2, 1, 24, 0), look("node3", 2, 2, 90, 90)}} // node3 has restarted
-	if got, want := Examine(before, now).Latency.Reads, []uint64{7, 1}; !slices.Equal(got, want) {
+	before := PollRound{Responses: []Response{look("node1", 1, 1, 10, 1), look("node2", 1, 1, 20, 0), look("node3", 1, 1, 5, 5)}}
+	now := PollRound{Responses: []Response{look("node1", 2, 1, 13, 2), look("node2", 2, 1, 24, 0), look("node3", 2, 2, 90, 90)}} // node3 has restarted
+	if got, want := Diagnose(before, now).Latency.Reads, []uint64{7, 1}; !slices.Equal(got, want) {
 		t.Errorf("reads %v, want %v", got, want)
 	}
-	if got := Examine(Round{}, now).Latency.Reads; got != nil {
+	if got := Diagnose(PollRound{}, now).Latency.Reads; got != nil {
 		t.Errorf("reads %v without an earlier round, want none", got)
 	}
 }

@@ -30,7 +30,7 @@ var stateFaults = map[string]stateFault{
 
 // nodesInService yields the responses of the nodes that are in service. It skips nodes that a local fault keeps out of
 // the cluster, because they report the view and the partitions as they were when the fault began.
-func (r *Round) nodesInService() iter.Seq[*Response] {
+func (r *PollRound) nodesInService() iter.Seq[*Response] {
 	return func(yield func(*Response) bool) {
 		for l := range r.respondingNodes() {
 			if _, faulty := stateFaults[l.Status.State]; !faulty && !yield(l) {
@@ -42,7 +42,7 @@ func (r *Round) nodesInService() iter.Seq[*Response] {
 
 // findOutOfServiceNodes finds the nodes that a local fault keeps out of the cluster. If the nodes' clocks disagree, the
 // node whose clock is furthest from this machine's clock comes first.
-func findOutOfServiceNodes(_, now *Round) (list []Finding) {
+func findOutOfServiceNodes(_, now *PollRound) (list []Finding) {
 	looks := slices.SortedStableFunc(now.respondingNodes(), func(a, b *Response) int {
 		return cmp.Compare(b.ClockOffset.Abs().Truncate(time.Second), a.ClockOffset.Abs().Truncate(time.Second))
 	})
@@ -63,7 +63,7 @@ func findOutOfServiceNodes(_, now *Round) (list []Finding) {
 			Node:          l.Node,
 			Text:          l.Node + " is running but not serving: " + fault.why,
 			Evidence:      l.Status.Problem,
-			Next:          fault.remedy,
+			Remedy:        fault.remedy,
 		})
 	}
 	return list
@@ -78,7 +78,7 @@ func describeOffset(ahead time.Duration) string {
 
 // findHungDataDirs finds nodes whose data-dir hangs, but that are still in service because they have not yet had to
 // wait for the directory.
-func findHungDataDirs(_, now *Round) (list []Finding) {
+func findHungDataDirs(_, now *PollRound) (list []Finding) {
 	for l := range now.nodesInService() {
 		if l.Status.DataDirError != "" {
 			list = append(list, Finding{
@@ -89,7 +89,7 @@ func findHungDataDirs(_, now *Round) (list []Finding) {
 				Node:          l.Node,
 				Text:          "the data-dir of " + l.Node + " does not respond",
 				Evidence:      l.Status.DataDirError,
-				Next:          "repair the file system of data-dir; otherwise the node stops serving at the next view change",
+				Remedy:        "repair the file system of data-dir; otherwise the node stops serving at the next view change",
 			})
 		}
 	}
@@ -97,7 +97,7 @@ func findHungDataDirs(_, now *Round) (list []Finding) {
 }
 
 // findDuplicateIDs finds node IDs that two processes have used at the same time.
-func findDuplicateIDs(_, now *Round) (list []Finding) {
+func findDuplicateIDs(_, now *PollRound) (list []Finding) {
 	seen := map[string]bool{}
 	for x := range now.heartbeats() {
 		if x.Duplicates[0] != "" && !seen[x.From] {
@@ -110,7 +110,7 @@ func findDuplicateIDs(_, now *Round) (list []Finding) {
 				Node:          x.From,
 				Text:          "two processes use the node ID of " + x.From,
 				Evidence:      "both sent heartbeats in the last minute, from " + strings.Join(x.Duplicates[:], " and "),
-				Next:          stateFaults["duplicate"].remedy + "; the process that started later exits",
+				Remedy:        stateFaults["duplicate"].remedy + "; the process that started later exits",
 			})
 		}
 	}
@@ -118,7 +118,7 @@ func findDuplicateIDs(_, now *Round) (list []Finding) {
 }
 
 // findRejectedNodes finds nodes that have exited because they conflict with the cluster.
-func findRejectedNodes(_, now *Round) (list []Finding) {
+func findRejectedNodes(_, now *PollRound) (list []Finding) {
 	seen := map[string]bool{}
 	for l := range now.nodesInService() {
 		for _, node := range slices.Sorted(maps.Keys(l.Status.Rejected)) {
@@ -132,7 +132,7 @@ func findRejectedNodes(_, now *Round) (list []Finding) {
 					Node:          node,
 					Text:          node + " cannot join the cluster, and has exited",
 					Evidence:      l.Node + " reports: " + l.Status.Rejected[node],
-					Next:          "resolve the conflict, which the node's log describes, and start it again",
+					Remedy:        "resolve the conflict, which the node's log describes, and start it again",
 				})
 			}
 		}
@@ -141,7 +141,7 @@ func findRejectedNodes(_, now *Round) (list []Finding) {
 }
 
 // heartbeats yields each node's record of the heartbeats from each other node.
-func (r *Round) heartbeats() iter.Seq[*server.VitalsLink] {
+func (r *PollRound) heartbeats() iter.Seq[*server.VitalsLink] {
 	return func(yield func(*server.VitalsLink) bool) {
 		for l := range r.respondingNodes() {
 			for i := 0; l.Vitals != nil && i < len(l.Vitals.Links); i++ {
@@ -154,7 +154,7 @@ func (r *Round) heartbeats() iter.Seq[*server.VitalsLink] {
 }
 
 // lastHeartbeat returns the most recent record of a heartbeat from node, or nil.
-func (r *Round) lastHeartbeat(node string) (last *server.VitalsLink) {
+func (r *PollRound) lastHeartbeat(node string) (last *server.VitalsLink) {
 	for x := range r.heartbeats() {
 		if x.From == node && (last == nil || x.SilentS < last.SilentS) {
 			last = x
@@ -175,7 +175,7 @@ const (
 )
 
 // findSilentNodes finds the nodes that did not respond.
-func findSilentNodes(before, now *Round) (list []Finding) {
+func findSilentNodes(before, now *PollRound) (list []Finding) {
 	for i := range now.Responses {
 		if l := &now.Responses[i]; l.Status == nil && now.At.Sub(l.At) >= silenceThreshold {
 			list = append(list, describeSilence(before, now, l))
@@ -186,7 +186,7 @@ func findSilentNodes(before, now *Round) (list []Finding) {
 
 // describeSilence uses the heartbeats that other nodes receive to distinguish a node that is down
 // from one that only this machine cannot connect to.
-func describeSilence(before, now *Round, l *Response) Finding {
+func describeSilence(before, now *PollRound, l *Response) Finding {
 	gone := now.At.Sub(l.At)
 	f := Finding{
 		urgencyWeight: 93,
@@ -196,13 +196,13 @@ func describeSilence(before, now *Round, l *Response) Finding {
 		Node:          l.Node,
 		Text:          l.Node + " does not respond",
 		Evidence:      "it last responded " + formatAgo(gone),
-		Next:          "check the node's process and log, the machine " + l.Addr + ", and the network to it",
+		Remedy:        "check the node's process and log, the machine " + l.Addr + ", and the network to it",
 	}
 	beat := now.lastHeartbeat(l.Node)
 	switch {
 	case l.AnnouncedShutdown:
 		f.urgencyWeight, f.Cause, f.Text = 20, "stopped-node", l.Node+" was stopped"
-		f.Evidence, f.Next = "it shut down cleanly "+formatAgo(gone), "start it again when its machine is ready"
+		f.Evidence, f.Remedy = "it shut down cleanly "+formatAgo(gone), "start it again when its machine is ready"
 	// The node is down, or has only just stopped responding, in which case recent heartbeats do not show that it
 	// runs.
 	case !now.isRunning(l), before.responseOf(l.Node) != nil:
@@ -210,11 +210,11 @@ func describeSilence(before, now *Round, l *Response) Finding {
 		// With a wrong clock, the node may consider all certificates invalid.
 		offset := time.Duration(beat.ClockOffsetS) * time.Second
 		f.layer, f.Cause, f.Text = layerNode, "not-serving", l.Node+" is running but not serving: its clock is wrong"
-		f.Evidence, f.Next = "its heartbeats show a clock that is "+describeOffset(offset)+" another node's", clockRemedy
+		f.Evidence, f.Remedy = "its heartbeats show a clock that is "+describeOffset(offset)+" another node's", clockRemedy
 	default:
 		f.layer, f.Text = layerNode, l.Node+" is running, but does not respond to this machine"
 		f.Evidence = "other nodes receive its heartbeats"
-		f.Next = "check the firewalls between this machine and " + l.Addr + ", and the node's log for certificate errors"
+		f.Remedy = "check the firewalls between this machine and " + l.Addr + ", and the node's log for certificate errors"
 		if now.isMemberEverywhere(l.Node) { // the node is still a member, so this fault causes no other finding
 			f.layer = layerNone
 		}
@@ -223,7 +223,7 @@ func describeSilence(before, now *Round, l *Response) Finding {
 }
 
 // isRunning reports whether a node responded, or other nodes still receive its heartbeats.
-func (r *Round) isRunning(l *Response) bool {
+func (r *PollRound) isRunning(l *Response) bool {
 	if l.Status != nil {
 		return true
 	}
@@ -231,7 +231,7 @@ func (r *Round) isRunning(l *Response) bool {
 	return beat != nil && !beat.Left && beat.SilentS < maxHeartbeatAge.Seconds()
 }
 
-func (r *Round) isMemberEverywhere(node string) bool {
+func (r *PollRound) isMemberEverywhere(node string) bool {
 	for l := range r.nodesInService() {
 		if !hasMember(l.Status, node) {
 			return false
@@ -253,7 +253,7 @@ func formatAgo(d time.Duration) string {
 
 // findNetworkPartitions finds running nodes that disagree about the members. The finding is about the nodes
 // outside the largest group.
-func findNetworkPartitions(before, now *Round) []Finding {
+func findNetworkPartitions(before, now *PollRound) []Finding {
 	views := map[string][]string{}
 	for l := range now.nodesInService() {
 		if was := before.responseOf(l.Node); was != nil && was.Status.ClusterKey == l.Status.ClusterKey { // the view is stable
@@ -271,7 +271,7 @@ func findNetworkPartitions(before, now *Round) []Finding {
 		Cause:         "split",
 		Text:          "network partition: the nodes disagree about the cluster's membership",
 		Evidence:      joinGroups(views, " and ", "; separated from "),
-		Next:          "check the network between them; the sides rejoin automatically",
+		Remedy:        "check the network between them; the sides rejoin automatically",
 	}}
 }
 
@@ -283,7 +283,7 @@ var waitingStateReasons = map[string]string{
 }
 
 // findNonServingNodes finds nodes that have no local fault, but were in the same non-serving state in both rounds.
-func findNonServingNodes(before, now *Round) (list []Finding) {
+func findNonServingNodes(before, now *PollRound) (list []Finding) {
 	for l := range now.nodesInService() {
 		s, was := l.Status, before.responseOf(l.Node)
 		if s.State == "serving" || s.State == "leaving" || was == nil || was.Status.State != s.State {
@@ -297,14 +297,14 @@ func findNonServingNodes(before, now *Round) (list []Finding) {
 			Node:          l.Node,
 			Text:          l.Node + " is running but not serving: " + cmp.Or(waitingStateReasons[s.State], s.State),
 			Evidence:      cmp.Or(s.Problem, "its state is "+s.State),
-			Next:          "headroom-node status --addr " + l.Addr,
+			Remedy:        "headroom-node status --addr " + l.Addr,
 		})
 	}
 	return list
 }
 
 // findBrokenLinks finds broken links between running nodes.
-func findBrokenLinks(_, now *Round) (list []Finding) {
+func findBrokenLinks(_, now *PollRound) (list []Finding) {
 	seen := map[server.StatusLink]bool{}
 	for l := range now.nodesInService() {
 		for _, f := range l.Status.LinkFaults {
@@ -317,7 +317,7 @@ func findBrokenLinks(_, now *Round) (list []Finding) {
 					Cause:         "broken-link",
 					Node:          f.From,
 					Text:          fmt.Sprintf("%s receives no heartbeats from %s, although both are running", f.From, f.To),
-					Next:          "check the firewalls, routes and network cards between the two: UDP must pass in both directions",
+					Remedy:        "check the firewalls, routes and network cards between the two: UDP must pass in both directions",
 				})
 			}
 		}

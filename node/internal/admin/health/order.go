@@ -102,7 +102,7 @@ func deferRemedies(list []Finding) {
 	}
 	for k := range list {
 		if f := &list[k]; f.layer == layerData && !f.remedyAlwaysApplies {
-			f.Next = "resolve this first: " + list[i].Text
+			f.Remedy = "resolve this first: " + list[i].Text
 		}
 	}
 }

@@ -9,8 +9,8 @@ import (
 )
 
 // mute removes the responses of node3, which last responded some time ago.
-func mute(before, now *Round, ago time.Duration) {
-	for _, r := range []*Round{before, now} {
+func mute(before, now *PollRound, ago time.Duration) {
+	for _, r := range []*PollRound{before, now} {
 		r.Responses[2] = Response{Node: "node3", At: now.At.Add(-ago)}
 	}
 }
@@ -20,12 +20,12 @@ func TestReviveIsMentionedOnlyAfterALongAbsence(t *testing.T) {
 		before, now := rounds()
 		mute(&before, &now, ago)
 		now.Responses[0].Status.Namespaces[0].Unavailable = 5
-		list := Examine(before, now).Findings
-		if len(list) != 2 || list[0].Cause != "silent-node" || strings.Contains(list[1].Next, "revive") != want {
+		list := Diagnose(before, now).Findings
+		if len(list) != 2 || list[0].Cause != "silent-node" || strings.Contains(list[1].Remedy, "revive") != want {
 			t.Errorf("after %v: %+v", ago, list)
 		}
 		now.Responses[0].Status.Namespaces[0].RolledBack = []string{"node1"}
-		if f := Examine(before, now).Findings[1]; f.Cause != "rolled-back" || strings.Contains(f.Next, "revive") != want {
+		if f := Diagnose(before, now).Findings[1]; f.Cause != "rolled-back" || strings.Contains(f.Remedy, "revive") != want {
 			t.Errorf("with a rolled-back node, after %v: %+v", ago, f)
 		}
 	}
@@ -38,8 +38,8 @@ func TestFormerMembersAreNamedInsteadOfRevive(t *testing.T) {
 		before, now := rounds()
 		s := now.Responses[0].Status
 		s.Namespaces[0].Unavailable, s.AbsentS = 5, map[string]float64{"node7": seconds, "node8": seconds}
-		f := Examine(before, now).Findings[0]
-		if !strings.HasPrefix(f.Next, "start node7, node8") || strings.Contains(f.Next, "revive") != wantRevive {
+		f := Diagnose(before, now).Findings[0]
+		if !strings.HasPrefix(f.Remedy, "start node7, node8") || strings.Contains(f.Remedy, "revive") != wantRevive {
 			t.Errorf("after %v s: %+v", seconds, f)
 		}
 	}
@@ -51,7 +51,7 @@ func TestAWrongClockIsFoundInTheHeartbeatsOfANodeThatDoesNotRespond(t *testing.T
 	l := &now.Responses[0]
 	l.Vitals.Links = append(l.Vitals.Links, server.VitalsLink{From: "node3", SilentS: 0.1, Withdrawn: true, ClockOffsetS: -3600})
 	l.Status.LinkFaults = []server.StatusLink{{From: "node1", To: "node3"}}
-	list := Examine(before, now).Findings
+	list := Diagnose(before, now).Findings
 	if len(list) != 1 || !strings.Contains(list[0].Text, "clock is wrong") || !strings.Contains(list[0].Evidence, "1h0m0s behind") {
 		t.Errorf("%+v", list)
 	}
@@ -60,7 +60,7 @@ func TestAWrongClockIsFoundInTheHeartbeatsOfANodeThatDoesNotRespond(t *testing.T
 func TestAClockThatIsBehindIsBlamed(t *testing.T) {
 	before, now := rounds()
 	now.Responses[1].ClockOffset = -time.Second
-	if list := Examine(before, now).Findings; len(list) != 1 || list[0].Node != "node2" {
+	if list := Diagnose(before, now).Findings; len(list) != 1 || list[0].Node != "node2" {
 		t.Errorf("%+v", list)
 	}
 }
@@ -69,7 +69,7 @@ func TestAFaultHidesNoUnrelatedFault(t *testing.T) {
 	before, now := rounds()
 	now.Responses[2].Status.State = "wrong-clock"
 	now.Responses[0].Status.LinkFaults = []server.StatusLink{{From: "node1", To: "node2"}}
-	if list := Examine(before, now).Findings; len(list) != 2 || list[0].Node != "node3" || list[1].Cause != "broken-link" {
+	if list := Diagnose(before, now).Findings; len(list) != 2 || list[0].Node != "node3" || list[1].Cause != "broken-link" {
 		t.Errorf("%+v", list)
 	}
 }
@@ -79,7 +79,7 @@ func TestNoFirstRosterIsAdvisedWhileANodeKnowsOne(t *testing.T) {
 	roster := &server.StatusRoster{Nodes: []string{"node1"}}
 	now.Responses[0].Status.Namespaces[0].Strong = &server.StatusStrong{Open: true, Votes: 1, Needed: 1, Roster: roster}
 	now.Responses[1].Status.Namespaces[0].Strong = &server.StatusStrong{Why: "no roster"}
-	if list := Examine(before, now).Findings; len(list) != 0 {
+	if list := Diagnose(before, now).Findings; len(list) != 0 {
 		t.Errorf("%+v", list)
 	}
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // findUnsavedSettings finds runtime overrides that a restart would lose. Nodes with the same overrides share a finding.
-func findUnsavedSettings(_, now *Round) (list []Finding) {
+func findUnsavedSettings(_, now *PollRound) (list []Finding) {
 	nodes := map[string][]string{}
 	for l := range now.respondingNodes() {
 		if len(l.Status.Set) > 0 {
@@ -17,7 +17,7 @@ func findUnsavedSettings(_, now *Round) (list []Finding) {
 	}
 	for _, text := range slices.Sorted(maps.Keys(nodes)) {
 		weight := minWeightSoon - 1
-		if affectsSpace(now.responseOf(nodes[text][0]).Status.Set) {
+		if affectsCapacity(now.responseOf(nodes[text][0]).Status.Set) {
 			weight = 40
 		}
 		list = append(list, Finding{
@@ -25,14 +25,14 @@ func findUnsavedSettings(_, now *Round) (list []Finding) {
 			Cause:         "unsaved-settings",
 			Text:          text,
 			Evidence:      "set at runtime on " + strings.Join(nodes[text], ", "),
-			Next:          "add them to the configuration, or undo them with `headroom-node reload`",
+			Remedy:        "add them to the configuration, or undo them with `headroom-node reload`",
 		})
 	}
 	return list
 }
 
-// affectsSpace reports whether a node may fill up without the overrides.
-func affectsSpace(overrides map[string]string) bool {
+// affectsCapacity reports whether a node may fill up without the overrides.
+func affectsCapacity(overrides map[string]string) bool {
 	for key := range overrides {
 		if key != "log-level" && !strings.Contains(key, "migrate-") {
 			return true

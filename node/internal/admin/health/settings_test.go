@@ -13,7 +13,7 @@ func TestSettingsThatARestartWouldLoseAreReported(t *testing.T) {
 		r := filledCluster(2, 10, 0, 0, 0)
 		r.Responses[0].Status.Set = map[string]string{key: "1"}
 		r.Responses[2].Status.Set = map[string]string{key: "1"}
-		f := Examine(Round{}, r).Findings
+		f := Diagnose(PollRound{}, r).Findings
 		if len(f) != 1 || f[0].Urgency != urgency || !strings.HasSuffix(f[0].Text, key+"=1") || !strings.HasSuffix(f[0].Evidence, "node1, node3") {
 			t.Errorf("%s: findings %+v, want one with urgency %s", key, f, urgency)
 		}
@@ -26,7 +26,7 @@ func TestSettingsThatARestartWouldLoseAreReported(t *testing.T) {
 func TestANodeThatHoldsEvictionBackIsReported(t *testing.T) {
 	r := filledCluster(2, 10, 0, 0)
 	r.Responses[1].Status.Namespaces[0].EvictionHeldBack = true
-	if f := Examine(Round{}, r).Findings; len(f) != 1 || f[0].Node != "node2" || !strings.Contains(f[0].Next, "set --all") {
+	if f := Diagnose(PollRound{}, r).Findings; len(f) != 1 || f[0].Node != "node2" || !strings.Contains(f[0].Remedy, "set --all") {
 		t.Errorf("findings %+v, want one that tells how to correct node2", f)
 	}
 }

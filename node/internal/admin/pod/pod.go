@@ -42,15 +42,15 @@ const (
 // Config describes one pod of a StatefulSet.
 type Config struct {
 	Name        string // name of the pod, which ends in its ordinal
-	CA          string // directory of the certificate authority
+	CADir       string // directory of the certificate authority
 	Credentials string // directory to create
-	// Config is the path of the configuration file that all nodes share. Prepare writes a copy to the path Out, with
+	// ConfigPath is the path of the configuration file that all nodes share. Prepare writes a copy to the path OutputPath, with
 	// this node's rack added.
-	Config, Out string
+	ConfigPath, OutputPath string
 	// Zones are the zones of the cluster. Zone i is rack i+1. Without zones there is no rack.
 	Zones          []string
 	Machine        string // the Kubernetes node that runs the pod
-	API            string // HOST:PORT of the API server
+	APIServerAddr  string // HOST:PORT of the API server
 	ServiceAccount string // directory with token and ca.crt
 }
 
@@ -62,7 +62,7 @@ func Prepare(ctx context.Context, c Config) (id cluster.NodeID, rack int, err er
 		return 0, 0, fmt.Errorf("pod name %q: want that of a StatefulSet's pod, such as headroom-0", c.Name)
 	}
 	id = cluster.NodeID(ordinal + 1)
-	text, err := os.ReadFile(c.Config)
+	text, err := os.ReadFile(c.ConfigPath)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -78,13 +78,13 @@ func Prepare(ctx context.Context, c Config) (id cluster.NodeID, rack int, err er
 		text = fmt.Appendf(text, "\nrack: %d\n", rack)
 	}
 	if _, err := certs.Load(c.Credentials); errors.Is(err, certs.ErrNoCredentials) {
-		if err := certs.IssueNode(c.CA, c.Credentials, id, []string{c.Name}); err != nil {
+		if err := certs.IssueNode(c.CADir, c.Credentials, id, []string{c.Name}); err != nil {
 			return 0, 0, err
 		}
 	} else if err != nil {
 		return 0, 0, err
 	}
-	return id, rack, os.WriteFile(c.Out, text, 0o600)
+	return id, rack, os.WriteFile(c.OutputPath, text, 0o600)
 }
 
 // fetchZone requests the machine's labels, which the downward API does not provide.
@@ -99,7 +99,7 @@ func (c *Config) fetchZone(ctx context.Context) (string, error) {
 	}
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(ca) // if ca.crt holds no certificate, the TLS handshake reports the error
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+c.API+"/api/v1/nodes/"+url.PathEscape(c.Machine), nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+c.APIServerAddr+"/api/v1/nodes/"+url.PathEscape(c.Machine), nil)
 	if err != nil {
 		return "", err
 	}

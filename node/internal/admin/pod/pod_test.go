@@ -24,15 +24,16 @@ func newConfig(t *testing.T) Config {
 	}))
 	t.Cleanup(api.Close)
 	in, out := t.TempDir(), t.TempDir()
-	c := Config{Name: "my-db-2", CA: filepath.Join(in, "ca"), Credentials: filepath.Join(out, "certs"), Config: filepath.Join(in, "node.yaml"),
-		Out: filepath.Join(out, "node.yaml"), Zones: []string{"a", "b"}, Machine: "m1", API: api.Listener.Addr().String(), ServiceAccount: in}
+	c := Config{Name: "my-db-2", CADir: filepath.Join(in, "ca"), Credentials: filepath.Join(out, "certs"), ConfigPath: filepath.Join(in, "node.yaml"),
+		OutputPath: filepath.Join(out, "node.yaml"), Zones: []string{"a", "b"}, Machine: "m1",
+		APIServerAddr: api.Listener.Addr().String(), ServiceAccount: in}
 	for name, data := range map[string][]byte{"token": []byte("abc\n"), "node.yaml": []byte("cluster-name: shop"),
 		"ca.crt": pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: api.Certificate().Raw})} {
 		if err := os.WriteFile(filepath.Join(in, name), data, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := certs.InitCA(c.CA); err != nil {
+	if err := certs.InitCA(c.CADir); err != nil {
 		t.Fatal(err)
 	}
 	return c
@@ -51,7 +52,7 @@ func TestPrepareWritesOnlyTheNodesOwnKeyAndItsRack(t *testing.T) {
 	if keys, _ := filepath.Glob(filepath.Join(c.Credentials, "*.key")); !slices.Equal(keys, []string{filepath.Join(c.Credentials, "node.key")}) {
 		t.Errorf("keys %q, want only node.key", keys)
 	}
-	if text, _ := os.ReadFile(c.Out); string(text) != "cluster-name: shop\nrack: 2\n" {
+	if text, _ := os.ReadFile(c.OutputPath); string(text) != "cluster-name: shop\nrack: 2\n" {
 		t.Errorf("configuration %q", text)
 	}
 }

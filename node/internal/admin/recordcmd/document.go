@@ -36,14 +36,14 @@ type document struct {
 
 // expiry is the expiry time of a document. An input document may omit it, which differs from null.
 type expiry struct {
-	at     *time.Time // nil means never
-	stated bool       // the input has the field
+	at    *time.Time // nil means never
+	isSet bool       // the input has the field
 }
 
 func (e expiry) MarshalJSON() ([]byte, error) { return json.Marshal(e.at) }
 
 func (e *expiry) UnmarshalJSON(text []byte) error {
-	e.stated = true
+	e.isSet = true
 	return json.Unmarshal(text, &e.at)
 }
 

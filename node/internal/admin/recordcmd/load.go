@@ -21,7 +21,7 @@ import (
 const maxDocumentBytes = 64 << 20
 
 // putFromFile writes the records of a file. It stops at the first one that fails.
-func (p *putFlags) putFromFile(ctx context.Context, c *command.Call, opts []client.Option) error {
+func (p *putFlags) putFromFile(ctx context.Context, c *command.Invocation, opts []client.Option) error {
 	in := os.Stdin
 	if p.inputPath != text.Stdin {
 		file, err := os.Open(p.inputPath)
@@ -37,7 +37,7 @@ func (p *putFlags) putFromFile(ctx context.Context, c *command.Call, opts []clie
 	}
 	defer db.Close()
 	var split objectSplitter
-	objects := text.Lines(in) // text.Lines detects the input's encoding
+	objects := text.NewLineScanner(in) // text.NewLineScanner detects the input's encoding
 	objects.Buffer(nil, maxDocumentBytes)
 	objects.Split(split.next)
 	written, expired := 0, 0
@@ -58,7 +58,7 @@ func (p *putFlags) putFromFile(ctx context.Context, c *command.Call, opts []clie
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("%s:%d: %w (%d records were written)", text.Name(p.inputPath), split.line+1, err, written)
+		return fmt.Errorf("%s:%d: %w (%d records were written)", text.DisplayName(p.inputPath), split.line+1, err, written)
 	}
 	_, err = fmt.Fprintf(c.Out, "%d records written, %d had expired\n", written, expired)
 	return err
@@ -98,10 +98,10 @@ func (p *putFlags) putDocument(ctx context.Context, db *client.Client, object []
 	if err != nil {
 		return false, err
 	}
-	if d.Expires.stated {
+	if d.Expires.isSet {
 		opts = []client.Option{client.WithStoredKey(), client.WithTTL(left)}
 	}
-	if err = db.Put(ctx, k, d.bins(), opts...); err == nil && !d.Expires.stated {
+	if err = db.Put(ctx, k, d.bins(), opts...); err == nil && !d.Expires.isSet {
 		p.withoutExpiry++
 	}
 	return err == nil, err

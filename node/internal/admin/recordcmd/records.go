@@ -30,26 +30,26 @@ const keyHelp = `KEY is an integer (7), a string (ada, or '"7"' if it looks like
 followed by 40 hex digits, as scan prints it. Put a negative number after the flags and "--".`
 
 // Commands are the commands of this package.
-func Commands() []command.Verb {
-	return []command.Verb{
-		{Name: "get", Args: "KEY", About: "print a record as JSON; exit 3 if it does not exist", Text: keyHelp,
-			Example: "headroom-node get 7 --set users", Make: getCommand},
-		{Name: "put", Args: "[KEY] [BIN=VALUE…]", About: "write a record", Text: keyHelp + `
+func Commands() []command.Subcommand {
+	return []command.Subcommand{
+		{Name: "get", Args: "KEY", About: "print a record as JSON; exit 3 if it does not exist", LongHelp: keyHelp,
+			Example: "headroom-node get 7 --set users", Setup: getCommand},
+		{Name: "put", Args: "[KEY] [BIN=VALUE…]", About: "write a record", LongHelp: keyHelp + `
 VALUE uses the same notation: 1 is an integer, 1.0 a float, true a boolean, 0x00ff bytes, '"1"' a string,
 '[1,2]' a list, '{"a":1}' a map. put replaces the whole record. With --merge it changes only the given
 bins, and null removes a bin. With --from, --set writes all records into that set, and --ttl applies to
 those without "expires", which otherwise never expire.`,
-			Common: "namespace set addr credentials ttl merge from",
+			MainFlags: "namespace set addr credentials ttl merge from",
 			Example: `headroom-node put 7 name=Ada age=36 --set users
 headroom-node put 7 age=37 --merge --set users
-headroom-node put --from users.jsonl`, Make: putCommand},
-		{Name: "delete", Args: "KEY", About: "delete a record; exit 3 if it does not exist", Text: keyHelp,
-			Example: "headroom-node delete 7 --set users", Make: deleteCommand},
-		{Name: "scan", About: "print all records as JSON, one per line", Text: `The key is printed if it was stored with the record, as put does. A scan runs at full speed and
+headroom-node put --from users.jsonl`, Setup: putCommand},
+		{Name: "delete", Args: "KEY", About: "delete a record; exit 3 if it does not exist", LongHelp: keyHelp,
+			Example: "headroom-node delete 7 --set users", Setup: deleteCommand},
+		{Name: "scan", About: "print all records as JSON, one per line", LongHelp: `The key is printed if it was stored with the record, as put does. A scan runs at full speed and
 backs off when the latency of other clients rises. Records that are corrupt on all nodes are listed
 on standard error, and the exit code is then 3.`,
 			Example: `headroom-node scan --set users --limit 10
-headroom-node scan > all.jsonl`, Make: scanCommand},
+headroom-node scan > all.jsonl`, Setup: scanCommand},
 	}
 }
 
@@ -63,7 +63,7 @@ func addTargetFlags(f *pflag.FlagSet) *targetFlags {
 	p := &targetFlags{}
 	f.StringVar(&p.namespace, "namespace", client.DefaultNamespace, "`NAME` of the namespace")
 	f.StringVar(&p.set, "set", "", "`NAME` of the set")
-	p.Flags = adminclient.New(f)
+	p.Flags = adminclient.AddFlags(f)
 	return p
 }
 
@@ -82,7 +82,7 @@ func (p *targetFlags) parseKey(arg string) (client.Key, error) {
 }
 
 // withClientAndKey calls f with a client and the key in the first argument.
-func (p *targetFlags) withClientAndKey(ctx context.Context, c *command.Call, f func(*client.Client, client.Key) error) error {
+func (p *targetFlags) withClientAndKey(ctx context.Context, c *command.Invocation, f func(*client.Client, client.Key) error) error {
 	k, err := p.parseKey(c.Args[0])
 	if err != nil {
 		return err
@@ -94,14 +94,14 @@ func (p *targetFlags) withClientAndKey(ctx context.Context, c *command.Call, f f
 	defer db.Close()
 	err = f(db, k)
 	if errors.Is(err, client.ErrNotFound) {
-		return command.Missedf("there is no record %s in set %q of namespace %s", c.Args[0], p.set, p.namespace)
+		return command.TargetMissedf("there is no record %s in set %q of namespace %s", c.Args[0], p.set, p.namespace)
 	}
 	return err
 }
 
-func getCommand(f *pflag.FlagSet) command.Run {
+func getCommand(f *pflag.FlagSet) command.RunFunc {
 	p := addTargetFlags(f)
-	return func(ctx context.Context, c *command.Call) error {
+	return func(ctx context.Context, c *command.Invocation) error {
 		return p.withClientAndKey(ctx, c, func(db *client.Client, k client.Key) error {
 			r, err := readRecord(ctx, db, k)
 			if err != nil {
@@ -144,9 +144,9 @@ func printRecord(w io.Writer, r *client.Record) error {
 	return err
 }
 
-func deleteCommand(f *pflag.FlagSet) command.Run {
+func deleteCommand(f *pflag.FlagSet) command.RunFunc {
 	p := addTargetFlags(f)
-	return func(ctx context.Context, c *command.Call) error {
+	return func(ctx context.Context, c *command.Invocation) error {
 		return p.withClientAndKey(ctx, c, func(db *client.Client, k client.Key) error {
 			err := db.Delete(ctx, k)
 			if err == nil {
@@ -160,18 +160,18 @@ func deleteCommand(f *pflag.FlagSet) command.Run {
 // partitionsPerStep is the number of partitions that are read between two pauses.
 const partitionsPerStep = 16
 
-func scanCommand(f *pflag.FlagSet) command.Run {
+func scanCommand(f *pflag.FlagSet) command.RunFunc {
 	p := addTargetFlags(f)
 	limit := 0
-	command.Count(f, &limit, "limit", "maximum number of records (default: all)")
+	command.CountVar(f, &limit, "limit", "maximum number of records (default: all)")
 	rate := adminclient.RateFlag(f)
-	return func(ctx context.Context, c *command.Call) error {
+	return func(ctx context.Context, c *command.Invocation) error {
 		db, err := p.Client(ctx, p.namespace)
 		if err != nil {
 			return err
 		}
 		defer db.Close()
-		pace, err := p.Pace(db, int64(*rate))
+		pace, err := p.NewThrottle(db, int64(*rate))
 		if err != nil {
 			return err
 		}
@@ -188,7 +188,7 @@ func scanCommand(f *pflag.FlagSet) command.Run {
 // scan prints the records of the set, at most limit unless that is zero. It returns the records
 // that it skipped because no node can read them.
 func (p *targetFlags) scan(
-	ctx context.Context, db *client.Client, out io.Writer, limit int, pace *adminclient.Pace,
+	ctx context.Context, db *client.Client, out io.Writer, limit int, pace *adminclient.Throttle,
 ) (damaged []record.Digest, err error) {
 	seen := 0
 	note := func(r client.Record) error {
@@ -203,7 +203,7 @@ func (p *targetFlags) scan(
 			return printRecord(out, &r)
 		}, client.WithPartitions(first, partitionsPerStep), client.WithLimit(max(limit-seen, 0)), client.WithUnreadable(0, note))
 		if err == nil {
-			err = pace.Take(ctx, bytes, time.Since(asked))
+			err = pace.WaitAfterStep(ctx, bytes, time.Since(asked))
 		}
 		if err != nil {
 			return nil, err
@@ -215,7 +215,7 @@ func (p *targetFlags) scan(
 	again := damaged
 	damaged = nil
 	err = db.Scan(ctx, p.set, func(r client.Record) error { return printRecord(out, &r) },
-		client.WithDigests(again), client.WithLimit(max(limit-seen, 0)), client.WithUnreadable(adminclient.RepairWait, note))
+		client.WithDigests(again), client.WithLimit(max(limit-seen, 0)), client.WithUnreadable(adminclient.RepairTimeout, note))
 	return damaged, err
 }
 
@@ -230,17 +230,17 @@ type putFlags struct {
 	withoutExpiry      int // the number of imported records that stated no expiry
 }
 
-func putCommand(f *pflag.FlagSet) command.Run {
+func putCommand(f *pflag.FlagSet) command.RunFunc {
 	p := &putFlags{targetFlags: addTargetFlags(f), flags: f, expectedGeneration: -1}
 	f.StringVar(&p.ttl, "ttl", "", "time to live: a `DURATION`, never, or default for the namespace's default-ttl (default: that TTL; "+
 		"with --merge, unchanged; with --from, never)")
 	f.BoolVar(&p.merge, "merge", false, "change only the given bins and keep the others")
-	command.Count(f, &p.expectedGeneration, "generation", "write only if the record has this generation; 0 writes only if the record does not exist")
+	command.CountVar(f, &p.expectedGeneration, "generation", "write only if the record has this generation; 0 writes only if the record does not exist")
 	f.StringVar(&p.inputPath, "from", "", "`FILE` of records in the format of get and scan, or a JSON array of them; - reads standard input")
 	return p.run
 }
 
-func (p *putFlags) run(ctx context.Context, c *command.Call) error {
+func (p *putFlags) run(ctx context.Context, c *command.Invocation) error {
 	opts, err := p.options()
 	if err != nil {
 		return command.Usage(err)

@@ -39,7 +39,7 @@ func callerOn(t *testing.T, dir string, spaces ...server.NamespaceConfig) (f fun
 	return func(code int, want, line string, args ...string) string {
 		t.Helper()
 		var out, errs bytes.Buffer
-		p := command.Program{Name: "headroom-node", Verbs: Commands()}
+		p := command.Program{Name: "headroom-node", Subcommands: Commands()}
 		args = append(append([]string{"headroom-node"}, strings.Fields(line)...), args...)
 		got := p.Main(context.Background(), append(args, "--addr", n.Addr(), "--credentials", dir+"/certs", "--timeout", "1m"), &out, &errs)
 		if text := out.String() + errs.String() + endOfOutput; got != code || !strings.Contains(text, want) {
@@ -60,7 +60,7 @@ func TestAScanNamesWhatIsDamaged(t *testing.T) {
 	got := f(0, "", "get 2")
 	digest := "digest:" + got[strings.Index(got, `"digest":"`)+10:][:40]
 	stop()
-	if err := faulty.Flip(device, "this-is-record-2"); err != nil {
+	if err := faulty.FlipBits(device, "this-is-record-2"); err != nil {
 		t.Fatal(err)
 	}
 	f, _ = callerOn(t, dir, space)

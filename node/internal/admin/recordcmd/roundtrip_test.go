@@ -58,7 +58,7 @@ func startTools(t *testing.T) *tools {
 func (x *tools) run(args ...string) string {
 	x.Helper()
 	var out, errs bytes.Buffer
-	p := command.Program{Name: "headroom-node", Verbs: append(Commands(), backup.Commands()...)}
+	p := command.Program{Name: "headroom-node", Subcommands: append(Commands(), backup.Commands()...)}
 	args = append(append([]string{"headroom-node"}, args...), "--addr", x.node.Addr(), "--insecure", "--timeout", "1m")
 	if code := p.Main(x.Context(), args, &out, &errs); code != 0 {
 		x.Fatalf("%.200q: exit code %d: %s", args, code, errs.String())

@@ -12,28 +12,28 @@ import (
 // immediately.
 const maxWaitingResponses = 1 << 16
 
-// Marks is the part of *storage.Engine that shows which writes are durable.
-type Marks interface {
-	Mark() uint64
-	DurableMark() uint64
+// LogPositions is the part of *storage.Engine that shows which writes are durable.
+type LogPositions interface {
+	LogPosition() uint64
+	DurablePosition() uint64
 }
 
 // Gate delays the acknowledgements of writes until they are durable. Each response records the engine's current write
-// position (Marks.Mark), and waits until Marks.DurableMark reaches that position. Responses are therefore sent in order
-// of arrival. A Gate is safe for concurrent use.
+// position (LogPositions.LogPosition), and waits until LogPositions.DurablePosition reaches that position. Responses are
+// therefore sent in order of arrival. A Gate is safe for concurrent use.
 type Gate struct {
-	store Marks
+	store LogPositions
 
 	mu      contention.Mutex // guards waiting
 	waiting []waitingResponse
 }
 
 // NewGate returns a Gate for the writes to store.
-func NewGate(store Marks) *Gate { return &Gate{store: store} }
+func NewGate(store LogPositions) *Gate { return &Gate{store: store} }
 
 type waitingResponse struct {
-	mark uint64
-	send func(durable bool)
+	position uint64
+	send     func(durable bool)
 }
 
 // Hold queues send, to be called when all writes so far are durable. If the writes are already durable or the
@@ -41,8 +41,8 @@ type waitingResponse struct {
 func (g *Gate) Hold(send func(durable bool)) (held, full bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	mark := g.store.Mark()
-	if mark <= g.store.DurableMark() {
+	mark := g.store.LogPosition()
+	if mark <= g.store.DurablePosition() {
 		return false, false
 	}
 	if len(g.waiting) >= maxWaitingResponses {
@@ -55,9 +55,9 @@ func (g *Gate) Hold(send func(durable bool)) (held, full bool) {
 // Release sends the responses to the writes that have become durable.
 func (g *Gate) Release() {
 	g.mu.Lock()
-	durable := g.store.DurableMark()
+	durable := g.store.DurablePosition()
 	i := 0
-	for i < len(g.waiting) && g.waiting[i].mark <= durable {
+	for i < len(g.waiting) && g.waiting[i].position <= durable {
 		i++
 	}
 	ready := slices.Clone(g.waiting[:i])

@@ -12,13 +12,13 @@ import (
 	"headroom/node/wire"
 )
 
-// Class is the kind of a connection. Each kind of traffic has a connection of its
+// TrafficClass is the kind of a connection. Each kind of traffic has a connection of its
 // own, so that none delays another.
-type Class uint8
+type TrafficClass uint8
 
 // The classes. Client carries requests of clients; the others connect nodes.
 const (
-	Client Class = iota
+	Client TrafficClass = iota
 	Control
 	Replication
 	Bulk
@@ -28,7 +28,7 @@ const (
 )
 
 // String returns the name of the class.
-func (c Class) String() string {
+func (c TrafficClass) String() string {
 	return [...]string{"client", "control", "replication", "bulk", "note"}[min(c, Datagram)]
 }
 
@@ -41,9 +41,9 @@ type Message = interface {
 // goroutine and under any lock, as they only append to a buffer. A Message is valid
 // during the call only.
 type Conn interface {
-	// Put sends the response to the frame that is being received on this connection. It is flushed
+	// ReplyBuffered sends the response to the frame that is being received on this connection. It is flushed
 	// together with the responses to the frames that arrived with that frame.
-	Put(h wire.Header, m Message)
+	ReplyBuffered(h wire.Header, m Message)
 	// Reply sends the response to an earlier frame.
 	Reply(h wire.Header, m Message)
 	// ReplyAll is Reply for n frames. The responses are flushed together, immediately if the
@@ -53,12 +53,12 @@ type Conn interface {
 	ReplyOrDrop(h wire.Header, m Message)
 	// Close closes the connection because the node cannot accept a frame that arrived on it.
 	Close(reason error)
-	// Waited returns the time since the bytes of the current frame were read.
-	Waited() time.Duration
+	// FrameAge returns the time since the bytes of the current frame were read.
+	FrameAge() time.Duration
 }
 
-// Caller is a client in the same process as the node, which needs no connection.
-type Caller interface {
+// LocalCaller is a client in the same process as the node, which needs no connection.
+type LocalCaller interface {
 	// Replied receives the response to the request with the given id. It is called under locks, so
 	// it must not block or call the node. r is valid only during the call.
 	Replied(id uint64, r *wire.Reply)
@@ -68,7 +68,7 @@ type Caller interface {
 // the call.
 type Sender interface {
 	// Send sends a frame to another node. It reports whether a connection accepted the frame.
-	Send(to cluster.NodeID, c Class, h wire.Header, m Message) bool
+	Send(to cluster.NodeID, c TrafficClass, h wire.Header, m Message) bool
 }
 
 // Encoded is a Message that is encoded already.
@@ -77,9 +77,9 @@ type Encoded []byte
 // Append implements Message.
 func (e *Encoded) Append(b []byte) []byte { return append(b, *e...) }
 
-// BadFrame returns the error with which to close a connection that sent a bad frame. err is the
+// BadFrameError returns the error with which to close a connection that sent a bad frame. err is the
 // parse error, or nil if the frame refers to something unknown.
-func BadFrame(err error) error {
+func BadFrameError(err error) error {
 	if err != nil {
 		return err
 	}

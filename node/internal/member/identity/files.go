@@ -13,9 +13,9 @@ import (
 // The file node.cluster holds the node's origin, and NAME.origin holds the origin of the namespace NAME. Each is an
 // encoded origin.Origin with only the fields that originState.store keeps.
 const (
-	nodeOriginFile    = "node.cluster"
-	spaceOriginSuffix = ".origin"
-	originMagic       = "HDRMORG1"
+	nodeOriginFile        = "node.cluster"
+	namespaceOriginSuffix = ".origin"
+	originMagic           = "HDRMORG1"
 )
 
 // originState is the origin of a node or a namespace. Only the control plane uses it.
@@ -48,8 +48,8 @@ func (t *Tracker) readOrigin(name string, into *originState) error {
 // store writes the origin file unless it is up to date. Each timestamp is stored as 0 or 1 (unset or set), so
 // that the file changes only a few times in the life of a cluster.
 func (s *originState) store(dir disk.Dir, name string) error {
-	o := origin.Origin{IDs: s.baseOrigin.IDs, Legacy: s.baseOrigin.Legacy, Established: s.baseOrigin.Established,
-		SharedMS: min(s.baseOrigin.SharedMS, 1), RevokedMS: min(s.baseOrigin.RevokedMS, 1)}
+	o := origin.Origin{IDs: s.baseOrigin.IDs, Legacy: s.baseOrigin.Legacy, HadDurableMember: s.baseOrigin.HadDurableMember,
+		MultiNodeSinceMS: min(s.baseOrigin.MultiNodeSinceMS, 1), RevokedMS: min(s.baseOrigin.RevokedMS, 1)}
 	b := o.Append(nil)
 	if string(b) == s.storedContents {
 		return nil
@@ -68,9 +68,9 @@ func (t *Tracker) storeOriginFiles() {
 		return
 	}
 	err := t.store(t.cfg.Dir, nodeOriginFile)
-	for _, s := range t.spaces {
+	for _, s := range t.namespaces {
 		if err == nil {
-			err = s.store(t.cfg.Dir, s.name+spaceOriginSuffix)
+			err = s.store(t.cfg.Dir, s.name+namespaceOriginSuffix)
 		}
 	}
 	if err != nil && !t.storeFailed {

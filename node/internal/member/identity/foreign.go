@@ -47,27 +47,27 @@ type foreignNodes struct {
 }
 
 // IsForeign reports whether a heartbeat comes from a foreign node. It may be called from any goroutine.
-func (t *Tracker) IsForeign(p *wire.Pulse) bool {
+func (t *Tracker) IsForeign(p *wire.Heartbeat) bool {
 	h, _ := t.conflictWith(p, origin.Parse([]byte(p.Origin)))
-	return h != origin.None
+	return h != origin.HazardNone
 }
 
 // conflictWith returns the data loss that could result from merging this node's cluster with the cluster of the
 // node that sent heartbeat p. The argument theirs is the sender's origin. byThis is true if the data of this node's
 // cluster would cause the loss. A member of the current view never conflicts.
-func (t *Tracker) conflictWith(p *wire.Pulse, theirs *origin.Origin) (h origin.Hazard, byThis bool) {
+func (t *Tracker) conflictWith(p *wire.Heartbeat, theirs *origin.Origin) (h origin.Hazard, byThis bool) {
 	own, v := t.current.Load(), t.cfg.Node.View()
 	if own == nil || theirs == nil || v != nil && v.Has(p.Node, p.Inc) {
-		return origin.None, false
+		return origin.HazardNone, false
 	}
 	return origin.ConflictOfNodes(own, theirs)
 }
 
 // Receive evaluates the origin in a heartbeat. foreign means that the heartbeat has been handled, and
-// must not be passed to the heartbeat core. changed means that Rejection may have changed.
-func (t *Tracker) Receive(now cluster.Instant, p *wire.Pulse) (foreign, changed bool) {
+// must not be passed to the heartbeat core. changed means that RejectionReason may have changed.
+func (t *Tracker) Receive(now cluster.Instant, p *wire.Heartbeat) (foreign, changed bool) {
 	f, own := &t.foreign, t.current.Load()
-	if p.Shared || own == nil || p.Addr == t.addr || p.Cluster != t.cfg.ClusterKey {
+	if p.SameView || own == nil || p.Addr == t.addr || p.ClusterHash != t.cfg.ClusterKey {
 		return false, false
 	}
 	theirs := origin.Parse([]byte(p.Origin))
@@ -75,14 +75,14 @@ func (t *Tracker) Receive(now cluster.Instant, p *wire.Pulse) (foreign, changed 
 		own = t.updateOrigin()
 	}
 	h, byThis := t.conflictWith(p, theirs)
-	if h == origin.None {
+	if h == origin.HazardNone {
 		if theirs == nil || origin.Related(own, theirs) || own.Legacy && theirs.Legacy {
 			t.recordOwnClusterNode(p.Node, theirs)
 		}
 		delete(f.byAddr, p.Addr)
 		return false, false
 	}
-	isSeed := t.heartbeat.Reject(now, p)
+	isSeed := t.heartbeat.RejectForeign(now, p)
 	x := f.byAddr[p.Addr]
 	if x == nil {
 		if len(f.byAddr) >= maxForeignNodes {
@@ -95,13 +95,13 @@ func (t *Tracker) Receive(now cluster.Instant, p *wire.Pulse) (foreign, changed 
 		f.byAddr[p.Addr] = x
 	}
 	x.Node = p.Node
-	x.Why = h.DescribeHere(byThis, p.Node.String())
+	x.Why = h.DescribeForThisNode(byThis, p.Node.String())
 	x.lastHeartbeatAt = now
-	if h != origin.Unavailable {
+	if h != origin.HazardUnavailable {
 		x.reportAt = min(x.reportAt, now)
 	}
 	before := x.isSeedStartedEarlier
-	x.isSeedStartedEarlier = (before || isSeed) && h != origin.Unavailable && p.Sent > now && !p.Clock.Withdrawn()
+	x.isSeedStartedEarlier = (before || isSeed) && h != origin.HazardUnavailable && p.SentAt > now && !p.Clock.Withdrawn()
 	changed = x.isSeedStartedEarlier && !before
 	if changed {
 		t.refreshForeignNodes(now)
@@ -181,9 +181,9 @@ func (t *Tracker) ForeignNodes() []ForeignNode {
 	return nil
 }
 
-// Rejection explains why a foreign cluster keeps this node out of service, or is empty. It may be
+// RejectionReason explains why a foreign cluster keeps this node out of service, or is empty. It may be
 // called from any goroutine.
-func (t *Tracker) Rejection() string {
+func (t *Tracker) RejectionReason() string {
 	if why := t.foreign.rejectionReason.Load(); why != nil {
 		return *why
 	}

@@ -17,10 +17,10 @@ type Source interface {
 	HasRoster() bool
 }
 
-// Store is the part of *storage.Engine from which Open learns the ages of the stored records.
+// Store is the part of *storage.Engine from which AddNamespace learns the ages of the stored records.
 type Store interface {
 	Partition(p int) storage.PartitionStats
-	EachStored(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next storage.Cursor, done bool)
+	ScanStoredMeta(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next storage.Cursor, done bool)
 }
 
 // entriesPerLock is the number of index entries visited under one lock of the engine.
@@ -36,7 +36,7 @@ type Namespace struct {
 	oldestWriteMS, earliestExpiry atomic.Int64
 }
 
-// NewNamespace returns the origin of a namespace without records. Pass it to Tracker.Open.
+// NewNamespace returns the origin of a namespace without records. Pass it to Tracker.AddNamespace.
 func NewNamespace(name string, strong bool, source Source) *Namespace {
 	return &Namespace{name: name, strong: strong, source: source}
 }
@@ -59,20 +59,20 @@ func storeMinNonzero(x *atomic.Int64, v int64) {
 
 func (s *Namespace) currentOrigin() origin.Origin {
 	o := s.baseOrigin
-	o.Include(&origin.Origin{OldestMS: s.oldestWriteMS.Load(), Expiry: uint32(s.earliestExpiry.Load())})
+	o.Include(&origin.Origin{OldestWriteMS: s.oldestWriteMS.Load(), EarliestExpiry: uint32(s.earliestExpiry.Load())})
 	s.source.IncludeMarks(&o)
 	return o
 }
 
-// Open adds a namespace to the Tracker. It reads the namespace's origin file, and scans the stored records for their
+// AddNamespace adds a namespace to the Tracker. It reads the namespace's origin file, and scans the stored records for their
 // write times and expiries.
-func (t *Tracker) Open(s *Namespace, store Store) error {
-	if len(t.spaces) == 0 {
+func (t *Tracker) AddNamespace(s *Namespace, store Store) error {
+	if len(t.namespaces) == 0 {
 		if err := t.readOrigin(nodeOriginFile, &t.originState); err != nil {
 			return err
 		}
 	}
-	if err := t.readOrigin(s.name+spaceOriginSuffix, &s.originState); err != nil {
+	if err := t.readOrigin(s.name+namespaceOriginSuffix, &s.originState); err != nil {
 		return err
 	}
 	newestMS := int64(0)
@@ -83,13 +83,13 @@ func (t *Tracker) Open(s *Namespace, store Store) error {
 	for pid := range cluster.Partitions {
 		var at storage.Cursor
 		for done := store.Partition(pid).Empty(); !done; {
-			at, done = store.EachStored(pid, at, entriesPerLock, visit)
+			at, done = store.ScanStoredMeta(pid, at, entriesPerLock, visit)
 		}
 	}
-	t.baseOrigin.LoadedMS = max(t.baseOrigin.LoadedMS, newestMS)
+	t.baseOrigin.NewestLoadedWriteMS = max(t.baseOrigin.NewestLoadedWriteMS, newestMS)
 	if current := s.currentOrigin(); current.IsNew() && !current.IsEmpty() {
 		s.baseOrigin.Legacy = true
 	}
-	t.spaces = append(t.spaces, s)
+	t.namespaces = append(t.namespaces, s)
 	return nil
 }

@@ -12,15 +12,15 @@ const clusterSettleTime = 2 * time.Second
 
 // updateSeedStatus derives from the node's seeds whether its cluster is still looking for other nodes.
 //
-// Origin.Established is persisted with the next view, through the node's report. That is early enough,
+// Origin.HadDurableMember is persisted with the next view, through the node's report. That is early enough,
 // because a seed can leave only in a view change. Writing the file between views would stall the control
 // plane if the data directory hangs.
 func (t *Tracker) updateSeedStatus(o *origin.Origin) {
 	v := t.cfg.Node.View()
-	longShared := o.SharedMS != 0 && t.cfg.Node.Now().WallMS-o.SharedMS >= clusterSettleTime.Milliseconds()
-	o.Settled = longShared && v != nil && t.heartbeat.HasAllSeeds(v)
-	o.Established = o.Established || o.Settled && t.cfg.Dir != nil
-	t.awaitsSeeds.Store(o.SharedMS == 0 && o.LoadedMS == 0 && !t.heartbeat.IsFounder())
+	longShared := o.MultiNodeSinceMS != 0 && t.cfg.Node.Now().WallMS-o.MultiNodeSinceMS >= clusterSettleTime.Milliseconds()
+	o.FinishedForming = longShared && v != nil && t.heartbeat.HasAllSeeds(v)
+	o.HadDurableMember = o.HadDurableMember || o.FinishedForming && t.cfg.Dir != nil
+	t.awaitsSeeds.Store(o.MultiNodeSinceMS == 0 && o.NewestLoadedWriteMS == 0 && !t.heartbeat.IsFounder())
 }
 
 // AwaitsSeeds reports whether this node started empty in order to join other nodes, and has never been in a view with

@@ -24,7 +24,7 @@ import (
 
 // Node is the state of the node that a Tracker reads. *member.Node implements it.
 type Node interface {
-	Now() txn.Now
+	Now() txn.ClockReading
 	View() *cluster.View
 	IsFrozen() bool
 }
@@ -40,10 +40,10 @@ type Config struct {
 // Tracker holds the node's origin, which identifies the cluster that its data comes from, and the known origins of
 // other nodes. Only the control plane may call its methods, unless documented otherwise.
 type Tracker struct {
-	cfg       Config
-	heartbeat *heartbeat.Core
-	addr      string // the node's own address
-	spaces    []*Namespace
+	cfg        Config
+	heartbeat  *heartbeat.Core
+	addr       string // the node's own address
+	namespaces []*Namespace
 
 	originState
 	current atomic.Pointer[origin.Origin] // the node's latest origin; nil without namespaces
@@ -54,7 +54,7 @@ type Tracker struct {
 	storeFailed       bool        // the last call of storeOriginFiles failed
 }
 
-// New returns a Tracker. Call Open for each namespace, then Start.
+// New returns a Tracker. Call AddNamespace for each namespace, then Start.
 func New(cfg Config) *Tracker { return &Tracker{cfg: cfg} }
 
 // updateOrigin recomputes the node's origin, and passes it to heartbeat.
@@ -64,9 +64,9 @@ func (t *Tracker) updateOrigin() *origin.Origin {
 		t.revocationPending = false
 	}
 	o := t.baseOrigin
-	for _, s := range t.spaces {
+	for _, s := range t.namespaces {
 		o.Include(new(s.currentOrigin()))
-		o.Roster = o.Roster || s.source.HasRoster()
+		o.HasRoster = o.HasRoster || s.source.HasRoster()
 	}
 	t.updateSeedStatus(&o)
 	t.current.Store(&o)
@@ -74,9 +74,9 @@ func (t *Tracker) updateOrigin() *origin.Origin {
 	return &o
 }
 
-// Check recomputes and stores the origins, and refreshes the list of foreign nodes. Call it periodically.
-func (t *Tracker) Check(now cluster.Instant) {
-	if len(t.spaces) == 0 {
+// Refresh recomputes and stores the origins, and refreshes the list of foreign nodes. Call it periodically.
+func (t *Tracker) Refresh(now cluster.Instant) {
+	if len(t.namespaces) == 0 {
 		return
 	}
 	t.updateOrigin()
@@ -88,27 +88,27 @@ func (t *Tracker) Check(now cluster.Instant) {
 // earlier process of this node has committed a view.
 func (t *Tracker) Start(hb *heartbeat.Core, addr string, wasMember bool) {
 	t.heartbeat, t.addr = hb, addr
-	if len(t.spaces) == 0 {
+	if len(t.namespaces) == 0 {
 		return
 	}
 	base := &t.baseOrigin
 	if base.RevokedMS != 0 {
 		base.RevokedMS = t.cfg.Node.Now().WallMS
 	}
-	base.Incomplete = true
+	base.MayLackPartitions = true
 	if base.IsNew() && (wasMember || !t.updateOrigin().IsEmpty()) {
 		base.Legacy = true
 	}
 	t.updateOrigin()
 }
 
-// Report adds the origins to this node's report. Call it while the namespaces are frozen.
-func (t *Tracker) Report(r *partition.MemberReport) {
+// AddToReport adds the origins to this node's report. Call it while the namespaces are frozen.
+func (t *Tracker) AddToReport(r *partition.MemberReport) {
 	if r.Settings == nil {
 		return
 	}
 	r.Settings.Origin = t.updateOrigin().Append(nil)
-	for i, s := range t.spaces {
+	for i, s := range t.namespaces {
 		r.Namespaces[i].Origin = new(s.currentOrigin()).Append(nil)
 	}
 }
@@ -119,13 +119,13 @@ func (t *Tracker) Commit(m *viewplan.Cluster) {
 	base := &t.baseOrigin
 	*base = m.Origin()
 	if len(m.View.Members) > 1 {
-		base.SharedMS = origin.Earliest(base.SharedMS, t.cfg.Node.Now().WallMS)
+		base.MultiNodeSinceMS = origin.Earliest(base.MultiNodeSinceMS, t.cfg.Node.Now().WallMS)
 	}
-	for _, s := range t.spaces {
-		s.baseOrigin = m.SpaceOrigin(s.name)
-		parts := &m.Spaces[s.name].Plan.Parts
-		for pid := 0; !s.strong && pid < len(parts) && !base.Incomplete; pid++ {
-			base.Incomplete = !parts[pid].Available
+	for _, s := range t.namespaces {
+		s.baseOrigin = m.NamespaceOrigin(s.name)
+		parts := &m.Namespaces[s.name].Plan.Partitions
+		for pid := 0; !s.strong && pid < len(parts) && !base.MayLackPartitions; pid++ {
+			base.MayLackPartitions = !parts[pid].Available
 		}
 	}
 	t.updateOrigin()
@@ -137,5 +137,5 @@ func (t *Tracker) Commit(m *viewplan.Cluster) {
 // and would reject this node if it restarted with its old ID and a revocation.
 func (t *Tracker) NoteRevocation(now cluster.Instant) {
 	t.revocationPending = true
-	t.Check(now)
+	t.Refresh(now)
 }

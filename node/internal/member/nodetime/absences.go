@@ -19,11 +19,11 @@ type Absences struct {
 	dir   disk.Dir // holds the file; may be nil
 	file  timesWriter
 
-	inGracePeriod atomic.Bool                              // all tombstones must be kept; see InGracePeriod
-	merging       atomic.Bool                              // the migrations of the current view have not finished
-	missingNodes  atomic.Pointer[[]cluster.NodeID]         // the awaited nodes that the last view lacks
-	departedAtMS  atomic.Pointer[map[cluster.NodeID]int64] // when each former member left, as of the last commit
-	releases      atomic.Pointer[absence.Releases]         // the latest result of Core.Releases
+	inGracePeriod atomic.Bool                               // all tombstones must be kept; see InGracePeriod
+	merging       atomic.Bool                               // the migrations of the current view have not finished
+	missingNodes  atomic.Pointer[[]cluster.NodeID]          // the awaited nodes that the last view lacks
+	departedAtMS  atomic.Pointer[map[cluster.NodeID]int64]  // when each former member left, as of the last commit
+	releases      atomic.Pointer[absence.TombstoneReleases] // the latest result of Core.TombstoneReleases
 }
 
 // NewAbsences returns Absences that are stored in dir, which may be nil. Call Load before any other
@@ -38,42 +38,42 @@ func (a *Absences) Time(now cluster.Instant) absence.Time {
 // Commit passes a new view to Core, and publishes the results. history is the membership core's list of
 // views, self is this node's ID, and namespaces are the names of this node's namespaces.
 func (a *Absences) Commit(m *viewplan.Cluster, history []cluster.ViewKey, self cluster.NodeID, namespaces []string) {
-	c := absence.Commit{View: m.View, History: history, MergedUpTo: m.MergedUpTo, MergesAll: true}
+	c := absence.Commit{View: m.View, History: history, MergedUpToView: m.MergedUpToView, MergesAll: true}
 	for i := range m.Members {
 		c.Absences = append(c.Absences, m.Members[i].Absences)
 		c.DataAges = append(c.DataAges, m.Members[i].DataAge)
 	}
-	for _, x := range m.Spaces {
+	for _, x := range m.Namespaces {
 		c.MergesAll = c.MergesAll && (x.Policy.Strong || x.Plan.MergesAll())
 		c.Diverged = c.Diverged || !x.Policy.Strong && x.Plan.Diverged
 	}
 	now := a.Time(a.clock.host.Now())
 	a.Core.Commit(now, &c)
 	for _, name := range namespaces {
-		if age, isNew := a.Core.NoteRollback(now, m.Spaces[name].RolledBackIn[self]); isNew {
+		if age, isNew := a.Core.NoteRollback(now, m.Namespaces[name].RollbackViewByNode[self]); isNew {
 			a.clock.log.Warn("this node's files were rolled back, so their replicas count as incomplete", "age", age.Round(time.Minute))
 		}
 	}
-	a.missingNodes.Store(new(a.Core.Missing()))
+	a.missingNodes.Store(new(a.Core.MissingNodes()))
 	a.departedAtMS.Store(new(a.Core.Departures()))
-	a.releases.Store(new(a.Core.Releases()))
+	a.releases.Store(new(a.Core.TombstoneReleases()))
 	a.merging.Store(true)
 }
 
-// Release permits the early removal of tombstones by calling Core.Release, and publishes and stores the result.
-func (a *Absences) Release() {
-	a.Core.Release()
-	a.releases.Store(new(a.Core.Releases()))
+// ReleaseTombstones permits the early removal of tombstones by calling Core.ReleaseTombstones, and publishes and stores the result.
+func (a *Absences) ReleaseTombstones() {
+	a.Core.ReleaseTombstones()
+	a.releases.Store(new(a.Core.TombstoneReleases()))
 	a.StoreSoon(0)
 }
 
-// Releases returns the state of the early removal of tombstones (Core.Releases), or zero before the first view. It
+// TombstoneReleases returns the state of the early removal of tombstones (Core.TombstoneReleases), or zero before the first view. It
 // may be called from any goroutine.
-func (a *Absences) Releases() absence.Releases {
+func (a *Absences) TombstoneReleases() absence.TombstoneReleases {
 	if r := a.releases.Load(); r != nil {
 		return *r
 	}
-	return absence.Releases{}
+	return absence.TombstoneReleases{}
 }
 
 // Tick advances the time of Core. leased reports whether the node holds a lease.
@@ -99,9 +99,9 @@ func (a *Absences) InGracePeriod() bool { return a.inGracePeriod.Load() }
 // It may be called from any goroutine.
 func (a *Absences) AwaitsMerges() bool { return a.inGracePeriod.Load() || a.merging.Load() }
 
-// Missing returns the former members that this node waits for after its own long downtime, and that are not in the last
+// MissingNodes returns the former members that this node waits for after its own long downtime, and that are not in the last
 // view. The caller must not modify the result. It may be called from any goroutine.
-func (a *Absences) Missing() []cluster.NodeID {
+func (a *Absences) MissingNodes() []cluster.NodeID {
 	if missing := a.missingNodes.Load(); missing != nil {
 		return *missing
 	}

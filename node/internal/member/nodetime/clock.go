@@ -62,7 +62,7 @@ func NewClock(host Host, log *slog.Logger, tolerance time.Duration) *Clock {
 // Start begins to check the clock. storedMS is the time that the previous process stored, and nodes is the size of
 // the cluster when the node last ran. empty is true if the node holds no records.
 func (k *Clock) Start(storedMS int64, nodes int, empty bool) {
-	k.core.Start(wallclock.Config{StoredMS: storedMS, Nodes: nodes, Empty: empty, Tolerance: k.tolerance})
+	k.core.Start(wallclock.Config{StoredFloorMS: storedMS, LastClusterSize: nodes, StartsEmpty: empty, Tolerance: k.tolerance})
 	k.publishTimes()
 }
 
@@ -99,7 +99,7 @@ func (k *Clock) publishTimes() { k.times.Store(new(k.core.Times)) }
 // NoteStamp uses the timestamp of a record that another node wrote as evidence that this node's time is correct. It
 // reads the clock only while the node time is unproven, and may be called from any goroutine.
 func (k *Clock) NoteStamp(stampMS int64) {
-	if t := k.times.Load(); !t.IsProven() && t.Agrees(k.host.Now(), stampMS) {
+	if t := k.times.Load(); !t.IsNodeTimeTrusted() && t.AgreesWithStamp(k.host.Now(), stampMS) {
 		k.corroboratedTimes.Store(t)
 	}
 }
@@ -116,12 +116,12 @@ func (k *Clock) Check(hb *heartbeat.Core, isMember bool) wallclock.State {
 	k.peers = k.peers[:0]
 	at, wall := k.host.Clocks()
 	k.checkedLatestMS, k.peerLeadMS = k.LatestMS(at), 0
-	hb.Clocks(at, func(m cluster.Member, p wallclock.Peer) {
-		if zeroMS, ok := k.legacyClockOffsetsMS[processID{m.Node, m.Inc}]; ok && p.Standing == wire.ClockUnknown {
+	hb.EachPeerClock(at, func(m cluster.Member, p wallclock.Peer) {
+		if zeroMS, ok := k.legacyClockOffsetsMS[processID{m.Node, m.Inc}]; ok && p.Status == wire.ClockUnknown {
 			ms := zeroMS + time.Duration(at).Milliseconds()
-			p.Clock = wire.Clock{Standing: wire.ClockConfirmed, NodeMS: ms, MachineMS: ms}
+			p.Clock = wire.Clock{Status: wire.ClockConfirmed, NodeMS: ms, MachineMS: ms}
 		}
-		if k.core.Agrees(at, p.NodeMS) {
+		if k.core.AgreesWithStamp(at, p.NodeMS) {
 			k.peerLeadMS = max(k.peerLeadMS, p.NodeMS-k.NowMS(at))
 		}
 		k.peers = append(k.peers, p)
@@ -129,7 +129,7 @@ func (k *Clock) Check(hb *heartbeat.Core, isMember bool) wallclock.State {
 	if t := k.corroboratedTimes.Swap(nil); t != nil {
 		k.core.NoteAgreement(t)
 	}
-	k.core.Check(at, wallclock.Input{MachineMS: wall / 1e6, Member: isMember, Peers: k.peers})
+	k.core.Check(at, wallclock.Input{MachineMS: wall / 1e6, HasCommittedView: isMember, Peers: k.peers})
 	k.publishTimes()
 	return k.core.State()
 }
@@ -143,47 +143,47 @@ func (k *Clock) Publish(now cluster.Instant, state *wallclock.State) wire.Clock 
 
 // LogChange logs the differences between two states.
 func (k *Clock) LogChange(before, state *wallclock.State) {
-	switch why := Problem(state); {
+	switch why := DescribeClockProblem(state); {
 	case state.Verdict == before.Verdict:
 	case why != "":
 		k.log.Error("out of service because of the clock", "why", why)
-	case Problem(before) != "":
+	case DescribeClockProblem(before) != "":
 		k.log.Info("the clock is accepted", "clock", state.Verdict.String())
 	}
-	if state.Step != 0 && before.Step == 0 {
+	if state.IgnoredStep != 0 && before.IgnoredStep == 0 {
 		k.log.Warn("the wall clock jumped; the node ignores the jump until the other machines' clocks agree or it has lasted",
-			"jump", state.Step, "for", wallclock.Probation)
+			"jump", state.IgnoredStep, "for", wallclock.ProbationPeriod)
 	}
-	if before.Step != 0 && state.Step == 0 {
+	if before.IgnoredStep != 0 && state.IgnoredStep == 0 {
 		k.log.Info("the node's time agrees with the wall clock again")
 	}
 }
 
-// Admit reports whether a starting node's clock lets it install its first view. Members of older releases send no
-// clock in their heartbeats, but some put a timestamp into their reports. Admit returns false if this node's
+// AllowsFirstView reports whether a starting node's clock lets it install its first view. Members of older releases send no
+// clock in their heartbeats, but some put a timestamp into their reports. AllowsFirstView returns false if this node's
 // timestamp is ahead of most of those by more than the tolerance. A timestamp can be ahead of its own node's clock,
-// so Admit ignores one that is ahead of this node's by more than the tolerance.
-func (k *Clock) Admit(m *viewplan.Cluster, self cluster.NodeID) bool {
+// so AllowsFirstView ignores one that is ahead of this node's by more than the tolerance.
+func (k *Clock) AllowsFirstView(m *viewplan.Cluster, self cluster.NodeID) bool {
 	tolerance := k.tolerance.Milliseconds()
-	own := m.Members[m.View.Index(self)].StampMS
+	own := m.Members[m.View.Index(self)].MinNextStampMS
 	k.legacyClockOffsetsMS = map[processID]int64{}
 	behind := 0
 	for i, o := range m.View.Members {
 		c := &m.Members[i]
-		if c.Absences != nil || !c.Running || own == 0 || c.StampMS == 0 || c.StampMS-own > tolerance {
+		if c.Absences != nil || !c.HasCommittedView || own == 0 || c.MinNextStampMS == 0 || c.MinNextStampMS-own > tolerance {
 			continue
 		}
-		k.legacyClockOffsetsMS[processID{o.Node, o.Inc}] = k.core.NowMS(0) + c.StampMS - own
-		if own-c.StampMS > tolerance {
+		k.legacyClockOffsetsMS[processID{o.Node, o.Inc}] = k.core.NowMS(0) + c.MinNextStampMS - own
+		if own-c.MinNextStampMS > tolerance {
 			behind++
 		}
 	}
 	return 2*behind <= len(k.legacyClockOffsetsMS)
 }
 
-// Problem explains why a node with this clock is out of service. It is empty if the clock is
+// DescribeClockProblem explains why a node with this clock is out of service. It is empty if the clock is
 // not known to be wrong.
-func Problem(s *wallclock.State) string {
+func DescribeClockProblem(s *wallclock.State) string {
 	offset := fmt.Sprint(s.Offset.Abs().Round(time.Second), " ahead of")
 	if s.Offset < 0 {
 		offset = fmt.Sprint(s.Offset.Abs().Round(time.Second), " behind")
@@ -203,7 +203,7 @@ func Problem(s *wallclock.State) string {
 	case wallclock.Rewound:
 		return fmt.Sprintf("this node's clock is %v earlier than the time at which the node last ran: correct the clock; "+
 			"if it is right, the node accepts it after %v",
-			s.Lead.Abs().Round(time.Second), wallclock.Probation)
+			s.LeadOverSafeTime.Abs().Round(time.Second), wallclock.ProbationPeriod)
 	}
 	return ""
 }

@@ -2,7 +2,7 @@
 // node, because no connection to them succeeds or because their configuration conflicts. Package
 // identity handles the nodes of other clusters.
 //
-// Start reading at Filter.Check.
+// Start reading at Filter.CheckReachability.
 package peers
 
 import (
@@ -62,17 +62,17 @@ type recentCut struct {
 	lastCut           cluster.Instant // the time of the last check that found the link cut
 }
 
-// Blocked returns the nodes whose link is cut because their heartbeats arrived but no connection
+// BlockedPeers returns the nodes whose link is cut because their heartbeats arrived but no connection
 // succeeded. It may be called from any goroutine.
-func (f *Filter) Blocked() []cluster.NodeID {
+func (f *Filter) BlockedPeers() []cluster.NodeID {
 	if p := f.blocked.Load(); p != nil {
 		return *p
 	}
 	return nil
 }
 
-// Check cuts the links to unreachable peers, and restores those that work again.
-func (f *Filter) Check(hb *heartbeat.Core, now cluster.Instant) {
+// CheckReachability cuts the links to unreachable peers, and restores those that work again.
+func (f *Filter) CheckReachability(hb *heartbeat.Core, now cluster.Instant) {
 	if now < f.nextCheck {
 		return
 	}
@@ -81,7 +81,7 @@ func (f *Filter) Check(hb *heartbeat.Core, now cluster.Instant) {
 	misses := map[cluster.NodeID]int{}
 	for _, p := range hb.Peers() {
 		id := p.Member.Node
-		if f.host.CanReach(id) || slices.Contains(f.Blocked(), id) {
+		if f.host.CanReach(id) || slices.Contains(f.BlockedPeers(), id) {
 			continue
 		}
 		misses[id] = f.failedChecks[id] + 1
@@ -101,7 +101,7 @@ func (f *Filter) cutLink(hb *heartbeat.Core, now cluster.Instant, peer cluster.N
 		f.recentCuts = map[cluster.NodeID]recentCut{}
 	}
 	f.recentCuts[peer] = recentCut{failedChecksToCut: nextMisses, lastCut: now}
-	hb.SetCut(now, peer, true)
+	hb.SetLinkCut(now, peer, true)
 	f.host.Reconnect(peer) // otherwise an old connection that passes only small packets could restore the link
 }
 
@@ -115,7 +115,7 @@ func (f *Filter) restoreLinks(hb *heartbeat.Core, now cluster.Instant) {
 			continue
 		}
 		if f.host.CanReach(m.Node) {
-			hb.SetCut(now, m.Node, false)
+			hb.SetLinkCut(now, m.Node, false)
 			continue
 		}
 		blocked = append(blocked, m.Node)

@@ -120,7 +120,7 @@ func (x *Exchange) Receive(now cluster.Instant, from cluster.NodeID, h wire.Head
 }
 
 // ViewChanged calls Config.OnStopWrites if any member rejects writes, because a new View may change which
-// namespace each bit of Report.Stopped refers to.
+// namespace each bit of Report.EndedEarly refers to.
 func (x *Exchange) ViewChanged() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -154,17 +154,17 @@ func (x *Exchange) Sum(v *cluster.View, own Report) (sum Report, silent cluster.
 		sum.Partitions += p.Partitions
 		sum.Bytes += p.Bytes
 		sum.Migrating = sum.Migrating || p.Migrating
-		sum.Delayed = sum.Delayed || p.Delayed
-		sum.Declined = sum.Declined || p.Declined
+		sum.FillsDelayed = sum.FillsDelayed || p.FillsDelayed
+		sum.FillsDeclined = sum.FillsDeclined || p.FillsDeclined
 		sum.Unavailable = max(sum.Unavailable, p.Unavailable)
 	}
 	return sum, silent
 }
 
-// DeliveredMS returns the wall time before which all members have delivered their changes to XDR clusters.
-func (x *Exchange) DeliveredMS() int64 { return x.xdrDeliveredUntilMS.Load() }
+// XDRDeliveredUntilMS returns the wall time before which all members have delivered their changes to XDR clusters.
+func (x *Exchange) XDRDeliveredUntilMS() int64 { return x.xdrDeliveredUntilMS.Load() }
 
-// NoteCaughtUp records that this node is caught up in v, and advances DeliveredMS if all other members
+// NoteCaughtUp records that this node is caught up in v, and advances XDRDeliveredUntilMS if all other members
 // are. wallMS is the node time at now.
 func (x *Exchange) NoteCaughtUp(now cluster.Instant, wallMS int64, v *cluster.View) {
 	oldest := now
@@ -175,7 +175,7 @@ func (x *Exchange) NoteCaughtUp(now cluster.Instant, wallMS int64, v *cluster.Vi
 			continue
 		}
 		p := x.reports[m.Node]
-		if !p.CaughtUp || p.View != v.Key {
+		if !p.XDRCaughtUp || p.View != v.Key {
 			return
 		}
 		oldest = min(oldest, p.receivedAt)

@@ -20,36 +20,36 @@ import (
 // partitions only if they are under-replicated.
 type Report struct {
 	wire.Progress
-	Migrating bool // some partitions are migrating or queued
-	Delayed   bool // some fills wait for the fill delay
-	Declined  bool // some nodes have no space for their replicas
-	CaughtUp  bool // no migration runs, and the XDR links are caught up
+	Migrating     bool // some partitions are migrating or queued
+	FillsDelayed  bool // some fills wait for the fill delay
+	FillsDeclined bool // some nodes have no space for their replicas
+	XDRCaughtUp   bool // no migration runs, and the XDR links are caught up
 
 	receivedAt cluster.Instant // when it arrived from another member
 }
 
 // Done reports whether no migration runs or waits.
-func (p *Report) Done() bool { return p.Partitions == 0 && !p.Delayed && !p.Declined }
+func (p *Report) Done() bool { return p.Partitions == 0 && !p.FillsDelayed && !p.FillsDeclined }
 
 func (p *Report) flags() (f uint8) {
-	if p.Delayed {
+	if p.FillsDelayed {
 		f |= wire.FlagFillsDelayed
 	}
-	if p.Declined {
+	if p.FillsDeclined {
 		f |= wire.FlagFillsDeclined
 	}
 	if p.Partitions > 0 && !p.Migrating {
 		f |= wire.FlagOnlyWaiting
 	}
-	if p.CaughtUp {
+	if p.XDRCaughtUp {
 		f |= wire.FlagCaughtUp
 	}
 	return f
 }
 
 func (p *Report) setFlags(f uint8) {
-	p.Delayed = f&wire.FlagFillsDelayed != 0
-	p.Declined = f&wire.FlagFillsDeclined != 0
-	p.CaughtUp = f&wire.FlagCaughtUp != 0
+	p.FillsDelayed = f&wire.FlagFillsDelayed != 0
+	p.FillsDeclined = f&wire.FlagFillsDeclined != 0
+	p.XDRCaughtUp = f&wire.FlagCaughtUp != 0
 	p.Migrating = p.Partitions > 0 && f&wire.FlagOnlyWaiting == 0
 }

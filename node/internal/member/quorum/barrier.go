@@ -37,7 +37,7 @@ func (b *Barrier) Term() uint64 { return b.term.Load() }
 func (b *Barrier) stats() ConfirmStats {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return ConfirmStats{Stats: b.core.Stats(), Refused: b.rejectedResponses.Load()}
+	return ConfirmStats{Stats: b.core.Stats(), Rejected: b.rejectedResponses.Load()}
 }
 
 // Open starts confirming responses in View v.
@@ -62,7 +62,7 @@ func (b *Barrier) Close() {
 // holdUntilConfirmed calls send(true) when the View is confirmed, or send(false) if it cannot be. term is the
 // value of b.term from before the record was read: a read in one View must not be confirmed by
 // another.
-func (b *Barrier) holdUntilConfirmed(term uint64, send barrier.Response) {
+func (b *Barrier) holdUntilConfirmed(term uint64, send barrier.RespondFunc) {
 	result, query := barrier.Rejected, barrier.Query{}
 	b.mu.Lock()
 	if term == b.term.Load() {
@@ -108,7 +108,7 @@ func (b *Barrier) Voters(term uint64) (cluster.ViewKey, []cluster.NodeID) {
 	return b.core.Quorum()
 }
 
-func (b *Barrier) sendQuery(class framing.Class, q barrier.Query) {
+func (b *Barrier) sendQuery(class framing.TrafficClass, q barrier.Query) {
 	if len(q.To) == 0 {
 		return
 	}
@@ -149,5 +149,5 @@ func (b *Barrier) WhenConfirmed(term uint64, answers, size int, send func(ok boo
 // ConfirmStats counts the confirmation rounds that responses waited for.
 type ConfirmStats struct {
 	barrier.Stats
-	Refused uint64 // responses that were rejected, as when the View ended or too many were waiting
+	Rejected uint64 // responses that were rejected, as when the View ended or too many were waiting
 }

@@ -20,7 +20,7 @@ type asked struct {
 
 func (h *asked) Now() cluster.Instant { return h.now }
 
-func (h *asked) Send(to cluster.NodeID, _ framing.Class, head wire.Header, _ framing.Message) bool {
+func (h *asked) Send(to cluster.NodeID, _ framing.TrafficClass, head wire.Header, _ framing.Message) bool {
 	h.to, h.ids = append(h.to, to), append(h.ids, head.ID>>8)
 	return true
 }

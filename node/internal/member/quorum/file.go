@@ -13,7 +13,7 @@ import (
 // fileName returns the name of the votes file.
 func (v *Votes) fileName() string { return v.cfg.Name + ".votes" }
 
-// Load reads the votes file, and returns the replica states in it, of which only Established is set.
+// Load reads the votes file, and returns the replica states in it, of which only EstablishedViews is set.
 // If there is no file, Load returns nil, and the caller must call Create.
 func (v *Votes) Load() (*partition.Report, error) {
 	b, err := disk.ReadFile(v.cfg.Dir, v.fileName(), roster.MaxFileSize)
@@ -41,9 +41,11 @@ func (v *Votes) Create() error {
 	return v.store(v.encode())
 }
 
-// NoteServed records that the last process served at least until the given Unix time in milliseconds.
+// NoteServedUntil records that the last process served at least until the given Unix time in milliseconds.
 // After a crash, the file may show an earlier time.
-func (v *Votes) NoteServed(ms int64) { v.voterState.ServedMS = max(v.voterState.ServedMS, ms) }
+func (v *Votes) NoteServedUntil(ms int64) {
+	v.voterState.ServedUntilMS = max(v.voterState.ServedUntilMS, ms)
+}
 
 func (v *Votes) newRandomID() uint64 { return v.cfg.Rand().Uint64() | 1 }
 
@@ -52,11 +54,11 @@ func (v *Votes) encode() []byte {
 	r := partition.MemberReport{Namespaces: []partition.NamespaceReport{{Name: v.cfg.Name, RF: v.cfg.RF}}}
 	var copies []byte
 	v.cfg.Namespace.WithReplicaStates(func(now *partition.Report) {
-		r.Namespaces[0].Report = &partition.Report{Established: now.Established}
+		r.Namespaces[0].Report = &partition.Report{EstablishedViews: now.EstablishedViews}
 		copies = r.Append(nil)
 	})
 	return roster.Encode(&v.voterState, copies)
 }
 
 // store replaces the votes file. It is on the device when store returns.
-func (v *Votes) store(file []byte) error { return disk.Rewrite(v.cfg.Dir, v.fileName(), file) }
+func (v *Votes) store(file []byte) error { return disk.RewriteFile(v.cfg.Dir, v.fileName(), file) }

@@ -14,25 +14,25 @@ import (
 
 // RosterChange is an operator's command to set the voters of a strong-consistency namespace.
 type RosterChange struct {
-	Nodes     []cluster.NodeID // empty means all members, or nine spread over sites and racks
-	Casting   cluster.NodeID   // the tie-breaker; zero means a witness, or else the lowest ID
-	MastersAt cluster.SiteID   // the preferred site for masters; zero means no preference
+	Nodes      []cluster.NodeID // empty means all members, or nine spread over sites and racks
+	TieBreaker cluster.NodeID   // the tie-breaker; zero means a witness, or else the lowest ID
+	MasterSite cluster.SiteID   // the preferred site for masters; zero means no preference
 	// Force starts a new history because a majority of the voters is permanently lost. Writes that
 	// only the lost nodes had are discarded. All Nodes must be members.
 	Force  bool
 	DryRun bool // only describe the change, without making it
 }
 
-// ErrChanging is returned for a command that arrives during a View change, or before the node's first
+// ErrViewChanging is returned for a command that arrives during a View change, or before the node's first
 // View. A retry may succeed a moment later.
-var ErrChanging = errors.New("a view change is in progress; try again")
+var ErrViewChanging = errors.New("a view change is in progress; try again")
 
 // SetRoster starts a roster change and returns a description of it, or rejects it. plan is the
 // namespace's state in the current View, of which this node must be the principal. SetRoster may be
 // called from any goroutine.
 func (v *Votes) SetRoster(plan *viewplan.Namespace, c RosterChange) (string, error) {
 	name := v.cfg.Name
-	for _, id := range plan.MembersWithout {
+	for _, id := range plan.MembersWithoutNamespace {
 		if len(c.Nodes) == 0 || slices.Contains(c.Nodes, id) {
 			return "", fmt.Errorf("%v does not have namespace %s: add it to that node's configuration first", id, name)
 		}
@@ -43,22 +43,22 @@ func (v *Votes) SetRoster(plan *viewplan.Namespace, c RosterChange) (string, err
 	switch {
 	case len(c.Nodes) > roster.MaxVoters:
 		return "", fmt.Errorf("a roster must have 1 to %d nodes", roster.MaxVoters)
-	case c.Casting != 0 && !slices.Contains(c.Nodes, c.Casting):
-		return "", fmt.Errorf("the tie-breaker (--casting) must be in the roster, and %v is not", c.Casting)
+	case c.TieBreaker != 0 && !slices.Contains(c.Nodes, c.TieBreaker):
+		return "", fmt.Errorf("the tie-breaker (--casting) must be in the roster, and %v is not", c.TieBreaker)
 	}
-	w := &roster.ChangeRequest{ID: v.newRandomID(), Nodes: c.Nodes, TieBreaker: c.Casting, MastersAt: c.MastersAt, Force: c.Force}
+	w := &roster.ChangeRequest{ID: v.newRandomID(), Nodes: c.Nodes, TieBreaker: c.TieBreaker, MasterSite: c.MasterSite, Force: c.Force}
 	now := v.snapshot.Load()
 	if now == nil {
-		return "", ErrChanging
+		return "", ErrViewChanging
 	}
 	r := roster.Decide(now.predictNextReports(v.cfg.Self, w))
 	switch {
 	case r.RejectionReason != "":
 		return "", errors.New(r.RejectionReason)
-	case r.Next.RequestID != w.ID && r.DecidedRequestID == w.ID:
+	case r.NextRoster.RequestID != w.ID && r.DecidedRequestID == w.ID:
 		return "is already: " + describeRoster(&r.Roster), nil
 	case c.DryRun:
-		return "would be: " + describeRoster(&r.Next), nil
+		return "would be: " + describeRoster(&r.NextRoster), nil
 	}
 	if !v.cfg.Host.Post(func(now cluster.Instant) {
 		v.pendingChange = w
@@ -71,7 +71,7 @@ func (v *Votes) SetRoster(plan *viewplan.Namespace, c RosterChange) (string, err
 		return "", errors.New("this node is overloaded; try again")
 	}
 	v.cfg.Log.Info("roster change requested", "namespace", name, "nodes", fmt.Sprint(c.Nodes), "force", c.Force)
-	return "becomes: " + describeRoster(&r.Next), nil
+	return "becomes: " + describeRoster(&r.NextRoster), nil
 }
 
 // describeRoster formats a roster's voters and quorum for the operator.

@@ -14,11 +14,11 @@ import (
 // control plane uses a Sealer. The files are written in the background, so that AP namespaces do not wait for a slow
 // disk.
 type Sealer struct {
-	self     cluster.NodeID
-	host     Host
-	isFrozen func() bool // reports whether the node has accepted a ballot since the last commit
-	spaces   []*Votes
-	core     seal.Core
+	self       cluster.NodeID
+	host       Host
+	isFrozen   func() bool // reports whether the node has accepted a ballot since the last commit
+	namespaces []*Votes
+	core       seal.Core
 
 	awaitWrite       func()         // blocks until the votes are stored; nil if no write is in flight
 	stageBeingStored wire.SealStage // the stage that the write completes
@@ -32,12 +32,12 @@ func NewSealer(self cluster.NodeID, host Host, frozen func() bool) *Sealer {
 }
 
 // Add adds a strong-consistency namespace.
-func (x *Sealer) Add(v *Votes) { x.spaces = append(x.spaces, v) }
+func (x *Sealer) Add(v *Votes) { x.namespaces = append(x.namespaces, v) }
 
 // Begin starts to open a View that was just committed.
 func (x *Sealer) Begin(k cluster.ViewKey) {
 	var others []cluster.NodeID
-	for _, v := range x.spacesToOpen() {
+	for _, v := range x.namespacesToOpen() {
 		for _, o := range v.currentPlan.View.Members {
 			if o.Node != x.self && !slices.Contains(others, o.Node) {
 				others = append(others, o.Node)
@@ -45,15 +45,15 @@ func (x *Sealer) Begin(k cluster.ViewKey) {
 		}
 	}
 	x.core.Begin(k, others)
-	if len(x.spacesToOpen()) > 0 {
+	if len(x.namespacesToOpen()) > 0 {
 		x.startStoringVotes(wire.SealCommitted)
 	}
 }
 
-// spacesToOpen returns the strong-consistency namespaces that the current View may serve.
-func (x *Sealer) spacesToOpen() (list []*Votes) {
-	for _, v := range x.spaces {
-		if v.currentPlan != nil && v.currentPlan.Decision.Open {
+// namespacesToOpen returns the strong-consistency namespaces that the current View may serve.
+func (x *Sealer) namespacesToOpen() (list []*Votes) {
+	for _, v := range x.namespaces {
+		if v.currentPlan != nil && v.currentPlan.RosterDecision.MayServe {
 			list = append(list, v)
 		}
 	}
@@ -63,7 +63,7 @@ func (x *Sealer) spacesToOpen() (list []*Votes) {
 // startStoringVotes starts to write the votes files in the background. When they are written,
 // CheckStored advances this node to the given stage.
 func (x *Sealer) startStoringVotes(stage wire.SealStage) {
-	list := x.spacesToOpen()
+	list := x.namespacesToOpen()
 	if x.awaitWrite != nil {
 		x.awaitWrite() // the previous write uses the same files
 	}
@@ -101,7 +101,7 @@ func (x *Sealer) CheckStored() {
 			x.core.Abort()
 			return
 		}
-		x.send(x.core.Stored(x.host.Now(), x.stageBeingStored))
+		x.send(x.core.NoteStageStored(x.host.Now(), x.stageBeingStored))
 		x.advanceStage()
 	default:
 	}
@@ -118,15 +118,15 @@ func (x *Sealer) advanceStage() {
 	if x.awaitWrite != nil || x.isFrozen() {
 		return
 	}
-	switch x.core.Next() {
+	switch x.core.NextAction() {
 	case seal.StoreSealed:
-		for _, v := range x.spacesToOpen() {
+		for _, v := range x.namespacesToOpen() {
 			v.cfg.Namespace.Seal()
 			v.voterState.Seal(x.core.View())
 		}
 		x.startStoringVotes(wire.SealSealed)
 	case seal.Open:
-		for _, v := range x.spacesToOpen() {
+		for _, v := range x.namespacesToOpen() {
 			v.open()
 		}
 	}
@@ -155,7 +155,7 @@ func (x *Sealer) Close() {
 		x.awaitWrite()
 		x.awaitWrite = nil
 	}
-	for _, v := range x.spaces {
+	for _, v := range x.namespaces {
 		v.close()
 	}
 }

@@ -14,18 +14,18 @@ import (
 
 // Status is the status of a strong-consistency namespace.
 type Status struct {
-	Open          bool
-	Why           string // why the namespace is closed; if it is open, why the last roster change was rejected
-	ChangedMS     int64  // when Open last changed, in Unix milliseconds
-	Roster        roster.Roster
-	Votes         int // the roster's votes that are present in this View
-	Needed        int
-	InvalidVoters []roster.InvalidVoter // members in the roster whose vote does not count
+	Open            bool
+	Reason          string // why the namespace is closed; if it is open, why the last roster change was rejected
+	OpenChangedAtMS int64  // when Open last changed, in Unix milliseconds
+	Roster          roster.Roster
+	Votes           int // the roster's votes that are present in this View
+	VotesNeeded     int
+	InvalidVoters   []roster.InvalidVoter // members in the roster whose vote does not count
 
-	// Served is the number of partitions that serve requests, and NoCopy the number that have no master.
-	Served, NoCopy int
-	LossMS         int64 // when data loss was last accepted, in Unix milliseconds; zero if never
-	Confirm        ConfirmStats
+	// ServedPartitions is the number of partitions that serve requests, and MasterlessPartitions the number that have no master.
+	ServedPartitions, MasterlessPartitions int
+	LossAcceptedAtMS                       int64 // when data loss was last accepted, in Unix milliseconds; zero if never
+	ConfirmStats                           ConfirmStats
 }
 
 // Reasons why a strong-consistency namespace is briefly closed.
@@ -55,7 +55,7 @@ func (v *Votes) publishSnapshot(open bool, why string) {
 	}
 	if c := v.currentPlan; c != nil {
 		x.view = c.View.Key
-		x.decision = c.Decision
+		x.decision = c.RosterDecision
 		x.members = c.VoterReports
 	}
 	v.snapshot.Store(x)
@@ -64,7 +64,7 @@ func (v *Votes) publishSnapshot(open bool, why string) {
 // predictNextReports predicts the members' reports in the next View, if self requests the roster change w.
 func (x *snapshot) predictNextReports(self cluster.NodeID, w *roster.ChangeRequest) []roster.Member {
 	list := x.members
-	if x.decision.Open {
+	if x.decision.MayServe {
 		list = x.decision.MembersAfterSeal(x.view, x.members)
 	}
 	out := make([]roster.Member, len(list))
@@ -82,29 +82,29 @@ func (x *snapshot) predictNextReports(self cluster.NodeID, w *roster.ChangeReque
 func (v *Votes) Status(committed func() *viewplan.Namespace) *Status {
 	x := v.snapshot.Load()
 	if x == nil {
-		return &Status{Why: "this node has not joined a cluster yet", NoCopy: cluster.Partitions}
+		return &Status{Reason: "this node has not joined a cluster yet", MasterlessPartitions: cluster.Partitions}
 	}
-	r := x.decision.InForce()
+	r := x.decision.EffectiveRoster()
 	t := &Status{
-		Open:          x.open,
-		Why:           x.reason,
-		ChangedMS:     x.openChangedAtMS,
-		Roster:        *r,
-		Votes:         x.decision.Votes(x.members, r),
-		Needed:        r.VotesNeeded(),
-		InvalidVoters: x.decision.InvalidVoters(x.members),
-		LossMS:        x.voterState.LossMS,
-		Confirm:       v.Barrier.stats(),
+		Open:             x.open,
+		Reason:           x.reason,
+		OpenChangedAtMS:  x.openChangedAtMS,
+		Roster:           *r,
+		Votes:            x.decision.CountVotes(x.members, r),
+		VotesNeeded:      r.VotesNeeded(),
+		InvalidVoters:    x.decision.InvalidVoters(x.members),
+		LossAcceptedAtMS: x.voterState.LossAcceptedAtMS,
+		ConfirmStats:     v.Barrier.stats(),
 	}
 	if c := committed(); c != nil {
-		for pid := range c.Plan.Parts {
-			if c.Plan.Parts[pid].Master == partition.NoMember {
-				t.NoCopy++
+		for pid := range c.Plan.Partitions {
+			if c.Plan.Partitions[pid].Master == partition.NoMember {
+				t.MasterlessPartitions++
 			}
 		}
 	}
 	if x.open {
-		t.Served = cluster.Partitions - t.NoCopy
+		t.ServedPartitions = cluster.Partitions - t.MasterlessPartitions
 	}
 	return t
 }
@@ -113,18 +113,21 @@ func (v *Votes) Status(committed func() *viewplan.Namespace) *Status {
 // it never makes a node unsafe to stop, even during the rolling restart that adds it.
 func (v *Votes) AwaitsFirstRoster() bool {
 	x := v.snapshot.Load()
-	return x != nil && !x.decision.InForce().Exists()
+	return x != nil && !x.decision.EffectiveRoster().Exists()
 }
 
-// NeedsVote returns a reason if an open strong-consistency namespace would lose its quorum without this node,
+// WhyVoteNeeded returns a reason if an open strong-consistency namespace would lose its quorum without this node,
 // and "" otherwise.
-func (v *Votes) NeedsVote() string {
+func (v *Votes) WhyVoteNeeded() string {
 	x := v.snapshot.Load()
-	if x == nil || !x.decision.Open {
+	if x == nil || !x.decision.MayServe {
 		return ""
 	}
 	voters := x.decision.Voters(x.members)
-	if x.decision.InForce().Majority(func(o roster.Voter) bool { return o.Node != v.cfg.Self && slices.Contains(voters, o.Node) }) {
+	if x.decision.EffectiveRoster().HasMajority(func(o roster.Voter) bool {
+		return o.Node != v.cfg.Self &&
+			slices.Contains(voters, o.Node)
+	}) {
 		return ""
 	}
 	return fmt.Sprintf("namespace %s would lose its quorum without this node", v.cfg.Name)
@@ -137,9 +140,11 @@ func (v *Votes) LostVote() bool {
 	if x == nil {
 		return false
 	}
-	listed := slices.ContainsFunc(x.decision.InForce().Voters, func(o roster.Voter) bool { return o.Node == v.cfg.Self })
+	listed := slices.ContainsFunc(x.decision.EffectiveRoster().Voters, func(o roster.Voter) bool { return o.Node == v.cfg.Self })
 	return listed && !slices.Contains(x.decision.Voters(x.members), v.cfg.Self)
 }
 
 // IsChanging reports whether the namespace is closed only until the current view change has finished.
-func (t *Status) IsChanging() bool { return t.Why == reasonSealing || t.Why == reasonViewChanging }
+func (t *Status) IsChanging() bool {
+	return t.Reason == reasonSealing || t.Reason == reasonViewChanging
+}

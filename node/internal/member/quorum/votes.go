@@ -86,13 +86,15 @@ func New(cfg Config) *Votes {
 }
 
 // HasRoster reports whether this node knows a roster, in force or proposed.
-func (v *Votes) HasRoster() bool { return v.voterState.Roster.Exists() || v.voterState.Next.Exists() }
+func (v *Votes) HasRoster() bool {
+	return v.voterState.Roster.Exists() || v.voterState.NextRoster.Exists()
+}
 
-// Report adds this node's votes to its report.
-func (v *Votes) Report(r *partition.NamespaceReport) {
+// AddToReport adds this node's votes to its report.
+func (v *Votes) AddToReport(r *partition.NamespaceReport) {
 	st := v.voterState
-	st.Served = v.lastOpenedView
-	r.Standing, r.Request = &st, v.pendingChange
+	st.ServedView = v.lastOpenedView
+	r.VoterState, r.RosterRequest = &st, v.pendingChange
 }
 
 // isServing reports whether the current View was opened on this node.
@@ -102,45 +104,45 @@ func (v *Votes) isServing() bool {
 
 // Commit applies a View that was just committed to the votes.
 func (v *Votes) Commit(c *viewplan.Namespace) {
-	r := c.Decision
+	r := c.RosterDecision
 	v.currentPlan = c
 	v.voterState.Commit(c.View.Key, c.VoterReports, r)
-	if r.Next.Exists() && len(r.Next.AbandonedEpochs) > len(r.Roster.AbandonedEpochs) || c.Plan.Loss.Revived {
+	if r.NextRoster.Exists() && len(r.NextRoster.AbandonedEpochs) > len(r.Roster.AbandonedEpochs) || c.Plan.Loss.Revived {
 		_, wall := v.cfg.Host.Clocks()
-		v.voterState.LossMS = wall / 1e6
+		v.voterState.LossAcceptedAtMS = wall / 1e6
 		v.cfg.Log.Warn("partitions revived with data loss", "namespace", v.cfg.Name,
-			"partitions", c.Plan.Loss.Partitions, "forced_roster", r.Next.Exists())
+			"partitions", c.Plan.Loss.Partitions, "forced_roster", r.NextRoster.Exists())
 	}
 	switch {
-	case slices.Contains(r.Foreign, v.cfg.Self):
+	case slices.Contains(r.ForeignMembers, v.cfg.Self):
 		v.leaveDivergedCluster()
-	case r.Open && r.IsOutdated(v.cfg.Self):
+	case r.MayServe && r.IsOutdated(v.cfg.Self):
 		v.voterState.DataDirID = v.newRandomID()
 		v.cfg.Log.Warn("the data directory is an outdated copy, or predates a forced roster: "+
 			"this node cannot vote until the other voters readmit it", "namespace", v.cfg.Name)
 		v.cfg.Namespace.WantView(v.cfg.Host.Now())
 	}
 	v.checkRosterChange()
-	if r.Open {
+	if r.MayServe {
 		v.publishSnapshot(false, reasonSealing)
 		return
 	}
-	v.cfg.Log.Warn("strong-consistency namespace is unavailable", "namespace", v.cfg.Name, "why", r.Why)
-	v.publishSnapshot(false, r.Why)
+	v.cfg.Log.Warn("strong-consistency namespace is unavailable", "namespace", v.cfg.Name, "why", r.ClosedReason)
+	v.publishSnapshot(false, r.ClosedReason)
 	v.cfg.Namespace.Open() // let requests in, so that they are rejected as unavailable instead of waiting
 }
 
 // checkRosterChange checks whether the View has applied or rejected the operator's roster change. A change
 // that arrived after this node's report waits for the next View.
 func (v *Votes) checkRosterChange() {
-	r := v.currentPlan.Decision
+	r := v.currentPlan.RosterDecision
 	switch {
 	case v.pendingChange == nil:
 	case r.DecidedRequestID != v.pendingChange.ID:
-		if !r.Open { // an open namespace requests the View in Votes.open, after any change in flight completes
+		if !r.MayServe { // an open namespace requests the View in Votes.open, after any change in flight completes
 			v.cfg.Namespace.WantView(v.cfg.Host.Now())
 		}
-	case r.Next.RequestID != v.pendingChange.ID || v.voterState.Roster.RequestID == v.pendingChange.ID:
+	case r.NextRoster.RequestID != v.pendingChange.ID || v.voterState.Roster.RequestID == v.pendingChange.ID:
 		v.pendingChange, v.lastRejection = nil, r.RejectionReason
 	}
 }
@@ -148,7 +150,7 @@ func (v *Votes) checkRosterChange() {
 // leaveDivergedCluster stops this node because its history has diverged from the other members'. It hands
 // over its partitions first, because it may hold the only replicas of records in AP namespaces.
 func (v *Votes) leaveDivergedCluster() {
-	v.cfg.Namespace.Leave("namespace " + v.cfg.Name + ": " + v.currentPlan.Decision.Conflict +
+	v.cfg.Namespace.Leave("namespace " + v.cfg.Name + ": " + v.currentPlan.RosterDecision.Conflict +
 		"; to join the others and discard the writes that only this node has, remove " + v.fileName() + " from its data directory")
 }
 
@@ -157,11 +159,11 @@ func (v *Votes) open() {
 	c := v.currentPlan
 	for _, m := range c.VoterReports {
 		if m.Node != v.cfg.Self {
-			v.voterState.Opened(roster.Voter{Node: m.Node, DataDirID: m.VoterState.DataDirID}, c.View.Key)
+			v.voterState.NoteVoterSealed(roster.Voter{Node: m.Node, DataDirID: m.VoterState.DataDirID}, c.View.Key)
 		}
 	}
 	v.lastOpenedView = c.View.Key
-	v.Barrier.Open(c.View.Key, c.Decision.InForce(), c.Decision.Voters(c.VoterReports))
+	v.Barrier.Open(c.View.Key, c.RosterDecision.EffectiveRoster(), c.RosterDecision.Voters(c.VoterReports))
 	v.cfg.Namespace.Open()
 	v.checkRosterChange()
 	if v.pendingChange != nil {
@@ -175,7 +177,7 @@ func (v *Votes) close() {
 	v.Barrier.Close()
 	if v.isServing() {
 		_, wall := v.cfg.Host.Clocks()
-		v.voterState.ServedMS = wall / 1e6
+		v.voterState.ServedUntilMS = wall / 1e6
 		v.publishSnapshot(false, reasonViewChanging)
 	}
 }

@@ -26,8 +26,8 @@ const evictionDeleteTimeout = 2 * time.Second
 
 // Replicas is the state of a namespace's replicas that an Evictor depends on.
 type Replicas interface {
-	// Committed returns the namespace's state in the current View, or nil before the first.
-	Committed() *viewplan.Namespace
+	// CommittedPlan returns the namespace's state in the current View, or nil before the first.
+	CommittedPlan() *viewplan.Namespace
 	// WithReplicaStates calls f with the states of this node's replicas.
 	WithReplicaStates(f func(r *partition.Report))
 	// HasDeclinedReplicas reports whether this node has declined replicas in the current View.
@@ -55,7 +55,7 @@ type Evictor struct {
 	pendingDeletes   atomic.Int64 // deletes that wait for their reply
 	active           atomic.Bool  // records were evicted within the minute before the last Step
 	stalled          atomic.Bool  // at the last Step, eviction could not bring the usage below the threshold
-	holdsBack        atomic.Bool  // the result of evict.Core.HoldsBack at the last Step
+	suspended        atomic.Bool  // the result of evict.Core.IsSuspended at the last Step
 }
 
 // NewEvictor returns an Evictor without a threshold, which frees space through r.
@@ -67,8 +67,8 @@ func NewEvictor(r *Reaper, replicas Replicas) *Evictor {
 // a device. With zero, the node only follows the evictions of other members.
 func (e *Evictor) SetThreshold(pct int) { e.thresholdPercent.Store(int32(pct)) }
 
-// Evicted returns the number of records that were evicted while this node was their master.
-func (e *Evictor) Evicted() uint64 { return e.reaper.evictedRecords.Load() }
+// EvictedRecords returns the number of records that were evicted while this node was their master.
+func (e *Evictor) EvictedRecords() uint64 { return e.reaper.evictedRecords.Load() }
 
 // Active reports whether records were evicted within the last minute.
 func (e *Evictor) Active() bool { return e.active.Load() }
@@ -76,61 +76,63 @@ func (e *Evictor) Active() bool { return e.active.Load() }
 // Stalled reports whether the usage exceeds the threshold and eviction cannot bring it back.
 func (e *Evictor) Stalled() bool { return e.stalled.Load() }
 
-// HoldsBack reports whether the node does not evict, because its threshold is far below its usage and below another
+// IsSuspended reports whether the node does not evict, because its threshold is far below its usage and below another
 // member's threshold.
-func (e *Evictor) HoldsBack() bool { return e.holdsBack.Load() }
+func (e *Evictor) IsSuspended() bool { return e.suspended.Load() }
 
-// Floor implements txn.Evictions. It returns the lowest stamp that is not evicted at the given expiry.
-func (e *Evictor) Floor(expiry uint32) hlc.Stamp { return e.cfg.Store.Cutoffs().Floor(expiry) }
+// MinUnevictedStamp implements txn.Evictions. It returns the lowest stamp that is not evicted at the given expiry.
+func (e *Evictor) MinUnevictedStamp(expiry uint32) hlc.Stamp {
+	return e.cfg.Store.Cutoffs().MinUnevictedStamp(expiry)
+}
 
 // EvictsTombstones implements txn.Evictions. It is false in a namespace with XDR links: an XDR cluster does not learn
 // this cluster's cutoffs, so it needs the tombstones for the whole keep-deletes period.
 func (e *Evictor) EvictsTombstones() bool {
-	c := e.replicas.Committed()
-	return e.thresholdPercent.Load() > 0 && c != nil && !c.Eviction.Unsupported && !c.Policy.Shipped && !e.replicas.IsXDRLinked()
+	c := e.replicas.CommittedPlan()
+	return e.thresholdPercent.Load() > 0 && c != nil && !c.Eviction.Unsupported && !c.Policy.ShippedByXDR && !e.replicas.IsXDRLinked()
 }
 
 // Step does a bounded amount of work, and returns the delay until the next call. It must be called
 // on every member, even on one without a threshold, because a cutoff needs all members' replies.
 func (e *Evictor) Step() time.Duration {
 	now := e.cfg.Node.Now()
-	c := e.replicas.Committed()
+	c := e.replicas.CommittedPlan()
 	if e.cfg.Strong {
 		return evict.IdleDelay
 	}
 	if c == nil || e.cfg.Node.IsFrozen() {
-		e.core.Pause(now.Mono)
+		e.core.SkipStep(now.Mono)
 		return evict.PollDelay
 	}
 	threshold := int(e.thresholdPercent.Load())
 	// A node evicts nothing if any member ships the namespace over XDR, because that member would ship the
 	// evictions as deletes.
-	if threshold > 0 && !c.Policy.Shipped {
+	if threshold > 0 && !c.Policy.ShippedByXDR {
 		if e.replicas.HasDeclinedReplicas() || e.core.IsFreeingSpace() {
-			e.core.SetFills(e.countReplicas(c))
+			e.core.SetReplicaCounts(e.countReplicas(c))
 		}
 		e.proposeCutoffs(e.core.CheckUsage(now.Mono, e.measureLoad(threshold), func() evict.Sample { return e.sampleIndex(now, c) }))
 	} else {
 		e.core.Disable(now.Mono)
 	}
 	e.stalled.Store(e.core.Stalled())
-	e.holdsBack.Store(e.core.HoldsBack())
+	e.suspended.Store(e.core.IsSuspended())
 	waiting := e.exchangeCutoffs(now.Mono)
-	if e.core.Enforce(e.cfg.Store.Cutoffs()) {
+	if e.core.EnforceCutoffs(e.cfg.Store.Cutoffs()) {
 		e.core.Sweep(now.Mono, &evictionSweep{e, now, e.cfg.Namespace.Deliveries()})
 	}
 	e.active.Store(e.core.Active(now.Mono))
-	return e.core.Delay(waiting, threshold > 0)
+	return e.core.NextStepDelay(waiting, threshold > 0)
 }
 
 func (e *Evictor) measureLoad(threshold int) evict.Load {
 	return evict.Load{
-		Threshold:      threshold,
-		Usages:         e.cfg.Store.Usages(),
-		Reclaimed:      e.reaper.reclaimedEntries.Load(),
-		Deletes:        int(e.pendingDeletes.Load()),
-		Records:        e.cfg.Store.Stats().Records,
-		OthersCapacity: e.othersCapacity,
+		ThresholdPct:     threshold,
+		Usages:           e.cfg.Store.Usages(),
+		ReclaimedEntries: e.reaper.reclaimedEntries.Load(),
+		PendingDeletes:   int(e.pendingDeletes.Load()),
+		Records:          e.cfg.Store.Stats().Records,
+		OthersCapacity:   e.othersCapacity,
 	}
 }
 
@@ -142,20 +144,20 @@ func (e *Evictor) othersCapacity() uint64 {
 }
 
 // countReplicas counts the replicas that this node has, and those that it still lacks.
-func (e *Evictor) countReplicas(c *viewplan.Namespace) evict.Fills {
-	f := evict.Fills{Declined: e.replicas.HasDeclinedReplicas()}
+func (e *Evictor) countReplicas(c *viewplan.Namespace) evict.ReplicaCounts {
+	f := evict.ReplicaCounts{Declined: e.replicas.HasDeclinedReplicas()}
 	self := uint16(c.View.Index(e.cfg.Self))
 	e.replicas.WithReplicaStates(func(r *partition.Report) {
-		for pid, k := range &r.Copies {
+		for pid, k := range &r.Replicas {
 			f.Filling = f.Filling || k.State == lineage.Subset
-			incomplete := k.State != lineage.Full && slices.Contains(c.Plan.Parts[pid].Replicas, self)
+			incomplete := k.State != lineage.Full && slices.Contains(c.Plan.Partitions[pid].Replicas, self)
 			if incomplete {
 				f.Incomplete++
 			}
 			if incomplete && k.State == lineage.None {
 				f.Missing++
 			} else if !e.cfg.Store.Partition(pid).Empty() {
-				f.Held++
+				f.NonEmpty++
 				if !incomplete {
 					f.Complete++
 				}
@@ -166,18 +168,18 @@ func (e *Evictor) countReplicas(c *viewplan.Namespace) evict.Fills {
 }
 
 // sampleIndex takes a uniform sample of the index.
-func (e *Evictor) sampleIndex(now txn.Now, c *viewplan.Namespace) evict.Sample {
+func (e *Evictor) sampleIndex(now txn.ClockReading, c *viewplan.Namespace) evict.Sample {
 	x := evict.Sample{
-		Known:            e.KnownCutoffs(),
+		KnownCutoffs:     e.KnownCutoffs(),
 		Entries:          make([]evict.Entry, 0, evict.SampleSize),
 		NowMS:            now.WallMS,
-		ByDeleting:       c.Eviction.Unsupported,
-		Fills:            e.countReplicas(c),
+		EvictByDeleting:  c.Eviction.Unsupported,
+		ReplicaCounts:    e.countReplicas(c),
 		HasAbsentMembers: len(e.cfg.Node.AbsentNodes()) > 0,
 	}
 	links := e.cfg.Namespace.Deliveries()
 	e.cfg.Store.Sample(evict.SampleSize, func(m *record.Meta, size int) {
-		keeps := x.ByDeleting || links.NeedsTombstone(m)
+		keeps := x.EvictByDeleting || links.NeedsTombstone(m)
 		x.Entries = append(x.Entries, evict.Entry{Meta: *m, Size: size, KeepsTombstone: keeps})
 	})
 	x.SafeMS = e.cfg.Clock.SafeMS()
@@ -187,32 +189,32 @@ func (e *Evictor) sampleIndex(now txn.Now, c *viewplan.Namespace) evict.Sample {
 // evictionSweep implements evict.Replicas for one step.
 type evictionSweep struct {
 	e             *Evictor
-	now           txn.Now
+	now           txn.ClockReading
 	xdrDeliveries *xdr.Deliveries
 }
 
-func (w *evictionSweep) Entries(pid int) int64 {
+func (w *evictionSweep) EntryCount(pid int) int64 {
 	st := w.e.cfg.Store.Partition(pid)
 	return st.Records + st.Tombstones
 }
 
-func (w *evictionSweep) Free(pid int, deleting storage.Cutoffs) int {
+func (w *evictionSweep) FreeEvicted(pid int, deleting storage.Cutoffs) int {
 	removed, tombstoned := w.e.reaper.reapEvicted(pid, uint32(w.now.WallMS/1000), w.xdrDeliveries)
 	return removed + tombstoned + w.e.deleteEvicted(w.now, pid, deleting)
 }
 
-func (w *evictionSweep) Deletes() int { return int(w.e.pendingDeletes.Load()) }
+func (w *evictionSweep) PendingDeletes() int { return int(w.e.pendingDeletes.Load()) }
 
 // deleteEvicted deletes a partition's live records that the given cutoffs cover, if this node is the partition's
 // master. It returns the number of deletes that it has started.
-func (e *Evictor) deleteEvicted(now txn.Now, pid int, deleting storage.Cutoffs) int {
+func (e *Evictor) deleteEvicted(now txn.ClockReading, pid int, deleting storage.Cutoffs) int {
 	if deleting == nil || !e.cfg.Routes.Serves(pid) {
 		return 0
 	}
 	var victims []record.DigestVersion
 	var cursor storage.Cursor
 	for done := false; !done; {
-		cursor, done = e.cfg.Store.Each(pid, cursor, entriesPerLock, func(d *record.Digest, m *record.Meta) {
+		cursor, done = e.cfg.Store.ScanMeta(pid, cursor, entriesPerLock, func(d *record.Digest, m *record.Meta) {
 			if deleting.Evicts(m) && m.Live(uint32(now.WallMS/1000)) {
 				victims = append(victims, record.DigestVersion{Digest: *d, Version: m.Version})
 			}
@@ -231,7 +233,7 @@ func (e *Evictor) deleteEvicted(now txn.Now, pid int, deleting storage.Cutoffs) 
 	return len(victims)
 }
 
-// Replied implements framing.Caller for the deletes of deleteEvicted.
+// Replied implements framing.LocalCaller for the deletes of deleteEvicted.
 func (e *Evictor) Replied(_ uint64, r *wire.Reply) {
 	e.pendingDeletes.Add(-1)
 	if r.Status == wire.StatusOK {
@@ -281,8 +283,8 @@ func (e *Evictor) exchangeCutoffs(now cluster.Instant) (waiting bool) {
 		capacity := e.measureLoad(int(e.thresholdPercent.Load())).Capacity()
 		e.cfg.Host.Send(x.To, framing.Control, wire.Header{Kind: wire.KindCutoffs, ID: capacity}, &x.Msg)
 	}
-	e.cfg.Store.Evict(round.Agreed)
-	return round.Waiting
+	e.cfg.Store.Evict(round.AgreedCutoffs)
+	return round.AwaitsAcks
 }
 
 // Receive handles the cutoffs of another member.

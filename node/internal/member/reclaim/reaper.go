@@ -55,7 +55,7 @@ func (r *Reaper) NoteTTLOrTombstone() {
 }
 
 // Reap removes the expired and evicted records of a partition, and the tombstones that are older than horizon or
-// released, that is, needed by no replica (see Namespace.IsReleased). It returns the number of entries that it
+// released, that is, needed by no replica (see Namespace.IsTombstoneReleased). It returns the number of entries that it
 // removed, and the number of records that it replaced with a tombstone.
 //
 // An expired version leaves a tombstone if it shortened its record's life, because a replica that missed the
@@ -78,7 +78,7 @@ func (r *Reaper) Reap(pid int, wallMS int64, horizon time.Duration) (removed, to
 	removed, tombstoned = r.reapEvicted(pid, sec, links)
 	// reaped tells the store up to which times entries are gone. The loop below handles all of those entries,
 	// unless a device rejects a tombstone.
-	reaped := storage.Watermark{Expiry: sec, Tombstones: hlc.Stamp(max(oldest, 0)) << 16}
+	reaped := storage.ReapWatermark{Expiry: sec, Tombstones: hlc.Stamp(max(oldest, 0)) << 16}
 	if links != nil {
 		reaped.Expiry -= min(sec, uint32(maxXDRDeliveryWait/time.Second))
 	}
@@ -89,16 +89,16 @@ func (r *Reaper) Reap(pid int, wallMS int64, horizon time.Duration) (removed, to
 	var cursor storage.Cursor
 	for done := false; !done; {
 		dead, toTombstone = dead[:0], toTombstone[:0]
-		cursor, done = r.cfg.Store.Each(pid, cursor, entriesPerLock, func(d *record.Digest, m *record.Meta) {
+		cursor, done = r.cfg.Store.ScanMeta(pid, cursor, entriesPerLock, func(d *record.Digest, m *record.Meta) {
 			old := m.Version.Stamp.Millis() < oldest
 			switch {
 			case old || !m.Tombstone && !m.Shortens:
-			case !keeps && r.cfg.Namespace.IsReleased(m.Version):
+			case !keeps && r.cfg.Namespace.IsTombstoneReleased(m.Version):
 				old, afterReleased = true, max(afterReleased, m.Version.Written()+1)
 			default:
 				firstNeeded = min(firstNeeded, m.Version.Written())
 			}
-			undelivered := links != nil && !old && m.Expired(sec) && !m.Shortens && !links.Reached(m)
+			undelivered := links != nil && !old && m.Expired(sec) && !m.Shortens && !links.IsDelivered(m)
 			switch {
 			case undelivered && sec-m.Expiry < uint32(maxXDRDeliveryWait/time.Second): // wait for XDR delivery until a later pass
 			case m.Expired(sec) && (m.Shortens || undelivered) && !old && !planted.Is(planted.ExpiredForgotten):
@@ -108,7 +108,7 @@ func (r *Reaper) Reap(pid int, wallMS int64, horizon time.Duration) (removed, to
 			}
 		})
 		for i := range toTombstone {
-			if r.cfg.Store.Bury(&toTombstone[i].Digest, toTombstone[i].Version) {
+			if r.cfg.Store.WriteTombstone(&toTombstone[i].Digest, toTombstone[i].Version) {
 				tombstoned++
 			} else {
 				reaped.Expiry = 0
@@ -136,8 +136,8 @@ func (r *Reaper) reapEvicted(pid int, sec uint32, links *xdr.Deliveries) (remove
 	var victims []victim
 	var cursor storage.Cursor
 	for done := len(cutoffs) == 0; !done; victims = victims[:0] {
-		cursor, done = r.cfg.Store.EachStored(pid, cursor, entriesPerLock, func(d *record.Digest, m *record.Meta) {
-			if erase := cutoffs.Erases(m) && !links.NeedsTombstone(m); erase || cutoffs.Evicts(m) {
+		cursor, done = r.cfg.Store.ScanStoredMeta(pid, cursor, entriesPerLock, func(d *record.Digest, m *record.Meta) {
+			if erase := cutoffs.NeedsNoTombstone(m) && !links.NeedsTombstone(m); erase || cutoffs.Evicts(m) {
 				victims = append(victims, victim{record.DigestVersion{Digest: *d, Version: m.Version}, erase, m.Live(sec)})
 			}
 		})
@@ -146,7 +146,7 @@ func (r *Reaper) reapEvicted(pid int, sec uint32, links *xdr.Deliveries) (remove
 			switch {
 			case v.erase && r.remove(&v.DigestVersion):
 				removed++
-			case !v.erase && r.cfg.Store.Bury(&v.Digest, v.Version):
+			case !v.erase && r.cfg.Store.WriteTombstone(&v.Digest, v.Version):
 				tombstoned++
 			default:
 				continue
@@ -162,7 +162,7 @@ func (r *Reaper) reapEvicted(pid int, sec uint32, links *xdr.Deliveries) (remove
 
 // remove removes a dead record or a tombstone from the store, and reports whether it did.
 func (r *Reaper) remove(v *record.DigestVersion) bool {
-	// Only the stamps of the current View are recorded for LastReaped. A version of an earlier View loses against
+	// Only the stamps of the current View are recorded for MaxReapedStamp. A version of an earlier View loses against
 	// any new write, whatever their stamps.
 	if view := r.cfg.Node.View(); view != nil && v.Version.Regime >= uint32(view.Key.Counter) {
 		last := &r.lastReapedStamps[v.Digest.Partition()]
@@ -174,5 +174,5 @@ func (r *Reaper) remove(v *record.DigestVersion) bool {
 	return r.cfg.Store.Remove(&v.Digest, v.Version)
 }
 
-// LastReaped returns the greatest stamp that was removed from a partition: see txn.Config.Reaped.
-func (r *Reaper) LastReaped(pid int) hlc.Stamp { return hlc.Stamp(r.lastReapedStamps[pid].Load()) }
+// MaxReapedStamp returns the greatest stamp that was removed from a partition: see txn.Config.MaxReapedStamp.
+func (r *Reaper) MaxReapedStamp(pid int) hlc.Stamp { return hlc.Stamp(r.lastReapedStamps[pid].Load()) }

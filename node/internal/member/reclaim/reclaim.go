@@ -29,11 +29,11 @@ type Store interface {
 	Usages() []storage.Usage
 	Partition(p int) storage.PartitionStats
 	Sample(n int, fn func(m *record.Meta, size int))
-	Each(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next storage.Cursor, done bool)
-	EachStored(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next storage.Cursor, done bool)
+	ScanMeta(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next storage.Cursor, done bool)
+	ScanStoredMeta(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next storage.Cursor, done bool)
 	Remove(d *record.Digest, v record.Version) bool
-	Bury(d *record.Digest, v record.Version) bool
-	MarkReaped(p int, w storage.Watermark)
+	WriteTombstone(d *record.Digest, v record.Version) bool
+	MarkReaped(p int, w storage.ReapWatermark)
 	Cutoffs() storage.Cutoffs
 	Evict(c storage.Cutoffs)
 }
@@ -46,7 +46,7 @@ type Host interface {
 
 // Node is the state of the node that reclaiming depends on. *member.Node implements it.
 type Node interface {
-	Now() txn.Now
+	Now() txn.ClockReading
 	View() *cluster.View
 	IsFrozen() bool
 	AbsentNodes() map[cluster.NodeID]time.Duration
@@ -58,13 +58,13 @@ type Namespace interface {
 	Deliveries() *xdr.Deliveries
 	// KeepsTombstones reports whether a partition must keep its tombstones whatever their age.
 	KeepsTombstones(pid int) bool
-	// IsReleased reports whether a version needs no tombstone, however young it is. It must not call the Store.
-	IsReleased(v record.Version) bool
+	// IsTombstoneReleased reports whether a version needs no tombstone, however young it is. It must not call the Store.
+	IsTombstoneReleased(v record.Version) bool
 	// ExpiryTimeMS returns the time against which a read at wallMS checks expiry.
 	ExpiryTimeMS(wallMS int64) int64
 	// Delete starts to delete a record on all replicas if it still has the given version. A nonzero backdate is
-	// the stamp for the tombstone (see txn.Request.Backdate). The reply goes to caller, which may be nil.
-	Delete(v record.DigestVersion, backdate hlc.Stamp, caller framing.Caller, deadline cluster.Instant)
+	// the stamp for the tombstone (see txn.Request.BackdatedStamp). The reply goes to caller, which may be nil.
+	Delete(v record.DigestVersion, backdate hlc.Stamp, caller framing.LocalCaller, deadline cluster.Instant)
 }
 
 // Config configures a Reaper and its Evictor. All fields are required.

@@ -26,15 +26,15 @@ type versionCheckpoint struct {
 // old enough, the tombstones that are no newer than the checkpoint's version are removed.
 func (r *Reaper) reapStrong(pid int, wallMS int64, horizon time.Duration) (removed, tombstoned int) {
 	now, checkpoint := r.cfg.Host.Now(), &r.checkpoints[pid]
-	checkpointIsOld := checkpoint.at != 0 && now.Sub(checkpoint.at) >= min(horizon, retention.StrongTombstones)
+	checkpointIsOld := checkpoint.at != 0 && now.Sub(checkpoint.at) >= min(horizon, retention.MinStrongTombstoneAge)
 	limit, newest := checkpoint.newestVersion, record.Version{}
 	serves := r.cfg.Routes.Serves(pid)
 	var dead, expired []record.DigestVersion
-	var reaped storage.Watermark // an expired record stays until it is deleted, so Expiry remains zero
+	var reaped storage.ReapWatermark // an expired record stays until it is deleted, so Expiry remains zero
 	var cursor storage.Cursor
 	for done := false; !done; {
 		dead, expired = dead[:0], expired[:0]
-		cursor, done = r.cfg.Store.Each(pid, cursor, entriesPerLock, func(d *record.Digest, m *record.Meta) {
+		cursor, done = r.cfg.Store.ScanMeta(pid, cursor, entriesPerLock, func(d *record.Digest, m *record.Meta) {
 			if m.Version.Newer(newest) {
 				newest = m.Version
 			}

@@ -32,15 +32,15 @@ func (d *Divergence) AddMissedWrites(list []txn.MissedWrite) {
 	}
 }
 
-// SetStopped sets the members that reject writes.
-func (d *Divergence) SetStopped(nodes []cluster.NodeID) {
+// SetStopWritesNodes sets the members that reject writes.
+func (d *Divergence) SetStopWritesNodes(nodes []cluster.NodeID) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.stopWritesMembers = nodes
 }
 
-// Report marks the affected partitions in a report.
-func (d *Divergence) Report(r *partition.Report) {
+// AddToReport marks the affected partitions in a report.
+func (d *Divergence) AddToReport(r *partition.Report) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.reportedCount = len(d.missedWrites)
@@ -49,9 +49,9 @@ func (d *Divergence) Report(r *partition.Report) {
 	}
 }
 
-// Committed forgets the missed writes that this node reported for the View that was just committed. The migration core
+// ForgetReported forgets the missed writes that this node reported for the View that was just committed. The migration core
 // tracks them from here on.
-func (d *Divergence) Committed() {
+func (d *Divergence) ForgetReported() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.missedWrites, d.reportedCount = slices.Clone(d.missedWrites[d.reportedCount:]), 0

@@ -14,18 +14,18 @@ const (
 	minUsageDrop   = 0.02
 )
 
-// Refill rate-limits the attempts to fill replicas that this node declined for lack of space. It is not safe
+// RefillLimiter rate-limits the attempts to fill replicas that this node declined for lack of space. It is not safe
 // for concurrent use.
-type Refill struct {
+type RefillLimiter struct {
 	nextAttemptAt cluster.Instant // when the next attempt is due
 	lastUsage     float64         // the usage at the last attempt
 }
 
-// Try reports whether an attempt is due at the given usage, and records it if so.
-func (r *Refill) Try(now cluster.Instant, fullness float64) bool {
+// Allow reports whether an attempt is due at the given usage, and records it if so.
+func (r *RefillLimiter) Allow(now cluster.Instant, fullness float64) bool {
 	if now < r.nextAttemptAt && fullness > r.lastUsage-minUsageDrop {
 		return false
 	}
-	*r = Refill{now.Add(refillInterval), fullness}
+	*r = RefillLimiter{now.Add(refillInterval), fullness}
 	return true
 }

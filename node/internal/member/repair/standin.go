@@ -1,6 +1,6 @@
 // Package repair tracks the reasons to repair replicas, and decides when a repair is due: nodes that are
 // absent (Absentees), replicas that may have diverged (Divergence), and replicas that were declined for
-// lack of space (Refill). Package member requests the View in which package migrate does the repair.
+// lack of space (RefillLimiter). Package member requests the View in which package migrate does the repair.
 package repair
 
 import (
@@ -15,7 +15,7 @@ import (
 
 // A stand-in replica is one that a node holds only because another node is absent: stopped, failed
 // or quiesced. Stand-in replicas are filled after migrate-fill-delay, and only up to
-// migrate.StandInLimit. Each node identifies them from the Views that it has seen. Nodes need not
+// migrate.StandInUsageLimit. Each node identifies them from the Views that it has seen. Nodes need not
 // agree, because the result affects only when replicas are filled.
 
 // Absentees tracks the absent nodes whose replicas the cluster has not replaced yet. It is
@@ -43,8 +43,8 @@ func hasNode(members []cluster.Member, id cluster.NodeID) bool {
 	return slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Node == id })
 }
 
-// Resume sets the members of the last View that the previous process committed.
-func (a *Absentees) Resume(last *cluster.View) {
+// RestoreLastView sets the members of the last View that the previous process committed.
+func (a *Absentees) RestoreLastView(last *cluster.View) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.activeMembers = ActiveMembers(last.Members)

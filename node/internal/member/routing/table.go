@@ -3,7 +3,7 @@
 // updates it from the decisions of the transaction and migration cores.
 //
 // Invariant: a record that was read without a lock may be returned only if, after the read, its
-// Ticket is Valid, the record is Settled, and the node holds a lease.
+// ReadTicket is Valid, the record is IsReplicated, and the node holds a lease.
 package routing
 
 import (
@@ -61,9 +61,9 @@ func (t *Table) Master(pid int) (uint16, bool) {
 // SetMaster sets the member index of a partition's acting master, or wire.NoMaster.
 func (t *Table) SetMaster(pid int, member uint32) { t.masters[pid].Store(member) }
 
-// Route returns a partition's route. It is odd while this node serves the partition, and differs
+// RouteVersion returns a partition's route. It is odd while this node serves the partition, and differs
 // after each call of Publish.
-func (t *Table) Route(pid int) uint64 { return t.routes[pid].Load() }
+func (t *Table) RouteVersion(pid int) uint64 { return t.routes[pid].Load() }
 
 // Serves reports whether this node serves the partition while it holds a lease.
 func (t *Table) Serves(pid int) bool { return t.routes[pid].Load()&1 == 1 }
@@ -79,8 +79,8 @@ func (t *Table) Publish(pid int, serves bool) {
 	t.routeChangeCount.Add(1)
 }
 
-// Changes counts the calls of Publish.
-func (t *Table) Changes() uint64 { return t.routeChangeCount.Load() }
+// RouteChanges counts the calls of Publish.
+func (t *Table) RouteChanges() uint64 { return t.routeChangeCount.Load() }
 
 // replicaRoute is the entry of Table.replicaRoutes for a complete replica in the View identified by viewTag. Like an
 // entry of Table.routes, it is odd while the partition is served.
@@ -101,39 +101,43 @@ func (t *Table) ServesReplica(pid int, viewTag uint64) bool {
 	return t.replicaRoutes[pid].Load() == replicaRoute(viewTag)
 }
 
-// AddUnsettled changes the number of a record's writes that have not reached all replicas.
-func (t *Table) AddUnsettled(d *record.Digest, by int32) { t.writesInFlight[counterIndex(d)].Add(by) }
+// AddWritesInFlight changes the number of a record's writes that have not reached all replicas.
+func (t *Table) AddWritesInFlight(d *record.Digest, by int32) {
+	t.writesInFlight[counterIndex(d)].Add(by)
+}
 
-// Settled reports whether the version that was read before this call is on every member that must
+// IsReplicated reports whether the version that was read before this call is on every member that must
 // have it. If not, the write could still be lost, and the read must go through the transaction
 // core, which waits.
-func (t *Table) Settled(d *record.Digest) bool { return t.writesInFlight[counterIndex(d)].Load() == 0 }
+func (t *Table) IsReplicated(d *record.Digest) bool {
+	return t.writesInFlight[counterIndex(d)].Load() == 0
+}
 
-// Ticket holds a partition's route as it was before a lock-free read, so that the reader can detect a change.
-type Ticket struct {
+// ReadTicket holds a partition's route as it was before a lock-free read, so that the reader can detect a change.
+type ReadTicket struct {
 	routeEntry      *atomic.Uint64 // the entry of routes or replicaRoutes that allows the read
 	routeBeforeRead uint64         // the value of routeEntry before the record was read
 }
 
-// Begin starts a read as the master, and reports whether this node serves the partition.
-func (t *Table) Begin(pid int) (k Ticket, serves bool) {
+// BeginMasterRead starts a read as the master, and reports whether this node serves the partition.
+func (t *Table) BeginMasterRead(pid int) (k ReadTicket, serves bool) {
 	k.routeEntry = &t.routes[pid]
 	k.routeBeforeRead = k.routeEntry.Load()
 	return k, k.routeBeforeRead&1 == 1
 }
 
-// BeginReplica starts a read as a replica in the View identified by viewTag, and reports whether the replica serves
+// BeginReplicaRead starts a read as a replica in the View identified by viewTag, and reports whether the replica serves
 // reads in that View.
-func (t *Table) BeginReplica(pid int, viewTag uint64) (k Ticket, serves bool) {
-	k = Ticket{&t.replicaRoutes[pid], replicaRoute(viewTag)}
+func (t *Table) BeginReplicaRead(pid int, viewTag uint64) (k ReadTicket, serves bool) {
+	k = ReadTicket{&t.replicaRoutes[pid], replicaRoute(viewTag)}
 	return k, k.Valid()
 }
 
-// Route returns the route from before the read.
-func (k Ticket) Route() uint64 { return k.routeBeforeRead }
+// RouteVersion returns the route from before the read.
+func (k ReadTicket) RouteVersion() uint64 { return k.routeBeforeRead }
 
 // Valid reports whether the route has not changed since the read began.
-func (k Ticket) Valid() bool { return k.routeEntry.Load() == k.routeBeforeRead }
+func (k ReadTicket) Valid() bool { return k.routeEntry.Load() == k.routeBeforeRead }
 
 // Prefetch loads the entries that a read of a record uses into the CPU caches.
 func (t *Table) Prefetch(d *record.Digest) {

@@ -18,8 +18,8 @@ const (
 
 // Namespaces is the state of the cluster's namespaces that a node keeps across a restart.
 type Namespaces struct {
-	Numbers  []string // the names, indexed by the number that clients use
-	Upgraded bool     // a View had no member of an older release
+	NamesByNumber      []string // the names, indexed by the number that clients use
+	AllMembersUpgraded bool     // a View had no member of an older release
 
 	everConfigured []string // namespaces that this node has or had, and that some member still has
 	storedContents string   // contents of the file
@@ -36,13 +36,13 @@ func (k *Namespaces) ForgetRemoved() { k.everConfigured = nil }
 
 // Commit records the namespaces of a View, and stores them if they have changed. dir may be nil.
 func (k *Namespaces) Commit(dir disk.Dir, m *viewplan.Cluster, own []string) error {
-	k.Numbers = m.Numbers
-	k.everConfigured = slices.DeleteFunc(k.Removed(own), func(name string) bool { return m.Spaces[name] == nil })
+	k.NamesByNumber = m.NamesByNumber
+	k.everConfigured = slices.DeleteFunc(k.Removed(own), func(name string) bool { return m.Namespaces[name] == nil })
 	k.everConfigured = append(k.everConfigured, own...)
 	k.everConfigured = k.everConfigured[max(0, len(k.everConfigured)-partition.MaxNamespaces):]
-	k.Upgraded = k.Upgraded || !slices.ContainsFunc(m.Members, func(c viewplan.Member) bool { return c.OlderRelease })
-	b := (&partition.Settings{Numbers: k.Numbers, Removed: k.everConfigured}).Append(nil)
-	if dir == nil || !k.Upgraded || string(b) == k.storedContents {
+	k.AllMembersUpgraded = k.AllMembersUpgraded || !slices.ContainsFunc(m.Members, func(c viewplan.Member) bool { return c.OlderRelease })
+	b := (&partition.Settings{NamesByNumber: k.NamesByNumber, RemovedNamespaces: k.everConfigured}).Append(nil)
+	if dir == nil || !k.AllMembersUpgraded || string(b) == k.storedContents {
 		return nil
 	}
 	if err := Write(dir, namespacesFile, namespacesMagic, b); err != nil {
@@ -68,6 +68,7 @@ func (k *Namespaces) Load(dir disk.Dir) error {
 	if err != nil {
 		return err
 	}
-	*k = Namespaces{Numbers: s.Numbers, everConfigured: s.Removed, Upgraded: true, storedContents: string(b)}
+	*k = Namespaces{NamesByNumber: s.NamesByNumber, everConfigured: s.RemovedNamespaces,
+		AllMembersUpgraded: true, storedContents: string(b)}
 	return nil
 }

@@ -38,7 +38,7 @@ func (p *Provenance) NoteDelete(regime uint32) {
 
 // Current returns a copy of the Provenance.
 func (p *Provenance) Current() *partition.Provenance {
-	x := &partition.Provenance{Deleted: uint64(p.lastDeleteRegime.Load())}
+	x := &partition.Provenance{LastDeleteView: uint64(p.lastDeleteRegime.Load())}
 	if shared := p.committed.Load(); shared != nil {
 		x.Add(shared)
 	}
@@ -80,7 +80,7 @@ func (p *Provenance) Load(dir disk.Dir, namespace string, r *partition.Report) e
 	b, err := Read(dir, provenanceFileName(namespace), provenanceMagic)
 	if errors.Is(err, fs.ErrNotExist) {
 		var last uint64
-		for _, k := range &r.Copies {
+		for _, k := range &r.Replicas {
 			last = max(last, k.Key.Counter)
 		}
 		p.Add(partition.UnknownProvenance(last))

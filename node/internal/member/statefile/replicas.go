@@ -21,23 +21,23 @@ const (
 	maxReplicasFileSize = 4 << 20 // maximum file size in bytes
 )
 
-// State records in the replica state file whether the process that wrote the file shut down cleanly.
-type State uint32
+// ShutdownState records in the replica state file whether the process that wrote the file shut down cleanly.
+type ShutdownState uint32
 
-// The values of State. Older releases treat every value except Clean as Running.
+// The values of ShutdownState. Older releases treat every value except Clean as Running.
 const (
-	Running State = iota
-	Clean         // the node stopped properly, and everything it had acknowledged is on its devices
+	Running ShutdownState = iota
+	Clean                 // the node stopped properly, and everything it had acknowledged is on its devices
 	// Unsynced is stored instead of Running for a strong-consistency namespace without commit-to-device. If the next process
 	// enables that setting, it must still not trust the replicas.
 	Unsynced
 )
 
-// ReplicasName returns the name of a namespace's replica state file.
-func ReplicasName(namespace string) string { return namespace + ".copies" }
+// ReplicasFileName returns the name of a namespace's replica state file.
+func ReplicasFileName(namespace string) string { return namespace + ".copies" }
 
 // EncodeReplicas returns the contents of a namespace's replica state file.
-func EncodeReplicas(namespace string, rf int, r *partition.Report, state State) []byte {
+func EncodeReplicas(namespace string, rf int, r *partition.Report, state ShutdownState) []byte {
 	b := append([]byte(replicasMagic), make([]byte, 8)...)
 	b[12] = byte(state)
 	m := partition.MemberReport{Namespaces: []partition.NamespaceReport{{Name: namespace, RF: rf, Report: r}}}
@@ -48,21 +48,21 @@ func EncodeReplicas(namespace string, rf int, r *partition.Report, state State) 
 
 // ReadReplicas returns the contents of a namespace's replica state file, for DecodeReplicas.
 func ReadReplicas(dir disk.Dir, namespace string) ([]byte, error) {
-	return disk.ReadFile(dir, ReplicasName(namespace), maxReplicasFileSize)
+	return disk.ReadFile(dir, ReplicasFileName(namespace), maxReplicasFileSize)
 }
 
 // DecodeReplicas verifies and decodes the contents of a namespace's replica state file.
-func DecodeReplicas(namespace string, b []byte) (r *partition.Report, state State, err error) {
+func DecodeReplicas(namespace string, b []byte) (r *partition.Report, state ShutdownState, err error) {
 	if len(b) < 16 || string(b[:8]) != replicasMagic || crc32.Checksum(b[12:], castagnoli) != binary.LittleEndian.Uint32(b[8:]) {
 		return nil, 0, fmt.Errorf("%s is corrupt or from an older version: restore the file, "+
-			"or remove it and the namespace's devices so that the other nodes refill this node", ReplicasName(namespace))
+			"or remove it and the namespace's devices so that the other nodes refill this node", ReplicasFileName(namespace))
 	}
 	m, err := partition.ParseMemberReport(b[16:])
 	if err == nil && len(m.Namespaces) != 1 {
 		err = errors.New("it does not describe exactly one namespace")
 	}
 	if err != nil {
-		return nil, 0, fmt.Errorf("%s may have been written by another version: %w", ReplicasName(namespace), err)
+		return nil, 0, fmt.Errorf("%s may have been written by another version: %w", ReplicasFileName(namespace), err)
 	}
-	return m.Namespaces[0].Report, State(binary.LittleEndian.Uint32(b[12:])), nil
+	return m.Namespaces[0].Report, ShutdownState(binary.LittleEndian.Uint32(b[12:])), nil
 }

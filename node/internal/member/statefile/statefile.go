@@ -21,7 +21,7 @@ const maxFileSize = 4 << 20
 // and b.
 func Write(dir disk.Dir, name, magic string, b []byte) error {
 	file := binary.LittleEndian.AppendUint32([]byte(magic), crc32.Checksum(b, castagnoli))
-	return disk.Rewrite(dir, name, append(file, b...))
+	return disk.RewriteFile(dir, name, append(file, b...))
 }
 
 // Read verifies a file written by Write and returns its payload.

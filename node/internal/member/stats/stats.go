@@ -8,7 +8,7 @@ package stats
 type Requests struct {
 	FastReads     Counter // gets that were served without a transaction
 	Reads, Writes *Latency
-	Keys          HotKeys
+	HotKeys       HotKeys
 }
 
 // New returns empty request statistics.

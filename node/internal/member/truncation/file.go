@@ -23,7 +23,7 @@ func (t *State) storeLocked(swept bool) error {
 	if t.cfg.Dir == nil {
 		return nil
 	}
-	err := disk.Rewrite(t.cfg.Dir, t.fileName(), truncate.EncodeFile(t.marks.Load(), swept))
+	err := disk.RewriteFile(t.cfg.Dir, t.fileName(), truncate.EncodeFile(t.marks.Load(), swept))
 	t.file.sweepComplete = swept
 	t.file.writeFailed = err != nil
 	return err
@@ -33,7 +33,7 @@ func (t *State) storeLocked(swept bool) error {
 // again.
 func (t *State) storeSweepStatus() {
 	t.file.mu.Lock()
-	marks, swept := t.marks.Load(), !t.Pending() && !t.schedule.retirementDue.Load()
+	marks, swept := t.marks.Load(), !t.IsSweepPending() && !t.schedule.retirementDue.Load()
 	current := swept == t.file.sweepComplete && !t.file.writeFailed
 	t.file.mu.Unlock()
 	if t.cfg.Dir == nil || current || swept && t.cfg.Store.Flush() != nil {

@@ -21,9 +21,9 @@ func (w *sweepSchedule) Due(pid int) bool {
 	return w.requestCounts[pid].Load() != w.completedCounts[pid].Load()
 }
 
-func (w *sweepSchedule) Requests(pid int) uint32 { return w.requestCounts[pid].Load() }
+func (w *sweepSchedule) RequestCount(pid int) uint32 { return w.requestCounts[pid].Load() }
 
-func (w *sweepSchedule) Complete(pid int, requests uint32) { w.completedCounts[pid].Store(requests) }
+func (w *sweepSchedule) MarkSwept(pid int, requests uint32) { w.completedCounts[pid].Store(requests) }
 
 func (w *sweepSchedule) request(pid int) {
 	w.requestCounts[pid].Add(1)

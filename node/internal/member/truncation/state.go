@@ -60,7 +60,7 @@ func (t *State) Marks() *truncate.Marks { return t.marks.Load() }
 // Truncated reports whether a stored record counts as deleted by a truncation. It implements
 // txn.Truncations.
 func (t *State) Truncated(v record.Version, body []byte) bool {
-	return t.marks.Load().Covering(v, body) != nil
+	return t.marks.Load().CoveringMark(v, body) != nil
 }
 
 // NeedsBody implements txn.Truncations.
@@ -70,7 +70,7 @@ func (t *State) NeedsBody(d *record.Digest) bool {
 		return false
 	}
 	m, ok := t.cfg.Store.Meta(d)
-	return ok && !m.Tombstone && marks.MayCover(m.Version) && marks.Covering(m.Version, nil) == nil
+	return ok && !m.Tombstone && marks.MayCover(m.Version) && marks.CoveringMark(m.Version, nil) == nil
 }
 
 // Install puts the marks of a View in force, and stores them. They are in force even if that fails.
@@ -86,18 +86,18 @@ func (t *State) Install(marks *truncate.Marks) error {
 	if slices.ContainsFunc(marks.List(), func(m truncate.Mark) bool { return !slices.Contains(old, m) }) {
 		t.schedule.requestAll()
 	}
-	return t.storeLocked(!t.Pending() && t.file.sweepComplete)
+	return t.storeLocked(!t.IsSweepPending() && t.file.sweepComplete)
 }
 
 // RequestSweep makes the sweep visit a partition, because a truncated record was stored in it.
 func (t *State) RequestSweep(pid int) { t.schedule.request(pid) }
 
-// Pending reports whether this node may still store truncated records.
-func (t *State) Pending() bool { return t.Unswept(func(int) bool { return true }) > 0 }
+// IsSweepPending reports whether this node may still store truncated records.
+func (t *State) IsSweepPending() bool { return t.CountUnswept(func(int) bool { return true }) > 0 }
 
-// Unswept returns the number of partitions that still need a sweep. It considers only the partitions for which
+// CountUnswept returns the number of partitions that still need a sweep. It considers only the partitions for which
 // counts returns true.
-func (t *State) Unswept(counts func(pid int) bool) (n int) {
+func (t *State) CountUnswept(counts func(pid int) bool) (n int) {
 	if t.marks.Load() == nil {
 		return 0
 	}
@@ -130,7 +130,7 @@ func (t *State) Sweep() (more bool) {
 // of truncated records. After an error the next call tries again.
 func (t *State) retireDictionaries() {
 	due := &t.schedule.retirementDue
-	if due.Swap(false) && (t.Pending() || t.cfg.Store.RetireDictionaries() != nil) {
+	if due.Swap(false) && (t.IsSweepPending() || t.cfg.Store.RetireDictionaries() != nil) {
 		due.Store(true)
 	}
 }

@@ -82,7 +82,7 @@ type Tracker struct {
 	awaitedViewCounter uint64
 
 	ages    dataAges
-	release releaseState
+	release tombstoneReleaseState
 }
 
 // New returns the Tracker of the node self. limit is how long nodes may be apart and still merge. Call
@@ -94,7 +94,7 @@ func New(self cluster.NodeID, limit time.Duration) Tracker {
 		leftViewAt:    map[cluster.ViewKey]absenceStart{},
 		departedNodes: map[cluster.NodeID]absenceStart{},
 		ages: dataAges{
-			lastServedByView: map[cluster.ViewKey]partition.Served{},
+			lastServedByView: map[cluster.ViewKey]partition.ServedTime{},
 			lastViews:        map[cluster.NodeID]partition.LastView{},
 		},
 	}
@@ -106,7 +106,7 @@ func New(self cluster.NodeID, limit time.Duration) Tracker {
 func (a *Tracker) Resume(now Time, storedMS int64, last *cluster.View, history []cluster.ViewKey) {
 	if planted.Is(planted.AbsenceNotStored) {
 		storedMS = 0
-		a.Abandon()
+		a.AbandonCluster()
 		clear(a.leftViewAt)
 		clear(a.departedNodes)
 	}
@@ -135,28 +135,28 @@ func (a *Tracker) Resume(now Time, storedMS int64, last *cluster.View, history [
 	}
 }
 
-// Abandon resets the service time and this node's own absence, because the node leaves its cluster to join another one.
-func (a *Tracker) Abandon() {
+// AbandonCluster resets the service time and this node's own absence, because the node leaves its cluster to join another one.
+func (a *Tracker) AbandonCluster() {
 	a.clusterServiceTime = 0
 	a.rejoinViewCounter = 0
 	a.awaitedNodes = nil
 }
 
-// Report adds the absences to this node's report for a proposed view of members. r.History must be set already.
+// AddToReport adds the absences to this node's report for a proposed view of members. r.History must be set already.
 // current is the view that this process has committed, or nil.
-func (a *Tracker) Report(now Time, r *partition.MemberReport, current *cluster.View, members []cluster.Member) {
-	r.Ages = make([]uint32, len(r.History))
+func (a *Tracker) AddToReport(now Time, r *partition.MemberReport, current *cluster.View, members []cluster.Member) {
+	r.HistoryAgesSec = make([]uint32, len(r.History))
 	for i, k := range r.History {
 		if p, ok := a.leftViewAt[k]; ok {
-			r.Ages[i] = a.reportAbsenceStart(now, p).Counted()
+			r.HistoryAgesSec[i] = a.reportAbsenceStart(now, p).EffectiveSeconds()
 		}
 	}
 	if r.Settings == nil {
 		return
 	}
-	x := &partition.Absences{Service: uint64(a.clusterServiceTime.Milliseconds()), Returned: a.rejoinViewCounter}
+	x := &partition.Absences{ServiceTimeMS: uint64(a.clusterServiceTime.Milliseconds()), ReturnedInView: a.rejoinViewCounter}
 	if a.rejoinViewCounter != 0 {
-		x.Unmerged = a.reportAbsenceStart(now, a.unmergedAbsence)
+		x.UnmergedSince = a.reportAbsenceStart(now, a.unmergedAbsence)
 	}
 	for _, id := range a.lastMembers {
 		if !hasNode(members, id) {
@@ -189,9 +189,9 @@ type Commit struct {
 	// member's release does not report it.
 	Absences []*partition.Absences
 	DataAges []*partition.DataAge
-	// MergedUpTo is the counter of the last view up to which the members' writes count as merged; see
-	// partition.MergedUpTo.
-	MergedUpTo uint64
+	// MergedUpToView is the counter of the last view up to which the members' writes count as merged; see
+	// partition.MergedUpToView.
+	MergedUpToView uint64
 	// MergesAll is set if the view's migrations leave no replica of an AP namespace unmerged.
 	MergesAll bool
 	// Diverged is set if partition.Plan.Diverged is set for any AP namespace.
@@ -207,7 +207,7 @@ func (a *Tracker) Commit(now Time, c *Commit) {
 	a.lastView, a.lastMembers = c.View.Key, nodeIDs(c.View.Members)
 
 	shared := partition.LongestServing(c.Absences)
-	a.clusterServiceTime = max(a.clusterServiceTime, time.Duration(shared.Service)*time.Millisecond)
+	a.clusterServiceTime = max(a.clusterServiceTime, time.Duration(shared.ServiceTimeMS)*time.Millisecond)
 	clear(a.departedNodes)
 	for _, d := range shared.Departed {
 		p := absenceStartOf(d.AbsenceStart, now.NodeMS)
@@ -221,7 +221,7 @@ func (a *Tracker) Commit(now Time, c *Commit) {
 		a.awaitedNodes = nil
 	}
 	a.commitDataAges(now, c, shared)
-	a.commitRelease(c, shared)
+	a.commitTombstoneRelease(c, shared)
 }
 
 // Tick advances the service time and the grace periods. Call it after each check of the clock, before any record is
@@ -266,18 +266,18 @@ func (a *Tracker) IsUnmerged() bool { return a.rejoinViewCounter != 0 }
 // stops growing.
 func (a *Tracker) SetMerged() { a.rejoinViewCounter = 0 }
 
-// Awaits reports whether this node was down for longer than the maximum absence, and waits for the
+// AwaitedView reports whether this node was down for longer than the maximum absence, and waits for the
 // members of its last view before the downtime. counter is that view's counter.
-func (a *Tracker) Awaits() (counter uint64, ok bool) {
+func (a *Tracker) AwaitedView() (counter uint64, ok bool) {
 	return a.awaitedViewCounter, len(a.awaitedNodes) > 0
 }
 
-// StopWaiting ends the wait that Awaits reports. Call it when no replica from before the downtime is
+// StopWaiting ends the wait that AwaitedView reports. Call it when no replica from before the downtime is
 // left.
 func (a *Tracker) StopWaiting() { a.awaitedNodes = nil }
 
-// Missing returns the nodes for which this node waits (see Awaits) and that are not members of the last view.
-func (a *Tracker) Missing() []cluster.NodeID {
+// MissingNodes returns the nodes for which this node waits (see AwaitedView) and that are not members of the last view.
+func (a *Tracker) MissingNodes() []cluster.NodeID {
 	return slices.DeleteFunc(slices.Clone(a.awaitedNodes), func(id cluster.NodeID) bool { return slices.Contains(a.lastMembers, id) })
 }
 
@@ -290,7 +290,7 @@ func (a *Tracker) Departures() map[cluster.NodeID]int64 {
 	return atMS
 }
 
-// LacksAwaited reports whether this node waits for former members after a long downtime (see Awaits), and at most half
+// LacksAwaited reports whether this node waits for former members after a long downtime (see AwaitedView), and at most half
 // of them are in members.
 func (a *Tracker) LacksAwaited(members []cluster.Member) bool {
 	present := 0
@@ -319,16 +319,16 @@ func (a *Tracker) newAbsenceStart(nowMS int64) absenceStart {
 
 // isTooOldToMerge reports whether the replicas of a node that left at p are too old to merge.
 func (a *Tracker) isTooOldToMerge(p partition.AbsenceStart) bool {
-	return time.Duration(p.Counted())*time.Second > a.maxAbsence
+	return time.Duration(p.EffectiveSeconds())*time.Second > a.maxAbsence
 }
 
 // toReport converts p to an age, which does not depend on this node's clock.
 func (p absenceStart) toReport(nowMS int64) partition.AbsenceStart {
-	return partition.AbsenceStart{Age: clampedSeconds(nowMS - p.atMS), Grace: clampedSeconds(p.graceLeft.Milliseconds())}
+	return partition.AbsenceStart{AgeSeconds: clampedSeconds(nowMS - p.atMS), GraceSeconds: clampedSeconds(p.graceLeft.Milliseconds())}
 }
 
 func absenceStartOf(p partition.AbsenceStart, nowMS int64) absenceStart {
-	return absenceStart{atMS: nowMS - int64(p.Age)*1000, graceLeft: time.Duration(p.Grace) * time.Second}
+	return absenceStart{atMS: nowMS - int64(p.AgeSeconds)*1000, graceLeft: time.Duration(p.GraceSeconds) * time.Second}
 }
 
 func clampedSeconds(ms int64) uint32 { return uint32(min(max(ms/1000, 0), math.MaxUint32)) }

@@ -42,7 +42,7 @@ func newNode(ids ...cluster.NodeID) *testNode {
 
 func (n *testNode) report(members []cluster.Member) *partition.MemberReport {
 	r := &partition.MemberReport{History: n.history, Settings: &partition.Settings{}}
-	n.Report(n.now, r, n.view, members)
+	n.AddToReport(n.now, r, n.view, members)
 	return r
 }
 
@@ -81,7 +81,7 @@ func (n *testNode) restart(t *testing.T, down time.Duration) {
 
 // absence returns for how long the only departed node counts as absent.
 func (n *testNode) absence() time.Duration {
-	return time.Duration(n.report(n.view.Members).Settings.Absences.Departed[0].Counted()) * time.Second
+	return time.Duration(n.report(n.view.Members).Settings.Absences.Departed[0].EffectiveSeconds()) * time.Second
 }
 
 // A node has left, and the remaining one alternates between running and being down. Once the absence
@@ -133,7 +133,7 @@ func TestServiceCountsNodeTimeButNotPauses(t *testing.T) {
 	n.run(time.Hour) // a pause, of which 2 s count
 	n.now.Mono = n.now.Mono.Add(time.Second)
 	n.Tick(n.now, n.view, false)
-	if got := n.report(n.view.Members).Settings.Absences.Service; got != 9000 {
+	if got := n.report(n.view.Members).Settings.Absences.ServiceTimeMS; got != 9000 {
 		t.Errorf("Service = %d ms, want 3 nodes * 3000 ms", got)
 	}
 }
@@ -144,8 +144,8 @@ func TestANodeThatWasDownForTooLongAwaitsAMajorityOfItsLastView(t *testing.T) {
 		n := newNode(1, 2, 3, 4)
 		n.restart(t, down)
 		n.commit(next...)
-		_, awaits := n.Awaits()
-		if got := slices.Sorted(slices.Values(n.Missing())); !slices.Equal(got, wantMissing) || awaits != (len(got) > 0) {
+		_, awaits := n.AwaitedView()
+		if got := slices.Sorted(slices.Values(n.MissingNodes())); !slices.Equal(got, wantMissing) || awaits != (len(got) > 0) {
 			t.Errorf("after %v, in a view of %v: awaits %v and misses %v, want to miss %v", down, next, awaits, got, wantMissing)
 		}
 	}
@@ -178,8 +178,8 @@ func TestRollbackIsAgedFromTheLastLease(t *testing.T) {
 func TestAReplicaIsOutdatedUntilItsSuccessorsAreBack(t *testing.T) {
 	f := func(masterStayed bool, replicaView uint64, present []cluster.Member, want bool) {
 		t.Helper()
-		x := Successors{Counter: 5, Nodes: []cluster.NodeID{2, 3}, MasterStayed: masterStayed}
-		replica := lineage.Copy{State: lineage.Full, Key: cluster.ViewKey{Counter: replicaView}}
+		x := Successors{ViewCounter: 5, Nodes: []cluster.NodeID{2, 3}, MasterStayed: masterStayed}
+		replica := lineage.Replica{State: lineage.Full, Key: cluster.ViewKey{Counter: replicaView}}
 		if got := x.Outdates(replica, present); got != want {
 			t.Errorf("%+v outdates a replica of view %d among %v: %v, want %v", x, replicaView, present, got, want)
 		}
@@ -191,7 +191,7 @@ func TestAReplicaIsOutdatedUntilItsSuccessorsAreBack(t *testing.T) {
 }
 
 func TestSuccessorsEncoding(t *testing.T) {
-	all := map[int]Successors{7: {Counter: 300, Nodes: []cluster.NodeID{2, 3}, MasterStayed: true}}
+	all := map[int]Successors{7: {ViewCounter: 300, Nodes: []cluster.NodeID{2, 3}, MasterStayed: true}}
 	want := []byte{7, 0, 0xac, 0x02, 1, 2, 2, 3}
 	if got := EncodeSuccessors(all); !slices.Equal(got, want) {
 		t.Errorf("EncodeSuccessors() = %x, want %x", got, want)

@@ -23,9 +23,9 @@ const (
 type dataAges struct {
 	// lastServedByView has, for each remembered view, the last node time at which this node accepted the view or held
 	// a lease in it.
-	lastServedByView map[cluster.ViewKey]partition.Served
-	// pendingSettledTime is a recent value of Served.Until. It becomes Served.Settled of the current view if the node
-	// still has a lease at settlesAt, so that Settled lags behind Until.
+	lastServedByView map[cluster.ViewKey]partition.ServedTime
+	// pendingSettledTime is a recent value of Served.Until. It becomes Served.DelayedUntil of the current view if the node
+	// still has a lease at settlesAt, so that DelayedUntil lags behind Until.
 	pendingSettledTime uint32
 	settlesAt          cluster.Instant
 	// lastViews records up to which view the cluster has the writes of each member and departed node.
@@ -45,7 +45,7 @@ func (a *Tracker) NoteServing(now Time, view cluster.ViewKey) (store bool) {
 	store = time.Duration(int64(sec)-int64(s.Until))*time.Second > StoreEvery
 	s.Until = sec
 	if now.Mono >= a.ages.settlesAt {
-		s.Settled = a.ages.pendingSettledTime
+		s.DelayedUntil = a.ages.pendingSettledTime
 		a.ages.pendingSettledTime, a.ages.settlesAt = sec, now.Mono.Add(clockStepSettleTime)
 	}
 	a.ages.lastServedByView[view] = s
@@ -55,16 +55,17 @@ func (a *Tracker) NoteServing(now Time, view cluster.ViewKey) (store bool) {
 // reportDataAge returns the DataAge for a proposed view of members, without its SetAside.
 func (a *Tracker) reportDataAge(now Time, history []cluster.ViewKey, current *cluster.View, members []cluster.Member) *partition.DataAge {
 	ages := &a.ages
-	d := &partition.DataAge{Now: clampedSeconds(now.NodeMS), RolledBack: ages.rollbackViewCounter, Merged: ages.lastViews[a.self].Counter}
-	d.Released, d.WantsRelease = max(a.release.counter, 1), a.release.wanted
+	d := &partition.DataAge{Now: clampedSeconds(now.NodeMS), RolledBackView: ages.rollbackViewCounter,
+		MergedUpToView: ages.lastViews[a.self].MergedUpToView}
+	d.TombstoneReleaseView, d.WantsTombstoneRelease = max(a.release.counter, 1), a.release.wanted
 	for _, k := range history {
-		d.Served = append(d.Served, ages.lastServedByView[k])
+		d.ServedTimes = append(d.ServedTimes, ages.lastServedByView[k])
 	}
 	for _, id := range slices.Sorted(maps.Keys(ages.lastViews)) {
 		continues := slices.ContainsFunc(members, func(m cluster.Member) bool {
 			return m.Node == id && (current == nil || current.Has(id, m.Inc))
 		})
-		if _, departed := a.departedNodes[id]; departed || !continues || ages.lastViews[id].Returned != 0 {
+		if _, departed := a.departedNodes[id]; departed || !continues || ages.lastViews[id].ReturnedInView != 0 {
 			d.LastViews = append(d.LastViews, ages.lastViews[id])
 		}
 	}
@@ -76,12 +77,13 @@ func (a *Tracker) reportDataAge(now Time, history []cluster.ViewKey, current *cl
 func (a *Tracker) commitDataAges(now Time, c *Commit, shared *partition.Absences) {
 	ages := &a.ages
 	future := clampedSeconds(now.NodeMS + partition.RollbackMargin.Milliseconds())
-	maps.DeleteFunc(ages.lastServedByView, func(k cluster.ViewKey, s partition.Served) bool {
-		return !slices.Contains(c.History, k) || max(s.Until, s.Settled) > future // a time in the future came from a clock that was ahead
+	maps.DeleteFunc(ages.lastServedByView, func(k cluster.ViewKey, s partition.ServedTime) bool {
+		// A time in the future came from a clock that was ahead.
+		return !slices.Contains(c.History, k) || max(s.Until, s.DelayedUntil) > future
 	})
 	ages.pendingSettledTime, ages.settlesAt = 0, 0
 	if own := c.DataAges[c.View.Index(a.self)]; own != nil && len(a.awaitedNodes) == 0 {
-		ages.lastServedByView[c.View.Key] = partition.Served{Until: own.Now} // the time of the report, as a commit can arrive late
+		ages.lastServedByView[c.View.Key] = partition.ServedTime{Until: own.Now} // the time of the report, as a commit can arrive late
 	}
 	clear(ages.lastViews)
 	for i, d := range c.DataAges {
@@ -96,7 +98,7 @@ func (a *Tracker) commitDataAges(now Time, c *Commit, shared *partition.Absences
 			ages.recordReturn(d.Node, c.View.Key)
 		}
 	}
-	ages.setMerged(c.View, c.MergedUpTo)
+	ages.setMerged(c.View, c.MergedUpToView)
 	ages.viewMergesAllReplicas = c.MergesAll
 }
 
@@ -130,11 +132,11 @@ func (a *Tracker) NoteRollback(now Time, counter uint64) (age time.Duration, isN
 // setMerged records that the cluster has the writes of v's members up to the view with the given counter.
 func (a *dataAges) setMerged(v *cluster.View, counter uint64) {
 	for _, m := range v.Members {
-		a.lastViews[m.Node] = partition.LastView{Node: m.Node, Counter: counter, Returned: a.lastViews[m.Node].Returned}
+		a.lastViews[m.Node] = partition.LastView{Node: m.Node, MergedUpToView: counter, ReturnedInView: a.lastViews[m.Node].ReturnedInView}
 	}
 }
 
 // recordReturn records that a node has rejoined in the given view after being away for more than the maximum absence.
 func (a *dataAges) recordReturn(id cluster.NodeID, view cluster.ViewKey) {
-	a.lastViews[id] = partition.LastView{Node: id, Counter: a.lastViews[id].Counter, Returned: view.Counter}
+	a.lastViews[id] = partition.LastView{Node: id, MergedUpToView: a.lastViews[id].MergedUpToView, ReturnedInView: view.Counter}
 }

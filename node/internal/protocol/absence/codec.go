@@ -17,8 +17,8 @@ import (
 //	safe time in ms u64 | service time in ns u64 | rejoin view counter u64 | start of the unmerged absence |
 //	awaited view counter u64 | awaited nodes | last members |
 //	count uvarint | (view key, start)... | count uvarint | (departed node u64, start)... |
-//	rollback view counter u64 | count uvarint | (view key, Until u32, Settled u32)... |
-//	count uvarint | (node u64, Counter u64, Returned u64)... | view counter of the release u64
+//	rollback view counter u64 | count uvarint | (view key, Until u32, DelayedUntil u32)... |
+//	count uvarint | (node u64, Counter u64, ReturnedInView u64)... | view counter of the release u64
 //
 //	nodes: count uvarint | node u64...
 //	start: Unix milliseconds u64 | remaining grace in ns u64
@@ -78,11 +78,11 @@ func (a *Tracker) Decode(b []byte) (safeMS int64, err error) {
 func (a *dataAges) append(b []byte) []byte {
 	b = wire.AppendUvarint(wire.AppendU64(b, a.rollbackViewCounter), uint64(len(a.lastServedByView)))
 	for _, k := range slices.SortedFunc(maps.Keys(a.lastServedByView), cluster.ViewKey.Compare) {
-		b = wire.AppendU32(wire.AppendU32(wire.AppendViewKey(b, k), a.lastServedByView[k].Until), a.lastServedByView[k].Settled)
+		b = wire.AppendU32(wire.AppendU32(wire.AppendViewKey(b, k), a.lastServedByView[k].Until), a.lastServedByView[k].DelayedUntil)
 	}
 	b = wire.AppendUvarint(b, uint64(len(a.lastViews)))
 	for _, id := range slices.Sorted(maps.Keys(a.lastViews)) {
-		b = wire.AppendU64(wire.AppendU64(wire.AppendU64(b, uint64(id)), a.lastViews[id].Counter), a.lastViews[id].Returned)
+		b = wire.AppendU64(wire.AppendU64(wire.AppendU64(b, uint64(id)), a.lastViews[id].MergedUpToView), a.lastViews[id].ReturnedInView)
 	}
 	return b
 }
@@ -95,11 +95,11 @@ func (a *dataAges) read(in *wire.Reader) {
 	a.rollbackViewCounter = in.U64()
 	for range in.Count(2*partition.MaxHistory, 1) {
 		k := in.ViewKey()
-		a.lastServedByView[k] = partition.Served{Until: in.U32(), Settled: in.U32()}
+		a.lastServedByView[k] = partition.ServedTime{Until: in.U32(), DelayedUntil: in.U32()}
 	}
 	for range in.Count(2*cluster.MaxMembers, 1) {
 		id := cluster.NodeID(in.U64())
-		a.lastViews[id] = partition.LastView{Node: id, Counter: in.U64(), Returned: in.U64()}
+		a.lastViews[id] = partition.LastView{Node: id, MergedUpToView: in.U64(), ReturnedInView: in.U64()}
 	}
 }
 

@@ -12,27 +12,27 @@ import (
 //
 // A replica from before that view can still turn up, from a snapshot. Package partition treats it as too old to merge.
 
-// releaseState tracks which view last allowed the early removal of tombstones, and whether the current view will.
-type releaseState struct {
-	counter   uint64 // see partition.DataAge.Released; zero if no release is known
+// tombstoneReleaseState tracks which view last allowed the early removal of tombstones, and whether the current view will.
+type tombstoneReleaseState struct {
+	counter   uint64 // see partition.DataAge.TombstoneReleaseView; zero if no release is known
 	wanted    bool   // this node requests a release in its next view
 	due       bool   // the current view releases tombstones once all members have stored it
 	supported bool   // all members of the current view can release tombstones
 }
 
-// WantRelease requests that the next view releases tombstones. The caller then requests a view change.
-func (a *Tracker) WantRelease() { a.release.wanted = true }
+// RequestTombstoneRelease requests that the next view releases tombstones. The caller then requests a view change.
+func (a *Tracker) RequestTombstoneRelease() { a.release.wanted = true }
 
-// commitRelease adopts the newest release of tombstones that any member knows of, and decides whether the new view
+// commitTombstoneRelease adopts the newest release of tombstones that any member knows of, and decides whether the new view
 // releases tombstones.
-func (a *Tracker) commitRelease(c *Commit, shared *partition.Absences) {
-	r := releaseState{counter: a.release.counter, supported: true}
+func (a *Tracker) commitTombstoneRelease(c *Commit, shared *partition.Absences) {
+	r := tombstoneReleaseState{counter: a.release.counter, supported: true}
 	for _, d := range c.DataAges {
-		if d == nil || d.Released == 0 {
+		if d == nil || d.TombstoneReleaseView == 0 {
 			r.supported = false
 			continue
 		}
-		r.counter, r.due = max(r.counter, d.Released), r.due || d.WantsRelease
+		r.counter, r.due = max(r.counter, d.TombstoneReleaseView), r.due || d.WantsTombstoneRelease
 	}
 	mayReturn := func(d partition.Departure) bool {
 		return !hasNode(c.View.Members, d.Node) && !a.isTooOldToMerge(d.AbsenceStart)
@@ -41,20 +41,20 @@ func (a *Tracker) commitRelease(c *Commit, shared *partition.Absences) {
 	a.release = r
 }
 
-// ReleaseDue reports whether the caller must call Release once all members have stored the current view.
-func (a *Tracker) ReleaseDue() bool { return a.release.due }
+// IsTombstoneReleaseDue reports whether the caller must call ReleaseTombstones once all members have stored the current view.
+func (a *Tracker) IsTombstoneReleaseDue() bool { return a.release.due }
 
-// Release allows the removal of the tombstones of all views before the current one, whatever their age.
-func (a *Tracker) Release() { a.release.counter, a.release.due = a.lastView.Counter, false }
+// ReleaseTombstones allows the removal of the tombstones of all views before the current one, whatever their age.
+func (a *Tracker) ReleaseTombstones() { a.release.counter, a.release.due = a.lastView.Counter, false }
 
-// Releases describes the state of releasing tombstones in the current view.
-type Releases struct {
-	Counter   uint64 // the tombstones of the views with lower counters are released
-	Supported bool   // all members can release tombstones
-	MergesAll bool   // see Commit.MergesAll
+// TombstoneReleases describes the state of releasing tombstones in the current view.
+type TombstoneReleases struct {
+	ViewCounter uint64 // the tombstones of the views with lower counters are released
+	Supported   bool   // all members can release tombstones
+	MergesAll   bool   // see Commit.MergesAll
 }
 
-// Releases returns the state of releasing tombstones.
-func (a *Tracker) Releases() Releases {
-	return Releases{a.release.counter, a.release.supported, a.ages.viewMergesAllReplicas}
+// TombstoneReleases returns the state of releasing tombstones.
+func (a *Tracker) TombstoneReleases() TombstoneReleases {
+	return TombstoneReleases{a.release.counter, a.release.supported, a.ages.viewMergesAllReplicas}
 }

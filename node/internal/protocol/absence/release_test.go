@@ -13,31 +13,31 @@ func TestAViewReleasesTombstonesOnlyIfNoReplicaCanNeedThem(t *testing.T) {
 		t.Helper()
 		c := &Commit{
 			View:      &cluster.View{Key: cluster.ViewKey{Counter: 9}, Members: []cluster.Member{{Node: 2}, {Node: 1}}},
-			Absences:  []*partition.Absences{{Service: 2}, {Service: 1}},
-			DataAges:  []*partition.DataAge{{Released: 1}, {Released: 4, WantsRelease: true}},
+			Absences:  []*partition.Absences{{ServiceTimeMS: 2}, {ServiceTimeMS: 1}},
+			DataAges:  []*partition.DataAge{{TombstoneReleaseView: 1}, {TombstoneReleaseView: 4, WantsTombstoneRelease: true}},
 			MergesAll: true,
 		}
 		change(c)
 		a, next, released := New(1, time.Hour), New(1, time.Hour), uint64(4)
 		a.Commit(Time{}, c)
-		if a.ReleaseDue() {
-			a.Release()
+		if a.IsTombstoneReleaseDue() {
+			a.ReleaseTombstones()
 		}
 		if want {
 			released = 9
 		}
-		if _, err := next.Decode(a.Encode(0)); err != nil || next.Releases().Counter != released {
-			t.Errorf("%s: the next process knows of a release in view %d (%v), want %d", name, next.Releases().Counter, err, released)
+		if _, err := next.Decode(a.Encode(0)); err != nil || next.TombstoneReleases().ViewCounter != released {
+			t.Errorf("%s: the next process knows of a release in view %d (%v), want %d", name, next.TombstoneReleases().ViewCounter, err, released)
 		}
 	}
 	absentFor := func(id cluster.NodeID, seconds uint32) func(c *Commit) {
 		return func(c *Commit) {
-			c.Absences[0].Departed = []partition.Departure{{Node: id, AbsenceStart: partition.AbsenceStart{Age: seconds}}}
+			c.Absences[0].Departed = []partition.Departure{{Node: id, AbsenceStart: partition.AbsenceStart{AgeSeconds: seconds}}}
 		}
 	}
 	f("a healthy cluster", true, func(*Commit) {})
-	f("no request", false, func(c *Commit) { c.DataAges[1].WantsRelease = false })
-	f("a member of 0.5", false, func(c *Commit) { c.DataAges[0].Released = 0 })
+	f("no request", false, func(c *Commit) { c.DataAges[1].WantsTombstoneRelease = false })
+	f("a member of 0.5", false, func(c *Commit) { c.DataAges[0].TombstoneReleaseView = 0 })
 	f("a member of 0.4", false, func(c *Commit) { c.DataAges[0] = nil })
 	f("replicas differ", false, func(c *Commit) { c.Diverged = true })
 	f("a partition is unavailable", false, func(c *Commit) { c.MergesAll = false })

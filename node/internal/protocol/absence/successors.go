@@ -18,16 +18,16 @@ import (
 // stores the successors of each replica, and its next process reports the replica as a Subset until
 // they are back.
 type Successors struct {
-	Counter uint64 // the counter of the last view in which the replica received every write
-	Nodes   []cluster.NodeID
+	ViewCounter uint64 // the counter of the last view in which the replica received every write
+	Nodes       []cluster.NodeID
 	// MasterStayed is set if one of the nodes was the master, had stored the view and was not leaving.
 	// The replica then never serves by itself, even if that node comes back without its data.
 	MasterStayed bool
 }
 
 // Outdates reports whether the replica k may lack writes that no node in members can supply.
-func (x *Successors) Outdates(k lineage.Copy, members []cluster.Member) bool {
-	if k.State != lineage.Full || k.Key.Counter > x.Counter || planted.Is(planted.SuccessorsForgotten) {
+func (x *Successors) Outdates(k lineage.Replica, members []cluster.Member) bool {
+	if k.State != lineage.Full || k.Key.Counter > x.ViewCounter || planted.Is(planted.SuccessorsForgotten) {
 		return false
 	}
 	return x.MasterStayed || slices.ContainsFunc(x.Nodes, func(id cluster.NodeID) bool { return !hasNode(members, id) })
@@ -39,7 +39,7 @@ func EncodeSuccessors(all map[int]Successors) (b []byte) {
 	for _, pid := range slices.Sorted(maps.Keys(all)) {
 		x := all[pid]
 		b = wire.AppendU16(b, uint16(pid))
-		b = wire.AppendUvarint(b, x.Counter)
+		b = wire.AppendUvarint(b, x.ViewCounter)
 		b = wire.AppendBool(b, x.MasterStayed)
 		b = wire.AppendUvarint(b, uint64(len(x.Nodes)))
 		for _, id := range x.Nodes {
@@ -55,7 +55,7 @@ func DecodeSuccessors(b []byte) (map[int]Successors, error) {
 	in := wire.NewReader(b)
 	for in.Len() > 0 {
 		pid := int(in.U16())
-		x := Successors{Counter: in.Uvarint(), MasterStayed: in.Bool()}
+		x := Successors{ViewCounter: in.Uvarint(), MasterStayed: in.Bool()}
 		for range in.Count(cluster.MaxMembers, 1) {
 			x.Nodes = append(x.Nodes, cluster.NodeID(in.Uvarint()))
 		}

@@ -43,8 +43,8 @@ type Config struct {
 	Clock interface{ Now() cluster.Instant }
 }
 
-// Response sends a response that was held, or a rejection if ok is false. The Core never calls it.
-type Response func(ok bool)
+// RespondFunc sends a response that was held, or a rejection if ok is false. The Core never calls it.
+type RespondFunc func(ok bool)
 
 // Query asks voters whether they are still in a View. If To is empty, there is nothing to send.
 type Query struct {
@@ -69,7 +69,7 @@ type Core struct {
 	isVoter            bool             // this node's vote counts
 	lastRoundSeq       uint64           // the number of the last round
 	rounds             []round          // in flight, oldest first
-	nextRoundResponses []Response       // the responses that wait for the next round to start
+	nextRoundResponses []RespondFunc    // the responses that wait for the next round to start
 	waitingCount       int              // the total number of held responses, in rounds and nextRoundResponses
 	lastVotes          []cluster.NodeID // the voters that confirmed the last round
 	stats              Stats
@@ -80,7 +80,7 @@ type round struct {
 	seq               uint64
 	startedAt, sentAt cluster.Instant  // the times of the first and the latest transmission
 	votes             []cluster.NodeID // the voters that have confirmed the View
-	responses         []Response
+	responses         []RespondFunc
 }
 
 // New returns a Core that rejects all responses until Open is called.
@@ -98,32 +98,32 @@ func (c *Core) Open(v cluster.ViewKey, r *roster.Roster, voters []cluster.NodeID
 }
 
 // Close stops confirming, because the View may end. The caller rejects the returned responses.
-func (c *Core) Close() []Response {
+func (c *Core) Close() []RespondFunc {
 	c.view = cluster.ViewKey{}
 	list := append(c.removeRounds(len(c.rounds)), c.nextRoundResponses...)
 	c.nextRoundResponses, c.waitingCount = nil, 0
 	return list
 }
 
-// Result says whether Hold has rejected, confirmed or queued a response.
-type Result uint8
+// HoldResult says whether Hold has rejected, confirmed or queued a response.
+type HoldResult uint8
 
-// These are the values of Result. After Rejected and Confirmed, the caller calls the Response itself.
+// These are the values of HoldResult. After Rejected and Confirmed, the caller calls the RespondFunc itself.
 const (
-	Rejected  Result = iota // the Core is closed or full
-	Confirmed               // no other node has to confirm the View
-	Held                    // Receive or Close will return the Response
+	Rejected  HoldResult = iota // the Core is closed or full
+	Confirmed                   // no other node has to confirm the View
+	Held                        // Receive or Close will return the RespondFunc
 )
 
 // Hold delays a response until a majority confirms the open View, in which its record was read. The caller sends the
 // returned Query.
-func (c *Core) Hold(r Response) (Result, Query) {
+func (c *Core) Hold(r RespondFunc) (HoldResult, Query) {
 	switch {
 	case c.view.IsZero() || c.waitingCount >= maxWaitingResponses:
 		return Rejected, Query{}
 	case c.cfg.LeaseReads || c.isMajority(nil):
 		return Confirmed, Query{}
-	case planted.Is(planted.ConfirmedBefore) && len(c.rounds) == 0 && c.isMajority(c.lastVotes):
+	case planted.Is(planted.StaleConfirmationUsed) && len(c.rounds) == 0 && c.isMajority(c.lastVotes):
 		return Confirmed, Query{}
 	}
 	c.nextRoundResponses = append(c.nextRoundResponses, r)
@@ -131,9 +131,9 @@ func (c *Core) Hold(r Response) (Result, Query) {
 	return Held, c.startRound()
 }
 
-// Receive handles a voter's reply to the round seq. The caller sends the Query, and then calls each Response with ok.
+// Receive handles a voter's reply to the round seq. The caller sends the Query, and then calls each RespondFunc with ok.
 // ok is false if the voter has left the View. The View is then about to end, so all rounds in flight fail.
-func (c *Core) Receive(from cluster.NodeID, seq uint64, ok bool) (released []Response, q Query) {
+func (c *Core) Receive(from cluster.NodeID, seq uint64, ok bool) (released []RespondFunc, q Query) {
 	i := slices.IndexFunc(c.rounds, func(r round) bool { return r.seq == seq })
 	if i < 0 || slices.Contains(c.rounds[i].votes, from) {
 		return nil, Query{}
@@ -200,7 +200,7 @@ func (c *Core) startRound() Query {
 }
 
 // removeRounds removes the n oldest rounds, and returns the responses that waited for them.
-func (c *Core) removeRounds(n int) (list []Response) {
+func (c *Core) removeRounds(n int) (list []RespondFunc) {
 	for i := range c.rounds[:n] {
 		list = append(list, c.rounds[i].responses...)
 	}
@@ -211,7 +211,7 @@ func (c *Core) removeRounds(n int) (list []Response) {
 
 // isMajority reports whether the given voters form a majority with this node.
 func (c *Core) isMajority(votes []cluster.NodeID) bool {
-	return c.roster.Majority(func(v roster.Voter) bool {
+	return c.roster.HasMajority(func(v roster.Voter) bool {
 		return v.Node == c.cfg.Self && c.isVoter || slices.Contains(votes, v.Node)
 	})
 }

@@ -37,7 +37,7 @@ func (h *node) send(queries ...Query) {
 	}
 }
 
-func (h *node) hold(r Response) {
+func (h *node) hold(r RespondFunc) {
 	result, q := h.core.Hold(r)
 	h.send(q)
 	if result != Held {

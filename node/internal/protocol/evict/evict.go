@@ -31,16 +31,16 @@ const (
 	targetShareOfThreshold = 0.98
 
 	// minRefillLimitShare limits eviction that frees space for replicas that the node has declined for lack of space.
-	// The node lowers its usage limit to no less than this share of migrate.RefillBelow.
+	// The node lowers its usage limit to no less than this share of migrate.RefillUsageLimit.
 	minRefillLimitShare = 0.5
 
-	// maxShrinkAlone is the factor by which a node may shrink the namespace if another member could hold that many
+	// maxShrinkFactor is the factor by which a node may shrink the namespace if another member could hold that many
 	// times more records. A node that would have to evict more probably has a mistyped setting, and suspends eviction;
-	// see Core.HoldsBack.
-	maxShrinkAlone = 2
-	// holdBackLimitShare is the share of the capacity above which a node that has suspended eviction (Core.HoldsBack)
+	// see Core.IsSuspended.
+	maxShrinkFactor = 2
+	// suspendedLimitShare is the share of the capacity above which a node that has suspended eviction (Core.IsSuspended)
 	// still evicts, so that writes continue.
-	holdBackLimitShare = 0.95
+	suspendedLimitShare = 0.95
 
 	// entriesPerSweep is about how many index entries one call of Sweep visits.
 	entriesPerSweep = 8192
@@ -68,8 +68,8 @@ const (
 
 // Core decides when and how much one node evicts from one namespace. The zero value is ready to use.
 //
-// The caller runs it in steps. A step calls CheckUsage or Disable, then Enforce with the cutoffs that the
-// Exchange has put in force, then Sweep, and finally waits for Delay.
+// The caller runs it in steps. A step calls CheckUsage or Disable, then EnforceCutoffs with the cutoffs that the
+// Exchange has put in force, then Sweep, and finally waits for NextStepDelay.
 type Core struct {
 	// thresholdPct is the usage in percent above which the current step evicts, or zero after Disable.
 	thresholdPct int
@@ -85,7 +85,7 @@ type Core struct {
 	deleteCutoffs storage.Cutoffs
 	// nextSampleAt is the earliest time at which the index is sampled again.
 	nextSampleAt cluster.Instant
-	// lastReclaimed is the value of Load.Reclaimed at lastProgressAt. lastProgressAt is the last time at which
+	// lastReclaimed is the value of Load.ReclaimedEntries at lastProgressAt. lastProgressAt is the last time at which
 	// that value changed or the usage was below the threshold.
 	lastReclaimed  uint64
 	lastProgressAt cluster.Instant
@@ -99,7 +99,7 @@ type Core struct {
 	// targetUnreachable is set if, at the latest sample, no cutoff could bring the usage below the threshold.
 	targetUnreachable bool
 	stalled           bool // the usage exceeds the threshold, and eviction cannot lower it enough
-	holdsBack         bool // see HoldsBack
+	suspended         bool // see IsSuspended
 }
 
 // Active reports whether records were evicted within the last minute.
@@ -108,26 +108,26 @@ func (c *Core) Active(now cluster.Instant) bool { return now < c.activeUntil }
 // Stalled reports whether the usage exceeds the threshold and eviction cannot bring it back.
 func (c *Core) Stalled() bool { return c.stalled }
 
-// HoldsBack reports whether the node has suspended eviction, because its threshold is probably misconfigured. That is
+// IsSuspended reports whether the node has suspended eviction, because its threshold is probably misconfigured. That is
 // the case if the threshold is far below the usage, and another member has far more capacity or is absent. The node
 // may still evict just enough to keep accepting writes.
-func (c *Core) HoldsBack() bool { return c.holdsBack }
+func (c *Core) IsSuspended() bool { return c.suspended }
 
-// Pause is called instead of a whole step while the node has no View. Time without a View does not count
+// SkipStep is called instead of a whole step while the node has no View. Time without a View does not count
 // towards a stall.
-func (c *Core) Pause(now cluster.Instant) { c.lastProgressAt = now }
+func (c *Core) SkipStep(now cluster.Instant) { c.lastProgressAt = now }
 
 // Disable is called instead of CheckUsage on a node that only follows the evictions of other members.
 func (c *Core) Disable(now cluster.Instant) {
 	c.lastProgressAt = now
 	c.thresholdPct = 0
 	c.nearStopWrites = false
-	c.stalled, c.holdsBack = false, false
+	c.stalled, c.suspended = false, false
 }
 
-// Fills describes how many of its assigned replicas a node has and lacks, for SetFills.
-type Fills struct {
-	Held     int  // replicas with records
+// ReplicaCounts describes how many of its assigned replicas a node has and lacks, for SetReplicaCounts.
+type ReplicaCounts struct {
+	NonEmpty int  // replicas with records
 	Missing  int  // replicas that are assigned to the node and absent
 	Declined bool // the node has declined a replica for lack of space
 	Filling  bool // a replica is incomplete
@@ -138,25 +138,26 @@ type Fills struct {
 // IsFreeingSpace reports whether the threshold is lowered to free space for replicas.
 func (c *Core) IsFreeingSpace() bool { return c.usageLimitForFills != 0 }
 
-// SetFills lowers the threshold so that the replicas that this node has declined would fit too. Call
+// SetReplicaCounts lowers the threshold so that the replicas that this node has declined would fit too. Call
 // it before CheckUsage if the node has declined a replica, or if IsFreeingSpace is true.
-func (c *Core) SetFills(f Fills) {
+func (c *Core) SetReplicaCounts(f ReplicaCounts) {
 	c.usageLimitForFills = 0
 	if f.Declined || f.Filling {
-		c.usageLimitForFills = migrate.RefillBelow * max(float64(f.Held)/float64(max(f.Held+f.Missing, 1)), minRefillLimitShare)
+		c.usageLimitForFills = migrate.RefillUsageLimit * max(float64(f.NonEmpty)/float64(max(f.NonEmpty+f.Missing, 1)),
+			minRefillLimitShare)
 	}
 }
 
 // Load describes a namespace's storage usage and the progress of eviction, for CheckUsage.
 type Load struct {
-	// Threshold is the usage above which the node evicts, in percent of each resource. It is positive.
-	Threshold int
+	// ThresholdPct is the usage above which the node evicts, in percent of each resource. It is positive.
+	ThresholdPct int
 	// Usages describes the memory and each device. CheckUsage modifies the slice.
 	Usages []storage.Usage
-	// Reclaimed counts the index entries that eviction has removed or reduced to a tombstone.
-	Reclaimed uint64
-	// Deletes is the number of deletes that Replicas.Free has started and that wait for their reply.
-	Deletes int
+	// ReclaimedEntries counts the index entries that eviction has removed or reduced to a tombstone.
+	ReclaimedEntries uint64
+	// PendingDeletes is the number of deletes that Replicas.FreeEvicted has started and that wait for their reply.
+	PendingDeletes int
 	// Records is the number of records on this node.
 	Records int64
 	// OthersCapacity is Exchange.LargestCapacity. It may be nil if there is no other member.
@@ -167,7 +168,7 @@ type Load struct {
 func (l Load) Capacity() uint64 {
 	growth := float64(1 << 20) // applies if there is no limit
 	for _, u := range l.Usages {
-		growth = min(growth, thresholdBytes(&u, cmp.Or(l.Threshold, u.StopPct))/float64(max(u.Used, 1)))
+		growth = min(growth, thresholdBytes(&u, cmp.Or(l.ThresholdPct, u.StopPct))/float64(max(u.Used, 1)))
 	}
 	return uint64(growth * float64(max(l.Records, 0)))
 }
@@ -178,13 +179,13 @@ func thresholdBytes(u *storage.Usage, pct int) float64 {
 
 // Sample holds the inputs for choosing a cutoff.
 type Sample struct {
-	Known   storage.Cutoffs // the cutoffs that are in force or proposed
-	Entries []Entry         // a uniform sample of up to SampleSize index entries
-	NowMS   int64           // the node time
-	SafeMS  int64           // the safe time: a time that has passed even if the clock is ahead
-	// ByDeleting is set if a member does not support cutoffs, so that records must be deleted.
-	ByDeleting bool
-	Fills      Fills
+	KnownCutoffs storage.Cutoffs // the cutoffs that are in force or proposed
+	Entries      []Entry         // a uniform sample of up to SampleSize index entries
+	NowMS        int64           // the node time
+	SafeMS       int64           // the safe time: a time that has passed even if the clock is ahead
+	// EvictByDeleting is set if a member does not support cutoffs, so that records must be deleted.
+	EvictByDeleting bool
+	ReplicaCounts   ReplicaCounts
 	// HasAbsentMembers is set while a former member may return. Its capacity is unknown, and may be far larger.
 	HasAbsentMembers bool
 }
@@ -192,23 +193,23 @@ type Sample struct {
 // CheckUsage compares the usage with the threshold. If a resource is above it and a new cutoff is due, it
 // calls sample. It returns the cutoffs to pass to Exchange.Propose, which are usually none.
 func (c *Core) CheckUsage(now cluster.Instant, l Load, sample func() Sample) (proposal storage.Cutoffs) {
-	c.thresholdPct = l.Threshold
+	c.thresholdPct = l.ThresholdPct
 	c.nearStopWrites = false
 	capacity := l.Capacity()
-	isSmall := func() bool { return l.OthersCapacity != nil && l.OthersCapacity() > maxShrinkAlone*capacity }
+	isSmall := func() bool { return l.OthersCapacity != nil && l.OthersCapacity() > maxShrinkFactor*capacity }
 	short := slices.DeleteFunc(l.Usages, func(u storage.Usage) bool {
 		threshold, halfway := c.byteLimits(&u)
 		c.nearStopWrites = c.nearStopWrites || float64(u.Used) > halfway
 		return float64(u.Used) <= threshold
 	})
-	if len(short) == 0 || l.Reclaimed != c.lastReclaimed {
-		c.lastReclaimed, c.lastProgressAt = l.Reclaimed, now
+	if len(short) == 0 || l.ReclaimedEntries != c.lastReclaimed {
+		c.lastReclaimed, c.lastProgressAt = l.ReclaimedEntries, now
 	}
-	if len(short) > 0 && now >= c.nextSampleAt && c.deleteCutoffs == nil && l.Deletes == 0 {
+	if len(short) > 0 && now >= c.nextSampleAt && c.deleteCutoffs == nil && l.PendingDeletes == 0 {
 		proposal = c.chooseCutoffs(now, sample(), short, isSmall)
 	}
 	c.targetUnreachable = c.targetUnreachable && len(short) > 0
-	c.holdsBack = c.holdsBack && len(short) > 0
+	c.suspended = c.suspended && len(short) > 0
 	c.stalled = c.targetUnreachable || now.Sub(c.lastProgressAt) > stallTimeout
 	return proposal
 }
@@ -230,24 +231,24 @@ func (c *Core) byteLimits(u *storage.Usage) (threshold, halfway float64) {
 // If too little is evictable, evicting would only empty the cache. The node then evicts just enough to keep writes from
 // stopping, or nothing if even that is impossible. isSmall reports whether another member has far more capacity.
 func (c *Core) chooseCutoffs(now cluster.Instant, s Sample, short []storage.Usage, isSmall func() bool) storage.Cutoffs {
-	heldBack := c.holdsBack // the first time, the node may only be waiting for the other members' capacities
-	c.holdsBack = false
+	heldBack := c.suspended // the first time, the node may only be waiting for the other members' capacities
+	c.suspended = false
 	p := cutoffPlanner{sample: s.Entries, nowStamp: hlc.Stamp(s.NowMS) << 16}
 	for _, p.writeTimeBound = range p.writeTimeBounds(hlc.Stamp(s.SafeMS) << 16) {
-		p.knownCutoffs = s.Known
+		p.knownCutoffs = s.KnownCutoffs
 		c.targetUnreachable = false
 		for i := range short {
 			u := &short[i]
 			threshold, halfway := c.byteLimits(u)
 			p.recordCost = u.Cost
-			need := float64(u.Used) * (1 + float64(s.Fills.Incomplete)/float64(max(s.Fills.Complete, 1)))
-			tooMuch := maxShrinkAlone * thresholdBytes(u, c.thresholdPct)
+			need := float64(u.Used) * (1 + float64(s.ReplicaCounts.Incomplete)/float64(max(s.ReplicaCounts.Complete, 1)))
+			tooMuch := maxShrinkFactor * thresholdBytes(u, c.thresholdPct)
 			if need > tooMuch && isSmall() || float64(u.Used) > tooMuch && s.HasAbsentMembers {
-				c.holdsBack = true
+				c.suspended = true
 				if need > thresholdBytes(u, 100) { // writes cannot have caused this usage
 					continue
 				}
-				threshold = holdBackLimitShare * float64(u.Capacity)
+				threshold = suspendedLimitShare * float64(u.Capacity)
 				halfway = threshold
 			}
 			if !p.extendToLimit(u.Used, threshold) {
@@ -260,13 +261,13 @@ func (c *Core) chooseCutoffs(now cluster.Instant, s Sample, short []storage.Usag
 		}
 	}
 	c.nextSampleAt = now.Add(replanInterval)
-	if c.targetUnreachable || c.stalled || heldBack && c.holdsBack {
+	if c.targetUnreachable || c.stalled || heldBack && c.suspended {
 		c.nextSampleAt = now.Add(stalledReplanInterval)
 	}
-	byDeleting := s.ByDeleting || planted.Is(planted.EvictionLeavesTombstones)
+	byDeleting := s.EvictByDeleting || planted.Is(planted.EvictionLeavesTombstones)
 	freed, _ := p.estimateFreedShare(p.knownCutoffs)
 	switch {
-	case byDeleting && !s.Known.Includes(p.knownCutoffs):
+	case byDeleting && !s.KnownCutoffs.Includes(p.knownCutoffs):
 		c.deleteCutoffs = p.knownCutoffs
 		c.partitionsLeft = cluster.Partitions
 	case freed > 0 && c.partitionsLeft == 0: // evicted records may also have arrived after the last sweep
@@ -278,9 +279,9 @@ func (c *Core) chooseCutoffs(now cluster.Instant, s Sample, short []storage.Usag
 	return p.knownCutoffs
 }
 
-// Enforce starts a new sweep if the cutoffs in force have changed. It reports whether a sweep is in
+// EnforceCutoffs starts a new sweep if the cutoffs in force have changed. It reports whether a sweep is in
 // progress.
-func (c *Core) Enforce(inForce storage.Cutoffs) (sweeping bool) {
+func (c *Core) EnforceCutoffs(inForce storage.Cutoffs) (sweeping bool) {
 	if !slices.Equal(inForce, c.sweepCutoffs) {
 		c.sweepCutoffs = inForce
 		c.partitionsLeft = cluster.Partitions
@@ -290,24 +291,24 @@ func (c *Core) Enforce(inForce storage.Cutoffs) (sweeping bool) {
 
 // Replicas gives Sweep access to a node's partitions.
 type Replicas interface {
-	// Entries returns the number of records and tombstones in a partition.
-	Entries(pid int) int64
-	// Free removes the evicted records of a partition. If this node is the master, Free also starts to delete the
+	// EntryCount returns the number of records and tombstones in a partition.
+	EntryCount(pid int) int64
+	// FreeEvicted removes the evicted records of a partition. If this node is the master, FreeEvicted also starts to delete the
 	// records that are covered by the cutoffs in the parameter "deleting". It returns the total number of records that
 	// it has removed or started to delete.
-	Free(pid int, deleting storage.Cutoffs) int
-	// Deletes returns the number of deletes that wait for their reply.
-	Deletes() int
+	FreeEvicted(pid int, deleting storage.Cutoffs) int
+	// PendingDeletes returns the number of deletes that wait for their reply.
+	PendingDeletes() int
 }
 
-// Sweep frees the evicted records of the next partitions. Call it if Enforce has returned true.
+// Sweep frees the evicted records of the next partitions. Call it if EnforceCutoffs has returned true.
 func (c *Core) Sweep(now cluster.Instant, r Replicas) {
-	for work := int64(0); c.partitionsLeft > 0 && work < entriesPerSweep && r.Deletes() < maxPendingDeletes; c.partitionsLeft-- {
+	for work := int64(0); c.partitionsLeft > 0 && work < entriesPerSweep && r.PendingDeletes() < maxPendingDeletes; c.partitionsLeft-- {
 		pid := c.nextPartition
 		c.nextPartition = (pid + 1) % cluster.Partitions
-		entries := r.Entries(pid)
+		entries := r.EntryCount(pid)
 		work += 1 + entries
-		if entries > 0 && r.Free(pid, c.deleteCutoffs) > 0 {
+		if entries > 0 && r.FreeEvicted(pid, c.deleteCutoffs) > 0 {
 			c.activeUntil = now.Add(activePeriod)
 		}
 	}
@@ -316,9 +317,9 @@ func (c *Core) Sweep(now cluster.Instant, r Replicas) {
 	}
 }
 
-// Delay returns the time until the next step. waiting is set if a member has yet to acknowledge a cutoff, and
+// NextStepDelay returns the time until the next step. waiting is set if a member has yet to acknowledge a cutoff, and
 // hasThreshold is set if the node is configured to evict.
-func (c *Core) Delay(waiting, hasThreshold bool) time.Duration {
+func (c *Core) NextStepDelay(waiting, hasThreshold bool) time.Duration {
 	switch {
 	case c.partitionsLeft > 0 && c.nearStopWrites && c.deleteCutoffs == nil:
 		return sweepDelay / 10

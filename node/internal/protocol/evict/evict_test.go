@@ -34,7 +34,7 @@ func newSample(withTTL int) Sample {
 // newLoad describes a resource of 1000 bytes on which writes stop at 900.
 func newLoad(thresholdPct int, used int64) Load {
 	cost := func(size int) int64 { return int64(size) }
-	return Load{Threshold: thresholdPct, Usages: []storage.Usage{{Used: used, Capacity: 900, StopPct: 90, Cost: cost}}}
+	return Load{ThresholdPct: thresholdPct, Usages: []storage.Usage{{Used: used, Capacity: 900, StopPct: 90, Cost: cost}}}
 }
 
 // checkEvicted fails unless the cutoffs evict exactly the want records that are closest to expiry.
@@ -78,7 +78,7 @@ func TestDeclinedReplicasLowerTheThreshold(t *testing.T) {
 	// Four replicas must fit into 85 % of 900 bytes, so three may use 573.75. 98 % of that is 562.3,
 	// which is 6.29 % below 600.
 	var c Core
-	c.SetFills(Fills{Held: 3, Missing: 1, Declined: true})
+	c.SetReplicaCounts(ReplicaCounts{NonEmpty: 3, Missing: 1, Declined: true})
 	s := newSample(1000)
 	checkEvicted(t, c.CheckUsage(0, newLoad(80, 600), func() Sample { return s }), s, 63)
 }
@@ -88,7 +88,7 @@ func TestEvictionStallsAfterFiveSecondsWithoutProgress(t *testing.T) {
 	f := func(at time.Duration, reclaimed uint64, want bool) {
 		t.Helper()
 		l := newLoad(50, 800)
-		l.Reclaimed = reclaimed
+		l.ReclaimedEntries = reclaimed
 		c.CheckUsage(cluster.Instant(at), l, func() Sample { return newSample(1000) })
 		if c.Stalled() != want {
 			t.Errorf("at %v: Stalled() = %v, want %v", at, c.Stalled(), want)
@@ -99,17 +99,17 @@ func TestEvictionStallsAfterFiveSecondsWithoutProgress(t *testing.T) {
 	f(7*time.Second, 1, false)
 }
 
-// fakeReplicas has 1023 entries in each partition, and records the calls of Free.
+// fakeReplicas has 1023 entries in each partition, and records the calls of FreeEvicted.
 type fakeReplicas struct {
 	freed    []int
 	deleting storage.Cutoffs
 }
 
-func (*fakeReplicas) Entries(int) int64 { return 1023 }
+func (*fakeReplicas) EntryCount(int) int64 { return 1023 }
 
-func (*fakeReplicas) Deletes() int { return 0 }
+func (*fakeReplicas) PendingDeletes() int { return 0 }
 
-func (r *fakeReplicas) Free(pid int, deleting storage.Cutoffs) int {
+func (r *fakeReplicas) FreeEvicted(pid int, deleting storage.Cutoffs) int {
 	r.freed = append(r.freed, pid)
 	r.deleting = deleting
 	return 1
@@ -119,7 +119,7 @@ func TestSweepVisitsEachPartitionOnceInBoundedSteps(t *testing.T) {
 	var c Core
 	var r fakeReplicas
 	steps := 0
-	for ; steps <= cluster.Partitions && c.Enforce(storage.Cutoffs{{Expiry: 1, Before: 1}}); steps++ {
+	for ; steps <= cluster.Partitions && c.EnforceCutoffs(storage.Cutoffs{{Expiry: 1, Before: 1}}); steps++ {
 		c.Sweep(0, &r)
 	}
 	visits := len(r.freed)
@@ -135,8 +135,8 @@ func TestSweepVisitsEachPartitionOnceInBoundedSteps(t *testing.T) {
 func TestRecordsAreDeletedIfAMemberDoesNotSupportCutoffs(t *testing.T) {
 	var c Core
 	s := newSample(1000)
-	s.ByDeleting = true
-	if got := c.CheckUsage(0, newLoad(50, 800), func() Sample { return s }); got != nil || !c.Enforce(nil) {
+	s.EvictByDeleting = true
+	if got := c.CheckUsage(0, newLoad(50, 800), func() Sample { return s }); got != nil || !c.EnforceCutoffs(nil) {
 		t.Fatalf("Watch() = %v, want a sweep and no proposal", got)
 	}
 	var r fakeReplicas
@@ -149,32 +149,32 @@ func TestASmallNodeHoldsBack(t *testing.T) {
 	for _, tc := range []struct {
 		name      string
 		used      int64
-		fills     Fills
+		fills     ReplicaCounts
 		others    uint64
 		want      int
 		holdsBack bool
 	}{
-		{"half is enough", 600, Fills{}, 9999, 510, false}, // 98 % of 300 is 294
-		{"more than half is needed", 601, Fills{}, 9999, 0, true},
-		{"the others hold at most twice as much", 800, Fills{}, 600, 633, false}, // 506/800 = 63.25 %
-		{"another holds more than twice as much", 800, Fills{}, 601, 0, true},
-		{"writes are about to stop", 900, Fills{}, 9999, 69, true}, // 98 % of 855 is 837.9
-		{"the usage is above the limit", 1001, Fills{}, 9999, 0, true},
-		{"a third of the replicas is incomplete", 400, Fills{Complete: 2, Incomplete: 1}, 9999, 265, false},
-		{"half of the replicas are incomplete", 400, Fills{Complete: 2, Incomplete: 2}, 9999, 0, true},
+		{"half is enough", 600, ReplicaCounts{}, 9999, 510, false}, // 98 % of 300 is 294
+		{"more than half is needed", 601, ReplicaCounts{}, 9999, 0, true},
+		{"the others hold at most twice as much", 800, ReplicaCounts{}, 600, 633, false}, // 506/800 = 63.25 %
+		{"another holds more than twice as much", 800, ReplicaCounts{}, 601, 0, true},
+		{"writes are about to stop", 900, ReplicaCounts{}, 9999, 69, true}, // 98 % of 855 is 837.9
+		{"the usage is above the limit", 1001, ReplicaCounts{}, 9999, 0, true},
+		{"a third of the replicas is incomplete", 400, ReplicaCounts{Complete: 2, Incomplete: 1}, 9999, 265, false},
+		{"half of the replicas are incomplete", 400, ReplicaCounts{Complete: 2, Incomplete: 2}, 9999, 0, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var c Core
 			s, l := newSample(1000), newLoad(30, tc.used)
-			s.Fills, l.Records, l.OthersCapacity = tc.fills, tc.used, func() uint64 { return tc.others }
+			s.ReplicaCounts, l.Records, l.OthersCapacity = tc.fills, tc.used, func() uint64 { return tc.others }
 			cutoffs, evicted := c.CheckUsage(0, l, func() Sample { return s }), 0
 			for _, e := range s.Entries {
 				if cutoffs.Evicts(&e.Meta) {
 					evicted++
 				}
 			}
-			if evicted < tc.want || evicted > tc.want+min(tc.want, 1) || c.HoldsBack() != tc.holdsBack { // the share is rounded up
-				t.Errorf("%d of 1000 are evicted, HoldsBack() = %v; want %d and %v", evicted, c.HoldsBack(), tc.want, tc.holdsBack)
+			if evicted < tc.want || evicted > tc.want+min(tc.want, 1) || c.IsSuspended() != tc.holdsBack { // the share is rounded up
+				t.Errorf("%d of 1000 are evicted, HoldsBack() = %v; want %d and %v", evicted, c.IsSuspended(), tc.want, tc.holdsBack)
 			}
 		})
 	}
@@ -193,9 +193,9 @@ func TestHoldingBackEndsWithItsCause(t *testing.T) {
 	} {
 		var c Core
 		check(&c, 0, 800, 9999)
-		held := c.HoldsBack()
-		if end(&c); !held || c.HoldsBack() || c.Stalled() {
-			t.Errorf("%s: held back %v, then %v, stalled %v; want only the first", name, held, c.HoldsBack(), c.Stalled())
+		held := c.IsSuspended()
+		if end(&c); !held || c.IsSuspended() || c.Stalled() {
+			t.Errorf("%s: held back %v, then %v, stalled %v; want only the first", name, held, c.IsSuspended(), c.Stalled())
 		}
 	}
 }

@@ -17,15 +17,15 @@ const resendAfter = 250 * time.Millisecond
 // capacityLifetime is how long a member's reported capacity is used. It exceeds the IdleDelay before a reply.
 const capacityLifetime = 2 * time.Second
 
-// Reported summarizes the eviction cutoffs that the members of a View have reported for a namespace.
-type Reported struct {
+// ReportedCutoffs summarizes the eviction cutoffs that the members of a View have reported for a namespace.
+type ReportedCutoffs struct {
 	All storage.Cutoffs // the union over all members
 	// Unsupported is set if a member runs a release that does not know cutoffs.
 	Unsupported bool
 }
 
 // MergeReports merges the cutoffs that the members report for a namespace.
-func MergeReports(members []*partition.MemberReport, name string) (r Reported) {
+func MergeReports(members []*partition.MemberReport, name string) (r ReportedCutoffs) {
 	for _, m := range members {
 		var encoded []byte
 		if ns := m.Namespace(name); ns != nil {
@@ -59,9 +59,9 @@ type peer struct {
 	sentAt       cluster.Instant // when that message was sent
 	wantsReply   bool            // the member waits for a message
 
-	capacity      uint64          // the member's Load.Capacity; zero if its release does not report it
-	capacityUntil cluster.Instant // when capacity becomes outdated
-	askCapacity   bool            // the next Tick requests a message
+	capacity        uint64          // the member's Load.Capacity; zero if its release does not report it
+	capacityUntil   cluster.Instant // when capacity becomes outdated
+	requestCapacity bool            // the next Tick requests a message
 }
 
 // LargestCapacity returns the largest Load.Capacity among the other members, and makes the next Tick request current
@@ -69,7 +69,7 @@ type peer struct {
 func (x *Exchange) LargestCapacity(now cluster.Instant) (largest uint64) {
 	for i := range x.peers {
 		p := &x.peers[i]
-		p.askCapacity = true
+		p.requestCapacity = true
 		largest = max(largest, p.capacity)
 		if now >= p.capacityUntil {
 			largest = math.MaxUint64
@@ -87,7 +87,7 @@ func (x *Exchange) Propose(c storage.Cutoffs) storage.Cutoffs {
 }
 
 // Commit continues the exchange with the members of a new View, all of which know r.All.
-func (x *Exchange) Commit(self cluster.NodeID, v *cluster.View, r Reported) {
+func (x *Exchange) Commit(self cluster.NodeID, v *cluster.View, r ReportedCutoffs) {
 	x.peers = nil
 	for _, m := range v.Members {
 		if m.Node != self && !r.Unsupported {
@@ -96,11 +96,11 @@ func (x *Exchange) Commit(self cluster.NodeID, v *cluster.View, r Reported) {
 	}
 }
 
-// Round holds the messages to send and the cutoffs to enforce after a call of Tick.
-type Round struct {
-	Sends   []Send          // the messages that are due; a lost one is repeated
-	Agreed  storage.Cutoffs // the cutoffs that all members know, which the caller puts in force
-	Waiting bool            // some member has not acknowledged all known cutoffs yet
+// TickResult holds the messages to send and the cutoffs to enforce after a call of Tick.
+type TickResult struct {
+	Sends         []Send          // the messages that are due; a lost one is repeated
+	AgreedCutoffs storage.Cutoffs // the cutoffs that all members know, which the caller puts in force
+	AwaitsAcks    bool            // some member has not acknowledged all known cutoffs yet
 }
 
 // Send is a message to a member. The caller fills in the namespace and the capacity.
@@ -110,19 +110,20 @@ type Send struct {
 }
 
 // Tick returns the messages to send and the cutoffs to put in force.
-func (x *Exchange) Tick(now cluster.Instant) Round {
-	r := Round{Agreed: x.knownCutoffs}
+func (x *Exchange) Tick(now cluster.Instant) TickResult {
+	r := TickResult{AgreedCutoffs: x.knownCutoffs}
 	for i := range x.peers {
 		p := &x.peers[i]
 		lacks := !p.knownCutoffs.Includes(x.knownCutoffs)
 		if lacks {
-			r.Agreed = r.Agreed.Intersect(p.knownCutoffs)
-			r.Waiting = true
+			r.AgreedCutoffs = r.AgreedCutoffs.Intersect(p.knownCutoffs)
+			r.AwaitsAcks = true
 		}
-		if p.wantsReply || p.askCapacity || !slices.Equal(p.sentCutoffs, x.knownCutoffs) || lacks && now.Sub(p.sentAt) >= resendAfter {
+		if p.wantsReply || p.requestCapacity || !slices.Equal(p.sentCutoffs, x.knownCutoffs) || lacks && now.Sub(p.sentAt) >= resendAfter {
 			p.sentCutoffs, p.sentAt = x.knownCutoffs, now
-			r.Sends = append(r.Sends, Send{p.node, wire.Cutoffs{WantReply: lacks || p.askCapacity, Cutoffs: x.knownCutoffs.Append(nil)}})
-			p.wantsReply, p.askCapacity = false, false
+			r.Sends = append(r.Sends, Send{p.node,
+				wire.Cutoffs{WantReply: lacks || p.requestCapacity, Cutoffs: x.knownCutoffs.Append(nil)}})
+			p.wantsReply, p.requestCapacity = false, false
 		}
 	}
 	return r

@@ -32,13 +32,13 @@ func newExchangeCluster(seed uint64) *exchangeCluster {
 		v.Members = append(v.Members, cluster.Member{Node: cluster.NodeID(i + 1)})
 	}
 	for i := range c.members {
-		c.members[i].Commit(cluster.NodeID(i+1), &v, Reported{})
+		c.members[i].Commit(cluster.NodeID(i+1), &v, ReportedCutoffs{})
 	}
 	return c
 }
 
 // tick delivers some messages, and then runs the Tick of member i.
-func (c *exchangeCluster) tick(t *testing.T, now cluster.Instant, i int) Round {
+func (c *exchangeCluster) tick(t *testing.T, now cluster.Instant, i int) TickResult {
 	c.packets = slices.DeleteFunc(c.packets, func(p packet) bool {
 		if c.rand.IntN(4) > 0 {
 			return false
@@ -71,7 +71,7 @@ func TestCutoffsTakeEffectOnlyWhenAllMembersKnowThem(t *testing.T) {
 				proposed = proposed.Union(cutoff)
 				c.members[i].Propose(storage.Cutoffs{cutoff})
 			}
-			agreed[i] = c.tick(t, cluster.Instant(time.Duration(step)*20*time.Millisecond), i).Agreed
+			agreed[i] = c.tick(t, cluster.Instant(time.Duration(step)*20*time.Millisecond), i).AgreedCutoffs
 			for j := range c.members {
 				if known := c.members[j].Propose(nil); !known.Includes(agreed[i]) {
 					t.Fatalf("seed %d: node%d puts %v in force, but node%d knows only %v", seed, i+1, agreed[i], j+1, known)

@@ -77,7 +77,7 @@ func (p *cutoffPlanner) estimateFreedShare(c storage.Cutoffs) (freed, tombstones
 		cost := p.recordCost(r.Size)
 		total += cost
 		switch {
-		case !r.KeepsTombstone && c.Erases(&r.Meta):
+		case !r.KeepsTombstone && c.NeedsNoTombstone(&r.Meta):
 			gone += cost
 		case r.Meta.Tombstone || c.Evicts(&r.Meta):
 			gone += cost - entry

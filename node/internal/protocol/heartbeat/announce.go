@@ -9,7 +9,7 @@ import (
 // that a process is alive and at which address. It takes direct heartbeats to show that two nodes
 // hear each other, and to grant leases. If multicast works and the direct path does not, the link
 // therefore counts as broken.
-func (c *Core) receiveAnnouncement(now cluster.Instant, m *wire.Pulse) {
+func (c *Core) receiveAnnouncement(now cluster.Instant, m *wire.Heartbeat) {
 	p := c.findPeer(m.Node)
 	switch {
 	case m.Addr == "":
@@ -20,7 +20,7 @@ func (c *Core) receiveAnnouncement(now cluster.Instant, m *wire.Pulse) {
 			p.sendSoon(now)
 		}
 		return
-	case m.Inc < p.member.Inc || m.Inc == p.member.Inc && m.Sent <= p.announcementSentAt:
+	case m.Inc < p.member.Inc || m.Inc == p.member.Inc && m.SentAt <= p.announcementSentAt:
 		return
 	}
 	if !p.heard { // p may have a new address, which its response will confirm
@@ -33,7 +33,7 @@ func (c *Core) receiveAnnouncement(now cluster.Instant, m *wire.Pulse) {
 	if m.Inc != p.member.Inc || m.Addr != p.member.Addr {
 		return // the sender has restarted or is a duplicate; its heartbeats will show which
 	}
-	p.announcementSentAt, p.announcementHeardAt = m.Sent, now
+	p.announcementSentAt, p.announcementHeardAt = m.SentAt, now
 	p.portRefusals, p.processExited = 0, false // the process is alive, so a firewall refused the packets
 }
 

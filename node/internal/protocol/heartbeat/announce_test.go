@@ -33,46 +33,46 @@ func TestAQuietPulseSpellsOutNobody(t *testing.T) {
 	b, cs := trio(t)
 	c := cs[0]
 	p := c.buildHeartbeatFor(b.now, c.findPeer(2))
-	if len(p.HearsBits)+len(p.DoubtBits)+len(p.Hears) != 0 || !p.Shared {
-		t.Errorf("a quiet pulse has %d+%d bytes and %v", len(p.HearsBits), len(p.DoubtBits), p.Hears)
+	if len(p.HeardBits)+len(p.SuspectBits)+len(p.HeardNodes) != 0 || !p.SameView {
+		t.Errorf("a quiet pulse has %d+%d bytes and %v", len(p.HeardBits), len(p.SuspectBits), p.HeardNodes)
 	}
 	if got := cs[1].findPeer(1).heardNodes; len(got) != 2 || got[0] != 2 || got[1] != 3 {
 		t.Errorf("node2 takes node1 to hear %v, want [2 3]", got)
 	}
 	c.findPeer(3).timedOut = true
-	if p := c.buildHeartbeatFor(b.now, c.findPeer(2)); len(p.DoubtBits) != 1 {
-		t.Errorf("a doubt is not told: %v", p.DoubtBits)
+	if p := c.buildHeartbeatFor(b.now, c.findPeer(2)); len(p.SuspectBits) != 1 {
+		t.Errorf("a doubt is not told: %v", p.SuspectBits)
 	}
 }
 
 func TestANodeThatDoubtsMeGetsNoLeaseOfMe(t *testing.T) {
 	b, cs := trio(t)
 	c := cs[0]
-	if c.GrantedUntil(2, 1) <= b.now {
+	if c.GrantedLeaseExpiry(2, 1) <= b.now {
 		t.Fatal("node1 has granted nothing to begin with")
 	}
 	c.findPeer(2).suspectedNodes = []cluster.NodeID{1}
 	at := b.now
-	if m := c.buildHeartbeatFor(b.now, c.findPeer(2)); m.EchoInc != 0 || m.EchoSent != 0 {
-		t.Errorf("node1 echoes a node that does not hear it: %d %v", m.EchoInc, m.EchoSent)
+	if m := c.buildHeartbeatFor(b.now, c.findPeer(2)); m.EchoInc != 0 || m.EchoSentAt != 0 {
+		t.Errorf("node1 echoes a node that does not hear it: %d %v", m.EchoInc, m.EchoSentAt)
 	}
-	c.Receive(b.now.Add(50*time.Millisecond), &wire.Pulse{Cluster: 7, To: 1, Node: 2, Inc: 1, Addr: "a2", Seq: 99,
-		Sent: b.now + 1<<40, View: c.view.Key, Doubts: []cluster.NodeID{1}}, "a2")
-	if got := c.GrantedUntil(2, 1); got > at.Add(c.cfg.Lease) {
+	c.Receive(b.now.Add(50*time.Millisecond), &wire.Heartbeat{ClusterHash: 7, To: 1, Node: 2, Inc: 1, Addr: "a2", Seq: 99,
+		SentAt: b.now + 1<<40, View: c.view.Key, Suspects: []cluster.NodeID{1}}, "a2")
+	if got := c.GrantedLeaseExpiry(2, 1); got > at.Add(c.cfg.Lease) {
 		t.Errorf("granted until %v although nothing was echoed since %v", got, at)
 	}
 }
 
 func TestAnnouncementsDiscoverAndProveLifeOnly(t *testing.T) {
-	c := New(0, Config{Self: cluster.Member{Node: 1, Inc: 1, Addr: "a1"}, Cluster: 7, Announce: true, Rand: rand.New(rand.NewPCG(1, 1))})
+	c := New(0, Config{Self: cluster.Member{Node: 1, Inc: 1, Addr: "a1"}, ClusterHash: 7, Multicast: true, Rand: rand.New(rand.NewPCG(1, 1))})
 	c.Tick(0)
-	if e := c.Take(); e.Announce == nil || !e.Announce.IsAnnouncement() || e.Announce.Addr != "a1" {
-		t.Fatalf("no announcement: %+v", e.Announce)
+	if e := c.TakeEffects(); e.Announcement == nil || !e.Announcement.IsAnnouncement() || e.Announcement.Addr != "a1" {
+		t.Fatalf("no announcement: %+v", e.Announcement)
 	}
-	air := &wire.Pulse{Cluster: 7, Node: 2, Inc: 1, Addr: "a2", Sent: 5}
+	air := &wire.Heartbeat{ClusterHash: 7, Node: 2, Inc: 1, Addr: "a2", SentAt: 5}
 	c.Receive(10, air, "x")
-	e := c.Take()
-	if len(e.Heartbeats) != 1 || e.Heartbeats[0].Addr != "a2" || !e.Heartbeats[0].Pulse.Ask {
+	e := c.TakeEffects()
+	if len(e.Heartbeats) != 1 || e.Heartbeats[0].Addr != "a2" || !e.Heartbeats[0].Heartbeat.WantReply {
 		t.Errorf("an unknown node that announces itself is not called: %+v", e.Heartbeats)
 	}
 	if len(c.Peers()) != 0 {
@@ -80,7 +80,7 @@ func TestAnnouncementsDiscoverAndProveLifeOnly(t *testing.T) {
 	}
 	c.Receive(20, air, "x")
 	foreign := *air
-	foreign.Cluster, foreign.Node = 8, 9
+	foreign.ClusterHash, foreign.Node = 8, 9
 	c.Receive(30, &foreign, "x")
 	if c.findPeer(9) != nil {
 		t.Error("a node of another cluster is known")
@@ -95,16 +95,16 @@ func TestANodeThatAnnouncesItselfIsNotTakenForDead(t *testing.T) {
 		b.run(100 * time.Millisecond)
 		sent++
 		for _, c := range cs[:2] {
-			c.Receive(b.now, &wire.Pulse{Cluster: 7, Node: 3, Inc: 1, Addr: "a3", Sent: sent}, "x")
+			c.Receive(b.now, &wire.Heartbeat{ClusterHash: 7, Node: 3, Inc: 1, Addr: "a3", SentAt: sent}, "x")
 		}
 	}
 	for _, e := range b.all {
-		if e.Node == 3 && e.Kind != Appeared && e.Kind != LinkBroken {
+		if e.Node == 3 && e.Kind != PeerAppeared && e.Kind != LinkBroken {
 			t.Errorf("verdict %v over a node that announces itself", e.Kind)
 		}
 	}
 	for _, c := range cs[:2] {
-		if ls := c.BrokenLinks(b.now); len(ls) == 0 || ls[0] != (Link{From: c.self.Node, To: 3}) {
+		if ls := c.BrokenLinks(b.now); len(ls) == 0 || ls[0] != (BrokenLink{From: c.self.Node, To: 3}) {
 			t.Errorf("node%d reports %v, want its broken link to node3", c.self.Node, ls)
 		}
 	}
@@ -113,7 +113,7 @@ func TestANodeThatAnnouncesItselfIsNotTakenForDead(t *testing.T) {
 func TestADeadProcessIsNoBrokenLink(t *testing.T) {
 	b, cs := trio(t)
 	c := cs[0]
-	c.Receive(b.now, &wire.Pulse{Cluster: 7, Node: 3, Inc: 1, Addr: "a3", Sent: 1 << 40}, "x")
+	c.Receive(b.now, &wire.Heartbeat{ClusterHash: 7, Node: 3, Inc: 1, Addr: "a3", SentAt: 1 << 40}, "x")
 	b.down["a3"] = true
 	b.run(300 * time.Millisecond)
 	if c.findPeer(3).heard {
@@ -131,14 +131,14 @@ func TestSeveralRefusalsAtOnceMayBeAFirewall(t *testing.T) {
 		c.PortRefused(b.now, 3)
 		b.now = b.now.Add(probeInterval)
 	}
-	if c.declareLost(b.now, c.findPeer(3), Refused); c.GrantedUntil(3, 1) != 0 {
+	if c.declareLost(b.now, c.findPeer(3), PeerPortClosed); c.GrantedLeaseExpiry(3, 1) != 0 {
 		t.Error("one dead process is waited for")
 	}
 	c.PortRefused(b.now, 2)
-	if c.GrantedUntil(3, 1) == 0 {
+	if c.GrantedLeaseExpiry(3, 1) == 0 {
 		t.Error("two nodes refuse at once, and the lease of the first is not waited for")
 	}
-	if until := c.LeaseUntil(c.view); until != 0 {
+	if until := c.LeaseExpiry(c.view); until != 0 {
 		t.Errorf("a node whom all others refuse holds a lease until %v", until)
 	}
 }
@@ -168,13 +168,13 @@ func TestAWrongAddressIsToldRarely(t *testing.T) {
 	b.addrs[0] = "a1"
 	told, loud := []cluster.Instant{}, 0
 	for now := cluster.Instant(1); now < cluster.Instant(15*time.Minute); now = now.Add(DefaultInterval) {
-		a.Receive(now, &wire.Pulse{Cluster: 7, Node: 2, Inc: 1, Sent: now, Addr: "wrong", Called: "a1", Ask: true}, "right")
+		a.Receive(now, &wire.Heartbeat{ClusterHash: 7, Node: 2, Inc: 1, SentAt: now, Addr: "wrong", SeedAddr: "a1", WantReply: true}, "right")
 		for i := range cluster.Instant(refusalsUntilClosed) {
 			a.PortRefused(now+i*cluster.Instant(probeInterval), 2)
 		}
-		for _, e := range a.Take().Events {
+		for _, e := range a.TakeEffects().Events {
 			switch {
-			case e.Kind == Unanswered:
+			case e.Kind == PeerUnreachable:
 				told = append(told, now)
 				if e.Addr != "wrong" || e.Node != 2 {
 					t.Fatalf("told of %+v, want node 2 at the address it advertises", e)

@@ -18,7 +18,7 @@ const (
 
 // advanceClock returns the reading that the clock c will show after the duration d.
 func advanceClock(c wire.Clock, d time.Duration) wire.Clock {
-	if c.Standing != wire.ClockUnknown {
+	if c.Status != wire.ClockUnknown {
 		c.NodeMS += d.Milliseconds()
 		c.MachineMS += d.Milliseconds()
 	}
@@ -43,14 +43,14 @@ func (c *Core) SetClock(now cluster.Instant, clock wire.Clock) {
 	c.queueDueHeartbeats(now)
 }
 
-// Clocks calls f with the current clock of every node whose heartbeats arrive, in order of ID.
-func (c *Core) Clocks(now cluster.Instant, f func(m cluster.Member, clock wallclock.Peer)) {
+// EachPeerClock calls f with the current clock of every node whose heartbeats arrive, in order of ID.
+func (c *Core) EachPeerClock(now cluster.Instant, f func(m cluster.Member, clock wallclock.Peer)) {
 	for _, p := range c.peers {
 		if p.heard {
 			f(p.member, wallclock.Peer{
-				Clock:   advanceClock(p.clock, time.Duration(now)),
-				Member:  !p.view.IsZero(),
-				Pending: !p.hasClockReading && p.clock.Standing != wire.ClockUnknown,
+				Clock:            advanceClock(p.clock, time.Duration(now)),
+				HasCommittedView: !p.view.IsZero(),
+				ReadingPending:   !p.hasClockReading && p.clock.Status != wire.ClockUnknown,
 			})
 		}
 	}
@@ -59,15 +59,15 @@ func (c *Core) Clocks(now cluster.Instant, f func(m cluster.Member, clock wallcl
 // storePeerClock stores the clock reading in the heartbeat m from p. A heartbeat that was delayed, for
 // example by a pause of this process, makes the sender's clock seem behind. A reading that is behind is
 // therefore stored only if m echoes a heartbeat that this node sent recently, which bounds the delay.
-func (c *Core) storePeerClock(now cluster.Instant, p *peer, m *wire.Pulse) {
-	if m.Clock.Standing == wire.ClockUnknown || c.clock.Standing == wire.ClockUnknown {
+func (c *Core) storePeerClock(now cluster.Instant, p *peer, m *wire.Heartbeat) {
+	if m.Clock.Status == wire.ClockUnknown || c.clock.Status == wire.ClockUnknown {
 		return
 	}
 	before, eligible := p.clock, p.isClockEligible()
 	read := advanceClock(m.Clock, -time.Duration(now))
 	behind := c.clock.NodeMS-read.NodeMS > (c.cfg.ClockTolerance - maxClockReadingAge).Milliseconds()
-	recent := m.EchoInc == c.self.Inc && m.EchoSent >= c.resumedAt && now.Sub(m.EchoSent) <= maxClockReadingAge
-	p.clock.Standing = read.Standing
+	recent := m.EchoInc == c.self.Inc && m.EchoSentAt >= c.resumedAt && now.Sub(m.EchoSentAt) <= maxClockReadingAge
+	p.clock.Status = read.Status
 	if recent || !behind {
 		p.clock, p.hasClockReading = read, true
 	} else {
@@ -76,8 +76,8 @@ func (c *Core) storePeerClock(now cluster.Instant, p *peer, m *wire.Pulse) {
 	}
 	moved := max(abs(p.clock.NodeMS-before.NodeMS), abs(p.clock.MachineMS-before.MachineMS)) >
 		clockChangeThreshold.Milliseconds()
-	c.effects.ClocksChanged = c.effects.ClocksChanged || moved || p.clock.Standing != before.Standing
-	c.effects.Changed = c.effects.Changed || eligible != p.isClockEligible()
+	c.effects.ClocksChanged = c.effects.ClocksChanged || moved || p.clock.Status != before.Status
+	c.effects.PeersChanged = c.effects.PeersChanged || eligible != p.isClockEligible()
 }
 
 func abs(n int64) int64 { return max(n, -n) }
@@ -85,5 +85,5 @@ func abs(n int64) int64 { return max(n, -n) }
 // isClockEligible reports whether the peer's clock allows it to be a member of a view. It is always true
 // for a peer of an older release, which reports no clock.
 func (p *peer) isClockEligible() bool {
-	return p.clock.Standing == wire.ClockUnknown || p.hasClockReading && !p.clock.Withdrawn()
+	return p.clock.Status == wire.ClockUnknown || p.hasClockReading && !p.clock.Withdrawn()
 }

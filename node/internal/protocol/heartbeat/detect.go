@@ -83,8 +83,8 @@ func (c *Core) startRound(now cluster.Instant) {
 	}
 	c.forgetSilentPeers(now)
 	c.warnUnanswered(now)
-	if c.cfg.Announce {
-		c.effects.Announce = c.newHeartbeat(now)
+	if c.cfg.Multicast {
+		c.effects.Announcement = c.newHeartbeat(now)
 	}
 	for _, s := range c.seeds {
 		known := c.findPeer(s.node)
@@ -106,7 +106,7 @@ func (c *Core) warnUnanswered(now cluster.Instant) {
 		warnedRecently := p.warnedAt != 0 && now.Sub(p.warnedAt) < unansweredWarnInterval
 		if unanswered && now.Sub(p.firstHeardAt) >= unansweredWarnDelay && !warnedRecently {
 			p.warnedAt = now
-			c.addEvent(now, p, Unanswered)
+			c.addEvent(now, p, PeerUnreachable)
 		}
 	}
 }
@@ -144,10 +144,10 @@ func (c *Core) detectFailures(now cluster.Instant) {
 		}
 		others, agree := c.corroborateSuspicion(p)
 		switch {
-		case p.portRefusals >= refusalsUntilClosed && (agree || others == 0 || planted.Is(planted.RefusedPortBelievedAlone)):
-			c.declareLost(now, p, Refused)
+		case p.portRefusals >= refusalsUntilClosed && (agree || others == 0 || planted.Is(planted.ClosedPortUnconfirmed)):
+			c.declareLost(now, p, PeerPortClosed)
 		case p.timedOut && (agree || others == 0) && !c.isAnnouncing(now, p):
-			c.declareLost(now, p, Silent)
+			c.declareLost(now, p, PeerSilent)
 		case p.timedOut && silence >= t+t/2:
 			c.declareLost(now, p, LinkBroken)
 		}
@@ -170,7 +170,7 @@ func (c *Core) confirmOneWayLink(p *peer, timedOut bool) {
 	if p.oneWayLinkSince == 0 || p.oneWayLinkConfirmed || !timedOut {
 		return
 	}
-	c.effects.Changed = c.effects.Changed || c.inGracePeriod(p)
+	c.effects.PeersChanged = c.effects.PeersChanged || c.inGracePeriod(p)
 	p.oneWayLinkConfirmed = true
 }
 
@@ -185,7 +185,7 @@ func (c *Core) confirmOneWayLink(p *peer, timedOut bool) {
 func (c *Core) inGracePeriod(p *peer) bool {
 	return p.heard && p.oneWayLinkSince != 0 && !p.oneWayLinkConfirmed &&
 		!p.heardListIsPartial && !containsSorted(p.heardNodes, c.self.Node) &&
-		c.view != nil && c.view.Has(p.member.Node, p.member.Inc) && !planted.Is(planted.OldNewsOfSelfBelieved)
+		c.view != nil && c.view.Has(p.member.Node, p.member.Inc) && !planted.Is(planted.NoOneWayLinkGrace)
 }
 
 // corroborateSuspicion looks for a second opinion on p. others is the number of other peers that are heard and not
@@ -205,7 +205,7 @@ func (c *Core) corroborateSuspicion(p *peer) (others int, agree bool) {
 // declareLost marks p, which was heard, as lost.
 func (c *Core) declareLost(now cluster.Instant, p *peer, why EventKind) {
 	p.heard, p.timedOut, p.missedRounds = false, false, 0
-	p.processExited, p.portClosed = why == Refused || why == Left, why == Refused
+	p.processExited, p.portClosed = why == PeerPortClosed || why == PeerLeft, why == PeerPortClosed
 	if p.processExited {
 		p.announcementHeardAt = 0 // an earlier announcement does not prove that p is alive
 	}
@@ -249,7 +249,7 @@ func (c *Core) detectFirewall(now cluster.Instant) {
 
 // reportPeersChanged notifies the caller and the peers that the set of heard nodes has changed.
 func (c *Core) reportPeersChanged(now cluster.Instant) {
-	c.effects.Changed = true
+	c.effects.PeersChanged = true
 	c.notifyPeers(now)
 }
 
@@ -264,54 +264,54 @@ func (c *Core) queueDueHeartbeats(now cluster.Instant) {
 		if p.portRefusals > 0 && p.portRefusals < refusalsUntilClosed {
 			p.nextSendAt = now.Add(probeInterval)
 		}
-		c.effects.Heartbeats = append(c.effects.Heartbeats, Outgoing{Node: p.member.Node, Addr: p.member.Addr, Pulse: m})
+		c.effects.Heartbeats = append(c.effects.Heartbeats, Outgoing{Node: p.member.Node, Addr: p.member.Addr, Heartbeat: m})
 	}
 }
 
 // newHeartbeat returns a heartbeat with the fields that do not depend on the destination.
-func (c *Core) newHeartbeat(now cluster.Instant) *wire.Pulse {
+func (c *Core) newHeartbeat(now cluster.Instant) *wire.Heartbeat {
 	c.lastSentStamp = max(now, c.lastSentStamp+1)
-	return &wire.Pulse{
-		Cluster:  c.cfg.Cluster,
-		Node:     c.self.Node,
-		Inc:      c.self.Inc,
-		Rack:     c.self.Rack,
-		Quiesced: c.self.Quiesced,
-		Leaving:  c.leaving,
-		Frozen:   c.frozen,
-		Addr:     c.self.Addr,
-		Origin:   c.encodedOrigin,
-		Sent:     c.lastSentStamp,
-		View:     viewKeyOf(c.view),
-		Clock:    advanceClock(c.clock, time.Duration(now)),
+	return &wire.Heartbeat{
+		ClusterHash: c.cfg.ClusterHash,
+		Node:        c.self.Node,
+		Inc:         c.self.Inc,
+		Rack:        c.self.Rack,
+		Quiesced:    c.self.Quiesced,
+		Leaving:     c.leaving,
+		Frozen:      c.frozen,
+		Addr:        c.self.Addr,
+		Origin:      c.encodedOrigin,
+		SentAt:      c.lastSentStamp,
+		View:        viewKeyOf(c.view),
+		Clock:       advanceClock(c.clock, time.Duration(now)),
 	}
 }
 
 func (c *Core) contactSeed(now cluster.Instant, s *seed) {
 	m := c.newHeartbeat(now)
-	m.Called, m.Ask = s.addr, true
-	c.effects.Heartbeats = append(c.effects.Heartbeats, Outgoing{Addr: s.addr, Pulse: m})
+	m.SeedAddr, m.WantReply = s.addr, true
+	c.effects.Heartbeats = append(c.effects.Heartbeats, Outgoing{Addr: s.addr, Heartbeat: m})
 }
 
 // buildHeartbeatFor builds the next heartbeat for p.
-func (c *Core) buildHeartbeatFor(now cluster.Instant, p *peer) *wire.Pulse {
+func (c *Core) buildHeartbeatFor(now cluster.Instant, p *peer) *wire.Heartbeat {
 	m := c.newHeartbeat(now)
 	p.sendSeq++
 	m.To, m.Seq = p.member.Node, p.sendSeq
 	if c.peerHearsThisNode(p) {
-		m.EchoInc, m.EchoSent = p.member.Inc, p.lastHeartbeatSentAt
+		m.EchoInc, m.EchoSentAt = p.member.Inc, p.lastHeartbeatSentAt
 		if !c.frozen && !p.clock.Withdrawn() {
 			p.grantedLeaseStart = p.lastHeardAt
 		}
 	}
-	m.Ask, p.wantResponse = p.wantResponse, false
-	m.Called, p.seedAddr = p.seedAddr, ""
-	if c.clock.Withdrawn() && p.heard && p.clock.Standing == wire.ClockUnknown {
+	m.WantReply, p.wantResponse = p.wantResponse, false
+	m.SeedAddr, p.seedAddr = p.seedAddr, ""
+	if c.clock.Withdrawn() && p.heard && p.clock.Status == wire.ClockUnknown {
 		return m // an older release excludes a node that reports no peers
 	}
 	// Shared means that both nodes have committed the same View, so m can refer to that View's members.
-	m.Shared = c.view != nil && p.heard && p.view == c.view.Key
-	if m.Shared {
+	m.SameView = c.view != nil && p.heard && p.view == c.view.Key
+	if m.SameView {
 		m.Origin = ""
 	}
 	c.addHeardPeersTo(m)
@@ -328,13 +328,13 @@ func (c *Core) peerHearsThisNode(p *peer) bool {
 // addHeardPeersTo lists in m the nodes that this node hears and suspects. The list is empty if exactly
 // the members of the shared View are heard and none is suspected. A node's traffic therefore grows
 // linearly with the number of members, not quadratically.
-func (c *Core) addHeardPeersTo(m *wire.Pulse) {
-	if m.Shared && c.hearsExactlyView() {
+func (c *Core) addHeardPeersTo(m *wire.Heartbeat) {
+	if m.SameView && c.hearsExactlyView() {
 		return
 	}
-	if m.Shared {
+	if m.SameView {
 		n := (len(c.view.Members) + 7) / 8
-		m.HearsBits, m.DoubtBits = make([]byte, n), make([]byte, n)
+		m.HeardBits, m.SuspectBits = make([]byte, n), make([]byte, n)
 	}
 	for _, q := range c.peers {
 		if q.heard {
@@ -364,19 +364,19 @@ func (p *peer) isSuspect() bool { return p.timedOut || p.portRefusals > 0 }
 
 // addMissingAddresses adds to m, as far as they fit, the addresses of the nodes that this node hears and
 // p does not. The next report of p shows which nodes it still does not hear.
-func (c *Core) addMissingAddresses(m *wire.Pulse, p *peer) {
-	used := fixedHeartbeatBytes + wire.MaxClock + len(m.Addr) + len(m.Called)
-	used += 8*(len(m.Hears)+len(m.Doubts)) + 2*len(m.HearsBits)
-	free := wire.MaxPulse - used
+func (c *Core) addMissingAddresses(m *wire.Heartbeat, p *peer) {
+	used := fixedHeartbeatBytes + wire.MaxClockBytes + len(m.Addr) + len(m.SeedAddr)
+	used += 8*(len(m.HeardNodes)+len(m.Suspects)) + 2*len(m.HeardBits)
+	free := wire.MaxHeartbeatBytes - used
 	slots := wire.MaxEndpoints - 2 // the clock may take two endpoint slots
 	if m.Origin != "" {
 		free -= fixedEndpointBytes + len(m.Origin)
 		slots--
 	}
 	add := func(n cluster.NodeID, addr string) {
-		if size := fixedEndpointBytes + len(addr); size <= free && len(m.Known) < slots {
+		if size := fixedEndpointBytes + len(addr); size <= free && len(m.Endpoints) < slots {
 			free -= size
-			m.Known = append(m.Known, wire.Endpoint{Node: n, Addr: addr})
+			m.Endpoints = append(m.Endpoints, wire.Endpoint{Node: n, Addr: addr})
 		}
 	}
 	if p.duplicateAddr != "" {
@@ -398,24 +398,24 @@ const (
 )
 
 // addHeardPeerTo lists in m that this node hears q, and whether it suspects q.
-func (c *Core) addHeardPeerTo(m *wire.Pulse, q *peer) {
+func (c *Core) addHeardPeerTo(m *wire.Heartbeat, q *peer) {
 	doubted := q.isSuspect()
-	if m.Shared {
+	if m.SameView {
 		if i := c.view.Index(q.member.Node); i >= 0 {
-			m.HearsBits[i/8] |= 1 << (i % 8)
+			m.HeardBits[i/8] |= 1 << (i % 8)
 			if doubted {
-				m.DoubtBits[i/8] |= 1 << (i % 8)
+				m.SuspectBits[i/8] |= 1 << (i % 8)
 			}
 			return
 		}
 	}
-	if len(m.Hears) < wire.MaxListed {
-		m.Hears = append(m.Hears, q.member.Node)
+	if len(m.HeardNodes) < wire.MaxHeardNodes {
+		m.HeardNodes = append(m.HeardNodes, q.member.Node)
 	} else {
-		m.Partial = true
+		m.HeardListPartial = true
 	}
-	if doubted && len(m.Doubts) < wire.MaxDoubted {
-		m.Doubts = append(m.Doubts, q.member.Node)
+	if doubted && len(m.Suspects) < wire.MaxSuspects {
+		m.Suspects = append(m.Suspects, q.member.Node)
 	}
 }
 

@@ -1,4 +1,4 @@
-// Package heartbeat is the failure detector. It sends heartbeats (wire.Pulse), detects silent nodes
+// Package heartbeat is the failure detector. It sends heartbeats (wire.Heartbeat), detects silent nodes
 // and closed ports, and grants and holds read leases. Package membership uses Peers to choose the
 // members. This package opens no socket.
 //
@@ -9,7 +9,7 @@
 // Invariant: a node's lease in a View expires before the other members can commit a View without
 // that node. A node holds a lease while every member echoes its heartbeats, in the same View and
 // without being frozen. The lease starts when the echoed heartbeat was sent. A member that
-// freezes reports when the leases that it granted expire (GrantedUntil), and the proposer waits
+// freezes reports when the leases that it granted expire (GrantedLeaseExpiry), and the proposer waits
 // until then.
 //
 // Start reading at Core, then Receive (receive.go) and Tick (detect.go).
@@ -76,8 +76,8 @@ const (
 
 // Config configures a Core. A zero duration selects the default.
 type Config struct {
-	Self    cluster.Member
-	Cluster uint64 // hash of the cluster's name
+	Self        cluster.Member
+	ClusterHash uint64 // hash of the cluster's name
 	// Interval is the time between heartbeats. The default is DefaultInterval.
 	Interval time.Duration
 	// Timeout is the silence after which a peer is suspected. The default is 6 intervals. Observed
@@ -88,10 +88,10 @@ type Config struct {
 	// Seeds are the addresses to contact until their nodes are known.
 	Seeds []string
 	// FormerMembers are the members of the last View before this node restarted. They are contacted like
-	// seeds, and Closed reports which of them have exited.
+	// seeds, and IsPortClosed reports which of them have exited.
 	FormerMembers []cluster.Member
-	// Announce adds an announcement for a multicast group to each round of heartbeats.
-	Announce bool
+	// Multicast adds an announcement for a multicast group to each round of heartbeats.
+	Multicast bool
 	// Rand is required. It staggers the heartbeats of nodes that started together.
 	Rand *rand.Rand
 	// ClockTolerance is the largest offset at which two clocks count as agreeing; zero means
@@ -109,7 +109,7 @@ func (c Config) withDefaults() Config {
 
 // Core is the heartbeat state machine of one node. One goroutine owns it.
 // Call Receive, PortRefused and the setters as things happen, Tick when Deadline
-// is due, and Take after each.
+// is due, and TakeEffects after each.
 type Core struct {
 	cfg     Config
 	self    cluster.Member
@@ -122,7 +122,7 @@ type Core struct {
 	seeds              []*seed
 	nextRoundAt        cluster.Instant // when the next round of regular heartbeats is due
 	roundCount         uint64          // the number of rounds so far
-	lastSentStamp      cluster.Instant // the Sent field of the newest heartbeat; strictly increasing
+	lastSentStamp      cluster.Instant // the SentAt field of the newest heartbeat; strictly increasing
 	lastPauseCheck     cluster.Instant // when checkPause last ran
 	healthScore        int             // how often this node ran late recently, at most maxHealthScore
 	healthDecayRound   uint64          // the value of roundCount at which healthScore decreases by one
@@ -130,7 +130,7 @@ type Core struct {
 	resumedAt          cluster.Instant // when the machine last resumed from a suspension
 	duplicateOfSelf    duplicateProcess
 	clock              wire.Clock // this node's time at the monotonic clock's zero; see SetClock
-	encodedOrigin      string     // this node's encoded cluster identity, sent as wire.Pulse.Origin
+	encodedOrigin      string     // this node's encoded cluster identity, sent as wire.Heartbeat.Origin
 
 	effects Effects
 }
@@ -147,7 +147,7 @@ type peer struct {
 	outboundState
 
 	receivedSeq         uint64          // the highest sequence number received, for counting losses
-	lastHeartbeatSentAt cluster.Instant // the Sent field of the peer's newest heartbeat, which this node echoes
+	lastHeartbeatSentAt cluster.Instant // the SentAt field of the peer's newest heartbeat, which this node echoes
 	lastHeardAt         cluster.Instant // when the peer's newest heartbeat arrived
 	arrivals            arrivalStats
 
@@ -159,12 +159,12 @@ type peer struct {
 	leaseView  cluster.ViewKey
 	leaseStart cluster.Instant
 
-	// clock is the peer's clock reading at the zero of this node's monotonic clock. Its Standing comes
+	// clock is the peer's clock reading at the zero of this node's monotonic clock. Its Status comes
 	// from the newest heartbeat. Its times are valid only if hasClockReading is set.
 	clock           wire.Clock
 	hasClockReading bool
 
-	announcementSentAt  cluster.Instant // the Sent field of the peer's newest announcement
+	announcementSentAt  cluster.Instant // the SentAt field of the peer's newest announcement
 	announcementHeardAt cluster.Instant // when the peer's newest announcement arrived, or zero
 
 	// These fields detect a peer that never receives this node's responses; see warnUnanswered.
@@ -191,7 +191,7 @@ type liveness struct {
 
 	// silentSince is the start of the peer's silence: lastHeardAt, or the end of a later pause of this node.
 	silentSince cluster.Instant
-	// linkCutAt is nonzero while the peer's heartbeats are ignored (see SetCut). It is the time of the cut,
+	// linkCutAt is nonzero while the peer's heartbeats are ignored (see SetLinkCut). It is the time of the cut,
 	// or of the last ignored heartbeat.
 	linkCutAt cluster.Instant
 
@@ -236,8 +236,8 @@ type seed struct {
 
 // duplicateProcess tracks another process that uses this node's ID.
 type duplicateProcess struct {
-	lastHeartbeatSentAt cluster.Instant // the Sent field of the duplicate's newest heartbeat, on the duplicate's clock
-	heartbeatCount      int             // the number of the duplicate's heartbeats in which Sent increased
+	lastHeartbeatSentAt cluster.Instant // the SentAt field of the duplicate's newest heartbeat, on the duplicate's clock
+	heartbeatCount      int             // the number of the duplicate's heartbeats in which SentAt increased
 	contactedAt         cluster.Instant // when this process last contacted the duplicate
 	noLeaseUntil        cluster.Instant // if nonzero, the duplicate is older, and this process holds no lease until then
 }
@@ -259,9 +259,9 @@ func New(now cluster.Instant, cfg Config) *Core {
 	return c
 }
 
-// Closed reports whether node n is known not to run at its last known address, because the port
+// IsPortClosed reports whether node n is known not to run at its last known address, because the port
 // refuses packets or the node announced its exit.
-func (c *Core) Closed(n cluster.NodeID) bool {
+func (c *Core) IsPortClosed(n cluster.NodeID) bool {
 	p := c.findPeer(n)
 	return p != nil && !p.heard && (p.processExited || p.refusalsBeforeHeard >= refusalsUntilClosed)
 }
@@ -273,7 +273,7 @@ func (c *Core) SetView(now cluster.Instant, v *cluster.View, frozen bool) {
 	changed := viewKeyOf(v) != viewKeyOf(c.view)
 	if changed {
 		for _, p := range c.peers {
-			c.effects.Changed = c.effects.Changed || c.inGracePeriod(p) // the peer's entry in Peers depends on the View
+			c.effects.PeersChanged = c.effects.PeersChanged || c.inGracePeriod(p) // the peer's entry in Peers depends on the View
 		}
 	}
 	c.view, c.frozen = v, frozen
@@ -290,14 +290,14 @@ func (c *Core) SetView(now cluster.Instant, v *cluster.View, frozen bool) {
 }
 
 // Freeze ends the granting of leases, because the node is about to accept a
-// ballot. Call it from membership's Host.Freeze: GrantedUntil is read right
+// ballot. Call it from membership's Host.Freeze: GrantedLeaseExpiry is read right
 // after. SetView ends the freeze.
 func (c *Core) Freeze() { c.frozen = true }
 
-// SetCut marks the link to node n as cut, or clears that mark. The caller cuts a link whose connections fail although
+// SetLinkCut marks the link to node n as cut, or clears that mark. The caller cuts a link whose connections fail although
 // heartbeats still arrive. While n is cut, its heartbeats are ignored, so the link counts as broken. The cut does not
 // apply to a new incarnation of n.
-func (c *Core) SetCut(now cluster.Instant, n cluster.NodeID, cut bool) {
+func (c *Core) SetLinkCut(now cluster.Instant, n cluster.NodeID, cut bool) {
 	if p := c.findPeer(n); p != nil {
 		p.linkCutAt = 0
 		if cut {
@@ -306,7 +306,7 @@ func (c *Core) SetCut(now cluster.Instant, n cluster.NodeID, cut bool) {
 	}
 }
 
-// Exclude is like SetCut, for a process that must not share a View with this node. The process is declared
+// Exclude is like SetLinkCut, for a process that must not share a View with this node. The process is declared
 // lost immediately.
 func (c *Core) Exclude(now cluster.Instant, n cluster.NodeID, inc cluster.Incarnation) {
 	p := c.findPeer(n)
@@ -319,13 +319,13 @@ func (c *Core) Exclude(now cluster.Instant, n cluster.NodeID, inc cluster.Incarn
 	}
 }
 
-// Lease returns the duration of a lease.
-func (c *Core) Lease() time.Duration { return c.cfg.Lease }
+// LeaseDuration returns the duration of a lease.
+func (c *Core) LeaseDuration() time.Duration { return c.cfg.Lease }
 
 // HealthScore returns a number from 0 to 4 that rises while this node runs late, for example because it lacks CPU time.
 func (c *Core) HealthScore() int { return c.healthScore }
 
-// CutPeers returns the nodes whose heartbeats are ignored (see SetCut), with their last known addresses.
+// CutPeers returns the nodes whose heartbeats are ignored (see SetLinkCut), with their last known addresses.
 func (c *Core) CutPeers() (list []cluster.Member) {
 	for _, p := range c.peers {
 		if p.linkCutAt != 0 {
@@ -353,29 +353,29 @@ func (c *Core) SetLeaving(now cluster.Instant) {
 	}
 }
 
-// Goodbye queues the final heartbeats, which make the peers drop this node immediately. The node
+// SendGoodbye queues the final heartbeats, which make the peers drop this node immediately. The node
 // must already have stopped serving.
-func (c *Core) Goodbye(now cluster.Instant) {
+func (c *Core) SendGoodbye(now cluster.Instant) {
 	for _, p := range c.peers {
 		if p.heard {
 			m := c.buildHeartbeatFor(now, p)
 			m.Goodbye, m.Leaving = true, true
-			c.effects.Heartbeats = append(c.effects.Heartbeats, Outgoing{Node: p.member.Node, Addr: p.member.Addr, Pulse: m})
+			c.effects.Heartbeats = append(c.effects.Heartbeats, Outgoing{Node: p.member.Node, Addr: p.member.Addr, Heartbeat: m})
 		}
 	}
 }
 
 // Peer is a node that is heard, with the state that it reports.
 type Peer struct {
-	Member         cluster.Member // as the peer describes itself; Quiesced is also set if the peer is leaving
-	View           cluster.ViewKey
-	Frozen         bool
-	Partial        bool             // Hears may be incomplete
-	KnowsDuplicate bool             // the peer hears another process with this node's ID instead of this process
-	Hears          []cluster.NodeID // the nodes that the peer hears, sorted; read-only
+	Member           cluster.Member // as the peer describes itself; Quiesced is also set if the peer is leaving
+	View             cluster.ViewKey
+	Frozen           bool
+	HeardListPartial bool             // Hears may be incomplete
+	KnowsDuplicate   bool             // the peer hears another process with this node's ID instead of this process
+	HeardNodes       []cluster.NodeID // the nodes that the peer hears, sorted; read-only
 }
 
-// Peers returns every node that this node hears, in ascending order of ID. The Hears lists show
+// Peers returns every node that this node hears, in ascending order of ID. The HeardNodes lists show
 // whether they hear this node and each other. A member of the View that has only just stopped
 // hearing this node still counts as hearing it; see inGracePeriod. Nodes whose clocks keep them out
 // of service are omitted.
@@ -391,29 +391,29 @@ func (c *Core) Peers() []Peer {
 			hears = slices.Insert(slices.Clone(hears), i, c.self.Node)
 		}
 		ps = append(ps, Peer{
-			Member:         p.member,
-			View:           p.view,
-			Frozen:         p.frozen,
-			Partial:        p.heardListIsPartial,
-			KnowsDuplicate: p.knowsOurDuplicate,
-			Hears:          hears,
+			Member:           p.member,
+			View:             p.view,
+			Frozen:           p.frozen,
+			HeardListPartial: p.heardListIsPartial,
+			KnowsDuplicate:   p.knowsOurDuplicate,
+			HeardNodes:       hears,
 		})
 	}
 	return ps
 }
 
-// Link is a broken link: From does not hear To, although To is alive. The evidence is that another
+// BrokenLink is a broken link: From does not hear To, although To is alive. The evidence is that another
 // node hears To, or that To announces itself to the multicast group.
-type Link struct{ From, To cluster.NodeID }
+type BrokenLink struct{ From, To cluster.NodeID }
 
 // BrokenLinks lists all broken links that this node knows of, for the operator. Both ends list a broken
 // link, even if both are still members of the View.
-func (c *Core) BrokenLinks(now cluster.Instant) []Link {
-	var ls []Link
+func (c *Core) BrokenLinks(now cluster.Instant) []BrokenLink {
+	var ls []BrokenLink
 	for _, p := range c.peers {
 		if !p.heard {
 			if p.member.Inc != 0 && (c.heardByOthers(p) || c.isAnnouncing(now, p)) {
-				ls = append(ls, Link{From: c.self.Node, To: p.member.Node})
+				ls = append(ls, BrokenLink{From: c.self.Node, To: p.member.Node})
 			}
 			continue
 		}
@@ -421,11 +421,11 @@ func (c *Core) BrokenLinks(now cluster.Instant) []Link {
 			continue
 		}
 		if !containsSorted(p.heardNodes, c.self.Node) {
-			ls = append(ls, Link{From: p.member.Node, To: c.self.Node})
+			ls = append(ls, BrokenLink{From: p.member.Node, To: c.self.Node})
 		}
 		for _, q := range c.peers {
 			if q != p && q.member.Inc != 0 && (q.heard || c.heardByOthers(q)) && !containsSorted(p.heardNodes, q.member.Node) {
-				ls = append(ls, Link{From: p.member.Node, To: q.member.Node})
+				ls = append(ls, BrokenLink{From: p.member.Node, To: q.member.Node})
 			}
 		}
 	}
@@ -442,10 +442,10 @@ func (c *Core) heardByOthers(p *peer) bool {
 	return false
 }
 
-// LeaseUntil returns the time until which this node may serve reads as a member of v. It is zero if the node
+// LeaseExpiry returns the time until which this node may serve reads as a member of v. It is zero if the node
 // holds no lease, and Never if it is the only member. A process that knows of another process with its ID
 // holds no lease, even as the only member. Compare the result with the clock after reading the record.
-func (c *Core) LeaseUntil(v *cluster.View) cluster.Instant {
+func (c *Core) LeaseExpiry(v *cluster.View) cluster.Instant {
 	if v == nil || c.view == nil || v.Key != c.view.Key || !v.Has(c.self.Node, c.self.Inc) {
 		return 0
 	}
@@ -467,14 +467,14 @@ func (c *Core) LeaseUntil(v *cluster.View) cluster.Instant {
 	return until
 }
 
-// GrantedUntil returns when the lease that this node has granted to incarnation inc of node n
+// GrantedLeaseExpiry returns when the lease that this node has granted to incarnation inc of node n
 // expires, or zero if there is none. The result is an upper bound, because n sent the echoed
 // heartbeat before this node received it.
 //
 // A node that reports that it does not hear this node, or suspects it, gets no echo. Its lease has
 // therefore expired by the time the link is declared broken, and the frozen members need not wait
 // for it.
-func (c *Core) GrantedUntil(n cluster.NodeID, inc cluster.Incarnation) cluster.Instant {
+func (c *Core) GrantedLeaseExpiry(n cluster.NodeID, inc cluster.Incarnation) cluster.Instant {
 	p := c.findPeer(n)
 	if p == nil || p.member.Inc != inc || p.processExited || p.grantedLeaseStart == 0 {
 		return 0
@@ -483,27 +483,27 @@ func (c *Core) GrantedUntil(n cluster.NodeID, inc cluster.Incarnation) cluster.I
 }
 
 // Effects is the work that the caller must do: send the heartbeats in any order, then pass Peers to
-// membership if Changed is set, then log the events.
+// membership if PeersChanged is set, then log the events.
 type Effects struct {
 	Heartbeats []Outgoing
-	// Announce, if not nil, goes to the multicast group.
-	Announce *wire.Pulse
-	Changed  bool // the result of Peers has changed since the last Take, apart from arrival times
-	// ClocksChanged means that the result of Clocks has changed since the last Take, apart from the clocks'
+	// Announcement, if not nil, goes to the multicast group.
+	Announcement *wire.Heartbeat
+	PeersChanged bool // the result of Peers has changed since the last TakeEffects, apart from arrival times
+	// ClocksChanged means that the result of EachPeerClock has changed since the last TakeEffects, apart from the clocks'
 	// normal advance.
 	ClocksChanged bool
 	Events        []Event
-	// DuplicateSelf is the address of an older process that uses this node's ID, if there is one.
+	// DuplicateSelfAddr is the address of an older process that uses this node's ID, if there is one.
 	// This process must then not serve.
-	DuplicateSelf string
+	DuplicateSelfAddr string
 }
 
 // Outgoing is a heartbeat to send to Addr. Node is zero for a seed whose node is unknown. Otherwise
 // the caller reports a closed port with PortRefused(now, Node).
 type Outgoing struct {
-	Node  cluster.NodeID
-	Addr  string
-	Pulse *wire.Pulse
+	Node      cluster.NodeID
+	Addr      string
+	Heartbeat *wire.Heartbeat
 }
 
 // EventKind is the type of a change in a peer's state.
@@ -511,15 +511,15 @@ type EventKind uint8
 
 // These are the values of EventKind, which are used in logs and counters.
 const (
-	Appeared    EventKind = iota + 1 // the peer's first heartbeat, or its first since it was lost
-	Restarted                        // another incarnation of the peer has taken over
-	Silent                           // the peer is lost, and no node hears it
-	LinkBroken                       // the peer is lost to this node, but other nodes hear it
-	Refused                          // the peer is lost: its port is closed, and a second member agrees
-	Left                             // the peer has announced its exit
-	Paused                           // this node itself was paused; Node is its own ID
-	DuplicateID                      // the peer reports another process with this node's ID
-	Unanswered                       // the peer keeps sending heartbeats, but never receives the responses sent to Addr
+	PeerAppeared    EventKind = iota + 1 // the peer's first heartbeat, or its first since it was lost
+	PeerRestarted                        // another incarnation of the peer has taken over
+	PeerSilent                           // the peer is lost, and no node hears it
+	LinkBroken                           // the peer is lost to this node, but other nodes hear it
+	PeerPortClosed                       // the peer is lost: its port is closed, and a second member agrees
+	PeerLeft                             // the peer has announced its exit
+	SelfPaused                           // this node itself was paused; Node is its own ID
+	DuplicateID                          // the peer reports another process with this node's ID
+	PeerUnreachable                      // the peer keeps sending heartbeats, but never receives the responses sent to Addr
 )
 
 var eventNames = [...]string{
@@ -541,14 +541,15 @@ type Event struct {
 	Recurring bool
 }
 
-// HasEffects reports whether Take has anything to return.
+// HasEffects reports whether TakeEffects has anything to return.
 func (c *Core) HasEffects() bool {
 	e := &c.effects
-	return e.Changed || e.ClocksChanged || len(e.Heartbeats) > 0 || len(e.Events) > 0 || e.Announce != nil || e.DuplicateSelf != ""
+	return e.PeersChanged || e.ClocksChanged || len(e.Heartbeats) > 0 || len(e.Events) > 0 ||
+		e.Announcement != nil || e.DuplicateSelfAddr != ""
 }
 
-// Take returns the effects since the last Take and forgets them.
-func (c *Core) Take() Effects {
+// TakeEffects returns the effects since the last TakeEffects and forgets them.
+func (c *Core) TakeEffects() Effects {
 	e := c.effects
 	c.effects = Effects{}
 	return e

@@ -29,7 +29,7 @@ func newBus(t *testing.T) *bus {
 }
 
 func (b *bus) add(id cluster.NodeID, inc cluster.Incarnation, addr string, seeds ...string) *Core {
-	c := New(b.now, Config{Self: cluster.Member{Node: id, Inc: inc, Addr: addr}, Cluster: 7, Seeds: seeds,
+	c := New(b.now, Config{Self: cluster.Member{Node: id, Inc: inc, Addr: addr}, ClusterHash: 7, Seeds: seeds,
 		Rand: rand.New(rand.NewPCG(uint64(id), uint64(inc)))})
 	b.cores, b.addrs = append(b.cores, c), append(b.addrs, addr)
 	return c
@@ -48,10 +48,10 @@ func (b *bus) run(d time.Duration) {
 				continue
 			}
 			c.Tick(b.now)
-			e := c.Take()
+			e := c.TakeEffects()
 			b.all = append(b.all, e.Events...)
-			if e.DuplicateSelf != "" {
-				b.dup[i] = e.DuplicateSelf
+			if e.DuplicateSelfAddr != "" {
+				b.dup[i] = e.DuplicateSelfAddr
 			}
 			for _, o := range e.Heartbeats {
 				air = append(air, flight{i, o})
@@ -64,7 +64,7 @@ func (b *bus) run(d time.Duration) {
 }
 
 func (b *bus) deliver(from int, o Outgoing) {
-	m, err := wire.ParsePulse(o.Pulse.Append(nil))
+	m, err := wire.ParseHeartbeat(o.Heartbeat.Append(nil))
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -94,8 +94,8 @@ func TestNodesFindEachOtherThroughOneSeed(t *testing.T) {
 			t.Errorf("node%d hears %v, want the 5 others", c.self.Node, ids(c))
 		}
 		for _, p := range c.Peers() {
-			if len(p.Hears) != 5 {
-				t.Errorf("node%d: %v reports to hear %v", c.self.Node, p.Member.Node, p.Hears)
+			if len(p.HeardNodes) != 5 {
+				t.Errorf("node%d: %v reports to hear %v", c.self.Node, p.Member.Node, p.HeardNodes)
 			}
 		}
 	}
@@ -133,26 +133,26 @@ func TestLeaseNeedsTheEchoOfAllMembersUnderTheSameView(t *testing.T) {
 		Members: []cluster.Member{{Node: 2, Inc: 1, Addr: "a2"}, {Node: 1, Inc: 1, Addr: "a1"}}}
 	a.SetView(b.now, v, false)
 	b.run(200 * time.Millisecond)
-	if got := a.LeaseUntil(v); got != 0 {
+	if got := a.LeaseExpiry(v); got != 0 {
 		t.Errorf("lease until %v while the other member holds no View, want none", got)
 	}
 	c.SetView(b.now, v, false)
 	b.run(10 * time.Millisecond)
-	if a.LeaseUntil(v) <= b.now || c.LeaseUntil(v) <= b.now {
-		t.Errorf("no lease 10 ms after both committed: %v, %v at %v", a.LeaseUntil(v), c.LeaseUntil(v), b.now)
+	if a.LeaseExpiry(v) <= b.now || c.LeaseExpiry(v) <= b.now {
+		t.Errorf("no lease 10 ms after both committed: %v, %v at %v", a.LeaseExpiry(v), c.LeaseExpiry(v), b.now)
 	}
 	c.SetView(b.now, v, true)
 	frozen := b.now
 	b.run(time.Second)
-	if got, bound := a.LeaseUntil(v), frozen.Add(a.cfg.Lease); got > bound {
+	if got, bound := a.LeaseExpiry(v), frozen.Add(a.cfg.Lease); got > bound {
 		t.Errorf("lease until %v, want at most %v: a frozen member grants none", got, bound)
 	}
-	if got := c.GrantedUntil(1, 1); got < a.LeaseUntil(v) {
-		t.Errorf("node2 says it granted until %v, node1 holds until %v", got, a.LeaseUntil(v))
+	if got := c.GrantedLeaseExpiry(1, 1); got < a.LeaseExpiry(v) {
+		t.Errorf("node2 says it granted until %v, node1 holds until %v", got, a.LeaseExpiry(v))
 	}
 	alone := &cluster.View{Key: cluster.ViewKey{Counter: 2}, Members: []cluster.Member{{Node: 1, Inc: 1}}}
 	a.SetView(b.now, alone, false)
-	if a.LeaseUntil(alone) != cluster.Never {
+	if a.LeaseExpiry(alone) != cluster.Never {
 		t.Error("a View of one needs no echo")
 	}
 }
@@ -163,7 +163,7 @@ func TestYoungerOfTwoProcessesWithOneIDIsTold(t *testing.T) {
 		b.add(1, 2, "a1", "a2")
 		b.add(2, 1, "a2", "a1")
 		b.run(time.Second)
-		twin := New(0, Config{Self: cluster.Member{Node: 2, Inc: inc, Addr: "evil"}, Cluster: 7, Seeds: []string{"a1"},
+		twin := New(0, Config{Self: cluster.Member{Node: 2, Inc: inc, Addr: "evil"}, ClusterHash: 7, Seeds: []string{"a1"},
 			Rand: rand.New(rand.NewPCG(9, 9))})
 		b.cores, b.addrs = append(b.cores, twin), append(b.addrs, "evil")
 		offset := b.now
@@ -190,17 +190,17 @@ func TestAProcessWhoseIDIsTakenHoldsNoLeaseUntilItIsNot(t *testing.T) {
 	second := b.add(2, 2, "evil", "a1")
 	alone := &cluster.View{Key: cluster.ViewKey{Counter: 2}, Members: []cluster.Member{{Node: 2, Inc: 2}}}
 	second.SetView(b.now, alone, false)
-	if second.LeaseUntil(alone) != cluster.Never {
+	if second.LeaseExpiry(alone) != cluster.Never {
 		t.Error("no lease before anybody said that the id is taken")
 	}
 	b.run(5 * time.Millisecond)
-	if ps := second.Peers(); second.LeaseUntil(alone) != 0 || len(ps) != 1 || !ps[0].KnowsDuplicate {
-		t.Errorf("lease until %v, peers %+v; want none, and node 1 to hear another process", second.LeaseUntil(alone), ps)
+	if ps := second.Peers(); second.LeaseExpiry(alone) != 0 || len(ps) != 1 || !ps[0].KnowsDuplicate {
+		t.Errorf("lease until %v, peers %+v; want none, and node 1 to hear another process", second.LeaseExpiry(alone), ps)
 	}
 	b.down["a2"] = true
 	b.run(time.Second)
-	if ps := second.Peers(); second.LeaseUntil(alone) != cluster.Never || len(ps) != 1 || ps[0].KnowsDuplicate {
-		t.Errorf("the first process is gone: lease until %v, peers %+v", second.LeaseUntil(alone), ps)
+	if ps := second.Peers(); second.LeaseExpiry(alone) != cluster.Never || len(ps) != 1 || ps[0].KnowsDuplicate {
+		t.Errorf("the first process is gone: lease until %v, peers %+v", second.LeaseExpiry(alone), ps)
 	}
 }
 
@@ -214,13 +214,13 @@ func (b *bus) runTwin(i int, offset cluster.Instant) {
 	}
 	for k, c := range b.cores {
 		c.Tick(at(k))
-		e := c.Take()
-		if e.DuplicateSelf != "" {
-			b.dup[k] = e.DuplicateSelf
+		e := c.TakeEffects()
+		if e.DuplicateSelfAddr != "" {
+			b.dup[k] = e.DuplicateSelfAddr
 		}
 		for _, o := range e.Heartbeats {
 			if j := slices.Index(b.addrs, o.Addr); j >= 0 {
-				b.cores[j].Receive(at(j), o.Pulse, b.addrs[k])
+				b.cores[j].Receive(at(j), o.Heartbeat, b.addrs[k])
 			}
 		}
 	}
@@ -230,18 +230,18 @@ func (b *bus) runTwin(i int, offset cluster.Instant) {
 func TestPulseOf256NodesFitsADatagram(t *testing.T) {
 	c := New(0, Config{Self: cluster.Member{Node: 1000, Inc: 1, Addr: strings.Repeat("s", wire.MaxAddr)}, Rand: rand.New(rand.NewPCG(1, 1))})
 	for i := range cluster.NodeID(cluster.MaxMembers - 1) {
-		c.Receive(0, &wire.Pulse{Node: i + 1, Inc: 1, Sent: 1, Seq: 1, Addr: strings.Repeat("x", int(i)%wire.MaxAddr+1)}, "")
+		c.Receive(0, &wire.Heartbeat{Node: i + 1, Inc: 1, SentAt: 1, Seq: 1, Addr: strings.Repeat("x", int(i)%wire.MaxAddr+1)}, "")
 		c.PortRefused(0, i+1)
 	}
 	c.Tick(0)
 	for now := cluster.Instant(0); now < 1e9; now += 1e8 {
 		c.Tick(now)
-		for _, o := range c.Take().Heartbeats {
-			b := o.Pulse.Append(nil)
-			if len(b) > wire.MaxPulse {
-				t.Fatalf("pulse of %d bytes, limit %d", len(b), wire.MaxPulse)
+		for _, o := range c.TakeEffects().Heartbeats {
+			b := o.Heartbeat.Append(nil)
+			if len(b) > wire.MaxHeartbeatBytes {
+				t.Fatalf("pulse of %d bytes, limit %d", len(b), wire.MaxHeartbeatBytes)
 			}
-			if _, err := wire.ParsePulse(b); err != nil {
+			if _, err := wire.ParseHeartbeat(b); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -254,22 +254,22 @@ func TestForeignClusterAndSelfSeedAreDropped(t *testing.T) {
 	b := newBus(t)
 	a := b.add(1, 1, "a1", "a1", "dns-name-of-all")
 	b.addrs[0] = "a1"
-	a.Receive(1, &wire.Pulse{Cluster: 8, Node: 2, Inc: 1, Sent: 1, Addr: "x"}, "x")
+	a.Receive(1, &wire.Heartbeat{ClusterHash: 8, Node: 2, Inc: 1, SentAt: 1, Addr: "x"}, "x")
 	if len(a.Peers()) != 0 {
 		t.Error("a pulse of another cluster counts")
 	}
 	calls := 0
 	for now := cluster.Instant(1); now < cluster.Instant(10*time.Second); now = now.Add(DefaultInterval / 2) {
 		a.Tick(now)
-		for _, o := range a.Take().Heartbeats {
+		for _, o := range a.TakeEffects().Heartbeats {
 			if o.Addr == "a1" {
 				t.Fatal("calls its own address")
 			}
 			calls++
-			a.Receive(now, o.Pulse, "a1")
+			a.Receive(now, o.Heartbeat, "a1")
 		}
 	}
-	if most := backoffAfterRounds + 100/backoffIntervals; len(a.Peers()) != 0 || a.Take().DuplicateSelf != "" ||
+	if most := backoffAfterRounds + 100/backoffIntervals; len(a.Peers()) != 0 || a.TakeEffects().DuplicateSelfAddr != "" ||
 		calls < 20 || calls > most {
 		t.Errorf("%d calls in 100 intervals, want 20 to %d; peers %v", calls, most, a.Peers())
 	}
@@ -307,11 +307,11 @@ func boolInt(b bool) int {
 func TestPulseMeantForAFormerSelfTellsNothingOfWhoIsHeard(t *testing.T) {
 	b := newBus(t)
 	c := b.add(2, 4, "two")
-	m := &wire.Pulse{Cluster: 7, To: 2, Node: 1, Inc: 3, Addr: "one", Seq: 9, Sent: 1, Shared: true, HearsBits: []byte{7},
+	m := &wire.Heartbeat{ClusterHash: 7, To: 2, Node: 1, Inc: 3, Addr: "one", Seq: 9, SentAt: 1, SameView: true, HeardBits: []byte{7},
 		View: cluster.ViewKey{Counter: 19, Proposer: 3, Inc: 4}}
 	c.Receive(1, m, "one")
 	ps := c.Peers()
-	if len(ps) != 1 || !ps[0].Partial {
+	if len(ps) != 1 || !ps[0].HeardListPartial {
 		t.Errorf("peers %+v; want node 1, with what it hears unknown", ps)
 	}
 }
@@ -327,14 +327,14 @@ func TestMembersThatHaveJustLostThisNodeCountAsHearingIt(t *testing.T) {
 	c.SetView(0, v, false)
 	says := func(at time.Duration, n cluster.NodeID, hears ...cluster.NodeID) {
 		now := cluster.Instant(at)
-		c.Receive(now, &wire.Pulse{Cluster: 7, To: 2, Node: n, Inc: 1, Addr: fmt.Sprint(n), Sent: now, View: v.Key,
-			Hears: hears}, fmt.Sprint(n))
+		c.Receive(now, &wire.Heartbeat{ClusterHash: 7, To: 2, Node: n, Inc: 1, Addr: fmt.Sprint(n), SentAt: now, View: v.Key,
+			HeardNodes: hears}, fmt.Sprint(n))
 		c.Tick(now)
 	}
 	heardBy := func(n cluster.NodeID) bool {
 		for _, p := range c.Peers() {
 			if p.Member.Node == n {
-				return containsSorted(p.Hears, 2)
+				return containsSorted(p.HeardNodes, 2)
 			}
 		}
 		t.Fatalf("node%d is not heard", n)
@@ -347,7 +347,7 @@ func TestMembersThatHaveJustLostThisNodeCountAsHearingIt(t *testing.T) {
 	if !heardBy(1) || heardBy(3) {
 		t.Errorf("right after the pause: heard by the member %v, by a stranger %v; want true, false", heardBy(1), heardBy(3))
 	}
-	c.Take()
+	c.TakeEffects()
 	end := 10*beat + c.suspicionTimeout(c.findPeer(1))
 	for at := 11 * beat; at < end; at += beat {
 		says(at, 1)
@@ -355,10 +355,10 @@ func TestMembersThatHaveJustLostThisNodeCountAsHearingIt(t *testing.T) {
 	if d := c.Deadline(); !heardBy(1) || d > cluster.Instant(end) {
 		t.Errorf("before the timeout: heard %v, next judgement at %v; want true, by %v", heardBy(1), time.Duration(d), end)
 	}
-	c.Take()
+	c.TakeEffects()
 	says(end, 1)
-	if e := c.Take(); heardBy(1) || !e.Changed {
-		t.Errorf("after the timeout: heard %v, told %v; want false, true", heardBy(1), e.Changed)
+	if e := c.TakeEffects(); heardBy(1) || !e.PeersChanged {
+		t.Errorf("after the timeout: heard %v, told %v; want false, true", heardBy(1), e.PeersChanged)
 	}
 	says(end+beat, 1, 2)
 	says(end+2*beat, 1)
@@ -372,7 +372,7 @@ func TestACutLastsWhileItsNodeLives(t *testing.T) {
 	a := b.add(1, 1, "a1", "a2")
 	b.add(2, 1, "a2")
 	b.run(time.Second)
-	a.SetCut(b.now, 2, true)
+	a.SetLinkCut(b.now, 2, true)
 	for range 4 {
 		b.run(3 * time.Second)
 		if len(ids(a)) > 0 || len(a.CutPeers()) != 1 {

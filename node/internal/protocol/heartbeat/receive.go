@@ -10,10 +10,10 @@ import (
 )
 
 // Receive handles a heartbeat that arrived from the address from. It does not retain m.
-func (c *Core) Receive(now cluster.Instant, m *wire.Pulse, from string) {
+func (c *Core) Receive(now cluster.Instant, m *wire.Heartbeat, from string) {
 	c.checkPause(now)
 	defer c.queueDueHeartbeats(now)
-	if m.Cluster != c.cfg.Cluster {
+	if m.ClusterHash != c.cfg.ClusterHash {
 		return
 	}
 	c.recordSeedTarget(m)
@@ -45,21 +45,21 @@ func (c *Core) Receive(now cluster.Instant, m *wire.Pulse, from string) {
 	c.learnAddresses(now, m)
 	c.updateKnowsDuplicate(now, p, m)
 	c.recordSeedResponse(p, m)
-	if m.Ask {
+	if m.WantReply {
 		p.sendSoon(now)
 	}
 	if m.Seq == 0 { // p contacted this node as a seed; echo the address, so that p can tell which seed responded
-		p.seedAddr = m.Called
+		p.seedAddr = m.SeedAddr
 	}
 	if m.Goodbye {
 		p.saidGoodbye = true
-		c.declareLost(now, p, Left)
+		c.declareLost(now, p, PeerLeft)
 	}
 	c.detectFailures(now)
 }
 
 // acceptHeartbeat reports whether m is newer than the last heartbeat of p, and if so marks p as heard.
-func (c *Core) acceptHeartbeat(now cluster.Instant, p *peer, m *wire.Pulse) bool {
+func (c *Core) acceptHeartbeat(now cluster.Instant, p *peer, m *wire.Heartbeat) bool {
 	// Compare with advertisedAddr, because member.Addr may have come from other nodes.
 	moved := p.member.Inc != 0 && m.Addr != p.advertisedAddr
 	fresh := moved && p.heard && now.Sub(p.silentSince) < c.suspicionTimeout(p) // p is alive, and may hold a lease
@@ -69,7 +69,7 @@ func (c *Core) acceptHeartbeat(now cluster.Instant, p *peer, m *wire.Pulse) bool
 		// The response gives that process p's address.
 		c.introduceDuplicates(now, p, m)
 		return false
-	case m.Inc == p.member.Inc && !moved && (m.Sent <= p.lastHeartbeatSentAt || p.saidGoodbye):
+	case m.Inc == p.member.Inc && !moved && (m.SentAt <= p.lastHeartbeatSentAt || p.saidGoodbye):
 		return false // reordered, duplicated, or sent after a goodbye
 	case m.Inc < p.member.Inc && !moved && (p.heard || now.Sub(p.lastHeardAt) < maxPacketDelay):
 		return false // a late packet of an earlier incarnation
@@ -82,7 +82,7 @@ func (c *Core) acceptHeartbeat(now cluster.Instant, p *peer, m *wire.Pulse) bool
 		}
 		p.receivedSeq = m.Seq
 	}
-	p.lastHeartbeatSentAt, p.lastHeardAt, p.silentSince = m.Sent, now, now
+	p.lastHeartbeatSentAt, p.lastHeardAt, p.silentSince = m.SentAt, now, now
 	if p.firstHeardAt == 0 {
 		p.firstHeardAt = now
 	}
@@ -97,16 +97,16 @@ func (c *Core) acceptHeartbeat(now cluster.Instant, p *peer, m *wire.Pulse) bool
 		p.receivedSeq = m.Seq
 		p.arrivals = arrivalStats{}
 		p.oneWayLinkSince, p.oneWayLinkConfirmed = 0, false
-		c.addEvent(now, p, Appeared)
+		c.addEvent(now, p, PeerAppeared)
 		c.reportPeersChanged(now)
 	}
 	return true
 }
 
 // resetPeer resets the state of p for the new incarnation or address in m.
-func (c *Core) resetPeer(now cluster.Instant, p *peer, m *wire.Pulse) {
+func (c *Core) resetPeer(now cluster.Instant, p *peer, m *wire.Heartbeat) {
 	if p.heard {
-		c.addEvent(now, p, Restarted)
+		c.addEvent(now, p, PeerRestarted)
 	}
 	granted := p.grantedLeaseStart
 	if p.member.Inc != m.Inc {
@@ -124,20 +124,20 @@ func (c *Core) resetPeer(now cluster.Instant, p *peer, m *wire.Pulse) {
 }
 
 // storeReport records the state that p reports in m.
-func (c *Core) storeReport(now cluster.Instant, p *peer, m *wire.Pulse) {
+func (c *Core) storeReport(now cluster.Instant, p *peer, m *wire.Heartbeat) {
 	before := p.member
 	view, frozen := p.view, p.frozen
 	p.member = cluster.Member{Node: m.Node, Inc: m.Inc, Rack: m.Rack, Quiesced: m.Quiesced || m.Leaving, Addr: m.Addr}
 	p.view, p.frozen = m.View, m.Frozen
 	if before != p.member || view != p.view || frozen != p.frozen {
-		c.effects.Changed = true
+		c.effects.PeersChanged = true
 	}
-	quiet := m.Shared && !m.Partial && len(m.HearsBits)+len(m.DoubtBits)+len(m.Hears)+len(m.Doubts) == 0
+	quiet := m.SameView && !m.HeardListPartial && len(m.HeardBits)+len(m.SuspectBits)+len(m.HeardNodes)+len(m.Suspects) == 0
 	if quiet && p.fullyConnectedView == m.View {
 		return // the report is unchanged since the last heartbeat
 	}
-	hears, doubts := m.Hears, m.Doubts
-	if m.Shared {
+	hears, doubts := m.HeardNodes, m.Suspects
+	if m.SameView {
 		if c.view == nil || c.view.Key != m.View {
 			// The bitmaps refer to a View that this node does not have. The next heartbeat will
 			// list the nodes. Until then, a peer without an earlier report counts as hearing all
@@ -145,24 +145,24 @@ func (c *Core) storeReport(now cluster.Instant, p *peer, m *wire.Pulse) {
 			// incarnation, and must not conclude that it is alone.
 			if p.heardNodes == nil && !p.heardListIsPartial {
 				p.heardListIsPartial = true
-				c.effects.Changed = true
+				c.effects.PeersChanged = true
 			}
 			return
 		}
-		all := len(m.HearsBits) == 0
+		all := len(m.HeardBits) == 0
 		hears = appendMembers(c.view, hears, func(i int) bool {
-			return all && c.view.Members[i].Node != m.Node || hasBit(m.HearsBits, i)
+			return all && c.view.Members[i].Node != m.Node || hasBit(m.HeardBits, i)
 		})
-		doubts = appendMembers(c.view, doubts, func(i int) bool { return hasBit(m.DoubtBits, i) })
+		doubts = appendMembers(c.view, doubts, func(i int) bool { return hasBit(m.SuspectBits, i) })
 	}
 	hears, doubts = sortedUnique(hears), sortedUnique(doubts)
 	p.fullyConnectedView = cluster.ViewKey{}
 	if quiet {
 		p.fullyConnectedView = m.View
 	}
-	if !slices.Equal(hears, p.heardNodes) || m.Partial != p.heardListIsPartial {
-		p.heardNodes, p.heardListIsPartial = hears, m.Partial
-		c.effects.Changed = true
+	if !slices.Equal(hears, p.heardNodes) || m.HeardListPartial != p.heardListIsPartial {
+		p.heardNodes, p.heardListIsPartial = hears, m.HeardListPartial
+		c.effects.PeersChanged = true
 	}
 	if !slices.Equal(doubts, p.suspectedNodes) {
 		p.suspectedNodes = doubts
@@ -182,13 +182,13 @@ func (c *Core) probeSuspects(now cluster.Instant, doubts []cluster.NodeID) {
 }
 
 // renewLease extends this node's lease by the echo in p's heartbeat.
-func (c *Core) renewLease(now cluster.Instant, p *peer, m *wire.Pulse) {
-	if m.EchoSent < c.ignoreEchoesBefore {
+func (c *Core) renewLease(now cluster.Instant, p *peer, m *wire.Heartbeat) {
+	if m.EchoSentAt < c.ignoreEchoesBefore {
 		return // the heartbeat predates a suspension of the machine or a change in Clock.Withdrawn
 	}
 	other := c.view != nil && m.View != c.view.Key && !planted.Is(planted.LeaseAcrossViews)
 	frozen := m.Frozen && !planted.Is(planted.FrozenGrantsLeases)
-	if c.view == nil || other || frozen || m.EchoInc != c.self.Inc || m.EchoSent > c.lastSentStamp {
+	if c.view == nil || other || frozen || m.EchoInc != c.self.Inc || m.EchoSentAt > c.lastSentStamp {
 		return
 	}
 	under := m.View
@@ -198,15 +198,15 @@ func (c *Core) renewLease(now cluster.Instant, p *peer, m *wire.Pulse) {
 	if p.leaseView != under {
 		p.leaseView, p.leaseStart = under, 0
 	}
-	p.leaseStart = max(p.leaseStart, m.EchoSent)
+	p.leaseStart = max(p.leaseStart, m.EchoSentAt)
 	if planted.Is(planted.LeaseCountsFromReceipt) {
 		p.leaseStart = now
 	}
 }
 
 // learnAddresses records the addresses of other nodes that m lists.
-func (c *Core) learnAddresses(now cluster.Instant, m *wire.Pulse) {
-	for _, e := range m.Known {
+func (c *Core) learnAddresses(now cluster.Instant, m *wire.Heartbeat) {
+	for _, e := range m.Endpoints {
 		switch q := c.findPeer(e.Node); {
 		case e.Node == c.self.Node:
 			if e.Addr != c.self.Addr {
@@ -224,25 +224,25 @@ func (c *Core) learnAddresses(now cluster.Instant, m *wire.Pulse) {
 
 // receiveFromOwnID handles a heartbeat with this node's own ID. It is this node's own heartbeat to a
 // seed, a late one from before a restart, or that of a second process.
-func (c *Core) receiveFromOwnID(now cluster.Instant, m *wire.Pulse) {
+func (c *Core) receiveFromOwnID(now cluster.Instant, m *wire.Heartbeat) {
 	if m.Addr == c.self.Addr { // two live processes cannot share an address
 		return // a seed name resolves to this node, or this node has restarted
 	}
 	t := &c.duplicateOfSelf
-	if m.Sent > t.lastHeartbeatSentAt {
+	if m.SentAt > t.lastHeartbeatSentAt {
 		t.heartbeatCount++
 	}
-	t.lastHeartbeatSentAt = m.Sent
+	t.lastHeartbeatSentAt = m.SentAt
 	c.contactDuplicate(now, m.Addr)
-	// Three heartbeats with increasing Sent must come from a live process, not from an earlier
+	// Three heartbeats with increasing SentAt must come from a live process, not from an earlier
 	// process of this node at another address. Sent counts from the start of the process. The
 	// younger process yields, and the address breaks a tie.
-	older := m.Sent > now || m.Sent == now && m.Addr > c.self.Addr
+	older := m.SentAt > now || m.SentAt == now && m.Addr > c.self.Addr
 	if older {
 		t.noLeaseUntil = now.Add(maxTimeoutFactor * c.cfg.Timeout)
 	}
 	if t.heartbeatCount >= 3 && older {
-		c.effects.DuplicateSelf = m.Addr
+		c.effects.DuplicateSelfAddr = m.Addr
 	}
 }
 
@@ -257,15 +257,15 @@ func (c *Core) contactDuplicate(now cluster.Instant, addr string) {
 
 // introduceDuplicates responds to a second process with p's ID, and gives each of the two the other's
 // address.
-func (c *Core) introduceDuplicates(now cluster.Instant, p *peer, m *wire.Pulse) {
+func (c *Core) introduceDuplicates(now cluster.Instant, p *peer, m *wire.Heartbeat) {
 	if p.duplicateNotifiedAt != 0 && now.Sub(p.duplicateNotifiedAt) < c.cfg.Interval/2 {
 		return
 	}
 	p.duplicateNotifiedAt = now
 	a := c.newHeartbeat(now)
 	a.To = m.Node
-	a.Known = []wire.Endpoint{{Node: p.member.Node, Addr: p.member.Addr}}
-	c.effects.Heartbeats = append(c.effects.Heartbeats, Outgoing{Addr: m.Addr, Pulse: a})
+	a.Endpoints = []wire.Endpoint{{Node: p.member.Node, Addr: p.member.Addr}}
+	c.effects.Heartbeats = append(c.effects.Heartbeats, Outgoing{Addr: m.Addr, Heartbeat: a})
 	p.sendSoon(now)
 	p.duplicateAddr = m.Addr
 }
@@ -273,14 +273,14 @@ func (c *Core) introduceDuplicates(now cluster.Instant, p *peer, m *wire.Pulse) 
 // updateKnowsDuplicate records whether p knows another process under this node's ID. A response from
 // introduceDuplicates, which has no sequence number, shows that it does. A heartbeat with a sequence number shows that
 // it does not, because p sends those only to the process that it hears.
-func (c *Core) updateKnowsDuplicate(now cluster.Instant, p *peer, m *wire.Pulse) {
-	rival := m.Seq == 0 && (p.knowsOurDuplicate || slices.ContainsFunc(m.Known, func(e wire.Endpoint) bool {
+func (c *Core) updateKnowsDuplicate(now cluster.Instant, p *peer, m *wire.Heartbeat) {
+	rival := m.Seq == 0 && (p.knowsOurDuplicate || slices.ContainsFunc(m.Endpoints, func(e wire.Endpoint) bool {
 		return e.Node == c.self.Node && e.Addr != c.self.Addr
 	}))
-	if rival == p.knowsOurDuplicate || planted.Is(planted.RivalUnnoticed) {
+	if rival == p.knowsOurDuplicate || planted.Is(planted.DuplicateIDUnnoticed) {
 		return
 	}
-	p.knowsOurDuplicate, c.effects.Changed = rival, true
+	p.knowsOurDuplicate, c.effects.PeersChanged = rival, true
 	if rival {
 		c.addEvent(now, p, DuplicateID)
 	}
@@ -294,9 +294,9 @@ func (c *Core) isDuplicate() bool {
 	return c.duplicateOfSelf.noLeaseUntil != 0 || slices.ContainsFunc(c.peers, func(p *peer) bool { return p.heard && p.knowsOurDuplicate })
 }
 
-func (c *Core) recordSeedResponse(p *peer, m *wire.Pulse) {
+func (c *Core) recordSeedResponse(p *peer, m *wire.Heartbeat) {
 	for _, s := range c.seeds {
-		if s.addr == m.Addr || m.Called != "" && s.addr == m.Called {
+		if s.addr == m.Addr || m.SeedAddr != "" && s.addr == m.SeedAddr {
 			s.node, s.missedRounds = p.member.Node, 0
 		}
 	}
@@ -337,7 +337,7 @@ func (c *Core) countEarlyRefusal(now cluster.Instant, p *peer) {
 		p.nextSendAt = now.Add(probeInterval)
 		return
 	}
-	c.effects.Changed = true // package membership may be waiting for p
+	c.effects.PeersChanged = true // package membership may be waiting for p
 }
 
 func hasBit(bits []byte, i int) bool { return i/8 < len(bits) && bits[i/8]&(1<<(i%8)) != 0 }
@@ -371,9 +371,9 @@ func (c *Core) checkPause(now cluster.Instant) {
 	c.recoverFromPause(now, gap, gap > c.cfg.Timeout/2)
 }
 
-// Resumed reports to the Core that the machine was suspended, during which the monotonic clock did
+// HandleResume reports to the Core that the machine was suspended, during which the monotonic clock did
 // not advance.
-func (c *Core) Resumed(now cluster.Instant) {
+func (c *Core) HandleResume(now cluster.Instant) {
 	c.recoverFromPause(now, 0, true)
 	c.ignoreEchoesBefore, c.resumedAt = now, now
 }
@@ -391,7 +391,7 @@ func (c *Core) recoverFromPause(now cluster.Instant, gap time.Duration, long boo
 		}
 	}
 	if long {
-		c.effects.Events = append(c.effects.Events, Event{Node: c.self.Node, Kind: Paused, Silence: gap})
+		c.effects.Events = append(c.effects.Events, Event{Node: c.self.Node, Kind: SelfPaused, Silence: gap})
 	}
 	c.nextRoundAt = now // send a round of heartbeats immediately
 }

@@ -8,27 +8,27 @@ import (
 )
 
 // SetOrigin sets this node's cluster identity, as package origin encodes it. The heartbeats to nodes that do not
-// share this node's View carry it in wire.Pulse.Origin.
+// share this node's View carry it in wire.Heartbeat.Origin.
 func (c *Core) SetOrigin(origin string) { c.encodedOrigin = origin }
 
-// Reject is called instead of Receive for a heartbeat whose sender belongs to another cluster. The
+// RejectForeign is called instead of Receive for a heartbeat whose sender belongs to another cluster. The
 // sender does not count as heard, and cannot displace a node with its ID. It gets a response, from
-// which it can reach the same conclusion. Reject reports whether the sender is a seed of this node.
-func (c *Core) Reject(now cluster.Instant, m *wire.Pulse) (isSeed bool) {
+// which it can reach the same conclusion. RejectForeign reports whether the sender is a seed of this node.
+func (c *Core) RejectForeign(now cluster.Instant, m *wire.Heartbeat) (isSeed bool) {
 	c.checkPause(now)
 	defer c.queueDueHeartbeats(now)
 	if p := c.findPeer(m.Node); p != nil && p.heard && p.member.Inc == m.Inc && p.advertisedAddr == m.Addr {
 		c.declareLost(now, p, LinkBroken)
 	}
-	if (m.Ask || m.Seq != 0) && m.Addr != "" { // a response sets neither Ask nor Seq, and is not answered
+	if (m.WantReply || m.Seq != 0) && m.Addr != "" { // a response sets neither WantReply nor Seq, and is not answered
 		response := c.newHeartbeat(now)
 		response.To = m.Node
 		if m.To == 0 {
-			response.Called = m.Called
+			response.SeedAddr = m.SeedAddr
 		}
-		c.effects.Heartbeats = append(c.effects.Heartbeats, Outgoing{Addr: m.Addr, Pulse: response})
+		c.effects.Heartbeats = append(c.effects.Heartbeats, Outgoing{Addr: m.Addr, Heartbeat: response})
 	}
 	return m.IsAnnouncement() || slices.ContainsFunc(c.seeds, func(s *seed) bool {
-		return s.addr == m.Addr || m.To != 0 && s.addr == m.Called
+		return s.addr == m.Addr || m.To != 0 && s.addr == m.SeedAddr
 	})
 }

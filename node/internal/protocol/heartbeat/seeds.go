@@ -17,13 +17,13 @@ type seedTargets struct {
 
 // recordSeedTarget records which node a seed address leads to, if m is a heartbeat to that address or the
 // response to one.
-func (c *Core) recordSeedTarget(m *wire.Pulse) {
+func (c *Core) recordSeedTarget(m *wire.Heartbeat) {
 	reached := m.Node
 	if m.To == 0 {
 		reached = c.self.Node
 	}
 	for _, s := range c.seeds {
-		if x := &s.targets; s.addr == m.Called {
+		if x := &s.targets; s.addr == m.SeedAddr {
 			x.reachedSeveralNodes = x.reachedSeveralNodes || x.lastNode != 0 && x.lastNode != reached
 			x.reachedSelf = x.reachedSelf || reached == c.self.Node
 			x.lastNode = reached
@@ -40,7 +40,7 @@ func (c *Core) HasAllSeeds(v *cluster.View) bool {
 			return m.Addr == s.addr || m.Node == s.targets.lastNode && !s.targets.reachedSeveralNodes
 		})
 	}
-	return !c.cfg.Announce && !slices.ContainsFunc(c.seeds, isMissing)
+	return !c.cfg.Multicast && !slices.ContainsFunc(c.seeds, isMissing)
 }
 
 // IsFounder reports whether this node has no seeds, or is known to be its own first seed.

@@ -12,9 +12,9 @@ func TestSeedsThatAreNames(t *testing.T) {
 	v := &cluster.View{Members: []cluster.Member{{Node: 2, Addr: "a2"}, {Node: 1, Addr: "a1"}}}
 	f := func(seed string, hasAll, isFounder bool, reached ...cluster.NodeID) {
 		t.Helper()
-		c := New(0, Config{Self: v.Members[1], Cluster: 7, Seeds: []string{seed}, Rand: rand.New(rand.NewPCG(1, 1))})
+		c := New(0, Config{Self: v.Members[1], ClusterHash: 7, Seeds: []string{seed}, Rand: rand.New(rand.NewPCG(1, 1))})
 		for _, node := range reached {
-			m := &wire.Pulse{Cluster: 7, To: 1, Node: node, Inc: 1, Addr: "other", Called: seed}
+			m := &wire.Heartbeat{ClusterHash: 7, To: 1, Node: node, Inc: 1, Addr: "other", SeedAddr: seed}
 			if node == 1 { // this node receives its own call
 				m.To, m.Addr = 0, "a1"
 			}

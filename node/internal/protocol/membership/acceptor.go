@@ -30,7 +30,7 @@ func (c *Core) onPrepare(now cluster.Instant, from cluster.NodeID, m *wire.Prepa
 	// accepted ballot counts as used, because that ballot may still be committed.
 	used := m.Ballot.Counter <= max(c.viewKey().Counter, c.acceptedBallot.Counter) && !planted.Is(planted.CounterReused)
 	if lower || used || outside || c.hasDuplicateProcess() || c.withdrawn || len(c.AwaitedNodes(now)) > 0 {
-		c.send(from, &wire.Nack{Ballot: m.Ballot, Promised: c.promisedBallot, Outside: outside})
+		c.send(from, &wire.Nack{Ballot: m.Ballot, Promised: c.promisedBallot, ProposerExcluded: outside})
 		return
 	}
 	c.promisedBallot = m.Ballot
@@ -72,7 +72,7 @@ func (c *Core) buildLeaseFences(now cluster.Instant, members []cluster.Member) [
 			continue
 		}
 		f := wire.Fence{Node: m.Node, Inc: m.Inc}
-		if until := c.host.GrantedUntil(m.Node, m.Inc); until > now {
+		if until := c.host.GrantedLeaseExpiry(m.Node, m.Inc); until > now {
 			f.Wait = until.Sub(now) + leaseExpiryMargin
 		}
 		fs = append(fs, f)
@@ -143,7 +143,7 @@ func (c *Core) installView(now cluster.Instant, m *wire.Commit) {
 	c.newViewWanted = false
 	c.effects.Commit = m
 	c.requestPersist()
-	c.effects.Durable = true
+	c.effects.MustSync = true
 	c.updateDesiredMembers(now)
 }
 

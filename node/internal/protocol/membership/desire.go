@@ -70,7 +70,7 @@ func (c *Core) updatePendingChange(now cluster.Instant) {
 // sameConnectivity reports whether a and b are equal in all fields that computeDesiredMembers reads.
 func sameConnectivity(a, b []Peer) bool {
 	return slices.EqualFunc(a, b, func(p, q Peer) bool {
-		return p.Member == q.Member && p.Partial == q.Partial && slices.Equal(p.Hears, q.Hears)
+		return p.Member == q.Member && p.HeardListPartial == q.HeardListPartial && slices.Equal(p.HeardNodes, q.HeardNodes)
 	})
 }
 
@@ -93,10 +93,10 @@ func (c *Core) reachesWholeCluster() bool {
 	existing := false
 	for _, p := range c.peers {
 		existing = existing || !p.View.IsZero()
-		if p.Partial || !c.isDesiredMember(p.Member.Node) {
+		if p.HeardListPartial || !c.isDesiredMember(p.Member.Node) {
 			return false
 		}
-		for _, n := range p.Hears {
+		for _, n := range p.HeardNodes {
 			if n != c.self.Node && !c.isDesiredMember(n) {
 				return false
 			}
@@ -127,7 +127,7 @@ func (c *Core) AwaitedNodes(now cluster.Instant) []cluster.NodeID {
 		switch {
 		case c.isDesiredMember(n):
 			present++
-		case !c.host.Closed(n):
+		case !c.host.IsPortClosed(n):
 			missing = append(missing, n)
 		}
 	}
@@ -144,8 +144,8 @@ func (c *Core) computeDesiredMembers(now cluster.Instant) []cluster.Member {
 	candidates := []*Peer{}
 	for i := range c.peers {
 		p := &c.peers[i]
-		_, hearsSelf := slices.BinarySearch(p.Hears, c.self.Node)
-		if (p.Partial || hearsSelf) && c.missedRoundsByNode[p.Member.Node].excludedUntil <= now {
+		_, hearsSelf := slices.BinarySearch(p.HeardNodes, c.self.Node)
+		if (p.HeardListPartial || hearsSelf) && c.missedRoundsByNode[p.Member.Node].excludedUntil <= now {
 			candidates = append(candidates, p)
 		}
 	}
@@ -218,13 +218,13 @@ func newLinkGraph(ps []*Peer) *linkGraph {
 	}
 	g.remaining = all
 	for i, p := range ps {
-		if p.Partial {
+		if p.HeardListPartial {
 			continue
 		}
 		missing := all
 		missing.remove(i)
 		at := 0
-		for _, h := range p.Hears { // both lists are sorted by ID
+		for _, h := range p.HeardNodes { // both lists are sorted by ID
 			for at < len(ps) && ps[at].Member.Node < h {
 				at++
 			}

@@ -86,15 +86,15 @@ type Host interface {
 	// heartbeat's Freeze before it returns, so that no later heartbeat grants a lease. It is called
 	// again for each higher ballot.
 	Freeze(ballot cluster.ViewKey, members []cluster.Member) []byte
-	// GrantedUntil returns the latest time at which a lease that this node granted to n can end.
-	GrantedUntil(n cluster.NodeID, inc cluster.Incarnation) cluster.Instant
-	// Closed reports whether the failure detector has found the port of n's last address closed.
-	Closed(n cluster.NodeID) bool
+	// GrantedLeaseExpiry returns the latest time at which a lease that this node granted to n can end.
+	GrantedLeaseExpiry(n cluster.NodeID, inc cluster.Incarnation) cluster.Instant
+	// IsPortClosed reports whether the failure detector has found the port of n's last address closed.
+	IsPortClosed(n cluster.NodeID) bool
 }
 
 // State holds the ballots and Views that a node persists, and passes to New after a restart.
 //
-// Only a committed View must be synced before it is published (Effects.Durable). Record versions
+// Only a committed View must be synced before it is published (Effects.MustSync). Record versions
 // contain its counter as their regime, so the counter must never be reused.
 //
 // Promised and Accepted constrain only the current incarnation. A ballot names its members by
@@ -113,20 +113,20 @@ type Config struct {
 	State State      // the state persisted before a restart; zero for a new node
 	Host  Host       // required
 	Rand  *rand.Rand // required; randomizes the retries of competing proposers
-	// Admit reports whether this node may adopt a View, given its members' reports. If not,
+	// AdmitView reports whether this node may adopt a View, given its members' reports. If not,
 	// the node stays frozen, as if the commit had been lost. Nil admits every View.
-	Admit func(c *wire.Commit) bool
+	AdmitView func(c *wire.Commit) bool
 }
 
 // Peer is a reachable node, with the state that its heartbeats report. It has the same fields as
 // heartbeat.Peer, so that the two types are convertible.
 type Peer struct {
-	Member         cluster.Member
-	View           cluster.ViewKey
-	Frozen         bool
-	Partial        bool             // Hears may be incomplete
-	KnowsDuplicate bool             // the peer hears another process with this node's ID
-	Hears          []cluster.NodeID // the nodes whose heartbeats the peer receives, sorted
+	Member           cluster.Member
+	View             cluster.ViewKey
+	Frozen           bool
+	HeardListPartial bool             // Hears may be incomplete
+	KnowsDuplicate   bool             // the peer hears another process with this node's ID
+	HeardNodes       []cluster.NodeID // the nodes whose heartbeats the peer receives, sorted
 }
 
 // Core is the membership state machine of one node. One goroutine owns it.
@@ -173,11 +173,11 @@ type Core struct {
 // Frozen to the heartbeat core, publish Commit, and send the messages.
 type Effects struct {
 	Persist *State // nil if the state is unchanged
-	// Durable means that Persist must be synced before the other steps. Otherwise the caller may
+	// MustSync means that Persist must be synced before the other steps. Otherwise the caller may
 	// store it later, or not at all.
-	Durable bool
-	Commit  *wire.Commit
-	Send    []Envelope
+	MustSync bool
+	Commit   *wire.Commit
+	Send     []Envelope
 }
 
 // Envelope is a message to be sent to a node over the authenticated control connection.
@@ -194,7 +194,7 @@ func New(now cluster.Instant, cfg Config) *Core {
 		self:               cfg.Self,
 		host:               cfg.Host,
 		rand:               cfg.Rand,
-		admitView:          cfg.Admit,
+		admitView:          cfg.AdmitView,
 		startedAt:          now,
 		promisedBallot:     st.Promised,
 		acceptedBallot:     st.Accepted,
@@ -220,18 +220,18 @@ func (c *Core) View() *cluster.View { return c.view }
 
 // Frozen reports whether a ballot newer than the View has been accepted.
 func (c *Core) Frozen() bool {
-	return c.view != nil && c.view.Key.Less(c.acceptedBallot) && !planted.Is(planted.AnswersWhileFrozen)
+	return c.view != nil && c.view.Key.Less(c.acceptedBallot) && !planted.Is(planted.ServesWhileFrozen)
 }
 
 // History returns the keys of the last committed Views, oldest first. The caller must not modify
 // the slice.
 func (c *Core) History() []cluster.ViewKey { return c.history }
 
-// Rounds returns the number of rounds that this node has proposed since New.
-func (c *Core) Rounds() uint64 { return c.roundsProposed }
+// RoundsProposed returns the number of rounds that this node has proposed since New.
+func (c *Core) RoundsProposed() uint64 { return c.roundsProposed }
 
-// Take returns and clears the effects accumulated since the last Take.
-func (c *Core) Take() Effects {
+// TakeEffects returns and clears the effects accumulated since the last TakeEffects.
+func (c *Core) TakeEffects() Effects {
 	e := c.effects
 	c.effects = Effects{}
 	return e
@@ -284,12 +284,12 @@ func (c *Core) WantView(now cluster.Instant) {
 func (c *Core) requestView(now cluster.Instant) {
 	if c.newViewWanted && !c.isPrincipal() && now >= c.nextViewRequestAt {
 		c.nextViewRequestAt = now.Add(viewRequestInterval)
-		c.send(c.desiredMembers[0].Node, &wire.Want{View: c.view.Key})
+		c.send(c.desiredMembers[0].Node, &wire.ViewRequest{View: c.view.Key})
 	}
 }
 
-// Observe supplies the failure detector's current peers. The Core retains the slice.
-func (c *Core) Observe(now cluster.Instant, peers []Peer) {
+// SetPeers supplies the failure detector's current peers. The Core retains the slice.
+func (c *Core) SetPeers(now cluster.Instant, peers []Peer) {
 	for i := range peers {
 		c.raiseBallotCounter(peers[i].View)
 	}
@@ -349,7 +349,7 @@ func (c *Core) Receive(now cluster.Instant, from cluster.NodeID, m wire.ViewMess
 		c.onCommit(now, m)
 	case *wire.CommitPart:
 		c.onCommitPart(now, m)
-	case *wire.Want:
+	case *wire.ViewRequest:
 		if c.view != nil && m.View == c.view.Key { // otherwise a newer View exists or is being committed
 			c.Recluster(now)
 		}

@@ -23,9 +23,9 @@ func (h *host) Freeze(k cluster.ViewKey, _ []cluster.Member) []byte {
 	return append([]byte(k.String()), make([]byte, h.pad)...)
 }
 
-func (h *host) Closed(cluster.NodeID) bool { return false }
+func (h *host) IsPortClosed(cluster.NodeID) bool { return false }
 
-func (h *host) GrantedUntil(n cluster.NodeID, _ cluster.Incarnation) cluster.Instant {
+func (h *host) GrantedLeaseExpiry(n cluster.NodeID, _ cluster.Incarnation) cluster.Instant {
 	return h.grants[n]
 }
 
@@ -42,7 +42,7 @@ func newCore(n cluster.NodeID) (*Core, *host) {
 func mesh(n cluster.NodeID, ids ...cluster.NodeID) (ps []Peer) {
 	for _, i := range ids {
 		if i != n {
-			ps = append(ps, Peer{Member: member(i), Hears: without(ids, i)})
+			ps = append(ps, Peer{Member: member(i), HeardNodes: without(ids, i)})
 		}
 	}
 	return ps
@@ -66,7 +66,7 @@ func formCluster(t *testing.T, n int) ([]*Core, []*host, cluster.Instant) {
 		cs, hs, ids = append(cs, c), append(hs, h), append(ids, cluster.NodeID(i+1))
 	}
 	for _, c := range cs {
-		c.Observe(second, mesh(c.self.Node, ids...))
+		c.SetPeers(second, mesh(c.self.Node, ids...))
 	}
 	now := second.Add(maxProposalDelay)
 	exchange(now, cs, nil)
@@ -87,7 +87,7 @@ func exchange(now cluster.Instant, cs []*Core, drop func(from cluster.NodeID, e 
 	for moved := true; moved; {
 		moved = false
 		for _, c := range cs {
-			for _, e := range c.Take().Send {
+			for _, e := range c.TakeEffects().Send {
 				if drop != nil && drop(c.self.Node, e) {
 					continue
 				}
@@ -104,44 +104,44 @@ func exchange(now cluster.Instant, cs []*Core, drop func(from cluster.NodeID, e 
 
 func TestPersistComesWithThePromise(t *testing.T) {
 	c, _ := newCore(1)
-	c.Observe(second, mesh(1, 1, 2))
+	c.SetPeers(second, mesh(1, 1, 2))
 	k := cluster.ViewKey{Counter: 5, Proposer: 2, Inc: 1}
 	c.Receive(second, 2, &wire.Prepare{Ballot: k, Members: []cluster.Member{member(2), member(1)}})
-	e := c.Take()
+	e := c.TakeEffects()
 	if e.Persist == nil || e.Persist.Promised != k {
 		t.Fatalf("promise without persisting it: %+v", e)
 	}
 	again := New(0, Config{Self: member(1), State: *e.Persist, Host: &host{}, Rand: rand.New(rand.NewPCG(1, 1))})
-	again.Observe(second, mesh(1, 1, 2))
+	again.SetPeers(second, mesh(1, 1, 2))
 	again.Receive(second, 2, &wire.Prepare{Ballot: k, Members: []cluster.Member{member(2), member(1)}})
-	if m, ok := again.Take().Send[0].Msg.(*wire.Nack); !ok || m.Promised != k {
+	if m, ok := again.TakeEffects().Send[0].Msg.(*wire.Nack); !ok || m.Promised != k {
 		t.Errorf("after a restart the same ballot is answered by %+v, want Nack", m)
 	}
 }
 
 func TestAcceptOfABallotBelowThePromiseIsRefused(t *testing.T) {
 	c, h := newCore(1)
-	c.Observe(second, mesh(1, 1, 2, 3))
+	c.SetPeers(second, mesh(1, 1, 2, 3))
 	ms := []cluster.Member{member(3), member(2), member(1)}
 	low, high := cluster.ViewKey{Counter: 5, Proposer: 2, Inc: 1}, cluster.ViewKey{Counter: 5, Proposer: 3, Inc: 1}
 	c.Receive(second, 2, &wire.Prepare{Ballot: low, Members: ms})
 	c.Receive(second, 3, &wire.Prepare{Ballot: high, Members: ms})
-	c.Take()
+	c.TakeEffects()
 	c.Receive(second, 2, &wire.Accept{Ballot: low, Members: ms})
-	if m, ok := c.Take().Send[0].Msg.(*wire.Nack); !ok || m.Promised != high || h.freezes != 0 {
+	if m, ok := c.TakeEffects().Send[0].Msg.(*wire.Nack); !ok || m.Promised != high || h.freezes != 0 {
 		t.Errorf("answer %+v after freezing %d times, want Nack and none", m, h.freezes)
 	}
 }
 
 func TestProposalWithoutThisIncarnationIsInert(t *testing.T) {
 	c, _ := newCore(1)
-	c.Observe(second, mesh(1, 1, 2))
+	c.SetPeers(second, mesh(1, 1, 2))
 	old := member(1)
 	old.Inc = 9
 	k := cluster.ViewKey{Counter: 5, Proposer: 2, Inc: 1}
 	c.Receive(second, 2, &wire.Prepare{Ballot: k, Members: []cluster.Member{member(2), old}})
 	c.Receive(second, 3, &wire.Prepare{Ballot: k, Members: []cluster.Member{member(3), member(1)}}) // the sender is not the proposer
-	if e := c.Take(); len(e.Send) != 0 || e.Persist != nil {
+	if e := c.TakeEffects(); len(e.Send) != 0 || e.Persist != nil {
 		t.Errorf("effects %+v, want none", e)
 	}
 }
@@ -149,7 +149,7 @@ func TestProposalWithoutThisIncarnationIsInert(t *testing.T) {
 func TestMemberStaysFrozenUntilTheCommitOfThatBallot(t *testing.T) {
 	cs, _, now := formCluster(t, 3)
 	for _, c := range cs[:2] {
-		c.Observe(now, mesh(c.self.Node, 1, 2))
+		c.SetPeers(now, mesh(c.self.Node, 1, 2))
 	}
 	now = now.Add(proposalDelayAfterLeave)
 	exchange(now, cs[:2], func(_ cluster.NodeID, e Envelope) bool {
@@ -167,7 +167,7 @@ func TestMemberStaysFrozenUntilTheCommitOfThatBallot(t *testing.T) {
 	// Node 2 sees that node 1 reports an older View, and resends the commit.
 	ps := mesh(2, 1, 2)
 	ps[0].View, ps[0].Frozen = old.View.Key, true
-	cs[1].Observe(now, ps)
+	cs[1].SetPeers(now, ps)
 	exchange(now.Add(resendInterval), cs[:2], nil)
 	if cs[0].Frozen() || cs[0].View().Key != cs[1].View().Key {
 		t.Errorf("not healed: frozen %v under %v", cs[0].Frozen(), cs[0].View())
@@ -184,7 +184,7 @@ func TestCommitWaitsForLeasesOfThoseLeftOut(t *testing.T) {
 	hs[3].grants[1] = end.Add(-100 * time.Millisecond)
 	rest := cs[1:]
 	for _, c := range rest {
-		c.Observe(now, mesh(c.self.Node, 2, 3, 4))
+		c.SetPeers(now, mesh(c.self.Node, 2, 3, 4))
 	}
 	exchange(now.Add(proposalDelayAfterLeave), rest, nil)
 	if len(cs[3].View().Members) != 4 || cs[3].Frozen() || cs[1].Frozen() {
@@ -241,7 +241,7 @@ func TestACommitTooLargeForAFrameComesInPieces(t *testing.T) {
 		peers[i].View = cs[2].View().Key
 	}
 	peers[0].View, peers[0].Frozen = before, true
-	cs[2].Observe(now, peers)
+	cs[2].SetPeers(now, peers)
 	exchange(now.Add(resendInterval), cs, lost)
 	if v := cs[0].View(); v.Key != cs[2].View().Key {
 		t.Errorf("node1 holds %v after the commit was sent again, want %v", v, cs[2].View())
@@ -251,16 +251,16 @@ func TestACommitTooLargeForAFrameComesInPieces(t *testing.T) {
 func TestDepartureOfANodeThatIsNotProposedDoesNotAbort(t *testing.T) {
 	cs, _, now := formCluster(t, 3)
 	p := cs[2]
-	p.Observe(now, mesh(3, 1, 3))
+	p.SetPeers(now, mesh(3, 1, 3))
 	p.Tick(now.Add(proposalDelayAfterLeave))
-	p.Take()
+	p.TakeEffects()
 	r := p.round
-	p.Observe(now.Add(proposalDelayAfterLeave), append(mesh(3, 1, 3), Peer{Member: member(9)}))
-	p.Observe(now.Add(proposalDelayAfterLeave), mesh(3, 1, 3))
+	p.SetPeers(now.Add(proposalDelayAfterLeave), append(mesh(3, 1, 3), Peer{Member: member(9)}))
+	p.SetPeers(now.Add(proposalDelayAfterLeave), mesh(3, 1, 3))
 	if r == nil || p.round != r {
 		t.Error("the round was given up")
 	}
-	p.Observe(now.Add(proposalDelayAfterLeave), mesh(3, 3))
+	p.SetPeers(now.Add(proposalDelayAfterLeave), mesh(3, 3))
 	if p.round == r {
 		t.Error("the round goes on although a proposed member is gone")
 	}
@@ -275,7 +275,7 @@ func TestLargestCliquePrefersSizeThenHigherIDs(t *testing.T) {
 		}
 		ps := mesh(0, ids...)
 		for _, l := range broken { // l[0] does not hear l[1]
-			ps[l[0]-1].Hears = without(ps[l[0]-1].Hears, l[1])
+			ps[l[0]-1].HeardNodes = without(ps[l[0]-1].HeardNodes, l[1])
 		}
 		var in []*Peer
 		for i := range ps {
@@ -301,7 +301,7 @@ func TestLargestCliquePrefersSizeThenHigherIDs(t *testing.T) {
 
 func TestCommitOfABallotBelowTheNewestAcceptedIsInert(t *testing.T) {
 	c, _ := newCore(1)
-	c.Observe(second, mesh(1, 1, 2, 3))
+	c.SetPeers(second, mesh(1, 1, 2, 3))
 	ms := []cluster.Member{member(3), member(2), member(1)}
 	low, high := cluster.ViewKey{Counter: 5, Proposer: 2, Inc: 1}, cluster.ViewKey{Counter: 6, Proposer: 3, Inc: 1}
 	for _, k := range []cluster.ViewKey{low, high} {
@@ -320,18 +320,18 @@ func TestCommitOfABallotBelowTheNewestAcceptedIsInert(t *testing.T) {
 
 func TestAProcessWhoseIDIsTakenTakesPartInNothing(t *testing.T) {
 	c, _ := newCore(3)
-	c.Observe(second, []Peer{{Member: member(1), KnowsDuplicate: true}})
+	c.SetPeers(second, []Peer{{Member: member(1), KnowsDuplicate: true}})
 	c.Tick(2 * second)
-	if d, e := c.Deadline(), c.Take(); d != cluster.Never || len(e.Send) > 0 || c.View() != nil {
+	if d, e := c.Deadline(), c.TakeEffects(); d != cluster.Never || len(e.Send) > 0 || c.View() != nil {
 		t.Errorf("deadline %v, effects %+v; want nothing", d, e)
 	}
 	k := cluster.ViewKey{Counter: 5, Proposer: 4, Inc: 1}
-	c.Observe(2*second, []Peer{{Member: member(1), KnowsDuplicate: true}, {Member: member(4), Hears: []cluster.NodeID{3}}})
+	c.SetPeers(2*second, []Peer{{Member: member(1), KnowsDuplicate: true}, {Member: member(4), HeardNodes: []cluster.NodeID{3}}})
 	c.Receive(2*second, 4, &wire.Prepare{Ballot: k, Members: []cluster.Member{member(4), member(3)}})
-	if e := c.Take(); len(e.Send) != 1 || e.Send[0].Msg.Kind() != wire.KindNack {
+	if e := c.TakeEffects(); len(e.Send) != 1 || e.Send[0].Msg.Kind() != wire.KindNack {
 		t.Errorf("a proposal is answered by %+v, want a nack", e.Send)
 	}
-	c.Observe(3*second, []Peer{{Member: member(1)}})
+	c.SetPeers(3*second, []Peer{{Member: member(1)}})
 	c.Tick(4 * second)
 	if v := c.View(); v == nil || len(v.Members) != 1 {
 		t.Errorf("the other process is gone: View %v, want one of this node alone", v)
@@ -341,7 +341,7 @@ func TestAProcessWhoseIDIsTakenTakesPartInNothing(t *testing.T) {
 func TestANodeThatIsCalledByAMemberDoesNotFormAClusterBeforeItIsHeard(t *testing.T) {
 	c, _ := newCore(3)
 	v := cluster.ViewKey{Counter: 1, Proposer: 4, Inc: 1}
-	c.Observe(1, []Peer{{Member: member(4), View: v}}) // node 4 does not hear this node yet
+	c.SetPeers(1, []Peer{{Member: member(4), View: v}}) // node 4 does not hear this node yet
 	c.Tick(cluster.Instant(startupListenPeriod) - 1)
 	if c.View() != nil {
 		t.Errorf("after %v: %v", startupListenPeriod-1, c.View())

@@ -202,7 +202,7 @@ func (c *Core) onNack(now cluster.Instant, from cluster.NodeID, m *wire.Nack) {
 		return
 	}
 	wait := c.randomBackoff()
-	if m.Outside {
+	if m.ProposerExcluded {
 		wait += notMemberNackBackoff << c.notMemberNacks
 		c.notMemberNacks = min(c.notMemberNacks+1, maxNackBackoffDoublings)
 	}
@@ -238,7 +238,7 @@ func (c *Core) abortOnChange(now cluster.Instant) {
 	if r == nil {
 		return
 	}
-	waits := (!r.acceptSent || now < r.commitAt) && !planted.Is(planted.WaitingRoundGoesOn)
+	waits := (!r.acceptSent || now < r.commitAt) && !planted.Is(planted.RoundIgnoresNewNode)
 	if lacksAnyMember(c.desiredMembers, r.members) || waits && lacksAnyMember(r.members, c.desiredMembers) {
 		c.abortRound(now, 0)
 	}

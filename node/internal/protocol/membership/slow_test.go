@@ -35,14 +35,14 @@ func (n *slowNetwork) run(d time.Duration) {
 	for end := n.now.Add(d); n.now < end; n.now = n.now.Add(10 * time.Millisecond) {
 		for _, c := range n.cores {
 			id := c.self.Node
-			c.Observe(n.now, n.peersOf(id))
+			c.SetPeers(n.now, n.peersOf(id))
 			for len(n.queues[id]) > 0 && n.queues[id][0].due <= n.now {
 				m := n.queues[id][0]
 				n.queues[id] = n.queues[id][1:]
 				c.Receive(n.now, m.from, m.Msg)
 			}
 			c.Tick(n.now)
-			for _, e := range c.Take().Send {
+			for _, e := range c.TakeEffects().Send {
 				n.queues[e.To] = append(n.queues[e.To], queuedMessage{e, id, n.now.Add(n.delay(e.To))})
 			}
 		}
@@ -57,7 +57,7 @@ func (n *slowNetwork) peersOf(id cluster.NodeID) (peers []Peer) {
 	}
 	for _, c := range n.cores {
 		if c.self.Node != id {
-			peers = append(peers, Peer{Member: c.self, View: c.viewKey(), Frozen: c.Frozen(), Hears: without(ids, c.self.Node)})
+			peers = append(peers, Peer{Member: c.self, View: c.viewKey(), Frozen: c.Frozen(), HeardNodes: without(ids, c.self.Node)})
 		}
 	}
 	return peers

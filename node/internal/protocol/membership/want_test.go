@@ -14,7 +14,7 @@ func TestThePrincipalIsAskedForAViewUntilItComes(t *testing.T) {
 	cs[0].WantView(now)
 	lost := 0
 	exchange(now, cs, func(_ cluster.NodeID, e Envelope) bool {
-		_, asks := e.Msg.(*wire.Want)
+		_, asks := e.Msg.(*wire.ViewRequest)
 		if asks {
 			lost++
 		}

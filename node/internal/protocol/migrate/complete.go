@@ -11,12 +11,12 @@ import (
 // can serve. During a merge, even a Full replica lacks the records that the master merges. The replica is complete
 // once the master has copied those records to it.
 //
-// The result becomes true in Commit, or with Effects.Complete.
+// The result becomes true in Commit, or with Effects.FilledPartitions.
 func (c *Core) HasCompleteReplica(pid int) bool {
 	if c.frozen || c.cfg.Strong || c.plan == nil {
 		return false
 	}
-	part, k := &c.plan.Parts[pid], c.replicaStates.Copies[pid]
+	part, k := &c.plan.Partitions[pid], c.replicaStates.Replicas[pid]
 	if planted.Is(planted.IncompleteReplicaServes) {
 		return slices.Contains(part.Replicas, c.selfIndex)
 	}

@@ -16,9 +16,9 @@ func TestAViewThatItsMasterNeverCommittedEstablishesNothing(t *testing.T) {
 	key := func(c uint64) cluster.ViewKey { return cluster.ViewKey{Counter: c, Proposer: 2, Inc: 1} }
 	members := []cluster.Member{{Node: 2, Inc: 1}, {Node: 1, Inc: 1}}
 	reports := []*partition.Report{new(partition.Report), new(partition.Report)}
-	for pid := range reports[1].Copies { // node 1 alone holds everything, under View 1
-		reports[1].Copies[pid] = lineage.Copy{State: lineage.Full, Key: key(1)}
-		reports[1].Established[pid] = key(1)
+	for pid := range reports[1].Replicas { // node 1 alone holds everything, under View 1
+		reports[1].Replicas[pid] = lineage.Replica{State: lineage.Full, Key: key(1)}
+		reports[1].EstablishedViews[pid] = key(1)
 	}
 	store, err := storage.Open(storage.Config{})
 	if err != nil {
@@ -33,15 +33,15 @@ func TestAViewThatItsMasterNeverCommittedEstablishesNothing(t *testing.T) {
 	reports[0] = c.Freeze(members)
 	next := &cluster.View{Key: key(3), Members: members}
 	after := partition.NewPlan(nil, next, partition.NewTable(next, 2), reports)
-	for pid := range after.Parts {
-		if p := &after.Parts[pid]; !p.Available || p.Master != 1 {
+	for pid := range after.Partitions {
+		if p := &after.Partitions[pid]; !p.Available || p.Master != 1 {
 			t.Fatalf("partition %d: available %v, master %d; want node 1's copy to serve", pid, p.Available, p.Master)
 		}
 	}
 
 	c.Commit(2, next, after)
-	c.Confirm(1) // node 1's pulse shows View 3: it may have acknowledged writes now
-	if got := c.Freeze(members).Established[7]; got != key(3) {
+	c.NoteViewCommitted(1) // node 1's pulse shows View 3: it may have acknowledged writes now
+	if got := c.Freeze(members).EstablishedViews[7]; got != key(3) {
 		t.Errorf("established %v after the master's pulse, want %v", got, key(3))
 	}
 }
@@ -71,11 +71,11 @@ func TestAnEmptyCopyStaysUntilTheNewMasterHasCommitted(t *testing.T) {
 	next := &cluster.View{Key: key(3), Members: members}
 	after := partition.NewPlan(nil, next, partition.NewTable(next, 1), reports)
 	moved := 0
-	for pid := range after.Parts {
-		if !after.Parts[pid].Available {
+	for pid := range after.Partitions {
+		if !after.Partitions[pid].Available {
 			t.Fatalf("partition %d is not available though node 2 had it", pid)
 		}
-		if after.Parts[pid].Master == 1 {
+		if after.Partitions[pid].Master == 1 {
 			moved++
 		}
 	}
@@ -84,10 +84,10 @@ func TestAnEmptyCopyStaysUntilTheNewMasterHasCommitted(t *testing.T) {
 	}
 
 	c.Commit(3, next, after)
-	c.Confirm(1)
-	for pid, k := range c.Freeze(members).Copies {
-		if (k.State != lineage.None) != (after.Parts[pid].Master == 0) {
-			t.Fatalf("partition %d, master %d: node 2's copy is %v after that has committed", pid, after.Parts[pid].Master, k)
+	c.NoteViewCommitted(1)
+	for pid, k := range c.Freeze(members).Replicas {
+		if (k.State != lineage.None) != (after.Partitions[pid].Master == 0) {
+			t.Fatalf("partition %d, master %d: node 2's copy is %v after that has committed", pid, after.Partitions[pid].Master, k)
 		}
 	}
 }

@@ -19,9 +19,9 @@ func (c *Core) markMayDiffer(v *cluster.View, plan *partition.Plan) {
 		return
 	}
 	lost := c.masterLostFunc(v.Members)
-	for pid := range plan.Parts {
-		next := &plan.Parts[pid]
-		told := next.MayDiffer && next.InSync(c.replicaStates.Copies[pid])
+	for pid := range plan.Partitions {
+		next := &plan.Partitions[pid]
+		told := next.MayDiffer && next.InSync(c.replicaStates.Replicas[pid])
 		c.replicaMayDiffer[pid] = c.replicaMayDiffer[pid] || told || lost(pid)
 	}
 }
@@ -30,8 +30,8 @@ func (c *Core) markMayDiffer(v *cluster.View, plan *partition.Plan) {
 // others with the same state.
 func (c *Core) reportMayDiffer(r *partition.Report, members []cluster.Member) {
 	lost := c.masterLostFunc(members)
-	for pid := range r.Copies {
-		if r.Copies[pid].State == lineage.Full && (c.replicaMayDiffer[pid] || lost(pid)) {
+	for pid := range r.Replicas {
+		if r.Replicas[pid].State == lineage.Full && (c.replicaMayDiffer[pid] || lost(pid)) {
 			r.MayDiffer[pid] = lineage.Uncompared
 		}
 	}
@@ -50,9 +50,9 @@ func (c *Core) masterLostFunc(members []cluster.Member) func(pid int) bool {
 		})
 	}
 	return func(pid int) bool {
-		part := &c.plan.Parts[pid]
+		part := &c.plan.Partitions[pid]
 		// The final master may have taken over without this node's knowledge, so its loss counts too.
-		return part.Available && (gone[part.Master] || gone[part.Final])
+		return part.Available && (gone[part.Master] || gone[part.FinalMaster])
 	}
 }
 
@@ -60,34 +60,34 @@ func (c *Core) masterLostFunc(members []cluster.Member) func(pid int) bool {
 // (duplicates). Once the acting master starts to merge them, the in-sync replicas are behind until it has filled them.
 // An incomplete replica need not be marked, because it is filled anyway.
 func (c *Core) markMayDifferIfMerging(pid int) {
-	part := &c.plan.Parts[pid]
-	full := c.replicaStates.Copies[pid].State == lineage.Full && !part.Fresh // a fresh partition is empty on all members
+	part := &c.plan.Partitions[pid]
+	full := c.replicaStates.Replicas[pid].State == lineage.Full && !part.StartsEmpty // a fresh partition is empty on all members
 	c.replicaMayDiffer[pid] = full && (c.replicaMayDiffer[pid] || len(part.Duplicates) > 0)
 }
 
-// Compare returns the in-sync members whose replicas may have records that this node, the acting master,
+// ReplicasToCompare returns the in-sync members whose replicas may have records that this node, the acting master,
 // lacks. They are merged before the duplicates, so that conflicts are resolved against all records of the
 // in-sync replicas. The newer version wins, because the lineages are equal. Call it after Commit.
 // Transactions also query these members first.
-func (c *Core) Compare(pid int) []uint16 {
+func (c *Core) ReplicasToCompare(pid int) []uint16 {
 	if j := c.jobs[pid]; j != nil {
 		return j.membersToCompare
 	}
 	return nil
 }
 
-// membersToCompare returns the in-sync members whose replicas may differ from this node's; see Compare.
+// membersToCompare returns the in-sync members whose replicas may differ from this node's; see ReplicasToCompare.
 func (c *Core) membersToCompare(pid int) []uint16 {
 	if !c.replicaMayDiffer[pid] && !c.cfg.Strong {
 		return nil
 	}
-	return inSyncMembers(&c.plan.Parts[pid])
+	return inSyncMembers(&c.plan.Partitions[pid])
 }
 
 // inSyncMembers returns the members, other than the master, whose replicas are in sync with the master's.
-func inSyncMembers(part *partition.Part) []uint16 {
+func inSyncMembers(part *partition.PartitionPlan) []uint16 {
 	return slices.DeleteFunc(slices.Clone(part.WriteSet), func(m uint16) bool {
-		return m == part.Master || slices.Contains(part.Fill, m)
+		return m == part.Master || slices.Contains(part.ReplicasToFill, m)
 	})
 }
 
@@ -98,14 +98,14 @@ func (j *job) comparesOnly() bool { return len(j.membersToCompare) > 0 && len(j.
 // mergesReplicas reports whether j merges any replica, so that the in-sync replicas must be filled too.
 func (j *job) mergesReplicas() bool { return len(j.membersToCompare)+len(j.plan.Duplicates) > 0 }
 
-// handleMerged handles StepAbsorbed, the notice that a merge has finished. For a diverged replica, the message means
+// handleMerged handles StepMerged, the notice that a merge has finished. For a diverged replica, the message means
 // that the acting master has all its records. For an in-sync member, it means that all in-sync replicas are identical.
 func (c *Core) handleMerged(from uint16, m *wire.Migrate) bool {
-	pid, part := int(m.Partition), &c.plan.Parts[m.Partition]
+	pid, part := int(m.Partition), &c.plan.Partitions[m.Partition]
 	switch {
-	case slices.Contains(part.Duplicates, c.selfIndex) || slices.Contains(part.Represented, c.selfIndex):
-		before, of := c.replicaStates.Copies[pid], c.replicaStates.Lineages[pid]
-		c.setReplicaState(pid, c.plan.CopyAfterMerge(pid, c.selfIndex, before))
+	case slices.Contains(part.Duplicates, c.selfIndex) || slices.Contains(part.EqualToDuplicates, c.selfIndex):
+		before, of := c.replicaStates.Replicas[pid], c.replicaStates.Lineages[pid]
+		c.setReplicaState(pid, c.plan.ReplicaAfterMerge(pid, c.selfIndex, before))
 		c.rememberDemotedReplica(pid, before, of)
 		c.markMerged(pid)
 	case slices.Contains(part.WriteSet, c.selfIndex):

@@ -13,7 +13,7 @@ import (
 func (w *world) inFlight() (pids []int) {
 	c := w.nodes[2].core
 	for pid := 0; pid < cluster.Partitions; pid += 64 {
-		if c.plan.Parts[pid].Master != c.selfIndex {
+		if c.plan.Partitions[pid].Master != c.selfIndex {
 			continue
 		}
 		pids = append(pids, pid)
@@ -33,7 +33,7 @@ func (w *world) inFlight() (pids []int) {
 func (w *world) demandEqual(pids []int, a, b *node) {
 	w.t.Helper()
 	for _, pid := range pids {
-		if x, y := a.engine.Partition(pid).Digest64, b.engine.Partition(pid).Digest64; x != y {
+		if x, y := a.engine.Partition(pid).ContentHash, b.engine.Partition(pid).ContentHash; x != y {
 			w.t.Errorf("partition %d: %v and %v hold different records", pid, a.id, b.id)
 		}
 	}
@@ -92,7 +92,7 @@ func TestCopiesAreComparedBeforeAnyIsFilled(t *testing.T) {
 				compared++
 			}
 		}
-		left += n.core.progress.Partitions
+		left += n.core.progress.PartitionsLeft
 	}
 	if compared == 0 || left < 100 {
 		t.Errorf("%d partitions left, %d of them compared: tests nothing", left, compared)

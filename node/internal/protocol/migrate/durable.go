@@ -28,19 +28,19 @@ type demotedReplica struct {
 	lineage lineage.Views   // the replica's lineage when it was Full
 }
 
-// SetStoring sets, by member index, which members of the next view will announce that they have stored
-// the view. The other members have no devices or run an older release, and for them Confirm counts as the
-// announcement. Call SetStoring just before Commit.
-func (c *Core) SetStoring(members []bool) { c.memberAnnouncesStored = members }
+// SetAnnouncesStored sets, by member index, which members of the next view will announce that they have stored
+// the view. The other members have no devices or run an older release, and for them NoteViewCommitted counts as the
+// announcement. Call SetAnnouncesStored just before Commit.
+func (c *Core) SetAnnouncesStored(members []bool) { c.memberAnnouncesStored = members }
 
 // announcesStored reports whether a member announces that it has stored the view.
 func (c *Core) announcesStored(member uint16) bool {
 	return int(member) < len(c.memberAnnouncesStored) && c.memberAnnouncesStored[member] && !planted.Is(planted.EstablishedBeforeStored)
 }
 
-// Stored records that a member has stored the replica states of a view. It reports whether that was
+// NoteViewStored records that a member has stored the replica states of a view. It reports whether that was
 // not known before.
-func (c *Core) Stored(view cluster.ViewKey, node cluster.NodeID) bool {
+func (c *Core) NoteViewStored(view cluster.ViewKey, node cluster.NodeID) bool {
 	if c.view == nil || c.frozen || c.view.Key != view {
 		return false
 	}
@@ -64,14 +64,14 @@ func (c *Core) establishView(master uint16) bool {
 		return false
 	}
 	c.establishedByMaster[master] = true
-	for pid := range c.plan.Parts {
-		part := &c.plan.Parts[pid]
+	for pid := range c.plan.Partitions {
+		part := &c.plan.Partitions[pid]
 		if part.Master != master {
 			continue
 		}
 		ignored := planted.Is(planted.EstablishedIgnored) && master != c.selfIndex
-		if !ignored && c.replicaStates.Established[pid].Less(part.Established) {
-			c.replicaStates.Established[pid] = part.Established
+		if !ignored && c.replicaStates.EstablishedViews[pid].Less(part.EstablishedView) {
+			c.replicaStates.EstablishedViews[pid] = part.EstablishedView
 			c.changeCount++
 			c.effects.Persist = c.cfg.Persistent // after a power cut, this node may start without the replicas
 		}
@@ -80,7 +80,7 @@ func (c *Core) establishView(master uint16) bool {
 			c.changeCount++
 			c.changesAtLastEstablish = c.changeCount
 		}
-		if c.selfIndex != partition.NoMember && c.plan.Left(pid, c.selfIndex, c.replicaStates.Copies[pid]) {
+		if c.selfIndex != partition.NoMember && c.plan.MayDropReplica(pid, c.selfIndex, c.replicaStates.Replicas[pid]) {
 			c.dropReplica(pid)
 		}
 	}
@@ -90,10 +90,10 @@ func (c *Core) establishView(master uint16) bool {
 // rememberDemotedReplica saves the state (parameter "before") and lineage (parameter "of") that a replica had until
 // the current view demoted it from Full. It saves them only if the replica may be the only Full one that survives a
 // crash.
-func (c *Core) rememberDemotedReplica(pid int, before lineage.Copy, of lineage.Views) {
-	part, state := &c.plan.Parts[pid], c.replicaStates.Copies[pid].State
-	isDemoted := before.State == lineage.Full && (state == lineage.Subset || state == lineage.Spare)
-	if !isDemoted || before.Key.Less(part.Proven) {
+func (c *Core) rememberDemotedReplica(pid int, before lineage.Replica, of lineage.Views) {
+	part, state := &c.plan.Partitions[pid], c.replicaStates.Replicas[pid].State
+	isDemoted := before.State == lineage.Full && (state == lineage.Subset || state == lineage.Leftover)
+	if !isDemoted || before.Key.Less(part.ReportedEstablishedView) {
 		return
 	}
 	if c.cfg.Persistent && c.announcesStored(part.Master) && !c.establishedByMaster[part.Master] &&
@@ -112,18 +112,18 @@ func (c *Core) DurableStates() *partition.Report {
 
 // IsDurablyFull reports whether DurableStates has a Full replica of a partition. It copies nothing.
 func (c *Core) IsDurablyFull(pid int) bool {
-	return c.replicaStates.Copies[pid].State == lineage.Full || !c.demotedReplicas[pid].key.IsZero()
+	return c.replicaStates.Replicas[pid].State == lineage.Full || !c.demotedReplicas[pid].key.IsZero()
 }
 
 // restoreDemotedReplicas makes the demoted replicas Full again in r. They may have received writes since,
 // so each gets a key that equals no other replica's.
 func (c *Core) restoreDemotedReplicas(r *partition.Report) {
 	for pid := range c.demotedReplicas {
-		d, k := &c.demotedReplicas[pid], &r.Copies[pid]
+		d, k := &c.demotedReplicas[pid], &r.Replicas[pid]
 		if d.key.IsZero() {
 			continue
 		}
-		if k.State == lineage.Spare {
+		if k.State == lineage.Leftover {
 			r.Lineages[pid] = d.lineage
 		}
 		k.State, k.Key = lineage.Full, lineage.RecoveredKey(d.key, c.cfg.Self, c.view.Members[c.selfIndex].Inc)
@@ -135,7 +135,7 @@ func (c *Core) restoreDemotedReplicas(r *partition.Report) {
 // merge records too.
 func (c *Core) mustSync(j *job) bool {
 	merges := j.stage == stageMerging && len(j.plan.Duplicates) > 0
-	return merges && c.cfg.Persistent && !c.cfg.Strong && !planted.Is(planted.AbsorbedBeforeStored)
+	return merges && c.cfg.Persistent && !c.cfg.Strong && !planted.Is(planted.MergeAckedBeforeStored)
 }
 
 // awaitSync parks j, without occupying a migration slot, until this node has stored its records.

@@ -30,10 +30,10 @@ func TestRecordsMergedOnAccessAreStoredBeforeTheirSourceIsTold(t *testing.T) {
 	if n := w.sentRec[wire.StepFetch]; n > 0 {
 		t.Fatalf("proves nothing: the migration sent %d fetches", n)
 	}
-	if n := w.sentRec[wire.StepFilled] + w.sentRec[wire.StepAbsorbed]; n > 0 {
+	if n := w.sentRec[wire.StepFilled] + w.sentRec[wire.StepMerged]; n > 0 {
 		t.Errorf("the master announced the merge in %d messages before it stored the records", n)
 	}
-	master.core.Persisted(master.core.Changes())
+	master.core.NotePersisted(master.core.ChangeCount())
 	w.take(master)
 	w.settle(time.Second)
 	w.check(1, 2)

@@ -10,7 +10,7 @@ import (
 // block. It returns the cost in records.
 func (c *Core) sendScannedRecords(j *job) int {
 	l := &j.transfer
-	if c.store.Waits() {
+	if c.store.GetMayBlock() {
 		return c.queueScannedDigests(l, int(j.pid))
 	}
 	most := c.recordsPerScan(j)
@@ -32,11 +32,11 @@ func (c *Core) recordsPerScan(j *job) int {
 	return c.capRecordsPerStep(j, int(min(max(wire.MaxRecordBytes/mean, 1), int64(maxRecordsPerCall))))
 }
 
-// SetSliceBytes limits the bytes that one step of a fill reads and sends, and so the time for
+// SetMaxStepBytes limits the bytes that one step of a fill reads and sends, and so the time for
 // which a request can wait behind it. A step takes at least one record. Zero means no limit.
-func (c *Core) SetSliceBytes(bytes int) { c.maxBytesPerStep = int64(bytes) }
+func (c *Core) SetMaxStepBytes(bytes int) { c.maxBytesPerStep = int64(bytes) }
 
-// capRecordsPerStep lowers a number of records so that they fit the limit of SetSliceBytes. It estimates
+// capRecordsPerStep lowers a number of records so that they fit the limit of SetMaxStepBytes. It estimates
 // their size from the mean record size of j's partition.
 func (c *Core) capRecordsPerStep(j *job, records int) int {
 	if c.maxBytesPerStep == 0 {

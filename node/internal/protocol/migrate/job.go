@@ -17,13 +17,13 @@ type stage uint8
 const (
 	stageMerging     stage = iota + 1 // fetch the records that each diverged replica has and this node lacks
 	stageFilling                      // make each replica Full
-	stageNotifying                    // send StepAbsorbed to the in-sync members, and to the merged ones that are not being filled
+	stageNotifying                    // send StepMerged to the in-sync members, and to the merged ones that are not being filled
 	stageWaiting                      // a fill is delayed or declined; see wait.go
 	stageDraining                     // wait for txn to finish the writes in flight, before the master or write set changes
 	stageHandingOver                  // send StepHandoff to the final master
-	stageAnnouncing                   // as the new master, send StepMastered to all members
+	stageAnnouncing                   // as the new master, send StepNewMaster to all members
 	stagePersisting                   // as the final master, wait until all replicas have persisted that they are Full
-	stageDropping                     // as the final master, send StepAllDone to the members that are no longer assigned
+	stageDropping                     // as the final master, send StepDropReplica to the members that are no longer assigned
 	stageFinished
 )
 
@@ -31,7 +31,7 @@ const (
 // merging stage on, or as the new master from the announcing stage on.
 type job struct {
 	pid           uint16
-	plan          *partition.Part
+	plan          *partition.PartitionPlan
 	priority      int // the priority among the jobs of this View; lower runs first
 	stage         stage
 	targetMembers []uint16 // the members that the stage deals with
@@ -59,8 +59,8 @@ type job struct {
 // newJob returns the job for partition pid if this node is its acting master and has work that can start immediately.
 // Otherwise it returns nil.
 func (c *Core) newJob(pid int) *job {
-	part := &c.plan.Parts[pid]
-	if !part.Available || part.Fresh || part.Master != c.selfIndex {
+	part := &c.plan.Partitions[pid]
+	if !part.Available || part.StartsEmpty || part.Master != c.selfIndex {
 		return nil
 	}
 	j := &job{
@@ -88,7 +88,7 @@ func (c *Core) newJob(pid int) *job {
 // registerJob records j without starting it.
 func (c *Core) registerJob(j *job) {
 	c.jobs[j.pid] = j
-	c.progress.Partitions++
+	c.progress.PartitionsLeft++
 }
 
 // selectNextStage moves j to its next stage that has targets.
@@ -109,19 +109,19 @@ func (c *Core) selectNextStage(j *job) {
 func (c *Core) membersToFill(j *job) []uint16 {
 	part := j.plan
 	notNow := func(m uint16) bool { return m == c.selfIndex || slices.Contains(j.delayedMembers, m) }
-	if !j.mergesReplicas() || planted.Is(planted.AbsorbedNotFilled) {
-		return slices.DeleteFunc(slices.Clone(part.Fill), notNow)
+	if !j.mergesReplicas() || planted.Is(planted.MergedRecordsNotSent) {
+		return slices.DeleteFunc(slices.Clone(part.ReplicasToFill), notNow)
 	}
 	all := slices.DeleteFunc(slices.Clone(part.WriteSet), notNow)
 	slices.SortStableFunc(all, func(a, b uint16) int { return cmp.Compare(fillPriority(part, a), fillPriority(part, b)) })
 	return all
 }
 
-func fillPriority(part *partition.Part, m uint16) int {
+func fillPriority(part *partition.PartitionPlan, m uint16) int {
 	switch {
-	case !slices.Contains(part.Fill, m):
+	case !slices.Contains(part.ReplicasToFill, m):
 		return 0
-	case slices.Contains(part.Duplicates, m) || slices.Contains(part.Represented, m):
+	case slices.Contains(part.Duplicates, m) || slices.Contains(part.EqualToDuplicates, m):
 		return 2
 	}
 	return 1
@@ -139,16 +139,16 @@ func (c *Core) targetsOfStage(j *job) []uint16 {
 		return c.membersToNotifyOfMerge(j)
 	case j.stage == stageWaiting && acting:
 		return slices.Concat(j.delayedMembers, j.declinedMembers)
-	case j.stage == stageDraining && acting && (part.Final != c.selfIndex || len(part.WriteSet) > len(part.Replicas)):
-		return []uint16{part.Final}
-	case j.stage == stageHandingOver && acting && part.Final != c.selfIndex:
-		return []uint16{part.Final}
+	case j.stage == stageDraining && acting && (part.FinalMaster != c.selfIndex || len(part.WriteSet) > len(part.Replicas)):
+		return []uint16{part.FinalMaster}
+	case j.stage == stageHandingOver && acting && part.FinalMaster != c.selfIndex:
+		return []uint16{part.FinalMaster}
 	case j.stage == stageAnnouncing && !acting:
 		return c.otherMembers()
-	case j.stage == stagePersisting && part.Final == c.selfIndex && len(unassignedReplicas(part)) > 0 &&
-		!planted.Is(planted.DroppedBeforeKept):
+	case j.stage == stagePersisting && part.FinalMaster == c.selfIndex && len(unassignedReplicas(part)) > 0 &&
+		!planted.Is(planted.DropBeforeFullPersisted):
 		return part.Replicas
-	case j.stage == stageDropping && part.Final == c.selfIndex:
+	case j.stage == stageDropping && part.FinalMaster == c.selfIndex:
 		return unassignedReplicas(part)
 	}
 	return nil
@@ -156,7 +156,7 @@ func (c *Core) targetsOfStage(j *job) []uint16 {
 
 // membersToNotifyOfMerge returns the members that are notified when a merge has finished.
 func (c *Core) membersToNotifyOfMerge(j *job) []uint16 {
-	list := slices.DeleteFunc(slices.Concat(j.plan.Duplicates, j.plan.Represented),
+	list := slices.DeleteFunc(slices.Concat(j.plan.Duplicates, j.plan.EqualToDuplicates),
 		func(m uint16) bool {
 			return slices.Contains(j.plan.Replicas, m) && !slices.Contains(j.delayedMembers, m)
 		})
@@ -167,7 +167,7 @@ func (c *Core) membersToNotifyOfMerge(j *job) []uint16 {
 }
 
 // unassignedReplicas returns the members that have a replica but are no longer assigned one.
-func unassignedReplicas(part *partition.Part) []uint16 {
+func unassignedReplicas(part *partition.PartitionPlan) []uint16 {
 	if slices.Contains(part.Replicas, part.Master) {
 		return part.Spares
 	}
@@ -188,7 +188,7 @@ func (c *Core) otherMembers() []uint16 {
 // advanceStage ends the current stage of j and begins the next.
 func (c *Core) advanceStage(j *job) {
 	if j.stage == c.resolvingStage() {
-		c.effects.Resolved = append(c.effects.Resolved, j.pid)
+		c.effects.MergedPartitions = append(c.effects.MergedPartitions, j.pid)
 	}
 	unstored := c.mustSync(j)
 	c.selectNextStage(j)
@@ -214,7 +214,7 @@ func (c *Core) beginStage(j *job) {
 	case stageMerging, stageFilling:
 		c.beginTransfer(j)
 	case stageNotifying:
-		c.sendRequest(j, j.targetMembers, &wire.Migrate{Step: wire.StepAbsorbed})
+		c.sendRequest(j, j.targetMembers, &wire.Migrate{Step: wire.StepMerged})
 	case stageWaiting:
 		c.suspendJob(j)
 	case stageDraining:
@@ -227,13 +227,13 @@ func (c *Core) beginStage(j *job) {
 		c.sendRequest(j, j.targetMembers, &wire.Migrate{Step: wire.StepHandoff})
 	case stageAnnouncing:
 		c.endingJobs = append(c.endingJobs, j)
-		c.sendRequest(j, j.targetMembers, &wire.Migrate{Step: wire.StepMastered})
+		c.sendRequest(j, j.targetMembers, &wire.Migrate{Step: wire.StepNewMaster})
 	case stagePersisting:
 		c.moveToEndingJobs(j)
 		c.requestPersist(j)
 	case stageDropping:
 		c.moveToEndingJobs(j)
-		c.sendRequest(j, j.targetMembers, &wire.Migrate{Step: wire.StepAllDone})
+		c.sendRequest(j, j.targetMembers, &wire.Migrate{Step: wire.StepDropReplica})
 	case stageFinished:
 		c.finishJob(j)
 	}
@@ -248,12 +248,12 @@ func (c *Core) finishJob(j *job) {
 	}
 	c.jobs[j.pid] = nil
 	c.setBytesLeft(j, 0)
-	c.progress.Partitions--
+	c.progress.PartitionsLeft--
 }
 
-// Drained is the caller's response to Effects.Drain: no write to the partition is in flight, and
+// HandleDrained is the caller's response to Effects.Drain: no write to the partition is in flight, and
 // new writes are queued.
-func (c *Core) Drained(now cluster.Instant, pid int) {
+func (c *Core) HandleDrained(now cluster.Instant, pid int) {
 	c.now = max(c.now, now)
 	j := c.jobs[pid]
 	if j != nil && j.yieldsMastership {
@@ -262,8 +262,8 @@ func (c *Core) Drained(now cluster.Instant, pid int) {
 	if j == nil || j.stage != stageDraining || c.frozen {
 		return
 	}
-	if j.plan.Final == c.selfIndex { // no handoff: only the write set shrinks
-		c.effects.Master = append(c.effects.Master, Mastership{j.pid, c.cfg.Self})
+	if j.plan.FinalMaster == c.selfIndex { // no handoff: only the write set shrinks
+		c.effects.MasterChanges = append(c.effects.MasterChanges, MasterChange{j.pid, c.cfg.Self})
 	}
 	c.advanceStage(j)
 }
@@ -339,11 +339,11 @@ func (c *Core) handleResponse(from uint16, m *wire.Migrate) {
 	if j == nil {
 		return
 	}
-	if m.Step == wire.StepApplied {
+	if m.Step == wire.StepRecordsAck {
 		c.handleRecordsAck(j, from, m.Seq)
 		return
 	}
-	if m.Declines() {
+	if m.DeclinesReplica() {
 		c.handleDeclinedFill(j, from)
 		return
 	}
@@ -357,13 +357,13 @@ func (c *Core) handleResponse(from uint16, m *wire.Migrate) {
 		return
 	}
 	j.request, j.retryAt = nil, cluster.Never
-	switch m.Answers {
+	switch m.AckedStep {
 	case wire.StepFilled:
 		c.endTransfer(j)
 	case wire.StepHandoff:
-		c.setMaster(j.pid, j.plan.Final)
+		c.setMaster(j.pid, j.plan.FinalMaster)
 		c.advanceStage(j)
-	case wire.StepAbsorbed, wire.StepMastered, wire.StepKeep, wire.StepAllDone:
+	case wire.StepMerged, wire.StepNewMaster, wire.StepPersist, wire.StepDropReplica:
 		c.advanceStage(j)
 	}
 }
@@ -373,14 +373,14 @@ func (c *Core) handleResponse(from uint16, m *wire.Migrate) {
 func (c *Core) applyResponse(j *job, m *wire.Migrate) bool {
 	q := j.request.Step
 	switch m.Step {
-	case wire.StepSummary:
-		return q == wire.StepSummaryAsk && c.compareHashes(j, m)
-	case wire.StepList:
-		return q == wire.StepListAsk && c.compareVersionList(j, m)
+	case wire.StepHashes:
+		return q == wire.StepHashesRequest && c.compareHashes(j, m)
+	case wire.StepVersions:
+		return q == wire.StepVersionsRequest && c.compareVersionList(j, m)
 	case wire.StepRecords:
 		return q == wire.StepFetch && c.storeFetchedRecords(j, m)
-	case wire.StepDone:
-		return q == m.Answers
+	case wire.StepAck:
+		return q == m.AckedStep
 	}
 	return false
 }
@@ -389,6 +389,6 @@ func (c *Core) applyResponse(j *job, m *wire.Migrate) bool {
 func (c *Core) setMaster(pid, member uint16) {
 	if c.actingMasters[pid] != member {
 		c.actingMasters[pid] = member
-		c.effects.Master = append(c.effects.Master, Mastership{pid, c.view.Members[member].Node})
+		c.effects.MasterChanges = append(c.effects.MasterChanges, MasterChange{pid, c.view.Members[member].Node})
 	}
 }

@@ -67,16 +67,16 @@ func (c *Core) applyRegimeRaise(l regimeRaise, r wire.MigrateRecord, found bool)
 	}
 }
 
-// Sides returns the lineages that decide whether a local version conflicts with a version on the member
-// Part.Duplicates[duplicate]. Call it after Commit. Transactions use the same Sides.
-func (c *Core) Sides(pid, duplicate int) *lineage.Sides {
-	return c.plan.Sides(pid, duplicate, c.replicaStates.Lineages[pid])
+// MergeLineages returns the lineages that decide whether a local version conflicts with a version on the member
+// PartitionPlan.Duplicates[duplicate]. Call it after Commit. Transactions use the same ConflictDetector.
+func (c *Core) MergeLineages(pid, duplicate int) *lineage.ConflictDetector {
+	return c.plan.MergeLineages(pid, duplicate, c.replicaStates.Lineages[pid])
 }
 
 // reportDiscarded reports a version that lost a conflict.
 func (c *Core) reportDiscarded(d *record.Digest, loser record.Version) {
-	if c.cfg.Discarded != nil && !planted.Is(planted.ConflictNotCounted) {
-		c.cfg.Discarded(*d, loser)
+	if c.cfg.OnDiscard != nil && !planted.Is(planted.ConflictNotCounted) {
+		c.cfg.OnDiscard(*d, loser)
 	}
 }
 

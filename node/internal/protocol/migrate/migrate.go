@@ -1,6 +1,6 @@
 // Package migrate rebalances partitions after a View change. One Core per namespace owns the states of this node's
 // replicas. It reports them in a partition.Report at a freeze, and updates them from a partition.Plan at a commit.
-// Package partition decides the placement. Replicas are Full, Subset or Spare; see [lineage.State].
+// Package partition decides the placement. Replicas are Full, Subset or Leftover; see [lineage.State].
 //
 // A partition's acting master drives its migration. It merges the records of diverged replicas (duplicates), fills the
 // assigned replicas by copying records to them, and hands the partition to the final master. The final master notifies
@@ -10,7 +10,7 @@
 //
 // Invariant: a replica becomes Full only when all messages of its fill have been applied in order. It is dropped only
 // when the final master of the current View knows that all assigned replicas are Full. There are two exceptions. An
-// empty replica is dropped when a partition without records is assigned to other members (partition.Plan.Left). An
+// empty replica is dropped when a partition without records is assigned to other members (partition.Plan.MayDropReplica). An
 // incomplete one is dropped when its node has no space and the acting master has all its records.
 //
 // Start reading at Core, then job.go (the stages of a migration), receiver.go (the receiving side),
@@ -32,20 +32,20 @@ import (
 	"headroom/node/wire"
 )
 
-// maxRecordsPerCall bounds the work of one call to a Core method. Config.Window, Config.Reads and maxPendingFetches
+// maxRecordsPerCall bounds the work of one call to a Core method. Config.WindowBytes, Config.MaxConcurrentReads and maxPendingFetches
 // bound the memory.
 const (
 	maxRecordsPerCall      = 64                     // the records that one call reads, sends or applies, in less than 1 ms
 	recordsPerMessage      = maxRecordsPerCall      // the records in one StepRecords, which keeps the receiver's call short too
-	versionsPerList        = 1024                   // no further bucket is added to a StepList with this many versions
+	versionsPerList        = 1024                   // no further bucket is added to a StepVersions with this many versions
 	jobStartCost           = 8                      // the cost of starting a job, in records
 	maxRetriesPerCall      = 64                     // requests resent by one call
-	defaultMaxActiveJobs   = 32                     // default of Config.MaxActive
+	defaultMaxActiveJobs   = 32                     // default of Config.MaxActiveJobs
 	maxJobsPerPeer         = 8                      // the jobs that may exchange data with one peer at once
-	defaultWindowBytes     = 1 << 20                // default of Config.Window
+	defaultWindowBytes     = 1 << 20                // default of Config.WindowBytes
 	minRetryInterval       = 200 * time.Millisecond // the first retry interval, well above a round trip under load
 	maxRetryInterval       = 2 * time.Second        // the retry interval doubles up to this
-	defaultConcurrentReads = 4                      // default of Config.Reads
+	defaultConcurrentReads = 4                      // default of Config.MaxConcurrentReads
 	maxPendingFetches      = 64                     // fetches that may wait for a device; further ones are ignored and resent
 )
 
@@ -57,14 +57,14 @@ const recordOverheadBytes = 51
 type Config struct {
 	Self      cluster.NodeID
 	Namespace uint8
-	// Rate limits the bytes per second that this node transfers as acting master. Each record
+	// BytesPerSec limits the bytes per second that this node transfers as acting master. Each record
 	// counts 51 extra bytes for its digest and metadata. Zero means no limit.
-	Rate      float64
-	MaxActive int        // partitions migrated at once, of which at most 8 start per peer; zero means 32
-	Window    int        // unacknowledged bytes per peer; zero means 1 MiB
-	Reads     int        // concurrent device reads for this node's own jobs; zero means 4
-	Store     Store      // called from the Core's owner only; may be shared with other users
-	Rand      *rand.Rand // adds jitter to retries
+	BytesPerSec        float64
+	MaxActiveJobs      int        // partitions migrated at once, of which at most 8 start per peer; zero means 32
+	WindowBytes        int        // unacknowledged bytes per peer; zero means 1 MiB
+	MaxConcurrentReads int        // concurrent device reads for this node's own jobs; zero means 4
+	Store              Store      // called from the Core's owner only; may be shared with other users
+	Rand               *rand.Rand // adds jitter to retries
 	// Persistent means that the replica states outlive the process: the caller persists them and calls
 	// Persisted. Otherwise every change counts as persisted immediately.
 	Persistent bool
@@ -73,41 +73,41 @@ type Config struct {
 	// Fullness is the usage of a partition's storage after extra more bytes, as a fraction
 	// of the usage at which writes stop. Nil means that space is unlimited.
 	Fullness func(pid, extra int) float64
-	// Discarded, if not nil, is called for each version that loses a conflict, possibly more than
+	// OnDiscard, if not nil, is called for each version that loses a conflict, possibly more than
 	// once.
-	Discarded func(d record.Digest, v record.Version)
+	OnDiscard func(d record.Digest, v record.Version)
 }
 
 func (c Config) withDefaults() Config {
-	c.MaxActive = cmp.Or(c.MaxActive, defaultMaxActiveJobs)
-	c.Reads = cmp.Or(c.Reads, defaultConcurrentReads)
-	c.Window = cmp.Or(c.Window, defaultWindowBytes)
+	c.MaxActiveJobs = cmp.Or(c.MaxActiveJobs, defaultMaxActiveJobs)
+	c.MaxConcurrentReads = cmp.Or(c.MaxConcurrentReads, defaultConcurrentReads)
+	c.WindowBytes = cmp.Or(c.WindowBytes, defaultWindowBytes)
 	return c
 }
 
-// Effects is the work that the caller must do, in this order: apply Resolved, Master, Dropped and
+// Effects is the work that the caller must do, in this order: apply MergedPartitions, MasterChanges, DroppedPartitions and
 // Rewrite, then send Sends and start Drain. The persisted replica states may lag behind, but must
 // catch up soon after Persist is set. Messages are read-only and belong to the Core until the View
 // changes, so encode them and do not retain them.
 type Effects struct {
-	Persist  bool     // the Core is waiting for the replica states to be persisted; see Persisted
-	WantView bool     // this node has drained a partition that only a new View can move
-	Resolved []uint16 // partitions whose diverged replicas are merged, so that txn can stop querying those
-	Master   []Mastership
-	Complete []uint16 // partitions whose replica was filled; see Core.HasCompleteReplica
-	Dropped  []uint16 // partitions whose replica was removed from the Store
+	Persist           bool     // the Core is waiting for the replica states to be persisted; see NotePersisted
+	WantView          bool     // this node has drained a partition that only a new View can move
+	MergedPartitions  []uint16 // partitions whose diverged replicas are merged, so that txn can stop querying those
+	MasterChanges     []MasterChange
+	FilledPartitions  []uint16 // partitions whose replica was filled; see Core.HasCompleteReplica
+	DroppedPartitions []uint16 // partitions whose replica was removed from the Store
 	// Rewrite lists records that txn must write again unchanged, or delete again, with a version of
 	// this View; see strong.go.
 	Rewrite []record.Digest
-	Drain   []uint16 // txn queues new requests for these, and calls Drained when no write is in flight
+	Drain   []uint16 // txn queues new requests for these, and calls HandleDrained when no write is in flight
 	Sends   []Send   // in order per receiver; each may be lost
-	Reads   []*Read  // device reads, in any order: call Read.Load outside the owner's lock, then Core.Loaded
+	Reads   []*Read  // device reads, in any order: call Read.Load outside the owner's lock, then Core.HandleReadResult
 }
 
-// Mastership says that Node is the acting master of Partition from now on. After a Drain, it may
+// MasterChange says that Node is the acting master of Partition from now on. After a Drain, it may
 // name this node again. The assigned replicas are then all Full, and the other members leave the
 // write set as they drop their replicas.
-type Mastership struct {
+type MasterChange struct {
 	Partition uint16
 	Node      cluster.NodeID
 }
@@ -130,7 +130,7 @@ type Core struct {
 
 	wasFilled [cluster.Partitions]bool // the master has finished filling the local replica in this View
 
-	replicaStates    partition.Report // the state of this node's replicas; only Freeze and Commit update Copy.Empty
+	replicaStates    partition.Report // the state of this node's replicas; only Freeze and Commit update Replica.Empty
 	changeCount      uint64           // the number of changes that have been made to the replica states
 	persistedChanges uint64           // the value of changeCount up to which the replica states are persisted
 	persistWaiters   []persistWaiter  // the requests that wait for further changes to be persisted
@@ -150,7 +150,7 @@ type Core struct {
 	nextTimerAt      cluster.Instant            // no job needs a retry before this time
 	hasReadyWork     bool                       // Tick may have work to do regardless of timers
 
-	standIn           StandIn
+	standIn           StandInFunc
 	fillsDelayedUntil cluster.Instant               // when the replicas that replace those of an absent node may be filled
 	fillStates        [cluster.Partitions]fillState // the state of each incomplete local replica
 	withoutDevice     bool                          // all devices have failed
@@ -166,7 +166,7 @@ type Core struct {
 	rateLimiter rateLimiter
 	rateMeter   rateMeter
 	bytesLeft   int64 // the sum of job.bytesLeft
-	// maxBytesPerStep limits the bytes that one step of a fill sends; see SetSliceBytes.
+	// maxBytesPerStep limits the bytes that one step of a fill sends; see SetMaxStepBytes.
 	maxBytesPerStep int64
 	progress        Progress
 	localVersions   []wire.DigestVersion // scratch space for this node's versions in a comparison
@@ -192,19 +192,19 @@ func New(cfg Config) *Core {
 		nextTimerAt: cluster.Never,
 		reads:       map[uint64]*pendingRead{},
 	}
-	c.rateLimiter.setRate(cfg.Rate)
+	c.rateLimiter.setRate(cfg.BytesPerSec)
 	return c
 }
 
-// Load restores the replica states that an earlier process persisted. Their records must be in the
+// LoadReplicaStates restores the replica states that an earlier process persisted. Their records must be in the
 // Store. Call it before the first Freeze.
-func (c *Core) Load(r *partition.Report) { c.replicaStates = *r }
+func (c *Core) LoadReplicaStates(r *partition.Report) { c.replicaStates = *r }
 
 // MarkLost records that the local replicas of the given partitions are lost. Call it just before
 // Freeze, which reports the loss, and request a new View.
 func (c *Core) MarkLost(pids []int) {
 	for _, pid := range pids {
-		c.setReplicaState(pid, lineage.Copy{})
+		c.setReplicaState(pid, lineage.Replica{})
 	}
 }
 
@@ -217,14 +217,14 @@ func (c *Core) MarkWithoutDevice() {
 	}
 	c.withoutDevice = true
 	for pid := range cluster.Partitions {
-		c.setReplicaState(pid, lineage.Copy{})
+		c.setReplicaState(pid, lineage.Replica{})
 	}
 }
 
 // Demote turns a Full replica into a Subset. Call it just before Commit, for a replica that was
 // reported as a Subset.
 func (c *Core) Demote(pid int) {
-	if k := c.replicaStates.Copies[pid]; k.State == lineage.Full {
+	if k := c.replicaStates.Replicas[pid]; k.State == lineage.Full {
 		k.State = lineage.Subset
 		c.setReplicaState(pid, k)
 	}
@@ -251,8 +251,8 @@ func (c *Core) Freeze(members []cluster.Member) *partition.Report {
 
 // updateEmptyFlags brings the Empty flags up to date.
 func (c *Core) updateEmptyFlags() {
-	for pid := range c.replicaStates.Copies {
-		if k := &c.replicaStates.Copies[pid]; k.State != lineage.None {
+	for pid := range c.replicaStates.Replicas {
+		if k := &c.replicaStates.Replicas[pid]; k.State != lineage.None {
 			k.Empty = c.store.Partition(pid).Records == 0
 		}
 	}
@@ -276,7 +276,7 @@ func (c *Core) Commit(now cluster.Instant, v *cluster.View, plan *partition.Plan
 		return
 	}
 	var jobs []*job
-	for pid := range plan.Parts {
+	for pid := range plan.Partitions {
 		c.commitReplica(pid)
 		c.resetFillState(pid)
 		if j := c.newJob(pid); j != nil {
@@ -295,7 +295,7 @@ func (c *Core) Commit(now cluster.Instant, v *cluster.View, plan *partition.Plan
 
 // cancelAll discards the migration state of the previous View.
 func (c *Core) cancelAll() {
-	c.effects = Effects{Dropped: c.effects.Dropped}
+	c.effects = Effects{DroppedPartitions: c.effects.DroppedPartitions}
 	c.changeCount++
 	c.persistWaiters = nil
 	c.appliedSeq = [cluster.Partitions]uint32{}
@@ -308,12 +308,12 @@ func (c *Core) cancelAll() {
 	c.nextTimerAt = cluster.Never
 	c.bytesLeft = 0
 	c.cancelReads()
-	c.progress.Partitions, c.progress.Unavailable, c.progress.Waiting = 0, 0, Waiting{}
+	c.progress.PartitionsLeft, c.progress.Unavailable, c.progress.Waiting = 0, 0, Waiting{}
 }
 
 // commitReplica moves one replica to its state in the new View.
 func (c *Core) commitReplica(pid int) {
-	part := &c.plan.Parts[pid]
+	part := &c.plan.Partitions[pid]
 	c.actingMasters[pid] = part.Master
 	if !part.Available {
 		c.progress.Unavailable++
@@ -322,15 +322,15 @@ func (c *Core) commitReplica(pid int) {
 		c.commitStrong(pid)
 		return
 	}
-	before := c.replicaStates.Copies[pid]
-	if slices.Contains(part.Forget, c.selfIndex) {
-		c.store.Drop(pid)
-		before = lineage.Copy{}
+	before := c.replicaStates.Replicas[pid]
+	if slices.Contains(part.DropAsTooOld, c.selfIndex) {
+		c.store.DropPartition(pid)
+		before = lineage.Replica{}
 		c.progress.DroppedAsTooOld++
 	}
-	after, of := c.plan.CopyAfter(pid, c.selfIndex, before), c.replicaStates.Lineages[pid]
-	c.replicaStates.Copies[pid] = after
-	c.replicaStates.Lineages[pid] = c.plan.LineageAfter(pid, of, before, after)
+	after, of := c.plan.ReplicaAfterCommit(pid, c.selfIndex, before), c.replicaStates.Lineages[pid]
+	c.replicaStates.Replicas[pid] = after
+	c.replicaStates.Lineages[pid] = c.plan.LineageAfterCommit(pid, of, before, after)
 	c.rememberDemotedReplica(pid, before, of)
 	if !part.Available && c.plan.Revive && part.BestReplica == c.selfIndex {
 		c.reviveReplica(pid, before)
@@ -338,29 +338,29 @@ func (c *Core) commitReplica(pid int) {
 	}
 	// Replicas that are too old to merge are set aside. A view in which only those replicas took part does not count as
 	// established.
-	if c.replicaStates.Established[pid].Less(part.Proven) || len(part.Aside) > 0 {
-		c.replicaStates.Established[pid] = part.Proven
+	if c.replicaStates.EstablishedViews[pid].Less(part.ReportedEstablishedView) || len(part.SetAside) > 0 {
+		c.replicaStates.EstablishedViews[pid] = part.ReportedEstablishedView
 	}
 	early := planted.Is(planted.DroppedBeforeAllDone) &&
 		part.Available && part.Master != c.selfIndex && !slices.Contains(part.Replicas, c.selfIndex)
-	if c.replicaStates.Copies[pid].State == lineage.None && before.State != lineage.None || early {
+	if c.replicaStates.Replicas[pid].State == lineage.None && before.State != lineage.None || early {
 		c.dropReplica(pid)
 	}
 }
 
 // reviveReplica declares the local replica Full, because the loss of the data that it lacks has been
 // accepted. The next View serves from this replica, and merges the other replicas into it.
-func (c *Core) reviveReplica(pid int, before lineage.Copy) {
+func (c *Core) reviveReplica(pid int, before lineage.Replica) {
 	empty := before.Empty || before.State == lineage.None
-	c.replicaStates.Copies[pid] = lineage.Copy{State: lineage.Full, Empty: empty, Key: c.plan.Key}
+	c.replicaStates.Replicas[pid] = lineage.Replica{State: lineage.Full, Empty: empty, Key: c.plan.Key}
 	if !c.announcesStored(c.selfIndex) { // otherwise the next view establishes itself once it is stored
-		c.replicaStates.Established[pid] = c.plan.Key
+		c.replicaStates.EstablishedViews[pid] = c.plan.Key
 	}
 }
 
-// Confirm records that a member has committed the current View, as its heartbeats or messages show.
+// NoteViewCommitted records that a member has committed the current View, as its heartbeats or messages show.
 // It reports whether that was not known before.
-func (c *Core) Confirm(node cluster.NodeID) bool {
+func (c *Core) NoteViewCommitted(node cluster.NodeID) bool {
 	if c.view == nil || c.frozen {
 		return false
 	}
@@ -377,17 +377,17 @@ func (c *Core) Confirm(node cluster.NodeID) bool {
 
 // dropReplica removes the local replica.
 func (c *Core) dropReplica(pid int) {
-	c.setReplicaState(pid, lineage.Copy{})
-	c.store.Drop(pid)
-	c.effects.Dropped = append(c.effects.Dropped, uint16(pid))
+	c.setReplicaState(pid, lineage.Replica{})
+	c.store.DropPartition(pid)
+	c.effects.DroppedPartitions = append(c.effects.DroppedPartitions, uint16(pid))
 }
 
-func (c *Core) setReplicaState(pid int, k lineage.Copy) {
-	if c.replicaStates.Copies[pid] != k {
-		c.replicaStates.Copies[pid] = k
+func (c *Core) setReplicaState(pid int, k lineage.Replica) {
+	if c.replicaStates.Replicas[pid] != k {
+		c.replicaStates.Replicas[pid] = k
 		c.changeCount++
 	}
-	if k.State == lineage.None || k.State == lineage.Spare {
+	if k.State == lineage.None || k.State == lineage.Leftover {
 		c.replicaStates.Lineages[pid] = ""
 	}
 	if k.State == lineage.None || k.State == lineage.Full {
@@ -406,7 +406,7 @@ func (c *Core) Receive(now cluster.Instant, from cluster.NodeID, m *wire.Migrate
 		c.progress.RejectedMessages++
 		return
 	}
-	c.Confirm(from)
+	c.NoteViewCommitted(from)
 	if !c.dispatchMessage(uint16(i), m) {
 		c.progress.RejectedMessages++
 	}
@@ -421,11 +421,11 @@ func (c *Core) isCurrent(m *wire.Migrate) bool {
 // sender and receiver or the state of the exchange do not allow the message.
 func (c *Core) dispatchMessage(from uint16, m *wire.Migrate) bool {
 	switch m.Step {
-	case wire.StepSummary, wire.StepList, wire.StepApplied, wire.StepDone:
+	case wire.StepHashes, wire.StepVersions, wire.StepRecordsAck, wire.StepAck:
 		c.handleResponse(from, m)
 		return true
 	case wire.StepRecords:
-		if c.plan.Parts[m.Partition].Master == c.selfIndex {
+		if c.plan.Partitions[m.Partition].Master == c.selfIndex {
 			c.handleResponse(from, m)
 			return true
 		}
@@ -481,8 +481,8 @@ func (c *Core) SetRate(rate float64) {
 	c.hasReadyWork = true
 }
 
-// Take returns the effects since the last Take.
-func (c *Core) Take() Effects {
+// TakeEffects returns the effects since the last TakeEffects.
+func (c *Core) TakeEffects() Effects {
 	e := c.effects
 	c.effects = Effects{}
 	return e

@@ -69,7 +69,7 @@ func (w *world) sent() (n uint64) {
 
 func (w *world) conflicts() (n uint64) {
 	for _, x := range w.nodes {
-		n += x.discarded.Of(lineage.Merge)
+		n += x.discarded.Count(lineage.CauseMerge)
 	}
 	return n
 }

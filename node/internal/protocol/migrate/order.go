@@ -14,7 +14,7 @@ func (c *Core) queueInitialJobs(jobs []*job) {
 	slices.SortFunc(jobs, func(a, b *job) int {
 		return cmp.Or(
 			cmp.Compare(countFullReplicas(a.plan), countFullReplicas(b.plan)),
-			cmp.Compare(boolToInt(a.plan.Final == c.selfIndex), boolToInt(b.plan.Final == c.selfIndex)),
+			cmp.Compare(boolToInt(a.plan.FinalMaster == c.selfIndex), boolToInt(b.plan.FinalMaster == c.selfIndex)),
 			cmp.Compare(a.pid, b.pid),
 		)
 	})
@@ -53,7 +53,9 @@ func (c *Core) queueJob(j *job) {
 
 func comparePriority(j *job, order int) int { return cmp.Compare(j.priority, order) }
 
-func countFullReplicas(p *partition.Part) int { return len(p.WriteSet) - len(p.Fill) }
+func countFullReplicas(p *partition.PartitionPlan) int {
+	return len(p.WriteSet) - len(p.ReplicasToFill)
+}
 
 func boolToInt(b bool) int {
 	if b {
@@ -66,7 +68,7 @@ func boolToInt(b bool) int {
 // or zero if there is no such job. It skips peers that have not committed the View yet, because
 // they would not respond.
 func (c *Core) startNextJob() int {
-	if len(c.activeJobs) >= c.cfg.MaxActive {
+	if len(c.activeJobs) >= c.cfg.MaxActiveJobs {
 		return 0
 	}
 	var best *peer
@@ -91,7 +93,7 @@ func (c *Core) startNextJob() int {
 	return jobStartCost
 }
 
-// moveToEndingJobs frees the migration slot of j, which has only StepKeep and StepAllDone left to send.
+// moveToEndingJobs frees the migration slot of j, which has only StepPersist and StepDropReplica left to send.
 func (c *Core) moveToEndingJobs(j *job) {
 	c.releaseSlot(j)
 	if !slices.Contains(c.endingJobs, j) {

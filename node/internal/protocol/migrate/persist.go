@@ -17,16 +17,16 @@ type persistWaiter struct {
 	pid              uint16
 	seq              uint32 // the sequence number of the request
 	changesToPersist uint64 // the value of Core.changeCount that must be persisted
-	dropsReplica     bool   // the request is StepAllDone: drop the replica once its removal is persisted
+	dropsReplica     bool   // the request is StepDropReplica: drop the replica once its removal is persisted
 }
 
-// Changes returns the number of changes to the replica states. Read it together with the states,
-// and pass it to Persisted once they are stored.
-func (c *Core) Changes() uint64 { return c.changeCount }
+// ChangeCount returns the number of changes to the replica states. Read it together with the states,
+// and pass it to NotePersisted once they are stored.
+func (c *Core) ChangeCount() uint64 { return c.changeCount }
 
-// Persisted reports to the Core that the replica states and their records are stored, up to the change count that an
-// earlier call to Changes returned.
-func (c *Core) Persisted(changes uint64) {
+// NotePersisted reports to the Core that the replica states and their records are stored, up to the change count that an
+// earlier call to ChangeCount returned.
+func (c *Core) NotePersisted(changes uint64) {
 	c.persistedChanges = max(c.persistedChanges, changes)
 	if c.frozen || c.view == nil || c.selfIndex == partition.NoMember {
 		return
@@ -58,11 +58,11 @@ func (c *Core) requestPersist(j *job) {
 		c.advanceStage(j)
 		return
 	}
-	c.sendRequest(j, to, &wire.Migrate{Step: wire.StepKeep})
+	c.sendRequest(j, to, &wire.Migrate{Step: wire.StepPersist})
 }
 
 // deliverRequest sends a request of j to one member. The only request that a node sends to itself is
-// StepKeep.
+// StepPersist.
 func (c *Core) deliverRequest(j *job, to uint16, m *wire.Migrate) {
 	if to != c.selfIndex {
 		c.send(to, j.pid, m)
@@ -72,10 +72,10 @@ func (c *Core) deliverRequest(j *job, to uint16, m *wire.Migrate) {
 	c.handlePersist(to, m)
 }
 
-// handlePersist handles StepKeep. It responds as soon as the local replica's Full state is
+// handlePersist handles StepPersist. It responds as soon as the local replica's Full state is
 // persisted. Each partition has one final master, which bounds the number of waiters.
 func (c *Core) handlePersist(from uint16, m *wire.Migrate) bool {
-	if k := c.replicaStates.Copies[m.Partition]; k.State != lineage.Full || k.Key != c.view.Key {
+	if k := c.replicaStates.Replicas[m.Partition]; k.State != lineage.Full || k.Key != c.view.Key {
 		return false
 	}
 	k := persistWaiter{from: from, pid: m.Partition, seq: m.Seq, changesToPersist: c.changeCount}
@@ -128,10 +128,10 @@ func (c *Core) EachPendingDrop(f func(pid int)) {
 func (c *Core) finishWaiter(k *persistWaiter) {
 	if k.dropsReplica {
 		c.dropReplica(int(k.pid))
-		c.send(k.from, k.pid, &wire.Migrate{Step: wire.StepDone, Answers: wire.StepAllDone, Seq: k.seq})
+		c.send(k.from, k.pid, &wire.Migrate{Step: wire.StepAck, AckedStep: wire.StepDropReplica, Seq: k.seq})
 		return
 	}
-	m := &wire.Migrate{Step: wire.StepDone, Answers: wire.StepKeep, Seq: k.seq}
+	m := &wire.Migrate{Step: wire.StepAck, AckedStep: wire.StepPersist, Seq: k.seq}
 	if k.from == c.selfIndex {
 		m.Partition = k.pid
 		c.handleResponse(k.from, m)

@@ -10,12 +10,12 @@ import (
 // Progress describes the migrations that this node drives. The counters start at New.
 type Progress struct {
 	Waiting
-	Partitions  int           // the unfinished partitions, except those in Waiting
-	BytesLeft   int64         // an estimate of the bytes that the unfinished partitions still have to transfer
-	Unavailable int           // the partitions of which no member has a Full replica
-	Rate        float64       // the bytes per second over the last few seconds
-	ETA         time.Duration // the time to transfer BytesLeft at Rate; negative if unknown
-	Stored      bool          // the replica states of the current View are on this node's devices
+	PartitionsLeft int           // the unfinished partitions, except those in Waiting
+	BytesLeft      int64         // an estimate of the bytes that the unfinished partitions still have to transfer
+	Unavailable    int           // the partitions of which no member has a Full replica
+	Rate           float64       // the bytes per second over the last few seconds
+	ETA            time.Duration // the time to transfer BytesLeft at Rate; negative if unknown
+	ViewStored     bool          // the replica states of the current View are on this node's devices
 
 	BytesMoved       uint64 // the bytes sent in fills or fetched from duplicates
 	RecordsSent      uint64
@@ -35,7 +35,7 @@ type Waiting struct {
 func (c *Core) Progress() Progress {
 	p := c.progress
 	p.BytesLeft, p.Rate, p.ETA = c.bytesLeft, c.rateMeter.rate(c.now), 0
-	p.Stored = c.hasStoredView()
+	p.ViewStored = c.hasStoredView()
 	if p.BytesLeft > 0 {
 		p.ETA = -1
 		if p.Rate > 0 {

@@ -10,26 +10,26 @@ import (
 )
 
 // Read is a request to read records. If the Store may wait for a device, the caller performs it
-// between Take and Loaded, and must not modify it.
+// between TakeEffects and HandleLoadResult, and must not modify it.
 type Read struct {
 	ID        uint64
 	Partition uint16
 	Digests   []record.Digest // at most 64, tried in this order
 }
 
-// Loaded is the result of a Read.
-type Loaded struct {
-	Records []wire.MigrateRecord // the records that exist; an unreadable one has Meta.Unreadable set
-	Tried   int                  // how many digests were tried; the rest are requested again
+// ReadResult is the result of a Read.
+type ReadResult struct {
+	Records      []wire.MigrateRecord // the records that exist; an unreadable one has Meta.Unreadable set
+	DigestsTried int                  // how many digests were tried; the rest are requested again
 }
 
 // Load reads records with get, which may wait for a device. It stops when they fill about one message, or when the
 // callback "over" reports that time is up. Call it outside the lock of the Core's owner.
-func (r *Read) Load(get func(d *record.Digest, dst []byte) (record.Meta, []byte, bool), over func() bool) Loaded {
+func (r *Read) Load(get func(d *record.Digest, dst []byte) (record.Meta, []byte, bool), over func() bool) ReadResult {
 	b := newRecordBatch(len(r.Digests))
 	for i := range r.Digests {
 		if b.bytes >= wire.MaxRecordBytes || i > 0 && over() {
-			return Loaded{b.records, i}
+			return ReadResult{b.records, i}
 		}
 		at := len(b.bodies)
 		meta, bodies, ok := get(&r.Digests[i], b.bodies)
@@ -37,12 +37,12 @@ func (r *Read) Load(get func(d *record.Digest, dst []byte) (record.Meta, []byte,
 			continue
 		}
 		if len(b.records) > 0 && b.bytes+recordOverheadBytes+len(bodies)-at > record.MaxSize {
-			return Loaded{b.records, i} // the record would not fit in one frame with the earlier ones
+			return ReadResult{b.records, i} // the record would not fit in one frame with the earlier ones
 		}
 		b.bodies = bodies
 		b.addInPlace(&r.Digests[i], &meta, at)
 	}
-	return Loaded{b.records, len(r.Digests)}
+	return ReadResult{b.records, len(r.Digests)}
 }
 
 // pendingRead identifies the purpose of a Read: one of this node's transfers, or another node's
@@ -57,7 +57,7 @@ type pendingRead struct {
 
 // needsDeviceRead reports whether the next step of a transfer is a Read.
 func (c *Core) needsDeviceRead(j *job) bool {
-	return c.store.Waits() && (len(j.transfer.regimeRaises) > 0 || j.stage == stageFilling && len(j.transfer.pendingDigests) > 0)
+	return c.store.GetMayBlock() && (len(j.transfer.regimeRaises) > 0 || j.stage == stageFilling && len(j.transfer.pendingDigests) > 0)
 }
 
 // startRead starts a Read. Records in memory are read immediately.
@@ -69,17 +69,17 @@ func (c *Core) startRead(e *pendingRead, pid uint16, digests []record.Digest) {
 		c.transferReadCount++
 	}
 	r := &Read{ID: c.lastReadID, Partition: pid, Digests: digests}
-	if c.store.Waits() {
+	if c.store.GetMayBlock() {
 		c.effects.Reads = append(c.effects.Reads, r)
 	} else {
-		c.Loaded(c.now, r.ID, r.Load(c.store.Get, func() bool { return false }))
+		c.HandleReadResult(c.now, r.ID, r.Load(c.store.Get, func() bool { return false }))
 	}
 }
 
 // queueScannedDigests queues the next digests of a full scan, and returns the cost in records.
 func (c *Core) queueScannedDigests(l *transfer, pid int) int {
 	n := len(l.pendingDigests)
-	next, done := c.store.Each(pid, l.scanCursor, versionsPerList, func(d *record.Digest, _ *record.Meta) {
+	next, done := c.store.ScanMeta(pid, l.scanCursor, versionsPerList, func(d *record.Digest, _ *record.Meta) {
 		l.pendingDigests = append(l.pendingDigests, *d)
 	})
 	l.scanCursor, l.fullScan = next, !done
@@ -109,7 +109,7 @@ func (c *Core) startTransferRead(j *job, digests []record.Digest) int {
 		c.rateLimiter.take(e.chargedBytes)
 	}
 	c.startRead(e, j.pid, digests)
-	if c.store.Waits() {
+	if c.store.GetMayBlock() {
 		return 1
 	}
 	return len(digests)
@@ -144,10 +144,10 @@ func (c *Core) handleFetch(to uint16, m *wire.Migrate) {
 	c.startRead(&pendingRead{requester: to, request: &ask}, m.Partition, ask.Digests)
 }
 
-// Loaded handles the result of a Read. If no digest was tried, the records are read later. A record
+// HandleReadResult handles the result of a Read. If no digest was tried, the records are read later. A record
 // that has changed since the read is skipped, because its writer has sent it to the whole write
 // set. Reads of an earlier View are ignored.
-func (c *Core) Loaded(now cluster.Instant, id uint64, got Loaded) {
+func (c *Core) HandleReadResult(now cluster.Instant, id uint64, got ReadResult) {
 	e := c.reads[id]
 	if e == nil || c.frozen {
 		return
@@ -187,7 +187,7 @@ const (
 func (c *Core) classifyRead(r *wire.MigrateRecord) readOutcome {
 	m, ok := c.store.Meta(&r.Digest)
 	switch {
-	case !ok || m.Version != r.Meta.Version || m.Unreadable && planted.Is(planted.DamagedLeftOut):
+	case !ok || m.Version != r.Meta.Version || m.Unreadable && planted.Is(planted.CorruptVersionSkipped):
 		return readOutdated
 	case r.Meta.Failed():
 		return readFailed
@@ -197,10 +197,10 @@ func (c *Core) classifyRead(r *wire.MigrateRecord) readOutcome {
 
 // sendLoadedRecords sends the records that were read for a fill, and queues again those that could not be read.
 // It returns false if it made no progress.
-func (c *Core) sendLoadedRecords(j *job, got Loaded) (progressed bool) {
+func (c *Core) sendLoadedRecords(j *job, got ReadResult) (progressed bool) {
 	l := &j.transfer
-	c.rewriteRemovedRecords(j, l.pendingDigests[:got.Tried])
-	l.pendingDigests = l.pendingDigests[got.Tried:]
+	c.rewriteRemovedRecords(j, l.pendingDigests[:got.DigestsTried])
+	l.pendingDigests = l.pendingDigests[got.DigestsTried:]
 	send := got.Records[:0]
 	bad := 0
 	for i := range got.Records {
@@ -214,14 +214,14 @@ func (c *Core) sendLoadedRecords(j *job, got Loaded) (progressed bool) {
 		}
 	}
 	c.sendRecords(j, send)
-	return got.Tried > 0 && (bad == 0 || len(send) > 0)
+	return got.DigestsTried > 0 && (bad == 0 || len(send) > 0)
 }
 
 // raiseLoadedRegimes applies each regimeRaise whose record has been read. It returns false if it made no progress.
-func (c *Core) raiseLoadedRegimes(j *job, got Loaded) (progressed bool) {
+func (c *Core) raiseLoadedRegimes(j *job, got ReadResult) (progressed bool) {
 	l := &j.transfer
-	tried := l.regimeRaises[:got.Tried]
-	l.regimeRaises = l.regimeRaises[got.Tried:]
+	tried := l.regimeRaises[:got.DigestsTried]
+	l.regimeRaises = l.regimeRaises[got.DigestsTried:]
 	bad := 0
 	list := got.Records
 	for _, t := range tried {
@@ -237,14 +237,14 @@ func (c *Core) raiseLoadedRegimes(j *job, got Loaded) (progressed bool) {
 		}
 		c.applyRegimeRaise(t, r, f == readUsable)
 	}
-	return got.Tried > 0 && bad < max(len(got.Records), 1)
+	return got.DigestsTried > 0 && bad < max(len(got.Records), 1)
 }
 
 // respondToFetch sends the records that were read for a StepFetch. It omits records that have
 // changed since, because the change came from the requester, the acting master. The response ends
 // before a record that could not be read.
-func (c *Core) respondToFetch(e *pendingRead, got Loaded) {
-	more := e.request.More || got.Tried < len(e.request.Digests)
+func (c *Core) respondToFetch(e *pendingRead, got ReadResult) {
+	more := e.request.More || got.DigestsTried < len(e.request.Digests)
 	send := got.Records[:0]
 	for i := range got.Records {
 		r := &got.Records[i]
@@ -257,7 +257,7 @@ func (c *Core) respondToFetch(e *pendingRead, got Loaded) {
 			send = append(send, *r)
 		}
 	}
-	if got.Tried == 0 || more && len(send) == 0 {
+	if got.DigestsTried == 0 || more && len(send) == 0 {
 		return // the requester will resend the fetch
 	}
 	c.send(e.requester, e.request.Partition, &wire.Migrate{Step: wire.StepRecords, Seq: e.request.Seq, Records: send, More: more})

@@ -27,32 +27,32 @@ func TestMessagesOutOfRoleChangeNothing(t *testing.T) {
 	}
 	w.commit(all...) // merging, but no message delivered yet
 	for _, n := range w.nodes {
-		n.core.Take()
+		n.core.TakeEffects()
 	}
 	c := w.nodes[0].core
 	for pid := 0; pid < cluster.Partitions; pid += 64 {
-		part := &c.plan.Parts[pid]
+		part := &c.plan.Partitions[pid]
 		for i, m := range c.view.Members {
-			for step := wire.StepFilled; step <= wire.StepDone; step++ {
-				if step == wire.StepAbsorbed && uint16(i) == part.Master {
+			for step := wire.StepFilled; step <= wire.StepAck; step++ {
+				if step == wire.StepMerged && uint16(i) == part.Master {
 					continue // due, if early: the acting master is trusted
 				}
-				before, master := c.replicaStates.Copies[pid], c.actingMasters[pid]
-				if step == wire.StepMastered && uint16(i) == part.Final && part.Master != c.selfIndex {
+				before, master := c.replicaStates.Replicas[pid], c.actingMasters[pid]
+				if step == wire.StepNewMaster && uint16(i) == part.FinalMaster && part.Master != c.selfIndex {
 					continue
 				}
 				if step == wire.StepFilled && uint16(i) == part.Master {
 					continue // due, if it is number 1
 				}
-				msg := wire.Migrate{View: c.view.Key, Partition: uint16(pid), Step: step, Seq: 1, Answers: wire.StepHandoff}
+				msg := wire.Migrate{View: c.view.Key, Partition: uint16(pid), Step: step, Seq: 1, AckedStep: wire.StepHandoff}
 				c.Receive(w.now, m.Node, &msg)
-				if c.replicaStates.Copies[pid] != before || c.actingMasters[pid] != master {
-					t.Fatalf("step %d from %v changed partition %d from %+v to %+v", step, m.Node, pid, before, c.replicaStates.Copies[pid])
+				if c.replicaStates.Replicas[pid] != before || c.actingMasters[pid] != master {
+					t.Fatalf("step %d from %v changed partition %d from %+v to %+v", step, m.Node, pid, before, c.replicaStates.Replicas[pid])
 				}
 			}
 		}
 	}
-	if out := c.Take(); len(out.Dropped)+len(out.Master) != 0 || c.Progress().RejectedMessages == 0 {
+	if out := c.TakeEffects(); len(out.DroppedPartitions)+len(out.MasterChanges) != 0 || c.Progress().RejectedMessages == 0 {
 		t.Errorf("effects of forged messages: %+v", out)
 	}
 }
@@ -66,15 +66,15 @@ func TestHubThatStillServesDoesNotDrop(t *testing.T) {
 	tried := 0
 	for _, n := range w.nodes[:2] {
 		c := n.core
-		for pid := range c.plan.Parts {
-			part := &c.plan.Parts[pid]
-			if part.Fresh || part.Master != c.selfIndex || slices.Contains(part.Replicas, c.selfIndex) {
+		for pid := range c.plan.Partitions {
+			part := &c.plan.Partitions[pid]
+			if part.StartsEmpty || part.Master != c.selfIndex || slices.Contains(part.Replicas, c.selfIndex) {
 				continue
 			}
 			tried++
-			c.Receive(w.now, c.view.Members[part.Final].Node,
-				&wire.Migrate{View: c.view.Key, Partition: uint16(pid), Step: wire.StepAllDone, Seq: 1})
-			if c.replicaStates.Copies[pid].State != lineage.Full {
+			c.Receive(w.now, c.view.Members[part.FinalMaster].Node,
+				&wire.Migrate{View: c.view.Key, Partition: uint16(pid), Step: wire.StepDropReplica, Seq: 1})
+			if c.replicaStates.Replicas[pid].State != lineage.Full {
 				t.Fatalf("partition %d dropped by its working master", pid)
 			}
 		}
@@ -94,7 +94,7 @@ func TestMostEndangeredPartitionsGoFirst(t *testing.T) {
 	last := [3]int{}
 	for i := range c.peers {
 		for _, j := range c.peers[i].queuedJobs {
-			at := [3]int{countFullReplicas(j.plan), boolToInt(j.plan.Final == c.selfIndex), int(j.pid)}
+			at := [3]int{countFullReplicas(j.plan), boolToInt(j.plan.FinalMaster == c.selfIndex), int(j.pid)}
 			if slices.Compare(at[:], last[:]) < 0 {
 				t.Fatalf("partition %d (%v) waits behind %v", j.pid, at, last)
 			}
@@ -111,11 +111,11 @@ func TestSmallSlicesLimitEachMessageAndStillFinish(t *testing.T) {
 	w.commit(1, 2)
 	w.load([]int{1, 2}, 16, 50, 100)
 	c, largest := w.nodes[0].core, 0
-	c.SetSliceBytes(1000)
+	c.SetMaxStepBytes(1000)
 	w.commit(1, 2, 3)
 	for range 2000 {
 		c.Tick(w.now)
-		for _, s := range c.Take().Sends {
+		for _, s := range c.TakeEffects().Sends {
 			largest = max(largest, len(s.Msg.Records))
 			w.send(w.nodes[0], s)
 		}
@@ -136,7 +136,7 @@ func TestOneCallDoesBoundedWork(t *testing.T) {
 	c := w.nodes[0].core
 	for range 2000 {
 		c.Tick(w.now)
-		e := c.Take()
+		e := c.TakeEffects()
 		records := 0
 		for _, s := range e.Sends {
 			records += len(s.Msg.Records)
@@ -243,7 +243,7 @@ func TestATombstoneThatIsGoneWhenItsTurnComesIsWrittenAnew(t *testing.T) {
 			targetMember: 1 - c.selfIndex, pendingDigests: []record.Digest{gone, kept},
 		}}
 		if slow { // the records were read from a device
-			c.sendLoadedRecords(j, Loaded{Tried: 2})
+			c.sendLoadedRecords(j, ReadResult{DigestsTried: 2})
 		} else {
 			c.readQueuedRecords(j)
 		}
@@ -266,9 +266,9 @@ func TestRecordsThatAreReadTogetherFitIntoAFrame(t *testing.T) {
 	for len(sizes) > 0 {
 		got := r.Load(get, func() bool { return false })
 		m := wire.Migrate{Step: wire.StepRecords, Records: got.Records}
-		if n := len(m.Append(nil)); got.Tried == 0 || n > wire.MaxPayload {
-			t.Fatalf("%d records of %v are a frame of %d bytes, the limit is %d", got.Tried, sizes, n, wire.MaxPayload)
+		if n := len(m.Append(nil)); got.DigestsTried == 0 || n > wire.MaxPayload {
+			t.Fatalf("%d records of %v are a frame of %d bytes, the limit is %d", got.DigestsTried, sizes, n, wire.MaxPayload)
 		}
-		r.Digests, sizes = r.Digests[got.Tried:], sizes[got.Tried:]
+		r.Digests, sizes = r.Digests[got.DigestsTried:], sizes[got.DigestsTried:]
 	}
 }

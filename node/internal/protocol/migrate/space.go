@@ -20,10 +20,10 @@ import (
 //
 // The limits are fractions of the usage at which writes stop.
 const (
-	// StandInLimit is the usage up to which a node accepts replicas that replace those of an absent node. The
+	// StandInUsageLimit is the usage up to which a node accepts replicas that replace those of an absent node. The
 	// rest of the space is left to clients.
-	StandInLimit = 0.90
-	// regularFillLimit is the usage up to which a node accepts all other replicas. It is higher than StandInLimit, so
+	StandInUsageLimit = 0.90
+	// regularFillLimit is the usage up to which a node accepts all other replicas. It is higher than StandInUsageLimit, so
 	// that a node of a nearly full cluster gets its own share back after a restart.
 	regularFillLimit = 0.97
 	// fillStartMargin is the free space below the limit that a fill needs to begin. With less, the replica
@@ -32,8 +32,8 @@ const (
 	// fillRetryMargin is how far usage must fall below the limit before a declined replica is
 	// requested again.
 	fillRetryMargin = 0.05
-	// RefillBelow is the usage below which every declined replica is requested again.
-	RefillBelow = StandInLimit - fillRetryMargin
+	// RefillUsageLimit is the usage below which every declined replica is requested again.
+	RefillUsageLimit = StandInUsageLimit - fillRetryMargin
 )
 
 // fillState is the state of an incomplete replica on its receiver, in the current View.
@@ -47,24 +47,24 @@ const (
 
 // resetFillState records at the commit whether the local replica has yet to be merged, or is declined.
 func (c *Core) resetFillState(pid int) {
-	part := &c.plan.Parts[pid]
+	part := &c.plan.Partitions[pid]
 	c.fillStates[pid] = fillMerged
-	if slices.Contains(part.Duplicates, c.selfIndex) || slices.Contains(part.Represented, c.selfIndex) {
+	if slices.Contains(part.Duplicates, c.selfIndex) || slices.Contains(part.EqualToDuplicates, c.selfIndex) {
 		c.fillStates[pid] = fillUnmerged
 	}
 	if !c.withoutDevice || part.Master == c.selfIndex || !slices.Contains(part.WriteSet, c.selfIndex) {
 		return
 	}
 	c.fillStates[pid] = fillDeclined
-	c.setReplicaState(pid, lineage.Copy{})
-	if part.Fresh { // the master has no job that would count the partition
+	c.setReplicaState(pid, lineage.Replica{})
+	if part.StartsEmpty { // the master has no job that would count the partition
 		c.progress.NoSpace++
 		c.progress.UnderReplicated++
 	}
 }
 
-// Declined reports whether this node has declined its replica of a partition in the current View.
-func (c *Core) Declined(pid int) bool { return c.fillStates[pid] == fillDeclined }
+// HasDeclined reports whether this node has declined its replica of a partition in the current View.
+func (c *Core) HasDeclined(pid int) bool { return c.fillStates[pid] == fillDeclined }
 
 // markMerged records that the acting master has all records of this node's replica.
 func (c *Core) markMerged(pid int) {
@@ -80,12 +80,12 @@ func (c *Core) exceedsSpaceLimit(pid, extra int, margin float64) bool {
 		return false
 	}
 	f := c.cfg.Fullness(pid, extra) + margin
-	return f > regularFillLimit || f > StandInLimit && c.isStandIn(pid, c.selfIndex)
+	return f > regularFillLimit || f > StandInUsageLimit && c.isStandIn(pid, c.selfIndex)
 }
 
 // lacksSpace reports whether this node's replica is incomplete and has no space to grow.
 func (c *Core) lacksSpace(pid, extra int, margin float64) bool {
-	k := c.replicaStates.Copies[pid]
+	k := c.replicaStates.Replicas[pid]
 	return k.State == lineage.Subset && k.Key == c.view.Key && c.exceedsSpaceLimit(pid, extra, margin)
 }
 
@@ -97,7 +97,7 @@ func (c *Core) admitFill(m *wire.Migrate) bool {
 	case c.fillStates[pid] == fillDeclined:
 		c.sendFillDeclined(pid)
 		return false
-	case m.Step == wire.StepSummaryAsk:
+	case m.Step == wire.StepHashesRequest:
 		if c.lacksSpace(pid, 0, fillStartMargin) && c.store.Partition(pid).Records == 0 {
 			return !c.declineReplica(pid)
 		}
@@ -122,15 +122,15 @@ func encodedSize(records []wire.MigrateRecord) (size int) {
 // happen below the limits if the system has no memory.
 func (c *Core) handleStoreError(pid int, err error) {
 	var transient interface{ Retryable() bool }
-	if c.cfg.Fullness != nil && !errors.As(err, &transient) && c.replicaStates.Copies[pid].State == lineage.Subset {
+	if c.cfg.Fullness != nil && !errors.As(err, &transient) && c.replicaStates.Replicas[pid].State == lineage.Subset {
 		c.declineReplica(pid)
 	}
 }
 
 // CheckSpace declines this node's incomplete replica of a partition if it is over its limit.
-// Call it after a replicated write when usage is above StandInLimit.
+// Call it after a replicated write when usage is above StandInUsageLimit.
 func (c *Core) CheckSpace(pid int) {
-	if c.view != nil && !c.frozen && c.selfIndex != partition.NoMember && c.plan.Parts[pid].Available && c.lacksSpace(pid, 0, 0) {
+	if c.view != nil && !c.frozen && c.selfIndex != partition.NoMember && c.plan.Partitions[pid].Available && c.lacksSpace(pid, 0, 0) {
 		c.declineReplica(pid)
 	}
 }
@@ -138,7 +138,7 @@ func (c *Core) CheckSpace(pid int) {
 // declineReplica drops an incomplete replica and reports whether it did. It keeps a replica that may hold
 // the only version of a record, and one that the devices may still record as Full.
 func (c *Core) declineReplica(pid int) bool {
-	if c.fillStates[pid] != fillMerged && !planted.Is(planted.DeclinedBeforeAbsorbed) {
+	if c.fillStates[pid] != fillMerged && !planted.Is(planted.DeclinedBeforeMerged) {
 		return false
 	}
 	if !c.demotedReplicas[pid].key.IsZero() {
@@ -158,7 +158,7 @@ func (c *Core) declineReplica(pid int) bool {
 // sendFillDeclined notifies the acting master. A master of an earlier release ignores the
 // message and repeats its request until the View changes.
 func (c *Core) sendFillDeclined(pid int) {
-	c.send(c.plan.Parts[pid].Master, uint16(pid), &wire.Migrate{Step: wire.StepDone, Answers: wire.StepRecords})
+	c.send(c.plan.Partitions[pid].Master, uint16(pid), &wire.Migrate{Step: wire.StepAck, AckedStep: wire.StepRecords})
 }
 
 // HasSpaceForDeclined reports whether this node has space again for a replica that it declined, and returns the usage

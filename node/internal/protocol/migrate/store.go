@@ -8,15 +8,15 @@ import (
 // Store holds the records of the namespace. PutNewer copies the body that it is given. A body that
 // the Store returns is valid until the callback returns or the buffer is reused.
 type Store interface {
-	// Waits reports whether Get may wait for a device. If so, the Core calls neither Get nor Scan,
+	// GetMayBlock reports whether Get may wait for a device. If so, the Core calls neither Get nor Scan,
 	// and returns a Read to its caller instead.
-	Waits() bool
+	GetMayBlock() bool
 	// Get appends the body to dst.
 	Get(d *record.Digest, dst []byte) (record.Meta, []byte, bool)
 	// Meta is like Get, but returns only the metadata and never waits for a device.
 	Meta(d *record.Digest) (record.Meta, bool)
-	// Each is like Scan, but passes only the metadata and never waits for a device.
-	Each(p int, cursor uint64, max int, fn func(d *record.Digest, m *record.Meta)) (next uint64, done bool)
+	// ScanMeta is like Scan, but passes only the metadata and never waits for a device.
+	ScanMeta(p int, cursor uint64, max int, fn func(d *record.Digest, m *record.Meta)) (next uint64, done bool)
 	// PutNewer stores the record unless the stored version is at least as new. old is the previous
 	// metadata.
 	PutNewer(d *record.Digest, m record.Meta, body []byte) (applied bool, old record.Meta, existed bool, err error)
@@ -24,19 +24,19 @@ type Store interface {
 	// (zero for the beginning). It misses no record that exists throughout the scan. fn must not
 	// call the Store.
 	Scan(p int, cursor uint64, max int, fn func(d *record.Digest, m *record.Meta, body []byte)) (next uint64, done bool)
-	// Summary computes a hash of the digests and versions in each sub-bucket. The hash of an empty
+	// BucketHashes computes a hash of the digests and versions in each sub-bucket. The hash of an empty
 	// sub-bucket is zero.
-	Summary(p int, sums *[wire.SubBuckets]uint64)
+	BucketHashes(p int, sums *[wire.SubBuckets]uint64)
 	// ListBucket appends the versions of one sub-bucket to dst.
 	ListBucket(p, bucket int, dst []wire.DigestVersion) []wire.DigestVersion
 	// Partition returns the size of the partition.
-	Partition(p int) Size
-	// Drop removes all records of the partition.
-	Drop(p int)
+	Partition(p int) PartitionSize
+	// DropPartition removes all records of the partition.
+	DropPartition(p int)
 }
 
-// Size is the size of one partition.
-type Size struct {
+// PartitionSize is the size of one partition.
+type PartitionSize struct {
 	Records int   // tombstones included
 	Bytes   int64 // the total size of the bodies
 }

@@ -26,31 +26,31 @@ import (
 // master therefore rewrites its own state of such a record to all replicas, with a version of this
 // View.
 
-// LoadEstablished restores the values of partition.Report.Established that an earlier process persisted. Call it
-// before the first Freeze. Where Load has restored a newer View, that View is kept, because a crash can occur between
+// LoadEstablished restores the values of partition.Report.EstablishedViews that an earlier process persisted. Call it
+// before the first Freeze. Where LoadReplicaStates has restored a newer View, that View is kept, because a crash can occur between
 // the writes of the replica state file and the votes file.
 func (c *Core) LoadEstablished(r *partition.Report) {
-	for pid, k := range r.Established {
-		if c.replicaStates.Established[pid].Less(k) {
-			c.replicaStates.Established[pid] = k
+	for pid, k := range r.EstablishedViews {
+		if c.replicaStates.EstablishedViews[pid].Less(k) {
+			c.replicaStates.EstablishedViews[pid] = k
 		}
 	}
 }
 
-// DistrustReplicas marks all replicas as Spare, so that none counts as complete, and forgets the Views in which they
+// DistrustReplicas marks all replicas as Leftover, so that none counts as complete, and forgets the Views in which they
 // accepted writes. It is for a data directory that is outdated or belongs to another cluster. Call it before Commit.
 func (c *Core) DistrustReplicas() {
-	c.replicaStates.Distrust()
+	c.replicaStates.DemoteAllToSpares()
 	c.changeCount++
 }
 
 // commitStrong moves one replica to its state in a View that is not sealed yet.
 func (c *Core) commitStrong(pid int) {
-	part := &c.plan.Parts[pid]
-	before, known := c.replicaStates.Copies[pid], c.replicaStates.Established[pid]
-	c.replicaStates.Copies[pid] = c.plan.StrongCommitted(pid, c.selfIndex, before, known)
+	part := &c.plan.Partitions[pid]
+	before, known := c.replicaStates.Replicas[pid], c.replicaStates.EstablishedViews[pid]
+	c.replicaStates.Replicas[pid] = c.plan.StrongStateAfterCommit(pid, c.selfIndex, before, known)
 	if part.Available {
-		c.replicaStates.Established[pid] = part.Proven
+		c.replicaStates.EstablishedViews[pid] = part.ReportedEstablishedView
 	}
 }
 
@@ -58,13 +58,13 @@ func (c *Core) commitStrong(pid int) {
 // regards replicas of earlier Views as incomplete. Persist the result of ReplicaStates before notifying
 // other members, and call Open when they have done the same.
 func (c *Core) Seal() {
-	for pid := range c.plan.Parts {
-		part := &c.plan.Parts[pid]
+	for pid := range c.plan.Partitions {
+		part := &c.plan.Partitions[pid]
 		if !part.Available {
 			continue
 		}
-		c.replicaStates.Established[pid] = c.plan.Key
-		after := c.plan.StrongSealed(pid, c.replicaStates.Copies[pid])
+		c.replicaStates.EstablishedViews[pid] = c.plan.Key
+		after := c.plan.StrongStateAfterSeal(pid, c.replicaStates.Replicas[pid])
 		c.setReplicaState(pid, after)
 	}
 	c.changeCount++
@@ -74,9 +74,9 @@ func (c *Core) Seal() {
 func (c *Core) Open(now cluster.Instant) {
 	c.now = max(c.now, now)
 	c.frozen, c.hasReadyWork = false, true
-	for pid := range c.plan.Parts {
-		if c.plan.Parts[pid].Fresh && c.replicaStates.Copies[pid].State == lineage.None {
-			c.store.Drop(pid)
+	for pid := range c.plan.Partitions {
+		if c.plan.Partitions[pid].StartsEmpty && c.replicaStates.Replicas[pid].State == lineage.None {
+			c.store.DropPartition(pid)
 		}
 	}
 }
@@ -91,13 +91,13 @@ func (c *Core) resolvingStage() stage {
 }
 
 // requeueIfResolved checks whether j has made all in-sync replicas identical and is about to fill the first incomplete
-// one. If so, it adds the partition to Effects.Resolved, queues j behind the other partitions' comparisons, and
+// one. If so, it adds the partition to Effects.MergedPartitions, queues j behind the other partitions' comparisons, and
 // returns true.
 func (c *Core) requeueIfResolved(j *job) bool {
 	if j.stage != stageFilling || j.priority >= c.jobCountAtCommit || fillPriority(j.plan, j.targetMembers[j.targetIndex]) == 0 {
 		return false
 	}
-	c.effects.Resolved = append(c.effects.Resolved, j.pid)
+	c.effects.MergedPartitions = append(c.effects.MergedPartitions, j.pid)
 	c.requeueAfterComparison(j)
 	return true
 }
@@ -110,7 +110,7 @@ func (c *Core) queueStrongFill(j *job, mine, theirs []wire.DigestVersion) {
 	for i := range theirs {
 		t := &theirs[i]
 		v, ok := ours[t.Digest]
-		if (!ok || t.Version.Newer(v)) && c.isOfEarlierView(t.Version) && !planted.Is(planted.MergedNotMadeEqual) {
+		if (!ok || t.Version.Newer(v)) && c.isOfEarlierView(t.Version) && !planted.Is(planted.StrongReplicaMerged) {
 			j.transfer.pendingRewrites = append(j.transfer.pendingRewrites, t.Digest)
 		}
 	}

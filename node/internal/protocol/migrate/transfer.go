@@ -17,8 +17,8 @@ type transfer struct {
 	differingBuckets uint64          // the sub-buckets that differ and have not been listed yet
 	pendingDigests   []record.Digest // the records to send (filling) or to fetch (merging)
 
-	lineages     *lineage.Sides // while merging, decides which versions conflict; nil if none can
-	regimeRaises []regimeRaise  // while merging, the local records that must be read and given a higher regime
+	lineages     *lineage.ConflictDetector // while merging, decides which versions conflict; nil if none can
+	regimeRaises []regimeRaise             // while merging, the local records that must be read and given a higher regime
 
 	readID  uint64 // the ID of the Read in flight, or zero
 	blocked bool   // a read failed or a rewrite is pending; the job's timer resumes the transfer
@@ -42,10 +42,10 @@ type sentBatch struct {
 func (c *Core) beginTransfer(j *job) {
 	j.transfer = transfer{targetMember: j.targetMembers[j.targetIndex]}
 	if d := j.targetIndex - len(j.membersToCompare); j.stage == stageMerging && d >= 0 {
-		j.transfer.lineages = c.Sides(int(j.pid), d)
+		j.transfer.lineages = c.MergeLineages(int(j.pid), d)
 	}
 	c.peers[j.transfer.targetMember].activeJobCount++
-	c.sendRequest(j, []uint16{j.transfer.targetMember}, &wire.Migrate{Step: wire.StepSummaryAsk})
+	c.sendRequest(j, []uint16{j.transfer.targetMember}, &wire.Migrate{Step: wire.StepHashesRequest})
 }
 
 // endTransfer continues with the next target or stage. If the transfer has merged a duplicate,
@@ -97,7 +97,7 @@ func (c *Core) advanceMostUrgentJob() int {
 		if moves := j.transfer.fullScan || len(j.transfer.pendingDigests) > 0; moves && !c.mayTransfer(j) {
 			continue
 		}
-		if c.needsDeviceRead(j) && c.transferReadCount >= c.cfg.Reads {
+		if c.needsDeviceRead(j) && c.transferReadCount >= c.cfg.MaxConcurrentReads {
 			continue
 		}
 		return max(c.advanceTransfer(j), 1)
@@ -107,7 +107,7 @@ func (c *Core) advanceMostUrgentJob() int {
 
 // mayTransfer reports whether the rate limit and the send window allow j to transfer records.
 func (c *Core) mayTransfer(j *job) bool {
-	return c.rateLimiter.allows(c.now) && (j.stage == stageMerging || c.peers[j.transfer.targetMember].unackedBytes < c.cfg.Window)
+	return c.rateLimiter.allows(c.now) && (j.stage == stageMerging || c.peers[j.transfer.targetMember].unackedBytes < c.cfg.WindowBytes)
 }
 
 // advanceTransfer performs the next step of a transfer that awaits no response, and returns its cost in records.
@@ -126,10 +126,10 @@ func (c *Core) advanceTransfer(j *job) int {
 	case len(l.regimeRaises) > 0:
 		return c.readForRegimeRaise(j)
 	case l.differingBuckets != 0:
-		c.sendRequest(j, to, &wire.Migrate{Step: wire.StepListAsk, Buckets: l.differingBuckets})
+		c.sendRequest(j, to, &wire.Migrate{Step: wire.StepVersionsRequest, Buckets: l.differingBuckets})
 	case j.stage == stageFilling:
 		// StepFilled has the sequence number after the last StepRecords. The receiver accepts it
-		// only if it has applied all earlier messages, so there is no need to wait for StepApplied.
+		// only if it has applied all earlier messages, so there is no need to wait for StepRecordsAck.
 		c.sendRequest(j, to, &wire.Migrate{Step: wire.StepFilled, Seq: l.seq + 1, Lineage: string(c.replicaStates.Lineages[j.pid])})
 	default:
 		c.endTransfer(j)
@@ -140,9 +140,9 @@ func (c *Core) advanceTransfer(j *job) int {
 // compareHashes records which sub-buckets differ.
 func (c *Core) compareHashes(j *job, m *wire.Migrate) bool {
 	var ours [wire.SubBuckets]uint64
-	c.store.Summary(int(j.pid), &ours)
+	c.store.BucketHashes(int(j.pid), &ours)
 	empty := true
-	for i, theirs := range m.Sums {
+	for i, theirs := range m.BucketHashes {
 		empty = empty && theirs == 0
 		if theirs != ours[i] {
 			j.transfer.differingBuckets |= 1 << i

@@ -12,13 +12,13 @@ import (
 // The acting master keeps serving, and no member drops its replica. A delayed fill resumes in the same View, a declined
 // one in the next.
 
-// StandIn reports whether a member is a replica of a partition only because other nodes
+// StandInFunc reports whether a member is a replica of a partition only because other nodes
 // are absent.
-type StandIn func(pid int, member uint16) bool
+type StandInFunc func(pid int, member uint16) bool
 
 // SetStandIn sets the function that identifies, in the next View, the replicas that replace those of absent nodes. Nil
 // means that there are none. Call it just before Commit.
-func (c *Core) SetStandIn(f StandIn) { c.standIn = f }
+func (c *Core) SetStandIn(f StandInFunc) { c.standIn = f }
 
 func (c *Core) isStandIn(pid int, member uint16) bool {
 	return c.standIn != nil && c.standIn(pid, member)
@@ -34,11 +34,11 @@ func (c *Core) DelayFills(until cluster.Instant) {
 // delayedFills lists the replicas whose fill is postponed. No fill is postponed if only quiesced members,
 // which are about to stop, have a complete replica.
 func (c *Core) delayedFills(pid int) (list []uint16) {
-	part := &c.plan.Parts[pid]
-	if c.now >= c.fillsDelayedUntil || !c.hasActiveReplica(part, part.Fill) {
+	part := &c.plan.Partitions[pid]
+	if c.now >= c.fillsDelayedUntil || !c.hasActiveReplica(part, part.ReplicasToFill) {
 		return nil
 	}
-	for _, m := range part.Fill {
+	for _, m := range part.ReplicasToFill {
 		if c.isStandIn(pid, m) {
 			list = append(list, m)
 		}
@@ -47,7 +47,7 @@ func (c *Core) delayedFills(pid int) (list []uint16) {
 }
 
 // hasActiveReplica reports whether a member that is not quiesced has a complete replica.
-func (c *Core) hasActiveReplica(part *partition.Part, incomplete []uint16) bool {
+func (c *Core) hasActiveReplica(part *partition.PartitionPlan, incomplete []uint16) bool {
 	return slices.ContainsFunc(part.WriteSet, func(m uint16) bool {
 		return !c.view.Members[m].Quiesced && !slices.Contains(incomplete, m)
 	})
@@ -68,7 +68,7 @@ func (c *Core) suspendJob(j *job) {
 // updateWaitingCounts updates the Progress counters when j starts to wait (by is +1) or resumes (by is -1).
 func (c *Core) updateWaitingCounts(j *job, by int) {
 	p := &c.progress
-	p.Partitions -= by
+	p.PartitionsLeft -= by
 	if len(j.delayedMembers) > 0 {
 		p.Delayed += by
 	}

@@ -31,10 +31,10 @@ func (s engineStore) PutNewer(d *record.Digest, m record.Meta, body []byte) (boo
 	return s.Engine.PutNewer(d, m, body)
 }
 
-func (s engineStore) Waits() bool { return *s.slow }
+func (s engineStore) GetMayBlock() bool { return *s.slow }
 
-func (s engineStore) Each(p int, cursor uint64, max int, fn func(*record.Digest, *record.Meta)) (uint64, bool) {
-	next, done := s.Engine.Each(p, storage.Cursor(cursor), max, fn)
+func (s engineStore) ScanMeta(p int, cursor uint64, max int, fn func(*record.Digest, *record.Meta)) (uint64, bool) {
+	next, done := s.Engine.ScanMeta(p, storage.Cursor(cursor), max, fn)
 	return uint64(next), done
 }
 
@@ -50,9 +50,9 @@ func (s engineStore) ListBucket(p, bucket int, dst []wire.DigestVersion) []wire.
 	return dst
 }
 
-func (s engineStore) Partition(p int) Size {
+func (s engineStore) Partition(p int) PartitionSize {
 	x := s.Engine.Partition(p)
-	return Size{Records: int(x.Records + x.Tombstones), Bytes: x.Bytes}
+	return PartitionSize{Records: int(x.Records + x.Tombstones), Bytes: x.Bytes}
 }
 
 // world is a few Cores on real engines, a network of ordered connections that
@@ -78,7 +78,7 @@ type world struct {
 	expect    map[record.Digest]record.Version // newest in the order of versions
 	lastWrite map[record.Digest]record.Version // newest in time
 	messages  int
-	sentRec   map[wire.Step]int
+	sentRec   map[wire.MigrateStep]int
 	rf        int
 }
 
@@ -90,7 +90,7 @@ type node struct {
 	pending bool                       // frozen until a scheduled commit
 	shrunk  map[uint16]cluster.ViewKey // View in which writes go to the Replicas only
 
-	discarded lineage.Discarded
+	discarded lineage.DiscardCounter
 }
 
 type pair struct{ from, to cluster.NodeID }
@@ -119,7 +119,7 @@ func (h *eventHeap) Pop() any {
 func newWorld(t *testing.T, seed uint64, nodes int) *world {
 	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 1)), last: map[pair]cluster.Instant{}, epoch: map[pair]int{},
 		delay: 2 * time.Millisecond, expect: map[record.Digest]record.Version{},
-		lastWrite: map[record.Digest]record.Version{}, sentRec: map[wire.Step]int{}, rf: 2}
+		lastWrite: map[record.Digest]record.Version{}, sentRec: map[wire.MigrateStep]int{}, rf: 2}
 	for i := range nodes {
 		n := &node{id: cluster.NodeID(i + 1)}
 		w.nodes = append(w.nodes, n)
@@ -154,7 +154,7 @@ func (w *world) erase(n *node) {
 	n.core = New(Config{Self: n.id, Store: engineStore{n.engine, func() bool {
 		return w.rng.Float64() < w.full
 	}, &w.slow}, Rand: rand.New(rand.NewPCG(uint64(n.id), 2)),
-		Discarded: func(d record.Digest, v record.Version) { n.discarded.Add(d, v, lineage.Merge) }})
+		OnDiscard: func(d record.Digest, v record.Version) { n.discarded.Add(d, v, lineage.CauseMerge) }})
 }
 
 func (w *world) at(d time.Duration, do func()) {
@@ -197,7 +197,7 @@ func (w *world) commit(ids ...int) {
 	}
 	for _, id := range ids { // as pulses tell
 		for _, m := range v.Members {
-			w.nodes[id-1].core.Confirm(m.Node)
+			w.nodes[id-1].core.NoteViewCommitted(m.Node)
 		}
 		w.take(w.nodes[id-1])
 	}
@@ -205,9 +205,9 @@ func (w *world) commit(ids ...int) {
 
 // take carries out the effects of n's Core.
 func (w *world) take(n *node) {
-	e := n.core.Take()
+	e := n.core.TakeEffects()
 	w.checkEffects(n, e)
-	for _, x := range e.Master {
+	for _, x := range e.MasterChanges {
 		n.shrunk[x.Partition] = n.core.view.Key
 	}
 	for _, s := range e.Sends {
@@ -220,7 +220,7 @@ func (w *world) take(n *node) {
 		key, core := n.core.view.Key, n.core
 		w.at(time.Duration(w.rng.Int64N(int64(3*time.Millisecond))), func() {
 			if n.core == core && n.core.view.Key == key {
-				n.core.Drained(w.now, int(pid))
+				n.core.HandleDrained(w.now, int(pid))
 				w.take(n)
 			}
 		})
@@ -233,7 +233,7 @@ func (w *world) read(n *node, r *Read) {
 	core, engine := n.core, n.engine
 	if w.rng.Float64() < w.refused {
 		w.at(0, func() {
-			core.Loaded(w.now, r.ID, Loaded{})
+			core.HandleReadResult(w.now, r.ID, ReadResult{})
 			w.take(n)
 		})
 		return
@@ -255,7 +255,7 @@ func (w *world) read(n *node, r *Read) {
 		w.at(time.Duration(w.rng.Int64N(int64(20*time.Millisecond))), func() {
 			if n.core == core {
 				w.loads++
-				core.Loaded(w.now, r.ID, got)
+				core.HandleReadResult(w.now, r.ID, got)
 				w.take(n)
 			}
 		})
@@ -265,7 +265,7 @@ func (w *world) read(n *node, r *Read) {
 // checkEffects asserts what must hold at every moment of a View: one master,
 // and no copy dropped before all replicas are Full.
 func (w *world) checkEffects(n *node, e Effects) {
-	for _, x := range e.Master {
+	for _, x := range e.MasterChanges {
 		for _, o := range w.nodes {
 			c := o.core
 			j := c.jobs[x.Partition]
@@ -275,10 +275,10 @@ func (w *world) checkEffects(n *node, e Effects) {
 			}
 		}
 	}
-	for _, pid := range e.Dropped {
-		for _, m := range n.core.plan.Parts[pid].Replicas {
+	for _, pid := range e.DroppedPartitions {
+		for _, m := range n.core.plan.Partitions[pid].Replicas {
 			o := w.nodes[n.core.view.Members[m].Node-1].core
-			if k := o.replicaStates.Copies[pid]; !n.core.plan.Parts[pid].Fresh && o.view != nil &&
+			if k := o.replicaStates.Replicas[pid]; !n.core.plan.Partitions[pid].StartsEmpty && o.view != nil &&
 				o.view.Key == n.core.view.Key && k.State != lineage.Full {
 				w.t.Fatalf("%v drops its copy of %d while that of %v is %+v", n.id, pid, o.cfg.Self, k)
 			}
@@ -376,7 +376,7 @@ func (w *world) settleGroup(limit time.Duration, group ...int) {
 func (w *world) left(group ...int) (n int) {
 	for _, id := range group {
 		if id <= len(w.nodes) {
-			n += w.nodes[id-1].core.progress.Partitions
+			n += w.nodes[id-1].core.progress.PartitionsLeft
 		}
 	}
 	return n
@@ -404,7 +404,7 @@ func (w *world) master(pid int, group []int) (*node, []*node) {
 			j != nil && (j.stage == stageDraining || j.stage == stageHandingOver) {
 			continue
 		}
-		part := &c.plan.Parts[pid]
+		part := &c.plan.Partitions[pid]
 		set := part.WriteSet
 		if n.shrunk[uint16(pid)] == c.view.Key {
 			set = part.Replicas
@@ -464,19 +464,19 @@ func (w *world) check(group ...int) {
 	w.t.Helper()
 	c0 := w.nodes[group[0]-1].core
 	for pid := range cluster.Partitions {
-		part := &c0.plan.Parts[pid]
+		part := &c0.plan.Partitions[pid]
 		if !part.Available {
 			continue
 		}
-		want := w.nodes[c0.view.Members[part.Final].Node-1].engine.Partition(pid)
+		want := w.nodes[c0.view.Members[part.FinalMaster].Node-1].engine.Partition(pid)
 		for i, m := range c0.view.Members {
 			n := w.nodes[m.Node-1]
-			got, k := n.engine.Partition(pid), n.core.replicaStates.Copies[pid]
-			if n.core.actingMasters[pid] != part.Final {
-				w.t.Fatalf("%v: master of %d is %d, want %d", n.id, pid, n.core.actingMasters[pid], part.Final)
+			got, k := n.engine.Partition(pid), n.core.replicaStates.Replicas[pid]
+			if n.core.actingMasters[pid] != part.FinalMaster {
+				w.t.Fatalf("%v: master of %d is %d, want %d", n.id, pid, n.core.actingMasters[pid], part.FinalMaster)
 			}
 			if !slices.Contains(part.Replicas, uint16(i)) {
-				if !got.Empty() || k != (lineage.Copy{}) {
+				if !got.Empty() || k != (lineage.Replica{}) {
 					w.t.Fatalf("%v: partition %d not dropped: %+v, %+v", n.id, pid, got, k)
 				}
 			} else if got != want || k.State != lineage.Full || k.Key != c0.view.Key {
@@ -488,14 +488,14 @@ func (w *world) check(group ...int) {
 	// splits overlap, or a merge is cut short by the next, the order of the
 	// regimes may decide; nothing else may.
 	for d, v := range w.expect {
-		part := &c0.plan.Parts[d.Partition()]
-		m, ok := w.nodes[c0.view.Members[part.Final].Node-1].engine.Meta(&d)
+		part := &c0.plan.Partitions[d.Partition()]
+		m, ok := w.nodes[c0.view.Members[part.FinalMaster].Node-1].engine.Meta(&d)
 		if part.Available && (!ok || !sameWrite(m.Version, v) && !sameWrite(m.Version, w.lastWrite[d])) {
 			w.t.Fatalf("record %x of partition %d is %v %v, want %v", d[:4], d.Partition(), ok, m.Version, v)
 		}
 	}
 	for _, id := range group {
-		if p := w.nodes[id-1].core.Progress(); p.Partitions != 0 || p.BytesLeft != 0 {
+		if p := w.nodes[id-1].core.Progress(); p.PartitionsLeft != 0 || p.BytesLeft != 0 {
 			w.t.Fatalf("node%d: progress %+v after the end", id, p)
 		}
 	}

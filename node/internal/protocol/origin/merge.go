@@ -18,12 +18,12 @@ type MergeResult struct {
 	// Group has a group number for each member. Two members have the same number if and only if they are
 	// related.
 	Group []int
-	// Abandons is true for each member that leaves a cluster without data by joining this view. Those members join like
+	// AbandonsCluster is true for each member that leaves a cluster without data by joining this view. Those members join like
 	// new nodes, so that the other nodes of their old cluster do not become related to the merged cluster.
-	Abandons []bool
-	// Histories is the number of separately founded clusters or namespaces that were merged into Origin. Abandoned
+	AbandonsCluster []bool
+	// MergedHistoryCount is the number of separately founded clusters or namespaces that were merged into Origin. Abandoned
 	// ones do not count.
-	Histories int
+	MergedHistoryCount int
 }
 
 // relatedGroup is a set of related members.
@@ -37,7 +37,7 @@ type relatedGroup struct {
 // true for their indexes. The relation is transitive. If no member has an ID, the merged cluster gets newID. Merge does not
 // check for conflicts.
 func Merge(members []Member, haveMet func(i, j int) bool, newID uint64) *MergeResult {
-	m := &MergeResult{Group: groupRelatedMembers(members, haveMet), Abandons: make([]bool, len(members))}
+	m := &MergeResult{Group: groupRelatedMembers(members, haveMet), AbandonsCluster: make([]bool, len(members))}
 	sides := make([]relatedGroup, len(members))
 	for i := range members {
 		x, s := &members[i], &sides[m.Group[i]]
@@ -63,11 +63,11 @@ func Merge(members []Member, haveMet func(i, j int) bool, newID uint64) *MergeRe
 		if len(s.members) > 0 && (!s.allEmpty || allEmpty && i == largest) {
 			kept = append(kept, s.members...)
 			m.Origin.Include(s.summarize())
-			m.Histories++
+			m.MergedHistoryCount++
 		}
 	}
 	for i := range members {
-		m.Abandons[i] = !members[i].IsNew() && !slices.Contains(kept, &members[i])
+		m.AbandonsCluster[i] = !members[i].IsNew() && !slices.Contains(kept, &members[i])
 	}
 	m.Origin.Legacy = slices.ContainsFunc(kept, func(x *Member) bool { return x.Legacy })
 	m.Origin.IDs = mergeIDs(kept)
@@ -98,7 +98,7 @@ func groupRelatedMembers(members []Member, haveMet func(i, j int) bool) []int {
 }
 
 // summarize combines the origins of related members. If one member restarts while others keep running,
-// the cluster itself has not restarted, so the LoadedMS and RevokedMS of the running members take
+// the cluster itself has not restarted, so the NewestLoadedWriteMS and RevokedMS of the running members take
 // precedence.
 func (s *relatedGroup) summarize() *Origin {
 	var all, running Origin
@@ -108,8 +108,8 @@ func (s *relatedGroup) summarize() *Origin {
 			running.Include(&x.Origin)
 		}
 	}
-	if running.OldestMS != 0 {
-		all.LoadedMS = running.LoadedMS
+	if running.OldestWriteMS != 0 {
+		all.NewestLoadedWriteMS = running.NewestLoadedWriteMS
 	}
 	all.RevokedMS = cmp.Or(running.RevokedMS, all.RevokedMS)
 	return &all
@@ -119,7 +119,7 @@ func (s *relatedGroup) summarize() *Origin {
 // those the IDs of the members with the oldest records.
 func mergeIDs(members []*Member) (ids []uint64) {
 	slices.SortStableFunc(members, func(a, b *Member) int {
-		return cmp.Compare(cmp.Or(a.OldestMS, maxEncodedMS), cmp.Or(b.OldestMS, maxEncodedMS))
+		return cmp.Compare(cmp.Or(a.OldestWriteMS, maxEncodedMS), cmp.Or(b.OldestWriteMS, maxEncodedMS))
 	})
 	for rank := range MaxIDs {
 		for _, x := range members {

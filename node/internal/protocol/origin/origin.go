@@ -7,8 +7,8 @@
 //
 // Invariant: unrelated nodes share a view only if nothing that one side has evicted, truncated, revoked or loaded from
 // its devices can affect what the other side holds. If both sides have records, then in addition at most one side may
-// have finished forming ([Origin.Settled]), and at most one may have done so with a node that has a data directory
-// ([Origin.Established]).
+// have finished forming ([Origin.FinishedForming]), and at most one may have done so with a node that has a data directory
+// ([Origin.HadDurableMember]).
 //
 // Start reading at Origin and Conflict, then Merge (merge.go).
 package origin
@@ -21,7 +21,7 @@ import (
 	"headroom/node/wire"
 )
 
-// MaxIDs bounds Origin.IDs, so that an encoded Origin fits into wire.MaxOrigin bytes.
+// MaxIDs bounds Origin.IDs, so that an encoded Origin fits into wire.MaxOriginBytes bytes.
 const MaxIDs = 7
 
 // Origin identifies a cluster or a namespace, and summarizes its data, so that nodes can decide whether a merge is
@@ -32,32 +32,32 @@ type Origin struct {
 	// Legacy means that the cluster has had nodes of an older release, which stores no ID.
 	Legacy bool
 
-	// OldestMS is the earliest write time of any record or tombstone that the cluster or namespace has held, and
-	// Expiry is the earliest expiry among them, in seconds.
-	OldestMS int64
-	Expiry   uint32
-	// SharedMS is when the cluster first had more than one node.
-	SharedMS int64
-	// Settled means that the cluster has finished forming: it has had more than one node for some seconds, and this
+	// OldestWriteMS is the earliest write time of any record or tombstone that the cluster or namespace has held, and
+	// EarliestExpiry is the earliest expiry among them, in seconds.
+	OldestWriteMS  int64
+	EarliestExpiry uint32
+	// MultiNodeSinceMS is when the cluster first had more than one node.
+	MultiNodeSinceMS int64
+	// FinishedForming means that the cluster has finished forming: it has had more than one node for some seconds, and this
 	// node's view contains all the node's seeds. The node is then not looking for any other node.
-	Settled bool
-	// Established means that a node with a data directory has been a member of this cluster while Settled was true.
-	Established bool
-	// Incomplete means that some partitions are not known to be available. In a merge, those partitions would
+	FinishedForming bool
+	// HadDurableMember means that a node with a data directory has been a member of this cluster while FinishedForming was true.
+	HadDurableMember bool
+	// MayLackPartitions means that some partitions are not known to be available. In a merge, those partitions would
 	// invalidate the replicas of the other cluster.
-	Incomplete bool
-	// Roster means that a strong-consistency namespace has a roster.
-	Roster bool
+	MayLackPartitions bool
+	// HasRoster means that a strong-consistency namespace has a roster.
+	HasRoster bool
 
-	// EvictedMS and EvictedExpiry bound the cluster's eviction cutoffs. The cutoffs cover only records that were
-	// written no later than EvictedMS, and that expire no later than EvictedExpiry.
-	EvictedMS     int64
+	// EvictedUpToMS and EvictedExpiry bound the cluster's eviction cutoffs. The cutoffs cover only records that were
+	// written no later than EvictedUpToMS, and that expire no later than EvictedExpiry.
+	EvictedUpToMS int64
 	EvictedExpiry uint32
-	// TruncatedMS is the latest write time that a truncation covers.
-	TruncatedMS int64
-	// LoadedMS is the latest write time of the records and tombstones that the cluster loaded at its start. Writes since
+	// TruncatedUpToMS is the latest write time that a truncation covers.
+	TruncatedUpToMS int64
+	// NewestLoadedWriteMS is the latest write time of the records and tombstones that the cluster loaded at its start. Writes since
 	// the start do not count, because a node that has found no peers yet serves like one side of a network partition.
-	LoadedMS int64
+	NewestLoadedWriteMS int64
 	// RevokedMS is when an operator last changed the revocation list, or a node started with it.
 	RevokedMS int64
 }
@@ -69,7 +69,7 @@ func (o *Origin) IsNew() bool { return len(o.IDs) == 0 && !o.Legacy }
 // IsEmpty reports whether o has no records, evictions, truncations, revocations or roster, so that a merge can neither
 // lose its data nor harm other data.
 func (o *Origin) IsEmpty() bool {
-	return o.OldestMS == 0 && o.EvictedMS == 0 && o.TruncatedMS == 0 && o.RevokedMS == 0 && !o.Roster
+	return o.OldestWriteMS == 0 && o.EvictedUpToMS == 0 && o.TruncatedUpToMS == 0 && o.RevokedMS == 0 && !o.HasRoster
 }
 
 // Related reports whether a and b share an ID.
@@ -77,19 +77,19 @@ func Related(a, b *Origin) bool {
 	return slices.ContainsFunc(a.IDs, func(id uint64) bool { return slices.Contains(b.IDs, id) })
 }
 
-// Include merges the times and flags of other into o. It leaves IDs, Legacy, Settled and Incomplete
+// Include merges the times and flags of other into o. It leaves IDs, Legacy, FinishedForming and MayLackPartitions
 // unchanged.
 func (o *Origin) Include(other *Origin) {
-	o.OldestMS = Earliest(o.OldestMS, other.OldestMS)
-	o.Expiry = Earliest(o.Expiry, other.Expiry)
-	o.SharedMS = Earliest(o.SharedMS, other.SharedMS)
-	o.Roster = o.Roster || other.Roster
-	o.EvictedMS = max(o.EvictedMS, other.EvictedMS)
+	o.OldestWriteMS = Earliest(o.OldestWriteMS, other.OldestWriteMS)
+	o.EarliestExpiry = Earliest(o.EarliestExpiry, other.EarliestExpiry)
+	o.MultiNodeSinceMS = Earliest(o.MultiNodeSinceMS, other.MultiNodeSinceMS)
+	o.HasRoster = o.HasRoster || other.HasRoster
+	o.EvictedUpToMS = max(o.EvictedUpToMS, other.EvictedUpToMS)
 	o.EvictedExpiry = max(o.EvictedExpiry, other.EvictedExpiry)
-	o.TruncatedMS = max(o.TruncatedMS, other.TruncatedMS)
-	o.LoadedMS = max(o.LoadedMS, other.LoadedMS)
+	o.TruncatedUpToMS = max(o.TruncatedUpToMS, other.TruncatedUpToMS)
+	o.NewestLoadedWriteMS = max(o.NewestLoadedWriteMS, other.NewestLoadedWriteMS)
 	o.RevokedMS = max(o.RevokedMS, other.RevokedMS)
-	o.Established = o.Established || other.Established
+	o.HadDurableMember = o.HadDurableMember || other.HadDurableMember
 }
 
 // Earliest returns the earlier of two times. A zero time is unset, and is ignored.
@@ -98,41 +98,41 @@ func Earliest[T int64 | uint32](a, b T) T { return min(cmp.Or(a, b), cmp.Or(b, a
 // Hazard is a kind of damage that merging two unrelated clusters could cause.
 type Hazard uint8
 
-// These are the hazards, from the least to the most severe. Hazard.Describe explains each. Only Unavailable is
+// These are the hazards, from the least to the most severe. Hazard.Describe explains each. Only HazardUnavailable is
 // expected to end by itself.
 const (
-	None Hazard = iota
-	Unavailable
-	Independence
-	Rosters
-	Revocation
-	Overwrite
-	Truncation
-	Eviction
+	HazardNone Hazard = iota
+	HazardUnavailable
+	HazardIndependence
+	HazardRosters
+	HazardRevocation
+	HazardOverwrite
+	HazardTruncation
+	HazardEviction
 )
 
 // Conflict returns the worst data loss that merging two unrelated clusters could cause. byA is true if cluster a causes it.
 func Conflict(a, b *Origin) (h Hazard, byA bool) {
 	if planted.Is(planted.ForeignNodeAdmitted) {
-		return None, false
+		return HazardNone, false
 	}
 	ab, ba := a.worstHazardTo(b), b.worstHazardTo(a)
 	return max(ab, ba), ab > ba
 }
 
-// ConflictOfNodes is like Conflict, but returns None for nodes that are or may be related. Two nodes that have both
+// ConflictOfNodes is like Conflict, but returns HazardNone for nodes that are or may be related. Two nodes that have both
 // run a release without cluster IDs may belong to one cluster without sharing an ID. Only their reports can show that.
 func ConflictOfNodes(a, b *Origin) (h Hazard, byA bool) {
 	if Related(a, b) || a.Legacy && b.Legacy {
-		return None, false
+		return HazardNone, false
 	}
 	return Conflict(a, b)
 }
 
-// MarkConflict is like Conflict, but considers only eviction cutoffs and truncations.
-func MarkConflict(a, b *Origin) (h Hazard, byA bool) {
-	if h, byA = Conflict(a, b); h < Truncation {
-		return None, false
+// DeletionConflict is like Conflict, but considers only eviction cutoffs and truncations.
+func DeletionConflict(a, b *Origin) (h Hazard, byA bool) {
+	if h, byA = Conflict(a, b); h < HazardTruncation {
+		return HazardNone, false
 	}
 	return h, byA
 }
@@ -141,49 +141,50 @@ func MarkConflict(a, b *Origin) (h Hazard, byA bool) {
 func (o *Origin) worstHazardTo(other *Origin) Hazard {
 	covers := func(untilMS, sinceMS int64) bool { return sinceMS != 0 && sinceMS <= untilMS }
 	switch {
-	case covers(o.EvictedMS, other.OldestMS) && other.Expiry != 0 && other.Expiry <= o.EvictedExpiry:
-		return Eviction
-	case covers(o.TruncatedMS, other.OldestMS):
-		return Truncation
-	case covers(o.LoadedMS, other.OldestMS):
-		return Overwrite
-	case covers(o.RevokedMS, other.OldestMS):
-		return Revocation
-	case o.Roster && other.Roster:
-		return Rosters
-	case o.OldestMS != 0 && other.OldestMS != 0 && (o.Settled && other.Settled || o.Established && other.Established):
-		return Independence
-	case o.Incomplete && !o.IsEmpty() && !other.IsEmpty():
-		return Unavailable
+	case covers(o.EvictedUpToMS, other.OldestWriteMS) && other.EarliestExpiry != 0 && other.EarliestExpiry <= o.EvictedExpiry:
+		return HazardEviction
+	case covers(o.TruncatedUpToMS, other.OldestWriteMS):
+		return HazardTruncation
+	case covers(o.NewestLoadedWriteMS, other.OldestWriteMS):
+		return HazardOverwrite
+	case covers(o.RevokedMS, other.OldestWriteMS):
+		return HazardRevocation
+	case o.HasRoster && other.HasRoster:
+		return HazardRosters
+	case o.OldestWriteMS != 0 && other.OldestWriteMS != 0 &&
+		(o.FinishedForming && other.FinishedForming || o.HadDurableMember && other.HadDurableMember):
+		return HazardIndependence
+	case o.MayLackPartitions && !o.IsEmpty() && !other.IsEmpty():
+		return HazardUnavailable
 	}
-	return None
+	return HazardNone
 }
 
 // Describe explains a hazard in words. by names the node that causes the hazard, and to names the node
 // that it affects.
 func (h Hazard) Describe(by, to string) string {
 	switch h {
-	case Eviction:
+	case HazardEviction:
 		return "the evictions of " + by + " would delete records of " + to
-	case Truncation:
+	case HazardTruncation:
 		return "a truncate on " + by + " would delete records of " + to
-	case Overwrite:
+	case HazardOverwrite:
 		return "the stored records and deletes of " + by + " could replace records of " + to
-	case Revocation:
+	case HazardRevocation:
 		return "the revocations of " + by + " would apply to the clients of " + to
-	case Rosters:
+	case HazardRosters:
 		return "each has its own roster"
-	case Independence:
+	case HazardIndependence:
 		return "each cluster has its own members and records, which could replace those of the other"
-	case Unavailable:
+	case HazardUnavailable:
 		return by + " has unavailable partitions"
 	}
 	return ""
 }
 
-// DescribeHere is like Describe, for a hazard between this node and another. byThis is set if this node
+// DescribeForThisNode is like Describe, for a hazard between this node and another. byThis is set if this node
 // causes it.
-func (h Hazard) DescribeHere(byThis bool, other string) string {
+func (h Hazard) DescribeForThisNode(byThis bool, other string) string {
 	if byThis {
 		return h.Describe("this node", other)
 	}
@@ -197,25 +198,25 @@ const Remedy = "if the nodes are not meant to meet, correct their seeds or clust
 
 const (
 	flagLegacy = 1 << iota
-	flagIncomplete
+	flagMayLackPartitions
 	flagRoster
-	flagSettled
-	flagEstablished
+	flagFinishedForming
+	flagHadDurableMember
 )
 
 // maxEncodedMS bounds an encoded time to seven bytes.
 const maxEncodedMS = 1<<49 - 1
 
 func (o *Origin) timeFields() [6]*int64 {
-	return [...]*int64{&o.OldestMS, &o.SharedMS, &o.EvictedMS, &o.TruncatedMS, &o.LoadedMS, &o.RevokedMS}
+	return [...]*int64{&o.OldestWriteMS, &o.MultiNodeSinceMS, &o.EvictedUpToMS, &o.TruncatedUpToMS, &o.NewestLoadedWriteMS, &o.RevokedMS}
 }
 
 // Append appends the encoding of o to b: flags u8, count uvarint, a u64 for each ID, the timeFields as
-// uvarints, Expiry u32 and EvictedExpiry u32. The flags are 1 Legacy, 2 Incomplete, 4 Roster, 8 Settled
+// uvarints, EarliestExpiry u32 and EvictedExpiry u32. The flags are 1 Legacy, 2 Incomplete, 4 Roster, 8 Settled
 // and 16 Established.
 func (o *Origin) Append(b []byte) []byte {
 	var flags byte
-	for i, set := range [...]bool{o.Legacy, o.Incomplete, o.Roster, o.Settled, o.Established} {
+	for i, set := range [...]bool{o.Legacy, o.MayLackPartitions, o.HasRoster, o.FinishedForming, o.HadDurableMember} {
 		if set {
 			flags |= 1 << i
 		}
@@ -227,7 +228,7 @@ func (o *Origin) Append(b []byte) []byte {
 	for _, ms := range o.timeFields() {
 		b = wire.AppendUvarint(b, uint64(min(max(*ms, 0), maxEncodedMS)))
 	}
-	return wire.AppendU32(wire.AppendU32(b, o.Expiry), o.EvictedExpiry)
+	return wire.AppendU32(wire.AppendU32(b, o.EarliestExpiry), o.EvictedExpiry)
 }
 
 // Parse is the inverse of Append, and returns nil if b is invalid. It ignores trailing bytes and unknown flags,
@@ -236,11 +237,11 @@ func Parse(b []byte) *Origin {
 	in := wire.NewReader(b)
 	flags := in.U8()
 	o := &Origin{
-		Legacy:      flags&flagLegacy != 0,
-		Incomplete:  flags&flagIncomplete != 0,
-		Roster:      flags&flagRoster != 0,
-		Settled:     flags&flagSettled != 0,
-		Established: flags&flagEstablished != 0,
+		Legacy:            flags&flagLegacy != 0,
+		MayLackPartitions: flags&flagMayLackPartitions != 0,
+		HasRoster:         flags&flagRoster != 0,
+		FinishedForming:   flags&flagFinishedForming != 0,
+		HadDurableMember:  flags&flagHadDurableMember != 0,
 	}
 	for range in.Count(MaxIDs, 8) {
 		o.IDs = append(o.IDs, in.U64())
@@ -248,7 +249,7 @@ func Parse(b []byte) *Origin {
 	for _, ms := range o.timeFields() {
 		*ms = int64(min(in.Uvarint(), maxEncodedMS))
 	}
-	o.Expiry, o.EvictedExpiry = in.U32(), in.U32()
+	o.EarliestExpiry, o.EvictedExpiry = in.U32(), in.U32()
 	if in.Err() != nil {
 		return nil
 	}

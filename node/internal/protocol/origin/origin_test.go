@@ -14,47 +14,47 @@ func TestConflict(t *testing.T) {
 		t.Helper()
 		got, byA := Conflict(&a, &b)
 		back, byB := Conflict(&b, &a)
-		if got != want || back != want || byB || !byA && want != None && want != Rosters && want != Independence {
+		if got != want || back != want || byB || !byA && want != HazardNone && want != HazardRosters && want != HazardIndependence {
 			t.Errorf("Conflict(%+v, %+v) = %v, %v and in reverse %v, %v; want %v, caused by the first", a, b, got, byA, back, byB, want)
 		}
 	}
-	sessions := Origin{OldestMS: 5000, Expiry: 90}
-	f(Origin{OldestMS: 6000}, sessions, None)
-	f(Origin{EvictedMS: 5000, EvictedExpiry: 90}, sessions, Eviction)
-	f(Origin{EvictedMS: 4999, EvictedExpiry: 90}, sessions, None)
-	f(Origin{EvictedMS: 5000, EvictedExpiry: 89}, sessions, None)
-	f(Origin{EvictedMS: 5000, EvictedExpiry: 90}, Origin{OldestMS: 1}, None) // no record has a TTL
-	f(Origin{TruncatedMS: 5000}, sessions, Truncation)
-	f(Origin{TruncatedMS: 4999}, sessions, None)
-	f(Origin{OldestMS: 1, LoadedMS: 5000}, sessions, Overwrite)
-	f(Origin{OldestMS: 1, LoadedMS: 4999}, sessions, None)
-	f(Origin{RevokedMS: 5000}, sessions, Revocation)
-	f(Origin{RevokedMS: 4999}, sessions, None)
-	f(Origin{RevokedMS: 5000}, Origin{SharedMS: 4000}, None)
-	settled, established := Origin{OldestMS: 1, Settled: true}, Origin{OldestMS: 1, Established: true}
-	f(settled, settled, Independence)
-	f(established, established, Independence)
-	f(settled, established, None) // the second lacks a seed, and the first has no data directory
-	f(settled, sessions, None)
-	f(established, Origin{Settled: true, Established: true}, None)
-	f(Origin{Roster: true}, Origin{Roster: true}, Rosters)
-	f(Origin{Roster: true}, sessions, None)
-	f(Origin{OldestMS: 1, Incomplete: true}, sessions, Unavailable)
-	f(Origin{Incomplete: true}, sessions, None)
-	everything := Origin{OldestMS: 1, Expiry: 1, SharedMS: 1, Incomplete: true, Roster: true,
-		EvictedMS: 9, EvictedExpiry: 9, TruncatedMS: 9, LoadedMS: 9, RevokedMS: 9}
-	f(everything, Origin{IDs: []uint64{1}, Incomplete: true}, None) // a node that has only ever been alone and empty
+	sessions := Origin{OldestWriteMS: 5000, EarliestExpiry: 90}
+	f(Origin{OldestWriteMS: 6000}, sessions, HazardNone)
+	f(Origin{EvictedUpToMS: 5000, EvictedExpiry: 90}, sessions, HazardEviction)
+	f(Origin{EvictedUpToMS: 4999, EvictedExpiry: 90}, sessions, HazardNone)
+	f(Origin{EvictedUpToMS: 5000, EvictedExpiry: 89}, sessions, HazardNone)
+	f(Origin{EvictedUpToMS: 5000, EvictedExpiry: 90}, Origin{OldestWriteMS: 1}, HazardNone) // no record has a TTL
+	f(Origin{TruncatedUpToMS: 5000}, sessions, HazardTruncation)
+	f(Origin{TruncatedUpToMS: 4999}, sessions, HazardNone)
+	f(Origin{OldestWriteMS: 1, NewestLoadedWriteMS: 5000}, sessions, HazardOverwrite)
+	f(Origin{OldestWriteMS: 1, NewestLoadedWriteMS: 4999}, sessions, HazardNone)
+	f(Origin{RevokedMS: 5000}, sessions, HazardRevocation)
+	f(Origin{RevokedMS: 4999}, sessions, HazardNone)
+	f(Origin{RevokedMS: 5000}, Origin{MultiNodeSinceMS: 4000}, HazardNone)
+	settled, established := Origin{OldestWriteMS: 1, FinishedForming: true}, Origin{OldestWriteMS: 1, HadDurableMember: true}
+	f(settled, settled, HazardIndependence)
+	f(established, established, HazardIndependence)
+	f(settled, established, HazardNone) // the second lacks a seed, and the first has no data directory
+	f(settled, sessions, HazardNone)
+	f(established, Origin{FinishedForming: true, HadDurableMember: true}, HazardNone)
+	f(Origin{HasRoster: true}, Origin{HasRoster: true}, HazardRosters)
+	f(Origin{HasRoster: true}, sessions, HazardNone)
+	f(Origin{OldestWriteMS: 1, MayLackPartitions: true}, sessions, HazardUnavailable)
+	f(Origin{MayLackPartitions: true}, sessions, HazardNone)
+	everything := Origin{OldestWriteMS: 1, EarliestExpiry: 1, MultiNodeSinceMS: 1, MayLackPartitions: true, HasRoster: true,
+		EvictedUpToMS: 9, EvictedExpiry: 9, TruncatedUpToMS: 9, NewestLoadedWriteMS: 9, RevokedMS: 9}
+	f(everything, Origin{IDs: []uint64{1}, MayLackPartitions: true}, HazardNone) // a node that has only ever been alone and empty
 }
 
 func TestMerge(t *testing.T) {
 	of := func(oldestMS int64, ids ...uint64) Member {
-		return Member{Origin: Origin{IDs: ids, OldestMS: oldestMS}}
+		return Member{Origin: Origin{IDs: ids, OldestWriteMS: oldestMS}}
 	}
 	f := func(ids []uint64, abandons []bool, members ...Member) {
 		t.Helper()
 		m := Merge(members, func(int, int) bool { return false }, 99)
-		if !slices.Equal(m.Origin.IDs, ids) || !slices.Equal(m.Abandons, abandons) {
-			t.Errorf("Merge(%+v) has the IDs %v and abandons %v; want %v and %v", members, m.Origin.IDs, m.Abandons, ids, abandons)
+		if !slices.Equal(m.Origin.IDs, ids) || !slices.Equal(m.AbandonsCluster, abandons) {
+			t.Errorf("Merge(%+v) has the IDs %v and abandons %v; want %v and %v", members, m.Origin.IDs, m.AbandonsCluster, ids, abandons)
 		}
 	}
 	f([]uint64{99}, []bool{false, false}, of(0), of(0))
@@ -69,9 +69,10 @@ func TestMerge(t *testing.T) {
 func TestTheRestartOfOneMemberIsNoRestartOfTheHistory(t *testing.T) {
 	f := func(running bool, wantMS int64) {
 		t.Helper()
-		m := Merge([]Member{{Origin{IDs: []uint64{1}, OldestMS: 1, LoadedMS: 10, RevokedMS: 10}, running},
-			{Origin{IDs: []uint64{1}, OldestMS: 1, LoadedMS: 20, RevokedMS: 20}, false}}, func(int, int) bool { return false }, 99)
-		if m.Origin.LoadedMS != wantMS || m.Origin.RevokedMS != wantMS {
+		m := Merge([]Member{{Origin{IDs: []uint64{1}, OldestWriteMS: 1, NewestLoadedWriteMS: 10, RevokedMS: 10}, running},
+			{Origin{IDs: []uint64{1}, OldestWriteMS: 1, NewestLoadedWriteMS: 20, RevokedMS: 20}, false}},
+			func(int, int) bool { return false }, 99)
+		if m.Origin.NewestLoadedWriteMS != wantMS || m.Origin.RevokedMS != wantMS {
 			t.Errorf("running %v: got %+v, want LoadedMS and RevokedMS %d", running, m.Origin, wantMS)
 		}
 	}
@@ -80,8 +81,9 @@ func TestTheRestartOfOneMemberIsNoRestartOfTheHistory(t *testing.T) {
 }
 
 func FuzzParse(f *testing.F) {
-	largest := Origin{IDs: make([]uint64, MaxIDs), Legacy: true, Incomplete: true, Roster: true, Settled: true, Established: true,
-		Expiry: 1, EvictedExpiry: math.MaxUint32}
+	largest := Origin{IDs: make([]uint64, MaxIDs), Legacy: true, MayLackPartitions: true, HasRoster: true,
+		FinishedForming: true, HadDurableMember: true,
+		EarliestExpiry: 1, EvictedExpiry: math.MaxUint32}
 	for _, ms := range largest.timeFields() {
 		*ms = maxEncodedMS
 	}
@@ -95,7 +97,7 @@ func FuzzParse(f *testing.F) {
 		if o == nil {
 			return
 		}
-		if again := o.Append(nil); len(again) > wire.MaxOrigin || !reflect.DeepEqual(Parse(again), o) {
+		if again := o.Append(nil); len(again) > wire.MaxOriginBytes || !reflect.DeepEqual(Parse(again), o) {
 			t.Errorf("%+v takes %d bytes, and is parsed as %+v", o, len(again), Parse(again))
 		}
 	})

@@ -12,36 +12,37 @@ import (
 
 // Append appends the encoding of s to b.
 //
-//	DataDirID u64 | Roster | Next | NextAgreedIn key | Sealed key | Served key | ServedMS u64 |
-//	LossMS u64 | count uvarint | (voter, Sealed key)...
+//	DataDirID u64 | Roster | Next | NextAgreedIn key | Sealed key | Served key | ServedUntilMS u64 |
+//	LossAcceptedAtMS u64 | count uvarint | (voter, SealedView key)...
 //
 //	roster: Number uvarint, and unless that is zero: Epoch u64 | RequestID u64 |
-//	        count uvarint | (abandoned Epoch u64, Sealed key)... | count uvarint | voter... |
-//	        TieBreaker u64 | MastersAt u8
+//	        count uvarint | (abandoned Epoch u64, SealedView key)... | count uvarint | voter... |
+//	        TieBreaker u64 | MasterSite u8
 //	voter:  Node u64 | DataDirID u64
 func (s *VoterState) Append(b []byte) []byte {
 	b = wire.AppendU64(b, s.DataDirID)
 	b = s.Roster.appendTo(b)
-	b = s.Next.appendTo(b)
+	b = s.NextRoster.appendTo(b)
 	b = wire.AppendViewKey(b, s.NextAgreedIn)
-	b = wire.AppendViewKey(b, s.Sealed)
-	b = wire.AppendU64(wire.AppendU64(wire.AppendViewKey(b, s.Served), uint64(s.ServedMS)), uint64(s.LossMS))
-	b = wire.AppendUvarint(b, uint64(len(s.Seen)))
-	for _, x := range s.Seen {
-		b = wire.AppendViewKey(appendVoter(b, x.Voter), x.Sealed)
+	b = wire.AppendViewKey(b, s.SealedView)
+	b = wire.AppendU64(wire.AppendU64(wire.AppendViewKey(b, s.ServedView), uint64(s.ServedUntilMS)), uint64(s.LossAcceptedAtMS))
+	b = wire.AppendUvarint(b, uint64(len(s.SealedByVoters)))
+	for _, x := range s.SealedByVoters {
+		b = wire.AppendViewKey(appendVoter(b, x.Voter), x.SealedView)
 	}
 	return b
 }
 
-// Read decodes a VoterState that Append has encoded. Errors are recorded in the Reader.
-func Read(in *wire.Reader) *VoterState {
-	s := &VoterState{DataDirID: in.U64(), Roster: readRoster(in), Next: readRoster(in), NextAgreedIn: in.ViewKey(), Sealed: in.ViewKey(),
-		Served: in.ViewKey(), ServedMS: int64(in.U64()), LossMS: int64(in.U64())}
-	if s.DataDirID == 0 || s.Next.Exists() == s.NextAgreedIn.IsZero() {
+// ReadVoterState decodes a VoterState that Append has encoded. Errors are recorded in the Reader.
+func ReadVoterState(in *wire.Reader) *VoterState {
+	s := &VoterState{DataDirID: in.U64(), Roster: readRoster(in), NextRoster: readRoster(in),
+		NextAgreedIn: in.ViewKey(), SealedView: in.ViewKey(),
+		ServedView: in.ViewKey(), ServedUntilMS: int64(in.U64()), LossAcceptedAtMS: int64(in.U64())}
+	if s.DataDirID == 0 || s.NextRoster.Exists() == s.NextAgreedIn.IsZero() {
 		in.Fail("invalid voter state: its identity or the view of the next roster is missing")
 	}
 	for range in.Count(2*MaxVoters, 40) {
-		s.Seen = append(s.Seen, Seen{readVoter(in), in.ViewKey()})
+		s.SealedByVoters = append(s.SealedByVoters, SealedByVoter{readVoter(in), in.ViewKey()})
 	}
 	return s
 }
@@ -54,13 +55,13 @@ func (r *Roster) appendTo(b []byte) []byte {
 	b = wire.AppendU64(wire.AppendU64(b, r.Epoch), r.RequestID)
 	b = wire.AppendUvarint(b, uint64(len(r.AbandonedEpochs)))
 	for _, e := range r.AbandonedEpochs {
-		b = wire.AppendViewKey(wire.AppendU64(b, e.Epoch), e.Sealed)
+		b = wire.AppendViewKey(wire.AppendU64(b, e.Epoch), e.SealedView)
 	}
 	b = wire.AppendUvarint(b, uint64(len(r.Voters)))
 	for _, v := range r.Voters {
 		b = appendVoter(b, v)
 	}
-	return append(wire.AppendU64(b, uint64(r.TieBreaker)), byte(r.MastersAt))
+	return append(wire.AppendU64(b, uint64(r.TieBreaker)), byte(r.MasterSite))
 }
 
 func readRoster(in *wire.Reader) (r Roster) {
@@ -79,7 +80,7 @@ func readRoster(in *wire.Reader) (r Roster) {
 		}
 		r.Voters = append(r.Voters, v)
 	}
-	r.TieBreaker, r.MastersAt = cluster.NodeID(in.U64()), cluster.SiteID(in.U8())
+	r.TieBreaker, r.MasterSite = cluster.NodeID(in.U64()), cluster.SiteID(in.U8())
 	if !r.hasVoter(r.TieBreaker) {
 		in.Fail("the tie-breaker is not a voter")
 	}
@@ -93,7 +94,7 @@ func appendVoter(b []byte, v Voter) []byte {
 func readVoter(in *wire.Reader) Voter { return Voter{cluster.NodeID(in.U64()), in.U64()} }
 
 // AppendChangeRequest appends the encoding of w, which may be nil, to b: count uvarint, and unless
-// that is zero, a u64 for each node, ID u64, TieBreaker u64, MastersAt u8 and Force u8.
+// that is zero, a u64 for each node, ID u64, TieBreaker u64, MasterSite u8 and Force u8.
 func AppendChangeRequest(b []byte, w *ChangeRequest) []byte {
 	if w == nil {
 		return wire.AppendUvarint(b, 0)
@@ -103,7 +104,7 @@ func AppendChangeRequest(b []byte, w *ChangeRequest) []byte {
 		b = wire.AppendU64(b, uint64(n))
 	}
 	b = wire.AppendU64(wire.AppendU64(b, w.ID), uint64(w.TieBreaker))
-	return wire.AppendBool(append(b, byte(w.MastersAt)), w.Force)
+	return wire.AppendBool(append(b, byte(w.MasterSite)), w.Force)
 }
 
 // ReadChangeRequest decodes a ChangeRequest that AppendChangeRequest has encoded. It returns nil if there was none.
@@ -116,7 +117,7 @@ func ReadChangeRequest(in *wire.Reader) *ChangeRequest {
 	for range n {
 		w.Nodes = append(w.Nodes, cluster.NodeID(in.U64()))
 	}
-	w.ID, w.TieBreaker, w.MastersAt, w.Force = in.U64(), cluster.NodeID(in.U64()), cluster.SiteID(in.U8()), in.Bool()
+	w.ID, w.TieBreaker, w.MasterSite, w.Force = in.U64(), cluster.NodeID(in.U64()), cluster.SiteID(in.U8()), in.Bool()
 	return w
 }
 
@@ -155,7 +156,7 @@ func Decode(b []byte) (s *VoterState, copies []byte, err error) {
 		return nil, nil, ErrCorrupt
 	}
 	in := wire.NewReader(b[headerSize:])
-	s = Read(&in)
+	s = ReadVoterState(&in)
 	if err := in.Err(); err != nil {
 		return nil, nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}

@@ -22,44 +22,44 @@ type ChangeRequest struct {
 	ID         uint64 // random and non-zero; it becomes the epoch of a first or forced roster
 	Nodes      []cluster.NodeID
 	TieBreaker cluster.NodeID // the tie-breaker; zero selects a witness, or else the lowest ID
-	MastersAt  cluster.SiteID
+	MasterSite cluster.SiteID
 	Force      bool // start a new epoch if the current roster has no majority; see forceRoster
 }
 
 // Decision states whether a View may serve a strong-consistency namespace, and with which
 // roster. Every member computes the same Decision from the same reports.
 type Decision struct {
-	Open   bool   // the View has a majority, and may serve once it is sealed
-	Why    string // the reason if Open is false
-	Roster Roster // the roster in force when the View begins
-	Next   Roster // the roster in force once the View is sealed; zero if Roster stays
+	MayServe     bool   // the View has a majority, and may serve once it is sealed
+	ClosedReason string // the reason if MayServe is false
+	Roster       Roster // the roster in force when the View begins
+	NextRoster   Roster // the roster in force once the View is sealed; zero if Roster stays
 
-	// Outdated lists the members whose data directory is an outdated copy, or belongs to an epoch that a forced roster
+	// OutdatedMembers lists the members whose data directory is an outdated copy, or belongs to an epoch that a forced roster
 	// has abandoned. They have no vote, and must generate a new VoterState.DataDirID.
-	Outdated []cluster.NodeID
-	// Foreign lists the members that have served independently under another epoch, and so cannot be merged. They must
+	OutdatedMembers []cluster.NodeID
+	// ForeignMembers lists the members that have served independently under another epoch, and so cannot be merged. They must
 	// leave the cluster. Conflict describes the two groups of nodes.
-	Foreign  []cluster.NodeID
-	Conflict string
+	ForeignMembers []cluster.NodeID
+	Conflict       string
 
 	DecidedRequestID uint64 // the ID of the ChangeRequest that this View has evaluated, or zero
 	RejectionReason  string // the reason if that ChangeRequest was rejected
 }
 
-// InForce returns the roster that applies once the View is sealed.
-func (r *Decision) InForce() *Roster {
-	if r.Next.Exists() {
-		return &r.Next
+// EffectiveRoster returns the roster that applies once the View is sealed.
+func (r *Decision) EffectiveRoster() *Roster {
+	if r.NextRoster.Exists() {
+		return &r.NextRoster
 	}
 	return &r.Roster
 }
 
-// IsOutdated reports whether n is listed in Outdated.
-func (r *Decision) IsOutdated(n cluster.NodeID) bool { return slices.Contains(r.Outdated, n) }
+// IsOutdated reports whether n is listed in OutdatedMembers.
+func (r *Decision) IsOutdated(n cluster.NodeID) bool { return slices.Contains(r.OutdatedMembers, n) }
 
 // Voters returns the members that have a vote once the View is sealed.
 func (r *Decision) Voters(members []Member) (list []cluster.NodeID) {
-	for _, v := range r.InForce().Voters {
+	for _, v := range r.EffectiveRoster().Voters {
 		if r.canVote(members, v) {
 			list = append(list, v.Node)
 		}
@@ -77,24 +77,24 @@ func Decide(members []Member) *Decision {
 	r := &Decision{}
 	w := firstRequest(members)
 	if i := slices.IndexFunc(members, func(m Member) bool { return m.VoterState == nil }); i >= 0 {
-		r.Why = fmt.Sprintf("%v does not support strong consistency for this namespace", members[i].Node)
+		r.ClosedReason = fmt.Sprintf("%v does not support strong consistency for this namespace", members[i].Node)
 		if w != nil {
-			r.DecidedRequestID, r.RejectionReason = w.ID, r.Why
+			r.DecidedRequestID, r.RejectionReason = w.ID, r.ClosedReason
 		}
 		return r
 	}
-	r.Why = r.chooseHistory(members)
-	if r.Why == "" {
+	r.ClosedReason = r.chooseHistory(members)
+	if r.ClosedReason == "" {
 		r.evaluateQuorum(members)
 	}
 	switch {
 	case w == nil:
-	case r.Next.RequestID == w.ID:
+	case r.NextRoster.RequestID == w.ID:
 		r.DecidedRequestID = w.ID
-	case !r.Open && w.Force && r.Conflict == "":
+	case !r.MayServe && w.Force && r.Conflict == "":
 		r.forceRoster(members, w)
-	case !r.Open:
-		r.DecidedRequestID, r.RejectionReason = w.ID, r.Why
+	case !r.MayServe:
+		r.DecidedRequestID, r.RejectionReason = w.ID, r.ClosedReason
 	}
 	return r
 }
@@ -103,28 +103,29 @@ func Decide(members []Member) *Decision {
 // evaluateQuorum may also start a roster change.
 func (r *Decision) evaluateQuorum(members []Member) {
 	r.findPendingRoster(members)
-	if !r.Roster.Exists() && !r.Next.Exists() {
+	if !r.Roster.Exists() && !r.NextRoster.Exists() {
 		r.createFirstRoster(members)
 		return
 	}
 	r.findOutdatedMembers(members)
-	r.Open = r.hasMajority(members, &r.Next) &&
-		(r.hasMajority(members, &r.Roster) || r.Next.Exists() && planted.Is(planted.NewMajorityAlone))
-	if !r.Open {
-		r.Why = r.describeMissingVotes(members)
-	} else if !r.Next.Exists() {
+	r.MayServe = r.hasMajority(members, &r.NextRoster) &&
+		(r.hasMajority(members, &r.Roster) || r.NextRoster.Exists() && planted.Is(planted.NewMajorityAlone))
+	if !r.MayServe {
+		r.ClosedReason = r.describeMissingVotes(members)
+	} else if !r.NextRoster.Exists() {
 		r.planRosterChange(members)
 	}
 }
 
-// findPendingRoster sets r.Next if an earlier View has agreed on a successor of the roster in force.
+// findPendingRoster sets r.NextRoster if an earlier View has agreed on a successor of the roster in force.
 // If several Views have, the newest View wins.
 func (r *Decision) findPendingRoster(members []Member) {
 	var by cluster.ViewKey
 	for i := range members {
 		s := members[i].VoterState
-		if s.Next.Number > r.Roster.Number && (!r.Roster.Exists() || s.Next.Epoch == r.Roster.Epoch) && by.Less(s.NextAgreedIn) {
-			r.Next, by = s.Next, s.NextAgreedIn
+		if s.NextRoster.Number > r.Roster.Number && (!r.Roster.Exists() || s.NextRoster.Epoch == r.Roster.Epoch) &&
+			by.Less(s.NextAgreedIn) {
+			r.NextRoster, by = s.NextRoster, s.NextAgreedIn
 		}
 	}
 }
@@ -132,21 +133,21 @@ func (r *Decision) findPendingRoster(members []Member) {
 // createFirstRoster creates the namespace's first roster, if an operator has requested it and all its
 // voters are present.
 func (r *Decision) createFirstRoster(members []Member) {
-	r.Why = "no roster"
+	r.ClosedReason = "no roster"
 	w := firstRequest(members)
 	if w == nil {
 		return
 	}
 	next, missing := r.buildRoster(members, w)
 	if missing != 0 {
-		r.Why = fmt.Sprintf("no roster: %v is absent", missing)
+		r.ClosedReason = fmt.Sprintf("no roster: %v is absent", missing)
 		return
 	}
 	next.Epoch = w.ID
-	r.Open, r.Why, r.Next = true, "", next
+	r.MayServe, r.ClosedReason, r.NextRoster = true, "", next
 }
 
-// planRosterChange sets r.Next to the roster that an operator has requested. Without a request, it
+// planRosterChange sets r.NextRoster to the roster that an operator has requested. Without a request, it
 // readmits the voters that have returned with a new data directory.
 func (r *Decision) planRosterChange(members []Member) {
 	if w := firstRequest(members); w != nil {
@@ -155,12 +156,12 @@ func (r *Decision) planRosterChange(members []Member) {
 		switch {
 		case missing != 0:
 			r.RejectionReason = fmt.Sprintf("%v is absent", missing)
-		case slices.Equal(next.Voters, r.Roster.Voters) && next.TieBreaker == r.Roster.TieBreaker && next.MastersAt == r.Roster.MastersAt:
+		case slices.Equal(next.Voters, r.Roster.Voters) && next.TieBreaker == r.Roster.TieBreaker && next.MasterSite == r.Roster.MasterSite:
 			// The requested roster is already in force.
 		case !r.hasMajority(members, &next):
 			r.RejectionReason = "a majority of the new roster is not present"
 		default:
-			r.Next = next
+			r.NextRoster = next
 		}
 		return
 	}
@@ -172,7 +173,7 @@ func (r *Decision) planRosterChange(members []Member) {
 	}
 	next := r.Roster.successor(voters)
 	if !slices.Equal(next.Voters, r.Roster.Voters) && r.hasMajority(members, &next) {
-		r.Next = next
+		r.NextRoster = next
 	}
 }
 
@@ -206,7 +207,7 @@ func (r *Decision) buildRoster(members []Member, w *ChangeRequest) (next Roster,
 		voters = append(voters, v)
 	}
 	from := r.Roster
-	from.TieBreaker, from.MastersAt = tieBreaker, w.MastersAt
+	from.TieBreaker, from.MasterSite = tieBreaker, w.MasterSite
 	next = from.successor(voters)
 	next.RequestID = w.ID
 	return next, missing
@@ -219,15 +220,15 @@ func findMember(members []Member, n cluster.NodeID) *Member {
 	return nil
 }
 
-// findOutdatedMembers adds to r.Outdated the members that report an older sealed View than another member has
+// findOutdatedMembers adds to r.OutdatedMembers the members that report an older sealed View than another member has
 // seen them seal. Their data directories are outdated copies.
 func (r *Decision) findOutdatedMembers(members []Member) {
 	for _, m := range members {
 		voter := Voter{m.Node, m.VoterState.DataDirID}
-		isLater := func(x Seen) bool { return x.Voter == voter && m.VoterState.Sealed.Less(x.Sealed) }
-		outdated := slices.ContainsFunc(members, func(o Member) bool { return slices.ContainsFunc(o.VoterState.Seen, isLater) })
+		isLater := func(x SealedByVoter) bool { return x.Voter == voter && m.VoterState.SealedView.Less(x.SealedView) }
+		outdated := slices.ContainsFunc(members, func(o Member) bool { return slices.ContainsFunc(o.VoterState.SealedByVoters, isLater) })
 		if outdated && !planted.Is(planted.OldDirectoryVotes) && !r.IsOutdated(m.Node) {
-			r.Outdated = append(r.Outdated, m.Node)
+			r.OutdatedMembers = append(r.OutdatedMembers, m.Node)
 		}
 	}
 }
@@ -235,17 +236,17 @@ func (r *Decision) findOutdatedMembers(members []Member) {
 // hasMajority reports whether the members include a majority of the voters of roster x. It returns true if x is the
 // zero Roster.
 func (r *Decision) hasMajority(members []Member, x *Roster) bool {
-	return !x.Exists() || x.Majority(func(v Voter) bool { return r.canVote(members, v) })
+	return !x.Exists() || x.HasMajority(func(v Voter) bool { return r.canVote(members, v) })
 }
 
-// canVote reports whether v is present with the data directory that was admitted, and is not in Outdated.
+// canVote reports whether v is present with the data directory that was admitted, and is not in OutdatedMembers.
 func (r *Decision) canVote(members []Member, v Voter) bool {
 	m := findMember(members, v.Node)
 	return m != nil && (m.VoterState.DataDirID == v.DataDirID || planted.Is(planted.VotesByID)) && !r.IsOutdated(v.Node)
 }
 
-// Votes returns the number of voters of x that are present and can vote.
-func (r *Decision) Votes(members []Member, x *Roster) (have int) {
+// CountVotes returns the number of voters of x that are present and can vote.
+func (r *Decision) CountVotes(members []Member, x *Roster) (have int) {
 	for _, v := range x.Voters {
 		if r.canVote(members, v) {
 			have++
@@ -259,10 +260,10 @@ func (r *Decision) MembersAfterSeal(k cluster.ViewKey, members []Member) []Membe
 	out := slices.Clone(members)
 	for i := range out {
 		s := *out[i].VoterState
-		s.Roster = *r.InForce()
-		s.Next, s.NextAgreedIn = Roster{}, cluster.ViewKey{}
-		s.Sealed = k
-		s.Seen = nil
+		s.Roster = *r.EffectiveRoster()
+		s.NextRoster, s.NextAgreedIn = Roster{}, cluster.ViewKey{}
+		s.SealedView = k
+		s.SealedByVoters = nil
 		if r.IsOutdated(out[i].Node) {
 			s.DataDirID = 0
 		}
@@ -279,7 +280,7 @@ type InvalidVoter struct {
 
 // InvalidVoters lists the members of the roster in force that are present but cannot vote.
 func (r *Decision) InvalidVoters(members []Member) (list []InvalidVoter) {
-	for _, v := range r.InForce().Voters {
+	for _, v := range r.EffectiveRoster().Voters {
 		m := findMember(members, v.Node)
 		switch {
 		case m == nil || r.canVote(members, v):
@@ -295,9 +296,9 @@ func (r *Decision) InvalidVoters(members []Member) (list []InvalidVoter) {
 // describeMissingVotes gives the vote count of each roster that lacks a majority.
 func (r *Decision) describeMissingVotes(members []Member) string {
 	var list []string
-	for _, x := range []*Roster{&r.Roster, &r.Next} {
+	for _, x := range []*Roster{&r.Roster, &r.NextRoster} {
 		if !r.hasMajority(members, x) {
-			list = append(list, fmt.Sprintf("no majority: %d of %d", r.Votes(members, x), len(x.Voters)))
+			list = append(list, fmt.Sprintf("no majority: %d of %d", r.CountVotes(members, x), len(x.Voters)))
 		}
 	}
 	return strings.Join(list, "; ")

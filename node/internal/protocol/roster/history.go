@@ -16,7 +16,7 @@ import (
 // they cannot be merged. The nodes of the history with fewer votes must then leave.
 type epochHistory struct {
 	Roster                            // the newest roster of the epoch
-	newestSealedView cluster.ViewKey  // VoterState.Sealed of the member that reported the newest roster
+	newestSealedView cluster.ViewKey  // VoterState.SealedView of the member that reported the newest roster
 	presentVoters    int              // the number of that roster's voters that are present and can vote
 	newestServedView cluster.ViewKey  // the newest View that the current process of any member has opened
 	nodes            []cluster.NodeID // the members that belong to this history
@@ -38,7 +38,7 @@ func (r *Decision) chooseHistory(members []Member) (why string) {
 	}
 	best := list[0]
 	for _, h := range list {
-		h.presentVoters = r.Votes(members, &h.Roster)
+		h.presentVoters = r.CountVotes(members, &h.Roster)
 		if h.presentVoters > best.presentVoters || h.presentVoters == best.presentVoters && h.Epoch > best.Epoch {
 			best = h
 		}
@@ -46,23 +46,23 @@ func (r *Decision) chooseHistory(members []Member) (why string) {
 	r.Roster = best.Roster
 	for i := range members {
 		s := members[i].VoterState
-		if s.Roster.Exists() && s.Roster.Epoch != best.Epoch && !(s.Next.Exists() && s.Next.Epoch == best.Epoch) {
-			r.Outdated = append(r.Outdated, members[i].Node)
+		if s.Roster.Exists() && s.Roster.Epoch != best.Epoch && !(s.NextRoster.Exists() && s.NextRoster.Epoch == best.Epoch) {
+			r.OutdatedMembers = append(r.OutdatedMembers, members[i].Node)
 		}
 	}
 	if len(list) == 1 {
 		return ""
 	}
-	r.Foreign, r.Outdated = r.Outdated, nil
+	r.ForeignMembers, r.OutdatedMembers = r.OutdatedMembers, nil
 	r.Conflict = fmt.Sprintf("%v and %v have served independently after a forced roster change, and cannot be merged",
-		best.nodes, r.Foreign)
+		best.nodes, r.ForeignMembers)
 	return r.Conflict
 }
 
 // abandonedBy reports whether a forced roster of o has abandoned h, and h has not served since.
 func (h *epochHistory) abandonedBy(o *epochHistory) bool {
 	return slices.ContainsFunc(o.AbandonedEpochs, func(p AbandonedEpoch) bool {
-		return p.Epoch == h.Epoch && !p.Sealed.Less(h.newestServedView)
+		return p.Epoch == h.Epoch && !p.SealedView.Less(h.newestServedView)
 	})
 }
 
@@ -75,11 +75,11 @@ func addToHistory(list []*epochHistory, m *Member) []*epochHistory {
 		list = append(list, &epochHistory{})
 	}
 	h := list[i]
-	if s.Roster.Number > h.Number || s.Roster.Number == h.Number && h.newestSealedView.Less(s.Sealed) {
-		h.Roster, h.newestSealedView = s.Roster, s.Sealed
+	if s.Roster.Number > h.Number || s.Roster.Number == h.Number && h.newestSealedView.Less(s.SealedView) {
+		h.Roster, h.newestSealedView = s.Roster, s.SealedView
 	}
-	if h.newestServedView.Less(s.Served) {
-		h.newestServedView = s.Served
+	if h.newestServedView.Less(s.ServedView) {
+		h.newestServedView = s.ServedView
 	}
 	h.nodes = append(h.nodes, m.Node)
 	return list
@@ -99,11 +99,11 @@ func (r *Decision) forceRoster(members []Member, w *ChangeRequest) {
 	next.Epoch = w.ID
 	past := AbandonedEpoch{Epoch: r.Roster.Epoch}
 	for i := range members {
-		if s := members[i].VoterState.Sealed; past.Sealed.Less(s) {
-			past.Sealed = s
+		if s := members[i].VoterState.SealedView; past.SealedView.Less(s) {
+			past.SealedView = s
 		}
 	}
 	next.AbandonedEpochs = slices.Insert(slices.Clone(r.Roster.AbandonedEpochs), 0, past)
 	next.AbandonedEpochs = next.AbandonedEpochs[:min(len(next.AbandonedEpochs), maxFormerEpochs)]
-	r.Open, r.Why, r.Next = true, "", next
+	r.MayServe, r.ClosedReason, r.NextRoster = true, "", next
 }

@@ -44,14 +44,14 @@ type Roster struct {
 	RequestID       uint64           // the ID of the ChangeRequest that created this roster; zero for an automatic change
 	Voters          []Voter          // ascending by Node, at most MaxVoters
 	TieBreaker      cluster.NodeID   // the tie-breaker, which decides if exactly half of the voters are present
-	MastersAt       cluster.SiteID   // the preferred site for masters; zero for no preference
+	MasterSite      cluster.SiteID   // the preferred site for masters; zero for no preference
 }
 
-// AbandonedEpoch is an epoch that a forced roster has abandoned. Sealed is the newest sealed View known to the
+// AbandonedEpoch is an epoch that a forced roster has abandoned. SealedView is the newest sealed View known to the
 // members at that time. A node of that epoch that has opened a later View has served independently.
 type AbandonedEpoch struct {
-	Epoch  uint64
-	Sealed cluster.ViewKey
+	Epoch      uint64
+	SealedView cluster.ViewKey
 }
 
 // Voter identifies a node and its data directory (see VoterState.DataDirID).
@@ -82,9 +82,9 @@ func (r *Roster) hasVoter(n cluster.NodeID) bool {
 	return slices.ContainsFunc(r.Voters, func(v Voter) bool { return v.Node == n })
 }
 
-// Majority reports whether the voters for which present returns true are a majority: more than
+// HasMajority reports whether the voters for which present returns true are a majority: more than
 // half, or exactly half including the tie-breaker.
-func (r *Roster) Majority(present func(v Voter) bool) bool {
+func (r *Roster) HasMajority(present func(v Voter) bool) bool {
 	votes, tieBreaker := 0, false
 	for _, v := range r.Voters {
 		if present(v) {

@@ -30,7 +30,7 @@ func TestTwoMajoritiesShareAVoter(t *testing.T) {
 		r := firstRoster(1, voters(n), cluster.NodeID(n))
 		var majorities []int
 		for set := range 1 << n {
-			if r.Majority(func(v Voter) bool { return set>>(v.Node-1)&1 == 1 }) {
+			if r.HasMajority(func(v Voter) bool { return set>>(v.Node-1)&1 == 1 }) {
 				majorities = append(majorities, set)
 			}
 		}
@@ -77,7 +77,7 @@ func (w *world) tryView() {
 		members[w.rand.IntN(len(members))].Request = w.randomRequest()
 	}
 	r := Decide(members)
-	if !r.Open || w.opened.Counter > 0 && !r.Roster.Exists() {
+	if !r.MayServe || w.opened.Counter > 0 && !r.Roster.Exists() {
 		return // a second first roster would start a second history
 	}
 	if w.opened != (cluster.ViewKey{}) && w.newestKnown(members).Less(w.opened) {
@@ -117,7 +117,7 @@ func (w *world) install(k cluster.ViewKey, members []Member, r *Decision) {
 		w.nodes[m.Node-1].Seal(k)
 		w.known[m.Node-1] = k
 	}
-	if r.Next.Exists() {
+	if r.NextRoster.Exists() {
 		w.changes++
 	}
 	w.opened = k
@@ -125,7 +125,7 @@ func (w *world) install(k cluster.ViewKey, members []Member, r *Decision) {
 	for _, m := range members {
 		for _, o := range members {
 			if o.Node != m.Node {
-				w.nodes[m.Node-1].Opened(Voter{o.Node, w.nodes[o.Node-1].DataDirID}, k)
+				w.nodes[m.Node-1].NoteVoterSealed(Voter{o.Node, w.nodes[o.Node-1].DataDirID}, k)
 			}
 		}
 	}
@@ -171,10 +171,10 @@ func TestALaterViewKnowsOfEveryEarlierOpenView(t *testing.T) {
 // other nodes must be a majority of every known roster, and must know the last View that served.
 func (w *world) canLoseDirectory(i int) bool {
 	for j := range w.nodes {
-		if j != i && w.nodes[j].Roster.Exists() && w.nodes[j].Sealed.Less(w.opened) {
+		if j != i && w.nodes[j].Roster.Exists() && w.nodes[j].SealedView.Less(w.opened) {
 			return false // node j has not caught up yet
 		}
-		if w.nodes[j].Next.Exists() || w.nodes[i].Roster.Number > w.nodes[j].Roster.Number {
+		if w.nodes[j].NextRoster.Exists() || w.nodes[i].Roster.Number > w.nodes[j].Roster.Number {
 			return false
 		}
 	}
@@ -194,8 +194,8 @@ func TestAnOldDirectoryHasNoVote(t *testing.T) {
 	open := func(ms []Member) {
 		counter++
 		k, r := cluster.ViewKey{Counter: counter, Proposer: 1, Inc: 1}, Decide(ms)
-		if !r.Open {
-			t.Fatalf("View %d does not open: %s", counter, r.Why)
+		if !r.MayServe {
+			t.Fatalf("View %d does not open: %s", counter, r.ClosedReason)
 		}
 		for _, m := range ms {
 			nodes[m.Node-1].Commit(k, ms, r)
@@ -204,7 +204,7 @@ func TestAnOldDirectoryHasNoVote(t *testing.T) {
 		for _, m := range ms {
 			for _, o := range ms {
 				if o.Node != m.Node {
-					nodes[m.Node-1].Opened(Voter{o.Node, nodes[o.Node-1].DataDirID}, k)
+					nodes[m.Node-1].NoteVoterSealed(Voter{o.Node, nodes[o.Node-1].DataDirID}, k)
 				}
 			}
 		}
@@ -218,41 +218,43 @@ func TestAnOldDirectoryHasNoVote(t *testing.T) {
 	old := nodes[2]
 	open(members(0, 1, 2))
 	nodes[2] = old
-	if r := Decide(members(0, 2)); r.Open || len(r.Outdated) != 1 || r.Outdated[0] != 3 {
+	if r := Decide(members(0, 2)); r.MayServe || len(r.OutdatedMembers) != 1 || r.OutdatedMembers[0] != 3 {
 		t.Errorf("a View with one vote and one old directory: %+v", r)
 	}
-	if r := Decide(members(0, 1, 2)); !r.Open || len(r.Outdated) != 1 {
+	if r := Decide(members(0, 1, 2)); !r.MayServe || len(r.OutdatedMembers) != 1 {
 		t.Errorf("a View with two votes and one old directory: %+v", r)
 	}
 	nodes[2] = VoterState{DataDirID: 9}
-	if r := Decide(members(1, 2)); r.Open {
+	if r := Decide(members(1, 2)); r.MayServe {
 		t.Errorf("a View with one vote and one lost directory opens: %+v", r)
 	}
 	open(members(0, 1, 2))
-	if r := Decide(members(1, 2)); !r.Open {
+	if r := Decide(members(1, 2)); !r.MayServe {
 		t.Errorf("the new directory was not taken in: %+v", r)
 	}
 }
 
 func TestTheFirstRosterNeedsAnOperatorAndAllVoters(t *testing.T) {
 	ms := []Member{{Node: 1, VoterState: &VoterState{DataDirID: 1}}, {Node: 2, VoterState: &VoterState{DataDirID: 2}}}
-	if r := Decide(ms); r.Open || r.Why != "no roster" {
+	if r := Decide(ms); r.MayServe || r.ClosedReason != "no roster" {
 		t.Errorf("without a wish: %+v", r)
 	}
 	ms[0].Request = &ChangeRequest{ID: 3, Nodes: []cluster.NodeID{1, 2, 3}}
-	if r := Decide(ms); r.Open || r.Why != "no roster: node3 is absent" {
+	if r := Decide(ms); r.MayServe || r.ClosedReason != "no roster: node3 is absent" {
 		t.Errorf("with a voter missing: %+v", r)
 	}
 	ms[1].VoterState = nil
-	if r := Decide(ms); r.Open || r.Why != "node2 does not support strong consistency for this namespace" {
+	if r := Decide(ms); r.MayServe || r.ClosedReason != "node2 does not support strong consistency for this namespace" {
 		t.Errorf("with a member of an older release: %+v", r)
 	}
 }
 
 func TestStandingEncodes(t *testing.T) {
 	r := firstRoster(5, voters(4), 3)
-	s := &VoterState{DataDirID: 7, Roster: r, Next: r.successor(voters(5)), NextAgreedIn: cluster.ViewKey{Counter: 4, Proposer: 2, Inc: 9},
-		Sealed: cluster.ViewKey{Counter: 3, Proposer: 2, Inc: 9}, Seen: []Seen{{Voter{2, 101}, cluster.ViewKey{Counter: 3}}}}
+	s := &VoterState{DataDirID: 7, Roster: r, NextRoster: r.successor(voters(5)),
+		NextAgreedIn:   cluster.ViewKey{Counter: 4, Proposer: 2, Inc: 9},
+		SealedView:     cluster.ViewKey{Counter: 3, Proposer: 2, Inc: 9},
+		SealedByVoters: []SealedByVoter{{Voter{2, 101}, cluster.ViewKey{Counter: 3}}}}
 	b := Encode(s, []byte("copies"))
 	got, copies, err := Decode(b)
 	if err != nil || string(copies) != "copies" || !cmp.Equal(got, s) {
@@ -282,7 +284,7 @@ func TestARosterOfAnyNodesCanBeRead(t *testing.T) {
 	s := ms[0].VoterState
 	s.Commit(cluster.ViewKey{Counter: 1, Proposer: 3, Inc: 1}, ms, r)
 	got, _, err := Decode(Encode(s, nil))
-	if err != nil || len(got.Next.Voters) != 4 || len(got.Seen) != 3 {
+	if err != nil || len(got.NextRoster.Voters) != 4 || len(got.SealedByVoters) != 3 {
 		t.Errorf("%+v, %v; want 4 voters, 3 of them others", got, err)
 	}
 }
@@ -292,7 +294,7 @@ func FuzzRead(f *testing.F) {
 	f.Add((&VoterState{DataDirID: 7, Roster: r}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		in := wire.NewReader(b)
-		s := Read(&in)
+		s := ReadVoterState(&in)
 		if in.Done() == nil && string(s.Append(nil)) != string(b) {
 			t.Errorf("%x encodes as %x", b, s.Append(nil))
 		}
@@ -305,27 +307,27 @@ func TestAHistoryThatServedAfterAForcedRosterIsNotDiscarded(t *testing.T) {
 	key := func(n uint64) cluster.ViewKey { return cluster.ViewKey{Counter: n, Proposer: 1, Inc: 1} }
 	list := make([]Member, 5)
 	for i := range list {
-		s := &VoterState{DataDirID: uint64(100 + i), Roster: firstRoster(5, voters(5), 1), Sealed: key(5), Served: key(5)}
+		s := &VoterState{DataDirID: uint64(100 + i), Roster: firstRoster(5, voters(5), 1), SealedView: key(5), ServedView: key(5)}
 		list[i] = Member{Node: cluster.NodeID(i + 1), VoterState: s}
 	}
 	side := slices.Clone(list[:2])
 	side[0].Request = &ChangeRequest{ID: 9, Nodes: []cluster.NodeID{1, 2}, Force: true}
 	r := Decide(side)
-	if !r.Open || r.Next.Epoch != 9 {
+	if !r.MayServe || r.NextRoster.Epoch != 9 {
 		t.Fatalf("two of five, by force: %+v", r)
 	}
 	for i := range side {
 		side[i].VoterState.Commit(key(6), side, r)
 		side[i].VoterState.Seal(key(6))
-		side[i].VoterState.Served = key(6)
+		side[i].VoterState.ServedView = key(6)
 	}
-	if r := Decide(list); !r.Open || len(r.Outdated) != 3 || r.Roster.Epoch != 9 {
+	if r := Decide(list); !r.MayServe || len(r.OutdatedMembers) != 3 || r.Roster.Epoch != 9 {
 		t.Errorf("the others were cut off and have not served: %+v", r)
 	}
 	for _, m := range list[2:] {
-		m.VoterState.Sealed, m.VoterState.Served = key(7), key(7)
+		m.VoterState.SealedView, m.VoterState.ServedView = key(7), key(7)
 	}
-	if r := Decide(list); r.Open || r.Conflict == "" || !slices.Equal(r.Foreign, []cluster.NodeID{1, 2}) {
+	if r := Decide(list); r.MayServe || r.Conflict == "" || !slices.Equal(r.ForeignMembers, []cluster.NodeID{1, 2}) {
 		t.Errorf("the others have served: %+v", r)
 	}
 }
@@ -336,8 +338,8 @@ func TestTheRosterThatWasSealedLastIsInForce(t *testing.T) {
 	lost, good := old.successor(voters(2)), old.successor(voters(3)[1:])
 	for _, order := range [][2]int{{0, 1}, {1, 0}} {
 		list := make([]Member, 2)
-		list[order[0]] = Member{Node: 2, VoterState: &VoterState{DataDirID: 102, Roster: lost, Sealed: cluster.ViewKey{Counter: 9}}}
-		list[order[1]] = Member{Node: 3, VoterState: &VoterState{DataDirID: 103, Roster: good, Sealed: cluster.ViewKey{Counter: 11}}}
+		list[order[0]] = Member{Node: 2, VoterState: &VoterState{DataDirID: 102, Roster: lost, SealedView: cluster.ViewKey{Counter: 9}}}
+		list[order[1]] = Member{Node: 3, VoterState: &VoterState{DataDirID: 103, Roster: good, SealedView: cluster.ViewKey{Counter: 11}}}
 		if r := Decide(list); !slices.Equal(r.Roster.Voters, good.Voters) {
 			t.Errorf("in force is %+v, want that of View 11", r.Roster)
 		}

@@ -10,42 +10,42 @@ import (
 // VoterState is the voting state of one data directory for one namespace. The caller must persist
 // it as a whole before it reports a change to other nodes.
 type VoterState struct {
-	DataDirID    uint64          // the random ID of the data directory; never zero
-	Roster       Roster          // the newest roster known to be in force
-	Next         Roster          // a roster that has been agreed, but is not yet known to be in force
-	NextAgreedIn cluster.ViewKey // the View that agreed on Next
-	Sealed       cluster.ViewKey // the newest View that this node knows to be sealed
-	Seen         []Seen          // the newest Views that the other voters have sealed, ascending by Node
+	DataDirID      uint64          // the random ID of the data directory; never zero
+	Roster         Roster          // the newest roster known to be in force
+	NextRoster     Roster          // a roster that has been agreed, but is not yet known to be in force
+	NextAgreedIn   cluster.ViewKey // the View that agreed on NextRoster
+	SealedView     cluster.ViewKey // the newest View that this node knows to be sealed
+	SealedByVoters []SealedByVoter // the newest Views that the other voters have sealed, ascending by Node
 
-	// Served is the last View that the node's current process has opened. It is set only in
+	// ServedView is the last View that the node's current process has opened. It is set only in
 	// reports, and does not survive a restart.
-	Served cluster.ViewKey
-	// ServedMS is when the node last knew of an open View, accurate to the interval between two
-	// writes of the VoterState. LossMS is when data loss was last accepted. Both are in Unix
+	ServedView cluster.ViewKey
+	// ServedUntilMS is when the node last knew of an open View, accurate to the interval between two
+	// writes of the VoterState. LossAcceptedAtMS is when data loss was last accepted. Both are in Unix
 	// milliseconds, and serve only to inform operators.
-	ServedMS, LossMS int64
+	ServedUntilMS, LossAcceptedAtMS int64
 }
 
-// Seen records the newest View that another voter is known to have sealed. If that voter later
+// SealedByVoter records the newest View that another voter is known to have sealed. If that voter later
 // reports an older View, its data directory has been replaced with an outdated copy.
-type Seen struct {
+type SealedByVoter struct {
 	Voter
-	Sealed cluster.ViewKey
+	SealedView cluster.ViewKey
 }
 
 // Commit records that View k was committed with the decision r. The caller must persist the VoterState
 // before it notifies other nodes.
 func (s *VoterState) Commit(k cluster.ViewKey, members []Member, r *Decision) {
-	if !r.Open {
+	if !r.MayServe {
 		return
 	}
-	s.Roster, s.Next, s.NextAgreedIn = r.Roster, r.Next, cluster.ViewKey{}
-	if r.Next.Exists() {
+	s.Roster, s.NextRoster, s.NextAgreedIn = r.Roster, r.NextRoster, cluster.ViewKey{}
+	if r.NextRoster.Exists() {
 		s.NextAgreedIn = k
 	}
 	for i := range members {
 		if o := members[i].VoterState; o != nil && o.DataDirID != s.DataDirID {
-			s.recordSealed(Seen{Voter{members[i].Node, o.DataDirID}, o.Sealed})
+			s.recordSealed(SealedByVoter{Voter{members[i].Node, o.DataDirID}, o.SealedView})
 		}
 	}
 	s.dropNonVoters()
@@ -54,31 +54,33 @@ func (s *VoterState) Commit(k cluster.ViewKey, members []Member, r *Decision) {
 // Seal records that all members have committed View k. From then on, this node must assume that the
 // View has served requests. The caller must persist the VoterState before it notifies other nodes.
 func (s *VoterState) Seal(k cluster.ViewKey) {
-	s.Sealed = k
-	if s.NextAgreedIn == k && s.Next.Exists() {
-		s.Roster, s.Next, s.NextAgreedIn = s.Next, Roster{}, cluster.ViewKey{}
+	s.SealedView = k
+	if s.NextAgreedIn == k && s.NextRoster.Exists() {
+		s.Roster, s.NextRoster, s.NextAgreedIn = s.NextRoster, Roster{}, cluster.ViewKey{}
 	}
 }
 
-// Opened records that the voter v has also sealed View k. The change may be persisted later.
-func (s *VoterState) Opened(v Voter, k cluster.ViewKey) {
-	s.recordSealed(Seen{v, k})
+// NoteVoterSealed records that the voter v has also sealed View k. The change may be persisted later.
+func (s *VoterState) NoteVoterSealed(v Voter, k cluster.ViewKey) {
+	s.recordSealed(SealedByVoter{v, k})
 	s.dropNonVoters()
 }
 
-// recordSealed updates a voter's entry in Seen. It copies the slice, which other VoterStates may share.
-func (s *VoterState) recordSealed(x Seen) {
-	i, found := slices.BinarySearchFunc(s.Seen, x.Node, func(a Seen, n cluster.NodeID) int { return cmp.Compare(a.Node, n) })
+// recordSealed updates a voter's entry in SealedByVoters. It copies the slice, which other VoterStates may share.
+func (s *VoterState) recordSealed(x SealedByVoter) {
+	i, found := slices.BinarySearchFunc(s.SealedByVoters, x.Node,
+		func(a SealedByVoter, n cluster.NodeID) int { return cmp.Compare(a.Node, n) })
 	switch {
 	case !found:
-		s.Seen = slices.Insert(slices.Clone(s.Seen), i, x)
-	case s.Seen[i].DataDirID != x.DataDirID || s.Seen[i].Sealed.Less(x.Sealed):
-		s.Seen = slices.Clone(s.Seen)
-		s.Seen[i] = x
+		s.SealedByVoters = slices.Insert(slices.Clone(s.SealedByVoters), i, x)
+	case s.SealedByVoters[i].DataDirID != x.DataDirID || s.SealedByVoters[i].SealedView.Less(x.SealedView):
+		s.SealedByVoters = slices.Clone(s.SealedByVoters)
+		s.SealedByVoters[i] = x
 	}
 }
 
-// dropNonVoters removes from Seen the nodes that are in neither Roster nor Next.
+// dropNonVoters removes from SealedByVoters the nodes that are in neither Roster nor NextRoster.
 func (s *VoterState) dropNonVoters() {
-	s.Seen = slices.DeleteFunc(slices.Clone(s.Seen), func(x Seen) bool { return !s.Roster.hasVoter(x.Node) && !s.Next.hasVoter(x.Node) })
+	s.SealedByVoters = slices.DeleteFunc(slices.Clone(s.SealedByVoters),
+		func(x SealedByVoter) bool { return !s.Roster.hasVoter(x.Node) && !s.NextRoster.hasVoter(x.Node) })
 }

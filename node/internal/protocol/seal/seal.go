@@ -23,8 +23,8 @@ const pollInterval = 50 * time.Millisecond
 
 // Core is one node's progress in opening its View. The zero value has nothing to open.
 //
-// The caller calls Begin and stores the first stage. It reports the end of each write with Stored, and
-// calls Next after Stored and Receive, unless a write is in flight or the node is frozen.
+// The caller calls Begin and stores the first stage. It reports the end of each write with NoteStageStored, and
+// calls NextAction after NoteStageStored and Receive, unless a write is in flight or the node is frozen.
 type Core struct {
 	view         cluster.ViewKey
 	storedStage  wire.SealStage   // the last stage that this node has stored, or zero
@@ -56,8 +56,8 @@ func (c *Core) View() cluster.ViewKey { return c.view }
 // Abort leaves the View closed, because a write has failed or the node is accepting a ballot.
 func (c *Core) Abort() { c.opening = false }
 
-// Stored records that this node has persisted a stage, and returns the messages that announce it.
-func (c *Core) Stored(now cluster.Instant, stage wire.SealStage) (sends []Send) {
+// NoteStageStored records that this node has persisted a stage, and returns the messages that announce it.
+func (c *Core) NoteStageStored(now cluster.Instant, stage wire.SealStage) (sends []Send) {
 	c.opening = true
 	c.storedStage = stage
 	c.pollAt = now.Add(pollInterval)
@@ -76,13 +76,13 @@ func (c *Core) Receive(from cluster.NodeID, m wire.Seal) []Send {
 	if old := c.latestMessages[from]; old.View != m.View || old.Stage < m.Stage {
 		c.latestMessages[from] = m
 	}
-	if m.Ask && m.View == c.view && c.storedStage != 0 {
+	if m.WantReply && m.View == c.view && c.storedStage != 0 {
 		return []Send{{from, wire.Seal{View: c.view, Stage: c.storedStage}}}
 	}
 	return nil
 }
 
-// Action is the step that the caller must take next; see Core.Next.
+// Action is the step that the caller must take next; see Core.NextAction.
 type Action uint8
 
 // These are the values of Action.
@@ -92,8 +92,8 @@ const (
 	Open               // all members have stored both stages: serve the View
 )
 
-// Next returns the caller's next action.
-func (c *Core) Next() Action {
+// NextAction returns the caller's next action.
+func (c *Core) NextAction() Action {
 	if !c.opening || slices.ContainsFunc(c.otherMembers, c.isBehind) && !planted.Is(planted.OpenBeforeSealed) {
 		return Wait
 	}
@@ -117,7 +117,7 @@ func (c *Core) Poll(now cluster.Instant) (sends []Send) {
 	c.pollAt = now.Add(pollInterval)
 	for _, id := range c.otherMembers {
 		if c.isBehind(id) {
-			sends = append(sends, Send{id, wire.Seal{View: c.view, Stage: c.storedStage, Ask: true}})
+			sends = append(sends, Send{id, wire.Seal{View: c.view, Stage: c.storedStage, WantReply: true}})
 		}
 	}
 	return sends

@@ -65,7 +65,7 @@ func (c *testCluster) step(m *testMember) {
 		m.writing = wire.SealCommitted
 	case m.writing != 0 && c.rand.IntN(8) == 0:
 		m.stored, m.writing = m.writing, 0
-		c.send(m, m.Stored(c.now, m.stored))
+		c.send(m, m.NoteStageStored(c.now, m.stored))
 	case c.now >= m.Deadline():
 		c.send(m, m.Poll(c.now))
 	}
@@ -90,7 +90,7 @@ func TestViewOpensOnlyAfterAllMembersHaveStoredBothStages(t *testing.T) {
 			if m.writing != 0 {
 				continue
 			}
-			switch m.Next() {
+			switch m.NextAction() {
 			case StoreSealed:
 				if !c.allStored(wire.SealCommitted) {
 					t.Fatalf("seed %d: %v seals the view before all members have stored the commit", seed, m.id)
@@ -113,8 +113,8 @@ func TestOnlyMessagesOfTheSameViewCount(t *testing.T) {
 		var c Core
 		c.Receive(2, wire.Seal{View: heard, Stage: wire.SealCommitted}) // before this node's commit
 		c.Begin(view2, []cluster.NodeID{2})
-		c.Stored(0, wire.SealCommitted)
-		if got := c.Next(); got != want {
+		c.NoteStageStored(0, wire.SealCommitted)
+		if got := c.NextAction(); got != want {
 			t.Errorf("after a message of view %v: Next() = %v, want %v", heard, got, want)
 		}
 	}
@@ -125,9 +125,9 @@ func TestOnlyMessagesOfTheSameViewCount(t *testing.T) {
 func TestPollQueriesOnlyMembersThatAreBehind(t *testing.T) {
 	var c Core
 	c.Begin(view1, []cluster.NodeID{2, 3})
-	c.Stored(0, wire.SealCommitted)
+	c.NoteStageStored(0, wire.SealCommitted)
 	c.Receive(2, wire.Seal{View: view1, Stage: wire.SealCommitted})
-	want := []Send{{3, wire.Seal{View: view1, Stage: wire.SealCommitted, Ask: true}}}
+	want := []Send{{3, wire.Seal{View: view1, Stage: wire.SealCommitted, WantReply: true}}}
 	if got := c.Poll(c.Deadline()); !slices.Equal(got, want) {
 		t.Errorf("Poll() = %v, want %v", got, want)
 	}
@@ -136,10 +136,10 @@ func TestPollQueriesOnlyMembersThatAreBehind(t *testing.T) {
 func TestAbortedViewNeverOpens(t *testing.T) {
 	var c Core
 	c.Begin(view1, []cluster.NodeID{2})
-	c.Stored(0, wire.SealSealed)
+	c.NoteStageStored(0, wire.SealSealed)
 	c.Abort()
 	c.Receive(2, wire.Seal{View: view1, Stage: wire.SealSealed})
-	if got := c.Next(); got != Wait || c.Deadline() != cluster.Never {
+	if got := c.NextAction(); got != Wait || c.Deadline() != cluster.Never {
 		t.Errorf("Next() = %v with deadline %v, want Wait and no deadline", got, c.Deadline())
 	}
 }

@@ -106,12 +106,12 @@ func (t *Marks) List() []Mark {
 }
 
 // MayCover reports whether any truncation could apply to the version v. Whether one does depends on the record's set;
-// see Covering.
+// see CoveringMark.
 func (t *Marks) MayCover(v record.Version) bool { return t != nil && t.upperBound.covers(v) }
 
-// Covering returns the mark of a truncation that removes the record with version v and the given body, or nil. With a
+// CoveringMark returns the mark of a truncation that removes the record with version v and the given body, or nil. With a
 // nil body, it finds only marks for the whole namespace.
-func (t *Marks) Covering(v record.Version, body []byte) *Mark {
+func (t *Marks) CoveringMark(v record.Version, body []byte) *Mark {
 	if !t.MayCover(v) {
 		return nil
 	}

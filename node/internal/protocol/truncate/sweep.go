@@ -20,17 +20,17 @@ const (
 type Store interface {
 	Meta(d *record.Digest) (m record.Meta, ok bool)
 	Get(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok bool)
-	Each(pid int, from uint64, max int, fn func(d *record.Digest, m *record.Meta)) (next uint64, done bool)
+	ScanMeta(pid int, from uint64, max int, fn func(d *record.Digest, m *record.Meta)) (next uint64, done bool)
 }
 
 // Schedule tracks the partitions that may hold truncated records. It counts the requests to sweep
 // each partition, and a partition is due until a pass that began after the last request is complete.
 type Schedule interface {
 	Due(pid int) bool
-	// Requests returns the number of requests so far.
-	Requests(pid int) uint32
-	// Complete records that a pass has finished. requests is the value of Requests when the pass began.
-	Complete(pid int, requests uint32)
+	// RequestCount returns the number of requests so far.
+	RequestCount(pid int) uint32
+	// MarkSwept records that a pass has finished. requests is the value of RequestCount when the pass began.
+	MarkSwept(pid int, requests uint32)
 }
 
 // Namespace gives a Sweep access to the node's current state. A step may take long, so that state can change
@@ -48,8 +48,8 @@ type Namespace interface {
 	Erase(v record.DigestVersion) bool
 	// Delete starts to delete a version. at is the last stamp that its truncation covers.
 	Delete(v record.DigestVersion, at hlc.Stamp, deadline cluster.Instant)
-	// Deletes returns the number of deletes that wait for their reply.
-	Deletes() int
+	// PendingDeletes returns the number of deletes that wait for their reply.
+	PendingDeletes() int
 }
 
 // Sweep frees the space of truncated records. Every node searches all its replicas for them, and erases them without
@@ -71,7 +71,7 @@ type Sweep struct {
 // partitionPass is one search through a partition.
 type partitionPass struct {
 	requestsAtStart uint32            // how many sweeps of the partition had been requested when the pass began
-	cursor          uint64            // where Store.Each continues
+	cursor          uint64            // where Store.ScanMeta continues
 	searchDone      bool              // the cursor is at the end
 	pendingRecords  []truncatedRecord // the truncated records that are still stored
 	retryAt         cluster.Instant   // when the deletes of pendingRecords may be repeated
@@ -93,7 +93,7 @@ func (w *Sweep) Reset() { clear(w.passes) }
 
 // Step does a bounded part of the sweep. It returns true if no partition can make progress.
 func (w *Sweep) Step() (idle bool) {
-	if now := w.ns.Now(); w.ns.Deletes() >= maxPendingDeletes && now.Sub(w.lastDeleteAt) < deleteTimeout {
+	if now := w.ns.Now(); w.ns.PendingDeletes() >= maxPendingDeletes && now.Sub(w.lastDeleteAt) < deleteTimeout {
 		return false
 	}
 	for work := 0; work < recordsPerStep; w.nextPartition = (w.nextPartition + 1) % cluster.Partitions {
@@ -116,14 +116,14 @@ func (w *Sweep) Step() (idle bool) {
 
 // AwaitsDeletes reports whether deletes are in flight that have not timed out.
 func (w *Sweep) AwaitsDeletes() bool {
-	return w.ns.Deletes() > 0 && w.ns.Now().Sub(w.lastDeleteAt) < deleteTimeout
+	return w.ns.PendingDeletes() > 0 && w.ns.Now().Sub(w.lastDeleteAt) < deleteTimeout
 }
 
 // advancePass performs the next step of the pass through a partition.
 func (w *Sweep) advancePass(pid int) (examined int, progress bool) {
 	p := w.passes[pid]
 	if p == nil {
-		p = &partitionPass{requestsAtStart: w.schedule.Requests(pid)}
+		p = &partitionPass{requestsAtStart: w.schedule.RequestCount(pid)}
 		w.passes[pid] = p
 	}
 	examined = len(p.pendingRecords)
@@ -142,7 +142,7 @@ func (w *Sweep) advancePass(pid int) (examined int, progress bool) {
 	}
 	p.pendingRecords = slices.DeleteFunc(p.pendingRecords, func(r truncatedRecord) bool { return w.ns.Erase(r.DigestVersion) })
 	if len(p.pendingRecords) == 0 && p.searchDone { // a request that arrived during the pass keeps the partition due
-		w.schedule.Complete(pid, p.requestsAtStart)
+		w.schedule.MarkSwept(pid, p.requestsAtStart)
 		delete(w.passes, pid)
 		return examined, true
 	}
@@ -162,7 +162,7 @@ func (w *Sweep) advancePass(pid int) (examined int, progress bool) {
 func (w *Sweep) findTruncated(pid int, p *partitionPass) (examined int, ok bool) {
 	marks := w.ns.Marks()
 	var candidates []record.DigestVersion
-	next, done := w.store.Each(pid, p.cursor, recordsPerSearch, func(d *record.Digest, m *record.Meta) {
+	next, done := w.store.ScanMeta(pid, p.cursor, recordsPerSearch, func(d *record.Digest, m *record.Meta) {
 		examined++
 		if !m.Tombstone && marks.MayCover(m.Version) {
 			candidates = append(candidates, record.DigestVersion{Digest: *d, Version: m.Version})
@@ -170,14 +170,14 @@ func (w *Sweep) findTruncated(pid int, p *partitionPass) (examined int, ok bool)
 	})
 	var body []byte
 	for i, c := range candidates {
-		mark := marks.Covering(c.Version, nil)
+		mark := marks.CoveringMark(c.Version, nil)
 		if mark == nil {
 			var m record.Meta
 			m, body, _ = w.store.Get(&candidates[i].Digest, body[:0])
 			if m.Failed() {
 				return examined, false
 			}
-			mark = marks.Covering(c.Version, body)
+			mark = marks.CoveringMark(c.Version, body)
 		}
 		if mark != nil {
 			p.pendingRecords = append(p.pendingRecords, truncatedRecord{c, mark.Before})

@@ -35,9 +35,9 @@ const (
 var (
 	// ErrBusy is the error of a truncation that the node has no capacity for. Nothing was truncated.
 	ErrBusy = errors.New("too many truncations are waiting on this node: try again")
-	// ErrOlderMember is the error of a truncation in a View with a member whose release does not
+	// ErrLegacyMember is the error of a truncation in a View with a member whose release does not
 	// know truncation marks. Nothing was truncated.
-	ErrOlderMember = errors.New("a member runs an older release")
+	ErrLegacyMember = errors.New("a member runs an older release")
 
 	errInDoubt = errors.New("the cluster did not confirm the truncation in time; it may or may not take effect: truncate again")
 )
@@ -152,7 +152,7 @@ func (r *Requests) Commit(o *Outcome, self cluster.NodeID, storeErr error) (sets
 		case o.lacksQuorum:
 			return true, fmt.Errorf("strong namespace %s has no quorum here: nothing was truncated", o.namespace)
 		case o.legacyMember != 0:
-			return true, fmt.Errorf("%v: %w", o.legacyMember, ErrOlderMember)
+			return true, fmt.Errorf("%v: %w", o.legacyMember, ErrLegacyMember)
 		}
 		q.applied = true
 		sets = append(sets, q.set)

@@ -22,12 +22,14 @@ func (q *Request) isRestored() bool {
 func (q *Request) keepsStamp() bool { return q.IsShipped() || q.Kind == wire.KindPut && q.isRestored() }
 
 // isBackground reports whether the request is maintenance work that no application waits for.
-func (q *Request) isBackground() bool { return q.isRestored() || q.OnlyVersion != (record.Version{}) }
+func (q *Request) isBackground() bool {
+	return q.isRestored() || q.ExpectedVersion != (record.Version{})
+}
 
 // Evictions gives a Core the eviction state that affects new versions.
 type Evictions interface {
-	// Floor returns the lowest stamp that a version with the given expiry can have without being evicted.
-	Floor(expiry uint32) hlc.Stamp
+	// MinUnevictedStamp returns the lowest stamp that a version with the given expiry can have without being evicted.
+	MinUnevictedStamp(expiry uint32) hlc.Stamp
 	// EvictsTombstones reports whether new versions should carry record.Meta.AlwaysHadTTL.
 	EvictsTombstones() bool
 }
@@ -36,7 +38,7 @@ func (c *Core) minUnevictedStamp(expiry uint32) hlc.Stamp {
 	if c.cfg.Evictions == nil || expiry == 0 {
 		return 0
 	}
-	return c.cfg.Evictions.Floor(expiry)
+	return c.cfg.Evictions.MinUnevictedStamp(expiry)
 }
 
 func (c *Core) evictsTombstones() bool {
@@ -46,14 +48,14 @@ func (c *Core) evictsTombstones() bool {
 // versionForWrite returns the version of the write q, which has the given expiry and replaces old. old is zero if
 // there is no record. The stamp is late enough that no earlier eviction applies to the new version, even if the write
 // is a restore or this node's clock is behind that of the node that evicted.
-func (c *Core) versionForWrite(now Now, q *Request, old record.Version, expiry uint32) record.Version {
+func (c *Core) versionForWrite(now ClockReading, q *Request, old record.Version, expiry uint32) record.Version {
 	v := c.nextVersion(now, old)
-	if q.Backdate != 0 && !c.cfg.Strong {
-		v.Stamp = min(v.Stamp, max(q.Backdate, old.Written().Next()))
+	if q.BackdatedStamp != 0 && !c.cfg.Strong {
+		v.Stamp = min(v.Stamp, max(q.BackdatedStamp, old.Written().Next()))
 	}
 	floor := old.Written()
-	if old == (record.Version{}) && c.cfg.Reaped != nil {
-		floor = c.cfg.Reaped(q.Digest.Partition())
+	if old == (record.Version{}) && c.cfg.MaxReapedStamp != nil {
+		floor = c.cfg.MaxReapedStamp(q.Digest.Partition())
 		v.Stamp = max(v.Stamp, floor.Next()) // a replica may still hold a removed version that was stamped ahead
 	}
 	// An eviction cutoff may come from a clock that was ahead, so new stamps continue from the latest cutoff, which

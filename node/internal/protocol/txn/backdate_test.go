@@ -11,8 +11,8 @@ import (
 // cutoff implements Evictions for a namespace that has evicted every version before a stamp.
 type cutoff hlc.Stamp
 
-func (c cutoff) Floor(uint32) hlc.Stamp { return hlc.Stamp(c) }
-func (cutoff) EvictsTombstones() bool   { return false }
+func (c cutoff) MinUnevictedStamp(uint32) hlc.Stamp { return hlc.Stamp(c) }
+func (cutoff) EvictsTombstones() bool               { return false }
 
 func TestAWriteIsStampedJustAfterACutoffThatIsAhead(t *testing.T) {
 	const nowMS, hourMS = 1_800_000_000_000, 3_600_000
@@ -23,7 +23,7 @@ func TestAWriteIsStampedJustAfterACutoffThatIsAhead(t *testing.T) {
 		w.commit(1, 1, 1)
 		c := w.nodes[1].core
 		c.cfg.Evictions, c.maxStamp = cutoff(stamp(cutoffMS)), stamp(lastMS)
-		got := c.versionForWrite(Now{WallMS: nowMS}, &Request{Kind: wire.KindPut}, record.Version{}, 1).Stamp
+		got := c.versionForWrite(ClockReading{WallMS: nowMS}, &Request{Kind: wire.KindPut}, record.Version{}, 1).Stamp
 		if got != stamp(wantMS)+1 {
 			t.Errorf("cutoff at %+d ms, latest stamp at %+d ms: stamped at %+d ms, want %+d",
 				cutoffMS-nowMS, lastMS-nowMS, got.Millis()-nowMS, wantMS-nowMS)

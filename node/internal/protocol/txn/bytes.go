@@ -11,8 +11,8 @@ const (
 	maxScratchBytes = 256 << 10
 )
 
-// Bytes estimates the memory of all requests and messages that the Core holds.
-func (c *Core) Bytes() int {
+// MemoryBytes estimates the memory of all requests and messages that the Core holds.
+func (c *Core) MemoryBytes() int {
 	return c.opBytes + c.queuedBytes + c.parkedBytes + c.heldBytes +
 		(c.waitingReadCount+len(c.parkedRequests)+len(c.heldMessages))*requestOverheadBytes
 }

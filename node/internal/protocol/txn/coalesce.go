@@ -15,16 +15,16 @@ const minRecordLimitBytes = 512
 
 // coalescedPut is a put that was coalesced into a later put, and waits for the outcome of the later put.
 type coalescedPut struct {
-	from       Origin
+	from       RequestSource
 	generation uint16
 	expiry     uint32
 }
 
 // runQueue executes the requests that were queued behind a write of their record.
-func (c *Core) runQueue(now Now, queue []*Request) {
+func (c *Core) runQueue(now ClockReading, queue []*Request) {
 	if last := c.lastCoalesciblePut(now, queue); last > 0 {
 		c.putsToCoalesce = queue[:last]
-		c.Request(now, queue[last])
+		c.HandleRequest(now, queue[last])
 		if c.putsToCoalesce != nil { // the last put was rejected, so the others run on their own
 			c.putsToCoalesce = nil
 			c.runWaitingRequests(now, queue[:last])
@@ -36,8 +36,8 @@ func (c *Core) runQueue(now Now, queue []*Request) {
 
 // lastCoalesciblePut returns the index of the last put in queue that can replace all the puts before it. That put is
 // executed at once: it is neither parked, queued nor forwarded.
-func (c *Core) lastCoalesciblePut(now Now, queue []*Request) (last int) {
-	if len(queue) < 2 || c.cfg.Strong || now.Mono >= now.Lease {
+func (c *Core) lastCoalesciblePut(now ClockReading, queue []*Request) (last int) {
+	if len(queue) < 2 || c.cfg.Strong || now.Mono >= now.LeaseExpiry {
 		return 0
 	}
 	d := &queue[0].Digest
@@ -46,7 +46,7 @@ func (c *Core) lastCoalesciblePut(now Now, queue []*Request) (last int) {
 	}
 	largest := 0 // the size of the largest earlier put; coalescing must not hide that a put is too large
 	for i, q := range queue {
-		if !c.isPlainPut(now, q) || !c.isBlindWrite(q) || i > 0 && q.keepsNameOf(queue[i-1].Body) {
+		if !c.isPlainPut(now, q) || !c.isBlindWrite(q) || i > 0 && q.keepsSetOrKeyOf(queue[i-1].Body) {
 			break
 		}
 		if largest <= max(len(q.Body), minRecordLimitBytes) {
@@ -58,8 +58,8 @@ func (c *Core) lastCoalesciblePut(now Now, queue []*Request) (last int) {
 }
 
 // isPlainPut reports whether q is a valid put whose result does not depend on the stored record.
-func (c *Core) isPlainPut(now Now, q *Request) bool {
-	return q.Kind == wire.KindPut && !q.CheckGen && q.TTL != wire.TTLKeep && q.Backdate == 0 && !q.IsShipped() && !q.isBackground() &&
+func (c *Core) isPlainPut(now ClockReading, q *Request) bool {
+	return q.Kind == wire.KindPut && !q.CheckGen && q.TTL != wire.TTLKeep && q.BackdatedStamp == 0 && !q.IsShipped() && !q.isBackground() &&
 		(q.View == 0 || q.View == c.viewTag) && now.Mono < q.Deadline && record.Body(q.Body).Validate() == nil
 }
 
@@ -69,7 +69,7 @@ func generationAfter(g uint16, n int) uint16 { return uint16((int(g)-1+n)%0xFFFF
 
 // coalesce attaches the puts in c.putsToCoalesce to o, whose write has been stored. first is the
 // generation of the first of those puts.
-func (c *Core) coalesce(now Now, o *op, first uint16) {
+func (c *Core) coalesce(now ClockReading, o *op, first uint16) {
 	for i, q := range c.putsToCoalesce {
 		c.countWrite(q)
 		c.markExecuted(now, q)
@@ -91,7 +91,7 @@ func (c *Core) respondCoalesced(o *op) {
 }
 
 // markFinished sets StageTimes.Finished for the op's request and for the puts coalesced into it.
-func (o *op) markFinished(now Now) {
+func (o *op) markFinished(now ClockReading) {
 	o.req.markFinished(now)
 	for _, w := range o.coalescedPuts {
 		if m := w.from.StageTimes; m != nil {

@@ -44,7 +44,7 @@ func TestQueuedPutsShareOneReplicaWrite(t *testing.T) {
 	if a, b := w.stored(1, 7), w.stored(2, 7); a != 9 || b != 9 {
 		t.Errorf("the replicas hold %d and %d, want 9", a, b)
 	}
-	if writes, replicas := w.nodes[2].core.Stats().Writes, w.nodes[1].core.Stats().Replicas; writes != 10 || replicas != 2 {
+	if writes, replicas := w.nodes[2].core.Stats().Writes, w.nodes[1].core.Stats().ReplicaWrites; writes != 10 || replicas != 2 {
 		t.Errorf("%d writes and %d replica writes, want 10 and 2", writes, replicas)
 	}
 }
@@ -92,7 +92,7 @@ func TestCoalescedPutsShareAFailure(t *testing.T) {
 		w.tick(3 * time.Second)
 	})
 	f(wire.StatusStopWrites, func(w *world) {
-		w.nodes[2].core.SetStopped([]cluster.NodeID{1})
+		w.nodes[2].core.SetStopWritesNodes([]cluster.NodeID{1})
 		w.deliver()
 	})
 }
@@ -114,7 +114,7 @@ func TestQueuedPutsPassOnTheirKey(t *testing.T) {
 			_, b, _ := master.store.Get(&d, nil)
 			return record.Body(b).Key()
 		}
-		master.core.cfg.MayDropName = func(_ *record.Digest, b record.Body) bool { return !b.HasKey() && !storedKey().IsNil() }
+		master.core.cfg.MayDropSetOrKey = func(_ *record.Digest, b record.Body) bool { return !b.HasKey() && !storedKey().IsNil() }
 		var want record.Value
 		for range 5 {
 			key, gateway := [...]record.Value{{}, {}, record.Int(7)}[rnd.IntN(3)], rnd.IntN(4) > 0
@@ -123,8 +123,9 @@ func TestQueuedPutsPassOnTheirKey(t *testing.T) {
 			}
 			b, _ := record.AppendBody(nil, "", key, nil)
 			w.nextID++
-			q := Request{Kind: wire.KindPut, Gateway: gateway, From: Origin{ID: w.nextID}, Request: wire.Request{Digest: d, Body: b}}
-			master.core.Request(w.now, &q)
+			q := Request{Kind: wire.KindPut, FromGateway: gateway, From: RequestSource{ID: w.nextID},
+				Request: wire.Request{Digest: d, Body: b}}
+			master.core.HandleRequest(w.now, &q)
 			w.collect(master)
 		}
 		w.deliver()

@@ -42,7 +42,7 @@ type Core struct {
 	// putsToCoalesce holds the puts that the request being executed replaces. It is nil outside runQueue.
 	putsToCoalesce []*Request
 
-	// stopWritesNodes lists the members that have announced stop-writes. See SetStopped.
+	// stopWritesNodes lists the members that have announced stop-writes. See SetStopWritesNodes.
 	stopWritesNodes []cluster.NodeID
 	// noSpaceUntil maps a replica that has rejected a write for lack of space to the time until
 	// which it counts as accepting no writes.
@@ -53,13 +53,13 @@ type Core struct {
 	parkedRequests         []*Request
 	heldMessages           []heldMessage
 	parkedBytes, heldBytes int
-	// opBytes is the sum of the ops' sizes, and queuedBytes is the size of their queues. See Bytes.
+	// opBytes is the sum of the ops' sizes, and queuedBytes is the size of their queues. See MemoryBytes.
 	opBytes, queuedBytes int
 
-	// peerQueries holds the queries of other nodes that wait for a device, by the id of their Load. peerQueryOrigins
-	// is the set of their senders and request IDs, so that a repeated query starts no second Load.
+	// peerQueries holds the queries of other nodes that wait for a device, by the id of their LoadRequest. peerQueryOrigins
+	// is the set of their senders and request IDs, so that a repeated query starts no second LoadRequest.
 	peerQueries      map[uint64]peerQuery
-	peerQueryOrigins map[Origin]bool
+	peerQueryOrigins map[RequestSource]bool
 
 	// effects collects the effects until Reset. replyBins holds the bins of the replies in effects, and
 	// replyBytes is their size.
@@ -73,16 +73,16 @@ type Core struct {
 
 // heldMessage is a message of a View that this node has not committed yet.
 type heldMessage struct {
-	from      Origin
+	from      RequestSource
 	kind      wire.Kind
 	replicate wire.Replicate
-	resolve   wire.Resolve
+	resolve   wire.ResolveRequest
 }
 
 // New returns a Core that queues all requests and messages until the first Commit.
 func New(cfg Config) *Core {
-	if cfg.Deadline == 0 {
-		cfg.Deadline = 2 * time.Second
+	if cfg.DefaultTimeout == 0 {
+		cfg.DefaultTimeout = 2 * time.Second
 	}
 	cfg.Shards = max(cfg.Shards, 1)
 	return &Core{
@@ -92,7 +92,7 @@ func New(cfg Config) *Core {
 		writesInFlight:   map[record.Digest]*op{},
 		ops:              map[uint64]*op{},
 		peerQueries:      map[uint64]peerQuery{},
-		peerQueryOrigins: map[Origin]bool{},
+		peerQueryOrigins: map[RequestSource]bool{},
 		noSpaceUntil:     map[cluster.NodeID]cluster.Instant{},
 	}
 }
@@ -110,24 +110,24 @@ func (c *Core) stateOfPartition(pid int) *partitionState {
 // storage.Prefetch, which needs no lock. The caller must not dereference it.
 func (c *Core) PrefetchAddress(pid int) *bool { return &c.partitions[pid/c.cfg.Shards].assigned }
 
-// Take returns the effects accumulated since the last Reset. They, and the memory that they alias,
+// PendingEffects returns the effects accumulated since the last Reset. They, and the memory that they alias,
 // are valid until the next call of any other method.
-func (c *Core) Take() *Effects { return &c.effects }
+func (c *Core) PendingEffects() *Effects { return &c.effects }
 
-// Reset clears the effects that Take has returned, and keeps their memory for reuse.
+// Reset clears the effects that PendingEffects has returned, and keeps their memory for reuse.
 func (c *Core) Reset() {
 	o := &c.effects
 	clear(o.Replies)
 	clear(o.Sends)
 	clear(o.PeerResponses)
 	clear(o.Forwards)
-	clear(o.Executed)
+	clear(o.ExecutedSamples)
 	o.Replies = o.Replies[:0]
 	o.Sends = o.Sends[:0]
 	o.PeerResponses = o.PeerResponses[:0]
 	o.Forwards = o.Forwards[:0]
-	o.Drained = o.Drained[:0]
-	o.Executed = o.Executed[:0]
+	o.DrainedPartitions = o.DrainedPartitions[:0]
+	o.ExecutedSamples = o.ExecutedSamples[:0]
 	o.Loads = o.Loads[:0]
 	o.MissedWrites = o.MissedWrites[:0]
 	c.replyBins, c.replyBytes = c.replyBins[:0], 0
@@ -143,15 +143,15 @@ func (c *Core) Reset() {
 // maxEndedOps. The value is small, so that a reused op is still in the CPU's cache.
 const maxEndedOps = 4
 
-// SetStopped sets the nodes that currently accept no writes except deletes. A write that such a node
+// SetStopWritesNodes sets the nodes that currently accept no writes except deletes. A write that such a node
 // would have to replicate is rejected before it is stored anywhere. The node's remaining space is
 // reserved for the writes in flight. The Core takes ownership of the slice.
-func (c *Core) SetStopped(nodes []cluster.NodeID) { c.stopWritesNodes = nodes }
+func (c *Core) SetStopWritesNodes(nodes []cluster.NodeID) { c.stopWritesNodes = nodes }
 
 // writeSetHasStopWrites reports whether a member of the partition's write set accepts no writes. The member
 // has either announced that, or has recently rejected a write (see noSpaceBackoff).
-func (c *Core) writeSetHasStopWrites(now Now, p *partitionState) bool {
-	if len(c.stopWritesNodes) == 0 && len(c.noSpaceUntil) == 0 || planted.Is(planted.StoppedReplicaIgnored) {
+func (c *Core) writeSetHasStopWrites(now ClockReading, p *partitionState) bool {
+	if len(c.stopWritesNodes) == 0 && len(c.noSpaceUntil) == 0 || planted.Is(planted.ReplicaStopWritesIgnored) {
 		return false
 	}
 	return slices.ContainsFunc(p.WriteSet, func(n cluster.NodeID) bool {
@@ -171,10 +171,10 @@ func (c *Core) Serves(pid int) bool {
 	return !c.frozen && p != nil && p.Master == c.cfg.Self && !p.draining && !p.needsResolving()
 }
 
-// Request executes one client request, or parks, queues or forwards it.
-func (c *Core) Request(now Now, q *Request) {
+// HandleRequest executes one client request, or parks, queues or forwards it.
+func (c *Core) HandleRequest(now ClockReading, q *Request) {
 	if q.Deadline == 0 {
-		d := c.cfg.Deadline
+		d := c.cfg.DefaultTimeout
 		if q.DeadlineMS > 0 {
 			d = min(d*30, time.Duration(q.DeadlineMS)*time.Millisecond)
 		}
@@ -193,7 +193,7 @@ func (c *Core) Request(now Now, q *Request) {
 	case p.Master != c.cfg.Self:
 		c.stats.Forwarded++
 		c.effects.Forwards = append(c.effects.Forwards, Forward{To: p.Master, Req: q})
-	case now.Mono >= now.Lease:
+	case now.Mono >= now.LeaseExpiry:
 		c.parkRequest(q)
 	case !q.isRead() && q.View != 0 && q.View != c.viewTag && !planted.Is(planted.OldMapNotFenced):
 		c.fenceWrite(q)
@@ -221,7 +221,7 @@ func (c *Core) fenceWrite(q *Request) {
 
 // startRequest creates an op for a write, or for a read that must query diverged replicas, and runs it. A write is
 // queued instead if another write of the record is in flight.
-func (c *Core) startRequest(now Now, p *partitionState, q *Request) {
+func (c *Core) startRequest(now ClockReading, p *partitionState, q *Request) {
 	if q.isRead() {
 		c.runOp(now, p, c.newOp(q))
 		return
@@ -245,7 +245,7 @@ func (c *Core) startRequest(now Now, p *partitionState, q *Request) {
 }
 
 func (c *Core) queueBehindWrite(first *op, q *Request) {
-	if len(first.queuedRequests) >= MaxQueue {
+	if len(first.queuedRequests) >= MaxQueuedPerRecord {
 		c.reply(q.From, wire.StatusBusy)
 		return
 	}
@@ -279,7 +279,7 @@ func (c *Core) deferRead(q *Request) bool {
 // parkRequest keeps a request until the next Commit, change of master or Tick. It rejects the request if too
 // many are parked.
 func (c *Core) parkRequest(q *Request) {
-	if len(c.parkedRequests) >= MaxParked || c.parkedBytes+len(q.Body) > MaxWaitingBytes {
+	if len(c.parkedRequests) >= MaxParkedRequests || c.parkedBytes+len(q.Body) > MaxWaitingBytes {
 		c.reply(q.From, wire.StatusUnavailable)
 		return
 	}
@@ -292,7 +292,7 @@ func (c *Core) parkRequest(q *Request) {
 }
 
 // runParkedRequests runs all parked requests. Those that still cannot run are parked again.
-func (c *Core) runParkedRequests(now Now) {
+func (c *Core) runParkedRequests(now ClockReading) {
 	todo := c.parkedRequests
 	c.parkedRequests, c.parkedBytes = nil, 0
 	c.runWaitingRequests(now, todo)
@@ -305,17 +305,17 @@ func (q *Request) clone() *Request {
 	return &r
 }
 
-func (c *Core) reply(to Origin, s wire.Status) {
+func (c *Core) reply(to RequestSource, s wire.Status) {
 	c.effects.Replies = append(c.effects.Replies, Reply{To: to, Reply: wire.Reply{Status: s}})
 }
 
 // serveRead serves a read from the store. It replies at once if the record is in memory.
-func (c *Core) serveRead(now Now, p *partitionState, q *Request) {
+func (c *Core) serveRead(now ClockReading, p *partitionState, q *Request) {
 	if c.replyBytes > maxReplyBytes {
 		c.reply(q.From, wire.StatusBusy)
 		return
 	}
-	m, body, ok, ready := c.cfg.Store.GetNow(&q.Digest, c.scratchBody[:0])
+	m, body, ok, ready := c.cfg.Store.GetNonblocking(&q.Digest, c.scratchBody[:0])
 	c.scratchBody = body[:0]
 	if !ready {
 		c.execute(now, p, c.newOp(q))
@@ -325,7 +325,7 @@ func (c *Core) serveRead(now Now, p *partitionState, q *Request) {
 }
 
 // replyToRead replies to the read q with the record r.
-func (c *Core) replyToRead(now Now, q *Request, r Record) {
+func (c *Core) replyToRead(now ClockReading, q *Request, r Record) {
 	c.stats.Reads++
 	c.markExecuted(now, q)
 	m := &r.Meta
@@ -335,14 +335,14 @@ func (c *Core) replyToRead(now Now, q *Request, r Record) {
 		return
 	}
 	if !r.Found || !c.isLive(now, m) {
-		c.effects.Replies = append(c.effects.Replies, Reply{To: q.From, Reply: wire.Reply{Status: wire.StatusNotFound}, Read: true})
+		c.effects.Replies = append(c.effects.Replies, Reply{To: q.From, Reply: wire.Reply{Status: wire.StatusNotFound}, RevealsState: true})
 		return
 	}
 	reply := wire.Reply{Generation: m.Generation, Expiry: m.Expiry}
 	if q.Kind == wire.KindGet {
 		reply.Bins = c.retainUntilReset(record.Body(r.Body).RawBins())
 	}
-	c.effects.Replies = append(c.effects.Replies, Reply{To: q.From, Reply: reply, Read: true})
+	c.effects.Replies = append(c.effects.Replies, Reply{To: q.From, Reply: reply, RevealsState: true})
 }
 
 // retainUntilReset returns a copy of b that stays valid until Reset.
@@ -358,7 +358,7 @@ func (c *Core) retainUntilReset(b []byte) []byte {
 
 // currentRecord returns the record that the op's write replaces. It includes the body only if the write
 // builds on it, or if the record may be truncated. If ready is false, the record is being loaded.
-func (c *Core) currentRecord(now Now, o *op) (r Record, ready bool) {
+func (c *Core) currentRecord(now ClockReading, o *op) (r Record, ready bool) {
 	if c.isBlindWrite(&o.req) {
 		r.Meta, r.Found = c.cfg.Store.Meta(&o.req.Digest)
 		return r, true
@@ -368,15 +368,15 @@ func (c *Core) currentRecord(now Now, o *op) (r Record, ready bool) {
 
 // isBlindWrite reports whether q can be executed without the body of the stored record.
 func (c *Core) isBlindWrite(q *Request) bool {
-	blind := q.Kind == wire.KindDelete || q.Kind == wire.KindPut && !(q.Gateway && c.cfg.MayDropName(&q.Digest, q.Body))
+	blind := q.Kind == wire.KindDelete || q.Kind == wire.KindPut && !(q.FromGateway && c.cfg.MayDropSetOrKey(&q.Digest, q.Body))
 	return blind && !c.needsBody(&q.Digest)
 }
 
 // computeWrite computes the record with which the write q replaces r. If changed is true, the caller
 // must store m and body before it responds with s. Otherwise s is the final status of the request.
-func (c *Core) computeWrite(now Now, q *Request, r Record) (m record.Meta, body []byte, bins []byte, changed bool, s wire.Status) {
+func (c *Core) computeWrite(now ClockReading, q *Request, r Record) (m record.Meta, body []byte, bins []byte, changed bool, s wire.Status) {
 	old, oldBody := r.Meta, r.Body
-	if q.OnlyVersion == (record.Version{}) { // a delete with OnlyVersion set must see the truncated version that it removes
+	if q.ExpectedVersion == (record.Version{}) { // a delete with ExpectedVersion set must see the truncated version that it removes
 		c.hideTruncated(&old, oldBody)
 	}
 	if r.Found && old.Unreadable && q.Kind != wire.KindPut && q.Kind != wire.KindDelete {
@@ -393,7 +393,7 @@ func (c *Core) computeWrite(now Now, q *Request, r Record) (m record.Meta, body 
 	} else {
 		oldBody = nil
 	}
-	if q.OnlyVersion != (record.Version{}) && q.OnlyVersion != old.Version {
+	if q.ExpectedVersion != (record.Version{}) && q.ExpectedVersion != old.Version {
 		return old, nil, nil, false, wire.StatusGeneration
 	}
 	if q.CheckGen && (live && old.Generation != q.Generation || !live && q.Generation != 0 && !q.needsRecord()) {
@@ -443,7 +443,7 @@ func (c *Core) computeWrite(now Now, q *Request, r Record) (m record.Meta, body 
 
 // computeReadTouch computes the write that renews the TTL of a live record after a read. It keeps the generation, so
 // that a client that has read the record can still pass the generation check of a conditional write.
-func (c *Core) computeReadTouch(now Now, r Record, percent uint8) (m record.Meta, body, bins []byte, changed bool, s wire.Status) {
+func (c *Core) computeReadTouch(now ClockReading, r Record, percent uint8) (m record.Meta, body, bins []byte, changed bool, s wire.Status) {
 	expiry, due := r.Meta.Renewed(now.unixSeconds(), percent)
 	if !due {
 		return r.Meta, nil, nil, false, wire.StatusOK
@@ -461,7 +461,7 @@ func (c *Core) computeReadTouch(now Now, r Record, percent uint8) (m record.Meta
 // inheritMeta updates m with the flags that depend on the version old, which m replaces. It wraps m.Follow,
 // so that the simulator can inject a bug.
 func inheritMeta(m *record.Meta, old record.Meta) {
-	if planted.Is(planted.ShorteningNotInherited) {
+	if planted.Is(planted.TTLShorteningNotInherited) {
 		old.Shortens = false
 	}
 	m.Follow(&old)
@@ -470,7 +470,7 @@ func inheritMeta(m *record.Meta, old record.Meta) {
 // nextVersion returns a version that is newer than old and than all versions that this Core has seen.
 // Its Stamp is also later than old's, regardless of the clocks, because merges use stamps to order
 // the writes of different Views.
-func (c *Core) nextVersion(now Now, old record.Version) record.Version {
+func (c *Core) nextVersion(now ClockReading, old record.Version) record.Version {
 	v := record.Version{Regime: uint32(c.view.Key.Counter), Node: c.cfg.Self}
 	if c.cfg.Strong {
 		v.Stamp = c.nextStamp(now, old)

@@ -9,9 +9,9 @@ import (
 )
 
 // execute runs an op once all necessary replicas have been queried for its record: it serves a read, or applies a
-// write and starts its replication. If the record must be read from a device, Loaded calls execute again. If the lease
+// write and starts its replication. If the record must be read from a device, HandleLoadResult calls execute again. If the lease
 // has expired in the meantime, the request is parked before anything is applied.
-func (c *Core) execute(now Now, p *partitionState, o *op) {
+func (c *Core) execute(now ClockReading, p *partitionState, o *op) {
 	if o.reconciling {
 		c.rewriteReplicas(now, p, o)
 		return
@@ -20,7 +20,7 @@ func (c *Core) execute(now Now, p *partitionState, o *op) {
 		c.replicateAgain(now, p, o)
 		return
 	}
-	if !o.fromPreviousMaster && now.Mono >= now.Lease {
+	if !o.fromPreviousMaster && now.Mono >= now.LeaseExpiry {
 		q := o.req.clone()
 		c.endOp(now, o)
 		c.parkRequest(q)
@@ -62,7 +62,7 @@ func (c *Core) execute(now Now, p *partitionState, o *op) {
 		return
 	}
 	if !m.Tombstone && c.writeSetHasStopWrites(now, p) {
-		c.stats.Stopped++
+		c.stats.StopWritesRejections++
 		o.reply = wire.Reply{Status: wire.StatusStopWrites}
 		c.finishOp(now, o)
 		return
@@ -82,7 +82,7 @@ func (c *Core) execute(now Now, p *partitionState, o *op) {
 func (c *Core) countWrite(q *Request) {
 	c.stats.Writes++
 	if q.isBackground() {
-		c.stats.Background++
+		c.stats.BackgroundWrites++
 	}
 	switch q.Kind {
 	case wire.KindOperate, wire.KindTouch:
@@ -94,10 +94,10 @@ func (c *Core) countWrite(q *Request) {
 
 // executeUnreplicated executes a put or delete of a record that has no other replica. The write waits
 // for no other node, so it needs no op. Its effect is the same as that of execute.
-func (c *Core) executeUnreplicated(now Now, q *Request) {
+func (c *Core) executeUnreplicated(now ClockReading, q *Request) {
 	c.countWrite(q)
 	if !q.isBackground() {
-		c.stats.Finished++
+		c.stats.FinishedWrites++
 	}
 	c.markExecuted(now, q)
 	var old Record
@@ -107,7 +107,7 @@ func (c *Core) executeUnreplicated(now Now, q *Request) {
 		if err := c.cfg.Store.Put(&q.Digest, m, body); err != nil {
 			m, s = record.Meta{}, writeErrorStatus(err)
 		}
-		c.notifyUnsettled(&q.Digest, 0, 0)
+		c.notifyWriteInFlight(&q.Digest, 0, 0)
 	}
 	q.markFinished(now)
 	c.effects.Replies = append(c.effects.Replies, Reply{To: q.From, Reply: q.replyFor(s, &m, nil)})
@@ -119,7 +119,7 @@ func (c *Core) executeUnreplicated(now Now, q *Request) {
 // This node may hold a newer version, because the client may have repeated the write here and
 // others may have followed. The newer version is then replicated instead, which replaces the write
 // wherever it was applied, and the client is told to retry.
-func (c *Core) executeAdoptedWrite(now Now, p *partitionState, o *op) {
+func (c *Core) executeAdoptedWrite(now ClockReading, p *partitionState, o *op) {
 	cur, ok := c.cfg.Store.Meta(&o.req.Digest)
 	if ok && cur.Version.Newer(o.meta.Version) && !cur.Version.SameWrite(o.meta.Version) && !planted.Is(planted.AdoptedReplacesNewer) {
 		newer, ready := c.getOrLoad(now, o)

@@ -10,17 +10,17 @@ import (
 
 // This file holds the rules by which a write of an Aerospike client differs from a write of Headroom's own client.
 
-// keepsNameOf reports whether the put q must keep the set name or the stored key of old, the body that it replaces.
-func (q *Request) keepsNameOf(old record.Body) bool {
+// keepsSetOrKeyOf reports whether the put q must keep the set name or the stored key of old, the body that it replaces.
+func (q *Request) keepsSetOrKeyOf(old record.Body) bool {
 	body := record.Body(q.Body)
-	return q.Gateway && (old.HasSet() && !body.HasSet() || old.HasKey() && !body.HasKey())
+	return q.FromGateway && (old.HasSet() && !body.HasSet() || old.HasKey() && !body.HasKey())
 }
 
 // putBody validates and returns the body with which the put q replaces old.
 func (q *Request) putBody(old record.Body) ([]byte, error) {
 	_, b, _ := wire.CutRestored(q.Body)
 	body := record.Body(b)
-	if err := body.Validate(); err != nil || !q.keepsNameOf(old) {
+	if err := body.Validate(); err != nil || !q.keepsSetOrKeyOf(old) {
 		return body, err
 	}
 	return record.AppendBody(nil, cmp.Or(body.Set(), old.Set()), cmp.Or(body.Key(), old.Key()), slices.Collect(body.All()))
@@ -29,8 +29,8 @@ func (q *Request) putBody(old record.Body) ([]byte, error) {
 // needsRecord reports whether q must fail as not found if the record is missing, even if its generation check would
 // fail too.
 func (q *Request) needsRecord() bool {
-	if !q.Gateway || q.Kind != wire.KindOperate {
-		return q.Gateway && q.Kind == wire.KindDelete
+	if !q.FromGateway || q.Kind != wire.KindOperate {
+		return q.FromGateway && q.Kind == wire.KindDelete
 	}
 	ops, _, _, _ := wire.ParseOps(q.Body) // applyOperations reports an error
 	return record.Check(nil, ops) != nil
@@ -38,7 +38,7 @@ func (q *Request) needsRecord() bool {
 
 // replyFor returns the reply to the write q, which leaves the record with the metadata m.
 func (q *Request) replyFor(s wire.Status, m *record.Meta, bins []byte) wire.Reply {
-	if q.Gateway && m.Tombstone {
+	if q.FromGateway && m.Tombstone {
 		return wire.Reply{Status: s, Bins: bins}
 	}
 	return wire.Reply{Status: s, Generation: m.Generation, Expiry: m.Expiry, Bins: bins}

@@ -8,9 +8,9 @@ import (
 	"headroom/node/wire"
 )
 
-// Load requests a record from a device. The caller reads the record outside the Core's lock and passes
-// it to Loaded, or calls LoadRejected instead. If it does neither, the op ends at its deadline.
-type Load struct {
+// LoadRequest requests a record from a device. The caller reads the record outside the Core's lock and passes
+// it to HandleLoadResult, or calls LoadRejected instead. If it does neither, the op ends at its deadline.
+type LoadRequest struct {
 	ID     uint64
 	Digest record.Digest
 }
@@ -24,19 +24,19 @@ type Record struct {
 
 // peerQuery is another node's KindResolve message, which waits for a record to be loaded.
 type peerQuery struct {
-	from   Origin
+	from   RequestSource
 	digest record.Digest
 }
 
 // getOrLoad returns the op's record if it is in memory, or if it has been loaded and its version is
-// still current. Otherwise it requests a Load and returns false; Loaded then continues the op.
-func (c *Core) getOrLoad(now Now, o *op) (r Record, ready bool) {
-	m, body, ok, ready := c.cfg.Store.GetNow(&o.req.Digest, c.scratchBody[:0])
+// still current. Otherwise it requests a LoadRequest and returns false; HandleLoadResult then continues the op.
+func (c *Core) getOrLoad(now ClockReading, o *op) (r Record, ready bool) {
+	m, body, ok, ready := c.cfg.Store.GetNonblocking(&o.req.Digest, c.scratchBody[:0])
 	c.scratchBody = body[:0]
 	switch {
 	case ready:
 		return Record{m, body, ok}, true
-	case o.loadedRecord != nil && (o.loadedRecord.Meta.Version == m.Version || planted.Is(planted.LoadedNotLookedAtAgain)):
+	case o.loadedRecord != nil && (o.loadedRecord.Meta.Version == m.Version || planted.Is(planted.LoadedRecordNotRechecked)):
 		m.Unreadable = o.loadedRecord.Meta.Unreadable
 		return Record{m, o.loadedRecord.Body, true}, true
 	case o.loadCount == maxLoadAttempts:
@@ -54,25 +54,25 @@ func (c *Core) requestLoad(o *op) {
 	}
 	o.loading = true
 	o.loadCount++
-	c.effects.Loads = append(c.effects.Loads, Load{ID: o.id, Digest: o.req.Digest})
+	c.effects.Loads = append(c.effects.Loads, LoadRequest{ID: o.id, Digest: o.req.Digest})
 }
 
-// loadForPeer requests a Load for another node's query. It ignores the query if MaxPeerQueries is reached, or
-// if the same query already has a Load. The sender repeats a query until it gets a response.
-func (c *Core) loadForPeer(from Origin, m *wire.Resolve) {
+// loadForPeer requests a LoadRequest for another node's query. It ignores the query if MaxPeerQueries is reached, or
+// if the same query already has a LoadRequest. The sender repeats a query until it gets a response.
+func (c *Core) loadForPeer(from RequestSource, m *wire.ResolveRequest) {
 	if c.peerQueryOrigins[from] || len(c.peerQueries) >= MaxPeerQueries {
 		return
 	}
 	c.lastOpID++
 	c.peerQueries[c.lastOpID] = peerQuery{from, m.Digest}
 	c.peerQueryOrigins[from] = true
-	c.effects.Loads = append(c.effects.Loads, Load{ID: c.lastOpID, Digest: m.Digest})
+	c.effects.Loads = append(c.effects.Loads, LoadRequest{ID: c.lastOpID, Digest: m.Digest})
 }
 
-// Loaded supplies the record that a Load has requested. The Core checks that its version is still
+// HandleLoadResult supplies the record that a LoadRequest has requested. The Core checks that its version is still
 // current, and copies r.Body if it retains it. A Load from before a freeze is ignored, because Commit
 // restarts its op.
-func (c *Core) Loaded(now Now, id uint64, r *Record) {
+func (c *Core) HandleLoadResult(now ClockReading, id uint64, r *Record) {
 	if q, ok := c.peerQueries[id]; ok {
 		c.replyToPeerQuery(id, q, r)
 		return
@@ -86,7 +86,7 @@ func (c *Core) Loaded(now Now, id uint64, r *Record) {
 	c.updateOpSize(o)
 	if len(o.awaitedNodes) > 0 {
 		// The op is still querying diverged replicas. mergeVersion needed the local record to merge a response, so it
-		// started this Load and discarded the response. Repeat the query to get that response again.
+		// started this LoadRequest and discarded the response. Repeat the query to get that response again.
 		o.sentAt = now.Mono
 		c.sendToAwaitedNodes(o)
 		return
@@ -94,7 +94,7 @@ func (c *Core) Loaded(now Now, id uint64, r *Record) {
 	c.execute(now, c.stateOfPartition(o.req.Digest.Partition()), o)
 }
 
-// loadingOp returns the op that waits for the Load with the given id, or nil if no op waits for it.
+// loadingOp returns the op that waits for the LoadRequest with the given id, or nil if no op waits for it.
 func (c *Core) loadingOp(id uint64) *op {
 	o := c.ops[id]
 	if o == nil || c.frozen || !o.loading || o.phase != phaseResolving || c.stateOfPartition(o.req.Digest.Partition()) == nil {
@@ -109,7 +109,7 @@ func (c *Core) replyToPeerQuery(id uint64, q peerQuery, r *Record) {
 	if c.frozen {
 		return
 	}
-	m, body, ok, ready := c.cfg.Store.GetNow(&q.digest, c.scratchBody[:0])
+	m, body, ok, ready := c.cfg.Store.GetNonblocking(&q.digest, c.scratchBody[:0])
 	c.scratchBody = body[:0]
 	switch {
 	case ready:
@@ -119,8 +119,8 @@ func (c *Core) replyToPeerQuery(id uint64, q peerQuery, r *Record) {
 	}
 }
 
-// LoadRejected reports that a Load was not executed, because too many reads wait for its device.
-func (c *Core) LoadRejected(now Now, id uint64) {
+// LoadRejected reports that a LoadRequest was not executed, because too many reads wait for its device.
+func (c *Core) LoadRejected(now ClockReading, id uint64) {
 	if q, ok := c.peerQueries[id]; ok {
 		delete(c.peerQueries, id)
 		delete(c.peerQueryOrigins, q.from)

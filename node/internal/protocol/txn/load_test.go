@@ -11,7 +11,7 @@ import (
 	"headroom/node/wire"
 )
 
-// startLoad reads the record for the oldest Load of a node, and returns the result.
+// startLoad reads the record for the oldest LoadRequest of a node, and returns the result.
 func (w *world) startLoad(n cluster.NodeID) (id uint64, r Record) {
 	w.t.Helper()
 	node := w.nodes[n]
@@ -24,10 +24,10 @@ func (w *world) startLoad(n cluster.NodeID) (id uint64, r Record) {
 	return l.ID, r
 }
 
-// finishLoad passes the result of a Load to the node's Core.
+// finishLoad passes the result of a LoadRequest to the node's Core.
 func (w *world) finishLoad(n cluster.NodeID, id uint64, r Record) {
 	r.Body = slices.Clone(r.Body)
-	w.nodes[n].core.Loaded(w.now, id, &r)
+	w.nodes[n].core.HandleLoadResult(w.now, id, &r)
 	clear(r.Body) // the Core must not keep it
 	w.collect(w.nodes[n])
 }
@@ -178,7 +178,7 @@ func TestDuplicatesOnDevicesAreResolved(t *testing.T) {
 	put(1, 6, 10, 2)
 	v := newView(9, 3, 2, 1)
 	for n := range w.nodes {
-		w.commitOn(v, n, 3, []Duplicate{{Node: 1, Sides: splitLineagesAfter(4, 9, 3)}})
+		w.commitOn(v, n, 3, []Duplicate{{Node: 1, Lineages: splitLineagesAfter(4, 9, 3)}})
 	}
 	get := w.request(3, wire.KindGet, 7, nil)
 	w.deliver()

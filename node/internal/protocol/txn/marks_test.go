@@ -15,22 +15,22 @@ func TestStagesFollowEachOtherAndAddUp(t *testing.T) {
 		if got != want {
 			t.Errorf("%+v at %d ms: %+v, want %+v", m, now, got, want)
 		}
-		if m.Relayed == nil && got.Sum() != ms(now).Sub(m.Arrived) {
+		if m.MasterStages == nil && got.Sum() != ms(now).Sub(m.Arrived) {
 			t.Errorf("%+v at %d ms: the stages are %v together", m, now, got.Sum())
 		}
 	}
 	const d = time.Millisecond
-	f(StageTimes{Arrived: ms(1), Started: ms(3), Executed: ms(6), Stored: ms(10), Finished: ms(15), Durable: ms(21)}, 28,
+	f(StageTimes{Arrived: ms(1), Started: ms(3), ExecutionStarted: ms(6), StorageDone: ms(10), Finished: ms(15), Durable: ms(21)}, 28,
 		wire.Stages{Queue: 2 * d, Admission: 3 * d, Storage: 4 * d, Replication: 5 * d, Durable: 6 * d, Reply: 7 * d})
 	// Without replicas, the outcome was known when the record was stored.
-	f(StageTimes{Arrived: ms(1), Started: ms(3), Executed: ms(6), Stored: ms(10), Finished: ms(6)}, 11,
+	f(StageTimes{Arrived: ms(1), Started: ms(3), ExecutionStarted: ms(6), StorageDone: ms(10), Finished: ms(6)}, 11,
 		wire.Stages{Queue: 2 * d, Admission: 3 * d, Storage: 4 * d, Reply: d})
 	// Refused before the record was touched.
 	f(StageTimes{Arrived: ms(1), Started: ms(3)}, 4, wire.Stages{Queue: 2 * d, Reply: d})
 	// Forwarded: the time not spent at the master counts as Forward.
-	f(StageTimes{Arrived: ms(1), Started: ms(2), Relayed: &wire.Stages{Queue: d, Storage: d}}, 10,
+	f(StageTimes{Arrived: ms(1), Started: ms(2), MasterStages: &wire.Stages{Queue: d, Storage: d}}, 10,
 		wire.Stages{Queue: d, Storage: d, Forward: 7 * d})
-	f(StageTimes{Arrived: ms(1), Relayed: &wire.Stages{Queue: time.Second}}, 10, wire.Stages{Queue: time.Second})
+	f(StageTimes{Arrived: ms(1), MasterStages: &wire.Stages{Queue: time.Second}}, 10, wire.Stages{Queue: time.Second})
 }
 
 func TestASampledWriteIsMarkedOnItsWay(t *testing.T) {
@@ -39,9 +39,9 @@ func TestASampledWriteIsMarkedOnItsWay(t *testing.T) {
 	m := &StageTimes{Arrived: 1, Started: 1}
 	w.now.Mono = ms(5)
 	core := w.nodes[1].core
-	core.Request(w.now, &Request{Kind: wire.KindPut, From: Origin{ID: 77, StageTimes: m},
+	core.HandleRequest(w.now, &Request{Kind: wire.KindPut, From: RequestSource{ID: 77, StageTimes: m},
 		Request: wire.Request{Digest: digest(1), Body: body(1)}})
-	if got := core.Take().Executed; len(got) != 1 || got[0] != m || m.Executed != ms(5) || m.Finished != 0 {
+	if got := core.PendingEffects().ExecutedSamples; len(got) != 1 || got[0] != m || m.ExecutionStarted != ms(5) || m.Finished != 0 {
 		t.Fatalf("after the store: %d marks, %+v", len(got), m)
 	}
 	w.collect(w.nodes[1])
@@ -50,7 +50,7 @@ func TestASampledWriteIsMarkedOnItsWay(t *testing.T) {
 	if m.Finished != ms(9) || w.status(77) != wire.StatusOK {
 		t.Errorf("after the answer of the copy: %+v, %v", m, w.status(77))
 	}
-	if left := core.Take().Executed; len(left) != 0 {
+	if left := core.PendingEffects().ExecutedSamples; len(left) != 0 {
 		t.Errorf("%d marks are left", len(left))
 	}
 }

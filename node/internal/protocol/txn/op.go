@@ -63,7 +63,7 @@ type op struct {
 	// awaitedNodes lists the nodes whose response the current phase still needs. The op advances when
 	// the last of them responds. In a frozen Core it advances only with the next Commit.
 	awaitedNodes []cluster.NodeID
-	// queriedDuplicates is true once the resolving phase has no replicas of Assignment.Compare left
+	// queriedDuplicates is true once the resolving phase has no replicas of Assignment.ReplicasToCompare left
 	// to query. From then on, awaitedNodes lists duplicates only.
 	queriedDuplicates bool
 	// sentAt is when the op last sent its message to the nodes in awaitedNodes.
@@ -75,12 +75,12 @@ type op struct {
 	// it. The message is then probably on its way, so resending it is less urgent.
 	messageInTransit bool
 
-	// loading is true while a Load of the record is outstanding. There is at most one at a time.
+	// loading is true while a LoadRequest of the record is outstanding. There is at most one at a time.
 	loading bool
 	// loadCount is the number of Loads so far. A load is repeated if the record has changed in the
 	// meantime. After maxLoadAttempts, the record counts as unreadable.
 	loadCount uint8
-	// loadedRecord is the result of the last Load, or nil. It is valid only while the store still holds
+	// loadedRecord is the result of the last LoadRequest, or nil. It is valid only while the store still holds
 	// the same version.
 	loadedRecord *Record
 
@@ -108,7 +108,7 @@ type op struct {
 	// waitingAdoptedWrites are the record's writes that the previous master has handed over, and that wait for this
 	// op. They run after waitingReads and before queuedRequests, because the previous master has already applied them.
 	waitingAdoptedWrites []*op
-	// queuedRequests holds the later requests for the record, in order of arrival. It has at most MaxQueue elements.
+	// queuedRequests holds the later requests for the record, in order of arrival. It has at most MaxQueuedPerRecord elements.
 	queuedRequests []*Request
 	// coalescedPuts lists the earlier puts that this op's put has replaced before they were stored.
 	// They share its outcome. See coalesce.go.
@@ -144,12 +144,12 @@ func (c *Core) newOp(q *Request) *op {
 
 // runOp starts an op, or starts it again, in the current View. If other replicas may hold a newer
 // version, it queries them first. A strong-consistency namespace has done so in queueUntilReconciled.
-func (c *Core) runOp(now Now, p *partitionState, o *op) {
+func (c *Core) runOp(now ClockReading, p *partitionState, o *op) {
 	if o.startedAt == 0 {
 		o.startedAt = now.Mono
 	}
 	o.phase = phaseResolving
-	o.queriedDuplicates = len(p.Compare) == 0
+	o.queriedDuplicates = len(p.ReplicasToCompare) == 0
 	switch {
 	case !p.needsResolving() || c.cfg.Strong:
 		c.execute(now, p, o)
@@ -157,14 +157,14 @@ func (c *Core) runOp(now Now, p *partitionState, o *op) {
 	case o.queriedDuplicates:
 		c.queryDuplicates(now, p, o)
 	default:
-		o.awaitedNodes, o.sentAt = append(o.awaitedNodes[:0], p.Compare...), now.Mono
+		o.awaitedNodes, o.sentAt = append(o.awaitedNodes[:0], p.ReplicasToCompare...), now.Mono
 		c.sendToAwaitedNodes(o)
 	}
 }
 
 // queryDuplicates queries the unmerged replicas for the record. It must follow the comparison with the
 // in-sync replicas, because a conflict is decided against the newest version among those replicas.
-func (c *Core) queryDuplicates(now Now, p *partitionState, o *op) {
+func (c *Core) queryDuplicates(now ClockReading, p *partitionState, o *op) {
 	o.queriedDuplicates = true
 	o.sentAt = now.Mono
 	o.awaitedNodes = o.awaitedNodes[:0]
@@ -182,7 +182,7 @@ func (c *Core) sendToAwaitedNodes(o *op) {
 		switch o.phase {
 		case phaseResolving:
 			s.Kind = wire.KindResolve
-			s.Resolve = wire.Resolve{View: c.view.Key, Namespace: c.cfg.Namespace, Digest: o.req.Digest}
+			s.Resolve = wire.ResolveRequest{View: c.view.Key, Namespace: c.cfg.Namespace, Digest: o.req.Digest}
 		case phaseReplicating, phaseHandingOver:
 			s.Kind = wire.KindReplicate
 			if o.phase == phaseHandingOver {
@@ -197,9 +197,9 @@ func (c *Core) sendToAwaitedNodes(o *op) {
 // blockReads makes reads of the record wait for the op. It must be called before the op stores a
 // version that is not on every replica yet.
 func (c *Core) blockReads(o *op) {
-	if !o.blocksReads && !planted.Is(planted.UnsettledRead) {
+	if !o.blocksReads && !planted.Is(planted.ReadsUnreplicatedWrite) {
 		o.blocksReads = true
-		c.notifyUnsettled(&o.req.Digest, 1, 0)
+		c.notifyWriteInFlight(&o.req.Digest, 1, 0)
 	}
 }
 
@@ -208,15 +208,15 @@ func (c *Core) blockReads(o *op) {
 func (c *Core) unblockReads(o *op) {
 	if o.blocksReads {
 		o.blocksReads = false
-		c.notifyUnsettled(&o.req.Digest, -1, o.meta.Version.Origin())
+		c.notifyWriteInFlight(&o.req.Digest, -1, o.meta.Version.Origin())
 	}
 }
 
-// notifyUnsettled reports a change in the number of a record's writes that could still be rolled back; see
-// Config.Unsettled.
-func (c *Core) notifyUnsettled(d *record.Digest, by int32, origin uint8) {
-	if c.cfg.Unsettled != nil {
-		c.cfg.Unsettled(d, by, origin)
+// notifyWriteInFlight reports a change in the number of a record's writes that could still be rolled back; see
+// Config.OnWriteInFlight.
+func (c *Core) notifyWriteInFlight(d *record.Digest, by int32, origin uint8) {
+	if c.cfg.OnWriteInFlight != nil {
+		c.cfg.OnWriteInFlight(d, by, origin)
 	}
 }
 
@@ -231,7 +231,7 @@ func (o *op) supersededReply() wire.Reply {
 
 // replicate sends a write that this node has stored to the write set. It finishes the op at once
 // if the write set is empty.
-func (c *Core) replicate(now Now, p *partitionState, o *op) {
+func (c *Core) replicate(now ClockReading, p *partitionState, o *op) {
 	o.phase = phaseReplicating
 	o.applied = true
 	o.sentAt, o.resendCount = now.Mono, 0
@@ -248,7 +248,7 @@ func (c *Core) replicate(now Now, p *partitionState, o *op) {
 }
 
 // finishOp sends the response, unless it has been sent already, and ends the op.
-func (c *Core) finishOp(now Now, o *op) {
+func (c *Core) finishOp(now ClockReading, o *op) {
 	if o.reconciling {
 		c.endReconciling(now, o)
 		return
@@ -258,7 +258,7 @@ func (c *Core) finishOp(now Now, o *op) {
 		c.respond(o)
 	}
 	if !o.req.isBackground() {
-		c.stats.Finished++
+		c.stats.FinishedWrites++
 		c.stats.WriteTime += now.Mono.Sub(o.startedAt)
 	}
 	c.endOp(now, o)
@@ -275,11 +275,11 @@ func (c *Core) respond(o *op) {
 	}
 	c.respondCoalesced(o)
 	o.reply.Bins = c.retainUntilReset(o.reply.Bins)
-	c.effects.Replies = append(c.effects.Replies, Reply{To: o.req.From, Reply: o.reply, Read: c.cfg.Strong && !o.applied})
+	c.effects.Replies = append(c.effects.Replies, Reply{To: o.req.From, Reply: o.reply, RevealsState: c.cfg.Strong && !o.applied})
 }
 
 // endOp removes an op from the Core without responding, and starts the requests that waited for it.
-func (c *Core) endOp(now Now, o *op) {
+func (c *Core) endOp(now ClockReading, o *op) {
 	delete(c.ops, o.id)
 	c.opBytes -= o.sizeBytes
 	o.phase = phaseEnded
@@ -290,7 +290,7 @@ func (c *Core) endOp(now Now, o *op) {
 	if p := c.stateOfPartition(pid); p != nil {
 		p.opsInFlight--
 		if p.opsInFlight == 0 && p.draining {
-			c.effects.Drained = append(c.effects.Drained, pid)
+			c.effects.DrainedPartitions = append(c.effects.DrainedPartitions, pid)
 		}
 	}
 	if c.writesInFlight[o.req.Digest] != o {
@@ -309,17 +309,17 @@ func (c *Core) endOp(now Now, o *op) {
 }
 
 // runWaitingRequests executes requests that have waited, and rejects those whose deadline has passed.
-func (c *Core) runWaitingRequests(now Now, list []*Request) {
+func (c *Core) runWaitingRequests(now ClockReading, list []*Request) {
 	for _, q := range list {
 		if !c.rejectIfOverdue(now, q) {
-			c.Request(now, q)
+			c.HandleRequest(now, q)
 		}
 	}
 }
 
 // rejectIfOverdue responds with a timeout if the deadline of a request that has not been executed
 // has passed, and reports whether it did.
-func (c *Core) rejectIfOverdue(now Now, q *Request) bool {
+func (c *Core) rejectIfOverdue(now ClockReading, q *Request) bool {
 	if now.Mono < q.Deadline {
 		return false
 	}
@@ -328,7 +328,7 @@ func (c *Core) rejectIfOverdue(now Now, q *Request) bool {
 }
 
 // expireWaitingRequests rejects the reads and writes that wait for o and whose deadline has passed.
-func (c *Core) expireWaitingRequests(now Now, o *op) {
+func (c *Core) expireWaitingRequests(now ClockReading, o *op) {
 	late := func(q *Request) bool { return c.rejectIfOverdue(now, q) }
 	c.queuedBytes -= requestBytes(o.queuedRequests)
 	o.queuedRequests = slices.DeleteFunc(o.queuedRequests, late)

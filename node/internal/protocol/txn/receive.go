@@ -11,7 +11,7 @@ import (
 // Receive handles a KindReplicate, KindAdopt or KindResolve message from another node. A message
 // takes effect only in the View in which it was sent: one from a later View is held, and one from
 // an earlier View is rejected. Receive copies the byte slices that it keeps.
-func (c *Core) Receive(now Now, from Origin, kind wire.Kind, rep *wire.Replicate, res *wire.Resolve) {
+func (c *Core) Receive(now ClockReading, from RequestSource, kind wire.Kind, rep *wire.Replicate, res *wire.ResolveRequest) {
 	key := res.View
 	if kind != wire.KindResolve {
 		key = rep.View
@@ -36,7 +36,7 @@ func (c *Core) Receive(now Now, from Origin, kind wire.Kind, rep *wire.Replicate
 
 // rejectStaleMessage rejects a message that does not belong to this View. The sender repeats it, or runs
 // its op again in its next View.
-func (c *Core) rejectStaleMessage(from Origin, kind wire.Kind) {
+func (c *Core) rejectStaleMessage(from RequestSource, kind wire.Kind) {
 	a := PeerResponse{To: from, Kind: wire.KindReplicated, Status: wire.StatusStaleView}
 	if kind == wire.KindResolve {
 		a.Kind, a.Resolved.Status = wire.KindResolved, wire.StatusStaleView
@@ -45,8 +45,8 @@ func (c *Core) rejectStaleMessage(from Origin, kind wire.Kind) {
 }
 
 // holdMessage keeps a message until the next Commit, or rejects it if too many are held already.
-func (c *Core) holdMessage(from Origin, kind wire.Kind, rep *wire.Replicate, res *wire.Resolve) {
-	if len(c.heldMessages) >= MaxHeld || c.heldBytes+len(rep.Body) > MaxWaitingBytes {
+func (c *Core) holdMessage(from RequestSource, kind wire.Kind, rep *wire.Replicate, res *wire.ResolveRequest) {
+	if len(c.heldMessages) >= MaxHeldMessages || c.heldBytes+len(rep.Body) > MaxWaitingBytes {
 		c.rejectStaleMessage(from, kind)
 		return
 	}
@@ -58,19 +58,19 @@ func (c *Core) holdMessage(from Origin, kind wire.Kind, rep *wire.Replicate, res
 
 // handleReplicate stores a master's write on this replica, unless the replica has a newer version,
 // and acknowledges it in both cases.
-func (c *Core) handleReplicate(now Now, from Origin, m *wire.Replicate) {
+func (c *Core) handleReplicate(now ClockReading, from RequestSource, m *wire.Replicate) {
 	p := c.stateOfPartition(m.Digest.Partition())
 	a := PeerResponse{To: from, Kind: wire.KindReplicated}
-	if p != nil && p.Dropped {
+	if p != nil && p.ReplicaDropped {
 		a.Status = wire.StatusNotFound // this node has left the write set
-	} else if p == nil || !p.Replica {
+	} else if p == nil || !p.InWriteSet {
 		a.Status = wire.StatusStaleView
 	} else if m.Meta.Tombstone && planted.Is(planted.TombstoneForgotten) {
 		a.Status = wire.StatusOK
 	} else if _, _, _, err := c.cfg.Store.PutNewer(&m.Digest, m.Meta, m.Body); err != nil {
 		a.Status = storeErrorStatus(err)
 	} else {
-		c.stats.Replicas++
+		c.stats.ReplicaWrites++
 		c.maxStamp = max(c.maxStamp, m.Meta.Version.Stamp)
 		// Receive fails if the stamp is too far ahead; nextVersion still returns a later stamp.
 		_ = c.clock.Receive(m.Meta.Version.Stamp, now.WallMS)
@@ -79,7 +79,7 @@ func (c *Core) handleReplicate(now Now, from Origin, m *wire.Replicate) {
 }
 
 // handleAdopt takes over a write from the previous master of its partition.
-func (c *Core) handleAdopt(now Now, from Origin, m *wire.Replicate) {
+func (c *Core) handleAdopt(now ClockReading, from RequestSource, m *wire.Replicate) {
 	pid := m.Digest.Partition()
 	p := c.stateOfPartition(pid)
 	if p == nil || p.Master != c.cfg.Self || p.draining {
@@ -87,14 +87,14 @@ func (c *Core) handleAdopt(now Now, from Origin, m *wire.Replicate) {
 		return
 	}
 	o := c.newOp(&Request{Request: wire.Request{Namespace: m.Namespace, Digest: m.Digest, Body: m.Body},
-		Kind: wire.KindPut, From: from, Deadline: now.Mono.Add(c.cfg.Deadline)})
+		Kind: wire.KindPut, From: from, Deadline: now.Mono.Add(c.cfg.DefaultTimeout)})
 	o.fromPreviousMaster, o.meta = true, m.Meta
 	c.startAdoptedWrite(now, o)
 }
 
 // startAdoptedWrite runs a write that the previous master has handed over, or queues it behind the record's write in
 // flight.
-func (c *Core) startAdoptedWrite(now Now, o *op) {
+func (c *Core) startAdoptedWrite(now ClockReading, o *op) {
 	p := c.stateOfPartition(o.req.Digest.Partition())
 	if first := c.writesInFlight[o.req.Digest]; first != nil {
 		first.waitingAdoptedWrites = append(first.waitingAdoptedWrites, o)
@@ -105,8 +105,8 @@ func (c *Core) startAdoptedWrite(now Now, o *op) {
 }
 
 // handleResolve responds to the acting master's query with this replica's version of a record.
-func (c *Core) handleResolve(from Origin, m *wire.Resolve) {
-	meta, body, ok, ready := c.cfg.Store.GetNow(&m.Digest, c.scratchBody[:0])
+func (c *Core) handleResolve(from RequestSource, m *wire.ResolveRequest) {
+	meta, body, ok, ready := c.cfg.Store.GetNonblocking(&m.Digest, c.scratchBody[:0])
 	c.scratchBody = body[:0]
 	if !ready {
 		c.loadForPeer(from, m)
@@ -116,20 +116,20 @@ func (c *Core) handleResolve(from Origin, m *wire.Resolve) {
 }
 
 // replyResolved sends r as the response to a KindResolve message.
-func (c *Core) replyResolved(to Origin, r Record) {
+func (c *Core) replyResolved(to RequestSource, r Record) {
 	a := PeerResponse{To: to, Kind: wire.KindResolved}
-	a.Resolved = wire.Resolved{Status: wire.StatusNotFound}
+	a.Resolved = wire.ResolveReply{Status: wire.StatusNotFound}
 	if r.Found && r.Meta.Failed() {
 		a.Resolved.Status = wire.StatusStaleView // the master repeats the query until the record is readable or the View changes
 	} else if r.Found {
-		a.Resolved = wire.Resolved{Meta: r.Meta, Body: c.retainUntilReset(r.Body)}
+		a.Resolved = wire.ResolveReply{Meta: r.Meta, Body: c.retainUntilReset(r.Body)}
 	}
 	c.effects.PeerResponses = append(c.effects.PeerResponses, a)
 }
 
 // ReceiveReplicated handles a member's response to the KindReplicate or KindAdopt message with the given
 // id. The op finishes when the last pending member has acknowledged the write.
-func (c *Core) ReceiveReplicated(now Now, from cluster.NodeID, id uint64, s wire.Status) {
+func (c *Core) ReceiveReplicated(now ClockReading, from cluster.NodeID, id uint64, s wire.Status) {
 	o := c.ops[id]
 	if o != nil {
 		o.resendCount, o.messageInTransit = 0, o.messageInTransit && s == wire.StatusOK
@@ -162,7 +162,7 @@ func (c *Core) ReceiveReplicated(now Now, from cluster.NodeID, id uint64, s wire
 
 // ReceiveResolved handles a member's response to the KindResolve message with the given id. The op is
 // executed when all versions have been merged.
-func (c *Core) ReceiveResolved(now Now, from cluster.NodeID, id uint64, m *wire.Resolved) {
+func (c *Core) ReceiveResolved(now ClockReading, from cluster.NodeID, id uint64, m *wire.ResolveReply) {
 	o := c.ops[id]
 	if o == nil || o.phase != phaseResolving {
 		return
@@ -195,11 +195,11 @@ func (c *Core) ReceiveResolved(now Now, from cluster.NodeID, id uint64, m *wire.
 // stamp wins, whatever their regimes (View counters). The winner gets a regime with which it wins on every replica
 // (record.Meta.LiftFor), and the loser counts as discarded. If the store has no space, migration merges the record
 // later. mergeVersion returns false if the local record must be loaded first.
-func (c *Core) mergeVersion(now Now, p *partitionState, from cluster.NodeID, o *op, m *wire.Resolved) bool {
+func (c *Core) mergeVersion(now ClockReading, p *partitionState, from cluster.NodeID, o *op, m *wire.ResolveReply) bool {
 	d := &o.req.Digest
 	old, existed := c.cfg.Store.Meta(d)
 	i := slices.IndexFunc(p.Duplicates, func(x Duplicate) bool { return x.Node == from })
-	if !existed || i < 0 || !p.Duplicates[i].Sides.Conflict(old.Version, m.Meta.Version) {
+	if !existed || i < 0 || !p.Duplicates[i].Lineages.Conflict(old.Version, m.Meta.Version) {
 		_, _, _, _ = c.cfg.Store.PutNewer(d, m.Meta, m.Body) // without space, migration merges it later
 		return true
 	}
@@ -227,8 +227,8 @@ func (c *Core) mergeVersion(now Now, p *partitionState, from cluster.NodeID, o *
 			return true
 		}
 	}
-	if c.cfg.Discarded != nil {
-		c.cfg.Discarded(*d, loser)
+	if c.cfg.OnDiscard != nil {
+		c.cfg.OnDiscard(*d, loser)
 	}
 	return true
 }

@@ -51,15 +51,15 @@ func TestReadThatAskedADuplicateIsNotAnsweredWithoutALease(t *testing.T) {
 	w := newWorld(t, 2)
 	v := newView(8, 2, 1)
 	w.commitOn(v, 1, 2, nil)
-	w.commitOn(v, 2, 2, []Duplicate{{Node: 1, Sides: splitLineages(8)}})
+	w.commitOn(v, 2, 2, []Duplicate{{Node: 1, Lineages: splitLineages(8)}})
 	read := w.request(2, wire.KindGet, 7, nil)
 	write := w.request(2, wire.KindPut, 8, body(1))
-	w.now.Lease = w.now.Mono
+	w.now.LeaseExpiry = w.now.Mono
 	w.deliver()
 	if w.status(read) != noReply || w.status(write) != noReply || w.stored(2, 8) != -1 {
 		t.Fatalf("read %v, write %v, stored %d without a lease; want both waiting", w.status(read), w.status(write), w.stored(2, 8))
 	}
-	w.now.Lease = cluster.Never
+	w.now.LeaseExpiry = cluster.Never
 	w.tick(resendDelay)
 	w.deliver()
 	if w.status(read) != wire.StatusNotFound || w.status(write) != wire.StatusOK {
@@ -187,7 +187,7 @@ func TestAnAbandonedWriteReportsTheReplicaThatLacksIt(t *testing.T) {
 		w.collect(w.nodes[3])
 		w.now.Mono = w.now.Mono.Add(resendDelay)
 		w.nodes[3].core.Tick(w.now)
-		for _, l := range w.nodes[3].core.Take().MissedWrites {
+		for _, l := range w.nodes[3].core.PendingEffects().MissedWrites {
 			named = append(named, l.Node)
 			if l.Partition != where.Partition() {
 				t.Errorf("it is of partition %d, want %d", l.Partition, where.Partition())
@@ -205,8 +205,8 @@ func TestAnAbandonedWriteReportsTheReplicaThatLacksIt(t *testing.T) {
 	if w.status(id) != wire.StatusInDoubt || !slices.Equal(named, []cluster.NodeID{1}) || took < inDoubtRetryPeriod {
 		t.Errorf("after %v status %v, lacking %v; want in doubt, and node 1 after %v", took, w.status(id), named, inDoubtRetryPeriod)
 	}
-	if again := refuses(); len(again) > 0 || w.nodes[3].core.Stats().Abandoned != 1 {
-		t.Errorf("given up %d times, then %v", w.nodes[3].core.Stats().Abandoned, again)
+	if again := refuses(); len(again) > 0 || w.nodes[3].core.Stats().AbandonedWrites != 1 {
+		t.Errorf("given up %d times, then %v", w.nodes[3].core.Stats().AbandonedWrites, again)
 	}
 }
 

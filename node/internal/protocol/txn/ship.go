@@ -12,13 +12,13 @@ import (
 // is the latest. It gets the regime of this cluster's View, so that it wins on all replicas.
 
 // IsShipped reports whether the request carries a version from another cluster.
-func (q *Request) IsShipped() bool { return q.Shipped != nil }
+func (q *Request) IsShipped() bool { return q.ShippedMeta != nil }
 
 // executeShipped executes a request that carries a version from another cluster. The response is StatusOK
 // if the version is stored, and StatusExists if it is evicted or this cluster has the same or a later
 // one. It is StatusStaleView if the stamp is so far ahead that adopting it would make the local stamps
 // wrong.
-func (c *Core) executeShipped(now Now, p *partitionState, o *op) {
+func (c *Core) executeShipped(now ClockReading, p *partitionState, o *op) {
 	in, s := c.checkShippedVersion(now, &o.req)
 	if s != wire.StatusOK {
 		o.reply = wire.Reply{Status: s}
@@ -30,8 +30,8 @@ func (c *Core) executeShipped(now Now, p *partitionState, o *op) {
 
 // checkShippedVersion compares a shipped version with the local one, and returns the status for the
 // request. With StatusOK, it also returns the metadata to store.
-func (c *Core) checkShippedVersion(now Now, q *Request) (in record.Meta, s wire.Status) {
-	in = *q.Shipped
+func (c *Core) checkShippedVersion(now ClockReading, q *Request) (in record.Meta, s wire.Status) {
+	in = *q.ShippedMeta
 	if in.Version.Stamp.Millis() > now.WallMS+hlc.MaxAheadMS {
 		return in, wire.StatusStaleView
 	}
@@ -58,20 +58,20 @@ func (c *Core) checkShippedVersion(now Now, q *Request) (in record.Meta, s wire.
 
 // executeShippedUnreplicated is like executeShipped, for a record that has no other replica. The write waits
 // for no other node, so it needs no op.
-func (c *Core) executeShippedUnreplicated(now Now, p *partitionState, q *Request) {
+func (c *Core) executeShippedUnreplicated(now ClockReading, p *partitionState, q *Request) {
 	in, s := c.checkShippedVersion(now, q)
 	switch {
 	case s == wire.StatusOK && !in.Tombstone && c.writeSetHasStopWrites(now, p):
-		c.stats.Stopped++
+		c.stats.StopWritesRejections++
 		s = wire.StatusStopWrites
 	case s == wire.StatusOK:
 		c.stats.Writes++
 		if err := c.cfg.Store.Put(&q.Digest, in, q.Body); err != nil {
 			s = storeErrorStatus(err)
 		}
-		c.notifyUnsettled(&q.Digest, 0, in.Version.Origin())
+		c.notifyWriteInFlight(&q.Digest, 0, in.Version.Origin())
 	}
-	c.stats.Finished++
+	c.stats.FinishedWrites++
 	c.reply(q.From, s)
 }
 
@@ -86,9 +86,9 @@ func (c *Core) shippedVersionWins(in, old *record.Meta) bool {
 }
 
 // storeShippedVersion stores and replicates a shipped version that checkShippedVersion has accepted.
-func (c *Core) storeShippedVersion(now Now, p *partitionState, o *op, m record.Meta, body []byte) {
+func (c *Core) storeShippedVersion(now ClockReading, p *partitionState, o *op, m record.Meta, body []byte) {
 	if !m.Tombstone && c.writeSetHasStopWrites(now, p) {
-		c.stats.Stopped++
+		c.stats.StopWritesRejections++
 		o.reply = wire.Reply{Status: wire.StatusStopWrites}
 		c.finishOp(now, o)
 		return
@@ -107,8 +107,8 @@ func (c *Core) storeShippedVersion(now Now, p *partitionState, o *op, m record.M
 
 // assignVersionOfView gives a write that is rerun a version of this View. A shipped or restored write keeps its
 // stamp, because a new stamp would make it win against later versions.
-func (c *Core) assignVersionOfView(now Now, o *op) {
-	if !o.req.keepsStamp() || planted.Is(planted.LinkStampedAnew) {
+func (c *Core) assignVersionOfView(now ClockReading, o *op) {
+	if !o.req.keepsStamp() || planted.Is(planted.LinkRestampsVersion) {
 		o.meta.Version = c.nextVersion(now, o.meta.Version)
 		return
 	}

@@ -8,29 +8,29 @@ import (
 )
 
 // StageTimes holds the times at which a sampled request passes the stages of a node. The Core sets
-// Executed and Finished, and its caller sets the others. If a time is missing, or earlier than the
+// ExecutionStarted and Finished, and its caller sets the others. If a time is missing, or earlier than the
 // previous one, the stage that it ends took no time. The StageTimes travel with the request, and belong
 // to the code that currently owns the request.
 type StageTimes struct {
-	Arrived  cluster.Instant // the request was read from its connection
-	Started  cluster.Instant // the node started to process it
-	Executed cluster.Instant // the Core started to access the record
-	Stored   cluster.Instant // the record was read or written
-	Finished cluster.Instant // the outcome was known: the write set has the record
-	Durable  cluster.Instant // the record was on the device
-	// Relayed holds the stages at the master, if this node has forwarded the request.
-	Relayed *wire.Stages
-	// Private means that the node has sampled the request for its own statistics, and the client has not
+	Arrived          cluster.Instant // the request was read from its connection
+	Started          cluster.Instant // the node started to process it
+	ExecutionStarted cluster.Instant // the Core started to access the record
+	StorageDone      cluster.Instant // the record was read or written
+	Finished         cluster.Instant // the outcome was known: the write set has the record
+	Durable          cluster.Instant // the record was on the device
+	// MasterStages holds the stages at the master, if this node has forwarded the request.
+	MasterStages *wire.Stages
+	// NodeSampledOnly means that the node has sampled the request for its own statistics, and the client has not
 	// asked for the stages. Timed means that the sample counts in the node's latency statistics, where
 	// Namespace and Write select the histogram.
-	Private, Timed, Write bool
-	Namespace             uint8
+	NodeSampledOnly, CountsInStats, Write bool
+	Namespace                             uint8
 }
 
 // Stages returns the time spent in each stage, if the reply is written at now.
 func (m *StageTimes) Stages(now cluster.Instant) wire.Stages {
-	if m.Relayed != nil {
-		s := *m.Relayed
+	if m.MasterStages != nil {
+		s := *m.MasterStages
 		s.Forward += max(0, now.Sub(m.Arrived)-s.Sum())
 		return s
 	}
@@ -43,8 +43,8 @@ func (m *StageTimes) Stages(now cluster.Instant) wire.Stages {
 	}
 	return wire.Stages{
 		Queue:       until(m.Started),
-		Admission:   until(m.Executed),
-		Storage:     until(m.Stored),
+		Admission:   until(m.ExecutionStarted),
+		Storage:     until(m.StorageDone),
 		Replication: until(m.Finished),
 		Durable:     until(m.Durable),
 		Reply:       until(now),
@@ -52,18 +52,18 @@ func (m *StageTimes) Stages(now cluster.Instant) wire.Stages {
 }
 
 // markExecuted records that the Core is accessing the record of a sampled request. A request that has
-// waited for a Load keeps the time of its first access.
-func (c *Core) markExecuted(now Now, q *Request) {
+// waited for a LoadRequest keeps the time of its first access.
+func (c *Core) markExecuted(now ClockReading, q *Request) {
 	if m := q.From.StageTimes; m != nil {
-		if m.Executed == 0 {
-			m.Executed = now.Mono
+		if m.ExecutionStarted == 0 {
+			m.ExecutionStarted = now.Mono
 		}
-		c.effects.Executed = append(c.effects.Executed, m)
+		c.effects.ExecutedSamples = append(c.effects.ExecutedSamples, m)
 	}
 }
 
 // markFinished records that the outcome of a sampled request is known.
-func (q *Request) markFinished(now Now) {
+func (q *Request) markFinished(now ClockReading) {
 	if m := q.From.StageTimes; m != nil {
 		m.Finished = now.Mono
 	}

@@ -30,7 +30,7 @@ import (
 const maxReconciledRecords = 4096
 
 // queueUntilReconciled queues a request until its record is equal on all in-sync replicas.
-func (c *Core) queueUntilReconciled(now Now, p *partitionState, q *Request) {
+func (c *Core) queueUntilReconciled(now ClockReading, p *partitionState, q *Request) {
 	if len(c.ops) >= maxOps {
 		c.reply(q.From, wire.StatusBusy)
 		return
@@ -41,13 +41,13 @@ func (c *Core) queueUntilReconciled(now Now, p *partitionState, q *Request) {
 	}
 	o := c.newReconcilingOp(now, q.Namespace, &q.Digest)
 	c.queueBehindWrite(o, q)
-	o.awaitedNodes, o.sentAt = append(o.awaitedNodes[:0], p.Compare...), now.Mono
+	o.awaitedNodes, o.sentAt = append(o.awaitedNodes[:0], p.ReplicasToCompare...), now.Mono
 	c.sendToAwaitedNodes(o)
 }
 
 // newReconcilingOp creates an op that has no client and no deadline, and makes it the record's write
 // in flight.
-func (c *Core) newReconcilingOp(now Now, namespace uint8, d *record.Digest) *op {
+func (c *Core) newReconcilingOp(now ClockReading, namespace uint8, d *record.Digest) *op {
 	o := c.newOp(&Request{Request: wire.Request{Namespace: namespace, Digest: *d}, Kind: wire.KindTouch, Deadline: cluster.Never})
 	o.reconciling = true
 	o.replied = true
@@ -60,7 +60,7 @@ func (c *Core) newReconcilingOp(now Now, namespace uint8, d *record.Digest) *op 
 // Rewrite writes a record again with a version of this View, or writes a tombstone if there is no
 // record. That overwrites the replicas that hold a newer version from an earlier View. Rewrite does
 // nothing if a write of the record is in flight, because that write has the same effect.
-func (c *Core) Rewrite(now Now, d *record.Digest) {
+func (c *Core) Rewrite(now ClockReading, d *record.Digest) {
 	p := c.stateOfPartition(d.Partition())
 	if c.frozen || p == nil || p.Master != c.cfg.Self || c.writesInFlight[*d] != nil {
 		return
@@ -71,7 +71,7 @@ func (c *Core) Rewrite(now Now, d *record.Digest) {
 }
 
 // compareReplica handles an in-sync replica's version of a record that is being reconciled.
-func (c *Core) compareReplica(now Now, p *partitionState, o *op, from cluster.NodeID, m *wire.Resolved) {
+func (c *Core) compareReplica(now ClockReading, p *partitionState, o *op, from cluster.NodeID, m *wire.ResolveReply) {
 	ours, ok := c.cfg.Store.Meta(&o.req.Digest)
 	theirs := m.Status == wire.StatusOK
 	if ok != theirs || ok && ours.Version != m.Meta.Version {
@@ -88,7 +88,7 @@ func (c *Core) compareReplica(now Now, p *partitionState, o *op, from cluster.No
 	if len(o.awaitedNodes) > 0 {
 		return
 	}
-	if o.replicasDiffer && !planted.Is(planted.ToldBeforeWritten) {
+	if o.replicasDiffer && !planted.Is(planted.ReadBeforeRewrite) {
 		c.rewriteReplicas(now, p, o)
 	} else {
 		c.finishOp(now, o)
@@ -96,7 +96,7 @@ func (c *Core) compareReplica(now Now, p *partitionState, o *op, from cluster.No
 }
 
 // rewriteReplicas writes this node's version of a record, which is the newest, to all replicas.
-func (c *Core) rewriteReplicas(now Now, p *partitionState, o *op) {
+func (c *Core) rewriteReplicas(now ClockReading, p *partitionState, o *op) {
 	r, ready := c.getOrLoad(now, o)
 	if !ready {
 		return
@@ -126,8 +126,8 @@ func (c *Core) rewriteReplicas(now Now, p *partitionState, o *op) {
 
 // retryRewrite makes Tick query the in-sync replicas again, unless migration has made them equal. An op that Core.Rewrite
 // started instead queries the write set for an intact copy. It does so only once, because migration calls Rewrite again.
-func (c *Core) retryRewrite(now Now, p *partitionState, o *op) {
-	replicas := p.Compare
+func (c *Core) retryRewrite(now ClockReading, p *partitionState, o *op) {
+	replicas := p.ReplicasToCompare
 	if o.forceRewrite {
 		replicas = p.WriteSet
 	}
@@ -140,7 +140,7 @@ func (c *Core) retryRewrite(now Now, p *partitionState, o *op) {
 }
 
 // endReconciling marks the op's record as reconciled, and starts the requests that waited for it.
-func (c *Core) endReconciling(now Now, o *op) {
+func (c *Core) endReconciling(now ClockReading, o *op) {
 	if p := c.stateOfPartition(o.req.Digest.Partition()); p != nil && p.needsResolving() && !o.forceRewrite {
 		if p.reconciled == nil || len(p.reconciled) >= maxReconciledRecords {
 			p.reconciled = map[record.Digest]bool{}
@@ -152,7 +152,7 @@ func (c *Core) endReconciling(now Now, o *op) {
 
 // rerunStrongOp is the part of rerunOp that is specific to strong-consistency namespaces. It returns false,
 // and leaves the op to rerunOp, if the op is a client's request that has stored nothing yet.
-func (c *Core) rerunStrongOp(now Now, o *op) bool {
+func (c *Core) rerunStrongOp(now ClockReading, o *op) bool {
 	p := c.stateOfPartition(o.req.Digest.Partition())
 	switch {
 	case o.reconciling:
@@ -161,7 +161,7 @@ func (c *Core) rerunStrongOp(now Now, o *op) bool {
 		return false
 	case p == nil || p.Master != c.cfg.Self: // the next master reconciles the replicas
 		o.reply = wire.Reply{Status: wire.StatusInDoubt}
-		if planted.Is(planted.DoubtToldAsRefused) {
+		if planted.Is(planted.InDoubtReportedAsRejected) {
 			o.reply.Status = wire.StatusNotMaster
 		}
 		c.finishOp(now, o)
@@ -173,7 +173,7 @@ func (c *Core) rerunStrongOp(now Now, o *op) bool {
 }
 
 // isLive reports whether a record is visible to reads.
-func (c *Core) isLive(now Now, m *record.Meta) bool {
+func (c *Core) isLive(now ClockReading, m *record.Meta) bool {
 	if c.cfg.Strong && !planted.Is(planted.ExpiredByOwnClock) {
 		return !m.Tombstone
 	}
@@ -181,7 +181,7 @@ func (c *Core) isLive(now Now, m *record.Meta) bool {
 }
 
 // nextStamp returns a stamp that is later than old's, and than all stamps that this Core has seen.
-func (c *Core) nextStamp(now Now, old record.Version) hlc.Stamp {
+func (c *Core) nextStamp(now ClockReading, old record.Version) hlc.Stamp {
 	c.maxStamp = max(c.maxStamp.Next(), old.Stamp.Next(), c.clock.Now(now.WallMS))
 	return c.maxStamp
 }

@@ -18,7 +18,9 @@ type Truncations interface {
 }
 
 // NextStamp returns a stamp greater than those of all writes that the Core has stored.
-func (c *Core) NextStamp(now Now) hlc.Stamp { return max(c.maxStamp.Next(), c.clock.Now(now.WallMS)) }
+func (c *Core) NextStamp(now ClockReading) hlc.Stamp {
+	return max(c.maxStamp.Next(), c.clock.Now(now.WallMS))
+}
 
 func (c *Core) needsBody(d *record.Digest) bool {
 	return c.cfg.Truncations != nil && c.cfg.Truncations.NeedsBody(d)

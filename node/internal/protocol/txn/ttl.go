@@ -18,14 +18,14 @@ func (c *Core) ttlSeconds(ttl uint32) uint32 {
 }
 
 // ttlFits reports whether the expiry that q would give its record can be stored.
-func (c *Core) ttlFits(now Now, q *Request) bool {
+func (c *Core) ttlFits(now ClockReading, q *Request) bool {
 	return q.isRead() || q.Kind == wire.KindDelete || q.IsShipped() || record.CheckTTL(now.WallMS/1000, c.ttlSeconds(q.TTL)) == nil
 }
 
 // computeExpiry returns the expiry for a write with the given TTL field. old is the expiry of the record
 // that the write replaces. The result is capped at record.MaxExpiry, because the request may have waited
 // since ttlFits accepted it.
-func (c *Core) computeExpiry(now Now, ttl, old uint32) uint32 {
+func (c *Core) computeExpiry(now ClockReading, ttl, old uint32) uint32 {
 	switch seconds := c.ttlSeconds(ttl); {
 	case ttl == wire.TTLKeep:
 		return old

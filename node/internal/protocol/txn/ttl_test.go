@@ -21,14 +21,15 @@ func TestEveryTTLIsHonouredOrRejected(t *testing.T) {
 		w.request(1, wire.KindPut, key, body(1))
 		w.deliver()
 		w.nextID++
-		q := &Request{Kind: wire.KindPut, From: Origin{ID: w.nextID}, Request: wire.Request{Digest: digest(key), TTL: ttl, Body: body(2)}}
+		q := &Request{Kind: wire.KindPut, From: RequestSource{ID: w.nextID},
+			Request: wire.Request{Digest: digest(key), TTL: ttl, Body: body(2)}}
 		switch key % 3 {
 		case 1:
 			q.Kind, q.Body = wire.KindTouch, nil
 		case 2:
 			q.TTL, w.nodes[1].core.cfg.DefaultTTL = wire.TTLDefault, ttl
 		}
-		w.nodes[1].core.Request(w.now, q)
+		w.nodes[1].core.HandleRequest(w.now, q)
 		w.collect(w.nodes[1])
 		w.deliver()
 		w.nodes[1].core.cfg.DefaultTTL = 0
@@ -52,7 +53,7 @@ func TestAShippedVersionChangesTheGenerationWhereItWraps(t *testing.T) {
 		t.Fatal(err)
 	}
 	in := record.Meta{Version: record.Version{Stamp: 2, Node: 1}.Global(2), Generation: 0xFFFF}
-	n.core.Request(w.now, &Request{Kind: wire.KindPut, Shipped: &in, Request: wire.Request{Digest: d, Body: body(2)}})
+	n.core.HandleRequest(w.now, &Request{Kind: wire.KindPut, ShippedMeta: &in, Request: wire.Request{Digest: d, Body: body(2)}})
 	if m, _ := n.store.Meta(&d); w.stored(1, 1) != 2 || m.Generation != 1 {
 		t.Errorf("value %d has generation %d, want value 2 and generation 1", w.stored(1, 1), m.Generation)
 	}

@@ -11,7 +11,7 @@
 // version. A request that cannot be decided yet is queued.
 //
 // A Core serves one shard of a namespace's partitions. It is not safe for concurrent use; the
-// caller holds a lock per Core. Start reading at Core.Request.
+// caller holds a lock per Core. Start reading at Core.HandleRequest.
 package txn
 
 import (
@@ -27,16 +27,16 @@ import (
 // Limits of one Core. Work beyond a limit is rejected with a retryable status or postponed, so
 // that nothing grows without bound.
 const (
-	// MaxQueue limits the requests that wait for one record. It corresponds to Aerospike's
+	// MaxQueuedPerRecord limits the requests that wait for one record. It corresponds to Aerospike's
 	// transaction-pending-limit (20), but allows 64 writers on one hot key.
-	MaxQueue = 64
-	// MaxParked limits the requests that wait for a View or a lease.
-	MaxParked = 8192
+	MaxQueuedPerRecord = 64
+	// MaxParkedRequests limits the requests that wait for a View or a lease.
+	MaxParkedRequests = 8192
 	// MaxWaitingBytes limits the bytes of the parked requests and, separately, of the held messages.
 	// With 32 shards, that is 256 MiB in total.
 	MaxWaitingBytes = 4 << 20
-	// MaxHeld limits the messages from a View that this node has not committed yet.
-	MaxHeld = 8192
+	// MaxHeldMessages limits the messages from a View that this node has not committed yet.
+	MaxHeldMessages = 8192
 	// MaxWaitingReads limits the reads that wait for writes in flight.
 	MaxWaitingReads = 8192
 	// MaxPeerQueries limits the queries from other nodes that wait for a device. Further queries are
@@ -71,9 +71,9 @@ const (
 
 // Store is the part of the storage engine that a Core uses. See storage.Engine for the contracts.
 type Store interface {
-	// GetNow never blocks. If the record must be read from a device, ready is false and only m and ok
-	// are set; see Core.Loaded.
-	GetNow(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok, ready bool)
+	// GetNonblocking never blocks. If the record must be read from a device, ready is false and only m and ok
+	// are set; see Core.HandleLoadResult.
+	GetNonblocking(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok, ready bool)
 	Meta(d *record.Digest) (record.Meta, bool)
 	Put(d *record.Digest, m record.Meta, body []byte) error
 	PutNewer(d *record.Digest, m record.Meta, body []byte) (applied bool, old record.Meta, existed bool, err error)
@@ -81,51 +81,51 @@ type Store interface {
 
 // Config holds the parameters of New. Self, Namespace and Store are required.
 type Config struct {
-	Self          cluster.NodeID
-	Namespace     uint8
-	Shards        int // the number of Cores that share the partitions, round-robin; zero means 1
-	Store         Store
-	CommitMaster  bool          // acknowledge a write as soon as the master has stored it
-	DefaultTTL    uint32        // in seconds, for requests without a TTL; zero means no expiry
-	Deadline      time.Duration // the timeout for requests without one; zero means 2 s
-	Strong        bool          // the namespace has strong consistency; see strong.go
-	ClusterNumber uint8         // this cluster's number for XDR; zero if it has no links
-	// Discarded, if not nil, is called for each version that has lost a conflict, possibly more than once.
-	Discarded func(d record.Digest, v record.Version)
-	// Unsettled, if not nil, reports the writes that are stored here but not yet replicated. It is called with +1
+	Self           cluster.NodeID
+	Namespace      uint8
+	Shards         int // the number of Cores that share the partitions, round-robin; zero means 1
+	Store          Store
+	CommitMaster   bool          // acknowledge a write as soon as the master has stored it
+	DefaultTTL     uint32        // in seconds, for requests without a TTL; zero means no expiry
+	DefaultTimeout time.Duration // the timeout for requests without one; zero means 2 s
+	Strong         bool          // the namespace has strong consistency; see strong.go
+	ClusterNumber  uint8         // this cluster's number for XDR; zero if it has no links
+	// OnDiscard, if not nil, is called for each version that has lost a conflict, possibly more than once.
+	OnDiscard func(d record.Digest, v record.Version)
+	// OnWriteInFlight, if not nil, reports the writes that are stored here but not yet replicated. It is called with +1
 	// before a write of the record is stored, and with −1 when the loss of this node can no longer roll that write
 	// back. In between, the Core delays reads of the record, and code that reads the store directly must do the same.
 	// It is called with 0 after a write of a record that has no other replica. origin is the number of the cluster
 	// that shipped the version, or zero for a local write.
-	Unsettled func(d *record.Digest, by int32, origin uint8)
+	OnWriteInFlight func(d *record.Digest, by int32, origin uint8)
 	// Truncations hides truncated records. If it is nil, no record is truncated.
 	Truncations Truncations
 	// Evictions describes the namespace's eviction. If it is nil, no record is evicted.
 	Evictions Evictions
-	// MayDropName reports whether the stored record may have a set name or a stored key that body lacks, so that a put
-	// of body would lose it. It is required only for requests with Gateway set.
-	MayDropName func(d *record.Digest, body record.Body) bool
-	// Reaped returns the greatest stamp of the versions that this node has removed from a partition
+	// MayDropSetOrKey reports whether the stored record may have a set name or a stored key that body lacks, so that a put
+	// of body would lose it. It is required only for requests with FromGateway set.
+	MayDropSetOrKey func(d *record.Digest, body record.Body) bool
+	// MaxReapedStamp returns the greatest stamp of the versions that this node has removed from a partition
 	// and that a replica may still hold. If it is nil, no version is ever removed.
-	Reaped func(pid int) hlc.Stamp
+	MaxReapedStamp func(pid int) hlc.Stamp
 	// SafeMS returns a Unix time in milliseconds that has certainly passed, even if the node's clock is ahead. If
-	// SafeMS is nil, Now.WallMS is trusted instead.
+	// SafeMS is nil, ClockReading.WallMS is trusted instead.
 	SafeMS func() int64
 	// RoundTrip returns the network round-trip time to a node. If it is nil, that time is negligible.
 	RoundTrip func(n cluster.NodeID) time.Duration
 }
 
-// Now is one reading of the caller's clocks.
-type Now struct {
-	Mono   cluster.Instant // the monotonic time, for timers
-	WallMS int64           // Unix milliseconds, for record stamps and expiry
-	Lease  cluster.Instant // the time until which this node may serve in its View
+// ClockReading is one reading of the caller's clocks.
+type ClockReading struct {
+	Mono        cluster.Instant // the monotonic time, for timers
+	WallMS      int64           // Unix milliseconds, for record stamps and expiry
+	LeaseExpiry cluster.Instant // the time until which this node may serve in its View
 }
 
-func (n Now) unixSeconds() uint32 { return uint32(n.WallMS / 1000) }
+func (n ClockReading) unixSeconds() uint32 { return uint32(n.WallMS / 1000) }
 
-// Origin identifies the sender of a request, to which the reply goes. The Core passes it through.
-type Origin struct {
+// RequestSource identifies the sender of a request, to which the reply goes. The Core passes it through.
+type RequestSource struct {
 	Conn       any
 	ID         uint64
 	StageTimes *StageTimes // nil unless the request is sampled
@@ -137,15 +137,15 @@ type Origin struct {
 // copies the bytes that it retains.
 type Request struct {
 	wire.Request
-	Kind        wire.Kind
-	From        Origin
-	AnyReplica  bool            // a get that any complete replica may serve; package member implements that
-	Forwarded   bool            // already forwarded once by another node
-	Gateway     bool            // the rules for Aerospike clients apply; see gateway.go
-	Deadline    cluster.Instant // if zero, the Core derives it from DeadlineMS or Config.Deadline
-	OnlyVersion record.Version  // if not zero, the write applies only to this version
-	Backdate    hlc.Stamp       // if not zero, the write gets this stamp, unless the replaced version is later
-	Shipped     *record.Meta    // if not nil, the metadata of Body as another cluster shipped it; see ship.go
+	Kind            wire.Kind
+	From            RequestSource
+	AnyReplica      bool            // a get that any complete replica may serve; package member implements that
+	Forwarded       bool            // already forwarded once by another node
+	FromGateway     bool            // the rules for Aerospike clients apply; see gateway.go
+	Deadline        cluster.Instant // if zero, the Core derives it from DeadlineMS or Config.DefaultTimeout
+	ExpectedVersion record.Version  // if not zero, the write applies only to this version
+	BackdatedStamp  hlc.Stamp       // if not zero, the write gets this stamp, unless the replaced version is later
+	ShippedMeta     *record.Meta    // if not nil, the metadata of Body as another cluster shipped it; see ship.go
 
 	ownedByCore bool // this is the Core's own copy, including Body
 }
@@ -154,11 +154,11 @@ func (q *Request) isRead() bool { return q.Kind == wire.KindGet || q.Kind == wir
 
 // Reply is the response to a client's request.
 type Reply struct {
-	To    Origin
+	To    RequestSource
 	Reply wire.Reply // Bins is valid until the next call of the Core
-	// Read means that the reply reveals the state of the store. The caller must check the lease again
+	// RevealsState means that the reply reveals the state of the store. The caller must check the lease again
 	// before sending it. In a strong-consistency namespace, it must first confirm the View.
-	Read bool
+	RevealsState bool
 }
 
 // Send is a message to another node. Kind determines which of the message fields is set. Its byte
@@ -167,16 +167,16 @@ type Send struct {
 	To        cluster.NodeID
 	Kind      wire.Kind
 	ID        uint64
-	Replicate wire.Replicate // set for KindReplicate and KindAdopt
-	Resolve   wire.Resolve   // set for KindResolve
+	Replicate wire.Replicate      // set for KindReplicate and KindAdopt
+	Resolve   wire.ResolveRequest // set for KindResolve
 }
 
 // PeerResponse is the response to another node's message. It is sent on the same stream.
 type PeerResponse struct {
-	To       Origin
+	To       RequestSource
 	Kind     wire.Kind
-	Status   wire.Status   // set for KindReplicated
-	Resolved wire.Resolved // set for KindResolved
+	Status   wire.Status       // set for KindReplicated
+	Resolved wire.ResolveReply // set for KindResolved
 }
 
 // Forward passes a client's request to the master of its partition.
@@ -188,14 +188,14 @@ type Forward struct {
 // Effects lists the work that the caller must do before its next call, in any order. The slices are
 // reused.
 type Effects struct {
-	Replies       []Reply
-	Sends         []Send
-	PeerResponses []PeerResponse
-	Forwards      []Forward
-	Drained       []int         // partitions whose last write in flight has ended after Drain
-	Executed      []*StageTimes // the sampled requests whose record was read or written during the call
-	Loads         []Load        // records to read from a device outside the Core's lock; see Loaded
-	MissedWrites  []MissedWrite
+	Replies           []Reply
+	Sends             []Send
+	PeerResponses     []PeerResponse
+	Forwards          []Forward
+	DrainedPartitions []int         // partitions whose last write in flight has ended after Drain
+	ExecutedSamples   []*StageTimes // the sampled requests whose record was read or written during the call
+	Loads             []LoadRequest // records to read from a device outside the Core's lock; see HandleLoadResult
+	MissedWrites      []MissedWrite
 }
 
 // MissedWrite reports that the Core has stopped replicating a write of a partition. Node's replica counts
@@ -207,38 +207,38 @@ type MissedWrite struct {
 
 // Stats holds the cumulative counters of a Core.
 type Stats struct {
-	Finished                uint64        // completed writes, excluding background work
-	WriteTime               time.Duration // the total time of the Finished writes, from the first step to the last acknowledgement
-	Reads, Writes, Replicas uint64
-	Background              uint64 // the Writes made by restores and by the node's own cleanup
-	Updates, Deletes        uint64 // the Writes that are partial updates, and those that are deletes
-	Parked, Forwarded       uint64
-	InDoubt                 uint64
-	Stopped                 uint64 // writes rejected because a replica has stopped writes
-	Abandoned               uint64 // in-doubt writes abandoned before all replicas had them; see MissedWrite
+	FinishedWrites               uint64        // completed writes, excluding background work
+	WriteTime                    time.Duration // the total time of the FinishedWrites, from the first step to the last acknowledgement
+	Reads, Writes, ReplicaWrites uint64
+	BackgroundWrites             uint64 // the Writes made by restores and by the node's own cleanup
+	Updates, Deletes             uint64 // the Writes that are partial updates, and those that are deletes
+	Parked, Forwarded            uint64
+	InDoubt                      uint64
+	StopWritesRejections         uint64 // writes rejected because a replica has stopped writes
+	AbandonedWrites              uint64 // in-doubt writes abandoned before all replicas had them; see MissedWrite
 }
 
 // Duplicate is an unmerged replica: it may hold records that the acting master lacks.
 type Duplicate struct {
-	Node  cluster.NodeID
-	Sides *lineage.Sides // determines which of its versions conflict with the master's; nil if none can
+	Node     cluster.NodeID
+	Lineages *lineage.ConflictDetector // determines which of its versions conflict with the master's; nil if none can
 }
 
 // Assignment is this node's role in one partition, in the View that is being committed.
 type Assignment struct {
-	Partition int
-	Master    cluster.NodeID   // the acting master; zero if the partition is unavailable
-	WriteSet  []cluster.NodeID // the members other than the master that get every write; used by the master
-	Replica   bool             // this node is in the write set
-	Dropped   bool             // this node has dropped or declined its replica, so masters remove it from the write set
-	// Compare lists the members of WriteSet that may hold a newer version than the master, written by
+	Partition      int
+	Master         cluster.NodeID   // the acting master; zero if the partition is unavailable
+	WriteSet       []cluster.NodeID // the members other than the master that get every write; used by the master
+	InWriteSet     bool             // this node is in the write set
+	ReplicaDropped bool             // this node has dropped or declined its replica, so masters remove it from the write set
+	// ReplicasToCompare lists the members of WriteSet that may hold a newer version than the master, written by
 	// an earlier master. They are queried before the Duplicates.
-	Compare    []cluster.NodeID
-	Duplicates []Duplicate // the master queries these before it serves a record
+	ReplicasToCompare []cluster.NodeID
+	Duplicates        []Duplicate // the master queries these before it serves a record
 }
 
 // needsResolving reports whether the master must query other replicas before it uses a record.
-func (a *Assignment) needsResolving() bool { return len(a.Compare)+len(a.Duplicates) > 0 }
+func (a *Assignment) needsResolving() bool { return len(a.ReplicasToCompare)+len(a.Duplicates) > 0 }
 
 // partitionState is the Core's state for one partition.
 type partitionState struct {

@@ -43,7 +43,7 @@ func TestRequestsForOneRecordAreSerialisedAndBounded(t *testing.T) {
 	w := newWorld(t, 2)
 	w.commit(1, 2, 2, 1)
 	var ids []uint64
-	for i := range MaxQueue + 3 {
+	for i := range MaxQueuedPerRecord + 3 {
 		ids = append(ids, w.request(2, wire.KindPut, 7, body(i)))
 	}
 	w.deliver()
@@ -56,11 +56,11 @@ func TestRequestsForOneRecordAreSerialisedAndBounded(t *testing.T) {
 			busy++
 		}
 	}
-	if ok != MaxQueue+1 || busy != 2 {
-		t.Errorf("%d ok and %d busy, want %d and 2", ok, busy, MaxQueue+1)
+	if ok != MaxQueuedPerRecord+1 || busy != 2 {
+		t.Errorf("%d ok and %d busy, want %d and 2", ok, busy, MaxQueuedPerRecord+1)
 	}
-	if a, b := w.stored(1, 7), w.stored(2, 7); a != b || a != MaxQueue {
-		t.Errorf("copies hold %d and %d, want the last write %d", a, b, MaxQueue)
+	if a, b := w.stored(1, 7), w.stored(2, 7); a != b || a != MaxQueuedPerRecord {
+		t.Errorf("copies hold %d and %d, want the last write %d", a, b, MaxQueuedPerRecord)
 	}
 }
 
@@ -106,8 +106,8 @@ func TestOldViewMessagesAreInert(t *testing.T) {
 	w.commit(5, 2, 2, 1)
 	m := wire.Replicate{View: cluster.ViewKey{Counter: 4, Proposer: 2, Inc: 1}, Digest: digest(7),
 		Meta: record.Meta{Generation: 1, Version: record.Version{Regime: 4, Stamp: 1, Node: 2}}, Body: body(1)}
-	w.nodes[1].core.Receive(w.now, Origin{Conn: cluster.NodeID(2), ID: 9}, wire.KindReplicate, &m, &wire.Resolve{})
-	a := w.nodes[1].core.Take().PeerResponses
+	w.nodes[1].core.Receive(w.now, RequestSource{Conn: cluster.NodeID(2), ID: 9}, wire.KindReplicate, &m, &wire.ResolveRequest{})
+	a := w.nodes[1].core.PendingEffects().PeerResponses
 	if len(a) != 1 || a[0].Status != wire.StatusStaleView || w.stored(1, 7) != -1 {
 		t.Errorf("answers %+v, stored %d; want a refusal and nothing stored", a, w.stored(1, 7))
 	}
@@ -134,18 +134,18 @@ func TestMessageOfTheNextViewIsHeldUntilItsCommit(t *testing.T) {
 
 // splitLineages returns the lineages of the replicas on nodes 2 and 1, which were separated after
 // View 5 and merge in the View with the counter merge.
-func splitLineages(merge uint64) *lineage.Sides { return splitLineagesAfter(5, merge, 2) }
+func splitLineages(merge uint64) *lineage.ConflictDetector { return splitLineagesAfter(5, merge, 2) }
 
 // splitLineagesAfter is like splitLineages, for any master and any last common View.
-func splitLineagesAfter(parted, merge uint64, master cluster.NodeID) *lineage.Sides {
+func splitLineagesAfter(parted, merge uint64, master cluster.NodeID) *lineage.ConflictDetector {
 	lines := [2]lineage.Views{}
 	for i, n := range []cluster.NodeID{master, 1} {
-		lines[i] = lines[i].Then(cluster.ViewKey{Counter: parted, Proposer: 2, Inc: 1}, []cluster.Member{{Node: master}, {Node: 1}})
+		lines[i] = lines[i].WithView(cluster.ViewKey{Counter: parted, Proposer: 2, Inc: 1}, []cluster.Member{{Node: master}, {Node: 1}})
 		for c := parted + 1; c < merge; c++ {
-			lines[i] = lines[i].Then(cluster.ViewKey{Counter: c, Proposer: n, Inc: 1}, []cluster.Member{{Node: n}})
+			lines[i] = lines[i].WithView(cluster.ViewKey{Counter: c, Proposer: n, Inc: 1}, []cluster.Member{{Node: n}})
 		}
 	}
-	return lineage.NewSides(lines[0], lines[1], cluster.ViewKey{}, nil)
+	return lineage.NewConflictDetector(lines[0], lines[1], cluster.ViewKey{}, nil)
 }
 
 func TestDuplicatesAreResolvedOnHitAndOnMiss(t *testing.T) {
@@ -168,7 +168,7 @@ func TestDuplicatesAreResolvedOnHitAndOnMiss(t *testing.T) {
 	put(1, 5, 51, 7, 1)
 	v := newView(8, 2, 1)
 	w.commitOn(v, 1, 2, nil)
-	w.commitOn(v, 2, 2, []Duplicate{{Node: 1, Sides: splitLineages(8)}})
+	w.commitOn(v, 2, 2, []Duplicate{{Node: 1, Lineages: splitLineages(8)}})
 	for key, want := range map[int]int{1: 11, 2: 20, 3: 30, 4: 41, 5: 50} {
 		id := w.request(2, wire.KindGet, key, nil)
 		if w.status(id) != noReply {
@@ -199,9 +199,9 @@ func TestCopiesThatMayDifferAreAskedBeforeDuplicates(t *testing.T) {
 	c := w.nodes[3].core
 	w.commitOn(v, 1, 3, nil)
 	w.commitOn(v, 2, 3, nil)
-	w.commitOn(v, 3, 3, []Duplicate{{Node: 1, Sides: splitLineages(8)}})
+	w.commitOn(v, 3, 3, []Duplicate{{Node: 1, Lineages: splitLineages(8)}})
 	d := digest(1)
-	c.stateOfPartition(d.Partition()).Compare = []cluster.NodeID{2}
+	c.stateOfPartition(d.Partition()).ReplicasToCompare = []cluster.NodeID{2}
 	if c.Serves(d.Partition()) {
 		t.Error("serves without asking who may differ")
 	}
@@ -234,13 +234,13 @@ func TestGhostWritesOfAPausedMasterAreNotApplied(t *testing.T) {
 		}
 	}
 	w.cut[3] = false
-	w.now.Lease = 0
+	w.now.LeaseExpiry = 0
 	w.nextID++
 	ghost := w.nextID
-	w.nodes[3].core.Request(w.now, &Request{Kind: wire.KindPut, From: Origin{ID: ghost},
+	w.nodes[3].core.HandleRequest(w.now, &Request{Kind: wire.KindPut, From: RequestSource{ID: ghost},
 		Request: wire.Request{Digest: digest(7), View: old, Body: body(1)}})
 	w.collect(w.nodes[3])
-	w.now.Lease = cluster.Never
+	w.now.LeaseExpiry = cluster.Never
 	for n := cluster.NodeID(1); n <= 3; n++ {
 		w.nodes[n].core.Freeze()
 	}
@@ -278,7 +278,7 @@ func TestWriteInFlightAsksTheOtherSideBeforeItGoesOn(t *testing.T) {
 	w.cut[1] = false
 	merged := &cluster.View{Key: cluster.ViewKey{Counter: 7, Proposer: 2, Inc: 1}, Members: v.Members}
 	w.commitOn(merged, 1, 2, nil)
-	w.commitOn(merged, 2, 2, []Duplicate{{Node: 1, Sides: splitLineages(7)}})
+	w.commitOn(merged, 2, 2, []Duplicate{{Node: 1, Lineages: splitLineages(7)}})
 	w.deliver()
 	if w.status(id) != wire.StatusNotMaster || w.stored(2, 7) != 2 {
 		t.Errorf("write %v, master holds %d; want it to be repeated by its client, and the later 2 kept", w.status(id), w.stored(2, 7))
@@ -291,12 +291,12 @@ func TestWriteInFlightAsksTheOtherSideBeforeItGoesOn(t *testing.T) {
 func TestLapsedLeaseParksUntilItIsBack(t *testing.T) {
 	w := newWorld(t, 1)
 	w.commit(1, 1, 1)
-	w.now.Lease = w.now.Mono
+	w.now.LeaseExpiry = w.now.Mono
 	id := w.request(1, wire.KindGet, 7, nil)
 	if w.status(id) != noReply {
 		t.Fatalf("answered %v without a lease", w.status(id))
 	}
-	w.now.Lease = cluster.Never
+	w.now.LeaseExpiry = cluster.Never
 	w.tick(time.Millisecond)
 	if w.status(id) != wire.StatusNotFound {
 		t.Errorf("status %v, want not found", w.status(id))
@@ -311,7 +311,7 @@ func TestDrainedPartitionHandsItsRequestsOver(t *testing.T) {
 	first := w.request(2, wire.KindPut, 7, body(1))
 	w.nodes[2].core.Drain(pid)
 	second := w.request(2, wire.KindPut, 7, body(2))
-	if d := w.nodes[2].core.Take().Drained; len(d) != 0 {
+	if d := w.nodes[2].core.PendingEffects().DrainedPartitions; len(d) != 0 {
 		t.Fatalf("drained %v while a write is in flight", d)
 	}
 	for len(w.queue) > 0 && w.status(first) == noReply {
@@ -319,7 +319,7 @@ func TestDrainedPartitionHandsItsRequestsOver(t *testing.T) {
 		w.queue = w.queue[1:]
 		m.run()
 		if m.to == 2 {
-			if d := w.nodes[2].core.Take().Drained; !slices.Equal(d, []int{pid}) {
+			if d := w.nodes[2].core.PendingEffects().DrainedPartitions; !slices.Equal(d, []int{pid}) {
 				t.Fatalf("drained %v, want [%d]", d, pid)
 			}
 		}
@@ -340,7 +340,7 @@ func TestOverdueRequestsSayWhetherTheyMayHaveHappened(t *testing.T) {
 	w.cut[1] = true
 	applied := w.request(2, wire.KindPut, 7, body(1))
 	queued := w.request(2, wire.KindPut, 7, body(2))
-	w.now.Lease = 0
+	w.now.LeaseExpiry = 0
 	parked := w.request(2, wire.KindPut, 8, body(3))
 	w.tick(2 * time.Second)
 	w.deliver()
@@ -359,7 +359,7 @@ func TestGenerationTTLDeleteAndOperate(t *testing.T) {
 		t.Helper()
 		w.nextID++
 		q.From.ID, q.Digest = w.nextID, digest(7)
-		w.nodes[1].core.Request(w.now, &q)
+		w.nodes[1].core.HandleRequest(w.now, &q)
 		w.collect(w.nodes[1])
 		if got := w.status(w.nextID); got != want {
 			t.Fatalf("kind %d: %v, want %v", q.Kind, got, want)
@@ -467,7 +467,7 @@ func TestStampNeverGoesBack(t *testing.T) {
 	c := New(Config{Self: 1})
 	c.view = &cluster.View{Key: cluster.ViewKey{Counter: 3}}
 	old := record.Version{Regime: 3, Stamp: hlc.Stamp(1<<62) << 1, Node: 9} // far ahead of any clock
-	if v := c.nextVersion(Now{WallMS: 1000}, old); !v.Newer(old) {
+	if v := c.nextVersion(ClockReading{WallMS: 1000}, old); !v.Newer(old) {
 		t.Errorf("stamp %v is not newer than %v", v, old)
 	}
 }
@@ -475,7 +475,7 @@ func TestStampNeverGoesBack(t *testing.T) {
 func TestAReadWaitsForTheWriteInFlight(t *testing.T) {
 	w := newWorld(t, 2)
 	count := 0
-	w.nodes[2].core.cfg.Unsettled = func(_ *record.Digest, by int32, _ uint8) { count += int(by) }
+	w.nodes[2].core.cfg.OnWriteInFlight = func(_ *record.Digest, by int32, _ uint8) { count += int(by) }
 	w.commit(1, 2, 2, 1)
 	w.request(2, wire.KindPut, 7, body(1))
 	w.deliver()
@@ -499,7 +499,7 @@ func TestAReadWaitsForTheWriteInFlight(t *testing.T) {
 func TestAnUnreplicatedWriteCallsUnsettled(t *testing.T) {
 	w := newWorld(t, 1)
 	var told []int32
-	w.nodes[1].core.cfg.Unsettled = func(_ *record.Digest, by int32, _ uint8) { told = append(told, by) }
+	w.nodes[1].core.cfg.OnWriteInFlight = func(_ *record.Digest, by int32, _ uint8) { told = append(told, by) }
 	w.commit(1, 1, 1)
 	f := func(kind wire.Kind, b []byte, status wire.Status, want ...int32) {
 		t.Helper()
@@ -518,7 +518,7 @@ func TestEndedWritesKeepLittleMemory(t *testing.T) {
 	w := newWorld(t, 2)
 	w.commit(1, 2, 2, 1)
 	c := w.nodes[2].core
-	for key := range 2 * MaxQueue {
+	for key := range 2 * MaxQueuedPerRecord {
 		if s := w.status(w.request(2, wire.KindPut, key, make([]byte, 1<<20))); s != wire.StatusBadRequest {
 			t.Fatalf("%v, want a refusal", s)
 		}
@@ -538,7 +538,7 @@ func TestAShippedVersionKeepsItsStampWithoutReplicas(t *testing.T) {
 	w.commit(1, 1, 1)
 	in := record.Meta{Version: record.Version{Stamp: hlc.Stamp(w.now.WallMS-1000) << 16, Node: 9}, Generation: 4}
 	d := digest(7)
-	w.nodes[1].core.Request(w.now, &Request{Kind: wire.KindPut, From: Origin{ID: 1}, Shipped: &in,
+	w.nodes[1].core.HandleRequest(w.now, &Request{Kind: wire.KindPut, From: RequestSource{ID: 1}, ShippedMeta: &in,
 		Request: wire.Request{Digest: d, Body: body(1)}})
 	w.collect(w.nodes[1])
 	if m, ok := w.nodes[1].store.Meta(&d); !ok || m.Version.Stamp != in.Version.Stamp || w.status(1) != wire.StatusOK {

@@ -17,7 +17,7 @@ func (c *Core) Freeze() { c.frozen = true }
 // all replicas yet. A partition may be passed more than once.
 func (c *Core) EachWriteInFlight(f func(pid int)) {
 	for _, o := range c.opsByAge {
-		if o.applied && o.phase != phaseEnded && !planted.Is(planted.WritesInFlightNotTold) {
+		if o.applied && o.phase != phaseEnded && !planted.Is(planted.InFlightWritesUnreported) {
 			f(o.req.Digest.Partition())
 		}
 	}
@@ -26,7 +26,7 @@ func (c *Core) EachWriteInFlight(f func(pid int)) {
 // Commit installs a View and this node's assignments in it. It reruns the writes in flight with their
 // new write sets, and then runs the parked requests and the held messages. A partition without an
 // assignment has no known master.
-func (c *Core) Commit(now Now, v *cluster.View, list []Assignment) {
+func (c *Core) Commit(now ClockReading, v *cluster.View, list []Assignment) {
 	c.view, c.viewTag = v, v.Key.Tag()
 	c.frozen = false
 	clear(c.peerQueries)
@@ -56,7 +56,7 @@ func (c *Core) Commit(now Now, v *cluster.View, list []Assignment) {
 }
 
 // rerunOp continues an op in a new View, or with a new master.
-func (c *Core) rerunOp(now Now, o *op) {
+func (c *Core) rerunOp(now ClockReading, o *op) {
 	if c.cfg.Strong && c.rerunStrongOp(now, o) {
 		return
 	}
@@ -73,7 +73,7 @@ func (c *Core) rerunOp(now Now, o *op) {
 	case o.phase == phaseResolving && !o.applied: // nothing is stored yet, so the request starts over
 		q := o.req.clone()
 		c.endOp(now, o)
-		c.Request(now, q) // may reject the write as routed by an older View
+		c.HandleRequest(now, q) // may reject the write as routed by an older View
 	case p == nil || p.Master == 0: // no master can take the write before the next View
 		o.awaitedNodes = o.awaitedNodes[:0]
 		c.respondInDoubt(o)
@@ -111,7 +111,7 @@ func (c *Core) respondInDoubt(o *op) {
 
 // runOrRejectAdoptedWrite runs a write that the previous master has handed over. It rejects the write if this node is
 // not the master.
-func (c *Core) runOrRejectAdoptedWrite(now Now, p *partitionState, o *op) {
+func (c *Core) runOrRejectAdoptedWrite(now ClockReading, p *partitionState, o *op) {
 	if p == nil || p.Master != c.cfg.Self {
 		o.reply = wire.Reply{Status: wire.StatusStaleView}
 		c.finishOp(now, o)
@@ -122,7 +122,7 @@ func (c *Core) runOrRejectAdoptedWrite(now Now, p *partitionState, o *op) {
 
 // replicateAgain sends an applied write to the write set of the new View, with a version of that View.
 // With its old version, the write could be acknowledged and then lose against an unmerged replica.
-func (c *Core) replicateAgain(now Now, p *partitionState, o *op) {
+func (c *Core) replicateAgain(now ClockReading, p *partitionState, o *op) {
 	cur, ok := c.cfg.Store.Meta(&o.req.Digest)
 	if ok && cur.Version.Newer(o.meta.Version) && !cur.Version.SameWrite(o.meta.Version) {
 		o.reply = o.supersededReply()
@@ -148,7 +148,7 @@ func (c *Core) replicateAgain(now Now, p *partitionState, o *op) {
 }
 
 // replayHeldMessages handles the messages that were held for this View.
-func (c *Core) replayHeldMessages(now Now) {
+func (c *Core) replayHeldMessages(now ClockReading) {
 	todo := c.heldMessages
 	c.heldMessages, c.heldBytes = nil, 0
 	for i := range todo {
@@ -157,7 +157,7 @@ func (c *Core) replayHeldMessages(now Now) {
 	}
 }
 
-// Drain prepares the handover of a partition. New requests are parked, and Effects.Drained reports when
+// Drain prepares the handover of a partition. New requests are parked, and Effects.DrainedPartitions reports when
 // the last write in flight has ended, which may be at once.
 func (c *Core) Drain(pid int) {
 	p := c.stateOfPartition(pid)
@@ -166,7 +166,7 @@ func (c *Core) Drain(pid int) {
 	}
 	p.draining = true
 	if p.opsInFlight == 0 {
-		c.effects.Drained = append(c.effects.Drained, pid)
+		c.effects.DrainedPartitions = append(c.effects.DrainedPartitions, pid)
 	}
 }
 
@@ -174,15 +174,15 @@ func (c *Core) Drain(pid int) {
 // Full. writeSet lists the other members that get every later write. A member that will drop its replica stays in
 // writeSet until it has done so, because a replica that is Full at the next View change must have every write.
 // Writes in flight stop waiting for members that are not in writeSet.
-func (c *Core) BecomeMaster(now Now, pid int, writeSet []cluster.NodeID) {
+func (c *Core) BecomeMaster(now ClockReading, pid int, writeSet []cluster.NodeID) {
 	p := c.stateOfPartition(pid)
 	if p == nil {
 		return
 	}
 	p.Master = c.cfg.Self
 	p.WriteSet = writeSet
-	p.Replica = true
-	p.Compare, p.Duplicates = nil, nil
+	p.InWriteSet = true
+	p.ReplicasToCompare, p.Duplicates = nil, nil
 	p.draining = false
 	for _, o := range slices.Clone(c.opsByAge) {
 		if o.req.Digest.Partition() != pid {
@@ -205,8 +205,8 @@ func (c *Core) BecomeMaster(now Now, pid int, writeSet []cluster.NodeID) {
 // ReplicaDropped records that this node has dropped its replica. The node stores no more writes of the
 // partition in this View, and notifies a master that sends one.
 func (c *Core) ReplicaDropped(pid int) {
-	if p := c.stateOfPartition(pid); p != nil && p.Replica {
-		p.Replica, p.Dropped = false, true
+	if p := c.stateOfPartition(pid); p != nil && p.InWriteSet {
+		p.InWriteSet, p.ReplicaDropped = false, true
 	}
 }
 
@@ -219,13 +219,13 @@ func (c *Core) RemoveFromWriteSet(pid int, n cluster.NodeID) {
 
 // SetMaster records that another node has become the acting master. The partition's parked requests go to that node,
 // as do the writes that this node was still handing over to the previous master.
-func (c *Core) SetMaster(now Now, pid int, n cluster.NodeID) {
+func (c *Core) SetMaster(now ClockReading, pid int, n cluster.NodeID) {
 	p := c.stateOfPartition(pid)
 	if p == nil || n == c.cfg.Self {
 		return
 	}
 	p.Master = n
-	p.Compare, p.Duplicates = nil, nil
+	p.ReplicasToCompare, p.Duplicates = nil, nil
 	p.draining = false
 	for _, o := range slices.Clone(c.opsByAge) {
 		if o.phase == phaseHandingOver && o.req.Digest.Partition() == pid && !c.frozen {
@@ -235,11 +235,11 @@ func (c *Core) SetMaster(now Now, pid int, n cluster.NodeID) {
 	c.runParkedRequests(now)
 }
 
-// Resolved records that all the partition's duplicates have been merged into the store. Reads are then
+// NoteDuplicatesMerged records that all the partition's duplicates have been merged into the store. Reads are then
 // served directly from the store again.
-func (c *Core) Resolved(pid int) {
+func (c *Core) NoteDuplicatesMerged(pid int) {
 	if p := c.stateOfPartition(pid); p != nil {
-		p.Compare, p.Duplicates = nil, nil
+		p.ReplicasToCompare, p.Duplicates = nil, nil
 	}
 }
 
@@ -254,7 +254,7 @@ func (c *Core) Deadline(now cluster.Instant) cluster.Instant {
 
 // Tick resends the unacknowledged messages, enforces the deadlines, and retries the parked requests in
 // case the lease has been renewed.
-func (c *Core) Tick(now Now) {
+func (c *Core) Tick(now ClockReading) {
 	c.recycleEndedOps()
 	for _, o := range slices.Clone(c.opsByAge) {
 		c.tickOp(now, o)
@@ -266,7 +266,7 @@ func (c *Core) Tick(now Now) {
 
 // tickOp enforces the deadlines of an op and of the requests that wait for it. It resends the op's
 // message, with exponential backoff, to the nodes that have not responded.
-func (c *Core) tickOp(now Now, o *op) {
+func (c *Core) tickOp(now ClockReading, o *op) {
 	if o.phase == phaseEnded || c.view == nil {
 		return
 	}
@@ -316,7 +316,7 @@ func (c *Core) ConnectionLost(now cluster.Instant, n cluster.NodeID) {
 
 // expireOp responds to an op whose deadline has passed, and reports whether the op has ended. An applied
 // write continues, because the other replicas count as in sync with this one.
-func (c *Core) expireOp(now Now, o *op) (ends bool) {
+func (c *Core) expireOp(now ClockReading, o *op) (ends bool) {
 	switch {
 	case o.req.isRead():
 		c.rejectIfOverdue(now, &o.req)
@@ -331,7 +331,7 @@ func (c *Core) expireOp(now Now, o *op) (ends bool) {
 	if c.cfg.Strong {
 		return false // the write is resent until the View changes; see queueUntilReconciled
 	}
-	dropped := planted.Is(planted.DoubtfulWriteDropped)
+	dropped := planted.Is(planted.InDoubtWriteDropped)
 	if now.Mono.Sub(o.req.Deadline) < inDoubtRetryPeriod && len(c.ops) <= maxOps && !dropped {
 		return false
 	}
@@ -351,7 +351,7 @@ func (c *Core) reportMissedWrite(o *op) {
 	if len(o.awaitedNodes) == 0 {
 		o.awaitedNodes = append(o.awaitedNodes, c.cfg.Self)
 	}
-	c.stats.Abandoned++
+	c.stats.AbandonedWrites++
 	for _, n := range o.awaitedNodes {
 		c.effects.MissedWrites = append(c.effects.MissedWrites, MissedWrite{o.req.Digest.Partition(), n})
 	}
@@ -373,7 +373,7 @@ func (c *Core) recycleEndedOps() {
 
 // recycleOp keeps an ended op for reuse, unless the free list would hold too much memory.
 func (c *Core) recycleOp(o *op) {
-	if len(c.freeOps) < MaxQueue && (len(c.freeOps)+1)*(cap(o.body)+cap(o.req.Body)) <= maxScratchBytes {
+	if len(c.freeOps) < MaxQueuedPerRecord && (len(c.freeOps)+1)*(cap(o.body)+cap(o.req.Body)) <= maxScratchBytes {
 		c.freeOps = append(c.freeOps, o)
 	}
 }

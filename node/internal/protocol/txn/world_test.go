@@ -16,7 +16,7 @@ import (
 // hand, so that a test can hold, drop or reorder them.
 type world struct {
 	t       *testing.T
-	now     Now
+	now     ClockReading
 	nodes   map[cluster.NodeID]*testNode
 	queue   []message
 	replies map[uint64]wire.Reply
@@ -28,7 +28,7 @@ type testNode struct {
 	id    cluster.NodeID
 	core  *Core
 	store *slowStore
-	loads []Load // requested and not yet started
+	loads []LoadRequest // requested and not yet started
 
 	discarded []hlc.Stamp // the stamps of the versions that lost a conflict
 }
@@ -39,8 +39,8 @@ type slowStore struct {
 	slow bool
 }
 
-func (s *slowStore) GetNow(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok, ready bool) {
-	m, body, ok, ready = s.Engine.GetNow(d, dst)
+func (s *slowStore) GetNonblocking(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok, ready bool) {
+	m, body, ok, ready = s.Engine.GetNonblocking(d, dst)
 	if s.slow && ok && !m.Tombstone {
 		return m, dst, true, false
 	}
@@ -54,7 +54,7 @@ type message struct {
 
 func newWorld(t *testing.T, n int) *world {
 	w := &world{t: t, nodes: map[cluster.NodeID]*testNode{}, replies: map[uint64]wire.Reply{}, cut: map[cluster.NodeID]bool{}}
-	w.now = Now{Mono: 1, WallMS: 1_700_000_000_000, Lease: cluster.Never}
+	w.now = ClockReading{Mono: 1, WallMS: 1_700_000_000_000, LeaseExpiry: cluster.Never}
 	for i := range n {
 		id := cluster.NodeID(i + 1)
 		engine, err := storage.Open(storage.Config{})
@@ -64,7 +64,7 @@ func newWorld(t *testing.T, n int) *world {
 		t.Cleanup(func() { engine.Close() })
 		store := &slowStore{Engine: engine}
 		n := &testNode{id: id, store: store}
-		n.core = New(Config{Self: id, Store: store, Discarded: func(_ record.Digest, v record.Version) {
+		n.core = New(Config{Self: id, Store: store, OnDiscard: func(_ record.Digest, v record.Version) {
 			n.discarded = append(n.discarded, v.Stamp)
 		}})
 		w.nodes[id] = n
@@ -93,7 +93,7 @@ func (w *world) commit(counter uint64, master cluster.NodeID, members ...cluster
 func (w *world) commitOn(v *cluster.View, n, master cluster.NodeID, dups []Duplicate) {
 	var list []Assignment
 	for pid := range cluster.Partitions {
-		a := Assignment{Partition: pid, Master: master, Replica: true}
+		a := Assignment{Partition: pid, Master: master, InWriteSet: true}
 		if n == master {
 			a.Duplicates = dups
 			for i := range v.Members {
@@ -110,7 +110,7 @@ func (w *world) commitOn(v *cluster.View, n, master cluster.NodeID, dups []Dupli
 
 // collect queues a node's messages and records its replies.
 func (w *world) collect(n *testNode) {
-	out := n.core.Take()
+	out := n.core.PendingEffects()
 	for _, r := range out.Replies {
 		r.Reply.Bins = slices.Clone(r.Reply.Bins)
 		if r.To.Conn != nil { // a forwarded request: back to the node that forwarded it
@@ -125,7 +125,7 @@ func (w *world) collect(n *testNode) {
 	for _, s := range out.Sends {
 		s.Replicate.Body = slices.Clone(s.Replicate.Body)
 		w.post(n.id, s.To, func() {
-			w.nodes[s.To].core.Receive(w.now, Origin{Conn: n.id, ID: s.ID}, s.Kind, &s.Replicate, &s.Resolve)
+			w.nodes[s.To].core.Receive(w.now, RequestSource{Conn: n.id, ID: s.ID}, s.Kind, &s.Replicate, &s.Resolve)
 		})
 	}
 	for _, a := range out.PeerResponses {
@@ -142,7 +142,7 @@ func (w *world) collect(n *testNode) {
 	for _, f := range out.Forwards {
 		q := *f.Req.clone()
 		q.Forwarded = true
-		w.post(n.id, f.To, func() { w.nodes[f.To].core.Request(w.now, &q) })
+		w.post(n.id, f.To, func() { w.nodes[f.To].core.HandleRequest(w.now, &q) })
 	}
 	n.loads = append(n.loads, out.Loads...)
 	n.core.Reset()
@@ -167,8 +167,8 @@ func (w *world) deliver() {
 
 func (w *world) request(n cluster.NodeID, kind wire.Kind, key int, body []byte) uint64 {
 	w.nextID++
-	q := &Request{Kind: kind, From: Origin{ID: w.nextID}, Request: wire.Request{Digest: digest(key), Body: body}}
-	w.nodes[n].core.Request(w.now, q)
+	q := &Request{Kind: kind, From: RequestSource{ID: w.nextID}, Request: wire.Request{Digest: digest(key), Body: body}}
+	w.nodes[n].core.HandleRequest(w.now, q)
 	w.collect(w.nodes[n])
 	return w.nextID
 }

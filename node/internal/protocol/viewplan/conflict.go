@@ -16,23 +16,24 @@ import (
 // records to lose, the others exclude it.
 func (m *Cluster) Conflict(i, j int) string {
 	a, b, other := &m.Members[i], &m.Members[j], m.View.Members[j].Node
-	if a.Cluster != 0 && b.Cluster != 0 && a.Cluster != b.Cluster {
+	if a.ClusterNumber != 0 && b.ClusterNumber != 0 && a.ClusterNumber != b.ClusterNumber {
 		return fmt.Sprintf("cluster-number is %d here and %d on %v: it must be the same on all nodes of a cluster",
-			a.Cluster, b.Cluster, other)
+			a.ClusterNumber, b.ClusterNumber, other)
 	}
-	for x, name := range a.Names {
-		if y := slices.Index(b.Names, name); y >= 0 && a.isStrongNamespace[x] != b.isStrongNamespace[y] {
+	for x, name := range a.NamespaceNames {
+		if y := slices.Index(b.NamespaceNames, name); y >= 0 && a.isStrongNamespace[x] != b.isStrongNamespace[y] {
 			return fmt.Sprintf("namespace %q has consistency %s here and %s on %v: it must be the same on all nodes",
 				name, consistencyName(a.isStrongNamespace[x]), consistencyName(b.isStrongNamespace[y]), other)
 		}
 	}
 	// A node of an older release identifies a namespace by its position, and expects its namespaces at
 	// the same positions on every member.
-	fits := b.OlderRelease && hasPrefix(a.Names, b.Names) || a.OlderRelease && hasPrefix(b.Names, a.Names)
+	fits := b.OlderRelease && hasPrefix(a.NamespaceNames, b.NamespaceNames) ||
+		a.OlderRelease && hasPrefix(b.NamespaceNames, a.NamespaceNames)
 	if (a.OlderRelease || b.OlderRelease) && !fits {
 		return fmt.Sprintf("this node has the namespaces [%s] and %v, of an older release, has [%s]: "+
 			"upgrade all nodes before adding or removing a namespace",
-			strings.Join(a.Names, ", "), other, strings.Join(b.Names, ", "))
+			strings.Join(a.NamespaceNames, ", "), other, strings.Join(b.NamespaceNames, ", "))
 	}
 	return m.originConflict(i, j)
 }
@@ -51,7 +52,7 @@ func hasPrefix(list, prefix []string) bool {
 // YieldsTo reports whether member i is the one that must stop, given that it conflicts with member j.
 func (m *Cluster) YieldsTo(i, j int) bool {
 	a, b := &m.Members[i], &m.Members[j]
-	if a.OlderRelease || a.Running && !a.Empty {
+	if a.OlderRelease || a.HasCommittedView && !a.Empty {
 		return false
 	}
 	ours, theirs := m.countConflictingMembers(j), m.countConflictingMembers(i)
@@ -67,7 +68,7 @@ func (m *Cluster) YieldsTo(i, j int) bool {
 func (m *Cluster) countConflictingMembers(i int) (count [3]int) {
 	for j := range m.Members {
 		if x := &m.Members[j]; m.Conflict(i, j) != "" {
-			for k, counts := range []bool{x.Running && !x.Empty, x.Running, true} {
+			for k, counts := range []bool{x.HasCommittedView && !x.Empty, x.HasCommittedView, true} {
 				if counts {
 					count[k]++
 				}

@@ -20,37 +20,37 @@ type Namespace struct {
 	Policy partition.Policy
 	Table  *partition.Table
 	Plan   *partition.Plan
-	// MembersWithout lists the cluster members that do not have the namespace. Removing is set if the
+	// MembersWithoutNamespace lists the cluster members that do not have the namespace. BeingRemoved is set if the
 	// namespace was removed from the configuration of one of them.
-	MembersWithout []cluster.NodeID
-	Removing       bool
-	// WithoutDevice lists the members whose devices for the namespace have all failed; see Cluster.placementView.
-	WithoutDevice []cluster.NodeID
-	// Decision and VoterReports are set only for a strong-consistency namespace. VoterReports holds the members'
-	// reports, and Decision says whether the View may serve, and with which roster.
-	Decision     *roster.Decision
-	VoterReports []roster.Member
+	MembersWithoutNamespace []cluster.NodeID
+	BeingRemoved            bool
+	// MembersWithoutDevice lists the members whose devices for the namespace have all failed; see Cluster.placementView.
+	MembersWithoutDevice []cluster.NodeID
+	// RosterDecision and VoterReports are set only for a strong-consistency namespace. VoterReports holds the members'
+	// reports, and RosterDecision says whether the View may serve, and with which roster.
+	RosterDecision *roster.Decision
+	VoterReports   []roster.Member
 
 	Truncation truncate.Outcome
-	Eviction   evict.Reported
-	// Provenance and RolledBackIn are set for an AP namespace. RolledBackIn has, for each member whose files
+	Eviction   evict.ReportedCutoffs
+	// Provenance and RollbackViewByNode are set for an AP namespace. RollbackViewByNode has, for each member whose files
 	// were rolled back, the counter of the newest view in which that happened.
-	Provenance   *partition.Provenance
-	RolledBackIn map[cluster.NodeID]uint64
+	Provenance         *partition.Provenance
+	RollbackViewByNode map[cluster.NodeID]uint64
 
 	ClusterIndex    []uint16 // for each member of View, its index in the cluster's View
-	IDs             []uint8  // for each member of View, the namespace's ID on that member, or NoID
+	IDs             []uint8  // for each member of View, the namespace's ID on that member, or NoNamespaceID
 	AnnouncesStored []bool   // for each member of View, whether it announces that it has stored a view
 
 	rolledBackNodes []cluster.NodeID // the members whose files of unavailable partitions were rolled back
 }
 
-// NoID is the ID of a namespace on a node that does not have it.
-const NoID = math.MaxUint8
+// NoNamespaceID is the ID of a namespace on a node that does not have it.
+const NoNamespaceID = math.MaxUint8
 
-// RolledBack lists the members whose replicas of unavailable partitions cannot serve because their files were rolled
+// RolledBackNodes lists the members whose replicas of unavailable partitions cannot serve because their files were rolled
 // back, for example to a snapshot.
-func (c *Namespace) RolledBack() []cluster.NodeID { return c.rolledBackNodes }
+func (c *Namespace) RolledBackNodes() []cluster.NodeID { return c.rolledBackNodes }
 
 // planNamespace computes the table and the plan of a namespace. Members that do not have the namespace
 // count as absent.
@@ -63,18 +63,18 @@ func (m *Cluster) planNamespace(cfg Config, all []*partition.MemberReport, name 
 		members[i] = all[at]
 		if r := all[at].Namespace(name); r != nil {
 			reports[i] = r.Report
-			c.AnnouncesStored[i] = r.Storing
+			c.AnnouncesStored[i] = r.AnnouncesStored
 		}
 	}
 	c.Policy = partition.PolicyOf(members, name)
-	c.Table = cfg.Table(m.placementView(c), c.Policy.RF)
+	c.Table = cfg.NewTable(m.placementView(c), c.Policy.RF)
 	c.Policy.Revive = c.Policy.Revive && c.Table.RF() > 0 // otherwise no member could hold a revived replica
 	if c.Policy.Strong {
 		c.planStrong(members, reports, name)
 	} else {
 		c.planAP(cfg, members, reports, name)
 	}
-	c.Truncation = truncate.Decide(c.View, members, name, c.Decision != nil && !c.Decision.Open)
+	c.Truncation = truncate.Decide(c.View, members, name, c.RosterDecision != nil && !c.RosterDecision.MayServe)
 	c.Eviction = evict.MergeReports(members, name)
 	return c
 }
@@ -87,7 +87,7 @@ func (m *Cluster) placementView(c *Namespace) *cluster.View {
 		return c.View
 	}
 	v := &cluster.View{Key: c.View.Key, Members: slices.Clone(c.View.Members)}
-	for _, id := range c.WithoutDevice {
+	for _, id := range c.MembersWithoutDevice {
 		x := &v.Members[v.Index(id)]
 		x.Quiesced, x.Rack = true, x.Rack.OfWitness()
 	}
@@ -104,21 +104,21 @@ func (m *Cluster) IgnoresFailedDevices() bool {
 // namespace, the View lists all members.
 func (m *Cluster) selectMembers(name string) *Namespace {
 	c := &Namespace{View: m.View}
-	all := slices.ContainsFunc(m.Members, func(x Member) bool { return x.OlderRelease && slices.Contains(x.Names, name) })
+	all := slices.ContainsFunc(m.Members, func(x Member) bool { return x.OlderRelease && slices.Contains(x.NamespaceNames, name) })
 	var members []cluster.Member
 	for i := range m.Members {
 		x := &m.Members[i]
-		id := slices.Index(x.Names, name)
+		id := slices.Index(x.NamespaceNames, name)
 		if id < 0 {
-			c.MembersWithout = append(c.MembersWithout, m.View.Members[i].Node)
-			c.Removing = c.Removing || slices.Contains(x.Removed, name)
+			c.MembersWithoutNamespace = append(c.MembersWithoutNamespace, m.View.Members[i].Node)
+			c.BeingRemoved = c.BeingRemoved || slices.Contains(x.RemovedNamespaces, name)
 			if !all {
 				continue
 			}
-			id = NoID
+			id = NoNamespaceID
 		}
 		if slices.Contains(x.WithoutDevice, name) {
-			c.WithoutDevice = append(c.WithoutDevice, m.View.Members[i].Node)
+			c.MembersWithoutDevice = append(c.MembersWithoutDevice, m.View.Members[i].Node)
 		}
 		members = append(members, m.View.Members[i])
 		c.ClusterIndex = append(c.ClusterIndex, uint16(i))
@@ -133,20 +133,20 @@ func (m *Cluster) selectMembers(name string) *Namespace {
 // planAP computes the plan of an AP namespace. members and reports are indexed like c.View.Members.
 func (c *Namespace) planAP(cfg Config, members []*partition.MemberReport, reports []*partition.Report, name string) {
 	margin := partition.RollbackMargin + 2*cfg.ClockTolerance
-	ages := partition.AgesOf(c.View, members, partition.AgeLimits{Absence: cfg.MaxAbsence, Rollback: margin})
+	ages := partition.AgesOf(c.View, members, partition.AgeLimits{MaxAbsence: cfg.MaxAbsence, RollbackMargin: margin})
 	ages.DemoteRolledBack(reports)
-	c.Plan = partition.NewPlan(partition.AbsenceIn(c.View, members, cfg.MaxAbsence).With(ages), c.View, c.Table, reports)
+	c.Plan = partition.NewPlan(partition.SeparationsInView(c.View, members, cfg.MaxAbsence).WithAges(ages), c.View, c.Table, reports)
 	c.Plan.Revive = c.Policy.Revive
 	c.Provenance = partition.ProvenanceAfter(c.Plan, members, name)
-	c.RolledBackIn = map[cluster.NodeID]uint64{}
+	c.RollbackViewByNode = map[cluster.NodeID]uint64{}
 	for m, r := range reports {
-		id, counter := c.View.Members[m].Node, ages.RolledBack(m)
+		id, counter := c.View.Members[m].Node, ages.RolledBackView(m)
 		if counter == 0 || r == nil {
 			continue
 		}
-		c.RolledBackIn[id] = counter
-		for pid, k := range &r.Copies {
-			if k.State == lineage.Subset && k.Key.Counter <= counter && !c.Plan.Parts[pid].Available {
+		c.RollbackViewByNode[id] = counter
+		for pid, k := range &r.Replicas {
+			if k.State == lineage.Subset && k.Key.Counter <= counter && !c.Plan.Partitions[pid].Available {
 				c.rolledBackNodes = append(c.rolledBackNodes, id)
 				break
 			}
@@ -164,20 +164,21 @@ func (c *Namespace) planStrong(members []*partition.MemberReport, reports []*par
 		list[i].Node = v.Members[i].Node
 		list[i].Witness = v.Members[i].Rack.Witness()
 		if r := m.Namespace(name); r != nil {
-			list[i].VoterState, list[i].Request = r.Standing, r.Request
-			if r.Standing != nil {
-				served[i] = r.Standing.ServedMS
+			list[i].VoterState, list[i].Request = r.VoterState, r.RosterRequest
+			if r.VoterState != nil {
+				served[i] = r.VoterState.ServedUntilMS
 			}
 		}
 	}
 	decision := roster.Decide(list)
 	for i := range reports {
 		if decision.IsOutdated(v.Members[i].Node) && reports[i] != nil {
-			reports[i].Distrust()
+			reports[i].DemoteAllToSpares()
 		}
 	}
-	c.Table = c.Table.MastersAt(decision.InForce().MastersAt)
-	c.Decision = decision
+	c.Table = c.Table.WithMastersAt(decision.EffectiveRoster().MasterSite)
+	c.RosterDecision = decision
 	c.VoterReports = list
-	c.Plan = partition.NewStrongPlan(v, c.Table, reports, partition.Strong{Open: decision.Open, Revive: c.Policy.Revive, ServedMS: served})
+	c.Plan = partition.NewStrongPlan(v, c.Table, reports,
+		partition.StrongPlanInput{MayServe: decision.MayServe, Revive: c.Policy.Revive, ServedUntilMS: served})
 }

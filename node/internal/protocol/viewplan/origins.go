@@ -32,12 +32,14 @@ type viewOrigins struct {
 // Origin returns the cluster identity that all members have once they have committed the View.
 func (m *Cluster) Origin() origin.Origin { return m.origins.node.Origin }
 
-// SpaceOrigin is like Origin, for a namespace.
-func (m *Cluster) SpaceOrigin(name string) origin.Origin { return m.origins.namespaces[name].Origin }
+// NamespaceOrigin is like Origin, for a namespace.
+func (m *Cluster) NamespaceOrigin(name string) origin.Origin {
+	return m.origins.namespaces[name].Origin
+}
 
 // AbandonsHistory reports whether member i abandons its own cluster, which has no data, by joining the View. The plans
 // treat such a member as a new node.
-func (m *Cluster) AbandonsHistory(i int) bool { return m.origins.node.Abandons[i] }
+func (m *Cluster) AbandonsHistory(i int) bool { return m.origins.node.AbandonsCluster[i] }
 
 // mergeOrigins merges the cluster and namespace identities (origins) that the members of a view have reported. If the
 // members come from separately founded clusters, it also edits their reports to remove the views and absences that are
@@ -71,14 +73,14 @@ func mergeOrigins(v *cluster.View, reports []*partition.MemberReport) *viewOrigi
 		}
 	}
 	if slices.Contains(o.reportsNoOrigin, true) { // a member of an older release plans with unmodified reports, and stores no ID
-		clear(o.node.Abandons)
+		clear(o.node.AbandonsCluster)
 		o.node.Origin.Legacy = true
 		return o
 	}
 	for i, r := range reports {
-		if o.node.Abandons[i] {
+		if o.node.AbandonsCluster[i] {
 			clearHistory(r)
-		} else if o.node.Histories > 1 {
+		} else if o.node.MergedHistoryCount > 1 {
 			o.clearForeignAbsences(v, i, r)
 		}
 	}
@@ -88,7 +90,7 @@ func mergeOrigins(v *cluster.View, reports []*partition.MemberReport) *viewOrigi
 // originOf returns the origin of a member. If the member's release reports no origin, older is true and
 // the origin is estimated from the rest of the report.
 func originOf(r *partition.MemberReport) (m origin.Member, older bool) {
-	m.Running = r.Settings == nil || r.Settings.Running
+	m.Running = r.Settings == nil || r.Settings.HasCommittedView
 	if r.Settings != nil {
 		if o := origin.Parse(r.Settings.Origin); o != nil {
 			m.Origin = *o
@@ -101,8 +103,8 @@ func originOf(r *partition.MemberReport) (m origin.Member, older bool) {
 		cutoffs, _ := storage.ParseCutoffs(x.Cutoffs) // empty if the member's release does not support cutoffs
 		truncations, _ := truncate.ParseReport(x.Truncation)
 		IncludeMarks(&m.Origin, cutoffs, truncations.Marks)
-		if slices.ContainsFunc(x.Report.Copies[:], lineage.Copy.HoldsRecords) {
-			m.OldestMS, m.Expiry = 1, 1
+		if slices.ContainsFunc(x.Report.Replicas[:], lineage.Replica.HoldsRecords) {
+			m.OldestWriteMS, m.EarliestExpiry = 1, 1
 		}
 	}
 	return m, true
@@ -159,18 +161,18 @@ func (o *viewOrigins) mergeNamespace(k cluster.ViewKey, reports []*partition.Mem
 // clearHistory erases the past views and absences from a member's report, and demotes its replicas to Spares. It is
 // used for a member that moves from an empty cluster to another one, so that the member joins like a new node.
 func clearHistory(r *partition.MemberReport) {
-	r.History, r.Ages = nil, nil
+	r.History, r.HistoryAgesSec = nil, nil
 	r.Settings.Absences = &partition.Absences{}
-	r.Settings.Removed = nil
+	r.Settings.RemovedNamespaces = nil
 	for i := range r.Namespaces {
-		r.Namespaces[i].Report.Distrust()
+		r.Namespaces[i].Report.DemoteAllToSpares()
 	}
 }
 
 // clearForeignAbsences removes from r, the report of member i, the absences that would make members of separately
 // founded clusters appear to have been absent for a long time.
 func (o *viewOrigins) clearForeignAbsences(v *cluster.View, i int, r *partition.MemberReport) {
-	r.Ages = nil
+	r.HistoryAgesSec = nil
 	if a := r.Settings.Absences; a != nil {
 		a.Departed = slices.DeleteFunc(a.Departed, func(d partition.Departure) bool {
 			j := v.Index(d.Node)
@@ -189,7 +191,7 @@ func (m *Cluster) HasForeignMembers() bool {
 			if o.node.Group[i] == o.node.Group[j] || o.reportsNoOrigin[i] || o.reportsNoOrigin[j] {
 				continue
 			}
-			if h, _ := origin.ConflictOfNodes(&o.node.members[i].Origin, &o.node.members[j].Origin); h != origin.None {
+			if h, _ := origin.ConflictOfNodes(&o.node.members[i].Origin, &o.node.members[j].Origin); h != origin.HazardNone {
 				return true
 			}
 		}
@@ -205,8 +207,8 @@ func (m *Cluster) originConflict(i, j int) string {
 		if x.Group[i] == x.Group[j] {
 			return ""
 		}
-		h, byThis := origin.MarkConflict(&x.members[i].Origin, &x.members[j].Origin)
-		return h.DescribeHere(byThis, m.View.Members[j].Node.String())
+		h, byThis := origin.DeletionConflict(&x.members[i].Origin, &x.members[j].Origin)
+		return h.DescribeForThisNode(byThis, m.View.Members[j].Node.String())
 	}
 	if o.node.Group[i] != o.node.Group[j] {
 		withoutIDs := o.reportsNoOrigin[i] || o.reportsNoOrigin[j] || o.node.members[i].Legacy && o.node.members[j].Legacy
@@ -215,7 +217,7 @@ func (m *Cluster) originConflict(i, j int) string {
 		}
 		return ""
 	}
-	for _, name := range m.Members[i].Names {
+	for _, name := range m.Members[i].NamespaceNames {
 		if why := describe(o.namespaces[name]); why != "" {
 			return fmt.Sprintf("namespace %q was created separately here and on %v, and %s: on the node with the outdated namespace, "+
 				"delete its devices and the files %s.* in data-dir", name, m.View.Members[j].Node, why, name)
@@ -227,9 +229,9 @@ func (m *Cluster) originConflict(i, j int) string {
 // IncludeMarks updates the eviction and truncation times in o to cover the given cutoffs and truncation marks.
 func IncludeMarks(o *origin.Origin, cutoffs storage.Cutoffs, marks []truncate.Mark) {
 	for _, c := range cutoffs {
-		o.Include(&origin.Origin{EvictedMS: c.Before.Millis(), EvictedExpiry: c.Expiry})
+		o.Include(&origin.Origin{EvictedUpToMS: c.Before.Millis(), EvictedExpiry: c.Expiry})
 	}
 	for _, m := range marks {
-		o.TruncatedMS = max(o.TruncatedMS, m.Before.Millis())
+		o.TruncatedUpToMS = max(o.TruncatedUpToMS, m.Before.Millis())
 	}
 }

@@ -14,16 +14,16 @@ import (
 // reportWith returns the report of a member with records, which has committed the view with the
 // given counter, if that is not zero. A nil origin stands for release 0.4.
 func reportWith(o *origin.Origin, counter uint64, cutoffs ...storage.Cutoff) *partition.MemberReport {
-	r := reportOf(&partition.Settings{Running: true, Absences: &partition.Absences{}}, "default")
+	r := reportOf(&partition.Settings{HasCommittedView: true, Absences: &partition.Absences{}}, "default")
 	key := cluster.ViewKey{Counter: max(counter, 1), Proposer: 1, Inc: 1}
 	if counter != 0 {
 		r.History = []cluster.ViewKey{key}
 	}
 	x := &r.Namespaces[0]
 	x.Cutoffs, x.Report = storage.Cutoffs(cutoffs).Append(nil), new(partition.Report)
-	x.Report.Copies[0] = lineage.Copy{State: lineage.Full, Key: key}
+	x.Report.Replicas[0] = lineage.Replica{State: lineage.Full, Key: key}
 	if o != nil {
-		o.OldestMS, o.Expiry = 1, 1
+		o.OldestWriteMS, o.EarliestExpiry = 1, 1
 		IncludeMarks(o, cutoffs, nil)
 		r.Settings.Origin = o.Append(nil)
 	}

@@ -24,8 +24,8 @@ import (
 type Config struct {
 	MaxAbsence     time.Duration // how long nodes may be apart and still merge
 	ClockTolerance time.Duration // the largest offset at which two clocks count as agreeing
-	// Table places partitions on nodes.
-	Table func(v *cluster.View, rf int) *partition.Table
+	// NewTable places partitions on nodes.
+	NewTable func(v *cluster.View, rf int) *partition.Table
 }
 
 // Cluster holds the plans and member descriptions that are derived from a commit.
@@ -33,13 +33,13 @@ type Cluster struct {
 	View *cluster.View
 	// Members describes the members of View, by member index.
 	Members []Member
-	// Spaces has the plan of each namespace that any member has, by name.
-	Spaces map[string]*Namespace
-	// Numbers has the namespace names by the number that clients use.
-	Numbers []string
-	// MergedUpTo is the counter of the last view up to which the members' writes count as merged; see
-	// partition.MergedUpTo.
-	MergedUpTo uint64
+	// Namespaces has the plan of each namespace that any member has, by name.
+	Namespaces map[string]*Namespace
+	// NamesByNumber has the namespace names by the number that clients use.
+	NamesByNumber []string
+	// MergedUpToView is the counter of the last view up to which the members' writes count as merged; see
+	// partition.MergedUpToView.
+	MergedUpToView uint64
 
 	origins *viewOrigins
 }
@@ -47,10 +47,10 @@ type Cluster struct {
 // Member describes a member's configuration, as given in its report.
 type Member struct {
 	partition.Settings
-	OlderRelease bool     // the member runs an older release, which reports no Settings
-	Names        []string // the member's namespaces, indexed by their ID on that member
-	StampMS      int64    // the earliest stamp that any of the member's namespaces would give a write; zero if not reported
-	Err          error    // why the report could not be parsed, in which case it counts as empty
+	OlderRelease   bool     // the member runs an older release, which reports no Settings
+	NamespaceNames []string // the member's namespaces, indexed by their ID on that member
+	MinNextStampMS int64    // the earliest stamp that any of the member's namespaces would give a write; zero if not reported
+	Err            error    // why the report could not be parsed, in which case it counts as empty
 
 	isStrongNamespace []bool // whether each namespace is strongly consistent
 	lastViewCounter   uint64 // the counter of the last View that the member committed
@@ -59,13 +59,13 @@ type Member struct {
 // Compute returns the plan for a commit.
 func Compute(c *wire.Commit, cfg Config) *Cluster {
 	v := c.View
-	m := &Cluster{View: &v, Spaces: map[string]*Namespace{}}
+	m := &Cluster{View: &v, Namespaces: map[string]*Namespace{}}
 	reports := make([]*partition.MemberReport, len(v.Members))
 	errs := make([]error, len(v.Members))
 	for i, p := range c.Payloads {
 		reports[i], errs[i] = partition.ParseMemberReport(p)
 		if errs[i] != nil {
-			reports[i] = &partition.MemberReport{Settings: &partition.Settings{Running: true}}
+			reports[i] = &partition.MemberReport{Settings: &partition.Settings{HasCommittedView: true}}
 		}
 	}
 	m.origins = mergeOrigins(&v, reports)
@@ -74,32 +74,32 @@ func Compute(c *wire.Commit, cfg Config) *Cluster {
 		m.Members[i].Err = errs[i]
 	}
 	for i := range m.Members {
-		for _, name := range m.Members[i].Names {
-			if m.Spaces[name] == nil {
-				m.Spaces[name] = m.planNamespace(cfg, reports, name)
+		for _, name := range m.Members[i].NamespaceNames {
+			if m.Namespaces[name] == nil {
+				m.Namespaces[name] = m.planNamespace(cfg, reports, name)
 			}
 		}
 	}
-	m.Numbers = assignNamespaceNumbers(m.Members)
-	m.MergedUpTo = partition.MergedUpTo(&v, reports)
+	m.NamesByNumber = assignNamespaceNumbers(m.Members)
+	m.MergedUpToView = partition.MergedUpToView(&v, reports)
 	return m
 }
 
 func memberOf(r *partition.MemberReport) Member {
 	c := Member{OlderRelease: r.Settings == nil}
 	for i := range r.Namespaces {
-		c.Names = append(c.Names, r.Namespaces[i].Name)
-		c.isStrongNamespace = append(c.isStrongNamespace, r.Namespaces[i].Standing != nil)
+		c.NamespaceNames = append(c.NamespaceNames, r.Namespaces[i].Name)
+		c.isStrongNamespace = append(c.isStrongNamespace, r.Namespaces[i].VoterState != nil)
 		if t, ok := truncate.ParseReport(r.Namespaces[i].Truncation); ok {
-			c.StampMS = min(cmp.Or(c.StampMS, t.Clock.Millis()), t.Clock.Millis())
+			c.MinNextStampMS = min(cmp.Or(c.MinNextStampMS, t.Clock.Millis()), t.Clock.Millis())
 		}
 	}
 	for _, k := range r.History {
 		c.lastViewCounter = max(c.lastViewCounter, k.Counter)
 	}
 	if c.OlderRelease {
-		c.Running = true
-		c.Numbers = c.Names
+		c.HasCommittedView = true
+		c.NamesByNumber = c.NamespaceNames
 	} else {
 		c.Settings = *r.Settings
 	}
@@ -121,17 +121,17 @@ func assignNamespaceNumbers(members []Member) []string {
 	numbers := make([]string, wire.MaxNamespaces)
 	live := map[string]bool{}
 	for i := range members {
-		for at, name := range members[i].Numbers {
+		for at, name := range members[i].NamesByNumber {
 			if numbers[at] == "" && !slices.Contains(numbers, name) {
 				numbers[at] = name
 			}
 		}
-		for _, name := range members[i].Names {
+		for _, name := range members[i].NamespaceNames {
 			live[name] = true
 		}
 	}
 	for i := range members {
-		for _, name := range members[i].Names {
+		for _, name := range members[i].NamespaceNames {
 			if slices.Contains(numbers, name) {
 				continue
 			}

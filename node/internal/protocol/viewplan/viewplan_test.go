@@ -19,7 +19,7 @@ func reportOf(s *partition.Settings, names ...string) *partition.MemberReport {
 	for _, name := range names {
 		x := partition.NamespaceReport{Name: strings.TrimSuffix(name, "!"), RF: 2}
 		if x.Name != name {
-			x.Standing = &roster.VoterState{DataDirID: 7}
+			x.VoterState = &roster.VoterState{DataDirID: 7}
 		}
 		r.Namespaces = append(r.Namespaces, x)
 	}
@@ -33,11 +33,11 @@ func planFor(reports ...*partition.MemberReport) *Cluster {
 		c.View.Members = append(c.View.Members, cluster.Member{Node: cluster.NodeID(len(reports) - i), Inc: 1})
 		c.Payloads = append(c.Payloads, r.Append(nil))
 	}
-	return Compute(c, Config{MaxAbsence: partition.MaxAbsence, ClockTolerance: wallclock.DefaultTolerance, Table: partition.NewTable})
+	return Compute(c, Config{MaxAbsence: partition.MaxAbsence, ClockTolerance: wallclock.DefaultTolerance, NewTable: partition.NewTable})
 }
 
 func TestUnsafeDifferencesStopTheNodeThatCameLast(t *testing.T) {
-	joining, running := &partition.Settings{}, &partition.Settings{Running: true}
+	joining, running := &partition.Settings{}, &partition.Settings{HasCommittedView: true}
 	// The first two members are compared. stops lists those of them that stop.
 	f := func(why string, stops []int, reports ...*partition.MemberReport) {
 		t.Helper()
@@ -56,42 +56,42 @@ func TestUnsafeDifferencesStopTheNodeThatCameLast(t *testing.T) {
 	f("", nil, reportOf(joining, "archive"), reportOf(running, "default"))
 	f("", nil, reportOf(joining, "default"), reportOf(nil, "default"))
 	f("", nil, reportOf(joining, "default", "extra!"), reportOf(nil, "default"))
-	f("", nil, reportOf(&partition.Settings{Cluster: 1}, "default"), reportOf(running, "default"))
+	f("", nil, reportOf(&partition.Settings{ClusterNumber: 1}, "default"), reportOf(running, "default"))
 
 	const upgrade = "upgrade all nodes before adding or removing a namespace"
 	f(upgrade, []int{0}, reportOf(joining, "archive", "default"), reportOf(nil, "default"))
 	f(upgrade, []int{0}, reportOf(joining, "default"), reportOf(nil, "default", "extra"))
 	f(upgrade, []int{0}, reportOf(joining, "archive", "default"), reportOf(nil, "default"),
 		reportOf(running, "default"), reportOf(running, "default"))
-	f(upgrade, []int{0}, reportOf(&partition.Settings{Running: true, Empty: true}, "archive", "default"), reportOf(nil, "default"))
+	f(upgrade, []int{0}, reportOf(&partition.Settings{HasCommittedView: true, Empty: true}, "archive", "default"), reportOf(nil, "default"))
 	f(upgrade, nil, reportOf(running, "archive", "default"), reportOf(nil, "default")) // the older node is excluded
 
 	f("consistency strong here and available on node1", []int{0}, reportOf(joining, "bank!"), reportOf(running, "bank"))
 	f("consistency strong here and available on node1", []int{1}, reportOf(running, "bank!"), reportOf(joining, "bank"))
 	f("consistency strong here", []int{0}, reportOf(joining, "bank!"), reportOf(joining, "bank"), reportOf(joining, "bank"))
 	f("cluster-number is 1 here and 2 on node1", []int{1},
-		reportOf(&partition.Settings{Cluster: 1}, "a"), reportOf(&partition.Settings{Cluster: 2}, "a"))
+		reportOf(&partition.Settings{ClusterNumber: 1}, "a"), reportOf(&partition.Settings{ClusterNumber: 2}, "a"))
 }
 
 func TestOnlyMembersThatHaveANamespaceHoldIt(t *testing.T) {
 	s := &partition.Settings{}
 	m := planFor(reportOf(s, "default"), reportOf(s, "archive", "default"),
-		reportOf(&partition.Settings{Removed: []string{"archive"}}, "default"))
-	archive, def := m.Spaces["archive"], m.Spaces["default"]
+		reportOf(&partition.Settings{RemovedNamespaces: []string{"archive"}}, "default"))
+	archive, def := m.Namespaces["archive"], m.Namespaces["default"]
 	if len(archive.View.Members) != 1 || archive.View.Members[0].Node != 2 ||
-		!slices.Equal(archive.MembersWithout, []cluster.NodeID{3, 1}) || !archive.Removing {
-		t.Errorf("archive is on %v, missing on %v, being removed: %v", archive.View, archive.MembersWithout, archive.Removing)
+		!slices.Equal(archive.MembersWithoutNamespace, []cluster.NodeID{3, 1}) || !archive.BeingRemoved {
+		t.Errorf("archive is on %v, missing on %v, being removed: %v", archive.View, archive.MembersWithoutNamespace, archive.BeingRemoved)
 	}
-	if !slices.Equal(def.IDs, []uint8{0, 1, 0}) || len(def.MembersWithout) > 0 || def.Removing {
-		t.Errorf("default has the ids %v, is missing on %v, being removed: %v", def.IDs, def.MembersWithout, def.Removing)
+	if !slices.Equal(def.IDs, []uint8{0, 1, 0}) || len(def.MembersWithoutNamespace) > 0 || def.BeingRemoved {
+		t.Errorf("default has the ids %v, is missing on %v, being removed: %v", def.IDs, def.MembersWithoutNamespace, def.BeingRemoved)
 	}
 }
 
 func TestNamespacesKeepTheirNumbers(t *testing.T) {
 	member := func(counter uint64, numbers, names string) Member {
 		return Member{
-			Settings:        partition.Settings{Numbers: strings.Fields(numbers)},
-			Names:           strings.Fields(names),
+			Settings:        partition.Settings{NamesByNumber: strings.Fields(numbers)},
+			NamespaceNames:  strings.Fields(names),
 			lastViewCounter: counter,
 		}
 	}
@@ -120,7 +120,7 @@ func TestAMemberWithoutADeviceGetsNoReplicasIfAllMembersAgree(t *testing.T) {
 	}
 	f := func(m *Cluster, name string, want ...int) {
 		t.Helper()
-		if got := m.Spaces[name].Table.Balance().Copies; !slices.Equal(got, want) {
+		if got := m.Namespaces[name].Table.Balance().Replicas; !slices.Equal(got, want) {
 			t.Errorf("replicas of namespace %s by member = %v, want %v", name, got, want)
 		}
 	}
@@ -140,7 +140,7 @@ func TestPartitionsAreRevivedOnlyIfAMemberCanStoreThem(t *testing.T) {
 		t.Helper()
 		r := reportOf(&partition.Settings{Absences: &partition.Absences{}, ReportsDevices: true, WithoutDevice: failed}, "a")
 		r.Namespaces[0].Revive = requested
-		if got := planFor(r).Spaces["a"].Plan.Revive; got != want {
+		if got := planFor(r).Namespaces["a"].Plan.Revive; got != want {
 			t.Errorf("requested = %v, without a device for %v: revive = %v, want %v", requested, failed, got, want)
 		}
 	}

@@ -35,7 +35,7 @@ func (c *Core) provenSpan(now cluster.Instant) time.Duration {
 	if c.startedEmpty {
 		return 0
 	}
-	if age := now.Sub(c.provenFrom); age < Probation {
+	if age := now.Sub(c.provenFrom); age < ProbationPeriod {
 		return age
 	}
 	return unlimitedSpan
@@ -53,13 +53,13 @@ func (c *Core) advanceSafeTime(now cluster.Instant, in *Input) {
 		c.safeTimeOffsetMS = c.nodeTimeOffsetMS - e.maxLeadOverSafeTime.Milliseconds()
 		c.startedEmpty = false
 	}
-	if !c.verdict.Serves() {
+	if !c.verdict.AllowsServing() {
 		return
 	}
-	if reach, ok := c.proveNodeTime(now, in.Member, e.provenSpan); ok {
+	if reach, ok := c.proveNodeTime(now, in.HasCommittedView, e.provenSpan); ok {
 		c.safeTimeOffsetMS = c.nodeTimeOffsetMS
 		c.startedEmpty = false
-		c.provenFrom = now.Add(-min(reach, Probation))
+		c.provenFrom = now.Add(-min(reach, ProbationPeriod))
 	}
 }
 
@@ -95,11 +95,11 @@ func (c *Core) collectEvidence(now cluster.Instant, in *Input) (e peerEvidence) 
 		e.contradicted = e.contradicted || doubts(p.NodeMS) || doubts(p.MachineMS)
 		switch {
 		case !c.withinTolerance(nodeMS, p.NodeMS):
-		case p.GapMS > 0:
-			e.maxLeadOverSafeTime = max(e.maxLeadOverSafeTime, durationFromMS(p.GapMS))
-		case p.Standing != wire.ClockConfirmed:
-		case p.AgeMS > 0:
-			e.provenSpan = max(e.provenSpan, durationFromMS(p.AgeMS))
+		case p.SafeTimeLagMS > 0:
+			e.maxLeadOverSafeTime = max(e.maxLeadOverSafeTime, durationFromMS(p.SafeTimeLagMS))
+		case p.Status != wire.ClockConfirmed:
+		case p.SinceEmptyStartMS > 0:
+			e.provenSpan = max(e.provenSpan, durationFromMS(p.SinceEmptyStartMS))
 		default:
 			e.provenSpan = unlimitedSpan
 		}
@@ -123,5 +123,5 @@ func (c *Core) isProvenWithoutPeers(now cluster.Instant, member bool) bool {
 	case confirmed && t.agree == 0: // an isolated node cannot prove a step
 		return false
 	}
-	return c.startedEmpty && member || now.Sub(max(c.stableSince, c.contradictedAt)) >= Probation
+	return c.startedEmpty && member || now.Sub(max(c.stableSince, c.contradictedAt)) >= ProbationPeriod
 }

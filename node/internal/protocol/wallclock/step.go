@@ -27,7 +27,7 @@ func (c *Core) followMachineClock(now cluster.Instant, in *Input) {
 		c.stableSince = now
 		c.stepCount++
 		c.peerStampAgreed = false
-		if c.verdict.Serves() {
+		if c.verdict.AllowsServing() {
 			c.safeTimeOffsetMS = min(c.safeTimeOffsetMS, c.nodeTimeOffsetMS+diffMS)
 		} else if c.verdict == Outvoted {
 			c.verdict = Disputed // the peers voted on the time before the step
@@ -41,11 +41,11 @@ func (c *Core) followMachineClock(now cluster.Instant, in *Input) {
 //
 // A node that is out of service follows every step. A serving node never follows a step that only a minority
 // of the machines have made. It follows at once if a trusted peer has done so, or if all machines agree and the
-// step is harmless. Otherwise it waits for Probation.
+// step is harmless. Otherwise it waits for ProbationPeriod.
 func (c *Core) acceptsStep(now cluster.Instant, in *Input, m machineTimeTally) bool {
-	lasted := now.Sub(c.pendingStepSince) >= Probation
+	lasted := now.Sub(c.pendingStepSince) >= ProbationPeriod
 	switch {
-	case !c.verdict.Serves() || lasted && planted.Is(planted.ClockNotCompared):
+	case !c.verdict.AllowsServing() || lasted && planted.Is(planted.ClockNotCompared):
 		return true
 	case len(in.Peers) == 0 && c.verdict == Confirmed: // the nodes that confirmed the time are gone
 		return lasted && !c.peerDisputedStep
@@ -63,8 +63,8 @@ func (c *Core) acceptsStep(now cluster.Instant, in *Input, m machineTimeTally) b
 // NTP has corrected the clock with which it booted.
 func (c *Core) isStepHarmless(now cluster.Instant, machineMS int64) bool {
 	suspended := c.pendingStep > 0 && c.pendingStep <= maxSuspension
-	rewound := durationFromMS(c.cfg.StoredMS+instantToMS(now)-machineMS) > c.cfg.Tolerance
-	return suspended || now.Sub(c.stableSince) < Probation && !rewound
+	rewound := durationFromMS(c.cfg.StoredFloorMS+instantToMS(now)-machineMS) > c.cfg.Tolerance
+	return suspended || now.Sub(c.stableSince) < ProbationPeriod && !rewound
 }
 
 // machineTimeTally is the peers' vote on this node's machine time.
@@ -87,7 +87,7 @@ func (c *Core) tallyMachineTimeVotes(now cluster.Instant, in *Input) (m machineT
 			m.agree++
 			if c.withinTolerance(in.MachineMS, p.NodeMS) && !c.withinTolerance(c.NowMS(now), p.NodeMS) {
 				m.peerAcceptedStep = true
-				m.confirmedPeerAcceptedStep = m.confirmedPeerAcceptedStep || p.Standing == wire.ClockConfirmed
+				m.confirmedPeerAcceptedStep = m.confirmedPeerAcceptedStep || p.Status == wire.ClockConfirmed
 			}
 		}
 	}

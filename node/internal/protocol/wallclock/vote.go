@@ -31,7 +31,7 @@ type nodeTimeTally struct {
 
 // canVote reports whether the peer's clock counts in a vote.
 func (p *Peer) canVote() bool {
-	return !p.Pending && p.Standing != wire.ClockUnknown && p.Standing != wire.ClockAbstains
+	return !p.ReadingPending && p.Status != wire.ClockUnknown && p.Status != wire.ClockKnownWrong
 }
 
 // tallyNodeTimeVotes compares the peers' clocks with the node time.
@@ -43,16 +43,16 @@ func (c *Core) tallyNodeTimeVotes(nodeMS int64, peers []Peer) (t nodeTimeTally) 
 	offsets := make([]time.Duration, 0, len(peers))
 	for i := range peers {
 		p := &peers[i]
-		if p.Pending {
+		if p.ReadingPending {
 			t.pendingPeers++
-			t.awaitsConfirmedPeer = t.awaitsConfirmedPeer || p.Standing == wire.ClockConfirmed
-		} else if p.Standing == wire.ClockUnknown {
+			t.awaitsConfirmedPeer = t.awaitsConfirmedPeer || p.Status == wire.ClockConfirmed
+		} else if p.Status == wire.ClockUnknown {
 			t.clocklessPeers++
 		}
 		if !p.canVote() {
 			continue
 		}
-		offset, confirmed := durationFromMS(nodeMS-p.NodeMS), p.Standing == wire.ClockConfirmed
+		offset, confirmed := durationFromMS(nodeMS-p.NodeMS), p.Status == wire.ClockConfirmed
 		offsets = append(offsets, offset)
 		// When all machine clocks have stepped, the nodes accept the step one after another.
 		follows := confirmed && c.verdict == Confirmed && durationFromMS(nodeMS-p.MachineMS).Abs() <= tolerance
@@ -65,7 +65,7 @@ func (c *Core) tallyNodeTimeVotes(nodeMS int64, peers []Peer) (t nodeTimeTally) 
 			continue
 		}
 		t.disagree++
-		t.servingPeerDisagrees = t.servingPeerDisagrees || p.Member && !p.Withdrawn()
+		t.servingPeerDisagrees = t.servingPeerDisagrees || p.HasCommittedView && !p.Withdrawn()
 		if confirmed {
 			t.confirmedVoteMargin--
 			t.laterPeerDisagrees = t.laterPeerDisagrees || offset < 0
@@ -95,17 +95,17 @@ func (c *Core) decideVerdict(now cluster.Instant, in *Input) Verdict {
 		return Confirmed
 	case confirmed < 0:
 		return Outvoted
-	case rewound && !t.activePeerAgrees && now.Sub(c.stableSince) < Probation:
+	case rewound && !t.activePeerAgrees && now.Sub(c.stableSince) < ProbationPeriod:
 		return Rewound
 	case all < 0:
 		return Outvoted
 	case all == 0:
-		return c.breakTie(in.Member)
+		return c.breakTie(in.HasCommittedView)
 	case c.hasMajority(now):
 		return Confirmed
 	case c.verdict == Outvoted || c.verdict == Confirmed:
 		return c.verdict // an earlier vote stays valid when the voters become unreachable
-	case t.pendingPeers > 0 && (!in.Member || !c.verdict.Serves()):
+	case t.pendingPeers > 0 && (!in.HasCommittedView || !c.verdict.AllowsServing()):
 		return Comparing
 	}
 	return Unconfirmed
@@ -116,7 +116,7 @@ func (c *Core) decideVerdict(now cluster.Instant, in *Input) Verdict {
 func (c *Core) hasMajority(now cluster.Instant) bool {
 	t := &c.tally
 	voters := 1 + t.agree + t.disagree
-	nodes := max(c.cfg.Nodes, voters+t.pendingPeers)
+	nodes := max(c.cfg.LastClusterSize, voters+t.pendingPeers)
 	listened := voters == nodes || now.Sub(c.startedAt) >= peerClockWait
 	return t.agree > 0 && 2*(1+t.agree) > nodes && listened && !t.awaitsConfirmedPeer
 }

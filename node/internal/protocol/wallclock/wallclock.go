@@ -10,7 +10,7 @@
 //
 // Invariant: only the safe time decides whether a record is old enough to be removed, and a node whose node
 // time disagrees with the other nodes is withdrawn from service. So one wrong clock never removes a record,
-// and neither does any number of wrong clocks that are corrected within Probation.
+// and neither does any number of wrong clocks that are corrected within ProbationPeriod.
 //
 // Start reading at Core.Check, then step.go, vote.go and safe.go.
 package wallclock
@@ -34,9 +34,9 @@ const (
 	// driftLimit is the largest change of the machine clock that counts as drift rather than a step. NTP
 	// slews far less between two checks.
 	driftLimit = 2 * time.Second
-	// Probation is how long the node time must stay stable before it is trusted without other evidence. NTP
+	// ProbationPeriod is how long the node time must stay stable before it is trusted without other evidence. NTP
 	// or an operator corrects a wrong clock sooner.
-	Probation = 10 * time.Minute
+	ProbationPeriod = 10 * time.Minute
 	// maxSuspension is the largest forward step that is attributed to a suspension of the machines.
 	maxSuspension = 7 * 24 * time.Hour
 	// peerClockWait is how long a node waits for the clocks of all other nodes before a majority is enough.
@@ -63,38 +63,38 @@ func (v Verdict) String() string {
 	return [...]string{"unconfirmed", "confirmed", "comparing", "disputed", "outvoted", "rewound"}[v]
 }
 
-// Serves reports whether a node with this verdict may be a member of a view.
-func (v Verdict) Serves() bool { return v <= Confirmed }
+// AllowsServing reports whether a node with this verdict may be a member of a view.
+func (v Verdict) AllowsServing() bool { return v <= Confirmed }
 
 // Config holds the settings and the stored state with which a Core starts.
 type Config struct {
-	// StoredMS is the lower bound of the true time that an earlier process stored, or zero; see FloorMS.
-	StoredMS int64
-	// Nodes is the size of the cluster before the node stopped, or zero.
-	Nodes int
-	// Empty means that the node starts without records, so a wrong clock cannot make it remove older
+	// StoredFloorMS is the lower bound of the true time that an earlier process stored, or zero; see FloorMS.
+	StoredFloorMS int64
+	// LastClusterSize is the size of the cluster before the node stopped, or zero.
+	LastClusterSize int
+	// StartsEmpty means that the node starts without records, so a wrong clock cannot make it remove older
 	// records.
-	Empty bool
+	StartsEmpty bool
 	// Tolerance is the largest offset at which two clocks count as agreeing; zero means DefaultTolerance.
 	Tolerance time.Duration
 }
 
 // Input holds the clock readings that one call of Check evaluates.
 type Input struct {
-	MachineMS int64  // the machine time, in milliseconds since the Unix epoch
-	Member    bool   // this process has committed a view
-	Peers     []Peer // all nodes whose heartbeats arrive
+	MachineMS        int64  // the machine time, in milliseconds since the Unix epoch
+	HasCommittedView bool   // this process has committed a view
+	Peers            []Peer // all nodes whose heartbeats arrive
 }
 
 // Peer is the clock of another node at the moment of a Check.
 type Peer struct {
 	// Clock is the zero value if the peer runs a release that reports no clock.
 	wire.Clock
-	// Member means that the peer has committed a view.
-	Member bool
-	// Pending means that the peer's clock seemed behind in all its heartbeats so far, but these
+	// HasCommittedView means that the peer has committed a view.
+	HasCommittedView bool
+	// ReadingPending means that the peer's clock seemed behind in all its heartbeats so far, but these
 	// may have been delayed.
-	Pending bool
+	ReadingPending bool
 }
 
 // Times converts the monotonic clock to the node time and the safe time. A copy is valid until the
@@ -140,7 +140,7 @@ type Core struct {
 
 // New returns a Core whose node time is the machine time. Its safe time is zero until Start.
 func New(now cluster.Instant, machineMS int64) *Core {
-	c := &Core{startedAt: now, stableSince: now, provenFrom: now.Add(-Probation)}
+	c := &Core{startedAt: now, stableSince: now, provenFrom: now.Add(-ProbationPeriod)}
 	c.nodeTimeOffsetMS = machineMS - instantToMS(now)
 	return c
 }
@@ -148,13 +148,13 @@ func New(now cluster.Instant, machineMS int64) *Core {
 // Start supplies the settings, and the state that an earlier process has stored. Call it once, before Check.
 func (c *Core) Start(cfg Config) {
 	cfg.Tolerance = cmp.Or(cfg.Tolerance, DefaultTolerance)
-	if cfg.Empty {
-		cfg.StoredMS = 0
+	if cfg.StartsEmpty {
+		cfg.StoredFloorMS = 0
 	}
 	c.cfg = cfg
 	c.tolerance = cfg.Tolerance
-	c.startedEmpty = cfg.Empty
-	c.safeTimeOffsetMS = cfg.StoredMS
+	c.startedEmpty = cfg.StartsEmpty
+	c.safeTimeOffsetMS = cfg.StoredFloorMS
 }
 
 func instantToMS(t cluster.Instant) int64 { return time.Duration(t).Milliseconds() }
@@ -179,13 +179,13 @@ func (t *Times) SafeMS(now cluster.Instant) int64 {
 // reading that may be wrong.
 func (t *Times) FloorMS(now cluster.Instant) int64 { return t.safeTimeOffsetMS + instantToMS(now) }
 
-// IsProven reports whether the safe time has caught up with the node time, so that no stamp needs to
-// be checked with Agrees.
-func (t *Times) IsProven() bool { return t.safeTimeOffsetMS == t.nodeTimeOffsetMS }
+// IsNodeTimeTrusted reports whether the safe time has caught up with the node time, so that no stamp needs to
+// be checked with AgreesWithStamp.
+func (t *Times) IsNodeTimeTrusted() bool { return t.safeTimeOffsetMS == t.nodeTimeOffsetMS }
 
-// Agrees reports whether the stamp of a record that another node has just written agrees with the
+// AgreesWithStamp reports whether the stamp of a record that another node has just written agrees with the
 // node time. If so, the caller passes t to Core.NoteAgreement before the next Check.
-func (t *Times) Agrees(now cluster.Instant, stampMS int64) bool {
+func (t *Times) AgreesWithStamp(now cluster.Instant, stampMS int64) bool {
 	return durationFromMS(stampMS-t.NowMS(now)).Abs() <= t.tolerance
 }
 
@@ -205,7 +205,7 @@ func (c *Core) Check(now cluster.Instant, in Input) {
 	if planted.Is(planted.ClockNotCompared) {
 		c.verdict = Unconfirmed
 	}
-	if c.verdict.Serves() && !before.Serves() {
+	if c.verdict.AllowsServing() && !before.AllowsServing() {
 		c.stableSince = now
 	}
 	c.advanceSafeTime(now, &in)
@@ -213,22 +213,22 @@ func (c *Core) Check(now cluster.Instant, in Input) {
 
 // Report returns the clock that heartbeats carry at the given moment.
 func (c *Core) Report(now cluster.Instant) wire.Clock {
-	r := wire.Clock{Standing: wire.ClockWithdrawn, NodeMS: c.NowMS(now)}
+	r := wire.Clock{Status: wire.ClockWithdrawn, NodeMS: c.NowMS(now)}
 	r.MachineMS = r.NodeMS + c.pendingStep.Milliseconds()
 	switch {
 	case c.startedEmpty:
 	case c.leadOverSafeTime() > 0:
-		r.GapMS = c.leadOverSafeTime().Milliseconds()
+		r.SafeTimeLagMS = c.leadOverSafeTime().Milliseconds()
 	case c.provenSpan(now) != unlimitedSpan:
-		r.AgeMS = max(c.provenSpan(now).Milliseconds(), 1)
+		r.SinceEmptyStartMS = max(c.provenSpan(now).Milliseconds(), 1)
 	}
 	switch c.verdict {
 	case Unconfirmed:
-		r.Standing = wire.ClockUnconfirmed
+		r.Status = wire.ClockUnconfirmed
 	case Confirmed:
-		r.Standing = wire.ClockConfirmed
+		r.Status = wire.ClockConfirmed
 	case Rewound:
-		r.Standing = wire.ClockAbstains
+		r.Status = wire.ClockKnownWrong
 	}
 	return r
 }
@@ -240,15 +240,15 @@ type State struct {
 	Offset time.Duration
 	// Agree and Disagree count the peers whose clocks were compared.
 	Agree, Disagree int
-	// Step is the machine time minus the node time while a step is ignored; else zero.
-	Step time.Duration
-	// Lead is the node time minus the lower bound of the true time. If it is positive, the removal
+	// IgnoredStep is the machine time minus the node time while a step is ignored; else zero.
+	IgnoredStep time.Duration
+	// LeadOverSafeTime is the node time minus the lower bound of the true time. If it is positive, the removal
 	// of expired records lags by that much. It is negative if the verdict is Rewound.
-	Lead time.Duration
+	LeadOverSafeTime time.Duration
 }
 
 // State returns the result of the last Check.
 func (c *Core) State() State {
 	return State{Verdict: c.verdict, Offset: c.tally.medianOffset, Agree: c.tally.agree, Disagree: c.tally.disagree,
-		Step: c.pendingStep, Lead: c.leadOverSafeTime()}
+		IgnoredStep: c.pendingStep, LeadOverSafeTime: c.leadOverSafeTime()}
 }

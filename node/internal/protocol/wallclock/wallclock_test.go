@@ -29,7 +29,7 @@ func boot(now cluster.Instant, off time.Duration, cfg Config) *machine {
 }
 
 func (m *machine) check(now cluster.Instant, peers ...Peer) {
-	m.Check(now, Input{MachineMS: trueMS(now) + m.off.Milliseconds(), Member: true, Peers: peers})
+	m.Check(now, Input{MachineMS: trueMS(now) + m.off.Milliseconds(), HasCommittedView: true, Peers: peers})
 }
 
 // offBy is the node time minus the true time.
@@ -38,7 +38,7 @@ func (m *machine) offBy(now cluster.Instant) time.Duration {
 }
 
 func TestASingleNodeFollowsAStepBeforeItRemovesRecordsByIt(t *testing.T) {
-	m, now := boot(0, 0, Config{Empty: true}), cluster.Instant(0)
+	m, now := boot(0, 0, Config{StartsEmpty: true}), cluster.Instant(0)
 	f := func(after, off, wantNode, wantSafe time.Duration) {
 		t.Helper()
 		now, m.off = now.Add(after), off
@@ -47,26 +47,26 @@ func TestASingleNodeFollowsAStepBeforeItRemovesRecordsByIt(t *testing.T) {
 			t.Errorf("at %v the node time is off by %v and the safe time by %v, want %v and %v", now, m.offBy(now), safe, wantNode, wantSafe)
 		}
 	}
-	f(Probation, time.Second, time.Second, time.Second) // drift
-	f(time.Second, 30*day, time.Second, time.Second)    // too long for a suspension
+	f(ProbationPeriod, time.Second, time.Second, time.Second) // drift
+	f(time.Second, 30*day, time.Second, time.Second)          // too long for a suspension
 	f(time.Second, 0, 0, 0)
 	f(time.Second, -time.Hour, 0, 0)
-	f(Probation-time.Second, 40*day, 0, 0) // another step starts the wait again
-	f(Probation-time.Second, 40*day, 0, 0)
+	f(ProbationPeriod-time.Second, 40*day, 0, 0) // another step starts the wait again
+	f(ProbationPeriod-time.Second, 40*day, 0, 0)
 	f(time.Second, 40*day, 40*day, 0)
-	f(Probation-time.Second, 40*day, 40*day, 0)
+	f(ProbationPeriod-time.Second, 40*day, 40*day, 0)
 	f(time.Second, 40*day, 40*day, 40*day)
 	f(time.Second, 41*day, 41*day, 40*day) // a suspension
-	f(Probation-time.Second, 40*day, 40*day, 40*day)
+	f(ProbationPeriod-time.Second, 40*day, 40*day, 40*day)
 }
 
 func TestANodeWhosePeersAreGoneFollowsAStepButNeverProvesIt(t *testing.T) {
-	all := []*machine{boot(0, 0, Config{Empty: true}), boot(0, 0, Config{Empty: true})}
+	all := []*machine{boot(0, 0, Config{StartsEmpty: true}), boot(0, 0, Config{StartsEmpty: true})}
 	m, now := all[0], cluster.Instant(time.Hour)
 	exchange(now, all, rand.New(rand.NewPCG(1, 0)))
 	m.off = day
 	for _, want := range []time.Duration{0, day, day, day} {
-		now = now.Add(Probation)
+		now = now.Add(ProbationPeriod)
 		if m.check(now); m.offBy(now) != want || m.SafeMS(now) != trueMS(now) {
 			t.Errorf("at %v the node time is off by %v, want %v and an unchanged safe time: %+v", now, m.offBy(now), want, m.State())
 		}
@@ -75,8 +75,8 @@ func TestANodeWhosePeersAreGoneFollowsAStepButNeverProvesIt(t *testing.T) {
 
 func TestAnEmptyNodeDoesNotProveTheTimeOfANodeWithRecords(t *testing.T) {
 	for seed := range uint64(8) {
-		stored := Config{StoredMS: epochMS, Nodes: 3}
-		all := []*machine{boot(0, day, stored), boot(0, day, Config{Empty: true}), boot(0, day, Config{Empty: true})}
+		stored := Config{StoredFloorMS: epochMS, LastClusterSize: 3}
+		all := []*machine{boot(0, day, stored), boot(0, day, Config{StartsEmpty: true}), boot(0, day, Config{StartsEmpty: true})}
 		r := rand.New(rand.NewPCG(seed, 0))
 		for range 4 {
 			exchange(0, all, r)
@@ -95,7 +95,7 @@ func TestANewClusterDoesNotProveTheTimeBeforeItsStart(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		var all []*machine
 		for range 1 + seed%3 {
-			all = append(all, boot(0, day, Config{Empty: true}))
+			all = append(all, boot(0, day, Config{StartsEmpty: true}))
 		}
 		exchange(0, all, r)
 		now := cluster.Instant(time.Minute)
@@ -103,7 +103,7 @@ func TestANewClusterDoesNotProveTheTimeBeforeItsStart(t *testing.T) {
 		if got, want := all[0].SafeMS(now), all[0].NowMS(now); got != want {
 			t.Fatalf("seed %d: a new cluster has the safe time %d, want its node time %d", seed, got, want)
 		}
-		all = append(all, boot(now, day, Config{StoredMS: epochMS, Nodes: 3}))
+		all = append(all, boot(now, day, Config{StoredFloorMS: epochMS, LastClusterSize: 3}))
 		for range 4 {
 			exchange(now, all, r)
 		}
@@ -112,11 +112,11 @@ func TestANewClusterDoesNotProveTheTimeBeforeItsStart(t *testing.T) {
 				t.Errorf("seed %d: node %d has %+v, want a confirmed time that is unproven", seed, i, m.State())
 			}
 		}
-		now = now.Add(Probation)
+		now = now.Add(ProbationPeriod)
 		exchange(now, all, r)
 		exchange(now, all, r)
 		for i, m := range all {
-			if m.State().Lead != 0 {
+			if m.State().LeadOverSafeTime != 0 {
 				t.Errorf("seed %d: node %d has %+v after the probation, want a proven time", seed, i, m.State())
 			}
 		}
@@ -126,17 +126,18 @@ func TestANewClusterDoesNotProveTheTimeBeforeItsStart(t *testing.T) {
 func TestANewClusterProvesADowntimeSinceItsStart(t *testing.T) {
 	for seed := range uint64(16) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		all := []*machine{boot(0, 0, Config{Empty: true}), boot(0, 0, Config{Empty: true}), boot(0, 0, Config{Empty: true})}
+		all := []*machine{boot(0, 0, Config{StartsEmpty: true}), boot(0, 0, Config{StartsEmpty: true}),
+			boot(0, 0, Config{StartsEmpty: true})}
 		exchange(0, all, r)
 		now := cluster.Instant(5 * time.Minute)
 		exchange(now, all, r)
-		all[0] = boot(now, 0, Config{StoredMS: epochMS, Nodes: 3})
-		all = append(all, boot(now, 0, Config{Empty: true}))
+		all[0] = boot(now, 0, Config{StoredFloorMS: epochMS, LastClusterSize: 3})
+		all = append(all, boot(now, 0, Config{StartsEmpty: true}))
 		for range 4 {
 			exchange(now, all, r)
 		}
 		for i, m := range all {
-			if m.State().Lead != 0 {
+			if m.State().LeadOverSafeTime != 0 {
 				t.Errorf("seed %d: node %d has %+v, want a proven time", seed, i, m.State())
 			}
 		}
@@ -144,11 +145,11 @@ func TestANewClusterProvesADowntimeSinceItsStart(t *testing.T) {
 }
 
 func TestAStoredTimeThatWasWrongIsGivenUp(t *testing.T) {
-	m := boot(0, 0, Config{StoredMS: epochMS + day.Milliseconds()})
+	m := boot(0, 0, Config{StoredFloorMS: epochMS + day.Milliseconds()})
 	if m.check(0); m.State().Verdict != Rewound {
 		t.Errorf("verdict %v, want rewound", m.State().Verdict)
 	}
-	now := cluster.Instant(Probation)
+	now := cluster.Instant(ProbationPeriod)
 	if m.check(now); m.State().Verdict != Unconfirmed || m.FloorMS(now) != trueMS(now) {
 		t.Errorf("after the probation: %+v, want an unconfirmed clock that replaces the stored time", m.State())
 	}
@@ -156,12 +157,12 @@ func TestAStoredTimeThatWasWrongIsGivenUp(t *testing.T) {
 
 func TestAmongOlderReleasesOnlyAStampMakesTheTimeTrusted(t *testing.T) {
 	for _, off := range []time.Duration{0, 2 * day} {
-		m, older := boot(0, off, Config{Nodes: 3, Empty: true}), Peer{Member: true}
+		m, older := boot(0, off, Config{LastClusterSize: 3, StartsEmpty: true}), Peer{HasCommittedView: true}
 		now := cluster.Instant(time.Hour)
-		if m.check(now, older, older); !m.State().Verdict.Serves() || m.SafeMS(now) >= epochMS {
+		if m.check(now, older, older); !m.State().Verdict.AllowsServing() || m.SafeMS(now) >= epochMS {
 			t.Errorf("off by %v: %+v, want a node that serves and removes nothing", off, m.State())
 		}
-		if !m.IsProven() && m.Agrees(now, trueMS(now)) {
+		if !m.IsNodeTimeTrusted() && m.AgreesWithStamp(now, trueMS(now)) {
 			m.NoteAgreement(&m.Times)
 		}
 		if m.check(now, older, older); (m.SafeMS(now) >= epochMS) != (off == 0) {
@@ -178,22 +179,22 @@ func TestAMinorityOfWrongClocksNeverAdvancesTheSafeTime(t *testing.T) {
 		all := make([]*machine, 3+r.IntN(5))
 		wrong := (len(all) - 1) / 2
 		for i := range all {
-			all[i] = boot(0, 0, Config{StoredMS: epochMS, Nodes: len(all)})
+			all[i] = boot(0, 0, Config{StoredFloorMS: epochMS, LastClusterSize: len(all)})
 		}
-		for now := cluster.Instant(0); now < cluster.Instant(day); now = now.Add(time.Duration(r.Int64N(int64(2 * Probation)))) {
+		for now := cluster.Instant(0); now < cluster.Instant(day); now = now.Add(time.Duration(r.Int64N(int64(2 * ProbationPeriod)))) {
 			for i, m := range all {
 				if i < wrong && r.IntN(3) == 0 {
 					m.off = errors[r.IntN(len(errors))]
 				}
 				if r.IntN(4) == 0 {
-					all[i] = boot(now, m.off, Config{StoredMS: m.FloorMS(now) - instantToMS(now), Nodes: len(all)})
+					all[i] = boot(now, m.off, Config{StoredFloorMS: m.FloorMS(now) - instantToMS(now), LastClusterSize: len(all)})
 				}
 			}
 			for range 4 {
 				exchange(now, all, r)
 			}
 			for i, m := range all {
-				serves, right := m.State().Verdict.Serves(), m.offBy(now) == 0
+				serves, right := m.State().Verdict.AllowsServing(), m.offBy(now) == 0
 				if m.SafeMS(now) > trueMS(now) || serves != right || i >= wrong && !serves {
 					t.Fatalf("seed %d at %v: node %d of %d is off by %v: %+v", seed, now, i, len(all), m.offBy(now), m.State())
 				}
@@ -208,7 +209,7 @@ func exchange(now cluster.Instant, all []*machine, r *rand.Rand) {
 		var peers []Peer
 		for j, o := range all {
 			if c := o.Report(now); j != i {
-				peers = append(peers, Peer{Clock: c, Member: c.Standing == wire.ClockConfirmed})
+				peers = append(peers, Peer{Clock: c, HasCommittedView: c.Status == wire.ClockConfirmed})
 			}
 		}
 		all[i].check(now, peers...)

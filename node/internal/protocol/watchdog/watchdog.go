@@ -1,11 +1,11 @@
 // Package watchdog decides when a connection hangs. It is a state machine without I/O: package
 // transport runs it for each connection, and the simulator for the connections that it breaks.
 //
-// An endpoint that has received data sends something back within one Interval, if only a keepalive. A connection is
+// An endpoint that has received data sends something back within one TickInterval, if only a keepalive. A connection is
 // therefore stalled if an endpoint has sent data and receives nothing. That alone does not tell a broken connection
 // from a slow peer or network, so the caller then probes the peer with a handshake.
 //
-// Invariant: before Limit, a connection is replaced only if a handshake has succeeded during the
+// Invariant: before MaxSilence, a connection is replaced only if a handshake has succeeded during the
 // stall, and the connection has stayed silent for longer than that handshake took.
 //
 // Time is counted in calls of Tick. A process that lacks CPU time makes fewer calls, so all limits
@@ -14,21 +14,21 @@ package watchdog
 
 import "time"
 
-// Interval is the time between two calls of Monitor.Tick.
-const Interval = 200 * time.Millisecond
+// TickInterval is the time between two calls of Monitor.Tick.
+const TickInterval = 200 * time.Millisecond
 
-// The numbers of silent intervals before the first probe. With NodePatience, a hung connection is
+// The numbers of silent intervals before the first probe. With NodeSilentIntervals, a hung connection is
 // replaced after about 1.2 s. Clients wait longer, because thousands of them may probe one node.
 const (
-	NodePatience   = 3
-	ClientPatience = 8
+	NodeSilentIntervals   = 3
+	ClientSilentIntervals = 8
 )
 
 const (
-	// Limit is the silence after which a connection is closed although no probe has succeeded.
-	Limit = 20 * time.Second
-	// maxPatienceDoublings bounds the backoff to 4.8 s for nodes and 12.8 s for clients, both below Limit.
-	maxPatienceDoublings = 3
+	// MaxSilence is the silence after which a connection is closed although no probe has succeeded.
+	MaxSilence = 20 * time.Second
+	// maxBackoffDoublings bounds the backoff to 4.8 s for nodes and 12.8 s for clients, both below MaxSilence.
+	maxBackoffDoublings = 3
 	// backoffExpiry is the time without a stall after which the backoff ends.
 	backoffExpiry = time.Minute
 )
@@ -71,13 +71,13 @@ const (
 	Wait    Action = iota
 	Probe          // start a handshake with the peer, and report its state in the next Samples
 	Replace        // the peer responds to a handshake, but not on this connection
-	Abandon        // the peer has responded to nothing for Limit
+	Abandon        // the peer has responded to nothing for MaxSilence
 )
 
-// Monitor watches one end of a connection. Set Patience before the first Tick.
+// Monitor watches one end of a connection. Set IntervalsBeforeProbe before the first Tick.
 type Monitor struct {
-	// Patience is the number of silent intervals before the first probe: NodePatience or ClientPatience.
-	Patience int
+	// IntervalsBeforeProbe is the number of silent intervals before the first probe: NodeSilentIntervals or ClientSilentIntervals.
+	IntervalsBeforeProbe int
 
 	// silentTicks is the length of the current silence, in intervals. The fields after it hold values of
 	// silentTicks, and are zero until they are set.
@@ -93,7 +93,7 @@ func (m *Monitor) Unreachable() bool { return m.probeTick != 0 && m.replaceTick 
 // Tick evaluates one interval. It may change b.
 func (m *Monitor) Tick(s Sample, b *Backoff) Action {
 	if !s.Silent {
-		*m = Monitor{Patience: m.Patience}
+		*m = Monitor{IntervalsBeforeProbe: m.IntervalsBeforeProbe}
 		return Wait
 	}
 	m.silentTicks++
@@ -102,7 +102,7 @@ func (m *Monitor) Tick(s Sample, b *Backoff) Action {
 		if m.silentTicks >= m.replaceTick {
 			return Replace
 		}
-	case m.silentTicks >= int(Limit/Interval):
+	case m.silentTicks >= int(MaxSilence/TickInterval):
 		return Abandon
 	case m.probeTick == 0:
 		return m.startProbing(s.Now, b)
@@ -115,7 +115,7 @@ func (m *Monitor) Tick(s Sample, b *Backoff) Action {
 		// The peer needs one interval to send a keepalive, which may be as slow as the handshake.
 		m.replaceTick = m.silentTicks + 1 + (m.silentTicks - m.probeTick)
 	case s.Probe == Failed:
-		m.retryTick = m.silentTicks + m.Patience
+		m.retryTick = m.silentTicks + m.IntervalsBeforeProbe
 	}
 	return Wait
 }
@@ -125,10 +125,10 @@ func (m *Monitor) startProbing(now time.Duration, b *Backoff) Action {
 	if b.Expired(now) {
 		b.doublings = 0
 	}
-	if m.silentTicks < m.Patience<<b.doublings {
+	if m.silentTicks < m.IntervalsBeforeProbe<<b.doublings {
 		return Wait
 	}
-	b.doublings, b.expiresAt = min(b.doublings+1, maxPatienceDoublings), now+backoffExpiry
+	b.doublings, b.expiresAt = min(b.doublings+1, maxBackoffDoublings), now+backoffExpiry
 	m.probeTick = m.silentTicks
 	return Probe
 }

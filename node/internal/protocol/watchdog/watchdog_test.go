@@ -9,9 +9,9 @@ import (
 // stall ticks a silent connection until it is closed. Each probe ends with result after probeTicks.
 // It returns the ticks at which probes began, the last tick, and the last action.
 func stall(b *Backoff, start time.Duration, probeTicks int, result ProbeState) (probes []int, end int, last Action) {
-	m := Monitor{Patience: NodePatience}
+	m := Monitor{IntervalsBeforeProbe: NodeSilentIntervals}
 	for tick := 1; ; tick++ {
-		s := Sample{Now: start + time.Duration(tick)*Interval, Silent: true}
+		s := Sample{Now: start + time.Duration(tick)*TickInterval, Silent: true}
 		if len(probes) > 0 && tick >= probes[len(probes)-1]+probeTicks {
 			s.Probe = result
 		}
@@ -53,7 +53,7 @@ func TestPatienceDoublesUpToALimitAndRecovers(t *testing.T) {
 }
 
 func TestInputEndsAStallEvenAfterAProbeHasSucceeded(t *testing.T) {
-	m, b := Monitor{Patience: NodePatience}, new(Backoff)
+	m, b := Monitor{IntervalsBeforeProbe: NodeSilentIntervals}, new(Backoff)
 	for tick := 1; tick <= 50; tick++ {
 		action := m.Tick(Sample{Silent: tick%6 != 0, Probe: Succeeded}, b)
 		if action != Wait && tick != 3 {

@@ -13,11 +13,11 @@ import (
 // the versions in those buckets, one page at a time, and the remote node responds with those that
 // it needs. These records are shipped like other changes.
 type Comparison struct {
-	Partition int
-	To        cluster.NodeID
-	Buckets   uint64 // one bit for each bucket that differs; zero until the hashes have been compared
-	From      uint64 // the caller's cursor for the next page
-	Last      bool   // set by the caller if the current page is the last
+	Partition        int
+	To               cluster.NodeID
+	DifferingBuckets uint64 // one bit for each bucket that differs; zero until the hashes have been compared
+	Cursor           uint64 // the caller's cursor for the next page
+	IsLastPage       bool   // set by the caller if the current page is the last
 
 	oldestMissingChangeAt cluster.Instant // the partition's oldestMissingChangeAt when the comparison started
 	foundDifference       bool            // the remote cluster has requested at least one record
@@ -53,7 +53,7 @@ func (c *Core) restartComparison(x *Comparison) {
 }
 
 // NextComparison returns a comparison that is ready for its next step, or nil. The caller sends the
-// bucket hashes if Buckets is zero, and otherwise the next page of versions.
+// bucket hashes if DifferingBuckets is zero, and otherwise the next page of versions.
 func (c *Core) NextComparison(now cluster.Instant) *Comparison {
 	if n := len(c.readyComparisons); n > 0 {
 		x := c.readyComparisons[n-1]
@@ -91,7 +91,7 @@ func (c *Core) ReceiveDifferingBuckets(id uint64, buckets uint64) {
 		return
 	}
 	x := r.comparison
-	x.Buckets = buckets
+	x.DifferingBuckets = buckets
 	if buckets == 0 {
 		c.finishComparison(x)
 		return
@@ -99,8 +99,8 @@ func (c *Core) ReceiveDifferingBuckets(id uint64, buckets uint64) {
 	c.readyComparisons = append(c.readyComparisons, x)
 }
 
-// Postpone handles the response of a node that cannot compare the partition at the moment.
-func (c *Core) Postpone(now cluster.Instant, id uint64) {
+// PostponeComparison handles the response of a node that cannot compare the partition at the moment.
+func (c *Core) PostponeComparison(now cluster.Instant, id uint64) {
 	if r := c.takeMatchingRequest(id, true); r != nil {
 		c.backOff(now, &c.partitions[r.comparison.Partition])
 		c.restartComparison(r.comparison)
@@ -110,7 +110,7 @@ func (c *Core) Postpone(now cluster.Instant, id uint64) {
 // ReceiveOfferReply handles the response to an offer. StatusOK means that the remote node needs that record.
 func (c *Core) ReceiveOfferReply(now cluster.Instant, id uint64, statuses []wire.Status) {
 	if r := c.requests[id]; r != nil && len(statuses) != len(r.offeredDigests) {
-		c.Postpone(now, id)
+		c.PostponeComparison(now, id)
 		return
 	}
 	r := c.takeMatchingRequest(id, true)
@@ -124,7 +124,7 @@ func (c *Core) ReceiveOfferReply(now cluster.Instant, id uint64, statuses []wire
 			c.queueRequestedRecord(now, x, r.offeredDigests[i])
 		}
 	}
-	if x.Last {
+	if x.IsLastPage {
 		c.finishComparison(x)
 		return
 	}
@@ -147,8 +147,8 @@ func (c *Core) finishComparison(x *Comparison) {
 	if !c.comparisonsDue.has(x.Partition) {
 		p.oldestMissingChangeAt = 0
 	}
-	c.counts.Compared++
+	c.counts.PartitionsCompared++
 	if x.foundDifference {
-		c.counts.Differed++
+		c.counts.PartitionsDiffering++
 	}
 }

@@ -12,15 +12,15 @@ const entriesPerLock = 256
 
 // Index iterates over the metadata of a partition. *storage.Engine implements it.
 type Index interface {
-	Each(pid int, from uint64, max int, fn func(d *record.Digest, m *record.Meta)) (next uint64, done bool)
+	ScanMeta(pid int, from uint64, max int, fn func(d *record.Digest, m *record.Meta)) (next uint64, done bool)
 }
 
 // BucketHashes returns the bucket hashes of a partition's records. They do not depend on the Views in which
 // the records were written. self is the number of this cluster.
-func BucketHashes(index Index, self uint8, q *wire.Sums) (sums [wire.LinkBuckets]uint64) {
+func BucketHashes(index Index, self uint8, q *wire.BucketHashes) (sums [wire.LinkBuckets]uint64) {
 	var from uint64
 	for done := false; !done; {
-		from, done = index.Each(int(q.Partition), from, entriesPerLock, func(d *record.Digest, m *record.Meta) {
+		from, done = index.ScanMeta(int(q.Partition), from, entriesPerLock, func(d *record.Digest, m *record.Meta) {
 			if countsInHashes(m, q.Second, q.OldestMS) {
 				sums[bucketOf(d)] ^= storage.Fingerprint(d, m.Version.Global(self))
 			}
@@ -32,11 +32,11 @@ func BucketHashes(index Index, self uint8, q *wire.Sums) (sums [wire.LinkBuckets
 // NextPage fills an offer with the next versions of a comparison. It also offers tombstones that are
 // too old to count in the bucket hashes, because they still block older versions from the remote
 // cluster. self is the number of this cluster.
-func (c *Comparison) NextPage(index Index, self uint8, o *wire.Offer) (digests []record.Digest) {
-	const enough = wire.MaxOffer / 2 // Each may visit more entries than requested
-	for !c.Last && len(digests) < enough {
-		c.From, c.Last = index.Each(c.Partition, c.From, entriesPerLock, func(d *record.Digest, m *record.Meta) {
-			if c.Buckets>>bucketOf(d)&1 == 1 && isShippable(m) && len(digests) < wire.MaxOffer {
+func (c *Comparison) NextPage(index Index, self uint8, o *wire.VersionOffer) (digests []record.Digest) {
+	const enough = wire.MaxOfferVersions / 2 // Each may visit more entries than requested
+	for !c.IsLastPage && len(digests) < enough {
+		c.Cursor, c.IsLastPage = index.ScanMeta(c.Partition, c.Cursor, entriesPerLock, func(d *record.Digest, m *record.Meta) {
+			if c.DifferingBuckets>>bucketOf(d)&1 == 1 && isShippable(m) && len(digests) < wire.MaxOfferVersions {
 				digests = append(digests, *d)
 				o.Versions = append(o.Versions, record.DigestVersion{Digest: *d, Version: m.Version.Global(self)})
 			}

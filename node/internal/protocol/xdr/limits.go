@@ -21,7 +21,7 @@ const (
 	averagedSamples = 4
 )
 
-// CPUMonitor detects CPU contention on this node, for Core.Pace. The zero value has seen none.
+// CPUMonitor detects CPU contention on this node, for Core.GatherDelay. The zero value has seen none.
 type CPUMonitor struct {
 	sampledAt     cluster.Instant
 	totalWait     time.Duration // the threads' total wait time at sampledAt

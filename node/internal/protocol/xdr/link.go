@@ -1,14 +1,14 @@
 // Package xdr schedules cross-datacenter replication (XDR). A link is the replication from this cluster to one remote
 // cluster, and to ship a record is to send it over a link. A Core handles one link and one namespace on one node. It
 // tracks the changed records, their destination nodes, the unacknowledged shipments, and the partitions that need a
-// comparison with the remote cluster (anti-entropy) because their changes are unknown. Package xdrlink calls Next, and
+// comparison with the remote cluster (anti-entropy) because their changes are unknown. Package xdrlink calls NextBatch, and
 // does the reading and sending.
 //
 // Invariant: a change stays queued until the remote cluster acknowledges it, or until its
 // partition is scheduled for a comparison. A lost shipment is therefore always found again.
 // Shipping a version twice is harmless, because the receiver stores only later versions.
 //
-// A Core is not safe for concurrent use. Start reading at Core, then Next (next.go) and
+// A Core is not safe for concurrent use. Start reading at Core, then NextBatch (next.go) and
 // compare.go.
 package xdr
 
@@ -66,7 +66,7 @@ type partitionState struct {
 // pendingChange is a record whose current version the remote cluster may lack.
 type pendingChange struct {
 	digest            record.Digest
-	inFlight          bool            // Next has returned the change; otherwise it is in its partition's queue
+	inFlight          bool            // NextBatch has returned the change; otherwise it is in its partition's queue
 	requestedByRemote bool            // a comparison found the record missing, so it is shipped even if it came from there
 	needsSnapshot     bool            // a write was in flight when the record was read; see NoteWrite
 	oldestWriteAt     cluster.Instant // the time of the oldest unacknowledged write
@@ -98,10 +98,10 @@ type Core struct {
 	snapshotCount    int          // the number of changes that have a snapshot
 	queuedChanges    int          // the number of queued changes
 	queuedPartitions partitionSet // the partitions whose queue may be non-empty
-	lastPartition    int          // the partition that Next last took changes from
+	lastPartition    int          // the partition that NextBatch last took changes from
 	meanRecordBytes  int          // the moving average of the shipped bytes per record
 	pacer            pacer
-	windowFull       bool // the last Next hit the limit of frames in flight; see IsWindowFull
+	windowFull       bool // the last NextBatch hit the limit of frames in flight; see IsWindowFull
 
 	remoteView    cluster.ViewKey
 	nodes         map[cluster.NodeID]*remoteNode
@@ -126,15 +126,15 @@ type remoteNode struct {
 
 // Counts holds the cumulative counters of a Core.
 type Counts struct {
-	Shipped, Confirmed uint64 // records sent, and records that the remote cluster has acknowledged
-	Bytes              uint64 // bytes sent
-	Older              uint64 // confirmed records of which the remote cluster had the same or a later version
-	Refused            uint64 // records that the remote cluster rejected, and that are sent again
-	Ahead              uint64 // the Refused records that were rejected because this cluster's clock is ahead
-	Full               uint64 // the Refused records that were rejected for lack of space
-	Bad                uint64 // records rejected permanently
-	Compared, Differed uint64 // partitions compared, and those in which the remote cluster lacked records
-	Overflowed         uint64 // changes that did not fit into the queue
+	Shipped, Acknowledged                   uint64 // records sent, and records that the remote cluster has acknowledged
+	Bytes                                   uint64 // bytes sent
+	AlreadyPresent                          uint64 // confirmed records of which the remote cluster had the same or a later version
+	Rejected                                uint64 // records that the remote cluster rejected, and that are sent again
+	RejectedClockAhead                      uint64 // the Rejected records that were rejected because this cluster's clock is ahead
+	RejectedNoSpace                         uint64 // the Rejected records that were rejected for lack of space
+	RejectedPermanently                     uint64 // records rejected permanently
+	PartitionsCompared, PartitionsDiffering uint64 // partitions compared, and those in which the remote cluster lacked records
+	Overflowed                              uint64 // changes that did not fit into the queue
 }
 
 // New returns a Core that queues up to capacity changes; zero means DefaultMaxChanges. The Core ships nothing
@@ -202,7 +202,7 @@ func (c *Core) StoreSnapshot(s wire.Shipment, route uint64) {
 }
 
 // Snapshot returns the snapshot of a record, if there is one and its partition's route version (see UpdateRoutes) is
-// unchanged. The snapshot is kept until Sent, because it may not fit into the current frame.
+// unchanged. The snapshot is kept until NoteSent, because it may not fit into the current frame.
 func (c *Core) Snapshot(d *record.Digest, route uint64) (s wire.Shipment, ok bool) {
 	k := c.changes[*d]
 	if k == nil || k.snapshot == nil || k.snapshot.routeVersion != route {
@@ -254,7 +254,7 @@ func (c *Core) enqueue(k *pendingChange, mayBeOld bool) {
 	case mayBeOld && k.oldestWriteAt < p.queueTail.oldestWriteAt:
 		at := &p.queueHead
 		// Bound the search; at most one frame of changes is requeued at once.
-		for i := 0; (*at).oldestWriteAt < k.oldestWriteAt && i < wire.MaxShip; i++ {
+		for i := 0; (*at).oldestWriteAt < k.oldestWriteAt && i < wire.MaxShipRecords; i++ {
 			at = &(*at).next
 		}
 		k.next, *at = *at, k
@@ -277,7 +277,7 @@ func (c *Core) removeChange(k *pendingChange) {
 	}
 }
 
-// Outcome is the result of trying to ship a record that Next has returned.
+// Outcome is the result of trying to ship a record that NextBatch has returned.
 type Outcome uint8
 
 // These are the values of Outcome.
@@ -394,7 +394,7 @@ func (c *Core) SetDeclined(now cluster.Instant, declined bool) {
 // SetRemoteMasters sets the remote cluster's View and the master of each partition there; zero means none. A
 // new View schedules a comparison of all partitions, because the View change may have lost writes.
 func (c *Core) SetRemoteMasters(now cluster.Instant, view cluster.ViewKey, master func(pid int) cluster.NodeID) {
-	viewChanged := view != c.remoteView && (c.remoteView.IsZero() || !planted.Is(planted.LinkFarViewIgnored))
+	viewChanged := view != c.remoteView && (c.remoteView.IsZero() || !planted.Is(planted.LinkRemoteViewIgnored))
 	if c.remoteView.IsZero() {
 		c.nextRoutineCompareAt = now.Add(routineComparisonInterval)
 	}
@@ -435,14 +435,14 @@ func (c *Core) Busy() bool {
 // State describes the progress of a Core.
 type State struct {
 	Counts
-	Waiting, InFlight int           // records that are queued, and records in flight
-	Behind            int           // partitions that need a comparison because changes may be missing
-	Lag               time.Duration // the age of the oldest change that the remote cluster may lack, or zero
+	Queued, InFlight int           // records that are queued, and records in flight
+	PartitionsBehind int           // partitions that need a comparison because changes may be missing
+	Lag              time.Duration // the age of the oldest change that the remote cluster may lack, or zero
 }
 
 // State returns the Core's current progress.
 func (c *Core) State(now cluster.Instant) State {
-	s := State{Counts: c.counts, Waiting: c.queuedChanges, InFlight: len(c.changes) - c.queuedChanges}
+	s := State{Counts: c.counts, Queued: c.queuedChanges, InFlight: len(c.changes) - c.queuedChanges}
 	oldest := now
 	for pid := range c.partitions {
 		p := &c.partitions[pid]
@@ -450,7 +450,7 @@ func (c *Core) State(now cluster.Instant) State {
 			continue
 		}
 		if p.oldestMissingChangeAt != 0 {
-			s.Behind++
+			s.PartitionsBehind++
 			oldest = min(oldest, p.oldestMissingChangeAt)
 		}
 		if p.queueHead != nil {

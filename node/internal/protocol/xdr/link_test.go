@@ -53,14 +53,14 @@ func (c *Core) compareAll(now cluster.Instant) (n int) {
 
 // ship sends the next batch.
 func (c *Core) ship(now cluster.Instant) (id uint64, sent []record.Digest) {
-	b, ok := c.Next(now)
+	b, ok := c.NextBatch(now)
 	if !ok {
 		return 0, nil
 	}
 	for i := range b.Items {
 		sent = append(sent, b.Items[i].Digest)
 	}
-	return c.Sent(now, b.To, b.Items, 100), sent
+	return c.NoteSent(now, b.To, b.Items, 100), sent
 }
 
 func TestAChangeIsShippedUntilItIsConfirmed(t *testing.T) {
@@ -94,7 +94,8 @@ func TestAChangeIsShippedUntilItIsConfirmed(t *testing.T) {
 		t.Fatal("a change while it was under way is not sent")
 	}
 	c.ReceiveShipmentReply(304*ms, id, []wire.Status{wire.StatusExists})
-	if s := c.State(400 * ms); s.Lag != 0 || s.Waiting+s.InFlight != 0 || s.Confirmed != 2 || s.Older != 1 || s.Full != 1 {
+	if s := c.State(400 * ms); s.Lag != 0 || s.Queued+s.InFlight != 0 || s.Acknowledged != 2 ||
+		s.AlreadyPresent != 1 || s.RejectedNoSpace != 1 {
 		t.Errorf("in the end %+v", s)
 	}
 }
@@ -126,12 +127,12 @@ func TestTheLagIsThatOfTheOldestChange(t *testing.T) {
 func TestUnsentRequestsAreRetriedAfterADelay(t *testing.T) {
 	c, d := newSyncedCore(t, 0), digest(5)
 	c.NoteWrite(ms, &d, false)
-	b, _ := c.Next(ms)
-	c.SendFailed(ms, c.Sent(ms, b.To, b.Items, 100))
-	if _, ok := c.Next(ms); ok {
+	b, _ := c.NextBatch(ms)
+	c.SendFailed(ms, c.NoteSent(ms, b.To, b.Items, 100))
+	if _, ok := c.NextBatch(ms); ok {
 		t.Error("the same records are to be sent at once to a node that has just taken no more")
 	}
-	if _, ok := c.Next(20 * ms); !ok {
+	if _, ok := c.NextBatch(20 * ms); !ok {
 		t.Error("they are not sent later")
 	}
 	c.SetRemoteMasters(20*ms, cluster.ViewKey{Counter: 2}, func(int) cluster.NodeID { return remoteID })
@@ -151,7 +152,7 @@ func TestResponsesOfTheWrongKindAreIgnored(t *testing.T) {
 	id, _ := c.ship(ms)
 	c.ReceiveOfferReply(2*ms, id, nil)
 	c.ReceiveDifferingBuckets(id, 1)
-	c.Postpone(2*ms, id)
+	c.PostponeComparison(2*ms, id)
 	c.SetRemoteMasters(3*ms, cluster.ViewKey{Counter: 2}, func(int) cluster.NodeID { return remoteID })
 	c.ReceiveShipmentReply(4*ms, c.BeginRequest(3*ms, c.NextComparison(3*ms), nil), []wire.Status{wire.StatusOK})
 	c.expireRequests(cluster.Instant(time.Minute))
@@ -169,7 +170,7 @@ func TestOverflowedChangesAreFoundByComparing(t *testing.T) {
 		d := digest(i)
 		c.NoteWrite(10*ms, &d, false)
 	}
-	if s := c.State(20 * ms); s.Waiting != 10 || s.Behind != 2 || s.Lag != 10*time.Millisecond {
+	if s := c.State(20 * ms); s.Queued != 10 || s.PartitionsBehind != 2 || s.Lag != 10*time.Millisecond {
 		t.Fatalf("with room for 10 of 12 changes: %+v", s)
 	}
 	if x := c.NextComparison(20 * ms); x != nil {
@@ -179,11 +180,11 @@ func TestOverflowedChangesAreFoundByComparing(t *testing.T) {
 	c.ReceiveShipmentReply(21*ms, id, make([]wire.Status, len(sent)))
 	x := c.NextComparison(22 * ms)
 	c.ReceiveDifferingBuckets(c.BeginRequest(22*ms, x, nil), 1<<3)
-	if x = c.NextComparison(23 * ms); x == nil || x.Buckets != 1<<3 {
+	if x = c.NextComparison(23 * ms); x == nil || x.DifferingBuckets != 1<<3 {
 		t.Fatalf("goes on with %+v, want the bucket that differs", x)
 	}
 	lost := digest(x.Partition)
-	x.Last = true
+	x.IsLastPage = true
 	c.ReceiveOfferReply(24*ms, c.BeginRequest(23*ms, x, []record.Digest{lost, digest(99)}), []wire.Status{wire.StatusOK, wire.StatusExists})
 	if _, sent := c.ship(25 * ms); len(sent) != 1 || sent[0] != lost {
 		t.Errorf("ships %v, want %v", sent, lost)
@@ -221,7 +222,7 @@ func TestViewChangesOnEitherSideCompare(t *testing.T) {
 func TestAHotRecordIsShippedFromASnapshot(t *testing.T) {
 	c, d := newSyncedCore(t, 0), digest(9)
 	c.NoteWrite(ms, &d, false)
-	b, ok := c.Next(2 * ms)
+	b, ok := c.NextBatch(2 * ms)
 	if !ok || b.Items[0].Digest != d {
 		t.Fatal("not sent")
 	}
@@ -242,7 +243,7 @@ func TestAHotRecordIsShippedFromASnapshot(t *testing.T) {
 	}
 	c.StoreSnapshot(wire.Shipment{Digest: d, Body: []byte("y")}, 1)
 	for range 2 { // the record does not fit into the first frame
-		b, _ = c.Next(10 * ms)
+		b, _ = c.NextBatch(10 * ms)
 		if s, ok := c.Snapshot(&d, 1); !ok || string(s.Body) != "y" {
 			t.Errorf("got %q, %v", s.Body, ok)
 		}
@@ -286,15 +287,15 @@ func TestABatchRoughlyFillsAFrame(t *testing.T) {
 		c.NoteWrite(ms, &d, false)
 	}
 	for i := range 10 {
-		b, _ := c.Next(ms)
-		if i == 0 && len(b.Items) != wire.MaxShip || i == 9 && (len(b.Items) < 6 || len(b.Items) > 9) {
+		b, _ := c.NextBatch(ms)
+		if i == 0 && len(b.Items) != wire.MaxShipRecords || i == 9 && (len(b.Items) < 6 || len(b.Items) > 9) {
 			t.Errorf("batch %d has %d records, of 10 KB each", i, len(b.Items))
 		}
 		fits := b.Items[:min(len(b.Items), 6)]
 		for j := len(fits); j < len(b.Items); j++ {
 			c.RecordOutcome(ms, &b.Items[j], Resend)
 		}
-		c.ReceiveShipmentReply(ms, c.Sent(ms, b.To, fits, 10_000*len(fits)), make([]wire.Status, len(fits)))
+		c.ReceiveShipmentReply(ms, c.NoteSent(ms, b.To, fits, 10_000*len(fits)), make([]wire.Status, len(fits)))
 	}
 }
 
@@ -304,9 +305,9 @@ func TestFramesInFlightAreCountedOnce(t *testing.T) {
 	c := newSyncedCore(t, 0)
 	d := digest(1)
 	c.NoteWrite(10*ms, &d, false)
-	b, _ := c.Next(11 * ms)
+	b, _ := c.NextBatch(11 * ms)
 	c.NodeDisconnected(11*ms, remoteID)
-	id := c.Sent(11*ms, b.To, b.Items, 100)
+	id := c.NoteSent(11*ms, b.To, b.Items, 100)
 	c.NodeConnected(remoteID)
 	c.ReceiveShipmentReply(12*ms, id, []wire.Status{wire.StatusOK})
 	frames := 0
@@ -333,16 +334,16 @@ func TestAChangeIsMarkedUntilARecordIsToBeRead(t *testing.T) {
 	waits("nothing has changed", false)
 	c.NoteWrite(10*ms, &d, false)
 	waits("a change waits", true)
-	b, _ := c.Next(11 * ms)
+	b, _ := c.NextBatch(11 * ms)
 	waits("the record is to be read", false)
 	c.RecordOutcome(12*ms, &b.Items[0], Blocked)
 	waits("it is to be read again", true)
-	b, _ = c.Next(200 * ms)
+	b, _ = c.NextBatch(200 * ms)
 	c.RecordOutcome(200*ms, &b.Items[0], WriteInFlight)
 	waits("NoteWrite has to ask for it", false)
 	c.NoteWrite(202*ms, &d, false)
 	c.StoreSnapshot(wire.Shipment{Digest: d}, 1)
-	b, _ = c.Next(203 * ms)
+	b, _ = c.NextBatch(203 * ms)
 	c.NoteWrite(203*ms, &d, false)
 	c.Requeue(b.Items)
 	c.StoreSnapshot(wire.Shipment{Digest: d}, 1)

@@ -11,7 +11,7 @@ import (
 )
 
 // Batch is a list of records to ship to one remote node. The caller reads the records. It then calls
-// RecordOutcome for each that it does not send, Requeue for those that do not fit the frame, and Sent for the rest.
+// RecordOutcome for each that it does not send, Requeue for those that do not fit the frame, and NoteSent for the rest.
 type Batch struct {
 	To    cluster.NodeID
 	Items []Item
@@ -24,19 +24,19 @@ type Item struct {
 	change    *pendingChange
 }
 
-// FrameBytes limits the total size of the records in a frame. A larger record gets a frame of its own.
-const FrameBytes = 64 << 10
+// MaxFrameBytes limits the total size of the records in a frame. A larger record gets a frame of its own.
+const MaxFrameBytes = 64 << 10
 
 // batchSize estimates how many records fill a frame. Any excess would have to be queued again.
 func (c *Core) batchSize() int {
 	if c.meanRecordBytes == 0 {
-		return wire.MaxShip
+		return wire.MaxShipRecords
 	}
-	return min(wire.MaxShip, FrameBytes*5/4/c.meanRecordBytes+1)
+	return min(wire.MaxShipRecords, MaxFrameBytes*5/4/c.meanRecordBytes+1)
 }
 
-// Next returns up to wire.MaxShip records to ship. ok is false if none can be sent yet.
-func (c *Core) Next(now cluster.Instant) (b Batch, ok bool) {
+// NextBatch returns up to wire.MaxShipRecords records to ship. ok is false if none can be sent yet.
+func (c *Core) NextBatch(now cluster.Instant) (b Batch, ok bool) {
 	until := now.Add(-c.holdTime())
 	limit := c.batchSize()
 	c.windowFull = false
@@ -134,10 +134,10 @@ func (s *partitionSet) each(first int, f func(pid int) (more bool)) {
 	}
 }
 
-// Sent records that the items are being sent to a node. size is their total size in bytes. Sent returns
+// NoteSent records that the items are being sent to a node. size is their total size in bytes. NoteSent returns
 // the request ID that the response must carry. If the frame cannot be sent, call SendFailed with that ID.
-func (c *Core) Sent(now cluster.Instant, to cluster.NodeID, items []Item, size int) (id uint64) {
-	n := c.nodes[to] // nil if the node has disconnected since Next
+func (c *Core) NoteSent(now cluster.Instant, to cluster.NodeID, items []Item, size int) (id uint64) {
+	n := c.nodes[to] // nil if the node has disconnected since NextBatch
 	if n != nil {
 		n.framesInFlight++
 	}
@@ -220,7 +220,7 @@ func (c *Core) RequestLost(now cluster.Instant, id uint64) {
 		c.restartComparison(r.comparison)
 	default:
 		o := Resend
-		if planted.Is(planted.LinkLostForgotten) {
+		if planted.Is(planted.LinkLostFramesNotResent) {
 			o = Done
 		}
 		for i := range r.shippedItems {
@@ -252,20 +252,20 @@ func (c *Core) ReceiveShipmentReply(now cluster.Instant, id uint64, statuses []w
 func (c *Core) countResponse(s wire.Status) Outcome {
 	switch s {
 	case wire.StatusOK:
-		c.counts.Confirmed++
+		c.counts.Acknowledged++
 		return Done
 	case wire.StatusExists:
-		c.counts.Confirmed++
-		c.counts.Older++
+		c.counts.Acknowledged++
+		c.counts.AlreadyPresent++
 		return Done
 	case wire.StatusBadRequest, wire.StatusTooBig:
-		c.counts.Bad++
+		c.counts.RejectedPermanently++
 		return Done
 	case wire.StatusStaleView:
-		c.counts.Ahead++
+		c.counts.RejectedClockAhead++
 	case wire.StatusStopWrites:
-		c.counts.Full++
+		c.counts.RejectedNoSpace++
 	}
-	c.counts.Refused++
+	c.counts.Rejected++
 	return Blocked
 }

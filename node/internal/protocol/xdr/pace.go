@@ -16,7 +16,7 @@ import (
 // held. Holding also stops when a third of the queue's capacity is used. An overflow needs a comparison, which costs
 // more than shipping the changes, and no comparison starts while half of the capacity is used.
 var throttleLevels = [...]struct {
-	gather time.Duration // the interval between two calls of Next
+	gather time.Duration // the interval between two calls of NextBatch
 	hold   time.Duration // the minimum age of a change before it is shipped
 }{
 	{5 * time.Millisecond, 0}, // at 5,000 writes per second, one frame per write would take a tenth of a core
@@ -94,14 +94,14 @@ func (p *pacer) update(now cluster.Instant, cpuShort bool, capacity int) {
 	p.recordsShipped = 0
 }
 
-// Pace returns how long the caller should gather changes before it calls Next again. cpuShort means
+// GatherDelay returns how long the caller should gather changes before it calls NextBatch again. cpuShort means
 // that this node is short of CPU.
-func (c *Core) Pace(now cluster.Instant, cpuShort bool) (gather time.Duration) {
+func (c *Core) GatherDelay(now cluster.Instant, cpuShort bool) (gather time.Duration) {
 	c.pacer.update(now, cpuShort, c.maxChanges)
 	return throttleLevels[c.pacer.throttleLevel].gather
 }
 
-// IsWindowFull reports whether the last Next was limited by the frames in flight. The caller should then call
+// IsWindowFull reports whether the last NextBatch was limited by the frames in flight. The caller should then call
 // Next again as soon as a response arrives.
 func (c *Core) IsWindowFull() bool { return c.windowFull }
 

@@ -53,7 +53,7 @@ func (c *loadedLink) run(d time.Duration, cpuShort bool, rtt time.Duration) (r r
 		}
 		r.lag = max(r.lag, c.State(c.now).Lag)
 		c.Tick(c.now)
-		turn = c.now.Add(c.Pace(c.now, cpuShort))
+		turn = c.now.Add(c.GatherDelay(c.now, cpuShort))
 		for id, sent := c.ship(c.now); sent != nil; id, sent = c.ship(c.now) {
 			inFlight = append(inFlight, frame{id, len(sent), c.now.Add(rtt)})
 			r.frames++
@@ -114,10 +114,10 @@ func TestThrottlingIsBounded(t *testing.T) {
 	for _, room := range []int{20_000, DefaultMaxChanges} {
 		c := newLoadedLink(t, room, 50, noRepeats)
 		r, s := c.run(30*time.Second, true, quick), c.State(c.now)
-		t.Logf("room for %d changes: %+v, %d wait", room, r, s.Waiting)
-		if r.lag > maxHoldTime+200*time.Millisecond || s.Overflowed > 0 || s.Waiting > room*2/3 {
+		t.Logf("room for %d changes: %+v, %d wait", room, r, s.Queued)
+		if r.lag > maxHoldTime+200*time.Millisecond || s.Overflowed > 0 || s.Queued > room*2/3 {
 			t.Errorf("room for %d changes: lag %v, %d wait and %d had no room; want at most %v, half of them, and none",
-				room, r.lag, s.Waiting, s.Overflowed, maxHoldTime)
+				room, r.lag, s.Queued, s.Overflowed, maxHoldTime)
 		}
 	}
 }

@@ -26,8 +26,8 @@ type peer struct {
 	clockOffset    time.Duration    // the node's wall clock minus this node's
 }
 
-// Opened records that a connection to a node has opened.
-func (r *Remote) Opened(id cluster.NodeID) {
+// ConnOpened records that a connection to a node has opened.
+func (r *Remote) ConnOpened(id cluster.NodeID) {
 	if r.peers == nil {
 		r.peers = map[cluster.NodeID]*peer{}
 	}
@@ -38,9 +38,9 @@ func (r *Remote) Opened(id cluster.NodeID) {
 	r.peers[id].namespaceNames = nil // the node may have restarted
 }
 
-// Closed records that a connection to a node is lost, and reports whether there was one. If another
+// ConnClosed records that a connection to a node is lost, and reports whether there was one. If another
 // connection remains, the node counts as up again when it responds to the next LinkHello.
-func (r *Remote) Closed(id cluster.NodeID) bool {
+func (r *Remote) ConnClosed(id cluster.NodeID) bool {
 	p := r.peers[id]
 	if p == nil {
 		return false
@@ -54,8 +54,8 @@ func (r *Remote) Closed(id cluster.NodeID) bool {
 	return true
 }
 
-// Connected lists the connected nodes in order.
-func (r *Remote) Connected() []cluster.NodeID { return slices.Sorted(maps.Keys(r.peers)) }
+// ConnectedNodes lists the connected nodes in order.
+func (r *Remote) ConnectedNodes() []cluster.NodeID { return slices.Sorted(maps.Keys(r.peers)) }
 
 // IsConnected reports whether a connection to a node is open.
 func (r *Remote) IsConnected(id cluster.NodeID) bool { return r.peers[id] != nil }
@@ -68,14 +68,14 @@ func (r *Remote) ReceiveMap(from cluster.NodeID, m *wire.Map) *wire.Map {
 			p.namespaceNames = append(p.namespaceNames, m.Namespaces[i].Name)
 		}
 	}
-	if len(m.Members) == 0 || !r.partitionMaps.Offer(from, m) {
+	if len(m.Members) == 0 || !r.partitionMaps.MergeMap(from, m) {
 		return nil
 	}
 	return r.partitionMaps.Map()
 }
 
-// NumberAt returns the number by which a node knows a namespace.
-func (r *Remote) NumberAt(id cluster.NodeID, namespace string) (number uint8, ok bool) {
+// NamespaceNumber returns the number by which a node knows a namespace.
+func (r *Remote) NamespaceNumber(id cluster.NodeID, namespace string) (number uint8, ok bool) {
 	if p := r.peers[id]; p != nil {
 		i := slices.Index(p.namespaceNames, namespace)
 		return uint8(i), i >= 0
@@ -111,23 +111,23 @@ func (r *Remote) AnyAccepts(namespace string) bool {
 
 // RemoteState summarizes a Remote.
 type RemoteState struct {
-	Connected int           // number of connected remote nodes
-	Number    uint8         // the remote cluster's number; zero if not known yet
-	Refused   bool          // the remote cluster rejects everything from this one
-	Ahead     time.Duration // the largest offset of a remote node's clock from this node's
+	ConnectedNodes int           // number of connected remote nodes
+	ClusterNumber  uint8         // the remote cluster's number; zero if not known yet
+	RejectsLink    bool          // the remote cluster rejects everything from this one
+	MaxClockOffset time.Duration // the largest offset of a remote node's clock from this node's
 }
 
 // State returns the summary.
 func (r *Remote) State() RemoteState {
-	s := RemoteState{Connected: len(r.peers)}
+	s := RemoteState{ConnectedNodes: len(r.peers)}
 	for _, p := range r.peers {
 		if !p.hasWelcome {
 			continue
 		}
-		s.Number = p.welcome.Number
-		s.Refused = p.welcome.Status != wire.StatusOK
-		if p.clockOffset.Abs() > s.Ahead.Abs() {
-			s.Ahead = p.clockOffset
+		s.ClusterNumber = p.welcome.ClusterNumber
+		s.RejectsLink = p.welcome.Status != wire.StatusOK
+		if p.clockOffset.Abs() > s.MaxClockOffset.Abs() {
+			s.MaxClockOffset = p.clockOffset
 		}
 	}
 	return s

@@ -39,7 +39,7 @@ type aerospikeNamespace struct {
 }
 
 // Observe observes a namespace through the statistics of its nodes.
-func Observe(ctx context.Context, cfg *observe.Config) (*observe.Seen, error) {
+func Observe(ctx context.Context, cfg *observe.Config) (*observe.Observation, error) {
 	opening, cancel := context.WithTimeout(ctx, observe.ConnectTimeout)
 	defer cancel()
 	t, err := drivers.Open(opening, &cfg.Target, headroom.Config{})
@@ -54,17 +54,17 @@ func Observe(ctx context.Context, cfg *observe.Config) (*observe.Seen, error) {
 	return (&aerospikeNamespace{cluster: c, name: cfg.Target.Namespace}).observe(ctx, cfg)
 }
 
-func (a *aerospikeNamespace) observe(ctx context.Context, cfg *observe.Config) (*observe.Seen, error) {
-	seen := &observe.Seen{Name: "aerospike " + cfg.Target.Addrs[0]}
+func (a *aerospikeNamespace) observe(ctx context.Context, cfg *observe.Config) (*observe.Observation, error) {
+	seen := &observe.Observation{Name: "aerospike " + cfg.Target.Addrs[0]}
 	if err := a.readStatistics(ctx, seen); err != nil {
 		return nil, err
 	}
 	first := a.nodeStats[0]
-	seen.Servers = observe.Number{Value: max(first.Sum("ns_cluster_size"), float64(len(a.nodeStats))), From: "nodes of the cluster"}
-	seen.Copies = observe.Number{Value: cmp.Or(first.Sum("replication-factor"), first.Sum("effective_replication_factor")), From: "as configured"}
-	seen.Strong = first["strong-consistency"] == "true"
-	space := observe.Space{Name: a.name, Flash: first["storage-engine"] == "device",
-		Records: observe.Number{Value: a.sumOverNodes("master_objects") * seen.Servers.Value / float64(len(a.nodeStats)), From: "master_objects of all nodes"}}
+	seen.Servers = observe.SourcedValue{Value: max(first.Sum("ns_cluster_size"), float64(len(a.nodeStats))), Source: "nodes of the cluster"}
+	seen.Copies = observe.SourcedValue{Value: cmp.Or(first.Sum("replication-factor"), first.Sum("effective_replication_factor")), Source: "as configured"}
+	seen.StrongConsistency = first["strong-consistency"] == "true"
+	space := observe.Namespace{Name: a.name, Flash: first["storage-engine"] == "device",
+		Records: observe.SourcedValue{Value: a.sumOverNodes("master_objects") * seen.Servers.Value / float64(len(a.nodeStats)), Source: "master_objects of all nodes"}}
 	if space.Records.Value == 0 {
 		return nil, fmt.Errorf("the namespace %q has no records: nothing to plan for", a.name)
 	}
@@ -83,14 +83,14 @@ func (a *aerospikeNamespace) observe(ctx context.Context, cfg *observe.Config) (
 	a.recordSettings(seen, &space)
 	a.sampleSets(ctx, &space)
 	space.Note("The servers do not count partial updates separately, so they are planned as whole writes.")
-	seen.Spaces = []observe.Space{space}
+	seen.Namespaces = []observe.Namespace{space}
 	w := observe.Watcher{ListServers: a.cluster.Servers, ReadServer: func(addr string) (observe.Snapshot, error) {
 		responses, err := a.requestInfo(ctx, addr, "namespace/"+a.name, "statistics")
 		t := serverstats.ParseAerospikeInfo(responses["namespace/"+a.name])
 		return observe.Snapshot{Counts: aerospikeCounts(a.name, t),
 			Gauges: aerospikeGauges(t, serverstats.ParseAerospikeInfo(responses["statistics"]))}, err
 	}}
-	if err := w.Watch(ctx, cfg.Watch, seen); err != nil {
+	if err := w.Watch(ctx, cfg.WatchDuration, seen); err != nil {
 		return nil, err
 	}
 	seen.AddDependencies(seen.CountersInUse(w.MeanRates(), w.Totals()))
@@ -102,7 +102,7 @@ func (a *aerospikeNamespace) observe(ctx context.Context, cfg *observe.Config) (
 			p.Rates[observe.Rejections] = 0
 		}
 	}
-	seen.RecordProcesses(processes, &seen.Spaces[0])
+	seen.RecordProcesses(processes, &seen.Namespaces[0])
 	return seen, nil
 }
 
@@ -111,14 +111,14 @@ func (a *aerospikeNamespace) observe(ctx context.Context, cfg *observe.Config) (
 var failedWritesCounter = observe.CostCounter("failed writes")
 
 // recordSettings records the persistence and eviction of the namespace.
-func (a *aerospikeNamespace) recordSettings(seen *observe.Seen, space *observe.Space) {
+func (a *aerospikeNamespace) recordSettings(seen *observe.Observation, space *observe.Namespace) {
 	first := a.nodeStats[0]
 	space.DefaultTTL = first.Sum("default-ttl")
 	space.SyncWrite = space.Flash && first["storage-engine.commit-to-device"] == "true"
 	space.Storage.FlashIndex = space.Flash && first["index-type"] == "flash"
 	algorithm, ratio := first["storage-engine.compression"], first.Number("data_compression_ratio")
 	if slices.Contains(requirements.CompressionAlgorithms, algorithm) && ratio > 0 && ratio <= 1 {
-		space.Storage.Compression, space.Storage.CompressionRatio = algorithm, model.Point(ratio)
+		space.Storage.Compression, space.Storage.CompressionRatio = algorithm, model.Exact(ratio)
 	}
 	if space.Flash || first["storage-engine"] == "pmem" || first["storage-engine.file[0]"]+first["storage-engine.device[0]"] != "" {
 		seen.SetDurable(space.SyncWrite)
@@ -126,7 +126,7 @@ func (a *aerospikeNamespace) recordSettings(seen *observe.Seen, space *observe.S
 	evicts := first.Sum("storage-engine.evict-used-pct", "evict-sys-memory-pct", "evict-indexes-memory-pct",
 		"high-water-memory-pct", "high-water-disk-pct", "evicted_objects") > 0
 	if evicts {
-		seen.Settings.Policy = observe.TTLEvictionPolicy
+		seen.Settings.EvictionPolicy = observe.TTLEvictionPolicy
 	}
 	if float64(len(a.nodeStats)) < seen.Servers.Value {
 		seen.MarkUnknown(requirements.UnknownTopology)
@@ -154,7 +154,7 @@ func (a *aerospikeNamespace) requestInfo(ctx context.Context, addr string, comma
 }
 
 // readStatistics reads the nodes that respond and have the namespace.
-func (a *aerospikeNamespace) readStatistics(ctx context.Context, seen *observe.Seen) error {
+func (a *aerospikeNamespace) readStatistics(ctx context.Context, seen *observe.Observation) error {
 	failure := errors.New("no node responds")
 	for _, addr := range a.cluster.Servers() {
 		responses, err := a.requestInfo(ctx, addr, "namespace/"+a.name, "namespaces", "sets", "edition", "build", "statistics")
@@ -175,9 +175,9 @@ func (a *aerospikeNamespace) readStatistics(ctx context.Context, seen *observe.S
 		}
 		a.nodeStats = append(a.nodeStats, stats)
 		a.isHeadroom = responses["edition"] == "Headroom"
-		seen.Today.Store = observe.StoreID(aerostore.Name, responses["build"])
+		seen.CurrentCluster.Store = observe.StoreID(aerostore.Name, responses["build"])
 		if a.isHeadroom {
-			seen.Today.Store = model.StoreID{Name: model.DefaultStore}
+			seen.CurrentCluster.Store = model.StoreID{Name: model.DefaultStore}
 		}
 		if others := strings.Count(strings.Trim(names, "; \n"), ";"); others > 0 && len(a.nodeStats) == 1 {
 			seen.MarkUnknown(requirements.UnknownTopology)
@@ -185,7 +185,7 @@ func (a *aerospikeNamespace) readStatistics(ctx context.Context, seen *observe.S
 				display.Plural(others, "other namespace"))
 		}
 		if n := serverstats.ParseAerospikeInfo(responses["statistics"]).Sum("client_connections"); n > seen.Clients.Connections.Value {
-			seen.Clients.Connections = observe.Number{Value: n, From: "client_connections of the node with the most"}
+			seen.Clients.Connections = observe.SourcedValue{Value: n, Source: "client_connections of the node with the most"}
 		}
 		for text := range strings.SplitSeq(responses["sets"], ";") {
 			if set := serverstats.ParseTable(text, ":", "="); set["ns"] == a.name {
@@ -212,7 +212,7 @@ func (a *aerospikeNamespace) sumOverNodes(keys ...string) (total float64) {
 func aerospikeCounts(space string, t serverstats.Table) observe.Counts {
 	c := observe.Counts{}
 	add := func(v float64, kind observe.OpClass, name string) {
-		c[kind.Named(space, name)] += v
+		c[kind.NamedCounter(space, name)] += v
 	}
 	depend := func(v float64, f requirements.Feature) { add(v, observe.ClassFeature, string(f)) }
 	outcomes := func(prefix string) float64 {

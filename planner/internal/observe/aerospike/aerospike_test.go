@@ -85,18 +85,18 @@ func (r *recordedCluster) Sample(_ context.Context, q aerospike.SampleRequest) (
 	return list, nil
 }
 
-func (r *recordedCluster) observe(t *testing.T, namespace string) (seen *observe.Seen, err error) {
+func (r *recordedCluster) observe(t *testing.T, namespace string) (seen *observe.Observation, err error) {
 	synctest.Test(t, func(t *testing.T) {
 		r.began = time.Now()
 		seen, err = (&aerospikeNamespace{cluster: r, name: namespace}).observe(t.Context(), &observe.Config{
-			Target: target.Spec{Addrs: r.Servers()}, Watch: 20 * time.Second,
+			Target: target.Spec{Addrs: r.Servers()}, WatchDuration: 20 * time.Second,
 		})
 	})
 	return seen, err
 }
 
 func TestARecordedAerospikeCluster(t *testing.T) {
-	f := func(r *recordedCluster, bytesOff, ratesOff float64, warned ...string) *observe.Seen {
+	f := func(r *recordedCluster, bytesOff, ratesOff float64, warned ...string) *observe.Observation {
 		t.Helper()
 		seen, err := r.observe(t, "test")
 		if err != nil {
@@ -104,14 +104,14 @@ func TestARecordedAerospikeCluster(t *testing.T) {
 		}
 		got := observetest.ParsedRequirements(t, seen)
 		n := &got.Namespaces[0]
-		observetest.Near(t, "records", n.Records.P50, 50_000, bytesOff)
-		observetest.Near(t, "mean value", observetest.BytesOf(n), 352.8, bytesOff)
-		observetest.Near(t, "reads", n.Reads.P50, 950, ratesOff)
-		observetest.Near(t, "writes", n.Writes.P50, 220, ratesOff)
-		observetest.Near(t, "deletes", n.Deletes.P50, 20, 2*ratesOff)
-		if got.Today.Servers != 3 || !slices.Equal(got.Redundancy.Copies, []int{2}) || len(warned) == 0 &&
+		observetest.WantNear(t, "records", n.Records.P50, 50_000, bytesOff)
+		observetest.WantNear(t, "mean value", observetest.MeanValueBytes(n), 352.8, bytesOff)
+		observetest.WantNear(t, "reads", n.Reads.P50, 950, ratesOff)
+		observetest.WantNear(t, "writes", n.Writes.P50, 220, ratesOff)
+		observetest.WantNear(t, "deletes", n.Deletes.P50, 20, 2*ratesOff)
+		if got.CurrentCluster.Servers != 3 || !slices.Equal(got.Redundancy.Copies, []int{2}) || len(warned) == 0 &&
 			observetest.Warnings(seen) != "" {
-			t.Errorf("%d servers, replication factor %v, warnings %q", got.Today.Servers, got.Redundancy.Copies, observetest.Warnings(seen))
+			t.Errorf("%d servers, replication factor %v, warnings %q", got.CurrentCluster.Servers, got.Redundancy.Copies, observetest.Warnings(seen))
 		}
 		observetest.WantText(t, observetest.Warnings(seen), warned...)
 		return seen
@@ -158,7 +158,7 @@ func (*counterCluster) Sample(_ context.Context, q aerospike.SampleRequest) ([]a
 }
 
 func TestAPlanReproducesTheReportedBytesAndTheConfiguredTTL(t *testing.T) {
-	cfg := &observe.Config{Target: target.Spec{Addrs: []string{"node1"}}, Watch: 10 * time.Millisecond}
+	cfg := &observe.Config{Target: target.Spec{Addrs: []string{"node1"}}, WatchDuration: 10 * time.Millisecond}
 	seen, err := (&aerospikeNamespace{cluster: &counterCluster{}, name: "test"}).observe(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -166,16 +166,16 @@ func TestAPlanReproducesTheReportedBytesAndTheConfiguredTTL(t *testing.T) {
 	r := observetest.ParsedRequirements(t, seen)
 	n := &r.Namespaces[0]
 	d := plan.NamespaceDemand(r, aerostore.New(""), n)
-	observetest.Near(t, "data", d.Memory, 624*4096, 0.01)
-	observetest.Near(t, "indexes", d.Index, (64+45+16)*4096, 0.01)
-	observetest.Near(t, "bytes of the values, for other stores", observetest.BytesOf(n), 240, 0)
-	observetest.Near(t, "default TTL", r.DefaultTTL(n), 600, 0)
+	observetest.WantNear(t, "data", d.MemoryBytes, 624*4096, 0.01)
+	observetest.WantNear(t, "indexes", d.IndexBytes, (64+45+16)*4096, 0.01)
+	observetest.WantNear(t, "bytes of the values, for other stores", observetest.MeanValueBytes(n), 240, 0)
+	observetest.WantNear(t, "default TTL", r.DefaultTTL(n), 600, 0)
 	n.DefaultTTL = 0
-	observetest.Near(t, "default TTL if none is configured", r.DefaultTTL(n), 0, 0)
+	observetest.WantNear(t, "default TTL if none is configured", r.DefaultTTL(n), 0, 0)
 }
 
 func TestUDFsFilteredReadsAndFailedWritesAreLoad(t *testing.T) {
-	space := observe.Space{Name: "test"}
+	space := observe.Namespace{Name: "test"}
 	space.SetRates(aerospikeCounts("test", serverstats.ParseAerospikeInfo("client_read_filtered_out=100;client_write_error=50;batch_sub_write_timeout=5;client_delete_not_found=7;"+
 		"client_udf_complete=30;client_lang_read_success=10;client_lang_write_success=20;si_query_short_basic_complete=2;pi_query_long_basic_complete=1")), "a test")
 	if l := space.Load; l.Reads != 110 || l.Writes != 55 || l.Updates != 20 || l.Deletes != 7 {
@@ -190,8 +190,8 @@ func TestStorageOptionsBecomeRequirements(t *testing.T) {
 		t.Fatal(err)
 	}
 	stats := serverstats.ParseAerospikeInfo("index-type=flash;storage-engine.compression=zstd;data_compression_ratio=0.250")
-	seen.Spaces[0].Flash = true
-	(&aerospikeNamespace{nodeStats: []serverstats.Table{stats}}).recordSettings(seen, &seen.Spaces[0])
+	seen.Namespaces[0].Flash = true
+	(&aerospikeNamespace{nodeStats: []serverstats.Table{stats}}).recordSettings(seen, &seen.Namespaces[0])
 	got := observetest.ParsedRequirements(t, seen).Namespaces[0].StorageOptions
 	if !got.FlashIndex || got.Compression != "zstd" || got.CompressionRatio.P50 != 0.25 {
 		t.Errorf("got %+v", got)
@@ -205,11 +205,12 @@ func TestStatisticsOfAerospike(t *testing.T) {
 		read_touch_success:2 evicted_objects:11 expired_objects:12 data_used_bytes:300 data_total_bytes:1000 objects:90
 		storage-engine.stop-writes-used-pct:80`)
 	observetest.WantCounts(t, aerospikeCounts("a", stats),
-		observe.Counts{observe.ClassRead.Of("a"): 553, observe.ClassWrite.Of("a"): 57, observe.ClassUpdate.Of("a"): 42,
-			observe.ClassRemove.Of("a"): 9,
-			observe.Hits:                500, observe.Misses: 20, failedWritesCounter: 6, observe.Evictions: 11, observe.Expirations: 12})
+		observe.Counts{observe.ClassRead.Counter("a"): 553, observe.ClassWrite.Counter("a"): 57, observe.ClassUpdate.Counter("a"): 42,
+			observe.ClassRemove.Counter("a"): 9,
+			observe.Hits:                     500, observe.Misses: 20, failedWritesCounter: 6,
+			observe.Evictions: 11, observe.Expirations: 12})
 	g := aerospikeGauges(stats, observetest.ParseTable("process_cpu_pct:250"))
-	expect.Digits(t, "gauges", []float64{g.UsedBytes, g.LimitBytes, g.Keys, g.UsedCores}, []float64{300, 800, 90, 2.5})
+	expect.EqualSixDigits(t, "gauges", []float64{g.UsedBytes, g.LimitBytes, g.Keys, g.UsedCores}, []float64{300, 800, 90, 2.5})
 	a := &aerospikeNamespace{nodeStats: []serverstats.Table{stats, stats},
 		sets: []serverstats.Table{observetest.ParseTable("set:x objects:10 data_used_bytes:40"),
 			observetest.ParseTable("set:y objects:5 data_used_bytes:200"), observetest.ParseTable("set:x objects:20 data_used_bytes:60"), observetest.ParseTable("set:empty objects:0")}}

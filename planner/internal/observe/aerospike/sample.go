@@ -62,7 +62,7 @@ func (a *aerospikeNamespace) samplingStrata() []aerospikeSet {
 }
 
 // sampleSets samples each large set separately, and adjusts each sample to match the size that the servers report for the set.
-func (a *aerospikeNamespace) sampleSets(ctx context.Context, space *observe.Space) {
+func (a *aerospikeNamespace) sampleSets(ctx context.Context, space *observe.Namespace) {
 	strata, objects := a.samplingStrata(), 0.0
 	for _, set := range strata {
 		objects += set.objects
@@ -99,7 +99,7 @@ func (a *aerospikeNamespace) sampleSets(ctx context.Context, space *observe.Spac
 			values = observe.ValueSample{}
 		}
 		s = s.Reconcile(t, complete, &r)
-		values.EndGroup(s.WeightedSum((*observe.Item).BodyBytes))
+		values.EndGroup(s.WeightedSum((*observe.SampledRecord).BodyBytes))
 		all = append(all, s...)
 		label := "Other records: "
 		if set.name != "" {
@@ -115,14 +115,14 @@ func (a *aerospikeNamespace) sampleSets(ctx context.Context, space *observe.Spac
 		}
 	}
 	all.SetSizesAndTTL(space, fmt.Sprintf("%d records of random partitions, weighted by set", scanned))
-	space.SetDictionaryRatio(&values)
+	space.SetCompressionRatio(&values)
 	a.setSizeFactor(space, reported)
 }
 
 func (a *aerospikeNamespace) newScanner(set aerospikeSet, strata []aerospikeSet, flash bool,
 	values *observe.ValueSample) observe.PartitionScanner {
 	return func(ctx context.Context, first, n, limit int) (s observe.Sample, err error) {
-		records, err := a.cluster.Sample(ctx, aerospike.SampleRequest{Set: set.name, First: first, Partitions: n, Limit: limit})
+		records, err := a.cluster.Sample(ctx, aerospike.SampleRequest{Set: set.name, FirstPartition: first, Partitions: n, Limit: limit})
 		for i := range records {
 			r := &records[i]
 			if r.Set == set.name || !slices.ContainsFunc(strata, func(x aerospikeSet) bool { return x.name == r.Set && x.name != "" }) {
@@ -140,7 +140,7 @@ func (a *aerospikeNamespace) newScanner(set aerospikeSet, strata []aerospikeSet,
 const aerospikeHeaderBytes = 40
 
 // storedBytes returns the size of a record by the formula with which its store is planned.
-func (a *aerospikeNamespace) storedBytes(r model.Record, expiring float64, flash bool) float64 {
+func (a *aerospikeNamespace) storedBytes(r model.RecordShape, expiring float64, flash bool) float64 {
 	if a.isHeadroom {
 		return observe.HeadroomBytes(headroomstore.New("").RecordSize(r, expiring).Body, flash)
 	}
@@ -148,21 +148,21 @@ func (a *aerospikeNamespace) storedBytes(r model.Record, expiring float64, flash
 }
 
 // setSizeFactor records the ratio of the bytes that the servers report to the bytes that the store's formula predicts.
-func (a *aerospikeNamespace) setSizeFactor(space *observe.Space, reported float64) {
+func (a *aerospikeNamespace) setSizeFactor(space *observe.Namespace, reported float64) {
 	const maxError = 0.03
 	planned := 0.0
 	for _, size := range space.Sizes {
-		r := model.Record{Value: int(size.Bytes), Bins: int(space.Bins.Value), BinName: int(space.BinNameBytes.Value),
-			Set: int(space.SetBytes.Value), Key: int(space.KeyBytes.Value)}
-		planned += space.Records.Value * size.Share * a.storedBytes(r, space.Expiring, space.Flash)
+		r := model.RecordShape{ValueBytes: int(size.Bytes), Bins: int(space.Bins.Value), BinNameBytes: int(space.BinNameBytes.Value),
+			SetNameBytes: int(space.SetBytes.Value), KeyBytes: int(space.KeyBytes.Value)}
+		planned += space.Records.Value * size.Share * a.storedBytes(r, space.ExpiringShare, space.Flash)
 	}
 	if planned > 0 && math.Abs(reported/planned-1) > maxError {
 		space.Costs.SizeFactor = reported / planned
 	}
 }
 
-func (a *aerospikeNamespace) toItem(r *aerospike.SampledRecord, flash bool) observe.Item {
-	it := observe.Item{
+func (a *aerospikeNamespace) toItem(r *aerospike.SampledRecord, flash bool) observe.SampledRecord {
+	it := observe.SampledRecord{
 		Weight:       1,
 		NumBins:      float64(len(r.Bins)),
 		SetNameBytes: float64(len(r.Set)),
@@ -176,7 +176,8 @@ func (a *aerospikeNamespace) toItem(r *aerospike.SampledRecord, flash bool) obse
 		kinds = append(kinds, b.Type)
 	}
 	// The formula assumes names of one byte, so the rest of the names counts as value.
-	shape := model.Record{Value: int(it.ValueBytes + it.BinNameBytes - it.NumBins), Bins: len(r.Bins), Set: len(r.Set), Key: r.KeyBytes}
+	shape := model.RecordShape{ValueBytes: int(it.ValueBytes + it.BinNameBytes - it.NumBins),
+		Bins: len(r.Bins), SetNameBytes: len(r.Set), KeyBytes: r.KeyBytes}
 	it.Kind, it.StoredBytes = observe.BinTypesOf(kinds), a.storedBytes(shape, min(it.TTL, 1), flash)
 	return it
 }
@@ -185,7 +186,7 @@ func (a *aerospikeNamespace) toItem(r *aerospike.SampledRecord, flash bool) obse
 var numericTypes = regexp.MustCompile(`int|float|bool`)
 
 // numericSlack returns the bytes by which the formula may overstate a record, because it sizes every bin as a string.
-func numericSlack(it *observe.Item) float64 {
+func numericSlack(it *observe.SampledRecord) float64 {
 	const perBin, rounding = 10, 16
 	if !numericTypes.MatchString(it.Kind) {
 		return 0

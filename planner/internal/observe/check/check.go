@@ -4,7 +4,7 @@
 // The invariant to know: a check is ok only if its readings were measured, and a forecast is a risk only within
 // requirements.MaxExtrapolation times the watch.
 //
-// The "watch" is the period during which the cluster's rates were measured (Today.Watched).
+// The "watch" is the period during which the cluster's rates were measured (CurrentCluster.WatchedSeconds).
 //
 // Start reading at Run.
 package check
@@ -25,8 +25,8 @@ import (
 type Cluster struct {
 	// Requirements holds the settings, the limits and the measurements, which are not scaled.
 	*requirements.Requirements
-	Resources []planfile.ResourceHeadroom // the utilizations that were evaluated; may be empty
-	Fills     *planfile.Forecast          // when the data reaches its limit; nil if unknown
+	Resources    []planfile.ResourceHeadroom // the utilizations that were evaluated; may be empty
+	FullForecast *planfile.Forecast          // when the data reaches its limit; nil if unknown
 	// IsRedis reports that the servers execute commands in one thread, and buffer for their clients and replicas.
 	IsRedis bool
 	// IsCache reports that the servers can keep evicting keys at their data limit.
@@ -38,9 +38,9 @@ type Cluster struct {
 
 // Run returns the health of the cluster, with every check that applies to its store.
 func Run(k *Cluster) *planfile.Health {
-	t := &k.Today
-	x := &planfile.Health{Faults: t.Faults, RejectedPerSec: t.RejectedWrites, Cache: k.IsCache, EvictionsPerSec: t.Evictions,
-		Fills: k.Fills}
+	t := &k.CurrentCluster
+	x := &planfile.Health{Faults: t.Faults, RejectedPerSec: t.RejectedWrites, IsCache: k.IsCache, EvictionsPerSec: t.Evictions,
+		FullForecast: k.FullForecast}
 	if ratio, ok := t.HitRatio(); ok {
 		x.HitRatio = &ratio
 	}
@@ -53,7 +53,7 @@ func Run(k *Cluster) *planfile.Health {
 		{planfile.CheckAvailability, true, k.checkAvailability},
 		{planfile.CheckRejectedWrites, true, k.checkRejectedWrites},
 		{planfile.CheckMemory, true, k.checkMemory},
-		{planfile.CheckEvictions, k.IsRedis && k.Store.Policy != "" && t.DataLimit > 0, k.checkEvictions},
+		{planfile.CheckEvictions, k.IsRedis && k.Store.EvictionPolicy != "" && t.DataLimit > 0, k.checkEvictions},
 		{planfile.CheckResident, true, k.checkResidentMemory},
 		{planfile.CheckDevices, k.utilization(planfile.DeviceBytes, planfile.DeviceIOPS) >= 0, k.checkDevices},
 		{planfile.CheckCPU, true, k.checkCPU},
@@ -65,7 +65,7 @@ func Run(k *Cluster) *planfile.Health {
 		{planfile.CheckFullSyncs, replicates, k.checkFullSyncs},
 		{planfile.CheckReplicaLimits, replicates, k.checkReplicaLimits},
 	} {
-		c := &result{Name: check.name, Servers: t.ServersOf(string(check.name))}
+		c := &result{Name: check.name, Servers: t.ServersAffectedBy(string(check.name))}
 		check.evaluate(c)
 		if check.applies || c.Outcome != planfile.CheckNotRun && c.Remedy != "" {
 			x.Checks = append(x.Checks, k.finishCheck(c))
@@ -79,7 +79,7 @@ func Run(k *Cluster) *planfile.Health {
 // because the missing data could hide a problem.
 func (k *Cluster) finishCheck(c *result) planfile.HealthCheck {
 	switch servers := strings.Join(c.Servers, ", "); {
-	case c.Outcome == planfile.CheckOK && k.Today.IsUnknown(requirements.UnknownQueries):
+	case c.Outcome == planfile.CheckOK && k.CurrentCluster.IsUnknown(requirements.UnknownQueries):
 		c.skip(c.Evidence+", but a query failed", "See the warnings of observe.")
 	case servers == "" || c.Outcome == planfile.CheckNotRun:
 	case len(c.Faults) > 0:
@@ -96,7 +96,7 @@ type result planfile.HealthCheck
 const notMeasured = "not measured"
 
 // set records the outcome of a check that ran. If cause is empty, the outcome is ok and remedy is ignored.
-func (c *result) set(cause planfile.Cause, evidence, remedy string) {
+func (c *result) set(cause planfile.RiskCause, evidence, remedy string) {
 	c.Outcome, c.Evidence = planfile.CheckOK, evidence
 	if cause != "" {
 		c.Outcome, c.Cause, c.Remedy = planfile.CheckAtRisk, cause, remedy
@@ -109,7 +109,7 @@ func (c *result) skip(evidence, remedy string) {
 }
 
 // causeIf returns cause if the condition holds, and otherwise no cause.
-func causeIf(condition bool, cause planfile.Cause) planfile.Cause {
+func causeIf(condition bool, cause planfile.RiskCause) planfile.RiskCause {
 	if !condition {
 		return ""
 	}
@@ -118,10 +118,10 @@ func causeIf(condition bool, cause planfile.Cause) planfile.Cause {
 
 // checkFault reports whether a fault was observed. If so, it adds the fault and its servers to c.
 func (k *Cluster) checkFault(c *result, f requirements.Fault) bool {
-	if !slices.Contains(k.Today.Faults, f) {
+	if !slices.Contains(k.CurrentCluster.Faults, f) {
 		return false
 	}
-	if servers := k.Today.ServersOf(string(f)); len(servers) > 0 {
+	if servers := k.CurrentCluster.ServersAffectedBy(string(f)); len(servers) > 0 {
 		if len(c.Faults) > 0 {
 			servers = slices.Concat(c.Servers, servers)
 		}
@@ -132,38 +132,39 @@ func (k *Cluster) checkFault(c *result, f requirements.Fault) bool {
 }
 
 // wasMeasured reports whether the cluster was watched, and the given aspect could be observed.
-func (k *Cluster) wasMeasured(aspect requirements.Unknown) bool {
-	return k.Today.Watched > 0 && !k.Today.IsUnknown(aspect)
+func (k *Cluster) wasMeasured(aspect requirements.UnknownAspect) bool {
+	return k.CurrentCluster.WatchedSeconds > 0 && !k.CurrentCluster.IsUnknown(aspect)
 }
 
 // checkForecast sets c.SecondsLeft from a forecast, and returns the cause if the limit is reached within k.Horizon. If
 // the watch was too short for the forecast, it only sets a remedy, so that the trend is still shown.
-func (k *Cluster) checkForecast(c *result, f requirements.Forecast) planfile.Cause {
+func (k *Cluster) checkForecast(c *result, f requirements.Forecast) planfile.RiskCause {
 	switch {
 	case math.IsInf(f.Latest, 1):
 		return ""
-	case f.Short:
-		c.Remedy = fmt.Sprintf("A watch of %s is too short to tell whether that lasts.", display.Seconds(k.Today.Watched))
+	case f.ObservationTooShort:
+		c.Remedy = fmt.Sprintf("A watch of %s is too short to tell whether that lasts.", display.Seconds(k.CurrentCluster.WatchedSeconds))
 		return ""
 	}
 	c.SecondsLeft = &f.Earliest
-	return cmp.Or(causeIf(f.Latest == 0, planfile.NearLimit), causeIf(f.Earliest < k.Horizon, planfile.Grows))
+	return cmp.Or(causeIf(f.Latest == 0, planfile.CauseNearLimit), causeIf(f.Earliest < k.Horizon, planfile.CauseGrowth))
 }
 
 // checkLevel sets the utilization of a limit. It returns a cause if the level exceeds the share near of the limit, or
 // will soon reach the limit. A limit of zero means no limit.
-func (k *Cluster) checkLevel(c *result, l requirements.Level, limit, near float64) planfile.Cause {
+func (k *Cluster) checkLevel(c *result, l requirements.LimitUsage, limit, near float64) planfile.RiskCause {
 	if limit == 0 {
 		return ""
 	}
 	seconds := l.TimeUntil(limit)
 	c.Utilization = new(l.Used.Value / limit)
-	return cmp.Or(k.checkForecast(c, requirements.Forecast{Earliest: seconds, Latest: seconds, Short: k.Today.IsTooShortFor(seconds)}),
-		causeIf(l.Used.Value > near*limit, planfile.NearLimit))
+	return cmp.Or(k.checkForecast(c, requirements.Forecast{Earliest: seconds, Latest: seconds,
+		ObservationTooShort: k.CurrentCluster.IsTooShortFor(seconds)}),
+		causeIf(l.Used.Value > near*limit, planfile.CauseNearLimit))
 }
 
 // growthText describes the growth of a level, with a leading comma. It is empty if the level does not grow.
-func (c *result) growthText(l requirements.Level, format func(float64) string) string {
+func (c *result) growthText(l requirements.LimitUsage, format func(float64) string) string {
 	switch {
 	case l.Growth == 0:
 		return ""
@@ -174,22 +175,24 @@ func (c *result) growthText(l requirements.Level, format func(float64) string) s
 }
 
 // IsRecent reports whether an event is known to have happened within the last hour.
-func IsRecent(e requirements.Events) bool { return e.Count.Value > 0 && e.Ago > 0 && e.Ago <= 3600 }
+func IsRecent(e requirements.Events) bool {
+	return e.Count.Value > 0 && e.SecondsSinceLast > 0 && e.SecondsSinceLast <= 3600
+}
 
 // isRecurring reports whether an event is recent or frequent.
 func (k *Cluster) isRecurring(e requirements.Events) bool {
 	const maxPerSecond = 2.0 / (24 * 3600) // tolerates a daily backup, which counts as a full sync, and a rare disconnect
-	return IsRecent(e) || e.Count.Value > maxPerSecond*k.Today.Saturation.History
+	return IsRecent(e) || e.Count.Value > maxPerSecond*k.CurrentCluster.Saturation.HistorySeconds
 }
 
-// pastEvents returns a clause about past events: the verb, their number with the noun, and when they occurred.
-func (k *Cluster) pastEvents(e requirements.Events, verb, noun string) string {
+// pastEventsText returns a clause about past events: the verb, their number with the noun, and when they occurred.
+func (k *Cluster) pastEventsText(e requirements.Events, verb, noun string) string {
 	text := verb + " " + display.Plural(int64(e.Count.Value), noun)
-	if history := k.Today.Saturation.History; history > 0 {
+	if history := k.CurrentCluster.Saturation.HistorySeconds; history > 0 {
 		text += " in the last " + display.Seconds(history)
 	}
-	if e.Ago > 0 {
-		text += ", most recently within " + display.Seconds(e.Ago)
+	if e.SecondsSinceLast > 0 {
+		text += ", most recently within " + display.Seconds(e.SecondsSinceLast)
 	}
 	return text
 }

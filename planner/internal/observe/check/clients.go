@@ -11,35 +11,35 @@ import (
 )
 
 const (
-	// nearConnectionLimit is the share of the connection limit above which a deployment or a burst of reconnections may
+	// connectionRiskShare is the share of the connection limit above which a deployment or a burst of reconnections may
 	// reach it.
-	nearConnectionLimit = 0.8
-	// A buffer is at risk above nearBufferLimit of its own limit, or above largeBufferShare of the data limit.
-	nearBufferLimit, largeBufferShare = 0.5, 0.25
+	connectionRiskShare = 0.8
+	// A buffer is at risk above bufferRiskShare of its own limit, or above largeBufferShare of the data limit.
+	bufferRiskShare, largeBufferShare = 0.5, 0.25
 	// smallBufferBytes is the size below which a buffer or a lag is harmless under any usual limit.
 	smallBufferBytes = 1 << 20
 )
 
 func (k *Cluster) checkConnections(c *result) {
 	const remedy = "Pool the connections in the clients, or raise the server's limit (maxclients)."
-	s, l := &k.Today.Saturation, k.Today.Saturation.Connections
-	evidence, cause := "their number is "+notMeasured, planfile.Cause("")
+	s, l := &k.CurrentCluster.Saturation, k.CurrentCluster.Saturation.Connections
+	evidence, cause := "their number is "+notMeasured, planfile.RiskCause("")
 	if l.Used.Known {
 		evidence = display.Thousands(l.Used.Value) + " connections are in use, and no limit is known"
 	}
 	if l.Used.Known && l.Limit.Value > 0 {
-		cause = k.checkLevel(c, l, l.Limit.Value, nearConnectionLimit)
+		cause = k.checkLevel(c, l, l.Limit.Value, connectionRiskShare)
 		evidence = fmt.Sprintf("%s of %s connections are in use%s", display.Thousands(l.Used.Value), display.Thousands(l.Limit.Value),
 			c.growthText(l, display.Number))
 	}
 	switch {
 	case k.checkFault(c, requirements.ConnectionsRejected):
 		c.SecondsLeft = new(0.0)
-		c.set(planfile.FailsNow, requirements.ConnectionsRejected.Text()+"; "+evidence, remedy)
-	case cause == planfile.Grows:
+		c.set(planfile.CauseFailsNow, requirements.ConnectionsRejected.Text()+"; "+evidence, remedy)
+	case cause == planfile.CauseGrowth:
 		c.set(cause, evidence, "Find the client that leaks them (CLIENT LIST), or close idle ones with a timeout.")
 	case cause == "" && k.isRecurring(s.RejectedConnections):
-		c.set(planfile.FailedBefore, k.pastEvents(s.RejectedConnections, "it rejected", "connection")+"; "+evidence, remedy)
+		c.set(planfile.CauseFailedBefore, k.pastEventsText(s.RejectedConnections, "it rejected", "connection")+"; "+evidence, remedy)
 	case l.Used.Known && l.Limit.Known:
 		c.set(cause, evidence, remedy)
 	default:
@@ -51,13 +51,13 @@ func (k *Cluster) checkConnections(c *result) {
 // with the data.
 func (k *Cluster) checkClientBuffers(c *result) {
 	const remedy = "Find the slow client or subscriber (omem and qbuf in CLIENT LIST), and speed it up or send it less."
-	s, b := &k.Today.Saturation, k.Today.Saturation.ClientBuffer
-	memory := cmp.Or(k.Today.DataLimit, k.Today.Memory, math.Inf(1))
+	s, b := &k.CurrentCluster.Saturation, k.CurrentCluster.Saturation.ClientBuffer
+	memory := cmp.Or(k.CurrentCluster.DataLimit, k.CurrentCluster.Memory, math.Inf(1))
 	limit, near := min(memory, cmp.Or(b.Limit.Value, memory)), largeBufferShare
-	if b.Limit.Value > 0 && nearBufferLimit*b.Limit.Value < largeBufferShare*memory {
-		near = nearBufferLimit
+	if b.Limit.Value > 0 && bufferRiskShare*b.Limit.Value < largeBufferShare*memory {
+		near = bufferRiskShare
 	}
-	evidence, cause := "the largest holds "+display.Bytes(b.Used.Value), planfile.Cause("")
+	evidence, cause := "the largest holds "+display.Bytes(b.Used.Value), planfile.RiskCause("")
 	if (b.Used.Value >= smallBufferBytes || b.Growth > 0) && !math.IsInf(limit, 1) { // every client has a small buffer
 		cause = k.checkLevel(c, b, limit, near)
 		evidence = fmt.Sprintf("a client's buffer holds %s of %s%s", display.Bytes(b.Used.Value), display.Bytes(limit),
@@ -68,11 +68,11 @@ func (k *Cluster) checkClientBuffers(c *result) {
 		c.set(cause, evidence, remedy)
 	case s.ClientMemory > max(largeBufferShare*memory, smallBufferBytes):
 		c.Utilization = new(s.ClientMemory / memory)
-		c.set(planfile.Crowded, fmt.Sprintf("the buffers of all clients hold %s, which is %s of the memory for the data",
+		c.set(planfile.CauseCombinedUsage, fmt.Sprintf("the buffers of all clients hold %s, which is %s of the memory for the data",
 			display.Bytes(s.ClientMemory), display.Percent(*c.Utilization)),
 			"Find the slow or idle clients (tot-mem in CLIENT LIST), and set maxmemory-clients.")
 	case k.isRecurring(s.Disconnects):
-		c.set(planfile.FailedBefore, k.pastEvents(s.Disconnects, "full buffers disconnected", "client"), remedy)
+		c.set(planfile.CauseFailedBefore, k.pastEventsText(s.Disconnects, "full buffers disconnected", "client"), remedy)
 	case !b.Used.Known:
 		c.skip(notMeasured, "")
 	case !b.Limit.Known && b.Used.Value >= smallBufferBytes:

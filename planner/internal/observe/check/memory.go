@@ -11,26 +11,26 @@ import (
 )
 
 const (
-	stopGrowth   = "Stop the growth with TTLs or faster consumers, or add memory."
-	flushScripts = "Pass changing values as arguments instead of generating scripts, then run SCRIPT FLUSH."
+	stopGrowthAdvice   = "Stop the growth with TTLs or faster consumers, or add memory."
+	flushScriptsAdvice = "Pass changing values as arguments instead of generating scripts, then run SCRIPT FLUSH."
 )
 
 // growingParts names each part of the memory that can grow, and says how to stop its growth.
 var growingParts = map[requirements.MemoryPart]struct{ name, remedy string }{
-	"":                          {"the data", stopGrowth},
-	requirements.PersistentKeys: {"the data without a TTL", stopGrowth},
+	"":                          {"the data", stopGrowthAdvice},
+	requirements.PersistentKeys: {"the data without a TTL", stopGrowthAdvice},
 	requirements.ExpiringKeys:   {"the data with a TTL", "Shorten the TTLs, enable eviction, or add memory."},
-	requirements.CachedScripts:  {"the cache of Lua scripts", flushScripts},
+	requirements.CachedScripts:  {"the cache of Lua scripts", flushScriptsAdvice},
 	requirements.ClientBuffers:  {"the memory of client buffers", "Find the slow client (CLIENT LIST), and set client-output-buffer-limit."},
 }
 
 // UnevictableShare returns the share of the data limit that eviction cannot free, and whether that is all of the data.
 func (k *Cluster) UnevictableShare() (share float64, all bool) {
-	t := &k.Today
+	t := &k.CurrentCluster
 	if t.DataLimit == 0 {
 		return 0, true
 	}
-	if u := k.Unevictable(); u.Bytes < t.DataBase() {
+	if u := k.UnevictableMemory(); u.Bytes < t.ForecastBaseBytes() {
 		return u.Bytes / t.DataLimit, false
 	}
 	return k.PeakBytes / t.DataLimit, true
@@ -39,19 +39,19 @@ func (k *Cluster) UnevictableShare() (share float64, all bool) {
 // checkMemory checks the memory that cannot be evicted against the data limit.
 func (k *Cluster) checkMemory(c *result) {
 	const month = 30 * 24 * 3600
-	t, u := &k.Today, k.Unevictable()
-	part, cause := growingParts[u.Growing], planfile.Cause("")
+	t, u := &k.CurrentCluster, k.UnevictableMemory()
+	part, cause := growingParts[u.FastestGrowingPart], planfile.RiskCause("")
 	if f, ok := k.TimeUntilExhausted(); ok && (f.Latest > 0 || !k.IsCache) {
 		cause = k.checkForecast(c, f)
 	}
 	if planfile.OrInf(c.SecondsLeft) < month {
 		c.Remedy = part.remedy
 	}
-	if !k.IsCache && cmp.Or(cause, k.memoryLevel(c)) == planfile.NearLimit {
+	if !k.IsCache && cmp.Or(cause, k.memoryLevel(c)) == planfile.CauseNearLimit {
 		k.describeFullMemory(c)
 		return
 	}
-	if servers := t.ServersOf(requirements.GrowthSubject); len(servers) > 0 && c.Remedy != "" {
+	if servers := t.ServersAffectedBy(requirements.GrowthSubject); len(servers) > 0 && c.Remedy != "" {
 		c.Servers = servers
 	}
 	switch {
@@ -60,11 +60,11 @@ func (k *Cluster) checkMemory(c *result) {
 		if c.SecondsLeft != nil {
 			c.Evidence += ", so it may fill the cache in " + display.Seconds(*c.SecondsLeft)
 		}
-	case k.IsCache && (k.Fills == nil || t.Evicting):
+	case k.IsCache && (k.FullForecast == nil || t.Evicting):
 		c.set("", "the data is a cache, which evicts keys at its limit", "")
 	case k.IsCache:
 		c.set("", k.forecastText("the data", t.DataGrowth.P50), "")
-	case k.Fills != nil:
+	case k.FullForecast != nil:
 		c.set(cause, k.forecastText(part.name, u.Growth.P50), part.remedy)
 	case t.DataLimit+t.Memory == 0:
 		c.skip("neither a data limit nor the servers' memory is known", "Set today.type or today.memory.")
@@ -74,60 +74,60 @@ func (k *Cluster) checkMemory(c *result) {
 }
 
 // memoryLevel sets the utilization of the data limit. It returns a cause if the utilization is too high.
-func (k *Cluster) memoryLevel(c *result) planfile.Cause {
+func (k *Cluster) memoryLevel(c *result) planfile.RiskCause {
 	share, all := k.UnevictableShare()
 	for _, r := range k.Resources { // the requirements may have more data than was measured
-		if use := planfile.OrInf(r.Healthy); all && r.Resource == planfile.DataLimit && use > 1+plan.Tolerance {
+		if use := planfile.OrInf(r.HealthyUtilization); all && r.Resource == planfile.DataLimit && use > 1+plan.UtilizationEpsilon {
 			share, c.SecondsLeft = max(share, use), new(0.0)
 		}
 	}
 	if share > 0 {
-		c.Utilization = planfile.Finite(share)
+		c.Utilization = planfile.FiniteOrNil(share)
 	}
-	return causeIf(share > planfile.NearlyFull, planfile.NearLimit)
+	return causeIf(share > planfile.NearlyFullShare, planfile.CauseNearLimit)
 }
 
 // describeFullMemory records the outcome of the memory check for a process that is at or near its limit.
 func (k *Cluster) describeFullMemory(c *result) {
-	t, remedy := &k.Today, "Writes fail at that limit: raise the limit or delete data."
+	t, remedy := &k.CurrentCluster, "Writes fail at that limit: raise the limit or delete data."
 	var evidence string
 	switch _, all := k.UnevictableShare(); {
 	case !all:
 		evidence = fmt.Sprintf("memory that cannot be evicted takes %s of the data limit", display.Percent(planfile.OrInf(c.Utilization)))
-	case k.Fills == nil || c.Utilization != nil && planfile.OrInf(k.Fills.LatestSec) > 0:
+	case k.FullForecast == nil || c.Utilization != nil && planfile.OrInf(k.FullForecast.LatestSec) > 0:
 		evidence = fmt.Sprintf("the data takes %s of its limit", display.Percent(planfile.OrInf(c.Utilization)))
 	default:
 		evidence = k.forecastText("", 0)
 	}
-	if scripts := t.Account.Scripts; scripts > t.DataUsed/2 {
-		evidence, remedy = evidence+", of which "+display.Bytes(scripts)+" are cached Lua scripts", flushScripts
+	if scripts := t.MemoryBreakdown.Scripts; scripts > t.DataUsed/2 {
+		evidence, remedy = evidence+", of which "+display.Bytes(scripts)+" are cached Lua scripts", flushScriptsAdvice
 	}
-	if t.OthersUsed > 0 {
-		evidence += ", and at most " + display.Percent(t.OthersUsed) + " on the other shards"
-		if t.OthersUsed < planfile.NearlyFull/2 {
+	if t.OtherPrimariesFill > 0 {
+		evidence += ", and at most " + display.Percent(t.OtherPrimariesFill) + " on the other shards"
+		if t.OtherPrimariesFill < planfile.NearlyFullShare/2 {
 			remedy = "Writes to that shard fail at its limit: split its large key or hash tag, or move slots off it."
 		}
 	}
-	c.set(planfile.NearLimit, evidence, remedy)
+	c.set(planfile.CauseNearLimit, evidence, remedy)
 }
 
-// forecastText returns a clause that says when subject reaches its limit, at a growth of perHour bytes an hour. k.Fills
+// forecastText returns a clause that says when subject reaches its limit, at a growth of perHour bytes an hour. k.FullForecast
 // must be set.
 func (k *Cluster) forecastText(subject string, perHour float64) string {
-	t, f := &k.Today, k.Fills
+	t, f := &k.CurrentCluster, k.FullForecast
 	grows := fmt.Sprintf("%s grows by %s an hour", subject, display.Bytes(perHour))
 	switch {
-	case planfile.OrInf(f.LatestSec) == 0 && t.DataUsed < t.DataBase():
+	case planfile.OrInf(f.LatestSec) == 0 && t.DataUsed < t.ForecastBaseBytes():
 		return fmt.Sprintf("the data reaches %s at its peaks", f.Name)
 	case planfile.OrInf(f.LatestSec) == 0:
 		return "the data has reached " + f.Name
-	case f.EarliestSec == nil && t.DataCeiling > 0:
-		return fmt.Sprintf("%s, but levels off below %s, at up to %s, because the new keys expire", grows, f.Name, display.Bytes(t.DataCeiling))
+	case f.EarliestSec == nil && t.GrowthCeilingBytes > 0:
+		return fmt.Sprintf("%s, but levels off below %s, at up to %s, because the new keys expire", grows, f.Name, display.Bytes(t.GrowthCeilingBytes))
 	case f.LatestSec == nil && t.DataGrowth.P10 > 0:
 		return "only data that can be evicted showed a steady growth in " + display.Seconds(f.WatchedSec)
 	case f.LatestSec == nil:
 		return "the data showed no steady growth in " + display.Seconds(f.WatchedSec)
-	case f.Short:
+	case f.ObservationTooShort:
 		return grows
 	case k.IsCache:
 		grows += " and starts to evict at "
@@ -140,23 +140,23 @@ func (k *Cluster) forecastText(subject string, perHour float64) string {
 // checkEvictions checks that the eviction policy cannot drop the jobs of a queue. Evictions long before the TTL cause
 // only a note, because a cache tolerates them.
 func (k *Cluster) checkEvictions(c *result) {
-	t, policy, anyKey := &k.Today, k.Store.Policy, k.Store.EvictsAnyKey()
+	t, policy, anyKey := &k.CurrentCluster, k.Store.EvictionPolicy, k.Store.EvictsAnyKey()
 	switch {
 	case k.EvictsQueue():
-		c.set(planfile.Misconfigured, policy+" evicts keys without a TTL beside a queue, so waiting jobs can be lost",
+		c.set(planfile.CauseMisconfigured, policy+" evicts keys without a TTL beside a queue, so waiting jobs can be lost",
 			"Give the queue a server with noeviction. A volatile-* policy keeps the jobs, but can evict their locks.")
 	case !k.IsRedis && anyKey && t.Evictions > 0 && max(t.DataUsed, t.DataPeak) < t.DataLimit/2:
-		c.set(planfile.Misconfigured, fmt.Sprintf("items are evicted although they take only %s of the memory, because other slab classes hold the rest",
+		c.set(planfile.CauseMisconfigured, fmt.Sprintf("items are evicted although they take only %s of the memory, because other slab classes hold the rest",
 			display.Percent(t.DataUsed/t.DataLimit)), "Enable slab_automove, or move pages with slabs reassign (see stats slabs).")
 	case t.EvictsEarly():
 		c.set("", fmt.Sprintf("keys are evicted long before their TTL of %s, after about %s", display.Seconds(t.EvictedTTL),
-			display.Seconds(t.EvictedAfter)), "")
+			display.Seconds(t.EvictionAgeSeconds)), "")
 		c.Remedy = "If any are sessions or locks, add memory or move them to another server."
-	case anyKey && !(t.Account.Known() && k.wasMeasured(requirements.UnknownCommands)):
+	case anyKey && !(t.MemoryBreakdown.Known() && k.wasMeasured(requirements.UnknownCommands)):
 		c.skip("it is unknown whether the server holds a queue", "")
-	case t.Account.Queue && anyKey:
+	case t.MemoryBreakdown.ServesQueue && anyKey:
 		c.set("", policy+" can evict the jobs of a queue, but does not yet", "")
-	case t.Account.Queue:
+	case t.MemoryBreakdown.ServesQueue:
 		c.set("", policy+" keeps jobs without a TTL, but can evict locks that have one", "")
 	case anyKey:
 		c.set("", policy+" evicts any key, and no queue was seen", "")

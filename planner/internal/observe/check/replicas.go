@@ -14,22 +14,23 @@ import (
 const maxReplicaDelay = 5
 
 func (k *Cluster) checkReplicaLag(c *result) {
-	s, lag := &k.Today.Saturation, k.Today.Saturation.ReplicaLag
-	evidence, cause := "a replica lags by "+display.Bytes(lag.Used.Value), planfile.Cause("")
+	s, lag := &k.CurrentCluster.Saturation, k.CurrentCluster.Saturation.ReplicaLag
+	evidence, cause := "a replica lags by "+display.Bytes(lag.Used.Value), planfile.RiskCause("")
 	if s.ReplicaDelay > 0 {
 		evidence += " and at least " + display.Seconds(s.ReplicaDelay)
 	}
 	if lag.Used.Value >= smallBufferBytes || lag.Growth > 0 {
-		cause = k.checkLevel(c, lag, lag.Limit.Value, nearBufferLimit)
+		cause = k.checkLevel(c, lag, lag.Limit.Value, bufferRiskShare)
 	}
-	cause = cmp.Or(cause, causeIf(lag.Growth > 0, planfile.Grows), causeIf(s.ReplicaDelay >= maxReplicaDelay, planfile.NearLimit))
+	cause = cmp.Or(cause, causeIf(lag.Growth > 0, planfile.CauseGrowth),
+		causeIf(s.ReplicaDelay >= maxReplicaDelay, planfile.CauseNearLimit))
 	switch {
 	case k.checkFault(c, requirements.ReplicaDown):
-		c.set(planfile.FailsNow, requirements.ReplicaDown.Text(),
+		c.set(planfile.CauseFailsNow, requirements.ReplicaDown.Text(),
 			"Restore the replica or its link: until then, a failure can lose data. If it was retired, make the cluster or Sentinel forget it.")
 	case cause == "" && !lag.Used.Known:
 		c.skip(notMeasured, "")
-	case cause == "" && lag.Used.Value >= smallBufferBytes && k.Today.Watched < maxReplicaDelay:
+	case cause == "" && lag.Used.Value >= smallBufferBytes && k.CurrentCluster.WatchedSeconds < maxReplicaDelay:
 		c.skip(evidence+", which may be a burst of writes", "Observe for longer.")
 	default:
 		c.set(cause, evidence+c.growthText(lag, display.Bytes), "A failover would lose those writes: check the replica's CPU, disk and network.")
@@ -38,20 +39,20 @@ func (k *Cluster) checkReplicaLag(c *result) {
 
 // checkFullSyncs checks for repeated full synchronizations. It tolerates one repeat per replica, as after a restart.
 func (k *Cluster) checkFullSyncs(c *result) {
-	switch syncs, replicas := k.Today.Saturation.FullSyncs, float64(max(k.Today.Copies-1, 1)); {
+	switch syncs, replicas := k.CurrentCluster.Saturation.FullSyncs, float64(max(k.CurrentCluster.Copies-1, 1)); {
 	case !syncs.Count.Known:
 		c.skip(notMeasured, "")
 	case syncs.Count.Value == 0:
 		c.set("", "no replica needed a second one", "")
 	default:
-		c.set(causeIf(syncs.Count.Value > replicas && k.isRecurring(syncs), planfile.FailedBefore),
-			k.pastEvents(syncs, "replicas needed", "repeated full sync"),
+		c.set(causeIf(syncs.Count.Value > replicas && k.isRecurring(syncs), planfile.CauseFailedBefore),
+			k.pastEventsText(syncs, "replicas needed", "repeated full sync"),
 			"Raise repl-backlog-size and the client-output-buffer-limit of replicas, and check their links.")
 	}
 }
 
 func (k *Cluster) checkReplicaLimits(c *result) {
-	s := &k.Today.Saturation
+	s := &k.CurrentCluster.Saturation
 	var limits []string
 	if v := s.ReplicaDataLimit.Value; v > 0 {
 		limits = append(limits, "maxmemory ("+display.Bytes(v)+")")
@@ -61,9 +62,9 @@ func (k *Cluster) checkReplicaLimits(c *result) {
 	}
 	switch {
 	case len(limits) > 0:
-		c.set(planfile.Misconfigured, "a replica has a lower "+strings.Join(limits, " and ")+" than its primary",
+		c.set(planfile.CauseMisconfigured, "a replica has a lower "+strings.Join(limits, " and ")+" than its primary",
 			"Give the replicas the limits of their primary: after a failover, theirs apply.")
-	case !s.ReplicaDataLimit.Known || k.Today.IsUnknown(requirements.UnknownReplicas):
+	case !s.ReplicaDataLimit.Known || k.CurrentCluster.IsUnknown(requirements.UnknownReplicas):
 		c.skip("some replicas were not observed", "")
 	default:
 		c.set("", "no replica was seen with a lower limit than its primary", "")

@@ -16,17 +16,17 @@ func (k *Cluster) utilization(resources ...planfile.Resource) float64 {
 	use := -1.0
 	for _, r := range k.Resources {
 		if slices.ContainsFunc(resources, func(want planfile.Resource) bool { return want.Key() == r.Resource }) {
-			use = max(use, planfile.OrInf(r.Healthy))
+			use = max(use, planfile.OrInf(r.HealthyUtilization))
 		}
 	}
 	return use
 }
 
-func exceedsLimit(use float64) bool { return use > 1+plan.Tolerance }
+func exceedsLimit(use float64) bool { return use > 1+plan.UtilizationEpsilon }
 
 // setUtilization records the outcome of a resource's check from its utilization.
 func (c *result) setUtilization(resource string, use float64, remedy string) {
-	c.Utilization = planfile.Finite(use)
+	c.Utilization = planfile.FiniteOrNil(use)
 	evidence := resource + " has no capacity"
 	if c.Utilization != nil {
 		evidence = fmt.Sprintf("%s is at %s of its limit", resource, display.Percent(use))
@@ -34,14 +34,14 @@ func (c *result) setUtilization(resource string, use float64, remedy string) {
 	if exceedsLimit(use) {
 		c.SecondsLeft = new(0.0)
 	}
-	c.set(causeIf(exceedsLimit(use), planfile.NearLimit), evidence, remedy)
+	c.set(causeIf(exceedsLimit(use), planfile.CauseNearLimit), evidence, remedy)
 }
 
 // checkResidentMemory checks the resident memory of the processes against the memory of their machines.
 func (k *Cluster) checkResidentMemory(c *result) {
-	t, use := &k.Today, k.utilization(planfile.Memory, planfile.IndexMemory)
+	t, use := &k.CurrentCluster, k.utilization(planfile.Memory, planfile.IndexMemory)
 	if use < 0 && t.Memory > 0 && t.Resident > 0 {
-		use = t.Resident * float64(max(t.Processes, 1)) / t.Memory / planfile.NearlyFull
+		use = t.Resident * float64(max(t.Processes, 1)) / t.Memory / planfile.NearlyFullShare
 	} else if use < 0 {
 		c.skip("the memory of the servers or of the processes is unknown", "Set today.type or today.memory.")
 		return
@@ -60,7 +60,7 @@ func (k *Cluster) checkDevices(c *result) {
 // checkCPU checks the CPU use of the busiest process. It also counts the wall-clock time in the process's most expensive
 // command, because a process that is throttled or waits for a core is busy without using CPU time.
 func (k *Cluster) checkCPU(c *result) {
-	t, s, use := &k.Today, &k.Today.Saturation, k.utilization(planfile.CPU)
+	t, s, use := &k.CurrentCluster, &k.CurrentCluster.Saturation, k.utilization(planfile.CPU)
 	cores, measured := max(t.CPUUsed, s.PeakCPU), k.wasMeasured(requirements.UnknownCPU)
 	if measured && k.Cores > 0 {
 		use = max(use, max(cores, s.TopCommandTime)/k.Cores/k.Limits.CPU.P50)
@@ -87,7 +87,7 @@ func (k *Cluster) checkCPU(c *result) {
 
 func (k *Cluster) checkNetwork(c *result) {
 	const remedy = "Transfer smaller values, or add servers or bandwidth."
-	traffic := "a process transfers " + display.Bytes(k.Today.NetworkUsed) + " a second"
+	traffic := "a process transfers " + display.Bytes(k.CurrentCluster.NetworkUsed) + " a second"
 	switch use, measured := k.utilization(planfile.Network), k.wasMeasured(requirements.UnknownNetwork); {
 	case measured && use < 0:
 		c.skip(traffic+", but the bandwidth is unknown", "Set today.type.")

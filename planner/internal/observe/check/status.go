@@ -10,14 +10,14 @@ import (
 // statusOf summarizes the checks.
 func statusOf(x *planfile.Health) planfile.Status {
 	switch risks := x.WithOutcome(planfile.CheckAtRisk); {
-	case len(risks) > 0 && risks[0].Cause == planfile.FailsNow:
-		return planfile.Failing
+	case len(risks) > 0 && risks[0].Cause == planfile.CauseFailsNow:
+		return planfile.StatusFailing
 	case len(risks) > 0:
-		return planfile.AtRisk
+		return planfile.StatusAtRisk
 	case x.Check(planfile.CheckAvailability).Outcome == planfile.CheckNotRun:
-		return planfile.Incomplete
+		return planfile.StatusIncomplete
 	}
-	return planfile.Sound
+	return planfile.StatusHealthy
 }
 
 // firstLimit returns the check whose limit is reached first or, if no time is known, the one with the highest

@@ -89,9 +89,9 @@ func (s *nodeStatus) snapshot(tracked string) observe.Snapshot {
 		c[observe.BytesSent], c[observe.BytesReceived] = s.Network.Sent, s.Network.Received
 	}
 	for _, ns := range s.Namespaces {
-		c[observe.ClassRead.Of(ns.Name)] = ns.Reads
-		c[observe.ClassWrite.Of(ns.Name)] = ns.Writes - ns.Updates - ns.Deletes
-		c[observe.ClassUpdate.Of(ns.Name)], c[observe.ClassRemove.Of(ns.Name)] = ns.Updates, ns.Deletes
+		c[observe.ClassRead.Counter(ns.Name)] = ns.Reads
+		c[observe.ClassWrite.Counter(ns.Name)] = ns.Writes - ns.Updates - ns.Deletes
+		c[observe.ClassUpdate.Counter(ns.Name)], c[observe.ClassRemove.Counter(ns.Name)] = ns.Updates, ns.Deletes
 		c[observe.Evictions] += ns.Evicted
 		if ns.StopWrites {
 			g.Faults = append(g.Faults, requirements.WritesStopped)
@@ -116,24 +116,24 @@ func (s *nodeStatus) snapshot(tracked string) observe.Snapshot {
 }
 
 // recordNodes records the size and settings of the nodes, and returns their fullest namespace.
-func recordNodes(s *observe.Seen, nodes []*nodeStatus) *observe.Space {
-	fullest, filled := &s.Spaces[0], 0.0
+func recordNodes(s *observe.Observation, nodes []*nodeStatus) *observe.Namespace {
+	fullest, filled := &s.Namespaces[0], 0.0
 	for _, node := range nodes {
-		t, p := &s.Today, &node.Process
+		t, p := &s.CurrentCluster, &node.Process
 		t.VCPU, t.Memory = min(cmp.Or(t.VCPU, p.Cores), p.Cores), min(cmp.Or(t.Memory, p.Memory), p.Memory)
 		for _, ns := range node.Namespaces {
-			i := slices.IndexFunc(s.Spaces, func(x observe.Space) bool { return x.Name == ns.Name })
+			i := slices.IndexFunc(s.Namespaces, func(x observe.Namespace) bool { return x.Name == ns.Name })
 			if i < 0 {
 				continue
 			}
 			if ns.FilledPct > filled {
-				fullest, filled = &s.Spaces[i], ns.FilledPct
+				fullest, filled = &s.Namespaces[i], ns.FilledPct
 			}
-			if s.Spaces[i].Flash {
+			if s.Namespaces[i].Flash {
 				s.SetDurable(false)
 			}
 			if ns.Limits.EvictUsedPct > 0 {
-				s.Settings.Policy = observe.TTLEvictionPolicy
+				s.Settings.EvictionPolicy = observe.TTLEvictionPolicy
 			}
 		}
 	}
@@ -146,7 +146,7 @@ func recordNodes(s *observe.Seen, nodes []*nodeStatus) *observe.Space {
 func fetchStatus(ctx context.Context, statusClient *headroom.StatusClient, addr string) (*nodeStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, observe.RequestTimeout)
 	defer cancel()
-	text, err := statusClient.Ask(ctx, addr)
+	text, err := statusClient.FetchStatus(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -158,7 +158,7 @@ func fetchStatus(ctx context.Context, statusClient *headroom.StatusClient, addr 
 }
 
 // Observe observes a Headroom cluster through the status of its nodes.
-func Observe(ctx context.Context, cfg *observe.Config) (*observe.Seen, error) {
+func Observe(ctx context.Context, cfg *observe.Config) (*observe.Observation, error) {
 	statusClient, err := headroom.NewStatusClient(cfg.Headroom)
 	if err != nil {
 		return nil, err
@@ -168,8 +168,9 @@ func Observe(ctx context.Context, cfg *observe.Config) (*observe.Seen, error) {
 	if err != nil {
 		return nil, err
 	}
-	seen := &observe.Seen{Name: "headroom " + cfg.Target.Addrs[0], Servers: observe.Number{Value: float64(len(seed.Members)), From: "members of the cluster"}}
-	seen.Today.Store.Name = model.DefaultStore
+	seen := &observe.Observation{Name: "headroom " + cfg.Target.Addrs[0],
+		Servers: observe.SourcedValue{Value: float64(len(seed.Members)), Source: "members of the cluster"}}
+	seen.CurrentCluster.Store.Name = model.DefaultStore
 	var addrs []string
 	var nodes []*nodeStatus
 	for _, m := range seed.Members {
@@ -201,7 +202,7 @@ func Observe(ctx context.Context, cfg *observe.Config) (*observe.Seen, error) {
 	for _, ns := range seed.Namespaces {
 		addHeadroomNamespace(seen, ctx, c, ns, seed.onFlash(ns.Name), nodes)
 	}
-	if len(seen.Spaces) == 0 {
+	if len(seen.Namespaces) == 0 {
 		return nil, errors.New("there are no records: nothing to plan for")
 	}
 	fullest := recordNodes(seen, nodes)
@@ -212,7 +213,7 @@ func Observe(ctx context.Context, cfg *observe.Config) (*observe.Seen, error) {
 		}
 		return s.snapshot(fullest.Name), nil
 	}}
-	if err := w.Watch(ctx, cfg.Watch, seen); err != nil {
+	if err := w.Watch(ctx, cfg.WatchDuration, seen); err != nil {
 		return nil, err
 	}
 	processes := w.Processes()
@@ -226,7 +227,8 @@ func Observe(ctx context.Context, cfg *observe.Config) (*observe.Seen, error) {
 }
 
 // addHeadroomNamespace samples a namespace, unless it is empty.
-func addHeadroomNamespace(s *observe.Seen, ctx context.Context, c *client.Client, ns statusNamespace, flash bool, nodes []*nodeStatus) {
+func addHeadroomNamespace(s *observe.Observation, ctx context.Context, c *client.Client, ns statusNamespace,
+	flash bool, nodes []*nodeStatus) {
 	var replicas, bytes, expandedBytes float64
 	reported := true
 	for _, node := range nodes {
@@ -247,11 +249,11 @@ func addHeadroomNamespace(s *observe.Seen, ctx context.Context, c *client.Client
 		return
 	}
 	share := s.Servers.Value / float64(len(nodes)) / min(ns.RF, s.Servers.Value)
-	space := observe.Space{
+	space := observe.Namespace{
 		Name:       ns.Name,
 		Flash:      flash,
 		DefaultTTL: ns.Limits.DefaultTTL,
-		Records:    observe.Number{Value: replicas * share, From: fmt.Sprintf("the replicas on all nodes / replication factor %.0f", ns.RF)},
+		Records:    observe.SourcedValue{Value: replicas * share, Source: fmt.Sprintf("the replicas on all nodes / replication factor %.0f", ns.RF)},
 	}
 	if !reported {
 		bytes = 0
@@ -269,12 +271,14 @@ func addHeadroomNamespace(s *observe.Seen, ctx context.Context, c *client.Client
 	records.ScaleTo(space.Records.Value)
 	records.Reconcile(observe.ServerTotal{Bytes: bytes * share, Name: "record_bytes of its status"}, complete, &space.Remarks).SetSizesAndTTL(&space, from)
 	if ns.Compression && scanner.ratio > 1 {
-		space.Storage.Compression, space.DictionaryRatio = requirements.Dictionary, observe.Number{Value: scanner.ratio, From: "compression_ratio of the nodes"}
+		space.Storage.Compression, space.CompressionRatio =
+			requirements.DictionaryCompression, observe.SourcedValue{Value: scanner.ratio, Source: "compression_ratio of the nodes"}
 	} else {
-		space.SetDictionaryRatio(&scanner.values)
+		space.SetCompressionRatio(&scanner.values)
 	}
-	s.Copies, s.Strong = observe.Number{Value: max(s.Copies.Value, ns.RF), From: "as configured"}, s.Strong || ns.Mode == "strong"
-	s.Spaces = append(s.Spaces, space)
+	s.Copies, s.StrongConsistency = observe.SourcedValue{Value: max(s.Copies.Value, ns.RF), Source: "as configured"},
+		s.StrongConsistency || ns.Mode == "strong"
+	s.Namespaces = append(s.Namespaces, space)
 }
 
 // headroomScanner samples the records of one namespace.
@@ -295,8 +299,9 @@ func (h *headroomScanner) scan(ctx context.Context, first, n, limit int) (part o
 	return part, err
 }
 
-func (h *headroomScanner) addRecord(r *client.Record) observe.Item {
-	it := observe.Item{Weight: 1, SetNameBytes: float64(len(r.Set)), KeyBytes: valueBytes(r.Key), TTL: observe.RemainingTTL(r.Expiry)}
+func (h *headroomScanner) addRecord(r *client.Record) observe.SampledRecord {
+	it := observe.SampledRecord{Weight: 1, SetNameBytes: float64(len(r.Set)), KeyBytes: valueBytes(r.Key),
+		TTL: observe.RemainingTTL(r.Expiry)}
 	var kinds []string
 	for b := range r.Bins.All() {
 		it.NumBins++

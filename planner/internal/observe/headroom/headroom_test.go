@@ -64,7 +64,7 @@ func startNode(t *testing.T, ns server.NamespaceConfig) (n *server.Node, c *clie
 }
 
 func TestHeadroomWithSkewedContents(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
@@ -77,10 +77,11 @@ func TestHeadroomWithSkewedContents(t *testing.T) {
 			node, c, want := startNode(t, ns)
 			for _, url := range []string{"quic://" + node.Addr(), "aerospike://" + node.GatewayAddr() + "/default"} {
 				n, text := observeServer(t, url)
-				observetest.Near(t, url+": records", n.Records.P50, 40_000, 0)
-				observetest.Near(t, url+": bytes", observetest.TotalBytes(n), want, 0.05)
-				observetest.Near(t, url+": ttl", n.TTL.P50, 3600, 0.1)
-				if n.Bins.P50 != 5 || n.BinName.P50 != 7 || n.SetName.P50 != 8 || n.Key.P50 != 36 || n.Flash != (name == "device") {
+				observetest.WantNear(t, url+": records", n.Records.P50, 40_000, 0)
+				observetest.WantNear(t, url+": bytes", observetest.TotalBytes(n), want, 0.05)
+				observetest.WantNear(t, url+": ttl", n.TTL.P50, 3600, 0.1)
+				if n.Bins.P50 != 5 || n.BinNameBytes.P50 != 7 || n.SetNameBytes.P50 != 8 ||
+					n.StoredKeyBytes.P50 != 36 || n.Flash != (name == "device") {
 					t.Errorf("%s: %+v, want 5 bins with names of 7 bytes, a set of 8 and a key of 36", url, n)
 				}
 				observetest.WantText(t, text, "bool+bytes+float+int+map 100 %")
@@ -109,8 +110,8 @@ func testKindsOfWrites(t *testing.T, n *server.Node, c *client.Client) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := s.snapshot("").Counts; got[observe.ClassWrite.Of("default")] < 40_000 ||
-		got[observe.ClassUpdate.Of("default")] != 2 || got[observe.ClassRemove.Of("default")] != 1 {
+	if got := s.snapshot("").Counts; got[observe.ClassWrite.Counter("default")] < 40_000 ||
+		got[observe.ClassUpdate.Counter("default")] != 2 || got[observe.ClassRemove.Counter("default")] != 1 {
 		t.Errorf("counts %v, want 40,000 writes, 2 updates and 1 delete", got)
 	}
 }
@@ -129,7 +130,7 @@ func startNodeWithOrders(t *testing.T, ns server.NamespaceConfig) *server.Node {
 	}
 	defer c.Close()
 	for i := range 3000 {
-		bins := []record.Bin{{Name: "v", Value: record.String(observetest.Order(i))}}
+		bins := []record.Bin{{Name: "v", Value: record.String(observetest.OrderJSON(i))}}
 		if err := c.Put(t.Context(), client.Key{Value: record.String(observetest.OrderKey(i))}, bins, client.WithStoredKey()); err != nil {
 			t.Fatal(err)
 		}
@@ -144,28 +145,28 @@ func TestTheRatioOfScannedRecordsIsMeasured(t *testing.T) {
 	node := startNodeWithOrders(t, server.NamespaceConfig{Name: "default"})
 	for _, url := range []string{"quic://" + node.Addr(), "aerospike://" + node.GatewayAddr() + "/default"} {
 		n, _ := observeServer(t, url)
-		observetest.Near(t, url+": ratio", n.DictionaryRatio.P50, observetest.RatioOfOrders(), 0.05)
-		if n.Compression == requirements.Dictionary {
+		observetest.WantNear(t, url+": ratio", n.DictionaryRatio.P50, observetest.OrderCompressionRatio(), 0.05)
+		if n.Compression == requirements.DictionaryCompression {
 			t.Errorf("%s: compression is on", url)
 		}
 	}
 }
 
 func TestACompressedNamespaceKeepsItsOriginalSizes(t *testing.T) {
-	testmark.NoRace(t)
+	testmark.SkipUnderRace(t)
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
-	node, want := startNodeWithOrders(t, server.NamespaceConfig{Name: "default", Compression: true}), observetest.RatioOfOrders()
+	node, want := startNodeWithOrders(t, server.NamespaceConfig{Name: "default", Compression: true}), observetest.OrderCompressionRatio()
 	observetest.Await(t, "the records are compressed", func() bool { return node.Status().Namespaces[0].CompressionRatio > 0.96*want })
 	n, _ := observeServer(t, "quic://"+node.Addr())
-	observetest.Near(t, "value size", observetest.BytesOf(n), float64(len(observetest.Order(0))), 0.05)
-	observetest.Near(t, "ratio", n.DictionaryRatio.P50, node.Status().Namespaces[0].CompressionRatio, 0.15)
-	if n.Compression != requirements.Dictionary {
+	observetest.WantNear(t, "value size", observetest.MeanValueBytes(n), float64(len(observetest.OrderJSON(0))), 0.05)
+	observetest.WantNear(t, "ratio", n.DictionaryRatio.P50, node.Status().Namespaces[0].CompressionRatio, 0.15)
+	if n.Compression != requirements.DictionaryCompression {
 		t.Errorf("compression is %q", n.Compression)
 	}
 	n, _ = observeServer(t, "aerospike://"+node.GatewayAddr()+"/default")
-	observetest.Near(t, "the ratio of sizes that are scaled to the stored bytes", n.DictionaryRatio.P50, 0, 0)
+	observetest.WantNear(t, "the ratio of sizes that are scaled to the stored bytes", n.DictionaryRatio.P50, 0, 0)
 }
 
 // TestNamespacesInMemoryAreToldFromThoseOnDevices, of which one may have several.
@@ -186,15 +187,15 @@ func TestStatusOfAHeadroomNode(t *testing.T) {
 	s.Process.CPU, s.Process.Resident, s.Process.Cores, s.Process.Memory, s.Network.Sent, s.Network.Received = 1.5, 800, 4,
 		9e9, 11, 12
 	got := s.snapshot("a")
-	observetest.WantCounts(t, got.Counts, observe.Counts{observe.ClassRead.Of("a"): 90, observe.ClassWrite.Of("a"): 40,
-		observe.ClassUpdate.Of("a"): 7, observe.ClassRemove.Of("a"): 3,
+	observetest.WantCounts(t, got.Counts, observe.Counts{observe.ClassRead.Counter("a"): 90, observe.ClassWrite.Counter("a"): 40,
+		observe.ClassUpdate.Counter("a"): 7, observe.ClassRemove.Counter("a"): 3,
 		observe.Evictions: 6,
 		observe.CPUTime:   1.5, observe.BytesSent: 11, observe.BytesReceived: 12})
-	expect.Digits(t, "gauges", []float64{got.UsedBytes, got.LimitBytes, got.Keys, got.ResidentBytes}, []float64{600, 2400, 40, 800})
-	other, seen := &nodeStatus{}, &observe.Seen{Spaces: []observe.Space{{Name: "b"}, {Name: "a"}}}
+	expect.EqualSixDigits(t, "gauges", []float64{got.UsedBytes, got.LimitBytes, got.Keys, got.ResidentBytes}, []float64{600, 2400, 40, 800})
+	other, seen := &nodeStatus{}, &observe.Observation{Namespaces: []observe.Namespace{{Name: "b"}, {Name: "a"}}}
 	other.Process.Cores, other.Process.Memory = 8, 3e9
 	expect.Equal(t, "fullest namespace", recordNodes(seen, []*nodeStatus{s, other}).Name, "a")
-	expect.Digits(t, "smallest node", []float64{seen.Today.VCPU, seen.Today.Memory}, []float64{4, 3e9})
+	expect.EqualSixDigits(t, "smallest node", []float64{seen.CurrentCluster.VCPU, seen.CurrentCluster.Memory}, []float64{4, 3e9})
 }
 
 // observeServer observes a server, and returns the first namespace and the text of the file.
@@ -205,7 +206,7 @@ func observeServer(t *testing.T, url string) (*requirements.Namespace, string) {
 		run = aerospike.Observe
 	}
 	seen, err := run(t.Context(), &observe.Config{Target: observetest.SpecOf(t, url), Headroom: headroom.Config{Insecure: true},
-		Watch: 100 * time.Millisecond})
+		WatchDuration: 100 * time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
 	}

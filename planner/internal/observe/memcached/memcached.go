@@ -30,8 +30,8 @@ const (
 )
 
 // Observe observes one server.
-func Observe(ctx context.Context, cfg *observe.Config) (*observe.Seen, error) {
-	list, err := observe.Connect(ctx, cfg, memcached.Consoles)
+func Observe(ctx context.Context, cfg *observe.Config) (*observe.Observation, error) {
+	list, err := observe.Connect(ctx, cfg, memcached.OpenConsoles)
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func Observe(ctx context.Context, cfg *observe.Config) (*observe.Seen, error) {
 	if err != nil {
 		return nil, err
 	}
-	space := observe.Space{Name: "memcached", Records: observe.Number{Value: stats.Sum("curr_items"), From: "curr_items of its stats"}, ChunkBytes: maxChunkValueBytes}
+	space := observe.Namespace{Name: "memcached", Records: observe.SourcedValue{Value: stats.Sum("curr_items"), Source: "curr_items of its stats"}, ChunkBytes: maxChunkValueBytes}
 	if _, ok := stats["curr_items"]; !ok {
 		return nil, errors.New("its stats have no curr_items: if this is a proxy, observe the servers behind it")
 	} else if space.Records.Value == 0 {
@@ -56,21 +56,21 @@ func Observe(ctx context.Context, cfg *observe.Config) (*observe.Seen, error) {
 	s.ScaleTo(space.Records.Value)
 	reported := observe.ServerTotal{Bytes: stats.Sum("bytes"), Name: "bytes of its stats"}
 	s.Reconcile(reported, true, &space.Remarks).SetSizesAndTTL(&space, "the items and bytes of each slab class")
-	seen := &observe.Seen{
-		Name:    "memcached " + cfg.Target.Addrs[0],
-		Spaces:  []observe.Space{space},
-		Servers: observe.Number{Value: 1, From: "the server that was observed"},
-		Copies:  observe.Number{Value: 1, From: "memcached does not replicate"},
+	seen := &observe.Observation{
+		Name:       "memcached " + cfg.Target.Addrs[0],
+		Namespaces: []observe.Namespace{space},
+		Servers:    observe.SourcedValue{Value: 1, Source: "the server that was observed"},
+		Copies:     observe.SourcedValue{Value: 1, Source: "memcached does not replicate"},
 
 		CannotReplicate: true,
 	}
-	seen.Clients.Connections = observe.Number{Value: max(stats.Sum("curr_connections")-1, 0), From: "curr_connections of its stats"}
+	seen.Clients.Connections = observe.SourcedValue{Value: max(stats.Sum("curr_connections")-1, 0), Source: "curr_connections of its stats"}
 	seen.Note("memcached servers are independent. If there are several, multiply records, rates and servers by their number.")
 	recordMemcachedSettings(seen, c, stats)
 	lost := false
 	w := observe.Watcher{ListServers: func() []string { return []string{c.Addr} }, ReadServer: func(string) (observe.Snapshot, error) {
 		if lost {
-			again, err := observe.Connect(ctx, cfg, memcached.Consoles)
+			again, err := observe.Connect(ctx, cfg, memcached.OpenConsoles)
 			if err != nil {
 				return observe.Snapshot{}, err
 			}
@@ -86,23 +86,23 @@ func Observe(ctx context.Context, cfg *observe.Config) (*observe.Seen, error) {
 		return observe.Snapshot{Counts: memcachedCounts(t), Gauges: memcachedGauges(t, slabs)}, nil
 	}}
 	defer func() { c.Close() }()
-	if err := w.Watch(ctx, cfg.Watch, seen); err != nil {
+	if err := w.Watch(ctx, cfg.WatchDuration, seen); err != nil {
 		return nil, err
 	}
-	seen.RecordProcesses(w.Processes(), &seen.Spaces[0])
+	seen.RecordProcesses(w.Processes(), &seen.Namespaces[0])
 	return seen, nil
 }
 
 // recordMemcachedSettings records the version, the threads, the item limit and whether the server evicts.
-func recordMemcachedSettings(s *observe.Seen, c *memcached.Console, stats serverstats.Table) {
-	s.Today.System, s.Today.VCPU = "memcached", stats.Sum("threads")
-	if requirements.IsName(stats["version"]) {
-		s.Today.System += " " + stats["version"]
+func recordMemcachedSettings(s *observe.Observation, c *memcached.Console, stats serverstats.Table) {
+	s.CurrentCluster.System, s.CurrentCluster.VCPU = "memcached", stats.Sum("threads")
+	if requirements.IsCommandOrModuleName(stats["version"]) {
+		s.CurrentCluster.System += " " + stats["version"]
 	}
 	settings, _ := readStats(c, "settings") // optional
-	s.Today.MaxItemSize = settings.Sum("item_size_max")
+	s.CurrentCluster.MaxItemSize = settings.Sum("item_size_max")
 	if settings["evictions"] != "off" { // on by default
-		s.Settings.Policy = EvictionPolicy
+		s.Settings.EvictionPolicy = EvictionPolicy
 	}
 }
 
@@ -112,12 +112,12 @@ const EvictionPolicy = "allkeys-lru"
 func memcachedCounts(t serverstats.Table) observe.Counts {
 	const space = "memcached"
 	c := observe.Counts{
-		observe.ClassRead.Of(space):                       t.Sum("cmd_get"),
-		observe.ClassWrite.Of(space):                      t.Sum("cmd_set", "store_no_memory"), // cmd_set includes add, replace, append, prepend and cas
-		observe.ClassUpdate.Of(space):                     t.Sum("incr_hits", "incr_misses", "decr_hits", "decr_misses", "cmd_touch"),
-		observe.ClassRemove.Of(space):                     t.Sum("delete_hits", "delete_misses"),
-		observe.ClassUnmodelled.Named(space, "flush_all"): t.Sum("cmd_flush"),
-		observe.RefusedConns:                              t.Sum("rejected_connections", "listen_disabled_num"),
+		observe.ClassRead.Counter(space):                         t.Sum("cmd_get"),
+		observe.ClassWrite.Counter(space):                        t.Sum("cmd_set", "store_no_memory"), // cmd_set includes add, replace, append, prepend and cas
+		observe.ClassUpdate.Counter(space):                       t.Sum("incr_hits", "incr_misses", "decr_hits", "decr_misses", "cmd_touch"),
+		observe.ClassRemove.Counter(space):                       t.Sum("delete_hits", "delete_misses"),
+		observe.ClassUnmodelled.NamedCounter(space, "flush_all"): t.Sum("cmd_flush"),
+		observe.RefusedConns:                                     t.Sum("rejected_connections", "listen_disabled_num"),
 	}
 	for k, key := range map[observe.Counter]string{observe.Hits: "get_hits", observe.Misses: "get_misses", observe.Evictions: "evictions", observe.Rejections: "store_no_memory",
 		observe.BytesReceived: "bytes_read", observe.BytesSent: "bytes_written"} {
@@ -130,8 +130,8 @@ func memcachedCounts(t serverstats.Table) observe.Counts {
 // memcachedGauges counts the chunks that items occupy, because those fill the memory limit.
 func memcachedGauges(t, slabs serverstats.Table) observe.Gauges {
 	g := observe.Gauges{InstanceID: t["pid"], LimitBytes: t.Sum("limit_maxbytes"), Keys: t.Sum("curr_items"), HasEvicted: t.Sum("evictions") > 0}
-	g.Saturation.History = t.Sum("uptime")
-	g.Saturation.Connections = requirements.Level{Used: observe.ReadingOf(t, "curr_connections"), Limit: observe.ReadingOf(t, "max_connections")}
+	g.Saturation.HistorySeconds = t.Sum("uptime")
+	g.Saturation.Connections = requirements.LimitUsage{Used: observe.ReadingOf(t, "curr_connections"), Limit: observe.ReadingOf(t, "max_connections")}
 	for key := range slabs {
 		if class, ok := strings.CutSuffix(key, ":used_chunks"); ok {
 			g.UsedBytes += slabs.Sum(key) * slabs.Sum(class+":chunk_size")
@@ -143,12 +143,12 @@ func memcachedGauges(t, slabs serverstats.Table) observe.Gauges {
 
 // sampleMemcached lists some items of each slab class. The server knows the number and the
 // bytes of the items in a class exactly; the lists add key sizes and TTLs.
-func sampleMemcached(c *memcached.Console, stats serverstats.Table, space *observe.Space) (s observe.Sample) {
+func sampleMemcached(c *memcached.Console, stats serverstats.Table, space *observe.Namespace) (s observe.Sample) {
 	items, rejection := readStats(c, "items")
 	slabs, _ := readStats(c, "slabs") // optional; versions before 1.5 report the bytes here
 	var unlisted observe.Sample
 	var values observe.ValueSample
-	defer space.SetDictionaryRatio(&values)
+	defer space.SetCompressionRatio(&values)
 	for _, key := range slices.Sorted(maps.Keys(items)) { // items:5:number
 		class, ok := strings.CutSuffix(strings.TrimPrefix(key, "items:"), ":number")
 		n := items.Sum(key)
@@ -165,7 +165,7 @@ func sampleMemcached(c *memcached.Console, stats serverstats.Table, space *obser
 		values.EndGroup(cmp.Or(bytes, n*slabs.Sum(class+":chunk_size")))
 		if len(listed) == 0 { // the server lists only its cold items
 			each := cmp.Or(bytes/n, slabs.Sum(class+":chunk_size"))
-			unlisted = append(unlisted, observe.Item{Weight: n, ValueBytes: max(each-ItemHeaderBytes, 1), StoredBytes: each,
+			unlisted = append(unlisted, observe.SampledRecord{Weight: n, ValueBytes: max(each-ItemHeaderBytes, 1), StoredBytes: each,
 				TTL: observe.UnknownTTL})
 			continue
 		}
@@ -183,7 +183,7 @@ func sampleMemcached(c *memcached.Console, stats serverstats.Table, space *obser
 		space.Warn("The server does not list its items (%v), so the sizes are means and include the keys.", rejection)
 	}
 	if len(s) > 0 {
-		key := s.WeightedSum(func(it *observe.Item) float64 { return it.KeyBytes }) / s.Records()
+		key := s.WeightedSum(func(it *observe.SampledRecord) float64 { return it.KeyBytes }) / s.Records()
 		for i := range unlisted {
 			unlisted[i].ValueBytes = max(unlisted[i].ValueBytes-key, 1)
 		}
@@ -205,7 +205,7 @@ func parseCacheDump(lines []string, stats serverstats.Table) (s observe.Sample, 
 		if n, _ := fmt.Sscanf(line, "ITEM %s [%g b; %g s]", &key, &bytes, &expires); n != 3 {
 			continue
 		}
-		it := observe.Item{Weight: 1, ValueBytes: bytes, StoredBytes: ItemHeaderBytes + float64(len(key)) + bytes,
+		it := observe.SampledRecord{Weight: 1, ValueBytes: bytes, StoredBytes: ItemHeaderBytes + float64(len(key)) + bytes,
 			NumBins: 1, KeyBytes: float64(len(key))}
 		if expires > now-stats.Sum("uptime") { // without a TTL, expires is 0 (before 1.4.33, the server's start time)
 			it.TTL = max(expires-now, 1)

@@ -21,7 +21,7 @@ import (
 	"headroom/planner/requirements"
 )
 
-// observation holds the methods of *observe.Seen that this package uses. Importing observe would be a cycle in its tests.
+// observation holds the methods of *observe.Observation that this package uses. Importing observe would be a cycle in its tests.
 type observation interface {
 	Requirements(time.Time) []byte
 	AllWarnings() []string
@@ -80,10 +80,10 @@ func SpecOf(t *testing.T, url string) target.Spec {
 }
 
 // TotalBytes returns the bytes of all values.
-func TotalBytes(n *requirements.Namespace) float64 { return n.Records.P50 * BytesOf(n) }
+func TotalBytes(n *requirements.Namespace) float64 { return n.Records.P50 * MeanValueBytes(n) }
 
-// Near checks that got differs from want by at most the fraction off.
-func Near(t *testing.T, what string, got, want, off float64) {
+// WantNear checks that got differs from want by at most the fraction off.
+func WantNear(t *testing.T, what string, got, want, off float64) {
 	t.Helper()
 	if !(math.Abs(got-want) <= off*math.Abs(want)) {
 		t.Errorf("%s: %g, want %g within %g %%", what, got, want, off*100)
@@ -121,8 +121,8 @@ func ParsedRequirements(t *testing.T, s observation) *requirements.Requirements 
 	return r
 }
 
-// BytesOf returns the mean size of a value.
-func BytesOf(n *requirements.Namespace) float64 {
+// MeanValueBytes returns the mean size of a value.
+func MeanValueBytes(n *requirements.Namespace) float64 {
 	if len(n.ValueSizes) == 0 {
 		return n.ValueBytes.P50
 	}
@@ -147,6 +147,6 @@ func ParseTable(text string) serverstats.Table {
 func WantCounts[C ~map[K]float64, K comparable](t *testing.T, got, want C) {
 	t.Helper()
 	for k, v := range want {
-		expect.Digits(t, fmt.Sprint("counter ", k), got[k], v)
+		expect.EqualSixDigits(t, fmt.Sprint("counter ", k), got[k], v)
 	}
 }

@@ -9,24 +9,24 @@ import (
 	"headroom/node/record"
 )
 
-// ValueMarker occurs in every Order, so that tests can check that no value leaks into an output file.
+// ValueMarker occurs in every OrderJSON, so that tests can check that no value leaks into an output file.
 const ValueMarker = "confidential"
 
-// Order returns a JSON record whose field names compress only with a dictionary.
-func Order(i int) string {
+// OrderJSON returns a JSON record whose field names compress only with a dictionary.
+func OrderJSON(i int) string {
 	r := rand.New(rand.NewPCG(uint64(i), 1))
 	return fmt.Sprintf(`{"customer":"%016x","classification":"%s","shipping_method":"standard","payment_token":"%016x%016x",`+
 		`"warehouse":"north-%d","gift_wrapping":false,"total_cents":%d}`, r.Uint64(), ValueMarker, r.Uint64(), r.Uint64(), r.IntN(9), r.IntN(1e5))
 }
 
-// OrderKey returns the key of an Order.
+// OrderKey returns the key of an OrderJSON.
 func OrderKey(i int) string { return fmt.Sprint("order:", i) }
 
-// RatioOfOrders returns the compression ratio that the node's codec achieves on Order records.
-func RatioOfOrders() float64 {
+// OrderCompressionRatio returns the compression ratio that the node's codec achieves on OrderJSON records.
+func OrderCompressionRatio() float64 {
 	var bodies [][]byte
 	for i := range 1200 {
-		body, _ := record.AppendBody(nil, "", record.String(OrderKey(i)), []record.Bin{{Name: "v", Value: record.String(Order(i))}})
+		body, _ := record.AppendBody(nil, "", record.String(OrderKey(i)), []record.Bin{{Name: "v", Value: record.String(OrderJSON(i))}})
 		bodies = append(bodies, body)
 	}
 	ratio, _ := compression.Ratio(bodies)

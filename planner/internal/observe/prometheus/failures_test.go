@@ -51,26 +51,26 @@ func TestAFailedQueryIsNotAnEmptyResult(t *testing.T) {
 			return 0, nil, err
 		}
 		r = observetest.ParsedRequirements(t, seen)
-		today, err := analysis.CheckToday(r)
+		today, err := analysis.CheckCurrentCluster(r)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return today.Health.Count(planfile.CheckOK), r, nil
 	}
 	want, whole, err := read(0, 0)
-	if err != nil || want == 0 || whole.Today.Saturation.RejectedWrites.Count.Value == 0 {
+	if err != nil || want == 0 || whole.CurrentCluster.Saturation.RejectedWrites.Count.Value == 0 {
 		t.Fatalf("%d checks are ok: %v, %+v", want, err, whole)
 	}
 	for query := range queries.Load() {
 		if ok, r, err := read(query+1, http.StatusBadRequest); err == nil &&
-			(ok > want || !r.Today.IsUnknown(requirements.UnknownQueries)) {
-			t.Errorf("query %d fails: %d checks are ok instead of %d, unknown: %v", query+1, ok, want, r.Today.Unknown)
+			(ok > want || !r.CurrentCluster.IsUnknown(requirements.UnknownQueries)) {
+			t.Errorf("query %d fails: %d checks are ok instead of %d, unknown: %v", query+1, ok, want, r.CurrentCluster.UnknownAspects)
 		}
 		if query%10 > 0 {
 			continue
 		}
 		if ok, r, err := read(query+1, http.StatusTooManyRequests); err != nil || ok != want ||
-			fmt.Sprint(r.Today.Unknown) != fmt.Sprint(whole.Today.Unknown) {
+			fmt.Sprint(r.CurrentCluster.UnknownAspects) != fmt.Sprint(whole.CurrentCluster.UnknownAspects) {
 			t.Errorf("query %d is repeated: %d checks are ok instead of %d: %v", query+1, ok, want, err)
 		}
 	}

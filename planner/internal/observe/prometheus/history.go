@@ -43,8 +43,8 @@ type targetID struct{ instance, pod string }
 
 func targetOf(s promql.Series) targetID { return targetID{s.Labels["instance"], s.Labels["pod"]} }
 
-// lifetime is the time during which a server was scraped under the same labels.
-type lifetime struct {
+// targetLifetime is the time during which a server was scraped under the same labels.
+type targetLifetime struct {
 	targetID
 	system      string  // the result of systemSelector
 	first, last float64 // in Unix seconds
@@ -53,9 +53,9 @@ type lifetime struct {
 // promHistory holds the scrape targets of all systems that a selector matched during the history.
 type promHistory struct {
 	client    *promClient // has the period that the server accepts
-	lifetimes []lifetime
+	lifetimes []targetLifetime
 	running   []promql.Series // the targets that are scraped now
-	rejection error           // why the period is shorter than a week
+	periodErr error           // why the period is shorter than a week
 }
 
 // readHistory finds the past and present targets of an exporter. It ignores the selector's instances, because a
@@ -68,11 +68,11 @@ func (p *promClient) readHistory(ctx context.Context, e *exporter) *promHistory 
 		h.client.Period = period
 		firsts, lasts := h.client.Query(ctx, overHistory("min", scraped)), h.client.Query(ctx, overHistory("max", scraped))
 		if h.client.Err != nil {
-			h.rejection = cmp.Or(h.rejection, h.client.Err)
+			h.periodErr = cmp.Or(h.periodErr, h.client.Err)
 			continue
 		}
 		h.running = h.client.Query(ctx, e.serverQuery)
-		ends := map[lifetime]float64{}
+		ends := map[targetLifetime]float64{}
 		for _, s := range lasts {
 			ends[lifetimeOf(s)] = s.Value
 		}
@@ -86,41 +86,41 @@ func (p *promClient) readHistory(ctx context.Context, e *exporter) *promHistory 
 	return h
 }
 
-func lifetimeOf(s promql.Series) lifetime {
-	return lifetime{targetID: targetOf(s), system: systemSelector(s.Labels).String()}
+func lifetimeOf(s promql.Series) targetLifetime {
+	return targetLifetime{targetID: targetOf(s), system: systemSelector(s.Labels).String()}
 }
 
 // observe reads the history of the system whose present servers sel matches.
-func (h *promHistory) observe(ctx context.Context, s *system, sel promql.Selector) (*observe.Seen, error) {
+func (h *promHistory) observe(ctx context.Context, s *system, sel promql.Selector) (*observe.Observation, error) {
 	p := h.client.withSelector(sel)
 	present := p.Query(ctx, s.serverQuery)
 	if len(present) == 0 {
 		return nil, cmp.Or(p.Err, errors.New("its memory use is not scraped"))
 	}
-	servers := h.join(present, slices.Concat(present, h.running), sel)
-	seen, err := p.observePresent(ctx, s, servers)
+	servers := h.linkPastTargets(present, slices.Concat(present, h.running), sel)
+	seen, err := p.observeCurrentState(ctx, s, servers)
 	if err = cmp.Or(p.Err, err); err != nil {
 		return nil, err
 	}
 	past := p.withSelector(servers.selector)
-	past.observePast(ctx, s.exporter, servers, seen)
+	past.observeHistory(ctx, s.exporter, servers, seen)
 	if past.Err != nil {
 		return nil, past.Err
 	}
-	past.reportGaps(seen, h.rejection)
+	past.reportGaps(seen, h.periodErr)
 	return seen, nil
 }
 
-// join links each present server of a system to the scrape targets under which it appeared earlier. scraped lists the
+// linkPastTargets links each present server of a system to the scrape targets under which it appeared earlier. scraped lists the
 // present servers regardless of the instances in sel.
-func (h *promHistory) join(present, scraped []promql.Series, sel promql.Selector) *promServers {
+func (h *promHistory) linkPastTargets(present, scraped []promql.Series, sel promql.Selector) *promServers {
 	servers := &promServers{byTarget: map[targetID]*promServer{}, selector: sel}
 	systems, running := map[string]bool{}, map[targetID]bool{}
 	for _, s := range present {
 		systems[lifetimeOf(s).system] = true
 		servers.add(s)
 	}
-	lifetimes := slices.DeleteFunc(slices.Clone(h.lifetimes), func(l lifetime) bool { return !systems[l.system] })
+	lifetimes := slices.DeleteFunc(slices.Clone(h.lifetimes), func(l targetLifetime) bool { return !systems[l.system] })
 	foreign := len(lifetimes) < len(h.lifetimes)
 	for _, s := range scraped {
 		l := lifetimeOf(s)
@@ -128,7 +128,7 @@ func (h *promHistory) join(present, scraped []promql.Series, sel promql.Selector
 			continue
 		}
 		running[l.targetID] = true
-		if !slices.ContainsFunc(lifetimes, func(other lifetime) bool { return other.targetID == l.targetID }) {
+		if !slices.ContainsFunc(lifetimes, func(other targetLifetime) bool { return other.targetID == l.targetID }) {
 			l.first = float64(time.Now().Unix()) // it appeared after the last step
 			lifetimes = append(lifetimes, l)
 		}
@@ -150,11 +150,11 @@ func (h *promHistory) join(present, scraped []promql.Series, sel promql.Selector
 		}
 		if s := servers.byTarget[last]; s != nil {
 			servers.byTarget[l.targetID] = s
-			s.starts = append(s.starts, l.first)
+			s.targetStartTimes = append(s.targetStartTimes, l.first)
 		} else if sel.HasLabel("instance") {
 			continue
 		} else {
-			servers.retired = append(servers.retired, l.instance)
+			servers.retiredInstances = append(servers.retiredInstances, l.instance)
 		}
 		instances = append(instances, l.instance)
 	}
@@ -169,7 +169,7 @@ func (h *promHistory) join(present, scraped []promql.Series, sel promql.Selector
 // findSuccessors maps each target that has ended to the one that replaced it, if there is one. That is the running target
 // with the same pod label, or else one that began within maxGap seconds of its end. Among several, the most similar pod
 // name wins, and then the closest time.
-func findSuccessors(lifetimes []lifetime, running map[targetID]bool, maxGap float64) map[targetID]targetID {
+func findSuccessors(lifetimes []targetLifetime, running map[targetID]bool, maxGap float64) map[targetID]targetID {
 	type handover struct {
 		from, to   targetID
 		similarity int

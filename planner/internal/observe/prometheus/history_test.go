@@ -96,7 +96,7 @@ func incidentHistory() history {
 
 func TestIncidentsInAPrometheusHistory(t *testing.T) {
 	server := startPrometheus(t, historyDays*day, 2*time.Minute, incidentHistory())
-	run := func(url, selector string) (*observe.Seen, error) {
+	run := func(url, selector string) (*observe.Observation, error) {
 		s, _ := promql.ParseSelector(selector)
 		return Observe(t.Context(), &observe.Config{Prometheus: promql.Server{URL: url, Selector: s}})
 	}
@@ -113,33 +113,33 @@ func TestIncidentsInAPrometheusHistory(t *testing.T) {
 	}
 	for selector, hours := range map[string]float64{"job=moved": 96, "job=moved,instance=new": 96, "job=pods,instance=c": 24, "job=young": 3} {
 		r, warned := read(server, selector)
-		observetest.Near(t, selector+": cores", r.Today.CPUUsed, 0.8, 0.05)
-		observetest.Near(t, selector+": writes", r.Namespaces[0].Writes.P50, 500, 0.05)
-		observetest.Near(t, selector+": hours", r.Today.Watched/3600, hours, 0.05)
+		observetest.WantNear(t, selector+": cores", r.CurrentCluster.CPUUsed, 0.8, 0.05)
+		observetest.WantNear(t, selector+": writes", r.Namespaces[0].Writes.P50, 500, 0.05)
+		observetest.WantNear(t, selector+": hours", r.CurrentCluster.WatchedSeconds/3600, hours, 0.05)
 		if hours > 3 {
-			observetest.Near(t, selector+": peak", r.Today.DataPeak, 8e9, 0)
+			observetest.WantNear(t, selector+": peak", r.CurrentCluster.DataPeak, 8e9, 0)
 		} else {
 			observetest.WantText(t, warned, "of history")
 		}
 	}
-	if r, _ := read(server, "job=pods,instance=a"); r.Today.DataPeak > 1e9 || r.Today.CPUUsed > 0 {
-		t.Errorf("the quiet pod has the history of its address: %+v", r.Today)
+	if r, _ := read(server, "job=pods,instance=a"); r.CurrentCluster.DataPeak > 1e9 || r.CurrentCluster.CPUUsed > 0 {
+		t.Errorf("the quiet pod has the history of its address: %+v", r.CurrentCluster)
 	}
 	r, _ := read(server, "job=leak")
-	observetest.Near(t, "leak per day", 24*r.Today.DataGrowth.P50, 8e8, 0.2)
+	observetest.WantNear(t, "leak per day", 24*r.CurrentCluster.DataGrowth.P50, 8e8, 0.2)
 	r, _ = read(server, "job=displaced")
-	observetest.Near(t, "growth of the keys without a TTL", r.Today.Account.PersistentGrowth.P50, 3600*10*1e4, 0.05)
+	observetest.WantNear(t, "growth of the keys without a TTL", r.CurrentCluster.MemoryBreakdown.PersistentGrowth.P50, 3600*10*1e4, 0.05)
 
 	r, _ = read(server, "job=incidents")
-	x := r.Today.Saturation
-	observetest.Near(t, "rejected writes", x.RejectedWrites.Count.Value, 5e6, 0.01)
-	observetest.Near(t, "hours since then", x.RejectedWrites.Ago/3600, 12, 0.02)
-	observetest.Near(t, "share of the connections", x.Connections.Used.Value/x.Connections.Limit.Value, 0.99, 0.001)
-	observetest.Near(t, "client buffer", x.ClientBuffer.Used.Value, 3e9, 0)
-	observetest.Near(t, "share of the replica's buffer", x.ReplicaLag.Used.Value/x.ReplicaLag.Limit.Value, 0.6, 0.001)
-	observetest.Near(t, "full syncs", x.FullSyncs.Count.Value, 24, 0.05)
-	if r.Today.RejectedWrites > 0 || r.Today.DataPeak > 1.1e9 || x.ReplicaDelay < 60 || r.Store.Directive("hash-max-listpack-entries") != "1024" {
-		t.Errorf("%+v, %+v", r.Today, r.Store)
+	x := r.CurrentCluster.Saturation
+	observetest.WantNear(t, "rejected writes", x.RejectedWrites.Count.Value, 5e6, 0.01)
+	observetest.WantNear(t, "hours since then", x.RejectedWrites.SecondsSinceLast/3600, 12, 0.02)
+	observetest.WantNear(t, "share of the connections", x.Connections.Used.Value/x.Connections.Limit.Value, 0.99, 0.001)
+	observetest.WantNear(t, "client buffer", x.ClientBuffer.Used.Value, 3e9, 0)
+	observetest.WantNear(t, "share of the replica's buffer", x.ReplicaLag.Used.Value/x.ReplicaLag.Limit.Value, 0.6, 0.001)
+	observetest.WantNear(t, "full syncs", x.FullSyncs.Count.Value, 24, 0.05)
+	if r.CurrentCluster.RejectedWrites > 0 || r.CurrentCluster.DataPeak > 1.1e9 || x.ReplicaDelay < 60 || r.Store.Directive("hash-max-listpack-entries") != "1024" {
+		t.Errorf("%+v, %+v", r.CurrentCluster, r.Store)
 	}
 
 	_, err := run(server, "job=anonymous")
@@ -150,15 +150,16 @@ func TestIncidentsInAPrometheusHistory(t *testing.T) {
 		t.Fatalf("two clusters: %v", err)
 	}
 	for _, s := range several.Observe(t.Context()) {
-		if r, _ := read(server, s.Selector.String()); s.Err != nil || s.Seen.Today.Shards != 3 || r.Today.Shards != 3 {
-			t.Errorf("%s: %v, %+v", s.Selector, s.Err, r.Today)
+		if r, _ := read(server, s.Selector.String()); s.Err != nil || s.Observation.CurrentCluster.Shards != 3 ||
+			r.CurrentCluster.Shards != 3 {
+			t.Errorf("%s: %v, %+v", s.Selector, s.Err, r.CurrentCluster)
 		}
 	}
 
 	r, warned := read(rejectingProxy(t, server, "__name__", "redis_cpu_", "[604800s"), "job=moved")
 	observetest.WantText(t, warned, "Queries of redis_cpu_sys_main_thread_seconds_total failed", "only the last 24h")
-	if !r.Today.IsUnknown(requirements.UnknownCPU) || r.Today.DataPeak != 8e9 {
-		t.Errorf("without the CPU time: %+v", r.Today)
+	if !r.CurrentCluster.IsUnknown(requirements.UnknownCPU) || r.CurrentCluster.DataPeak != 8e9 {
+		t.Errorf("without the CPU time: %+v", r.CurrentCluster)
 	}
 }
 

@@ -22,17 +22,17 @@ const trendPoints = 12
 // promServer is a server with its history, which may span several scrape targets if its address or pod changed.
 type promServer struct {
 	observe.Process
-	target targetID  // the server's present scrape target
-	starts []float64 // when each of its targets was first scraped, in Unix seconds
-	steps  float64   // the number of steps of the history at which it was scraped
+	target           targetID  // the server's present scrape target
+	targetStartTimes []float64 // when each of its targets was first scraped, in Unix seconds
+	scrapedSteps     float64   // the number of steps of the history at which it was scraped
 }
 
 // promServers are the servers of one system.
 type promServers struct {
-	list     []*promServer            // in the order of their instance labels
-	byTarget map[targetID]*promServer // includes the earlier targets
-	retired  []string                 // the instances that ended without a successor
-	selector promql.Selector          // matches all of these targets
+	list             []*promServer            // in the order of their instance labels
+	byTarget         map[targetID]*promServer // includes the earlier targets
+	retiredInstances []string                 // the instances that ended without a successor
+	selector         promql.Selector          // matches all of these targets
 }
 
 func (servers *promServers) add(present promql.Series) {
@@ -69,7 +69,7 @@ func (p *promClient) readGauges(ctx context.Context, e *exporter, servers *promS
 	servers.each(p.Query(ctx, e.limitQuery), func(s *promServer, v float64) { s.LimitBytes = v })
 	servers.each(p.Query(ctx, byTarget("sum", e.recordsQuery)), func(s *promServer, v float64) { s.Keys = v })
 	servers.each(p.OptionalQuery(ctx, byTarget("sum", e.expiringQuery)), func(s *promServer, v float64) {
-		s.ExpiringKeys, s.CountsExpiring = v, true
+		s.ExpiringKeys, s.ExpiringKeysKnown = v, true
 	})
 	servers.each(p.OptionalQuery(ctx, byTarget("sum", e.buffersQuery)), func(s *promServer, v float64) {
 		s.DataBytes = max(s.UsedBytes-v, 0)
@@ -82,11 +82,11 @@ func (p *promClient) readGauges(ctx context.Context, e *exporter, servers *promS
 }
 
 // readSpan counts the steps of each server's history, and returns the length of the longest history of a primary.
-func (p *promClient) readSpan(ctx context.Context, e *exporter, servers *promServers, seen *observe.Seen) time.Duration {
-	servers.each(p.Query(ctx, overHistory("count", byTarget("max", e.serverQuery))), func(s *promServer, n float64) { s.steps += n })
+func (p *promClient) readSpan(ctx context.Context, e *exporter, servers *promServers, seen *observe.Observation) time.Duration {
+	servers.each(p.Query(ctx, overHistory("count", byTarget("max", e.serverQuery))), func(s *promServer, n float64) { s.scrapedSteps += n })
 	long := promql.Step
 	for _, s := range servers.list {
-		s.steps = min(max(s.steps, 1), numSteps(p.Period)) // the targets of a server may overlap
+		s.scrapedSteps = min(max(s.scrapedSteps, 1), numSteps(p.Period)) // the targets of a server may overlap
 		if !s.IsReplica {
 			long = max(long, s.span())
 		}
@@ -99,14 +99,14 @@ func (p *promClient) readSpan(ctx context.Context, e *exporter, servers *promSer
 	if joined := len(servers.byTarget) - len(servers.list); joined > 0 {
 		seen.Note("The history includes %s of these servers.", display.Plural(joined, "earlier scrape target"))
 	}
-	if n := len(servers.retired); n > 0 {
+	if n := len(servers.retiredInstances); n > 0 {
 		seen.Note("The load and the incidents include %s that ended without a successor, such as %s.",
-			display.Plural(n, "instance"), servers.retired[0])
+			display.Plural(n, "instance"), servers.retiredInstances[0])
 	}
 	return long
 }
 
-func (s *promServer) span() time.Duration { return time.Duration(s.steps) * promql.Step }
+func (s *promServer) span() time.Duration { return time.Duration(s.scrapedSteps) * promql.Step }
 
 // numSteps returns the number of promql.Step intervals in a history of the given length. A series may have fewer
 // values than that, such as that of a command before its first call.
@@ -129,7 +129,7 @@ func (p *promClient) readRates(ctx context.Context, e *exporter, servers *promSe
 	servers.each(peaks, func(s *promServer, v float64) { s.PeakBytes = max(s.PeakBytes, v+s.BufferBytes) })
 	for k, query := range e.rateQueries {
 		servers.each(p.OptionalQuery(ctx, overHistory("sum", byTarget("sum", query))),
-			func(s *promServer, v float64) { s.Rates[k] += v / s.steps })
+			func(s *promServer, v float64) { s.Rates[k] += v / s.scrapedSteps })
 	}
 	for _, s := range servers.list {
 		s.HasEvicted = s.Rates[observe.Evictions] > 0
@@ -154,7 +154,7 @@ func (p *promClient) readGrowth(ctx context.Context, e *exporter, servers *promS
 	for s, trend := range p.readTrends(ctx, servers, e.clientBytesQuery, long, observe.ClientNoiseBytes) {
 		s.Growth.ClientBytes = trend
 	}
-	if !slices.ContainsFunc(servers.list, func(s *promServer) bool { return s.ExpiringKeys > 0 || s.CountsExpiring && s.HasEvicted }) {
+	if !slices.ContainsFunc(servers.list, func(s *promServer) bool { return s.ExpiringKeys > 0 || s.ExpiringKeysKnown && s.HasEvicted }) {
 		return
 	}
 	expiring := byTarget("sum", e.expiringQuery)
@@ -206,7 +206,7 @@ func (p *promClient) readPeaks(
 // trend has lasted for the last hours or days, or if the gauge has just exceeded all its earlier peaks.
 func (p *promClient) readTrends(
 	ctx context.Context, servers *promServers, gauge string, long time.Duration, noise float64,
-) map[*promServer]model.Triple {
+) map[*promServer]model.Estimate {
 	if gauge == "" {
 		return nil
 	}
@@ -219,7 +219,7 @@ func (p *promClient) readTrends(
 	if long > day {
 		hourly = p.readPeaks(ctx, servers, gauge, p.Period, time.Hour)
 	}
-	trends := map[*promServer]model.Triple{}
+	trends := map[*promServer]model.Estimate{}
 	for s, points := range p.readPeaks(ctx, servers, gauge, long.Truncate(every), every) {
 		trend, known := timeseries.Trend(points, noise)
 		recent := timeseries.RecentTrend(hourly[s], noise)

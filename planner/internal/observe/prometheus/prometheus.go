@@ -27,7 +27,7 @@ import (
 const maxNameLen, maxPeakFactor = 100, 1000
 
 // Observe reads the history of the one system that the selector matches.
-func Observe(ctx context.Context, cfg *observe.Config) (*observe.Seen, error) {
+func Observe(ctx context.Context, cfg *observe.Config) (*observe.Observation, error) {
 	p := &cfg.Prometheus
 	c := &promClient{p.NewClient(historyPeriods[0])}
 	defer c.Close()
@@ -53,20 +53,20 @@ func Observe(ctx context.Context, cfg *observe.Config) (*observe.Seen, error) {
 	return c.readHistory(ctx, systems[0].exporter).observe(ctx, systems[0], p.Selector)
 }
 
-// observePresent reads the records, the layout and the gauges of a system.
-func (p *promClient) observePresent(ctx context.Context, s *system, servers *promServers) (*observe.Seen, error) {
+// observeCurrentState reads the records, the layout and the gauges of a system.
+func (p *promClient) observeCurrentState(ctx context.Context, s *system, servers *promServers) (*observe.Observation, error) {
 	name := s.systemName + " " + s.selector.String()
-	seen := &observe.Seen{Name: strings.ToValidUTF8(name[:min(len(name), maxNameLen)], ""),
-		Spaces: []observe.Space{p.observeRecords(ctx, s)}}
-	seen.Servers = observe.Number{Value: promql.FirstValue(p.Query(ctx, "count("+s.serverQuery+")")), From: "the servers that are scraped"}
+	seen := &observe.Observation{Name: strings.ToValidUTF8(name[:min(len(name), maxNameLen)], ""),
+		Namespaces: []observe.Namespace{p.observeRecords(ctx, s)}}
+	seen.Servers = observe.SourcedValue{Value: promql.FirstValue(p.Query(ctx, "count("+s.serverQuery+")")), Source: "the servers that are scraped"}
 	instances := instancesOf(s.primaries)
 	seen.Note("The records are those of %s: %s.", display.Plural(len(instances), "instance"),
 		strings.Join(instances[:min(len(instances), maxListedNames)], ", "))
 	p.readGauges(ctx, s.exporter, servers)
 	if s.exporter != &redisExporter {
-		seen.Today.System = s.systemName
-		seen.Settings.Policy = memcached.EvictionPolicy
-		seen.Copies = observe.Number{Value: 1, From: "memcached does not replicate"}
+		seen.CurrentCluster.System = s.systemName
+		seen.Settings.EvictionPolicy = memcached.EvictionPolicy
+		seen.Copies = observe.SourcedValue{Value: 1, Source: "memcached does not replicate"}
 		seen.CannotReplicate = true
 	} else if err := p.observeRedisServers(ctx, s, servers, seen); err != nil {
 		return nil, err
@@ -89,12 +89,13 @@ func instancesOf(list []promql.Series) (instances []string) {
 	return instances
 }
 
-// observePast reads the load, the growth and the incidents of a system. The client's selector includes its earlier targets.
-func (p *promClient) observePast(ctx context.Context, e *exporter, servers *promServers, seen *observe.Seen) {
+// observeHistory reads the load, the growth and the incidents of a system. The client's selector includes its earlier targets.
+func (p *promClient) observeHistory(ctx context.Context, e *exporter, servers *promServers, seen *observe.Observation) {
 	long := p.readSpan(ctx, e, servers, seen)
-	seen.Today.Watched = long.Seconds()
-	seen.Clients.Connections = observe.Number{Value: promql.FirstValue(p.OptionalQuery(ctx, overHistory("max", "avg("+e.connectionsQuery+")"))),
-		From: "of one server, at the peak"}
+	seen.CurrentCluster.WatchedSeconds = long.Seconds()
+	seen.Clients.Connections = observe.SourcedValue{Value: promql.FirstValue(p.OptionalQuery(ctx,
+		overHistory("max", "avg("+e.connectionsQuery+")"))),
+		Source: "of one server, at the peak"}
 	p.readRates(ctx, e, servers)
 	p.readGrowth(ctx, e, servers, long)
 	rejected := p.readSaturation(ctx, e, servers, long)
@@ -110,41 +111,41 @@ func (p *promClient) observePast(ctx context.Context, e *exporter, servers *prom
 		p.readReplication(ctx, servers, seen)
 	}
 	processes := servers.processes()
-	if seen.Settings.Policy == "" && slices.ContainsFunc(processes, func(p observe.Process) bool { return p.HasEvicted }) {
-		seen.Settings.Policy = memcached.EvictionPolicy
-		if seen.Spaces[0].Expiring > 0 { // evictions do not prove that keys without a TTL may be lost
-			seen.Settings.Policy = "volatile-lru"
+	if seen.Settings.EvictionPolicy == "" && slices.ContainsFunc(processes, func(p observe.Process) bool { return p.HasEvicted }) {
+		seen.Settings.EvictionPolicy = memcached.EvictionPolicy
+		if seen.Namespaces[0].ExpiringShare > 0 { // evictions do not prove that keys without a TTL may be lost
+			seen.Settings.EvictionPolicy = "volatile-lru"
 		}
-		seen.Warn("The servers evict keys, but their policy is not scraped. The requirements assume %s.", seen.Settings.Policy)
+		seen.Warn("The servers evict keys, but their policy is not scraped. The requirements assume %s.", seen.Settings.EvictionPolicy)
 	}
-	seen.RecordProcesses(processes, &seen.Spaces[0])
+	seen.RecordProcesses(processes, &seen.Namespaces[0])
 }
 
 // observeRecords returns the namespace with the number and the mean size of its records.
-func (p *promClient) observeRecords(ctx context.Context, s *system) observe.Space {
-	space := observe.Space{Name: s.systemName, Records: observe.Number{Value: s.records(), From: "as last scraped"}}
+func (p *promClient) observeRecords(ctx context.Context, s *system) observe.Namespace {
+	space := observe.Namespace{Name: s.systemName, Records: observe.SourcedValue{Value: s.records(), Source: "as last scraped"}}
 	bytes := promql.FirstValue(p.Query(ctx, "sum("+s.bytesQuery+")"))
-	mean := observe.Item{Weight: s.records(), ValueBytes: max(bytes/s.records()-s.overheadBytes, 1), TTL: observe.UnknownTTL,
+	mean := observe.SampledRecord{Weight: s.records(), ValueBytes: max(bytes/s.records()-s.overheadBytes, 1), TTL: observe.UnknownTTL,
 		SizeUnknown: bytes == 0}
 	observe.Sample{mean}.SetSizesAndTTL(&space, "memory / records")
 	space.HasLargeValues = false // the mean includes the memory of an empty server
 	space.Warn("The size distribution and the largest key are not measured, and the mean includes keys and the server's overhead. Observe the servers directly for those.")
 	if s.expiringQuery != "" {
-		space.Expiring = min(promql.FirstValue(p.OptionalQuery(ctx, "sum("+s.expiringQuery+")"))/s.records(), 1)
-		space.Costs.MemoryPerKey = observe.Number{Value: bytes / space.Records.Value, From: "memory / records; remove it if you change the sizes"}
+		space.ExpiringShare = min(promql.FirstValue(p.OptionalQuery(ctx, "sum("+s.expiringQuery+")"))/s.records(), 1)
+		space.Costs.MemoryPerKey = observe.SourcedValue{Value: bytes / space.Records.Value, Source: "memory / records; remove it if you change the sizes"}
 	}
 	return space
 }
 
 // observeLoad sets the mean and peak load over the history, and returns the mean rates. rejected
 // is the mean rate of rejected writes.
-func (p *promClient) observeLoad(ctx context.Context, e *exporter, seen *observe.Seen, long time.Duration,
+func (p *promClient) observeLoad(ctx context.Context, e *exporter, seen *observe.Observation, long time.Duration,
 	rejected float64) observe.Counts {
-	space := &seen.Spaces[0]
-	rates := observe.Counts{observe.ClassWrite.Of(space.Name): rejected}
+	space := &seen.Namespaces[0]
+	rates := observe.Counts{observe.ClassWrite.Counter(space.Name): rejected}
 	var planned, parts []string
 	if e.readsQuery != "" {
-		rates[observe.ClassRead.Of(space.Name)] = promql.FirstValue(p.Query(ctx, overHistory("avg", e.readsQuery)))
+		rates[observe.ClassRead.Counter(space.Name)] = promql.FirstValue(p.Query(ctx, overHistory("avg", e.readsQuery)))
 		parts = []string{"(" + e.readsQuery + " or vector(0))"}
 	}
 	commands := map[string]float64{}
@@ -163,7 +164,7 @@ func (p *promClient) observeLoad(ctx context.Context, e *exporter, seen *observe
 	rates[redis.RoleChanges] = commands["slaveof"] + commands["replicaof"]
 	for _, name := range slices.Sorted(maps.Keys(commands)) {
 		if redis.QueueCommands.MatchString(name) && commands[name]*long.Seconds() >= observe.MinCommandCalls {
-			seen.Today.Account.Queue = true
+			seen.CurrentCluster.MemoryBreakdown.ServesQueue = true
 		}
 		u := e.classify(name)
 		u.CountCalls(rates, space.Name, name, commands[name])
@@ -176,8 +177,8 @@ func (p *promClient) observeLoad(ctx context.Context, e *exporter, seen *observe
 		only := e.commandLabel + "=~" + strconv.Quote(strings.Join(planned, "|")) + ","
 		parts = append(parts, "(sum("+fmt.Sprintf(e.callsQuery, only)+") or vector(0))", "(sum("+e.failureQueries[observe.Rejections]+") or vector(0))")
 		if peak := promql.FirstValue(p.OptionalQuery(ctx, overHistory("max", strings.Join(parts, " + ")))); peak > 0 {
-			space.Load.Peak = min(max(peak/mean, 1), maxPeakFactor)
-			space.Load.PeakBy = fmt.Sprintf("the busiest %v of %v", promql.Step, long)
+			space.Load.PeakFactor = min(max(peak/mean, 1), maxPeakFactor)
+			space.Load.PeakSource = fmt.Sprintf("the busiest %v of %v", promql.Step, long)
 		}
 	}
 	return rates
@@ -191,7 +192,7 @@ func (p *promClient) withSelector(sel promql.Selector) *promClient {
 }
 
 // reportGaps warns of partial responses and failed queries. rejection is the reason why the history is short, or nil.
-func (p *promClient) reportGaps(seen *observe.Seen, rejection error) {
+func (p *promClient) reportGaps(seen *observe.Observation, rejection error) {
 	before := len(seen.Warnings)
 	if rejection != nil {
 		seen.Warn("Prometheus rejects a query of a week, so only the last %v are read: %v", p.Period, rejection)
@@ -201,9 +202,9 @@ func (p *promClient) reportGaps(seen *observe.Seen, rejection error) {
 		seen.Warn("Prometheus reports that its responses may be incomplete, so servers or parts of the history may be missing: %s",
 			strings.Join(p.Warnings, "; "))
 	}
-	if p.Failure != nil {
+	if p.OptionalQueryErr != nil {
 		names := slices.Compact(slices.Sorted(slices.Values(p.FailedMetrics)))
-		seen.Warn("Queries of %s failed, so their results are not measured: %v", strings.Join(names, ", "), p.Failure)
+		seen.Warn("Queries of %s failed, so their results are not measured: %v", strings.Join(names, ", "), p.OptionalQueryErr)
 	}
 	if len(seen.Warnings) > before {
 		seen.MarkUnknown(requirements.UnknownQueries)

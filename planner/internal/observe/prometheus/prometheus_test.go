@@ -122,7 +122,7 @@ func TestQueriesOnARealPrometheus(t *testing.T) {
 		lines[name] = linearSeries(v[0], v[1])
 	}
 	url := startPrometheus(t, time.Hour, 30*time.Second, lines)
-	read := func(selector string) (*observe.Seen, error) {
+	read := func(selector string) (*observe.Observation, error) {
 		s, _ := promql.ParseSelector(selector)
 		return Observe(t.Context(), &observe.Config{Prometheus: promql.Server{URL: url, Selector: s}})
 	}
@@ -137,13 +137,13 @@ func TestQueriesOnARealPrometheus(t *testing.T) {
 		}
 		r := observetest.ParsedRequirements(t, seen)
 		n := &r.Namespaces[0]
-		observetest.Near(t, selector+": servers", float64(r.Today.Servers), float64(servers), 0)
-		observetest.Near(t, selector+": records", n.Records.P50, records, 0)
-		observetest.Near(t, selector+": connections", r.Connections.P50, 80, 0)
-		observetest.Near(t, selector+": bytes", observetest.BytesOf(n), bytes, 0)
-		observetest.Near(t, selector+": reads", n.Reads.P50, reads, 0.1) // the first step is incomplete
-		observetest.Near(t, selector+": writes", n.Writes.P50, writes, 0.1)
-		observetest.Near(t, selector+": peak", n.PeakFactor.P50, 1, 0.12)
+		observetest.WantNear(t, selector+": servers", float64(r.CurrentCluster.Servers), float64(servers), 0)
+		observetest.WantNear(t, selector+": records", n.Records.P50, records, 0)
+		observetest.WantNear(t, selector+": connections", r.Connections.P50, 80, 0)
+		observetest.WantNear(t, selector+": bytes", observetest.MeanValueBytes(n), bytes, 0)
+		observetest.WantNear(t, selector+": reads", n.Reads.P50, reads, 0.1) // the first step is incomplete
+		observetest.WantNear(t, selector+": writes", n.Writes.P50, writes, 0.1)
+		observetest.WantNear(t, selector+": peak", n.PeakFactor.P50, 1, 0.12)
 		observetest.WantText(t, observetest.Warnings(seen), warned...)
 	}
 	f("job=sessions", 2, 1000, 1000, 200, 30, "persistence settings") // the replica serves reads too
@@ -179,7 +179,7 @@ func TestPeaksAndTrendsOfAPrometheusHistory(t *testing.T) {
 		}
 	}
 	url := startPrometheus(t, 5*24*time.Hour, 2*time.Minute, series)
-	run := func(job string) (*observe.Seen, error) {
+	run := func(job string) (*observe.Observation, error) {
 		s, _ := promql.ParseSelector("job=" + job)
 		return Observe(t.Context(), &observe.Config{Prometheus: promql.Server{URL: url, Selector: s}})
 	}
@@ -191,17 +191,17 @@ func TestPeaksAndTrendsOfAPrometheusHistory(t *testing.T) {
 		}
 		return observetest.ParsedRequirements(t, seen)
 	}
-	queue, log, cache := read("queue"), read("log").Today, read("cache").Today
-	observetest.Near(t, "peak of the queue", queue.Namespaces[0].Observed.DataPeak, 16, 0.01)
-	observetest.Near(t, "writes of the queue", queue.Namespaces[0].Writes.P50, 7, 0.05)
-	if today := queue.Today; today.DataGrowth.P50 > 0 || today.RejectedWrites == 0 || !queue.Application.Uses(requirements.Lists) {
+	queue, log, cache := read("queue"), read("log").CurrentCluster, read("cache").CurrentCluster
+	observetest.WantNear(t, "peak of the queue", queue.Namespaces[0].Observed.DataPeakFactor, 16, 0.01)
+	observetest.WantNear(t, "writes of the queue", queue.Namespaces[0].Writes.P50, 7, 0.05)
+	if today := queue.CurrentCluster; today.DataGrowth.P50 > 0 || today.RejectedWrites == 0 || !queue.Application.Uses(requirements.Lists) {
 		t.Errorf("the queue: %+v, %+v", today, queue.Application)
 	}
-	if f, _ := log.TimeUntilFull(); f.Earliest > 10*day || f.Latest < 10*day || f.Latest > 20*day || f.Short {
+	if f, _ := log.TimeUntilFull(); f.Earliest > 10*day || f.Latest < 10*day || f.Latest > 20*day || f.ObservationTooShort {
 		t.Errorf("the log is full in 10 days; forecast %+v", f)
 	}
-	observetest.Near(t, "evictions", cache.Evictions, 500, 0.01)
-	observetest.Near(t, "cores", cache.CPUUsed, 0.4, 0.01)
+	observetest.WantNear(t, "evictions", cache.Evictions, 500, 0.01)
+	observetest.WantNear(t, "cores", cache.CPUUsed, 0.4, 0.01)
 	if ratio, _ := cache.HitRatio(); !cache.Evicting || math.Abs(ratio-0.1) > 0.001 {
 		t.Errorf("the cache: %+v", cache)
 	}

@@ -58,18 +58,18 @@ func (r replicaLinks) replicasOf(primary promql.Series) (instances []string) {
 
 // observeRedisServers records the version, layout and settings of a Redis system. It returns an error
 // if the selector matches only a part of a cluster, several clusters, or one server twice.
-func (p *promClient) observeRedisServers(ctx context.Context, s *system, servers *promServers, seen *observe.Seen) error {
-	t, primaries := &seen.Today, promql.FirstValue(p.Query(ctx, "count("+s.bytesQuery+")"))
-	t.Store, t.Shards = redis.Store(nil), int(max(primaries, 1))
+func (p *promClient) observeRedisServers(ctx context.Context, s *system, servers *promServers, seen *observe.Observation) error {
+	t, primaries := &seen.CurrentCluster, promql.FirstValue(p.Query(ctx, "count("+s.bytesQuery+")"))
+	t.Store, t.Shards = redis.StoreIDFromInfo(nil), int(max(primaries, 1))
 	instances := map[string]string{}
 	for _, info := range p.Query(ctx, "redis_instance_info{$sel}") {
 		if id := info.Labels["run_id"]; id != "" && instances[id] != "" {
 			return fmt.Errorf("%s and %s are the same server: select one of them",
 				display.Printable(instances[id]), display.Printable(info.Labels["instance"]))
 		}
-		t.Store, instances[info.Labels["run_id"]] = redis.Store(info.Labels), info.Labels["instance"]
+		t.Store, instances[info.Labels["run_id"]] = redis.StoreIDFromInfo(info.Labels), info.Labels["instance"]
 		if policy := info.Labels["maxmemory_policy"]; requirements.IsEvictionPolicy(policy) {
-			seen.Settings.Policy = policy
+			seen.Settings.EvictionPolicy = policy
 		}
 		if server := servers.byTarget[targetOf(info)]; server != nil {
 			server.ReplicationID = info.Labels["master_replid"]
@@ -96,8 +96,8 @@ func (p *promClient) observeRedisServers(ctx context.Context, s *system, servers
 	return nil
 }
 
-func (p *promClient) observeRedisSettings(ctx context.Context, seen *observe.Seen) {
-	settings := p.OptionalQuery(ctx, `redis_config_key_value{key=~"`+strings.Join(redis.Settings, "|")+`",$sel}`+mastersOnlyFilter)
+func (p *promClient) observeRedisSettings(ctx context.Context, seen *observe.Observation) {
+	settings := p.OptionalQuery(ctx, `redis_config_key_value{key=~"`+strings.Join(redis.ConfigDirectives, "|")+`",$sel}`+mastersOnlyFilter)
 	var configs []serverstats.Table
 	for _, ofServer := range groupSeries(settings, seriesID) {
 		config := serverstats.Table{}
@@ -114,15 +114,15 @@ func (p *promClient) observeRedisSettings(ctx context.Context, seen *observe.See
 		redis.MergeSettings(seen, config, aof)
 	}
 	redis.RecordConfig(seen, configs)
-	redis.ApplyPersistence(seen, &seen.Spaces[0], "the exporter runs without --include-config-metrics")
+	redis.ApplyPersistence(seen, &seen.Namespaces[0], "the exporter runs without --include-config-metrics")
 	for _, db := range p.Query(ctx, `sum by (db) (redis_db_keys{db!="db0",$sel}) > 0`) {
 		redis.RecordDatabaseInUse(seen, int(min(observe.ParseNumber(strings.TrimPrefix(db.Labels["db"], "db")), 1<<16)))
 	}
 }
 
 // observeReplicas sets the replication factor, and reports replicas that are not selected.
-func (p *promClient) observeReplicas(ctx context.Context, s *system, seen *observe.Seen) {
-	primaries := float64(seen.Today.Shards)
+func (p *promClient) observeReplicas(ctx context.Context, s *system, seen *observe.Observation) {
+	primaries := float64(seen.CurrentCluster.Shards)
 	replicas := promql.FirstValue(p.OptionalQuery(ctx, "sum(redis_connected_slaves{$sel}"+mastersOnlyFilter+")"))
 	if primary := s.primaries[0]; len(s.primaries) == 1 { // the search includes instances that the selector excludes
 		replicas = max(replicas, float64(len(p.readReplicaLinks(ctx, systemSelector(primary.Labels)).replicasOf(primary))))
@@ -131,37 +131,37 @@ func (p *promClient) observeReplicas(ctx context.Context, s *system, seen *obser
 		seen.MarkUnknown(requirements.UnknownReplicas)
 		seen.Warn("The primaries have %.0f replicas, but only %.0f are scraped and selected. The reads that the others serve are not counted.",
 			replicas, selected)
-		seen.Servers = observe.Number{Value: primaries + replicas, From: "the primaries and their replicas"}
+		seen.Servers = observe.SourcedValue{Value: primaries + replicas, Source: "the primaries and their replicas"}
 	}
-	seen.Copies = observe.Number{Value: min(float64(int(seen.Servers.Value/primaries)), requirements.MaxCopies), From: "servers per master"}
+	seen.Copies = observe.SourcedValue{Value: min(float64(int(seen.Servers.Value/primaries)), requirements.MaxCopies), Source: "servers per master"}
 }
 
 // monitoredBySentinel reports whether Sentinel explains the publish/subscribe traffic: there is at most one channel,
 // and the message rate is about what a few Sentinels would publish.
-func (p *promClient) monitoredBySentinel(ctx context.Context, seen *observe.Seen, published float64) bool {
+func (p *promClient) monitoredBySentinel(ctx context.Context, seen *observe.Observation, published float64) bool {
 	const fewest, most = 0.8 * redis.SentinelMessagesPerSec, 2 * 7 * redis.SentinelMessagesPerSec
-	each := published / float64(seen.Today.Shards)
+	each := published / float64(seen.CurrentCluster.Shards)
 	channels := promql.FirstValue(p.OptionalQuery(ctx, "max("+overHistory("max", "redis_pubsub_channels{$sel} + redis_pubsub_patterns{$sel}")+")"))
 	return seen.Copies.Value > 1 && channels <= 1 && each >= fewest && each <= most
 }
 
 // observeRedisCosts records the commands that the application depends on and their costs.
-func (p *promClient) observeRedisCosts(ctx context.Context, seen *observe.Seen, servers *promServers, rates observe.Counts,
+func (p *promClient) observeRedisCosts(ctx context.Context, seen *observe.Observation, servers *promServers, rates observe.Counts,
 	long time.Duration) {
 	const infoBytes = 6000 // about the size of a response to the exporter's INFO
-	totals, space := observe.Counts{}, &seen.Spaces[0]
+	totals, space := observe.Counts{}, &seen.Namespaces[0]
 	totals.Add(rates, long.Seconds())
 	redis.ExcludeFailoverCommands(totals)
 	used := seen.CountersInUse(nil, totals)
 	seen.AddDependencies(used)
-	if seen.Today.Shards == 1 && promql.FirstValue(p.Query(ctx, "max(redis_cluster_enabled{$sel})")) == 0 {
+	if seen.CurrentCluster.Shards == 1 && promql.FirstValue(p.Query(ctx, "max(redis_cluster_enabled{$sel})")) == 0 {
 		redis.RecordCrossSlotCommands(seen, used, rates, false)
 	}
 	query := overHistory("sum", "sum by ("+targetLabels+", cmd) ("+promRate("redis_commands_duration_seconds_total", "")+")")
 	for _, s := range p.OptionalQuery(ctx, query) {
 		if to := servers.byTarget[targetOf(s)]; to != nil {
 			u, _ := redis.Classify(s.Labels["cmd"])
-			u.CountTime(to.Rates, s.Labels["cmd"], 1e6*s.Value/to.steps)
+			u.CountTime(to.Rates, s.Labels["cmd"], 1e6*s.Value/to.scrapedSteps)
 		}
 	}
 	servers.each(p.OptionalQuery(ctx, "max_over_time(redis_io_threads_active{$sel}[$period]) > 0"), func(s *promServer, _ float64) {
@@ -169,7 +169,7 @@ func (p *promClient) observeRedisCosts(ctx context.Context, seen *observe.Seen, 
 	})
 	for _, s := range servers.list { // assume the worst case of two socket calls per operation
 		s.Rates[observe.ActiveCPUTime] = (s.Rates[redis.ReadCommandMicros]+s.Rates[redis.WriteCommandMicros])/1e6 +
-			2*redis.SocketCallSeconds*rates.PlannedOps(space.Name)/float64(seen.Today.Shards)
+			2*redis.SocketCallSeconds*rates.PlannedOps(space.Name)/float64(seen.CurrentCluster.Shards)
 	}
 	redis.AddUnsampledCollections(space, rates)
 	redis.SetCosts(space, servers.processes(), infoBytes)

@@ -16,14 +16,14 @@ import (
 // readPeak raises the reading that at selects, for each server, to the highest value of a query in the history.
 func (p *promClient) readPeak(ctx context.Context, servers *promServers, query string, at func(*promServer) *requirements.Reading) {
 	servers.each(p.OptionalQuery(ctx, overHistory("max", byTarget("max", query))), func(s *promServer, v float64) {
-		*at(s) = requirements.Measured(max(at(s).Value, v))
+		*at(s) = requirements.KnownReading(max(at(s).Value, v))
 	})
 }
 
 // readLimit lowers the limit that at selects, for each server, to the present value of a query. Zero means no limit.
 func (p *promClient) readLimit(ctx context.Context, servers *promServers, query string, at func(*promServer) *requirements.Reading) {
 	servers.each(p.OptionalQuery(ctx, query), func(s *promServer, v float64) {
-		*at(s) = requirements.Measured(observe.LowestPositive(at(s).Value, v))
+		*at(s) = requirements.KnownReading(observe.LowestPositive(at(s).Value, v))
 	})
 }
 
@@ -38,10 +38,10 @@ func (p *promClient) readEvents(ctx context.Context, servers *promServers, rate 
 	}
 	step := promql.Step.Seconds()
 	add(p.OptionalQuery(ctx, overHistory("sum", rate)), func(sum float64) requirements.Events {
-		return requirements.Events{Count: requirements.Measured(math.Round(sum * step))}
+		return requirements.Events{Count: requirements.KnownReading(math.Round(sum * step))}
 	})
 	add(p.OptionalQuery(ctx, "time() - "+overHistory("max", "timestamp("+rate+" > 0)")), func(ago float64) requirements.Events {
-		return requirements.Events{Ago: ago + step}
+		return requirements.Events{SecondsSinceLast: ago + step}
 	})
 }
 
@@ -65,14 +65,14 @@ func (p *promClient) readSaturation(ctx context.Context, e *exporter, servers *p
 			s.Rates[k] += rate
 			if rate > 0 { // the last step of the history may be earlier
 				*at(s) = requirements.Events{
-					Count: requirements.Measured(max(at(s).Count.Value, math.Ceil(rate*promql.Step.Seconds()))),
-					Ago:   promql.Step.Seconds(),
+					Count:            requirements.KnownReading(max(at(s).Count.Value, math.Ceil(rate*promql.Step.Seconds()))),
+					SecondsSinceLast: promql.Step.Seconds(),
 				}
 			}
 		})
 	}
 	for _, s := range servers.list {
-		s.Saturation.History = long.Seconds()
+		s.Saturation.HistorySeconds = long.Seconds()
 		rejected += s.Saturation.RejectedWrites.Count.Value
 	}
 	return rejected
@@ -111,9 +111,9 @@ func (p *promClient) readClientBuffers(ctx context.Context, servers *promServers
 		{clientBufferQuery("output") + subscribed, bufferLimitQuery("pubsub")},
 		{clientBufferQuery("input"), `redis_config_value{key="client-query-buffer-limit",$sel}`},
 	} {
-		levels := map[*promServer]*requirements.Level{}
+		levels := map[*promServer]*requirements.LimitUsage{}
 		for _, s := range servers.list {
-			levels[s] = &requirements.Level{}
+			levels[s] = &requirements.LimitUsage{}
 		}
 		p.readPeak(ctx, servers, kind.used, func(s *promServer) *requirements.Reading { return &levels[s].Used })
 		p.readLimit(ctx, servers, kind.limit, func(s *promServer) *requirements.Reading { return &levels[s].Limit })
@@ -132,7 +132,7 @@ func (p *promClient) readClientBuffers(ctx context.Context, servers *promServers
 }
 
 // readReplication reads the lag of the replicas and their full synchronizations.
-func (p *promClient) readReplication(ctx context.Context, servers *promServers, seen *observe.Seen) {
+func (p *promClient) readReplication(ctx context.Context, servers *promServers, seen *observe.Observation) {
 	p.readPeak(ctx, servers, lagQuery, func(s *promServer) *requirements.Reading { return &s.Saturation.ReplicaLag.Used })
 	p.readLimit(ctx, servers, bufferLimitQuery("slave|replica"),
 		func(s *promServer) *requirements.Reading { return &s.Saturation.ReplicaLag.Limit })
@@ -148,16 +148,16 @@ func (p *promClient) readReplication(ctx context.Context, servers *promServers, 
 	// Count the server starts, because each one explains a full synchronization of every replica of its shard.
 	starts, first := promql.FirstValue(p.OptionalQuery(ctx, "sum(resets(redis_uptime_in_seconds{$sel}[$period]))")), math.Inf(1)
 	for _, s := range servers.list {
-		first = min(first, slices.Min(s.starts))
+		first = min(first, slices.Min(s.targetStartTimes))
 	}
 	for _, s := range servers.list {
-		for _, at := range s.starts {
+		for _, at := range s.targetStartTimes {
 			if at > first+promql.Step.Seconds() {
 				starts++
 			}
 		}
 	}
-	expected := math.Ceil(starts * max(seen.Copies.Value-1, 1) / float64(seen.Today.Shards))
+	expected := math.Ceil(starts * max(seen.Copies.Value-1, 1) / float64(seen.CurrentCluster.Shards))
 	for _, s := range servers.list {
 		s.Saturation.FullSyncs.Count.Value = max(s.Saturation.FullSyncs.Count.Value-expected, 0)
 	}

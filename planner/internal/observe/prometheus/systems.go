@@ -70,7 +70,7 @@ type SeveralSystemsError struct {
 func (e *SeveralSystemsError) Error() string {
 	var list strings.Builder
 	for _, s := range e.systems[:min(len(e.systems), maxListedNames)] {
-		fmt.Fprintf(&list, "\n  --selector %s   %s, %.0f records on %s", s.selector.ShellWord(),
+		fmt.Fprintf(&list, "\n  --selector %s   %s, %.0f records on %s", s.selector.ShellQuoted(),
 			s.systemName, s.records(), display.Plural(len(s.primaries), "master"))
 	}
 	return fmt.Sprintf("several systems match; choose one of these %d, or name the shards of one system as in instance=~\"a|b\":%s",
@@ -79,10 +79,10 @@ func (e *SeveralSystemsError) Error() string {
 
 // System is one of several systems that a Prometheus server scrapes.
 type System struct {
-	Name     string // the values of its labels, and its first primary
-	Selector promql.Selector
-	Seen     *observe.Seen // nil if Err is set
-	Err      error
+	Name        string // the values of its labels, and its first primary
+	Selector    promql.Selector
+	Observation *observe.Observation // nil if Err is set
+	Err         error
 }
 
 // Observe observes each of the systems. It adds each other server that is down, with ErrServerDown.
@@ -104,7 +104,7 @@ func (e *SeveralSystemsError) Observe(ctx context.Context) []System {
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			list[i].Seen, list[i].Err = history.observe(ctx, s, s.selector)
+			list[i].Observation, list[i].Err = history.observe(ctx, s, s.selector)
 		})
 	}
 	wg.Wait()

@@ -13,7 +13,7 @@ import (
 var typeFeatures = map[string]requirements.Feature{"hash": requirements.Hashes, "list": requirements.Lists, "set": requirements.Sets,
 	"zset": requirements.SortedSets, "stream": requirements.Streams}
 
-func recordDataTypes(s *observe.Seen, all observe.Sample) {
+func recordDataTypes(s *observe.Observation, all observe.Sample) {
 	for i := range all {
 		switch kind := baseKind(&all[i]); {
 		case kind == "" || kind == "string" || kind == "unknown":
@@ -27,7 +27,7 @@ func recordDataTypes(s *observe.Seen, all observe.Sample) {
 }
 
 // recordFieldTTLs records whether a hash has fields with a TTL, which its type does not show.
-func (k *keyspace) recordFieldTTLs(s *observe.Seen) {
+func (k *keyspace) recordFieldTTLs(s *observe.Observation) {
 	for _, db := range k.databases {
 		if redisDatabases(db.server.info)[db.number].Sum("subexpiry", "keys_with_volatile_items") > 0 { // the field's names in Redis and in Valkey
 			s.AddDependency(requirements.FieldTTLs)
@@ -45,7 +45,7 @@ func hashTag(key string) string {
 }
 
 // RecordDatabaseInUse records that a numbered database has keys. A cluster has only database 0.
-func RecordDatabaseInUse(s *observe.Seen, number int) {
+func RecordDatabaseInUse(s *observe.Observation, number int) {
 	const defaultDatabases = 16
 	if number > 0 {
 		s.Application.CrossSlot = observe.AddToSortedSet(s.Application.CrossSlot, "databases")
@@ -57,7 +57,7 @@ func RecordDatabaseInUse(s *observe.Seen, number int) {
 
 // recordSlotUsage records the databases in use, and the largest amount of data in one hash slot.
 // It sets k.usesHashTags.
-func (k *keyspace) recordSlotUsage(s *observe.Seen) {
+func (k *keyspace) recordSlotUsage(s *observe.Observation) {
 	const noticeable = 1 << 20
 	groups := map[string]float64{}
 	largest := 0.0
@@ -90,7 +90,7 @@ func (k *keyspace) recordSlotUsage(s *observe.Seen) {
 
 // RecordCrossSlotCommands records the commands that a cluster would reject. used holds the counters that are in use, rates holds
 // the measured rates, and tagged says whether the keys use hash tags. The servers must not be sharded already.
-func RecordCrossSlotCommands(s *observe.Seen, used, rates observe.Counts, tagged bool) {
+func RecordCrossSlotCommands(s *observe.Observation, used, rates observe.Counts, tagged bool) {
 	var names []string
 	for k := range used {
 		if k.Class == observe.ClassCrossSlot {
@@ -118,7 +118,7 @@ func RecordCrossSlotCommands(s *observe.Seen, used, rates observe.Counts, tagged
 // scriptsSpanKeys reports whether scripts are likely to access several keys. The server does not
 // count the commands of scripts separately. A key has one type, so several types of collections,
 // or more writes per call than a rate limiter makes, suggest several keys.
-func scriptsSpanKeys(s *observe.Seen, rates observe.Counts) bool {
+func scriptsSpanKeys(s *observe.Observation, rates observe.Counts) bool {
 	const maxWrites = 2.5
 	types := 0
 	for _, f := range typeFeatures {
@@ -126,7 +126,7 @@ func scriptsSpanKeys(s *observe.Seen, rates observe.Counts) bool {
 			types++
 		}
 	}
-	scripts := rates[observe.ClassFeature.Named("redis", string(requirements.Scripts))]
+	scripts := rates[observe.ClassFeature.NamedCounter("redis", string(requirements.Scripts))]
 	return types > 1 || scripts > 0 && rates[keyWrites] > maxWrites*scripts
 }
 
@@ -156,7 +156,7 @@ func (s *redisServer) countSentinels() (float64, error) {
 
 // excludeSentinelTraffic classifies publish/subscribe commands as administrative if Sentinels explain all of that traffic.
 // Otherwise it records any current subscription as a dependency.
-func excludeSentinelTraffic(s *observe.Seen, primaries []*redisServer, known map[string]CommandClass) error {
+func excludeSentinelTraffic(s *observe.Observation, primaries []*redisServer, known map[string]CommandClass) error {
 	const margin = 2.5 // a replica gets each message directly and from its primary, and may have been promoted
 	monitored, own := false, false
 	for _, p := range primaries {
@@ -181,7 +181,7 @@ func excludeSentinelTraffic(s *observe.Seen, primaries []*redisServer, known map
 // ExcludeFailoverCommands removes the transactions in which Sentinel changes the role of a server.
 func ExcludeFailoverCommands(c observe.Counts) {
 	const rounding = 1e-9
-	k := observe.ClassFeature.Named("redis", string(requirements.Transactions))
+	k := observe.ClassFeature.NamedCounter("redis", string(requirements.Transactions))
 	c[k] -= c[RoleChanges]
 	if c[k] < rounding {
 		delete(c, k)

@@ -20,7 +20,7 @@ import (
 // observe returns the requirements of the server behind url, and the text of their file.
 func (r *realRedis) observe(url string) (*requirements.Requirements, string) {
 	r.Helper()
-	seen, err := Observe(r.Context(), &observe.Config{Target: observetest.SpecOf(r.T, url), Watch: 100 * time.Millisecond})
+	seen, err := Observe(r.Context(), &observe.Config{Target: observetest.SpecOf(r.T, url), WatchDuration: 100 * time.Millisecond})
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -63,7 +63,7 @@ func (r *realRedis) observeDuring(words ...string) *requirements.Requirements {
 	var got *requirements.Requirements
 	observetest.Await(r.T, "the load is observed", func() bool {
 		got, _ = r.observe("redis://" + r.addr)
-		_, rate := got.Volume()
+		_, rate := got.DataSizeAndRate()
 		return rate > 0
 	})
 	return got
@@ -77,7 +77,7 @@ func TestTheDependenciesOfApplicationsAreRecorded(t *testing.T) {
 			r.fill(100, 10, "'set','"+name+"'..i,v") // one call of EVAL is not a dependency
 			r.repeat(commands...)
 			got, text := r.observe("redis://" + r.addr)
-			if a := got.Application; requirements.Join(a.Features) != features || requirements.Join(a.CrossSlot) != crossSlot {
+			if a := got.Application; requirements.JoinList(a.Features) != features || requirements.JoinList(a.CrossSlot) != crossSlot {
 				r.Errorf("%s: want the features [%s] and cross-slot [%s]:\n%s", name, features, crossSlot, text)
 			}
 		}
@@ -96,7 +96,7 @@ func TestFieldTTLsAreADependency(t *testing.T) {
 	for _, counter := range []string{"subexpiry", "keys_with_volatile_items"} {
 		for count, want := range map[string]bool{"0": false, "3": true} {
 			server := &redisServer{info: map[string]string{"db2": "keys=5,expires=0," + counter + "=" + count}}
-			k, s := keyspace{databases: []*database{{server: server, number: 2}}}, new(observe.Seen)
+			k, s := keyspace{databases: []*database{{server: server, number: 2}}}, new(observe.Observation)
 			if k.recordFieldTTLs(s); s.Application.Uses(requirements.FieldTTLs) != want {
 				t.Errorf("%s=%s: the features are %v", counter, count, s.Application.Features)
 			}
@@ -117,10 +117,10 @@ func TestTheLargestKeyOrHashTagIsRecorded(t *testing.T) {
 		r.fill(2000, 1000, "'set','k'..i,v")
 		r.fill(3000, 1000, "'rpush','queue',v")
 		got, _ := r.observe("redis://" + r.addr)
-		observetest.Near(r.T, "the list", got.Application.LargestKey, 3e6, 0.15)
+		observetest.WantNear(r.T, "the list", got.Application.LargestKey, 3e6, 0.15)
 		r.fill(5000, 1000, "'set','{tenant}'..i,v")
 		got, _ = r.observe("redis://" + r.addr)
-		observetest.Near(r.T, "the keys of the tenant", got.Application.LargestKey, 5.3e6, 0.15)
+		observetest.WantNear(r.T, "the keys of the tenant", got.Application.LargestKey, 5.3e6, 0.15)
 	})
 }
 
@@ -129,17 +129,17 @@ func TestGuaranteesAreRecordedOrAssumed(t *testing.T) {
 		r.do("SET", "a", "1")
 		r.do("CONFIG", "SET", "appendonly", "yes", "appendfsync", "no", "save", "900 1", "notify-keyspace-events", "Ex")
 		got, text := r.observe("redis://" + r.addr)
-		if s := got.Store; s.AOF != "no" || s.Save != "900 1" || !s.Snapshots || len(s.KeyspaceEvents) != 2 ||
-			!got.OnFlash() || len(got.Today.Unknown) > 1 {
+		if s := got.Store; s.AOF != "no" || s.SnapshotSchedule != "900 1" || !s.Snapshots || len(s.KeyspaceEvents) != 2 ||
+			!got.OnFlash() || len(got.CurrentCluster.UnknownAspects) > 1 {
 			r.Errorf("want the settings of the server:\n%s", text)
 		}
 		r.do("CONFIG", "SET", "save", "")
 		got, text = r.observe(r.urlWithout("config"))
-		if s := got.Store; s.AOF != "always" || !s.Snapshots || !got.Today.IsUnknown(requirements.UnknownPersistence) {
+		if s := got.Store; s.AOF != "always" || !s.Snapshots || !got.CurrentCluster.IsUnknown(requirements.UnknownPersistence) {
 			r.Errorf("want the strongest settings, marked as unknown:\n%s", text)
 		}
 		got, text = r.observe(r.urlWithout("info"))
-		if !got.Application.Uses(requirements.OtherCommands) || !got.Today.IsUnknown(requirements.UnknownRates) {
+		if !got.Application.Uses(requirements.OtherCommands) || !got.CurrentCluster.IsUnknown(requirements.UnknownRates) {
 			r.Errorf("want unknown commands and rates:\n%s", text)
 		}
 	})
@@ -151,7 +151,7 @@ func TestRejectedWritesAreLoadAndNotEviction(t *testing.T) {
 		r.fill(6000, 1000, "'set','index'..i,v")
 		r.do("CONFIG", "SET", "maxmemory-policy", "volatile-lru", "maxmemory", "4mb")
 		got := r.observeDuring("SET", "new", "value")
-		if t := got.Today; t.Evicting || t.RejectedWrites == 0 || got.Namespaces[0].Writes.P50 != t.RejectedWrites ||
+		if t := got.CurrentCluster; t.Evicting || t.RejectedWrites == 0 || got.Namespaces[0].Writes.P50 != t.RejectedWrites ||
 			!slices.Contains(t.Faults, requirements.WritesStopped) {
 			r.Errorf("%+v with %v writes", t, got.Namespaces[0].Writes)
 		}
@@ -161,7 +161,7 @@ func TestRejectedWritesAreLoadAndNotEviction(t *testing.T) {
 func TestTheHitRatioLeavesOutOurOwnLookups(t *testing.T) {
 	onRedisAndValkey(t, func(r *realRedis) {
 		r.fill(2000, 10, "'set','k'..i,v")
-		if ratio, ok := r.observeDuring("GET", "missing").Today.HitRatio(); !ok || ratio != 0 {
+		if ratio, ok := r.observeDuring("GET", "missing").CurrentCluster.HitRatio(); !ok || ratio != 0 {
 			r.Errorf("hit ratio %v, %v, want 0", ratio, ok)
 		}
 	})
@@ -174,7 +174,7 @@ func TestAnEarlierPeakOfTheMemoryIsPlannedFor(t *testing.T) {
 		r.do("CONFIG", "SET", "lazyfree-lazy-user-del", "no")
 		r.fill(3500, 1, "'del','k'..i")
 		got, text := r.observe("redis://" + r.addr)
-		observetest.Near(r.T, "peak", got.Namespaces[0].Observed.DataPeak, 8, 0.1)
+		observetest.WantNear(r.T, "peak", got.Namespaces[0].Observed.DataPeakFactor, 8, 0.1)
 		observetest.WantText(r.T, text, "at its peak", "resident: ")
 	})
 }
@@ -201,8 +201,8 @@ func TestReplicasAreObservedAndSentinelIsNoDependency(t *testing.T) {
 		}
 		for _, denied := range []string{"", "pubsub"} {
 			replica.urlWithout(denied) // users are not replicated
-			if got, text := r.observe(r.urlWithout(denied)); requirements.Join(got.Application.Features) != "sorted-sets" ||
-				got.Today.IsUnknown(requirements.UnknownReplicas) {
+			if got, text := r.observe(r.urlWithout(denied)); requirements.JoinList(got.Application.Features) != "sorted-sets" ||
+				got.CurrentCluster.IsUnknown(requirements.UnknownReplicas) {
 				r.Errorf("without %q, want only the replica's sorted sets:\n%s", denied, text)
 			}
 		}
@@ -226,10 +226,10 @@ func TestAPartOfAClusterIsNeverTheWhole(t *testing.T) {
 		replies, _ := r.admin.Do([]string{"SET", "a", "1"})
 		return replies[0].Err == nil
 	})
-	if got, text := r.observe("redis://" + r.addr); !slices.Contains(got.Today.Faults, requirements.Unavailable) {
+	if got, text := r.observe("redis://" + r.addr); !slices.Contains(got.CurrentCluster.Faults, requirements.Unavailable) {
 		t.Errorf("want the slots that no node serves:\n%s", text)
 	}
-	_, err = Observe(t.Context(), &observe.Config{Target: observetest.SpecOf(t, r.urlWithout("cluster")), Watch: time.Second})
+	_, err = Observe(t.Context(), &observe.Config{Target: observetest.SpecOf(t, r.urlWithout("cluster")), WatchDuration: time.Second})
 	observetest.WantText(t, fmt.Sprint(err), "CLUSTER SLOTS")
 }
 
@@ -249,8 +249,8 @@ func TestSentinelNamesTheReplicaThatIsDown(t *testing.T) {
 	}
 	sentinel := observetest.StartServer(t, "redis-server", config, "--sentinel", "--bind", "127.0.0.1", "--port", "PORT")
 	observetest.Await(t, "the replica is named", func() bool {
-		got, err := Observe(t.Context(), &observe.Config{Target: observetest.SpecOf(t, "redis://"+sentinel+"?sentinel=main"), Watch: time.Second})
-		return err == nil && slices.Equal(got.Today.ServersOf(string(requirements.ReplicaDown)), unused)
+		got, err := Observe(t.Context(), &observe.Config{Target: observetest.SpecOf(t, "redis://"+sentinel+"?sentinel=main"), WatchDuration: time.Second})
+		return err == nil && slices.Equal(got.CurrentCluster.ServersAffectedBy(string(requirements.ReplicaDown)), unused)
 	})
 }
 

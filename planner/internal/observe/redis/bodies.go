@@ -25,7 +25,7 @@ func (v *redisValue) bodyCommands() [][]string {
 	switch {
 	case !v.wantsBody:
 	case v.kind == "string" && v.length > 0:
-		from, to := observe.RandomPart(int(v.length))
+		from, to := observe.RandomValueRange(int(v.length))
 		return [][]string{{"GETRANGE", v.name, fmt.Sprint(from), fmt.Sprint(to - 1)}}
 	case v.kind == "hash" && len(v.elementSizes) > 0 && v.contentBytes() <= observe.MaxSampledValueBytes:
 		return [][]string{{"HGETALL", v.name}}
@@ -43,11 +43,11 @@ func (v *redisValue) parseBody(r []redis.Reply) {
 
 // sampleBodies inspects keys and adds their values to the sample. A key that was listed twice is read once, because a
 // dictionary that has learned a value compresses it too well.
-func (db *database) sampleBodies(keys []inspectedKey, into *observe.ValueSample) ([]observe.Item, error) {
+func (db *database) sampleBodies(keys []inspectedKey, into *observe.ValueSample) ([]observe.SampledRecord, error) {
 	values := make([]redisValue, len(keys))
 	for i, key := range keys {
-		values[i] = redisValue{name: key.name, wantsBody: !db.readKeys[key.name] && !into.Full()}
-		db.readKeys[key.name] = true
+		values[i] = redisValue{name: key.name, wantsBody: !db.sampledValueKeys[key.name] && !into.Full()}
+		db.sampledValueKeys[key.name] = true
 	}
 	items, err := db.server.inspectValues(values)
 	for i, it := range items {

@@ -100,21 +100,21 @@ func (u CommandClass) callsInStats(stats serverstats.Table) float64 {
 // CountCalls adds calls of the named command to the counters of a namespace.
 func (u CommandClass) CountCalls(c observe.Counts, space, name string, calls float64) {
 	if u.Class == observe.ClassUnmodelled {
-		c[observe.ClassUnmodelled.Named(space, strings.ToUpper(name))] += calls
+		c[observe.ClassUnmodelled.NamedCounter(space, strings.ToUpper(name))] += calls
 	} else if u.Class != observe.ClassIgnored {
-		c[u.Class.Of(space)] += calls
+		c[u.Class.Counter(space)] += calls
 	}
 	if u.Class.IsPlanned() && !u.ttlOnly {
 		c[keyWrites] += calls
 	}
 	if u.feature != "" {
-		c[observe.ClassFeature.Named(space, string(u.feature))] += calls
+		c[observe.ClassFeature.NamedCounter(space, string(u.feature))] += calls
 	}
 	if prefix, _, _ := strings.Cut(name, "."); u.feature == requirements.Modules {
-		c[observe.ClassModule.Named(space, strings.ToLower(prefix))] += calls
+		c[observe.ClassModule.NamedCounter(space, strings.ToLower(prefix))] += calls
 	}
 	if u.multiKey {
-		c[observe.ClassCrossSlot.Named(space, strings.ToUpper(name))] += calls
+		c[observe.ClassCrossSlot.NamedCounter(space, strings.ToUpper(name))] += calls
 	}
 }
 
@@ -163,8 +163,8 @@ func (b *multiKeyEstimator) addExtraKeys(c observe.Counts, info serverstats.Tabl
 	b.lastSaveTime, b.changesSinceSave = info["rdb_last_save_time"], info.Sum("rdb_changes_since_last_save")
 	b.msetCalls = totalCalls(info, "mset", "msetnx")
 	b.deleteCalls = totalCalls(info, "del", "unlink")
-	b.updates = c[observe.ClassUpdate.Of("redis")]
-	b.calls = c[observe.ClassWrite.Of("redis")] + c[observe.ClassRemove.Of("redis")]
+	b.updates = c[observe.ClassUpdate.Counter("redis")]
+	b.calls = c[observe.ClassWrite.Counter("redis")] + c[observe.ClassRemove.Counter("redis")]
 	extra := max(b.changesSinceSave-was.changesSinceSave-(b.calls-was.calls), 0)
 	switch {
 	case was.lastSaveTime == "":
@@ -175,10 +175,10 @@ func (b *multiKeyEstimator) addExtraKeys(c observe.Counts, info serverstats.Tabl
 	case b.deleteCalls > was.deleteCalls:
 		b.extraDeletes += extra
 	}
-	c[observe.ClassWrite.Of("redis")] += b.extraWrites
-	c[observe.ClassRemove.Of("redis")] += b.extraDeletes
-	c[observe.ClassCrossSlot.Named("redis", "DEL")] = b.extraDeletes
-	c[observe.ClassUnmodelled.Named("redis", "MSET calls of which only the first key is counted")] = b.uncountedMSETs
+	c[observe.ClassWrite.Counter("redis")] += b.extraWrites
+	c[observe.ClassRemove.Counter("redis")] += b.extraDeletes
+	c[observe.ClassCrossSlot.NamedCounter("redis", "DEL")] = b.extraDeletes
+	c[observe.ClassUnmodelled.NamedCounter("redis", "MSET calls of which only the first key is counted")] = b.uncountedMSETs
 }
 
 // QueueCommands matches the commands with which workers take jobs.

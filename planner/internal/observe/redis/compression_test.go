@@ -13,7 +13,7 @@ func (r *realRedis) loadOrders(n int, command ...string) {
 	r.Helper()
 	var commands [][]string
 	for i := range n {
-		commands = append(commands, append(append([]string{command[0], observetest.OrderKey(i)}, command[1:]...), observetest.Order(i)))
+		commands = append(commands, append(append([]string{command[0], observetest.OrderKey(i)}, command[1:]...), observetest.OrderJSON(i)))
 	}
 	if _, err := r.admin.Do(commands...); err != nil {
 		r.Fatal(err)
@@ -30,24 +30,24 @@ func (r *realRedis) observedRatio(url string) float64 {
 }
 
 func TestTheRatioOfRedisValuesIsMeasured(t *testing.T) {
-	r, want := startRedis(t, "valkey-server"), observetest.RatioOfOrders()
+	r, want := startRedis(t, "valkey-server"), observetest.OrderCompressionRatio()
 	url := "redis://" + r.addr
 	r.loadOrders(100, "SET")
-	observetest.Near(t, "the ratio of too few values", r.observedRatio(url), 0, 0)
+	observetest.WantNear(t, "the ratio of too few values", r.observedRatio(url), 0, 0)
 	r.loadOrders(2000, "SET")
-	observetest.Near(t, "the ratio of strings", r.observedRatio(url), want, 0.05)
-	observetest.Near(t, "the ratio without access", r.observedRatio(r.urlWithout("getrange")), 0, 0)
-	observetest.Near(t, "the ratio with keys that are drawn repeatedly", r.observedRatio(r.urlWithout("scan")), want, 0.05)
+	observetest.WantNear(t, "the ratio of strings", r.observedRatio(url), want, 0.05)
+	observetest.WantNear(t, "the ratio without access", r.observedRatio(r.urlWithout("getrange")), 0, 0)
+	observetest.WantNear(t, "the ratio with keys that are drawn repeatedly", r.observedRatio(r.urlWithout("scan")), want, 0.05)
 
 	// One key that does not compress holds half of the data.
-	noise := make([]byte, 2000*len(observetest.OrderKey(1000)+observetest.Order(0)))
+	noise := make([]byte, 2000*len(observetest.OrderKey(1000)+observetest.OrderJSON(0)))
 	rand.NewChaCha8([32]byte{}).Read(noise)
 	r.do("SET", "image", string(noise))
-	observetest.Near(t, "the ratio with a large key", r.observedRatio(url), 2/(1+1/want), 0.05)
+	observetest.WantNear(t, "the ratio with a large key", r.observedRatio(url), 2/(1+1/want), 0.05)
 
 	r.reset()
 	r.loadOrders(2000, "HSET", "v")
-	observetest.Near(t, "the ratio of hashes", r.observedRatio(url), want, 0.05)
+	observetest.WantNear(t, "the ratio of hashes", r.observedRatio(url), want, 0.05)
 }
 
 func TestEveryPartOfLongValuesCounts(t *testing.T) {
@@ -61,9 +61,9 @@ func TestEveryPartOfLongValuesCounts(t *testing.T) {
 		r.do("SET", observetest.OrderKey(i), string(value))
 		sample.Add(observe.RecordBody("", observetest.OrderKey(i), "v", string(value)), float64(len(value)))
 	}
-	observetest.Near(t, "the ratio of strings", r.observedRatio("redis://"+r.addr), 4.0/3, 0.15)
+	observetest.WantNear(t, "the ratio of strings", r.observedRatio("redis://"+r.addr), 4.0/3, 0.15)
 	e, _ := sample.Estimate()
-	observetest.Near(t, "the ratio of whole records", e.Ratio, 4.0/3, 0.15)
+	observetest.WantNear(t, "the ratio of whole records", e.Ratio, 4.0/3, 0.15)
 }
 
 func TestSampledValuesDoNotCountAsUsed(t *testing.T) {

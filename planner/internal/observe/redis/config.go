@@ -14,8 +14,8 @@ import (
 	"headroom/workloads/display"
 )
 
-// Settings are the directives that a new configuration must keep and INFO does not report.
-var Settings = append(valkey.CarriedNames(),
+// ConfigDirectives are the directives that a new configuration must keep and INFO does not report.
+var ConfigDirectives = append(valkey.InheritedDirectiveNames(),
 	"save", "appendonly", "appendfsync", "notify-keyspace-events", "min-replicas-to-write", "cluster-node-timeout")
 
 // aofPoliciesByStrength lists the values of store.aof from the weakest guarantee to the strongest.
@@ -23,12 +23,12 @@ var aofPoliciesByStrength = []string{"", "no", "everysec", "always"}
 
 // MergeSettings merges the guarantees of one process into the settings, keeping the stronger ones.
 // It assumes the strongest guarantee where the configuration is unknown.
-func MergeSettings(s *observe.Seen, config serverstats.Table, aof bool) {
+func MergeSettings(s *observe.Observation, config serverstats.Table, aof bool) {
 	c := &s.Settings
 	save, known := config["save"]
 	c.Snapshots = c.Snapshots || save != "" || !known
 	if requirements.SavePattern.MatchString(save) {
-		c.Save = cmp.Or(c.Save, save)
+		c.SnapshotSchedule = cmp.Or(c.SnapshotSchedule, save)
 	}
 	if aof || config["appendonly"] == "yes" {
 		rank := slices.Index(aofPoliciesByStrength, config["appendfsync"])
@@ -45,16 +45,16 @@ func MergeSettings(s *observe.Seen, config serverstats.Table, aof bool) {
 		s.AddDependency(requirements.KeyspaceEvents)
 	}
 	c.MinReplicas = max(c.MinReplicas, int(min(config.Sum("min-replicas-to-write"), requirements.MaxCopies)))
-	if s.Today.Shards > 1 {
+	if s.CurrentCluster.Shards > 1 {
 		c.NodeTimeout = max(c.NodeTimeout, min(config.Sum("cluster-node-timeout")/1000, 3600))
 	}
 }
 
 // RecordConfig records the directives of the first primary whose configuration could be read, and warns if another differs.
-func RecordConfig(s *observe.Seen, configs []serverstats.Table) {
+func RecordConfig(s *observe.Observation, configs []serverstats.Table) {
 	var differing []string
 	for _, config := range configs {
-		list := valkey.CarriedConfig(s.Today.Store, config)
+		list := valkey.InheritedConfig(s.CurrentCluster.Store, config)
 		if s.Settings.Config == nil {
 			s.Settings.Config = list
 		}
@@ -71,10 +71,10 @@ func RecordConfig(s *observe.Seen, configs []serverstats.Table) {
 
 // ApplyPersistence applies the persistence settings to the namespace, and warns if they were assumed. why is the reason
 // to give if the configuration is unknown.
-func ApplyPersistence(s *observe.Seen, space *observe.Space, why string) {
+func ApplyPersistence(s *observe.Observation, space *observe.Namespace, why string) {
 	c := &s.Settings
 	space.Flash, space.SyncWrite = c.AOF != "", c.AOF == "always"
-	if !s.Today.IsUnknown(requirements.UnknownPersistence) {
+	if !s.CurrentCluster.IsUnknown(requirements.UnknownPersistence) {
 		return
 	}
 	assumed := "snapshots"
@@ -85,9 +85,9 @@ func ApplyPersistence(s *observe.Seen, space *observe.Space, why string) {
 }
 
 // recordRedisServers records the version, layout and settings of the servers.
-func recordRedisServers(s *observe.Seen, primaries, replicas []*redisServer, space *observe.Space) error {
-	t := &s.Today
-	t.Store, t.Shards = Store(primaries[0].info), len(primaries)
+func recordRedisServers(s *observe.Observation, primaries, replicas []*redisServer, space *observe.Namespace) error {
+	t := &s.CurrentCluster
+	t.Store, t.Shards = StoreIDFromInfo(primaries[0].info), len(primaries)
 	recordRedisLayout(s, primaries)
 	var configs []serverstats.Table
 	for _, server := range slices.Concat(primaries, replicas) {
@@ -95,9 +95,9 @@ func recordRedisServers(s *observe.Seen, primaries, replicas []*redisServer, spa
 			t.Memory = min(cmp.Or(t.Memory, ram), ram)
 		}
 		if policy := server.info["maxmemory_policy"]; requirements.IsEvictionPolicy(policy) {
-			s.Settings.Policy = cmp.Or(s.Settings.Policy, policy)
+			s.Settings.EvictionPolicy = cmp.Or(s.Settings.EvictionPolicy, policy)
 		}
-		config, err := serverstats.ReadRedisConfig(server.request, Settings)
+		config, err := serverstats.ReadRedisConfig(server.request, ConfigDirectives)
 		if err != nil {
 			return err
 		}
@@ -112,12 +112,12 @@ func recordRedisServers(s *observe.Seen, primaries, replicas []*redisServer, spa
 }
 
 // recordRedisLayout counts machines and replicas, and finds single points of failure.
-func recordRedisLayout(s *observe.Seen, primaries []*redisServer) {
+func recordRedisLayout(s *observe.Observation, primaries []*redisServer) {
 	onHost, replicas := map[string]int{}, 0
 	for _, p := range primaries {
 		onHost[p.host]++
 		if len(primaries) > 1 && 2*onHost[p.host] >= len(primaries) {
-			s.Fragile = "one server runs half of the primaries or more"
+			s.SinglePointOfFailure = "one server runs half of the primaries or more"
 		}
 	}
 	hosts := maps.Clone(onHost)
@@ -132,12 +132,12 @@ func recordRedisLayout(s *observe.Seen, primaries []*redisServer) {
 			remote = remote || r["state"] == "online" && r["ip"] != p.host
 		}
 		if !remote {
-			s.Fragile = "a primary has no replica on another server"
+			s.SinglePointOfFailure = "a primary has no replica on another server"
 		}
 	}
 	from := display.Plural(len(primaries), "master") + " and " + display.Plural(replicas, "replica")
-	s.Servers = observe.Number{Value: float64(len(hosts)), From: "addresses of " + from}
-	s.Copies = observe.Number{Value: min(1+float64(replicas/len(primaries)), requirements.MaxCopies), From: from}
+	s.Servers = observe.SourcedValue{Value: float64(len(hosts)), Source: "addresses of " + from}
+	s.Copies = observe.SourcedValue{Value: min(1+float64(replicas/len(primaries)), requirements.MaxCopies), Source: from}
 }
 
 // redisReplicas returns the lines of INFO of the form slave0:ip=10.0.0.9,port=6379,state=online.

@@ -24,7 +24,7 @@ var (
 
 // SetCosts derives the cost of each operation from the rates of all processes. infoBytes is the size of one INFO
 // response. INFO is monitoring traffic, so SetCosts subtracts it from each process's rate of sent bytes.
-func SetCosts(s *observe.Space, list []observe.Process, infoBytes float64) {
+func SetCosts(s *observe.Namespace, list []observe.Process, infoBytes float64) {
 	const readRequest = 25 // bytes of a read request besides its key
 	var received, sent, reading, writing, waiting float64
 	for i := range list {
@@ -65,18 +65,18 @@ func SetCosts(s *observe.Space, list []observe.Process, infoBytes float64) {
 	}
 	// Under a light load, monitoring traffic can dominate the measured bytes, so discard them if all keys are strings.
 	// A string is transferred whole, so its size already gives the bytes per operation.
-	if c.Collections == 0 && reads < minSocketReadRate {
+	if c.CollectionShare == 0 && reads < minSocketReadRate {
 		c.ReadBytes = 0
 	}
-	if c.Collections == 0 && writes < minSocketReadRate {
+	if c.CollectionShare == 0 && writes < minSocketReadRate {
 		c.WriteBytes = 0
 	}
-	setHotShare(s, list)
+	setHotShardShare(s, list)
 }
 
-// setHotShare records the load that the busiest shard has beyond its share of the keys. A single hot key may cause that
+// setHotShardShare records the load that the busiest shard has beyond its share of the keys. A single hot key may cause that
 // load, so more shards would not spread it.
-func setHotShare(s *observe.Space, list []observe.Process) {
+func setHotShardShare(s *observe.Namespace, list []observe.Process) {
 	const minRate, uneven = 50, 1.3
 	var shards, total, keys, busiest, ownKeys float64
 	for i := range list {
@@ -91,51 +91,51 @@ func setHotShare(s *observe.Space, list []observe.Process) {
 		}
 	}
 	if expected := max(ownKeys/max(keys, 1), 1/shards); total >= minRate && busiest > uneven*expected*total {
-		s.Costs.HotShare = min((busiest/total-expected)/(1-expected), 1)
+		s.Costs.HotShardShare = min((busiest/total-expected)/(1-expected), 1)
 		s.Warn("The busiest of %.0f shards serves %.0f %% of the operations. Plans assume that more shards do not spread the excess.",
 			shards, 100*busiest/total)
 	}
 }
 
 // AddUnsampledCollections records the collections that commands access but the sample missed.
-func AddUnsampledCollections(s *observe.Space, rates observe.Counts) {
+func AddUnsampledCollections(s *observe.Namespace, rates observe.Counts) {
 	for k, v := range rates {
 		if c := &s.Costs; v > 0 && k.Class == observe.ClassFeature && slices.Contains([]string{"sorted-sets", "lists", "sets", "streams"}, k.Name) {
-			c.Collections = max(c.Collections, 1/s.Records.Value)
-			c.Hashes = min(c.Hashes, 0.99*c.Collections) // hashes are not the only collections
+			c.CollectionShare = max(c.CollectionShare, 1/s.Records.Value)
+			c.HashShare = min(c.HashShare, 0.99*c.CollectionShare) // hashes are not the only collections
 		}
 	}
 }
 
 // setMemoryPerKey records the measured memory per key if the store's memory formula does not cover the data types or
 // misses the measurement.
-func (k *keyspace) setMemoryPerKey(all observe.Sample, space *observe.Space, seen *observe.Seen) {
+func (k *keyspace) setMemoryPerKey(all observe.Sample, space *observe.Namespace, seen *observe.Observation) {
 	const maxError, smallDataSet = 0.03, 16 << 20
-	c, t := &space.Costs, &seen.Today
-	collections := all.Filter(func(it *observe.Item) bool {
+	c, t := &space.Costs, &seen.CurrentCluster
+	collections := all.Filter(func(it *observe.SampledRecord) bool {
 		return it.Kind != "" && it.Kind != "unknown" && !strings.HasPrefix(it.Kind, "string")
 	})
-	c.Collections = min(collections.Records()/all.Records(), 1)
-	c.Hashes = min(collections.Filter(func(it *observe.Item) bool {
+	c.CollectionShare = min(collections.Records()/all.Records(), 1)
+	c.HashShare = min(collections.Filter(func(it *observe.SampledRecord) bool {
 		return it.Kind == "hash" &&
 			it.BinNameBytes > 0
 	}).Records()/all.Records(), 1)
-	total := observe.Number{Value: k.memory.Bytes / space.Records.Value, From: k.memory.Name + ", per key; remove it if you change the sizes"}
+	total := observe.SourcedValue{Value: k.memory.Bytes / space.Records.Value, Source: k.memory.Name + ", per key; remove it if you change the sizes"}
 	space.MemoryBytes = k.memory.Bytes
 	if k.memory.Bytes < smallDataSet { // the server's own overhead would distort the total
 		space.MemoryBytes = all.StoredBytes()
-		if c.Collections > 0 {
-			c.MemoryPerKey = observe.Number{Value: all.StoredBytes() / space.Records.Value, From: "MEMORY USAGE of the sample; remove it if you change the sizes"}
+		if c.CollectionShare > 0 {
+			c.MemoryPerKey = observe.SourcedValue{Value: all.StoredBytes() / space.Records.Value, Source: "MEMORY USAGE of the sample; remove it if you change the sizes"}
 		}
 		return
 	}
 	s := valkey.Open(t.Store)
 	keys, predicted := space.Records.Value/float64(t.Shards), 0.0
 	for _, size := range space.Sizes {
-		r := model.Record{Key: int(space.KeyBytes.Value), Value: int(size.Bytes)}
-		predicted += size.Share * store.ProcessMemory(s, r, space.Expiring, keys, t.Shards) / keys
+		r := model.RecordShape{KeyBytes: int(space.KeyBytes.Value), ValueBytes: int(size.Bytes)}
+		predicted += size.Share * store.ProcessMemory(s, r, space.ExpiringShare, keys, t.Shards) / keys
 	}
-	if c.Collections > 0 || math.Abs(predicted/total.Value-1) > maxError {
+	if c.CollectionShare > 0 || math.Abs(predicted/total.Value-1) > maxError {
 		c.MemoryPerKey = total
 	}
 }
@@ -145,18 +145,18 @@ func (k *keyspace) setMemoryPerKey(all observe.Sample, space *observe.Space, see
 const minSocketReadRate = 20
 
 // setRedisClients derives the clients from the primaries' INFO and the measured rates.
-func setRedisClients(s *observe.Seen, primaries []*redisServer, rates observe.Counts) {
+func setRedisClients(s *observe.Observation, primaries []*redisServer, rates observe.Counts) {
 	servers, connections := float64(len(primaries)), 0.0
 	for _, p := range primaries {
 		connections += max(p.info.Sum("connected_clients")-1, 0) // without this program's own connection
 	}
-	reads, ops := rates[socketReads]-rates[InfoCalls], rates.PlannedOps(s.Spaces[0].Name)
+	reads, ops := rates[socketReads]-rates[InfoCalls], rates.PlannedOps(s.Namespaces[0].Name)
 	if ops == 0 {
 		return // the connections of an idle server say nothing about its load
 	}
-	s.Clients.Connections = observe.Number{Value: connections / servers, From: "connected_clients of one primary"}
+	s.Clients.Connections = observe.SourcedValue{Value: connections / servers, Source: "connected_clients of one primary"}
 	if reads >= minSocketReadRate*servers {
-		s.Clients.Pipeline = observe.Number{Value: min(max(ops/reads, 1), maxPipelineDepth), From: "operations per read from a socket (total_reads_processed)"}
+		s.Clients.Pipeline = observe.SourcedValue{Value: min(max(ops/reads, 1), maxPipelineDepth), Source: "operations per read from a socket (total_reads_processed)"}
 	}
 }
 

@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// ownBytes is the memory that an observation takes on a server besides its replies: the buffers of its connection,
+	// observerOverheadBytes is the memory that an observation takes on a server besides its replies: the buffers of its connection,
 	// and a latency histogram of 24 KiB for each command that the server has not run before.
-	ownBytes = 320 << 10
+	observerOverheadBytes = 320 << 10
 	// These bound replyBudget. The minimum fits into the reply buffer that every connection already has, and the maximum
 	// keeps a round trip short.
 	minReplyBudget, maxReplyBudget = 8 << 10, 4 << 20
@@ -32,7 +32,7 @@ func (s *redisServer) freeBytes() float64 {
 // replyBudget returns the bytes that the commands and replies of one round trip may take. They count against maxmemory,
 // so a full server would evict keys or reject writes for them.
 func (s *redisServer) replyBudget() float64 {
-	return min(max((s.freeBytes()-ownBytes)/4, minReplyBudget), maxReplyBudget)
+	return min(max((s.freeBytes()-observerOverheadBytes)/4, minReplyBudget), maxReplyBudget)
 }
 
 // reportOwnEvictions warns of evictions that the observation itself may have caused: those beyond the application's
@@ -49,7 +49,7 @@ func (r *redisSystem) reportOwnEvictions(processes []observe.Process, elapsed ti
 			return err
 		}
 		evicted += max(info.Sum("evicted_keys")-s.info.Sum("evicted_keys"), 0)
-		nearLimit = nearLimit || info.Sum("evicted_keys") > 0 && s.freeBytes() < ownBytes
+		nearLimit = nearLimit || info.Sum("evicted_keys") > 0 && s.freeBytes() < observerOverheadBytes
 	}
 	for i := range processes {
 		expected += processes[i].Rates[observe.Evictions] * elapsed.Seconds()
@@ -57,9 +57,9 @@ func (r *redisSystem) reportOwnEvictions(processes []observe.Process, elapsed ti
 	const variation = 1.25 // how much the application's own eviction rate may vary
 	switch {
 	case evicted > variation*expected+3*math.Sqrt(expected):
-		r.seen.Warn("Observing may have evicted about %.0f keys, because its connection and replies count against maxmemory.", evicted-expected)
+		r.observation.Warn("Observing may have evicted about %.0f keys, because its connection and replies count against maxmemory.", evicted-expected)
 	case nearLimit:
-		r.seen.Note("The servers are full, so they may have evicted up to %s of keys each for the connection of observe.", display.Bytes(ownBytes))
+		r.observation.Note("The servers are full, so they may have evicted up to %s of keys each for the connection of observe.", display.Bytes(observerOverheadBytes))
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ func (s *redisServer) snapshot(known map[string]CommandClass) (observe.Snapshot,
 		return observe.Snapshot{}, err
 	}
 	c := redisCostCounts(info)
-	c[observe.ClassRead.Of("redis")] = c[observe.Hits] + c[observe.Misses]
+	c[observe.ClassRead.Counter("redis")] = c[observe.Hits] + c[observe.Misses]
 	for key, value := range info { // cmdstat_set:calls=5,usec=…
 		name, ok := strings.CutPrefix(key, "cmdstat_")
 		if !ok {
@@ -46,7 +46,7 @@ func (s *redisServer) snapshot(known map[string]CommandClass) (observe.Snapshot,
 	c.Set(observe.ActiveCPUTime, info, "used_active_time_main_thread") // wall-clock time, reported since Valkey 9.1
 	if !g.IsReplica {
 		s.multiKey.addExtraKeys(c, info)
-		c[observe.ClassWrite.Of("redis")] += c[observe.Rejections]
+		c[observe.ClassWrite.Counter("redis")] += c[observe.Rejections]
 	}
 	return observe.Snapshot{Counts: c, Gauges: g}, nil
 }
@@ -101,7 +101,7 @@ func redisGauges(info serverstats.Table) observe.Gauges {
 	g.FragmentationBytes, g.DataBytes = max(g.ResidentBytes-allocated, 0), max(allocated-g.BufferBytes, 0)
 	g.ScriptBytes = min(cmp.Or(info.Sum("used_memory_vm_total"), info.Sum("used_memory_lua")), g.FragmentationBytes)
 	g.EmptyBytes, g.ClientBytes = info.Sum("used_memory_startup", "used_memory_scripts"), info.Sum("mem_clients_normal")
-	g.CountsExpiring, g.CachedScriptBytes = true, info.Sum("used_memory_scripts")
+	g.ExpiringKeysKnown, g.CachedScriptBytes = true, info.Sum("used_memory_scripts")
 	for _, db := range redisDatabases(info) {
 		g.Keys += db.Sum("keys")
 		g.ExpiringKeys += db.Sum("expires")

@@ -74,7 +74,7 @@ func keyPatterns(keys []measuredKey, shared bool) map[string]string {
 					patterns[k.name] = finishPattern(prefix, more)
 				}
 			}
-			words := structuralWords(prefix, open, shared)
+			words := literalSegments(prefix, open, shared)
 			for _, k := range open {
 				next := prefix
 				if words[k.word] {
@@ -110,10 +110,10 @@ func finishPattern(prefix string, open bool) string {
 	return prefix
 }
 
-// structuralWords decides which words of the keys' current segment stay in their patterns. The other words become
+// literalSegments decides which words of the keys' current segment stay in their patterns. The other words become
 // wildcards. All keys have the given prefix. If there are few distinct words, they are part of the key schema. If there
 // are many, they are identifiers, except for words whose keys hold much of the memory.
-func structuralWords(prefix string, keys []*keyParser, shared bool) map[string]bool {
+func literalSegments(prefix string, keys []*keyParser, shared bool) map[string]bool {
 	afterWildcard := strings.HasSuffix(prefix, wildcard)
 	support, bytes := map[string]int{}, map[string]float64{}
 	counted, frequent, total := map[[2]string]bool{}, 0, 0.0
@@ -143,13 +143,13 @@ func structuralWords(prefix string, keys []*keyParser, shared bool) map[string]b
 		}
 	}
 	if shared && prefix == "" {
-		dropTenants(words, keys)
+		maskTenantSegments(words, keys)
 	}
 	return words
 }
 
-// dropTenants marks first segments as identifiers if they share a second segment, as ann and bob do in ann:cart and bob:cart.
-func dropTenants(words map[string]bool, keys []*keyParser) {
+// maskTenantSegments marks first segments as identifiers if they share a second segment, as ann and bob do in ann:cart and bob:cart.
+func maskTenantSegments(words map[string]bool, keys []*keyParser) {
 	first := map[string]string{} // the first word that precedes each second word
 	for _, k := range keys {
 		second := *k

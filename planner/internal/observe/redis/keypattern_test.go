@@ -94,7 +94,7 @@ func TestPatternsContainNoIdentifier(t *testing.T) {
 			if strings.Trim(rest, keySeparators+wildcard) != "" {
 				t.Fatalf("seed %d: keys such as %q have the pattern %q", seed, names[0], pattern)
 			}
-			if err := requirements.Blank().Set("today.patterns=" + requirements.Pattern{Name: pattern, Type: "set"}.String()); err != nil {
+			if err := requirements.Minimal().Set("today.patterns=" + requirements.KeyPattern{Name: pattern, Type: "set"}.String()); err != nil {
 				t.Fatalf("seed %d: %v", seed, err)
 			}
 		}

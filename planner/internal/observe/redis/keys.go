@@ -58,8 +58,8 @@ type database struct {
 	allKeysListed    bool // all keys were listed
 	measuredKeys     []measuredKey
 	inspectedKeys    []inspectedKey
-	readKeys         map[string]bool // the keys whose values were sampled
-	later            *database       // the same database after the watch; nil if it was not scanned again
+	sampledValueKeys map[string]bool // the keys whose values were sampled
+	rescanned        *database       // the same database after the watch; nil if it was not scanned again
 	totalStoredBytes float64         // the memory of all measured keys together
 	largestKeyBytes  float64         // the memory of the largest measured key
 }
@@ -111,12 +111,12 @@ func redisDatabases(info serverstats.Table) map[int]serverstats.Table {
 func (k *keyspace) addDatabase(s *redisServer, number int, keys, expiring float64) {
 	if keys > 0 {
 		k.databases = append(k.databases, &database{
-			server:        s,
-			number:        number,
-			numKeys:       keys,
-			overheadBytes: bucketBytes + expiryBytes*expiring/keys,
-			scanCursor:    "0",
-			readKeys:      map[string]bool{},
+			server:           s,
+			number:           number,
+			numKeys:          keys,
+			overheadBytes:    bucketBytes + expiryBytes*expiring/keys,
+			scanCursor:       "0",
+			sampledValueKeys: map[string]bool{},
 		})
 		k.numKeys += keys
 		k.memory.SlackBytes += keySlackBytes * (keys + expiring)
@@ -125,7 +125,7 @@ func (k *keyspace) addDatabase(s *redisServer, number int, keys, expiring float6
 
 // sample takes a two-phase sample. It first measures the memory of many keys, which is cheap
 // and finds rare large ones. It then inspects a subset that favours the large keys.
-func (k *keyspace) sample(ctx context.Context, space *observe.Space, seen *observe.Seen) error {
+func (k *keyspace) sample(ctx context.Context, space *observe.Namespace, seen *observe.Observation) error {
 	measured, err := k.measureKeys(ctx)
 	if err != nil {
 		return err
@@ -151,12 +151,12 @@ func (k *keyspace) sample(ctx context.Context, space *observe.Space, seen *obser
 		return errors.New("the keys went away while they were sampled; observe it again when it has some")
 	}
 	all = all.Reconcile(k.memory, complete, &space.Remarks)
-	if unsized := all.Filter(func(it *observe.Item) bool { return it.SizeUnknown }); len(unsized) > 0 {
+	if unsized := all.Filter(func(it *observe.SampledRecord) bool { return it.SizeUnknown }); len(unsized) > 0 {
 		space.Warn("About %.0f keys could not be measured, because the server rejects MEMORY USAGE and the commands of their type. They are planned like the others.",
 			unsized.Records())
 	}
 	all.SetSizesAndTTL(space, fmt.Sprintf("%d keys measured, %d inspected", measured, inspected))
-	space.SetDictionaryRatio(&values)
+	space.SetCompressionRatio(&values)
 	k.setMemoryPerKey(all, space, seen)
 	k.recordSlotUsage(seen)
 	recordDataTypes(seen, all)

@@ -46,7 +46,7 @@ func (k *keyspace) indexPatterns(shared bool) *patternIndex {
 	x := &patternIndex{byName: map[string]*patternTotals{}, byKey: map[string]*patternTotals{}}
 	var keys []measuredKey
 	for _, db := range k.databases {
-		keys = slices.Concat(keys, db.measuredKeys, cmp.Or(db.later, &database{}).measuredKeys)
+		keys = slices.Concat(keys, db.measuredKeys, cmp.Or(db.rescanned, &database{}).measuredKeys)
 	}
 	for name, pattern := range keyPatterns(keys, shared) {
 		if x.byName[pattern] == nil {
@@ -75,18 +75,18 @@ func (p *patternTotals) addInspected(key *inspectedKey) {
 	}
 }
 
-// keyGains holds the bytes that the keys of a database gained between the two scans.
-type keyGains struct{ expiring, persistent float64 }
+// keyGrowthBytes holds the bytes that the keys of a database gained between the two scans.
+type keyGrowthBytes struct{ expiring, persistent float64 }
 
 // addDatabase adds the last scan of a database to the patterns, and its growth since the first scan.
-func (x *patternIndex) addDatabase(db *database, seconds float64) (g keyGains) {
-	last := cmp.Or(db.later, db)
+func (x *patternIndex) addDatabase(db *database, seconds float64) (g keyGrowthBytes) {
+	last := cmp.Or(db.rescanned, db)
 	weightBefore, weight := db.keyWeight(), last.keyWeight()
 	for _, key := range last.measuredKeys {
 		x.byKey[key.name].keys += weight
 		x.byKey[key.name].bytes += weight * key.storedBytes
 	}
-	if db.later == nil {
+	if db.rescanned == nil {
 		return g
 	}
 	// add records that a key grew by bytes. chance is the part of that change which may be noise, because it depends on
@@ -137,10 +137,10 @@ func (db *database) persistentBytes(total float64) (bytes float64, ok bool) {
 	return min(bytes, total), true
 }
 
-// divideKeys groups the measured keys by pattern. It also returns each server's memory in keys with and without a TTL,
+// groupKeysByPattern groups the measured keys by pattern. It also returns each server's memory in keys with and without a TTL,
 // keyed by the server's address. idle means that nothing was written during the watch, so no pattern grew. See
 // keyPatterns for shared.
-func (k *keyspace) divideKeys(idle, shared bool) ([]requirements.Pattern, map[string]*observe.KeySample) {
+func (k *keyspace) groupKeysByPattern(idle, shared bool) ([]requirements.KeyPattern, map[string]*observe.KeySample) {
 	x, samples, growthKnown := k.indexPatterns(shared), map[string]*observe.KeySample{}, true
 	var unknown []string
 	for _, db := range k.databases {
@@ -153,12 +153,12 @@ func (k *keyspace) divideKeys(idle, shared bool) ([]requirements.Pattern, map[st
 		s := cmp.Or(samples[db.server.Addr], &observe.KeySample{Complete: true})
 		s.ExpiringBytes += max(total-persistent+gains.expiring, 0)
 		s.PersistentBytes += max(persistent+gains.persistent, 0)
-		if db.later != nil {
+		if db.rescanned != nil {
 			s.ExpiringGrowth += gains.expiring / k.secondsBetweenScans
 			s.PersistentGrowth += gains.persistent / k.secondsBetweenScans
 		}
-		s.Complete = s.Complete && db.allKeysListed && (idle || db.later != nil)
-		samples[db.server.Addr], growthKnown = s, growthKnown && (idle || db.later != nil)
+		s.Complete = s.Complete && db.allKeysListed && (idle || db.rescanned != nil)
+		samples[db.server.Addr], growthKnown = s, growthKnown && (idle || db.rescanned != nil)
 	}
 	for _, addr := range unknown {
 		delete(samples, addr)
@@ -169,38 +169,38 @@ func (k *keyspace) divideKeys(idle, shared bool) ([]requirements.Pattern, map[st
 // recordPatterns records the patterns and the largest keys. It returns each server's memory in keys with and without a TTL.
 func (r *redisSystem) recordPatterns(idle bool) (samples map[string]*observe.KeySample) {
 	const numLargestKeys, noticeable = 3, 1 << 20
-	seen := r.seen
+	seen := r.observation
 	if r.cfg.SavePatterns {
-		seen.Today.Patterns, _ = r.divideKeys(idle, true)
+		seen.CurrentCluster.Patterns, _ = r.groupKeysByPattern(idle, true)
 	}
-	seen.Patterns, samples = r.divideKeys(idle, false)
+	seen.Patterns, samples = r.groupKeysByPattern(idle, false)
 	for _, db := range r.databases {
 		for _, key := range db.inspectedKeys {
 			if key.storedBytes >= noticeable {
-				seen.LargestKeys = append(seen.LargestKeys, requirements.Pattern{Name: key.name, Bytes: key.storedBytes})
+				seen.LargestKeys = append(seen.LargestKeys, requirements.KeyPattern{Name: key.name, Bytes: key.storedBytes})
 			}
 		}
 	}
-	slices.SortFunc(seen.LargestKeys, func(a, b requirements.Pattern) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	slices.SortFunc(seen.LargestKeys, func(a, b requirements.KeyPattern) int { return cmp.Compare(b.Bytes, a.Bytes) })
 	seen.LargestKeys = slices.Compact(seen.LargestKeys)
 	seen.LargestKeys = seen.LargestKeys[:min(len(seen.LargestKeys), numLargestKeys)]
 	return samples
 }
 
 // list returns the patterns by size, limited to requirements.MaxPatterns.
-func (x *patternIndex) list(growthKnown bool) (list []requirements.Pattern) {
+func (x *patternIndex) list(growthKnown bool) (list []requirements.KeyPattern) {
 	all := slices.DeleteFunc(slices.Collect(maps.Values(x.byName)), func(p *patternTotals) bool { return p.keys == 0 })
 	slices.SortFunc(all, func(a, b *patternTotals) int {
 		return cmp.Or(cmp.Compare(b.bytes, a.bytes), cmp.Compare(a.name, b.name))
 	})
 	for _, p := range all {
-		list = append(list, requirements.Pattern{
-			Name:     p.name,
-			Type:     p.mainKind(),
-			Keys:     math.Round(p.keys),
-			Bytes:    math.Round(p.bytes),
-			Expiring: requirements.Reading{Value: p.expiring / max(p.inspected, 1), Known: p.inspected > 0},
-			Growth:   requirements.Reading{Value: math.Round(3600 * p.significantGrowth()), Known: growthKnown},
+		list = append(list, requirements.KeyPattern{
+			Name:          p.name,
+			Type:          p.mainKind(),
+			Keys:          math.Round(p.keys),
+			Bytes:         math.Round(p.bytes),
+			ExpiringShare: requirements.Reading{Value: p.expiring / max(p.inspected, 1), Known: p.inspected > 0},
+			Growth:        requirements.Reading{Value: math.Round(3600 * p.significantGrowth()), Known: growthKnown},
 		})
 	}
 	return requirements.LimitPatterns(list, requirements.MaxPatterns)
@@ -222,7 +222,7 @@ func (p *patternTotals) mainKind() string {
 		total += bytes
 	}
 	for kind, bytes := range p.bytesByKind {
-		if bytes >= nearlyAll*total && requirements.IsName(kind) {
+		if bytes >= nearlyAll*total && requirements.IsCommandOrModuleName(kind) {
 			return kind
 		}
 	}
@@ -233,7 +233,7 @@ func (p *patternTotals) mainKind() string {
 }
 
 // baseKind returns the type of an item without a remark on how it was measured.
-func baseKind(it *observe.Item) string {
+func baseKind(it *observe.SampledRecord) string {
 	kind, _, _ := strings.Cut(it.Kind, " ")
 	return kind
 }

@@ -22,9 +22,9 @@ func (r *realRedis) statistic(name string) float64 {
 	return serverstats.ParseRedisInfo(replies[0].Text).Number(name)
 }
 
-func (r *realRedis) seen() *observe.Seen {
+func (r *realRedis) seen() *observe.Observation {
 	r.Helper()
-	seen, err := Observe(r.Context(), &observe.Config{Target: observetest.SpecOf(r.T, "redis://"+r.addr), Watch: 100 * time.Millisecond})
+	seen, err := Observe(r.Context(), &observe.Config{Target: observetest.SpecOf(r.T, "redis://"+r.addr), WatchDuration: 100 * time.Millisecond})
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -34,14 +34,14 @@ func (r *realRedis) seen() *observe.Seen {
 // The truth is the increase of used_memory while each pattern is written.
 func TestFivePatternsAreWithinATenthOfTheirMemory(t *testing.T) {
 	onRedisAndValkey(t, func(r *realRedis) {
-		var want []requirements.Pattern
+		var want []requirements.KeyPattern
 		var expiring, persistent float64
 		add := func(name, kind string, keys, ttlShare float64, calls, size int, command string) {
 			before := r.statistic("used_memory")
 			r.fill(calls, size, command)
 			bytes := r.statistic("used_memory") - before
-			want = append(want, requirements.Pattern{Name: name, Type: kind, Keys: keys, Bytes: bytes,
-				Expiring: requirements.Measured(ttlShare)})
+			want = append(want, requirements.KeyPattern{Name: name, Type: kind, Keys: keys, Bytes: bytes,
+				ExpiringShare: requirements.KnownReading(ttlShare)})
 			expiring += ttlShare * bytes
 			persistent += (1 - ttlShare) * bytes
 		}
@@ -55,28 +55,28 @@ func TestFivePatternsAreWithinATenthOfTheirMemory(t *testing.T) {
 			r.Fatalf("patterns %v", seen.Patterns)
 		}
 		for _, w := range want {
-			i := slices.IndexFunc(seen.Patterns, func(p requirements.Pattern) bool { return p.Name == w.Name })
+			i := slices.IndexFunc(seen.Patterns, func(p requirements.KeyPattern) bool { return p.Name == w.Name })
 			if i < 0 || seen.Patterns[i].Type != w.Type || seen.Patterns[i].Keys != w.Keys {
 				r.Fatalf("no pattern like %v in %v", w, seen.Patterns)
 			}
 			r.Logf("%s: %.0f bytes, %+.1f %%", w.Name, w.Bytes, 100*(seen.Patterns[i].Bytes/w.Bytes-1))
-			observetest.Near(r.T, w.Name, seen.Patterns[i].Bytes, w.Bytes, 0.1)
-			observetest.Near(r.T, "TTLs of "+w.Name, seen.Patterns[i].Expiring.Value, w.Expiring.Value, 0.001)
+			observetest.WantNear(r.T, w.Name, seen.Patterns[i].Bytes, w.Bytes, 0.1)
+			observetest.WantNear(r.T, "TTLs of "+w.Name, seen.Patterns[i].ExpiringShare.Value, w.ExpiringShare.Value, 0.001)
 		}
-		today := observetest.ParsedRequirements(r.T, seen).Today
-		a := today.Account
-		observetest.Near(r.T, "keys with a TTL", a.Expiring, expiring, 0.1)
-		observetest.Near(r.T, "keys without", a.Persistent, persistent, 0.1)
-		observetest.Near(r.T, "the sum of the parts", a.Expiring+a.Persistent+a.Buffers+a.Overhead, today.DataUsed, 0)
+		today := observetest.ParsedRequirements(r.T, seen).CurrentCluster
+		a := today.MemoryBreakdown
+		observetest.WantNear(r.T, "keys with a TTL", a.ExpiringKeyBytes, expiring, 0.1)
+		observetest.WantNear(r.T, "keys without", a.PersistentKeyBytes, persistent, 0.1)
+		observetest.WantNear(r.T, "the sum of the parts", a.ExpiringKeyBytes+a.PersistentKeyBytes+a.Buffers+a.Overhead, today.DataUsed, 0)
 		if text := string(seen.Requirements(time.Now())); strings.Contains(text, "cart") {
 			r.Errorf("the file names a pattern:\n%s", text)
 		}
 		saved, err := Observe(r.Context(), &observe.Config{Target: observetest.SpecOf(r.T, "redis://"+r.addr),
-			Watch: 100 * time.Millisecond, SavePatterns: true})
+			WatchDuration: 100 * time.Millisecond, SavePatterns: true})
 		if err != nil {
 			r.Fatal(err)
 		}
-		got := fmt.Sprint(observetest.ParsedRequirements(r.T, saved).Today.Patterns)
+		got := fmt.Sprint(observetest.ParsedRequirements(r.T, saved).CurrentCluster.Patterns)
 		if observetest.WantText(r.T, got, "session:* string 6000", "user:*:cart hash 3000"); strings.Contains(got, "default") {
 			r.Errorf("the saved patterns have a whole key: %s", got)
 		}
@@ -95,7 +95,7 @@ func TestTheSecondScanFindsTheGrowingPattern(t *testing.T) {
 		r.fill(minPatternSupport, 40_000, "'set','xy"+word+":'..i,v")
 	}
 	system := &redisSystem{cfg: &observe.Config{Target: observetest.SpecOf(t, "redis://"+r.addr)},
-		seen: &observe.Seen{Spaces: []observe.Space{{}}, Today: requirements.Today{Shards: 1}}}
+		observation: &observe.Observation{Namespaces: []observe.Namespace{{}}, CurrentCluster: requirements.CurrentCluster{Shards: 1}}}
 	if err := system.connectPrimaries(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -108,7 +108,7 @@ func TestTheSecondScanFindsTheGrowingPattern(t *testing.T) {
 		t.Fatal(err)
 	}
 	system.secondsBetweenScans = 3600
-	patterns, samples := system.divideKeys(false, false)
+	patterns, samples := system.groupKeysByPattern(false, false)
 	if len(patterns) != requirements.MaxPatterns || patterns[len(patterns)-1].Name != requirements.OtherPatterns {
 		t.Fatalf("22 patterns are listed as %v", patterns)
 	}
@@ -116,10 +116,10 @@ func TestTheSecondScanFindsTheGrowingPattern(t *testing.T) {
 	for _, p := range patterns {
 		growth[p.Name] = p.Growth.Value
 	}
-	observetest.Near(t, "growth of the index", growth["index"], 550_000, 0.1)
-	observetest.Near(t, "growth of the others, which include the jobs", growth[requirements.OtherPatterns], 500*100, 0.3)
-	observetest.Near(t, "growth with a TTL", 3600*samples[r.addr].ExpiringGrowth, growth[requirements.OtherPatterns], 0.001)
-	observetest.Near(t, "growth without a TTL", 3600*samples[r.addr].PersistentGrowth, growth["index"], 0.001)
+	observetest.WantNear(t, "growth of the index", growth["index"], 550_000, 0.1)
+	observetest.WantNear(t, "growth of the others, which include the jobs", growth[requirements.OtherPatterns], 500*100, 0.3)
+	observetest.WantNear(t, "growth with a TTL", 3600*samples[r.addr].ExpiringGrowth, growth[requirements.OtherPatterns], 0.001)
+	observetest.WantNear(t, "growth without a TTL", 3600*samples[r.addr].PersistentGrowth, growth["index"], 0.001)
 }
 
 // The default sample of MEMORY USAGE has the same five fields of every job, and misses some names of the payload.
@@ -128,7 +128,7 @@ func TestTheLargeFieldOfAHashIsCounted(t *testing.T) {
 		before := r.statistic("used_memory")
 		r.fill(500*40, 1, "'hset','job:'..(i%500),'field'..math.floor(i/500),v")
 		r.fill(500, 20_000, "'hset','job:'..(i%500),'data',v")
-		observetest.Near(r.T, "keys without a TTL", r.seen().Today.Account.Persistent, r.statistic("used_memory")-before, 0.1)
+		observetest.WantNear(r.T, "keys without a TTL", r.seen().CurrentCluster.MemoryBreakdown.PersistentKeyBytes, r.statistic("used_memory")-before, 0.1)
 	})
 }
 
@@ -139,7 +139,7 @@ func TestObservingAFullCacheEvictsNothingOrSaysSo(t *testing.T) {
 			r.do("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
 			r.do("CONFIG", "SET", "maxmemory", fmt.Sprintf("%.0f", r.statistic("used_memory")+free))
 		}
-		limit(ownBytes)
+		limit(observerOverheadBytes)
 		if text := observetest.Warnings(r.seen()); r.statistic("evicted_keys") > 0 || strings.Contains(text, "evicted") {
 			r.Errorf("%v keys were evicted: %s", r.statistic("evicted_keys"), text)
 		}
@@ -159,8 +159,8 @@ func TestAPastReplyIsNotPlannedAsData(t *testing.T) {
 		t.Fatal(err)
 	}
 	seen := r.seen()
-	if got := observetest.ParsedRequirements(t, seen); got.Namespaces[0].Observed.DataPeak > 0 || got.Today.DataPeak > 5e6 {
-		t.Errorf("peak factor %v, peak %v", got.Namespaces[0].Observed.DataPeak, got.Today.DataPeak)
+	if got := observetest.ParsedRequirements(t, seen); got.Namespaces[0].Observed.DataPeakFactor > 0 || got.CurrentCluster.DataPeak > 5e6 {
+		t.Errorf("peak factor %v, peak %v", got.Namespaces[0].Observed.DataPeakFactor, got.CurrentCluster.DataPeak)
 	}
 	observetest.WantText(t, observetest.Warnings(seen), "Buffers once took")
 }

@@ -34,15 +34,16 @@ const (
 // redisSystem is a server or all primaries of a cluster, with the replicas that respond.
 type redisSystem struct {
 	cfg                 *observe.Config
-	seen                *observe.Seen
+	observation         *observe.Observation
 	primaries, replicas []*redisServer
-	began               time.Time
+	startedAt           time.Time
 	keyspace
 }
 
 // Observe observes a single server or a cluster.
-func Observe(ctx context.Context, cfg *observe.Config) (*observe.Seen, error) {
-	r := &redisSystem{cfg: cfg, began: time.Now(), seen: &observe.Seen{Name: "redis " + cfg.Target.Addrs[0], Spaces: []observe.Space{{Name: "redis"}}}}
+func Observe(ctx context.Context, cfg *observe.Config) (*observe.Observation, error) {
+	r := &redisSystem{cfg: cfg, startedAt: time.Now(),
+		observation: &observe.Observation{Name: "redis " + cfg.Target.Addrs[0], Namespaces: []observe.Namespace{{Name: "redis"}}}}
 	defer func() {
 		for _, s := range r.servers() {
 			s.Close()
@@ -56,7 +57,7 @@ func Observe(ctx context.Context, cfg *observe.Config) (*observe.Seen, error) {
 	}
 	r.checkSentinel(ctx)
 	r.connectReplicas(ctx)
-	seen, space := r.seen, &r.seen.Spaces[0]
+	seen, space := r.observation, &r.observation.Namespaces[0]
 	if err := recordRedisServers(seen, r.primaries, r.replicas, space); err != nil {
 		return nil, err
 	}
@@ -64,7 +65,7 @@ func Observe(ctx context.Context, cfg *observe.Config) (*observe.Seen, error) {
 		return nil, err
 	}
 	if len(r.primaries[0].info) == 0 {
-		space.Records.From = "DBSIZE"
+		space.Records.Source = "DBSIZE"
 		seen.Warn("Rates, commands, memory, replicas and other databases are not measured, because the server rejects INFO. Add reads and writes by hand.")
 		seen.MarkUnknown(requirements.UnknownTopology)
 		MarkCommandsUnknown(seen)
@@ -74,7 +75,7 @@ func Observe(ctx context.Context, cfg *observe.Config) (*observe.Seen, error) {
 		return nil, err
 	}
 	if l := space.Load; r.numKeys == 0 && !cfg.SkipSample && l.Reads+l.Writes+l.Updates+l.Deletes == 0 &&
-		len(seen.Today.Faults) == 0 {
+		len(seen.CurrentCluster.Faults) == 0 {
 		return nil, errNoKeys
 	}
 	denied := map[string]error{}
@@ -93,7 +94,7 @@ func (r *redisSystem) servers() []*redisServer { return slices.Concat(r.primarie
 
 // connectPrimaries connects to the servers of the target and reads the sizes of their databases.
 func (r *redisSystem) connectPrimaries(ctx context.Context) error {
-	consoles, err := observe.Connect(ctx, r.cfg, redis.Consoles)
+	consoles, err := observe.Connect(ctx, r.cfg, redis.OpenConsoles)
 	slices.SortFunc(consoles, func(a, b *redis.Console) int { return strings.Compare(a.Addr, b.Addr) })
 	instances := map[string]string{}
 	for _, c := range consoles {
@@ -145,8 +146,8 @@ func (r *redisSystem) connectReplicas(ctx context.Context) {
 	wg.Wait()
 	r.replicas = slices.DeleteFunc(servers, func(s *redisServer) bool { return s == nil })
 	if missing := len(addrs) - len(r.replicas); missing > 0 {
-		r.seen.MarkUnknown(requirements.UnknownReplicas)
-		r.seen.Warn("%d of %s could not be observed at the address that the primary lists. The reads that they serve are not counted.",
+		r.observation.MarkUnknown(requirements.UnknownReplicas)
+		r.observation.Warn("%d of %s could not be observed at the address that the primary lists. The reads that they serve are not counted.",
 			missing, display.Plural(len(addrs), "replica"))
 	}
 }
@@ -176,7 +177,7 @@ func (r *redisSystem) checkCluster() error {
 		return nil
 	}
 	if info["cluster_state"] != "ok" || info.Sum("cluster_slots_ok") < valkey.Slots {
-		r.seen.AddFault(requirements.Unavailable)
+		r.observation.AddFault(requirements.Unavailable)
 	}
 	listed := len(r.primaries)
 	for _, p := range r.primaries {
@@ -189,13 +190,13 @@ func (r *redisSystem) checkCluster() error {
 				fault = requirements.ReplicaDown
 			}
 			addr, _, _ := strings.Cut(fields[1], "@")
-			r.seen.AddFault(fault, addr)
+			r.observation.AddFault(fault, addr)
 			listed++
 		}
 	}
 	if known := info.Sum("cluster_known_nodes"); known > float64(listed) {
-		r.seen.MarkUnknown(requirements.UnknownTopology)
-		r.seen.Warn("The cluster knows %.0f nodes, but only %d serve slots or replicate. The others are down or empty, and are not counted.",
+		r.observation.MarkUnknown(requirements.UnknownTopology)
+		r.observation.Warn("The cluster knows %.0f nodes, but only %d serve slots or replicate. The others are down or empty, and are not counted.",
 			known, listed)
 	}
 	return nil
@@ -207,25 +208,25 @@ func (r *redisSystem) checkSentinel(ctx context.Context) {
 		return
 	}
 	if down, err := observe.Connect(ctx, r.cfg, redis.DownReplicas); err != nil {
-		r.seen.MarkUnknown(requirements.UnknownTopology)
-		r.seen.Warn("Sentinel does not list the replicas, so one may be down: %v.", err)
+		r.observation.MarkUnknown(requirements.UnknownTopology)
+		r.observation.Warn("Sentinel does not list the replicas, so one may be down: %v.", err)
 	} else if len(down) > 0 {
-		r.seen.AddFault(requirements.ReplicaDown, down...)
+		r.observation.AddFault(requirements.ReplicaDown, down...)
 	}
 }
 
 // sampleKeys sets the number, sizes and TTLs of the records from a sample of the keys. A server without keys, such as
 // a queue that has just been drained, is described as one record if it has ever been written to or has a fault.
 func (r *redisSystem) sampleKeys(ctx context.Context) error {
-	space := &r.seen.Spaces[0]
-	space.Records = observe.Number{Value: max(r.numKeys, 1), From: "INFO keyspace of " + display.Plural(len(r.primaries), "master")}
+	space := &r.observation.Namespaces[0]
+	space.Records = observe.SourcedValue{Value: max(r.numKeys, 1), Source: "INFO keyspace of " + display.Plural(len(r.primaries), "master")}
 	switch {
 	case r.cfg.SkipSample:
 		return nil
 	case r.numKeys > 0:
-		return r.sample(ctx, space, r.seen)
+		return r.sample(ctx, space, r.observation)
 	}
-	isInUse := len(r.seen.Today.Faults) > 0
+	isInUse := len(r.observation.CurrentCluster.Faults) > 0
 	for key := range r.primaries[0].info {
 		name, ok := strings.CutPrefix(key, "cmdstat_")
 		u, _ := Classify(name)
@@ -234,15 +235,15 @@ func (r *redisSystem) sampleKeys(ctx context.Context) error {
 	if !isInUse {
 		return errNoKeys
 	}
-	space.Records.From, space.MemoryBytes = "a placeholder", 200 // the bytes of a key with the default sizes
+	space.Records.Source, space.MemoryBytes = "a placeholder", 200 // the bytes of a key with the default sizes
 	space.Warn("There are no keys now, so their number and sizes are not measured.")
 	return nil
 }
 
 // watch measures the rates, the processes and the commands that the application depends on.
 func (r *redisSystem) watch(ctx context.Context) error {
-	seen := r.seen
-	space := &r.seen.Spaces[0]
+	seen := r.observation
+	space := &r.observation.Namespaces[0]
 	known := map[string]CommandClass{}
 	if err := excludeSentinelTraffic(seen, r.primaries, known); err != nil {
 		return err
@@ -258,14 +259,14 @@ func (r *redisSystem) watch(ctx context.Context) error {
 		ListServers: func() []string { return addrs },
 		ReadServer:  func(addr string) (observe.Snapshot, error) { return r.readSnapshot(ctx, servers[addr], known) },
 	}
-	if err := w.Watch(ctx, r.cfg.Watch, seen); err != nil {
+	if err := w.Watch(ctx, r.cfg.WatchDuration, seen); err != nil {
 		return err
 	}
 	rates, totals, processes := w.MeanRates(), w.Totals(), w.Processes()
 	for i := range processes {
 		if p, s := &processes[i], servers[processes[i].Addr]; !s.connectionLost {
 			_, err := s.readStalls(&p.Saturation, lastLogged[p.Addr])
-			p.Saturation.StallShare /= seen.Today.Watched
+			p.Saturation.StallShare /= seen.CurrentCluster.WatchedSeconds
 			s.connectionLost = err != nil
 		}
 	}
@@ -284,7 +285,7 @@ func (r *redisSystem) watch(ctx context.Context) error {
 	AddUnsampledCollections(space, rates)
 	SetCosts(space, processes, r.primaries[0].infoBytes)
 	setRedisClients(seen, r.primaries, rates)
-	seen.Today.Account.Queue = slices.ContainsFunc(r.primaries, (*redisServer).servesQueue)
+	seen.CurrentCluster.MemoryBreakdown.ServesQueue = slices.ContainsFunc(r.primaries, (*redisServer).servesQueue)
 	if err := r.addKeySamples(ctx, processes); err != nil {
 		return err
 	}
@@ -295,19 +296,19 @@ func (r *redisSystem) watch(ctx context.Context) error {
 // addKeySamples rescans the keys, unless nothing was written, and groups them by pattern and by process. A server that
 // fails meanwhile causes only a warning, because all other measurements are complete.
 func (r *redisSystem) addKeySamples(ctx context.Context, processes []observe.Process) error {
-	l := r.seen.Spaces[0].Load
-	idle := l.Writes+l.Updates+l.Deletes == 0 && !r.seen.Today.IsUnknown(requirements.UnknownRates)
+	l := r.observation.Namespaces[0].Load
+	idle := l.Writes+l.Updates+l.Deletes == 0 && !r.observation.CurrentCluster.IsUnknown(requirements.UnknownRates)
 	var err error
 	if !idle {
 		err = r.rescan(ctx)
 	}
 	if err == nil {
-		err = r.reportOwnEvictions(processes, time.Since(r.began))
+		err = r.reportOwnEvictions(processes, time.Since(r.startedAt))
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	} else if err != nil {
-		r.seen.Warn("The growth of the key patterns and the evictions by observe may not be measured: %v.", err)
+		r.observation.Warn("The growth of the key patterns and the evictions by observe may not be measured: %v.", err)
 	}
 	samples := r.recordPatterns(idle)
 	for i := range processes {
@@ -328,7 +329,7 @@ func (r *redisSystem) readSnapshot(ctx context.Context, s *redisServer, known ma
 	}
 	got, err := s.snapshot(known)
 	s.connectionLost, s.highestUsedBytes = err != nil, max(s.highestUsedBytes, got.UsedBytes)
-	got.PeakIsBuffers = !s.mayHaveShrunk()
+	got.PeakCausedByBuffers = !s.mayHaveShrunk()
 	return got, err
 }
 
@@ -344,15 +345,15 @@ func (s *redisServer) servesQueue() bool {
 }
 
 // MarkCommandsUnknown records that the application may use any command.
-func MarkCommandsUnknown(s *observe.Seen) {
+func MarkCommandsUnknown(s *observe.Observation) {
 	s.MarkUnknown(requirements.UnknownCommands)
 	s.MarkUnknown(requirements.UnknownRates)
 	s.MarkUnknown(requirements.UnknownKeySlots)
 	s.AddDependency(requirements.OtherCommands)
 }
 
-// Store returns the store that INFO, or the labels of its exporter, describe.
-func Store(info serverstats.Table) model.StoreID {
+// StoreIDFromInfo returns the store that INFO, or the labels of its exporter, describe.
+func StoreIDFromInfo(info serverstats.Table) model.StoreID {
 	if info["valkey_version"] != "" {
 		return observe.StoreID(valkey.Name, info["valkey_version"])
 	}

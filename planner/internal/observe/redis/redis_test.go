@@ -88,12 +88,12 @@ func TestRedisWithAFewHugeKeys(t *testing.T) {
 		r.fill(20_000, 1000, "'rpush','q'..(i%2),v")
 		for _, denied := range []string{"", "memory"} {
 			n, text := observeServer(r.T, r.urlWithout(denied))
-			observetest.Near(r.T, "bytes without "+denied, observetest.TotalBytes(n), 24e6, 0.02)
-			observetest.Near(r.T, "the typical size", n.ValueSizes[0].Bytes, 100, 0)
+			observetest.WantNear(r.T, "bytes without "+denied, observetest.TotalBytes(n), 24e6, 0.02)
+			observetest.WantNear(r.T, "the typical size", n.ValueSizes[0].Bytes, 100, 0)
 			observetest.WantText(r.T, text, "larger than Headroom's record limit")
 		}
 		n, text := observeServer(r.T, r.urlWithout("scan")) // random keys may miss the lists, but the total has them
-		observetest.Near(r.T, "bytes without SCAN", observetest.TotalBytes(n), 24e6, 0.2)
+		observetest.WantNear(r.T, "bytes without SCAN", observetest.TotalBytes(n), 24e6, 0.2)
 		observetest.WantText(r.T, text, "rejects SCAN", "The sample explains")
 	})
 }
@@ -120,10 +120,10 @@ func TestRedisDatabasesAreWeightedByTheirSize(t *testing.T) {
 		r.do("SELECT", "1")
 		r.fill(10, 100_000, "'set','k'..i,v")
 		n, _ := observeServer(r.T, r.urlWithout("")+"/1")
-		observetest.Near(r.T, "records", n.Records.P50, 30_010, 0)
-		observetest.Near(r.T, "bytes", observetest.TotalBytes(n), 4e6, 0.02)
-		observetest.Near(r.T, "key bytes", n.Key.P50, 20, 0)
-		observetest.Near(r.T, "ttl", n.TTL.P50, 3600, 0.05)
+		observetest.WantNear(r.T, "records", n.Records.P50, 30_010, 0)
+		observetest.WantNear(r.T, "bytes", observetest.TotalBytes(n), 4e6, 0.02)
+		observetest.WantNear(r.T, "key bytes", n.StoredKeyBytes.P50, 20, 0)
+		observetest.WantNear(r.T, "ttl", n.TTL.P50, 3600, 0.05)
 	})
 }
 
@@ -137,8 +137,8 @@ func TestRedisCommandsThatAreDeniedAreNotMissingKeys(t *testing.T) {
 		f := func(denied string, off float64, says ...string) {
 			r.Helper()
 			n, text := observeServer(r.T, r.urlWithout(denied))
-			observetest.Near(r.T, "records without "+denied, n.Records.P50, 2200, 0)
-			observetest.Near(r.T, "bytes without "+denied, observetest.TotalBytes(n), want, off)
+			observetest.WantNear(r.T, "records without "+denied, n.Records.P50, 2200, 0)
+			observetest.WantNear(r.T, "bytes without "+denied, observetest.TotalBytes(n), want, off)
 			observetest.WantText(r.T, text, says...)
 		}
 		f("", 0.02, "bins: 4 ", "features: [hashes, sets, sorted-sets]", "hash 45.5 %")
@@ -172,20 +172,20 @@ func TestRedisOperationsOfEachKind(t *testing.T) {
 				}
 			}
 		}
-		f(observe.Counts{observe.ClassRead.Of("redis"): 4, observe.ClassWrite.Of("redis"): 4}, "SET a 1", "MSET b 1 c 1 d 1", "GET a", "MGET a b nothing")
-		f(observe.Counts{observe.ClassRemove.Of("redis"): 3}, "DEL b c d")
+		f(observe.Counts{observe.ClassRead.Counter("redis"): 4, observe.ClassWrite.Counter("redis"): 4}, "SET a 1", "MSET b 1 c 1 d 1", "GET a", "MGET a b nothing")
+		f(observe.Counts{observe.ClassRemove.Counter("redis"): 3}, "DEL b c d")
 		f(observe.Counts{
-			observe.ClassUpdate.Of("redis"): 3, observe.ClassFeature.Named("redis", "sorted-sets"): 1,
-			observe.ClassFeature.Named("redis", "hashes"): 1, observe.ClassUnmodelled.Named("redis", "KEYS"): 1,
+			observe.ClassUpdate.Counter("redis"): 3, observe.ClassFeature.NamedCounter("redis", "sorted-sets"): 1,
+			observe.ClassFeature.NamedCounter("redis", "hashes"): 1, observe.ClassUnmodelled.NamedCounter("redis", "KEYS"): 1,
 		}, "INCR a", "HSET h f 1 g 2", "ZADD z 1 m", "KEYS *")
-		f(observe.Counts{observe.ClassWrite.Of("redis"): 1, observe.ClassFeature.Named("redis", "scripts"): 1}, "EVAL redis.call('set','a',1) 0")
+		f(observe.Counts{observe.ClassWrite.Counter("redis"): 1, observe.ClassFeature.NamedCounter("redis", "scripts"): 1}, "EVAL redis.call('set','a',1) 0")
 	})
 }
 
 func TestTheShareOfHashesIsRecorded(t *testing.T) {
 	onRedisAndValkey(t, func(r *realRedis) {
 		r.fill(500, 50, `'hset','user:'..i,'a',v,'b',v,'c',v`)
-		if n, text := observeServer(r.T, "redis://"+r.addr); n.Observed.Hashes != 1 || n.Observed.Collections != 1 || n.Bins.P50 != 3 {
+		if n, text := observeServer(r.T, "redis://"+r.addr); n.Observed.HashShare != 1 || n.Observed.CollectionShare != 1 || n.Bins.P50 != 3 {
 			r.Errorf("want only hashes with 3 fields:\n%s", text)
 		}
 	})
@@ -204,12 +204,12 @@ func TestRedisStoreAndLimitsAreRecorded(t *testing.T) {
 		r.fill(10_000, 100, `'zadd','set:'..i,1,v,2,v..'b',3,v..'c'`)
 		n, text = observeServer(r.T, "redis://"+r.addr)
 		observetest.WantText(r.T, text, "snapshots: true")
-		observetest.Near(r.T, "share of collections", n.Observed.Collections, 0.25, 0.05)
+		observetest.WantNear(r.T, "share of collections", n.Observed.CollectionShare, 0.25, 0.05)
 		needs, err := requirements.Parse("observed", []byte(text))
-		if err != nil || !slices.Contains([]string{"redis", "valkey"}, needs.Today.Store.Name) || needs.Today.Store.Version == "" {
+		if err != nil || !slices.Contains([]string{"redis", "valkey"}, needs.CurrentCluster.Store.Name) || needs.CurrentCluster.Store.Version == "" {
 			r.Fatalf("today's store: %+v, %v", needs, err)
 		}
-		observetest.Near(r.T, "memory of all keys", n.Observed.MemoryPerKey*40_000, needs.Today.DataUsed, 0.08)
+		observetest.WantNear(r.T, "memory of all keys", n.Observed.MemoryPerKey*40_000, needs.CurrentCluster.DataUsed, 0.08)
 	})
 }
 
@@ -219,7 +219,7 @@ func TestRedisConnectionsAndPipelineAreMeasured(t *testing.T) {
 		spec, known := observetest.SpecOf(r.T, "redis://"+r.addr), map[string]CommandClass{}
 		var clients []*redis.Console
 		for range 5 {
-			list, err := redis.Consoles(r.Context(), &spec)
+			list, err := redis.OpenConsoles(r.Context(), &spec)
 			if err != nil {
 				r.Fatal(err)
 			}
@@ -237,11 +237,12 @@ func TestRedisConnectionsAndPipelineAreMeasured(t *testing.T) {
 			rates := r.counts(s, known)
 			rates.Add(before, -1)
 			s.info, _, _ = s.readInfo()
-			seen := &observe.Seen{Name: "test", Spaces: []observe.Space{{Name: "redis", Records: observe.Number{Value: 1, From: "the test"}}}}
+			seen := &observe.Observation{Name: "test",
+				Namespaces: []observe.Namespace{{Name: "redis", Records: observe.SourcedValue{Value: 1, Source: "the test"}}}}
 			setRedisClients(seen, []*redisServer{s}, rates)
 			got := observetest.ParsedRequirements(r.T, seen)
-			observetest.Near(r.T, "pipeline", got.Pipeline.P50, float64(depth), 0.05)
-			observetest.Near(r.T, "connections", got.Connections.P50, 5, 0.4) // the probe for the server's start may still be open
+			observetest.WantNear(r.T, "pipeline", got.PipelineDepth.P50, float64(depth), 0.05)
+			observetest.WantNear(r.T, "connections", got.Connections.P50, 5, 0.4) // the probe for the server's start may still be open
 		}
 	})
 }
@@ -249,7 +250,7 @@ func TestRedisConnectionsAndPipelineAreMeasured(t *testing.T) {
 func TestRedisCostsPerOperation(t *testing.T) {
 	f := func(load observe.Load, rates observe.Counts, want observe.Costs) {
 		t.Helper()
-		space := observe.Space{KeyBytes: observe.Number{Value: 15}, Load: load}
+		space := observe.Namespace{KeyBytes: observe.SourcedValue{Value: 15}, Load: load}
 		if SetCosts(&space, []observe.Process{{Rates: rates}}, 5000); space.Costs != want {
 			t.Errorf("costs %+v, want %+v", space.Costs, want)
 		}
@@ -275,11 +276,11 @@ func TestAnEvictingCacheIsRecorded(t *testing.T) {
 		r.do("SET", "one", "more")
 		_, text := observeServer(r.T, "redis://"+r.addr)
 		needs, err := requirements.Parse("observed", []byte(text))
-		if err != nil || needs.Store.Policy != "allkeys-lru" || !needs.Today.Evicting {
+		if err != nil || needs.Store.EvictionPolicy != "allkeys-lru" || !needs.CurrentCluster.Evicting {
 			r.Fatalf("%v:\n%s", err, text)
 		}
-		data, _ := needs.Volume()
-		observetest.Near(r.T, "measured data", needs.Today.MeasuredData, data, 0.001)
+		data, _ := needs.DataSizeAndRate()
+		observetest.WantNear(r.T, "measured data", needs.CurrentCluster.MeasuredData, data, 0.001)
 	})
 }
 
@@ -298,10 +299,10 @@ func TestABufferHasTheLowestOfItsLimits(t *testing.T) {
 				r.Fatal(err)
 			}
 			for _, class := range []string{"normal", "pubsub"} {
-				observetest.Near(r.T, class+" "+hardSoftSeconds, s.clientBuffer(s.info, "client_recent_max_output_buffer", class).Limit.Value, want, 0)
+				observetest.WantNear(r.T, class+" "+hardSoftSeconds, s.clientBuffer(s.info, "client_recent_max_output_buffer", class).Limit.Value, want, 0)
 			}
 			if allClients == "0" { // it does not apply to replicas
-				observetest.Near(r.T, "replica "+hardSoftSeconds, g.Saturation.ReplicaLag.Limit.Value, want, 0)
+				observetest.WantNear(r.T, "replica "+hardSoftSeconds, g.Saturation.ReplicaLag.Limit.Value, want, 0)
 			}
 		}
 		f(8e6, "32m 8m 60", "0")
@@ -316,7 +317,7 @@ func TestABufferHasTheLowestOfItsLimits(t *testing.T) {
 // observeServer observes a server, and returns the first namespace and the text of the file.
 func observeServer(t *testing.T, url string) (*requirements.Namespace, string) {
 	t.Helper()
-	seen, err := Observe(t.Context(), &observe.Config{Target: observetest.SpecOf(t, url), Watch: 100 * time.Millisecond})
+	seen, err := Observe(t.Context(), &observe.Config{Target: observetest.SpecOf(t, url), WatchDuration: 100 * time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
 	}

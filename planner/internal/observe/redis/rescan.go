@@ -22,7 +22,7 @@ func (k *keyspace) rescan(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", db.server.Addr, err)
 		}
-		db.later = later
+		db.rescanned = later
 	}
 	return nil
 }

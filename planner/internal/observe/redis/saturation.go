@@ -48,7 +48,7 @@ func (s *redisServer) readSaturation(info serverstats.Table, g *observe.Gauges) 
 	}
 	g.ReplicationID, g.ReplicationOffset = info["master_replid"], info.Sum("master_repl_offset")
 	x, replicas := &g.Saturation, redisReplicas(info)
-	x.History = info.Sum("uptime_in_seconds")
+	x.HistorySeconds = info.Sum("uptime_in_seconds")
 	x.Connections.Used = observe.ReadingOf(info, "connected_clients")
 	x.Connections.Used.Value += info.Sum("connected_slaves", "cluster_connections")
 	x.Connections.Limit = cmp.Or(observe.ReadingOf(info, "maxclients"), observe.ReadingOf(s.limits, "maxclients"))
@@ -59,7 +59,7 @@ func (s *redisServer) readSaturation(info serverstats.Table, g *observe.Gauges) 
 	x.Disconnects.Count = requirements.Reading{Value: disconnects, Known: outputs.Known || disconnects > 0}
 	for _, r := range replicas {
 		if acknowledged := r.Sum("offset"); r["state"] == "online" && acknowledged > 0 {
-			x.ReplicaLag.Used = requirements.Measured(max(x.ReplicaLag.Used.Value, g.ReplicationOffset-acknowledged))
+			x.ReplicaLag.Used = requirements.KnownReading(max(x.ReplicaLag.Used.Value, g.ReplicationOffset-acknowledged))
 			x.ReplicaDelay = max(x.ReplicaDelay, r.Sum("lag")-1) // whole seconds since its last acknowledgement
 		}
 	}
@@ -74,8 +74,8 @@ func (s *redisServer) readSaturation(info serverstats.Table, g *observe.Gauges) 
 
 // clientBuffer returns the level of the largest buffer of one kind. The server reports the maximum of the last seconds,
 // including replicas, so it is capped at the memory that the other clients hold now.
-func (s *redisServer) clientBuffer(info serverstats.Table, statistic, limit string) requirements.Level {
-	l := requirements.Level{Used: observe.ReadingOf(info, statistic), Limit: observe.ReadingOf(s.limits, limit)}
+func (s *redisServer) clientBuffer(info serverstats.Table, statistic, limit string) requirements.LimitUsage {
+	l := requirements.LimitUsage{Used: observe.ReadingOf(info, statistic), Limit: observe.ReadingOf(s.limits, limit)}
 	if all := observe.ReadingOf(info, "mem_clients_normal"); all.Known {
 		l.Used.Value = min(l.Used.Value, all.Value)
 	}
@@ -89,7 +89,7 @@ func (s *redisServer) clientBuffer(info serverstats.Table, statistic, limit stri
 
 // readOutputBuffer returns the output buffer that is closest to its limit. Subscribers have their own limit, so it lists
 // them if a buffer is large. If that list could be long or cause evictions, the buffer is taken to be a subscriber's.
-func (s *redisServer) readOutputBuffer(info serverstats.Table, g *observe.Gauges) (requirements.Level, error) {
+func (s *redisServer) readOutputBuffer(info serverstats.Table, g *observe.Gauges) (requirements.LimitUsage, error) {
 	largest, clients := s.clientBuffer(info, "client_recent_max_output_buffer", "normal"), info.Sum("connected_clients")
 	if largest.Used.Value < notableBufferBytes || info.Sum("pubsub_channels", "pubsub_patterns", "pubsubshard_channels") == 0 {
 		return largest, nil

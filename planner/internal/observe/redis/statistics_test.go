@@ -23,7 +23,7 @@ func TestGaugesAndCountersOfRedis(t *testing.T) {
 		errorstat_ERR:count=876
 		cmdstat_info:calls=31 cmdstat_slaveof:calls=1 cmdstat_replicaof:calls=2`)
 	g := redisGauges(info)
-	expect.Digits(t, "gauges", []float64{g.UsedBytes, g.LimitBytes, g.PeakBytes, g.ResidentBytes,
+	expect.EqualSixDigits(t, "gauges", []float64{g.UsedBytes, g.LimitBytes, g.PeakBytes, g.ResidentBytes,
 		g.BufferBytes, g.DataBytes, g.FragmentationBytes, g.ScriptBytes,
 		g.ForkCopiedBytes, g.ForkSeconds,
 		g.Keys, g.ExpiringKeys}, []float64{9700, 9700, 12000, 15000, 31, 9969, 5000, 70, 60, 7, 42, 9})
@@ -36,7 +36,8 @@ func TestGaugesAndCountersOfRedis(t *testing.T) {
 	info["used_cpu_sys_main_thread"], info["used_cpu_user_main_thread"], info["mem_total_replication_buffers"] = "1", "0.25", "100"
 	info["maxmemory"], info["used_memory_vm_total"] = "9699", "6000"
 	g = redisGauges(info)
-	expect.Digits(t, "newer statistics", []float64{redisCostCounts(info)[observe.CPUTime], g.BufferBytes, g.ScriptBytes}, []float64{1.25, 107, 5000})
+	expect.EqualSixDigits(t, "newer statistics", []float64{redisCostCounts(info)[observe.CPUTime], g.BufferBytes, g.ScriptBytes},
+		[]float64{1.25, 107, 5000})
 	expect.Equal(t, "faults above the limit", slices.Equal(g.Faults, []requirements.Fault{requirements.WritesStopped}), true)
 }
 
@@ -48,24 +49,24 @@ func TestCommandsAddToTheirCounters(t *testing.T) {
 		u.CountCalls(c, "a", name, u.callsInStats(observetest.ParseTable(fmt.Sprintf("calls:%d failed_calls:1", n))))
 		u.CountTime(c, name, float64(10*n))
 	}
-	observetest.WantCounts(t, c, observe.Counts{observe.ClassWrite.Of("a"): 3, observe.ClassUpdate.Of("a"): 12,
-		observe.ClassRemove.Of("a"):                32,
-		observe.ClassUnmodelled.Named("a", "SCAN"): 64, keyWrites: 43,
-		observe.ClassCrossSlot.Named("a", "MSET"): 2, observe.ClassFeature.Named("a", string(requirements.Hashes)): 8 + 15,
-		observe.ClassFeature.Named("a", string(requirements.Scripts)): 128,
+	observetest.WantCounts(t, c, observe.Counts{observe.ClassWrite.Counter("a"): 3, observe.ClassUpdate.Counter("a"): 12,
+		observe.ClassRemove.Counter("a"):                  32,
+		observe.ClassUnmodelled.NamedCounter("a", "SCAN"): 64, keyWrites: 43,
+		observe.ClassCrossSlot.NamedCounter("a", "MSET"): 2, observe.ClassFeature.NamedCounter("a", string(requirements.Hashes)): 8 + 15,
+		observe.ClassFeature.NamedCounter("a", string(requirements.Scripts)): 128,
 		WriteCommandMicros: 470, ReadCommandMicros: 10 * (16 + 64 + 128)})
 }
 
 func TestKeysOfMSETAndDELAreCountedFromTheChanges(t *testing.T) {
 	var b multiKeyEstimator
-	writes, deletes := observe.ClassWrite.Of("redis"), observe.ClassRemove.Of("redis")
+	writes, deletes := observe.ClassWrite.Counter("redis"), observe.ClassRemove.Counter("redis")
 	f := func(saved, changes, msets, dels, updates int, wantWrites, wantDeletes, uncounted float64) {
 		t.Helper()
-		c := observe.Counts{writes: float64(msets), deletes: float64(dels), observe.ClassUpdate.Of("redis"): float64(updates)}
+		c := observe.Counts{writes: float64(msets), deletes: float64(dels), observe.ClassUpdate.Counter("redis"): float64(updates)}
 		b.addExtraKeys(c, observetest.ParseTable(fmt.Sprintf(
 			"rdb_last_save_time:%d rdb_changes_since_last_save:%d cmdstat_mset:calls=%d cmdstat_unlink:calls=%d",
 			saved, changes, msets, dels)))
-		expect.Digits(t, "writes, deletes and uncounted calls", []float64{c[writes], c[deletes], b.uncountedMSETs},
+		expect.EqualSixDigits(t, "writes, deletes and uncounted calls", []float64{c[writes], c[deletes], b.uncountedMSETs},
 			[]float64{wantWrites, wantDeletes, uncounted})
 	}
 	f(1, 500, 10, 3, 0, 10, 3, 0)
@@ -80,7 +81,7 @@ func TestKeysOfMSETAndDELAreCountedFromTheChanges(t *testing.T) {
 func TestCostsPerOperationOfRedis(t *testing.T) {
 	f := func(load observe.Load, collections, cores float64, want ...float64) {
 		t.Helper()
-		s := &observe.Space{Load: load, KeyBytes: observe.Number{Value: 15}, Costs: observe.Costs{Collections: collections}}
+		s := &observe.Namespace{Load: load, KeyBytes: observe.SourcedValue{Value: 15}, Costs: observe.Costs{CollectionShare: collections}}
 		SetCosts(s, []observe.Process{
 			{Rates: observe.Counts{ReadCommandMicros: 3000, WriteCommandMicros: 1000, observe.CPUTime: cores,
 				observe.BytesReceived: 100e3, observe.BytesSent: 500e3,
@@ -89,7 +90,7 @@ func TestCostsPerOperationOfRedis(t *testing.T) {
 				observe.BytesReceived: 90e3,
 				observe.BytesSent:     50e3}}}, 5000)
 		c := s.Costs
-		expect.Digits(t, fmt.Sprintf("costs of %+v", load),
+		expect.EqualSixDigits(t, fmt.Sprintf("costs of %+v", load),
 			[]float64{c.ReadCPU, c.WriteCPU, c.ReadBytes, c.WriteBytes, float64(len(s.Warnings))}, want)
 	}
 	// Clients get 450,000 bytes/s. A read request takes 25 + 15 of the 100,000 that they send.
@@ -107,13 +108,13 @@ func TestCostsPerOperationOfRedis(t *testing.T) {
 func TestHotShareIsTheExcessOverAnEvenShare(t *testing.T) {
 	f := func(want float64, rates ...float64) {
 		t.Helper()
-		s, list := &observe.Space{}, []observe.Process{{Gauges: observe.Gauges{IsReplica: true},
+		s, list := &observe.Namespace{}, []observe.Process{{Gauges: observe.Gauges{IsReplica: true},
 			Rates: observe.Counts{{Class: observe.ClassRead}: 9e9}}}
 		for _, r := range rates {
 			list = append(list, observe.Process{Rates: observe.Counts{{Class: observe.ClassRead}: r}})
 		}
-		setHotShare(s, list)
-		expect.Digits(t, fmt.Sprint("hot share of ", rates), s.Costs.HotShare, want)
+		setHotShardShare(s, list)
+		expect.EqualSixDigits(t, fmt.Sprint("hot share of ", rates), s.Costs.HotShardShare, want)
 	}
 	f(0.6, 10, 70, 10, 10)
 	f(0, 65, 35)
@@ -121,18 +122,18 @@ func TestHotShareIsTheExcessOverAnEvenShare(t *testing.T) {
 	f(1, 50, 0)
 	f(0, 49, 0)
 	f(0, 500)
-	s := &observe.Space{} // the first shard has four fifths of the slots
-	setHotShare(s, []observe.Process{{Gauges: observe.Gauges{Keys: 800}, Rates: observe.Counts{{Class: observe.ClassRead}: 800}},
+	s := &observe.Namespace{} // the first shard has four fifths of the slots
+	setHotShardShare(s, []observe.Process{{Gauges: observe.Gauges{Keys: 800}, Rates: observe.Counts{{Class: observe.ClassRead}: 800}},
 		{Gauges: observe.Gauges{Keys: 200}, Rates: observe.Counts{{Class: observe.ClassRead}: 200}}})
-	expect.Digits(t, "hot share of uneven slots", s.Costs.HotShare, 0.0)
+	expect.EqualSixDigits(t, "hot share of uneven slots", s.Costs.HotShardShare, 0.0)
 }
 
 func TestConnectionsAndPipelineOfRedis(t *testing.T) {
 	primaries := []*redisServer{{info: observetest.ParseTable("connected_clients:11")}, {info: observetest.ParseTable("connected_clients:31")}}
 	for _, c := range [][4]float64{{200, 43, 20, 5}, {200, 42, 20, 0}, {10, 43, 20, 1}, {0, 43, 0, 0}} {
-		s := &observe.Seen{Spaces: []observe.Space{{}}}
+		s := &observe.Observation{Namespaces: []observe.Namespace{{}}}
 		setRedisClients(s, primaries, observe.Counts{{Class: observe.ClassRead}: c[0], socketReads: c[1], InfoCalls: 3})
-		expect.Digits(t, "connections and pipeline", []float64{s.Clients.Connections.Value, s.Clients.Pipeline.Value}, c[2:])
+		expect.EqualSixDigits(t, "connections and pipeline", []float64{s.Clients.Connections.Value, s.Clients.Pipeline.Value}, c[2:])
 	}
 }
 
@@ -140,7 +141,7 @@ func TestSizeOfARedisValueFromItsElements(t *testing.T) {
 	f := func(kind string, length, memory float64, elements []int, want ...float64) {
 		t.Helper()
 		it := (&redisValue{name: "four", kind: kind, length: length, memoryBytes: memory, elementSizes: elements}).toItem()
-		expect.Digits(t, kind+": bins, names, value and stored", []float64{it.NumBins, it.BinNameBytes, it.ValueBytes, it.StoredBytes}, want)
+		expect.EqualSixDigits(t, kind+": bins, names, value and stored", []float64{it.NumBins, it.BinNameBytes, it.ValueBytes, it.StoredBytes}, want)
 	}
 	some := []int{15, 100, 5, 200}
 	f("string", 300, 400, nil, 1, 0, 300, 400)
@@ -164,11 +165,11 @@ func TestEstimateOfAKeyspace(t *testing.T) {
 	k.addDatabase(nil, 1, 0, 0)
 	k.addDatabase(nil, 17, 200, 0)
 	a, b := k.databases[0], k.databases[1]
-	expect.Digits(t, "keys, slack and overheads", []float64{k.numKeys, k.memory.SlackBytes, a.overheadBytes, b.overheadBytes},
+	expect.EqualSixDigits(t, "keys, slack and overheads", []float64{k.numKeys, k.memory.SlackBytes, a.overheadBytes, b.overheadBytes},
 		[]float64{1200, 16 * 1450, 12 + 9, 12})
 	a.measuredKeys, a.totalStoredBytes = make([]measuredKey, 100), 900e3
 	b.measuredKeys, b.totalStoredBytes, b.largestKeyBytes, b.scanEnded = make([]measuredKey, 200), 1e6, 5e5, true
-	expect.Digits(t, "estimate", k.estimateMemory(), 10e6)
+	expect.EqualSixDigits(t, "estimate", k.estimateMemory(), 10e6)
 	// A measured key of the first database stands for ten, and may make up 2 % of the estimate.
 	for c, want := range map[[2]float64]bool{{20e3, 0}: true, {20001, 0}: false, {1, 10.2e6}: true, {1, 10.21e6}: false,
 		{1, 9.8e6}: false} {
@@ -177,10 +178,10 @@ func TestEstimateOfAKeyspace(t *testing.T) {
 	}
 	a.measuredKeys[0], a.measuredKeys[1] = measuredKey{"{tag}1", 70e3}, measuredKey{"x{tag}2", 50e3}
 	for total, largest := range map[float64]float64{10e6: 1.2e6, 14e6: 4e6, 1.1e6: 1.1e6 + 16*1450, 1e6: 0} {
-		s := &observe.Seen{}
+		s := &observe.Observation{}
 		k.memory.Bytes = total
 		k.recordSlotUsage(s)
-		expect.Digits(t, "largest key and databases", []float64{s.Application.LargestKey, float64(s.Settings.Databases)},
+		expect.EqualSixDigits(t, "largest key and databases", []float64{s.Application.LargestKey, float64(s.Settings.Databases)},
 			[]float64{largest, 18})
 	}
 }

@@ -126,7 +126,7 @@ func (s *redisServer) runStep(step inspectionStep, values []redisValue, budget f
 }
 
 // inspectValues fills in the named values, and returns an item for each. Its weight is zero if the key no longer exists.
-func (s *redisServer) inspectValues(values []redisValue) ([]observe.Item, error) {
+func (s *redisServer) inspectValues(values []redisValue) ([]observe.SampledRecord, error) {
 	budget := s.replyBudget()
 	for i, v := range values {
 		values[i] = redisValue{name: v.name, wantsBody: v.wantsBody, ttl: observe.UnknownTTL, length: -1, memoryBytes: -1,
@@ -141,7 +141,7 @@ func (s *redisServer) inspectValues(values []redisValue) ([]observe.Item, error)
 			rest = rest[n:]
 		}
 	}
-	items := make([]observe.Item, len(values))
+	items := make([]observe.SampledRecord, len(values))
 	for i := range values {
 		items[i] = values[i].toItem()
 	}
@@ -278,11 +278,11 @@ func (v *redisValue) parseScan(r []redis.Reply) {
 
 // toItem returns the key as a record. A hash becomes a record with a bin for each field, if
 // Headroom's limits allow that. Every other value is one bin.
-func (v *redisValue) toItem() observe.Item {
+func (v *redisValue) toItem() observe.SampledRecord {
 	if v.deleted {
-		return observe.Item{}
+		return observe.SampledRecord{}
 	}
-	it := observe.Item{Weight: 1, NumBins: 1, KeyBytes: float64(len(v.name)), TTL: v.ttl, Kind: cmp.Or(v.kind, "unknown")}
+	it := observe.SampledRecord{Weight: 1, NumBins: 1, KeyBytes: float64(len(v.name)), TTL: v.ttl, Kind: cmp.Or(v.kind, "unknown")}
 	var sums [2]float64 // the bytes of the elements at even and at odd positions
 	longestField := 0
 	for i, size := range v.elementSizes {

@@ -16,7 +16,7 @@ import (
 )
 
 // Run observes the system. It takes cfg.Watch, plus the time to sample the records.
-func Run(ctx context.Context, cfg *observe.Config) (*observe.Seen, error) {
+func Run(ctx context.Context, cfg *observe.Config) (*observe.Observation, error) {
 	if cfg.Prometheus.URL != "" {
 		return prometheus.Observe(ctx, cfg)
 	}
