@@ -71,7 +71,7 @@ var documentExtensions = strings.Fields(".json .yaml .yml .toml .xml .html .htm 
 
 // checkExtension returns a warning if the extension of --out implies a format that v cannot write. That alone is not an
 // error, because scripts may use any name. It returns an error if the file is a document that the command line also
-// names as an input.
+// names as an input, unless it has the format that v writes by default.
 func (v *Subcommand) checkExtension(c *Invocation) (warning string, err error) {
 	name, _ := c.Flags.GetString("out") // empty if v has no such flag
 	ext, formats := strings.ToLower(filepath.Ext(name)), strings.Fields(v.OutputFormats)
@@ -84,6 +84,8 @@ func (v *Subcommand) checkExtension(c *Invocation) (warning string, err error) {
 		return "", nil
 	case v.OutputFormats == "":
 		return fmt.Sprintf("-o %s: %s writes a folder, not a %s file", name, v.Name, ext), nil
+	case ext == formats[0] && v.OutputFormats != TextOrJSON: // a plan or a catalog may be updated in place
+		return "", nil
 	// A report may replace an earlier one in its run folder. Other files of an input folder may be inputs.
 	case c.isInput(name), missing == nil && (!supported || v.OutputFormats == TextOrJSON) && c.isInput(filepath.Dir(name)):
 		return "", Usagef("-o %s: %s cannot write its result there, because that would overwrite the input", name, v.Name)

@@ -27,11 +27,13 @@ func TestOutSavesTheOutputAndNeverAnInput(t *testing.T) {
 			return map[string]error{"miss": TargetMissedf("late")}[c.Args[0]]
 		}
 	}
+	withOut := func(f *pflag.FlagSet) RunFunc {
+		f.StringP("out", "o", "", "")
+		return verb(f)
+	}
 	p := &Program{Name: "prog", Subcommands: []Subcommand{{Name: "show", Args: "FILE", OutputFormats: TextOrJSON, Setup: verb},
-		{Name: "own", Args: "FILE", OutputFormats: ".json", Setup: func(f *pflag.FlagSet) RunFunc {
-			f.StringP("out", "o", "", "")
-			return verb(f)
-		}}}}
+		{Name: "own", Args: "FILE", OutputFormats: ".html .json", Setup: withOut},
+		{Name: "update", Args: "FILE", OutputFormats: ".json .html", Setup: withOut}}}
 	// f runs a line whose last word is the file, and checks the text that the file has afterwards.
 	f := func(line string, wantCode int, wantOutput, wantText string) {
 		t.Helper()
@@ -61,6 +63,8 @@ func TestOutSavesTheOutputAndNeverAnInput(t *testing.T) {
 	f("show d -o d/b.json", ExitOK, "d/b.json", "{}\n")
 	f("show d -o d/a.json", ExitUsage, "overwrite the input", "old")
 	f("own d -o d/a.json", ExitOK, "text", "old")
+	f("update d/a.json -o d/a.json", ExitOK, "text", "old")
+	f("update x --model d/a.json -o d/a.json", ExitOK, "text", "old")
 	for _, name := range []string{"show", "own"} {
 		for _, input := range []string{"./d/a.json", "link.json", "x --model y --model d/a.json", "x --hosts d/a.json"} {
 			f(name+" "+input+" -o d/a.json", ExitUsage, "overwrite the input", "old")
