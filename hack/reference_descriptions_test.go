@@ -111,7 +111,7 @@ func TestDescriptionsUseJSONNames(t *testing.T) {
 	f("T is a list. Copies is nil.", "A list. `rf` is null.")
 	f("T has no CPU limit.", "Has no CPU limit.")
 	f("T is knee.json: a rate.", "knee.json: a rate.")
-	f("as in Binding.Utilisation, or Structure", "as in `Binding.utilisation`, or \"structure\"")
+	f("as in Bottleneck.Utilisation, or StateLacksRedundancy", "as in `Bottleneck.utilisation`, or \"structure\"")
 	f("Confirmed runs count. Refuted ones do not.", "Confirmed runs count. Refuted ones do not.")
 
 	got := goNamesIn(`"StateLoad": {"description": "a StateLoad of 4 KiB; see \"x\", SetCurve and target.Key"}`)

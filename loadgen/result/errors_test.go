@@ -24,36 +24,36 @@ func writeSites(w *Writer) { w.WriteSites(&Sites{}, []SiteSecond{{}}, nil, time.
 
 // fileWrites lists every file of a run folder.
 var fileWrites = []fileWrite{
-	{"Workload", "workload.yaml", false, func(w *Writer) { w.WriteWorkload([]byte("a")) }},
-	{"Environment", "environment.json", false, func(w *Writer) { w.WriteEnvironment(&Environment{}) }},
-	{"Summary", "run.json", false, func(w *Writer) { w.WriteSummary(&Summary{}) }},
+	{"WriteWorkload", "workload.yaml", false, func(w *Writer) { w.WriteWorkload([]byte("a")) }},
+	{"WriteEnvironment", "environment.json", false, func(w *Writer) { w.WriteEnvironment(&Environment{}) }},
+	{"WriteSummary", "run.json", false, func(w *Writer) { w.WriteSummary(&Summary{}) }},
 	{"Checkpoint", "run.json", false, func(w *Writer) { w.Checkpoint(Summary{}) }},
-	{"Hosts", "hosts.json", false, func(w *Writer) { w.WriteHosts(&Hosts{}) }},
-	{"Links", "links.json", false, func(w *Writer) { w.WriteLinks(&Links{}) }},
-	{"Shard", "shards/2.json", false, func(w *Writer) { w.WriteShardSummary(2, &Summary{}) }},
-	{"Status", "nodes/n.json", false, func(w *Writer) { w.WriteNodeStatus("n", []byte("a")) }},
-	{"Log", "nodes/n.log", false, func(w *Writer) { w.WriteNodeLog("n", []byte("a")) }},
-	{"Stages", "stages.csv", false, func(w *Writer) { w.WriteStages([]StageSample{{}}) }},
-	{"Lanes", "lanes.hlog", false, func(w *Writer) { w.WriteLaneHistograms(nil, time.Time{}, time.Time{}) }},
-	{"Sites", "sites.json", false, writeSites},
-	{"Sites", "sites.hlog", false, writeSites},
-	{"Sites", "sites.csv", true, func(w *Writer) {
+	{"WriteHosts", "hosts.json", false, func(w *Writer) { w.WriteHosts(&Hosts{}) }},
+	{"WriteLinks", "links.json", false, func(w *Writer) { w.WriteLinks(&Links{}) }},
+	{"WriteShardSummary", "shards/2.json", false, func(w *Writer) { w.WriteShardSummary(2, &Summary{}) }},
+	{"WriteNodeStatus", "nodes/n.json", false, func(w *Writer) { w.WriteNodeStatus("n", []byte("a")) }},
+	{"WriteNodeLog", "nodes/n.log", false, func(w *Writer) { w.WriteNodeLog("n", []byte("a")) }},
+	{"WriteStages", "stages.csv", false, func(w *Writer) { w.WriteStages([]StageSample{{}}) }},
+	{"WriteLaneHistograms", "lanes.hlog", false, func(w *Writer) { w.WriteLaneHistograms(nil, time.Time{}, time.Time{}) }},
+	{"WriteSites", "sites.json", false, writeSites},
+	{"WriteSites", "sites.hlog", false, writeSites},
+	{"WriteSites", "sites.csv", true, func(w *Writer) {
 		w.WriteSites(&Sites{}, make([]SiteSecond, 50), nil, time.Time{}, time.Time{})
 	}},
-	{"Series", "series.csv", true, func(w *Writer) { w.WriteSeriesRow(SeriesRow{}) }},
-	{"Event", "events.csv", true, func(w *Writer) { w.WriteEvent(Event{}) }},
-	{"Generator", "generator.csv", true, func(w *Writer) { w.WriteGeneratorSample(GeneratorSample{}) }},
-	{"Node", "nodes/up.csv", true, func(w *Writer) { w.WriteNodeSample("up", NodeSample{Up: true}) }},
-	{"Node", "nodes/down.csv", true, func(w *Writer) { w.WriteNodeSample("down", NodeSample{}) }},
-	{"Device", "devices/n.csv", true, func(w *Writer) { w.WriteDeviceSample("n", DeviceSample{}) }},
-	{"Audit", "audit.csv", true, func(w *Writer) { w.WriteAuditSample(AuditSample{}) }},
-	{"History", "histories.csv", true, func(w *Writer) { w.WriteHistoryWindow(HistoryWindow{}) }},
-	{"Wait", "waits.csv", true, func(w *Writer) { w.WriteWaitSample(WaitSample{}) }},
-	{"Meter", "meters.csv", true, func(w *Writer) { w.WriteMeter(Meter{}) }},
-	{"Timeline", "timeline.csv", true, func(w *Writer) { w.WriteTimelineRow(TimelineRow{}) }},
-	{"Marker", "markers.csv", true, func(w *Writer) { w.WriteMarker(MarkerSample{}) }},
-	{"HostSample", "hosts.csv", true, func(w *Writer) { w.WriteHostSample("n", HostSample{}) }},
-	{"Interval", "get-response.hlog", true, func(w *Writer) {
+	{"WriteSeriesRow", "series.csv", true, func(w *Writer) { w.WriteSeriesRow(SeriesRow{}) }},
+	{"WriteEvent", "events.csv", true, func(w *Writer) { w.WriteEvent(Event{}) }},
+	{"WriteGeneratorSample", "generator.csv", true, func(w *Writer) { w.WriteGeneratorSample(GeneratorSample{}) }},
+	{"WriteNodeSample", "nodes/up.csv", true, func(w *Writer) { w.WriteNodeSample("up", NodeSample{Up: true}) }},
+	{"WriteNodeSample", "nodes/down.csv", true, func(w *Writer) { w.WriteNodeSample("down", NodeSample{}) }},
+	{"WriteDeviceSample", "devices/n.csv", true, func(w *Writer) { w.WriteDeviceSample("n", DeviceSample{}) }},
+	{"WriteAuditSample", "audit.csv", true, func(w *Writer) { w.WriteAuditSample(AuditSample{}) }},
+	{"WriteHistoryWindow", "histories.csv", true, func(w *Writer) { w.WriteHistoryWindow(HistoryWindow{}) }},
+	{"WriteWaitSample", "waits.csv", true, func(w *Writer) { w.WriteWaitSample(WaitSample{}) }},
+	{"WriteMeter", "meters.csv", true, func(w *Writer) { w.WriteMeter(Meter{}) }},
+	{"WriteTimelineRow", "timeline.csv", true, func(w *Writer) { w.WriteTimelineRow(TimelineRow{}) }},
+	{"WriteMarker", "markers.csv", true, func(w *Writer) { w.WriteMarker(MarkerSample{}) }},
+	{"WriteHostSample", "hosts.csv", true, func(w *Writer) { w.WriteHostSample("n", HostSample{}) }},
+	{"WriteInterval", "get-response.hlog", true, func(w *Writer) {
 		w.WriteInterval("get", Response, NewHistogram(), time.Time{}, time.Time{})
 	}},
 }
@@ -104,7 +104,7 @@ func TestEveryWritingMethodIsTestedForErrors(t *testing.T) {
 	for i := range writer.NumMethod() {
 		name := writer.Method(i).Name
 		listed := slices.ContainsFunc(fileWrites, func(f fileWrite) bool { return f.method == name })
-		if !listed && !slices.Contains([]string{"Close", "Dir", "Err", "Flush", "Rewind"}, name) {
+		if !listed && !slices.Contains([]string{"Close", "Dir", "Err", "Flush", "DiscardProvisionalRows"}, name) {
 			t.Errorf("Writer.%s is missing from fileWrites", name)
 		}
 	}
@@ -112,7 +112,7 @@ func TestEveryWritingMethodIsTestedForErrors(t *testing.T) {
 
 func TestAFileThatCannotBeCreatedFailsTheRunFolder(t *testing.T) {
 	for _, f := range fileWrites {
-		if f.method == "Series" || f.method == "Event" {
+		if f.method == "WriteSeriesRow" || f.method == "WriteEvent" {
 			continue // Create opens these files
 		}
 		w := newWriter(t)
@@ -138,12 +138,12 @@ func TestAFullDiskFailsTheRunFolder(t *testing.T) {
 		t.Skip("this system has no /dev/full")
 	}
 	for _, f := range fileWrites {
-		if f.method == "Series" || f.method == "Event" {
+		if f.method == "WriteSeriesRow" || f.method == "WriteEvent" {
 			continue // Create opens these files
 		}
 		w := newWriter(t)
 		path := filepath.Join(w.Dir(), f.file)
-		if filepath.Ext(path) == ".json" && f.method != "Status" {
+		if filepath.Ext(path) == ".json" && f.method != "WriteNodeStatus" {
 			path += ".tmp" // documents are written under this name and then renamed
 		}
 		must(t, os.MkdirAll(filepath.Dir(path), 0o700), os.Symlink("/dev/full", path))

@@ -30,19 +30,19 @@ const (
 var summaryRules = map[rule]string{
 	summed: `OfferedOpsPerSec AchievedOpsPerSec GoodputOpsPerSec
 		Generator.Lanes Generator.GOMAXPROCS Generator.InFlightMax Generator.InFlightPeak Generator.InFlightMean
-		Generator.Queued Generator.Shed Generator.LoadedRecs Generator.CouldOpsPerSec Generator.CPUPct Generator.GCCPUPct
+		Generator.TimesHeldBack Generator.Shed Generator.LoadedRecs Generator.MaxSendOpsPerSec Generator.CPUPct Generator.GCCPUPct
 		Audit.AcknowledgedWrites Audit.Lost Audit.LostIncrements Audit.StaleReads Audit.Corrupt Audit.FalseNotFound
 		Audit.Evicted Audit.EvictedReads Audit.InDoubtWrites Audit.KeysWritten Audit.ReadBack Audit.ReadBackFailed
 		Audit.StaleReplicaReads All.Count All.OK All.Failed All.InDoubt All.NotFound`,
 	highest: `DurationSec Audit.StaleAgeMaxMS Generator.LoadSec Generator.StealPct Generator.GCPauseMaxUS
-		Generator.SchedP99US Generator.WallStepMS Generator.WorstLaneLatenessUS Generator.LocalNodes`,
-	ofFirstShard: `Format Started Slice Target Workload Loop Faults Conflicts Servers Driver Device
-		Generator.Seed Generator.Arrivals Generator.WarmupSec Generator.DeadlineMS Generator.ThinkMS Generator.Precise`,
-	cleared: `Incomplete Shard Steady SLO Use NothingFromSec Delivered All.OpsPerSec
-		Generator.CalibratedOpsPerSec Generator.InFlightSamples Generator.LittleResidual
+		Generator.GoSchedDelayP99US Generator.WallClockJumpMS Generator.WorstLaneLagP99US Generator.LocalNodes`,
+	ofFirstShard: `Format Started IsSlice Target Workload Loop Faults Conflicts Servers DriverSettings Device
+		Generator.Seed Generator.Arrivals Generator.WarmupSec Generator.DeadlineMS Generator.ThinkMS Generator.BusyWait`,
+	cleared: `Incomplete Shard Steady SLO ResourceUse NoSuccessFromSec Delivered All.OpsPerSec
+		Generator.CalibratedOpsPerSec Generator.InFlightSamples Generator.LittlesLawResidual
 		Audit.CostReadNS Audit.CostWriteNS Audit.CostCPUPct`,
-	elsewhere: `ID Command MeasuredFrom Schedule Interrupted Merged Files Operations Verdicts Outages Stages Clients
-		All.Response All.Service All.Lateness Generator.Lateness Generator.CouldOverOffered
+	elsewhere: `ID Command MeasuredFrom Schedule Interrupted MergedShards Files Operations Verdicts Outages Stages Clients
+		All.Response All.Service All.SchedulingLag Generator.SchedulingLag Generator.MaxSendRateRatio
 		Audit.Enabled Audit.Why Audit.NotChecked Audit.EvictedWhy Audit.Linear Generator.SharedHost Generator.CoresAwake
 		Generator.Health`,
 	notMerged: `Replay DeviceReadsPerGet`,
