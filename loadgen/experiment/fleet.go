@@ -230,7 +230,7 @@ func (f *fleet) close() {
 		_ = f.callAll("Generator.Close", struct{}{}) // an error is harmless, because the agents are stopped next
 	}
 	if f.Spec.Hosts.Keep && f.Cluster != nil {
-		f.keepCluster()
+		f.leaveRunning()
 	} else if f.hosts != nil {
 		if err := f.hosts.Close(); err != nil {
 			f.observer.Logf("warning: %v", err)
@@ -238,8 +238,8 @@ func (f *fleet) close() {
 	}
 }
 
-// keepCluster leaves the nodes running, and reports how to reach and to remove them.
-func (f *fleet) keepCluster() {
+// leaveRunning leaves the nodes running, and reports how to reach and to remove them.
+func (f *fleet) leaveRunning() {
 	defer f.observer.Logf("to remove the cluster, run: %s", display.ShellQuote(f.hosts.RemoveCommand()...))
 	if err := f.hosts.CloseKeepingSessions(); err != nil {
 		f.observer.Logf("--keep failed, so only a part of the cluster may remain: %v", err)

@@ -34,7 +34,7 @@ func AcceptAgentConn(ctx context.Context, socket string) (net.Conn, error) {
 	return l.Accept()
 }
 
-// RelayToAgent connects in and out to the agent that waits in Accept, until the agent closes the
+// RelayToAgent connects in and out to the agent that waits in AcceptAgentConn, until the agent closes the
 // connection or in ends.
 func RelayToAgent(ctx context.Context, socket string, in io.Reader, out io.Writer) error {
 	conn, err := net.Dial("unix", socket)

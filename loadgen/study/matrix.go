@@ -60,7 +60,7 @@ type CellSpec struct {
 	Dir                         string
 }
 
-// matrixStudy holds the state of one call of Matrix.
+// matrixStudy holds the state of one call of RunMatrix.
 type matrixStudy struct {
 	*MatrixSpec
 	doc     result.Matrix

@@ -5,7 +5,7 @@
 // A study keeps its document in its folder up to date, so an interrupted study leaves a
 // readable result.
 //
-// Start reading at Knee.
+// Start reading at FindKnee.
 package study
 
 import (

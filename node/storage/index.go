@@ -21,7 +21,7 @@ const (
 )
 
 // shard is the index of one partition: a hash table of chains. The leading bits of a
-// digest's Place select the bucket, so a table of any size is ordered by Place. A scan's cursor therefore stays valid
+// digest's ScanPosition select the bucket, so a table of any size is ordered by ScanPosition. A scan's cursor therefore stays valid
 // when the table grows.
 type shard struct {
 	mu            contention.Mutex // guards all below, the entries in the table and Engine.bucketHashes

@@ -2,7 +2,7 @@ package storage
 
 import "headroom/node/record"
 
-// Cursor is the position at which a scan of a partition continues, in the order of Place. Zero is the start. A cursor
+// Cursor is the position at which a scan of a partition continues, in the order of ScanPosition. Zero is the start. A cursor
 // stays valid however the partition changes.
 type Cursor = uint64
 

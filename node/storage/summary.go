@@ -52,7 +52,7 @@ func Fingerprint(d *record.Digest, v record.Version) uint64 {
 }
 
 // subBucket returns a record's bucket in its partition's summary. The bucket number is the leading bits of the record's
-// Place, so that a bucket is a contiguous range of the hash table.
+// ScanPosition, so that a bucket is a contiguous range of the hash table.
 func subBucket(d *record.Digest) int { return int(d[4] >> 2) }
 
 // BucketHashes sets dst to the XOR of the Fingerprints of the records and tombstones in each bucket of partition p. An

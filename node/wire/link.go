@@ -96,8 +96,8 @@ type Shipment struct {
 	Body   []byte // aliases the frame when parsed
 }
 
-// ShipmentSize is the maximum encoded size of a Shipment without its body.
-const ShipmentSize = 20 + 16 + 2 + 4 + 1 + 5
+// MaxShipmentOverhead is the maximum encoded size of a Shipment without its body.
+const MaxShipmentOverhead = 20 + 16 + 2 + 4 + 1 + 5
 
 // Append appends the payload to b.
 func (s *ShipRequest) Append(b []byte) []byte {

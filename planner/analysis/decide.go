@@ -22,7 +22,7 @@ type deployment struct {
 	prices              []catalog.PriceType // the price types to search for
 	winners             []plan.Choice       // the cached result of search, one choice for each of prices
 	currentClusterFlags []string            // the flags that state what is assumed about today's cluster
-	// cheaperSkippedOptions holds the cheaper option that is not recommended, because it changes more from today's cluster.
+	// cheaperSkippedOptions holds the options that cost less than the recommendation, but need a larger migration.
 	cheaperSkippedOptions []planfile.PlanOption
 }
 
@@ -188,7 +188,7 @@ func (d *deployment) withSufficientLayout() *deployment {
 		}
 		other := d.withCurrentLayout(copies, t.Shards)
 		if e := other.planner.EvaluateExistingCluster(); !e.Feasible && e.Resized != nil && t.Shards == 0 {
-			// Try the shards of a new cluster.
+			// Try today's servers with the shard count that a resized cluster would have.
 			other = d.withCurrentLayout(copies, len(other.planner.Shapes.Of(e.Resized.Layout).Placement))
 		}
 		if other.planner.EvaluateExistingCluster().Feasible {

@@ -186,7 +186,7 @@ func analyzeRecommendation(ctx context.Context, pl *plan.Planner, p *planfile.Pl
 }
 
 // WhyInfeasible returns why no cluster meets the requirements, or "" if one does. It is faster than
-// Make, because it does not describe the result.
+// MakePlan, because it does not describe the result.
 func WhyInfeasible(ctx context.Context, input plan.Input) (string, error) {
 	d, err := newDeployment(input, nil)
 	if err != nil || len(d.search(ctx)) == 0 || d.winners[0].Feasible {

@@ -68,7 +68,7 @@ func (b benchmark) replayOn(t *testing.T, kind catalog.MachineType, m margins) (
 			samples[i].NetworkBytesPerSec = machine.BurstBandwidth
 		}
 	}
-	ratio = pl.MaxFeasibleFactor(s, &k, samples, 0, 1) // the rates of Reverse
+	ratio = pl.MaxFeasibleFactor(s, &k, samples, 0, 1) // the rates of MaxCapacities
 	d, loads := pl.MedianDemand.Scaled(1, 1.05*ratio), plan.Loads{}
 	plan.Evaluate(s, 1, &d, &k, &loads)
 	_, resource, _ := loads.Worst()

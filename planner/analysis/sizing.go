@@ -80,7 +80,7 @@ func SetCapacity(ctx context.Context, o *planfile.SizingOption, in plan.Input, p
 		}
 		list, err := capacities(ctx, pl, best.Type, best.Copies, best.Racks, []int{best.Nodes})
 		if err != nil && in.Requirements.CurrentCluster.Servers > 0 {
-			return ctx.Err() // today's machine type or layout may be one that Reverse cannot evaluate
+			return ctx.Err() // today's machine type or layout may be one that MaxCapacities cannot evaluate
 		}
 		if err != nil {
 			return err

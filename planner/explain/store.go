@@ -21,7 +21,7 @@ func BuildDeployment(pl *plan.Planner, c *plan.Choice) (store.Deployment, *store
 	return pl.Store.Deploy(cluster), cluster
 }
 
-// deploymentOf is like Deploy, but returns only the configuration.
+// deploymentOf is like BuildDeployment, but returns only the configuration.
 func deploymentOf(pl *plan.Planner, c *plan.Choice) store.Deployment {
 	d, _ := BuildDeployment(pl, c)
 	return d

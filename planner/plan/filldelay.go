@@ -6,8 +6,8 @@ import "headroom/planner/planfile"
 // second failure loses data. If a failed node returns within the delay, its data is never
 // re-replicated, so the other nodes need no space for it.
 
-// MigrationDelay is how long a failed node's partitions wait before any copying starts: until the
-// delay ends or the node returns. With a single replica there is nothing to copy from.
+// MigrationDelay is how long a failed node's partitions wait before any copying starts: the shorter of
+// migrate-fill-delay and the node's downtime. With a single replica there is nothing to copy from.
 func (d *Demand) MigrationDelay(copies int) float64 {
 	if copies < 2 || d.Req.Redundancy.FillDelay == 0 || !d.traits.Replication.FillDelay {
 		return 0

@@ -146,12 +146,12 @@ func (pl *Planner) relaxDefaultMargins(r *requirements.Requirements) {
 	pl.Req.Cache.Full = true
 	// A cache that evicts holds only the records that fit, so scale the records down. The overhead does not shrink with
 	// them, so this takes several iterations.
-	const steps, margin = 8, 0.999
+	const steps, targetFill = 8, 0.999
 	r = r.Clone()
 	for range steps {
 		_, use := evaluate(r)
-		f := margin / use[planfile.Memory]
-		if !(t.Evicting && f < margin && f > 0) {
+		f := targetFill / use[planfile.Memory]
+		if !(t.Evicting && f < targetFill && f > 0) {
 			break
 		}
 		r.ScaleRecords(f)

@@ -76,7 +76,7 @@ func (s *Saturation) measurements() []measurement {
 		{"replica-lag-limit", &s.ReplicaLag.Limit, kindSize, limit},                             // of the replica's output buffer; 0: none
 		{"replica-lag-growth-per-hour", &s.ReplicaLag.Growth, kindSize, trend},                  // the steady trend of replica-lag
 		{"replica-delay", &s.ReplicaDelay, kindSeconds, "at least"},                             // the least age of the bytes of replica-lag
-		{"lower-replica-data-limit", &s.ReplicaDataLimit, kindSize, noLowerLimit},               // of a replica with less than its primary; 0: none
+		{"lower-replica-data-limit", &s.ReplicaDataLimit, kindSize, noLowerLimit},               // a replica's limit, if below its primary's; 0: none
 		{"lower-replica-connections-limit", &s.ReplicaConnectionLimit, kindPlain, noLowerLimit}, // the same for connections
 		{"history", &s.HistorySeconds, kindSeconds, "the time that the past events cover"},
 		{"past-rejected-writes", &s.RejectedWrites.Count, kindPlain, "in that time"}, // their number during history

@@ -174,7 +174,7 @@ func (o *option) hasMeasuredDeviceKind() bool {
 		b.Volume != nil && c == class.Network || b.Volume == nil && (c == class.NVMe || c == class.SSD)
 }
 
-// lacksDevice reports whether s is memory although a namespace must commit its writes to a device.
+// lacksDevice reports whether a namespace must commit its writes to a device, but s keeps records only in memory.
 func (j *job) lacksDevice(s *deviceType) bool { return !s.onDevice() && j.commitsToDevice() }
 
 func (j *job) commitsToDevice() bool {

@@ -57,7 +57,7 @@ func (o *options) useHosts(h *experiment.Hosts, r *rawFlags) error {
 		return fmt.Errorf("give either %s or --local-nodes", flag)
 	case o.metricsAddr != "" || o.Metrics != nil:
 		return fmt.Errorf("--metrics is not supported with %s", flag)
-	case r.target != "" && r.keepCluster:
+	case r.target != "" && r.leaveRunning:
 		return fmt.Errorf("--keep keeps the nodes of %s, but with --target none are started", flag)
 	case r.target != "":
 		return o.UseHosts(h, 0, "")
@@ -68,7 +68,7 @@ func (o *options) useHosts(h *experiment.Hosts, r *rawFlags) error {
 	case o.Nodes == 0:
 		o.Nodes = len(h.Inventory.Nodes)
 	}
-	h.Keep = r.keepCluster
+	h.Keep = r.leaveRunning
 	o.LinkSpeed = int64(r.linkSpeed)
 	return errors.Join(r.login.RejectIfSet(), o.UseHosts(h, o.Nodes, r.device))
 }

@@ -122,7 +122,7 @@ func (cf cellFlags) spec(c study.CellSpec) (*experiment.Spec, *study.KneeSpec, e
 	if f.NArg() > 0 {
 		return nil, nil, fmt.Errorf("%q after -- is not a flag", f.Arg(0))
 	}
-	if r.keepCluster {
+	if r.leaveRunning {
 		return nil, nil, errors.New("--keep: each cell needs the hosts for its own cluster")
 	}
 	if o.metricsAddr != "" {

@@ -55,7 +55,7 @@ type rawFlags struct {
 	keySpace                                             string
 	hosts                                                string
 	kubernetes                                           host.KubernetesFlags
-	keepCluster                                          bool
+	leaveRunning                                         bool
 	replay                                               string
 	speed                                                float64
 	siteLatency                                          string
@@ -102,7 +102,7 @@ func addCommonFlags(f *pflag.FlagSet, o *options, r *rawFlags) {
 	command.ChoiceVar(f, &o.Store, "store", testbed.Stores[0], "the database that --local-nodes or --hosts run", testbed.Stores...)
 	f.StringVar(&r.hosts, "hosts", "", "`FILE` that lists machines to reach over SSH: run the generators there and, without --target, the nodes")
 	r.kubernetes.Add(f)
-	f.BoolVar(&r.keepCluster, "keep", false, "leave the nodes of --hosts or --kubernetes running, and print the command that removes them")
+	f.BoolVar(&r.leaveRunning, "keep", false, "leave the nodes of --hosts or --kubernetes running, and print the command that removes them")
 	command.ChoiceVar(f, &o.Arrivals, "arrivals", drive.ArrivePoisson,
 		"arrival process of an open loop", drive.ArrivePoisson, drive.ArriveConstant)
 	command.Var(f, &o.Deadline, "deadline", "2s", "timeout of each operation", durationParser(time.Millisecond))
@@ -295,7 +295,7 @@ func (o *options) parseTarget(r *rawFlags) error {
 		}
 	}
 	switch {
-	case r.keepCluster:
+	case r.leaveRunning:
 		return errors.New("--keep needs --hosts or --kubernetes")
 	case (r.target == "") == (o.Nodes == 0):
 		return fmt.Errorf("give either --target quic://HOST:PORT,… or --local-nodes N")

@@ -96,7 +96,7 @@ func (s Spec) LoadProfile(size int64) (p *profile.Profile, memory int64, err err
 }
 
 // OpenPath opens a device by its path in a node's configuration. It opens an emulated device if path begins with
-// Prefix, and otherwise calls disk.Open. size is used as disk.Options.Size. An emulated device has the same service
+// PathPrefix, and otherwise calls disk.Open. size is used as disk.Options.Size. An emulated device has the same service
 // times each time it is opened.
 func OpenPath(path string, size int64) (disk.Device, error) {
 	if !strings.HasPrefix(path, PathPrefix) {

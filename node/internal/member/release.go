@@ -55,7 +55,8 @@ func (n *Node) finishTombstoneRelease() {
 	}
 }
 
-// awaitsStoredView reports whether a crash could still take a member's replicas of an AP namespace back to an earlier view.
+// awaitsStoredView reports whether an AP namespace has a member that may not have stored the current view yet, and
+// so could restart in an earlier one after a crash.
 func (s *Namespace) awaitsStoredView() (awaits bool) {
 	s.WithReplicaStates(func(*partition.Report) { awaits = s.votes == nil && !s.migration.core.IsEstablished() })
 	return awaits

@@ -73,13 +73,13 @@ func (x *Shipper) sendBatch(now cluster.Instant, b *xdr.Batch) {
 			x.reportUnsent(now, b.Items[i:i+1], s.outcome)
 			continue
 		}
-		if size > 0 && size+len(s.Body)+wire.ShipmentSize > xdr.MaxFrameBytes { // the record starts the next frame
+		if size > 0 && size+len(s.Body)+wire.MaxShipmentOverhead > xdr.MaxFrameBytes { // the record starts the next frame
 			x.mu.Lock()
 			x.core.Requeue(b.Items[i:])
 			x.mu.Unlock()
 			break
 		}
-		size += len(s.Body) + wire.ShipmentSize
+		size += len(s.Body) + wire.MaxShipmentOverhead
 		m.Records = append(m.Records, s.Shipment)
 		sent = append(sent, b.Items[i])
 	}

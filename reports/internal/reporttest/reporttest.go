@@ -64,7 +64,7 @@ func TableLines(t *page.Table) []string {
 	return lines
 }
 
-// NamedTableLines returns the lines of Table for the table of d with the given name.
+// NamedTableLines returns the lines of TableLines for the table of d with the given name.
 func NamedTableLines(t testing.TB, d *page.Document, name string) []string {
 	t.Helper()
 	table, err := d.Table(name)

@@ -33,7 +33,7 @@ func (x *Successors) Outdates(k lineage.Replica, members []cluster.Member) bool 
 	return x.MasterStayed || slices.ContainsFunc(x.Nodes, func(id cluster.NodeID) bool { return !hasNode(members, id) })
 }
 
-// EncodeSuccessors encodes the successors of each partition: its number u16, Counter uvarint,
+// EncodeSuccessors encodes the successors of each partition: its number u16, ViewCounter uvarint,
 // MasterStayed u8, and the count and IDs of the nodes as uvarints.
 func EncodeSuccessors(all map[int]Successors) (b []byte) {
 	for _, pid := range slices.Sorted(maps.Keys(all)) {

@@ -315,7 +315,8 @@ func (c *Core) hasStuckMember(now cluster.Instant) bool {
 	if !c.Frozen() || c.round != nil {
 		return false
 	}
-	ours := c.acceptedBallot.Proposer == c.self.Node && c.acceptedBallot.Inc == c.self.Inc // this node has aborted its own round
+	// No round is running, so this node has aborted the accepted ballot if it was the proposer.
+	ours := c.acceptedBallot.Proposer == c.self.Node && c.acceptedBallot.Inc == c.self.Inc
 	return ours || now.Sub(c.frozenAt) >= staleMemberTimeout
 }
 
