@@ -128,3 +128,16 @@ func TestEveryCommandHasAnExampleThatParses(t *testing.T) {
 		}
 	}
 }
+
+func TestCompletionOffersEachCommandOnce(t *testing.T) {
+	for _, program := range []string{"node", "loadgen", "planner", "reports"} {
+		seen := map[string]bool{}
+		for line := range strings.Lines(helpText(t, program, "__complete", "")) {
+			word, _, _ := strings.Cut(line, "\t")
+			if seen[word] {
+				t.Errorf("%s offers %q twice", program, word)
+			}
+			seen[word] = true
+		}
+	}
+}

@@ -52,6 +52,8 @@ type Subcommand struct {
 	// OutputFormats lists the extensions that --out selects among, separated by spaces. Any other name gets the
 	// first format. It is empty if --out names a folder. See also TextOrJSON.
 	OutputFormats string
+	// WritesStdout is set if the verb writes to standard output for --out -. TextOrJSON implies that.
+	WritesStdout bool
 	// SavesOnInterrupt is set if the verb keeps its results when its context ends. A terminating signal then cancels the context
 	// instead of ending the process, and SIGPIPE is ignored. Only another signal after saveGracePeriod forces an
 	// exit.

@@ -89,6 +89,9 @@ func (p *Program) completeCommands(o *completions) {
 		for _, v := range s.members {
 			first, second, _ := strings.Cut(v.Name, " ")
 			if second != "" {
+				if slices.ContainsFunc(p.Subcommands, func(c Subcommand) bool { return c.Name == first }) {
+					continue // that command describes the word
+				}
 				v.About = joinWithOr(p.groupMembers(first))
 			}
 			o.add(first, v.About)

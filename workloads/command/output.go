@@ -70,14 +70,18 @@ func saveOutput(ctx context.Context, c *Invocation, run RunFunc, name string) er
 var documentExtensions = strings.Fields(".json .yaml .yml .toml .xml .html .htm .md .txt .csv .tsv .pdf .png .jpg .svg .doc .docx .xls .xlsx")
 
 // checkExtension returns a warning if the extension of --out implies a format that v cannot write. That alone is not an
-// error, because scripts may use any name. It returns an error if the file is a document that the command line also
-// names as an input, unless it has the format that v writes by default.
+// error, because scripts may use any name. It returns an error if the name looks like a flag, or if the file is a
+// document that the command line also names as an input, unless it has the format that v writes by default.
 func (v *Subcommand) checkExtension(c *Invocation) (warning string, err error) {
 	name, _ := c.Flags.GetString("out") // empty if v has no such flag
 	ext, formats := strings.ToLower(filepath.Ext(name)), strings.Fields(v.OutputFormats)
 	supported := slices.Contains(formats, ext)
 	_, missing := os.Stat(name)
 	switch {
+	case name == "-" && !v.WritesStdout && v.OutputFormats != TextOrJSON:
+		return "", Usagef("-o -: %s cannot write to standard output", v.Name)
+	case name != "-" && strings.HasPrefix(name, "-"):
+		return "", Usagef("-o %s: want a name, not a flag; if that is the name, write ./%[1]s", name)
 	case !slices.Contains(documentExtensions, ext):
 		return "", nil
 	case c.Flags.Changed("plot"): // the verb exports one plot, and checks the extension itself

@@ -63,6 +63,8 @@ func TestOutSavesTheOutputAndNeverAnInput(t *testing.T) {
 	f("show d -o d/b.json", ExitOK, "d/b.json", "{}\n")
 	f("show d -o d/a.json", ExitUsage, "overwrite the input", "old")
 	f("own d -o d/a.json", ExitOK, "text", "old")
+	f("update x -o -", ExitUsage, "-o -: update cannot write to standard output", "")
+	f("show x -o --json", ExitUsage, "-o --json: want a name", "")
 	f("update d/a.json -o d/a.json", ExitOK, "text", "old")
 	f("update x --model d/a.json -o d/a.json", ExitOK, "text", "old")
 	for _, name := range []string{"show", "own"} {

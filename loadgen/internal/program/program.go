@@ -87,10 +87,10 @@ headroom-loadgen knee ycsb-b --slo p99=2ms --local-nodes 4   # the highest rate 
 				Example: "headroom-loadgen workloads ycsb-b > mine.yaml", Setup: workloadsCommand},
 			{Name: "capture", Args: "SERVER", About: "record the traffic of Redis or Valkey as a trace for --replay", LongHelp: captureHelp,
 				Example:   "headroom-loadgen capture redis://10.0.0.1:6379 --duration 30s -o cache.csv.zst",
-				MainFlags: "out duration target-user target-password-file target-tls", SavesOnInterrupt: true, OutputFormats: ".csv", Setup: captureCommand},
+				MainFlags: "out duration target-user target-password-file target-tls", SavesOnInterrupt: true, OutputFormats: ".csv", WritesStdout: true, Setup: captureCommand},
 			{Name: "convert", Args: "FILE [WORD…]", LongHelp: convertHelp,
 				About:   "convert a YCSB or asbench file, a memtier or valkey-benchmark command line, or a trace, to a workload",
-				Example: "headroom-loadgen convert workloada.properties -o mine.yaml", OutputFormats: ".yaml .yml", Setup: convertCommand},
+				Example: "headroom-loadgen convert workloada.properties -o mine.yaml", OutputFormats: ".yaml .yml", WritesStdout: true, Setup: convertCommand},
 			{Name: "device", Args: "[DEVICE…]", About: "test storage devices, or import results of fio or ACT", LongHelp: deviceHelp,
 				MainFlags: "rate duration size profile overwrite out",
 				Example: `headroom-loadgen device /data/trial --size 8GiB

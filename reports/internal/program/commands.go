@@ -110,17 +110,18 @@ headroom-reports compare runs/before runs/after  # compare two runs`,
 func plotCommand(format string) command.Subcommand {
 	return command.Subcommand{Name: format, Args: "RUN [PLOT…]", About: "export plots as " + strings.ToUpper(format),
 		LongHelp: "-o names a directory, a file for one plot, or a .pdf file with a page for each plot. The default is the directory plots, next to the input.",
-		Example:  "headroom-reports " + format + " runs/a -o plots", OutputFormats: "." + format + " .png .svg .pdf",
+		Example:  "headroom-reports " + format + " runs/a -o plots", OutputFormats: "." + format + strings.Replace(" .png .svg .pdf", " ."+format, "", 1),
 		Setup: makeWithFlags(func(w []string, o options, out io.Writer) error {
 			return exportPlots(w[0], w[1:], plotOptions{format: format, output: o.output, narrow: o.narrow, dark: o.dark}, out)
 		}, "out", "narrow", "dark")}
 }
 
 func tableCommand(format, about string) command.Subcommand {
-	return command.Subcommand{Name: format, Args: "RUN [TABLE…]", About: about, Example: "headroom-reports " + format + " runs/a", OutputFormats: "." + format,
+	return command.Subcommand{Name: format, Args: "RUN [TABLE…]", About: about, Example: "headroom-reports " + format + " runs/a",
+		OutputFormats: "." + format, WritesStdout: true,
 		Setup: makeWithFlags(func(w []string, o options, out io.Writer) error {
 			export := func(to io.Writer) error { return exportTables(w[0], w[1:], format, to) }
-			if o.output == "" {
+			if o.output == "" || o.output == "-" {
 				return export(out)
 			}
 			if format == "csv" && len(w) == 1 {
