@@ -2,9 +2,12 @@ package transport
 
 import (
 	"errors"
+	"maps"
+	"math"
 	"math/rand/v2"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -14,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"headroom/node/internal/fdlimit"
 	"headroom/node/internal/inflight"
 	"headroom/node/wire"
 )
@@ -99,6 +103,21 @@ func TestAClientIsInALoopOnlyWhileItsRequestsAreLight(t *testing.T) {
 			}
 			return isInLoop(node) && !node.idle.isIdle.Load()
 		})
+	}
+}
+
+func TestClientsAreSpreadEvenlyOverOneLoopForEachCore(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
+	r := newLoopRig(t, echo(), nil)
+	clients := map[*eventLoop]int{}
+	for range 6 {
+		_, node := r.join(handler{})
+		node.sock.desc.mu.Lock()
+		clients[node.sock.desc.loop]++
+		node.sock.desc.mu.Unlock()
+	}
+	if got := slices.Collect(maps.Values(clients)); !slices.Equal(got, []int{3, 3}) {
+		t.Errorf("clients per loop = %v, want [3 3]", got)
 	}
 }
 
@@ -272,4 +291,33 @@ func TestFramesKeepTheirOrderWhileConnectionsJoinAndLeaveLoops(t *testing.T) {
 		defer r.node.loops.mu.Unlock()
 		return closed.Load() == clients && len(r.node.loops.list) == 0 && countOpenFiles(t) <= files
 	})
+}
+
+func TestAClientStaysOnAGoroutineWhileDescriptorsAreShort(t *testing.T) {
+	var checks atomic.Int64
+	dir, opened, hd := devDir(t, 1), make(chan *Conn, 1), echo()
+	hd.opened = func(c *Conn) { opened <- c }
+	cfg := nodeConfig(t, dir, 1, loopHandler{hd})
+	cfg.FDGuard = &fdlimit.Guard{Ceiling: func() uint64 {
+		if checks.Add(1) == 1 { // admit the connection itself
+			return math.MaxUint64
+		}
+		return 0
+	}}
+	k := newCaller()
+	client, err := newDialer(t, dir, TCP).Dial(testContext(t), listen(t, cfg).Addr().String(), k.handler())
+	if err != nil {
+		t.Fatal(err)
+	}
+	node, before := receive(t, opened, "connection"), countOpenFiles(t)
+	const attempts = 10
+	eventually(t, "attempts to join a loop", func() bool {
+		node.idle.isIdle.Store(false)
+		node.checkIdle()
+		return checks.Load() > attempts
+	})
+	mustEcho(t, k, client, "light")
+	if grown := countOpenFiles(t) - before; isInLoop(node) || grown >= attempts/2 {
+		t.Errorf("in a loop: %v; %d more open files after %d attempts to join", isInLoop(node), grown, attempts)
+	}
 }
