@@ -110,7 +110,7 @@ func (t *Trace) Length() time.Duration { return t.length }
 // Rate returns the mean request rate.
 func (t *Trace) Rate() units.Rate { return units.Rate(float64(t.Info.Requests) / t.length.Seconds()) }
 
-// PreloadRequest returns the put that loads key, which must be below Info.Preloaded. The put's TTL is the key's
+// PreloadRequest returns the put that loads key, which must be below Info.PreloadedKeys. The put's TTL is the key's
 // expiry time, measured from the start of the trace.
 func (t *Trace) PreloadRequest(key uint64) (r Request, err error) {
 	var ends [16]byte // end offsets of the previous request and of this one

@@ -111,7 +111,7 @@ func newFullestProcess(s store.Store, r *requirements.Requirements) *fullestProc
 // setData chooses the basis of the budget, and sets the data bytes that follow from today's measurements. growth is the
 // factor by which the namespaces grow until the planning horizon.
 func (p *fullestProcess) setData(r *requirements.Requirements, growth float64) {
-	// Clear Today.Memory, so that only the eviction policy decides what can be evicted. A data limit that exceeds the
+	// Clear CurrentCluster.Memory, so that only the eviction policy decides what can be evicted. A data limit that exceeds the
 	// machine's memory does not prevent eviction here, because the budget lowers that limit.
 	now := *r
 	now.CurrentCluster.Memory = 0
