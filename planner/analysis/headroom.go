@@ -40,7 +40,7 @@ func currentHeadroom(pl *plan.Planner, r *requirements.Requirements, memory *pla
 	}
 	h := &planfile.Headroom{
 		Store:   t.Store,
-		Cluster: fmt.Sprintf("%s on %s", title, explain.FormatNodeCount(t.Servers)),
+		Cluster: fmt.Sprintf("%s on %s", title, explain.FormatServers(t.Servers)),
 		Failure: display.Plural(max(r.Redundancy.FailNodes, 1), "node"),
 	}
 	if t.Shards > 1 {

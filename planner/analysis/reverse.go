@@ -71,7 +71,7 @@ func checkNodeCount(pl *plan.Planner, l plan.Layout) error {
 	if l.Racks > 1 {
 		racks = fmt.Sprintf(", a multiple of the %d zones", l.Racks)
 	}
-	return fmt.Errorf("%s: want %d to %d%s (%s)", explain.FormatNodeCount(l.Nodes), first, plan.MaxNodes, racks, explain.WhyMinNodes(rule, l))
+	return fmt.Errorf("%s: want %d to %d%s (%s)", explain.FormatServers(l.Nodes), first, plan.MaxNodes, racks, explain.WhyMinNodes(rule, l))
 }
 
 // survivingLayouts returns the layouts that survive the required failures. If copies or racks is zero, its value comes

@@ -230,7 +230,7 @@ func whyNotFewerText(p *planfile.Plan) string {
 		return ""
 	}
 	when := describeStateBriefly(f.State)
-	servers, resource := FormatNodeCount(f.Nodes), planfile.ResourceName(f.Resource)
+	servers, resource := FormatServers(f.Nodes), planfile.ResourceName(f.Resource)
 	if p.Options[0].Servers > p.Options[0].Nodes {
 		servers += " per site"
 	}

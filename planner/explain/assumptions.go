@@ -249,7 +249,7 @@ func PricedAssumption(pl *plan.Planner, t *catalog.MachineType, a planfile.Assum
 		"limits.memory-reserve": display.Bytes(l.MemoryReserve.P50) + " of memory is reserved for the operating system",
 		"probability": "the plan must meet the requirements with a probability of " +
 			display.Probability(pl.Req.Probability) + " instead of 50%",
-		"redundancy.fail-nodes": "all targets must be met after the loss of " + FormatNodeCount(pl.Req.Redundancy.FailNodes),
+		"redundancy.fail-nodes": "all targets must be met after the loss of " + FormatServers(pl.Req.Redundancy.FailNodes),
 		"limits.device": "devices stay below the fill level of " +
 			display.Percent(model.MaxFill(model.MaxLowWaterMark)) + " that defragmentation can sustain",
 		"limits.memory":           "memory use is limited to " + display.Percent(l.Memory.P50),
@@ -268,7 +268,7 @@ func PricedAssumption(pl *plan.Planner, t *catalog.MachineType, a planfile.Assum
 		"catalog.device_bandwidth": t.Name + ": the device bandwidth is taken as the IOPS times 4 KiB",
 	}[a.Input], a.Input)
 	if a.NodesSaved > 0 {
-		text += ": this assumption costs " + FormatNodeCount(a.NodesSaved)
+		text += ": this assumption costs " + FormatServers(a.NodesSaved)
 		if pl.Req.Redundancy.Sites > 1 {
 			text += " per site"
 		}

@@ -126,7 +126,7 @@ func BillItems(pl *plan.Planner, c *plan.Choice) []planfile.BillItem {
 	}
 	if l := pl.Req.License; b.Licenses > 0 {
 		list = append(list, billItem("licenses", "Licenses", b.Licenses,
-			fmt.Sprintf("%s at $%g, and %.3g TB at $%g", FormatNodeCount(n), l.PerNode, pl.MedianDemand.BodyBytes/1e12, l.PerTB)))
+			fmt.Sprintf("%s at $%g, and %.3g TB at $%g", FormatServers(n), l.PerNode, pl.MedianDemand.BodyBytes/1e12, l.PerTB)))
 	}
 	k := pl.MedianMachine(t)
 	moved, own := pl.MedianDemand.BilledTraffic(&pl.MedianDemand.StatedLoad, c.Layout, &k), &pl.Req.Traffic

@@ -66,7 +66,7 @@ func ShardCount(a *planfile.Recommendation) string {
 
 // FormatTolerance names the simultaneous failures that a cluster tolerates.
 func FormatTolerance(t planfile.FailureTolerance) string {
-	switch zones, servers := formatZones(t.FailRacks), FormatNodeCount(t.FailNodes); {
+	switch zones, servers := formatZones(t.FailRacks), FormatServers(t.FailNodes); {
 	case t.FailRacks > 0 && t.FailNodes > 1:
 		return zones + " or " + servers
 	case t.FailRacks > 0:

@@ -50,7 +50,7 @@ func describeCheapest(pl *plan.Planner, p *planfile.Plan, c *plan.Choice) string
 	} else if o.Provider != c.MachineType.Provider && pl.Req.Price != catalog.OnDemand {
 		why = "the cloud that is cheapest on demand"
 	} else if n := o.Nodes - c.Layout.Nodes; n > 0 {
-		why = FormatNodeCount(n) + " fewer"
+		why = FormatServers(n) + " fewer"
 	} else if c.MachineType.MachineName() == pl.Model.Host.Type {
 		why = "the server type that was measured"
 	}

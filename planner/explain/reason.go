@@ -42,7 +42,7 @@ func WhyInfeasible(pl *plan.Planner, c *plan.Choice) string {
 			cause = fmt.Sprintf("%s, mostly because of %s%s",
 				lowProbabilityText(c.Probability, pl.Req.Probability), r.Resource.Name(), describeState(pl, r.State, r.Resource))
 		}
-		return fmt.Sprintf("%s; with %s, %s", none, FormatNodeCount(c.Layout.Nodes), cause)
+		return fmt.Sprintf("%s; with %s, %s", none, FormatServers(c.Layout.Nodes), cause)
 	}
 	return RejectionText(pl, c.MachineType, c.Layout, c.Reason)
 }
@@ -59,7 +59,7 @@ func RejectionText(pl *plan.Planner, t *catalog.MachineType, l plan.Layout, r pl
 			pl.Store.ID().Title(), formatZones(l.FailRacks), 2*l.FailRacks+1)
 	case planfile.RuleNodeReplicas:
 		return fmt.Sprintf("with replication factor %d, the simultaneous loss of %s loses data; at least %d replicas are needed",
-			l.Copies, FormatNodeCount(l.FailNodes), l.FailNodes+1)
+			l.Copies, FormatServers(l.FailNodes), l.FailNodes+1)
 	case planfile.RuleNoReplicas:
 		return fmt.Sprintf("%s has no replicas, so the replication factor must be 1", pl.Store.ID().Title())
 	case planfile.RuleRacks:
@@ -133,15 +133,15 @@ func WhyMinNodes(rule planfile.Rule, l plan.Layout) string {
 	case planfile.RuleOneNode:
 		return "there is one replica, and no failure must be tolerated"
 	case planfile.RuleReplicaNodes:
-		return fmt.Sprintf("%d replicas each need a server after the loss of %s", l.Copies, FormatNodeCount(l.FailNodes))
+		return fmt.Sprintf("%d replicas each need a server after the loss of %s", l.Copies, FormatServers(l.FailNodes))
 	case planfile.RuleSurvivor:
-		return "a server must remain after the loss of " + FormatNodeCount(l.FailNodes)
+		return "a server must remain after the loss of " + FormatServers(l.FailNodes)
 	case planfile.RuleShardNodes:
 		return fmt.Sprintf("a primary and %s need a server each", display.Plural(l.Copies-1, "replica"))
 	case planfile.RulePrimaryQuorum:
-		return "failover needs a majority of the primaries after the loss of " + FormatNodeCount(l.FailNodes)
+		return "failover needs a majority of the primaries after the loss of " + FormatServers(l.FailNodes)
 	case planfile.RuleStrongQuorum:
-		return "strong consistency needs a majority after the loss of " + FormatNodeCount(l.FailNodes)
+		return "strong consistency needs a majority after the loss of " + FormatServers(l.FailNodes)
 	case planfile.RuleEqualRacks:
 		return fmt.Sprintf("the %d zones must have the same number of servers", l.Racks)
 	}
@@ -152,12 +152,12 @@ func WhyMinNodes(rule planfile.Rule, l plan.Layout) string {
 func WhyNotFewer(pl *plan.Planner, c *plan.Choice) string {
 	switch f := &c.NextSmaller; {
 	case f.LacksRedundancy():
-		return fmt.Sprintf("the minimum is %s, because %s", FormatNodeCount(f.MinNodes), WhyMinNodes(f.Rule, c.Layout))
+		return fmt.Sprintf("the minimum is %s, because %s", FormatServers(f.MinNodes), WhyMinNodes(f.Rule, c.Layout))
 	case f.Rule == planfile.RuleOverLimit:
-		return fmt.Sprintf("with %s, %s", FormatNodeCount(f.Nodes), utilizationText(pl, f.State, f.Resource, f.Utilization))
+		return fmt.Sprintf("with %s, %s", FormatServers(f.Nodes), utilizationText(pl, f.State, f.Resource, f.Utilization))
 	default:
 		return fmt.Sprintf("with %s, %s. In most failing cases, %s exceeds its limit%s, typically by %s",
-			FormatNodeCount(f.Nodes), lowProbabilityText(f.Probability, pl.Req.Probability), f.Resource.Name(),
+			FormatServers(f.Nodes), lowProbabilityText(f.Probability, pl.Req.Probability), f.Resource.Name(),
 			describeState(pl, f.State, f.Resource), display.Percent(f.Utilization-1))
 	}
 }
@@ -208,7 +208,7 @@ func describeState(pl *plan.Planner, state planfile.State, resource planfile.Res
 		return ""
 	}
 	d, rebuild := &pl.Req.Redundancy, pl.Store.Topology().Phrases().Rebuild
-	lost := " after the loss of " + FormatNodeCount(d.FailNodes)
+	lost := " after the loss of " + FormatServers(d.FailNodes)
 	switch state {
 	case planfile.NodesLost:
 		return lost

@@ -142,9 +142,9 @@ func sensitivitySentences(p *planfile.Plan) []string {
 	switch {
 	case len(more) == 0:
 	case p.ShadowPrices[0].NeededJointly:
-		list = append(list, fmt.Sprintf("%s, together, would save %s", strings.Join(more, " and "), FormatNodeCount(p.ShadowPrices[0].NodesSaved)))
+		list = append(list, fmt.Sprintf("%s, together, would save %s", strings.Join(more, " and "), FormatServers(p.ShadowPrices[0].NodesSaved)))
 	default:
-		list = append(list, fmt.Sprintf("%s would save %s", strings.Join(more, ", or "), FormatNodeCount(p.ShadowPrices[0].NodesSaved)))
+		list = append(list, fmt.Sprintf("%s would save %s", strings.Join(more, ", or "), FormatServers(p.ShadowPrices[0].NodesSaved)))
 	}
 	if len(p.Sensitivities) > 0 {
 		t := p.Sensitivities[0]
@@ -162,7 +162,7 @@ func writeFailureTolerance(pl *plan.Planner, s *summaryBuilder, c *plan.Choice) 
 	words, red := pl.Store.Topology().Phrases(), &pl.Req.Redundancy
 	var lost []string
 	if red.FailNodes > 0 {
-		lost = append(lost, FormatNodeCount(red.FailNodes))
+		lost = append(lost, FormatServers(red.FailNodes))
 	}
 	if red.FailRacks > 0 {
 		lost = append(lost, formatZones(red.FailRacks))
@@ -243,11 +243,11 @@ func formatNodesOrNone(n int) string {
 	if n == 0 {
 		return "no feasible cluster"
 	}
-	return FormatNodeCount(n)
+	return FormatServers(n)
 }
 
-// FormatNodeCount formats a number of servers.
-func FormatNodeCount(n int) string { return display.Plural(n, "server") }
+// FormatServers formats a number of servers.
+func FormatServers(n int) string { return display.Plural(n, "server") }
 
 func formatZones(n int) string { return display.Plural(n, "zone") }
 

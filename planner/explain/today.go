@@ -79,7 +79,7 @@ func FullCacheText(h *planfile.Headroom) string {
 
 // CompareWithCurrent compares the recommendation with today's servers. bill is their total monthly cost, or nil if unknown.
 func CompareWithCurrent(x *planfile.CurrentComparison, bill *float64) string {
-	today := FormatNodeCount(x.Servers)
+	today := FormatServers(x.Servers)
 	price := "at an unknown price"
 	servers := "the same number of servers"
 	if x.Type != "" {
@@ -92,7 +92,7 @@ func CompareWithCurrent(x *planfile.CurrentComparison, bill *float64) string {
 		return fmt.Sprintf("Today: %s, %s. Keep it.", today, price)
 	}
 	if n := x.NodesSaved; n > 0 {
-		servers = FormatNodeCount(n) + " fewer"
+		servers = FormatServers(n) + " fewer"
 	} else if n < 0 {
 		servers = display.Plural(-n, "more server")
 	}

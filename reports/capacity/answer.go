@@ -28,7 +28,7 @@ func recommendationTable(options []planfile.PlanOption) *page.Table {
 		o := &options[i]
 		servers := page.Cell{Text: fmt.Sprintf("%d x %s", o.Servers, o.Type)}
 		if o.Type == planfile.UnnamedType {
-			servers.Text = formatServers(o.Servers)
+			servers.Text = explain.FormatServers(o.Servers)
 		}
 		bill := dollarCell(o.USDPerMonth)
 		var machines, traffic page.Cell

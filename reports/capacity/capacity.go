@@ -127,7 +127,7 @@ func regretNote(p *ReportInput) page.Block {
 	if p.LeastRegretNodes == nil {
 		return nil
 	}
-	text := fmt.Sprintf("The expected cost of over- or undersizing (the regret) is lowest with %s.", formatServers(*p.LeastRegretNodes))
+	text := fmt.Sprintf("The expected cost of over- or undersizing (the regret) is lowest with %s.", explain.FormatServers(*p.LeastRegretNodes))
 	if dip := explain.ProbabilityDropNote(p.Plan); dip != "" {
 		text += " " + dip + "."
 	}
@@ -279,9 +279,9 @@ func whyNotFewerText(b *planfile.Candidate) string {
 		return "Why not fewer: " + f.Text + "."
 	case f.Utilisation != nil:
 		return fmt.Sprintf("With %s, %s would be at %s of its limit (%s).",
-			formatServers(f.Nodes), planfile.ResourceName(f.Resource), display.Percent(*f.Utilisation), planfile.StateName(f.State))
+			explain.FormatServers(f.Nodes), planfile.ResourceName(f.Resource), display.Percent(*f.Utilisation), planfile.StateName(f.State))
 	default:
-		return fmt.Sprintf("A cluster of %s cannot provide the required redundancy.", formatServers(f.Nodes))
+		return fmt.Sprintf("A cluster of %s cannot provide the required redundancy.", explain.FormatServers(f.Nodes))
 	}
 }
 

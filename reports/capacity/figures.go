@@ -136,7 +136,7 @@ func probabilityChart(p *ReportInput) *page.Figure {
 		}
 	}
 	panel.Alt = fmt.Sprintf("With %s, the probability is %s. It comes from Monte Carlo samples of the uncertain inputs.",
-		formatServers(b.Nodes), display.Probability(b.PFeasible))
+		explain.FormatServers(b.Nodes), display.Probability(b.PFeasible))
 	if _, inputs := explain.ConfidenceText(p.Plan, b.PFeasible); inputs != "" {
 		panel.Alt += " It holds only for " + inputs + "."
 	}

@@ -13,8 +13,6 @@ import (
 	"headroom/workloads/display"
 )
 
-var formatServers = explain.FormatNodeCount
-
 func formatCluster(nodes int, machine string) string { return fmt.Sprintf("%d × %s", nodes, machine) }
 
 func formatDuration(sec *float64) string { return display.Optional(sec, display.Seconds, page.Missing) }

@@ -66,7 +66,7 @@ func optionChart(name, caption string, list []option, width float64) *page.Figur
 		r.Unit, r.X = "cost per month", chart.UnitDollars
 	}
 	for _, o := range list {
-		row, ink := chart.Row{Label: o.label, Text: formatServers(o.nodes)}, chart.HeatMapColors[2]
+		row, ink := chart.Row{Label: o.label, Text: explain.FormatServers(o.nodes)}, chart.HeatMapColors[2]
 		if mixed {
 			row.Label = joinNonEmpty(": ", o.provider, o.label)
 		}

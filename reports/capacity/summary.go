@@ -136,7 +136,7 @@ func savingValue(p *ReportInput) (v page.KeyNumber, ok bool) {
 		v.Note = "today's whole bill is " + formatDollars(today.USDPerMonth)
 	case bill == nil || bill.USDPerMonth == bill.Machines:
 		saved = *hourlyToMonthly(x.SavedUSDPerHour)
-		v.Note = fmt.Sprintf("on servers; today's %s cost %s", formatServers(x.Servers), formatDollars(hourlyToMonthly(x.USDPerHour)))
+		v.Note = fmt.Sprintf("on servers; today's %s cost %s", explain.FormatServers(x.Servers), formatDollars(hourlyToMonthly(x.USDPerHour)))
 	default:
 		return v, false
 	}

@@ -229,7 +229,7 @@ func zoneToleranceValue(p *ReportInput, n *requirementsView) (v page.KeyNumber, 
 		return v, false
 	}
 	own := planfile.NewRecommendation(b, n.sites())
-	v = page.KeyNumber{Label: "To survive a zone", Text: formatServers(a.Servers), Note: "in " + display.Plural(a.Racks, "zone")}
+	v = page.KeyNumber{Label: "To survive a zone", Text: explain.FormatServers(a.Servers), Note: "in " + display.Plural(a.Racks, "zone")}
 	if a.USDPerMonth != nil {
 		v.Text, v.Note = formatDollars(a.USDPerMonth), joinNonEmpty(", ", "per month for "+v.Text+" "+v.Note, explain.CostChange(&own, &a))
 		v.Note = joinNonEmpty("; ", v.Note, machineCostText(&a))
