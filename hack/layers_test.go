@@ -101,14 +101,16 @@ var layers = map[string][]string{
 		"node/wire",
 	},
 	// the gateways for Redis and Aerospike clients
-	"node/gateway/listener": {"node/internal/fdlimit", "node/internal/inflight", "node/internal/tlsrecord", "node/wire"},
+	"node/gateway/logins":   {},
+	"node/gateway/listener": {"node/gateway/logins", "node/internal/fdlimit", "node/internal/inflight", "node/internal/tlsrecord", "node/wire"},
 	"node/gateway/redisgw": {
-		"node/cluster", "node/gateway", "node/gateway/listener", "node/internal/inflight", "node/record", "node/redis...", "node/wire",
+		"node/cluster", "node/gateway", "node/gateway/listener", "node/gateway/logins", "node/internal/inflight", "node/record",
+		"node/redis...", "node/wire",
 	},
 	"node/gateway/message": {},
 	"node/gateway": {
 		"node/cluster", "node/gateway/message", "node/internal/fdlimit", "node/internal/inflight",
-		"node/gateway/listener", "node/record", "node/wire",
+		"node/gateway/listener", "node/gateway/logins", "node/record", "node/wire",
 	},
 	// the whole node, without I/O
 	"node/internal/xdrlink": {

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"headroom/node/gateway/listener"
+	"headroom/node/gateway/logins"
 	"headroom/node/internal/fdlimit"
 	"headroom/node/internal/inflight"
 )
@@ -26,8 +27,8 @@ import (
 type Config struct {
 	Listen string // HOST:PORT
 	Node   Node
-	TLS    *tls.Config       // nil disables TLS
-	Users  map[string]string // maps user names to passwords; if empty, no login is required
+	TLS    *tls.Config   // nil disables TLS
+	Logins *logins.Table // nil requires no login
 	Log    *slog.Logger
 	// MaxConns limits the open connections; further ones are closed. Zero means 15,000.
 	MaxConns int
@@ -61,21 +62,19 @@ type Gateway struct {
 	generation   int        // increases with each change of lastReplicas
 	lastReplicas string     // the last value of snapshot.replicas while the node was a member
 
-	auth    authenticator
 	latency latencies
 }
 
 // Start starts a Gateway and returns once it is listening. cfg.Node must be ready for calls.
 func Start(cfg Config) (*Gateway, error) {
 	l, err := listener.Listen(listener.Config{
-		Listen: cfg.Listen, TLS: cfg.TLS, Log: cfg.Log, MaxConns: cfg.MaxConns, FDGuard: cfg.FDGuard, Budget: cfg.Budget,
+		Listen: cfg.Listen, TLS: cfg.TLS, Logins: cfg.Logins, Log: cfg.Log, MaxConns: cfg.MaxConns, FDGuard: cfg.FDGuard, Budget: cfg.Budget,
 	})
 	if err != nil {
 		return nil, err
 	}
 
 	g := &Gateway{Listener: l, cfg: cfg, node: cfg.Node}
-	g.auth.init(cfg.Users)
 	g.Refresh()
 
 	err = l.Serve(listener.Protocol{

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"headroom/node/gateway/listener"
+	"headroom/node/gateway/logins"
 	"headroom/node/gateway/message"
 )
 
@@ -79,6 +80,9 @@ func (g *Gateway) appendInfo(out []byte, c *listener.Conn, name string) []byte {
 	}
 	verb, rest, _ := strings.Cut(name, ":")
 	verb, of, _ := strings.Cut(verb, "/")
+	if strings.HasPrefix(verb, "truncate") && !c.May(logins.Flush) {
+		return fmt.Appendf(out, "ERROR:%d:role violation", message.RoleViolation)
+	}
 	if handle := infoHandlers[verb]; handle != nil {
 		return append(out, handle(g, of, parseArguments(rest))...)
 	}

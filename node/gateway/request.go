@@ -3,6 +3,7 @@ package gateway
 import (
 	"errors"
 
+	"headroom/node/gateway/logins"
 	"headroom/node/gateway/message"
 	"headroom/node/record"
 	"headroom/node/wire"
@@ -37,6 +38,9 @@ func (w *worker) translate(q *message.Request) (a nodeRequest, res message.Resul
 			a.kind = wire.KindGetHeader
 		}
 		return a, checkReadOps(q)
+	}
+	if !w.Conn.May(logins.Write) {
+		return a, message.RoleViolation
 	}
 	if len(q.Set) > record.MaxSet {
 		return a, message.BadParameter

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"headroom/node/gateway/listener"
+	"headroom/node/gateway/logins"
 	"headroom/node/gateway/message"
 	"headroom/node/record"
 	"headroom/node/wire"
@@ -51,7 +52,7 @@ func (w *worker) Reset() (bufferBytes int) {
 }
 
 // isAuthorized reports whether the client may do more than log in.
-func (w *worker) isAuthorized() bool { return len(w.gateway.auth.users) == 0 || w.Conn.User != "" }
+func (w *worker) isAuthorized() bool { return w.Conn.May(logins.Read) }
 
 // HandleInput implements listener.Handler.
 func (w *worker) HandleInput(in []byte) (rest []byte, err error) {
@@ -206,6 +207,10 @@ func (w *worker) appendReply(q *message.Request, r *wire.Reply) {
 	if percent < 1 || percent > 100 || q.Info2&(message.Write|message.Delete) != 0 || r.Status != wire.StatusOK || r.Expiry == 0 {
 		return
 	}
+	if !w.Conn.May(logins.Write) {
+		return
+	}
+
 	touch := wire.Request{
 		Namespace:  uint8(w.gateway.namespaceIndex(q.Namespace)),
 		Digest:     record.Digest(q.Digest),

@@ -50,7 +50,7 @@ type Config struct {
 	// set, ClientProtocolUsers.
 	ClientProtocol      string
 	ClientProtocolTLS   string // "true": TLS with this node's certificate; "false" or empty: no TLS
-	ClientProtocolUsers string // file of NAME:PASSWORD lines; empty: no login is required
+	ClientProtocolUsers string // file of logins, such as NAME:PASSWORD lines; empty: no login is required
 
 	// RedisProtocol is the TCP host:port for Redis clients; empty: none. ClientProtocolTLS and ClientProtocolUsers
 	// apply to it as they do to ClientProtocol.

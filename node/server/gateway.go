@@ -7,15 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
 	"headroom/node/cluster"
 	"headroom/node/gateway"
 	"headroom/node/gateway/listener"
+	"headroom/node/gateway/logins"
 	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
@@ -29,21 +28,18 @@ func (n *Node) startGateway() error {
 	if n.cfg.ClientProtocol == "" {
 		return nil
 	}
-	users, err := n.cfg.clientUsers()
-	if err != nil {
-		return err
-	}
 	cfg := gateway.Config{
 		Budget:    n.inFlightBudget,
 		FDGuard:   n.clientFDGuard(),
 		Listen:    n.cfg.ClientProtocol,
 		Node:      (*gatewayNode)(n),
-		Users:     users,
+		Logins:    n.logins,
 		Log:       n.log,
 		Version:   version.String(),
 		OnLatency: n.recordLatency,
 		TLS:       n.gatewayTLS(),
 	}
+	var err error
 	if n.gateway, err = gateway.Start(cfg); err != nil {
 		return fmt.Errorf("client-protocol: %w; choose another address with --client-protocol", err)
 	}
@@ -130,39 +126,45 @@ func statusOfGateway(l *listener.Listener) *StatusGateway {
 	}
 }
 
-// clientUsers reads the users who may log in, as NAME:PASSWORD lines.
-func (c *Config) clientUsers() (map[string]string, error) {
-	if c.ClientProtocolUsers == "" {
+// readLogins reads the logins file at path. An empty path gives no users.
+func readLogins(path string) (logins.Users, error) {
+	if path == "" {
 		return nil, nil
 	}
-	info, err := os.Stat(c.ClientProtocolUsers)
+
+	users, err := logins.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("client-protocol-users: %w", err)
-	}
-	if info.Mode().Perm()&0o077 != 0 {
-		return nil, fmt.Errorf("client-protocol-users: other users can read %s: chmod 600 it", c.ClientProtocolUsers)
-	}
-	b, err := os.ReadFile(c.ClientProtocolUsers)
-	if err != nil {
-		return nil, fmt.Errorf("client-protocol-users: %w", err)
-	}
-	users := map[string]string{}
-	for i, line := range strings.Split(string(b), "\n") {
-		line = strings.TrimSuffix(line, "\r")
-		if line == "" {
-			continue
-		}
-		name, password, ok := strings.Cut(line, ":")
-		if !ok || name == "" || password == "" || len(password) > 72 {
-			return nil, fmt.Errorf("client-protocol-users: %s:%d: expected NAME:PASSWORD, with a password of at most 72 bytes",
-				c.ClientProtocolUsers, i+1)
-		}
-		users[name] = password
-	}
-	if len(users) == 0 {
-		return nil, fmt.Errorf("client-protocol-users: %s lists no users", c.ClientProtocolUsers)
 	}
 	return users, nil
+}
+
+// loadLogins reads the logins that both gateways share.
+func (n *Node) loadLogins() error {
+	users, err := readLogins(n.cfg.ClientProtocolUsers)
+	if users != nil {
+		n.logins = logins.NewTable(users)
+	}
+	return err
+}
+
+// ReloadLogins replaces the logins of Redis and Aerospike clients with those of the file at path. It closes the
+// connections whose password was removed, and returns their number. After an error, nothing has changed.
+func (n *Node) ReloadLogins(path string) (closed int, err error) {
+	if n.logins == nil || path == "" {
+		return 0, errors.New("client-protocol-users: turning logins on or off requires a restart")
+	}
+	users, err := readLogins(path)
+	if err != nil {
+		return 0, err
+	}
+
+	n.logins.Replace(users)
+	for _, l := range n.gatewayListeners {
+		closed += l.CloseRemovedLogins()
+	}
+	n.log.Info("logins reloaded", "users", len(users), "closed_connections", closed)
+	return closed, nil
 }
 
 // checkGateways validates the settings for Aerospike and Redis clients.
@@ -179,7 +181,7 @@ func (c *Config) checkGateways() error {
 		return errors.New("client-protocol-tls: an insecure node has no certificate: give it credentials, or set client-protocol-tls: false")
 	}
 
-	_, err := c.clientUsers()
+	_, err := readLogins(c.ClientProtocolUsers)
 	return cmp.Or(c.checkGatewayAddr("client-protocol", c.ClientProtocol), c.checkGatewayAddr("redis-protocol", c.RedisProtocol), err)
 }
 

@@ -23,18 +23,15 @@ func (n *Node) startRedisGateway() error {
 	if n.cfg.RedisProtocol == "" {
 		return nil
 	}
-	users, err := n.cfg.clientUsers()
-	if err != nil {
-		return err
-	}
 
 	space := n.cfg.redisNamespaceIndex()
+	var err error
 	n.redisGateway, err = redisgw.Start(redisgw.Config{
 		Config: listener.Config{
-			Listen: n.cfg.RedisProtocol, TLS: n.gatewayTLS(), Log: n.log, FDGuard: n.clientFDGuard(), Budget: n.inFlightBudget,
+			Listen: n.cfg.RedisProtocol, TLS: n.gatewayTLS(), Logins: n.logins,
+			Log: n.log, FDGuard: n.clientFDGuard(), Budget: n.inFlightBudget,
 		},
 		Node:        &redisNode{node: n, space: space, namespace: n.namespaces[space]},
-		Users:       users,
 		Version:     version.String(),
 		ClusterMode: n.cfg.RedisCluster,
 		MultiPerKey: n.cfg.RedisMultiPerKey,

@@ -36,6 +36,7 @@ import (
 	"headroom/node/disk"
 	"headroom/node/gateway"
 	"headroom/node/gateway/listener"
+	"headroom/node/gateway/logins"
 	"headroom/node/gateway/redisgw"
 	"headroom/node/internal/inflight"
 	"headroom/node/internal/member"
@@ -96,6 +97,7 @@ type networkState struct {
 	multicast        *transport.Multicast // nil unless configured
 	gateway          *gateway.Gateway     // nil unless configured
 	redisGateway     *redisgw.Gateway     // nil unless configured
+	logins           *logins.Table        // nil if the gateways require no login
 	gatewayListeners []*listener.Listener // those of both gateways
 	web              *webServer           // nil if HTTP is off
 	nic              netInterface         // the network interface of the endpoint
@@ -154,7 +156,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 		return nil, err
 	}
 	n.inFlightBudget = inflight.New(n.cfg.inFlightLimit(n.usableResources.Memory))
-	steps := []func() error{n.loadIdentity, n.startWeb, n.openNamespaces, n.listen, n.openLinks, n.startGateway, n.startRedisGateway}
+	steps := []func() error{n.loadLogins, n.loadIdentity, n.startWeb, n.openNamespaces, n.listen, n.openLinks, n.startGateway, n.startRedisGateway}
 	for _, step := range steps {
 		if err := step(); err != nil {
 			n.abortStart()

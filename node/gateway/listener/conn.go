@@ -10,16 +10,18 @@ import (
 	"syscall"
 	"time"
 
+	"headroom/node/gateway/logins"
 	"headroom/node/internal/tlsrecord"
 )
 
 // Conn is a client's connection. One goroutine at a time serves it.
 type Conn struct {
-	User    string // the user who has logged in, or empty
-	Session any    // the protocol's state of the connection
+	Session any // the protocol's state of the connection
 	// Stale is set while the latest input may be older than Protocol.MaxRequestAge, because it waited in the socket
 	// buffer while this process was paused or overloaded.
 	Stale bool
+
+	login atomic.Pointer[logins.Login] // nil before a login
 
 	listener       *Listener
 	tcp            *net.TCPConn // the socket of netConn

@@ -1,5 +1,5 @@
 // Package listener manages the TCP connections of a gateway: it accepts them, reads and writes them, and enforces
-// the limits on their number, memory and time. A Handler implements the protocol.
+// their logins, and the limits on their number, memory and time. A Handler implements the protocol.
 //
 // Invariant: one goroutine at a time serves a connection, so its responses are in request order.
 //
@@ -18,14 +18,16 @@ import (
 	"sync/atomic"
 	"time"
 
+	"headroom/node/gateway/logins"
 	"headroom/node/internal/fdlimit"
 	"headroom/node/internal/inflight"
 )
 
 // Config configures a Listener. Listen and Log are required.
 type Config struct {
-	Listen string      // HOST:PORT
-	TLS    *tls.Config // nil disables TLS
+	Listen string        // HOST:PORT
+	TLS    *tls.Config   // nil disables TLS
+	Logins *logins.Table // nil requires no login
 	Log    *slog.Logger
 	// MaxConns limits the open connections; further ones are closed. Zero means defaultMaxConns.
 	MaxConns int

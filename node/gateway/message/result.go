@@ -25,6 +25,7 @@ const (
 	SecurityDisabled   Result = 52
 	BadCredential      Result = 65
 	NotLoggedIn        Result = 80
+	RoleViolation      Result = 81 // the user may not send this request
 	BatchTooLarge      Result = 151
 )
 

@@ -24,8 +24,7 @@ import (
 type Config struct {
 	listener.Config
 	Node    Node
-	Users   map[string]string // maps user names to passwords; if empty, no login is required
-	Version string            // the node's release
+	Version string // the node's release
 	// ClusterMode redirects clients to the master of a key, instead of forwarding their commands.
 	ClusterMode bool
 	// MultiPerKey accepts a transaction with several keys, which is then atomic only for each key.

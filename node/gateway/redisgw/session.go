@@ -1,10 +1,10 @@
 package redisgw
 
 import (
-	"crypto/subtle"
 	"fmt"
 	"slices"
 
+	"headroom/node/gateway/logins"
 	"headroom/node/record"
 	"headroom/node/redis"
 	"headroom/node/redis/resp"
@@ -32,20 +32,45 @@ func (s *session) protocol() int {
 }
 
 // isAuthorized reports whether the client may do more than log in.
-func (w *worker) isAuthorized() bool { return len(w.gateway.cfg.Users) == 0 || w.Conn.User != "" }
+func (w *worker) isAuthorized() bool { return w.Conn.May(logins.Read) }
 
-func (w *worker) login(user string, password []byte) resp.Error {
-	users := w.gateway.cfg.Users
-	if len(users) == 0 && user == defaultUser {
+// checkAccess returns the error for a command that the client's login does not allow.
+func (w *worker) checkAccess(name string, needs logins.Access) resp.Error {
+	if w.Conn.May(needs) || slices.Contains([]string{"auth", "hello", "quit", "reset"}, name) {
 		return ""
 	}
 
-	want, known := users[user]
-	if !known || subtle.ConstantTimeCompare([]byte(want), password) != 1 {
-		w.gateway.Stats().RejectedLogins.Add(1)
+	login := w.Conn.Login()
+	if login == nil || login.IsRemoved() {
+		return errNoLogin
+	}
+	return errorf("NOPERM User %s has no permissions to run the '%s' command", login.User(), name)
+}
+
+// accessOf returns the access that a command needs.
+func accessOf(c *redis.Command) logins.Access {
+	switch {
+	case !c.Writes:
+		return logins.Read
+	case c.Group == redis.Database:
+		return logins.Flush
+	}
+	return logins.Write
+}
+
+func (w *worker) login(user string, password []byte) resp.Error {
+	table := w.gateway.cfg.Logins
+	if table == nil && user == defaultUser {
+		return ""
+	}
+
+	var login *logins.Login
+	if table != nil {
+		login = table.ByPassword(user, string(password))
+	}
+	if !w.Conn.LogIn(login) {
 		return "WRONGPASS invalid username-password pair or user is disabled."
 	}
-	w.Conn.User = user
 	return ""
 }
 
@@ -56,7 +81,7 @@ func (w *worker) auth(out *resp.Writer, args [][]byte) resp.Error {
 		return redis.ErrSyntax
 	case len(args) == 2:
 		return w.login(string(args[0]), args[1])
-	case len(w.gateway.cfg.Users) == 0:
+	case w.gateway.cfg.Logins == nil:
 		return "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?"
 	}
 	return w.login(defaultUser, args[0])
@@ -149,7 +174,7 @@ func (w *worker) client(out *resp.Writer, args [][]byte) resp.Error {
 func (w *worker) resetSession(out *resp.Writer, _ [][]byte) resp.Error {
 	w.endTransaction()
 	*w.session = session{id: w.session.id}
-	w.Conn.User = ""
+	w.Conn.LogOut()
 	out.Status("RESET")
 	return ""
 }

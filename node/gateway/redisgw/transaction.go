@@ -3,6 +3,7 @@ package redisgw
 import (
 	"bytes"
 
+	"headroom/node/gateway/logins"
 	"headroom/node/redis"
 	"headroom/node/redis/resp"
 )
@@ -18,8 +19,9 @@ type transaction struct {
 	requests []byte // as the client has sent them
 	commands int
 	steps    int
-	key      []byte     // the first key; nil if there is none yet
-	failure  resp.Error // the first error, which makes EXEC fail
+	needs    logins.Access // checked again by EXEC, because the rights of the user may have changed
+	key      []byte        // the first key; nil if there is none yet
+	failure  resp.Error    // the first error, which makes EXEC fail
 }
 
 // controlTransaction implements MULTI, EXEC and DISCARD.
@@ -42,6 +44,8 @@ func (w *worker) controlTransaction(c *redis.Command) {
 		w.addError("EXECABORT Transaction discarded because of: " + t.failure)
 	case t.failure != "":
 		w.addError("EXECABORT Transaction discarded because of previous errors.")
+	case !w.Conn.May(t.needs):
+		w.addError("NOPERM the user has lost the permission for a command of the transaction")
 	case w.Conn.Stale:
 		w.addError(errStale)
 	default:
@@ -71,6 +75,7 @@ func (w *worker) enqueue(c *redis.Command, request []byte) error {
 	default:
 		t.requests = append(t.requests, request...)
 		t.commands++
+		t.needs |= accessOf(c)
 		w.addStatus("QUEUED")
 		return w.Conn.Hold(len(request))
 	}

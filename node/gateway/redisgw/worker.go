@@ -150,11 +150,12 @@ func (w *worker) check() (int, resp.Error) {
 	}
 
 	c := redis.Commands[i]
+	denial := w.checkAccess(c.Name, accessOf(c))
 	switch {
 	case !c.Accepts(len(w.args)), c.KeyStep == 2 && len(w.args)%2 == 0:
 		return 0, redis.ArityError(c.Name)
-	case !w.isAuthorized() && !slices.Contains([]string{"auth", "hello", "quit", "reset"}, c.Name):
-		return 0, errNoLogin
+	case denial != "":
+		return 0, denial
 	case c.Subcommands != nil && len(w.args) > 1 && !slices.Contains(c.Subcommands, lower(w.args[1])):
 		return 0, errorf("ERR unknown subcommand '%.64s': Headroom supports only %s %s", w.args[1], c.Name, strings.Join(c.Subcommands, ", "))
 	case c.Group == redis.Connection || c.Group == redis.Server:

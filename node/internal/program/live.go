@@ -175,7 +175,7 @@ func withClonedNamespaces(cfg server.Config) server.Config {
 	return cfg
 }
 
-// reload rereads the configuration file and discards the runtime overrides.
+// reload rereads the configuration file and the logins, and discards the runtime overrides.
 func (l *liveConfig) reload(n *server.Node) (string, error) {
 	cfg, level, err := l.source.buildConfig()
 	if err != nil {
@@ -184,11 +184,21 @@ func (l *liveConfig) reload(n *server.Node) (string, error) {
 	if err := l.apply(n, cfg, nil); err != nil {
 		return "", err
 	}
+	l.logLevel.Set(level)
+
 	done := "reloaded its configuration"
+	if cfg.ClientProtocolUsers != "" && l.initial.ClientProtocolUsers != "" {
+		closed, err := n.ReloadLogins(cfg.ClientProtocolUsers)
+		if err != nil {
+			return "", err
+		}
+		done += fmt.Sprintf(" and logins; connections closed because their password was removed: %d", closed)
+		cfg.ClientProtocolUsers = l.initial.ClientProtocolUsers // another file needs no restart
+	}
+
 	if !reflect.DeepEqual(withoutLiveSettings(cfg), withoutLiveSettings(l.initial)) {
 		done += fmt.Sprintf("; changes to keys other than %s need a restart", strings.Join(reloadableKeys, ", "))
 	}
-	l.logLevel.Set(level)
 	return done, nil
 }
 

@@ -105,7 +105,7 @@ func nodeCommands() []command.Subcommand {
 		},
 		{
 			Name:    "reload",
-			About:   "make a running node reload its configuration file",
+			About:   "make a running node reload its configuration file and logins",
 			Example: "headroom-node reload --all",
 			Setup:   reloadConfigCommand,
 		},
