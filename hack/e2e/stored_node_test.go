@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -28,6 +29,7 @@ type singleNode struct {
 	*client.Client
 	process       *exec.Cmd
 	addr, gateway string
+	log           bytes.Buffer // may be read only after stop
 }
 
 // singleNodeArgs are the arguments of a singleNode, other than its addresses.
@@ -39,6 +41,7 @@ func startSingleNode(t *testing.T, program, dir string, flags ...string) *single
 	n := &singleNode{addr: freeAddr(t), gateway: freeAddr(t)}
 	n.process = exec.Command(program, slices.Concat(singleNodeArgs, []string{"--listen", n.addr, "--client-protocol", n.gateway}, flags)...)
 	n.process.Dir = dir
+	n.process.Stderr = &n.log
 	err := n.process.Start()
 	if err != nil {
 		t.Fatal(err)

@@ -30,8 +30,8 @@ type upgradeTest struct {
 	faults   []rig.Fault
 }
 
-// startUpgradeTest starts four nodes of a release under load.
-func startUpgradeTest(t *testing.T, from release.Commit, device *string) *upgradeTest {
+// startUpgradeTest starts four nodes of a release under load. With redisAddrs, the load uses the Redis protocol.
+func startUpgradeTest(t *testing.T, from release.Commit, device *string, redisAddrs ...string) *upgradeTest {
 	t.Helper()
 	u := &upgradeTest{link: filepath.Join(scratchDir(t), "headroom-node"), old: releasedProgram(t, from, "node"), new: program("node")}
 	u.install(t, u.old)
@@ -39,7 +39,7 @@ func startUpgradeTest(t *testing.T, from release.Commit, device *string) *upgrad
 	if device != nil {
 		flags["device-size"] = "96MiB"
 	}
-	u.Rig = startUnderLoad(t, rig.Config{Binary: u.link, Nodes: 4, Device: device, Flags: flags,
+	u.Rig = startUnderLoad(t, rig.Config{Binary: u.link, Nodes: 4, Device: device, Flags: flags, RedisAddrs: redisAddrs,
 		Rate: 500, Seed: 1, Deadline: generousDeadline,
 		WorkloadOverrides: []string{"records", "10k", "value-size", "500B"}})
 	return u
@@ -137,6 +137,15 @@ func TestARollingUpgradeInMemoryFailsNoOperation(t *testing.T) {
 func TestARollingUpgradeOnDevicesFailsNoOperation(t *testing.T) {
 	needsLong(t)
 	forEachRelease(t, release.All(), func(t *testing.T, from release.Commit) { startUpgradeTest(t, from, new(string)).upgradeAll(t) })
+}
+
+func TestARollingUpgradeFailsNoRedisCommand(t *testing.T) {
+	testmark.Exhaustive(t)
+	needsLong(t)
+	forEachRelease(t, releasesSince(release.Seventh), func(t *testing.T, from release.Commit) {
+		addrs := []string{freeAddr(t), freeAddr(t), freeAddr(t), freeAddr(t)}
+		startUpgradeTest(t, from, new(string), addrs...).upgradeAll(t)
+	})
 }
 
 // upgradeAll replaces the nodes one at a time, and checks that no operation failed.

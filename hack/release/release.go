@@ -22,16 +22,17 @@ type Commit string
 
 // The releases that the current tree must stay compatible with.
 const (
-	First  Commit = "5cde709880fe8a19c3d9f27f2759e4fec5d453df"
-	Second Commit = "3fdec42009c276a73164316d15390f1d9af71ce4" // adds strong-consistency namespaces, XDR and backups
-	Third  Commit = "fb3de29c38e77639274a33fb662edc48b704f053" // adds captures, manifests, truncation marks and sizing folders
-	Fourth Commit = "f27fa786d2b0e0374e75647a97af5eb70e133293" // adds eviction cutoffs, absences and imported catalogs
-	Fifth  Commit = "c39d2d5af97fa7fdcee386a9a2f921dae6ffee81" // adds compression and cluster IDs
-	Sixth  Commit = "d0352581e0789d45b69e3b0002992f12fd6fd42e" // adds the early release of tombstones
+	First   Commit = "5cde709880fe8a19c3d9f27f2759e4fec5d453df"
+	Second  Commit = "3fdec42009c276a73164316d15390f1d9af71ce4" // adds strong-consistency namespaces, XDR and backups
+	Third   Commit = "fb3de29c38e77639274a33fb662edc48b704f053" // adds captures, manifests, truncation marks and sizing folders
+	Fourth  Commit = "f27fa786d2b0e0374e75647a97af5eb70e133293" // adds eviction cutoffs, absences and imported catalogs
+	Fifth   Commit = "c39d2d5af97fa7fdcee386a9a2f921dae6ffee81" // adds compression and cluster IDs
+	Sixth   Commit = "d0352581e0789d45b69e3b0002992f12fd6fd42e" // adds the early release of tombstones
+	Seventh Commit = "10a96d4e86b0fe3c9c9a78f254789a2f1a7b9220" // adds Redis keys, the paged index and offline replicas
 )
 
 // All lists the releases, oldest first.
-func All() []Commit { return []Commit{First, Second, Third, Fourth, Fifth, Sixth} }
+func All() []Commit { return []Commit{First, Second, Third, Fourth, Fifth, Sixth, Seventh} }
 
 // Newest returns the most recent release.
 func Newest() Commit { return All()[len(All())-1] }

@@ -1,6 +1,8 @@
 # The wrong results of releases, under the last release that has each. See hack/docs/releasing.md.
 # Only `values` allow a difference. An entry with a `command` records a result that no script reaches.
 
+"0.7":
+
 "0.6":
 - reason: The release plans for its own index, which takes 46 bytes for each record instead of 32.
   values:

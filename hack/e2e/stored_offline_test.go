@@ -1,0 +1,66 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"headroom/hack/release"
+)
+
+// The archives of kind "offline" hold a node with storedRecords on two devices. During its last run, the second device
+// was in the file unmountedDevice, so the data directory lists an absent device and offline replicas.
+const unmountedDevice = "device2.unmounted"
+
+func TestStoredOfflineReplicasReturnWithTheirDevice(t *testing.T) {
+	needsLong(t)
+	forEachRelease(t, releasesSince(release.Seventh), func(t *testing.T, c release.Commit) {
+		dir := unpackArchive(t, archiveOf(c, "offline"), func(dir string) { writeOffline(t, releasedProgram(t, c, "node"), dir) })
+		if _, err := os.Stat(filepath.Join(dir, "data", "default.absent")); err != nil {
+			t.Fatal(err)
+		}
+		runWithoutDevice(t, program("node"), dir)
+
+		if err := os.Rename(filepath.Join(dir, unmountedDevice), filepath.Join(dir, "device2")); err != nil {
+			t.Fatal(err)
+		}
+		checkStored(t, startWithTwoDevices(t, program("node"), dir).Client)
+	})
+}
+
+func startWithTwoDevices(t *testing.T, program, dir string) *singleNode {
+	return startSingleNode(t, program, dir, "--device", "device2")
+}
+
+// runWithoutDevice starts a node, waits until it reports offline replicas, and stops it.
+func runWithoutDevice(t *testing.T, program, dir string) {
+	n := startWithTwoDevices(t, program, dir)
+	poll(t, "the node has offline replicas", func() error {
+		out, _ := runCommand(t, time.Minute, program, "status", "--json", "--insecure", "--addr", n.addr)
+		if !strings.Contains(out, `"offline_replicas"`) {
+			return fmt.Errorf("the status is %s", out)
+		}
+		return nil
+	})
+	n.stop(syscall.SIGTERM)
+}
+
+// writeOffline makes a released node write an archive of kind "offline" to dir.
+func writeOffline(t *testing.T, old, dir string) {
+	n := startWithTwoDevices(t, old, dir)
+	for _, r := range storedRecords() {
+		if err := r.write(t.Context(), n.Client); err != nil {
+			t.Fatal(err)
+		}
+	}
+	n.stop(syscall.SIGTERM)
+
+	if err := os.Rename(filepath.Join(dir, "device2"), filepath.Join(dir, unmountedDevice)); err != nil {
+		t.Fatal(err)
+	}
+	runWithoutDevice(t, old, dir)
+}
