@@ -120,12 +120,22 @@ func runRoster(t *testing.T) {
 		"[ $(grep -c 'has set aside no replicas of orders' resolve.txt) = 2 ]")
 }
 
-// runTruncate checks that the example empties its own database, and no other.
+// runTruncate checks that each example deletes its own records, and no others.
 func runTruncate(t *testing.T) {
 	runExample(t, "valkey-cli", "start_node 1 --redis-protocol 127.0.0.1:6379",
 		"await valkey-cli -e -n 0 set a kept", "await valkey-cli -e -n 15 set a truncated",
 		pageCommands(t, "node/docs/truncate.md", "flushdb"),
-		`[ "$(valkey-cli -n 15 exists a)" = 0 ]`, `[ "$(valkey-cli -n 0 get a)" = kept ]`)
+		`[ "$(valkey-cli -n 15 exists a)" = 0 ]`, `[ "$(valkey-cli -n 0 get a)" = kept ]`,
+
+		`node() { headroom-node "$@" --addr 10.77.0.1:4300; }`, `exits() { "${@:2}" && c=0 || c=$?; [ $c = $1 ]; }`,
+		"node put 1 v=1 --set users", "node put 1 v=1 --set events",
+		`exits 2 node truncate --namespace default --set ""`, `exits 2 node truncate --namespace default --set "" --all-sets`,
+		"exits 1 node truncate --namespace missing --all-sets", "exits 1 node truncate --namespace default --all-sets --before 2999-01-01T00:00:00Z",
+		pageCommands(t, "node/docs/truncate.md", "--set users", "headroom-node", "node"),
+		pageCommands(t, "node/docs/truncate.md", "--before", "headroom-node", "node", "2026", "2016"),
+		"exits 3 node get 1 --set users", "node get 1 --set events",
+		pageCommands(t, "node/docs/truncate.md", "--all-sets", "headroom-node", "node"),
+		"exits 3 node get 1 --set events", `[ "$(valkey-cli -n 0 exists a)" = 0 ]`)
 }
 
 func runDrift(t *testing.T) {

@@ -27,6 +27,7 @@ const (
 	AdminAllow      = "allow"        // undoes AdminRevoke; returns Outcome
 	AdminLoss       = "revive-loss"  // takes a namespace; returns Loss
 	AdminRoster     = "roster"       // takes a RosterChange as JSON; returns Outcome
+	AdminTruncate   = "truncate"     // takes a Truncation as JSON; returns Outcome
 	AdminClock      = "clock"        // returns Clock
 	AdminVitals     = "vitals"       // returns Vitals
 	AdminForeground = "foreground"   // returns Foreground
@@ -143,6 +144,12 @@ func (n *Node) handleAdminChange(command, argument string) any {
 			return n.newOutcome("", fmt.Errorf("roster: %w", err))
 		}
 		return n.SetRoster(c)
+	case AdminTruncate:
+		var t Truncation
+		if err := json.Unmarshal([]byte(argument), &t); err != nil {
+			return n.newOutcome("", fmt.Errorf("truncate: %w", err))
+		}
+		return n.newOutcome(n.truncateForAdmin(t))
 	}
 	if n.cfg.Admin != nil {
 		return n.cfg.Admin(n, command, argument)

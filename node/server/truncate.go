@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"headroom/node/internal/protocol/truncate"
@@ -17,6 +19,38 @@ const (
 	// requests.
 	truncateSweepPause = time.Millisecond
 )
+
+// Truncation is the argument of AdminTruncate.
+type Truncation struct {
+	Namespace string `json:"namespace"`
+	Set       string `json:"set"`            // empty means the whole namespace
+	BeforeMS  int64  `json:"before_unix_ms"` // only records that were last written earlier are deleted; zero means now
+}
+
+// truncateForAdmin executes AdminTruncate, and describes the result.
+func (n *Node) truncateForAdmin(t Truncation) (string, error) {
+	space := slices.IndexFunc(n.namespaces, func(ns *namespace) bool { return ns.cfg.Name == t.Namespace })
+	switch {
+	case space < 0:
+		return "", fmt.Errorf("%s has no namespace %q", n.id, t.Namespace)
+	case n.View() == nil:
+		return "", fmt.Errorf("%s has not joined a cluster yet", n.id)
+	case t.BeforeMS < 0 || t.BeforeMS > time.Now().UnixMilli():
+		return "", errors.New("--before must be a time in the past")
+	}
+
+	done := "truncated namespace " + t.Namespace
+	if t.Set != "" {
+		done = fmt.Sprintf("truncated set %q of namespace %s", t.Set, t.Namespace)
+	}
+	if t.BeforeMS != 0 {
+		done += " up to " + time.UnixMilli(t.BeforeMS).UTC().Format(time.RFC3339)
+	}
+	if err := (*gatewayNode)(n).Truncate(space, t.Set, t.BeforeMS); err != nil {
+		return "", err
+	}
+	return done + " on all members", nil
+}
 
 // Truncate implements gateway.Node.
 func (b *gatewayNode) Truncate(space int, set string, beforeMS int64) error {

@@ -124,6 +124,14 @@ func clusterCommands() []command.Subcommand {
 			Setup:         reviveCommand,
 		},
 		{
+			Name:          "truncate",
+			RequiredFlags: "--namespace NAME --set NAME|--all-sets",
+			About:         "delete all records of a set or a namespace, on all nodes",
+			LongHelp:      "Only a backup brings the records back. XDR deletes them in linked clusters too.",
+			Example:       "headroom-node truncate --namespace default --set users",
+			Setup:         truncateCommand,
+		},
+		{
 			Name:          "resolve",
 			RequiredFlags: "--namespace NAME --merge|--drop",
 			About:         "merge or drop the replicas that a node has set aside",
