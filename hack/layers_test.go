@@ -105,12 +105,12 @@ var layers = map[string][]string{
 	"node/gateway/listener": {"node/gateway/logins", "node/internal/fdlimit", "node/internal/inflight", "node/internal/tlsrecord", "node/wire"},
 	"node/gateway/redisgw": {
 		"node/cluster", "node/gateway", "node/gateway/listener", "node/gateway/logins", "node/internal/inflight", "node/record",
-		"node/redis...", "node/wire",
+		"node/internal/member/stats", "node/redis...", "node/wire",
 	},
 	"node/gateway/message": {},
 	"node/gateway": {
 		"node/cluster", "node/gateway/message", "node/internal/fdlimit", "node/internal/inflight",
-		"node/gateway/listener", "node/gateway/logins", "node/record", "node/wire",
+		"node/gateway/listener", "node/gateway/logins", "node/internal/member/stats", "node/record", "node/wire",
 	},
 	// the whole node, without I/O
 	"node/internal/xdrlink": {

@@ -40,6 +40,8 @@ func (w *worker) handleBatch(q *message.Request) error {
 		if err := b.Next(&it); err != nil {
 			return err
 		}
+		w.sample(&it) // a batch is not timed
+
 		if !writes && w.serveItemFromMemory(&it) {
 			if err := s.sendIfFull(); err != nil {
 				w.Out = w.Out[:start]
@@ -53,8 +55,7 @@ func (w *worker) handleBatch(q *message.Request) error {
 		}
 		a, res := w.translate(&it)
 		if res != message.OK {
-			h := message.Head{Result: res, Timeout: it.Timeout}
-			w.Out = h.Append(w.Out)
+			w.appendHead(message.Head{Result: res, Timeout: it.Timeout})
 			continue
 		}
 		w.items = append(w.items, batchItem{it, a})
@@ -192,8 +193,7 @@ func (s *responseStream) send() error {
 
 // finish ends the stream with its result.
 func (s *responseStream) finish(res message.Result) {
-	h := message.Head{Info3: message.LastMessage, Result: res}
-	s.worker.Out = h.Append(s.worker.Out)
+	s.worker.appendHead(message.Head{Info3: message.LastMessage, Result: res})
 	message.EndFrame(s.worker.Out, s.frameOffset, message.TypeRecord)
 }
 

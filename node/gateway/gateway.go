@@ -19,8 +19,10 @@ import (
 
 	"headroom/node/gateway/listener"
 	"headroom/node/gateway/logins"
+	"headroom/node/gateway/message"
 	"headroom/node/internal/fdlimit"
 	"headroom/node/internal/inflight"
+	"headroom/node/internal/member/stats"
 )
 
 // Config configures a Gateway. Listen, Node and Log are required.
@@ -38,8 +40,8 @@ type Config struct {
 	Budget *inflight.Budget
 	// Version is reported to clients that request it.
 	Version string
-	// OnLatency receives the latency of each sampled request. It may be nil.
-	OnLatency func(space int, write bool, d time.Duration)
+	// Requests receives the sampled requests, by namespace. It may be nil.
+	Requests []*stats.Requests
 }
 
 const (
@@ -62,7 +64,7 @@ type Gateway struct {
 	generation   int        // increases with each change of lastReplicas
 	lastReplicas string     // the last value of snapshot.replicas while the node was a member
 
-	latency latencies
+	errors stats.Errors[message.Result]
 }
 
 // Start starts a Gateway and returns once it is listening. cfg.Node must be ready for calls.

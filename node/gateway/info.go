@@ -30,6 +30,7 @@ func (w *worker) handleInfo(b []byte) error {
 	at := len(w.Out)
 	w.Out = message.BeginFrame(w.Out)
 	if !w.isAuthorized() {
+		w.gateway.countResult(message.NotLoggedIn)
 		w.Out = append(w.Out, "ERROR:80:not authenticated\n"...)
 		message.EndFrame(w.Out, at, message.TypeInfo)
 		return nil
@@ -49,7 +50,9 @@ func (w *worker) handleInfo(b []byte) error {
 			return fmt.Errorf("%w: more than %d names", message.ErrFormat, maxInfoNames)
 		}
 		w.Out = append(append(w.Out, line...), '\t')
+		valueAt := len(w.Out)
 		w.Out = append(w.gateway.appendInfo(w.Out, w.Conn, string(line)), '\n')
+		w.gateway.countInfoValue(w.Out[valueAt:])
 	}
 	message.EndFrame(w.Out, at, message.TypeInfo)
 	return nil

@@ -23,6 +23,8 @@ func (w *worker) handleLogin(b []byte) error {
 	}
 
 	res := w.logIn(&m)
+	w.gateway.countResult(res)
+
 	var fields [][]byte
 	if res == message.OK && m.Command == message.CommandLogin {
 		ttl := binary.BigEndian.AppendUint32(nil, sessionSeconds)
@@ -47,8 +49,9 @@ func (w *worker) logIn(m *message.Login) message.Result {
 		login = table.ByHash(m.User, m.Credential)
 	}
 
-	if !w.Conn.LogIn(login) {
+	if login == nil {
 		return message.BadCredential
 	}
+	w.Conn.SetLogin(login)
 	return message.OK
 }

@@ -106,8 +106,7 @@ func (s *scan) sendPartition(pid int, after *record.Digest) error {
 			time.Sleep(time.Millisecond)
 			continue
 		default: // the client retries the partition at its new master
-			h := message.Head{Info3: message.PartitionDone, Result: message.Unavailable, Generation: uint32(pid)}
-			s.worker.Out = h.Append(s.worker.Out)
+			s.worker.appendHead(message.Head{Info3: message.PartitionDone, Result: message.Unavailable, Generation: uint32(pid)})
 			return s.sendIfFull()
 		}
 		slices.SortFunc(r.Items, func(a, b wire.ScanItem) int { return compareScanOrder(&a.Digest, &b.Digest) })

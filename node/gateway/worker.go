@@ -6,9 +6,11 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"headroom/node/cluster"
 	"headroom/node/gateway/listener"
 	"headroom/node/gateway/logins"
 	"headroom/node/gateway/message"
+	"headroom/node/internal/member/stats"
 	"headroom/node/record"
 	"headroom/node/wire"
 )
@@ -16,15 +18,16 @@ import (
 // worker implements listener.Handler.
 type worker struct {
 	*listener.Worker
-	gateway      *Gateway
-	body         []byte // scratch space for the bodies of translated requests
-	request      message.Request
-	ops          []record.Op
-	bins         []record.Bin
-	items        []batchItem
-	requestCount uint32    // counts single-record requests; starts at random, so that short connections are timed too
-	startedAt    time.Time // when the current request began, if it is timed
-	submitted    bool      // the current request has already been submitted to the node
+	gateway   *Gateway
+	body      []byte // scratch space for the bodies of translated requests
+	request   message.Request
+	ops       []record.Op
+	bins      []record.Bin
+	items     []batchItem
+	sampler   stats.Sampler   // starts at random, so that short connections are sampled too
+	sampledIn *stats.Requests // nil unless the current request is sampled
+	startedAt cluster.Instant // when the current request began, if it is sampled
+	submitted bool            // the current request has already been submitted to the node
 
 }
 
@@ -40,7 +43,7 @@ const (
 )
 
 func newWorker(g *Gateway, w *listener.Worker) *worker {
-	return &worker{Worker: w, gateway: g, requestCount: rand.Uint32()}
+	return &worker{Worker: w, gateway: g, sampler: stats.Sampler(rand.Uint32())}
 }
 
 // Reset implements listener.Handler.
@@ -133,18 +136,17 @@ func (w *worker) handleFrame(kind byte, b []byte) error {
 // appendResultCode appends a response that has only a result code.
 func (w *worker) appendResultCode(res message.Result) {
 	at := len(w.Out)
-	h := message.Head{Result: res}
-	w.Out = h.Append(message.BeginFrame(w.Out))
+	w.Out = message.BeginFrame(w.Out)
+	w.appendHead(message.Head{Result: res})
 	message.EndFrame(w.Out, at, message.TypeRecord)
 }
 
 // handleSingle handles a single-record request, and times a sample of them.
 func (w *worker) handleSingle(q *message.Request) error {
 	if !w.submitted { // if it was submitted, this call resumes a request that had to wait
-		w.startedAt = time.Time{}
-		w.requestCount++
-		if w.requestCount*0x9E3779B9 < 1<<32/latencySampleRatio { // aperiodic, so that no pattern of requests is missed
-			w.startedAt = time.Now()
+		w.sampledIn = w.sample(q)
+		if w.sampledIn != nil {
+			w.startedAt = w.sampledIn.Now()
 		}
 	}
 	if !w.serveFromMemory(q) {
@@ -160,8 +162,8 @@ func (w *worker) handleSingle(q *message.Request) error {
 		}
 		w.reply(q, r)
 	}
-	if !w.startedAt.IsZero() {
-		w.gateway.recordLatency(q, time.Since(w.startedAt))
+	if w.sampledIn != nil {
+		w.sampledIn.RecordLatency(w.startedAt, q.Info2&(message.Write|message.Delete) != 0)
 	}
 	return nil
 }
@@ -202,7 +204,9 @@ func (w *worker) lookup(q *message.Request) (r wire.Reply, ok bool) {
 // through it, whether it came from memory, a device or another node, so that every read can renew the record's TTL
 // (read-touch). The read does not wait for the renewal.
 func (w *worker) appendReply(q *message.Request, r *wire.Reply) {
+	w.gateway.countResult(resultOf(r.Status))
 	w.Out = appendResponse(w.Out, q, r)
+
 	percent := q.TTL // in a read, 1 to 100 renews the TTL if at most that percentage is left (read-touch)
 	if percent < 1 || percent > 100 || q.Info2&(message.Write|message.Delete) != 0 || r.Status != wire.StatusOK || r.Expiry == 0 {
 		return

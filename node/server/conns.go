@@ -16,15 +16,26 @@ import (
 type conn struct {
 	*transport.Conn
 	session member.Session
+	errors  *nativeErrors // nil unless the peer is a client
+}
+
+// appendReply appends a frame to b, and counts the errors in it.
+func (c *conn) appendReply(b []byte, h wire.Header, m framing.Message) []byte {
+	payloadAt := len(b) + wire.HeaderSize
+	b = appendFrame(b, h, m)
+	if c.errors != nil {
+		c.errors.countFrame(h, b[payloadAt:])
+	}
+	return b
 }
 
 // ReplyBuffered implements framing.Conn. The connection's reader flushes the reply when its input is drained.
 func (c *conn) ReplyBuffered(h wire.Header, m framing.Message) {
-	c.PutReply(func(b []byte) []byte { return appendFrame(b, h, m) })
+	c.PutReply(func(b []byte) []byte { return c.appendReply(b, h, m) })
 }
 
 func (c *conn) Reply(h wire.Header, m framing.Message) {
-	c.Conn.Reply(func(b []byte) []byte { return appendFrame(b, h, m) })
+	c.Conn.Reply(func(b []byte) []byte { return c.appendReply(b, h, m) })
 }
 
 func (c *conn) ReplyAll(n int, answer func(i int) (wire.Header, framing.Message)) {
@@ -49,6 +60,9 @@ func (h transportHandler) Opened(c *transport.Conn) {
 		Conn: c,
 		session: member.Session{Class: framing.TrafficClass(p.Class), Peer: p.Node, Stripe: p.Stripe,
 			CounterStripe: h.node.connsOpened.Add(1)},
+	}
+	if p.Class == transport.ClassClient {
+		own.errors = &h.node.nativeErrors
 	}
 	if p.Limits != (certs.Limits{}) {
 		own.session.Limits = &member.ClientLimits{Client: p.Name, ReadOnly: p.ReadOnly,

@@ -16,6 +16,7 @@ import (
 	"headroom/node/gateway/listener"
 	"headroom/node/gateway/logins"
 	"headroom/node/internal/member/framing"
+	"headroom/node/internal/member/stats"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
 	"headroom/node/wire"
@@ -29,16 +30,19 @@ func (n *Node) startGateway() error {
 		return nil
 	}
 	cfg := gateway.Config{
-		Budget:    n.inFlightBudget,
-		FDGuard:   n.clientFDGuard(),
-		Listen:    n.cfg.ClientProtocol,
-		Node:      (*gatewayNode)(n),
-		Logins:    n.logins,
-		Log:       n.log,
-		Version:   version.String(),
-		OnLatency: n.recordLatency,
-		TLS:       n.gatewayTLS(),
+		Budget:  n.inFlightBudget,
+		FDGuard: n.clientFDGuard(),
+		Listen:  n.cfg.ClientProtocol,
+		Node:    (*gatewayNode)(n),
+		Logins:  n.logins,
+		Log:     n.log,
+		Version: version.String(),
+		TLS:     n.gatewayTLS(),
 	}
+	for _, ns := range n.namespaces {
+		cfg.Requests = append(cfg.Requests, ns.Stats)
+	}
+
 	var err error
 	if n.gateway, err = gateway.Start(cfg); err != nil {
 		return fmt.Errorf("client-protocol: %w; choose another address with --client-protocol", err)
@@ -71,16 +75,6 @@ func (n *Node) closeGateways() {
 	}
 }
 
-// recordLatency adds a request that the gateway sampled to the latencies of a namespace.
-func (n *Node) recordLatency(space int, write bool, d time.Duration) {
-	requests := n.namespaces[space].Stats
-	l, writes := requests.Reads, requests.Writes
-	if write {
-		l = writes
-	}
-	l.Record(n.monotonicNow(), d)
-}
-
 // GatewayAddr returns the host:port for Aerospike clients, or "" if there is none.
 func (n *Node) GatewayAddr() string {
 	if n.gateway == nil {
@@ -104,14 +98,14 @@ type StatusGateway struct {
 
 func (n *Node) addGatewayStatus(s *Status) {
 	if n.gateway != nil {
-		s.ClientProtocol = statusOfGateway(n.gateway.Listener)
+		s.ClientProtocol = statusOfGateway(n.gateway.Listener, n.gateway.Errors())
 	}
 	if n.redisGateway != nil {
-		s.RedisProtocol = statusOfGateway(n.redisGateway.Listener)
+		s.RedisProtocol = statusOfGateway(n.redisGateway.Listener, n.redisGateway.Errors())
 	}
 }
 
-func statusOfGateway(l *listener.Listener) *StatusGateway {
+func statusOfGateway(l *listener.Listener, errorReplies map[stats.ErrorKind]uint64) *StatusGateway {
 	t := l.Stats()
 	return &StatusGateway{
 		Addr:        l.Addr().String(),
@@ -122,7 +116,7 @@ func statusOfGateway(l *listener.Listener) *StatusGateway {
 		Malformed:   t.Malformed.Load(),
 		Refused:     t.Rejected.Load(),
 		Slow:        t.TimedOut.Load(),
-		BadLogins:   t.RejectedLogins.Load(),
+		BadLogins:   errorReplies[stats.WrongLogin],
 	}
 }
 

@@ -48,6 +48,10 @@ func (m metricsCollector) Collect(ch chan<- prometheus.Metric) {
 	for i := range s.Links {
 		s.Links[i].collect(ch)
 	}
+	for protocol, counts := range n.clientErrors() {
+		addCounters(ch, "headroom_client_errors_total", "Error replies to clients, by protocol (headroom, redis or aerospike) and kind.",
+			"kind", counts, "protocol", protocol)
+	}
 	t := n.endpoint.Stats()
 	dropped := map[string]uint64{
 		"control_queue_full": n.eventsDropped.Load(),
@@ -173,7 +177,7 @@ func (h *StatusHistogram) collect(ch chan<- prometheus.Metric, namespace, kind s
 		}
 	}
 	desc := prometheus.NewDesc("headroom_operation_duration_seconds",
-		"Time from the arrival of a single-record request to its response, for a sample of 1 in 32 requests.",
+		"Time from the arrival of a single-record request or a Redis pipeline to its response, for a sample of 1 in 32 requests.",
 		[]string{"namespace", "kind"}, nil)
 	ch <- prometheus.MustNewConstHistogram(desc, total, h.SumS, buckets, namespace, kind)
 }
@@ -244,9 +248,9 @@ func addCounter[F sampleValue](ch chan<- prometheus.Metric, name, help string, v
 }
 
 // addCounters adds one counter sample for each entry of the map, whose keys are the values of label.
-func addCounters[F sampleValue](ch chan<- prometheus.Metric, name, help, label string, of map[string]F, labels ...string) {
+func addCounters[K ~string, F sampleValue](ch chan<- prometheus.Metric, name, help, label string, of map[K]F, labels ...string) {
 	for value, v := range of {
-		addCounter(ch, name, help, v, append([]string{label, value}, labels...)...)
+		addCounter(ch, name, help, v, append([]string{label, string(value)}, labels...)...)
 	}
 }
 

@@ -32,6 +32,7 @@ func (n *Node) startRedisGateway() error {
 			Log: n.log, FDGuard: n.clientFDGuard(), Budget: n.inFlightBudget,
 		},
 		Node:        &redisNode{node: n, space: space, namespace: n.namespaces[space]},
+		Requests:    n.namespaces[space].Stats,
 		Version:     version.String(),
 		ClusterMode: n.cfg.RedisCluster,
 		MultiPerKey: n.cfg.RedisMultiPerKey,
@@ -99,10 +100,6 @@ func (r *redisNode) Truncate(set string) error {
 func (r *redisNode) NowMS() int64 { return r.node.core.Now().WallMS }
 
 func (r *redisNode) IsStrong() bool { return r.namespace.cfg.Strong }
-
-func (r *redisNode) RecordLatency(write bool, d time.Duration) {
-	r.node.recordLatency(r.space, write, d)
-}
 
 func (r *redisNode) Cluster() *redisgw.Cluster {
 	c := &redisgw.Cluster{Self: r.node.id}

@@ -99,8 +99,9 @@ type networkState struct {
 	redisGateway     *redisgw.Gateway     // nil unless configured
 	logins           *logins.Table        // nil if the gateways require no login
 	gatewayListeners []*listener.Listener // those of both gateways
-	web              *webServer           // nil if HTTP is off
-	nic              netInterface         // the network interface of the endpoint
+	nativeErrors     nativeErrors
+	web              *webServer   // nil if HTTP is off
+	nic              netInterface // the network interface of the endpoint
 	creds            certs.Credentials
 	revocations      *revocationSync
 	inbound          inboundConns

@@ -63,12 +63,11 @@ const (
 
 // Stats holds the counters since the start.
 type Stats struct {
-	Accepted       atomic.Uint64 // connections accepted
-	Requests       atomic.Uint64
-	Malformed      atomic.Uint64 // connections closed because of a message that does not parse
-	Rejected       atomic.Uint64 // connections or requests rejected because of the connection or memory limit
-	TimedOut       atomic.Uint64 // connections closed because they were idle or slow, or had a stale request
-	RejectedLogins atomic.Uint64 // rejected logins
+	Accepted  atomic.Uint64 // connections accepted
+	Requests  atomic.Uint64
+	Malformed atomic.Uint64 // connections closed because of a message that does not parse
+	Rejected  atomic.Uint64 // connections or requests rejected because of the connection or memory limit
+	TimedOut  atomic.Uint64 // connections closed because they were idle or slow, or had a stale request
 }
 
 // Listener serves clients until Close.

@@ -119,6 +119,8 @@ func (g *Gateway) infoSections() []infoSection {
 		}
 	}
 
+	errorFields, errorReplies := g.errorStats()
+
 	return []infoSection{
 		{"Server", formatFields(
 			"redis_version", redisVersion,
@@ -147,10 +149,12 @@ func (g *Gateway) infoSections() []infoSection {
 			"evicted_keys", s.Evicted,
 			"keyspace_hits", g.hits.Load(),
 			"keyspace_misses", g.misses.Load(),
+			"total_error_replies", errorReplies,
 		)},
 		{"Replication", formatFields("role", "master", "connected_slaves", 0)},
 		{"CPU", formatFields("used_cpu_sys", seconds(usage.Stime), "used_cpu_user", seconds(usage.Utime))},
 		{"Commandstats", commands.String()},
+		{"Errorstats", errorFields},
 		{"Cluster", formatFields("cluster_enabled", g.cfg.ClusterMode)},
 		{"Keyspace", keyspace.String()},
 	}

@@ -64,7 +64,11 @@ func argsPerKey(c *redis.Command, args [][]byte) int { return cmp.Or(c.KeyStep, 
 func (w *worker) addCommand(c *redis.Command, args [][]byte) {
 	first := len(w.steps)
 	for n := argsPerKey(c, args); len(args) > 0; args = args[n:] {
-		w.addStep(c, w.queueFor(record.RedisDigest(w.session.database, args[0]), args[0]), args[1:n])
+		queue := w.queueFor(record.RedisDigest(w.session.database, args[0]), args[0])
+		w.addStep(c, queue, args[1:n])
+		if w.keySampler.Next() {
+			w.gateway.cfg.Requests.HotKeys.Add(&w.queues[queue].digest)
+		}
 	}
 	if c.KeyStep != 0 {
 		w.steps[first].parts = len(w.steps) - first
@@ -191,7 +195,7 @@ type combinedReply struct {
 	partsLeft int
 	start     int // the position of the reply in the output; negative once a part of it was sent
 	sum       int64
-	failure   []byte // the first error
+	failure   []byte // the first error, and after the last part the error of the command
 	hadEffect bool   // some part of a write was or may have been applied
 }
 
@@ -205,6 +209,7 @@ func (w *worker) emit(s *step) error {
 		c.start = -1
 	}
 	if s.parts == 0 && c.partsLeft == 0 {
+		w.gateway.countReply(s.reply)
 		w.Out = append(w.Out, s.reply...)
 		return nil
 	}
@@ -212,6 +217,9 @@ func (w *worker) emit(s *step) error {
 	out := resp.Writer{Buf: w.Out}
 	c.add(&out, s)
 	w.Out = out.Buf
+	if c.partsLeft == 0 {
+		w.gateway.countReply(c.failure)
+	}
 	return nil
 }
 
@@ -245,7 +253,9 @@ func (c *combinedReply) add(out *resp.Writer, s *step) {
 			out.Buf = append(out.Buf[:c.start], c.failure...)
 		}
 	case c.failure != nil && c.hadEffect:
+		start := len(out.Buf)
 		out.Error(errorf("INDOUBT the command may have been applied to only some keys: %s", bytes.TrimSpace(c.failure[1:])))
+		c.failure = out.Buf[start:]
 	case c.failure != nil:
 		out.Buf = append(out.Buf, c.failure...)
 	case s.command.Name == "mset":

@@ -15,6 +15,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/gateway"
 	"headroom/node/gateway/listener"
+	"headroom/node/internal/member/stats"
 	"headroom/node/record"
 	"headroom/node/redis"
 	"headroom/node/wire"
@@ -23,8 +24,9 @@ import (
 // Config configures a Gateway.
 type Config struct {
 	listener.Config
-	Node    Node
-	Version string // the node's release
+	Node     Node
+	Requests *stats.Requests // receives the sampled requests
+	Version  string          // the node's release
 	// ClusterMode redirects clients to the master of a key, instead of forwarding their commands.
 	ClusterMode bool
 	// MultiPerKey accepts a transaction with several keys, which is then atomic only for each key.
@@ -44,8 +46,6 @@ type Node interface {
 	NowMS() int64
 	// IsStrong reports whether the namespace has strong consistency.
 	IsStrong() bool
-	// RecordLatency receives the latency of a sample of the requests.
-	RecordLatency(write bool, d time.Duration)
 	Cluster() *Cluster
 	Stats() Stats
 }
@@ -93,6 +93,7 @@ type Gateway struct {
 	lastClientID atomic.Int64
 	calls        []atomic.Uint64 // by index in redis.Commands
 	hits, misses atomic.Uint64
+	errors       stats.Errors[uint8] // by index in errorCodes
 }
 
 // Start starts a Gateway and returns once it is listening. cfg.Node must be ready for calls.
@@ -106,7 +107,7 @@ func Start(cfg Config) (*Gateway, error) {
 	g.Refresh()
 
 	err = l.Serve(listener.Protocol{
-		NewHandler:    func(w *listener.Worker) listener.Handler { return &worker{Worker: w, gateway: g} },
+		NewHandler:    func(w *listener.Worker) listener.Handler { return newWorker(g, w) },
 		OnTick:        g.Refresh,
 		MaxRequestAge: maxRequestAge,
 	})

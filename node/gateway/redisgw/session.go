@@ -68,9 +68,10 @@ func (w *worker) login(user string, password []byte) resp.Error {
 	if table != nil {
 		login = table.ByPassword(user, string(password))
 	}
-	if !w.Conn.LogIn(login) {
+	if login == nil {
 		return "WRONGPASS invalid username-password pair or user is disabled."
 	}
+	w.Conn.SetLogin(login)
 	return ""
 }
 
@@ -174,7 +175,7 @@ func (w *worker) client(out *resp.Writer, args [][]byte) resp.Error {
 func (w *worker) resetSession(out *resp.Writer, _ [][]byte) resp.Error {
 	w.endTransaction()
 	*w.session = session{id: w.session.id}
-	w.Conn.LogOut()
+	w.Conn.SetLogin(nil)
 	out.Status("RESET")
 	return ""
 }

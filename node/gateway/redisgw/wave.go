@@ -1,10 +1,10 @@
 package redisgw
 
 import (
-	"math/rand/v2"
 	"net"
 	"time"
 
+	"headroom/node/cluster"
 	"headroom/node/gateway/listener"
 	"headroom/node/record"
 	"headroom/node/redis"
@@ -28,8 +28,6 @@ const (
 	retryTimeout  = 5 * time.Second
 	minRetryPause = time.Millisecond
 	maxRetryPause = 20 * time.Millisecond
-
-	latencySampleRatio = 64
 )
 
 // Clients repeat whole pipelines after TRYAGAIN or CLUSTERDOWN, which would apply their other writes twice. These errors
@@ -46,8 +44,9 @@ type wave struct {
 	batches   []batch
 	firstID   uint64
 	retry     retryTimer
-	mustPause bool      // the last wave made no progress at the head of the pipeline
-	sampledAt time.Time // when the wave began, if its latency is sampled
+	mustPause bool // the last wave made no progress at the head of the pipeline
+	isSampled bool
+	sampledAt cluster.Instant // when the first attempt of a sampled wave began
 
 	request wire.Request
 	body    []byte
@@ -69,6 +68,7 @@ func (v *wave) reset() {
 	v.batches = v.batches[:0]
 	v.retry = retryTimer{}
 	v.mustPause = false
+	v.isSampled = false
 }
 
 // retryTimer limits and paces the attempts since the last success.
@@ -88,13 +88,15 @@ func (t *retryTimer) pause() {
 
 // startWave starts a request for each key among the next steps. Reads from memory finish at once.
 func (w *worker) startWave() error {
+	v := &w.wave
+	isRetry := v.mustPause
 	if err := w.awaitTurn(); err != nil {
 		return err
 	}
 
-	v := &w.wave
-	if rand.N(latencySampleRatio) == 0 {
-		v.sampledAt = time.Now()
+	if !isRetry && w.waveSampler.Next() {
+		v.isSampled = true
+		v.sampledAt = w.gateway.cfg.Requests.Now()
 	}
 	window := w.steps[w.emitted:min(w.emitted+maxWaveSteps, len(w.steps))]
 	w.prefetchSteps(window)
@@ -272,9 +274,9 @@ func (w *worker) finishWave() error {
 		v.batches = v.batches[:0]
 	}
 
-	if !v.sampledAt.IsZero() {
-		w.gateway.node.RecordLatency(writes, time.Since(v.sampledAt))
-		v.sampledAt = time.Time{}
+	if v.isSampled && !v.mustPause {
+		w.gateway.cfg.Requests.RecordLatency(v.sampledAt, writes)
+		v.isSampled = false
 	}
 	return nil
 }

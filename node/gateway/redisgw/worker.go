@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"slices"
 	"strings"
 
 	"headroom/node/gateway/listener"
+	"headroom/node/internal/member/stats"
 	"headroom/node/redis"
 	"headroom/node/redis/resp"
 )
@@ -25,6 +27,13 @@ type worker struct {
 	wave       wave
 	prefetched prefetchList
 	executor   redis.Executor
+
+	keySampler, waveSampler stats.Sampler
+}
+
+// newWorker starts the samplers at random, so that the requests of short-lived workers are sampled too.
+func newWorker(g *Gateway, w *listener.Worker) *worker {
+	return &worker{Worker: w, gateway: g, keySampler: stats.Sampler(rand.Uint32()), waveSampler: stats.Sampler(rand.Uint32())}
 }
 
 const (
@@ -96,6 +105,7 @@ func (w *worker) closeMalformed(cause error) error {
 
 	out := resp.Writer{Buf: w.Out}
 	out.Error("ERR Protocol error: " + resp.Error(cause.Error()))
+	w.gateway.countReply(out.Buf[len(w.Out):])
 	w.Out = out.Buf
 	return errors.Join(listener.ErrMalformed, cause)
 }
@@ -209,7 +219,9 @@ func (w *worker) runAlone(c *redis.Command) error {
 		return listener.ErrWouldBlock
 	}
 
+	start := len(w.Out)
 	w.Out = w.appendReplyOf(w.Out, c, w.args[1:])
+	w.gateway.countReply(w.Out[start:])
 	if c.Name == "quit" {
 		return io.EOF
 	}

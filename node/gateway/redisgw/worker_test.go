@@ -11,6 +11,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/gateway"
 	"headroom/node/gateway/listener"
+	"headroom/node/internal/member/stats"
 	"headroom/node/record"
 	"headroom/node/redis"
 	"headroom/node/wire"
@@ -42,13 +43,13 @@ func (n *scriptedNode) Submit(kind wire.Kind, q *wire.Request, c gateway.Caller,
 
 func (n *scriptedNode) Lookup(*record.Digest, []byte) (r wire.Reply, body []byte, ok bool) { return }
 func (n *scriptedNode) Prefetch(wire.Kind, []record.Digest)                                {}
-func (n *scriptedNode) RecordLatency(bool, time.Duration)                                  {}
 func (n *scriptedNode) NowMS() int64                                                       { return 0 }
 func (n *scriptedNode) Cluster() *Cluster                                                  { return &n.cluster }
 
 func newTestWorker(t *testing.T, n Node) *worker {
 	t.Helper()
-	g, err := Start(Config{Config: listener.Config{Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler)}, Node: n})
+	requests := stats.New(func() cluster.Instant { return cluster.Instant(time.Now().UnixNano()) })
+	g, err := Start(Config{Config: listener.Config{Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler)}, Node: n, Requests: requests})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,6 +83,11 @@ func TestOnlyARequestWithoutEffectIsRepeated(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			if got := w.firstWords(t, commands); got != want || (requests > 0 && n.requests != requests) {
 				t.Errorf("%s: %s after %d requests, want %s after %d", commands, got, n.requests, want, requests)
+			}
+			for i, c := range errorCodes {
+				if got, sent := w.gateway.errors.Count(uint8(i)), strings.Count(want, "-"+c.name); got != uint64(sent) {
+					t.Errorf("%s: %s is counted %d times, want %d", commands, c.name, got, sent)
+				}
 			}
 		})
 	}
@@ -168,4 +174,23 @@ func TestAClientIsRedirectedOnceTheNewMasterKnows(t *testing.T) {
 		move(3) // it has no gateway
 		f("", []byte("foo"))
 	})
+}
+
+func TestLatencyIncludesRetries(t *testing.T) {
+	n := &scriptedNode{}
+	w := newTestWorker(t, n)
+	synctest.Test(t, func(t *testing.T) {
+		for range 320 {
+			n.failures = []wire.Status{wire.StatusNotMaster, wire.StatusNotMaster}
+			w.firstWords(t, "incr a")
+		}
+	})
+
+	h, samples := w.gateway.cfg.Requests.Writes.Histogram(), uint64(0)
+	for _, count := range h.Counts {
+		samples += count
+	}
+	if samples < 8 || samples > 12 || h.Sum != time.Duration(samples)*2*minRetryPause {
+		t.Errorf("%d samples took %v, want about 10 with two pauses each", samples, h.Sum)
+	}
 }

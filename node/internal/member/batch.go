@@ -95,6 +95,8 @@ func (n *Node) receiveBatch(c framing.Conn, s *Session, h wire.Header, payload [
 	for i := range q.Items {
 		s.digests = append(s.digests, q.Items[i].Digest)
 	}
+	space.Stats.HotKeys.AddBatch(&s.sampler, s.digests)
+
 	if h.Kind == wire.KindBatchGet && !space.readsFromDevice && n.tryFastBatchGet(c, s, space, h.ID, m) {
 		return
 	}

@@ -6,6 +6,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/member/framing"
+	"headroom/node/internal/member/stats"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
 	"headroom/node/wire"
@@ -30,7 +31,7 @@ type Session struct {
 	acceptsShipments     []bool          // per namespace, whether it accepts records from the XDR cluster
 
 	queueDelay    queueDelayEstimator
-	requestCount  uint32 // number of single-record requests, for sampling
+	sampler       stats.Sampler
 	req           txn.Request
 	replicateMsg  wire.Replicate
 	resolveMsg    wire.ResolveRequest

@@ -154,7 +154,7 @@ func (n *Node) OpenNamespace(c NamespaceConfig) (*Namespace, error) {
 		store:           c.Store,
 		readsFromDevice: c.Store.GetMayBlock(),
 		shards:          make([]shard, c.Shards),
-		Stats:           stats.New(),
+		Stats:           stats.New(n.host.Now),
 		DurabilityGate:  durable.NewGate(c.Store),
 	}
 	s.initReclaimers()

@@ -2,7 +2,6 @@ package member
 
 import (
 	"headroom/node/internal/member/framing"
-	"headroom/node/internal/member/stats"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/wire"
 )
@@ -10,9 +9,8 @@ import (
 // sampleRequest attaches stage timestamps to a request if the client asked for its latency breakdown
 // (wire.FlagStages), or if the request is sampled for the node's own latency statistics.
 func (n *Node) sampleRequest(c framing.Conn, s *Session, q *txn.Request, h wire.Header) {
-	s.requestCount++
 	wanted := h.Flags&wire.FlagStages != 0
-	own := stats.IsSampled(uint32(s.requestCount)) && !q.Forwarded
+	own := s.sampler.Next() && !q.Forwarded
 	if !wanted && !own {
 		return
 	}
@@ -33,12 +31,7 @@ func (n *Node) recordLatency(m *txn.StageTimes, st wire.Status) {
 	if !m.CountsInStats || st != wire.StatusOK && st != wire.StatusNotFound {
 		return
 	}
-	s, now := n.namespaces[m.Namespace], n.host.Now()
-	l := s.Stats.Reads
-	if m.Write {
-		l = s.Stats.Writes
-	}
-	l.Record(now, now.Sub(m.Arrived))
+	n.namespaces[m.Namespace].Stats.RecordLatency(m.Arrived, m.Write)
 }
 
 // newStageTimes allocates the stage timestamps of the request that is being received. Only sampled requests

@@ -173,7 +173,7 @@ func findHotKeys(before, now *PollRound) []Finding {
 		}
 		r0, w0 := operationCounts(was.Status)
 		r1, w1 := operationCounts(l.Status)
-		rate := float64(r1+w1-r0-w0) / secondsBetween(was, l)
+		rate := ratePerSecond(r0+w0+forwardedCount(was.Status), r1+w1+forwardedCount(l.Status), secondsBetween(was, l))
 		for _, h := range l.Vitals.Hottest {
 			share := float64(h.Requests) / float64(max(h.Samples, 1))
 			if h.Samples < minHotKeySamples || share < minHotKeyShare || rate < minHotKeyNodeRate {
@@ -190,6 +190,15 @@ func findHotKeys(before, now *PollRound) []Finding {
 		}
 		return list
 	})
+}
+
+// forwardedCount returns the requests that a node has passed on. The node that receives a request samples it, and for
+// Redis clients that is mostly not the master.
+func forwardedCount(s *server.Status) (n uint64) {
+	for i := range s.Namespaces {
+		n += s.Namespaces[i].Forwarded
+	}
+	return n
 }
 
 // findExpiringCertificates finds certificates and certificate authorities that have expired or expire soon.

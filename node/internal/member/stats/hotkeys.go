@@ -19,9 +19,27 @@ type HotKeys struct {
 // Add records a sampled request for the record d.
 func (h *HotKeys) Add(d *record.Digest) {
 	h.mu.Lock()
+	h.addLocked(d)
+	h.mu.Unlock()
+}
+
+// AddBatch samples the records of a batch at the same ratio as single requests.
+func (h *HotKeys) AddBatch(s *Sampler, digests []record.Digest) {
+	first := s.nextOffset()
+	if first >= len(digests) {
+		return
+	}
+
+	h.mu.Lock()
+	for i := first; i < len(digests); i += requestsPerSample {
+		h.addLocked(&digests[i])
+	}
+	h.mu.Unlock()
+}
+
+func (h *HotKeys) addLocked(d *record.Digest) {
 	h.recentDigests[h.sampleCount%hotKeySamples] = *d
 	h.sampleCount++
-	h.mu.Unlock()
 }
 
 // Hottest returns the most frequent record among the latest sampled requests, its count, and the

@@ -11,9 +11,6 @@ import (
 )
 
 const (
-	// One request in requestsPerSample on each connection is timed for status. A sample costs 0.3 us, or
-	// 10 ns per request.
-	requestsPerSample = 32
 	// latencyWindow is the time that one histogram of recent latencies covers. Status covers one to two windows.
 	latencyWindow = 15 * time.Second
 	// minP99Samples is the minimum number of samples for a p99 with 99 % confidence (n >= 6.635
@@ -107,7 +104,23 @@ func (l *Latency) Recent(at cluster.Instant) Summary {
 	return s
 }
 
-// IsSampled selects one request in requestsPerSample by its number on the connection. Multiplying by the
-// golden ratio avoids a fixed period. With every 32nd request, a client that alternates reads and
-// writes would have only one kind sampled.
-func IsSampled(number uint32) bool { return number*0x9E3779B9 < 1<<32/requestsPerSample }
+// SharesAbove returns the estimated rate of all requests in the current and the previous window, and the share of them
+// that took longer than each threshold.
+func (l *Latency) SharesAbove(at cluster.Instant, thresholds []time.Duration) (perSecond float64, shares []float64) {
+	l.mu.Lock()
+	l.rotateLocked(at)
+	all := l.windows.Merge()
+	samples, bars := float64(all.TotalCount()), all.Distribution()
+	window := max(at.Sub(l.previousWindowStart), time.Second)
+	l.mu.Unlock()
+
+	shares = make([]float64, len(thresholds))
+	for _, bar := range bars {
+		for i, threshold := range thresholds {
+			if bar.Count > 0 && bar.From > threshold.Microseconds() {
+				shares[i] += float64(bar.Count) / samples
+			}
+		}
+	}
+	return samples * requestsPerSample / window.Seconds(), shares
+}

@@ -1,10 +1,12 @@
 package stats
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/record"
 )
 
 func TestLatencyCoversOnlyRecentWindows(t *testing.T) {
@@ -53,8 +55,9 @@ func TestSamplingIsFairToPeriodicClients(t *testing.T) {
 	const each = 32_000
 	for period := uint32(1); period <= 32; period++ {
 		sampled := make([]int, period)
+		var s Sampler
 		for i := range each * period {
-			if IsSampled(i) {
+			if s.Next() {
 				sampled[i%period]++
 			}
 		}
@@ -63,5 +66,31 @@ func TestSamplingIsFairToPeriodicClients(t *testing.T) {
 				t.Errorf("request %d of every %d: %d samples, want about %d", phase, period, n, want)
 			}
 		}
+	}
+}
+
+func TestBatchesOfAnySizeAreSampledLikeSingleRequests(t *testing.T) {
+	const records = 320_000
+	for _, size := range []int{1, 5, 32, 50, 4000} {
+		var h HotKeys
+		var s Sampler
+		for range records / size {
+			h.AddBatch(&s, make([]record.Digest, size))
+		}
+		if want := records / requestsPerSample; h.sampleCount < want*98/100 || h.sampleCount > want*102/100 {
+			t.Errorf("batches of %d: %d samples, want about %d", size, h.sampleCount, want)
+		}
+	}
+}
+
+func TestSharesAboveThresholds(t *testing.T) {
+	l, at := newLatency(), cluster.Instant(2*time.Second)
+	for _, us := range []time.Duration{10, 900, 1500, 5000} {
+		l.Record(at, us*time.Microsecond)
+	}
+
+	rate, shares := l.SharesAbove(at, []time.Duration{time.Millisecond, 4 * time.Millisecond, 8 * time.Millisecond})
+	if want := []float64{0.5, 0.25, 0}; rate != 64 || !slices.Equal(shares, want) {
+		t.Errorf("%v a second and shares %v, want 64 and %v", rate, shares, want)
 	}
 }

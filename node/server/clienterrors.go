@@ -1,0 +1,74 @@
+package server
+
+import (
+	"encoding/binary"
+
+	"headroom/node/internal/member/stats"
+	"headroom/node/wire"
+)
+
+// nativeErrors counts the error replies to clients of the node's own protocol.
+type nativeErrors struct{ stats.Errors[wire.Status] }
+
+var nativeErrorKinds = map[wire.Status]stats.ErrorKind{
+	wire.StatusUnavailable:  stats.Unavailable,
+	wire.StatusBusy:         stats.Overloaded,
+	wire.StatusTimeout:      stats.Timeout,
+	wire.StatusInDoubt:      stats.InDoubt,
+	wire.StatusStopWrites:   stats.OutOfSpace,
+	wire.StatusBadRequest:   stats.BadRequest,
+	wire.StatusNamespace:    stats.BadRequest,
+	wire.StatusOtherKey:     stats.BadRequest,
+	wire.StatusStrong:       stats.BadRequest,
+	wire.StatusTooBig:       stats.BadRequest,
+	wire.StatusBinType:      stats.WrongType,
+	wire.StatusNotAllowed:   stats.NotAllowed,
+	wire.StatusNotMaster:    stats.Redirected,
+	wire.StatusShuttingDown: stats.Redirected,
+	wire.StatusGeneration:   stats.ConditionFailed,
+	wire.StatusExists:       stats.ConditionFailed,
+}
+
+// countFrame counts the errors in a frame that goes to a client. Replies have many origins, but all are encoded for the
+// connection, and each begins with its status.
+func (e *nativeErrors) countFrame(h wire.Header, payload []byte) {
+	if h.Kind != wire.KindReply && h.Kind != wire.KindScanReply && h.Kind != wire.KindBatchReply {
+		return
+	}
+	if h.Flags&wire.FlagStages != 0 {
+		payload = payload[wire.StagesSize:]
+	}
+	if h.Kind != wire.KindBatchReply {
+		e.countStatus(wire.Status(payload[0]))
+		return
+	}
+
+	// Next to records, StatusTooBig only tells the client to read an item separately, because the frame is full.
+	hasRecords := false
+	for len(payload) > 0 {
+		size, n := binary.Uvarint(payload)
+		hasRecords = hasRecords || size > wire.ReplyHeaderSize
+		if s := wire.Status(payload[n]); s != wire.StatusTooBig || !hasRecords {
+			e.countStatus(s)
+		}
+		payload = payload[n+int(size):]
+	}
+}
+
+func (e *nativeErrors) countStatus(s wire.Status) {
+	if s != wire.StatusOK && s != wire.StatusNotFound {
+		e.Add(s)
+	}
+}
+
+// clientErrors returns the error replies since the start, for each protocol that the node serves.
+func (n *Node) clientErrors() map[string]map[stats.ErrorKind]uint64 {
+	byProtocol := map[string]map[stats.ErrorKind]uint64{"headroom": n.nativeErrors.ByKind(nativeErrorKinds)}
+	if n.gateway != nil {
+		byProtocol["aerospike"] = n.gateway.Errors()
+	}
+	if n.redisGateway != nil {
+		byProtocol["redis"] = n.redisGateway.Errors()
+	}
+	return byProtocol
+}
