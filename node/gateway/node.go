@@ -1,6 +1,8 @@
 package gateway
 
 import (
+	"errors"
+
 	"headroom/node/record"
 	"headroom/node/wire"
 )
@@ -25,6 +27,9 @@ type Node interface {
 	// has stored the truncation.
 	Truncate(space int, set string, beforeMS int64) error
 }
+
+// ErrUnavailable is wrapped by the error of a Node.Truncate that had no effect, and may succeed later.
+var ErrUnavailable = errors.New("unavailable")
 
 // Caller receives the replies of Node.Submit.
 type Caller interface {

@@ -131,6 +131,25 @@ func NewPlan(absence *Separations, v *cluster.View, t *Table, reports []*Report)
 	return p
 }
 
+// WithholdIfNeverServed makes all partitions unavailable if no member knows a View in which one was served, and reports
+// whether it did. No View becomes established, so a later plan can still start them empty. Call it before the Plan is shared.
+func (p *Plan) WithholdIfNeverServed() bool {
+	for pid := range p.Partitions {
+		part := &p.Partitions[pid]
+		servesRecords := part.Available && !part.StartsEmpty
+		if servesRecords || !part.ReportedEstablishedView.IsZero() {
+			return false
+		}
+	}
+
+	for pid := range p.Partitions {
+		part := &p.Partitions[pid]
+		*part = PartitionPlan{Master: NoMember, BestReplica: NoMember, FinalMaster: part.FinalMaster, Replicas: part.Replicas}
+	}
+	p.Revive = false
+	return true
+}
+
 // planner holds the state that is shared while planning all partitions. It slices the short member
 // lists from one growing arena instead of allocating each.
 type planner struct {

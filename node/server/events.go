@@ -44,3 +44,16 @@ func (n *Node) warnAwaitedMembers() {
 		}
 	})
 }
+
+// warnIfAwaitingCluster logs what the node waits for before it serves, whenever that changes after a normal startup.
+func (n *Node) warnIfAwaitingCluster() {
+	why := n.core.WhyAwaitingCluster()
+	if why == n.loggedClusterWait || time.Since(n.startedAt) < noPeersWarningDelay {
+		return
+	}
+
+	n.loggedClusterWait = why
+	if why != "" {
+		n.log.Warn("declining requests until the cluster is found; start the missing nodes, or repair the network to them", "why", why)
+	}
+}

@@ -14,6 +14,14 @@ import (
 	"headroom/node/record"
 )
 
+// foundAlone makes a new node start a cluster of its own, although it cannot reach its seeds.
+func (b *bubble) foundAlone(n *Node) {
+	b.t.Helper()
+	b.await("a view", func() bool { return n.View() != nil })
+	n.Revive(n.cfg.Namespaces[0].Name)
+	b.await("service alone", func() bool { return n.state() == "serving" })
+}
+
 func TestAForeignNodeWithTheIDOfAMemberDisturbsNothing(t *testing.T) {
 	dir := t.TempDir()
 	inBubbleWith(t, 2, func(id byte, c *Config) { c.DataDir = filepath.Join(dir, cluster.NodeID(id).String()) }, func(b *bubble) {
@@ -26,7 +34,7 @@ func TestAForeignNodeWithTheIDOfAMemberDisturbsNothing(t *testing.T) {
 			b.t.Fatal(err)
 		}
 		defer foreign.Close()
-		b.await("a view of the foreign node", func() bool { return foreign.state() == "serving" })
+		b.foundAlone(foreign)
 		truncated := make(chan error, 1)
 		foreign.namespaces[0].Truncate("", 0, func(err error) { truncated <- err })
 		if err := <-truncated; err != nil {
@@ -110,6 +118,8 @@ func (b *bubble) foundSecondCluster(with func(byte, *Config)) {
 	b.with = with
 	b.start(3, 3, 0)
 	b.start(4, 4, 0)
+	b.await("a view of both", func() bool { return b.nodes[4].View() != nil && len(b.nodes[4].View().Members) == 2 })
+	b.foundAlone(b.nodes[4])
 	time.Sleep(5 * time.Second)
 	c, err := client.Dial(b.t.Context(), client.Config{Seeds: []string{b.nodes[3].Addr()}, Insecure: true, PacketConn: b.conns[13]})
 	if err != nil {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -92,25 +91,16 @@ func (n *Node) whyNotReady(check string) string {
 	switch {
 	case check != checkServing && n.core.AllDevicesFailed():
 		return member.NoDeviceReason
+	case check != checkServing && n.core.WhyAwaitingCluster() != "": // another namespace serves from its devices
+		return n.core.WhyAwaitingCluster()
 	case check == checkRejoined && n.core.JoinedRunningNodes() && !n.ready.rejoined.Load():
 		return n.core.WhyMigrating()
-	case check != checkServing && n.core.Identity.AwaitsSeeds():
-		return n.seedsProblem()
 	case separated && (check == checkRedundant || check == checkRejoined && n.core.IsEmpty()):
 		return "this node has restarted and has not found its cluster; if it is meant to be the only node, restart it once more"
 	case check == checkRedundant:
 		return cmp.Or(n.dir.problem(), n.core.WhyNotRedundant())
 	}
 	return ""
-}
-
-// seedsProblem returns a message if the node has not found the cluster of its seeds, and otherwise "".
-func (n *Node) seedsProblem() string {
-	if !n.core.Identity.AwaitsSeeds() {
-		return ""
-	}
-	return "this node is new and has not found its cluster through the seeds " + strings.Join(n.cfg.Seeds, ", ") +
-		"; if it is meant to be the only node, make it its own first seed"
 }
 
 // whyOutOfService returns the reason why the node counts as not serving for the given check, or "" if it serves.
@@ -129,6 +119,8 @@ func (n *Node) whyOutOfService(check string) string {
 		return s + ": " + n.clockProblem()
 	case s == "rejected":
 		return s + ": " + cmp.Or(n.core.FatalProblem(), n.core.RejectionReason())
+	case s == "joining":
+		return cmp.Or(n.core.WhyAwaitingCluster(), s)
 	case s == "revoked":
 		return s + ": " + n.revokedProblem()
 	default:

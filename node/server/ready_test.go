@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -11,7 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"headroom/node/cluster"
 	"headroom/node/disk"
+	"headroom/node/gateway"
 )
 
 // probe requests /readyz with a query.
@@ -137,24 +140,40 @@ func withSeed(with func(id byte, c *Config), seed string) func(id byte, c *Confi
 	}
 }
 
-func TestARestartedNodeThatIsCutOffIsNotRedundant(t *testing.T) {
+func TestARestartedNodeWithoutRecordsWaitsForItsFormerMembers(t *testing.T) {
 	inBubbleWith(t, 3, slowHandover(t), func(b *bubble) {
 		b.fill(100)
 		b.nodes[3].Close()
-		cut := func(a, z byte) bool { return a == 13 || z == 13 }
-		b.net.cut.Store(&cut)
-		b.start(3, 13, 3)
-		b.await("service alone", func() bool { return isReady(b.nodes[3], "?check=serving") })
-		time.Sleep(time.Second)
-		if code, body := probe(b.nodes[3], "?check=redundant"); code != http.StatusServiceUnavailable || !strings.Contains(body, "has not found its cluster") {
-			t.Errorf("an empty node alone: %d %q", code, body)
-		}
-		if isReady(b.nodes[3], "") {
-			t.Error("an empty node alone is ready for a load balancer")
-		}
+		b.cutOff(func(a, _ byte) bool { return a == 13 })
+		b.start(3, 13, 0)
+		b.wantAwaitingCluster(3, "it waits for 10.0.0.2:4300, 10.0.0.1:4300")
 		b.net.cut.Store(nil)
 		b.await("readiness", b.allReady("?check=redundant"))
 	})
+}
+
+// wantAwaitingCluster checks that a node declines requests, fails all checks, and gives the reason.
+func (b *bubble) wantAwaitingCluster(id byte, reason string) {
+	b.t.Helper()
+	n := b.nodes[id]
+	b.await("a View", func() bool { return n.View() != nil })
+	time.Sleep(3 * time.Second)
+
+	for _, query := range []string{"", "?check=serving", "?check=redundant"} {
+		if code, body := probe(n, query); code != http.StatusServiceUnavailable || !strings.Contains(body, reason) {
+			b.t.Errorf("/readyz%s: %d %q, want 503 and %q", query, code, body, reason)
+		}
+	}
+	s := n.Status()
+	if s.State != "joining" || !s.AwaitsSeeds || s.Redundant || !strings.Contains(s.Problem, reason) {
+		b.t.Errorf("state %s, awaits_seeds %v, redundant %v, problem %q", s.State, s.AwaitsSeeds, s.Redundant, s.Problem)
+	}
+	if got := s.Namespaces[0].Unavailable; got != cluster.Partitions {
+		b.t.Errorf("%d partitions are unavailable, want all", got)
+	}
+	if err := (*gatewayNode)(n).Truncate(0, "", 0); !errors.Is(err, gateway.ErrUnavailable) {
+		b.t.Errorf("Truncate = %v, want ErrUnavailable", err)
+	}
 }
 
 // restartAll crashes all nodes, and starts the given ones together.
@@ -345,7 +364,7 @@ func TestANodeThatRestartsBesideAFailedDeviceBecomesReady(t *testing.T) {
 	})
 }
 
-func TestANewNodeIsReadyOnlyWithItsClusterOrAsTheFirstSeed(t *testing.T) {
+func TestANewNodeIsReadyOnlyWithItsClusterOrAllItsSeeds(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
@@ -355,7 +374,7 @@ func TestANewNodeIsReadyOnlyWithItsClusterOrAsTheFirstSeed(t *testing.T) {
 	}{
 		{nil, true},
 		{[]byte{13}, true},
-		{[]byte{13, 1, 2}, true},
+		{[]byte{13, 1, 2}, false},
 		{[]byte{1}, false},
 		{[]byte{1, 2, 13}, false},
 	} {
@@ -364,13 +383,10 @@ func TestANewNodeIsReadyOnlyWithItsClusterOrAsTheFirstSeed(t *testing.T) {
 			b.cutOff(func(a, _ byte) bool { return a == 13 })
 			b.with = withSeeds(t, withDataDirs, c.seeds...)
 			b.start(3, 13, 0)
-			b.await("service alone", func() bool { return isReady(b.nodes[3], "?check=serving") })
-			time.Sleep(3 * time.Second)
-			for _, query := range []string{"", "?check=redundant"} {
-				code, body := probe(b.nodes[3], query)
-				if (code == http.StatusOK) != c.ready || !c.ready && !strings.Contains(body, "through the seeds 10.0.0.1:4300") {
-					t.Errorf("seeds %v: /readyz%s: %d %q, want ready %v", c.seeds, query, code, body, c.ready)
-				}
+			if c.ready {
+				b.await("service alone", func() bool { return isReady(b.nodes[3], "?check=redundant") })
+			} else {
+				b.wantAwaitingCluster(3, "it waits for 10.0.0.1:4300")
 			}
 			b.net.cut.Store(nil)
 			b.await("readiness", b.allReady(""))

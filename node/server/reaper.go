@@ -29,6 +29,7 @@ func (n *Node) runReaper(ctx context.Context) {
 	runEvery(ctx, reapInterval, func() {
 		n.warnIfNoPeers()
 		n.warnAwaitedMembers()
+		n.warnIfAwaitingCluster()
 		count := int(cluster.Partitions * reapInterval / retention.ReapPassDuration)
 		if last := n.core.TombstoneReleaseView(); last > released && n.core.WhyTombstonesStay() == "" {
 			count, released = cluster.Partitions, last

@@ -77,8 +77,9 @@ type Node struct {
 	progress    storeProgress
 	ready       readiness
 
-	warnedNoPeers         bool // warnIfNoPeers has logged its warning; only the reaper uses it
-	checkedAwaitedMembers bool // warnAwaitedMembers has run its check; only the reaper uses it
+	warnedNoPeers         bool   // warnIfNoPeers has logged its warning; only the reaper uses it
+	loggedClusterWait     string // the reason that warnIfAwaitingCluster last saw; only the reaper uses it
+	checkedAwaitedMembers bool   // warnAwaitedMembers has run its check; only the reaper uses it
 
 	scanTruncations atomic.Int32 // the number of truncateByScan operations in progress
 
@@ -261,6 +262,7 @@ func (n *Node) openNamespaces() error {
 		XDRAcceptRules: n.cfg.acceptRules(),
 		Host:           memberHost{n},
 		RoundTrip:      n.minRoundTripTime,
+		CountNodes:     func(seed string) int { return n.endpoint.CountHosts(seed) },
 		Rand:           newRand,
 		Log:            n.log,
 	})

@@ -82,7 +82,7 @@ type Status struct {
 	AbsentS map[string]float64 `json:"absent_nodes_s,omitempty"`
 	// Foreign lists the nodes of other clusters whose heartbeats this node ignores.
 	Foreign []StatusForeign `json:"foreign_nodes,omitempty"`
-	// AwaitsSeeds is set if the node is new, and has not found the cluster of its seeds.
+	// AwaitsSeeds is set if a namespace serves no request, because the node has no records of it and has not found its cluster.
 	AwaitsSeeds bool `json:"awaits_seeds,omitempty"`
 	// DroppedLogLines counts the log lines that were lost because standard error stalled or failed.
 	DroppedLogLines uint64 `json:"dropped_log_lines,omitempty"`
@@ -418,8 +418,8 @@ func (n *Node) Status() *Status {
 	s.Clock = n.statusClock()
 	s.DataDirError = n.dir.problem()
 	s.Problem = cmp.Or(n.core.FatalProblem(), n.core.RejectionReason(), n.revokedProblem(), n.clockProblem(), s.DataDirError, s.Problem,
-		n.expiryProblem(time.Now()), n.seedsProblem())
-	s.AwaitsSeeds = n.core.Identity.AwaitsSeeds()
+		n.expiryProblem(time.Now()), n.core.WhyAwaitingCluster())
+	s.AwaitsSeeds = n.core.WhyAwaitingCluster() != ""
 	if n.cfg.DroppedLogLines != nil {
 		s.DroppedLogLines = n.cfg.DroppedLogLines()
 	}
@@ -630,7 +630,7 @@ func (n *Node) state() string {
 		return "wrong-clock"
 	case n.isDataDirBlocking():
 		return "unstored"
-	case n.View() == nil:
+	case n.View() == nil, !slices.ContainsFunc(n.namespaces, func(ns *namespace) bool { return !ns.AwaitsCluster() }):
 		return "joining"
 	case n.core.IsFrozen():
 		return "frozen"

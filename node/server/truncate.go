@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"headroom/node/gateway"
 	"headroom/node/internal/protocol/truncate"
 	"headroom/node/timer"
 )
@@ -59,6 +60,9 @@ func (b *gatewayNode) Truncate(space int, set string, beforeMS int64) error {
 	b.namespaces[space].Truncate(set, beforeMS, func(err error) { done <- err })
 	select {
 	case err := <-done:
+		if errors.Is(err, truncate.ErrClosed) {
+			return fmt.Errorf("%w: %w", gateway.ErrUnavailable, err)
+		}
 		if errors.Is(err, truncate.ErrLegacyMember) {
 			return (*Node)(b).truncateByScan(b.namespaces[space].cfg.Name, set, cmp.Or(beforeMS, requestedMS))
 		}

@@ -177,6 +177,19 @@ func (h *host) cachedAddrs(addr string, age time.Duration) []netip.AddrPort {
 	return all
 }
 
+// CountHosts returns the number of addresses of "host:port" that are known without waiting. A host may have an address
+// of each IP family, so only the family with more addresses counts.
+func (e *Endpoint) CountHosts(addr string) int {
+	all := e.cachedAddrs(addr, resolveRetryInterval)
+	v4 := 0
+	for _, a := range all {
+		if a.Addr().Is4() {
+			v4++
+		}
+	}
+	return max(v4, len(all)-v4)
+}
+
 // refreshName resolves a name in the background, for cachedAddrs.
 func (h *host) refreshName(addr string, m *nameEntry) {
 	ctx, cancel := context.WithTimeout(h.ctx, resolveInterval/2)

@@ -3,12 +3,14 @@ package redisgw
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"math"
 	"slices"
 	"strconv"
 	"sync"
 
 	"headroom/node/cluster"
+	"headroom/node/gateway"
 	"headroom/node/record"
 	"headroom/node/redis"
 	"headroom/node/redis/resp"
@@ -234,6 +236,7 @@ func (w *worker) truncate(out *resp.Writer, args [][]byte, sets []string) resp.E
 	}
 
 	defer w.gateway.stats.invalidate()
+	untouched := true
 	for some := range slices.Chunk(sets, truncationsAtOnce) {
 		var wg sync.WaitGroup
 		errs := make([]error, len(some))
@@ -242,6 +245,10 @@ func (w *worker) truncate(out *resp.Writer, args [][]byte, sets []string) resp.E
 		}
 		wg.Wait()
 
+		untouched = untouched && !slices.ContainsFunc(errs, func(err error) bool { return !errors.Is(err, gateway.ErrUnavailable) })
+		if untouched {
+			return errorf("UNAVAILABLE %v", errs[0])
+		}
 		if err := cmp.Or(errs...); err != nil {
 			return errorf("INDOUBT the flush may be incomplete: %v", err)
 		}

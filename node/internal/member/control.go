@@ -87,6 +87,9 @@ func (n *Node) Join(j JoinConfig) {
 		s.holdTornReplicasForComparison(&j.State.View)
 	}
 	n.Identity.Start(n.control.heartbeat, j.Addr, !j.State.View.Key.IsZero())
+	if n.acceptsLossAfterRestart(&j.State.View) {
+		n.Identity.SkipSearch()
+	}
 	n.loadTimesFile(&j.State)
 	n.checkClock(now)
 }
@@ -180,6 +183,9 @@ func (n *Node) RunControlPlane(now cluster.Instant) (next cluster.Instant) {
 	}
 	n.dropSupersededReplicas(now)
 	n.requestViewForRepairs(now)
+	if n.Identity.SearchNeedsView() {
+		n.control.membership.WantView(now)
+	}
 	n.applyControlEffects(now)
 	if n.control.membership.Deadline() <= now {
 		n.control.membership.Tick(now)

@@ -1,6 +1,10 @@
 package member
 
 import (
+	"slices"
+	"strings"
+
+	"headroom/node/cluster"
 	"headroom/node/internal/protocol/migrate"
 	"headroom/node/internal/protocol/origin"
 	"headroom/node/internal/protocol/viewplan"
@@ -30,6 +34,38 @@ func (n *Node) RejectionReason() string {
 		return CannotJoinPrefix + why
 	}
 	return ""
+}
+
+// WhyAwaitingCluster explains why a namespace serves no request until this node has found its cluster, or is empty. It may
+// be called from any goroutine.
+func (n *Node) WhyAwaitingCluster() string {
+	i := slices.IndexFunc(n.namespaces, (*Namespace).AwaitsCluster)
+	if i < 0 {
+		return ""
+	}
+
+	why := "this node has no records of namespace " + n.namespaces[i].cfg.Name + " and has not found its cluster: "
+	if addrs := n.Identity.UnreachedAddrs(); len(addrs) > 0 {
+		return why + "it waits for " + strings.Join(addrs, ", ")
+	}
+	if len(n.view.Load().Members) > 1 {
+		return why + "another member waits for a seed or a former member"
+	}
+	return why + "it is listening for other nodes"
+}
+
+// AwaitsCluster reports whether all partitions are unavailable because this node has not found its cluster.
+func (s *Namespace) AwaitsCluster() bool {
+	c := s.CommittedPlan()
+	return c != nil && c.AwaitsCluster
+}
+
+// acceptsLossAfterRestart reports whether this node was in a cluster, and is configured to continue without the replicas of
+// absent nodes. last is the last View of the previous process.
+func (n *Node) acceptsLossAfterRestart(last *cluster.View) bool {
+	wouldWait := func(s *Namespace) bool { return !s.cfg.AutoRevive && !s.store.OnDevices() && s.votes == nil }
+	startsFresh := func(s *Namespace) bool { return s.cfg.AutoRevive }
+	return len(last.Members) > 1 && slices.ContainsFunc(n.namespaces, startsFresh) && !slices.ContainsFunc(n.namespaces, wouldWait)
 }
 
 // abandonHistory gives this node the state of a new node: it forgets absences, removed namespaces and successors, and

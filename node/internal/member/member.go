@@ -174,6 +174,8 @@ type Config struct {
 	// RoundTrip returns the network round-trip time to a peer, without blocking. If RoundTrip is nil, round-trip times
 	// count as negligible.
 	RoundTrip func(peer cluster.NodeID) time.Duration
+	// CountNodes is identity.Config.CountNodes.
+	CountNodes func(seed string) int
 	// MaxAbsence is how long nodes may be separated and still merge their data. Zero means
 	// partition.MaxAbsence.
 	MaxAbsence time.Duration
@@ -239,7 +241,8 @@ func New(cfg Config) *Node {
 		cfg.NewTable = partition.NewTable
 	}
 	n := &Node{cfg: cfg, id: cfg.Node, host: cfg.Host, log: cfg.Log}
-	n.Identity = identity.New(identity.Config{Node: n, ClusterKey: hashName(cfg.Cluster), Dir: cfg.Dir, Log: cfg.Log})
+	n.Identity = identity.New(identity.Config{Node: n, ClusterKey: hashName(cfg.Cluster), Dir: cfg.Dir, Log: cfg.Log,
+		CountNodes: cfg.CountNodes})
 	n.control.sealer = quorum.NewSealer(n.id, n.host, func() bool { return n.control.membership.Frozen() })
 	n.Progress = progress.New(progress.Config{Self: n.id, Sender: n.host, OnStopWrites: n.applyStopWrites})
 	n.Peers = peers.NewFilter(n.host, n.log)

@@ -36,7 +36,7 @@ func (n *Node) freezeAndReport(members []cluster.Member) []byte {
 		r.Namespaces = append(r.Namespaces, x)
 	}
 	n.reportAbsences(&r, members)
-	n.Identity.AddToReport(&r)
+	n.Identity.AddToReport(&r, members)
 	return r.Append(nil)
 }
 

@@ -118,6 +118,7 @@ const (
 	OfflineReplicaDropped
 	SupersededBeforeStored
 	StalledReplicaIgnored
+	ServesBeforeClusterFound
 	BugLimit // one more than the highest Bug
 )
 
@@ -229,5 +230,6 @@ var ViolatedRules = [BugLimit]string{
 	ReleaseForgotten:          "a replica from before a release of tombstones is not merged",
 	OfflineReplicaDropped:     "a failed or missing device keeps its records",
 	SupersededBeforeStored:    "an offline replica is dropped only when another node has stored a complete one",
+	ServesBeforeClusterFound:  "a node without records serves nothing until it has found its cluster",
 	StalledReplicaIgnored:     "no replica serves while a newer one is stalled",
 }

@@ -62,7 +62,7 @@ func (a *adminFlags) forEachMember(out io.Writer, f nodeFunc) (missed, err error
 func missedNodesError(s *server.Status, vitals *server.Vitals) error {
 	var errs []error
 	if s.AwaitsSeeds {
-		errs = append(errs, fmt.Errorf("%s has not found the cluster of its seeds, so those nodes were not reached", s.Node))
+		errs = append(errs, fmt.Errorf("%s has not found its cluster, so the other nodes were not reached", s.Node))
 	}
 	for _, l := range adminclient.NonMembers(s, vitals) {
 		if !l.Left {

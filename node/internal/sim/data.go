@@ -49,6 +49,8 @@ type DataConfig struct {
 	// the lease and the mastership; see torn.go.
 	InterruptedReads float64
 	AutoRevive       bool // revive partitions without a Full replica automatically
+	// SkipSearch lets new nodes serve before they have found their cluster, as nodes of older releases do.
+	SkipSearch bool
 	// AllowDeviceFaults allows failed devices and corrupt records.
 	AllowDeviceFaults bool
 	// Compression makes nodes compress records, replace their dictionaries often, and switch the setting at random.

@@ -145,7 +145,7 @@ func newTwoClusters(seed uint64, log func(string), e encounter) *twoClusters {
 	homes := 2 + r.IntN(2)
 	d := NewDataPlane(Config{Nodes: homes + cmp.Or(e.aways, 1+r.IntN(3)), Seed: seed, Log: log, Multicast: r.IntN(4) == 0 && !e.unicast,
 		Net: NetConfig{ReportClosedPorts: true}},
-		DataConfig{Namespaces: spaces, Shards: 1, Keys: 16, ReapEvery: retention.ReapPassDuration})
+		DataConfig{Namespaces: spaces, Shards: 1, Keys: 16, ReapEvery: retention.ReapPassDuration, SkipSearch: true})
 	d.lateReadsDisabled = true
 	m.timeline = &timeline{DataPlane: d, r: r}
 	for i, at := range r.Perm(len(d.World.Nodes)) { // either cluster may have the principal

@@ -158,6 +158,8 @@ func testFor(b planted.Bug) string {
 		planted.LinkRemoteViewIgnored, planted.LinkOverflowForgotten, planted.LinkChangeForgotten,
 		planted.LinkLostFramesNotResent, planted.LinkDeletesNotCompared:
 		return "TestLinked.*"
+	case planted.ServesBeforeClusterFound:
+		return "TestNodesWithoutRecordsServeOnlyOnceTheyHaveFoundTheirCluster"
 	case planted.DemotedBeforeStored:
 		return "TestADemotedReplicaOutlastsAMasterThatHasNotStoredTheView"
 	case planted.MergeAckedBeforeStored:

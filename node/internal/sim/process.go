@@ -93,6 +93,9 @@ func newProcess(n *Node) *process {
 	p.core = member.New(cfg)
 	if d != nil {
 		d.openNamespaces(p)
+		if d.cfg.SkipSearch {
+			p.core.Identity.SkipSearch()
+		}
 		if d.cfg.FillDelay > 0 {
 			p.core.SetFillDelay(d.cfg.FillDelay)
 		}

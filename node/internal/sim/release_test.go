@@ -209,6 +209,7 @@ func TestATombstoneReleaseDoesNotWaitForARetiredNode(t *testing.T) {
 func TestTheWritesOfAWipedNodeAreMerged(t *testing.T) {
 	for _, down := range []time.Duration{time.Second, 2 * day} {
 		onAPTimeline(t, 2, func(l *timeline, n []*Node) {
+			l.cfg.SkipSearch = true
 			l.changeViews(n[0], 3)
 			l.deleteAndRelease()
 			l.stop(n[1], true)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"headroom/node/cluster"
 	"headroom/node/server"
 )
 
@@ -71,7 +72,8 @@ func findUnavailablePartitions(_, now *PollRound) (list []Finding) {
 			if len(ns.Awaited) > 0 {
 				evidence[ns.Name] = l.Node + " stopped before " + strings.Join(ns.Awaited, ", ") + ", which may have newer records"
 			}
-			if ns.Strong == nil || ns.Strong.Open { // otherwise findLostQuorums reports the namespace
+			reportedElsewhere := ns.Strong != nil && !ns.Strong.Open || l.Status.AwaitsSeeds && ns.Unavailable == cluster.Partitions
+			if !reportedElsewhere { // see findLostQuorums and findUnreachedSeeds
 				worst[ns.Name] = max(worst[ns.Name], ns.Unavailable)
 			}
 		}

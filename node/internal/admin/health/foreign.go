@@ -45,7 +45,7 @@ func findForeignNodes(_, now *PollRound) (list []Finding) {
 	return list
 }
 
-// findUnreachedSeeds finds new nodes that serve alone because they have not found their cluster.
+// findUnreachedSeeds finds nodes that decline requests because they have not found their cluster.
 func findUnreachedSeeds(_, now *PollRound) (list []Finding) {
 	for l := range now.nodesInService() {
 		if l.Status.AwaitsSeeds {
@@ -55,9 +55,10 @@ func findUnreachedSeeds(_, now *PollRound) (list []Finding) {
 				nodes:         []string{l.Node},
 				Cause:         "unreached-seeds",
 				Node:          l.Node,
-				Text:          l.Node + " has not found its cluster, and serves none of that cluster's records",
+				Text:          l.Node + " has not found its cluster, and declines requests for records",
 				Evidence:      l.Status.Problem,
-				Remedy:        "check that a seed is running and reachable over UDP, with the same cluster-name and CA",
+				Remedy: "start the nodes that it waits for, and check that they are reachable over UDP, with the same cluster-name and CA; " +
+					"remove seeds that do not exist, or see \"Node failures\" in the manual if nodes are permanently lost",
 			})
 		}
 	}

@@ -292,7 +292,7 @@ var waitingStateReasons = map[string]string{
 func findNonServingNodes(before, now *PollRound) (list []Finding) {
 	for l := range now.nodesInService() {
 		s, was := l.Status, before.responseOf(l.Node)
-		if s.State == "serving" || s.State == "leaving" || was == nil || was.Status.State != s.State {
+		if s.State == "serving" || s.State == "leaving" || s.AwaitsSeeds || was == nil || was.Status.State != s.State {
 			continue
 		}
 		list = append(list, Finding{

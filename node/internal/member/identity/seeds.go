@@ -20,9 +20,4 @@ func (t *Tracker) updateSeedStatus(o *origin.Origin) {
 	longShared := o.MultiNodeSinceMS != 0 && t.cfg.Node.Now().WallMS-o.MultiNodeSinceMS >= clusterSettleTime.Milliseconds()
 	o.FinishedForming = longShared && v != nil && t.heartbeat.HasAllSeeds(v)
 	o.HadDurableMember = o.HadDurableMember || o.FinishedForming && t.cfg.Dir != nil
-	t.awaitsSeeds.Store(o.MultiNodeSinceMS == 0 && o.NewestLoadedWriteMS == 0 && !t.heartbeat.IsFounder())
 }
-
-// AwaitsSeeds reports whether this node started empty in order to join other nodes, and has never been in a view with
-// another node. It may be called from any goroutine.
-func (t *Tracker) AwaitsSeeds() bool { return t.awaitsSeeds.Load() }

@@ -35,6 +35,8 @@ type Config struct {
 	ClusterKey uint64   // the hash of the cluster's name, which every heartbeat carries
 	Dir        disk.Dir // stores the origins; may be nil
 	Log        *slog.Logger
+	// CountNodes returns for how many nodes a seed stands, without blocking. If it is nil, each seed is one node.
+	CountNodes func(seed string) int
 }
 
 // Tracker holds the node's origin, which identifies the cluster that its data comes from, and the known origins of
@@ -48,14 +50,19 @@ type Tracker struct {
 	originState
 	current atomic.Pointer[origin.Origin] // the node's latest origin; nil without namespaces
 	foreign foreignNodes
+	search  search
 
-	awaitsSeeds       atomic.Bool // the node started empty, and has not shared a view with another node yet
-	revocationPending bool        // the revocation list has changed, but baseOrigin.RevokedMS is not updated yet
-	storeFailed       bool        // the last call of storeOriginFiles failed
+	revocationPending bool // the revocation list has changed, but baseOrigin.RevokedMS is not updated yet
+	storeFailed       bool // the last call of storeOriginFiles failed
 }
 
 // New returns a Tracker. Call AddNamespace for each namespace, then Start.
-func New(cfg Config) *Tracker { return &Tracker{cfg: cfg} }
+func New(cfg Config) *Tracker {
+	if cfg.CountNodes == nil {
+		cfg.CountNodes = func(string) int { return 1 }
+	}
+	return &Tracker{cfg: cfg}
+}
 
 // updateOrigin recomputes the node's origin, and passes it to heartbeat.
 func (t *Tracker) updateOrigin() *origin.Origin {
@@ -102,12 +109,18 @@ func (t *Tracker) Start(hb *heartbeat.Core, addr string, wasMember bool) {
 	t.updateOrigin()
 }
 
-// AddToReport adds the origins to this node's report. Call it while the namespaces are frozen.
-func (t *Tracker) AddToReport(r *partition.MemberReport) {
+// AddToReport adds the origins to this node's report for a view of members. Call it while the namespaces are frozen.
+func (t *Tracker) AddToReport(r *partition.MemberReport, members []cluster.Member) {
 	if r.Settings == nil {
 		return
 	}
-	r.Settings.Origin = t.updateOrigin().Append(nil)
+
+	o := *t.updateOrigin()
+	o.Searching = !t.search.found
+	o.MissesNodes = o.Searching && t.missesNodes(members)
+	t.search.reportedMissing = o.MissesNodes
+	r.Settings.Origin = o.Append(nil)
+
 	for i, s := range t.namespaces {
 		r.Namespaces[i].Origin = new(s.currentOrigin()).Append(nil)
 	}
@@ -116,6 +129,8 @@ func (t *Tracker) AddToReport(r *partition.MemberReport) {
 // Commit adopts and stores the origins of a view. Call it before the absence tracker and the namespaces install the
 // view.
 func (t *Tracker) Commit(m *viewplan.Cluster) {
+	t.commitSearch(m)
+
 	base := &t.baseOrigin
 	*base = m.Origin()
 	if len(m.View.Members) > 1 {

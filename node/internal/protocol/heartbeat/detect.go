@@ -94,7 +94,7 @@ func (c *Core) startRound(now cluster.Instant) {
 	}
 	for _, s := range c.seeds {
 		known := c.findPeer(s.node)
-		if known != nil && known.heard {
+		if known != nil && known.heard && !c.searching {
 			continue
 		}
 		s.missedRounds++

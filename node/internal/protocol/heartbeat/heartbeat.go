@@ -130,6 +130,7 @@ type Core struct {
 
 	peers              []*peer // sorted by node ID
 	seeds              []*seed
+	searching          bool            // see SetSearching
 	nextRoundAt        cluster.Instant // when the next round of regular heartbeats is due
 	roundCount         uint64          // the number of rounds so far
 	lastSentStamp      cluster.Instant // the SentAt field of the newest heartbeat; strictly increasing

@@ -12,7 +12,6 @@ import (
 type seedTargets struct {
 	lastNode            cluster.NodeID // the node that was reached last, or zero
 	reachedSeveralNodes bool           // the address has led to more than one node
-	reachedSelf         bool           // the address has led to this node
 }
 
 // recordSeedTarget records which node a seed address leads to, if m is a heartbeat to that address or the
@@ -26,7 +25,6 @@ func (c *Core) recordSeedTarget(m *wire.Heartbeat) {
 		if x := &s.targets; s.addr == m.SeedAddr {
 			targetChanged := x.lastNode != 0 && x.lastNode != reached
 			x.reachedSeveralNodes = x.reachedSeveralNodes || targetChanged
-			x.reachedSelf = x.reachedSelf || reached == c.self.Node
 			x.lastNode = reached
 		}
 	}
@@ -45,7 +43,39 @@ func (c *Core) HasAllSeeds(v *cluster.View) bool {
 	return !c.cfg.Multicast && !slices.ContainsFunc(c.seeds, isMissing)
 }
 
-// IsFounder reports whether this node has no seeds, or is known to be its own first seed.
-func (c *Core) IsFounder() bool {
-	return len(c.seeds) == 0 || c.cfg.Seeds[0] == c.self.Addr || c.seeds[0].targets.reachedSelf
+// UnreachedAddrs returns the addresses at which a node that is not in members may hold the cluster's records: those of
+// the seeds, and of the members of the last View before a restart. A former member whose port is closed does not count,
+// because its memory is gone. countNodes returns for how many nodes a seed stands.
+func (c *Core) UnreachedAddrs(members []cluster.Member, countNodes func(seed string) int) (addrs []string) {
+	isPresent := func(id cluster.NodeID, addr string) bool {
+		return slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Node == id || m.Addr == addr })
+	}
+
+	var closed []string
+	for _, m := range c.cfg.FormerMembers {
+		switch {
+		case isPresent(m.Node, m.Addr):
+		case c.IsPortClosed(m.Node):
+			closed = append(closed, m.Addr)
+		default:
+			addrs = append(addrs, m.Addr)
+		}
+	}
+
+	for _, s := range c.seeds {
+		reached := isPresent(s.targets.lastNode, s.addr) && countNodes(s.addr) <= len(members)
+		if !reached && !slices.Contains(closed, s.addr) && !slices.Contains(addrs, s.addr) {
+			addrs = append(addrs, s.addr)
+		}
+	}
+	return addrs
 }
+
+// MayYetBeContacted reports whether this process is too young to conclude that no running node knows its address. Such
+// a node contacts it every backoffIntervals. The result is false for a node that is not configured for a cluster.
+func (c *Core) MayYetBeContacted() bool {
+	return (len(c.cfg.Seeds) > 0 || c.cfg.Multicast) && c.roundCount <= backoffIntervals+1
+}
+
+// SetSearching sets whether the seeds are contacted even after a node has responded, because a name may lead to more.
+func (c *Core) SetSearching(on bool) { c.searching = on }

@@ -10,7 +10,7 @@ import (
 
 func TestSeedNamesAreMatchedToTheNodesThatRespond(t *testing.T) {
 	v := &cluster.View{Members: []cluster.Member{{Node: 2, Addr: "a2"}, {Node: 1, Addr: "a1"}}}
-	f := func(seed string, hasAll, isFounder bool, reached ...cluster.NodeID) {
+	f := func(seed string, hasAll, allReached bool, reached ...cluster.NodeID) {
 		t.Helper()
 		c := New(0, Config{Self: v.Members[1], ClusterHash: 7, Seeds: []string{seed}, Rand: rand.New(rand.NewPCG(1, 1))})
 		for _, node := range reached {
@@ -20,16 +20,18 @@ func TestSeedNamesAreMatchedToTheNodesThatRespond(t *testing.T) {
 			}
 			c.Receive(1, m, m.Addr)
 		}
-		if c.HasAllSeeds(v) != hasAll || c.IsFounder() != isFounder {
-			t.Errorf("seed %s reaches %v: HasAllSeeds = %v, IsFounder = %v; want %v, %v",
-				seed, reached, c.HasAllSeeds(v), c.IsFounder(), hasAll, isFounder)
+		unreached := c.UnreachedAddrs(v.Members, func(string) int { return len(reached) })
+		if c.HasAllSeeds(v) != hasAll || (len(unreached) == 0) != allReached {
+			t.Errorf("seed %s reaches %v: HasAllSeeds = %v, UnreachedAddrs = %v; want %v, and all reached: %v",
+				seed, reached, c.HasAllSeeds(v), unreached, hasAll, allReached)
 		}
 	}
 	f("a1", true, true)
-	f("a2", true, false)
+	f("a2", true, true)
 	f("name", false, false)
 	f("name", true, true, 1)
-	f("name", true, false, 2)
+	f("name", true, true, 2)
 	f("name", false, false, 3)
 	f("name", false, true, 1, 2)
+	f("name", false, false, 3, 1, 2)
 }

@@ -45,6 +45,9 @@ func (c *Core) newHeartbeat(now cluster.Instant) *wire.Heartbeat {
 func (c *Core) contactSeed(now cluster.Instant, s *seed) {
 	m := c.newHeartbeat(now)
 	m.SeedAddr, m.WantReply = s.addr, true
+	if c.searching { // the heartbeat also reaches members, to which an empty list would report failed links
+		c.addHeardPeersTo(m)
+	}
 	c.effects.Heartbeats = append(c.effects.Heartbeats, Outgoing{Addr: s.addr, Heartbeat: m})
 }
 

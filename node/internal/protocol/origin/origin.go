@@ -48,6 +48,9 @@ type Origin struct {
 	MayLackPartitions bool
 	// HasRoster means that a strong-consistency namespace has a roster.
 	HasRoster bool
+	// Searching means that the node's process has not found its cluster yet. MissesNodes means that it also knows of a node
+	// that may hold the cluster's records, and is not in the proposed view. Only reports carry these two.
+	Searching, MissesNodes bool
 
 	// EvictedUpToMS and EvictedExpiry bound the cluster's eviction cutoffs. The cutoffs cover only records that were
 	// written no later than EvictedUpToMS, and that expire no later than EvictedExpiry.
@@ -77,8 +80,8 @@ func Related(a, b *Origin) bool {
 	return slices.ContainsFunc(a.IDs, func(id uint64) bool { return slices.Contains(b.IDs, id) })
 }
 
-// Include merges the times and flags of other into o. It leaves IDs, Legacy, FinishedForming and MayLackPartitions
-// unchanged.
+// Include merges the times and flags of other into o. It leaves IDs, Legacy, FinishedForming, MayLackPartitions,
+// Searching and MissesNodes unchanged.
 func (o *Origin) Include(other *Origin) {
 	o.OldestWriteMS = Earliest(o.OldestWriteMS, other.OldestWriteMS)
 	o.EarliestExpiry = Earliest(o.EarliestExpiry, other.EarliestExpiry)
@@ -202,6 +205,8 @@ const (
 	flagRoster
 	flagFinishedForming
 	flagHadDurableMember
+	flagSearching
+	flagMissesNodes
 )
 
 // maxEncodedMS bounds an encoded time to seven bytes.
@@ -212,11 +217,11 @@ func (o *Origin) timeFields() [6]*int64 {
 }
 
 // Append appends the encoding of o to b: flags u8, count uvarint, a u64 for each ID, the timeFields as
-// uvarints, EarliestExpiry u32 and EvictedExpiry u32. The flags are 1 Legacy, 2 MayLackPartitions, 4 HasRoster, 8 FinishedForming
-// and 16 HadDurableMember.
+// uvarints, EarliestExpiry u32 and EvictedExpiry u32. The flags are 1 Legacy, 2 MayLackPartitions, 4 HasRoster, 8 FinishedForming,
+// 16 HadDurableMember, 32 Searching and 64 MissesNodes.
 func (o *Origin) Append(b []byte) []byte {
 	var flags byte
-	for i, set := range [...]bool{o.Legacy, o.MayLackPartitions, o.HasRoster, o.FinishedForming, o.HadDurableMember} {
+	for i, set := range [...]bool{o.Legacy, o.MayLackPartitions, o.HasRoster, o.FinishedForming, o.HadDurableMember, o.Searching, o.MissesNodes} {
 		if set {
 			flags |= 1 << i
 		}
@@ -242,6 +247,8 @@ func Parse(b []byte) *Origin {
 		HasRoster:         flags&flagRoster != 0,
 		FinishedForming:   flags&flagFinishedForming != 0,
 		HadDurableMember:  flags&flagHadDurableMember != 0,
+		Searching:         flags&flagSearching != 0,
+		MissesNodes:       flags&flagMissesNodes != 0,
 	}
 	for range in.Count(MaxIDs, 8) {
 		o.IDs = append(o.IDs, in.U64())

@@ -159,13 +159,13 @@ type Outcome struct {
 	// legacyMember is a member whose release does not support truncation, or zero. If there is such a member, or if
 	// the namespace lacks a quorum, the requests were not carried out.
 	legacyMember cluster.NodeID
-	lacksQuorum  bool
+	closed       bool
 }
 
 // Decide merges the truncation marks of all members, and adds a mark for each new truncate request. closed is set for a
-// strong-consistency namespace without a quorum.
+// namespace that lacks its quorum or awaits its cluster.
 func Decide(v *cluster.View, members []*partition.MemberReport, name string, closed bool) Outcome {
-	o := Outcome{namespace: name, lacksQuorum: closed}
+	o := Outcome{namespace: name, closed: closed}
 	var marks, requests []Mark
 	var clock hlc.Stamp
 	for i, m := range members {

@@ -35,6 +35,8 @@ const (
 var (
 	// ErrBusy is the error of a truncation that the node has no capacity for. Nothing was truncated.
 	ErrBusy = errors.New("too many truncations are waiting on this node: try again")
+	// ErrClosed is the error of a truncation in a View that may not serve the namespace.
+	ErrClosed = errors.New("this node has no quorum or has not found its cluster, so nothing was truncated")
 	// ErrLegacyMember is the error of a truncation in a View with a member whose release does not
 	// know truncation marks. Nothing was truncated.
 	ErrLegacyMember = errors.New("a member runs an older release")
@@ -149,8 +151,8 @@ func (r *Requests) Commit(o *Outcome, self cluster.NodeID, storeErr error) (sets
 		switch {
 		case q.applied || q.id > o.lastRequestIDs[self]:
 			return false, nil
-		case o.lacksQuorum:
-			return true, fmt.Errorf("strong namespace %s has no quorum here: nothing was truncated", o.namespace)
+		case o.closed:
+			return true, fmt.Errorf("namespace %s: %w", o.namespace, ErrClosed)
 		case o.legacyMember != 0:
 			return true, fmt.Errorf("%v: %w", o.legacyMember, ErrLegacyMember)
 		}

@@ -20,6 +20,9 @@ type Namespace struct {
 	Policy partition.Policy
 	Table  *partition.Table
 	Plan   *partition.Plan
+	// AwaitsCluster means that all partitions are unavailable, because only nodes outside the View can know whether they
+	// have records; see Cluster.Searching.
+	AwaitsCluster bool
 	// MembersWithoutNamespace lists the cluster members that do not have the namespace. BeingRemoved is set if the
 	// namespace was removed from the configuration of one of them.
 	MembersWithoutNamespace []cluster.NodeID
@@ -76,7 +79,14 @@ func (m *Cluster) planNamespace(cfg Config, all []*partition.MemberReport, name 
 	} else {
 		c.planAP(cfg, members, reports, name)
 	}
-	c.Truncation = truncate.Decide(c.View, members, name, c.RosterDecision != nil && !c.RosterDecision.MayServe)
+
+	// A strong-consistency namespace does not depend on this rule, because it serves only with a quorum.
+	lacksQuorum := c.RosterDecision != nil && !c.RosterDecision.MayServe
+	if m.Searching && (lacksQuorum || !c.Policy.Strong) {
+		c.AwaitsCluster = c.Plan.WithholdIfNeverServed()
+	}
+
+	c.Truncation = truncate.Decide(c.View, members, name, lacksQuorum || c.AwaitsCluster)
 	c.Eviction = evict.MergeReports(members, name)
 	return c
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/planted"
 	"headroom/node/internal/protocol/origin"
 	"headroom/node/internal/protocol/truncate"
 	"headroom/node/lineage"
@@ -40,6 +41,21 @@ func (m *Cluster) NamespaceOrigin(name string) origin.Origin {
 // AbandonsHistory reports whether member i abandons its own cluster, which has no data, by joining the View. The plans
 // treat such a member as a new node.
 func (m *Cluster) AbandonsHistory(i int) bool { return m.origins.node.AbandonsCluster[i] }
+
+// isSearching reports whether the members may be cut off from their real cluster: none of them has found it, one misses a
+// node, and no operator has declared the missing nodes lost. A member of an older release never reports that it searches, so
+// all members of its views compute the plan that it does.
+func (o *viewOrigins) isSearching(reports []*partition.MemberReport) bool {
+	missesNodes := false
+	for i, m := range o.node.members {
+		revives := slices.ContainsFunc(reports[i].Namespaces, func(n partition.NamespaceReport) bool { return n.Revive })
+		if !m.Searching || revives {
+			return false
+		}
+		missesNodes = missesNodes || m.MissesNodes
+	}
+	return missesNodes && !planted.Is(planted.ServesBeforeClusterFound)
+}
 
 // mergeOrigins merges the cluster and namespace identities (origins) that the members of a view have reported. If the
 // members come from separately founded clusters, it also edits their reports to remove the views and absences that are

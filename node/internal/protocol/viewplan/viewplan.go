@@ -40,6 +40,8 @@ type Cluster struct {
 	// MergedUpToView is the counter of the last view up to which the members' writes count as merged; see
 	// partition.MergedUpToView.
 	MergedUpToView uint64
+	// Searching means that the members have not found their cluster, so a namespace that they do not know cannot start empty.
+	Searching bool
 
 	origins *viewOrigins
 }
@@ -72,6 +74,7 @@ func Compute(c *wire.Commit, cfg Config) *Cluster {
 
 	// This step edits the reports of members from other clusters, so it must precede all other uses of the reports.
 	m.origins = mergeOrigins(&v, reports)
+	m.Searching = m.origins.isSearching(reports)
 	for i, r := range reports {
 		m.Members = append(m.Members, memberOf(r))
 		m.Members[i].Err = errs[i]

@@ -1,0 +1,53 @@
+package identity
+
+import (
+	"slices"
+	"sync/atomic"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/viewplan"
+)
+
+// search is the state of a process's search for its cluster.
+//
+// A node without records cannot tell a new cluster from one that it cannot reach. It therefore reports whether it
+// misses a node, and the plan of the view decides whether partitions may start empty (viewplan.Cluster.Searching).
+type search struct {
+	found           bool                     // this process has committed a view whose members were not searching
+	blocksService   bool                     // a namespace of the current view awaits the cluster
+	reportedMissing bool                     // the last report had origin.Origin.MissesNodes
+	unreached       atomic.Pointer[[]string] // the addresses that were missing at the last check
+}
+
+// SkipSearch lets this process serve empty partitions without having found its cluster. Call it before the first view.
+func (t *Tracker) SkipSearch() { t.search.found = true }
+
+// commitSearch adopts the outcome of the search in a view.
+func (t *Tracker) commitSearch(m *viewplan.Cluster) {
+	t.search.found = !m.Searching
+	t.search.blocksService = slices.ContainsFunc(t.namespaces, func(s *Namespace) bool { return m.Namespaces[s.name].AwaitsCluster })
+	t.heartbeat.SetSearching(t.search.blocksService)
+}
+
+// missesNodes reports whether a node outside members may hold the cluster's records.
+func (t *Tracker) missesNodes(members []cluster.Member) bool {
+	unreached := t.heartbeat.UnreachedAddrs(members, t.cfg.CountNodes)
+	t.search.unreached.Store(&unreached)
+
+	// A wiped node may be its own only seed, and then depends on the others to contact it.
+	return len(unreached) > 0 || len(members) == 1 && t.heartbeat.MayYetBeContacted()
+}
+
+// SearchNeedsView reports whether this node has stopped missing nodes since its last report, so that a view of the same
+// members could end the search.
+func (t *Tracker) SearchNeedsView() bool {
+	return t.search.blocksService && t.search.reportedMissing && !t.cfg.Node.IsFrozen() && !t.missesNodes(t.cfg.Node.View().Members)
+}
+
+// UnreachedAddrs returns the seeds and former members that the search waits for. It may be called from any goroutine.
+func (t *Tracker) UnreachedAddrs() []string {
+	if addrs := t.search.unreached.Load(); addrs != nil {
+		return *addrs
+	}
+	return nil
+}

@@ -1,0 +1,144 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/membership"
+)
+
+// destroy kills a node and deletes all its files and devices.
+func (d *DataPlane) destroy(n *Node) {
+	n.Crash(false)
+	if n.proc != nil {
+		d.cleanUpProcess(n.proc)
+		n.proc = nil
+	}
+	for space := range d.cfg.Namespaces {
+		if c := &d.cfg.Namespaces[space].DeviceConfig; c.Devices > 0 {
+			d.setMedia(n.ID, space, newMedia(c))
+		}
+		delete(d.stateDirs, nodeNamespace{n.ID, space})
+	}
+	delete(d.stateDirs, nodeNamespace{n.ID, nodeFilesNamespaceIndex})
+	n.Disk, n.newestCommitted = membership.State{}, cluster.ViewKey{}
+}
+
+// servesAny reports whether the node is the master of a partition of the namespace.
+func servesAny(n *Node, space int) bool {
+	for pid := range cluster.Partitions {
+		if n.Up && n.proc.namespaces[space].Routes.Serves(pid) {
+			return true
+		}
+	}
+	return false
+}
+
+func (w *World) addrsOf(ids ...cluster.NodeID) []string {
+	addrs := []string{} // not nil, which would select the seeds of the World
+	for _, id := range ids {
+		addrs = append(addrs, w.Node(id).addr())
+	}
+	return addrs
+}
+
+// Nodes 1 and 2 keep running with the records. The others start again, with the given seeds.
+func TestNodesWithoutRecordsServeOnlyOnceTheyHaveFoundTheirCluster(t *testing.T) {
+	type seeds map[cluster.NodeID][]cluster.NodeID
+	inMemory, onDevices := NamespaceConfig{RF: 3}, NamespaceConfig{RF: 3, DeviceConfig: onOneDevice}
+	for name, c := range map[string]struct {
+		seeds     seeds
+		spaces    []NamespaceConfig
+		keepFiles bool
+		reachable bool
+	}{
+		"new node":                     {seeds: seeds{3: {1}}, spaces: []NamespaceConfig{onDevices}},
+		"its own first seed":           {seeds: seeds{3: {3, 1}}, spaces: []NamespaceConfig{onDevices}},
+		"its own only seed":            {seeds: seeds{3: {3}}, spaces: []NamespaceConfig{onDevices}, reachable: true},
+		"most of the seeds":            {seeds: seeds{3: {3, 4, 1}, 4: {3, 4, 1}}, spaces: []NamespaceConfig{inMemory}},
+		"a seed that is new too":       {seeds: seeds{3: {1}, 4: {3}}, spaces: []NamespaceConfig{inMemory}},
+		"restarted in memory":          {seeds: seeds{3: {3}}, spaces: []NamespaceConfig{inMemory}, keepFiles: true},
+		"two restarted in memory":      {seeds: seeds{3: {}, 4: {}}, spaces: []NamespaceConfig{inMemory}, keepFiles: true},
+		"in memory, beside its device": {seeds: seeds{3: {3}}, spaces: []NamespaceConfig{inMemory, onDevices}, keepFiles: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := startOperatorRun(t, 4, c.spaces...)
+			w := x.World
+			var starting []*Node
+			for _, n := range w.Nodes {
+				if ids, ok := c.seeds[n.ID]; ok {
+					starting = append(starting, n)
+					n.Seeds = w.addrsOf(ids...)
+					n.Crash(false)
+				}
+			}
+			x.must(w.Run(10 * time.Second))
+
+			const cut = 20 * time.Second
+			if !c.reachable {
+				w.cutLinksFor(cut, starting, slices.DeleteFunc(slices.Clone(w.Nodes), func(n *Node) bool { return c.seeds[n.ID] != nil }), true)
+			}
+			for _, n := range starting {
+				if !c.keepFiles {
+					x.destroy(n)
+				}
+				n.Start()
+			}
+			servesApart := func(n *Node) bool { return servesAny(n, 0) && n.View().Index(1) < 0 }
+			if w.RunUntil(w.now.Add(cut), func() bool { return slices.ContainsFunc(starting, servesApart) }) {
+				t.Fatalf("a node serves without its cluster: %s", w.describeNodes())
+			}
+			if len(c.spaces) > 1 && !servesAny(starting[0], 1) {
+				t.Error("the namespace on devices is not served")
+			}
+
+			x.must(x.Await("one cluster", 20*time.Second, x.IsConverged))
+			x.must(x.stopAndCheck())
+		})
+	}
+}
+
+func TestANewClusterFormsInAnyOrderWithAnySeedsThatConnectIt(t *testing.T) {
+	for seed := range uint64(12) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		d := NewDataPlane(Config{Nodes: 1 + r.IntN(4), Seed: seed, Multicast: seed%4 == 0}, DataConfig{})
+		w := d.World
+		for i, n := range w.Nodes {
+			next := w.Nodes[(i+1)%len(w.Nodes)].ID
+			n.Seeds = [][]string{w.addrsOf(), nil, w.addrsOf(1), w.addrsOf(next)}[seed%4]
+			w.After(time.Duration(r.IntN(3))*time.Second, n.Start)
+		}
+		_ = w.Run(3 * time.Second) // Await returns the error
+
+		if err := d.Await("a new cluster", 5*time.Second, d.IsConverged); err != nil {
+			t.Errorf("seed %d: %v", seed, err)
+		}
+		d.Close()
+	}
+}
+
+func TestARestartedClusterInMemoryWaitsOnlyForNodesThatMayBeRunning(t *testing.T) {
+	for name, c := range map[string]struct{ hostDown, fresh, waits bool }{
+		"closed port":           {},
+		"silent host":           {hostDown: true, waits: true},
+		"missing-copies: fresh": {hostDown: true, fresh: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := startOperatorRun(t, 3, NamespaceConfig{RF: 2})
+			x.cfg.AutoRevive = c.fresh
+			for _, n := range x.World.Nodes {
+				n.Crash(c.hostDown)
+			}
+			x.start(2, 3)
+			if waits := !x.IsConverged(); waits != c.waits {
+				t.Fatalf("the nodes wait: %v, want %v", waits, c.waits)
+			}
+
+			x.Revive(x.World.Node(3))
+			x.must(x.Await("service", 2*time.Second, x.IsConverged))
+		})
+	}
+}
