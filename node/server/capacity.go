@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"time"
 
@@ -31,35 +30,39 @@ const (
 // String returns the name that appears in logs and metrics.
 func (f fullness) String() string { return [...]string{"roomy", "nearly full", "stopped"}[f] }
 
-// fullnessOf returns the fullness of a namespace, from its memory and devices.
-func fullnessOf(cfg *NamespaceConfig, st storage.Stats, devices []storage.DeviceStats) fullness {
+// fullness returns how close the namespace is to stopping writes.
+func (ns *namespace) fullness() fullness {
+	st := ns.store.Stats()
+	return fullnessOf(st, fullestResource(st, ns.store.Usages()))
+}
+
+func fullnessOf(st storage.Stats, fullest storage.Usage) fullness {
 	switch {
 	case st.StopWrites:
 		return writesStopped
-	case stopWritesShare(cfg, st, devices) > capacityWarnShare:
+	case fullest.Share() > capacityWarnShare:
 		return nearlyFull
 	}
 	return hasFreeSpace
 }
 
-// stopWritesShare returns the usage as a share of the stop-writes threshold, for the memory limit or the
-// fullest device.
-func stopWritesShare(cfg *NamespaceConfig, st storage.Stats, devices []storage.DeviceStats) float64 {
-	return highestUsageRatio(cfg, st, devices, memoryStopShare, float64(cmp.Or(cfg.StopWritesUsed, storage.DefaultStopWritesPct))/100)
-}
-
-// highestUsageRatio returns the highest ratio of usage to threshold among a namespace's memory and its working devices.
-// The memory threshold is ofMemory times the memory limit, and a device's threshold is ofDevice times its size.
-func highestUsageRatio(cfg *NamespaceConfig, st storage.Stats, devices []storage.DeviceStats, ofMemory, ofDevice float64) (share float64) {
-	if cfg.MemoryLimit > 0 {
-		share = float64(st.IndexBytes+st.DataBytes) / (ofMemory * float64(cfg.MemoryLimit))
-	}
-	for _, d := range devices {
-		if d.Err == nil && d.SizeBytes > 0 {
-			share = max(share, float64(d.UsedBytes)/(ofDevice*float64(d.SizeBytes)))
+// fullestResource returns the one of usages that stops writes first. Without any limit, it returns the memory.
+func fullestResource(st storage.Stats, usages []storage.Usage) storage.Usage {
+	fullest := storage.Usage{Used: st.IndexBytes + st.DataBytes}
+	for _, u := range usages {
+		if u.Share() >= fullest.Share() {
+			fullest = u
 		}
 	}
-	return share
+	return fullest
+}
+
+// resourceName returns the name of a resource in metrics and INFO.
+func resourceName(u storage.Usage) string {
+	if u.IsDevice {
+		return "device"
+	}
+	return "memory"
 }
 
 // watchCapacity logs when a namespace becomes nearly full, stops writes or resumes them. It runs
@@ -69,7 +72,7 @@ func (n *Node) watchCapacity(ctx context.Context) {
 		n.deriveMemoryLimits()
 		for _, ns := range n.namespaces {
 			was := fullness(ns.loggedFullness.Load())
-			is := fullnessOf(ns.currentConfig(), ns.store.Stats(), ns.store.Devices())
+			is := ns.fullness()
 			cause := n.tombstoneSpaceMessage(ns, is)
 			if was != is || cause != "" && !ns.loggedTombstones {
 				ns.loggedFullness.Store(uint32(is))

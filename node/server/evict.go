@@ -28,7 +28,16 @@ func (e evictionState) String() string {
 // usedPct returns the usage, in percent, of the namespace's memory limit or of its fullest working
 // device, whichever is higher.
 func usedPct(cfg *NamespaceConfig, st storage.Stats, devices []storage.DeviceStats) float64 {
-	return 100 * highestUsageRatio(cfg, st, devices, 1, 1)
+	share := 0.0
+	if cfg.MemoryLimit > 0 {
+		share = float64(st.IndexBytes+st.DataBytes) / float64(cfg.MemoryLimit)
+	}
+	for _, d := range devices {
+		if d.Err == nil && d.SizeBytes > 0 {
+			share = max(share, float64(d.UsedBytes)/float64(d.SizeBytes))
+		}
+	}
+	return 100 * share
 }
 
 // evictionStateOf returns the eviction state of a namespace at the given usage.

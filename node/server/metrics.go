@@ -159,12 +159,23 @@ func (s *StatusNamespace) collect(ch chan<- prometheus.Metric, node string, ns *
 	addGauge(ch, "headroom_eviction",
 		"0: no eviction; 1: eviction starts soon; 2: records are being evicted; 3: eviction is stalled.",
 		max(ns.evictionState(s.UsedPct), evictIdle)-evictIdle, of...)
-	st := ns.store.Stats()
-	addGauge(ch, "headroom_memory_used_bytes", "Memory used by the index and data of a namespace.", st.IndexBytes+st.DataBytes, of...)
-	addGauge(ch, "headroom_capacity", "0: enough free space; 1: nearly full; 2: writes are rejected.",
-		fullnessOf(ns.currentConfig(), st, ns.store.Devices()), of...)
+	s.collectCapacity(ch, ns)
 	if s.Strong != nil {
 		s.Strong.collect(ch, of)
+	}
+}
+
+func (s *StatusNamespace) collectCapacity(ch chan<- prometheus.Metric, ns *namespace) {
+	of := []string{"namespace", s.Name}
+	addGauge(ch, "headroom_memory_used_bytes", "Memory used by the index and data of a namespace.", s.Limits.MemoryUsedBytes, of...)
+	addGauge(ch, "headroom_memory_limit_bytes",
+		"The memory-limit of a namespace, configured or derived; 0 without one. With devices, it limits the index.",
+		s.Limits.MemoryLimitBytes, of...)
+	addGauge(ch, "headroom_capacity", "0: enough free space; 1: nearly full; 2: writes are rejected.", ns.fullness(), of...)
+	for _, u := range ns.store.Usages() {
+		addGauge(ch, "headroom_usage_ratio",
+			"Usage of a namespace's memory or fullest device, as a share of the level at which writes stop.",
+			u.Share(), "namespace", s.Name, "resource", resourceName(u))
 	}
 }
 

@@ -54,10 +54,10 @@ func (n *Node) runReaper(ctx context.Context) {
 // are expired or evicted and could be removed by the reaper.
 func (ns *namespace) isFilledByDeadRecords() bool {
 	const minDeadDivisor = 32
-	st := ns.store.Stats()
-	if fullnessOf(ns.currentConfig(), st, ns.store.Devices()) == hasFreeSpace {
+	if ns.fullness() == hasFreeSpace {
 		return false
 	}
+	st := ns.store.Stats()
 	_, dead := ns.Reaper.CountRecords()
 	return dead-st.Obsolete > st.Records/minDeadDivisor
 }

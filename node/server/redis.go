@@ -124,13 +124,17 @@ func (r *redisNode) Cluster() *redisgw.Cluster {
 }
 
 func (r *redisNode) Stats() redisgw.Stats {
-	store, cfg := r.namespace.store.Stats(), r.namespace.currentConfig()
+	store := r.namespace.store.Stats()
+	fullest := fullestResource(store, r.namespace.store.Usages())
+	if store.StopWrites { // a device can run out of blocks early, and its file system out of space
+		fullest.Capacity = min(fullest.Capacity, fullest.Used)
+	}
+
 	s := redisgw.Stats{
 		NamespaceStats: (*gatewayNode)(r.node).NamespaceStats(r.space),
-		MemoryBytes:    store.IndexBytes + store.DataBytes,
-		MemoryLimit:    cfg.MemoryLimit,
+		Fullest:        redisgw.Resource{Name: resourceName(fullest), UsedBytes: fullest.Used, LimitBytes: fullest.Capacity},
 		ResidentBytes:  residentBytes(),
-		Evicts:         cfg.EvictUsed != 0,
+		Evicts:         r.namespace.currentConfig().EvictUsed != 0,
 		NodeAddr:       r.node.addr,
 	}
 	s.Keys, s.ExpiringKeys = r.namespace.RedisKeyspace()

@@ -521,11 +521,12 @@ func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
 		MemoryBytes: st.IndexBytes + st.DataBytes,
 	}
 	devices := ns.store.Devices()
-	level := fullnessOf(ns.currentConfig(), st, devices)
+	fullest := fullestResource(st, ns.store.Usages())
+	level := fullnessOf(st, fullest)
 	s.Capacity, s.TombstoneCause = level.String(), n.tombstoneSpaceMessage(ns, level)
 	s.UsedPct = usedPct(ns.currentConfig(), st, devices)
 	s.RecordBytes = recordBytes(st, devices)
-	s.FilledPct = 100 * stopWritesShare(ns.currentConfig(), st, devices)
+	s.FilledPct = 100 * fullest.Share()
 	s.Limits = StatusLimits{
 		MemoryUsedBytes:   st.IndexBytes + st.DataBytes,
 		MemoryLimitBytes:  ns.currentConfig().MemoryLimit,

@@ -8,6 +8,7 @@ import (
 
 // Usage describes a resource that records fill: the memory limit, or a device.
 type Usage struct {
+	IsDevice bool
 	Used     int64 // bytes in use
 	Capacity int64 // bytes in use at which writes stop
 	// StopPct is the configured percentage at which writes stop. Capacity corresponds to it,
@@ -16,6 +17,14 @@ type Usage struct {
 	// Cost returns the bytes that a record with a body of the given stored size uses. Cost(0) is the
 	// cost of a tombstone. The cost includes an equal share of the index.
 	Cost func(size int) int64
+}
+
+// Share returns the usage as a share of the level at which writes stop. It is zero without a Capacity.
+func (u Usage) Share() float64 {
+	if u.Capacity == 0 {
+		return 0
+	}
+	return float64(u.Used) / float64(u.Capacity)
 }
 
 // Usages returns the usage of the memory limit, if there is one, and of the fullest working device.
@@ -30,7 +39,7 @@ func (e *Engine) Usages() (list []Usage) {
 			Cost:     func(size int) int64 { return perEntry + e.bodyMemory(uint32(size)) },
 		})
 	}
-	fullest := Usage{Cost: func(size int) int64 { return int64(storedRecordSize(size)) }}
+	fullest := Usage{IsDevice: true, Cost: func(size int) int64 { return int64(storedRecordSize(size)) }}
 	for _, v := range e.volumes() {
 		v.mu.Lock()
 		used := v.usedLocked()

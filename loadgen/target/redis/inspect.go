@@ -47,7 +47,7 @@ func (protocol) Inspect(conn *stream.Conn, keyLen int, share float64) (in target
 	if info["used_memory"] == "" {
 		return in, errors.New("INFO does not report used_memory")
 	}
-	if info["headroom_data_on_devices"] == "1" { // maxmemory limits only the index
+	if info["headroom_data_on_devices"] == "1" { // maxmemory describes either the index or one device
 		in.UnknownLimit = "a Headroom node reports the space on its devices only over its own protocol"
 		return in, nil
 	}

@@ -135,10 +135,11 @@ func (g *Gateway) infoSections() []infoSection {
 		)},
 		{"Clients", formatFields("connected_clients", g.Conns(), "maxclients", g.MaxConns(), "blocked_clients", 0)},
 		{"Memory", formatFields(
-			"used_memory", s.MemoryBytes,
+			"used_memory", s.Fullest.UsedBytes,
 			"used_memory_rss", s.ResidentBytes,
-			"maxmemory", s.MemoryLimit,
+			"maxmemory", s.Fullest.LimitBytes,
 			"maxmemory_policy", s.evictionPolicy(),
+			"headroom_fullest_resource", s.Fullest.Name,
 			"headroom_data_on_devices", s.OnDevices,
 		)},
 		{"Persistence", formatFields("loading", t.Epoch == 0)},
@@ -171,7 +172,7 @@ func (w *worker) config(out *resp.Writer, args [][]byte) resp.Error {
 	parameters := []string{
 		"databases", fmt.Sprint(record.RedisDatabases),
 		"maxclients", fmt.Sprint(w.gateway.MaxConns()),
-		"maxmemory", fmt.Sprint(s.MemoryLimit),
+		"maxmemory", fmt.Sprint(s.Fullest.LimitBytes),
 		"maxmemory-policy", s.evictionPolicy(),
 		"timeout", "0",
 		"save", "",

@@ -70,11 +70,17 @@ type Member struct {
 type Stats struct {
 	gateway.NamespaceStats
 	Keys, ExpiringKeys [record.RedisDatabases]float64 // estimates for the partitions that this node masters
-	MemoryBytes        int64                          // of the index and of records in memory
-	MemoryLimit        int64
+	Fullest            Resource                       // the resource that is closest to stopping writes
 	ResidentBytes      int64
 	Evicts             bool
 	NodeAddr           string // the address for Headroom's own clients
+}
+
+// Resource is the namespace's memory, or one of its devices.
+type Resource struct {
+	Name       string
+	UsedBytes  int64
+	LimitBytes int64 // the usage at which writes stop; 0 without a limit
 }
 
 // maxRequestAge is the shortest default timeout of common clients.
