@@ -3,9 +3,10 @@ package hack
 import (
 	"os/exec"
 	"regexp"
-	"strings"
 	"testing"
 )
+
+var histogramSuffix = regexp.MustCompile(`_(bucket|count)$`)
 
 // An alert or a panel that uses a nonexistent metric reports no error; it just never fires or shows data.
 func TestRulesAndDashboardNameMetricsThatExist(t *testing.T) {
@@ -16,7 +17,7 @@ func TestRulesAndDashboardNameMetricsThatExist(t *testing.T) {
 			t.Errorf("%s names %d metrics only", name, len(found))
 		}
 		for _, m := range found {
-			if _, ok := known[strings.TrimSuffix(m, "_bucket")]; !ok {
+			if _, ok := known[histogramSuffix.ReplaceAllString(m, "")]; !ok {
 				t.Errorf("%s: the node has no metric %s", name, m)
 			}
 		}

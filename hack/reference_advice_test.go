@@ -7,8 +7,10 @@ import (
 
 // nodeMetricAdvice says when an operator should investigate a metric. It is a column of node/docs/reference/metrics.md.
 var nodeMetricAdvice = map[string]string{
+	"headroom_absorbs_failure":             "0",
 	"headroom_capacity":                    "above 0",
 	"headroom_certificate_ends_seconds":    "less than 30 days away",
+	"headroom_client_errors_total":         "increasing, except for `redirected` and `condition_failed`",
 	"headroom_clock_ignored_step_seconds":  "not 0",
 	"headroom_clock_offset_seconds":        "more than 2 s either way",
 	"headroom_clock_wrong":                 "1",
@@ -33,6 +35,7 @@ var nodeMetricAdvice = map[string]string{
 	"headroom_migrate_bytes_total":         "constant while partitions are left to migrate",
 	"headroom_migrate_partitions_left":     "above 0 and not decreasing",
 	"headroom_migrate_partitions_waiting":  "`no_room` is above 0",
+	"headroom_operation_duration_seconds":  "the p99 is above your target",
 	"headroom_partitions_unavailable":      "above 0",
 	"headroom_partitions_under_replicated": "above 0 for longer than `migrate-fill-delay`",
 	"headroom_quiesced":                    "1 after the maintenance has ended",
@@ -42,6 +45,7 @@ var nodeMetricAdvice = map[string]string{
 	"headroom_strong_partitions":           "`without_copy` is above 0",
 	"headroom_strong_votes_spare":          "0 or less",
 	"headroom_throttled_total":             "increasing",
+	"headroom_usage_ratio":                 "on course to reach 1 within a week",
 	"headroom_view_counter":                "the nodes differ for a minute",
 	"headroom_view_members":                "below your number of nodes",
 }
@@ -56,8 +60,9 @@ func TestAdviceNamesExistingMetrics(t *testing.T) {
 }
 
 func TestEveryMetricOfAnAlertHasAdvice(t *testing.T) {
-	const scaleOnly = "headroom_device_size_bytes" // a constant, with which an alert compares the usage
+	const scaleOnly = "headroom_operations_total" // the traffic, with which an alert compares the errors
 	for _, name := range regexp.MustCompile(`headroom_\w+`).FindAllString(readPage(t, "hack/deploy/alerts.yaml"), -1) {
+		name = histogramSuffix.ReplaceAllString(name, "")
 		if name != scaleOnly && nodeMetricAdvice[name] == "" {
 			t.Errorf("an alert uses %s, but nodeMetricAdvice does not say when to investigate it", name)
 		}

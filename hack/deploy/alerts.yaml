@@ -137,12 +137,49 @@ groups:
           summary: "{{ $labels.namespace }} is nearly full on {{ $labels.instance }}: writes will stop soon"
           do: "Add a node, or raise memory-limit or device-size."
       - alert: HeadroomFullInAWeek
-        expr: predict_linear(headroom_device_used_bytes[6h], 7 * 86400) > 0.7 * headroom_device_size_bytes and headroom_device_size_bytes > 0
+        expr: predict_linear(headroom_usage_ratio[6h], 7 * 86400) > 1
         for: 1h
         labels: {severity: ticket}
         annotations:
-          summary: "device {{ $labels.path }} of {{ $labels.instance }} will be full within a week"
-          do: "Add a node, or raise device-size."
+          summary: "the {{ $labels.resource }} of {{ $labels.namespace }} on {{ $labels.instance }} will stop writes within a week"
+          do: "Add a node, or raise memory-limit or device-size."
+      - alert: HeadroomCannotAbsorbFailure
+        expr: min by (job, cluster, namespace, failure) (headroom_absorbs_failure) == 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.namespace }} could not restore its replicas after the {{ $labels.failure }} failure that it was planned for"
+          do: "Add a node, or raise memory-limit or device-size. `headroom-node diagnose` shows how much space is missing."
+      # The second condition ignores the errors that any busy node has, which clients mostly retry.
+      - alert: HeadroomRequestsFailing
+        expr: >-
+          sum by (job, cluster, instance) (rate(headroom_client_errors_total{kind=~"unavailable|overloaded|timeout|in_doubt|out_of_space|other"}[2m])) > 0.1
+          > 0.001 * sum by (job, cluster, instance) (rate(headroom_operations_total{kind=~"read|write|forwarded"}[2m]))
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} fails {{ $value | humanize }} requests a second"
+          do: "Run `headroom-node diagnose`. headroom_client_errors_total shows the protocol and the kind of error."
+      # Exporters and client libraries try a few commands that a node lacks, so bad requests have a higher threshold.
+      - alert: HeadroomClientErrors
+        expr: >-
+          rate(headroom_client_errors_total{kind="bad_request"}[5m]) > 1
+          or rate(headroom_client_errors_total{kind=~"wrong_type|not_logged_in|wrong_login|not_allowed"}[5m]) > 0.1
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.protocol }} clients of {{ $labels.instance }} get {{ $value | humanize }} errors a second: {{ $labels.kind }}"
+          do: "Find the error in the applications' logs. Look for an outdated password, a missing right or an unsupported command."
+      # The second condition requires about 100 samples, so that one slow request raises no alert.
+      - alert: HeadroomSlowRequests
+        expr: >-
+          histogram_quantile(0.99, rate(headroom_operation_duration_seconds_bucket[5m])) > 0.05
+          and rate(headroom_operation_duration_seconds_count[5m]) > 100 / 300
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "the p99 {{ $labels.kind }} latency of {{ $labels.namespace }} on {{ $labels.instance }} is {{ $value | humanizeDuration }}"
+          do: "Run `headroom-node diagnose`, which finds slow devices, starved CPUs and hot keys. Set this rule's 50 ms to your own target."
       - alert: HeadroomEvicting
         expr: headroom_eviction == 2
         for: 5m

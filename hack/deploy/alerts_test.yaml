@@ -136,3 +136,82 @@ tests:
           - {labels: '{alertname="HeadroomWrongClock", job="a"}', value: 1}
           - {labels: '{alertname="HeadroomClockSkew", job="b"}', value: 1}
           - {labels: '{alertname="HeadroomClockSkew", job="c"}', value: 1}
+  - name: a node fails requests
+    interval: 1m
+    input_series:
+      - {series: 'headroom_client_errors_total{job="all-fail", instance="1", protocol="redis", kind="unavailable"}', values: 0+60x40}
+      - {series: 'headroom_operations_total{job="all-fail", instance="1", namespace="n", kind="read"}', values: 5x40}
+      - {series: 'headroom_client_errors_total{job="one-percent", instance="1", protocol="redis", kind="in_doubt"}', values: 0+600x40}
+      - {series: 'headroom_operations_total{job="one-percent", instance="1", namespace="n", kind="read"}', values: 0+60000x40}
+      - {series: 'headroom_client_errors_total{job="busy", instance="1", protocol="redis", kind="timeout"}', values: 0+60x40}
+      - {series: 'headroom_operations_total{job="busy", instance="1", namespace="n", kind="read"}', values: 0+6000000x40}
+      - {series: 'headroom_client_errors_total{job="failover", instance="1", protocol="redis", kind="unavailable"}', values: 0x25 90000x14}
+      - {series: 'headroom_operations_total{job="failover", instance="1", namespace="n", kind="read"}', values: 0+60000x40}
+      - {series: 'headroom_client_errors_total{job="normal", instance="1", protocol="redis", kind="redirected"}', values: 0+6000x40}
+      - {series: 'headroom_client_errors_total{job="normal", instance="1", protocol="redis", kind="condition_failed"}', values: 0+6000x40}
+      - {series: 'headroom_operations_total{job="normal", instance="1", namespace="n", kind="read"}', values: 0+6000x40}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="HeadroomRequestsFailing", job="all-fail"}', value: 1}
+          - {labels: '{alertname="HeadroomRequestsFailing", job="one-percent"}', value: 1}
+  - name: clients make mistakes
+    interval: 1m
+    input_series:
+      - {series: 'headroom_client_errors_total{job="commands", instance="1", protocol="redis", kind="bad_request"}', values: 0+300x40}
+      - {series: 'headroom_client_errors_total{job="password", instance="1", protocol="redis", kind="wrong_login"}', values: 0+30x40}
+      - {series: 'headroom_client_errors_total{job="exporter", instance="1", protocol="redis", kind="bad_request"}', values: 0+24x40}
+      - {series: 'headroom_client_errors_total{job="typo", instance="1", protocol="redis", kind="wrong_login"}', values: 0x20 3x20}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="HeadroomClientErrors", job="commands"}', value: 1}
+          - {labels: '{alertname="HeadroomClientErrors", job="password"}', value: 1}
+  - name: requests are slow
+    interval: 1m
+    input_series:
+      - {series: 'headroom_operation_duration_seconds_bucket{job="slow", kind="read", le="0.05"}', values: 0+980x40}
+      - {series: 'headroom_operation_duration_seconds_bucket{job="slow", kind="read", le="0.1"}', values: 0+1000x40}
+      - {series: 'headroom_operation_duration_seconds_bucket{job="slow", kind="read", le="+Inf"}', values: 0+1000x40}
+      - {series: 'headroom_operation_duration_seconds_count{job="slow", kind="read"}', values: 0+1000x40}
+      - {series: 'headroom_operation_duration_seconds_bucket{job="fast", kind="read", le="0.05"}', values: 0+995x40}
+      - {series: 'headroom_operation_duration_seconds_bucket{job="fast", kind="read", le="0.1"}', values: 0+1000x40}
+      - {series: 'headroom_operation_duration_seconds_bucket{job="fast", kind="read", le="+Inf"}', values: 0+1000x40}
+      - {series: 'headroom_operation_duration_seconds_count{job="fast", kind="read"}', values: 0+1000x40}
+      - {series: 'headroom_operation_duration_seconds_bucket{job="idle", kind="read", le="0.05"}', values: 0+1x40}
+      - {series: 'headroom_operation_duration_seconds_bucket{job="idle", kind="read", le="0.1"}', values: 0+2x40}
+      - {series: 'headroom_operation_duration_seconds_bucket{job="idle", kind="read", le="+Inf"}', values: 0+2x40}
+      - {series: 'headroom_operation_duration_seconds_count{job="idle", kind="read"}', values: 0+2x40}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="HeadroomSlowRequests", job="slow"}', value: 1}
+  - name: a planned failure would not fit
+    interval: 1m
+    input_series:
+      - {series: 'headroom_absorbs_failure{job="full", instance="1", namespace="n", failure="server"}', values: 1x40}
+      - {series: 'headroom_absorbs_failure{job="full", instance="1", namespace="n", failure="zone"}', values: 1x40}
+      - {series: 'headroom_absorbs_failure{job="full", instance="2", namespace="n", failure="zone"}', values: 0x40}
+      - {series: 'headroom_absorbs_failure{job="roomy", instance="3", namespace="n", failure="zone"}', values: 1x40}
+      - {series: 'headroom_absorbs_failure{job="restart", instance="4", namespace="n", failure="server"}', values: 1x20 0x5 1x14}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="HeadroomCannotAbsorbFailure", job="full"}', value: 1}
+  - name: an index or a device keeps growing
+    interval: 1m
+    input_series:
+      - {series: 'headroom_usage_ratio{job="index", namespace="n", resource="memory"}', values: 0.5+0.0001x120}
+      - {series: 'headroom_usage_ratio{job="index", namespace="n", resource="device"}', values: 0.6x120}
+      - {series: 'headroom_usage_ratio{job="device", namespace="n", resource="device"}', values: 0.8+0.00003x120}
+      - {series: 'headroom_usage_ratio{job="slow", namespace="n", resource="device"}', values: 0.8+0.00001x120}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 2h
+        exp_samples:
+          - {labels: '{alertname="HeadroomFullInAWeek", job="index"}', value: 1}
+          - {labels: '{alertname="HeadroomFullInAWeek", job="device"}', value: 1}

@@ -81,13 +81,15 @@ func TestKubernetesKnowsEveryFieldOfTheChart(t *testing.T) {
 func scraped(t *testing.T) map[string]map[string]bool {
 	t.Helper()
 	dir := t.TempDir()
-	n, err := server.Start(t.Context(), server.Config{Listen: "127.0.0.1:0", DataDir: dir, Namespaces: []server.NamespaceConfig{
-		{Name: "default"}, {Name: "orders", Devices: []string{filepath.Join(dir, "orders.dev")}, DeviceSize: 64 << 20}}})
+	const addr = "127.0.0.1:0"
+	n, err := server.Start(t.Context(), server.Config{Listen: addr, RedisProtocol: addr, ClientProtocol: addr, DataDir: dir,
+		Namespaces: []server.NamespaceConfig{
+			{Name: "default"}, {Name: "orders", Devices: []string{filepath.Join(dir, "orders.dev")}, DeviceSize: 64 << 20}}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer n.Close()
-	for n.Status().State != "serving" { // some metrics appear only after the first view
+	for !n.Status().Redundant { // some metrics appear only after the first view
 		time.Sleep(10 * time.Millisecond)
 	}
 	r, err := http.Get("http://" + n.HTTPAddr() + "/metrics")
@@ -108,7 +110,7 @@ func scraped(t *testing.T) map[string]map[string]bool {
 				all[name][l.GetName()] = true
 			}
 			if m.Histogram != nil {
-				all[name]["le"], all[name+"_bucket"] = true, all[name]
+				all[name]["le"], all[name+"_bucket"], all[name+"_count"] = true, all[name], all[name]
 			}
 		}
 	}

@@ -70,7 +70,8 @@ type Gateway struct {
 // Start starts a Gateway and returns once it is listening. cfg.Node must be ready for calls.
 func Start(cfg Config) (*Gateway, error) {
 	l, err := listener.Listen(listener.Config{
-		Listen: cfg.Listen, TLS: cfg.TLS, Logins: cfg.Logins, Log: cfg.Log, MaxConns: cfg.MaxConns, FDGuard: cfg.FDGuard, Budget: cfg.Budget,
+		Listen: cfg.Listen, TLS: cfg.TLS, Logins: cfg.Logins, Log: cfg.Log,
+		MaxConns: cfg.MaxConns, FDGuard: cfg.FDGuard, Budget: cfg.Budget,
 	})
 	if err != nil {
 		return nil, err

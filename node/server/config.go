@@ -45,6 +45,9 @@ type Config struct {
 	Site          cluster.SiteID     // failure domain above the rack; zero: none
 	Witness       bool               // vote for strong-consistency namespaces, but store no replicas
 
+	// PlannedFailures are the failures for which the cluster should keep space; nil: one server, if there are several.
+	PlannedFailures *PlannedFailures
+
 	// ClientProtocol is the TCP host:port for clients that speak the Aerospike wire protocol;
 	// empty: none. A non-loopback address requires ClientProtocolTLS and, unless Insecure is
 	// set, ClientProtocolUsers.

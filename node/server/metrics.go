@@ -43,7 +43,9 @@ func (m metricsCollector) Collect(ch chan<- prometheus.Metric) {
 		s.Devices[i].collect(ch)
 	}
 	for i := range s.Namespaces {
-		s.Namespaces[i].collect(ch, s.Node, n.namespaces[i])
+		ns := &s.Namespaces[i]
+		ns.collect(ch, s.Node, n.namespaces[i])
+		ns.collectTakeovers(ch, s)
 	}
 	for i := range s.Links {
 		s.Links[i].collect(ch)
@@ -176,6 +178,14 @@ func (s *StatusNamespace) collectCapacity(ch chan<- prometheus.Metric, ns *names
 		addGauge(ch, "headroom_usage_ratio",
 			"Usage of a namespace's memory or fullest device, as a share of the level at which writes stop.",
 			u.Share(), "namespace", s.Name, "resource", resourceName(u))
+	}
+}
+
+func (s *StatusNamespace) collectTakeovers(ch chan<- prometheus.Metric, node *Status) {
+	for _, t := range node.PlannedTakeovers(s) {
+		addGauge(ch, "headroom_absorbs_failure",
+			"1 if this node has space for its share of the replicas after a planned failure: server or zone. Absent during migrations.",
+			boolToInt(t.Fits()), "namespace", s.Name, "failure", t.Failure)
 	}
 }
 

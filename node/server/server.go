@@ -158,7 +158,9 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 		return nil, err
 	}
 	n.inFlightBudget = inflight.New(n.cfg.inFlightLimit(n.usableResources.Memory))
-	steps := []func() error{n.loadLogins, n.loadIdentity, n.startWeb, n.openNamespaces, n.listen, n.openLinks, n.startGateway, n.startRedisGateway}
+	steps := []func() error{
+		n.loadLogins, n.loadIdentity, n.startWeb, n.openNamespaces, n.listen, n.openLinks, n.startGateway, n.startRedisGateway,
+	}
 	for _, step := range steps {
 		if err := step(); err != nil {
 			n.abortStart()

@@ -84,6 +84,8 @@ type Status struct {
 	Foreign []StatusForeign `json:"foreign_nodes,omitempty"`
 	// AwaitsSeeds is set if a namespace serves no request, because the node has no records of it and has not found its cluster.
 	AwaitsSeeds bool `json:"awaits_seeds,omitempty"`
+	// PlannedFailures holds the settings fail-servers and fail-zones; nil if neither is set.
+	PlannedFailures *PlannedFailures `json:"planned_failures,omitempty"`
 	// DroppedLogLines counts the log lines that were lost because standard error stalled or failed.
 	DroppedLogLines uint64 `json:"dropped_log_lines,omitempty"`
 	// LatencyBoundsUS are the inclusive upper bounds of the buckets of the read and write histograms.
@@ -426,6 +428,7 @@ func (n *Node) Status() *Status {
 	if p := n.revocations.failure.Load(); p != nil {
 		s.RevocationError = *p
 	}
+	s.PlannedFailures = n.cfg.PlannedFailures
 	s.Excluded = n.core.Peers.Conflicts()
 	s.Rejected = n.rejectedNodeReasons()
 	s.Hangs = n.statusHangs()

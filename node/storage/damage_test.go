@@ -286,6 +286,13 @@ func TestAFailedDeviceFailsOnlyItsOwnOperations(t *testing.T) {
 	if err := put(&a, 2); err != nil {
 		t.Errorf("a write to the other device: %v", err)
 	}
+
+	e.MarkDeviceFailed(0, disk.ErrStuck)
+	for _, u := range e.Usages() {
+		if u.IsDevice {
+			t.Errorf("a failed device counts as %v full", u.Share())
+		}
+	}
 }
 
 // The index that a clean shutdown stored must not describe records of a device that was replaced since.

@@ -95,6 +95,10 @@ func nodeSettings(c *server.Config) settings {
 			"run without certificates; anyone who can reach the port has full access"},
 		{"rack", "NUMBER", valueSetter(parseRack, &c.Rack),
 			"zone (failure domain) of this node; replicas are placed in different racks (default: each node is its own rack)"},
+		{"fail-servers", "NUMBER", func(v string) error { return valueSetter(parseFailures, &plannedFailures(c).Servers)(v) },
+			"number of servers whose replicas the others should have space for; only diagnose and an alert use it (default 1)"},
+		{"fail-zones", "NUMBER", func(v string) error { return valueSetter(parseFailures, &plannedFailures(c).Zones)(v) },
+			"like fail-servers, for racks (default 0)"},
 		{"cluster-number", "NUMBER", valueSetter(parseByteID[uint8], &c.Number),
 			"ID of this cluster in cross-datacenter replication (XDR), 1 to 255; must be the same on all its nodes (default: none)"},
 		{"site", "NUMBER", valueSetter(parseByteID[cluster.SiteID], &c.Site),
@@ -266,6 +270,22 @@ func parseReplicationFactor(v string) (int, error) {
 	k, err := units.ParseCount(v)
 	if err == nil && (k < 1 || k > 16) {
 		err = fmt.Errorf("%s replicas: must be 1 to 16", v)
+	}
+	return int(k), err
+}
+
+// plannedFailures returns the planned failures of c, which start with their defaults.
+func plannedFailures(c *server.Config) *server.PlannedFailures {
+	if c.PlannedFailures == nil {
+		c.PlannedFailures = &server.PlannedFailures{Servers: 1}
+	}
+	return c.PlannedFailures
+}
+
+func parseFailures(v string) (int, error) {
+	k, err := units.ParseCount(v)
+	if err == nil && (k < 0 || k > cluster.MaxMembers) {
+		err = fmt.Errorf("%s failures: must be 0 to %d", v, cluster.MaxMembers)
 	}
 	return int(k), err
 }

@@ -3,45 +3,45 @@ package health
 import (
 	"fmt"
 	"maps"
+	"math"
 	"slices"
+	"strings"
 
 	"headroom/node/server"
 )
 
-// capacityShortfall describes a namespace in which the remaining nodes would lack the space to take over a lost node's
-// replicas.
+// capacityShortfall describes a namespace in which a node would lack the space to take over the replicas of lost nodes.
 type capacityShortfall struct {
+	server.Takeover
 	namespace   string
-	lostNode    string  // the node that would be gone
-	fullestNode string  // the node that would exceed its limit by most
-	filledPct   float64 // fullestNode's usage after re-replication, in percent of its stop-writes limit
+	fullestNode string // the node that would exceed its limit by most
 }
 
 func (s *capacityShortfall) evidence() string {
+	if math.IsInf(s.FilledPct, 1) {
+		return fmt.Sprintf("the cluster has no more %ss than fail-%ss", s.Failure, s.Failure)
+	}
 	return fmt.Sprintf("without %s, %s would need %.0f %% of its stop-writes limit; re-replication pauses at %.0f %%",
-		s.lostNode, s.fullestNode, s.filledPct, server.StandInPct)
+		strings.Join(s.Lost, ", "), s.fullestNode, s.FilledPct, server.StandInPct)
 }
 
-// estimateShortfalls returns the namespaces in which another node would become too full by taking over its share of the
-// lost node's replicas. It skips namespaces that free space by eviction.
-func estimateShortfalls(now *PollRound, lost *Response) (list []capacityShortfall) {
-	for i := range lost.Status.Namespaces {
-		ns := &lost.Status.Namespaces[i]
-		heirs := takeoverNodes(lost.Node, lost.Status.Members, ns.RF)
-		worst := capacityShortfall{namespace: ns.Name, lostNode: lost.Node}
-		for _, heir := range heirs {
-			theirs := namespaceOf(now.responseOf(heir), ns.Name)
-			if theirs == nil || ns.Copies[heir] == 0 || ns.Copies[lost.Node] == 0 || theirs.Eviction == "evicting" {
-				continue
-			}
-			growth := float64(ns.Copies[lost.Node]) / float64(len(heirs)*ns.Copies[heir])
-			if pct := theirs.FilledPct * (1 + growth); pct > worst.filledPct {
-				worst.fullestNode, worst.filledPct = heir, pct
+// worstShortfalls returns, for each namespace and kind of failure, the worst of the takeovers that do not fit.
+func worstShortfalls(now *PollRound, takeovers func(*server.Status, *server.StatusNamespace) []server.Takeover) (list []capacityShortfall) {
+	worst := map[string]capacityShortfall{}
+	for l := range now.respondingNodes() {
+		for i := range l.Status.Namespaces {
+			ns := &l.Status.Namespaces[i]
+			for _, t := range takeovers(l.Status, ns) {
+				key := ns.Name + " " + t.Failure
+				if !t.Fits() && t.FilledPct > worst[key].FilledPct {
+					worst[key] = capacityShortfall{Takeover: t, namespace: ns.Name, fullestNode: l.Node}
+				}
 			}
 		}
-		if worst.filledPct > server.StandInPct {
-			list = append(list, worst)
-		}
+	}
+
+	for _, key := range slices.Sorted(maps.Keys(worst)) {
+		list = append(list, worst[key])
 	}
 	return list
 }
@@ -56,60 +56,34 @@ func namespaceOf(l *Response, name string) *server.StatusNamespace {
 	return nil
 }
 
-// takeoverNodes lists the nodes that take over the replicas of a lost node. If every rack or site must
-// hold a replica, these are the other nodes of the same rack or site. There are none if the other
-// nodes already hold every partition.
-func takeoverNodes(lost string, members []server.StatusMember, rf int) []string {
-	sited := !slices.ContainsFunc(members, func(m server.StatusMember) bool { return m.Site == 0 })
-	var others []string
-	groups, own := map[string][]string{}, ""
-	for _, m := range members {
-		group := m.Node
-		if sited {
-			group = fmt.Sprint("site ", m.Site)
-		} else if m.Rack != 0 {
-			group = fmt.Sprint("rack ", m.Site, "/", m.Rack)
-		}
-		switch {
-		case m.Node == lost:
-			own = group
-		case !m.Quiesced && !m.Witness:
-			others = append(others, m.Node)
-			groups[group] = append(groups[group], m.Node)
-		}
-	}
-	switch {
-	case len(others) < rf:
-		return nil
-	case len(groups) <= rf && len(groups[own]) > 0:
-		return groups[own]
-	}
-	return others
-}
-
-// findCapacityShortfalls finds namespaces that would stay under-replicated after the loss of a node.
+// findCapacityShortfalls finds namespaces that would stay under-replicated after a planned failure.
 func findCapacityShortfalls(_, now *PollRound) (list []Finding) {
-	worst := map[string]capacityShortfall{}
-	for l := range now.respondingNodes() {
-		if l.Status.PartsLeft > 0 { // usage during migrations would give a wrong estimate
-			continue
-		}
-		for _, s := range estimateShortfalls(now, l) {
-			if s.filledPct > worst[s.namespace].filledPct {
-				worst[s.namespace] = s
-			}
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(worst)) {
-		s := worst[name]
-		list = append(list, Finding{
+	for _, s := range worstShortfalls(now, (*server.Status).PlannedTakeovers) {
+		f := Finding{
 			urgencyWeight: 38,
 			Cause:         "cannot-absorb-node",
-			Node:          s.lostNode,
 			Evidence:      s.evidence(),
-			Text:          fmt.Sprintf("namespace %s cannot absorb the loss of a node: it would stay under-replicated until the node returns", name),
 			Remedy:        "add a node, or raise memory-limit or device-size; set migrate-fill-delay so that short restarts move no data",
-		})
+		}
+
+		loss := "a node: it would stay under-replicated until the node returns"
+		switch {
+		case math.IsInf(s.FilledPct, 1):
+			loss = "the planned number of " + s.Failure + "s: no node would remain"
+			f.Remedy = fmt.Sprintf("add a %s, or lower fail-%ss", s.Failure, s.Failure)
+		case s.Failure == "zone":
+			loss = "a zone: it would stay under-replicated until the zone returns"
+		case len(s.Lost) > 1:
+			loss = fmt.Sprintf("%d nodes: it would stay under-replicated until they return", len(s.Lost))
+		default:
+			f.Node = s.Lost[0]
+		}
+		if s.Failure == "zone" {
+			f.Cause = "cannot-absorb-zone"
+		}
+
+		f.Text = fmt.Sprintf("namespace %s cannot absorb the loss of %s", s.namespace, loss)
+		list = append(list, f)
 	}
 	return list
 }
@@ -125,7 +99,10 @@ func StopWarnings(now PollRound, node string) (list []string) {
 		list = append(list, describeUnsaved(l.Status.Set))
 	}
 	const text = "namespace %s will stay under-replicated while this node is stopped, because the other nodes have no space for its replicas (%s)"
-	for _, s := range estimateShortfalls(&now, l) {
+	withoutNode := func(s *server.Status, ns *server.StatusNamespace) []server.Takeover {
+		return []server.Takeover{s.TakeoverOf(ns, []string{node})}
+	}
+	for _, s := range worstShortfalls(&now, withoutNode) {
 		list = append(list, fmt.Sprintf(text, s.namespace, s.evidence()))
 	}
 	if l.Status.Quiesced {

@@ -44,6 +44,27 @@ func TestAClusterThatCannotAbsorbANodeIsReported(t *testing.T) {
 	f(false, 2, 60, 1, 1, 2, 2, 3, 3)
 }
 
+func TestThePlannedFailuresDecideWhatMustFit(t *testing.T) {
+	f := func(want string, planned server.PlannedFailures, filledPct float64, racks ...uint32) {
+		t.Helper()
+		r := filledCluster(2, filledPct, racks...)
+		for _, l := range r.Responses {
+			l.Status.PlannedFailures = &planned
+		}
+		for _, cause := range []string{"cannot-absorb-node", "cannot-absorb-zone"} {
+			if got := hasCause(r, cause); got != (cause == want) {
+				t.Errorf("%+v, %.0f %% full, racks %v: %s is found: %v", planned, filledPct, racks, cause, got)
+			}
+		}
+	}
+	f("", server.PlannedFailures{Servers: 1}, 65, 1, 1, 2, 2, 3, 3)
+	f("cannot-absorb-zone", server.PlannedFailures{Servers: 1, Zones: 1}, 65, 1, 1, 2, 2, 3, 3)
+	f("", server.PlannedFailures{Servers: 1, Zones: 1}, 59, 1, 1, 2, 2, 3, 3)
+	f("cannot-absorb-node", server.PlannedFailures{Servers: 2}, 65, 0, 0, 0, 0, 0, 0)
+	f("cannot-absorb-zone", server.PlannedFailures{Zones: 1}, 1, 1, 1, 1)
+	f("", server.PlannedFailures{}, 80, 0, 0, 0)
+}
+
 func TestWaitingFillsAreReported(t *testing.T) {
 	for cause, m := range map[string]server.StatusMigrations{"no-room": {NoRoom: 5, UnderReplicated: 5}, "fill-delay": {Delayed: 5, UnderReplicated: 5}} {
 		r := filledCluster(2, 10, 0, 0)

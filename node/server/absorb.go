@@ -1,0 +1,153 @@
+package server
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+
+	"headroom/node/cluster"
+)
+
+// PlannedFailures are the failures that a cluster was sized for: that many servers at once, or that many zones. They
+// affect only diagnose and the metrics.
+type PlannedFailures struct {
+	Servers int `json:"servers"`
+	Zones   int `json:"zones"` // a zone is a rack
+}
+
+// Takeover estimates how full a node would be once it has re-replicated its share of some lost nodes' replicas.
+type Takeover struct {
+	Failure string   // "server" or "zone"
+	Lost    []string // the IDs of the lost nodes
+	// FilledPct is the resulting StatusNamespace.FilledPct. It is zero if the node takes over nothing, or evicts records to
+	// make space. It is infinite if the failure would leave no node at all.
+	FilledPct float64
+}
+
+// Fits reports whether the node has space for the replicas.
+func (t *Takeover) Fits() bool { return t.FilledPct <= StandInPct }
+
+// PlannedTakeovers returns the worst case for the reporting node of each kind of planned failure. ns is one of
+// s.Namespaces. During migrations it returns nothing, because the usage would give a wrong estimate.
+func (s *Status) PlannedTakeovers(ns *StatusNamespace) (list []Takeover) {
+	if s.PartsLeft > 0 || ns.Copies[s.Node] == 0 {
+		return nil
+	}
+
+	// The replicas of a zone's own nodes tend to stay in the zone. Among other zones, the smallest vanish first, and the
+	// largest hold most.
+	own, others := s.groupPeers(ns, zoneOf)
+	servers := slices.Concat(append([][]string{own}, others...)...)
+	slices.Reverse(others)
+
+	planned := cmp.Or(s.PlannedFailures, &PlannedFailures{Servers: 1})
+	add := func(failure string, lost []string, leavesNone bool) {
+		t := s.TakeoverOf(ns, lost)
+		t.Failure = failure
+		if leavesNone && s.PlannedFailures != nil { // a single node without a plan is no finding
+			t.FilledPct = math.Inf(1)
+		}
+		list = append(list, t)
+	}
+	if k := planned.Servers; k > 0 {
+		add("server", servers[:min(k, len(servers))], k > len(servers))
+	}
+	if k := planned.Zones; k > 0 {
+		add("zone", slices.Concat(others[:min(k, len(others))]...), k > len(others))
+	}
+	return list
+}
+
+// TakeoverOf estimates the effect on the reporting node if other nodes are lost. ns is one of s.Namespaces.
+func (s *Status) TakeoverOf(ns *StatusNamespace, lost []string) Takeover {
+	t := Takeover{Failure: "server", Lost: lost}
+	held := ns.Copies[s.Node]
+	if held == 0 || len(lost) == 0 || slices.Contains(lost, s.Node) || ns.Eviction == evictActive.String() {
+		return t
+	}
+
+	// Replicas are spread over sites if all members have one, and otherwise over zones.
+	domainOf := zoneOf
+	if !slices.ContainsFunc(s.Members, func(m StatusMember) bool { return m.Site == 0 }) {
+		domainOf = func(m *StatusMember) failureDomain { return failureDomain{site: m.Site} }
+	}
+	own, others := s.groupPeers(ns, domainOf)
+
+	isLost := func(node string) bool { return slices.Contains(lost, node) }
+	sizes := []int{1 + len(slices.DeleteFunc(own, isLost))}
+	for _, nodes := range others {
+		sizes = append(sizes, len(slices.DeleteFunc(nodes, isLost)))
+	}
+
+	if after := math.Floor(partitionShare(sizes, ns.RF) * cluster.Partitions); after > float64(held) {
+		t.FilledPct = ns.FilledPct * after / float64(held)
+	}
+	return t
+}
+
+// failureDomain identifies a site, a rack, or a node without a rack.
+type failureDomain struct {
+	site uint8
+	rack uint32
+	node string
+}
+
+func zoneOf(m *StatusMember) failureDomain {
+	if m.Rack == 0 {
+		return failureDomain{node: m.Node}
+	}
+	return failureDomain{site: m.Site, rack: m.Rack}
+}
+
+// groupPeers returns the other members that hold replicas of ns: those in the reporting node's domain, and those of each
+// other domain, smallest first.
+func (s *Status) groupPeers(ns *StatusNamespace, domainOf func(*StatusMember) failureDomain) (own []string, others [][]string) {
+	var ownDomain failureDomain
+	byDomain := map[failureDomain][]string{}
+	for i := range s.Members {
+		m := &s.Members[i]
+		if m.Node == s.Node {
+			ownDomain = domainOf(m)
+		} else if ns.Copies[m.Node] > 0 {
+			byDomain[domainOf(m)] = append(byDomain[domainOf(m)], m.Node)
+		}
+	}
+
+	own = byDomain[ownDomain]
+	delete(byDomain, ownDomain)
+	return own, slices.SortedFunc(maps.Values(byDomain), func(a, b []string) int {
+		return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a[0], b[0]))
+	})
+}
+
+// partitionShare returns the share of all partitions that a node of the first domain holds, if the domains have the
+// given numbers of nodes. It follows the quotas of package partition, whose tables take too long for every poll: nodes
+// get equal shares, as far as a partition's replicas can still be in as many domains as possible.
+func partitionShare(sizes []int, rf int) float64 {
+	replicasOf := func(size, level int, evenShare float64) float64 {
+		return min(max(float64(size)*evenShare, float64(min(size, level-1))), float64(min(size, level)))
+	}
+	total := func(level int, evenShare float64) (sum float64) {
+		for _, size := range sizes {
+			sum += replicasOf(size, level, evenShare)
+		}
+		return sum
+	}
+
+	// level is the highest number of a partition's replicas in one domain.
+	level := 1
+	for level < rf && total(level, 1) < float64(rf) {
+		level++
+	}
+
+	low, high := 0.0, 1.0
+	for range 20 {
+		if middle := (low + high) / 2; total(level, middle) < float64(rf) {
+			low = middle
+		} else {
+			high = middle
+		}
+	}
+	return replicasOf(sizes[0], level, high) / float64(sizes[0])
+}
