@@ -30,6 +30,7 @@ type replicaFiles struct {
 	storedStates      string             // contents of the replica state file
 	storedChangeCount uint64             // migrate.Core.ChangeCount when storedStates was encoded
 	storedSuccessors  string             // contents of the successors file
+	hasSuccessorsFile bool               // the successors file exists, even if it lists none
 }
 
 // StoreReplicaStates persists the replica states if they have changed. It first flushes the replicas'

@@ -139,15 +139,27 @@ func (s *Namespace) currentSuccessors(stopping bool) map[int]absence.Successors 
 }
 
 // storeSuccessorsLocked writes the successors file if it has changed. The caller holds files.mu.
+//
+// A node often stops because its file system is full. The file is therefore created before it is needed, which reserves
+// the space for a summary (see disk.RewriteFile).
 func (s *Namespace) storeSuccessorsLocked(stopping bool) error {
-	b := absence.EncodeSuccessors(s.currentSuccessors(stopping))
-	if string(b) == s.files.storedSuccessors {
+	all := s.currentSuccessors(stopping)
+	b := absence.EncodeSuccessors(all)
+	unchanged := string(b) == s.files.storedSuccessors
+	if unchanged && s.files.hasSuccessorsFile {
 		return nil
 	}
-	if err := statefile.Write(s.cfg.Dir, s.successorsFileName(), successorsMagic, b); err != nil {
-		return err
+
+	err := statefile.Write(s.cfg.Dir, s.successorsFileName(), successorsMagic, b)
+	if err != nil && len(all) > 0 {
+		err = statefile.Write(s.cfg.Dir, s.successorsFileName(), successorsMagic, absence.EncodeSummary(all))
 	}
-	s.files.storedSuccessors = string(b)
+	switch {
+	case err == nil:
+		s.files.storedSuccessors, s.files.hasSuccessorsFile = string(b), true
+	case !unchanged:
+		return fmt.Errorf("store %s, without which this node must be started after the others: %w", s.successorsFileName(), err)
+	}
 	return nil
 }
 
@@ -159,7 +171,7 @@ func (s *Namespace) loadSuccessors() error {
 	}
 	all, decodeErr := absence.DecodeSuccessors(b)
 	s.migration.successors = all
-	s.files.storedSuccessors = string(b)
+	s.files.storedSuccessors, s.files.hasSuccessorsFile = string(b), true
 	if err = errors.Join(err, decodeErr); err != nil {
 		return fmt.Errorf("%w: remove %s from the data directory, and start this node after the others", err, s.successorsFileName())
 	}

@@ -2,6 +2,7 @@ package absence
 
 import (
 	"maps"
+	"math"
 	"slices"
 
 	"headroom/node/cluster"
@@ -33,6 +34,24 @@ func (x *Successors) Outdates(k lineage.Replica, members []cluster.Member) bool 
 	return x.MasterStayed || slices.ContainsFunc(x.Nodes, func(id cluster.NodeID) bool { return !hasNode(members, id) })
 }
 
+// allPartitions is the partition number of an entry that applies to every partition. Releases up to 0.7 reject it.
+const allPartitions = math.MaxUint16
+
+// EncodeSummary is like EncodeSuccessors, but gives every partition the successors of all. The result is safe, because
+// a replica only waits for more nodes, and it fits into one block of a file system.
+func EncodeSummary(all map[int]Successors) []byte {
+	var sum Successors
+	for _, x := range all {
+		sum.ViewCounter = max(sum.ViewCounter, x.ViewCounter)
+		sum.Nodes = append(sum.Nodes, x.Nodes...)
+	}
+
+	slices.Sort(sum.Nodes)
+	sum.Nodes = slices.Compact(sum.Nodes)
+	sum.Nodes = sum.Nodes[:min(len(sum.Nodes), cluster.MaxMembers)]
+	return EncodeSuccessors(map[int]Successors{allPartitions: sum})
+}
+
 // EncodeSuccessors encodes the successors of each partition: its number u16, ViewCounter uvarint,
 // MasterStayed u8, and the count and IDs of the nodes as uvarints.
 func EncodeSuccessors(all map[int]Successors) (b []byte) {
@@ -49,7 +68,7 @@ func EncodeSuccessors(all map[int]Successors) (b []byte) {
 	return b
 }
 
-// DecodeSuccessors is the inverse of EncodeSuccessors.
+// DecodeSuccessors is the inverse of EncodeSuccessors and EncodeSummary.
 func DecodeSuccessors(b []byte) (map[int]Successors, error) {
 	all := map[int]Successors{}
 	in := wire.NewReader(b)
@@ -58,6 +77,12 @@ func DecodeSuccessors(b []byte) (map[int]Successors, error) {
 		x := Successors{ViewCounter: in.Uvarint(), MasterStayed: in.Bool()}
 		for range in.Count(cluster.MaxMembers, 1) {
 			x.Nodes = append(x.Nodes, cluster.NodeID(in.Uvarint()))
+		}
+		if pid == allPartitions {
+			for pid := range cluster.Partitions {
+				all[pid] = Successors{ViewCounter: x.ViewCounter, Nodes: slices.Clip(x.Nodes)}
+			}
+			continue
 		}
 		if pid >= cluster.Partitions {
 			in.Fail("unknown partition")
