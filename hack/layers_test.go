@@ -123,6 +123,9 @@ var layers = map[string][]string{
 		"node/lineage", "node/partition", "node/record", "node/retention", "node/storage", "node/wire",
 	},
 	// parts of node/internal/member
+	"node/internal/member/copies": {
+		"node/cluster", "node/internal/member/progress", "node/internal/planted", "node/internal/protocol/viewplan", "node/partition",
+	},
 	"node/internal/member/durable": {"node/contention"},
 	"node/internal/member/framing": {"node/cluster", "node/wire"},
 	"node/internal/member/identity": {
@@ -169,7 +172,7 @@ var layers = map[string][]string{
 		"node/transport/certs", "node/wire", "workloads/command", "workloads/units",
 	},
 	"node/internal/admin/pod":    {"node/cluster", "node/transport/certs"}, // the init container of the Helm chart
-	"node/internal/admin/health": {"node/server"},
+	"node/internal/admin/health": {"node/cluster", "node/internal/member/copies", "node/partition", "node/server"},
 	"node/internal/admin/console": {
 		"node/internal/admin/adminclient", "node/internal/admin/health", "node/server", "workloads/command",
 		"workloads/display", "workloads/units",

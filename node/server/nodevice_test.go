@@ -172,6 +172,7 @@ func TestANamespaceWithoutAnyDeviceIsUnavailableAndNotRevived(t *testing.T) {
 			t.Error("revive succeeds although no node can store a replica")
 		}
 		b.wantProbes(1, isDown, isDown, isDown)
-		b.wantSafeToStop(1, true, "no working device")
+		b.wantSafeToStop(1, false, "unavailable")
+		b.wantSafeToStop(2, false, "unavailable")
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/disk/emulate"
 	"headroom/node/internal/member"
+	"headroom/node/internal/member/copies"
 	"headroom/node/internal/member/stats"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/txn"
@@ -82,6 +83,11 @@ type Status struct {
 	AbsentS map[string]float64 `json:"absent_nodes_s,omitempty"`
 	// Foreign lists the nodes of other clusters whose heartbeats this node ignores.
 	Foreign []StatusForeign `json:"foreign_nodes,omitempty"`
+	// Shortfall says why the cluster is not redundant: unconfirmed, unavailable, copying, rebalancing (no replica is missing),
+	// no-room, fill-delay, set-aside or failed-devices.
+	Shortfall string `json:"shortfall,omitempty"`
+	// Away lists the former members that may hold replicas.
+	Away []string `json:"away_nodes,omitempty"`
 	// AwaitsSeeds is set if a namespace serves no request, because the node has no records of it and has not found its cluster.
 	AwaitsSeeds bool `json:"awaits_seeds,omitempty"`
 	// PlannedFailures holds the settings fail-servers and fail-zones; nil if neither is set.
@@ -441,11 +447,8 @@ func (n *Node) Status() *Status {
 		s.CommittedMS = n.core.ViewCommittedAtMS()
 		s.Principal = v.Principal().String()
 		n.statusMembers(s, v)
-		sum, silent := n.core.ClusterProgress(v)
-		s.Redundant = silent == 0 && sum.Partitions == 0 && sum.Unavailable == 0 &&
-			!n.core.IsFrozen() && !n.core.UnderReplicatedBySetAside() && !n.core.UnderReplicatedByFailedDevices()
-		s.PartsLeft, s.BytesLeft, s.Waiting = sum.Partitions, sum.Bytes, waitingReason(&sum)
 	}
+	n.addCopies(s)
 	for _, ns := range n.namespaces {
 		s.Namespaces = append(s.Namespaces, n.statusNamespace(ns))
 		s.Devices = append(s.Devices, ns.statusDevices()...)
@@ -457,6 +460,16 @@ func (n *Node) Status() *Status {
 	s.Process = n.statusProcess()
 	s.LatencyBoundsUS = slices.Clone(stats.LatencyBoundsUS[:])
 	return s
+}
+
+// addCopies fills in the fields that say where the copies of the records are.
+func (n *Node) addCopies(s *Status) {
+	a := n.core.Copies()
+	s.Redundant = a.Shortfall == copies.None
+	s.Shortfall = string(a.Shortfall)
+	s.Away = nodeNames(a.Away)
+	s.PartsLeft, s.BytesLeft = a.Progress.Partitions, a.Progress.Bytes
+	s.Waiting = waitingReason(&a.Progress)
 }
 
 func (n *Node) statusProcess() StatusProcess {

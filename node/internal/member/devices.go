@@ -113,11 +113,7 @@ func (n *Node) dropSupersededReplicas(now cluster.Instant) {
 			continue
 		}
 
-		stored := map[cluster.NodeID]bool{}
-		for _, m := range c.View.Members {
-			p := n.Progress.ReportOf(m.Node)
-			stored[m.Node] = p.View == c.View.Key && s.isStoredIn(m.Node, &p)
-		}
+		stored := s.membersThatStored(c)
 		s.withMigrationCore(func(core *migrate.Core) {
 			core.DropSuperseded(now, stored)
 			s.devices.mayHaveOffline = core.Progress().Offline > 0
@@ -152,13 +148,4 @@ func (n *Node) AllDevicesFailed() bool {
 func (n *Node) mustStayQuiesced() bool {
 	x := n.numbering.Load()
 	return n.AllDevicesFailed() || slices.ContainsFunc(n.namespaces, (*Namespace).IsWithoutDevice) && x != nil && x.IgnoresFailedDevices()
-}
-
-// UnderReplicatedByFailedDevices reports whether a namespace has fewer replicas than configured because members have no
-// working device for it.
-func (n *Node) UnderReplicatedByFailedDevices() bool {
-	return slices.ContainsFunc(n.namespaces, func(s *Namespace) bool {
-		c := s.CommittedPlan()
-		return c != nil && len(c.MembersWithoutDevice) > 0 && c.Table.RF() < c.Policy.RF
-	})
 }

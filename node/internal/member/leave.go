@@ -6,8 +6,6 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/member/repair"
-	"headroom/node/lineage"
-	"headroom/node/partition"
 )
 
 const (
@@ -140,16 +138,6 @@ func (n *Node) isMasterOfAnyPartition() bool {
 		}
 	}
 	return false
-}
-
-// holdsAnyReplica reports whether this node has a replica of any partition, complete or not.
-func (s *Namespace) holdsAnyReplica() (any bool) {
-	s.WithReplicaStates(func(r *partition.Report) {
-		for pid := range r.Replicas {
-			any = any || r.Replicas[pid].State != lineage.None
-		}
-	})
-	return any
 }
 
 // whyQuiesceIncomplete returns the reason why a quiesced node has not handed everything over, or "".

@@ -56,6 +56,7 @@
 //	reclaim     expiry, eviction and old tombstones
 //	truncation  the truncations in force, and their sweep
 //	repair      absent nodes, and diverged or declined replicas
+//	copies      where the copies of the records are, and whether this node is safe to stop
 //	progress    the members' reports on their migrations
 //	peers       nodes that are unreachable or configured differently
 //	identity    the cluster's origin, and nodes of other clusters

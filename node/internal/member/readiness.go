@@ -40,12 +40,7 @@ func (n *Node) IsEmpty() bool { return n.holdsNoData() }
 
 // WhyMigrating returns the reason why migrations may be running in the cluster, or "". Migrations
 // that wait for space or for the fill delay do not count.
-func (n *Node) WhyMigrating() string {
-	if sum, why := n.replicationStatus(n.view.Load()); sum.Migrating || sum.Partitions == 0 {
-		return why
-	}
-	return ""
-}
+func (n *Node) WhyMigrating() string { return n.Copies().WhyMigrating }
 
 // NoRosterReason is the result of WhyNoRecords if all namespaces wait for their first roster.
 const NoRosterReason = "no namespace has a roster yet; see headroom-node roster set"

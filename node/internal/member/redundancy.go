@@ -1,56 +1,71 @@
 package member
 
 import (
-	"cmp"
 	"fmt"
+	"math"
 
-	"headroom/node/cluster"
-	"headroom/node/internal/member/progress"
+	"headroom/node/internal/member/copies"
+	"headroom/node/lineage"
+	"headroom/node/partition"
 )
 
-// replicationStatus returns the cluster's progress under v, and the reason why some available partition
-// may have fewer complete replicas than v assigns to it. The reason is "" only if every member has
-// reported, under v, that it has nothing left to migrate.
-func (n *Node) replicationStatus(v *cluster.View) (sum progress.Report, why string) {
-	switch {
-	case v == nil:
-		return sum, "this node is not a member of a cluster"
-	case n.frozen.Load():
-		return sum, "a view change is in progress; try again in a second"
+// Copies returns where the copies of the records are, as far as this node knows. It may be called from any goroutine.
+func (n *Node) Copies() copies.Answer {
+	v, now := n.view.Load(), n.Now()
+	f := copies.Facts{Quiesced: n.quiesced.Load(), Absent: n.absences.Durations(now.WallMS, math.MaxInt64), MaxAbsence: n.cfg.MaxAbsence}
+
+	changing := n.frozen.Load()
+	for _, s := range n.namespaces {
+		own := s.describeReplicas()
+		f.Namespaces = append(f.Namespaces, own)
+		changing = changing || s.WantsRepair() || v == nil || own.Plan == nil || own.Plan.View.Key != v.Key
 	}
+	if v == nil {
+		f.Unconfirmed = "this node has not joined its cluster, which may lack its replicas"
+		return copies.Locate(&f)
+	}
+
 	sum, silent := n.ClusterProgress(v)
+	f.Progress, f.Handover = sum, n.whyQuiesceIncomplete(v)
 	switch {
+	case changing:
+		f.Unconfirmed = "a view change is in progress; try again in a second"
 	case silent != 0:
-		return progress.Report{}, silent.String() + " has not reported its migration progress yet; try again in a second"
-	case sum.Migrating:
-		why = "the cluster is still copying partitions"
-	case sum.Partitions > 0 && sum.FillsDeclined:
-		why = "some partitions are under-replicated because nodes have no space for them; start the missing node, or add capacity"
-	case sum.Partitions > 0:
-		why = "some partitions are under-replicated until the missing node returns or migrate-fill-delay ends"
+		f.Unconfirmed = silent.String() + " has not reported its migration progress yet; try again in a second"
+	case now.Mono >= now.LeaseExpiry:
+		f.Unconfirmed = "the other members have not confirmed this node, so their replicas are unknown; see headroom-node status"
 	}
-	return sum, why
+	return copies.Locate(&f)
 }
 
-// whyDegraded returns the reason why a partition is unavailable or under-replicated in v, or "".
-func (n *Node) whyDegraded(v *cluster.View) string {
-	sum, why := n.replicationStatus(v)
-	if sum.Unavailable > 0 {
-		return "some partitions are already unavailable"
+// describeReplicas returns the facts about this node's replicas of the namespace.
+func (s *Namespace) describeReplicas() copies.Namespace {
+	d := copies.Namespace{Name: s.cfg.Name, Plan: s.CommittedPlan(), WithoutDevice: s.IsWithoutDevice(), Awaited: s.AwaitedNodes()}
+	if s.votes != nil && d.Plan != nil {
+		d.VoteNeeded = s.votes.WhyVoteNeeded()
 	}
-	return why
+
+	stored := s.membersThatStored(d.Plan)
+	s.WithReplicaStates(func(r *partition.Report) {
+		d.Unavailable = s.migration.core.Progress().Unavailable
+		d.Stalled = s.migration.core.CountIrreplaceable(stored)
+		for _, k := range &r.Replicas {
+			if k.State != lineage.None {
+				d.Working++
+			}
+			if k.IsSetAside() {
+				d.SetAside++
+			}
+		}
+	})
+	return d
 }
 
 // WhyNotRedundant returns the reason why the cluster tolerates fewer failures than its members
-// allow, or "". Every partition must be available and fully replicated, and this node must vote
-// in each roster that lists it. Unlike SafeToStop, it accepts a cluster that tolerates no failure
-// by design, such as a single node.
+// allow, or "". Every partition must have its replicas, and this node must vote in each roster that lists it.
 func (n *Node) WhyNotRedundant() string {
-	if why := n.whyDegraded(n.view.Load()); why != "" {
+	if why := n.Copies().WhyNotRedundant; why != "" {
 		return why
-	}
-	if n.UnderReplicatedByFailedDevices() {
-		return "some partitions are under-replicated because a node has no working device; see headroom-node diagnose"
 	}
 	for _, s := range n.namespaces {
 		if s.votes != nil && s.votes.LostVote() {
@@ -60,39 +75,8 @@ func (n *Node) WhyNotRedundant() string {
 	return ""
 }
 
-// SafeToStop reports whether this node may be stopped, and why. It may if every partition has a
-// complete replica elsewhere. The partitions are then under-replicated only until the node returns
-// or other nodes have rebuilt the replicas. A node that stores nothing is needed only for its votes.
+// SafeToStop returns copies.Answer.SafeToStop and its reason.
 func (n *Node) SafeToStop() (bool, string) {
-	v := n.view.Load()
-	if v == nil {
-		return true, "this node is not a member of a cluster"
-	}
-	whySafe := "every partition has a complete replica on another node"
-	if n.AllDevicesFailed() && n.numbering.Load() != nil { // numbering is set once a View is committed
-		whySafe = NoDeviceReason
-	} else if why := cmp.Or(n.whyDegraded(v), n.whySetAsideBlocksStop(), n.whyQuiesceIncomplete(v)); why != "" {
-		return false, why
-	}
-	for _, s := range n.namespaces {
-		why := ""
-		if s.votes != nil {
-			why = s.votes.WhyVoteNeeded()
-		}
-		c := s.CommittedPlan()
-		if why == "" && c.Table.RF() < 2 && s.holdsAnyReplica() {
-			why = "namespace " + s.cfg.Name + ": this node holds the only replica of its partitions"
-			if len(c.View.Members)-len(c.MembersWithoutDevice) > 1 && !n.quiesced.Load() {
-				why += "; run `headroom-node quiesce --wait 5m` to move them to other nodes first"
-			}
-		}
-		switch {
-		case why == "":
-		case c.BeingRemoved:
-			whySafe += "; except in namespace " + s.cfg.Name + ", which is being removed and becomes unavailable"
-		default:
-			return false, why
-		}
-	}
-	return true, whySafe
+	a := n.Copies()
+	return a.SafeToStop, a.StopReason
 }

@@ -157,26 +157,3 @@ func (n *Node) ResolveSetAside(name string, d partition.Disposal) (string, error
 		"namespace", name, "action", action, "partitions", count, "records", records)
 	return fmt.Sprintf("is %s %d replicas of %s with %d records", action, count, name, records), nil
 }
-
-// UnderReplicatedBySetAside reports whether a partition lacks replicas because the only nodes that could hold them have
-// set their own replicas aside.
-func (n *Node) UnderReplicatedBySetAside() bool {
-	return slices.ContainsFunc(n.namespaces, func(s *Namespace) bool {
-		c := s.CommittedPlan()
-		return c != nil && c.Plan.SetAside.UnderReplicated > 0
-	})
-}
-
-// whySetAsideBlocksStop returns the reason why replicas that are set aside make it unsafe to stop this node, or "".
-func (n *Node) whySetAsideBlocksStop() string {
-	for _, s := range n.namespaces {
-		if len(s.setAsidePartitions()) > 0 {
-			return "namespace " + s.cfg.Name + ": this node has set aside replicas that may hold the only copy of some records; " +
-				"see headroom-node status"
-		}
-	}
-	if n.UnderReplicatedBySetAside() {
-		return "some partitions are under-replicated until the replicas that are set aside are merged or dropped; see headroom-node status"
-	}
-	return ""
-}

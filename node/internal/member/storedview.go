@@ -4,6 +4,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/internal/member/progress"
 	"headroom/node/internal/protocol/migrate"
+	"headroom/node/internal/protocol/viewplan"
 )
 
 // A member with devices announces in its progress report which namespaces have stored the current view.
@@ -40,6 +41,20 @@ func (n *Node) applyStoredViewReport(from cluster.NodeID, p *progress.Report) {
 func (s *Namespace) isStoredIn(from cluster.NodeID, p *progress.Report) bool {
 	id, ok := s.idOnPeer(from)
 	return ok && p.Stored>>id&1 == 1
+}
+
+// membersThatStored returns the other members that have announced that they have stored the view of c, which may be nil.
+func (s *Namespace) membersThatStored(c *viewplan.Namespace) map[cluster.NodeID]bool {
+	if c == nil {
+		return nil
+	}
+
+	stored := map[cluster.NodeID]bool{}
+	for _, m := range c.View.Members {
+		p := s.n.Progress.ReportOf(m.Node)
+		stored[m.Node] = p.View == c.View.Key && s.isStoredIn(m.Node, &p)
+	}
+	return stored
 }
 
 // applyEarlyStoredViewReports applies the progress reports that arrived before this node committed v, in which members

@@ -119,6 +119,7 @@ const (
 	SupersededBeforeStored
 	StalledReplicaIgnored
 	ServesBeforeClusterFound
+	LastCopySafeToStop
 	BugLimit // one more than the highest Bug
 )
 
@@ -230,6 +231,7 @@ var ViolatedRules = [BugLimit]string{
 	ReleaseForgotten:          "a replica from before a release of tombstones is not merged",
 	OfflineReplicaDropped:     "a failed or missing device keeps its records",
 	SupersededBeforeStored:    "an offline replica is dropped only when another node has stored a complete one",
+	LastCopySafeToStop:        "a node that may hold the last copy of a record is not safe to stop",
 	ServesBeforeClusterFound:  "a node without records serves nothing until it has found its cluster",
 	StalledReplicaIgnored:     "no replica serves while a newer one is stalled",
 }

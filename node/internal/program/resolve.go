@@ -70,8 +70,3 @@ func printSetAside(w io.Writer, ns *server.StatusNamespace) {
 			a.Node, a.Partitions, records, a.Advice(ns.Name))
 	}
 }
-
-// hasSetAside reports whether any member has set replicas aside.
-func hasSetAside(s *server.Status) bool {
-	return slices.ContainsFunc(s.Namespaces, func(ns server.StatusNamespace) bool { return len(ns.SetAside) > 0 })
-}

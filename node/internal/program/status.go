@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"headroom/node/internal/admin/adminclient"
+	"headroom/node/internal/member/copies"
 	"headroom/node/server"
 	"headroom/workloads/command"
 )
@@ -103,25 +104,7 @@ func printStatus(w io.Writer, s *server.Status) {
 		fmt.Fprintln(w, "no view yet: looking for other nodes")
 		return
 	}
-	redundancy := "full redundancy"
-	switch {
-	case s.Redundant:
-		redundancy = describeMissingReplicas(s, redundancy)
-	case s.PartsLeft == 0 && hasSetAside(s):
-		redundancy = "UNDER-REPLICATED while replicas are set aside"
-	case (s.PartsLeft == 0 || s.Waiting == server.WaitingNoRoom) &&
-		slices.ContainsFunc(s.Namespaces, func(ns server.StatusNamespace) bool { return ns.WithoutDevice != nil }):
-		redundancy = "UNDER-REPLICATED until the failed devices work again or are replaced"
-	case s.PartsLeft == 0:
-		redundancy = "redundancy not confirmed by all members yet"
-	case s.Waiting == server.WaitingNoRoom:
-		redundancy = fmt.Sprintf("%d partitions UNDER-REPLICATED: the nodes have no space for more replicas", s.PartsLeft)
-	case s.Waiting == server.WaitingFillDelay:
-		redundancy = fmt.Sprintf("%d partitions under-replicated until migrate-fill-delay ends", s.PartsLeft)
-	default:
-		redundancy = fmt.Sprintf("%d partitions, %.1f MB left to copy", s.PartsLeft, float64(s.BytesLeft)/1e6)
-	}
-	fmt.Fprintf(w, "view %s, principal %s, %s\n\n", s.ClusterKey, s.Principal, redundancy)
+	fmt.Fprintf(w, "view %s, principal %s, %s\n\n", s.ClusterKey, s.Principal, describeRedundancy(s))
 	printMembers(w, s.Members)
 	for _, why := range s.Excluded {
 		fmt.Fprintln(w, "EXCLUDED:", why)
@@ -141,6 +124,27 @@ func printStatus(w io.Writer, s *server.Status) {
 	for i := range s.Devices {
 		printDevice(w, &s.Devices[i])
 	}
+}
+
+// describeRedundancy puts Status.Shortfall into words. A node of an older release reports none, although it is not redundant.
+func describeRedundancy(s *server.Status) string {
+	switch shortfall := copies.Shortfall(s.Shortfall); {
+	case s.Redundant:
+		return describeMissingReplicas(s, "full redundancy")
+	case shortfall == copies.Unavailable:
+		return "some partitions are UNAVAILABLE"
+	case shortfall == copies.SetAside:
+		return "UNDER-REPLICATED while replicas are set aside"
+	case shortfall == copies.FailedDevices:
+		return "UNDER-REPLICATED until the failed devices work again or are replaced"
+	case s.PartsLeft == 0:
+		return "redundancy not confirmed by all members yet"
+	case s.Waiting == server.WaitingNoRoom:
+		return fmt.Sprintf("%d partitions UNDER-REPLICATED: the nodes have no space for more replicas", s.PartsLeft)
+	case s.Waiting == server.WaitingFillDelay:
+		return fmt.Sprintf("%d partitions under-replicated until migrate-fill-delay ends", s.PartsLeft)
+	}
+	return fmt.Sprintf("%d partitions, %.1f MB left to copy", s.PartsLeft, float64(s.BytesLeft)/1e6)
 }
 
 func printMembers(w io.Writer, members []server.StatusMember) {
@@ -276,7 +280,7 @@ func printNamespace(w io.Writer, s *server.Status, n *server.StatusNamespace) {
 	}
 	if n.Damaged > 0 {
 		fmt.Fprintf(w,
-			"  CORRUPT: %d records cannot be read; the log says why; overwrite or delete those that no replica repairs\n",
+			"  CORRUPT: %d records cannot be read; the log says why, and headroom-node diagnose what to do\n",
 			n.Damaged)
 	}
 	if n.Strong != nil {

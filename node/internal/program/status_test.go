@@ -60,7 +60,7 @@ func TestStatusNamesTheNodesWithoutAWorkingDevice(t *testing.T) {
 			t.Errorf("the status lacks %q or the node without a device:\n%s", want, &out)
 		}
 	}
-	f(server.Status{}, "UNDER-REPLICATED until the failed devices work again or are replaced")
-	f(server.Status{PartsLeft: 9, Waiting: server.WaitingNoRoom}, "UNDER-REPLICATED until the failed devices work again or are replaced")
+	f(server.Status{Shortfall: "failed-devices"}, "UNDER-REPLICATED until the failed devices work again or are replaced")
+	f(server.Status{PartsLeft: 9, Waiting: server.WaitingNoRoom, Shortfall: "failed-devices"}, "UNDER-REPLICATED until the failed devices work again or are replaced")
 	f(server.Status{PartsLeft: 9}, "left to copy")
 }

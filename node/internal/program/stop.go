@@ -17,7 +17,7 @@ type safeToStopResult struct {
 }
 
 // checkSafeToStop asks the node at a.Addr whether it may stop. The node may not have noticed a recent failure, so it is
-// safe to stop only if all members respond too.
+// safe to stop only if all members respond too, and are in its view.
 func (a *adminFlags) checkSafeToStop() (s safeToStopResult, err error) {
 	if err := a.SendCommand(server.AdminSafeToStop, &s); err != nil || !s.Safe {
 		return s, err
@@ -37,30 +37,12 @@ func (a *adminFlags) checkSafeToStop() (s safeToStopResult, err error) {
 		return s, a.NoResponseError()
 	}
 
-	for _, l := range round.Responses {
-		if l.Status == nil && isInView(round, self.Node, l.Node) {
-			s.Safe = false
-			s.Reason = fmt.Sprintf("%s did not respond at %s, so it may be unable to take over", l.Node, l.Addr)
-			return s, nil
-		}
+	if why := health.WhyUnconfirmed(round, self.Node); why != "" {
+		s.Safe, s.Reason = false, why
+		return s, nil
 	}
 	s.Warnings = health.StopWarnings(round, self.Node)
 	return s, nil
-}
-
-// isInView reports whether node is a member of the view that observer has reported.
-func isInView(r health.PollRound, observer, node string) bool {
-	for _, l := range r.Responses {
-		if l.Status == nil || l.Node != observer {
-			continue
-		}
-		for _, m := range l.Status.Members {
-			if m.Node == node {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 func printSafeToStop(w io.Writer, s *safeToStopResult) {

@@ -210,6 +210,8 @@ func scenarioFor(b planted.Bug) string {
 		return "strong"
 	case b == planted.ForeignNodeAdmitted:
 		return "other-cluster"
+	case b == planted.LastCopySafeToStop:
+		return "safe-to-stop"
 	case b == planted.FailedDeviceIgnored:
 		return "no-device"
 	case b == planted.DifferingRangeSkipped:

@@ -75,7 +75,7 @@ func TestNodesWithoutRecordsServeOnlyOnceTheyHaveFoundTheirCluster(t *testing.T)
 					n.Crash(false)
 				}
 			}
-			x.must(w.Run(10 * time.Second))
+			x.must(w.Run(10*time.Second + 250*time.Millisecond)) // the others have just tried to contact the nodes
 
 			const cut = 20 * time.Second
 			if !c.reachable {

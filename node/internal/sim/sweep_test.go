@@ -72,6 +72,7 @@ var scenarios = slices.Concat([]scenario{
 	otherCluster,
 	noDeviceScenario,
 	sharedFaultsScenario,
+	safeToStopScenario,
 }, linkedScenarios, crowdedScenarios, operatorScenarios, replicaScenarios, stripedScenarios, narrowScenarios, compressedScenarios,
 	releasingScenarios, denseScenarios)
 
@@ -342,6 +343,9 @@ func historiesOf(seed uint64, i int) (list []history) {
 	}
 	if i%8 == 4 {
 		list = append(list, history{seed, noDeviceScenario})
+	}
+	if i%8 == 2 {
+		list = append(list, history{seed, safeToStopScenario})
 	}
 	if i%4 == 3 {
 		list = append(list, history{seed, sharedFaultsScenario})

@@ -26,7 +26,7 @@ func findSetAsideReplicas(before, now *PollRound) []Finding {
 				Text: fmt.Sprintf("%s has set aside %d replicas of namespace %s: clients cannot read their %d records",
 					l.Node, a.Partitions, ns.Name, a.Records),
 				Evidence: "they were apart from the serving replicas for more than 24 hours, and may hold the only copy of some records",
-				Remedy:   a.Advice(ns.Name),
+				Remedy:   now.recoveryAdvice(ns.Name, a.Advice(ns.Name)),
 			})
 		}
 		return list
@@ -44,11 +44,8 @@ func findRolledBackPartitions(_, now *PollRound) (list []Finding) {
 				continue
 			}
 			seen[ns.Name] = true
-			next := now.startNodesAdvice(", or ") + "restore the newest files"
-			if !now.expectsNodeToReturn() {
-				next += "; only to continue with the old data, including records that were deleted since, " +
-					"run: headroom-node revive --namespace " + ns.Name
-			}
+			lastResort := "restore the newest files; only to continue with the old data, including records that were deleted since, " +
+				"run: headroom-node revive --namespace " + ns.Name
 			list = append(list, Finding{
 				urgencyWeight: 95,
 				layer:         layerDevice,
@@ -57,7 +54,7 @@ func findRolledBackPartitions(_, now *PollRound) (list []Finding) {
 				Text: fmt.Sprintf("the files of %s were rolled back, so their replicas of namespace %s are incomplete",
 					strings.Join(ns.RolledBack, ", "), ns.Name),
 				Evidence: "other members served together with them later than their files say",
-				Remedy:   next,
+				Remedy:   now.recoveryAdvice(ns.Name, lastResort),
 			})
 		}
 	}

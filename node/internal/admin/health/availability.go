@@ -5,64 +5,10 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"headroom/node/cluster"
 	"headroom/node/server"
 )
-
-// expectedRebootTime is how long a node may be down before the advice treats it as permanently lost.
-const expectedRebootTime = 10 * time.Minute
-
-// downNodes returns the nodes that are known not to run, and the shortest time for which one of
-// them has been down.
-func (r *PollRound) downNodes() (nodes []string, shortest time.Duration) {
-	down := map[string]time.Duration{}
-	for l := range r.nodesInService() {
-		for node, seconds := range l.Status.AbsentS {
-			if !r.isRunning(&Response{Node: node}) {
-				down[node] = max(down[node], time.Duration(seconds)*time.Second)
-			}
-		}
-		for _, ns := range l.Status.Namespaces {
-			for _, node := range ns.Awaited {
-				down[node] = max(down[node], time.Duration(l.Status.Process.UptimeS)*time.Second)
-			}
-		}
-	}
-	for i := range r.Responses {
-		l := &r.Responses[i]
-		down[l.Node] = r.At.Sub(l.At)
-		if r.isRunning(l) {
-			delete(down, l.Node)
-		}
-	}
-	if len(down) == 0 {
-		return nil, 0
-	}
-	return slices.Sorted(maps.Keys(down)), slices.Min(slices.Collect(maps.Values(down)))
-}
-
-// expectsNodeToReturn reports whether a node is likely to return with its replicas: it runs but has a local fault,
-// or went down within expectedRebootTime.
-func (r *PollRound) expectsNodeToReturn() bool {
-	for l := range r.respondingNodes() {
-		if _, faulty := stateFaults[l.Status.State]; faulty {
-			return true
-		}
-	}
-	down, shortest := r.downNodes()
-	return len(down) > 0 && shortest < expectedRebootTime
-}
-
-// startNodesAdvice returns "start NODES" followed by separator, or "" if no node is known to be down.
-func (r *PollRound) startNodesAdvice(separator string) string {
-	nodes, _ := r.downNodes()
-	if len(nodes) == 0 {
-		return ""
-	}
-	return "start " + strings.Join(nodes, ", ") + separator
-}
 
 // findUnavailablePartitions finds partitions without a complete replica.
 func findUnavailablePartitions(_, now *PollRound) (list []Finding) {
@@ -93,22 +39,11 @@ func findUnavailablePartitions(_, now *PollRound) (list []Finding) {
 	return list
 }
 
-// remedyForUnavailable returns the advice for unavailable partitions. It suggests the revive command only if
-// no replica is expected to return.
+// remedyForUnavailable returns the advice for unavailable partitions.
 func remedyForUnavailable(now *PollRound, namespace string) string {
 	revive := "accept the loss with: headroom-node revive --namespace " + namespace
-	for l := range now.nodesInService() {
-		if ns := namespaceOf(l, namespace); ns != nil && ns.OfflineReplicas > 0 {
-			return now.startNodesAdvice("; ") + "a device of " + l.Node + " has failed, or was missing or empty at startup: " +
-				"check its path and mount, and restart the node; only if the devices are permanently lost, " + revive
-		}
-	}
-
-	switch down, shortest := now.downNodes(); {
-	case len(down) > 0 && shortest < expectedRebootTime:
-		return now.startNodesAdvice("; the partitions return with their replicas")
-	case len(down) > 0:
-		return now.startNodesAdvice("; only if their data is permanently lost, " + revive)
+	if advice := now.recoveryAdvice(namespace, revive); advice != revive {
+		return advice
 	}
 
 	lastResort := "only if the replicas are permanently lost, " + revive
@@ -213,7 +148,7 @@ func findFailedDevices(_, now *PollRound) (list []Finding) {
 					Node:          l.Node,
 					Evidence:      d.Error,
 					Text:          fmt.Sprintf("device %s of %s failed", d.Path, l.Node),
-					Remedy:        "a stalled device resumes by itself; otherwise repair or replace the device and restart the node",
+					Remedy:        "a stalled device resumes by itself; otherwise repair the device and restart the node, or " + replaceDeviceAdvice,
 				}
 				if now.hasUnavailablePartitions(d.Namespace) {
 					f.Remedy = "keep the device, which may hold the last copy of some records: " +
@@ -227,7 +162,7 @@ func findFailedDevices(_, now *PollRound) (list []Finding) {
 					Node:          l.Node,
 					Text:          fmt.Sprintf("device %s of %s returned corrupt records", d.Path, l.Node),
 					Evidence:      fmt.Sprintf("%d since the node started", d.Corrupt),
-					Remedy:        "replace the device soon; the records are repaired from other replicas",
+					Remedy:        "the records are repaired from other replicas; " + replaceDeviceAdvice,
 				})
 			}
 		}
@@ -253,8 +188,8 @@ func findUnreadableRecords(before, now *PollRound) (list []Finding) {
 				Node:          l.Node,
 				Text:          fmt.Sprintf("%s cannot read %d records of namespace %s", l.Node, ns.Damaged, ns.Name),
 				Evidence:      "damaged_records is not falling, so no replica is repairing them",
-				Remedy: "if the node's log reports a lost compression dictionary, restore its file; " +
-					"otherwise overwrite or delete the records, which headroom-node scan lists",
+				Remedy: "if the node's log reports a lost compression dictionary, restore its file; otherwise " +
+					now.recoveryAdvice(ns.Name, "overwrite or delete the records, which headroom-node scan lists"),
 			})
 		}
 	}

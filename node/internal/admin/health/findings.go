@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"headroom/node/internal/member/copies"
 	"headroom/node/server"
 )
 
@@ -565,8 +566,12 @@ func findUnderReplication(before, now *PollRound) []Finding {
 		Evidence:            fmt.Sprintf("%.1f MB left", float64(s.BytesLeft)/1e6),
 		Remedy:              "do not stop another node until headroom-node safe-to-stop succeeds",
 	}
+	if s.Shortfall == string(copies.Rebalancing) {
+		f.urgencyWeight, f.Cause = 15, "rebalancing"
+		f.Text = fmt.Sprintf("%d partitions are moving to other nodes, and keep all their replicas meanwhile", s.PartsLeft)
+	}
 	if secondsBetween(was, worst) >= 5 && was.Status.PartsLeft == s.PartsLeft && was.Status.BytesLeft == s.BytesLeft {
-		f.urgencyWeight, f.Text = 62, fmt.Sprintf("%d partitions are under-replicated, and migration is making no progress", s.PartsLeft)
+		f.urgencyWeight, f.Text = 62, f.Text+", but migration is making no progress"
 		f.remedyAlwaysApplies, f.Remedy = false, "check the other findings for full or failed devices and broken links, and read the nodes' logs"
 	}
 	return []Finding{f}
@@ -577,7 +582,8 @@ func findTooFewNodes(now *PollRound) []Finding {
 	for l := range now.nodesInService() {
 		for _, ns := range l.Status.Namespaces {
 			members := len(l.Status.Members)
-			if n := members - len(ns.WithoutDevice); members > 1 && ns.RF > n { // a single-node cluster is assumed to be intentional
+			hadPeers := members > 1 || len(l.Status.Away)+len(l.Status.AbsentS) > 0 // otherwise a single node is assumed to be intentional
+			if n := members - len(ns.WithoutDevice); hadPeers && ns.RF > n {
 				return []Finding{{
 					urgencyWeight: 32,
 					layer:         layerData,

@@ -58,7 +58,7 @@ func findUnreachedSeeds(_, now *PollRound) (list []Finding) {
 				Text:          l.Node + " has not found its cluster, and declines requests for records",
 				Evidence:      l.Status.Problem,
 				Remedy: "start the nodes that it waits for, and check that they are reachable over UDP, with the same cluster-name and CA; " +
-					"remove seeds that do not exist, or see \"Node failures\" in the manual if nodes are permanently lost",
+					"correct any wrong seed, or see \"Node failures\" in the manual if nodes are permanently lost",
 			})
 		}
 	}

@@ -115,6 +115,16 @@ func (c *Core) DropSuperseded(now cluster.Instant, hasStoredView map[cluster.Nod
 	}
 }
 
+// CountIrreplaceable counts the offline replicas that may hold the only copy of a record. hasStoredView is as for DropSuperseded.
+func (c *Core) CountIrreplaceable(hasStoredView map[cluster.NodeID]bool) (count int) {
+	for pid, o := range c.KeptOffline {
+		if !c.isRunning() || o.Replica.IsSetAside() || !c.isSuperseded(pid, hasStoredView) {
+			count++
+		}
+	}
+	return count
+}
+
 // isSuperseded reports whether the master of a partition has stored a complete replica. Until then, its own device may be
 // stalled, with the records only in its write buffers.
 func (c *Core) isSuperseded(pid int, hasStoredView map[cluster.NodeID]bool) bool {

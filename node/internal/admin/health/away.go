@@ -1,0 +1,133 @@
+package health
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"headroom/node/partition"
+	"headroom/node/server"
+)
+
+// Each node reports where the copies of the records are (package copies). This file adds what only a poll of all nodes
+// shows, and is the one place that decides whether a remedy may give up data.
+
+// expectedRebootTime is how long a node may be down before the advice considers that it may be permanently lost.
+const expectedRebootTime = 10 * time.Minute
+
+// replaceDeviceAdvice is the advice for a device that may hold the last copy of a record.
+const replaceDeviceAdvice = "replace the device once headroom-node safe-to-stop succeeds on its node"
+
+// recoveryAdvice returns how to bring back the replicas of a namespace that are out of service, or lastResort if there are
+// none. lastResort is an action that gives up data. The advice leaves it out while a replica is expected to return.
+func (r *PollRound) recoveryAdvice(namespace, lastResort string) string {
+	var steps []string
+	down, shortest := r.downNodes()
+	if len(down) > 0 {
+		steps = append(steps, "start "+strings.Join(down, ", "))
+	}
+	expected := len(down) > 0 && shortest < expectedRebootTime
+
+	away := r.awayNodes()
+	for _, node := range slices.Sorted(maps.Keys(away)) {
+		if !slices.Contains(down, node) {
+			steps = append(steps, "get "+node+" back into the cluster")
+			expected = true
+		}
+	}
+
+	for l := range r.respondingNodes() {
+		hasFailed := func(d server.StatusDevice) bool { return d.Namespace == namespace && d.Error != "" }
+		switch ns := namespaceOf(l, namespace); {
+		case slices.ContainsFunc(l.Status.Devices, hasFailed):
+			steps = append(steps, "wait for the stalled device of "+l.Node+", or repair it and restart the node")
+			expected = true
+		case ns != nil && ns.OfflineReplicas > 0:
+			steps = append(steps, "a device of "+l.Node+" was missing or empty at startup: check its path and mount, and restart the node")
+		}
+	}
+
+	switch {
+	case len(steps) == 0:
+		return lastResort
+	case expected:
+		return strings.Join(steps, "; ") + "; the records may return with those replicas"
+	}
+	return strings.Join(steps, "; ") + "; only if that data is permanently lost, " + lastResort
+}
+
+// awayNodes returns the nodes that may hold replicas, but are out of service or outside some node's view. The values say
+// since when.
+func (r *PollRound) awayNodes() map[string]time.Duration {
+	away := map[string]time.Duration{}
+	for l := range r.nodesInService() {
+		for _, node := range l.Status.Away {
+			if _, isRecent := l.Status.AbsentS[node]; !isRecent {
+				away[node] = partition.MaxAbsence
+			}
+		}
+		for node, seconds := range l.Status.AbsentS {
+			away[node] = max(away[node], time.Duration(seconds)*time.Second)
+		}
+
+		// A node has known of the nodes that it awaits only since its start.
+		for _, ns := range l.Status.Namespaces {
+			for _, node := range ns.Awaited {
+				away[node] = time.Duration(max(l.Status.AbsentS[node], l.Status.Process.UptimeS)) * time.Second
+			}
+		}
+	}
+
+	for i := range r.Responses {
+		l := &r.Responses[i]
+		if !r.isRunning(l) {
+			away[l.Node] = r.At.Sub(l.At)
+		} else if l.Status != nil && stateFaults[l.Status.State] != (stateFault{}) {
+			away[l.Node] = 0
+		}
+	}
+	return away
+}
+
+// downNodes returns the nodes that are known not to run, and the shortest time for which one of
+// them has been down.
+func (r *PollRound) downNodes() (nodes []string, shortest time.Duration) {
+	down := r.awayNodes()
+	maps.DeleteFunc(down, func(node string, _ time.Duration) bool {
+		return r.responseOf(node) != nil || r.isRunning(&Response{Node: node})
+	})
+	if len(down) == 0 {
+		return nil, 0
+	}
+	return slices.Sorted(maps.Keys(down)), slices.Min(slices.Collect(maps.Values(down)))
+}
+
+// startNodesAdvice returns "start NODES" followed by separator, or "" if no node is known to be down.
+func (r *PollRound) startNodesAdvice(separator string) string {
+	nodes, _ := r.downNodes()
+	if len(nodes) == 0 {
+		return ""
+	}
+	return "start " + strings.Join(nodes, ", ") + separator
+}
+
+// WhyUnconfirmed returns why a node's answer to safe-to-stop may be outdated, or "". The node may not have noticed yet that a
+// member of its view has failed or restarted.
+func WhyUnconfirmed(now PollRound, node string) string {
+	self := now.responseOf(node)
+	if self == nil {
+		return node + " did not respond again"
+	}
+
+	for _, m := range self.Status.Members {
+		switch l := now.responseOf(m.Node); {
+		case l == nil:
+			return fmt.Sprintf("%s did not respond at %s, so it may be unable to take over", m.Node, m.Addr)
+		case l.Status.ClusterKey != self.Status.ClusterKey:
+			return m.Node + " is in another view, so it may lack replicas; try again in a second"
+		}
+	}
+	return ""
+}

@@ -1,0 +1,228 @@
+// Package copies answers the question where the copies of the records are: on working nodes, on stalled devices,
+// or on stopped nodes. Status, readiness, safe-to-stop and diagnose all report this answer. The package has no state,
+// and package member collects its input.
+//
+// Invariant: a node is safe to stop only if destroying it, with its devices, loses no write that all replicas have
+// acknowledged. A node that cannot tell is not safe to stop.
+//
+// Start reading at Locate.
+package copies
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/member/progress"
+	"headroom/node/internal/planted"
+	"headroom/node/internal/protocol/viewplan"
+	"headroom/node/partition"
+)
+
+// Facts is the knowledge of one node.
+type Facts struct {
+	// Unconfirmed says why Progress may be outdated. It is empty if the node holds a lease, and all members have
+	// reported under its view.
+	Unconfirmed string
+	Progress    progress.Report // the sum of the members' reports
+	Namespaces  []Namespace
+
+	Quiesced bool   // the node is quiesced
+	Handover string // why the quiesced node has not handed everything over, or ""
+
+	Absent     map[cluster.NodeID]time.Duration // how long each former member has been absent
+	MaxAbsence time.Duration                    // the absence after which a replica is too old to merge
+}
+
+// Namespace describes the node's own replicas of a namespace.
+type Namespace struct {
+	Name string
+	Plan *viewplan.Namespace // nil before the first view
+
+	Working  int // the replicas on usable devices or in memory, complete or not
+	SetAside int // the working replicas that wait for an operator's decision
+	// Stalled counts the replicas on devices that are stalled, have failed or are missing, and that no other node has
+	// replaced on its devices.
+	Stalled int
+
+	Unavailable   int              // the partitions without a complete replica on any member
+	WithoutDevice bool             // all devices of the namespace have failed on this node
+	Awaited       []cluster.NodeID // the absent nodes that may have newer records
+	VoteNeeded    string           // why the quorum depends on this node, or ""
+}
+
+// Shortfall is the reason why a cluster is not redundant. The values appear in the status.
+type Shortfall string
+
+// The shortfalls.
+const (
+	None          Shortfall = ""
+	Unconfirmed   Shortfall = "unconfirmed"    // the node cannot tell
+	Unavailable   Shortfall = "unavailable"    // a partition has no complete replica on any member
+	Copying       Shortfall = "copying"        // missing replicas are being created
+	Rebalancing   Shortfall = "rebalancing"    // replicas are moving, but none is missing
+	NoRoom        Shortfall = "no-room"        // the members have no space for the missing replicas
+	FillDelay     Shortfall = "fill-delay"     // the missing replicas wait for migrate-fill-delay
+	SetAside      Shortfall = "set-aside"      // the only nodes that could hold a replica have set their own aside
+	FailedDevices Shortfall = "failed-devices" // too few members have a working device
+)
+
+var explanations = map[Shortfall]string{
+	Unavailable: "some partitions are already unavailable",
+	Copying:     "the cluster is still copying partitions",
+	Rebalancing: "the cluster is still copying partitions",
+	NoRoom:      "some partitions are under-replicated because nodes have no space for them; start the missing node, or add capacity",
+	FillDelay:   "some partitions are under-replicated until the missing node returns or migrate-fill-delay ends",
+	SetAside: "some partitions are under-replicated until the replicas that are set aside are merged or dropped; " +
+		"see headroom-node status",
+	FailedDevices: "some partitions are under-replicated because a node has no working device; see headroom-node diagnose",
+}
+
+// Answer says where the copies are.
+type Answer struct {
+	Progress progress.Report // Facts.Progress
+
+	// Shortfall is None if every partition has as many complete replicas as the members allow. A cluster that tolerates no
+	// failure by design, such as a single node, has no shortfall. WhyNotRedundant is the shortfall in words.
+	Shortfall       Shortfall
+	WhyNotRedundant string
+	// WhyMigrating says why migrations may be running. Those that wait for space or for the fill delay do not count.
+	WhyMigrating string
+
+	// SafeToStop means that other nodes have a complete replica of everything that this node holds, and keep their quorum
+	// without it. StopReason gives the reason in either case.
+	SafeToStop bool
+	StopReason string
+
+	// Away lists the former members that may hold replicas, in ascending order. They are stopped or cut off.
+	Away []cluster.NodeID
+}
+
+// Locate returns the answer that follows from the facts.
+func Locate(f *Facts) Answer {
+	a := Answer{Progress: f.Progress, Shortfall: f.shortfall(), Away: f.awayNodes()}
+	a.WhyNotRedundant = cmp.Or(f.Unconfirmed, explanations[a.Shortfall])
+
+	a.WhyMigrating = f.Unconfirmed
+	if f.Unconfirmed == "" && f.Progress.Migrating {
+		a.WhyMigrating = explanations[Copying]
+	}
+
+	a.SafeToStop, a.StopReason = f.safeToStop(a.Shortfall, a.WhyNotRedundant)
+	return a
+}
+
+func (f *Facts) shortfall() Shortfall {
+	p := &f.Progress
+	switch {
+	case f.Unconfirmed != "":
+		return Unconfirmed
+	case p.Unavailable > 0:
+		return Unavailable
+	case p.Migrating && f.any(lackedReplicasAtCommit):
+		return Copying
+	case p.Migrating:
+		return Rebalancing
+	case p.Partitions > 0 && !p.FillsDeclined:
+		return FillDelay
+	case p.Partitions > 0 && !f.any(hasMemberWithoutDevice): // beside an older release, such a member declines its replicas
+		return NoRoom
+	case f.any(func(s *Namespace) bool { return s.Plan.Plan.SetAside.UnderReplicated > 0 }):
+		return SetAside
+	case p.Partitions > 0, f.any(func(s *Namespace) bool { return hasMemberWithoutDevice(s) && hasTooFewNodes(s) }):
+		return FailedDevices
+	}
+	return None
+}
+
+// safeToStop returns Answer.SafeToStop and Answer.StopReason.
+func (f *Facts) safeToStop(shortfall Shortfall, whyNotRedundant string) (bool, string) {
+	trustsOthers := planted.Is(planted.LastCopySafeToStop)
+	holdsReplicas := f.any(func(s *Namespace) bool { return s.Working+s.Stalled > 0 })
+	isInCluster := f.any(func(s *Namespace) bool { return s.Plan != nil && !s.Plan.AwaitsCluster })
+	if !isInCluster && (!holdsReplicas || trustsOthers) {
+		return true, "this node is not a member of a cluster, and holds no replicas"
+	}
+
+	// A node without a device cannot add to the redundancy, so it need not wait for the others to restore it.
+	hasDevice := f.any(func(s *Namespace) bool { return !s.WithoutDevice })
+	mayImprove := f.Progress.Partitions > 0 || shortfall == SetAside
+	whySafe := "every partition has a complete replica on another node"
+	switch {
+	case !hasDevice && trustsOthers:
+		return true, whySafe
+	case shortfall == Unconfirmed, shortfall == Unavailable, hasDevice && mayImprove && !f.any(hasSetAside):
+		return false, whyNotRedundant
+	case !hasDevice:
+		whySafe = "this node has no working device, and " + whySafe
+	case f.Handover != "":
+		return false, f.Handover
+	}
+
+	for i := range f.Namespaces {
+		s := &f.Namespaces[i]
+		switch why := cmp.Or(s.VoteNeeded, f.whyLastCopy(s)); {
+		case why == "":
+		case s.Plan.BeingRemoved && !hasSetAside(s):
+			whySafe += "; except in namespace " + s.Name + ", which is being removed and becomes unavailable"
+		default:
+			return false, why
+		}
+	}
+	return true, whySafe
+}
+
+// whyLastCopy explains which records of a namespace only this node may have although no migration remains, or is empty.
+func (f *Facts) whyLastCopy(s *Namespace) string {
+	prefix := "namespace " + s.Name + ": "
+	switch {
+	case s.SetAside > 0:
+		return prefix + "this node has set aside replicas that may hold the only copy of some records; see headroom-node status"
+	case s.Stalled > 0:
+		return prefix + "a stalled, failed or missing device of this node may hold the only copy of some records"
+	case s.Working == 0:
+		return ""
+	case s.Plan.Table.RF() < 2:
+		why := prefix + "this node holds the only replica of its partitions"
+		if len(s.Plan.View.Members)-len(s.Plan.MembersWithoutDevice) > 1 && !f.Quiesced {
+			why += "; run `headroom-node quiesce --wait 5m` to move them to other nodes first"
+		}
+		return why
+	case s.Unavailable > 0: // Progress leaves these out while some members lack the namespace
+		return prefix + explanations[Unavailable]
+	}
+	return ""
+}
+
+// awayNodes returns Answer.Away. A node whose replicas are too old to merge counts only while the cluster lacks replicas.
+func (f *Facts) awayNodes() (ids []cluster.NodeID) {
+	lacksReplicas := f.any(func(s *Namespace) bool { return s.Plan != nil && (s.Unavailable > 0 || hasTooFewNodes(s)) })
+	for id, absence := range f.Absent {
+		if lacksReplicas || absence <= f.MaxAbsence {
+			ids = append(ids, id)
+		}
+	}
+	for i := range f.Namespaces {
+		ids = append(ids, f.Namespaces[i].Awaited...)
+	}
+
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// any reports whether the condition holds for one of the namespaces.
+func (f *Facts) any(holds func(s *Namespace) bool) bool {
+	return slices.ContainsFunc(f.Namespaces, func(s Namespace) bool { return holds(&s) })
+}
+
+func hasSetAside(s *Namespace) bool            { return s.SetAside > 0 }
+func hasMemberWithoutDevice(s *Namespace) bool { return len(s.Plan.MembersWithoutDevice) > 0 }
+func hasTooFewNodes(s *Namespace) bool         { return s.Plan.Table.RF() < s.Plan.Policy.RF }
+
+// lackedReplicasAtCommit reports whether the view began with a partition that had fewer complete replicas than assigned ones.
+func lackedReplicasAtCommit(s *Namespace) bool {
+	return slices.ContainsFunc(s.Plan.Plan.Partitions[:], func(p partition.PartitionPlan) bool {
+		return p.Available && len(p.WriteSet)-len(p.ReplicasToFill) < len(p.Replicas)
+	})
+}

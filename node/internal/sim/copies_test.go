@@ -1,0 +1,128 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"headroom/node/disk"
+	"headroom/node/disk/faulty"
+)
+
+var safeToStopScenario = scenario{"safe-to-stop", onData(runSafeToStop)}
+
+// runSafeToStop compares the answer of safe-to-stop with the truth. While some nodes are stalled, stopped, quiesced or
+// restarting, it destroys a node that says that it is safe to stop. When the faults have ended, every record must be
+// served without an operator.
+func runSafeToStop(seed uint64, log func(string)) (*DataPlane, int, error) {
+	r := rand.New(rand.NewPCG(seed, 0x5afe))
+	space := NamespaceConfig{RF: []int{1, 2, 2, 2, 3}[r.IntN(5)], DeviceConfig: timelineDevices}
+	space.Devices = 1 + r.IntN(2)
+	space.CommitToDevice = r.IntN(2) == 0
+	space.Strong = space.CommitToDevice && r.IntN(3) == 0
+	x := &doomedCluster{sharedFaults: newSharedFaults(Config{Nodes: 2 + r.IntN(3), Seed: seed, Log: log}, space)}
+
+	faults := []func(*Node){x.beginStall, x.beginStall, x.beginStall, x.stopOrCrash, (*Node).Quiesce}
+	count := 0
+	for ; (count < 4 || x.World.now.Sub(0) < minRunTime) && x.World.Err == nil; count++ {
+		nodes := x.shuffled(x.World.Nodes)
+		for _, n := range nodes[:r.IntN(len(nodes)+1)] {
+			x.World.countFault(FaultDevice)
+			faults[r.IntN(len(faults))](n)
+			x.load(x.upTo(time.Second))
+		}
+
+		if i := slices.IndexFunc(nodes, func(n *Node) bool { return !n.Up }); i >= 0 && r.IntN(2) == 0 {
+			x.isolate(nodes[i]) // it is asked before it has found the others
+			nodes[i].Start()
+		}
+		x.destroySafeNode()
+		x.endFaults()
+		x.checkRecovered()
+	}
+	return x.DataPlane, count, x.World.Err
+}
+
+// doomedCluster is the state of the scenario safe-to-stop.
+type doomedCluster struct {
+	*sharedFaults
+	stalled []*Node
+}
+
+// beginStall makes the writes to a node's devices hang. The node notices that now or later.
+func (x *doomedCluster) beginStall(n *Node) {
+	x.World.logf("node%d: the devices stall", n.ID)
+	x.stalled = append(x.stalled, n)
+	v := n.proc.namespaces[0].volume
+	v.failedOps++
+	v.hangsUntil = n.Now().Add(x.upTo(3 * time.Second))
+	v.writeFaults = map[string]faulty.Fault{}
+	for _, d := range v.devices {
+		v.writeFaults[d.Info().Path] = faulty.Timeout
+	}
+	if x.r.IntN(3) > 0 {
+		x.noticeStall(n)
+	}
+}
+
+func (x *doomedCluster) noticeStall(n *Node) {
+	for slot := range x.space.Devices {
+		n.proc.namespaces[0].store.MarkDeviceFailed(slot, disk.ErrStuck)
+	}
+	n.scheduleTick()
+}
+
+// stopOrCrash ends a node in a way that loses none of its writes.
+func (x *doomedCluster) stopOrCrash(n *Node) { x.stop(n, x.space.CommitToDevice && x.r.IntN(2) == 0) }
+
+// destroySafeNode asks the nodes for a few seconds, and wipes the first that is safe to stop.
+func (x *doomedCluster) destroySafeNode() {
+	for range 100 {
+		for _, n := range x.shuffled(x.World.Nodes) {
+			if safe, why := x.askSafeToStop(n); safe {
+				x.World.logf("node%d is destroyed: %s", n.ID, why)
+				n.Crash(false)
+				x.wipeNode(n)
+				return
+			}
+		}
+		x.run(30 * time.Millisecond)
+	}
+}
+
+// askSafeToStop runs the command safe-to-stop, which also requires that all members respond from the node's view.
+func (x *doomedCluster) askSafeToStop(n *Node) (safe bool, why string) {
+	if !n.Up {
+		return false, ""
+	}
+	if v := n.View(); v != nil {
+		for _, m := range v.Members {
+			if o := x.World.Node(m.Node); !o.Up || o.View() == nil || o.View().Key != v.Key {
+				return false, ""
+			}
+		}
+	}
+	return n.proc.core.SafeToStop()
+}
+
+func (x *doomedCluster) endFaults() {
+	x.World.Net.HealAll()
+	for _, n := range x.stalled {
+		if !n.Up {
+			continue
+		}
+		x.noticeStall(n)
+		x.run(100 * time.Millisecond)
+		n.proc.namespaces[0].volume.hangsUntil = 0
+		for slot := range x.space.Devices {
+			x.resume(n, slot)
+		}
+	}
+	x.stalled = nil
+
+	x.run(time.Second)
+	for _, n := range x.World.Nodes {
+		n.Start()
+		_, _ = n.proc.core.Quiesce(false) // checkRecovered fails if the node stays quiesced
+	}
+}
