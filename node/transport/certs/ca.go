@@ -150,10 +150,7 @@ func issueCredentials(dir, out string, id Identity, hosts []string) error {
 	if err != nil {
 		return err
 	}
-	crt, key := fileNode, fileNodeKey
-	if id.Role == RoleClient {
-		crt, key = fileClient, fileClientKey
-	}
+	crt, key := keyPairFiles(id.Role)
 	if _, err := os.Stat(filepath.Join(out, crt)); err == nil {
 		return fmt.Errorf("%s already has credentials: choose another directory", out)
 	}
@@ -161,10 +158,10 @@ func issueCredentials(dir, out string, id Identity, hosts []string) error {
 	if err != nil {
 		return err
 	}
-	if ends := a.cert.NotAfter; !time.Now().Before(ends) {
-		return fmt.Errorf("the certificate authority in %s expired on %s: replace it with `headroom-node certs rotate`",
-			dir, ends.Format(time.DateOnly))
-	} else if tmpl.NotAfter.After(ends) {
+	if err := a.checkExpiry(dir); err != nil {
+		return err
+	}
+	if ends := a.cert.NotAfter; tmpl.NotAfter.After(ends) {
 		tmpl.NotAfter = ends // a certificate never outlives its authority
 	}
 	return createDirAtomically(out, func(tmp string) error {
@@ -179,6 +176,14 @@ func issueCredentials(dir, out string, id Identity, hosts []string) error {
 		}
 		return writeFile(tmp, fileSecret, 0o600, a.secret)
 	})
+}
+
+// keyPairFiles returns the names of the files with the certificate and the key of a role.
+func keyPairFiles(r Role) (crt, key string) {
+	if r == RoleClient {
+		return fileClient, fileClientKey
+	}
+	return fileNode, fileNodeKey
 }
 
 // authority is a CA as read from its directory.
@@ -203,6 +208,14 @@ func loadCA(dir string) (authority, error) {
 	}
 	cert, key, err := loadSigner(dir, caPEM)
 	return authority{cert: cert, key: key, pem: caPEM, secret: secret}, err
+}
+
+func (a *authority) checkExpiry(dir string) error {
+	if time.Now().Before(a.cert.NotAfter) {
+		return nil
+	}
+	return fmt.Errorf("the certificate authority in %s expired on %s: replace it with `headroom-node certs rotate`",
+		dir, a.cert.NotAfter.Format(time.DateOnly))
 }
 
 func caTemplate() *x509.Certificate {

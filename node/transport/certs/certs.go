@@ -9,13 +9,13 @@
 //
 // A credentials directory can be copied to another machine unchanged:
 //
-//	CA       ca.crt ca.key secret
+//	CA       ca.crt ca.key secret, and optionally hosts/
 //	node     ca.crt node.crt node.key secret, and optionally revoked
 //	client   ca.crt client.crt client.key
 //
 // Start reading at Credentials, then Load. ca.go issues certificates; limits.go and revoke.go
-// restrict and revoke them. shared.go is the revocation list that nodes replicate, and rotate.go
-// replaces the CA.
+// restrict and revoke them. shared.go is the revocation list that nodes replicate. renew.go
+// replaces certificates, and rotate.go the CA.
 package certs
 
 import (
@@ -226,6 +226,11 @@ func (c *Credentials) Expiry() Expiry {
 // Renew rereads the certificate and the trusted authorities, for use by all new connections. The
 // identity must not change. After an error, the previous certificate and authorities stay in use.
 func (c *Credentials) Renew() (changed bool, err error) {
+	return c.RenewIf(func(*x509.Certificate) error { return nil })
+}
+
+// RenewIf is like Renew, but fails if accept returns an error for the certificate that it has read.
+func (c *Credentials) RenewIf(accept func(next *x509.Certificate) error) (changed bool, err error) {
 	if c.loaded == nil {
 		return false, nil
 	}
@@ -239,6 +244,9 @@ func (c *Credentials) Renew() (changed bool, err error) {
 	}
 	if bytes.Equal(n.Certificate.Certificate[0], c.Present().Certificate[0]) && n.Roots.Equal(c.Trusted()) {
 		return false, nil
+	}
+	if err := accept(n.Certificate.Leaf); err != nil {
+		return false, err
 	}
 	c.loaded.Store(&renewableFiles{n.Certificate, n.Roots, n.Expiry()})
 	return true, nil

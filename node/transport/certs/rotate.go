@@ -33,6 +33,9 @@ func RotateCA(dir, out string) error {
 		if err := replaceFile(tmp, fileCA, bundle); err != nil {
 			return err
 		}
+		if err := copyRecordedHosts(dir, tmp); err != nil {
+			return err
+		}
 		return writeFile(tmp, fileSecret, 0o600, old.secret)
 	})
 }

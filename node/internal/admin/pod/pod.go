@@ -12,7 +12,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -81,11 +80,13 @@ func Prepare(ctx context.Context, c Config) (id cluster.NodeID, rack int, err er
 		}
 		text = fmt.Appendf(text, "\nrack: %d\n", rack)
 	}
-	if _, err := certs.Load(c.Credentials); errors.Is(err, certs.ErrNoCredentials) {
-		if err := certs.IssueNode(c.CADir, c.Credentials, id, append([]string{c.Name}, c.Hosts...)); err != nil {
-			return 0, 0, err
-		}
-	} else if err != nil {
+	credentials := certs.Request{
+		CADir:    c.CADir,
+		Dir:      c.Credentials,
+		Identity: certs.Identity{Role: certs.RoleNode, Node: id},
+		Hosts:    append([]string{c.Name}, c.Hosts...),
+	}
+	if _, err := credentials.Apply(); err != nil {
 		return 0, 0, err
 	}
 	if err := c.copyUsers(); err != nil {
