@@ -253,6 +253,7 @@ func analyzeRecommendation(ctx context.Context, pl *plan.Planner, p *planfile.Pl
 
 	deployment, cluster := explain.BuildDeployment(pl, c)
 	p.NodeConfig = deployment.Config
+	p.Devices = cluster.Devices(p.VerificationBasis.DeviceBytes)
 	if !c.IsCurrentCluster && !c.MachineType.Managed() {
 		p.Pod = pl.Pod(c)
 	}

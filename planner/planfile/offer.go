@@ -15,6 +15,13 @@ type Offer struct {
 	Cluster
 }
 
+// Devices describes the flash devices of each recommended server.
+type Devices struct {
+	Count int `json:"count"`
+	// BytesByNamespace divides the devices' capacity among the namespaces on flash, in proportion to their data.
+	BytesByNamespace map[string]float64 `json:"bytes_by_namespace"`
+}
+
 // Pod holds the Kubernetes resources of one server process. Its memory request is also its limit. It has no CPU limit,
 // because throttling adds latency.
 type Pod struct {

@@ -81,6 +81,7 @@ type Plan struct {
 	MonthsUntilFull  *MonthsUntilFull   `json:"time_to_full_months,omitempty"`
 	Growth           []GrowthQuarter    `json:"growth,omitempty"`      // the quarters after horizon-months
 	NodeConfig       string             `json:"node_config,omitempty"` // the text of the recommended servers' configuration file
+	Devices          *Devices           `json:"devices,omitempty"`     // set if a namespace is on flash
 	Pod              *Pod               `json:"kubernetes,omitempty"`  // set for a new cluster that the user runs
 	// Origins lists the inputs behind the recommendation and where each comes from.
 	Origins []InputOrigin `json:"origins,omitempty"`

@@ -1,6 +1,8 @@
 package store
 
 import (
+	"math"
+
 	"slices"
 
 	"headroom/planner/catalog"
@@ -32,6 +34,24 @@ type Cluster struct {
 	MigrateRate float64
 	// Sharding is nil unless the store is a Sharder.
 	Sharding *planfile.Sharding
+}
+
+// Devices divides the capacity of a server's devices, in bytes, among the namespaces. It returns nil if none is on flash.
+func (c *Cluster) Devices(capacity float64) *planfile.Devices {
+	if c.Total.Flash == 0 {
+		return nil
+	}
+
+	d := &planfile.Devices{Count: 1, BytesByNamespace: map[string]float64{}}
+	if c.Volume == "" && c.Type.Devices > 1 {
+		d.Count = int(c.Type.Devices)
+	}
+	for i, n := range c.Requirements.Namespaces {
+		if n.Flash {
+			d.BytesByNamespace[n.Name] = math.Floor(capacity * c.Namespaces[i].Flash / c.Total.Flash)
+		}
+	}
+	return d
 }
 
 // Usage is the size of one replica of some data in bytes.

@@ -27,6 +27,8 @@ type Product struct {
 	DefaultVersion string
 	// ConfigFile is the name under which the configuration of a node is saved.
 	ConfigFile string
+	// DeployCommand is the command that turns a plan file into a deployment, with %s for the file. It may be empty.
+	DeployCommand string
 	// HasPaidEdition reports that the store has an edition with a paid license.
 	HasPaidEdition bool
 	// ShownByDefault marks the store that plans show for comparison if the user has chosen none, because it is the usual choice.

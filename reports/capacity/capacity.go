@@ -17,6 +17,7 @@ import (
 
 	"headroom/planner/explain"
 	"headroom/planner/planfile"
+	"headroom/planner/store/registry"
 	"headroom/reports/page"
 	"headroom/workloads/display"
 )
@@ -87,7 +88,24 @@ func Document(p *ReportInput) *page.Document {
 
 const reportKind = "Headroom capacity report"
 
+// DeployCommand returns the command that deploys the plan in a file. It is empty if the plan has no configuration, or
+// its store no such command.
+func DeployCommand(p *planfile.Plan, file string) string {
+	s, err := registry.Open(p.Store)
+	if err != nil || s.Traits().DeployCommand == "" || p.NodeConfig == "" {
+		return ""
+	}
+	return fmt.Sprintf(s.Traits().DeployCommand, file)
+}
+
 func addConfiguration(d *page.Document, p *ReportInput) {
+	if command := DeployCommand(p.Plan, planfile.PlanFile); command != "" {
+		d.Add("configuration", "Node configuration", page.Code(p.NodeConfig),
+			page.Note("These are only the planned keys. This command writes the complete files for servers, and the values for Kubernetes:"),
+			page.Code(command+"\n"))
+		return
+	}
+
 	if p.NodeConfig != "" {
 		d.Add("configuration", "Node configuration", page.Code(p.NodeConfig))
 	}

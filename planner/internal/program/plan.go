@@ -44,6 +44,9 @@ func runPlan(ctx context.Context, o *options, out io.Writer) error {
 	} else {
 		err = page.WritePlainText(out, capacity.PlanOutput(p, o.detailSections()))
 		o.printOutputName(out, "plan file: "+o.output)
+		if o.output != "" && reportRenderer(o.output) == nil {
+			printDeployCommand(out, p, o.output)
+		}
 	}
 	if err == nil && p.RecommendedIndex == nil {
 		return errInfeasible

@@ -77,6 +77,13 @@ func (o *options) printOutputName(out io.Writer, jsonLine string) {
 	}
 }
 
+// printDeployCommand prints the next step for a plan that was written to a file, if its store has one.
+func printDeployCommand(out io.Writer, p *planfile.Plan, file string) {
+	if command := capacity.DeployCommand(p, file); command != "" {
+		fmt.Fprintln(out, "deploy it:", command)
+	}
+}
+
 // writeComparison writes a comparison to the --out file. For JSON, it also writes each store's plan to the same directory.
 func (o *options) writeComparison(c *planfile.StoreComparison, inputs []plan.Input, plans []*planfile.Plan) error {
 	if reportRenderer(o.output) != nil { // the caller's comparison must not name temporary files

@@ -114,6 +114,7 @@ func (o *options) sizeOneStore(ctx context.Context, cfg size.Config, out io.Writ
 		if r.Plan.NodeConfig != "" {
 			fmt.Fprintf(out, "Node configuration: %s\n", filepath.Join(cfg.Dir, stores[0].Traits().ConfigFile))
 		}
+		printDeployCommand(out, r.Plan, filepath.Join(cfg.Dir, planfile.PlanFile))
 	}
 	switch {
 	case err != nil:

@@ -40,6 +40,8 @@ func New(string) store.Store {
 			Description: "this toolkit's own key-value store",
 			ConfigFile:  "node.yaml",
 			Monitoring:  store.MetricsEndpoints,
+
+			DeployCommand: "headroom-node init %s --hosts hosts.yaml -o DIR",
 		},
 		Storage: store.Storage{Flash: true, Compression: []string{requirements.DictionaryCompression}},
 		Replication: store.Replication{Sync: true, Strong: true, QuorumReads: true, FillDelay: true, SilentFailureDelay: silentFailureDelay,
