@@ -173,6 +173,10 @@ var layers = map[string][]string{
 	},
 	"node/internal/admin/pod":    {"node/cluster", "node/transport/certs"}, // the init container of the Helm chart
 	"node/internal/admin/health": {"node/cluster", "node/internal/member/copies", "node/partition", "node/server"},
+	"node/internal/admin/deployment": {
+		"hack/deploy", "node/cluster", "node/gateway/logins", "node/server", "node/transport/certs",
+		"workloads/display", "workloads/exit", "workloads/strict", "workloads/text", "workloads/units",
+	},
 	"node/internal/admin/console": {
 		"node/internal/admin/adminclient", "node/internal/admin/health", "node/server", "workloads/command",
 		"workloads/display", "workloads/units",
@@ -450,6 +454,7 @@ var layers = map[string][]string{
 	"hack/pages":  {},
 	"hack/compat": {"node/gateway", "node/record", "node/wire"}, // a module of its own
 
+	"hack/deploy":    {}, // the monitoring files that init writes
 	"hack/rig":       {"loadgen/...", "node/client", "workloads", "workloads/..."},
 	"hack/browser":   {},
 	"hack/image":     {}, // a module of its own

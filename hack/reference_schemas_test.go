@@ -37,6 +37,7 @@ var jsonDocuments = []jsonDocument{
 	{"node/cluster", "cluster", "node/internal/admin/health", "Cluster", "headroom-node diagnose --json, and GET /cluster"},
 	{"node/record", "record", "node/internal/admin/recordcmd", "document", "A line of headroom-node get and scan"},
 	{"node/backup", "backup", "node/internal/admin/backup", "manifest", "backup.json"},
+	{"node/deployment", "deployment", "node/internal/admin/deployment", "state", "deployment.json of headroom-node init"},
 	{"node/safe-to-stop", "", "node/internal/program", "safeToStopResult", "headroom-node safe-to-stop --json"},
 	{"node/outcome", "", "node/server", "Outcome", "The --json output of headroom-node commands that change a node"},
 	{"node/loss", "", "node/server", "Loss", "headroom-node revive --json, before the loss is accepted"},

@@ -34,6 +34,7 @@ var yamlKinds = []struct {
 	{"hosts", parserOf(host.Parse)},
 	{"device profile", parserOf(profile.Parse)},
 	{"node configuration", checkNodeConfig},
+	{"servers of a deployment", checkDeploymentHosts},
 }
 
 func parserOf[T any](parse func(name string, text []byte) (T, error)) func(*testing.T, []byte) error {
@@ -100,6 +101,20 @@ func checkNodeConfig(t *testing.T, text []byte) error {
 		if out, err := runProgram(t, "node", args...); err != nil {
 			return errors.New(strings.TrimSpace(out))
 		}
+	}
+	return nil
+}
+
+// checkDeploymentHosts runs headroom-node init for a plan with one namespace on flash.
+func checkDeploymentHosts(t *testing.T, text []byte) error {
+	const plan = `{"format": "headroom-plan/1", "answer": 0, "candidates": [{}], "node_config": "namespaces: [{name: a, device: DEVICE}]"}`
+	dir := t.TempDir()
+	planFile, hostsFile := filepath.Join(dir, "plan.json"), filepath.Join(dir, "hosts.yaml")
+	if err := errors.Join(os.WriteFile(planFile, []byte(plan), 0o600), os.WriteFile(hostsFile, text, 0o600)); err != nil {
+		return err
+	}
+	if out, err := runProgram(t, "node", "init", planFile, "--hosts", hostsFile, "-o", filepath.Join(dir, "out")); err != nil {
+		return errors.New(strings.TrimSpace(out))
 	}
 	return nil
 }

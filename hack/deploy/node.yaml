@@ -1,12 +1,13 @@
 # Configuration of a Headroom node. `headroom-node help --all run` describes every key, and
-# `headroom-node check --config /etc/headroom/node.yaml` validates this file.
-# Unchanged, it starts a single-node cluster on loopback.
+# `headroom-node check` validates this file. Unchanged, it starts a single-node cluster on
+# loopback. `headroom-node init` writes a complete file for each server of a plan.
 
 data-dir: /var/lib/headroom
 http: 127.0.0.1:9300                  # the console, /metrics, /readyz
 
 # For a cluster of several machines, give each node its own address and the same seeds.
-# Create the credentials with `headroom-node certs`, readable by the group headroom.
+# Create the credentials with `headroom-node certs`, readable by the group headroom. After a
+# trial start without them, empty data-dir, which belongs to a node with a random ID.
 #cluster-name: shop
 #listen: 10.0.0.1:4300
 #seeds: [10.0.0.1:4300, 10.0.0.2:4300]

@@ -16,6 +16,12 @@ func TestMachinesInNetworkNamespaces(t *testing.T) {
 	}
 }
 
+// TestTheDeploymentPageLeadsToAMonitoredCluster also adds a server, rotates a password and renews the certificates under load.
+func TestTheDeploymentPageLeadsToAMonitoredCluster(t *testing.T) {
+	needsLong(t)
+	runNetnsScript(t, "deploy")
+}
+
 func TestAccuracyOfAKneeOnASlowLink(t *testing.T) {
 	needsAccuracy(t)
 	runNetnsScript(t, "slow-link")

@@ -1,37 +1,89 @@
 package e2e
 
 import (
-	"encoding/json"
+	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
+
+	"headroom/hack/release"
 )
 
-// TestTheNodeTakesWhatAPlanConfigures checks that the node accepts the configuration that the planner
-// generates for each of its examples, once the device placeholder is filled in.
-func TestTheNodeTakesWhatAPlanConfigures(t *testing.T) {
+// TestInitDeploysWhatThePlannerWrites passes the plan of each example to init, and its output to the programs that read it.
+func TestInitDeploysWhatThePlannerWrites(t *testing.T) {
+	for _, args := range []string{"local", "sessions", "profiles", "fraud", "every-key", "fraud --set application.protocol=redis-cluster"} {
+		t.Run(args, func(t *testing.T) {
+			// --json prints the same document as -o, without the slow scenarios.
+			line := "plan --json --store headroom --set draws=100 --set catalog.types=i4i.* " + args
+			plan, err := exec.Command(program("planner"), strings.Fields(line)...).Output()
+			if err != nil {
+				t.Fatal(err)
+			}
+			checkDeployment(t, plan)
+		})
+	}
+}
+
+func TestInitDeploysThePlansOfReleases(t *testing.T) {
+	needsLong(t)
+	for _, c := range release.All() {
+		t.Run(c.Number(), func(t *testing.T) {
+			example := filepath.Join(t.TempDir(), "needs.yaml")
+			const needs = "version: 1\nnamespaces: [{name: orders, storage: flash, records: 100M, value-size: 1KiB, reads: 1k/s, writes: 1k/s}]\n"
+			if err := os.WriteFile(example, []byte(needs), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			plan, err := exec.Command(releasedProgram(t, c, "planner"), "plan", example, "--json", "--set", "draws=100").Output()
+			if err != nil {
+				t.Fatal(err)
+			}
+			checkDeployment(t, plan)
+		})
+	}
+}
+
+// flashNamespace matches the name of a namespace with a device in the JSON of a plan.
+var flashNamespace = regexp.MustCompile(`- name: (\w+)\\n(?:    [^\\]*\\n)*?    device: DEVICE`)
+
+// checkDeployment runs init for one server. The node, Prometheus and the chart must accept what it writes.
+func checkDeployment(t *testing.T, plan []byte) {
 	dir := scratchDir(t)
-	placeholder := regexp.MustCompile(`(?m)^(\s+)device: DEVICE .*$`)
-	for _, args := range [][]string{{"local"}, {"sessions"}, {"profiles"}, {"fraud"}, {"every-key"},
-		{"fraud", "--store", "headroom", "--set", "application.protocol=redis-cluster"}} {
-		example := args[0]
-		args = append([]string{"plan", "--json", "--set", "draws=100", "--set", "catalog.types=i4i.*"}, args...)
-		out, code := runCommand(t, time.Minute, program("planner"), args...)
-		var plan struct {
-			Config string `json:"node_config"`
-		}
-		if err := json.Unmarshal([]byte(out), &plan); err != nil || code != 0 || plan.Config == "" {
-			t.Fatalf("plan %s: exit code %d, %v\n%s", example, code, err, out)
-		}
-		text := placeholder.ReplaceAllString(plan.Config, "${1}device: "+filepath.Join(dir, "device")+"\n${1}device-size: 256MiB")
-		file := filepath.Join(dir, example+".yaml")
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if out, code := runCommand(t, time.Minute, program("node"), "check", "--config", file); code != 0 {
-			t.Errorf("%s: exit code %d: %s\n%s", example, code, out, text)
+	in := func(name string) string { return filepath.Join(dir, name) }
+	mustSucceed := func(name string, args ...string) {
+		t.Helper()
+		if out, code := runCommand(t, time.Minute, name, args...); code != 0 {
+			t.Fatalf("%s %v: exit code %d: %s", name, args, code, out)
 		}
 	}
+
+	devices, sizes := "", ""
+	for _, match := range flashNamespace.FindAllStringSubmatch(string(plan), -1) {
+		if name := match[1]; !strings.Contains(sizes, name+":") { // the configuration for pods repeats the names
+			devices += fmt.Sprintf("%s: %s, ", name, in(name+".dev"))
+			sizes += name + ": 256MiB, "
+		}
+	}
+	hosts := fmt.Sprintf("nodes: [{address: 10.0.0.1, zone: a, devices: {%s}, device-size: {%s}}]", devices, sizes)
+	for name, text := range map[string][]byte{"plan.json": plan, "hosts.yaml": []byte(hosts)} {
+		if err := os.WriteFile(in(name), text, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	mustSucceed(program("node"), "init", in("plan.json"), "--hosts", in("hosts.yaml"), "-o", in("shop"))
+	mustSucceed(program("node"), "check", "--config", in("shop/10.0.0.1/node.yaml"), "--data-dir", in("data"),
+		"--credentials", in("shop/10.0.0.1/credentials"), "--client-protocol-users", in("shop/10.0.0.1/users"))
+
+	t.Run("prometheus", func(t *testing.T) {
+		if _, err := exec.LookPath("promtool"); err != nil {
+			t.Skip("needs promtool")
+		}
+		if out, code := runCommand(t, time.Minute, "promtool", "check", "config", in("shop/prometheus.yml")); code != 0 || strings.Contains(out, "WARNING") {
+			t.Errorf("exit code %d: %s", code, out)
+		}
+	})
 }

@@ -138,3 +138,14 @@ func ProcessCPU(pid int) time.Duration {
 	}
 	return time.Duration(ts.Nano())
 }
+
+// SetThreadFileUser makes the calling thread, and no other, access files as another user. It needs root.
+func SetThreadFileUser(uid, gid int, groups []int) error {
+	if err := unix.Setgroups(groups); err != nil {
+		return err
+	}
+	if err := unix.Setfsgid(gid); err != nil {
+		return err
+	}
+	return unix.Setfsuid(uid)
+}

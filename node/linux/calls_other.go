@@ -67,3 +67,6 @@ func SetAffinity(int, []int) error { return Require("CPU affinity") }
 
 // ProcessCPU returns zero.
 func ProcessCPU(int) time.Duration { return 0 }
+
+// SetThreadFileUser fails, because only Linux has a user for each thread.
+func SetThreadFileUser(uid, gid int, groups []int) error { return syscall.ENOSYS }

@@ -5,7 +5,10 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
+
+	"headroom/node/transport/certs"
 )
 
 const (
@@ -48,7 +51,7 @@ func (n *Node) reloadCertificates(logged *string) {
 	if who := n.endpoint.Stats().Revoked.Swap(nil); who != nil {
 		n.log.Warn("rejecting connections that use revoked credentials", "peer", who.String())
 	}
-	changed, err := n.creds.Renew()
+	err := n.ReloadCertificate()
 	var invalid x509.CertificateInvalidError
 	switch {
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired && n.expiryProblem(time.Now()) != "":
@@ -56,10 +59,8 @@ func (n *Node) reloadCertificates(logged *string) {
 	case err != nil && err.Error() != *logged: // files that are being copied will be complete at the next attempt
 		*logged = err.Error()
 		n.log.Warn("cannot load the new certificate from the credentials directory; keeping the old one", "err", err)
-	case changed:
+	case err == nil:
 		*logged = ""
-		n.log.Info("certificate renewed", "ends", n.creds.Expiry().At)
-		signal(n.revocations.wake)
 	}
 	for _, l := range n.links {
 		switch changed, err := l.creds.Renew(); {
@@ -70,6 +71,43 @@ func (n *Node) reloadCertificates(logged *string) {
 			l.log.Info("certificate renewed", "ends", l.creds.Expiry().At)
 		}
 	}
+}
+
+// ReloadCertificate loads a replaced certificate or authority now, and not within a minute. After an error, the node
+// keeps those that it has.
+func (n *Node) ReloadCertificate() error {
+	changed, err := n.creds.RenewIf(n.checkHostNames)
+	if changed {
+		n.log.Info("certificate renewed", "ends", n.creds.Expiry().At)
+		signal(n.revocations.wake)
+	}
+	return err
+}
+
+// checkHostNames rejects a certificate without host names while clients may be verifying those of the present one.
+// An expired or revoked certificate is replaced in any case.
+func (n *Node) checkHostNames(next *x509.Certificate) error {
+	present := certs.HostsOf(n.creds.Present().Leaf)
+	dropsNames := len(present) > 0 && len(certs.HostsOf(next)) == 0
+	isUsable := !n.core.IsWithdrawn() && n.expiryProblem(time.Now()) == ""
+	if n.cfg.ClientProtocolTLS == "true" && dropsNames && isUsable {
+		return fmt.Errorf("the new certificate names no host, which would lock out clients that verify names: issue it with --hosts %s",
+			strings.Join(present, ","))
+	}
+	return nil
+}
+
+// HostNamesWarning returns a warning if the node would serve Redis or Aerospike clients with a certificate that names
+// no host, and otherwise "".
+func HostNamesWarning(cfg Config) string {
+	if cfg.ClientProtocolTLS != "true" || cfg.Credentials == "" {
+		return ""
+	}
+	creds, err := certs.Load(cfg.Credentials)
+	if err != nil || len(certs.HostsOf(creds.Certificate.Leaf)) > 0 {
+		return ""
+	}
+	return "the certificate names no host, so Redis and Aerospike clients that verify names cannot connect: issue it with certs node --hosts"
 }
 
 // expiryProblem returns a message if the node's own certificate chain has expired at the time now, and otherwise "".
@@ -127,5 +165,5 @@ func (s *Status) CertificateAdvice() (what, remedy string) {
 			"replace it with headroom-node certs rotate; new certificates from the same authority would expire with it"
 	}
 	return "the certificate",
-		"create a new one with headroom-node certs node, and copy its files into the node's credentials directory; the node loads them within a minute"
+		"create a new one with headroom-node certs node or init --renew, and copy its files into the node's credentials directory; the node loads them within a minute"
 }

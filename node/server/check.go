@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -17,10 +18,33 @@ import (
 // settings that conflict with the node's stored data. The error wraps ErrConfig.
 func Check(cfg Config) error {
 	cfg = cfg.withDefaults()
-	for _, check := range []func() error{cfg.Validate, cfg.checkFileLimit, cfg.checkIdentity, cfg.checkConsistency, cfg.checkStorage} {
+	checks := []func() error{
+		cfg.checkPlaceholders, cfg.Validate, cfg.checkFileLimit, cfg.checkIdentity, cfg.checkConsistency, cfg.checkStorage,
+	}
+	for _, check := range checks {
 		if err := check(); err != nil {
 			return fmt.Errorf("%w: %w", ErrConfig, err)
 		}
+	}
+	return nil
+}
+
+// CheckSettings is the part of Check that needs no files, for a node that will run on another machine. It leaves out
+// the logins and the XDR links. The error wraps ErrConfig.
+func CheckSettings(cfg Config) error {
+	cfg = cfg.withDefaults()
+	cfg.Links = nil
+
+	// On a loopback address, a gateway needs no logins.
+	cfg.ClientProtocolUsers = ""
+	for _, addr := range []*string{&cfg.ClientProtocol, &cfg.RedisProtocol} {
+		if _, port, err := net.SplitHostPort(*addr); err == nil {
+			*addr = net.JoinHostPort("127.0.0.1", port)
+		}
+	}
+
+	if err := cmp.Or(cfg.checkPlaceholders(), cfg.Validate()); err != nil {
+		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	return nil
 }
@@ -55,7 +79,7 @@ func (c *Config) configuredID() (cluster.NodeID, error) {
 		return 0, fmt.Errorf("the credentials in %s belong to %v and cannot run a node: create node credentials with `headroom-node certs node`",
 			c.Credentials, id)
 	case c.Node != 0 && c.Node != id.Node:
-		return 0, fmt.Errorf("the credentials in %s belong to %v, but --node-id is %v: use that node's credentials, or omit --node-id",
+		return 0, fmt.Errorf("the credentials in %s belong to %v, but node-id is %v: use that node's credentials, or omit node-id",
 			c.Credentials, id.Node, c.Node)
 	}
 	return id.Node, nil
@@ -65,10 +89,15 @@ func (c *Config) configuredID() (cluster.NodeID, error) {
 // nil if there is none.
 func (c *Config) storedMeta(id cluster.NodeID) (*nodeMeta, error) {
 	m, err := loadMeta(c.DataDir)
-	if err == nil && m != nil && id != 0 && m.Node != id {
-		err = fmt.Errorf("data-dir %s belongs to %v, but --node-id is %v: use another directory, or omit --node-id", c.DataDir, m.Node, id)
+	if err != nil || m == nil || id == 0 || m.Node == id {
+		return m, err
 	}
-	return m, err
+
+	if !c.Insecure && c.Credentials != "" && hasNodeCertificate(c.Credentials) {
+		return nil, fmt.Errorf("data-dir %s belongs to %v, but the credentials are those of %v: if the directory is left from a trial start, "+
+			"stop that node and empty it; otherwise use the credentials of %[2]v", c.DataDir, m.Node, id)
+	}
+	return nil, fmt.Errorf("data-dir %s belongs to %v, but node-id is %v: use another directory, or omit node-id", c.DataDir, m.Node, id)
 }
 
 // checkStorage checks that the devices of all namespaces fit the configuration, and

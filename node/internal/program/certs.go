@@ -37,14 +37,37 @@ func certsNodeCommand(f *pflag.FlagSet) command.RunFunc {
 	ca := caFlag(f)
 	id := f.String("node-id", "", "`ID` of the node")
 	out := f.StringP("out", "o", "", "`DIR` to create for the credentials")
-	hosts := f.String("hosts", "", "`HOST,…`: host names and addresses to put in the certificate; needed only for third-party TLS clients")
+	hosts := f.String("hosts", "", "`HOST,…`: host names and addresses for Redis and Aerospike clients to verify (default: those of the node's last certificate)")
 	return func(_ context.Context, c *command.Invocation) error {
 		n, err := cluster.ParseNodeID(*id)
 		if err != nil || *out == "" {
 			return command.Usagef("certs node needs --node-id and --out")
 		}
-		err = certs.IssueNode(*ca, *out, n, strings.FieldsFunc(*hosts, func(r rune) bool { return r == ',' }))
-		return reportIssuedCredentials(*out, c, err)
+
+		previous := certs.RecordedHosts(*ca, n)
+		names := previous
+		if f.Changed("hosts") {
+			names = splitList(*hosts)
+		}
+		if err := certs.IssueNode(*ca, *out, n, names); err != nil {
+			return err
+		}
+
+		reportHosts(c.Err, names, previous)
+		if err := certs.RecordHosts(*ca, n, names); err != nil {
+			fmt.Fprintf(c.Err, "warning: repeat --hosts when you renew this certificate, because the names cannot be stored: %v\n", err)
+		}
+		return reportIssuedCredentials(*out, c, nil)
+	}
+}
+
+// reportHosts says which clients a node's new certificate would lock out. The authority does not know the previous
+// names of a certificate that an older release or the Helm chart has issued.
+func reportHosts(w io.Writer, names, previous []string) {
+	if dropped := certs.MissingHosts(previous, names); len(dropped) > 0 {
+		fmt.Fprintf(w, "warning: the node's last certificate also named %s, so clients that verify that name will fail\n", strings.Join(dropped, ", "))
+	} else if len(names) == 0 {
+		fmt.Fprintln(w, "note: the certificate names no host; Redis and Aerospike clients that verify names need --hosts")
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -21,19 +22,33 @@ var configFileKind = strict.FileKind{Description: "a configuration", MaxBytes: 1
 // readConfigFile applies a configuration file to c. An unknown or repeated key is an error that gives the
 // file, line and column, and suggests the most similar key.
 func readConfigFile(path string, c *server.Config) error {
-	b, err := text.Read(path, int64(configFileKind.MaxBytes))
-	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("file %s does not exist: --config takes a YAML file with the same keys as the flags", path)
-	}
-	if err != nil {
-		return err
-	}
-	file, err := strict.Read(text.DisplayName(path), b, configFileKind)
+	file, err := parseConfigFile(path)
 	if err != nil || file.Body == nil {
 		return err // an empty file: all defaults
 	}
+	return applyConfigBlock(file, file.Body, c)
+}
+
+// planPattern matches the beginning of a plan, which the planner writes as JSON whatever the file's name.
+var planPattern = regexp.MustCompile(`^\s*\{\s*"format":\s*"headroom-plan/`)
+
+func parseConfigFile(path string) (*strict.File, error) {
+	b, err := text.Read(path, int64(configFileKind.MaxBytes))
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, fmt.Errorf("file %s does not exist: --config takes a YAML file with the same keys as the flags", path)
+	case err != nil:
+		return nil, err
+	case planPattern.Match(b):
+		return nil, fmt.Errorf("%s is a plan: `headroom-node init %[1]s --hosts hosts.yaml -o DIR` writes the configurations of its nodes", path)
+	}
+	return strict.Read(text.DisplayName(path), b, configFileKind)
+}
+
+// applyConfigBlock applies a block of a file, which has the keys of a configuration file, to c.
+func applyConfigBlock(file *strict.File, block ast.Node, c *server.Config) error {
 	f := &configFile{File: file, c: c}
-	return f.ReadBlock(file.Body, strict.ErrorPrefixes{}, f.setTopLevelKey)
+	return f.ReadBlock(block, strict.ErrorPrefixes{}, f.setTopLevelKey)
 }
 
 type configFile struct {

@@ -4,7 +4,7 @@ import "headroom/workloads/command"
 
 // commandGroups groups the subcommands by task in the help. Subcommands in no group are listed last.
 var commandGroups = []command.Group{
-	{Title: "run a cluster", Names: "run check status top diagnose"},
+	{Title: "run a cluster", Names: "init run check status top diagnose"},
 	{Title: "read and write records", Names: "get put delete scan truncate"},
 	{Title: "maintain nodes", Names: "safe-to-stop quiesce unquiesce set reload"},
 	{Title: "back up and recover", Names: "backup restore revive resolve"},

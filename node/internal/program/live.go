@@ -196,6 +196,10 @@ func (l *liveConfig) reload(n *server.Node) (string, error) {
 		cfg.ClientProtocolUsers = l.initial.ClientProtocolUsers // another file needs no restart
 	}
 
+	if err := n.ReloadCertificate(); err != nil {
+		return "", fmt.Errorf("%s, but keeps its old certificate: %w", done, err)
+	}
+
 	if !reflect.DeepEqual(withoutLiveSettings(cfg), withoutLiveSettings(l.initial)) {
 		done += fmt.Sprintf("; changes to keys other than %s need a restart", strings.Join(reloadableKeys, ", "))
 	}

@@ -14,6 +14,7 @@ import (
 	"headroom/node/disk/profile"
 	"headroom/node/internal/admin/backup"
 	"headroom/node/internal/admin/console"
+	"headroom/node/internal/admin/deployment"
 	"headroom/node/internal/admin/recordcmd"
 	"headroom/node/server"
 	"headroom/workloads/command"
@@ -35,13 +36,14 @@ headroom-node status                           # show the state of the cluster
 headroom-node check --config node.yaml         # validate a configuration file`,
 		Placeholders: map[string]command.Placeholder{
 			"LEVEL":   {KnownValues: func() []string { return []string{"debug", "info", "warn", "error"} }},
+			"PLAN":    {Description: "a file that headroom-planner plan -o has written", Path: command.Files},
 			"PROFILE": {KnownValues: profile.ShippedNames, Path: command.Files},
 		},
-		MainSubcommands:  "run status diagnose safe-to-stop backup restore",
+		MainSubcommands:  "init run status diagnose safe-to-stop backup",
 		SubcommandGroups: commandGroups,
 		FlagGroups:       flagGroups,
-		Subcommands: slices.Concat(nodeCommands(), clusterCommands(), certsCommands(),
-			console.Commands(), recordcmd.Commands(), backup.Commands()),
+		Subcommands: withPackagedDefaults(deployment.PackagedConfig, slices.Concat(nodeCommands(), clusterCommands(), certsCommands(),
+			console.Commands(), recordcmd.Commands(), backup.Commands())),
 	}
 }
 
@@ -60,7 +62,7 @@ func nodeCommands() []command.Subcommand {
 		{
 			Name:      "check",
 			About:     "validate a configuration without starting a node",
-			LongHelp:  "It takes the same flags as run.",
+			LongHelp:  "It takes the same flags as run. Without any, it checks /etc/headroom/node.yaml if that exists.",
 			MainFlags: "config",
 			Example:   "headroom-node check --config node.yaml",
 			Setup:     checkConfigCommand,
@@ -112,7 +114,7 @@ func nodeCommands() []command.Subcommand {
 	}
 }
 
-// clusterCommands returns the subcommands for recovery, rosters and Kubernetes.
+// clusterCommands returns the subcommands for recovery, rosters and deployment.
 func clusterCommands() []command.Subcommand {
 	return []command.Subcommand{
 		{
@@ -153,6 +155,15 @@ func clusterCommands() []command.Subcommand {
 			LongHelp: "'roster set' changes them.",
 			Example:  "headroom-node roster --namespace bank",
 			Setup:    rosterCommand,
+		},
+		{
+			Name:          "init",
+			Args:          "PLAN",
+			RequiredFlags: "--out DIR",
+			About:         "write the configuration, credentials and monitoring files that deploy a plan",
+			LongHelp:      initHelp,
+			Example:       "headroom-node init plan.json --hosts hosts.yaml -o shop",
+			Setup:         initCommand,
 		},
 		{
 			Name:          "init-pod",

@@ -123,6 +123,12 @@ func checkConfigCommand(f *pflag.FlagSet) command.RunFunc {
 		if err := server.Check(cfg); err != nil {
 			return command.Usage(usageIfConfigError(err))
 		}
+		if err := checkServiceAccess(expandHome(g.configPath), cfg); err != nil {
+			return command.Usage(err)
+		}
+		if warning := server.HostNamesWarning(cfg); warning != "" {
+			fmt.Fprintln(c.Err, "warning:", warning)
+		}
 		if warning := server.IndexSpaceWarning(cfg); warning != "" {
 			fmt.Fprintln(c.Err, "warning:", warning)
 		}

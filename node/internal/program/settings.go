@@ -137,7 +137,7 @@ func namespaceSettings(n *server.NamespaceConfig) settings {
 		{"keep-deletes", "DURATION", valueSetter(units.ParseDuration, &n.KeepDeletes),
 			"how long tombstones (about 32 bytes each) are kept; an XDR link that is down for longer can resurrect deleted records (default 24h, with cluster-number 7d)"},
 		{"device", "PATH,…", func(v string) error { return addDevices(n, v) },
-			"files, block devices or emulated:PROFILE:PATH that store the records, separated by commas (default: memory)"},
+			"files, block devices or emulated:PROFILE:PATH that store the records, separated by commas; the flag adds to the file's devices (default: memory)"},
 		{"device-size", "SIZE", byteSizeSetter(units.ParseBytes, &n.DeviceSize),
 			"size of each device file (default 1GiB for a new file)"},
 		{"device-timeout", "DURATION", valueSetter(units.ParseDuration, &n.DeviceTimeout),

@@ -178,10 +178,16 @@ func (a *Flags) loadCredentials() (certs.Credentials, error) {
 	if a.Insecure {
 		return certs.Credentials{}, nil
 	}
-	if dev := certs.DevClientDir(a.Credentials); pathExists(dev) {
-		return certs.Load(dev)
+	dir := a.Credentials
+	if dev := certs.DevClientDir(dir); pathExists(dev) {
+		dir = dev
 	}
-	return certs.Load(a.Credentials)
+
+	creds, err := certs.Load(dir)
+	if errors.Is(err, os.ErrPermission) {
+		err = fmt.Errorf("this user may not read the credentials in %s: use sudo, or pass your own with --credentials and --addr", a.Credentials)
+	}
+	return creds, err
 }
 
 func pathExists(path string) bool {

@@ -1,0 +1,311 @@
+// Package deployment turns a plan and a list of servers into the files of a cluster: each node's
+// configuration, credentials and logins, the credentials of clients, the configuration of
+// Prometheus, and values for the Helm chart. It contacts no server.
+//
+// Invariant: a later run keeps the certificate authority, the secrets, the node IDs and the rack
+// numbers, and overwrites only what it could create again. It checks everything before it writes.
+//
+// Start reading at Write.
+package deployment
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/goccy/go-yaml/ast"
+
+	"headroom/node/cluster"
+	"headroom/node/gateway/logins"
+	"headroom/node/transport/certs"
+	"headroom/workloads/exit"
+	"headroom/workloads/strict"
+)
+
+// Config describes one run.
+type Config struct {
+	PlanPath  string
+	HostsPath string // empty for a deployment that has only pods
+	Dir       string // directory to create or update
+	Renew     bool   // replace all certificates, and not only those that are outdated
+
+	// CheckKeys returns an error with its position if a block is not part of a node's configuration file.
+	CheckKeys func(f *strict.File, block ast.Node) error
+	// Validate returns an error if a node would reject the text of a configuration file on any server.
+	Validate func(config string) error
+}
+
+// Result describes a deployment after a run.
+type Result struct {
+	ClusterName string
+	Servers     []Server // sorted by ID
+	// ChangedClients lists the directories of the clients that have a new certificate.
+	ChangedClients []string
+	// StrongNamespaces lists the namespaces that serve nothing until their roster is set.
+	StrongNamespaces []string
+	Warnings         []string
+}
+
+// Server describes the directory of one server, which is named after its address.
+type Server struct {
+	Address, Zone string
+	ID            cluster.NodeID
+	Change        Change
+}
+
+// Change says what a run did to the directory of a server.
+type Change string
+
+// The changes.
+const (
+	Added     Change = "new"
+	Updated   Change = "updated"
+	Unchanged Change = "unchanged"
+)
+
+// deployment holds the inputs of a run, and the outputs that are still to be written.
+type deployment struct {
+	Config
+	plan  *plan
+	hosts *hostsFile
+	state *state
+
+	needsCA, needsUsers bool
+	users               string // the text of the logins
+	files               []file
+	outdated            []file // the subset of files to write
+	clients             []certs.Request
+}
+
+// Write creates or updates a deployment. A mistake in the inputs is a usage error, after which nothing has been written.
+func Write(cfg Config) (*Result, error) {
+	d := &deployment{Config: cfg}
+	for _, step := range []func() error{d.readInputs, d.readSecrets, d.generateFiles, d.checkCredentials} {
+		if err := step(); err != nil {
+			return nil, exit.Usage(err)
+		}
+	}
+
+	before := d.fingerprints()
+	if err := d.writeSecrets(); err != nil {
+		return nil, err
+	}
+	changedClients, err := d.writeCredentials()
+	if err != nil {
+		return nil, err
+	}
+	if err := d.writeFiles(); err != nil {
+		return nil, err
+	}
+	return d.result(before, changedClients), nil
+}
+
+func (d *deployment) readInputs() (err error) {
+	if d.plan, err = readPlan(d.PlanPath); err != nil {
+		return err
+	}
+	if d.hosts, err = readHosts(d.HostsPath, d.plan, d.CheckKeys); err != nil {
+		return err
+	}
+	if d.state, err = readState(d.Dir); err != nil {
+		return err
+	}
+	if len(d.hosts.hosts) == 0 && len(d.state.NodeIDs) > 0 {
+		return fmt.Errorf("the deployment in %s has servers: list them under \"nodes:\" in the file of --hosts", d.Dir)
+	}
+
+	d.state.assignRacks(d.hosts)
+	return errors.Join(d.state.assignName(d.hosts, d.Dir), d.state.assignIDs(d.hosts))
+}
+
+const usersHeader = `# The logins of Redis and Aerospike clients, as NAME:PASSWORD. A second line with the same name adds a password.
+# The lines "read-only NAME" and "no-flush NAME" restrict a user.
+# After a change, repeat headroom-node init, and install.sh on each server.
+`
+
+// readSecrets reads the certificate authority and the logins. Only a first run may create them, because new ones
+// would lock out the running nodes and their clients. A first run uses those that the user has put there.
+func (d *deployment) readSecrets() error {
+	ca := filepath.Join(d.Dir, caDir)
+	entries, _ := os.ReadDir(ca)
+	d.needsCA = len(entries) == 0
+	if d.needsCA && !d.state.isNew() {
+		return fmt.Errorf("%s is missing: restore it, because the nodes would reject the certificates of a new authority", ca)
+	}
+	if !d.needsCA {
+		if err := certs.CheckCA(ca); err != nil {
+			return err
+		}
+	}
+
+	path := filepath.Join(d.Dir, usersFile)
+	users, err := os.ReadFile(path)
+	d.needsUsers = errors.Is(err, fs.ErrNotExist)
+	switch {
+	case d.needsUsers && !d.state.isNew():
+		return fmt.Errorf("%s is missing: restore it, for example from a server's directory, because new passwords would lock out the clients", path)
+	case d.needsUsers:
+		d.users = usersHeader + "app:" + rand.Text() + "\n"
+		return nil
+	case err != nil:
+		return err
+	}
+	d.users = string(users)
+	_, err = logins.ReadFile(path)
+	return err
+}
+
+func (d *deployment) generateFiles() error {
+	for _, h := range d.hosts.hosts {
+		files, err := d.serverFiles(h)
+		if err != nil {
+			return err
+		}
+		d.files = append(d.files, files...)
+	}
+	d.files = append(d.files, d.monitoringFiles()...)
+	d.files = append(d.files, file{valuesFile, d.helmValues(), publicMode})
+
+	for _, f := range d.files {
+		isOutdated, err := d.needsWriting(f)
+		if err != nil {
+			return err
+		}
+		if isOutdated {
+			d.outdated = append(d.outdated, f)
+		}
+	}
+	return nil
+}
+
+// checkCredentials checks that all credentials can be written. The operator's may do everything, and the
+// application's may only use the records.
+func (d *deployment) checkCredentials() error {
+	appLimits, err := certs.NewLimits(false, d.plan.namespaceNames())
+	if err != nil {
+		return err
+	}
+	for _, id := range []certs.Identity{
+		{Role: certs.RoleClient, Name: "admin"},
+		{Role: certs.RoleClient, Name: "app", Limits: appLimits},
+	} {
+		d.clients = append(d.clients, d.request(filepath.Join(clientsDir, id.Name), id, nil))
+	}
+
+	requests := slices.Clone(d.clients)
+	for _, h := range d.hosts.hosts {
+		requests = append(requests, d.nodeRequest(h))
+	}
+	for _, r := range requests {
+		if err := r.Check(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *deployment) request(dir string, id certs.Identity, hosts []string) certs.Request {
+	return certs.Request{CADir: filepath.Join(d.Dir, caDir), Dir: filepath.Join(d.Dir, dir), Identity: id, Hosts: hosts, Renew: d.Renew}
+}
+
+func (d *deployment) nodeRequest(h *host) certs.Request {
+	id := certs.Identity{Role: certs.RoleNode, Node: h.id}
+	return d.request(filepath.Join(h.address, "credentials"), id, append([]string{h.address}, h.names...))
+}
+
+// writeSecrets writes all that later runs must keep. The state comes first, so that no certificate has an unrecorded ID.
+func (d *deployment) writeSecrets() error {
+	if err := os.MkdirAll(d.Dir, 0o755); err != nil {
+		return err
+	}
+	if err := d.state.write(d.Dir); err != nil {
+		return err
+	}
+	if d.needsCA {
+		if err := certs.InitCA(filepath.Join(d.Dir, caDir)); err != nil {
+			return err
+		}
+	}
+	if d.needsUsers {
+		return replaceFile(filepath.Join(d.Dir, usersFile), d.users, secretMode)
+	}
+	return nil
+}
+
+// writeCredentials brings all credentials up to date, and returns the directories of the clients with a new certificate.
+func (d *deployment) writeCredentials() (changedClients []string, err error) {
+	for _, h := range d.hosts.hosts {
+		r := d.nodeRequest(h)
+		if _, err := r.Apply(); err != nil {
+			return nil, err
+		}
+		if err := certs.RecordHosts(r.CADir, h.id, r.Hosts); err != nil {
+			return nil, err
+		}
+	}
+
+	for _, r := range d.clients {
+		issued, err := r.Apply()
+		if err != nil {
+			return nil, err
+		}
+		if issued {
+			changedClients = append(changedClients, r.Dir)
+		}
+	}
+	return changedClients, nil
+}
+
+func (d *deployment) writeFiles() error {
+	for _, f := range d.outdated {
+		if err := replaceFile(filepath.Join(d.Dir, f.name), f.text, f.mode); err != nil {
+			return err
+		}
+	}
+
+	for _, f := range d.files {
+		d.state.Checksums[f.name] = checksum(f.text)
+	}
+	return d.state.write(d.Dir)
+}
+
+// fingerprints returns a checksum of each server's directory, by address. A missing directory has no entry.
+func (d *deployment) fingerprints() map[string]string {
+	sums := map[string]string{}
+	for _, h := range d.hosts.hosts {
+		dir := os.DirFS(filepath.Join(d.Dir, h.address))
+		_ = fs.WalkDir(dir, ".", func(name string, _ fs.DirEntry, _ error) error { // the callback returns no error
+			if text, err := fs.ReadFile(dir, name); err == nil {
+				sums[h.address] += checksum(string(text))
+			}
+			return nil
+		})
+	}
+	return sums
+}
+
+func (d *deployment) result(before map[string]string, changedClients []string) *Result {
+	r := &Result{ClusterName: d.state.ClusterName, ChangedClients: changedClients, Warnings: d.warnings()}
+	after := d.fingerprints()
+	for _, h := range d.hostsByID() {
+		s := Server{Address: h.address, Zone: h.zone, ID: h.id, Change: Updated}
+		switch before[h.address] {
+		case "":
+			s.Change = Added
+		case after[h.address]:
+			s.Change = Unchanged
+		}
+		r.Servers = append(r.Servers, s)
+	}
+
+	for _, ns := range d.plan.serverConfig.overlay(d.hosts.shared.config).namespaces() {
+		if ns.text("consistency") == "strong" {
+			r.StrongNamespaces = append(r.StrongNamespaces, ns.text("name"))
+		}
+	}
+	return r
+}

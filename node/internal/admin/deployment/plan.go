@@ -1,0 +1,144 @@
+package deployment
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"headroom/workloads/strict"
+	"headroom/workloads/text"
+	"headroom/workloads/units"
+)
+
+const (
+	planFormat       = "headroom-plan/1"
+	comparisonFormat = "headroom-comparison/1"
+	// maxPlanBytes is the planner's own limit on a plan file.
+	maxPlanBytes = 64 << 20
+)
+
+// plan is the part of a plan file that a deployment needs. A field that an older release did not write is zero.
+type plan struct {
+	Format string `json:"format"`
+	Store  struct {
+		Name string `json:"name"`
+	} `json:"store"`
+	Requirements struct {
+		Redundancy struct {
+			FailNodes json.Number `json:"fail-nodes"`
+			FailRacks json.Number `json:"fail-racks"`
+		} `json:"redundancy"`
+	} `json:"requirements"`
+	Answer     *int          `json:"answer"` // the index of the recommended candidate
+	Candidates []planCluster `json:"candidates"`
+	NodeConfig string        `json:"node_config"`
+	Devices    struct {
+		Count            int                `json:"count"`
+		BytesByNamespace map[string]float64 `json:"bytes_by_namespace"`
+	} `json:"devices"`
+	Basis struct {
+		DeviceBytes float64 `json:"device_bytes"` // all devices of a server together
+	} `json:"basis"`
+	Pod struct {
+		CPU                float64 `json:"cpu_request"`
+		MemoryRequestBytes float64 `json:"memory_request_bytes"` // the memory of a pod with Config
+		Config             string  `json:"config"`
+		MemoryBytes        float64 `json:"memory_bytes"` // the memory of a pod with NodeConfig
+	} `json:"kubernetes"`
+
+	cluster                 planCluster // the recommended candidate
+	serverConfig, podConfig block
+}
+
+// planCluster is the size of a cluster that the planner has evaluated.
+type planCluster struct {
+	Nodes int `json:"nodes"`
+	Racks int `json:"racks"` // 1 without zones
+}
+
+var configFileKind = strict.FileKind{Description: "a configuration", MaxBytes: 1 << 20}
+
+// readPlan reads a plan file, or the one in a folder of headroom-planner size.
+func readPlan(path string) (*plan, error) {
+	if info, err := os.Stat(path); err == nil && info.IsDir() {
+		path = filepath.Join(path, "plan.json")
+	}
+	b, err := text.Read(path, maxPlanBytes)
+	if err != nil {
+		return nil, err
+	}
+
+	p := new(plan)
+	err = json.Unmarshal(b, p)
+	switch {
+	case p.Format == comparisonFormat:
+		return nil, fmt.Errorf("%s compares several stores: pass the plan for Headroom that was written beside it, "+
+			"or plan again with --store headroom", path)
+	case err != nil || p.Format != planFormat:
+		return nil, fmt.Errorf("%s is not a plan in the format %s: write one with `headroom-planner plan … -o plan.json`", path, planFormat)
+	case p.Store.Name != "" && p.Store.Name != "headroom":
+		return nil, fmt.Errorf("%s is a plan for the store %s, but init deploys only Headroom: plan again with --store headroom",
+			path, text.Quote(p.Store.Name))
+	case p.Answer == nil || *p.Answer < 0 || *p.Answer >= len(p.Candidates) || p.NodeConfig == "":
+		return nil, fmt.Errorf("%s has no configuration to deploy, because it recommends no cluster that meets the requirements", path)
+	}
+	p.cluster = p.Candidates[*p.Answer]
+
+	if p.serverConfig, err = p.readConfig(path+": node_config", p.NodeConfig); err != nil {
+		return nil, err
+	}
+	p.podConfig, err = p.readConfig(path+": kubernetes.config", cmp.Or(p.Pod.Config, p.NodeConfig))
+	return p, err
+}
+
+// readConfig reads a configuration of the plan. It removes the keys whose values are only examples, and adds the
+// failures that the plan tolerates, for which the nodes then watch their capacity.
+func (p *plan) readConfig(name, config string) (block, error) {
+	f, err := strict.Read(name, []byte(config), configFileKind)
+	if err != nil {
+		return nil, err
+	}
+	var b block
+	if f.Body != nil {
+		b, err = readBlock(f, f.Body)
+	}
+	if err == nil && len(b.namespaces()) == 0 {
+		err = fmt.Errorf("%s lists no namespace", name)
+	}
+
+	var failures block
+	if n := p.Requirements.Redundancy.FailNodes; n != "" {
+		failures = failures.with("fail-servers", n.String())
+	}
+	if n := p.Requirements.Redundancy.FailRacks; n != "" {
+		failures = failures.with("fail-zones", n.String())
+	}
+	return failures.overlay(b.without("namespaces", "rack", "redis-protocol")).with("namespaces", b.namespaces()), err
+}
+
+// namespaceNames returns the names of all namespaces.
+func (p *plan) namespaceNames() (names []string) {
+	for _, ns := range p.serverConfig.namespaces() {
+		names = append(names, ns.text("name"))
+	}
+	return names
+}
+
+// flashNamespaces returns the names of the namespaces that need devices.
+func (p *plan) flashNamespaces() (names []string) {
+	for _, ns := range p.serverConfig.namespaces() {
+		if ns.get("device") != nil {
+			names = append(names, ns.text("name"))
+		}
+	}
+	return names
+}
+
+// deviceBytes returns the planned device space of a namespace on each server, or zero if the plan does not say.
+// Older plans have only the total, which is then shared equally.
+func (p *plan) deviceBytes(namespace string) units.Bytes {
+	equalShare := p.Basis.DeviceBytes / float64(len(p.flashNamespaces()))
+	return units.Bytes(cmp.Or(p.Devices.BytesByNamespace[namespace], equalShare))
+}

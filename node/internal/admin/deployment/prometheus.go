@@ -1,0 +1,45 @@
+package deployment
+
+import (
+	"encoding/json"
+	"fmt"
+	"net"
+
+	"headroom/hack/deploy"
+)
+
+// prometheusConfig takes the servers from a file of their own. A running Prometheus then finds a new server, and the
+// user's additions to the configuration are kept.
+const prometheusConfig = `# Written by ` + "`headroom-node init`" + `, which keeps your changes. Add your Alertmanager under "alerting".
+global:
+  scrape_interval: 15s
+  evaluation_interval: 15s
+rule_files: [%s]
+scrape_configs:
+  - job_name: %s
+    file_sd_configs:
+      - files: [%s]
+`
+
+// targetGroup is an entry of Prometheus' file-based service discovery.
+type targetGroup struct {
+	Targets []string `json:"targets"`
+}
+
+// monitoringFiles returns the files for Prometheus and Grafana.
+func (d *deployment) monitoringFiles() []file {
+	group := targetGroup{Targets: []string{}}
+	for _, h := range d.hostsByID() {
+		group.Targets = append(group.Targets, net.JoinHostPort(h.address, d.hosts.ports["http"]))
+	}
+	targets, _ := json.MarshalIndent([]targetGroup{group}, "", "  ") // strings cannot fail
+
+	// The rule for a node that has never responded looks for "headroom" in the job's name.
+	job := quote("headroom-" + d.state.ClusterName)
+	return []file{
+		{prometheusFile, fmt.Sprintf(prometheusConfig, rulesFile, job, targetsFile), publicMode},
+		{targetsFile, string(targets) + "\n", publicMode},
+		{rulesFile, deploy.AlertRules, publicMode},
+		{dashboardFile, deploy.Dashboard, publicMode},
+	}
+}

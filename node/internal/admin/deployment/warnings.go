@@ -1,0 +1,105 @@
+package deployment
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"headroom/workloads/display"
+	"headroom/workloads/units"
+)
+
+// minDeviceShare is the share of the planned device space below which device files cause a warning. It leaves room for a
+// file system.
+const minDeviceShare = 0.9
+
+// warnings describes where the list falls short of the plan, and the servers that have left the list.
+func (d *deployment) warnings() (list []string) {
+	planned, servers := d.plan.cluster, len(d.hosts.hosts)
+	if servers > 0 && servers < planned.Nodes {
+		list = append(list, fmt.Sprintf("the plan needs %d servers, but the list has %d", planned.Nodes, servers))
+	}
+	list = slices.Concat(list, d.zoneWarnings(), d.deviceWarnings())
+
+	for _, address := range slices.Sorted(maps.Keys(d.state.NodeIDs)) {
+		dir := filepath.Join(d.Dir, address)
+		isListed := slices.ContainsFunc(d.hosts.hosts, func(h *host) bool { return h.address == address })
+		if _, err := os.Stat(dir); err == nil && !isListed {
+			list = append(list, fmt.Sprintf("%s (%v) is not in the list: run `headroom-node quiesce --wait 1h` there, stop it, and delete %s",
+				address, d.state.NodeIDs[address], dir))
+		}
+	}
+	return list
+}
+
+func (d *deployment) zoneWarnings() (list []string) {
+	planned, zones := d.plan.cluster, d.hosts.zonesInUse()
+	if planned.Racks > 1 && len(zones) < planned.Racks {
+		return []string{fmt.Sprintf("the plan needs %d zones, but the list has %d, so the cluster may not survive the loss of one",
+			planned.Racks, len(zones))}
+	}
+
+	sizes := map[string]int{}
+	for _, h := range d.hosts.hosts {
+		sizes[h.zone]++
+	}
+	counts := slices.Collect(maps.Values(sizes))
+	if len(counts) > 1 && slices.Min(counts) < slices.Max(counts) {
+		list = append(list, fmt.Sprintf("the zones have %d to %d servers, so the servers of the smaller zones may fill up first",
+			slices.Min(counts), slices.Max(counts)))
+	}
+	return list
+}
+
+func (d *deployment) deviceWarnings() (list []string) {
+	var unused, tooFew, tooSmall []string
+	var plannedBytes units.Bytes
+	flash := d.plan.flashNamespaces()
+	for _, ns := range flash {
+		plannedBytes += d.plan.deviceBytes(ns)
+	}
+
+	for _, h := range d.hosts.hosts {
+		if len(flash) == 0 && len(h.devices) > 0 {
+			unused = append(unused, h.address)
+		}
+
+		count, isSmall := 0, false
+		for _, ns := range flash {
+			count += len(h.devices[ns])
+			size := float64(h.deviceSize[ns]) * float64(len(h.devices[ns])) // zero for whole devices, whose size is unknown
+			isSmall = isSmall || size > 0 && size < minDeviceShare*float64(d.plan.deviceBytes(ns))
+		}
+		if count < d.plan.Devices.Count {
+			tooFew = append(tooFew, h.address)
+		}
+		if isSmall {
+			tooSmall = append(tooSmall, h.address)
+		}
+	}
+
+	if unused != nil {
+		list = append(list, "the plan keeps all records in memory, so the devices are not used on "+nameServers(unused))
+	}
+	if tooFew != nil {
+		list = append(list, fmt.Sprintf("the plan needs %d devices in each server, but the list has fewer for %s",
+			d.plan.Devices.Count, nameServers(tooFew)))
+	}
+	if tooSmall != nil {
+		list = append(list, fmt.Sprintf("the plan needs %s of devices in each server, but device-size gives a namespace less than its share on %s",
+			plannedBytes.Human(), nameServers(tooSmall)))
+	}
+	return list
+}
+
+// nameServers lists the first few addresses.
+func nameServers(addresses []string) string {
+	const maxNamed = 3
+	if len(addresses) <= maxNamed {
+		return strings.Join(addresses, ", ")
+	}
+	return strings.Join(addresses[:maxNamed], ", ") + " and " + display.Plural(len(addresses)-maxNamed, "other server")
+}

@@ -1,0 +1,127 @@
+package program
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/user"
+	"path/filepath"
+	"runtime"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"headroom/node/internal/admin/deployment"
+	"headroom/node/linux"
+	"headroom/node/server"
+)
+
+// The packaged unit runs the node as serviceUser, with the further group deviceGroup.
+const (
+	serviceUser = "headroom"
+	deviceGroup = "disk"
+)
+
+// account is a user whose access to files is checked.
+type account struct {
+	name     string
+	uid, gid int
+	groups   []int
+}
+
+// checkServiceAccess repeats a check by root as the user of the packaged service, if the configuration is that
+// service's. Root can open every file, so its own check says nothing about permissions.
+func checkServiceAccess(configPath string, cfg server.Config) error {
+	a, ok := lookUpServiceAccount()
+	if !ok || os.Geteuid() != 0 {
+		return nil
+	}
+
+	configPath, _ = filepath.Abs(configPath)
+	if strings.HasPrefix(configPath, deployment.PackagedDir+"/") {
+		return a.checkAccess(configPath, cfg)
+	}
+	if a.owns(cfg.DataDir) {
+		return a.checkAccess("", cfg) // the file is a draft
+	}
+	return nil
+}
+
+func lookUpServiceAccount() (a account, ok bool) {
+	u, err := user.Lookup(serviceUser)
+	if err != nil {
+		return a, false
+	}
+	a.name = serviceUser
+	a.uid, _ = strconv.Atoi(u.Uid) // IDs are numbers on Unix
+	a.gid, _ = strconv.Atoi(u.Gid)
+
+	groups, _ := u.GroupIds()
+	if g, err := user.LookupGroup(deviceGroup); err == nil {
+		groups = append(groups, g.Gid)
+	}
+	for _, text := range groups {
+		gid, _ := strconv.Atoi(text)
+		a.groups = append(a.groups, gid)
+	}
+	return a, true
+}
+
+func (a account) owns(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && int(info.Sys().(*syscall.Stat_t).Uid) == a.uid
+}
+
+// checkAccess checks that a node of this user could open its files. The caller must be root. configPath may be empty.
+func (a account) checkAccess(configPath string, cfg server.Config) error {
+	result := make(chan error)
+	go func() {
+		runtime.LockOSThread() // and never unlocked, so that the thread and its identity end with the goroutine
+		if linux.SetThreadFileUser(a.uid, a.gid, a.groups) != nil {
+			result <- nil // root without that capability, as in some containers, cannot start the service either
+			return
+		}
+		result <- checkFiles(configPath, cfg)
+	}()
+
+	if err := <-result; err != nil {
+		return fmt.Errorf("the service runs as user %[1]s, which fails: %[2]w; "+
+			"it must be able to read its credentials and logins (chgrp %[1]s, chmod g+rX), and to write data-dir and devices (chown %[1]s)",
+			a.name, usageIfConfigError(err))
+	}
+	return nil
+}
+
+// checkFiles is like server.Check, but also checks the permissions that only a start would need.
+func checkFiles(configPath string, cfg server.Config) error {
+	if configPath != "" {
+		if _, err := parseConfigFile(configPath); err != nil {
+			return err
+		}
+	}
+	if err := server.Check(cfg); err != nil {
+		return err
+	}
+
+	written := []string{cfg.DataDir}
+	for _, ns := range cfg.Namespaces {
+		written = append(written, ns.Devices...)
+	}
+	for _, path := range written {
+		// Relative paths and emulated devices mean nothing here. systemd creates the packaged data-dir.
+		if !filepath.IsAbs(path) || path == deployment.PackagedDataDir {
+			continue
+		}
+		err := unix.Faccessat(unix.AT_FDCWD, path, unix.W_OK, unix.AT_EACCESS)
+		if errors.Is(err, fs.ErrNotExist) {
+			err = unix.Faccessat(unix.AT_FDCWD, filepath.Dir(path), unix.W_OK, unix.AT_EACCESS)
+		}
+		if errors.Is(err, fs.ErrPermission) {
+			return fmt.Errorf("write %s: %w", path, err)
+		}
+	}
+	return nil
+}

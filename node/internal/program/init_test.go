@@ -1,0 +1,434 @@
+package program
+
+import (
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/goccy/go-yaml"
+
+	"headroom/node/cluster"
+	"headroom/node/server"
+	"headroom/node/transport/certs"
+)
+
+const plannedConfig = `rack: 1    # the server's zone
+migrate-rate: 1102KiB
+redis-protocol: 127.0.0.1:6379 # use the server's address
+redis-namespace: orders
+namespaces:
+  - name: orders
+    replication-factor: 3
+    device: DEVICE    # the server's 2 devices
+    defrag-lwm: 42
+    memory-limit: 2GiB
+  - name: "no"
+    replication-factor: 3
+    memory-limit: 1GiB
+`
+
+const threeHosts = `devices: [/dev/a, /dev/b]
+nodes:
+  - {address: 10.0.0.1, zone: a}
+  - {address: 10.0.0.2, zone: b}
+  - {address: 10.0.0.3, zone: c}
+`
+
+// workspace is the working directory of a test, with a plan for three servers in three zones.
+type workspace struct{ *testing.T }
+
+func newWorkspace(t *testing.T) workspace {
+	t.Chdir(t.TempDir())
+	w := workspace{t}
+	w.plan(nil)
+	return w
+}
+
+// plan writes the plan, with some of its fields replaced.
+func (w workspace) plan(changes map[string]any) {
+	fields := map[string]any{
+		"format": "headroom-plan/1", "answer": 1, "node_config": plannedConfig,
+		"requirements": map[string]any{"redundancy": map[string]string{"fail-nodes": "2", "fail-racks": "1"}},
+		"candidates":   []any{map[string]int{"nodes": 9}, map[string]int{"nodes": 3, "racks": 3}},
+		"devices":      map[string]any{"count": 2, "bytes_by_namespace": map[string]int{"orders": 200 << 30}},
+		"kubernetes":   map[string]any{"cpu_request": 1.5, "memory_request_bytes": 2 << 30, "config": strings.ReplaceAll(plannedConfig, "2GiB", "512MiB")},
+	}
+	maps.Copy(fields, changes)
+	b, _ := json.Marshal(fields)
+	w.write("plan.json", string(b))
+}
+
+func (w workspace) write(path, text string) {
+	w.Helper()
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		w.Fatal(err)
+	}
+}
+
+func (w workspace) run(line string) (out string, code int) {
+	var b strings.Builder
+	code = dispatch(strings.Fields(line), &b, &b)
+	return b.String(), code
+}
+
+func (w workspace) mustRun(line string) string {
+	w.Helper()
+	out, code := w.run(line)
+	if code != 0 {
+		w.Fatalf("%s: exit code %d: %s", line, code, out)
+	}
+	return out
+}
+
+const initLine = "init plan.json --hosts hosts.yaml -o shop"
+
+func (w workspace) init(hosts string, flags ...string) string {
+	w.Helper()
+	w.write("hosts.yaml", hosts)
+	return w.mustRun(initLine + " " + strings.Join(flags, " "))
+}
+
+// reject checks that init fails with a usage error, and changes no file.
+func (w workspace) reject(hosts, want string) {
+	w.Helper()
+	w.write("hosts.yaml", hosts)
+	before := w.files()
+	if out, code := w.run(initLine + " --renew"); code != 2 || !strings.Contains(out, want) {
+		w.Errorf("exit code %d and %q, want 2 and %q, for\n%s", code, out, want, hosts)
+	}
+	if changed := w.changedSince(before); len(changed) > 0 {
+		w.Fatalf("the failed run has changed %v, for\n%s", changed, hosts)
+	}
+}
+
+// files returns the text of the deployment's files by their paths. A directory has the text "".
+func (w workspace) files() map[string]string {
+	all := map[string]string{}
+	filepath.WalkDir("shop", func(path string, _ fs.DirEntry, err error) error {
+		if err == nil {
+			text, _ := os.ReadFile(path)
+			all[path] = string(text)
+		}
+		return nil
+	})
+	return all
+}
+
+func (w workspace) changedSince(before map[string]string) (paths []string) {
+	for path, text := range w.files() {
+		if old, ok := before[path]; !ok || old != text {
+			paths = append(paths, path)
+		}
+	}
+	slices.Sort(paths)
+	return paths
+}
+
+func (w workspace) config(address string) (cfg server.Config) {
+	w.Helper()
+	if err := readConfigFile("shop/"+address+"/node.yaml", &cfg); err != nil {
+		w.Fatal(err)
+	}
+	return cfg
+}
+
+func (w workspace) credentials(dir string) certs.Credentials {
+	w.Helper()
+	c, err := certs.Load(dir)
+	if err != nil {
+		w.Fatal(err)
+	}
+	return c
+}
+
+func TestInitWritesACompleteServer(t *testing.T) {
+	w := newWorkspace(t)
+	out := w.init(`devices: [/dev/a, /dev/b]
+names: ["*.shop.example"]
+ports: {aerospike: 3000, http: 9400}
+config: {drain-timeout: 40s, namespaces: [{name: "no", default-ttl: 1h}]}
+nodes:
+  - {address: 10.0.0.1, zone: a}
+  - {address: DB2.example, zone: b, names: 10.0.0.2, devices: [/mnt/a, /mnt/b], device-size: 100GiB}
+  - {address: 10.0.0.3, zone: c, config: {drain-timeout: 50s}}
+`)
+	if strings.Contains(out, "warning") {
+		t.Errorf("a list that matches the plan causes a warning:\n%s", out)
+	}
+
+	want := server.Config{
+		Node: 2, ClusterName: "shop", Listen: "0.0.0.0:4300", Advertise: "db2.example:4300", HTTP: "0.0.0.0:9400", Rack: 2,
+		Seeds:   []string{"10.0.0.1:4300", "db2.example:4300", "10.0.0.3:4300"},
+		DataDir: "/var/lib/headroom", Credentials: "/etc/headroom/credentials", DrainTimeout: 40e9, MigrateRate: 1102 << 10,
+		RedisProtocol: "0.0.0.0:6379", RedisNamespace: "orders", ClientProtocol: "0.0.0.0:3000",
+		ClientProtocolTLS: "true", ClientProtocolUsers: "/etc/headroom/users", PlannedFailures: &server.PlannedFailures{Servers: 2, Zones: 1},
+		Namespaces: []server.NamespaceConfig{
+			{Name: "orders", ReplicationFactor: 3, Devices: []string{"/mnt/a", "/mnt/b"}, DeviceSize: 100 << 30, LowWater: 42, MemoryLimit: 2 << 30},
+			{Name: "no", ReplicationFactor: 3, MemoryLimit: 1 << 30, DefaultTTL: 3600},
+		},
+	}
+	if got := w.config("db2.example"); !reflect.DeepEqual(got, want) {
+		t.Errorf("got  %+v\nwant %+v", got, want)
+	}
+	if got := w.config("10.0.0.3"); got.Listen != "10.0.0.3:4300" || got.RedisProtocol != "10.0.0.3:6379" || got.DrainTimeout != 50e9 {
+		t.Errorf("the server with an IP address has %+v", got)
+	}
+
+	node := w.credentials("shop/db2.example/credentials")
+	for _, name := range []string{"db2.example", "10.0.0.2", "redis.shop.example"} {
+		if err := node.Certificate.Leaf.VerifyHostname(name); err != nil || node.Identity.Node != 2 {
+			t.Errorf("the certificate of %v: %v", node.Identity, err)
+		}
+	}
+	if admin, app := w.credentials("shop/clients/admin"), w.credentials("shop/clients/app"); admin.Identity.Namespaces != "" || app.Identity.Namespaces != "no,orders" {
+		t.Errorf("the clients are %+v and %+v", admin.Identity, app.Identity)
+	}
+
+	files := w.files()
+	if users := files["shop/users"]; !strings.Contains(users, "\napp:") || files["shop/10.0.0.3/users"] != users {
+		t.Errorf("the logins are %q and %q", users, files["shop/10.0.0.3/users"])
+	}
+	for path := range files {
+		info, _ := os.Stat(path)
+		isSecret := strings.HasSuffix(path, ".key") || slices.Contains([]string{"users", "secret"}, filepath.Base(path))
+		if isSecret && info.Mode().Perm() != 0o600 || filepath.Base(path) == "ca.key" && path != "shop/ca/ca.key" {
+			t.Errorf("%s is exposed, with mode %v", path, info.Mode())
+		}
+	}
+}
+
+func TestInitWritesHelmValuesWithoutAList(t *testing.T) {
+	w := newWorkspace(t)
+	if out := w.mustRun("init plan.json -o My_Shop"); !strings.Contains(out, "needs 3 zones") {
+		t.Errorf("no warning about the zones:\n%s", out)
+	}
+	w.write("hosts.yaml", "zones: [a, b, '1']\nports: {redis: off}")
+	w.mustRun("init plan.json --hosts hosts.yaml -o My_Shop")
+
+	var got, want any
+	text, _ := os.ReadFile("My_Shop/values.yaml")
+	yaml.Unmarshal(text, &got)
+	yaml.Unmarshal([]byte(`{replicas: 3, antiAffinity: required, existingCASecret: my-shop-ca, zones: [a, b, "1"],
+  resources: {limits: {memory: 2048Mi}, requests: {cpu: 1500m}}, persistence: {size: 10Gi}, devices: {flash0: {size: 100Gi}, flash1: {size: 100Gi}},
+  config: {cluster-name: My_Shop, fail-servers: 2, fail-zones: 1, migrate-rate: 1102KiB},
+  namespaces: {default: null, "no": {replication-factor: 3, memory-limit: 1GiB},
+    orders: {replication-factor: 3, device: [/devices/flash0, /devices/flash1], defrag-lwm: 42, memory-limit: 512MiB}}}`), &want)
+	if want == nil || !reflect.DeepEqual(got, want) || !strings.Contains(string(text), `"no":`) {
+		t.Errorf("got\n%s\nwant %v", text, want)
+	}
+}
+
+// TestInitKeepsIdentitiesWhateverHappensToTheList adds, removes and reorders servers at random.
+func TestInitKeepsIdentitiesWhateverHappensToTheList(t *testing.T) {
+	w := newWorkspace(t)
+	r := rand.New(rand.NewPCG(1, 2))
+	ids, racks := map[string]cluster.NodeID{}, map[string]cluster.RackID{}
+	var first map[string]string
+	for range 8 {
+		hosts := "devices: /dev/a\nnodes:\n"
+		listed := r.Perm(8)[:1+r.IntN(5)]
+		for _, i := range listed {
+			hosts += fmt.Sprintf("  - {address: 10.0.0.%d, zone: z%d}\n", i, i%4)
+		}
+		w.init(hosts)
+
+		zones := map[int]bool{}
+		for _, i := range listed {
+			address, zone := fmt.Sprint("10.0.0.", i), fmt.Sprint(i%4)
+			zones[i%4] = true
+			cfg := w.config(address)
+			if ids[address] == 0 && !slices.Contains(slices.Collect(maps.Values(ids)), cfg.Node) {
+				ids[address] = cfg.Node
+			}
+			if racks[zone] == 0 && !slices.Contains(slices.Collect(maps.Values(racks)), cfg.Rack) {
+				racks[zone] = cfg.Rack
+			}
+			if id := w.credentials("shop/" + address + "/credentials").Identity.Node; id != ids[address] || cfg.Node != id || cfg.Rack != racks[zone] {
+				t.Fatalf("%s is %v in rack %d with the certificate of %v; earlier runs gave %v and %v", address, cfg.Node, cfg.Rack, id, ids, racks)
+			}
+		}
+
+		seeds, seedZones := w.config(fmt.Sprint("10.0.0.", listed[0])).Seeds, map[int]bool{}
+		for _, seed := range seeds {
+			i := int(seed[len("10.0.0.")] - '0')
+			seedZones[i%4] = true
+			if !slices.Contains(listed, i) {
+				t.Errorf("the seed %s is not in\n%s", seed, hosts)
+			}
+		}
+		if len(seeds) != min(len(listed), 3) || len(seedZones) != min(len(zones), 3) {
+			t.Errorf("the seeds are %v for\n%s", seeds, hosts)
+		}
+		if targets := w.files()["shop/targets.json"]; strings.Count(targets, ":9300") != len(listed) {
+			t.Errorf("the targets are %s for\n%s", targets, hosts)
+		}
+		if first == nil {
+			first = w.files()
+		}
+	}
+
+	for _, path := range w.changedSince(first) {
+		if _, existed := first[path]; existed && !strings.HasSuffix(path, ".yaml") && !strings.HasSuffix(path, ".json") {
+			t.Errorf("%s has changed", path)
+		}
+	}
+}
+
+func TestALaterInitChangesOnlyWhatItMust(t *testing.T) {
+	w := newWorkspace(t)
+	w.init(threeHosts)
+	f := func(hosts, flags, wantOut string, wantChanged ...string) {
+		t.Helper()
+		before := w.files()
+		out := w.init(hosts, flags)
+		got := slices.DeleteFunc(w.changedSince(before), func(p string) bool {
+			_, existed := before[p]
+			return !existed || p == "shop/deployment.json" || strings.HasSuffix(p, ".key") && p != "shop/ca/ca.key"
+		})
+		if want := strings.Fields(strings.Join(wantChanged, " ")); !slices.Equal(got, want) || !strings.Contains(out, wantOut) {
+			t.Errorf("changed %v, want %v and %q in:\n%s", got, want, wantOut, out)
+		}
+	}
+
+	w.write("shop/prometheus.yml", "# mine")
+	w.write("shop/10.0.0.1/credentials/revoked", "client eve\n")
+	f(threeHosts, "", "node3 in zone c: unchanged")
+	f(threeHosts, "--renew", "node3 in zone c: updated",
+		"shop/10.0.0.1/credentials/node.crt shop/10.0.0.2/credentials/node.crt shop/10.0.0.3/credentials/node.crt",
+		"shop/clients/admin/client.crt shop/clients/app/client.crt")
+	f(threeHosts+"  - {address: 10.0.0.4, zone: a}", "", "node4 in zone a: new", "shop/targets.json shop/values.yaml")
+	f(threeHosts+"  - {address: 10.0.0.4, zone: a, names: db4}", "", "node4 in zone a: updated", "shop/10.0.0.4/credentials/node.crt shop/ca/hosts/node4")
+	f(threeHosts, "", "10.0.0.4 (node4) is not in the list", "shop/targets.json shop/values.yaml")
+	f(threeHosts+"  - {address: 10.0.0.5, zone: a, node-id: 4}", "", "node4 in zone a: new", "shop/ca/hosts/node4 shop/targets.json shop/values.yaml")
+	f(threeHosts+"  - {address: 10.0.0.4, zone: a}", "", "node5 in zone a: updated", "shop/10.0.0.4/credentials/node.crt shop/10.0.0.4/node.yaml shop/targets.json")
+
+	w.write("shop/users", "app:one\napp:two\n")
+	f(threeHosts, "", "updated", "shop/10.0.0.1/users shop/10.0.0.2/users shop/10.0.0.3/users shop/targets.json shop/values.yaml")
+
+	// The first step of a rotation distributes both authorities, and keeps the certificates.
+	os.Rename("shop/ca", "old-ca")
+	w.mustRun("certs rotate --ca old-ca --out shop/ca")
+	f(threeHosts, "", "updated", "shop/10.0.0.1/credentials/ca.crt shop/10.0.0.2/credentials/ca.crt shop/10.0.0.3/credentials/ca.crt",
+		"shop/clients/admin/ca.crt shop/clients/app/ca.crt")
+}
+
+func TestInitOverwritesNothingThatItCannotCreateAgain(t *testing.T) {
+	for want, harm := range map[string]func(w workspace){
+		"shop/ca is missing":              func(w workspace) { os.RemoveAll("shop/ca") },
+		"ca.key":                          func(w workspace) { os.Remove("shop/ca/ca.key") },
+		"shop/ca/secret":                  func(w workspace) { os.Remove("shop/ca/secret") },
+		"shop/users is missing":           func(w workspace) { os.Remove("shop/users") },
+		"shop/users:1":                    func(w workspace) { w.write("shop/users", "app\n") },
+		"shop/deployment.json is missing": func(w workspace) { os.Remove("shop/deployment.json") },
+		"shop/deployment.json is corrupt": func(w workspace) { w.write("shop/deployment.json", "{") },
+		"shop/clients/admin holds files":  func(w workspace) { os.RemoveAll("shop/ca"); w.mustRun("certs init --ca shop/ca") },
+		"10.0.0.3/credentials holds files": func(w workspace) {
+			os.RemoveAll("shop/10.0.0.3/credentials")
+			w.mustRun("certs init")
+			w.mustRun("certs node --node-id 3 --out shop/10.0.0.3/credentials")
+		},
+		"shop/10.0.0.2/users must be updated": func(w workspace) {
+			w.write("shop/10.0.0.2/users", "app:only-here\n")
+			w.write("shop/users", "app:new\n")
+		},
+	} {
+		t.Run(want, func(t *testing.T) {
+			w := newWorkspace(t)
+			w.init(threeHosts)
+			harm(w)
+			w.reject(threeHosts, want)
+		})
+	}
+
+	w := newWorkspace(t)
+	w.init(threeHosts)
+	w.reject("zones: [a, b, c]", "has servers")
+	w.reject("cluster-name: other\n"+threeHosts, "hosts.yaml:1:1: cluster-name: the cluster in shop is named shop")
+	w.reject(threeHosts+"  - {address: 10.0.0.4, zone: a, node-id: 2}", "hosts.yaml:6:5: 10.0.0.4 and 10.0.0.2 would both be node2")
+}
+
+func TestInitReportsMistakesWithTheirLine(t *testing.T) {
+	w := newWorkspace(t)
+	for last, want := range map[string]string{
+		"- {address: 10.0.0.2, zone: a}":                                 "6:5: 10.0.0.2 is already on line 4",
+		"- {address: '::ffff:10.0.0.2', zone: a}":                        "6:5: 10.0.0.2 is already on line 4",
+		"- {address: 10.0.0.400, zone: a}":                               "6:15: address:",
+		"- {address: '10.0.0.4:4300', zone: a}":                          "without a port",
+		"- {address: ../x, zone: a}":                                     "6:15: address:",
+		"- {address: 0.0.0.0, zone: a}":                                  "cannot connect",
+		"- {address: CA, zone: a}":                                       "another file",
+		"- {adress: 10.0.0.4}":                                           `6:6: unknown key "adress", did you mean "address"?`,
+		"- {zone: a}":                                                    "6:5: this server has no address",
+		"- 10.0.0.4":                                                     "6:5: 10.0.0.4 and the server on line 3 must both have a zone",
+		"-":                                                              "hosts.yaml:6:",
+		"- {address: h, zone: 'a b'}":                                    "6:24: zone:",
+		"- {address: h, zone: a, devices: []}":                           `6:5: h has no devices for namespace "orders"`,
+		"- {address: h, zone: a, devices: DEVICE}":                       "6:36: devices:",
+		"- {address: h, zone: a, devices: '/mnt/$(x)'}":                  "6:36: devices:",
+		"- {address: h, zone: a, devices: /dev/DEVICE}":                  "6:5: the configuration of h: device: /dev/DEVICE is a placeholder",
+		"- {address: h, zone: a, devices: [/dev/a, /dev//a]}":            "6:5: h lists the device /dev/a twice",
+		"- {address: h, zone: a, devices: /mnt/a}":                       "needs a device-size",
+		"- {address: h, zone: a, devices: {no: /dev/a}}":                 `no namespace "no" on flash`,
+		"- {address: h, zone: a, device-size: big}":                      "6:40: device-size:",
+		"- {address: h, zone: a, config: {drain-timeut: 1s}}":            `6:36: unknown key "drain-timeut"`,
+		"- {address: h, zone: a, config: {rack: 9}}":                     "6:27: config: init derives rack",
+		"- {address: h, zone: a, config: {namespaces: [{name: x}]}}":     `the plan has no namespace "x"`,
+		"- {address: h, zone: a, config: {migrate-fill-delay: 99h}}":     "6:27: the configuration of h: migrate-fill-delay",
+		"- {address: h, zone: a}\nports: {http: 6379}":                   "7:1: ports: 6379 is used twice",
+		"- {address: h, zone: a}\nports: {node: off}":                    "7:15: node:",
+		"- {address: h, zone: d}\nzones: [a, b, c]":                      `6:5: h has the zone "d"`,
+		"- {address: h, zone: a}\nconfig: {namespaces: [{name: orders, ": "hosts.yaml:7:",
+	} {
+		w.reject(threeHosts+"  "+last+"\n", want)
+	}
+	w.reject("", `hosts.yaml:1:1: want "nodes:"`)
+	w.reject("nodes: []", "hosts.yaml:1:1: nodes: want a list")
+	w.reject("nodes: ["+strings.Repeat("a, ", 256)+"a]", "257 servers exceed")
+
+	w.plan(map[string]any{"node_config": "namespaces: [{name: a, device: DEVICE}, {name: b, device: DEVICE}]", "kubernetes": nil})
+	w.reject(threeHosts, "1:1: devices: the plan has several namespaces on flash, so write {a: …, b: …}")
+	w.reject("nodes: [{address: h, devices: {a: /dev/a, b: /dev/a}}]", "twice")
+	w.init("nodes: [{address: h, devices: {a: /dev/a, b: /dev/b}}]")
+	if cfg := w.config("h"); cfg.Namespaces[1].Devices[0] != "/dev/b" || cfg.RedisNamespace != "a" {
+		t.Errorf("two namespaces on flash: %+v", cfg)
+	}
+}
+
+func TestInitRejectsPlansThatItCannotDeploy(t *testing.T) {
+	w := newWorkspace(t)
+	for want, changes := range map[string]map[string]any{
+		`for the store "valkey"`:  {"store": map[string]string{"name": "valkey"}, "node_config": "maxmemory 1gb"},
+		"compares several stores": {"format": "headroom-comparison/1"},
+		"is not a plan":           {"format": "headroom-run/1"},
+		"recommends no cluster":   {"answer": nil},
+		"has no configuration":    {"answer": 2},
+		"lists no namespace":      {"node_config": "# nothing"},
+		"unknown key":             {"node_config": "later-key: 1\n" + plannedConfig},
+	} {
+		w.plan(changes)
+		w.reject(threeHosts, want)
+	}
+}
+
+func TestInitWarnsIfTheListFallsShortOfThePlan(t *testing.T) {
+	for hosts, want := range map[string]string{
+		strings.TrimSuffix(threeHosts, "  - {address: 10.0.0.3, zone: c}\n"): "the plan needs 3 servers, but the list has 2",
+		strings.Replace(threeHosts, "zone: c", "zone: b", 1):                 "the plan needs 3 zones, but the list has 2",
+		"devices: [/dev/a, /dev/b]\nnodes: [a, b, c]":                        "the plan needs 3 zones, but the list has 0",
+		threeHosts + "  - {address: d, zone: a}":                             "the zones have 1 to 2 servers",
+		strings.Replace(threeHosts, "c}", "c, devices: /dev/a}", 1):          "needs 2 devices in each server, but the list has fewer for 10.0.0.3",
+		"device-size: 80GiB\n" + threeHosts:                                  "the plan needs 200 GiB of devices",
+	} {
+		if out := newWorkspace(t).init(hosts); !strings.Contains(out, want) {
+			t.Errorf("want %q for\n%s\nbut got\n%s", want, hosts, out)
+		}
+	}
+}
