@@ -71,6 +71,7 @@ SHORT = $(if $(FULL),,-short)
 AT_ONCE = $$(($$(getconf _NPROCESSORS_ONLN) + 2))
 
 # The simulator and the storage engine treat all partitions alike, and their tests take half the time with 128.
+# That build also enables package invariants.
 PARTITIONS = 128
 
 # make lint runs the checks of the repository. FULL=1 adds them here, with the tests of the tools in hack.
@@ -81,8 +82,8 @@ test-packages:
 # FULL=1 repeats the quick tests with 4096 partitions, which the stored data and the output of the scripts need.
 test-sim:
 	$(TEST) ./hack/e2e -run TestARunSurvivesAKill
-	$(TEST) $(SHORT) -tags partitions$(PARTITIONS) ./node/storage
-	GODEBUG=asyncpreemptoff=1 nice $(TEST) $(SHORT) -tags partitions$(PARTITIONS) ./node/internal/sim -seeds $(if $(FULL),24,2)
+	$(TEST) $(SHORT) -tags partitions$(PARTITIONS),invariants ./node/storage
+	GODEBUG=asyncpreemptoff=1 nice $(TEST) $(SHORT) -tags partitions$(PARTITIONS),invariants ./node/internal/sim -seeds $(if $(FULL),24,2)
 	$(if $(FULL),$(TEST) -short ./node/storage)
 	$(if $(FULL),GODEBUG=asyncpreemptoff=1 nice $(TEST) -short ./node/internal/sim -seeds 6)
 

@@ -17,16 +17,17 @@ import (
 // it to its layer.
 var layers = map[string][]string{
 	// value types
-	"node/cluster":          {},
-	"node/internal/planted": {}, // injected bugs, active only with the build tag "planted"
-	"node/retention":        {},
-	"node/sizing":           {},
-	"node/hlc":              {},
-	"node/compression":      {},
-	"node/record":           {"node/cluster", "node/hlc"},
-	"node/wire":             {"node/cluster", "node/hlc", "node/record"},
-	"node/redis/resp":       {},
-	"node/redis":            {"node/record", "node/redis/resp"},
+	"node/cluster":             {},
+	"node/internal/planted":    {}, // injected bugs, active only with the build tag "planted"
+	"node/internal/invariants": {}, // the switch for the assertions of test builds
+	"node/retention":           {},
+	"node/sizing":              {},
+	"node/hlc":                 {},
+	"node/compression":         {},
+	"node/record":              {"node/cluster", "node/hlc"},
+	"node/wire":                {"node/cluster", "node/hlc", "node/record"},
+	"node/redis/resp":          {},
+	"node/redis":               {"node/record", "node/redis/resp"},
 	// deterministic protocol cores
 	"node/internal/protocol/watchdog":  {},
 	"node/internal/protocol/wallclock": {"node/cluster", "node/internal/planted", "node/wire"},
@@ -83,9 +84,9 @@ var layers = map[string][]string{
 	"node/disk/faulty":        {"node/disk"}, // for tests
 	"node/storage": {
 		"node/cluster", "node/compression", "node/contention", "node/disk", "node/hlc", "node/internal/planted",
-		"node/internal/slab", "node/record", "node/sizing",
+		"node/internal/invariants", "node/internal/slab", "node/record", "node/sizing",
 	},
-	"node/internal/slab": {"node/contention", "node/disk/ring", "node/linux", "node/sizing"},
+	"node/internal/slab": {"node/contention", "node/disk/ring", "node/internal/invariants", "node/linux", "node/sizing"},
 	"node/transport": {
 		"node/cluster", "node/contention", "node/internal/fdlimit", "node/internal/inflight",
 		"node/internal/protocol/watchdog", "node/internal/tlsrecord", "node/sizing", "node/transport/certs", "node/wire",

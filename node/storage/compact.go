@@ -137,6 +137,7 @@ func (e *Engine) movePage(p int, c Cursor) (next Cursor) {
 		e.saveEntryLocked(&en)
 	}
 	e.compactor.moved = moved
+	e.assertPartitionLocked(p)
 	return next
 }
 

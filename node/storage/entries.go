@@ -143,6 +143,7 @@ func (e *Engine) packEntryLocked(en *entry) {
 
 	e.storePackedLocked(en.digest.Partition(), en, &pk)
 	en.page = -1 // the page may have been split
+	e.assertStoredLocked(en)
 
 	ms := en.version().Written().Millis()
 	for old := e.newestStampMS.Load(); ms > old && !e.newestStampMS.CompareAndSwap(old, ms); {

@@ -23,7 +23,8 @@ type shard struct {
 	sharedRows []sharedRow
 
 	partitionCounters
-	_ [16]byte
+	uncheckedChanges int64 // see assertPartitionLocked
+	_                [8]byte
 }
 
 // partitionCounters holds the totals of a partition's entries.
@@ -34,6 +35,23 @@ type partitionCounters struct {
 	numObsolete   int64 // the entries with flagRemovePending
 	bytes         int64 // the size of the bodies as they are stored
 	savedBytes    int64 // the size by which compression has reduced the bodies
+}
+
+// add adds an entry to all totals but numEntries if sign is 1, and subtracts it if sign is -1.
+func (c *partitionCounters) add(en *entry, sign int64) {
+	c.bytes += sign * int64(en.size)
+	if en.dictionary != noDictionary {
+		c.savedBytes += sign * int64(en.originalSize()-int(en.size))
+	}
+	if en.flags&flagTombstone != 0 {
+		c.numTombstones += sign
+	}
+	if en.flags&flagRemovePending != 0 {
+		c.numObsolete += sign
+	}
+	if en.isUnreadable() {
+		c.numCorrupt += sign
+	}
 }
 
 // lockAndLookup locks a record's partition, and calls lookupLocked. The caller unlocks the partition.
@@ -176,6 +194,9 @@ func (e *Engine) removeLocked(p int, en *entry) {
 		e.usedPartitions.Add(-1)
 	}
 	e.entryCount.Add(-1)
+
+	e.assertRemovedLocked(&en.digest)
+	e.assertPartitionLocked(p)
 }
 
 // detachLocked empties partition p, and returns its pages and rows for freeDetached.
@@ -220,29 +241,29 @@ func (e *Engine) countPartitionLocked(p int, sign int64) {
 }
 
 // countEntryLocked adds an entry to its partition's counters and bucket hashes if sign is 1, and subtracts it if sign is -1.
+// Adding is the last step of a change.
 func (e *Engine) countEntryLocked(p int, en *entry, sign int64) {
-	sh := &e.shards[p]
-	sh.bytes += sign * int64(en.size)
-	if en.dictionary != noDictionary {
-		sh.savedBytes += sign * int64(en.originalSize()-int(en.size))
-	}
+	e.shards[p].add(en, sign)
 	if en.flags&flagTombstone != 0 {
-		sh.numTombstones += sign
 		e.tombstoneCount.Add(sign)
 	}
 	if en.flags&flagRemovePending != 0 {
-		e.countObsoleteLocked(p, sign)
+		e.obsoleteCount.Add(sign)
 	}
 	if en.isUnreadable() {
-		sh.numCorrupt += sign
 		e.corruptCount.Add(sign)
 	}
 	e.bucketHashes[p][subBucket(&en.digest)] ^= Fingerprint(&en.digest, en.version())
+
+	if sign > 0 {
+		e.assertPartitionLocked(p)
+	}
 }
 
 func (e *Engine) countObsoleteLocked(p int, n int64) {
 	e.shards[p].numObsolete += n
 	e.obsoleteCount.Add(n)
+	e.assertPartitionLocked(p)
 }
 
 // If a body is both in memory and on a device, its slot starts with the device location, in slotPrefixSize bytes.

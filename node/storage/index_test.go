@@ -42,21 +42,11 @@ func checkPages(t *testing.T, e *Engine, p int) (bytes int64) {
 	sh := &e.shards[p]
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	for n, ref := range sh.pages {
-		pg := e.pageAt(ref)
-		if pg.count == 0 || pg.count > pg.capacity || ref != (pageRef{pg.low.Place(), pg.segments[0]}) {
-			t.Fatalf("page %d is %+v, at %+v", n, pg, ref)
-		}
-		bytes += int64(len(pg.usedSegments())) * segmentSize
-
-		bounds := pg.bounds
-		for i := range int(pg.count) {
-			var en entry
-			e.loadEntryLocked(p, pg, i, &en)
-			if bounds.includeEntry(&en); bounds != pg.bounds || e.findPageLocked(sh, &en.digest) != n {
-				t.Fatalf("%+v is outside the range or the bounds of page %d: %+v", en, n, pg)
-			}
-		}
+	if err := e.checkPartitionLocked(p); err != nil {
+		t.Fatal(err)
+	}
+	for _, ref := range sh.pages {
+		bytes += int64(len(e.pageAt(ref).usedSegments())) * segmentSize
 	}
 	return bytes
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"hash/crc32"
 	"io"
 	"slices"
@@ -37,11 +38,8 @@ func (e *Engine) loadIndex() (err error) {
 	if err = e.loadBlocks(header); err == nil {
 		err = e.log.onAllCores(l.loadSections)
 	}
-
-	// Each section has its own checksum, so only the counts reveal a file that was cut between two sections.
-	isComplete := l.partitions.Load() == cluster.Partitions && l.missingPages.Load() == 0
-	if err == nil && !isComplete {
-		err = errBadIndexFile
+	if err == nil {
+		err = e.log.onAllCores(l.checkPartitions)
 	}
 	if err != nil {
 		l.discardPages()
@@ -78,6 +76,9 @@ func (e *Engine) loadBlocks(b []byte) error {
 
 		for i := range v.blocks {
 			v.blocks[i] = block{seq: binary.LittleEndian.Uint64(b[at:]), liveBytes: binary.LittleEndian.Uint32(b[at+8:])}
+			if int(v.blocks[i].liveBytes) > v.writeBlockSize {
+				return errBadIndexFile
+			}
 			v.liveBytes += int64(v.blocks[i].liveBytes)
 			at += 12
 		}
@@ -92,8 +93,10 @@ type indexLoader struct {
 	size   int64
 	format uint32
 
-	partitions   atomic.Int64 // the partitions that have been seen
-	missingPages atomic.Int64 // the pages that the summaries announce, minus those that are loaded
+	hasSummary     [cluster.Partitions]bool // the partition's lock guards each element
+	announcedPages atomic.Int64             // the total length of the directories
+	entrySections  atomic.Int64             // the sections of entryIndexFormat that have been seen
+	nextToCheck    atomic.Int64             // the first partition that no goroutine has begun to check
 
 	mu     sync.Mutex // guards offset
 	offset int64      // the start of the next section
@@ -177,37 +180,62 @@ func (l *indexLoader) loadItems(b []byte) error {
 
 func (l *indexLoader) loadPage(item savedItem, b []byte) error {
 	e := l.engine
+	header := take[page](&b)
+	if err := header.checkHeader(); err != nil {
+		return fmt.Errorf("%w: partition %d, page %d: %w", errBadIndexFile, item.partition, item.page, err)
+	}
+	if int(item.size) != len(header.usedSegments())*segmentSize {
+		return errBadIndexFile
+	}
 	if err := e.segments.Admit(false); err != nil {
 		return err
-	}
-
-	ref, pg := e.newPage(take[page](&b))
-	for offset := uint(pageHeaderSize); len(b) > 0; {
-		n := copy(e.bytesFrom(pg, offset), b)
-		b = b[n:]
-		offset += uint(n)
 	}
 
 	sh := &e.shards[item.partition]
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	if sh.pages == nil {
-		sh.pages = slices.Repeat([]pageRef{missingPage}, int(item.numPages))
+	if !l.prepareDirectoryLocked(sh, item) || sh.pages[item.page] != missingPage {
+		return errBadIndexFile
+	}
+
+	ref, pg := e.newPage(header)
+	for offset := uint(pageHeaderSize); len(b) > 0; {
+		n := copy(e.bytesFrom(pg, offset), b)
+		b = b[n:]
+		offset += uint(n)
 	}
 	sh.pages[item.page] = ref
-	l.missingPages.Add(-1)
 	return nil
 }
 
+// prepareDirectoryLocked creates a partition's directory for its first item, and reports whether the item agrees with it.
+func (l *indexLoader) prepareDirectoryLocked(sh *shard, item savedItem) bool {
+	if sh.pages == nil && item.numPages > 0 {
+		if l.announcedPages.Add(int64(item.numPages)) > l.size/segmentSize {
+			return false // the file cannot hold that many
+		}
+		sh.pages = slices.Repeat([]pageRef{missingPage}, int(item.numPages))
+	}
+	return len(sh.pages) == int(item.numPages)
+}
+
 func (l *indexLoader) loadSummary(item savedItem, b []byte) error {
-	l.partitions.Add(1)
-	l.missingPages.Add(int64(item.numPages))
+	e := l.engine
+	sh := &e.shards[item.partition]
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	if l.hasSummary[item.partition] || !l.prepareDirectoryLocked(sh, item) {
+		return errBadIndexFile
+	}
+	l.hasSummary[item.partition] = true
 	if item.numPages == 0 {
 		return nil
 	}
 
-	e := l.engine
 	summary := take[savedSummary](&b)
+	if summary.numEntries <= 0 { // resetIndex would skip the partition
+		return errBadIndexFile
+	}
 	var rows []sharedRow
 	for len(b) > 0 {
 		r := take[savedRow](&b)
@@ -218,9 +246,6 @@ func (l *indexLoader) loadSummary(item savedItem, b []byte) error {
 		rows = append(rows, sharedRow{sharedFields{r.node, r.regime, uint8(r.device), dictionary}, r.refs})
 	}
 
-	sh := &e.shards[item.partition]
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
 	sh.sharedRows = rows
 	sh.partitionCounters = summary.partitionCounters
 	e.bucketHashes[item.partition] = summary.bucketHashes
@@ -228,10 +253,32 @@ func (l *indexLoader) loadSummary(item savedItem, b []byte) error {
 	return nil
 }
 
+// checkPartitions checks loaded partitions until none is left. A checksum shows only that a section is as it was
+// written, and the engine reads pages without any bounds check.
+func (l *indexLoader) checkPartitions() error {
+	// Each section has its own checksum, so only missing parts reveal a file that was cut between two sections.
+	if l.format == entryIndexFormat {
+		if l.entrySections.Load() != cluster.Partitions {
+			return errBadIndexFile
+		}
+		return nil // the engine has built the pages itself
+	}
+
+	for p := l.nextToCheck.Add(1) - 1; p < cluster.Partitions; p = l.nextToCheck.Add(1) - 1 {
+		if !l.hasSummary[p] || slices.Contains(l.engine.shards[p].pages, missingPage) {
+			return errBadIndexFile
+		}
+		if err := l.engine.checkPartitionLocked(int(p)); err != nil { // no other goroutine uses the partition yet
+			return fmt.Errorf("%w: %w", errBadIndexFile, err)
+		}
+	}
+	return nil
+}
+
 // loadEntries loads a section of entryIndexFormat.
 func (l *indexLoader) loadEntries(b []byte) error {
 	e := l.engine
-	l.partitions.Add(1)
+	l.entrySections.Add(1)
 	for len(b) > 0 {
 		s := take[savedEntry](&b)
 		if !e.log.everCompressed {
@@ -247,6 +294,10 @@ func (l *indexLoader) loadEntries(b []byte) error {
 			digest: s.digest, regime: s.regime, stamp: s.stamp, node: s.node, loc: s.loc, expiry: s.expiry, size: s.size,
 			generation: s.generation, flags: s.flags &^ ignoredFlags, encoding: encoding{s.sizeFraction, dictionary},
 		}
+		if err := e.checkLocation(&en); err != nil {
+			return fmt.Errorf("%w: %w", errBadIndexFile, err)
+		}
+
 		sh, exists := e.lockAndLookup(&en.digest, &en)
 		if !exists {
 			e.addEntryLocked(en.digest.Partition(), &en)

@@ -3,6 +3,8 @@ package slab
 import (
 	"sync/atomic"
 	"unsafe"
+
+	"headroom/node/internal/invariants"
 )
 
 // Arena allocates slots of one size, from pages of their own. A slot's handle is its location divided by that size.
@@ -73,8 +75,12 @@ func (a *Arena) Alloc(handles []uint32) {
 	a.freeBytes.Add(-int64(len(handles)) * int64(k.slotBytes))
 }
 
-// Free releases a slot.
+// Free releases a slot. With package invariants enabled, it overwrites the slot, so that a later use is noticed.
 func (a *Arena) Free(handle uint32) {
+	if invariants.Enabled {
+		clear(unsafe.Slice((*byte)(a.Addr(a.locOf(handle))), a.class.slotBytes))
+	}
+
 	a.class.free(a.locOf(handle))
 	a.freeBytes.Add(int64(a.class.slotBytes))
 }

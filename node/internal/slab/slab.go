@@ -9,10 +9,12 @@
 package slab
 
 import (
+	"fmt"
 	"math/bits"
 	"unsafe"
 
 	"headroom/node/contention"
+	"headroom/node/internal/invariants"
 	"headroom/node/sizing"
 )
 
@@ -203,6 +205,10 @@ func (k *sizeClass) free(loc uint64) {
 	id := k.pool.spanID(loc)
 	sp := k.pool.span(id)
 	n := uint32(loc-uint64(id)*PageSize) / k.slotBytes
+	if invariants.Enabled {
+		k.assertInUseLocked(id, n, loc)
+	}
+
 	*k.freeLink(id, n) = sp.freeListHead
 	sp.freeListHead = n + 1
 	if sp.usedSlots == k.slotsPerSpan {
@@ -214,6 +220,17 @@ func (k *sizeClass) free(loc uint64) {
 		k.freeSlots -= int64(k.slotsPerSpan)
 		k.unlinkLocked(id)
 		k.pool.free(id, int(k.pagesPerSpan))
+	}
+}
+
+// assertInUseLocked asserts that loc is slot n of a span of this class, and was allocated. Of the slots that were freed
+// again, it recognizes only the latest of each span.
+func (k *sizeClass) assertInUseLocked(id, n uint32, loc uint64) {
+	sp := k.pool.span(id)
+	isSlot := sp.class == k.class && k.slotLocation(id, n) == loc
+	isInUse := sp.usedSlots > 0 && n < sp.firstFreshSlot && sp.freeListHead != n+1
+	if !isSlot || !isInUse {
+		panic(fmt.Sprintf("slab: invariant: location %#x is not an allocated slot of %d bytes", loc, k.slotBytes))
 	}
 }
 

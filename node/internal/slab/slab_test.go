@@ -3,6 +3,8 @@ package slab
 import (
 	"testing"
 	"unsafe"
+
+	"headroom/node/internal/invariants"
 )
 
 func TestASizeClassFillsACacheLine(t *testing.T) {
@@ -29,4 +31,33 @@ func TestSlotSizesRoundUpByAnEighthAtMost(t *testing.T) {
 	if classSlotSize(numSizeClasses-1) != MaxSlotSize {
 		t.Errorf("largest slot is %d, want %d", classSlotSize(numSizeClasses-1), MaxSlotSize)
 	}
+}
+
+func TestFreeingWhatIsNotAllocatedBreaksAnInvariant(t *testing.T) {
+	if !invariants.Enabled {
+		t.Skip("needs the build tag invariants")
+	}
+
+	var s Slab
+	s.Init(new(Budget))
+	defer s.Close()
+	var locs [3]uint64
+	for i := range locs {
+		locs[i], _ = s.Alloc(64, true)
+	}
+	s.Free(locs[1], 64)
+
+	f := func(what string, loc uint64, size uint32) {
+		t.Helper()
+		defer func() {
+			if recover() == nil {
+				t.Errorf("%s can be freed", what)
+			}
+		}()
+		s.Free(loc, size)
+	}
+	f("a free slot", locs[1], 64)
+	f("a slot of another size", locs[0], 32)
+	f("the middle of a slot", locs[0]+4, 64)
+	f("a slot that was never allocated", locs[2]+64, 64)
 }
