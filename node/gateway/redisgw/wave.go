@@ -290,7 +290,7 @@ func (w *worker) finishBatch(b *batch, r *wire.Reply) (retry bool) {
 		w.copyReplies(b, r.Bins)
 	case s == wire.StatusInDoubt && b.writes:
 		w.fail(b, errInDoubt)
-	case s.Retryable() || s == wire.StatusTimeout || s == wire.StatusInDoubt:
+	case MayRepeat(s, b.writes):
 		if w.wave.retry.allows() {
 			return true
 		}
@@ -305,6 +305,14 @@ func (w *worker) finishBatch(b *batch, r *wire.Reply) (retry bool) {
 		w.fail(b, errorf("ERR the node rejected the command: %v", s))
 	}
 	return false
+}
+
+// MayRepeat reports whether a request failed temporarily and had no effect, so that the gateway sends it again.
+func MayRepeat(s wire.Status, writes bool) bool {
+	if s == wire.StatusInDoubt {
+		return !writes
+	}
+	return s.Retryable() || s == wire.StatusTimeout
 }
 
 // read runs a batch of reads on the result of a get. It leaves the rest for later once their replies grow large.

@@ -8,6 +8,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/contention"
 	"headroom/node/internal/member/framing"
+	"headroom/node/internal/planted"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/wire"
 )
@@ -180,6 +181,9 @@ func (f *forwardTable) add(to cluster.NodeID, q *txn.Request) (id uint32, ok boo
 	}
 	f.lastID++
 	read := q.Kind == wire.KindGet || q.Kind == wire.KindGetHeader || q.Kind == wire.KindRedisKeys
+	if planted.Is(planted.RedisForwardRepeated) {
+		read = read || q.Kind == wire.KindRedis
+	}
 	f.byID[f.lastID] = forwardedRequest{origin: q.From, id: f.lastID, node: to, isRead: read, deadline: q.Deadline}
 	return f.lastID, true
 }

@@ -91,6 +91,8 @@ const (
 	LinkLostFramesNotResent
 	LinkDeletesNotCompared
 	OldVotesCount
+	RedisForwardRepeated
+	RedisExpiryNotStored
 	CorruptVersionSkipped
 	UnreachedIsMember
 	TruncationNotPassedOn
@@ -207,6 +209,8 @@ var ViolatedRules = [BugLimit]string{
 	LinkChangeForgotten:       "a record that changes while it is being shipped is shipped again",
 	LinkLostFramesNotResent:   "records in flight on a lost XDR connection are shipped again",
 	LinkDeletesNotCompared:    "an XDR comparison also finds deletes",
+	RedisForwardRepeated:      "a forwarded Redis write whose reply is lost is not repeated",
+	RedisExpiryNotStored:      "with strong consistency, a Redis key that was seen to expire stays expired",
 	OldVotesCount:             "a client counts only confirmations from after its read began",
 	CorruptVersionSkipped:     "no replica serves an older version because the newest is corrupt",
 	ClockNotCompared:          "a node compares its clock with its peers' before it serves or removes records",

@@ -91,7 +91,8 @@ type DataPlane struct {
 	cfg            DataConfig
 	rand           *rand.Rand
 	keys           []*testKey
-	usedPartitions []int // the partitions that have keys
+	redisKeys      []*redisKey // empty except in the scenarios with Redis clients
+	usedPartitions []int       // the partitions that have keys
 	viewPlans      map[cluster.ViewKey]*viewplan.Cluster
 	configChanges  // how an operator has changed the configuration of nodes
 	tables         []cachedTable

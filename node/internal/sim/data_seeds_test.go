@@ -73,6 +73,9 @@ func dataWorldOn(seed uint64, log func(string), more func(r *rand.Rand, s *Names
 	if seed&narrowSeed != 0 {
 		d.narrowPaths(rand.New(rand.NewPCG(seed, 56)), seed&blockedSeed != 0)
 	}
+	if seed&redisSeed != 0 {
+		d.startRedisLoad(rand.New(rand.NewPCG(seed, 44)))
+	}
 	d.checkWritesSucceed()
 	for _, n := range d.World.Nodes {
 		n.ClockDriftPPM = r.Int64N(2*maxDriftPPM+1) - maxDriftPPM

@@ -214,6 +214,8 @@ func scenarioFor(b planted.Bug) string {
 		return "safe-to-stop"
 	case b == planted.FailedDeviceIgnored:
 		return "no-device"
+	case b == planted.RedisForwardRepeated, b == planted.RedisExpiryNotStored:
+		return "redis"
 	case b == planted.DifferingRangeSkipped:
 		return "dense"
 	case b == planted.FillIgnoresSpace:

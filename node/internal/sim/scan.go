@@ -102,6 +102,10 @@ func (s *partitionScan) handlePage(r *wire.Reply) {
 }
 
 func (s *partitionScan) visit(it *wire.ScanItem) {
+	if slices.ContainsFunc(s.c.d.redisKeys, func(k *redisKey) bool { return k.digest == it.Digest }) {
+		return // Redis keys have histories of their own
+	}
+
 	i := slices.IndexFunc(s.keys, func(k *testKey) bool { return k.digest == it.Digest })
 	if i < 0 {
 		s.c.d.World.fail("a scan of partition %d returned a record that no client wrote: %x", s.pid, it.Digest)

@@ -74,7 +74,7 @@ var scenarios = slices.Concat([]scenario{
 	sharedFaultsScenario,
 	safeToStopScenario,
 }, linkedScenarios, crowdedScenarios, operatorScenarios, replicaScenarios, stripedScenarios, narrowScenarios, compressedScenarios,
-	releasingScenarios, denseScenarios)
+	releasingScenarios, denseScenarios, redisScenarios)
 
 // strong and linkedScenarios are not in rounds: seeds run them in addition.
 var (
@@ -337,6 +337,9 @@ func historiesOf(seed uint64, i int) (list []history) {
 	}
 	if i%4 == 2 {
 		list = append(list, history{seed, powerCuts})
+	}
+	if i%4 == 0 {
+		list = append(list, history{seed, redisScenarios[i/4%len(redisScenarios)]})
 	}
 	if i%16 == 4 {
 		list = append(list, history{seed, narrowScenarios[i/16%len(narrowScenarios)]})

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"headroom/node/internal/planted"
 	"headroom/node/record"
 	"headroom/node/redis"
 	"headroom/node/wire"
@@ -22,13 +23,17 @@ func (c *Core) isBlindRedisWrite(now ClockReading, q *Request) bool {
 // until the next call.
 func (c *Core) applyRedis(now ClockReading, q *Request, r *Record) (redis.Result, wire.Status) {
 	live := r.Found && c.isLive(now, &r.Meta)
-	result, err := c.redis.Apply(q.Body, redis.Stored{Exists: live, Bins: record.Body(r.Body).RawBins()}, now.WallMS)
+	stored := redis.Stored{Exists: live, Bins: record.Body(r.Body).RawBins()}
+	result, err := c.redis.Apply(q.Body, stored, now.WallMS)
 	c.redis.Trim()
 	if err != nil {
 		return redis.Result{}, recordErrorStatus(err)
 	}
 
 	needsTombstone := live || (r.Found && c.mayReappear(&r.Meta))
+	if planted.Is(planted.RedisExpiryNotStored) && new(redis.Executor).Load(stored, now.WallMS) {
+		needsTombstone = false
+	}
 	if result.Body == nil && !needsTombstone {
 		result.Changed = false
 	}

@@ -1,0 +1,184 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/gateway/redisgw"
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/record"
+	"headroom/node/redis"
+	"headroom/node/redis/resp"
+	"headroom/node/wire"
+)
+
+// redisKey is a key of Redis clients, with the history of its commands.
+type redisKey struct {
+	name           string
+	namespaceIndex int
+	digest         record.Digest
+	commands       []*redisCommand
+	numInDoubt     int
+}
+
+// redisCommand is one command as its client observed it.
+type redisCommand struct {
+	name       string   // in lower case
+	args       []string // the arguments after the key
+	start, end cluster.Instant
+	outcome    opOutcome // outcomeDone, outcomeInDoubt or outcomeNoEffect
+	reply      string    // in RESP2, if the outcome is outcomeDone
+}
+
+// redisCall is a command in flight. It stands for both the client and the gateway's worker, because package redisgw
+// needs sockets and goroutines. It enters a node through the gateway's calls, and repeats a request by the gateway's rule.
+type redisCall struct {
+	*redisCommand
+	c       *Client
+	key     *redisKey
+	encoded []byte // the result of redis.Command.AppendCall
+	request redis.Request
+	writes  bool
+	done    func()
+
+	link     *clientLink // the link of the attempt in flight, or nil
+	onMaster bool        // a read has found an expired key, which only the master may report as missing
+}
+
+// redisRetryPause is the longest pause of the gateway between two attempts.
+const redisRetryPause = 20 * time.Millisecond
+
+// runRedis sends a command to any node, as a load balancer does. done is called when the outcome is in the key's history.
+func (c *Client) runRedis(k *redisKey, cmd *redisCommand, done func()) {
+	index, _ := redis.Find([]byte(cmd.name))
+	command := redis.Commands[index]
+	var args [][]byte
+	for _, a := range cmd.args {
+		args = append(args, []byte(a))
+	}
+
+	cmd.start, cmd.end = c.d.World.now, cluster.Never
+	k.commands = append(k.commands, cmd)
+	c.unfinishedOps++
+	x := &redisCall{
+		redisCommand: cmd, c: c, key: k, writes: command.Writes, done: done,
+		encoded: command.AppendCall(nil, args),
+		request: redis.Request{Dependency: command.DependencyOf(args), Key: []byte(k.name)},
+	}
+
+	c.d.World.After(opTimeout, func() {
+		if x.link != nil && x.writes {
+			x.finish(outcomeInDoubt, nil)
+		}
+		x.finish(outcomeNoEffect, nil)
+	})
+	x.attempt()
+}
+
+func (x *redisCall) attempt() {
+	if x.end != cluster.Never {
+		return
+	}
+
+	ids := x.c.sortedNodeIDs()
+	l := x.c.nodes[ids[x.c.rand.IntN(len(ids))]].link
+	if !l.servesNamespace(x.key.namespaceIndex) {
+		x.retry()
+		return
+	}
+
+	x.link = l
+	l.send(&l.toNode, func() { x.submit(l.to.proc) })
+}
+
+func (x *redisCall) retry() {
+	x.link = nil
+	x.c.d.World.After(time.Duration(x.c.rand.Int64N(int64(redisRetryPause))), x.attempt)
+}
+
+func (x *redisCall) isGet() bool { return !x.writes && !x.onMaster }
+
+// submit runs on the node, and hands it the request.
+func (x *redisCall) submit(p *process) {
+	space := x.link.namespaceNumbers[x.c.namespaceIndex(x.key.namespaceIndex)]
+	q := &txn.Request{
+		Request:     wire.Request{Namespace: space, Digest: x.key.digest, DeadlineMS: wire.TimeoutMS(opTimeout), TTL: wire.TTLNever},
+		Kind:        wire.KindGet,
+		FromGateway: true,
+		From:        txn.RequestSource{Conn: x},
+		Deadline:    p.core.Now().Mono.Add(opTimeout),
+	}
+
+	if !x.isGet() {
+		q.Kind = wire.KindRedis
+		q.Body = append(x.request.AppendHead(nil), x.encoded...)
+	} else if r, _, ok := p.core.Lookup(int(space), &q.Digest, nil); ok {
+		x.Replied(0, &r)
+		return
+	}
+	p.core.Submit(q)
+	p.scheduleSweep(true)
+}
+
+// Replied implements framing.LocalCaller. It passes the node's reply on to the client.
+func (x *redisCall) Replied(_ uint64, r *wire.Reply) {
+	l := x.link
+	if l == nil {
+		x.c.d.World.fail("a node replied twice to %s of key %s", x.name, x.key.name)
+		return
+	}
+	if l.alive() {
+		status, bins, nowMS := r.Status, slices.Clone(r.Bins), l.to.proc.core.Now().WallMS
+		l.send(&l.toClient, func() { x.handleReply(status, bins, nowMS) })
+	}
+}
+
+// handleReply finishes or repeats the command. nowMS is the Unix time of the node that has replied.
+func (x *redisCall) handleReply(s wire.Status, bins []byte, nowMS int64) {
+	switch {
+	case x.isGet() && (s == wire.StatusOK || s == wire.StatusNotFound):
+		x.read(redis.Stored{Exists: s == wire.StatusOK, Bins: bins}, nowMS)
+	case s == wire.StatusOK:
+		reply, _, _ := redis.CutSized(bins)
+		x.finish(outcomeDone, reply)
+	case redisgw.MayRepeat(s, x.writes):
+		x.retry()
+	case s == wire.StatusInDoubt:
+		x.finish(outcomeInDoubt, nil)
+	case s == wire.StatusStopWrites:
+		x.finish(outcomeNoEffect, nil)
+	default:
+		x.c.d.World.fail("%s of key %s returned the unexpected status %v", x.name, x.key.name, s)
+	}
+}
+
+// read runs the command on the result of a get.
+func (x *redisCall) read(stored redis.Stored, nowMS int64) {
+	var e redis.Executor
+	expired := e.Load(stored, nowMS)
+	if expired && x.c.d.cfg.Namespaces[x.key.namespaceIndex].Strong {
+		x.onMaster = true
+		x.retry()
+		return
+	}
+
+	var w resp.Writer
+	e.Run(&w, x.encoded)
+	x.finish(outcomeDone, w.Buf)
+}
+
+// finish records the outcome, unless the command has ended already.
+func (x *redisCall) finish(outcome opOutcome, reply []byte) {
+	if x.end != cluster.Never {
+		return
+	}
+
+	x.end, x.outcome, x.reply = x.c.d.World.now, outcome, string(reply)
+	if outcome == outcomeInDoubt {
+		x.key.numInDoubt++
+	}
+	x.c.d.World.addToTrace("redis", uint64(x.start), uint64(outcome), uint64(len(reply)))
+	x.c.unfinishedOps--
+	x.done()
+}
