@@ -3,10 +3,14 @@ package e2e
 import (
 	"crypto/rand"
 	"crypto/rsa"
+	"crypto/tls"
 	"crypto/x509"
+	"encoding/json"
 	"encoding/pem"
 	"fmt"
+	"io"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,8 +21,10 @@ import (
 // apiServer is etcd and kube-apiserver on loopback, with RBAC but without a kubelet or
 // controllers. It has the namespace lab, and the users admin and bench. bench has no permissions.
 type apiServer struct {
-	t   *testing.T
-	dir string
+	t      *testing.T
+	dir    string
+	addr   string
+	client http.Client
 }
 
 // startAPIServer also points KUBECONFIG at the user admin, and HOME at an empty directory.
@@ -29,14 +35,14 @@ func startAPIServer(t *testing.T) *apiServer {
 			t.Skipf("needs %s", tool)
 		}
 	}
-	a := &apiServer{t, scratchDir(t)}
+	a := &apiServer{t: t, dir: scratchDir(t), addr: freeAddr(t)}
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		t.Fatal(err)
 	}
 	a.write("sa.key", string(pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)})))
 	a.write("tokens", "admin-token,admin,1,system:masters\nbench-token,bench,2\n")
-	etcd, peer, addr := "http://"+freeAddr(t), "http://"+freeAddr(t), freeAddr(t)
+	etcd, peer, addr := "http://"+freeAddr(t), "http://"+freeAddr(t), a.addr
 	ip, port, _ := net.SplitHostPort(addr)
 	a.start("etcd", "--data-dir=etcd", "--unsafe-no-fsync", "--listen-client-urls="+etcd, "--advertise-client-urls="+etcd, "--listen-peer-urls="+peer,
 		"--initial-advertise-peer-urls="+peer, "--initial-cluster=default="+peer)
@@ -55,6 +61,7 @@ func startAPIServer(t *testing.T) *apiServer {
 		_, err := a.tryKubectl("", "get", "--raw=/readyz")
 		return err
 	})
+	a.client.Transport = a.transport()
 	a.kubectl("", "create", "namespace", "lab")
 	return a
 }
@@ -69,7 +76,7 @@ func (a *apiServer) write(name, text string) {
 }
 
 func (a *apiServer) start(name string, args ...string) {
-	log, err := os.Create(a.path(name + ".log"))
+	log, err := os.Create(a.path(filepath.Base(name) + ".log"))
 	if err != nil {
 		a.t.Fatal(err)
 	}
@@ -102,4 +109,41 @@ func (a *apiServer) kubectl(input string, args ...string) string {
 		a.t.Fatal(err)
 	}
 	return out
+}
+
+// transport returns an HTTP transport that trusts the API server.
+func (a *apiServer) transport() *http.Transport {
+	ca, _ := os.ReadFile(a.path("tls/apiserver.crt")) // without it, the handshake reports an error
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(ca)
+	return &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}
+}
+
+// call sends a request as admin, and decodes the response into v unless that is nil. It costs far less than kubectl.
+func (a *apiServer) call(method, path, body string, v any) error {
+	req, err := http.NewRequestWithContext(a.t.Context(), method, "https://"+a.addr+path, strings.NewReader(body))
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Authorization", "Bearer admin-token")
+	req.Header.Set("Content-Type", "application/json")
+	if method == http.MethodPatch {
+		req.Header.Set("Content-Type", "application/merge-patch+json")
+	}
+
+	resp, err := a.client.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	switch {
+	case err != nil:
+		return err
+	case resp.StatusCode >= 300:
+		return fmt.Errorf("%s %s: %s: %s", method, path, resp.Status, text)
+	case v == nil:
+		return nil
+	}
+	return json.Unmarshal(text, v)
 }

@@ -37,6 +37,17 @@ func TestTheChartChecksItsRedisValues(t *testing.T) {
 		"client-protocol-tls: false\n", `secretName: "app-users"`)
 }
 
+func TestTheChartMountsTheLoginsUnlessTheImageNeedsACopy(t *testing.T) {
+	needsHelm(t)
+	for tag, want := range map[string]bool{"": false, "0.8.1": false, "0.10.0": false, "0.7.0": true, "v0.7": true} {
+		out, _ := renderChart(t, "{redis: {enabled: true, usersSecret: u}, image: {tag: '"+tag+"'}}")
+		copies, mounts := strings.Contains(out, "--users="), strings.Contains(out, "client-protocol-users: /users/users\n")
+		if copies != want || mounts == want {
+			t.Errorf("tag %q: copies %v and mounts %v, want %v and %v", tag, copies, mounts, want, !want)
+		}
+	}
+}
+
 func TestTheChartServesRedisClientsWithTLSAndLogins(t *testing.T) {
 	needsHelm(t)
 	dir := scratchDir(t)
@@ -79,7 +90,7 @@ func startRedisPod(t *testing.T, dir, values string) string {
 		t.Fatal(manifest)
 	}
 	addr := freeAddr(t)
-	manifest = strings.NewReplacer("$(POD)", "db-headroom-0", "0.0.0.0:6379", addr, "/pod/", "", "=/", "=").Replace(manifest)
+	manifest = strings.NewReplacer("$(POD)", "db-headroom-0", "0.0.0.0:6379", addr, "/pod/", "", " /users/", " users/", "=/", "=").Replace(manifest)
 	config := regexp.MustCompile(`node.yaml: \|\n((    .*\n)+)`).FindStringSubmatch(manifest)[1]
 	initArgs := regexp.MustCompile(`init-pod\n( *- --.*\n)+`).FindString(manifest)
 

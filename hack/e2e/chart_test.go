@@ -47,7 +47,7 @@ resources: {limits: {memory: 2147483648}}
 `)
 	for _, want := range []string{`image: "headroom:20261226"`, "--drain-timeout=2000000s", `"build": "20261227"`, `"canary": "true"`, `"generation": "20261228"`,
 		`"value":"20261229"`, `"release": "20261230"`, "migrate-rate: 50000000\n", "device-size: 8589934592\n", "memory: 2147483648\n",
-		`path: "/readyz?check=redundant"`} {
+		`path: "/readyz?probe=pod"`} {
 		if code != 0 || !strings.Contains(out, want) {
 			t.Fatalf("exit %d, and the output lacks %s:\n%s", code, want, out)
 		}
@@ -63,21 +63,60 @@ resources: {limits: {memory: 2147483648}}
 	}
 }
 
-func TestTheChartQuiescesOnlyPodsThatNeedIt(t *testing.T) {
+func TestTheChartLeavesTimeForTheHookAndTheHandover(t *testing.T) {
 	needsHelm(t)
-	for namespaces, want := range map[string]bool{
-		"{}":                               false,
-		"{raw: {device: /dev/xvdb}}":       false,
-		"{cache: {replication-factor: 2}}": true,
-		"{default: {device-size: null}}":   true,
-		"{default: {consistency: strong}}": true,
+	for values, overridesConfig := range map[string]bool{
+		"namespaces: {default: {device-size: null}}":                                true,
+		"config: {drain-timeout: 1h}":                                               true,
+		"config: {drain-timeout: 1h}\nnamespaces: {raw: {device: /dev/xvdb}}":       true,
+		"config: {drain-timeout: 1h}\nnamespaces: {cache: {replication-factor: 2}}": false,
+		"config: {drain-timeout: 1h}\nnamespaces: {default: {device-size: null}}":   false,
+		"config: {drain-timeout: 1h}\nnamespaces: {default: {consistency: strong}}": false,
 	} {
-		out, _ := renderChart(t, "handoverSeconds: 2000000\nnamespaces: "+namespaces)
-		wantTexts(t, out, "terminationGracePeriodSeconds: 2003600")
-		quiesces, drains := strings.Contains(out, "--wait=2000000s"), strings.Contains(out, "--drain-timeout=2000000s")
-		if quiesces != want || drains == want {
-			t.Errorf("%s: quiesce %v and drain-timeout %v, want %v and %v", namespaces, quiesces, drains, want, !want)
+		out, _ := renderChart(t, "recoverySeconds: 1000000\nhandoverSeconds: 2000000\n"+values)
+		wantTexts(t, out, "terminationGracePeriodSeconds: 3003600\n", "--unless-safe\n", "--wait=1000000s\n")
+		if got := strings.Contains(out, "--drain-timeout=2000000s"); got != overridesConfig {
+			t.Errorf("%s: handoverSeconds is the drain-timeout: %v, want %v", values, got, overridesConfig)
 		}
+	}
+
+	// With --reuse-values, the values of an earlier release lack the newer keys.
+	out, _ := renderChart(t, "{recoverySeconds: null, devices: null, legacyPods: null}")
+	wantTexts(t, out, "terminationGracePeriodSeconds: 7320\n", "--wait=3600s\n")
+}
+
+func TestTheChartActsOnReadinessUnlessLegacyPodsExist(t *testing.T) {
+	needsHelm(t)
+	for _, legacy := range []bool{false, true} {
+		out, _ := renderChart(t, fmt.Sprint("redis: {enabled: true, usersSecret: u}\nlegacyPods: ", legacy))
+		redisService := regexp.MustCompile(`(?s)name: db-headroom-redis\n.*?\n---`).FindString(out)
+		wantTexts(t, redisService, "port: 6379")
+
+		for what, isLegacy := range map[string]bool{
+			"the Redis Service lists unready pods": strings.Contains(redisService, "publishNotReadyAddresses"),
+			"unready pods cannot be evicted":       !strings.Contains(out, "unhealthyPodEvictionPolicy: AlwaysAllow"),
+			"no pod is replaced without the Job":   strings.Contains(out, "{partition: 3}"),
+			"there is a Job":                       strings.Contains(out, "kind: Job"),
+		} {
+			if isLegacy != legacy {
+				t.Errorf("legacyPods=%v: %s: %v", legacy, what, isLegacy)
+			}
+		}
+	}
+	if out, code := renderChart(t, "{legacyPods: true, image: {tag: 0.7.0}}"); code == 0 || !strings.Contains(out, "0.8 or later") {
+		t.Errorf("exit %d, want a failure for an image that cannot run the Job:\n%.300s", code, out)
+	}
+}
+
+func TestTheChartClaimsAVolumeForEachDevice(t *testing.T) {
+	needsHelm(t)
+	const devices = "devices: {a: {size: 1700Gi, storageClass: local}, b: {size: 2Ti, volumeMode: Filesystem}}\n"
+	out, _ := renderChart(t, devices+"namespaces: {default: {device: [/devices/a, /devices/b/file], device-size: null}}")
+	wantTexts(t, out, "{name: dev-a, devicePath: /devices/a}", "{name: dev-b, mountPath: /devices/b}",
+		"volumeMode: Block\n        storageClassName: \"local\"", `storage: "1700Gi"`, "volumeMode: Filesystem", `storage: "2Ti"`)
+
+	if out, code := renderChart(t, devices+"namespaces: {default: {device: /devices/c}}"); code == 0 || !strings.Contains(out, "/devices/c, which") {
+		t.Errorf("exit %d, want a failure for a device without a volume:\n%.300s", code, out)
 	}
 }
 

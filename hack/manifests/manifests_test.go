@@ -24,6 +24,7 @@ import (
 	"github.com/prometheus/prometheus/model/rulefmt"
 	"github.com/prometheus/prometheus/promql/parser"
 	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
@@ -41,11 +42,32 @@ func read(t *testing.T, name string) []byte {
 	return b
 }
 
+func TestKubernetesKnowsEveryFieldOfTheUpdateJob(t *testing.T) {
+	if _, err := exec.LookPath("helm"); err != nil {
+		t.Skip(err)
+	}
+	text, err := exec.Command("helm", "template", "db", "../deploy/chart", "--set=legacyPods=true", "--show-only=templates/update-job.yaml").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	objects := []any{&corev1.ServiceAccount{}, &rbacv1.Role{}, &rbacv1.RoleBinding{}, &batchv1.Job{}}
+	parts := bytes.Split(text, []byte("\n---\n"))
+	if len(parts) != len(objects) {
+		t.Fatalf("%d documents, want %d", len(parts), len(objects))
+	}
+	for i, part := range parts {
+		if err := yaml.UnmarshalStrict(part, objects[i]); err != nil {
+			t.Errorf("%T: %v", objects[i], err)
+		}
+	}
+}
+
 func TestKubernetesKnowsEveryFieldOfTheChart(t *testing.T) {
 	if _, err := exec.LookPath("helm"); err != nil {
 		t.Skip(err)
 	}
-	text, err := exec.Command("helm", "template", "db", "../deploy/chart", "--set", "zones={a,b},redis.enabled=true,redis.usersSecret=users").Output()
+	text, err := exec.Command("helm", "template", "db", "../deploy/chart", "--set", "zones={a,b},redis.enabled=true,redis.usersSecret=users",
+		"--set", "devices.a.size=1Ti,devices.b.size=1Ti,devices.b.volumeMode=Filesystem").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,6 +92,12 @@ func TestKubernetesKnowsEveryFieldOfTheChart(t *testing.T) {
 		}
 	}
 	set, service := kinds["StatefulSet"].(*appsv1.StatefulSet).Spec, kinds["Service"].(*corev1.Service)
+	node := set.Template.Spec.Containers[0]
+	for _, probe := range []*corev1.Probe{node.StartupProbe, node.LivenessProbe} {
+		if grace := probe.TerminationGracePeriodSeconds; grace == nil || *grace > 60 {
+			t.Errorf("after the probe %s fails, a hung node gets more than a minute to stop", probe.HTTPGet.Path)
+		}
+	}
 	if set.ServiceName != service.Name || !maps.Equal(set.Template.Labels, service.Spec.Selector) ||
 		!maps.Equal(set.Template.Labels, kinds["Redis Service"].(*corev1.Service).Spec.Selector) ||
 		!maps.Equal(set.Template.Labels, kinds["PodDisruptionBudget"].(*policyv1.PodDisruptionBudget).Spec.Selector.MatchLabels) {

@@ -84,6 +84,9 @@ type Config struct {
 	// DroppedLogLines, if not nil, returns the number of lines that Log has lost, for the status.
 	DroppedLogLines func() uint64
 
+	// OnProgress, if not nil, is called at least every 10 s during the slow steps of Start, AwaitJoined, Leave and Close.
+	OnProgress func(Progress)
+
 	// Pages, if not nil, returns a handler for additional paths on the HTTP address. If the
 	// handler is an io.Closer, it is closed with the node.
 	Pages func(*Node) http.Handler

@@ -46,11 +46,17 @@ type inspectedDevice struct {
 	geometry      *storage.Geometry // the parameters with which it was formatted; nil if it is blank
 }
 
+// ErrDeviceMissing matches the error of Start or Check for a device that cannot be opened.
+var ErrDeviceMissing = errors.New("device is missing")
+
 // missingDeviceError is the error of a device that cannot be opened.
 type missingDeviceError struct{ err error }
 
 // Error implements error.
 func (e *missingDeviceError) Error() string { return e.err.Error() }
+
+// Is makes the error match ErrDeviceMissing.
+func (e *missingDeviceError) Is(target error) bool { return target == ErrDeviceMissing }
 
 // Unwrap returns the cause.
 func (e *missingDeviceError) Unwrap() error { return e.err }

@@ -76,6 +76,7 @@ type Node struct {
 	overrides   atomic.Pointer[map[string]string] // settings changed at run time that are not in the configuration file
 	progress    storeProgress
 	ready       readiness
+	join        joinState
 
 	warnedNoPeers         bool   // warnIfNoPeers has logged its warning; only the reaper uses it
 	loggedClusterWait     string // the reason that warnIfAwaitingCluster last saw; only the reaper uses it
@@ -372,6 +373,8 @@ func hasNodeCertificate(dir string) bool {
 func (n *Node) startLoops() {
 	m := &n.meta
 	n.ready.hadPeers = len(m.View.Members) > 1
+	n.join.formerMembers = m.View.Members
+	n.join.listeningSince = n.monotonicNow()
 	n.migrateRate.Store(n.cfg.MigrateRate)
 	n.core.SetFillDelay(n.cfg.MigrateFillDelay)
 	n.core.Join(member.JoinConfig{Addr: n.addr, Seeds: n.cfg.Seeds, Announce: n.multicast != nil, Interval: n.cfg.HeartbeatInterval,

@@ -12,6 +12,18 @@ import (
 // progressLogInterval is the interval at which a slow start or stop logs its progress.
 const progressLogInterval = 10 * time.Second
 
+// Progress describes a slow start or stop.
+type Progress struct {
+	Step      string // what the node is doing or waiting for
+	Advancing bool   // the step has advanced since the last report, so it should be given more time
+}
+
+func (n *Node) reportProgress(p Progress) {
+	if n.cfg.OnProgress != nil {
+		n.cfg.OnProgress(p)
+	}
+}
+
 // storeProgress is the progress of opening or closing the namespaces, for /readyz and the log.
 type storeProgress struct {
 	namespace atomic.Pointer[string] // the namespace that is being opened or closed, or nil
@@ -89,18 +101,26 @@ func (n *Node) describeHandover() string {
 	return fmt.Sprintf("%s: the cluster has %s left to copy", text, units.Bytes(sum.Bytes).Human())
 }
 
-// logProgress logs the result of describe every progressLogInterval, until the caller calls stop.
+// logProgress logs and reports the result of describe every progressLogInterval, until the caller calls stop.
 func (n *Node) logProgress(describe func() string) (stop func()) {
 	done := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
+		var lastStep string
+		var lastBytes int64
 		for {
 			select {
 			case <-done:
 				return
 			case <-time.After(progressLogInterval):
-				n.log.Info("in progress", "step", describe())
 			}
+
+			// The text is rounded, so it can stay the same for minutes while a large device is read.
+			step := describe()
+			bytes := n.progress.scan.done.Load() + n.progress.index.done.Load()
+			n.log.Info("in progress", "step", step)
+			n.reportProgress(Progress{Step: step, Advancing: step != lastStep || bytes != lastBytes})
+			lastStep, lastBytes = step, bytes
 		}
 	})
 	return func() {

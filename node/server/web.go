@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"headroom/node/cluster"
 	"headroom/node/contention"
 	"headroom/node/internal/fdlimit"
 	"headroom/workloads/loopback"
@@ -70,6 +71,40 @@ func (w *webServer) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 
 func healthz(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") }
 
+// withPodProbe returns a handler that responds to the query probe=pod with the result of whyNot, and passes other
+// requests to next. Releases before 0.8 ignore that query, so the chart's probes also work with their images.
+func withPodProbe(next http.HandlerFunc, whyNot func() string) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Get("probe") != "pod" {
+			next(w, r)
+		} else if why := whyNot(); why != "" {
+			http.Error(w, why, http.StatusServiceUnavailable)
+		} else {
+			fmt.Fprintln(w, "ok")
+		}
+	}
+}
+
+// controlPlaneTimeout is how long the control plane may take to respond to a liveness probe.
+const controlPlaneTimeout = 4 * time.Second
+
+// whyHung returns the reason why the node needs a restart, or "". Waiting for the data-dir is no such reason: the node
+// recovers from that by itself, and a restart would lose its records in memory.
+func (n *Node) whyHung() string {
+	ran := make(chan struct{})
+	n.postControlEvent(func(cluster.Instant) { close(ran) })
+
+	select {
+	case <-ran:
+	case <-n.done:
+	case <-time.After(controlPlaneTimeout):
+		if !n.isDataDirBlocking() {
+			return "the control plane does not respond"
+		}
+	}
+	return ""
+}
+
 // addRoutes registers all HTTP paths, once the node has started. On loopback, the console and /status check the Host
 // header. Probes and metrics do not, as scrapers may use any name of the machine.
 func (n *Node) addRoutes() {
@@ -84,8 +119,8 @@ func (n *Node) addRoutes() {
 	reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), metricsCollector{n})
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(reg, promhttp.HandlerOpts{}))
-	mux.HandleFunc("GET /healthz", healthz)
-	mux.HandleFunc("GET /readyz", n.readyz)
+	mux.HandleFunc("GET /healthz", withPodProbe(healthz, n.whyHung))
+	mux.HandleFunc("GET /readyz", withPodProbe(n.readyz, n.whyPodNotReady))
 	mux.Handle("GET /status", guard(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(n.Status()) // fails when the client has gone

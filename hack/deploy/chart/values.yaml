@@ -25,7 +25,7 @@ redis:
   port: 6379
   # Without TLS, passwords and records cross the network unencrypted.
   tls: true
-  # Required: a Secret whose key `users` has NAME:PASSWORD lines. A pod reads it when it is created.
+  # Required: a Secret whose key `users` has NAME:PASSWORD lines. `headroom-node reload --all` applies changes.
   usersSecret: ""
 
 # Each node's volume. It must hold the devices of all namespaces, and the index that a stopping
@@ -35,6 +35,12 @@ persistence:
   size: 10Gi
   # Empty means the default storage class.
   storageClass: ""
+
+# Further volumes of each node, such as local flash. Each is the raw block device /devices/NAME, or
+# with `volumeMode: Filesystem` a directory there. A namespace lists them under its key device:
+#   devices: {nvme0: {size: 1700Gi, storageClass: local-nvme}}
+#   namespaces: {default: {device: [/devices/nvme0], device-size: null}}
+devices: {}
 
 # The node derives its memory-limit from limits.memory.
 resources:
@@ -60,8 +66,11 @@ podSecurityContext:
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
 
-# How long a pod that is deleted may take to hand its partitions over. If all namespaces are
-# on devices and none has strong consistency, this replaces config.drain-timeout.
+# How long a deleted pod waits until the cluster can spare it, for example while the other nodes
+# restore the replicas of a dead pod.
+recoverySeconds: 3600
+# How long the pod may then take to hand its partitions over. If all namespaces are on devices
+# and none has strong consistency, this replaces config.drain-timeout.
 handoverSeconds: 120
 # How long the node may take to respond to its first probe.
 startupSeconds: 600
@@ -69,6 +78,9 @@ startupSeconds: 600
 podDisruptionBudget:
   enabled: true
   maxUnavailable: 1
+
+# Set this only with `helm template`, while pods of chart 0.7 or earlier exist. `helm upgrade` detects them.
+legacyPods: false
 
 # A Secret with the files of `headroom-node certs init`: ca.crt, ca.key and secret. Empty means
 # that the chart creates one, which needs `helm install`: `helm template` creates another each time.

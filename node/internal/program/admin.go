@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -74,6 +75,7 @@ func quiesceCommand(f *pflag.FlagSet) command.RunFunc {
 		"how long to wait until the node is safe to stop; exit 3 on timeout (default: do not wait)",
 		units.ParseDuration)
 	unlessAlone := f.Bool("unless-alone", false, "do nothing if the cluster has no other node, instead of waiting for one to join")
+	unlessSafe := f.Bool("unless-safe", false, "do nothing if the node is already safe to stop, or is out of service")
 	return func(_ context.Context, c *command.Invocation) error {
 		if *unlessAlone {
 			var s safeToStopResult
@@ -85,11 +87,43 @@ func quiesceCommand(f *pflag.FlagSet) command.RunFunc {
 				return err
 			}
 		}
+		if *unlessSafe {
+			why, err := a.whyQuiesceIsNeedless()
+			if err != nil {
+				return err
+			}
+			if why != "" {
+				_, err := fmt.Fprintln(c.Out, "not quiesced:", why)
+				return err
+			}
+		}
 		if err := a.execute(server.AdminQuiesce, c.Out); err != nil {
 			return err
 		}
 		return a.awaitSafeToStop(wait, c.Out)
 	}
+}
+
+// unsafeGrace is how long a node must be unsafe to stop before --unless-safe quiesces it. Every view change makes all
+// nodes briefly unsafe, which does not justify moving their data.
+const unsafeGrace = 5 * time.Second
+
+// whyQuiesceIsNeedless returns the reason why the node may stop without being quiesced, or "".
+func (a *adminFlags) whyQuiesceIsNeedless() (string, error) {
+	for end := time.Now().Add(unsafeGrace); time.Now().Before(end); time.Sleep(waitPollInterval) {
+		if s, err := a.checkSafeToStop(); err != nil || s.Safe {
+			return s.Reason, err
+		}
+	}
+
+	var s server.Status
+	if err := a.SendCommand(server.AdminStatus, &s); err != nil {
+		return "", err
+	}
+	if slices.Contains([]string{"serving", "frozen", "waiting"}, s.State) { // the last two are part of a failover
+		return "", nil
+	}
+	return "the node cannot hand partitions over in the state " + s.State, nil
 }
 
 // awaitSafeToStop polls until the node may be stopped, for at most wait. It fails at once if the whole cluster is

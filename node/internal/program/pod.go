@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -20,7 +21,7 @@ func initPodCommand(f *pflag.FlagSet) command.RunFunc {
 		Credentials:    filepath.Join(adminclient.DefaultDataDir, "certs"),
 		OutputPath:     filepath.Join(adminclient.DefaultDataDir, "node.yaml"),
 		ServiceAccount: pod.ServiceAccountDir,
-		APIServerAddr:  net.JoinHostPort(os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT")),
+		APIServerAddr:  apiServerAddr(),
 	}
 	ca := caFlag(f)
 	f.StringVar(&cfg.Name, "pod", "", "`NAME` of the pod; ordinal 0 becomes node1")
@@ -44,4 +45,22 @@ func initPodCommand(f *pflag.FlagSet) command.RunFunc {
 		_, err = fmt.Fprintf(c.Out, "credentials of %v in %s, configuration in %s\n", id, cfg.Credentials, cfg.OutputPath)
 		return err
 	}
+}
+
+func updatePodsCommand(f *pflag.FlagSet) command.RunFunc {
+	api := pod.API{Addr: apiServerAddr()}
+	set := f.String("statefulset", "", "`NAMESPACE/NAME` of the StatefulSet")
+	f.StringVar(&api.ServiceAccount, "service-account", pod.ServiceAccountDir, "`DIR` with the token and ca.crt for the API server")
+	return func(ctx context.Context, c *command.Invocation) error {
+		namespace, name, _ := strings.Cut(*set, "/")
+		if namespace == "" || name == "" {
+			return command.Usagef("update-pods needs --statefulset NAMESPACE/NAME")
+		}
+		return api.Update(ctx, namespace, name, c.Out)
+	}
+}
+
+// apiServerAddr returns the address of the API server, which Kubernetes passes to every container.
+func apiServerAddr() string {
+	return net.JoinHostPort(os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT"))
 }

@@ -173,6 +173,14 @@ func clusterCommands() []command.Subcommand {
 			Example:       "headroom-node init-pod --pod headroom-0 --ca /ca --config /config/node.yaml",
 			Setup:         initPodCommand,
 		},
+		{
+			Name:          "update-pods",
+			RequiredFlags: "--statefulset NAMESPACE/NAME",
+			About:         "let Kubernetes replace one pod at a time, whenever all are ready",
+			LongHelp:      "The Helm chart runs this command in a Job, during an upgrade from chart 0.7 or earlier.",
+			Example:       "headroom-node update-pods --statefulset default/headroom",
+			Setup:         updatePodsCommand,
+		},
 	}
 }
 

@@ -37,7 +37,29 @@ A scalar as text. Helm reads every number in a values file as a float, and would
 {{- end }}
 {{- end }}
 
-{{/* The fields that the init container and the node's container share. */}}
+{{/* The fields that all pods share. */}}
+{{- define "headroom.podSettings" -}}
+enableServiceLinks: false
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
+securityContext: {{ toJson .Values.podSecurityContext }}
+imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+{{- with .Values.nodeSelector }}
+nodeSelector:
+  {{- range $key, $value := . }}
+  {{ quote $key }}: {{ include "headroom.string" $value | quote }}
+  {{- end }}
+{{- end }}
+{{- with .Values.tolerations }}
+tolerations:
+  {{- range . }}
+  - {{ set (deepCopy .) "value" (include "headroom.string" .value) | toJson }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The fields that all containers share. */}}
 {{- define "headroom.container" -}}
 image: {{ printf "%s:%s" .Values.image.repository (include "headroom.string" .Values.image.tag | default .Chart.AppVersion) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
@@ -50,8 +72,6 @@ env:
   - name: MACHINE
     valueFrom:
       fieldRef: {fieldPath: spec.nodeName}
-resources:
-  {{- toYaml .Values.resources | nindent 2 }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
@@ -83,7 +103,8 @@ because `helm upgrade --reuse-values` keeps the defaults of the installed chart,
 {{- if not $.Values.redis.usersSecret }}{{ fail "redis.usersSecret: name a Secret whose key `users` has NAME:PASSWORD lines" }}{{ end }}
 redis-protocol: 0.0.0.0:{{ . }}
 client-protocol-tls: {{ ne (toString $.Values.redis.tls) "false" }}
-client-protocol-users: /pod/headroom-data/users
+{{- /* A node of 0.7 rejects a mounted Secret, and needs the init container's copy. */}}
+client-protocol-users: {{ if include "headroom.hasLegacyImage" $ }}/pod/headroom-data/users{{ else }}/users/users{{ end }}
 {{- end }}
 {{- end }}
 
@@ -110,12 +131,14 @@ client-protocol-users: /pod/headroom-data/users
 {{- end }}
 
 {{/*
-Not empty if a pod must wait until it is safe to stop, because a namespace is in memory or needs a
-quorum. Other pods keep their replicas for the restart, which quiescing would move away.
+Not empty if config.drain-timeout limits the handover instead of handoverSeconds. That needs a
+namespace that is in memory or has strong consistency.
 */}}
-{{- define "headroom.quiescesBeforeStop" -}}
+{{- define "headroom.keepsDrainTimeout" -}}
+{{- if hasKey .Values.config "drain-timeout" }}
 {{- range (include "headroom.config" . | fromYaml).namespaces }}
 {{- if or (not .device) (eq (toString .consistency) "strong") }}true{{ end }}
 {{- else }}true
+{{- end }}
 {{- end }}
 {{- end }}

@@ -18,6 +18,15 @@ more than the three quarters of its memory that it uses for records.
 {{- min (div (include "headroom.deviceBytes" .) 2) (div (mul $memory 3) 4) }}
 {{- end }}
 
+{{/* The entries of devices with a volumeMode, as YAML. It takes a list of the context and the mode. */}}
+{{- define "headroom.devices" -}}
+{{- range $device, $volume := (first .).Values.devices }}
+{{- if eq ($volume.volumeMode | default "Block") (last $) }}
+{{ quote $device }}: true
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{/* The bytes of a size that the API server returned. It writes 10.1Gi in thousandths, with an m. */}}
 {{- define "headroom.quantityBytes" -}}
 {{- if hasSuffix "m" . }}{{ div (trimSuffix "m" . | int64) 1000 }}{{ else }}{{ include "headroom.bytes" . }}{{ end }}
@@ -36,6 +45,13 @@ and checks only the values.
 {{- $devices := include "headroom.deviceBytes" . | int64 }}
 {{- if ge $devices $bytes }}
 {{- fail (printf "persistence.size %s must be larger than the device-size of all namespaces together" $size) }}
+{{- end }}
+
+{{- /* A path without a volume would fail only when the pod starts. */}}
+{{- range (include "headroom.config" . | fromYaml).namespaces }}
+{{- range regexFindAll "\"/devices/[^/\",]+" (toJson .device) -1 }}
+{{- if not (hasKey ($.Values.devices | default dict) (base .)) }}{{ fail (printf "a namespace uses /devices/%s, which devices does not list" (base .)) }}{{ end }}
+{{- end }}
 {{- end }}
 
 {{- $steps := list }}
@@ -60,9 +76,15 @@ and checks only the values.
 
 {{- /* Kubernetes rejects any change of a StatefulSet's volumeClaimTemplates. */}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
-{{- $spec := (first .spec.volumeClaimTemplates).spec }}
-{{- $resized := ne $bytes (include "headroom.quantityBytes" $spec.resources.requests.storage | int64) }}
-{{- if or $resized (ne ($spec.storageClassName | default "") ($.Values.persistence.storageClass | default "")) }}
+{{- $have := dict }}
+{{- range .spec.volumeClaimTemplates }}
+{{- $_ := set $have .metadata.name (list (include "headroom.quantityBytes" .spec.resources.requests.storage) (.spec.storageClassName | default "")) }}
+{{- end }}
+{{- $want := dict "data" (list (toString $bytes) ($.Values.persistence.storageClass | default "")) }}
+{{- range $device, $volume := $.Values.devices }}
+{{- $_ := set $want (print "dev-" $device) (list (include "headroom.bytes" $volume.size) ($volume.storageClass | default "")) }}
+{{- end }}
+{{- if not (deepEqual $have $want) }}
 {{- $steps = append $steps (printf "%s delete statefulset %s --cascade=orphan # the pods keep running" $kubectl $name) }}
 {{- end }}
 {{- end }}

@@ -5,7 +5,7 @@ metadata:
   {{- include "headroom.metadata" . | nindent 2 }}
 spec:
   clusterIP: None
-  # Nodes must find each other before they are ready, and they serve clients while they rebalance.
+  # Nodes must find each other before they are ready. Clients use these addresses only as seeds.
   publishNotReadyAddresses: true
   selector:
     {{- include "headroom.selector" . | nindent 4 }}
@@ -22,7 +22,9 @@ metadata:
   name: {{ include "headroom.name" $ }}-redis
   {{- include "headroom.metadata" $ | nindent 2 }}
 spec:
+  {{- if include "headroom.hasLegacyPods" $ }}
   publishNotReadyAddresses: true
+  {{- end }}
   selector:
     {{- include "headroom.selector" $ | nindent 4 }}
   ports:

@@ -1,6 +1,7 @@
 {{- $name := include "headroom.name" . }}
 {{- $service := printf "%s.%s.svc" $name .Release.Namespace }}
 {{- $redisPort := include "headroom.redisPort" . }}
+{{- $recoverySeconds := .Values.recoverySeconds | default 3600 | int64 }}
 {{- include "headroom.checkVolumes" . }}
 {{- if gt (len (printf "%s-999.%s:4300" $name $service)) 120 }}{{ fail "a node's address would exceed 120 characters: shorten the release name" }}{{ end -}}
 apiVersion: apps/v1
@@ -13,6 +14,11 @@ spec:
   replicas: {{ int64 .Values.replicas }}
   # After a restart of all pods, a node may need the others to become ready.
   podManagementPolicy: Parallel
+  {{- with include "headroom.partition" . }}
+  updateStrategy:
+    type: RollingUpdate
+    rollingUpdate: {partition: {{ . }}}
+  {{- end }}
   selector:
     matchLabels:
       {{- include "headroom.selector" . | nindent 6 }}
@@ -27,27 +33,10 @@ spec:
         {{ quote $key }}: {{ include "headroom.string" $value | quote }}
         {{- end }}
     spec:
-      # The handover, and then the saving of the index. The pod ends as soon as the node exits.
-      terminationGracePeriodSeconds: {{ add .Values.handoverSeconds 3600 }}
+      # The hook, the handover, and the saving of the index. The pod ends as soon as the node exits.
+      terminationGracePeriodSeconds: {{ add $recoverySeconds .Values.handoverSeconds 3600 }}
       automountServiceAccountToken: false
-      enableServiceLinks: false
-      {{- with .Values.priorityClassName }}
-      priorityClassName: {{ quote . }}
-      {{- end }}
-      securityContext: {{ toJson .Values.podSecurityContext }}
-      imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector:
-        {{- range $key, $value := . }}
-        {{ quote $key }}: {{ include "headroom.string" $value | quote }}
-        {{- end }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations:
-        {{- range . }}
-        - {{ set (deepCopy .) "value" (include "headroom.string" .value) | toJson }}
-        {{- end }}
-      {{- end }}
+      {{- include "headroom.podSettings" . | nindent 6 }}
       {{- $pods := dict "matchLabels" (include "headroom.selector" . | fromYaml) }}
       {{- $apart := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $pods }}
       affinity:
@@ -71,6 +60,8 @@ spec:
         # Only this container mounts the certificate authority and the token.
         - name: init
           {{- include "headroom.container" . | nindent 10 }}
+          resources:
+            {{- toYaml .Values.resources | nindent 12 }}
           args:
             - init-pod
             - --pod=$(POD)
@@ -79,7 +70,9 @@ spec:
             {{- if $redisPort }}
             {{- $redis := printf "%s-redis.%s" $name .Release.Namespace }}
             - --hosts=$(POD).{{ $service }},{{ $name }}-redis,{{ $redis }},{{ $redis }}.svc,{{ $redis }}.svc.cluster.local
+            {{- if include "headroom.hasLegacyImage" . }}
             - --users=/users/users
+            {{- end }}
             {{- end }}
             {{- with .Values.zones }}
             - --zones={{ join "," . }}
@@ -98,6 +91,8 @@ spec:
       containers:
         - name: node
           {{- include "headroom.container" . | nindent 10 }}
+          resources:
+            {{- toYaml .Values.resources | nindent 12 }}
           args:
             - run
             - --config=/pod/headroom-data/node.yaml
@@ -107,7 +102,7 @@ spec:
             - --advertise=$(POD).{{ $service }}:4300
             - --seed={{ $service }}:4300
             - --http=0.0.0.0:9300
-            {{- if not (include "headroom.quiescesBeforeStop" .) }}
+            {{- if not (include "headroom.keepsDrainTimeout" .) }}
             - --drain-timeout={{ int64 .Values.handoverSeconds }}s
             {{- end }}
           ports:
@@ -118,25 +113,29 @@ spec:
             - {name: redis, containerPort: {{ $redisPort }}, protocol: TCP}
             {{- end }}
           # /healthz responds while the node reads its devices or waits for other nodes, when a
-          # restart would not help.
+          # restart would not help. The kubelet ends these two probes when the pod is deleted.
+          # Without their own grace period, a hung node would get that of the pod.
           startupProbe:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: {{ div .Values.startupSeconds 5 }}
+            terminationGracePeriodSeconds: 30
           livenessProbe:
-            httpGet: {path: /healthz, port: http}
+            httpGet: {path: "/healthz?probe=pod", port: http}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # Rolling updates and evictions wait for ready pods, so no pod is ready while a partition
-          # lacks a replica. Clients are not affected: the Service also lists pods that are not ready.
+            terminationGracePeriodSeconds: 30
+          # A pod becomes ready when the cluster has recovered from its absence, which rolling updates
+          # and evictions wait for. It then stays ready for as long as it serves.
           readinessProbe:
-            httpGet: {path: "/readyz?check=redundant", port: http}
+            httpGet: {path: "/readyz?probe=pod", port: http}
             periodSeconds: 2
             timeoutSeconds: 5
-            failureThreshold: 1
-          {{- if include "headroom.quiescesBeforeStop" . }}
+            failureThreshold: 3
+          # Replicas may be missing although all pods are ready, and some deletions ignore readiness.
+          # Pods that are all deleted together find each other quiesced, and do not wait.
           lifecycle:
             preStop:
               exec:
@@ -146,11 +145,23 @@ spec:
                   - --credentials=/pod/headroom-data/certs
                   - --timeout=15s
                   - --unless-alone
-                  - --wait={{ int64 .Values.handoverSeconds }}s
-          {{- end }}
+                  - --unless-safe
+                  - --wait={{ $recoverySeconds }}s
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: pod, mountPath: /pod, readOnly: true}
+            {{- if $redisPort }}
+            - {name: users, mountPath: /users, readOnly: true}
+            {{- end }}
+            {{- range $device, $_ := include "headroom.devices" (list . "Filesystem") | fromYaml }}
+            - {name: dev-{{ $device }}, mountPath: /devices/{{ $device }}}
+            {{- end }}
+          {{- with include "headroom.devices" (list . "Block") | fromYaml }}
+          volumeDevices:
+            {{- range $device, $_ := . }}
+            - {name: dev-{{ $device }}, devicePath: /devices/{{ $device }}}
+            {{- end }}
+          {{- end }}
       volumes:
         - name: pod
           emptyDir: {medium: Memory, sizeLimit: 4Mi}
@@ -179,3 +190,15 @@ spec:
         {{- end }}
         resources:
           requests: {storage: {{ .Values.persistence.size | quote }}}
+    {{- range $device, $volume := .Values.devices }}
+    - metadata:
+        name: dev-{{ $device }}
+      spec:
+        accessModes: [ReadWriteOnce]
+        volumeMode: {{ $volume.volumeMode | default "Block" }}
+        {{- with $volume.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: {storage: {{ $volume.size | quote }}}
+    {{- end }}

@@ -1,5 +1,6 @@
 // Package pod prepares a node's Kubernetes pod, in the init container of the Helm chart. It
-// issues the node's certificate and derives its rack from the zone of its machine.
+// issues the node's certificate and derives its rack from the zone of its machine. It also steps through
+// the update from an earlier chart.
 //
 // Invariant: the output holds neither the key of the certificate authority nor the
 // service account's token. The node's container mounts only the output.
@@ -9,19 +10,13 @@ package pod
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
-	"encoding/json"
 	"fmt"
-	"io"
-	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"headroom/node/cluster"
 	"headroom/node/transport/certs"
@@ -32,10 +27,6 @@ const (
 	ZoneLabel = "topology.kubernetes.io/zone"
 	// ServiceAccountDir is where Kubernetes clients expect the token and ca.crt.
 	ServiceAccountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
-
-	apiTimeout = 30 * time.Second
-	// maxObjectBytes limits a response of the API server. It is above the size limit of a Kubernetes object, 1.5 MiB.
-	maxObjectBytes = 4 << 20
 )
 
 // Config describes one pod of a StatefulSet.
@@ -114,36 +105,10 @@ func (c *Config) copyUsers() error {
 
 // fetchZone requests the machine's labels, which the downward API does not provide.
 func (c *Config) fetchZone(ctx context.Context) (string, error) {
-	token, err := os.ReadFile(filepath.Join(c.ServiceAccount, "token"))
-	if err != nil {
-		return "", err
-	}
-	ca, err := os.ReadFile(filepath.Join(c.ServiceAccount, "ca.crt"))
-	if err != nil {
-		return "", err
-	}
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(ca) // if ca.crt holds no certificate, the TLS handshake reports the error
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+c.APIServerAddr+"/api/v1/nodes/"+url.PathEscape(c.Machine), nil)
-	if err != nil {
-		return "", err
-	}
-	req.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
-	client := http.Client{
-		Timeout:   apiTimeout,
-		Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true},
-	}
-	resp, err := client.Do(req)
-	if err != nil {
-		return "", err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return "", fmt.Errorf("the API server responded with %s; the pod's service account needs the permission to get nodes", resp.Status)
-	}
 	var machine struct {
 		Metadata struct{ Labels map[string]string }
 	}
-	err = json.NewDecoder(io.LimitReader(resp.Body, maxObjectBytes)).Decode(&machine)
+	api := API{Addr: c.APIServerAddr, ServiceAccount: c.ServiceAccount}
+	err := api.call(ctx, request{path: "/api/v1/nodes/" + url.PathEscape(c.Machine), permission: "get nodes"}, &machine)
 	return machine.Metadata.Labels[ZoneLabel], err
 }

@@ -1,0 +1,257 @@
+package e2e
+
+import (
+	"encoding/pem"
+	"errors"
+	"flag"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"headroom/hack/release"
+	"headroom/hack/testmark"
+)
+
+var controller137 = flag.String("statefulset-controller", "",
+	"a program that takes --kubeconfig and runs the StatefulSet controller of Kubernetes 1.37 or later (default: the test adds that version's rule to an older one)")
+
+// chartLab is a release of the chart on a real API server with real controllers. Its records are in memory and
+// migrate slowly, so they are lost if a pod stops too early.
+type chartLab struct {
+	*apiServer
+	kubelet  *fakeKubelet
+	helmArgs []string
+}
+
+const chartLabRecords = 600
+
+// startChartLab installs a chart with three pods, and writes the records. If is137 is set, the cluster behaves like
+// Kubernetes 1.37.
+func startChartLab(t *testing.T, chart, tag string, is137 bool) *chartLab {
+	testmark.Exhaustive(t)
+	needsHelm(t)
+	if _, err := exec.LookPath("kube-controller-manager"); err != nil {
+		t.Skip(err)
+	}
+	images := map[string]string{"headroom:old": releasedProgram(t, release.Seventh, "node"), "headroom:new": program("node")}
+	l := &chartLab{apiServer: startAPIServer(t)}
+	l.kubelet = startFakeKubelet(t, l.apiServer, images)
+	l.startControllers(is137)
+
+	l.kubectl("", "create", "secret", "generic", "users", "--from-literal=users=default:secret")
+	l.helm(chart, "--set=image.tag="+tag+",redis.enabled=true,redis.usersSecret=users,handoverSeconds=1",
+		"--set=namespaces.default.device-size=null,namespaces.default.memory-limit=64MiB,config.heartbeat-interval=1s,config.migrate-rate=20KiB/s")
+	l.awaitRollout(3)
+
+	var records strings.Builder
+	for key := range chartLabRecords {
+		fmt.Fprintf(&records, `{"key": %d, "bins": {"v": "%0500d"}}`+"\n", key, key)
+	}
+	poll(t, "the records are written", func() error { return l.nodeCommand("headroom-0", records.String(), "put", "--from=-") })
+	return l
+}
+
+func (l *chartLab) startControllers(is137 bool) {
+	config := "--kubeconfig=" + l.path("admin.conf")
+	controllers := "--controllers=disruption-controller,job-controller"
+	if is137 && *controller137 != "" {
+		l.start(*controller137, config)
+	} else {
+		controllers += ",statefulset-controller"
+	}
+	l.start("kube-controller-manager", config, controllers, "--leader-elect=false", "--secure-port=0")
+	if !is137 {
+		return
+	}
+
+	if *controller137 == "" {
+		l.kubelet.wg.Go(func() {
+			for sleepInTest(l.t, 500*time.Millisecond) {
+				l.deleteUnreadyOldPods()
+			}
+		})
+	}
+
+	// Helm reads the version from the API server.
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "https", Host: l.addr})
+	proxy.Transport = l.transport()
+	mux := http.NewServeMux()
+	mux.Handle("/", proxy)
+	mux.HandleFunc("/version", func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `{"major": "1", "minor": "37", "gitVersion": "v1.37.3"}`)
+	})
+	server := httptest.NewTLSServer(mux)
+	l.t.Cleanup(server.Close)
+	l.write("proxy.crt", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
+	l.helmArgs = []string{"--kube-apiserver=" + server.URL, "--kube-ca-file=" + l.path("proxy.crt")}
+}
+
+// labStatefulSet holds the fields of the chart's StatefulSet that the tests read.
+type labStatefulSet struct {
+	Metadata struct{ Generation int }
+	Spec     struct {
+		UpdateStrategy struct{ RollingUpdate struct{ Partition int } }
+	}
+	Status struct {
+		ObservedGeneration, ReadyReplicas, UpdatedReplicas int
+		UpdateRevision                                     string
+	}
+}
+
+func (l *chartLab) statefulSet() (s labStatefulSet, err error) {
+	err = l.call(http.MethodGet, "/apis/apps/v1/namespaces/lab/statefulsets/headroom", "", &s)
+	if err == nil && s.Status.ObservedGeneration != s.Metadata.Generation {
+		err = errors.New("the controller has not seen the change")
+	}
+	return s, err
+}
+
+// deleteUnreadyOldPods applies the rule that Kubernetes 1.37 adds to a rolling update.
+func (l *chartLab) deleteUnreadyOldPods() {
+	s, err := l.statefulSet()
+	pods, _ := l.listPods()
+	for _, p := range pods {
+		var ordinal int
+		_, notANode := fmt.Sscanf(p.Metadata.Name, "headroom-%d", &ordinal)
+		isOld := p.Metadata.Labels["controller-revision-hash"] != s.Status.UpdateRevision
+		if err == nil && notANode == nil && isOld && !p.isReady() && ordinal >= s.Spec.UpdateStrategy.RollingUpdate.Partition {
+			l.call(http.MethodDelete, labPods+"/"+p.Metadata.Name, fmt.Sprintf(`{"preconditions": {"uid": %q}}`, p.Metadata.UID), nil)
+		}
+	}
+}
+
+func (l *chartLab) helm(chart string, args ...string) string {
+	l.t.Helper()
+	args = slices.Concat([]string{"--namespace=lab", "upgrade", "--install", "--reuse-values", "headroom", chart}, args, l.helmArgs)
+	out, code := runCommand(l.t, 5*time.Minute, "helm", args...)
+	if code != 0 {
+		l.t.Fatal(out)
+	}
+	return out
+}
+
+// await is like poll, with time for several restarts.
+func (l *chartLab) await(what string, done func() bool) {
+	l.t.Helper()
+	for end := time.Now().Add(10 * time.Minute); !done(); wait(l.t, 500*time.Millisecond) {
+		if time.Now().After(end) || l.t.Failed() {
+			logs, _ := exec.Command("sh", "-c", `tail -n 15 "$0"/headroom-*/log`, l.dir).Output()
+			l.t.Fatalf("gave up waiting until %s:\n%s%s", what, l.kubectl("", "get", "statefulsets,pods"), logs)
+		}
+	}
+}
+
+func (l *chartLab) awaitRollout(ready int) {
+	l.t.Helper()
+	l.await(fmt.Sprint(ready, " pods are updated and ready"), func() bool {
+		s, err := l.statefulSet()
+		return err == nil && s.Status.UpdatedReplicas >= ready && s.Status.ReadyReplicas == ready
+	})
+}
+
+// nodeCommand runs a command in a pod.
+func (l *chartLab) nodeCommand(pod, input string, args ...string) error {
+	p := l.kubelet.pod(pod)
+	cmd := l.kubelet.command(&p, append(args, "--addr="+p.ip+":4300", "--timeout=1m"))
+	cmd.Stdin = strings.NewReader(input)
+	return cmd.Run()
+}
+
+// checkNothingLost checks that all records are there, and that no two pods have been stopping at once.
+func (l *chartLab) checkNothingLost() {
+	l.t.Helper()
+	p := l.kubelet.pod("headroom-0")
+	if err := l.nodeCommand("headroom-0", "", "scan"); err != nil {
+		l.t.Errorf("scan: %v", err)
+	}
+	log, _ := os.ReadFile(filepath.Join(p.dir, "log"))
+	os.Truncate(filepath.Join(p.dir, "log"), 0)
+	if got := strings.Count(string(log), `"v":`); got != chartLabRecords {
+		l.t.Errorf("%d of %d records are left", got, chartLabRecords)
+	}
+
+	l.kubelet.mu.Lock()
+	defer l.kubelet.mu.Unlock()
+	if l.kubelet.mostDown > 1 {
+		l.t.Errorf("%d pods were stopping at once", l.kubelet.mostDown)
+	}
+}
+
+func (l *chartLab) evict(pod string) error {
+	return l.call(http.MethodPost, labPods+"/"+pod+"/eviction", fmt.Sprintf(`{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": %q}}`, pod), nil)
+}
+
+func TestTheChartUpgradesFromRelease07OnePodAtATime(t *testing.T) {
+	for name, is137 := range map[string]bool{"Kubernetes 1.37": true, "an older Kubernetes": false} {
+		t.Run(name, func(t *testing.T) {
+			old, err := release.Seventh.SourceDir()
+			if err != nil {
+				t.Skip(err)
+			}
+			l := startChartLab(t, filepath.Join(old, "hack/deploy/chart"), "old", is137)
+			listsUnreadyPods := func() bool {
+				return l.kubectl("", "get", "service", "headroom-redis", "-o=jsonpath={.spec.publishNotReadyAddresses}") == "true"
+			}
+
+			notes := l.helm(chartDir, "--set=image.tag=new")
+			if strings.Contains(notes, "job/headroom-update-2") != is137 || !listsUnreadyPods() {
+				t.Errorf("want a Job only on 1.37, and a Redis Service that keeps the old pods:\n%s", notes)
+			}
+			l.awaitRollout(3)
+			l.checkNothingLost()
+
+			l.helm(chartDir)
+			if s, _ := l.statefulSet(); s.Spec.UpdateStrategy.RollingUpdate.Partition != 0 || listsUnreadyPods() || l.kubectl("", "get", "jobs,roles", "-o=name") != "" {
+				t.Error("the repeated upgrade has left its precautions in place")
+			}
+		})
+	}
+}
+
+func TestTheChartSurvivesUpdatesDrainsAndBrokenPods(t *testing.T) {
+	l := startChartLab(t, chartDir, "new", true)
+
+	t.Log("an update")
+	l.helm(chartDir, "--set=podAnnotations.build=2")
+	l.awaitRollout(3)
+	l.checkNothingLost()
+
+	t.Log("a drain that evicts each pod as early as it can")
+	evicted := l.kubelet.pod("headroom-1")
+	for _, pod := range []string{"headroom-0", "headroom-1"} {
+		l.await(pod+" is evicted", func() bool { return l.evict(pod) == nil })
+	}
+	l.await("headroom-1 is replaced", func() bool { return l.kubelet.pod("headroom-1").ip != evicted.ip })
+	l.awaitRollout(3)
+	l.checkNothingLost()
+
+	t.Log("a hung node")
+	hung := l.kubelet.pod("headroom-2")
+	hung.process.Signal(syscall.SIGSTOP)
+	l.await("the hung node is restarted", func() bool { return l.kubelet.pod("headroom-2").starts == 2 })
+	l.awaitRollout(3)
+	l.checkNothingLost()
+
+	t.Log("a new pod beside a dead one")
+	l.kubelet.mu.Lock()
+	l.kubelet.held = "headroom-2"
+	l.kubelet.mu.Unlock()
+	l.kubectl("", "delete", "pod", "headroom-2")
+	l.helm(chartDir, "--set=replicas=4")
+	l.kubelet.pod("headroom-3")
+	l.awaitRollout(3)
+	l.checkNothingLost()
+	if l.evict("headroom-0") == nil {
+		t.Error("a healthy pod was evicted although another is dead")
+	}
+}

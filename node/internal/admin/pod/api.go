@@ -1,0 +1,73 @@
+package pod
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+const (
+	apiTimeout = 30 * time.Second
+	// maxObjectBytes limits a response of the API server. It is above the size limit of a Kubernetes object, 1.5 MiB.
+	maxObjectBytes = 4 << 20
+)
+
+// API is the Kubernetes API server, as a pod reaches it.
+type API struct {
+	Addr           string // HOST:PORT
+	ServiceAccount string // directory with token and ca.crt
+}
+
+// request describes a call of the API.
+type request struct {
+	path       string
+	patch      string // a JSON merge patch to apply; empty to get the object
+	permission string // the permission that the call needs, for an error message
+}
+
+// call sends a request, and decodes the object in the response into v.
+func (a API) call(ctx context.Context, r request, v any) error {
+	// The kubelet replaces the token before it expires.
+	token, err := os.ReadFile(filepath.Join(a.ServiceAccount, "token"))
+	if err != nil {
+		return err
+	}
+	ca, err := os.ReadFile(filepath.Join(a.ServiceAccount, "ca.crt"))
+	if err != nil {
+		return err
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(ca) // if ca.crt holds no certificate, the TLS handshake reports the error
+
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+a.Addr+r.path, strings.NewReader(r.patch))
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
+	if r.patch != "" {
+		req.Method = http.MethodPatch
+		req.Header.Set("Content-Type", "application/merge-patch+json")
+	}
+
+	client := http.Client{
+		Timeout:   apiTimeout,
+		Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true},
+	}
+	resp, err := client.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return fmt.Errorf("the API server responded with %s; the pod's service account needs the permission to %s", resp.Status, r.permission)
+	}
+	return json.NewDecoder(io.LimitReader(resp.Body, maxObjectBytes)).Decode(v)
+}

@@ -1,0 +1,158 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/member"
+	"headroom/node/internal/member/copies"
+	"headroom/node/internal/protocol/heartbeat"
+	"headroom/node/timer"
+)
+
+const (
+	// joinPollInterval is the interval at which AwaitJoined checks the node.
+	joinPollInterval = 500 * time.Millisecond
+	// peerDialTimeout is how long a peer may take to accept a connection before it counts as down.
+	peerDialTimeout = 3 * time.Second
+)
+
+// joinState decides when a start is complete, so that Kubernetes or a loop of restarts may stop the next node.
+type joinState struct {
+	formerMembers  []cluster.Member // the last View before the start; constant afterwards
+	listeningSince cluster.Instant  // when the node began to look for peers
+	caughtUp       atomic.Bool      // the pod's probe has passed, so it ignores the cluster's redundancy
+}
+
+// whyPodNotReady returns the reason why the node's pod is not ready, or "". Once the node has caught up, the result
+// depends only on whether the node serves. Kubernetes 1.37 deletes all unready pods of an old revision at once, so
+// the restart of one pod must not make the others unready.
+func (n *Node) whyPodNotReady() string {
+	if n.core.AllDevicesFailed() {
+		return member.NoDeviceReason
+	}
+	if why := cmp.Or(n.whyNotReady(checkServing), n.core.WhyAwaitingCluster()); why != "" || n.join.caughtUp.Load() {
+		return why
+	}
+	if why := n.whyCatchingUp(); why != "" {
+		return why
+	}
+
+	// An empty node that is alone may yet find a cluster, and must then catch up.
+	if n.core.HasMetPeers() || !n.core.IsEmpty() {
+		n.join.caughtUp.Store(true)
+	}
+	return ""
+}
+
+// whyCatchingUp returns the reason why the cluster has not recovered from this node's absence, or "".
+func (n *Node) whyCatchingUp() string {
+	if n.core.HasMetPeers() && (n.followsFullOutage() || n.awaitsOtherNodes()) {
+		return ""
+	}
+	return n.whyNotReady(checkRedundant)
+}
+
+// followsFullOutage reports whether no other node has kept running since this node stopped. The start is then no part
+// of a rolling restart, and waiting for migrations would only delay the remaining nodes and the clients.
+func (n *Node) followsFullOutage() bool {
+	keptRunning := func(now cluster.Member) bool {
+		return slices.ContainsFunc(n.join.formerMembers, func(m cluster.Member) bool { return m.Node == now.Node && m.Inc == now.Inc })
+	}
+	return len(n.join.formerMembers) > 1 && !slices.ContainsFunc(n.View().Members, keptRunning)
+}
+
+// awaitsOtherNodes reports whether the cluster has copied all that it can without a node that is absent or has no
+// device. A lack of space does not count: all nodes may be present then, and the next one must not stop.
+func (n *Node) awaitsOtherNodes() bool {
+	if n.core.WhyAwaitingCluster() != "" {
+		return true
+	}
+	a := n.core.Copies()
+	return a.WhyMigrating == "" && slices.Contains([]copies.Shortfall{copies.Unavailable, copies.FillDelay, copies.FailedDevices}, a.Shortfall)
+}
+
+// AwaitJoined blocks until the start is complete, so that another node may be restarted. That is when the node has
+// caught up with its cluster, or has found that none of its peers is running. It passes the reasons for waiting to
+// Config.OnProgress. It fails only if ctx ends.
+func (n *Node) AwaitJoined(ctx context.Context) error {
+	for {
+		why := n.whyNotJoined(ctx)
+		if why == "" {
+			return ctx.Err() // without ctx, all peers seem to be down
+		}
+
+		// Migrations may pause for long, and restarting a member that serves would not help them.
+		serves := n.core.HasMetPeers() && n.whyNotReady(checkServing) == ""
+		n.reportProgress(Progress{Step: "starting: " + why, Advancing: serves})
+
+		if !timer.Sleep(ctx, joinPollInterval) {
+			return ctx.Err()
+		}
+	}
+}
+
+// whyNotJoined returns the reason why AwaitJoined must wait, or "".
+func (n *Node) whyNotJoined(ctx context.Context) string {
+	if s := n.state(); s != "serving" && s != "joining" {
+		return cmp.Or(n.whyOutOfService(checkRedundant), s)
+	}
+	if n.core.HasMetPeers() {
+		return n.whyCatchingUp()
+	}
+
+	// Peers that know this node's address make contact even if it has no seeds.
+	if n.monotonicNow().Sub(n.join.listeningSince) < failoverHeartbeats*cmp.Or(n.cfg.HeartbeatInterval, heartbeat.DefaultInterval) {
+		return "looking for other nodes"
+	}
+	if addr := n.findRunningPeer(ctx); addr != "" {
+		return "cannot join the node that runs at " + addr + "; check the credentials, cluster-name, the addresses and UDP in the firewall"
+	}
+	return ""
+}
+
+// findRunningPeer returns the address of a seed or former member that accepts connections, or "". It uses plain TCP,
+// which works despite the mistakes that keep a node out of its cluster.
+func (n *Node) findRunningPeer(ctx context.Context) string {
+	if n.cfg.PacketConn != nil { // a simulated network has no TCP
+		return ""
+	}
+	addrs := slices.Clone(n.cfg.Seeds)
+	for _, m := range n.join.formerMembers {
+		addrs = append(addrs, m.Addr)
+	}
+
+	running := make([]string, len(addrs))
+	var wg sync.WaitGroup
+	for i, addr := range addrs {
+		wg.Go(func() {
+			conn, err := (&net.Dialer{Timeout: peerDialTimeout}).DialContext(ctx, "tcp", addr)
+			if err != nil {
+				return
+			}
+			defer conn.Close()
+
+			if addr != n.addr && !n.isOwnListener(conn) {
+				running[i] = addr
+			}
+		})
+	}
+	wg.Wait()
+	return cmp.Or(running...)
+}
+
+// isOwnListener reports whether an outgoing TCP connection leads to this node, under any of its names.
+func (n *Node) isOwnListener(conn net.Conn) bool {
+	own, _ := n.endpoint.Addr().(*net.UDPAddr)
+	local, _ := conn.LocalAddr().(*net.TCPAddr)
+	remote, _ := conn.RemoteAddr().(*net.TCPAddr)
+
+	onThisMachine := remote.IP.IsLoopback() || remote.IP.Equal(local.IP)
+	return remote.Port == own.Port && (remote.IP.Equal(own.IP) || own.IP.IsUnspecified() && onThisMachine)
+}

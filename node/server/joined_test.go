@@ -1,0 +1,178 @@
+package server
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+)
+
+func isPodReady(n *Node) bool { return n.whyPodNotReady() == "" }
+
+func (b *bubble) awaitPodsReady() {
+	b.t.Helper()
+	for _, n := range b.nodes {
+		b.await("readiness of "+n.ID().String(), func() bool { return isPodReady(n) })
+	}
+}
+
+func (b *bubble) kill(id byte) {
+	b.nodes[id].Close()
+	delete(b.nodes, id)
+}
+
+// awaitJoined fails the test unless the node's start is complete within limit.
+func (b *bubble) awaitJoined(id byte, limit time.Duration) {
+	b.t.Helper()
+	ctx, cancel := context.WithTimeout(b.t.Context(), limit)
+	defer cancel()
+	if b.nodes[id].AwaitJoined(ctx) != nil {
+		b.t.Fatalf("node%d has not joined within %v: %s", id, limit, b.nodes[id].whyNotJoined(b.t.Context()))
+	}
+}
+
+// Kubernetes 1.37 would delete every other pod that becomes unready, and then no record in memory would survive.
+func TestAReplacedPodLeavesTheOthersReadyAndWaitsForItsReplicas(t *testing.T) {
+	inBubbleWith(t, 3, slowHandover(t), func(b *bubble) {
+		b.fill(300)
+		b.awaitPodsReady()
+
+		for id := byte(3); id > 1; id-- { // the client keeps its seed node1
+			if b.nodes[id].Leave(context.Background()) {
+				t.Fatal("the handover was complete, so readiness is not tested")
+			}
+			b.start(id, 10+id, 3)
+			b.await("readiness", func() bool {
+				for other, n := range b.nodes {
+					if why := n.whyPodNotReady(); other != id && why != "" {
+						t.Fatalf("node%d is not ready while node%d is replaced: %s", other, id, why)
+					}
+				}
+				return isPodReady(b.nodes[id])
+			})
+		}
+		b.kill(1)
+		b.check(300, same)
+	})
+}
+
+func TestALoopOfRestartsThatAwaitsEachJoinLosesNothing(t *testing.T) {
+	inBubbleWith(t, 3, slowHandover(t), func(b *bubble) {
+		b.fill(300)
+		for id := byte(3); id > 1; id-- {
+			b.nodes[id].Leave(context.Background())
+			b.start(id, 10+id, 3)
+			b.awaitJoined(id, time.Minute)
+		}
+		b.kill(1)
+		b.check(300, same)
+	})
+}
+
+func TestAPodBecomesReadyAlthoughAnotherIsDead(t *testing.T) {
+	for name, with := range map[string]func(byte, *Config){
+		"its replicas are restored":      func(byte, *Config) {},
+		"the others wait for it":         func(_ byte, c *Config) { c.MigrateFillDelay = time.Hour },
+		"its partitions are unavailable": func(_ byte, c *Config) { c.Namespaces = []NamespaceConfig{{Name: "default", ReplicationFactor: 1}} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubbleWith(t, 4, with, func(b *bubble) {
+				b.fill(100)
+				b.kill(4)
+				b.await("a View of three", func() bool { return b.agreed(3) })
+
+				b.nodes[3].Leave(context.Background())
+				b.start(3, 13, 4)
+				b.await("readiness", func() bool { return isPodReady(b.nodes[3]) })
+				b.awaitJoined(3, time.Second)
+			})
+		})
+	}
+}
+
+func TestAPodThatStopsServingIsNotReady(t *testing.T) {
+	inBubbleWith(t, 3, slowHandover(t), func(b *bubble) {
+		b.awaitPodsReady()
+		b.nodes[3].core.BeginLeaving()
+		if isPodReady(b.nodes[3]) {
+			t.Error("a leaving node is ready")
+		}
+	})
+}
+
+func TestARestartedPodThatIsCutOffIsNotReady(t *testing.T) {
+	inBubbleWith(t, 3, slowHandover(t), func(b *bubble) {
+		b.kill(3)
+		b.net.cut.Store(new(func(from, to byte) bool { return from == 13 || to == 13 }))
+		b.start(3, 13, 3)
+		time.Sleep(30 * time.Second)
+		if isPodReady(b.nodes[3]) {
+			t.Error("the update may go on, although node3 has not found its cluster")
+		}
+	})
+}
+
+func TestServersStartOneAtATimeAfterAFullOutage(t *testing.T) {
+	for name, with := range map[string]func(byte, *Config){"AP": slowHandover(t), "strong": strongly(t)} {
+		inBubbleWith(t, 3, with, func(b *bubble) {
+			if name == "strong" {
+				b.vote(0)
+			}
+			b.fill(50)
+			for id := byte(1); id <= 3; id++ {
+				b.kill(id)
+			}
+
+			b.with = withSeed(b.with, b.net.addr(11).String())
+			for id := byte(1); id <= 3; id++ {
+				b.start(id, 10+id, 3)
+				b.awaitJoined(id, 5*time.Second)
+			}
+		})
+	}
+}
+
+func TestTheLivenessProbeFailsWhileTheControlPlaneHangs(t *testing.T) {
+	inBubble(t, 2, func(b *bubble) {
+		n := b.nodes[1]
+		f := func(query string, want int) {
+			t.Helper()
+			w := httptest.NewRecorder()
+			withPodProbe(healthz, n.whyHung)(w, httptest.NewRequest(http.MethodGet, "/healthz"+query, nil))
+			if w.Code != want {
+				b.t.Errorf("/healthz%s: status %d and %q, want %d", query, w.Code, w.Body, want)
+			}
+		}
+		f("?probe=pod", http.StatusOK)
+
+		n.control.mu.Lock()
+		defer n.control.mu.Unlock()
+		f("?probe=pod", http.StatusServiceUnavailable)
+		f("", http.StatusOK)
+
+		n.storeFailure.Store(new("the disk is full"))
+		f("?probe=pod", http.StatusOK)
+		n.storeFailure.Store(nil)
+	})
+}
+
+func TestProgressAdvancesOnlyWhileBytesAreRead(t *testing.T) {
+	var reports chan Progress
+	inBubbleWith(t, 2, func(_ byte, c *Config) { c.OnProgress = func(p Progress) { trySend(reports, p) } }, func(b *bubble) {
+		n := b.nodes[1]
+		reports = make(chan Progress, 1) // within the bubble, so that its time advances
+		n.progress.setNamespace(new("orders"))
+		n.progress.scan.add(5<<40, 10<<40)
+		defer n.logProgress(n.progress.describeStart)()
+
+		<-reports
+		for _, bytes := range []int64{1, 0, 1} { // too few to change the text
+			n.progress.scan.add(bytes, 10<<40)
+			if p := <-reports; p.Advancing != (bytes > 0) || !strings.Contains(p.Step, "50 %") {
+				b.t.Errorf("after %d bytes: %+v", bytes, p)
+			}
+		}
+	})
+}
