@@ -12,5 +12,6 @@ systemctl daemon-reload
 if systemctl is-active --quiet headroom-node; then
 	echo "headroom: when 'headroom-node safe-to-stop' says yes: systemctl restart headroom-node"
 else
-	echo "headroom: edit /etc/headroom/node.yaml, then: systemctl enable --now headroom-node"
+	echo "headroom: run the install.sh that 'headroom-node init' wrote for this server,"
+	echo "headroom: or edit /etc/headroom/node.yaml, then: systemctl enable --now headroom-node"
 fi

@@ -65,9 +65,11 @@ func (l *liveConfig) run(ctx context.Context, cfg server.Config, stdout io.Write
 		debug.SetGCPercent(maxGCPercent)
 	}
 	cfg.Pages = console.New
+	manager := systemd{cfg.Log}
+	cfg.OnProgress = manager.progress
 	n, err := server.Start(ctx, cfg)
 	if err != nil {
-		return usageIfConfigError(err)
+		return manager.startFailed(err)
 	}
 	if have := n.Status().Network.ReceiveBuffer; have > 0 && have < health.MinUDPBufferBytes {
 		cfg.Log.Warn("the UDP receive buffer is small, so bursts may be dropped; set net.core.rmem_max and net.core.wmem_max to 7500000 on the machine",
@@ -80,17 +82,27 @@ func (l *liveConfig) run(ctx context.Context, cfg server.Config, stdout io.Write
 	wg.Go(func() { limitHeap(running, n.Status()) })
 	wg.Go(func() { releaseHeapWhenQuiet(running) })
 	wg.Go(func() { l.watchConfigFile(running, n) })
+
+	starting, stopStarting := context.WithCancel(ctx)
+	defer stopStarting()
+	if manager.isPresent() {
+		wg.Go(func() { manager.reportReady(starting, n) })
+	}
+
 	fmt.Fprintf(stdout, "%v listens on %s, http on %s\n", n.ID(), n.Addr(), cmp.Or(n.HTTPAddr(), "no port"))
 	if showHints {
 		fmt.Fprintf(stdout, firstRunHints, n.Addr(), cfg.DataDir, n.HTTPAddr())
 	}
 	select {
 	case err := <-n.Failed():
+		stopStarting()
+		manager.stopping(0)
 		n.Close()
 		return err
 	case <-ctx.Done():
 	}
 	cfg.Log.Info("stopping; handing partitions over")
+	manager.stopping(cfg.DrainTimeout)
 	n.Leave(context.Background())
 	return n.Close()
 }
