@@ -17,7 +17,6 @@ func (ls *Listener) CloseRemovedLogins() (closed int) {
 	defer ls.mu.Unlock()
 	for c := range ls.conns {
 		if l := c.Login(); l != nil && l.IsRemoved() {
-			c.SetLogin(nil)
 			c.shutdown()
 			closed++
 		}
