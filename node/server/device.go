@@ -44,6 +44,7 @@ func (n *Node) openStore(ns *namespace) error {
 			OnIndexProgress:    n.progress.index.add,
 			WatermarkAt:        func(newest hlc.Stamp) storage.ReapWatermark { return n.reapableWatermark(c, newest) },
 			InMemory:           c.InMemory,
+			Now:                n.monotonicNow,
 			NewID:              rand.Uint64,
 			OnSynced:           func() { signal(ns.writesDurable) },
 			OnDeviceFailed:     func(slot int, err error) { n.onDeviceFailed(ns, slot, err) },

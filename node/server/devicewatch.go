@@ -37,7 +37,9 @@ func (n *Node) watchDevice(ctx context.Context, ns *namespace, slot int) {
 		case <-ctx.Done():
 			return
 		case <-guard.Failed():
-			ns.store.MarkDeviceFailed(slot, guard.Err())
+			if err := guard.Err(); err != nil { // Close may have resumed the guard
+				ns.store.MarkDeviceFailed(slot, err)
+			}
 		case <-ns.deviceFailed[slot]:
 		}
 		if ns.store.Devices()[slot].Err == nil { // the signal was for the previous stall
@@ -61,12 +63,23 @@ func (n *Node) watchDevice(ctx context.Context, ns *namespace, slot int) {
 // resumeDevice tests a failed device at the given interval for as long as it is stalled. It reports whether the device
 // is in use again.
 func (ns *namespace) resumeDevice(ctx context.Context, slot int, interval time.Duration) bool {
-	for errors.Is(ns.store.Devices()[slot].Err, disk.ErrStuck) && timer.Sleep(ctx, interval) {
-		if err := ns.guards[slot].Resume(); err != nil {
-			ns.store.MarkDeviceFailed(slot, err)
-		} else if ns.store.ResumeDevice(slot) == nil {
+	for ns.isStalled(slot) && timer.Sleep(ctx, interval) {
+		if ns.resumeGuard(slot) && ns.store.ResumeDevice(slot) == nil {
 			return true
 		}
 	}
 	return false
+}
+
+func (ns *namespace) isStalled(slot int) bool {
+	return errors.Is(ns.store.Devices()[slot].Err, disk.ErrStuck)
+}
+
+// resumeGuard reports whether the overdue requests of a stalled device have succeeded, so that it takes new ones.
+func (ns *namespace) resumeGuard(slot int) bool {
+	err := ns.guards[slot].Resume()
+	if err != nil {
+		ns.store.MarkDeviceFailed(slot, err)
+	}
+	return err == nil
 }

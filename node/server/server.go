@@ -42,7 +42,6 @@ import (
 	"headroom/node/internal/member"
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/linux"
-	"headroom/node/storage"
 	"headroom/node/timer"
 	"headroom/node/transport"
 	"headroom/node/transport/certs"
@@ -88,8 +87,9 @@ type Node struct {
 	cancel    context.CancelFunc
 	wg        sync.WaitGroup
 	closeOnce sync.Once
-	indexErr  error      // why Close could not save an index; set under closeOnce
-	fatalErr  chan error // capacity 1: the reason why the node cannot continue
+	gaveUp    chan struct{} // closed when Close stops waiting for a hung data-dir
+	saveErr   error         // the records and indexes that Close could not save; set under closeOnce
+	fatalErr  chan error    // capacity 1: the reason why the node cannot continue
 }
 
 // networkState holds a Node's listeners, connections and credentials.
@@ -381,7 +381,8 @@ func (n *Node) startLoops() {
 		State: membership.State{Promised: m.Promised, Accepted: m.Accepted, View: m.View, History: m.History}})
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel, n.done = cancel, ctx.Done()
-	n.dir.guard.AbandonWhen(n.done)
+	n.gaveUp = make(chan struct{})
+	n.dir.guard.AbandonWhen(n.gaveUp)
 	n.tasks.timer = time.NewTimer(member.SweepEvery)
 	n.tasks.governor.wakeSampler = newWakeSampler(newControlTimer(n.cfg.PacketConn != nil), n.monotonicNow)
 	n.control.alarm = newControlTimer(n.cfg.PacketConn != nil)
@@ -491,43 +492,33 @@ func (n *Node) Revive(name string) Outcome {
 	return n.principalOutcome(n.core.Revive(name))
 }
 
-// Close stops the node immediately, without a handover, and waits for its goroutines to exit. It
-// is idempotent. If an index could not be saved, every call returns that error, also after Leave.
+// Close stops the node without a handover, and waits for its goroutines to exit. It waits up to a minute for stalled
+// devices that lack acknowledged writes. It is idempotent. If such writes or an index could not be saved, every call
+// returns that error, also after Leave.
 func (n *Node) Close() error {
 	var err error
 	n.closeOnce.Do(func() {
+		defer n.logProgress(n.progress.describeStop)()
+		patience, cancel := context.WithTimeout(context.Background(), n.stopWait())
+		defer cancel()
+		context.AfterFunc(patience, func() { close(n.gaveUp) })
+
 		n.closeGateways()
-		if n.cancel != nil {
-			n.cancel()
-		}
+		n.cancel()
 		n.closeWeb()
 		n.closeLinks()
 		err = n.endpoint.Close()
+
+		// No write is acknowledged from here on.
+		for _, ns := range n.namespaces {
+			n.wg.Go(func() { ns.saveBufferedWrites(patience) })
+		}
 		n.wg.Wait()
-		n.closeStores()
+		for _, ns := range n.namespaces {
+			n.progress.setNamespace(&ns.cfg.Name)
+			n.saveErr = errors.Join(n.saveErr, n.closeStore(ns))
+		}
 		n.unlockDir()
 	})
-	return errors.Join(err, n.indexErr)
-}
-
-// closeStores closes the engines and persists the state that a clean restart needs.
-func (n *Node) closeStores() {
-	defer n.logProgress(n.progress.describeStop)()
-
-	for _, ns := range n.namespaces {
-		n.progress.setNamespace(&ns.cfg.Name)
-		if ns.dir == nil {
-			ns.store.Close()
-			continue
-		}
-
-		switch err := ns.Shutdown(); {
-		case errors.Is(err, storage.ErrIndexNotSaved):
-			n.log.Error("cannot save the index; check the free space in data-dir", "namespace", ns.cfg.Name, "err", err)
-			n.indexErr = errors.Join(n.indexErr, err)
-		case err != nil:
-			n.log.Error("unclean shutdown: the next start will scan all devices and compare them with the other nodes",
-				"namespace", ns.cfg.Name, "err", err)
-		}
-	}
+	return errors.Join(err, n.saveErr)
 }

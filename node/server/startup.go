@@ -54,7 +54,7 @@ func (s *storeProgress) describeStop() string {
 	name, index := s.namespace.Load(), s.index.suffix()
 	switch {
 	case name == nil:
-		return "stopping"
+		return "stopping: waiting for the devices and data-dir"
 	case index != "":
 		return "stopping: saving the index of namespace " + *name + index
 	}

@@ -51,6 +51,7 @@ func (v *volume) reserve(need int, why appendPurpose, tombstone bool) (b *buffer
 		v.stats.MovedBytes += uint64(need)
 	} else {
 		v.stats.UserBytes += uint64(need)
+		v.unflushed.addWriteLocked(v.log.cfg.Now)
 	}
 	v.copiesInFlight.Add(1)
 	return b, at, nil

@@ -46,6 +46,8 @@ type LogConfig struct {
 	OnScanProgress func(bytes, total int64)
 	// OnIndexProgress is like OnScanProgress, for loading NAME.index at Open and for saving it at Shutdown.
 	OnIndexProgress func(bytes, total int64)
+	// Now returns the monotonic time, by which the age of unflushed writes is measured. If it is nil, no time passes.
+	Now             func() cluster.Instant
 	NewID           func() uint64
 	OnDeviceFailed  func(slot int, err error) // called when a device stalls or fails; must not block
 	OnRecordCorrupt func(d record.Digest)     // called when a record is found corrupt; must not block
@@ -80,6 +82,9 @@ func (c LogConfig) withDefaults() LogConfig {
 	c.WriteBlock = cmp.Or(c.WriteBlock, DefaultWriteBlock)
 	c.DefragThresholdPct = cmp.Or(c.DefragThresholdPct, defaultDefragThresholdPct)
 	c.StopWritesPct = cmp.Or(c.StopWritesPct, DefaultStopWritesPct)
+	if c.Now == nil {
+		c.Now = func() cluster.Instant { return 0 }
+	}
 	return c
 }
 

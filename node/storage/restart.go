@@ -444,22 +444,11 @@ func (e *Engine) shutdown() error {
 		return nil
 	}
 
-	// Give every block its trailer. After a clean shutdown, a scan counts a block without one as corrupt.
-	for _, v := range l.presentVolumes {
-		v.mu.Lock()
-		for why, b := range v.openBuffers {
-			if b != nil {
-				v.closeBufferLocked(b, appendPurpose(why))
-			}
-		}
-		v.mu.Unlock()
-	}
-
 	// Bring NAME.dead up to date with this flush, in case the next start has to scan.
 	if l.reapState.unsavedBytes.Load() > 0 {
 		l.reapState.changeCount.Add(1)
 	}
-	if err := e.Flush(); err != nil {
+	if err := e.FlushForShutdown(); err != nil {
 		return err
 	}
 

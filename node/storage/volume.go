@@ -118,6 +118,8 @@ type volume struct {
 
 	uptime time.Duration // the uptime that is durable on the device; used only by Engine.AddUptime
 
+	unflushed unflushedAge
+
 	readErrors        atomic.Int32    // consecutive failed reads
 	unreadableSectors atomic.Int32    // unreadable sectors that Open skipped
 	hasFailed         atomic.Bool     // set if failure is not nil
@@ -195,6 +197,7 @@ func newVolume(l *log, slot int, dev disk.Device, writeBlock int) *volume {
 		defragDue:       make(chan struct{}, 1),
 	}
 	v.flushCond = sync.NewCond(&v.mu)
+	v.unflushed.init()
 	v.blocks = make([]block, (dev.Size()-volumeHeaderSize)/int64(writeBlock))
 	v.inMemoryBits = make([]atomic.Uint64, len(v.blocks)/64+1)
 	return v
@@ -431,6 +434,7 @@ func (v *volume) sync(blocks int, appendSeq, mark uint64) error {
 // continues at the next device block, because a flushed device block is never written again.
 func (v *volume) preparePiecesLocked(all bool) ([]bufferPiece, uint64) {
 	if all {
+		v.unflushed.beginFlushLocked()
 		for why, b := range v.openBuffers {
 			if b == nil || b.off <= max(b.flushedBytes, blockHeaderSize) {
 				continue
@@ -513,6 +517,7 @@ func (v *volume) evictBufferLocked(b *buffer) {
 // blocks that waited for that.
 func (v *volume) markSyncedLocked(blocks int, appendSeq uint64) {
 	v.durableAppendSeq = appendSeq
+	v.unflushed.endFlushLocked()
 	v.unsyncedBlockSeqs = slices.Delete(v.unsyncedBlockSeqs, 0, blocks)
 	n := 0
 	for n < len(v.pendingFree) && v.pendingFree[n].appendSeq <= appendSeq {

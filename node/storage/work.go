@@ -14,9 +14,8 @@ import (
 // Background work consists of steps. Run calls them from each device's goroutines. A simulation calls them one at a
 // time.
 
-// maxUnflushedAge is how long a record may wait in a buffer. Without commit-to-device, a crash loses at most
-// the writes of this period.
-const maxUnflushedAge = time.Second
+// flushInterval is how long a record may wait in a buffer before its flush begins.
+const flushInterval = time.Second
 
 // Run does the devices' background work until ctx is done, and returns when all of that work has stopped. If commit is
 // set, it writes and syncs as soon as a record is stored; records that arrive meanwhile are synced together. If the
@@ -42,7 +41,7 @@ func (e *Engine) runVolume(ctx context.Context, v *volume, commit bool) {
 	if !commit {
 		wg.Go(func() { e.runWrites(ctx, v) })
 	}
-	t := time.NewTicker(maxUnflushedAge)
+	t := time.NewTicker(flushInterval)
 	defer t.Stop()
 	for ctx.Err() == nil {
 		aged := false

@@ -11,6 +11,7 @@ import (
 	"headroom/node/lineage"
 	"headroom/node/partition"
 	"headroom/node/storage"
+	"headroom/node/wire"
 )
 
 // This file handles devices that fail or resume. Their replicas go offline or return with the next view change; see
@@ -32,6 +33,8 @@ type deviceState struct {
 	changed     atomic.Bool   // a device has failed or resumed since this node's last report
 	allFailed   atomic.Bool   // no device works
 	detachments atomic.Uint64 // counts the calls of Store.DetachFailedDevices
+
+	overduePeers atomic.Pointer[map[cluster.NodeID]wire.OverdueBitmap] // see flushes.go
 
 	// Only the control plane uses these fields.
 	reportedWithout bool // no device worked at the last report

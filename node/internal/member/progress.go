@@ -61,6 +61,7 @@ func (n *Node) SendProgress() {
 		at := n.Now()
 		n.Progress.NoteCaughtUp(at.Mono, at.WallMS, v)
 	}
+	p.Overdue = n.overdueReplicas(now)
 	n.Progress.Send(now, v, &p)
 }
 
@@ -74,7 +75,7 @@ func (n *Node) receiveProgress(c framing.Conn, from cluster.NodeID, h wire.Heade
 	n.applyStoredViewReport(from, &p)
 }
 
-// applyStopWrites notifies each namespace of the members that reject writes to it. It implements
+// applyStopWrites notifies each namespace of the members that reject writes to it or cannot flush them. It implements
 // progress.Config.OnStopWrites.
 func (n *Node) applyStopWrites(reports map[cluster.NodeID]progress.Report) {
 	for _, s := range n.namespaces {
@@ -85,6 +86,7 @@ func (n *Node) applyStopWrites(reports map[cluster.NodeID]progress.Report) {
 			}
 		}
 		s.setStopWritesMembers(list)
+		s.setOverduePeers(reports)
 	}
 }
 

@@ -92,6 +92,12 @@ func (s *Namespace) Shutdown() error {
 	}
 	s.files.mu.Lock()
 	defer s.files.mu.Unlock()
+
+	// A device may have resumed since the last View. Its replicas would otherwise be stored as after a crash.
+	s.migration.mu.Lock()
+	s.applyDeviceChangesLocked()
+	s.migration.mu.Unlock()
+
 	states, _ := s.replicaStatesLocked(true)
 	if err := errors.Join(s.storeSuccessorsLocked(true), s.storeProvenance()); err != nil {
 		return errors.Join(err, s.store.Shutdown())

@@ -219,6 +219,7 @@ func (s *Namespace) initCores() {
 			OnWriteInFlight: s.trackWriteInFlight,
 			Truncations:     s.Truncation,
 			Evictions:       s.Eviction,
+			Flushes:         s.flushes(),
 			MayDropSetOrKey: s.mayDropSetOrKey,
 			MaxReapedStamp:  s.Reaper.MaxReapedStamp,
 			SafeMS:          n.Clock.SafeMS,

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"headroom/node/cluster"
 	"headroom/node/hlc"
 	"headroom/node/internal/member/durable"
 	"headroom/node/internal/member/reclaim"
@@ -47,6 +48,8 @@ type Store interface {
 	Access(p int) storage.Access
 	Recovery() storage.Recovery
 	Flush() error
+	UnflushedSince(p int) cluster.Instant
+	PartitionsUnflushedBefore(t cluster.Instant) []int
 	RetireDictionaries() error
 	Shutdown() error
 }

@@ -122,6 +122,7 @@ const (
 	StalledReplicaIgnored
 	ServesBeforeClusterFound
 	LastCopySafeToStop
+	UnflushedAgeIgnored
 	BugLimit // one more than the highest Bug
 )
 
@@ -238,4 +239,5 @@ var ViolatedRules = [BugLimit]string{
 	LastCopySafeToStop:        "a node that may hold the last copy of a record is not safe to stop",
 	ServesBeforeClusterFound:  "a node without records serves nothing until it has found its cluster",
 	StalledReplicaIgnored:     "no replica serves while a newer one is stalled",
+	UnflushedAgeIgnored:       "a write is acknowledged only if a replica flushes in time",
 }

@@ -145,7 +145,7 @@ func namespaceSettings(n *server.NamespaceConfig) settings {
 		{"write-block-size", "SIZE", byteSizeSetter(units.ParseBytes, &n.WriteBlock),
 			"unit of writing and defragmentation; each record must fit in one block (default 1MiB)"},
 		{"commit-to-device", "true|false", valueSetter(parseBool, &n.CommitToDevice),
-			"acknowledge a write only when it is durable on the devices of its replicas (default false: a crash can lose the last second of writes)"},
+			"acknowledge a write only when it is durable on the devices of its replicas (default false: a crash can lose two seconds of writes)"},
 		{"defrag-lwm", "PERCENT", valueSetter(parsePercentage, &n.LowWater),
 			"defragment a block when its live data falls below this percentage (default 50)"},
 		{"stop-writes-used", "PERCENT", valueSetter(parsePercentage, &n.StopWritesUsed),

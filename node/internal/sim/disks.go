@@ -135,6 +135,7 @@ func (s *namespace) openStore() {
 			SerialIO:   true,
 			// Lets other replicas repair records whose dictionary is lost.
 			Replicated:      c.Compression && s.p.d.cfg.Namespaces[s.id].RF > 1,
+			Now:             s.p.n.Now,
 			NewID:           v.rand.Uint64,
 			OnDeviceFailed:  s.deviceFailed,
 			OnRecordCorrupt: s.reportCorruptRecord,

@@ -218,27 +218,33 @@ func (t *timeline) send(list []request) {
 		}
 		waiting := len(batch)
 		for _, q := range batch {
-			n := cmp.Or(t.through, serving[t.r.IntN(len(serving))])
-			r := wire.Request{Namespace: uint8(q.space), Digest: q.digest, TTL: wire.TTLNever}
-			if q.ttl != 0 {
-				r.TTL = uint32(q.ttl / time.Second)
+			attempt := q
+			attempt.done = func(r *wire.Reply) {
+				if waiting--; r.Status == wire.StatusBusy {
+					list = append(list, q)
+				} else {
+					q.done(r)
+				}
 			}
-			if q.kind == wire.KindPut {
-				r.Body = encodeBody(q.value, timelinePads[q.space])
-			}
-			n.proc.core.Submit(&txn.Request{Kind: q.kind, Request: r, Deadline: n.Now().Add(opTimeout),
-				From: txn.RequestSource{Conn: replyFunc(func(r *wire.Reply) {
-					if waiting--; r.Status == wire.StatusBusy {
-						list = append(list, q)
-					} else {
-						q.done(r)
-					}
-				})}})
-			n.proc.scheduleSweep(true)
-			n.scheduleTick()
+			t.submit(cmp.Or(t.through, serving[t.r.IntN(len(serving))]), attempt)
 		}
 		_ = t.Await("replies", 10*time.Second, func() bool { t.run(10 * time.Millisecond); return waiting == 0 })
 	}
+}
+
+// submit starts a request on a node.
+func (t *timeline) submit(n *Node, q request) {
+	r := wire.Request{Namespace: uint8(q.space), Digest: q.digest, TTL: wire.TTLNever}
+	if q.ttl != 0 {
+		r.TTL = uint32(q.ttl / time.Second)
+	}
+	if q.kind == wire.KindPut {
+		r.Body = encodeBody(q.value, timelinePads[q.space])
+	}
+	n.proc.core.Submit(&txn.Request{Kind: q.kind, Request: r, Deadline: n.Now().Add(opTimeout),
+		From: txn.RequestSource{Conn: replyFunc(q.done)}})
+	n.proc.scheduleSweep(true)
+	n.scheduleTick()
 }
 
 // change returns a put or delete that updates the expectation.
@@ -269,13 +275,19 @@ func (t *timeline) change(x *expected, kind wire.Kind, ttl time.Duration) reques
 	}}
 }
 
+// newRecord returns a record with a random digest.
+func (t *timeline) newRecord(space int) *expected {
+	x := &expected{space: space}
+	binary.LittleEndian.PutUint16(x.digest[:], uint16(t.usedPartitions[t.r.IntN(len(t.usedPartitions))]))
+	binary.LittleEndian.PutUint64(x.digest[4:], t.r.Uint64())
+	return x
+}
+
 // insert writes count new records.
 func (t *timeline) insert(space, count int, ttl time.Duration) (added []*expected) {
 	var list []request
 	for range count {
-		x := &expected{space: space}
-		binary.LittleEndian.PutUint16(x.digest[:], uint16(t.usedPartitions[t.r.IntN(len(t.usedPartitions))]))
-		binary.LittleEndian.PutUint64(x.digest[4:], t.r.Uint64())
+		x := t.newRecord(space)
 		added, list = append(added, x), append(list, t.change(x, wire.KindPut, ttl))
 	}
 	t.records = append(t.records, added...)

@@ -29,7 +29,7 @@ const (
 type Config struct {
 	Self   cluster.NodeID
 	Sender framing.Sender
-	// OnStopWrites is called with the latest report of each member when the members that reject writes may
+	// OnStopWrites is called with the latest report of each member when Stopped or Overdue may
 	// have changed. It is called under the Exchange's lock, and must not retain or modify reports.
 	OnStopWrites func(reports map[cluster.NodeID]Report)
 }
@@ -79,6 +79,9 @@ func (x *Exchange) Send(now cluster.Instant, v *cluster.View, p *Report) {
 	sent := &x.lastSent
 	changed := p.View != sent.View || (p.Partitions == 0) != (sent.Partitions == 0) ||
 		p.Stopped != sent.Stopped || p.Stored != sent.Stored || p.flags() != sent.flags()
+
+	// A master that missed this notice would go on acknowledging writes, so it is repeated with every call.
+	changed = changed || p.Overdue != "" || sent.Overdue != ""
 	if *p != *sent {
 		x.resendDelay = minProgressInterval
 	}
@@ -91,7 +94,11 @@ func (x *Exchange) Send(now cluster.Instant, v *cluster.View, p *Report) {
 	for i := range v.Members {
 		to := v.Members[i].Node
 		h := wire.Header{Kind: wire.KindProgress, Flags: p.flags(), ID: x.ownGatewayAddr.Load()}
-		if to != x.cfg.Self && !x.cfg.Sender.Send(to, framing.Control, h, &p.Progress) {
+		var msg framing.Message = &p.Progress
+		if p.Overdue != "" && x.ReportOf(to).readsOverdue {
+			msg = &wire.ProgressWithOverdue{Progress: p.Progress, Overdue: p.Overdue}
+		}
+		if to != x.cfg.Self && !x.cfg.Sender.Send(to, framing.Control, h, msg) {
 			x.resendDelay = minProgressInterval
 		}
 	}
@@ -99,14 +106,15 @@ func (x *Exchange) Send(now cluster.Instant, v *cluster.View, p *Report) {
 
 // Receive records and returns another member's report.
 func (x *Exchange) Receive(now cluster.Instant, from cluster.NodeID, h wire.Header, payload []byte) (Report, error) {
-	p := Report{receivedAt: now}
-	if err := p.Parse(payload); err != nil {
-		return p, err
+	var m wire.ProgressWithOverdue
+	if err := m.Parse(payload); err != nil {
+		return Report{}, err
 	}
+	p := Report{Progress: m.Progress, Overdue: m.Overdue, receivedAt: now}
 	p.setFlags(h.Flags)
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	changed := x.reports[from].Stopped != p.Stopped
+	changed := x.reports[from].Stopped != p.Stopped || x.reports[from].Overdue != p.Overdue
 	if x.reports == nil || len(x.reports) > 2*cluster.MaxMembers {
 		x.reports = map[cluster.NodeID]Report{}
 		x.gatewayAddrs = map[cluster.NodeID]uint64{}
@@ -119,13 +127,13 @@ func (x *Exchange) Receive(now cluster.Instant, from cluster.NodeID, h wire.Head
 	return p, nil
 }
 
-// ViewChanged calls Config.OnStopWrites if any member rejects writes, because a new View may change which
-// namespace each bit of Report.Stopped refers to.
+// ViewChanged calls Config.OnStopWrites if any member rejects writes or is overdue, because a new View may change which
+// namespace each number in its report refers to.
 func (x *Exchange) ViewChanged() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, p := range x.reports {
-		if p.Stopped != 0 {
+		if p.Stopped != 0 || p.Overdue != "" {
 			x.cfg.OnStopWrites(x.reports)
 			return
 		}

@@ -25,13 +25,17 @@ type Report struct {
 	FillsDeclined bool // some nodes have no space for their replicas
 	XDRCaughtUp   bool // no migration runs, and the XDR links are caught up
 
-	receivedAt cluster.Instant // when it arrived from another member
+	Overdue wire.Overdue // the partitions whose writes the member has not flushed in time
+
+	receivedAt   cluster.Instant // when it arrived from another member
+	readsOverdue bool            // the member's release accepts wire.ProgressWithOverdue
 }
 
 // Done reports whether no migration runs or waits.
 func (p *Report) Done() bool { return p.Partitions == 0 && !p.FillsDelayed && !p.FillsDeclined }
 
 func (p *Report) flags() (f uint8) {
+	f = wire.FlagReadsOverdue
 	if p.FillsDelayed {
 		f |= wire.FlagFillsDelayed
 	}
@@ -50,6 +54,7 @@ func (p *Report) flags() (f uint8) {
 func (p *Report) setFlags(f uint8) {
 	p.FillsDelayed = f&wire.FlagFillsDelayed != 0
 	p.FillsDeclined = f&wire.FlagFillsDeclined != 0
+	p.readsOverdue = f&wire.FlagReadsOverdue != 0
 	p.XDRCaughtUp = f&wire.FlagCaughtUp != 0
 	p.Migrating = p.Partitions > 0 && f&wire.FlagOnlyWaiting == 0
 }

@@ -216,6 +216,10 @@ func (c *Core) HandleRequest(now ClockReading, q *Request) {
 	case !q.isRead() && c.isRoutedByOtherView(q) && !planted.Is(planted.OldMapNotFenced):
 		c.fenceWrite(q)
 
+	case q.awaitsFlush && c.noReplicaFlushes(now, p):
+		// This saves computing the write again on every Tick.
+		c.parkRequest(q)
+
 	case c.cfg.Strong && p.needsResolving() && !p.reconciled[q.Digest]:
 		c.queueUntilReconciled(now, p, q)
 
@@ -261,7 +265,7 @@ func (c *Core) startRequest(now ClockReading, p *partitionState, q *Request) {
 
 	// A write that waits for neither a peer nor a device finishes within this call, so it needs no op.
 	unreplicated := len(p.WriteSet) == 0 && !p.needsResolving() && !c.cfg.Strong
-	if unreplicated && c.isBlindWrite(now, q) {
+	if unreplicated && c.isBlindWrite(now, q) && !c.isFlushOverdue(now, p) {
 		if q.IsShipped() {
 			c.executeShippedUnreplicated(now, p, q)
 		} else {

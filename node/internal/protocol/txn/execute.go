@@ -83,12 +83,7 @@ func (c *Core) executeWrite(now ClockReading, p *partitionState, o *op) {
 		return
 	}
 
-	// A write that a replica cannot store would end in doubt, so reject it while it has no effect. Deletes go ahead,
-	// because they free space.
-	if !m.Tombstone && c.writeSetHasStopWrites(now, p) {
-		c.stats.StopWritesRejections++
-		o.reply = wire.Reply{Status: wire.StatusStopWrites}
-		c.finishOp(now, o)
+	if !c.admitWrite(now, p, o, m.Tombstone) {
 		return
 	}
 
@@ -107,6 +102,9 @@ func (c *Core) executeWrite(now ClockReading, p *partitionState, o *op) {
 
 // countWrite adds a write request to the statistics.
 func (c *Core) countWrite(q *Request) {
+	if q.awaitsFlush { // it was counted before it was parked
+		return
+	}
 	c.stats.Writes++
 	if q.isBackground() {
 		c.stats.BackgroundWrites++

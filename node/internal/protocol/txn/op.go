@@ -277,7 +277,8 @@ func (c *Core) replicate(now ClockReading, p *partitionState, o *op) {
 		return
 	}
 
-	respondsEarly := c.cfg.CommitMaster || planted.Is(planted.AckBeforeReplica)
+	// A master that cannot flush relies on its replicas, so it waits until they have the write.
+	respondsEarly := (c.cfg.CommitMaster && !c.isFlushOverdue(now, p)) || planted.Is(planted.AckBeforeReplica)
 	if respondsEarly && !o.replied {
 		o.markFinished(now)
 		c.respond(o)      // the op continues, because the replicas count as in sync and must get the write

@@ -87,10 +87,7 @@ func (c *Core) shippedVersionWins(in, old *record.Meta) bool {
 
 // storeShippedVersion stores and replicates a shipped version that checkShippedVersion has accepted.
 func (c *Core) storeShippedVersion(now ClockReading, p *partitionState, o *op, m record.Meta, body []byte) {
-	if !m.Tombstone && c.writeSetHasStopWrites(now, p) {
-		c.stats.StopWritesRejections++
-		o.reply = wire.Reply{Status: wire.StatusStopWrites}
-		c.finishOp(now, o)
+	if !c.admitWrite(now, p, o, m.Tombstone) {
 		return
 	}
 	c.stats.Writes++

@@ -5,7 +5,7 @@
 //
 // The write set of a partition is the set of members that receive its writes. Duplicates are diverged replicas that
 // have not been merged yet, and to resolve a record is to query them for it. A request is parked while it waits for a
-// View, a lease or a handover. A new master adopts the unacknowledged writes of the previous master.
+// View, a lease, a handover or a flush. A new master adopts the unacknowledged writes of the previous master.
 //
 // Invariant: a write succeeds only when every member of the write set of one View has applied it, or has a newer
 // version. A request that cannot be decided yet is queued.
@@ -32,7 +32,7 @@
 // conflicting writes is discarded (mergeVersion). strong.go describes strong-consistency namespaces.
 //
 // An AP namespace also relaxes rule 6 once it abandons a write (expireOp). Applied does not mean synced: see
-// CommitToDevice in package member.
+// flush.go, and CommitToDevice in package member.
 //
 // # Reading order
 //
@@ -133,6 +133,8 @@ type Config struct {
 	Truncations Truncations
 	// Evictions describes the namespace's eviction. If it is nil, no record is evicted.
 	Evictions Evictions
+	// Flushes limits the age of unflushed writes. If it is nil, there is no limit.
+	Flushes Flushes
 	// MayDropSetOrKey reports whether the stored record may have a set name or a stored key that body lacks, so that a put
 	// of body would lose it. It is required only for requests with FromGateway set.
 	MayDropSetOrKey func(d *record.Digest, body record.Body) bool
@@ -179,6 +181,7 @@ type Request struct {
 	ShippedMeta     *record.Meta    // if not nil, the metadata of Body as another cluster shipped it; see ship.go
 
 	ownedByCore bool // this is the Core's own copy, including Body
+	awaitsFlush bool // the request is a write that was parked because no replica flushed in time
 }
 
 func (q *Request) isRead() bool { return q.Kind == wire.KindGet || q.Kind == wire.KindGetHeader }

@@ -1,0 +1,62 @@
+package member
+
+import (
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/member/progress"
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/wire"
+)
+
+// This file tells the transaction cores which replicas are overdue with their flushes; see flush.go in package txn.
+// Releases up to 0.7 announce nothing, so their replicas count as flushing.
+
+const (
+	// MaxUnflushedAge limits the period of a partition's acknowledged writes that no replica has flushed. A write waits
+	// up to a second for its flush, which leaves another second for the device.
+	MaxUnflushedAge = 2 * time.Second
+	// announceOverdueAge is the age at which a replica notifies the masters. The rest allows for the notice to arrive.
+	announceOverdueAge = MaxUnflushedAge - 500*time.Millisecond
+)
+
+// flushAdapter implements txn.Flushes.
+type flushAdapter struct{ *Namespace }
+
+// flushes returns the value for txn.Config.Flushes. With CommitToDevice, every write waits for its flush anyway.
+func (s *Namespace) flushes() txn.Flushes {
+	if !s.store.OnDevices() || s.cfg.CommitToDevice {
+		return nil
+	}
+	s.devices.overduePeers.Store(new(map[cluster.NodeID]wire.OverdueBitmap))
+	return flushAdapter{s}
+}
+
+func (s flushAdapter) IsOverdue(now cluster.Instant, pid int) bool {
+	return s.store.UnflushedSince(pid).Add(MaxUnflushedAge) < now
+}
+
+func (s flushAdapter) IsOverdueOn(n cluster.NodeID, pid int) bool {
+	return (*s.devices.overduePeers.Load())[n].Has(pid)
+}
+
+func (s flushAdapter) IsFull(pid int) bool { return s.store.Fullness(pid, 0) >= 1 }
+
+// overdueReplicas returns the value for progress.Report.Overdue.
+func (n *Node) overdueReplicas(now cluster.Instant) (o wire.Overdue) {
+	for _, s := range n.namespaces {
+		o = o.With(s.id, s.store.PartitionsUnflushedBefore(now.Add(-announceOverdueAge)))
+	}
+	return o
+}
+
+// setOverduePeers publishes the overdue replicas that the other members have reported.
+func (s *Namespace) setOverduePeers(reports map[cluster.NodeID]progress.Report) {
+	peers := map[cluster.NodeID]wire.OverdueBitmap{}
+	for m, p := range reports {
+		if id, ok := s.idOnPeer(m); ok {
+			peers[m] = p.Overdue.Of(id)
+		}
+	}
+	s.devices.overduePeers.Store(&peers)
+}

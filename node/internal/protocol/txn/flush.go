@@ -1,0 +1,57 @@
+package txn
+
+import (
+	"slices"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/planted"
+	"headroom/node/wire"
+)
+
+// A write is acknowledged while it is still in the write buffers of its replicas. To limit what a crash of all replicas
+// loses, a write is stored only if at least one replica flushes in time. Otherwise it is parked until one catches up,
+// so that a slow device causes a delay rather than an error.
+
+// Flushes says which replicas of a partition are overdue: they have left a write unflushed for too long.
+type Flushes interface {
+	// IsOverdue reports whether this node's replica is overdue.
+	IsOverdue(now cluster.Instant, pid int) bool
+	// IsOverdueOn reports whether node n has announced that its replica is overdue.
+	IsOverdueOn(n cluster.NodeID, pid int) bool
+	// IsFull reports whether this node has no space for the partition's writes, which may be why it cannot flush.
+	IsFull(pid int) bool
+}
+
+func (c *Core) isFlushOverdue(now ClockReading, p *partitionState) bool {
+	return c.cfg.Flushes != nil && c.cfg.Flushes.IsOverdue(now.Mono, p.Partition) && !planted.Is(planted.UnflushedAgeIgnored)
+}
+
+// noReplicaFlushes reports whether this node and all members of the write set are overdue.
+func (c *Core) noReplicaFlushes(now ClockReading, p *partitionState) bool {
+	flushes := func(n cluster.NodeID) bool { return !c.cfg.Flushes.IsOverdueOn(n, p.Partition) }
+	return c.isFlushOverdue(now, p) && !slices.ContainsFunc(p.WriteSet, flushes)
+}
+
+// admitWrite reports whether an op may store its write. If not, it ends the op, and rejects or parks the request.
+func (c *Core) admitWrite(now ClockReading, p *partitionState, o *op, tombstone bool) bool {
+	overdue := c.noReplicaFlushes(now, p)
+
+	// A write that a replica cannot store would end in doubt, so reject it while it has no effect. Deletes go ahead,
+	// because they free space.
+	isFull := c.writeSetHasStopWrites(now, p) || (overdue && c.cfg.Flushes.IsFull(p.Partition))
+	if isFull && !tombstone {
+		c.stats.StopWritesRejections++
+		o.reply = wire.Reply{Status: wire.StatusStopWrites}
+		c.finishOp(now, o)
+		return false
+	}
+
+	if overdue {
+		q := o.req.clone()
+		q.awaitsFlush = true
+		c.stats.Parked++
+		c.endOp(now, o)
+		c.parkRequest(q)
+	}
+	return !overdue
+}

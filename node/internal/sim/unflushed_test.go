@@ -1,0 +1,87 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/member"
+	"headroom/node/record"
+	"headroom/node/wire"
+)
+
+// checkUnflushedAge asserts that a power cut would lose at most member.MaxUnflushedAge of each partition's
+// acknowledged inserts.
+func (x *sharedFaults) checkUnflushedAge(inserts []*expected) {
+	found := map[record.Digest]bool{}
+	for _, n := range x.World.Nodes {
+		x.findRecords(n, x.mediaOf(n.ID, 0).afterCrash(nil), found)
+	}
+
+	firstLost := map[int]cluster.Instant{}
+	for _, e := range inserts {
+		pid := e.digest.Partition()
+		if e.unknown || found[e.digest] {
+			continue
+		}
+		if firstLost[pid] == 0 {
+			firstLost[pid] = e.writtenAt
+		}
+		if period := e.writtenAt.Sub(firstLost[pid]); period > member.MaxUnflushedAge {
+			x.World.fail("a power cut would lose %v of acknowledged writes, up to %v", period, e)
+		}
+	}
+}
+
+// insertFor starts an insert every 20 ms for d, without waiting for the earlier ones.
+func (x *sharedFaults) insertFor(d time.Duration) (added []*expected) {
+	for end := x.World.now.Add(d); x.World.now < end && x.World.Err == nil; x.run(20 * time.Millisecond) {
+		e := x.newRecord(0)
+		q := x.change(e, wire.KindPut, 0)
+		done := q.done
+		e.unknown = true
+		q.done = func(r *wire.Reply) {
+			e.unknown = false
+			done(r)
+		}
+		x.submit(x.World.Nodes[x.r.IntN(len(x.World.Nodes))], q)
+		added = append(added, e)
+	}
+	x.records = append(x.records, added...)
+	x.run(2 * opTimeout)
+	return added
+}
+
+func TestHungSyncsLimitTheAgeOfUnflushedWrites(t *testing.T) {
+	for seed := range uint64(6) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			r := rand.New(rand.NewPCG(seed, 0xa9e))
+			space := NamespaceConfig{RF: 1 + int(seed%3), DeviceConfig: timelineDevices}
+			space.Strong, space.CommitMaster = seed == 4, seed == 5
+			space.CommitToDevice, space.Devices = false, 1+r.IntN(2)
+			x := newSharedFaults(Config{Nodes: 3, Seed: seed}, space)
+			defer x.Close()
+
+			// The nodes hang one after another. Writes succeed for as long as each partition has a replica that flushes.
+			var inserts []*expected
+			for i, n := range x.shuffled(x.World.Nodes) {
+				n.DelaySyncs(time.Hour)
+				before := x.Stats.InDoubt
+				inserts = append(inserts, x.insertFor(2*member.MaxUnflushedAge)...)
+				if failed := x.Stats.InDoubt - before; failed > 0 && i+1 < space.RF {
+					x.World.fail("%d writes failed while only %d nodes hang", failed, i+1)
+				}
+				x.checkUnflushedAge(inserts)
+			}
+
+			for _, n := range x.World.Nodes {
+				n.DelaySyncs(0)
+			}
+			if x.checkRecovered(); x.World.Err != nil {
+				t.Fatal(x.World.Err)
+			}
+		})
+	}
+}

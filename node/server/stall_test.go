@@ -1,0 +1,206 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"headroom/node/client"
+	"headroom/node/disk"
+	"headroom/node/internal/member"
+	"headroom/node/record"
+	"headroom/node/storage"
+)
+
+// stallingDevice is a device whose writes can be frozen, and whose syncs can be slow.
+type stallingDevice struct {
+	disk.Device
+	freezer
+	syncTime atomic.Int64
+}
+
+func (d *stallingDevice) WriteAt(p []byte, off int64) error {
+	if c := d.thawed.Load(); c != nil {
+		<-*c
+	}
+	return d.Device.WriteAt(p, off)
+}
+
+func (d *stallingDevice) Sync() error {
+	time.Sleep(time.Duration(d.syncTime.Load()))
+	return d.Device.Sync()
+}
+
+// stallingCluster gives each node a namespace on stallingDevices.
+type stallingCluster struct {
+	dir       string
+	namespace NamespaceConfig
+	devices   map[byte][]*stallingDevice
+	dataDirs  freezer
+}
+
+// onStallingDevices runs f on a cluster whose nodes have the given number of devices each.
+func onStallingDevices(t *testing.T, nodes, devices int, c NamespaceConfig, f func(b *bubble, s *stallingCluster)) {
+	s := &stallingCluster{dir: t.TempDir(), namespace: c, devices: map[byte][]*stallingDevice{}}
+	s.namespace.Name, s.namespace.WriteBlock = "default", 128<<10
+	for slot := range devices {
+		s.namespace.Devices = append(s.namespace.Devices, fmt.Sprint(slot))
+		for id := byte(1); int(id) <= nodes; id++ {
+			d := &stallingDevice{Device: reusable{disk.NewMemory(fmt.Sprint(slot), 4<<20, 4096)}}
+			s.devices[id] = append(s.devices[id], d)
+		}
+	}
+	inBubbleWith(t, nodes, s.configure, func(b *bubble) {
+		defer s.thaw()
+		b.await("redundancy", b.allReady(""))
+		f(b, s)
+	})
+}
+
+func (s *stallingCluster) configure(id byte, c *Config) {
+	c.DataDir, c.wrapDir = filepath.Join(s.dir, c.Node.String()), s.dataDirs.wrap
+	c.Namespaces = []NamespaceConfig{s.namespace}
+	c.Namespaces[0].OpenDevice = func(path string, _ int64) (disk.Device, error) { return s.devices[id][path[0]-'0'], nil }
+}
+
+func (s *stallingCluster) eachDevice(f func(d *stallingDevice)) {
+	for _, list := range s.devices {
+		for _, d := range list {
+			f(d)
+		}
+	}
+}
+
+func (s *stallingCluster) freeze() { s.eachDevice((*stallingDevice).freeze) }
+
+func (s *stallingCluster) thaw() {
+	s.eachDevice((*stallingDevice).thaw)
+	s.dataDirs.thaw()
+}
+
+// fillFor overwrites the first keys for about d.
+func (b *bubble) fillFor(d time.Duration, keys int) {
+	b.t.Helper()
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
+		b.fill(keys)
+	}
+}
+
+func TestWritesAreDeclinedWhileNoReplicaFlushes(t *testing.T) {
+	for name, c := range map[string]NamespaceConfig{
+		"two replicas":  {},
+		"one replica":   {ReplicationFactor: 1},
+		"commit master": {CommitMaster: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c.DeviceTimeout = time.Minute
+			onStallingDevices(t, 2, 1, c, func(b *bubble, s *stallingCluster) {
+				b.fillFor(2*time.Second, 10)
+				s.freeze()
+				b.fill(10)
+				time.Sleep(member.MaxUnflushedAge + time.Millisecond)
+
+				ctx, key := context.Background(), client.Key{Value: record.Int(1)}
+				for i, err := range []error{b.put(2, -1), b.put(3, -1), b.put(4, -1), b.c.Delete(ctx, key), b.c.Touch(ctx, key, time.Hour)} {
+					if err == nil {
+						t.Errorf("write %d was acknowledged", i)
+					}
+				}
+				b.check(10, same) // reads continue, and the declined writes have no effect
+
+				time.AfterFunc(time.Second, s.thaw)
+				if err := b.put(10, 10); err != nil {
+					t.Errorf("a write whose deadline is after the end of the stall: %v", err)
+				}
+				b.check(11, same)
+			})
+		})
+	}
+}
+
+func TestOneStalledReplicaDoesNotStopWrites(t *testing.T) {
+	onStallingDevices(t, 2, 2, NamespaceConfig{DeviceTimeout: time.Minute}, func(b *bubble, s *stallingCluster) {
+		b.fillFor(2*time.Second, 20)
+
+		// Both nodes have a stalled device, but each partition has a replica on one that works.
+		s.devices[1][0].freeze()
+		s.devices[2][1].freeze()
+		b.fillFor(3*member.MaxUnflushedAge, 20)
+	})
+}
+
+func TestSlowDevicesCauseNoErrors(t *testing.T) {
+	onStallingDevices(t, 2, 1, NamespaceConfig{}, func(b *bubble, s *stallingCluster) {
+		s.eachDevice(func(d *stallingDevice) { d.syncTime.Store(int64(1800 * time.Millisecond)) })
+		b.fillFor(15*time.Second, 5)
+		s.eachDevice(func(d *stallingDevice) { d.syncTime.Store(0) })
+	})
+}
+
+// stopAll stops all nodes at once, as SIGTERM does, and returns their errors.
+func (b *bubble) stopAll() (errs []error) {
+	var wg sync.WaitGroup
+	errs = make([]error, len(b.nodes))
+	for id, n := range b.nodes {
+		wg.Go(func() {
+			n.Leave(context.Background())
+			errs[id-1] = n.Close()
+		})
+	}
+	wg.Wait()
+	return errs
+}
+
+func TestAStopDuringAStallSavesAcknowledgedWrites(t *testing.T) {
+	for name, c := range map[string]struct {
+		stopAfter time.Duration
+		dataDir   bool
+	}{
+		"before the timeout": {},
+		"after the timeout":  {stopAfter: 3 * testDeviceTimeout},
+		"with the data-dir":  {stopAfter: 3 * testDeviceTimeout, dataDir: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onStallingDevices(t, 2, 1, NamespaceConfig{DeviceTimeout: testDeviceTimeout}, func(b *bubble, s *stallingCluster) {
+				b.fillFor(2*time.Second, 5)
+				s.freeze()
+				if c.dataDir {
+					s.dataDirs.freeze()
+				}
+				b.fill(30)
+
+				time.Sleep(c.stopAfter)
+				time.AfterFunc(40*time.Second, s.thaw)
+				if err := errors.Join(b.stopAll()...); err != nil {
+					t.Error(err)
+				}
+				s.thaw()
+				b.restartAndFind(30)
+			})
+		})
+	}
+}
+
+func TestAStopThatGivesUpSaysWhatWasNotSaved(t *testing.T) {
+	onStallingDevices(t, 1, 1, NamespaceConfig{}, func(b *bubble, s *stallingCluster) {
+		b.fillFor(2*time.Second, 5)
+		time.Sleep(member.MaxUnflushedAge)
+		s.freeze()
+		b.fill(7)
+
+		began := time.Now()
+		err := b.stopAll()[0]
+		if !errors.Is(err, storage.ErrUnsaved) || !strings.Contains(err.Error(), "device 0 of namespace default lacks up to 7 writes") {
+			t.Errorf("Close: %v", err)
+		}
+		if took := time.Since(began); took < maxStopWait || took > 2*maxStopWait {
+			t.Errorf("the stop took %v", took)
+		}
+	})
+}
