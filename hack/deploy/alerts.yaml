@@ -214,6 +214,12 @@ groups:
         annotations:
           summary: "device {{ $labels.path }} of {{ $labels.instance }} returned corrupt records"
           do: "Replace the device. The records are repaired from other replicas."
+      - alert: HeadroomDeviceHangs
+        expr: increase(headroom_device_hangs_total[10m]) >= 2
+        labels: {severity: ticket}
+        annotations:
+          summary: "device {{ $labels.path }} of {{ $labels.instance }} hangs repeatedly"
+          do: "Check the device, its file system and the kernel's log."
       - alert: HeadroomDeviceOverload
         expr: rate(headroom_device_overloads_total[5m]) > 0
         for: 5m

@@ -51,12 +51,14 @@ type Guard struct {
 	tick       atomic.Int64                     // the current tick, starting at 1
 	wg         sync.WaitGroup                   // the watchTimeouts and checkPresence goroutines
 	counters   [numGuardOps]opCounters
+	hangEnded  chan struct{} // capacity 1; see HangEnded
 
 	mu      sync.Mutex    // guards all below
 	failed  chan struct{} // closed when the device is marked failed, and replaced by Resume
 	err     error
 	lateErr error // the error of a write or sync that ended after the device was marked failed
 	ended   bool
+	hangs   hangHistory
 }
 
 // Kinds of requests that a Guard counts.
@@ -82,7 +84,7 @@ type IOStats struct {
 // request may take; it must be above zero.
 func NewGuard(d Device, limit time.Duration) *Guard {
 	g := &Guard{Device: d, timeout: limit, freeSlots: make(chan int, maxGuardedRequests),
-		failed: make(chan struct{}), closed: make(chan struct{})}
+		failed: make(chan struct{}), closed: make(chan struct{}), hangEnded: make(chan struct{}, 1)}
 	if o, ok := d.(*osDevice); ok {
 		g.ring = o.ring
 	}
@@ -250,10 +252,13 @@ func (g *Guard) watchTimeouts() {
 	t := time.NewTicker(g.timeout / ticksPerTimeout)
 	defer t.Stop()
 	for g.awaitTick(t) {
-		n := g.countOverdue(g.tick.Add(1))
+		g.tick.Add(1)
 		if g.ring != nil {
-			n += g.ring.CountOverdue(ticksPerTimeout)
+			g.ring.Tick()
 		}
+
+		n := g.countOlder(ticksPerTimeout)
+		g.trackHangs(g.countOlder(hangTicks) > 0, n > 0)
 		if n > 0 {
 			g.markFailed(fmt.Errorf("%s: %d of its requests took longer than %v: %w", g.Info().Path, n, g.timeout, ErrStuck))
 		}
@@ -270,10 +275,13 @@ func (g *Guard) awaitTick(t *time.Ticker) bool {
 	}
 }
 
-// countOverdue counts the requests that have exceeded the timeout. look is the current tick.
-func (g *Guard) countOverdue(look int64) (n int) {
+// countOlder counts the requests in flight that began more than the given number of ticks ago.
+func (g *Guard) countOlder(ticks int64) (n int) {
+	if g.ring != nil {
+		n = g.ring.CountOlder(ticks)
+	}
 	for i := range g.startTicks {
-		if began := g.startTicks[i].Load(); began != 0 && look-began > ticksPerTimeout {
+		if began := g.startTicks[i].Load(); began != 0 && g.tick.Load()-began > ticks {
 			n++
 		}
 	}

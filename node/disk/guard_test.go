@@ -113,10 +113,12 @@ func TestTimeInWhichNobodyLookedDoesNotCount(t *testing.T) {
 	g := NewGuard(NewMemory("m", 1<<20, 4096), time.Hour)
 	defer g.Close()
 	g.startTicks[<-g.freeSlots].Store(g.tick.Load())
-	if n := g.countOverdue(g.tick.Add(1)); n != 0 {
+	g.tick.Add(1)
+	if n := g.countOlder(ticksPerTimeout); n != 0 {
 		t.Errorf("after one look, however late, %d requests are stuck", n)
 	}
-	if n := g.countOverdue(g.tick.Add(ticksPerTimeout)); n != 1 {
+	g.tick.Add(ticksPerTimeout)
+	if n := g.countOlder(ticksPerTimeout); n != 1 {
 		t.Errorf("after %d looks %d requests are stuck, want 1", ticksPerTimeout+1, n)
 	}
 }
@@ -267,4 +269,32 @@ func TestADeviceResumesOnlyAfterItsOverdueSyncHasSucceeded(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRepeatedHangsMakeADeviceUnsteady(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newHanging()
+		g := NewGuard(d, 8*time.Second)
+		defer g.Close()
+		d.set(true)
+		f := func(count int, takes, gap time.Duration, want HangStats) {
+			t.Helper()
+			for range count {
+				time.AfterFunc(takes, func() { d.release <- struct{}{} })
+				if err := g.ReadAt(make([]byte, 4096), 0); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(gap)
+			}
+			if got := g.Hangs(); got != want {
+				t.Errorf("after %d reads of %v, %v apart: %+v, want %+v", count, takes, gap, got, want)
+			}
+		}
+		f(20, 3900*time.Millisecond, 0, HangStats{})
+		f(3, 7900*time.Millisecond, 10*time.Minute, HangStats{Total: 3})
+		f(2, 7900*time.Millisecond, 80*time.Second, HangStats{Total: 5, Recent: 2})
+		f(1, 7900*time.Millisecond, 80*time.Second, HangStats{Total: 6, Recent: 2, Unsteady: true})
+		f(5, 7900*time.Millisecond, 80*time.Second, HangStats{Total: 11, Recent: 2, Unsteady: true})
+		f(1, time.Second, 100*time.Second, HangStats{Total: 11, Recent: 1})
+	})
 }

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"headroom/node/disk"
@@ -26,12 +27,16 @@ func (n *Node) onDeviceFailed(ns *namespace, slot int, err error) {
 	signal(ns.devicesChanged)
 }
 
-// watchDevice marks a device as failed when its guard detects a failure, even if the device receives no requests.
+// errRepeatedHangs is the failure of a device that is unsteady; see disk.HangStats.
+var errRepeatedHangs = fmt.Errorf("it hangs repeatedly, and resumes when that has stopped: %w", disk.ErrStuck)
+
+// watchDevice marks a device as failed when its guard detects a failure, even if the device receives no requests, and
+// when it hangs repeatedly.
 // It resumes the device after each stall, and returns after any other failure or when ctx ends.
 func (n *Node) watchDevice(ctx context.Context, ns *namespace, slot int) {
 	guard := ns.guards[slot]
 	var interval time.Duration
-	var resumedAt time.Time
+	var resumedAt, neededAt time.Time
 	for {
 		select {
 		case <-ctx.Done():
@@ -40,9 +45,13 @@ func (n *Node) watchDevice(ctx context.Context, ns *namespace, slot int) {
 			if err := guard.Err(); err != nil { // Close may have resumed the guard
 				ns.store.MarkDeviceFailed(slot, err)
 			}
+		case <-guard.HangEnded():
+			if guard.Hangs().Unsteady && time.Since(neededAt) > stableAfter && n.canFailOver(ns) {
+				ns.store.MarkDeviceFailed(slot, errRepeatedHangs)
+			}
 		case <-ns.deviceFailed[slot]:
 		}
-		if ns.store.Devices()[slot].Err == nil { // the signal was for the previous stall
+		if ns.store.Devices()[slot].Err == nil { // the device stays in use, or the signal was for the previous stall
 			continue
 		}
 
@@ -55,16 +64,34 @@ func (n *Node) watchDevice(ctx context.Context, ns *namespace, slot int) {
 		}
 
 		resumedAt = time.Now()
+		if guard.Hangs().Unsteady { // partitions were unavailable without it, as when all nodes share the storage that hangs
+			neededAt = resumedAt
+		}
 		n.log.Info("device responds again", "namespace", ns.cfg.Name, "path", ns.cfg.Devices[slot])
 		signal(ns.devicesChanged)
 	}
 }
 
-// resumeDevice tests a failed device at the given interval for as long as it is stalled. It reports whether the device
-// is in use again.
+// canFailOver reports whether other nodes have complete replicas. Otherwise a device that hangs is better than none.
+func (n *Node) canFailOver(ns *namespace) bool {
+	c := ns.CommittedPlan()
+	if c == nil || c.Table.RF() < 2 {
+		return false
+	}
+	sum, silent := n.core.ClusterProgress(c.View)
+	return silent == 0 && sum.Done() && sum.Unavailable == 0
+}
+
+// resumeDevice tests a failed device at the given interval for as long as it is stalled. An unsteady device stays out of
+// use unless partitions are unavailable. resumeDevice reports whether the device is in use again.
 func (ns *namespace) resumeDevice(ctx context.Context, slot int, interval time.Duration) bool {
 	for ns.isStalled(slot) && timer.Sleep(ctx, interval) {
-		if ns.resumeGuard(slot) && ns.store.ResumeDevice(slot) == nil {
+		switch {
+		case !ns.resumeGuard(slot):
+		case ns.guards[slot].Hangs().Unsteady && ns.MigrationProgress().Unavailable == 0:
+			ns.store.ProbeDevice(slot)
+			interval = minResumeInterval // the probes must not miss a hang
+		case ns.store.ResumeDevice(slot) == nil:
 			return true
 		}
 	}

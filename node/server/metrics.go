@@ -105,6 +105,9 @@ func (d *StatusDevice) collect(ch chan<- prometheus.Metric) {
 	addGauge(ch, "headroom_device_size_bytes", "Size of a device, 0 for memory without a limit.", d.SizeBytes, of...)
 	addCounter(ch, "headroom_device_damaged_total", "Corrupt records and regions found on a device.", d.Corrupt, of...)
 	addCounter(ch, "headroom_device_overloads_total", "Writes rejected because the device's write queue was full.", d.Overloads, of...)
+	addCounter(ch, "headroom_device_hangs_total", "Periods in which a request took more than half of device-timeout.", d.Hangs, of...)
+	addGauge(ch, "headroom_device_unflushed_seconds", "Age of the oldest write that is not durable on a device.",
+		float64(d.UnflushedMS)/1e3, of...)
 	if l := d.Load; l != nil {
 		addCounters(ch, "headroom_device_requests_total", "I/O requests to a device, by kind: read, write or sync.", "kind",
 			map[string]uint64{"read": l.Reads, "write": l.Writes, "sync": l.Syncs}, of...)

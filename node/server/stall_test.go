@@ -204,3 +204,59 @@ func TestAStopThatGivesUpSaysWhatWasNotSaved(t *testing.T) {
 		}
 	})
 }
+
+// hangRepeatedly makes devices hang for just under testDeviceTimeout, again and again, while a client writes. It returns
+// the number of times that a device of node 1 was marked failed, and whether it is failed at the end.
+func (b *bubble) hangRepeatedly(hangs int, devices ...*stallingDevice) (failovers int, failed bool) {
+	for range hangs {
+		for _, d := range devices {
+			d.freeze()
+			time.AfterFunc(testDeviceTimeout*19/20, d.thaw)
+		}
+		go b.put(0, 0) // may be in doubt
+		for range 20 {
+			time.Sleep(testDeviceTimeout / 20)
+			was := failed
+			failed = b.nodes[1].Status().Devices[0].State == "failed"
+			if failed && !was {
+				failovers++
+			}
+		}
+	}
+	return failovers, failed
+}
+
+var committing = NamespaceConfig{DeviceTimeout: testDeviceTimeout, CommitToDevice: true}
+
+func TestADeviceThatHangsRepeatedlyFailsOverOnce(t *testing.T) {
+	onStallingDevices(t, 2, 1, committing, func(b *bubble, s *stallingCluster) {
+		b.fillFor(2*time.Second, 10)
+		if failovers, failed := b.hangRepeatedly(20, s.devices[1][0]); failovers != 1 || !failed {
+			t.Errorf("%d failovers, failed at the end: %v; want 1, true", failovers, failed)
+		}
+		b.fill(20)
+
+		b.await("the device's return", b.allReady("?check=redundant"))
+		b.check(20, same)
+	})
+}
+
+func TestADeviceThatHangsRepeatedlyStaysInUseIfItIsNeeded(t *testing.T) {
+	t.Run("alone", func(t *testing.T) {
+		onStallingDevices(t, 1, 1, committing, func(b *bubble, s *stallingCluster) {
+			failovers, _ := b.hangRepeatedly(6, s.devices[1][0])
+			if d := b.nodes[1].Status().Devices[0]; failovers > 0 || d.RecentHangs != 3 || d.Hangs < 5 {
+				t.Errorf("%d failovers, %d hangs, %d recent; want 0, at least 5, 3", failovers, d.Hangs, d.RecentHangs)
+			}
+		})
+	})
+	t.Run("shared storage", func(t *testing.T) {
+		onStallingDevices(t, 2, 1, committing, func(b *bubble, s *stallingCluster) {
+			b.fillFor(2*time.Second, 10)
+			if failovers, _ := b.hangRepeatedly(15, s.devices[1][0], s.devices[2][0]); failovers > 1 {
+				t.Errorf("%d failovers", failovers)
+			}
+			b.check(10, same)
+		})
+	})
+}

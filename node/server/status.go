@@ -288,6 +288,12 @@ type StatusDevice struct {
 	FreeBlocks   int         `json:"free_blocks"`    // write blocks that are free, or will be after the next sync
 	Blocks       int         `json:"blocks"`         // the device's size in write blocks
 	Load         *StatusLoad `json:"load,omitempty"` // nil for memory, or if the device could not be opened
+	// UnflushedMS is the age of the oldest write that is not durable on the device. It is normally below 2000.
+	UnflushedMS int64 `json:"unflushed_ms"`
+	// Hangs counts the periods since startup in which a request took more than half of device-timeout, but did not time out.
+	Hangs uint64 `json:"hangs"`
+	// RecentHangs counts those within 30 times device-timeout, up to three.
+	RecentHangs int `json:"recent_hangs"`
 }
 
 // StatusLoad counts the I/O requests to a device since it was opened. Times are summed over
@@ -345,6 +351,11 @@ func (ns *namespace) statusDevices() []StatusDevice {
 			Overloads:    d.Overloads,
 			FreeBlocks:   d.FreeBlocks,
 			Blocks:       d.Blocks,
+			UnflushedMS:  d.Unflushed.Milliseconds(),
+		}
+		if g := ns.guards[d.Slot]; g != nil {
+			hangs := g.Hangs()
+			s.Hangs, s.RecentHangs = hangs.Total, hangs.Recent
 		}
 		if c := ns.deviceClasses[d.Slot].Load(); c != nil {
 			s.Class, s.ClassWhy = c.class, c.reason

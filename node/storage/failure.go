@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"slices"
+	"syscall"
 
 	"headroom/node/cluster"
 	"headroom/node/disk"
@@ -124,6 +125,26 @@ func (e *Engine) ResumeDevice(slot int) error {
 	}
 	return nil
 }
+
+// ProbeDevice reads, writes and syncs a stalled device without putting it back into use, so that the caller can see
+// whether it still hangs. All writes that timed out must have ended.
+func (e *Engine) ProbeDevice(slot int) {
+	v := e.log.volumes[slot]
+	b := disk.AlignedBuffer(v.deviceBlockSize)
+	err := v.dev.ReadAt(b, 0)
+	if err == nil && v.deviceBlockSize <= volumeHeaderSize-probeOffset {
+		err = v.dev.WriteAt(disk.AlignedBuffer(v.deviceBlockSize), probeOffset)
+	}
+	if err == nil {
+		err = v.dev.Sync()
+	}
+	if err != nil && !errors.Is(err, syscall.ENOSPC) {
+		v.fail(err)
+	}
+}
+
+// probeOffset is the unused place, after the second superblock, to which ProbeDevice writes zeros.
+const probeOffset = volumeHeaderSize * 3 / 4
 
 func (l *log) isAbsent(p int) bool { return l.partitionHomes[p].Load()&homeAbsent != 0 }
 

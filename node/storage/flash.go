@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"slices"
+	"time"
 
 	"headroom/node/record"
 )
@@ -229,7 +230,8 @@ type DeviceStats struct {
 	SizeBytes    int64
 	FreeBlocks   int // blocks that are free, or will be after the next sync
 	Blocks       int
-	QueuedBlocks int // blocks waiting to be written
+	QueuedBlocks int           // blocks waiting to be written
+	Unflushed    time.Duration // the age of the oldest write that is not durable, or zero
 }
 
 // Devices describes the engine's devices. It returns nil for a memory-only engine.
@@ -255,6 +257,7 @@ func (e *Engine) Devices() []DeviceStats {
 			FreeBlocks:   len(v.freeBlocks) + len(v.pendingFree),
 			Blocks:       len(v.blocks),
 			QueuedBlocks: len(v.writeQueue),
+			Unflushed:    max(e.log.cfg.Now().Sub(v.unflushed.since()), 0),
 		})
 		v.mu.Unlock()
 	}

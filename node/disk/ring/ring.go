@@ -45,7 +45,7 @@ type Ring struct {
 	slots            [Depth]slot
 	idleStreams      chan *Stream // idle streams for reads that block their thread; see lanes in New
 	nonBlockingReads atomic.Int64 // number of upcoming reads that must not block a thread
-	watchdogTick     atomic.Int64 // the current watchdog tick, starting at 1; see CountOverdue
+	watchdogTick     atomic.Int64 // the current watchdog tick, starting at 1; see CountOlder
 
 	abandonedC atomic.Pointer[chan struct{}] // closed by Abandon, and replaced by Resume
 	lateErrno  atomic.Int32                  // the error of an abandoned write or sync
@@ -151,10 +151,12 @@ func (r *Ring) PopulateMemory(p []byte) error {
 	return err
 }
 
-// CountOverdue advances the watchdog tick. It returns the number of requests in flight that began more than maxTicks ticks
-// ago.
-func (r *Ring) CountOverdue(maxTicks int64) (late int) {
-	look := r.watchdogTick.Add(1)
+// Tick advances the watchdog tick.
+func (r *Ring) Tick() { r.watchdogTick.Add(1) }
+
+// CountOlder returns the number of requests in flight that began more than maxTicks ticks ago.
+func (r *Ring) CountOlder(maxTicks int64) (late int) {
+	look := r.watchdogTick.Load()
 	r.forEachSlot(func(s *slot) {
 		if s.isOverdue(look, maxTicks) {
 			late++

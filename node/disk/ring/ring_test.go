@@ -169,7 +169,7 @@ func TestCallersLeaveAnAbandonedRing(t *testing.T) {
 				errs <- err
 			}()
 		}
-		for r.CountOverdue(0) < Depth {
+		for r.tickAndCount(0) < Depth {
 			runtime.Gosched()
 		}
 		r.Abandon()
@@ -188,7 +188,7 @@ func TestCallersLeaveAnAbandonedRing(t *testing.T) {
 		if err := r.Close(); !errors.Is(err, ErrAbandoned) {
 			t.Errorf("%d lanes, close: %v, want ErrAbandoned", lanes, err)
 		}
-		if n := r.CountOverdue(0); n != 0 {
+		if n := r.tickAndCount(0); n != 0 {
 			t.Errorf("%d lanes: %d requests have callers still", lanes, n)
 		}
 	}
@@ -202,13 +202,13 @@ func TestOldRequestsAreLate(t *testing.T) {
 			_, err := r.Read(make([]byte, 8), 0)
 			ended <- err
 		}()
-		for r.CountOverdue(0) == 0 {
+		for r.tickAndCount(0) == 0 {
 			runtime.Gosched()
 		}
 		for range 3 {
-			r.CountOverdue(3)
+			r.tickAndCount(3)
 		}
-		if n := r.CountOverdue(3); n != 1 {
+		if n := r.tickAndCount(3); n != 1 {
 			t.Errorf("%d lanes: %d requests are late, want 1", lanes, n)
 		}
 		if _, err := to.Write(make([]byte, 8)); err != nil {
@@ -217,7 +217,7 @@ func TestOldRequestsAreLate(t *testing.T) {
 		if err := <-ended; err != nil {
 			t.Errorf("%d lanes: %v", lanes, err)
 		}
-		if n := r.CountOverdue(0); n != 0 {
+		if n := r.tickAndCount(0); n != 0 {
 			t.Errorf("%d lanes: %d requests are late when none is under way", lanes, n)
 		}
 		if err := r.Close(); err != nil {
@@ -230,7 +230,7 @@ func TestOldRequestsAreLate(t *testing.T) {
 func TestASlowFileIsNotWaitedForInThreads(t *testing.T) {
 	r, to := pipe(t, 1)
 	go func() {
-		for r.CountOverdue(0) == 0 { // the read may begin late
+		for r.tickAndCount(0) == 0 { // the read may begin late
 			runtime.Gosched()
 		}
 		time.Sleep(2 * slowWaitThreshold)
@@ -280,4 +280,10 @@ func TestPopulatedMemoryIsResident(t *testing.T) {
 			t.Errorf("page %d of 64, 32 of them populated: resident %d", i, is&1)
 		}
 	}
+}
+
+// tickAndCount does what a watchdog does on each tick.
+func (r *Ring) tickAndCount(maxTicks int64) int {
+	r.Tick()
+	return r.CountOlder(maxTicks)
 }

@@ -210,9 +210,9 @@ func anAbandonedStreamLeavesItsReads(t *testing.T, lanes int) {
 	}
 	s.Wait(func() bool { return false }, nil)
 	for range 4 {
-		r.CountOverdue(3)
+		r.tickAndCount(3)
 	}
-	if n := r.CountOverdue(3); n != StreamDepth {
+	if n := r.tickAndCount(3); n != StreamDepth {
 		t.Errorf("%d reads are late, want %d", n, StreamDepth)
 	}
 	var wg sync.WaitGroup
@@ -291,7 +291,7 @@ func TestAResumedRingRegainsAllItsSlots(t *testing.T) {
 	s.Wait(func() bool { return false }, nil)
 	var wg sync.WaitGroup
 	wg.Go(func() { _, _ = r.Read(make([]byte, 8), 0) })
-	for r.CountOverdue(0) <= StreamDepth {
+	for r.tickAndCount(0) <= StreamDepth {
 		runtime.Gosched()
 	}
 	r.Abandon()

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"headroom/node/internal/admin/adminclient"
+	"headroom/node/internal/admin/health"
 	"headroom/node/internal/member/copies"
 	"headroom/node/server"
 	"headroom/workloads/command"
@@ -225,6 +226,9 @@ func printDevice(w io.Writer, d *server.StatusDevice) {
 	}
 	if d.Error != "" {
 		fmt.Fprintln(w, "  error:", d.Error)
+	}
+	if evidence := health.HangEvidence(d); evidence != "" {
+		fmt.Fprintln(w, "  HANGS:", evidence)
 	}
 	if d.Corrupt > 0 {
 		fmt.Fprintf(w, "  CORRUPT: %d corrupt records or regions found since startup\n", d.Corrupt)

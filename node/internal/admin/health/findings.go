@@ -38,7 +38,7 @@ var checks = []func(before, now *PollRound) []Finding{
 	findFullNamespaces, findLossyLinks, findHungConnections, findSlowDevices, findCPUStarvation, findClockSkew, findHotKeys,
 	findDifferingRevocations, findRevocationErrors, findSmallUDPBuffers, findRejectedConnections,
 	findUnevenUsage, findMismatchedNodes, findCapacityShortfalls, findStalledXDRLinks, findUnsavedSettings,
-	findStalledMigrations,
+	findStalledMigrations, findHangingDevices,
 }
 
 func runChecks(before, now PollRound) []Finding {

@@ -65,7 +65,8 @@ func TestPlantedTroubleIsNamedFirst(t *testing.T) {
 			l.Status.Namespaces[0].Strong = &server.StatusStrong{Open: true, Votes: 2, Needed: 2,
 				Roster: &server.StatusRoster{Nodes: []string{"node1", "node2", "node9"}}}
 		},
-		"failed-device": func(_, l *Response) { l.Status.Devices[0].Error = "input/output error" },
+		"hanging-device": func(_, l *Response) { l.Status.Devices[0].RecentHangs = 2 },
+		"failed-device":  func(_, l *Response) { l.Status.Devices[0].Error = "input/output error" },
 		"set-aside": func(_, l *Response) {
 			l.Status.Namespaces[0].SetAside = []server.StatusSetAside{{Node: "node2", Addr: "node2:4300", Partitions: 3, Records: 9}}
 		},
