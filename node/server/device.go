@@ -157,6 +157,7 @@ func (n *Node) startDevices(ctx context.Context, ns *namespace) {
 	n.wg.Go(func() { ns.store.Run(ctx, ns.cfg.CommitToDevice) })
 	n.wg.Go(func() { ns.forwardDeviceEvents(ctx) })
 	n.wg.Go(func() { n.runIndexCleanups(ctx, ns) })
+	n.wg.Go(func() { n.rebalanceDevices(ctx, ns) })
 	if ns.cfg.OpenDevice == nil {
 		n.wg.Go(func() { n.classifyDevices(ctx, ns) })
 	}

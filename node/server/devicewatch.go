@@ -19,6 +19,8 @@ const (
 	stableAfter       = 5 * time.Minute
 )
 
+const maxRebalanceInterval = 10 * time.Minute
+
 // onDeviceFailed is called when the engine marks a device as failed.
 func (n *Node) onDeviceFailed(ns *namespace, slot int, err error) {
 	n.log.Error("device failed: its records are kept until other replicas have taken over",
@@ -69,6 +71,7 @@ func (n *Node) watchDevice(ctx context.Context, ns *namespace, slot int) {
 		}
 		n.log.Info("device responds again", "namespace", ns.cfg.Name, "path", ns.cfg.Devices[slot])
 		signal(ns.devicesChanged)
+		signal(ns.deviceResumed)
 	}
 }
 
@@ -109,4 +112,32 @@ func (ns *namespace) resumeGuard(slot int) bool {
 		ns.store.MarkDeviceFailed(slot, err)
 	}
 	return err == nil
+}
+
+// rebalanceDevices gives devices their share of the partitions back when they resume, until ctx ends. The moves rest for
+// as long as they work. After an error, they are retried at intervals that double up to maxRebalanceInterval.
+func (n *Node) rebalanceDevices(ctx context.Context, ns *namespace) {
+	var retry <-chan time.Time
+	var interval time.Duration
+	for ctx.Err() == nil {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ns.deviceResumed:
+			interval = time.Second
+		case <-retry:
+			interval = min(2*interval, maxRebalanceInterval)
+		}
+
+		stepBegan := time.Now()
+		err := ns.store.Rebalance(func() bool {
+			running := timer.Sleep(ctx, min(time.Since(stepBegan), time.Second))
+			stepBegan = time.Now()
+			return running && ctx.Err() == nil
+		})
+		if err != nil && ctx.Err() == nil {
+			n.log.Warn("cannot spread the partitions over the devices yet", "namespace", ns.cfg.Name, "err", err, "retry", interval)
+			retry = time.After(interval)
+		}
+	}
 }

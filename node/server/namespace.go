@@ -26,6 +26,7 @@ type namespace struct {
 	writesDurable   chan struct{}                 // capacity 1: signals that writes have become durable
 	deviceFailed    []chan struct{}               // one per device, capacity 1: the engine has marked it failed
 	devicesChanged  chan struct{}                 // capacity 1: a device has failed or resumed
+	deviceResumed   chan struct{}                 // capacity 1: a device may have less than its share of the partitions
 	storeStatesSoon chan struct{}                 // capacity 1: requests that the replica states be stored soon
 
 	changedCfg       atomic.Pointer[NamespaceConfig] // cfg as changed by Apply or deriveMemoryLimits; nil if unchanged
@@ -43,6 +44,7 @@ func (n *Node) openNamespace(c NamespaceConfig) error {
 		storeStatesSoon: make(chan struct{}, 1),
 		writesDurable:   make(chan struct{}, 1),
 		devicesChanged:  make(chan struct{}, 1),
+		deviceResumed:   make(chan struct{}, 1),
 	}
 	ns.memoryLimit.Store(c.MemoryLimit)
 	if err := n.openStore(ns); err != nil {

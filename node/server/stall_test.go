@@ -260,3 +260,21 @@ func TestADeviceThatHangsRepeatedlyStaysInUseIfItIsNeeded(t *testing.T) {
 		})
 	})
 }
+
+func TestAResumedDeviceTakesItsShareBack(t *testing.T) {
+	onStallingDevices(t, 2, 2, NamespaceConfig{DeviceTimeout: testDeviceTimeout}, func(b *bubble, s *stallingCluster) {
+		const keys = 100
+		used := func(slot int) int64 { return b.nodes[1].Status().Devices[slot].UsedBytes }
+		b.fillFor(time.Second, keys)
+		before := used(1)
+
+		s.devices[1][1].freeze()
+		b.fill(keys)
+		b.await("the refill on the other device", func() bool { return used(1) == 0 && b.redundant() })
+
+		s.thaw()
+		b.await("the earlier distribution", func() bool { return used(1) == before })
+		b.check(keys, same)
+		b.restartAndFind(keys)
+	})
+}

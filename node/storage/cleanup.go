@@ -72,7 +72,9 @@ func (e *Engine) markOrRemoveInPartition(p int, remove bool) {
 func (e *Engine) markOrRemove(d *record.Digest, remove bool) {
 	var en entry
 	sh, _ := e.lockAndLookup(d, &en) // en has no flags if the entry is gone
-	removable := remove && en.flags&flagNoOlderFound != 0
+
+	// The new device of a partition that is moving may have older versions, which CleanIndex has ignored.
+	removable := remove && en.flags&flagNoOlderFound != 0 && e.log.moves[d.Partition()] == nil
 	if removable {
 		en.flags &^= flagNoOlderFound | flagHasOlderVersion
 		e.saveEntryLocked(&en)

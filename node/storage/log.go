@@ -75,6 +75,7 @@ const (
 	defaultDefragThresholdPct = 50
 	maxDeviceSlots            = 128
 	noSlot                    = 0xff
+	homeTakenShift            = 40      // see log.partitionHomes
 	homeAbsent                = 1 << 63 // marks an Absent partition in log.partitionHomes; not stored in the state file
 )
 
@@ -97,10 +98,12 @@ type log struct {
 	numAppended    atomic.Uint64 // records appended to any device
 	volumes        []*volume     // indexed by slot; nil for a missing device
 	presentVolumes []*volume     // the elements of volumes that are not nil
-	// partitionHomes packs two values for each partition: the slot of its device in the low 8 bits, and
-	// above them the number of times that it was dropped. An element changes under the shard's lock;
-	// saveState reads it without that lock.
+	// partitionHomes packs three values for each partition: the slot of its device in the low 8 bits, its
+	// drop count in the next 32, and above them the number of further drop counts that moves have taken.
+	// An element changes under the shard's lock; saveState reads it without that lock.
 	partitionHomes [cluster.Partitions]atomic.Uint64
+	// moves holds each partition's move, or nil. The shard's lock guards an element.
+	moves [cluster.Partitions]*partitionMove
 	// maxDropCounts holds the highest storedRecord.dropCount that the scan found for each partition, outdated
 	// records included. It is zero after a warm start, when no record has a higher count than partitionHomes.
 	maxDropCounts [cluster.Partitions]atomic.Uint32
@@ -191,7 +194,7 @@ func (l *log) homeVolume(p int) (v *volume, drops uint32) {
 	return v, uint32(h >> 8)
 }
 
-// append puts a record into the log of its partition's device.
+// append puts a record into the log of its partition's device. The caller holds the partition's lock.
 func (l *log) append(d *record.Digest, m *record.Meta, body storedBody) (uint64, error) {
 	v, drops := l.homeVolume(d.Partition())
 	if v == nil {
@@ -199,7 +202,11 @@ func (l *log) append(d *record.Digest, m *record.Meta, body storedBody) (uint64,
 	}
 	l.reapState.lowerWatermarkLocked(d.Partition(), m)
 	r := storedRecord{digest: *d, meta: *m, dropCount: drops, body: body.data, compressed: body.dictionary != noDictionary}
-	return v.append(&r, purposeClientWrite)
+	loc, err := v.append(&r, purposeClientWrite)
+	if err == nil {
+		l.copyWriteLocked(&r)
+	}
+	return loc, err
 }
 
 func (l *log) release(loc uint64, size uint32) {
@@ -255,7 +262,7 @@ type stateFile struct {
 	Phase  uint32
 	Slots  uint32
 	Failed [maxDeviceSlots]bool       // set by releases up to 0.6 for a device whose records they have invalidated
-	Homes  [cluster.Partitions]uint64 // drop count << 8 | slot of the partition's device
+	Homes  [cluster.Partitions]uint64 // counts taken by moves << 40 | drop count << 8 | slot of the partition's device
 }
 
 const (

@@ -112,7 +112,7 @@ func (e *Engine) openLog(cfg LogConfig) error {
 	// These steps come last because they may append records.
 	e.resolveLostDictionaries()
 	l.recovery.PartitionsToRepair = e.partitionsWithCorruptRecords()
-	return e.rebalanceDevices()
+	return e.rebalanceAtOpen()
 }
 
 // createVolumes creates a volume for each device that is present.

@@ -1,174 +1,322 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/planted"
 	"headroom/node/record"
 )
 
-// rebalanceBatch is how many partitions move to another device between two syncs. A
-// batch is durable on the new device before its records on the old one may be
-// overwritten.
-const rebalanceBatch = 64
+// A partition moves to another device while it is in use. Its records are copied there with a new drop count, and so is
+// each new write. Recovery ignores these copies until the state file names the new home, which it does only after they
+// are durable. The old device keeps every record until then, so a crash or a failure of the new device loses nothing.
 
-// movedRecord is a record that is being moved to another device or block.
-type movedRecord struct {
-	digest     record.Digest
-	from, to   uint64 // device locations; to is 0 until the record is copied
-	size       uint32
-	compressed bool
+const (
+	// A batch of moves shares one sync. It has up to moveBatchPartitions partitions, and ends with the one that exceeds
+	// moveBatchRecords, because each record takes about 100 bytes of memory until its move ends.
+	moveBatchPartitions = 64
+	moveBatchRecords    = 100_000
+	// A step copies about moveStepRecords records, moveReaders at a time.
+	moveStepRecords = 32
+	moveReaders     = 8
+
+	// rebalancedShare is the fraction of its fair share of partitions at which Open counts a device as balanced. Moving
+	// the last 16 of 256 partitions is not worth a slower start.
+	rebalancedShare = 15.0 / 16
+)
+
+var errMoveInterrupted = errors.New("storage: the move of a partition was interrupted")
+
+// partitionMove is the move of one partition. Its partition's lock guards the fields from oldHome on.
+type partitionMove struct {
+	pid      int
+	from, to *volume
+
+	oldHome, newHome uint64                       // the values of log.partitionHomes
+	copies           map[record.Digest]recordCopy // the newest copy of each record
+	digests          []record.Digest              // the keys of copies, in a deterministic order
+	err              error                        // why the partition cannot move
 }
 
-func (e *Engine) movedRecordOf(en *entry) movedRecord {
-	return movedRecord{digest: en.digest, from: e.deviceLoc(en.loc), size: en.size, compressed: en.dictionary != noDictionary}
+// recordCopy is a record on a partition's new device. It counts as live, although the index does not point to it yet.
+type recordCopy struct {
+	loc  uint64
+	size uint32
 }
 
-// rebalancedShare is the fraction of its fair share of partitions at which a device counts as balanced and receives no
-// more. Moving the last 16 of 256 partitions is not worth a slower start.
-const rebalancedShare = 15.0 / 16
+// Rebalance moves partitions to the devices that have less than their share, as after a stall. It calls rest between
+// its steps, so that the caller can pause it, and stops if rest returns false. After an error, a later call may move
+// the remaining partitions. Calls must not overlap.
+func (e *Engine) Rebalance(rest func() bool) error {
+	if e.log.hasAbsentPartitions() {
+		return errors.New("storage: partitions of a failed device are waiting to be replaced")
+	}
+	if planted.Is(planted.ResumedDeviceStaysEmpty) {
+		return nil
+	}
+	return e.movePartitions(e.log.planMoves(1), rest)
+}
 
-// rebalanceDevices moves partitions to devices that have less than their share, because they were added or have recovered from
-// a failure. Open calls it before the engine is used.
-//
-// The records of a partition are appended to the new device with a new
-// storedRecord.dropCount, and synced. Only then does the state file name the new home. After
-// a crash before that, the partition is where it was.
-func (e *Engine) rebalanceDevices() error {
-	l := e.log
-	list := l.planMoves()
-	for len(list) > 0 {
-		n := min(rebalanceBatch, len(list))
-		if err := e.movePartitions(list[:n]); err != nil {
-			if errors.Is(err, ErrDeviceFull) {
-				return nil // the partitions that fit have moved
-			}
-			return fmt.Errorf("move partitions to a new device: %w", err)
-		}
-		list = list[n:]
+// rebalanceAtOpen gives the devices that were added, or have recovered from a failure, their share of the partitions.
+func (e *Engine) rebalanceAtOpen() error {
+	if e.log.hasAbsentPartitions() { // an empty device may disappear again when the absent one is mounted
+		return nil
+	}
+	err := e.movePartitions(e.log.planMoves(rebalancedShare), func() bool { return true })
+	if err != nil && !errors.Is(err, ErrDeviceFull) { // on a full device, the partitions that fit have moved
+		return fmt.Errorf("move partitions to a new device: %w", err)
 	}
 	return nil
 }
 
-// partitionMove is one partition and the device that it moves to.
-type partitionMove struct {
-	pid  int
-	slot uint8
-}
+// planMoves returns the moves that fill up the working devices that have less than minShare of their share.
+func (l *log) planMoves(minShare float64) (list []*partitionMove) {
+	var homes [cluster.Partitions]*volume
+	count := map[*volume]int{}
+	total := 0
+	for p := range homes {
+		if v, _ := l.homeVolume(p); v != nil && !v.isFailed() {
+			homes[p] = v
+			count[v]++
+			total++
+		}
+	}
 
-// planMoves returns the moves that spread the partitions evenly over all working devices.
-func (l *log) planMoves() (list []partitionMove) {
 	working := l.healthySlots()
-	if len(working) < 2 {
-		return nil
-	}
-	if l.hasAbsentPartitions() { // an empty device may disappear again when the absent one is mounted
-		return nil
-	}
+	share := total / max(len(working), 1)
+	working = slices.DeleteFunc(working, func(slot uint8) bool { return float64(count[l.volumes[slot]]) >= minShare*float64(share) })
 
-	var count [maxDeviceSlots]int
-	for p := range l.partitionHomes {
-		if slot := uint8(l.partitionHomes[p].Load()); slot != noSlot {
-			count[slot]++
-		}
-	}
-	share := cluster.Partitions / len(working)
-	for _, to := range working {
-		if float64(count[to]) >= rebalancedShare*float64(share) {
-			continue
-		}
-		for p := 0; p < cluster.Partitions && count[to] < share; p++ {
-			from := uint8(l.partitionHomes[p].Load())
-			if from != noSlot && from != to && count[from] > share {
-				count[from]--
-				count[to]++
-				list = append(list, partitionMove{p, to})
+	// Each device first takes back its default partitions. The layout from before a stall thus returns, in which the
+	// partitions that have records are spread as evenly as the others.
+	for _, onlyDefault := range []bool{true, false} {
+		for _, slot := range working {
+			to := l.volumes[slot]
+			for p, from := range &homes {
+				wanted := !onlyDefault || p%len(l.volumes) == int(slot)
+				if wanted && count[from] > share && count[to] < share {
+					count[from]--
+					count[to]++
+					homes[p] = nil
+					list = append(list, &partitionMove{pid: p, from: from, to: to})
+				}
 			}
 		}
 	}
 	return list
 }
 
-// movePartitions moves partitions to other devices.
-func (e *Engine) movePartitions(list []partitionMove) error {
-	var all []movedRecord
-	var went []partitionMove
-	var err error
-	for _, r := range list {
-		var m []movedRecord
-		var whole bool
-		m, whole, err = e.copyPartition(r.pid, r.slot)
-		if whole {
-			all = append(all, m...)
-			went = append(went, r)
-			continue
+// movePartitions carries out the moves in batches, and returns the first error.
+func (e *Engine) movePartitions(list []*partitionMove, rest func() bool) (err error) {
+	for len(list) > 0 && rest() {
+		var batch []*partitionMove
+		var records, bytes int64
+		for len(list) > 0 && len(batch) < moveBatchPartitions && records < moveBatchRecords {
+			m := list[0]
+			list = list[1:]
+			st := e.Partition(m.pid)
+			records += st.Records + st.Tombstones
+			bytes += st.Bytes + (st.Records+st.Tombstones)*recordHeaderSize
+			if !m.to.hasSpaceFor(bytes) {
+				err = cmp.Or(err, ErrDeviceFull)
+			} else if e.beginMove(m) {
+				batch = append(batch, m)
+			}
 		}
-		for _, x := range m {
-			e.log.release(x.to, x.size)
-		}
-		if err != nil {
-			break
-		}
+		err = cmp.Or(err, e.moveBatch(batch, rest))
 	}
-	for _, r := range went {
-		if ferr := e.log.volumes[r.slot].flush(true); ferr != nil {
-			return ferr
-		}
-	}
-	for _, r := range went {
-		e.log.partitionHomes[r.pid].Store(uint64(e.log.nextDropCount(r.pid))<<8 | uint64(r.slot))
-	}
-	e.log.changeCount.Add(1)
-	if serr := e.log.saveState(); serr != nil {
-		return serr
-	}
-	for i := range all {
-		e.commitMove(&all[i])
+	if len(list) > 0 {
+		return errMoveInterrupted
 	}
 	return err
 }
 
-// copyPartition appends a partition's records to another device. It reports whether it
-// copied all of them. A partition with an unreadable record stays where it is.
-func (e *Engine) copyPartition(p int, slot uint8) (list []movedRecord, whole bool, err error) {
-	v := e.log.volumes[slot]
-	drops := e.log.nextDropCount(p)
-	e.visitAll(p, func(en *entry) { list = append(list, e.movedRecordOf(en)) })
-	done := 0
-	for i := range list {
-		m, body, ok := e.getStored(&list[i].digest)
-		if !ok || m.Unreadable {
-			return list[:done], false, nil
-		}
-		r := storedRecord{digest: list[i].digest, meta: m, dropCount: drops, body: body, compressed: list[i].compressed}
-		list[i].to, err = v.append(&r, purposeClientWrite)
-		if errors.Is(err, ErrOverload) {
-			if err = v.flush(true); err == nil {
-				list[i].to, err = v.append(&r, purposeClientWrite)
-			}
-		}
-		if err != nil {
-			return list[:done], false, err
-		}
-		done++
-	}
-	return list, true, nil
+// hasSpaceFor reports whether the device can take further bytes without stopping writes.
+func (v *volume) hasSpaceFor(bytes int64) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return float64(v.usedLocked()+bytes) < v.capacityLocked()
 }
 
-// commitMove points the index to a record's new location, and releases the old one.
-func (e *Engine) commitMove(x *movedRecord) {
-	var en entry
-	sh, exists := e.lockAndLookup(&x.digest, &en)
+// beginMove makes log.append copy the partition's writes. It reports false if the partition cannot move.
+func (e *Engine) beginMove(m *partitionMove) bool {
+	l, sh := e.log, &e.shards[m.pid]
+	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	if exists {
-		e.setDeviceLoc(&en, x.to)
-		e.log.release(x.from, x.size)
+	home, drops := l.homeVolume(m.pid)
+	if home != m.from || sh.numCorrupt > 0 {
+		return false
+	}
+
+	// The copies of a move that fails must never become valid, so the state file records that their drop count is taken.
+	newDrops := l.nextDropCount(m.pid)
+	m.oldHome = uint64(newDrops-drops)<<homeTakenShift | uint64(drops)<<8 | uint64(m.from.slot)
+	m.newHome = uint64(newDrops)<<8 | uint64(m.to.slot)
+	l.partitionHomes[m.pid].Store(m.oldHome)
+	l.changeCount.Add(1)
+
+	m.copies = map[record.Digest]recordCopy{}
+	l.moves[m.pid] = m
+	return true
+}
+
+// moveBatch carries out moves that have begun. A partition with an unreadable record stays where it is.
+func (e *Engine) moveBatch(batch []*partitionMove, rest func() bool) (err error) {
+	copyErrs := make([]error, len(batch))
+	for i, m := range batch {
+		copyErrs[i] = e.copyPartition(m, rest)
+	}
+
+	flushErrs := map[*volume]error{}
+	for _, m := range batch {
+		if _, done := flushErrs[m.to]; !done {
+			flushErrs[m.to] = m.to.flush(true)
+		}
+	}
+
+	for i, m := range batch {
+		if moveErr := e.endMove(m, cmp.Or(copyErrs[i], flushErrs[m.to])); !errors.Is(moveErr, errCorrupt) {
+			err = cmp.Or(err, moveErr)
+		}
+	}
+	return cmp.Or(err, e.log.saveState())
+}
+
+// copyPartition copies the records that the partition had when its move began.
+func (e *Engine) copyPartition(m *partitionMove, rest func() bool) error {
+	var digests []record.Digest
+	for c, done := Cursor(0), false; !done; digests = digests[:0] {
+		c, done = e.ScanMeta(m.pid, c, moveStepRecords, func(d *record.Digest, _ *record.Meta) { digests = append(digests, *d) })
+		if len(digests) == 0 {
+			return nil
+		}
+		if !rest() {
+			return errMoveInterrupted
+		}
+
+		errs := m.to.runConcurrently(moveReaders, len(digests), func(i int) error {
+			err := e.copyRecord(m, &digests[i])
+			if errors.Is(err, ErrOverload) && m.to.flush(true) == nil {
+				err = e.copyRecord(m, &digests[i])
+			}
+			return err
+		})
+
+		// Waiting for the device leaves its write queue to the clients.
+		if err := cmp.Or(cmp.Or(errs...), m.to.flush(false)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// copyRecord copies a record, unless it has been removed or written since the move began.
+func (e *Engine) copyRecord(m *partitionMove, d *record.Digest) error {
+	meta, body, _ := e.getStored(d)
+
+	var en entry
+	sh, exists := e.lockAndLookup(d, &en)
+	defer sh.mu.Unlock()
+	if _, written := m.copies[*d]; written || !exists || m.err != nil {
+		return m.err
+	}
+	if meta.Unreadable {
+		return errCorrupt
+	}
+	return m.copyLocked(&storedRecord{digest: *d, meta: en.meta(), body: body, compressed: en.dictionary != noDictionary}, purposeClientWrite)
+}
+
+// copyLocked appends r to the new device, in place of the record's earlier copy.
+func (m *partitionMove) copyLocked(r *storedRecord, why appendPurpose) error {
+	r.dropCount = uint32(m.newHome >> 8)
+	loc, err := m.to.append(r, why)
+	if err != nil {
+		return err
+	}
+
+	if old, ok := m.copies[r.digest]; ok {
+		m.to.release(old.loc, old.size)
+	} else {
+		m.digests = append(m.digests, r.digest)
+	}
+	m.copies[r.digest] = recordCopy{loc, uint32(len(r.body))}
+	return nil
+}
+
+// copyWriteLocked copies a new write if its partition is waiting to move. An error ends the move, not the write.
+func (l *log) copyWriteLocked(r *storedRecord) {
+	p := r.digest.Partition()
+	if m := l.moves[p]; m != nil && m.err == nil && l.partitionHomes[p].Load() == m.oldHome && !planted.Is(planted.MoveMissesWrites) {
+		m.err = m.copyLocked(r, purposeClientWrite)
 	}
 }
 
-// nextDropCount returns a storedRecord.dropCount that no record of the partition has, including records left by a crash during a
-// move.
+// endMove makes the new device the partition's home, unless err or an earlier error prevents that. It then points the
+// index to the copies, or releases them, one record at a time.
+func (e *Engine) endMove(m *partitionMove, err error) error {
+	sh := &e.shards[m.pid]
+	sh.mu.Lock()
+	m.err = cmp.Or(m.err, err)
+	if m.err == nil && !e.log.switchHomeLocked(m) {
+		m.err = errMoveInterrupted
+	}
+	sh.mu.Unlock()
+
+	// No digest is added from here on.
+	for i := range m.digests {
+		e.settleCopy(m, &m.digests[i])
+	}
+
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	e.log.moves[m.pid] = nil
+	m.copies, m.digests = nil, nil
+	return m.err
+}
+
+// switchHomeLocked changes a partition's home, unless the partition was dropped or one of the devices has failed. A
+// flush stores the change before it writes, so before the old device reuses any block of the partition.
+func (l *log) switchHomeLocked(m *partitionMove) bool {
+	// With these locks, DetachFailedDevices sees the partition's final device. No other code takes two of them.
+	m.from.mu.Lock()
+	defer m.from.mu.Unlock()
+	m.to.mu.Lock()
+	defer m.to.mu.Unlock()
+
+	if m.from.failure != nil || m.to.failure != nil || !l.partitionHomes[m.pid].CompareAndSwap(m.oldHome, m.newHome) {
+		return false
+	}
+	l.changeCount.Add(1)
+	return true
+}
+
+// settleCopy points the index to a record's copy. It releases the copy instead if the partition has not moved, or if the
+// record has changed since.
+func (e *Engine) settleCopy(m *partitionMove, d *record.Digest) {
+	var en entry
+	sh, exists := e.lockAndLookup(d, &en)
+	defer sh.mu.Unlock()
+	c := m.copies[*d]
+	delete(m.copies, *d)
+
+	if exists && e.log.partitionHomes[m.pid].Load() == m.newHome {
+		old := e.deviceLoc(en.loc)
+		if slot, _, _ := splitLoc(old); slot == m.from.slot {
+			en.flags &^= flagNoOlderFound // CleanIndex has ignored the older copies on the new device
+			e.setDeviceLoc(&en, c.loc)
+			m.from.release(old, en.size)
+			return
+		}
+	}
+	m.to.release(c.loc, c.size)
+}
+
+// nextDropCount returns a storedRecord.dropCount that no record of the partition has, including the copies of a move
+// that did not end.
 func (l *log) nextDropCount(p int) uint32 {
-	return max(uint32(l.partitionHomes[p].Load()>>8), l.maxDropCounts[p].Load()) + 1
+	h := l.partitionHomes[p].Load() &^ homeAbsent
+	return max(uint32(h>>8)+uint32(h>>homeTakenShift), l.maxDropCounts[p].Load()) + 1
 }

@@ -371,7 +371,8 @@ func (v *volume) flush(all bool) error {
 	v.mu.Lock()
 	v.writing = false
 	v.flushCond.Broadcast()
-	sync := all && err == nil && (appendSeq > v.durableAppendSeq || len(v.unsyncedBlockSeqs) > 0 || len(pieces) > 0)
+	hasWork := appendSeq > v.durableAppendSeq || len(v.unsyncedBlockSeqs) > 0 || len(pieces) > 0 || len(v.pendingFree) > 0
+	sync := all && err == nil && hasWork
 	if err == nil {
 		v.fileSystemFull = false
 		v.markWrittenLocked(pieces)

@@ -9,6 +9,7 @@ import (
 
 	"headroom/node/contention"
 	"headroom/node/disk"
+	"headroom/node/record"
 )
 
 // Background work consists of steps. Run calls them from each device's goroutines. A simulation calls them one at a
@@ -232,13 +233,21 @@ func (e *Engine) markCorruptInBlock(v *volume, n uint32) {
 	e.forEachRecordInBlock(v, n, func(x *movedRecord) { e.Get(&x.digest, nil) }) // Get marks it if the read fails
 }
 
+// movedRecord is a record that is being moved to another block.
+type movedRecord struct {
+	digest     record.Digest
+	from       uint64 // its device location
+	size       uint32
+	compressed bool
+}
+
 // forEachRecordInBlock calls f for the records that the index has in block n.
 func (e *Engine) forEachRecordInBlock(v *volume, n uint32, f func(x *movedRecord)) {
 	for _, p := range e.log.partitionsOnDevice(int(v.slot)) {
 		var list []movedRecord
 		e.visitAll(p, func(en *entry) {
 			if _, at, _ := splitLoc(e.deviceLoc(en.loc)); at == n {
-				list = append(list, e.movedRecordOf(en))
+				list = append(list, movedRecord{en.digest, e.deviceLoc(en.loc), en.size, en.dictionary != noDictionary})
 			}
 		})
 		for i := range list {
@@ -326,6 +335,16 @@ func (e *Engine) moveRecord(v *volume, r *storedRecord, loc uint64) bool {
 	var en entry
 	sh, exists := e.lockAndLookup(&r.digest, &en)
 	defer sh.mu.Unlock()
+
+	// The copies of a partition that is moving to this device are live too.
+	if m := e.log.moves[r.digest.Partition()]; m != nil && m.copies[r.digest].loc == loc {
+		if exists {
+			en.flags |= flagHasOlderVersion
+			e.saveEntryLocked(&en)
+		}
+		return m.copyLocked(r, purposeDefrag) == nil
+	}
+
 	if !exists || e.deviceLoc(en.loc) != loc {
 		return true
 	}

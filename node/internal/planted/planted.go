@@ -123,6 +123,8 @@ const (
 	ServesBeforeClusterFound
 	LastCopySafeToStop
 	UnflushedAgeIgnored
+	ResumedDeviceStaysEmpty
+	MoveMissesWrites
 	BugLimit // one more than the highest Bug
 )
 
@@ -240,4 +242,6 @@ var ViolatedRules = [BugLimit]string{
 	ServesBeforeClusterFound:  "a node without records serves nothing until it has found its cluster",
 	StalledReplicaIgnored:     "no replica serves while a newer one is stalled",
 	UnflushedAgeIgnored:       "a write is acknowledged only if a replica flushes in time",
+	ResumedDeviceStaysEmpty:   "a device gets its share of the partitions back after a stall",
+	MoveMissesWrites:          "a partition that moves to another device keeps the writes that it gets meanwhile",
 }

@@ -121,6 +121,41 @@ func (x *sharedFaults) stall(nodes []*Node) {
 			x.load(x.upTo(2 * time.Second))
 		}
 	}
+	if x.space.Devices > 1 {
+		x.checkRecovered()
+		x.rebalance(nodes[0])
+	}
+}
+
+// rebalance moves partitions back to a node's resumed devices, while their records are overwritten. It asserts that the
+// devices then have equal shares.
+func (x *sharedFaults) rebalance(n *Node) {
+	store := n.proc.namespaces[0].store
+	err := store.Rebalance(func() bool {
+		if x.r.IntN(4) == 0 {
+			x.overwrite(20)
+		}
+		return true
+	})
+
+	count := make([]int, x.space.Devices)
+	for pid := range cluster.Partitions {
+		count[store.DeviceSlotOf(pid)]++
+	}
+	if err != nil || slices.Min(count) < cluster.Partitions/len(count) {
+		x.World.fail("the devices of node%d have %v partitions: %v", n.ID, count, err)
+	}
+}
+
+// overwrite writes some of the existing records again.
+func (x *sharedFaults) overwrite(count int) {
+	var list []request
+	for _, i := range x.r.Perm(len(x.records))[:count] {
+		if e := x.records[i]; !e.unknown {
+			list = append(list, x.change(e, wire.KindPut, 0))
+		}
+	}
+	x.send(list)
 }
 
 func (x *sharedFaults) resume(n *Node, slot int) {
@@ -380,6 +415,47 @@ func TestAResumedDeviceReceivesOnlyWhatItMissed(t *testing.T) {
 			x.World.fail("%d records were sent, want only those written during the stall", sent)
 		}
 	})
+}
+
+func TestEachDeviceIsUsedAgainAfterItsStall(t *testing.T) {
+	for name, space := range map[string]NamespaceConfig{"AP": {RF: 2}, "strong": {RF: 2, Strong: true}} {
+		t.Run(name, func(t *testing.T) {
+			space.DeviceConfig = timelineDevices
+			space.Devices, space.CommitToDevice = 3, space.Strong
+			x := newSharedFaults(Config{Nodes: 2, Seed: 1}, space)
+			defer x.Close()
+
+			n := x.World.Nodes[0]
+			for _, slot := range []int{0, 1, 2, 0} {
+				n.proc.namespaces[0].volume.failedOps++
+				n.proc.namespaces[0].store.MarkDeviceFailed(slot, disk.ErrStuck)
+				x.load(2 * time.Second)
+				x.settle()
+				x.resume(n, slot)
+				x.checkRecovered()
+
+				view := n.View().Key
+				x.rebalance(n)
+				if n.View().Key != view {
+					x.World.fail("the moves have caused a view change")
+				}
+				x.checkRecovered()
+			}
+
+			// The other node must not hide a record that the moves have lost.
+			x.run(2 * maxFlushDelay)
+			found := map[record.Digest]bool{}
+			x.findRecords(n, x.mediaOf(n.ID, 0).afterCrash(nil), found)
+			for _, e := range x.records {
+				if e.live(x.World.now) && !found[e.digest] {
+					x.World.fail("node%d has lost %v", n.ID, e)
+				}
+			}
+			if x.World.Err != nil {
+				t.Fatal(x.World.Err)
+			}
+		})
+	}
 }
 
 func TestDeletedRecordsDoNotReturnWithAResumedDevice(t *testing.T) {
