@@ -8,6 +8,7 @@ import (
 
 	"headroom/node/disk"
 	"headroom/node/internal/member"
+	"headroom/node/internal/member/copies"
 	"headroom/node/timer"
 )
 
@@ -81,8 +82,8 @@ func (n *Node) canFailOver(ns *namespace) bool {
 	if c == nil || c.Table.RF() < 2 {
 		return false
 	}
-	sum, silent := n.core.ClusterProgress(c.View)
-	return silent == 0 && sum.Done() && sum.Unavailable == 0
+	shortfall := n.core.Copies().Shortfall
+	return shortfall == copies.None || shortfall == copies.Rebalancing
 }
 
 // resumeDevice tests a failed device at the given interval for as long as it is stalled. An unsteady device stays out of
