@@ -29,7 +29,7 @@ type Node interface {
 }
 
 // ErrUnavailable is wrapped by the error of a Node.Truncate that had no effect, and may succeed later.
-var ErrUnavailable = errors.New("unavailable")
+var ErrUnavailable = errors.New("try again later")
 
 // Caller receives the replies of Node.Submit.
 type Caller interface {

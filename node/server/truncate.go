@@ -61,7 +61,7 @@ func (b *gatewayNode) Truncate(space int, set string, beforeMS int64) error {
 	select {
 	case err := <-done:
 		if errors.Is(err, truncate.ErrClosed) {
-			return fmt.Errorf("%w: %w", gateway.ErrUnavailable, err)
+			return fmt.Errorf("%w; %w", err, gateway.ErrUnavailable)
 		}
 		if errors.Is(err, truncate.ErrLegacyMember) {
 			return (*Node)(b).truncateByScan(b.namespaces[space].cfg.Name, set, cmp.Or(beforeMS, requestedMS))

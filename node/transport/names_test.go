@@ -201,3 +201,18 @@ func TestAPortWithoutAHostListensOnIPv4AndIPv6(t *testing.T) {
 		t.Errorf("an address of another machine: %v", err)
 	}
 }
+
+func TestAHostWithAnAddressOfEachFamilyCountsOnce(t *testing.T) {
+	names := &directory{}
+	e, _ := at(t, nodeConfig(t, devDir(t, 1), 1, echo()), "127.0.0.1")
+	e.names.resolve = names.look
+	names.set("one.test", "127.0.0.1", "::1")
+	names.set("two.test", "127.0.0.1", "127.0.0.2", "::1")
+
+	for addr, want := range map[string]int{"127.0.0.1:9": 1, "one.test:9": 1, "two.test:9": 2, "none.test:9": 0} {
+		_, _ = e.resolve(t.Context(), addr) // fails for none.test
+		if got := e.CountHosts(addr); got != want {
+			t.Errorf("CountHosts(%s) = %d, want %d", addr, got, want)
+		}
+	}
+}

@@ -165,3 +165,39 @@ func (c *conn) expect(lines ...string) {
 		}
 	}
 }
+
+func TestANewNodeDeclinesCommandsUntilItHasFoundItsCluster(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
+	late, err := net.ListenPacket("udp", "127.0.0.1:0") // the address of a node that is not running yet
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer late.Close()
+	first := startCluster(t, 1, nil)[0]
+	eventually(t, "the stock is written", func() bool { return strings.Contains(dial(t, first.RedisAddr()).do("set stock 500"), "OK") })
+
+	start := func(cfg server.Config) *server.Node {
+		cfg.HTTP, cfg.Insecure, cfg.HeartbeatInterval = "off", true, 300*time.Millisecond
+		n, err := server.Start(t.Context(), cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { n.Close() })
+		return n
+	}
+	fresh := start(server.Config{Listen: "127.0.0.1:0", RedisProtocol: "127.0.0.1:0", Seeds: []string{late.LocalAddr().String()}})
+	eventually(t, "the new node has a view", func() bool { return fresh.Status().AwaitsSeeds })
+	c := dial(t, fresh.RedisAddr())
+	eventually(t, "its gateway knows the view", func() bool { return !strings.Contains(c.do("get stock"), "LOADING") })
+	for _, command := range []string{"get stock", "decr stock", "set stock 0 nx", "scan 0", "flushall"} {
+		if reply := c.do(command); !strings.HasPrefix(reply, "-UNAVAILABLE") {
+			t.Errorf("%s: %q, want UNAVAILABLE", command, reply)
+		}
+	}
+
+	late.Close()
+	start(server.Config{Listen: late.LocalAddr().String(), RedisProtocol: "127.0.0.1:0", Seeds: []string{first.Addr()}})
+	eventually(t, "the new node reads the stock", func() bool { return strings.Contains(c.do("get stock"), "500") })
+}

@@ -24,6 +24,12 @@ func (s *Namespace) Truncate(set string, beforeMS int64, done func(error)) {
 		return
 	}
 	posted := s.n.host.Post(func(now cluster.Instant) {
+		// Even a pending truncation enters the node's origin, and the real cluster would then reject the node.
+		if s.CommittedPlan() == nil || s.AwaitsCluster() {
+			done(truncate.ErrClosed)
+			return
+		}
+
 		requests := &s.commands.truncations
 		if requests.Full() {
 			done(truncate.ErrBusy)

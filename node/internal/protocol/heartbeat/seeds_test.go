@@ -3,6 +3,7 @@ package heartbeat
 import (
 	"math/rand/v2"
 	"testing"
+	"time"
 
 	"headroom/node/cluster"
 	"headroom/node/wire"
@@ -34,4 +35,25 @@ func TestSeedNamesAreMatchedToTheNodesThatRespond(t *testing.T) {
 	f("name", false, false, 3)
 	f("name", false, true, 1, 2)
 	f("name", false, false, 3, 1, 2)
+}
+
+// A seed may be a name that also leads to nodes that have not responded yet.
+func TestASearchingNodeKeepsContactingItsSeeds(t *testing.T) {
+	for _, searching := range []bool{false, true} {
+		b := newBus(t)
+		c := b.add(1, 1, "a1", "a2")
+		other := b.add(2, 1, "a2")
+		b.run(time.Second)
+		c.SetSearching(searching)
+
+		c.Tick(b.now.Add(DefaultInterval))
+		contacted := false
+		for _, o := range c.TakeEffects().Heartbeats {
+			contacted = contacted || o.Node == 0 && o.Addr == "a2"
+			b.deliver(0, o)
+		}
+		if heard := other.Peers()[0].HeardNodes; contacted != searching || len(heard) != 1 {
+			t.Errorf("searching %v: the seed is contacted: %v, and learns that node1 hears %v", searching, contacted, heard)
+		}
+	}
 }

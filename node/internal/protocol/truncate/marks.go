@@ -163,7 +163,7 @@ type Outcome struct {
 }
 
 // Decide merges the truncation marks of all members, and adds a mark for each new truncate request. closed is set for a
-// namespace that lacks its quorum or awaits its cluster.
+// strong-consistency namespace without a quorum.
 func Decide(v *cluster.View, members []*partition.MemberReport, name string, closed bool) Outcome {
 	o := Outcome{namespace: name, closed: closed}
 	var marks, requests []Mark

@@ -35,7 +35,7 @@ const (
 var (
 	// ErrBusy is the error of a truncation that the node has no capacity for. Nothing was truncated.
 	ErrBusy = errors.New("too many truncations are waiting on this node: try again")
-	// ErrClosed is the error of a truncation in a View that may not serve the namespace.
+	// ErrClosed is the error of a truncation on a node that may not serve the namespace.
 	ErrClosed = errors.New("this node has no quorum or has not found its cluster, so nothing was truncated")
 	// ErrLegacyMember is the error of a truncation in a View with a member whose release does not
 	// know truncation marks. Nothing was truncated.

@@ -86,7 +86,7 @@ func (m *Cluster) planNamespace(cfg Config, all []*partition.MemberReport, name 
 		c.AwaitsCluster = c.Plan.WithholdIfNeverServed()
 	}
 
-	c.Truncation = truncate.Decide(c.View, members, name, lacksQuorum || c.AwaitsCluster)
+	c.Truncation = truncate.Decide(c.View, members, name, lacksQuorum)
 	c.Eviction = evict.MergeReports(members, name)
 	return c
 }
