@@ -78,6 +78,27 @@ func checkDeployment(t *testing.T, plan []byte) {
 	mustSucceed(program("node"), "check", "--config", in("shop/10.0.0.1/node.yaml"), "--data-dir", in("data"),
 		"--credentials", in("shop/10.0.0.1/credentials"), "--client-protocol-users", in("shop/10.0.0.1/users"))
 
+	t.Run("helm", func(t *testing.T) {
+		needsHelm(t)
+		manifest, code := renderChart(t, string(readFile(t, in("shop/values.yaml"))))
+		config := regexp.MustCompile(`node.yaml: \|\n((    .*\n)+)`).FindStringSubmatch(manifest)
+		if code != 0 || config == nil {
+			t.Fatalf("exit code %d: %s", code, manifest)
+		}
+		// The chart's own namespace, with its small file, must be gone.
+		planned := string(readFile(t, in("shop/10.0.0.1/node.yaml")))
+		if strings.Count(config[1], " name: ") != strings.Count(planned, " name: ") || strings.Contains(config[1], "/data/") {
+			t.Errorf("the pods have other namespaces than the servers:\n%s\n%s", config[1], planned)
+		}
+
+		if err := os.WriteFile(in("pod.yaml"), []byte(strings.ReplaceAll(config[1], "/devices/", dir+"/")), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if out, code := runCommand(t, time.Minute, program("node"), "check", "--config", in("pod.yaml"), "--data-dir", in("data"),
+			"--client-protocol-users", in("shop/users")); code != 0 {
+			t.Errorf("exit code %d: %s\n%s", code, out, config[1])
+		}
+	})
 	t.Run("prometheus", func(t *testing.T) {
 		if _, err := exec.LookPath("promtool"); err != nil {
 			t.Skip("needs promtool")

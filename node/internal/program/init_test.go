@@ -431,4 +431,14 @@ func TestInitWarnsIfTheListFallsShortOfThePlan(t *testing.T) {
 			t.Errorf("want %q for\n%s\nbut got\n%s", want, hosts, out)
 		}
 	}
+
+	w := newWorkspace(t)
+	w.plan(map[string]any{"node_config": "cluster-number: 1\n" + plannedConfig})
+	if out := w.init(threeHosts); !strings.Contains(out, "the plan uses XDR") {
+		t.Errorf("no warning about the links:\n%s", out)
+	}
+	out := w.init(threeHosts + "config: {cluster-number: 2, xdr: [{name: east, seeds: ['10.1.0.1:4300'], credentials: /etc/headroom/east}]}")
+	if cfg := w.config("10.0.0.1"); strings.Contains(out, "XDR") || cfg.Number != 2 || len(cfg.Links) != 1 {
+		t.Errorf("with a link, got %+v and\n%s", cfg, out)
+	}
 }

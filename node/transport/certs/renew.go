@@ -54,10 +54,10 @@ func (r *Request) Check() error {
 	return nil
 }
 
-// Apply brings the directory up to date, and reports whether it issued a certificate. It keeps a certificate that has
+// Apply brings the directory up to date, and reports whether it has changed a file. It keeps a certificate that has
 // the right identity and hosts and is not about to expire. It always updates the trusted authorities, and never
 // touches the revocations.
-func (r *Request) Apply() (issued bool, err error) {
+func (r *Request) Apply() (changed bool, err error) {
 	if err := r.Check(); err != nil {
 		return false, err
 	}
@@ -69,15 +69,13 @@ func (r *Request) Apply() (issued bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	if r.Renew || !r.isUpToDate() {
+		return true, r.reissue()
+	}
 	if trusted, _ := readFile(r.Dir, fileCA); !bytes.Equal(trusted, a.pem) {
-		if err := replaceFile(r.Dir, fileCA, a.pem); err != nil {
-			return false, err
-		}
+		return true, replaceFile(r.Dir, fileCA, a.pem)
 	}
-	if !r.Renew && r.isUpToDate() {
-		return false, nil
-	}
-	return true, r.reissue()
+	return false, nil
 }
 
 func (r *Request) isUpToDate() bool {
@@ -87,7 +85,10 @@ func (r *Request) isUpToDate() bool {
 	}
 	hosts := HostsOf(c.Certificate.Leaf)
 	sameHosts := len(MissingHosts(r.Hosts, hosts)) == 0 && len(MissingHosts(hosts, r.Hosts)) == 0
-	return sameHosts && time.Until(c.Expiry().At) > renewBefore
+
+	// A new certificate would not outlast its authority. That of a successor must wait until all nodes trust it.
+	e := c.Expiry()
+	return sameHosts && (e.ByCA || time.Until(e.At) > renewBefore)
 }
 
 // reissue replaces the files of existing credentials. If it is interrupted, the next Apply finds a key that does not

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 func TestARenewedCertificateIsShownWithoutARestart(t *testing.T) {
@@ -45,4 +47,36 @@ func TestARenewedCertificateIsShownWithoutARestart(t *testing.T) {
 	if changed, err := renew(other, fileNode, fileNodeKey); changed || err == nil || !strings.Contains(err.Error(), "restart it") {
 		t.Errorf("of another node: %v, %v", changed, err)
 	}
+}
+
+func TestApplyRenewsACertificateThatIsAboutToExpire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		r := Request{CADir: filepath.Join(dir, "ca"), Dir: filepath.Join(dir, "node"), Identity: Identity{Role: RoleNode, Node: 1}}
+		if err := InitCA(r.CADir); err != nil {
+			t.Fatal(err)
+		}
+		f := func(days int, wantRenewed bool) {
+			t.Helper()
+			time.Sleep(time.Duration(days) * 24 * time.Hour)
+			before, _ := readFile(r.Dir, fileNode)
+			_, err := r.Apply()
+			after, _ := readFile(r.Dir, fileNode)
+			if renewed := string(before) != string(after); err != nil || renewed != wantRenewed {
+				t.Fatalf("after %d more days: renewed %v, %v; want %v", days, renewed, err, wantRenewed)
+			}
+		}
+
+		f(0, true)
+		f(5*365-181, false)
+		f(2, true)
+		f(5*365+1, true) // it has expired, and its successor ends with the authority
+
+		// The first step of a rotation must not bring a certificate that the other nodes do not trust yet.
+		if err := RotateCA(r.CADir, filepath.Join(dir, "new-ca")); err != nil {
+			t.Fatal(err)
+		}
+		r.CADir = filepath.Join(dir, "new-ca")
+		f(1, false)
+	})
 }

@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 
@@ -43,7 +44,7 @@ type Config struct {
 type Result struct {
 	ClusterName string
 	Servers     []Server // sorted by ID
-	// ChangedClients lists the directories of the clients that have a new certificate.
+	// ChangedClients lists the directories of the clients whose credentials have changed.
 	ChangedClients []string
 	// StrongNamespaces lists the namespaces that serve nothing until their roster is set.
 	StrongNamespaces []string
@@ -90,18 +91,27 @@ func Write(cfg Config) (*Result, error) {
 		}
 	}
 
-	before := d.fingerprints()
 	if err := d.writeSecrets(); err != nil {
 		return nil, err
 	}
-	changedClients, err := d.writeCredentials()
-	if err != nil {
-		return nil, err
+	r := &Result{ClusterName: d.state.ClusterName, StrongNamespaces: d.strongNamespaces(), Warnings: d.warnings()}
+	for _, h := range d.hostsByID() {
+		change, err := d.writeNodeCredentials(h)
+		if err != nil {
+			return nil, err
+		}
+		r.Servers = append(r.Servers, Server{Address: h.address, Zone: h.zone, ID: h.id, Change: change})
 	}
-	if err := d.writeFiles(); err != nil {
-		return nil, err
+	for _, client := range d.clients {
+		changed, err := client.Apply()
+		if err != nil {
+			return nil, err
+		}
+		if changed {
+			r.ChangedClients = append(r.ChangedClients, client.Dir)
+		}
 	}
-	return d.result(before, changedClients), nil
+	return r, d.writeFiles()
 }
 
 func (d *deployment) readInputs() (err error) {
@@ -142,12 +152,12 @@ func (d *deployment) readSecrets() error {
 		}
 	}
 
-	path := filepath.Join(d.Dir, usersFile)
-	users, err := os.ReadFile(path)
+	usersPath := filepath.Join(d.Dir, usersFile)
+	users, err := os.ReadFile(usersPath)
 	d.needsUsers = errors.Is(err, fs.ErrNotExist)
 	switch {
 	case d.needsUsers && !d.state.isNew():
-		return fmt.Errorf("%s is missing: restore it, for example from a server's directory, because new passwords would lock out the clients", path)
+		return fmt.Errorf("%s is missing: restore it, for example from a server's directory, because new passwords would lock out the clients", usersPath)
 	case d.needsUsers:
 		d.users = usersHeader + "app:" + rand.Text() + "\n"
 		return nil
@@ -155,7 +165,7 @@ func (d *deployment) readSecrets() error {
 		return err
 	}
 	d.users = string(users)
-	_, err = logins.ReadFile(path)
+	_, err = logins.ReadFile(usersPath)
 	return err
 }
 
@@ -236,28 +246,27 @@ func (d *deployment) writeSecrets() error {
 	return nil
 }
 
-// writeCredentials brings all credentials up to date, and returns the directories of the clients with a new certificate.
-func (d *deployment) writeCredentials() (changedClients []string, err error) {
-	for _, h := range d.hosts.hosts {
-		r := d.nodeRequest(h)
-		if _, err := r.Apply(); err != nil {
-			return nil, err
-		}
-		if err := certs.RecordHosts(r.CADir, h.id, r.Hosts); err != nil {
-			return nil, err
-		}
+// writeNodeCredentials brings a server's credentials up to date, and returns what the whole run does to its directory.
+func (d *deployment) writeNodeCredentials(h *host) (Change, error) {
+	r := d.nodeRequest(h)
+	_, err := os.Stat(r.Dir)
+	isNew := err != nil
+
+	changed, err := r.Apply()
+	if err != nil {
+		return "", err
+	}
+	if err := certs.RecordHosts(r.CADir, h.id, r.Hosts); err != nil {
+		return "", err
 	}
 
-	for _, r := range d.clients {
-		issued, err := r.Apply()
-		if err != nil {
-			return nil, err
-		}
-		if issued {
-			changedClients = append(changedClients, r.Dir)
-		}
+	switch {
+	case isNew:
+		return Added, nil
+	case changed || slices.ContainsFunc(d.outdated, func(f file) bool { return path.Dir(f.name) == h.address }):
+		return Updated, nil
 	}
-	return changedClients, nil
+	return Unchanged, nil
 }
 
 func (d *deployment) writeFiles() error {
@@ -273,39 +282,11 @@ func (d *deployment) writeFiles() error {
 	return d.state.write(d.Dir)
 }
 
-// fingerprints returns a checksum of each server's directory, by address. A missing directory has no entry.
-func (d *deployment) fingerprints() map[string]string {
-	sums := map[string]string{}
-	for _, h := range d.hosts.hosts {
-		dir := os.DirFS(filepath.Join(d.Dir, h.address))
-		_ = fs.WalkDir(dir, ".", func(name string, _ fs.DirEntry, _ error) error { // the callback returns no error
-			if text, err := fs.ReadFile(dir, name); err == nil {
-				sums[h.address] += checksum(string(text))
-			}
-			return nil
-		})
-	}
-	return sums
-}
-
-func (d *deployment) result(before map[string]string, changedClients []string) *Result {
-	r := &Result{ClusterName: d.state.ClusterName, ChangedClients: changedClients, Warnings: d.warnings()}
-	after := d.fingerprints()
-	for _, h := range d.hostsByID() {
-		s := Server{Address: h.address, Zone: h.zone, ID: h.id, Change: Updated}
-		switch before[h.address] {
-		case "":
-			s.Change = Added
-		case after[h.address]:
-			s.Change = Unchanged
-		}
-		r.Servers = append(r.Servers, s)
-	}
-
+func (d *deployment) strongNamespaces() (names []string) {
 	for _, ns := range d.plan.serverConfig.overlay(d.hosts.shared.config).namespaces() {
 		if ns.text("consistency") == "strong" {
-			r.StrongNamespaces = append(r.StrongNamespaces, ns.text("name"))
+			names = append(names, ns.text("name"))
 		}
 	}
-	return r
+	return names
 }

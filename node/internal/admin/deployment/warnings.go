@@ -24,6 +24,11 @@ func (d *deployment) warnings() (list []string) {
 	}
 	list = slices.Concat(list, d.zoneWarnings(), d.deviceWarnings())
 
+	own := d.hosts.shared.config
+	if d.plan.serverConfig.get("cluster-number") != nil && own.get("xdr") == nil && own.get("xdr-accept") == nil {
+		list = append(list, `the plan uses XDR: give this cluster its own cluster-number, and xdr or xdr-accept, under "config:" in the list`)
+	}
+
 	for _, address := range slices.Sorted(maps.Keys(d.state.NodeIDs)) {
 		dir := filepath.Join(d.Dir, address)
 		isListed := slices.ContainsFunc(d.hosts.hosts, func(h *host) bool { return h.address == address })

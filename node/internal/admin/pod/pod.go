@@ -86,7 +86,7 @@ func Prepare(ctx context.Context, c Config) (id cluster.NodeID, rack int, err er
 	return id, rack, os.WriteFile(c.OutputPath, text, 0o600)
 }
 
-// copyUsers makes a copy that only its owner can read. A node rejects a mounted Secret, which the pod's group can read.
+// copyUsers makes a copy that only its owner can read, for a pod whose node does not mount the Secret.
 func (c *Config) copyUsers() error {
 	if c.UsersPath == "" {
 		return nil
