@@ -433,6 +433,11 @@ func TestInitWarnsIfTheListFallsShortOfThePlan(t *testing.T) {
 	}
 
 	w := newWorkspace(t)
+	w.plan(map[string]any{"devices": nil})
+	if out := w.init(threeHosts); !strings.Contains(out, "are a guess") {
+		t.Errorf("no warning about a plan without the size of its devices:\n%s", out)
+	}
+
 	w.plan(map[string]any{"node_config": "cluster-number: 1\n" + plannedConfig})
 	if out := w.init(threeHosts); !strings.Contains(out, "the plan uses XDR") {
 		t.Errorf("no warning about the links:\n%s", out)

@@ -167,7 +167,7 @@ func (b block) indented(prefix string) string {
 
 var (
 	// plainPattern matches words, paths, small numbers and sizes, which need no quotes.
-	plainPattern = regexp.MustCompile(`^([A-Za-z/][\w./-]*|[1-9]\d{0,8}([KMGT]iB?)?)$`)
+	plainPattern = regexp.MustCompile(`^([A-Za-z/][\w./-]*|0|[1-9]\d{0,8}([KMGT]iB?)?)$`)
 	// keywordPattern matches the words that Helm, which reads YAML 1.1, would respell.
 	keywordPattern = regexp.MustCompile(`^((?i)null|y|n|yes|no|on|off)$|^(True|TRUE|False|FALSE)$`)
 )

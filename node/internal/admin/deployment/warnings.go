@@ -67,6 +67,10 @@ func (d *deployment) deviceWarnings() (list []string) {
 		plannedBytes += d.plan.deviceBytes(ns)
 	}
 
+	if len(flash) > 0 && plannedBytes == 0 {
+		list = append(list, "the plan does not state the size of its devices, so the sizes in "+valuesFile+" are a guess: plan again with this release")
+	}
+
 	for _, h := range d.hosts.hosts {
 		if len(flash) == 0 && len(h.devices) > 0 {
 			unused = append(unused, h.address)
