@@ -11,6 +11,8 @@ import (
 // ConflictDetector detects write conflicts during a merge. It holds the lineages of the acting master's replica (ours) and of the
 // replica being merged (theirs).
 type ConflictDetector struct {
+	Releases MissedReleases // identifies the deletes whose tombstones are gone
+
 	ours, theirs   []viewEntry
 	mergeView      viewEntry // the View in which the replicas are merged
 	haveCommonView bool      // the lineages have an earlier View in common

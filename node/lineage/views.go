@@ -90,6 +90,13 @@ func (v Views) WithView(k cluster.ViewKey, members []cluster.Member) Views {
 	return encodeViews(append(v.entries(), newViewEntry(k, members)))
 }
 
+// Contains reports whether the lineage lists a View, and whether the replica took part in that View instead of merging it.
+func (v Views) Contains(k cluster.ViewKey) (listed, tookPart bool) {
+	list := v.entries()
+	i := slices.IndexFunc(list, func(p viewEntry) bool { return p.key == k })
+	return i >= 0, i >= 0 && !list[i].merged
+}
+
 // Merge returns this replica's lineage after it has merged another replica, whose lineage is o.
 func (v Views) Merge(o Views) Views {
 	theirs := o.entries()

@@ -29,7 +29,13 @@ type Separations struct {
 	serviceMS             []uint64 // how long the member's cluster has served, summed over its nodes
 	overdueReturnCounters []uint64 // the view in which the member returned, if it has been unmerged for too long
 
-	ages *Ages // nil unless all members report a DataAge
+	ages               *Ages  // nil unless all members report a DataAge
+	longSeparatedPairs []bool // separatedPairs, without the pairs that only ages separates
+
+	// releases are the releases of tombstones that some member has missed, and namespace is the name of the namespace
+	// being planned; see WithReleases.
+	releases  []*lineage.Release
+	namespace string
 }
 
 // SeparationsByHistory finds the pairs of members that have been separated for longer than limit, by comparing their histories
@@ -158,14 +164,14 @@ func (b *planner) preferLongerServingSide(pid int, row []uint16, s replicaSummar
 	for _, m := range row {
 		c := b.replicas[m]
 		eligible := c.State == lineage.Full && (!c.Empty || a.ages != nil)
-		if eligible && a.areSeparated(s.master, m) && a.serviceMS[m] > a.serviceMS[best] {
+		if eligible && a.areOnDifferentSides(s.master, m) && a.serviceMS[m] > a.serviceMS[best] {
 			best = m
 		}
 	}
 	if best == s.master {
 		return s
 	}
-	if side := b.findBestReplica(pid, row, func(m uint16) bool { return a.areSeparated(best, m) }); side.master != NoMember {
+	if side := b.findBestReplica(pid, row, func(m uint16) bool { return a.areOnDifferentSides(best, m) }); side.master != NoMember {
 		return side
 	}
 	return s

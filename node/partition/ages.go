@@ -42,14 +42,20 @@ type DataAge struct {
 	// releases tombstones.
 	TombstoneReleaseView  uint64
 	WantsTombstoneRelease bool
-	// Retired lists the nodes of Absences.Departed that had handed over all their replicas.
-	Retired []cluster.NodeID
+	// ReleaseIsUrgent requests that release even if nodes are absent. AwaitsAbsentNode forbids such a release, because the
+	// member cannot tell which records of an absent node it has had.
+	ReleaseIsUrgent, AwaitsAbsentNode bool
+	// Release is the last release of the member's cluster while nodes were absent.
+	Release lineage.Release
 	// PlanRevision is the newest revision of the planning rules that the member's release knows.
 	PlanRevision uint8
 }
 
-// PlanRevision1 waits for stalled replicas, and treats a wiped node as new. Releases up to 0.6 have revision 0.
-const PlanRevision1 = 1
+// The revisions of the planning rules. Releases up to 0.6 have revision 0.
+const (
+	PlanRevision1 = 1 // waits for stalled replicas, and treats a wiped node as new
+	PlanRevision2 = 2 // merges the replicas that have missed a lineage.Release
+)
 
 // AllPlanWith reports whether all members know a revision of the planning rules. Only then may it be applied, because
 // all members must compute the same plan.
@@ -83,7 +89,8 @@ type LastView struct {
 //	count uvarint | (Until u32, DelayedUntil u32)... |
 //	count uvarint | (Node uvarint, MergedUpToView uvarint, ReturnedInView uvarint)... |
 //	TombstoneReleaseView uvarint, WantsTombstoneRelease u8 (since 0.6) |
-//	PlanRevision u8, count uvarint, Retired uvarint... (since 0.7)
+//	PlanRevision u8, count uvarint, node uvarint... (since 0.7, which alone lists nodes here) |
+//	ReleaseIsUrgent u8, AwaitsAbsentNode u8, Release (since 0.8)
 func appendDataAge(outer []byte, d *DataAge) []byte {
 	if d == nil {
 		return wire.AppendBytes(outer, nil)
@@ -103,11 +110,9 @@ func appendDataAge(outer []byte, d *DataAge) []byte {
 		b = wire.AppendUvarint(wire.AppendUvarint(wire.AppendUvarint(b, uint64(v.Node)), v.MergedUpToView), v.ReturnedInView)
 	}
 	b = wire.AppendBool(wire.AppendUvarint(b, d.TombstoneReleaseView), d.WantsTombstoneRelease)
-	b = wire.AppendUvarint(append(b, d.PlanRevision), uint64(len(d.Retired)))
-	for _, id := range d.Retired {
-		b = wire.AppendUvarint(b, uint64(id))
-	}
-	return wire.AppendBytes(outer, b)
+	b = wire.AppendUvarint(append(b, d.PlanRevision), 0)
+	b = wire.AppendBool(wire.AppendBool(b, d.ReleaseIsUrgent), d.AwaitsAbsentNode)
+	return wire.AppendBytes(outer, d.Release.Append(b))
 }
 
 // readDataAge decodes the output of appendDataAge. It returns nil if the section is missing or empty.
@@ -132,8 +137,12 @@ func readDataAge(outer *wire.Reader) *DataAge {
 	if in.Len() > 0 { // release 0.6 ends here
 		d.PlanRevision = in.U8()
 		for range in.Count(maxDepartures, 1) {
-			d.Retired = append(d.Retired, cluster.NodeID(in.Uvarint()))
+			in.Uvarint()
 		}
+	}
+	if in.Len() > 0 { // release 0.7 ends here
+		d.ReleaseIsUrgent, d.AwaitsAbsentNode = in.Bool(), in.Bool()
+		d.Release = lineage.ReadRelease(&in)
 	}
 	if in.Err() != nil {
 		outer.Fail("corrupt data age")
@@ -318,7 +327,7 @@ func (a *Ages) separatedByRollback(i, j int) bool {
 }
 
 // separatedByRelease reports whether member j knows of a release of tombstones since its last view with member i.
-// Member i was then rolled back, and may have served its old replicas in later views.
+// Member i may have served its old replicas in later views.
 func (a *Ages) separatedByRelease(i, j int) bool {
 	m, o := a.members[i], a.members[j]
 	released := min(a.tombstoneReleaseView, o.dataAge().TombstoneReleaseView)
@@ -338,7 +347,7 @@ func (a *Separations) WithAges(ages *Ages) *Separations {
 	matters := func(m *MemberReport) bool {
 		d := m.Settings.DataAge
 		isOld := func(s ServedTime) bool { return ages.exceedsMaxAbsence(m, int64(s.Until)) }
-		return d.HasSetAside || d.RolledBackView != 0 || slices.ContainsFunc(d.ServedTimes, isOld)
+		return d.HasSetAside || !d.Release.View.IsZero() || d.RolledBackView != 0 || slices.ContainsFunc(d.ServedTimes, isOld)
 	}
 	if a == nil && !slices.ContainsFunc(ages.members, matters) && slices.Max(ages.returnCounters) == 0 {
 		return nil
@@ -346,7 +355,7 @@ func (a *Separations) WithAges(ages *Ages) *Separations {
 	if a == nil {
 		a = newSeparations(len(ages.members))
 	}
-	a.ages = ages
+	a.ages, a.longSeparatedPairs = ages, slices.Clone(a.separatedPairs)
 	for i, m := range ages.members {
 		a.serviceMS[i] = cmp.Or(m.Settings.Absences, &Absences{}).ServiceTimeMS
 		for j := range ages.members {

@@ -14,20 +14,24 @@ import (
 // Invariant: a replica with records is dropped without an operator only if the serving replica
 // descends from it.
 
-// setOldReplicasAside lists in part.SetAside the members whose replicas are too old to merge, and assigns the
-// partition to other members. It returns the ranked members in row without those in part.SetAside.
-func (b *planner) setOldReplicasAside(row []uint16, part *PartitionPlan, s *replicaSummary) []uint16 {
+// setOldReplicasAside lists in part.SetAside the members whose replicas are too old to merge, and in part.Outdated
+// those that need a special merge. It assigns the partition to other members, and returns those in the order of row.
+func (b *planner) setOldReplicasAside(pid int, row []uint16, part *PartitionPlan, s *replicaSummary) []uint16 {
 	if b.absence.ages == nil {
 		return row
 	}
+	tooOld := b.sortByReleases(pid, row, part)
 	part.SetAside = b.selectMembers(row, func(m uint16, c lineage.Replica) bool {
-		return c.HoldsRecords() && !part.InSync(c) && (c.IsSetAside() || b.absence.isTooOldToMerge(part, m, c))
+		differs := c.HoldsRecords() && !part.InSync(c) && !part.IsOutdated(m)
+		return differs && (c.IsSetAside() || slices.Contains(tooOld, m) || b.absence.isTooOldToMerge(part, m, c))
 	})
-	if len(part.SetAside) == 0 {
+	if len(part.SetAside)+len(part.Outdated) == 0 {
 		return row
 	}
-	b.anyReplicaSetAside = true
-	for _, m := range part.SetAside {
+
+	b.anyReplicaSetAside = b.anyReplicaSetAside || len(part.SetAside) > 0
+	excluded := b.selectMembers(row, func(m uint16, _ lineage.Replica) bool { return slices.Contains(part.SetAside, m) || part.IsOutdated(m) })
+	for _, m := range excluded {
 		if b.replicas[m].State != lineage.Leftover {
 			s.replicaCount--
 		}
@@ -36,7 +40,7 @@ func (b *planner) setOldReplicasAside(row []uint16, part *PartitionPlan, s *repl
 	var replicas, rest []uint16
 	for i, m := range row {
 		switch {
-		case slices.Contains(part.SetAside, m):
+		case slices.Contains(excluded, m):
 		case i < b.table.rf || len(replicas) < b.table.rf && !b.table.members[m].Quiesced:
 			replicas = append(replicas, m)
 		default:
@@ -69,6 +73,8 @@ type OldReplica struct {
 	Member    uint16
 	Copy      lineage.Replica // the replica's state on the member, which may be better than the reported state
 	Regimes   []uint32        // the regimes of its records
+	// CommitsOnMaster means that the member acknowledges a write before the other replicas have it.
+	CommitsOnMaster bool
 }
 
 // DecideDisposal decides what happens to a replica of the namespace name that is too old to merge.
@@ -90,6 +96,9 @@ func (p *Plan) DecideDisposal(name string, r *OldReplica) Disposal {
 		base = fork.LastShared
 	}
 	descends := base != 0 && serving.Provenance.StartedInView(r.Partition) <= base && !fork.Diverged(r.Regimes, complete)
+	if r.CommitsOnMaster && own.Report.MayDiffer[r.Partition]&lineage.Uncompared != 0 {
+		descends = false // the member may have given up replicating an acknowledged write of the shared view
+	}
 	switch deleted := serving.Provenance.LastDeleteView; {
 	case descends || planted.Is(planted.OnlyCopyDropped):
 		return Drop

@@ -49,6 +49,11 @@ func longestServingMember(members []*MemberReport) *MemberReport {
 	return &MemberReport{}
 }
 
+// lastCommittedView returns the key of the member's last View, or zero.
+func (r *MemberReport) lastCommittedView() cluster.ViewKey {
+	return slices.MaxFunc(append([]cluster.ViewKey{{}}, r.History...), cluster.ViewKey.Compare)
+}
+
 // dataAge returns the member's DataAge, which is empty if its release reports none.
 func (r *MemberReport) dataAge() *DataAge {
 	if r.Settings == nil || r.Settings.DataAge == nil {

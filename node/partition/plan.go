@@ -25,6 +25,8 @@ type Plan struct {
 	// Diverged means that some replica with records may differ from its acting master's. It does not consider
 	// unavailable partitions and PartitionPlan.SetAside; see MergesAll.
 	Diverged bool
+	// HasOutdated means that some PartitionPlan.Outdated is set, so that another View must follow the migrations.
+	HasOutdated bool
 
 	ages    *Ages            // the ages of the members' data; nil unless some PartitionPlan.SetAside is set
 	members []cluster.Member // the members of the View
@@ -67,6 +69,9 @@ type PartitionPlan struct {
 	// SetAside lists the members whose replicas have records, but are too old to merge or already wait for an operator's
 	// decision. They appear in no other list, so Replicas may differ from the Table. See Plan.DecideDisposal.
 	SetAside []uint16
+	// Outdated lists the replicas that are dropped once they are merged; see releases.go. Their members appear only in
+	// Duplicates or EqualToDuplicates, so Replicas may differ from the Table.
+	Outdated []OutdatedReplica
 	// DropAsTooOld lists the members that drop their replicas at once, because these are too old to merge. Such a replica is
 	// empty, unless a member of an older release prevents the use of SetAside.
 	DropAsTooOld []uint16
@@ -86,7 +91,7 @@ type PartitionPlan struct {
 	ReportedEstablishedView cluster.ViewKey
 
 	// Lineages are the reported lineages of the acting master's replica and then of the Duplicates.
-	// It is nil if there is nothing to merge or fill.
+	// It is nil if there is nothing to merge or fill. With StartsEmpty, it is that of the best empty replica, if any.
 	Lineages []lineage.Views
 
 	// MayDiffer means that replicas in sync with the acting master may still hold different
@@ -122,8 +127,8 @@ func NewPlan(absence *Separations, v *cluster.View, t *Table, reports []*Report)
 	for pid := range p.Partitions {
 		part := &p.Partitions[pid]
 		b.planPartition(pid, part)
-		p.Diverged = p.Diverged || part.MayDiffer ||
-			slices.ContainsFunc(b.replicas, func(c lineage.Replica) bool { return c.HoldsRecords() && !part.InSync(c) })
+		p.HasOutdated = p.HasOutdated || len(part.Outdated) > 0
+		p.Diverged = p.Diverged || p.HasOutdated || b.hasDiverged(part)
 	}
 	if b.anyReplicaSetAside {
 		p.ages, p.SetAside = absence.ages, b.countSetAside(p)
@@ -148,6 +153,17 @@ func (p *Plan) WithholdIfNeverServed() bool {
 	}
 	p.Revive = false
 	return true
+}
+
+// hasDiverged reports whether a replica of the partition being planned may differ from the acting master's.
+func (b *planner) hasDiverged(part *PartitionPlan) bool {
+	for m, c := range b.replicas {
+		uncompared := part.InSync(c) && part.MayDiffer && uint16(m) != part.Master
+		if uncompared || c.HoldsRecords() && !part.InSync(c) {
+			return true
+		}
+	}
+	return false
 }
 
 // planner holds the state that is shared while planning all partitions. It slices the short member
@@ -219,6 +235,9 @@ func (b *planner) planPartition(pid int, part *PartitionPlan) {
 	case !s.hasRecords:
 		part.Available, part.StartsEmpty = true, true
 		part.Master, part.WriteSet, part.EstablishedView = part.FinalMaster, part.Replicas, b.key
+		if s.master != NoMember {
+			part.Lineages = []lineage.Views{b.reports[s.master].Lineages[pid]}
+		}
 		return
 	}
 	part.Available = true
@@ -228,7 +247,7 @@ func (b *planner) planPartition(pid int, part *PartitionPlan) {
 		part.Master = b.strongMaster(pid, row, &s)
 	}
 	if b.absence != nil && !planted.Is(planted.AbsenceForgotten) {
-		row = b.setOldReplicasAside(row, part, &s)
+		row = b.setOldReplicasAside(pid, row, part, &s)
 		b.forgetOldReplicas(row, part, &s)
 	}
 	part.MayDiffer = b.reportedMayDiffer(pid, part, part.masterReplica)
@@ -243,10 +262,11 @@ func (b *planner) planPartition(pid int, part *PartitionPlan) {
 			return c.State == lineage.Full && b.needsMerge(part, c) && !slices.Contains(part.Duplicates, m)
 		})
 	}
+	b.mergeOutdatedReplicas(pid, part)
 	part.Spares = b.selectMembers(row[len(part.Replicas):], func(m uint16, c lineage.Replica) bool {
 		return m != part.Master && c.State != lineage.None
 	})
-	if s.inSyncCount != s.replicaCount || len(part.ReplicasToFill) > 0 {
+	if s.inSyncCount != s.replicaCount || len(part.ReplicasToFill)+len(part.Outdated) > 0 {
 		part.Lineages = b.collectLineages(pid, part)
 	}
 }
@@ -398,7 +418,7 @@ func (p *Plan) ReplicaAfterCommit(pid int, member uint16, before lineage.Replica
 		before = lineage.Replica{}
 	}
 	switch {
-	case !part.Available:
+	case !part.Available || part.IsOutdated(member):
 		return before
 	case part.StartsEmpty && replica:
 		return lineage.Replica{State: lineage.Full, Empty: true, Key: p.Key}
@@ -451,6 +471,9 @@ func (p *Plan) LineageAfterCommit(pid int, of lineage.Views, before, after linea
 	if after.Key != p.Key {
 		return of // a duplicate that receives no writes
 	}
+	if part.StartsEmpty && len(part.Lineages) > 0 {
+		of = part.Lineages[0] // the partition may be empty because of released deletes, which the lineage must show
+	}
 	if after.State != lineage.Full && (before.State == lineage.None || before.State == lineage.Leftover) {
 		of = ""
 		if len(part.Lineages) > 0 {
@@ -471,5 +494,10 @@ func (p *Plan) LineageAfterCommit(pid int, of lineage.Views, before, after linea
 // MergeLineages returns the lineage.ConflictDetector for merging the replica of PartitionPlan.Duplicates[duplicate]. ours
 // is the current lineage of the acting master's replica.
 func (p *Plan) MergeLineages(pid, duplicate int, ours lineage.Views) *lineage.ConflictDetector {
-	return lineage.NewConflictDetector(ours, p.Partitions[pid].Lineages[1+duplicate], p.Key, p.members)
+	part := &p.Partitions[pid]
+	s := lineage.NewConflictDetector(ours, part.Lineages[1+duplicate], p.Key, p.members)
+	if i := slices.IndexFunc(part.Outdated, func(o OutdatedReplica) bool { return o.Member == part.Duplicates[duplicate] }); i >= 0 {
+		s.Releases = part.Outdated[i].Releases
+	}
+	return s
 }

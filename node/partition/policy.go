@@ -6,11 +6,12 @@ import "slices"
 // mistake or during a rollout. Settings that affect placement must be the same on all members, so
 // they are derived from the reports.
 type Policy struct {
-	RF             int    // replication factor; 0 if no member has the namespace
-	Revive         bool   // accept the data loss in partitions that have no Full replica left
-	Strong         bool   // some member has consistency: strong
-	MaxRecordBytes uint32 // the size of the largest record that all members can store; zero if unknown
-	ShippedByXDR   bool   // some member replicates the namespace to another cluster (XDR)
+	RF              int    // replication factor; 0 if no member has the namespace
+	Revive          bool   // accept the data loss in partitions that have no Full replica left
+	ReviveRequested bool   // an operator has requested Revive
+	Strong          bool   // some member has consistency: strong
+	MaxRecordBytes  uint32 // the size of the largest record that all members can store; zero if unknown
+	ShippedByXDR    bool   // some member replicates the namespace to another cluster (XDR)
 }
 
 // PolicyOf returns the policy of a namespace. The replication factor is that of the first member, in the View's order,
@@ -29,14 +30,14 @@ func PolicyOf(members []*MemberReport, name string) (p Policy) {
 		}
 		allFresh = allFresh && n.AutoRevive
 		older = older || m.Settings == nil
-		p.Revive = p.Revive || n.Revive
+		p.ReviveRequested = p.ReviveRequested || n.Revive
 		p.Strong = p.Strong || n.VoterState != nil
 		p.ShippedByXDR = p.ShippedByXDR || n.ShippedByXDR
 		if n.MaxRecordBytes != 0 && (p.MaxRecordBytes == 0 || n.MaxRecordBytes < p.MaxRecordBytes) {
 			p.MaxRecordBytes = n.MaxRecordBytes
 		}
 	}
-	p.Revive = p.Revive || firstFresh && (allFresh || older)
+	p.Revive = p.ReviveRequested || firstFresh && (allFresh || older)
 	return p
 }
 

@@ -20,7 +20,7 @@ func TestPolicyIsThatOfTheFirstMemberThatHasTheNamespace(t *testing.T) {
 	f(Policy{}, nil, &MemberReport{})
 	f(Policy{RF: 3}, &MemberReport{}, with(3, false, false), with(2, true, false))
 	f(Policy{RF: 2, Revive: true}, with(2, true, false), with(3, false, false))
-	f(Policy{RF: 3, Revive: true}, with(3, false, false), nil, with(2, false, true))
+	f(Policy{RF: 3, Revive: true, ReviveRequested: true}, with(3, false, false), nil, with(2, false, true))
 }
 
 func TestHeirIsTheFullestAndNewestCopy(t *testing.T) {

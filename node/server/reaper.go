@@ -13,13 +13,8 @@ import (
 	"headroom/node/storage"
 )
 
-const (
-	// reapInterval is the pause between two steps of the reaper.
-	reapInterval = time.Second
-	// earlyRemovalPressure is the storage.Engine.TombstonePressure above which tombstones take enough space to justify a view
-	// change that releases them for early removal.
-	earlyRemovalPressure = 1.0 / 16
-)
+// reapInterval is the pause between two steps of the reaper.
+const reapInterval = time.Second
 
 // runReaper removes expired records and old tombstones, a few partitions at a time,
 // until ctx ends. It requests a release of the tombstones when they take too much space, and then visits all partitions.
@@ -33,8 +28,8 @@ func (n *Node) runReaper(ctx context.Context) {
 		count := int(cluster.Partitions * reapInterval / retention.ReapPassDuration)
 		if last := n.core.TombstoneReleaseView(); last > released && n.core.WhyTombstonesStay() == "" {
 			count, released = cluster.Partitions, last
-		} else if slices.ContainsFunc(n.namespaces, (*namespace).needsEarlyRemoval) {
-			n.core.ReleaseTombstones()
+		} else {
+			n.core.ReleaseTombstones(n.tombstonePressure())
 		}
 		if n.core.Clock.State().LeadOverSafeTime <= 0 && slices.ContainsFunc(n.namespaces, (*namespace).isFilledByDeadRecords) {
 			count = cluster.Partitions
@@ -62,10 +57,14 @@ func (ns *namespace) isFilledByDeadRecords() bool {
 	return dead-st.Obsolete > st.Records/minDeadDivisor
 }
 
-// needsEarlyRemoval reports whether the namespace has enough tombstones to request their early removal.
-func (ns *namespace) needsEarlyRemoval() bool {
-	st := ns.store.Stats()
-	return !ns.cfg.Strong && ns.store.TombstonePressure(st.Tombstones-st.Obsolete) > earlyRemovalPressure
+// tombstonePressure returns the highest storage.Engine.TombstonePressure of the tombstones that a release would free.
+func (n *Node) tombstonePressure() (highest float64) {
+	for _, ns := range n.namespaces {
+		if st := ns.store.Stats(); !ns.cfg.Strong {
+			highest = max(highest, ns.store.TombstonePressure(st.Tombstones-st.Obsolete))
+		}
+	}
+	return highest
 }
 
 // tombstoneSpaceMessage returns a message that says when the space of tombstones will be freed. It returns "" unless the

@@ -10,6 +10,7 @@ import (
 
 	"headroom/hack/testmark"
 	"headroom/node/client"
+	"headroom/node/hlc"
 	"headroom/node/record"
 	"headroom/node/retention"
 )
@@ -26,20 +27,24 @@ func smallIndex(t *testing.T, flash bool) func(byte, *Config) {
 	}
 }
 
-// fillSet stores ballast on all nodes, fills the rest of the namespace with records of the set, and returns their
-// number. The ballast bypasses the network, which keeps the tests cheap.
-func (b *bubble) fillSet(set string) (count int) {
+// storeBallast fills all nodes up to a share of their capacity. It bypasses the network, which keeps the tests cheap.
+func (b *bubble) storeBallast(share float64) {
 	body, _ := record.AppendBody(nil, "ballast", record.Value{}, nil)
 	meta := record.Meta{Version: record.Version{Regime: 1, Stamp: 1 << 16, Node: 1}, Generation: 1}
 	for _, n := range b.nodes {
 		store := n.namespaces[0].store
-		for i := 0; store.Fullness(0, 0) < 0.95; i++ {
+		for i := 0; store.Fullness(0, 0) < share; i++ {
 			d, _ := counterKey("ballast", i).Digest()
 			if err := store.Put(&d, meta, body); err != nil {
 				b.t.Fatal(err)
 			}
 		}
 	}
+}
+
+// fillSet stores ballast, fills the rest of the namespace with records of the set, and returns their number.
+func (b *bubble) fillSet(set string) (count int) {
+	b.storeBallast(0.95)
 	for b.putCounter(set, count) == nil {
 		count++
 	}
@@ -93,6 +98,14 @@ func TestRemovedRecordsFreeAFullNamespace(t *testing.T) {
 			b.crash(1)
 			b.start(1, 11, 2)
 		}},
+		{"delete, lose a node, and get it back", 2, true, func(b *bubble, count int) {
+			b.crash(2)
+			b.await("a view of one", func() bool { return b.agreed(1) })
+			b.deleteSet("s", count)
+			b.await("a release", func() bool { return b.namespaceOf(1).Tombstones == 0 })
+			b.start(2, 12, 2)
+			b.await("two complete replicas", func() bool { return b.agreed(2) && b.redundant() })
+		}},
 		{"shorten the TTL", 1, true, func(b *bubble, count int) {
 			b.nodes[1].namespaces[0].store.SetMemoryLimit(0)
 			for i := range count {
@@ -120,6 +133,68 @@ func TestRemovedRecordsFreeAFullNamespace(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Locks are created and deleted. The counters of rate limiters get their TTL in a second write. Both leave tombstones.
+func TestLocksAndRateLimitersKeepWorkingAfterANodeIsLost(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
+	testmark.SkipUnderRace(t)
+	for name, flash := range map[string]bool{"in memory": false, "on flash": true} {
+		t.Run(name, func(t *testing.T) {
+			inBubbleWith(t, 2, smallIndex(t, flash), func(b *bubble) {
+				b.storeBallast(0.93)
+				time.Sleep(5 * time.Minute) // of the bubble; the nodes trust their clocks
+				b.crash(2)
+				b.await("a view of one", func() bool { return b.agreed(1) })
+
+				ctx, bins := b.t.Context(), []record.Bin{{Name: "v", Value: record.Int(1)}}
+				before := b.nodes[1].View().Key
+				for i := range 2000 {
+					lock, counter := counterKey("lock", i), counterKey("limit", i)
+					err := errors.Join(
+						b.c.Put(ctx, lock, bins, client.WithTTL(30*time.Second)), b.c.Delete(ctx, lock),
+						b.c.Put(ctx, counter, bins), b.c.Put(ctx, counter, bins, client.WithTTL(time.Second)))
+					if err != nil {
+						b.t.Fatalf("round %d: %v; %s", i, err, b.namespaceOf(1).TombstoneCause)
+					}
+					time.Sleep(100 * time.Millisecond) // of the bubble
+				}
+				if releases := b.nodes[1].View().Key.Counter - before.Counter; releases < 3 {
+					b.t.Errorf("proves nothing: %d releases were needed", releases)
+				}
+			})
+		})
+	}
+}
+
+func TestTombstonesAreReleasedWhenTheyLeaveNoSpaceForARebuild(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
+	testmark.SkipUnderRace(t)
+	inBubbleWith(t, 3, smallIndex(t, false), func(b *bubble) {
+		// The survivors can hold the live records twice, but not together with the tombstones.
+		meta := record.Meta{Version: record.Version{Regime: 1, Stamp: hlc.Stamp(time.Now().UnixMilli()) << 16, Node: 1}, Tombstone: true}
+		plan := b.nodes[1].namespaces[0].CommittedPlan()
+		b.fill(200)
+		b.crash(3)
+		for i := 0; b.nodes[1].namespaces[0].store.Fullness(0, 0) < 0.95; i++ {
+			d, _ := counterKey("deleted", i).Digest()
+			for _, m := range plan.Plan.Partitions[d.Partition()].Replicas {
+				if n := b.nodes[byte(plan.View.Members[m].Node)]; n != nil {
+					_, _, _, _ = n.namespaces[0].store.PutNewer(&d, meta, nil) // the loop ends before a store is full
+					n.namespaces[0].Reaper.NoteTTLOrTombstone()
+				}
+			}
+		}
+
+		b.await("declined replicas", func() bool { return b.nodes[1].core.OwnProgress().FillsDeclined })
+		b.await("a release", func() bool { return b.namespaceOf(1).Tombstones == 0 })
+		b.await("two complete replicas", func() bool { return b.agreed(2) && b.redundant() })
+		b.check(200, func(k int) int { return k })
+	})
 }
 
 func TestExpiredRecordsFreeAFullNamespaceAtOnce(t *testing.T) {
@@ -158,30 +233,27 @@ func (l *lastMessage) Write(p []byte) (int, error) {
 }
 
 func TestTombstonesThatMustStayAreNamedAsTheCause(t *testing.T) {
-	for reason, number := range map[string]uint8{"absent nodes [node2]": 0, "linked clusters": 1} {
-		t.Run(reason, func(t *testing.T) {
-			var log lastMessage
-			small := smallIndex(t, true)
-			with := func(id byte, c *Config) {
-				small(id, c)
-				c.Number, c.Log = number, slog.New(slog.NewTextHandler(&log, nil))
-			}
-			inBubbleWith(t, 2, with, func(b *bubble) {
-				count := b.fillSet("s")
-				if cause := b.namespaceOf(1).TombstoneCause; cause != "" {
-					b.t.Errorf("without tombstones, the cause is %q", cause)
-				}
-				b.crash(2)
-				b.await("a view of one", func() bool { return b.agreed(1) })
-				b.deleteSet("s", count)
-				time.Sleep(15 * time.Second) // of the bubble
-				if ns := b.namespaceOf(1); ns.Tombstones != uint64(count) || !strings.Contains(ns.TombstoneCause, reason) {
-					b.t.Errorf("%d tombstones with the cause %q, want %d because of %s", ns.Tombstones, ns.TombstoneCause, count, reason)
-				}
-			})
-			if !strings.Contains(log.line, reason) || strings.Contains(log.line, "delete records") {
-				t.Errorf("the log says %q", log.line)
-			}
-		})
+	const reason = "linked clusters"
+	var log lastMessage
+	small := smallIndex(t, true)
+	with := func(id byte, c *Config) {
+		small(id, c)
+		c.Number, c.Log = 1, slog.New(slog.NewTextHandler(&log, nil))
+	}
+	inBubbleWith(t, 2, with, func(b *bubble) {
+		count := b.fillSet("s")
+		if cause := b.namespaceOf(1).TombstoneCause; cause != "" {
+			b.t.Errorf("without tombstones, the cause is %q", cause)
+		}
+		b.crash(2)
+		b.await("a view of one", func() bool { return b.agreed(1) })
+		b.deleteSet("s", count)
+		time.Sleep(15 * time.Second) // of the bubble
+		if ns := b.namespaceOf(1); ns.Tombstones != uint64(count) || !strings.Contains(ns.TombstoneCause, reason) {
+			b.t.Errorf("%d tombstones with the cause %q, want %d because of %s", ns.Tombstones, ns.TombstoneCause, count, reason)
+		}
+	})
+	if !strings.Contains(log.line, reason) || strings.Contains(log.line, "delete records") {
+		t.Errorf("the log says %q", log.line)
 	}
 }

@@ -15,7 +15,6 @@ import (
 
 // reportAbsences adds the absence times and the age of this node's data to its report for a proposed view.
 func (n *Node) reportAbsences(r *partition.MemberReport, members []cluster.Member) {
-	n.noteRetiredMembers()
 	n.absences.Core.AddToReport(n.absences.Time(n.host.Now()), r, n.view.Load(), members)
 	if r.Settings != nil {
 		r.Settings.DataAge.HasSetAside = slices.ContainsFunc(n.namespaces,
@@ -53,6 +52,9 @@ func (n *Node) finishCompletedMerges() {
 	if a.Merging() {
 		if sum, silent := n.ClusterProgress(v); silent == 0 && !sum.Migrating {
 			a.NoteMigrated(v)
+			if slices.ContainsFunc(n.namespaces, func(s *Namespace) bool { return s.CommittedPlan().Plan.HasOutdated }) {
+				n.control.membership.WantView(n.host.Now()) // to refill the outdated replicas, which have been dropped
+			}
 		}
 	}
 	n.finishTombstoneRelease()
@@ -125,6 +127,12 @@ func (n *Node) loadTimesFile(st *membership.State) {
 		for _, s := range n.namespaces {
 			s.provenance.Add(partition.UnknownProvenance(st.View.Key.Counter))
 		}
+	}
+	lostWrites := func(s *Namespace) bool {
+		return s.files.previousProcessCrashed && s.votes == nil && !s.cfg.CommitToDevice
+	}
+	if slices.ContainsFunc(n.namespaces, lostWrites) {
+		n.absences.Core.NoteLostWrites()
 	}
 	n.Clock.Start(storedMS, n.absences.Core.ClusterSize(), n.holdsNoData())
 }

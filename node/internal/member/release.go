@@ -14,68 +14,67 @@ import (
 // This file releases tombstones: it lets the Reapers remove them before their retention ends, once no replica needs
 // them. Package absence explains why that is safe.
 
-// minReleaseInterval limits the view changes that a node requests for releasing tombstones.
-const minReleaseInterval = 10 * time.Second
+const (
+	// minReleaseInterval limits the view changes that a node requests for releasing tombstones.
+	minReleaseInterval = 10 * time.Second
+	// releasePressure is the storage.Engine.TombstonePressure above which tombstones justify a view change.
+	releasePressure = 1.0 / 16
+	// urgentReleasePressure is the pressure above which tombstones also justify the refill of the absent nodes. Twice as
+	// many tombstones can then still be added before writes stop.
+	urgentReleasePressure = 1.0 / 2
+)
 
-// ReleaseTombstones requests a view that releases the tombstones of all AP namespaces, so that their Reapers remove
-// them. It does nothing if WhyTombstonesStay has a reason, or within minReleaseInterval of the last request.
-func (n *Node) ReleaseTombstones() {
+// ReleaseTombstones requests a view that releases the tombstones of all AP namespaces, if their pressure justifies it
+// (see storage.Engine.TombstonePressure). It does nothing if WhyTombstonesStay has a reason, or within minReleaseInterval
+// of the last request.
+func (n *Node) ReleaseTombstones(pressure float64) {
+	urgent := pressure > urgentReleasePressure
+	if pressure <= releasePressure || !urgent && len(n.AbsentNodes()) > 0 {
+		return
+	}
+
 	n.host.Post(func(now cluster.Instant) {
 		if now >= n.control.nextRelease && n.WhyTombstonesStay() == "" {
 			n.control.nextRelease = now.Add(minReleaseInterval)
-			n.absences.Core.RequestTombstoneRelease()
+			n.absences.Core.RequestTombstoneRelease(urgent)
 			n.control.membership.WantView(now)
 		}
 	})
 }
 
-// WhyTombstonesStay returns the reason why AP namespaces cannot release their tombstones, or "".
+// WhyTombstonesStay returns the reason why AP namespaces cannot release their tombstones however short of space they are,
+// or "".
 func (n *Node) WhyTombstonesStay() string {
 	r := n.absences.TombstoneReleases()
-	absent := n.AbsentNodes()
-	for _, id := range r.Retired {
-		delete(absent, id)
-	}
+	absent := slices.Sorted(maps.Keys(n.AbsentNodes()))
 
 	switch {
 	case n.cfg.ClusterNumber != 0:
 		return "linked clusters may need them until keep-deletes ends"
-	case len(absent) > 0:
-		return fmt.Sprintf("absent nodes %v may need them until they return or have been away for a day", slices.Sorted(maps.Keys(absent)))
 	case !r.MergesAll || n.absences.AwaitsMerges():
 		return "replicas that are migrating, unavailable or set aside may need them"
-	case !r.Supported:
+	case !r.Supported || len(absent) > 0 && !r.SupportsAbsent:
 		return "a member of an older release needs them until it is upgraded"
+	case n.tombstonesAwaitAbsentNodes():
+		return fmt.Sprintf("absent nodes %v may have writes that the members have missed; start them, or run "+
+			"`headroom-node revive --namespace %s` if they are permanently lost", absent, n.namespaces[0].cfg.Name)
 	}
 	return ""
 }
 
-// noteRetiredMembers tells the absence tracker which members of the current view have handed over all their replicas.
-// Call it before the view ends.
-func (n *Node) noteRetiredMembers() {
-	v := n.view.Load()
-	if v == nil || len(n.namespaces) == 0 {
-		return
-	}
-	if sum, silent := n.ClusterProgress(v); silent != 0 || !sum.Done() || !n.absences.TombstoneReleases().MergesAll {
-		return
-	}
-
-	for _, m := range v.Members {
-		if m.Quiesced && !n.numbering.Load().AssignsAPReplicasTo(m.Node) {
-			n.absences.Core.NoteRetired(m.Node)
-		}
-	}
+// tombstonesAwaitAbsentNodes reports whether a member forbids a release until absent nodes return or are declared lost.
+func (n *Node) tombstonesAwaitAbsentNodes() bool {
+	return n.absences.TombstoneReleases().AwaitsAbsent && len(n.AbsentNodes()) > 0
 }
 
-// TombstoneReleaseView returns the counter of the last view that released tombstones.
-func (n *Node) TombstoneReleaseView() uint64 { return n.absences.TombstoneReleases().ViewCounter }
+// TombstoneReleaseView returns the counter of the view before which this node may remove all tombstones, or zero.
+func (n *Node) TombstoneReleaseView() uint64 { return n.absences.RemovableBelow() }
 
 // finishTombstoneRelease releases the tombstones if the current view calls for that, and all members have stored it.
 func (n *Node) finishTombstoneRelease() {
 	if n.absences.Core.IsTombstoneReleaseDue() && !slices.ContainsFunc(n.namespaces, (*Namespace).awaitsStoredView) {
 		n.absences.ReleaseTombstones()
-		n.log.Info("tombstones released")
+		n.log.Info("tombstones released", "absent_nodes", len(n.AbsentNodes()))
 	}
 }
 

@@ -21,7 +21,7 @@ type replicaFiles struct {
 	maybeTornPartitions    []int // partitions with a block that the crash has probably torn
 
 	uptimeStoredAtMS int64  // when StoreUptime last stored the uptime, in Unix milliseconds
-	uptimeRelease    uint64 // the last Node.TombstoneReleaseView that StoreUptime has seen
+	uptimeRelease    uint64 // the last release of tombstones that StoreUptime has seen
 
 	written atomic.Bool // this process has written the replica state file
 
@@ -156,7 +156,8 @@ func (s *Namespace) offlineStatesLocked() (r *partition.Report) {
 func (s *Namespace) markHandedOverAsSpare(r *partition.Report) {
 	c := s.CommittedPlan()
 	for pid := range r.Replicas {
-		if c != nil && r.Replicas[pid].State == lineage.None && !s.store.Partition(pid).Empty() && !s.migration.core.IsOffline(pid) {
+		handedOver := c != nil && r.Replicas[pid].State == lineage.None && !s.isOutdated(pid)
+		if handedOver && !s.store.Partition(pid).Empty() && !s.migration.core.IsOffline(pid) {
 			r.Replicas[pid] = lineage.Replica{State: lineage.Leftover, Key: c.View.Key}
 		}
 	}

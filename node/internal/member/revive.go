@@ -50,7 +50,7 @@ func (n *Node) Revive(name string) (string, error) {
 		return "", err
 	}
 	lost := s.MigrationProgress().Unavailable
-	if lost == 0 {
+	if lost == 0 && !n.tombstonesAwaitAbsentNodes() {
 		return "has nothing to revive: every partition of " + name + " is served", nil
 	}
 	if !n.host.Post(func(now cluster.Instant) {
@@ -60,6 +60,9 @@ func (n *Node) Revive(name string) (string, error) {
 		return "", errors.New("this node is overloaded; try again")
 	}
 	n.log.Warn("revive requested: accepting the loss of missing data", "namespace", name, "partitions", lost)
+	if lost == 0 {
+		return "no longer keeps tombstones for the absent nodes", nil
+	}
 	return fmt.Sprintf("is reviving %d partitions of %s from their remaining data", lost, name), nil
 }
 

@@ -32,7 +32,7 @@ func (s *Namespace) StoreUptime() error {
 		s.files.uptimeStoredAtMS = nowMS
 	}
 	passed := (time.Duration(nowMS-s.files.uptimeStoredAtMS) * time.Millisecond).Abs()
-	if released := s.n.TombstoneReleaseView(); released > max(s.files.uptimeRelease, 1) {
+	if released := s.n.absences.TombstoneReleases().ViewCounter; released > max(s.files.uptimeRelease, 1) {
 		// After a release of tombstones, nothing could delete the old records of a device that is rolled back to
 		// before the release. Advance the uptime by enough that even a small rollback is detected.
 		s.files.uptimeRelease = released

@@ -39,7 +39,8 @@ func (s *Namespace) planOldReplicaDisposal(c *viewplan.Namespace) (list []oldRep
 	s.WithReplicaStates(func(r *partition.Report) {
 		for pid := range c.Plan.Partitions {
 			if k := r.Replicas[pid]; slices.Contains(c.Plan.Partitions[pid].SetAside, self) && !k.IsSetAside() {
-				old := partition.OldReplica{Partition: pid, Member: self, Copy: k, Regimes: s.store.Regimes(pid)}
+				old := partition.OldReplica{Partition: pid, Member: self, Copy: k, Regimes: s.store.Regimes(pid),
+					CommitsOnMaster: s.cfg.CommitMaster}
 				list = append(list, oldReplicaDecision{pid, c.Plan.DecideDisposal(s.cfg.Name, &old)})
 			}
 		}
@@ -101,6 +102,12 @@ func (s *Namespace) applyOperatorDecision() {
 		list = append(list, oldReplicaDecision{pid, *d})
 	}
 	s.applyOldReplicaDecisions(list)
+}
+
+// isOutdated reports whether this node's replica of a partition may hold records whose tombstones are released.
+func (s *Namespace) isOutdated(pid int) bool {
+	c := s.CommittedPlan()
+	return c != nil && c.Plan.Partitions[pid].IsOutdated(uint16(c.View.Index(s.n.id)))
 }
 
 // setAsidePartitions lists the partitions whose replica this node has set aside.

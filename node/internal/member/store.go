@@ -141,7 +141,7 @@ func (s *Namespace) dropPartitionRecords(pid int) {
 	s.Routes.WithdrawReplica(pid)
 
 	// A leaving node keeps the records on its devices. When it returns, migration then sends only the differences.
-	keepsSpare := s.n.leaving.Load() && s.store.OnDevices() && s.store.Access(pid) == storage.Online
+	keepsSpare := s.n.leaving.Load() && s.store.OnDevices() && s.store.Access(pid) == storage.Online && !s.isOutdated(pid)
 	if !keepsSpare && !s.migration.core.IsOffline(pid) {
 		s.store.DropPartition(pid)
 	}

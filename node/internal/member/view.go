@@ -56,6 +56,9 @@ func (n *Node) commitView(c *wire.Commit) {
 		}
 		n.Identity.Commit(m)
 		n.absences.Commit(m, n.control.membership.History(), n.id, n.namespaceNames())
+		if n.absences.TombstoneReleases().Urgent { // a release must wait for the incomplete replicas
+			n.absentees.EndDelay()
+		}
 		n.tickAbsences(n.host.Now())
 		n.commitNamespaces(m)
 	}

@@ -174,6 +174,8 @@ func testFor(b planted.Bug) string {
 		return "TestDeletedRecordsStayDeletedAfterARollback"
 	case planted.ReleaseForgotten:
 		return "TestReleasedRecordsDoNotReturnFromASnapshot"
+	case planted.ReleaseNotAwaited:
+		return "TestANodeThatHasLostWritesReleasesNothingAlone"
 	case planted.OnlyCopyDropped:
 		return "TestTheOnlyCopyIsSetAsideAfterARevive"
 	case planted.TombstoneReapedEarly:
@@ -212,6 +214,8 @@ func scenarioFor(b planted.Bug) string {
 		return "other-cluster"
 	case b == planted.LastCopySafeToStop:
 		return "safe-to-stop"
+	case b >= planted.ReleasedRecordMerged && b <= planted.UnseenWriteDeleted:
+		return "absent-releases"
 	case b == planted.FailedDeviceIgnored:
 		return "no-device"
 	case b == planted.RedisForwardRepeated, b == planted.RedisExpiryNotStored:

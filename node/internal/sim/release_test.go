@@ -27,7 +27,7 @@ func withReleases(run dataScenario) dataScenario {
 
 // release requests a release through n, lets the reapers run, and returns the number of tombstones that are left.
 func (t *timeline) release(n *Node) (left int64) {
-	n.proc.core.ReleaseTombstones()
+	n.proc.core.ReleaseTombstones(0.1) // not urgent
 	t.run(3 * time.Second)
 	t.skip(retention.ReapPassDuration)
 	t.raid()
@@ -91,13 +91,13 @@ func TestADeviceFromBeforeATombstoneReleaseIsRejected(t *testing.T) {
 	}
 }
 
-func TestTombstonesStayWhileANodeMayNeedThem(t *testing.T) {
+func TestTombstonesStayForAnAbsentNodeWhileThereIsSpace(t *testing.T) {
 	onAPTimeline(t, 3, func(l *timeline, n []*Node) {
 		l.stop(n[2], true)
 		l.settle()
 		l.delete(l.records)
-		if why, left := n[0].proc.core.WhyTombstonesStay(), l.release(n[0]); left != 200 || !strings.Contains(why, "node3") {
-			l.World.fail("%d tombstones are left while node3 is absent (%q), want 200", left, why)
+		if left := l.release(n[0]); left != 200 {
+			l.World.fail("%d tombstones are left while node3 is absent, want 200", left)
 		}
 		n[2].Start()
 		l.settle()
@@ -180,29 +180,6 @@ func TestTruncatedRecordsLeaveNoTombstonesAndDoNotReturn(t *testing.T) {
 		l.settleAndAudit()
 		l.idle(2 * day) // the mark expires
 		l.restart(0, n...)
-	})
-}
-
-func TestATombstoneReleaseDoesNotWaitForARetiredNode(t *testing.T) {
-	onAPTimeline(t, 3, func(l *timeline, n []*Node) {
-		n[2].Quiesce()
-		l.run(time.Second)
-		l.settle()
-		l.stop(n[2], false)
-		l.settle()
-		l.restart(0, n[:2]...) // the others remember it
-		l.settle()
-		l.deleteAndRelease()
-
-		// Once it holds replicas again, it is an ordinary node.
-		n[2].Start()
-		l.settleAndAudit()
-		l.stop(n[2], true)
-		l.settle()
-		if why := n[0].proc.core.WhyTombstonesStay(); !strings.Contains(why, "node3") {
-			l.World.fail("tombstones stay because %q, want because of node3", why)
-		}
-		n[2].Start()
 	})
 }
 

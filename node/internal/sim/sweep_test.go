@@ -69,6 +69,7 @@ var scenarios = slices.Concat([]scenario{
 	weeks,
 	powerCuts,
 	rollbacksScenario,
+	absentReleases,
 	otherCluster,
 	noDeviceScenario,
 	sharedFaultsScenario,
@@ -355,6 +356,9 @@ func historiesOf(seed uint64, i int) (list []history) {
 	}
 	if i%8 == 7 {
 		list = append(list, history{seed, rollbacksScenario})
+	}
+	if i%4 == 0 {
+		list = append(list, history{seed, absentReleases})
 	}
 	if i%8 == 5 {
 		list = append(list, history{seed, otherCluster})

@@ -25,7 +25,7 @@ func findSetAsideReplicas(before, now *PollRound) []Finding {
 				Node:          l.Node,
 				Text: fmt.Sprintf("%s has set aside %d replicas of namespace %s: clients cannot read their %d records",
 					l.Node, a.Partitions, ns.Name, a.Records),
-				Evidence: "they were apart from the serving replicas for more than 24 hours, and may hold the only copy of some records",
+				Evidence: "they may hold deleted records whose tombstones are gone, but also the only copy of other records",
 				Remedy:   now.recoveryAdvice(ns.Name, a.Advice(ns.Name)),
 			})
 		}

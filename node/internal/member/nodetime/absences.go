@@ -46,6 +46,7 @@ func (a *Absences) Commit(m *viewplan.Cluster, history []cluster.ViewKey, self c
 	for _, x := range m.Namespaces {
 		c.MergesAll = c.MergesAll && (x.Policy.Strong || x.Plan.MergesAll())
 		c.Diverged = c.Diverged || !x.Policy.Strong && x.Plan.Diverged
+		c.Revived = c.Revived || x.Policy.ReviveRequested
 	}
 	now := a.Time(a.clock.host.Now())
 	a.Core.Commit(now, &c)
@@ -74,6 +75,16 @@ func (a *Absences) TombstoneReleases() absence.TombstoneReleases {
 		return *r
 	}
 	return absence.TombstoneReleases{}
+}
+
+// RemovableBelow returns the counter of the view before which all tombstones may be removed, or zero. A release counts only
+// once the next process would know of it. It may be called from any goroutine.
+func (a *Absences) RemovableBelow() uint64 {
+	counter := a.TombstoneReleases().RemovableBelow
+	if a.dir != nil {
+		return min(counter, a.file.storedRelease.Load())
+	}
+	return counter
 }
 
 // Tick advances the time of Core. leased reports whether the node holds a lease.

@@ -31,8 +31,9 @@ const (
 
 // timesWriter writes the file in the background, so that a slow disk delays no view change.
 type timesWriter struct {
-	writing atomic.Bool // a write is in progress
-	failed  atomic.Bool // the last write failed
+	writing       atomic.Bool   // a write is in progress
+	failed        atomic.Bool   // the last write failed
+	storedRelease atomic.Uint64 // absence.TombstoneReleases.RemovableBelow as of the last successful write
 
 	// Only the control plane uses these fields.
 	nextWriteAt    cluster.Instant
@@ -63,13 +64,16 @@ func (a *Absences) Store(now cluster.Instant, view cluster.ViewKey) {
 	if floorMS < minStoredSafeMS {
 		floorMS = 0
 	}
-	b := a.Core.Encode(floorMS)
+	b, release := a.Core.Encode(floorMS), a.Core.TombstoneReleases().RemovableBelow
 	a.clock.host.RunInBackground(func() {
 		defer w.writing.Store(false)
 		err := statefile.Write(a.dir, TimesFile, timesMagic, b)
 		if err != nil && !w.failed.Load() {
 			a.clock.log.Warn("cannot store the time; after a restart, this node may not know how long other nodes have been absent",
 				"err", err)
+		}
+		if err == nil {
+			w.storedRelease.Store(release)
 		}
 		w.failed.Store(err != nil)
 	})

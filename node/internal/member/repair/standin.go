@@ -82,6 +82,15 @@ func (a *Absentees) Forget(view cluster.ViewKey) {
 	}
 }
 
+// EndDelay ends the fill delay of the nodes that are absent. It takes effect when a View is committed.
+func (a *Absentees) EndDelay() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for i := range a.absent {
+		a.absent[i].absentSince -= cluster.Instant(a.fillDelay.Load())
+	}
+}
+
 // DelayedUntil returns when the fill delay ends. The delay counts from the longest absence, so
 // further failures do not postpone a repair.
 func (a *Absentees) DelayedUntil() cluster.Instant {

@@ -93,6 +93,7 @@ func New(self cluster.NodeID, limit time.Duration) Tracker {
 		maxAbsence:    limit,
 		leftViewAt:    map[cluster.ViewKey]absenceStart{},
 		departedNodes: map[cluster.NodeID]absenceStart{},
+		release:       tombstoneReleaseState{lastSharedViews: map[cluster.NodeID]uint64{}},
 		ages: dataAges{
 			lastServedByView: map[cluster.ViewKey]partition.ServedTime{},
 			lastViews:        map[cluster.NodeID]partition.LastView{},
@@ -122,7 +123,6 @@ func (a *Tracker) Resume(now Time, storedMS int64, last *cluster.View, history [
 			a.departedNodes[id] = unstored
 		}
 	}
-	a.release.retired = withoutMembers(a.release.retired, last) // they may have received replicas since
 	a.lastView, a.lastMembers = last.Key, nodeIDs(last.Members)
 	a.tickedAt = now.Mono
 	for _, id := range a.lastMembers {
@@ -130,6 +130,7 @@ func (a *Tracker) Resume(now Time, storedMS int64, last *cluster.View, history [
 			a.ages.recordReturn(id, last.Key)
 		}
 		delete(a.departedNodes, id)
+		a.release.lastSharedViews[id] = max(a.release.lastSharedViews[id], last.Key.Counter)
 	}
 	if now.NodeMS-unstored.atMS > a.maxAbsence.Milliseconds() && len(a.lastMembers) > 1 && len(a.awaitedNodes) == 0 {
 		a.awaitedNodes, a.awaitedViewCounter = a.lastMembers, last.Key.Counter
@@ -170,11 +171,7 @@ func (a *Tracker) AddToReport(now Time, r *partition.MemberReport, current *clus
 	x.Trim()
 	r.Settings.Absences = x
 	r.Settings.DataAge = a.reportDataAge(now, r.History, current, members)
-	for _, d := range x.Departed {
-		if slices.Contains(a.release.retired, d.Node) {
-			r.Settings.DataAge.Retired = append(r.Settings.DataAge.Retired, d.Node)
-		}
-	}
+	r.Settings.DataAge.AwaitsAbsentNode = a.awaitsAbsentNode(x.Departed, members)
 }
 
 // reportAbsenceStart converts p for a report. If the absence exceeds maxAbsence by the node time but not
@@ -202,6 +199,8 @@ type Commit struct {
 	MergesAll bool
 	// Diverged is set if partition.Plan.Diverged is set for any AP namespace.
 	Diverged bool
+	// Revived is set if an operator has declared the absent nodes lost.
+	Revived bool
 }
 
 // Commit records the absences that a new view causes, and adopts those that its members remember.
@@ -299,13 +298,18 @@ func (a *Tracker) Departures() map[cluster.NodeID]int64 {
 // LacksAwaited reports whether this node waits for former members after a long downtime (see AwaitedView), and at most half
 // of them are in members.
 func (a *Tracker) LacksAwaited(members []cluster.Member) bool {
+	return len(a.awaitedNodes) > 0 && !hasMostOf(members, a.awaitedNodes)
+}
+
+// hasMostOf reports whether more than half of the nodes are in members.
+func hasMostOf(members []cluster.Member, nodes []cluster.NodeID) bool {
 	present := 0
-	for _, id := range a.awaitedNodes {
+	for _, id := range nodes {
 		if hasNode(members, id) {
 			present++
 		}
 	}
-	return len(a.awaitedNodes) > 0 && 2*present <= len(a.awaitedNodes)
+	return 2*present > len(nodes)
 }
 
 // ClusterSize returns the number of members, including those that left within the grace period.

@@ -56,8 +56,9 @@ func (a *Tracker) NoteServing(now Time, view cluster.ViewKey) (store bool) {
 func (a *Tracker) reportDataAge(now Time, history []cluster.ViewKey, current *cluster.View, members []cluster.Member) *partition.DataAge {
 	ages := &a.ages
 	d := &partition.DataAge{Now: clampedSeconds(now.NodeMS), RolledBackView: ages.rollbackViewCounter,
-		MergedUpToView: ages.lastViews[a.self].MergedUpToView, PlanRevision: partition.PlanRevision1}
+		MergedUpToView: ages.lastViews[a.self].MergedUpToView, PlanRevision: partition.PlanRevision2}
 	d.TombstoneReleaseView, d.WantsTombstoneRelease = max(a.release.counter, 1), a.release.wanted
+	d.Release, d.ReleaseIsUrgent = a.release.last, a.release.urgent
 	for _, k := range history {
 		d.ServedTimes = append(d.ServedTimes, ages.lastServedByView[k])
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/lineage"
 	"headroom/node/partition"
 	"headroom/node/wire"
 )
@@ -19,7 +20,8 @@ import (
 //	count uvarint | (view key, start)... | count uvarint | (departed node u64, start)... |
 //	rollback view counter u64 | count uvarint | (view key, Until u32, DelayedUntil u32)... |
 //	count uvarint | (node u64, MergedUpToView u64, ReturnedInView u64)... | view counter of the release u64 |
-//	retired nodes
+//	nodes, which only release 0.7 lists | the last lineage.Release | members at the crash |
+//	last shared views, as lineage.AppendCounters encodes them
 //
 //	nodes: count uvarint | node u64...
 //	start: Unix milliseconds u64 | remaining grace in ns u64
@@ -40,7 +42,8 @@ func (a *Tracker) Encode(safeMS int64) []byte {
 		b = a.departedNodes[id].append(wire.AppendU64(b, uint64(id)))
 	}
 	b = wire.AppendU64(a.ages.append(b), a.release.counter)
-	return appendNodeIDs(b, a.release.retired[:min(len(a.release.retired), cluster.MaxMembers)])
+	b = a.release.last.Append(appendNodeIDs(b, nil))
+	return lineage.AppendCounters(appendNodeIDs(b, a.release.membersAtCrash), a.release.lastSharedViews)
 }
 
 // DecodeSafeMS extracts the safe time from the bytes that Encode has produced.
@@ -75,7 +78,12 @@ func (a *Tracker) Decode(b []byte) (safeMS int64, err error) {
 		a.release.counter = in.U64()
 	}
 	if in.Len() > 0 { // the file of release 0.6 ends here
-		a.release.retired = readNodeIDs(in)
+		readNodeIDs(in)
+	}
+	if in.Len() > 0 { // the file of release 0.7 ends here
+		a.release.last = lineage.ReadRelease(in)
+		a.release.membersAtCrash = readNodeIDs(in)
+		a.release.lastSharedViews = lineage.ReadCounters(in)
 	}
 	return safeMS, in.Err()
 }

@@ -1,81 +1,178 @@
 package absence
 
 import (
+	"maps"
+	"math"
 	"slices"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/planted"
+	"headroom/node/lineage"
 	"headroom/node/partition"
 )
 
 // A view can release the tombstones of all earlier views, which allows their removal whatever their age. The members
-// are frozen during a view change, so their reports can show that all replicas are identical. If no node is absent
-// either, and every member has stored the view with its records, no replica lacks any of those deletes.
+// are frozen during a view change, so their reports can show that all replicas are identical. Once every member has
+// stored the view with its records, no member lacks any of those deletes.
 //
-// A replica from before that view can still turn up, from a snapshot or a retired node. Package partition treats it
-// as too old to merge.
+// An absent node does lack them, and must be refilled when it returns. So only an urgent request is granted while a
+// node is absent. The members then remember in a lineage.Release which writes they have had, so that package partition
+// can tell a returning node's deleted records from its own writes.
 
 // tombstoneReleaseState tracks which view last allowed the early removal of tombstones, and whether the current view will.
 type tombstoneReleaseState struct {
-	counter   uint64 // see partition.DataAge.TombstoneReleaseView; zero if no release is known
-	wanted    bool   // this node requests a release in its next view
-	due       bool   // the current view releases tombstones once all members have stored it
-	supported bool   // all members of the current view can release tombstones
-	// retired lists the members and departed nodes that have handed over all their replicas. A release does not wait
-	// for them.
-	retired []cluster.NodeID
+	counter uint64          // see partition.DataAge.TombstoneReleaseView; zero if no release is known
+	last    lineage.Release // the last release on this node's side while nodes were absent
+	// removableBelow is the counter of the last release in which this process took part. It is zero after a merge with
+	// another side, whose tombstones that release does not cover.
+	removableBelow uint64
+
+	// lastSharedViews has, for each member and former member, the counter of this node's last view with it.
+	lastSharedViews map[cluster.NodeID]uint64
+	// membersAtCrash are the members of the view in which this node has lost unflushed writes. It is nil once a later
+	// view has contained most of them.
+	membersAtCrash []cluster.NodeID
+
+	// The fields below describe the current view.
+	wanted, urgent bool // this node requests a release in its next view, and does so even if nodes are absent
+	due            bool // the view releases tombstones once all members have stored it
+	leavesNodesOut bool // a node is absent whose replicas would be merged if it returned
+	view           TombstoneReleases
 }
 
-// NoteRetired records that a member has no replica left in the current view.
-func (a *Tracker) NoteRetired(id cluster.NodeID) {
-	if !slices.Contains(a.release.retired, id) {
-		a.release.retired = append(a.release.retired, id)
+// TombstoneReleases describes the state of releasing tombstones in the current view.
+type TombstoneReleases struct {
+	ViewCounter    uint64 // the counter of the last release that this node knows of
+	RemovableBelow uint64 // this node may remove the tombstones of the views with lower counters
+	MergesAll      bool   // see Commit.MergesAll
+	Supported      bool   // all members can release tombstones
+	SupportsAbsent bool   // all members can do so while nodes are absent
+	Urgent         bool   // a member has requested an urgent release in this view
+	AwaitsAbsent   bool   // a member has reported partition.DataAge.AwaitsAbsentNode
+}
+
+// TombstoneReleases returns the state of releasing tombstones.
+func (a *Tracker) TombstoneReleases() TombstoneReleases {
+	r := a.release.view
+	r.ViewCounter, r.RemovableBelow = a.release.counter, a.release.removableBelow
+	return r
+}
+
+// RequestTombstoneRelease requests that the next view releases tombstones, and if urgent, even while nodes are absent. The
+// caller then requests a view change.
+func (a *Tracker) RequestTombstoneRelease(urgent bool) {
+	a.release.wanted, a.release.urgent = true, urgent
+}
+
+// NoteLostWrites records that the last process may have lost writes of its last view. Call it after Resume.
+func (a *Tracker) NoteLostWrites() {
+	if a.release.membersAtCrash == nil {
+		a.release.membersAtCrash = a.lastMembers
 	}
 }
 
-func withoutMembers(ids []cluster.NodeID, v *cluster.View) []cluster.NodeID {
-	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.NodeID) bool { return hasNode(v.Members, id) })
+// awaitsAbsentNode reports whether a lineage.Release could not tell which records of an absent node the members have had.
+// That is so if the node left before the writes of a network partition were merged. It is also so if this node has
+// crashed, and most of its former view is absent and may have the writes that it lost.
+func (a *Tracker) awaitsAbsentNode(departed []partition.Departure, members []cluster.Member) bool {
+	r := &a.release
+	lostWrites := !hasMostOf(members, r.membersAtCrash)
+	return !planted.Is(planted.ReleaseNotAwaited) && slices.ContainsFunc(departed, func(d partition.Departure) bool {
+		unmerged := r.lastSharedViews[d.Node] > a.ages.lastViews[d.Node].MergedUpToView
+		return a.mayReturn(d, members) && (unmerged || lostWrites && slices.Contains(r.membersAtCrash, d.Node))
+	})
 }
 
-// RequestTombstoneRelease requests that the next view releases tombstones. The caller then requests a view change.
-func (a *Tracker) RequestTombstoneRelease() { a.release.wanted = true }
+// mayReturn reports whether a former member is absent, and would be merged if it returned.
+func (a *Tracker) mayReturn(d partition.Departure, members []cluster.Member) bool {
+	return !hasNode(members, d.Node) && !a.isTooOldToMerge(d.AbsenceStart)
+}
 
-// commitTombstoneRelease adopts the newest release of tombstones that any member knows of, and decides whether the new view
-// releases tombstones.
+// commitTombstoneRelease decides whether the new view releases tombstones.
 func (a *Tracker) commitTombstoneRelease(c *Commit, shared *partition.Absences) {
-	r := tombstoneReleaseState{counter: a.release.counter, supported: true}
-	for i, d := range c.DataAges {
-		if d == nil || d.TombstoneReleaseView == 0 {
-			r.supported = false
+	r := &a.release
+	r.leavesNodesOut = slices.ContainsFunc(shared.Departed, func(d partition.Departure) bool { return a.mayReturn(d, c.View.Members) })
+	a.adoptReleases(c)
+	a.noteSharedView(c)
+
+	v, wanted := TombstoneReleases{MergesAll: c.MergesAll, Supported: true, SupportsAbsent: true}, false
+	for _, d := range c.DataAges {
+		if d == nil {
+			d = &partition.DataAge{}
+		}
+		wanted = wanted || d.WantsTombstoneRelease
+		v.Supported = v.Supported && d.TombstoneReleaseView != 0
+		v.SupportsAbsent = v.SupportsAbsent && d.PlanRevision >= partition.PlanRevision2
+		v.Urgent = v.Urgent || d.ReleaseIsUrgent
+		v.AwaitsAbsent = v.AwaitsAbsent || d.AwaitsAbsentNode && !c.Revived
+	}
+
+	mayLeaveNodesOut := v.Urgent && v.SupportsAbsent && !v.AwaitsAbsent
+	r.due = wanted && v.Supported && c.MergesAll && !c.Diverged && (!r.leavesNodesOut || mayLeaveNodesOut)
+	r.view, r.wanted, r.urgent = v, false, false
+}
+
+// adoptReleases adopts the newest release that any member knows of. The description of this side's last release is
+// replaced only by one that includes it, because both are needed when two sides have released.
+func (a *Tracker) adoptReleases(c *Commit) {
+	r := &a.release
+	for _, d := range c.DataAges {
+		if d == nil {
 			continue
 		}
-		r.counter, r.due = max(r.counter, d.TombstoneReleaseView), r.due || d.WantsTombstoneRelease
-		if c.Absences[i] == shared {
-			r.retired = withoutMembers(d.Retired, c.View)
+		r.counter = max(r.counter, d.TombstoneReleaseView)
+
+		// The plan may have corrected the reports about the same release.
+		includesOurs := d.Release.View.Counter > r.last.View.Counter && d.Release.LastSharedView(a.self) >= r.last.View.Counter
+		if includesOurs || d.Release.View == r.last.View {
+			r.last = d.Release
 		}
 	}
 
-	mayReturn := func(d partition.Departure) bool {
-		return !hasNode(c.View.Members, d.Node) && !a.isTooOldToMerge(d.AbsenceStart) && !slices.Contains(r.retired, d.Node)
+	mergesSides := c.MergedUpToView < c.View.Key.Counter
+	if mergesSides {
+		r.removableBelow = 0
+	} else if !r.leavesNodesOut {
+		r.last = lineage.Release{}
 	}
-	r.due = r.due && r.supported && c.MergesAll && !c.Diverged && !slices.ContainsFunc(shared.Departed, mayReturn)
-	a.release = r
+}
+
+// noteSharedView updates the state from which awaitsAbsentNode decides.
+func (a *Tracker) noteSharedView(c *Commit) {
+	r := &a.release
+	if c.Revived || hasMostOf(c.View.Members, r.membersAtCrash) {
+		r.membersAtCrash = nil
+	}
+
+	maps.DeleteFunc(r.lastSharedViews, func(id cluster.NodeID, _ uint64) bool {
+		_, isAbsent := a.departedNodes[id]
+		return c.Revived || !isAbsent
+	})
+	for i, m := range c.View.Members {
+		r.lastSharedViews[m.Node] = c.View.Key.Counter
+		if d := c.DataAges[i]; d == nil || d.TombstoneReleaseView == 0 {
+			r.lastSharedViews[m.Node] = math.MaxUint64 // a node of release 0.5 would be merged despite a release
+		}
+	}
 }
 
 // IsTombstoneReleaseDue reports whether the caller must call ReleaseTombstones once all members have stored the current view.
 func (a *Tracker) IsTombstoneReleaseDue() bool { return a.release.due }
 
-// ReleaseTombstones allows the removal of the tombstones of all views before the current one, whatever their age.
-func (a *Tracker) ReleaseTombstones() { a.release.counter, a.release.due = a.lastView.Counter, false }
+// ReleaseTombstones allows the removal of the tombstones of all views before the current one, whatever their age. The
+// caller must store the result of Encode before it removes any.
+func (a *Tracker) ReleaseTombstones() {
+	r := &a.release
+	r.counter, r.removableBelow, r.due = a.lastView.Counter, a.lastView.Counter, false
+	if !r.leavesNodesOut {
+		return
+	}
 
-// TombstoneReleases describes the state of releasing tombstones in the current view.
-type TombstoneReleases struct {
-	ViewCounter uint64           // the tombstones of the views with lower counters are released
-	Supported   bool             // all members can release tombstones
-	MergesAll   bool             // see Commit.MergesAll
-	Retired     []cluster.NodeID // the nodes that need no tombstones, because they have handed over all their replicas
-}
-
-// TombstoneReleases returns the state of releasing tombstones.
-func (a *Tracker) TombstoneReleases() TombstoneReleases {
-	return TombstoneReleases{a.release.counter, a.release.supported, a.ages.viewMergesAllReplicas, slices.Clone(a.release.retired)}
+	r.last = lineage.Release{View: a.lastView, MergedUpTo: map[cluster.NodeID]uint64{}}
+	for id, v := range a.ages.lastViews {
+		r.last.MergedUpTo[id] = v.MergedUpToView
+	}
+	for _, id := range a.lastMembers {
+		r.last.MergedUpTo[id] = a.lastView.Counter
+	}
 }

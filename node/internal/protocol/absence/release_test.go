@@ -42,6 +42,37 @@ func TestAViewReleasesTombstonesOnlyIfNoReplicaCanNeedThem(t *testing.T) {
 	f("replicas differ", false, func(c *Commit) { c.Diverged = true })
 	f("a partition is unavailable", false, func(c *Commit) { c.MergesAll = false })
 	f("a node is absent", false, absentFor(3, 3599))
+	urgent := func(change func(c *Commit)) func(c *Commit) {
+		return func(c *Commit) {
+			absentFor(3, 10)(c)
+			c.DataAges[0].PlanRevision, c.DataAges[1].PlanRevision = partition.PlanRevision2, partition.PlanRevision2
+			c.DataAges[1].ReleaseIsUrgent = true
+			change(c)
+		}
+	}
+	f("an urgent request without a node", true, urgent(func(*Commit) {}))
+	f("the same with a member of 0.7", false, urgent(func(c *Commit) { c.DataAges[0].PlanRevision = partition.PlanRevision1 }))
+	f("the same with an objection", false, urgent(func(c *Commit) { c.DataAges[0].AwaitsAbsentNode = true }))
+	f("the same after a revive", true, urgent(func(c *Commit) { c.DataAges[0].AwaitsAbsentNode, c.Revived = true, true }))
 	f("a node is absent for too long", true, absentFor(3, 3601))
 	f("a node returns", true, absentFor(2, 10))
+}
+
+// A node of release 0.5 knows nothing of releases, so it would be merged with its deleted records.
+func TestAnAbsentNodeOfRelease05IsAwaited(t *testing.T) {
+	for releaseView, want := range map[uint64]bool{0: true, 1: false} {
+		members := []cluster.Member{{Node: 2}, {Node: 1}}
+		a := New(1, time.Hour)
+		a.Commit(Time{}, &Commit{
+			View:           &cluster.View{Key: cluster.ViewKey{Counter: 9}, Members: members},
+			Absences:       []*partition.Absences{{}, {}},
+			DataAges:       []*partition.DataAge{{TombstoneReleaseView: releaseView}, {TombstoneReleaseView: 1}},
+			MergedUpToView: 9,
+		})
+
+		r := &partition.MemberReport{Settings: &partition.Settings{}}
+		if a.AddToReport(Time{}, r, nil, members[1:]); r.Settings.DataAge.AwaitsAbsentNode != want {
+			t.Errorf("node2 has reported the release view %d; awaited: %v, want %v", releaseView, !want, want)
+		}
+	}
 }

@@ -169,6 +169,9 @@ func (c *Core) handleDifferingRanges(j *job, m *wire.Migrate) bool {
 			unfinished = append(unfinished, pendingRange{r.Range, r.Level - 1})
 		}
 	}
+	if !c.restoreTombstones(j, c.localVersions, m.Versions) {
+		return false
+	}
 	c.queueDifferences(j, c.localVersions, m.Versions)
 
 	// The member may have stopped early. Ranges that it has not compared must not count as equal.

@@ -105,6 +105,9 @@ func (c *Core) handleMerged(from uint16, m *wire.Migrate) bool {
 	part := &c.plan.Partitions[pid]
 
 	switch {
+	case part.IsOutdated(c.selfIndex): // its deleted records must not become the base of a fill
+		c.dropAndAcknowledge(from, m)
+		return true
 	case hasDiverged(part, c.selfIndex):
 		before := c.replicaStates.Replicas[pid]
 		lineageBefore := c.replicaStates.Lineages[pid]

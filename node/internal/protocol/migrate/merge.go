@@ -21,6 +21,7 @@ func (c *Core) queueMissingRecords(j *job, mine, theirs []wire.DigestVersion) {
 		conflict := exists && j.transfer.lineages.Conflict(local, remote.Version)
 
 		switch {
+		case !exists && j.transfer.lineages.DeletedByUs(remote.Version): // the duplicate is dropped with the record
 		case conflict && !remote.Version.Beats(local):
 			c.keepLocalVersion(j, regimeRaise{digest: remote.Digest, ours: local, theirs: remote.Version})
 		case conflict || !exists || remote.Version.Newer(local):
@@ -28,6 +29,28 @@ func (c *Core) queueMissingRecords(j *job, mine, theirs []wire.DigestVersion) {
 			j.transfer.pendingDigests = append(j.transfer.pendingDigests, remote.Digest)
 		}
 	}
+}
+
+// restoreTombstones deletes the local records that a duplicate lacks because its side has deleted them and released the
+// tombstones. It returns false if the store has rejected a tombstone.
+func (c *Core) restoreTombstones(j *job, mine, theirs []wire.DigestVersion) bool {
+	lineages := j.transfer.lineages
+	if lineages == nil || len(lineages.Releases.Theirs) == 0 {
+		return true
+	}
+
+	remoteVersions := versionsByDigest(theirs)
+	for i := range mine {
+		d := &mine[i].Digest
+		_, existsRemotely := remoteVersions[*d]
+		local, exists := c.store.Meta(d)
+		if tombstone, deleted := lineages.DeletedByThem(local); deleted && exists && !existsRemotely {
+			if _, _, _, err := c.store.PutNewer(d, tombstone, nil); err != nil {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // keepLocalVersion resolves a conflict that the local version wins. If that version needs a higher

@@ -20,9 +20,9 @@
 //  6. A frozen Core ignores all messages, and any Core ignores those of other Views. A late message therefore cannot
 //     invalidate the report from which the next Plan is computed.
 //
-// Four kinds of replica are dropped without rule 5: one of a partition without records (partition.Plan.MayDropReplica),
+// Five kinds of replica are dropped without rule 5: one of a partition without records (partition.Plan.MayDropReplica),
 // an incomplete one for which the node has no space (space.go), a superseded one on a failed device (offline.go),
-// and one that is too old to merge (aside.go and commitReplica).
+// one that is too old to merge (aside.go and commitReplica), and an outdated one that has been merged (handleMerged).
 //
 // # Reading order
 //

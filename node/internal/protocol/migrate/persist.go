@@ -13,9 +13,10 @@ import (
 type persistWaiter struct {
 	from             uint16 // the final master
 	pid              uint16
-	seq              uint32 // the sequence number of the request
-	changesToPersist uint64 // the value of Core.changeCount that must be persisted
-	dropsReplica     bool   // the request is StepDropReplica: drop the replica once its removal is persisted
+	seq              uint32           // the sequence number of the request
+	changesToPersist uint64           // the value of Core.changeCount that must be persisted
+	dropsReplica     bool             // drop the replica once its removal is persisted
+	dropStep         wire.MigrateStep // the step of the request that drops the replica
 }
 
 // ChangeCount returns the number of changes to the replica states. Read it together with the states,
@@ -116,6 +117,7 @@ func (c *Core) dropWhenPersisted(from uint16, m *wire.Migrate) {
 		seq:              m.Seq,
 		changesToPersist: c.changeCount,
 		dropsReplica:     true,
+		dropStep:         m.Step,
 	})
 }
 
@@ -136,7 +138,7 @@ func (c *Core) EachPendingDrop(f func(pid int)) {
 func (c *Core) finishWaiter(waiter *persistWaiter) {
 	if waiter.dropsReplica {
 		c.dropReplica(int(waiter.pid))
-		c.send(waiter.from, waiter.pid, &wire.Migrate{Step: wire.StepAck, AckedStep: wire.StepDropReplica, Seq: waiter.seq})
+		c.send(waiter.from, waiter.pid, &wire.Migrate{Step: wire.StepAck, AckedStep: waiter.dropStep, Seq: waiter.seq})
 		return
 	}
 	m := &wire.Migrate{Step: wire.StepAck, AckedStep: wire.StepPersist, Seq: waiter.seq}

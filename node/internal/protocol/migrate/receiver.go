@@ -221,15 +221,19 @@ func (c *Core) handleDropRequest(from uint16, m *wire.Migrate) bool {
 	if !isRedundant {
 		return false
 	}
+	c.dropAndAcknowledge(from, m)
+	return true
+}
 
-	switch {
-	case state == lineage.None: // already dropped
+// dropAndAcknowledge drops the local replica, and responds to m once a crash cannot bring the replica back.
+func (c *Core) dropAndAcknowledge(from uint16, m *wire.Migrate) {
+	switch pid := int(m.Partition); {
+	case c.replicaStates.Replicas[pid].State == lineage.None: // already dropped
 	case c.cfg.Persistent && !planted.Is(planted.DropBeforeDropPersisted):
 		c.dropWhenPersisted(from, m)
-		return true
+		return
 	default:
 		c.dropReplica(pid)
 	}
 	c.acknowledge(from, m)
-	return true
 }

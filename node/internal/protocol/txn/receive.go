@@ -233,8 +233,12 @@ func (c *Core) ReceiveResolved(now ClockReading, from cluster.NodeID, id uint64,
 		c.compareReplica(now, p, o, from, m)
 		return
 	}
-	if m.Status == wire.StatusOK && !c.mergeVersion(now, p, from, o, m) {
+	switch {
+	case !p.needsResolving() && !c.cfg.Strong: // the migration has merged the replica meanwhile
+	case m.Status == wire.StatusOK && !c.mergeVersion(now, p, from, o, m):
 		return // HandleLoadResult or Tick repeats the query
+	case m.Status == wire.StatusNotFound && !c.restoreTombstone(p, from, o):
+		return
 	}
 
 	// Any replica may have the newest version, so the op needs the responses of all of them.
@@ -249,6 +253,18 @@ func (c *Core) ReceiveResolved(now ClockReading, from cluster.NodeID, id uint64,
 	}
 }
 
+// restoreTombstone deletes the local record if a duplicate lacks it because its side has deleted it and released the
+// tombstone. It returns false if the store has rejected the tombstone.
+func (c *Core) restoreTombstone(p *partitionState, from cluster.NodeID, o *op) bool {
+	local, existed := c.cfg.Store.Meta(&o.req.Digest)
+	tombstone, deleted := p.lineagesOf(from).DeletedByThem(local)
+	if !existed || !deleted {
+		return true
+	}
+	_, _, _, err := c.cfg.Store.PutNewer(&o.req.Digest, tombstone, nil)
+	return err == nil
+}
+
 // mergeVersion stores another replica's version if it is newer. If the two versions conflict, the one with the later
 // stamp wins, whatever their regimes (View counters). The winner gets a regime with which it wins on every replica
 // (record.Meta.LiftFor), and the loser counts as discarded.
@@ -260,9 +276,11 @@ func (c *Core) mergeVersion(now ClockReading, p *partitionState, from cluster.No
 	local, existed := c.cfg.Store.Meta(d)
 
 	// Only a duplicate can conflict. An in-sync replica shares this node's history, so the newer version wins.
-	i := slices.IndexFunc(p.Duplicates, func(x Duplicate) bool { return x.Node == from })
-	conflicts := existed && i >= 0 && p.Duplicates[i].Lineages.Conflict(local.Version, m.Meta.Version)
-	if !conflicts {
+	lineages := p.lineagesOf(from)
+	if !existed && lineages.DeletedByUs(m.Meta.Version) {
+		return true
+	}
+	if !existed || !lineages.Conflict(local.Version, m.Meta.Version) {
 		_, _, _, err := c.cfg.Store.PutNewer(d, m.Meta, m.Body)
 		return err == nil
 	}

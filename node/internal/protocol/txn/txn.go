@@ -273,6 +273,16 @@ type Assignment struct {
 // needsResolving reports whether the master must query other replicas before it uses a record.
 func (a *Assignment) needsResolving() bool { return len(a.ReplicasToCompare)+len(a.Duplicates) > 0 }
 
+// lineagesOf returns the Duplicate.Lineages of a node, or nil if it holds no duplicate.
+func (a *Assignment) lineagesOf(n cluster.NodeID) *lineage.ConflictDetector {
+	for _, d := range a.Duplicates {
+		if d.Node == n {
+			return d.Lineages
+		}
+	}
+	return nil
+}
+
 // partitionState is the Core's state for one partition.
 type partitionState struct {
 	assigned bool // Assignment is valid

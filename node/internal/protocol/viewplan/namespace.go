@@ -111,16 +111,6 @@ func (m *Cluster) IgnoresFailedDevices() bool {
 	return slices.ContainsFunc(m.Members, func(x Member) bool { return !x.ReportsDevices })
 }
 
-// AssignsAPReplicasTo reports whether any AP namespace places a replica on the node.
-func (m *Cluster) AssignsAPReplicasTo(id cluster.NodeID) bool {
-	for _, c := range m.Namespaces {
-		if i := c.View.Index(id); i >= 0 && !c.Policy.Strong && c.Table.Balance().Replicas[i] > 0 {
-			return true
-		}
-	}
-	return false
-}
-
 // selectMembers returns a Namespace, still without a plan, whose View lists the members that have the
 // namespace. A node of an older release plans with all cluster members, so if such a node has the
 // namespace, the View lists all members.
@@ -158,7 +148,8 @@ func (c *Namespace) planAP(cfg Config, members []*partition.MemberReport, report
 	ages := partition.AgesOf(c.View, members, partition.AgeLimits{MaxAbsence: cfg.MaxAbsence, RollbackMargin: margin})
 	ages.DemoteRolledBack(reports)
 	partition.AwaitStalled(members, name, reports)
-	c.Plan = partition.NewPlan(partition.SeparationsInView(c.View, members, cfg.MaxAbsence).WithAges(ages), c.View, c.Table, reports)
+	apart := partition.SeparationsInView(c.View, members, cfg.MaxAbsence).WithAges(ages)
+	c.Plan = partition.NewPlan(apart.WithReleases(name, partition.MergedUpToView(c.View, members)), c.View, c.Table, reports)
 	c.Plan.Revive = c.Policy.Revive
 	c.Provenance = partition.ProvenanceAfter(c.Plan, members, name)
 	c.RollbackViewByNode = map[cluster.NodeID]uint64{}

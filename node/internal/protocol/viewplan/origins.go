@@ -213,6 +213,11 @@ func (o *viewOrigins) clearForeignAbsences(v *cluster.View, i int, reports []*pa
 	if partition.AllPlanWith(reports, partition.PlanRevision1) {
 		age := r.Settings.DataAge
 		age.LastViews = slices.DeleteFunc(age.LastViews, func(l partition.LastView) bool { return isForeign(l.Node) })
+		for id := range age.Release.MergedUpTo {
+			if isForeign(id) {
+				age.Release.MergedUpTo[id] = 0
+			}
+		}
 	}
 }
 

@@ -1,0 +1,507 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"headroom/node/internal/protocol/membership"
+	"headroom/node/partition"
+	"headroom/node/wire"
+)
+
+// The tests in this file release tombstones while nodes are down or cut off. The sides of a network partition change
+// different records, so timeline.audit knows exactly which records must exist afterwards.
+
+var absentReleases = scenario{"absent-releases", onData(runAbsentReleases)}
+
+// runAbsentReleases stops or cuts off some nodes, and lets each side write, delete and release. It then reunites the
+// nodes, and may interrupt the merge. No deleted record may return, no write may be lost, and no operator may be needed.
+func runAbsentReleases(seed uint64, log func(string)) (*DataPlane, int, error) {
+	r := rand.New(rand.NewPCG(seed, 0x70b))
+	space := NamespaceConfig{RF: 2 + r.IntN(2)}
+	if r.IntN(4) > 0 {
+		space.DeviceConfig = timelineDevices
+	}
+	t := startTimeline(Config{Nodes: 2 + r.IntN(4), Seed: seed, Log: log}, []NamespaceConfig{space})
+	t.insert(durableSpace, 20+r.IntN(100), 0)
+	t.settle()
+	if r.IntN(3) == 0 {
+		t.setFillDelay(time.Hour)
+	}
+
+	for round := 0; (round < 2 || t.World.now.Sub(0) < minRunTime) && t.World.Err == nil; round++ {
+		nodes := slices.Clone(t.World.Nodes)
+		r.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
+		cut := 1 + r.IntN(min(space.RF, len(nodes))-1)
+		away, rest := nodes[:cut], nodes[cut:]
+
+		sides := [][]*Node{rest}
+		switch fault := r.IntN(5); {
+		case fault == 0 || fault == 1 && space.Devices == 0:
+			t.stopAll(away, r.IntN(2) == 0)
+		case fault == 1: // the nodes return, but do not find the others
+			t.stopAll(away, true)
+			t.cutOff(away)
+			t.startApart(away)
+			sides = append(sides, away)
+		default:
+			t.cutOff(away)
+			sides = append(sides, away)
+		}
+
+		t.runSides(sides, space.Devices > 0)
+		t.reunite(r.IntN(3), space.Devices > 0)
+		t.settleAndAudit()
+	}
+	if t.World.FaultCounts[FaultAbsentRelease] == 0 {
+		t.World.fail("proves nothing: no tombstones were released")
+	}
+	return t.DataPlane, t.World.totalFaults(), t.World.Err
+}
+
+// runSides lets each side change its share of the records, and mostly release the tombstones.
+func (t *timeline) runSides(sides [][]*Node, mayRestart bool) {
+	shares := make([][]*expected, len(sides))
+	for _, x := range t.records {
+		i := t.r.IntN(len(sides))
+		shares[i] = append(shares[i], x)
+	}
+
+	releasing := 0
+	for i, side := range sides {
+		released := false
+		for range 1 + t.r.IntN(2) {
+			shares[i] = t.churn(side, shares[i])
+			if t.r.IntN(4) > 0 || t.World.FaultCounts[FaultAbsentRelease] == 0 {
+				if t.r.IntN(8) == 0 {
+					t.changeViews(side[0], membership.HistoryLen)
+				}
+				released = t.releaseOn(side) || released
+			}
+			if mayRestart && t.r.IntN(4) == 0 {
+				n := side[t.r.IntN(len(side))]
+				t.stop(n, true)
+				t.startApart([]*Node{n})
+			}
+		}
+		if released {
+			releasing++
+		}
+	}
+	if releasing > 1 {
+		t.World.countFault(FaultBothRelease)
+	}
+}
+
+// reunite starts all nodes and heals the network. It slows the merge down, reads all records during it, and interrupts it
+// the given number of times.
+func (t *timeline) reunite(interruptions int, mayRestart bool) {
+	t.World.Net.HealAll()
+	for _, n := range t.World.Nodes {
+		n.Start()
+	}
+	if interruptions == 0 {
+		return
+	}
+
+	t.setMigrationRate(5000)
+	for range interruptions {
+		_ = t.Await("one view", 20*time.Second, t.World.AllServeOneView)
+		t.run(time.Duration(t.r.IntN(300)) * time.Millisecond)
+		if t.r.IntN(2) == 0 {
+			t.audit(t.records)
+		}
+
+		if n := t.World.Nodes[t.r.IntN(len(t.World.Nodes))]; mayRestart && t.r.IntN(2) == 0 {
+			t.restart(0, n)
+		} else {
+			t.changeViews(n, 1)
+		}
+	}
+	t.setMigrationRate(0)
+}
+
+func (t *timeline) setMigrationRate(bytesPerSec float64) {
+	t.eachSpace(func(s *namespace) {
+		s.SetMigrationRate(bytesPerSec)
+		s.p.WakeMigration(s.Namespace)
+		s.p.n.scheduleTick()
+	})
+}
+
+func (t *timeline) setFillDelay(d time.Duration) {
+	t.cfg.FillDelay = d
+	for n := range t.World.liveNodes() {
+		n.proc.core.SetFillDelay(d)
+	}
+}
+
+func (t *timeline) stopAll(nodes []*Node, crash bool) {
+	for _, n := range nodes {
+		t.stop(n, crash)
+	}
+	t.run(2 * time.Second)
+}
+
+// startApart starts nodes, and waits until they have given up on the nodes that they cannot reach.
+func (t *timeline) startApart(nodes []*Node) {
+	for _, n := range nodes {
+		n.Start()
+	}
+	t.run(13 * time.Second)
+}
+
+// cutOff cuts all links between the nodes and the others.
+func (t *timeline) cutOff(nodes []*Node) {
+	t.World.countFault(FaultNetworkPartition)
+	for _, n := range nodes {
+		for _, o := range t.World.Nodes {
+			if !slices.Contains(nodes, o) {
+				t.World.Net.Cut(n.ID, o.ID)
+				t.World.Net.Cut(o.ID, n.ID)
+			}
+		}
+	}
+	t.run(3 * time.Second)
+}
+
+// churn adds records through one side, and deletes or overwrites most of the given ones. It skips the partitions that the
+// side does not serve, and returns the given and the new records.
+func (t *timeline) churn(side []*Node, records []*expected) []*expected {
+	all := t.usedPartitions
+	defer func() { t.usedPartitions, t.side = all, nil }()
+	t.side = side
+	t.usedPartitions = slices.DeleteFunc(slices.Clone(all), func(pid int) bool {
+		_, served := side[0].proc.namespaces[durableSpace].Routes.Master(pid)
+		return !served
+	})
+	if len(t.usedPartitions) == 0 {
+		return records
+	}
+
+	records = slices.Concat(records, t.insert(durableSpace, 15, 0))
+	var list []request
+	for _, x := range records {
+		kind := []wire.Kind{wire.KindDelete, wire.KindDelete, wire.KindPut, 0}[t.r.IntN(4)]
+		if kind != 0 && slices.Contains(t.usedPartitions, x.digest.Partition()) {
+			list = append(list, t.change(x, kind, 0))
+		}
+	}
+	t.send(list)
+	return records
+}
+
+// releaseOn requests an urgent release on one side, and reports whether it took place.
+// The first view may only end the fill delay.
+func (t *timeline) releaseOn(side []*Node) bool {
+	core := side[0].proc.core
+	before := core.TombstoneReleaseView()
+	for try := 0; try < 3 && core.TombstoneReleaseView() <= before; try++ {
+		t.run(time.Second)
+		if core.WhyTombstonesStay() != "" {
+			continue
+		}
+		core.ReleaseTombstones(1)
+		if t.run(2 * time.Second); core.TombstoneReleaseView() <= before {
+			t.run(8 * time.Second) // the interval between two requests
+		}
+	}
+	if core.TombstoneReleaseView() <= before {
+		return false
+	}
+
+	t.World.countFault(FaultAbsentRelease)
+	t.run(time.Second)
+	for _, n := range side {
+		n.proc.reap()
+	}
+	if t.cfg.Namespaces[durableSpace].Devices > 0 {
+		t.raid()
+	}
+	for _, n := range side {
+		// An obsolete entry only hides an older version on the device.
+		if st := n.proc.namespaces[durableSpace].store.Stats(); st.Tombstones > st.Obsolete {
+			t.World.fail("node%d has %d tombstones after a release", n.ID, st.Tombstones-st.Obsolete)
+		}
+	}
+	return true
+}
+
+// churnAndRelease is churn followed by a release that must succeed.
+func (t *timeline) churnAndRelease(side []*Node, records []*expected) {
+	t.churn(side, records)
+	if !t.releaseOn(side) {
+		t.World.fail("node%d keeps its tombstones: %s", side[0].ID, side[0].proc.core.WhyTombstonesStay())
+	}
+}
+
+// expectNoRelease fails unless the side keeps its tombstones for the given reason.
+func (t *timeline) expectNoRelease(side []*Node, reason string) {
+	if released, why := t.releaseOn(side), side[0].proc.core.WhyTombstonesStay(); released || !strings.Contains(why, reason) {
+		t.World.fail("released: %v, with the reason %q; want no release because of %q", released, why, reason)
+	}
+}
+
+func TestTombstonesAreReleasedWithoutALostNode(t *testing.T) {
+	for name, c := range map[string]struct {
+		nodes int
+		run   func(l *timeline, n []*Node)
+	}{
+		"one of two crashes": {2, func(l *timeline, n []*Node) {
+			l.stopAll(n[1:], true)
+			l.churnAndRelease(n[:1], l.records)
+		}},
+		"the other of two stops": {2, func(l *timeline, n []*Node) {
+			l.stopAll(n[:1], false)
+			l.churnAndRelease(n[1:], l.records)
+		}},
+		"a quiesced node stops": {3, func(l *timeline, n []*Node) {
+			n[2].Quiesce()
+			l.run(time.Second)
+			l.settle()
+			l.stopAll(n[2:], false)
+			l.churnAndRelease(n[:2], l.records)
+		}},
+		"two die in turn": {3, func(l *timeline, n []*Node) {
+			l.stopAll(n[2:], true)
+			l.churnAndRelease(n[:2], l.records[:50])
+			l.stopAll(n[1:2], true)
+			l.churnAndRelease(n[:1], l.records[50:])
+		}},
+		"two die in turn, and find each other first": {3, func(l *timeline, n []*Node) {
+			l.stopAll(n[2:], true)
+			l.churnAndRelease(n[:2], l.records[:30])
+			l.stopAll(n[1:2], true)
+			l.churnAndRelease(n[:1], l.records[30:60])
+			l.cutOff(n[1:])
+			l.startApart(n[1:])
+			l.churn(n[1:], l.records[60:100])
+		}},
+		"during the fill delay": {3, func(l *timeline, n []*Node) {
+			l.setFillDelay(time.Hour)
+			l.stopAll(n[2:], true)
+			l.churnAndRelease(n[:2], l.records)
+		}},
+		"the survivors restart": {3, func(l *timeline, n []*Node) {
+			l.stopAll(n[2:], true)
+			l.churnAndRelease(n[:2], l.records[:50])
+			l.stopAll(n[:2], true)
+			l.startApart(n[:2])
+			l.churnAndRelease(n[:2], l.records[50:])
+		}},
+		"it returns alone first": {3, func(l *timeline, n []*Node) {
+			l.stopAll(n[2:], true)
+			l.churnAndRelease(n[:2], l.records[:50])
+			l.cutOff(n[2:])
+			l.startApart(n[2:])
+			l.changeViews(n[2], 5) // its views are the newest
+			l.churn(n[2:], l.records[50:100])
+		}},
+		"it returns wiped, and is revived alone": {2, func(l *timeline, n []*Node) {
+			l.changeViews(n[0], 5)
+			l.stopAll(n[1:], true)
+			l.churnAndRelease(n[:1], l.records)
+			l.wipeNode(n[1])
+			l.cutOff(n[1:])
+			l.startApart(n[1:])
+			l.Revive(n[1])
+			l.run(2 * time.Second)
+			l.churn(n[1:], nil)
+			l.reunite(2, false)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onAPTimeline(t, c.nodes, func(l *timeline, n []*Node) {
+				c.run(l, n)
+				l.reunite(0, false)
+			})
+		})
+	}
+}
+
+func TestTheWritesAndDeletesOfACutOffNodeSurviveReleases(t *testing.T) {
+	for name, run := range map[string]func(l *timeline, a, b []*Node){
+		"on the other side": func(l *timeline, a, b []*Node) {
+			l.churnAndRelease(a, l.records[:50])
+			l.churn(b, l.records[50:100])
+		},
+		"on its side": func(l *timeline, a, b []*Node) {
+			l.churn(a, l.records[:50])
+			l.churnAndRelease(b, l.records[50:100])
+		},
+		"on both sides": func(l *timeline, a, b []*Node) {
+			l.churnAndRelease(a, l.records[:50])
+			l.churnAndRelease(b, l.records[50:100])
+		},
+		"that no lineage connects": func(l *timeline, a, b []*Node) {
+			l.changeViews(a[0], membership.HistoryLen)
+			l.changeViews(b[0], membership.HistoryLen+5)
+			l.churnAndRelease(a, l.records[:50])
+			l.churnAndRelease(b, l.records[50:100])
+		},
+		"that leave it empty": func(l *timeline, a, b []*Node) {
+			l.through = b[0]
+			l.delete(l.records)
+			l.through = nil
+			if !l.releaseOn(b) {
+				l.World.fail("proves nothing: no release")
+			}
+			l.churn(a, nil)
+		},
+	} {
+		for _, interruptions := range []int{0, 2} {
+			t.Run(name, func(t *testing.T) {
+				onAPTimeline(t, 2, func(l *timeline, n []*Node) {
+					l.cutOff(n[:1])
+					run(l, n[1:], n[:1])
+					l.reunite(interruptions, true)
+				})
+			})
+		}
+	}
+}
+
+// With commit: master, a node acknowledges writes in the last common view that never reach the other side. It gives them a
+// new version in a view of its own. If it was paused instead, they are set aside.
+func TestUnreplicatedWritesOfACutOffNodeSurviveARelease(t *testing.T) {
+	for _, paused := range []bool{false, true} {
+		l := startTimeline(Config{Nodes: 2, Seed: 1}, []NamespaceConfig{{RF: 2, CommitMaster: true}})
+		defer l.Close()
+		n := l.World.Nodes
+		old := l.insert(durableSpace, 50, 0)
+		l.settle()
+
+		all, view := l.usedPartitions, n[0].View()
+		l.usedPartitions = slices.DeleteFunc(slices.Clone(all), func(pid int) bool { return !n[0].proc.namespaces[0].Routes.Serves(pid) })
+		l.isolate(n[0])
+		l.through = n[0]
+		written := l.insert(durableSpace, 10, 0)
+		l.through, l.usedPartitions = nil, all
+		if n[0].View() != view {
+			t.Fatal("proves nothing: the writes were not acknowledged in the common view")
+		}
+
+		if paused {
+			n[0].Pause()
+			l.run(70 * time.Second) // the node gives up replicating the writes
+		}
+		l.run(3 * time.Second)
+		l.churnAndRelease(n[1:], old)
+		l.reunite(0, false)
+
+		if paused {
+			n[0].Resume()
+			l.startAll()
+			l.expectSetAside(written)
+			l.audit(old)
+		} else {
+			l.settleAndAudit()
+		}
+		if l.World.Err != nil {
+			t.Fatal(l.World.Err)
+		}
+	}
+}
+
+// The crashed node lacks records that it has never deleted.
+func TestANodeThatHasLostWritesReleasesNothingAlone(t *testing.T) {
+	for _, revives := range []bool{false, true} {
+		devices := timelineDevices
+		devices.CommitToDevice = false
+		l := startTimeline(Config{Nodes: 2, Seed: 1}, []NamespaceConfig{{RF: 2, DeviceConfig: devices}})
+		defer l.Close()
+		n := l.World.Nodes
+		old := l.insert(durableSpace, 50, 0)
+		l.settle()
+		l.run(2 * time.Second)
+
+		flushed := l.mediaOf(n[0].ID, durableSpace).afterCrash(nil)
+		unflushed := l.insert(durableSpace, 30, 0)
+		l.stopAll(n[:1], true)
+		l.setMedia(n[0].ID, durableSpace, flushed)
+		l.cutOff(n[:1])
+		for range 2 { // the node remembers the crash
+			n[0].Crash(false)
+			l.startApart(n[:1])
+		}
+		if _, lost := l.split(n[0], unflushed); len(lost) == 0 {
+			t.Fatal("proves nothing: no write was lost")
+		}
+
+		l.churnAndRelease(n[1:], old[25:])
+		old = l.churn(n[:1], old[:25])
+		if l.releaseOn(n[:1]); revives {
+			l.expectNoRelease(n[:1], "[node2]")
+			l.Revive(n[0])
+			l.churnAndRelease(n[:1], old)
+		} else {
+			l.reunite(0, false)
+			l.settleAndAudit()
+		}
+		if l.World.Err != nil {
+			t.Fatal(l.World.Err)
+		}
+	}
+}
+
+// The others have merged some of the node's writes. They cannot tell later which of those they have deleted.
+func TestAReleaseWaitsForANodeThatLeftDuringItsMerge(t *testing.T) {
+	onAPTimeline(t, 3, func(l *timeline, n []*Node) {
+		l.cutOff(n[2:])
+		l.changeViews(n[0], 3)
+		written := slices.Concat(l.churn(n[2:], nil), l.churn(n[2:], nil), l.churn(n[2:], nil))
+
+		l.setMigrationRate(1)
+		l.World.Net.HealAll()
+		_ = l.Await("one view", 10*time.Second, l.World.AllServeOneView)
+		l.audit(written[:15])
+		l.stopAll(n[2:], true)
+		l.setMigrationRate(0)
+		l.settle()
+
+		l.delete(written[:15])
+		l.releaseOn(n[:2])
+		l.reunite(0, false)
+	})
+}
+
+// The revived partitions lack records that were never deleted.
+func TestAReleaseAfterAReviveErasesNothing(t *testing.T) {
+	onAPTimeline(t, 3, func(l *timeline, n []*Node) {
+		held, missing := l.reviveWithout()
+		l.churnAndRelease(n[:1], held)
+		l.cutOff(n[1:])
+		l.startApart(n[1:])
+		l.World.Net.HealAll()
+		l.startAll()
+		for _, x := range missing {
+			if held, _ := l.split(n[1], []*expected{x}); len(held) == 0 {
+				l.World.fail("%v was erased", x)
+			}
+		}
+		l.resolve(partition.Merge)
+	})
+}
+
+func TestAReleaseWaitsForAnAbsentNodeBesideAMemberOfRelease07(t *testing.T) {
+	onAPTimeline(t, 3, func(l *timeline, n []*Node) {
+		l.editReports = func(c *wire.Commit) (undo func()) {
+			original := c.Payloads
+			report, _ := partition.ParseMemberReport(original[0])
+			report.Settings.DataAge.PlanRevision = partition.PlanRevision1
+			c.Payloads = slices.Concat([][]byte{report.Append(nil)}, original[1:])
+			return func() { c.Payloads = original }
+		}
+		l.stopAll(n[2:], true)
+		l.churn(n[:2], l.records)
+		l.expectNoRelease(n[:2], "older release")
+
+		l.editReports = nil
+		l.changeViews(n[0], 1)
+		l.churnAndRelease(n[:2], l.records)
+		l.reunite(0, false)
+	})
+}

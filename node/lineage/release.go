@@ -1,0 +1,98 @@
+package lineage
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"headroom/node/cluster"
+	"headroom/node/hlc"
+	"headroom/node/internal/planted"
+	"headroom/node/record"
+	"headroom/node/wire"
+)
+
+// Release describes a View that released tombstones while nodes were absent. It takes the place of those tombstones, as
+// the version vector does in an optimized observed-remove set: if a Full replica of that View has no entry for a record
+// that it once had, the record was deleted. The zero value means no release.
+type Release struct {
+	View cluster.ViewKey
+	// MergedUpTo has, for each member and former member, the counter of the last View from which the replicas had all
+	// writes of that node. It is zero for a node that has been wiped.
+	MergedUpTo map[cluster.NodeID]uint64
+}
+
+// LastSharedView returns the counter of the last View from which the replicas had all writes of a node. An unlisted node
+// is new, or left before all listed ones.
+func (r *Release) LastSharedView(id cluster.NodeID) uint64 {
+	if counter, ok := r.MergedUpTo[id]; ok {
+		return counter
+	}
+
+	oldest := r.View.Counter
+	for _, counter := range r.MergedUpTo {
+		oldest = min(oldest, cmp.Or(counter, oldest))
+	}
+	return oldest
+}
+
+// Append appends the encoding of r to b: the View's key, and MergedUpTo as AppendCounters encodes it.
+func (r *Release) Append(b []byte) []byte {
+	return AppendCounters(wire.AppendViewKey(b, r.View), r.MergedUpTo)
+}
+
+// ReadRelease decodes the output of Release.Append.
+func ReadRelease(in *wire.Reader) Release {
+	return Release{View: in.ViewKey(), MergedUpTo: ReadCounters(in)}
+}
+
+// AppendCounters appends a View counter for each node to b: count | (node, counter)..., all as uvarints.
+func AppendCounters(b []byte, counters map[cluster.NodeID]uint64) []byte {
+	b = wire.AppendUvarint(b, uint64(len(counters)))
+	for _, id := range slices.Sorted(maps.Keys(counters)) {
+		b = wire.AppendUvarint(wire.AppendUvarint(b, uint64(id)), counters[id])
+	}
+	return b
+}
+
+// ReadCounters decodes the output of AppendCounters.
+func ReadCounters(in *wire.Reader) map[cluster.NodeID]uint64 {
+	counters := map[cluster.NodeID]uint64{}
+	for range in.Count(2*cluster.MaxMembers, 2) {
+		id := cluster.NodeID(in.Uvarint())
+		counters[id] = in.Uvarint()
+	}
+	return counters
+}
+
+// MissedReleases lists the releases that only one of two replicas went through. The zero value means none.
+type MissedReleases struct {
+	Ours, Theirs []*Release // the releases of the acting master's replica, and those of the duplicate
+	// Stamp is the time of the merge. A restored tombstone gets it, and so lasts as long as a new one.
+	Stamp hlc.Stamp
+}
+
+func hadWrite(releases []*Release, v record.Version) bool {
+	return slices.ContainsFunc(releases, func(r *Release) bool {
+		return uint64(v.Regime) <= r.LastSharedView(v.Node) || planted.Is(planted.UnseenWriteDeleted)
+	})
+}
+
+// DeletedByUs reports whether a duplicate's version, for which the acting master has no entry, was deleted on the
+// master's side. It must not be merged then.
+func (s *ConflictDetector) DeletedByUs(theirs record.Version) bool {
+	return s != nil && hadWrite(s.Releases.Ours, theirs) && !planted.Is(planted.ReleasedRecordMerged)
+}
+
+// DeletedByThem reports whether a record of the acting master, for which the duplicate has no entry, was deleted on the
+// duplicate's side. If so, it returns the tombstone to store. That keeps the record's regime, so it loses against any
+// write of a later View.
+func (s *ConflictDetector) DeletedByThem(ours record.Meta) (tombstone record.Meta, deleted bool) {
+	if s == nil || ours.Tombstone || !hadWrite(s.Releases.Theirs, ours.Version) || planted.Is(planted.ReleasedDeleteIgnored) {
+		return tombstone, false
+	}
+
+	tombstone = record.Meta{Version: ours.Version, Generation: ours.Generation, Tombstone: true}
+	tombstone.Version.Stamp = max(s.Releases.Stamp, ours.Version.Written().Next())
+	return tombstone, true
+}

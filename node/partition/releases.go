@@ -1,0 +1,123 @@
+package partition
+
+import (
+	"slices"
+
+	"headroom/node/hlc"
+	"headroom/node/lineage"
+)
+
+// Each side of a network partition may release its tombstones. When the sides meet, a replica of the other side is
+// "outdated": it may hold deleted records, and lack others only because it has deleted them. The acting master merges it
+// with the help of each side's lineage.Release. The replica receives no writes meanwhile, so an interrupted merge can be
+// repeated. It is then dropped, and the next View refills it.
+
+// WithReleases adds to a the releases of tombstones in the namespace name that some member has missed while it served
+// in Views of its own. mergedUpTo is the result of MergedUpToView. Call it after WithAges.
+func (a *Separations) WithReleases(name string, mergedUpTo uint64) *Separations {
+	if a == nil || a.ages == nil || !AllPlanWith(a.ages.members, PlanRevision2) {
+		return a
+	}
+
+	a.namespace = name
+	for _, m := range a.ages.members {
+		r := &m.dataAge().Release
+		listed := slices.ContainsFunc(a.releases, func(o *lineage.Release) bool { return o.View == r.View })
+		if r.View.Counter > mergedUpTo && !listed {
+			a.releases = append(a.releases, r)
+		}
+	}
+	return a
+}
+
+// areOnDifferentSides reports whether two members have been separated for too long, or come from different Views while a
+// release is unmerged.
+func (a *Separations) areOnDifferentSides(i, j uint16) bool {
+	return a.areSeparated(i, j) || len(a.releases) > 0 && a.ages.members[i].lastCommittedView() != a.ages.members[j].lastCommittedView()
+}
+
+// sortByReleases lists in part.Outdated the members whose replicas the releases allow to merge. It returns the members
+// whose replicas have missed deletes that the releases do not identify.
+func (b *planner) sortByReleases(pid int, row []uint16, part *PartitionPlan) (tooOld []uint16) {
+	a := b.absence
+	if len(a.releases) == 0 {
+		return nil
+	}
+
+	for _, m := range row {
+		c := b.replicas[m]
+		tooLongApart := a.longSeparatedPairs[int(part.Master)*a.memberCount+int(m)] || a.ages.rollbackCounters[m] != 0
+		if c.State == lineage.None || c.Key == part.masterReplica.Key || c.IsSetAside() || tooLongApart {
+			continue
+		}
+
+		switch missed, differ, ok := b.compareReleases(pid, part.Master, m); {
+		case !ok:
+			tooOld = append(tooOld, m)
+		case differ || c.State == lineage.Leftover: // a Leftover has no lineage that could show a difference
+			part.Outdated = append(part.Outdated, OutdatedReplica{m, missed})
+		}
+	}
+	return tooOld
+}
+
+// compareReleases returns the releases that identify the deletes between the replicas of the master and another member.
+// differ reports whether only one of the two went through some release. ok is false if the master's side has released
+// deletes that cannot be identified.
+func (b *planner) compareReleases(pid int, master, member uint16) (missed lineage.MissedReleases, differ, ok bool) {
+	a := b.absence
+
+	// A missing record proves a delete only if the partition has not been revived since the other node left. A node
+	// that took part in the release has a replica from before it only if its files or devices are older than they seem.
+	provesDeletes := func(r *lineage.Release, holder, other uint16) bool {
+		shared, p := r.LastSharedView(b.table.members[other].Node), a.ages.members[holder].Namespace(a.namespace).Provenance
+		return p != nil && p.StartedInView(pid) <= shared && shared < r.View.Counter
+	}
+
+	for _, r := range a.releases {
+		weKnow, weTookPart := b.reports[master].Lineages[pid].Contains(r.View)
+		theyKnow, theyTookPart := b.reports[member].Lineages[pid].Contains(r.View)
+		switch {
+		case r.LastSharedView(b.table.members[master].Node) == 0 || r.LastSharedView(b.table.members[member].Node) == 0:
+			// A wiped node has only records of its own.
+		case weKnow && !theyKnow:
+			if b.replicas[member].State != lineage.Leftover && !(weTookPart && provesDeletes(r, master, member)) {
+				return missed, true, false
+			}
+			differ = true
+			missed.Ours = append(missed.Ours, r)
+		case theyTookPart && !weTookPart:
+			differ = true
+			if b.replicas[member].State == lineage.Full && provesDeletes(r, member, master) {
+				missed.Theirs = append(missed.Theirs, r)
+			}
+		}
+	}
+
+	missed.Stamp = hlc.Stamp(a.ages.members[master].dataAge().Now) * 1000 << 16
+	return missed, differ, true
+}
+
+// OutdatedReplica is a replica that is merged and then dropped, because it or the acting master's replica has missed a
+// release of tombstones.
+type OutdatedReplica struct {
+	Member   uint16
+	Releases lineage.MissedReleases
+}
+
+// IsOutdated reports whether the member is listed in Outdated.
+func (p *PartitionPlan) IsOutdated(member uint16) bool {
+	return slices.ContainsFunc(p.Outdated, func(o OutdatedReplica) bool { return o.Member == member })
+}
+
+// mergeOutdatedReplicas adds the outdated replicas to the duplicates. Even an empty one is merged, because its side may
+// have deleted all records. A Leftover has no records of its own, and is only dropped.
+func (b *planner) mergeOutdatedReplicas(pid int, part *PartitionPlan) {
+	for _, o := range part.Outdated {
+		if b.reports[o.Member].Replicas[pid].State == lineage.Leftover {
+			part.EqualToDuplicates = append(part.EqualToDuplicates, o.Member)
+		} else {
+			part.Duplicates = append(part.Duplicates, o.Member)
+		}
+	}
+}
