@@ -7,8 +7,9 @@
 // it, "observed" if the observe command measured it, and "assumed" if it is a default. Package plan defines the terms of
 // the search, such as choice, shape and state.
 //
-// planfile.CompareOptions prefers the least change from today's cluster, and then the lowest bill. Package plan minimizes
-// only the bill. So whenever its result loses a property of today's cluster, ranking.search repeats the search among the
+// planfile.CompareOptions prefers the least change from today's cluster, and then the lowest cost, which is the bill
+// plus an overhead for each server. Package plan minimizes only that cost.
+// Whenever its result loses a property of today's cluster, ranking.search repeats the search among the
 // clusters that keep that property. An option that changes less must keep one of the lost properties, so one of those
 // searches covers it.
 //

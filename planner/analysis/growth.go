@@ -75,12 +75,13 @@ func nextExpansion(ctx context.Context, pl *plan.Planner, at *plan.Candidate, li
 	pl.ExpandWithinBudget(at, limit)
 	if at.Feasible {
 		limit = planfile.ReplacementCostLimit(planfile.OrInf(planfile.FiniteOrNil(at.TotalUSDPerHour())), at.FixedUSDPerHour)
+		limit = at.WithOverhead(limit, at.Layout.Nodes)
 	}
 	others := slices.DeleteFunc(slices.Clone(list), func(c *plan.Candidate) bool { return c == at })
 	plan.ForEachParallel(ctx, others, func(c *plan.Candidate) { pl.ExpandWithinBudget(c, limit) })
 	for _, c := range others {
-		if c.Feasible && c.TotalUSDPerHour() < limit {
-			next, limit = c, c.TotalUSDPerHour()
+		if c.Feasible && c.RankedCost() < limit {
+			next, limit = c, c.RankedCost()
 		}
 	}
 	switch {

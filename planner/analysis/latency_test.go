@@ -23,7 +23,7 @@ func oneNamespace(t *testing.T, m *model.Model, sets ...string) *planfile.Plan {
 func summarizedPlan(t *testing.T, pl *plan.Planner, choices []plan.Choice) *planfile.Plan {
 	p := buildPlan(t.Context(), pl, choices)
 	if p.RecommendedIndex != nil {
-		p.Options = listOptions(pl, choices, nil, nil, nil)
+		p.Options = []planfile.PlanOption{newOption(pl, planfile.OptionPlanned, &choices[0])}
 	}
 	explain.Summarize(pl, p, choices)
 	return p

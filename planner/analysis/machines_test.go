@@ -205,7 +205,7 @@ func TestEachProviderGetsTheClusterOfItsOwnPlan(t *testing.T) {
 	}
 }
 
-func TestOnlyEqualCostsPreferFewerServersAndNewerProcessors(t *testing.T) {
+func TestOnlyEqualCostsPreferNewerProcessors(t *testing.T) {
 	t.Parallel()
 	f := func(rows, want, cheapest string) {
 		t.Helper()
@@ -231,7 +231,8 @@ func TestOnlyEqualCostsPreferFewerServersAndNewerProcessors(t *testing.T) {
 	in.Types[0].RAMBytes = 32 << 30
 	n := float64(mustMake(t, in).Best().Nodes)
 	f(fmt.Sprintf("small,Graviton4,32,1;large,Graviton2,512,%g;", n/3), "large", "")
-	f(fmt.Sprintf("small,Graviton4,32,1;large,Graviton2,512,%g;", 1.01*n/3), "small", "")
+	f(fmt.Sprintf("small,Graviton4,32,1;large,Graviton2,512,%g;", 1.01*n/3), "large", "small")
+	f(fmt.Sprintf("small,Graviton4,32,1;large,Graviton2,512,%g;", 1.05*n/3), "small", "")
 }
 
 // The search skips most types. It must still find what evaluating every type on its own finds.
@@ -248,14 +249,14 @@ func TestTheSearchSkipsNoCheaperCluster(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		best, limit := choices[0], min(choices[0].TotalUSDPerHour(), choices[1].TotalUSDPerHour())*(1+planfile.CostTieTolerance)
+		best, limit := choices[0], choices[0].RankedCost()*(1+planfile.CostTieTolerance)
 		for _, c := range pl.Candidates() {
 			pl.SetLowerBound(c)
 			if least := c.CostLowerBound(); c.NodesLowerBound == 0 || least > limit {
 				continue
 			}
 			pl.EvaluateCandidate(c, plan.InitialCostLimits(0))
-			more := c.TotalUSDPerHour() - best.TotalUSDPerHour()
+			more := c.RankedCost() - best.RankedCost()
 			if c.Feasible && (more < -1e-6 || more < 1e-6 && c.Layout.Nodes < best.Layout.Nodes) {
 				t.Errorf("%v: %d x %s at %g, but %d x %s at %g", sets, best.Layout.Nodes, best.MachineType.Name, best.TotalUSDPerHour(),
 					c.Layout.Nodes, c.MachineType.Name, c.TotalUSDPerHour())

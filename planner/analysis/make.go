@@ -63,12 +63,19 @@ func (k *ranking) makePlan(ctx context.Context, more []planfile.PlanOption) (*pl
 	hosting := compareHosting(ctx, pl, p, choices)
 
 	if !best.RuledOut {
-		options := listOptions(pl, choices, today, hosting, choiceFlags(input, pl))
-		options = slices.Concat([]planfile.PlanOption{best.PlanOption}, k.runnersUp(), options[1:], more)
-		options[0].Flags = nil
+		rows := append([]planfile.PlanOption{best.PlanOption}, k.runnersUp()...)
+		rows[0].Flags = nil
+		if today != nil && !best.choice.IsCurrentCluster {
+			rows = append(rows, *today)
+		}
+		searched, spare := listOptions(pl, choices, hosting, choiceFlags(input, pl))
+		options := slices.Concat(rows, searched, more, spare)
 		MarkChanges(input, options)
+		for i := len(rows); i < len(options); i++ { // other searches may have had other properties to keep
+			options[i].Effort = max(options[i].Effort, k.effortOf(&options[i]))
+		}
 
-		p.Options = planfile.Shortlist(options)
+		p.Options = planfile.Shortlist(options[:len(options)-len(spare)], options[len(options)-len(spare):])
 		p.RecommendedIndex = new(0)
 		p.CurrentComparison = compareWithCurrent(pl, &choices[0], today)
 		p.Saving = largestSaving(pl, best)
@@ -211,8 +218,8 @@ func buildPlan(ctx context.Context, pl *plan.Planner, choices []plan.Choice) *pl
 // alternativeOffers returns the cheapest cluster if it is not the recommended one, and the best cluster of each
 // provider if there are several.
 func alternativeOffers(choices []plan.Choice) (cheapest *planfile.Offer, providers []planfile.Offer) {
-	if len(choices) > 1 && choices[1].Feasible && choices[1].TotalUSDPerHour() < choices[0].TotalUSDPerHour()*(1-plan.UtilizationEpsilon) {
-		cheapest = choices[1].Offer()
+	if c := lowestBill(choices); c != nil {
+		cheapest = c.Offer()
 	}
 	for i := range choices {
 		if plan.IsFirstOfProvider(choices, i) {

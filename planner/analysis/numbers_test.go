@@ -87,10 +87,10 @@ func TestGrowthAddsMachinesOrReplacesThem(t *testing.T) {
 		near(t, "months until full", *p.MonthsUntilFull.P50, math.Log(60.0/50)/math.Log(1.03), 0.03)
 	}
 	// Three machines hold 60 million records and four hold 90. The data passes these in the third and
-	// the seventh quarter. Three large machines replace them if that saves 10%.
+	// the seventh quarter. Three large machines replace them if that saves 10%, counting $0.041 an hour for each machine.
 	f(2, []float64{1.5, 1.5, 2, 2, 2, 2, 2.5, 2.5}, 3, 7)
-	f(0.61, []float64{1.5, 1.5, 2, 2, 2, 2, 1.83, 1.83}, 3, 7)
-	f(0.59, []float64{1.5, 1.5, 1.77, 1.77, 1.77, 1.77, 1.77, 1.77}, 3)
+	f(0.62, []float64{1.5, 1.5, 2, 2, 2, 2, 1.86, 1.86}, 3, 7)
+	f(0.61, []float64{1.5, 1.5, 1.83, 1.83, 1.83, 1.83, 1.83, 1.83}, 3)
 
 	p := planOf(t, memoryBound(t, 60e6, "growth-per-month=0.03", "horizon-months=1", "max-nodes=3"))
 	if len(p.Growth) != 2 || p.Growth[1].Months != 7 || p.Growth[1].Nodes != 0 {

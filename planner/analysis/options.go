@@ -22,6 +22,7 @@ func newOption(pl *plan.Planner, kind planfile.OptionKind, c *plan.Choice) planf
 		o.Kind = planfile.OptionCurrent
 	}
 	o.Recommendation = planfile.NewRecommendation(&result, pl.Req.Redundancy.Sites)
+	o.Overhead = float64(o.Servers) * pl.Req.ServerOverhead
 	return o
 }
 
@@ -48,7 +49,7 @@ func (k *ranking) runnersUp() (rows []planfile.PlanOption) {
 			row.Kind, row.Flags = planfile.OptionWithMargin, []string{"--set", k.today.marginSetting}
 		case needsSafeRow:
 			row.Flags = []string{"--set", selectType(&row)}
-		case o.RankedCost() < lowest:
+		case o.RankedCost() < lowest && !o.SavesTooLittle:
 			row.Flags = slices.Concat(row.Flags, choiceFlags(o.deployment.input, o.planner))
 		default:
 			continue
@@ -76,15 +77,12 @@ func recordStorage(pl *plan.Planner, t *catalog.MachineType) planfile.RecordStor
 	return s
 }
 
-// listOptions returns the options that one search yields, the recommended one first. choices start with the
-// recommendation, and hosting is the best choice of pl.ForOtherHosting. today and hosting may be nil. flags state the
-// storage and compression of pl.
-func listOptions(
-	pl *plan.Planner, choices []plan.Choice, today *planfile.PlanOption, hosting *plan.Choice, flags []string,
-) []planfile.PlanOption {
+// listOptions returns the alternatives that one search yields, for planfile.Shortlist. choices start with the
+// recommendation, and hosting is the best choice of pl.ForOtherHosting, or nil. flags state the storage and compression
+// of pl. The spare options differ from the recommendation or from a row only in their servers.
+func listOptions(pl *plan.Planner, choices []plan.Choice, hosting *plan.Choice, flags []string) (rows, spare []planfile.PlanOption) {
 	best := &choices[0]
-	list := []planfile.PlanOption{newOption(pl, planfile.OptionPlanned, best)}
-	add := func(kind planfile.OptionKind, c *plan.Choice) {
+	describe := func(kind planfile.OptionKind, c *plan.Choice) planfile.PlanOption {
 		o := newOption(pl, kind, c)
 		o.Flags = []string{"--set", "catalog.types=" + c.MachineType.Name}
 		if kind == planfile.OptionProvider && best.MachineType.Name != pl.CurrentCluster.Type && !best.IsCurrentCluster {
@@ -95,61 +93,51 @@ func listOptions(
 			o.Flags = append(o.Flags, "--set", fmt.Sprint(requirements.KeyCopies, "=", o.Copies),
 				"--set", fmt.Sprint("redundancy.zones=", o.Racks))
 		}
-		list = append(list, o)
-	}
-	if !best.IsCurrentCluster && today != nil {
-		list = append(list, *today)
+		return o
 	}
 	if hosting != nil {
-		add(planfile.OptionHosting, hosting)
+		rows = append(rows, describe(planfile.OptionHosting, hosting))
 	}
 	others := slices.DeleteFunc(slices.Clone(choices[1:]), func(c plan.Choice) bool { return !c.Feasible })
-	for i := range others {
-		isProvidersBest := others[i].MachineType.Provider != best.MachineType.Provider && plan.IsFirstOfProvider(others, i)
-		switch c := &others[i]; {
-		case isProvidersBest && c.MachineType.Provider != "":
-			add(planfile.OptionProvider, c)
-		case i == 0 && c.TotalUSDPerHour() < best.TotalUSDPerHour()*(1-plan.UtilizationEpsilon):
-			add(planfile.OptionLowestCost, c)
-		case i == 0 && (best.IsCurrentCluster || c.TotalUSDPerHour() <= best.TotalUSDPerHour()*(1+plan.UtilizationEpsilon)),
-			isProvidersBest:
-			add(planfile.OptionPlanned, c)
-		}
-	}
-	// The next two options may be the same cluster. The table then keeps the first, which has the higher priority.
-	if c := muchFewerServers(best, others); c != nil {
-		add(planfile.OptionFewerServers, c)
-	}
-	if c := fewestServers(best, others); c != nil {
-		add(planfile.OptionFewestServers, c)
-	}
-	return list
-}
-
-// fewestServers returns the cheapest of the choices with the fewest nodes, or nil if no choice has fewer nodes than
-// best. others must be sorted by cost.
-func fewestServers(best *plan.Choice, others []plan.Choice) *plan.Choice {
 	if len(others) == 0 {
-		return nil
+		return rows, nil
 	}
-	c := slices.MinFunc(others, func(a, b plan.Choice) int { return cmp.Compare(a.Layout.Nodes, b.Layout.Nodes) })
-	if c.Layout.Nodes >= best.Layout.Nodes {
-		return nil
+
+	var elsewhere []planfile.PlanOption // the best cluster of each other provider
+	for i := range others {
+		switch c := &others[i]; {
+		case c.MachineType.Provider == best.MachineType.Provider || !plan.IsFirstOfProvider(others, i):
+		case c.MachineType.Provider == "":
+			elsewhere = append(elsewhere, describe(planfile.OptionPlanned, c))
+		default:
+			elsewhere = append(elsewhere, describe(planfile.OptionProvider, c))
+		}
 	}
-	return &c
+	first := min(len(elsewhere), 1)
+	rows = append(rows, elsewhere[:first]...)
+
+	if c := lowestBill(choices); c != nil {
+		spare = append(spare, describe(planfile.OptionLowestCost, c))
+	} else if best.IsCurrentCluster {
+		spare = append(spare, describe(planfile.OptionPlanned, &others[0]))
+	}
+	spare = append(spare, elsewhere[first:]...)
+	fewest := slices.MinFunc(others, func(a, b plan.Choice) int { return cmp.Compare(a.Layout.Nodes, b.Layout.Nodes) })
+	if fewest.Layout.Nodes < best.Layout.Nodes {
+		spare = append(spare, describe(planfile.OptionFewestServers, &fewest))
+	}
+	return rows, spare
 }
 
-// muchFewerServers returns the smallest cluster on the same cloud that costs at most a tenth more than best, if it has at
-// most two thirds of the nodes. Many operators would pay that much for a cluster that is easier to run. A type with
-// unchecked specifications counts only if best has such a type too.
-func muchFewerServers(best *plan.Choice, others []plan.Choice) *plan.Choice {
-	return fewestServers(best, slices.DeleteFunc(slices.Clone(others), func(c plan.Choice) bool {
-		if c.MachineType.Confidence == catalog.Uncertain && best.MachineType.Confidence != catalog.Uncertain {
-			return true
+// lowestBill returns the feasible choice with the lowest bill, or nil if none undercuts the first choice.
+func lowestBill(choices []plan.Choice) (cheapest *plan.Choice) {
+	limit := choices[0].TotalUSDPerHour() * (1 - plan.UtilizationEpsilon)
+	for i := range choices {
+		if c := &choices[i]; c.Feasible && c.TotalUSDPerHour() < limit {
+			cheapest, limit = c, c.TotalUSDPerHour()
 		}
-		return c.MachineType.Provider != best.MachineType.Provider || !(c.TotalUSDPerHour() <= 1.1*best.TotalUSDPerHour()) ||
-			3*c.Layout.Nodes > 2*best.Layout.Nodes
-	}))
+	}
+	return cheapest
 }
 
 // largestSaving returns the change that lowers the bill of the recommended cluster most, or nil if none is noticeable.

@@ -79,6 +79,9 @@ func forRandomWorkloads(t *testing.T, count uint64, check func(t *testing.T, sto
 	}
 }
 
+// overhead returns the dollars a month that the ranking adds by default for the servers of an option.
+func overhead(o *planfile.PlanOption) float64 { return 30 * float64(o.Servers) }
+
 func TestTheOrderOfOptionsAgreesWithTheRecommendation(t *testing.T) {
 	forRandomWorkloads(t, 60, func(t *testing.T, store string, sets []string) {
 		p := mustRecommend(t, marketInput(t, store, sets...))
@@ -98,12 +101,12 @@ func TestTheOrderOfOptionsAgreesWithTheRecommendation(t *testing.T) {
 			switch {
 			case more < 0 && unqualified, more == 0 && o.Comparable() && !strings.Contains(claim, "tied"):
 				t.Errorf("%q, but %s costs %+g", claim, o.Type, more)
-			case o.Obstacle == "" && -more > tolerance*(o.Cost.Machines+o.Cost.Disks)+1:
+			case o.Obstacle == "" && -more > tolerance*(o.Cost.Machines+o.Cost.Disks)+max(overhead(o)-overhead(best), 0)+1:
 				t.Errorf("%d x %s has no obstacle and costs %+g", o.Nodes, o.Type, more)
 			case more < 0 && o.Comparable() && strings.Contains(claim, "today's kind") && !strings.Contains(claim, "within") &&
-				len(o.Changes) <= len(best.Changes):
+				o.Effort <= best.Effort:
 				t.Errorf("%q, but %s costs %+g and changes only %v", claim, o.Type, more, o.Changes)
-			case o.Recommended, i > 1 && *o.USDPerMonth < *p.Options[i-1].USDPerMonth:
+			case o.Recommended, i > 1 && planfile.CompareOptions(o, &p.Options[i-1]) < 0:
 				t.Errorf("option %d is out of order", i)
 			}
 		}
@@ -279,45 +282,6 @@ func TestGrowthWithoutAHorizonAddsAYear(t *testing.T) {
 			t.Errorf("Months(%g) = %q, want %q", months, got, want)
 		}
 	}
-}
-
-func TestAMuchSmallerClusterForLittleMoreIsShown(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
-	t.Parallel()
-	const cache = `version: 1
-namespaces: [{name: c, records: 80M, value-size: 1200B, key-bytes: 48, reads: 180k/s, writes: 20k/s, peak-factor: 2, expiring-share: 100%}]
-redundancy: {zones: 3, fail-zones: 1}
-store: {tls: true}
-today: {store: redis@7.1}`
-	p := mustRecommend(t, shippedInput(t, cache, "redis", "catalog.types=cache.r7g.*"))
-	best, o := p.Options[0], p.Option(planfile.OptionFewerServers)
-	if o == nil || 3*o.Servers > 2*best.Servers || *o.USDPerMonth > 1.1**best.USDPerMonth {
-		t.Errorf("%+v", p.Options)
-	}
-}
-
-func TestTheSmallestClusterHasPriorityOnlyIfItCostsLittleMore(t *testing.T) {
-	pl := smallPlanner(t)
-	choice := func(name string, nodes int, usd float64, confidence catalog.Confidence) plan.Choice {
-		k := pl.Types[0]
-		k.Name, k.USDPerHour, k.Confidence = name, usd/float64(nodes), confidence
-		c := pl.NewCandidate(&k, plan.Layout{Nodes: nodes, Copies: 2, Racks: 1})
-		c.Feasible = true
-		return c.Choice
-	}
-	f := func(nodes int, usd float64, confidence catalog.Confidence, want planfile.OptionKind) {
-		t.Helper()
-		choices := []plan.Choice{choice("small", 12, 10, catalog.Measured), choice("large", nodes, usd, confidence)}
-		if table := planfile.Shortlist(listOptions(pl, choices, nil, nil, nil)); len(table) != 2 || table[1].Kind != want {
-			t.Errorf("%d nodes for $%g: got %+v, want a second row of kind %s", nodes, usd, table, want)
-		}
-	}
-	f(8, 10.9, catalog.Measured, planfile.OptionFewerServers)
-	f(9, 10.9, catalog.Measured, planfile.OptionFewestServers)
-	f(4, 11.1, catalog.Measured, planfile.OptionFewestServers)
-	f(8, 10.9, catalog.Uncertain, planfile.OptionFewestServers)
 }
 
 func TestAnInfeasiblePlanSuggestsARemedy(t *testing.T) {

@@ -46,7 +46,7 @@ func storeEffort(pl *plan.Planner) int {
 // propertiesToKeep returns the properties of today's cluster, except those that the requirements decide. today is nil
 // unless the cluster runs a store of the planned family.
 func propertiesToKeep(pl *plan.Planner, today *todayOption, knowsStorage bool) []property {
-	list := hostingProperties(pl)
+	list := append(hostingProperties(pl), editionProperty(pl, today)...)
 	if today == nil {
 		return list
 	}
@@ -106,7 +106,7 @@ func hostingProperties(pl *plan.Planner) []property {
 	return list
 }
 
-// layoutProperties returns the cluster mode, the replicas and the edition of today's cluster.
+// layoutProperties returns the cluster mode and the replicas of today's cluster.
 func layoutProperties(pl *plan.Planner, today *planfile.PlanOption) (list []property) {
 	if pl.Req.IsAssumed(nil, "store.shards") {
 		list = append(list, property{
@@ -130,16 +130,29 @@ func layoutProperties(pl *plan.Planner, today *planfile.PlanOption) (list []prop
 			waiver:   func(o *planfile.PlanOption) string { return fmt.Sprint(requirements.KeyCopies, "=", o.Copies) },
 		})
 	}
-
-	if s, ok := pl.Store.(store.Licensor); ok && !today.NeedsLicense && pl.Req.IsAssumed(nil, "max-nodes") {
-		list = append(list, property{
-			effort:   effortLayout,
-			isKeptBy: func(o *planfile.PlanOption) bool { return !o.NeedsLicense },
-			restrict: require(func(r *requirements.Requirements) { r.MaxNodes = s.FreeNodes() }),
-			waiver:   func(*planfile.PlanOption) string { return fmt.Sprint("max-servers=", pl.Req.MaxNodes) },
-		})
-	}
 	return list
+}
+
+// editionProperty returns the free edition as a list of at most one property. Today's cluster keeps its edition. A new
+// cluster avoids a paid one until the user states the fee, because an unknown fee is not zero. today may be nil.
+func editionProperty(pl *plan.Planner, today *todayOption) []property {
+	s, hasEditions := pl.Store.(store.Licensor)
+	waiver := requirements.KeyLicensePerNode + "=0"
+	applies := !pl.Req.License.Priced() && pl.Req.IsAssumed(nil, requirements.KeyLicensePerNode)
+	if today != nil {
+		waiver = fmt.Sprint("max-servers=", pl.Req.MaxNodes)
+		applies = !today.NeedsLicense && pl.Req.IsAssumed(nil, "max-nodes")
+	}
+	if !hasEditions || !applies {
+		return nil
+	}
+
+	return []property{{
+		effort:   effortLayout,
+		isKeptBy: func(o *planfile.PlanOption) bool { return !o.NeedsLicense },
+		restrict: require(func(r *requirements.Requirements) { r.MaxNodes = min(r.MaxNodes, s.FreeNodes()) }),
+		waiver:   func(*planfile.PlanOption) string { return waiver },
+	}}
 }
 
 func keepTypes(keep func(*catalog.MachineType) bool) func(*searchSpace) {

@@ -3,6 +3,7 @@ package analysis
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 
 	"headroom/planner/catalog"
@@ -39,6 +40,7 @@ type ranking struct {
 
 	current    *deployment  // the deployment in which today's cluster is evaluated
 	today      *todayOption // nil unless a store of the planned family runs
+	working    []*option    // today's cluster at each of prices; nil if it is ruled out
 	properties []property   // the properties of today's cluster that an option should keep
 	options    [][]*option  // a list for each of prices, sorted by planfile.CompareOptions
 }
@@ -93,6 +95,11 @@ func (k *ranking) fill(ctx context.Context, list []*deployment) {
 	k.current = cmp.Or(running, list[0])
 	k.today = k.current.evaluateToday()
 	k.properties = propertiesToKeep(k.current.planner, k.today, running != nil)
+	if k.today != nil && !k.today.RuledOut {
+		for _, price := range k.prices {
+			k.working = append(k.working, k.withEffort(k.today.atPrice(price)))
+		}
+	}
 
 	// Only the space of the winner needs its runners-up. With several spaces, that space is not known yet.
 	k.listsCandidates = k.listsCandidates && len(list) == 1 && len(k.properties) == 0
@@ -104,9 +111,9 @@ func (k *ranking) fill(ctx context.Context, list []*deployment) {
 	}
 
 	// Today's cluster goes first, so that the stable sort lets it win a tie.
-	for i, price := range k.prices {
-		if k.today != nil && !k.today.RuledOut {
-			k.options[i] = slices.Insert(k.options[i], 0, k.withEffort(k.today.atPrice(price)))
+	for i := range k.prices {
+		if k.working != nil {
+			k.options[i] = slices.Insert(k.options[i], 0, k.working[i])
 		}
 		slices.SortStableFunc(k.options[i], compareOptions)
 	}
@@ -173,6 +180,7 @@ func (k *ranking) search(ctx context.Context, s *searchSpace, visited map[uint]b
 	visited[s.kept] = true
 
 	var found []*option
+	billLimits := map[catalog.PriceType]float64{}
 	add := func(choices []plan.Choice, space *searchSpace) {
 		for i, c := range choices {
 			// An infeasible choice is listed too. If nothing is feasible, the plan explains it.
@@ -183,10 +191,24 @@ func (k *ranking) search(ctx context.Context, s *searchSpace, visited map[uint]b
 				o.KeepsType = k.today != nil && k.today.Type == o.Type && s.planner.AllowsCurrentType()
 				found = append(found, k.withEffort(o))
 			}
+			if c.Feasible && k.working != nil && o.Effort == k.working[i].Effort {
+				today := k.working[i]
+				o.SavesTooLittle = planfile.Cents(o.RankedBill()) > planfile.Cents(today.RankedBill())
+				if o.SavesTooLittle && o.RankedCost() < today.RankedCost() {
+					billLimits[k.prices[i]] = today.RankedBill() / planfile.HoursPerMonth
+				}
+			}
 			k.options[i] = append(k.options[i], o)
 		}
 	}
 	add(k.cheapestIn(ctx, s), s)
+
+	// A cluster that beats today's only by having fewer servers may hide one that also saves enough.
+	if len(billLimits) > 0 {
+		saving := *s
+		saving.planner = s.planner.WithBillLimits(maps.Clone(billLimits))
+		add(k.cheapestIn(ctx, &saving), s)
+	}
 
 	// Today's type can rank first without being the cheapest; see planfile.ReplacementCostLimit.
 	if k.today != nil && k.today.isModeled && !s.isOtherHosting {
@@ -230,15 +252,21 @@ func (s *searchSpace) candidates(ctx context.Context) []plan.Choice {
 
 // withEffort sets the Effort of o, and the Flags that allow its changes. It returns o.
 func (k *ranking) withEffort(o *option) *option {
-	o.Effort = storeEffort(o.planner)
+	o.Effort = storeEffort(o.planner) + k.effortOf(&o.PlanOption)
 	for _, p := range k.properties {
-		if p.isKeptBy(&o.PlanOption) {
-			continue
-		}
-		o.Effort += p.effort
-		if setting := p.waiver(&o.PlanOption); !slices.Contains(o.Flags, setting) {
+		if setting := p.waiver(&o.PlanOption); !p.isKeptBy(&o.PlanOption) && !slices.Contains(o.Flags, setting) {
 			o.Flags = append(o.Flags, "--set", setting)
 		}
 	}
 	return o
+}
+
+// effortOf returns the effort of the properties that o gives up.
+func (k *ranking) effortOf(o *planfile.PlanOption) (effort int) {
+	for _, p := range k.properties {
+		if !p.isKeptBy(o) {
+			effort += p.effort
+		}
+	}
+	return effort
 }

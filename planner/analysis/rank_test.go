@@ -2,11 +2,15 @@ package analysis
 
 import (
 	"fmt"
+	"maps"
+	"math"
 	"slices"
 	"strings"
 	"testing"
 
+	"headroom/planner/catalog"
 	"headroom/planner/explain"
+	"headroom/planner/plan"
 	"headroom/planner/planfile"
 )
 
@@ -57,7 +61,8 @@ func TestNarrowingTheSearchNeverFindsACheaperComparableOption(t *testing.T) {
 			if best.Type == in.Requirements.CurrentCluster.Type && o.Type != best.Type { // other servers must save a tenth
 				least -= (best.Cost.Machines + best.Cost.Disks) / 10
 			}
-			if *o.USDPerMonth < least {
+			savesEnough := best.Kind != planfile.OptionCurrent || *o.USDPerMonth < least
+			if *o.USDPerMonth+overhead(o) < least+overhead(best) && savesEnough {
 				t.Errorf("%s is recommended, but %s finds %s", describePurchase(best.Recommendation), restriction, describePurchase(o.Recommendation))
 			}
 		}
@@ -65,6 +70,85 @@ func TestNarrowingTheSearchNeverFindsACheaperComparableOption(t *testing.T) {
 			t.Error("no restriction has the changes of the recommendation")
 		}
 	})
+}
+
+func TestAHigherOverheadNeverRaisesTheServerCount(t *testing.T) {
+	forRandomWorkloads(t, 36, func(t *testing.T, store string, sets []string) {
+		var previous *planfile.PlanOption
+		for _, usd := range []string{"0", "10", "30", "100", "1000", "100000"} {
+			o := BestOption(t.Context(), marketInput(t, store, append(sets, "overhead-usd-per-server-month="+usd)...))
+			if bill := o.Cost.Machines + o.Cost.Disks + o.Cost.Traffic(); math.Abs(*o.USDPerMonth-bill) > 0.01 {
+				t.Errorf("at $%s, the bill is $%.2f, but its parts are $%.2f", usd, *o.USDPerMonth, bill)
+			}
+			if previous != nil && (o.Servers > previous.Servers || previous.Kind == planfile.OptionCurrent && o.Kind != previous.Kind &&
+				*o.USDPerMonth >= *previous.USDPerMonth) {
+				t.Errorf("at $%s, %s replaces %s", usd, describePurchase(o.Recommendation), describePurchase(previous.Recommendation))
+			}
+			previous = o
+		}
+	})
+}
+
+// serversInput returns a question about servers that differ only in their size and price. Each has the given multiple of
+// the resources of the smallest, which costs $100 a month, and the given share of a proportional price.
+func serversInput(t *testing.T, shares map[int]float64, sets ...string) plan.Input {
+	t.Helper()
+	in := marketInput(t, "headroom", append([]string{"records=120M", "storage=dram", "limits.memory-reserve=0"}, sets...)...)
+	base := in.Types[slices.IndexFunc(in.Types, func(k catalog.MachineType) bool { return k.Name == "x8g.large" })]
+	in.Types = nil
+	for _, size := range slices.Sorted(maps.Keys(shares)) {
+		k, n := base, float64(size)
+		k.Name, k.USDPerHour = fmt.Sprint("size", size), n*shares[size]*100/planfile.HoursPerMonth
+		k.VCPU, k.Cores, k.RAMBytes = n*k.VCPU, n*k.Cores, n*k.RAMBytes
+		in.Types = append(in.Types, k)
+	}
+	return in
+}
+
+func TestFewerServersWinUnlessMoreAreMuchCheaper(t *testing.T) {
+	t.Parallel()
+	f := func(want string, shares map[int]float64, sets ...string) *planfile.Plan {
+		t.Helper()
+		p := mustRecommend(t, serversInput(t, shares, sets...))
+		if got := p.Options[0]; got.Type != want {
+			t.Errorf("%v %v: got %s, want %s", shares, sets, describePurchase(got.Recommendation), want)
+		}
+		return p
+	}
+	p := f("size4", map[int]float64{1: 1, 4: 0.85})
+	if o := p.Option(planfile.OptionLowestCost); o == nil || o.Type != "size1" || p.Cheapest.Type != "size1" {
+		t.Errorf("the lowest bill is missing from %+v", p.Options)
+	}
+	wantOnScreen(t, p, "$30 a month", true)
+	wantOnScreen(t, f("size1", map[int]float64{1: 1, 4: 0.85}, "overhead-usd-per-server-month=0"), "for running each server", false)
+	small := f("size1", map[int]float64{1: 1, 4: 1.5}).Options[0]
+
+	// A working cluster is replaced only by one that lowers the bill by a tenth, even if another has fewer servers.
+	running := []string{"today.store=headroom", "today.type=size1", fmt.Sprint("today.servers=", small.Servers)}
+	if p := f("size1", map[int]float64{1: 1, 4: 0.85}, running...); !p.CurrentComparison.KeepsCurrent {
+		t.Errorf("today's cluster is replaced: %+v", p.Options)
+	}
+	f("size2", map[int]float64{1: 1, 2: 0.8, 4: 0.85}, append(running, "overhead-usd-per-server-month=1000")...)
+}
+
+func TestAnUnknownLicenseFeeIsNotZero(t *testing.T) {
+	t.Parallel()
+	f := func(wantLicense bool, sets ...string) *planfile.Plan {
+		t.Helper()
+		in := serversInput(t, map[int]float64{1: 1, 8: 2}, sets...)
+		in.Store.Name = "aerospike"
+		p := mustRecommend(t, in)
+		if got := p.Options[0]; got.NeedsLicense != wantLicense {
+			t.Errorf("%v: got %s", sets, describePurchase(got.Recommendation))
+		}
+		return p
+	}
+	row := optionWith(f(false), planfile.OtherEdition)
+	if row == nil {
+		t.Fatal("the cluster that needs a license has no row")
+	}
+	f(true, row.Flags[1])
+	f(true, "license.usd-per-node-month=1")
 }
 
 func TestACheaperClusterIsPreferredToOneWithFewerServers(t *testing.T) {

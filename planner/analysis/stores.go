@@ -45,7 +45,7 @@ func CompareStores(c *planfile.StoreComparison, plans []*planfile.Plan) {
 		isNotable := o.Kind == planfile.OptionGrowth || o.Kind == planfile.OptionWithMargin || isCheaper(&o, &rows[0])
 		return isToday(o) || o.Store != rows[0].Store || !isNotable
 	})
-	c.Options = planfile.FillOptionTable(rows, more)
+	c.Options = planfile.Shortlist(rows, more)
 }
 
 func isCheaper(a, b *planfile.PlanOption) bool {
@@ -62,6 +62,8 @@ func storeOption(c *planfile.StoreComparison, plans []*planfile.Plan, i int) pla
 		o.Obstacle, o.RuledOut = planfile.OtherStore, true
 	} else if o.Obstacle == "" && o.Effort > 0 && len(o.Changes) > 0 {
 		o.Obstacle = o.Changes[0]
+	} else if o.Obstacle == "" && o.Effort > 0 && o.NeedsLicense {
+		o.Obstacle = planfile.OtherEdition
 	} else if o.Obstacle == "" && slices.Contains(o.Changes, planfile.OtherClients) {
 		o.Obstacle = planfile.OtherClients
 	}

@@ -138,6 +138,7 @@ license:                       # added to the bill
   usd-per-tb-month: 0          # of records, without their replicas
   store: ""                    # the store that needs it; "": every store that is planned
 
+overhead-usd-per-server-month: 30   # added to the bill only to rank the options; 0: the lowest bill wins
 budget-usd-per-hour: 0         # * for the whole bill; 0: none
 horizon-months: 0              # months of growth to plan for
 probability: 90%               # of meeting the requirements; the median case must always pass

@@ -26,6 +26,7 @@ type Remark struct {
 func Remarks(p *planfile.Plan) (list []Remark) {
 	all := []Remark{
 		{Text: DecisionText(p.Options)},
+		{Text: overheadText(p), Optional: true},
 		{Text: HealthAlert(p.Headroom)},
 		{Text: CurrentSufficiencyText(p)},
 		{Text: withMarginText(p)},
@@ -85,6 +86,16 @@ func DecisionText(options []planfile.PlanOption) string {
 		return inFull
 	}
 	return fmt.Sprintf("%sRF %d.", text, best.Copies)
+}
+
+// overheadText states the amount that the ranking adds for each server, if the recommendation lacks the lowest bill.
+func overheadText(p *planfile.Plan) string {
+	best := &p.Options[0]
+	if best.ExtraUSDPerMonth == 0 || best.Kind == planfile.OptionCurrent || p.Requirements == nil || p.Requirements.ServerOverhead == 0 {
+		return ""
+	}
+	return fmt.Sprintf("The ranking adds %s a month for running each server (%s).",
+		display.Dollars(p.Requirements.ServerOverhead), requirements.KeyServerOverhead)
 }
 
 // HealthAlert reports the most urgent risk of an observed cluster and names the others. It adds the remedy if the text

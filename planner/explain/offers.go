@@ -58,12 +58,14 @@ func describeCheapest(pl *plan.Planner, p *planfile.Plan, c *plan.Choice) string
 		why = "no migration"
 	} else if o.Provider != c.MachineType.Provider && pl.Req.Price != catalog.OnDemand {
 		why = "the cloud that is cheapest on demand"
+	} else if o.Nodes > c.Layout.Nodes && pl.Req.ServerOverhead > 0 {
+		why = "fewer servers"
 	}
 	text := DescribeOffer(p, o)
 	if where := ProviderAndRegion(o.Provider, o.Region); where != "" && o.Provider != c.MachineType.Provider {
 		text += " on " + where
 	}
-	return fmt.Sprintf("Lowest cost: %s. The recommendation has %s.", text, why)
+	return fmt.Sprintf("Lowest bill: %s. The recommendation has %s.", text, why)
 }
 
 // describeOtherProviders lists the best cluster of each provider other than the recommended provider.

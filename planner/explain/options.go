@@ -34,7 +34,7 @@ func OptionLabel(o, best *planfile.PlanOption) string {
 		}
 		return "today"
 	case planfile.OptionLowestCost:
-		add(true, map[bool]string{true: "slightly cheaper", false: "same cost"}[BillDifference(best, o) > 0])
+		add(true, "lowest bill")
 	case planfile.OptionFewestServers:
 		add(true, "fewest servers")
 	case planfile.OptionFewerServers:
@@ -252,6 +252,8 @@ func costRankText(options []planfile.PlanOption) string {
 			compression = "uncompressed "
 		case o.Obstacle == planfile.OtherCompression:
 			compression = "compressed "
+		case o.Obstacle == planfile.OtherEdition && today == nil:
+			kind = " without a license"
 		case o.Obstacle == planfile.OtherTopology, o.Obstacle == planfile.OtherEdition, o.Obstacle == planfile.OtherSnapshots,
 			len(o.Changes) > 0 && (keepsKind || o.Obstacle == planfile.OtherStorage && o.Store == best.Store):
 			kind = " of today's kind"

@@ -24,7 +24,7 @@ func WhyInfeasible(pl *plan.Planner, c *plan.Choice) string {
 		return "a burstable type is considered only if its smallest cluster is enough at a known CPU baseline; " +
 			"select it alone with catalog.types"
 	case planfile.RuleTooExpensive:
-		return fmt.Sprintf("at least %d servers and %s: more than the cheapest option, so not evaluated; select it with catalog.types",
+		return fmt.Sprintf("at least %d servers and %s: with their overhead more than the best option, so not evaluated; select it with catalog.types",
 			r.Nodes, formatMonthly(c, r.Value))
 	case planfile.RuleOverLimit, planfile.RuleLowProbability:
 		none := fmt.Sprintf("no cluster of up to %d servers is enough", pl.Req.MaxNodes)

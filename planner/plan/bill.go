@@ -126,6 +126,7 @@ func (pl *Planner) PriceTraffic(c *Choice, f *trafficLoad) {
 	b := pl.MedianDemand.Bill(f, none, &k)
 	c.FixedUSDPerHour, c.Sites = (b.Traffic()+b.Licenses)/planfile.HoursPerMonth, pl.MedianDemand.Sites
 	c.files = pl.MedianDemand.fileRequirement(&k)
+	c.overheadUSDPerHour = pl.Req.ServerOverhead / planfile.HoursPerMonth
 	if !k.Managed {
 		c.licenseUSDPerHour = pl.Req.License.PerNode / planfile.HoursPerMonth
 	}

@@ -92,7 +92,7 @@ func checkBill(t *testing.T, f *fixture, nodes int, want planfile.Bill) {
 	equal(t, "USDPerMonth", got.USDPerMonth, total)
 	equal(t, "Total", c.TotalUSDPerHour(), total/730)
 	equal(t, "Cluster().USDPerMonth", *c.Cluster().USDPerMonth, total)
-	least := (&Candidate{Choice: *c, NodesLowerBound: nodes, minDiskPrice: want.Disks / 730 / float64(nodes)}).CostLowerBound()
+	least := (&Candidate{Choice: *c, NodesLowerBound: nodes, minDiskPrice: want.Disks / 730 / float64(nodes)}).BillLowerBound()
 	equal(t, "LeastCost", least, total/730)
 }
 

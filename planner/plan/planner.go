@@ -44,7 +44,8 @@ type Planner struct {
 	CurrentType       *catalog.MachineType
 	Provider          string // the only provider that Types has; empty if it is not restricted
 	Now               time.Time
-	otherHostingTypes []catalog.MachineType // see ForOtherHosting
+	otherHostingTypes []catalog.MachineType         // see ForOtherHosting
+	billLimits        map[catalog.PriceType]float64 // see WithBillLimits
 	// neverFailedSamples marks the samples in which no candidate has failed yet. The slice has no lock, so only
 	// BestByPrice, which evaluates one candidate at a time, sets it.
 	neverFailedSamples []bool

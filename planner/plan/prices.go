@@ -10,9 +10,10 @@ import (
 	"headroom/planner/planfile"
 )
 
-// BestByPrice returns, for each price type, the cheapest choice, or else the one that is closest to feasible. It is much
-// faster than one Search for each, because it skips the runners-up and the price types share their evaluations. With
-// several price types, the requirements must have no budget, because a budget makes node counts depend on the price.
+// BestByPrice returns, for each price type, the choice with the lowest RankedCost, or else the one that is closest to
+// feasible. It is much faster than one Search for each, because it skips the runners-up and the price types share their
+// evaluations. With several price types, the requirements must have no budget, because a budget makes node counts depend
+// on the price.
 func (pl *Planner) BestByPrice(ctx context.Context, prices []catalog.PriceType) []Choice {
 	listed := map[string]*catalog.MachineType{}
 	for i := range pl.CatalogTypes {
@@ -21,6 +22,13 @@ func (pl *Planner) BestByPrice(ctx context.Context, prices []catalog.PriceType) 
 	return pl.bestOf(ctx, pl.Candidates(), prices, func(t *catalog.MachineType, price catalog.PriceType) float64 {
 		return new(pl.withStorePrices(*listed[t.MachineName()])).BilledUSDPerHour(price)
 	})
+}
+
+// WithBillLimits returns a planner whose BestByPrice prefers any bill within the dollars per hour of its price type.
+func (pl *Planner) WithBillLimits(limits map[catalog.PriceType]float64) *Planner {
+	w := *pl
+	w.billLimits = limits
+	return &w
 }
 
 // BestOfCurrentType is BestByPrice for today's servers, with their price and their measured speed. It returns nil if
@@ -62,6 +70,7 @@ func (pl *Planner) bestOf(ctx context.Context, list []*Candidate, prices []catal
 		for _, c := range list {
 			c.MachineType = new(*c.MachineType)
 			c.MachineType.USDPerHour = priceOf(c.MachineType, price)
+			c.billLimit = pl.billLimits[price]
 		}
 		pl.evaluateUntilWinner(ctx, list)
 		best = append(best, pl.selectWinner(list, probabilities))
@@ -95,6 +104,7 @@ func (pl *Planner) selectWinner(list []*Candidate, probabilities map[*Candidate]
 		c.setSmallerCluster()
 		probabilities[c] = pl.Probability(c.Layout, c.SampledMachines()) // the search stops sampling early
 	}
+	best.billLimit = 0
 	best.NextSmaller = c.NextSmaller
 	best.Probability = probabilities[c]
 	return best
@@ -107,7 +117,7 @@ const typicalCostOverBound = 1.1
 // finds the winner first. The bound is loosest for large clusters, whose placement is more skewed, for network disks, and
 // for a CPU near its limit, because CPU costs are the most uncertain inputs.
 func (c *Candidate) likelyCost() float64 {
-	cost := c.RankedCost() * (1 + float64(c.NodesLowerBound)/100)
+	cost := c.knownCost() * (1 + float64(c.NodesLowerBound)/100)
 	if c.MachineType.Volume != nil {
 		cost *= 1.3
 	}
@@ -152,7 +162,7 @@ func (pl *Planner) evaluateUntilWinner(ctx context.Context, list []*Candidate) {
 			// because its cost lets the other searches stop early.
 			// The bound is sampled only once, so no candidate is postponed twice.
 			expectedCost := c.CostLowerBound() * typicalCostOverBound
-			if slices.ContainsFunc(rivals, func(r *Candidate) bool { return r.TotalUSDPerHour() <= expectedCost }) {
+			if slices.ContainsFunc(rivals, func(r *Candidate) bool { return r.RankedCost() <= expectedCost }) {
 				open = append(open, c)
 				continue
 			}
@@ -196,5 +206,5 @@ func (pl *Planner) maxUsefulNodes(c *Candidate, rivals []*Candidate) int {
 
 // isUndercut reports whether one of the rivals costs less than the given dollars per hour.
 func isUndercut(usd float64, rivals []*Candidate) bool {
-	return slices.ContainsFunc(rivals, func(r *Candidate) bool { return monthlyCents(r.TotalUSDPerHour()) < monthlyCents(usd) })
+	return slices.ContainsFunc(rivals, func(r *Candidate) bool { return monthlyCents(r.RankedCost()) < monthlyCents(usd) })
 }

@@ -24,35 +24,55 @@ const (
 	maxAlternativeEvaluations = 12
 )
 
-// CostLowerBound is a lower bound of the candidate's bill in dollars per hour. It is zero if the price is unknown, so that
-// the candidate is evaluated.
+// RankedCost is the dollars per hour by which choices are ordered: the bill and the overhead of the servers. It is +Inf if
+// the price is unknown.
+func (c *Choice) RankedCost() float64 {
+	return planfile.OrInf(planfile.FiniteOrNil(c.WithOverhead(c.TotalUSDPerHour(), c.Layout.Nodes)))
+}
+
+// WithOverhead returns the ranked cost of a bill for the given nodes at each site. It never falls as either argument
+// rises, so it turns their lower bounds into a lower bound of RankedCost.
+func (c *Choice) WithOverhead(bill float64, nodes int) float64 {
+	if c.billLimit > 0 && bill > c.billLimit {
+		nodes = MaxNodes
+	}
+	return bill + float64(nodes)*c.Sites*c.overheadUSDPerHour
+}
+
+// BillLowerBound is a lower bound of the candidate's bill in dollars per hour. It is zero if the price is unknown.
+func (c *Candidate) BillLowerBound() float64 {
+	return ZeroIfNaN(c.billWithNodes(c.NodesLowerBound, c.minDiskPrice))
+}
+
+// CostLowerBound is a lower bound of RankedCost. It is zero if the price is unknown, so that the candidate is evaluated.
 func (c *Candidate) CostLowerBound() float64 {
 	return c.costWithNodes(c.NodesLowerBound, c.minDiskPrice)
 }
 
 // costWithNodes is like CostLowerBound, but for the given number of nodes and dollars per hour of each node's disk.
 func (c *Candidate) costWithNodes(nodes int, disk float64) float64 {
-	files := c.files.price(nodes, c.Layout.Copies) * c.Sites
-	return ZeroIfNaN(float64(nodes)*(c.MachineType.USDPerHour+disk+c.licenseUSDPerHour)*c.Sites + files + c.FixedUSDPerHour)
+	return ZeroIfNaN(c.WithOverhead(c.billWithNodes(nodes, disk), nodes))
 }
 
-// RankedCost is the bill of a feasible candidate, and otherwise CostLowerBound. It is +Inf if the price is unknown.
-func (c *Candidate) RankedCost() float64 {
-	switch {
-	case math.IsNaN(c.MachineType.USDPerHour):
-		return math.Inf(1)
-	case c.Feasible:
-		return c.TotalUSDPerHour()
+func (c *Candidate) billWithNodes(nodes int, disk float64) float64 {
+	files := c.files.price(nodes, c.Layout.Copies) * c.Sites
+	return float64(nodes)*(c.MachineType.USDPerHour+disk+c.licenseUSDPerHour)*c.Sites + files + c.FixedUSDPerHour
+}
+
+// knownCost is RankedCost if the candidate is feasible or has no price, and otherwise CostLowerBound.
+func (c *Candidate) knownCost() float64 {
+	if c.Feasible || math.IsNaN(c.MachineType.USDPerHour) {
+		return c.RankedCost()
 	}
 	return c.CostLowerBound()
 }
 
-func compareCostBounds(a, b *Candidate) int { return cmp.Compare(a.RankedCost(), b.RankedCost()) }
+func compareCostBounds(a, b *Candidate) int { return cmp.Compare(a.knownCost(), b.knownCost()) }
 
 // costLimits select the candidates that are evaluated with real partition tables. The amounts
 // are dollars per hour.
 type costLimits struct {
-	lowestCost, costWithMargin float64 // the lowest bill so far, and that bill with the margin
+	lowestCost, costWithMargin float64 // the lowest ranked cost so far, and that cost with the margin
 	numFeasible                int     // the number of feasible candidates so far
 	isExhaustive               bool    // there are at most maxExhaustiveCombinations combinations
 }
@@ -69,7 +89,7 @@ func (l *costLimits) tighten(c *Candidate) {
 		return
 	}
 	l.numFeasible++
-	if usd := c.TotalUSDPerHour(); usd > c.FixedUSDPerHour && usd < l.lowestCost {
+	if usd := c.RankedCost(); usd > c.FixedUSDPerHour && usd < l.lowestCost {
 		l.lowestCost = usd
 		l.costWithMargin = usd + runnerUpMargin*(usd-c.FixedUSDPerHour)
 	}
@@ -89,17 +109,16 @@ func (pl *Planner) skipIfTooExpensive(c *Candidate, limits costLimits) bool {
 		limit = limits.lowestCost
 	}
 
-	minCost := c.CostLowerBound()
-	c.TooExpensive = minCost > limit
+	c.TooExpensive = c.CostLowerBound() > limit
 	if c.TooExpensive {
 		c.Layout.Nodes = c.NodesLowerBound
-		c.Reason = InfeasibleReason{Rule: planfile.RuleTooExpensive, Nodes: c.NodesLowerBound, Value: minCost}
+		c.Reason = InfeasibleReason{Rule: planfile.RuleTooExpensive, Nodes: c.NodesLowerBound, Value: c.BillLowerBound()}
 	}
 	return c.TooExpensive
 }
 
 // evaluateAlternatives evaluates expensive candidates that a reader still wants to see: the best
-// of each provider, and the one with the fewest nodes.
+// of each provider, the one with the fewest nodes, and the one with the lowest bill.
 func (pl *Planner) evaluateAlternatives(ctx context.Context, list []*Candidate) {
 	groups := map[string][]*Candidate{}
 	for _, c := range list {
@@ -112,11 +131,14 @@ func (pl *Planner) evaluateAlternatives(ctx context.Context, list []*Candidate) 
 
 	// The groups share no candidate, so neither the map's order nor the goroutines affect the result.
 	ForEachParallel(ctx, providers, func(g *[]*Candidate) {
-		pl.evaluateUntilBest(ctx, *g, func(c *Candidate) rank { return rank{monthlyCents(c.RankedCost()), float64(c.Layout.Nodes)} })
+		pl.evaluateUntilBest(ctx, *g, func(c *Candidate) rank { return rank{monthlyCents(c.knownCost()), float64(c.Layout.Nodes)} })
 	})
 
 	pl.evaluateUntilBest(ctx, list, func(c *Candidate) rank {
-		return rank{float64(c.Layout.Nodes), c.RankedCost()} // a skipped candidate has its lower bound as its node count
+		return rank{float64(c.Layout.Nodes), c.knownCost()} // a skipped candidate has its lower bound as its node count
+	})
+	pl.evaluateUntilBest(ctx, list, func(c *Candidate) rank {
+		return rank{c.knownCost() - c.WithOverhead(0, c.Layout.Nodes)}
 	})
 }
 
@@ -161,7 +183,7 @@ func (pl *Planner) evaluateUntilBest(ctx context.Context, list []*Candidate, ran
 // machineCost returns the dollars per hour of the machines at one site, or NaN if unknown.
 func (c *Choice) machineCost() float64 { return float64(c.Layout.Nodes) * c.MachineType.USDPerHour }
 
-// sortChoices puts the feasible choices first. It orders them by total cost, then by nodes, then by the age of the
+// sortChoices puts the feasible choices first. It orders them by RankedCost, then by nodes, then by the age of the
 // processor, then by their highest utilization, then by rebuild time. Choices without a price follow those that have one.
 func sortChoices(list []Choice) {
 	rankOf := func(c *Choice) rank {
@@ -171,8 +193,7 @@ func sortChoices(list []Choice) {
 		if !c.Feasible {
 			return rank{1, use, rebuild, copies}
 		}
-		cost := planfile.OrInf(planfile.FiniteOrNil(c.TotalUSDPerHour()))
-		return rank{0, monthlyCents(cost), float64(c.Layout.Nodes), -float64(c.MachineType.ProcessorYear()), use, rebuild, copies}
+		return rank{0, monthlyCents(c.RankedCost()), float64(c.Layout.Nodes), -float64(c.MachineType.ProcessorYear()), use, rebuild, copies}
 	}
 	slices.SortFunc(list, func(a, b Choice) int {
 		return cmp.Or(rankOf(&a).compare(rankOf(&b)), strings.Compare(a.MachineType.Name, b.MachineType.Name),

@@ -114,12 +114,12 @@ func (pl *Planner) IsFeasibleWithNodes(c *Candidate, nodes int) bool {
 	return pl.tryLayout(&c.Choice, &k, c.SampledMachines, newSearchState()).shortfall <= 0
 }
 
-// ExpandWithinBudget finds the fewest nodes with which c is feasible within the given dollars per hour. It starts from c's current
+// ExpandWithinBudget finds the fewest nodes with which c is feasible within the given RankedCost. It starts from c's current
 // node count, because growth never reduces the nodes needed. If no count is feasible, c keeps its current count.
 func (pl *Planner) ExpandWithinBudget(c *Candidate, dollars float64) {
 	before := c.Layout.Nodes
 	last := pl.maxNodes(&c.Choice, before)
-	if affordable := max(dollars-c.FixedUSDPerHour, 0) / c.nodePrice(); affordable < float64(last) {
+	if affordable := max(dollars-c.FixedUSDPerHour, 0) / c.WithOverhead(c.nodePrice(), 1); affordable < float64(last) {
 		last = int(affordable)
 	}
 	k := pl.MedianMachine(c.MachineType)

@@ -24,10 +24,12 @@ type Choice struct {
 	IsCurrentCluster bool             // the choice is today's cluster
 	NextSmaller      smallerCluster
 
-	FixedUSDPerHour   float64         // dollars per hour that do not depend on the node count: traffic and licenses per TB
-	licenseUSDPerHour float64         // dollars per hour for the license of a node
-	Sites             float64         // the number of sites, each with a cluster of this layout
-	files             fileRequirement // the disk for snapshots and append-only files
+	FixedUSDPerHour    float64         // dollars per hour that do not depend on the node count: traffic and licenses per TB
+	licenseUSDPerHour  float64         // dollars per hour for the license of a node
+	overheadUSDPerHour float64         // dollars per hour that the ranking adds for each server
+	billLimit          float64         // if positive, a bill above these dollars per hour ranks after all bills within them
+	Sites              float64         // the number of sites, each with a cluster of this layout
+	files              fileRequirement // the disk for snapshots and append-only files
 }
 
 // hasPrice reports whether the choice is feasible and its cost is known.
@@ -55,8 +57,8 @@ const searchBatchSize = 4
 
 // Search evaluates every type with every replication factor and number of racks, on all cores. A perfectly even
 // placement gives a lower bound of each candidate's cost. The candidates are then evaluated with real placements,
-// lowest bound first, until the rest are too expensive to matter. The result is sorted by cost. Search stops early
-// if ctx ends.
+// lowest bound first, until the rest are too expensive to matter. The result is sorted by RankedCost. Search stops
+// early if ctx ends.
 func (pl *Planner) Search(ctx context.Context) ([]Choice, error) {
 	list := pl.Candidates()
 	ForEachParallel(ctx, list, pl.SetLowerBound)
@@ -86,7 +88,7 @@ func (pl *Planner) Search(ctx context.Context) ([]Choice, error) {
 	return sortedChoices(list), ctx.Err()
 }
 
-// sortedChoices returns the choices of the candidates, cheapest first.
+// sortedChoices returns the choices of the candidates, the best first.
 func sortedChoices(list []*Candidate) []Choice {
 	var all []Choice
 	for _, c := range list {

@@ -122,12 +122,13 @@ func TestSearchSortsByCostAndThenByNodes(t *testing.T) {
 		}
 	}
 	f("", []string{"large", "small"}, small, large("large", 3, ""))
-	f("", []string{"small", "large"}, large("large", 3.01, ""), small)
+	f("", []string{"large", "small"}, large("large", 3.12, ""), small) // three servers fewer are worth $90 a month, or $0.123 an hour
+	f("", []string{"small", "large"}, large("large", 3.13, ""), small)
 	f("", []string{"b", "a"}, large("a", 3.1, ""), large("b", 3, ""))
 	f("", []string{"new", "old"}, large("old", 3, "Rome"), large("new", 3, "Genoa"))
 	f("old", []string{"new", "old"}, large("old", 3.1, "Rome"), large("new", 3, "Genoa"))
 	f("", []string{"small", "unpriced", "tiny"}, typeHolding("tiny", 1e3, 1e-3), large("unpriced", math.NaN(), ""), small)
-	uncertain := large("uncertain", 3.1, "")
+	uncertain := large("uncertain", 3.2, "")
 	uncertain.Confidence = catalog.Uncertain
 	f("", []string{"small", "uncertain"}, small, uncertain)
 }
@@ -205,12 +206,12 @@ func TestMaxFeasibleFactorFindsTheLargestWorkloadThatAClusterSupports(t *testing
 }
 
 func TestGrowingAndShrinkingACluster(t *testing.T) {
-	pl := memoryBound(t, 22e6, "license.usd-per-tb-month=7300").planner() // six nodes for $3, and $1 for the license
+	pl := memoryBound(t, 22e6, "license.usd-per-tb-month=7300").planner() // six nodes for $3, $0.247 of overhead, $1 for the license
 	c := pl.Candidates()[0]
 	if pl.IsFeasibleWithNodes(c, 5) || !pl.IsFeasibleWithNodes(c, 6) {
 		t.Error("want six nodes to be enough, and not five")
 	}
-	for dollars, want := range map[float64]int{3.99: 3, 4.01: 6} {
+	for dollars, want := range map[float64]int{4.24: 3, 4.25: 6} {
 		c.Layout.Nodes = 3
 		if pl.ExpandWithinBudget(c, dollars); c.Layout.Nodes != want || c.Feasible != (want == 6) {
 			t.Errorf("Extend within $%g: %d nodes, feasible: %v; want %d", dollars, c.Layout.Nodes, c.Feasible, want)

@@ -48,9 +48,9 @@ const (
 	OptionPlanned       OptionKind = "planned"        // the best new cluster of a store on one kind of storage
 	OptionCurrent       OptionKind = "today"          // the cluster that runs today
 	OptionHosting       OptionKind = "hosting"        // a managed service instead of plain machines, or the reverse
-	OptionLowestCost    OptionKind = "lowest_cost"    // a cluster that costs slightly less than the recommended one
+	OptionLowestCost    OptionKind = "lowest_cost"    // the cluster with the lowest bill
 	OptionFewestServers OptionKind = "fewest_servers" // the cluster with the fewest servers
-	OptionFewerServers  OptionKind = "fewer_servers"  // a much smaller cluster that costs little more
+	OptionFewerServers  OptionKind = "fewer_servers"  // a much smaller cluster that costs little more; only in older files
 	OptionProvider      OptionKind = "provider"       // the best cluster on another cloud
 	OptionGrowth        OptionKind = "growth"         // the best cluster that lasts 12 months
 	OptionWithMargin    OptionKind = "with_margin"    // the best cluster with all default margins, if today's is kept without them
@@ -124,30 +124,32 @@ func (o *PlanOption) IsMostlyTraffic() bool {
 const CostTieTolerance = 0.05
 
 // IsCloseInCost reports whether another option is not clearly cheaper, by ReplacementCostLimit for today's cluster and otherwise
-// by CostTieTolerance. Both exclude traffic, which does not depend on the choice of servers.
+// by CostTieTolerance, with the overhead of the servers. Both exclude traffic, which does not depend on the choice of servers.
 func (o *PlanOption) IsCloseInCost(other *PlanOption) bool {
 	if o.Kind == OptionCurrent && o.Cost != nil {
 		return OrInf(other.USDPerMonth) >= ReplacementCostLimit(OrInf(o.USDPerMonth), o.Cost.Traffic())
 	}
-	bill := OrInf(other.USDPerMonth)
-	return OrInf(o.USDPerMonth) <= bill+CostTieTolerance*(bill-cmp.Or(other.Cost, &Bill{}).Traffic())
+	cost := other.costWithOverhead()
+	return o.costWithOverhead() <= cost+CostTieTolerance*(cost-cmp.Or(other.Cost, &Bill{}).Traffic())
 }
 
-func compareBills(a, b PlanOption) int {
-	return cmp.Compare(OrInf(a.USDPerMonth), OrInf(b.USDPerMonth))
-}
+func (o *PlanOption) costWithOverhead() float64 { return OrInf(o.USDPerMonth) + o.Overhead }
 
 // MaxOptions is the number of rows of a table of options.
 const MaxOptions = 5
 
-// Shortlist selects the rows of the table of options. list must start with the recommended option, which stays first.
-// The most important other options follow, cheapest first. Of several options for the same cluster, only the first is
+// Shortlist returns the table of options. rows must start with the recommended option, which stays first. Spare options
+// are added, in their order, only while the table has room. Of several options for the same cluster, only the first is
 // kept.
-func Shortlist(list []PlanOption) []PlanOption {
+//
+// CompareOptions selects and orders the alternatives, except that today's cluster and the options for other requirements
+// always have a row.
+func Shortlist(rows, spare []PlanOption) []PlanOption {
 	var table []PlanOption
-	for i, o := range list {
+	for i, o := range slices.Concat(rows, spare) {
 		o.Recommended = i == 0
-		if o.Kind == OptionCurrent || !slices.ContainsFunc(table, o.sameDeployment) {
+		hasRoom := i < len(rows) || len(table) < MaxOptions
+		if o.Kind == OptionCurrent || hasRoom && !slices.ContainsFunc(table, o.sameDeployment) {
 			table = append(table, o)
 		}
 		if best := &table[0]; o.Obstacle == "" && o.Comparable() && best.Comparable() {
@@ -157,20 +159,11 @@ func Shortlist(list []PlanOption) []PlanOption {
 	if len(table) == 0 {
 		return nil
 	}
-	slices.SortStableFunc(table[1:], func(a, b PlanOption) int {
-		return cmp.Or(a.shortlistRank(&table[0])-b.shortlistRank(&table[0]), compareBills(a, b))
-	})
-	table = table[:min(len(table), MaxOptions)]
-	slices.SortStableFunc(table[1:], compareBills)
-	return table
-}
 
-// FillOptionTable returns Shortlist(rows), and adds options from more while the table has fewer than MaxOptions rows.
-func FillOptionTable(rows, more []PlanOption) []PlanOption {
-	table := Shortlist(rows)
-	for _, row := range more {
-		if len(table) < MaxOptions {
-			table = Shortlist(append(table, row))
+	slices.SortStableFunc(table[1:], func(a, b PlanOption) int { return CompareOptions(&a, &b) })
+	for i := len(table) - 1; i > 0 && len(table) > MaxOptions; i-- {
+		if !slices.Contains([]OptionKind{OptionCurrent, OptionGrowth, OptionWithMargin, OptionLikeForLike}, table[i].Kind) {
+			table = slices.Delete(table, i, i+1)
 		}
 	}
 	return table
@@ -180,27 +173,6 @@ func FillOptionTable(rows, more []PlanOption) []PlanOption {
 func (o *PlanOption) sameDeployment(other PlanOption) bool {
 	return o.Store.Name == other.Store.Name && o.SameMachines(&other) && o.Compressed == other.Compressed &&
 		o.Servers == other.Servers && other.Obstacle != Insufficient && other.Obstacle != BelowMargin
-}
-
-// shortlistRank returns the priority of an option in the table. Options with lower ranks are kept first.
-func (o *PlanOption) shortlistRank(recommended *PlanOption) int {
-	cheaper := compareBills(*o, *recommended) < 0
-	switch {
-	case o.Kind == OptionCurrent, o.Kind == OptionGrowth, o.Kind == OptionWithMargin, o.Kind == OptionLikeForLike,
-		o.Obstacle == OtherStore:
-		return -1
-	case cheaper && (o.Obstacle == OtherServer || o.Obstacle == OtherTopology): // the smallest changes
-		return 0
-	case o.Kind == OptionFewerServers:
-		return 0
-	case cheaper && o.Kind != OptionLowestCost, o.Obstacle == OtherCompression:
-		return 1
-	case cheaper, o.Kind == OptionPlanned, o.Kind == OptionHosting:
-		return 2
-	case o.Kind == OptionProvider:
-		return 3
-	}
-	return 4
 }
 
 // Option returns the first option of a kind, or nil.

@@ -9,9 +9,10 @@ import (
 // stably, and list today's cluster and the simpler options first.
 func CompareOptions(a, b *PlanOption) int {
 	return cmp.Or(
-		compareBools(a.RuledOut, b.RuledOut),        // it meets what the user stated
-		cmp.Compare(a.Effort, b.Effort),             // it changes least from today
-		cmp.Compare(a.RankedCost(), b.RankedCost()), // it costs least
+		compareBools(a.RuledOut, b.RuledOut),             // it meets what the user stated
+		cmp.Compare(a.Effort, b.Effort),                  // it changes least from today
+		compareBools(a.SavesTooLittle, b.SavesTooLittle), // it is worth replacing a cluster that works
+		cmp.Compare(a.RankedCost(), b.RankedCost()),      // it costs least, with the overhead of its servers
 		cmp.Compare(a.Servers, b.Servers),
 	)
 }
@@ -24,15 +25,23 @@ type Standing struct {
 	Effort int `json:"-"`
 	// KeepsType reports that the option has today's type of server.
 	KeepsType bool `json:"-"`
+	// SavesTooLittle reports that today's cluster works, and has a lower RankedBill. Fewer servers alone are no reason to
+	// replace it.
+	SavesTooLittle bool `json:"-"`
+	// Overhead is the dollars a month that running the option's servers costs beyond their bill.
+	Overhead float64 `json:"-"`
 }
 
-// RankedCost returns the monthly bill that another option must undercut, in whole cents. It is +Inf without a price.
-func (o *PlanOption) RankedCost() float64 {
+// RankedCost returns the monthly cost that another option must undercut, in whole cents. It is +Inf without a price.
+func (o *PlanOption) RankedCost() float64 { return Cents(o.RankedBill() + o.Overhead) }
+
+// RankedBill returns the monthly bill in dollars, lowered to ReplacementCostLimit if the option has today's type.
+func (o *PlanOption) RankedBill() float64 {
 	usd := OrInf(o.USDPerMonth)
 	if o.KeepsType && o.Cost != nil {
 		usd = ReplacementCostLimit(usd, o.Cost.Traffic())
 	}
-	return Cents(usd)
+	return usd
 }
 
 // ReplacementCostLimit returns the cost below which other servers are worth the risk of replacing those of a running

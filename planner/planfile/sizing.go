@@ -171,9 +171,7 @@ func (s *Sizing) SetIndexes() {
 	if s.Options[list[0]].USDPerMonth != nil {
 		s.Cheapest = new(list[0])
 	}
-	s.Recommended = new(slices.MinFunc(list, func(a, b int) int {
-		return CompareOptions(s.Options[a].asPlanOption(), s.Options[b].asPlanOption())
-	}))
+	s.Recommended = new(slices.MinFunc(list, s.compareOptions))
 	s.Clusters = s.DistinctClusters()
 }
 
@@ -183,6 +181,17 @@ func (o *SizingOption) asPlanOption() *PlanOption {
 	p.USDPerMonth = o.USDPerMonth
 	p.Servers = o.Nodes
 	return p
+}
+
+// ByRank returns the indexes of the feasible options in the order of CompareOptions.
+func (s *Sizing) ByRank() []int {
+	list := s.ByCost()
+	slices.SortStableFunc(list, s.compareOptions)
+	return list
+}
+
+func (s *Sizing) compareOptions(a, b int) int {
+	return CompareOptions(s.Options[a].asPlanOption(), s.Options[b].asPlanOption())
 }
 
 // ByCost returns the indexes of the feasible options, the cheapest first.

@@ -29,7 +29,7 @@ type field struct {
 	number *model.Estimate
 	get    func() string
 	set    func(string) error
-	// optional fields are left out of the JSON while they have their zero value, so that earlier
+	// optional fields are left out of the JSON while they are unused, so that earlier
 	// releases can read a plan that does not use them.
 	optional bool
 }

@@ -259,7 +259,8 @@ func (r *Requirements) MarshalJSON() ([]byte, error) {
 		n["name"] = r.Namespaces[i].Name
 		list = append(list, n)
 	}
-	out := jsonObject(r.fields(), new(Requirements).fields())
+	omitted := &Requirements{ServerOverhead: Defaults().ServerOverhead}
+	out := jsonObject(r.fields(), omitted.fields())
 	out["version"], out["namespaces"] = 1, list
 	return json.Marshal(out)
 }

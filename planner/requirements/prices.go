@@ -9,6 +9,12 @@ import (
 // AllProviders is the value of catalog.provider that compares all providers, whatever today.type is.
 const AllProviders = "all"
 
+// The keys of the costs that each server has besides its price.
+const (
+	KeyServerOverhead = "overhead-usd-per-server-month"
+	KeyLicensePerNode = "license.usd-per-node-month"
+)
+
 // License is the price of a store's license, in US dollars a month.
 type License struct {
 	PerNode float64
@@ -31,9 +37,10 @@ func (r *Requirements) priceFields() []field {
 	return markOptional(
 		shortTextField("catalog.provider", catalog.ProviderName, &r.Provider),
 		shortTextField("catalog.region", catalog.RegionName, &r.Region),
-		floatField("license.usd-per-node-month", kindDollars, 1e9, &r.License.PerNode),
+		floatField(KeyLicensePerNode, kindDollars, 1e9, &r.License.PerNode),
 		floatField("license.usd-per-tb-month", kindDollars, 1e9, &r.License.PerTB),
 		shortTextField("license.store", strings.ToLower, &r.License.Store),
+		floatField(KeyServerOverhead, kindDollars, 1e9, &r.ServerOverhead),
 	)
 }
 

@@ -54,6 +54,9 @@ type Requirements struct {
 	Provider string // the only cloud to consider, or AllProviders; empty means the provider of today's type, if any
 	Region   string // the region whose prices apply, which implies its provider; empty means the catalogs' regions
 	License  License
+	// ServerOverhead is the US dollars a month that running a server costs beyond its price. It ranks the options, and is
+	// never part of a bill.
+	ServerOverhead float64
 
 	Budget        model.Estimate // US dollars per hour for the whole bill; zero means no limit
 	HorizonMonths float64        // the months of growth that the plan must cover
@@ -218,9 +221,11 @@ func Defaults() Requirements {
 		},
 		// An ordinary application: 50 processes with 10 connections each, one request at a time.
 		Connections: model.Exact(500), PipelineDepth: model.Exact(1),
-		Store:       Store{MaxShardSize: 25e9, NodeTimeout: DefaultNodeTimeout},
-		Price:       catalog.OnDemand,
-		Probability: 0.9, NumSamples: 2000, Seed: 1, MaxNodes: cluster.MaxMembers,
+		Store: Store{MaxShardSize: 25e9, NodeTimeout: DefaultNodeTimeout},
+		Price: catalog.OnDemand,
+		// An estimate for a boot disk, monitoring, and a share of the work that failures and upgrades cause.
+		ServerOverhead: 30,
+		Probability:    0.9, NumSamples: 2000, Seed: 1, MaxNodes: cluster.MaxMembers,
 	}
 }
 

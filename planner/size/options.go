@@ -41,7 +41,7 @@ func (j *job) listOptions(ctx context.Context, s *planfile.Sizing) []planfile.Pl
 		return append(list, row)
 	}
 	listed := map[*deviceType]bool{best.device: true}
-	for _, i := range s.ByCost() {
+	for _, i := range s.ByRank() {
 		if o := j.options[i]; !listed[o.device] {
 			listed[o.device] = true
 			if slices.Contains(s.Clusters, i) { // otherwise the same machines are listed under another device type
@@ -60,7 +60,7 @@ func (j *job) listOptions(ctx context.Context, s *planfile.Sizing) []planfile.Pl
 	}
 	all := append(rows, more...)
 	analysis.MarkChanges(plan.Input{Requirements: j.Requirements, Model: best.input.Model}, all)
-	return planfile.FillOptionTable(all[:len(rows)], all[len(rows):])
+	return planfile.Shortlist(all[:len(rows)], all[len(rows):])
 }
 
 // currentClusterOption returns today's cluster as a list of one option, or nil if no plan includes that cluster. Each plan

@@ -65,7 +65,7 @@ func candidateTable(p *ReportInput, view candidateView) *page.Table {
 		return nil
 	}
 	const reasonColumn = 9
-	t := &page.Table{Name: "candidates", Label: "Server types and layouts, the cheapest feasible first",
+	t := &page.Table{Name: "candidates", Label: "Server types and layouts, the best feasible first",
 		Head: []string{"Server type", "RF", "Zones", "Servers", "Server cost per month", "Disks", "Traffic", "Total per month", "Probability",
 			"Bottleneck, or why not feasible", "Utilization", "Data per server", "Rebuild time", "Mean time to data loss",
 			"Specifications"},
