@@ -1,6 +1,9 @@
 package analysis
 
 import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -96,6 +99,63 @@ func TestTheProbabilityIncludesTheModelsError(t *testing.T) {
 	within(t, "nodes with an error of 30 %", float64(rough), 1.3*float64(exact), 0.12)
 	if exact, rough = f(model.RelativeErrors{}, "500 connections", "targets.read-p99=750us"), f(model.RelativeErrors{P99: 0.5}, "50% in p99", "targets.read-p99=750us"); rough <= exact {
 		t.Errorf("%d nodes with an error of 50 %% in the p99, and %d without", rough, exact)
+	}
+}
+
+// curveModel returns a model whose read p99 is the given microseconds at loads of 10 %, 30 % and so on, each uncertain by a factor.
+func curveModel(width float64, p99 ...float64) *model.Model {
+	var points []model.LatencyPoint
+	for i, us := range p99 {
+		points = append(points, model.LatencyPoint{Load: 0.1 + 0.2*float64(i), P50: model.Interval{Value: 100},
+			P99: model.Interval{Value: us, Low: us / width, High: us * width}})
+	}
+	m := measuredModel()
+	m.SetCurve("", model.LatencyCurve{Reads: points})
+	return m
+}
+
+// nodesForTarget returns the nodes for a heavy load with a read p99 target, and whether the plan calls that target undecided.
+func nodesForTarget(t *testing.T, m *model.Model, us float64) (nodes int, isUndecided bool) {
+	t.Helper()
+	p := oneNamespace(t, m, "reads=2M/s", "value-size=100B", "draws=100", fmt.Sprintf("targets.read-p99=%.0fus", us))
+	if p.Best() == nil {
+		return 0, false
+	}
+	return p.Best().Nodes, strings.Count(fmt.Sprint(explain.Remarks(p)), "too noisy") == 1
+}
+
+func TestMovingATargetWithinTheMeasuredIntervalKeepsTheCount(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(10) {
+		// The curve is flat but for its noise. With an odd seed, it then rises clearly.
+		rng := rand.New(rand.NewPCG(seed, 98))
+		level, width := logUniform(rng, 2000, 20000), logUniform(rng, 1.3, 3)
+		var p99 []float64
+		for range 5 - 3*(seed%2) {
+			p99 = append(p99, level*logUniform(rng, 0.9, 1.1))
+		}
+		low, high := slices.Max(p99)/width, slices.Min(p99)*width
+		if seed%2 == 1 {
+			p99 = append(p99, 20*level, 400*level)
+		}
+		m := curveModel(width, p99...)
+
+		byResources, isUndecided := nodesForTarget(t, m, 0)
+		want, _ := nodesForTarget(t, m, level)
+		if isUndecided || seed%2 == 0 && want != byResources || seed%2 == 1 && want <= byResources {
+			t.Errorf("seed %d: %d nodes for the target, and %d without one", seed, want, byResources)
+		}
+		for _, target := range []float64{1.02 * low, logUniform(rng, 1.02*low, 0.98*high), 0.98 * high} {
+			if got, isUndecided := nodesForTarget(t, m, target); got != want || target < level && !isUndecided {
+				t.Errorf("seed %d: %d nodes for %.0f us (undecided: %v), and %d for %.0f us", seed, got, target, isUndecided, want, level)
+			}
+		}
+		if got, _ := nodesForTarget(t, m, 0.8*level/width); got != 0 {
+			t.Errorf("seed %d: %d nodes for a target that every load clearly misses", seed, got)
+		}
+		if _, isUndecided := nodesForTarget(t, m, 1e4*level); isUndecided {
+			t.Errorf("seed %d: a target that every load clearly meets is undecided", seed)
+		}
 	}
 }
 

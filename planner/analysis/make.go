@@ -254,7 +254,7 @@ func analyzeRecommendation(ctx context.Context, pl *plan.Planner, p *planfile.Pl
 	p.MonthsUntilFull = timeToFull(pl, c, machines)
 	p.ProbabilityCurve, p.LeastRegretNodes = probabilityCurve(pl, c, machines)
 	p.Origins = explain.InputOrigins(pl, c)
-	p.UnevaluatedTargets = explain.UnevaluatedTargets(pl)
+	p.UnevaluatedTargets = explain.UnevaluatedTargets(pl, c)
 	p.VerificationBasis = pl.VerificationBasis(c.MachineType)
 	p.Calculation = explain.BottleneckCalculation(pl, c)
 

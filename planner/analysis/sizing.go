@@ -21,7 +21,9 @@ import (
 // The caller sets Measured and Plan.
 func NewOption(p *planfile.Plan, c *result.Curve) planfile.SizingOption {
 	o := planfile.SizingOption{Device: c.Name, Copies: p.Requirements.Redundancy.Copies[0], Origin: model.Measured}
-	o.Inconclusive, o.Flash = c.Best() == nil && c.Inconclusive(), p.Requirements.OnFlash()
+	o.Flash = p.Requirements.OnFlash()
+	isUndecided := slices.ContainsFunc(p.UnevaluatedTargets, func(u planfile.UnevaluatedTarget) bool { return u.Undecided })
+	o.Inconclusive = c.Best() == nil && (c.Inconclusive() || isUndecided)
 	if c.Device != nil && c.Device.Profile != "" {
 		o.Origin = model.Emulated
 	}

@@ -39,6 +39,7 @@ func Remarks(p *planfile.Plan) (list []Remark) {
 	if p.Best() != nil && p.Options[0].Obstacle != planfile.Unchecked {
 		all = append(all, []Remark{
 			{Text: whyNotFewerText(p), Optional: p.Options[0].Kind == planfile.OptionCurrent},
+			{Text: undecidedTargetsText(p)},
 			{Text: timeUntilFullText(p)},
 			{Text: unmeasuredCoresText(p), Optional: true},
 			{Text: largestSavingText(p), Optional: true},
@@ -418,6 +419,20 @@ func unmeasuredCoresText(p *planfile.Plan) string {
 	return fmt.Sprintf("The plan relies on more than %.0f cores per server, which no measurement had.", p.Model.MeasuredCoresIfExceeded)
 }
 
+// undecidedTargetsText names the targets that lie within the measured interval, or is empty.
+func undecidedTargetsText(p *planfile.Plan) string {
+	var targets []string
+	for _, u := range p.UnevaluatedTargets {
+		if u.Undecided {
+			targets = append(targets, strings.TrimPrefix(u.Target, "targets.")+"="+u.Value)
+		}
+	}
+	if len(targets) == 0 {
+		return ""
+	}
+	return "The measurement is too noisy to confirm " + requirements.JoinList(targets) + "; noise adds no servers."
+}
+
 // evidenceAndPricingText says whether the performance costs were measured, which targets were not evaluated, and which
 // prices were used.
 func evidenceAndPricingText(p *planfile.Plan) string {
@@ -436,7 +451,9 @@ func evidenceAndPricingText(p *planfile.Plan) string {
 		if strings.HasSuffix(name, "-p99") {
 			name = "p99"
 		}
-		targets = slices.Compact(append(targets, name))
+		if !u.Undecided {
+			targets = slices.Compact(append(targets, name))
+		}
 	}
 	if len(targets) > 0 {
 		text += "; not evaluated: " + strings.Join(targets, ", ")

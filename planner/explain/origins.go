@@ -91,9 +91,9 @@ func isLatencyMeasured(pl *plan.Planner, op string, source plan.LatencySource) b
 	return source > plan.IdleLatency || source == plan.IdleLatency && !pl.Model.UsesDefault(op+"_us")
 }
 
-// UnevaluatedTargets lists the latency targets whose result depends on a time that was not measured. Every other target
-// is always evaluated.
-func UnevaluatedTargets(pl *plan.Planner) []planfile.UnevaluatedTarget {
+// UnevaluatedTargets lists the latency targets whose result depends on a time that was not measured, and those that
+// lie within the measured interval of c. Every other target is always evaluated.
+func UnevaluatedTargets(pl *plan.Planner, c *plan.Choice) []planfile.UnevaluatedTarget {
 	device, _ := pl.Model.PlanDevice()
 	whyNot := func(op string, source plan.LatencySource, deviceOps float64) string {
 		switch {
@@ -109,18 +109,57 @@ func UnevaluatedTargets(pl *plan.Planner) []planfile.UnevaluatedTarget {
 	readSource, writeSource := pl.LatencySources()
 	read, write := whyNot("read", readSource, pl.MedianDemand.FlashReads), whyNot("write", writeSource, pl.MedianDemand.SyncWrites)
 	var list []planfile.UnevaluatedTarget
-	add := func(key string, seconds float64, reason string) {
-		if seconds > 0 && reason != "" {
-			list = append(list, planfile.UnevaluatedTarget{Target: "targets." + key, Value: formatShortDuration(seconds), Reason: reason})
+	add := func(key string, seconds float64, reason string, high float64) {
+		u := planfile.UnevaluatedTarget{Target: "targets." + key, Value: formatShortDuration(seconds), Reason: reason}
+		if reason == "" && seconds < high {
+			u.Undecided = true
+			u.Reason = "the measurement cannot decide: its interval reaches " + display.Millis(high*1e3)
+		}
+		if seconds > 0 && u.Reason != "" {
+			list = append(list, u)
 		}
 	}
+
+	// Without a target of their own, the states with a failure have that of the healthy state.
 	t := &pl.Req.Targets
-	add("read-p99", t.ReadP99, read)
-	add("degraded-read-p99", t.DegradedReadP99, read)
-	add("write-p99", t.WriteP99, write)
-	add("degraded-write-p99", t.DegradedWriteP99, write)
+	healthy, worst := highestMeasuredP99(pl, c)
+	if t.DegradedReadP99 == 0 {
+		healthy.read = worst.read
+	}
+	if t.DegradedWriteP99 == 0 {
+		healthy.write = worst.write
+	}
+	add("read-p99", t.ReadP99, read, healthy.read)
+	add("degraded-read-p99", t.DegradedReadP99, read, worst.read)
+	add("write-p99", t.WriteP99, write, healthy.write)
+	add("degraded-write-p99", t.DegradedWriteP99, write, worst.write)
 	list = append(list, unevaluatedHitRatio(pl.Req)...)
 	return list
+}
+
+// p99Seconds holds a p99 of reads and of writes.
+type p99Seconds struct{ read, write float64 }
+
+// highestMeasuredP99 returns the high end of the p99 of c when it is healthy, and in its worst state. It is zero for an
+// operation that has no load or no measured curve.
+func highestMeasuredP99(pl *plan.Planner, c *plan.Choice) (healthy, worst p99Seconds) {
+	readSource, writeSource := pl.LatencySources()
+	for state := range planfile.NumStates {
+		if !pl.Shapes.Of(c.Layout).States[state].IsRequiredState {
+			continue
+		}
+		read, write := pl.P99Ranges(c, state)
+		if readSource > plan.IdleLatency && pl.MedianDemand.Reads > 0 {
+			worst.read = max(worst.read, read[1])
+		}
+		if writeSource > plan.IdleLatency && pl.MedianDemand.Writes > 0 {
+			worst.write = max(worst.write, write[1])
+		}
+		if state == planfile.Healthy { // the first state
+			healthy = worst
+		}
+	}
+	return healthy, worst
 }
 
 // formatShortDuration formats seconds as the requirements file does: "1us", "2.5ms".

@@ -105,8 +105,9 @@ func explainUnreachableLatency(pl *plan.Planner, r plan.InfeasibleReason) string
 	detail := ""
 	latency := display.Millis(r.Value * 1e3)
 	target := display.Millis(r.Target * 1e3)
+	source, writeSource := pl.LatencySources()
 	if r.Resource == planfile.WriteLatency {
-		op = "write"
+		op, source = "write", writeSource
 	}
 	if r.Rule == planfile.RuleRoundTrips {
 		if r.State != planfile.Healthy {
@@ -115,7 +116,9 @@ func explainUnreachableLatency(pl *plan.Planner, r plan.InfeasibleReason) string
 		return fmt.Sprintf("the round trips between zones take %s for each %s%s, and its p99 target is %s, so more servers do not help",
 			latency, op, detail, target)
 	}
-	if r.ModelError {
+	if source > plan.IdleLatency {
+		latency = "at least " + latency
+	} else if r.ModelError {
 		detail = " with the model's error"
 	}
 	if r.AcrossZones {

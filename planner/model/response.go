@@ -38,6 +38,13 @@ func (d Dist) Point(load float64) LatencyPoint {
 type ResponseTimeCurve struct {
 	points   []LatencyPoint
 	logTimes [NumPercentiles][]float64 // the logarithm of the time at each point; nil if a point lacks the percentile
+	plateaus []plateau
+}
+
+// A plateau is a run of points whose p99 does not rise by more than its error. The times are in microseconds.
+type plateau struct {
+	low     float64 // a lower target is clearly missed
+	ceiling float64 // the highest estimate that the measurements cannot tell from those of the run
 }
 
 // NewResponseTimeCurve returns the response for valid points in order of load. There must be at least one.
@@ -58,7 +65,40 @@ func NewResponseTimeCurve(points []LatencyPoint) *ResponseTimeCurve {
 	for _, logs := range r.logTimes {
 		makeAscending(logs, weights)
 	}
+	r.findPlateaus()
 	return r
+}
+
+// findPlateaus groups the points. A plateau ends before a point whose interval lies above that of one of its points.
+func (r *ResponseTimeCurve) findPlateaus() {
+	floor := 0.0
+	for i := 0; i < len(r.points); {
+		var lows []float64
+		high := math.Inf(1)
+		for ; i < len(r.points) && r.points[i].P99.Low <= high; i++ {
+			lows = append(lows, r.points[i].P99.Low)
+			high = min(high, r.points[i].P99.High)
+		}
+
+		// The median lets no single round, quiet or disturbed, decide whether a target is missed.
+		slices.Sort(lows)
+		low := max(lows[(len(lows)-1)/2], floor)
+		r.plateaus = append(r.plateaus, plateau{low: low, ceiling: max(high, math.Exp(r.logTimes[P99][i-1]))})
+		floor = max(low, high)
+	}
+}
+
+// LowestP99Target returns the lowest target, in microseconds, that permits a load. All loads of a plateau permit the
+// targets within its interval, because lowering the load would buy no measurable gain. Between and above the plateaus, a
+// target must cover the estimate times errorFactor.
+func (r *ResponseTimeCurve) LowestP99Target(load, errorFactor float64) float64 {
+	const rounding = 1 + 1e-9
+	estimate := r.At(P99, load)
+	target := estimate * max(errorFactor, 1)
+	if i := slices.IndexFunc(r.plateaus, func(p plateau) bool { return estimate <= p.ceiling*rounding }); i >= 0 {
+		return min(target, r.plateaus[i].low)
+	}
+	return target
 }
 
 // makeAscending replaces each decreasing run of values with its weighted mean. This is isotonic regression by the

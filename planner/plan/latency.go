@@ -111,6 +111,7 @@ type rangeEnd int
 const (
 	lowEnd rangeEnd = iota + 1
 	highEnd
+	lowestTarget // the time that is compared with a target; see model.ResponseTimeCurve.LowestP99Target
 )
 
 // nodeLoad is the load of the busiest node, as a share of the maximum throughput that each resource allows.
@@ -125,7 +126,10 @@ func (t *latencySample) seconds(op *opLatency, percentile int, load nodeLoad) fl
 		device = op.deviceTime.Quantile(model.Quantiles[percentile]) * model.Slowdown(load.device)
 	}
 	factor := math.Pow(t.errorFactor, 1-op.errorExponent)
-	if t.end == 0 {
+	if t.end == lowestTarget && op.source > IdleLatency {
+		return 1e-6 * (op.LowestP99Target(share, factor) + factor*device)
+	}
+	if t.end == 0 || t.end == lowestTarget {
 		return 1e-6 * factor * (op.At(percentile, share) + device)
 	}
 	low, high := op.P99Range(share, factor)
@@ -150,10 +154,15 @@ func (d *Demand) latencyAt(l Layout, state planfile.State, percentile int, t *la
 // Latency returns a percentile of reads and of writes in seconds, at the busiest node of a state whose utilization is
 // in l. It is the only evaluation of latency: the search, the Monte Carlo samples and the tables all use it.
 func (d *Demand) Latency(s *Shape, state planfile.State, percentile int, k *Machine, l *Loads) (read, write float64) {
+	return d.sampledLatency(s, state, percentile, k, &k.latency, l)
+}
+
+// sampledLatency is Latency with t in place of the machine's sample.
+func (d *Demand) sampledLatency(s *Shape, state planfile.State, percentile int, k *Machine, t *latencySample, l *Loads) (read, write float64) {
 	use := &l.Utilization[state]
 	load := nodeLoad{cpu: d.server.cpuLoad(s, state, d, k, l),
 		device: max(use[planfile.DeviceIOPS]*d.Limits.IOPS, use[planfile.DeviceBandwidth]*d.Limits.Bandwidth)}
-	read, write = d.latencyAt(s.Layout, state, percentile, &k.latency, load)
+	read, write = d.latencyAt(s.Layout, state, percentile, t, load)
 	readCPU, writeCPU := d.unmeasuredCPU(k)
 	queued := 0.0
 	if longest := max(readCPU, writeCPU); longest > 0 { // any request may wait behind the longest
@@ -215,16 +224,29 @@ func (t *latencyModel) withoutDefaults(read, write float64) (float64, float64) {
 }
 
 // EvaluateLatency adds the p99 of every state, as a share of its target, to the utilization in l. A default estimate
-// is not compared with a target.
+// is not compared with a target, and a target within the interval of a measured curve counts as met.
 func EvaluateLatency(s *Shape, d *Demand, k *Machine, l *Loads) {
+	sample := k.latency
+	sample.end = lowestTarget
 	for i := range planfile.NumStates {
 		if readTarget, writeTarget := k.latency.withoutDefaults(d.p99Targets(i)); s.States[i].IsRequiredState &&
 			readTarget+writeTarget > 0 {
-			read, write := d.Latency(s, i, model.P99, k, l)
+			read, write := d.sampledLatency(s, i, model.P99, k, &sample, l)
 			l.Utilization[i][planfile.ReadLatency] = shareOfTarget(read, readTarget)
 			l.Utilization[i][planfile.WriteLatency] = shareOfTarget(write, writeTarget)
 		}
 	}
+}
+
+// P99Ranges returns the low and the high end of the p99 of a choice in a state, in seconds.
+func (pl *Planner) P99Ranges(c *Choice, state planfile.State) (read, write [2]float64) {
+	s, k := pl.Shapes.Of(c.Layout), pl.MedianMachine(c.MachineType)
+	k.latency.errorFactor = max(pl.Errors.Latency.P90, 1+k.latency.read.Error())
+	for i, end := range []rangeEnd{lowEnd, highEnd} {
+		k.latency.end = end
+		read[i], write[i] = pl.MedianDemand.Latency(s, state, model.P99, &k, &c.Loads)
+	}
+	return read, write
 }
 
 // shareOfTarget returns v as a share of target, or 0 if there is no target.

@@ -132,12 +132,12 @@ func (pl *Planner) stateLoad(c *Choice, s *Shape, i planfile.State) planfile.Sta
 	if v := c.Loads.RebuildSec[i]; v > 0 {
 		out.RebuildSec = planfile.FiniteOrNil(v)
 	}
-	pl.setLatency(&out, s, i, k, &c.Loads)
+	pl.setLatency(&out, s, i, k, c)
 	return out
 }
 
 // setLatency fills in the percentiles of a state, with every input at its median.
-func (pl *Planner) setLatency(out *planfile.StateLoad, s *Shape, state planfile.State, k Machine, l *Loads) {
+func (pl *Planner) setLatency(out *planfile.StateLoad, s *Shape, state planfile.State, k Machine, c *Choice) {
 	names := [model.NumPercentiles]string{"p50_ms", "p99_ms", "p99_9_ms"}
 	fields := [model.NumPercentiles][2]**float64{{&out.P50, &out.WriteP50}, {&out.P99, &out.WriteP99}, {&out.P999, &out.WriteP999}}
 	for p, name := range names {
@@ -145,7 +145,7 @@ func (pl *Planner) setLatency(out *planfile.StateLoad, s *Shape, state planfile.
 			out.UnknownFields = append(out.UnknownFields, name, "write_"+name)
 			continue
 		}
-		read, write := pl.MedianDemand.Latency(s, state, p, &k, l)
+		read, write := pl.MedianDemand.Latency(s, state, p, &k, &c.Loads)
 		*fields[p][0], *fields[p][1] = planfile.FiniteOrNil(read*1e3), planfile.FiniteOrNil(write*1e3)
 		for i, prefix := range []string{"", "write_"} {
 			if *fields[p][i] == nil {
@@ -153,14 +153,9 @@ func (pl *Planner) setLatency(out *planfile.StateLoad, s *Shape, state planfile.
 			}
 		}
 	}
-	var ends [2]float64
-	for i, end := range []rangeEnd{lowEnd, highEnd} {
-		k.latency.errorFactor, k.latency.end = max(pl.Errors.Latency.P90, 1+k.latency.read.Error()), end
-		read, _ := pl.MedianDemand.Latency(s, state, model.P99, &k, l)
-		ends[i] = read * 1e3
-	}
 	if out.P99 != nil {
-		out.P99Range = &ends
+		ends, _ := pl.P99Ranges(c, state)
+		out.P99Range = &[2]float64{ends[0] * 1e3, ends[1] * 1e3}
 	}
 }
 

@@ -85,7 +85,7 @@ type Plan struct {
 	Pod              *Pod               `json:"kubernetes,omitempty"`  // set for a new cluster that the user runs
 	// Origins lists the inputs behind the recommendation and where each comes from.
 	Origins []InputOrigin `json:"origins,omitempty"`
-	// UnevaluatedTargets lists the targets that the recommendation may miss, because a measurement is missing.
+	// UnevaluatedTargets lists the targets that the recommendation may miss, because a measurement is missing or imprecise.
 	UnevaluatedTargets []UnevaluatedTarget `json:"unevaluated_targets,omitempty"`
 	// VerificationBasis holds the inputs that verify compares with its measurements.
 	VerificationBasis *VerificationBasis `json:"basis,omitempty"`
@@ -147,6 +147,8 @@ type UnevaluatedTarget struct {
 	Target string `json:"target"` // the key in the requirements
 	Value  string `json:"value"`
 	Reason string `json:"reason"`
+	// Undecided reports that the latency was measured, and that the target lies within its interval.
+	Undecided bool `json:"undecided,omitempty"`
 }
 
 // VerificationBasis holds the model and the machine behind a plan's recommendation, so that the plan file alone is

@@ -115,7 +115,8 @@ type SizingOption struct {
 	// Measured is the device type's highest measured rate within the latency targets, for one
 	// node. It is null if no rate met them.
 	Measured *result.CurvePoint `json:"measured_per_node"`
-	// Inconclusive reports that Measured is null, but that the test rig limited the runs that missed the targets.
+	// Inconclusive reports that Measured is null, but that the test rig limited the runs that missed the targets, or
+	// that a target lies within their interval.
 	Inconclusive bool `json:"inconclusive,omitempty"`
 	// IsCurrentCluster reports that the option is the cluster that runs today.
 	IsCurrentCluster bool `json:"today,omitempty"`
