@@ -23,13 +23,15 @@ func migrationChanges(input *plan.Input, from, to *planfile.PlanOption) (list []
 	next, err := input.Open(to.Store)
 	known := from.Store.Name != "" && errOld == nil && err == nil
 	sameFamily, runs := known && store.SameFamily(old, next), from.Servers > 0
-	keepsClients := known && input.Requirements != nil && store.UsesRedisGateway(next, input.Requirements)
+	keepsClients := known && input.Requirements != nil && next.Traits().API.RedisGateway &&
+		store.GatewayProtocol(input.Requirements, old, next, from.Shards > 1) != ""
 	sharder, isSharder := next.(store.Sharder)
 	isIdentified := from.USDPerMonth != nil || !from.RuledOut
 	ownsServers := from.Provider == "" && isIdentified && (from.Kind == planfile.OptionCurrent || from.KeepsType)
 
 	add(to.InOtherRegion(&from.Offer), planfile.OtherRegion)
 	add(known && !sameFamily && !keepsClients, planfile.OtherClients)
+	add(keepsClients && !sameFamily && len(input.Requirements.Application.Commands) == 0, planfile.UncheckedCommands)
 	add(keepsClients && !sameFamily, planfile.OtherSnapshots)
 	add(sameFamily && isSharder && !sharder.LoadsSnapshotsOf(old.ID()), planfile.OtherSnapshots)
 	add(runs && to.NeedsLicense && !from.NeedsLicense, planfile.OtherEdition)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/planner/catalog"
 	"headroom/planner/explain"
 	"headroom/planner/model"
 	"headroom/planner/plan"
@@ -93,7 +94,7 @@ func TestACheaperOptionThatNeedsAChangeIsListed(t *testing.T) {
 		t.Helper()
 		p := planRunning(t, store, cluster, sets...)
 		best, row := &p.Options[0], optionWith(p, change)
-		if len(best.Changes) > 0 || row == nil || *row.USDPerMonth >= *best.USDPerMonth || explain.OptionNote(row, best) != note {
+		if len(best.Changes) > 0 || row == nil || *row.USDPerMonth >= *best.USDPerMonth || explain.OptionNote(row, best, p.Option(planfile.OptionCurrent)) != note {
 			t.Fatalf("%s: want no change, and a cheaper row with %q; got %+v", cluster, note, p.Options)
 		}
 		for flag := range slices.Chunk(row.Flags, 2) {
@@ -213,5 +214,60 @@ func TestPodsHoldTheConfiguredMemoryAndFitTheirServer(t *testing.T) {
 	}
 	if p := mustRecommend(t, marketInput(t, "valkey", "catalog.types=cache.*")); p.Pod != nil {
 		t.Errorf("a managed service has the pod %+v", p.Pod)
+	}
+}
+
+func TestEachRowNamesItsChangesFromToday(t *testing.T) {
+	t.Parallel()
+	grown := []string{"today.store=redis@7.1", "today.servers=2", "today.type=cache.r6g.2xlarge", "records=60M"}
+	p := mustRecommend(t, marketInput(t, "redis", grown...))
+	wantOnScreen(t, p, "needs cluster clients", true)
+	best, today := &p.Options[0], p.Option(planfile.OptionCurrent)
+	for i := range p.Options {
+		o := &p.Options[i]
+		note := explain.OptionNote(o, best, today)
+		isSharded := o.Shards > 1
+		if strings.Contains(note, "cluster clients") != isSharded || isSharded && strings.Contains(note, "same clients") ||
+			strings.Contains(note, "you operate it") != (o.Service == "") || strings.Contains(note, "other clients") {
+			t.Errorf("%s on %s with %d shards has the note %q", o.Store, o.Type, o.Shards, note)
+		}
+	}
+
+	// Redis clients move to Headroom's gateway, unless the user says otherwise.
+	p = mustRecommend(t, marketInput(t, "headroom", grown...))
+	wantOnScreen(t, p, "commands are unchecked", true)
+	wantOnScreen(t, p, "other clients", false)
+	if !strings.Contains(p.NodeConfig, "redis-protocol") {
+		t.Errorf("the configuration has no gateway:\n%s", p.NodeConfig)
+	}
+	wantOnScreen(t, mustRecommend(t, marketInput(t, "headroom", append(grown, "application.protocol=native")...)), "other clients", true)
+}
+
+func TestAPlanNamesTheRisksOfItsServers(t *testing.T) {
+	t.Parallel()
+	f := func(store string, isErased, isUntested bool, sets ...string) {
+		t.Helper()
+		p := mustRecommend(t, marketInput(t, store, append(sets, "value-size=500B")...))
+		wantOnScreen(t, p, "erases local flash", isErased)
+		wantOnScreen(t, p, "the largest test had 100 million", isUntested)
+	}
+	f("headroom", true, true, "storage=flash", "catalog.types=i4i.xlarge", "records=1G")
+	f("aerospike", true, false, "storage=flash", "catalog.types=L8s_v4", "records=1G")
+	f("headroom", false, false, "storage=flash", "catalog.types=r7g.xlarge+gp3")
+	f("headroom", false, false, "storage=dram", "catalog.types=i4i.xlarge")
+}
+
+func TestATenthOfLocalFlashOnAWSStaysUnused(t *testing.T) {
+	t.Parallel()
+	for _, store := range []string{"headroom", "aerospike"} {
+		for machine, want := range map[string]float64{"i4i.xlarge": 0.9, "L8s_v4": 1} {
+			in := marketInput(t, store, "storage=flash", "catalog.types="+machine)
+			p := mustMake(t, in)
+			raw := in.Types[catalog.IndexOfType(in.Types, machine)].TotalDeviceBytes()
+			within(t, store+" on "+machine, p.VerificationBasis.DeviceBytes, want*raw, 1e-9)
+			if strings.Contains(p.NodeConfig, "partition o") != (want < 1) {
+				t.Errorf("%s on %s:\n%s", store, machine, p.NodeConfig)
+			}
+		}
 	}
 }

@@ -42,8 +42,13 @@ func TestAStoreThatCannotServeTheApplicationIsNotRecommended(t *testing.T) {
 
 func TestShardingRestrictionsLimitTheLayout(t *testing.T) {
 	large := []string{"records=100M", "store.max-shard-size=5GB"}
-	if p := observedPlan(t, "redis", large...); p.Best().Sharding.Shards < 3 || !hasWarningCode(p, planfile.CodeApplication) {
-		t.Errorf("want a cluster, and a warning about its clients: %s", p.Summary)
+	if p := observedPlan(t, "redis", large...); p.Best().Sharding.Shards < 3 {
+		t.Errorf("want a cluster: %s", p.Summary)
+	} else {
+		wantOnScreen(t, p, "needs cluster clients", true)
+	}
+	if p := observedPlan(t, "redis", append(large, "today.unknown=key-slots")...); !hasWarningCode(p, planfile.CodeApplication) {
+		t.Errorf("want a warning about the hash slots: %v", p.Warnings)
 	}
 	for _, set := range []string{"application.cross-slot=databases", "application.largest-key=6GB"} {
 		key, _, _ := strings.Cut(set, "=")

@@ -248,7 +248,7 @@ func TestFlashIsRecommendedOnlyIfThePlannerMayChooseTheStorage(t *testing.T) {
 	f("aerospike", "", "targets.read-p99=10ms")
 	f("headroom", planfile.OtherStorage, "storage=dram")
 	f("headroom", "", "targets.read-p99=1ms")
-	f("valkey", planfile.OtherClients)
+	f("valkey", planfile.UncheckedCommands)
 	f("aerospike", "", "today.store=aerospike", "today.type=i4i.xlarge", "today.servers=6") // 1.2 TB, and 192 GiB of memory
 }
 

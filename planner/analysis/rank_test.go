@@ -243,7 +243,7 @@ func TestANoteSaysWhenTrafficIsMostOfAPrice(t *testing.T) {
 	for traffic, want := range map[float64]bool{49: false, 51: true} {
 		o := &planfile.PlanOption{Cost: &planfile.Bill{USDPerMonth: 100, Replication: 10, Clients: traffic - 10}}
 		o.BusiestResource = &planfile.Bottleneck{Utilisation: new(0.5)}
-		if note := explain.OptionNote(o, &planfile.PlanOption{}); strings.Contains(note, "traffic") != want {
+		if note := explain.OptionNote(o, &planfile.PlanOption{}, nil); strings.Contains(note, "traffic") != want {
 			t.Errorf("$%g of $100 is traffic, and the note is %q", traffic, note)
 		}
 	}
@@ -254,7 +254,7 @@ func TestAKeptClusterShowsEachRisk(t *testing.T) {
 	for cluster, isSingle := range map[string]bool{"2xcache.r6g.large": false, "1xcache.r6g.large": true} {
 		p := planRunning(t, "redis@7.1", cluster, "value-size=1000B", "reads=5k/s", "writes=500/s", "records=9M")
 		best := &p.Options[0]
-		if note := explain.OptionNote(best, best); !strings.HasPrefix(note, "risk: memory 9") {
+		if note := explain.OptionNote(best, best, best); !strings.HasPrefix(note, "risk: memory 9") {
 			t.Errorf("%s: the note is %q", cluster, note)
 		}
 		if best.PFeasible != 0 || p.Best().PFeasible != 0 || p.Saving != nil {
@@ -287,7 +287,7 @@ func TestTheNoteNamesTheLimitThatDecidesTheCount(t *testing.T) {
 		o := &planfile.PlanOption{Kind: kind}
 		o.Bottleneck = bottleneck
 		o.BusiestResource = &planfile.Bottleneck{Resource: "memory", Utilisation: new(0.5), Limit: 0.7}
-		if got := explain.OptionNote(o, o); got != want {
+		if got := explain.OptionNote(o, o, nil); got != want {
 			t.Errorf("%s, limited by %s: %q, want %q", kind, bottleneck, got, want)
 		}
 	}

@@ -154,6 +154,10 @@ func (d *deployment) otherStoreOptions(ctx context.Context, input plan.Input, be
 		if same := store.WithSameDeviceFill(v.Requirements, pl.Store, s); same != v.Requirements && same.OnFlash() {
 			v = v.withSetting(fmt.Sprintf("limits.device=%g%%", 100*same.Limits.Device.P50))
 		}
+		if protocol := store.GatewayProtocol(v.Requirements, pl.Store, s, best.Shards > 1); pl.CurrentStore == nil &&
+			protocol != v.Requirements.Application.Protocol {
+			v = v.withSetting(requirements.KeyProtocol + "=" + protocol)
+		}
 		switch {
 		case traits.HasPaidEdition:
 			continue

@@ -74,6 +74,9 @@ type MachineType struct {
 	File            string // the catalog that lists the type
 	Warning         string // a warning about that catalog, such as ignored columns; may be empty
 
+	// FillsDevices reports that the devices are already in use, with no part left unused; see UsableDeviceShare.
+	FillsDevices bool
+
 	processor *Processor // the entry that Processor names; nil if unknown
 }
 

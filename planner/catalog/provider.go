@@ -38,6 +38,16 @@ func (t *MachineType) TrafficPrices() *TrafficPrices {
 	return trafficPrices[t.Provider]
 }
 
+// UsableDeviceShare returns the share of the type's devices that a store may write to. The EC2 User Guide ("SSD instance
+// store volumes") advises leaving a tenth unpartitioned, so that the drive has free blocks for its garbage collection. Neither
+// Headroom nor Aerospike discards the blocks that it frees.
+func (t *MachineType) UsableDeviceShare() float64 {
+	if t.Provider == "aws" && t.DeviceClass() == LocalFlash && !t.Managed() && !t.FillsDevices {
+		return 0.9
+	}
+	return 1
+}
+
 // Providers lists the providers of the default catalogs.
 func Providers() []string { return []string{"aws", "azure", "gcp"} }
 

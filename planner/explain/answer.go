@@ -11,7 +11,6 @@ import (
 	"headroom/planner/model"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
-	"headroom/planner/store/registry"
 	"headroom/workloads/display"
 )
 
@@ -33,6 +32,8 @@ func Remarks(p *planfile.Plan) (list []Remark) {
 		{Text: assumedInputsText(p)},
 		{Text: currentPriceText(p)},
 		{Text: migrationWarningText(p)},
+		{Text: erasedDevicesText(&p.Options[0])},
+		{Text: untestedSizeText(p)},
 		{Text: sameFillText(p)},
 	}
 	// Older files describe another cluster than the one that they keep unchecked.
@@ -241,36 +242,6 @@ func currentPriceText(p *planfile.Plan) string {
 	return ""
 }
 
-// migrationWarningText describes the changes from today's cluster that the application or its operator must prepare for.
-func migrationWarningText(p *planfile.Plan) string {
-	best, today := &p.Options[0], cmp.Or(p.Option(planfile.OptionCurrent), &planfile.PlanOption{})
-	from := cmp.Or(today.Store, model.StoreID{Name: "today's store"})
-	if p.Requirements != nil {
-		from = planfile.StoreOn(registry.CurrentStoreID(&p.Requirements.CurrentCluster), today.Type, today.Service)
-	}
-	list := redisClientsText(p)
-	for _, change := range best.Changes {
-		switch {
-		case change == planfile.OtherClients:
-			return fmt.Sprintf("The application needs other clients: %s is no drop-in replacement for %s.",
-				storeName(best.Store, model.StoreID{}), storeName(from, model.StoreID{}))
-		case change == planfile.OtherSnapshots:
-			list = append(list, fmt.Sprintf("%s cannot load the snapshots of %s or replicate from it: copy the data key by key.",
-				best.Store.Title(), from.Title()))
-		case change == planfile.OtherStorage && best.Storage == planfile.OnNetworkDisks:
-			list = append(list, "The records move to network disks, whose reads are slower.")
-		case change == planfile.OtherHosting && best.Service == "":
-			list = append(list, "The plan leaves "+today.Service+": you would operate the servers yourself.")
-		case change == planfile.OtherCloud && today.Provider == "":
-			list = append(list, "The plan leaves today's servers; --catalog adds other servers of your own.")
-		}
-	}
-	if date := RetirementDate(today); date != "" {
-		list = append(list, today.Service+" is retired on "+date+".")
-	}
-	return strings.Join(list, " ")
-}
-
 // RetirementDate returns the date on which the service of an option is retired, or "".
 func RetirementDate(o *planfile.PlanOption) string {
 	return (&catalog.MachineType{Name: o.Type, Service: o.Service}).Terms(o.Store.Name, o.Store.Version).RetirementDate
@@ -365,7 +336,8 @@ func largestSavingText(p *planfile.Plan) string {
 	for _, otherClients := range []bool{false, true} {
 		for i := range p.Options {
 			o := &p.Options[i]
-			if o.Obstacle == "" || (o.Obstacle == planfile.OtherClients) != otherClients || len(o.Flags) == 0 {
+			isOtherStore := o.Obstacle == planfile.OtherClients || o.Obstacle == planfile.UncheckedCommands
+			if o.Obstacle == "" || isOtherStore != otherClients || len(o.Flags) == 0 {
 				continue
 			}
 			isComparable := o.Comparable() || o.Kind == planfile.OptionLikeForLike
@@ -409,6 +381,15 @@ func missingPriceText(p *planfile.Plan) string {
 		return ""
 	}
 	return fmt.Sprintf("The catalog has no lower %s price for %s; --catalog adds yours.", p.Requirements.Price, b.Type)
+}
+
+// untestedSizeText warns that a new cluster has more records on a node than any test had, or is empty.
+func untestedSizeText(p *planfile.Plan) string {
+	i := slices.IndexFunc(p.UntestedNotes, func(n planfile.Note) bool { return n.Code == planfile.CodeNodeSize })
+	if i < 0 || p.Options[0].Kind == planfile.OptionCurrent {
+		return ""
+	}
+	return display.Capitalize(p.UntestedNotes[i].Text) + "."
 }
 
 // unmeasuredCoresText warns that the recommendation needs more cores per node than any measurement had, or is empty.

@@ -82,31 +82,22 @@ func migrationWarnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 	if s := pl.CurrentStore; s != nil && t.Copies > 1 && s.Traits().Replication.Sync && !pl.Store.Traits().Replication.Sync {
 		changes = append(changes, "today a write waits for its replicas, but the planned replication is asynchronous: a failover can lose acknowledged writes")
 	}
-	if best.Layout.Copies < t.Copies {
-		changes = append(changes, fmt.Sprintf("the replication factor falls from %d to %d", t.Copies, best.Layout.Copies))
-	}
 	var list []planfile.Note
 	for _, text := range changes {
 		list = append(list, planfile.Notef(planfile.CodeGuaranteeChange, "%s: %s", title, text))
 	}
-	if s := pl.Sharding(best); s != nil && s.Shards > 1 && t.Shards == 1 {
-		text := "today's server is not sharded, so the clients must support cluster mode"
-		if t.IsUnknown(requirements.UnknownKeySlots) {
-			text += "; check that each script, transaction and command accesses a single hash slot, or set store.shards=1"
-		}
-		list = append(list, planfile.Notef(planfile.CodeApplication, "%s: %s", title, text))
+	if s := pl.Sharding(best); s != nil && s.Shards > 1 && t.Shards == 1 && t.IsUnknown(requirements.UnknownKeySlots) {
+		list = append(list, planfile.Notef(planfile.CodeApplication,
+			"%s: the hash slots of today's commands were not observed; check them, or set store.shards=1", title))
 	}
 	return list
 }
 
-// redisClientsText returns a sentence that says whether the application's Redis clients would work on the store's gateway.
-func redisClientsText(p *planfile.Plan) []string {
+// checkedCommandsText returns a sentence if the store's gateway is known to serve the application's Redis commands.
+func checkedCommandsText(p *planfile.Plan) []string {
 	s, err := new(plan.Input).Open(p.Options[0].Store)
-	if err != nil || p.Requirements == nil || !store.UsesRedisGateway(s, p.Requirements) {
+	if err != nil || p.Requirements == nil || !store.UsesRedisGateway(s, p.Requirements) || len(p.Requirements.Application.Commands) == 0 {
 		return nil
-	}
-	if len(p.Requirements.Application.Commands) == 0 {
-		return []string{"The Redis commands in use are unknown; list them in application.commands."}
 	}
 	return []string{s.ID().Title() + " serves the application's Redis commands, types and databases."}
 }

@@ -120,25 +120,17 @@ func RecordStorage(s planfile.RecordStorage) string {
 }
 
 var obstacleNames = map[planfile.Obstacle]string{
-	planfile.Insufficient:   "not sufficient",
-	planfile.BelowMargin:    "below margin",
-	planfile.Unchecked:      "not checked",
-	planfile.OtherCloud:     "another cloud",
-	planfile.OtherStore:     "other guarantees",
-	planfile.OtherServer:    "same clients",
-	planfile.OtherClients:   "needs other clients",
-	planfile.OtherSnapshots: "data must be copied",
-	planfile.OtherEdition:   "needs a license",
-	planfile.OtherSize:      "many more servers",
-	planfile.OtherVersion:   "another version",
+	planfile.Insufficient: "not sufficient",
+	planfile.BelowMargin:  "below margin",
+	planfile.Unchecked:    "not checked",
 }
 
 // ObstacleName names the outcome of today's cluster in a few words.
 func ObstacleName(c planfile.Obstacle) string { return obstacleNames[c] }
 
-// obstacleName names an obstacle of o in a few words, or returns "" if the option's label says enough.
-func obstacleName(c planfile.Obstacle, o, best *planfile.PlanOption) string {
-	switch {
+// outcomeNote names the risk or the outcome of an option that lacks a margin or misses a requirement, or is empty.
+func outcomeNote(o *planfile.PlanOption) string {
+	switch c := o.Obstacle; {
 	case c == planfile.BelowMargin && o.AtRisk != nil && o.AtRisk.Utilisation != nil:
 		return "risk: " + planfile.ResourceName(o.AtRisk.Resource) + " " + display.Percent(*o.AtRisk.Utilisation) + " used"
 	case c == planfile.Unchecked && o.AtRisk != nil:
@@ -147,38 +139,14 @@ func obstacleName(c planfile.Obstacle, o, best *planfile.PlanOption) string {
 		return "risk: no replica"
 	case c == planfile.OtherStore && o.NeedsLicense && o.Cost != nil && o.Cost.Licenses == 0:
 		return "license not included"
-	case c == planfile.OtherCloud && best.Provider == "":
-		return "leaves your servers"
-	case c == planfile.OtherStorage && isTiered(best):
-		return "no data tiering"
-	case c == planfile.OtherStorage && o.Storage == planfile.InMemory:
-		return "not persistent"
-	case c == planfile.OtherStorage && (o.Storage != planfile.OnFlash || best.Storage != planfile.OnNetworkDisks):
-		return "higher read latency"
-	case c == planfile.OtherHosting && o.Service == "":
-		return "you operate it"
-	case c == planfile.OtherHosting && best.Service != "":
-		return "another service"
-	case c == planfile.OtherHosting:
-		return "managed service"
-	case c == planfile.OtherTopology && o.Shards > 1 && best.Shards == 1:
-		return "needs cluster clients"
-	case c == planfile.OtherTopology && o.Copies < best.Copies:
-		return "fewer replicas"
-	case c == planfile.OtherTopology:
-		return "no cluster mode"
 	}
-	return obstacleNames[c]
+	return obstacleNames[o.Obstacle]
 }
 
-// OptionNote names the main consequences of choosing o instead of best. If there is none, it names the limit that
-// decides the number of servers.
-func OptionNote(o, best *planfile.PlanOption) string {
-	note := obstacleName(o.Obstacle, o, best)
-	if c := planfile.OtherTopology; o.Obstacle == planfile.OtherSnapshots && slices.Contains(o.Changes, c) &&
-		!slices.Contains(best.Changes, c) {
-		note += ", " + obstacleName(c, o, best)
-	}
+// OptionNote names the risk of o, or what it changes; see changeNotes. If there is nothing to name, it names the limit that
+// decides the number of servers. best is the recommended option, and today may be nil.
+func OptionNote(o, best, today *planfile.PlanOption) string {
+	note := cmp.Or(outcomeNote(o), strings.Join(changeNotes(o, best, today), ", "))
 	switch b := o.BusiestResource; {
 	case o.InOtherRegion(&best.Offer):
 		return "prices of " + o.Region
@@ -205,12 +173,6 @@ func utilizationNote(b *planfile.Bottleneck) string {
 		return fmt.Sprintf("%s %.0f%%, limit %.0f%%", planfile.ResourceName(b.Resource), 100**b.Utilisation*b.Limit, 100*b.Limit)
 	}
 	return planfile.ResourceName(b.Resource) + " at " + display.Percent(*b.Utilisation) + " of limit"
-}
-
-// ShortOptionNote is OptionNote without the limit of a resource, and with at most one consequence.
-func ShortOptionNote(o, best *planfile.PlanOption) string {
-	note, _, _ := strings.Cut(OptionNote(o, best), ", ")
-	return note
 }
 
 // BillDifference returns the monthly bill of a minus the bill of b in whole dollars, so that the difference agrees with

@@ -83,6 +83,13 @@ func UntestedNotes(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 				"the gain from %s's I/O threads follows the vendor's best cases; size and verify run one thread", best.MachineType.Service))
 		}
 	}
+	if tested := pl.Store.Traits().Limits.TestedRecords; best != nil && tested > 0 {
+		records := pl.MedianDemand.Records * float64(best.Layout.Copies) / float64(best.Layout.Nodes)
+		if records > tested {
+			list = append(list, planfile.Notef(planfile.CodeNodeSize, "each server holds %s records, but the largest test had %s",
+				display.LargeCount(records), display.LargeCount(tested)))
+		}
+	}
 	if sites := pl.Req.Redundancy.Sites; sites > 1 {
 		list = append(list, planfile.Notef(planfile.CodeSites,
 			"each of the %d sites runs the planned cluster with all data, replicated by XDR; verify does not test this", sites))

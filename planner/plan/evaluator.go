@@ -154,6 +154,7 @@ func machineAndModel(p *planfile.Plan, m *model.Model) (*catalog.MachineType, *m
 	}
 	if d := best.Device; d != nil && d.Devices > 0 {
 		t.Devices, t.DeviceBytes = d.Devices, b.DeviceBytes/d.Devices
+		t.FillsDevices = true // the basis has only the usable bytes
 		t.ReadIOPS = d.ReadIOPS
 		t.WriteIOPS = d.WriteIOPS
 		t.ReadBytesPerSec = d.ReadBytesPerSec

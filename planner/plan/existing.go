@@ -150,6 +150,7 @@ func (pl *Planner) existingType() *catalog.MachineType {
 		const maxSpeedup = 3 // a larger difference is more likely an error of the measurement
 		t.StatedVCPUSpeed = t.VCPUSpeed() * min(1/pl.cpuRatio, maxSpeedup)
 	}
+	t.FillsDevices = true
 	t.USDPerHour = pl.CurrentServerPrice(pl.Req.Price)
 	return &t
 }

@@ -391,7 +391,7 @@ type cpuCosts struct {
 // deviceCapacity describes all devices of a Machine together.
 type deviceCapacity struct {
 	numDevices                        float64 // the number of devices
-	DeviceBytes                       float64 // the capacity of all devices in bytes
+	DeviceBytes                       float64 // the usable capacity of all devices in bytes
 	ReadIOPS, WriteIOPS               float64
 	ReadBytesPerSec, WriteBytesPerSec float64 // bytes per second
 	rateFactor                        float64 // the factor that this sample applies to all four rates
@@ -496,6 +496,6 @@ func (k *Machine) setDevices(t *catalog.MachineType) {
 		k.unprovisioned = t.Volume.Unsized
 	}
 	if t.Devices > 0 {
-		k.DeviceBytes, k.numDevices = t.TotalDeviceBytes(), t.Devices
+		k.DeviceBytes, k.numDevices = t.TotalDeviceBytes()*t.UsableDeviceShare(), t.Devices
 	}
 }

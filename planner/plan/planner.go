@@ -82,6 +82,13 @@ func New(input Input) (*Planner, error) {
 
 	r = store.AdaptRequirements(s, r)
 	r.SizeForHitRatio()
+	if today := &r.CurrentCluster; today.Store.Name != "" {
+		const maxUnshardedServers = 3 // a primary and two replicas
+		isSharded := today.Shards > 1 || today.Shards == 0 && today.Servers > max(today.Copies, maxUnshardedServers)
+		if from, err := input.Open(today.Store); err == nil { // the error is reported below
+			r.Application.Protocol = store.GatewayProtocol(r, from, s, isSharded)
+		}
+	}
 	mo = withCatalogHostName(mo, listed)
 	offered := withDeviceProfile(listed, mo)
 

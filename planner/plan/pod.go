@@ -28,7 +28,6 @@ func (pl *Planner) Pod(c *Choice) *planfile.Pod {
 	// A quarter of the system's reserve is for the overhead of the processes.
 	usable := pl.MedianDemand.UsableMemory(&k)
 	overhead := (k.RAM - usable) / 4
-	wholeServer := usable + overhead
 
 	pods := 1.0
 	threads := k.VCPU
@@ -48,12 +47,13 @@ func (pl *Planner) Pod(c *Choice) *planfile.Pod {
 	small.MachineType.RAMBytes = needed + overhead
 	small.MachineType.ReservedMemoryShare = overhead / (needed + overhead)
 
+	request := math.Floor((needed+overhead)/pods/mib) * mib
 	return &planfile.Pod{
 		PerServer:          int(pods),
 		CPU:                min(math.Ceil(100*cpu), math.Floor(100*maxPodsCPUShare*k.VCPU/pods)) / 100,
-		MemoryRequestBytes: math.Floor((needed+overhead)/pods/mib) * mib,
+		MemoryRequestBytes: request,
 		Config:             pl.Store.Deploy(pl.StoreCluster(&small)).Config,
-		MemoryBytes:        math.Floor(wholeServer/pods/mib) * mib,
+		MemoryBytes:        request,
 	}
 }
 

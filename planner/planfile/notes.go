@@ -47,6 +47,7 @@ const (
 	CodeSites       NoteCode = "sites"        // one cluster at each site
 	CodeXDR         NoteCode = "xdr"          // replication between clusters
 	CodeClusterSize NoteCode = "cluster_size" // more nodes than the store supports
+	CodeNodeSize    NoteCode = "node_size"    // more records on a node than any test had
 )
 
 // The codes of other notes.

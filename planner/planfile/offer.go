@@ -30,7 +30,7 @@ type Pod struct {
 	// MemoryRequestBytes is the memory that the planned demand needs, and Config is the configuration for a pod of that size.
 	MemoryRequestBytes float64 `json:"memory_request_bytes,omitempty"`
 	Config             string  `json:"config,omitempty"`
-	// MemoryBytes is the memory that a pod needs with the plan's node_config, which fills the server.
+	// MemoryBytes equals MemoryRequestBytes. In older files, it is the memory of a pod that fills the server.
 	MemoryBytes float64 `json:"memory_bytes"`
 }
 

@@ -94,19 +94,20 @@ const (
 
 // The changes that an option can need.
 const (
-	OtherRegion      Obstacle = "other_region"      // the option's prices are for another region
-	OtherClients     Obstacle = "other_clients"     // the option runs a store for which the application needs other clients
-	OtherStore       Obstacle = "other_store"       // the option runs a non-default store, and no store runs today
-	OtherSnapshots   Obstacle = "other_snapshots"   // the option's server cannot load today's snapshots or replication stream
-	OtherEdition     Obstacle = "other_edition"     // the option needs a paid license
-	OtherTopology    Obstacle = "other_topology"    // the option switches cluster mode on or off, or has fewer replicas
-	OtherStorage     Obstacle = "other_storage"     // the option moves the records between memory, local flash and network disks
-	OtherSize        Obstacle = "other_size"        // the option has more than twice as many servers; only in older files
-	OtherHosting     Obstacle = "other_hosting"     // the option moves to, from or between managed services
-	OtherCloud       Obstacle = "other_cloud"       // the option moves to another cloud, or leaves the user's own servers
-	OtherVersion     Obstacle = "other_version"     // the option runs another version of the store
-	OtherServer      Obstacle = "other_server"      // the option runs another store with the same protocol
-	OtherCompression Obstacle = "other_compression" // the option switches compression on or off
+	OtherRegion       Obstacle = "other_region"       // the option's prices are for another region
+	OtherClients      Obstacle = "other_clients"      // the option runs a store for which the application needs other clients
+	UncheckedCommands Obstacle = "unchecked_commands" // the option's store serves Redis clients, but the commands in use are unknown
+	OtherStore        Obstacle = "other_store"        // the option runs a non-default store, and no store runs today
+	OtherSnapshots    Obstacle = "other_snapshots"    // the option's server cannot load today's snapshots or replication stream
+	OtherEdition      Obstacle = "other_edition"      // the option needs a paid license
+	OtherTopology     Obstacle = "other_topology"     // the option switches cluster mode on or off, or has fewer replicas
+	OtherStorage      Obstacle = "other_storage"      // the option moves the records between memory, local flash and network disks
+	OtherSize         Obstacle = "other_size"         // the option has more than twice as many servers; only in older files
+	OtherHosting      Obstacle = "other_hosting"      // the option moves to, from or between managed services
+	OtherCloud        Obstacle = "other_cloud"        // the option moves to another cloud, or leaves the user's own servers
+	OtherVersion      Obstacle = "other_version"      // the option runs another version of the store
+	OtherServer       Obstacle = "other_server"       // the option runs another store with the same protocol
+	OtherCompression  Obstacle = "other_compression"  // the option switches compression on or off
 )
 
 // Comparable reports whether the option meets the requirements and has a bill that can be compared with the others.

@@ -27,6 +27,9 @@ type Application struct {
 	LargestKey float64
 }
 
+// KeyProtocol is the key of Application.Protocol.
+const KeyProtocol = "application.protocol"
+
 // The values of Application.Protocol.
 const (
 	RedisProtocol        = "redis-standalone" // clients send any key to any server
@@ -107,7 +110,7 @@ func IsCommandOrModuleName(text string) bool { return namePattern.MatchString(te
 func (a *Application) fields() []field {
 	return markOptional(
 		enumListField("application.features", allFeatures, &a.Features),
-		parsedField("application.protocol", &a.Protocol, func(p string) string { return cmp.Or(p, "native") }, parseProtocol),
+		parsedField(KeyProtocol, &a.Protocol, func(p string) string { return cmp.Or(p, "native") }, parseProtocol),
 		nameListField("application.commands", &a.Commands),
 		nameListField("application.modules", &a.Modules),
 		nameListField("application.cross-slot", &a.CrossSlot),

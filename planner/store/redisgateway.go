@@ -17,6 +17,19 @@ func UsesRedisGateway(s Store, r *requirements.Requirements) bool {
 	return r.Application.Protocol != "" && s.Traits().API.RedisGateway
 }
 
+// GatewayProtocol returns the value of application.protocol for moving an application from one store to another. Unless the
+// key is stated, Redis clients keep their protocol if they can.
+func GatewayProtocol(r *requirements.Requirements, from, to Store, isSharded bool) string {
+	canKeepClients := from.Traits().API.RedisClients && to.Traits().API.RedisGateway
+	switch {
+	case !canKeepClients || r.Application.Protocol != "" || !r.IsAssumed(nil, requirements.KeyProtocol):
+		return r.Application.Protocol
+	case isSharded:
+		return requirements.RedisClusterProtocol
+	}
+	return requirements.RedisProtocol
+}
+
 // UnsupportedCommands returns the application's Redis commands that the store's gateway rejects.
 func UnsupportedCommands(s Store, r *requirements.Requirements) []string {
 	if !UsesRedisGateway(s, r) {

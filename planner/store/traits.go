@@ -93,6 +93,8 @@ type API struct {
 	// Collections reports that commands read and change parts of a value in place. An update is
 	// then a single write, and the costs in requirements.ObservedCosts apply.
 	Collections bool
+	// RedisClients reports that the store's own clients are those of Redis.
+	RedisClients bool
 	// RedisGateway reports that the store serves Redis clients besides its own, as package node/redis defines.
 	RedisGateway bool
 	// Commands holds the default costs of commands, which apply if the requirements have no observed costs.
@@ -109,6 +111,8 @@ type Limits struct {
 	// NamespaceRecords and NamespaceMemoryBytes are the most index entries, and the most bytes of bodies in memory,
 	// that one namespace can have on one node.
 	NamespaceRecords, NamespaceMemoryBytes float64
+	// TestedRecords is the most records that a test of this project has put on a node. It is zero for another vendor's store.
+	TestedRecords float64
 	// MemoryFill caps limits.memory if records are in memory.
 	MemoryFill float64
 	// DeviceFill is the default of limits.device. If it is zero, only defragmentation limits the fill of a device.

@@ -40,7 +40,7 @@ func recommendationTable(options []planfile.PlanOption) *page.Table {
 			rounded := math.Round(o.Cost.Traffic()) // so that the printed parts add up
 			machines, traffic = priceCell(new(o.Cost.USDPerMonth-rounded), o.DerivedPrice), dollarCell(&rounded)
 		}
-		note := page.Cell{Text: explain.OptionNote(o, best), Bad: o.Obstacle == planfile.Insufficient || o.LacksMargin}
+		note := page.Cell{Text: explain.OptionNote(o, best, today), Bad: o.Obstacle == planfile.Insufficient || o.LacksMargin}
 		t.AddRow(textCell(explain.OptionLabel(o, best)), servers, machines, traffic, bill, changeCell(o, today), note)
 	}
 	var empty []string
@@ -53,8 +53,8 @@ func recommendationTable(options []planfile.PlanOption) *page.Table {
 }
 
 // narrowRecommendationTable shortens recommendationTable for a terminal. As long as a cell wraps, it drops these parts in order: the
-// server cost column, the product names of network disks, the Traffic column, and the utilization of clusters of the minimum
-// size. If traffic is most of a price, that column stays, and the limits in the notes and the Change column go instead.
+// server cost column, the product names of network disks, the Traffic column, and the ends of the notes. If traffic is most of
+// a price, that column stays, and the Change column goes last instead.
 func narrowRecommendationTable(options []planfile.PlanOption) *page.Table {
 	t := recommendationTable(options)
 	wraps := func() bool { return strings.Count(t.String(), "\n") > len(t.Rows) }
@@ -73,15 +73,32 @@ func narrowRecommendationTable(options []planfile.PlanOption) *page.Table {
 	if wraps() && !needsTraffic {
 		t = t.WithoutColumns("Traffic")
 	}
-	for i := len(t.Rows) - 1; i >= 0 && wraps(); i-- {
-		if o := &options[i]; needsTraffic || o.Obstacle == "" && o.Bottleneck == planfile.Redundancy.Key() {
-			t.Rows[i][len(t.Head)-1].Text = explain.ShortOptionNote(o, &options[0])
-		}
+	for wraps() && shortenLongestNote(t, options) {
 	}
 	if wraps() && needsTraffic {
 		t = t.WithoutColumns("Change")
 	}
 	return t
+}
+
+// shortenLongestNote drops the last part of the longest note that has several. It reports false if there is none. A row
+// says that it has further changes.
+func shortenLongestNote(t *page.Table, options []planfile.PlanOption) bool {
+	var longest *page.Cell
+	suffix := ""
+	for i, row := range t.Rows {
+		note := &row[len(row)-1]
+		if strings.Contains(note.Text, ", ") && (longest == nil || len(note.Text) > len(longest.Text)) {
+			longest, suffix = note, ""
+			if len(options[i].Changes) > 1 {
+				suffix = " etc."
+			}
+		}
+	}
+	if longest != nil {
+		longest.Text = longest.Text[:strings.LastIndex(longest.Text, ", ")] + suffix
+	}
+	return longest != nil
 }
 
 // changeCell returns the monthly cost of an option minus that of the current cluster. The cell is empty if the two

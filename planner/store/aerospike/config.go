@@ -142,9 +142,11 @@ func writeDevice(b *strings.Builder, c *store.Cluster, i int) {
 		mounts += mountBytes(c, n)
 	}
 	share := c.Namespaces[i].Flash / all
+	usable := c.Type.UsableDeviceShare()
 	if mounts > 0 {
-		share *= 1 - mounts/c.Type.TotalDeviceBytes()
+		usable -= mounts / c.Type.TotalDeviceBytes()
 	}
+	share *= usable
 	bytes := share * c.Type.DeviceBytes
 	if parts := math.Ceil(bytes / maxDeviceBytes); parts > 1 || share < 1 {
 		which = fmt.Sprintf("on each of the server's devices, %s of %s (the limit is 2 TiB); one line for each",

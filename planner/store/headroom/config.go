@@ -100,6 +100,9 @@ func writeDevice(b *strings.Builder, c *store.Cluster, n *requirements.Namespace
 	} else if c.Type.Devices > 1 {
 		which = fmt.Sprintf("the server's %.0f devices, separated by commas, or a file on each with device-size", c.Type.Devices)
 	}
+	if share := c.Type.UsableDeviceShare(); share < 1 {
+		which += fmt.Sprintf("; use a partition or file of %.0f%%, as the provider advises", 100*share)
+	}
 	fmt.Fprintf(b, "    device: DEVICE              # %s\n", which)
 	if body, _ := n.LargestRecord().BodyBytes(); !fitsWriteBlock(body) { // Check has accepted the record
 		fmt.Fprintf(b, "    write-block-size: %v\n", units.Bytes(largeWriteBlockBytes))

@@ -57,6 +57,7 @@ func New(string) store.Store {
 			SerialSections:  serialSections(),
 			MeasuredCores:   2, // hack/docs/benchmarks.md
 
+			TestedRecords:        100e6, // see hack/docs/benchmarks.md
 			NamespaceRecords:     sizing.MaxRecords,
 			NamespaceMemoryBytes: sizing.MaxValueBytes,
 		},

@@ -72,7 +72,7 @@ func newServer(name, version, defaultVersion string) *server {
 				ShownByDefault: name != RedisName,
 				Monitoring:     store.InfoCommand},
 			Storage: store.Storage{StoredKeys: true, Snapshots: true, Eviction: true},
-			API: store.API{Collections: true, Features: builtinFeatures,
+			API: store.API{RedisClients: true, Collections: true, Features: builtinFeatures,
 				FeaturesIfCurrentStore: []requirements.Feature{requirements.Modules}},
 			Limits: store.Limits{
 				DataLimitSetting: "maxmemory",
