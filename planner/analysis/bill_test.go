@@ -37,7 +37,7 @@ func wantDollars(t *testing.T, what string, got, want float64) {
 //	clients      300,000/s x 2,267 B x 2/3 remote = 453.4 MB/s = 1,109,703 GiB x $0.02 = $22,194
 //	machines     12 x $0.686 x 730 h = $6,009
 func TestTheBillOfThreeZonesMatchesTheHandCalculation(t *testing.T) {
-	p := planWithCatalogs(t, threeZones, "catalog.types=i4i.2xlarge")
+	p := planWithCatalogs(t, threeZones, "catalog.types=i4i.2xlarge", "records=1.8G")
 	best := p.Best()
 	if best.Nodes != 12 {
 		t.Fatalf("%d nodes, want 12", best.Nodes)

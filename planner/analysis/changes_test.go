@@ -94,7 +94,8 @@ func TestACheaperOptionThatNeedsAChangeIsListed(t *testing.T) {
 		t.Helper()
 		p := planRunning(t, store, cluster, sets...)
 		best, row := &p.Options[0], optionWith(p, change)
-		if len(best.Changes) > 0 || row == nil || *row.USDPerMonth >= *best.USDPerMonth || explain.OptionNote(row, best, p.Option(planfile.OptionCurrent)) != note {
+		if len(best.Changes) > 0 || row == nil || *row.USDPerMonth >= *best.USDPerMonth ||
+			explain.OptionNote(row, best, p.Option(planfile.OptionCurrent)) != note {
 			t.Fatalf("%s: want no change, and a cheaper row with %q; got %+v", cluster, note, p.Options)
 		}
 		for flag := range slices.Chunk(row.Flags, 2) {
@@ -178,7 +179,7 @@ func TestAManagedClusterGetsAManagedRecommendationOnItsOwnCloud(t *testing.T) {
 	f := func(store, cluster, service, remark string, sets ...string) *planfile.Plan {
 		t.Helper()
 		p := planRunning(t, store, cluster, sets...)
-		today, remarks := p.Option(planfile.OptionCurrent), fmt.Sprint(explain.Remarks(p))
+		today, remarks := p.Option(planfile.OptionCurrent), fmt.Sprint(explain.Remarks(p, explain.Terminal))
 		if today.Obstacle != "" && today.Obstacle != planfile.NotSelected || p.Options[0].Service != service ||
 			!strings.Contains(remarks, remark) {
 			t.Errorf("%s is %q, and gets %s on %q: %s", cluster, today.Obstacle, p.Options[0].Type, p.Options[0].Service, remarks)
@@ -231,6 +232,13 @@ func TestEachRowNamesItsChangesFromToday(t *testing.T) {
 			strings.Contains(note, "you operate it") != (o.Service == "") || strings.Contains(note, "other clients") {
 			t.Errorf("%s on %s with %d shards has the note %q", o.Store, o.Type, o.Shards, note)
 		}
+	}
+
+	// If today's store is unknown, a row can only be compared with the recommendation.
+	p = mustRecommend(t, marketInput(t, "", "today.servers=3", "today.type=r6g.large", "records=100k"))
+	row := &p.Options[slices.IndexFunc(p.Options, func(o planfile.PlanOption) bool { return o.Store.Name == "valkey" })]
+	if note := explain.OptionNote(row, &p.Options[0], p.Option(planfile.OptionCurrent)); note != "other guarantees" {
+		t.Errorf("another store has the note %q", note)
 	}
 
 	// Redis clients move to Headroom's gateway, unless the user says otherwise.

@@ -141,7 +141,7 @@ func TestAerospikeIsConfiguredAsPlanned(t *testing.T) {
 		}
 	}
 	f(0.5, []string{"2 partitions of"})
-	f(0.63, []string{"stop-writes-used-pct 8"}, "records=270M", "value-size=10kB", "limits.device=75%")
+	f(0.63, []string{"stop-writes-used-pct 8"}, "records=243M", "value-size=10kB", "limits.device=75%")
 	f(0.5, []string{"max-record-size 8M", "write-commit-level-override master", "migrate-fill-delay 600", "default-ttl 3600"},
 		"value-sizes=100B:9999,2MiB:1", "commit=master", "redundancy.migrate-fill-delay=10m", "ttl=1h")
 }

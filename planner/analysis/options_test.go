@@ -257,8 +257,8 @@ func TestPayingAboveListPriceIsNoReasonToReplaceTheCurrentCluster(t *testing.T) 
 	p := mustRecommend(t, marketInput(t, "valkey", "today.store=valkey@8.1", "today.servers=6", "today.type=cache.r8g.large",
 		"today.usd-per-hour=5", "catalog.types=cache.r8g.large"))
 	if !p.CurrentComparison.KeepsCurrent || math.Abs(p.Best().Cost.Machines-5*730) > 1e-6 ||
-		!strings.Contains(fmt.Sprint(explain.Remarks(p)), "list price") {
-		t.Errorf("%+v, %v", p.CurrentComparison, explain.Remarks(p))
+		!strings.Contains(fmt.Sprint(explain.Remarks(p, explain.Terminal)), "list price") {
+		t.Errorf("%+v, %v", p.CurrentComparison, explain.Remarks(p, explain.Terminal))
 	}
 }
 

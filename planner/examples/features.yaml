@@ -9,6 +9,7 @@ namespaces:
     value-size: 1KiB
     reads: 160k/s
     writes: 20k/s
+    peak-factor: 1 # these are the peak rates
 
 redundancy:
   replication-factor: 2

@@ -16,49 +16,70 @@ import (
 
 // Remark is a sentence or two shown below the table of options.
 type Remark struct {
-	Text string
-	// Optional reports that a short output may omit the remark, because it is unlikely to change the decision.
-	Optional bool
+	Text       string
+	Importance Importance
+}
+
+// Importance orders remarks, the most important first.
+type Importance int
+
+// The values of Importance.
+const (
+	Essential   Importance = iota // the remark can change the decision, so every output has it
+	Explanation                   // it says why the recommendation is what it is, or what would save money
+	Background                    // it introduces a term, or gives a lesser caveat
+	Hint                          // it suggests the next command
+)
+
+// Medium says how remarks name the input that gives another result.
+type Medium int
+
+// The values of Medium.
+const (
+	Terminal Medium = iota // by its flags
+	Report                 // in words, because the reader has no command line
+)
+
+// flagsSuffix returns the flags in parentheses with a leading space, or nothing in a report.
+func (m Medium) flagsSuffix(flags string) string {
+	if m == Report {
+		return ""
+	}
+	return " (" + flags + ")"
 }
 
 // Remarks returns the remarks on a plan that has options, in the order in which they are shown.
-func Remarks(p *planfile.Plan) (list []Remark) {
+func Remarks(p *planfile.Plan, m Medium) []Remark {
 	all := []Remark{
-		{Text: DecisionText(p.Options)},
-		{Text: overheadText(p), Optional: true},
-		{Text: HealthAlert(p.Headroom)},
-		{Text: CurrentSufficiencyText(p)},
-		{Text: withMarginText(p)},
-		{Text: assumedInputsText(p)},
-		{Text: currentPriceText(p)},
-		{Text: migrationWarningText(p)},
-		{Text: erasedDevicesText(&p.Options[0])},
-		{Text: untestedSizeText(p)},
-		{Text: sameFillText(p)},
+		{DecisionText(p.Options), Essential},
+		{overheadText(p, m), Explanation},
+		{HealthAlert(p.Headroom), Essential},
+		{CurrentSufficiencyText(p), Essential},
+		{withMarginText(p, m), Essential},
+		{assumedInputsText(p, m), Essential},
+		{currentPriceText(p), Essential},
+		{migrationWarningText(p), Essential},
+		{erasedDevicesText(&p.Options[0]), Essential},
+		{untestedSizeText(p), Essential},
+		{sameFillText(p), Essential},
 	}
 	// Older files describe another cluster than the one that they keep unchecked.
 	if p.Best() != nil && p.Options[0].Obstacle != planfile.Unchecked {
 		all = append(all, []Remark{
-			{Text: whyNotFewerText(p), Optional: p.Options[0].Kind == planfile.OptionCurrent},
-			{Text: undecidedTargetsText(p)},
-			{Text: timeUntilFullText(p)},
-			{Text: unmeasuredCoresText(p), Optional: true},
-			{Text: largestSavingText(p), Optional: true},
-			{Text: hitRatioText(p), Optional: true},
-			{Text: missingPriceText(p)},
-			{Text: derivedPriceText(p)},
-			{Text: evidenceAndPricingText(p)},
+			{whyNotFewerText(p), Explanation},
+			{undecidedTargetsText(p), Essential},
+			{timeUntilFullText(p), Essential},
+			{unmeasuredCoresText(p), Background},
+			{largestSavingText(p, m), Explanation},
+			{hitRatioText(p), Explanation},
+			{missingPriceText(p), Essential},
+			{derivedPriceText(p), Essential},
+			{evidenceAndPricingText(p), Essential},
 		}...)
 	} else {
-		all = append(all, Remark{Text: largestSavingText(p), Optional: true}, Remark{Text: derivedPriceText(p)})
+		all = append(all, Remark{largestSavingText(p, m), Explanation}, Remark{derivedPriceText(p), Essential})
 	}
-
-	for _, r := range all {
-		if r.Text != "" {
-			list = append(list, r)
-		}
-	}
-	return list
+	return slices.DeleteFunc(all, func(r Remark) bool { return r.Text == "" })
 }
 
 // DecisionText describes the recommended deployment, and how it ranks among the options. The first of the options is the
@@ -91,13 +112,13 @@ func DecisionText(options []planfile.PlanOption) string {
 }
 
 // overheadText states the amount that the ranking adds for each server, if the recommendation lacks the lowest bill.
-func overheadText(p *planfile.Plan) string {
+func overheadText(p *planfile.Plan, m Medium) string {
 	best := &p.Options[0]
 	if best.ExtraUSDPerMonth == 0 || best.Kind == planfile.OptionCurrent || p.Requirements == nil || p.Requirements.ServerOverhead == 0 {
 		return ""
 	}
-	return fmt.Sprintf("The ranking adds %s a month for running each server (%s).",
-		display.Dollars(p.Requirements.ServerOverhead), requirements.KeyServerOverhead)
+	return fmt.Sprintf("The ranking adds %s a month for running each server%s.",
+		display.Dollars(p.Requirements.ServerOverhead), m.flagsSuffix(requirements.KeyServerOverhead))
 }
 
 // HealthAlert reports the most urgent risk of an observed cluster and names the others. It adds the remedy if the text
@@ -163,12 +184,12 @@ func lacksServerSize(p *planfile.Plan) bool {
 }
 
 // withMarginText says how to get the default margins, if today's cluster is kept without them.
-func withMarginText(p *planfile.Plan) string {
+func withMarginText(p *planfile.Plan, m Medium) string {
 	o := p.Option(planfile.OptionWithMargin)
 	if o == nil {
 		return ""
 	}
-	return fmt.Sprintf("The safe choice is %d x %s (%s).", o.Servers, o.Type, CommandLine(o.Flags...))
+	return fmt.Sprintf("The safe choice is %d x %s%s.", o.Servers, o.Type, m.flagsSuffix(CommandLine(o.Flags...)))
 }
 
 // sameFillText gives the recommended store's bill on the terms of another store that fills its devices less.
@@ -187,7 +208,7 @@ var assumedInputNames = map[string]string{
 }
 
 // assumedInputsText names the assumed inputs that affect the recommendation most, each with the flag that sets it.
-func assumedInputsText(p *planfile.Plan) string {
+func assumedInputsText(p *planfile.Plan, m Medium) string {
 	var list []string
 	for _, g := range p.SensitiveDefaults {
 		what := map[string]string{"value-size": "values of ", "key-bytes": "keys of ", "peak-factor": "no peak", "pipeline": "no pipelining"}[g.Key]
@@ -198,14 +219,19 @@ func assumedInputsText(p *planfile.Plan) string {
 		if g.USDPerMonth != nil {
 			bill = Price(*g.USDPerMonth, g.DerivedPrice) + " a month"
 		}
-		list = append(list, fmt.Sprintf("%s (%s with %s)", what, bill, CommandLine(g.Flags...)))
+		other := CommandLine(g.Flags...)
+		if m == Report && len(g.Flags) > 0 {
+			setting := g.Flags[len(g.Flags)-1] // a value, or KEY=VALUE
+			other = "a " + strings.ReplaceAll(g.Key, "-", " ") + " of " + setting[strings.LastIndex(setting, "=")+1:]
+		}
+		list = append(list, fmt.Sprintf("%s (%s with %s)", what, bill, other))
 	}
 	if len(p.AssumedCurrentFlags) > 0 {
 		what := "today's configuration"
 		if o := p.Option(planfile.OptionCurrent); o != nil && o.Shards > 0 {
 			what = fmt.Sprintf("%s with RF %d today", display.Plural(o.Shards, "shard"), o.Copies)
 		}
-		list = append(list, what+" ("+CommandLine(p.AssumedCurrentFlags...)+")")
+		list = append(list, what+m.flagsSuffix(CommandLine(p.AssumedCurrentFlags...)))
 	}
 	if len(list) == 0 {
 		return ""
@@ -234,7 +260,7 @@ func currentPriceText(p *planfile.Plan) string {
 	switch {
 	case x == nil || x.USDPerHour == nil || today == nil || p.Requirements == nil:
 	case x.ListUSDPerHour > 0 && math.Abs(*x.USDPerHour/x.ListUSDPerHour-1) > planfile.CostTieTolerance:
-		return fmt.Sprintf("You pay %s of the list price, but other types have list prices; --catalog adds yours.",
+		return fmt.Sprintf("You pay %s of the list price, but other types have list prices; a catalog can add yours.",
 			display.Percent(*x.USDPerHour/x.ListUSDPerHour))
 	case p.Requirements.CurrentCluster.USDPerHour == 0 && today.BilledPrice != "" && today.BilledPrice != catalog.OnDemand:
 		return "Today's row has the " + string(today.BilledPrice) + " price too; set today.usd-per-hour if you pay more."
@@ -321,7 +347,7 @@ var savingNames = map[string]string{
 // largestSavingText names the change that would save most: an option with an obstacle, or p.Saving. A store with a
 // different protocol is suggested only if nothing else saves money, because it means changing the application.
 // The saving of an option is measured from today's bill, if that is known, and p.Saving from the recommended bill.
-func largestSavingText(p *planfile.Plan) string {
+func largestSavingText(p *planfile.Plan, m Medium) string {
 	best, usd, what := &p.Options[0], 0.0, ""
 	var flags []string
 	derived := best.DerivedPrice
@@ -351,7 +377,7 @@ func largestSavingText(p *planfile.Plan) string {
 			}
 		}
 		if usd > 0 && usd+fromToday > 0 {
-			return fmt.Sprintf("Save %s a month %s (%s).", Price(shown, derived), what, flagAdvice(flags))
+			return fmt.Sprintf("Save %s a month %s%s.", Price(shown, derived), what, m.flagsSuffix(flagAdvice(flags)))
 		}
 	}
 	return ""
@@ -380,7 +406,7 @@ func missingPriceText(p *planfile.Plan) string {
 	if p.Requirements == nil || b.Cost == nil || b.Price == "" || b.Price == p.Requirements.Price {
 		return ""
 	}
-	return fmt.Sprintf("The catalog has no lower %s price for %s; --catalog adds yours.", p.Requirements.Price, b.Type)
+	return fmt.Sprintf("The catalog has no lower %s price for %s; your own catalog can add it.", p.Requirements.Price, b.Type)
 }
 
 // untestedSizeText warns that a new cluster has more records on a node than any test had, or is empty.

@@ -16,7 +16,7 @@ import (
 type change struct {
 	kind    planfile.Obstacle
 	applies bool   // the entry describes this pair of options
-	note    string // a few words for the table; empty if the label says enough
+	note    string // a few words for the table
 	warning string // a sentence for the buyer of the option; empty if there is nothing to prepare
 }
 
@@ -51,7 +51,7 @@ func describeChanges(kinds []planfile.Obstacle, from, to *planfile.PlanOption) (
 		{planfile.OtherStorage, hasSlowerReads && to.Storage == planfile.OnNetworkDisks, "higher read latency",
 			"The records move to network disks, whose reads are slower."},
 		{planfile.OtherCloud, from.Provider == "", "leaves your servers",
-			"The plan leaves today's servers; catalog.files adds other servers of your own."},
+			"The plan leaves today's servers; a catalog can add other servers of your own."},
 		{planfile.OtherCloud, from.Provider != "", "another cloud", ""},
 		{planfile.OtherSize, true, "many more servers", ""},
 		{planfile.OtherVersion, true, "another version", ""},
@@ -60,14 +60,16 @@ func describeChanges(kinds []planfile.Obstacle, from, to *planfile.PlanOption) (
 	return slices.DeleteFunc(table, func(c change) bool { return !c.applies || !slices.Contains(kinds, c.kind) })
 }
 
-// changeNotes names what o changes from today's cluster. If no cluster runs, today is nil, and changeNotes may name the
-// main difference from best instead.
+// changeNotes names what o changes from today's cluster, which may be nil. If no known store runs today, it also names the main
+// difference from best.
 func changeNotes(o, best, today *planfile.PlanOption) (notes []string) {
-	kinds := o.Changes
-	if today == nil && o.Obstacle != "" && !slices.Contains(kinds, o.Obstacle) {
-		kinds = append(slices.Clone(kinds), o.Obstacle)
+	changes := describeChanges(o.Changes, cmp.Or(today, best), o)
+	knowsToday := today != nil && today.Store.Name != ""
+	if !knowsToday && !slices.Contains(o.Changes, o.Obstacle) {
+		changes = append(changes, describeChanges([]planfile.Obstacle{o.Obstacle}, best, o)...)
 	}
-	for _, c := range describeChanges(kinds, cmp.Or(today, best), o) {
+
+	for _, c := range changes {
 		notes = append(notes, c.note)
 	}
 	return notes

@@ -54,7 +54,7 @@ func describeTotalCost(pl *plan.Planner, c *plan.Choice) string {
 }
 
 // DerivedPriceNote explains the mark of MarkDerived.
-const DerivedPriceNote = "~ marks a price that is derived from other prices; --catalog adds yours."
+const DerivedPriceNote = "~ marks a price that is derived from other prices; your own catalog can replace it."
 
 // derivedPriceText returns DerivedPriceNote if the recommendation, or an option that costs no more, has a derived price.
 func derivedPriceText(p *planfile.Plan) string {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"regexp"
-	"slices"
 	"strings"
 
 	"headroom/planner/catalog"
@@ -69,6 +68,26 @@ func OptionLabel(o, best *planfile.PlanOption) string {
 		add(o.Provider != best.Provider, "("+cloud+")")
 	}
 	return cmp.Or(strings.Join(words, " "), "other server type")
+}
+
+// OptionName is OptionLabel with the store, which a row of a table needs to be read on its own.
+func OptionName(o, best *planfile.PlanOption) string {
+	label, name := OptionLabel(o, best), storeName(o.Store, o.Store)
+	if o.Service != "" { // the service implies the cloud
+		label = strings.TrimSuffix(label, " ("+catalog.ProviderTitle(o.Provider)+")")
+	}
+	first, _, _ := strings.Cut(label, " ")
+	switch {
+	case o.Store.Name == "" || strings.Contains(label, name):
+		return label
+	case o.Kind == planfile.OptionCurrent:
+		return label + " (" + name + ")"
+	case o.Service != "" && strings.HasPrefix(label, o.Service):
+		return name + " on " + label
+	case first == "on" || first == "in" || first == "partly":
+		return name + " " + label
+	}
+	return name + ", " + label
 }
 
 func isTiered(o *planfile.PlanOption) bool { return o.Service != "" && o.Storage == planfile.Mixed }
@@ -153,7 +172,7 @@ func OptionNote(o, best, today *planfile.PlanOption) string {
 	case note != "" || b == nil || b.Utilisation == nil:
 		return note
 	case o != best && o.IsMostlyTraffic():
-		return "mostly cross-zone traffic"
+		return "mostly traffic"
 	case o.Kind == planfile.OptionCurrent || o.Bottleneck == "": // no limit chose the number of servers
 		return utilizationNote(b)
 	case o.Bottleneck == planfile.Redundancy.Key():
@@ -173,6 +192,22 @@ func utilizationNote(b *planfile.Bottleneck) string {
 		return fmt.Sprintf("%s %.0f%%, limit %.0f%%", planfile.ResourceName(b.Resource), 100**b.Utilisation*b.Limit, 100*b.Limit)
 	}
 	return planfile.ResourceName(b.Resource) + " at " + display.Percent(*b.Utilisation) + " of limit"
+}
+
+// ShortOptionNotes returns the shorter forms of OptionNote, the longest first.
+func ShortOptionNotes(o, best, today *planfile.PlanOption) (list []string) {
+	if outcomeNote(o) != "" || o.InOtherRegion(&best.Offer) {
+		return nil
+	}
+
+	changes := changeNotes(o, best, today)
+	for n := len(changes) - 1; n > 0; n-- {
+		list = append(list, strings.Join(changes[:n], ", ")+" etc.")
+	}
+	if len(changes) == 0 && o.Kind != planfile.OptionCurrent && o.Bottleneck == planfile.Redundancy.Key() {
+		return []string{"minimum count"}
+	}
+	return list
 }
 
 // BillDifference returns the monthly bill of a minus the bill of b in whole dollars, so that the difference agrees with

@@ -158,7 +158,9 @@ func (d *Demand) Latency(s *Shape, state planfile.State, percentile int, k *Mach
 }
 
 // sampledLatency is Latency with t in place of the machine's sample.
-func (d *Demand) sampledLatency(s *Shape, state planfile.State, percentile int, k *Machine, t *latencySample, l *Loads) (read, write float64) {
+func (d *Demand) sampledLatency(
+	s *Shape, state planfile.State, percentile int, k *Machine, t *latencySample, l *Loads,
+) (read, write float64) {
 	use := &l.Utilization[state]
 	load := nodeLoad{cpu: d.server.cpuLoad(s, state, d, k, l),
 		device: max(use[planfile.DeviceIOPS]*d.Limits.IOPS, use[planfile.DeviceBandwidth]*d.Limits.Bandwidth)}

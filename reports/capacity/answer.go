@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"headroom/planner/catalog"
 	"headroom/planner/explain"
 	"headroom/planner/planfile"
 	"headroom/reports/page"
@@ -41,7 +42,8 @@ func recommendationTable(options []planfile.PlanOption) *page.Table {
 			machines, traffic = priceCell(new(o.Cost.USDPerMonth-rounded), o.DerivedPrice), dollarCell(&rounded)
 		}
 		note := page.Cell{Text: explain.OptionNote(o, best, today), Bad: o.Obstacle == planfile.Insufficient || o.LacksMargin}
-		t.AddRow(textCell(explain.OptionLabel(o, best)), servers, machines, traffic, bill, changeCell(o, today), note)
+		name := page.Cell{Text: explain.OptionName(o, best), Raw: explain.OptionLabel(o, best)} // scripts may compare the label
+		t.AddRow(name, servers, machines, traffic, bill, changeCell(o, today), note)
 	}
 	var empty []string
 	for column, header := range t.Head {
@@ -52,11 +54,11 @@ func recommendationTable(options []planfile.PlanOption) *page.Table {
 	return t.WithoutColumns(empty...)
 }
 
-// narrowRecommendationTable shortens recommendationTable for a terminal. As long as a cell wraps, it drops these parts in order: the
-// server cost column, the product names of network disks, the Traffic column, and the ends of the notes. If traffic is most of
-// a price, that column stays, and the Change column goes last instead.
+// narrowRecommendationTable shortens reportOptionsTable for a terminal. As long as a cell wraps, it drops these parts in order: the
+// server cost column, the long names of network disks and clouds, the Traffic column, and the ends of the notes. If traffic
+// is most of a price, that column stays, and the Change column goes last instead.
 func narrowRecommendationTable(options []planfile.PlanOption) *page.Table {
-	t := recommendationTable(options)
+	t := reportOptionsTable(options)
 	wraps := func() bool { return strings.Count(t.String(), "\n") > len(t.Rows) }
 	if wraps() {
 		t = t.WithoutColumns("Server cost")
@@ -66,6 +68,12 @@ func narrowRecommendationTable(options []planfile.PlanOption) *page.Table {
 			short := options[i]
 			short.Type = machine + "+disk"
 			t.Rows[i][1] = recommendationTable([]planfile.PlanOption{short}).Rows[0][1]
+		}
+	}
+
+	for i := len(t.Rows) - 1; i >= 0 && wraps(); i-- {
+		if title, code := catalog.ProviderTitle(options[i].Provider), strings.ToUpper(options[i].Provider); len(code) < len(title) {
+			t.Rows[i][0].Text = strings.Replace(t.Rows[i][0].Text, title, code, 1)
 		}
 	}
 
@@ -81,22 +89,22 @@ func narrowRecommendationTable(options []planfile.PlanOption) *page.Table {
 	return t
 }
 
-// shortenLongestNote drops the last part of the longest note that has several. It reports false if there is none. A row
-// says that it has further changes.
+// shortenLongestNote gives the next shorter form to the longest note that has one. It reports false if there is none.
 func shortenLongestNote(t *page.Table, options []planfile.PlanOption) bool {
+	today := (&planfile.Plan{Options: options}).Option(planfile.OptionCurrent)
 	var longest *page.Cell
-	suffix := ""
+	shorter := ""
 	for i, row := range t.Rows {
 		note := &row[len(row)-1]
-		if strings.Contains(note.Text, ", ") && (longest == nil || len(note.Text) > len(longest.Text)) {
-			longest, suffix = note, ""
-			if len(options[i].Changes) > 1 {
-				suffix = " etc."
-			}
+		forms := explain.ShortOptionNotes(&options[i], &options[0], today)
+		next := slices.IndexFunc(forms, func(form string) bool { return len(form) < len(note.Text) })
+		if next >= 0 && (longest == nil || len(note.Text) > len(longest.Text)) {
+			longest, shorter = note, forms[next]
 		}
 	}
+
 	if longest != nil {
-		longest.Text = longest.Text[:strings.LastIndex(longest.Text, ", ")] + suffix
+		longest.Text = shorter
 	}
 	return longest != nil
 }
@@ -154,31 +162,27 @@ func formatDataSize(bytes float64) string {
 	return display.Quantity(bytes, units[0])
 }
 
-// maxRecommendationLines limits the lines of the short answer, which is the default terminal output for a plan. One more line
-// may name a file that was written.
-const maxRecommendationLines = 14
+// maxLesserRemarks is the number of remarks that the short answer has besides the essential ones.
+const maxLesserRemarks = 3
 
-// addRecommendation adds the short answer of a plan that has options: the workload, the table, the plan's remarks and the
-// additional remarks in the parameter more. It drops optional remarks from the end until the answer fits in
-// maxRecommendationLines.
+// addRecommendation adds the short answer of a plan that has options: the workload, the table, and the most important of the
+// plan's remarks and of those in the parameter more.
 func addRecommendation(d *page.Document, p *ReportInput, more ...explain.Remark) {
-	t := narrowRecommendationTable(p.Options)
-	maxLines := maxRecommendationLines - min(len(p.Warnings), 1) // warnings follow on standard error
-	remarks := append(explain.Remarks(p.Plan), more...)
-	for {
-		answer := &page.Document{}
-		answer.AddWithLayout(page.NoCard, "answer", "", page.Text(workloadHeading(p)), t)
-		addText(answer, remarkTexts(remarks)...)
-		last := len(remarks) - 1
-		for last >= 0 && !remarks[last].Optional {
-			last--
-		}
-		if last < 0 || countLines(answer) <= maxLines {
-			d.Sections = append(d.Sections, answer.Sections...)
-			return
-		}
-		remarks = slices.Delete(remarks, last, last+1)
-	}
+	remarks := append(explain.Remarks(p.Plan, explain.Terminal), more...)
+	lesser := slices.DeleteFunc(slices.Clone(remarks), func(r explain.Remark) bool {
+		return r.Importance == explain.Essential || r.Text == ""
+	})
+	slices.SortStableFunc(lesser, func(a, b explain.Remark) int { return cmp.Compare(a.Importance, b.Importance) })
+	omitted := lesser[min(len(lesser), maxLesserRemarks):]
+
+	d.AddWithLayout(page.NoCard, "answer", "", page.Text(workloadHeading(p)), narrowRecommendationTable(p.Options))
+	addText(d, remarkTexts(slices.DeleteFunc(remarks, func(r explain.Remark) bool { return slices.Contains(omitted, r) }))...)
+}
+
+// addOptions adds the table of options and its remarks to a report.
+func addOptions(d *page.Document, p *ReportInput) {
+	remarks := remarkTexts(explain.Remarks(p.Plan, explain.Report))
+	d.Add("ranking", "Options", reportOptionsTable(p.Options), page.Text(strings.Join(remarks, " ")))
 }
 
 func remarkTexts(remarks []explain.Remark) (list []string) {

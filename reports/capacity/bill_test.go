@@ -12,7 +12,7 @@ import (
 
 func TestTheReportShowsTheWholeBill(t *testing.T) {
 	r, err := requirements.Parse("zones.yaml", []byte(`version: 1
-namespaces: [{name: a, storage: flash, records: 2G, value-size: 2kB, reads: 200k/s, writes: 100k/s, growth-per-month: 2}]
+namespaces: [{name: a, storage: flash, records: 1.8G, value-size: 2kB, reads: 200k/s, writes: 100k/s, growth-per-month: 2}]
 redundancy: {zones: 3, fail-zones: 1}
 catalog: {types: [i4i.2xlarge]}
 pipeline: 16

@@ -36,7 +36,7 @@ func Document(p *ReportInput) *page.Document {
 		addSummary(d, p, needs)
 	} else if p.KeepsUnchecked() {
 		d.Stamp = "Not checked"
-		d.Add("ranking", "Options", reportOptionsTable(p.Options), page.Text(strings.Join(remarkTexts(explain.Remarks(p.Plan)), " ")))
+		addOptions(d, p)
 		d.Add("curves", "Latency against throughput", latencyCurves(p.Sizing))
 	} else {
 		d.Stamp = "Not feasible"
@@ -82,6 +82,13 @@ func Document(p *ReportInput) *page.Document {
 			page.SignatureBlock{"Capacity engineer, date", "Service owner, date", "Budget owner, date"})
 	}
 	d.Add("downloads", "Downloads", downloadLinks(p, d)...)
+
+	// The answer, its risks, the selectors and the main charts are shown. A plan without measured curves has other charts.
+	shown := []string{"ranking", "answer", "stores", "curves", "verdict", "verdicts", "health", "what-if"}
+	if p.Sizing == nil {
+		shown = append(shown, "alternatives", "binding", "latency")
+	}
+	d.FoldExcept(shown...)
 	d.OmitInPrint("what-if", "summary", "requirements", "downloads")
 	return d
 }

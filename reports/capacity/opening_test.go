@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"headroom/loadgen/result"
+	"headroom/planner/explain"
 	"headroom/planner/planfile"
 	"headroom/reports/internal/reporttest"
 	"headroom/reports/page"
@@ -94,5 +95,34 @@ func TestEveryWarningAppearsOnce(t *testing.T) {
 				t.Errorf("feasible %v: the report says %d times: %s", feasible, n, w.Text)
 			}
 		}
+	}
+}
+
+func TestTheReportFoldsAllButTheAnswerAndItsRisks(t *testing.T) {
+	p := disturbedSizing(t)
+	var shown []string
+	for _, s := range Document(p).Sections {
+		if !s.Folded {
+			shown = append(shown, s.ID)
+		}
+	}
+	reporttest.EqualLines(t, "shown sections", shown, "ranking", "curves", "alerts", "verdict", "answer", "verdicts")
+	html, _ := render(t, p)
+	reporttest.Contains(t, html, `<details class="fold"><summary><h2 id="bill">`)
+}
+
+func TestTheShortAnswerChoosesRemarksByImportance(t *testing.T) {
+	p := disturbedSizing(t)
+	more := []explain.Remark{{Text: "A hint.", Importance: explain.Hint}}
+	for range 20 {
+		more = append(more, explain.Remark{Text: "A risk."})
+	}
+	for _, text := range []string{"One reason.", "Two reasons.", "Three reasons."} {
+		more = append(more, explain.Remark{Text: text, Importance: explain.Explanation})
+	}
+	d := &page.Document{}
+	addRecommendation(d, p, more...)
+	if text := plainText(t, d); strings.Count(text, "A risk.") != 20 || !strings.Contains(text, "One reason.") || strings.Contains(text, "A hint.") {
+		t.Errorf("want every risk and a reason, but no hint:\n%s", text)
 	}
 }

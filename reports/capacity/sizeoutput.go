@@ -11,7 +11,7 @@ import (
 )
 
 // maxSizingLines limits the default output of the size command. Three more lines name the files that were written.
-const maxSizingLines = 32
+const maxSizingLines = 36
 
 // SizingOutput returns the output of `headroom-planner size`: the short answer, the result of the verification, and
 // the measurements. detail.Verbose adds the test conditions, all clusters and the evidence of the verification.

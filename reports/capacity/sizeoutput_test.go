@@ -75,8 +75,8 @@ func TestSizePrintsTheAnswerFirstAndFitsOnAScreen(t *testing.T) {
 	for _, text := range []string{plainText(t, SizingOutput(p, OptionalSections{})),
 		plainText(t, StoreSizingOutput(c, plans, OptionalSections{}))} {
 		lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
-		if t.Log("\n" + text); len(lines) > 32 {
-			t.Errorf("%d lines, want at most 32 before the names of the files", len(lines))
+		if t.Log("\n" + text); len(lines) > 36 {
+			t.Errorf("%d lines, want at most 36 before the names of the files", len(lines))
 		}
 		wantAll(t, strings.Join(lines[:5], "\n"), "7 x big", "$700")
 		wantAll(t, text, "Verification", "p99", "DISTURBED")
@@ -112,7 +112,7 @@ func TestOptionsOnMeasuredDevicesTakeOneLineEach(t *testing.T) {
 	if lines := strings.Count(text, "\n") + 1; lines != 3 {
 		t.Errorf("the header and two options take %d lines:\n%s", lines, text)
 	}
-	wantAll(t, text, "Headroom on network disk", "on local flash (Google Cloud)")
+	wantAll(t, text, "Headroom on network disk", "Headroom on local flash (G")
 }
 
 func TestSizeShortensALongVerdict(t *testing.T) {

@@ -61,7 +61,7 @@ func addSummary(d *page.Document, p *ReportInput, n *requirementsView) {
 		d.Stamp = "Refuted by measurement"
 	}
 	if len(p.Options) > 0 {
-		d.Add("ranking", "Options", reportOptionsTable(p.Options), page.Text(strings.Join(remarkTexts(explain.Remarks(p.Plan)), " ")))
+		addOptions(d, p)
 	}
 	d.Add("curves", "Latency against throughput", latencyCurves(p.Sizing))
 	d.AddWithLayout(page.NoCard, "alerts", "Failures", evidenceVerdicts(p).Failures())
@@ -103,7 +103,7 @@ func addSummary(d *page.Document, p *ReportInput, n *requirementsView) {
 	}
 }
 
-// reportOptionsTable returns the table of options with each utilization as a share of its limit, as in the rest of the report.
+// reportOptionsTable returns the table of options with each utilization as a share of its limit, as in every other output.
 func reportOptionsTable(options []planfile.PlanOption) *page.Table {
 	ofServer := recommendationTable(options)
 	notes := slices.Index(ofServer.Head, noteHeader)

@@ -78,7 +78,7 @@ func addPlan(d *page.Document, plan *planfile.Plan, detail OptionalSections) {
 func nextStepRemarks(p *planfile.Plan, detail OptionalSections) (list []explain.Remark) {
 	if s, err := registry.Open(p.Store); err == nil && s.Traits().Description != "" && p.Requirements.CurrentCluster.Store.Name == "" {
 		text := fmt.Sprintf("%s is %s; --store selects another.", p.Store.Title(), s.Traits().Description)
-		list = append(list, explain.Remark{Text: text, Optional: true})
+		list = append(list, explain.Remark{Text: text, Importance: explain.Explanation})
 	}
 	if detail.Verbose {
 		return list
@@ -87,7 +87,7 @@ func nextStepRemarks(p *planfile.Plan, detail OptionalSections) (list []explain.
 	if p.Model.IsDefaultEstimate && isStoreTestable(p) && !p.KeepsUnchecked() {
 		text = "Next: size measures and verifies the plan; --verbose and the report (-o) explain it."
 	}
-	return append(list, explain.Remark{Text: text, Optional: true})
+	return append(list, explain.Remark{Text: text, Importance: explain.Hint})
 }
 
 // addText adds paragraphs without a title. It skips empty ones.
@@ -184,8 +184,8 @@ func comparisonRemarks(rows []storeRow) []explain.Remark {
 	}
 	return []explain.Remark{
 		{Text: joinNonEmpty(" ", sentence("Ruled out", infeasible), sentence("Without licenses", licenses), storeFillText(rows))},
-		{Text: sentence("Estimated failover after a server loss", failovers), Optional: true},
-		{Text: "Next: --verbose compares the guarantees; size --store measures latency, failover and lost writes.", Optional: true},
+		{Text: sentence("Estimated failover after a server loss", failovers), Importance: explain.Explanation},
+		{Text: "Next: --verbose compares the guarantees; size --store measures latency, failover and lost writes.", Importance: explain.Hint},
 	}
 }
 

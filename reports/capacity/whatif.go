@@ -18,13 +18,13 @@ const maxScenarios = 256
 // scenarioNote returns the note that explains the scope of the what-if scenarios.
 func scenarioNote(p *ReportInput) string {
 	own := p.plannedScenario()
-	text := "Planner results without a budget. Data changes the number of records, and load the request rates. Charts, bill and downloads still describe the planned case."
+	text := "Results ignore the budget. Charts, bill and downloads still describe the planned case."
 	if slices.ContainsFunc(p.Scenarios, func(s planfile.Scenario) bool { return otherProviderTitle(p, &s) != "" }) {
 		text += fmt.Sprintf(" Results are on %s unless they name another provider. Providers without the selected price type in the catalog are left out.",
 			catalog.ProviderTitle(own.Provider))
 	}
 	if own.USDPerMonth != nil && !slices.ContainsFunc(p.Scenarios, func(s planfile.Scenario) bool { return s.Price != own.Price }) {
-		text += fmt.Sprintf(" All prices are %s, the only type that the catalog has for these servers. For other types, plan with another --provider or an imported price list.",
+		text += fmt.Sprintf(" All prices are %s, the only type that the catalog has for these servers. For other types, plan with another provider or an imported price list.",
 			explain.PriceName(own.Price))
 	}
 	return text
@@ -223,7 +223,8 @@ func scenarioBlocks(p *ReportInput) []page.Block {
 		}
 		t.Rows = append(t.Rows, row)
 	}
-	note := page.Note(scenarioNote(p) + " Each cost is the whole bill, including traffic between zones.")
+	note := page.Note(scenarioNote(p) + " Data changes the number of records, and load the request rates. " +
+		"Each cost is the whole bill, including traffic between zones.")
 	if p.scenario(own.FailureTolerance, catalog.Spot) != nil {
 		note += " The provider may reclaim several spot servers at once, which can exceed the tolerated failures."
 	}

@@ -173,7 +173,8 @@ func TestTheReportHasOnePercentageForAResource(t *testing.T) {
 	option.Bottleneck = "memory"
 	option.BusiestResource = &planfile.Bottleneck{Resource: "memory", Utilisation: new(0.9), Limit: 0.5}
 	table := reportOptionsTable([]planfile.PlanOption{option})
-	for _, text := range []string{table.String(), utilizationRow("memory", 0.6, 0.9).Text} {
+	for _, text := range []string{table.String(), narrowRecommendationTable([]planfile.PlanOption{option}).String(),
+		utilizationRow("memory", 0.6, 0.9).Text} {
 		if strings.Count(text, "%") != 1 || !strings.Contains(text, "90%") {
 			t.Errorf("want only 90%% in:\n%s", text)
 		}

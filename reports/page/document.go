@@ -70,6 +70,16 @@ type Section struct {
 	EndsPage bool
 	// ScreenOnly omits the section from a printed page.
 	ScreenOnly bool
+	// Folded shows only the title on a screen, until the reader opens the section.
+	Folded bool
+}
+
+// HasFallback reports whether the section stands in for a selector if scripts are disabled. Only a script may fold it.
+func (s Section) HasFallback() bool {
+	return slices.ContainsFunc(s.Blocks, func(b Block) bool {
+		details, ok := b.(Details)
+		return ok && details.Fallback
+	})
 }
 
 // Layout is the placement of a section on the HTML page.
@@ -294,6 +304,14 @@ func (d *Document) OmitInPrint(ids ...string) {
 		if s := &d.Sections[i]; slices.Contains(ids, s.ID) {
 			s.ScreenOnly = true
 		}
+	}
+}
+
+// FoldExcept folds every card but those with the given IDs.
+func (d *Document) FoldExcept(ids ...string) {
+	for i := range d.Sections {
+		s := &d.Sections[i]
+		s.Folded = s.Layout != NoCard && !slices.Contains(ids, s.ID)
 	}
 }
 

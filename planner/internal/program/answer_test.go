@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"headroom/planner/explain"
+	"headroom/planner/model"
 	"headroom/planner/planfile"
 	"headroom/reports/capacity"
 	"headroom/reports/page"
@@ -33,6 +34,9 @@ func randomPlanArguments(rng *rand.Rand) (args []string, store string) {
 	return append(args, "--set", "today.store="+store, "--set", "today.type="+machine, "--set", "today.servers="+pick("2", "6")), store
 }
 
+// oneScreen is the lines that a terminal of 24 has left beside a command, a warning and the prompt.
+const oneScreen = 20
+
 func TestTheShortAnswerAgreesWithThePlanFileAndTheReport(t *testing.T) {
 	seeds := uint64(16)
 	if testing.Short() {
@@ -54,8 +58,8 @@ func TestTheShortAnswerAgreesWithThePlanFileAndTheReport(t *testing.T) {
 		if err := page.WriteMarkdown(&report, capacity.Document(p)); err != nil {
 			t.Fatal(err)
 		}
-		if strings.Count(terminal, "\n") > 15 || p.Store.Name != store {
-			t.Errorf("%v: want at most 15 lines about %s:\n%s", args, store, terminal)
+		if strings.Count(terminal, "\n") > oneScreen || p.Store.Name != store {
+			t.Errorf("%v: want one screen about %s:\n%s", args, store, terminal)
 		}
 		checkAgreement(t, p.Plan, terminal, strings.ReplaceAll(report.String(), `\`, ""))
 	}
@@ -69,6 +73,9 @@ func checkAgreement(t *testing.T, p *planfile.Plan, terminal, report string) {
 		rows := strings.Split(text, "\n")[2:]
 		for i, o := range p.Options {
 			machine, _, _ := strings.Cut(o.Type, "+")
+			if name := (model.StoreID{Name: o.Store.Name}).Title(); !strings.Contains(rows[i], name) {
+				t.Errorf("row %d does not name %s: %s", i, name, rows[i])
+			}
 			servers, bill := fmt.Sprintf("%d x %s", o.Servers, machine), display.Dollars(o.Cost.USDPerMonth)
 			if !strings.Contains(rows[i], servers) || !strings.Contains(rows[i], bill) {
 				t.Errorf("want %s for %s in row %d: %s\n%s", servers, bill, i, rows[i], terminal)
@@ -77,6 +84,9 @@ func checkAgreement(t *testing.T, p *planfile.Plan, terminal, report string) {
 		if p.MonthsUntilFull != nil && !strings.Contains(text, "lasts "+explain.FormatMonths(p.MonthsUntilFull.P10)) {
 			t.Errorf("the cluster is full in %s:\n%s", explain.FormatMonths(p.MonthsUntilFull.P10), text)
 		}
+	}
+	if remarks := fmt.Sprint(explain.Remarks(p, explain.Report)); strings.Contains(remarks, "--") {
+		t.Errorf("the report's first screen has a flag: %s", remarks)
 	}
 	saved := 0.0
 	if today := p.Option(planfile.OptionCurrent); today != nil {

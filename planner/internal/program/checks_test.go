@@ -52,8 +52,8 @@ func TestTheAlertOfAPlanStaysShort(t *testing.T) {
 			args = append(args, "--set", "today."+s)
 		}
 		_, out, errOut := run(t, args...)
-		if strings.Count(out, "\n") > 15 || !strings.Contains(strings.ReplaceAll(out, "\n", " "), want) {
-			t.Errorf("want at most 15 lines with %q:\n%s%s", want, out, errOut)
+		if strings.Count(out, "\n") > oneScreen || !strings.Contains(strings.ReplaceAll(out, "\n", " "), want) {
+			t.Errorf("want one screen with %q:\n%s%s", want, out, errOut)
 		}
 	}
 	f("At risk: 90 of 100 connections are in use. Pool the connections", "connections=90")

@@ -119,7 +119,7 @@ func TestPlanObservesATargetAndKeepsItsPasswordOutOfFiles(t *testing.T) {
 func TestStoresAreComparedAtTheSameFill(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for i := range 4 {
-		args := fmt.Sprintf("plan --data %dGB --value-size %dKiB --set storage=flash", 2500+random.IntN(1500), 16+random.IntN(48))
+		args := fmt.Sprintf("plan --data %dGB --value-size %dKiB --set storage=flash", (2500+random.IntN(1500))*9/10, 16+random.IntN(48))
 		percent := 50
 		if i%2 == 1 {
 			percent = 55 + random.IntN(15)

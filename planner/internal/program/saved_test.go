@@ -29,7 +29,7 @@ func TestASavedPlanHasTheRemarksOfANewOne(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, want := explain.Remarks(saved.Plan), explain.Remarks(p); !slices.Equal(got, want) {
+		if got, want := explain.Remarks(saved.Plan, explain.Terminal), explain.Remarks(p, explain.Terminal); !slices.Equal(got, want) {
 			t.Errorf("%s: the report says %v, want %v", line, got, want)
 		}
 

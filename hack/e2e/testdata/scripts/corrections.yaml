@@ -2,6 +2,17 @@
 # Only `values` allow a difference. An entry with a `command` records a result that no script reaches.
 
 "0.7":
+- reason: The release planned to write to the whole of an AWS server's local flash, against the provider's advice.
+  values:
+    - planner:default-flags.json/candidates/0/binding/utilisation ±12%
+    - planner:default-flags.json/candidates/0/states/0/resources/device_* ±12%
+- reason: The release gave a pod the memory of the whole server, whatever the data.
+  values:
+    - planner:plan.json/kubernetes/memory_bytes
+- command: planner plan
+  reason: It bought servers for a rise of the p99 that was within the error of the measurement.
+- command: planner plan
+  reason: It said that Redis clients do not work with Headroom, and left out the costs of its gateway.
 
 "0.6":
 - reason: The release plans for its own index, which takes 46 bytes for each record instead of 32.
