@@ -65,8 +65,8 @@ var layers = map[string][]string{
 	"node/internal/protocol/barrier": {"node/cluster", "node/internal/planted", "node/internal/protocol/roster"},
 	"node/internal/protocol/seal":    {"node/cluster", "node/internal/planted", "node/wire"},
 	"node/internal/protocol/viewplan": {
-		"node/cluster", "node/internal/protocol/evict", "node/internal/protocol/origin", "node/internal/protocol/roster",
-		"node/internal/protocol/truncate", "node/lineage", "node/partition", "node/storage", "node/wire",
+		"node/cluster", "node/internal/planted", "node/internal/protocol/evict", "node/internal/protocol/origin",
+		"node/internal/protocol/roster", "node/internal/protocol/truncate", "node/lineage", "node/partition", "node/storage", "node/wire",
 	},
 	// I/O
 	"node/linux":              {}, // any package may import it, like golang.org/x/sys/unix

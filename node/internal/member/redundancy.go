@@ -25,6 +25,12 @@ func (n *Node) Copies() copies.Answer {
 		return copies.Locate(&f)
 	}
 
+	for _, m := range v.Members {
+		if p := n.Progress.ReportOf(m.Node); p.View == v.Key && p.Overdue != "" {
+			f.Unflushed = m.Node
+		}
+	}
+
 	sum, silent := n.ClusterProgress(v)
 	f.Progress, f.Handover = sum, n.whyQuiesceIncomplete(v)
 	switch {

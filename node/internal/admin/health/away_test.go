@@ -46,7 +46,8 @@ func TestNoRemedyGivesUpDataWhileAReplicaMayReturn(t *testing.T) {
 			if i < 0 {
 				t.Fatalf("%s, node3 %s: the finding is missing: %+v", cause, absence, list)
 			}
-			if remedy := list[i].Remedy; givesUpData.MatchString(remedy) != (absence == "") || strings.Contains(remedy, "node3") == (absence == "") {
+			remedy, isAway := list[i].Remedy, absence != ""
+			if givesUpData.MatchString(remedy) == isAway || strings.Contains(remedy, "node3") != isAway {
 				t.Errorf("%s, node3 %s: %s", cause, absence, remedy)
 			}
 		}

@@ -27,6 +27,8 @@ type Facts struct {
 	Unconfirmed string
 	Progress    progress.Report // the sum of the members' reports
 	Namespaces  []Namespace
+	// Unflushed is another member whose devices have not taken its writes in time, although they have not failed yet, or zero.
+	Unflushed cluster.NodeID
 
 	Quiesced bool   // the node is quiesced
 	Handover string // why the quiesced node has not handed everything over, or ""
@@ -105,7 +107,7 @@ func Locate(f *Facts) Answer {
 	a.WhyNotRedundant = cmp.Or(f.Unconfirmed, explanations[a.Shortfall])
 
 	a.WhyMigrating = f.Unconfirmed
-	if f.Unconfirmed == "" && f.Progress.Migrating {
+	if f.Unconfirmed == "" && (f.Progress.Migrating || a.Shortfall == Copying) {
 		a.WhyMigrating = explanations[Copying]
 	}
 
@@ -120,7 +122,7 @@ func (f *Facts) shortfall() Shortfall {
 		return Unconfirmed
 	case p.Unavailable > 0:
 		return Unavailable
-	case p.Migrating && f.any(lackedReplicasAtCommit):
+	case p.Migrating && f.any(lackedReplicasAtCommit), f.any(awaitsRefill):
 		return Copying
 	case p.Migrating:
 		return Rebalancing
@@ -147,13 +149,15 @@ func (f *Facts) safeToStop(shortfall Shortfall, whyNotRedundant string) (bool, s
 
 	// A node without a device cannot add to the redundancy, so it need not wait for the others to restore it.
 	hasDevice := f.any(func(s *Namespace) bool { return !s.WithoutDevice })
-	mayImprove := f.Progress.Partitions > 0 || shortfall == SetAside
+	mayImprove := f.Progress.Partitions > 0 || shortfall == Copying || shortfall == SetAside
 	whySafe := "every partition has a complete replica on another node"
 	switch {
 	case !hasDevice && trustsOthers:
 		return true, whySafe
 	case shortfall == Unconfirmed, shortfall == Unavailable, hasDevice && mayImprove && !f.any(hasSetAside):
 		return false, whyNotRedundant
+	case f.Unflushed != 0 && holdsReplicas:
+		return false, f.Unflushed.String() + " cannot flush its writes, so this node may hold the only copy on a working device"
 	case !hasDevice:
 		whySafe = "this node has no working device, and " + whySafe
 	case f.Handover != "":
@@ -219,6 +223,9 @@ func (f *Facts) any(holds func(s *Namespace) bool) bool {
 func hasSetAside(s *Namespace) bool            { return s.SetAside > 0 }
 func hasMemberWithoutDevice(s *Namespace) bool { return len(s.Plan.MembersWithoutDevice) > 0 }
 func hasTooFewNodes(s *Namespace) bool         { return s.Plan.Table.RF() < s.Plan.Policy.RF }
+
+// awaitsRefill reports whether the view drops outdated replicas, which only the next view refills.
+func awaitsRefill(s *Namespace) bool { return s.Plan.Plan.HasOutdated }
 
 // lackedReplicasAtCommit reports whether the view began with a partition that had fewer complete replicas than assigned ones.
 func lackedReplicasAtCommit(s *Namespace) bool {
