@@ -108,3 +108,15 @@ func checkDeployment(t *testing.T, plan []byte) {
 		}
 	})
 }
+
+func TestAPlanForHeadroomNamesInitInPlaceOfAConfigurationForPods(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "plan.json")
+	for store, wantsInit := range map[string]bool{"headroom": true, "valkey": false} {
+		out, code := runCommand(t, 5*time.Minute, program("planner"), "plan", "local", "--store", store,
+			"--set", "draws=100", "--set", "catalog.types=i4i.large", "--verbose", "-o", file)
+		namesInit := strings.Contains(out, "headroom-node init "+file)
+		if code != 0 || namesInit != wantsInit || strings.Contains(out, "configuration in a pod") == wantsInit {
+			t.Errorf("%s: exit code %d:\n%s", store, code, out)
+		}
+	}
+}

@@ -111,3 +111,23 @@ func TestConfigAtItsLimits(t *testing.T) {
 		}
 	}
 }
+
+func TestDevicesAreSharedInProportionToTheData(t *testing.T) {
+	c := twoNamespaces()
+	c.Type.Devices = 2
+	if d := c.Devices(400); d.Count != 2 || len(d.BytesByNamespace) != 1 || d.BytesByNamespace["cold"] != 400 {
+		t.Errorf("with one namespace on flash, got %+v", d)
+	}
+
+	c.Requirements.Namespaces[0].Flash = true
+	c.Namespaces[0].Flash, c.Total.Flash = 30e9, 120e9
+	c.Volume = "gp3"
+	if d := c.Devices(400); d.Count != 1 || d.BytesByNamespace["hot"] != 100 || d.BytesByNamespace["cold"] != 300 {
+		t.Errorf("with two namespaces on a volume, got %+v", d)
+	}
+
+	c.Total.Flash = 0
+	if d := c.Devices(400); d != nil {
+		t.Errorf("in memory, got %+v", d)
+	}
+}
