@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"net"
 	"os"
@@ -46,7 +47,8 @@ func applyPackagedDefaults(path, commandName string, f *pflag.FlagSet) error {
 		return f.Set("config", path)
 	}
 
-	contactsNode := f.Lookup("addr") != nil && f.Lookup("credentials") != nil
+	editsOnlyFiles := commandName == "certs revoke" && f.NArg() > 0
+	contactsNode := f.Lookup("addr") != nil && f.Lookup("credentials") != nil && !editsOnlyFiles
 	if !contactsNode || f.Changed("credentials") || f.Changed("insecure") {
 		return nil
 	}
@@ -59,10 +61,13 @@ func applyPackagedDefaults(path, commandName string, f *pflag.FlagSet) error {
 		return command.Usagef("%v; correct it, or pass --addr and --credentials", err)
 	}
 	credentials := cmp.Or(cfg.Credentials, filepath.Join(cmp.Or(cfg.DataDir, adminclient.DefaultDataDir), "certs"))
-	err = errors.Join(
-		f.Set("credentials", filepath.Join("/", credentials)), // the service runs in the root directory
-		f.Set("insecure", strconv.FormatBool(cfg.Insecure)),
-	)
+	credentials = filepath.Join("/", credentials) // the service runs in the root directory
+	if _, err := os.Stat(credentials); errors.Is(err, fs.ErrNotExist) && cfg.Credentials == "" && !cfg.Insecure {
+		return fmt.Errorf("the node of %s has never run: start it with `systemctl start headroom-node`, "+
+			"or select another node with --addr and --credentials", path)
+	}
+
+	err = errors.Join(f.Set("credentials", credentials), f.Set("insecure", strconv.FormatBool(cfg.Insecure)))
 	if err != nil || f.Changed("addr") {
 		return err
 	}

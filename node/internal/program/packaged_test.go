@@ -47,6 +47,8 @@ func TestCommandsFindThePackagedNode(t *testing.T) {
 		f("typo: 1\n"+config+listen, "status --timeout 1m", 0, "node1 in cluster")
 		f("typo: 1\n"+config+listen, "check", 2, `unknown key "typo"`)
 		f("typo: 1\n", "check --rack 1", 0, "valid")
+		f("data-dir: "+t.TempDir(), "safe-to-stop", 1, "has never run")
+		f("data-dir: "+t.TempDir(), "certs revoke --name eve node1", 0, "revoked in node1")
 		f(config+listen, "status --credentials nowhere", 1, "no credentials in nowhere")
 
 		// The credentials of a development node in the working directory come first.
