@@ -107,7 +107,8 @@ func TestWritesAreDeclinedWhileNoReplicaFlushes(t *testing.T) {
 				time.Sleep(member.MaxUnflushedAge + time.Millisecond)
 
 				ctx, key := context.Background(), client.Key{Value: record.Int(1)}
-				for i, err := range []error{b.put(2, -1), b.put(3, -1), b.put(4, -1), b.c.Delete(ctx, key), b.c.Touch(ctx, key, time.Hour)} {
+				errs := []error{b.put(2, -1), b.put(3, -1), b.put(4, -1), b.c.Delete(ctx, key), b.c.Touch(ctx, key, time.Hour)}
+				for i, err := range errs {
 					if err == nil {
 						t.Errorf("write %d was acknowledged", i)
 					}

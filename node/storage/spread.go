@@ -226,7 +226,8 @@ func (e *Engine) copyRecord(m *partitionMove, d *record.Digest) error {
 	if meta.Unreadable {
 		return errCorrupt
 	}
-	return m.copyLocked(&storedRecord{digest: *d, meta: en.meta(), body: body, compressed: en.dictionary != noDictionary}, purposeClientWrite)
+	r := storedRecord{digest: *d, meta: en.meta(), body: body, compressed: en.dictionary != noDictionary}
+	return m.copyLocked(&r, purposeClientWrite)
 }
 
 // copyLocked appends r to the new device, in place of the record's earlier copy.
