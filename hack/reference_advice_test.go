@@ -20,6 +20,7 @@ var nodeMetricAdvice = map[string]string{
 	"headroom_data_dir_hung":               "1",
 	"headroom_device_damaged_total":        "increasing",
 	"headroom_device_failed":               "1",
+	"headroom_device_hangs_total":          "increasing",
 	"headroom_device_overloads_total":      "increasing",
 	"headroom_device_used_bytes":           "on course to reach `stop-writes-used` within a week",
 	"headroom_dropped_total":               "increasing quickly",

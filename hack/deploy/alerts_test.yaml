@@ -215,3 +215,13 @@ tests:
         exp_samples:
           - {labels: '{alertname="HeadroomFullInAWeek", job="index"}', value: 1}
           - {labels: '{alertname="HeadroomFullInAWeek", job="device"}', value: 1}
+  - name: one device hangs repeatedly, and another only once
+    interval: 1m
+    input_series:
+      - {series: 'headroom_device_hangs_total{job="a", instance="1"}', values: 0+1x40}
+      - {series: 'headroom_device_hangs_total{job="b", instance="2"}', values: 0x25 1x15}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="HeadroomDeviceHangs", job="a"}', value: 1}
