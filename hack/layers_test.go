@@ -91,7 +91,7 @@ var layers = map[string][]string{
 		"node/cluster", "node/contention", "node/internal/fdlimit", "node/internal/inflight",
 		"node/internal/protocol/watchdog", "node/internal/tlsrecord", "node/sizing", "node/transport/certs", "node/wire",
 	},
-	"node/adminconn":       {"node/transport", "node/wire"},
+	"node/adminconn":       {"node/timer", "node/transport", "node/wire"},
 	"node/transport/certs": {"node/cluster"},
 	// routing, without I/O
 	"node/client/route": {
@@ -169,17 +169,18 @@ var layers = map[string][]string{
 	"node/internal/sim": {"node/..."},
 	// the commands that talk to a running node
 	"node/internal/admin/adminclient": {
-		"node/adminconn", "node/client", "node/internal/admin/health", "node/record", "node/server", "node/transport",
+		"node/adminconn", "node/client", "node/health...", "node/record", "node/server", "node/transport",
 		"node/transport/certs", "node/wire", "workloads/command", "workloads/units",
 	},
-	"node/internal/admin/pod":    {"node/cluster", "node/transport/certs"}, // the init container of the Helm chart
-	"node/internal/admin/health": {"node/cluster", "node/internal/member/copies", "node/partition", "node/server"},
+	"node/internal/admin/pod": {"node/cluster", "node/transport/certs"}, // the init container of the Helm chart
+	"node/health":             {"node/cluster", "node/internal/member/copies", "node/partition", "node/server"},
+	"node/health/poll":        {"node/adminconn", "node/health", "node/server", "node/transport"},
 	"node/internal/admin/deployment": {
 		"hack/deploy", "node/cluster", "node/gateway/logins", "node/server", "node/transport/certs",
 		"workloads/display", "workloads/exit", "workloads/strict", "workloads/text", "workloads/units",
 	},
 	"node/internal/admin/console": {
-		"node/internal/admin/adminclient", "node/internal/admin/health", "node/server", "workloads/command",
+		"node/health...", "node/internal/admin/adminclient", "node/server", "workloads/command",
 		"workloads/display", "workloads/units",
 	},
 	"node/internal/admin/backup": {
@@ -333,7 +334,8 @@ var layers = map[string][]string{
 	},
 	"planner/internal/observe/memcached": {"loadgen/serverstats", "loadgen/target/memcached", "planner/internal/observe", "planner/requirements"},
 	"planner/internal/observe/headroom": {
-		"loadgen/target/headroom", "node/client", "node/record", "planner/internal/observe", "planner/model", "planner/requirements",
+		"loadgen/target/headroom", "node/client", "node/cluster", "node/health...", "node/record", "node/server", "planner/internal/observe",
+		"planner/model", "planner/requirements", "workloads/display",
 	},
 	"planner/internal/observe/prometheus": {
 		"loadgen/serverstats", "planner/internal/observe", "planner/internal/observe/memcached", "planner/internal/observe/redis",
@@ -401,8 +403,8 @@ var layers = map[string][]string{
 		"loadgen/trace", "planner/model", "planner/plan", "planner/requirements", "planner/store", "workloads",
 	},
 	"planner/internal/drift": {
-		"planner/analysis", "planner/internal/observe", "planner/internal/observe/source", "planner/planfile", "planner/requirements", "planner/store",
-		"planner/store/registry", "workloads/exit",
+		"node/health...", "node/server", "planner/analysis", "planner/internal/observe", "planner/internal/observe/headroom",
+		"planner/internal/observe/source", "planner/planfile", "planner/requirements", "planner/store", "planner/store/registry", "workloads/exit",
 	},
 	"planner/analysis": {
 		"loadgen/result", "node/cluster", "planner/catalog", "planner/explain", "planner/internal/observe/check", "planner/model", "planner/plan",

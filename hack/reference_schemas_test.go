@@ -34,7 +34,7 @@ type jsonDocument struct {
 
 var jsonDocuments = []jsonDocument{
 	{"node/status", "status", "node/server", "Status", "headroom-node status --json, and GET /status"},
-	{"node/cluster", "cluster", "node/internal/admin/health", "Cluster", "headroom-node diagnose --json, and GET /cluster"},
+	{"node/cluster", "cluster", "node/health", "Cluster", "headroom-node diagnose --json, and GET /cluster"},
 	{"node/record", "record", "node/internal/admin/recordcmd", "document", "A line of headroom-node get and scan"},
 	{"node/backup", "backup", "node/internal/admin/backup", "manifest", "backup.json"},
 	{"node/deployment", "deployment", "node/internal/admin/deployment", "state", "deployment.json of headroom-node init"},

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"headroom/hack/testmark"
-	"headroom/node/internal/admin/adminclient"
-	"headroom/node/internal/admin/health"
+	"headroom/node/health"
+	"headroom/node/health/poll"
 	"headroom/node/server"
 	"headroom/node/transport"
 )
@@ -86,7 +86,7 @@ func TestDiagnoseNamesTheCauseFirst(t *testing.T) {
 			}
 			var findings []health.Finding
 			inject(t, func(d *transport.Dialer, addr string) {
-				p := adminclient.NewPoller(d, addr)
+				p := poll.New(d, addr, 0)
 				defer p.Close()
 				before := p.PollAll(context.Background())
 				if !want.realTime {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"headroom/node/internal/admin/adminclient"
+	"headroom/node/health/poll"
 	"headroom/node/server"
 )
 
@@ -64,7 +64,7 @@ func missedNodesError(s *server.Status, vitals *server.Vitals) error {
 	if s.AwaitsSeeds {
 		errs = append(errs, fmt.Errorf("%s has not found its cluster, so the other nodes were not reached", s.Node))
 	}
-	for _, l := range adminclient.NonMembers(s, vitals) {
+	for _, l := range poll.NonMembers(s, vitals) {
 		if !l.Left {
 			errs = append(errs, fmt.Errorf("%s was not reached: it is down, or cut off from %s", l.From, s.Node))
 		}

@@ -14,9 +14,9 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"headroom/node/health"
 	"headroom/node/internal/admin/adminclient"
 	"headroom/node/internal/admin/console"
-	"headroom/node/internal/admin/health"
 	"headroom/node/server"
 	"headroom/workloads/command"
 )

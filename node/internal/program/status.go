@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"headroom/node/health"
 	"headroom/node/internal/admin/adminclient"
-	"headroom/node/internal/admin/health"
 	"headroom/node/internal/member/copies"
 	"headroom/node/server"
 	"headroom/workloads/command"

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 
-	"headroom/node/internal/admin/health"
+	"headroom/node/health"
 	"headroom/node/server"
 )
 

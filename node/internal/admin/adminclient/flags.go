@@ -14,11 +14,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quic-go/quic-go"
 	"github.com/spf13/pflag"
 
 	"headroom/node/adminconn"
 	"headroom/node/client"
+	"headroom/node/health/poll"
 	"headroom/node/server"
 	"headroom/node/transport"
 	"headroom/node/transport/certs"
@@ -105,7 +105,7 @@ func (a *Flags) SendCommand(request string, v any) error {
 		return err
 	}
 	defer d.Close()
-	l, err := dial(ctx, d, a.Addr)
+	l, err := adminconn.DialUntilDone(ctx, d, a.Addr)
 	if err != nil {
 		return a.explainDialError(ctx, err)
 	}
@@ -116,31 +116,26 @@ func (a *Flags) SendCommand(request string, v any) error {
 	return err
 }
 
+// Poller returns a Poller for the node's cluster.
+func (a *Flags) Poller() (*poll.Poller, error) {
+	var clock server.Clock
+	if err := a.SendCommand(server.AdminClock, &clock); err != nil {
+		return nil, err
+	}
+	creds, err := a.loadCredentials()
+	if err != nil {
+		return nil, err
+	}
+	d, err := transport.NewDialer(transport.DialerConfig{Credentials: creds, Insecure: a.Insecure})
+	if err != nil {
+		return nil, err
+	}
+	return poll.New(d, a.Addr, a.Timeout), nil
+}
+
 // NoResponseError returns ErrNoResponse with the node's address and the timeout.
 func (a *Flags) NoResponseError() error {
 	return fmt.Errorf("%s %w within %v", a.Addr, ErrNoResponse, a.Timeout)
-}
-
-// redialPause is the time between two attempts to connect.
-const redialPause = 50 * time.Millisecond
-
-// dial connects to a node. The transport abandons a silent handshake after a few seconds, so dial repeats it until ctx ends.
-func dial(ctx context.Context, d *transport.Dialer, addr string) (*adminconn.Conn, error) {
-	for {
-		conn, err := adminconn.Dial(ctx, d, addr)
-		if !isTimeout(err) || Sleep(ctx, redialPause) != nil {
-			return conn, err
-		}
-	}
-}
-
-// isTimeout reports whether a dial has failed because the node was silent.
-func isTimeout(err error) bool {
-	if errors.Is(err, transport.ErrPeerRejected) { // the attempt with the other protocol may have timed out
-		return false
-	}
-	return errors.As(err, new(*quic.IdleTimeoutError)) || errors.As(err, new(*quic.HandshakeTimeoutError)) ||
-		errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded)
 }
 
 // explainDialError describes why the node could not be reached, and what to do.
@@ -154,7 +149,7 @@ func (a *Flags) explainDialError(ctx context.Context, err error) error {
 		}
 		return fmt.Errorf("the certificate of the node at %s expired on %s: %s",
 			a.Addr, invalid.Cert.NotAfter.Format(time.DateOnly), remedy)
-	case ctx.Err() != nil || isTimeout(err):
+	case ctx.Err() != nil || adminconn.IsTimeout(err):
 		return fmt.Errorf("%w: is a node running there?", a.NoResponseError())
 	case errors.Is(err, transport.ErrPeerRejected) && a.Insecure:
 		return fmt.Errorf("the node at %s requires certificates: replace --insecure with --credentials DIR", a.Addr)

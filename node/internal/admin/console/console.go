@@ -15,8 +15,8 @@ import (
 	"sync"
 	"time"
 
-	"headroom/node/internal/admin/adminclient"
-	"headroom/node/internal/admin/health"
+	"headroom/node/health"
+	"headroom/node/health/poll"
 	"headroom/node/server"
 )
 
@@ -38,7 +38,7 @@ type Handler struct {
 	mux  *http.ServeMux
 
 	mu           sync.Mutex // guards all below; held while the nodes are polled
-	poller       *adminclient.Poller
+	poller       *poll.Poller
 	recentRounds []health.PollRound // the results of the polls within the last rateWindow
 	cachedJSON   []byte             // the cached document
 	idleTimer    *time.Timer        // closes the poller after idleTimeout
@@ -110,7 +110,7 @@ func (p *Handler) clusterDocument(ctx context.Context) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		p.poller = adminclient.NewPoller(d, p.node.Addr())
+		p.poller = poll.New(d, p.node.Addr(), 0)
 		p.idleTimer = time.AfterFunc(idleTimeout, p.closeIfIdle)
 	}
 	if n := len(p.recentRounds); n > 0 && time.Since(p.recentRounds[n-1].At) < cacheTTL {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"headroom/node/internal/admin/health"
+	"headroom/node/health"
 	"headroom/node/server"
 	"headroom/workloads/command"
 )

@@ -11,8 +11,8 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/pflag"
 
+	"headroom/node/health"
 	"headroom/node/internal/admin/adminclient"
-	"headroom/node/internal/admin/health"
 	"headroom/workloads/command"
 	"headroom/workloads/display"
 	"headroom/workloads/units"

@@ -1,8 +1,15 @@
-package adminclient
+// Package poll collects the status of all nodes of a cluster, for package health to diagnose. It is the one reader
+// behind the node's diagnose and console, and the planner's observe and drift.
+//
+// A node that does not respond stays in the round, so that a dead node is never mistaken for a smaller cluster.
+//
+// Start reading at Poller.PollAll.
+package poll
 
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -10,7 +17,7 @@ import (
 	"time"
 
 	"headroom/node/adminconn"
-	"headroom/node/internal/admin/health"
+	"headroom/node/health"
 	"headroom/node/server"
 	"headroom/node/transport"
 )
@@ -29,6 +36,7 @@ type Poller struct {
 	seedAddr string        // address of the node to start from
 	timeout  time.Duration // limit on each request; a slower node counts as not responding
 	nodes    map[string]*polledNode
+	seedErr  error // why the node at seedAddr did not respond
 }
 
 // polledNode is the state of one node. During a round, only that node's goroutine uses it.
@@ -38,29 +46,10 @@ type polledNode struct {
 	lastSeenAsMember time.Time // when any node last reported it as a member
 }
 
-// NewPoller returns a Poller that starts with the node at addr. The Poller takes ownership of d.
-func NewPoller(d *transport.Dialer, addr string) *Poller {
-	return &Poller{dialer: d, seedAddr: addr, timeout: pollTimeout, nodes: map[string]*polledNode{}}
-}
-
-// Poller returns a Poller for the node's cluster.
-func (a *Flags) Poller() (*Poller, error) {
-	var clock server.Clock
-	if err := a.SendCommand(server.AdminClock, &clock); err != nil {
-		return nil, err
-	}
-	creds, err := a.loadCredentials()
-	if err != nil {
-		return nil, err
-	}
-	d, err := transport.NewDialer(transport.DialerConfig{Credentials: creds, Insecure: a.Insecure})
-	if err != nil {
-		return nil, err
-	}
-
-	p := NewPoller(d, a.Addr)
-	p.timeout = a.Timeout
-	return p, nil
+// New returns a Poller that starts with the node at addr, and waits up to timeout for each response. Zero means
+// the nodes' own failure timeout. The Poller takes ownership of d.
+func New(d *transport.Dialer, addr string, timeout time.Duration) *Poller {
+	return &Poller{dialer: d, seedAddr: addr, timeout: cmp.Or(timeout, pollTimeout), nodes: map[string]*polledNode{}}
 }
 
 // Close ends the connections.
@@ -71,8 +60,8 @@ func (p *Poller) PollAll(ctx context.Context) health.PollRound {
 	asked := map[string]bool{}
 	if len(p.nodes) == 0 {
 		first := &polledNode{Response: health.Response{Addr: p.seedAddr}}
-		p.pollNode(ctx, first, p.timeout)
-		if first.Status == nil {
+		p.seedErr = p.pollNode(ctx, first, p.timeout)
+		if p.seedErr != nil {
 			return health.PollRound{At: time.Now()}
 		}
 		first.Node, first.lastSeenAsMember = first.Status.Node, time.Now()
@@ -90,7 +79,7 @@ func (p *Poller) PollAll(ctx context.Context) health.PollRound {
 
 		var wg sync.WaitGroup
 		for n, timeout := range timeouts {
-			wg.Go(func() { p.pollNode(ctx, n, timeout) })
+			wg.Go(func() { _ = p.pollNode(ctx, n, timeout) }) // the round shows the node as silent
 		}
 		wg.Wait()
 		p.discoverMembers()
@@ -106,6 +95,16 @@ func (p *Poller) PollAll(ctx context.Context) health.PollRound {
 		r.Responses = append(r.Responses, p.nodes[name].Response)
 	}
 	return r
+}
+
+// SeedError returns the reason why a round is empty: the node to start from has never responded.
+func (p *Poller) SeedError() error { return p.seedErr }
+
+// PollOne returns the current status of one node of the last round.
+func (p *Poller) PollOne(ctx context.Context, node string) (*server.Status, error) {
+	n := p.nodes[node]
+	err := p.pollNode(ctx, n, p.timeout)
+	return n.Status, err
 }
 
 // timeoutFor returns the limit on a request to n. If the other nodes do not hear n either, it gets only the time that a
@@ -183,12 +182,12 @@ func (p *Poller) discoverNonMembers(now time.Time) {
 }
 
 // pollNode fetches the status and the vitals of one node.
-func (p *Poller) pollNode(ctx context.Context, n *polledNode, timeout time.Duration) {
+func (p *Poller) pollNode(ctx context.Context, n *polledNode, timeout time.Duration) error {
 	call := func(request string, response any) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		if n.conn == nil {
-			if n.conn, err = dial(ctx, p.dialer, n.Addr); err != nil {
+			if n.conn, err = adminconn.DialUntilDone(ctx, p.dialer, n.Addr); err != nil {
 				return err
 			}
 		}
@@ -204,22 +203,25 @@ func (p *Poller) pollNode(ctx context.Context, n *polledNode, timeout time.Durat
 	}
 
 	wasLeaving := n.Status != nil && n.Status.State == "leaving"
-	isOtherNode := n.Node != "" && s.Node != n.Node
+	if err == nil && n.Node != "" && s.Node != n.Node {
+		err = fmt.Errorf("%s responds at the address of %s", s.Node, n.Node)
+	}
 	n.Status, n.Vitals = nil, nil
-	if err != nil || isOtherNode {
+	if err != nil {
 		if n.conn != nil {
 			n.conn.Close(err)
 			n.conn = nil
 		}
 		n.AnnouncedShutdown = n.AnnouncedShutdown || wasLeaving
-		return
+		return err
 	}
 
 	n.Status, n.At, n.AnnouncedShutdown = &s, asked, false
 	if v.UnixNS == 0 {
-		return // an older release does not report vitals
+		return nil // an older release does not report vitals
 	}
 	n.Vitals, n.RoundTrip = &v, time.Since(asked)
 	n.ClockOffset = time.Unix(0, v.UnixNS).Sub(asked.Add(n.RoundTrip / 2))
 	n.Vitals.Version = strings.TrimSpace(v.Version)
+	return nil
 }

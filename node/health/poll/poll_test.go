@@ -1,10 +1,10 @@
-package adminclient
+package poll
 
 import (
 	"testing"
 	"time"
 
-	"headroom/node/internal/admin/health"
+	"headroom/node/health"
 	"headroom/node/server"
 )
 
@@ -18,7 +18,7 @@ func TestANodeThatIsGoneForLongIsForgotten(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := NewPoller(d, n.Addr())
+	p := New(d, n.Addr(), 0)
 	defer p.Close()
 	if r := p.PollAll(t.Context()); len(r.Responses) != 1 {
 		t.Fatalf("%+v", r)
