@@ -145,7 +145,17 @@ func runDrift(t *testing.T) {
 		"measures "+pageCommands(t, "planner/docs/checks.md", "redis://", "1m", "1s")+" -o drift.txt", "grep 'exceeds the plan' drift.txt", plan,
 		`both() { headroom-node status --addr $1:4300 | grep 'full redundancy' && headroom-node status --addr $1:4300 | grep -c 'master of' | grep 2; }`,
 		"await both 10.77.0.1", "await both 10.77.0.2",
-		"measures "+pageCommands(t, "planner/docs/checks.md", "--metrics")+" --interval 1s -o drift.json", "grep headroom-drift/1 drift.json")
+		"measures "+pageCommands(t, "planner/docs/checks.md", "--metrics")+" --interval 1s -o drift.json", "grep headroom-drift/1 drift.json",
+		"measures "+pageCommands(t, "planner/docs/checks.md", "quic://", "ada", "headroom-data/certs")+" --interval 1s >drift.txt", "grep '2 in the cluster' drift.txt",
+
+		// The survivor of a crash is a working cluster of one, which neither command may take for healthy.
+		"headroom-node put 1 v=1 --addr 10.77.0.1:4300 --timeout 1m", "kill -9 ${servers[-1]}",
+		`alone() { headroom-node status --addr 10.77.0.1:4300 | grep -c 'master of' | grep 1 && headroom-node get 1 --addr 10.77.0.1:4300; }`,
+		"await alone",
+		"headroom-planner observe quic://10.77.0.1:4300 --credentials headroom-data/certs --watch 1s -o needs.yaml >observe.txt",
+		"grep ^Failing observe.txt", "grep 'node2 does not respond' observe.txt", "grep 'now silent-node' needs.yaml", "grep 'servers: 2' needs.yaml",
+		"measures headroom-planner drift plan.json quic://10.77.0.1:4300 --credentials headroom-data/certs --interval 1s >drift.txt",
+		"grep 'node2 does not respond.*exceeds the plan' drift.txt")
 }
 
 func runValkeyCluster(t *testing.T) {

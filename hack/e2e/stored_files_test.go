@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -23,7 +21,7 @@ import (
 )
 
 // TestStoredRunsModelsAndPlansAreRead reads the archives of kind "files". They hold the folders of
-// a run and of a device qualification, a device profile, a model, a plan and a node's metrics.
+// a run and of a device qualification, a device profile, a model and a plan.
 func TestStoredRunsModelsAndPlansAreRead(t *testing.T) {
 	needsLong(t)
 	forEachRelease(t, archivedReleases(release.First), checkStoredFiles)
@@ -56,14 +54,24 @@ func checkStoredFiles(t *testing.T, c release.Commit) {
 	wantSuccessWith(t, "Class: ", program("loadgen"), "device", "emulated:"+file("profile.yaml")+"@1:memory:64MiB", "--rate", "100/s", "--duration", "1s", "--slice", "1s", "--warmup", "0s",
 		"--limit", "99%>30s", "--fit=false", "--out", file("again"))
 
-	metrics, err := os.ReadFile(file("metrics.txt"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write(metrics) }))
-	defer node.Close()
-	if out, code := runCommand(t, time.Minute, program("planner"), "drift", file("plan.json"),
-		"--metrics", node.URL+"/metrics", "--interval", "1s"); code != 0 && code != 3 || !strings.Contains(out, "profiles") {
+	checkDriftReads(t, program("node"), file("plan.json"), "profiles")
+}
+
+// TestDriftReadsTheNodesOfReleases checks that one planner can watch clusters that have not been upgraded.
+func TestDriftReadsTheNodesOfReleases(t *testing.T) {
+	needsLong(t)
+	plan := filepath.Join(t.TempDir(), "plan.json")
+	wantSuccessWith(t, "", program("planner"), "plan", "local", "--set", "draws=100", "--set", "catalog.types=i4i.xlarge", "-o", plan)
+	forEachRelease(t, release.All(), func(t *testing.T, c release.Commit) {
+		checkDriftReads(t, releasedProgram(t, c, "node"), plan, "1 in the cluster")
+	})
+}
+
+// checkDriftReads starts a node, and checks that drift compares it with a plan and prints want.
+func checkDriftReads(t *testing.T, nodeProgram, plan, want string) {
+	t.Helper()
+	if out, code := runCommand(t, time.Minute, program("planner"), "drift", plan,
+		"--metrics", startIdleNode(t, nodeProgram), "--interval", "1s"); code != 0 && code != 3 || !strings.Contains(out, want) {
 		t.Errorf("drift: exit code %d:\n%s", code, out)
 	}
 }
@@ -155,27 +163,26 @@ func writeFiles(t *testing.T, c release.Commit, out string) {
 		"--limit", "99%>30s")
 	earlier("planner fit run --device profile.yaml -o model.json")
 	earlier("planner plan profiles --model model.json --set catalog.types=i4i.32xlarge --set draws=200 -o plan.json")
-	if err := os.WriteFile(filepath.Join(out, "metrics.txt"), releasedMetrics(t, c), 0o600); err != nil {
-		t.Fatal(err)
-	}
 }
 
-// releasedMetrics returns the metrics of a node of a release.
-func releasedMetrics(t *testing.T, c release.Commit) []byte {
+// startIdleNode runs a node until the test ends, and returns the URL of its metrics.
+func startIdleNode(t *testing.T, nodeProgram string) string {
 	t.Helper()
 	addr := freeAddr(t)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, releasedProgram(t, c, "node"), "run", "--node-id", "1", "--insecure", "--listen", freeAddr(t), "--http", addr, "--data-dir", t.TempDir())
+	cmd := exec.CommandContext(t.Context(), nodeProgram, "run", "--node-id", "1", "--insecure", "--listen", freeAddr(t), "--http", addr,
+		"--data-dir", t.TempDir())
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	defer cmd.Wait()
+	t.Cleanup(func() { cmd.Wait() })
+
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
+	url := "http://" + addr + "/metrics"
 	for {
-		text, err := get(ctx, "http://"+addr+"/metrics")
+		text, err := get(ctx, url)
 		if strings.Contains(string(text), "headroom_serving 1") {
-			return text
+			return url
 		}
 		if ctx.Err() != nil {
 			t.Fatalf("no metrics within a minute: %v", err)

@@ -16,15 +16,16 @@ import (
 
 // ObservedCluster holds the measured data and load of a running cluster.
 type ObservedCluster struct {
-	Nodes       int     // the nodes whose metrics were read
+	Nodes       int     // the nodes that responded
 	Members     int     // the members of the smallest view that a node reports
 	DeviceBytes float64 // the bytes of records on the devices of the fullest node
 	Namespaces  map[string]ObservedNamespace
+	Findings    []requirements.Finding // the problems that the nodes report
 }
 
 // ObservedNamespace holds the measurements of one namespace of a running cluster.
 type ObservedNamespace struct {
-	Records               float64 // the records of all replicas
+	Records               float64 // the records and tombstones, each counted once
 	ReadsPerSec           float64
 	WritesPerSec          float64 // the writes per second, counted at their masters
 	MaxNodeBytes          float64 // the bytes of index and data on the fullest node
@@ -62,7 +63,7 @@ func Drift(p *planfile.Plan, o ObservedCluster) ([]planfile.DriftLine, error) {
 		}
 		d := plan.NamespaceDemand(p.Requirements, s, n)
 		bytes += seen.MaxNodeBytes
-		found := seen.Records / float64(best.Copies)
+		found := seen.Records
 		planned += d.Records
 		records += found
 		add(n.Name+" records", d.Records, found, exceedsPlan(found, d.Records), "%s", describeShare(found, d.Records, "records"))
@@ -94,6 +95,11 @@ func Drift(p *planfile.Plan, o ObservedCluster) ([]planfile.DriftLine, error) {
 		text += fmt.Sprintf("; a record takes %.2g times the planned bytes", each)
 	}
 	add("bytes per node", best.BytesPerNode, bytes, exceedsPlan(bytes, best.BytesPerNode), "%s", text)
+
+	// A plan promises a working cluster, so a problem counts even while the data and the load are within the plan.
+	for _, f := range o.Findings {
+		add(f.Cause, math.NaN(), math.NaN(), true, "%s; next: %s", f.Text, f.Remedy)
+	}
 	return list.lines, nil
 }
 

@@ -47,9 +47,9 @@ func TestDriftComparesEachMeasurementWithThePlan(t *testing.T) {
 			{State: planfile.Healthy.Key(), Resources: map[string]*float64{"memory": new(0.8), planfile.IndexMemory.Key(): new(0.1)}}}})
 	drift := func(change func(o *ObservedCluster, a *ObservedNamespace)) []planfile.DriftLine {
 		t.Helper()
-		a := ObservedNamespace{Records: 1.6e6, ReadsPerSec: 5e3, WritesPerSec: 3e3, MaxNodeBytes: 500}
+		a := ObservedNamespace{Records: 1.6e6 / 2, ReadsPerSec: 5e3, WritesPerSec: 3e3, MaxNodeBytes: 500}
 		o := ObservedCluster{Nodes: 6, Members: 6, DeviceBytes: 1800,
-			Namespaces: map[string]ObservedNamespace{"b": {Records: 2.4e6, MaxNodeBytes: 700}, "empty": {}}}
+			Namespaces: map[string]ObservedNamespace{"b": {Records: 2.4e6 / 2, MaxNodeBytes: 700}, "empty": {}}}
 		change(&o, &a)
 		o.Namespaces["a"] = a
 		lines, err := Drift(p, o)
@@ -72,7 +72,7 @@ func TestDriftComparesEachMeasurementWithThePlan(t *testing.T) {
 
 	for factor, want := range map[float64]string{1.049: "", 1.051: "a records, a reads, a writes, bytes per node"} {
 		wantSame(t, "lines over the plan", exceededLines(drift(func(o *ObservedCluster, a *ObservedNamespace) {
-			*a, o.DeviceBytes = ObservedNamespace{Records: factor * 2e6, ReadsPerSec: factor * 20e3, WritesPerSec: factor * 4e3},
+			*a, o.DeviceBytes = ObservedNamespace{Records: factor * 1e6, ReadsPerSec: factor * 20e3, WritesPerSec: factor * 4e3},
 				factor*4000-700
 		})), want)
 	}
@@ -95,6 +95,9 @@ func TestDriftComparesEachMeasurementWithThePlan(t *testing.T) {
 	wantSame(t, "lines over the plan", exceededLines(lines), "nodes, a unavailable, a rejected writes, b, c")
 	wantLine(t, drift(func(o *ObservedCluster, _ *ObservedNamespace) { o.Nodes, o.Members = 5, 5 }),
 		driftLine("nodes", 6, 5, true, "6 planned, 5 in the cluster"))
+	wantLine(t, drift(func(o *ObservedCluster, _ *ObservedNamespace) {
+		o.Findings = []requirements.Finding{{Cause: "nearly-full", Text: "writes will stop", Remedy: "add a node"}}
+	}), driftLine("nearly-full", nan, nan, true, "writes will stop; next: add a node"))
 	if _, err := Drift(&planfile.Plan{}, ObservedCluster{}); err == nil {
 		t.Error("a plan without a recommendation was compared")
 	}

@@ -30,7 +30,7 @@ func currentMemoryBudget(pl *plan.Planner, r *requirements.Requirements) *planfi
 // health returns the observed state of the cluster, without its findings and advice. It returns nil if the
 // cluster was not observed. t holds the measurements before they were scaled.
 func (c *currentCluster) health(h *planfile.Headroom, t requirements.CurrentCluster) *planfile.Health {
-	if t.WatchedSeconds == 0 && len(t.UnknownAspects)+len(t.Faults) == 0 && t.RejectedWrites == 0 {
+	if t.WatchedSeconds == 0 && len(t.UnknownAspects)+len(t.Faults)+len(t.Findings) == 0 && t.RejectedWrites == 0 {
 		return nil
 	}
 	return check.Run(c.healthCheckInput(t, h.Resources))

@@ -36,6 +36,7 @@ type CheckName string
 // The checks, in the order in which they are listed.
 const (
 	CheckAvailability   CheckName = "availability"
+	CheckNodeFindings   CheckName = "node_findings" // what headroom-node diagnose reports
 	CheckRejectedWrites CheckName = "rejected_writes"
 	CheckMemory         CheckName = "memory" // the data against its limit, such as maxmemory
 	CheckEvictions      CheckName = "evictions"

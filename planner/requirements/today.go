@@ -68,6 +68,7 @@ type CurrentCluster struct {
 	EvictionAgeSeconds, EvictedTTL float64
 
 	Faults         []Fault
+	Findings       []Finding // of a Headroom cluster, the most urgent first
 	UnknownAspects []UnknownAspect
 	// AffectedServers names the servers that have a fault, or that are worst in a check, in entries such as "cpu 10.0.0.3:6379".
 	AffectedServers []string
@@ -230,6 +231,7 @@ func (t *CurrentCluster) TimeUntilFull() (Forecast, bool) {
 func (t CurrentCluster) clone() CurrentCluster {
 	t.Faults, t.UnknownAspects = slices.Clone(t.Faults), slices.Clone(t.UnknownAspects)
 	t.Patterns, t.AffectedServers = slices.Clone(t.Patterns), slices.Clone(t.AffectedServers)
+	t.Findings = slices.Clone(t.Findings)
 	return t
 }
 
@@ -253,6 +255,8 @@ func (t *CurrentCluster) fields() []field {
 		}),
 		// the observed faults, such as replica-down
 		enumListField("today.faults", allFaults, &t.Faults),
+		// the problems that the nodes of a Headroom cluster report, such as "now failed-device"
+		parsedField("today.findings", &t.Findings, JoinList, parseFindings),
 		// the aspects that could not be observed, such as persistence
 		enumListField("today.unknown", allUnknownAspects, &t.UnknownAspects),
 	)...)

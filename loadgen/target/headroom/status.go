@@ -34,6 +34,15 @@ type statusConn struct {
 
 // NewStatusClient returns a client with the credentials of cfg. The caller must close it.
 func NewStatusClient(cfg Config) (*StatusClient, error) {
+	dialer, err := NewDialer(cfg)
+	if err != nil {
+		return nil, err
+	}
+	return &StatusClient{dialer: dialer, conns: map[string]*statusConn{}}, nil
+}
+
+// NewDialer returns a dialer with the credentials of cfg. The caller must close it.
+func NewDialer(cfg Config) (*transport.Dialer, error) {
 	d := transport.DialerConfig{Insecure: cfg.Insecure}
 	if !cfg.Insecure {
 		var err error
@@ -41,11 +50,7 @@ func NewStatusClient(cfg Config) (*StatusClient, error) {
 			return nil, err
 		}
 	}
-	dialer, err := transport.NewDialer(d)
-	if err != nil {
-		return nil, err
-	}
-	return &StatusClient{dialer: dialer, conns: map[string]*statusConn{}}, nil
+	return transport.NewDialer(d)
 }
 
 // FetchStatus returns the status of the node at addr as a headroom-status/1 JSON document.

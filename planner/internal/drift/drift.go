@@ -1,10 +1,10 @@
 // Package drift measures a running cluster and compares it with its plan, so that a scheduled job
-// can warn before the cluster is too small. It reads the metrics of nodes, or observes a system
-// without reading its keys. Package analysis makes the comparison.
+// can warn before the cluster is too small. It polls the nodes of Headroom, or observes another
+// system without reading its keys. Package analysis makes the comparison.
 //
 // The invariant to know: totals are compared only if they cover each node exactly once.
 //
-// Start reading at Check, then metrics.go.
+// Start reading at Check, then nodes.go.
 package drift
 
 import (
@@ -26,9 +26,9 @@ import (
 
 // Config names the cluster to check. Exactly one of MetricsURLs and System must be set.
 type Config struct {
-	// MetricsURLs lists the URL of each node's metrics, for a store whose nodes export them.
+	// MetricsURLs lists the URL of each Headroom node's metrics.
 	MetricsURLs []string
-	// System is the cluster of any other store. Its WatchDuration is ignored.
+	// System is the cluster of any store. Its WatchDuration is ignored.
 	System *observe.Config
 	// Interval is how long rates and growth are measured.
 	Interval time.Duration
@@ -62,11 +62,8 @@ var checkByMonitoring = map[store.Monitoring]func(context.Context, store.Store, 
 	store.InfoCommand:      checkSystem,
 }
 
-func checkNodes(ctx context.Context, s store.Store, p *planfile.Plan, cfg Config) (*planfile.Drift, error) {
-	if cfg.System != nil || len(cfg.MetricsURLs) == 0 {
-		return nil, exit.Usagef("the plan is for %s: give --metrics with the URL of each node's metrics, and no TARGET", s.ID().Title())
-	}
-	seen, err := readNodes(ctx, cfg.MetricsURLs, cfg.Interval)
+func checkNodes(ctx context.Context, _ store.Store, p *planfile.Plan, cfg Config) (*planfile.Drift, error) {
+	seen, err := readHeadroom(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}

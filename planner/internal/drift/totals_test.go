@@ -6,65 +6,73 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/common/expfmt"
-	"github.com/prometheus/common/model"
-
+	"headroom/node/cluster"
+	"headroom/node/health"
+	"headroom/node/server"
 	"headroom/planner/analysis"
 	"headroom/planner/internal/observe"
 	"headroom/planner/planfile"
 	"headroom/workloads/exit"
+	"headroom/workloads/expect"
 )
 
-// readingAt returns the metrics of a node with the namespaces a and b. Each value is a multiple of
-// size, and ten times as large in b. The node has served ops reads and a third as many writes of a.
-func readingAt(t *testing.T, seconds, members, size, ops int, lines ...string) *metricsSnapshot {
-	t.Helper()
-	text := fmt.Sprintf("headroom_view_members %d\n# TYPE headroom_device_used_bytes gauge\n"+
-		"headroom_device_used_bytes{class=\"ssd\"} %d\n", members, 7*size)
+// responseAt returns the status of a node with the namespaces a and b, and a replica of half of their partitions. Each value is
+// a multiple of size, and ten times as large in b. The node has served ops reads and a third as many writes of a.
+func responseAt(node string, seconds, members, size, ops int) health.Response {
+	s := &server.Status{Node: node, State: "serving", Members: make([]server.StatusMember, members),
+		Devices: []server.StatusDevice{{Class: "ssd", UsedBytes: int64(3 * size)}, {Class: "nvme", UsedBytes: int64(4 * size)},
+			{Class: "dram", Path: "memory:a", UsedBytes: int64(5000 * size)}}}
 	for name, factor := range map[string]int{"a": 1, "b": 10} {
-		for metric, v := range map[string]int{`partitions_mastered{`: 1, `records{kind="live",`: 100 * size,
-			`records{kind="tombstone",`:     20 * size,
-			`operations_total{kind="read",`: ops, `operations_total{kind="write",`: ops / 3, `memory_used_bytes{`: 5000 * size,
-			`partitions_unavailable{`: 2 * size, `migrate_partitions_left{`: 3 * size} {
-			text += fmt.Sprintf("headroom_%snamespace=%q} %d\n", metric, name, v*factor)
-		}
+		n := uint64(factor * size)
+		s.Namespaces = append(s.Namespaces, server.StatusNamespace{
+			Name: name, Copies: map[string]int{node: cluster.Partitions / 2}, Records: 130 * n, DeadRecords: 30 * n, Tombstones: 20 * n,
+			Reads: uint64(factor * ops), Writes: uint64(factor * ops / 3), ReplicaWrites: uint64(ops), Unavailable: int(2 * n),
+			MemoryBytes: int64(5000 * size * (factor / 10 * 10)), // an old release reports the memory of a only as a device
+			Migrations:  server.StatusMigrations{PartitionsLeft: int(3 * n)},
+		})
 	}
-	parser := expfmt.NewTextParser(model.UTF8Validation)
-	families, err := parser.TextToMetricFamilies(strings.NewReader(text + strings.Join(lines, "")))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return &metricsSnapshot{takenAt: time.Unix(int64(seconds), 0), metricFamilies: families}
+	return health.Response{Node: node, At: time.Unix(int64(seconds), 0), Status: s}
+}
+
+func roundOf(responses ...health.Response) health.PollRound {
+	return health.PollRound{Responses: responses}
 }
 
 func TestTotalsAndMaximaOfUnequalNodes(t *testing.T) {
-	first := []*metricsSnapshot{readingAt(t, 0, 9, 9, 300), readingAt(t, 1, 9, 9, 600), readingAt(t, 2, 9, 9, 900)}
-	second := []*metricsSnapshot{readingAt(t, 10, 3, 1, 600), readingAt(t, 21, 2, 4, 1800),
-		readingAt(t, 7, 3, 2, 900)} // 30, 60 and 0 reads/s
-	got, err := sumReadings(first, second)
-	want := analysis.ObservedCluster{Nodes: 3, Members: 2, DeviceBytes: 28, Namespaces: map[string]analysis.ObservedNamespace{
-		"a": {Records: 7 * 120, ReadsPerSec: 90, WritesPerSec: 30, MaxNodeBytes: 20e3, UnavailablePartitions: 8, MigratingPartitions: 21},
-		"b": {Records: 7 * 1200, ReadsPerSec: 900, WritesPerSec: 300, MaxNodeBytes: 200e3,
-			UnavailablePartitions: 80, MigratingPartitions: 210}}}
-	if err != nil || fmt.Sprint(got) != fmt.Sprint(want) {
-		t.Errorf("got %+v, %v; want %+v", got, err, want)
+	first := roundOf(responseAt("x", 0, 9, 9, 300), responseAt("y", 1, 9, 9, 600), responseAt("z", 2, 9, 9, 900))
+	second := roundOf(health.Response{Node: "dead"}, // the others have 30, 60 and 0 reads/s
+		responseAt("x", 10, 3, 1, 600), responseAt("y", 21, 2, 4, 1800), responseAt("z", 7, 3, 2, 900))
+	got, err := sumRounds(first, second)
+	if err != nil {
+		t.Fatal(err)
 	}
-	if _, err := sumReadings(first[:1], []*metricsSnapshot{readingAt(t, 10, 3, 1, 299)}); err == nil {
-		t.Error("a counter that fell by one gave a rate")
-	}
+	expect.Equal(t, "the first finding", got.Findings[0].Cause, "silent-node")
+
+	got.Findings = nil
+	const copies = 1.5
+	expect.Equal(t, "totals", fmt.Sprint(got), fmt.Sprint(analysis.ObservedCluster{Nodes: 3, Members: 2, DeviceBytes: 28,
+		Namespaces: map[string]analysis.ObservedNamespace{
+			"a": {Records: 7 * 120 / copies, ReadsPerSec: 90, WritesPerSec: 30, MaxNodeBytes: 20e3,
+				UnavailablePartitions: 8, MigratingPartitions: 21},
+			"b": {Records: 7 * 1200 / copies, ReadsPerSec: 900, WritesPerSec: 300, MaxNodeBytes: 200e3,
+				UnavailablePartitions: 80, MigratingPartitions: 210},
+		}}))
 }
 
 func TestNodesThatRejectWritesAreCounted(t *testing.T) {
-	for metric, want := range map[string]int{
-		`serving 0`: 1, `capacity{namespace="a"} 2`: 1, `strong_votes_spare{namespace="a"} -1`: 1,
-		`serving 1`: 0, `capacity{namespace="a"} 1`: 0, `capacity{namespace="b"} 2`: 0,
-	} {
-		second := readingAt(t, 1, 1, 1, 0, "headroom_"+metric+"\n")
-		got, _ := sumReadings([]*metricsSnapshot{readingAt(t, 0, 1, 1, 0)}, []*metricsSnapshot{second})
-		if n := got.Namespaces["a"].RejectingNodes; n != want {
-			t.Errorf("%s: %d nodes, want %d", metric, n, want)
-		}
+	f := func(name string, want int, change func(*server.Status, *server.StatusNamespace)) {
+		t.Helper()
+		second := responseAt("x", 1, 1, 1, 0)
+		ns := &second.Status.Namespaces[0]
+		change(second.Status, ns)
+		got, _ := sumRounds(roundOf(responseAt("x", 0, 1, 1, 0)), roundOf(second))
+		expect.Equal(t, name, got.Namespaces[ns.Name].RejectingNodes, want)
 	}
+	f("serving", 0, func(*server.Status, *server.StatusNamespace) {})
+	f("without a lease", 1, func(s *server.Status, _ *server.StatusNamespace) { s.State = "waiting" })
+	f("full", 1, func(_ *server.Status, ns *server.StatusNamespace) { ns.StopWrites = true })
+	f("another namespace is full", 0, func(s *server.Status, _ *server.StatusNamespace) { s.Namespaces[1].StopWrites = true })
+	f("without a quorum", 1, func(_ *server.Status, ns *server.StatusNamespace) { ns.Strong = &server.StatusStrong{} })
 }
 
 func TestTheSourceMustSuitThePlannedStore(t *testing.T) {

@@ -2,6 +2,7 @@ package observe
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"headroom/planner/model"
@@ -50,6 +51,7 @@ func (w *requirementsWriter) writeCurrentCluster(s *Observation) {
 		w.writeNumber("  processes", SourcedValue{float64(t.Processes), "on one server"}, "")
 	}
 	w.writeList("  faults", requirements.JoinList(t.Faults), "")
+	w.writeList("  findings", joinQuoted(distinctFindings(t.Findings)), "headroom-node diagnose has the details")
 	w.writeList("  affected", joinQuoted(t.AffectedServers), "")
 	w.writeList("  unknown", requirements.JoinList(t.UnknownAspects), "could not be observed")
 	t.EachMeasurement(func(line, comment string) { w.writeLine("  "+line, comment) })
@@ -59,6 +61,16 @@ func (w *requirementsWriter) writeCurrentCluster(s *Observation) {
 		w.writeLine(fmt.Sprintf("  measured-data: %.0fB", data), "keys and values; if you change the namespaces, plans scale the use above")
 		w.writeLine("  measured-rate: "+requirements.FormatSignificant(rate, 4)+"/s", "all operations")
 	}
+}
+
+// distinctFindings returns the findings as they are written in a file, without those that repeat for several nodes.
+func distinctFindings(findings []requirements.Finding) (list []string) {
+	for _, f := range findings {
+		if !slices.Contains(list, f.String()) {
+			list = append(list, f.String())
+		}
+	}
+	return list
 }
 
 // writeApplication writes the dependencies of the application.

@@ -25,10 +25,13 @@ func runDrift(ctx context.Context, o *options, out io.Writer) error {
 			return command.Usage(err)
 		}
 		cfg.System = &system
+		if system.Target.Scheme == "quic" {
+			o.warnUnusedFlags("it applies to Valkey and Redis", "within")
+		}
 	} else if len(o.metricsURLs) == 0 {
-		return command.Usagef("drift needs a TARGET for Valkey or Redis, or --metrics for Headroom")
+		return command.Usagef("drift needs a TARGET, or --metrics for Headroom")
 	} else {
-		o.warnUnusedFlags("it applies to a TARGET", "within")
+		o.warnUnusedFlags("it applies to Valkey and Redis", "within")
 	}
 	p, err := readPlan(o.args[0])
 	if err != nil {

@@ -187,12 +187,12 @@ func addWatchFlags(o *options, f *pflag.FlagSet) {
 	command.Var(f, &o.watchDuration, "watch", "30s", "how long the rates of a running system are measured",
 		command.RangeParser(units.ParseDuration, time.Second, 7*24*time.Hour))
 	f.BoolVar(&o.savePatterns, "save-patterns", false, "include the key patterns of Redis or Valkey in files and JSON")
-	f.StringVar(&o.credentials, "credentials", "", "`DIR` with client credentials, for quic://")
 	addTargetFlags(o, f)
 }
 
 // addTargetFlags adds the flags that select an observed system and log in to it.
 func addTargetFlags(o *options, f *pflag.FlagSet) {
+	f.StringVar(&o.credentials, "credentials", "", "`DIR` with client credentials, for quic://")
 	f.BoolVar(&o.insecure, "insecure", false, "do not verify the servers' certificates")
 	addPrometheusFlags(o, f)
 	o.login.Add(f)

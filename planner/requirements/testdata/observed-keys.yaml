@@ -83,6 +83,7 @@ today:
   others-used: 0%              # of their limits, by the primaries other than the fullest
   evicted-after: 0s            # the time for which a key stays in a full cache
   evicted-ttl: 0s              # the typical TTL of those keys
+  findings: []                 # the problems that the nodes of a Headroom cluster report, such as "now failed-device"
   affected: []                 # the server of each fault and check, such as "cpu 10.0.0.3:6379"
   faults: []                   # such as replica-down
   unknown: []                  # what could not be observed, such as persistence

@@ -51,6 +51,7 @@ func Run(k *Cluster) *planfile.Health {
 		evaluate func(*result)
 	}{
 		{planfile.CheckAvailability, true, k.checkAvailability},
+		{planfile.CheckNodeFindings, false, k.checkNodeFindings},
 		{planfile.CheckRejectedWrites, true, k.checkRejectedWrites},
 		{planfile.CheckMemory, true, k.checkMemory},
 		{planfile.CheckEvictions, k.IsRedis && k.Store.EvictionPolicy != "" && t.DataLimit > 0, k.checkEvictions},

@@ -98,6 +98,27 @@ func TestNoiseAndGrowthThatEndsAreHealthy(t *testing.T) {
 	}
 }
 
+func TestTheFindingsOfTheNodesAreRisks(t *testing.T) {
+	f := func(want planfile.Status, wantText string, findings ...requirements.Finding) {
+		t.Helper()
+		k := healthyCluster()
+		k.CurrentCluster.Findings = findings
+		x, text := Run(k), ""
+		if c := x.Check(planfile.CheckNodeFindings); c != nil {
+			text = c.Evidence + ". " + c.Remedy
+		}
+		expect.Equal(t, "status", x.Status, want)
+		expect.Equal(t, "text", text, wantText)
+	}
+	const details = "Run headroom-node diagnose for the details."
+	device := requirements.Finding{Cause: "failed-device", IsUrgent: true, Text: "a device has failed", Remedy: "replace it"}
+	fromFile := requirements.Finding{Cause: "uneven"}
+	f(planfile.StatusHealthy, "")
+	f(planfile.StatusAtRisk, "the nodes reported uneven. "+details, fromFile)
+	f(planfile.StatusFailing, "a device has failed; the nodes reported uneven; a device has failed; 1 further finding. Next: replace it. "+details,
+		device, fromFile, device, device)
+}
+
 func TestEveryFaultFailsWithARemedy(t *testing.T) {
 	for _, f := range []requirements.Fault{requirements.WritesStopped, requirements.Unavailable, requirements.ServerDown,
 		requirements.Loading, requirements.Paused, requirements.Restarted, requirements.ReplicaDown,

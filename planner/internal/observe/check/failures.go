@@ -1,7 +1,9 @@
 package check
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"headroom/planner/planfile"
@@ -39,6 +41,35 @@ func (k *Cluster) checkAvailability(c *result) {
 	default:
 		c.setInconclusive("some servers or their statistics were not seen", seeWarnings)
 	}
+}
+
+// checkNodeFindings reports what the nodes of a Headroom cluster have found. The first finding can cause the others, so
+// only its remedy is given.
+func (k *Cluster) checkNodeFindings(c *result) {
+	const maxListed = 3
+	findings := k.CurrentCluster.Findings
+	if len(findings) == 0 {
+		c.skip("none were recorded", "")
+		return
+	}
+
+	var clauses []string
+	for _, f := range findings[:min(len(findings), maxListed)] {
+		clauses = append(clauses, cmp.Or(f.Text, "the nodes reported "+f.Cause))
+	}
+	if more := len(findings) - maxListed; more > 0 {
+		clauses = append(clauses, display.Plural(more, "further finding"))
+	}
+
+	remedy := "Run headroom-node diagnose for the details."
+	if first := findings[0].Remedy; first != "" {
+		remedy = "Next: " + first + ". " + remedy
+	}
+	cause := planfile.CauseNearLimit
+	if slices.ContainsFunc(findings, func(f requirements.Finding) bool { return f.IsUrgent }) {
+		cause = planfile.CauseFailsNow
+	}
+	c.set(cause, strings.Join(clauses, "; "), remedy)
 }
 
 func (k *Cluster) checkRejectedWrites(c *result) {

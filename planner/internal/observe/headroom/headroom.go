@@ -1,4 +1,5 @@
-// Package headroom observes a Headroom cluster through the status of its nodes and scans.
+// Package headroom observes a Headroom cluster through the status of its nodes and scans. It has no rules of its own
+// for the cluster's health: those are the findings of package health, as in headroom-node diagnose.
 //
 // Start reading at Observe.
 package headroom
@@ -6,129 +7,125 @@ package headroom
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
-	"strconv"
 
 	"headroom/loadgen/target/headroom"
 	"headroom/node/client"
+	"headroom/node/health"
 	"headroom/node/record"
+	"headroom/node/server"
 	"headroom/planner/internal/observe"
 	"headroom/planner/model"
 	"headroom/planner/requirements"
 )
 
-// nodeStatus is the part of a node's headroom-status/1 document that is used here.
-type nodeStatus struct {
-	Members []struct {
-		Addr string `json:"addr"`
-		Up   bool   `json:"up"`
-	} `json:"members"`
-	State      string            `json:"state"`
-	Redundant  bool              `json:"redundant"`
-	Namespaces []statusNamespace `json:"namespaces"`
-	Devices    []struct {
-		Path string `json:"path"`
-	} `json:"devices"`
-	Network struct {
-		Sent     float64 `json:"own_sent_bytes"`
-		Received float64 `json:"own_received_bytes"`
-	} `json:"network"`
-	Process struct {
-		PID      int     `json:"pid"`
-		Cores    float64 `json:"cores"`
-		Memory   float64 `json:"memory_bytes"`
-		Resident float64 `json:"rss_bytes"`
-		CPU      float64 `json:"cpu_s"`
-	} `json:"process"`
+// Observe observes a Headroom cluster through the status of its nodes.
+func Observe(ctx context.Context, cfg *observe.Config) (*observe.Observation, error) {
+	poller, err := NewPoller(cfg)
+	if err != nil {
+		return nil, err
+	}
+	defer poller.Close()
+	first := poller.PollAll(ctx)
+	if !first.AnyResponded() {
+		return nil, poller.SeedError()
+	}
+
+	seen := &observe.Observation{Name: "headroom " + cfg.Target.Addrs[0]}
+	seen.CurrentCluster.Store.Name = model.DefaultStore
+	nodeAt := recordServers(seen, &first)
+	addrs := slices.Sorted(maps.Keys(nodeAt))
+	nodes := Statuses(&first)
+	if err := sampleNamespaces(ctx, cfg, seen, addrs, nodes); err != nil {
+		return nil, err
+	}
+	fullest := recordNodes(seen, nodes)
+
+	w := observe.Watcher{ListServers: func() []string { return addrs }, ReadServer: func(addr string) (observe.Snapshot, error) {
+		s, err := poller.PollOne(ctx, nodeAt[addr])
+		if err != nil {
+			return observe.Snapshot{}, err
+		}
+		return snapshotOf(s, fullest.Name), nil
+	}}
+
+	// The findings that compare two rounds must not include the load of the sampling.
+	before := poller.PollAll(ctx)
+	if err := w.Watch(ctx, cfg.WatchDuration, seen); err != nil {
+		return nil, err
+	}
+	seen.CurrentCluster.Findings = Findings(before, poller.PollAll(ctx))
+
+	processes := w.Processes()
+	for i := range processes { // a node has no counter of rejected writes
+		if p := &processes[i]; !slices.Contains(p.Faults, requirements.WritesStopped) {
+			p.Rates[observe.Rejections] = 0
+		}
+	}
+	seen.RecordProcesses(processes, fullest)
+	return seen, nil
 }
 
-type statusNamespace struct {
-	Name        string  `json:"name"`
-	Mode        string  `json:"mode"`
-	RF          float64 `json:"rf"`
-	Records     float64 `json:"records"`
-	Reads       float64 `json:"reads"`
-	Writes      float64 `json:"writes"` // includes updates and deletes
-	Evicted     float64 `json:"evicted"`
-	StopWrites  bool    `json:"stop_writes"`
-	Unavailable int     `json:"unavailable_partitions"`
-	FilledPct   float64 `json:"filled_pct"` // usage in percent of the stop-writes threshold
-	MemoryBytes float64 `json:"memory_used_bytes"`
-	Strong      *struct {
-		Open bool `json:"open"`
-	} `json:"strong"`
-	Limits struct {
-		EvictUsedPct int     `json:"evict_used_pct"`
-		DefaultTTL   float64 `json:"default_ttl_s"`
-	} `json:"limits"`
-	// Older releases do not report the following fields.
-	RecordBytes      *float64 `json:"record_bytes"`
-	Updates          float64  `json:"updates"`
-	Deletes          float64  `json:"deletes"`
-	Compression      bool     `json:"compression"`
-	CompressionRatio float64  `json:"compression_ratio"`
+// recordServers counts the servers of the cluster, including those that are down. It returns the IDs of the nodes
+// that responded, by their addresses.
+func recordServers(seen *observe.Observation, round *health.PollRound) map[string]string {
+	nodeAt := map[string]string{}
+	seen.Servers.Source = "members of the cluster"
+	for _, r := range round.Responses {
+		switch {
+		case r.Status != nil:
+			nodeAt[r.Addr] = r.Node
+		case r.AnnouncedShutdown:
+			continue // it may have been removed for good; the findings say whether the cluster needs it
+		case IsMember(round, r.Node):
+			seen.Warn("Node %s does not respond. Its records are estimated from the others, and its load is missing.", r.Addr)
+			seen.AddFault(requirements.ServerDown, r.Addr)
+			seen.MarkUnknown(requirements.UnknownTopology)
+		default: // the others have taken over its partitions and its load
+			seen.Servers.Source = "members of the cluster, and nodes that are down"
+		}
+		seen.Servers.Value++
+	}
+	return nodeAt
 }
 
-// isServing reports whether the node serves requests, or is handing its partitions over.
-func (s *nodeStatus) isServing() bool { return s.State == "serving" || s.State == "leaving" }
+// sampleNamespaces adds the namespaces that have records.
+func sampleNamespaces(ctx context.Context, cfg *observe.Config, seen *observe.Observation, addrs []string, nodes []*server.Status) error {
+	if slices.ContainsFunc(nodes, func(s *server.Status) bool { return s.PartsLeft > 0 }) {
+		seen.Warn("The cluster is rebalancing, so the number of records may be too low.")
+	}
 
-// onFlash reports whether a namespace is stored on devices. The status lists an in-memory namespace as one device with
-// the path "memory:NAME".
-func (s *nodeStatus) onFlash(namespace string) bool {
-	for _, d := range s.Devices {
-		if d.Path == "memory:"+namespace {
-			return false
-		}
+	c, err := client.Dial(ctx, client.Config{
+		Seeds:       addrs,
+		Credentials: headroom.ClientCredentials(cfg.Headroom.Credentials),
+		Insecure:    cfg.Headroom.Insecure,
+		Name:        "observe",
+	})
+	if err != nil {
+		return err
 	}
-	return true
-}
+	defer c.Close()
 
-// snapshot returns the node's counters, and the gauges of the node and the named namespace.
-func (s *nodeStatus) snapshot(tracked string) observe.Snapshot {
-	c, g := observe.Counts{}, observe.Gauges{InstanceID: strconv.Itoa(s.Process.PID), ResidentBytes: s.Process.Resident}
-	if s.Process.CPU > 0 {
-		c[observe.CPUTime] = s.Process.CPU
+	for _, ns := range nodes[0].Namespaces {
+		addHeadroomNamespace(seen, ctx, c, ns, onFlash(nodes[0], ns.Name), nodes)
 	}
-	if s.Network.Sent > 0 {
-		c[observe.BytesSent], c[observe.BytesReceived] = s.Network.Sent, s.Network.Received
+	if len(seen.Namespaces) == 0 {
+		return errors.New("there are no records: nothing to plan for")
 	}
-	for _, ns := range s.Namespaces {
-		c[observe.ClassRead.Counter(ns.Name)] = ns.Reads
-		c[observe.ClassWrite.Counter(ns.Name)] = ns.Writes - ns.Updates - ns.Deletes
-		c[observe.ClassUpdate.Counter(ns.Name)], c[observe.ClassRemove.Counter(ns.Name)] = ns.Updates, ns.Deletes
-		c[observe.Evictions] += ns.Evicted
-		if ns.StopWrites {
-			g.Faults = append(g.Faults, requirements.WritesStopped)
-		}
-		lacksQuorum := ns.Strong != nil && !ns.Strong.Open
-		if ns.Unavailable > 0 || lacksQuorum || !s.isServing() {
-			g.Faults = append(g.Faults, requirements.Unavailable)
-		}
-		if ns.Name != tracked {
-			continue
-		}
-		g.UsedBytes = ns.MemoryBytes
-		g.Keys = ns.Records
-		g.HasEvicted = ns.Evicted > 0
-		if s.onFlash(ns.Name) && ns.RecordBytes != nil {
-			g.UsedBytes = *ns.RecordBytes
-		}
-		if ns.FilledPct > 0 {
-			g.LimitBytes = g.UsedBytes * 100 / ns.FilledPct
-		}
-	}
-	return observe.Snapshot{Counts: c, Gauges: g}
+	return nil
 }
 
 // recordNodes records the size and settings of the nodes, and returns their fullest namespace.
-func recordNodes(s *observe.Observation, nodes []*nodeStatus) *observe.Namespace {
+func recordNodes(s *observe.Observation, nodes []*server.Status) *observe.Namespace {
 	fullest, filled := &s.Namespaces[0], 0.0
 	for _, node := range nodes {
-		t, p := &s.CurrentCluster, &node.Process
-		t.VCPU, t.Memory = min(cmp.Or(t.VCPU, p.Cores), p.Cores), min(cmp.Or(t.Memory, p.Memory), p.Memory)
+		t, cores, memory := &s.CurrentCluster, node.Process.Cores, float64(node.Process.MemoryBytes)
+		t.VCPU = min(cmp.Or(t.VCPU, cores), cores)
+		t.Memory = min(cmp.Or(t.Memory, memory), memory)
+
 		for _, ns := range node.Namespaces {
 			i := slices.IndexFunc(s.Namespaces, func(x observe.Namespace) bool { return x.Name == ns.Name })
 			if i < 0 {
@@ -151,92 +148,9 @@ func recordNodes(s *observe.Observation, nodes []*nodeStatus) *observe.Namespace
 	return fullest
 }
 
-func fetchStatus(ctx context.Context, statusClient *headroom.StatusClient, addr string) (*nodeStatus, error) {
-	ctx, cancel := context.WithTimeout(ctx, observe.RequestTimeout)
-	defer cancel()
-	text, err := statusClient.FetchStatus(ctx, addr)
-	if err != nil {
-		return nil, err
-	}
-	s := &nodeStatus{}
-	if err := json.Unmarshal(text, s); err != nil {
-		return nil, fmt.Errorf("the status of %s: %w", addr, err)
-	}
-	return s, nil
-}
-
-// Observe observes a Headroom cluster through the status of its nodes.
-func Observe(ctx context.Context, cfg *observe.Config) (*observe.Observation, error) {
-	statusClient, err := headroom.NewStatusClient(cfg.Headroom)
-	if err != nil {
-		return nil, err
-	}
-	defer statusClient.Close()
-	seed, err := fetchStatus(ctx, statusClient, cfg.Target.Addrs[0])
-	if err != nil {
-		return nil, err
-	}
-	seen := &observe.Observation{Name: "headroom " + cfg.Target.Addrs[0],
-		Servers: observe.SourcedValue{Value: float64(len(seed.Members)), Source: "members of the cluster"}}
-	seen.CurrentCluster.Store.Name = model.DefaultStore
-	var addrs []string
-	var nodes []*nodeStatus
-	for _, m := range seed.Members {
-		if s, err := fetchStatus(ctx, statusClient, m.Addr); err != nil {
-			seen.Warn("Node %s does not respond (%v). Its records are estimated from the others, and its load is missing.", m.Addr, err)
-			seen.AddFault(requirements.ServerDown, m.Addr)
-			seen.MarkUnknown(requirements.UnknownTopology)
-		} else {
-			addrs = append(addrs, m.Addr)
-			nodes = append(nodes, s)
-		}
-	}
-	if len(nodes) == 0 {
-		return nil, errors.New("no member of the cluster responds; is the node still joining?")
-	}
-	if !seed.Redundant {
-		seen.Warn("The cluster is rebalancing, so the number of records may be too low.")
-	}
-	c, err := client.Dial(ctx, client.Config{
-		Seeds:       addrs,
-		Credentials: headroom.ClientCredentials(cfg.Headroom.Credentials),
-		Insecure:    cfg.Headroom.Insecure,
-		Name:        "observe",
-	})
-	if err != nil {
-		return nil, err
-	}
-	defer c.Close()
-	for _, ns := range seed.Namespaces {
-		addHeadroomNamespace(seen, ctx, c, ns, seed.onFlash(ns.Name), nodes)
-	}
-	if len(seen.Namespaces) == 0 {
-		return nil, errors.New("there are no records: nothing to plan for")
-	}
-	fullest := recordNodes(seen, nodes)
-	w := observe.Watcher{ListServers: func() []string { return addrs }, ReadServer: func(addr string) (observe.Snapshot, error) {
-		s, err := fetchStatus(ctx, statusClient, addr)
-		if err != nil {
-			return observe.Snapshot{}, err
-		}
-		return s.snapshot(fullest.Name), nil
-	}}
-	if err := w.Watch(ctx, cfg.WatchDuration, seen); err != nil {
-		return nil, err
-	}
-	processes := w.Processes()
-	for i := range processes { // a node has no counter of rejected writes
-		if p := &processes[i]; !slices.Contains(p.Faults, requirements.WritesStopped) {
-			p.Rates[observe.Rejections] = 0
-		}
-	}
-	seen.RecordProcesses(processes, fullest)
-	return seen, nil
-}
-
 // addHeadroomNamespace samples a namespace, unless it is empty.
-func addHeadroomNamespace(s *observe.Observation, ctx context.Context, c *client.Client, ns statusNamespace,
-	flash bool, nodes []*nodeStatus) {
+func addHeadroomNamespace(s *observe.Observation, ctx context.Context, c *client.Client, ns server.StatusNamespace,
+	flash bool, nodes []*server.Status) {
 	var replicas, bytes, expandedBytes float64
 	reported := true
 	for _, node := range nodes {
@@ -244,11 +158,11 @@ func addHeadroomNamespace(s *observe.Observation, ctx context.Context, c *client
 			if x.Name != ns.Name {
 				continue
 			}
-			replicas += x.Records
-			reported = reported && x.RecordBytes != nil
-			if reported {
-				bytes += *x.RecordBytes
-				expandedBytes += *x.RecordBytes * max(x.CompressionRatio, 1)
+			replicas += float64(x.Records)
+			bytes += float64(x.RecordBytes)
+			expandedBytes += float64(x.RecordBytes) * max(x.CompressionRatio, 1)
+			if x.Records > 0 && x.RecordBytes == 0 {
+				reported = false
 			}
 		}
 	}
@@ -256,12 +170,12 @@ func addHeadroomNamespace(s *observe.Observation, ctx context.Context, c *client
 		s.Note("The namespace %q is empty and left out.", ns.Name)
 		return
 	}
-	share := s.Servers.Value / float64(len(nodes)) / min(ns.RF, s.Servers.Value)
+	share := 1 / CopiesOn(nodes, ns.Name)
 	space := observe.Namespace{
 		Name:       ns.Name,
 		Flash:      flash,
-		DefaultTTL: ns.Limits.DefaultTTL,
-		Records:    observe.SourcedValue{Value: replicas * share, Source: fmt.Sprintf("the replicas on all nodes / replication factor %.0f", ns.RF)},
+		DefaultTTL: float64(ns.Limits.DefaultTTLS),
+		Records:    observe.SourcedValue{Value: replicas * share, Source: fmt.Sprintf("the replicas on all nodes / %.3g for each record", 1/share)},
 	}
 	if !reported {
 		bytes = 0
@@ -284,8 +198,8 @@ func addHeadroomNamespace(s *observe.Observation, ctx context.Context, c *client
 	} else {
 		space.SetCompressionRatio(&scanner.values)
 	}
-	s.Copies, s.StrongConsistency = observe.SourcedValue{Value: max(s.Copies.Value, ns.RF), Source: "as configured"},
-		s.StrongConsistency || ns.Mode == "strong"
+	s.Copies = observe.SourcedValue{Value: max(s.Copies.Value, float64(ns.RF)), Source: "as configured"}
+	s.StrongConsistency = s.StrongConsistency || ns.Mode == "strong"
 	s.Namespaces = append(s.Namespaces, space)
 }
 

@@ -15,6 +15,7 @@ import (
 	"headroom/hack/testmark"
 	"headroom/loadgen/target/headroom"
 	"headroom/node/client"
+	"headroom/node/cluster"
 	"headroom/node/record"
 	"headroom/node/server"
 	"headroom/planner/internal/observe"
@@ -92,11 +93,6 @@ func TestHeadroomWithSkewedContents(t *testing.T) {
 }
 
 func testKindsOfWrites(t *testing.T, n *server.Node, c *client.Client) {
-	statusClient, err := headroom.NewStatusClient(headroom.Config{Insecure: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer statusClient.Close()
 	key := client.Key{Value: record.Int(1)}
 	for range 2 {
 		if _, err := c.Operate(t.Context(), key, []record.Op{{Kind: record.OpAdd, Bin: "n", Value: record.Int(1)}}); err != nil {
@@ -106,11 +102,7 @@ func testKindsOfWrites(t *testing.T, n *server.Node, c *client.Client) {
 	if err := c.Delete(t.Context(), key); err != nil {
 		t.Fatal(err)
 	}
-	s, err := fetchStatus(t.Context(), statusClient, n.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := s.snapshot("").Counts; got[observe.ClassWrite.Counter("default")] < 40_000 ||
+	if got := snapshotOf(n.Status(), "").Counts; got[observe.ClassWrite.Counter("default")] < 40_000 ||
 		got[observe.ClassUpdate.Counter("default")] != 2 || got[observe.ClassRemove.Counter("default")] != 1 {
 		t.Errorf("counts %v, want 40,000 writes, 2 updates and 1 delete", got)
 	}
@@ -171,48 +163,58 @@ func TestACompressedNamespaceKeepsItsOriginalSizes(t *testing.T) {
 
 // TestNamespacesInMemoryAreToldFromThoseOnDevices, of which one may have several.
 func TestNamespacesInMemoryAreToldFromThoseOnDevices(t *testing.T) {
-	var s nodeStatus
+	var s server.Status
 	if err := json.Unmarshal([]byte(`{"devices":[{"path":"/dev/a","class":"nvme"},{"path":"/dev/b","class":"nvme"},{"path":"memory:hot","class":"dram"}]}`), &s); err != nil {
 		t.Fatal(err)
 	}
-	if !s.onFlash("cold") || s.onFlash("hot") {
-		t.Errorf("cold on flash: %v, hot: %v, want true, false", s.onFlash("cold"), s.onFlash("hot"))
+	if !onFlash(&s, "cold") || onFlash(&s, "hot") {
+		t.Errorf("cold on flash: %v, hot: %v, want true, false", onFlash(&s, "cold"), onFlash(&s, "hot"))
 	}
 }
 
 func TestStatusOfAHeadroomNode(t *testing.T) {
-	s := &nodeStatus{Namespaces: []statusNamespace{{Name: "a", Reads: 90, Writes: 50, Updates: 7, Deletes: 3, Evicted: 2,
-		Records: 40, MemoryBytes: 5,
-		RecordBytes: new(600.0), FilledPct: 25}, {Name: "b", Evicted: 4, Records: 1, MemoryBytes: 1, FilledPct: 10}}}
-	s.Process.CPU, s.Process.Resident, s.Process.Cores, s.Process.Memory, s.Network.Sent, s.Network.Received = 1.5, 800, 4,
-		9e9, 11, 12
-	got := s.snapshot("a")
+	s := &server.Status{Namespaces: []server.StatusNamespace{
+		{Name: "a", Reads: 90, Writes: 50, Updates: 7, Deletes: 3, Evicted: 2, Records: 40, MemoryBytes: 5, RecordBytes: 600, FilledPct: 25},
+		{Name: "b", Evicted: 4, Records: 1, MemoryBytes: 1, FilledPct: 10},
+	}}
+	s.Process = server.StatusProcess{CPUS: 1.5, RSSBytes: 800, Cores: 4, MemoryBytes: 9e9}
+	s.Network = server.StatusNetwork{OwnSentBytes: 11, OwnReceivedBytes: 12}
+	got := snapshotOf(s, "a")
 	observetest.WantCounts(t, got.Counts, observe.Counts{observe.ClassRead.Counter("a"): 90, observe.ClassWrite.Counter("a"): 40,
 		observe.ClassUpdate.Counter("a"): 7, observe.ClassRemove.Counter("a"): 3,
 		observe.Evictions: 6,
 		observe.CPUTime:   1.5, observe.BytesSent: 11, observe.BytesReceived: 12})
 	expect.EqualSixDigits(t, "gauges", []float64{got.UsedBytes, got.LimitBytes, got.Keys, got.ResidentBytes}, []float64{600, 2400, 40, 800})
-	other, seen := &nodeStatus{}, &observe.Observation{Namespaces: []observe.Namespace{{Name: "b"}, {Name: "a"}}}
-	other.Process.Cores, other.Process.Memory = 8, 3e9
-	expect.Equal(t, "fullest namespace", recordNodes(seen, []*nodeStatus{s, other}).Name, "a")
+	other, seen := &server.Status{}, &observe.Observation{Namespaces: []observe.Namespace{{Name: "b"}, {Name: "a"}}}
+	other.Process.Cores, other.Process.MemoryBytes = 8, 3e9
+	expect.Equal(t, "fullest namespace", recordNodes(seen, []*server.Status{s, other}).Name, "a")
 	expect.EqualSixDigits(t, "smallest node", []float64{seen.CurrentCluster.VCPU, seen.CurrentCluster.Memory}, []float64{4, 3e9})
 }
 
-// observeServer observes a server, and returns the first namespace and the text of the file.
 func TestANodeWithoutALeaseOrQuorumIsUnavailable(t *testing.T) {
 	for status, want := range map[string]string{
 		`{"state":"serving","namespaces":[{},{"strong":{"open":true}}]}`: "[]",
 		`{"state":"serving","namespaces":[{"strong":{"open":false}}]}`:   "[unavailable]",
 		`{"state":"waiting","namespaces":[{}]}`:                          "[unavailable]",
 	} {
-		var s nodeStatus
+		var s server.Status
 		if err := json.Unmarshal([]byte(status), &s); err != nil {
 			t.Fatal(err)
 		}
-		expect.Equal(t, status, fmt.Sprint(s.snapshot("").Faults), want)
+		expect.Equal(t, status, fmt.Sprint(snapshotOf(&s, "").Faults), want)
 	}
 }
 
+func TestRecordsAreCountedOnceAlthoughAMemberHoldsNoReplicas(t *testing.T) {
+	copies := map[string]int{"node1": cluster.Partitions, "node2": cluster.Partitions / 2} // the device of node3 has failed
+	status := func(node string) *server.Status {
+		return &server.Status{Node: node, Namespaces: []server.StatusNamespace{{Name: "other"}, {Name: "a", RF: 3, Copies: copies}}}
+	}
+	expect.Equal(t, "all nodes", CopiesOn([]*server.Status{status("node1"), status("node2"), status("node3")}, "a"), 1.5)
+	expect.Equal(t, "without node1", CopiesOn([]*server.Status{status("node2"), status("node3")}, "a"), 0.5)
+}
+
+// observeServer observes a server, and returns the first namespace and the text of the file.
 func observeServer(t *testing.T, url string) (*requirements.Namespace, string) {
 	t.Helper()
 	run := Observe

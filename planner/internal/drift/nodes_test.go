@@ -1,0 +1,117 @@
+package drift
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"headroom/node/client"
+	"headroom/node/cluster"
+	"headroom/node/record"
+	"headroom/node/server"
+	"headroom/planner/internal/observe"
+	"headroom/planner/internal/observe/observetest"
+	"headroom/planner/requirements"
+	"headroom/workloads/exit"
+)
+
+// node serves the status of a member of a cluster of three, which each hold all 100 records.
+type node struct {
+	id, cluster string
+	restarts    bool // each response comes from a new process
+	requests    atomic.Uint64
+}
+
+func (n *node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path != "/prefix/status" {
+		http.NotFound(w, r)
+		return
+	}
+	s := server.Status{Format: "headroom-status/1", Node: n.id, ClusterID: n.cluster, State: "serving", Members: make([]server.StatusMember, 3),
+		Namespaces: []server.StatusNamespace{{Name: "a", Records: 100, Copies: map[string]int{n.id: cluster.Partitions}}}}
+	if n.restarts {
+		s.Incarnation = n.requests.Add(1)
+	}
+	json.NewEncoder(w).Encode(s)
+}
+
+func TestOnlyACompleteClusterIsAddedUp(t *testing.T) {
+	f := func(wantCode int, says string, handlers ...http.Handler) {
+		t.Helper()
+		var urls []string
+		for _, h := range handlers {
+			s := httptest.NewServer(h)
+			defer s.Close()
+			urls = append(urls, s.URL+"/prefix/metrics")
+		}
+		seen, err := readURLs(t.Context(), urls, 0)
+		if exit.Code(err) != wantCode || err != nil && !strings.Contains(err.Error(), says) ||
+			err == nil && seen.Namespaces["a"].Records != 100 {
+			t.Errorf("got %+v, %v; want exit code %d and %q", seen, err, wantCode, says)
+		}
+	}
+	a, b, c := &node{id: "a", cluster: "x"}, &node{id: "b", cluster: "x"}, &node{id: "c", cluster: "x"}
+	f(exit.Done, "", a, b, c)
+	f(exit.Done, "", a, b, &node{id: "c"}) // an older release reports no cluster ID
+	f(exit.BadUsage, "names only 2", a, b)
+	f(exit.BadUsage, "the same node", a, b, a)
+	f(exit.BadUsage, "different clusters", a, b, &node{id: "c", cluster: "other"})
+	f(exit.Failed, "restarted", a, b, &node{id: "c", restarts: true})
+	f(exit.Failed, "404", a, b, http.NotFoundHandler())
+	f(exit.Failed, "not the status of a Headroom node", a, b, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintln(w, `{"status": "ok"}`)
+	}))
+
+	var turn atomic.Int64 // a balancer that skips a node between the two readings
+	balancer := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		n := turn.Add(1) - 1
+		[]*node{a, b, c}[(n+n/3)%3].ServeHTTP(w, r)
+	})
+	f(exit.BadUsage, "two different nodes", balancer, balancer, balancer)
+}
+
+func TestANodeThatWillSoonStopWritesIsReportedThroughBothProtocols(t *testing.T) {
+	n, err := server.Start(t.Context(), server.Config{Listen: "127.0.0.1:0", HTTP: "127.0.0.1:0", Insecure: true, DataDir: t.TempDir(),
+		Namespaces: []server.NamespaceConfig{{Name: "default", MemoryLimit: 8 << 20}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+	c, err := client.Dial(t.Context(), client.Config{Seeds: []string{n.Addr()}, Insecure: true, Timeout: time.Minute})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+
+	records := 0
+	wantNearlyFull := func(want bool) {
+		t.Helper()
+		target := &observe.Config{Target: observetest.SpecOf(t, "quic://"+n.Addr())}
+		target.Headroom.Insecure = true
+		for _, cfg := range []Config{{System: target}, {MetricsURLs: []string{"http://" + n.HTTPAddr() + "/metrics"}}} {
+			seen, err := readHeadroom(t.Context(), cfg)
+			got := slices.ContainsFunc(seen.Findings, func(f requirements.Finding) bool { return f.Cause == "nearly-full" })
+			if err != nil || got != want || seen.Namespaces["default"].Records != float64(records) {
+				t.Errorf("got %+v, %v; want %d records, nearly full: %v", seen, err, records, want)
+			}
+		}
+	}
+	fillTo := func(pct float64) {
+		bins := []record.Bin{{Name: "v", Value: record.Bytes(make([]byte, 30_000))}}
+		for ; n.Status().Namespaces[0].FilledPct < pct; records++ {
+			if err := c.Put(t.Context(), client.Key{Value: record.Int(int64(records))}, bins); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	fillTo(50)
+	wantNearlyFull(false)
+	fillTo(94)
+	wantNearlyFull(true)
+}

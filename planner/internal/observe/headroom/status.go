@@ -1,0 +1,130 @@
+package headroom
+
+import (
+	"errors"
+	"slices"
+	"strconv"
+
+	"headroom/loadgen/target/headroom"
+	"headroom/node/cluster"
+	"headroom/node/health"
+	"headroom/node/health/poll"
+	"headroom/node/server"
+	"headroom/planner/internal/observe"
+	"headroom/planner/requirements"
+	"headroom/workloads/display"
+)
+
+// NewPoller returns a poller for the cluster of cfg.Target. The caller must close it.
+func NewPoller(cfg *observe.Config) (*poll.Poller, error) {
+	if cfg.Headroom.Credentials == "" && !cfg.Headroom.Insecure {
+		return nil, errors.New("add --credentials DIR, or --insecure if the nodes run without certificates")
+	}
+	dialer, err := headroom.NewDialer(cfg.Headroom)
+	if err != nil {
+		return nil, err
+	}
+	return poll.New(dialer, cfg.Target.Addrs[0], observe.RequestTimeout), nil
+}
+
+// Findings returns the problems for which headroom-node diagnose would fail, the most urgent first.
+func Findings(before, now health.PollRound) (list []requirements.Finding) {
+	for _, f := range health.Diagnose(before, now).Findings {
+		if f.Urgency != "note" {
+			list = append(list, requirements.Finding{Cause: f.Cause, IsUrgent: f.Urgency == "now",
+				Text: display.Printable(f.Text), Remedy: display.Printable(f.Remedy)})
+		}
+	}
+	return list
+}
+
+// Statuses returns the status of each node that responded in a round.
+func Statuses(round *health.PollRound) (list []*server.Status) {
+	for _, r := range round.Responses {
+		if r.Status != nil {
+			list = append(list, r.Status)
+		}
+	}
+	return list
+}
+
+// IsMember reports whether any node of a round has the given node in its view.
+func IsMember(round *health.PollRound, node string) bool {
+	return slices.ContainsFunc(Statuses(round), func(s *server.Status) bool {
+		return slices.ContainsFunc(s.Members, func(m server.StatusMember) bool { return m.Node == node })
+	})
+}
+
+// CopiesOn returns how many replicas of an average record of a namespace the nodes are assigned. That is less than the
+// replication factor if nodes are missing or have no working device. The result is positive.
+func CopiesOn(nodes []*server.Status, namespace string) float64 {
+	replicas := 0
+	for _, s := range nodes {
+		for i := range s.Namespaces {
+			if ns := &s.Namespaces[i]; ns.Name == namespace {
+				replicas += ns.Copies[s.Node]
+			}
+		}
+	}
+	if replicas == 0 { // no node has a view, so each may hold any part of the records
+		return 1
+	}
+	return float64(replicas) / cluster.Partitions
+}
+
+// RejectsRequests reports whether a node cannot serve a namespace, because it lacks a lease or a quorum.
+func RejectsRequests(s *server.Status, ns *server.StatusNamespace) bool {
+	isServing := s.State == "serving" || s.State == "leaving"
+	lacksQuorum := ns.Strong != nil && !ns.Strong.Open
+	return !isServing || lacksQuorum
+}
+
+// onFlash reports whether a namespace is stored on devices. The status lists an in-memory namespace as one device with
+// the path "memory:NAME".
+func onFlash(s *server.Status, namespace string) bool {
+	return !slices.ContainsFunc(s.Devices, func(d server.StatusDevice) bool { return d.Path == "memory:"+namespace })
+}
+
+// snapshotOf returns a node's counters, and the gauges of the node and the tracked namespace.
+func snapshotOf(s *server.Status, tracked string) observe.Snapshot {
+	c := observe.Counts{}
+	g := observe.Gauges{InstanceID: strconv.FormatUint(s.Incarnation, 10), ResidentBytes: float64(s.Process.RSSBytes)}
+	if s.Process.CPUS > 0 {
+		c[observe.CPUTime] = s.Process.CPUS
+	}
+	if s.Network.OwnSentBytes > 0 {
+		c[observe.BytesSent] = float64(s.Network.OwnSentBytes)
+		c[observe.BytesReceived] = float64(s.Network.OwnReceivedBytes)
+	}
+
+	for i := range s.Namespaces {
+		ns := &s.Namespaces[i]
+		c[observe.ClassRead.Counter(ns.Name)] = float64(ns.Reads)
+		c[observe.ClassWrite.Counter(ns.Name)] = float64(ns.Writes) - float64(ns.Updates+ns.Deletes)
+		c[observe.ClassUpdate.Counter(ns.Name)] = float64(ns.Updates)
+		c[observe.ClassRemove.Counter(ns.Name)] = float64(ns.Deletes)
+		c[observe.Evictions] += float64(ns.Evicted)
+
+		// The findings describe the end of the watch. These faults count even if they are over by then.
+		if ns.StopWrites {
+			g.Faults = append(g.Faults, requirements.WritesStopped)
+		}
+		if ns.Unavailable > 0 || RejectsRequests(s, ns) {
+			g.Faults = append(g.Faults, requirements.Unavailable)
+		}
+		if ns.Name != tracked {
+			continue
+		}
+
+		g.UsedBytes = float64(ns.MemoryBytes)
+		g.Keys = float64(ns.Records)
+		g.HasEvicted = ns.Evicted > 0
+		if onFlash(s, ns.Name) && ns.RecordBytes > 0 { // older releases do not report RecordBytes
+			g.UsedBytes = float64(ns.RecordBytes)
+		}
+		if ns.FilledPct > 0 {
+			g.LimitBytes = g.UsedBytes * 100 / ns.FilledPct
+		}
+	}
+	return observe.Snapshot{Counts: c, Gauges: g}
+}
