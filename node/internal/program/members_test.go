@@ -31,6 +31,7 @@ var nodeCommandLines = []commandCase{
 	{"reload --all", 0, "node1 reloaded"},
 	{"revive --namespace default", 0, "node1"},
 	{"resolve --namespace other --merge", 1, "namespace"},
+	{"truncate --namespace other --all-sets", 1, "no namespace"},
 	{"roster", 1, "no strong-consistency namespace"},
 	{"roster set --nodes all", 1, "no strong-consistency namespace"},
 	{"certs revoke --name ada", 0, "node1"},
