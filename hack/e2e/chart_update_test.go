@@ -211,7 +211,9 @@ func TestTheChartUpgradesFromRelease07OnePodAtATime(t *testing.T) {
 			l.checkNothingLost()
 
 			l.helm(chartDir)
-			if s, _ := l.statefulSet(); s.Spec.UpdateStrategy.RollingUpdate.Partition != 0 || listsUnreadyPods() || l.kubectl("", "get", "jobs,roles", "-o=name") != "" {
+			s, _ := l.statefulSet()
+			hasJob := l.kubectl("", "get", "jobs,roles", "-o=name") != ""
+			if s.Spec.UpdateStrategy.RollingUpdate.Partition != 0 || listsUnreadyPods() || hasJob {
 				t.Error("the repeated upgrade has left its precautions in place")
 			}
 		})

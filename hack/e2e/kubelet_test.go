@@ -279,7 +279,8 @@ func (k *fakeKubelet) runNode(alive context.Context, p *fakePod) error {
 	p.probe(wanted, c.LivenessProbe, func(ok bool) {
 		if !ok {
 			stop()
-			time.AfterFunc(time.Duration(cmp.Or(c.LivenessProbe.TerminationGracePeriodSeconds, 3600))*time.Second, func() { node.Process.Kill() })
+			grace := cmp.Or(c.LivenessProbe.TerminationGracePeriodSeconds, 3600) // otherwise that of the pod
+			time.AfterFunc(time.Duration(grace)*time.Second, func() { node.Process.Kill() })
 		}
 	})
 	stop()

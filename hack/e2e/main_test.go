@@ -27,6 +27,8 @@ var (
 // longestTests are the tests that take minutes, longest first. make e2e prints the time of each test.
 var longestTests = []string{
 	"TestTheDemoSizesACluster",
+	"TestTheChartSurvivesUpdatesDrainsAndBrokenPods",
+	"TestTheChartUpgradesFromRelease07OnePodAtATime",
 	"TestTheTutorialLeadsFromAServerToAReport",
 	"TestCommandsOfPagesRun",
 	"TestRandomKillsLoseNothing",

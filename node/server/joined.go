@@ -74,8 +74,12 @@ func (n *Node) awaitsOtherNodes() bool {
 	if n.core.WhyAwaitingCluster() != "" {
 		return true
 	}
-	a := n.core.Copies()
-	return a.WhyMigrating == "" && slices.Contains([]copies.Shortfall{copies.Unavailable, copies.FillDelay, copies.FailedDevices}, a.Shortfall)
+	switch a := n.core.Copies(); a.Shortfall {
+	case copies.Unavailable, copies.FillDelay, copies.FailedDevices:
+		return a.WhyMigrating == ""
+	default:
+		return false
+	}
 }
 
 // AwaitJoined blocks until the start is complete, so that another node may be restarted. That is when the node has
