@@ -27,7 +27,7 @@ const (
 type joinState struct {
 	formerMembers  []cluster.Member // the last View before the start; constant afterwards
 	listeningSince cluster.Instant  // when the node began to look for peers
-	caughtUp       atomic.Bool      // the pod's probe has passed, so it ignores the cluster's redundancy
+	caughtUp       atomic.Bool      // the node has caught up once, so the pod's probe ignores the cluster's redundancy
 }
 
 // whyPodNotReady returns the reason why the node's pod is not ready, or "". Once the node has caught up, the result
@@ -49,6 +49,13 @@ func (n *Node) whyPodNotReady() string {
 		n.join.caughtUp.Store(true)
 	}
 	return ""
+}
+
+// updateCaughtUp notices that the node has caught up, even if no probe arrives before the next node stops.
+func (n *Node) updateCaughtUp() {
+	if n.core.HasMetPeers() && !n.join.caughtUp.Load() {
+		n.whyPodNotReady()
+	}
 }
 
 // whyCatchingUp returns the reason why the cluster has not recovered from this node's absence, or "".

@@ -37,7 +37,7 @@ func (b *bubble) awaitJoined(id byte, limit time.Duration) {
 func TestAReplacedPodLeavesTheOthersReadyAndWaitsForItsReplicas(t *testing.T) {
 	inBubbleWith(t, 3, slowHandover(t), func(b *bubble) {
 		b.fill(300)
-		b.awaitPodsReady()
+		time.Sleep(5 * time.Second) // without a probe, on whose timing the result must not depend
 
 		for id := byte(3); id > 1; id-- { // the client keeps its seed node1
 			if b.nodes[id].Leave(context.Background()) {

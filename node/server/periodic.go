@@ -92,6 +92,7 @@ func (n *Node) runTasksLocked() {
 		c.nextRateAdjustAt = now.Add(throttleInterval - member.SweepEvery/2)
 		n.core.SendProgress()
 		n.updateReadiness()
+		n.updateCaughtUp()
 		if n.adjustMigrationRate(&c.governor) {
 			c.emptySweeps = 0 // do not become idle: a running migration needs regular rate adjustments
 		}
