@@ -71,7 +71,10 @@ func (d *DataPlane) startRedisLoad(r *rand.Rand) {
 		var step func()
 		pause := func() { d.World.After(time.Duration(r.Int64N(int64(2*redisThinkTime))), step) }
 		step = func() {
-			if len(d.Clients) < 2 || d.Clients[worker%2].Workload.ThinkTime == 0 {
+			// isolateFor keeps histories linearizable by cutting the clients off from the isolated node. Other nodes would
+			// still forward Redis writes to it, and the merge would then discard later writes, as after any partition.
+			isolating := d.AllowSplitBrain && d.ledger == nil
+			if isolating || len(d.Clients) < 2 || d.Clients[worker%2].Workload.ThinkTime == 0 {
 				pause()
 				return
 			}
