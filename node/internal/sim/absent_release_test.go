@@ -505,3 +505,25 @@ func TestAReleaseWaitsForAnAbsentNodeBesideAMemberOfRelease07(t *testing.T) {
 		l.reunite(0, false)
 	})
 }
+
+// The returning node's replicas are dropped in one view, and refilled in the next.
+func TestTheLastCopyIsNotSafeToStopBeforeARefill(t *testing.T) {
+	for name, leave := range map[string]func(l *timeline, n []*Node){
+		"after a crash":             func(l *timeline, n []*Node) { l.stopAll(n, true) },
+		"after a network partition": (*timeline).cutOff,
+	} {
+		t.Run(name, func(t *testing.T) {
+			onAPTimeline(t, 2, func(l *timeline, n []*Node) {
+				leave(l, n[1:])
+				l.churnAndRelease(n[:1], l.records)
+				l.reunite(0, false)
+				_ = l.Await("node1 is safe to stop", time.Minute, func() bool { return n[0].proc.core.Copies().SafeToStop })
+
+				live := slices.DeleteFunc(slices.Clone(l.records), func(x *expected) bool { return x.value == 0 })
+				if _, missing := l.split(n[1], live); len(missing) > 0 {
+					l.World.fail("node1 is safe to stop while node2 lacks %d records", len(missing))
+				}
+			})
+		})
+	}
+}

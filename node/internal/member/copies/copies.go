@@ -224,8 +224,17 @@ func hasSetAside(s *Namespace) bool            { return s.SetAside > 0 }
 func hasMemberWithoutDevice(s *Namespace) bool { return len(s.Plan.MembersWithoutDevice) > 0 }
 func hasTooFewNodes(s *Namespace) bool         { return s.Plan.Table.RF() < s.Plan.Policy.RF }
 
-// awaitsRefill reports whether the view drops outdated replicas, which only the next view refills.
-func awaitsRefill(s *Namespace) bool { return s.Plan.Plan.HasOutdated }
+// awaitsRefill reports whether the view leaves out old replicas that only the next view can refill.
+func awaitsRefill(s *Namespace) bool {
+	plan, undecided := s.Plan.Plan, 0
+	for pid := range plan.Partitions {
+		undecided += len(plan.Partitions[pid].SetAside)
+	}
+	for _, count := range plan.SetAside.Replicas {
+		undecided -= count
+	}
+	return plan.HasOutdated || undecided > 0
+}
 
 // lackedReplicasAtCommit reports whether the view began with a partition that had fewer complete replicas than assigned ones.
 func lackedReplicasAtCommit(s *Namespace) bool {
