@@ -32,7 +32,8 @@ func runAbsentReleases(seed uint64, log func(string)) (*DataPlane, int, error) {
 		t.setFillDelay(time.Hour)
 	}
 
-	for round := 0; (round < 2 || t.World.now.Sub(0) < minRunTime) && t.World.Err == nil; round++ {
+	isTooShort := func() bool { return t.World.now.Sub(0) < minRunTime || t.Stats.Acked < len(t.keys)+minOps }
+	for round := 0; (round < 2 || isTooShort()) && t.World.Err == nil; round++ {
 		nodes := slices.Clone(t.World.Nodes)
 		r.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 		cut := 1 + r.IntN(min(space.RF, len(nodes))-1)

@@ -204,6 +204,8 @@ type request struct {
 
 // send runs requests on different records through random nodes that serve, and waits for all replies.
 func (t *timeline) send(list []request) {
+	const maxReadRetries = 32 // a client repeats a read that has missed the master
+	retries := 0
 	for len(list) > 0 && t.World.Err == nil {
 		batch := list[:min(len(list), 32)]
 		list = slices.Clip(list[len(batch):])
@@ -220,7 +222,12 @@ func (t *timeline) send(list []request) {
 		for _, q := range batch {
 			attempt := q
 			attempt.done = func(r *wire.Reply) {
-				if waiting--; r.Status == wire.StatusBusy {
+				waiting--
+				readDuringHandover := q.kind == wire.KindGet && r.Status == wire.StatusNotMaster && retries < maxReadRetries
+				if readDuringHandover {
+					retries++
+				}
+				if r.Status == wire.StatusBusy || readDuringHandover {
 					list = append(list, q)
 				} else {
 					q.done(r)
