@@ -125,6 +125,18 @@ func (t *timeline) reunite(interruptions int, mayRestart bool) {
 	t.setMigrationRate(0)
 }
 
+// mergeSetAside merges the replicas that are set aside, as an operator would. That can be needed after a cluster has split
+// into three or more sides.
+func (d *DataPlane) mergeSetAside() {
+	_ = d.World.Run(3 * time.Second) // old replicas take a second view
+	d.eachSpace(func(s *namespace) {
+		if _, err := s.p.core.ResolveSetAside(s.Name(), partition.Merge); err != nil {
+			d.World.fail("resolve on node%d: %v", s.p.n.ID, err)
+		}
+	})
+	_ = d.World.Run(3 * time.Second)
+}
+
 func (t *timeline) setMigrationRate(bytesPerSec float64) {
 	t.eachSpace(func(s *namespace) {
 		s.SetMigrationRate(bytesPerSec)
@@ -465,6 +477,20 @@ func TestAReleaseWaitsForANodeThatLeftDuringItsMerge(t *testing.T) {
 
 		l.delete(written[:15])
 		l.releaseOn(n[:2])
+		l.reunite(0, false)
+	})
+}
+
+// The larger side has served longest, so the members adopt its account of the absent nodes. That does not show
+// whether the merged replicas have all of that side's writes.
+func TestAReleaseWaitsForTheRestOfASide(t *testing.T) {
+	onAPTimeline(t, 5, func(l *timeline, n []*Node) {
+		l.cutOff(n[:1])
+		l.churn(n[1:], nil)
+		l.cutOff(n[4:])
+		l.World.Net.HealAll()
+		l.cutOff(n[4:])
+		l.expectNoRelease(n[:4], "[node5]")
 		l.reunite(0, false)
 	})
 }

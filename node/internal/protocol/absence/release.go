@@ -148,6 +148,14 @@ func (a *Tracker) noteSharedView(c *Commit) {
 		_, isAbsent := a.departedNodes[id]
 		return c.Revived || !isAbsent
 	})
+
+	// A node that left one side of an unmerged network partition may have the only replicas with that side's writes.
+	for id := range a.departedNodes {
+		if a.ages.lastViews[id].MergedUpToView > c.MergedUpToView && !c.Revived {
+			r.lastSharedViews[id] = max(r.lastSharedViews[id], c.View.Key.Counter)
+		}
+	}
+
 	for i, m := range c.View.Members {
 		r.lastSharedViews[m.Node] = c.View.Key.Counter
 		if d := c.DataAges[i]; d == nil || d.TombstoneReleaseView == 0 {
