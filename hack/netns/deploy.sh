@@ -34,7 +34,7 @@ cat >tools/systemctl <<END
 #!/bin/sh -e
 case \$1 in
 enable) ;;
-is-active) [ -e "\$HOME/../pid" ] ;;
+is-active) [ -e "\$HOME/../pid" ] && echo active ;;
 start)
 	cd /
 	setpriv --reuid headroom --regid headroom --init-groups \
