@@ -35,11 +35,11 @@ var layers = map[string][]string{
 		"node/cluster", "node/internal/planted", "node/internal/protocol/wallclock", "node/wire",
 	},
 	"node/internal/protocol/membership": {"node/cluster", "node/internal/planted", "node/wire"},
-	"node/lineage":                      {"node/cluster", "node/internal/planted", "node/record", "node/wire"},
+	"node/lineage":                      {"node/cluster", "node/hlc", "node/internal/planted", "node/record", "node/wire"},
 	"node/internal/protocol/origin":     {"node/internal/planted", "node/wire"},
 	"node/internal/protocol/roster":     {"node/cluster", "node/internal/planted", "node/wire"},
 	"node/partition": {
-		"node/cluster", "node/internal/planted", "node/internal/protocol/roster", "node/lineage", "node/record",
+		"node/hlc", "node/cluster", "node/internal/planted", "node/internal/protocol/roster", "node/lineage", "node/record",
 		"node/retention", "node/wire",
 	},
 	"node/internal/protocol/migrate": {

@@ -30,7 +30,9 @@ func (b *planner) setOldReplicasAside(pid int, row []uint16, part *PartitionPlan
 	}
 
 	b.anyReplicaSetAside = b.anyReplicaSetAside || len(part.SetAside) > 0
-	excluded := b.selectMembers(row, func(m uint16, _ lineage.Replica) bool { return slices.Contains(part.SetAside, m) || part.IsOutdated(m) })
+	excluded := b.selectMembers(row, func(m uint16, _ lineage.Replica) bool {
+		return slices.Contains(part.SetAside, m) || part.IsOutdated(m)
+	})
 	for _, m := range excluded {
 		if b.replicas[m].State != lineage.Leftover {
 			s.replicaCount--

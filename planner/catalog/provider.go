@@ -38,8 +38,8 @@ func (t *MachineType) TrafficPrices() *TrafficPrices {
 	return trafficPrices[t.Provider]
 }
 
-// UsableDeviceShare returns the share of the type's devices that a store may write to. The EC2 User Guide ("SSD instance
-// store volumes") advises leaving a tenth unpartitioned, so that the drive has free blocks for its garbage collection. Neither
+// UsableDeviceShare returns the share of the type's devices that a store may write to. AWS advises leaving a
+// tenth of an instance's SSD unpartitioned, so that the drive has free blocks for its garbage collection. Neither
 // Headroom nor Aerospike discards the blocks that it frees.
 func (t *MachineType) UsableDeviceShare() float64 {
 	if t.Provider == "aws" && t.DeviceClass() == LocalFlash && !t.Managed() && !t.FillsDevices {

@@ -258,74 +258,77 @@ func (t *timeline) expectNoRelease(side []*Node, reason string) {
 	}
 }
 
+// nodeLosses lists ways in which a cluster loses nodes, and then releases its tombstones.
+var nodeLosses = map[string]struct {
+	nodes int
+	run   func(l *timeline, n []*Node)
+}{
+	"one of two crashes": {2, func(l *timeline, n []*Node) {
+		l.stopAll(n[1:], true)
+		l.churnAndRelease(n[:1], l.records)
+	}},
+	"the other of two stops": {2, func(l *timeline, n []*Node) {
+		l.stopAll(n[:1], false)
+		l.churnAndRelease(n[1:], l.records)
+	}},
+	"a quiesced node stops": {3, func(l *timeline, n []*Node) {
+		n[2].Quiesce()
+		l.run(time.Second)
+		l.settle()
+		l.stopAll(n[2:], false)
+		l.churnAndRelease(n[:2], l.records)
+	}},
+	"two die in turn": {3, func(l *timeline, n []*Node) {
+		l.stopAll(n[2:], true)
+		l.churnAndRelease(n[:2], l.records[:50])
+		l.stopAll(n[1:2], true)
+		l.churnAndRelease(n[:1], l.records[50:])
+	}},
+	"two die in turn, and find each other first": {3, func(l *timeline, n []*Node) {
+		l.stopAll(n[2:], true)
+		l.churnAndRelease(n[:2], l.records[:30])
+		l.stopAll(n[1:2], true)
+		l.churnAndRelease(n[:1], l.records[30:60])
+		l.cutOff(n[1:])
+		l.startApart(n[1:])
+		l.churn(n[1:], l.records[60:100])
+	}},
+	"during the fill delay": {3, func(l *timeline, n []*Node) {
+		l.setFillDelay(time.Hour)
+		l.stopAll(n[2:], true)
+		l.churnAndRelease(n[:2], l.records)
+	}},
+	"the survivors restart": {3, func(l *timeline, n []*Node) {
+		l.stopAll(n[2:], true)
+		l.churnAndRelease(n[:2], l.records[:50])
+		l.stopAll(n[:2], true)
+		l.startApart(n[:2])
+		l.churnAndRelease(n[:2], l.records[50:])
+	}},
+	"it returns alone first": {3, func(l *timeline, n []*Node) {
+		l.stopAll(n[2:], true)
+		l.churnAndRelease(n[:2], l.records[:50])
+		l.cutOff(n[2:])
+		l.startApart(n[2:])
+		l.changeViews(n[2], 5) // its views are the newest
+		l.churn(n[2:], l.records[50:100])
+	}},
+	"it returns wiped, and is revived alone": {2, func(l *timeline, n []*Node) {
+		l.changeViews(n[0], 5)
+		l.stopAll(n[1:], true)
+		l.churnAndRelease(n[:1], l.records)
+		l.wipeNode(n[1])
+		l.cutOff(n[1:])
+		l.startApart(n[1:])
+		l.Revive(n[1])
+		l.run(2 * time.Second)
+		l.churn(n[1:], nil)
+		l.reunite(2, false)
+	}},
+}
+
 func TestTombstonesAreReleasedWithoutALostNode(t *testing.T) {
-	for name, c := range map[string]struct {
-		nodes int
-		run   func(l *timeline, n []*Node)
-	}{
-		"one of two crashes": {2, func(l *timeline, n []*Node) {
-			l.stopAll(n[1:], true)
-			l.churnAndRelease(n[:1], l.records)
-		}},
-		"the other of two stops": {2, func(l *timeline, n []*Node) {
-			l.stopAll(n[:1], false)
-			l.churnAndRelease(n[1:], l.records)
-		}},
-		"a quiesced node stops": {3, func(l *timeline, n []*Node) {
-			n[2].Quiesce()
-			l.run(time.Second)
-			l.settle()
-			l.stopAll(n[2:], false)
-			l.churnAndRelease(n[:2], l.records)
-		}},
-		"two die in turn": {3, func(l *timeline, n []*Node) {
-			l.stopAll(n[2:], true)
-			l.churnAndRelease(n[:2], l.records[:50])
-			l.stopAll(n[1:2], true)
-			l.churnAndRelease(n[:1], l.records[50:])
-		}},
-		"two die in turn, and find each other first": {3, func(l *timeline, n []*Node) {
-			l.stopAll(n[2:], true)
-			l.churnAndRelease(n[:2], l.records[:30])
-			l.stopAll(n[1:2], true)
-			l.churnAndRelease(n[:1], l.records[30:60])
-			l.cutOff(n[1:])
-			l.startApart(n[1:])
-			l.churn(n[1:], l.records[60:100])
-		}},
-		"during the fill delay": {3, func(l *timeline, n []*Node) {
-			l.setFillDelay(time.Hour)
-			l.stopAll(n[2:], true)
-			l.churnAndRelease(n[:2], l.records)
-		}},
-		"the survivors restart": {3, func(l *timeline, n []*Node) {
-			l.stopAll(n[2:], true)
-			l.churnAndRelease(n[:2], l.records[:50])
-			l.stopAll(n[:2], true)
-			l.startApart(n[:2])
-			l.churnAndRelease(n[:2], l.records[50:])
-		}},
-		"it returns alone first": {3, func(l *timeline, n []*Node) {
-			l.stopAll(n[2:], true)
-			l.churnAndRelease(n[:2], l.records[:50])
-			l.cutOff(n[2:])
-			l.startApart(n[2:])
-			l.changeViews(n[2], 5) // its views are the newest
-			l.churn(n[2:], l.records[50:100])
-		}},
-		"it returns wiped, and is revived alone": {2, func(l *timeline, n []*Node) {
-			l.changeViews(n[0], 5)
-			l.stopAll(n[1:], true)
-			l.churnAndRelease(n[:1], l.records)
-			l.wipeNode(n[1])
-			l.cutOff(n[1:])
-			l.startApart(n[1:])
-			l.Revive(n[1])
-			l.run(2 * time.Second)
-			l.churn(n[1:], nil)
-			l.reunite(2, false)
-		}},
-	} {
+	for name, c := range nodeLosses {
 		t.Run(name, func(t *testing.T) {
 			onAPTimeline(t, c.nodes, func(l *timeline, n []*Node) {
 				c.run(l, n)

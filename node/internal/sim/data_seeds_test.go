@@ -13,21 +13,7 @@ func dataWorld(seed uint64, log func(string)) (*DataPlane, *rand.Rand) {
 // dataWorldOn is like dataWorld, but calls more to randomize each namespace further.
 func dataWorldOn(seed uint64, log func(string), more func(r *rand.Rand, s *NamespaceConfig)) (*DataPlane, *rand.Rand) {
 	r := rand.New(rand.NewPCG(seed, 3))
-	net := NetConfig{ReportClosedPorts: r.IntN(2) == 0}
-	if r.IntN(2) == 0 {
-		net.Loss, net.Duplicate = r.Float64()*0.03, r.Float64()*0.1
-		net.Spike, net.SpikeMax = r.Float64()*0.05, time.Duration(1+r.IntN(20))*time.Millisecond
-		net.Jitter = time.Duration(100+r.IntN(1000)) * time.Microsecond
-	}
-	if r.IntN(2) == 0 {
-		net.EventBatching = 0.5
-	}
-	if r.IntN(2) == 0 {
-		net.SendFailure = r.Float64() * 0.05
-	}
-	if r.IntN(3) == 0 {
-		net.SlowFrame = r.Float64() * 0.05
-	}
+	net := drawNetwork(r)
 	dc := DataConfig{
 		Namespaces: []NamespaceConfig{{RF: 2 + r.IntN(2)}}, InterruptedReads: 0.05,
 		Keys: 64, UsedPartitions: 8, DeletableKeys: 20, Shards: 1 + r.IntN(4),
@@ -81,6 +67,26 @@ func dataWorldOn(seed uint64, log func(string), more func(r *rand.Rand, s *Names
 		n.ClockDriftPPM = r.Int64N(2*maxDriftPPM+1) - maxDriftPPM
 	}
 	return d, r
+}
+
+// drawNetwork returns random network conditions.
+func drawNetwork(r *rand.Rand) NetConfig {
+	net := NetConfig{ReportClosedPorts: r.IntN(2) == 0}
+	if r.IntN(2) == 0 {
+		net.Loss, net.Duplicate = r.Float64()*0.03, r.Float64()*0.1
+		net.Spike, net.SpikeMax = r.Float64()*0.05, time.Duration(1+r.IntN(20))*time.Millisecond
+		net.Jitter = time.Duration(100+r.IntN(1000)) * time.Microsecond
+	}
+	if r.IntN(2) == 0 {
+		net.EventBatching = 0.5
+	}
+	if r.IntN(2) == 0 {
+		net.SendFailure = r.Float64() * 0.05
+	}
+	if r.IntN(3) == 0 {
+		net.SlowFrame = r.Float64() * 0.05
+	}
+	return net
 }
 
 // startTwoClients starts the cluster and two clients, which get the map.

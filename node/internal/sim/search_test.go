@@ -79,7 +79,8 @@ func TestNodesWithoutRecordsServeOnlyOnceTheyHaveFoundTheirCluster(t *testing.T)
 
 			const cut = 20 * time.Second
 			if !c.reachable {
-				w.cutLinksFor(cut, starting, slices.DeleteFunc(slices.Clone(w.Nodes), func(n *Node) bool { return c.seeds[n.ID] != nil }), true)
+				others := slices.DeleteFunc(slices.Clone(w.Nodes), func(n *Node) bool { return c.seeds[n.ID] != nil })
+				w.cutLinksFor(cut, starting, others, true)
 			}
 			for _, n := range starting {
 				if !c.keepFiles {

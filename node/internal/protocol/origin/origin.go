@@ -221,7 +221,8 @@ func (o *Origin) timeFields() [6]*int64 {
 // 16 HadDurableMember, 32 Searching and 64 MissesNodes.
 func (o *Origin) Append(b []byte) []byte {
 	var flags byte
-	for i, set := range [...]bool{o.Legacy, o.MayLackPartitions, o.HasRoster, o.FinishedForming, o.HadDurableMember, o.Searching, o.MissesNodes} {
+	bits := [...]bool{o.Legacy, o.MayLackPartitions, o.HasRoster, o.FinishedForming, o.HadDurableMember, o.Searching, o.MissesNodes}
+	for i, set := range bits {
 		if set {
 			flags |= 1 << i
 		}
