@@ -139,17 +139,25 @@ func TestARollingUpgradeOnDevicesFailsNoOperation(t *testing.T) {
 	forEachRelease(t, release.All(), func(t *testing.T, from release.Commit) { startUpgradeTest(t, from, new(string)).upgradeAll(t) })
 }
 
-func TestARollingUpgradeFailsNoRedisCommand(t *testing.T) {
+// A Redis client loses its connection to each node that stops, and with it the commands in flight.
+func TestARollingUpgradeLosesNoRedisWrite(t *testing.T) {
 	testmark.Exhaustive(t)
 	needsLong(t)
 	forEachRelease(t, releasesSince(release.Seventh), func(t *testing.T, from release.Commit) {
 		addrs := []string{freeAddr(t), freeAddr(t), freeAddr(t), freeAddr(t)}
-		startUpgradeTest(t, from, new(string), addrs...).upgradeAll(t)
+		u := startUpgradeTest(t, from, new(string), addrs...)
+		u.replaceAll(t)
+		finishLoad(t, u.Rig, u.faults)
 	})
 }
 
 // upgradeAll replaces the nodes one at a time, and checks that no operation failed.
 func (u *upgradeTest) upgradeAll(t *testing.T) {
+	u.replaceAll(t)
+	u.checkNothingFailed(t)
+}
+
+func (u *upgradeTest) replaceAll(t *testing.T) {
 	for i, node := range u.Cluster.Names() {
 		u.replace(t, node, u.new)
 		if i == 1 { // an old node may restart among new ones
@@ -158,7 +166,6 @@ func (u *upgradeTest) upgradeAll(t *testing.T) {
 	}
 	u.awaitOneView(t, 4)
 	wait(t, 2*time.Second)
-	u.checkNothingFailed(t)
 }
 
 func TestANewNodeJoinsAnOldClusterAndLeavesAgain(t *testing.T) {

@@ -53,6 +53,16 @@ func dataWorldOn(seed uint64, log func(string), more func(r *rand.Rand, s *Names
 		drawDenseBuckets(r, &dc)
 	}
 	d := NewDataPlane(cfg, dc)
+	d.startSeedVariants(seed)
+	d.checkWritesSucceed()
+	for _, n := range d.World.Nodes {
+		n.ClockDriftPPM = r.Int64N(2*maxDriftPPM+1) - maxDriftPPM
+	}
+	return d, r
+}
+
+// startSeedVariants adds the faults and the load that the seed's high bits select. Each has a generator of its own.
+func (d *DataPlane) startSeedVariants(seed uint64) {
 	if seed&stripedSeed != 0 {
 		d.World.loseStripes(rand.New(rand.NewPCG(seed, 4)))
 	}
@@ -62,11 +72,6 @@ func dataWorldOn(seed uint64, log func(string), more func(r *rand.Rand, s *Names
 	if seed&redisSeed != 0 {
 		d.startRedisLoad(rand.New(rand.NewPCG(seed, 44)))
 	}
-	d.checkWritesSucceed()
-	for _, n := range d.World.Nodes {
-		n.ClockDriftPPM = r.Int64N(2*maxDriftPPM+1) - maxDriftPPM
-	}
-	return d, r
 }
 
 // drawNetwork returns random network conditions.
