@@ -358,6 +358,17 @@ func TestTheWritesAndDeletesOfACutOffNodeSurviveReleases(t *testing.T) {
 			l.churnAndRelease(a, l.records[:50])
 			l.churnAndRelease(b, l.records[50:100])
 		},
+		"that many views follow": func(l *timeline, a, b []*Node) {
+			l.churnAndRelease(a, l.records[:50])
+			l.churnAndRelease(b, l.records[50:100])
+			for range membership.HistoryLen {
+				for _, n := range []*Node{a[0], b[0]} {
+					l.changeViews(n, 2)
+					n.proc.core.ReleaseTombstones(0) // as the server does every second
+				}
+				l.run(3 * time.Second)
+			}
+		},
 		"that leave it empty": func(l *timeline, a, b []*Node) {
 			l.through = b[0]
 			l.delete(l.records)

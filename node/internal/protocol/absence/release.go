@@ -49,12 +49,18 @@ type TombstoneReleases struct {
 	SupportsAbsent bool   // all members can do so while nodes are absent
 	Urgent         bool   // a member has requested an urgent release in this view
 	AwaitsAbsent   bool   // a member has reported partition.DataAge.AwaitsAbsentNode
+	NeedsRenewal   bool   // the last release left out nodes that are still absent, and the lineages will soon forget its view
 }
 
 // TombstoneReleases returns the state of releasing tombstones.
 func (a *Tracker) TombstoneReleases() TombstoneReleases {
 	r := a.release.view
 	r.ViewCounter, r.RemovableBelow = a.release.counter, a.release.removableBelow
+
+	if last := a.release.last.View; !last.IsZero() && a.release.leavesNodesOut {
+		age := a.lastView.Counter - last.Counter
+		r.NeedsRenewal = age >= lineage.MaxViews/2 && age < lineage.MaxViews
+	}
 	return r
 }
 
