@@ -68,7 +68,7 @@ func (n *Node) Join(j JoinConfig) {
 		ClusterHash:    hashName(n.cfg.Cluster),
 		Interval:       j.Interval,
 		Seeds:          j.Seeds,
-		FormerMembers:  j.State.View.Members,
+		FormerMembers:  n.Identity.FormerMembers(&j.State.View),
 		Multicast:      j.Announce,
 		Rand:           n.cfg.Rand(),
 		ClockTolerance: n.cfg.ClockTolerance,

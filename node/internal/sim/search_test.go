@@ -54,6 +54,7 @@ func TestNodesWithoutRecordsServeOnlyOnceTheyHaveFoundTheirCluster(t *testing.T)
 		spaces    []NamespaceConfig
 		keepFiles bool
 		reachable bool
+		restarts  int // the further restarts while the nodes are cut off
 	}{
 		"new node":                     {seeds: seeds{3: {1}}, spaces: []NamespaceConfig{onDevices}},
 		"its own first seed":           {seeds: seeds{3: {3, 1}}, spaces: []NamespaceConfig{onDevices}},
@@ -62,6 +63,7 @@ func TestNodesWithoutRecordsServeOnlyOnceTheyHaveFoundTheirCluster(t *testing.T)
 		"a seed that is new too":       {seeds: seeds{3: {1}, 4: {3}}, spaces: []NamespaceConfig{inMemory}},
 		"restarted in memory":          {seeds: seeds{3: {3}}, spaces: []NamespaceConfig{inMemory}, keepFiles: true},
 		"two restarted in memory":      {seeds: seeds{3: {}, 4: {}}, spaces: []NamespaceConfig{inMemory}, keepFiles: true},
+		"restarted in memory again":    {seeds: seeds{3: {3}}, spaces: []NamespaceConfig{inMemory}, keepFiles: true, restarts: 2},
 		"in memory, beside its device": {seeds: seeds{3: {3}}, spaces: []NamespaceConfig{inMemory, onDevices}, keepFiles: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -77,10 +79,10 @@ func TestNodesWithoutRecordsServeOnlyOnceTheyHaveFoundTheirCluster(t *testing.T)
 			}
 			x.must(w.Run(10*time.Second + 250*time.Millisecond)) // the others have just tried to contact the nodes
 
-			const cut = 20 * time.Second
+			const search = 20 * time.Second
 			if !c.reachable {
 				others := slices.DeleteFunc(slices.Clone(w.Nodes), func(n *Node) bool { return c.seeds[n.ID] != nil })
-				w.cutLinksFor(cut, starting, others, true)
+				w.cutLinksFor(search*time.Duration(1+c.restarts), starting, others, true)
 			}
 			for _, n := range starting {
 				if !c.keepFiles {
@@ -89,8 +91,14 @@ func TestNodesWithoutRecordsServeOnlyOnceTheyHaveFoundTheirCluster(t *testing.T)
 				n.Start()
 			}
 			servesApart := func(n *Node) bool { return servesAny(n, 0) && n.View().Index(1) < 0 }
-			if w.RunUntil(w.now.Add(cut), func() bool { return slices.ContainsFunc(starting, servesApart) }) {
-				t.Fatalf("a node serves without its cluster: %s", w.describeNodes())
+			for restart := range 1 + c.restarts {
+				if restart > 0 {
+					starting[0].Crash(false)
+					starting[0].Start()
+				}
+				if w.RunUntil(w.now.Add(search), func() bool { return slices.ContainsFunc(starting, servesApart) }) {
+					t.Fatalf("a node serves without its cluster: %s", w.describeNodes())
+				}
 			}
 			if len(c.spaces) > 1 && !servesAny(starting[0], 1) {
 				t.Error("the namespace on devices is not served")
@@ -121,9 +129,10 @@ func TestANewClusterFormsInAnyOrderWithAnySeedsThatConnectIt(t *testing.T) {
 	}
 }
 
-func TestARestartedClusterInMemoryWaitsOnlyForNodesThatMayBeRunning(t *testing.T) {
+// A closed port does not show that a node's memory is gone, because a firewall may reject packets in its place.
+func TestARestartedClusterInMemoryWaitsForItsFormerMembers(t *testing.T) {
 	for name, c := range map[string]struct{ hostDown, fresh, waits bool }{
-		"closed port":           {},
+		"closed port":           {waits: true},
 		"silent host":           {hostDown: true, waits: true},
 		"missing-copies: fresh": {hostDown: true, fresh: true},
 	} {
@@ -142,4 +151,20 @@ func TestARestartedClusterInMemoryWaitsOnlyForNodesThatMayBeRunning(t *testing.T
 			x.must(x.Await("service", 2*time.Second, x.IsConverged))
 		})
 	}
+}
+
+func TestARevivedClusterInMemoryStopsWaitingForGood(t *testing.T) {
+	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2})
+	for _, n := range x.World.Nodes {
+		n.Seeds = x.World.addrsOf(2, 3)
+		n.Crash(true)
+	}
+	x.start(2, 3)
+	x.Revive(x.World.Node(3))
+	x.must(x.Await("service", 2*time.Second, x.IsConverged))
+
+	x.World.Node(2).Crash(false)
+	x.World.Node(3).Crash(false)
+	x.start(2, 3)
+	x.must(x.Await("service after a restart", 2*time.Second, x.IsConverged))
 }

@@ -44,27 +44,22 @@ func (c *Core) HasAllSeeds(v *cluster.View) bool {
 }
 
 // UnreachedAddrs returns the addresses at which a node that is not in members may hold the cluster's records: those of
-// the seeds, and of the members of the last View before a restart. A former member whose port is closed does not count,
-// because its memory is gone. countNodes returns for how many nodes a seed stands.
+// the seeds, and of the members of the last View before a restart. A closed port counts too, because a firewall may
+// reject packets in the place of a running node. countNodes returns for how many nodes a seed stands.
 func (c *Core) UnreachedAddrs(members []cluster.Member, countNodes func(seed string) int) (addrs []string) {
 	isPresent := func(id cluster.NodeID, addr string) bool {
 		return slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Node == id || m.Addr == addr })
 	}
 
-	var closed []string
 	for _, m := range c.cfg.FormerMembers {
-		switch {
-		case isPresent(m.Node, m.Addr):
-		case c.IsPortClosed(m.Node):
-			closed = append(closed, m.Addr)
-		default:
+		if !isPresent(m.Node, m.Addr) {
 			addrs = append(addrs, m.Addr)
 		}
 	}
 
 	for _, s := range c.seeds {
 		reached := isPresent(s.targets.lastNode, s.addr) && countNodes(s.addr) <= len(members)
-		if !reached && !slices.Contains(closed, s.addr) && !slices.Contains(addrs, s.addr) {
+		if !reached && !slices.Contains(addrs, s.addr) {
 			addrs = append(addrs, s.addr)
 		}
 	}
