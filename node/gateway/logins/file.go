@@ -63,8 +63,12 @@ func ReadFile(path string) (Users, error) {
 		}
 	}
 
-	// A restriction with a mistyped name would leave the intended user unrestricted.
+	// A mistyped restriction would leave the intended user unrestricted.
+	namesUser := func(password string) bool { return len(users[strings.TrimSpace(password)].Passwords) > 0 }
 	for name, u := range users {
+		if restrictions[name] != 0 && slices.ContainsFunc(u.Passwords, namesUser) {
+			return nil, fmt.Errorf("%s:%d: write `%s NAME` without a colon", path, firstLine[name], name)
+		}
 		if len(u.Passwords) == 0 {
 			return nil, fmt.Errorf("%s:%d: the restricted user has no NAME:PASSWORD line", path, firstLine[name])
 		}

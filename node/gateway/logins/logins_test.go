@@ -60,6 +60,8 @@ func TestABadFileIsRejectedWithItsLine(t *testing.T) {
 	f("a:"+strings.Repeat("x", 73), 0o600, "users:1: expected")
 	f("a:b\nreadonly a\n", 0o600, "users:2: expected")
 	f("a:b\nread-only\n", 0o600, "users:2: expected")
+	f("a:b\nread-only: a\n", 0o600, "users:2: write `read-only NAME` without a colon")
+	f("no-flush:a\na:b\n", 0o600, "users:1: write `no-flush NAME` without a colon")
 	f("a:b\nread-only c\n", 0o600, "users:2: the restricted user")
 	f("a:b\nno-flush a # why: secret\n", 0o600, "users:2: the restricted user")
 	f("a:1\na:2\na:3\na:4\na:5\na:6\na:7\na:8\na:9\n", 0o600, "users:9: a user may have at most 8")
