@@ -18,6 +18,7 @@ import (
 type ObservedCluster struct {
 	Nodes       int     // the nodes that responded
 	Members     int     // the members of the smallest view that a node reports
+	Quiesced    int     // the responding nodes that are quiesced, and so take no partitions
 	DeviceBytes float64 // the bytes of records on the devices of the fullest node
 	Namespaces  map[string]ObservedNamespace
 	Findings    []requirements.Finding // the problems that the nodes report
@@ -51,8 +52,8 @@ func Drift(p *planfile.Plan, o ObservedCluster) ([]planfile.DriftLine, error) {
 	}
 	var list driftLines
 	add := list.addLine
-	add("nodes", float64(best.Nodes), float64(o.Members), o.Members < max(best.Nodes, o.Nodes), "%s",
-		formatNodes(best.Nodes, o.Members, o.Nodes))
+	working := o.Members - o.Quiesced
+	add("nodes", float64(best.Nodes), float64(working), working < best.Nodes || o.Members < o.Nodes, "%s", formatNodes(best.Nodes, &o))
 	bytes, planned, records := 0.0, 0.0, 0.0
 	for i := range p.Requirements.Namespaces {
 		n := &p.Requirements.Namespaces[i]
@@ -105,10 +106,13 @@ func Drift(p *planfile.Plan, o ObservedCluster) ([]planfile.DriftLine, error) {
 
 func exceedsPlan(found, planned float64) bool { return found > planned*(1+driftTolerance) }
 
-func formatNodes(planned, members, answered int) string {
-	text := fmt.Sprintf("%d planned, %d in the cluster", planned, members)
-	if answered != members {
-		text += fmt.Sprintf(", but %d nodes run: some have not joined, or the network is partitioned", answered)
+func formatNodes(planned int, o *ObservedCluster) string {
+	text := fmt.Sprintf("%d planned, %d in the cluster", planned, o.Members)
+	if o.Quiesced > 0 {
+		text += fmt.Sprintf(", %d of them quiesced", o.Quiesced)
+	}
+	if o.Nodes != o.Members {
+		text += fmt.Sprintf(", but %d nodes run: some have not joined, or the network is partitioned", o.Nodes)
 	}
 	return text
 }

@@ -95,6 +95,8 @@ func TestDriftComparesEachMeasurementWithThePlan(t *testing.T) {
 	wantSame(t, "lines over the plan", exceededLines(lines), "nodes, a unavailable, a rejected writes, b, c")
 	wantLine(t, drift(func(o *ObservedCluster, _ *ObservedNamespace) { o.Nodes, o.Members = 5, 5 }),
 		driftLine("nodes", 6, 5, true, "6 planned, 5 in the cluster"))
+	wantLine(t, drift(func(o *ObservedCluster, _ *ObservedNamespace) { o.Quiesced = 1 }),
+		driftLine("nodes", 6, 5, true, "6 planned, 6 in the cluster, 1 of them quiesced"))
 	wantLine(t, drift(func(o *ObservedCluster, _ *ObservedNamespace) {
 		o.Findings = []requirements.Finding{{Cause: "nearly-full", Text: "writes will stop", Remedy: "add a node"}}
 	}), driftLine("nearly-full", nan, nan, true, "writes will stop; next: add a node"))

@@ -45,6 +45,9 @@ func sumRounds(first, second health.PollRound) (analysis.ObservedCluster, error)
 func addNode(o *analysis.ObservedCluster, before, now *health.Response) {
 	s := now.Status
 	o.Members = min(o.Members, len(s.Members))
+	if s.Quiesced {
+		o.Quiesced++
+	}
 
 	// Memory is also listed as a device, but is counted with its namespace.
 	var deviceBytes int64

@@ -42,6 +42,7 @@ func TestTotalsAndMaximaOfUnequalNodes(t *testing.T) {
 	first := roundOf(responseAt("x", 0, 9, 9, 300), responseAt("y", 1, 9, 9, 600), responseAt("z", 2, 9, 9, 900))
 	second := roundOf(health.Response{Node: "dead"}, // the others have 30, 60 and 0 reads/s
 		responseAt("x", 10, 3, 1, 600), responseAt("y", 21, 2, 4, 1800), responseAt("z", 7, 3, 2, 900))
+	second.Responses[1].Status.Quiesced = true
 	got, err := sumRounds(first, second)
 	if err != nil {
 		t.Fatal(err)
@@ -50,7 +51,7 @@ func TestTotalsAndMaximaOfUnequalNodes(t *testing.T) {
 
 	got.Findings = nil
 	const copies = 1.5
-	expect.Equal(t, "totals", fmt.Sprint(got), fmt.Sprint(analysis.ObservedCluster{Nodes: 3, Members: 2, DeviceBytes: 28,
+	expect.Equal(t, "totals", fmt.Sprint(got), fmt.Sprint(analysis.ObservedCluster{Nodes: 3, Members: 2, Quiesced: 1, DeviceBytes: 28,
 		Namespaces: map[string]analysis.ObservedNamespace{
 			"a": {Records: 7 * 120 / copies, ReadsPerSec: 90, WritesPerSec: 30, MaxNodeBytes: 20e3,
 				UnavailablePartitions: 8, MigratingPartitions: 21},
