@@ -523,7 +523,7 @@ func TestABudgetIsForAllSites(t *testing.T) {
 func TestDriftReportsMeasurementsThatExceedThePlan(t *testing.T) {
 	p := cachedPlan(t, strings.ReplaceAll(smallRequirements, "name: a", "name: default"))
 	best := p.Best()
-	seen := ObservedNamespace{Records: 2e6, ReadsPerSec: 9_000, WritesPerSec: 1_500, MaxNodeBytes: best.BytesPerNode}
+	seen := ObservedNamespace{Records: 1e6, ReadsPerSec: 9_000, WritesPerSec: 1_500, MaxNodeBytes: best.BytesPerNode}
 	lines, err := Drift(p, ObservedCluster{Nodes: best.Nodes, Members: best.Nodes, Namespaces: map[string]ObservedNamespace{"default": seen}})
 	if err != nil {
 		t.Fatal(err)
