@@ -125,7 +125,7 @@ func runScript(t *testing.T, dir string, p *pages.Page, script string) {
 // in the background, and the script waits for their first output.
 const scriptPrelude = `set -o pipefail
 servers=()
-finish() { code=$?; for p in "${servers[@]}"; do kill "$p" 2>/dev/null; done; wait; exit $code; }
+finish() { code=$?; for p in "${servers[@]}"; do kill "$p" 2>/dev/null || true; done; wait; exit $code; }
 trap finish EXIT
 step() { echo "$1: $2"; }
 ended() { [ "$1" = 0 ] || [ "$1" = 3 ] || { echo "exit code $1"; exit 1; }; }
