@@ -29,7 +29,9 @@ func runSafeToStop(seed uint64, log func(string)) (*DataPlane, int, error) {
 		for _, n := range nodes[:r.IntN(len(nodes)+1)] {
 			x.World.countFault(FaultDevice)
 			faults[r.IntN(len(faults))](n)
-			x.load(x.upTo(time.Second))
+			if d := x.upTo(time.Second); slices.ContainsFunc(nodes, func(n *Node) bool { return n.Up }) {
+				x.load(d)
+			}
 		}
 
 		if i := slices.IndexFunc(nodes, func(n *Node) bool { return !n.Up }); i >= 0 && r.IntN(2) == 0 {
