@@ -204,10 +204,14 @@ func ShortOptionNotes(o, best, today *planfile.PlanOption) (list []string) {
 	for n := len(changes) - 1; n > 0; n-- {
 		list = append(list, strings.Join(changes[:n], ", ")+" etc.")
 	}
-	if len(changes) == 0 && o.Kind != planfile.OptionCurrent && o.Bottleneck == planfile.Redundancy.Key() {
+	switch {
+	case len(changes) > 0 || o.Kind == planfile.OptionCurrent || o.Bottleneck == "":
+		return list
+	case o.Bottleneck == planfile.Redundancy.Key():
 		return []string{"minimum count"}
+	default:
+		return []string{"limited by " + planfile.ResourceName(o.Bottleneck)}
 	}
-	return list
 }
 
 // BillDifference returns the monthly bill of a minus the bill of b in whole dollars, so that the difference agrees with

@@ -111,7 +111,7 @@ func (o *options) sizeOneStore(ctx context.Context, cfg size.Config, out io.Writ
 		fmt.Fprintln(o.stderr) // ends the progress messages
 		err = page.WritePlainText(out, capacity.SizingOutput(r.Plan, capacity.OptionalSections{Verbose: o.verbose}))
 		fmt.Fprintf(out, "\nReport: %s\n", filepath.Join(cfg.Dir, size.ReportFile))
-		if r.Plan.NodeConfig != "" {
+		if r.Plan.NodeConfig != "" && capacity.DeployCommand(r.Plan, planfile.PlanFile) == "" { // init writes the configuration
 			fmt.Fprintf(out, "Node configuration: %s\n", filepath.Join(cfg.Dir, stores[0].Traits().ConfigFile))
 		}
 		printDeployCommand(out, r.Plan, filepath.Join(cfg.Dir, planfile.PlanFile))
