@@ -73,7 +73,7 @@ func TestARunIsSavedHoweverItIsEnded(t *testing.T) {
 				t.Skip("the signal is ignored, as under nohup")
 			}
 			dir := filepath.Join(t.TempDir(), "run")
-			cmd, pipe := startProcess(t, "p99", runArgs(dir, "null", "--duration", "10m")...)
+			cmd, pipe := startProcess(t, " p99 ", runArgs(dir, "null", "--duration", "10m")...)
 			interrupt(t, cmd, pipe, s)
 			if r, err := result.Open(dir); err != nil || !r.Summary.Interrupted || r.Summary.All.OK == 0 {
 				t.Errorf("the process ended with %v, and left no interrupted run with operations: %v", cmd.ProcessState, err)
