@@ -163,6 +163,7 @@ func (l *plannedLoad) plan(t *testing.T) *planfile.Plan {
 func (l *plannedLoad) start(t *testing.T, config string) (*server.Node, *client.Client) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "node.yaml")
+	config = strings.ReplaceAll(config, "device: DEVICE", "device: "+filepath.Join(dir, "device"))
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
