@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -45,8 +46,7 @@ func TestReloadAppliesChangedLogins(t *testing.T) {
 			if r.Scan(); (r.Text() == "+OK") != (user == wantUser) {
 				t.Errorf("%s gets %q, and only %s may log in", user, r.Text(), wantUser)
 			}
-			for r.Scan() { // until the node has closed the connection
-			}
+			_, _ = io.Copy(io.Discard, c) // until the node has closed the connection
 			c.Close()
 		}
 	}

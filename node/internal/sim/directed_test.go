@@ -553,7 +553,7 @@ func crashBetweenReplicas(seed uint64) error {
 // crashWhileFilling crashes a node while a new node is being filled. One of the two original replicas of
 // each partition survives.
 func crashWhileFilling(seed uint64) error {
-	d := NewDataPlane(Config{Nodes: 4, Seed: seed}, DataConfig{MigrationRate: 10})
+	d := NewDataPlane(Config{Nodes: 4, Seed: seed, Seeds: 3}, DataConfig{MigrationRate: 10})
 	defer d.Close()
 	d.World.startAll(d.World.Nodes[:3]...)
 	d.NewClient(0)
@@ -569,7 +569,7 @@ func crashWhileFilling(seed uint64) error {
 // receiverPowerCut cuts the power of a node as soon as the sender of a migration to it has dropped the
 // only other replica.
 func receiverPowerCut(seed uint64) error {
-	d := NewDataPlane(Config{Nodes: 3, Seed: seed}, DataConfig{Namespaces: []NamespaceConfig{{RF: 1,
+	d := NewDataPlane(Config{Nodes: 3, Seed: seed, Seeds: 2}, DataConfig{Namespaces: []NamespaceConfig{{RF: 1,
 		DeviceConfig: DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 16 << 10, Latency: time.Millisecond}}}})
 	defer d.Close()
 	d.World.startAll(d.World.Nodes[:2]...)
