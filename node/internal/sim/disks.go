@@ -100,6 +100,7 @@ type volume struct {
 	failFromOp    uint64          // device operations fail from this number on, to simulate a crash; zero means never
 	flushAt       cluster.Instant // when the devices are next flushed and defragmented
 	storeStatesAt cluster.Instant // when the replica states are next stored
+	overloads     uint64          // the rejected writes that wakeDefragmentation has seen
 	pendingReads  int             // the number of reads that wait for a device
 	closed        bool
 	failingOps    map[string]faulty.OpKind // the kind of operation that fails, by device path
@@ -223,6 +224,21 @@ func (s *namespace) runDeviceWork(now cluster.Instant) {
 		v.storeStatesAt = now.Add(stateStoreInterval + s.p.n.randomSyncDelay())
 		_ = s.StoreUptime() // a failed device is reported by deviceFailed
 		s.storeReplicaStates()
+		s.wakeDefragmentation(now)
+	}
+}
+
+// wakeDefragmentation schedules a flush, and with it defragmentation, if the engine has rejected writes for lack of free
+// blocks. The engine wakes its own workers then, even if there is nothing to flush.
+func (s *namespace) wakeDefragmentation(now cluster.Instant) {
+	var overloads uint64
+	for _, d := range s.store.Devices() {
+		overloads += d.Overloads
+	}
+
+	if v := s.volume; overloads > v.overloads {
+		v.overloads = overloads
+		v.flushAt = min(v.flushAt, now.Add(maxFlushDelay))
 	}
 }
 
