@@ -76,14 +76,21 @@ func sizeAnswer(text string) string {
 	return answer
 }
 
-// checkShortAnswer checks that size printed at most 35 lines, with the servers and a price in the first five.
-func checkShortAnswer(t *testing.T, text string) {
+// checkAnswerComesFirst checks that the first five lines of size have the servers and a price.
+func checkAnswerComesFirst(t *testing.T, text string) {
 	t.Helper()
 	lines := slices.Collect(strings.Lines(sizeAnswer(text)))
-	if len(lines) < 5 || len(lines) > 35 {
-		t.Fatalf("size printed %d lines, want 5 to 35:\n%s", len(lines), text)
+	wantTexts(t, strings.Join(lines[:min(len(lines), 5)], ""), " x ", "$")
+}
+
+// checkShortAnswer is like checkAnswerComesFirst, and also requires at most 35 lines. That needs a quiet machine, because
+// disturbed measurements add warnings and widen the tables.
+func checkShortAnswer(t *testing.T, text string) {
+	t.Helper()
+	checkAnswerComesFirst(t, text)
+	if lines := strings.Count(sizeAnswer(text), "\n"); lines > 35 {
+		t.Errorf("size printed %d lines, want at most 35:\n%s", lines, text)
 	}
-	wantTexts(t, strings.Join(lines[:5], ""), " x ", "$")
 }
 
 func TestTheDemoSizesACluster(t *testing.T) {
@@ -116,7 +123,7 @@ func TestTheDemoSizesACluster(t *testing.T) {
 		}
 	}
 
-	checkShortAnswer(t, r.text)
+	checkAnswerComesFirst(t, r.text)
 	for _, device := range devices {
 		explained := func(o planfile.SizingOption) bool { return o.Device == device && (o.Nodes > 0) == (o.Reason == "") }
 		if !slices.ContainsFunc(r.sizing.Options, explained) {
@@ -321,6 +328,7 @@ func TestAccuracyOfTheDemo(t *testing.T) {
 	var names []string
 	for i := range 3 {
 		calm = append(calm, runDemo(t, dir, fmt.Sprint(i+1)))
+		checkShortAnswer(t, calm[i].text)
 		for name := range calm[i].estimates() {
 			names = append(names, name)
 		}
