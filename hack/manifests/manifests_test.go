@@ -110,7 +110,8 @@ func scraped(t *testing.T) map[string]map[string]bool {
 	t.Helper()
 	dir := t.TempDir()
 	const addr = "127.0.0.1:0"
-	n, err := server.Start(t.Context(), server.Config{Listen: addr, RedisProtocol: addr, ClientProtocol: addr, DataDir: dir,
+	n, err := server.Start(t.Context(), server.Config{Listen: addr, RedisProtocol: addr, RedisNamespace: "default", ClientProtocol: addr,
+		DataDir: dir,
 		Namespaces: []server.NamespaceConfig{
 			{Name: "default"}, {Name: "orders", Devices: []string{filepath.Join(dir, "orders.dev")}, DeviceSize: 64 << 20}}})
 	if err != nil {
