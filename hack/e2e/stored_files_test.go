@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -21,7 +23,7 @@ import (
 )
 
 // TestStoredRunsModelsAndPlansAreRead reads the archives of kind "files". They hold the folders of
-// a run and of a device qualification, a device profile, a model and a plan.
+// a run and of a device qualification, a device profile, a model, a plan and a node's metrics.
 func TestStoredRunsModelsAndPlansAreRead(t *testing.T) {
 	needsLong(t)
 	forEachRelease(t, archivedReleases(release.First), checkStoredFiles)
@@ -54,7 +56,13 @@ func checkStoredFiles(t *testing.T, c release.Commit) {
 	wantSuccessWith(t, "Class: ", program("loadgen"), "device", "emulated:"+file("profile.yaml")+"@1:memory:64MiB", "--rate", "100/s", "--duration", "1s", "--slice", "1s", "--warmup", "0s",
 		"--limit", "99%>30s", "--fit=false", "--out", file("again"))
 
-	checkDriftReads(t, program("node"), file("plan.json"), "profiles")
+	metrics, err := os.ReadFile(file("metrics.txt"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write(metrics) }))
+	defer proxy.Close()
+	checkDriftReads(t, proxy.URL+"/metrics", file("plan.json"), "profiles")
 }
 
 // TestDriftReadsTheNodesOfReleases checks that one planner can watch clusters that have not been upgraded.
@@ -63,17 +71,21 @@ func TestDriftReadsTheNodesOfReleases(t *testing.T) {
 	plan := filepath.Join(t.TempDir(), "plan.json")
 	wantSuccessWith(t, "", program("planner"), "plan", "local", "--set", "draws=100", "--set", "catalog.types=i4i.xlarge", "-o", plan)
 	forEachRelease(t, release.All(), func(t *testing.T, c release.Commit) {
-		checkDriftReads(t, releasedProgram(t, c, "node"), plan, "1 in the cluster")
+		out := checkDriftReads(t, startIdleNode(t, releasedProgram(t, c, "node")), plan, "1 in the cluster")
+		if strings.Contains(out, "not checked") {
+			t.Errorf("drift has not read the status:\n%s", out)
+		}
 	})
 }
 
-// checkDriftReads starts a node, and checks that drift compares it with a plan and prints want.
-func checkDriftReads(t *testing.T, nodeProgram, plan, want string) {
+// checkDriftReads checks that drift compares a node with a plan and prints want. It returns the output.
+func checkDriftReads(t *testing.T, metricsURL, plan, want string) string {
 	t.Helper()
-	if out, code := runCommand(t, time.Minute, program("planner"), "drift", plan,
-		"--metrics", startIdleNode(t, nodeProgram), "--interval", "1s"); code != 0 && code != 3 || !strings.Contains(out, want) {
+	out, code := runCommand(t, time.Minute, program("planner"), "drift", plan, "--metrics", metricsURL, "--interval", "1s")
+	if code != 0 && code != 3 || !strings.Contains(out, want) {
 		t.Errorf("drift: exit code %d:\n%s", code, out)
 	}
+	return out
 }
 
 // checkModelAndPlan checks that the archived model and plan in dir are read completely, and that
@@ -163,6 +175,14 @@ func writeFiles(t *testing.T, c release.Commit, out string) {
 		"--limit", "99%>30s")
 	earlier("planner fit run --device profile.yaml -o model.json")
 	earlier("planner plan profiles --model model.json --set catalog.types=i4i.32xlarge --set draws=200 -o plan.json")
+
+	metrics, err := get(t.Context(), startIdleNode(t, releasedProgram(t, c, "node")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(out, "metrics.txt"), metrics, 0o600); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // startIdleNode runs a node until the test ends, and returns the URL of its metrics.

@@ -1,6 +1,7 @@
 package analysis
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -22,6 +23,10 @@ type ObservedCluster struct {
 	DeviceBytes float64 // the bytes of records on the devices of the fullest node
 	Namespaces  map[string]ObservedNamespace
 	Findings    []requirements.Finding // the problems that the nodes report
+	// MinDeviceSize is the total size of the devices of the node that has least, or zero.
+	MinDeviceSize float64
+	// StatusError is set if only metrics could be read. The findings are then unknown, and Records counts each replica.
+	StatusError error
 }
 
 // ObservedNamespace holds the measurements of one namespace of a running cluster.
@@ -30,6 +35,7 @@ type ObservedNamespace struct {
 	ReadsPerSec           float64
 	WritesPerSec          float64 // the writes per second, counted at their masters
 	MaxNodeBytes          float64 // the bytes of index and data on the fullest node
+	MinMemoryLimit        float64 // the lowest memory-limit of a node, or zero
 	UnavailablePartitions float64 // the number of unavailable partitions
 	MigratingPartitions   float64 // the number of partitions that remain to be migrated
 	RejectingNodes        int     // the nodes that reject its writes
@@ -65,6 +71,9 @@ func Drift(p *planfile.Plan, o ObservedCluster) ([]planfile.DriftLine, error) {
 		d := plan.NamespaceDemand(p.Requirements, s, n)
 		bytes += seen.MaxNodeBytes
 		found := seen.Records
+		if o.StatusError != nil {
+			found /= float64(best.Copies)
+		}
 		planned += d.Records
 		records += found
 		add(n.Name+" records", d.Records, found, exceedsPlan(found, d.Records), "%s", describeShare(found, d.Records, "records"))
@@ -96,12 +105,46 @@ func Drift(p *planfile.Plan, o ObservedCluster) ([]planfile.DriftLine, error) {
 		text += fmt.Sprintf("; a record takes %.2g times the planned bytes", each)
 	}
 	add("bytes per node", best.BytesPerNode, bytes, exceedsPlan(bytes, best.BytesPerNode), "%s", text)
+	list.addLowLimits(p, &o)
 
 	// A plan promises a working cluster, so a problem counts even while the data and the load are within the plan.
 	for _, f := range o.Findings {
 		add(f.Cause, math.NaN(), math.NaN(), true, "%s; next: %s", f.Text, f.Remedy)
 	}
+	if o.StatusError != nil {
+		add("findings", math.NaN(), math.NaN(), false, "not checked, so a failed device or a nearly full node may be missed: %v", o.StatusError)
+	}
 	return list.lines, nil
+}
+
+// addLowLimits adds a line for each memory-limit or device size that is too low for the planned data. A lower limit than
+// the plan's may suffice, because the plan's fills the whole server.
+func (d *driftLines) addLowLimits(p *planfile.Plan, o *ObservedCluster) {
+	best := p.Best()
+	check := func(what string, planned, found float64, resources ...planfile.Resource) {
+		use := 0.0
+		for _, s := range best.States {
+			for _, r := range resources {
+				use = max(use, *cmp.Or(s.Resources[r.Key()], new(0.0)))
+			}
+		}
+
+		// Further servers share the data.
+		needed := planned * min(use, 1) * float64(best.Nodes) / float64(max(o.Members-o.Quiesced, best.Nodes))
+		if found > 0 && exceedsPlan(needed, found) {
+			d.addLine(what, planned, found, true, "%s on the smallest server; the planned data needs %s, and the plan has %s",
+				display.Bytes(found), display.Bytes(needed), display.Bytes(planned))
+		}
+	}
+
+	if limits := p.MemoryLimits(); len(limits) == len(p.Requirements.Namespaces) {
+		for i, n := range p.Requirements.Namespaces {
+			check(n.Name+" memory-limit", limits[i], o.Namespaces[n.Name].MinMemoryLimit, planfile.Memory, planfile.IndexMemory)
+		}
+	}
+	if basis := p.VerificationBasis; basis != nil {
+		check("device size", basis.DeviceBytes, o.MinDeviceSize, planfile.DeviceBytes)
+	}
 }
 
 func exceedsPlan(found, planned float64) bool { return found > planned*(1+driftTolerance) }

@@ -1,6 +1,7 @@
 package analysis
 
 import (
+	"errors"
 	"math"
 	"slices"
 	"strings"
@@ -36,6 +37,38 @@ func wantLine(t *testing.T, lines []planfile.DriftLine, want planfile.DriftLine)
 		t.Fatalf("%q is missing from %+v", want.Subject, lines)
 	}
 	wantSame(t, want.Subject, lines[i], want)
+}
+
+func TestDriftFromMetricsAloneSaysWhatItHasNotChecked(t *testing.T) {
+	p := planRecommending(parse(t, `{version: 1, namespaces: [{name: a, records: 1M}]}`), planfile.Candidate{Nodes: 3, Copies: 2})
+	lines, _ := Drift(p, ObservedCluster{Nodes: 3, Members: 3, StatusError: errors.New("404"),
+		Namespaces: map[string]ObservedNamespace{"a": {Records: 1.6e6}}})
+
+	wantLine(t, lines, driftLine("a records", 1e6, 0.8e6, false, "800,000 records, 80% of the 1,000,000 planned"))
+	wantLine(t, lines, driftLine("findings", math.NaN(), math.NaN(), false,
+		"not checked, so a failed device or a nearly full node may be missed: 404"))
+}
+
+func TestDriftFindsALimitThatThePlannedDataWouldNotFit(t *testing.T) {
+	// After a failure, the planned data takes half of the memory and a quarter of the devices.
+	p := planRecommending(parse(t, `{version: 1, namespaces: [{name: a, records: 1M}, {name: b, records: 1M}]}`),
+		planfile.Candidate{Nodes: 4, Copies: 2, States: []planfile.StateLoad{
+			{Resources: map[string]*float64{"index_memory": new(0.5), "device_bytes": new(0.25), "cpu": new(1.0)}},
+			{Resources: map[string]*float64{"memory": new(0.3), "device_bytes": nil}}}})
+	p.NodeConfig = "namespaces:\n  - name: a\n    memory-limit: 800MiB\n  - name: b\n    memory-limit: 200MiB # comment\n"
+	p.VerificationBasis = &planfile.VerificationBasis{DeviceBytes: 4000 * mib}
+
+	drift := func(nodes int, a, b, devices float64) []planfile.DriftLine {
+		lines, _ := Drift(p, ObservedCluster{Nodes: nodes, Members: nodes, MinDeviceSize: devices * mib,
+			Namespaces: map[string]ObservedNamespace{"a": {MinMemoryLimit: a * mib}, "b": {MinMemoryLimit: b * mib}}})
+		return lines
+	}
+	wantSame(t, "unknown limits", exceededLines(drift(4, 0, 0, 0)), "")
+	wantSame(t, "sufficient limits", exceededLines(drift(4, 385, 100, 1000)), "")
+	wantSame(t, "twice the servers", exceededLines(drift(8, 200, 50, 500)), "")
+	wantSame(t, "low limits", exceededLines(drift(4, 375, 100, 900)), "a memory-limit, device size")
+	wantLine(t, drift(4, 800, 50, 0), driftLine("b memory-limit", 200*mib, 50*mib, true,
+		"50 MiB on the smallest server; the planned data needs 100 MiB, and the plan has 200 MiB"))
 }
 
 func TestDriftComparesEachMeasurementWithThePlan(t *testing.T) {

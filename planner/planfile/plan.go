@@ -221,6 +221,18 @@ func (p *Plan) MigrateRate() float64 {
 	return 0
 }
 
+// MemoryLimits returns the memory-limit of each namespace in the plan's node configuration, in bytes and in the order of
+// the requirements.
+func (p *Plan) MemoryLimits() (limits []float64) {
+	for line := range strings.Lines(p.NodeConfig) {
+		if words := strings.Fields(line); len(words) > 1 && words[0] == "memory-limit:" {
+			limit, _ := units.ParseBytes(words[1]) // zero if the line was edited and is invalid
+			limits = append(limits, float64(limit))
+		}
+	}
+	return limits
+}
+
 // MigrateRateMargin is the configured migrate-rate as a multiple of the rate that the plan assumes. The margin is
 // needed because a node that is briefly busy does not send faster afterwards to catch up.
 const MigrateRateMargin = 1.1

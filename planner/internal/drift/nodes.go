@@ -12,7 +12,6 @@ import (
 
 	"headroom/node/health"
 	"headroom/node/health/poll"
-	"headroom/node/server"
 	"headroom/node/timer"
 	"headroom/planner/analysis"
 	"headroom/planner/internal/observe"
@@ -37,26 +36,19 @@ func readHeadroom(ctx context.Context, cfg Config) (analysis.ObservedCluster, er
 		"or a TARGET such as quic://10.0.0.1:4300")
 }
 
-// A roundReader polls all nodes of a Headroom cluster once.
-type roundReader func(context.Context) (health.PollRound, error)
-
-// readNodes polls the nodes twice, an interval apart, and adds them up.
-func readNodes(ctx context.Context, read roundReader, interval time.Duration) (analysis.ObservedCluster, error) {
-	first, err := read(ctx)
-	if err != nil {
-		return analysis.ObservedCluster{}, err
+// readTwice calls read twice, an interval apart.
+func readTwice[T any](ctx context.Context, read func(context.Context) (T, error), interval time.Duration) (first, second T, err error) {
+	if first, err = read(ctx); err != nil {
+		return first, second, err
 	}
 	if !timer.Sleep(ctx, interval) {
-		return analysis.ObservedCluster{}, ctx.Err()
+		return first, second, ctx.Err()
 	}
-	second, err := read(ctx)
-	if err != nil {
-		return analysis.ObservedCluster{}, err
-	}
-	return sumRounds(first, second)
+	second, err = read(ctx)
+	return first, second, err
 }
 
-// readTarget is like readNodes, for the cluster of the node that cfg names.
+// readTarget measures the cluster of the node that cfg names.
 func readTarget(ctx context.Context, cfg *observe.Config, interval time.Duration) (analysis.ObservedCluster, error) {
 	poller, err := headroom.NewPoller(cfg)
 	if err != nil {
@@ -64,7 +56,7 @@ func readTarget(ctx context.Context, cfg *observe.Config, interval time.Duration
 	}
 	defer poller.Close()
 
-	return readNodes(ctx, func(ctx context.Context) (health.PollRound, error) {
+	first, second, err := readTwice(ctx, func(ctx context.Context) (health.PollRound, error) {
 		round := poller.PollAll(ctx)
 		if !round.AnyResponded() {
 			return round, cmp.Or(poller.SeedError(), errors.New("no node responds"))
@@ -76,9 +68,14 @@ func readTarget(ctx context.Context, cfg *observe.Config, interval time.Duration
 		}
 		return round, nil
 	}, interval)
+	if err != nil {
+		return analysis.ObservedCluster{}, err
+	}
+	return sumStatuses(first, second)
 }
 
-// readURLs is like readNodes, for the nodes that serve their metrics at the URLs. It reads the /status page beside each.
+// readURLs measures the nodes that serve their metrics at the URLs. The findings need the /status page beside each,
+// which a proxy may not pass on.
 func readURLs(ctx context.Context, metricsURLs []string, interval time.Duration) (analysis.ObservedCluster, error) {
 	if len(metricsURLs) > maxURLs {
 		return analysis.ObservedCluster{}, exit.Usagef("--metrics has %d URLs, want at most %d", len(metricsURLs), maxURLs)
@@ -91,39 +88,56 @@ func readURLs(ctx context.Context, metricsURLs []string, interval time.Duration)
 		}
 		r.urls = append(r.urls, u)
 	}
-	return readNodes(ctx, r.read, interval)
+
+	first, second, err := readTwice(ctx, r.read, interval)
+	if err != nil {
+		return analysis.ObservedCluster{}, err
+	}
+	if r.statusErr == nil {
+		return sumStatuses(first.statuses, second.statuses)
+	}
+	o, err := sumRounds(first.metrics, second.metrics)
+	o.StatusError = r.statusErr
+	return o, err
 }
 
 // urlReader polls the nodes behind a list of URLs.
 type urlReader struct {
-	urls  []*url.URL // of the metrics
-	nodes []string   // the node that each URL reached in the first round
+	urls      []*url.URL // of the metrics
+	nodes     []string   // the node that each URL reached in the first round
+	statusErr error      // the first failure to read a status
 }
 
+// urlRound holds the responses to one poll of each URL. The statuses are complete only if urlReader.statusErr is nil.
+type urlRound struct{ metrics, statuses health.PollRound }
+
 // read polls each URL, and checks that the responses cover one cluster exactly once.
-func (r *urlReader) read(ctx context.Context) (health.PollRound, error) {
-	var round health.PollRound
-	members := 0
+func (r *urlReader) read(ctx context.Context) (round urlRound, _ error) {
+	members, firstCluster := 0, ""
 	for i, u := range r.urls {
-		response, err := readStatusBeside(ctx, u)
+		fromMetrics, status, err := r.readNode(ctx, u)
 		if err != nil {
 			return round, fmt.Errorf("metrics of %s: %w", u.Redacted(), err)
 		}
+		round.metrics.Responses = append(round.metrics.Responses, fromMetrics)
+		round.statuses.Responses = append(round.statuses.Responses, status)
+
+		node, s := fromMetrics.Node, fromMetrics.Status
 		if i == len(r.nodes) {
-			r.nodes = append(r.nodes, response.Node)
+			r.nodes = append(r.nodes, node)
 		}
-		round.Responses = append(round.Responses, response)
-		members = max(members, len(response.Status.Members))
+		members = max(members, len(s.Members))
+		firstCluster = cmp.Or(firstCluster, s.ClusterID)
 
 		const ownAddress = "list each node once, by its own address and not through a load balancer"
-		if r.nodes[i] != response.Node {
+		if r.nodes[i] != node {
 			return round, exit.Usagef("--metrics: %s reached two different nodes: %s", u.Redacted(), ownAddress)
 		}
-		if other := slices.Index(r.nodes, response.Node); other < i {
+		if other := slices.Index(r.nodes, node); other < i {
 			return round, exit.Usagef("--metrics: %s and %s reach the same node: %s", r.urls[other].Redacted(), u.Redacted(), ownAddress)
 		}
-		if areDifferentClusters(round.Responses[0].Status, response.Status) {
-			return round, exit.Usagef("--metrics: %s and %s are nodes of different clusters", r.urls[0].Redacted(), u.Redacted())
+		if s.ClusterID != "" && s.ClusterID != firstCluster {
+			return round, exit.Usagef("--metrics: %s and the URLs before it are nodes of different clusters", u.Redacted())
 		}
 	}
 	if len(r.urls) < members {
@@ -131,22 +145,40 @@ func (r *urlReader) read(ctx context.Context) (health.PollRound, error) {
 			members, len(r.urls))
 	}
 
-	slices.SortFunc(round.Responses, func(a, b health.Response) int { return cmp.Compare(a.Node, b.Node) })
-	round.At = time.Now()
+	slices.SortFunc(round.statuses.Responses, func(a, b health.Response) int { return cmp.Compare(a.Node, b.Node) })
+	round.statuses.At = time.Now()
 	return round, nil
 }
 
-func readStatusBeside(ctx context.Context, metrics *url.URL) (health.Response, error) {
+// readNode reads a node's metrics, and tries the status beside them. A failure of the latter only sets r.statusErr.
+func (r *urlReader) readNode(ctx context.Context, u *url.URL) (fromMetrics, status health.Response, _ error) {
+	m, err := fetchMetrics(ctx, u)
+	if err != nil {
+		return fromMetrics, status, err
+	}
+	fromMetrics = health.Response{At: time.Now(), Status: m.status()}
+	id := fromMetrics.Status.Node
+
+	// After one failure, a status is needed only to identify a node. Each further attempt could take until its timeout.
+	if r.statusErr == nil || id == "" {
+		status, err = readStatusBeside(ctx, u)
+		if err == nil && id != "" && id != status.Node {
+			err = fmt.Errorf("the status beside %s is that of another node", u.Redacted())
+		}
+		r.statusErr = cmp.Or(r.statusErr, err)
+	}
+
+	// Without any ID, the start time and the number of mastered partitions tell nodes apart.
+	fingerprint := fmt.Sprint(m.sample("process_start_time_seconds").GetGauge().GetValue(), m.value("headroom_partitions_mastered"))
+	fromMetrics.Node = cmp.Or(id, status.Node, fingerprint)
+	return fromMetrics, status, nil
+}
+
+func readStatusBeside(ctx context.Context, metricsURL *url.URL) (health.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 
-	status := *metrics
+	status := *metricsURL
 	status.Path = strings.TrimSuffix(strings.TrimSuffix(status.Path, "/"), "/metrics") + "/status"
 	return poll.HTTP(ctx, status.String())
-}
-
-// areDifferentClusters reports whether two nodes are known to belong to different clusters.
-func areDifferentClusters(a, b *server.Status) bool {
-	haveIDs := a.ClusterID != "" && b.ClusterID != ""
-	return a.ClusterName != b.ClusterName || haveIDs && a.ClusterID != b.ClusterID
 }

@@ -11,14 +11,25 @@ import (
 	"headroom/planner/internal/observe/headroom"
 )
 
-// sumRounds adds up the nodes that responded in the second round. Rates are measured between the two responses of each.
+// sumStatuses is like sumRounds for complete statuses, which also give the findings and the number of replicas.
+func sumStatuses(first, second health.PollRound) (analysis.ObservedCluster, error) {
+	o, err := sumRounds(first, second)
+	o.Findings = headroom.Findings(first, second)
+	for name, total := range o.Namespaces {
+		total.Records /= headroom.CopiesOn(headroom.Statuses(&second), name)
+		o.Namespaces[name] = total
+	}
+	return o, err
+}
+
+// sumRounds adds up the nodes that responded in the second round, and counts each replica as a record. Rates are measured
+// between the two responses of each node.
 func sumRounds(first, second health.PollRound) (analysis.ObservedCluster, error) {
 	nodes := headroom.Statuses(&second)
 	o := analysis.ObservedCluster{
 		Nodes:      len(nodes),
 		Members:    len(nodes[0].Members),
 		Namespaces: map[string]analysis.ObservedNamespace{},
-		Findings:   headroom.Findings(first, second),
 	}
 
 	for _, now := range second.Responses {
@@ -26,20 +37,34 @@ func sumRounds(first, second health.PollRound) (analysis.ObservedCluster, error)
 			continue
 		}
 		i := slices.IndexFunc(first.Responses, func(r health.Response) bool {
-			return r.Node == now.Node && r.Status != nil && r.Status.Incarnation == now.Status.Incarnation
+			return r.Node == now.Node && r.Status != nil && isSameProcess(r.Status, now.Status)
 		})
 		if i < 0 {
 			return o, fmt.Errorf("%s restarted or joined between the two readings, so its rates are unknown; run drift again", now.Node)
 		}
 		addNode(&o, &first.Responses[i], &now)
 	}
-
-	for name, total := range o.Namespaces {
-		total.Records /= headroom.CopiesOn(nodes, name)
-		o.Namespaces[name] = total
-	}
 	return o, nil
 }
+
+// isSameProcess reports whether a node has kept running. Metrics have no incarnation, but a restart resets their counters.
+func isSameProcess(before, now *server.Status) bool {
+	hasFallen := func(ns server.StatusNamespace) bool {
+		old := namespaceOf(before, ns.Name)
+		return old != nil && (ns.Reads < old.Reads || ns.Writes < old.Writes)
+	}
+	return before.Incarnation == now.Incarnation && !slices.ContainsFunc(now.Namespaces, hasFallen)
+}
+
+func namespaceOf(s *server.Status, name string) *server.StatusNamespace {
+	if i := slices.IndexFunc(s.Namespaces, func(ns server.StatusNamespace) bool { return ns.Name == name }); i >= 0 {
+		return &s.Namespaces[i]
+	}
+	return nil
+}
+
+// lowerLimit returns the lower of two limits, of which zero is none.
+func lowerLimit(a, b float64) float64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
 // addNode adds two responses of one process to the totals.
 func addNode(o *analysis.ObservedCluster, before, now *health.Response) {
@@ -50,13 +75,14 @@ func addNode(o *analysis.ObservedCluster, before, now *health.Response) {
 	}
 
 	// Memory is also listed as a device, but is counted with its namespace.
-	var deviceBytes int64
+	var deviceBytes, deviceSize int64
 	memoryBytes := map[string]int64{}
 	for _, d := range s.Devices {
 		if d.Class == "dram" {
 			memoryBytes[d.Path] = d.UsedBytes
 		} else {
 			deviceBytes += d.UsedBytes
+			deviceSize += d.SizeBytes
 		}
 	}
 	o.DeviceBytes = max(o.DeviceBytes, float64(deviceBytes))
@@ -65,9 +91,13 @@ func addNode(o *analysis.ObservedCluster, before, now *health.Response) {
 	for i := range s.Namespaces {
 		ns := &s.Namespaces[i]
 		total := o.Namespaces[ns.Name]
-		if k := slices.IndexFunc(before.Status.Namespaces, func(x server.StatusNamespace) bool { return x.Name == ns.Name }); k >= 0 {
-			total.ReadsPerSec += float64(ns.Reads-before.Status.Namespaces[k].Reads) / seconds
-			total.WritesPerSec += float64(ns.Writes-before.Status.Namespaces[k].Writes) / seconds
+		if old := namespaceOf(before.Status, ns.Name); old != nil {
+			total.ReadsPerSec += float64(ns.Reads-old.Reads) / seconds
+			total.WritesPerSec += float64(ns.Writes-old.Writes) / seconds
+		}
+		if ns.Masters[s.Node] > 0 { // a witness needs no space
+			total.MinMemoryLimit = lowerLimit(total.MinMemoryLimit, float64(ns.Limits.MemoryLimitBytes))
+			o.MinDeviceSize = lowerLimit(o.MinDeviceSize, float64(deviceSize))
 		}
 
 		total.Records += float64(ns.Records - ns.DeadRecords + ns.Tombstones)

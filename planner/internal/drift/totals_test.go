@@ -43,7 +43,7 @@ func TestTotalsAndMaximaOfUnequalNodes(t *testing.T) {
 	second := roundOf(health.Response{Node: "dead"}, // the others have 30, 60 and 0 reads/s
 		responseAt("x", 10, 3, 1, 600), responseAt("y", 21, 2, 4, 1800), responseAt("z", 7, 3, 2, 900))
 	second.Responses[1].Status.Quiesced = true
-	got, err := sumRounds(first, second)
+	got, err := sumStatuses(first, second)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,4 +98,22 @@ func TestTheSourceMustSuitThePlannedStore(t *testing.T) {
 			t.Errorf("%s: %v, want a usage error with %q", c.store, err, c.says)
 		}
 	}
+}
+
+func TestTheSmallestLimitsAreThoseOfNodesWithPartitions(t *testing.T) {
+	var round health.PollRound
+	for node, limit := range map[string]int64{"large": 9, "small": 5, "unlimited": 0, "witness": 1} {
+		r := responseAt(node, 0, 4, 1, 0)
+		r.Status.Devices[0].SizeBytes = 10 * limit
+		ns := &r.Status.Namespaces[0]
+		ns.Name = "limited"
+		ns.Limits.MemoryLimitBytes = limit
+		if node != "witness" {
+			ns.Masters = map[string]int{node: 1}
+		}
+		round.Responses = append(round.Responses, r)
+	}
+	got, _ := sumRounds(round, round)
+	expect.Equal(t, "memory-limit", got.Namespaces["limited"].MinMemoryLimit, 5)
+	expect.Equal(t, "device size", got.MinDeviceSize, 50)
 }
