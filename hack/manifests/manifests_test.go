@@ -105,20 +105,29 @@ func TestKubernetesKnowsEveryFieldOfTheChart(t *testing.T) {
 	}
 }
 
-// scraped starts a node with a device, scrapes it, and returns the label names of each metric.
+// scraped starts a node with a device and an XDR link, scrapes it, and returns the label names of each metric.
 func scraped(t *testing.T) map[string]map[string]bool {
 	t.Helper()
 	dir := t.TempDir()
 	const addr = "127.0.0.1:0"
-	n, err := server.Start(t.Context(), server.Config{Listen: addr, RedisProtocol: addr, RedisNamespace: "default", ClientProtocol: addr,
-		DataDir: dir,
+	remote, err := server.Start(t.Context(), server.Config{Listen: addr, HTTP: "off", Insecure: true, DataDir: t.TempDir(),
+		Number: 2, Accepts: []server.AcceptConfig{{Cluster: 1}}, Namespaces: []server.NamespaceConfig{{Name: "default"}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer remote.Close()
+
+	n, err := server.Start(t.Context(), server.Config{Listen: addr, HTTP: addr, DataDir: dir,
+		RedisProtocol: addr, RedisNamespace: "default", ClientProtocol: addr,
+		Number: 1, Links: []server.LinkConfig{{Name: "remote", Seeds: []string{remote.Addr()}}},
 		Namespaces: []server.NamespaceConfig{
 			{Name: "default"}, {Name: "orders", Devices: []string{filepath.Join(dir, "orders.dev")}, DeviceSize: 64 << 20}}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer n.Close()
-	for !n.Status().Redundant { // some metrics appear only after the first view
+	// Some metrics appear only after the first view.
+	for s := n.Status(); !s.Redundant || len(s.Links[0].Namespaces) == 0; s = n.Status() {
 		time.Sleep(10 * time.Millisecond)
 	}
 	r, err := http.Get("http://" + n.HTTPAddr() + "/metrics")
