@@ -45,16 +45,17 @@ func observeConfig(o *options, at string) (cfg observe.Config, err error) {
 	return cfg, o.login.Apply(&cfg.Target, o.insecure)
 }
 
-// targetConfig returns the configuration for the system that the argument names, and warns of unused flags.
+// targetConfig returns the configuration for the system that the argument names.
 func (o *options) targetConfig() (observe.Config, error) {
 	cfg, err := observeConfig(o, o.args[0])
 	if err != nil {
 		return cfg, command.Usage(err)
 	}
-	if cfg.Prometheus.URL == "" && !cfg.Target.ThirdParty {
-		return cfg, nil
-	}
+	return cfg, nil
+}
 
+// warnUnusedNodeFlags warns of the flags for a Headroom node, given a target that has turned out to be none.
+func (o *options) warnUnusedNodeFlags(cfg *observe.Config) {
 	usesTLS := cfg.Prometheus.TLS != nil || cfg.Target.TLS != nil
 	if o.credentials != "" {
 		o.warn("--credentials has no effect unless the target is a Headroom node")
@@ -62,7 +63,6 @@ func (o *options) targetConfig() (observe.Config, error) {
 	if o.insecure && !usesTLS {
 		o.warn("--insecure has no effect unless the target uses TLS or is a Headroom node")
 	}
-	return cfg, nil
 }
 
 // observation is an observed system with its requirements.
@@ -95,6 +95,8 @@ func (o *options) observeResponding(ctx context.Context, cfg observe.Config) (*o
 	seen, err := source.Run(ctx, &cfg)
 	if node, ok := errors.AsType[*redis.NodeError](err); ok {
 		seen, err = observeNode(ctx, cfg, node)
+	} else if cfg.Prometheus.URL != "" || cfg.Target.ThirdParty {
+		o.warnUnusedNodeFlags(&cfg)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("observe %s: %w", address.New(o.args[0]), err)

@@ -93,4 +93,9 @@ func TestANodeIsObservedThroughItsRedisAddress(t *testing.T) {
 	exits(t)(command.ExitFailed, "--insecure", "observe", "redis://"+addr)
 	_, out, errOut := run(t, "observe", "redis://"+addr, "--watch", "1s", "--insecure")
 	observetest.WantText(t, out+errOut, `store: "headroom"`, "protocol: redis", "records: 1 ")
+
+	_, _, errOut = run(t, "observe", "redis://"+addr, "--watch", "1s", "--insecure", "--credentials", t.TempDir())
+	if strings.Contains(errOut, "no effect") {
+		t.Errorf("a warning about the flags that a node needs:\n%s", errOut)
+	}
 }

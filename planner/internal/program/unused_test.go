@@ -36,6 +36,7 @@ func TestAFlagWithoutEffectIsReported(t *testing.T) {
 			t.Errorf("%s with records on flash: %s", verb, warnings)
 		}
 	}
+	f(command.ExitOK, "cannot write .yaml, and uses the format of .json", "plan", needs, "-o", filepath.Join(dir, "node.yaml"))
 	f(command.ExitOK, "--explain has no effect", "plan", needs, "--json", "--explain")
 	f(command.ExitOK, "--set store.shards has no effect", "plan", needs, "--set", "store.shards=3")
 	f(command.ExitOK, "--catalog hetzner has no effect", "plan", needs, "--catalog", "hetzner")
@@ -46,8 +47,12 @@ func TestAFlagWithoutEffectIsReported(t *testing.T) {
 func TestObserveChecksItsFlagsBeforeItConnects(t *testing.T) {
 	f, target, missing := exits(t), "redis://127.0.0.1:1", filepath.Join(t.TempDir(), "missing", "needs.yaml")
 	f(command.ExitFailed, "cannot write", "observe", target, "-o", missing)
-	f(command.ExitFailed, "--credentials has no effect", "observe", target, "-o", missing, "--credentials", t.TempDir())
-	f(command.ExitFailed, "--insecure has no effect", "observe", target, "-o", missing, "--insecure")
+}
+
+func TestObserveWarnsOfFlagsThatOnlyANodeNeeds(t *testing.T) {
+	f, target := exits(t), "redis://127.0.0.1:1"
+	f(command.ExitFailed, "--credentials has no effect", "observe", target, "--credentials", t.TempDir())
+	f(command.ExitFailed, "--insecure has no effect", "observe", target, "--insecure")
 }
 
 func TestASettingWithoutEffectIsReported(t *testing.T) {
