@@ -21,6 +21,9 @@ func (s *capacityShortfall) evidence() string {
 	if math.IsInf(s.FilledPct, 1) {
 		return fmt.Sprintf("the cluster has no more %ss than fail-%ss", s.Failure, s.Failure)
 	}
+	if len(s.Quiesced) > 0 {
+		return "too few nodes would remain besides the quiesced " + strings.Join(s.Quiesced, ", ")
+	}
 	return fmt.Sprintf("without %s, %s would need %.0f %% of its stop-writes limit; re-replication pauses at %.0f %%",
 		strings.Join(s.Lost, ", "), s.fullestNode, s.FilledPct, server.StandInPct)
 }
@@ -33,7 +36,8 @@ func worstShortfalls(now *PollRound, takeovers func(*server.Status, *server.Stat
 			ns := &l.Status.Namespaces[i]
 			for _, t := range takeovers(l.Status, ns) {
 				key := ns.Name + " " + t.Failure
-				if !t.Fits() && t.FilledPct > worst[key].FilledPct {
+				other, hasOther := worst[key]
+				if !t.Fits() && (!hasOther || t.FilledPct > other.FilledPct) {
 					worst[key] = capacityShortfall{Takeover: t, namespace: ns.Name, fullestNode: l.Node}
 				}
 			}
@@ -80,6 +84,9 @@ func findCapacityShortfalls(_, now *PollRound) (list []Finding) {
 		}
 		if s.Failure == "zone" {
 			f.Cause = "cannot-absorb-zone"
+		}
+		if len(s.Quiesced) > 0 {
+			f.Remedy = "restart or unquiesce " + strings.Join(s.Quiesced, ", ") + ", or add a node"
 		}
 
 		f.Text = fmt.Sprintf("namespace %s cannot absorb the loss of %s", s.namespace, loss)

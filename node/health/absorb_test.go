@@ -65,6 +65,18 @@ func TestThePlannedFailuresDecideWhatMustFit(t *testing.T) {
 	f("", server.PlannedFailures{}, 80, 0, 0, 0)
 }
 
+func TestAQuiescedSpareIsNamedInTheRemedy(t *testing.T) {
+	r := filledCluster(2, 10, 0, 0, 0)
+	for _, l := range r.Responses {
+		l.Status.PlannedFailures = &server.PlannedFailures{Servers: 1}
+		l.Status.Members[2].Quiesced = true
+	}
+	list := findCapacityShortfalls(nil, &r)
+	if len(list) != 1 || list[0].Remedy != "restart or unquiesce node3, or add a node" {
+		t.Errorf("findings %+v", list)
+	}
+}
+
 func TestWaitingFillsAreReported(t *testing.T) {
 	for cause, m := range map[string]server.StatusMigrations{"no-room": {NoRoom: 5, UnderReplicated: 5}, "fill-delay": {Delayed: 5, UnderReplicated: 5}} {
 		r := filledCluster(2, 10, 0, 0)

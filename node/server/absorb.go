@@ -23,10 +23,12 @@ type Takeover struct {
 	// FilledPct is the resulting StatusNamespace.FilledPct. It is zero if the node takes over nothing, or evicts records to
 	// make space. It is infinite if the failure would leave no node at all.
 	FilledPct float64
+	// Quiesced lists the quiesced members if too few others would remain for all replicas.
+	Quiesced []string
 }
 
-// Fits reports whether the node has space for the replicas.
-func (t *Takeover) Fits() bool { return t.FilledPct <= StandInPct }
+// Fits reports whether the replicas could be restored, as far as the node can tell.
+func (t *Takeover) Fits() bool { return t.FilledPct <= StandInPct && len(t.Quiesced) == 0 }
 
 // PlannedTakeovers returns the worst case for the reporting node of each kind of planned failure. ns is one of
 // s.Namespaces. During migrations it returns nothing, because the usage would give a wrong estimate.
@@ -45,8 +47,11 @@ func (s *Status) PlannedTakeovers(ns *StatusNamespace) (list []Takeover) {
 	add := func(failure string, lost []string, leavesNone bool) {
 		t := s.TakeoverOf(ns, lost)
 		t.Failure = failure
-		if leavesNone && s.PlannedFailures != nil { // a single node without a plan is no finding
-			t.FilledPct = math.Inf(1)
+		if s.PlannedFailures != nil { // too few nodes are no finding without a plan
+			t.Quiesced = s.neededQuiesced(ns, lost)
+			if leavesNone {
+				t.FilledPct = math.Inf(1)
+			}
 		}
 		list = append(list, t)
 	}
@@ -57,6 +62,23 @@ func (s *Status) PlannedTakeovers(ns *StatusNamespace) (list []Takeover) {
 		add("zone", slices.Concat(others[:min(k, len(others))]...), k > len(others))
 	}
 	return list
+}
+
+// neededQuiesced returns the quiesced members, if the others that are not lost cannot hold all replicas of ns. A quiesced
+// node is about to stop, so it is no spare.
+func (s *Status) neededQuiesced(ns *StatusNamespace, lost []string) (quiesced []string) {
+	remaining := 0
+	for _, m := range s.Members {
+		if m.Quiesced {
+			quiesced = append(quiesced, m.Node)
+		} else if ns.Copies[m.Node] > 0 && !slices.Contains(lost, m.Node) {
+			remaining++
+		}
+	}
+	if remaining >= ns.RF {
+		return nil
+	}
+	return quiesced
 }
 
 // TakeoverOf estimates the effect on the reporting node if other nodes are lost. ns is one of s.Namespaces.

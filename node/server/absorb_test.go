@@ -87,3 +87,27 @@ func TestTheMetricSaysWhetherThePlannedFailuresFit(t *testing.T) {
 	f(&PlannedFailures{})
 	f(&PlannedFailures{Servers: 1, Zones: 1}, `{failure="server",namespace="default"} 0`, `{failure="zone",namespace="default"} 0`)
 }
+
+func TestAQuiescedNodeCannotTakeOverReplicas(t *testing.T) {
+	f := func(nodes, quiesced int, want bool) {
+		t.Helper()
+		s := &Status{Node: cluster.NodeID(1).String(), PlannedFailures: &PlannedFailures{Servers: 1}}
+		var members []cluster.Member
+		for i := range nodes {
+			m := cluster.Member{Node: cluster.NodeID(i + 1), Quiesced: i >= nodes-quiesced}
+			members = append(members, m)
+			s.Members = append(s.Members, StatusMember{Node: m.Node.String(), Quiesced: m.Quiesced})
+		}
+
+		got := s.PlannedTakeovers(&StatusNamespace{RF: 2, FilledPct: 1, Copies: replicaCounts(members, 2)})
+		if got[0].Fits() != want {
+			t.Errorf("%d nodes, %d of them quiesced: %+v, want Fits() = %v", nodes, quiesced, got, want)
+		}
+	}
+	f(2, 0, true) // planned without a spare node
+	f(2, 1, false)
+	f(3, 0, true)
+	f(3, 1, false)
+	f(4, 1, true)
+	f(4, 2, false)
+}
