@@ -76,7 +76,7 @@ func (n *Node) followsFullOutage() bool {
 }
 
 // awaitsOtherNodes reports whether the cluster has copied all that it can without a node that is absent or has no
-// device. A lack of space does not count: all nodes may be present then, and the next one must not stop.
+// device.
 func (n *Node) awaitsOtherNodes() bool {
 	if n.core.WhyAwaitingCluster() != "" {
 		return true
@@ -84,9 +84,21 @@ func (n *Node) awaitsOtherNodes() bool {
 	switch a := n.core.Copies(); a.Shortfall {
 	case copies.Unavailable, copies.FillDelay, copies.FailedDevices:
 		return a.WhyMigrating == ""
+	case copies.NoRoom:
+		// An absent node may bring the space, and a script may start it only after this one. If all nodes are present, the
+		// next one must not stop.
+		return a.WhyMigrating == "" && slices.ContainsFunc(a.Away, n.mayStartNext)
 	default:
 		return false
 	}
+}
+
+// mayStartNext reports whether an absent node is a reason to end the start despite missing replicas. It may instead have
+// been removed, and a loop of restarts would then lose records in memory. These need a node that has only just left.
+func (n *Node) mayStartNext(absent cluster.NodeID) bool {
+	wasMember := slices.ContainsFunc(n.join.formerMembers, func(m cluster.Member) bool { return m.Node == absent })
+	hasRecordsInMemory := slices.ContainsFunc(n.namespaces, func(ns *namespace) bool { return len(ns.cfg.Devices) == 0 })
+	return wasMember || !hasRecordsInMemory
 }
 
 // AwaitJoined blocks until the start is complete, so that another node may be restarted. That is when the node has

@@ -92,6 +92,46 @@ func TestAPodBecomesReadyAlthoughAnotherIsDead(t *testing.T) {
 	}
 }
 
+// A script that starts the servers one at a time must get to the node whose absence causes the lack of space.
+func TestAStartInAFullClusterWaitsForSpaceOnlyIfAllNodesArePresent(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
+	inBubbleWith(t, 3, onMemoryDevices(t, 4<<20), func(b *bubble) {
+		b.fillToPct(70)
+		b.kill(3)
+		b.await("under-replication for lack of space", func() bool { return b.waitsFor(WaitingNoRoom) })
+		b.kill(2)
+
+		b.start(2, 12, 3)
+		b.awaitJoined(2, time.Minute)
+		b.start(3, 13, 3)
+		b.awaitJoined(3, time.Minute)
+	})
+
+	ns := NamespaceConfig{Name: "default", MemoryLimit: 6 << 20}
+	inBubbleWith(t, 3, func(_ byte, c *Config) { c.Namespaces = []NamespaceConfig{ns} }, func(b *bubble) {
+		b.fillToPct(70)
+		b.kill(3)
+		ns.MemoryLimit /= 2
+		b.start(3, 13, 3)
+		b.await("under-replication for lack of space", func() bool { return b.waitsFor(WaitingNoRoom) })
+		if why := b.nodes[3].whyNotJoined(b.t.Context()); !strings.Contains(why, "no space") {
+			b.t.Errorf("the start waits for %q, so a loop of restarts would stop a node with the only replica", why)
+		}
+	})
+}
+
+// fillToPct writes records until the nodes are that full on average.
+func (b *bubble) fillToPct(pct int) {
+	b.t.Helper()
+	for k := 0; k%10 != 0 || b.sumOver(func(ns *StatusNamespace) int { return int(ns.FilledPct) }) < len(b.nodes)*pct; k++ {
+		if err := b.putSized(k, 20_000); err != nil {
+			b.t.Fatal(err)
+		}
+	}
+}
+
 func TestAPodThatStopsServingIsNotReady(t *testing.T) {
 	inBubbleWith(t, 3, slowHandover(t), func(b *bubble) {
 		b.awaitPodsReady()

@@ -206,11 +206,7 @@ func TestARestartedNodeIsReadyAlthoughReplicasDoNotFit(t *testing.T) {
 		t.Skip("slow: run make test FULL=1")
 	}
 	inBubbleWith(t, 3, onMemoryDevices(t, 4<<20), func(b *bubble) {
-		for k := 0; k%10 != 0 || b.sumOver(func(ns *StatusNamespace) int { return int(ns.FilledPct) }) < 3*70; k++ {
-			if err := b.putSized(k, 20_000); err != nil {
-				t.Fatal(err)
-			}
-		}
+		b.fillToPct(70)
 		b.nodes[3].Close()
 		delete(b.nodes, 3)
 		b.await("under-replication for lack of space", func() bool { return b.waitsFor(WaitingNoRoom) })
