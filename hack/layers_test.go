@@ -176,7 +176,7 @@ var layers = map[string][]string{
 	"node/health":             {"node/cluster", "node/internal/member/copies", "node/partition", "node/server"},
 	"node/health/poll":        {"node/adminconn", "node/health", "node/server", "node/transport"},
 	"node/internal/admin/deployment": {
-		"hack/deploy", "node/cluster", "node/gateway/logins", "node/server", "node/transport/certs",
+		"hack/deploy", "node/cluster", "node/gateway/logins", "node/internal/member/stats", "node/server", "node/transport/certs",
 		"workloads/display", "workloads/exit", "workloads/strict", "workloads/text", "workloads/units",
 	},
 	"node/internal/admin/console": {

@@ -149,7 +149,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.namespace }} could not restore its replicas after the {{ $labels.failure }} failure that it was planned for"
-          do: "Add a node, or raise memory-limit or device-size. `headroom-node diagnose` shows how much space is missing."
+          do: "Add or unquiesce a node, or raise memory-limit or device-size. `headroom-node diagnose` shows what is missing."
       # The second condition ignores the errors that any busy node has, which clients mostly retry.
       - alert: HeadroomRequestsFailing
         expr: >-
@@ -170,16 +170,18 @@ groups:
         annotations:
           summary: "{{ $labels.protocol }} clients of {{ $labels.instance }} get {{ $value | humanize }} errors a second: {{ $labels.kind }}"
           do: "Find the error in the applications' logs. Look for an outdated password, a missing right or an unsupported command."
-      # The second condition requires about 100 samples, so that one slow request raises no alert.
+      # The last condition requires about 100 samples, so that one slow request raises no alert.
+      # `headroom-node init` replaces the 50 ms with the plan's targets.
       - alert: HeadroomSlowRequests
         expr: >-
-          histogram_quantile(0.99, rate(headroom_operation_duration_seconds_bucket[5m])) > 0.05
-          and rate(headroom_operation_duration_seconds_count[5m]) > 100 / 300
+          (histogram_quantile(0.99, rate(headroom_operation_duration_seconds_bucket{kind="read"}[5m])) > 0.05
+          or histogram_quantile(0.99, rate(headroom_operation_duration_seconds_bucket{kind="write"}[5m])) > 0.05
+          ) and rate(headroom_operation_duration_seconds_count[5m]) > 100 / 300
         for: 10m
         labels: {severity: ticket}
         annotations:
           summary: "the p99 {{ $labels.kind }} latency of {{ $labels.namespace }} on {{ $labels.instance }} is {{ $value | humanizeDuration }}"
-          do: "Run `headroom-node diagnose`, which finds slow devices, starved CPUs and hot keys. Set this rule's 50 ms to your own target."
+          do: "Run `headroom-node diagnose`, which finds slow devices, starved CPUs and hot keys. Check that this rule has your own targets."
       - alert: HeadroomEvicting
         expr: headroom_eviction == 2
         for: 5m

@@ -176,6 +176,10 @@ tests:
       - {series: 'headroom_operation_duration_seconds_bucket{job="slow", kind="read", le="0.1"}', values: 0+1000x40}
       - {series: 'headroom_operation_duration_seconds_bucket{job="slow", kind="read", le="+Inf"}', values: 0+1000x40}
       - {series: 'headroom_operation_duration_seconds_count{job="slow", kind="read"}', values: 0+1000x40}
+      - {series: 'headroom_operation_duration_seconds_bucket{job="slow", kind="write", le="0.05"}', values: 0+900x40}
+      - {series: 'headroom_operation_duration_seconds_bucket{job="slow", kind="write", le="0.1"}', values: 0+1000x40}
+      - {series: 'headroom_operation_duration_seconds_bucket{job="slow", kind="write", le="+Inf"}', values: 0+1000x40}
+      - {series: 'headroom_operation_duration_seconds_count{job="slow", kind="write"}', values: 0+1000x40}
       - {series: 'headroom_operation_duration_seconds_bucket{job="fast", kind="read", le="0.05"}', values: 0+995x40}
       - {series: 'headroom_operation_duration_seconds_bucket{job="fast", kind="read", le="0.1"}', values: 0+1000x40}
       - {series: 'headroom_operation_duration_seconds_bucket{job="fast", kind="read", le="+Inf"}', values: 0+1000x40}
@@ -188,7 +192,7 @@ tests:
       - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
         eval_time: 30m
         exp_samples:
-          - {labels: '{alertname="HeadroomSlowRequests", job="slow"}', value: 1}
+          - {labels: '{alertname="HeadroomSlowRequests", job="slow"}', value: 2}
   - name: a planned failure would not fit
     interval: 1m
     input_series:

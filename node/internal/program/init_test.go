@@ -227,6 +227,42 @@ func TestInitWritesHelmValuesWithoutAList(t *testing.T) {
 }
 
 // TestInitKeepsIdentitiesWhateverHappensToTheList adds, removes and reorders servers at random.
+// The chart numbers the racks by the positions of their zones.
+func TestInitKeepsTheRacksOfPodsWhenZonesChange(t *testing.T) {
+	w := newWorkspace(t)
+	f := func(zones string, want ...string) {
+		t.Helper()
+		w.init("zones: " + zones)
+		var got struct{ Zones []string }
+		yaml.Unmarshal([]byte(w.files()["shop/values.yaml"]), &got)
+		if !slices.Equal(got.Zones, want) {
+			t.Errorf("%s: the chart gets %q, want %q", zones, got.Zones, want)
+		}
+	}
+	f("[a, b, c]", "a", "b", "c")
+	f("[d, c, b]", "unused-rack-1", "b", "c", "d")
+	f("[c, a]", "a", "unused-rack-2", "c", "unused-rack-4")
+	f("[]")
+}
+
+func TestInitSetsTheLatencyAlertToThePlansTargets(t *testing.T) {
+	w := newWorkspace(t)
+	f := func(read, write, wantRead, wantWrite string) {
+		t.Helper()
+		w.plan(map[string]any{"requirements": map[string]any{"targets": map[string]string{"read-p99": read, "write-p99": write}}})
+		w.init(threeHosts)
+		for kind, want := range map[string]string{"read": wantRead, "write": wantWrite} {
+			if condition := fmt.Sprintf("_bucket{kind=%q}[5m])) > %s\n", kind, want); !strings.Contains(w.files()["shop/alerts.yaml"], condition) {
+				t.Errorf("targets %s and %s: the rules lack %s", read, write, condition)
+			}
+		}
+	}
+	f("0s", "0s", "0.05", "0.05")
+	f("0.001s", "0s", "0.001", "0.05")
+	f("0.003s", "0.2s", "0.005", "0.25") // the histogram cannot tell 3 ms from 5 ms
+	f("", "60s", "0.05", "1")            // nor can a quantile exceed its last bound
+}
+
 func TestInitKeepsIdentitiesWhateverHappensToTheList(t *testing.T) {
 	w := newWorkspace(t)
 	r := rand.New(rand.NewPCG(1, 2))

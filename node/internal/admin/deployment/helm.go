@@ -40,7 +40,13 @@ func (d *deployment) helmValues() string {
 		{"existingCASecret", name + "-ca"},
 	}
 	if zones := d.hosts.zonesInUse(); len(zones) > 0 {
-		inRackOrder := slices.DeleteFunc(slices.Clone(d.state.Zones), func(z string) bool { return !slices.Contains(zones, z) })
+		// The chart numbers the racks by position, so a zone that was removed leaves a name that no server has.
+		inRackOrder := slices.Clone(d.state.Zones)
+		for i, zone := range inRackOrder {
+			if !slices.Contains(zones, zone) {
+				inRackOrder[i] = fmt.Sprint("unused-rack-", i+1)
+			}
+		}
 		values = values.with("zones", inRackOrder)
 	}
 

@@ -30,6 +30,10 @@ type plan struct {
 			FailNodes json.Number `json:"fail-nodes"`
 			FailRacks json.Number `json:"fail-racks"`
 		} `json:"redundancy"`
+		Targets struct {
+			ReadP99  string `json:"read-p99"`
+			WriteP99 string `json:"write-p99"`
+		} `json:"targets"`
 	} `json:"requirements"`
 	Answer     *int          `json:"answer"` // the index of the recommended candidate
 	Candidates []planCluster `json:"candidates"`

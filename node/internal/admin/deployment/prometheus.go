@@ -4,8 +4,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
+	"slices"
+	"strings"
+	"time"
 
 	"headroom/hack/deploy"
+	"headroom/node/internal/member/stats"
 )
 
 // prometheusConfig takes the servers from a file of their own. A running Prometheus then finds a new server, and the
@@ -39,7 +43,27 @@ func (d *deployment) monitoringFiles() []file {
 	return []file{
 		{prometheusFile, fmt.Sprintf(prometheusConfig, rulesFile, job, targetsFile), publicMode},
 		{targetsFile, string(targets) + "\n", publicMode},
-		{rulesFile, deploy.AlertRules, publicMode},
+		{rulesFile, d.alertRules(), publicMode},
 		{dashboardFile, deploy.Dashboard, publicMode},
 	}
+}
+
+// alertRules returns the rules, with the plan's latency targets in place of the default.
+func (d *deployment) alertRules() string {
+	rules, targets := deploy.AlertRules, d.plan.Requirements.Targets
+	for kind, text := range map[string]string{"read": targets.ReadP99, "write": targets.WriteP99} {
+		target, _ := time.ParseDuration(text)
+		if target <= 0 {
+			continue
+		}
+
+		// Within a bucket, Prometheus can only guess a quantile, and it reports none above the last bound.
+		bounds := stats.LatencyBoundsUS[:]
+		i, _ := slices.BinarySearch(bounds, target.Microseconds())
+		seconds := float64(bounds[min(i, len(bounds)-2)]) / 1e6
+
+		condition := fmt.Sprintf("_bucket{kind=%q}[5m])) > ", kind)
+		rules = strings.Replace(rules, condition+"0.05", fmt.Sprint(condition, seconds), 1)
+	}
+	return rules
 }
