@@ -133,8 +133,9 @@ func Bytes(v float64) string {
 	return units.Bytes(v).Human()
 }
 
-// Dollars formats whole US dollars: "$1,234".
-func Dollars(usd float64) string { return "$" + Thousands(usd) }
+// Dollars formats whole US dollars: "$1,234". It rounds as math.Round does, so that callers can compute a difference that
+// agrees with the printed amounts.
+func Dollars(usd float64) string { return "$" + Thousands(math.Round(usd)) }
 
 // Plural formats a count with a noun whose plural ends in s: "1 node", "4 nodes".
 func Plural[N int | int64](n N, noun string) string {

@@ -34,6 +34,7 @@ func TestFormats(t *testing.T) {
 	f(Number(999.7), "1,000")
 	f(LargeCount(999.7e6), "1 billion")
 	f(Dollars(1234.4), "$1,234")
+	f(Dollars(36.5), "$37")
 	f(Plural(1, "node"), "1 node")
 	f(Plural(0, "node"), "0 nodes")
 	f(Capitalize("µs"), "µs")
