@@ -55,8 +55,8 @@ func recommendationTable(options []planfile.PlanOption) *page.Table {
 }
 
 // narrowRecommendationTable shortens reportOptionsTable for a terminal. As long as a cell wraps, it drops these parts in order: the
-// server cost column, the long names of network disks and clouds, the Traffic column, and the ends of the notes. If traffic
-// is most of a price, that column stays, and the Change column goes last instead.
+// server cost column, the long names of network disks and clouds, the Traffic column, the ends of the notes, and the
+// long names of the storage. If traffic is most of a price, that column stays, and the Change column goes last instead.
 func narrowRecommendationTable(options []planfile.PlanOption) *page.Table {
 	t := reportOptionsTable(options)
 	wraps := func() bool { return strings.Count(t.String(), "\n") > len(t.Rows) }
@@ -83,11 +83,16 @@ func narrowRecommendationTable(options []planfile.PlanOption) *page.Table {
 	}
 	for wraps() && shortenLongestNote(t, options) {
 	}
+	for i := len(t.Rows) - 1; i >= 0 && wraps(); i-- {
+		t.Rows[i][0].Text = shortStorageNames.Replace(t.Rows[i][0].Text)
+	}
 	if wraps() && needsTraffic {
 		t = t.WithoutColumns("Change")
 	}
 	return t
 }
+
+var shortStorageNames = strings.NewReplacer("on local flash", "on flash", "on network disk", "on disk")
 
 // shortenLongestNote gives the next shorter form to the longest note that has one. It reports false if there is none.
 func shortenLongestNote(t *page.Table, options []planfile.PlanOption) bool {
@@ -182,7 +187,9 @@ func addRecommendation(d *page.Document, p *ReportInput, more ...explain.Remark)
 // addOptions adds the table of options and its remarks to a report.
 func addOptions(d *page.Document, p *ReportInput) {
 	remarks := remarkTexts(explain.Remarks(p.Plan, explain.Report))
-	d.Add("ranking", "Options", reportOptionsTable(p.Options), page.Text(strings.Join(remarks, " ")))
+	t := reportOptionsTable(p.Options)
+	t.TerminalTable = narrowRecommendationTable(p.Options)
+	d.Add("ranking", "Options", t, page.Text(strings.Join(remarks, " ")))
 }
 
 func remarkTexts(remarks []explain.Remark) (list []string) {

@@ -7,6 +7,7 @@ import (
 
 	"headroom/loadgen/result"
 	"headroom/planner/planfile"
+	"headroom/reports/page"
 )
 
 func optionOf(machine string, servers int) *planfile.PlanOption {
@@ -113,6 +114,26 @@ func TestOptionsOnMeasuredDevicesTakeOneLineEach(t *testing.T) {
 		t.Errorf("the header and two options take %d lines:\n%s", lines, text)
 	}
 	wantAll(t, text, "Headroom on network disk", "Headroom on local flash (G")
+
+	// The longest name and the longest type may be in different rows.
+	options = append(options, option("network disk", "gcp", "c4a-highmem-2+hyperdisk-balanced"))
+	options[0].DeviceName, options[1].Type = "local flash", "z3-highmem-14-standardlssd"
+	for i := range options {
+		options[i].Obstacle, options[i].Bottleneck = "", planfile.DeviceBandwidth.Key()
+		options[i].BusiestResource = &planfile.Bottleneck{Resource: options[i].Bottleneck, Utilisation: new(0.9)}
+	}
+	p, d := disturbedSizing(t), &page.Document{}
+	p.Options = options
+	addOptions(d, p)
+	var summary strings.Builder
+	if err := page.WriteTerminal(&summary, d, false); err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range []string{narrowRecommendationTable(options).String(), summary.String()} {
+		if lines := strings.Count(strings.TrimSpace(text), "\n") + 1; lines != 4 {
+			t.Errorf("the header and three options take %d lines:\n%s", lines, text)
+		}
+	}
 }
 
 func TestSizeShortensALongVerdict(t *testing.T) {

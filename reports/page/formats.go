@@ -124,7 +124,7 @@ func WriteTerminal(w io.Writer, d *Document, verbose bool) error {
 			}
 		case *Table:
 			if verbose || tables.Len() == 0 {
-				fmt.Fprintf(&tables, "\n%s\n", x)
+				fmt.Fprintf(&tables, "\n%s\n", cmp.Or(x.TerminalTable, x))
 			} else {
 				omitted = true
 			}

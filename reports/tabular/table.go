@@ -26,6 +26,8 @@ type Table struct {
 	CSVHead map[string]string
 	// CSVTable replaces the whole table in CSV, unless it is nil. It keeps released rows and columns that a page omits.
 	CSVTable *Table
+	// TerminalTable replaces the whole table in the terminal summary of a report, unless it is nil.
+	TerminalTable *Table
 	// MarkFirst emphasizes the first row.
 	MarkFirst bool
 	// Notes selects where plain text output shows the notes of the cells.
