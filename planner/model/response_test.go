@@ -39,3 +39,17 @@ func TestOnlyAHigherTailIsARisk(t *testing.T) {
 	r := NewResponseTimeCurve([]LatencyPoint{{Load: 0.3, P50: Interval{100, 100, 100}, P99: Interval{9000, 500, 12000}}})
 	near(t, "error", r.Error(), math.Pow(12.0/9, 1.2816/1.96)-1, 1e-3)
 }
+
+func TestLoadsWithOverlappingIntervalsPermitTheSameTargets(t *testing.T) {
+	point := func(load, low, p99, high float64) LatencyPoint {
+		return LatencyPoint{Load: load, P50: Interval{Value: 1}, P99: Interval{Value: p99, Low: low, High: high}}
+	}
+	r := NewResponseTimeCurve([]LatencyPoint{point(0.1, 5, 10, 20), point(0.3, 9, 10, 12), point(0.5, 8, 11, 13), point(0.7, 30, 40, 50)})
+
+	// The first three loads share the median of their low ends, so the wide interval of one round does not decide.
+	for load, want := range map[float64]float64{0.1: 8, 0.3: 8, 0.5: 8, 0.7: 30} {
+		if got := r.LowestP99Target(load, 1); got != want {
+			t.Errorf("LowestP99Target(%g) = %g, want %g", load, got, want)
+		}
+	}
+}
