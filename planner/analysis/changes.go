@@ -35,7 +35,7 @@ func migrationChanges(input *plan.Input, from, to *planfile.PlanOption) (list []
 	add(keepsClients && !sameFamily, planfile.OtherSnapshots)
 	add(sameFamily && isSharder && !sharder.LoadsSnapshotsOf(old.ID()), planfile.OtherSnapshots)
 	add(runs && to.NeedsLicense && !from.NeedsLicense, planfile.OtherEdition)
-	add(sameFamily && (switchesClusterMode(from, to) || to.Copies < from.Copies), planfile.OtherTopology)
+	add(sameFamily && switchesClusterMode(from, to) || known && to.Copies < from.Copies, planfile.OtherTopology)
 	add(runs && to.Service != from.Service, planfile.OtherHosting)
 	add(runs && known && to.Storage != from.Storage, planfile.OtherStorage)
 	add((from.Provider != "" || ownsServers) && to.Provider != "" && to.Provider != from.Provider, planfile.OtherCloud)

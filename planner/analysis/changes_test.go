@@ -251,6 +251,39 @@ func TestEachRowNamesItsChangesFromToday(t *testing.T) {
 	wantOnScreen(t, mustRecommend(t, marketInput(t, "headroom", append(grown, "application.protocol=native")...)), "other clients", true)
 }
 
+func TestTheBillDecidesBetweenClusterModeAndDataTiering(t *testing.T) {
+	t.Parallel()
+	f := func(cluster string, wantTiering bool, sets ...string) *planfile.Plan {
+		t.Helper()
+		p := planRunning(t, "redis@7.1", cluster, append([]string{"value-size=1kB", "reads=20k/s", "writes=2k/s"}, sets...)...)
+		if best := &p.Options[0]; best.IsTiered() != wantTiering {
+			t.Errorf("%s %v: got %s", cluster, sets, describePurchase(best.Recommendation))
+		}
+		wantOnScreen(t, p, "With data tiering", wantTiering)
+		return p
+	}
+
+	// The data has outgrown the largest node.
+	p := f("2xcache.r6g.16xlarge", true, "records=400M")
+	if row := optionWith(p, planfile.OtherTopology); p.Options[0].Shards != 1 || row == nil || row.IsTiered() {
+		t.Errorf("want one shard, and a row with shards in memory: %+v", p.Options)
+	}
+	wantOnScreen(t, p, "today's kind", false)
+	f("2xcache.r6g.16xlarge", false, "records=400M", "storage=dram")
+	f("2xcache.r6g.16xlarge", false, "records=400M", "targets.read-p99=1ms")
+
+	// A larger node, or more of today's shards, need neither change.
+	f("2xcache.r6g.4xlarge", false, "records=120M")
+	f("6xcache.r6g.4xlarge", false, "records=400M")
+}
+
+func TestTheBuyerIsWarnedOfEachChangeToAnotherStore(t *testing.T) {
+	t.Parallel()
+	p := mustRecommend(t, marketInput(t, "headroom", "today.store=redis@7.1", "today.servers=3", "today.type=r7g.4xlarge", "storage=flash"))
+	wantOnScreen(t, p, "The replication factor falls from 3 to 2.", true)
+	wantOnScreen(t, p, "Reads are slower", true)
+}
+
 func TestAPlanNamesTheRisksOfItsServers(t *testing.T) {
 	t.Parallel()
 	f := func(store string, isErased, isUntested bool, sets ...string) {
@@ -263,6 +296,9 @@ func TestAPlanNamesTheRisksOfItsServers(t *testing.T) {
 	f("aerospike", true, false, "storage=flash", "catalog.types=L8s_v4", "records=1G")
 	f("headroom", false, false, "storage=flash", "catalog.types=r7g.xlarge+gp3")
 	f("headroom", false, false, "storage=dram", "catalog.types=i4i.xlarge")
+	f("valkey", true, false, "store.aof=everysec", "catalog.types=i4i.xlarge")
+	f("valkey", false, false, "store.aof=everysec", "catalog.types=r7g.xlarge")
+	f("valkey", false, false, "catalog.types=i4i.xlarge")
 }
 
 func TestATenthOfLocalFlashOnAWSStaysUnused(t *testing.T) {

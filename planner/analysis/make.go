@@ -132,6 +132,10 @@ func (k *ranking) describeToday(p *planfile.Plan, running *deployment) *planfile
 		h.Notes = append(h.Notes, planfile.Notef(planfile.CodeRequirements,
 			"Despite this spare capacity, the cluster does not meet all requirements: %s.", row.Reason))
 	}
+	if h := p.Headroom; h != nil && row.Obstacle == planfile.BelowMargin && row.AtRisk != nil {
+		h.Notes = append(h.Notes, planfile.Notef(planfile.CodeRequirements,
+			"These limits include the default margins. Without them, %s.", row.Reason))
+	}
 	if row.Obstacle == "" && explain.RetirementDate(&row) != "" {
 		row.Obstacle = planfile.NotSelected
 	}

@@ -93,8 +93,9 @@ func TestTheOrderOfOptionsAgreesWithTheRecommendation(t *testing.T) {
 		if best.Type == p.Requirements.CurrentCluster.Type { // a replacement must save a tenth
 			tolerance = 1.0 / 9
 		}
+		isScopedByChanges := strings.Contains(claim, "today's kind") || strings.Contains(claim, "fewest changes")
 		unqualified := !strings.Contains(claim, "within") && strings.Contains(claim, "the cheapest option") &&
-			!strings.Contains(claim, "option for") && !strings.Contains(claim, "option on") && !strings.Contains(claim, "today's kind")
+			!strings.Contains(claim, "option for") && !strings.Contains(claim, "option on") && !isScopedByChanges
 		for i := 1; i < len(p.Options); i++ {
 			o := &p.Options[i]
 			more := math.Round(o.Cost.USDPerMonth) - math.Round(best.Cost.USDPerMonth)
@@ -103,13 +104,14 @@ func TestTheOrderOfOptionsAgreesWithTheRecommendation(t *testing.T) {
 				t.Errorf("%q, but %s costs %+g", claim, o.Type, more)
 			case o.Obstacle == "" && -more > tolerance*(o.Cost.Machines+o.Cost.Disks)+max(overhead(o)-overhead(best), 0)+1:
 				t.Errorf("%d x %s has no obstacle and costs %+g", o.Nodes, o.Type, more)
-			case more < 0 && o.Comparable() && strings.Contains(claim, "today's kind") && !strings.Contains(claim, "within") &&
-				o.Effort <= best.Effort:
+			case more < 0 && o.Comparable() && isScopedByChanges && !strings.Contains(claim, "within") && o.Effort <= best.Effort:
 				t.Errorf("%q, but %s costs %+g and changes only %v", claim, o.Type, more, o.Changes)
 			case o.Recommended, i > 1 && planfile.CompareOptions(o, &p.Options[i-1]) < 0:
 				t.Errorf("option %d is out of order", i)
 			}
 		}
+		checkOrderRemark(t, p)
+
 		today := p.Option(planfile.OptionCurrent)
 		if today == nil {
 			return
@@ -123,6 +125,34 @@ func TestTheOrderOfOptionsAgreesWithTheRecommendation(t *testing.T) {
 			t.Errorf("%s is replaced by %s", today.Type, best.Type)
 		}
 	})
+}
+
+// checkOrderRemark checks that a remark explains each new alternative that follows a more expensive one, and that a table
+// in the order of its bills has no such remark.
+func checkOrderRemark(t *testing.T, p *planfile.Plan) {
+	t.Helper()
+	remarks := fmt.Sprint(explain.Remarks(p, explain.Terminal))
+	namesOverhead := strings.Contains(remarks, "$30 a month for")
+	namesOtherRule := strings.Contains(remarks, "come first") || strings.Contains(remarks, "comes last")
+
+	isSorted := p.Options[0].ExtraUSDPerMonth == 0
+	for i := 1; i < len(p.Options); i++ {
+		before, o := &p.Options[i-1], &p.Options[i]
+		if explain.BillDifference(before, o) <= 0 {
+			continue
+		}
+		isSorted = false
+		if i == 1 || o.Kind == planfile.OptionCurrent || !o.Comparable() {
+			continue
+		}
+		byOverhead := *before.USDPerMonth+overhead(before) <= *o.USDPerMonth+overhead(o)
+		if byOverhead && !namesOverhead || !byOverhead && !namesOtherRule {
+			t.Errorf("%s precedes %s without a reason: %s", describePurchase(before.Recommendation), describePurchase(o.Recommendation), remarks)
+		}
+	}
+	if isSorted && (namesOverhead || namesOtherRule) {
+		t.Errorf("the bills are in order, but the remarks explain the order: %s", remarks)
+	}
 }
 
 func TestARecommendedClusterIsKeptOnceItRuns(t *testing.T) {

@@ -2,6 +2,7 @@ package analysis
 
 import (
 	"fmt"
+	"slices"
 
 	"headroom/planner/catalog"
 	"headroom/planner/explain"
@@ -14,7 +15,7 @@ import (
 // These weights rank the changes from today's cluster. Only their order matters, and that of their sums.
 const (
 	effortSetting    = 1                 // another version, server or compression behind the same clients
-	effortLayout     = 2                 // cluster mode, fewer replicas, or a paid edition
+	effortLayout     = 2                 // cluster mode, data tiering, fewer replicas, or a paid edition
 	effortStorage    = 8                 // a move between memory, local flash and network disks
 	effortService    = 16                // a move to, from or between managed services
 	effortRetirement = effortService + 1 // a service that is being retired, which is left if no other change is needed
@@ -52,13 +53,24 @@ func propertiesToKeep(pl *plan.Planner, today *todayOption, knowsStorage bool) [
 	}
 
 	list = append(list, layoutProperties(pl, &today.PlanOption)...)
+
+	// Outgrowing one primary takes cluster mode or data tiering. Only the former changes the application, and only the
+	// latter slows some reads, so the bill decides between them.
+	addsTiering := func(o *planfile.PlanOption) bool { return allowsDataTiering(pl) && o.IsTiered() && !today.IsTiered() }
+	if pl.CurrentService != "" {
+		list = append(list, property{
+			effort:   effortLayout,
+			isKeptBy: func(o *planfile.PlanOption) bool { return !addsTiering(o) },
+			waiver:   selectType,
+		})
+	}
 	if !knowsStorage {
 		return list
 	}
 	device := today.choice.MachineType.DeviceClass()
 	return append(list, property{
 		effort:   effortStorage,
-		isKeptBy: func(o *planfile.PlanOption) bool { return o.Storage == today.Storage },
+		isKeptBy: func(o *planfile.PlanOption) bool { return o.Storage == today.Storage || addsTiering(o) },
 		restrict: keepTypes(func(t *catalog.MachineType) bool { return t.DeviceClass() == device }),
 		waiver:   selectType,
 	}, property{
@@ -66,6 +78,14 @@ func propertiesToKeep(pl *plan.Planner, today *todayOption, knowsStorage bool) [
 		isKeptBy: func(o *planfile.PlanOption) bool { return o.Compressed == today.Compressed },
 		waiver:   selectType,
 	})
+}
+
+// allowsDataTiering reports whether the planner may move a managed cluster to data tiering. It may not if the requirements
+// state the storage, or a target for reads, which no model of a data tier could check.
+func allowsDataTiering(pl *plan.Planner) bool {
+	r := pl.Req
+	statesStorage := slices.ContainsFunc(r.Namespaces, func(n requirements.Namespace) bool { return !r.IsAssumed(&n, "storage") })
+	return pl.CurrentService != "" && !statesStorage && r.Targets.ReadP99 == 0 && r.Targets.DegradedReadP99 == 0
 }
 
 // hostingProperties returns the properties that say who operates today's servers.

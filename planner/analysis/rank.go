@@ -136,6 +136,9 @@ func (k *ranking) searchSpaces(ctx context.Context, list []*deployment) []*searc
 	if other := pl.ForOtherHosting(pl.Provider); other != nil && hasHosting && len(pl.Req.Types) == 0 {
 		spaces = append(spaces, &searchSpace{deployment: k.current, planner: other, cloud: cloud, isOtherHosting: true})
 	}
+	if tiered := pl.ForDataTiering(); tiered != nil && k.today != nil && allowsDataTiering(pl) {
+		spaces = append(spaces, &searchSpace{deployment: k.current, planner: tiered, cloud: cloud})
+	}
 	return spaces
 }
 
@@ -165,6 +168,8 @@ func (k *ranking) mayRankFirst(s *searchSpace) bool {
 		leastEffort += effortOperator
 	case s.isOtherHosting:
 		leastEffort += effortService
+	case s.planner != pl && s.planner.Types[0].HasDataTiering():
+		leastEffort += effortLayout
 	case s.deployment != k.current && k.today != nil && k.today.Store.Name == pl.Store.ID().Name:
 		leastEffort += effortSetting
 	}

@@ -1,6 +1,7 @@
 package analysis
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -73,6 +74,7 @@ func TestNarrowingTheSearchNeverFindsACheaperComparableOption(t *testing.T) {
 }
 
 func TestAHigherOverheadNeverRaisesTheServerCount(t *testing.T) {
+	reductions := 0
 	forRandomWorkloads(t, 36, func(t *testing.T, store string, sets []string) {
 		var previous *planfile.PlanOption
 		for _, usd := range []string{"0", "10", "30", "100", "1000", "100000"} {
@@ -80,13 +82,21 @@ func TestAHigherOverheadNeverRaisesTheServerCount(t *testing.T) {
 			if bill := o.Cost.Machines + o.Cost.Disks + o.Cost.Traffic(); math.Abs(*o.USDPerMonth-bill) > 0.01 {
 				t.Errorf("at $%s, the bill is $%.2f, but its parts are $%.2f", usd, *o.USDPerMonth, bill)
 			}
-			if previous != nil && (o.Servers > previous.Servers || previous.Kind == planfile.OptionCurrent && o.Kind != previous.Kind &&
-				*o.USDPerMonth >= *previous.USDPerMonth) {
+
+			previous = cmp.Or(previous, o)
+			replacesToday := previous.Kind == planfile.OptionCurrent && o.Kind != planfile.OptionCurrent
+			if o.Servers > previous.Servers || replacesToday && *o.USDPerMonth >= *previous.USDPerMonth {
 				t.Errorf("at $%s, %s replaces %s", usd, describePurchase(o.Recommendation), describePurchase(previous.Recommendation))
+			}
+			if o.Servers < previous.Servers {
+				reductions++
 			}
 			previous = o
 		}
 	})
+	if reductions == 0 {
+		t.Error("the overhead never lowers a count")
+	}
 }
 
 // serversInput returns a question about servers that differ only in their size and price. Each has the given multiple of
@@ -256,6 +266,9 @@ func TestAKeptClusterShowsEachRisk(t *testing.T) {
 		best := &p.Options[0]
 		if note := explain.OptionNote(best, best, best); !strings.HasPrefix(note, "risk: memory 9") {
 			t.Errorf("%s: the note is %q", cluster, note)
+		}
+		if notes := fmt.Sprint(p.Headroom.Notes); !strings.Contains(notes, "Without them, memory is 9") {
+			t.Errorf("%s: nothing relates the share of the limit to the share in use: %s", cluster, notes)
 		}
 		if best.PFeasible != 0 || p.Best().PFeasible != 0 || p.Saving != nil {
 			t.Errorf("%s: the probabilities are %g and %g, and the saving is %v", cluster, best.PFeasible, p.Best().PFeasible, p.Saving)

@@ -69,9 +69,12 @@ func (k *ranking) likeForLikeOption(ctx context.Context, input plan.Input) []pla
 	return list
 }
 
-// otherStorageOption returns the option that keeps all records on flash or, if they are there already, in memory.
+// otherStorageOption returns the option that keeps all records on flash or, if some are there already, in memory.
 func (k *ranking) otherStorageOption(ctx context.Context, input plan.Input) []planfile.PlanOption {
 	best := k.best()
+	if best.IsTiered() && k.today != nil && !k.today.IsTiered() {
+		return variant{Input: input}.withStorage(false).options(ctx, planfile.OptionPlanned)
+	}
 	if !best.planner.Store.Traits().Storage.Flash {
 		return nil
 	}

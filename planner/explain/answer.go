@@ -52,14 +52,14 @@ func (m Medium) flagsSuffix(flags string) string {
 func Remarks(p *planfile.Plan, m Medium) []Remark {
 	all := []Remark{
 		{DecisionText(p.Options), Essential},
-		{overheadText(p, m), Explanation},
-		{HealthAlert(p.Headroom), Essential},
+		{orderText(p, m), Explanation},
+		{HealthAlert(p.Headroom, m), Essential},
 		{CurrentSufficiencyText(p), Essential},
 		{withMarginText(p, m), Essential},
 		{assumedInputsText(p, m), Essential},
 		{currentPriceText(p), Essential},
 		{migrationWarningText(p), Essential},
-		{erasedDevicesText(&p.Options[0]), Essential},
+		{erasedDevicesText(p), Essential},
 		{untestedSizeText(p), Essential},
 		{sameFillText(p), Essential},
 	}
@@ -111,19 +111,9 @@ func DecisionText(options []planfile.PlanOption) string {
 	return fmt.Sprintf("%sRF %d.", text, best.Copies)
 }
 
-// overheadText states the amount that the ranking adds for each server, if the recommendation lacks the lowest bill.
-func overheadText(p *planfile.Plan, m Medium) string {
-	best := &p.Options[0]
-	if best.ExtraUSDPerMonth == 0 || best.Kind == planfile.OptionCurrent || p.Requirements == nil || p.Requirements.ServerOverhead == 0 {
-		return ""
-	}
-	return fmt.Sprintf("The ranking adds %s a month for running each server%s.",
-		display.Dollars(p.Requirements.ServerOverhead), m.flagsSuffix(requirements.KeyServerOverhead))
-}
-
 // HealthAlert reports the most urgent risk of an observed cluster and names the others. It adds the remedy if the text
-// then still fits in two lines. h may be nil.
-func HealthAlert(h *planfile.Headroom) string {
+// then still fits in two lines of a terminal. A report has the remedies in a section of their own. h may be nil.
+func HealthAlert(h *planfile.Headroom, m Medium) string {
 	if h == nil || h.Health == nil || h.Health.Status == planfile.StatusHealthy || len(h.Health.Findings) == 0 {
 		return ""
 	}
@@ -134,6 +124,9 @@ func HealthAlert(h *planfile.Headroom) string {
 	}
 	if len(risks) > 1 {
 		others = " Also at risk: " + checkTitles(risks[1:]) + "."
+	}
+	if m == Report {
+		return text + others
 	}
 	for _, more := range []string{" " + risks[0].Remedy + others, others} {
 		if strings.Count(display.Wrap(text+more, display.TerminalWidth), "\n") < 2 {
@@ -172,7 +165,7 @@ func CurrentSufficiencyText(p *planfile.Plan) string {
 		return "Moving saves nothing: today's cluster is sufficient, so keep it unless you need the change."
 	case today == best && p.Requirements != nil && p.Requirements.Cache.Full:
 		return "It is a cache, so a full memory is normal; set targets.hit-ratio to size it by its misses."
-	case today == best && h != nil && h.Spare != nil && *h.Spare > 0 && HealthAlert(h) == "":
+	case today == best && h != nil && h.Spare != nil && *h.Spare > 0 && HealthAlert(h, Terminal) == "":
 		return fmt.Sprintf("It has %s spare capacity; %s runs out first.", FormatSpareCapacity(&planfile.ResourceHeadroom{Spare: h.Spare}), h.Bottleneck)
 	}
 	return ""
@@ -207,6 +200,10 @@ var assumedInputNames = map[string]string{
 	"value-size": "value size", "key-bytes": "key size", "peak-factor": "peak load", "pipeline": "pipelining",
 }
 
+var assumedValueFormats = map[string]string{
+	"value-size": "values of %s", "key-bytes": "keys of %s B", "peak-factor": "a peak of %s times the load", "pipeline": "pipelines of %s",
+}
+
 // assumedInputsText names the assumed inputs that affect the recommendation most, each with the flag that sets it.
 func assumedInputsText(p *planfile.Plan, m Medium) string {
 	var list []string
@@ -222,7 +219,7 @@ func assumedInputsText(p *planfile.Plan, m Medium) string {
 		other := CommandLine(g.Flags...)
 		if m == Report && len(g.Flags) > 0 {
 			setting := g.Flags[len(g.Flags)-1] // a value, or KEY=VALUE
-			other = "a " + strings.ReplaceAll(g.Key, "-", " ") + " of " + setting[strings.LastIndex(setting, "=")+1:]
+			other = fmt.Sprintf(assumedValueFormats[g.Key], setting[strings.LastIndex(setting, "=")+1:])
 		}
 		list = append(list, fmt.Sprintf("%s (%s with %s)", what, bill, other))
 	}

@@ -8,8 +8,10 @@ import (
 
 	"headroom/planner/catalog"
 	"headroom/planner/model"
+	"headroom/planner/plan"
 	"headroom/planner/planfile"
 	"headroom/planner/store/registry"
+	"headroom/workloads/display"
 )
 
 // A change is one way in which an option differs from another, usually from today's cluster.
@@ -23,7 +25,7 @@ type change struct {
 // describeChanges describes the given kinds of change between two options. Changes to the application come first.
 func describeChanges(kinds []planfile.Obstacle, from, to *planfile.PlanOption) (list []change) {
 	old, next := cmp.Or(from.Store, model.StoreID{Name: "today's store"}).Title(), to.Store.Title()
-	hasSlowerReads := to.Storage != planfile.InMemory && !isTiered(from) &&
+	hasSlowerReads := to.Storage != planfile.InMemory && !from.IsTiered() && !to.IsTiered() &&
 		(to.Storage != planfile.OnFlash || from.Storage != planfile.OnNetworkDisks)
 
 	table := []change{
@@ -45,11 +47,13 @@ func describeChanges(kinds []planfile.Obstacle, from, to *planfile.PlanOption) (
 			"The plan leaves " + from.Service + ": you would operate the servers yourself."},
 		{planfile.OtherHosting, to.Service != "" && from.Service != "", "another service", ""},
 		{planfile.OtherHosting, to.Service != "" && from.Service == "", "managed service", ""},
-		{planfile.OtherStorage, isTiered(from), "no data tiering", ""},
-		{planfile.OtherStorage, to.Storage == planfile.InMemory && !isTiered(from), "not persistent", ""},
-		{planfile.OtherStorage, hasSlowerReads && to.Storage != planfile.OnNetworkDisks, "higher read latency", ""},
-		{planfile.OtherStorage, hasSlowerReads && to.Storage == planfile.OnNetworkDisks, "higher read latency",
-			"The records move to network disks, whose reads are slower."},
+		{planfile.OtherStorage, from.IsTiered(), "no data tiering", ""},
+		{planfile.OtherStorage, to.Storage == planfile.InMemory && !from.IsTiered(), "not persistent",
+			"The records move to memory, and are lost if all their replicas stop."},
+		{planfile.OtherStorage, to.IsTiered(), "higher read latency",
+			"With data tiering, reads beyond the busiest " + display.Percent(plan.TieredHotShare) + " of the data are slower."},
+		{planfile.OtherStorage, hasSlowerReads, "higher read latency",
+			"Reads are slower with the records " + storageNames[to.Storage] + "."},
 		{planfile.OtherCloud, from.Provider == "", "leaves your servers",
 			"The plan leaves today's servers; a catalog can add other servers of your own."},
 		{planfile.OtherCloud, from.Provider != "", "another cloud", ""},
@@ -94,10 +98,18 @@ func migrationWarningText(p *planfile.Plan) string {
 	return strings.Join(list, " ")
 }
 
-// erasedDevicesText warns if a new cluster keeps records on the local devices of a cloud's servers, or is empty.
-func erasedDevicesText(o *planfile.PlanOption) string {
-	isLocal := o.Storage == planfile.OnFlash || o.Storage == planfile.Mixed && o.Service == "" && !strings.Contains(o.Type, "+")
-	if !isLocal || !slices.Contains(catalog.Providers(), o.Provider) || o.Kind == planfile.OptionCurrent {
+// erasedDevicesText warns if a new cluster keeps records, snapshots or an append-only file on the local devices of a cloud's
+// servers, or is empty.
+func erasedDevicesText(p *planfile.Plan) string {
+	o := &p.Options[0]
+	if o.Kind == planfile.OptionCurrent || o.Service != "" || !slices.Contains(catalog.Providers(), o.Provider) {
+		return ""
+	}
+
+	hasLocalRecords := o.Storage == planfile.OnFlash || o.Storage == planfile.Mixed && !strings.Contains(o.Type, "+")
+	keepsFiles := o.Shards > 0 && p.Requirements != nil && p.Requirements.Store.Forks()
+	hasLocalFiles := keepsFiles && o.Cost != nil && o.Cost.Disks == 0
+	if !hasLocalRecords && !hasLocalFiles {
 		return ""
 	}
 	return catalog.ProviderTitle(o.Provider) + " erases local flash when a server is stopped: stop one at a time, and keep backups."

@@ -45,8 +45,8 @@ func OptionLabel(o, best *planfile.PlanOption) string {
 	case planfile.OptionGrowth:
 		add(true, fmt.Sprintf("lasts %d months", planfile.GrowthMonths))
 	case planfile.OptionHosting:
-		add(o.Service == "" || o.Store == best.Store && !isTiered(o), cmp.Or(o.Service, "self-managed"))
-		add(o.Store == best.Store && isTiered(o), "data tiering")
+		add(o.Service == "" || o.Store == best.Store && !o.IsTiered(), cmp.Or(o.Service, "self-managed"))
+		add(o.Store == best.Store && o.IsTiered(), "data tiering")
 	}
 	if o == best || o.Store.Name != best.Store.Name || o.Store != best.Store && o.Service != "" {
 		add(true, deploymentName(o, best))
@@ -89,8 +89,6 @@ func OptionName(o, best *planfile.PlanOption) string {
 	}
 	return name + ", " + label
 }
-
-func isTiered(o *planfile.PlanOption) bool { return o.Service != "" && o.Storage == planfile.Mixed }
 
 // compressionName returns "compressed" or "uncompressed" for the label of o, or "". The recommended option is labeled
 // only if it is compressed, and an alternative only if it differs from best.
@@ -258,6 +256,9 @@ func costRankText(options []planfile.PlanOption) string {
 		case o.Obstacle == planfile.OtherTopology, o.Obstacle == planfile.OtherEdition, o.Obstacle == planfile.OtherSnapshots,
 			len(o.Changes) > 0 && (keepsKind || o.Obstacle == planfile.OtherStorage && o.Store == best.Store):
 			kind = " of today's kind"
+			if len(best.Changes) > 0 {
+				kind = " with the fewest changes"
+			}
 		case o.Obstacle == planfile.OtherHosting && o.Service != "":
 			scope = " for self-managed " + deploymentName(best, best)
 		default:

@@ -45,6 +45,7 @@ type Planner struct {
 	Provider          string // the only provider that Types has; empty if it is not restricted
 	Now               time.Time
 	otherHostingTypes []catalog.MachineType         // see ForOtherHosting
+	tieredTypes       []catalog.MachineType         // see ForDataTiering
 	billLimits        map[catalog.PriceType]float64 // see WithBillLimits
 	// neverFailedSamples marks the samples in which no candidate has failed yet. The slice has no lock, so only
 	// BestByPrice, which evaluates one candidate at a time, sets it.

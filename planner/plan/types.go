@@ -100,7 +100,18 @@ func (pl *Planner) selectHosting() {
 	asToday := func(t catalog.MachineType) bool {
 		return t.HasDataTiering() == (pl.CurrentType != nil && pl.CurrentType.HasDataTiering())
 	}
+	pl.tieredTypes = slices.DeleteFunc(slices.Clone(pl.Types), func(t catalog.MachineType) bool { return asToday(t) || !t.HasDataTiering() })
 	pl.Types, pl.otherHostingTypes = matchingOrAll(pl.Types, asToday), matchingOrAll(pl.otherHostingTypes, asToday)
+}
+
+// ForDataTiering returns a planner for the selected types with data tiering, or nil if there are none or today's nodes have it.
+func (pl *Planner) ForDataTiering() *Planner {
+	if len(pl.tieredTypes) == 0 {
+		return nil
+	}
+	w := *pl
+	w.Types = pl.tieredTypes
+	return &w
 }
 
 // matchingOrAll returns the types that match, or all types if none does.

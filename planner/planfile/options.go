@@ -115,6 +115,9 @@ func (o *PlanOption) Comparable() bool {
 	return o.USDPerMonth != nil && !slices.Contains([]Obstacle{Insufficient, BelowMargin, Unchecked, OtherRegion}, o.Obstacle)
 }
 
+// IsTiered reports whether the option is a managed service with data tiering.
+func (o *PlanOption) IsTiered() bool { return o.Service != "" && o.Storage == Mixed }
+
 // IsMostlyTraffic reports whether traffic between zones is more than half of the option's bill.
 func (o *PlanOption) IsMostlyTraffic() bool {
 	return o.Cost != nil && o.Cost.Replication+o.Cost.Clients > o.Cost.USDPerMonth/2

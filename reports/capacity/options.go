@@ -104,7 +104,7 @@ func summaryChart(p *ReportInput) (title string, f *page.Figure) {
 	if len(list) < 2 {
 		list, title = machineOptions(p), "Servers and cost by server type"
 		if len(list) > 0 && !slices.MinFunc(list, compareByCost).recommended {
-			caption += " The planner's summary says why the cheapest is not recommended."
+			caption += " The text below the options says why the cheapest is not recommended."
 		}
 	}
 	return title, optionChart("options", caption, shortlistOptions(list, maxSummaryRows), chart.HalfWidth)

@@ -48,7 +48,7 @@ func addPlan(d *page.Document, plan *planfile.Plan, detail OptionalSections) {
 		}
 		addHeadroom(d, p.Headroom, true)
 	} else if len(p.Options) == 0 {
-		addText(d, explain.HealthAlert(p.Headroom))
+		addText(d, explain.HealthAlert(p.Headroom, explain.Terminal))
 		for _, s := range p.SummarySections {
 			addText(d, planfile.Texts(s.Lines)...)
 		}
