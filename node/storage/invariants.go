@@ -9,8 +9,8 @@ import (
 	"headroom/node/record"
 )
 
-// This file defines what a valid index is. The loader applies the checks to a saved index in all builds, so they assume
-// nothing about the memory that they read. With package invariants enabled, they also follow each change.
+// This file defines what a valid index is. The loader checks the references of a saved index in all builds, so those checks
+// assume nothing about the memory that they read. With package invariants enabled, it checks everything, as does each change.
 
 // maxWidths holds the bits that the values of each column can need. The width of colRow includes up to 7 spare bits.
 // Entries of these widths fit into maxEntrySize, so no page can outgrow an entryBuffer when its frame is widened.
@@ -25,6 +25,9 @@ func (pg *page) checkHeader() error {
 	for c, width := range pg.widths {
 		if width > maxWidths[c] {
 			return fmt.Errorf("column %d has %d bits", c, width)
+		}
+		if c < numBases && pg.bases[c]>>maxWidths[c] != 0 {
+			return fmt.Errorf("column %d has the base %d", c, pg.bases[c])
 		}
 		totalBits += int(width)
 	}
@@ -44,33 +47,97 @@ func (pg *page) checkHeader() error {
 	return nil
 }
 
+// checkReferencesLocked returns an error if using partition p could lead outside a page, the directory, the rows or the
+// blocks of a device. It runs at every warm start, so it decodes only the columns that refer to something.
+func (e *Engine) checkReferencesLocked(p int) error {
+	const usualRows = 32 // up to this many need no allocation
+	sh := &e.shards[p]
+	rowRefs := make([]uint32, usualRows)
+	if len(sh.sharedRows) > usualRows {
+		rowRefs = make([]uint32, len(sh.sharedRows))
+	}
+
+	var entries int64
+	for n, ref := range sh.pages {
+		err := e.checkPlaceLocked(sh, n)
+		if err == nil {
+			err = e.countRowReferences(e.pageAt(ref), sh.sharedRows, rowRefs)
+		}
+		if err != nil {
+			return fmt.Errorf("partition %d, page %d: %w", p, n, err)
+		}
+		entries += int64(e.pageAt(ref).count)
+	}
+
+	if entries != sh.numEntries {
+		return fmt.Errorf("partition %d: the counters have %d entries, but the pages have %d", p, sh.numEntries, entries)
+	}
+	for i, row := range sh.sharedRows {
+		if row.refs != rowRefs[i] {
+			return fmt.Errorf("partition %d: row %d counts %d references, but has %d", p, i, row.refs, rowRefs[i])
+		}
+	}
+	return nil
+}
+
+// checkPlaceLocked checks the header of page n, and its place in the directory.
+func (e *Engine) checkPlaceLocked(sh *shard, n int) error {
+	pg := e.pageAt(sh.pages[n])
+	switch {
+	case sh.pages[n] != pageRef{position: pg.low.Place(), handle: pg.segments[0]}:
+		return errors.New("the directory disagrees with the header")
+	case n == 0 && pg.low != record.Digest{}:
+		return errors.New("the range does not begin with the lowest digest")
+	case n > 0 && !pg.beginsAfter(&e.pageAt(sh.pages[n-1]).low):
+		return errors.New("the page is out of order")
+	}
+	return pg.checkHeader()
+}
+
+// countRowReferences counts the entries of a page by row. It returns an error if a row or a location does not exist.
+func (e *Engine) countRowReferences(pg *page, rows []sharedRow, rowRefs []uint32) error {
+	var starts [numColumns]uint // the first bit of each column
+	for c := 1; c < numColumns; c++ {
+		starts[c] = starts[c-1] + uint(pg.widths[c-1])
+	}
+	read := func(encoded *byte, c int) uint64 {
+		return *wordAt(encoded, starts[c]) >> (starts[c] % 8) & masks[pg.widths[c]]
+	}
+
+	e.prefetchSegments(pg)
+	var buf entryBuffer
+	for i := range int(pg.count) {
+		encoded := &e.encodedEntry(pg, i, &buf)[0]
+		row := read(encoded, colRow)
+		if row >= uint64(len(rows)) || rows[row].refs == 0 {
+			return fmt.Errorf("entry %d: row %d is not in use", i, row)
+		}
+		rowRefs[row]++
+
+		loc, size := e.expandLoc(read(encoded, colLoc), rows[row].device), pg.bases[colSize]+read(encoded, colSize)
+		if err := e.checkLocation(loc, uint32(size)); err != nil {
+			return fmt.Errorf("entry %d: %w", i, err)
+		}
+	}
+	return nil
+}
+
 // entryTotals is the state of a partition that follows from its entries.
 type entryTotals struct {
 	counters partitionCounters
 	hashes   [SubBuckets]uint64
-	rowRefs  []uint32
 }
 
-// checkPageLocked checks page n of partition p and its entries, and adds these to totals.
-func (e *Engine) checkPageLocked(p, n int, totals *entryTotals) error {
+// checkEntriesLocked checks the entries of page n in partition p, whose references are valid, and adds them to totals.
+func (e *Engine) checkEntriesLocked(p, n int, totals *entryTotals) error {
 	sh := &e.shards[p]
 	pg := e.pageAt(sh.pages[n])
-	if err := pg.checkHeader(); err != nil {
-		return err
-	}
-	if sh.pages[n] != (pageRef{position: pg.low.Place(), handle: pg.segments[0]}) {
-		return errors.New("the directory disagrees with the header")
-	}
-	if n == 0 && pg.low != (record.Digest{}) {
-		return errors.New("the range does not begin with the lowest digest")
-	}
 
 	var next *page // nil for the last page
 	if n+1 < len(sh.pages) {
 		next = e.pageAt(sh.pages[n+1])
 	}
 
-	e.prefetchSegments(pg)
 	bounds := pg.bounds
 	var seen digestSet
 	var en entry
@@ -79,7 +146,6 @@ func (e *Engine) checkPageLocked(p, n int, totals *entryTotals) error {
 			return fmt.Errorf("entry %d: %w", i, err)
 		}
 
-		// No page is empty, so this also shows that the directory is in order.
 		if pg.beginsAfter(&en.digest) || next != nil && !next.beginsAfter(&en.digest) {
 			return fmt.Errorf("entry %d is outside the range", i)
 		}
@@ -91,7 +157,6 @@ func (e *Engine) checkPageLocked(p, n int, totals *entryTotals) error {
 		totals.counters.numEntries++
 		totals.counters.add(&en, 1)
 		totals.hashes[subBucket(&en.digest)] ^= Fingerprint(&en.digest, en.version())
-		totals.rowRefs[en.row]++
 	}
 
 	if bounds != pg.bounds {
@@ -128,7 +193,7 @@ func (s *digestSet) add(d *record.Digest, tag byte) bool {
 	return true
 }
 
-// loadCheckedEntryLocked is like loadEntryLocked, but returns an error if the entry refers to something that does not exist.
+// loadCheckedEntryLocked is like loadEntryLocked, but returns an error if a column has an impossible value.
 func (e *Engine) loadCheckedEntryLocked(p int, pg *page, i int, en *entry) error {
 	var pk packedEntry
 	e.readEntry(pg, i, &pk)
@@ -141,43 +206,38 @@ func (e *Engine) loadCheckedEntryLocked(p int, pg *page, i int, en *entry) error
 		return errors.New("the digest is too long")
 	}
 
-	rows, row := e.shards[p].sharedRows, pk.columns[colRow]
-	if row >= uint64(len(rows)) || rows[row].refs == 0 {
-		return fmt.Errorf("row %d is not in use", row)
-	}
-	e.unpack(&pk, rows, en)
+	e.unpack(&pk, e.shards[p].sharedRows, en)
 	en.digest = pk.digest(p)
-	return e.checkLocation(en)
+	return nil
 }
 
-// checkLocation returns an error unless an entry without a body in memory points into a write block.
-func (e *Engine) checkLocation(en *entry) error {
+// checkLocation returns an error unless a body that is not in memory lies within a write block.
+func (e *Engine) checkLocation(loc uint64, size uint32) error {
 	if !e.GetMayBlock() {
 		return nil
 	}
 
-	slot, block, offset := splitLoc(en.loc)
-	if en.loc&locOnDevice == 0 || int(slot) >= len(e.log.volumes) || e.log.volumes[slot] == nil {
-		return fmt.Errorf("location %#x is on no device", en.loc)
+	slot, block, offset := splitLoc(loc)
+	if loc&locOnDevice == 0 || int(slot) >= len(e.log.volumes) || e.log.volumes[slot] == nil {
+		return fmt.Errorf("location %#x is on no device", loc)
 	}
 	v := e.log.volumes[slot]
-	if int(block) >= len(v.blocks) || offset+storedRecordSize(int(en.size)) > v.writeBlockSize {
-		return fmt.Errorf("%d bytes at location %#x are in no block", en.size, en.loc)
+	if int(block) >= len(v.blocks) || offset+storedRecordSize(int(size)) > v.writeBlockSize {
+		return fmt.Errorf("%d bytes at location %#x are in no block", size, loc)
 	}
 	return nil
 }
 
 // checkPartitionLocked checks all pages of partition p, and that its counters, rows and hashes describe their entries.
 func (e *Engine) checkPartitionLocked(p int) error {
-	const usualRows = 32 // up to this many need no allocation
-	sh := &e.shards[p]
-	totals := entryTotals{rowRefs: make([]uint32, usualRows)}
-	if len(sh.sharedRows) > usualRows {
-		totals.rowRefs = make([]uint32, len(sh.sharedRows))
+	if err := e.checkReferencesLocked(p); err != nil {
+		return err
 	}
 
+	sh := &e.shards[p]
+	var totals entryTotals
 	for n := range sh.pages {
-		if err := e.checkPageLocked(p, n, &totals); err != nil {
+		if err := e.checkEntriesLocked(p, n, &totals); err != nil {
 			return fmt.Errorf("partition %d, page %d: %w", p, n, err)
 		}
 	}
@@ -187,11 +247,6 @@ func (e *Engine) checkPartitionLocked(p int) error {
 	}
 	if len(sh.pages) > 0 && totals.hashes != e.bucketHashes[p] { // reading the hashes of an empty partition would map them
 		return fmt.Errorf("partition %d: the bucket hashes differ from those of the entries", p)
-	}
-	for i, row := range sh.sharedRows {
-		if row.refs != totals.rowRefs[i] {
-			return fmt.Errorf("partition %d: row %d counts %d references, but has %d", p, i, row.refs, totals.rowRefs[i])
-		}
 	}
 	return nil
 }

@@ -116,11 +116,12 @@ var indexBugs = map[string]struct {
 	"too few tags":   {func(x *smallIndex) { x.page(0).capacity = x.page(0).count - 1 }, "entries with a capacity"},
 	"too many tags":  {func(x *smallIndex) { x.page(0).capacity = uint16(maxPageEntries + 1) }, "entries with a capacity"},
 	"a moved base":   {func(x *smallIndex) { x.page(1).bases[colPosition]++ }, "positions do not count"},
-	"a huge base":    {func(x *smallIndex) { x.page(0).bases[colMillis] = 1 << 60 }, "has the value"},
+	"a huge base":    {func(x *smallIndex) { x.page(0).bases[colMillis] = 1 << 60 }, "has the base"},
 	"a boolean":      {func(x *smallIndex) { bytesOf(&x.page(0).bounds.HasObsolete)[0] = 2 }, "boolean"},
 	"a gap":          {func(x *smallIndex) { x.page(0).low[19] = 1 }, "lowest digest"},
 	"narrow bounds":  {func(x *smallIndex) { x.page(0).bounds.OldestTombstone = NoStamp }, "outside the bounds"},
 	"a counter":      {func(x *smallIndex) { x.shards[0].bytes-- }, "the counters"},
+	"a lost entry":   {func(x *smallIndex) { x.page(0).count-- }, "the counters have"},
 	"a hash":         {func(x *smallIndex) { x.bucketHashes[0][5] ^= 1 }, "bucket hashes"},
 	"a wrong tag":    {func(x *smallIndex) { x.page(0).tags()[3]++ }, "bucket hashes"},
 	"a reference":    {func(x *smallIndex) { x.shards[0].sharedRows[1].refs++ }, "references"},
@@ -134,13 +135,27 @@ var indexBugs = map[string]struct {
 	"a duplicate": {func(x *smallIndex) {
 		var first packedEntry
 		x.readEntry(x.page(0), 0, &first)
-		x.editEntry(func(pk *packedEntry) { *pk = first })
+		x.editEntry(func(pk *packedEntry) {
+			first.columns[colRow] = pk.columns[colRow]
+			*pk = first
+		})
 	}, "is a duplicate"},
-	"pages out of order": {func(x *smallIndex) {
+	"a shifted range": {func(x *smallIndex) {
 		x.page(1).low = firstDigestAt(1)
 		x.page(1).bases[colPosition] = 1
 		x.shards[0].pages[1].position = 1
 	}, "outside the range"},
+	"two pages with one range": {func(x *smallIndex) {
+		x.page(1).low = record.Digest{}
+		x.page(1).bases[colPosition] = 0
+		x.shards[0].pages[1].position = 0
+	}, "out of order"},
+	"a huge value": {func(x *smallIndex) { x.page(0).bases[colMillis] = 1<<48 - 1 }, "has the value"},
+}
+
+// contentBugs are the indexBugs that lead to no access out of bounds, so that only builds with invariants look for them.
+var contentBugs = []string{
+	"narrow bounds", "a counter", "a hash", "a wrong tag", "a long digest", "a duplicate", "a shifted range", "a huge value",
 }
 
 func TestAnImpossibleSavedIndexIsRejected(t *testing.T) {
@@ -148,8 +163,17 @@ func TestAnImpossibleSavedIndexIsRejected(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			x := newSmallIndex(t)
 			bug.inject(x)
+			isContentBug := slices.Contains(contentBugs, name)
+			if err := x.checkReferencesLocked(0); (err == nil) != isContentBug {
+				t.Errorf("the check of all builds returns %v", err)
+			}
+
 			x.restart(t, slices.Clone)
-			x.checkScanned(t, bug.reason)
+			if invariants.Enabled || !isContentBug {
+				x.checkScanned(t, bug.reason)
+			} else {
+				x.useAllPages(t)
+			}
 		})
 	}
 }
@@ -246,8 +270,32 @@ func TestTheFirstChangeOfASmallPartitionRevealsABrokenInvariant(t *testing.T) {
 	}
 }
 
+// useAllPages reads, overwrites, splits, merges and drops the pages of partition 0. An access out of bounds panics.
+func (x *smallIndex) useAllPages(t *testing.T) {
+	for c, done := Cursor(0), false; !done; {
+		c, done = x.ScanMeta(0, c, 64, func(*record.Digest, *record.Meta) {})
+	}
+	for k := range 2 * maxPageEntries {
+		d := randomDigest(k, 1)
+		x.Get(&d, nil)
+		if err := x.Put(&d, loadMeta(1000+k), nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for k := range 3 * maxPageEntries / 2 {
+		x.Remove(new(randomDigest(k, 1)), loadMeta(1000+k).Version)
+	}
+
+	if err := x.checkReferencesLocked(0); err != nil {
+		t.Error(err)
+	}
+	x.DropPartition(0)
+	x.awaitDrops()
+}
+
 // FuzzSavedIndex changes bytes of a saved index, and gives it valid checksums. Each three bytes of the input are an
-// offset and a mask. Whether the engine accepts the file or scans its device, it must have all records and keep working.
+// offset and a mask. Whether the engine accepts the file or scans its device, it must keep working. Run it without
+// invariants too, because the loader then accepts more files.
 func FuzzSavedIndex(f *testing.F) {
 	f.Add([]byte{})
 	for offset := 0; offset < 1000; offset += 29 {
@@ -267,20 +315,14 @@ func FuzzSavedIndex(f *testing.F) {
 		}
 
 		// Nothing in the file confirms a generation, an expiry or a location, so an accepted file may have others.
-		for d, want := range x.want {
-			if m, ok := x.Meta(&d); !ok || m.Version != want.Version {
-				t.Fatalf("Meta(%x) = %+v, %v, want %+v", d, m, ok, want)
+		if invariants.Enabled || !x.Recovery().WarmStart {
+			for d, want := range x.want {
+				if m, ok := x.Meta(&d); !ok || m.Version != want.Version {
+					t.Fatalf("Meta(%x) = %+v, %v, want %+v", d, m, ok, want)
+				}
 			}
+			checkPages(t, x.Engine, 0)
 		}
-
-		for k := range 2 * maxPageEntries {
-			d := randomDigest(k, 1)
-			x.Get(&d, nil)
-			if err := x.Put(&d, loadMeta(1000+k), nil); err != nil {
-				t.Fatal(err)
-			}
-		}
-		checkPages(t, x.Engine, 0)
-		x.DropPartition(0)
+		x.useAllPages(t)
 	})
 }

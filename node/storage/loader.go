@@ -13,6 +13,7 @@ import (
 	"unsafe"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/invariants"
 )
 
 var errBadIndexFile = errors.New("storage: index file is corrupt or does not match the devices")
@@ -264,11 +265,15 @@ func (l *indexLoader) checkPartitions() error {
 		return nil // the engine has built the pages itself
 	}
 
+	check := l.engine.checkReferencesLocked
+	if invariants.Enabled {
+		check = l.engine.checkPartitionLocked
+	}
 	for p := l.nextToCheck.Add(1) - 1; p < cluster.Partitions; p = l.nextToCheck.Add(1) - 1 {
 		if !l.hasSummary[p] || slices.Contains(l.engine.shards[p].pages, missingPage) {
 			return errBadIndexFile
 		}
-		if err := l.engine.checkPartitionLocked(int(p)); err != nil { // no other goroutine uses the partition yet
+		if err := check(int(p)); err != nil { // no other goroutine uses the partition yet
 			return fmt.Errorf("%w: %w", errBadIndexFile, err)
 		}
 	}
@@ -294,7 +299,7 @@ func (l *indexLoader) loadEntries(b []byte) error {
 			digest: s.digest, regime: s.regime, stamp: s.stamp, node: s.node, loc: s.loc, expiry: s.expiry, size: s.size,
 			generation: s.generation, flags: s.flags &^ ignoredFlags, encoding: encoding{s.sizeFraction, dictionary},
 		}
-		if err := e.checkLocation(&en); err != nil {
+		if err := e.checkLocation(en.loc, en.size); err != nil {
 			return fmt.Errorf("%w: %w", errBadIndexFile, err)
 		}
 
