@@ -35,9 +35,6 @@ const migrationStallTimeout = time.Minute
 
 // readiness holds the state from which /readyz decides whether the node is ready.
 type readiness struct {
-	// hadPeers is set if the last View before the start had other members. It is constant after
-	// the start.
-	hadPeers bool
 	// rejoined is set once the migrations that followed the node's joining have ended.
 	rejoined atomic.Bool
 	// lastLeaseAt is the cluster.Instant at which the node was last seen with a lease, or zero.
@@ -87,7 +84,6 @@ func (n *Node) whyNotReady(check string) string {
 	if why := n.core.WhyNoRecords(); why != "" && (why != member.NoRosterReason || check == checkRejoined) {
 		return why
 	}
-	separated := n.ready.hadPeers && !n.core.HasMetPeers()
 	switch {
 	case check != checkServing && n.core.AllDevicesFailed():
 		return member.NoDeviceReason
@@ -95,7 +91,7 @@ func (n *Node) whyNotReady(check string) string {
 		return n.core.WhyAwaitingCluster()
 	case check == checkRejoined && n.core.JoinedRunningNodes() && !n.ready.rejoined.Load():
 		return n.core.WhyMigrating()
-	case separated && (check == checkRedundant || check == checkRejoined && n.core.IsEmpty()):
+	case n.core.IsSeparated() && (check == checkRedundant || check == checkRejoined && n.core.IsEmpty()):
 		return "this node has restarted and has not found its cluster; if it is meant to be the only node, restart it once more"
 	case check == checkRedundant:
 		return cmp.Or(n.dir.problem(), n.core.WhyNotRedundant())

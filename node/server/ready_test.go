@@ -152,6 +152,40 @@ func TestARestartedNodeWithoutRecordsWaitsForItsFormerMembers(t *testing.T) {
 	})
 }
 
+func TestReviveMakesARestartedNodeReadyWithoutItsFormerMembers(t *testing.T) {
+	inBubbleWith(t, 2, slowHandover(t), func(b *bubble) {
+		b.fill(10)
+		b.restartAll(1)
+		b.wantAwaitingCluster(1, "it waits for 10.0.0.2:4300")
+		if _, err := b.nodes[1].core.Revive("default"); err != nil {
+			t.Fatal(err)
+		}
+		b.await("service", b.allReady("?check=serving"))
+		time.Sleep(time.Second)
+		b.wantProbes(1, isOK, isOK, isOK)
+	})
+}
+
+// With missing-copies: fresh, the node does not search for its cluster, but a load balancer should prefer the others.
+func TestARestartedCacheThatIsCutOffServesButIsNotReady(t *testing.T) {
+	with := slowHandover(t)
+	asCache := func(id byte, c *Config) {
+		with(id, c)
+		c.Namespaces = []NamespaceConfig{{Name: "default", MissingFresh: true}}
+	}
+	inBubbleWith(t, 3, asCache, func(b *bubble) {
+		b.nodes[3].Close()
+		b.cutOff(func(a, _ byte) bool { return a == 13 })
+		b.start(3, 13, 0)
+		b.await("service alone", func() bool { return isReady(b.nodes[3], "?check=serving") })
+		time.Sleep(time.Second)
+		b.wantProbes(3, isOK, isDown, isDown)
+
+		b.net.cut.Store(nil)
+		b.await("readiness", b.allReady("?check=redundant"))
+	})
+}
+
 // wantAwaitingCluster checks that a node declines requests, fails all checks, and gives the reason.
 func (b *bubble) wantAwaitingCluster(id byte, reason string) {
 	b.t.Helper()

@@ -372,7 +372,6 @@ func hasNodeCertificate(dir string) bool {
 
 func (n *Node) startLoops() {
 	m := &n.meta
-	n.ready.hadPeers = len(m.View.Members) > 1
 	n.join.formerMembers = m.View.Members
 	n.join.listeningSince = n.monotonicNow()
 	n.migrateRate.Store(n.cfg.MigrateRate)

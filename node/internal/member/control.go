@@ -63,12 +63,14 @@ func (n *Node) Join(j JoinConfig) {
 	}
 	n.control.self = cluster.Member{Node: n.id, Inc: n.cfg.Inc, Rack: rack, Addr: j.Addr}
 	n.absentees.RestoreLastView(&j.State.View)
+	formerMembers := n.Identity.FormerMembers(&j.State.View)
+	n.joinHistory.isSeparated.Store(len(formerMembers) > 1)
 	n.control.heartbeat = heartbeat.New(now, heartbeat.Config{
 		Self:           n.selfMember(),
 		ClusterHash:    hashName(n.cfg.Cluster),
 		Interval:       j.Interval,
 		Seeds:          j.Seeds,
-		FormerMembers:  n.Identity.FormerMembers(&j.State.View),
+		FormerMembers:  formerMembers,
 		Multicast:      j.Announce,
 		Rand:           n.cfg.Rand(),
 		ClockTolerance: n.cfg.ClockTolerance,

@@ -13,10 +13,17 @@ import (
 type joinHistory struct {
 	sharedViewWithPeers  atomic.Bool // a View has had other members
 	joinedRunningCluster atomic.Bool // one of those members had been in an earlier View
+	isSeparated          atomic.Bool // see Node.IsSeparated
 }
 
 // recordView updates the history for a committed View. self is this node's index in the View.
 func (a *joinHistory) recordView(m *viewplan.Cluster, self int) {
+	for _, c := range m.Namespaces {
+		if len(m.Members) > 1 || c.Policy.ReviveRequested {
+			a.isSeparated.Store(false)
+		}
+	}
+
 	if len(m.Members) == 1 || a.sharedViewWithPeers.Load() {
 		return
 	}
@@ -30,6 +37,10 @@ func (a *joinHistory) recordView(m *viewplan.Cluster, self int) {
 
 // HasMetPeers reports whether this process has been in a View with other members.
 func (n *Node) HasMetPeers() bool { return n.joinHistory.sharedViewWithPeers.Load() }
+
+// IsSeparated reports whether this node has been alone since it restarted, and no operator has declared its former members
+// lost. Unless it awaits its cluster (WhyAwaitingCluster), it serves from its devices or because of missing-copies: fresh.
+func (n *Node) IsSeparated() bool { return n.joinHistory.isSeparated.Load() }
 
 // JoinedRunningNodes reports whether this process joined nodes that were already serving. It is
 // false for the first node of a cluster, and for nodes that start together.
