@@ -25,8 +25,9 @@ func (p *Progress) Parse(b []byte) error {
 
 // Header flags of a KindProgress frame. Earlier releases neither set nor read them.
 const (
-	FlagFillsDelayed  uint8 = 1 // the copying of some replicas waits for migrate-fill-delay
-	FlagFillsDeclined uint8 = 2 // some members have no space for their replicas
-	FlagOnlyWaiting   uint8 = 4 // Partitions is not zero, and all those migrations are postponed
-	FlagCaughtUp      uint8 = 8 // the member has XDR links, and they have delivered all but its latest changes
+	FlagFillsDelayed  uint8 = 1  // the copying of some replicas waits for migrate-fill-delay
+	FlagFillsDeclined uint8 = 2  // some members have no space for their replicas
+	FlagOnlyWaiting   uint8 = 4  // Partitions is not zero, and all those migrations are postponed
+	FlagCaughtUp      uint8 = 8  // the member has XDR links, and they have delivered all but its latest changes
+	FlagHasCorrupt    uint8 = 16 // the member has found corrupt records that are not repaired yet
 )

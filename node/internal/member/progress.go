@@ -32,7 +32,10 @@ func (n *Node) OwnProgress() progress.Report {
 			p.Unavailable += uint32(m.Unavailable)
 		}
 		p.Bytes += uint64(m.BytesLeft)
-		if s.rejectsWrites() {
+
+		stats := s.store.Stats()
+		p.HasCorrupt = p.HasCorrupt || stats.Corrupt > 0
+		if stats.StopWrites {
 			p.Stopped |= 1 << i
 		}
 		if m.ViewStored {

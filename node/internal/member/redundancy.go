@@ -26,8 +26,12 @@ func (n *Node) Copies() copies.Answer {
 	}
 
 	for _, m := range v.Members {
-		if p := n.Progress.ReportOf(m.Node); p.View == v.Key && p.Overdue != "" {
+		p := n.Progress.ReportOf(m.Node)
+		if p.View == v.Key && p.Overdue != "" {
 			f.Unflushed = m.Node
+		}
+		if p.View == v.Key && p.HasCorrupt {
+			f.Corrupt = m.Node
 		}
 	}
 

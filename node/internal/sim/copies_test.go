@@ -3,10 +3,14 @@ package sim
 import (
 	"math/rand/v2"
 	"slices"
+	"strings"
+	"testing"
 	"time"
 
+	"headroom/node/cluster"
 	"headroom/node/disk"
 	"headroom/node/disk/faulty"
+	"headroom/node/wire"
 )
 
 var safeToStopScenario = scenario{"safe-to-stop", onData(runSafeToStop)}
@@ -127,4 +131,35 @@ func (x *doomedCluster) endFaults() {
 		n.Start()
 		_, _ = n.proc.core.Quiesce(false) // checkRecovered fails if the node stays quiesced
 	}
+}
+
+func TestANodeIsNotSafeToStopUntilItsPeerHasRepairedItsCorruptRecords(t *testing.T) {
+	onAPTimeline(t, 2, func(l *timeline, n []*Node) {
+		l.cfg.AllowDeviceFaults = true
+		l.stop(n[1], false)
+		l.mediaOf(n[1].ID, durableSpace).damage(400, l.r)
+		l.startAll() // the index is loaded without reading the records
+		l.settle()
+
+		// The repair needs a new view, which is held up.
+		l.World.Net.Hold = func(_, _ cluster.NodeID, kind wire.Kind) bool { return kind == wire.KindPrepare }
+		store := n[1].proc.namespaces[durableSpace].store
+		for _, x := range l.records {
+			store.Get(&x.digest, nil)
+		}
+		if store.Stats().Corrupt == 0 {
+			t.Fatal("proves nothing: no record is corrupt")
+		}
+		n[1].proc.core.SendProgress()
+		l.run(time.Millisecond)
+		if safe, why := n[0].proc.core.SafeToStop(); safe || !strings.Contains(why, "node2 has corrupt records") {
+			t.Errorf("node1 has the only intact copy, and reports %v, %q", safe, why)
+		}
+
+		l.World.Net.Hold = nil
+		_ = l.Await("node1 is safe to stop", time.Minute, func() bool { return n[0].proc.core.Copies().SafeToStop })
+		if corrupt := store.Stats().Corrupt; corrupt > 0 {
+			t.Errorf("node1 is safe to stop while node2 has %d corrupt records", corrupt)
+		}
+	})
 }

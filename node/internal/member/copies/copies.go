@@ -29,6 +29,8 @@ type Facts struct {
 	Namespaces  []Namespace
 	// Unflushed is another member whose devices have not taken its writes in time, although they have not failed yet, or zero.
 	Unflushed cluster.NodeID
+	// Corrupt is another member that has found corrupt records and has not repaired them, or zero.
+	Corrupt cluster.NodeID
 
 	Quiesced bool   // the node is quiesced
 	Handover string // why the quiesced node has not handed everything over, or ""
@@ -193,6 +195,9 @@ func (f *Facts) whyLastCopy(s *Namespace) string {
 			why += "; run `headroom-node quiesce --wait 5m` to move them to other nodes first"
 		}
 		return why
+	case f.Corrupt != 0:
+		return f.Corrupt.String() + " has corrupt records, of which this node may hold the only intact copy; " +
+			"if they are not repaired within a minute, see headroom-node diagnose"
 	case s.Unavailable > 0: // Progress leaves these out while some members lack the namespace
 		return prefix + explanations[Unavailable]
 	}

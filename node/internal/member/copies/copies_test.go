@@ -42,6 +42,8 @@ func TestLocate(t *testing.T) {
 	check("restarted", 2, func(f *Facts, s *Namespace) { f.Unconfirmed, s.Plan = "no view", nil }, Unconfirmed, false)
 	check("new", 2, func(f *Facts, s *Namespace) { f.Unconfirmed, s.Plan, s.Working = "no view", nil, 0 }, Unconfirmed, true)
 	check("a peer cannot flush", 2, func(f *Facts, _ *Namespace) { f.Unflushed = 2 }, None, false)
+	check("a peer has corrupt records", 2, func(f *Facts, _ *Namespace) { f.Corrupt = 2 }, None, false)
+	check("nothing to repair it from", 3, func(f *Facts, s *Namespace) { f.Corrupt, s.Working = 2, 0 }, None, true)
 	check("set aside", 3, func(_ *Facts, s *Namespace) { s.SetAside = 1 }, None, false)
 	check("rebalancing", 3, migrate, Rebalancing, false)
 	check("copying", 3, func(f *Facts, s *Namespace) {

@@ -24,6 +24,7 @@ type Report struct {
 	FillsDelayed  bool // some fills wait for the fill delay
 	FillsDeclined bool // some nodes have no space for their replicas
 	XDRCaughtUp   bool // no migration runs, and the XDR links are caught up
+	HasCorrupt    bool // the member has found corrupt records that are not repaired yet
 
 	Overdue wire.Overdue // the partitions whose writes the member has not flushed in time
 
@@ -48,6 +49,9 @@ func (p *Report) flags() (f uint8) {
 	if p.XDRCaughtUp {
 		f |= wire.FlagCaughtUp
 	}
+	if p.HasCorrupt {
+		f |= wire.FlagHasCorrupt
+	}
 	return f
 }
 
@@ -56,5 +60,6 @@ func (p *Report) setFlags(f uint8) {
 	p.FillsDeclined = f&wire.FlagFillsDeclined != 0
 	p.readsOverdue = f&wire.FlagReadsOverdue != 0
 	p.XDRCaughtUp = f&wire.FlagCaughtUp != 0
+	p.HasCorrupt = f&wire.FlagHasCorrupt != 0
 	p.Migrating = p.Partitions > 0 && f&wire.FlagOnlyWaiting == 0
 }
