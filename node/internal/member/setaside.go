@@ -28,6 +28,25 @@ type oldReplicaDecision struct {
 	partition.Disposal
 }
 
+// whyReplicasAreTooOld returns the cause for which a new view may find this node's replicas too old to merge. Call it
+// before the view is installed.
+func (s *Namespace) whyReplicasAreTooOld(c *viewplan.Namespace) string {
+	self, released := uint16(c.View.Index(s.n.id)), s.n.absences.TombstoneReleases().ViewCounter
+	missedRelease := false
+	s.WithReplicaStates(func(r *partition.Report) {
+		for pid := range c.Plan.Partitions {
+			part := &c.Plan.Partitions[pid]
+			isTooOld := slices.Contains(part.SetAside, self) || slices.Contains(part.DropAsTooOld, self)
+			missedRelease = missedRelease || isTooOld && r.Replicas[pid].Key.Counter < released
+		}
+	})
+
+	if missedRelease {
+		return "the cluster has released tombstones that they lack"
+	}
+	return fmt.Sprintf("their data has been absent for longer than %v", s.n.cfg.MaxAbsence)
+}
+
 // planOldReplicaDisposal decides what happens to this node's replicas that a new view finds too old to
 // merge. Call it before the view is installed.
 func (s *Namespace) planOldReplicaDisposal(c *viewplan.Namespace) (list []oldReplicaDecision) {
@@ -50,7 +69,7 @@ func (s *Namespace) planOldReplicaDisposal(c *viewplan.Namespace) (list []oldRep
 
 // finishOldReplicas carries out the result of planOldReplicaDisposal after the view is installed, and requests the view in
 // which the decisions take effect.
-func (s *Namespace) finishOldReplicas(c *viewplan.Namespace, list []oldReplicaDecision) {
+func (s *Namespace) finishOldReplicas(c *viewplan.Namespace, list []oldReplicaDecision, whyTooOld string) {
 	n := s.n
 	counts := s.applyOldReplicaDecisions(list)
 	// Both the decisions in list and an operator's pending decision need another view. The operator's decision is
@@ -66,7 +85,8 @@ func (s *Namespace) finishOldReplicas(c *viewplan.Namespace, list []oldReplicaDe
 	if counts[partition.Keep] > 0 || reported && !s.commands.setAside.logged {
 		s.commands.setAside.logged = true
 		n.log.Error("replicas set aside: they are too old to merge, and may hold the only copy of some records", "namespace", s.cfg.Name,
-			"partitions", len(s.setAsidePartitions()), "records", s.SetAsideRecords(), "next", SetAsideAdvice(s.cfg.Name, n.control.self.Addr))
+			"partitions", len(s.setAsidePartitions()), "records", s.SetAsideRecords(), "cause", whyTooOld,
+			"next", SetAsideAdvice(s.cfg.Name, n.control.self.Addr))
 	}
 }
 

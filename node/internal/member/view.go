@@ -78,15 +78,16 @@ func (n *Node) commitNamespaces(m *viewplan.Cluster) {
 		}
 		s.commitTruncation(&c.Truncation)
 		s.Eviction.Commit(c)
+		whyTooOld := s.whyReplicasAreTooOld(c)
 		old := s.planOldReplicaDisposal(c)
 		s.commitView(n.host.Now(), c)
-		s.finishOldReplicas(c, old)
+		s.finishOldReplicas(c, old, whyTooOld)
 		if s.votes != nil {
 			s.votes.Commit(c)
 		}
 		if dropped := s.MigrationProgress().DroppedAsTooOld - before; dropped > 0 {
 			n.log.Warn("replicas dropped: they are too old to merge, and are refilled from other nodes",
-				"namespace", s.cfg.Name, "partitions", dropped, "limit", n.cfg.MaxAbsence)
+				"namespace", s.cfg.Name, "partitions", dropped, "cause", whyTooOld)
 		}
 		s.continueReviveAfterCommit(c)
 		s.logConfigDifferences(c)
