@@ -14,7 +14,7 @@ import (
 
 // Release describes a View that released tombstones while nodes were absent. It takes the place of those tombstones, as
 // the version vector does in an optimized observed-remove set: if a Full replica of that View has no entry for a record
-// that it once had, the record was deleted. The zero value means no release.
+// that it once had, the record was deleted.
 type Release struct {
 	View cluster.ViewKey
 	// MergedUpTo has, for each member and former member, the counter of the last View from which the replicas had all
@@ -36,14 +36,41 @@ func (r *Release) LastSharedView(id cluster.NodeID) uint64 {
 	return oldest
 }
 
-// Append appends the encoding of r to b: the View's key, and MergedUpTo as AppendCounters encodes it.
-func (r *Release) Append(b []byte) []byte {
-	return AppendCounters(wire.AppendViewKey(b, r.View), r.MergedUpTo)
+// maxReleases limits a list of Releases. It needs one for each side of a network partition.
+const maxReleases = MaxViews / 4
+
+// Releases lists releases, none of which includes another.
+type Releases []Release
+
+// With returns the list with r in it, unless it has r or a later release that includes r. It does not modify list.
+func (list Releases) With(r Release) Releases {
+	includes := func(later, earlier *Release) bool {
+		return later.View.Counter > earlier.View.Counter && later.LastSharedView(earlier.View.Proposer) >= earlier.View.Counter
+	}
+	if slices.ContainsFunc(list, func(o Release) bool { return o.View == r.View || includes(&o, &r) }) {
+		return list
+	}
+
+	list = append(slices.DeleteFunc(slices.Clone(list), func(o Release) bool { return includes(&r, &o) }), r)
+	slices.SortFunc(list, func(a, b Release) int { return a.View.Compare(b.View) })
+	return list[max(len(list)-maxReleases, 0):]
 }
 
-// ReadRelease decodes the output of Release.Append.
-func ReadRelease(in *wire.Reader) Release {
-	return Release{View: in.ViewKey(), MergedUpTo: ReadCounters(in)}
+// Append appends the encoding of list to b: count uvarint | (View key, MergedUpTo as AppendCounters encodes it)...
+func (list Releases) Append(b []byte) []byte {
+	b = wire.AppendUvarint(b, uint64(len(list)))
+	for _, r := range list {
+		b = AppendCounters(wire.AppendViewKey(b, r.View), r.MergedUpTo)
+	}
+	return b
+}
+
+// ReadReleases decodes the output of Releases.Append.
+func ReadReleases(in *wire.Reader) (list Releases) {
+	for range in.Count(maxReleases, 2) {
+		list = append(list, Release{View: in.ViewKey(), MergedUpTo: ReadCounters(in)})
+	}
+	return list
 }
 
 // AppendCounters appends a View counter for each node to b: count | (node, counter)..., all as uvarints.

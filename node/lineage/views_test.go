@@ -7,6 +7,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/hlc"
 	"headroom/node/record"
+	"headroom/node/wire"
 )
 
 // view is a View of the given nodes, whose proposer is the first.
@@ -108,4 +109,69 @@ func TestLineagesAreBoundedAndUnique(t *testing.T) {
 			t.Errorf("a damaged lineage of %d bytes counts as valid", len(bad))
 		}
 	}
+}
+
+func TestALineageKeepsTheViewOfARelease(t *testing.T) {
+	release, other := view(5, 2, 1), view(6, 3)
+	l := through(release)
+	for c := range uint64(2 * MaxViews) {
+		l = l.WithView(view(c+10, 2, 1).Key, release.Members, release.Key)
+	}
+	l = l.Merge(through(other, view(7, 3)), release.Key, other.Key)
+
+	for _, c := range []struct {
+		name             string
+		l                Views
+		key              cluster.ViewKey
+		listed, tookPart bool
+	}{
+		{"its own", l, release.Key, true, true},
+		{"a merged one", l, other.Key, true, false},
+		{"another view", l, view(7, 3).Key, false, false},
+		{"in a copy", Views("").Merge(l, release.Key), release.Key, true, false},
+		{"when it is not kept", l.WithView(view(99, 2, 1).Key, release.Members), release.Key, false, false},
+	} {
+		if listed, tookPart := c.l.Contains(c.key); listed != c.listed || tookPart != c.tookPart || !c.l.Valid() {
+			t.Errorf("%s: listed %v, took part %v, valid %v", c.name, listed, tookPart, c.l.Valid())
+		}
+	}
+
+	// Other rules take the oldest entry for the start of an unbroken history.
+	if list := l.entries(); len(list) != MaxViews-2 || list[0].key.Counter != 10+MaxViews+2 {
+		t.Errorf("%d entries begin with %v", len(list), list[0].key)
+	}
+}
+
+func TestAReleaseReplacesOnlyThoseThatItIncludes(t *testing.T) {
+	release := func(counter uint64, node cluster.NodeID, upTo map[cluster.NodeID]uint64) Release {
+		upTo[node] = counter
+		return Release{View: view(counter, node).Key, MergedUpTo: upTo}
+	}
+	first, otherSide := release(5, 1, map[cluster.NodeID]uint64{2: 3}), release(4, 2, map[cluster.NodeID]uint64{1: 3})
+	second, afterMerge := release(6, 1, map[cluster.NodeID]uint64{2: 3}), release(9, 1, map[cluster.NodeID]uint64{2: 4})
+
+	var list Releases
+	add := func(r Release, want ...uint64) {
+		t.Helper()
+		list = list.With(r)
+		in := wire.NewReader(list.Append(nil))
+		var got []uint64
+		for _, r := range ReadReleases(&in) {
+			got = append(got, r.View.Counter)
+		}
+		if err := in.Done(); err != nil || !slices.Equal(got, want) {
+			t.Errorf("with release %d: %v, %v; want %v", r.View.Counter, got, err, want)
+		}
+	}
+	add(first, 5)
+	add(first, 5)
+	add(otherSide, 4, 5)
+	add(second, 4, 6)
+	add(first, 4, 6)
+	add(afterMerge, 9)
+
+	for side := range cluster.NodeID(2 * maxReleases) {
+		list = list.With(release(10+uint64(side), 10+side, map[cluster.NodeID]uint64{1: 3}))
+	}
+	add(first, 18, 19, 20, 21, 22, 23, 24, 25)
 }

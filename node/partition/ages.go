@@ -45,8 +45,8 @@ type DataAge struct {
 	// ReleaseIsUrgent requests that release even if nodes are absent. AwaitsAbsentNode forbids such a release, because the
 	// member cannot tell which records of an absent node it has had.
 	ReleaseIsUrgent, AwaitsAbsentNode bool
-	// Release is the last release of the member's cluster while nodes were absent.
-	Release lineage.Release
+	// Releases has the last release while nodes were absent, of the member's side and of each side that it has met since.
+	Releases lineage.Releases
 	// PlanRevision is the newest revision of the planning rules that the member's release knows.
 	PlanRevision uint8
 }
@@ -90,7 +90,7 @@ type LastView struct {
 //	count uvarint | (Node uvarint, MergedUpToView uvarint, ReturnedInView uvarint)... |
 //	TombstoneReleaseView uvarint, WantsTombstoneRelease u8 (since 0.6) |
 //	PlanRevision u8, count uvarint, node uvarint... (since 0.7, which alone lists nodes here) |
-//	ReleaseIsUrgent u8, AwaitsAbsentNode u8, Release (since 0.8)
+//	ReleaseIsUrgent u8, AwaitsAbsentNode u8, Releases (since 0.8)
 func appendDataAge(outer []byte, d *DataAge) []byte {
 	if d == nil {
 		return wire.AppendBytes(outer, nil)
@@ -112,7 +112,7 @@ func appendDataAge(outer []byte, d *DataAge) []byte {
 	b = wire.AppendBool(wire.AppendUvarint(b, d.TombstoneReleaseView), d.WantsTombstoneRelease)
 	b = wire.AppendUvarint(append(b, d.PlanRevision), 0)
 	b = wire.AppendBool(wire.AppendBool(b, d.ReleaseIsUrgent), d.AwaitsAbsentNode)
-	return wire.AppendBytes(outer, d.Release.Append(b))
+	return wire.AppendBytes(outer, d.Releases.Append(b))
 }
 
 // readDataAge decodes the output of appendDataAge. It returns nil if the section is missing or empty.
@@ -142,7 +142,7 @@ func readDataAge(outer *wire.Reader) *DataAge {
 	}
 	if in.Len() > 0 { // release 0.7 ends here
 		d.ReleaseIsUrgent, d.AwaitsAbsentNode = in.Bool(), in.Bool()
-		d.Release = lineage.ReadRelease(&in)
+		d.Releases = lineage.ReadReleases(&in)
 	}
 	if in.Err() != nil {
 		outer.Fail("corrupt data age")
@@ -347,7 +347,7 @@ func (a *Separations) WithAges(ages *Ages) *Separations {
 	matters := func(m *MemberReport) bool {
 		d := m.Settings.DataAge
 		isOld := func(s ServedTime) bool { return ages.exceedsMaxAbsence(m, int64(s.Until)) }
-		return d.HasSetAside || !d.Release.View.IsZero() || d.RolledBackView != 0 || slices.ContainsFunc(d.ServedTimes, isOld)
+		return d.HasSetAside || len(d.Releases) > 0 || d.RolledBackView != 0 || slices.ContainsFunc(d.ServedTimes, isOld)
 	}
 	if a == nil && !slices.ContainsFunc(ages.members, matters) && slices.Max(ages.returnCounters) == 0 {
 		return nil

@@ -30,6 +30,8 @@ type Plan struct {
 
 	ages    *Ages            // the ages of the members' data; nil unless some PartitionPlan.SetAside is set
 	members []cluster.Member // the members of the View
+	// releaseViews are the Views of the members' releases of tombstones, which a lineage must not forget.
+	releaseViews []cluster.ViewKey
 	// lineageCache caches the results of LineageAfterCommit. Thousands of replicas share a few lineages, and
 	// computing each separately takes 15 ms per commit.
 	lineageCache map[lineage.Views]lineage.Views
@@ -123,7 +125,7 @@ func NewPlan(absence *Separations, v *cluster.View, t *Table, reports []*Report)
 			b.mayDifferMembers = append(b.mayDifferMembers, uint16(m))
 		}
 	}
-	p := &Plan{Key: v.Key, members: v.Members}
+	p := &Plan{Key: v.Key, members: v.Members, releaseViews: absence.releaseViews()}
 	for pid := range p.Partitions {
 		part := &p.Partitions[pid]
 		b.planPartition(pid, part)
@@ -477,12 +479,12 @@ func (p *Plan) LineageAfterCommit(pid int, of lineage.Views, before, after linea
 	if after.State != lineage.Full && (before.State == lineage.None || before.State == lineage.Leftover) {
 		of = ""
 		if len(part.Lineages) > 0 {
-			of = of.Merge(part.Lineages[0]) // all its records will come from the acting master
+			of = of.Merge(part.Lineages[0], p.releaseViews...) // all its records will come from the acting master
 		}
 	}
 	v, ok := p.lineageCache[of]
 	if !ok {
-		v = of.WithView(p.Key, p.members)
+		v = of.WithView(p.Key, p.members, p.releaseViews...)
 		if p.lineageCache == nil {
 			p.lineageCache = make(map[lineage.Views]lineage.Views)
 		}
@@ -496,8 +498,23 @@ func (p *Plan) LineageAfterCommit(pid int, of lineage.Views, before, after linea
 func (p *Plan) MergeLineages(pid, duplicate int, ours lineage.Views) *lineage.ConflictDetector {
 	part := &p.Partitions[pid]
 	s := lineage.NewConflictDetector(ours, part.Lineages[1+duplicate], p.Key, p.members)
-	if i := slices.IndexFunc(part.Outdated, func(o OutdatedReplica) bool { return o.Member == part.Duplicates[duplicate] }); i >= 0 {
-		s.Releases = part.Outdated[i].Releases
+	if o := part.findOutdated(part.Duplicates[duplicate]); o != nil {
+		s.Releases = o.Releases
 	}
 	return s
+}
+
+// LineageAfterMerge returns the acting master's lineage once it has merged PartitionPlan.Duplicates[duplicate]. An outdated
+// replica contributes only the releases whose deletes the merge has applied.
+func (p *Plan) LineageAfterMerge(pid, duplicate int, ours lineage.Views) lineage.Views {
+	part := &p.Partitions[pid]
+	theirs := part.Lineages[1+duplicate] // the first is the master's
+	if o := part.findOutdated(part.Duplicates[duplicate]); o != nil {
+		var applied []cluster.ViewKey
+		for _, r := range o.Releases.Theirs {
+			applied = append(applied, r.View)
+		}
+		theirs = theirs.Only(applied)
+	}
+	return ours.Merge(theirs, p.releaseViews...)
 }

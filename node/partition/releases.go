@@ -3,6 +3,7 @@ package partition
 import (
 	"slices"
 
+	"headroom/node/cluster"
 	"headroom/node/hlc"
 	"headroom/node/lineage"
 )
@@ -21,13 +22,30 @@ func (a *Separations) WithReleases(name string, mergedUpTo uint64) *Separations 
 
 	a.namespace = name
 	for _, m := range a.ages.members {
-		r := &m.dataAge().Release
-		listed := slices.ContainsFunc(a.releases, func(o *lineage.Release) bool { return o.View == r.View })
-		if r.View.Counter > mergedUpTo && !listed {
-			a.releases = append(a.releases, r)
+		for _, r := range m.dataAge().Releases {
+			listed := slices.ContainsFunc(a.releases, func(o *lineage.Release) bool { return o.View == r.View })
+			if r.View.Counter > mergedUpTo && !listed {
+				a.releases = append(a.releases, &r)
+			}
 		}
 	}
 	return a
+}
+
+// releaseViews returns the Views of the members' DataAge.Releases.
+func (a *Separations) releaseViews() (keys []cluster.ViewKey) {
+	if a == nil || a.ages == nil {
+		return nil
+	}
+
+	for _, m := range a.ages.members {
+		for _, r := range m.dataAge().Releases {
+			if !slices.Contains(keys, r.View) {
+				keys = append(keys, r.View)
+			}
+		}
+	}
+	return keys
 }
 
 // areOnDifferentSides reports whether two members have been separated for too long, or come from different Views while a
@@ -51,7 +69,7 @@ func (b *planner) sortByReleases(pid int, row []uint16, part *PartitionPlan) (to
 			continue
 		}
 
-		switch missed, differ, ok := b.compareReleases(pid, part.Master, m); {
+		switch missed, differ, ok := b.compareReleases(pid, part, m); {
 		case !ok:
 			tooOld = append(tooOld, m)
 		case differ || c.State == lineage.Leftover: // a Leftover has no lineage that could show a difference
@@ -64,8 +82,8 @@ func (b *planner) sortByReleases(pid int, row []uint16, part *PartitionPlan) (to
 // compareReleases returns the releases that identify the deletes between the replicas of the master and another member.
 // differ reports whether only one of the two went through some release. ok is false if the master's side has released
 // deletes that cannot be identified.
-func (b *planner) compareReleases(pid int, master, member uint16) (missed lineage.MissedReleases, differ, ok bool) {
-	a := b.absence
+func (b *planner) compareReleases(pid int, part *PartitionPlan, member uint16) (missed lineage.MissedReleases, differ, ok bool) {
+	a, master := b.absence, part.Master
 
 	// A missing record proves a delete only if the partition has not been revived since the other node left. A node
 	// that took part in the release has a replica from before it only if its files or devices are older than they seem.
@@ -75,18 +93,25 @@ func (b *planner) compareReleases(pid int, master, member uint16) (missed lineag
 	}
 
 	for _, r := range a.releases {
-		weKnow, weTookPart := b.reports[master].Lineages[pid].Contains(r.View)
+		_, weTookPart := b.reports[master].Lineages[pid].Contains(r.View)
+		weKnow := b.isKnownInSync(pid, part, r)
 		theyKnow, theyTookPart := b.reports[member].Lineages[pid].Contains(r.View)
+
+		// The master merges one replica after the other, so it knows the releases of the earlier ones by then.
+		isMergedEarlier := slices.ContainsFunc(part.Outdated, func(o OutdatedReplica) bool {
+			return slices.Contains(o.Releases.Theirs, r) && provesDeletes(r, o.Member, member)
+		})
+
 		switch {
 		case r.LastSharedView(b.table.members[master].Node) == 0 || r.LastSharedView(b.table.members[member].Node) == 0:
 			// A wiped node has only records of its own.
-		case weKnow && !theyKnow:
-			if b.replicas[member].State != lineage.Leftover && !(weTookPart && provesDeletes(r, master, member)) {
+		case !theyKnow && (weKnow || isMergedEarlier):
+			if b.replicas[member].State != lineage.Leftover && !isMergedEarlier && !provesDeletes(r, master, member) {
 				return missed, true, false
 			}
 			differ = true
 			missed.Ours = append(missed.Ours, r)
-		case theyTookPart && !weTookPart:
+		case theyKnow && !weKnow, theyTookPart && !weTookPart: // the latter repeats a merge that was interrupted
 			differ = true
 			if b.replicas[member].State == lineage.Full && provesDeletes(r, member, master) {
 				missed.Theirs = append(missed.Theirs, r)
@@ -98,6 +123,20 @@ func (b *planner) compareReleases(pid int, master, member uint16) (missed lineag
 	return missed, differ, true
 }
 
+// isKnownInSync reports whether a release is in the lineage of the acting master's replica, or of one that is in sync
+// with it. Only the master of a merge adds the releases of the other side to its lineage.
+func (b *planner) isKnownInSync(pid int, part *PartitionPlan, r *lineage.Release) bool {
+	for m, c := range b.replicas {
+		if uint16(m) != part.Master && !part.InSync(c) {
+			continue
+		}
+		if listed, _ := b.reports[m].Lineages[pid].Contains(r.View); listed {
+			return true
+		}
+	}
+	return false
+}
+
 // OutdatedReplica is a replica that is merged and then dropped, because it or the acting master's replica has missed a
 // release of tombstones.
 type OutdatedReplica struct {
@@ -106,8 +145,14 @@ type OutdatedReplica struct {
 }
 
 // IsOutdated reports whether the member is listed in Outdated.
-func (p *PartitionPlan) IsOutdated(member uint16) bool {
-	return slices.ContainsFunc(p.Outdated, func(o OutdatedReplica) bool { return o.Member == member })
+func (p *PartitionPlan) IsOutdated(member uint16) bool { return p.findOutdated(member) != nil }
+
+// findOutdated returns the member's element of Outdated, or nil.
+func (p *PartitionPlan) findOutdated(member uint16) *OutdatedReplica {
+	if i := slices.IndexFunc(p.Outdated, func(o OutdatedReplica) bool { return o.Member == member }); i >= 0 {
+		return &p.Outdated[i]
+	}
+	return nil
 }
 
 // mergeOutdatedReplicas adds the outdated replicas to the duplicates. Even an empty one is merged, because its side may

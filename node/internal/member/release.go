@@ -25,11 +25,11 @@ const (
 )
 
 // ReleaseTombstones requests a view that releases the tombstones of all AP namespaces, if their pressure justifies it
-// (see storage.Engine.TombstonePressure) or the last release needs renewal. It does nothing if WhyTombstonesStay has a
-// reason, or within minReleaseInterval of the last request.
+// (see storage.Engine.TombstonePressure). It does nothing if WhyTombstonesStay has a reason, or within minReleaseInterval
+// of the last request.
 func (n *Node) ReleaseTombstones(pressure float64) {
-	urgent := pressure > urgentReleasePressure || n.absences.TombstoneReleases().NeedsRenewal
-	if !urgent && (pressure <= releasePressure || len(n.AbsentNodes()) > 0) {
+	urgent := pressure > urgentReleasePressure
+	if pressure <= releasePressure || !urgent && len(n.AbsentNodes()) > 0 {
 		return
 	}
 

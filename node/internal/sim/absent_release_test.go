@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"headroom/node/internal/protocol/membership"
+	"headroom/node/lineage"
 	"headroom/node/partition"
 	"headroom/node/wire"
 )
@@ -361,13 +362,8 @@ func TestTheWritesAndDeletesOfACutOffNodeSurviveReleases(t *testing.T) {
 		"that many views follow": func(l *timeline, a, b []*Node) {
 			l.churnAndRelease(a, l.records[:50])
 			l.churnAndRelease(b, l.records[50:100])
-			for range membership.HistoryLen {
-				for _, n := range []*Node{a[0], b[0]} {
-					l.changeViews(n, 2)
-					n.proc.core.ReleaseTombstones(0) // as the server does every second
-				}
-				l.run(3 * time.Second)
-			}
+			l.changeViews(a[0], lineage.MaxViews+5)
+			l.changeViews(b[0], lineage.MaxViews)
 		},
 		"that leave it empty": func(l *timeline, a, b []*Node) {
 			l.through = b[0]
@@ -389,6 +385,107 @@ func TestTheWritesAndDeletesOfACutOffNodeSurviveReleases(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The replicas that took part in a release are gone when the sides meet. Their copies must stand in for them.
+func TestReleasedDeletesSurviveAMigration(t *testing.T) {
+	for _, views := range []int{0, lineage.MaxViews} {
+		for _, loneSideServedLonger := range []bool{false, true} {
+			onAPTimeline(t, 4, func(l *timeline, n []*Node) {
+				for _, joinsLater := range n[2:] {
+					joinsLater.Quiesce()
+				}
+				l.run(time.Second)
+				l.settle()
+
+				l.cutOff(n[:1])
+				l.churnAndRelease(n[1:], l.records[:50])
+				l.churnAndRelease(n[:1], l.records[50:100])
+				l.changeViews(n[1], views)
+
+				// All replicas of the larger side move to nodes that had none.
+				for _, x := range n[1:] {
+					if _, err := x.proc.core.Quiesce(x == n[1]); err != nil {
+						t.Fatal(err)
+					}
+				}
+				l.run(time.Second)
+				l.settleSide(n[1:])
+
+				if loneSideServedLonger {
+					l.stopAll(n[1:], false)
+					l.idle(time.Hour)
+					l.startApart(n[1:])
+				}
+				l.reunite(0, false)
+			})
+		}
+	}
+}
+
+// settleSide waits until the nodes of one side have no migrations left.
+func (t *timeline) settleSide(side []*Node) {
+	_ = t.Await("the end of the migrations", time.Minute, func() bool {
+		return !slices.ContainsFunc(side, func(n *Node) bool { return n.proc.core.WhyMigrating() != "" })
+	})
+}
+
+func TestReleasedDeletesSurviveThreeSides(t *testing.T) {
+	// In 81 and 117, a replica that has deleted a record responds before one that has it. In 124, the only member of a
+	// release restarts during the last merge.
+	for _, seed := range []uint64{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 81, 117, 124} {
+		if err := runThreeSides(seed); err != nil {
+			t.Errorf("seed %d: %v", seed, err)
+		}
+	}
+}
+
+// runThreeSides cuts off node 1. The other two then share records that it has never had, and part too. The three sides
+// delete and release, and meet at once or one after the other. Each 12 consecutive seeds cover all orders.
+func runThreeSides(seed uint64) error {
+	l := startTimeline(Config{Nodes: 3, Seed: seed}, []NamespaceConfig{{RF: 3, DeviceConfig: timelineDevices}})
+	defer l.Close()
+	n := l.World.Nodes
+	old := l.insert(durableSpace, 90, 0)
+	l.settle()
+
+	l.cutOff(n[:1])
+	shared := slices.Concat(l.churn(n[1:], nil), l.churn(n[1:], nil))
+	l.cutOff(n[2:])
+	for i, records := range [][]*expected{old[:30], slices.Concat(old[30:60], shared[:15]), slices.Concat(old[60:], shared[15:])} {
+		if l.churn(n[i:i+1], records); l.r.IntN(5) > 0 {
+			l.releaseOn(n[i : i+1])
+		}
+		if l.r.IntN(6) == 0 {
+			l.changeViews(n[i], lineage.MaxViews)
+		}
+	}
+
+	// The replicas of the node that has served longest serve after the merge.
+	longest, last := int(seed%3), int(seed/3%4)
+	others := slices.Delete(slices.Clone(n), longest, longest+1)
+	l.stopAll(others, false)
+	l.idle(10 * time.Minute)
+	l.startApart(others)
+
+	if last < len(n) {
+		l.World.Net.HealAll()
+		l.cutOff(n[last : last+1])
+		l.run(10 * time.Second)
+	}
+
+	// Requests merge the records that the migration has not reached, and the replicas respond in any order.
+	if l.r.IntN(2) == 0 {
+		l.World.Net.cfg.Jitter = 2 * time.Millisecond
+		l.setMigrationRate(1)
+		l.World.Net.HealAll()
+		_ = l.Await("one view", 20*time.Second, l.World.AllServeOneView)
+		l.audit(l.records)
+		l.setMigrationRate(0)
+	}
+	l.reunite(l.r.IntN(3), true)
+	l.settleAndAudit()
+	return l.World.Err
 }
 
 // With commit: master, a node acknowledges writes in the last common view that never reach the other side. It gives them a
@@ -566,5 +663,29 @@ func TestTheLastCopyIsNotSafeToStopBeforeARefill(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestTheLogNamesAReleaseAsTheCauseOfARefill(t *testing.T) {
+	for cause, outlast := range map[string]func(l *timeline, n []*Node){
+		"released tombstones": func(l *timeline, n []*Node) { l.churnAndRelease(n, l.records) },
+		"absent for longer":   func(l *timeline, _ []*Node) { l.deleteAndWait(l.records, partition.MaxAbsence+time.Hour) },
+	} {
+		var drops []string
+		l := newAPTimeline(2, 1, func(line string) {
+			if strings.Contains(line, "replicas dropped") {
+				drops = append(drops, line)
+			}
+		})
+		defer l.Close()
+		l.insert(durableSpace, 50, 0)
+		l.settle()
+
+		l.stopAll(l.World.Nodes[1:], true)
+		outlast(l, l.World.Nodes[:1])
+		l.reunite(0, false)
+		if l.settleAndAudit(); l.World.Err != nil || len(drops) != 1 || !strings.Contains(drops[0], cause) {
+			t.Errorf("the log has %q, want one line with %q; error: %v", drops, cause, l.World.Err)
+		}
 	}
 }

@@ -58,7 +58,7 @@ func (a *Tracker) reportDataAge(now Time, history []cluster.ViewKey, current *cl
 	d := &partition.DataAge{Now: clampedSeconds(now.NodeMS), RolledBackView: ages.rollbackViewCounter,
 		MergedUpToView: ages.lastViews[a.self].MergedUpToView, PlanRevision: partition.PlanRevision2}
 	d.TombstoneReleaseView, d.WantsTombstoneRelease = max(a.release.counter, 1), a.release.wanted
-	d.Release, d.ReleaseIsUrgent = a.release.last, a.release.urgent
+	d.Releases, d.ReleaseIsUrgent = a.release.known, a.release.urgent
 	for _, k := range history {
 		d.ServedTimes = append(d.ServedTimes, ages.lastServedByView[k])
 	}

@@ -20,7 +20,7 @@ import (
 //	count uvarint | (view key, start)... | count uvarint | (departed node u64, start)... |
 //	rollback view counter u64 | count uvarint | (view key, Until u32, DelayedUntil u32)... |
 //	count uvarint | (node u64, MergedUpToView u64, ReturnedInView u64)... | view counter of the release u64 |
-//	nodes, which only release 0.7 lists | the last lineage.Release | members at the crash |
+//	nodes, which only release 0.7 lists | lineage.Releases | members at the crash |
 //	last shared views, as lineage.AppendCounters encodes them
 //
 //	nodes: count uvarint | node u64...
@@ -42,7 +42,7 @@ func (a *Tracker) Encode(safeMS int64) []byte {
 		b = a.departedNodes[id].append(wire.AppendU64(b, uint64(id)))
 	}
 	b = wire.AppendU64(a.ages.append(b), a.release.counter)
-	b = a.release.last.Append(appendNodeIDs(b, nil))
+	b = a.release.known.Append(appendNodeIDs(b, nil))
 	return lineage.AppendCounters(appendNodeIDs(b, a.release.membersAtCrash), a.release.lastSharedViews)
 }
 
@@ -81,7 +81,7 @@ func (a *Tracker) Decode(b []byte) (safeMS int64, err error) {
 		readNodeIDs(in)
 	}
 	if in.Len() > 0 { // the file of release 0.7 ends here
-		a.release.last = lineage.ReadRelease(in)
+		a.release.known = lineage.ReadReleases(in)
 		a.release.membersAtCrash = readNodeIDs(in)
 		a.release.lastSharedViews = lineage.ReadCounters(in)
 	}

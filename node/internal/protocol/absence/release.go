@@ -21,8 +21,8 @@ import (
 
 // tombstoneReleaseState tracks which view last allowed the early removal of tombstones, and whether the current view will.
 type tombstoneReleaseState struct {
-	counter uint64          // see partition.DataAge.TombstoneReleaseView; zero if no release is known
-	last    lineage.Release // the last release on this node's side while nodes were absent
+	counter uint64           // see partition.DataAge.TombstoneReleaseView; zero if no release is known
+	known   lineage.Releases // see partition.DataAge.Releases
 	// removableBelow is the counter of the last release in which this process took part. It is zero after a merge with
 	// another side, whose tombstones that release does not cover.
 	removableBelow uint64
@@ -49,18 +49,12 @@ type TombstoneReleases struct {
 	SupportsAbsent bool   // all members can do so while nodes are absent
 	Urgent         bool   // a member has requested an urgent release in this view
 	AwaitsAbsent   bool   // a member has reported partition.DataAge.AwaitsAbsentNode
-	NeedsRenewal   bool   // the last release left out nodes that are still absent, and the lineages will soon forget its view
 }
 
 // TombstoneReleases returns the state of releasing tombstones.
 func (a *Tracker) TombstoneReleases() TombstoneReleases {
 	r := a.release.view
 	r.ViewCounter, r.RemovableBelow = a.release.counter, a.release.removableBelow
-
-	if last := a.release.last.View; !last.IsZero() && a.release.leavesNodesOut {
-		age := a.lastView.Counter - last.Counter
-		r.NeedsRenewal = age >= lineage.MaxViews/2 && age < lineage.MaxViews
-	}
 	return r
 }
 
@@ -118,28 +112,29 @@ func (a *Tracker) commitTombstoneRelease(c *Commit, shared *partition.Absences) 
 	r.view, r.wanted, r.urgent = v, false, false
 }
 
-// adoptReleases adopts the newest release that any member knows of. The description of this side's last release is
-// replaced only by one that includes it, because both are needed when two sides have released.
+// adoptReleases adopts the releases that the members know of. They are needed until no absent node can be merged.
 func (a *Tracker) adoptReleases(c *Commit) {
 	r := &a.release
+	var reported []lineage.Release
 	for _, d := range c.DataAges {
-		if d == nil {
-			continue
-		}
-		r.counter = max(r.counter, d.TombstoneReleaseView)
-
-		// The plan may have corrected the reports about the same release.
-		includesOurs := d.Release.View.Counter > r.last.View.Counter && d.Release.LastSharedView(a.self) >= r.last.View.Counter
-		if includesOurs || d.Release.View == r.last.View {
-			r.last = d.Release
+		if d != nil {
+			r.counter = max(r.counter, d.TombstoneReleaseView)
+			reported = append(reported, d.Releases...)
 		}
 	}
+
+	// The reports come first, because the plan may have corrected them.
+	var known lineage.Releases
+	for _, release := range append(reported, r.known...) {
+		known = known.With(release)
+	}
+	r.known = known
 
 	mergesSides := c.MergedUpToView < c.View.Key.Counter
 	if mergesSides {
 		r.removableBelow = 0
 	} else if !r.leavesNodesOut {
-		r.last = lineage.Release{}
+		r.known = nil
 	}
 }
 
@@ -182,11 +177,12 @@ func (a *Tracker) ReleaseTombstones() {
 		return
 	}
 
-	r.last = lineage.Release{View: a.lastView, MergedUpTo: map[cluster.NodeID]uint64{}}
+	release := lineage.Release{View: a.lastView, MergedUpTo: map[cluster.NodeID]uint64{}}
 	for id, v := range a.ages.lastViews {
-		r.last.MergedUpTo[id] = v.MergedUpToView
+		release.MergedUpTo[id] = v.MergedUpToView
 	}
 	for _, id := range a.lastMembers {
-		r.last.MergedUpTo[id] = a.lastView.Counter
+		release.MergedUpTo[id] = a.lastView.Counter
 	}
+	r.known = r.known.With(release)
 }

@@ -58,11 +58,10 @@ func (c *Core) beginTransfer(j *job) {
 
 // endTransfer continues with the next target or stage. If the transfer has merged a duplicate,
 // endTransfer adds the duplicate's lineage to the local lineage, which is needed to merge the next
-// duplicate. The lineage of an outdated replica is not added, because it could displace the release that a repeated
-// merge needs.
+// duplicate.
 func (c *Core) endTransfer(j *job) {
-	if d, ok := j.currentDuplicate(); ok && !j.plan.IsOutdated(j.transfer.targetMember) && !planted.Is(planted.DuplicateNotRemembered) {
-		c.replicaStates.Lineages[j.pid] = c.replicaStates.Lineages[j.pid].Merge(j.plan.Lineages[1+d]) // the first is the master's
+	if d, ok := j.currentDuplicate(); ok && !planted.Is(planted.DuplicateNotRemembered) {
+		c.replicaStates.Lineages[j.pid] = c.plan.LineageAfterMerge(int(j.pid), d, c.replicaStates.Lineages[j.pid])
 		c.changeCount++
 	}
 

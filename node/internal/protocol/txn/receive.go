@@ -237,7 +237,12 @@ func (c *Core) ReceiveResolved(now ClockReading, from cluster.NodeID, id uint64,
 	case !p.needsResolving() && !c.cfg.Strong: // the migration has merged the replica meanwhile
 	case m.Status == wire.StatusOK && !c.mergeVersion(now, p, from, o, m):
 		return // HandleLoadResult or Tick repeats the query
-	case m.Status == wire.StatusNotFound && !c.restoreTombstone(p, from, o):
+	case m.Status == wire.StatusNotFound && o.queriedDuplicates:
+		o.nodesWithoutRecord = append(o.nodesWithoutRecord, from)
+	}
+
+	// One duplicate may have deleted the record that another one supplies, so the deletes are applied last.
+	if len(o.awaitedNodes) == 1 && !c.restoreTombstone(p, o) {
 		return
 	}
 
@@ -255,14 +260,15 @@ func (c *Core) ReceiveResolved(now ClockReading, from cluster.NodeID, id uint64,
 
 // restoreTombstone deletes the local record if a duplicate lacks it because its side has deleted it and released the
 // tombstone. It returns false if the store has rejected the tombstone.
-func (c *Core) restoreTombstone(p *partitionState, from cluster.NodeID, o *op) bool {
-	local, existed := c.cfg.Store.Meta(&o.req.Digest)
-	tombstone, deleted := p.lineagesOf(from).DeletedByThem(local)
-	if !existed || !deleted {
-		return true
+func (c *Core) restoreTombstone(p *partitionState, o *op) bool {
+	for _, n := range o.nodesWithoutRecord {
+		local, exists := c.cfg.Store.Meta(&o.req.Digest)
+		if tombstone, deleted := p.lineagesOf(n).DeletedByThem(local); exists && deleted {
+			_, _, _, err := c.cfg.Store.PutNewer(&o.req.Digest, tombstone, nil)
+			return err == nil
+		}
 	}
-	_, _, _, err := c.cfg.Store.PutNewer(&o.req.Digest, tombstone, nil)
-	return err == nil
+	return true
 }
 
 // mergeVersion stores another replica's version if it is newer. If the two versions conflict, the one with the later

@@ -213,9 +213,11 @@ func (o *viewOrigins) clearForeignAbsences(v *cluster.View, i int, reports []*pa
 	if partition.AllPlanWith(reports, partition.PlanRevision1) {
 		age := r.Settings.DataAge
 		age.LastViews = slices.DeleteFunc(age.LastViews, func(l partition.LastView) bool { return isForeign(l.Node) })
-		for id := range age.Release.MergedUpTo {
-			if isForeign(id) {
-				age.Release.MergedUpTo[id] = 0
+		for _, release := range age.Releases {
+			for id := range release.MergedUpTo {
+				if isForeign(id) {
+					release.MergedUpTo[id] = 0
+				}
 			}
 		}
 	}
