@@ -54,6 +54,7 @@ func (k *ranking) runnersUp() (rows []planfile.PlanOption) {
 		default:
 			continue
 		}
+		row.SavesTooLittle = false // the row is not meant to save money, so it must not follow those of other searches
 		rows = append(rows, row)
 		lowest = min(lowest, o.RankedCost())
 		needsSafeRow = false

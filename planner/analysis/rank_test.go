@@ -259,6 +259,18 @@ func TestANoteSaysWhenTrafficIsMostOfAPrice(t *testing.T) {
 	}
 }
 
+func TestTheSafeChoicePrecedesAMoreExpensiveRow(t *testing.T) {
+	t.Parallel()
+	p := planRunning(t, "valkey", "2xcache.r6g.large", "value-size=1000B", "reads=5k/s", "writes=500/s", "records=8M", "growth-per-month=10%")
+	var kinds []planfile.OptionKind
+	for _, o := range p.Options[:3] {
+		kinds = append(kinds, o.Kind)
+	}
+	if want := []planfile.OptionKind{planfile.OptionCurrent, planfile.OptionWithMargin, planfile.OptionGrowth}; !slices.Equal(kinds, want) {
+		t.Errorf("the rows are %v, want %v", kinds, want)
+	}
+}
+
 func TestAKeptClusterShowsEachRisk(t *testing.T) {
 	t.Parallel()
 	for cluster, isSingle := range map[string]bool{"2xcache.r6g.large": false, "1xcache.r6g.large": true} {

@@ -11,7 +11,7 @@ import (
 )
 
 // orderText names the rules of the ranking that put an option before a cheaper one. It is empty if the bills alone
-// explain the table. DecisionText says why a cheaper option of another kind is not recommended.
+// explain the table. DecisionText covers the options that the user's choice of store or servers rules out.
 func orderText(p *planfile.Plan, m Medium) string {
 	if p.Requirements == nil {
 		return ""
@@ -24,12 +24,14 @@ func orderText(p *planfile.Plan, m Medium) string {
 		for j := i + 1; j < len(p.Options); j++ {
 			switch first, later := &p.Options[i], &p.Options[j]; {
 			case first.USDPerMonth == nil || !later.Comparable() || BillDifference(first, later) <= 0:
+			case today != nil && len(later.Changes) > len(first.Changes):
+				byChange = true
 			case *first.USDPerMonth-*later.USDPerMonth <= overhead*float64(later.Servers-first.Servers):
 				byOverhead = true
 			case first == best:
 			case today == nil && later.NeedsLicense && !first.NeedsLicense:
 				byLicense = true
-			case today != nil && later != today:
+			case today != nil && later != today: // the changes are as many, but weigh more
 				byChange = true
 			}
 		}

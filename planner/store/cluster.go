@@ -2,7 +2,6 @@ package store
 
 import (
 	"math"
-
 	"slices"
 
 	"headroom/planner/catalog"
