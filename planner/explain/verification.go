@@ -52,7 +52,7 @@ func LoadText(share float64) string {
 
 // DisturbanceText says which measurements were disturbed and how that affects the recommendation. It returns "" if no
 // measurement was disturbed.
-func DisturbanceText(s *planfile.Sizing) string {
+func DisturbanceText(s *planfile.Sizing, m Medium) string {
 	if !s.Disturbed {
 		return ""
 	}
@@ -74,7 +74,8 @@ func DisturbanceText(s *planfile.Sizing) string {
 	if !s.DisturbanceMatters() {
 		return text + ", but the recommendation holds in their best and their worst case."
 	}
-	return text + ", so " + recommendationRangeText(s.RecommendationRange) + ". Run size again with --replace on an idle machine before you buy."
+	advice := "Measure again on an idle machine before you buy" + m.flagsSuffix("size --replace")
+	return text + ", so " + recommendationRangeText(s.RecommendationRange) + ". " + advice + "."
 }
 
 // recommendationRangeText says how the recommendation could change. r is nil if that is unknown.

@@ -100,7 +100,7 @@ func (pl *Planner) selectHosting() {
 	asToday := func(t catalog.MachineType) bool {
 		return t.HasDataTiering() == (pl.CurrentType != nil && pl.CurrentType.HasDataTiering())
 	}
-	pl.tieredTypes = slices.DeleteFunc(slices.Clone(pl.Types), func(t catalog.MachineType) bool { return asToday(t) || !t.HasDataTiering() })
+	pl.tieredTypes = pl.WithTypes(func(t *catalog.MachineType) bool { return t.HasDataTiering() && !asToday(*t) }).Types
 	pl.Types, pl.otherHostingTypes = matchingOrAll(pl.Types, asToday), matchingOrAll(pl.otherHostingTypes, asToday)
 }
 

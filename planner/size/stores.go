@@ -173,7 +173,7 @@ func (c *Comparison) add(j *job, p *planfile.Plan, kill *planfile.KillTest) {
 			r.Servers, r.Reason = 0, "no measured rate met the latency targets"
 		}
 		if s.DisturbanceMatters() {
-			r.Notes = append(r.Notes, "Disturbed: "+explain.DisturbanceText(s))
+			r.Notes = append(r.Notes, "Disturbed: "+explain.DisturbanceText(s, explain.Report))
 		}
 		for _, note := range s.Notes {
 			if note.Code != planfile.CodeMachine {

@@ -245,7 +245,7 @@ func evidenceVerdicts(p *ReportInput) page.Verdicts {
 		add("fail", "Latency target", missedTargetsText)
 	}
 	if s := p.Sizing; s.DisturbanceMatters() {
-		add("fail", "Disturbed", explain.DisturbanceText(s))
+		add("fail", "Disturbed", explain.DisturbanceText(s, explain.Report))
 	}
 	warnings := planfile.Texts(p.Warnings)
 	add("warn", "Input", warnings...)

@@ -167,7 +167,7 @@ func measuredNotes(s *planfile.Sizing) []string {
 		}
 	}
 	if s.Disturbed && !s.DisturbanceMatters() {
-		lines = append(lines, display.Capitalize(explain.DisturbanceText(s)))
+		lines = append(lines, display.Capitalize(explain.DisturbanceText(s, explain.Report)))
 	}
 	return append(lines, rigLimitNotes(namedCurves(s))...)
 }

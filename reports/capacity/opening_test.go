@@ -2,6 +2,7 @@ package capacity
 
 import (
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -107,8 +108,13 @@ func TestTheReportFoldsAllButTheAnswerAndItsRisks(t *testing.T) {
 		}
 	}
 	reporttest.EqualLines(t, "shown sections", shown, "ranking", "curves", "alerts", "verdict", "answer", "verdicts")
-	html, _ := render(t, p)
+	html, markdown := render(t, p)
 	reporttest.Contains(t, html, `<details class="fold"><summary><h2 id="bill">`)
+
+	firstScreen, _, _ := strings.Cut(markdown, "Monthly cost")
+	if flag := regexp.MustCompile(`--[a-z]+`).FindString(strings.ReplaceAll(firstScreen, `\`, "")); flag != "" {
+		t.Errorf("the first screen has the flag %s:\n%s", flag, firstScreen)
+	}
 }
 
 func TestTheShortAnswerChoosesRemarksByImportance(t *testing.T) {

@@ -88,7 +88,7 @@ func sizingAlerts(s *planfile.Sizing) (list []string) {
 		list = append(list, missedTargetsText)
 	}
 	if s.DisturbanceMatters() {
-		list = append(list, "DISTURBED: "+explain.DisturbanceText(s))
+		list = append(list, "DISTURBED: "+explain.DisturbanceText(s, explain.Terminal))
 	}
 	for i := 0; s != nil && i < len(s.Notes); i++ {
 		if s.Notes[i].Code == planfile.CodeStringsOnly {
