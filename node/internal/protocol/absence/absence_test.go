@@ -205,3 +205,21 @@ func TestSuccessorsEncoding(t *testing.T) {
 		}
 	}
 }
+
+func TestASummaryOutdatesEveryReplicaThatItsSuccessorsDo(t *testing.T) {
+	const last = cluster.Partitions - 1
+	got, err := DecodeSuccessors(EncodeSummary(map[int]Successors{
+		7:    {ViewCounter: 5, Nodes: []cluster.NodeID{3}},
+		last: {ViewCounter: 4, Nodes: []cluster.NodeID{2, 3}, MasterStayed: true},
+	}))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for pid := range cluster.Partitions {
+		want := Successors{ViewCounter: 5, Nodes: []cluster.NodeID{2, 3}, MasterStayed: pid == last}
+		if !reflect.DeepEqual(got[pid], want) {
+			t.Fatalf("partition %d has %+v, want %+v", pid, got[pid], want)
+		}
+	}
+}

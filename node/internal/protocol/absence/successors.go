@@ -38,10 +38,15 @@ func (x *Successors) Outdates(k lineage.Replica, members []cluster.Member) bool 
 const allPartitions = math.MaxUint16
 
 // EncodeSummary is like EncodeSuccessors, but gives every partition the successors of all. The result is safe, because
-// a replica only waits for more nodes, and it fits into one block of a file system.
+// a replica only waits for more nodes, and it fits into one block of a file system. Its only entry is followed by a
+// bitmap of MasterStayed, by partition.
 func EncodeSummary(all map[int]Successors) []byte {
 	var sum Successors
-	for _, x := range all {
+	var masterStayed [cluster.Partitions / 8]byte
+	for pid, x := range all {
+		if x.MasterStayed {
+			masterStayed[pid/8] |= 1 << (pid % 8)
+		}
 		sum.ViewCounter = max(sum.ViewCounter, x.ViewCounter)
 		sum.Nodes = append(sum.Nodes, x.Nodes...)
 	}
@@ -49,7 +54,7 @@ func EncodeSummary(all map[int]Successors) []byte {
 	slices.Sort(sum.Nodes)
 	sum.Nodes = slices.Compact(sum.Nodes)
 	sum.Nodes = sum.Nodes[:min(len(sum.Nodes), cluster.MaxMembers)]
-	return EncodeSuccessors(map[int]Successors{allPartitions: sum})
+	return append(EncodeSuccessors(map[int]Successors{allPartitions: sum}), masterStayed[:]...)
 }
 
 // EncodeSuccessors encodes the successors of each partition: its number u16, ViewCounter uvarint,
@@ -79,8 +84,11 @@ func DecodeSuccessors(b []byte) (map[int]Successors, error) {
 			x.Nodes = append(x.Nodes, cluster.NodeID(in.Uvarint()))
 		}
 		if pid == allPartitions {
+			var masterStayed [cluster.Partitions / 8]byte
+			in.Fixed(masterStayed[:])
 			for pid := range cluster.Partitions {
-				all[pid] = Successors{ViewCounter: x.ViewCounter, Nodes: slices.Clip(x.Nodes)}
+				stayed := masterStayed[pid/8]&(1<<(pid%8)) != 0
+				all[pid] = Successors{ViewCounter: x.ViewCounter, Nodes: slices.Clip(x.Nodes), MasterStayed: stayed}
 			}
 			continue
 		}
