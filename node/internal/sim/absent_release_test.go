@@ -126,18 +126,6 @@ func (t *timeline) reunite(interruptions int, mayRestart bool) {
 	t.setMigrationRate(0)
 }
 
-// mergeSetAside merges the replicas that are set aside, as an operator would. That can be needed after a cluster has split
-// into three or more sides.
-func (d *DataPlane) mergeSetAside() {
-	_ = d.World.Run(3 * time.Second) // old replicas take a second view
-	d.eachSpace(func(s *namespace) {
-		if _, err := s.p.core.ResolveSetAside(s.Name(), partition.Merge); err != nil {
-			d.World.fail("resolve on node%d: %v", s.p.n.ID, err)
-		}
-	})
-	_ = d.World.Run(3 * time.Second)
-}
-
 func (t *timeline) setMigrationRate(bytesPerSec float64) {
 	t.eachSpace(func(s *namespace) {
 		s.SetMigrationRate(bytesPerSec)

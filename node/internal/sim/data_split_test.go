@@ -34,9 +34,6 @@ func splits(seed uint64, log func(string)) (*DataPlane, int, error) {
 	if err := d.Await("redundancy after the faults", 20*time.Second, d.IsConverged); err != nil {
 		return d, faults, err
 	}
-	if d.cfg.ReleaseTombstones {
-		d.mergeSetAside()
-	}
 	if err := d.stopAndCheck(); err != nil {
 		return d, faults, err
 	}
