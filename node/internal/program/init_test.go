@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -261,6 +262,25 @@ func TestInitSetsTheLatencyAlertToThePlansTargets(t *testing.T) {
 	f("0.001s", "0s", "0.001", "0.05")
 	f("0.003s", "0.2s", "0.005", "0.25") // the histogram cannot tell 3 ms from 5 ms
 	f("", "60s", "0.05", "1")            // nor can a quantile exceed its last bound
+}
+
+// A start may wait for space, which only the new memory-limit provides.
+func TestInstallReloadsAStartingNodeBeforeItWaits(t *testing.T) {
+	w := newWorkspace(t)
+	w.init(threeHosts)
+	_, lastSteps, _ := strings.Cut(w.files()["shop/10.0.0.1/install.sh"], "systemctl enable headroom-node\n")
+
+	// Like a node that is still reading its devices, the stand-in fails until the start has ended.
+	w.write("headroom-node", `echo $1; [ -e started ] || [ $STATE = active ]`)
+	w.write("systemctl", `if [ $1 = is-active ]; then echo $STATE; else echo $1; touch started; fi`)
+	lastSteps = strings.NewReplacer("systemctl ", "sh systemctl ", "headroom-node reload", "sh headroom-node reload").Replace(lastSteps)
+
+	for state, want := range map[string]string{"inactive": "start\n", "activating": "reload\nstart\nreload\n", "active": "reload\n"} {
+		os.Remove("started")
+		if out, err := exec.Command("env", "STATE="+state, "sh", "-euc", lastSteps).Output(); err != nil || string(out) != want {
+			t.Errorf("%s: %q and %v, want %q", state, out, err, want)
+		}
+	}
 }
 
 func TestInitKeepsIdentitiesWhateverHappensToTheList(t *testing.T) {
