@@ -187,7 +187,7 @@ func (s *StatusNamespace) collectCapacity(ch chan<- prometheus.Metric, ns *names
 func (s *StatusNamespace) collectTakeovers(ch chan<- prometheus.Metric, node *Status) {
 	for _, t := range node.PlannedTakeovers(s) {
 		addGauge(ch, "headroom_absorbs_failure",
-			"1 if this node has space for its share of the replicas after a planned failure: server or zone. Absent during migrations.",
+			"1 if this node has space for its share of the replicas after a planned failure (server or zone), and no quiesced node is needed. Absent during migrations.",
 			boolToInt(t.Fits()), "namespace", s.Name, "failure", t.Failure)
 	}
 }
