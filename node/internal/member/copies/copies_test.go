@@ -41,6 +41,9 @@ func TestLocate(t *testing.T) {
 	check("no lease", 2, func(f *Facts, _ *Namespace) { f.Unconfirmed = "no lease" }, Unconfirmed, false)
 	check("restarted", 2, func(f *Facts, s *Namespace) { f.Unconfirmed, s.Plan = "no view", nil }, Unconfirmed, false)
 	check("new", 2, func(f *Facts, s *Namespace) { f.Unconfirmed, s.Plan, s.Working = "no view", nil, 0 }, Unconfirmed, true)
+	check("restarted without its device", 2, func(f *Facts, s *Namespace) {
+		f.Unconfirmed, s.Plan, s.Working, s.Stalled = "no view", nil, 0, 1
+	}, Unconfirmed, false)
 	check("a peer cannot flush", 2, func(f *Facts, _ *Namespace) { f.Unflushed = 2 }, None, false)
 	check("a peer has corrupt records", 2, func(f *Facts, _ *Namespace) { f.Corrupt = 2 }, None, false)
 	check("nothing to repair it from", 3, func(f *Facts, s *Namespace) { f.Corrupt, s.Working = 2, 0 }, None, true)

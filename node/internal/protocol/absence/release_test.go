@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/lineage"
 	"headroom/node/partition"
 )
 
@@ -73,6 +74,42 @@ func TestAnAbsentNodeOfRelease05IsAwaited(t *testing.T) {
 		r := &partition.MemberReport{Settings: &partition.Settings{}}
 		if a.AddToReport(Time{}, r, nil, members[1:]); r.Settings.DataAge.AwaitsAbsentNode != want {
 			t.Errorf("node2 has reported the release view %d; awaited: %v, want %v", releaseView, !want, want)
+		}
+	}
+}
+
+// commitAndReport commits the view of the members with the given ages, and returns the DataAge for the next view of node 1 alone.
+func commitAndReport(a *Tracker, c Commit, ids []cluster.NodeID, ages ...*partition.DataAge) *partition.DataAge {
+	c.View = &cluster.View{Key: cluster.ViewKey{Counter: a.lastView.Counter + 9}, Members: members(ids...)}
+	c.DataAges, c.MergedUpToView = ages, c.View.Key.Counter
+	for range ids {
+		c.Absences = append(c.Absences, &partition.Absences{Departed: []partition.Departure{{Node: 3}}})
+	}
+	a.Commit(Time{}, &c)
+
+	r := &partition.MemberReport{Settings: &partition.Settings{}}
+	a.AddToReport(Time{}, r, nil, members(1))
+	return r.Settings.DataAge
+}
+
+func TestAReleaseOutlastsTheMemberThatReportedIt(t *testing.T) {
+	a := New(1, time.Hour)
+	release := lineage.Release{View: cluster.ViewKey{Counter: 4, Proposer: 2}, MergedUpTo: map[cluster.NodeID]uint64{2: 4, 3: 1}}
+	reporter := &partition.DataAge{Releases: lineage.Releases{release}}
+	own := commitAndReport(&a, Commit{}, []cluster.NodeID{2, 1}, reporter, &partition.DataAge{})
+
+	got := commitAndReport(&a, Commit{}, []cluster.NodeID{1}, own).Releases
+	if len(got) != 1 || got[0].View != release.View {
+		t.Errorf("node1 reports %v, want %v", got, release)
+	}
+}
+
+func TestReviveEndsTheWaitForAnAbsentNode(t *testing.T) {
+	a, age := New(1, time.Hour), &partition.DataAge{TombstoneReleaseView: 1}
+	commitAndReport(&a, Commit{}, []cluster.NodeID{3, 1}, &partition.DataAge{}, age) // node3 runs release 0.5
+	for _, revived := range []bool{false, true} {
+		if got := commitAndReport(&a, Commit{Revived: revived}, []cluster.NodeID{1}, age).AwaitsAbsentNode; got == revived {
+			t.Errorf("revived: %v, awaited: %v", revived, got)
 		}
 	}
 }
