@@ -18,8 +18,10 @@ import (
 )
 
 const (
-	// ProbeTime is how long a probe reads. The slowest disk does 60 reads in that time.
+	// ProbeTime is the longest that a probe reads. The slowest disk does 60 reads in that time.
 	ProbeTime = 2 * time.Second
+	// maxProbeReads ends the probe of a fast device early. It leaves 40 reads above the p99.
+	maxProbeReads = 4000
 	// probeFileSize is the size of the file that a probe makes if there is no block
 	// device to read. It is larger than what most drives read ahead, and is written
 	// in a tenth of a second.
@@ -47,7 +49,7 @@ func Detect(ctx context.Context, path string) (Facts, Class, string, error) {
 	return f, c, why, nil
 }
 
-// RunProbe times random reads for the duration d, bypassing the page cache if possible. It reads a block device
+// RunProbe times random reads for at most the duration d, bypassing the page cache if possible. It reads a block device
 // directly. For any other path it creates a file of random bytes in the same directory, and removes it afterwards. An
 // existing file would not do, because its blocks may never have been written.
 func RunProbe(ctx context.Context, path string, d time.Duration) (Probe, error) {
@@ -73,7 +75,7 @@ func RunProbe(ctx context.Context, path string, d time.Duration) (Probe, error) 
 	h := hdr.New(1, int64(time.Minute/time.Microsecond), 3)
 	buf := disk.AlignedBuffer(probeReadSize)
 	rng := rand.New(rand.NewPCG(1, 2))
-	for began := time.Now(); time.Since(began) < d && ctx.Err() == nil; {
+	for began := time.Now(); time.Since(began) < d && h.TotalCount() < maxProbeReads && ctx.Err() == nil; {
 		at := time.Now()
 		if _, err := f.ReadAt(buf, probeReadSize*rng.Int64N(places)); err != nil {
 			return Probe{}, err
