@@ -227,7 +227,6 @@ func TestInitWritesHelmValuesWithoutAList(t *testing.T) {
 	}
 }
 
-// TestInitKeepsIdentitiesWhateverHappensToTheList adds, removes and reorders servers at random.
 // The chart numbers the racks by the positions of their zones.
 func TestInitKeepsTheRacksOfPodsWhenZonesChange(t *testing.T) {
 	w := newWorkspace(t)
@@ -283,6 +282,7 @@ func TestInstallReloadsAStartingNodeBeforeItWaits(t *testing.T) {
 	}
 }
 
+// TestInitKeepsIdentitiesWhateverHappensToTheList adds, removes and reorders servers at random.
 func TestInitKeepsIdentitiesWhateverHappensToTheList(t *testing.T) {
 	w := newWorkspace(t)
 	r := rand.New(rand.NewPCG(1, 2))
