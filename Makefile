@@ -131,7 +131,7 @@ sim-figures: ## measure agreement, failure detection, traffic and balance in sim
 sim-verdicts: ## check that no healthy node is declared dead on a bad network: make sim-verdicts NODE_HOURS=1000
 	$(SIMULATE) -run HealthyNode -node-hours $(or $(NODE_HOURS),1000)
 
-bench-planner: build ## compare the planner's predictions with measured runs (about 10 minutes, needs a quiet machine)
+bench-planner: build ## compare the planner's predictions with measured runs (about 5 minutes, needs a quiet machine)
 	$(GO) run ./hack/bench $(FLAGS) planner
 
 bench-commands: ## measure the planner's default costs of commands on the installed Valkey and Redis (2 minutes)
@@ -186,7 +186,7 @@ accuracy: build ## check measured times and rates, repeatability and the planner
 e2e-kubernetes: image ## the Helm chart and --kubernetes on a real kubelet in a QEMU guest (see hack/kubernetes/lab.sh)
 	hack/kubernetes/lab.sh out/headroom-image.tar $(GO) test ./hack/e2e -v -count 1 -timeout 120m -run 'TestKubernetes' -kubernetes-image '$(or $(IMAGE),default)'
 
-demo: build ## measure three device types, size a cluster, verify it, report in out/demo (5 minutes)
+demo: build ## measure three device types, size a cluster, verify it, report in out/demo (3 minutes)
 	@hack/demo.sh
 
 .PHONY: screenshot

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"headroom/loadgen/host"
 	"headroom/loadgen/internal/device"
@@ -77,7 +78,8 @@ type ProfileRequest struct {
 	Dir                 string // on the device; set by ProfileStorage
 	FileBytes           int64  // the size of the scratch file
 	ReadBytes           int
-	Name, Class, Source string // fields of the profile
+	Duration            time.Duration // the length of the measurement, after the file is filled
+	Name, Class, Source string        // fields of the profile
 }
 
 // ProfileStorage measures the real device of s on the first node host, or on this machine if h
@@ -128,7 +130,7 @@ func measureProfile(ctx context.Context, r ProfileRequest) ([]byte, error) {
 		return nil, err
 	}
 	p, err := device.MeasureProfile(ctx, d,
-		device.Load{RecordBytes: r.ReadBytes, BlockBytes: 128 << 10, AlignBytes: d.BlockSize()}, func(string) {})
+		device.Load{RecordBytes: r.ReadBytes, BlockBytes: 128 << 10, AlignBytes: d.BlockSize()}, r.Duration, func(string) {})
 	if err != nil {
 		return nil, err
 	}

@@ -133,8 +133,8 @@ func (l *localMachine) checkSendRate() error {
 	}
 	cfg := l.Driver.Config()
 	lengths := []time.Duration{sendRateTestDuration, sendRateRetestDuration}
-	if l.closedLoopOnly {
-		lengths[0] = closedSendRateTestDuration
+	if l.ShortSendRateTest {
+		lengths[0] = shortSendRateTestDuration
 	}
 	for _, length := range lengths {
 		probe := drive.Config{Workload: cfg.Workload, Target: cfg.Target, Lanes: cfg.Lanes, Deadline: cfg.Deadline, Seed: cfg.Seed}

@@ -40,9 +40,9 @@ const (
 	sendRateTestDuration   = 200 * time.Millisecond
 	sendRateRetestDuration = 2 * time.Second
 	sendRateMarginFactor   = 2
-	// closedSendRateTestDuration is shorter, because the maximum is only recorded for a closed loop, and not evaluated.
-	closedSendRateTestDuration = 20 * time.Millisecond
-	dialTimeout                = 10 * time.Second
+	// shortSendRateTestDuration is for Session.ShortSendRateTest.
+	shortSendRateTestDuration = 20 * time.Millisecond
+	dialTimeout               = 10 * time.Second
 )
 
 // Result is the outcome of Run. The run folder holds the same and more.
@@ -60,7 +60,7 @@ type Result struct {
 // errors: see FailedVerdictError.
 func Run(ctx context.Context, spec *Spec, obs Observer) (*Result, error) {
 	s := NewSession(spec, obs)
-	s.closedLoopOnly = spec.Closed > 0
+	s.ShortSendRateTest = spec.Closed > 0
 	defer s.Close()
 	t, err := s.NewTrial(spec.Dir)
 	if err != nil {

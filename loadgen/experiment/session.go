@@ -31,12 +31,14 @@ type Session struct {
 	// generators' own limit, measured against a null target. Both are zero until measured.
 	ClosedLoopRate, MaxSendRate units.Rate
 
-	observer       Observer
-	machines       machines
-	clusterPair    *testbed.ClusterPair // nil with one cluster; Cluster is the first of the pair
-	observers      observerTee
-	clusterOwner   *Session // the session that started Cluster, if that is another one
-	closedLoopOnly bool     // the session runs only a closed loop
+	// ShortSendRateTest saves time in Open, at the price of a rough MaxSendRate. It suits a load that cannot come near it.
+	ShortSendRateTest bool
+
+	observer     Observer
+	machines     machines
+	clusterPair  *testbed.ClusterPair // nil with one cluster; Cluster is the first of the pair
+	observers    observerTee
+	clusterOwner *Session // the session that started Cluster, if that is another one
 
 	outcomes        trialOutcomes
 	readBackStopped bool // the context ended before ReadBack was done

@@ -31,6 +31,9 @@ type CurveSummary struct {
 	LoadCPUUS   *Estimate `json:"cpu_us_per_op_at_load"`
 	// EchoServerP99US is the p99 of a server that does nothing, measured in the same rounds. It is nil if it was not measured.
 	EchoServerP99US *Estimate `json:"machine_p99_us,omitempty"`
+	// ReplicationUS is set if one node without replicas was measured in place of a cluster. It is the time that replicas
+	// added to the median write at LoadPerCore. All latencies include it, but rates and CPU times are those of one node.
+	ReplicationUS *Estimate `json:"replication_delay_us,omitempty"`
 	// InFlight is the number of requests in flight at the maximum throughput.
 	InFlight int `json:"in_flight,omitempty"`
 	// Relative compares the maximum throughput with that of the first configuration, if both were measured.

@@ -149,8 +149,6 @@ func (c *Series) loads() (list []float64) {
 // unlimitedSamples returns the slices of a load without those that the test rig limited, whose delays are not the
 // server's. If too few remain, it returns all, which give a bound. It omits no slice in which operations failed.
 func (c *Series) unlimitedSamples(load float64) []Sample {
-	const minSlices = 3
-
 	unlimited := slices.DeleteFunc(c.samplesAt(load), func(s Sample) bool { return s.LimitedBy != "" && s.Failures == 0 })
 	if len(unlimited) < minSlices && c.LimitedBy(load) != "" {
 		return c.samplesAt(load)

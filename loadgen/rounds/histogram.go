@@ -51,6 +51,15 @@ func Pool(list ...Histogram) Histogram {
 	return all
 }
 
+// delayed returns a copy in which every successful operation took us microseconds longer.
+func (h Histogram) delayed(us float64) Histogram {
+	h = slices.Clone(h)
+	for i := range h {
+		h[i].US = min(h[i].US+us, infiniteUS)
+	}
+	return h
+}
+
 // Quantile returns the time in microseconds within which the share q of the operations ended. It returns infiniteUS
 // if too many failed, and zero if there are none.
 func (h Histogram) Quantile(q float64) float64 {

@@ -216,9 +216,10 @@ func TestTheOrderOfSlices(t *testing.T) {
 			expect.DeepEqual(t, "a complete series", c.Validate(), nil)
 		}
 		expect.DeepEqual(t, "slices of each load", []int{len(series[0].samplesAt(0)), len(series[0].samplesAt(series[0].loads()[2])),
-			len(series[1].Samples), len(series[2].Samples)}, []int{9, 3, map[bool]int{false: 3, true: 9}[grouped], 3})
+			len(series[1].Samples), len(series[2].Samples)}, map[bool][]int{false: {30, 3, 3, 3}, true: {9, 3, 9, 3}}[grouped])
 	}
-	f(false, "0/0/0 0/0/0 0/1/0 0/1/2000 1/1/2000 0/2/0 2/2/0 0/3/0 0/3/5000 0/4/0 0/4/2000 1/4/2000 0/5/0 2/5/0")
+	f(false, "0/0/0 0/0/0 0/1/0 0/1/2000 1/1/2000 0/2/0 0/3/0 0/4/0 0/5/0 0/6/0 0/7/0 0/8/0 0/9/0 2/9/0 "+
+		"0/10/0 0/10/5000 0/11/0 1/11/2000 0/11/2000")
 	f(true, "0/0/0 0/0/0 0/1/0 0/1/2000 0/2/0 0/2/2000 0/3/0 0/3/2000 1/1/2000 1/2/2000 1/3/2000 1/4/2000 1/5/2000 1/6/2000 2/4/0 2/5/0 2/6/0")
 
 	for _, c := range []Series{{ReferenceLoad: 1000}, {Cores: 1}, {Cores: 1, ReferenceLoad: 5},
@@ -231,6 +232,12 @@ func TestTheOrderOfSlices(t *testing.T) {
 	}
 }
 
+func TestTheMaximumOfAnEmulatedDeviceTakesFewerSlices(t *testing.T) {
+	series := []Series{{Cores: 1}, {Cores: 1, Device: &result.Device{Profile: "nvme"}}}
+	stepsOf(t, Config{}, series, func(*Sample) {})
+	expect.DeepEqual(t, "slices", []int{len(series[0].samplesAt(0)), len(series[1].samplesAt(0))}, []int{30, 6})
+}
+
 func TestRoundsEndByPrecisionOrBudget(t *testing.T) {
 	f := func(budget time.Duration, change func(s *Sample), rounds int) {
 		t.Helper()
@@ -238,9 +245,9 @@ func TestRoundsEndByPrecisionOrBudget(t *testing.T) {
 		expect.DeepEqual(t, fmt.Sprint("the last round in ", budget), strings.Split(steps[len(steps)-1], "/")[1], fmt.Sprint(rounds))
 	}
 	steady := func(*Sample) {}
-	f(0, steady, MinRounds)
-	f(17*time.Second, steady, 10) // after 16 s, of which the last round took two
-	f(18*time.Second, steady, 12)
+	f(0, steady, 30)
+	f(38*time.Second, steady, 31) // after 37 s, of which the last round took two
+	f(39*time.Second, steady, 33)
 	f(time.Hour, steady, minPreciseRounds)
 	for _, value := range []func(s *Sample) *float64{
 		func(s *Sample) *float64 { return &s.OpsPerSec }, func(s *Sample) *float64 { return &s.CPUUS },

@@ -39,7 +39,10 @@ type Series struct {
 	InMemory bool           `json:"memory"` // the records are in memory
 	Nodes    int            `json:"nodes"`
 	Cores    int            `json:"node_cores"` // the cores of all nodes together
-	// ReferenceLoad is the load at which latency is quoted, in operations per second and node core. It is zero for a RoleProbe.
+	// AddsReplication marks a RoleProbe that is the first Series with replicas, if the RoleCompared ones lack them. It is
+	// also measured at ReferenceLoad, and the time by which its writes take longer is added to theirs.
+	AddsReplication bool `json:"adds_replication,omitempty"`
+	// ReferenceLoad is the load at which latency is quoted, in operations per second and node core. It is zero for other probes.
 	ReferenceLoad float64  `json:"stated_load"`
 	Samples       []Sample `json:"samples"`
 	// InFlight is the concurrency of the closed loop, or zero without one. Run raises that of a RoleCompared series until
@@ -109,7 +112,7 @@ type Config struct {
 	// LoadShares are the open loops to measure, as shares of a configuration's maximum throughput. ReferenceLoad takes
 	// the place of the nearest one.
 	LoadShares []float64
-	// Budget is the time after which no further round ends, except that MinRounds rounds always run.
+	// Budget is the time after which no further round ends, except that every load gets minSlices slices.
 	Budget time.Duration
 	// GroupRounds runs a configuration's slices of several rounds in a row. It is for configurations that take long to start.
 	GroupRounds bool
@@ -119,14 +122,14 @@ type Config struct {
 
 const (
 	// Each round measures the maximum throughputs, which need the highest precision. The other loads and the probes
-	// take turns, and rotation is the length of that cycle in rounds.
-	roundsPerRotation = 3
-	// MinRounds is the minimum number of rounds. It gives every load three slices, so that a single stall changes no mean.
-	MinRounds = 3 * roundsPerRotation
+	// take turns, and each runs once in a rotation of this many rounds.
+	roundsPerRotation = 10
+	// minSlices is the fewest slices of a load. With three, a single stall changes no mean.
+	minSlices = 3
 	// minPreciseRounds is the minimum number of rounds before the measurement may end because its results are precise.
 	// Fewer rounds would show too little of the machine's drift.
-	minPreciseRounds = 30
-	maxRounds        = 99
+	minPreciseRounds = 6 * roundsPerRotation
+	maxRounds        = 20 * roundsPerRotation
 	// A result is precise if its interval is within these factors of it: one for rates and CPU times, one for the
 	// median latency, and one for the p99.
 	maxRateSpread, maxP50Spread, maxP99Spread = 1.07, 1.12, 1.4
@@ -181,7 +184,7 @@ func Run(cfg Config, series []Series, measure MeasureFunc) error {
 
 	size := 1
 	if s.GroupRounds {
-		size = roundsPerRotation
+		size = minSlices
 	}
 	for group := 0; group*size < maxRounds; group++ {
 		before := s.timeSpent
@@ -189,12 +192,22 @@ func Run(cfg Config, series []Series, measure MeasureFunc) error {
 			return err
 		}
 		done, next := (group+1)*size, s.timeSpent-before
-		if done >= MinRounds && s.timeSpent+next > s.Budget || done >= minPreciseRounds && s.isPrecise() {
+		isComplete := done >= minSlices*s.rotation()
+		if isComplete && s.timeSpent+next > s.Budget || done >= minPreciseRounds && s.isPrecise() {
 			break
 		}
 	}
 	s.convertShares()
 	return nil
+}
+
+// rotation returns the number of rounds, or of groups, in which every load runs once. A group repeats each of its slices,
+// so fewer groups suffice.
+func (s *roundScheduler) rotation() int {
+	if s.GroupRounds {
+		return minSlices
+	}
+	return roundsPerRotation
 }
 
 // saturate raises the concurrency of a series until its throughput stops rising, and returns that throughput. It also
@@ -283,7 +296,7 @@ func (s *roundScheduler) listTurns(group, size int) []turn {
 			for _, l := range s.scheduledLoads[i] {
 				l.Round = round
 				switch {
-				case l.phase > 0 && (group+l.phase)%roundsPerRotation != 0: // it runs in another round
+				case l.phase > 0 && (group+l.phase)%s.rotation() != 0: // it runs in another round
 				case l.phase == 0 && !s.GroupRounds:
 					maxima = append(maxima, turn{i, l.Step})
 				default:
@@ -334,7 +347,7 @@ func (s *roundScheduler) chooseLoads() {
 			common = min(common, load)
 		}
 	}
-	statedPhase := roundsPerRotation // all series measure the stated load in the same rounds
+	statedPhase := s.rotation() // all series measure the stated load in the same rounds
 	if s.GroupRounds {
 		statedPhase = 0 // every round: one more slice costs little compared with starting the nodes
 	}
@@ -346,18 +359,32 @@ func (s *roundScheduler) chooseLoads() {
 		case RoleProbe:
 			phase++
 			s.scheduledLoads[i] = []scheduledLoad{{phase: phase}}
+			if c.AddsReplication {
+				c.ReferenceLoad = s.series[0].ReferenceLoad
+				s.scheduledLoads[i] = append(s.scheduledLoads[i], scheduledLoad{Step{Load: c.ReferenceLoad}, statedPhase})
+			}
 		case RoleBaseline:
 			c.ReferenceLoad = s.series[0].ReferenceLoad
 			s.scheduledLoads[i] = []scheduledLoad{{Step{Load: c.ReferenceLoad}, statedPhase}}
 		default:
 			c.ReferenceLoad = min(common, roundLoad(s.loadAt(i, maxReferenceLoadShare)))
-			s.scheduledLoads[i] = []scheduledLoad{{Step: Step{InFlight: c.InFlight}}, {Step{Load: c.ReferenceLoad}, statedPhase}}
+			s.scheduledLoads[i] = append(s.maximumTurns(c), scheduledLoad{Step{Load: c.ReferenceLoad}, statedPhase})
 			for _, share := range withoutNearest(s.LoadShares, c.ReferenceLoad/s.loadAt(i, 1)) {
 				phase++
 				s.scheduledLoads[i] = append(s.scheduledLoads[i], scheduledLoad{Step{Share: share}, phase})
 			}
 		}
 	}
+}
+
+// maximumTurns returns the turns in which the maximum throughput of a series is measured. That of an emulated device
+// hardly varies, so two rounds of a rotation suffice.
+func (s *roundScheduler) maximumTurns(c *Series) []scheduledLoad {
+	closed := Step{InFlight: c.InFlight}
+	if c.isEmulated() && !s.GroupRounds {
+		return []scheduledLoad{{closed, roundsPerRotation}, {closed, roundsPerRotation / 2}}
+	}
+	return []scheduledLoad{{Step: closed}}
 }
 
 // withoutNearest returns a copy of the list without the element that is nearest to v.

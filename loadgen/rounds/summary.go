@@ -15,6 +15,11 @@ import (
 func Summarize(series []Series, limits Limits, deviceCPUUS float64) []result.Curve {
 	var curves []result.Curve
 	var memory loadPoints
+	delay := replicationDelay(series)
+	if delay != nil {
+		series = withWritesDelayed(series, delay.Value)
+	}
+
 	d := estimateDrift(series)
 	for i := range series {
 		c := &series[i]
@@ -39,6 +44,7 @@ func Summarize(series []Series, limits Limits, deviceCPUUS float64) []result.Cur
 
 		curve := c.curve(list, limits)
 		curve.Summary.MachineSpeed = d.speedRange()
+		curve.Summary.ReplicationUS = delay
 		if i > 0 && !list[0].isDerived {
 			curve.Summary.Relative = relativeThroughput(&curve, &curves[0], ratioSpread(c, &series[0]))
 		}

@@ -29,6 +29,8 @@ func measureEcho(ctx context.Context, w *workloads.Workload, rate float64, warmu
 	}
 	d.AssumeLoaded()
 	times := &responseTimes{hist: result.NewHistogram()}
+	cpus := testbed.SplitCPUs()
+	nodes, generator := testbed.ReadCPUs(cpus.Nodes, 0), testbed.ReadCPUs(cpus.Generator, 0)
 	r, err := d.Run(ctx, times, nil)
 	if err != nil {
 		return rounds.Sample{}, err
@@ -36,7 +38,8 @@ func measureEcho(ctx context.Context, w *workloads.Workload, rate float64, warmu
 	times.count = r.All.Count
 
 	// The same slices must be omitted as for a store, or the machine would appear slower than the stores on it.
-	limitedBy := result.InterferenceOf(&result.Summary{Loop: "open", All: r.All}, nil)
+	limitedBy := latencyInterference(result.InterferenceOf(&result.Summary{Loop: "open", All: r.All}, nil),
+		testbed.ReadCPUs(cpus.Nodes, 0).Since(nodes), testbed.ReadCPUs(cpus.Generator, 0).Since(generator))
 	return rounds.Sample{Operations: r.All.Count, Failures: r.All.Count - r.All.OK,
 		All: times.percentiles(), LimitedBy: limitedBy}, ctx.Err()
 }

@@ -35,6 +35,8 @@ type Contender struct {
 	// CanShareNodes allows the contender to use the same local nodes as other shareable ones with the same settings. Each has
 	// its own records, and fewer idle nodes take CPU time from the slices of the others.
 	CanShareNodes bool
+	// AddsReplication is as in rounds.Series.
+	AddsReplication bool
 }
 
 const (
@@ -42,10 +44,13 @@ const (
 	// most maxSliceStretch times its duration. Even beyond that limit it gets sliceSamplesFloor operations, because
 	// the slowest of fewer operations is usually below the p99.
 	targetSliceSamples, sliceSamplesFloor = 1200, 100
-	maxSliceStretch                       = 4
+	maxSliceStretch                       = 2
 	// minSliceRate is the lowest rate of a slice, in operations per second. It keeps a slice on a slow or
 	// time-dilated device from having no operations.
 	minSliceRate = 10
+	// maxTailStealShare is the steal time from which a slice says nothing about a p99: a hundredth of its requests have
+	// then waited for the hypervisor.
+	maxTailStealShare = 0.01
 )
 
 // curveStudy holds the state of one call of MeasureCurves.
@@ -53,6 +58,7 @@ type curveStudy struct {
 	contenders      []Contender
 	sessions        []*experiment.Session    // one per contender; nil while its nodes are not started
 	failures        map[int][]result.Verdict // the failed checks of each contender's closed sessions
+	closedRates     map[int]float64          // the throughput of each rounds.RoleCompared contender in its last closed loop
 	numSlices       uint64
 	sawInterference bool // other processes or steal time have disturbed a slice
 }
@@ -61,12 +67,13 @@ type curveStudy struct {
 // unless they are on remote hosts. Of the slices of each load, only the typical one keeps its run folder.
 func MeasureCurves(ctx context.Context, contenders []Contender, cfg rounds.Config) ([]rounds.Series, error) {
 	c := &curveStudy{contenders: contenders, sessions: make([]*experiment.Session, len(contenders)),
-		failures: map[int][]result.Verdict{}}
+		failures: map[int][]result.Verdict{}, closedRates: map[int]float64{}}
 	defer c.closeAll()
 	var series []rounds.Series
 	for _, k := range contenders {
 		series = append(series, rounds.Series{Name: k.Name, Role: k.Role, Device: &k.Spec.Storage.Device,
-			InMemory: k.Spec.Storage.Prefix == nil, Nodes: k.Spec.Nodes, Cores: k.Cores, InFlight: k.Spec.Closed})
+			InMemory: k.Spec.Storage.Prefix == nil, Nodes: k.Spec.Nodes, Cores: k.Cores, InFlight: k.Spec.Closed,
+			AddsReplication: k.AddsReplication})
 	}
 	cfg.GroupRounds = contenders[0].Spec.Hosts != nil
 	if err := rounds.Run(cfg, series, c.timedMeasure(ctx)); err != nil {
@@ -137,6 +144,7 @@ func (c *curveStudy) openSessions(ctx context.Context, i int) error {
 			continue
 		}
 		s := experiment.NewSession(k.Spec, experiment.Quiet{})
+		s.ShortSendRateTest = k.Role == rounds.RoleProbe // a closed loop or a light load
 		if owner := slices.IndexFunc(c.contenders[:n], k.sharesNodesWith); owner >= 0 && k.Spec.Hosts == nil {
 			s.ShareNodesOf(c.sessions[owner], target.KeySpace(rune('a'+n))) // a set name adds to each record, so it is short
 		}
@@ -159,18 +167,32 @@ func (k *Contender) sharesNodesWith(other Contender) bool {
 		maps.Equal(a.NodeFlags, b.NodeFlags)
 }
 
+// phases returns the warm-up and the measured time of a slice of contender i. rate is that of an open loop.
+func (c *curveStudy) phases(i int, step rounds.Step, rate float64) (warmup, length time.Duration) {
+	o := c.contenders[i].Spec
+	if step.Load > 0 {
+		return o.Warmup, openLoopLength(o.Duration, rate)
+	}
+
+	// The speed of a shared machine changes within a second, so many short slices give the best ratio of two maxima.
+	if o.Hosts == nil && c.closedRates[i]*o.Duration.Seconds()/2 >= targetSliceSamples {
+		return o.Warmup / 2, o.Duration / 2
+	}
+	return o.Warmup, o.Duration
+}
+
 // measure runs one slice.
 func (c *curveStudy) measure(ctx context.Context, i int, step rounds.Step) (rounds.Sample, error) {
 	k := &c.contenders[i]
 	o, dir := k.Spec, fmt.Sprintf("round%02d", max(step.Round, 1)) // the first round replaces the folder of round 0
-	rate, length := max(step.Load*float64(k.Cores)/max(o.Storage.Dilation, 1), minSliceRate), o.Duration
+	rate := max(step.Load*float64(k.Cores)/max(o.Storage.Dilation, 1), minSliceRate)
+	warmup, length := c.phases(i, step, rate)
 	if step.Load > 0 {
 		dir += fmt.Sprintf("-%.0f", step.Load)
-		length = openLoopLength(length, rate)
 		runtime.GC() // otherwise the garbage of earlier slices is collected during this one, and decides its p99
 	}
 	if k.Role == rounds.RoleBaseline {
-		return measureEcho(ctx, o.Workload, rate, o.Warmup, length)
+		return measureEcho(ctx, o.Workload, rate, warmup, length)
 	}
 	if err := c.openSessions(ctx, i); err != nil {
 		return rounds.Sample{}, err
@@ -182,7 +204,7 @@ func (c *curveStudy) measure(ctx context.Context, i int, step rounds.Step) (roun
 		s.Driver.SetClosedLoop(cmp.Or(step.InFlight, o.Closed))
 	}
 	c.numSlices++
-	s.Driver.SetPhases(o.Warmup, length, nil)
+	s.Driver.SetPhases(warmup, length, nil)
 	s.Driver.SetSeed(o.Seed + c.numSlices)
 	t, err := s.RunSlice(ctx, filepath.Join(o.Dir, dir))
 	if err != nil {
@@ -194,11 +216,26 @@ func (c *curveStudy) measure(ctx context.Context, i int, step rounds.Step) (roun
 	}
 	sample, err := sampleOf(t.Dir)
 	sample.CPUUse, sample.LimitedBy = t.CPUUse, t.Interference()
+	if u := t.CPUUse; u != nil && step.Load > 0 {
+		sample.LimitedBy = latencyInterference(sample.LimitedBy, u.Nodes, u.Generator)
+	}
 	sample.NodeUtilization = k.nodeUtilization(&sample)
 	// The write queues can absorb a whole slice, so the time until they are empty counts toward its throughput.
-	loaded := o.Warmup + length
+	loaded := warmup + length
 	sample.OpsPerSec *= float64(loaded) / float64(loaded+s.DrainDevices(ctx))
+	if step.Load == 0 && k.Role == rounds.RoleCompared {
+		c.closedRates[i] = sample.OpsPerSec
+	}
 	return sample, err
+}
+
+// latencyInterference returns the cause that limited a slice which measures latency. by is the cause that limits any run.
+func latencyInterference(by result.Interference, cpus ...result.CPUShares) result.Interference {
+	lostTime := slices.ContainsFunc(cpus, func(s result.CPUShares) bool { return s.Steal >= maxTailStealShare })
+	if by == "" && lostTime {
+		return result.BySteal
+	}
+	return by
 }
 
 // nodeUtilization returns the busy share of the CPUs that limit the nodes. A primary can be saturated while its replica

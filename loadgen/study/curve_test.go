@@ -58,9 +58,35 @@ func TestTheCPUUseOfASliceNeedsBothSamplesOfEveryNode(t *testing.T) {
 }
 
 func TestASliceAtALowRateIsLonger(t *testing.T) {
-	for rate, want := range map[float64]time.Duration{5000: time.Second, 600: 2 * time.Second, 100: 4 * time.Second, 10: 10 * time.Second} {
+	for rate, want := range map[float64]time.Duration{5000: time.Second, 800: 1500 * ms, 100: 2 * time.Second, 10: 10 * time.Second} {
 		expect.DeepEqual(t, fmt.Sprint("at ", rate), openLoopLength(time.Second, rate), want)
 	}
+}
+
+func TestOnlyAFastLocalMaximumHasShortSlices(t *testing.T) {
+	f := func(hosts *experiment.Hosts, lastMaximum, load float64, want ...time.Duration) {
+		t.Helper()
+		spec := &experiment.Spec{Hosts: hosts}
+		spec.Warmup, spec.Duration = 100*ms, time.Second
+		c := &curveStudy{closedRates: map[int]float64{0: lastMaximum}, contenders: []Contender{{Spec: spec}}}
+		warmup, length := c.phases(0, rounds.Step{Load: load}, load)
+		expect.DeepEqual(t, fmt.Sprint("phases at ", load, " of ", lastMaximum), []time.Duration{warmup, length}, want)
+	}
+	f(nil, 2400, 0, 50*ms, 500*ms)
+	f(nil, 2399, 0, 100*ms, time.Second)
+	f(nil, 2400, 2000, 100*ms, time.Second)
+	f(&experiment.Hosts{}, 2400, 0, 100*ms, time.Second)
+}
+
+func TestALittleStealTimeSpoilsALatency(t *testing.T) {
+	f := func(by result.Interference, nodes, generator float64, want result.Interference) {
+		t.Helper()
+		expect.DeepEqual(t, "cause", latencyInterference(by, result.CPUShares{Steal: nodes}, result.CPUShares{Steal: generator}), want)
+	}
+	f("", 0.009, 0.009, "")
+	f("", 0.01, 0, result.BySteal)
+	f("", 0, 0.01, result.BySteal)
+	f(result.ByOtherProcess, 0.05, 0, result.ByOtherProcess)
 }
 
 func TestANoOpServerRespondsToEveryOperation(t *testing.T) {

@@ -33,22 +33,11 @@ func (j *job) compareOptions(ctx context.Context, m *model.Model) (*option, erro
 	if err := os.MkdirAll(filepath.Join(j.Dir, plansDir), 0o755); err != nil {
 		return nil, err
 	}
-	var all []*option
-	shapes := plan.NewShapes()
-	for _, s := range j.devices {
-		onDevice, err := m.WithDevice(s.modelName())
-		if err != nil {
-			return nil, err
-		}
-		for _, rf := range j.Requirements.Redundancy.Copies {
-			input := plan.Input{Requirements: j.requirementsOn(s, rf), Model: onDevice, Shapes: shapes, Now: j.Now}
-			list, err := j.planOptions(ctx, s, input)
-			if err != nil {
-				return nil, fmt.Errorf("plan %s with replication factor %d: %w", s.label, rf, err)
-			}
-			all = append(all, list...)
-		}
+	all, err := j.planDevices(ctx, m)
+	if err != nil {
+		return nil, err
 	}
+
 	sizing := &planfile.Sizing{
 		Host:         fmt.Sprintf("%d cores (%s), %s of memory", j.host.Cores, j.host.CPUModel, units.Bytes(j.host.MemBytes).Human()),
 		Quick:        j.Quick,
@@ -69,13 +58,59 @@ func (j *job) compareOptions(ctx context.Context, m *model.Model) (*option, erro
 		}
 	}
 	j.addDeviceNotes()
-	sizing.Notes = slices.Compact(slices.Clone(j.notes)) // planOptions repeats its note for each replication factor
+	sizing.Notes = slices.Clone(j.notes)
 	sizing.SetIndexes()
 	best := all[*cmp.Or(sizing.Recommended, new(0))]
 	j.options = all
 	best.plan.Sizing, best.plan.Options = sizing, j.listOptions(ctx, sizing)
 	sizing.Notes = append(sizing.Notes, j.extrapolationNote(best)...)
 	return best, nil
+}
+
+// devicePlans holds the options of one device type.
+type devicePlans struct {
+	device  *deviceType
+	options []*option
+	// lacksServerType reports that the catalog has no server with such a device.
+	lacksServerType bool
+	err             error
+}
+
+// planDevices plans the options of all device types, on all cores.
+func (j *job) planDevices(ctx context.Context, m *model.Model) (all []*option, _ error) {
+	var list []*devicePlans
+	for _, s := range j.devices {
+		list = append(list, &devicePlans{device: s})
+	}
+	plan.ForEachParallel(ctx, list, func(d *devicePlans) { d.err = j.planDevice(ctx, m, d) })
+
+	for _, d := range list {
+		if err := cmp.Or(ctx.Err(), d.err); err != nil {
+			return nil, err
+		}
+		if d.lacksServerType {
+			j.addNote("No selected server type has a device like %s, so only the measured machine is planned with it.", d.device.label)
+		}
+		all = append(all, d.options...)
+	}
+	return all, nil
+}
+
+// planDevice adds the options of every replication factor to d.
+func (j *job) planDevice(ctx context.Context, m *model.Model, d *devicePlans) error {
+	onDevice, err := m.WithDevice(d.device.modelName())
+	if err != nil {
+		return err
+	}
+	for _, rf := range j.Requirements.Redundancy.Copies {
+		input := plan.Input{Requirements: j.requirementsOn(d.device, rf), Model: onDevice, Shapes: j.shapes, Now: j.Now}
+		list, err := j.planOptions(ctx, d, input)
+		if err != nil {
+			return fmt.Errorf("plan %s with replication factor %d: %w", d.device.label, rf, err)
+		}
+		d.options = append(d.options, list...)
+	}
+	return nil
 }
 
 // describeRig returns the nodes, cores and clients with which throughput and latency were measured.
@@ -117,7 +152,8 @@ func (j *job) requirementsOn(s *deviceType, rf int) *requirements.Requirements {
 }
 
 // planOptions plans for the measured machine, and for the catalog's cheapest and largest types.
-func (j *job) planOptions(ctx context.Context, s *deviceType, in plan.Input) ([]*option, error) {
+func (j *job) planOptions(ctx context.Context, d *devicePlans, in plan.Input) ([]*option, error) {
+	s := d.device
 	own := in
 	own.Requirements = in.Requirements.Clone()
 	if err := j.restrictToMeasured(own.Requirements, s); err != nil {
@@ -143,7 +179,7 @@ func (j *job) planOptions(ctx context.Context, s *deviceType, in plan.Input) ([]
 	// only device type.
 	isSlow := s.Class == string(class.Network) || s.Class == string(class.HDD)
 	if isSlow && !cheapest.hasMeasuredDeviceKind() && (s.isEmulated() || len(j.devices) > 1) {
-		j.addNote("No selected server type has a device like %s, so only the measured machine is planned with it.", s.label)
+		d.lacksServerType = true
 		return list, nil
 	}
 	if cheapest.row.Type != first.row.Type {

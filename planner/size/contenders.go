@@ -16,15 +16,17 @@ type benchmarkCase struct {
 	name string // the name of its series
 	dir  string // the name of its folder
 	role rounds.Role
+	// addsReplication marks the probe that supplies the latency of replication; see curveTrial.
+	addsReplication bool
 }
 
 // listBenchmarkCases lists the device types to compare, a no-op server as the baseline, and the probes that identify the CPU costs.
 func (j *job) listBenchmarkCases(ctx context.Context) (list []benchmarkCase, err error) {
 	for _, s := range j.comparedDevices() {
-		list = append(list, benchmarkCase{j.curveTrial(s), s.label, s.slug(), rounds.RoleCompared})
+		list = append(list, benchmarkCase{trial: j.curveTrial(s), name: s.label, dir: s.slug(), role: rounds.RoleCompared})
 	}
 	if j.Hosts == nil {
-		list = append(list, benchmarkCase{j.curveTrial(nil), "a server that does nothing", "baseline", rounds.RoleBaseline})
+		list = append(list, benchmarkCase{trial: j.curveTrial(nil), name: "a server that does nothing", dir: "baseline", role: rounds.RoleBaseline})
 	}
 	list = append(list, j.memoryProbes()...)
 	if !j.store.Traits().Storage.Flash || !slices.ContainsFunc(j.devices, (*deviceType).onDevice) {
@@ -37,8 +39,19 @@ func (j *job) listBenchmarkCases(ctx context.Context) (list []benchmarkCase, err
 	return append(list, j.deviceProbes(file)...), err
 }
 
+// curveTrial returns the cluster on which the throughput and latency of a device type are measured. It has a node for each
+// replica if each gets a core of its own, and otherwise one node. Nodes that share a core wait for each other, which
+// multiplies the p99.
 func (j *job) curveTrial(s *deviceType) trial {
-	return trial{workload: *j.workload, nodes: j.replicationFactor(), storage: s, dataBytes: j.dataPerNode()}
+	t := trial{workload: *j.workload, nodes: j.replicationFactor(), storage: s, dataBytes: j.dataPerNode()}
+	if j.nodeCores(t.nodes) < t.nodes {
+		t.nodes = 1
+	}
+	return t
+}
+
+func newProbe(t trial, name, dir string) benchmarkCase {
+	return benchmarkCase{trial: t, name: name, dir: "cpu-" + dir, role: rounds.RoleProbe}
 }
 
 // cpuDataBytes is the data per node of a CPU measurement. It is larger than the processors' caches and quick to load.
@@ -70,11 +83,13 @@ func (j *job) memoryProbes() (list []benchmarkCase) {
 		if p.LargeValues {
 			t.workload.ValueSize = workloads.FixedSize(max(fit.LargeValueBytes, j.meanValueBytes()))
 		}
-		list = append(list, benchmarkCase{t, p.Description, "cpu-" + p.Name, rounds.RoleProbe})
+		list = append(list, newProbe(t, p.Description, p.Name))
 	}
 	t := j.cpuTrial(*j.workload, fit.ReplicationTestNodes, j.replicationFactor())
 	t.dataBytes = j.cpuDataPerNode(j.cpuTrial(t.workload, fit.ReplicationTestNodes, 2).nodes) // as in the probes of replication
-	return append(list, benchmarkCase{t, "CPU under the planned workload", "cpu-workload", rounds.RoleProbe})
+	planned := newProbe(t, "CPU under the planned workload", "workload")
+	planned.addsReplication = j.curveTrial(nil).nodes < j.replicationFactor()
+	return append(list, planned)
 }
 
 // deviceProbes returns the probes that identify the CPU time that a real device adds. They use one node, because the fit
@@ -83,6 +98,5 @@ func (j *job) deviceProbes(s *deviceType) []benchmarkCase {
 	value := max(j.meanValueBytes(), 512) // small records take long to load
 	reads := trial{workload: j.uniformWorkload(1, value), nodes: 1, storage: s, dataBytes: minDataBytes / 2}
 	writes := trial{workload: j.uniformWorkload(0, value), nodes: 1, storage: s, dataBytes: cpuDataBytes}
-	return []benchmarkCase{{reads, "CPU per device read", "cpu-device-read", rounds.RoleProbe},
-		{writes, "CPU per device write", "cpu-device-write", rounds.RoleProbe}}
+	return []benchmarkCase{newProbe(reads, "CPU per device read", "device-read"), newProbe(writes, "CPU per device write", "device-write")}
 }

@@ -68,10 +68,10 @@ func (j *job) newCurvesStep(contenders []benchmarkCase) step {
 
 // commitSettings returns the node settings that make a device type commit writes as the requirements ask.
 func (j *job) commitSettings(k *benchmarkCase) map[string]string {
-	if k.role != rounds.RoleCompared {
+	if k.role != rounds.RoleCompared && !k.addsReplication {
 		return nil
 	}
-	return j.rig.CommitSettings(j.Requirements, k.storage.onDevice())
+	return j.rig.CommitSettings(j.Requirements, k.storage != nil && k.storage.onDevice())
 }
 
 // runRounds measures the rounds and writes their samples to dir.
@@ -87,7 +87,7 @@ func (j *job) runRounds(ctx context.Context, dir string, contenders []benchmarkC
 		// The fit divides the node's memory by the probe's keys.
 		showsKeyBytes := o.Nodes == 1 && j.store.ProvidesMeasurement(store.KeyBytes)
 		list = append(list, study.Contender{Name: k.name, Role: k.role, Spec: o, Cores: j.nodeCores(o.Nodes),
-			CanShareNodes: k.role == rounds.RoleProbe && !showsKeyBytes})
+			CanShareNodes: k.role == rounds.RoleProbe && !showsKeyBytes, AddsReplication: k.addsReplication})
 	}
 	series, err := study.MeasureCurves(ctx, list, rounds.Config{LoadShares: loadShares, Budget: budget,
 		OnRound: func(round int) { j.progress.reportSubstep(fmt.Sprint("round ", round)) }})
@@ -128,7 +128,7 @@ func (j *job) summarizeCurves(series []rounds.Series, m *model.Model) {
 	added := 0.0
 	for _, d := range m.Devices { // all devices have the same CPU costs
 		reads := j.workload.Mix[workloads.Get] / 100
-		added = max(added, reads*d.ReadCPU+(1-reads)*float64(j.replicationFactor())*d.WriteCPU)
+		added = max(added, reads*d.ReadCPU+(1-reads)*float64(series[0].Nodes)*d.WriteCPU)
 	}
 	curves := rounds.Summarize(series, j.latencyLimits(), added)
 
@@ -143,13 +143,7 @@ func (j *job) summarizeCurves(series []rounds.Series, m *model.Model) {
 		if s.Dilation > 1 && added == 0 {
 			j.addNote("The CPU time that a device adds was not measured, so the results of %s omit it.", s.label)
 		}
-		for _, e := range []*result.Estimate{&s.curve.Summary.OpsPerSecPerCore, s.curve.Summary.P99US} {
-			if e != nil && s.disturbedBy(e.LimitedBy) {
-				s.isCurveDisturbed = true
-				j.addDisturbance(planfile.Disturbance{Step: "throughput and latency on " + s.label, Cause: e.LimitedBy}, cpuTime|idleLatency)
-				break
-			}
-		}
+		j.recordCurveDisturbance(s)
 	}
 	for _, c := range series {
 		if by := c.LimitedBy(0); c.Role == rounds.RoleProbe && by.IsExternal() && (by != result.BySteal || c.InMemory) {
@@ -158,18 +152,48 @@ func (j *job) summarizeCurves(series []rounds.Series, m *model.Model) {
 	}
 }
 
+// recordCurveDisturbance records whether outside interference limited the main results of a device type.
+func (j *job) recordCurveDisturbance(s *deviceType) {
+	summary := s.curve.Summary
+	by, timings := summary.OpsPerSecPerCore.LimitedBy, cpuTime|idleLatency
+	if !s.disturbedBy(by) && summary.P99US != nil { // far less interference spoils a tail than a CPU time
+		by, timings = summary.P99US.LimitedBy, idleLatency
+	}
+
+	if s.disturbedBy(by) {
+		s.isCurveDisturbed = true
+		j.addDisturbance(planfile.Disturbance{Step: "throughput and latency on " + s.label, Cause: by}, timings)
+	}
+}
+
 // latencyCurve returns the open-loop latencies of a device type in the form of the model.
 func (j *job) latencyCurve(s *deviceType) model.LatencyCurve {
-	c := model.LatencyCurve{Copies: j.replicationFactor(), CommitToDevice: s.onDevice() && j.commitsToDevice()}
-	for _, p := range s.curve.Points {
-		load := s.curve.RatePerCoreOrNode(p.OpsPerSec) / s.curve.Summary.OpsPerSecPerCore.Value
-		for list, l := range map[*[]model.LatencyPoint]*result.Latency{&c.Reads: p.Reads, &c.Writes: p.Writes} {
-			if !p.ClosedLoop && l.P50 != nil && l.P99 != nil {
-				*list = append(*list, model.LatencyPoint{Load: load, P50: intervalOf(l.P50), P99: intervalOf(l.P99)})
-			}
-		}
+	return model.LatencyCurve{
+		Reads:          latencyPoints(s.curve, func(p *result.CurvePoint) *result.Latency { return p.Reads }),
+		Writes:         latencyPoints(s.curve, func(p *result.CurvePoint) *result.Latency { return p.Writes }),
+		Copies:         j.replicationFactor(),
+		CommitToDevice: s.onDevice() && j.commitsToDevice(),
 	}
-	return c
+}
+
+// latencyPoints returns the latencies of one kind of operation. A p99 that the test rig limited is only an upper bound,
+// and must not buy servers. Its interval therefore reaches down as far as that of the next lighter load.
+func latencyPoints(c *result.Curve, of func(*result.CurvePoint) *result.Latency) (list []model.LatencyPoint) {
+	for i := range c.Points {
+		p := &c.Points[i]
+		l := of(p)
+		if p.ClosedLoop || l.P50 == nil || l.P99 == nil {
+			continue
+		}
+
+		load := c.RatePerCoreOrNode(p.OpsPerSec) / c.Summary.OpsPerSecPerCore.Value
+		point := model.LatencyPoint{Load: load, P50: intervalOf(l.P50), P99: intervalOf(l.P99)}
+		if l.P99.LimitedBy != "" && len(list) > 0 {
+			point.P99.Low = min(point.P99.Low, list[len(list)-1].P99.Low)
+		}
+		list = append(list, point)
+	}
+	return list
 }
 
 func intervalOf(e *result.Estimate) model.Interval {

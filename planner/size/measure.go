@@ -29,8 +29,9 @@ import (
 
 // measurementEffort is how long and how often a job measures.
 type measurementEffort struct {
-	phaseDuration  time.Duration // the time that a run continues after a node is killed
-	maxDataPerNode units.Bytes   // the most data that a test node loads for a throughput curve
+	phaseDuration   time.Duration // the time that a run continues after a node is killed
+	profileDuration time.Duration // the length of the benchmark of a real device
+	maxDataPerNode  units.Bytes   // the most data that a test node loads for a throughput curve
 	// A disturbed step other than the rounds is repeated up to maxRepeats times. All repeats together take at most
 	// repeatBudget.
 	maxRepeats   int
@@ -42,13 +43,18 @@ type measurementEffort struct {
 }
 
 var (
-	fullEffort = measurementEffort{phaseDuration: 5 * time.Second, maxDataPerNode: 256 << 20, maxRepeats: 2, repeatBudget: 2 * time.Minute,
+	fullEffort = measurementEffort{
+		phaseDuration: 5 * time.Second, profileDuration: 12 * time.Second, maxDataPerNode: 256 << 20,
+		maxRepeats: 2, repeatBudget: 2 * time.Minute,
 		probeBudget: 2 * time.Minute, deviceBudget: 2 * time.Minute,
-		planningTime: 5 * time.Second, verifyingTime: 100 * time.Second}
-	quickEffort = measurementEffort{phaseDuration: 3 * time.Second, maxDataPerNode: minDataBytes,
+		planningTime: 2 * time.Second, verifyingTime: 100 * time.Second,
+	}
+	quickEffort = measurementEffort{
+		phaseDuration: 2 * time.Second, profileDuration: 5 * time.Second, maxDataPerNode: minDataBytes,
 		maxRepeats: 1, repeatBudget: 20 * time.Second,
-		probeBudget: 80 * time.Second, deviceBudget: 40 * time.Second,
-		planningTime: 5 * time.Second, verifyingTime: 40 * time.Second}
+		probeBudget: 45 * time.Second, deviceBudget: 15 * time.Second,
+		planningTime: 2 * time.Second, verifyingTime: 40 * time.Second,
+	}
 )
 
 const (
@@ -297,7 +303,7 @@ func (j *job) killStep(name, text string, t trial, measures timingSet) step {
 
 // profileStep returns the step that measures a real device without a node.
 func (j *job) profileStep(s *deviceType) step {
-	length := 12*time.Second + loadingTime(j.dataPerNode())/2
+	length := j.effort.profileDuration + loadingTime(j.dataPerNode())/2
 	return step{name: profilePrefix + s.slug(), description: "the raw limits of " + s.label, duration: length, inputs: s.label,
 		run: func(ctx context.Context, dir string) (result.Interference, error) {
 			cpus := slices.Concat(j.cpus.Nodes, j.cpus.Generator)

@@ -79,10 +79,31 @@ func TestCoresAndClientsOfTheTestNodes(t *testing.T) {
 	f(j, 0, 100, planfile.Rig{Nodes: 2, NodeCores: 4, Clients: 1, InFlight: 64 * 2})
 	j.Clients = 7
 	f(j, 500, 1, planfile.Rig{Nodes: 2, NodeCores: 4, Clients: 14, InFlight: 14})
-	f(roundJob(t, "headroom", 1), 500, 1, planfile.Rig{Nodes: 2, NodeCores: 1, Clients: 64, InFlight: 64})
+	f(roundJob(t, "headroom", 2), 500, 1, planfile.Rig{Nodes: 2, NodeCores: 2, Clients: 64, InFlight: 64})
+	f(roundJob(t, "valkey", 1), 500, 1, planfile.Rig{Nodes: 1, NodeCores: 1, Clients: 64, InFlight: 64})
+	f(roundJob(t, "headroom", 1), 500, 1, planfile.Rig{Nodes: 1, NodeCores: 1, Clients: 64, InFlight: 64})
 	f(roundJob(t, "valkey", 8), 500, 3, planfile.Rig{Nodes: 2, NodeCores: 2, Clients: 64, InFlight: 192})
 	j.Clients, j.Hosts = 0, &experiment.Hosts{Inventory: &host.Inventory{}}
 	f(j, 500, 1, planfile.Rig{Nodes: 2, NodeCores: 32, Clients: 256, InFlight: 256})
+}
+
+func TestAProbeAddsReplicationOnlyIfOneNodeStandsForTheCluster(t *testing.T) {
+	f := func(nodeCPUs, copies int, want string) {
+		t.Helper()
+		j := roundJob(t, "headroom", nodeCPUs)
+		j.Requirements.Redundancy.Copies = []int{copies}
+		var got []string
+		for _, k := range j.memoryProbes() {
+			if k.addsReplication {
+				got = append(got, fmt.Sprint(k.dir, " ", k.copies))
+			}
+		}
+		expect.Equal(t, fmt.Sprint(copies, " replicas on ", nodeCPUs, " CPUs"), strings.Join(got, ", "), want)
+	}
+	f(1, 1, "")
+	f(1, 2, "cpu-workload 2")
+	f(2, 2, "")
+	f(2, 3, "cpu-workload 3")
 }
 
 func TestSizeOfTheDataSets(t *testing.T) {
@@ -116,9 +137,9 @@ func TestStepsAndTheirNominalLengths(t *testing.T) {
 	// A run starts in 1.5 s, loads 24 MiB/s, warms up for 0.5 s and measures for 5 s. A kill adds 4.5 s.
 	f(4, 13, map[string]float64{"failover": 7 + 6 + 4.5, "rebuild-file": 7 + 32.0/24 + 4.5, "profile-file": 12 + 128.0/24, "curves": 3 * 120})
 	j.devices, j.effort, j.cpus.Nodes, j.host.MemBytes = j.devices[1:], quickEffort, []int{0}, 16*96<<20
-	f(2, 11, map[string]float64{"failover": 5 + 48.0/24 + 4.5, "curves": (quickEffort.probeBudget + quickEffort.deviceBudget).Seconds()})
+	f(2, 11, map[string]float64{"failover": 4 + 48.0/24 + 4.5, "curves": (quickEffort.probeBudget + quickEffort.deviceBudget).Seconds()})
 	j.workload.ValueSize, j.host.MemBytes = workloads.FixedSize(352), 32<<30
-	f(2, 11, map[string]float64{"failover": 5 + 400e3*(352+48)/2/(24<<20) + 4.5})
+	f(2, 11, map[string]float64{"failover": 4 + 400e3*(352+48)/2/(24<<20) + 4.5})
 	j = roundJob(t, "valkey", 4)
 	j.devices = []*deviceType{{label: "dram"}}
 	f(1, 11, nil)
@@ -198,6 +219,7 @@ func TestAnEmulatedDeviceAddsItsCPUTimeForEachReplica(t *testing.T) {
 	j.Requirements.Targets.ReadP99, j.Requirements.Targets.WriteP99 = 0.002, 0.005
 	expect.Equal(t, "limits", j.latencyLimits(), rounds.Limits{ReadP99US: 2000, WriteP99US: 5000})
 	series := []rounds.Series{steadySeries(j.comparedDevices()[0], ""), steadySeries(emulated, "")}
+	series[0].Nodes = 2
 	j.summarizeCurves(series, &model.Model{Devices: map[string]model.Device{"nvme": {ReadCPU: 16, WriteCPU: 6}}})
 	expect.Equal(t, "CPU time and notes", fmt.Sprintf("%.6g %d", emulated.curve.Summary.CPUUS.Value, len(j.notes)),
 		fmt.Sprint(10+0.75*16+0.25*2*6, 0))
@@ -216,6 +238,37 @@ func TestTheModelGetsTheMeasuredLatencies(t *testing.T) {
 	expect.DeepEqual(t, "curves", m.Curves, map[string]model.LatencyCurve{
 		model.InMemoryCurveKey: {Reads: at(90, 300), Writes: at(200, 700), Copies: 2},
 		"file":                 {Reads: at(90, 300), Writes: at(200, 700), Copies: 2, CommitToDevice: true}})
+}
+
+func TestALatencyThatTheRigLimitedBuysNoServers(t *testing.T) {
+	f := func(by result.Interference, want float64) {
+		t.Helper()
+		point := func(rate, p99 float64, by result.Interference) result.CurvePoint {
+			return result.CurvePoint{OpsPerSec: rate, Reads: &result.Latency{P50: &result.Estimate{Value: 100, Low: 100, High: 100},
+				P99: &result.Estimate{Value: p99, Low: p99 / 2, High: 2 * p99, LimitedBy: by}}}
+		}
+		c := &result.Curve{Summary: &result.CurveSummary{OpsPerSecPerCore: result.Estimate{Value: 1000}},
+			Points: []result.CurvePoint{point(100, 1000, ""), point(500, 30e3, by), point(700, 50e3, by)}}
+
+		curve := model.NewResponseTimeCurve(latencyPoints(c, func(p *result.CurvePoint) *result.Latency { return p.Reads }))
+		expect.Equal(t, "the lowest target at half the maximum, limited by "+string(by), curve.LowestP99Target(0.5, 1), want)
+	}
+	f("", 15e3)
+	f(result.BySteal, 500)
+	f(result.ByGenerator, 500)
+}
+
+func TestASpoiledTailLeavesTheCPUCostsUndisturbed(t *testing.T) {
+	j := roundJob(t, "headroom", 4)
+	j.devices = []*deviceType{{label: "dram"}}
+	c := steadySeries(j.devices[0], "")
+	for i := range c.Samples {
+		if c.Samples[i].Load > 0 {
+			c.Samples[i].LimitedBy = result.BySteal
+		}
+	}
+	j.summarizeCurves([]rounds.Series{c}, &model.Model{})
+	expect.Equal(t, "disturbed timings", j.disturbedTimings, idleLatency)
 }
 
 func TestPlansAllowForTheSlowRounds(t *testing.T) {

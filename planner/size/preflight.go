@@ -47,7 +47,7 @@ func checkFeasible(ctx context.Context, jobs ...*job) error {
 // whyInfeasible says why neither the measured machine nor a catalog type can hold the data on s
 // with the required redundancy and round trips. It returns "" if one can.
 func (j *job) whyInfeasible(ctx context.Context, s *deviceType) (string, error) {
-	in := plan.Input{Requirements: j.requirementsOn(s, 1), Store: model.StoreID{Name: j.Store}}
+	in := plan.Input{Requirements: j.requirementsOn(s, 1), Store: model.StoreID{Name: j.Store}, Shapes: j.shapes}
 	in.Requirements.Redundancy.Copies = j.Requirements.Redundancy.Copies
 	if why, err := analysis.WhyZonesTooDistant(in); why != "" || err != nil {
 		return why, err

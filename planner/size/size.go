@@ -19,6 +19,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"headroom/loadgen/experiment"
@@ -102,8 +103,9 @@ type job struct {
 	effort           measurementEffort
 	devices          []*deviceType
 	workload         *workloads.Workload
-	prefersFlash     bool   // the recommendation with default costs is on flash, although no storage is stated
-	binaryID         string // SHA-256 of the node binary
+	shapes           *plan.Shapes // shared by all plans
+	prefersFlash     bool         // the recommendation with default costs is on flash, although no storage is stated
+	binaryID         string       // SHA-256 of the node binary
 	notes            []planfile.Note
 	progress         *progressTracker
 	recommended      *option   // the recommendation, once it is known
@@ -175,7 +177,7 @@ func prepareJob(ctx context.Context, cfg Config) (*job, error) {
 
 // checkJob checks everything that can be checked without measuring.
 func checkJob(ctx context.Context, cfg Config) (*job, error) {
-	j := &job{Config: cfg, host: testbed.DescribeMachine(), effort: fullEffort}
+	j := &job{Config: cfg, host: testbed.DescribeMachine(), effort: fullEffort, shapes: plan.NewShapes()}
 	if cfg.Quick {
 		j.effort = quickEffort
 	}
@@ -207,11 +209,16 @@ func checkJob(ctx context.Context, cfg Config) (*job, error) {
 // deriveWorkload sets the workload of the measurements. Compression is chosen first, with default costs, so that the
 // measurements and the plans agree on it.
 func (j *job) deriveWorkload(ctx context.Context) (err error) {
-	// checkPlanning reports errors.
-	decided, _ := analysis.ChooseDeployment(ctx, plan.Input{Requirements: j.Requirements, Store: j.store.ID()})
 	j.Requirements = j.Requirements.Clone()
-	j.Requirements.PlannerChoices.DictionaryCompression, j.prefersFlash =
-		decided.Requirements.PlannerChoices.DictionaryCompression, decided.Requirements.PlannerChoices.Flash
+	mayCompress := slices.ContainsFunc(j.Requirements.Namespaces, func(n requirements.Namespace) bool { return n.MayChooseDictionary() })
+	if mayCompress || len(j.Devices) == 0 {
+		// checkPlanning reports errors.
+		decided, _ := analysis.ChooseDeployment(ctx, plan.Input{Requirements: j.Requirements, Store: j.store.ID(), Shapes: j.shapes})
+		choices := decided.Requirements.PlannerChoices
+		j.Requirements.PlannerChoices.DictionaryCompression = choices.DictionaryCompression
+		j.prefersFlash = choices.Flash
+	}
+
 	r := store.AdaptRequirements(j.store, j.Requirements)
 	for i := range r.Namespaces {
 		if n := &r.Namespaces[i]; n.Compression != requirements.DictionaryCompression {

@@ -181,7 +181,8 @@ func checkSpace(dir string, need units.Bytes) (size float64, err error) {
 // profile to dir.
 func (j *job) measureProfile(ctx context.Context, s *deviceType, dir string) error {
 	text, err := j.Hosts.ProfileStorage(ctx, &s.Storage, experiment.ProfileRequest{FileBytes: int64(study.DeviceSize(j.dataPerNode())),
-		ReadBytes: model.PageBytes, Name: s.modelName(), Class: s.Class, Source: "measured by headroom-planner size on " + s.modelName()})
+		ReadBytes: model.PageBytes, Duration: j.effort.profileDuration,
+		Name: s.modelName(), Class: s.Class, Source: "measured by headroom-planner size on " + s.modelName()})
 	if err != nil {
 		return err
 	}

@@ -99,14 +99,17 @@ func formatRate(v float64) string {
 	return display.Thousands(math.Round(v/unit) * unit)
 }
 
-// comparisonLines returns the ratios between the device types and the machine's drift, as far as they were measured.
+// comparisonLines returns the ratios between the device types, the delay of replication and the machine's drift, as far as
+// they were measured.
 func comparisonLines(s *planfile.Sizing) (lines []string) {
 	var ratios []string
 	var base string
 	var speed *result.SpeedRange
+	var replication *result.Estimate
 	for _, c := range s.Curves {
 		m := cmp.Or(c.Summary, &result.CurveSummary{})
 		speed = cmp.Or(speed, m.MachineSpeed)
+		replication = cmp.Or(replication, m.ReplicationUS)
 
 		// Memory is also measured for an emulated device, but is then not in the table.
 		r := m.Relative
@@ -119,6 +122,10 @@ func comparisonLines(s *planfile.Sizing) (lines []string) {
 
 	if len(ratios) > 0 {
 		lines = append(lines, fmt.Sprintf("Throughput relative to %s: %s.", base, strings.Join(ratios, ", ")))
+	}
+	if replication != nil {
+		lines = append(lines, fmt.Sprintf("Rates are those of one node without replicas. Latencies include %s for replicating a write.",
+			units.FormatMicros(replication.Value)))
 	}
 	if speed != nil {
 		lines = append(lines, fmt.Sprintf("Drift: the machine ran at %.0f–%.0f%% of the typical speed shown here. Plans allow for that.",
@@ -148,9 +155,13 @@ func measuredNotes(s *planfile.Sizing) []string {
 		where = fmt.Sprintf("had %s and the load generator %d more, on a machine with %s",
 			display.Plural(r.NodeCores, "core"), len(r.GeneratorCPUs), s.Host)
 	}
-	lines := []string{fmt.Sprintf("%s %s. %s kept up to %d requests in flight. Results are per node core and include the work of all replicas. "+
+	replicas := " and include the work of all replicas"
+	if r.Nodes == 1 {
+		replicas = ", and plans add the work of any replicas"
+	}
+	lines := []string{fmt.Sprintf("%s %s. %s kept up to %d requests in flight. Results are per node core%s. "+
 		"CPU per op is measured at the maximum throughput. Each value combines all rounds, and has its 95 %% interval.",
-		display.Plural(r.Nodes, "test node"), where, display.Plural(r.Clients, "client"), r.InFlight)}
+		display.Plural(r.Nodes, "test node"), where, display.Plural(r.Clients, "client"), r.InFlight, replicas)}
 	if slices.ContainsFunc(s.Curves, func(c result.Curve) bool { return c.Summary != nil && c.Summary.EchoServerP99US != nil }) {
 		lines = append(lines, "The machine's p99 is that of a server that does nothing. It is part of every p99, and no store can lower it.")
 	}

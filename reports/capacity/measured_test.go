@@ -62,11 +62,12 @@ func TestRatiosAndTheDriftArePrintedOnce(t *testing.T) {
 	s := &planfile.Sizing{Curves: []result.Curve{curveOf("dram", 30_000, ""), curveOf("file", 18_000, "")}}
 	for _, c := range s.Curves {
 		c.Summary.MachineSpeed = &result.SpeedRange{P10: 0.7, P90: 1.4}
+		c.Summary.ReplicationUS = &result.Estimate{Value: 85, Low: 60, High: 110}
 	}
 	s.Curves[1].Summary.Relative = &result.RelativeThroughput{To: "dram", Ratio: result.Estimate{Value: 0.6, Low: 0.56, High: 0.64}}
 	for _, verbose := range []bool{false, true} {
 		text := plainText(t, SizingOutput(&planfile.Plan{Sizing: s}, OptionalSections{Verbose: verbose}))
-		for _, want := range []string{"relative to memory", "0.60 (0.56–0.64)", "70–140%"} {
+		for _, want := range []string{"relative to memory", "0.60 (0.56–0.64)", "70–140%", "85 us for replicating a write"} {
 			if strings.Count(text, want) != 1 {
 				t.Errorf("want %q once in\n%s", want, text)
 			}

@@ -20,12 +20,9 @@ import (
 	"headroom/workloads/units"
 )
 
-// These are the durations of MeasureProfile's steps at queue depth 1 and at higher depths. Even a hard disk, at 100
-// flushes per second, yields enough samples for a p99. All steps together take up to 12.5 s.
-const (
-	serialStepDuration     = time.Second
-	concurrentStepDuration = 1500 * time.Millisecond
-)
+// ProfileDuration is the usual length of MeasureProfile. Even a hard disk, at 100 flushes per second, then yields enough
+// samples for a p99.
+const ProfileDuration = 12500 * time.Millisecond
 
 // queueDepths lists the queue depths that are tried to find how many small reads a device serves concurrently.
 var queueDepths = []int{4, 16, 64}
@@ -33,8 +30,11 @@ var queueDepths = []int{4, 16, 64}
 // MeasureProfile fits a profile to a device. It measures service times at queue depth 1, and peak rates and
 // bandwidths at higher depths. The number of channels is rate x service time. The caller must set the
 // profile's name and capacity. MeasureProfile overwrites data anywhere on the device and blocks for up to about
-// 12.5 s.
-func MeasureProfile(ctx context.Context, d disk.Device, l Load, say func(string)) (*profile.Profile, error) {
+// length.
+func MeasureProfile(ctx context.Context, d disk.Device, l Load, length time.Duration, say func(string)) (*profile.Profile, error) {
+	// Five steps run at queue depth 1, and five longer ones at higher depths.
+	serialStepDuration, concurrentStepDuration := length*2/25, length*3/25
+
 	m := &closedLoopMeter{ctx: ctx, dev: d, progress: say}
 	p := &profile.Profile{Channels: 1}
 	small := l.ReadSize()

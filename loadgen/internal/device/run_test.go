@@ -270,7 +270,7 @@ func TestPreparingAHungDeviceEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := emulated(t, "100us", "hang-after: 10ms")
 		errFill := Fill(t.Context(), d, 1, func(string) {})
-		_, errMeasure := MeasureProfile(t.Context(), d, act(1), func(string) {})
+		_, errMeasure := MeasureProfile(t.Context(), d, act(1), ProfileDuration, func(string) {})
 		if !errors.Is(errFill, errHung) || !errors.Is(errMeasure, errHung) {
 			t.Errorf("Fill: %v; Measure: %v", errFill, errMeasure)
 		}

@@ -177,7 +177,7 @@ func (m *testedDevice) measure(ctx context.Context) error {
 	if !m.spec.MeasureProfile || m.dilation != 1 { // a dilated device already has a profile
 		return nil
 	}
-	p, err := device.MeasureProfile(ctx, m.dev, m.load(), m.reportStatus)
+	p, err := device.MeasureProfile(ctx, m.dev, m.load(), device.ProfileDuration, m.reportStatus)
 	if err != nil {
 		return fmt.Errorf("measure %s: %w", m.Path, err)
 	}

@@ -32,7 +32,7 @@ func sizeCommand(f *pflag.FlagSet) command.RunFunc {
 	f.StringVar(&o.model, "model", "", "model `FILE` that fit wrote for a store that is only calculated")
 	f.StringVarP(&cfg.Dir, "out", "o", "",
 		"`DIR` for the report, the plan, the model and the run folders; an interrupted job in it is resumed (default runs/size-NAME)")
-	f.BoolVar(&cfg.Quick, "quick", false, "measure for about 5 minutes instead of 12, with wider intervals")
+	f.BoolVar(&cfg.Quick, "quick", false, "measure for about 3 minutes instead of 11, with wider intervals")
 	f.BoolVar(&cfg.RepeatMeasurements, "replace", false, "measure again instead of reusing the measurements in --out")
 	f.StringVar(&cfg.Type, "type", "", "catalog `TYPE` of this machine (default: it becomes the type this-machine)")
 	command.Var(f, &cfg.USDPerHour, "price", "", "`USD` per hour of a machine like this one (default unknown)", parsePrice)
