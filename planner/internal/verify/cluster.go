@@ -21,7 +21,8 @@ import (
 )
 
 const (
-	warmupDuration = time.Second
+	// warmupDuration is short, because loading the records has warmed up the nodes and the connections.
+	warmupDuration = 500 * time.Millisecond
 	// startupTime is the usual time to start nodes and load their records.
 	startupTime = 2 * time.Second
 	// minValueBytes is the smallest value that the load generator can audit.

@@ -69,7 +69,7 @@ func (v *verifier) pipelineDepth() int {
 
 func (v *verifier) loadTestData() dataset {
 	n := v.busiestNamespace()
-	d := v.splitIntoFields(newDataset(v.evaluator.Demand.OpBytes, 100_000, 64<<20), v.loadTestShape(), 1)
+	d := v.splitIntoFields(newDataset(v.evaluator.Demand.OpBytes, 100_000, fullOrQuick[int64](v, 64<<20, 32<<20)), v.loadTestShape(), 1)
 	return d.withCollections(v.collectionsOf(n, meanValueBytes(n)), meanValueBytes(n))
 }
 
@@ -112,7 +112,11 @@ func (v *verifier) runLoadTest(ctx context.Context) ([]finding, error) {
 		return list, nil
 	}
 	timed := latencyRuns{runs.openLoop, runs.openLoop, runs.servedPlannedLoad(runs.openLoop), 1}
-	missed := func(t latencyTarget) bool { return timed.p99Millis(t) > 1e3*t.seconds }
+
+	// A lighter load can only refute a target, and no target is refuted that a second of this load has met.
+	missed := func(t latencyTarget) bool {
+		return timed.p99Millis(t) > 1e3*t.seconds && runs.openLoop.BestSecondP99(t.op) > 1e6*t.seconds
+	}
 	if rate > lightLoadRate && slices.ContainsFunc(v.latencyTargetsIn(runs.openLoop), missed) {
 		if timed.lightRun, err = s.measureOpenLoop(ctx, "load-light", max(min(lightLoadRate, highest/10), 1)); err != nil {
 			return nil, err

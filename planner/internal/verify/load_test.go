@@ -250,8 +250,12 @@ func TestAMissedLatencyTargetIsRetriedAtALightLoad(t *testing.T) {
 	for _, c := range []struct {
 		highest       int64
 		target, light float64
-	}{{40000, 0.004, 2000}, {8000, 0.004, 800}, {40000, 0.006, 0}, {2220, 0.004, 0}} { // 90% of 2,220/s is a light load
-		v, m := roundVerifier(t), timedGets(t, 5*time.Millisecond, time.Millisecond, time.Millisecond)
+	}{
+		{40000, 0.002, 2000}, {8000, 0.002, 800}, {40000, 0.006, 0},
+		{40000, 0.004, 0}, // one second met the target, so nothing could refute it
+		{2220, 0.002, 0},  // 90% of 2,220/s is a light load
+	} {
+		v, m := roundVerifier(t), timedGets(t, 5*time.Millisecond, time.Millisecond, 3*time.Millisecond)
 		v.Plan.Requirements.Targets.ReadP99 = c.target
 		requests := supplyRuns(t, v, map[string]*rig.Run{"load-saturated": loadRun(c.highest, 1), "load-planned": m, "load-light": m})
 		expect.Equal(t, "findings", len(runFindings(t, v.loadTest())), 3)
