@@ -7,6 +7,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -104,6 +105,9 @@ func TestTheDemoSizesACluster(t *testing.T) {
 	var devices []string
 	for _, c := range r.sizing.Curves {
 		devices = append(devices, c.Name)
+		if (c.Summary.ReplicationUS != nil) != (c.Nodes == 1) || c.Cores < c.Nodes {
+			t.Errorf("%s: %d nodes on %d cores, with the delay %+v for replicas", c.Name, c.Nodes, c.Cores, c.Summary.ReplicationUS)
+		}
 		if reads := c.Points[len(c.Points)-1].DeviceReadsPerGet; (reads != nil && *reads > 0) != (c.Name != "dram") {
 			t.Errorf("%s: %s device reads per get", c.Name, formatOptional(reads))
 		}
@@ -131,17 +135,23 @@ func TestTheDemoSizesACluster(t *testing.T) {
 		}
 	}
 
+	r.checkKill(t)
+
+	// The program prints x, and the report a multiplication sign.
+	wantTexts(t, strings.Join(strings.Fields(r.text), " "), fmt.Sprintf("%d x %s", best.Nodes, best.Type), r.plan.Verification.Headline())
+	wantTexts(t, html.UnescapeString(r.report), fmt.Sprintf("Recommended: Headroom on %d × %s", best.Nodes, best.Type), "What was measured", "What to buy")
+	checkSelfContained(t, filepath.Join(out, size.ReportFile))
+}
+
+// checkKill checks that the verification killed one node, and that the cluster survived.
+func (r *demoRun) checkKill(t *testing.T) {
+	t.Helper()
 	card := r.plan.Verification
 	trial := card.FailureTests[len(card.FailureTests)-1]
 	if trial.Killed != 1 {
 		t.Errorf("failure test %+v, want the loss of one node", trial)
 	}
 	checkSurvival(t, card, filepath.Join(r.root, trial.Run))
-
-	// The program prints x, and the report a multiplication sign.
-	wantTexts(t, strings.Join(strings.Fields(r.text), " "), fmt.Sprintf("%d x %s", best.Nodes, best.Type), card.Headline())
-	wantTexts(t, html.UnescapeString(r.report), fmt.Sprintf("Recommended: Headroom on %d × %s", best.Nodes, best.Type), "What was measured", "What to buy")
-	checkSelfContained(t, filepath.Join(out, size.ReportFile))
 }
 
 // checkFlashSaves checks that the options show a cluster on a device for less than half the price of one in memory.
@@ -194,10 +204,10 @@ func checkFeaturesCluster(t *testing.T, o *planfile.SizingOption, planFile strin
 	}
 }
 
-// agrees reports whether two runs recommend the same machine type, with counts within one.
+// agrees reports whether two runs recommend the same cluster.
 func (r *demoRun) agrees(other *demoRun) bool {
 	a, b := &r.recommended, &other.recommended
-	return a.Nodes > 0 && a.Type == b.Type && a.Nodes <= b.Nodes+1 && b.Nodes <= a.Nodes+1
+	return a.Nodes > 0 && a.Type == b.Type && a.Nodes == b.Nodes
 }
 
 // The results that do not depend on the machine's speed. A device limits the network disk, so its rate repeats, while its
@@ -318,15 +328,17 @@ func busyLoop(t *testing.T) (stop func()) {
 	return func() { done.Store(true); wg.Wait() }
 }
 
-// TestAccuracyOfTheDemo checks that the demo gives the same answer three times, and that it keeps
+var unknownConfidence = regexp.MustCompile(`Confidence(<[^>]*>)*Unknown`)
+
+// TestAccuracyOfTheDemo checks that the demo gives the same answer five times, and that it keeps
 // the answer or says that it was disturbed when a busy loop takes one core.
 func TestAccuracyOfTheDemo(t *testing.T) {
 	needsAccuracy(t)
-	const maxTime, minInside = 6 * time.Minute, 0.8
+	const maxTime, minInside = 4 * time.Minute, 0.8
 	dir := scratchDir(t)
 	var calm []*demoRun
 	var names []string
-	for i := range 3 {
+	for i := range 5 {
 		calm = append(calm, runDemo(t, dir, fmt.Sprint(i+1)))
 		checkShortAnswer(t, calm[i].text)
 		for name := range calm[i].estimates() {
@@ -344,14 +356,18 @@ func TestAccuracyOfTheDemo(t *testing.T) {
 			t.Errorf("run %s recommends %d x %s, unlike another run", r.name, r.recommended.Nodes, r.recommended.Type)
 		}
 		checkFlashSaves(t, r.plan.Options)
+		r.checkKill(t)
+		if unknownConfidence.MatchString(r.report) {
+			t.Errorf("run %s: the report cannot state its confidence", r.name)
+		}
 		if r.took > maxTime {
-			t.Errorf("run %s took %v, want about five minutes", r.name, r.took)
+			t.Errorf("run %s took %v, want about three minutes", r.name, r.took)
 		}
 	}
 	checkRepeats(t, calm, flashRatio)
 	checkRepeats(t, calm, diskRate)
 
-	// Six pairs of runs are too few to test the coverage of a single result, so all results count together.
+	// Twenty pairs of runs are too few to test the coverage of a single result, so all results count together.
 	inside := 0.0
 	for _, name := range names {
 		inside += intervalCoverage(calm, name) / float64(len(names))

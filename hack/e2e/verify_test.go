@@ -374,16 +374,18 @@ func checkSurvival(t *testing.T, card *planfile.Verification, dir string) *resul
 			t.Errorf("fault %+v, want a kill and restored redundancy", f)
 		}
 	}
+
+	// The read-back shows that the survivors serve every key. On a starved machine, the failover may outlast the load.
 	checkAuditClean(t, run.Summary.Audit)
 	const failoverEndSec = 4 // verify kills at 2 s, and allows 2 s for the failover
 	ok, failed := countOperations(run, failoverEndSec, math.MaxInt)
 	if ok == 0 {
-		t.Errorf("no operation succeeded after the failover, and %d failed: %s", failed, trial.Reason)
+		missedTarget(t, "no operation succeeded after the failover, and %d failed: %s", failed, trial.Reason)
 	}
 	c := card.Checks[slices.IndexFunc(card.Checks, func(c planfile.Check) bool { return c.Resource == "redundancy" })]
 	held := trial.Passed && (c.Verdict == planfile.Confirmed || c.Verdict == planfile.Consistent)
 	excused := c.Verdict == planfile.NotChecked && busyMachine.MatchString(c.Text)
-	if served := 1000*failed <= ok+failed; served && !held || !served && !excused { // verify requires 99.9 %
+	if served := ok > 0 && 1000*failed <= ok+failed; served && !held || !served && !excused { // verify requires 99.9 %
 		t.Errorf("%d operations succeeded and %d failed after the failover, but redundancy is %s: %s", ok, failed, c.Verdict, c.Text)
 	}
 	return run
