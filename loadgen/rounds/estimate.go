@@ -122,17 +122,27 @@ func winsorizedLogs(values []float64, k int) (logs []float64) {
 }
 
 // LimitedBy returns the interference that limited at least half of the slices of a load. If several kinds did that
-// together, it returns the most frequent one.
+// together, it returns the most frequent one. It blames outside causes only if they alone limited half of the slices,
+// because callers raise an alarm for those.
 func (c *Series) LimitedBy(load float64) (by result.Interference) {
 	samples, count := c.samplesAt(load), map[result.Interference]int{}
+	external := 0
 	for _, s := range samples {
 		count[s.LimitedBy]++
-		if s.LimitedBy != "" && (by == "" || count[s.LimitedBy] > count[by]) {
-			by = s.LimitedBy
+		if s.LimitedBy.IsExternal() {
+			external++
 		}
 	}
 	if 2*count[""] > len(samples) {
 		return ""
+	}
+
+	isExternal := 2*external >= len(samples)
+	for _, s := range samples {
+		isCandidate := s.LimitedBy != "" && s.LimitedBy.IsExternal() == isExternal
+		if isCandidate && (by == "" || count[s.LimitedBy] > count[by]) {
+			by = s.LimitedBy
+		}
 	}
 	return by
 }

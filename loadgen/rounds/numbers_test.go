@@ -45,6 +45,11 @@ func TestInterferenceCountsFromHalfOfTheSlices(t *testing.T) {
 	expect.DeepEqual(t, "three of seven", c.LimitedBy(0), result.Interference(""))
 	c.Samples = c.Samples[:6]
 	expect.DeepEqual(t, "three of six", c.LimitedBy(0), result.ByGenerator)
+
+	c.Samples = []Sample{{LimitedBy: result.ByOtherProcess}, {LimitedBy: result.ByGenerator}, {}}
+	expect.DeepEqual(t, "a passing disturbance", c.LimitedBy(0), result.ByGenerator)
+	c.Samples[2].LimitedBy = result.BySteal
+	expect.DeepEqual(t, "a lasting disturbance", c.LimitedBy(0), result.ByOtherProcess)
 }
 
 func TestEachLoadKeepsTheRunWithTheMedianCPUTime(t *testing.T) {
