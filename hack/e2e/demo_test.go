@@ -84,13 +84,15 @@ func checkAnswerComesFirst(t *testing.T, text string) {
 	wantTexts(t, strings.Join(lines[:min(len(lines), 5)], ""), " x ", "$")
 }
 
-// checkShortAnswer is like checkAnswerComesFirst, and also requires at most 35 lines. That needs a quiet machine, because
+// checkShortAnswer is like checkAnswerComesFirst, and also limits the lines. That needs a quiet machine, because
 // disturbed measurements add warnings and widen the tables.
 func checkShortAnswer(t *testing.T, text string) {
 	t.Helper()
 	checkAnswerComesFirst(t, text)
-	if lines := strings.Count(sizeAnswer(text), "\n"); lines > 35 {
-		t.Errorf("size printed %d lines, want at most 35:\n%s", lines, text)
+
+	const maxLines = 36 + 3 // the limit of package capacity, and the lines that name the files
+	if lines := strings.Count(sizeAnswer(text), "\n"); lines > maxLines {
+		t.Errorf("size printed %d lines, want at most %d:\n%s", lines, maxLines, text)
 	}
 }
 
