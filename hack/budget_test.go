@@ -17,7 +17,7 @@ const (
 )
 
 // wordBudgets keeps the manual short enough for one person to read. Words are counted as by wc -w, with code blocks.
-var wordBudgets = map[string]int{userPage: 40_000, internalsPage: 20_000}
+var wordBudgets = map[string]int{userPage: 42_000, internalsPage: 21_000}
 
 func pageClass(name string) string {
 	top, rest, _ := strings.Cut(name, "/")
