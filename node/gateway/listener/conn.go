@@ -17,19 +17,21 @@ import (
 // Conn is a client's connection. One goroutine at a time serves it.
 type Conn struct {
 	Session any // the protocol's state of the connection
-	// Stale is set while the latest input may be older than Protocol.MaxRequestAge, because it waited in the socket
-	// buffer while this process was paused or overloaded.
+	// Stale is set while the latest input has waited in the socket buffer, because this process was paused or overloaded,
+	// and the client may have repeated it elsewhere: it is older than Protocol.MaxRequestAge, or the client has hung up.
 	Stale bool
 
 	login atomic.Pointer[logins.Login] // nil before a login
 
 	listener       *Listener
-	tcp            *net.TCPConn // the socket of netConn
-	readAhead      []byte       // input that arrived while a write was blocked
-	heldBytes      int          // this connection's part of Listener.bufferedBytes
-	netConn        net.Conn     // nil if an event loop polls the connection
-	sock           socket       // used only if netConn is nil
-	partialRequest []byte       // an incomplete request, kept between two reads of a polled connection
+	tcp            *net.TCPConn    // the socket of netConn
+	records        *tlsrecord.Conn // the layer below TLS; nil without TLS
+	filledBuffer   bool            // the last read of readMore may have left a part of a TLS record
+	readAhead      []byte          // input that arrived while a write was blocked
+	heldBytes      int             // this connection's part of Listener.bufferedBytes
+	netConn        net.Conn        // nil if an event loop polls the connection
+	sock           socket          // used only if netConn is nil
+	partialRequest []byte          // an incomplete request, kept between two reads of a polled connection
 
 	pausesAtLastRead int32 // Listener.pauseCount at the last read; 0 before the first read
 
@@ -83,10 +85,16 @@ func (c *Conn) noteInput() {
 
 	pauses := c.listener.pauseCount.Load()
 	wasPaused := c.pausesAtLastRead != pauses || int64(now)-c.listener.lastTick.Load() >= int64(pauseThreshold)
-	c.Stale = wasPaused && c.inputAge() >= c.listener.protocol.MaxRequestAge
+	c.Stale = wasPaused && c.isInputAbandoned()
 	if !c.Stale { // otherwise more old input may follow
 		c.pausesAtLastRead = pauses
 	}
+}
+
+// HasInput reports whether the client has probably sent more than the Handler has seen.
+func (c *Conn) HasInput() bool {
+	mayBeInTLS := c.records != nil && (c.filledBuffer || c.records.HasInput())
+	return mayBeInTLS || len(c.readAhead) > 0 || c.socketHasInput()
 }
 
 // Hold counts memory that unfinished requests of the connection use, or releases some if bytes is negative. It fails if
@@ -131,7 +139,8 @@ func (ls *Listener) openConn(nc net.Conn) {
 	c.tcp = nc.(*net.TCPConn)
 	c.netConn = duplexConn{nc, c}
 	if ls.cfg.TLS != nil {
-		c.netConn = tls.Server(&tlsrecord.Conn{Conn: c.netConn}, ls.cfg.TLS)
+		c.records = &tlsrecord.Conn{Conn: c.netConn}
+		c.netConn = tls.Server(c.records, ls.cfg.TLS)
 		c.stuckSince.Store(ls.uptimeSeconds()) // until the handshake is over
 	}
 	if ls.addConn(c) {
@@ -285,6 +294,7 @@ func (c *Conn) readMore(in []byte) ([]byte, error) {
 		in = grown
 	}
 	n, err := c.Read(in[len(in):cap(in)])
+	c.filledBuffer = len(in)+n == cap(in)
 	if n == 0 && err == nil {
 		err = io.ErrNoProgress
 	}

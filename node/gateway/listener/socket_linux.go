@@ -136,20 +136,31 @@ func (s *socket) close() {
 	s.fd = -1
 }
 
-// inputAge returns the time since the socket last received data, or zero if the socket is closed.
-func (c *Conn) inputAge() (age time.Duration) {
-	query := func(fd uintptr) {
-		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-			age = time.Duration(info.Last_data_recv) * time.Millisecond
+// isInputAbandoned reports whether the client has stopped waiting for the responses to the socket's latest input.
+func (c *Conn) isInputAbandoned() (abandoned bool) {
+	c.withFD(func(fd int) {
+		if info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+			age := time.Duration(info.Last_data_recv) * time.Millisecond
+			hungUp := info.State != unix.BPF_TCP_ESTABLISHED
+			abandoned = age >= c.listener.protocol.MaxRequestAge || (hungUp && age >= pauseThreshold)
 		}
-	}
+	})
+	return abandoned
+}
 
+func (c *Conn) socketHasInput() bool {
+	unread := 0
+	c.withFD(func(fd int) { unread, _ = unix.IoctlGetInt(fd, unix.SIOCINQ) }) // zero after an error
+	return unread > 0
+}
+
+// withFD calls f with the socket's descriptor, unless the socket is closed.
+func (c *Conn) withFD(f func(fd int)) {
 	if c.tcp == nil {
-		query(uintptr(c.sock.fd))
+		f(c.sock.fd)
 	} else if raw, err := c.tcp.SyscallConn(); err == nil {
-		_ = raw.Control(query)
+		_ = raw.Control(func(fd uintptr) { f(int(fd)) })
 	}
-	return age
 }
 
 func (s *socket) localAddr() string {

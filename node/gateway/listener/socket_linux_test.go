@@ -1,6 +1,8 @@
 package listener
 
 import (
+	"io"
+	"net"
 	"testing"
 	"time"
 )
@@ -36,5 +38,35 @@ func TestInputFromBeforeAPauseIsStale(t *testing.T) {
 		f("old bytes after a pause", 2, testRequestAge, true)
 		f("more old bytes", 2, testRequestAge, true)
 		f("recent bytes after a pause", 2, time.Hour, false)
+	}
+}
+
+// A client that hangs up during a pause repeats its request elsewhere, however short its timeout is.
+func TestInputOfAClientThatHungUpDuringAPauseIsStale(t *testing.T) {
+	t.Parallel()
+	paused, err := Listen(Config{Listen: "127.0.0.1:0"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer paused.Close()
+	paused.protocol.MaxRequestAge = time.Hour
+
+	client := dial(t, paused)
+	client.Write([]byte("request"))
+	time.Sleep(pauseThreshold + 100*time.Millisecond)
+	accepted, err := paused.tcp.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer accepted.Close()
+
+	c := &Conn{listener: paused, tcp: accepted.(*net.TCPConn)}
+	if c.noteInput(); c.Stale || !c.HasInput() {
+		t.Errorf("while the client waits: Stale = %v, HasInput = %v", c.Stale, c.HasInput())
+	}
+	client.Close()
+	io.ReadAll(accepted)
+	if c.noteInput(); !c.Stale || c.HasInput() {
+		t.Errorf("after the client has hung up: Stale = %v, HasInput = %v", c.Stale, c.HasInput())
 	}
 }

@@ -5,7 +5,6 @@ package listener
 import (
 	"errors"
 	"net"
-	"time"
 )
 
 // poller exists on Linux only; elsewhere each connection has a goroutine.
@@ -27,13 +26,10 @@ func (*Conn) writeSocket([]byte) (int, error) { return 0, errors.ErrUnsupported 
 func (*socket) release() bool                 { return false }
 func (*socket) localAddr() string             { return "" }
 func (*socket) shutdown(int)                  {}
+func (*Conn) socketHasInput() bool            { return false }
 func (*Conn) resume()                         {}
 func (*socket) close()                        {}
 
-// inputAge is unknown here, so the first input after a pause counts as too old, unless the connection is new.
-func (c *Conn) inputAge() time.Duration {
-	if c.pausesAtLastRead == 0 || c.Stale {
-		return 0
-	}
-	return c.listener.protocol.MaxRequestAge
-}
+// isInputAbandoned cannot know the input's age here, so the first input after a pause counts as too old, unless the
+// connection is new.
+func (c *Conn) isInputAbandoned() bool { return c.pausesAtLastRead != 0 && !c.Stale }

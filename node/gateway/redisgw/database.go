@@ -77,7 +77,7 @@ func (w *worker) queryKeys(positions []cursor, digests int) ([]wire.KeyPage, res
 		if complete {
 			return pages, ""
 		}
-		if !retry.allows() {
+		if !w.mayRetry(&retry) {
 			return nil, errCannotList
 		}
 	}
@@ -241,7 +241,7 @@ func (w *worker) truncate(out *resp.Writer, args [][]byte, sets []string) resp.E
 		var wg sync.WaitGroup
 		errs := make([]error, len(some))
 		for i, set := range some {
-			wg.Go(func() { errs[i] = w.gateway.node.Truncate(set) })
+			wg.Go(func() { errs[i] = w.gateway.truncateSet(set) })
 		}
 		wg.Wait()
 
@@ -255,4 +255,14 @@ func (w *worker) truncate(out *resp.Writer, args [][]byte, sets []string) resp.E
 	}
 	out.OK()
 	return ""
+}
+
+// truncateSet repeats a truncation while it fails without an effect.
+func (g *Gateway) truncateSet(set string) error {
+	for retry := (retryTimer{}); ; retry.pause() {
+		err := g.node.Truncate(set)
+		if !errors.Is(err, gateway.ErrUnavailable) || g.IsClosing() || !retry.allows() {
+			return err
+		}
+	}
 }

@@ -49,6 +49,7 @@ const noStep = -1
 // keyQueue lists the unfinished steps of one key.
 type keyQueue struct {
 	key        []byte
+	database   uint8
 	digest     record.Digest
 	head, tail int
 	// unmerged makes each command a request of its own, so that a rejection affects only the command that causes it.
@@ -75,7 +76,9 @@ func (w *worker) addCommand(c *redis.Command, args [][]byte) {
 	}
 }
 
-func (p *pipeline) queueFor(d record.Digest, key []byte) int {
+// queueFor returns the index of the queue for a key of the selected database.
+func (w *worker) queueFor(d record.Digest, key []byte) int {
+	p := &w.pipeline
 	if i, ok := p.queueByDigest[d]; ok {
 		return i
 	}
@@ -85,7 +88,7 @@ func (p *pipeline) queueFor(d record.Digest, key []byte) int {
 
 	p.calls = append(p.calls, key...)
 	p.queueByDigest[d] = len(p.queues)
-	p.queues = append(p.queues, keyQueue{key: p.calls[len(p.calls)-len(key):], digest: d, head: noStep})
+	p.queues = append(p.queues, keyQueue{key: p.calls[len(p.calls)-len(key):], database: w.session.database, digest: d, head: noStep})
 	return len(p.queues) - 1
 }
 

@@ -10,7 +10,6 @@ package redisgw
 import (
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"headroom/node/cluster"
 	"headroom/node/gateway"
@@ -83,9 +82,6 @@ type Resource struct {
 	LimitBytes int64 // the usage at which writes stop; 0 without a limit
 }
 
-// maxRequestAge is the shortest default timeout of common clients.
-const maxRequestAge = time.Second
-
 // Gateway serves clients until Close.
 type Gateway struct {
 	*listener.Listener
@@ -115,7 +111,7 @@ func Start(cfg Config) (*Gateway, error) {
 	err = l.Serve(listener.Protocol{
 		NewHandler:    func(w *listener.Worker) listener.Handler { return newWorker(g, w) },
 		OnTick:        g.Refresh,
-		MaxRequestAge: maxRequestAge,
+		MaxRequestAge: retryTimeout,
 	})
 	if err != nil {
 		return nil, err

@@ -3,6 +3,7 @@ package redisgw
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"headroom/node/gateway/logins"
 	"headroom/node/record"
@@ -17,6 +18,7 @@ type session struct {
 	database    uint8
 	resp3       bool
 	transaction *transaction // nil outside MULTI
+	gaveUpAt    time.Time    // when a command of the current pipeline last failed as UNAVAILABLE, or zero
 }
 
 const (
@@ -139,7 +141,13 @@ func (s *session) setName(name []byte) resp.Error {
 }
 
 func (w *worker) selectDatabase(out *resp.Writer, args [][]byte) resp.Error {
-	n, ok := resp.ParseInt(args[0])
+	out.OK()
+	return setDatabase(&w.session.database, args[0])
+}
+
+// setDatabase changes *database to the argument of SELECT, if that is valid.
+func setDatabase(database *uint8, arg []byte) resp.Error {
+	n, ok := resp.ParseInt(arg)
 	if !ok {
 		return redis.ErrNotInteger
 	}
@@ -147,8 +155,7 @@ func (w *worker) selectDatabase(out *resp.Writer, args [][]byte) resp.Error {
 		return "ERR DB index is out of range"
 	}
 
-	w.session.database = uint8(n)
-	out.OK()
+	*database = uint8(n)
 	return ""
 }
 

@@ -16,12 +16,14 @@ const (
 
 // transaction holds the commands between MULTI and EXEC.
 type transaction struct {
-	requests []byte // as the client has sent them
-	commands int
-	steps    int
-	needs    logins.Access // checked again by EXEC, because the rights of the user may have changed
-	key      []byte        // the first key; nil if there is none yet
-	failure  resp.Error    // the first error, which makes EXEC fail
+	requests    []byte // as the client has sent them
+	commands    int
+	steps       int
+	needs       logins.Access // checked again by EXEC, because the rights of the user may have changed
+	database    uint8         // the database of the next command
+	key         []byte        // the first key; nil if there is none yet
+	keyDatabase uint8         // the database of key
+	failure     resp.Error    // the first error, which makes EXEC fail
 }
 
 // controlTransaction implements MULTI, EXEC and DISCARD.
@@ -32,7 +34,7 @@ func (w *worker) controlTransaction(c *redis.Command) {
 		w.reject("ERR Command 'multi' not allowed inside a transaction")
 		return
 	case c.Name == "multi":
-		w.session.transaction = &transaction{}
+		w.session.transaction = &transaction{database: w.session.database}
 		w.addStatus("OK")
 		return
 
@@ -65,8 +67,17 @@ func (w *worker) endTransaction() {
 func (w *worker) enqueue(c *redis.Command, request []byte) error {
 	t := w.session.transaction
 	hasOtherKey := t.addKeys(c, w.args[1:])
+
+	// An invalid SELECT fails the transaction, whose later commands would otherwise change the wrong database.
+	var selectErr resp.Error
+	if c.Name == "select" {
+		selectErr = setDatabase(&t.database, w.args[1])
+	}
+
 	switch {
-	case !c.HasKeys() && c.Group != redis.Server:
+	case selectErr != "":
+		w.reject(selectErr)
+	case !c.HasKeys() && c.Group != redis.Server && c.Name != "select":
 		w.reject(errorf("ERR Headroom does not allow '%s' inside a transaction", c.Name))
 	case hasOtherKey && !w.gateway.cfg.MultiPerKey:
 		w.reject(errSeveralKeys)
@@ -91,10 +102,11 @@ func (t *transaction) addKeys(c *redis.Command, args [][]byte) (hasOtherKey bool
 
 	if t.key == nil {
 		t.key = append([]byte{}, args[0]...)
+		t.keyDatabase = t.database
 	}
 	for n := argsPerKey(c, args); len(args) > 0; args = args[n:] {
 		t.steps++
-		hasOtherKey = hasOtherKey || !bytes.Equal(args[0], t.key)
+		hasOtherKey = hasOtherKey || t.database != t.keyDatabase || !bytes.Equal(args[0], t.key)
 	}
 	return hasOtherKey
 }
@@ -113,12 +125,10 @@ func (w *worker) addTransaction(t *transaction) {
 		switch c := redis.Commands[i]; {
 		case c.HasKeys():
 			w.addCommand(c, w.args[1:])
-		case w.heldReplyBytes > redis.MaxReplyBytes:
+		case w.heldReplyBytes > redis.MaxReplyBytes && c.Name != "select":
 			w.addError(redis.ErrLongReply)
 		default:
-			out := w.replyWriter()
-			out.Buf = w.appendReplyOf(out.Buf, c, w.args[1:])
-			w.addReply(out)
+			w.addReplyOf(c, w.args[1:])
 		}
 	}
 	w.transactionID = 0

@@ -24,10 +24,6 @@ const (
 	// for the node to report that itself.
 	requestTimeout = 5 * time.Second
 	timeoutGrace   = 2 * time.Second
-	// retryTimeout is how long requests that were certainly not applied are repeated. It exceeds a failover.
-	retryTimeout  = 5 * time.Second
-	minRetryPause = time.Millisecond
-	maxRetryPause = 20 * time.Millisecond
 )
 
 // Clients repeat whole pipelines after TRYAGAIN or CLUSTERDOWN, which would apply their other writes twice. These errors
@@ -60,6 +56,7 @@ type batch struct {
 	dependency redis.Dependency
 	writes     bool
 	merged     bool // it has several commands that need not run together
+	deferred   bool // it was not submitted for lack of budget, and runs in a later wave
 }
 
 func (b *batch) isGet() bool { return !b.writes && !b.queue.onMaster }
@@ -69,21 +66,6 @@ func (v *wave) reset() {
 	v.retry = retryTimer{}
 	v.mustPause = false
 	v.isSampled = false
-}
-
-// retryTimer limits and paces the attempts since the last success.
-type retryTimer struct{ failingSince time.Time }
-
-// allows reports whether a request that has failed may be repeated.
-func (t *retryTimer) allows() bool {
-	if t.failingSince.IsZero() {
-		t.failingSince = time.Now()
-	}
-	return time.Since(t.failingSince) < retryTimeout
-}
-
-func (t *retryTimer) pause() {
-	time.Sleep(min(max(time.Since(t.failingSince)/4, minRetryPause), maxRetryPause))
 }
 
 // startWave starts a request for each key among the next steps. Reads from memory finish at once.
@@ -142,7 +124,8 @@ func (w *worker) awaitTurn() error {
 	}
 	w.isRunning = true
 
-	if lacksBudget && !w.gateway.Admit(size, 0) {
+	if lacksBudget && (w.session.hasGivenUp() || !w.gateway.Admit(size, 0)) {
+		w.session.gaveUpAt = time.Now()
 		for i := range w.queues {
 			for q := &w.queues[i]; q.head != noStep; {
 				w.fail(&batch{queue: q, steps: 1}, errOverloaded)
@@ -204,7 +187,8 @@ func (w *worker) submitBatches() {
 	for i := range v.batches {
 		b := &v.batches[i]
 		switch {
-		case i > 0 && w.gateway.cfg.Budget.Exceeded(w.Inbox.ChargedBytes()): // defer it to a later wave
+		case i > 0 && w.gateway.cfg.Budget.Exceeded(w.Inbox.ChargedBytes()):
+			b.deferred = true
 			w.Inbox.Replied(v.firstID+uint64(i), &wire.Reply{Status: wire.StatusBusy})
 		case b.isGet():
 			w.submit(i, wire.KindGet, &b.queue.digest, nil)
@@ -216,7 +200,7 @@ func (w *worker) submitBatches() {
 
 // encode returns the redis.Request of a batch. It is valid until the next call.
 func (w *worker) encode(b *batch) []byte {
-	q := redis.Request{Dependency: b.dependency, Database: w.session.database, RESP3: w.session.resp3, Key: b.queue.key}
+	q := redis.Request{Dependency: b.dependency, Database: b.queue.database, RESP3: w.session.resp3, Key: b.queue.key}
 	body := q.AppendHead(w.wave.body[:0])
 
 	i := b.queue.head
@@ -284,6 +268,7 @@ func (w *worker) finishWave() error {
 // finishBatch handles the node's reply to a batch, and reports whether it was a temporary failure.
 func (w *worker) finishBatch(b *batch, r *wire.Reply) (retry bool) {
 	switch s := r.Status; {
+	case b.deferred:
 	case b.isGet() && isRecordOrMiss(s):
 		w.read(b, r, w.gateway.node.NowMS())
 	case s == wire.StatusOK:
@@ -291,7 +276,7 @@ func (w *worker) finishBatch(b *batch, r *wire.Reply) (retry bool) {
 	case s == wire.StatusInDoubt && b.writes:
 		w.fail(b, errInDoubt)
 	case MayRepeat(s, b.writes):
-		if w.wave.retry.allows() {
+		if w.mayRetry(&w.wave.retry) {
 			return true
 		}
 		w.fail(b, errUnavailable)

@@ -78,7 +78,7 @@ func (w *worker) HandleInput(in []byte) (rest []byte, err error) {
 		}
 		in = rest
 	}
-	return in, w.drain()
+	return in, w.endInput(in)
 }
 
 // parse sets w.args to the first request of in.
@@ -141,6 +141,8 @@ func (w *worker) handle(request []byte) (err error) {
 		err = w.enqueue(c, request)
 	case c.HasKeys():
 		w.addCommand(c, w.args[1:])
+	case c.Name == "select": // it need not wait for earlier commands, which know their database
+		w.addReplyOf(c, w.args[1:])
 	default:
 		err = w.runAlone(c)
 	}
@@ -226,6 +228,13 @@ func (w *worker) runAlone(c *redis.Command) error {
 		return io.EOF
 	}
 	return nil
+}
+
+// addReplyOf runs the handler of c at once, and adds its reply to the pipeline.
+func (w *worker) addReplyOf(c *redis.Command, args [][]byte) {
+	out := w.replyWriter()
+	out.Buf = w.appendReplyOf(out.Buf, c, args)
+	w.addReply(out)
 }
 
 // appendReplyOf runs the handler of c, and appends its reply to b.

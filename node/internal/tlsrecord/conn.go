@@ -30,3 +30,6 @@ func (c *Conn) Read(b []byte) (int, error) {
 	}
 	return n, err
 }
+
+// HasInput reports whether Read can return without reading from the connection.
+func (c *Conn) HasInput() bool { return len(c.readAhead) > 0 }
