@@ -52,6 +52,7 @@ var Commands = []*Command{
 	{Name: "set", Arity: -3, Group: Strings, Writes: true, run: set},
 	{Name: "mset", Arity: -3, Group: Strings, Writes: true, KeyStep: 2, run: set},
 	{Name: "setnx", Arity: 3, Group: Strings, Writes: true, run: setIfAbsent},
+	{Name: "msetnx", Arity: -3, Group: Strings, Writes: true, KeyStep: 2, run: setIfAbsent}, // only with one key
 	{Name: "setex", Arity: 4, Group: Strings, Writes: true, run: seconds.set},
 	{Name: "psetex", Arity: 4, Group: Strings, Writes: true, run: milliseconds.set},
 	{Name: "getset", Arity: 3, Group: Strings, Writes: true, run: getAndSet},
@@ -168,15 +169,16 @@ func (k *keyword) lower(b []byte) []byte {
 	return word
 }
 
-// Errors that several commands share. Clients recognize them by their text.
+// Errors that several commands share. Clients recognize them by their text. Where Valkey would succeed, the code is
+// UNSUPPORTED, because phpredis raises no exception for ERR.
 const (
 	ErrSyntax     resp.Error = "ERR syntax error"
 	ErrNotInteger resp.Error = "ERR value is not an integer or out of range"
 	errWrongType  resp.Error = "WRONGTYPE Operation against a key holding the wrong kind of value"
 
-	ErrTooLarge resp.Error = "ERR too large for Headroom: a key with its value, and a transaction's commands and replies for one key, " +
+	ErrTooLarge resp.Error = "UNSUPPORTED too large for Headroom: a key with its value, and a transaction's commands and replies for one key, " +
 		"must each fit into 1 MiB and the write-block-size"
-	ErrLongReply resp.Error = "ERR the reply exceeds Headroom's limit of 64 MiB"
+	ErrLongReply resp.Error = "UNSUPPORTED the reply exceeds Headroom's limit of 64 MiB"
 )
 
 // ArityError returns the error for a command with too few or too many arguments.

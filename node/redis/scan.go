@@ -13,7 +13,7 @@ const MaxPatternBytes = 1 << 10
 
 // Errors of the commands that scan.
 const (
-	ErrLongPattern resp.Error = "ERR the pattern exceeds Headroom's limit of 1 KiB"
+	ErrLongPattern resp.Error = "UNSUPPORTED the pattern exceeds Headroom's limit of 1 KiB"
 	errCursor      resp.Error = "ERR invalid cursor"
 )
 

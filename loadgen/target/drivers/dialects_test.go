@@ -109,6 +109,7 @@ func TestWhatNoFurtherTryMendsIsARefusal(t *testing.T) {
 	f("NOAUTH Authentication required.", "--target-password-file", true)
 	f("NOPERM this user has no permissions", "ACL SETUSER", true)
 	f("MISCONF Redis is configured to save RDB snapshots", "see its log", true)
+	f("UNSUPPORTED unknown command 'SET': Headroom serves only", "unknown command 'SET'", true)
 	f("ERR unknown command 'SET', with args beginning with: 'headroom:1'", "unknown command 'SET' (the command is disabled", true)
 	f("BUSY Redis is busy running a script", "redis: BUSY", false)
 	f("ERR something else", "redis: ERR something else", false)

@@ -25,6 +25,7 @@ const (
 	// Only Headroom nodes send these.
 	classInDoubt     replyClass = "INDOUBT"     // the write may or may not take effect
 	classUnavailable replyClass = "UNAVAILABLE" // the command was not applied
+	classUnsupported replyClass = "UNSUPPORTED" // the command is unknown, or exceeds a limit
 )
 
 // maxErrorTextLen bounds the part of an error reply that is kept.
@@ -92,7 +93,7 @@ func parseError(line []byte) error {
 		}
 	case "WRONGTYPE":
 		return target.ErrWrongType
-	case classErr:
+	case classErr, classUnsupported:
 		if bytes.HasPrefix(rest, []byte("unknown command ")) {
 			line, _, _ = bytes.Cut(line, []byte(",")) // the arguments follow, and may include a password
 			advice = "the command is disabled, or this is a proxy, an old server, or a Sentinel, which needs ?sentinel=NAME"

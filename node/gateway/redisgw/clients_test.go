@@ -113,20 +113,31 @@ func TestACommandBeyondALimitHasNoEffect(t *testing.T) {
 	c := dial(t, startCluster(t, 1, nil)[0].RedisAddr())
 	large := strings.Repeat("x", 1_000_000)
 	c.expect(
-		"multi -> +OK", "set a 1 -> +QUEUED", "set b 1 -> -ERR Headroom cannot run MULTI…", "exec -> -EXECABORT…",
-		"multi -> +OK", "mset a 1 b 1 -> -ERR Headroom cannot run MULTI…", "exec -> -EXECABORT…",
-		"multi -> +OK", "set a 1 -> +QUEUED", "flushdb -> -ERR Headroom does not allow…", "exec -> -EXECABORT…",
-		"set a "+large+large+" -> -ERR too large…", "setrange a 1048576 x -> -ERR too large…",
-		"msetnx a 1 -> -ERR unknown command 'msetnx'…", "x\r\n+OK -> -ERR unknown command 'x  +OK'…",
+		"multi -> +OK", "set a 1 -> +QUEUED", "set b 1 -> -UNSUPPORTED Headroom cannot run MULTI…", "exec -> -EXECABORT…",
+		"multi -> +OK", "mset a 1 b 1 -> -UNSUPPORTED Headroom cannot run MULTI…", "exec -> -EXECABORT…",
+		"multi -> +OK", "set a 1 -> +QUEUED", "flushdb -> -UNSUPPORTED Headroom does not allow…", "exec -> -EXECABORT…",
+		"set a "+large+large+" -> -UNSUPPORTED too large…", "setrange a 1048576 x -> -UNSUPPORTED too large…",
+		"msetnx a 1 b 1 -> -UNSUPPORTED Headroom runs MSETNX only with one key…", "x\r\n+OK -> -UNSUPPORTED unknown command 'x  +OK'…",
 		"client tracking on -> -ERR unknown subcommand…", "cluster slots -> -ERR This instance…",
 		"exists a b -> :0",
-		"mset a "+large+" b "+large+large+" -> -INDOUBT the command may have been applied to only some keys: ERR too large…",
+		"mset a "+large+" b "+large+large+" -> -INDOUBT the command may have been applied to only some keys: UNSUPPORTED too large…",
 	)
 
 	// These commands are merged at first, but only the one that is too large may fail.
-	c.expect("append a y -> :1000001", "setrange a 1048575 z -> -ERR too large…", "get a -> $1000001 x…", "get a -> $1000001 x…")
-	c.expect("multi -> +OK", "append a y -> +QUEUED", "setrange a 1048575 z -> +QUEUED", "exec -> *2 -ERR too large…", "strlen a -> :1000001")
+	c.expect("append a y -> :1000001", "setrange a 1048575 z -> -UNSUPPORTED too large…", "get a -> $1000001 x…", "get a -> $1000001 x…")
+	c.expect("multi -> +OK", "append a y -> +QUEUED", "setrange a 1048575 z -> +QUEUED", "exec -> *2 -UNSUPPORTED too large…", "strlen a -> :1000001")
 	c.expect("mget a b a -> *3 $1000001 " + large + "y $-1 $1000001 " + large + "y")
+}
+
+// phpredis returns false for the code ERR, and raises an exception for a code that it does not know.
+func TestOnlyAProbeForAFeatureGetsERR(t *testing.T) {
+	t.Parallel()
+	dial(t, startCluster(t, 1, nil)[0].RedisAddr()).expect(
+		"sadd a 1 -> -UNSUPPORTED unknown command 'sadd'…", "watch a -> -UNSUPPORTED unknown command…",
+		"config set maxmemory 1 -> -UNSUPPORTED unknown subcommand…",
+		"MODULE list -> -ERR unknown command…", "sentinel masters -> -ERR unknown command…",
+		"client maint_notifications on -> -ERR unknown subcommand…", "command docs -> -ERR unknown subcommand…",
+	)
 }
 
 func TestFlushAllKeepsTheRecordsOfOtherClients(t *testing.T) {

@@ -25,7 +25,7 @@ const (
 	// truncationsAtOnce is half of the truncations that a node accepts at a time. They can share a View change.
 	truncationsAtOnce = 4
 
-	errManyKeys   resp.Error = "ERR Headroom limits KEYS to databases of a million keys; use SCAN"
+	errManyKeys   resp.Error = "UNSUPPORTED Headroom limits KEYS to databases of a million keys; use SCAN"
 	errCannotList resp.Error = "UNAVAILABLE a partition is unavailable or is being resynchronized; repeat the command"
 )
 

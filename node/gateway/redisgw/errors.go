@@ -20,6 +20,7 @@ var errorCodes = []errorCode{
 	{"OTHER", stats.Other},
 	{"MOVED", stats.Redirected},
 	{"ERR", stats.BadRequest},
+	{"UNSUPPORTED", stats.BadRequest},
 	{"CROSSSLOT", stats.BadRequest},
 	{"EXECABORT", stats.BadRequest},
 	{"NOPROTO", stats.BadRequest},
@@ -31,6 +32,19 @@ var errorCodes = []errorCode{
 	{"INDOUBT", stats.InDoubt},
 	{"UNAVAILABLE", stats.Unavailable},
 	{"CLUSTERDOWN", stats.Unavailable},
+}
+
+// probes lists the commands that clients send to find out what a server can do. They expect ERR if it cannot, and carry
+// on. None of these commands reads or writes a key.
+var probes = []string{"client", "command", "cluster", "module", "sentinel"}
+
+// unsupportedCode returns the error code for a command or subcommand that Headroom lacks. It is not ERR, for which phpredis
+// raises no exception: the application would take the result, false, for a missing key.
+func unsupportedCode(command []byte) string {
+	if slices.ContainsFunc(probes, func(name string) bool { return isWord(command, name) }) {
+		return "ERR"
+	}
+	return "UNSUPPORTED"
 }
 
 // Errors returns the number of error replies since the start.

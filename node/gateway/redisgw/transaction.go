@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	errSeveralKeys resp.Error = "ERR Headroom cannot run MULTI atomically across keys; " +
+	errSeveralKeys resp.Error = "UNSUPPORTED Headroom cannot run MULTI atomically across keys; " +
 		"the node setting redis-multi: per-key accepts atomicity for each key"
-	errLongTransaction resp.Error = "ERR Headroom limits a transaction to 32 MiB and 262144 commands or keys"
+	errLongTransaction resp.Error = "UNSUPPORTED Headroom limits a transaction to 32 MiB and 262144 commands or keys"
 )
 
 // transaction holds the commands between MULTI and EXEC.
@@ -78,7 +78,7 @@ func (w *worker) enqueue(c *redis.Command, request []byte) error {
 	case selectErr != "":
 		w.reject(selectErr)
 	case !c.HasKeys() && c.Group != redis.Server && c.Name != "select":
-		w.reject(errorf("ERR Headroom does not allow '%s' inside a transaction", c.Name))
+		w.reject(errorf("UNSUPPORTED Headroom does not allow '%s' inside a transaction", c.Name))
 	case hasOtherKey && !w.gateway.cfg.MultiPerKey:
 		w.reject(errSeveralKeys)
 	case t.steps > resp.MaxArguments || len(t.requests)+len(request) > resp.MaxRequestBytes:

@@ -51,6 +51,7 @@ func startValkey(t *testing.T) *conn {
 // relative expiry, and no command reports that key's.
 var grammar = map[string]string{
 	"C": "get A|mget A A A|strlen A|getrange A N N|substr A N N|set A V|set A V O|set A V O O|SeT A V O O O|mset A V A V|setnx A V|" +
+		"msetnx A V|" +
 		"setex R D V|psetex R D V|set R V ex D|getex R px D|expire R D|pexpire R D nx|getset A V|getdel A|getex A|getex A O|getex A O O|" +
 		"delifeq A V|append A V|setrange A S V|incr A|decr A|incrby A N|decrby A N|incrbyfloat A V|" +
 		"hget A F|hmget A F F F|hgetall A|hkeys A|hvals A|hlen A|hexists A F|hstrlen A F|hscan A 0|hscan A 0 match P|" +

@@ -157,8 +157,8 @@ func (w *worker) handle(request []byte) (err error) {
 func (w *worker) check() (int, resp.Error) {
 	i, ok := redis.Find(w.args[0])
 	if !ok {
-		return 0, errorf("ERR unknown command '%.64s': Headroom serves only the string and hash commands that COMMAND lists, "+
-			"without scripts, WATCH or pub/sub", w.args[0])
+		return 0, errorf("%s unknown command '%.64s': Headroom serves only the commands that COMMAND lists, "+
+			"without lists, sets, streams, WATCH or pub/sub", unsupportedCode(w.args[0]), w.args[0])
 	}
 
 	c := redis.Commands[i]
@@ -169,7 +169,10 @@ func (w *worker) check() (int, resp.Error) {
 	case denial != "":
 		return 0, denial
 	case c.Subcommands != nil && len(w.args) > 1 && !slices.Contains(c.Subcommands, lower(w.args[1])):
-		return 0, errorf("ERR unknown subcommand '%.64s': Headroom supports only %s %s", w.args[1], c.Name, strings.Join(c.Subcommands, ", "))
+		return 0, errorf("%s unknown subcommand '%.64s': Headroom supports only %s %s",
+			unsupportedCode(w.args[0]), w.args[1], c.Name, strings.Join(c.Subcommands, ", "))
+	case c.Name == "msetnx" && len(w.args) > 3:
+		return 0, "UNSUPPORTED Headroom runs MSETNX only with one key, because it has no atomicity across keys"
 	case c.Group == redis.Connection || c.Group == redis.Server:
 		return i, ""
 	}
