@@ -7,8 +7,8 @@ import (
 	"headroom/loadgen/result"
 )
 
-// minUseInterval is the shortest interval over which device and CPU use is computed. Counts over a
-// tenth of a second are too noisy.
+// minUseInterval is the shortest interval over which periodic polls compute device and CPU use. A time series of counts
+// over a tenth of a second is too noisy.
 const minUseInterval = 250 * time.Millisecond
 
 // DeviceStatus is the status that a node reports for one of its devices.
@@ -41,11 +41,11 @@ type deviceUse struct {
 }
 
 // fillSample adds the use of the node's devices since the baseline to out, if the baseline is from the
-// same process and at least minUseInterval old.
-func (l *deviceUse) fillSample(s *Status, at time.Time, out *Sample) {
+// same process and at least minInterval old.
+func (l *deviceUse) fillSample(s *Status, at time.Time, minInterval time.Duration, out *Sample) {
 	before, since := l.baseline, at.Sub(l.at)
 	same := before != nil && before.Process.PID == s.Process.PID && s.Process.UptimeS >= before.Process.UptimeS
-	if same && since < minUseInterval {
+	if same && since < minInterval {
 		return
 	}
 	l.baseline, l.at = s, at

@@ -15,7 +15,7 @@ func TestTheUseOfADeviceIsThatBetweenTwoLooks(t *testing.T) {
 	}
 	var l deviceUse
 	see := func(after time.Duration, s *Status) (out Sample) {
-		l.fillSample(s, at.Add(after), &out)
+		l.fillSample(s, at.Add(after), minUseInterval, &out)
 		return out
 	}
 	if out := see(0, status(7, DeviceLoad{Reads: 5, ReadUS: 1e6})); len(out.Devices) != 0 {

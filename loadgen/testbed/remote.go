@@ -79,7 +79,7 @@ func (r *remoteWatch) poll(ctx context.Context, addr string) {
 			}
 		}
 		if n != nil {
-			r.watcher.recordPoll(n, asked, s)
+			r.watcher.recordPoll(n, asked, s, minUseInterval)
 		}
 		if s != nil {
 			for _, m := range s.Members {

@@ -210,33 +210,35 @@ func (w *Watcher) poll(ctx context.Context, n *node, kick <-chan struct{}) {
 		case <-kick:
 		case <-timer.C:
 		}
-		w.pollOnce(ctx, n)
+		w.pollOnce(ctx, n, minUseInterval)
 		timer.Reset(w.pollInterval(time.Now()))
 	}
 }
 
-// Poll polls every node once, and returns when the observer has the samples. It also works after Close.
+// Poll polls every node once, and returns when the observer has the samples. They cover the time since
+// the previous poll, however short. Poll also works after Close.
 func (w *Watcher) Poll(ctx context.Context) {
 	var wg sync.WaitGroup
 	for _, n := range w.cluster.nodes {
-		wg.Go(func() { w.pollOnce(ctx, n) })
+		wg.Go(func() { w.pollOnce(ctx, n, 0) })
 	}
 	wg.Wait()
 }
 
-func (w *Watcher) pollOnce(ctx context.Context, n *node) {
+func (w *Watcher) pollOnce(ctx context.Context, n *node, minInterval time.Duration) {
 	asked := time.Now()
 	var s *Status
 	if n.isRunning() && !n.isPaused() {
 		s, _ = w.cluster.store.status(ctx, n) // a node that does not respond counts as down
 	}
 	if ctx.Err() == nil {
-		w.recordPoll(n, asked, s)
+		w.recordPoll(n, asked, s, minInterval)
 	}
 }
 
-// recordPoll records the result of one poll. s is nil if the node did not respond.
-func (w *Watcher) recordPoll(n *node, asked time.Time, s *Status) {
+// recordPoll records the result of one poll. s is nil if the node did not respond. Device and CPU use are computed
+// only over minInterval or more.
+func (w *Watcher) recordPoll(n *node, asked time.Time, s *Status, minInterval time.Duration) {
 	pid := n.pid()
 	if s != nil && s.shards != nil {
 		pid = 0 // the servers report their own usage
@@ -264,8 +266,8 @@ func (w *Watcher) recordPoll(n *node, asked time.Time, s *Status) {
 		}
 		out.Unavailable = unavailable
 		l.deviceBusy.fillSample(s, asked, &out.NodeSample)
-		l.deviceUse.fillSample(s, asked, &out)
-		w.sampleProcess(l, pid, &out.NodeSample)
+		l.deviceUse.fillSample(s, asked, minInterval, &out)
+		w.sampleProcess(l, pid, minInterval, &out.NodeSample)
 		if s.shards != nil {
 			s.shards.fillSample(before, elapsed, &out.NodeSample)
 		}
@@ -296,7 +298,7 @@ func (w *Watcher) recordPoll(n *node, asked time.Time, s *Status) {
 }
 
 // sampleProcess samples memory and CPU of the process.
-func (w *Watcher) sampleProcess(l *nodeState, pid int, s *result.NodeSample) {
+func (w *Watcher) sampleProcess(l *nodeState, pid int, minInterval time.Duration, s *result.NodeSample) {
 	p, err := procfs.NewProc(pid)
 	if err != nil {
 		return
@@ -307,7 +309,7 @@ func (w *Watcher) sampleProcess(l *nodeState, pid int, s *result.NodeSample) {
 	}
 	now, cpu := time.Now(), linux.ProcessCPU(pid).Seconds() // more exact than the clock ticks in stat
 	s.RSSBytes, s.CPUSec = int64(stat.ResidentMemory()), cpu
-	if l.pid == pid && now.Sub(l.cpuSampledAt) < minUseInterval {
+	if l.pid == pid && now.Sub(l.cpuSampledAt) < minInterval {
 		s.CPUPct = l.cpuPct
 		return
 	}

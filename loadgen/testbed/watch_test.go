@@ -1,8 +1,10 @@
 package testbed
 
 import (
+	"context"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -30,7 +32,7 @@ func TestARestartDoesNotHideRedundancyThatWasJustRestored(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			w.recordPoll(survivor, killed.Add(time.Duration(i+1)*time.Second), s)
+			w.recordPoll(survivor, killed.Add(time.Duration(i+1)*time.Second), s, minUseInterval)
 		}
 		victim.exited = make(chan struct{}) // it runs, and has not responded yet
 		w.RecordFault(Restart, []string{"node2"}, killed.Add(time.Minute))
@@ -42,4 +44,39 @@ func TestARestartDoesNotHideRedundancyThatWasJustRestored(t *testing.T) {
 	f(2*time.Second, 9, 0, 0, 0)
 	f(0, 9, 4)
 	f(0, 0) // it may not have planned its migrations yet
+}
+
+// readingStore is a store whose device has served 100 more reads at each poll.
+type readingStore struct {
+	deployment
+	reads float64
+}
+
+func (s *readingStore) status(context.Context, *node) (*Status, error) {
+	s.reads += 100
+	return &Status{Devices: []DeviceStatus{{Path: "/d", Load: &DeviceLoad{Reads: s.reads}}}}, nil
+}
+
+type sampleList []Sample
+
+func (l *sampleList) OnSample(s Sample) { *l = append(*l, s) }
+func (*sampleList) OnEvent(Event)       {}
+
+func TestTwoPollsMeasureTheDevicesHoweverShortTheSlice(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var samples sampleList
+		n := &node{name: "node1", host: &hostedNode{}, exited: make(chan struct{})}
+		w := &Watcher{
+			cluster:    &Cluster{nodes: []*node{n}, store: &readingStore{}},
+			observer:   &samples,
+			nodeStates: map[string]*nodeState{"node1": {}},
+		}
+		w.Poll(t.Context())
+		time.Sleep(100 * time.Millisecond)
+		w.Poll(t.Context())
+
+		if d := samples[1].Devices; len(d) != 1 || d[0].ReadsPerS != 1000 {
+			t.Errorf("100 reads in 0.1 s gave %+v", d)
+		}
+	})
 }
