@@ -121,19 +121,23 @@ func (d drift) cpuPerOp(c *Series, load float64) result.Estimate {
 	return driftFreeEstimate(valuesOf(c.samplesAt(load), func(s *Sample) float64 { return s.CPUUS / d.slowdown(s.Round, c) }))
 }
 
-// ratioSpread returns the factor within which the ratio of two maximum throughputs is known. If both are CPU-bound, the
-// machine's speed cancels in each round. Otherwise the ratio drifts with it.
+// ratioSpread returns the factor within which the ratio of two maximum throughputs is known.
 func ratioSpread(a, b *Series) float64 {
+	// A rate that a device limits does not follow the machine's speed, so the errors of the two rates are independent.
+	if !a.isCPUBound() || !b.isCPUBound() {
+		logSpread := func(c *Series) float64 {
+			e := robustEstimate(valuesOf(c.samplesAt(0), func(s *Sample) float64 { return s.OpsPerSec }))
+			return math.Log(e.Spread())
+		}
+		return math.Exp(math.Hypot(logSpread(a), logSpread(b)))
+	}
+
+	// The machine's speed cancels in each round.
 	rates := map[int]float64{}
 	for _, s := range b.samplesAt(0) {
 		rates[s.Round] = s.OpsPerSec
 	}
-	ratios := valuesOf(a.samplesAt(0), func(s *Sample) float64 { return s.OpsPerSec / rates[s.Round] })
-
-	e := robustEstimate(ratios)
-	if a.isCPUBound() && b.isCPUBound() {
-		e = driftFreeEstimate(ratios)
-	}
+	e := driftFreeEstimate(valuesOf(a.samplesAt(0), func(s *Sample) float64 { return s.OpsPerSec / rates[s.Round] }))
 	return e.Spread()
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -224,5 +225,21 @@ func TestAStoredHistogramKeepsItsQuantiles(t *testing.T) {
 	}
 	for _, bad := range []string{"5", "5:-1", "NaN:1", "x:1"} {
 		expect.DeepEqual(t, bad+" is rejected", h.UnmarshalText([]byte(bad)) != nil, true)
+	}
+}
+
+func TestTheRatioOfASteadyDeviceIsAsPreciseAsTheRateInMemory(t *testing.T) {
+	for seed := range uint64(20) {
+		series := runDrifting(t, rand.New(rand.NewPCG(seed, 6)), 0.3, func(int) float64 { return 1 })
+		memory := robustEstimate(valuesOf(series[0].samplesAt(0), func(s *Sample) float64 { return s.OpsPerSec }))
+
+		// An emulated device measures its maximum only in every fifth round.
+		disk := &series[2]
+		disk.Samples = slices.DeleteFunc(disk.Samples, func(s Sample) bool { return s.Load == 0 && s.Round%5 != 1 })
+
+		got := Summarize(series, Limits{}, 0)[2].Summary.Relative.Ratio.Spread()
+		if math.Abs(got/memory.Spread()-1) > 1e-6 {
+			t.Errorf("seed %d: the ratio is known within a factor of %.2f, want %.2f", seed, got, memory.Spread())
+		}
 	}
 }
