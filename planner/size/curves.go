@@ -143,7 +143,7 @@ func (j *job) summarizeCurves(series []rounds.Series, m *model.Model) {
 		if s.Dilation > 1 && added == 0 {
 			j.addNote("The CPU time that a device adds was not measured, so the results of %s omit it.", s.label)
 		}
-		j.recordCurveDisturbance(s)
+		j.recordCurveDisturbance(s, &series[i])
 	}
 	for _, c := range series {
 		if by := c.LimitedBy(0); c.Role == rounds.RoleProbe && by.IsExternal() && (by != result.BySteal || c.InMemory) {
@@ -152,12 +152,12 @@ func (j *job) summarizeCurves(series []rounds.Series, m *model.Model) {
 	}
 }
 
-// recordCurveDisturbance records whether outside interference limited the main results of a device type.
-func (j *job) recordCurveDisturbance(s *deviceType) {
-	summary := s.curve.Summary
-	by, timings := summary.OpsPerSecPerCore.LimitedBy, cpuTime|idleLatency
-	if !s.disturbedBy(by) && summary.P99US != nil { // far less interference spoils a tail than a CPU time
-		by, timings = summary.P99US.LimitedBy, idleLatency
+// recordCurveDisturbance records whether outside interference limited the main results of a device type. Only its own
+// slices count: the results of a time-dilated device also contain small parts of other loads in memory.
+func (j *job) recordCurveDisturbance(s *deviceType, own *rounds.Series) {
+	by, timings := own.LimitedBy(0), cpuTime|idleLatency
+	if !s.disturbedBy(by) { // far less interference spoils a tail than a CPU time
+		by, timings = own.LimitedBy(own.ReferenceLoad), idleLatency
 	}
 
 	if s.disturbedBy(by) {
