@@ -119,12 +119,16 @@ func TestTheDemoSizesACluster(t *testing.T) {
 	}
 	checkMeasurements(t, r.plan, out)
 
+	rankedCost := func(o *planfile.SizingOption) float64 {
+		const overheadPerServer = 30
+		return planfile.Cents(*o.USDPerMonth + overheadPerServer*float64(o.Nodes))
+	}
 	for _, o := range r.sizing.Options {
 		if o.Nodes == 0 || o.Type == planfile.MeasuredType {
 			continue
 		}
 		checkFeaturesCluster(t, &o, filepath.Join(out, o.Plan))
-		if *o.USDPerMonth < *r.recommended.USDPerMonth && !o.TooSlow() {
+		if rankedCost(&o) < rankedCost(&r.recommended) && !o.TooSlow() {
 			t.Errorf("%+v is cheaper than the recommended %+v", o, r.recommended)
 		}
 	}
