@@ -300,7 +300,7 @@ var layers = map[string][]string{
 	"planner/model":              {"node/record", "workloads/text"},
 	"planner/store": {
 		"loadgen/result", "node/record", "node/redis", "planner/catalog", "planner/model", "planner/planfile", "planner/requirements",
-		"planner/topology", "planner/topology/sharded",
+		"planner/topology", "planner/topology/sharded", "workloads/display",
 	},
 	"planner/fit": {
 		"loadgen/result", "node/disk/profile", "planner/internal/rig", "planner/model", "planner/store",

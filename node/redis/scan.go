@@ -11,6 +11,9 @@ import (
 // MaxPatternBytes limits a pattern, because a match may take the product of both lengths.
 const MaxPatternBytes = 1 << 10
 
+// MaxListedKeys limits the size of a database for KEYS, which reads every record.
+const MaxListedKeys = 1_000_000
+
 // Errors of the commands that scan.
 const (
 	ErrLongPattern resp.Error = "UNSUPPORTED the pattern exceeds Headroom's limit of 1 KiB"

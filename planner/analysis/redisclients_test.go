@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/planner/explain"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
 	"headroom/planner/store/headroom"
@@ -23,6 +24,46 @@ func TestAPlanNamesTheNeedsOfRedisClientsThatTheNodeLacks(t *testing.T) {
 			t.Errorf("%s: %s, want %q", set, p.Summary, want)
 		}
 	}
+}
+
+func TestKEYSRulesOutTheNodeIfADatabaseMustExceedItsLimit(t *testing.T) {
+	f := func(wantPlan bool, sets ...string) {
+		t.Helper()
+		p := observedPlan(t, "headroom", append(sets, "application.commands=GET,KEYS")...)
+		if (p.Best() != nil) != wantPlan || !strings.Contains(fmt.Sprint(p.Summary, p.Warnings), "KEYS on more than 1 million keys") {
+			t.Errorf("%s: %s %s", sets, p.Summary, p.Warnings)
+		}
+	}
+	f(true, "records=1M")
+	f(false, "records=1000001")
+	f(true, "records=16M", "application.cross-slot=databases")
+	f(false, "records=17M", "application.cross-slot=databases")
+}
+
+func TestAPlanPromisesOnlyWhatWasChecked(t *testing.T) {
+	const promise = "Headroom serves the application's Redis commands"
+	f := func(set string, want ...string) {
+		t.Helper()
+		p := observedPlan(t, "headroom", "application.commands=GET,SET", "records=2M", set)
+		got := fmt.Sprint(explain.Remarks(p, explain.Terminal), p.Warnings, p.NodeConfig)
+		if p.Best() == nil || strings.Contains(got, promise) != (want[0] == promise) ||
+			hasWarningCode(p, planfile.CodeApplication) == (want[0] == promise) {
+			t.Errorf("%s: %s", set, got)
+		}
+		for _, text := range want {
+			if !strings.Contains(got, text) {
+				t.Errorf("%s: want %q in %s", set, text, got)
+			}
+		}
+	}
+	f("application.rare-commands=DEL,HSET", promise)
+	f("application.rare-commands=EXEC", promise, "redis-multi: per-key", "atomic only for each key")
+	f("today.history=3h", promise, "counted for at most 3 h")
+	f("application.rare-commands=DEL,RENAME,CLIENT-TRACKING", "check its rare commands", "lacks RENAME, CLIENT-TRACKING (")
+	f("application.rare-commands=KEYS", "check its rare commands", "lacks KEYS on more than 1 million keys")
+	f("application.rare-commands=EVALSHA", "scripts", "only one key")
+	f("application.rare-commands=MSETNX", "MSETNX may name only one key")
+	f("today.unknown=largest-key", "check its largest keys", "at most 1 MiB")
 }
 
 func TestRedisClientsAreKeptAndTheirCostsCounted(t *testing.T) {

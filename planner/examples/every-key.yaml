@@ -106,6 +106,7 @@ application:                   # a store or layout that cannot serve this is not
                                #   large-values, eviction, other-commands
   protocol: native             # or redis-standalone or redis-cluster: the clients that Headroom must serve
   commands: []                 # Redis commands in use, such as GET
+  rare-commands: []            # commands that an operator may have sent; they rule out no store
   modules: []                  # such as json
   cross-slot: []               # commands on keys of several hash slots, or databases; any entry: one shard
   largest-key: 0B              # or group of keys with one hash tag; it cannot be divided among shards

@@ -86,6 +86,9 @@ func migrationWarnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 	for _, text := range changes {
 		list = append(list, planfile.Notef(planfile.CodeGuaranteeChange, "%s: %s", title, text))
 	}
+	for _, c := range store.GatewayCaveats(pl.Store, pl.Req) {
+		list = append(list, planfile.Notef(planfile.CodeApplication, "%s: %s", title, c.Text))
+	}
 	if s := pl.Sharding(best); s != nil && s.Shards > 1 && t.Shards == 1 && t.IsUnknown(requirements.UnknownKeySlots) {
 		list = append(list, planfile.Notef(planfile.CodeApplication,
 			"%s: the hash slots of today's commands were not observed; check them, or set store.shards=1", title))
@@ -93,13 +96,31 @@ func migrationWarnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 	return list
 }
 
-// checkedCommandsText returns a sentence if the store's gateway is known to serve the application's Redis commands.
+// checkedCommandsText says how far the store's gateway is known to serve the application's Redis commands.
 func checkedCommandsText(p *planfile.Plan) []string {
+	r := p.Requirements
 	s, err := new(plan.Input).Open(p.Options[0].Store)
-	if err != nil || p.Requirements == nil || !store.UsesRedisGateway(s, p.Requirements) || len(p.Requirements.Application.Commands) == 0 {
+	if err != nil || r == nil || !store.UsesRedisGateway(s, r) {
 		return nil
 	}
-	return []string{s.ID().Title() + " serves the application's Redis commands, types and databases."}
+
+	var list, subjects []string
+	for _, c := range store.GatewayCaveats(s, r) {
+		subjects = append(subjects, c.Subject)
+	}
+	switch {
+	case len(subjects) > 0:
+		list = append(list, s.ID().Title()+" may not serve the application: check its "+display.List(subjects, "and")+".")
+	case len(r.Application.Commands) > 0:
+		list = append(list, s.ID().Title()+" serves the application's Redis commands, types and databases.")
+	default:
+		return nil
+	}
+
+	if history := r.CurrentCluster.Saturation.HistorySeconds; history > 0 {
+		list = append(list, "Commands were counted for at most "+display.Seconds(history)+", so check jobs that run less often.")
+	}
+	return list
 }
 
 // MissingFeaturesText returns a clause that names the features that the application needs and the plan's store lacks.

@@ -17,6 +17,9 @@ type Application struct {
 	Protocol string
 	// Commands lists the Redis commands in use. A dash precedes a subcommand, as in CLIENT-TRACKING.
 	Commands []string
+	// RareCommands lists the commands with so few calls that an operator may have sent them. They rule out no store, but
+	// a plan names those that it cannot serve, and has the settings that the others need.
+	RareCommands []string
 	// Modules lists the modules in use, by the prefix of their commands or the name of their type.
 	Modules []string
 	// CrossSlot lists the commands that access keys of different hash slots, and "databases" if a
@@ -71,6 +74,13 @@ var allFeatures = []Feature{Hashes, FieldTTLs, Lists, Sets, SortedSets, Streams,
 // Uses reports whether the application depends on a feature.
 func (a *Application) Uses(f Feature) bool { return slices.Contains(a.Features, f) }
 
+// MaySend reports whether a Redis command is listed in any way, even as a rare one. The case of its name does not matter.
+func (a *Application) MaySend(commands ...string) bool {
+	return slices.ContainsFunc(slices.Concat(a.Commands, a.RareCommands, a.CrossSlot), func(listed string) bool {
+		return slices.ContainsFunc(commands, func(c string) bool { return strings.EqualFold(c, listed) })
+	})
+}
+
 // DatabasesNeeded returns the fewest numbered databases that a server must have.
 func (r *Requirements) DatabasesNeeded() int {
 	if slices.Contains(r.Application.CrossSlot, "databases") {
@@ -93,6 +103,7 @@ func (a *Application) FeaturesExcept(served ...Feature) []Feature {
 func (a Application) clone() Application {
 	a.Features = slices.Clone(a.Features)
 	a.Commands = slices.Clone(a.Commands)
+	a.RareCommands = slices.Clone(a.RareCommands)
 	a.Modules = slices.Clone(a.Modules)
 	a.CrossSlot = slices.Clone(a.CrossSlot)
 	return a
@@ -112,6 +123,7 @@ func (a *Application) fields() []field {
 		enumListField("application.features", allFeatures, &a.Features),
 		parsedField(KeyProtocol, &a.Protocol, func(p string) string { return cmp.Or(p, "native") }, parseProtocol),
 		nameListField("application.commands", &a.Commands),
+		nameListField("application.rare-commands", &a.RareCommands),
 		nameListField("application.modules", &a.Modules),
 		nameListField("application.cross-slot", &a.CrossSlot),
 		floatField("application.largest-key", kindSize, 1e15, &a.LargestKey),

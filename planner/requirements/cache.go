@@ -3,12 +3,16 @@ package requirements
 import (
 	"cmp"
 	"errors"
+	"slices"
 
 	"headroom/planner/model"
 )
 
 // LRUPolicy is the eviction policy that a hit ratio curve describes.
 const LRUPolicy = "allkeys-lru"
+
+// TTLPolicy is the eviction policy that evicts as Aerospike does, and as Headroom does by default.
+const TTLPolicy = "volatile-ttl"
 
 // CacheMargin is the fraction of extra memory that is added when a cache is sized for a hit ratio target, because
 // servers only approximate LRU. The margin raises the hit ratio by about one percentage point for typical traces.
@@ -78,6 +82,27 @@ func (r *Requirements) PinnedBytes() float64 {
 		return 0
 	}
 	return r.CurrentCluster.MemoryBreakdown.PersistentKeyBytes * r.DataScale() * float64(max(r.CurrentCluster.Shards, 1))
+}
+
+// AllowsLRUEviction reports whether a Headroom node accepts evict-policy: lru for the planned namespaces.
+func (r *Requirements) AllowsLRUEviction() bool {
+	return !r.Redundancy.StrongConsistency && !r.UsesXDR()
+}
+
+// NeedsLRUEviction reports whether a plan for Headroom sets evict-policy: lru. That policy also evicts keys without a
+// TTL, so it replaces a policy that spares them only if there are none.
+func (r *Requirements) NeedsLRUEviction() bool {
+	switch policy := r.Store.EvictionPolicy; {
+	case policy == "" || !r.AllowsLRUEviction():
+		return false
+	case r.Store.EvictsAnyKey() || r.Application.Uses(Eviction):
+		return true
+	case policy == TTLPolicy:
+		return false
+	}
+
+	hasKeysWithoutTTL := func(n Namespace) bool { return n.ExpiringShare() < 1 }
+	return r.PinnedBytes() == 0 && !slices.ContainsFunc(r.Namespaces, hasKeysWithoutTTL)
 }
 
 // SizeForHitRatio scales the records of all namespaces until they fill CacheBytes, and adds a

@@ -152,12 +152,13 @@ const (
 	UnknownQueries      UnknownAspect = "queries"      // a query of the history failed, so any result may be too low
 	UnknownAvailability UnknownAspect = "availability" // some readings of the servers' state failed
 	UnknownSlowLog      UnknownAspect = "slow-log"     // a slow log does not cover the watch
+	UnknownLargestKey   UnknownAspect = "largest-key"  // only a part of the Redis keys was measured
 )
 
 var allUnknownAspects = []UnknownAspect{UnknownTopology, UnknownReplicas, UnknownRates, UnknownCommands,
 	UnknownKeySlots, UnknownPersistence,
 	UnknownRejections, UnknownGrowth, UnknownCPU, UnknownNetwork, UnknownResident, UnknownHits, UnknownQueries,
-	UnknownAvailability, UnknownSlowLog}
+	UnknownAvailability, UnknownSlowLog, UnknownLargestKey}
 
 // IsUnknown reports whether an aspect could not be observed.
 func (t *CurrentCluster) IsUnknown(u UnknownAspect) bool { return slices.Contains(t.UnknownAspects, u) }

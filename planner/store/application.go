@@ -32,8 +32,12 @@ func UnsupportedFeatures(s Store, r *requirements.Requirements) []requirements.F
 	}
 
 	crossSlot := r.Application.CrossSlot
-	if UsesRedisGateway(s, r) { // MULTI is atomic for each key, which the deployment lists as a lost guarantee
+	if UsesRedisGateway(s, r) {
+		// Both work for one key at a time, of which the plan warns.
 		supported = append(slices.Clone(supported), requirements.Transactions)
+		if redis.Supports("eval") {
+			supported = append(supported, requirements.Scripts)
+		}
 		crossSlot = slices.DeleteFunc(slices.Clone(crossSlot), redis.Supports)
 	}
 
@@ -79,7 +83,10 @@ func JoinFeatures(list []requirements.Feature, commands []string) string {
 			names = append(names, string(f))
 		}
 	}
-	return requirements.JoinList(append(names, commands...))
+	for _, c := range commands {
+		names = append(names, describeRejected(c))
+	}
+	return requirements.JoinList(names)
 }
 
 // checkApplicationFeatures returns the reason why the store cannot serve the application, or nil.

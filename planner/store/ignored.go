@@ -28,7 +28,7 @@ func IgnoresKey(s Store, key string) bool {
 		return !t.Storage.Flash
 	case is("limits.device", "limits.device-iops", "limits.device-bandwidth"):
 		return !t.Storage.Flash && !t.Storage.Snapshots
-	case is("application.protocol", "application.commands"):
+	case is("application.protocol", "application.commands", "application.rare-commands"):
 		return !t.API.RedisGateway
 	case is("application.modules"):
 		return !sharded

@@ -4,8 +4,10 @@ import (
 	"slices"
 	"strings"
 
+	"headroom/node/record"
 	"headroom/node/redis"
 	"headroom/planner/requirements"
+	"headroom/workloads/display"
 )
 
 // ForwardedGetFactor estimates the cluster's CPU time for a forwarded get, as a multiple of a direct one. A get of 1 KiB
@@ -35,7 +37,61 @@ func UnsupportedCommands(s Store, r *requirements.Requirements) []string {
 	if !UsesRedisGateway(s, r) {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(r.Application.Commands), func(name string) bool {
-		return redis.Supports(strings.Replace(name, "-", "|", 1))
+	return rejectedCommands(r, r.Application.Commands)
+}
+
+// rejectedCommands returns those of the commands that a node is certain to reject.
+func rejectedCommands(r *requirements.Requirements, commands []string) []string {
+	// How the keys are divided among several databases is not known, but one of them has at least the mean.
+	databases := 1.0
+	if r.DatabasesNeeded() > 1 {
+		databases = record.RedisDatabases
+	}
+	tooManyKeys := len(r.Namespaces) > 0 && r.Namespaces[0].Records.P50/databases > redis.MaxListedKeys
+
+	return slices.DeleteFunc(slices.Clone(commands), func(name string) bool {
+		exceedsLimit := tooManyKeys && strings.EqualFold(name, "keys")
+		return redis.Supports(strings.Replace(name, "-", "|", 1)) && !exceedsLimit
 	})
+}
+
+// describeRejected returns a result of rejectedCommands, with the reason if a node has that command.
+func describeRejected(command string) string {
+	if strings.EqualFold(command, "keys") {
+		return "KEYS on more than " + display.LargeCount(redis.MaxListedKeys) + " keys"
+	}
+	return command
+}
+
+// Caveat is a need of the application that a gateway may not meet, and that the requirements cannot decide.
+type Caveat struct {
+	Subject string // a few words, such as "scripts"
+	Text    string // the limit, and what the user must check
+}
+
+// GatewayCaveats returns what the user must check before the application's Redis clients move to the store.
+func GatewayCaveats(s Store, r *requirements.Requirements) (list []Caveat) {
+	if !UsesRedisGateway(s, r) {
+		return nil
+	}
+	a := &r.Application
+
+	rejected := rejectedCommands(r, a.RareCommands)
+	if len(rejected) > 0 {
+		list = append(list, Caveat{"rare commands", "it lacks " + JoinFeatures(nil, rejected) +
+			" (application.rare-commands); check that no job needs them"})
+	}
+	if a.Uses(requirements.Scripts) || a.MaySend("eval", "evalsha", "eval_ro", "evalsha_ro") {
+		list = append(list, Caveat{"scripts", "a script may access only one key, and the keys of the application's scripts are not known; check each script"})
+	}
+	if a.MaySend("msetnx") {
+		list = append(list, Caveat{"MSETNX", "MSETNX may name only one key, and the keys of the application's calls are not known; check each call"})
+	}
+	if a.MaySend("keys") && len(rejectedCommands(r, []string{"keys"})) == 0 {
+		list = append(list, Caveat{"KEYS", "it rejects " + describeRejected("keys") + " in a database; check that none grows so large, or use SCAN"})
+	}
+	if r.CurrentCluster.IsUnknown(requirements.UnknownLargestKey) {
+		list = append(list, Caveat{"largest keys", "a key holds at most 1 MiB, and not all keys were measured; check them with valkey-cli --memkeys"})
+	}
+	return list
 }

@@ -18,8 +18,6 @@ import (
 )
 
 const (
-	// maxListedKeys limits the size of a database for KEYS, which reads every record.
-	maxListedKeys = 1_000_000
 	// maxScanRounds limits the rounds of queries in one SCAN. They suffice to cross all partitions if those are small.
 	maxScanRounds = 64
 	// truncationsAtOnce is half of the truncations that a node accepts at a time. They can share a View change.
@@ -201,7 +199,7 @@ func (w *worker) keys(out *resp.Writer, args [][]byte) resp.Error {
 	if len(args[0]) > redis.MaxPatternBytes {
 		return redis.ErrLongPattern
 	}
-	if n, err := w.countKeys(maxListedKeys); err != "" || n > maxListedKeys {
+	if n, err := w.countKeys(redis.MaxListedKeys); err != "" || n > redis.MaxListedKeys {
 		return cmp.Or(err, errManyKeys)
 	}
 

@@ -68,9 +68,6 @@ func (s *Observation) AddDependencies(used Counts) {
 	}
 }
 
-// TTLEvictionPolicy is the maxmemory-policy that evicts as Aerospike and Headroom do.
-const TTLEvictionPolicy = "volatile-ttl"
-
 // SetDurable records that today's writes are persisted, synchronously if sync is set. A store that keeps its data in
 // memory needs an append-only file for that.
 func (s *Observation) SetDurable(sync bool) {

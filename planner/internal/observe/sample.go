@@ -38,12 +38,19 @@ type SampledRecord struct {
 	StoredBytes  float64 // the bytes that the record adds to the server's total
 	NumBins      float64 // the number of bins; zero if unknown
 	BinNameBytes float64 // the total length of all bins' names
+	Fields       float64 // the number of fields of a Redis hash
 	SetNameBytes float64
 	KeyBytes     float64
 	TTL          float64 // seconds left, NeverExpires or UnknownTTL
 	Kind         string  // the server's name of its type, if records have one
 	// SizeUnknown means that ValueBytes and StoredBytes could not be measured.
 	SizeUnknown bool
+}
+
+// ExceedsRedisRecord reports whether a Redis key is too large for a Headroom node, which stores two lengths with each
+// field of a hash.
+func (it *SampledRecord) ExceedsRedisRecord() bool {
+	return it.KeyBytes+it.BinNameBytes+it.ValueBytes+2*it.Fields > record.MaxSize-blockOverheadBytes
 }
 
 // Sample is a weighted sample of records.

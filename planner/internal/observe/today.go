@@ -75,7 +75,7 @@ func distinctFindings(findings []requirements.Finding) (list []string) {
 
 // writeApplication writes the dependencies of the application.
 func (w *requirementsWriter) writeApplication(a *requirements.Application) {
-	if len(a.Features)+len(a.Modules)+len(a.CrossSlot) == 0 && a.LargestKey == 0 && a.Protocol == "" {
+	if len(a.Features)+len(a.Commands)+len(a.RareCommands)+len(a.Modules)+len(a.CrossSlot) == 0 && a.LargestKey == 0 && a.Protocol == "" {
 		return
 	}
 	w.writeLine("application:", "a store or layout that cannot serve this is not recommended")
@@ -84,6 +84,7 @@ func (w *requirementsWriter) writeApplication(a *requirements.Application) {
 		w.writeLine("  protocol: "+a.Protocol, "today's clients; native plans for Headroom's own")
 	}
 	w.writeList("  commands", joinQuoted(a.Commands), "")
+	w.writeList("  rare-commands", joinQuoted(a.RareCommands), "move the application's to commands, and remove an operator's")
 	w.writeList("  modules", joinQuoted(a.Modules), "")
 	w.writeList("  cross-slot", joinQuoted(a.CrossSlot), "these need a single shard; remove them if their keys share hash tags")
 	w.writeNumber("  largest-key", SourcedValue{a.LargestKey, "or group of keys with one hash tag; it cannot be divided"}, "B")

@@ -294,6 +294,25 @@ func TestContainerLimitHoldsARealServerDuringASnapshot(t *testing.T) {
 	}
 }
 
+func TestAPlanNamesTheScriptOfANightlyJob(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, "redis-server")
+	for i := range 20 {
+		s.do("SETEX", fmt.Sprint("page:", i), 86400, "text")
+	}
+	for range 3 {
+		s.do("SET", "lock", "me", "NX", "PX", 60000)
+		s.do("EVAL", `if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) end`, 1, "lock", "me")
+	}
+
+	code, out, errOut := run(t, "plan", s.observe(), "--store", "headroom", "--set", "catalog.types=r6g.xlarge", "--set", "draws=100")
+	text := strings.Join(strings.Fields(out), " ")
+	if code != command.ExitOK || strings.Contains(text, "Headroom serves") || !strings.Contains(text, "scripts") ||
+		!strings.Contains(errOut, "only one key") {
+		t.Errorf("exit code %d, want a plan that names the scripts as unchecked:\n%s%s", code, out, errOut)
+	}
+}
+
 func TestDriftOfARealServer(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, "redis-server", "--maxmemory", "30mb")

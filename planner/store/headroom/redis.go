@@ -2,7 +2,6 @@ package headroom
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"headroom/node/record"
@@ -36,11 +35,12 @@ func addRedisNotes(d *store.Deployment, c *store.Cluster) {
 		return
 	}
 
-	if usesMulti(a) || usesCommand(a, "mset") {
+	if usesMulti(a) || a.MaySend("mset") {
 		d.LostGuarantees = append(d.LostGuarantees, "MULTI and MSET are atomic only for each key; check that the application needs no more")
 	}
 	if a.LargestKey > record.MaxSize {
-		d.LostGuarantees = append(d.LostGuarantees, "a key holds at most 1 MiB; check that application.largest-key is a group of smaller keys")
+		d.LostGuarantees = append(d.LostGuarantees, "a key holds at most 1 MiB, so application.largest-key must be a group of keys "+
+			"with one hash tag; they share one partition, whereas the plan assumes that all servers hold equal shares")
 	}
 
 	if a.Protocol == requirements.RedisProtocol && c.Nodes > 1 {
@@ -51,9 +51,5 @@ func addRedisNotes(d *store.Deployment, c *store.Cluster) {
 }
 
 func usesMulti(a *requirements.Application) bool {
-	return a.Uses(requirements.Transactions) || usesCommand(a, "multi")
-}
-
-func usesCommand(a *requirements.Application, name string) bool {
-	return slices.ContainsFunc(slices.Concat(a.Commands, a.CrossSlot), func(c string) bool { return strings.EqualFold(c, name) })
+	return a.Uses(requirements.Transactions) || a.MaySend("multi", "exec")
 }

@@ -126,7 +126,7 @@ func (a *aerospikeNamespace) recordSettings(seen *observe.Observation, space *ob
 	evicts := first.Sum("storage-engine.evict-used-pct", "evict-sys-memory-pct", "evict-indexes-memory-pct",
 		"high-water-memory-pct", "high-water-disk-pct", "evicted_objects") > 0
 	if evicts {
-		seen.Settings.EvictionPolicy = observe.TTLEvictionPolicy
+		seen.Settings.EvictionPolicy = requirements.TTLPolicy
 	}
 	if float64(len(a.nodeStats)) < seen.Servers.Value {
 		seen.MarkUnknown(requirements.UnknownTopology)

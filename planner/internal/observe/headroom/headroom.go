@@ -138,7 +138,7 @@ func recordNodes(s *observe.Observation, nodes []*server.Status) *observe.Namesp
 				s.SetDurable(false)
 			}
 			if ns.Limits.EvictUsedPct > 0 {
-				s.Settings.EvictionPolicy = observe.TTLEvictionPolicy
+				s.Settings.EvictionPolicy = requirements.TTLPolicy
 			}
 		}
 	}

@@ -169,6 +169,7 @@ func (p *promClient) observeLoad(ctx context.Context, e *exporter, seen *observe
 		}
 		u := e.classify(name)
 		u.CountCalls(rates, space.Name, name, commands[name])
+		u.CountUse(rates, name, commands[name])
 		if u.Class.IsPlanned() {
 			planned = append(planned, regexp.QuoteMeta(name))
 		}

@@ -181,8 +181,11 @@ func (p *promClient) observeRedisCosts(ctx context.Context, seen *observe.Observ
 	totals, space := observe.Counts{}, &seen.Namespaces[0]
 	totals.Add(rates, long.Seconds())
 	redis.ExcludeFailoverCommands(totals)
+	redis.ExcludeSamplingCommands(totals, totals)
 	used := seen.CountersInUse(nil, totals)
 	seen.AddDependencies(used)
+	redis.RecordCommands(seen, used, totals)
+	seen.MarkUnknown(requirements.UnknownLargestKey)
 	if seen.CurrentCluster.Shards == 1 && promql.FirstValue(p.Query(ctx, "max(redis_cluster_enabled{$sel})")) == 0 {
 		redis.RecordCrossSlotCommands(seen, used, rates, false)
 	}

@@ -14,8 +14,13 @@ import (
 var typeFeatures = map[string]requirements.Feature{"hash": requirements.Hashes, "list": requirements.Lists, "set": requirements.Sets,
 	"zset": requirements.SortedSets, "stream": requirements.Streams}
 
+// recordDataTypes records the features that the sampled keys need.
 func recordDataTypes(s *observe.Observation, all observe.Sample) {
 	for i := range all {
+		if all[i].ExceedsRedisRecord() {
+			s.AddDependency(requirements.LargeValues)
+		}
+
 		switch kind := baseKind(&all[i]); {
 		case kind == "" || kind == "string" || kind == "unknown":
 		case typeFeatures[kind] != "":
@@ -35,13 +40,51 @@ func (s *redisServer) protocol() string {
 	return requirements.RedisProtocol
 }
 
-// recordCommands records the application's protocol and commands. used holds the counters that are in use.
-func (r *redisSystem) recordCommands(used, rates observe.Counts) {
-	var supported, unsupported []string
-	for k := range used {
+// recordClients records how the application's clients connect.
+func (r *redisSystem) recordClients() {
+	a := &r.observation.Application
+	a.Protocol = r.primaries[0].protocol()
+
+	// A connection enables tracking only once, so its calls may be too few to count.
+	if slices.ContainsFunc(r.servers(), func(s *redisServer) bool { return s.info.Sum("tracking_clients") > 0 }) {
+		a.Commands = observe.AddToSortedSet(a.Commands, "CLIENT-TRACKING")
+	}
+}
+
+// callsBeforeSampling returns the calls of each command that the servers had counted when the observation began.
+func (r *redisSystem) callsBeforeSampling() observe.Counts {
+	calls := observe.Counts{}
+	for _, s := range r.servers() {
+		for key := range s.info {
+			if name, ok := strings.CutPrefix(key, "cmdstat_"); ok {
+				calls[commandCounter(name)] += totalCalls(s.info, name)
+			}
+		}
+	}
+	return calls
+}
+
+// ExcludeSamplingCommands removes this package's own calls from totals. before holds the calls before the current
+// observation. If they include TYPE and PTTL, which every sample sends, they may be those of an earlier observation.
+func ExcludeSamplingCommands(totals, before observe.Counts) {
+	wasSampled := before[commandCounter("type")] > 0 && before[commandCounter("pttl")] > 0
+	for k := range totals {
 		switch {
-		case k.Class != observe.ClassCommand:
-		case rates[k] == 0 && samplingCommands.MatchString(k.Name): // no keys are sampled during the watch
+		case k.Class != observe.ClassCommand || !samplingCommands.MatchString(k.Name):
+		case wasSampled:
+			totals[k] = 0
+		default:
+			totals[k] = before[k]
+		}
+	}
+}
+
+// RecordCommands records the commands that are in use, and as rare ones the others that totals counts.
+func RecordCommands(s *observe.Observation, used, totals observe.Counts) {
+	var supported, unsupported []string
+	for k, calls := range totals {
+		switch {
+		case k.Class != observe.ClassCommand || calls <= 0 && used[k] == 0:
 		case noderedis.Supports(k.Name):
 			supported = append(supported, k.Name)
 		default:
@@ -49,18 +92,17 @@ func (r *redisSystem) recordCommands(used, rates observe.Counts) {
 		}
 	}
 
-	// A connection enables tracking only once, so its calls may be too few to count.
-	if slices.ContainsFunc(r.servers(), func(s *redisServer) bool { return s.info.Sum("tracking_clients") > 0 }) {
-		unsupported = append(unsupported, "client|tracking")
-	}
-
-	// The list is limited, so the commands that rule out a store are added first.
+	// The lists are limited, so the commands that rule out a store are added first.
 	slices.Sort(supported)
 	slices.Sort(unsupported)
-	a := &r.observation.Application
-	a.Protocol = r.primaries[0].protocol()
+	a := &s.Application
 	for _, name := range slices.Concat(unsupported, supported) {
-		a.Commands = observe.AddToSortedSet(a.Commands, strings.ToUpper(strings.ReplaceAll(name, "|", "-")))
+		listed := strings.ToUpper(strings.ReplaceAll(name, "|", "-"))
+		if used[commandCounter(name)] > 0 || slices.Contains(a.Commands, listed) {
+			a.Commands = observe.AddToSortedSet(a.Commands, listed)
+		} else {
+			a.RareCommands = observe.AddToSortedSet(a.RareCommands, listed)
+		}
 	}
 }
 
@@ -93,11 +135,31 @@ func RecordDatabaseInUse(s *observe.Observation, number int) {
 	}
 }
 
+// tagGroup is the estimated size of the keys with one hash tag.
+type tagGroup struct{ keys, bytes float64 }
+
+// warnOfCommonTag warns if the keys with one hash tag are a large part of all. The requirements must not reveal the tag.
+func (k *keyspace) warnOfCommonTag(s *observe.Observation, groups map[string]tagGroup) {
+	// Smaller groups, such as the keys of one user, are the purpose of tags.
+	const minKeys, minShare = 100, 0.05
+
+	allBytes, share := k.estimateMemory(), 0.0
+	for _, g := range groups {
+		if g.keys >= minKeys {
+			share = max(share, g.keys/k.numKeys, g.bytes/allBytes)
+		}
+	}
+	if share >= minShare {
+		s.Warn("Keys with one common {hash tag} are %s of the data. Headroom keeps them in one partition, and a Redis Cluster in one slot, "+
+			"so more servers do not divide them. Remove the braces from their names.", display.Percent(min(share, 1)))
+	}
+}
+
 // recordSlotUsage records the databases in use, and the largest amount of data in one hash slot.
 // It sets k.usesHashTags.
 func (k *keyspace) recordSlotUsage(s *observe.Observation) {
 	const noticeable = 1 << 20
-	groups := map[string]float64{}
+	groups := map[string]tagGroup{}
 	largest := 0.0
 	tagged := 0.0
 	complete := true
@@ -106,12 +168,17 @@ func (k *keyspace) recordSlotUsage(s *observe.Observation) {
 		each := db.numKeys / float64(max(len(db.measuredKeys), 1))
 		for _, key := range db.measuredKeys {
 			if tag := hashTag(key.name); tag != "" {
-				groups[tag] += each * key.storedBytes
+				groups[tag] = tagGroup{groups[tag].keys + each, groups[tag].bytes + each*key.storedBytes}
 				tagged += each
-				largest = max(largest, groups[tag])
+				largest = max(largest, groups[tag].bytes)
 			}
 		}
 		largest, complete = max(largest, db.largestKeyBytes), complete && db.allKeysListed
+	}
+	k.warnOfCommonTag(s, groups)
+
+	if !complete {
+		s.MarkUnknown(requirements.UnknownLargestKey)
 	}
 	if gap := k.memory.Bytes - k.estimateMemory(); !complete && gap > largest && !k.memory.AgreesWith(k.estimateMemory()) {
 		largest = gap

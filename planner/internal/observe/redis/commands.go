@@ -126,6 +126,17 @@ func (u CommandClass) CountCalls(c observe.Counts, space, name string, calls flo
 	}
 }
 
+// CountUse adds calls of the named command, if the application can depend on it.
+func (u CommandClass) CountUse(c observe.Counts, name string, calls float64) {
+	if !u.isAdmin || sessionCommands.MatchString(name) {
+		c[commandCounter(name)] += calls
+	}
+}
+
+func commandCounter(name string) observe.Counter {
+	return observe.ClassCommand.NamedCounter("redis", name)
+}
+
 // CountTime adds the microseconds that a command took.
 func (u CommandClass) CountTime(c observe.Counts, name string, us float64) {
 	if name == "exec" { // EXEC includes the time of its commands

@@ -42,9 +42,7 @@ func (s *redisServer) snapshot(known map[string]CommandClass) (observe.Snapshot,
 			}
 		}
 		u, stats := known[name], serverstats.ParseTable(value, ",", "=")
-		if !u.isAdmin || sessionCommands.MatchString(name) {
-			c[observe.ClassCommand.NamedCounter("redis", name)] = u.callsInStats(stats)
-		}
+		u.CountUse(c, name, u.callsInStats(stats))
 		u.CountTime(c, name, stats.Sum("usec"))
 		if !isReplica || !u.isReplicated() { // a replica repeats the writes of its primary
 			u.CountCalls(c, "redis", name, u.callsInStats(stats))

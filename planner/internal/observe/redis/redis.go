@@ -346,9 +346,11 @@ func (r *redisSystem) watch(ctx context.Context) error {
 
 	ExcludeFailoverCommands(rates)
 	ExcludeFailoverCommands(totals)
+	ExcludeSamplingCommands(totals, r.callsBeforeSampling())
 	used := seen.CountersInUse(rates, totals)
 	seen.AddDependencies(used)
-	r.recordCommands(used, rates)
+	r.recordClients()
+	RecordCommands(seen, used, totals)
 	isCommandStat := func(key string) bool { return strings.HasPrefix(key, "cmdstat_") }
 	if !slices.ContainsFunc(slices.Collect(maps.Keys(r.primaries[0].info)), isCommandStat) {
 		seen.Warn("Writes, updates, deletes and the commands in use are not measured, because INFO has no commandstats. Add them by hand.")

@@ -311,6 +311,9 @@ func (v *redisValue) toItem() observe.SampledRecord {
 	default:
 		it.ValueBytes = scale * (sums[0] + sums[1])
 	}
+	if v.kind == "hash" {
+		it.Fields = elements
+	}
 	it.StoredBytes = v.memoryBytes
 	if v.memoryBytes < 0 {
 		it.StoredBytes = keyHeaderBytes + it.KeyBytes + it.BinNameBytes + it.ValueBytes + elementHeaderBytes*elements
