@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"headroom/loadgen/result"
+	"headroom/loadgen/rounds"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
 )
@@ -81,4 +82,27 @@ func TestOnlyADisturbanceOfTheBottleneckMovesTheAnswer(t *testing.T) {
 	f("records: 40M, value-size: 1KiB, reads: 1k/s", cpuTime|idleLatency|recoveryTime, false)
 	f("records: 1M, reads: 300k/s", cpuTime, true)
 	f("records: 1M, reads: 300k/s", idleLatency, false)
+}
+
+func TestADeviceIsDisturbedByItsOwnSlicesOnly(t *testing.T) {
+	const referenceLoad = 1000
+	f := func(closed, reference result.Interference, want timingSet) {
+		t.Helper()
+		own := &rounds.Series{ReferenceLoad: referenceLoad, Samples: []rounds.Sample{
+			{LimitedBy: closed},
+			{Step: rounds.Step{Load: referenceLoad}, LimitedBy: reference},
+		}}
+		// The p99 of a time-dilated device inherits the mark of the loads in memory that contribute to it.
+		s := &deviceType{curve: &result.Curve{Summary: &result.CurveSummary{P99US: &result.Estimate{LimitedBy: result.BySteal}}}}
+
+		var j job
+		j.recordCurveDisturbance(s, own)
+		if j.disturbedTimings != want || s.isCurveDisturbed != (want != 0) {
+			t.Errorf("limited by %q and %q: timings %b, disturbed %v; want %b", closed, reference, j.disturbedTimings, s.isCurveDisturbed, want)
+		}
+	}
+	f("", "", 0)
+	f(result.ByGenerator, result.ByGenerator, 0)
+	f("", result.BySteal, idleLatency)
+	f(result.ByOtherProcess, "", cpuTime|idleLatency)
 }
