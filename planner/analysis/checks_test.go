@@ -16,7 +16,8 @@ import (
 var fullyObserved = strings.Fields(`today.servers=2 today.replication-factor=2 today.type=r6g.xlarge today.data-limit=4GiB
 	today.data-growth-per-hour=0B today.resident=1100MiB today.cores-used=0.1 today.network-bytes-per-second=5MB today.connections=100
 	today.connections-limit=1000 today.client-buffer=20kB today.client-buffer-limit=8MiB today.replica-lag=10kB today.replica-lag-limit=64MiB
-	today.lower-replica-data-limit=0B today.history=240h today.past-rejected-writes=0 today.past-full-syncs=0 today.stalls=0`)
+	today.lower-replica-data-limit=0B today.history=240h today.past-rejected-writes=0 today.past-full-syncs=0 today.stalls=0
+	today.past-rejected-connections=0 today.past-disconnects=0`)
 
 func checkedRedis(t *testing.T, settings ...string) *planfile.Health {
 	t.Helper()
@@ -31,10 +32,26 @@ func checkedRedis(t *testing.T, settings ...string) *planfile.Health {
 var checkChanges = []struct{ settings, want, says string }{
 	{"connections=800", "", ""},
 	{"connections=801", "connections at_risk", "801 of 1,000"},
-	{"connections-growth-per-hour=899 watched=30s", "connections at_risk", "rising to the limit"},
-	{"connections-growth-per-hour=901 watched=30s", "connections at_risk", "in 59.9 min"},
-	{"data-growth-per-hour=2GiB watched=30s", "memory at_risk", "if the trend of 30 s lasts"},
-	{"data-growth-per-hour=4GiB watched=30s", "memory at_risk", "reaches maxmemory in 45 min"},
+	{"connections-growth-per-hour=5399 watched=30s", "connections not_checked", "rising to the limit in 10 min, but"},
+	{"connections-growth-per-hour=5401 watched=30s", "connections at_risk", "rising to the limit in 10 min"},
+	{"connections-growth-per-hour=901 watched=3m", "connections at_risk", "in 59.9 min"},
+	{"connections-growth-per-hour=10 connections=333 watched=30s", "connections not_checked", "warm-up"},
+	{"connections-growth-per-hour=10 connections=334 watched=30s", "connections at_risk", "in 2.77 days"},
+	{"connections-unsteady-growth-per-hour=[0,0,107] watched=30s", "", ""},
+	{"connections-unsteady-growth-per-hour=[0,0,109] watched=30s", "connections not_checked", "could hide"},
+	{"data-growth-per-hour=10MiB data-used=3GiB watched=30s", "memory at_risk", "if the trend of 30 s lasts"},
+	{"data-growth-per-hour=4GiB watched=30s", "memory not_checked", "would fill the memory in 45 min"},
+	{"data-growth-per-hour=4GiB watched=3m", "memory at_risk", "reaches maxmemory in 45 min"},
+	{"data-growth-per-hour=100MiB watched=599s", "memory not_checked", "warm-up"},
+	{"data-growth-per-hour=100MiB watched=10m", "memory at_risk", "grows by 100 MiB an hour"},
+	{"long-waits=1 longest-wait=300ms watched=30s", "", ""},
+	{"long-waits=2 longest-wait=1s watched=30s", "stalls not_checked", "2 readings in 30 s, by up to 1 s"},
+	{"long-waits=3 longest-wait=1s watched=30s", "stalls at_risk", "3 readings"},
+	{"long-waits=3 longest-wait=1s watched=301s", "", ""},
+	{"past-delayed-fsyncs=20", "", ""},
+	{"past-delayed-fsyncs=1 past-delayed-fsyncs-ago=30s", "stalls at_risk", "delayed 1 fsync"},
+	{"past-disconnects=unknown", "client_buffers not_checked", "disconnects were not counted"},
+	{"past-rejected-connections=unknown", "connections not_checked", "rejections were not counted"},
 	{"stalls=3 longest-stall=2s stall-command=keys stall-share=0.9%", "", ""},
 	{"stalls=3 longest-stall=2s stall-command=keys stall-share=1%", "slow_commands at_risk", "KEYS for up to 2 s"},
 	{"stalls=unknown", "slow_commands not_checked", "not read"},
@@ -123,7 +140,7 @@ func TestTheVerdictFollowsFromTheChecks(t *testing.T) {
 		}
 		x := checkedRedis(t, settings...)
 		findings, risks := strings.Join(x.Findings, "\n"), x.WithOutcome(planfile.CheckAtRisk)
-		want := len(risks) == 0 && !strings.Contains(findings, "Not checked")
+		want := len(risks) == 0 && !strings.Contains(findings, "Not checked") && !strings.Contains(findings, "Undecided")
 		healthy := strings.Contains(findings, "Healthy")
 		if healthy != (want && x.NotChecked == 0) || want != (x.Status == planfile.StatusHealthy) {
 			t.Errorf("%v: %d checks are at risk, but the status is %s:\n%s", settings, len(risks), x.Status, findings)
@@ -148,7 +165,7 @@ func TestEachCheckGivesItsEvidence(t *testing.T) {
 	const cache = "data-used=1GiB expiring-keys=800MiB persistent-keys=200MiB overhead=24MiB "
 	f(planfile.CheckRejectedWrites, "none in 10 days", "")
 	f(planfile.CheckSlowCommands, "no command of 100 ms or more ran during the watch", "")
-	f(planfile.CheckClientBuffers, "the largest holds 19.5 KiB; disconnects were not counted", "")
+	f(planfile.CheckClientBuffers, "the largest holds 19.5 KiB; disconnects were not counted", "past-disconnects=unknown")
 	f(planfile.CheckClientBuffers, "the largest holds 19.5 KiB", "past-disconnects=0")
 	f(planfile.CheckMemory, "the data has reached maxmemory", "data-used=4GiB")
 	f(planfile.CheckMemory, "the data without a TTL grows by 16 MiB an hour and cannot be evicted, so it may fill the cache in 10.1 days",
@@ -168,7 +185,7 @@ func TestAFindingNamesItsServer(t *testing.T) {
 	}
 	f("At risk: on c:1, the data takes 93% of its limit, and at most 6% on the other shards. Writes to that shard",
 		"data-used=3.72GiB others-used=6%", "memory c:1", "cpu a:1")
-	f("At risk: on b:1, the data grows", "data-growth-per-hour=9GiB", "memory c:1", "growth b:1")
+	f("At risk: on b:1, the data grows", "data-growth-per-hour=9GiB watched=10m", "memory c:1", "growth b:1")
 	f("Not healthy: a replica is down or not in sync (r:1, r:2).", "faults=replica-down", "replica_lag a:1", "replica-down r:1", "replica-down r:2")
 	f("Growth: the data grows by 1 MiB an hour and reaches maxmemory in 128 days", "data-growth-per-hour=1MiB watched=30s")
 	f("Note: keys are evicted long before their TTL of 14 days, after about 60 s.", "evicted-after=60s evicted-ttl=336h")
@@ -213,7 +230,7 @@ func TestDriftReportsEveryCurrentSaturationRisk(t *testing.T) {
 		}
 	}
 	for perHour, want := range map[float64]string{449: "", 451: "connections"} { // the horizon is two hours
-		f(want, leak(perHour))
+		f("", leak(perHour)) // the watch is too short
 		f(want, func(s *requirements.Saturation, d *today) { leak(perHour)(s, d); d.WatchedSeconds = 600 })
 	}
 	f("CPU", func(s *requirements.Saturation, _ *today) { s.PeakCPU = 0.7 })

@@ -21,7 +21,7 @@ func TestHealthStatusAtEachThreshold(t *testing.T) {
 	const evicts = "store.maxmemory-policy=allkeys-lru"
 	f := func(want planfile.Status, resource string, use float64, d today, sets ...string) {
 		t.Helper()
-		d.WatchedSeconds, d.DataLimit = 60, 1000
+		d.WatchedSeconds, d.DataLimit = 600, 1000
 		h := &planfile.Headroom{Resources: []planfile.ResourceHeadroom{{Resource: resource, HealthyUtilization: &use}}}
 		wantSame(t, "status", measuredValkey(t, d, sets...).health(h, d).Status, want)
 	}

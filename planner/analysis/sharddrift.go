@@ -47,7 +47,7 @@ func ShardDrift(s store.Store, p *planfile.Plan, seen *requirements.Requirements
 	past := &seen.CurrentCluster.Saturation
 	events := map[planfile.CheckName]requirements.Events{
 		planfile.CheckRejectedWrites: past.RejectedWrites, planfile.CheckConnections: past.RejectedConnections,
-		planfile.CheckClientBuffers: past.Disconnects, planfile.CheckFullSyncs: past.FullSyncs,
+		planfile.CheckClientBuffers: past.Disconnects, planfile.CheckFullSyncs: past.FullSyncs, planfile.CheckStalls: past.DelayedFsyncs,
 	}
 	for _, c := range x.WithOutcome(planfile.CheckAtRisk) {
 		if !d.reportedChecks[c.Name] && len(c.Faults) == 0 {
@@ -189,13 +189,15 @@ func (d *shardDrift) checkTimeUntilFull(within float64) {
 		return
 	}
 	// Starting to evict counts as drift if the plan assumes no eviction, even though the health check is ok.
-	over := f != nil && f.LatestSec != nil && *f.EarliestSec < within
+	forecast, ok := d.cluster.TimeUntilLimit()
+	outlook := forecast.Outlook(within)
+	over := ok && outlook == requirements.AtRisk
 	d.reportIfAtRisk(planfile.CheckMemory, over)
 	switch {
 	case f == nil:
 		d.addLine(what, within, math.NaN(), false, "not measured")
-	case f.LatestSec == nil && d.health.Check(planfile.CheckMemory).Inconclusive:
-		d.addLine(what, within, math.NaN(), false, "not checked; use a longer --interval")
+	case outlook.IsUndecided():
+		d.addLine(what, within, math.NaN(), false, "not checked; use --interval %.0fm", forecast.SecondsToWatch()/60)
 	case f.LatestSec == nil:
 		d.addLine(what, within, math.NaN(), false, "no lasting growth was seen in %s", watched)
 	case *f.LatestSec == 0:

@@ -61,6 +61,8 @@ func FirstLimit(x *planfile.Health) string {
 // findingText describes a finding without its remedy.
 func findingText(c *planfile.HealthCheck) string {
 	switch {
+	case c.SecondsToWatch > 0:
+		return "Undecided (" + CheckTitle(c.Name) + "): " + c.Evidence + "."
 	case c.Inconclusive:
 		return "Not checked (" + CheckTitle(c.Name) + "): " + c.Evidence + "."
 	case c.IsGrowing():

@@ -37,7 +37,7 @@ func DescribeMemoryBreakdown(r *requirements.Requirements) string {
 // "" if that memory does not keep growing, or if no pattern grows.
 func FastestGrowingPattern(r *requirements.Requirements, patterns []requirements.KeyPattern) string {
 	u := r.UnevictableMemory()
-	if f, ok := r.TimeUntilExhausted(); ok && math.IsInf(f.Latest, 1) { // the growth levels off
+	if f, ok := r.TimeUntilExhausted(); ok && math.IsInf(f.Likely, 1) { // the growth levels off
 		return ""
 	}
 	var fastest requirements.KeyPattern

@@ -18,8 +18,11 @@ type HealthCheck struct {
 	Faults []requirements.Fault `json:"faults,omitempty"`
 	// Utilization is the share of the limit that is in use. It is null if the check has no such limit.
 	Utilization *float64 `json:"utilization"`
-	// SecondsLeft is the earliest time until the limit is reached. It is null without a steady growth.
+	// SecondsLeft is the earliest time until the limit is reached. It is null without a steady growth. If the
+	// check is undecided, it applies only if the rise continues.
 	SecondsLeft *float64 `json:"time_left_s"`
+	// SecondsToWatch is set if a trend left the check undecided. It is the length of an observation that can decide it.
+	SecondsToWatch float64 `json:"watch_s,omitempty"`
 	// Servers holds the addresses of the servers that the evidence is about, if they are known.
 	Servers  []string `json:"servers,omitempty"`
 	Evidence string   `json:"evidence"` // what was observed, as a clause
@@ -44,6 +47,7 @@ const (
 	CheckDevices        CheckName = "devices"
 	CheckCPU            CheckName = "cpu"
 	CheckSlowCommands   CheckName = "slow_commands"
+	CheckStalls         CheckName = "stalls" // those that no command explains, such as from a slow disk
 	CheckNetwork        CheckName = "network"
 	CheckConnections    CheckName = "connections"
 	CheckClientBuffers  CheckName = "client_buffers"

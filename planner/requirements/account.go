@@ -54,7 +54,7 @@ type UnevictableMemory struct {
 	Limit float64
 	// Growth is in bytes per hour. Its low end is zero unless the growth is steady.
 	Growth model.Estimate
-	// FastestGrowingPart is the part that grows fastest. It is empty without steady growth, or without a MemoryBreakdown.
+	// FastestGrowingPart is the part that grows fastest. It is empty if none rose, or without a MemoryBreakdown.
 	FastestGrowingPart MemoryPart
 }
 
@@ -108,7 +108,7 @@ func (r *Requirements) UnevictableMemory() UnevictableMemory {
 	buffers := a.BufferGrowth
 	u.Growth = addGrowth(keys, buffers)
 	switch {
-	case u.Growth.P10 == 0 || !a.Known():
+	case u.Growth.P50 == 0 || !a.Known():
 	case buffers.P50 > keys.P50:
 		u.FastestGrowingPart = ClientBuffers
 	default:
@@ -191,7 +191,7 @@ func (r *Requirements) CanKeepEvicting() bool {
 }
 
 // EvictsQueue reports whether queued jobs may be evicted silently. That requires that the server holds a queue, has a
-// policy that evicts any key, and is full or will be soon. It must also have keys without a TTL, or be evicting, in
+// policy that evicts any key, and is full or may be soon. It must also have keys without a TTL, or be evicting, in
 // which case it may have lost them all.
 func (r *Requirements) EvictsQueue() bool {
 	t := &r.CurrentCluster
@@ -201,12 +201,4 @@ func (r *Requirements) EvictsQueue() bool {
 	}
 	f, ok := t.TimeUntilFull()
 	return t.Evicting || t.DataUsed > NearlyFullShare*t.DataLimit || ok && f.WithinRiskHorizon()
-}
-
-// RiskHorizonSeconds is the time in seconds within which a limit that will be reached is a risk.
-const RiskHorizonSeconds = 7 * secondsPerDay
-
-// WithinRiskHorizon reports whether steady growth may reach the limit within RiskHorizonSeconds.
-func (f Forecast) WithinRiskHorizon() bool {
-	return !math.IsInf(f.Latest, 1) && f.Earliest < RiskHorizonSeconds
 }

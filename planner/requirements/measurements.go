@@ -63,21 +63,25 @@ func (t *CurrentCluster) measurements() []measurement {
 
 func (s *Saturation) measurements() []measurement {
 	const limit, trend = "as configured; 0: none", "its steady trend"
+	const unsteady = "low, likely and high; it may be noise"
 	const ago, noLowerLimit = "at most, since the last one", "0: no replica has less than its primary"
 	return []measurement{
 		{"connections", &s.Connections.Used, kindPlain, "of the process that is closest to its limit"},
-		{"connections-limit", &s.Connections.Limit, kindPlain, limit},            // such as maxclients; 0: none
-		{"connections-growth-per-hour", &s.Connections.Growth, kindPlain, trend}, // the steady trend of connections
+		{"connections-limit", &s.Connections.Limit, kindPlain, limit},                                // such as maxclients; 0: none
+		{"connections-growth-per-hour", &s.Connections.Growth, kindPlain, trend},                     // the steady trend of connections
+		{"connections-unsteady-growth-per-hour", &s.Connections.UnsteadyGrowth, kindPlain, unsteady}, // a trend that may be noise
 		{"client-buffer", &s.ClientBuffer.Used, kindSize, "the largest of a client"},
-		{"client-buffer-limit", &s.ClientBuffer.Limit, kindSize, limit},            // the limit of a client's buffer; 0: none
-		{"client-buffer-growth-per-hour", &s.ClientBuffer.Growth, kindSize, trend}, // the steady trend of client-buffer
+		{"client-buffer-limit", &s.ClientBuffer.Limit, kindSize, limit},                                // the limit of a client's buffer; 0: none
+		{"client-buffer-growth-per-hour", &s.ClientBuffer.Growth, kindSize, trend},                     // the steady trend of client-buffer
+		{"client-buffer-unsteady-growth-per-hour", &s.ClientBuffer.UnsteadyGrowth, kindSize, unsteady}, // a trend that may be noise
 		{"client-memory", &s.ClientMemory, kindSize, "of all clients of a process"},
 		{"replica-lag", &s.ReplicaLag.Used, kindSize, "that the slowest replica has not acknowledged"},
-		{"replica-lag-limit", &s.ReplicaLag.Limit, kindSize, limit},                             // of the replica's output buffer; 0: none
-		{"replica-lag-growth-per-hour", &s.ReplicaLag.Growth, kindSize, trend},                  // the steady trend of replica-lag
-		{"replica-delay", &s.ReplicaDelay, kindSeconds, "at least"},                             // the least age of the bytes of replica-lag
-		{"lower-replica-data-limit", &s.ReplicaDataLimit, kindSize, noLowerLimit},               // a replica's limit, if below its primary's; 0: none
-		{"lower-replica-connections-limit", &s.ReplicaConnectionLimit, kindPlain, noLowerLimit}, // the same for connections
+		{"replica-lag-limit", &s.ReplicaLag.Limit, kindSize, limit},                                // of the replica's output buffer; 0: none
+		{"replica-lag-growth-per-hour", &s.ReplicaLag.Growth, kindSize, trend},                     // the steady trend of replica-lag
+		{"replica-lag-unsteady-growth-per-hour", &s.ReplicaLag.UnsteadyGrowth, kindSize, unsteady}, // a trend that may be noise
+		{"replica-delay", &s.ReplicaDelay, kindSeconds, "at least"},                                // the least age of the bytes of replica-lag
+		{"lower-replica-data-limit", &s.ReplicaDataLimit, kindSize, noLowerLimit},                  // a replica's limit, if below its primary's; 0: none
+		{"lower-replica-connections-limit", &s.ReplicaConnectionLimit, kindPlain, noLowerLimit},    // the same for connections
 		{"history", &s.HistorySeconds, kindSeconds, "the time that the past events cover"},
 		{"past-rejected-writes", &s.RejectedWrites.Count, kindPlain, "in that time"}, // their number during history
 		{"past-rejected-writes-ago", &s.RejectedWrites.SecondsSinceLast, kindSeconds, ago},
@@ -87,6 +91,8 @@ func (s *Saturation) measurements() []measurement {
 		{"past-disconnects-ago", &s.Disconnects.SecondsSinceLast, kindSeconds, ago},
 		{"past-full-syncs", &s.FullSyncs.Count, kindPlain, "without the first of each replica"},
 		{"past-full-syncs-ago", &s.FullSyncs.SecondsSinceLast, kindSeconds, ago},
+		{"past-delayed-fsyncs", &s.DelayedFsyncs.Count, kindPlain, "of the append-only file, by 2 s or more"},
+		{"past-delayed-fsyncs-ago", &s.DelayedFsyncs.SecondsSinceLast, kindSeconds, ago},
 		{"peak-cores", &s.PeakCPU, kindPlain, "by the busiest process"},
 		{"top-command", &s.TopCommand, kindPlain, "the command that takes most time"},
 		{"top-command-time", &s.TopCommandTime, kindFraction, "of the time of its process"},
@@ -94,6 +100,8 @@ func (s *Saturation) measurements() []measurement {
 		{"longest-stall", &s.LongestStall, kindSeconds, "of those"},       // the duration of the slowest of stalls
 		{"stall-command", &s.StallCommand, kindPlain, "the slowest"},      // the command of longest-stall
 		{"stall-share", &s.StallShare, kindFraction, "of the watch, on one server"},
+		{"long-waits", &s.LongWaits, kindPlain, "readings of one server that took 100 ms longer than usual"},
+		{"longest-wait", &s.LongestWait, kindSeconds, "of those"}, // the duration of the slowest of long-waits
 	}
 }
 

@@ -1,8 +1,9 @@
 package requirements
 
 import (
-	"math"
 	"regexp"
+
+	"headroom/planner/model"
 )
 
 // Saturation holds the measurements of the limits at which a server can fail, other than its memory and its average
@@ -41,6 +42,12 @@ type Saturation struct {
 	Stalls                   Reading
 	LongestStall, StallShare float64
 	StallCommand             string
+
+	// LongWaits is the highest number of times that one server kept the observation waiting for StallSeconds or more.
+	// Each server is read once a second. LongestWait is the longest of those waits, in seconds.
+	LongWaits, LongestWait float64
+	// DelayedFsyncs counts the writes to the append-only file that found an fsync still running after 2 s.
+	DelayedFsyncs Events
 }
 
 // Reading is a measurement for which zero differs from unknown. The zero value is unknown.
@@ -57,17 +64,13 @@ type LimitUsage struct {
 	Used   Reading
 	Limit  Reading // a known value of zero means no limit
 	Growth float64 // per hour; zero unless the growth is steady
+	// UnsteadyGrowth is the range of a growth per hour that cannot be told from noise. Its low end is zero.
+	UnsteadyGrowth model.Estimate
 }
 
-// TimeUntil returns the seconds until the level reaches a value, or +Inf if it does not grow.
-func (l LimitUsage) TimeUntil(value float64) float64 {
-	switch {
-	case l.Used.Value >= value:
-		return 0
-	case l.Growth == 0:
-		return math.Inf(1)
-	}
-	return 3600 * (value - l.Used.Value) / l.Growth
+// Forecast returns when the level reaches a limit. watched is the seconds over which the growth was measured.
+func (l LimitUsage) Forecast(limit, watched float64) Forecast {
+	return newForecast(l.Used.Value, limit, addGrowth(model.Exact(l.Growth), l.UnsteadyGrowth), watched)
 }
 
 // Events counts the failures of one kind during Saturation.HistorySeconds.

@@ -2,7 +2,6 @@ package requirements
 
 import (
 	"fmt"
-	"math"
 	"regexp"
 	"slices"
 	"strings"
@@ -171,20 +170,7 @@ func (t *CurrentCluster) HitRatio() (float64, bool) {
 	return t.Hits / (t.Hits + t.Misses), true
 }
 
-// Forecast is the range of seconds until a limit is reached. A bound is +Inf if the limit may
-// never be reached.
-type Forecast struct {
-	Earliest, Latest float64
-	// ObservationTooShort reports that Earliest is more than maxExtrapolation times the observation ahead. Such a forecast
-	// is reported, but does not replace a stated growth.
-	ObservationTooShort bool
-}
-
-const (
-	secondsPerDay = 24 * 3600
-	// maxExtrapolation is how far ahead a forecast is reliable, as a multiple of the time that was watched.
-	maxExtrapolation = 120
-)
+const secondsPerDay = 24 * 3600
 
 // ForecastBaseBytes returns the data size in bytes from which forecasts start. For an observation of a day or more that is the
 // peak, because DataGrowth then measures the growth of the daily peaks.
@@ -204,16 +190,15 @@ func (t *CurrentCluster) TimeToGrow(bytes float64) (Forecast, bool) {
 	case t.DataGrowth.P90 == 0 && (t.WatchedSeconds == 0 || t.IsUnknown(UnknownGrowth)):
 		return Forecast{}, false
 	}
-	f := Forecast{Earliest: 3600 * bytes / t.DataGrowth.P90, Latest: 3600 * bytes / t.DataGrowth.P10}
-	if beyond := t.ForecastBaseBytes() + bytes - t.GrowthCeilingBytes; t.GrowthCeilingBytes > 0 && beyond > 0 {
+	base := t.ForecastBaseBytes()
+	f := newForecast(base, base+bytes, t.DataGrowth, t.WatchedSeconds)
+	if beyond := base + bytes - t.GrowthCeilingBytes; t.GrowthCeilingBytes > 0 && beyond > 0 {
 		lasting := addGrowth(t.MemoryBreakdown.PersistentGrowth, t.MemoryBreakdown.BufferGrowth)
-		if lasting.P10 == 0 {
-			return Forecast{Earliest: math.Inf(1), Latest: math.Inf(1)}, true
+		if lasting.P50 == 0 {
+			lasting.P90 = 0 // this is the noise of the keys that expire
 		}
-		f.Earliest = max(f.Earliest, 3600*beyond/lasting.P90)
-		f.Latest = max(f.Latest, 3600*beyond/lasting.P10)
+		f.postpone(beyond, lasting)
 	}
-	f.ObservationTooShort = t.WatchedSeconds > 0 && f.Earliest > maxExtrapolation*t.WatchedSeconds
 	return f, true
 }
 

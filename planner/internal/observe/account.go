@@ -14,6 +14,32 @@ type KeySample struct {
 	// ExpiringGrowth and PersistentGrowth are in bytes per second, between the scans before and after the watch.
 	ExpiringGrowth, PersistentGrowth float64
 	Complete                         bool // every key was measured
+	// AllPatterns and PersistentPatterns are the growth of all keys and of those without a TTL, in bytes per second. The
+	// likely value sums the patterns whose change is no chance, and the high end is an upper bound. The low end is zero,
+	// because two scans cannot show that a growth is steady.
+	AllPatterns, PersistentPatterns model.Estimate
+}
+
+// refineByScans improves the growth of a total with that of the key patterns, if noise has hidden the total's trend.
+func (p *Process) refineByScans(total model.Estimate, growth func(*KeySample) model.Estimate) model.Estimate {
+	if p.Sample == nil || total.P50 > 0 {
+		return total
+	}
+
+	// A larger difference contradicts the total, as that of a queue which happened to be longer at the second scan.
+	scanned := growth(p.Sample)
+	if scanned.P50 > 0 && scanned.P50 <= total.P90 {
+		total.P50 = scanned.P50
+	}
+	if p.Sample.Complete {
+		total.P90 = min(total.P90, max(scanned.P90, total.P50))
+	}
+	return total
+}
+
+// dataGrowth returns the bytes per second by which the data grows.
+func (p *Process) dataGrowth() model.Estimate {
+	return p.refineByScans(p.Growth.Bytes, func(k *KeySample) model.Estimate { return k.AllPatterns })
 }
 
 // memoryBreakdown breaks down the memory of the process into keys with a TTL, keys without one, buffers and overhead. Without a
@@ -45,7 +71,7 @@ func (p *Process) memoryBreakdown() (a requirements.MemoryBreakdown) {
 	}
 	a.ExpiringKeyBytes, a.PersistentKeyBytes = math.Floor(a.ExpiringKeyBytes), math.Floor(a.PersistentKeyBytes)
 	a.Buffers, a.Overhead = p.UsedBytes-data, data-a.ExpiringKeyBytes-a.PersistentKeyBytes
-	a.PersistentGrowth = p.persistentGrowth(&a).Times(3600)
+	a.PersistentGrowth = p.refineByScans(p.persistentGrowth(&a), func(k *KeySample) model.Estimate { return k.PersistentPatterns }).Times(3600)
 	if scripts := p.Growth.trend(func(g *Gauges) float64 { return g.CachedScriptBytes }, MemoryNoiseBytes); scripts.P10 > 0 {
 		a.ScriptGrowth = scripts.Times(3600)
 	}

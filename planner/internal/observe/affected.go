@@ -37,6 +37,7 @@ var severityScoreByCheck = map[planfile.CheckName]func(*Process) float64{
 	planfile.CheckResident:       func(p *Process) float64 { return p.ResidentBytes },
 	planfile.CheckCPU:            func(p *Process) float64 { cores, _ := p.coresForLoad(); return max(cores, p.Saturation.PeakCPU) },
 	planfile.CheckSlowCommands:   func(p *Process) float64 { return stallSeverity(&p.Saturation) },
+	planfile.CheckStalls:         func(p *Process) float64 { return p.Saturation.LongWaits + p.Saturation.DelayedFsyncs.Count.Value },
 	planfile.CheckNetwork:        func(p *Process) float64 { return max(p.Rates[BytesReceived], p.Rates[BytesSent]) },
 	planfile.CheckConnections:    func(p *Process) float64 { return projectedLimitShare(p.Saturation.Connections) },
 	planfile.CheckClientBuffers:  func(p *Process) float64 { return projectedLimitShare(p.Saturation.ClientBuffer) },

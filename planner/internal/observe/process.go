@@ -313,14 +313,14 @@ func (s *Observation) recordGrowth(primaries []Process, fullest *Process, space 
 		s.MarkUnknown(requirements.UnknownGrowth)
 		return
 	}
-	t, first, rise := &s.CurrentCluster, fullest, fullest.Growth.Bytes
+	t, first, rise := &s.CurrentCluster, fullest, fullest.dataGrowth()
 	extra, ends := fullest.growthUntilExpiry(space.longestTTL, space)
 	for i := range primaries {
 		p, factor := &primaries[i], 1.0
 		if p.LimitBytes > p.UsedBytes && fullest.LimitBytes > 0 {
 			factor = max(fullest.LimitBytes-fullest.UsedBytes, 0) / (p.LimitBytes - p.UsedBytes)
 		}
-		if other := p.Growth.Bytes.Times(factor); growsFaster(other, rise) {
+		if other := p.dataGrowth().Times(factor); growsFaster(other, rise) {
 			first, rise = p, other
 			extra, ends = p.growthUntilExpiry(space.longestTTL, space)
 			extra *= factor
@@ -330,14 +330,14 @@ func (s *Observation) recordGrowth(primaries []Process, fullest *Process, space 
 	if ends {
 		t.GrowthCeilingBytes = t.ForecastBaseBytes() + extra*rise.P90/rise.P50
 	}
-	if len(primaries) > 1 && rise.P10 > 0 {
+	if len(primaries) > 1 && rise.P50 > 0 {
 		s.addAffectedServer(requirements.GrowthSubject, first.Addr)
 	}
 }
 
-// growsFaster compares two growth rates by their steady part, and then by their likely value.
+// growsFaster compares two growth rates by their steady part, then by their likely value, and then by their noise.
 func growsFaster(a, b model.Estimate) bool {
-	return cmp.Or(cmp.Compare(a.P10, b.P10), cmp.Compare(a.P50, b.P50)) > 0
+	return cmp.Or(cmp.Compare(a.P10, b.P10), cmp.Compare(a.P50, b.P50), cmp.Compare(a.P90, b.P90)) > 0
 }
 
 // growthUntilExpiry returns the bytes that a growing process gains until its new keys expire as fast as

@@ -29,6 +29,8 @@ func (s *Observation) recordSaturation(list []Process) {
 		AddEvents(&all.RejectedWrites, p.RejectedWrites)
 		AddEvents(&all.RejectedConnections, p.RejectedConnections)
 		AddEvents(&all.Disconnects, p.Disconnects)
+		AddEvents(&all.DelayedFsyncs, p.DelayedFsyncs)
+		all.LongWaits, all.LongestWait = max(all.LongWaits, p.LongWaits), max(all.LongestWait, p.LongestWait)
 		if !all.FullSyncs.Count.Known || p.FullSyncs.Count.Value > all.FullSyncs.Count.Value {
 			all.FullSyncs = p.FullSyncs
 		}
@@ -59,7 +61,7 @@ func stallSeverity(s *requirements.Saturation) float64 {
 // a large constant, so that such levels can still be ranked.
 func projectedLimitShare(l requirements.LimitUsage) float64 {
 	const largeLimit = 1 << 30
-	return (l.Used.Value + l.Growth) / cmp.Or(l.Limit.Value, largeLimit)
+	return (l.Used.Value + l.Growth + l.UnsteadyGrowth.P50) / cmp.Or(l.Limit.Value, largeLimit)
 }
 
 // CloserToLimit returns the level that will be closer to its limit in an hour.

@@ -132,6 +132,7 @@ type Watcher struct {
 	validIntervals   int                        // the poll intervals in which no server failed, joined or restarted
 	recentRates      []Counts                   // the rates of the last peakWindowIntervals valid intervals
 	peakRates        map[string]float64         // by namespace: the highest operation rate
+	waits            map[string]*waitTimer      // by server
 	failures         map[string]error           // by server: why its counters are incomplete
 }
 
@@ -144,6 +145,7 @@ func (w *Watcher) Watch(ctx context.Context, long time.Duration, seen *Observati
 	w.countsByServer = map[string]Counts{}
 	w.peakRates = map[string]float64{}
 	w.failures = map[string]error{}
+	w.waits = map[string]*waitTimer{}
 	clock := time.NewTicker(max(min(pollInterval, long/timeseries.MinTrendPoints), time.Millisecond))
 	defer clock.Stop()
 	began := time.Now()
@@ -221,6 +223,7 @@ func (w *Watcher) Processes() (list []Process) {
 		p := Process{Gauges: series[len(series)-1].Gauges, Rates: Counts{}, Growth: growthOf(series, w.countsByServer[server][Expirations])}
 		p.Rates.Add(w.countsByServer[server], 1/w.validSeconds)
 		p.Saturation = saturationOf(series, w.lastReadings[server].Counts, p.Rates)
+		p.Saturation.LongWaits, p.Saturation.LongestWait = w.waits[server].stalls, w.waits[server].longest.Seconds()
 		p.Addr = server
 		p.UsedCores = 0
 		p.Faults = nil
@@ -244,13 +247,15 @@ func (w *Watcher) pollServers(seconds float64) {
 	rates := map[string]Counts{}
 	whole := true
 	for _, server := range w.ListServers() {
+		var s Snapshot
+		var err error
+		w.waits[server] = cmp.Or(w.waits[server], &waitTimer{})
 		requested := time.Now()
-		s, err := w.ReadServer(server)
+		took := w.waits[server].measure(func() { s, err = w.ReadServer(server) })
 		if err != nil {
 			w.failures[server] = cmp.Or(w.failures[server], err)
 			continue
 		}
-		took := time.Since(requested)
 		if took > maxReadTime {
 			w.failures[server] = cmp.Or(w.failures[server], fmt.Errorf("it did not respond for %v", took.Round(time.Second)))
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"headroom/planner/internal/timeseries"
+	"headroom/planner/model"
 	"headroom/planner/requirements"
 )
 
@@ -30,25 +31,20 @@ func saturationOf(series []timedSnapshot, totals, rates Counts) requirements.Sat
 		x.ClientBuffer = CloserToLimit(x.ClientBuffer, series[i].Saturation.ClientBuffer)
 		x.ClientMemory = max(x.ClientMemory, series[i].Saturation.ClientMemory)
 	}
-	growth := func(level func(*requirements.Saturation) requirements.LimitUsage, noise float64) float64 {
-		var points []timeseries.Point
+	points := func(level func(*requirements.Saturation) requirements.LimitUsage) (list []timeseries.Point) {
 		for i := range series {
 			if used := level(&series[i].Saturation).Used; used.Known {
-				points = append(points, timeseries.Point{At: series[i].at.Sub(first.at).Seconds(), Value: used.Value})
+				list = append(list, timeseries.Point{At: series[i].at.Sub(first.at).Seconds(), Value: used.Value})
 			}
 		}
-		if trend := timeseries.SteadyTrend(points, noise); trend.P10 > 0 {
-			return 3600 * trend.P50
-		}
-		return 0
+		return list
 	}
-	x.Connections.Growth = growth(func(s *requirements.Saturation) requirements.LimitUsage { return s.Connections },
-		max(ConnectionNoise, connectionNoiseShare*x.Connections.Used.Value))
-	x.ClientBuffer.Growth = growth(func(s *requirements.Saturation) requirements.LimitUsage { return s.ClientBuffer }, BufferNoiseBytes)
+	setConnectionGrowth(&x.Connections, points(func(s *requirements.Saturation) requirements.LimitUsage { return s.Connections }))
+	setBacklogGrowth(&x.ClientBuffer, points(func(s *requirements.Saturation) requirements.LimitUsage { return s.ClientBuffer }), BufferNoiseBytes)
 	if x.ReplicaLag.Used.Value > 0 && seconds > 0 {
 		written := (last.ReplicationOffset - first.ReplicationOffset) / seconds
-		x.ReplicaLag.Growth = growth(func(s *requirements.Saturation) requirements.LimitUsage { return s.ReplicaLag },
-			max(MemoryNoiseBytes, acknowledgementSeconds*written))
+		lags := points(func(s *requirements.Saturation) requirements.LimitUsage { return s.ReplicaLag })
+		setBacklogGrowth(&x.ReplicaLag, lags, max(MemoryNoiseBytes, acknowledgementSeconds*written))
 		acknowledged := last.ReplicationOffset - x.ReplicaLag.Used.Value
 		oldest := slices.IndexFunc(series, func(r timedSnapshot) bool { return r.ReplicationOffset > acknowledged })
 		x.ReplicaDelay = max(x.ReplicaDelay, math.Floor(last.at.Sub(series[max(oldest, 0)].at).Seconds()))
@@ -66,11 +62,40 @@ func saturationOf(series []timedSnapshot, totals, rates Counts) requirements.Sat
 	if x.Disconnects.Count.Value > first.Saturation.Disconnects.Count.Value {
 		x.Disconnects.SecondsSinceLast = seconds
 	}
+	if x.DelayedFsyncs.Count.Value > first.Saturation.DelayedFsyncs.Count.Value {
+		x.DelayedFsyncs.SecondsSinceLast = seconds
+	}
 	if rates[FullSyncs] > 0 {
 		x.FullSyncs.SecondsSinceLast = seconds
 	}
 	x.PeakCPU = peakCores(series)
 	return x
+}
+
+// setConnectionGrowth sets the trend of a number of connections. A slow leak can stay below the noise of a pool, or
+// within that of clients that come and go, so either is recorded as unsteady growth.
+func setConnectionGrowth(l *requirements.LimitUsage, points []timeseries.Point) {
+	noise := max(ConnectionNoise, connectionNoiseShare*l.Used.Value)
+	if trend := timeseries.SteadyTrend(points, noise); trend.P10 > 0 {
+		l.Growth = 3600 * trend.P50
+		return
+	}
+
+	trend := timeseries.SteadyTrend(points, 0)
+	isNoisy := trend.P90 > 0 && trend.P90*points[len(points)-1].At > noise
+	if trend.P50 > 0 || isNoisy {
+		l.UnsteadyGrowth = model.Estimate{P50: 3600 * trend.P50, P90: 3600 * trend.P90}
+	}
+}
+
+// setBacklogGrowth sets the trend of a buffer or a lag. Bursts are normal there, so noise without a rise is ignored.
+func setBacklogGrowth(l *requirements.LimitUsage, points []timeseries.Point, noise float64) {
+	trend := timeseries.SteadyTrend(points, noise).Times(3600)
+	if trend.P10 > 0 {
+		l.Growth = trend.P50
+	} else if trend.P50 > 0 {
+		l.UnsteadyGrowth = trend
+	}
 }
 
 // peakCores returns the highest CPU use during peakWindowIntervals readings. It returns zero if the series is too short,

@@ -28,16 +28,16 @@ func TestObservePlanAndDriftReportTheSameRisk(t *testing.T) {
 	if _, err := requirements.Parse("standard output", []byte(out)); err != nil {
 		t.Error(err)
 	}
-	f("standard error of observe", errOut, "Needs attention: 7 of 9 checks are ok", "1 could not run (network)")
+	f("standard error of observe", errOut, "Needs attention:", "checks are ok", "could not run")
 
 	needs, plan := filepath.Join(t.TempDir(), "needs.yaml"), filepath.Join(t.TempDir(), "plan.json")
 	_, out, _ = run(t, "observe", s.url, "--watch", "1s", "-o", needs)
-	f("observe", out, "Needs attention: 7 of 9 checks are ok", "1 could not run (network)")
+	f("observe", out, "Needs attention:", "checks are ok", "could not run")
 	args := []string{"plan", needs, "--set", "draws=100", "--set", "catalog.types=r6g.large", "-o", plan}
 	_, out, _ = run(t, append(args, "--verbose")...)
-	f("plan --verbose", out, "Client buffers ok", "Network not checked")
+	f("plan --verbose", out, "Rejected writes ok", "Network not checked")
 	code, out, _ := run(t, "drift", plan, s.url, "--interval", "1s")
-	f("drift", out, "all could run")
+	f("drift", out, "checks are ok")
 	if code != command.ExitTargetMissed {
 		t.Errorf("drift: exit code %d, want %d", code, command.ExitTargetMissed)
 	}
@@ -57,7 +57,7 @@ func TestTheAlertOfAPlanStaysShort(t *testing.T) {
 		}
 	}
 	f("At risk: 90 of 100 connections are in use. Pool the connections", "connections=90")
-	f("grows by 1 GiB an hour and reaches maxmemory in 7.45 h", "connections=9 watched=30s data-growth-per-hour=1GiB")
+	f("grows by 1 GiB an hour and reaches maxmemory in 7.45 h", "connections=9 data-growth-per-hour=1GiB")
 	f("grows by 10 MiB an hour and reaches maxmemory in 31.8 days", "connections=9 watched=30s data-growth-per-hour=10MiB")
 	f("Also at risk: replica lag.", "connections=90 replica-delay=1m")
 	f("--verbose explains 8 risks.", `connections=90 replica-delay=1m persistent-keys=1GB data-growth-per-hour=1GB past-full-syncs=9

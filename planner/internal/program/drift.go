@@ -57,7 +57,8 @@ func driftError(result *planfile.Drift, needsForecast bool) error {
 
 	// The status does not suffice: a past incident hides "incomplete", but does not exceed the plan.
 	for _, c := range result.Health.Checks {
-		isNeeded := c.Name == planfile.CheckAvailability || c.Name == planfile.CheckMemory && needsForecast
+		isForecast := c.Name == planfile.CheckMemory || c.SecondsLeft != nil
+		isNeeded := c.Name == planfile.CheckAvailability || isForecast && needsForecast
 		if c.Inconclusive && isNeeded {
 			return fmt.Errorf("%s could not be checked: %s", explain.CheckTitle(c.Name), c.Evidence)
 		}

@@ -123,7 +123,11 @@ var incidents = []scenario{
 	{name: "a queue under volatile-lru", config: "--maxmemory 8mb --maxmemory-policy volatile-lru",
 		start: looping(1, 100, `call('lpush', 'jobs', v)`),
 		want:  planfile.CheckMemory, says: "without a TTL grows", failed: (*subject).rejectsWrites},
-	{name: "a queue that fills the server in hours", config: "--maxmemory 50mb", start: looping(10, 4, `call('lpush', 'jobs', v)`),
+	{name: "a queue that fills a half-full server in hours", config: "--maxmemory 50mb",
+		start: func(s *subject) func(int) {
+			s.loop(0, 25_000, `call('lpush', 'jobs', v)`)
+			return looping(10, 4, `call('lpush', 'jobs', v)`)(s)
+		},
 		want: planfile.CheckMemory, says: "reaches maxmemory in", failed: func(s *subject) bool {
 			s.loop(0, 4*1800, `call('lpush', 'jobs', v)`) // half an hour
 			return s.rejectsWrites()
@@ -326,6 +330,32 @@ var healthyServers = []scenario{
 	}},
 }
 
+// undecidedServers have a trend that may or may not end in a failure.
+var undecidedServers = []scenario{
+	{name: "a pool that warms up", config: "--maxclients 1000", want: planfile.CheckConnections, says: "warm-up",
+		start: func(s *subject) func(int) {
+			s.loop(0, 100, steadyLoad)
+			return func(int) { s.connect("PING") }
+		}},
+	{name: "a batch of jobs", config: "--maxmemory 1gb", start: looping(1, 80, `call('rpush', 'jobs', v)`),
+		want: planfile.CheckMemory, says: "warm-up"},
+	{name: "a batch of jobs in an empty cache", config: "--maxmemory 1gb --maxmemory-policy allkeys-lru",
+		start: looping(10, 80, `call('rpush', 'jobs', v, v) call('lpop', 'jobs')`), want: planfile.CheckEvictions, says: "warm-up"},
+	{name: "tags that outlive their entries", config: "--maxmemory 50mb --maxmemory-policy volatile-lru", start: leakingTags,
+		want: planfile.CheckMemory, says: "without a TTL grows"},
+}
+
+// leakingTags adds 2 KB to a list in each step, while an entry with a TTL makes the total memory vary by 50 times as much.
+func leakingTags(s *subject) func(int) {
+	s.loop(0, 100, `call('rpush', 'tags', v)`)
+	step := func(i int) {
+		s.loop(i, 2, `call('rpush', 'tags', v)`)
+		s.do("SET", "entry", strings.Repeat("x", 1000+i%2*100_000), "EX", 3600)
+	}
+	step(0)
+	return step
+}
+
 // observe starts the scenario, and returns the verdict and a function that runs the next step.
 func (c *scenario) observe(t *testing.T, program string) (s *subject, x *planfile.Health, next func()) {
 	// The slow log measures wall-clock time, so a busy machine would fill it.
@@ -420,11 +450,27 @@ func TestTheVerdictNamesTheCauseOfALaterIncident(t *testing.T) {
 
 func TestHealthyServersRaiseNoAlarm(t *testing.T) {
 	runScenarios(t, healthyServers, func(t *testing.T, c *scenario, program string) {
+		s, x, _ := c.observe(t, program)
+		want := []planfile.CheckName{planfile.CheckSlowCommands, planfile.CheckNetwork} // the slow log's threshold is too high
+		if s.info()["client_output_buffer_limit_disconnections"] == "" {
+			want = append(want, planfile.CheckClientBuffers)
+		}
+		var skipped []planfile.CheckName
+		for _, check := range x.WithOutcome(planfile.CheckNotRun) {
+			skipped = append(skipped, check.Name)
+		}
+		if x.Status != planfile.StatusHealthy || !slices.Equal(skipped, want) {
+			t.Errorf("the status is %s without the checks %v, want healthy without %v", x.Status, skipped, want)
+		}
+	})
+}
+
+func TestAnUndecidedTrendIsNeitherARiskNorHealthy(t *testing.T) {
+	runScenarios(t, undecidedServers, func(t *testing.T, c *scenario, program string) {
 		_, x, _ := c.observe(t, program)
-		skipped := x.WithOutcome(planfile.CheckNotRun)
-		if x.Status != planfile.StatusHealthy || len(skipped) != 2 || skipped[0].Name != planfile.CheckSlowCommands ||
-			skipped[1].Name != planfile.CheckNetwork {
-			t.Errorf("the status is %s, want healthy with every check but those of the network and of the slow log, whose threshold is too high", x.Status)
+		got := x.Check(c.want)
+		if x.Status != planfile.StatusIncomplete || !strings.Contains(got.Evidence, c.says) || got.SecondsLeft == nil || got.SecondsToWatch == 0 {
+			t.Errorf("the status is %s, want incomplete with %q, a time to the limit and a time to watch: %+v", x.Status, c.says, got)
 		}
 	})
 }

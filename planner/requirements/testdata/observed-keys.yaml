@@ -59,6 +59,13 @@ today:
   replica-lag: unknown         # the bytes that the slowest replica has not acknowledged
   replica-lag-limit: unknown   # of the replica's output buffer
   replica-lag-growth-per-hour: 0B
+  connections-unsteady-growth-per-hour: 0
+  client-buffer-unsteady-growth-per-hour: 0B
+  replica-lag-unsteady-growth-per-hour: 0B
+  past-delayed-fsyncs: unknown
+  past-delayed-fsyncs-ago: 0s
+  long-waits: 0
+  longest-wait: 0s
   replica-delay: 0s            # the age of those bytes
   lower-replica-data-limit: unknown          # of a replica that has less than its primary; 0B: none has
   lower-replica-connections-limit: unknown   # the same for connections

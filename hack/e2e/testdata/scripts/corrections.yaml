@@ -2,6 +2,8 @@
 # Only `values` allow a difference. An entry with a `command` records a result that no script reaches.
 
 "0.7":
+- command: planner observe, drift
+  reason: A short rise far below a limit was a risk, and growth within the noise, stalls and missing counters were ok.
 - reason: The release planned to write to the whole of an AWS server's local flash, against the provider's advice.
   values:
     - planner:default-flags.json/candidates/0/binding/utilisation ±12%

@@ -10,9 +10,7 @@
 package check
 
 import (
-	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
@@ -59,6 +57,7 @@ func Run(k *Cluster) *planfile.Health {
 		{planfile.CheckDevices, k.utilization(planfile.DeviceBytes, planfile.DeviceIOPS) >= 0, k.checkDevices},
 		{planfile.CheckCPU, true, k.checkCPU},
 		{planfile.CheckSlowCommands, k.IsRedis, k.checkSlowCommands},
+		{planfile.CheckStalls, k.syncsInBackground(), k.checkStalls},
 		{planfile.CheckNetwork, true, k.checkNetwork},
 		{planfile.CheckConnections, true, k.checkConnections},
 		{planfile.CheckClientBuffers, k.IsRedis, k.checkClientBuffers},
@@ -66,9 +65,9 @@ func Run(k *Cluster) *planfile.Health {
 		{planfile.CheckFullSyncs, replicates, k.checkFullSyncs},
 		{planfile.CheckReplicaLimits, replicates, k.checkReplicaLimits},
 	} {
-		c := &result{Name: check.name, Servers: t.ServersAffectedBy(string(check.name))}
+		c := &result{HealthCheck: planfile.HealthCheck{Name: check.name, Servers: t.ServersAffectedBy(string(check.name))}}
 		check.evaluate(c)
-		if check.applies || c.Outcome != planfile.CheckNotRun && c.Remedy != "" {
+		if check.applies || c.doubt != "" || c.Outcome != planfile.CheckNotRun && c.Remedy != "" {
 			x.Checks = append(x.Checks, k.finishCheck(c))
 		}
 	}
@@ -76,24 +75,33 @@ func Run(k *Cluster) *planfile.Health {
 	return x
 }
 
-// finishCheck adds the affected servers to the evidence. If a monitoring query failed, it turns an ok into "not run",
-// because the missing data could hide a problem.
+// finishCheck adds the affected servers to the evidence. It turns an ok into "not run" if a trend is undecided
+// or a monitoring query failed, because either could hide a problem.
 func (k *Cluster) finishCheck(c *result) planfile.HealthCheck {
+	if c.doubt != "" && c.Outcome != planfile.CheckAtRisk && !c.Inconclusive {
+		c.setInconclusive(c.Evidence+", but "+c.doubt, fmt.Sprintf("Watch for %s or more.", display.Seconds(c.SecondsToWatch)))
+	} else {
+		c.SecondsToWatch = 0
+	}
+
 	switch servers := strings.Join(c.Servers, ", "); {
 	case c.Outcome == planfile.CheckOK && k.CurrentCluster.IsUnknown(requirements.UnknownQueries):
 		c.skip(c.Evidence+", but a query failed", seeWarnings)
 		c.Inconclusive = c.Name == planfile.CheckAvailability // reported once
-	case servers == "" || c.Outcome == planfile.CheckNotRun:
+	case servers == "" || c.Outcome == planfile.CheckNotRun && c.SecondsToWatch == 0:
 	case len(c.Faults) > 0:
 		c.Evidence += " (" + servers + ")"
 	default:
 		c.Evidence = "on " + servers + ", " + c.Evidence
 	}
-	return planfile.HealthCheck(*c)
+	return c.HealthCheck
 }
 
 // result is a check that is being evaluated. The function of a check must call set, skip or setInconclusive.
-type result planfile.HealthCheck
+type result struct {
+	planfile.HealthCheck
+	doubt string // a clause that says why a trend is undecided; see checkForecast
+}
 
 const (
 	notMeasured = "not measured"
@@ -124,6 +132,15 @@ func (c *result) setInconclusive(evidence, remedy string) {
 	c.Inconclusive = true
 }
 
+// passIfCounted records that a check found no risk. It is ok only if the servers count the failures that it looks for.
+func (c *result) passIfCounted(e requirements.Events, failures, evidence, remedy string) {
+	if e.Count.Known {
+		c.set("", evidence, remedy)
+	} else {
+		c.skip(evidence+"; "+failures+" were not counted", "")
+	}
+}
+
 // causeIf returns cause if the condition holds, and otherwise no cause.
 func causeIf(condition bool, cause planfile.RiskCause) planfile.RiskCause {
 	if !condition {
@@ -150,38 +167,6 @@ func (k *Cluster) checkFault(c *result, f requirements.Fault) bool {
 // wasMeasured reports whether the cluster was watched, and the given aspect could be observed.
 func (k *Cluster) wasMeasured(aspect requirements.UnknownAspect) bool {
 	return k.CurrentCluster.WatchedSeconds > 0 && !k.CurrentCluster.IsUnknown(aspect)
-}
-
-// checkForecast sets c.SecondsLeft from a forecast, and returns the cause if the limit is reached within k.Horizon.
-func (k *Cluster) checkForecast(c *result, f requirements.Forecast) planfile.RiskCause {
-	if math.IsInf(f.Latest, 1) {
-		return ""
-	}
-	c.SecondsLeft = &f.Earliest
-	return cmp.Or(causeIf(f.Latest == 0, planfile.CauseNearLimit), causeIf(f.Earliest < k.Horizon, planfile.CauseGrowth))
-}
-
-// checkLevel sets the utilization of a limit. It returns a cause if the level exceeds the share near of the limit, or
-// will soon reach the limit. A limit of zero means no limit.
-func (k *Cluster) checkLevel(c *result, l requirements.LimitUsage, limit, near float64) planfile.RiskCause {
-	if limit == 0 {
-		return ""
-	}
-	seconds := l.TimeUntil(limit)
-	c.Utilization = new(l.Used.Value / limit)
-	return cmp.Or(k.checkForecast(c, requirements.Forecast{Earliest: seconds, Latest: seconds}),
-		causeIf(l.Used.Value > near*limit, planfile.CauseNearLimit))
-}
-
-// growthText describes the growth of a level, with a leading comma. It is empty if the level does not grow.
-func (c *result) growthText(l requirements.LimitUsage, format func(float64) string) string {
-	switch {
-	case l.Growth == 0:
-		return ""
-	case c.SecondsLeft == nil || *c.SecondsLeft == 0:
-		return fmt.Sprintf(", rising by %s a minute", format(l.Growth/60))
-	}
-	return ", rising to the limit in " + display.Seconds(*c.SecondsLeft)
 }
 
 // IsRecent reports whether an event is known to have happened within the last hour.

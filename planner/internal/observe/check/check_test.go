@@ -25,7 +25,8 @@ func healthyCluster() *Cluster {
 			Connections:    requirements.LimitUsage{Used: known(100), Limit: known(1000)},
 			ClientBuffer:   requirements.LimitUsage{Used: known(2e4), Limit: known(8e6)},
 			ReplicaLag:     requirements.LimitUsage{Used: known(0), Limit: known(64e6)},
-			HistorySeconds: 1e6, RejectedWrites: none, FullSyncs: none, ReplicaDataLimit: known(0), Stalls: known(0),
+			HistorySeconds: 1e6, RejectedWrites: none, RejectedConnections: none, Disconnects: none,
+			FullSyncs: none, ReplicaDataLimit: known(0), Stalls: known(0),
 		}}
 	return &Cluster{Requirements: &r, IsRedis: true, Cores: 1, PeakBytes: 1e9, Horizon: requirements.RiskHorizonSeconds}
 }
@@ -44,13 +45,20 @@ func TestSteadyGrowthHasATimeAndIsNeverHealthy(t *testing.T) {
 			fillIn(&k.CurrentCluster, seconds/3600)
 
 			want := planfile.StatusGrowing
-			if seconds < k.Horizon {
+			if watched := k.CurrentCluster.WatchedSeconds; seconds < k.Horizon && watched < 600 && 20*watched < seconds {
+				want = planfile.StatusIncomplete
+			} else if seconds < k.Horizon {
 				want = planfile.StatusAtRisk
 			}
 			x := Run(k)
 			c := x.Check(name)
 			if x.Status != want || math.Abs(planfile.OrInf(c.SecondsLeft)/seconds-1) > 1e-6 || !strings.Contains(c.Evidence, " in ") {
 				t.Fatalf("full in %g s, with a horizon of %g s: %s, want %s: %+v", seconds, k.Horizon, x.Status, want, c)
+			}
+
+			if want == planfile.StatusIncomplete {
+				k.CurrentCluster.WatchedSeconds = c.SecondsToWatch
+				expect.Equal(t, "status after the advised watch", Run(k).Status, planfile.StatusAtRisk)
 			}
 		}
 	}
@@ -81,6 +89,12 @@ func TestMissingEvidenceIsNotHealthy(t *testing.T) {
 	f(planfile.CheckMemory, unknown(requirements.UnknownGrowth))
 	f(planfile.CheckMemory, func(d *readings) { d.DataLimit, d.Memory = 0, 0 })
 	f(planfile.CheckMemory, func(d *readings) { d.DataGrowth = model.Estimate{P50: 1e9, P90: 2e9} })
+	f(planfile.CheckMemory, func(d *readings) { d.DataGrowth = model.Estimate{P90: 4e8} }) // the noise could fill it in 7.5 h
+	f(planfile.CheckMemory, func(d *readings) {                                            // a slow leak beside keys that will start to expire
+		d.DataGrowth, d.GrowthCeilingBytes = model.Exact(1e10), 2e9
+		d.MemoryBreakdown.PersistentGrowth = model.Estimate{P50: 1e8, P90: 2e8}
+	})
+	f(planfile.CheckStalls, func(d *readings) { d.Saturation.LongWaits, d.Saturation.LongestWait = 1, 0.5 })
 	f(planfile.CheckClientBuffers, func(d *readings) {
 		d.Saturation.ClientBuffer = requirements.LimitUsage{Used: requirements.KnownReading(5e6)}
 	})
@@ -88,7 +102,7 @@ func TestMissingEvidenceIsNotHealthy(t *testing.T) {
 
 func TestNoiseAndGrowthThatEndsAreHealthy(t *testing.T) {
 	for name, change := range map[string]func(*readings){
-		"noise":                          func(d *readings) { d.DataGrowth = model.Estimate{P90: 1e10} },
+		"slight noise":                   func(d *readings) { d.DataGrowth = model.Estimate{P90: 3e8} }, // full in 10 h at most
 		"a slight and unsteady rise":     func(d *readings) { d.DataGrowth = model.Estimate{P50: 1e6, P90: 2e6} },
 		"keys that will start to expire": func(d *readings) { d.DataGrowth, d.GrowthCeilingBytes = model.Exact(1e10), 2e9 },
 	} {
@@ -148,7 +162,7 @@ func TestRemediesNameOnlyTheStoresOwnSettings(t *testing.T) {
 			func(d *readings) { d.RejectedWrites = 1 },
 			func(d *readings) { d.RejectedWrites, d.DataUsed = 1, d.DataLimit },
 			func(d *readings) { d.Saturation.Connections.Used.Value = 990 },
-			func(d *readings) { d.Saturation.Connections.Growth = 1000 },
+			func(d *readings) { d.Saturation.Connections.Growth = 10000 },
 		} {
 			k := healthyCluster()
 			k.CurrentCluster.Store.Name = store

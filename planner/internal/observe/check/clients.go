@@ -40,6 +40,8 @@ func (k *Cluster) checkConnections(c *result) {
 		c.set(cause, evidence, k.terms().closeLeaks)
 	case cause == "" && k.isRecurring(s.RejectedConnections):
 		c.set(planfile.CauseFailedBefore, k.pastEventsText(s.RejectedConnections, "it rejected", "connection")+"; "+evidence, remedy)
+	case cause == "" && k.IsRedis && l.Used.Known && l.Limit.Known:
+		c.passIfCounted(s.RejectedConnections, "rejections", evidence, remedy)
 	case l.Used.Known && l.Limit.Known:
 		c.set(cause, evidence, remedy)
 	case l.Growth > 0:
@@ -60,7 +62,7 @@ func (k *Cluster) checkClientBuffers(c *result) {
 		near = bufferRiskShare
 	}
 	evidence, cause := "the largest holds "+display.Bytes(b.Used.Value), planfile.RiskCause("")
-	if (b.Used.Value >= smallBufferBytes || b.Growth > 0) && !math.IsInf(limit, 1) { // every client has a small buffer
+	if (b.Used.Value >= smallBufferBytes || b.Growth+b.UnsteadyGrowth.P50 > 0) && !math.IsInf(limit, 1) { // every client has a small buffer
 		cause = k.checkLevel(c, b, limit, near)
 		evidence = fmt.Sprintf("a client's buffer holds %s of %s%s", display.Bytes(b.Used.Value), display.Bytes(limit),
 			c.growthText(b, display.Bytes))
@@ -79,9 +81,7 @@ func (k *Cluster) checkClientBuffers(c *result) {
 		c.skip(notMeasured, "")
 	case !b.Limit.Known && b.Used.Value >= smallBufferBytes:
 		c.setInconclusive("a client's buffer holds "+display.Bytes(b.Used.Value)+", but its limit is unknown", "Allow CONFIG GET.")
-	case !s.Disconnects.Count.Known:
-		c.set("", evidence+"; disconnects were not counted", "")
 	default:
-		c.set("", evidence, "")
+		c.passIfCounted(s.Disconnects, "disconnects", evidence, "")
 	}
 }

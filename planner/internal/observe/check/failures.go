@@ -107,16 +107,18 @@ func (k *Cluster) rejectionRemedy() string {
 	return fmt.Sprintf("Raise the limit (%s) or delete data. If the data is a cache, %s.", terms.dataLimit, terms.enableEviction)
 }
 
+// maxStallShare is the share of the time from which stalls are a risk, because they then determine the 99th percentile.
+const maxStallShare = 0.01
+
 // checkSlowCommands checks for commands that block all other clients. Only those that ran during the watch are a risk.
 // A part of the slow log can show that risk, but not its absence.
 func (k *Cluster) checkSlowCommands(c *result) {
-	const maxShare = 0.01
 	const remedy = "All clients wait meanwhile: find the callers with SLOWLOG GET, and do less at once, as with SCAN or UNLINK."
 	s, threshold := &k.CurrentCluster.Saturation, display.Seconds(requirements.StallSeconds)
 	slowest := strings.ToUpper(s.StallCommand) + " for up to " + display.Seconds(s.LongestStall)
 
 	switch {
-	case s.StallShare >= maxShare:
+	case s.StallShare >= maxStallShare:
 		c.set(planfile.CauseNearLimit, fmt.Sprintf("slow commands stalled the server for at least %s of the watch, %s",
 			display.Percent(min(s.StallShare, 1)), slowest), remedy)
 	case k.CurrentCluster.IsUnknown(requirements.UnknownSlowLog):
@@ -129,5 +131,33 @@ func (k *Cluster) checkSlowCommands(c *result) {
 	default:
 		c.set("", display.Plural(int64(s.Stalls.Value), "slow command")+" stalled the server in the last day, "+slowest, "")
 		c.Remedy = remedy
+	}
+}
+
+// syncsInBackground reports whether the servers have an append-only file whose fsyncs can be delayed.
+func (k *Cluster) syncsInBackground() bool { return k.IsRedis && k.Store.AOF == "everysec" }
+
+// checkStalls checks for stalls that the slow log lacks, from the waits of the observation and the delayed fsyncs. One or
+// two long waits may come from the network, and a single one as short as a retransmission is ignored.
+func (k *Cluster) checkStalls(c *result) {
+	const minWaits, retransmissionSeconds = 3, 0.4
+	const fixDisk = "Writes wait for the disk: move the append-only file to a faster disk, or find what else uses that disk."
+	s, watched := &k.CurrentCluster.Saturation, k.CurrentCluster.WatchedSeconds
+	waits := fmt.Sprintf("a server delayed %s in %s, by up to %s", display.Plural(int64(s.LongWaits), "reading"),
+		display.Seconds(watched), display.Seconds(s.LongestWait))
+	isFrequent := s.LongWaits >= maxStallShare*watched
+
+	switch {
+	case k.isRecurring(s.DelayedFsyncs):
+		c.set(planfile.CauseFailedBefore, k.pastEventsText(s.DelayedFsyncs, "a slow disk delayed", "fsync"), fixDisk)
+	case s.StallShare >= maxStallShare:
+		c.skip("the slow commands hide other stalls", "")
+	case s.LongWaits >= minWaits && isFrequent:
+		c.set(planfile.CauseNearLimit, waits, "Look for forks, swapping, a slow disk, a CPU quota or packet loss.")
+	case (s.LongWaits > 1 || s.LongestWait > retransmissionSeconds) && isFrequent:
+		c.SecondsToWatch, c.doubt = minWaits/maxStallShare, "that may not recur"
+		c.set("", waits, "")
+	default:
+		c.passIfCounted(s.DelayedFsyncs, "delayed fsyncs", "no frequent stalls were seen during the watch", "")
 	}
 }

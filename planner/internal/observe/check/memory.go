@@ -36,16 +36,22 @@ func (k *Cluster) UnevictableShare() (share float64, all bool) {
 	return k.PeakBytes / t.DataLimit, true
 }
 
-// forecastFull returns when the memory that cannot be evicted reaches the data limit or fills the server. For a cache,
-// it returns when eviction starts. It returns nil if the capacity or the growth is unknown.
+// TimeUntilLimit returns when the memory that cannot be evicted reaches the data limit or fills the server. For a cache,
+// it returns when eviction starts. It reports false if the capacity or the growth is unknown.
+func (k *Cluster) TimeUntilLimit() (requirements.Forecast, bool) {
+	if k.UnevictableMemory().Limit > 0 && k.CanKeepEvicting() {
+		return k.CurrentCluster.TimeUntilFull()
+	}
+	return k.TimeUntilExhausted()
+}
+
+// forecastFull returns the result of TimeUntilLimit for a file, or nil.
 func (k *Cluster) forecastFull() *planfile.Forecast {
 	name := cmp.Or(k.LimitName, "its limit")
-	f, ok := k.TimeUntilExhausted()
 	if k.UnevictableMemory().Limit == 0 {
 		name = "the server's memory"
-	} else if k.CanKeepEvicting() {
-		f, ok = k.CurrentCluster.TimeUntilFull()
 	}
+	f, ok := k.TimeUntilLimit()
 	if !ok {
 		return nil
 	}
@@ -76,11 +82,11 @@ func (k *Cluster) checkMemory(c *result) {
 
 	const setMemory = "Set today.type or today.memory."
 	grows := fmt.Sprintf("%s grows by %s an hour", part.name, display.Bytes(u.Growth.P50))
-	roseUnsteadily := u.Growth.P10 == 0 && u.Growth.P50 > 0
 	switch {
-	case hasForecast && roseUnsteadily && f.Earliest < k.Horizon:
-		c.setInconclusive(fmt.Sprintf("the data rose by %s an hour, which may fill the memory in %s, but it also fell, so that may be chance",
-			display.Bytes(u.Growth.P50), display.Seconds(f.Earliest)), watchLonger)
+	case c.doubt != "" && c.SecondsLeft != nil:
+		c.set("", grows+" and would fill the memory in "+display.Seconds(*c.SecondsLeft), "")
+	case c.doubt != "":
+		c.set("", "the data showed no steady growth in "+display.Seconds(t.WatchedSeconds), "")
 	case k.IsCache && c.SecondsLeft != nil:
 		c.set(cause, grows+" and cannot be evicted, so it may fill the cache in "+display.Seconds(*c.SecondsLeft), part.remedy)
 	case k.IsCache && (k.forecastFull() == nil || t.Evicting):
@@ -170,7 +176,11 @@ func (k *Cluster) forecastText(subject string, perHour float64) string {
 // only a note, because a cache tolerates them.
 func (k *Cluster) checkEvictions(c *result) {
 	t, policy, anyKey := &k.CurrentCluster, k.Store.EvictionPolicy, k.Store.EvictsAnyKey()
+	f, _ := t.TimeUntilFull()
 	switch {
+	case k.EvictsQueue() && f.Outlook(k.Horizon) == requirements.ShortRise:
+		k.checkForecast(c, f)
+		c.set("", policy+" would evict the jobs of a queue in "+display.Seconds(f.Earliest), "")
 	case k.EvictsQueue():
 		c.set(planfile.CauseMisconfigured, policy+" evicts keys without a TTL beside a queue, so waiting jobs can be lost",
 			"Give the queue a server with noeviction. A volatile-* policy keeps the jobs, but can evict their locks.")

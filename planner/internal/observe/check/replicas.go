@@ -22,7 +22,7 @@ func (k *Cluster) checkReplicaLag(c *result) {
 	if lag.Used.Value >= smallBufferBytes || lag.Growth > 0 {
 		cause = k.checkLevel(c, lag, lag.Limit.Value, bufferRiskShare)
 	}
-	cause = cmp.Or(cause, causeIf(lag.Growth > 0, planfile.CauseGrowth),
+	cause = cmp.Or(cause, causeIf(lag.Growth > 0 && c.doubt == "", planfile.CauseGrowth),
 		causeIf(s.ReplicaDelay >= maxReplicaDelay, planfile.CauseNearLimit))
 	switch {
 	case k.checkFault(c, requirements.ReplicaDown):

@@ -26,8 +26,8 @@ func statusOf(x *planfile.Health) planfile.Status {
 // utilization. Checks that are at risk take precedence. The result is empty if no check has a limit.
 func firstLimit(x *planfile.Health) planfile.CheckName {
 	hasNoLimit := func(c planfile.HealthCheck) bool { return c.Utilization == nil && c.SecondsLeft == nil }
-	for _, outcome := range []planfile.CheckOutcome{planfile.CheckAtRisk, planfile.CheckOK} {
-		list := slices.DeleteFunc(x.WithOutcome(outcome), hasNoLimit)
+	for _, list := range [][]planfile.HealthCheck{x.WithOutcome(planfile.CheckAtRisk), slices.Clone(x.Checks)} {
+		list = slices.DeleteFunc(list, hasNoLimit)
 		if len(list) == 0 {
 			continue
 		}

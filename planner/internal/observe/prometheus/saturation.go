@@ -130,6 +130,8 @@ func (p *promClient) readClientBuffers(ctx context.Context, servers *promServers
 		s.Saturation.ClientMemory = bytes
 	})
 	p.readEvents(ctx, servers, disconnectsQuery, func(s *promServer) *requirements.Events { return &s.Saturation.Disconnects })
+	p.readEvents(ctx, servers, promRate("redis_aof_delayed_fsync", ""),
+		func(s *promServer) *requirements.Events { return &s.Saturation.DelayedFsyncs })
 }
 
 // readReplication reads the lag of the replicas and their full synchronizations.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"headroom/planner/internal/observe"
+	"headroom/planner/model"
 	"headroom/planner/requirements"
 )
 
@@ -22,11 +23,16 @@ type inspectedKey struct {
 type patternTotals struct {
 	name        string
 	keys, bytes float64
-	growth      float64 // bytes per second
-	variance    float64 // the variance of growth, caused by sampling and key turnover
+	keyGrowth
 	// These are estimated from the inspected keys with a known TTL.
 	inspected, inspectedBytes, expiring, expiringBytes float64
 	bytesByKind                                        map[string]float64
+}
+
+// keyGrowth is the growth of a set of keys between the two scans.
+type keyGrowth struct {
+	growth   float64 // bytes per second
+	variance float64 // the variance of growth, caused by sampling and key turnover
 }
 
 // keyWeight returns the number of keys that each measured key represents.
@@ -75,11 +81,8 @@ func (p *patternTotals) addInspected(key *inspectedKey) {
 	}
 }
 
-// keyGrowthBytes holds the bytes that the keys of a database gained between the two scans.
-type keyGrowthBytes struct{ expiring, persistent float64 }
-
-// addDatabase adds the last scan of a database to the patterns, and its growth since the first scan.
-func (x *patternIndex) addDatabase(db *database, seconds float64) (g keyGrowthBytes) {
+// addDatabase adds the last scan of a database to the patterns. It returns the growth of each since the first scan.
+func (x *patternIndex) addDatabase(db *database, seconds float64) map[*patternTotals]keyGrowth {
 	last := cmp.Or(db.rescanned, db)
 	weightBefore, weight := db.keyWeight(), last.keyWeight()
 	for _, key := range last.measuredKeys {
@@ -87,16 +90,16 @@ func (x *patternIndex) addDatabase(db *database, seconds float64) (g keyGrowthBy
 		x.byKey[key.name].bytes += weight * key.storedBytes
 	}
 	if db.rescanned == nil {
-		return g
+		return nil
 	}
+
+	byPattern := map[*patternTotals]keyGrowth{}
 	// add records that a key grew by bytes. chance is the part of that change which may be noise, because it depends on
 	// which keys were sampled or happened to exist.
 	add := func(name string, bytes, chance float64) {
 		p := x.byKey[name]
-		p.growth += bytes / seconds
-		p.variance += chance * chance / (seconds * seconds)
-		g.expiring += p.expiringByteShare() * bytes
-		g.persistent += (1 - p.expiringByteShare()) * bytes
+		g := keyGrowth{bytes / seconds, chance * chance / (seconds * seconds)}
+		p.keyGrowth, byPattern[p] = p.plus(g), byPattern[p].plus(g)
 	}
 	before := make(map[string]float64, len(db.measuredKeys))
 	for _, key := range db.measuredKeys {
@@ -113,7 +116,17 @@ func (x *patternIndex) addDatabase(db *database, seconds float64) (g keyGrowthBy
 	for name, was := range before {
 		add(name, -weightBefore*was, weightBefore*was)
 	}
-	return g
+	return byPattern
+}
+
+func (g keyGrowth) plus(other keyGrowth) keyGrowth {
+	return keyGrowth{g.growth + other.growth, g.variance + other.variance}
+}
+
+// addTo adds a share of the growth to an estimate.
+func (g keyGrowth) addTo(e *model.Estimate, share float64) {
+	e.P50 += share * g.significantGrowth()
+	e.P90 += share * (g.growth + 3*math.Sqrt(g.variance))
 }
 
 func (p *patternTotals) expiringByteShare() float64 {
@@ -149,14 +162,18 @@ func (k *keyspace) groupKeysByPattern(idle, shared bool) ([]requirements.KeyPatt
 		if !ok || len(db.measuredKeys) == 0 {
 			unknown = append(unknown, db.server.Addr)
 		}
-		gains := x.addDatabase(db, k.secondsBetweenScans)
 		s := cmp.Or(samples[db.server.Addr], &observe.KeySample{Complete: true})
-		s.ExpiringBytes += max(total-persistent+gains.expiring, 0)
-		s.PersistentBytes += max(persistent+gains.persistent, 0)
-		if db.rescanned != nil {
-			s.ExpiringGrowth += gains.expiring / k.secondsBetweenScans
-			s.PersistentGrowth += gains.persistent / k.secondsBetweenScans
+		var expiringGrowth, persistentGrowth float64
+		for p, g := range x.addDatabase(db, k.secondsBetweenScans) {
+			expiringGrowth += p.expiringByteShare() * g.growth
+			persistentGrowth += (1 - p.expiringByteShare()) * g.growth
+			g.addTo(&s.AllPatterns, 1)
+			g.addTo(&s.PersistentPatterns, 1-p.expiringByteShare())
 		}
+		s.ExpiringBytes += max(total-persistent+expiringGrowth*k.secondsBetweenScans, 0)
+		s.PersistentBytes += max(persistent+persistentGrowth*k.secondsBetweenScans, 0)
+		s.ExpiringGrowth += expiringGrowth
+		s.PersistentGrowth += persistentGrowth
 		s.Complete = s.Complete && db.allKeysListed && (idle || db.rescanned != nil)
 		samples[db.server.Addr], growthKnown = s, growthKnown && (idle || db.rescanned != nil)
 	}
@@ -207,11 +224,11 @@ func (x *patternIndex) list(growthKnown bool) (list []requirements.KeyPattern) {
 }
 
 // significantGrowth returns the growth, or zero if it is within three standard errors of zero.
-func (p *patternTotals) significantGrowth() float64 {
-	if p.growth*p.growth <= 9*p.variance {
+func (g keyGrowth) significantGrowth() float64 {
+	if g.growth*g.growth <= 9*g.variance {
 		return 0
 	}
-	return p.growth
+	return g.growth
 }
 
 // mainKind returns the type that has nearly all of the pattern's bytes, "mixed" or "unknown".

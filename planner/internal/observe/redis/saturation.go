@@ -58,6 +58,7 @@ func (s *redisServer) readSaturation(info serverstats.Table, g *observe.Gauges) 
 	outputs := observe.ReadingOf(info, "client_output_buffer_limit_disconnections") // includes replicas, which then need a full sync
 	disconnects := max(outputs.Value-x.FullSyncs.Count.Value, 0) + info.Sum("client_query_buffer_limit_disconnections", "evicted_clients")
 	x.Disconnects.Count = requirements.Reading{Value: disconnects, Known: outputs.Known || disconnects > 0}
+	x.DelayedFsyncs.Count = observe.ReadingOf(info, "aof_delayed_fsync")
 	for _, r := range replicas {
 		if acknowledged := r.Sum("offset"); r["state"] == "online" && acknowledged > 0 {
 			x.ReplicaLag.Used = requirements.KnownReading(max(x.ReplicaLag.Used.Value, g.ReplicationOffset-acknowledged))

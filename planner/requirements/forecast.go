@@ -1,0 +1,101 @@
+package requirements
+
+import (
+	"math"
+
+	"headroom/planner/model"
+)
+
+const (
+	// RiskHorizonSeconds is the time in seconds within which a limit that will be reached is a risk.
+	RiskHorizonSeconds = 7 * secondsPerDay
+	// maxExtrapolation is how far ahead a forecast is reliable, as a multiple of the time that was watched.
+	maxExtrapolation = 120
+
+	// Below farBelowShare of a limit, a rise may be a warm-up or a batch. It proves a risk only if the limit is at most
+	// maxWatchesToLimit watches away, or if it lasted for longWatchSeconds, by when most of those have ended.
+	farBelowShare, maxWatchesToLimit, longWatchSeconds = 1.0 / 3, 20, 600
+	// noiseWatches is the number of watches for which a level without a trend must be known to stay below its limit.
+	// Every level has some noise, so 30 s can vouch for 8 hours, but not for a week.
+	noiseWatches = 1000
+)
+
+// Forecast is the range of seconds until a limit is reached. A time is +Inf if the limit may never be reached: Latest
+// is finite only if the growth is steady, and Likely only if a rise was seen.
+type Forecast struct {
+	Earliest, Likely, Latest float64
+	// ObservationTooShort reports that Earliest is more than maxExtrapolation times the observation ahead. Such a forecast
+	// is reported, but does not replace a stated growth.
+	ObservationTooShort bool
+
+	utilization float64 // the share of the limit that is in use
+	watched     float64 // the seconds of the observation; zero if the growth was stated
+}
+
+// newForecast returns when a level reaches a higher limit, at a growth per hour that was measured for watched seconds.
+func newForecast(level, limit float64, growth model.Estimate, watched float64) Forecast {
+	if level >= limit {
+		return Forecast{}
+	}
+	f := Forecast{utilization: level / limit, watched: watched}
+	f.postpone(limit-level, growth)
+	return f
+}
+
+// postpone makes sure that the forecast is no earlier than the time to grow by distance, at a growth per hour.
+func (f *Forecast) postpone(distance float64, growth model.Estimate) {
+	f.Earliest = max(f.Earliest, 3600*distance/growth.P90)
+	f.Likely = max(f.Likely, 3600*distance/growth.P50)
+	f.Latest = max(f.Latest, 3600*distance/growth.P10)
+	f.ObservationTooShort = f.watched > 0 && f.Earliest > maxExtrapolation*f.watched
+}
+
+// Outlook is what the evidence says about whether a limit will soon be reached.
+type Outlook uint8
+
+// The outlooks. The last three are the reasons why the evidence cannot decide.
+const (
+	NoRisk       Outlook = iota
+	AtRisk               // the limit is reached, or steady growth will soon reach it
+	ShortRise            // a steady rise far below the limit may end by itself
+	UnsteadyRise         // the rise may be chance
+	TooNoisy             // no rise was seen, but the noise could hide one that matters
+)
+
+// IsUndecided reports whether the evidence shows neither a risk nor its absence.
+func (o Outlook) IsUndecided() bool { return o >= ShortRise }
+
+// Outlook decides whether the limit will be reached within horizon seconds. Every check of a trend uses this rule.
+func (f Forecast) Outlook(horizon float64) Outlook {
+	isSteady := !math.IsInf(f.Latest, 1)
+	isShort := f.watched > 0 && f.watched < min(f.Earliest/maxWatchesToLimit, longWatchSeconds)
+	switch {
+	case f.Earliest >= horizon:
+		return NoRisk
+	case isSteady && isShort && f.utilization < farBelowShare:
+		return ShortRise
+	case isSteady:
+		return AtRisk
+	case f.Likely < horizon:
+		return UnsteadyRise
+	case f.Earliest < noiseWatches*f.watched:
+		return TooNoisy
+	}
+	return NoRisk
+}
+
+// SecondsToWatch returns the length of an observation that can settle an undecided outlook, in whole minutes.
+func (f Forecast) SecondsToWatch() float64 {
+	seconds := max(longWatchSeconds, 2*f.watched)
+	if !math.IsInf(f.Latest, 1) {
+		seconds = min(f.Latest/maxWatchesToLimit, longWatchSeconds)
+	}
+	return 60 * math.Ceil(seconds/60)
+}
+
+// WithinRiskHorizon reports whether steady growth may reach the limit within RiskHorizonSeconds. A plan allows for such
+// growth even if the watch was too short to prove it.
+func (f Forecast) WithinRiskHorizon() bool {
+	o := f.Outlook(RiskHorizonSeconds)
+	return o == AtRisk || o == ShortRise
+}
