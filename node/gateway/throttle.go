@@ -12,11 +12,11 @@ import (
 // handleIfAdmitted handles a complete frame if the budget allows it. Info requests and logins never wait.
 func (w *worker) handleIfAdmitted(kind byte, b []byte) error {
 	isRequest := kind == message.TypeRecord || kind == message.TypeCompressed
-	waits := !w.submitted && w.ChargedBytes == 0 && isRequest && w.gateway.cfg.Budget.WouldBlock(0)
+	waits := !w.submitted && isRequest && w.MustWait(0)
 	switch {
 	case waits && !w.MayBlock:
 		return listener.ErrWouldBlock
-	case waits && !w.gateway.Admit(0, 0):
+	case waits && !w.Admit(0, 0):
 		w.appendEmptyStream(message.Overload)
 		return nil
 	}
@@ -39,8 +39,7 @@ func (w *worker) AdmitPartial(in []byte) ([]byte, error) {
 	if err != nil || total <= inflight.LargeRequestBytes {
 		return in, err
 	}
-	if charge := 2 * total; w.gateway.Admit(total, charge) { // charge for the request and for its translated copy
-		w.ChargedBytes = charge
+	if w.Admit(total, 2*total) { // charge for the request and for its translated copy
 		return slices.Grow(in, total+listener.SmallReadSize-len(in)), nil
 	}
 	if _, err := io.CopyN(io.Discard, w.Conn, int64(total-len(in))); err != nil {

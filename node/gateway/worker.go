@@ -114,8 +114,7 @@ func (w *worker) handleFrame(kind byte, b []byte) error {
 			return err
 		}
 		b = plain
-		w.ChargedBytes += 2 * len(plain)
-		w.gateway.cfg.Budget.Add(2 * len(plain))
+		w.Charge(2 * len(plain))
 	}
 	if err := w.request.Parse(b); err != nil {
 		return err

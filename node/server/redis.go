@@ -109,6 +109,7 @@ func (r *redisNode) Cluster() *redisgw.Cluster {
 	}
 
 	c.Epoch = plan.View.Key.Counter
+	c.IsEmpty = r.namespace.store.Stats().Records == 0
 	for i, m := range plan.View.Members {
 		c.HasOldReleases = c.HasOldReleases || !plan.Settings[i].KnowsRedis
 		if host, port, err := net.SplitHostPort(plan.Settings[i].RedisAddr); err == nil {

@@ -1,6 +1,7 @@
 package listener
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"headroom/node/gateway/logins"
+	"headroom/node/internal/inflight"
 	"headroom/node/internal/tlsrecord"
 )
 
@@ -28,16 +30,20 @@ type Conn struct {
 	records        *tlsrecord.Conn // the layer below TLS; nil without TLS
 	filledBuffer   bool            // the last read of readMore may have left a part of a TLS record
 	readAhead      []byte          // input that arrived while a write was blocked
-	heldBytes      int             // this connection's part of Listener.bufferedBytes
 	netConn        net.Conn        // nil if an event loop polls the connection
 	sock           socket          // used only if netConn is nil
 	partialRequest []byte          // an incomplete request, kept between two reads of a polled connection
 
 	pausesAtLastRead int32 // Listener.pauseCount at the last read; 0 before the first read
 
-	// Both times are values of Listener.uptimeSeconds.
-	lastActive atomic.Int64 // when a request was last read or a response written
-	stuckSince atomic.Int64 // when the incomplete request or blocked write began; 0 if there is none
+	lastActive atomic.Int64 // the Listener.uptimeSeconds when a request was last read or a response written
+
+	share        inflight.Share // the budget for inputBytes
+	inputBytes   atomic.Int64   // the sum of the calls of Hold
+	workerBytes  atomic.Int64   // the Worker's part of the budget while the node waits for the client
+	awaitedSince atomic.Int64   // the Listener.tickTime when that wait began; 0 while the client waits for the node
+	isEvicted    bool           // closeLargest has chosen the connection; guarded by Listener.mu
+	isClosing    bool           // close has begun
 }
 
 // Errors with which a Handler closes a connection. The Listener counts them.
@@ -45,8 +51,6 @@ var (
 	ErrMalformed = errors.New("malformed request")
 	ErrStale     = errors.New("request expired")
 )
-
-var errBuffersFull = errors.New("too many unfinished requests")
 
 var errHandshake = fmt.Errorf("%w: no TLS handshake", ErrMalformed)
 
@@ -67,13 +71,9 @@ func (c *Conn) LocalAddr() string {
 // uptimeSeconds returns the seconds since the start plus one, so that it is never zero.
 func (ls *Listener) uptimeSeconds() int64 { return int64(time.Since(ls.startedAt)/time.Second) + 1 }
 
-func (c *Conn) isOverdue(now int64) bool {
-	stuck := c.stuckSince.Load()
-	isSlow := stuck != 0 && now-stuck > int64(slowClientTimeout/time.Second)
-
-	idleLimit := int64(c.listener.protocol.IdleTimeout / time.Second)
-	isIdle := idleLimit != 0 && now-c.lastActive.Load() > idleLimit
-	return isSlow || isIdle
+func (c *Conn) isIdle(now int64) bool {
+	limit := int64(c.listener.protocol.IdleTimeout / time.Second)
+	return limit != 0 && now-c.lastActive.Load() > limit
 }
 
 // noteInput records that input was read, and sets Stale. Requests do not say when they were sent, so the kernel's time
@@ -97,32 +97,6 @@ func (c *Conn) HasInput() bool {
 	return mayBeInTLS || len(c.readAhead) > 0 || c.socketHasInput()
 }
 
-// Hold counts memory that unfinished requests of the connection use, or releases some if bytes is negative. It fails if
-// all connections together hold too much, and the caller must then close the connection, which releases everything.
-func (c *Conn) Hold(bytes int) error {
-	if bytes == 0 {
-		return nil
-	}
-
-	c.heldBytes += bytes
-	if total := c.listener.bufferedBytes.Add(int64(bytes)); bytes > 0 && total > maxBufferedBytes {
-		c.listener.stats.Rejected.Add(1)
-		return errBuffersFull
-	}
-	return nil
-}
-
-// noteProgress restarts the time limit of an incomplete request if an earlier request was consumed.
-func (c *Conn) noteProgress(stuckSince int64, in, rest []byte) {
-	switch {
-	case len(rest) == 0:
-		stuckSince = 0
-	case stuckSince == 0 || len(rest) < len(in):
-		stuckSince = c.listener.uptimeSeconds()
-	}
-	c.stuckSince.Store(stuckSince)
-}
-
 // NewConn returns a connection without a socket, with which a test can drive a Handler.
 func (ls *Listener) NewConn() *Conn { return &Conn{listener: ls} }
 
@@ -141,11 +115,10 @@ func (ls *Listener) openConn(nc net.Conn) {
 	if ls.cfg.TLS != nil {
 		c.records = &tlsrecord.Conn{Conn: c.netConn}
 		c.netConn = tls.Server(c.records, ls.cfg.TLS)
-		c.stuckSince.Store(ls.uptimeSeconds()) // until the handshake is over
 	}
 	if ls.addConn(c) {
 		ls.wg.Go(func() {
-			if t, ok := c.netConn.(*tls.Conn); ok && t.Handshake() != nil {
+			if t, ok := c.netConn.(*tls.Conn); ok && handshake(t) != nil {
 				c.close(errHandshake)
 				return
 			}
@@ -154,6 +127,12 @@ func (ls *Listener) openConn(nc net.Conn) {
 	} else {
 		nc.Close()
 	}
+}
+
+func handshake(t *tls.Conn) error {
+	ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
+	defer cancel()
+	return t.HandshakeContext(ctx)
 }
 
 // addConn registers a connection. It reports false if the Listener is closing.
@@ -194,15 +173,15 @@ func (c *Conn) close(err error) {
 	if errors.Is(err, ErrStale) {
 		c.listener.stats.TimedOut.Add(1)
 	}
-	if c.netConn != nil { // TLS writes an alert, so the connection must still be subject to the time limit
-		c.stuckSince.Store(c.listener.uptimeSeconds())
+	if c.netConn != nil {
+		c.isClosing = true
 		c.netConn.Close()
 	}
 
 	c.listener.mu.Lock()
 	delete(c.listener.conns, c)
 	c.listener.mu.Unlock()
-	c.listener.bufferedBytes.Add(-int64(c.heldBytes))
+	c.share.Set(c.listener.cfg.Budget, 0)
 	c.partialRequest = nil
 	if c.netConn == nil {
 		c.sock.close()
@@ -241,10 +220,11 @@ func (c *Conn) run(w *Worker, in []byte) {
 			if in, err = w.handler.AdmitPartial(in); err != nil {
 				break
 			}
+			c.workerBytes.Store(int64(w.heldBytes()))
 		} else { // an idle connection keeps no buffer
 			w.release()
 			w, in = nil, nil
-			_ = c.Hold(-held) // releasing cannot fail
+			c.Hold(-held)
 			held = 0
 			if c.netConn == nil && len(c.readAhead) == 0 && c.sock.release() {
 				return
@@ -257,10 +237,10 @@ func (c *Conn) run(w *Worker, in []byte) {
 		c.noteInput()
 
 		size := cap(in)
-		if w != nil && w.ChargedBytes > 0 {
-			size = 0 // the in-flight budget already counts this buffer
+		if w != nil {
+			size = max(size-w.ChargedBytes, 0) // AdmitPartial has charged that much for this buffer
 		}
-		err = c.Hold(size - held)
+		c.Hold(size - held)
 		held = size
 	}
 
@@ -272,13 +252,14 @@ func (c *Conn) run(w *Worker, in []byte) {
 
 // respond handles the complete requests of in, sends their responses, and returns the remaining input.
 func (c *Conn) respond(w *Worker, in []byte) ([]byte, error) {
-	stuckSince := c.stuckSince.Swap(0) // the time that the node takes is not the client's
+	since := c.awaitedSince.Swap(0) // the time that the node takes is not the client's
+	c.workerBytes.Store(0)
 	w.MayBlock = true
 	rest, err := w.handler.HandleInput(in)
 	if err = errors.Join(err, w.Flush()); err != nil {
 		return nil, err
 	}
-	c.noteProgress(stuckSince, in, rest)
+	c.noteProgress(since, in, rest)
 
 	if cap(in) > 2*largeReadSize && len(rest) < len(in) { // a large request has ended
 		in = nil

@@ -1,5 +1,5 @@
 // Package listener manages the TCP connections of a gateway: it accepts them, reads and writes them, and enforces
-// their logins, and the limits on their number, memory and time. A Handler implements the protocol.
+// their logins, and the limits on their number and memory. A Handler implements the protocol.
 //
 // Invariant: one goroutine at a time serves a connection, so its responses are in request order.
 //
@@ -53,12 +53,10 @@ const (
 	defaultMaxConns = 15_000 // the default of Aerospike's proto-fd-max
 	// tickInterval is the interval of the periodic checks.
 	tickInterval = 200 * time.Millisecond
-	// slowClientTimeout limits the time to receive the rest of a request, and to write a response.
-	slowClientTimeout = 10 * time.Second
+	// handshakeTimeout limits the TLS handshake.
+	handshakeTimeout = 10 * time.Second
 	// The process counts as paused if two ticks of tickInterval are more than pauseThreshold apart.
 	pauseThreshold = 500 * time.Millisecond
-	// maxBufferedBytes limits the memory of all incomplete requests.
-	maxBufferedBytes = 256 << 20
 )
 
 // Stats holds the counters since the start.
@@ -66,7 +64,7 @@ type Stats struct {
 	Accepted  atomic.Uint64 // connections accepted
 	Requests  atomic.Uint64
 	Malformed atomic.Uint64 // connections closed because of a message that does not parse
-	Rejected  atomic.Uint64 // connections or requests rejected because of the connection or memory limit
+	Rejected  atomic.Uint64 // connections rejected because of the limit on connections or open files
 	TimedOut  atomic.Uint64 // connections closed because they were idle or slow, or had a stale request
 }
 
@@ -82,9 +80,8 @@ type Listener struct {
 	lastTick   atomic.Int64 // the time of runPeriodicChecks' last tick, in nanoseconds since the start
 	pauseCount atomic.Int32 // the number of pauses of this process, plus one so that it is never zero
 
-	bufferedBytes atomic.Int64 // the bytes of incomplete requests
-	workers       sync.Pool
-	poller        *poller // nil if each connection has a goroutine
+	workers sync.Pool
+	poller  *poller // nil if each connection has a goroutine
 
 	mu        sync.Mutex // guards conns
 	conns     map[*Conn]struct{}
@@ -223,8 +220,8 @@ func (ls *Listener) accept() {
 	}
 }
 
-// runPeriodicChecks periodically detects pauses of the process and calls OnTick. Once a second it closes the
-// connections that are idle or slow.
+// runPeriodicChecks periodically detects pauses of the process, relieves the budget and calls OnTick. Once a second it
+// closes the idle connections.
 func (ls *Listener) runPeriodicChecks() {
 	last := int64(0)
 	t := time.NewTicker(tickInterval)
@@ -234,9 +231,14 @@ func (ls *Listener) runPeriodicChecks() {
 		case <-ls.done:
 			return
 		case <-t.C:
-			if beat := int64(time.Since(ls.startedAt)); beat-ls.lastTick.Swap(beat) > int64(pauseThreshold) {
+			beat := int64(time.Since(ls.startedAt))
+			previous := ls.lastTick.Swap(beat)
+			if beat-previous > int64(pauseThreshold) {
 				ls.pauseCount.Add(1)
+			} else if ls.cfg.Budget.Exceeded(inflight.LargeRequestBytes) {
+				ls.closeLargest(previous) // spares the clients that have made progress since then
 			}
+
 			ls.protocol.OnTick()
 			now := ls.uptimeSeconds()
 			if now == last {
@@ -244,29 +246,19 @@ func (ls *Listener) runPeriodicChecks() {
 			}
 			last = now
 			ls.poller.unpark()
-			ls.closeOverdue(now)
+			ls.closeIdle(now)
 		}
 	}
 }
 
-// closeOverdue closes the connections that are idle or slow. A slow client gets no error, so the log names the limit.
-func (ls *Listener) closeOverdue(now int64) {
-	slow := 0
+// closeIdle closes the connections that have exceeded Protocol.IdleTimeout.
+func (ls *Listener) closeIdle(now int64) {
 	ls.mu.Lock()
+	defer ls.mu.Unlock()
 	for c := range ls.conns {
-		if !c.isOverdue(now) {
-			continue
+		if c.isIdle(now) {
+			ls.stats.TimedOut.Add(1)
+			c.shutdown()
 		}
-		if c.stuckSince.Load() != 0 {
-			slow++
-		}
-		ls.stats.TimedOut.Add(1)
-		c.shutdown()
-	}
-	ls.mu.Unlock()
-
-	if slow > 0 {
-		ls.log.Warn("disconnected clients that did not finish a request or read their responses",
-			"clients", slow, "timeout", slowClientTimeout, "max_pipeline_bytes", maxReadAheadBytes)
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"net/http/httptest"
 	"testing"
 	"time"
+
+	"headroom/node/internal/inflight"
 )
 
 // echo returns its input, but never from an event loop.
@@ -31,12 +33,15 @@ func (e echo) HandleInput(in []byte) ([]byte, error) {
 func (echo) AdmitPartial(in []byte) ([]byte, error) { return in, nil }
 func (echo) Reset() int                             { return 0 }
 
-const testRequestAge = 100 * time.Millisecond
+const (
+	testRequestAge = 100 * time.Millisecond
+	testBudget     = 64 << 20
+)
 
 // connect starts an echo server, and returns a connection to it.
 func connect(t *testing.T, encrypted bool) (*Listener, net.Conn) {
 	t.Helper()
-	cfg := Config{Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler)}
+	cfg := Config{Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler), Budget: inflight.New(testBudget)}
 	if encrypted {
 		s := httptest.NewTLSServer(nil) // only for its certificate
 		cfg.TLS = s.TLS
@@ -86,7 +91,7 @@ func TestAClientMaySendEverythingBeforeItReads(t *testing.T) {
 		}
 
 		ls.Close()
-		if n := ls.bufferedBytes.Load(); n != 0 {
+		if n := ls.cfg.Budget.Stats().Used; n != 0 {
 			t.Errorf("%d bytes are still counted", n)
 		}
 	}
@@ -104,30 +109,28 @@ func TestACloseThatArrivesWithARequestIsNoticed(t *testing.T) {
 	}
 }
 
-func TestOverdueConnectionsAreFound(t *testing.T) {
-	f := func(idleTimeout time.Duration, now, stuck int64, want bool) {
+func TestIdleConnectionsAreFound(t *testing.T) {
+	f := func(idleTimeout time.Duration, now int64, want bool) {
 		t.Helper()
 		c := &Conn{listener: &Listener{protocol: Protocol{IdleTimeout: idleTimeout}}}
 		c.lastActive.Store(100)
-		c.stuckSince.Store(stuck)
-		if got := c.isOverdue(now); got != want {
-			t.Errorf("at %d s, stuck since %d: %v, want %v", now, stuck, got, want)
+		if got := c.isIdle(now); got != want {
+			t.Errorf("at %d s: %v, want %v", now, got, want)
 		}
 	}
-	f(5*time.Minute, 160, 0, false)
-	f(5*time.Minute, 401, 0, true)
-	f(0, 1e6, 0, false)
-	f(0, 110, 100, false)
-	f(0, 111, 100, true)
+	f(5*time.Minute, 160, false)
+	f(5*time.Minute, 401, true)
+	f(0, 1e6, false)
 }
 
 func TestAStreamOfRequestsIsNotASlowRequest(t *testing.T) {
-	c := &Conn{listener: &Listener{startedAt: time.Now().Add(-time.Hour)}}
-	if c.noteProgress(5, []byte("ab"), []byte("ab")); c.stuckSince.Load() != 5 {
-		t.Error("the time limit restarted although no request was complete")
+	c := &Conn{listener: &Listener{}}
+	c.listener.lastTick.Store(3600)
+	if c.noteProgress(5, []byte("ab"), []byte("ab")); c.awaitedSince.Load() != 5 {
+		t.Error("the wait restarted although no request was complete")
 	}
-	if c.noteProgress(5, []byte("ab"), []byte("b")); c.stuckSince.Load() < 3600 {
-		t.Error("the time limit did not restart with the next request")
+	if c.noteProgress(5, []byte("ab"), []byte("b")); c.awaitedSince.Load() < 3600 {
+		t.Error("the wait did not restart with the next request")
 	}
 }
 

@@ -180,11 +180,12 @@ func (l *eventLoop) handleInputs() {
 func (l *eventLoop) handle(w *Worker, in []byte) (isIdle bool) {
 	c := w.Conn
 	w.Inbox.isAwaited = false
+	since := c.awaitedSince.Swap(0)
 	rest, err := w.handler.HandleInput(in)
 
 	mayExceedBuffer := err == nil && len(rest) > 0 && len(in) == largeReadSize
 	if err == ErrWouldBlock || mayExceedBuffer {
-		_ = c.keepPartialRequest(in, nil) // releasing cannot fail
+		c.keepPartialRequest(nil)
 		if w.Inbox.isAwaited {
 			l.park(w, rest)
 		} else {
@@ -193,9 +194,6 @@ func (l *eventLoop) handle(w *Worker, in []byte) (isIdle bool) {
 		return false
 	}
 
-	if err == nil {
-		err = c.keepPartialRequest(in, rest)
-	}
 	if err != nil {
 		_, _ = write(c.sock.fd, w.Out) // as much as the socket takes
 		w.release()
@@ -203,6 +201,8 @@ func (l *eventLoop) handle(w *Worker, in []byte) (isIdle bool) {
 		return false
 	}
 
+	c.keepPartialRequest(rest)
+	c.noteProgress(since, in, rest)
 	l.addOutput(c, w.Out)
 	w.Out = w.Out[:0]
 	return true
@@ -309,7 +309,7 @@ func (l *eventLoop) send(c *Conn, data []byte) {
 		w := l.listener.NewWorker(c)
 		w.Out = append(w.Out, data[sent:]...)
 		rest := c.partialRequest
-		_ = c.keepPartialRequest(rest, nil) // releasing cannot fail
+		c.keepPartialRequest(nil)
 		l.startGoroutine(w, rest)
 	}
 }

@@ -181,10 +181,13 @@ func TestAPartialRequestIsHandledOnceAfterAShortWrite(t *testing.T) {
 	f("big\npar", string(make([]byte, bigResponseSize)))
 	f("tial\n", "partial\n")
 
-	for deadline := time.Now().Add(time.Minute); ls.bufferedBytes.Load() != 0; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("an idle connection holds %d bytes", ls.bufferedBytes.Load())
+	eventually(t, "the idle connection holds nothing", func() bool {
+		ls.mu.Lock()
+		defer ls.mu.Unlock()
+		for c := range ls.conns {
+			return c.inputBytes.Load() == 0
 		}
-	}
+		return false
+	})
 	f("next\n", "next\n")
 }

@@ -7,34 +7,31 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"headroom/node/internal/inflight"
 )
 
 // Many clients send a whole pipeline before they read any response. Once the socket buffers are full, both sides
 // would wait for each other. A connection whose write is blocked therefore keeps reading.
 
-const (
-	// maxReadAheadBytes limits that input. It holds a pipeline of half a million typical commands.
-	maxReadAheadBytes = 64 << 20
-	// duplexInterval is how long a duplexConn waits in one direction before it tries the other.
-	duplexInterval = 20 * time.Millisecond
-)
+// duplexInterval is how long a duplexConn waits in one direction before it tries the other.
+const duplexInterval = 20 * time.Millisecond
 
-// readAheadWith buffers input until read returns none. A failure of read shows again at the next ordinary read.
-func (c *Conn) readAheadWith(read func([]byte) (int, error)) error {
-	// Clients that never read must leave memory for the requests of others.
-	for len(c.readAhead) < maxReadAheadBytes && c.listener.bufferedBytes.Load() < maxBufferedBytes/2 {
-		b := slices.Grow(c.readAhead, SmallReadSize)
-		n, _ := read(b[len(b):cap(b)])
-		if n == 0 {
-			break
-		}
+// mayReadAhead reports whether the budget has space. The last quarter remains for the small requests of others.
+func (c *Conn) mayReadAhead() bool {
+	return !c.listener.cfg.Budget.Exceeded(inflight.LargeRequestBytes)
+}
 
+// readAheadWith buffers the input of one read, and reports whether there was any. A failure of read shows again at the
+// next ordinary read.
+func (c *Conn) readAheadWith(read func([]byte) (int, error)) bool {
+	b := slices.Grow(c.readAhead, SmallReadSize)
+	n, _ := read(b[len(b):min(cap(b), len(b)+FlushThreshold)])
+	if n > 0 {
 		c.readAhead = b[:len(b)+n]
-		if err := c.Hold(n); err != nil {
-			return err
-		}
+		c.Hold(n)
 	}
-	return nil
+	return n > 0
 }
 
 // readFrom reads the buffered input, or from the socket if there is none.
@@ -48,7 +45,8 @@ func (c *Conn) readFrom(socket io.Reader, b []byte) (int, error) {
 	if len(c.readAhead) == 0 {
 		c.readAhead = nil
 	}
-	return n, c.Hold(-n)
+	c.Hold(-n)
+	return n, nil
 }
 
 // duplexConn reads ahead on a connection that has its own goroutine. It lies below TLS, which cannot resume a write.
@@ -65,15 +63,13 @@ func (d duplexConn) Write(b []byte) (sent int, err error) {
 		_ = d.SetWriteDeadline(time.Now().Add(duplexInterval))
 		n, err := d.Conn.Write(b[sent:])
 		sent += n
-		if !errors.Is(err, os.ErrDeadlineExceeded) {
+		if !errors.Is(err, os.ErrDeadlineExceeded) || d.owner.isClosing { // the last TLS alert is not worth a wait
 			return sent, err
 		}
 
 		_ = d.SetReadDeadline(time.Now().Add(duplexInterval))
-		err = d.owner.readAheadWith(d.Conn.Read)
-		_ = d.SetReadDeadline(time.Time{})
-		if err != nil {
-			return sent, err
+		for d.owner.mayReadAhead() && d.owner.readAheadWith(d.Conn.Read) {
 		}
+		_ = d.SetReadDeadline(time.Time{})
 	}
 }

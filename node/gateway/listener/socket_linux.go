@@ -24,16 +24,10 @@ type socket struct {
 	fd int        // -1 after close
 }
 
-// keepPartialRequest stores rest, the incomplete request at the end of in, until more of it arrives.
-func (c *Conn) keepPartialRequest(in, rest []byte) error {
-	had := len(c.partialRequest)
-	if len(rest) == 0 && had == 0 {
-		return nil
-	}
-
-	c.noteProgress(c.stuckSince.Load(), in, rest)
+// keepPartialRequest stores an incomplete request until more of it arrives. rest may be empty.
+func (c *Conn) keepPartialRequest(rest []byte) {
+	c.Hold(len(rest) - len(c.partialRequest))
 	c.partialRequest = append([]byte(nil), rest...)
-	return c.Hold(len(rest) - had)
 }
 
 // takeOwnership makes the caller the owner. If a goroutine already owns the socket, takeOwnership
@@ -99,10 +93,7 @@ func (c *Conn) writeSocket(b []byte) (sent int, err error) {
 		n, err := write(s.fd, b[sent:])
 		sent += n
 		if err == unix.EAGAIN {
-			if err := c.readAheadWith(func(b []byte) (int, error) { return read(s.fd, b) }); err != nil {
-				return sent, err
-			}
-			<-s.ready
+			c.readAheadOrWait()
 			waited = true
 		} else if err != nil {
 			return sent, err
@@ -113,6 +104,19 @@ func (c *Conn) writeSocket(b []byte) (sent int, err error) {
 		s.notify()
 	}
 	return sent, nil
+}
+
+// readAheadOrWait reads ahead once, or waits until a read or write may succeed.
+func (c *Conn) readAheadOrWait() {
+	s := &c.sock
+	if !c.mayReadAhead() {
+		select {
+		case <-s.ready:
+		case <-time.After(tickInterval): // no event announces space in the budget
+		}
+	} else if !c.readAheadWith(func(b []byte) (int, error) { return read(s.fd, b) }) {
+		<-s.ready
+	}
 }
 
 // shutdown ends one or both directions, and wakes a blocked owner.

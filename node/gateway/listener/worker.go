@@ -1,7 +1,6 @@
 package listener
 
 import (
-	"context"
 	"errors"
 
 	"headroom/node/internal/inflight"
@@ -50,6 +49,8 @@ type Worker struct {
 	RecordBuf    []byte // scratch space for a record
 	Inbox        Inbox
 	ChargedBytes int // the bytes of the budget that the current request holds
+	// PendingReplies counts the responses that the Handler has yet to append to Out.
+	PendingReplies inflight.Share
 
 	listener    *Listener
 	handler     Handler
@@ -89,15 +90,17 @@ func (w *Worker) Flush() error {
 	}
 
 	c, ls := w.Conn, w.listener
-	c.stuckSince.CompareAndSwap(0, ls.uptimeSeconds())
 	var share inflight.Share
 	share.Set(ls.cfg.Budget, len(w.Out)+cap(w.RecordBuf))
+	c.workerBytes.Store(int64(share.Bytes() + w.heldBytes()))
+	since := c.awaitedSince.Swap(ls.tickTime())
 
 	_, err := c.write(w.Out)
 	w.Out = w.Out[:0]
 
 	share.Set(ls.cfg.Budget, 0)
-	c.stuckSince.Store(0)
+	c.awaitedSince.Store(since)
+	c.workerBytes.Store(0)
 	c.lastActive.Store(ls.uptimeSeconds())
 	return err
 }
@@ -111,31 +114,4 @@ func (w *Worker) FlushIfFull() error {
 		return ErrWouldBlock
 	}
 	return w.Flush()
-}
-
-// Admit waits until the node's in-flight budget admits a request, and adds charge bytes to the budget. It fails after
-// Protocol.MaxRequestAge.
-func (ls *Listener) Admit(size, charge int) bool {
-	budget := ls.cfg.Budget
-	if !budget.WouldBlock(size) {
-		budget.Add(charge)
-		return true
-	}
-
-	ctx, cancel := context.WithTimeout(context.Background(), ls.protocol.MaxRequestAge)
-	defer cancel()
-	if budget.Wait(size, charge, ctx.Done()) {
-		return true
-	}
-	budget.CountRejection()
-	return false
-}
-
-// ReleaseBudget releases the budget of the request that has ended.
-func (w *Worker) ReleaseBudget() {
-	w.listener.cfg.Budget.Add(-w.ChargedBytes)
-	w.ChargedBytes = 0
-	if w.Inbox.ChargedBytes() > 0 {
-		w.Inbox.BeginRound(0)
-	}
 }

@@ -27,7 +27,7 @@ const (
 	errCannotList resp.Error = "UNAVAILABLE a partition is unavailable or is being resynchronized; repeat the command"
 )
 
-// cursor is a position among all keys: a partition, followed by a Digest.Place. Its 44 bits fit a JavaScript number.
+// cursor is a position among all keys: a partition, followed by a Digest.Place.
 type cursor uint64
 
 const endCursor = cursor(cluster.Partitions) << 32
@@ -42,12 +42,10 @@ func (c cursor) after(page *wire.KeyPage) cursor {
 	return c>>32<<32 | cursor(page.Next)
 }
 
-// cursorsFrom returns a position at or after c in each of up to n partitions. In cluster mode, a client asks every node
-// for its own partitions.
-func (w *worker) cursorsFrom(c cursor, n int) (list []cursor) {
-	t := w.gateway.topology.Load()
+// cursorsFrom returns a position at or after c in each of up to n partitions.
+func (s scope) cursorsFrom(c cursor, n int) (list []cursor) {
 	for ; c < endCursor && len(list) < n; c = c.after(&wire.KeyPage{}) {
-		if !w.gateway.cfg.ClusterMode || t.isOwn(c.partition()) {
+		if s(c.partition()) {
 			list = append(list, c)
 		}
 	}
@@ -85,7 +83,7 @@ func (w *worker) queryKeys(positions []cursor, digests int) ([]wire.KeyPage, res
 func (w *worker) countKeys(limit int64) (n int64, _ resp.Error) {
 	const atOnce = 32 // more would delay the replication, whose connections the queries share
 
-	for todo := w.cursorsFrom(0, cluster.Partitions); len(todo) > 0 && n <= limit; {
+	for todo := w.gateway.ownScope().cursorsFrom(0, cluster.Partitions); len(todo) > 0 && n <= limit; {
 		pages, err := w.queryKeys(todo[:min(atOnce, len(todo))], 0)
 		if err != "" {
 			return 0, err
@@ -109,10 +107,10 @@ func (w *worker) databaseSize(out *resp.Writer, _ [][]byte) resp.Error {
 }
 
 // listDigests returns about count digests from c on, and the position after them.
-func (w *worker) listDigests(c cursor, count int) (digests []record.Digest, next cursor, _ resp.Error) {
+func (w *worker) listDigests(s scope, c cursor, count int) (digests []record.Digest, next cursor, _ resp.Error) {
 	width := 1
 	for round := 0; round < maxScanRounds && len(digests) < count; round++ {
-		positions := w.cursorsFrom(c, width)
+		positions := s.cursorsFrom(c, width)
 		if len(positions) == 0 {
 			return digests, endCursor, ""
 		}
@@ -152,8 +150,8 @@ func scanCommand() *redis.Command {
 }
 
 // scanOnce adds the next keys that o selects to l, and advances o.Cursor. Only the records have the keys.
-func (w *worker) scanOnce(l *keyList, o *redis.ScanOptions) resp.Error {
-	digests, next, failure := w.listDigests(cursor(o.Cursor), int(min(o.Count, wire.MaxScan)))
+func (w *worker) scanOnce(l *keyList, in scope, o *redis.ScanOptions) resp.Error {
+	digests, next, failure := w.listDigests(in, cursor(o.Cursor)%endCursor, int(min(o.Count, wire.MaxScan)))
 	o.Cursor = uint64(next % endCursor)
 
 	c := scanCommand()
@@ -187,8 +185,16 @@ func (w *worker) scan(out *resp.Writer, args [][]byte) resp.Error {
 		return err
 	}
 
+	s, upperBits, err := w.scanScope(o.Cursor)
+	if err != "" {
+		return err
+	}
+
 	var l keyList
-	err = w.scanOnce(&l, &o)
+	err = w.scanOnce(&l, s, &o)
+	if o.Cursor != 0 {
+		o.Cursor |= upperBits
+	}
 	out.Array(2)
 	out.Value(strconv.FormatUint(o.Cursor, 10))
 	l.appendTo(out)
@@ -205,8 +211,9 @@ func (w *worker) keys(out *resp.Writer, args [][]byte) resp.Error {
 
 	var l keyList
 	o := redis.ScanOptions{Count: wire.MaxScan, Pattern: args[0]}
+	s := w.gateway.ownScope()
 	for more := true; more; more = o.Cursor != 0 {
-		if err := w.scanOnce(&l, &o); err != "" {
+		if err := w.scanOnce(&l, s, &o); err != "" {
 			return err
 		}
 	}

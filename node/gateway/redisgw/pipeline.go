@@ -5,7 +5,6 @@ import (
 	"cmp"
 
 	"headroom/node/gateway/listener"
-	"headroom/node/internal/inflight"
 	"headroom/node/record"
 	"headroom/node/redis"
 	"headroom/node/redis/resp"
@@ -25,7 +24,6 @@ type pipeline struct {
 
 	calls, replies []byte // the memory of the steps' slices
 	heldReplyBytes int    // the size of the replies that wait for earlier ones
-	share          inflight.Share
 
 	combined combinedReply
 }
@@ -156,7 +154,7 @@ func (w *worker) drainTo(emit func(*step) error) error {
 		if err := w.finishWave(); err != nil {
 			return err
 		}
-		w.share.Set(w.gateway.cfg.Budget, w.heldReplyBytes)
+		w.PendingReplies.Set(w.gateway.cfg.Budget, w.heldReplyBytes)
 
 		for ; w.emitted < len(w.steps) && w.steps[w.emitted].done; w.emitted++ {
 			s := &w.steps[w.emitted]
@@ -177,7 +175,7 @@ func (w *worker) drainTo(emit func(*step) error) error {
 }
 
 func (w *worker) resetPipeline() {
-	w.share.Set(w.gateway.cfg.Budget, 0)
+	w.PendingReplies.Set(w.gateway.cfg.Budget, 0)
 	w.ReleaseBudget()
 	w.wave.reset()
 

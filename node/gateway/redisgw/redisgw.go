@@ -56,6 +56,7 @@ type Cluster struct {
 	Members        []Member // those with a Gateway in cluster mode, in the same order on all nodes
 	Masters        [cluster.Partitions]cluster.NodeID
 	HasOldReleases bool // some member cannot execute Redis commands
+	IsEmpty        bool // this node holds no records
 }
 
 // Member is a node with a Gateway.

@@ -35,8 +35,19 @@ func (w *worker) mayRetry(t *retryTimer) bool {
 	return false
 }
 
+// admit is like listener.Worker.Admit, but a pipeline waits only once.
+func (w *worker) admit(size, charge int) bool {
+	if (w.session.hasGivenUp() && w.MustWait(size)) || !w.Admit(size, charge) {
+		w.session.gaveUpAt = time.Now()
+		return false
+	}
+	return true
+}
+
 // hasGivenUp reports whether the current pipeline has waited in vain. An endless one waits again for a later failure.
-func (s *session) hasGivenUp() bool { return time.Since(s.gaveUpAt) < retryTimeout }
+func (s *session) hasGivenUp() bool {
+	return !s.gaveUpAt.IsZero() && time.Since(s.gaveUpAt) < retryTimeout
+}
 
 // endInput runs the remaining commands. If the client has sent no others, its next command begins a new pipeline.
 func (w *worker) endInput(rest []byte) error {

@@ -103,3 +103,35 @@ func TestBatchesThatWaitForTheBudgetDoNotFailWithTheOthers(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestOnlyLargeRepliesWaitForAShortBudget(t *testing.T) {
+	budget := inflight.New(1 << 20)
+	w := newWorkerWithBudget(t, &scriptedNode{}, budget)
+	f := func(commands, want string, delayed uint64) {
+		t.Helper()
+		if got := w.firstWords(t, commands); !strings.HasSuffix(got, want) || budget.Stats().Delayed != delayed {
+			t.Errorf("%s: %.40q with %+v, want %s after %d delays", commands, got, budget.Stats(), want, delayed)
+		}
+	}
+
+	budget.Add(800 << 10)
+	f("setrange a 99 x", ":100", 0)
+	f("strlen a", ":100", 0)
+	f("setrange a 99999 x", ":100000", 0)
+
+	go func() {
+		for budget.Stats().Delayed == 0 && t.Context().Err() == nil {
+			time.Sleep(time.Millisecond)
+		}
+		budget.Add(-800 << 10)
+	}()
+	f("get a;strlen a", "x :100000", 1)
+	if used := budget.Stats().Used; used != 0 {
+		t.Errorf("%d bytes are still charged", used)
+	}
+
+	// A pipeline that has waited in vain does not wait again.
+	budget.Add(800 << 10)
+	w.session.gaveUpAt = time.Now().Add(time.Hour)
+	f("get a;ping", "-UNAVAILABLE +PONG", 1)
+}

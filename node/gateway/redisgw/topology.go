@@ -22,6 +22,7 @@ type topology struct {
 	*Cluster
 	owners       [cluster.Partitions]uint16    // the index in Members to which each partition's clients go
 	forwardUntil [cluster.Partitions]time.Time // see redirectDelay
+	scans        *scanMap
 	// slotsReply is the reply to CLUSTER SLOTS, which some clients request for every connection. It has thousands of ranges.
 	slotsReply func() []byte
 }
@@ -61,6 +62,7 @@ func newTopology(c *Cluster, old *topology, now time.Time) *topology {
 			t.forwardUntil[p] = old.forwardUntil[p]
 		}
 	}
+	t.scans = newScanMap(t, old, now)
 	return t
 }
 

@@ -58,13 +58,13 @@ func (w *worker) controlTransaction(c *redis.Command) {
 
 func (w *worker) endTransaction() {
 	if t := w.session.transaction; t != nil {
-		_ = w.Conn.Hold(-len(t.requests)) // releasing cannot fail
+		w.Conn.Hold(-len(t.requests))
 		w.session.transaction = nil
 	}
 }
 
 // enqueue adds w.args, whose encoding is request, to the open transaction.
-func (w *worker) enqueue(c *redis.Command, request []byte) error {
+func (w *worker) enqueue(c *redis.Command, request []byte) {
 	t := w.session.transaction
 	hasOtherKey := t.addKeys(c, w.args[1:])
 
@@ -88,9 +88,8 @@ func (w *worker) enqueue(c *redis.Command, request []byte) error {
 		t.commands++
 		t.needs |= accessOf(c)
 		w.addStatus("QUEUED")
-		return w.Conn.Hold(len(request))
+		w.Conn.Hold(len(request))
 	}
-	return nil
 }
 
 // addKeys counts the steps of a command, and reports whether it names another key than the transaction's first.

@@ -6,6 +6,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/gateway/listener"
+	"headroom/node/internal/inflight"
 	"headroom/node/record"
 	"headroom/node/redis"
 	"headroom/node/redis/resp"
@@ -37,12 +38,13 @@ const (
 
 // wave is a set of requests for different keys that are in flight together.
 type wave struct {
-	batches   []batch
-	firstID   uint64
-	retry     retryTimer
-	mustPause bool // the last wave made no progress at the head of the pipeline
-	isSampled bool
-	sampledAt cluster.Instant // when the first attempt of a sampled wave began
+	batches      []batch
+	firstID      uint64
+	retry        retryTimer
+	mustPause    bool // the last wave made no progress at the head of the pipeline
+	awaitedBytes int  // the replies for which the pipeline needs the budget before it goes on
+	isSampled    bool
+	sampledAt    cluster.Instant // when the first attempt of a sampled wave began
 
 	request wire.Request
 	body    []byte
@@ -65,6 +67,7 @@ func (v *wave) reset() {
 	v.batches = v.batches[:0]
 	v.retry = retryTimer{}
 	v.mustPause = false
+	v.awaitedBytes = 0
 	v.isSampled = false
 }
 
@@ -88,8 +91,8 @@ func (w *worker) startWave() error {
 		if window[i].done || w.queues[window[i].queue].head != w.emitted+i {
 			continue
 		}
-		if i > 0 && w.heldReplyBytes >= listener.FlushThreshold {
-			break // the client must take some replies first
+		if i > 0 && (w.heldReplyBytes >= listener.FlushThreshold || v.awaitedBytes > 0) {
+			break // the client must take some replies first, or the budget admit them
 		}
 
 		b := w.nextBatch(&w.queues[window[i].queue])
@@ -107,35 +110,57 @@ func (w *worker) startWave() error {
 	return nil
 }
 
-// awaitTurn waits for the in-flight budget before the first wave, and pauses before a retry.
+// awaitTurn waits for the in-flight budget before the first wave and before large replies, and pauses before a retry.
 func (w *worker) awaitTurn() error {
-	size := len(w.calls) + stepBytes*len(w.steps)
-	lacksBudget := !w.isRunning && w.gateway.cfg.Budget.WouldBlock(size)
-	if (lacksBudget || w.wave.mustPause) && !w.MayBlock {
+	v := &w.wave
+	size := len(w.calls) + stepBytes*len(w.steps) + v.awaitedBytes
+	needsBudget := !w.isRunning || v.awaitedBytes > 0
+	if !w.MayBlock && (v.mustPause || (needsBudget && w.MustWait(size))) {
 		return listener.ErrWouldBlock
 	}
 
-	if w.wave.mustPause {
-		w.wave.mustPause = false
-		w.wave.retry.pause()
+	if v.mustPause {
+		v.mustPause = false
+		v.retry.pause()
 	}
-	if w.isRunning {
+	if !needsBudget {
 		return nil
 	}
 	w.isRunning = true
+	if v.awaitedBytes > 0 {
+		v.awaitedBytes = 0
+		w.Inbox.BeginRound(0) // frees the dropped records
+	}
 
-	if lacksBudget && (w.session.hasGivenUp() || !w.gateway.Admit(size, 0)) {
-		w.session.gaveUpAt = time.Now()
+	charge := size
+	if size < inflight.LargeRequestBytes { // small pipelines leave the shared counter alone
+		charge = 0
+	}
+	if !w.admit(size, charge) {
 		for i := range w.queues {
 			for q := &w.queues[i]; q.head != noStep; {
 				w.fail(&batch{queue: q, steps: 1}, errOverloaded)
 			}
 		}
-	} else if size >= maxMergedBytes { // smaller pipelines leave the shared counter alone
-		w.ChargedBytes = size
-		w.gateway.cfg.Budget.Add(size)
 	}
 	return nil
+}
+
+// mayReplyWith reports whether the budget allows replies from a record of that size. If not, the record is dropped and
+// read again once the pipeline is admitted as a large request. Small requests thus never wait behind large replies.
+func (w *worker) mayReplyWith(recordBytes int) bool {
+	size := len(w.Out) + w.heldReplyBytes + recordBytes
+	switch {
+	case size < inflight.LargeRequestBytes || w.ChargedBytes > 0:
+		return true
+	case !w.MustWait(size):
+		w.Charge(size)
+		return true
+	}
+
+	w.wave.awaitedBytes = size
+	w.RecordBuf = nil
+	return false
 }
 
 // nextBatch merges the first steps of a queue, so that the record is read and replicated only once.
@@ -302,6 +327,10 @@ func MayRepeat(s wire.Status, writes bool) bool {
 
 // read runs a batch of reads on the result of a get. It leaves the rest for later once their replies grow large.
 func (w *worker) read(b *batch, r *wire.Reply, nowMS int64) {
+	if !w.mayReplyWith(len(r.Bins)) {
+		return
+	}
+
 	q := b.queue
 	found := r.Status == wire.StatusOK
 	expired := w.executor.Load(redis.Stored{Exists: found, Bins: r.Bins}, nowMS)

@@ -11,7 +11,9 @@ import (
 	"strings"
 
 	"headroom/node/gateway/listener"
+	"headroom/node/internal/inflight"
 	"headroom/node/internal/member/stats"
+	"headroom/node/record"
 	"headroom/node/redis"
 	"headroom/node/redis/resp"
 )
@@ -51,7 +53,7 @@ var (
 // or the input ends.
 func (w *worker) HandleInput(in []byte) (rest []byte, err error) {
 	if w.Conn.Session == nil {
-		w.Conn.Session = &session{id: w.gateway.lastClientID.Add(1)}
+		w.Conn.Session = &session{id: w.gateway.lastClientID.Add(1), scansAtLastKey: w.gateway.topology.Load().scans}
 	}
 	w.session = w.Conn.Session.(*session)
 
@@ -110,9 +112,14 @@ func (w *worker) closeMalformed(cause error) error {
 	return errors.Join(listener.ErrMalformed, cause)
 }
 
-// AdmitPartial implements listener.Handler. A request does not declare its size, so the listener's limit on incomplete
-// requests applies.
-func (w *worker) AdmitPartial(in []byte) ([]byte, error) { return in, nil }
+// AdmitPartial implements listener.Handler. A request does not declare its size, so a large one is charged for the
+// largest value. One that is not admitted is read all the same, because its end is unknown.
+func (w *worker) AdmitPartial(in []byte) ([]byte, error) {
+	if len(in) >= inflight.LargeRequestBytes && w.ChargedBytes == 0 {
+		w.admit(len(in), record.MaxSize)
+	}
+	return in, nil
+}
 
 // Reset implements listener.Handler.
 func (w *worker) Reset() (bufferBytes int) {
@@ -138,7 +145,7 @@ func (w *worker) handle(request []byte) (err error) {
 	case c.Name == "multi" || c.Name == "exec" || c.Name == "discard":
 		w.controlTransaction(c)
 	case w.session.transaction != nil && c.Name != "quit" && c.Name != "reset":
-		err = w.enqueue(c, request)
+		w.enqueue(c, request)
 	case c.HasKeys():
 		w.addCommand(c, w.args[1:])
 	case c.Name == "select": // it need not wait for earlier commands, which know their database
@@ -184,6 +191,7 @@ func (w *worker) check() (int, resp.Error) {
 	case c.Writes && w.Conn.Stale:
 		return 0, errStale
 	case w.gateway.cfg.ClusterMode && c.HasKeys():
+		w.session.scansAtLastKey = t.scans
 		return i, t.redirect(c, w.args[1:])
 	}
 	return i, ""

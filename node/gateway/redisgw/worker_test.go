@@ -11,6 +11,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/gateway"
 	"headroom/node/gateway/listener"
+	"headroom/node/internal/inflight"
 	"headroom/node/internal/member/stats"
 	"headroom/node/record"
 	"headroom/node/redis"
@@ -46,10 +47,13 @@ func (n *scriptedNode) Prefetch(wire.Kind, []record.Digest)                     
 func (n *scriptedNode) NowMS() int64                                                       { return 0 }
 func (n *scriptedNode) Cluster() *Cluster                                                  { return &n.cluster }
 
-func newTestWorker(t *testing.T, n Node) *worker {
+func newTestWorker(t *testing.T, n Node) *worker { return newWorkerWithBudget(t, n, nil) }
+
+func newWorkerWithBudget(t *testing.T, n Node, budget *inflight.Budget) *worker {
 	t.Helper()
 	requests := stats.New(func() cluster.Instant { return cluster.Instant(time.Now().UnixNano()) })
-	g, err := Start(Config{Config: listener.Config{Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler)}, Node: n, Requests: requests})
+	cfg := listener.Config{Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler), Budget: budget}
+	g, err := Start(Config{Config: cfg, Node: n, Requests: requests})
 	if err != nil {
 		t.Fatal(err)
 	}

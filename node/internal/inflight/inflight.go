@@ -147,6 +147,9 @@ const shareGranularity = 16 << 10
 // must not overlap. The zero Share is empty.
 type Share struct{ chargedBytes int }
 
+// Bytes returns the bytes that the Share has charged.
+func (s *Share) Bytes() int { return s.chargedBytes }
+
 // Set updates the Share to the number of bytes that its component now uses.
 func (s *Share) Set(b *Budget, bytes int) {
 	bytes &^= shareGranularity - 1

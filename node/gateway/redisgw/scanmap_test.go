@@ -1,0 +1,148 @@
+package redisgw
+
+import (
+	"math/rand/v2"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/gateway"
+	"headroom/node/record"
+	"headroom/node/redis"
+	"headroom/node/wire"
+)
+
+// scannedPartitions is the number of partitions in which a keyedNode has a key.
+const scannedPartitions = 24
+
+// keyedNode can read every partition. Each key is the number of its partition.
+type keyedNode struct{ scriptedNode }
+
+func (n *keyedNode) Cluster() *Cluster {
+	c := n.cluster
+	return &c
+}
+
+func (n *keyedNode) Submit(kind wire.Kind, q *wire.Request, c gateway.Caller, id uint64) {
+	var r wire.Reply
+	if p := q.Digest.Partition(); kind != wire.KindRedisKeys {
+		request := redis.Request{Key: []byte(strconv.Itoa(p))}
+		i, _ := redis.Find([]byte("set"))
+		result, _ := new(redis.Executor).Apply(redis.Commands[i].AppendCall(request.AppendHead(nil), [][]byte{nil}), redis.Stored{}, 0)
+		r.Bins = record.Body(result.Body).RawBins()
+	} else if p < scannedPartitions {
+		r.Bins = (&wire.KeyPage{Count: 1, Digests: []record.Digest{q.Digest}}).Append(nil)
+	} else {
+		r.Bins = (&wire.KeyPage{}).Append(nil)
+	}
+	c.Replied(id, &r)
+}
+
+// scanCluster has a connection to each of three nodes, of which the last comes and goes.
+type scanCluster struct {
+	workers []*worker
+	size    int
+}
+
+func (c *scanCluster) resize(size int) {
+	c.size = size
+	for i, w := range c.workers {
+		view := Cluster{Self: cluster.NodeID(i + 1)}
+		for id := range size {
+			view.Members = append(view.Members, Member{ID: cluster.NodeID(id + 1)})
+		}
+		for p := range view.Masters {
+			view.Masters[p] = cluster.NodeID(1 + min(p, scannedPartitions)%size)
+		}
+
+		w.gateway.refreshMu.Lock()
+		w.gateway.node.(*keyedNode).cluster = view
+		w.gateway.refreshMu.Unlock()
+		w.gateway.Refresh()
+	}
+}
+
+// scan scans the first masters in turn, and calls beforePage before each command. It returns nil after an error.
+func (c *scanCluster) scan(t *testing.T, masters int, beforePage func()) map[string]int {
+	found := map[string]int{}
+	for _, w := range c.workers[:masters] {
+		for cursor, more := "0", true; more; more = cursor != "0" {
+			beforePage()
+			words := strings.Fields(w.firstWords(t, "scan "+cursor+" count 4"))
+			if words[0] == "-UNAVAILABLE" {
+				return nil
+			}
+
+			cursor = words[2]
+			if n, _ := strconv.ParseUint(cursor, 10, 64); n >= 1<<53 {
+				t.Errorf("cursor %d does not fit a JavaScript number", n)
+			}
+			for i := 5; i < len(words); i += 2 {
+				found[words[i]]++
+			}
+		}
+	}
+	return found
+}
+
+func TestAClusterScanReturnsAllKeysOrAnError(t *testing.T) {
+	c := &scanCluster{}
+	for range 3 {
+		w := newTestWorker(t, &keyedNode{})
+		w.gateway.cfg.ClusterMode = true
+		c.workers = append(c.workers, w)
+	}
+
+	synctest.Test(t, func(t *testing.T) {
+		// settle lets the clients learn the slot map.
+		settle := func(size int) {
+			c.resize(size)
+			time.Sleep(slotMapLifetime)
+			for _, w := range c.workers {
+				w.firstWords(t, "strlen a")
+			}
+		}
+
+		outcomes := map[bool]int{}
+		for seed := range uint64(60) {
+			r := rand.New(rand.NewPCG(seed, 0))
+			settle(2 + r.IntN(2))
+
+			// The move happens before any page, and the client may then take long.
+			pagesLeft := r.IntN(9)
+			found := c.scan(t, c.size, func() {
+				if pagesLeft--; pagesLeft == -1 {
+					c.resize(5 - c.size)
+					time.Sleep(time.Duration(r.IntN(2)) * time.Hour)
+				}
+			})
+			if outcomes[found != nil]++; found != nil && len(found) != scannedPartitions {
+				t.Errorf("seed %d: %d of %d keys, and no error", seed, len(found), scannedPartitions)
+			}
+
+			settle(c.size)
+			found = c.scan(t, c.size, func() {})
+			for p := range scannedPartitions {
+				if n := found[strconv.Itoa(p)]; n != 1 {
+					t.Errorf("seed %d: a scan without a move returns key %d %d times", seed, p, n)
+				}
+			}
+		}
+		if outcomes[true] == 0 || outcomes[false] == 0 {
+			t.Errorf("scans that completed: %v", outcomes)
+		}
+
+		// A client with new connections has the old slot map too.
+		settle(2)
+		c.resize(3)
+		for _, w := range c.workers {
+			w.Conn.Session = nil
+		}
+		if found := c.scan(t, 2, func() {}); len(found) != scannedPartitions {
+			t.Errorf("the old masters return %d of %d keys", len(found), scannedPartitions)
+		}
+	})
+}
