@@ -62,6 +62,8 @@ type NamespaceReport struct {
 	Origin []byte
 	// Stalled lists the Full replicas of an AP namespace that Report omits because their device is stalled.
 	Stalled []StalledSet
+	// KnowsLRU is set if the member's release supports the LRU eviction policy, and EvictsLRU if it is configured.
+	KnowsLRU, EvictsLRU bool
 }
 
 // Append appends the encoding of r to b and returns the extended slice. A nil Report is

@@ -75,11 +75,13 @@ func (r *MemberReport) readSettings(in *wire.Reader) {
 }
 
 // appendNamespaceSettings appends MaxRecordBytes u32, ShippedByXDR u8, Cutoffs bytes, AnnouncesStored u8, Provenance bytes,
-// Origin bytes and Stalled. The section of an earlier release ends after ShippedByXDR, Cutoffs or Origin.
+// Origin bytes, Stalled, KnowsLRU u8 and EvictsLRU u8. The section of an earlier release ends after ShippedByXDR, Cutoffs,
+// Origin or Stalled.
 func appendNamespaceSettings(b []byte, n *NamespaceReport) []byte {
 	b = wire.AppendBytes(wire.AppendBool(wire.AppendU32(b, n.MaxRecordBytes), n.ShippedByXDR), n.Cutoffs)
 	b = appendProvenance(wire.AppendBool(b, n.AnnouncesStored), n.Provenance)
-	return appendStalled(wire.AppendBytes(b, n.Origin), n.Stalled)
+	b = appendStalled(wire.AppendBytes(b, n.Origin), n.Stalled)
+	return wire.AppendBool(wire.AppendBool(b, n.KnowsLRU), n.EvictsLRU)
 }
 
 func readNamespaceSettings(in *wire.Reader, n *NamespaceReport) {
@@ -94,6 +96,9 @@ func readNamespaceSettings(in *wire.Reader, n *NamespaceReport) {
 	}
 	if in.Len() > 0 {
 		n.Stalled = readStalled(in)
+	}
+	if in.Len() > 0 {
+		n.KnowsLRU, n.EvictsLRU = in.Bool(), in.Bool()
 	}
 }
 

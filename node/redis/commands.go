@@ -32,6 +32,8 @@ type Command struct {
 	Arity  int    // the number of arguments, including the name; -n means at least n
 	Group  Group
 	Writes bool
+	// Inspects is set if the command does not count as a use of its key, and so does not delay its eviction.
+	Inspects bool
 	// KeyStep is the distance between the keys of a command that takes several, and otherwise zero. Such a command runs
 	// separately for each key.
 	KeyStep int
@@ -83,13 +85,13 @@ var Commands = []*Command{
 	{Name: "hincrby", Arity: 4, Group: Hashes, Writes: true, run: addToField},
 	{Name: "hincrbyfloat", Arity: 4, Group: Hashes, Writes: true, run: addFloatToField},
 
-	{Name: "exists", Arity: -2, Group: Keys, KeyStep: 1, run: exists},
+	{Name: "exists", Arity: -2, Group: Keys, KeyStep: 1, Inspects: true, run: exists},
 	{Name: "touch", Arity: -2, Group: Keys, KeyStep: 1, run: exists},
-	{Name: "type", Arity: 2, Group: Keys, run: typeOf},
-	{Name: "ttl", Arity: 2, Group: Keys, run: seconds.report},
-	{Name: "pttl", Arity: 2, Group: Keys, run: milliseconds.report},
-	{Name: "expiretime", Arity: 2, Group: Keys, run: unixSeconds.report},
-	{Name: "pexpiretime", Arity: 2, Group: Keys, run: unixMilliseconds.report},
+	{Name: "type", Arity: 2, Group: Keys, Inspects: true, run: typeOf},
+	{Name: "ttl", Arity: 2, Group: Keys, Inspects: true, run: seconds.report},
+	{Name: "pttl", Arity: 2, Group: Keys, Inspects: true, run: milliseconds.report},
+	{Name: "expiretime", Arity: 2, Group: Keys, Inspects: true, run: unixSeconds.report},
+	{Name: "pexpiretime", Arity: 2, Group: Keys, Inspects: true, run: unixMilliseconds.report},
 	{Name: "del", Arity: -2, Group: Keys, Writes: true, KeyStep: 1, run: deleteKey},
 	{Name: "unlink", Arity: -2, Group: Keys, Writes: true, KeyStep: 1, run: deleteKey},
 	{Name: "expire", Arity: -3, Group: Keys, Writes: true, run: seconds.expire},
@@ -98,8 +100,8 @@ var Commands = []*Command{
 	{Name: "pexpireat", Arity: -3, Group: Keys, Writes: true, run: unixMilliseconds.expire},
 	{Name: "persist", Arity: 2, Group: Keys, Writes: true, run: persist},
 
-	{Name: "scan", Arity: -2, Group: Database, run: keyIfSelected},
-	{Name: "keys", Arity: 2, Group: Database, run: keyIfSelected},
+	{Name: "scan", Arity: -2, Group: Database, Inspects: true, run: keyIfSelected},
+	{Name: "keys", Arity: 2, Group: Database, Inspects: true, run: keyIfSelected},
 	{Name: "dbsize", Arity: 1, Group: Database},
 	{Name: "flushdb", Arity: -1, Group: Database, Writes: true},
 	{Name: "flushall", Arity: -1, Group: Database, Writes: true},

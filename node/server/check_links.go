@@ -59,6 +59,20 @@ func (c *Config) validateLinks() error {
 		if err := c.checkNamespacesExist("xdr-accept", a.Namespaces); err != nil {
 			return err
 		}
+		if err := c.checkNoLRU("xdr-accept", a.Namespaces); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkNoLRU rejects the LRU policy in the linked namespaces, which are all namespaces if names is empty.
+func (c *Config) checkNoLRU(key string, names []string) error {
+	for i := range c.Namespaces {
+		if n := &c.Namespaces[i]; n.EvictLRU && (len(names) == 0 || slices.Contains(names, n.Name)) {
+			return fmt.Errorf("%s includes namespace %q, which has evict-policy lru, so a read could override a write of the remote cluster: "+
+				"list only other namespaces there, or remove evict-policy", key, n.Name)
+		}
 	}
 	return nil
 }
@@ -66,6 +80,9 @@ func (c *Config) validateLinks() error {
 // validateLink checks the namespaces and credentials of a link.
 func (c *Config) validateLink(l *LinkConfig) error {
 	if err := c.checkNamespacesExist("link "+l.Name, l.Namespaces); err != nil {
+		return err
+	}
+	if err := c.checkNoLRU("link "+l.Name, l.Namespaces); err != nil {
 		return err
 	}
 	for i := range c.Namespaces {

@@ -116,8 +116,11 @@ type NamespaceConfig struct {
 	// a Number.
 	KeepDeletes time.Duration
 	// EvictUsed is the usage, in percent of the memory limit or of any device, above which the
-	// records closest to expiry are evicted; zero: no eviction.
+	// namespace evicts records; zero: no eviction, or with EvictLRU, ten points below the usage at which writes stop.
 	EvictUsed int
+	// EvictLRU evicts the least recently used records, with or without a TTL, instead of those closest to expiry. It takes
+	// effect when all members have it.
+	EvictLRU bool
 	// Compression stores records compressed, with dictionaries that the node trains from them. Nodes may differ in
 	// it. Releases without compression reject devices on which it was used.
 	Compression bool
@@ -181,6 +184,9 @@ func (c Config) withDefaults() Config {
 	c.Namespaces = slices.Clone(c.Namespaces)
 	for i := range c.Namespaces {
 		c.Namespaces[i].ReplicationFactor = cmp.Or(c.Namespaces[i].ReplicationFactor, DefaultRF)
+		if ns := &c.Namespaces[i]; ns.EvictLRU {
+			ns.EvictUsed = cmp.Or(ns.EvictUsed, max(int(ns.stopWritesPct())-defaultEvictMargin, 1))
+		}
 		if c.Number != 0 {
 			c.Namespaces[i].KeepDeletes = cmp.Or(c.Namespaces[i].KeepDeletes, retention.XDRKeepDeletes)
 		}
@@ -359,19 +365,27 @@ func (n *NamespaceConfig) validate() error {
 	return n.validateEviction()
 }
 
-// validateEviction requires evict-used to be below the stop-writes threshold.
-func (n *NamespaceConfig) validateEviction() error {
+// defaultEvictMargin is how many percentage points below the stop-writes threshold the LRU policy evicts by default.
+const defaultEvictMargin = 10
+
+// stopWritesPct returns the lowest usage of a resource, in percent, at which writes stop.
+func (n *NamespaceConfig) stopWritesPct() float64 {
 	stop := 100 * memoryStopShare
 	if len(n.Devices) > 0 {
 		stop = min(stop, float64(cmp.Or(n.StopWritesUsed, storage.DefaultStopWritesPct)))
 	}
-	switch {
+	return stop
+}
+
+// validateEviction requires evict-used to be below the stop-writes threshold.
+func (n *NamespaceConfig) validateEviction() error {
+	switch stop := n.stopWritesPct(); {
 	case n.EvictUsed == 0:
 		return nil
 	case n.EvictUsed < 0 || float64(n.EvictUsed) >= stop:
 		return fmt.Errorf("namespace %q: evict-used %d: must be 1 to %g, below the %g percent at which writes stop",
 			n.Name, n.EvictUsed, stop-1, stop)
-	case len(n.Devices) == 0 && n.MemoryLimit == 0:
+	case len(n.Devices) == 0 && n.MemoryLimit == 0 && !n.EvictLRU:
 		return fmt.Errorf("namespace %q: evict-used is a percentage of memory-limit or of a device: set one of them", n.Name)
 	}
 	return nil

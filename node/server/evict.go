@@ -65,6 +65,14 @@ func (ns *namespace) evictionState(pct float64) evictionState {
 	return evictionStateOf(ns.currentConfig(), pct)
 }
 
+// evictionPolicy returns the value of evict-policy that is in force.
+func (ns *namespace) evictionPolicy() string {
+	if c := ns.CommittedPlan(); c != nil && c.Eviction.LRU {
+		return "lru"
+	}
+	return "expiry"
+}
+
 // runEviction runs the namespace's eviction and logs changes of its state, until ctx ends.
 func (n *Node) runEviction(ctx context.Context, ns *namespace) {
 	var state evictionState
@@ -94,7 +102,7 @@ func (n *Node) logEviction(ns *namespace, was, is evictionState, pct float64) {
 	case is == evictSoon && was < is:
 		log.Warn("eviction will start soon: delete records, raise the limit, or add nodes")
 	case is == evictActive:
-		log.Warn("evicting the records closest to expiry")
+		log.Warn("evicting records", "evict_policy", ns.evictionPolicy())
 	case was > evictIdle:
 		log.Info("usage is below the eviction threshold again", "level", is.String())
 	}

@@ -44,3 +44,22 @@ func TestAMarkThatNeverBitesIsRefused(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestLRUIsRefusedWhereARenewalCouldOverrideAWrite(t *testing.T) {
+	f := func(c Config, want string) {
+		t.Helper()
+		c.Namespaces = append(c.Namespaces, NamespaceConfig{Name: "cache", EvictLRU: true, Strong: want == "strong"})
+		c.DataDir, c.Number = "data", 1
+		c = c.withDefaults()
+		err := c.Validate()
+		if (err == nil) != (want == "") || err != nil && !(strings.Contains(err.Error(), want) && strings.Contains(err.Error(), "evict-policy lru")) {
+			t.Errorf("%v, want an error about %q", err, want)
+		}
+	}
+	f(Config{}, "")
+	f(Config{}, "strong")
+	f(Config{Links: []LinkConfig{{Name: "far", Seeds: []string{"127.0.0.1:1"}}}}, "link far")
+	f(Config{Accepts: []AcceptConfig{{Cluster: 2}}}, "xdr-accept")
+	f(Config{Accepts: []AcceptConfig{{Cluster: 2, Namespaces: []string{"cache"}}}}, "xdr-accept")
+	f(Config{Accepts: []AcceptConfig{{Cluster: 2, Namespaces: []string{"other"}}}, Namespaces: []NamespaceConfig{{Name: "other"}}}, "")
+}

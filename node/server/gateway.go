@@ -229,7 +229,7 @@ type gatewayNode Node
 
 // Lookup implements gateway.Node.
 func (b *gatewayNode) Lookup(space int, d *record.Digest, dst []byte) (wire.Reply, []byte, bool) {
-	return b.core.Lookup(space, d, dst)
+	return b.core.Lookup(space, d, dst, true)
 }
 
 // requestPool holds reusable *txn.Request values.

@@ -84,6 +84,7 @@ func (n *Node) openNamespace(c NamespaceConfig) error {
 		MigrationRate:     float64(n.cfg.MigrateRate),
 		KeepDeletes:       c.KeepDeletes,
 		EvictUsedPct:      c.EvictUsed,
+		EvictLRU:          c.EvictLRU,
 	})
 	return err
 }

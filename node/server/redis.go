@@ -80,8 +80,8 @@ type redisNode struct {
 	namespace *namespace
 }
 
-func (r *redisNode) Lookup(d *record.Digest, dst []byte) (wire.Reply, []byte, bool) {
-	return r.node.core.Lookup(r.space, d, dst)
+func (r *redisNode) Lookup(d *record.Digest, dst []byte, isUse bool) (wire.Reply, []byte, bool) {
+	return r.node.core.Lookup(r.space, d, dst, isUse)
 }
 
 func (r *redisNode) Submit(kind wire.Kind, q *wire.Request, c gateway.Caller, id uint64) {
@@ -136,6 +136,7 @@ func (r *redisNode) Stats() redisgw.Stats {
 		Fullest:        redisgw.Resource{Name: resourceName(fullest), UsedBytes: fullest.Used, LimitBytes: fullest.Capacity},
 		ResidentBytes:  residentBytes(),
 		Evicts:         r.namespace.currentConfig().EvictUsed != 0,
+		EvictsLRU:      r.namespace.evictionPolicy() == "lru",
 		NodeAddr:       r.node.addr,
 	}
 	s.Keys, s.ExpiringKeys = r.namespace.RedisKeyspace()

@@ -170,6 +170,10 @@ type StatusNamespace struct {
 
 	// EvictionHeldBack reports that the node does not evict, because its limit is far below its usage and the other nodes' limits.
 	EvictionHeldBack bool `json:"eviction_held_back,omitempty"`
+	// Renewals counts the records that reads on this node have saved from eviction since the process started.
+	Renewals uint64 `json:"renewals,omitempty"`
+	// RenewalsPaused reports that reads renew no records, because an absent node may be serving.
+	RenewalsPaused bool `json:"renewals_paused,omitempty"`
 
 	// RejectedEarly counts the writes that did not fit in memory although StopWrites was false.
 	// Only nodes of release 0.5 report any.
@@ -219,12 +223,13 @@ func statusHistogram(l *stats.Latency) StatusHistogram {
 
 // StatusLimits holds the settings at which a namespace expires or evicts records, or stops writes.
 type StatusLimits struct {
-	MemoryUsedBytes   int64 `json:"memory_used_bytes"`
-	MemoryLimitBytes  int64 `json:"memory_limit_bytes"`   // 0: none
-	DataInMemory      bool  `json:"data_in_memory"`       // false: only the index is in memory
-	StopWritesUsedPct int   `json:"stop_writes_used_pct"` // writes stop at this usage, in percent
-	EvictUsedPct      int   `json:"evict_used_pct"`       // eviction starts at this usage, in percent; 0: eviction is off
-	DefaultTTLS       int64 `json:"default_ttl_s"`        // 0: records without a TTL never expire
+	MemoryUsedBytes   int64  `json:"memory_used_bytes"`
+	MemoryLimitBytes  int64  `json:"memory_limit_bytes"`     // 0: none
+	DataInMemory      bool   `json:"data_in_memory"`         // false: only the index is in memory
+	StopWritesUsedPct int    `json:"stop_writes_used_pct"`   // writes stop at this usage, in percent
+	EvictPolicy       string `json:"evict_policy,omitempty"` // the policy in force: expiry, or lru if all members have it
+	EvictUsedPct      int    `json:"evict_used_pct"`         // eviction starts at this usage, in percent; 0: eviction is off
+	DefaultTTLS       int64  `json:"default_ttl_s"`          // 0: records without a TTL never expire
 }
 
 // StatusLatency summarizes a sample of the reads or writes that clients sent to this node in the
@@ -562,11 +567,14 @@ func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
 		DataInMemory:      len(devices) == 0 || ns.cfg.InMemory,
 		StopWritesUsedPct: cmp.Or(ns.currentConfig().StopWritesUsed, storage.DefaultStopWritesPct),
 		EvictUsedPct:      ns.currentConfig().EvictUsed,
+		EvictPolicy:       ns.evictionPolicy(),
 		DefaultTTLS:       int64(ns.cfg.DefaultTTL),
 	}
 	ns.addCompressionStats(&s)
 	s.Eviction = ns.evictionState(s.UsedPct).String()
 	s.EvictionHeldBack = ns.Eviction.IsSuspended()
+	s.Renewals = ns.Eviction.Renewals()
+	s.RenewalsPaused = ns.Eviction.AreRenewalsPaused(n.core.Now().Mono)
 	if ns.cfg.CommitMaster {
 		s.Commit = "master"
 	}

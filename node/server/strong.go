@@ -27,6 +27,8 @@ func (n *NamespaceConfig) validateStrong() error {
 		return refuse("commit: master, which acknowledges writes that only one node has: remove it")
 	case n.MissingFresh:
 		return refuse("missing-copies: fresh, which accepts data loss automatically: remove it, and use `headroom-node revive` when needed")
+	case n.EvictLRU:
+		return refuse("evict-policy lru, which removes acknowledged writes: remove it, and give records a TTL instead")
 	case n.EvictUsed != 0:
 		return refuse("evict-used, which removes acknowledged writes: remove it, and give records a TTL instead")
 	}

@@ -12,24 +12,32 @@ import (
 )
 
 // A Cutoff evicts every version that has a TTL, expires no later than Expiry, and was written
-// before Before. Such a version counts as expired from then on.
+// before Before. With the Expiry AllRecords, it needs no TTL. Such a version counts as expired from then on.
 //
 // A cutoff takes the place of one tombstone per evicted record. Unless record.Meta.Shortens is set on a version, all
 // earlier versions of its record expire no later and were written earlier. A cutoff that evicts the version therefore
 // evicts the earlier versions too, on whichever replica or device they turn up.
 type Cutoff struct {
-	Expiry uint32 // seconds since the Unix epoch, or AnyExpiry
+	Expiry uint32 // seconds since the Unix epoch, AnyExpiry or AllRecords
 	Before hlc.Stamp
 }
 
-// AnyExpiry is the Expiry of a Cutoff that evicts by write time alone.
-const AnyExpiry = math.MaxUint32
+const (
+	// AnyExpiry is the Expiry of a Cutoff that evicts the versions with a TTL by write time alone.
+	AnyExpiry = math.MaxUint32
+	// AllRecords is the Expiry of a Cutoff that also evicts the versions without a TTL. Like their expiry, it is zero and
+	// stands for never. Releases before 0.8 ignore such a Cutoff.
+	AllRecords = 0
+)
+
+// expiryOrder maps expiries to numbers in which zero, which means never, is the greatest.
+func expiryOrder(expiry uint32) uint32 { return expiry - 1 }
 
 // evictedExpiry is the expiry with which the engine returns an evicted version: a time long past.
 const evictedExpiry = 1
 
 // Cutoffs is a set of cutoffs, which evicts a version if any of them does. It is ordered by
-// descending Expiry and ascending Before, so no element includes another. A namespace's set only
+// descending Expiry, AllRecords first, and ascending Before, so no element includes another. A namespace's set only
 // grows. A Cutoffs is never modified after it has been built, so it may be shared.
 type Cutoffs []Cutoff
 
@@ -45,19 +53,22 @@ const (
 func (c Cutoffs) Union(others ...Cutoff) Cutoffs {
 	all := slices.Concat(c, others)
 	slices.SortFunc(all, func(a, b Cutoff) int {
-		return cmp.Or(cmp.Compare(b.Expiry, a.Expiry), cmp.Compare(b.Before, a.Before))
+		return cmp.Or(cmp.Compare(expiryOrder(b.Expiry), expiryOrder(a.Expiry)), cmp.Compare(b.Before, a.Before))
 	})
 	var out Cutoffs
 	var latest hlc.Stamp
 	for _, x := range all {
-		if x.Expiry != 0 && x.Before > latest {
+		if x.Before > latest {
 			out = append(out, x)
 			latest = x.Before
 		}
 	}
 	for len(out) > maxCutoffs {
 		closest := 0
-		for i := range len(out) - 1 {
+		if out[0].Expiry == AllRecords { // raising that cutoff could evict records that the current policy protects
+			closest = 1
+		}
+		for i := closest; i < len(out)-1; i++ {
 			if out[i+1].Before-out[i].Before < out[closest+1].Before-out[closest].Before {
 				closest = i
 			}
@@ -73,7 +84,11 @@ func (c Cutoffs) Intersect(other Cutoffs) Cutoffs {
 	var both []Cutoff
 	for _, a := range c {
 		for _, b := range other {
-			both = append(both, Cutoff{min(a.Expiry, b.Expiry), min(a.Before, b.Before)})
+			earlier := a.Expiry
+			if expiryOrder(b.Expiry) < expiryOrder(earlier) {
+				earlier = b.Expiry
+			}
+			both = append(both, Cutoff{earlier, min(a.Before, b.Before)})
 		}
 	}
 	return Cutoffs(nil).Union(both...)
@@ -86,11 +101,14 @@ func (c Cutoffs) Includes(other Cutoffs) bool {
 
 // MinUnevictedStamp returns the lowest stamp that a version with the given expiry can have without being evicted.
 func (c Cutoffs) MinUnevictedStamp(expiry uint32) (floor hlc.Stamp) {
-	for i := 0; expiry != 0 && i < len(c) && c[i].Expiry >= expiry; i++ {
+	for i := 0; i < len(c) && expiryOrder(c[i].Expiry) >= expiryOrder(expiry); i++ {
 		floor = c[i].Before
 	}
 	return floor
 }
+
+// CoverAllRecords reports whether c evicts versions without a TTL too.
+func (c Cutoffs) CoverAllRecords() bool { return len(c) > 0 && c[0].Expiry == AllRecords }
 
 // Evicts reports whether m is an evicted version. It is false for a tombstone.
 func (c Cutoffs) Evicts(m *record.Meta) bool {
@@ -100,10 +118,13 @@ func (c Cutoffs) Evicts(m *record.Meta) bool {
 // NeedsNoTombstone reports whether m is deleted or evicted, and all earlier versions of its record are evicted. Such a version
 // hides no older version, so it can be removed without a tombstone.
 func (c Cutoffs) NeedsNoTombstone(m *record.Meta) bool {
-	if m.Tombstone || m.Shortens {
-		return m.AlwaysHadTTL && m.Version.Written() < c.MinUnevictedStamp(AnyExpiry)
+	switch {
+	case !m.Tombstone && !m.Shortens:
+		return c.Evicts(m)
+	case m.AlwaysHadTTL:
+		return m.Version.Written() < c.MinUnevictedStamp(AnyExpiry)
 	}
-	return c.Evicts(m)
+	return m.Version.Written() < c.MinUnevictedStamp(AllRecords)
 }
 
 // Apply gives m an expiry in the distant past if it is evicted.
@@ -115,6 +136,9 @@ func (c Cutoffs) Apply(m *record.Meta) {
 
 // MayCover reports whether Evicts or NeedsNoTombstone may be true for an entry within b.
 func (c Cutoffs) MayCover(b *Bounds) bool {
+	if b.Oldest < c.MinUnevictedStamp(AllRecords) {
+		return true
+	}
 	mayCoverObsolete := b.HasObsolete && b.Oldest < c.MinUnevictedStamp(evictedExpiry)
 	return mayCoverObsolete || b.OldestExpiring < c.MinUnevictedStamp(b.Expiry) || b.OldestTombstone < c.MinUnevictedStamp(AnyExpiry)
 }
@@ -170,7 +194,7 @@ func (e *Engine) Evict(c Cutoffs) {
 // readMeta sets m to an entry's metadata as callers see it, which means that an evicted version appears as expired.
 func (e *Engine) readMeta(en *entry, m *record.Meta) {
 	en.copyMetaTo(m)
-	if m.Expiry != 0 {
-		e.Cutoffs().Apply(m)
+	if c := e.cutoffs.Load(); c != nil {
+		c.Apply(m)
 	}
 }

@@ -46,6 +46,7 @@ type reapState struct {
 
 const (
 	deadMagic          = "HDRMDED1"
+	deadMagicLRU       = "HDRMDED2" // marks a file with a cutoff for AllRecords, so that a release that would ignore it does not start
 	deadHeaderSize     = len(deadMagic) + 4 + 8
 	deadWatermarksSize = cluster.Partitions * (4 + 8)
 	deadFileSize       = deadHeaderSize + deadWatermarksSize + 1 + maxCutoffs*cutoffSize
@@ -95,10 +96,6 @@ func (d *reapState) lowerWatermarkLocked(p int, m *record.Meta) {
 
 // isRemoved reports whether a version in partition p is deleted, expired or evicted, and is not needed as a tombstone.
 func (d *reapState) isRemoved(p int, m *record.Meta) bool {
-	if m.Expiry == 0 && !m.Tombstone {
-		return false
-	}
-
 	mark := &d.watermarks[p]
 	cutoffs := d.cutoffs()
 	dead := m.Tombstone || m.Expired(mark.expiry.Load()) || cutoffs.Evicts(m)
@@ -108,6 +105,13 @@ func (d *reapState) isRemoved(p int, m *record.Meta) bool {
 		dead = dead && uint64(m.Version.Written()) < mark.tombstones.Load()
 	}
 	return dead || cutoffs.NeedsNoTombstone(m)
+}
+
+func deadMagicFor(c Cutoffs) string {
+	if c.CoverAllRecords() {
+		return deadMagicLRU
+	}
+	return deadMagic
 }
 
 func (l *log) deadFileName() string { return l.cfg.Name + ".dead" }
@@ -128,7 +132,9 @@ func (l *log) saveWatermarks() error {
 	for p := range d.watermarks {
 		b = le.AppendUint64(le.AppendUint32(b, d.watermarks[p].expiry.Load()), d.watermarks[p].tombstones.Load())
 	}
-	b = d.cutoffs().Append(b)
+	cutoffs := d.cutoffs()
+	b = cutoffs.Append(b)
+	copy(b, deadMagicFor(cutoffs))
 	le.PutUint32(b[8:], crc32.Checksum(b[12:], castagnoli))
 	if err := disk.RewriteFile(l.cfg.Dir, l.deadFileName(), b); err != nil {
 		return fmt.Errorf("store %s: %w", l.deadFileName(), err)
@@ -165,7 +171,7 @@ func (e *Engine) loadDeadFile() error {
 		return err
 	}
 	cutoffs, err := ParseCutoffs(b[min(deadHeaderSize+deadWatermarksSize, len(b)):])
-	if err != nil || string(b[:8]) != deadMagic || le.Uint32(b[8:]) != crc32.Checksum(b[12:], castagnoli) {
+	if err != nil || string(b[:8]) != deadMagicFor(cutoffs) || le.Uint32(b[8:]) != crc32.Checksum(b[12:], castagnoli) {
 		return fmt.Errorf("%s is corrupt: restore the file, or remove it while other nodes are running, which then report what was evicted", l.deadFileName())
 	}
 	if le.Uint64(b[12:]) != l.setID {

@@ -249,7 +249,7 @@ func TestEvictionCutoffsSupportUnionAndIntersection(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	draw := func() (c Cutoffs) {
 		for range rnd.IntN(5) {
-			c = c.Union(Cutoff{1 + rnd.Uint32N(8), hlc.Stamp(rnd.IntN(8))})
+			c = c.Union(Cutoff{rnd.Uint32N(9), hlc.Stamp(rnd.IntN(8))})
 		}
 		return c
 	}
@@ -258,7 +258,9 @@ func TestEvictionCutoffsSupportUnionAndIntersection(t *testing.T) {
 		includes := true
 		for i := range 100 {
 			m := &record.Meta{Expiry: uint32(i / 10), Version: record.Version{Stamp: hlc.Stamp(i % 10)}}
-			x := slices.ContainsFunc(a, func(c Cutoff) bool { return m.Expiry != 0 && m.Expiry <= c.Expiry && m.Version.Stamp < c.Before })
+			x := slices.ContainsFunc(a, func(c Cutoff) bool {
+				return (c.Expiry == AllRecords || m.Expiry != 0 && m.Expiry <= c.Expiry) && m.Version.Stamp < c.Before
+			})
 			y := b.Evicts(m)
 			includes = includes && (x || !y)
 			if a.Evicts(m) != x || a.Union(b...).Evicts(m) != (x || y) || a.Intersect(b).Evicts(m) != (x && y) {
@@ -269,10 +271,10 @@ func TestEvictionCutoffsSupportUnionAndIntersection(t *testing.T) {
 			t.Fatalf("%v includes %v: %v, want %v; it is decoded as %v, %v", a, b, a.Includes(b), includes, got, err)
 		}
 	}
-	var many Cutoffs
+	many := Cutoffs{{AllRecords, 1}}
 	for i := range uint32(3 * maxCutoffs) {
-		next := many.Union(Cutoff{1000 - i, hlc.Stamp(1 + i*i)})
-		if len(next) > maxCutoffs || !next.Includes(many) || next.MinUnevictedStamp(1000-i) == 0 {
+		next := many.Union(Cutoff{1000 - i, hlc.Stamp(2 + i*i)})
+		if len(next) > maxCutoffs || !next.Includes(many) || next.MinUnevictedStamp(1000-i) == 0 || next.MinUnevictedStamp(0) != 1 {
 			t.Fatalf("%v grew to %v", many, next)
 		}
 		many = next

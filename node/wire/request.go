@@ -66,6 +66,22 @@ func (q *Request) ReadTouch(kind Kind) (percent uint8, ok bool) {
 	return q.Body[0], true
 }
 
+// SetRenewal turns the KindTouch request q into a renewal: the master stores the record again, unchanged, if it is close to
+// eviction. A renewal is a read-touch of zero percent, which an older master ignores.
+func (q *Request) SetRenewal() { q.SetReadTouch(0) }
+
+// IsRenewal reports whether SetRenewal has made the request, which is of the given kind.
+func (q *Request) IsRenewal(kind Kind) bool {
+	percent, ok := q.ReadTouch(kind)
+	return ok && percent == 0
+}
+
+// IsUse reports whether the request, which is of the given kind, counts as a use of its record for eviction. A check for
+// existence does not, and neither does a KindGet whose TTL is TTLKeep.
+func (q *Request) IsUse(kind Kind) bool {
+	return kind == KindOperate || kind == KindRedis || (kind == KindGet && q.TTL != TTLKeep)
+}
+
 // TimeoutMS converts left, the caller's remaining time, to a DeadlineMS. The result is at least 1, because zero means
 // the node's default. It reserves up to 50 ms for the reply, so that the caller learns of a timeout on the node before
 // its own deadline passes, and knows that nothing was applied.

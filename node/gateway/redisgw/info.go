@@ -55,8 +55,11 @@ func (g *Gateway) mode() string {
 	return "standalone"
 }
 
-// evictionPolicy returns the nearest policy of Redis. The node never evicts a record without a TTL.
+// evictionPolicy returns the nearest policy of Redis.
 func (s *Stats) evictionPolicy() string {
+	if s.EvictsLRU {
+		return "allkeys-lru"
+	}
 	if s.Evicts {
 		return "volatile-ttl"
 	}

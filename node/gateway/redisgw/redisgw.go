@@ -35,7 +35,7 @@ type Config struct {
 // Node is the namespace that a Gateway serves. All methods may be called from any goroutine.
 type Node interface {
 	// Lookup and Submit are like those of gateway.Node.
-	Lookup(d *record.Digest, dst []byte) (r wire.Reply, body []byte, ok bool)
+	Lookup(d *record.Digest, dst []byte, isUse bool) (r wire.Reply, body []byte, ok bool)
 	Submit(kind wire.Kind, q *wire.Request, c gateway.Caller, id uint64)
 	// Prefetch announces requests for some records. It has no visible effect.
 	Prefetch(kind wire.Kind, digests []record.Digest)
@@ -72,7 +72,7 @@ type Stats struct {
 	Keys, ExpiringKeys [record.RedisDatabases]float64 // estimates for the partitions that this node masters
 	Fullest            Resource                       // the resource that is closest to stopping writes
 	ResidentBytes      int64
-	Evicts             bool
+	Evicts, EvictsLRU  bool
 	NodeAddr           string // the address for Headroom's own clients
 }
 

@@ -57,6 +57,7 @@ type batch struct {
 	bytes      int
 	dependency redis.Dependency
 	writes     bool
+	uses       bool // some command counts as a use of the key; see redis.Command.Inspects
 	merged     bool // it has several commands that need not run together
 	deferred   bool // it was not submitted for lack of budget, and runs in a later wave
 }
@@ -181,13 +182,14 @@ func (w *worker) nextBatch(q *keyQueue) batch {
 		b.bytes += len(s.call)
 		b.dependency = max(b.dependency, s.dependency)
 		b.writes = b.writes || s.command.Writes
+		b.uses = b.uses || !s.command.Inspects
 	}
 	return b
 }
 
 // readFromMemory runs a batch of reads if this node has the record at hand. It sets *nowMS unless that is set already.
 func (w *worker) readFromMemory(b *batch, nowMS *int64) bool {
-	r, body, ok := w.gateway.node.Lookup(&b.queue.digest, w.RecordBuf[:0])
+	r, body, ok := w.gateway.node.Lookup(&b.queue.digest, w.RecordBuf[:0], b.uses)
 	w.RecordBuf = body[:0]
 	if !ok || !isRecordOrMiss(r.Status) {
 		return false
@@ -241,6 +243,9 @@ func (w *worker) encode(b *batch) []byte {
 func (w *worker) submit(i int, kind wire.Kind, d *record.Digest, body []byte) {
 	v := &w.wave
 	v.request = wire.Request{Digest: *d, DeadlineMS: uint32(requestTimeout.Milliseconds()), TTL: wire.TTLNever, Body: body}
+	if kind == wire.KindGet && !v.batches[i].uses {
+		v.request.TTL = wire.TTLKeep // see wire.Request.IsUse
+	}
 	w.gateway.node.Submit(kind, &v.request, &w.Inbox, v.firstID+uint64(i))
 }
 

@@ -42,10 +42,12 @@ func (n *scriptedNode) Submit(kind wire.Kind, q *wire.Request, c gateway.Caller,
 	c.Replied(id, &r)
 }
 
-func (n *scriptedNode) Lookup(*record.Digest, []byte) (r wire.Reply, body []byte, ok bool) { return }
-func (n *scriptedNode) Prefetch(wire.Kind, []record.Digest)                                {}
-func (n *scriptedNode) NowMS() int64                                                       { return 0 }
-func (n *scriptedNode) Cluster() *Cluster                                                  { return &n.cluster }
+func (n *scriptedNode) Lookup(*record.Digest, []byte, bool) (r wire.Reply, body []byte, ok bool) {
+	return
+}
+func (n *scriptedNode) Prefetch(wire.Kind, []record.Digest) {}
+func (n *scriptedNode) NowMS() int64                        { return 0 }
+func (n *scriptedNode) Cluster() *Cluster                   { return &n.cluster }
 
 func newTestWorker(t *testing.T, n Node) *worker { return newWorkerWithBudget(t, n, nil) }
 

@@ -157,13 +157,17 @@ func (n *Node) tryFastBatchGet(c framing.Conn, s *Session, space *Namespace, id 
 	if !s.captureRoutes(space) {
 		return false
 	}
-	sec := uint32(space.expiryTimeMS(n.Now().WallMS) / 1000)
+	began := n.Now()
+	sec := uint32(space.expiryTimeMS(began.WallMS) / 1000)
 	var term uint64
 	if space.votes != nil {
 		term = space.votes.Barrier.Term()
 	}
 	out, full := s.batchReplyBuf[:0], false
-	space.store.GetMany(s.digests, func(_ int, m record.Meta, body []byte, ok bool) {
+	space.store.GetMany(s.digests, func(i int, m record.Meta, body []byte, ok bool) {
+		if ok {
+			space.Eviction.NoteUse(began, &s.digests[i], &m)
+		}
 		full = full || len(out) > maxBatchReplyBytes
 		if !full {
 			out = appendBatchItemReply(out, &m, body, ok && !space.Truncation.Truncated(m.Version, body), sec)

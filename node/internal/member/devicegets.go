@@ -140,5 +140,8 @@ func (g *DeviceGet) result() (r wire.Reply, ok bool) {
 		m.ExecutionStarted, m.StorageDone = m.Started, now.Mono
 	}
 	s.Stats.FastReads.Add(uint32(g.Partition()), 1)
+	if g.request.IsUse(g.request.Kind) {
+		g.read.noteUse(now, &g.request.Digest)
+	}
 	return g.read.reply(now, g.request.Kind == wire.KindGet), true
 }

@@ -10,8 +10,8 @@ import (
 
 // Lookup serves a get immediately if this node is the record's master and the record is in memory.
 // Otherwise it returns false, and the caller must use Submit. It appends the record to dst, and r.Bins
-// aliases that memory.
-func (n *Node) Lookup(space int, d *record.Digest, dst []byte) (r wire.Reply, body []byte, ok bool) {
+// aliases that memory. For isUse, see wire.Request.IsUse.
+func (n *Node) Lookup(space int, d *record.Digest, dst []byte, isUse bool) (r wire.Reply, body []byte, ok bool) {
 	s := n.namespaces[space]
 	if s.votes != nil { // a majority has to confirm the View first
 		return r, dst, false
@@ -26,6 +26,9 @@ func (n *Node) Lookup(space int, d *record.Digest, dst []byte) (r wire.Reply, bo
 		return r, dst, false
 	}
 	s.Stats.FastReads.Add(uint32(d.Partition()), 1)
+	if isUse {
+		read.noteUse(now, d)
+	}
 	return read.reply(now, true), read.body, true
 }
 

@@ -34,6 +34,13 @@ func (s *Namespace) isReadValid(r *optimisticRead, d *record.Digest, now txn.Clo
 	return (now.Mono < now.LeaseExpiry || planted.Is(planted.LeaseBeforeRead)) && r.ticket.Valid() && s.Routes.IsReplicated(d)
 }
 
+// noteUse reports to the eviction policy that a client has used the record d, which the read has returned.
+func (r *optimisticRead) noteUse(now txn.ClockReading, d *record.Digest) {
+	if r.found {
+		r.namespace.Eviction.NoteUse(now, d, &r.meta)
+	}
+}
+
 // reply returns the response to a get of the record.
 func (r *optimisticRead) reply(now txn.ClockReading, withBins bool) wire.Reply {
 	if r.found && r.namespace.Truncation.Truncated(r.meta.Version, r.body) {

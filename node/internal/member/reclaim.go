@@ -9,6 +9,7 @@ import (
 	"headroom/node/internal/member/framing"
 	"headroom/node/internal/member/reclaim"
 	"headroom/node/internal/planted"
+	"headroom/node/internal/protocol/txn"
 	"headroom/node/internal/protocol/xdr"
 	"headroom/node/partition"
 	"headroom/node/record"
@@ -52,6 +53,13 @@ func (s reclaimAdapter) ExpiryTimeMS(wallMS int64) int64 { return s.expiryTimeMS
 
 func (s reclaimAdapter) Delete(v record.DigestVersion, backdate hlc.Stamp, caller framing.LocalCaller, deadline cluster.Instant) {
 	s.deleteVersion(v, backdate, caller, deadline)
+}
+
+func (s reclaimAdapter) Renew(d record.Digest, caller framing.LocalCaller, deadline cluster.Instant) {
+	q := txn.Request{Kind: wire.KindTouch, From: txn.RequestSource{Conn: caller}, Deadline: deadline}
+	q.Namespace, q.Digest = s.id, d
+	q.SetRenewal()
+	s.runRequest(&q)
 }
 
 // KeepsTombstones reports whether a partition must keep its tombstones whatever their age. It must while a replica

@@ -113,6 +113,9 @@ func (n *Node) tryLockFreeRead(s *Session, space *Namespace, q *txn.Request) (r 
 		return wire.Reply{Status: wire.StatusTimeout}, true
 	}
 	space.Stats.FastReads.Add(s.CounterStripe, 1)
+	if q.IsUse(q.Kind) {
+		read.noteUse(now, &q.Digest)
+	}
 	now.WallMS = space.expiryTimeMS(now.WallMS)
 	return read.reply(now, q.Kind == wire.KindGet), true
 }

@@ -50,7 +50,8 @@ func (n *Node) Revive(name string) (string, error) {
 		return "", err
 	}
 	lost := s.MigrationProgress().Unavailable
-	if lost == 0 && !n.tombstonesAwaitAbsentNodes() {
+	renewalsMayWait := s.CommittedPlan().Eviction.LRU && len(n.AbsentNodes()) > 0
+	if lost == 0 && !n.tombstonesAwaitAbsentNodes() && !renewalsMayWait {
 		return "has nothing to revive: every partition of " + name + " is served", nil
 	}
 	if !n.host.Post(func(now cluster.Instant) {
@@ -61,7 +62,7 @@ func (n *Node) Revive(name string) (string, error) {
 	}
 	n.log.Warn("revive requested: accepting the loss of missing data", "namespace", name, "partitions", lost)
 	if lost == 0 {
-		return "no longer keeps tombstones for the absent nodes", nil
+		return "no longer keeps tombstones or pauses renewals for the absent nodes", nil
 	}
 	return fmt.Sprintf("is reviving %d partitions of %s from their remaining data", lost, name), nil
 }

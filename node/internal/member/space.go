@@ -37,6 +37,7 @@ type NamespaceConfig struct {
 	KeepDeletes  time.Duration // how long deletes are remembered; zero means partition.MaxAbsence
 	DefaultTTL   uint32        // seconds; zero means records never expire
 	EvictUsedPct int           // the initial usage, in percent, above which the node evicts; zero means never
+	EvictLRU     bool          // evict the least recently used records, provided that all members do
 	// AutoRevive starts a partition from the most complete remaining replica when no member has a
 	// complete one.
 	AutoRevive bool

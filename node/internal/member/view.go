@@ -21,7 +21,7 @@ func (n *Node) freezeAndReport(members []cluster.Member) []byte {
 		s.commands.reviveReported = s.isRevivePending()
 		x := partition.NamespaceReport{Name: s.cfg.Name, RF: s.cfg.RF, AutoRevive: s.cfg.AutoRevive,
 			Revive: s.commands.reviveReported, Report: s.freeze(members), MaxRecordBytes: uint32(s.cfg.MaxRecordBytes),
-			ShippedByXDR: len(s.shippers) > 0}
+			ShippedByXDR: len(s.shippers) > 0, KnowsLRU: true, EvictsLRU: s.cfg.EvictLRU}
 		if s.devices.reportedWithout && r.Settings != nil {
 			r.Settings.WithoutDevice = append(r.Settings.WithoutDevice, s.cfg.Name)
 		}
@@ -46,6 +46,7 @@ func (n *Node) commitView(c *wire.Commit) {
 	began := n.host.Now()
 	n.host.OnCommit(c)
 	n.viewCommittedAtMS.Store(0)
+	stopped := n.stoppedMembers()
 	n.control.departedMembers = nil
 	n.view.Store(&v)
 	n.absentees.Commit(began, &v)
@@ -60,7 +61,7 @@ func (n *Node) commitView(c *wire.Commit) {
 			n.absentees.EndDelay()
 		}
 		n.tickAbsences(n.host.Now())
-		n.commitNamespaces(m)
+		n.commitNamespaces(m, stopped)
 	}
 	n.storeTimesFileSoon(began)
 	now, wall := n.host.Clocks()
@@ -70,14 +71,23 @@ func (n *Node) commitView(c *wire.Commit) {
 	n.log.Info("view committed", "view", v.String(), "took", now.Sub(began).Round(10*time.Microsecond))
 }
 
-func (n *Node) commitNamespaces(m *viewplan.Cluster) {
+// stoppedMembers returns the members of the current View that have handed their partitions over and exited.
+func (n *Node) stoppedMembers() []cluster.NodeID {
+	v := n.view.Load()
+	return slices.DeleteFunc(slices.Clone(n.control.departedMembers), func(id cluster.NodeID) bool {
+		i := v.Index(id)
+		return i < 0 || !v.Members[i].Quiesced
+	})
+}
+
+func (n *Node) commitNamespaces(m *viewplan.Cluster, stopped []cluster.NodeID) {
 	for _, s := range n.namespaces {
 		c, before := m.Namespaces[s.cfg.Name], s.MigrationProgress().DroppedAsTooOld
 		if r := c.RosterDecision; r != nil && r.MayServe && r.IsOutdated(n.id) {
 			s.withMigrationCore((*migrate.Core).DistrustReplicas)
 		}
 		s.commitTruncation(&c.Truncation)
-		s.Eviction.Commit(c)
+		s.Eviction.Commit(c, stopped)
 		whyTooOld := s.whyReplicasAreTooOld(c)
 		old := s.planOldReplicaDisposal(c)
 		s.commitView(n.host.Now(), c)
@@ -117,6 +127,9 @@ func (s *Namespace) logConfigDifferences(c *viewplan.Namespace) {
 	if len(c.MembersWithoutNamespace) > 0 {
 		s.n.log.Warn("some members do not have this namespace and hold no replicas of it",
 			"namespace", s.cfg.Name, "members", fmt.Sprint(c.MembersWithoutNamespace))
+	}
+	if s.cfg.EvictLRU && !c.Eviction.LRU {
+		s.n.log.Warn("evicting by expiry until all members have evict-policy lru", "namespace", s.cfg.Name)
 	}
 	if c.Policy.RF != s.cfg.RF {
 		s.n.log.Warn("using the principal's replication-factor instead of the configured one",

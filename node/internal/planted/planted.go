@@ -129,6 +129,8 @@ const (
 	UnflushedAgeIgnored
 	ResumedDeviceStaysEmpty
 	MoveMissesWrites
+	RenewsWhileApart
+	RenewalOutlivesView
 	BugLimit // one more than the highest Bug
 )
 
@@ -252,4 +254,6 @@ var ViolatedRules = [BugLimit]string{
 	UnflushedAgeIgnored:       "a write is acknowledged only if a replica flushes in time",
 	ResumedDeviceStaysEmpty:   "a device gets its share of the partitions back after a stall",
 	MoveMissesWrites:          "a partition that moves to another device keeps the writes that it gets meanwhile",
+	RenewsWhileApart:          "no record is renewed while another node may have a newer write",
+	RenewalOutlivesView:       "a renewal in flight gets no version of the next view",
 }

@@ -329,16 +329,23 @@ func TestACacheKeepsItsNewestRecordsAfterAClockCorrection(t *testing.T) {
 		off           time.Duration
 		restart       bool
 		cutoffsAhead  bool
+		lru           bool
 	}{
-		{1, 4000, 8 * time.Hour, false, true}, {3, 4000, year, true, true}, {3, 2000, 8 * time.Hour, false, true},
-		{1, 4000, 8 * time.Second, false, false}, {1, 500, 8 * time.Hour, false, false}, {1, 4000, -8 * time.Second, false, false},
+		{1, 4000, 8 * time.Hour, false, true, false}, {3, 4000, year, true, true, false}, {3, 2000, 8 * time.Hour, false, true, false},
+		{1, 4000, 8 * time.Second, false, false, false}, {1, 500, 8 * time.Hour, false, false, false},
+		{1, 4000, -8 * time.Second, false, false, false},
+		{3, 4000, year, true, true, true}, {1, 500, 8 * time.Hour, false, false, true}, {1, 4000, -8 * time.Second, false, false, true},
 	} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			medium := cacheMedia[1].NamespaceConfig
-			medium.RF = min(c.nodes, 2)
+			medium.RF, medium.EvictLRU = min(c.nodes, 2), c.lru
+			ttl := uint32(cacheDay)
+			if c.lru {
+				ttl = wire.TTLNever
+			}
 			r, next := newCacheRun(t, c.nodes, medium, 50, 8), 0
 			write := func(count int) {
-				r.insert(next, next+count, func(key int) { r.put(key, cacheDay) })
+				r.insert(next, next+count, func(key int) { r.put(key, ttl) })
 				next += count
 			}
 			write(3000)

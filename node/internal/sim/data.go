@@ -23,6 +23,7 @@ type NamespaceConfig struct {
 	CommitMaster bool
 	MemoryLimit  int64 // bytes; zero means none
 	Strong       bool
+	EvictLRU     bool
 	DeviceConfig
 }
 

@@ -184,6 +184,8 @@ func testFor(b planted.Bug) string {
 		return "TestExpiredRecordsDoNotReturn"
 	case planted.EvictionLeavesTombstones:
 		return "TestAFullCacheKeepsItsSize"
+	case planted.RenewalOutlivesView:
+		return "TestARenewalInFlightLosesAgainstTheOtherSide"
 	case planted.CutoffsNotReported:
 		return "TestEvictedRecordsDoNotReturnWithAnAbsentNode"
 	case planted.ForeignNodeAdmitted:

@@ -113,7 +113,7 @@ func (x *redisCall) submit(p *process) {
 	if !x.isGet() {
 		q.Kind = wire.KindRedis
 		q.Body = append(x.request.AppendHead(nil), x.encoded...)
-	} else if r, _, ok := p.core.Lookup(int(space), &q.Digest, nil); ok {
+	} else if r, _, ok := p.core.Lookup(int(space), &q.Digest, nil, true); ok {
 		x.Replied(0, &r)
 		return
 	}

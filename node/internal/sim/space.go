@@ -35,6 +35,7 @@ func (d *DataPlane) openNamespaces(p *process) {
 			Name:                 namespaceName(i),
 			RF:                   cmp.Or(d.rfOverrides[nodeNamespace{p.n.ID, i}], cfg.RF),
 			CommitMaster:         cfg.CommitMaster,
+			EvictLRU:             cfg.EvictLRU,
 			AutoRevive:           d.cfg.AutoRevive,
 			Store:                watchedStore{s.store, s},
 			CommitToDevice:       s.commitsToDevice(),

@@ -74,6 +74,7 @@ var scenarios = slices.Concat([]scenario{
 	noDeviceScenario,
 	sharedFaultsScenario,
 	safeToStopScenario,
+	lruScenario,
 }, linkedScenarios, crowdedScenarios, operatorScenarios, replicaScenarios, stripedScenarios, narrowScenarios, compressedScenarios,
 	releasingScenarios, denseScenarios, redisScenarios)
 
@@ -341,6 +342,9 @@ func historiesOf(seed uint64, i int) (list []history) {
 	}
 	if i%4 == 0 {
 		list = append(list, history{seed, redisScenarios[i/4%len(redisScenarios)]})
+	}
+	if i%16 == 5 {
+		list = append(list, history{seed, lruScenario})
 	}
 	if i%16 == 4 {
 		list = append(list, history{seed, narrowScenarios[i/16%len(narrowScenarios)]})

@@ -21,8 +21,12 @@ import (
 	"headroom/node/wire"
 )
 
-// evictionDeleteTimeout is the deadline of a delete that evicts a record.
-const evictionDeleteTimeout = 2 * time.Second
+const (
+	// requestTimeout is the deadline of a renewal, and of a delete that evicts a record.
+	requestTimeout = 2 * time.Second
+	// maxSpaceWait is below the default deadline, so that a client learns of a full namespace instead of timing out.
+	maxSpaceWait = time.Second
+)
 
 // Replicas is the state of a namespace's replicas that an Evictor depends on.
 type Replicas interface {
@@ -43,13 +47,18 @@ type Replicas interface {
 //
 // Calls of Step must not overlap. The other methods may be called from any goroutine.
 type Evictor struct {
+	renewer
+
 	cfg      *Config
 	reaper   *Reaper
 	replicas Replicas
 	core     evict.Core // belongs to the caller of Step
 
-	mu       sync.Mutex // guards exchange; a leaf lock
+	mu       sync.Mutex // guards the three fields below; a leaf lock
 	exchange evict.Exchange
+	// spaceWaitEnd is when writes stop waiting for space, unless Reaper.reclaimedEntries has grown beyond reclaimedBeforeWait.
+	spaceWaitEnd        cluster.Instant
+	reclaimedBeforeWait uint64
 
 	thresholdPercent atomic.Int32 // the usage above which this node evicts; see SetThreshold
 	pendingDeletes   atomic.Int64 // deletes that wait for their reply
@@ -60,7 +69,11 @@ type Evictor struct {
 
 // NewEvictor returns an Evictor without a threshold, which frees space through r.
 func NewEvictor(r *Reaper, replicas Replicas) *Evictor {
-	return &Evictor{cfg: &r.cfg, reaper: r, replicas: replicas}
+	e := &Evictor{cfg: &r.cfg, reaper: r, replicas: replicas}
+	e.store = r.cfg.Store
+	e.isQueued = map[record.Digest]bool{}
+	e.retired = map[cluster.NodeID]bool{}
+	return e
 }
 
 // SetThreshold sets the usage above which this node evicts, in percent of the memory limit or of
@@ -92,6 +105,21 @@ func (e *Evictor) EvictsTombstones() bool {
 	return e.thresholdPercent.Load() > 0 && c != nil && !c.Eviction.Unsupported && !c.Policy.ShippedByXDR && !e.replicas.IsXDRLinked()
 }
 
+// ExpectsSpace implements txn.Evictions. Writes wait for eviction until it has freed nothing for maxSpaceWait.
+func (e *Evictor) ExpectsSpace(now cluster.Instant) bool {
+	if !e.isLRU.Load() {
+		return false
+	}
+
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if reclaimed := e.reaper.reclaimedEntries.Load(); e.spaceWaitEnd == 0 || reclaimed != e.reclaimedBeforeWait {
+		e.reclaimedBeforeWait = reclaimed
+		e.spaceWaitEnd = now.Add(maxSpaceWait)
+	}
+	return now < e.spaceWaitEnd
+}
+
 // Step does a bounded amount of work, and returns the delay until the next call. It must be called
 // on every member, even on one without a threshold, because a cutoff needs all members' replies.
 func (e *Evictor) Step() time.Duration {
@@ -111,7 +139,11 @@ func (e *Evictor) Step() time.Duration {
 		if e.replicas.HasDeclinedReplicas() || e.core.IsFreeingSpace() {
 			e.core.SetReplicaCounts(e.countReplicas(c))
 		}
-		e.proposeCutoffs(e.core.CheckUsage(now.Mono, e.measureLoad(threshold), func() evict.Sample { return e.sampleIndex(now, c) }))
+		load, sample := e.measureLoad(threshold), func() evict.Sample { return e.sampleIndex(now, c) }
+		if c.Eviction.LRU {
+			e.proposeCutoffs(e.core.WarnOfEviction(load, sample))
+		}
+		e.proposeCutoffs(e.core.CheckUsage(now.Mono, load, sample))
 	} else {
 		e.core.Disable(now.Mono)
 	}
@@ -122,7 +154,12 @@ func (e *Evictor) Step() time.Duration {
 		e.core.Sweep(now.Mono, &evictionSweep{e, now, e.cfg.Namespace.Deliveries()})
 	}
 	e.active.Store(e.core.Active(now.Mono))
-	return e.core.NextStepDelay(waiting, threshold > 0)
+
+	delay := e.core.NextStepDelay(waiting, threshold > 0)
+	if e.startRenewals(now.Mono, e.cfg.Namespace) {
+		return min(delay, renewalDelay)
+	}
+	return delay
 }
 
 func (e *Evictor) measureLoad(threshold int) evict.Load {
@@ -174,6 +211,7 @@ func (e *Evictor) sampleIndex(now txn.ClockReading, c *viewplan.Namespace) evict
 		Entries:          make([]evict.Entry, 0, evict.SampleSize),
 		NowMS:            now.WallMS,
 		EvictByDeleting:  c.Eviction.Unsupported,
+		LRU:              c.Eviction.LRU,
 		ReplicaCounts:    e.countReplicas(c),
 		HasAbsentMembers: len(e.cfg.Node.AbsentNodes()) > 0,
 	}
@@ -230,7 +268,7 @@ func (e *Evictor) deleteEvicted(now txn.ClockReading, pid int, deleting storage.
 	}
 	for _, v := range victims {
 		e.pendingDeletes.Add(1)
-		e.cfg.Namespace.Delete(v, backdate, e, now.Mono.Add(evictionDeleteTimeout))
+		e.cfg.Namespace.Delete(v, backdate, e, now.Mono.Add(requestTimeout))
 	}
 	return len(victims)
 }
@@ -262,11 +300,18 @@ func (e *Evictor) Report() []byte {
 	return e.KnownCutoffs().Append(nil)
 }
 
-// Commit puts the cutoffs of all members in force. Call it before the namespace serves in the View.
-func (e *Evictor) Commit(c *viewplan.Namespace) {
+// Commit puts the cutoffs of all members in force. Call it before the namespace serves in the View. stopped lists
+// the members of the previous View that have shut down gracefully.
+func (e *Evictor) Commit(c *viewplan.Namespace, stopped []cluster.NodeID) {
 	if e.cfg.Strong {
 		return
 	}
+	e.pauseWhileApart(e.cfg.Node, c, stopped)
+	e.isLRU.Store(c.Eviction.LRU)
+	if c.Eviction.LRU || c.Eviction.All.CoverAllRecords() { // the Reaper has work even if no record has a TTL
+		e.reaper.NoteTTLOrTombstone()
+	}
+
 	e.proposeCutoffs(c.Eviction.All)
 	e.cfg.Store.Evict(c.Eviction.All)
 	e.mu.Lock()

@@ -65,6 +65,8 @@ type Namespace interface {
 	// Delete starts to delete a record on all replicas if it still has the given version. A nonzero backdate is
 	// the stamp for the tombstone (see txn.Request.BackdatedStamp). The reply goes to caller, which may be nil.
 	Delete(v record.DigestVersion, backdate hlc.Stamp, caller framing.LocalCaller, deadline cluster.Instant)
+	// Renew asks a record's master to renew it; see wire.Request.SetRenewal. The reply goes to caller.
+	Renew(d record.Digest, caller framing.LocalCaller, deadline cluster.Instant)
 }
 
 // Config configures a Reaper and its Evictor. All fields are required.

@@ -1,5 +1,6 @@
-// Package evict frees space in a namespace by removing records before they expire. It never removes
-// a record without a TTL.
+// Package evict frees space in a namespace by removing records before they expire. By default it removes the records
+// closest to expiry, and never one without a TTL. The LRU policy removes the records that were written first, with or without
+// a TTL, and a read renews a record that is close to eviction (horizon.go).
 //
 // A cutoff ([storage.Cutoff]) is a pair of an expiry and a write time that selects the records to evict. A node whose
 // usage exceeds the threshold chooses a cutoff from a sample of its index (plan.go), and spreads it to the other
@@ -83,6 +84,8 @@ type Core struct {
 	// deleteCutoffs holds the cutoffs whose records the sweep deletes one at a time, because a member
 	// does not support cutoffs. It is nil otherwise.
 	deleteCutoffs storage.Cutoffs
+	// leastFill is the lowest usage, as a share of the threshold, since WarnOfEviction last advanced the horizon.
+	leastFill float64
 	// nextSampleAt is the earliest time at which the index is sampled again.
 	nextSampleAt cluster.Instant
 	// lastReclaimed is the value of Load.ReclaimedEntries at lastProgressAt. lastProgressAt is the last time at which
@@ -185,6 +188,7 @@ type Sample struct {
 	SafeMS       int64           // the safe time: a time that has passed even if the clock is ahead
 	// EvictByDeleting is set if a member does not support cutoffs, so that records must be deleted.
 	EvictByDeleting bool
+	LRU             bool // see ReportedCutoffs.LRU
 	ReplicaCounts   ReplicaCounts
 	// HasAbsentMembers is set while a former member may return. Its capacity is unknown, and may be far larger.
 	HasAbsentMembers bool
@@ -233,7 +237,7 @@ func (c *Core) byteLimits(u *storage.Usage) (threshold, halfway float64) {
 func (c *Core) chooseCutoffs(now cluster.Instant, s Sample, short []storage.Usage, isSmall func() bool) storage.Cutoffs {
 	heldBack := c.suspended // the first time, the node may only be waiting for the other members' capacities
 	c.suspended = false
-	p := cutoffPlanner{sample: s.Entries, nowStamp: hlc.Stamp(s.NowMS) << 16}
+	p := cutoffPlanner{sample: s.Entries, lru: s.LRU, nowStamp: hlc.Stamp(s.NowMS) << 16}
 	for _, p.writeTimeBound = range p.writeTimeBounds(hlc.Stamp(s.SafeMS) << 16) {
 		p.knownCutoffs = s.KnownCutoffs
 		c.targetUnreachable = false
@@ -275,6 +279,9 @@ func (c *Core) chooseCutoffs(now cluster.Instant, s Sample, short []storage.Usag
 	}
 	if byDeleting {
 		return nil
+	}
+	if s.LRU && !s.KnownCutoffs.Includes(p.knownCutoffs) {
+		return p.withHorizon(renewedShare)
 	}
 	return p.knownCutoffs
 }

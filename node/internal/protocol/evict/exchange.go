@@ -22,19 +22,24 @@ type ReportedCutoffs struct {
 	All storage.Cutoffs // the union over all members
 	// Unsupported is set if a member runs a release that does not know cutoffs.
 	Unsupported bool
+	// LRU is set if all members that have the namespace are configured with the LRU policy, which is then in force.
+	LRU bool
 }
 
 // MergeReports merges the cutoffs that the members report for a namespace.
 func MergeReports(members []*partition.MemberReport, name string) (r ReportedCutoffs) {
+	r.LRU = true
 	for _, m := range members {
 		var encoded []byte
 		if ns := m.Namespace(name); ns != nil {
 			encoded = ns.Cutoffs
+			r.LRU = r.LRU && ns.EvictsLRU
 		}
 		c, err := storage.ParseCutoffs(encoded)
 		r.All = r.All.Union(c...)
 		r.Unsupported = r.Unsupported || err != nil
 	}
+	r.LRU = r.LRU && !r.Unsupported
 	return r
 }
 

@@ -30,6 +30,7 @@ type Entry struct {
 // cutoffPlanner chooses cutoffs that free a given share of one resource.
 type cutoffPlanner struct {
 	sample       []Entry
+	lru          bool                 // all records are evictable, in the order of their write times
 	recordCost   func(size int) int64 // the bytes that a record with this body size uses; see storage.Usage.Cost
 	knownCutoffs storage.Cutoffs      // records that these cutoffs evict count as already freed
 	// nowStamp is the current node time.
@@ -38,7 +39,9 @@ type cutoffPlanner struct {
 	writeTimeBound hlc.Stamp
 }
 
-func isEvictable(m *record.Meta) bool { return m.Expiry != 0 || m.AlwaysHadTTL }
+func (p *cutoffPlanner) isEvictable(m *record.Meta) bool {
+	return p.lru || m.Expiry != 0 || m.AlwaysHadTTL
+}
 
 // writeTimeBounds returns the values of p.writeTimeBound to try, in ascending order. New writes are
 // stamped above all cutoffs. A cutoff from a clock that is ahead therefore keeps the stamps ahead for
@@ -51,7 +54,7 @@ func (p *cutoffPlanner) writeTimeBounds(safe hlc.Stamp) []hlc.Stamp {
 	}
 	var written []hlc.Stamp
 	for i := range p.sample {
-		if m := &p.sample[i].Meta; isEvictable(m) {
+		if m := &p.sample[i].Meta; p.isEvictable(m) {
 			written = append(written, m.Version.Written())
 		}
 	}
@@ -90,10 +93,13 @@ func (p *cutoffPlanner) estimateFreedShare(c storage.Cutoffs) (freed, tombstones
 }
 
 // cutoffsToFree returns the known cutoffs, extended so that they free the given share of the resource. It
-// evicts the records closest to expiry, unless their tombstones would crowd out live records. It
+// evicts the records closest to expiry, unless the policy is LRU or their tombstones would crowd out live records. It
 // returns false if no cutoff frees that much.
 func (p *cutoffPlanner) cutoffsToFree(share float64) (storage.Cutoffs, bool) {
 	anyExpiry := func(*record.Meta) uint32 { return storage.AnyExpiry }
+	if p.lru {
+		anyExpiry = func(*record.Meta) uint32 { return storage.AllRecords }
+	}
 	if p.writeTimeBound > p.nowStamp {
 		// A clock was ahead. Eviction by expiry would keep the records that this clock stamped longer than all later
 		// ones, so eviction goes by write time. The added cutoff evicts nothing, but makes all members stamp new
@@ -101,6 +107,10 @@ func (p *cutoffPlanner) cutoffsToFree(share float64) (storage.Cutoffs, bool) {
 		byAge, ok := p.searchCutoffs(share, anyExpiry)
 		return byAge.Union(storage.Cutoff{Expiry: 1, Before: p.writeTimeBound}), ok
 	}
+	if p.lru {
+		return p.searchCutoffs(share, anyExpiry)
+	}
+
 	byExpiry, ok := p.searchCutoffs(share, func(m *record.Meta) uint32 { return m.Expiry })
 	if _, tombstones := p.estimateFreedShare(byExpiry); ok && tombstones <= maxTombstoneShare {
 		return byExpiry, true
@@ -116,7 +126,9 @@ func (p *cutoffPlanner) cutoffsToFree(share float64) (storage.Cutoffs, bool) {
 func (p *cutoffPlanner) searchCutoffs(share float64, expiry func(m *record.Meta) uint32) (storage.Cutoffs, bool) {
 	var ends []storage.Cutoff
 	for i := range p.sample {
-		if m := &p.sample[i].Meta; isEvictable(m) && expiry(m) != 0 && m.Version.Written() < p.writeTimeBound {
+		m := &p.sample[i].Meta
+		isOrdered := p.lru || (p.isEvictable(m) && expiry(m) != 0)
+		if isOrdered && m.Version.Written() < p.writeTimeBound {
 			ends = append(ends, storage.Cutoff{Expiry: expiry(m), Before: m.Version.Written() + 1})
 		}
 	}

@@ -53,9 +53,10 @@ type Origin struct {
 	Searching, MissesNodes bool
 
 	// EvictedUpToMS and EvictedExpiry bound the cluster's eviction cutoffs. The cutoffs cover only records that were
-	// written no later than EvictedUpToMS, and that expire no later than EvictedExpiry.
-	EvictedUpToMS int64
-	EvictedExpiry uint32
+	// written no later than EvictedUpToMS, and that expire no later than EvictedExpiry, unless EvictedWithoutTTL is set.
+	EvictedUpToMS     int64
+	EvictedExpiry     uint32
+	EvictedWithoutTTL bool
 	// TruncatedUpToMS is the latest write time that a truncation covers.
 	TruncatedUpToMS int64
 	// NewestLoadedWriteMS is the latest write time of the records and tombstones that the cluster loaded at its start. Writes since
@@ -89,6 +90,7 @@ func (o *Origin) Include(other *Origin) {
 	o.HasRoster = o.HasRoster || other.HasRoster
 	o.EvictedUpToMS = max(o.EvictedUpToMS, other.EvictedUpToMS)
 	o.EvictedExpiry = max(o.EvictedExpiry, other.EvictedExpiry)
+	o.EvictedWithoutTTL = o.EvictedWithoutTTL || other.EvictedWithoutTTL
 	o.TruncatedUpToMS = max(o.TruncatedUpToMS, other.TruncatedUpToMS)
 	o.NewestLoadedWriteMS = max(o.NewestLoadedWriteMS, other.NewestLoadedWriteMS)
 	o.RevokedMS = max(o.RevokedMS, other.RevokedMS)
@@ -143,8 +145,9 @@ func DeletionConflict(a, b *Origin) (h Hazard, byA bool) {
 // worstHazardTo returns the worst way in which o could harm other.
 func (o *Origin) worstHazardTo(other *Origin) Hazard {
 	covers := func(untilMS, sinceMS int64) bool { return sinceMS != 0 && sinceMS <= untilMS }
+	coversExpiry := o.EvictedWithoutTTL || (other.EarliestExpiry != 0 && other.EarliestExpiry <= o.EvictedExpiry)
 	switch {
-	case covers(o.EvictedUpToMS, other.OldestWriteMS) && other.EarliestExpiry != 0 && other.EarliestExpiry <= o.EvictedExpiry:
+	case covers(o.EvictedUpToMS, other.OldestWriteMS) && coversExpiry:
 		return HazardEviction
 	case covers(o.TruncatedUpToMS, other.OldestWriteMS):
 		return HazardTruncation
@@ -207,6 +210,7 @@ const (
 	flagHadDurableMember
 	flagSearching
 	flagMissesNodes
+	flagEvictedWithoutTTL
 )
 
 // maxEncodedMS bounds an encoded time to seven bytes.
@@ -218,10 +222,11 @@ func (o *Origin) timeFields() [6]*int64 {
 
 // Append appends the encoding of o to b: flags u8, count uvarint, a u64 for each ID, the timeFields as
 // uvarints, EarliestExpiry u32 and EvictedExpiry u32. The flags are 1 Legacy, 2 MayLackPartitions, 4 HasRoster, 8 FinishedForming,
-// 16 HadDurableMember, 32 Searching and 64 MissesNodes.
+// 16 HadDurableMember, 32 Searching, 64 MissesNodes and 128 EvictedWithoutTTL.
 func (o *Origin) Append(b []byte) []byte {
 	var flags byte
-	bits := [...]bool{o.Legacy, o.MayLackPartitions, o.HasRoster, o.FinishedForming, o.HadDurableMember, o.Searching, o.MissesNodes}
+	bits := [...]bool{o.Legacy, o.MayLackPartitions, o.HasRoster, o.FinishedForming, o.HadDurableMember, o.Searching, o.MissesNodes,
+		o.EvictedWithoutTTL}
 	for i, set := range bits {
 		if set {
 			flags |= 1 << i
@@ -250,6 +255,7 @@ func Parse(b []byte) *Origin {
 		HadDurableMember:  flags&flagHadDurableMember != 0,
 		Searching:         flags&flagSearching != 0,
 		MissesNodes:       flags&flagMissesNodes != 0,
+		EvictedWithoutTTL: flags&flagEvictedWithoutTTL != 0,
 	}
 	for range in.Count(MaxIDs, 8) {
 		o.IDs = append(o.IDs, in.U64())

@@ -24,6 +24,7 @@ func TestConflict(t *testing.T) {
 	f(Origin{EvictedUpToMS: 4999, EvictedExpiry: 90}, sessions, HazardNone)
 	f(Origin{EvictedUpToMS: 5000, EvictedExpiry: 89}, sessions, HazardNone)
 	f(Origin{EvictedUpToMS: 5000, EvictedExpiry: 90}, Origin{OldestWriteMS: 1}, HazardNone) // no record has a TTL
+	f(*Parse((&Origin{EvictedUpToMS: 5000, EvictedWithoutTTL: true}).Append(nil)), Origin{OldestWriteMS: 1}, HazardEviction)
 	f(Origin{TruncatedUpToMS: 5000}, sessions, HazardTruncation)
 	f(Origin{TruncatedUpToMS: 4999}, sessions, HazardNone)
 	f(Origin{OldestWriteMS: 1, NewestLoadedWriteMS: 5000}, sessions, HazardOverwrite)

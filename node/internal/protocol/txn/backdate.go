@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"headroom/node/cluster"
 	"headroom/node/hlc"
 	"headroom/node/record"
 	"headroom/node/wire"
@@ -25,7 +26,7 @@ func (q *Request) keepsStamp() bool {
 
 // isBackground reports whether the request is maintenance work that no application waits for.
 func (q *Request) isBackground() bool {
-	return q.isRestored() || q.ExpectedVersion != (record.Version{})
+	return q.isRestored() || q.ExpectedVersion != (record.Version{}) || q.isRenewal()
 }
 
 // Evictions gives a Core the eviction state that affects new versions.
@@ -34,10 +35,19 @@ type Evictions interface {
 	MinUnevictedStamp(expiry uint32) hlc.Stamp
 	// EvictsTombstones reports whether new versions should carry record.Meta.AlwaysHadTTL.
 	EvictsTombstones() bool
+
+	// NoteUse reports that a client has used a record, and queues its renewal if that is due. It does not block.
+	NoteUse(now ClockReading, d *record.Digest, m *record.Meta)
+	// IsRenewalDue reports whether a live version is close to eviction by the LRU policy, and renewals are not paused.
+	IsRenewalDue(now ClockReading, m *record.Meta) bool
+	// AreRenewalsPaused reports whether the policy is LRU, and an absent node may be serving.
+	AreRenewalsPaused(now cluster.Instant) bool
+	// ExpectsSpace is called for a write that lacks space. It reports whether the LRU policy is about to free some.
+	ExpectsSpace(now cluster.Instant) bool
 }
 
 func (c *Core) minUnevictedStamp(expiry uint32) hlc.Stamp {
-	if c.cfg.Evictions == nil || expiry == 0 {
+	if c.cfg.Evictions == nil {
 		return 0
 	}
 	return c.cfg.Evictions.MinUnevictedStamp(expiry)
@@ -66,7 +76,8 @@ func (c *Core) versionForWrite(now ClockReading, q *Request, old record.Version,
 	// An eviction cutoff may come from a clock that was ahead, so new stamps continue from the latest cutoff, which
 	// is the cutoff for the earliest expiry. The stamps must still reflect the order of the writes, because eviction
 	// then selects records by write time.
-	if latest := c.minUnevictedStamp(min(expiry, 1)); v.Stamp < latest {
+	isEvictable := expiry != 0 || c.minUnevictedStamp(0) != 0
+	if latest := c.minUnevictedStamp(1); isEvictable && v.Stamp < latest {
 		v.Stamp = latest.Next()
 		if latest.Millis() > now.WallMS+hlc.MaxAheadMS { // otherwise c.maxStamp could spread one record's wrong stamp to other records
 			v.Stamp = max(v.Stamp, c.maxStamp.Next())

@@ -375,6 +375,7 @@ func (c *Core) replyToRead(now ClockReading, q *Request, r Record) {
 		c.effects.Replies = append(c.effects.Replies, Reply{To: q.From, Reply: wire.Reply{Status: wire.StatusNotFound}, RevealsState: true})
 		return
 	}
+	c.noteUse(now, q, &r)
 	reply := wire.Reply{Generation: m.Generation, Expiry: m.Expiry}
 	if q.Kind == wire.KindGet {
 		reply.Bins = c.retainUntilReset(record.Body(r.Body).RawBins())
@@ -458,7 +459,7 @@ func (c *Core) computeWrite(now ClockReading, q *Request, r Record) (m record.Me
 		m.Tombstone, m.Expiry = true, 0
 		if !live {
 			s = wire.StatusNotFound
-			if !r.Found || !c.mayReappear(&old) {
+			if !c.deleteNeedsTombstone(now, &Record{Meta: old, Found: r.Found}) {
 				return m, nil, nil, false, s
 			}
 		}

@@ -37,6 +37,9 @@ func (c *Core) execute(now ClockReading, p *partitionState, o *op) {
 	case o.req.IsShipped():
 		c.executeShipped(now, p, o)
 
+	case o.req.isRenewal():
+		c.executeRenewal(now, p, o)
+
 	default:
 		c.executeWrite(now, p, o)
 	}
@@ -79,6 +82,7 @@ func (c *Core) executeWrite(now ClockReading, p *partitionState, o *op) {
 	}
 	o.reply = o.req.replyFor(status, &m, bins)
 	if !changed {
+		c.noteUse(now, &o.req, &before)
 		c.finishOp(now, o)
 		return
 	}
@@ -91,7 +95,11 @@ func (c *Core) executeWrite(now ClockReading, p *partitionState, o *op) {
 	c.blockReads(o)
 	if err := c.cfg.Store.Put(&o.req.Digest, m, body); err != nil {
 		o.reply = wire.Reply{Status: writeErrorStatus(err)}
-		c.finishOp(now, o)
+		if c.parkForEviction(now, &o.req, o.reply.Status) {
+			c.endOp(now, o)
+		} else {
+			c.finishOp(now, o)
+		}
 		return
 	}
 
@@ -128,9 +136,6 @@ func (c *Core) countWrite(q *Request) {
 // for no other node, so it needs no op. Its effect is the same as that of execute.
 func (c *Core) executeUnreplicated(now ClockReading, q *Request) {
 	c.countWrite(q)
-	if !q.isBackground() {
-		c.stats.FinishedWrites++
-	}
 	c.markExecuted(now, q)
 
 	var old Record
@@ -142,7 +147,13 @@ func (c *Core) executeUnreplicated(now ClockReading, q *Request) {
 		}
 		c.notifyWriteInFlight(&q.Digest, 0, 0)
 	}
+	if c.parkForEviction(now, q, s) {
+		return
+	}
 
+	if !q.isBackground() {
+		c.stats.FinishedWrites++
+	}
 	q.markFinished(now)
 	c.effects.Replies = append(c.effects.Replies, Reply{To: q.From, Reply: q.replyFor(s, &m, c.retainUntilReset(bins))})
 }

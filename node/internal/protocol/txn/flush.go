@@ -40,6 +40,10 @@ func (c *Core) admitWrite(now ClockReading, p *partitionState, o *op, tombstone 
 	// because they free space.
 	isFull := c.writeSetHasStopWrites(now, p) || (overdue && c.cfg.Flushes.IsFull(p.Partition))
 	if isFull && !tombstone {
+		if c.parkForEviction(now, &o.req, wire.StatusStopWrites) {
+			c.endOp(now, o)
+			return false
+		}
 		c.stats.StopWritesRejections++
 		o.reply = wire.Reply{Status: wire.StatusStopWrites}
 		c.finishOp(now, o)

@@ -181,7 +181,7 @@ type Request struct {
 	ShippedMeta     *record.Meta    // if not nil, the metadata of Body as another cluster shipped it; see ship.go
 
 	ownedByCore bool // this is the Core's own copy, including Body
-	awaitsFlush bool // the request is a write that was parked because no replica flushed in time
+	awaitsFlush bool // the request is a write that was parked because no replica flushed in time, or until eviction frees space
 }
 
 func (q *Request) isRead() bool { return q.Kind == wire.KindGet || q.Kind == wire.KindGetHeader }

@@ -77,6 +77,12 @@ func (c *Core) rerunOp(now ClockReading, o *op) {
 
 	p := c.stateOfPartition(o.req.Digest.Partition())
 	switch {
+	case o.req.isRenewal() && !planted.Is(planted.RenewalOutlivesView):
+		// With a version of this View, it could override a write of a node that has left. The comparison that
+		// follows a write in flight makes the replicas equal.
+		o.reply = wire.Reply{Status: wire.StatusNotMaster}
+		c.finishOp(now, o)
+
 	case o.phase == phaseResolving && o.fromPreviousMaster:
 		o.awaitedNodes = o.awaitedNodes[:0] // the replicas that the op was querying may have left
 		c.runOrRejectAdoptedWrite(now, p, o)

@@ -30,6 +30,10 @@ func (m *Cluster) Conflict(i, j int) string {
 		}
 	}
 
+	if a.ignoresEvictionsOf(b) || b.ignoresEvictionsOf(a) {
+		return fmt.Sprintf("%v or this node runs an older release, which would serve the records that evict-policy lru has evicted: upgrade it", other)
+	}
+
 	// A node of an older release identifies a namespace by its position, and expects its namespaces at
 	// the same positions on every member.
 	aFitsOlderB := b.OlderRelease && hasPrefix(a.NamespaceNames, b.NamespaceNames)
@@ -41,6 +45,11 @@ func (m *Cluster) Conflict(i, j int) string {
 			strings.Join(a.NamespaceNames, ", "), other, strings.Join(b.NamespaceNames, ", "))
 	}
 	return m.originConflict(i, j)
+}
+
+// ignoresEvictionsOf reports whether a's release would ignore the cutoffs that b has for one of a's namespaces.
+func (a *Member) ignoresEvictionsOf(b *Member) bool {
+	return !a.knowsLRU && slices.ContainsFunc(b.evictedByLRU, func(name string) bool { return slices.Contains(a.NamespaceNames, name) })
 }
 
 func consistencyName(strong bool) string {
@@ -60,7 +69,7 @@ func (m *Cluster) YieldsTo(i, j int) bool {
 
 	// An older release does not know this rule, and a running node may have the only replica of its records.
 	servesRecords := a.HasCommittedView && !a.Empty
-	if a.OlderRelease || servesRecords {
+	if a.OlderRelease || a.ignoresEvictionsOf(b) || servesRecords {
 		return false
 	}
 

@@ -272,7 +272,7 @@ func (m *Cluster) originConflict(i, j int) string {
 // IncludeMarks updates the eviction and truncation times in o to cover the given cutoffs and truncation marks.
 func IncludeMarks(o *origin.Origin, cutoffs storage.Cutoffs, marks []truncate.Mark) {
 	for _, c := range cutoffs {
-		o.Include(&origin.Origin{EvictedUpToMS: c.Before.Millis(), EvictedExpiry: c.Expiry})
+		o.Include(&origin.Origin{EvictedUpToMS: c.Before.Millis(), EvictedExpiry: c.Expiry, EvictedWithoutTTL: cutoffs.CoverAllRecords()})
 	}
 	for _, m := range marks {
 		o.TruncatedUpToMS = max(o.TruncatedUpToMS, m.Before.Millis())

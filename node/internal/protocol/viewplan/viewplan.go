@@ -17,6 +17,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/internal/protocol/truncate"
 	"headroom/node/partition"
+	"headroom/node/storage"
 	"headroom/node/wire"
 )
 
@@ -54,8 +55,10 @@ type Member struct {
 	MinNextStampMS int64    // the earliest stamp that any of the member's namespaces would give a write; zero if not reported
 	Err            error    // why the report could not be parsed, in which case it counts as empty
 
-	isStrongNamespace []bool // whether each namespace is strongly consistent
-	lastViewCounter   uint64 // the counter of the last View that the member committed
+	isStrongNamespace []bool   // whether each namespace is strongly consistent
+	evictedByLRU      []string // the namespaces whose cutoffs cover records without a TTL
+	knowsLRU          bool     // the member's release understands such cutoffs
+	lastViewCounter   uint64   // the counter of the last View that the member committed
 }
 
 // Compute returns the plan for a commit.
@@ -97,6 +100,11 @@ func memberOf(r *partition.MemberReport) Member {
 	for i := range r.Namespaces {
 		c.NamespaceNames = append(c.NamespaceNames, r.Namespaces[i].Name)
 		c.isStrongNamespace = append(c.isStrongNamespace, r.Namespaces[i].VoterState != nil)
+		cutoffs, _ := storage.ParseCutoffs(r.Namespaces[i].Cutoffs) // nil if the member's release reports none
+		if cutoffs.CoverAllRecords() {
+			c.evictedByLRU = append(c.evictedByLRU, r.Namespaces[i].Name)
+		}
+		c.knowsLRU = r.Namespaces[i].KnowsLRU
 		if t, ok := truncate.ParseReport(r.Namespaces[i].Truncation); ok {
 			c.MinNextStampMS = min(cmp.Or(c.MinNextStampMS, t.Clock.Millis()), t.Clock.Millis())
 		}

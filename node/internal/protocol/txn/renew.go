@@ -1,0 +1,81 @@
+package txn
+
+import (
+	"headroom/node/internal/planted"
+	"headroom/node/wire"
+)
+
+// Under the LRU eviction policy, a renewal stores a record again with a new version, which moves it away from eviction. It
+// keeps the value, the expiry and the generation. Its version must never win against a write that this node has not seen:
+//
+//   - It runs only while no absent node may be serving, and while no other replica may be newer.
+//   - It ends with its View, and does not get a version of the next one (rerunOp).
+//
+// Reads do not wait for a renewal, because they return the same whether or not it is rolled back.
+
+func (q *Request) isRenewal() bool { return q.IsRenewal(q.Kind) }
+
+// executeRenewal stores and replicates a renewal. The response is StatusOK only if it has renewed the record.
+func (c *Core) executeRenewal(now ClockReading, p *partitionState, o *op) {
+	o.reply = wire.Reply{Status: wire.StatusNotFound}
+	m, found := c.cfg.Store.Meta(&o.req.Digest)
+	isDue := found && c.cfg.Evictions != nil && c.cfg.Evictions.IsRenewalDue(now, &m)
+	mayBeOutdated := p.needsResolving() && !planted.Is(planted.RenewsWhileApart)
+	if !isDue || mayBeOutdated || c.writeSetHasStopWrites(now, p) || c.isFlushOverdue(now, p) {
+		c.finishOp(now, o)
+		return
+	}
+
+	r, ready := c.getOrLoad(now, o)
+	if !ready {
+		return
+	}
+	m = r.Meta
+	c.hideTruncated(&m, r.Body)
+	if !r.Found || m.Unreadable || !c.isLive(now, &m) {
+		c.finishOp(now, o)
+		return
+	}
+
+	m.Version = c.versionForWrite(now, &o.req, m.Version, m.Expiry)
+	if err := c.cfg.Store.Put(&o.req.Digest, m, r.Body); err != nil {
+		c.finishOp(now, o)
+		return
+	}
+	c.stats.Writes++
+	c.stats.BackgroundWrites++
+
+	o.reply.Status = wire.StatusOK
+	o.keepRecord(m, r.Body)
+	c.replicate(now, p, o)
+}
+
+// noteUse reports that a client has used the record r without changing it.
+func (c *Core) noteUse(now ClockReading, q *Request, r *Record) {
+	if c.cfg.Evictions != nil && r.Found && q.IsUse(q.Kind) {
+		c.cfg.Evictions.NoteUse(now, &q.Digest, &r.Meta)
+	}
+}
+
+// deleteNeedsTombstone reports whether a delete must store a tombstone although the record r is not live. A corrected clock
+// may revive an expired record, and an absent node may hold an unfinished renewal of an evicted one.
+func (c *Core) deleteNeedsTombstone(now ClockReading, r *Record) bool {
+	mayBeRenewed := c.cfg.Evictions != nil && c.cfg.Evictions.AreRenewalsPaused(now.Mono) && !r.Meta.Tombstone
+	return mayBeRenewed || (r.Found && c.mayReappear(&r.Meta))
+}
+
+// parkForEviction parks a write that has failed with the status s for lack of space, if eviction is about to free some. A
+// burst of writes into a full cache is thus slowed down instead of rejected. It reports whether it has parked the write.
+func (c *Core) parkForEviction(now ClockReading, q *Request, s wire.Status) bool {
+	if s != wire.StatusStopWrites || c.cfg.Evictions == nil || !c.cfg.Evictions.ExpectsSpace(now.Mono) {
+		return false
+	}
+	if !q.awaitsFlush {
+		c.stats.Parked++
+	}
+
+	q = q.clone()
+	q.awaitsFlush = true
+	c.parkRequest(q)
+	return true
+}
