@@ -27,7 +27,8 @@ var layers = map[string][]string{
 	"node/record":              {"node/cluster", "node/hlc"},
 	"node/wire":                {"node/cluster", "node/hlc", "node/record"},
 	"node/redis/resp":          {},
-	"node/redis":               {"node/record", "node/redis/resp"},
+	"node/redis":               {"node/record", "node/redis/resp", "node/redis/script"},
+	"node/redis/script":        {"node/redis/resp"},
 	// deterministic protocol cores
 	"node/internal/protocol/watchdog":  {},
 	"node/internal/protocol/wallclock": {"node/cluster", "node/internal/planted", "node/wire"},

@@ -137,7 +137,7 @@ func dialRedisWithoutRetries(t *testing.T, addr string) *goredis.Client {
 
 const redisCounterWorkers = 16
 
-// redisCounters detects an INCR that is applied twice, or applied despite a rejection. The generator's audit checks only
+// redisCounters detects an INCR or a script that is applied twice, or applied despite a rejection. The generator's audit checks only
 // the lower bound of a counter.
 type redisCounters struct {
 	nodes    []*goredis.Client
@@ -176,12 +176,22 @@ func startRedisCounters(t *testing.T, addrs []string) *redisCounters {
 	return c
 }
 
+var incrementScript = goredis.NewScript("local n = (redis.call('get', KEYS[1]) or 0) + 1 redis.call('set', KEYS[1], n) return n")
+
+// incrementOnce uses either INCR or a script.
+func incrementOnce(ctx context.Context, node *goredis.Client, key string) (int64, error) {
+	if rand.IntN(2) == 0 {
+		return node.Incr(ctx, key).Result()
+	}
+	return incrementScript.Run(ctx, node, []string{key}).Int64()
+}
+
 // increment increments a new key until ctx ends or an increment is in doubt. It changes nodes after each rejection.
 func (c *redisCounters) increment(ctx context.Context, t *testing.T, key string) redisCounter {
 	counter := redisCounter{key: key}
 	node := rand.IntN(len(c.nodes))
 	for counter.inDoubt == 0 && ctx.Err() == nil {
-		got, err := c.nodes[node].Incr(t.Context(), key).Result()
+		got, err := incrementOnce(t.Context(), c.nodes[node], key)
 		switch {
 		case err == nil:
 			if got != counter.acked+1 {

@@ -36,6 +36,8 @@ type Settings struct {
 	KnowsRedis     bool
 	RedisNamespace string
 	RedisAddr      string
+	// KnowsScripts is set if the member's release runs Redis scripts. It is sent only with Absences.
+	KnowsScripts bool
 }
 
 // maxLease bounds Settings.Lease, and so the time for which a view change waits for a lease to expire.
@@ -106,7 +108,8 @@ func readNamespaceSettings(in *wire.Reader, n *NamespaceReport) {
 //
 //	ClusterNumber u8 | Lease in ms uvarint | HasCommittedView u8 | Empty u8 | NamesByNumber | RemovedNamespaces |
 //	Absences (since 0.4) | DataAge bytes, Origin bytes (since 0.5) |
-//	ReportsDevices u8, WithoutDevice (since 0.6) | KnowsRedis u8, RedisNamespace string, RedisAddr string (since 0.7)
+//	ReportsDevices u8, WithoutDevice (since 0.6) | KnowsRedis u8, RedisNamespace string, RedisAddr string (since 0.7) |
+//	KnowsScripts u8 (since 0.8)
 //
 // A list of names is a count uvarint followed by strings.
 func (s *Settings) Append(b []byte) []byte {
@@ -119,6 +122,7 @@ func (s *Settings) Append(b []byte) []byte {
 		b = appendNames(wire.AppendBool(b, s.ReportsDevices), s.WithoutDevice)
 		b = wire.AppendBool(b, s.KnowsRedis)
 		b = wire.AppendString(wire.AppendString(b, s.RedisNamespace), s.RedisAddr)
+		b = wire.AppendBool(b, s.KnowsScripts)
 	}
 	return b
 }
@@ -145,6 +149,7 @@ func ParseSettings(b []byte) (*Settings, error) {
 		s.RedisNamespace = in.String(record.MaxNamespace)
 		s.RedisAddr = in.String(wire.MaxAddr)
 	}
+	s.KnowsScripts = in.Len() > 0 && in.Bool()
 	return s, in.Err()
 }
 

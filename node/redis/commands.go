@@ -16,11 +16,12 @@ import (
 // Group is a family of commands.
 type Group string
 
-// The groups. Only the commands of the first three name keys.
+// The groups. Only the commands of the first three, and scripts, name keys.
 const (
 	Strings    Group = "string"
 	Hashes     Group = "hash"
 	Keys       Group = "generic"
+	Scripting  Group = "scripting"
 	Database   Group = "keyspace"
 	Connection Group = "connection"
 	Server     Group = "server"
@@ -100,6 +101,12 @@ var Commands = []*Command{
 	{Name: "pexpireat", Arity: -3, Group: Keys, Writes: true, run: unixMilliseconds.expire},
 	{Name: "persist", Arity: 2, Group: Keys, Writes: true, run: persist},
 
+	{Name: "eval", Arity: -3, Group: Scripting, Writes: true, run: evaluate},
+	{Name: "evalsha", Arity: -3, Group: Scripting, Writes: true, run: evaluate},
+	{Name: "eval_ro", Arity: -3, Group: Scripting, run: evaluate},
+	{Name: "evalsha_ro", Arity: -3, Group: Scripting, run: evaluate},
+	{Name: "script", Arity: -2, Group: Scripting, Writes: true, Subcommands: []string{"load", "exists", "flush"}, run: storeScript},
+
 	{Name: "scan", Arity: -2, Group: Database, Inspects: true, run: keyIfSelected},
 	{Name: "keys", Arity: 2, Group: Database, Inspects: true, run: keyIfSelected},
 	{Name: "dbsize", Arity: 1, Group: Database},
@@ -142,6 +149,14 @@ func Find(name []byte) (i int, ok bool) {
 	var k keyword
 	i, ok = commandIndex[string(k.lower(name))]
 	return i, ok
+}
+
+// Named returns the command with a name in any case, or nil.
+func Named(name []byte) *Command {
+	if i, ok := Find(name); ok {
+		return Commands[i]
+	}
+	return nil
 }
 
 // Supports reports whether a node supports a command as INFO commandstats names it, such as "get" or "config|get".

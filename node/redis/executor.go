@@ -3,6 +3,7 @@ package redis
 import (
 	"headroom/node/record"
 	"headroom/node/redis/resp"
+	"headroom/node/redis/script"
 )
 
 // The bins of a key's record. The key is a bin, so that a get returns it. Stored data depends on these names.
@@ -35,7 +36,7 @@ const (
 	maxScratchBytes = 64 << 10
 )
 
-var setNames = func() (sets [record.RedisDatabases]string) {
+var setNames = func() (sets [ScriptDatabase + 1]string) {
 	for i := range sets {
 		sets[i] = record.RedisSet(uint8(i))
 	}
@@ -58,6 +59,9 @@ type Executor struct {
 	args    [][]byte
 	out     resp.Writer
 	work    int
+
+	scripts script.Cache
+	find    func(name []byte) *Command // Named, to which the functions in Commands cannot refer without a cycle
 
 	reply, response, body []byte // scratch space for Apply
 }
@@ -106,7 +110,7 @@ func (e *Executor) Run(w *resp.Writer, calls []byte) (rest []byte, ok bool) {
 		return nil, false
 	}
 
-	e.out = *w
+	e.out, e.find = *w, Named
 	if err := e.command.run(e, e.args); err != "" {
 		w.Error(err)
 	} else {
@@ -182,7 +186,7 @@ func (e *Executor) encode(q *Request) (err error) {
 func (e *Executor) Trim() {
 	const sliceBytes = 24
 	if cap(e.response)+cap(e.body)+len(e.text)+len(e.hash.packed)+sliceBytes*(cap(e.args)+2*cap(e.hash.fields)) > maxScratchBytes {
-		*e = Executor{}
+		*e = Executor{scripts: e.scripts}
 	}
 }
 

@@ -2,8 +2,6 @@ package redis
 
 import (
 	"encoding/binary"
-
-	"headroom/node/record"
 )
 
 // Dependency is the part of the stored record on which a call depends.
@@ -54,7 +52,7 @@ func (q *Request) AppendHead(b []byte) []byte {
 }
 
 func (q *Request) parse(b []byte) (calls []byte, ok bool) {
-	if len(b) < 3 || b[1] >= record.RedisDatabases {
+	if len(b) < 3 || b[1] > ScriptDatabase {
 		return nil, false
 	}
 	*q = Request{Dependency: Dependency(b[0]), Database: b[1], RESP3: b[2] == 3}
@@ -104,8 +102,8 @@ func (e *Executor) cutCall(calls []byte) (rest []byte, ok bool) {
 		e.args = append(e.args, arg)
 	}
 
-	if !e.command.HasKeys() {
-		return rest, e.command.run != nil && count == 2 // see keyIfSelected
+	if !e.command.HasKeys() && !e.command.IsScript() {
+		return rest, e.command.run != nil && count == 2 // see keyIfSelected and storeScript
 	}
 	return rest, e.command.Accepts(2 + len(e.args))
 }

@@ -97,6 +97,10 @@ func (r *redisNode) Truncate(set string) error {
 	return (*gatewayNode)(r.node).Truncate(r.space, set, 0)
 }
 
+func (r *redisNode) LastTruncation(set string) uint32 {
+	return r.namespace.Truncation.Marks().LastRegime(set)
+}
+
 func (r *redisNode) NowMS() int64 { return r.node.core.Now().WallMS }
 
 func (r *redisNode) IsStrong() bool { return r.namespace.cfg.Strong }
@@ -112,6 +116,7 @@ func (r *redisNode) Cluster() *redisgw.Cluster {
 	c.IsEmpty = r.namespace.store.Stats().Records == 0
 	for i, m := range plan.View.Members {
 		c.HasOldReleases = c.HasOldReleases || !plan.Settings[i].KnowsRedis
+		c.LacksScripts = c.LacksScripts || !plan.Settings[i].KnowsScripts
 		if host, port, err := net.SplitHostPort(plan.Settings[i].RedisAddr); err == nil {
 			number, _ := strconv.Atoi(port) // startRedisGateway has formatted it
 			c.Members = append(c.Members, redisgw.Member{ID: m.Node, Host: host, Port: number})

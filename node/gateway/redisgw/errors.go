@@ -23,6 +23,7 @@ var errorCodes = []errorCode{
 	{"UNSUPPORTED", stats.BadRequest},
 	{"CROSSSLOT", stats.BadRequest},
 	{"EXECABORT", stats.BadRequest},
+	{"NOSCRIPT", stats.BadRequest},
 	{"NOPROTO", stats.BadRequest},
 	{"WRONGTYPE", stats.WrongType},
 	{"NOAUTH", stats.NotLoggedIn},

@@ -231,7 +231,7 @@ func describe(c *redis.Command) resp.List {
 	var flags resp.Flags
 	if c.Writes {
 		flags = resp.Flags{"write"}
-	} else if c.HasKeys() || c.Group == redis.Database {
+	} else if c.HasKeys() || c.IsScript() || c.Group == redis.Database {
 		flags = resp.Flags{"readonly"}
 	}
 

@@ -63,15 +63,20 @@ func argsPerKey(c *redis.Command, args [][]byte) int { return cmp.Or(c.KeyStep, 
 func (w *worker) addCommand(c *redis.Command, args [][]byte) {
 	first := len(w.steps)
 	for n := argsPerKey(c, args); len(args) > 0; args = args[n:] {
-		queue := w.queueFor(record.RedisDigest(w.session.database, args[0]), args[0])
-		w.addStep(c, queue, args[1:n])
-		if w.keySampler.Next() {
-			w.gateway.cfg.Requests.HotKeys.Add(&w.queues[queue].digest)
-		}
+		w.addStep(c, w.queueForClient(args[0]), args[1:n])
 	}
 	if c.KeyStep != 0 {
 		w.steps[first].parts = len(w.steps) - first
 	}
+}
+
+// queueForClient is like queueFor, for a key that the client has named. It samples the key.
+func (w *worker) queueForClient(key []byte) int {
+	queue := w.queueFor(record.RedisDigest(w.session.database, key), key)
+	if w.keySampler.Next() {
+		w.gateway.cfg.Requests.HotKeys.Add(&w.queues[queue].digest)
+	}
+	return queue
 }
 
 // queueFor returns the index of the queue for a key of the selected database.

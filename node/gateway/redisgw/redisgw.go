@@ -41,6 +41,8 @@ type Node interface {
 	Prefetch(kind wire.Kind, digests []record.Digest)
 	// Truncate deletes the records of a set on all nodes.
 	Truncate(set string) error
+	// LastTruncation returns a number that changes with each truncation of a set.
+	LastTruncation(set string) uint32
 	// NowMS returns the node's time in milliseconds since the Unix epoch.
 	NowMS() int64
 	// IsStrong reports whether the namespace has strong consistency.
@@ -56,6 +58,7 @@ type Cluster struct {
 	Members        []Member // those with a Gateway in cluster mode, in the same order on all nodes
 	Masters        [cluster.Partitions]cluster.NodeID
 	HasOldReleases bool // some member cannot execute Redis commands
+	LacksScripts   bool // some member cannot run scripts
 	IsEmpty        bool // this node holds no records
 }
 
@@ -92,6 +95,7 @@ type Gateway struct {
 	refreshMu sync.Mutex // serializes Refresh
 	topology  atomic.Pointer[topology]
 	stats     statsCache
+	scripts   scriptCache
 
 	lastClientID atomic.Int64
 	calls        []atomic.Uint64 // by index in redis.Commands

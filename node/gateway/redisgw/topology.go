@@ -42,7 +42,8 @@ func (g *Gateway) Refresh() {
 }
 
 func (c *Cluster) equals(o *Cluster) bool {
-	return c.Epoch == o.Epoch && c.Masters == o.Masters && c.HasOldReleases == o.HasOldReleases && slices.Equal(c.Members, o.Members)
+	sameReleases := c.HasOldReleases == o.HasOldReleases && c.LacksScripts == o.LacksScripts
+	return c.Epoch == o.Epoch && c.Masters == o.Masters && sameReleases && slices.Equal(c.Members, o.Members)
 }
 
 func newTopology(c *Cluster, old *topology, now time.Time) *topology {

@@ -77,7 +77,7 @@ func (w *worker) enqueue(c *redis.Command, request []byte) {
 	switch {
 	case selectErr != "":
 		w.reject(selectErr)
-	case !c.HasKeys() && c.Group != redis.Server && c.Name != "select":
+	case !c.HasKeys() && !c.IsScript() && c.Group != redis.Server && c.Name != "select":
 		w.reject(errorf("UNSUPPORTED Headroom does not allow '%s' inside a transaction", c.Name))
 	case hasOtherKey && !w.gateway.cfg.MultiPerKey:
 		w.reject(errSeveralKeys)
@@ -94,7 +94,8 @@ func (w *worker) enqueue(c *redis.Command, request []byte) {
 
 // addKeys counts the steps of a command, and reports whether it names another key than the transaction's first.
 func (t *transaction) addKeys(c *redis.Command, args [][]byte) (hasOtherKey bool) {
-	if !c.HasKeys() {
+	args = keyArgs(c, args)
+	if len(args) == 0 {
 		t.steps++
 		return false
 	}
@@ -124,6 +125,8 @@ func (w *worker) addTransaction(t *transaction) {
 		switch c := redis.Commands[i]; {
 		case c.HasKeys():
 			w.addCommand(c, w.args[1:])
+		case c.IsScript():
+			w.addScript(c, w.args[1:])
 		case w.heldReplyBytes > redis.MaxReplyBytes && c.Name != "select":
 			w.addError(redis.ErrLongReply)
 		default:

@@ -72,15 +72,24 @@ var grammar = map[string]string{
 	"P": `*|?|a*|*e*e|[a-f]|[^f]*|\[x*|[|**|[g-a]|*\`,
 }
 
-func expand(r *rand.Rand, text string) string {
+func expand(r *rand.Rand, text string) string { return expandWith(grammar, r, text) }
+
+func expandWith(grammar map[string]string, r *rand.Rand, text string) string {
 	words := strings.Split(text, " ")
 	for i, w := range words {
 		if rule, ok := grammar[w]; ok {
 			alternatives := strings.Split(rule, "|")
-			words[i] = expand(r, alternatives[r.IntN(len(alternatives))])
+			words[i] = expandWith(grammar, r, alternatives[r.IntN(len(alternatives))])
 		}
 	}
 	return strings.Join(words, " ")
+}
+
+func randomCommand(r *rand.Rand) string {
+	if r.IntN(4) == 0 {
+		return randomScript(r)
+	}
+	return expand(r, "C")
 }
 
 func randomPipeline(r *rand.Rand) (commands []string) {
@@ -91,11 +100,11 @@ func randomPipeline(r *rand.Rand) (commands []string) {
 		case 1, 2:
 			commands = append(commands, "multi")
 			for range r.IntN(6) {
-				commands = append(commands, expand(r, "C"))
+				commands = append(commands, randomCommand(r))
 			}
 			commands = append(commands, []string{"exec", "exec", "discard"}[r.IntN(3)])
 		default:
-			commands = append(commands, expand(r, "C"))
+			commands = append(commands, randomCommand(r))
 		}
 	}
 	return commands
@@ -146,7 +155,7 @@ func comparePipeline(t *testing.T, seed uint64, node, valkey *conn) {
 	sorted := func(s string) []string { return slices.Sorted(strings.SplitSeq(s, " ")) }
 	for i := 1; i < len(commands); i++ {
 		sameKeys := strings.HasPrefix(commands[i], "keys") && slices.Equal(sorted(got[i]), sorted(want[i]))
-		if got[i] != want[i] && !sameKeys {
+		if withoutLuaMessages(got[i]) != withoutLuaMessages(want[i]) && !sameKeys {
 			t.Fatalf("seed %d: the last of %q = %q, but Valkey replies %q", seed, commands[max(i-7, 0):i+1], got[i], want[i])
 		}
 	}

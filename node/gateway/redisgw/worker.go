@@ -144,6 +144,8 @@ func (w *worker) handle(request []byte) (err error) {
 	switch c := redis.Commands[i]; {
 	case c.Name == "multi" || c.Name == "exec" || c.Name == "discard":
 		w.controlTransaction(c)
+	case c.IsScript():
+		err = w.handleScript(c)
 	case w.session.transaction != nil && c.Name != "quit" && c.Name != "reset":
 		w.enqueue(c, request)
 	case c.HasKeys():
@@ -188,11 +190,13 @@ func (w *worker) check() (int, resp.Error) {
 	switch {
 	case t.HasOldReleases:
 		return 0, errOldReleases
+	case t.LacksScripts && c.Group == redis.Scripting:
+		return 0, errLacksScripts
 	case c.Writes && w.Conn.Stale:
 		return 0, errStale
-	case w.gateway.cfg.ClusterMode && c.HasKeys():
+	case w.gateway.cfg.ClusterMode && len(keyArgs(c, w.args[1:])) > 0:
 		w.session.scansAtLastKey = t.scans
-		return i, t.redirect(c, w.args[1:])
+		return i, t.redirect(c, keyArgs(c, w.args[1:]))
 	}
 	return i, ""
 }
@@ -211,7 +215,7 @@ type handler func(w *worker, out *resp.Writer, args [][]byte) resp.Error
 // handlers has the commands of redis.Commands that name no key, except for those of transactions.
 var handlers = map[string]handler{
 	"scan": (*worker).scan, "keys": (*worker).keys, "dbsize": (*worker).databaseSize,
-	"flushdb": (*worker).flushDatabase, "flushall": (*worker).flushAll,
+	"flushdb": (*worker).flushDatabase, "flushall": (*worker).flushAll, "script": (*worker).script,
 
 	"hello": (*worker).hello, "auth": (*worker).auth, "select": (*worker).selectDatabase, "client": (*worker).client,
 	"reset": (*worker).resetSession, "quit": acknowledge,
@@ -228,7 +232,7 @@ func (w *worker) runAlone(c *redis.Command) error {
 	if err := w.FlushIfFull(); err != nil {
 		return err
 	}
-	if isSlow := c.Group == redis.Database || c.Name == "info" || c.Name == "config"; isSlow && !w.MayBlock {
+	if isSlow := c.Group == redis.Database || c.Group == redis.Scripting || c.Name == "info" || c.Name == "config"; isSlow && !w.MayBlock {
 		return listener.ErrWouldBlock
 	}
 

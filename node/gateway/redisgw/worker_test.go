@@ -48,6 +48,7 @@ func (n *scriptedNode) Lookup(*record.Digest, []byte, bool) (r wire.Reply, body 
 func (n *scriptedNode) Prefetch(wire.Kind, []record.Digest) {}
 func (n *scriptedNode) NowMS() int64                        { return 0 }
 func (n *scriptedNode) Cluster() *Cluster                   { return &n.cluster }
+func (n *scriptedNode) LastTruncation(string) uint32        { return 0 }
 
 func newTestWorker(t *testing.T, n Node) *worker { return newWorkerWithBudget(t, n, nil) }
 
@@ -101,6 +102,9 @@ func TestOnlyARequestWithoutEffectIsRepeated(t *testing.T) {
 	f("incr a;incr a", ":1 :2", 4, wire.StatusBusy, wire.StatusNotMaster, wire.StatusTimeout)
 	f("incr a;ping;incr a", "-INDOUBT +PONG :1", 2, wire.StatusInDoubt)
 	f("set a 1", "-INDOUBT", 1, wire.StatusInDoubt)
+	const increment = `eval "return redis.call('incr', KEYS[1])" 1 a`
+	f(increment, ":1", 3, wire.StatusNotMaster, wire.StatusTimeout)
+	f(increment, "-INDOUBT", 1, wire.StatusInDoubt)
 	f("get a", "$-1", 2, wire.StatusInDoubt)
 	f("set a 1;get a", "-OOM $-1", 3, wire.StatusStopWrites, wire.StatusStopWrites)
 	f("multi;set a 1;get a;exec", "+OK +QUEUED +QUEUED *2 -OOM -OOM", 1, wire.StatusStopWrites)
@@ -124,6 +128,11 @@ func TestUnsafeWritesAreRejected(t *testing.T) {
 	if got := w.firstWords(t, "incr a;ping"); got != "-UNAVAILABLE +PONG" {
 		t.Errorf("beside an older release: %s", got)
 	}
+
+	w = newTestWorker(t, &scriptedNode{cluster: Cluster{LacksScripts: true}})
+	if got := w.firstWords(t, "eval return 1 a;script load return;msetnx a 1"); got != "-UNAVAILABLE -UNAVAILABLE :1" {
+		t.Errorf("beside release 0.7: %s", got)
+	}
 }
 
 func TestUnreadRepliesAreBounded(t *testing.T) {
@@ -142,7 +151,7 @@ func TestUnreadRepliesAreBounded(t *testing.T) {
 
 func TestEveryCommandIsDispatched(t *testing.T) {
 	for _, c := range redis.Commands {
-		needsHandler := !c.HasKeys() && !slices.Contains([]string{"multi", "exec", "discard"}, c.Name)
+		needsHandler := !c.HasKeys() && !c.IsScript() && !slices.Contains([]string{"multi", "exec", "discard"}, c.Name)
 		if (handlers[c.Name] != nil) != needsHandler {
 			t.Errorf("%s needs a handler: %v", c.Name, needsHandler)
 		}

@@ -28,6 +28,7 @@ func (n *Node) settingsForReport() *partition.Settings {
 
 		ReportsDevices: true,
 		KnowsRedis:     true,
+		KnowsScripts:   true,
 		RedisNamespace: n.redisNamespace,
 		RedisAddr:      n.redisAddr,
 	}

@@ -30,8 +30,11 @@ func (w *Writer) OK() { w.Status("OK") }
 
 var lineBreaks = strings.NewReplacer("\r", " ", "\n", " ")
 
+// OneLine replaces line breaks with spaces.
+func OneLine(text string) string { return lineBreaks.Replace(text) }
+
 // Error appends an error. It may quote a client, so line breaks become spaces.
-func (w *Writer) Error(e Error) { w.line('-', lineBreaks.Replace(string(e))) }
+func (w *Writer) Error(e Error) { w.line('-', OneLine(string(e))) }
 
 // Int appends an integer.
 func (w *Writer) Int(n int64) { w.header(':', n) }

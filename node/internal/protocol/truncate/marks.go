@@ -97,6 +97,14 @@ func newMarks(list []Mark) *Marks {
 	return t
 }
 
+// LastRegime returns the Regime of the newest mark for exactly that set, or zero.
+func (t *Marks) LastRegime(set string) uint32 {
+	if t == nil || len(t.bySet[set]) == 0 {
+		return 0
+	}
+	return t.bySet[set][0].Regime
+}
+
 // List returns the marks, newest first. The caller must not modify them.
 func (t *Marks) List() []Mark {
 	if t == nil {
