@@ -58,6 +58,7 @@ var jsonDocuments = []jsonDocument{
 	{"loadgen/device", "device", "loadgen/devicefile", "Document", "device.json"},
 	{"loadgen/fio", "fio", "loadgen/internal/program", "fioDocument", "headroom-loadgen device --import-fio --json"},
 	{"loadgen/act", "act", "loadgen/internal/program", "actDocument", "headroom-loadgen device --import-act --json"},
+	{"loadgen/device-ranking", "device-ranking", "loadgen/internal/program", "rankingDocument", "headroom-loadgen device --json with several imports"},
 	{"loadgen/data-set", "data-set", "loadgen/internal/dataset", "manifest", "The record that describes a loaded data set"},
 
 	{"planner/plan", "plan", "planner/planfile", "Plan", "plan.json, from headroom-planner plan and size"},

@@ -50,6 +50,7 @@ type Document struct {
 	Incomplete  bool             `json:"incomplete,omitempty"` // the test is in progress, or its process was killed
 	MeasuredSec int              `json:"measured_s"`
 	Devices     []string         `json:"devices,omitempty"` // the folders of a set's devices
+	Ranking     []Rating         `json:"ranking,omitempty"` // the devices of a set, the best first
 	Slices      []Slice          `json:"slices"`
 	WorstSlice  int              `json:"worst_slice"`         // an index into Slices; -1 if there are none
 	SearchSteps []SearchStep     `json:"searched"`            // the rates that the search tried, in order

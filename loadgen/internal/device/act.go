@@ -21,7 +21,7 @@ type ACT struct {
 	AbortMessage string
 	Notes        []string // caveats about the results, as sentences for the user
 
-	config        map[string]float64 // the values from the log's configuration that Profile needs
+	config        map[string]float64 // the values from the log's configuration that Profile and Rating need
 	readHistogram actHistogramCounts // the histogram of read latencies over the whole run
 }
 
@@ -157,6 +157,7 @@ func (r *actReader) parseConfigLine(line string) error {
 			r.Unit = time.Microsecond
 		}
 	case "num-devices", "record-bytes", "large-block-op-kbytes", "internal-read-reqs-per-sec", "internal-write-reqs-per-sec",
+		"read-reqs-per-sec", "write-reqs-per-sec",
 		"large-block-reads-per-sec", "large-block-writes-per-sec", "service-thread-reads-per-sec", "cache-thread-reads-and-writes-per-sec":
 		if v, err := strconv.ParseFloat(value, 64); err == nil && v >= 0 && v < 1e12 {
 			r.config[key] = v

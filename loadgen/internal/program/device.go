@@ -32,10 +32,10 @@ const maxACTConfigBytes = 1 << 20
 type deviceOptions struct {
 	qualify.Spec
 	outputOptions
-	folder               outFolder
-	profile              string
-	importFio, importACT string
-	actConfig, pattern   string
+	folder             outFolder
+	profile            string
+	fioFiles, actFiles []string
+	actConfig, pattern string
 	// stdout receives the results. It is standard error if the profile goes to standard output.
 	stdout, profileOut io.Writer
 }
@@ -43,7 +43,8 @@ type deviceOptions struct {
 const deviceHelp = `Loads new files, block devices, or emulated:PROFILE:PATH with small random reads,
 large-block writes, syncs and the reads of defragmentation. A device passes if every stream
 keeps up, and the reads stay within their limits in every time slice. Several devices are
-loaded at once. An import does not access a device.`
+loaded at once, and then ranked by the highest rate of each alone. An import does not access
+a device; several imports are ranked too.`
 
 func deviceCommand(f *pflag.FlagSet) command.RunFunc {
 	o := &deviceOptions{Spec: qualify.Spec{Load: device.Load{ReadShare: device.ACTReadShare}}}
@@ -57,7 +58,7 @@ func deviceCommand(f *pflag.FlagSet) command.RunFunc {
 		if err := o.setLoad(f); err != nil {
 			return command.Usage(err)
 		}
-		if o.importACT+o.actConfig != "" && !f.Changed("slice") {
+		if (len(o.actFiles) > 0 || o.actConfig != "") && !f.Changed("slice") {
 			o.SliceDuration = device.ACTSliceTime
 		}
 		if o.Dir == "" {
@@ -67,10 +68,12 @@ func deviceCommand(f *pflag.FlagSet) command.RunFunc {
 			o.stdout = c.Err
 		}
 		switch {
-		case o.importFio != "":
-			return o.runFioImport()
-		case o.importACT != "":
-			return o.runACTImport()
+		case len(o.fioFiles)+len(o.actFiles) > 1:
+			return o.rankImports()
+		case len(o.fioFiles) > 0:
+			return o.runFioImport(o.fioFiles[0])
+		case len(o.actFiles) > 0:
+			return o.runACTImport(o.actFiles[0])
 		}
 		return o.folder.write(o.Dir, c.Err, func() error { return o.run(ctx, newProgressPrinter(c.Err)) })
 	}
@@ -113,6 +116,9 @@ func (o *deviceOptions) run(ctx context.Context, obs qualify.Observer) error {
 		return err
 	}
 	err = errors.Join(err, o.printResult(o.stdout, o.Dir, (*devicefile.Document)(&r.Document)))
+	if len(r.Ranking) > 0 && !o.json {
+		fmt.Fprint(o.stdout, "\n"+formatRanking(r.Ranking, r.Limits))
+	}
 	switch {
 	case err != nil || r.Passed:
 		return err
@@ -161,8 +167,8 @@ func (o *deviceOptions) defineFlags(f *pflag.FlagSet) (limits *[]string) {
 	f.BoolVar(&o.KeepFile, "keep", false, "do not remove the file afterwards")
 	f.BoolVar(&o.MeasureProfile, "fit", true, "measure a device profile before the load (11 s)")
 	f.StringVar(&o.profile, "profile", "", "also write the profile of the first device to `FILE`, for emulated:FILE and the planner")
-	f.StringVar(&o.importFio, "import-fio", "", "create a device profile from fio's output in `FILE` (--output-format=json or json+), without accessing a device")
-	f.StringVar(&o.importACT, "import-act", "", "evaluate the ACT log or act_latency.py table in `FILE`, without accessing a device")
+	f.StringArrayVar(&o.fioFiles, "import-fio", nil, "create a device profile from fio's output in `FILE` (--output-format=json or json+), without accessing a device; repeatable")
+	f.StringArrayVar(&o.actFiles, "import-act", nil, "evaluate the ACT log or act_latency.py table in `FILE`, without accessing a device; repeatable")
 	f.StringVarP(&o.Dir, "out", "o", "", "`DIR` to create as the run folder (default runs/device-TIME)")
 	o.folder.addFlags(f)
 	f.Uint64Var(&o.Seed, "seed", 1, "random seed `NUMBER` for arrival times and offsets")
@@ -171,12 +177,12 @@ func (o *deviceOptions) defineFlags(f *pflag.FlagSet) (limits *[]string) {
 }
 
 func (o *deviceOptions) parseSource(args []string) error {
-	imports := o.importFio != "" || o.importACT != ""
+	imports := len(o.fioFiles)+len(o.actFiles) > 0
 	switch {
-	case o.importFio != "" && o.importACT != "":
-		return errors.New("give --import-fio or --import-act, not both")
+	case len(o.fioFiles)+len(o.actFiles) > 1 && o.profile != "":
+		return errors.New("--profile takes one import; the profiles of several are written to --out")
 	case imports && len(args) > 0:
-		return fmt.Errorf("an import does not access a device; remove %s", strings.Join(args, " "))
+		return fmt.Errorf("an import does not access a device; remove %s, or repeat the flag for each file", strings.Join(args, " "))
 	case o.actConfig != "" && (imports || len(args) > 0):
 		return errors.New("--act-config names the devices to test; give no DEVICE and no import with it")
 	case !imports && o.actConfig == "" && len(args) == 0:

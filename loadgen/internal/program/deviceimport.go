@@ -11,6 +11,7 @@ import (
 
 	"headroom/loadgen/internal/device"
 	"headroom/loadgen/internal/device/fio"
+	"headroom/node/disk/profile"
 	"headroom/workloads/command"
 	"headroom/workloads/display"
 	"headroom/workloads/text"
@@ -63,19 +64,27 @@ type fioQuantile struct {
 	HighUS  float64 `json:"high_us"`
 }
 
-func (o *deviceOptions) runFioImport() error {
-	file := o.importFio
+// importFio reads fio's output, and fits a profile to it.
+func importFio(file string) (*fio.Run, *profile.Profile, error) {
 	output, err := readImportFile(file, maxFioBytes)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
 	run, err := fio.Parse(output)
 	if err != nil {
-		return fmt.Errorf("%s: %w", file, err)
+		return nil, nil, fmt.Errorf("%s: %w", file, err)
 	}
 	p, err := device.ProfileFromFio(run)
 	if err != nil {
-		return fmt.Errorf("%s: %w", file, err)
+		return nil, nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return run, p, nil
+}
+
+func (o *deviceOptions) runFioImport(file string) error {
+	run, p, err := importFio(file)
+	if err != nil {
+		return err
 	}
 	p.About = "imported from " + file
 	if err := o.saveProfile(p); err != nil {
@@ -164,15 +173,24 @@ type actSliceRow struct {
 	Passed          bool      `json:"passed"`
 }
 
-func (o *deviceOptions) runACTImport() error {
-	file, limits := o.importACT, o.Limits
+// importACT reads ACT's output, and evaluates it against the limits.
+func (o *deviceOptions) importACT(file string) (*device.ACT, error) {
 	output, err := readImportFile(file, maxACTBytes)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	a, err := device.ImportACT(output, o.SliceDuration, limits)
+	a, err := device.ImportACT(output, o.SliceDuration, o.Limits)
 	if err != nil {
-		return fmt.Errorf("%s: %w", file, err)
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return a, nil
+}
+
+func (o *deviceOptions) runACTImport(file string) error {
+	limits := o.Limits
+	a, err := o.importACT(file)
+	if err != nil {
+		return err
 	}
 	if o.json {
 		err = command.PrintJSON(o.stdout, newACTDocument(file, a, limits))
@@ -239,14 +257,11 @@ func newACTDocument(file string, a *device.ACT, limits []device.Limit) *actDocum
 	d := &actDocument{
 		Format:       "headroom-act/1",
 		Source:       file,
-		Limits:       []string{},
+		Limits:       limitTexts(limits),
 		Passed:       a.Passed(),
 		AbortMessage: a.AbortMessage,
 		Slices:       []actSliceRow{},
 		Notes:        append([]string{}, a.Notes...),
-	}
-	for _, l := range limits {
-		d.Limits = append(d.Limits, l.String())
 	}
 	for i := range a.Slices {
 		s := &a.Slices[i]

@@ -3,6 +3,7 @@ package program
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"headroom/node/disk/profile"
 	"headroom/workloads/command"
+	"headroom/workloads/expect"
 )
 
 func TestTheDeviceCommandImportsFioAndACTResults(t *testing.T) {
@@ -75,6 +77,38 @@ func TestImportsReadWhatPowerShellSaved(t *testing.T) {
 		}
 		if code, _, stderr := runProgram(context.Background(), "device", flag, file, "--slice", "1s", "--limit", "60%>1ms"); code != command.ExitOK {
 			t.Errorf("%s: exit %d\n%s", from, code, stderr)
+		}
+	}
+}
+
+func TestSeveralImportsAreRanked(t *testing.T) {
+	dir := t.TempDir()
+	f := func(wantCode int, args string, want ...string) (stdout string) {
+		t.Helper()
+		line := strings.Fields(strings.NewReplacer("fio:", "--import-fio ../device/fio/testdata/", "act:", "--import-act ../device/testdata/").
+			Replace("device -o " + dir + " " + args))
+		code, stdout, stderr := runProgram(t.Context(), append(line, "--json")...)
+		var doc rankingDocument
+		if err := json.Unmarshal([]byte(stdout), &doc); err != nil || code != wantCode {
+			t.Fatalf("%s: exit %d, want %d: %v\n%s", args, code, wantCode, err, stderr)
+		}
+		var got []string
+		for _, r := range doc.Ranking {
+			got = append(got, fmt.Sprintf("%s %s %.0f", filepath.Base(r.Device), r.Bound, r.Rate))
+		}
+		expect.DeepEqual(t, args, got, want)
+		_, stdout, _ = runProgram(t.Context(), line...)
+		return stdout
+	}
+	f(command.ExitTargetMissed, "act:act-storage.log fio:plain.json --slice 1s", "plain.json at-least 11881", "act-storage.log below 300")
+	f(command.ExitFailed, "act:act-storage.log fio:plain.json", "plain.json at-least 11881", "act-storage.log unknown 0")
+	f(command.ExitTargetMissed, "fio:plain.json fio:plain.json --limit 5%>1us", "plain.json below 11881", "plain.json below 11881")
+	out := f(command.ExitOK, "act:act-storage.log fio:plain.json --slice 4s --limit 50%>1ms", "plain.json at-least 11881", "act-storage.log at-least 300")
+
+	_, profiles, _ := strings.Cut(strings.TrimSpace(out), "--device emulated:")
+	for _, path := range strings.Split(profiles, ",emulated:") {
+		if _, err := profile.Load(path); err != nil || !strings.Contains(out, "at least 11.9k/s") {
+			t.Errorf("want a bound, and a command with the profiles: %v\n%s", err, out)
 		}
 	}
 }

@@ -199,7 +199,7 @@ func (q *qualification) savePartialResult(ctx context.Context, cause error) erro
 }
 
 // finish completes the documents and the run folders.
-func (q *qualification) finish() (*Result, error) {
+func (q *qualification) finish(ctx context.Context) (*Result, error) {
 	var errs []error
 	r := &Result{}
 	for _, m := range q.devices {
@@ -211,6 +211,8 @@ func (q *qualification) finish() (*Result, error) {
 		r.Document = q.deviceSetDocument()
 		q.applyVerdictOfSet(&r.Document)
 		r.addLimitsVerdict(&q.spec)
+		_ = result.WriteStudy(q.spec.Dir, devicefile.FileName, &r.Document) // ranking takes long; the next write reports an error
+		r.Ranking = q.rank(ctx)
 		errs = append(errs, result.WriteStudy(q.spec.Dir, devicefile.FileName, &r.Document))
 	}
 	return r, errors.Join(errs...)

@@ -125,7 +125,7 @@ func runWithLoadRunner(ctx context.Context, spec Spec, obs Observer, runLoad loa
 	if err != nil {
 		return nil, q.savePartialResult(ctx, err)
 	}
-	return q.finish()
+	return q.finish(ctx)
 }
 
 // openDevices opens and checks every device before the first write to any, and then creates the folders.

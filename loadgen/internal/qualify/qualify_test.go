@@ -3,6 +3,7 @@ package qualify
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"os"
 	"path/filepath"
@@ -146,6 +147,37 @@ func TestEachDeviceOfASetHasItsOwnVerdict(t *testing.T) {
 	f(busyMachine, nil, devicefile.Inconclusive, devicefile.Passed, devicefile.Inconclusive)
 	f(busyMachine, tooSlow, devicefile.Inconclusive, devicefile.Failed, devicefile.Failed)
 	f(tooSlow, busyMachine, devicefile.Failed, devicefile.Inconclusive, devicefile.Failed)
+}
+
+func TestASetIsRankedByTheHighestRateOfEachDeviceAlone(t *testing.T) {
+	f := func(rate float64, want ...string) {
+		t.Helper()
+		spec := newSpec(t)
+		spec.Load.Rate = rate
+		spec.Paths = []string{"emulated:hdd@1:memory:1MiB", "emulated:sata-ssd@1:memory:2MiB", "emulated:nvme@1:memory:3MiB",
+			"emulated:nvme@2:memory:4MiB"}
+		r := mustQualify(t, spec, func(cfg device.Config) device.Report {
+			megabytes := cfg.Device.Size() >> 20
+			report := passesIf(cfg.Load.Rate <= []float64{0, 4700, 1e9, 4700}[megabytes-1])
+			if megabytes == 3 && cfg.Load.Rate > 6000 {
+				report.Failure = busyMachine
+			}
+			for _, us := range []float64{100, 800, 200} {
+				report.Slices = append(report.Slices, devicefile.Slice{Streams: []devicefile.StreamSlice{{Response: result.Percentiles{P99: &us}}}})
+			}
+			return report
+		})
+
+		var got []string
+		for _, x := range readDocument(t, spec.Dir).Ranking {
+			got = append(got, fmt.Sprint(strings.Split(x.Device, ":")[1], " ", x.Bound, " ", x.Rate, " ", *x.ReadP99US))
+		}
+		expect.DeepEqual(t, "ranking", got, want)
+		expect.DeepEqual(t, "outcome of the set", r.Outcome, devicefile.Failed)
+	}
+	// The dilated device runs at half of the rate and twice the latency.
+	f(0, "nvme@2 exact 9200 400", "nvme@1 at-least 6000 800", "sata-ssd@1 exact 4600 800", "hdd@1 below 375 800")
+	f(3000, "nvme@2 at-least 3000 400", "sata-ssd@1 at-least 3000 800", "nvme@1 at-least 3000 800", "hdd@1 below 3000 800")
 }
 
 func TestNoDeviceIsWrittenIfOneHoldsData(t *testing.T) {
