@@ -114,7 +114,7 @@ func TestShardDriftWarnsBeforeTheServerIsFull(t *testing.T) {
 	}
 	const fast = "today.data-growth-per-hour=90MiB, 100MiB, 110MiB"
 	f("")
-	f("time until full", fast)
+	f("", fast) // a short rise is undecided
 	f("time until full", fast, "today.watched=10m")
 	f("", fast, "today.watched=10m", "today.data-ceiling=1.5GiB")
 	f("", "today.data-growth-per-hour=9MiB, 10MiB, 11MiB")

@@ -12,12 +12,13 @@ const (
 	// maxExtrapolation is how far ahead a forecast is reliable, as a multiple of the time that was watched.
 	maxExtrapolation = 120
 
-	// Below farBelowShare of a limit, a rise may be a warm-up or a batch. It proves a risk only if the limit is at most
-	// maxWatchesToLimit watches away, or if it lasted for longWatchSeconds, by when most of those have ended.
-	farBelowShare, maxWatchesToLimit, longWatchSeconds = 1.0 / 3, 20, 600
-	// noiseWatches is the number of watches for which a level without a trend must be known to stay below its limit.
-	// Every level has some noise, so 30 s can vouch for 8 hours, but not for a week.
-	noiseWatches = 1000
+	// A rise may be a warm-up or a batch until it has lasted for longWatchSeconds, by when most of those have ended. A
+	// shorter one proves a risk only if the limit is at most nearWatches times the watch away, or farWatches times if
+	// highUtilization of it is in use.
+	longWatchSeconds, nearWatches, highUtilization = 600, 20, 1.0 / 3
+	// farWatches is also how far ahead a level without a trend must be known to stay below its limit. Every level has
+	// some noise, so 30 s can vouch for 8 hours, but not for a week.
+	farWatches = 1000
 )
 
 // Forecast is the range of seconds until a limit is reached. A time is +Inf if the limit may never be reached: Latest
@@ -57,7 +58,7 @@ type Outlook uint8
 const (
 	NoRisk       Outlook = iota
 	AtRisk               // the limit is reached, or steady growth will soon reach it
-	ShortRise            // a steady rise far below the limit may end by itself
+	ShortRise            // a steady rise was short for the distance to the limit, and may end by itself
 	UnsteadyRise         // the rise may be chance
 	TooNoisy             // no rise was seen, but the noise could hide one that matters
 )
@@ -68,27 +69,34 @@ func (o Outlook) IsUndecided() bool { return o >= ShortRise }
 // Outlook decides whether the limit will be reached within horizon seconds. Every check of a trend uses this rule.
 func (f Forecast) Outlook(horizon float64) Outlook {
 	isSteady := !math.IsInf(f.Latest, 1)
-	isShort := f.watched > 0 && f.watched < min(f.Earliest/maxWatchesToLimit, longWatchSeconds)
 	switch {
 	case f.Earliest >= horizon:
 		return NoRisk
-	case isSteady && isShort && f.utilization < farBelowShare:
+	case isSteady && f.watched > 0 && f.watched < f.secondsToProve(f.Earliest):
 		return ShortRise
 	case isSteady:
 		return AtRisk
 	case f.Likely < horizon:
 		return UnsteadyRise
-	case f.Earliest < noiseWatches*f.watched:
+	case f.Earliest < farWatches*f.watched:
 		return TooNoisy
 	}
 	return NoRisk
+}
+
+// secondsToProve returns how long a steady rise must last to prove that it reaches the limit in secondsLeft.
+func (f Forecast) secondsToProve(secondsLeft float64) float64 {
+	if f.utilization >= highUtilization {
+		return min(secondsLeft/farWatches, longWatchSeconds)
+	}
+	return min(secondsLeft/nearWatches, longWatchSeconds)
 }
 
 // SecondsToWatch returns the length of an observation that can settle an undecided outlook, in whole minutes.
 func (f Forecast) SecondsToWatch() float64 {
 	seconds := max(longWatchSeconds, 2*f.watched)
 	if !math.IsInf(f.Latest, 1) {
-		seconds = min(f.Latest/maxWatchesToLimit, longWatchSeconds)
+		seconds = f.secondsToProve(f.Latest)
 	}
 	return 60 * math.Ceil(seconds/60)
 }

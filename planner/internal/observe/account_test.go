@@ -96,3 +96,20 @@ func TestTheTotalDecidesAndTheScansAttribute(t *testing.T) {
 	f(15e3, 15e3, 0, 0)
 	f(0, 0, 2e4, 0) // a queue that happened to be longer at the second scan
 }
+
+// A buffer that is filled and flushed again and again is no growth, wherever in its cycle the watch begins.
+func TestASawtoothIsNoRiskAndHidesNoLeak(t *testing.T) {
+	for period := 2.0; period <= 25; period++ {
+		for phase := range int(period) {
+			outlook := func(leak float64) requirements.Outlook {
+				f, _ := countedProcess("", 0, func(s float64) (float64, float64, float64) {
+					return 60e6 + 10e6*math.Mod(s+float64(phase), period)/period + leak*s, 0, 1000
+				}).TimeUntilExhausted()
+				return f.Outlook(requirements.RiskHorizonSeconds)
+			}
+			if healthy, leaking := outlook(0), outlook(20e3); healthy == requirements.AtRisk || leaking == requirements.NoRisk {
+				t.Errorf("period %v s, phase %d: the outlook is %v, and %v with a leak", period, phase, healthy, leaking)
+			}
+		}
+	}
+}

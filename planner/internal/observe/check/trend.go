@@ -27,7 +27,7 @@ func (k *Cluster) checkForecast(c *result, f requirements.Forecast) planfile.Ris
 	case requirements.NoRisk:
 		return ""
 	case requirements.ShortRise:
-		c.doubt = "a rise of " + watched + " so far below the limit may be a warm-up or a batch"
+		c.doubt = "a rise of " + watched + " may be a warm-up or a batch"
 	case requirements.UnsteadyRise:
 		c.doubt = "the rise was not steady, so it may be chance"
 	case requirements.TooNoisy:
