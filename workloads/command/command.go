@@ -36,6 +36,9 @@ type Program struct {
 	Placeholders                 map[string]Placeholder // the kinds of values, by placeholder, such as WORKLOAD
 	// RedactSecrets removes secrets of the command line, such as passwords, from an error's text. It may be nil.
 	RedactSecrets func(text string, line []string) string
+	// ExplainArgs returns a better error than "unknown flag" if the arguments before that flag explain it, or else nil. It
+	// may be nil.
+	ExplainArgs func(args []string) error
 }
 
 // Subcommand is one subcommand of a program.

@@ -57,6 +57,11 @@ func (p *Program) Main(ctx context.Context, line []string, out, errOut io.Writer
 func (p *Program) flagError(v *Subcommand, f *pflag.FlagSet, err error) error {
 	var unknown *pflag.NotExistError
 	var invalid *pflag.InvalidValueError
+	if errors.As(err, &unknown) && p.ExplainArgs != nil {
+		if why := p.ExplainArgs(f.Args()); why != nil {
+			return Usage(why)
+		}
+	}
 	switch {
 	case errors.As(err, &unknown) && unknown.GetSpecifiedShortnames() == "":
 		var names []string

@@ -86,8 +86,7 @@ type scriptConverter struct {
 
 // parserOf returns the parser for the arguments of a program, or nil.
 func (c *scriptConverter) parserOf(program string) func([]string) (*benchmark, error) {
-	name, _, _ := strings.Cut(path.Base(program), ":") // an image has a tag
-	switch strings.TrimSuffix(name, ".exe") {
+	switch toolName(program) {
 	case "memtier_benchmark":
 		return c.parseMemtier
 	case "valkey-benchmark":
@@ -117,9 +116,11 @@ func (c *scriptConverter) unwrap(words []string) []string {
 
 var toolPattern = regexp.MustCompile(`(memtier|redis|valkey)[-_]benchmark\s`)
 
-// MentionsTool reports whether text looks like a command line of one of ToolNames, even if Script rejects it. Such a text
+// MentionsTool reports whether text looks like a command line, even if Script rejects it. Such a text
 // may hold a password, so an error must not quote it.
-func MentionsTool(text string) bool { return IsScript(text) || toolPattern.MatchString(text) }
+func MentionsTool(text string) bool {
+	return IsScript(text) || toolPattern.MatchString(text) || commandLinePattern.MatchString(text)
+}
 
 // IsScript reports whether text starts with a command line that Script converts.
 func IsScript(text string) bool {
@@ -146,7 +147,10 @@ func CommandLine(words []string) (Conversion, error) {
 	if len(words) == 1 {
 		return Script("command-line", words[0])
 	}
-	name, _, _ := strings.Cut(path.Base(new(scriptConverter).unwrap(words)[0]), ":")
+	name := "command-line"
+	if c := new(scriptConverter); c.parserOf(c.unwrap(words)[0]) != nil {
+		name = toolName(c.unwrap(words)[0])
+	}
 	return convertLines(name, []commandLine{{words: words}})
 }
 
@@ -213,7 +217,7 @@ func (c *scriptConverter) convertLine(l commandLine) error {
 
 	parse := c.parserOf(words[0])
 	if parse == nil {
-		return fmt.Errorf("%.60q is not %s", strings.Split(words[0], "=")[0], ToolNames)
+		return unsupportedToolError(words)
 	}
 	b, err := parse(words[1:])
 	if err = cmp.Or(c.err, err); err != nil {

@@ -71,7 +71,7 @@ func File(name string, b []byte) (*workloads.Workload, []Note, error) {
 	start := bytes.TrimSpace(b)
 	stages := bytes.HasPrefix(start, []byte("- ")) || bytes.HasPrefix(start, []byte("---"))
 	switch ext := strings.ToLower(filepath.Ext(name)); {
-	case IsScript(string(b)):
+	case IsScript(string(b)) || ext != ".properties" && commandLinePattern.Match(b):
 		c, err := Script(name, string(b))
 		return c.Workload, c.Notes, err
 	case ext != ".properties" && bytes.HasPrefix(start, []byte("version:")):

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"headroom/workloads"
 )
@@ -56,7 +57,7 @@ scanproportion=0
 insertproportion=0
 
 requestdistribution=zipfian
-`, "recordcount", "workload", "readallfields", "readproportion", "updateproportion", "scanproportion", "insertproportion", "requestdistribution")
+`, "recordcount", "operationcount", "workload", "readallfields", "readproportion", "updateproportion", "scanproportion", "insertproportion", "requestdistribution")
 	if w.Records != 1000 || w.Mix[workloads.Get] != 50 || w.Mix[workloads.Update] != 50 || w.Keys.Distribution != "ycsb-zipfian" ||
 		w.ValueSize.Max != 1000 || w.Name != "workloada" {
 		t.Errorf("%s", w.YAML())
@@ -96,17 +97,35 @@ hotspotdatafraction=0.1
 batch.size=5
 whatever=1
 `, "recordcount", "minfieldlength", "readproportion", "updateproportion", "requestdistribution", "exponential.percentile", "exponential.frac",
-		"fieldlength", "fieldcount", "minscanlength", "scanlengthdistribution", "maxscanlength", "fieldlengthdistribution")
+		"fieldlength", "fieldcount", "minscanlength", "scanlengthdistribution", "maxscanlength", "fieldlengthdistribution", "threadcount", "maxexecutiontime")
 	want := "get:70,"
 	if got := string(w.YAML()); w.Mix[workloads.GetField] != 70 || w.Mix[workloads.ReadModifyWrite] != 20 || w.Mix[workloads.Scan] != 10 ||
 		w.ValueSize.String() != "uniform(100B..400B)" || w.Keys.Percentile != 90 || w.Keys.Fraction != 0.5 || w.ScanLength != 50 {
 		t.Errorf("want %s\n%s", want, got)
 	}
-	for _, want := range []string{"use: --rate 2000/s", "use: --connections 16", "use: --duration 60s", "line 28, whatever: not converted: unknown property of YCSB"} {
+	for _, want := range []string{"target: approximated", "line 28, whatever: not converted: unknown property of YCSB"} {
 		if !strings.Contains(notes, want) {
 			t.Errorf("no note %q in\n%s", want, notes)
 		}
 	}
+}
+
+func TestAYCSBFileKeepsItsThreadsRateAndLength(t *testing.T) {
+	f := func(properties string, want workloads.RunDefaults) {
+		t.Helper()
+		w, notes, err := File("w.properties", []byte("recordcount=5\n"+strings.ReplaceAll(properties, " ", "\n")))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if saved, err := workloads.Parse("saved", YAML("w", w, notes)); err != nil || saved.Test != want {
+			t.Errorf("%s: got %+v, %v, want %+v", properties, w.Test, err, want)
+		}
+	}
+	f("operationcount=0", workloads.RunDefaults{})
+	f("threadcount=16 target=2000 operationcount=9000", workloads.RunDefaults{TotalConnections: 16, Rate: 2000, Requests: 9000})
+	f("target=100 operationcount=6000 maxexecutiontime=60", workloads.RunDefaults{Rate: 100, Requests: 6000})
+	f("target=100 operationcount=6001 maxexecutiontime=60", workloads.RunDefaults{Rate: 100, Duration: time.Minute})
+	f("operationcount=1000000000 maxexecutiontime=60", workloads.RunDefaults{Duration: time.Minute})
 }
 
 func TestAsbenchStagesAreConverted(t *testing.T) {
@@ -267,7 +286,6 @@ func TestYCSBsInsertStartAndCountSayWhichRecords(t *testing.T) {
 	f("recordcount=2e6\n", 2_000_000)
 	f("recordcount=1,000,000\n", 1_000_000)
 	f("RecordCount=5000\n", 5000, "line 1, recordcount: approximated: taken as recordcount; YCSB itself ignores the name RecordCount")
-	f("recordcount=5000\noperationcount=1000000\ntarget=2000\n", 5000, "operationcount: use: --duration 500s")
 	f("recordcount=5000\nrecordcuont=1\n", 5000, `recordcuont: not converted: not a YCSB property: did you mean "recordcount"?`)
 	f("recordcount=5000\nreadallfields=TRUE\nwriteallfields=True\n", 5000)
 	f("recordcount=5000\nreadallfields=yes\n", 5000, `YCSB takes "yes" for false`)

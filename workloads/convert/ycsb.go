@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"headroom/workloads"
 	"headroom/workloads/keys"
@@ -58,7 +59,7 @@ func YCSBProperties(name string, text []byte) (*workloads.Workload, []Note, erro
 	if w.Mix[workloads.Scan] > 0 {
 		y.convertScans(w)
 	}
-	y.noteRunFlags()
+	y.convertRunDefaults(&w.Test)
 	if w.Records == 0 && y.err == nil {
 		y.err = fmt.Errorf("%s: no number of records: add recordcount=N, which YCSB may have received on its command line", name)
 	}
@@ -335,31 +336,29 @@ func (y *ycsbConverter) convertScans(w *workloads.Workload) {
 	y.addNote("scanproportion", Approximated, "a scan reads records in the target's own order, not by key")
 }
 
-// noteRunFlags adds notes for the properties that correspond to flags of a run.
-func (y *ycsbConverter) noteRunFlags() {
-	threads := y.readCount("threadcount", 1, 1)
-	target := y.readNumber("target", 0)
-	seconds := y.readCount("maxexecutiontime", 0, 0)
-	if target > 0 {
-		y.addNote("target", UseFlag, "--rate %s/s: unlike in YCSB, requests then do not wait for earlier responses",
-			strconv.FormatFloat(target, 'f', -1, 64))
-	}
-	if y.has("threadcount") {
-		y.addNote("threadcount", UseFlag, "--connections %d for the same closed loop, instead of --rate", threads)
-	}
-	if seconds > 0 {
-		y.addNote("maxexecutiontime", UseFlag, "--duration %ds", seconds)
+// convertRunDefaults converts the threads, the rate and the length of the test.
+func (y *ycsbConverter) convertRunDefaults(t *workloads.RunDefaults) {
+	const maxSeconds = 365 * 24 * 3600
+	t.TotalConnections = int(min(y.readCount("threadcount", 0, 1), maxOptionValue))
+	t.Rate = units.Rate(y.readNumber("target", 0))
+	t.Requests = y.readCount("operationcount", 0, 0)
+	t.Duration = time.Duration(min(y.readCount("maxexecutiontime", 0, 0), maxSeconds)) * time.Second
+	if t.Rate > 0 {
+		y.addNote("target", Approximated, "unlike in YCSB, requests stay on schedule while earlier responses are late")
 	}
 	if s := y.readCount("warmuptime", 0, 0); s > 0 {
 		y.addNote("warmuptime", UseFlag, "--warmup %ds", s)
 	}
-	switch n := y.readCount("operationcount", 0, 0); {
-	case !y.has("operationcount"):
-	case n > 0 && target > 0 && seconds == 0:
-		y.addNote("operationcount", UseFlag, "--duration %.0fs: the time that %d operations take at that rate",
-			math.Ceil(float64(n)/target), n)
+
+	// YCSB stops at the first of the two limits, but a workload has only one.
+	switch {
+	case t.Requests == 0 || t.Duration == 0:
+	case float64(t.Requests) <= float64(t.Rate)*t.Duration.Seconds():
+		t.Duration = 0
+		y.addNote("maxexecutiontime", Dropped, "operationcount is reached earlier at that rate")
 	default:
-		y.addNote("operationcount", Dropped, "a run is limited by --duration, not by a count")
+		t.Requests = 0
+		y.addNote("operationcount", Dropped, "the run lasts for maxexecutiontime; a workload has only one of the two")
 	}
 }
 

@@ -74,6 +74,28 @@ func MeasuredPercent(share float64) string {
 	return trimZeros(strconv.FormatFloat(share*100, 'f', 2, 64)) + "%"
 }
 
+// MaxChange is the largest relative change that Change prints as a number. The digits of a larger one mean nothing.
+const MaxChange = 100
+
+// Change formats a relative change with its sign: +12%, −4.0%, >+10,000%.
+func Change(share float64) string {
+	sign, percent := "+", math.Abs(share)*100
+	if share < 0 {
+		sign = "−"
+	}
+	switch {
+	case share > MaxChange:
+		return ">" + Change(MaxChange)
+	case !numeric.IsFinite(share):
+		return "unknown"
+	case percent < 0.05:
+		return "0%"
+	case percent < 9.95:
+		return sign + strconv.FormatFloat(percent, 'f', 1, 64) + "%"
+	}
+	return sign + Thousands(percent) + "%"
+}
+
 // PercentileName formats a percentile given as a fraction: p50, p99.9.
 func PercentileName(p float64) string {
 	return "p" + strconv.FormatFloat(math.Round(p*1e8)/1e6, 'f', -1, 64)

@@ -28,10 +28,10 @@ var defaultOverrides = []string{"workload.records=10k", "workload.value-size=100
 func (o *options) parseArguments(args []string, r *rawFlags) (workload string, targets []string, err error) {
 	for i, arg := range args {
 		switch {
-		case strings.Contains(arg, "://") && !isCommandLine(args[i:i+1]):
+		case drivers.IsAddress(arg) && !isCommandLine(args[i:i+1]):
 			targets = append(targets, arg)
 		case workload != "":
-			return "", nil, errors.New("give one WORKLOAD; a target begins with its scheme, as in redis://HOST")
+			return "", nil, cmp.Or(convert.ExplainTool(args), errors.New("give one WORKLOAD; a target begins with its scheme, as in redis://HOST"))
 		case isCommandLine(args[i:]):
 			return "command-line", targets, o.useCommandLine(args[i:], r, targets)
 		default:
@@ -39,6 +39,20 @@ func (o *options) parseArguments(args []string, r *rawFlags) (workload string, t
 		}
 	}
 	return workload, targets, nil
+}
+
+// takeTarget parses the arguments of a command with one target, which may be among them. It returns the workload.
+func (o *options) takeTarget(args []string, r *rawFlags) (string, error) {
+	workload, targets, err := o.parseArguments(args, r)
+	switch {
+	case err != nil:
+		return "", err
+	case len(targets) > 1 || len(targets) == 1 && r.target != "":
+		return "", errors.New("give one target; 'headroom-loadgen compare' takes two")
+	case len(targets) == 1:
+		r.target = targets[0]
+	}
+	return workload, nil
 }
 
 // useCommandLine converts a command line of another tool. It hides the line's password in the recorded command,

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -48,7 +49,11 @@ func captureCommand(f *pflag.FlagSet) command.RunFunc {
 	f.BoolVar(&o.insecure, "insecure", false, "do not verify the server's certificate")
 	o.login.Add(f)
 	return func(ctx context.Context, c *command.Invocation) error {
-		spec, err := drivers.Parse(c.Args[0])
+		server := c.Args[0]
+		if drivers.IsAddress(server) && !strings.Contains(server, "://") {
+			server = "redis://" + server
+		}
+		spec, err := drivers.Parse(server)
 		if err == nil && !redis.HandlesSpec(&spec) {
 			err = errors.New("capture needs a Redis or Valkey server: redis://HOST:PORT or rediss://HOST:PORT")
 		}

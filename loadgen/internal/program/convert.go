@@ -2,6 +2,7 @@ package program
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,7 +59,13 @@ func importWorkload(ctx context.Context, path string) (*workloads.Workload, []co
 	return convert.File(name, start)
 }
 
-func isCommandLine(args []string) bool { return convert.MentionsTool(strings.Join(args, " ")) }
+// isCommandLine reports whether args are a command line, given as its words or as one argument.
+func isCommandLine(args []string) bool {
+	if _, err := os.Stat(args[0]); err == nil && strings.Contains(args[0], " ") {
+		return false // the name of a file
+	}
+	return convert.MentionsTool(strings.Join(args, " "))
+}
 
 // importArgs converts a command line, given as its words or as one argument, or else the file that args names.
 func importArgs(ctx context.Context, args []string) (*workloads.Workload, []convert.Note, error) {
@@ -67,7 +74,7 @@ func importArgs(ctx context.Context, args []string) (*workloads.Workload, []conv
 		c, err := convert.CommandLine(args)
 		return c.Workload, c.Notes, err
 	case len(args) > 1:
-		return nil, nil, fmt.Errorf("give one FILE, or a command line of %s", convert.ToolNames)
+		return nil, nil, cmp.Or(convert.ExplainTool(args), fmt.Errorf("give one FILE, or a command line of %s", convert.ToolNames))
 	}
 	return importWorkload(ctx, args[0])
 }

@@ -1,6 +1,7 @@
 package program
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,17 +39,25 @@ func addOverrideFlags(f *pflag.FlagSet, o *options) {
 }
 
 // addDataFlags adds the flags of the load and clean commands. It returns their options, and a function that
-// checks and completes the options after the flags are parsed.
-func addDataFlags(f *pflag.FlagSet) (*options, func(c *command.Invocation, workload string) error) {
+// checks and completes the options after the flags are parsed. If the arguments name no workload, that function uses
+// fallback, or else the workload of a run without one.
+func addDataFlags(f *pflag.FlagSet) (*options, func(c *command.Invocation, fallback string) error) {
 	o, r := &options{Spec: experiment.NewSpec(nil)}, &rawFlags{flags: f, device: "dram"}
 	f.StringVar(&r.target, "target", "", "`TARGET`: quic://HOST:PORT,… (Headroom), redis://…, memcached://… or aerospike://HOST:PORT/NAMESPACE")
 	f.StringArrayVar(&r.overrides, "set", nil, "override `KEY=VALUE` of the workload (records, value-size, …); repeatable")
 	f.StringVar(&r.shard, "shard", "", "`I/N`: only the records of shard I (0 to N-1)")
 	addConnectionFlags(f, o, r)
-	return o, func(c *command.Invocation, workload string) (err error) {
+	return o, func(c *command.Invocation, fallback string) error {
 		o.Command = address.MaskArgs(c.Line)
+		workload, err := o.takeTarget(c.Args, r)
+		if err != nil {
+			return err
+		}
 		if r.target == "" {
-			return errors.New("give the --target of a running database")
+			return errors.New("give the address of a running database, as an argument or with --target")
+		}
+		if workload = cmp.Or(workload, fallback); workload == "" {
+			workload = r.useDefaultWorkload(0)
 		}
 		if err = o.loadWorkload(workload); err != nil {
 			return err
@@ -80,7 +89,7 @@ func loadDataCommand(f *pflag.FlagSet) command.RunFunc {
 	addOverrideFlags(f, o)
 	command.Var(f, &o.Deadline, "deadline", "2s", "timeout of each operation", durationParser(time.Millisecond))
 	return func(ctx context.Context, c *command.Invocation) error {
-		if err := read(c, c.Args[0]); err != nil {
+		if err := read(c, ""); err != nil {
 			return command.Usage(err)
 		}
 		out := newProgressPrinter(c.Err)
@@ -98,10 +107,7 @@ func loadDataCommand(f *pflag.FlagSet) command.RunFunc {
 func cleanCommand(f *pflag.FlagSet) command.RunFunc {
 	o, read := addDataFlags(f)
 	return func(ctx context.Context, c *command.Invocation) error {
-		workload := "ycsb-c" // any workload with the default number of records
-		if len(c.Args) > 0 {
-			workload = c.Args[0]
-		}
+		const workload = "ycsb-c" // any workload with the default number of records
 		if err := read(c, workload); err != nil {
 			return command.Usage(err)
 		}

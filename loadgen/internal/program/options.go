@@ -10,7 +10,6 @@ import (
 	"os"
 	"runtime"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -192,17 +191,13 @@ func (l loadCommand) register(f *pflag.FlagSet) command.RunFunc {
 
 // chooseWorkload reads the arguments, which may include the target, and returns the name of the workload.
 func (o *options) chooseWorkload(args []string, r *rawFlags) (string, error) {
-	workload, targets, err := o.parseArguments(args, r)
-	switch {
-	case err != nil:
+	workload, err := o.takeTarget(args, r)
+	if err != nil {
 		return "", err
-	case len(targets) > 1 || len(targets) == 1 && r.target != "":
-		return "", errors.New("give one target; 'headroom-loadgen compare' takes two")
-	case len(targets) == 1:
-		r.target = targets[0]
 	}
-	if r.offersSingleLoad && workload == "" && r.replay == "" && strings.Contains(r.target, "://") {
-		workload, o.isSurvey = r.useDefaultWorkload(surveyConnections(r.target)), !slices.ContainsFunc(loadFlags, r.flags.Changed)
+	if workload == "" && r.replay == "" && drivers.IsAddress(r.target) {
+		workload = r.useDefaultWorkload(surveyConnections(r.target))
+		o.isSurvey = r.offersSingleLoad && !slices.ContainsFunc(loadFlags, r.flags.Changed)
 	}
 	return workload, r.checkWorkloadOrReplay(workload)
 }

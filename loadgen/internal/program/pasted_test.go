@@ -1,10 +1,14 @@
 package program
 
 import (
+	"context"
 	"fmt"
 	"net"
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/spf13/pflag"
 
 	"headroom/loadgen/result"
 	"headroom/workloads/command"
@@ -107,5 +111,68 @@ func TestOnlyMemtierDrawsTheSameKeysInEachRun(t *testing.T) {
 	runLine(t, command.ExitOK, "--", line+"set")
 	if m, _ = runLine(t, command.ExitOK, "--", line+"get"); m.All.NotFound < 45 {
 		t.Errorf("only %d of 50 reads missed", m.All.NotFound)
+	}
+}
+
+func TestALineThatCannotRunNamesItsToolAndWhatToDo(t *testing.T) {
+	for line, want := range map[string]string{
+		"bin/ycsb.sh run redis -P workloada -p redis.password=secret": "of ycsb cannot be run: add its -p properties",
+		"asbench -k 100 -P secret":                                    "of asbench cannot be run: write its options",
+		"docker run aerospike/tools asbench -k 100 -P secret":         "of asbench cannot be run",
+		"sudo fio --name=secret":                                      "device --import-fio",
+		"/opt/keydb-benchmark -a secret":                              "write redis-benchmark",
+		"PASSWORD=secret /usr/bin/mutilate --save=secret":             `"mutilate" is not memtier_benchmark`,
+	} {
+		words := strings.Fields(line)
+		forms := [][]string{{"convert", line}, {"convert", tempFile(t, "#!/bin/sh\n"+line+"\n")}, append([]string{"convert", "--"}, words...),
+			{"run", "--target", "null", line}, append([]string{"run", "--target", "null", "--"}, words...)}
+		if !strings.Contains(line, "mutilate") { // without --, only a known name shows that the flags are a tool's
+			forms = append(forms, append([]string{"run", "--target", "null"}, words...))
+		}
+		for _, args := range forms {
+			code, _, stderr := runProgram(t.Context(), args...)
+			if code != command.ExitUsage || !strings.Contains(stderr, want) || strings.Contains(stderr, "secret") {
+				t.Errorf("%q: exit %d, want %q without the password: %s", args, code, want, stderr)
+			}
+		}
+	}
+}
+
+// Each command must get as far as connecting, for which the test's listener ends it.
+func TestEveryCommandWithATargetAcceptsABareAddress(t *testing.T) {
+	t.Parallel()
+	for _, sub := range newProgram().Subcommands {
+		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+		sub.Setup(flags)
+		if flags.Lookup("target") == nil && !strings.Contains(sub.Args, "TARGET") && sub.Args != "SERVER" {
+			continue
+		}
+		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, connected := context.WithCancel(t.Context())
+		go func() {
+			if conn, err := listener.Accept(); err == nil {
+				connected()
+				conn.Close()
+			}
+		}()
+
+		args := []string{sub.Name}
+		for i := range max(strings.Count(sub.Args, "TARGET"), 1) {
+			args = append(args, fmt.Sprintf("redis://%s/%d", listener.Addr(), i))
+		}
+		if flags.Lookup("out") != nil {
+			args = append(args, "--out", filepath.Join(t.TempDir(), "out.csv"))
+		}
+		if strings.HasPrefix(sub.RequiredFlags, "--slo") {
+			args = append(args, "--slo", "p99=1s")
+		}
+		if _, _, stderr := runProgram(ctx, args...); ctx.Err() == nil {
+			t.Errorf("%v did not connect: %s", args, stderr)
+		}
+		connected()
+		listener.Close()
 	}
 }

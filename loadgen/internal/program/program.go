@@ -21,7 +21,7 @@ import (
 func Main() int { return newProgram().Main(command.InterruptContext(), os.Args, os.Stdout, os.Stderr) }
 
 const (
-	loadArgsUsage = "WORKLOAD"
+	loadArgsUsage = "[WORKLOAD] [TARGET] [WORD…]"
 	replayHelp    = "Give a WORKLOAD, or a trace with --replay FILE."
 	runHelp       = "With only a TARGET, run measures its maximum throughput, and its latency at two lighter loads.\n\n" +
 		"Otherwise give a WORKLOAD, a trace with --replay FILE, or after -- a command line of " + convert.ToolNames + "."
@@ -40,26 +40,27 @@ headroom-loadgen run ycsb-b --local-nodes 4                  # start and load fo
 headroom-loadgen knee ycsb-b --slo p99=2ms --local-nodes 4   # the highest rate within an SLO`,
 		Placeholders:     argumentKinds(),
 		RedactSecrets:    address.MaskSecrets,
+		ExplainArgs:      convert.ExplainTool,
 		MainSubcommands:  "run compare knee workloads capture device",
 		SubcommandGroups: commandGroups,
 		FlagGroups:       flagGroups,
 		Subcommands: []command.Subcommand{
-			{Name: "run", Args: "[WORKLOAD] [TARGET] [WORD…]", LongHelp: runHelp, RequiredFlags: targetUsage, About: "run a load test and write a run folder",
+			{Name: "run", Args: loadArgsUsage, LongHelp: runHelp, RequiredFlags: targetUsage, About: "run a load test and write a run folder",
 				MainFlags:        "local-nodes rate duration connections slo fault set out",
 				Example:          "headroom-loadgen run ycsb-b --local-nodes 4 --rate 20k/s --duration 1m --fault 'kill node3 @20s'",
 				SavesOnInterrupt: true, Setup: runLoadCommand.register},
 			{Name: "compare", Args: "TARGET TARGET [WORKLOAD] [WORD…]", LongHelp: compareHelp, About: "test whether one live target is slower than another",
 				MainFlags: "rate threshold budget connections out json",
 				Example:   "headroom-loadgen compare redis://10.0.0.1:6379 redis://10.0.0.2:6379", SavesOnInterrupt: true, Setup: compareCommand},
-			{Name: "load", Args: loadArgsUsage, RequiredFlags: "--target TARGET",
+			{Name: "load", Args: "[WORKLOAD] [TARGET]",
 				About: "load a workload's records once, for runs with --no-load", LongHelp: loadHelp,
-				Example:   "headroom-loadgen load ycsb-b --target redis://10.0.0.1:6379 --set records=10M",
+				Example:   "headroom-loadgen load ycsb-b redis://10.0.0.1:6379 --set records=10M",
 				MainFlags: "target set overwrite credentials", SavesOnInterrupt: true, Setup: loadDataCommand},
-			{Name: "clean", Args: "[WORKLOAD]", RequiredFlags: "--target TARGET",
+			{Name: "clean", Args: "[WORKLOAD] [TARGET]",
 				About: "remove the generator's records from a target, and nothing else", LongHelp: cleanHelp,
 				MainFlags: "target key-space credentials",
-				Example:   "headroom-loadgen clean --target redis://10.0.0.1:6379", Setup: cleanCommand},
-			{Name: "knee", Args: "[WORKLOAD]", LongHelp: replayHelp + " The search then varies the speed.",
+				Example:   "headroom-loadgen clean redis://10.0.0.1:6379", Setup: cleanCommand},
+			{Name: "knee", Args: loadArgsUsage, LongHelp: replayHelp + " The search then varies the speed.",
 				RequiredFlags: "--slo p99=2ms " + targetUsage,
 				About:         "find the highest rate that meets an SLO, with or without a fault",
 				MainFlags:     "target local-nodes slo during budget set out",

@@ -18,7 +18,7 @@ var loadFlags = []string{"rate", "closed", "think", "trace", "duration", "warmup
 // surveyConnections returns the default number of connections to a target. memtier_benchmark's default of 200 is enough
 // to hide a round trip of a millisecond. A Headroom target gets fewer, because each connection to it is a whole client.
 func surveyConnections(target string) int {
-	if strings.HasPrefix(target, "quic") {
+	if strings.HasPrefix(target, "quic") || !strings.Contains(target, "://") {
 		return experiment.DefaultConnections
 	}
 	return 200

@@ -163,7 +163,8 @@ func TestASetIsRankedByTheHighestRateOfEachDeviceAlone(t *testing.T) {
 				report.Failure = busyMachine
 			}
 			for _, us := range []float64{100, 800, 200} {
-				report.Slices = append(report.Slices, devicefile.Slice{Streams: []devicefile.StreamSlice{{Response: result.Percentiles{P99: &us}}}})
+				reads := devicefile.StreamSlice{Response: result.Percentiles{P99: &us}}
+				report.Slices = append(report.Slices, devicefile.Slice{Streams: []devicefile.StreamSlice{reads}})
 			}
 			return report
 		})

@@ -45,6 +45,11 @@ func Parse(text string) (target.Spec, error) {
 	return spec, nil
 }
 
+// IsAddress reports whether an argument names a server, as a URL or as HOST:PORT, rather than a file or a workload.
+func IsAddress(arg string) bool {
+	return strings.Contains(arg, "://") || target.CheckAddrs(strings.Split(arg, ",")) == nil
+}
+
 // parseAddress implements Parse. Its errors never quote the host, port or path, because any part of a malformed address
 // may contain a password.
 func parseAddress(text string) (spec target.Spec, err error) {

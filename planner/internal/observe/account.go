@@ -71,7 +71,8 @@ func (p *Process) memoryBreakdown() (a requirements.MemoryBreakdown) {
 	}
 	a.ExpiringKeyBytes, a.PersistentKeyBytes = math.Floor(a.ExpiringKeyBytes), math.Floor(a.PersistentKeyBytes)
 	a.Buffers, a.Overhead = p.UsedBytes-data, data-a.ExpiringKeyBytes-a.PersistentKeyBytes
-	a.PersistentGrowth = p.refineByScans(p.persistentGrowth(&a), func(k *KeySample) model.Estimate { return k.PersistentPatterns }).Times(3600)
+	scanned := func(k *KeySample) model.Estimate { return k.PersistentPatterns }
+	a.PersistentGrowth = p.refineByScans(p.persistentGrowth(&a), scanned).Times(3600)
 	if scripts := p.Growth.trend(func(g *Gauges) float64 { return g.CachedScriptBytes }, MemoryNoiseBytes); scripts.P10 > 0 {
 		a.ScriptGrowth = scripts.Times(3600)
 	}

@@ -40,7 +40,8 @@ func saturationOf(series []timedSnapshot, totals, rates Counts) requirements.Sat
 		return list
 	}
 	setConnectionGrowth(&x.Connections, points(func(s *requirements.Saturation) requirements.LimitUsage { return s.Connections }))
-	setBacklogGrowth(&x.ClientBuffer, points(func(s *requirements.Saturation) requirements.LimitUsage { return s.ClientBuffer }), BufferNoiseBytes)
+	buffers := points(func(s *requirements.Saturation) requirements.LimitUsage { return s.ClientBuffer })
+	setBacklogGrowth(&x.ClientBuffer, buffers, BufferNoiseBytes)
 	if x.ReplicaLag.Used.Value > 0 && seconds > 0 {
 		written := (last.ReplicationOffset - first.ReplicationOffset) / seconds
 		lags := points(func(s *requirements.Saturation) requirements.LimitUsage { return s.ReplicaLag })

@@ -469,7 +469,8 @@ func TestAnUndecidedTrendIsNeitherARiskNorHealthy(t *testing.T) {
 	runScenarios(t, undecidedServers, func(t *testing.T, c *scenario, program string) {
 		_, x, _ := c.observe(t, program)
 		got := x.Check(c.want)
-		if x.Status != planfile.StatusIncomplete || !strings.Contains(got.Evidence, c.says) || got.SecondsLeft == nil || got.SecondsToWatch == 0 {
+		hasTimes := got.SecondsLeft != nil && got.SecondsToWatch > 0
+		if x.Status != planfile.StatusIncomplete || !strings.Contains(got.Evidence, c.says) || !hasTimes {
 			t.Errorf("the status is %s, want incomplete with %q, a time to the limit and a time to watch: %+v", x.Status, c.says, got)
 		}
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"headroom/loadgen/address"
+	"headroom/loadgen/target/drivers"
 	"headroom/planner/catalog"
 	"headroom/planner/examples"
 	"headroom/planner/explain"
@@ -99,7 +100,7 @@ func (o *options) currentClusterSettings(r *requirements.Requirements) (list []s
 // planRequirements returns the requirements for the plan command. They come from a file, from observing a running
 // system, or from the flags alone.
 func (o *options) planRequirements(ctx context.Context) (*requirements.Requirements, error) {
-	if len(o.args) > 0 && strings.Contains(o.args[0], "://") {
+	if len(o.args) > 0 && drivers.IsAddress(o.args[0]) {
 		r, err := o.observeForPlan(ctx)
 		if err != nil {
 			return nil, err

@@ -144,3 +144,23 @@ func TestStoresAreComparedAtTheSameFill(t *testing.T) {
 		}
 	}
 }
+
+func TestEveryCommandWithATargetAcceptsHostAndPort(t *testing.T) {
+	plan := filepath.Join(t.TempDir(), "plan.json")
+	run(t, "plan", "--data", "1GB", "--reads", "1k/s", "--set", "draws=100", "--set", "catalog.types=r6g.large", "-o", plan)
+	for _, sub := range newProgram().Subcommands {
+		if !strings.Contains(sub.Args, "TARGET") {
+			continue
+		}
+		args := []string{sub.Name}
+		if strings.HasPrefix(sub.Args, "PLAN") {
+			args = append(args, plan)
+		}
+
+		// The credentials are missing, so the command ends before it connects.
+		args = append(args, "--credentials", filepath.Join(t.TempDir(), "missing"))
+		if _, _, got := run(t, append(args, "127.0.0.1:1")...); !strings.Contains(got, "no credentials in") {
+			t.Errorf("%s: got %q, want an error about the credentials", sub.Name, got)
+		}
+	}
+}

@@ -13,6 +13,7 @@ import (
 	"headroom/loadgen/result"
 	"headroom/reports/page"
 	"headroom/reports/sample"
+	"headroom/workloads/display"
 )
 
 // newScaledRun writes and reads a run of 20 s whose latencies are scaled.
@@ -465,8 +466,8 @@ func TestGreatChangesAreDrawnAsMultiples(t *testing.T) {
 }
 
 func TestGreatChangesHaveTheirThousandsApart(t *testing.T) {
-	for v, want := range map[float64]string{26852.18: "+2,685,218%", 0.123: "+12%", -0.021: "−2.1%", 0: "0%"} {
-		if got := formatSignedChange(v); got != want {
+	for v, want := range map[float64]string{26.85218: "+2,685%", 100: "+10,000%", 15514488.883: ">+10,000%", 0.123: "+12%", -0.021: "−2.1%", 0: "0%"} {
+		if got := display.Change(v); got != want {
 			t.Errorf("signed(%v) = %q, want %q", v, got, want)
 		}
 	}

@@ -113,13 +113,13 @@ func differingProperties(t *page.Table) string {
 // confidence interval excludes zero.
 func keyChanges(s Comparison) page.KeyNumbers {
 	r := s.Rate
-	values := page.KeyNumbers{{Label: "Throughput", Text: formatSignedChange(r.Change), Note: display.Rate(r.A) + " to " + display.Rate(r.B) + " ops/s",
+	values := page.KeyNumbers{{Label: "Throughput", Text: display.Change(r.Change), Note: display.Rate(r.A) + " to " + display.Rate(r.B) + " ops/s",
 		Bad: r.HasInterval() && r.ChangeHi < 0, Good: r.HasInterval() && r.ChangeLo > 0}}
 	for _, d := range s.Points {
 		if d.Supported && (d.P == 0.5 || d.P == 0.99) {
 			values = append(values, page.KeyNumber{
 				Label: "Latency " + display.PercentileName(d.P),
-				Text:  formatSignedChange(d.Change),
+				Text:  display.Change(d.Change),
 				Note:  formatLatency(d.A) + " to " + formatLatency(d.B),
 				Bad:   d.HasInterval() && d.ChangeLo > 0,
 				Good:  d.HasInterval() && d.ChangeHi < 0,
@@ -230,9 +230,9 @@ func headline(s Comparison) string {
 	brief := func(list []Difference) string {
 		d := changeToQuote(list)
 		if len(list) == 1 {
-			return fmt.Sprintf("%s (%s)", namePercentiles(list), formatSignedChange(d.Change))
+			return fmt.Sprintf("%s (%s)", namePercentiles(list), display.Change(d.Change))
 		}
-		return fmt.Sprintf("%s (%s %s)", namePercentiles(list), display.PercentileName(d.P), formatSignedChange(d.Change))
+		return fmt.Sprintf("%s (%s %s)", namePercentiles(list), display.PercentileName(d.P), display.Change(d.Change))
 	}
 	return fmt.Sprintf("%s is slower than %s at %s, and faster at %s", s.B, s.A, brief(slower), brief(faster)) + hiddenRegressionsText(s)
 }
@@ -284,8 +284,8 @@ func changeToQuote(list []Difference) Difference {
 
 func changeClause(d Difference) string {
 	return fmt.Sprintf("%s %s (%s to %s), interval %s to %s",
-		display.PercentileName(d.P), formatSignedChange(d.Change), formatLatency(d.A), formatLatency(d.B),
-		formatSignedChange(d.ChangeLo), formatSignedChange(d.ChangeHi))
+		display.PercentileName(d.P), display.Change(d.Change), formatLatency(d.A), formatLatency(d.B),
+		display.Change(d.ChangeLo), display.Change(d.ChangeHi))
 }
 
 func formatLatency(us float64) string {
@@ -323,7 +323,7 @@ func hiddenRegressionsText(s Comparison) (text string) {
 		}
 	}
 	if s.Rate.HasInterval() && s.Rate.ChangeHi < 0 {
-		text += "; the throughput changed by " + formatSignedChange(s.Rate.Change)
+		text += "; the throughput changed by " + display.Change(s.Rate.Change)
 	}
 	return text
 }
@@ -349,7 +349,7 @@ func latencySentence(s Comparison) string {
 	for _, d := range s.Points {
 		if d.P == 0.99 && d.HasInterval() {
 			return fmt.Sprintf("No significant difference between %s and %s: the change in p99 is between %s and %s.",
-				s.A, s.B, formatSignedChange(d.ChangeLo), formatSignedChange(d.ChangeHi))
+				s.A, s.B, display.Change(d.ChangeLo), display.Change(d.ChangeHi))
 		}
 	}
 	return fmt.Sprintf("No significant difference between %s and %s.", s.A, s.B)
@@ -496,7 +496,7 @@ func formatWithSign(v float64, f func(float64) string) string {
 }
 
 func changeCell(d Difference) page.Cell {
-	return page.Cell{Text: formatSignedChange(d.Change), Raw: formatNumber(d.Change), Bad: d.P > 0 && d.HasInterval() && d.ChangeLo > 0}
+	return page.Cell{Text: display.Change(d.Change), Raw: formatNumber(d.Change), Bad: d.P > 0 && d.HasInterval() && d.ChangeLo > 0}
 }
 
 func intervalCell(d Difference) page.Cell {
@@ -504,7 +504,7 @@ func intervalCell(d Difference) page.Cell {
 		return page.Cell{Text: "none", Faint: true}
 	}
 	return page.Cell{
-		Text: formatSignedChange(d.ChangeLo) + " to " + formatSignedChange(d.ChangeHi),
+		Text: display.Change(d.ChangeLo) + " to " + display.Change(d.ChangeHi),
 		Raw:  formatNumber(d.ChangeLo) + " " + formatNumber(d.ChangeHi),
 	}
 }

@@ -6,7 +6,6 @@ import (
 
 	"headroom/loadgen/result"
 	"headroom/workloads/display"
-	"headroom/workloads/numeric"
 )
 
 // Decision is the result of the regression gate.
@@ -98,7 +97,7 @@ func isGated(p float64) bool {
 // change as measured, although a decrease is the regression for throughput.
 func evaluateMetric(s Comparison, d Difference, of string, g result.Gate) Evaluation {
 	j, threshold := Evaluation{Of: of, Run: s.B}, g.Threshold
-	changed := fmt.Sprintf("%s (%s to %s)", formatSignedChange(d.Change), formatSignedChange(d.ChangeLo), formatSignedChange(d.ChangeHi))
+	changed := fmt.Sprintf("%s (%s to %s)", display.Change(d.Change), display.Change(d.ChangeLo), display.Change(d.ChangeHi))
 	if d.P == 0 { // invert the throughput, so that a regression is positive below
 		d.Change, d.ChangeLo, d.ChangeHi = inverseChange(d.Change), inverseChange(d.ChangeHi), inverseChange(d.ChangeLo)
 	}
@@ -149,24 +148,4 @@ func morePairsAdvice(s Comparison, d Difference, threshold float64) string {
 	}
 	n := int(math.Ceil(float64(s.Pairs)*half*half/(margin*margin))) - s.Pairs
 	return "a decision needs about " + display.Plural(int64(max(n, 1)), "more pair")
-}
-
-// formatSignedChange prints a change: +12.3 %, −4 %.
-func formatSignedChange(c float64) string {
-	if !numeric.IsFinite(c) {
-		return "unknown"
-	}
-	sign := "+"
-	if c < 0 {
-		sign = "−"
-	}
-	v := math.Abs(c) * 100
-	switch {
-	case v < 0.05:
-		return "0%"
-	case v < 9.95:
-		return fmt.Sprintf("%s%.1f%%", sign, v)
-	default:
-		return fmt.Sprintf("%s%s%%", sign, display.Count(int64(math.Round(min(v, 1e15)))))
-	}
 }

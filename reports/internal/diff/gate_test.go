@@ -7,6 +7,7 @@ import (
 
 	"headroom/loadgen/result"
 	"headroom/reports/internal/reporttest"
+	"headroom/workloads/display"
 )
 
 // relativeDifference returns a difference from a to a*(1+change) at the share p, which is 0 for the throughput.
@@ -89,8 +90,8 @@ func TestMorePairsFollowFromTheSquareOfTheWidth(t *testing.T) {
 
 func TestChangesHaveOneDecimalBelowTenPercent(t *testing.T) {
 	for c, want := range map[float64]string{
-		0.00049: "0%", 0.00051: "+0.1%", 0.0994: "+9.9%", -0.0996: "−10%", 0.126: "+13%", inf: "unknown", nan: "unknown",
+		0.00049: "0%", 0.00051: "+0.1%", 0.0994: "+9.9%", -0.0996: "−10%", 0.126: "+13%", inf: ">+10,000%", nan: "unknown",
 	} {
-		reporttest.Equal(t, fmt.Sprint("signed ", c), formatSignedChange(c), want)
+		reporttest.Equal(t, fmt.Sprint("signed ", c), display.Change(c), want)
 	}
 }

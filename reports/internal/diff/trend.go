@@ -207,7 +207,7 @@ func formatOccurrences(n int) string {
 
 func changeSentence(m metric, list []trendRun, at []int, c changePoint) string {
 	return fmt.Sprintf("%s changed by %s at run %d (%s): %s to %s",
-		m.name, formatSignedChange(c.medianAfter/c.medianBefore-1), at[c.at]+1, list[at[c.at]].run.Summary.ID,
+		m.name, display.Change(c.medianAfter/c.medianBefore-1), at[c.at]+1, list[at[c.at]].run.Summary.ID,
 		m.format(c.medianBefore), m.format(c.medianAfter))
 }
 
@@ -228,7 +228,7 @@ func changeRow(m metric, list []trendRun, values []float64, at []int, c changePo
 		{Text: list[at[c.at]].dir},
 		cell(values[c.from:c.at]),
 		cell(values[c.at:c.to]),
-		{Text: formatSignedChange(c.medianAfter/c.medianBefore - 1), Raw: formatNumber(c.medianAfter/c.medianBefore - 1)},
+		{Text: display.Change(c.medianAfter/c.medianBefore - 1), Raw: formatNumber(c.medianAfter/c.medianBefore - 1)},
 		{Text: fmt.Sprintf("%.4f", c.pValue)},
 	}
 }
@@ -265,7 +265,7 @@ func trendPanel(m metric, values []float64, at []int, points []changePoint, runs
 		if c.at < len(values) {
 			x := float64(at[c.at]) + 0.5
 			p.Bands = append(p.Bands, chart.Band{From: x, To: x, Edge: &chart.Red,
-				Label: formatSignedChange(c.medianAfter/c.medianBefore - 1)})
+				Label: display.Change(c.medianAfter/c.medianBefore - 1)})
 		}
 		from = c.at
 	}

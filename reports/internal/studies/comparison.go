@@ -28,7 +28,7 @@ func comparisonDocument(c *result.Comparison) *page.Document {
 	var values page.KeyNumbers
 	for _, x := range c.Rows {
 		if hasRelativeChange(x) {
-			values = append(values, page.KeyNumber{Label: "Change in " + metricName(x), Text: formatChange(x.Change),
+			values = append(values, page.KeyNumber{Label: "Change in " + metricName(x), Text: display.Change(x.Change),
 				Note: metricCell(x, x.Baseline).Text + " to " + metricCell(x, x.Candidate).Text,
 				Bad:  x.Decision == result.GateFail, Caution: x.Decision == result.GateUndecided})
 		}
@@ -92,8 +92,6 @@ func metricCell(x result.Change, v float64) page.Cell {
 	return tabular.NumberCell(v, display.Micros)
 }
 
-func formatChange(share float64) string { return fmt.Sprintf("%+.1f%%", 100*share) }
-
 func changeTable(c *result.Comparison) *page.Table {
 	t := &page.Table{
 		Name:        "changes",
@@ -104,8 +102,8 @@ func changeTable(c *result.Comparison) *page.Table {
 	for _, x := range c.Rows {
 		var change, interval page.Cell
 		if hasRelativeChange(x) {
-			change = tabular.NumberCell(x.Change, formatChange)
-			interval = page.Cell{Text: formatChange(x.Low) + " to " + formatChange(x.High), Raw: fmt.Sprint(x.Low, x.High)}
+			change = tabular.NumberCell(x.Change, display.Change)
+			interval = page.Cell{Text: display.Change(x.Low) + " to " + display.Change(x.High), Raw: fmt.Sprint(x.Low, x.High)}
 		}
 		name := metricName(x)
 		if x.Metric == result.GateThroughput && c.LimitedBy != "" {
@@ -125,8 +123,9 @@ func changeChart(c *result.Comparison) *page.Figure {
 	r := chart.RowChart{Unit: "change from the baseline", X: chart.UnitFraction, Alt: "Each change with its 99% confidence interval."}
 	for _, x := range c.Rows {
 		if ink, ok := colors[x.Decision]; ok && hasRelativeChange(x) {
-			r.Rows = append(r.Rows, chart.Row{Label: metricName(x), Text: formatChange(x.Change),
-				Spans: []chart.Span{{From: x.Low, To: x.High, Color: ink}}, Dots: []chart.Dot{{At: x.Change, Color: ink}}})
+			r.Rows = append(r.Rows, chart.Row{Label: metricName(x), Text: display.Change(x.Change),
+				Spans: []chart.Span{{From: min(x.Low, display.MaxChange), To: min(x.High, display.MaxChange), Color: ink}},
+				Dots:  []chart.Dot{{At: min(x.Change, display.MaxChange), Color: ink}}})
 		}
 	}
 

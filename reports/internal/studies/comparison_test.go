@@ -18,7 +18,7 @@ func TestAComparisonNamesTheMetricsThatDecided(t *testing.T) {
 	}})
 	reporttest.Equal(t, "verdict", d.Stamp+": "+d.Lead, "Failed: The candidate is more than 5% worse in throughput and p99.")
 	reporttest.Contains(t, strings.Join(strings.Fields(d.Digest.Table.String()), " "),
-		"throughput 2.00k ops/s 1.00k ops/s -50.0% -60.0% to -40.0% fail p99 300 µs ∞ fail errors 0% 2% undecided")
+		"throughput 2.00k ops/s 1.00k ops/s −50% −60% to −40% fail p99 300 µs ∞ fail errors 0% 2% undecided")
 	reporttest.Equal(t, "tiles", len(d.KeyNumbers()), 1)
 }
 

@@ -89,8 +89,10 @@ func TestMissingEvidenceIsNotHealthy(t *testing.T) {
 	f(planfile.CheckMemory, unknown(requirements.UnknownGrowth))
 	f(planfile.CheckMemory, func(d *readings) { d.DataLimit, d.Memory = 0, 0 })
 	f(planfile.CheckMemory, func(d *readings) { d.DataGrowth = model.Estimate{P50: 1e9, P90: 2e9} })
-	f(planfile.CheckMemory, func(d *readings) { d.DataGrowth = model.Estimate{P90: 4e8} }) // the noise could fill it in 7.5 h
-	f(planfile.CheckMemory, func(d *readings) {                                            // a slow leak beside keys that will start to expire
+	// The noise could fill the memory in 7.5 h.
+	f(planfile.CheckMemory, func(d *readings) { d.DataGrowth = model.Estimate{P90: 4e8} })
+	// A slow leak is beside keys that will start to expire.
+	f(planfile.CheckMemory, func(d *readings) {
 		d.DataGrowth, d.GrowthCeilingBytes = model.Exact(1e10), 2e9
 		d.MemoryBreakdown.PersistentGrowth = model.Estimate{P50: 1e8, P90: 2e8}
 	})
