@@ -38,6 +38,11 @@ type audit struct {
 	auditsIncrements    bool // the workload has increments, and they are audited
 	separateCounterKeys bool // the target stores counters under separate keys
 
+	// peer is the audit of a driver that takes turns with this one; see AlternateWith. sharesRecords is set once either
+	// has read a value of the other.
+	peer          *audit
+	sharesRecords atomic.Bool
+
 	auditCounters
 
 	mu                     sync.Mutex        // guards all below
@@ -53,6 +58,7 @@ type auditCounters struct {
 	lost, stale, corrupt, falseNotFound   atomic.Int64
 	staleOnReplica                        atomic.Int64 // the part of stale that replicas served
 	keysWritten, readBack, readBackFailed atomic.Int64
+	unread                                atomic.Int64 // the keys that the last read-back had no time for
 	staleAgeMaxMS                         atomic.Int64
 	evictedRecords, evictionMisses        atomic.Int64 // evicted records, and reads that missed because of eviction
 	lostIncrements, uncheckedIncrements   atomic.Int64
@@ -60,6 +66,11 @@ type auditCounters struct {
 	lateWrites                            atomic.Int64 // reads that are valid only if an in-doubt write took effect late
 	expiredReads                          atomic.Int64 // reads that found no record after its TTL
 }
+
+// AlternateWith prepares two drivers for taking turns in many short runs. Their audits leave out linearizability and
+// their own cost, which take longer to check than such a run. If the two targets turn out to be the same store, the
+// audits check only for corrupt values, because each driver overwrites the records of the other.
+func (d *Driver) AlternateWith(other *Driver) { d.audit.peer, other.audit.peer = other.audit, d.audit }
 
 // Finding is one violation that the audit saw.
 type Finding struct {
@@ -99,12 +110,20 @@ func (a *audit) checkRead(key uint64, before auditEntry, beforeMS uint32, r *tar
 		if h, ok = parseValue(r.Value); !ok || h.key != key {
 			return corruptValue
 		}
+		if a.peer != nil && h.writerID != a.writerID && h.writerID == a.peer.writerID {
+			a.sharesRecords.Store(true)
+			a.peer.sharesRecords.Store(true)
+		}
 		if h.writerID != a.writerID || !a.table.isAudited(key) { // an earlier run's value is older than all values of this run
 			h.seq = 0
 		}
 		if classifyRead(before, before, true, h.seq, a.hasDeletes) == noViolation {
 			return noViolation // later writes only make more values valid, so the entry need not be reloaded
 		}
+	}
+
+	if a.sharesRecords.Load() {
+		return noViolation
 	}
 
 	// The read may have seen a write or delete that began after the read was sent.
@@ -279,6 +298,8 @@ func (a *audit) describeSkippedChecks() string {
 	note(a.table.stride > 1, "loss or staleness outside a sample of 1 %s in %d (a full audit covers up to %d records)",
 		unit, a.table.stride, MaxAuditedRecords/a.table.fieldsPerRecord)
 	note(a.records.nextInsertKey.Load() > limit, "loss or staleness of keys inserted from number %d on", limit)
+	note(a.unread.Load() > 0, "%d records that were not read back in time (--read-back)", a.unread.Load())
+	note(a.sharesRecords.Load(), "loss or staleness, because both targets hold the same records")
 	note(a.preloaded, "loss of records that this run did not write")
 	note(a.expiredReads.Load() > 0, "%d reads of records that may have expired (%s of %v)", a.expiredReads.Load(), ttlName, a.ttl)
 	note(a.unexplainedMisses.Load() > 0, "%d missing records or increments that may have been evicted or lost", a.unexplainedMisses.Load())

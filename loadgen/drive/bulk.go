@@ -29,6 +29,8 @@ const (
 	retryDelay = 20 * time.Millisecond
 )
 
+var errNoAnswer = errors.New("no answer")
+
 // BulkProgress is the progress of Load or ReadBack.
 type BulkProgress struct {
 	Done, Total int64
@@ -46,14 +48,21 @@ type bulkJob interface {
 	handleResult(it *bulkItem, r *target.Result) bool
 }
 
+// pacedJob is a bulkJob that limits its own speed.
+type pacedJob interface {
+	// mustWait reports whether it is too early for the next key.
+	mustWait(now time.Duration) bool
+}
+
 // bulkItem is the state of one key whose request is in flight during a bulk phase.
 type bulkItem struct {
 	key uint64
 	pendingWrite
 	entryBefore   auditEntry
 	ackedMS       uint32
-	fields        []batchItem // the fields of a hash that is written
-	reservedBytes int64       // the bytes of memory growth reserved from Driver.quota
+	startedAt     time.Duration // set only by the read-back
+	fields        []batchItem   // the fields of a hash that is written
+	reservedBytes int64         // the bytes of memory growth reserved from Driver.quota
 	ended         bool
 }
 
@@ -177,7 +186,7 @@ func (b *bulkPhase) checkStalled() error {
 		return nil
 	}
 	if b.lastErr == nil {
-		b.lastErr = errors.New("no answer")
+		b.lastErr = errNoAnswer
 	}
 	return fmt.Errorf("the target completed nothing for %v: %w", bulkTimeout, b.lastErr)
 }
@@ -271,6 +280,9 @@ func (l *bulkLane) fillSlot(exhausted *bool) (slot uint32, state int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if busy := len(l.slots) - len(l.freeSlots); busy == len(l.slots) || l.batchSize > 1 && busy >= l.maxBatches {
+		return 0, slotWait
+	}
+	if j, ok := l.phase.job.(pacedJob); ok && !*exhausted && j.mustWait(l.phase.driver.clock.Now()) {
 		return 0, slotWait
 	}
 	slot = l.freeSlots[len(l.freeSlots)-1]

@@ -101,7 +101,7 @@ func (a *audit) checkCounter(key uint64, inc counterSnapshot, value int64, added
 		c.highestReturned = max(c.highestReturned, v)
 	}
 	s.mu.Unlock()
-	if lost == 0 {
+	if lost == 0 || a.sharesRecords.Load() {
 		return true
 	}
 	f := Finding{now, fmt.Sprintf("lost increments: the counter of key %d is %d, want at least %d", key, v, want)}

@@ -28,7 +28,7 @@ const (
 // newHistorySampler picks the keys whose histories a run checks. It returns nil if the audit is
 // off, or if records expire and so do not behave like registers.
 func (d *Driver) newHistorySampler() (*linearizability.Sampler, error) {
-	if !d.audit.enabled || d.audit.ttl > 0 {
+	if !d.audit.enabled || d.audit.ttl > 0 || d.audit.peer != nil {
 		return nil, nil
 	}
 	c, err := d.cfg.Workload.Chooser(d.chooserContext(nil))
@@ -191,7 +191,7 @@ func threadCPUTime() time.Duration {
 
 // reportAuditCost estimates the CPU cost of auditing the run's operations, and stores it in s and r.
 func (d *Driver) reportAuditCost(r *Report, s *result.Summary) {
-	if !d.audit.enabled {
+	if !d.audit.enabled || d.audit.peer != nil {
 		return
 	}
 	read, write := d.measureAuditCost()

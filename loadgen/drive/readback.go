@@ -1,18 +1,24 @@
 package drive
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"headroom/loadgen/target"
+	"headroom/node/timer"
 	"headroom/workloads/keys"
 )
 
+// lastAttempts is the number of times that a key which has failed is read alone, each after a rest of maxReadInterval.
+// Together they outlast a quota that is renewed every second.
+const lastAttempts = 5
+
 // ReadBack rereads every audited key that has an acknowledged write or increment, and counts missing changes as lost.
-// It first reads the keys that changed after the load, then the other keys in random order, until budget is spent. It
-// does nothing if the audit is disabled.
+// It first reads the keys that changed after the load, then the other keys in random order, until budget is spent. Keys
+// that remain are not checked. It does nothing if the audit is disabled.
 func (d *Driver) ReadBack(ctx context.Context, budget time.Duration, progress func(BulkProgress)) error {
 	n := d.table.numPositions(d.NumKeys())
 	if !d.audit.enabled || n == 0 {
@@ -32,7 +38,8 @@ func (d *Driver) ReadBack(ctx context.Context, budget time.Duration, progress fu
 	var jobs []*readBackJob
 	total := int64(0)
 	for _, kind := range kinds {
-		j := &readBackJob{driver: d, kind: kind, numPositions: n, scramble: keys.NewPermutation(n, d.cfg.Seed)}
+		j := &readBackJob{driver: d, kind: kind, numPositions: n, scramble: keys.NewPermutation(n, d.cfg.Seed),
+			pacer: readPacer{window: initialReadWindow, quickResponse: d.cfg.Deadline / 4}}
 		for i := range n {
 			id := d.table.idAt(i)
 			if written, _ := j.needsCheck(id); written {
@@ -47,6 +54,7 @@ func (d *Driver) ReadBack(ctx context.Context, budget time.Duration, progress fu
 		}
 	}
 	d.audit.keysWritten.Store(total)
+	d.audit.unread.Store(0)
 
 	// Each job gets an equal share of the remaining time, so that the counters cannot use up the budget of the
 	// records.
@@ -54,10 +62,18 @@ func (d *Driver) ReadBack(ctx context.Context, budget time.Duration, progress fu
 	for i, j := range jobs {
 		now := d.clock.Now()
 		j.deadline = now + (deadline-now)/time.Duration(len(jobs)-i)
-		if err := d.runBulk(ctx, j, 1, j.total, progress); err != nil {
-			if ctx.Err() == nil { // the target has stopped serving the remaining keys
-				d.audit.readBackFailed.Add(j.total - j.numFinished.Load())
-			}
+		j.lastSuccess, j.lastErr = now, errNoAnswer
+
+		err := j.run(ctx, progress)
+		unread, unreadable := j.total-j.numRead, int64(len(j.failedKeys))
+		if ctx.Err() != nil {
+			unreadable = 0
+		} else if err != nil { // the target has stopped serving the remaining keys
+			unreadable = unread
+		}
+		d.audit.readBackFailed.Add(unreadable)
+		d.audit.unread.Add(unread - unreadable)
+		if err != nil {
 			return err
 		}
 	}
@@ -73,10 +89,68 @@ type readBackJob struct {
 	total        int64
 	scramble     keys.Permutation
 	deadline     time.Duration
-	numFinished  atomic.Int64 // the keys that were read, or counted as unreadable
 
-	mu           sync.Mutex // guards nextPosition; taken after bulkLane.mu
+	mu           sync.Mutex // guards all below; taken after bulkLane.mu
 	nextPosition uint64
+	pacer        readPacer
+	numRead      int64
+	lastSuccess  time.Duration
+	lastErr      error
+	retryKeys    []uint64 // the keys that the current pass has yet to read again
+	failedKeys   []uint64 // the keys for the next pass
+}
+
+// run reads the keys until the deadline. Afterwards, failedKeys holds the keys that are unreadable.
+func (j *readBackJob) run(ctx context.Context, progress func(BulkProgress)) error {
+	d := j.driver
+	if err := d.runBulk(ctx, j, 1, j.total, progress); err != nil {
+		return err
+	}
+
+	// Failed reads are repeated while the budget lasts, because the target may still be recovering from a fault.
+	for len(j.failedKeys) > 0 && j.hasTime(d.clock.Now()) {
+		if err := j.retry(ctx, len(j.failedKeys)); err != nil {
+			return err
+		}
+	}
+	if len(j.failedKeys) > 0 && d.clock.Now()-j.lastSuccess >= bulkTimeout {
+		return fmt.Errorf("the target completed nothing for %v: %w", bulkTimeout, j.lastErr)
+	}
+
+	// The read-back's own load may have caused the failures. They count only if they persist without it.
+	for i := 0; i < lastAttempts && len(j.failedKeys) > 0 && timer.Sleep(ctx, maxReadInterval); i++ {
+		numRead := j.numRead
+		j.deadline = d.clock.Now() + bulkTimeout
+		j.nextPosition = 2 * j.numPositions
+		if err := j.retry(ctx, 1); err != nil {
+			return err
+		}
+		if j.numRead > numRead {
+			j.failedKeys = nil
+		}
+	}
+	return ctx.Err()
+}
+
+// retry reads the n keys that failed last again.
+func (j *readBackJob) retry(ctx context.Context, n int) error {
+	rest := len(j.failedKeys) - n
+	j.failedKeys, j.retryKeys = j.failedKeys[:rest:rest], j.failedKeys[rest:]
+	err := j.driver.runBulk(ctx, j, 1, int64(n), nil)
+	j.failedKeys = append(j.retryKeys, j.failedKeys...)
+	return err
+}
+
+// hasTime reports whether further reads may start. The caller must hold mu while a pass runs.
+func (j *readBackJob) hasTime(now time.Duration) bool {
+	return now < min(j.deadline, j.lastSuccess+bulkTimeout)
+}
+
+// mustWait implements pacedJob.
+func (j *readBackJob) mustWait(now time.Duration) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return !j.pacer.mayStart(now)
 }
 
 // readsCounters reports whether the job's responses carry counters.
@@ -115,11 +189,23 @@ func (j *readBackJob) isFirstFieldToCheck(id uint64) (leads, changed bool) {
 func (j *readBackJob) next(int) (uint64, bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	for j.nextPosition < 2*j.numPositions && j.driver.clock.Now() < j.deadline {
+	now := j.driver.clock.Now()
+	if !j.hasTime(now) {
+		return 0, false
+	}
+
+	if len(j.retryKeys) > 0 {
+		key := j.retryKeys[0]
+		j.retryKeys = j.retryKeys[1:]
+		j.pacer.start(now)
+		return key, true
+	}
+	for j.nextPosition < 2*j.numPositions {
 		id := j.driver.table.idAt(j.scramble.Map(j.nextPosition % j.numPositions))
 		first := j.nextPosition < j.numPositions // the first pass reads the changed keys
 		j.nextPosition++
 		if leads, changed := j.isFirstFieldToCheck(id); leads && changed == first {
+			j.pacer.start(now)
 			return id & keyMask, true
 		}
 	}
@@ -128,24 +214,33 @@ func (j *readBackJob) next(int) (uint64, bool) {
 
 func (j *readBackJob) prepare(op *target.Op, it *bulkItem, _ []byte) {
 	it.entryBefore, it.ackedMS = j.driver.table.load(it.key)
+	it.startedAt = j.driver.clock.Now()
 	op.Kind = j.kind
+}
+
+// recordAttempt records the end of a read, and reports whether it succeeded.
+func (j *readBackJob) recordAttempt(it *bulkItem, r *target.Result, now time.Duration) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	failed := r.Outcome != target.OK && r.Outcome != target.NotFound
+	j.pacer.finish(it.startedAt, now, failed)
+	if failed {
+		j.failedKeys = append(j.failedKeys, it.key)
+		j.lastErr = cmp.Or(r.Err, j.lastErr)
+		return false
+	}
+	j.numRead++
+	j.lastSuccess = now
+	return true
 }
 
 func (j *readBackJob) handleResult(it *bulkItem, r *target.Result) bool {
 	a := j.driver.audit
 	now := j.driver.clock.Now()
-
-	// A failed read is retried while the budget lasts, because the target may still be recovering from a fault.
-	failed := r.Outcome != target.OK && r.Outcome != target.NotFound
-	if failed && now < j.deadline {
-		return false
+	if !j.recordAttempt(it, r, now) {
+		return true // the next pass repeats the read
 	}
 
-	j.numFinished.Add(1)
-	if failed {
-		a.readBackFailed.Add(1)
-		return true
-	}
 	if j.readsCounters() {
 		if inc := a.beginIncrement(it.key); inc.before.baselineNumber > 0 { // no increment is in flight
 			a.checkCounter(it.key, inc, r.Count, 0, now)

@@ -203,6 +203,13 @@ func Verdicts(s *result.Summary, errors map[string]int64) []result.Verdict {
 	return v.verdicts
 }
 
+// AuditVerdicts returns the verdicts on an audit.
+func AuditVerdicts(a result.Audit) []result.Verdict {
+	v := &verdictBuilder{summary: &result.Summary{Audit: a}}
+	v.checkAudit()
+	return v.verdicts
+}
+
 // verdictBuilder collects the verdicts on one summary.
 type verdictBuilder struct {
 	summary  *result.Summary

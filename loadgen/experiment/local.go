@@ -49,8 +49,14 @@ func (l *localMachine) reserve(ctx context.Context, cfg *testbed.Config) error {
 	return l.pinCPUs(cfg)
 }
 
+// SimulationKey is the context key of a func(*Spec) with which a test of a whole command sets Spec.Simulation.
+type SimulationKey struct{}
+
 func (l *localMachine) connect(ctx context.Context) (err error) {
 	o := l.Spec
+	if simulate, ok := ctx.Value(SimulationKey{}).(func(*Spec)); ok {
+		simulate(o)
+	}
 	cfg := headroom.Config{
 		Credentials: o.Credentials,
 		Insecure:    o.Insecure,

@@ -3,76 +3,134 @@ package experiment
 import (
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"headroom/loadgen/drive"
 	"headroom/loadgen/result"
 )
 
-// trialOutcomes collects the failures of a session's trials.
-type trialOutcomes struct {
-	firstFailures []result.Verdict // the first failure of each rule
-	failedTrials  map[result.Rule]int
-	numSlices     int
-	sliceTotals   map[string]result.Operation // Count, OK and NotFound of each kind of operation, over all slices
+// overloadRules are the rules that too high a load breaks. No other failure can be expected.
+var overloadRules = []result.Rule{result.RuleSLO, result.RuleTarget, result.RuleEmpty, result.RuleRejected}
+
+// resultWarnings are the rules whose warnings qualify the result of a study.
+var resultWarnings = []result.Rule{result.RuleDelivered, result.RuleEvicted, result.RuleOutage, result.RuleCapacity,
+	result.RuleLinearizable, result.RuleTarget, result.RuleFault}
+
+// TrialOutcome is the part of a trial that its session keeps for the verdict.
+type TrialOutcome struct {
+	name     string
+	verdicts []result.Verdict // the failures and the resultWarnings
+	counts   map[string]result.Operation
+	isSlice  bool
+
+	failureIsExpected bool
 }
 
-func (o *trialOutcomes) add(t *Trial) {
-	if o.failedTrials == nil {
-		o.failedTrials = map[result.Rule]int{}
-		o.sliceTotals = map[string]result.Operation{}
-	}
+// ExpectFailure declares whether the trial's load was too high for the target, like that of a probe above the knee.
+func (o *TrialOutcome) ExpectFailure(isExpected bool) { o.failureIsExpected = isExpected }
 
-	counted := map[result.Rule]bool{}
+// recordOutcome adds the finished trial to its session.
+func (t *Trial) recordOutcome() {
+	o := &TrialOutcome{name: filepath.Base(t.Dir), isSlice: t.isSlice, counts: map[string]result.Operation{}}
+	addCounts(o.counts, t.Summary.Operations)
 	for _, v := range t.Summary.Verdicts {
-		if v.Level != result.Fail || counted[v.Rule] {
-			continue
-		}
-		counted[v.Rule] = true
-		o.failedTrials[v.Rule]++
-		if o.failedTrials[v.Rule] == 1 {
-			v.Text = "run " + filepath.Base(t.Dir) + ": " + v.Text
-			o.firstFailures = append(o.firstFailures, v)
+		if v.Level == result.Fail || v.Level == result.Warn && slices.Contains(resultWarnings, v.Rule) {
+			o.verdicts = append(o.verdicts, v)
 		}
 	}
+	t.Outcome = o
+	t.outcomes = append(t.outcomes, o)
+}
 
-	if t.isSlice {
-		o.numSlices++
-		for name, op := range t.Summary.Operations {
-			sum := o.sliceTotals[name]
-			o.sliceTotals[name] = result.Operation{Count: sum.Count + op.Count, OK: sum.OK + op.OK, NotFound: sum.NotFound + op.NotFound}
-		}
+// addCounts adds the Count, OK and NotFound of each kind of operation to totals.
+func addCounts(totals, operations map[string]result.Operation) {
+	for name, op := range operations {
+		sum := totals[name]
+		totals[name] = result.Operation{Count: sum.Count + op.Count, OK: sum.OK + op.OK, NotFound: sum.NotFound + op.NotFound}
 	}
 }
 
-// Failures returns the checks that the session's trials have failed. A study names the rules that it breaks on purpose,
-// and inherits all others. Interruptions are left to the study.
+// Verdicts turns the session's trials into the verdicts of a study. The study names the trials that confirm its result,
+// and cannot pass unless there is one, each of them passes, no other trial has failed unexpectedly, and the audit of
+// the whole session is clean.
+func (s *Session) Verdicts(confirming ...*TrialOutcome) []result.Verdict {
+	var list []result.Verdict
+	if len(s.outcomes) > 0 {
+		list = drive.AuditVerdicts(s.Audit())
+	}
+
+	// The audit of a trial is a part of the session's.
+	list = append(list, slices.DeleteFunc(s.Failures(), func(v result.Verdict) bool { return v.Rule == result.RuleAudit })...)
+
+	// Another trial can settle a question that a trial has left open, unless the result depends on that trial.
+	for _, o := range confirming {
+		for _, v := range o.verdicts {
+			isRepeated := slices.ContainsFunc(list, func(w result.Verdict) bool { return w.Rule == v.Rule && w.Level == v.Level })
+			if !isRepeated && v.Rule != result.RuleInterrupted {
+				list = append(list, o.attribute(v))
+			}
+		}
+	}
+	if len(confirming) == 0 {
+		list = append(list, result.RuleUnconfirmed.Undecidedf("no run has confirmed a result"))
+	}
+	return list
+}
+
+// Failures returns the first unexpected failure of each rule in the session's trials.
 //
 // A single stall can fail a slice. The limit on errors therefore applies to all slices together, and any other rule must
 // fail in most of them.
-func (s *Session) Failures(expected ...result.Rule) []result.Verdict {
-	o := &s.outcomes
-	list := s.Spec.Limits.ErrorVerdicts(&result.Summary{Operations: o.sliceTotals})
+func (s *Session) Failures() []result.Verdict {
+	all, sliced := map[string]result.Operation{}, map[string]result.Operation{}
+	numSlices := 0
+	for _, o := range s.outcomes {
+		addCounts(all, o.counts)
+		if o.isSlice {
+			numSlices++
+		}
+		if o.isSlice && !o.failureIsExpected {
+			addCounts(sliced, o.counts)
+		}
+	}
+	list := s.Spec.Limits.ErrorVerdicts(&result.Summary{Operations: sliced})
 	for i := range list {
 		if errors := drive.ListErrors(s.Driver.ErrorCounts()); errors != "" {
 			list[i].Text += " (" + errors + ")"
 		}
 	}
 
-	for _, v := range o.firstFailures {
-		isPooled := o.numSlices > 0 && v.Rule == result.RuleSLO
-		if !isPooled && v.Rule != result.RuleInterrupted && 2*o.failedTrials[v.Rule] > o.numSlices {
+	failedSlices := map[result.Rule]int{}
+	for _, o := range s.outcomes {
+		for _, v := range o.unexpectedFailures(all) {
+			if o.isSlice {
+				failedSlices[v.Rule]++
+			}
+			counts := !o.isSlice || v.Rule != result.RuleSLO && 2*failedSlices[v.Rule] > numSlices
+			if counts && !slices.ContainsFunc(list, func(w result.Verdict) bool { return w.Rule == v.Rule }) {
+				list = append(list, o.attribute(v))
+			}
+		}
+	}
+	return list
+}
+
+// unexpectedFailures returns the trial's first decided failure of each rule. all holds the counts of all trials.
+func (o *TrialOutcome) unexpectedFailures(all map[string]result.Operation) (list []result.Verdict) {
+	for _, v := range o.verdicts {
+		op, _, _ := strings.Cut(v.Text, ":")
+		neverWorked := v.Rule == result.RuleRejected && all[op].OK == 0 // at any load, so the load is not the cause
+		isExpected := o.failureIsExpected && slices.Contains(overloadRules, v.Rule) && !neverWorked
+		isRepeated := slices.ContainsFunc(list, func(w result.Verdict) bool { return w.Rule == v.Rule })
+		if v.Level == result.Fail && !v.Undecided && !isExpected && !isRepeated {
 			list = append(list, v)
 		}
 	}
-	return slices.DeleteFunc(list, func(v result.Verdict) bool { return slices.Contains(expected, v.Rule) })
+	return list
 }
 
-// Misses returns the share of the successful operations of all slices that found no record.
-func (s *Session) Misses() (share float64, operations int64) {
-	var misses int64
-	for _, op := range s.outcomes.sliceTotals {
-		misses += op.NotFound
-		operations += op.OK
-	}
-	return float64(misses) / float64(max(operations, 1)), operations
+// attribute adds the name of the trial's folder to one of its verdicts.
+func (o *TrialOutcome) attribute(v result.Verdict) result.Verdict {
+	v.Text = o.name + ": " + v.Text
+	return v
 }

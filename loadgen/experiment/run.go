@@ -15,7 +15,8 @@
 // such a verdict, marked as undecided, if the run was interrupted or measured nothing.
 //
 // Start reading at Spec and Run, then Trial.runPhases, Trial.Measure (which leads to package drive) and Trial.Finish.
-// Studies that measure several times on the same data use a Session and its Trials.
+// Studies that measure several times on the same data use a Session and its Trials, and get their verdicts
+// from Session.Verdicts.
 package experiment
 
 import (

@@ -40,7 +40,7 @@ type Session struct {
 	observers    observerTee
 	clusterOwner *Session // the session that started Cluster, if that is another one
 
-	outcomes        trialOutcomes
+	outcomes        []*TrialOutcome
 	readBackStopped bool // the context ended before ReadBack was done
 }
 

@@ -24,6 +24,7 @@ type Trial struct {
 	*Session
 	Dir     string
 	Summary result.Summary // complete after Finish
+	Outcome *TrialOutcome  // set by Finish
 	// EarlyEndReason, if set before Finish, is the reason why the run was stopped on purpose.
 	EarlyEndReason string
 	// CPUUse is set by Measure if the session is pinned.
@@ -207,7 +208,7 @@ func (t *Trial) Finish(report *drive.Report) error {
 	}
 
 	// The session collects the outcome of each trial here, so that a study cannot overlook a failure.
-	t.outcomes.add(t)
+	t.recordOutcome()
 	return errors.Join(err, t.closeFolder(zero, !measured))
 }
 

@@ -189,14 +189,22 @@ func DeviceReadsPerGet(devices map[string][]DeviceSample, s *Summary) *float64 {
 	return new(reads / covered / (float64(gets) / s.DurationSec))
 }
 
+// IsMaximum reports whether the cell's rate is a measured maximum, as opposed to a rate that the test has chosen.
+func (c *Cell) IsMaximum() bool {
+	return c.State == CellDone && !c.IsBound && (c.KneeOpsPerSec != nil || c.Loop == "closed")
+}
+
 // RealTimePoint returns the cell's rate (the knee, if one was searched) and its latencies,
-// converted to real time.
+// converted to real time. Only a maximum is converted, because any other rate says nothing about the device.
 func (c *Cell) RealTimePoint() CurvePoint {
 	t, rate := Timescale{Dilation: c.Dilation()}, c.AchievedOpsPerSec
 	if c.KneeOpsPerSec != nil {
 		rate = *c.KneeOpsPerSec
 	}
-	return CurvePoint{OpsPerSec: t.Rate(rate), P50US: t.Latency(c.P50US), P99US: t.Latency(c.P99US), DeviceReadsPerGet: c.DeviceReadsPerGet}
+	if c.IsMaximum() {
+		rate = t.Rate(rate)
+	}
+	return CurvePoint{OpsPerSec: rate, P50US: t.Latency(c.P50US), P99US: t.Latency(c.P99US), DeviceReadsPerGet: c.DeviceReadsPerGet}
 }
 
 // ProfileRef returns the name or the file of an emulated device's profile.

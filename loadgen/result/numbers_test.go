@@ -202,7 +202,7 @@ func TestCurvePointsAreInRealTime(t *testing.T) {
 	check(t, "Point with the maximum for p99", scale.Point(s), want)
 	check(t, "no dilation", []any{Timescale{}.Rate(7), Timescale{}.Latency(new(9.0))}, []any{7.0, new(9.0)})
 
-	c := Cell{AchievedOpsPerSec: 300, P50US: new(40.0), P99US: new(80.0), DeviceReadsPerGet: new(0.7)}
+	c := Cell{State: CellDone, AchievedOpsPerSec: 300, P50US: new(40.0), P99US: new(80.0), DeviceReadsPerGet: new(0.7)}
 	check(t, "cell", c.RealTimePoint(), CurvePoint{OpsPerSec: 300, P50US: new(40.0), P99US: new(80.0), DeviceReadsPerGet: new(0.7)})
 	c.Device, c.KneeOpsPerSec, c.P99US = &Device{Dilation: 1.25}, new(400.0), nil
 	check(t, "dilated knee", c.RealTimePoint(), CurvePoint{OpsPerSec: 500, P50US: new(32.0), DeviceReadsPerGet: new(0.7)})

@@ -77,6 +77,8 @@ const (
 	RuleNoOverload    Rule = "NO-OVERLOAD"   // the rate did not overload the target
 	RuleRecovery      Rule = "RECOVERY"      // the target recovered from the overload
 	RuleMetastable    Rule = "METASTABLE"    // the target stayed slow after the overload
+	RuleUnconfirmed   Rule = "UNCONFIRMED"   // no run confirmed the result
+	RuleSustained     Rule = "SUSTAINED"     // a target slowed down under continuous load
 	RuleGate          Rule = "GATE"          // the regression gate
 	RuleVerdict       Rule = "VERDICT"       // the outcome of a comparison
 )

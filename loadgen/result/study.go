@@ -248,8 +248,11 @@ type Cell struct {
 	OfferedOpsPerSec  float64           `json:"offered_ops_per_s"`
 	AchievedOpsPerSec float64           `json:"achieved_ops_per_s"`
 	KneeOpsPerSec     *float64          `json:"knee_ops_per_s"` // set if the cell is a knee search that found a rate
-	P50US             *float64          `json:"p50_us"`
-	P99US             *float64          `json:"p99_us"`
+	// IsBound is set if the rate is not a maximum although the load had no fixed rate: the search found no confirmed knee
+	// below a failing rate, or the clients had a think time.
+	IsBound bool     `json:"is_bound,omitempty"`
+	P50US   *float64 `json:"p50_us"`
+	P99US   *float64 `json:"p99_us"`
 	// Failed counts the operations that failed or are in doubt; 0 for a knee search.
 	Failed        int64    `json:"failed"`
 	LostWrites    int64    `json:"lost"`                     // keys whose last acknowledged write was lost

@@ -1,5 +1,7 @@
 package result
 
+import "strings"
+
 // The formats and files of a survey and of a comparison of two live targets.
 const (
 	SurveyFormat, SurveyFile         = "headroom-survey/1", "survey.json"
@@ -36,25 +38,32 @@ type Comparison struct {
 	LimitedBy Interference `json:"limited_by,omitempty"`
 }
 
-// Change is the change of one metric from Baseline to Candidate: operations per second, microseconds, or a share of failures.
+// Change is the change of one metric from Baseline to Candidate: operations per second, microseconds, or a share of the operations.
 type Change struct {
-	Metric    string  `json:"metric"` // throughput, p50, tails (the p99) or errors
-	Baseline  float64 `json:"a"`      // the baseline's value
-	Candidate float64 `json:"b"`      // the candidate's value
-	// Change is relative to Baseline, with a 99 % confidence interval from Low to High. All three are zero for errors.
+	Metric    string  `json:"metric"`       // throughput, p50, tails (the p99), errors or misses
+	Op        string  `json:"op,omitempty"` // the kind of operation; empty for all together
+	Baseline  float64 `json:"a"`            // the baseline's value
+	Candidate float64 `json:"b"`            // the candidate's value
+	// Change is relative to Baseline, with a 99 % confidence interval from Low to High. All three are zero for a share.
 	Change   float64  `json:"change"`
 	Low      float64  `json:"low"`
 	High     float64  `json:"high"`
 	Decision Decision `json:"decision,omitempty"` // empty if the gate does not cover the metric
 }
 
+// Name returns the name of the metric for users, such as "update p99".
+func (c Change) Name() string {
+	return strings.TrimSpace(c.Op + " " + strings.Replace(c.Metric, GateTails, "p99", 1))
+}
+
+// Margin returns the relative distance from the low end of the interval to the measured change.
+func (c Change) Margin() float64 { return (1+c.Change)/(1+c.Low) - 1 }
+
 // WorstDecision returns the worst decision on the changes.
 func WorstDecision(list []Change) Decision {
 	whole := GatePass
 	for _, c := range list {
-		if c.Decision != "" {
-			whole = whole.Worse(c.Decision)
-		}
+		whole = whole.Worse(c.Decision)
 	}
 	return whole
 }

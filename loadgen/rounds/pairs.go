@@ -1,7 +1,10 @@
 package rounds
 
 import (
+	"cmp"
+	"maps"
 	"math"
+	"slices"
 	"time"
 
 	"gonum.org/v1/gonum/stat"
@@ -78,7 +81,8 @@ func RunPairs(cfg PairConfig, series *[2]Series, measure MeasureFunc) ([]result.
 	}
 }
 
-// evaluatePairs returns the change of each metric, with the gate's decision on those that it covers.
+// evaluatePairs returns the change of each metric, overall and for each kind of operation, with the gate's decision on
+// those that it covers.
 func evaluatePairs(cfg PairConfig, series *[2]Series) []result.Change {
 	if len(series[0].Samples) < 2 {
 		return []result.Change{}
@@ -86,38 +90,92 @@ func evaluatePairs(cfg PairConfig, series *[2]Series) []result.Change {
 
 	g := cfg.Gate
 	timed, isDisturbed := withoutPausedPairs(series)
-	latency := func(us *float64) float64 {
-		if us == nil {
-			return infiniteUS
-		}
-		return *us
-	}
 	rate, _ := changeOf(result.GateThroughput, timed, func(s *Sample) float64 { return s.OpsPerSec })
-	rate.Decision = g.Decide(1/(1+rate.High)-1, 1/(1+rate.Low)-1) // the time per operation rises when the rate falls
-	p50, _ := changeOf(result.GateP50, timed, func(s *Sample) float64 { return latency(s.All.P50US) })
-	p50.Decision = g.Decide(p50.Low, p50.High)
-	_, noise := changeOf(result.GateTails, timed, func(s *Sample) float64 { return latency(s.All.P99US) })
-	p99 := tailChange(timed, max(g.Threshold, noise))
-	if isDisturbed {
+	rate.Decision = g.Judge(rate, 0)
+	p50, p99, noise, isBounded := latencyChanges(timed)
+	p50.Decision, p99.Decision = g.Judge(p50, 0), g.Judge(p99, noise)
+	if p99.Decision != "" && (isDisturbed || !isBounded) {
 		p99.Decision = result.GateUndecided
 	}
+	errors, _ := g.JudgeCounts("", sumCounts(series[0].Samples), sumCounts(series[1].Samples))
+	list := []result.Change{rate, p50, p99, errors}
 
-	var failures [2]result.Share
-	for i := range series {
-		for _, s := range series[i].Samples {
-			failures[i].N, failures[i].Total = failures[i].N+s.Failures, failures[i].Total+s.Operations
+	kinds := map[string]bool{}
+	for _, s := range slices.Concat(series[0].Samples, series[1].Samples) {
+		for op := range s.ByOp {
+			kinds[op] = true
 		}
 	}
-	share := func(s result.Share) float64 { return float64(s.N) / float64(max(s.Total, 1)) }
-	list := []result.Change{rate, p50, p99,
-		{Metric: result.GateErrors, Baseline: share(failures[0]), Candidate: share(failures[1]),
-			Decision: g.DecideShare(failures[0], failures[1])}}
-	for i := range list {
-		if !g.Covers(list[i].Metric) {
-			list[i].Decision = ""
+	for _, op := range slices.Sorted(maps.Keys(kinds)) {
+		errors, misses := g.JudgeCounts(op, sumCounts(samplesOf(op, series[0].Samples)), sumCounts(samplesOf(op, series[1].Samples)))
+		if len(kinds) > 1 { // otherwise the overall results are those of the operation
+			list = append(list, operationLatencies(g, op, timed, isDisturbed)...)
+		}
+		if len(kinds) > 1 && errors.Baseline+errors.Candidate > 0 {
+			list = append(list, errors)
+		}
+		if misses.Baseline+misses.Candidate > 0 {
+			list = append(list, misses)
 		}
 	}
 	return list
+}
+
+// operationLatencies returns the change of one operation's p50, and of its p99 if it has enough samples.
+func operationLatencies(g result.Gate, op string, series *[2]Series, isDisturbed bool) []result.Change {
+	var kept [2]Series // the pairs in which both targets got the operation
+	b := samplesOf(op, series[1].Samples)
+	for i, a := range samplesOf(op, series[0].Samples) {
+		if a.Operations > 0 && b[i].Operations > 0 {
+			kept[0].Samples = append(kept[0].Samples, a)
+			kept[1].Samples = append(kept[1].Samples, b[i])
+		}
+	}
+	if len(kept[0].Samples) < 2 {
+		p50 := result.Change{Metric: result.GateP50, Op: op}
+		if g.Covers(result.GateP50) {
+			p50.Decision = result.GateUndecided
+		}
+		return []result.Change{p50}
+	}
+
+	p50, p99, noise, isBounded := latencyChanges(&kept)
+	p50.Op, p50.Decision = op, g.Judge(p50, 0)
+	if !isBounded || isDisturbed {
+		return []result.Change{p50}
+	}
+	// The overall p99 objects to rare stalls. With the fewer samples of one operation, only a significant rise counts.
+	p99.Op, p99.Decision = op, g.Judge(p99, max(noise, p99.Margin()))
+	return []result.Change{p50, p99}
+}
+
+// latencyChanges returns the changes of the p50 and the p99, the variation of the p99 between slices, and whether there
+// are enough operations for a p99.
+func latencyChanges(series *[2]Series) (p50, p99 result.Change, noise float64, isBounded bool) {
+	latency := func(us *float64) float64 { return *cmp.Or(us, new(infiniteUS)) }
+	p50, _ = changeOf(result.GateP50, series, func(s *Sample) float64 { return latency(s.All.P50US) })
+	_, noise = changeOf(result.GateTails, series, func(s *Sample) float64 { return latency(s.All.P99US) })
+	p99, isBounded = tailChange(series)
+	return p50, p99, noise, isBounded
+}
+
+// samplesOf returns each sample's part for one kind of operation.
+func samplesOf(op string, samples []Sample) (list []Sample) {
+	for _, s := range samples {
+		part := s.ByOp[op]
+		part.Step = s.Step
+		list = append(list, part)
+	}
+	return list
+}
+
+func sumCounts(samples []Sample) (sum result.Operation) {
+	for _, s := range samples {
+		sum.Count += s.Operations
+		sum.OK += s.Operations - s.Failures
+		sum.NotFound += s.Misses
+	}
+	return sum
 }
 
 // withoutPausedPairs returns the pairs in which the generator was not paused. If they are not the majority, it returns all

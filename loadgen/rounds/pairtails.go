@@ -15,24 +15,17 @@ const (
 	maxOmittedBins = 32
 )
 
-// tailChange compares the p99 of all slices of the candidate with that of the baseline. It fails if the rise is shown to
-// exceed tolerance. It passes only if the measured rise is within tolerance, so a stall that is too rare to be
-// significant leaves it undecided.
-func tailChange(series *[2]Series, tolerance float64) result.Change {
+// tailChange compares the p99 of all slices of the candidate with that of the baseline. It also reports whether both have
+// enough operations for a p99.
+func tailChange(series *[2]Series) (_ result.Change, isBounded bool) {
 	// The errors of the two logarithms add in quadrature, on each side of the interval separately.
 	a, isBoundedA := estimatePairTail(series[0].Samples)
 	b, isBoundedB := estimatePairTail(series[1].Samples)
 	change := math.Log(b.Value / a.Value)
 	below := math.Hypot(math.Log(b.Value/b.Low), math.Log(a.High/a.Value))
 	above := math.Hypot(math.Log(b.High/b.Value), math.Log(a.Value/a.Low))
-	c := result.Change{Metric: result.GateTails, Baseline: a.Value, Candidate: b.Value,
-		Change: math.Expm1(change), Low: math.Expm1(change - below), High: math.Expm1(change + above)}
-
-	c.Decision = result.Gate{Threshold: tolerance}.Decide(c.Low, c.Change)
-	if !isBoundedA || !isBoundedB {
-		c.Decision = result.GateUndecided
-	}
-	return c
+	return result.Change{Metric: result.GateTails, Baseline: a.Value, Candidate: b.Value,
+		Change: math.Expm1(change), Low: math.Expm1(change - below), High: math.Expm1(change + above)}, isBoundedA && isBoundedB
 }
 
 // estimatePairTail returns the p99 of the pooled slices, and whether they have enough operations for it. The interval is

@@ -102,6 +102,9 @@ type Sample struct {
 	Elapsed           time.Duration       `json:"took_ns"` // includes the time to start the nodes, if the slice did that
 	// GeneratorPaused reports that a pause of the generator explains the slowest operations. Only RunPairs uses it.
 	GeneratorPaused bool `json:"generator_paused,omitempty"`
+	// ByOp holds the Operations, Failures, Misses and All of each kind of operation. Only RunPairs uses it.
+	ByOp   map[string]Sample `json:"-"`
+	Misses int64             `json:"-"` // the operations that found no record
 }
 
 // Limits are latency targets in microseconds. Zero means none.

@@ -1,10 +1,10 @@
 package study
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
@@ -25,8 +25,8 @@ const (
 	nearLimitShare = 2.0 / 3
 	// minExcusedPause is the shortest pause of the generator that excludes a pair of slices.
 	minExcusedPause = 10 * time.Millisecond
-	// maxExtraMisses is the share of all operations by which the candidate's misses may exceed the baseline's.
-	maxExtraMisses = 0.05
+	// Each target's read-back takes at most 1/readBacksPerBudget of the budget.
+	readBacksPerBudget = 50
 	// At a low rate, a slice is shortened so that the budget holds minSlicesPerBudget, but it keeps minSliceOperations.
 	minSlicesPerBudget, minSliceOperations = 24, 10
 )
@@ -40,10 +40,12 @@ type comparison struct {
 	series     [2]rounds.Series
 	meters     [2]busyTimeMeter
 	underLoad  [2]time.Duration
+	confirming [2][]*experiment.TrialOutcome // the continuous runs
 }
 
-// Compare measures a baseline and a candidate in alternating slices, and evaluates cfg.Gate. Both have the same workload
-// and clients. It writes comparison.json, the slices, and the run folder of one slice of each target to dir.
+// Compare measures a baseline and a candidate in alternating slices, evaluates cfg.Gate, and confirms the result under
+// continuous load. Both have the same workload and clients. It writes comparison.json, the slices, and the run folders of
+// one slice and of the continuous run of each target to dir.
 func Compare(
 	ctx context.Context, specs [2]*experiment.Spec, dir string, cfg rounds.PairConfig, obs experiment.Observer,
 ) (*result.Comparison, error) {
@@ -55,7 +57,7 @@ func Compare(
 	for i, o := range specs {
 		o.Dir = filepath.Join(dir, c.series[i].Name)
 		o.Requests = 0
-		o.Audit = false // the audit of a slice can take far longer than the slice
+		o.ReadBack = min(o.ReadBack, cfg.Budget/readBacksPerBudget)
 		o.Warmup, o.Duration = c.saturation.SlicePhases()
 		c.sessions[i] = experiment.NewSession(o, &c.meters[i])
 		defer c.sessions[i].Close()
@@ -63,13 +65,7 @@ func Compare(
 
 	err := c.run(ctx, obs)
 	doc.Pairs = len(c.series[0].Samples)
-	for i, s := range c.sessions {
-		for _, v := range s.Failures() {
-			v.Text = c.series[i].Name + ": " + v.Text
-			doc.Verdicts = append(doc.Verdicts, v)
-		}
-		doc.Verdicts = append(doc.Verdicts, s.DataVerdicts()...)
-	}
+	doc.Verdicts = append(c.sessions[0].DataVerdicts(), c.sessions[1].DataVerdicts()...)
 
 	switch isStopped := ctx.Err() != nil && !errors.Is(err, result.ErrWrite); {
 	case isStopped && doc.Pairs == 0:
@@ -82,15 +78,22 @@ func Compare(
 		err = errors.New("no operation of the baseline succeeded")
 	}
 
+	for i, s := range c.sessions {
+		for _, v := range s.Verdicts(c.confirming[i]...) {
+			v.Text = c.series[i].Name + ": " + v.Text
+			doc.Verdicts = append(doc.Verdicts, v)
+		}
+	}
 	finishStudy(ctx, &doc.Study, err)
-	c.checkMisses()
 	c.checkSaturation()
-	c.decide()
+	doc.Verdicts = append(doc.Verdicts, gateVerdict(doc))
+	decision, reason := doc.Conclude()
+	doc.Gate, doc.Reason = decision, cmp.Or(reason, &doc.Verdicts[len(doc.Verdicts)-1]).Text
 	err = errors.Join(err, removeAtypicalRuns(c.series[:]))
 	return doc, errors.Join(err, result.WriteStudy(dir, "slices.json", c.series), result.WriteStudy(dir, result.ComparisonFile, doc))
 }
 
-// run loads both targets, saturates them unless the load is a rate, and measures the pairs.
+// run loads both targets, saturates them unless the load is a rate, measures the pairs, and confirms their result.
 func (c *comparison) run(ctx context.Context, obs experiment.Observer) (err error) {
 	for i, s := range c.sessions {
 		if err := s.Open(ctx); err != nil {
@@ -101,6 +104,8 @@ func (c *comparison) run(ctx context.Context, obs experiment.Observer) (err erro
 		}
 	}
 
+	c.sessions[0].Driver.AlternateWith(c.sessions[1].Driver)
+
 	obs.Statusf("choosing the number of clients")
 	c.saturation, err = experiment.Saturate(ctx, c.cfg.Budget/2, c.sessions[:]...)
 	if err != nil {
@@ -108,7 +113,7 @@ func (c *comparison) run(ctx context.Context, obs experiment.Observer) (err erro
 	}
 
 	cfg := c.cfg
-	cfg.Budget -= time.Since(c.doc.Started)
+	cfg.Budget -= time.Since(c.doc.Started) + 2*c.continuousLength()
 	cfg.OnPair = func(pair int) {
 		if pair%50 == 0 {
 			obs.Statusf("pair %d, %v of at most %v", pair+1, time.Since(c.doc.Started).Round(time.Second), c.cfg.Budget)
@@ -120,7 +125,12 @@ func (c *comparison) run(ctx context.Context, obs experiment.Observer) (err erro
 	c.doc.Rows, err = rounds.RunPairs(cfg, &c.series, func(i int, step rounds.Step) (rounds.Sample, error) {
 		return c.measure(ctx, i, step)
 	})
-	return err
+	if err != nil {
+		return err
+	}
+
+	obs.Statusf("confirming the result under continuous load")
+	return c.confirm(ctx)
 }
 
 // slicePhases returns the phases of both slices of a pair. Their length varies between pairs, because a periodic stall
@@ -162,18 +172,6 @@ func (c *comparison) measure(ctx context.Context, i int, step rounds.Step) (roun
 	sample.LimitedBy = t.Interference()
 	sample.Elapsed = time.Since(began)
 	return sample, err
-}
-
-// checkMisses withholds a pass if the candidate found fewer records than the baseline, because a miss costs less than a hit.
-func (c *comparison) checkMisses() {
-	baseline, _ := c.sessions[0].Misses()
-	candidate, n := c.sessions[1].Misses()
-	chance := 2 / math.Sqrt(float64(n)) // about three standard errors of the difference, at most
-	if candidate-baseline > maxExtraMisses+chance {
-		c.doc.Verdicts = append(c.doc.Verdicts, result.RuleDelivered.Undecidedf(
-			"the targets did different work: %.0f %% of the candidate's operations found no record, and %.0f %% of the baseline's",
-			100*candidate, 100*baseline))
-	}
 }
 
 // checkSaturation withdraws the decision on the throughput if neither target was near its limit, because a target with
@@ -220,33 +218,26 @@ func (c *comparison) checkSaturation() {
 	c.doc.Verdicts = append(c.doc.Verdicts, v)
 }
 
-// decide combines the decisions on the metrics with the verdicts, and states the reason.
-func (c *comparison) decide() {
-	doc := c.doc
-	byChecks, check := doc.Conclude()
-	doc.Gate = byChecks.Worse(result.WorstDecision(doc.Rows))
-	if check != nil && byChecks == doc.Gate {
-		doc.Reason = check.Text
-		return
-	}
-
+// gateVerdict states the gate's decision on the metrics.
+func gateVerdict(doc *result.Comparison) result.Verdict {
 	allowed := fmt.Sprintf("%.3g %%", 100*doc.Threshold)
-	if doc.Gate == result.GatePass {
-		doc.Reason = "the candidate is not worse by more than " + allowed
-		return
+	decision := result.WorstDecision(doc.Rows)
+	if decision == result.GatePass {
+		return result.RuleGate.Verdictf(result.Info, "no metric of the candidate is worse by more than %s", allowed)
 	}
 
-	row := doc.Rows[slices.IndexFunc(doc.Rows, func(r result.Change) bool { return r.Decision == doc.Gate })]
+	row := doc.Rows[slices.IndexFunc(doc.Rows, func(r result.Change) bool { return r.Decision == decision })]
 	switch {
-	case doc.Gate == result.GateFail:
-		doc.Reason = "the candidate is worse by more than " + allowed
+	case decision == result.GateFail:
+		return result.RuleGate.Verdictf(result.Fail, "the candidate is worse by more than %s in %s", allowed, row.Name())
 	case row.Metric == result.GateErrors:
-		doc.Reason = "the candidate had more errors, but too few to rule out chance; raise --budget"
+		return result.RuleGate.Undecidedf("the candidate had more %s, but too few to rule out chance; raise --budget", row.Name())
+	case row.Baseline == 0:
+		return result.RuleGate.Undecidedf("there were too few operations for the %s; raise --budget", row.Name())
 	case row.Metric == result.GateTails:
-		doc.Reason = fmt.Sprintf("the p99 changed by %+.0f %%, but there are too few undisturbed slices to be sure; "+
-			"raise --budget, or use a quieter machine", 100*row.Change)
-	default:
-		doc.Reason = fmt.Sprintf("the smallest regression that could have been seen is %.1f %%; use --budget %.0fs, or that --threshold",
-			100*(doc.Threshold+(row.High-row.Low)/2), 4*doc.SpentSec)
+		return result.RuleGate.Undecidedf("the %s changed by %+.0f %%, but there are too few undisturbed slices to be sure; "+
+			"raise --budget, or use a quieter machine", row.Name(), 100*row.Change)
 	}
+	return result.RuleGate.Undecidedf("the smallest regression of the %s that could have been seen is %.1f %%; use --budget %.0fs, or that --threshold",
+		row.Name(), 100*(doc.Threshold+(row.High-row.Low)/2), 4*doc.SpentSec)
 }

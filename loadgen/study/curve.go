@@ -90,15 +90,6 @@ func MeasureCurves(ctx context.Context, contenders []Contender, cfg rounds.Confi
 	return series, removeAtypicalRuns(series)
 }
 
-// expectedFailures returns the rules whose violation is a result. A generator at its limit gives a bound. A saturated device
-// makes the nodes reject writes, which count as infinite latency and not as throughput.
-func (k *Contender) expectedFailures() []result.Rule {
-	if k.Spec.Storage.Prefix != nil {
-		return []result.Rule{result.RuleGeneratorLimited, result.RuleSLO}
-	}
-	return []result.Rule{result.RuleGeneratorLimited}
-}
-
 // timedMeasure returns a function that runs one slice and records how long it took.
 func (c *curveStudy) timedMeasure(ctx context.Context) rounds.MeasureFunc {
 	return func(i int, step rounds.Step) (rounds.Sample, error) {
@@ -124,7 +115,7 @@ func removeAtypicalRuns(series []rounds.Series) (err error) {
 func (c *curveStudy) closeAll() {
 	for i, s := range slices.Backward(c.sessions) { // a session that owns nodes precedes those that share them
 		if s != nil {
-			c.failures[i] = append(c.failures[i], s.Failures(c.contenders[i].expectedFailures()...)...)
+			c.failures[i] = append(c.failures[i], s.Failures()...)
 			s.Close()
 		}
 		c.sessions[i] = nil
@@ -210,6 +201,8 @@ func (c *curveStudy) measure(ctx context.Context, i int, step rounds.Step) (roun
 	if err != nil {
 		return rounds.Sample{}, err
 	}
+	// A saturated device makes the nodes reject writes, which count as infinite latency and not as throughput.
+	t.Outcome.ExpectFailure(o.Storage.Prefix != nil)
 	c.sawInterference = c.sawInterference || t.Interference().IsExternal()
 	if err := checkSlice(&t.Summary, c.sawInterference); err != nil {
 		return rounds.Sample{}, fmt.Errorf("%w; see %s", err, t.Dir)
@@ -275,6 +268,7 @@ func sampleOf(dir string) (rounds.Sample, error) {
 		return rounds.Sample{}, err
 	}
 	var all, reads, writes responseTimes
+	byOp := map[string]rounds.Sample{}
 	for name, op := range r.Summary.Operations {
 		h, err := r.Histogram(name, result.Response)
 		if err != nil {
@@ -286,10 +280,12 @@ func sampleOf(dir string) (rounds.Sample, error) {
 		}
 		kind.add(h, op.Count)
 		all.add(h, op.Count)
+		one := responseTimes{hist: h, count: op.Count}
+		byOp[name] = rounds.Sample{Operations: op.Count, Failures: op.Count - op.OK, Misses: op.NotFound, All: one.percentiles()}
 	}
 	out := rounds.Sample{Dir: dir, OpsPerSec: r.Summary.AchievedOpsPerSec, DeviceReadsPerGet: r.Summary.DeviceReadsPerGet,
 		Operations: r.Summary.All.Count, Failures: r.Summary.All.Count - r.Summary.All.OK,
-		All: all.percentiles(), Reads: reads.percentiles(), Writes: writes.percentiles()}
+		All: all.percentiles(), Reads: reads.percentiles(), Writes: writes.percentiles(), ByOp: byOp}
 	if out.OpsPerSec > 0 {
 		cores, busiest := busyNodeCores(r)
 		out.CPUUS = 1e6 * cores / out.OpsPerSec

@@ -1,8 +1,6 @@
 package study
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"math"
 	"testing"
@@ -14,6 +12,8 @@ import (
 	"headroom/workloads"
 	"headroom/workloads/expect"
 )
+
+const ms = time.Millisecond
 
 func TestASampleHasThePercentilesOfReadsAndOfWrites(t *testing.T) {
 	dir := t.TempDir()
@@ -143,31 +143,4 @@ func TestNodesAreAsBusyAsTheirScarcestCPU(t *testing.T) {
 	f("a busy primary", 2, nil, 0.6)
 	f("four cores each", 8, nil, 0.15)
 	f("other processes", 1, &result.CPUUse{Nodes: result.CPUShares{Own: 0.7, Others: 0.2, Steal: 0.05}}, 0.95)
-}
-
-func TestCurvesShowTheKnownBehaviorOfAServer(t *testing.T) {
-	f := func(name string, b behavior, wantErr error, minP99, maxP99 time.Duration) {
-		simulate(t, name, time.Hour, func(ctx context.Context, t *testing.T) {
-			o := simulatedSpec(t, b)
-			o.Closed, o.Duration = 4, 800*ms
-			series, err := MeasureCurves(ctx, []Contender{{Spec: o, Cores: 1}}, rounds.Config{})
-			if !errors.Is(err, wantErr) {
-				t.Fatalf("got error %v, want %v", err, wantErr)
-			}
-			if err != nil {
-				return
-			}
-
-			s := rounds.Summarize(series, rounds.Limits{}, 0)[0].Summary
-			if share := s.OpsPerSecPerCore.Value * b.cost.Seconds(); share < 0.85 || share > 1.05 {
-				t.Errorf("the maximum is %.2f of the capacity, with %d requests in flight", share, s.InFlight)
-			}
-			if p99 := time.Duration(1e3 * s.P99US.Value); p99 < minP99 || p99 > maxP99 {
-				t.Errorf("the p99 is %v, want %v to %v", p99, minP99, maxP99)
-			}
-		})
-	}
-	f("distant", behavior{cost: 2 * ms, roundTrip: 30 * ms}, nil, 32*ms, 50*ms)
-	f("stalling", behavior{cost: 2 * ms, stall: 200 * ms}, nil, 100*ms, 220*ms)
-	f("failing", behavior{cost: 2 * ms, rejectsEvery: 10}, experiment.ErrFailedVerdict, 0, 0)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"headroom/loadgen/experiment"
 	"headroom/loadgen/health"
 	"headroom/loadgen/result"
 )
@@ -14,8 +15,6 @@ const (
 	// that is always disturbed does not use up the budget.
 	maxRepeatsPerStep = 2
 	maxRepeats        = 8
-	// A pause may delay operations for backlogFactor times its own length, because its backlog must drain.
-	backlogFactor = 3
 	// minStealPct is the steal time, in percent, above which it counts as a disturbance.
 	minStealPct = 1
 	// If a probe fails at or below maxPlausibleDrop times a rate that has passed, the failure is attributed to a
@@ -47,10 +46,10 @@ func findDisturbance(s *result.Summary, tests []result.LimitTest, overloaded boo
 	h, steal := s.Generator.Health, s.Generator.StealPct
 	switch {
 	case excess == 0:
-	case h != nil && backlogFactor*h.TimeNotRunning().Seconds() >= excess*s.DurationSec && (h.LongestPause >= limit/2 || h.Throttled > 0):
+	case h != nil && experiment.BacklogFactor*h.TimeNotRunning().Seconds() >= excess*s.DurationSec && (h.LongestPause >= limit/2 || h.Throttled > 0):
 		a := health.Assess(*h, time.Duration(s.DurationSec*float64(time.Second)), limit)
 		return disturbance{text: a.String(), isGenerator: a.Cause != health.Starved}
-	case steal > minStealPct && backlogFactor*steal/100 >= excess:
+	case steal > minStealPct && experiment.BacklogFactor*steal/100 >= excess:
 		return disturbance{text: fmt.Sprintf("the hypervisor stole %.1f %% of the CPU", steal)}
 	}
 	return disturbance{}

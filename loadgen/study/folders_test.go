@@ -81,7 +81,7 @@ func TestAMatrixCellHasTheResultsOfItsRun(t *testing.T) {
 			ResourceUse: []result.ResourceUse{{Resource: "device", Utilisation: 0.9}},
 			Verdicts:    []result.Verdict{{Rule: "R4", Level: result.Warn}, {Rule: "AUDIT", Level: result.Fail}}})
 	})
-	checkTable(t, m, "done,open,110.0,100.0,,200.0,800.0,7,5,65.0,970,device,fail AUDIT,"+cellDir+",,nvme,4,400.0,50.0,200.0,0.49")
+	checkTable(t, m, "done,open,110.0,100.0,,200.0,800.0,7,5,65.0,970,device,fail AUDIT,"+cellDir+",,nvme,4,100.0,50.0,200.0,0.49")
 	expect.DeepEqual(t, "verdicts", levels(m.doc.Verdicts), "info CELLS warn R10 warn R8 fail AUDIT warn DEVICE-READS warn DILATED")
 	expect.DeepEqual(t, "counts", m.doc.Verdicts[0].Text, "1 done, 0 failed, 0 skipped, 0 left")
 }

@@ -74,11 +74,10 @@ type kneeSearch struct {
 	// lowestFailedProbe is the probe with the lowest rate that failed, and resultProbe is the last probe that
 	// passed at the rate that the search reports.
 	lowestFailedProbe, resultProbe *result.Probe
-	firstTopologyChange            string // the first topology change that no drill caused
-	// loadWarnings says, by probe number, how the load or the data set differed from the workload.
-	loadWarnings map[int][]result.Verdict
-	rejections   []result.Verdict       // the kinds of operation that never succeeded in a probe; they end the search
-	replays      map[int]*result.Replay // the replay result of each probe, by probe number
+	firstTopologyChange            string                     // the first topology change that no drill caused
+	trials                         []*experiment.TrialOutcome // one for each of doc.Probes
+	isRejected                     bool                       // a kind of operation has never succeeded, which ends the search
+	replays                        map[int]*result.Replay     // the replay result of each probe, by probe number
 }
 
 // FindKnee searches for the highest rate at which o's target meets o.SLO. It writes knee.json
@@ -229,6 +228,7 @@ func (n *kneeSearch) runProbe(ctx context.Context, step ratesearch.Step) error {
 	if err := t.Finish(report); err != nil {
 		return err
 	}
+	t.Outcome.ExpectFailure(true) // until the knee is known; see trialVerdicts
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -238,11 +238,14 @@ func (n *kneeSearch) runProbe(ctx context.Context, step ratesearch.Step) error {
 	_, lean := j.finish(report, &p)
 	n.fillProbe(&p, t, report)
 	n.recordTopologyChange(&t.Summary)
-	n.recordLoadWarnings(&t.Summary)
+	n.trials = append(n.trials, t.Outcome)
+	// Once a probe has passed, an overload may be the cause of rejections.
+	n.isRejected = !n.doc.AnyProbePassed() &&
+		slices.ContainsFunc(t.Summary.Verdicts, func(v result.Verdict) bool { return v.Rule == result.RuleRejected })
 	n.replays[n.probeNumber] = t.Summary.Replay
 	n.doc.Clients = t.Summary.Clients
 	n.AwaitRedundancy(ctx, experiment.DefaultSettle)
-	if p.Outcome == result.SLOMissed && len(n.rejections) == 0 {
+	if p.Outcome == result.SLOMissed && !n.isRejected {
 		overloaded := j.overloadReason != ""
 		d := findDisturbance(&t.Summary, p.Tests, overloaded)
 		if n.isGeneratorLimited(report, j) {
@@ -266,7 +269,7 @@ func (n *kneeSearch) addProbe(p result.Probe, lean result.Outcome) {
 		return
 	}
 	// An undecided confirmation had too few samples, and one at a lower rate would have even fewer.
-	if p.Phase == result.PhaseConfirm && p.Outcome == result.Undecided || len(n.rejections) > 0 {
+	if p.Phase == result.PhaseConfirm && p.Outcome == result.Undecided || n.isRejected {
 		n.search.Stop()
 		return
 	}
@@ -332,22 +335,6 @@ func (n *kneeSearch) recordHysteresis(p *result.Probe) {
 		d := math.Abs(q.RateOpsPerSec - p.RateOpsPerSec)
 		if q.N < p.N && q.Outcome == result.SLOMet && d < nearest && q.Response.P99 != nil {
 			nearest, h.P99BeforeUS = d, *q.Response.P99
-		}
-	}
-}
-
-// recordLoadWarnings keeps the current probe's warnings about the delivered load and evictions, and the
-// operations that the target always rejected.
-func (n *kneeSearch) recordLoadWarnings(s *result.Summary) {
-	if n.loadWarnings == nil {
-		n.loadWarnings = map[int][]result.Verdict{}
-	}
-	for _, v := range s.Verdicts {
-		if (v.Rule == result.RuleDelivered || v.Rule == result.RuleEvicted) && v.Level == result.Warn {
-			v.Text = fmt.Sprintf("in probe %d, %s", n.probeNumber, v.Text)
-			n.loadWarnings[n.probeNumber] = append(n.loadWarnings[n.probeNumber], v)
-		} else if v.Rule == result.RuleRejected && !n.doc.AnyProbePassed() { // once a probe has passed, overload may be the cause
-			n.rejections = append(n.rejections, v)
 		}
 	}
 }

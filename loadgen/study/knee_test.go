@@ -78,26 +78,6 @@ func TestASearchWithoutAnAnswerKeepsNothingOfAnEarlierOne(t *testing.T) {
 	}
 }
 
-func TestAKneeRepeatsTheLoadWarningsOfItsResult(t *testing.T) {
-	n := &kneeSearch{kneeSpec: &KneeSpec{}, Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}),
-		search: ratesearch.New(ratesearch.Config{})}
-	for _, text := range []string{"skew differs", "hit ratio differs"} {
-		n.probeNumber++
-		n.recordLoadWarnings(&result.Summary{Verdicts: []result.Verdict{{Rule: "DELIVERED", Level: result.Warn, Text: text}}})
-	}
-	n.resultProbe = &result.Probe{N: 2}
-	n.addVerdicts()
-	var got []string
-	for _, v := range n.doc.Verdicts {
-		if v.Rule == "DELIVERED" {
-			got = append(got, v.Text)
-		}
-	}
-	if len(got) != 1 || got[0] != "in probe 2, hit ratio differs" {
-		t.Errorf("DELIVERED verdicts %q, want that of probe 2", got)
-	}
-}
-
 // searched returns the document of a search whose probes have the outcomes that try returns.
 func searched(budget time.Duration, try func(ratesearch.Step) result.Outcome) *result.Knee {
 	n := &kneeSearch{kneeSpec: &KneeSpec{ConfirmDuration: time.Minute},

@@ -2,6 +2,7 @@ package study
 
 import (
 	"fmt"
+	"math"
 	"slices"
 
 	"headroom/loadgen/drive"
@@ -100,44 +101,14 @@ func (n *kneeSearch) addVerdicts() {
 	add := func(rule result.Rule, level result.Level, format string, args ...any) {
 		d.Verdicts = append(d.Verdicts, rule.Verdictf(level, format, args...))
 	}
-	a := d.Audit
-	if a.Anomalies() > a.ReadBackFailed {
-		add(result.RuleAudit, result.Fail, "INVALID: %d lost writes, %d stale reads, %d corrupt values, %d false not-founds",
-			a.Lost, a.StaleReads, a.Corrupt, a.FalseNotFound)
-	} else if a.ReadBackFailed > 0 {
-		d.Verdicts = append(d.Verdicts, a.UnreadableVerdict())
-	} else if a.EvictedWhy != "" {
-		add(result.RuleEvicted, result.Warn, "records are missing, and it is unknown whether the target evicted or lost them (%s)", a.EvictedWhy)
-	} else if !a.LossChecked() {
-		add(result.RuleAudit, result.Info, "lost writes were not looked for: no key was read back")
-	} else if a.KeysWritten > 0 {
-		add(result.RuleAudit, result.Info,
-			"%d acknowledged writes, none lost; no stale read, no corrupt value, no false not-found (%d of %d written keys were read back)",
-			a.AcknowledgedWrites, a.ReadBack, a.KeysWritten)
-	}
-	if a.NotChecked != "" {
-		add(result.RuleNotAudited, result.Info, "not checked: %s", a.NotChecked)
-	}
-	if n.resultProbe != nil {
-		d.Verdicts = append(d.Verdicts, n.loadWarnings[n.resultProbe.N]...)
-	}
-	d.Verdicts = append(d.Verdicts, n.replayVerdicts()...)
-	d.Verdicts = append(d.Verdicts, n.DataVerdicts()...)
-	d.Verdicts = append(d.Verdicts, n.SetupVerdicts()...)
+	d.Verdicts = slices.Concat(n.resultVerdicts(), n.trialVerdicts(), n.replayVerdicts(), n.DataVerdicts(), n.SetupVerdicts())
 	if n.firstTopologyChange != "" {
 		add(result.RuleOutage, result.Warn, "the target changed during the search, so the probes are not comparable: %s",
 			n.firstTopologyChange)
 	}
-	// Probes above the knee are meant to overload the target or the generator. The audit above covers all probes.
-	failures := n.Failures(result.RuleSLO, result.RuleGeneratorLimited, result.RuleTarget,
-		result.RuleEmpty, result.RuleRejected, result.RuleAudit)
-	d.Verdicts = slices.Concat(d.Verdicts, failures, n.rejections, n.resultVerdicts(), n.disturbanceVerdicts())
+	d.Verdicts = append(d.Verdicts, n.disturbanceVerdicts()...)
 	if n.search.SkippedStep {
 		add(result.RuleBudget, result.Warn, "the budget of %v did not allow all that was left to do", n.kneeSpec.Budget)
-	}
-	if h := d.Hysteresis; h != nil && h.RecoveryOpsPerSec > 0 && !h.Recovered {
-		add(result.RuleMetastable, result.Warn, "after an overload of %v the SLO does not hold at %v, where it held before",
-			units.Rate(h.OverloadOpsPerSec), units.Rate(h.RecoveryOpsPerSec))
 	}
 	if n.Spec.NumLocalNodes() > 0 {
 		add(result.RuleInterference, result.Warn, "the generator shares this host with %s: separate machines would perform at least as well",
@@ -146,10 +117,28 @@ func (n *kneeSearch) addVerdicts() {
 	if d.KneeOpsPerSec != nil {
 		add(result.RuleSameRun, result.Info, "the rate and its latencies come from the same run")
 		d.Verdicts = append(d.Verdicts, n.Spec.Limits.ThroughputVerdicts(*d.KneeOpsPerSec, d.Bottleneck.Resource == "generator")...)
+	} else if high := d.HighOpsPerSec; high != nil && *high <= float64(n.Spec.Limits.MinThroughput) {
+		add(result.RuleSLO, result.Fail, "throughput >= %v missed: the SLO failed at %v", n.Spec.Limits.MinThroughput, units.Rate(*high))
 	}
 	if c := d.MaxSendRateRatio; c != nil && *c < drive.MinSendRateRatio {
 		add(result.RuleGeneratorLimited, result.Warn, "this generator sends only %.2g times the answer to a null target", *c)
 	}
+}
+
+// trialVerdicts returns the verdicts on the probes. Failure is expected above the knee, and in a probe that says nothing
+// about the target.
+func (n *kneeSearch) trialVerdicts() []result.Verdict {
+	isConfirmed := n.doc.Confirmed || n.kneeSpec.ConfirmDuration == 0 // the user accepts a probe in place of a confirmation
+	var confirming []*experiment.TrialOutcome
+	for i, t := range n.trials {
+		p := &n.doc.Probes[i]
+		isVoid := p.Outcome == result.Disturbed || p.Outcome == result.GeneratorLimited
+		t.ExpectFailure(isVoid || p.RateOpsPerSec > math.Round(n.search.BestRate()))
+		if p == n.resultProbe && isConfirmed {
+			confirming = append(confirming, t)
+		}
+	}
+	return n.Verdicts(confirming...)
 }
 
 // resultVerdicts returns the verdicts on how well the probes support the reported rate.
@@ -163,13 +152,10 @@ func (n *kneeSearch) resultVerdicts() (list []result.Verdict) {
 	}
 	undecided := d.HighestUndecidedProbe()
 	switch {
-	case len(n.rejections) > 0: // their verdicts explain why the search ended
-	case len(d.Probes) == 0 && d.Interrupted:
-		addUndecided(result.RuleInterrupted, "the search was stopped before its first probe ended")
+	case n.isRejected: // the verdict of the probe explains why the search ended
+	case d.Interrupted:
 	case len(d.Probes) == 0:
 		addUndecided(result.RuleBudget, "the budget of %v left no time for a probe", n.kneeSpec.Budget)
-	case d.Interrupted && !d.Confirmed:
-		addUndecided(result.RuleSLO, "the search was stopped before a rate was confirmed to hold the SLO")
 	case d.KneeOpsPerSec == nil && d.AnyProbePassed():
 		add(result.RuleSLO, result.Fail, "no rate was confirmed to hold the SLO: %s passed a probe, but failed a later run", DescribePassedRates(d))
 	case d.Inconclusive():
@@ -183,8 +169,9 @@ func (n *kneeSearch) resultVerdicts() (list []result.Verdict) {
 	case n.search.ReachedCeiling() && *d.KneeOpsPerSec == float64(n.kneeSpec.MaxRate):
 		add(result.RuleMaxRate, result.Info, "the SLO held up to --max")
 	}
-	if d.KneeOpsPerSec != nil && !d.Confirmed && n.kneeSpec.ConfirmDuration > 0 {
-		add(result.RuleRepetitions, result.Warn, "not confirmed by a further run")
+	if h := d.Hysteresis; h != nil && h.RecoveryOpsPerSec > 0 && !h.Recovered {
+		add(result.RuleMetastable, result.Warn, "after an overload of %v the SLO does not hold at %v, where it held before",
+			units.Rate(h.OverloadOpsPerSec), units.Rate(h.RecoveryOpsPerSec))
 	}
 	if undecided != nil && !d.Confirmed {
 		add(result.RuleUndecided, result.Warn, "probe %d at %v was undecided after %.0f s, so its rate is not a result; raise --probe or --budget",

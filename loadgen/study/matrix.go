@@ -268,6 +268,8 @@ func (m *matrixStudy) readCellResults(c *result.Cell) error {
 		}
 		c.Loop, c.KneeOpsPerSec, c.P50US, c.P99US = "open", k.KneeOpsPerSec, k.Response.P50, k.Response.P99
 		c.Bottleneck, c.BottleneckText = k.Bottleneck.Resource, k.Bottleneck.Text
+		c.IsBound = k.HighOpsPerSec == nil ||
+			slices.ContainsFunc(k.Verdicts, func(v result.Verdict) bool { return v.Rule == result.RuleUnconfirmed })
 		c.LostWrites = k.Audit.Lost
 		c.Verdict, c.Undecided = worstVerdict(k.Verdicts)
 		c.LossUnchecked = isLossUnknown(&k.Audit)
@@ -280,6 +282,7 @@ func (m *matrixStudy) readCellResults(c *result.Cell) error {
 	}
 	s := &r.Summary
 	c.Loop, c.OfferedOpsPerSec, c.AchievedOpsPerSec = s.Loop, s.OfferedOpsPerSec, s.AchievedOpsPerSec
+	c.IsBound = s.Generator.ThinkMS > 0
 	c.P50US = s.All.Response.P50
 	c.P99US = s.All.Response.P99
 	c.Failed = s.All.Failed + s.All.InDoubt
@@ -403,7 +406,7 @@ func (m *matrixStudy) setVerdicts() {
 	}
 	if slices.ContainsFunc(m.doc.Cells, func(c result.Cell) bool { return c.Dilation() > 1 }) {
 		m.doc.Verdicts = append(m.doc.Verdicts, result.Verdict{Rule: result.RuleDilated, Level: result.Warn,
-			Text: "emulated devices marked xN ran N times slower than real time. Their rates are multiplied and their latencies divided by N, " +
+			Text: "emulated devices marked xN ran N times slower than real time. Their maximum rates are multiplied and their latencies divided by N, " +
 				"so they show the device's limit; a real node may run out of CPU earlier"})
 	}
 }

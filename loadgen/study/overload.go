@@ -25,6 +25,9 @@ const (
 	// highest p99 of any second before the overload.
 	recoveryFactor  = 2.0
 	recoveryFloorUS = 1000.0 // microseconds
+	// relapseQuantile is the percentile that must stay within such a threshold after the recovery. It is below the p99,
+	// because a few seconds cannot show how far the p99 of a healthy target varies.
+	relapseQuantile = 0.95
 )
 
 // OverloadSpec configures a run at three rates: below the limit, above it, and below again.
@@ -66,9 +69,6 @@ func RunOverloadTest(ctx context.Context, o *experiment.Spec, v *OverloadSpec, o
 	if err := result.WriteStudy(o.Dir, result.OverloadFile, &doc); err != nil {
 		return nil, err
 	}
-	limits := o.SLO
-	o.SLO = nil                       // the run as a whole is meant to miss the SLO
-	o.Limits.MaxErrorShare = new(1.0) // see baselineErrorVerdicts
 	t, err := b.NewTrial(filepath.Join(o.Dir, doc.Dir))
 	if err != nil {
 		return nil, err
@@ -78,11 +78,12 @@ func RunOverloadTest(ctx context.Context, o *experiment.Spec, v *OverloadSpec, o
 		runErr = errors.Join(runErr, err)
 	}
 	if report != nil {
-		doc.SLO, doc.Clients = limits, t.Summary.Clients
-		evaluateRecovery(report, v, &doc)
-		excuseGeneratorPauses(report, v, &doc)
-		doc.Verdicts = append(doc.Verdicts, baselineErrorVerdicts(report, v)...)
-		doc.Verdicts = append(doc.Verdicts, selectRunVerdicts(t.Summary.Verdicts)...)
+		doc.Clients = t.Summary.Clients
+		failing, limit := measureRecovery(report, v, &doc)
+		if !t.ExpectFailureDuring(failing, report, []result.Limit{limit}) {
+			doc.RecoverSec = nil
+		}
+		doc.Verdicts = slices.Concat(recoveryVerdicts(&doc, report.Interrupted), b.Verdicts(t.Outcome), b.DataVerdicts())
 	}
 	if runErr != nil {
 		b.LogRemainingData()
@@ -127,24 +128,9 @@ func runOverload(
 	return report, t.ReadBack(ctx)
 }
 
-// selectRunVerdicts returns the run's failures, and its other verdicts about the data and the target. Warnings about
-// rates and latencies are left out, because an overload is meant to cause them.
-func selectRunVerdicts(run []result.Verdict) []result.Verdict {
-	return slices.DeleteFunc(slices.Clone(run), func(v result.Verdict) bool {
-		switch v.Rule {
-		case result.RuleAudit, result.RuleNotAudited, result.RuleData, result.RuleRejected:
-			return false
-		case result.RuleLinearizable, result.RuleDelivered, result.RuleEvicted,
-			result.RuleTarget, result.RuleCapacity, result.RuleFault, result.RuleOutage:
-			return v.Level == result.Info
-		}
-		return v.Level != result.Fail || v.Rule == result.RuleInterrupted
-	})
-}
-
-// evaluateRecovery derives the baseline, the severity of the overload and the recovery time from the
-// per-second p99 of the run.
-func evaluateRecovery(r *drive.Report, v *OverloadSpec, doc *result.Overload) {
+// measureRecovery derives the baseline, the severity of the overload and the recovery time from the per-second p99 of
+// the run. It returns the period in which failure is expected, and the limit on latency outside it.
+func measureRecovery(r *drive.Report, v *OverloadSpec, doc *result.Overload) (experiment.Period, result.Limit) {
 	before, long := int(v.BeforeDuration/time.Second), int(v.OverloadDuration/time.Second)
 	var p99 []float64
 	for _, s := range r.Seconds {
@@ -159,12 +145,15 @@ func evaluateRecovery(r *drive.Report, v *OverloadSpec, doc *result.Overload) {
 			doc.ThresholdUS = max(doc.ThresholdUS, v)
 		}
 	}
-	if len(doc.SLO) == 1 {
-		doc.ThresholdUS = doc.SLO[0].LatencyUS
-	}
 	if !numeric.IsFinite(doc.ThresholdUS) {
 		doc.ThresholdUS = 0
 	}
+	limit := result.Limit{Percentile: "p95", P: relapseQuantile, LatencyUS: doc.ThresholdUS}
+	if len(doc.SLO) == 1 {
+		limit = doc.SLO[0]
+		doc.ThresholdUS = limit.LatencyUS
+	}
+
 	achieved, beyond := 0.0, 0
 	for i, s := range r.Seconds {
 		if i >= before && i < before+long {
@@ -175,81 +164,46 @@ func evaluateRecovery(r *drive.Report, v *OverloadSpec, doc *result.Overload) {
 		}
 	}
 	doc.OverloadReached = beyond >= min(recoveryStableSeconds, long) || achieved < 0.98*doc.OverloadShare*doc.RateOpsPerSec
-	good := 0
-	for i := before + long; i < len(p99); i++ {
-		good++
-		if !(p99[i] <= doc.ThresholdUS) {
-			good = 0
-		}
-		if good == recoveryStableSeconds {
-			doc.RecoverSec = new(float64(i + 1 - recoveryStableSeconds - before - long))
-			break
-		}
-	}
-	mayStillRecover := r.Interrupted && doc.RecoverSec == nil
-	doc.Verdicts = overloadVerdicts(doc, len(p99) >= before+long+recoveryStableSeconds && !mayStillRecover)
-}
 
-// baselineErrorVerdicts applies the default limit on errors to the time before the overload.
-func baselineErrorVerdicts(r *drive.Report, v *OverloadSpec) []result.Verdict {
-	totals := map[string]result.Operation{}
-	for _, row := range r.Series {
-		if sum := totals[row.Op]; float64(row.TSec) < v.BeforeDuration.Seconds() {
-			totals[row.Op] = result.Operation{Count: sum.Count + row.OK + row.Failed + row.InDoubt, OK: sum.OK + row.OK}
-		}
-	}
-	return experiment.Limits{}.ErrorVerdicts(&result.Summary{Operations: totals})
-}
-
-// excuseGeneratorPauses makes a failure of evaluateRecovery undecided if it rests on seconds whose p99 a pause of the
-// generator explains.
-func excuseGeneratorPauses(r *drive.Report, v *OverloadSpec, doc *result.Overload) {
-	decision, failure := result.Conclude(doc.Verdicts)
-	if decision != result.GateFail {
-		return
-	}
-
-	punctual := &drive.Report{Seconds: slices.Clone(r.Seconds)}
+	// A second says nothing against the target if a pause of the generator explains its p99.
 	for _, row := range r.Timeline {
-		for i := row.TSec; i < min(row.TSec+2, len(r.Seconds)); i++ { // the backlog may reach into the next second
-			if 2*float64(row.Pause.Length.Microseconds()) >= r.Seconds[i].P99US {
-				punctual.Seconds[i].P99US = 0
+		for i := row.TSec; i < min(row.TSec+2, len(p99)); i++ { // the backlog may reach into the next second
+			if 2*float64(row.Pause.Length.Microseconds()) >= p99[i] {
+				p99[i] = 0
 			}
 		}
 	}
-
-	again := result.Overload{SLO: []result.Limit{{LatencyUS: doc.ThresholdUS}},
-		RateOpsPerSec: doc.RateOpsPerSec, OverloadShare: doc.OverloadShare}
-	evaluateRecovery(punctual, v, &again)
-	if decision, _ := result.Conclude(again.Verdicts); decision != result.GateFail {
-		*failure = result.RuleGeneratorLimited.Undecidedf("pauses of the generator can explain why %s", failure.Text)
+	for i := before + long; i+recoveryStableSeconds <= len(p99); i++ {
+		if !slices.ContainsFunc(p99[i:i+recoveryStableSeconds], func(us float64) bool { return !(us <= doc.ThresholdUS) }) {
+			doc.RecoverSec = new(float64(i - before - long))
+			return experiment.Period{From: before, To: i}, limit
+		}
 	}
+	if r.Interrupted { // the target may still have recovered
+		return experiment.Period{From: before, To: math.MaxInt32}, limit
+	}
+	return experiment.Period{From: before, To: before + long}, limit
 }
 
-func overloadVerdicts(doc *result.Overload, complete bool) []result.Verdict {
-	list := []result.Verdict{}
-	add := func(rule result.Rule, level result.Level, format string, args ...any) {
-		list = append(list, rule.Verdictf(level, format, args...))
-	}
+// recoveryVerdicts states the result of the test.
+func recoveryVerdicts(doc *result.Overload, isInterrupted bool) []result.Verdict {
 	threshold := units.FormatMicros(doc.ThresholdUS)
+	var v result.Verdict
 	switch {
-	case !complete && len(doc.SLO) > 0:
-		list = append(list, result.RuleSLO.Undecidedf("stopped before a recovery to %s could be seen", threshold))
-	case !complete:
-		list = append(list, result.RuleInterrupted.Undecidedf("stopped before a recovery could be seen"))
+	case isInterrupted:
+		return nil
 	case doc.BaselineP99US == nil || *doc.BaselineP99US > doc.ThresholdUS:
-		add(result.RuleBaseline, result.Fail, "p99 was above %s even before the overload: choose a lower --rate", threshold)
+		v = result.RuleBaseline.Verdictf(result.Fail, "p99 was above %s even before the overload: choose a lower --rate", threshold)
 	case !doc.OverloadReached:
-		list = append(list, result.RuleNoOverload.Undecidedf("%.0f %% of %v did not overload the target: give the rate that knee found",
-			100*doc.OverloadShare, units.Rate(doc.RateOpsPerSec)))
+		v = result.RuleNoOverload.Undecidedf("%.0f %% of %v did not overload the target: give the rate that knee found",
+			100*doc.OverloadShare, units.Rate(doc.RateOpsPerSec))
 	case doc.RecoverSec == nil:
-		add(result.RuleMetastable, result.Fail, "p99 did not come back to %s for %d s within %.0f s of the overload's end",
-			threshold, recoveryStableSeconds, doc.AfterSec)
+		v = result.RuleMetastable.Verdictf(result.Fail, "the target made no lasting recovery to a p99 of %s within %.0f s of the overload's end",
+			threshold, doc.AfterSec)
 	default:
-		add(result.RuleRecovery, result.Info, "p99 was back at %s %.0f s after the overload's end and stayed there for %d s",
-			threshold, *doc.RecoverSec, recoveryStableSeconds)
+		v = result.RuleRecovery.Verdictf(result.Info, "p99 was back at %s %.0f s after the overload's end", threshold, *doc.RecoverSec)
 	}
-	return list
+	return []result.Verdict{v}
 }
 
 // medianOfKnown returns the median of the values that are not NaN.

@@ -2,13 +2,10 @@ package study
 
 import (
 	"math"
-	"slices"
 	"testing"
 	"time"
 
 	"headroom/loadgen/drive"
-	"headroom/loadgen/experiment"
-	"headroom/loadgen/internal/ratesearch"
 	"headroom/loadgen/result"
 	"headroom/loadgen/runstats"
 )
@@ -35,7 +32,8 @@ func TestRecoveryRequiresSustainedGoodSeconds(t *testing.T) {
 	f := func(name string, r *drive.Report, rule result.Rule, want float64) {
 		t.Helper()
 		doc := result.Overload{RateOpsPerSec: 1000, OverloadShare: 1.2, NormalShare: 0.8, AfterSec: 20}
-		evaluateRecovery(r, v, &doc)
+		measureRecovery(r, v, &doc)
+		doc.Verdicts = recoveryVerdicts(&doc, false)
 		got := -1.0
 		if doc.RecoverSec != nil {
 			got = *doc.RecoverSec
@@ -58,30 +56,4 @@ func TestRecoveryRequiresSustainedGoodSeconds(t *testing.T) {
 			runstats.SecondStats{Rate: 800, P99US: map[bool]float64{true: 1e6, false: 2000}[i%3 == 2]})
 	}
 	f("flapping", flapping, "METASTABLE", -1)
-	f("interrupted", overloaded(1e6, 1, 0), "INTERRUPTED", -1)
-}
-
-func TestAnOverloadReportsLostWritesButNotMissedRates(t *testing.T) {
-	want := []result.Verdict{{Rule: "AUDIT", Level: result.Fail}, {Rule: "OUTAGE", Level: result.Warn},
-		{Rule: "DELIVERED", Level: result.Warn}, {Rule: "CAPACITY", Level: result.Warn}, {Rule: "DATA", Level: result.Info},
-		{Rule: "GENERATOR-LIMITED", Level: result.Fail}}
-	run := append([]result.Verdict{{Rule: "R4", Level: result.Warn}, {Rule: "GENERATOR-LIMITED", Level: result.Warn}, {Rule: "DELIVERED", Level: result.Info}}, want...)
-	if got := selectRunVerdicts(run); !slices.Equal(got, want) {
-		t.Errorf("runFindings = %v, want %v", got, want)
-	}
-}
-
-func TestAnInterruptedStudyDoesNotPassItsSLO(t *testing.T) {
-	doc := &result.Overload{SLO: []result.Limit{{LatencyUS: 5000}}}
-	evaluateRecovery(overloaded(1e6, 1, 0), &OverloadSpec{BeforeDuration: 10 * time.Second, OverloadDuration: 10 * time.Second}, doc)
-	if doc.Verdicts[0].Rule != "SLO" || doc.Verdicts[0].Level != result.Fail {
-		t.Errorf("overload: %+v", doc.Verdicts)
-	}
-	for _, confirmed := range []bool{false, true} {
-		n := &kneeSearch{kneeSpec: &KneeSpec{}, search: ratesearch.New(ratesearch.Config{})}
-		n.doc.Interrupted, n.doc.Confirmed, n.doc.Probes, n.doc.KneeOpsPerSec = true, confirmed, []result.Probe{{}}, new(100.0)
-		if list := n.resultVerdicts(); (experiment.FailedVerdictError(list) == nil) != confirmed {
-			t.Errorf("knee, confirmed %t: %+v", confirmed, list)
-		}
-	}
 }

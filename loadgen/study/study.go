@@ -5,6 +5,9 @@
 // A study keeps its document in its folder up to date, so an interrupted study leaves a
 // readable result, which never passes.
 //
+// A study has no rule of its own for passing. It declares where failure is expected, names the trials that confirm its
+// result, and takes its verdicts from experiment.Session.Verdicts. It can add findings, but cannot remove a failure.
+//
 // Start reading at FindKnee.
 package study
 
@@ -54,9 +57,7 @@ func newStudy(o *experiment.Spec, format, name string) result.Study {
 func finishStudy(ctx context.Context, doc *result.Study, err error) {
 	doc.SpentSec = time.Since(doc.Started).Seconds()
 	doc.Interrupted = ctx.Err() != nil
-	hasVerdict := slices.ContainsFunc(doc.Verdicts, func(v result.Verdict) bool { return v.Rule == result.RuleInterrupted })
 	switch {
-	case hasVerdict:
 	case doc.Interrupted:
 		doc.Verdicts = append(doc.Verdicts, result.RuleInterrupted.Undecidedf("stopped after %.0f s", doc.SpentSec))
 	case err != nil:

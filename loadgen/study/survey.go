@@ -29,25 +29,29 @@ func RunSurvey(ctx context.Context, o *experiment.Spec, obs experiment.Observer)
 	s := experiment.NewSession(o, obs)
 	defer s.Close()
 
-	err := surveyLoads(ctx, s, doc, obs)
-	doc.Verdicts = append(doc.Verdicts, slices.Concat(s.Failures(), s.DataVerdicts())...)
+	trials, err := surveyLoads(ctx, s, doc, obs)
+	doc.Verdicts = append(doc.Verdicts, s.DataVerdicts()...)
 	if ctx.Err() != nil && !errors.Is(err, result.ErrWrite) {
 		err = nil
 	}
 	if len(doc.Rows) == 0 {
 		return doc, cmp.Or(err, experiment.ErrNothingMeasured)
 	}
+	doc.Verdicts = append(doc.Verdicts, s.Verdicts(trials...)...)
 	finishStudy(ctx, &doc.Study, err)
 	return doc, errors.Join(err, result.WriteStudy(o.Dir, result.SurveyFile, doc))
 }
 
-func surveyLoads(ctx context.Context, s *experiment.Session, doc *result.Survey, obs experiment.Observer) error {
+// surveyLoads measures the loads, and returns the trials of doc's rows.
+func surveyLoads(
+	ctx context.Context, s *experiment.Session, doc *result.Survey, obs experiment.Observer,
+) (trials []*experiment.TrialOutcome, _ error) {
 	if err := s.Open(ctx); err != nil {
-		return err
+		return nil, err
 	}
 	saturation, err := experiment.Saturate(ctx, surveySaturationBudget, s)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
 	loads := []result.SurveyRow{{Dir: "maximum", Share: 1}, {Dir: "light", Share: 0.1}, {Dir: "heavy", Share: 0.7}}
@@ -55,8 +59,9 @@ func surveyLoads(ctx context.Context, s *experiment.Session, doc *result.Survey,
 		obs.Statusf("measuring the %s load, %d of %d", row.Dir, i+1, len(loads))
 		t, err := surveyLoad(ctx, s, doc, row)
 		if err != nil {
-			return err
+			return trials, err
 		}
+		trials = append(trials, t.Outcome)
 		if i == 0 {
 			describeMaximum(doc, t, saturation)
 		}
@@ -64,7 +69,7 @@ func surveyLoads(ctx context.Context, s *experiment.Session, doc *result.Survey,
 			break
 		}
 	}
-	return nil
+	return trials, nil
 }
 
 // describeMaximum records the clients and the bottleneck of the closed loop, and whether its throughput is only a lower bound.
@@ -111,13 +116,12 @@ func surveyLoad(ctx context.Context, s *experiment.Session, doc *result.Survey, 
 	row.OpsPerSec, row.All = m.AchievedOpsPerSec, m.All
 	doc.Rows = append(doc.Rows, row)
 
-	eventRules := []result.Rule{result.RuleOutage, result.RuleEvicted, result.RuleGoodput}
 	isMostlyLag := 2*m.All.SchedulingLag.Value("p99") > m.All.Response.Value("p99")
 	for _, v := range m.Verdicts {
-		isEvent := v.Level == result.Warn && slices.Contains(eventRules, v.Rule)
+		fellShort := v.Rule == result.RuleGoodput
 		explainsLag := isMostlyLag && v.Rule == result.RuleGeneratorLimited && v.Level != result.Fail
 		isNew := !slices.ContainsFunc(doc.Verdicts, func(other result.Verdict) bool { return other.Rule == v.Rule })
-		if isNew && (isEvent || explainsLag) {
+		if isNew && (fellShort || explainsLag) {
 			v.Text = row.Dir + " load: " + v.Text
 			doc.Verdicts = append(doc.Verdicts, v)
 		}

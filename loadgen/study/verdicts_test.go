@@ -109,6 +109,7 @@ func (n *kneeSearch) concludeAfter(outcomes ...result.Outcome) *result.Knee {
 			Response:    result.Percentiles{P99: new(100 * float64(i+1))},
 			ResourceUse: []result.ResourceUse{{Resource: "device", Utilisation: float64(91+i) / 100, Text: "busy"}}}
 		n.doc.Probes = append(n.doc.Probes, p)
+		n.trials = append(n.trials, new(experiment.TrialOutcome))
 		n.recordProbe(&p)
 		n.search.RecordOutcome(outcome, result.SLOMet)
 	}
@@ -128,7 +129,7 @@ func TestAKneeQuotesTheProbeAtItsAnswer(t *testing.T) {
 	expect.DeepEqual(t, "bottleneck", d.Bottleneck, result.Bottleneck{Resource: "device", Utilisation: new(0.93), Text: "at 4000/s busy"})
 	expect.DeepEqual(t, "hysteresis",
 		d.Hysteresis, &result.Hysteresis{OverloadOpsPerSec: 4800, RecoveryOpsPerSec: 1600, P99BeforeUS: 200, P99AfterUS: 600})
-	expect.DeepEqual(t, "verdicts", levels(d.Verdicts), "info AUDIT warn METASTABLE info R13")
+	expect.DeepEqual(t, "verdicts", levels(d.Verdicts), "warn METASTABLE info R13")
 
 	d = newKnee(KneeSpec{ConfirmDuration: time.Minute}).concludeAfter(holds, fails, fails, holds)
 	expect.DeepEqual(t, "the bottleneck of the lowest failed rate", d.Bottleneck.Utilisation, new(0.93))
@@ -141,17 +142,17 @@ func TestAKneeSaysHowWellItsAnswerIsSupported(t *testing.T) {
 	f := func(want string, change func(n *kneeSearch), outcomes ...result.Outcome) {
 		t.Helper()
 		n := newKnee(KneeSpec{ConfirmDuration: time.Minute, MaxRate: 2000, Hysteresis: true})
-		n.doc.Audit.Enabled = true
 		change(n)
 		expect.DeepEqual(t, fmt.Sprint(outcomes), levels(n.concludeAfter(outcomes...).Verdicts), want)
 	}
 	same, interrupt := func(*kneeSearch) {}, func(n *kneeSearch) { n.doc.Interrupted = true }
-	f("fail BUDGET", same)
-	f("fail INTERRUPTED", interrupt)
-	f("fail SLO", same, fails)
-	f("fail SLO warn UNDECIDED", same, result.Undecided)
-	f("warn R8 info R13", same, holds)
-	f("fail SLO warn R8 info R13", interrupt, holds)
+	f("fail BUDGET fail UNCONFIRMED", same)
+	f("fail UNCONFIRMED", interrupt)
+	f("fail SLO fail UNCONFIRMED", same, fails)
+	f("fail SLO warn UNDECIDED fail UNCONFIRMED", same, result.Undecided)
+	f("fail UNCONFIRMED info R13", same, holds)
+	f("warn CONTRADICTION fail UNCONFIRMED info R13", same, holds, holds, fails) // the confirmation has failed
+	f("fail UNCONFIRMED info R13", interrupt, holds)
 	f("info R13", interrupt, holds, fails, holds, fails) // finishStudy adds the interruption
 	f("info R13", same, holds, fails, holds, fails, holds)
 	f("info MAX info R13", same, holds, holds, holds)
@@ -160,14 +161,8 @@ func TestAKneeSaysHowWellItsAnswerIsSupported(t *testing.T) {
 	f("info R13 warn GENERATOR-LIMITED", func(n *kneeSearch) { n.MaxSendRate = 1199 }, holds, fails, holds)
 	f("warn R10 info R13", func(n *kneeSearch) { n.Spec.Nodes = 1 }, holds, fails, holds)
 	f("warn BUDGET info R13", func(n *kneeSearch) { n.search.SkippedStep = true }, holds, fails, holds)
-	f("warn OUTAGE fail SLO", func(n *kneeSearch) {
+	f("fail SLO fail UNCONFIRMED warn OUTAGE", func(n *kneeSearch) {
 		n.recordTopologyChange(&result.Summary{Outages: &result.Outages{List: []result.Outage{{TopologyChanges: []string{"node1 left"}}}}})
-	}, fails)
-	for _, a := range []result.Audit{{Lost: 1}, {StaleReads: 1}, {Corrupt: 1}, {FalseNotFound: 1}, {ReadBackFailed: 1}} {
-		f("fail AUDIT fail SLO", func(n *kneeSearch) { n.doc.Audit = a }, fails)
-	}
-	f("info AUDIT info NOT-AUDITED fail SLO", func(n *kneeSearch) {
-		n.doc.Audit = result.Audit{Enabled: true, KeysWritten: 1, ReadBack: 1, NotChecked: "scans"}
 	}, fails)
 }
 
@@ -204,7 +199,8 @@ func recoveryOf(slo []result.Limit, achieved float64, p99 ...float64) *result.Ov
 	for _, us := range p99 {
 		r.Seconds = append(r.Seconds, runstats.SecondStats{Rate: achieved, P99US: us})
 	}
-	evaluateRecovery(r, &OverloadSpec{BeforeDuration: 3 * time.Second, OverloadDuration: 4 * time.Second}, doc)
+	measureRecovery(r, &OverloadSpec{BeforeDuration: 3 * time.Second, OverloadDuration: 4 * time.Second}, doc)
+	doc.Verdicts = recoveryVerdicts(doc, false)
 	return doc
 }
 
@@ -229,9 +225,7 @@ func TestAnOverloadNeedsThreeSlowSecondsOrTwoPercentLessThroughput(t *testing.T)
 	f("fail NO-OVERLOAD", 1177, 1, 1, 2001, 2001, 2000, 2001, 1, 2001, 1, 1, 1)
 	f("info RECOVERY", 1175, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1) // 98 % of 1,200 is 1,176
 	f("fail METASTABLE", 1175, 1, 1, 1, 1, 1, 1, 1, 2001, 1, 1)
-	f("fail SLO", 1175, 1, 1, 1, 1, 1, 1, 1, 1, 1)
 	f("fail BASELINE", 1175, 2001, 2001, 1, 1, 1, 1, 1, 1, 1, 1)
-	expect.DeepEqual(t, "stopped without an SLO", levels(recoveryOf(nil, 1200, 1, 1, 1).Verdicts), "fail INTERRUPTED")
 }
 
 func TestACalibrationWarnsOfTimerLagAbove200usAt200k(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 )
 
 const compareHelp = "The first TARGET is the baseline, and the second the candidate. They take turns in short slices, " +
-	"so that changes in the machine's speed affect both alike.\nThe exit code is 3 unless the candidate is shown to be within the threshold."
+	"so that changes in the machine's speed affect both alike. A continuous run of each confirms the result.\nThe exit code is 3 unless the candidate is shown to be within the threshold."
 
 func compareCommand(f *pflag.FlagSet) command.RunFunc {
 	o, r := &options{Spec: experiment.NewSpec(nil)}, &rawFlags{flags: f, offersSingleLoad: true, device: "dram"}
@@ -59,11 +59,10 @@ func compareCommand(f *pflag.FlagSet) command.RunFunc {
 			}
 
 			err = o.printResult(c.Out, dir, doc)
-			isAccepted := doc.Gate == result.GateUndecided && undecided == result.GatePass && !doc.Interrupted
-			if doc.Gate != result.GatePass && !isAccepted {
-				return command.TargetMissedf("target not met: the result of the regression gate is %q", doc.Gate)
+			if doc.Gate == result.GateUndecided && undecided == result.GatePass && !doc.Interrupted {
+				return err
 			}
-			return err
+			return cmp.Or(experiment.FailedVerdictError(doc.Verdicts), err)
 		})
 	}
 }

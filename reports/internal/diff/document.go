@@ -317,7 +317,7 @@ func hiddenRegressionsText(s Comparison) (text string) {
 	}
 	for _, op := range s.Ops {
 		for _, d := range op.Points {
-			if isGated(d.P) && d.HasInterval() && d.ChangeLo > worst {
+			if slices.Contains(gatedQuantiles, d.P) && d.HasInterval() && d.ChangeLo > worst {
 				worst, text = d.ChangeLo, fmt.Sprintf("; %s is slower: %s", op.Op, changeClause(d))
 			}
 		}

@@ -3,6 +3,8 @@ package diff
 import (
 	"fmt"
 	"math"
+	"slices"
+	"strings"
 
 	"headroom/loadgen/result"
 	"headroom/workloads/display"
@@ -46,8 +48,10 @@ func (r *Result) Gate() (Decision, []Evaluation) {
 		for _, op := range s.Ops {
 			list = append(list, evaluateLatency(op, g)...)
 		}
-		if g.Covers(result.GateErrors) {
-			list = append(list, s.Regressions...)
+		for _, j := range s.Regressions {
+			if _, metric, _ := strings.Cut(j.Of, "."); g.Covers(result.GateErrors) || metric == result.GateMisses {
+				list = append(list, j)
+			}
 		}
 	}
 	whole := Pass
@@ -67,7 +71,7 @@ func evaluateLatency(s Comparison, g result.Gate) (list []Evaluation) {
 		prefix = s.Op + "."
 	}
 	for _, d := range s.Points {
-		if isGated(d.P) && d.Supported && g.Covers(map[bool]string{false: result.GateP50, true: result.GateTails}[d.P > 0.5]) {
+		if slices.Contains(gatedQuantiles, d.P) && d.Supported && g.Covers(metricGroup(d.P)) {
 			list = append(list, evaluateMetric(s, d, prefix+display.PercentileName(d.P), g))
 		}
 	}
@@ -81,35 +85,38 @@ func evaluateLatency(s Comparison, g result.Gate) (list []Evaluation) {
 	return list
 }
 
+// metricGroup returns the gate's group of the percentile p. Zero stands for the throughput.
+func metricGroup(p float64) string {
+	switch {
+	case p == 0:
+		return result.GateThroughput
+	case p > 0.5:
+		return result.GateTails
+	}
+	return result.GateP50
+}
+
 // inverseChange converts the relative change from A to B into the relative change from B to A.
 func inverseChange(c float64) float64 { return 1/(1+c) - 1 }
-
-func isGated(p float64) bool {
-	for _, g := range gatedQuantiles {
-		if p == g {
-			return true
-		}
-	}
-	return false
-}
 
 // evaluateMetric evaluates one metric, which is a latency percentile or the throughput. The text quotes the
 // change as measured, although a decrease is the regression for throughput.
 func evaluateMetric(s Comparison, d Difference, of string, g result.Gate) Evaluation {
 	j, threshold := Evaluation{Of: of, Run: s.B}, g.Threshold
 	changed := fmt.Sprintf("%s (%s to %s)", display.Change(d.Change), display.Change(d.ChangeLo), display.Change(d.ChangeHi))
+	c := result.Change{Metric: metricGroup(d.P), Change: d.Change, Low: d.ChangeLo, High: d.ChangeHi}
 	if d.P == 0 { // invert the throughput, so that a regression is positive below
 		d.Change, d.ChangeLo, d.ChangeHi = inverseChange(d.Change), inverseChange(d.ChangeHi), inverseChange(d.ChangeLo)
 	}
 	width := (1+d.ChangeHi)/(1+d.ChangeLo) - 1
-	switch decision := g.Decide(d.ChangeLo, d.ChangeHi); {
+	switch decision := g.Judge(c, c.Margin()); {
 	case math.IsInf(d.B, 1) && !math.IsInf(d.A, 1):
 		j.Decision, j.Text = Fail, fmt.Sprintf("%s of %s is infinite: it includes failed operations", of, s.B)
 	case !d.HasInterval() && s.Why != "": // the same text for every metric, so that a report states it once
 		j.Decision, j.Text = Undecided, "no metric has an interval: "+s.Why
 	case !d.HasInterval():
 		j.Decision, j.Text = Undecided, fmt.Sprintf("%s: no interval, %s", of, whyNoInterval(d))
-	case d.P > 0.5 && decision != Pass && g.DecideTail(d.ChangeLo, width/2) == Pass:
+	case decision == Pass && d.ChangeHi > threshold:
 		j.Decision, j.Text = Pass, fmt.Sprintf("%s is within its noise: it changed by %s", of, changed)
 	case decision == Fail:
 		j.Decision, j.Text = Fail, fmt.Sprintf("%s changed by %s, worse than the %s allowed",

@@ -21,13 +21,15 @@ func TestGateComparesTheWholeIntervalWithTheThreshold(t *testing.T) {
 		want      Decision
 	}{
 		{0.5, 0.1, 0.25, Pass}, {0.5, 0.1, 0.251, Undecided}, {0.5, 0.25, 0.4, Undecided}, {0.5, 0.251, 0.4, Fail},
-		// A tail must also exceed half the width of its interval.
-		{0.99, 0.25, 0.4, Pass}, {0.99, 0.251, 0.4, Fail}, {0.99, 0.3, 1.07, Fail}, {0.99, 0.3, 1.09, Pass},
+		// A tail passes if its change, which is the middle of the interval, is within the threshold or not significant.
+		{0.99, 0.1, 0.4, Pass}, {0.99, -0.1, 3, Pass}, {0.99, 0.25, 0.4, Undecided}, {0.99, 0.251, 0.4, Fail},
+		{0.99, 0.3, 1.19, Fail}, {0.99, 0.3, 1.21, Undecided}, {0.99, 2, 1000, Undecided},
 		{0.99, nan, 0.1, Undecided}, {0.99, 0.3, nan, Undecided},
 		// 20 % less throughput is 25 % more time for each operation.
 		{0, -0.199, -0.1, Pass}, {0, -0.201, -0.1, Undecided}, {0, -0.3, -0.199, Undecided}, {0, -0.3, -0.201, Fail},
 	} {
-		j := evaluateMetric(Comparison{}, relativeDifference(c.p, 1000, 0, c.lo, c.hi), "", result.Gate{Threshold: 0.25})
+		change := math.Sqrt((1+c.lo)*(1+c.hi)) - 1
+		j := evaluateMetric(Comparison{}, relativeDifference(c.p, 1000, change, c.lo, c.hi), "", result.Gate{Threshold: 0.25})
 		if j.Decision != c.want {
 			t.Errorf("share %v, interval %v to %v: %s, want %s", c.p, c.lo, c.hi, j.Decision, c.want)
 		}

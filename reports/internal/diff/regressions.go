@@ -27,12 +27,11 @@ func findRegressions(runs []*Run, threshold float64) (list []Evaluation) {
 			sum, o := &sums[i%2], r.Folder.Summary.Operations[op]
 			sum.Count, sum.OK, sum.NotFound = sum.Count+o.Count, sum.OK+o.OK, sum.NotFound+o.NotFound
 		}
+		errors, misses := result.Gate{Threshold: threshold}.JudgeCounts(op, sums[0], sums[1])
 		a, b := share{sums[0].Count - sums[0].OK, sums[0].Count}, share{sums[1].Count - sums[1].OK, sums[1].Count}
-		add(op+".failures", evaluateShare(a, b, threshold), "%s: %v operations failed or are in doubt, against %v before", op, b, a)
+		add(op+".failures", errors.Decision, "%s: %v operations failed or are in doubt, against %v before", op, b, a)
 		a, b = share{sums[0].NotFound, sums[0].OK}, share{sums[1].NotFound, sums[1].OK}
-		if evaluateShare(a, b, threshold) == Fail { // inserts and deletes normally cause a few more misses
-			add(op+".misses", Fail, "%s: %v operations found no record, against %v before", op, b, a)
-		}
+		add(op+".misses", misses.Decision, "%s: %v operations found no record, against %v before", op, b, a)
 	}
 	var outageSec [2]float64
 	var newOutages, newlyMissed int
@@ -60,10 +59,6 @@ func findRegressions(runs []*Run, threshold float64) (list []Evaluation) {
 type share result.Share
 
 func (s share) String() string { return display.Count(s.N) + " of " + display.Count(s.Total) }
-
-func evaluateShare(a, b share, threshold float64) Decision {
-	return result.Gate{Threshold: threshold}.DecideShare(result.Share(a), result.Share(b))
-}
 
 // stalledSec returns the total length of the outages that affected clients, without the generator's own pauses.
 func stalledSec(s *result.Summary) (sum float64) {

@@ -28,7 +28,7 @@ func comparisonDocument(c *result.Comparison) *page.Document {
 	var values page.KeyNumbers
 	for _, x := range c.Rows {
 		if hasRelativeChange(x) {
-			values = append(values, page.KeyNumber{Label: "Change in " + metricName(x), Text: display.Change(x.Change),
+			values = append(values, page.KeyNumber{Label: "Change in " + x.Name(), Text: display.Change(x.Change),
 				Note: metricCell(x, x.Baseline).Text + " to " + metricCell(x, x.Candidate).Text,
 				Bad:  x.Decision == result.GateFail, Caution: x.Decision == result.GateUndecided})
 		}
@@ -43,7 +43,7 @@ func comparisonVerdict(c *result.Comparison) (runs.Status, string) {
 	var names []string
 	for _, x := range c.Rows {
 		if x.Decision == c.Gate {
-			names = append(names, metricName(x))
+			names = append(names, x.Name())
 		}
 	}
 	threshold := display.MeasuredPercent(c.Threshold)
@@ -60,22 +60,19 @@ func comparisonVerdict(c *result.Comparison) (runs.Status, string) {
 	}
 
 	lead := fmt.Sprintf("A regression of more than %s in %s was neither shown nor ruled out", threshold, display.List(names, "or"))
-	if _, check := c.Conclude(); check == nil && c.Reason != "" { // the text of a check is shown anyway
+	if _, check := c.Conclude(); check == nil && c.Reason != "" { // release 0.7 has no verdict that states the reason
 		lead += ": " + c.Reason
 	}
 	return runs.Undecided, lead
 }
 
-func metricName(x result.Change) string {
-	if x.Metric == result.GateTails {
-		return "p99"
-	}
-	return x.Metric
+func isShare(x result.Change) bool {
+	return x.Metric == result.GateErrors || x.Metric == result.GateMisses
 }
 
 // hasRelativeChange reports whether the ratio of the two values has a meaning.
 func hasRelativeChange(x result.Change) bool {
-	isFiniteLatency := x.Metric != result.GateErrors && max(x.Baseline, x.Candidate) <= failedLatencyUS
+	isFiniteLatency := !isShare(x) && x.Baseline > 0 && max(x.Baseline, x.Candidate) <= failedLatencyUS
 	return x.Metric == result.GateThroughput || isFiniteLatency
 }
 
@@ -84,8 +81,10 @@ func metricCell(x result.Change, v float64) page.Cell {
 	switch {
 	case x.Metric == result.GateThroughput:
 		return rateValueCell(v)
-	case x.Metric == result.GateErrors:
+	case isShare(x):
 		return tabular.NumberCell(v, func(share float64) string { return fmt.Sprintf("%.3g%%", 100*share) })
+	case v == 0:
+		return page.Cell{Text: page.Missing}
 	case v > failedLatencyUS:
 		return page.Cell{Text: "∞", Note: "failed operations", Raw: "inf", Bad: true}
 	}
@@ -105,7 +104,7 @@ func changeTable(c *result.Comparison) *page.Table {
 			change = tabular.NumberCell(x.Change, display.Change)
 			interval = page.Cell{Text: display.Change(x.Low) + " to " + display.Change(x.High), Raw: fmt.Sprint(x.Low, x.High)}
 		}
-		name := metricName(x)
+		name := x.Name()
 		if x.Metric == result.GateThroughput && c.LimitedBy != "" {
 			name += ", at least"
 		}
@@ -123,7 +122,7 @@ func changeChart(c *result.Comparison) *page.Figure {
 	r := chart.RowChart{Unit: "change from the baseline", X: chart.UnitFraction, Alt: "Each change with its 99% confidence interval."}
 	for _, x := range c.Rows {
 		if ink, ok := colors[x.Decision]; ok && hasRelativeChange(x) {
-			r.Rows = append(r.Rows, chart.Row{Label: metricName(x), Text: display.Change(x.Change),
+			r.Rows = append(r.Rows, chart.Row{Label: x.Name(), Text: display.Change(x.Change),
 				Spans: []chart.Span{{From: min(x.Low, display.MaxChange), To: min(x.High, display.MaxChange), Color: ink}},
 				Dots:  []chart.Dot{{At: min(x.Change, display.MaxChange), Color: ink}}})
 		}

@@ -16,7 +16,7 @@ import (
 )
 
 // cellRate returns the throughput of a cell, which is one combination of the matrix. That is the result of its rate
-// search if it had one, and otherwise its achieved rate. The rate is corrected for time dilation.
+// search if it had one, and otherwise its achieved rate. A maximum is corrected for time dilation.
 func cellRate(c result.Cell) float64 {
 	if c.State != result.CellDone {
 		return math.NaN()
@@ -78,13 +78,14 @@ func fillMatrixDigest(g *page.Digest, m *result.Matrix) {
 func matrixValues(m *result.Matrix) (values page.KeyNumbers) {
 	done := slices.DeleteFunc(cellsByRate(m.Cells), func(c result.Cell) bool { return c.State != result.CellDone })
 	if len(done) > 0 {
-		best := slices.MaxFunc(done, func(a, b result.Cell) int { return cmp.Compare(cellRate(a), cellRate(b)) })
-		fastest := slices.MinFunc(done, func(a, b result.Cell) int { return cmp.Compare(cellP99(a), cellP99(b)) })
-		top := page.KeyNumber{Label: "Highest throughput", Text: formatRate(cellRate(best)), Note: cellName(m, best, "")}
-		if n := countTies(m, cellRate(best)); n > 1 {
-			top.Note = fmt.Sprintf("reached by %d combinations", n)
+		if best := bestCells(m); len(best) > 0 {
+			top := page.KeyNumber{Label: "Highest throughput", Text: formatRate(highestRate(m.Cells)), Note: cellName(m, best[0], "")}
+			if len(best) > 1 {
+				top.Note = fmt.Sprintf("reached by %d combinations", len(best))
+			}
+			values = append(values, top)
 		}
-		values = append(values, top)
+		fastest := slices.MinFunc(done, func(a, b result.Cell) int { return cmp.Compare(cellP99(a), cellP99(b)) })
 		if p99 := fastest.RealTimePoint().P99US; p99 != nil {
 			values = append(values, page.KeyNumber{
 				Label: "Lowest p99",
@@ -110,46 +111,47 @@ func describeRateColumn(m *result.Matrix) string {
 	if len(m.SLO) > 0 {
 		return "Throughput is the highest rate with " + formatSLO(m.SLO) + ". The latencies were measured at that rate."
 	}
-	return "Throughput is the achieved rate. Without an SLO, it is not the capacity."
+	return "Throughput is the achieved rate. Only a maximum is ranked, which takes --slo or a closed loop (--connections without --rate)."
 }
 
 func matrixTitle(m *result.Matrix) string {
-	done, best := 0, -1
-	for i, c := range m.Cells {
-		if c.State != result.CellDone {
-			continue
-		}
-		done++
-		if best < 0 || cellRate(c) > cellRate(m.Cells[best]) {
-			best = i
-		}
-	}
-	if best < 0 {
+	done := len(slices.DeleteFunc(slices.Clone(m.Cells), func(c result.Cell) bool { return c.State != result.CellDone }))
+	if done == 0 {
 		return fmt.Sprintf("None of %s completed", display.Plural(len(m.Cells), "combination"))
 	}
 	t := fmt.Sprintf("%d of %s completed", done, display.Plural(len(m.Cells), "combination"))
-	rate := formatRate(cellRate(m.Cells[best]))
-	switch n := countTies(m, cellRate(m.Cells[best])); {
+	best, rate := bestCells(m), formatRate(highestRate(m.Cells))
+	switch n := len(best); {
+	case n == 0:
+		return t + "; no maximum throughput was measured, so none is ranked"
 	case n == done && done > 1:
 		return t + fmt.Sprintf("; all reached %s, so only their latencies differ", rate)
 	case n > 1:
 		return t + fmt.Sprintf("; the highest throughput is %s, reached by %d combinations", rate, n)
 	}
-	return t + fmt.Sprintf("; the highest throughput is %s, with %s", rate, cellName(m, m.Cells[best], ""))
+	return t + fmt.Sprintf("; the highest throughput is %s, with %s", rate, cellName(m, best[0], ""))
 }
 
 // minTieShare is the fraction of the highest rate that another rate must reach to count as a tie. One run per cell
 // cannot resolve a smaller difference.
 const minTieShare = 0.99
 
-// countTies counts the completed cells whose rate ties with highest.
-func countTies(m *result.Matrix, highest float64) (n int) {
-	for _, c := range m.Cells {
-		if cellRate(c) >= minTieShare*highest {
-			n++
-		}
+// rankedRate returns a cell's rate if that is a measured maximum, and otherwise NaN.
+func rankedRate(c result.Cell) float64 {
+	if !c.IsMaximum() {
+		return math.NaN()
 	}
-	return n
+	return cellRate(c)
+}
+
+func highestRate(cells []result.Cell) float64 {
+	return rankedRate(slices.MaxFunc(cells, func(a, b result.Cell) int { return cmp.Compare(rankedRate(a), rankedRate(b)) }))
+}
+
+// bestCells returns the cells that tie for the highest maximum throughput.
+func bestCells(m *result.Matrix) []result.Cell {
+	highest := highestRate(m.Cells)
+	return slices.DeleteFunc(slices.Clone(m.Cells), func(c result.Cell) bool { return !(rankedRate(c) >= minTieShare*highest) })
 }
 
 // cellName describes the combination of a cell, omitting the axis called except.
@@ -245,12 +247,12 @@ func rateCell(c result.Cell) page.Cell {
 	}
 	if c.BottleneckText != "" {
 		word := "; limited by "
-		if !rateIsCapacity(c) {
+		if !c.IsMaximum() {
 			word = "; busiest: "
 		}
 		v.Note = strings.TrimPrefix(v.Note+word+c.Bottleneck, "; ")
 	}
-	if f := c.Dilation(); f > 1 {
+	if f := c.Dilation(); f > 1 && c.IsMaximum() {
 		v.Note += "; " + dilationNote(f)
 	}
 	if c.LostWrites > 0 {
@@ -259,24 +261,18 @@ func rateCell(c result.Cell) page.Cell {
 	return v
 }
 
-// rateIsCapacity reports whether a cell's rate is its maximum throughput. That is the case if the rate comes from a
-// rate search or a closed loop, or if the target did not keep up with the offered rate.
-func rateIsCapacity(c result.Cell) bool {
-	return c.KneeOpsPerSec != nil || c.OfferedOpsPerSec <= 0 || c.AchievedOpsPerSec < minTieShare*c.OfferedOpsPerSec
-}
-
 // dilationNote explains the results of a cell whose device was time-dilated by f.
 func dilationNote(f float64) string {
 	return fmt.Sprintf("converted to real time from an emulation %g times slower", f)
 }
 
-// cellsByRate returns the cells by descending rate. Cells that tie for the highest rate are ordered by
-// p99, and cells without a result come last.
+// cellsByRate returns the cells by descending maximum. Cells that tie for the highest are ordered by
+// p99, and cells without a maximum come last.
 func cellsByRate(cells []result.Cell) []result.Cell {
 	cells = slices.Clone(cells)
-	slices.SortStableFunc(cells, func(a, b result.Cell) int { return cmp.Compare(cellRate(b), cellRate(a)) })
+	slices.SortStableFunc(cells, func(a, b result.Cell) int { return cmp.Compare(rankedRate(b), rankedRate(a)) })
 	tied := 0
-	for tied < len(cells) && cellRate(cells[tied]) >= minTieShare*cellRate(cells[0]) {
+	for tied < len(cells) && rankedRate(cells[tied]) >= minTieShare*rankedRate(cells[0]) {
 		tied++
 	}
 	slices.SortStableFunc(cells[:tied], func(a, b result.Cell) int { return cmp.Compare(cellP99(a), cellP99(b)) })
@@ -298,7 +294,7 @@ func latencyThroughputChart(m *result.Matrix) *page.Figure {
 	var list []result.Curve
 	for _, c := range append(best, others...) {
 		points := c.Curve
-		if len(points) == 0 && c.State == result.CellDone && c.Loop == "open" && c.P99US != nil {
+		if (len(points) == 0 || len(m.SLO) == 0) && c.State == result.CellDone && c.Loop == "open" && c.P99US != nil {
 			points = []result.CurvePoint{c.RealTimePoint()}
 		}
 		if len(points) > 0 {
@@ -314,24 +310,20 @@ func latencyThroughputChart(m *result.Matrix) *page.Figure {
 	return curves.LatencyThroughputChart(list, "operations per second", target)
 }
 
-// cellChart compares the rates of all cells, or their latencies if all rates tie.
+// cellChart compares the maxima of the cells, or their latencies if there is no maximum or all tie.
 func cellChart(m *result.Matrix) *page.Figure {
-	var list []result.Cell
-	most, timed := 0.0, 0
-	for _, c := range cellsByRate(m.Cells) {
-		if v := cellRate(c); !math.IsNaN(v) {
-			list = append(list, c)
-			most = max(most, v)
-			if c.P50US != nil && c.P99US != nil {
-				timed++
-			}
-		}
-	}
+	list := slices.DeleteFunc(cellsByRate(m.Cells), func(c result.Cell) bool { return c.State != result.CellDone })
 	if len(list) < 2 || len(list) > 40 {
 		return nil
 	}
-	if countTies(m, most) >= len(list) && timed == len(list) {
+	areTimed := !slices.ContainsFunc(list, func(c result.Cell) bool { return c.P50US == nil || c.P99US == nil })
+	if n := len(bestCells(m)); areTimed && (n == 0 || n == len(list)) {
 		return latencyRowsChart(m, list)
+	}
+
+	list = slices.DeleteFunc(list, func(c result.Cell) bool { return !c.IsMaximum() })
+	if len(list) == 0 {
+		return nil
 	}
 	r := chart.RowChart{Unit: "operations per second", Alt: matrixTitle(m) + "."}
 	for _, c := range list {
@@ -341,7 +333,7 @@ func cellChart(m *result.Matrix) *page.Figure {
 	return page.Draw("rates", r.Alt, r, chart.WideWidth)
 }
 
-// latencyRowsChart shows p50 and p99 of cells that all reached the same rate.
+// latencyRowsChart shows the p50 and the p99 of each cell.
 func latencyRowsChart(m *result.Matrix, list []result.Cell) *page.Figure {
 	r := chart.RowChart{
 		Unit:     "response time from p50 to p99, dot at p99, log scale",
@@ -388,7 +380,7 @@ func cellTable(m *result.Matrix) *page.Table {
 	t.TextColumns[len(t.Head)-1] = true
 	for i, c := range cellsByRate(m.Cells) {
 		row := []page.Cell{{Text: fmt.Sprint(i + 1)}}
-		if c.State != result.CellDone {
+		if !c.IsMaximum() {
 			row[0].Text = "–"
 		}
 		for _, a := range axes {
@@ -418,7 +410,9 @@ func measuredCells(c result.Cell) []page.Cell {
 		return append([]page.Cell{rate}, make([]page.Cell, 5)...)
 	}
 	rate.Note = ""
-	if c.Dilation() > 1 {
+	if !c.IsMaximum() {
+		rate.Note = "not a maximum"
+	} else if c.Dilation() > 1 {
 		rate.Note = dilationNote(c.Dilation())
 	}
 	lost := page.Cell{Text: display.Count(c.LostWrites), Bad: c.LostWrites > 0}

@@ -164,7 +164,7 @@ func TestCalibrationHasEachValueInItsColumn(t *testing.T) {
 func threeDevices() *result.Matrix {
 	cell := func(device string, rate, p50, p99 float64) result.Cell {
 		return result.Cell{Values: map[string]string{"device": device}, State: result.CellDone, Loop: "open",
-			AchievedOpsPerSec: rate, P50US: &p50, P99US: &p99}
+			KneeOpsPerSec: &rate, AchievedOpsPerSec: rate, P50US: &p50, P99US: &p99}
 	}
 	m := &result.Matrix{Axes: []result.Axis{{Name: "device", Values: []string{"hdd", "dram", "nvme", "tape"}}},
 		SLO: []result.Limit{{Percentile: "p99", P: 0.99, LatencyUS: 950}, {Percentile: "p50", P: 0.5, LatencyUS: 650}},
@@ -200,9 +200,23 @@ func TestMatrixRanksByRateAndTiesByP99(t *testing.T) {
 	m.Cells = m.Cells[1:3]
 	reporttest.EqualLines(t, "equal rates", reporttest.ChartLines(cellChart(m)), "nvme: 320 µs, bar 120 to 320, dot 320",
 		"dram: 330 µs, bar 110 to 330, dot 330")
-	m.Cells[1].AchievedOpsPerSec = 989
+	m.Cells[1].KneeOpsPerSec = new(989.0)
 	reporttest.Equal(t, "no tie", matrixTitle(m), "2 of 2 combinations completed; the highest throughput is 1.00k ops/s, with dram")
-	for achieved, want := range map[float64]bool{989: true, 990: false} {
-		reporttest.Equal(t, "limited", rateIsCapacity(result.Cell{OfferedOpsPerSec: 1000, AchievedOpsPerSec: achieved}), want)
+}
+
+func TestMatrixRanksOnlyAMeasuredMaximum(t *testing.T) {
+	m := threeDevices()
+	m.SLO, m.Cells = nil, m.Cells[:2]
+	m.Cells[0].Device.Dilation, m.Cells[0].LostWrites = 200, 0
+	for i := range m.Cells {
+		m.Cells[i].KneeOpsPerSec, m.Cells[i].AchievedOpsPerSec = nil, 1000
 	}
+	reporttest.Equal(t, "at a rate", matrixTitle(m), "2 of 2 combinations completed; no maximum throughput was measured, so none is ranked")
+	for _, row := range reporttest.NamedTableLines(t, matrixDocument(m), "cells")[1:] {
+		reporttest.Contains(t, row, "– | ", "1.00k ops/s (not a maximum)")
+	}
+
+	m.Cells[0].KneeOpsPerSec, m.Cells[0].IsBound = new(1000.0), true
+	m.Cells[1].Loop = "closed"
+	reporttest.Equal(t, "a search that ended at --max", matrixTitle(m), "2 of 2 combinations completed; the highest throughput is 1.00k ops/s, with dram")
 }

@@ -258,7 +258,7 @@ func TestDilatedCellsAreRankedInRealTime(t *testing.T) {
 	m.Format = result.MatrixFormat
 	for i, d := range []result.Device{{Class: "nvme", Dilation: 20}, {Class: "hdd", Dilation: 1}, {Class: "dram", Dilation: 1}} {
 		m.Cells = append(m.Cells, result.Cell{N: i + 1, Values: map[string]string{"workload": "ycsb-a", "device": m.Axes[1].Values[i]}, State: result.CellDone,
-			AchievedOpsPerSec: 500 * float64(i+1), P99US: ptr(4000), Device: &d, Bottleneck: "device", BottleneckText: "node1's busiest device was used to 97%"})
+			Loop: "closed", AchievedOpsPerSec: 500 * float64(i+1), P99US: ptr(4000), Device: &d, Bottleneck: "device", BottleneckText: "node1's busiest device was used to 97%"})
 	}
 	text := document(t, t.TempDir(), result.MatrixFile, m)
 	wantText(t, text, "the highest throughput is 10.0k ops/s, with emulated:nvme", "10.0k ops/s (p99 200 µs; limited by device; converted to real time from an emulation 20 times slower)", "hdd")
@@ -267,13 +267,17 @@ func TestDilatedCellsAreRankedInRealTime(t *testing.T) {
 		m.Cells[i].AchievedOpsPerSec, m.Cells[i].OfferedOpsPerSec, m.Cells[i].P50US = 1500, 1500, ptr(900)
 	}
 	m.Cells[2].OfferedOpsPerSec, m.Cells[2].P50US = 1500, ptr(900)
+	wantText(t, document(t, t.TempDir(), result.MatrixFile, m), "all reached 1.50k ops/s, so only their latencies differ")
+	for i := range m.Cells {
+		m.Cells[i].Loop = "open"
+	}
 	clear(seenFigures)
 	same := document(t, t.TempDir(), result.MatrixFile, m)
-	wantText(t, same, "3 of 3 combinations completed; all reached 1.50k ops/s, so only their latencies differ", "busiest: device")
+	wantText(t, same, "3 of 3 combinations completed; no maximum throughput was measured", "busiest: device")
 	if strings.Contains(same, "limited by") || !seenFigures["latencies"] || seenFigures["rates"] {
 		t.Errorf("cells at the rate that was offered: figures %v\n%s", seenFigures, same)
 	}
-	m.Cells[0].AchievedOpsPerSec, m.Cells[1].AchievedOpsPerSec = 500, 1000
+	m.Cells[2].Loop = "closed"
 	wantText(t, document(t, t.TempDir(), result.MatrixFile, m), "the highest throughput is 1.50k ops/s, with dram")
 }
 

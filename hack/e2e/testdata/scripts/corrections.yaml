@@ -15,6 +15,14 @@
   reason: It bought servers for a rise of the p99 that was within the error of the measurement.
 - command: planner plan
   reason: It said that Redis clients do not work with Headroom, and left out the costs of its gateway.
+- command: loadgen knee, overload, compare
+  reason: It exited with 0 despite a failed or missing confirmation, a relapse, wrong values, a slower operation or a quota.
+- command: loadgen run
+  reason: The read-back overloaded a slow or throttled target, and counted its records as unreadable.
+- command: loadgen matrix
+  reason: It ranked offered rates, and multiplied them by the time dilation.
+- command: reports compare --gate
+  reason: A significant rise of a high percentile passed if its interval was wide, and --gate-on could hide more misses.
 
 "0.6":
 - reason: The release plans for its own index, which takes 46 bytes for each record instead of 32.

@@ -1,0 +1,125 @@
+package study
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"gonum.org/v1/gonum/stat"
+
+	"headroom/loadgen/drive"
+	"headroom/loadgen/result"
+	"headroom/workloads/numeric"
+)
+
+const (
+	// Each target's continuous run takes 1/continuousRunsPerBudget of the budget. It lasts up to maxContinuousStretch
+	// times as long while the target is slower than in its slices, which may be the machine's drift.
+	continuousRunsPerBudget, maxContinuousStretch = 10, 3
+	// A target sustains the result of its slices if it is within sustainedTolerance of the slice at slowSliceQuantile.
+	slowSliceQuantile, sustainedTolerance = 0.9, 0.05
+)
+
+// continuousLength returns the usual length of a continuous run.
+func (c *comparison) continuousLength() time.Duration {
+	return max(c.cfg.Budget/continuousRunsPerBudget, time.Second).Truncate(time.Second)
+}
+
+// cost returns the result that a throttled target cannot sustain: the time per operation of a closed loop, or the p50
+// at a rate. Both are in microseconds.
+func (c *comparison) cost(opsPerSec float64, p50US *float64) float64 {
+	if c.cfg.Load == 0 {
+		return 1e6 / max(opsPerSec, 1)
+	}
+	if p50US == nil || !numeric.IsFinite(*p50US) { // most operations failed, or none ended
+		return float64(c.sessions[0].Spec.Deadline.Microseconds())
+	}
+	return max(*p50US, 1)
+}
+
+// confirm runs each target without a rest. Between slices a target is idle for half of the time, in which a quota or a
+// burst credit refills. If a target does not sustain the result of its slices, the continuous runs replace that result.
+func (c *comparison) confirm(ctx context.Context) error {
+	var costs [2][]float64
+	bothSustain := true
+	for i := range c.sessions {
+		seconds, sustains, err := c.runContinuously(ctx, i)
+		if err != nil {
+			return fmt.Errorf("%s: %w", c.series[i].Name, err)
+		}
+		costs[i] = seconds
+		bothSustain = bothSustain && sustains
+	}
+	if bothSustain {
+		return nil
+	}
+
+	// The runs did not share the machine's drift, so the interval spans the extremes of their seconds.
+	a, b := stat.Mean(costs[0], nil), stat.Mean(costs[1], nil)
+	x := result.Change{Metric: result.GateP50, Baseline: a, Candidate: b, Change: b/a - 1,
+		Low: slices.Min(costs[1])/slices.Max(costs[0]) - 1, High: slices.Max(costs[1])/slices.Min(costs[0]) - 1}
+	if c.cfg.Load == 0 {
+		a, b = 1e6/stat.HarmonicMean(costs[0], nil), 1e6/stat.HarmonicMean(costs[1], nil)
+		x = result.Change{Metric: result.GateThroughput, Baseline: a, Candidate: b, Change: b/a - 1,
+			Low: 1/(1+x.High) - 1, High: 1/(1+x.Low) - 1}
+	}
+	row := &c.doc.Rows[slices.IndexFunc(c.doc.Rows, func(r result.Change) bool { return r.Metric == x.Metric })]
+	x.Decision = row.Decision.Worse(c.cfg.Gate.Judge(x, 0))
+	*row = x
+	c.doc.Verdicts = append(c.doc.Verdicts, result.RuleSustained.Verdictf(result.Warn,
+		"a target slowed down under continuous load, as one with a quota does; the %s is that of the continuous runs", x.Metric))
+	return nil
+}
+
+// runContinuously returns the cost in each second of the second half of a continuous run of target i, and whether their
+// mean is like the cost in its slices.
+func (c *comparison) runContinuously(ctx context.Context, i int) (costs []float64, sustains bool, _ error) {
+	s := c.sessions[i]
+	var sliced []float64
+	for _, x := range c.series[i].Samples {
+		sliced = append(sliced, c.cost(x.OpsPerSec, x.All.P50US))
+	}
+	slices.Sort(sliced)
+	maxCost := (1 + sustainedTolerance) * stat.Quantile(slowSliceQuantile, stat.Empirical, sliced, nil)
+
+	usual := c.continuousLength()
+	left := c.cfg.Budget - time.Since(c.doc.Started) - time.Duration(len(c.sessions)-1-i)*usual
+	longest := max(usual, min(left, maxContinuousStretch*usual).Truncate(time.Second))
+	warmup, _ := c.saturation.SlicePhases()
+	s.Driver.SetPhases(warmup, longest, nil)
+	s.Driver.SetSeed(s.Spec.Seed + 1)
+	t, err := s.NewTrial(filepath.Join(s.Spec.Dir, "continuous"))
+	if err != nil {
+		return nil, false, err
+	}
+
+	var seconds []float64
+	report, err := t.Measure(ctx, nil, func(p *drive.Progress) bool {
+		elapsed := time.Duration(p.Second+1) * time.Second
+		if elapsed > longest || t.EarlyEndReason != "" { // the second has only stragglers
+			return true
+		}
+		seconds = append(seconds, c.cost(float64(p.OK), &p.P50US))
+		costs = seconds[len(seconds)/2:]
+		sustains = stat.Mean(costs, nil) <= maxCost
+		if sustains && elapsed >= usual && elapsed < longest {
+			t.EarlyEndReason = "the result of the slices was sustained"
+		}
+		return t.EarlyEndReason == ""
+	})
+	if err == nil {
+		err = s.ReadBack(ctx)
+	}
+	if err = errors.Join(err, t.Finish(report), ctx.Err()); err != nil {
+		return nil, false, err
+	}
+	if len(costs) == 0 {
+		return nil, false, errors.New("the continuous run ended within its first second")
+	}
+	c.underLoad[i] += warmup + report.Duration
+	c.confirming[i] = append(c.confirming[i], t.Outcome)
+	return costs, sustains, nil
+}
