@@ -16,9 +16,11 @@ import (
 )
 
 const (
-	// Each target's continuous run takes 1/continuousRunsPerBudget of the budget. It lasts up to maxContinuousStretch
-	// times as long while the target is slower than in its slices, which may be the machine's drift.
-	continuousRunsPerBudget, maxContinuousStretch = 10, 3
+	// Each target's continuous run takes 1/continuousRunsPerBudget of the budget. While the target is slower than in
+	// its slices, the run goes on, so that a drift of the machine can pass and a burst credit can run out. It then lasts
+	// maxContinuousStretch times as long, or minContinuousStretch times if the budget is spent.
+	continuousRunsPerBudget                    = 10
+	minContinuousStretch, maxContinuousStretch = 2, 3
 	// A target sustains the result of its slices if it is within sustainedTolerance of the slice at slowSliceQuantile.
 	slowSliceQuantile, sustainedTolerance = 0.9, 0.05
 )
@@ -87,7 +89,7 @@ func (c *comparison) runContinuously(ctx context.Context, i int) (costs []float6
 
 	usual := c.continuousLength()
 	left := c.cfg.Budget - time.Since(c.doc.Started) - time.Duration(len(c.sessions)-1-i)*usual
-	longest := max(usual, min(left, maxContinuousStretch*usual).Truncate(time.Second))
+	longest := max(minContinuousStretch*usual, min(left, maxContinuousStretch*usual).Truncate(time.Second))
 	warmup, _ := c.saturation.SlicePhases()
 	s.Driver.SetPhases(warmup, longest, nil)
 	s.Driver.SetSeed(s.Spec.Seed + 1)

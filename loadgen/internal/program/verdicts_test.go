@@ -239,7 +239,7 @@ func TestAComparisonNamesTheMetricThatFails(t *testing.T) {
 		})
 	}
 	f("slower writes", behavior{cost: 2 * ms, writeDelay: 6 * ms}, "--rate 100/s --gate-on p50 --budget 30s", "update p50", 8000)
-	f("burst credit", behavior{cost: 2 * ms, quota: 280, burst: 600}, "--connections 16 --budget 60s", "throughput", 280)
+	f("burst credit", behavior{cost: 2 * ms, quota: 280, burst: 600}, "--connections 16 --budget 40s", "throughput", 280)
 	f("emptied", behavior{cost: 2 * ms, findsNothing: true}, "--rate 100/s --gate-on p50 --budget 10s", "get misses", 1)
 }
 
