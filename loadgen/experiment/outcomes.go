@@ -3,7 +3,6 @@ package experiment
 import (
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"headroom/loadgen/drive"
 	"headroom/loadgen/result"
@@ -100,9 +99,13 @@ func (s *Session) Failures() []result.Verdict {
 		}
 	}
 
+	hasUnservedKind := false
+	for _, op := range all {
+		hasUnservedKind = hasUnservedKind || op.Count > 0 && op.OK == 0
+	}
 	failedSlices := map[result.Rule]int{}
 	for _, o := range s.outcomes {
-		for _, v := range o.unexpectedFailures(all) {
+		for _, v := range o.unexpectedFailures(hasUnservedKind) {
 			if o.isSlice {
 				failedSlices[v.Rule]++
 			}
@@ -115,12 +118,14 @@ func (s *Session) Failures() []result.Verdict {
 	return list
 }
 
-// unexpectedFailures returns the trial's first decided failure of each rule. all holds the counts of all trials.
-func (o *TrialOutcome) unexpectedFailures(all map[string]result.Operation) (list []result.Verdict) {
+// unexpectedFailures returns the trial's first decided failure of each rule.
+// hasUnservedKind says that a kind of operation has succeeded at no load, so that an overload cannot excuse its rejection.
+func (o *TrialOutcome) unexpectedFailures(hasUnservedKind bool) (list []result.Verdict) {
 	for _, v := range o.verdicts {
-		op, _, _ := strings.Cut(v.Text, ":")
-		neverWorked := v.Rule == result.RuleRejected && all[op].OK == 0 // at any load, so the load is not the cause
-		isExpected := o.failureIsExpected && slices.Contains(overloadRules, v.Rule) && !neverWorked
+		isExpected := o.failureIsExpected && slices.Contains(overloadRules, v.Rule)
+		if v.Rule == result.RuleRejected && hasUnservedKind {
+			isExpected = false
+		}
 		isRepeated := slices.ContainsFunc(list, func(w result.Verdict) bool { return w.Rule == v.Rule })
 		if v.Level == result.Fail && !v.Undecided && !isExpected && !isRepeated {
 			list = append(list, v)

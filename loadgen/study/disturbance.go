@@ -46,7 +46,8 @@ func findDisturbance(s *result.Summary, tests []result.LimitTest, overloaded boo
 	h, steal := s.Generator.Health, s.Generator.StealPct
 	switch {
 	case excess == 0:
-	case h != nil && experiment.BacklogFactor*h.TimeNotRunning().Seconds() >= excess*s.DurationSec && (h.LongestPause >= limit/2 || h.Throttled > 0):
+	case h != nil && experiment.BacklogFactor*h.TimeNotRunning().Seconds() >= excess*s.DurationSec &&
+		(h.LongestPause >= limit/2 || h.Throttled > 0):
 		a := health.Assess(*h, time.Duration(s.DurationSec*float64(time.Second)), limit)
 		return disturbance{text: a.String(), isGenerator: a.Cause != health.Starved}
 	case steal > minStealPct && experiment.BacklogFactor*steal/100 >= excess:

@@ -20,21 +20,22 @@ import (
 
 // behavior describes a simulated server, which serves one request at a time.
 type behavior struct {
-	cost          time.Duration // the time for one request
-	roundTrip     time.Duration
-	stall         time.Duration // how long the server freezes in each disturbancePeriod
-	pause         time.Duration // how long the generator is paused in each disturbancePeriod
-	rejectsEvery  int           // one in this many writes after the load fails
-	destroysKey   bool          // one record cannot be read
-	findsNothing  bool          // all reads miss
-	corruptsEvery int           // one in this many reads returns a wrong value
-	losesEvery    int           // one in this many writes after the load is acknowledged, but not stored
-	writeDelay    time.Duration // the additional latency of a write
-	relapses      bool          // relapseDelay after an overload, it starts to reject all writes
-	quota, burst  float64       // a token bucket, in requests per second and in requests
-	rejectsExcess bool          // requests beyond the quota fail instead of waiting
-	noise         float64       // the standard deviation of the logarithm of the machine's speed
-	seed          uint64
+	cost           time.Duration // the time for one request
+	roundTrip      time.Duration
+	stall          time.Duration // how long the server freezes in each disturbancePeriod
+	pause          time.Duration // how long the generator is paused in each disturbancePeriod
+	rejectsEvery   int           // one in this many writes after the load fails
+	destroysKey    bool          // one record cannot be read
+	findsNothing   bool          // all reads miss
+	corruptsEvery  int           // one in this many reads returns a wrong value
+	losesEvery     int           // one in this many writes after the load is acknowledged, but not stored
+	writeDelay     time.Duration // the additional latency of a write
+	relapses       bool          // relapseDelay after an overload, it starts to reject all writes
+	relapseLatency time.Duration // if set, a relapse adds this latency instead
+	quota, burst   float64       // a token bucket, in requests per second and in requests
+	rejectsExcess  bool          // requests beyond the quota fail instead of waiting
+	noise          float64       // the standard deviation of the logarithm of the machine's speed
+	seed           uint64
 }
 
 const (
@@ -81,7 +82,7 @@ func (s *simulatedServer) chooseFault(op *target.Op) targettest.Fault {
 
 	s.writes++
 	switch n := s.writes - simulatedRecords; {
-	case s.hasRelapsed, isNth(n, s.rejectsEvery):
+	case s.hasRelapsed && s.relapseLatency == 0, isNth(n, s.rejectsEvery):
 		return targettest.FailUnapplied
 	case isNth(n, s.losesEvery):
 		return targettest.LoseWrite
@@ -122,10 +123,15 @@ func (s *simulatedServer) enqueue(kind target.Kind) (_ time.Duration, isAdmitted
 	if s.freeAt-now > overloadedQueue && s.writes > simulatedRecords {
 		s.drainedAt = s.freeAt
 	}
+
+	wait := s.freeAt - now + s.roundTrip
 	if kind == target.Write {
-		return s.freeAt - now + s.roundTrip + s.writeDelay, true
+		wait += s.writeDelay
 	}
-	return s.freeAt - now + s.roundTrip, true
+	if s.hasRelapsed {
+		wait += s.relapseLatency
+	}
+	return wait, true
 }
 
 // currentCost applies the speed of the machine, which all servers with the same seed share. It has a part that changes

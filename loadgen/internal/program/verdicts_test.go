@@ -107,7 +107,8 @@ func TestEveryCommandGivesTheTrueVerdictOnServersOfKnownBehavior(t *testing.T) {
 	f("slow writes", behavior{cost: cost, writeDelay: 150 * ms}, fail, fail, fail, fail, fail, fail, pass, fail, fail)
 	f("relapsing", behavior{cost: cost, relapses: true}, pass, pass, pass, pass, fail, fail, fail, pass, pass)
 	f("quota", behavior{cost: cost, quota: 200, burst: 100}, fail, fail, fail, fail, fail, fail, pass, fail, fail)
-	f("generator paused", behavior{cost: cost, pause: 200 * ms}, undecided, undecided, undecided, undecided, undecided, undecided, pass, undecided, undecided)
+	f("generator paused", behavior{cost: cost, pause: 200 * ms},
+		undecided, undecided, undecided, undecided, undecided, undecided, pass, undecided, undecided)
 }
 
 // verdictDocument is the result of a command, with its whole JSON document.
@@ -291,6 +292,29 @@ func TestAKneeThatWasNotConfirmedIsUndecided(t *testing.T) {
 			t.Errorf("got %s with the probes %+v: %+v", got.decision, k.Probes, got.Verdicts)
 		}
 	})
+}
+
+func TestNoLoadExcusesAnOperationThatNeverSucceeds(t *testing.T) {
+	simulate(t, "knee", time.Hour, func(ctx context.Context, t *testing.T) {
+		got := testServer(ctx, t, "knee"+serverFlags+" --slo p99=80ms --start 300/s", behavior{cost: ms, rejectsEvery: 1})
+		if _, why := got.Conclude(); got.decision != fail || why.Rule != result.RuleRejected {
+			t.Errorf("got %s: %+v", got.decision, got.Verdicts)
+		}
+	})
+}
+
+func TestAnOverloadWithoutAnSLOSeesARelapse(t *testing.T) {
+	const line = "overload" + serverFlags + " --rate 300/s --under 100% --over 180% --before 5s --over-for 5s --after 15s"
+	for b, want := range map[behavior]result.Decision{
+		{cost: 2 * ms}: pass, {cost: 2 * ms, relapses: true}: fail, {cost: 2 * ms, relapses: true, relapseLatency: 100 * ms}: fail,
+	} {
+		simulate(t, string(want), time.Hour, func(ctx context.Context, t *testing.T) {
+			got := testServer(ctx, t, line, b)
+			if doc := decode[result.Overload](t, got); got.decision != want || (doc.RecoverSec != nil) != (want == pass) {
+				t.Errorf("%+v: got %s: %+v", b, got.decision, got.Verdicts)
+			}
+		})
+	}
 }
 
 func TestAClosedLoopDoesNotPassALatencyLimitThroughStalls(t *testing.T) {
