@@ -16,6 +16,9 @@ import (
 const (
 	// maxWaveSteps limits a connection's requests in flight. It is enough to keep a device busy.
 	maxWaveSteps = 128
+	// maxWaveScripts limits a connection's scripts in flight, and those that it may start in one turn on an event loop.
+	// Other clients wait meanwhile, and a script can take thousands of times as long as another command.
+	maxWaveScripts = 8
 	// maxMergedBytes limits the commands that share a request without being in one transaction.
 	maxMergedBytes = 64 << 10
 	// stepBytes is about the memory of a step and its queue.
@@ -58,6 +61,7 @@ type batch struct {
 	dependency redis.Dependency
 	writes     bool
 	uses       bool // some command counts as a use of the key; see redis.Command.Inspects
+	hasScript  bool
 	merged     bool // it has several commands that need not run together
 	deferred   bool // it was not submitted for lack of budget, and runs in a later wave
 }
@@ -88,7 +92,8 @@ func (w *worker) startWave() error {
 	w.prefetchSteps(window)
 
 	var nowMS int64
-	for i := range window {
+	scriptLimit := w.startedScripts + maxWaveScripts
+	for i := 0; i < len(window) && w.startedScripts < scriptLimit; i++ {
 		if window[i].done || w.queues[window[i].queue].head != w.emitted+i {
 			continue
 		}
@@ -97,6 +102,9 @@ func (w *worker) startWave() error {
 		}
 
 		b := w.nextBatch(&w.queues[window[i].queue])
+		if b.hasScript {
+			w.startedScripts++
+		}
 		switch {
 		case w.heldReplyBytes > redis.MaxReplyBytes:
 			w.fail(&b, redis.ErrLongReply)
@@ -116,7 +124,8 @@ func (w *worker) awaitTurn() error {
 	v := &w.wave
 	size := len(w.calls) + stepBytes*len(w.steps) + v.awaitedBytes
 	needsBudget := !w.isRunning || v.awaitedBytes > 0
-	if !w.MayBlock && (v.mustPause || (needsBudget && w.MustWait(size))) {
+	mustYield := w.startedScripts >= maxWaveScripts
+	if !w.MayBlock && (v.mustPause || mustYield || (needsBudget && w.MustWait(size))) {
 		return listener.ErrWouldBlock
 	}
 
@@ -182,6 +191,7 @@ func (w *worker) nextBatch(q *keyQueue) batch {
 		b.bytes += len(s.call)
 		b.dependency = max(b.dependency, s.dependency)
 		b.writes = b.writes || s.command.Writes
+		b.hasScript = b.hasScript || s.command.IsScript()
 		b.uses = b.uses || !s.command.Inspects
 	}
 	return b

@@ -30,6 +30,8 @@ type worker struct {
 	prefetched prefetchList
 	executor   redis.Executor
 
+	startedScripts int // the requests with a script in this call of HandleInput
+
 	keySampler, waveSampler stats.Sampler
 }
 
@@ -56,6 +58,7 @@ func (w *worker) HandleInput(in []byte) (rest []byte, err error) {
 		w.Conn.Session = &session{id: w.gateway.lastClientID.Add(1), scansAtLastKey: w.gateway.topology.Load().scans}
 	}
 	w.session = w.Conn.Session.(*session)
+	w.startedScripts = 0
 
 	for len(in) > 0 {
 		if w.isRunning || len(w.steps) >= maxWaveSteps {

@@ -1,6 +1,7 @@
 package redisgw
 
 import (
+	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
@@ -145,6 +146,28 @@ func TestUnreadRepliesAreBounded(t *testing.T) {
 		_, err := w.HandleInput([]byte(input))
 		if held := len(w.Out) + w.heldReplyBytes; err != listener.ErrWouldBlock || held > 2*(listener.FlushThreshold+size) {
 			t.Errorf("%.10q: %d bytes are held, %v", input, held, err)
+		}
+	}
+}
+
+func TestAPipelineOfScriptsLeavesTheEventLoop(t *testing.T) {
+	for _, between := range []string{"", "ping\n"} {
+		var input []byte
+		for key := range 100 {
+			input = fmt.Appendf(input, "eval return 1 %d\n%s", key, between)
+		}
+		n := &scriptedNode{}
+		w := newTestWorker(t, n)
+		w.MayBlock = false
+
+		rest, err := w.HandleInput(input)
+		if err != listener.ErrWouldBlock || n.requests != maxWaveScripts {
+			t.Errorf("%d scripts have run on the loop, and then %v", n.requests, err)
+		}
+
+		w.MayBlock = true
+		if _, err := w.HandleInput(rest); err != nil || n.requests != 100 || strings.Count(string(w.Out), "$-1") != 100 {
+			t.Errorf("%d scripts have run, with the replies %q and %v", n.requests, w.Out, err)
 		}
 	}
 }

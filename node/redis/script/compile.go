@@ -20,6 +20,9 @@ const (
 	MaxSourceBytes = 64 << 10
 	// maxNodes limits the syntax tree, because the compiler's time is quadratic in the number of constants.
 	maxNodes = 8000
+	// maxFunctions limits the functions, for each of which the compiler allocates functionCost.
+	maxFunctions = 200
+	functionCost = 16 << 10
 	// maxShortString is the length up to which hashing or comparing a string costs no more than a step.
 	maxShortString = 128
 
@@ -32,6 +35,7 @@ const (
 type Program struct {
 	proto *lua.FunctionProto
 	cost  int // of compiling it; each run pays this, so that its outcome does not depend on a Cache
+	bytes int // an estimate of its memory
 }
 
 // Compile compiles a script.
@@ -65,7 +69,12 @@ func Compile(source []byte) (p *Program, err resp.Error) {
 		return nil, compileError(failure)
 	}
 	link(proto)
-	return &Program{proto: proto, cost: stepCost*len(source) + w.nodes*w.nodes/8}, ""
+
+	return &Program{
+		proto: proto,
+		cost:  stepCost*len(source) + w.nodes*w.nodes/8 + functionCost*w.functions,
+		bytes: 2*len(source) + 64*w.nodes + functionCost/4*(1+w.functions),
+	}, ""
 }
 
 func compileError(cause any) resp.Error {
@@ -74,7 +83,8 @@ func compileError(cause any) resp.Error {
 
 // link puts the operators into the constants of a function.
 func link(p *lua.FunctionProto) {
-	p.IsVarArg &^= lua.VarArgNeedsArg // the table "arg" of Lua 5.0 would be an unmetered allocation
+	p.Code, p.DbgSourcePositions = slices.Clone(p.Code), slices.Clone(p.DbgSourcePositions) // most of their capacity is unused
+	p.IsVarArg &^= lua.VarArgNeedsArg                                                       // the table "arg" of Lua 5.0 would be an unmetered allocation
 	for i, c := range p.Constants {
 		if name, ok := strings.CutPrefix(c.String(), operatorPrefix); ok {
 			p.Constants[i] = operators.RawGetString(name)
@@ -110,8 +120,9 @@ func (w *rewriter) walk(v reflect.Value, depth int) {
 
 	case reflect.Interface:
 		w.nodes++
-		if depth > maxNesting || w.nodes > maxNodes {
-			panic(Unsupported("the script exceeds Headroom's limit of %d expressions or %d levels of nesting", maxNodes, maxNesting))
+		if depth > maxNesting || w.nodes > maxNodes || w.functions > maxFunctions {
+			panic(Unsupported("the script exceeds Headroom's limit of %d expressions, %d functions or %d levels of nesting",
+				maxNodes, maxFunctions, maxNesting))
 		}
 
 		functionsBefore := w.functions

@@ -58,10 +58,23 @@ func (f frame) argsFrom(first int) (args []lua.LValue) {
 	return args
 }
 
+// wrongType raises an error that suits both a function and an operator.
+func (f frame) wrongType(i int, want lua.LValueType) {
+	f.RaiseError("attempt to use a %s value as a %s", f.Get(i).Type(), want)
+}
+
+func (f frame) table(i int) *lua.LTable {
+	t, ok := f.Get(i).(*lua.LTable)
+	if !ok {
+		f.wrongType(i, lua.LTTable)
+	}
+	return t
+}
+
 func (f frame) text(i int) string {
 	s, ok := f.toText(f.Get(i))
 	if !ok {
-		f.TypeError(i, lua.LTString)
+		f.wrongType(i, lua.LTString)
 	}
 	return s
 }
@@ -69,7 +82,7 @@ func (f frame) text(i int) string {
 func (f frame) number(i int) float64 {
 	n, ok := f.toNumber(f.Get(i))
 	if !ok {
-		f.TypeError(i, lua.LTNumber)
+		f.wrongType(i, lua.LTNumber)
 	}
 	return n
 }

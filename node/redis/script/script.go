@@ -41,8 +41,8 @@ const (
 	maxStackSlots = 16 << 10 // twice the number of values that Lua 5.1 can unpack
 	maxNesting    = 200      // of source code, patterns, JSON and replies
 
-	// maxCachedBytes limits the source code of the scripts in a Cache.
-	maxCachedBytes = 128 << 10
+	// maxCachedBytes limits a Cache, of which each shard of a namespace has one.
+	maxCachedBytes = 1 << 20
 )
 
 // Call is the input of a run.
@@ -105,11 +105,11 @@ func (c *Cache) compile(source []byte) (*Program, resp.Error) {
 		return nil, err
 	}
 
-	if c.bySource == nil || c.bytes+len(source) > maxCachedBytes {
+	if c.bySource == nil || c.bytes+p.bytes > maxCachedBytes {
 		c.bySource, c.bytes = map[string]*Program{}, 0
 	}
 	c.bySource[string(source)] = p
-	c.bytes += len(source) + entryCost
+	c.bytes += p.bytes
 	return p, ""
 }
 
@@ -230,7 +230,11 @@ func (r *run) raise(thread *lua.LState) {
 // reply returns the reply of a script that has not caught e.
 func (e *luaError) reply() resp.Error {
 	text, ok := stringField(e.value, "err")
-	if !ok {
+	switch {
+	case ok:
+	case e.value.Type() == lua.LTTable:
+		text = "ERR unknown error"
+	default:
 		text = "ERR " + describe(e.value)
 	}
 	return resp.Error(text + " script: on @" + e.line + ".")

@@ -80,6 +80,7 @@ var runaways = []string{
 	"return 1" + strings.Repeat("+1", 30_000),
 	"return {" + strings.Repeat("1,", 30_000) + "}",
 	"return " + strings.Repeat("x", 60_000),
+	"return {" + strings.Repeat("function()end,", 4000) + "}",
 	strings.Repeat(" ", MaxSourceBytes),
 }
 
@@ -136,6 +137,22 @@ func TestTheLimitsAdmitLargeButReasonableScripts(t *testing.T) {
 	f("local n = 0 for i = 1, 500 do n = n + (pcall(cjson.decode, '{') and 0 or 1) end return n", ":500")
 }
 
+// Other servers with the Redis protocol have had a wrong reply or a crash for each of these. The replies are Valkey's.
+func TestConversionsThatOtherServersGotWrong(t *testing.T) {
+	for source, want := range map[string]string{
+		"return tonumber(34343.223121)":                     ":34343",
+		`return 'id' .. cjson.decode('{"id": 101}').id`:     "$5 id101",
+		"return cjson.encode({[1] = 1, [-1] = 2})":          `$14 {"1":1,"-1":2}`,
+		"return cjson.encode({15947634569000323, 1e6, {}})": "$29 [1.5947634569e+16,1000000,{}]",
+		"error({})":    "-ERR unknown error script: on @user_script:1.",
+		"redis.call()": "-ERR Please specify at least one argument for this call script: on @user_script:1.",
+	} {
+		if got := evaluate(new(Cache), source); got != want {
+			t.Errorf("%s = %s, want %s", source, got, want)
+		}
+	}
+}
+
 func TestALongConstructorIsRightOrRejected(t *testing.T) {
 	for n := 48; n <= 102; n++ {
 		for last, want := range map[string]int{"unpack({1, 1})": n + 2, "x = math.abs(2)": n, "1": n + 1} {
@@ -173,14 +190,24 @@ func TestAScriptReachesNothingOutsideItsRun(t *testing.T) {
 }
 
 func TestTheCacheIsBounded(t *testing.T) {
-	var c Cache
-	for i := range 2000 {
-		if got, want := evaluate(&c, fmt.Sprint("return ", i)), fmt.Sprint(":", i); got != want {
-			t.Fatalf("got %s, want %s", got, want)
-		}
+	heap := func() int {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int(m.HeapAlloc)
 	}
-	if len(c.bySource) > maxCachedBytes/entryCost {
-		t.Errorf("%d scripts are cached", len(c.bySource))
+
+	for _, filler := range []string{"", strings.Repeat("do local f = function() end end ", 20), strings.Repeat("KEYS.x = #ARGV .. 1 ", 50)} {
+		var c Cache
+		before := heap()
+		for i := range 500 {
+			if got, want := evaluate(&c, fmt.Sprint(filler, "return ", i)), fmt.Sprint(":", i); got != want {
+				t.Fatalf("got %s, want %s", got, want)
+			}
+			if i%50 == 49 && heap()-before > 2*maxCachedBytes {
+				t.Fatalf("%d scripts like %.40q take %d KiB", len(c.bySource), filler, (heap()-before)>>10)
+			}
+		}
 	}
 }
 

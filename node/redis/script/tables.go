@@ -72,7 +72,7 @@ func (r *run) chargeForKey(key lua.LValue, slots, keys int) {
 }
 
 func (f frame) writableTable(i int) *lua.LTable {
-	t := f.CheckTable(i)
+	t := f.table(i)
 	if t.Metatable != lua.LNil {
 		rejectWrite(f)
 	}
@@ -101,7 +101,7 @@ func constructorKey(f frame) int {
 }
 
 func constructedTable(f frame) int {
-	slots, keys := sizeOf(f.CheckTable(1))
+	slots, keys := sizeOf(f.table(1))
 	f.charge(entryCost + 2*valueCost*slots + 2*entryCost*keys)
 	return 1
 }
@@ -117,7 +117,7 @@ func length(f frame) int {
 	if s, ok := f.Get(1).(lua.LString); ok {
 		return f.numberResult(float64(len(s)))
 	}
-	return f.numberResult(float64(f.lengthOf(f.CheckTable(1))))
+	return f.numberResult(float64(f.lengthOf(f.table(1))))
 }
 
 // chargeForTraversal charges for visiting all entries of a table. A single call of Next may skip all deleted ones.
@@ -127,7 +127,7 @@ func (r *run) chargeForTraversal(t *lua.LTable) {
 }
 
 func next(f frame) int {
-	t := f.CheckTable(1)
+	t := f.table(1)
 	f.chargeForTraversal(t)
 	key, value := t.Next(f.read(2))
 	if key == lua.LNil {
@@ -138,7 +138,7 @@ func next(f frame) int {
 
 // pairs returns an iterator that keeps its own position, so that a loop pays for the traversal only once.
 func pairs(f frame) int {
-	t := f.CheckTable(1)
+	t := f.table(1)
 	f.charge(entryCost)
 	f.chargeForTraversal(t)
 	slots, keys := sizeOf(t)
@@ -159,16 +159,16 @@ func pairs(f frame) int {
 
 var nextElement = builtin(func(f frame) int {
 	i := lua.LNumber(f.integer(2) + 1)
-	if v := f.CheckTable(1).RawGet(i); v != lua.LNil {
+	if v := f.table(1).RawGet(i); v != lua.LNil {
 		return f.result(i, v)
 	}
 	return 0
 }).function()
 
-func ipairs(f frame) int { return f.result(nextElement, f.CheckTable(1), lua.LNumber(0)) }
+func ipairs(f frame) int { return f.result(nextElement, f.table(1), lua.LNumber(0)) }
 
 func unpack(f frame) (results int) {
-	t := f.CheckTable(1)
+	t := f.table(1)
 	for i, last := f.integerOr(2, 1), f.integerOr(3, f.lengthOf(t)); i <= last; i++ {
 		results += f.result(t.RawGet(lua.LNumber(i)))
 	}
@@ -214,7 +214,7 @@ func (r *run) move(t *lua.LTable, from, to int) {
 
 // join implements table.concat.
 func join(f frame) int {
-	t := f.CheckTable(1)
+	t := f.table(1)
 	separator := ""
 	if f.Get(2) != lua.LNil {
 		separator = f.text(2)
