@@ -38,7 +38,7 @@ var checks = []func(before, now *PollRound) []Finding{
 	findFullNamespaces, findPausedRenewals,
 	findLossyLinks, findHungConnections, findSlowDevices, findCPUStarvation, findClockSkew, findHotKeys,
 	findDifferingRevocations, findRevocationErrors, findSmallUDPBuffers, findRejectedConnections,
-	findUnevenUsage, findMismatchedNodes, findCapacityShortfalls, findStalledXDRLinks, findUnsavedSettings,
+	findHashTagSkews, findUnevenUsage, findMismatchedNodes, findCapacityShortfalls, findStalledXDRLinks, findUnsavedSettings,
 	findStalledMigrations, findHangingDevices,
 }
 

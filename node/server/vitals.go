@@ -19,6 +19,17 @@ type Vitals struct {
 	Links      []VitalsLink   `json:"links"`
 	Hottest    []VitalsRecord `json:"hottest"` // the most requested record of each namespace
 	Revoked    string         `json:"revoked"` // fingerprint of the revocation list, which should be equal on all nodes
+	// LargestPartitions has an entry for each namespace whose largest partition on this master holds Redis keys.
+	LargestPartitions []VitalsPartition `json:"largest_partitions,omitempty"`
+}
+
+// VitalsPartition compares a partition with all that the node masters.
+type VitalsPartition struct {
+	Namespace    string `json:"namespace"`
+	Digest       string `json:"digest"` // one of its records; the key itself is user data
+	Records      int64  `json:"records"`
+	TotalRecords int64  `json:"total_records"` // the records of all the Partitions
+	Partitions   int    `json:"partitions"`
 }
 
 // VitalsRecord describes the record that received the most sampled requests.
@@ -41,6 +52,12 @@ func (n *Node) vitals() Vitals {
 	for _, ns := range n.namespaces {
 		if d, of, samples := ns.Stats.HotKeys.Hottest(); samples > 0 {
 			v.Hottest = append(v.Hottest, VitalsRecord{ns.cfg.Name, hex.EncodeToString(d[:]), of, samples})
+		}
+		if s, ok := ns.LargestRedisPartition(); ok {
+			v.LargestPartitions = append(v.LargestPartitions, VitalsPartition{
+				Namespace: ns.cfg.Name, Digest: hex.EncodeToString(s.Sample[:]),
+				Records: s.Records, TotalRecords: s.TotalRecords, Partitions: s.Partitions,
+			})
 		}
 	}
 	v.CPUS = linux.OwnCPUTime().Seconds()

@@ -138,3 +138,41 @@ func (s *Namespace) RedisKeyspace() (keys, expiring [record.RedisDatabases]float
 	}
 	return keys, expiring
 }
+
+// RedisSkew describes the largest of the partitions that a node masters.
+type RedisSkew struct {
+	Sample       record.Digest // one of its Redis keys
+	Records      int64
+	TotalRecords int64 // the records of all these partitions
+	Partitions   int
+}
+
+// LargestRedisPartition reads each partition's counters, and a few index entries of the largest. ok is false unless
+// most of those are Redis keys.
+func (s *Namespace) LargestRedisPartition() (skew RedisSkew, ok bool) {
+	largest := 0
+	for pid := range cluster.Partitions {
+		if s.MasterOf(pid) != s.n.id {
+			continue
+		}
+
+		records := s.store.Partition(pid).Records
+		skew.Partitions++
+		skew.TotalRecords += records
+		if records > skew.Records {
+			largest, skew.Records = pid, records
+		}
+	}
+
+	second := uint32(s.n.Now().WallMS / 1000)
+	keys, others := 0, 0
+	s.store.ScanMeta(largest, 0, keysPerBatch, func(d *record.Digest, m *record.Meta) {
+		if _, isKey := s.databaseOf(d, m, second); isKey {
+			skew.Sample = *d
+			keys++
+		} else if m.Live(second) {
+			others++
+		}
+	})
+	return skew, skew.Records > 0 && keys > others
+}
