@@ -164,11 +164,12 @@ func (c *Conn) closeRead() {
 	}
 }
 
-// close closes a connection that the caller serves. err is the reason.
+// close closes a connection that the caller serves. err is the reason. It blocks if that is ErrMalformed.
 func (c *Conn) close(err error) {
 	if errors.Is(err, ErrMalformed) {
 		c.listener.stats.Malformed.Add(1)
 		c.listener.log.Debug("rejected a client's message", "err", err)
+		time.Sleep(c.listener.protocol.Linger)
 	}
 	if errors.Is(err, ErrStale) {
 		c.listener.stats.TimedOut.Add(1)

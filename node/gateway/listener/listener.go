@@ -47,6 +47,9 @@ type Protocol struct {
 	IdleTimeout time.Duration
 	// MaxRequestAge is the time after which a client may have timed out, and written the record elsewhere.
 	MaxRequestAge time.Duration
+	// Linger is how long a connection stays open after ErrMalformed. A client that is still sending can then read the
+	// last response before its writes fail.
+	Linger time.Duration
 }
 
 const (

@@ -197,7 +197,7 @@ func (l *eventLoop) handle(w *Worker, in []byte) (isIdle bool) {
 	if err != nil {
 		_, _ = write(c.sock.fd, w.Out) // as much as the socket takes
 		w.release()
-		c.close(err)
+		l.listener.wg.Go(func() { c.close(err) })
 		return false
 	}
 

@@ -191,3 +191,30 @@ func TestAPartialRequestIsHandledOnceAfterAShortWrite(t *testing.T) {
 	})
 	f("next\n", "next\n")
 }
+
+// rejecter takes all input for malformed.
+type rejecter struct{ echo }
+
+func (r rejecter) HandleInput([]byte) ([]byte, error) {
+	r.Out = append(r.Out, "no"...)
+	return nil, ErrMalformed
+}
+
+func TestAMalformedRequestClosesItsConnectionAfterTheLinger(t *testing.T) {
+	const linger = 100 * time.Millisecond
+	ls, err := Listen(Config{Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler)})
+	if err == nil {
+		err = ls.Serve(Protocol{NewHandler: func(w *Worker) Handler { return rejecter{echo{w}} }, OnTick: func() {}, Linger: linger})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ls.Close()
+
+	c := dial(t, ls)
+	start := time.Now()
+	c.Write([]byte("?"))
+	if got, err := io.ReadAll(c); string(got) != "no" || time.Since(start) < linger {
+		t.Errorf("got %q, %v after %v", got, err, time.Since(start))
+	}
+}

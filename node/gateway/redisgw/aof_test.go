@@ -56,7 +56,7 @@ func TestAnAppendOnlyFileCopiesSeveralDatabases(t *testing.T) {
 	node := dial(t, n.RedisAddr())
 
 	writeHistory(valkey, 1)
-	valkey.expect("config set aof-use-rdb-preamble no auto-aof-rewrite-percentage 0 appendonly yes -> +OK")
+	valkey.expect("config set aof-use-rdb-preamble no auto-aof-rewrite-percentage 0 aof-timestamp-enabled yes appendonly yes -> +OK")
 	eventually(t, "the base file is written", func() bool {
 		info := valkey.do("info persistence")
 		return strings.Contains(info, "aof_rewrite_in_progress:0") && strings.Contains(info, "aof_rewrite_scheduled:0")

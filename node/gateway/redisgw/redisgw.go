@@ -10,6 +10,7 @@ package redisgw
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"headroom/node/cluster"
 	"headroom/node/gateway"
@@ -117,6 +118,7 @@ func Start(cfg Config) (*Gateway, error) {
 		NewHandler:    func(w *listener.Worker) listener.Handler { return newWorker(g, w) },
 		OnTick:        g.Refresh,
 		MaxRequestAge: retryTimeout,
+		Linger:        250 * time.Millisecond,
 	})
 	if err != nil {
 		return nil, err

@@ -49,6 +49,7 @@ const (
 var (
 	errLongLogin = errors.New("too large a request before AUTH")
 	errHTTP      = errors.New("this port does not serve HTTP")
+	errSnapshot  = errors.New("this is an RDB snapshot; set aof-use-rdb-preamble no on the source, and rewrite its append-only file")
 )
 
 // HandleInput implements listener.Handler. It adds commands to the pipeline, and runs them when the pipeline is full
@@ -88,14 +89,25 @@ func (w *worker) HandleInput(in []byte) (rest []byte, err error) {
 
 // parse sets w.args to the first request of in.
 func (w *worker) parse(in []byte) (rest []byte, err error) {
+	// An append-only file begins with a snapshot by default. Lines of its values would run as inline commands.
+	if in[0] != '*' && (bytes.HasPrefix(in, []byte("REDIS00")) || bytes.HasPrefix(in, []byte("VALKEY0"))) {
+		return nil, errSnapshot
+	}
+
 	w.args, rest, err = resp.Parse(w.args[:0], in)
 	if err == resp.ErrIncomplete && len(in) > listener.MaxBytesBeforeLogin && !w.isAuthorized() {
 		return nil, errLongLogin
 	}
 
-	// A web page can post to a loopback port, and the body would run as inline commands.
-	if in[0] != '*' && len(w.args) > 0 && (isWord(w.args[0], "post") || isWord(w.args[0], "host:")) {
-		return nil, errHTTP
+	if in[0] == '*' || len(w.args) == 0 {
+		return rest, err
+	}
+
+	switch name := w.args[0]; {
+	case isWord(name, "post") || isWord(name, "host:"):
+		return nil, errHTTP // a web page can post to a loopback port, and the body would run as inline commands
+	case bytes.HasPrefix(name, []byte("#TS:")):
+		w.args = w.args[:0] // an append-only file's timestamp
 	}
 	return rest, err
 }

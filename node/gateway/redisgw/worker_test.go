@@ -232,3 +232,14 @@ func TestLatencyIncludesRetries(t *testing.T) {
 		t.Errorf("%d samples took %v, want about 10 with two pauses each", samples, h.Sum)
 	}
 }
+
+func TestTheValuesOfASnapshotDoNotRunAsCommands(t *testing.T) {
+	for _, magic := range []string{"REDIS0011", "VALKEY080"} {
+		n := &scriptedNode{}
+		w := newTestWorker(t, n)
+		_, err := w.HandleInput([]byte(magic + "\xfa'\x00a value\nincr a\n"))
+		if err == nil || n.requests > 0 || !strings.Contains(string(w.Out), "aof-use-rdb-preamble no") {
+			t.Errorf("%s: %q after %d requests, %v", magic, w.Out, n.requests, err)
+		}
+	}
+}
