@@ -11,7 +11,8 @@ func TestOnlyAPartitionFarAboveItsShareIsSkewed(t *testing.T) {
 	f := func(records, total int64, partitions int, want bool) {
 		t.Helper()
 		before, now := rounds()
-		now.Responses[1].Vitals.LargestPartitions = []server.VitalsPartition{{Records: records, TotalRecords: total, Partitions: partitions}}
+		largest := server.VitalsPartition{Records: records, TotalRecords: total, Partitions: partitions}
+		now.Responses[1].Vitals.LargestPartitions = []server.VitalsPartition{largest}
 
 		got := slices.ContainsFunc(Diagnose(before, now).Findings, func(f Finding) bool { return f.Cause == "hash-tag-skew" })
 		if got != want {
