@@ -29,7 +29,7 @@ func resourceOf(t *testing.T, p *planfile.Plan, key string) planfile.ResourceHea
 
 func TestAStoreThatCannotServeTheApplicationIsNotRecommended(t *testing.T) {
 	for features, serving := range map[string]string{"hashes": "headroom valkey redis aerospike", "scripts,sorted-sets": "valkey redis",
-		"eviction": "valkey redis", "modules": "redis", "field-ttls": "valkey", "udfs": "aerospike"} {
+		"eviction": "headroom valkey redis", "modules": "redis", "field-ttls": "valkey", "udfs": "aerospike"} {
 		for _, name := range []string{"headroom", "valkey", "redis", "aerospike"} {
 			p := observedPlan(t, name, "application.features="+features)
 			if serves := strings.Contains(serving, name); (p.RecommendedIndex != nil) != serves ||

@@ -16,8 +16,9 @@ func TestAPlanNamesTheNeedsOfRedisClientsThatTheNodeLacks(t *testing.T) {
 	for set, want := range map[string]string{
 		"application.commands=GET,WATCH,CLIENT-SETNAME,CLIENT-TRACKING": "depends on WATCH, CLIENT-TRACKING (",
 
-		"application.features=hashes,lists,large-values,eviction": "depends on lists, large-values, eviction (",
+		"application.features=hashes,lists,large-values,eviction": "depends on lists, large-values (",
 		"application.cross-slot=MULTI,RENAME":                     "multi-key-commands",
+		"application.commands=EVAL,FCALL":                         "depends on FCALL (",
 		"store.databases=17":                                      "store.databases",
 	} {
 		if p := observedPlan(t, "headroom", "application.protocol=redis-standalone", set); p.Best() != nil || !strings.Contains(p.Summary, want) {
@@ -61,9 +62,36 @@ func TestAPlanPromisesOnlyWhatWasChecked(t *testing.T) {
 	f("today.history=3h", promise, "counted for at most 3 h")
 	f("application.rare-commands=DEL,RENAME,CLIENT-TRACKING", "check its rare commands", "lacks RENAME, CLIENT-TRACKING (")
 	f("application.rare-commands=KEYS", "check its rare commands", "lacks KEYS on more than 1 million keys")
-	f("application.rare-commands=EVALSHA", "scripts", "only one key")
-	f("application.rare-commands=MSETNX", "MSETNX may name only one key")
+	f("application.rare-commands=EVALSHA", "check its scripts.", "only one key")
+	f("application.features=scripts", "check its scripts.", "only one key")
+	f("application.cross-slot=EVAL,MSETNX", "check its scripts and MSETNX.", "MSETNX may name only one key")
 	f("today.unknown=largest-key", "check its largest keys", "at most 1 MiB")
+}
+
+func TestACacheGetsTheEvictionPolicyThatKeepsItsGuarantees(t *testing.T) {
+	f := func(wantLRU bool, wantWarning string, sets ...string) {
+		t.Helper()
+		p := observedPlan(t, "headroom", sets...)
+		_, warning, _ := strings.Cut(fmt.Sprint(p.Warnings), "the planned cluster evicts ")
+		if !strings.Contains(p.NodeConfig, "evict-used") || strings.Contains(p.NodeConfig, "evict-policy: lru") != wantLRU ||
+			!strings.HasPrefix(warning, wantWarning) || (warning == "") != (wantWarning == "") {
+			t.Errorf("%s: %s\n%s%s", sets, p.Summary, p.NodeConfig, p.Warnings)
+		}
+	}
+	const policy, byUse, byTTL = "store.maxmemory-policy=", "the least recently used", "only records with a TTL"
+	f(true, "", policy+"allkeys-lru")
+	f(true, "", "application.features=eviction")
+	f(true, byUse, policy+"allkeys-lfu")
+	f(true, byUse, policy+"volatile-lru", "ttl=1h")
+	f(false, byTTL, policy+"volatile-lru", "expiring-share=90%")
+	f(false, byTTL, policy+"volatile-lru", "ttl=1h", "today.persistent-keys=1kB")
+	f(false, "", policy+"volatile-ttl", "ttl=1h")
+	f(false, byTTL, policy+"allkeys-lru", "redundancy.mode=sc")
+	f(false, byTTL, policy+"allkeys-lru", "xdr.targets=1")
+
+	if p := observedPlan(t, "headroom", "application.features=eviction", "redundancy.mode=sc"); p.Best() != nil {
+		t.Errorf("a strong-consistency namespace cannot evict keys without a TTL: %s", p.Summary)
+	}
 }
 
 func TestRedisClientsAreKeptAndTheirCostsCounted(t *testing.T) {

@@ -173,7 +173,7 @@ func (pl *Planner) chooseEvictionPolicy() {
 	r, today := pl.Req, pl.CurrentStore
 	alwaysEvicts := today != nil && today.Traits().Storage.Eviction && !today.Traits().Storage.Snapshots
 	evictsToday := r.CurrentCluster.Evicting || alwaysEvicts && r.CurrentCluster.WatchedSeconds == 0
-	needsEviction := evictsToday || r.Cache.Full && pl.Store.Traits().Storage.Eviction
+	needsEviction := evictsToday || r.Application.Uses(requirements.Eviction) || r.Cache.Full && pl.Store.Traits().Storage.Eviction
 
 	if needsEviction && r.IsAssumed(nil, requirements.KeyEvictionPolicy) {
 		r.Store.EvictionPolicy = cmp.Or(r.Store.EvictionPolicy, requirements.LRUPolicy)

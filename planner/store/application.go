@@ -31,13 +31,14 @@ func UnsupportedFeatures(s Store, r *requirements.Requirements) []requirements.F
 		supported = slices.Concat(supported, api.FeaturesIfCurrentStore)
 	}
 
+	if api.LRUEviction && r.AllowsLRUEviction() {
+		supported = append(slices.Clone(supported), requirements.Eviction)
+	}
+
 	crossSlot := r.Application.CrossSlot
 	if UsesRedisGateway(s, r) {
 		// Both work for one key at a time, of which the plan warns.
-		supported = append(slices.Clone(supported), requirements.Transactions)
-		if redis.Supports("eval") {
-			supported = append(supported, requirements.Scripts)
-		}
+		supported = append(slices.Clone(supported), requirements.Transactions, requirements.Scripts)
 		crossSlot = slices.DeleteFunc(slices.Clone(crossSlot), redis.Supports)
 	}
 
@@ -98,8 +99,9 @@ func checkApplicationFeatures(s Store, r *requirements.Requirements) error {
 }
 
 // PartitionedGuaranteeGaps names the guarantees in the store section of the requirements that a
-// partitioned store does not keep.
-func PartitionedGuaranteeGaps(r *requirements.Requirements) (list []string) {
+// partitioned store does not keep. If the store evicts, it follows plannedPolicy, which is requirements.TTLPolicy or
+// requirements.LRUPolicy.
+func PartitionedGuaranteeGaps(r *requirements.Requirements, plannedPolicy string) (list []string) {
 	if r.Store.Forks() && !r.OnFlash() {
 		list = append(list, "today's servers write their data to disk, but the planned records are only in memory; "+
 			"set storage: flash to keep them when all servers restart")
@@ -108,9 +110,12 @@ func PartitionedGuaranteeGaps(r *requirements.Requirements) (list []string) {
 	if r.Store.AOF == "always" && buffered && r.CurrentCluster.Shards > 0 {
 		list = append(list, "today a write waits for the disk, but a planned write does not; set commit-to-device: true")
 	}
-	if p := r.Store.EvictionPolicy; p != "" && p != "volatile-ttl" {
-		list = append(list, fmt.Sprintf("today's eviction policy is %s, "+
-			"but the planned cluster evicts only records with a TTL, those that expire first", p))
+	if p := r.Store.EvictionPolicy; p != "" && p != plannedPolicy {
+		evicted := "only records with a TTL, those that expire first"
+		if plannedPolicy == requirements.LRUPolicy {
+			evicted = "the least recently used records, with or without a TTL"
+		}
+		list = append(list, fmt.Sprintf("today's eviction policy is %s, but the planned cluster evicts %s", p, evicted))
 	}
 	if r.Store.MinReplicas > 0 && !r.Redundancy.StrongConsistency {
 		list = append(list, "today a primary without replicas rejects writes, but an isolated planned server accepts them; "+

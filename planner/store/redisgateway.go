@@ -81,8 +81,10 @@ func GatewayCaveats(s Store, r *requirements.Requirements) (list []Caveat) {
 		list = append(list, Caveat{"rare commands", "it lacks " + JoinFeatures(nil, rejected) +
 			" (application.rare-commands); check that no job needs them"})
 	}
-	if a.Uses(requirements.Scripts) || a.MaySend("eval", "evalsha", "eval_ro", "evalsha_ro") {
-		list = append(list, Caveat{"scripts", "a script may access only one key, and the keys of the application's scripts are not known; check each script"})
+	isScriptInUse := func(c *redis.Command) bool { return c.Group == redis.Scripting && a.MaySend(c.Name) }
+	if a.Uses(requirements.Scripts) || slices.ContainsFunc(redis.Commands, isScriptInUse) {
+		list = append(list, Caveat{"scripts", "a script may access only one key, and lacks bit, cmsgpack and struct; " +
+			"counters show neither keys nor libraries, so try each script on a node"})
 	}
 	if a.MaySend("msetnx") {
 		list = append(list, Caveat{"MSETNX", "MSETNX may name only one key, and the keys of the application's calls are not known; check each call"})

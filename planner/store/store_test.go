@@ -128,7 +128,9 @@ func TestGuaranteesOfAPartitionedStore(t *testing.T) {
 	f(store.PartitionedGuarantees, []string{"strongly consistent", "restore"}, "redundancy.mode=sc", "storage=flash")
 	f(store.PartitionedGuarantees, []string{store.AsyncGuarantee, "restore"}, "commit=master", "storage=flash")
 
-	changes := store.PartitionedGuaranteeGaps
+	changes := func(r *requirements.Requirements) []string {
+		return store.PartitionedGuaranteeGaps(r, requirements.TTLPolicy)
+	}
 	f(changes, nil)
 	f(changes, []string{"only in memory"}, "store.aof=always", "today.shards=1")
 	f(changes, []string{"set commit-to-device"}, "store.aof=always", "today.shards=1", "storage=flash")

@@ -97,6 +97,8 @@ type API struct {
 	RedisClients bool
 	// RedisGateway reports that the store serves Redis clients besides its own, as package node/redis defines.
 	RedisGateway bool
+	// LRUEviction reports that the store has requirements.Eviction only where Requirements.AllowsLRUEviction says so.
+	LRUEviction bool
 	// Commands holds the default costs of commands, which apply if the requirements have no observed costs.
 	Commands []CommandCost
 	// Features lists the features that the store provides to any application. FeaturesIfCurrentStore lists the features that count

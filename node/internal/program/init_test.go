@@ -227,6 +227,21 @@ func TestInitWritesHelmValuesWithoutAList(t *testing.T) {
 	}
 }
 
+func TestInitKeepsTheSettingsOfARedisCache(t *testing.T) {
+	const config = "redis-cluster: true\nredis-multi: per-key\nnamespaces: [{name: redis, evict-used: 85, evict-policy: lru, memory-limit: 1GiB}]"
+	w := newWorkspace(t)
+	w.plan(map[string]any{"node_config": config, "kubernetes": nil})
+	w.init("nodes: [{address: 10.0.0.1}]")
+
+	for _, file := range []string{"shop/10.0.0.1/node.yaml", "shop/values.yaml"} {
+		for _, setting := range []string{"redis-cluster: true", "redis-multi: per-key", "evict-used: 85", "evict-policy: lru"} {
+			if text := w.files()[file]; !strings.Contains(text, setting) {
+				t.Errorf("%s lacks %q:\n%s", file, setting, text)
+			}
+		}
+	}
+}
+
 // The chart numbers the racks by the positions of their zones.
 func TestInitKeepsTheRacksOfPodsWhenZonesChange(t *testing.T) {
 	w := newWorkspace(t)

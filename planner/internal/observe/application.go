@@ -88,7 +88,7 @@ func (s *Observation) AddRecordDependencies() {
 		}
 		switch {
 		case s.Settings.EvictionPolicy == "" || space.ExpiringShare >= allExpireShare:
-		case s.Settings.EvictsAnyKey() && (s.CurrentCluster.Evicting || s.hasEvicted):
+		case s.Settings.EvictsAnyKey() && (s.CurrentCluster.DataLimit > 0 || s.CurrentCluster.Evicting || s.hasEvicted):
 			s.AddDependency(requirements.Eviction)
 		case s.CurrentCluster.MemoryBreakdown.Known(): // the memory check forecasts when keys without a TTL fill the memory
 		case !s.Settings.EvictsAnyKey() && s.CurrentCluster.DataLimit > 0 && s.CurrentCluster.DataUsed > s.CurrentCluster.DataLimit/2:

@@ -28,7 +28,7 @@ func (s *server) Deploy(c *store.Cluster) store.Deployment {
 	for i := range c.Namespaces {
 		s.writeNamespace(&b, c, i)
 	}
-	d := store.Deployment{Config: b.String(), LostGuarantees: store.PartitionedGuaranteeGaps(c.Requirements)}
+	d := store.Deployment{Config: b.String(), LostGuarantees: store.PartitionedGuaranteeGaps(c.Requirements, requirements.TTLPolicy)}
 	r := c.Requirements
 	if !r.Redundancy.StrongConsistency && slices.ContainsFunc(r.Namespaces, func(n requirements.Namespace) bool { return n.SyncWrite }) {
 		d.Warnings = append(d.Warnings, "commit-to-device needs redundancy.mode=sc, so the configuration does not set it")

@@ -39,7 +39,11 @@ func (*headroomStore) Deploy(c *store.Cluster) store.Deployment {
 		fmt.Fprintf(&b, "    memory-limit: %v\n", max(limit, 1<<20))
 	}
 
-	d := store.Deployment{Config: b.String(), LostGuarantees: store.PartitionedGuaranteeGaps(r)}
+	policy := requirements.TTLPolicy
+	if r.NeedsLRUEviction() {
+		policy = requirements.LRUPolicy
+	}
+	d := store.Deployment{Config: b.String(), LostGuarantees: store.PartitionedGuaranteeGaps(r, policy)}
 	addRedisNotes(&d, c)
 	return d
 }
@@ -77,6 +81,9 @@ func writeNamespace(b *strings.Builder, c *store.Cluster, n *requirements.Namesp
 	}
 	if r.Store.EvictionPolicy != "" {
 		fmt.Fprintf(b, "    evict-used: %.0f\n", evictionThreshold(c, n))
+	}
+	if r.NeedsLRUEviction() {
+		b.WriteString("    evict-policy: lru\n")
 	}
 }
 

@@ -48,6 +48,7 @@ func New(string) store.Store {
 			MinMigrateRate: sizing.MinMigrationRate},
 		API: store.API{
 			RedisGateway:           true,
+			LRUEviction:            true,
 			Features:               []requirements.Feature{requirements.Hashes},
 			FeaturesIfCurrentStore: []requirements.Feature{requirements.LargeValues},
 		},

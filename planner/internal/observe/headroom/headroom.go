@@ -121,6 +121,7 @@ func sampleNamespaces(ctx context.Context, cfg *observe.Config, seen *observe.Ob
 // recordNodes records the size and settings of the nodes, and returns their fullest namespace.
 func recordNodes(s *observe.Observation, nodes []*server.Status) *observe.Namespace {
 	fullest, filled := &s.Namespaces[0], 0.0
+	allLRU := true
 	for _, node := range nodes {
 		t, cores, memory := &s.CurrentCluster, node.Process.Cores, float64(node.Process.MemoryBytes)
 		t.VCPU = min(cmp.Or(t.VCPU, cores), cores)
@@ -140,7 +141,13 @@ func recordNodes(s *observe.Observation, nodes []*server.Status) *observe.Namesp
 			if ns.Limits.EvictUsedPct > 0 {
 				s.Settings.EvictionPolicy = requirements.TTLPolicy
 			}
+			allLRU = allLRU && ns.Limits.EvictPolicy == "lru"
 		}
+	}
+
+	// The requirements have one policy for all namespaces, which must not evict records that one of them keeps today.
+	if allLRU && s.Settings.EvictionPolicy != "" {
+		s.Settings.EvictionPolicy = requirements.LRUPolicy
 	}
 	if s.Settings.AOF != "" {
 		s.Note("The nodes do not report commit-to-device. Set it in each namespace that uses it.")

@@ -228,3 +228,16 @@ func observeServer(t *testing.T, url string) (*requirements.Namespace, string) {
 	}
 	return &observetest.ParsedRequirements(t, seen).Namespaces[0], string(seen.Requirements(time.Now()))
 }
+
+func TestLRUEvictionIsRecordedOnlyIfEveryNamespaceHasIt(t *testing.T) {
+	for second, want := range map[string]string{"lru": requirements.LRUPolicy, "expiry": requirements.TTLPolicy} {
+		node := &server.Status{Namespaces: []server.StatusNamespace{{Name: "a"}, {Name: "b"}}}
+		node.Namespaces[0].Limits.EvictUsedPct = 80
+		node.Namespaces[0].Limits.EvictPolicy = "lru"
+		node.Namespaces[1].Limits.EvictPolicy = second
+
+		s := &observe.Observation{Namespaces: []observe.Namespace{{Name: "a"}, {Name: "b"}}}
+		recordNodes(s, []*server.Status{node})
+		expect.Equal(t, "policy beside a namespace with "+second, s.Settings.EvictionPolicy, want)
+	}
+}

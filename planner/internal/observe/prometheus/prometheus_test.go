@@ -145,6 +145,12 @@ func TestQueriesOnARealPrometheus(t *testing.T) {
 		observetest.WantNear(t, selector+": writes", n.Writes.P50, writes, 0.1)
 		observetest.WantNear(t, selector+": peak", n.PeakFactor.P50, 1, 0.12)
 		observetest.WantText(t, observetest.Warnings(seen), warned...)
+
+		isRedis := writes > 0
+		if got := requirements.JoinList(r.Application.Commands); (got == "PSETEX, ZADD") != isRedis ||
+			r.CurrentCluster.IsUnknown(requirements.UnknownLargestKey) != isRedis {
+			t.Errorf("%s: commands %q, unknown %v", selector, got, r.CurrentCluster.UnknownAspects)
+		}
 	}
 	f("job=sessions", 2, 1000, 1000, 200, 30, "persistence settings") // the replica serves reads too
 	f(`instance=~"a|b"`, 2, 2000, 1000, 200, 60)

@@ -68,6 +68,19 @@ func TestKeysBeyondARecordAreADependency(t *testing.T) {
 	})
 }
 
+func TestACacheDependsOnEvictionBeforeItIsFull(t *testing.T) {
+	onRedisAndValkey(t, func(r *realRedis) {
+		r.do("SET", "page", "text")
+		for config, want := range map[string]bool{"1gb allkeys-lru": true, "0 allkeys-lru": false, "1gb volatile-lru": false} {
+			limit, policy, _ := strings.Cut(config, " ")
+			r.do("CONFIG", "SET", "maxmemory", limit, "maxmemory-policy", policy)
+			if got, text := r.observe("redis://" + r.addr); got.Application.Uses(requirements.Eviction) != want {
+				r.Errorf("%s: want eviction %v:\n%s", config, want, text)
+			}
+		}
+	})
+}
+
 func TestAnUnfinishedScanLeavesTheLargestKeyUnknown(t *testing.T) {
 	for _, complete := range []bool{false, true} {
 		k, s := keyspace{databases: []*database{{allKeysListed: true}, {allKeysListed: complete}}}, new(observe.Observation)
