@@ -16,7 +16,7 @@ type Rating struct {
 	ReadP99US *float64 `json:"read_p99_us"`
 	Origin    string   `json:"origin"`            // measured, emulated, ACT or fio
 	Note      string   `json:"note,omitempty"`    // why Rate is a bound or unknown
-	Profile   string   `json:"profile,omitempty"` // the path of the device's profile
+	Profile   string   `json:"profile,omitempty"` // the path of the device's profile, or the name of a shipped one
 }
 
 // Bound says how a device's highest rate relates to the rate of its Rating.

@@ -93,7 +93,7 @@ func (j *job) checkDevices(ctx context.Context) error {
 	for _, label := range j.Devices {
 		s, err := j.checkDevice(ctx, strings.TrimSpace(label))
 		if err == nil && slices.ContainsFunc(j.devices, s.isSameAs) {
-			err = fmt.Errorf("--device: %s is given twice", label)
+			err = fmt.Errorf("--device: %s is given twice, or its profile has the name of another", label)
 		}
 		errs = append(errs, err)
 		if err == nil {

@@ -106,9 +106,13 @@ func TestSeveralImportsAreRanked(t *testing.T) {
 	out := f(command.ExitOK, "act:act-storage.log fio:plain.json --slice 4s --limit 50%>1ms", "plain.json at-least 11881", "act-storage.log at-least 300")
 
 	_, profiles, _ := strings.Cut(strings.TrimSpace(out), "--device emulated:")
+	names := map[string]bool{}
 	for _, path := range strings.Split(profiles, ",emulated:") {
-		if _, err := profile.Load(path); err != nil || !strings.Contains(out, "at least 11.9k/s") {
-			t.Errorf("want a bound, and a command with the profiles: %v\n%s", err, out)
+		if p, err := profile.Load(path); err == nil {
+			names[p.Name] = true
 		}
+	}
+	if len(names) != 2 || !strings.Contains(out, "at least 11.9k/s") {
+		t.Errorf("want a bound, and a command with two profiles of different names:\n%s", out)
 	}
 }

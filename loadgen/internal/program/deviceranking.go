@@ -14,7 +14,6 @@ import (
 	"headroom/loadgen/internal/device"
 	"headroom/node/disk/profile"
 	"headroom/workloads/command"
-	"headroom/workloads/convert"
 	"headroom/workloads/display"
 	"headroom/workloads/units"
 )
@@ -40,8 +39,9 @@ func (o *deviceOptions) rankImports() error {
 		}
 		rating, p, err := rate(file)
 		if err == nil && p != nil {
-			p.Name, p.About = convert.WorkloadName(file), "imported from "+file
-			rating.Profile = filepath.Join(o.Dir, fmt.Sprintf("device%d.yaml", i+1))
+			p.Name = fmt.Sprint("device", i+1) // the planner tells devices apart by name
+			p.About = "imported from " + file
+			rating.Profile = filepath.Join(o.Dir, p.Name+".yaml")
 			err = errors.Join(os.MkdirAll(o.Dir, 0o755), os.WriteFile(rating.Profile, p.YAML(), 0o644))
 		}
 		if err != nil {
@@ -87,20 +87,22 @@ func (o *deviceOptions) rateACT(file string) (devicefile.Rating, *profile.Profil
 // formatRanking returns the table of the ratings, and the command that sizes a cluster for each profile.
 func formatRanking(list []devicefile.Rating, limits []string) string {
 	var t display.Table
-	var profiles []string
-	t.AppendHeader(table.Row{"device", "highest rate", "read p99", "origin", "note"})
+	var profiles, notes []string
+	t.AppendHeader(table.Row{"device", "highest rate", "read p99", "origin"})
 	for _, r := range list {
 		rate := display.Rate(r.Rate) + "/s"
 		rate = map[devicefile.Bound]string{devicefile.Exact: rate, devicefile.AtLeast: "at least " + rate,
 			devicefile.Below: "below " + rate, devicefile.Unknown: "unknown"}[r.Bound]
-		t.AppendRow(table.Row{display.Printable(r.Device), rate, display.Optional(r.ReadP99US, units.FormatMicros, "unknown"), r.Origin,
-			display.Printable(r.Note)})
-		if r.Profile != "" && len(profiles) < maxSizedDevices {
+		t.AppendRow(table.Row{display.Printable(r.Device), rate, display.Optional(r.ReadP99US, units.FormatMicros, "unknown"), r.Origin})
+		if r.Note != "" {
+			notes = append(notes, display.Printable(r.Device+": "+r.Note)+"\n")
+		}
+		if r.Profile != "" && !slices.Contains(profiles, "emulated:"+r.Profile) && len(profiles) < maxSizedDevices {
 			profiles = append(profiles, "emulated:"+r.Profile)
 		}
 	}
 
-	text := fmt.Sprintf("Highest rate within %s, the best first:\n%s\n", strings.Join(limits, ", "), t.Render())
+	text := fmt.Sprintf("Highest rate within %s, the best first:\n%s\n%s", strings.Join(limits, ", "), t.Render(), strings.Join(notes, ""))
 	if len(profiles) == 0 {
 		return text
 	}

@@ -1,6 +1,7 @@
 package qualify
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -181,10 +182,7 @@ func (m *testedDevice) measure(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("measure %s: %w", m.Path, err)
 	}
-	p.Name, p.Class = "measured", string(m.Class)
-	if m.Facts.Model != "" {
-		p.Name = strings.ReplaceAll(strings.ToLower(m.Facts.Model), " ", "-")
-	}
+	p.Name, p.Class = m.profileName(), string(m.Class)
 	p.About = fmt.Sprintf("%s of %v, measured by headroom-loadgen device", m.Path, units.Bytes(m.dev.Size()).Human())
 	p.Source = profile.SourceMeasured + " " + m.Started.UTC().Format(time.RFC3339) + ", service times at queue depth 1"
 	switch m.dev.Info().Kind {
@@ -202,6 +200,15 @@ func (m *testedDevice) measure(ctx context.Context) error {
 		return err
 	}
 	return m.spec.SaveProfile(p)
+}
+
+// profileName returns the name of the device's profile. It is unique in a set, because the planner tells devices apart by it.
+func (m *testedDevice) profileName() string {
+	name := strings.ReplaceAll(strings.ToLower(cmp.Or(m.Facts.Model, "measured")), " ", "-")
+	if len(m.spec.Paths) > 1 {
+		name += "-" + filepath.Base(m.dir)
+	}
+	return name
 }
 
 // classifyDevice detects the class of the device. It may time reads, so the device must be filled.

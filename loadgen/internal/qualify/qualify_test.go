@@ -172,6 +172,7 @@ func TestASetIsRankedByTheHighestRateOfEachDeviceAlone(t *testing.T) {
 		var got []string
 		for _, x := range readDocument(t, spec.Dir).Ranking {
 			got = append(got, fmt.Sprint(strings.Split(x.Device, ":")[1], " ", x.Bound, " ", x.Rate, " ", *x.ReadP99US))
+			expect.DeepEqual(t, "profile", "emulated:"+x.Profile, strings.Split(x.Device, "@")[0])
 		}
 		expect.DeepEqual(t, "ranking", got, want)
 		expect.DeepEqual(t, "outcome of the set", r.Outcome, devicefile.Failed)
@@ -179,6 +180,14 @@ func TestASetIsRankedByTheHighestRateOfEachDeviceAlone(t *testing.T) {
 	// The dilated device runs at half of the rate and twice the latency.
 	f(0, "nvme@2 exact 9200 400", "nvme@1 at-least 6000 800", "sata-ssd@1 exact 4600 800", "hdd@1 below 375 800")
 	f(3000, "nvme@2 at-least 3000 400", "sata-ssd@1 at-least 3000 800", "nvme@1 at-least 3000 800", "hdd@1 below 3000 800")
+}
+
+func TestTheProfilesOfASetHaveDifferentNames(t *testing.T) {
+	m := &testedDevice{spec: &Spec{Paths: []string{"a"}}, dir: "out/device2"}
+	m.Facts.Model = "Fast Drive"
+	expect.DeepEqual(t, "one device", m.profileName(), "fast-drive")
+	m.spec.Paths = []string{"a", "b"}
+	expect.DeepEqual(t, "in a set", m.profileName(), "fast-drive-device2")
 }
 
 func TestNoDeviceIsWrittenIfOneHoldsData(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"headroom/loadgen/devicefile"
 	"headroom/loadgen/internal/device"
 	"headroom/loadgen/result"
+	"headroom/node/disk/emulate"
 )
 
 // rank rates the devices of a set that has been tested. The set's search stops at its slowest device, so rank searches
@@ -25,6 +26,8 @@ func (q *qualification) rank(ctx context.Context) (list []devicefile.Rating) {
 		}
 		if m.Profile != "" {
 			rating.Profile = filepath.Join(m.dir, m.Profile)
+		} else if spec, err := emulate.ParseSpec(q.spec.Paths[m.index]); err == nil {
+			rating.Profile = spec.Profile
 		}
 		rating.Device = q.spec.Paths[m.index]
 		list = append(list, rating)

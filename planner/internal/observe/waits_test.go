@@ -57,3 +57,15 @@ func TestALeakOfConnectionsWithinTheNoiseIsUndecided(t *testing.T) {
 	f("a pool that warms up", requirements.ShortRise, func(s int) int { return 20 + s })
 	f("a fast leak", requirements.AtRisk, func(s int) int { return 20 + 5*s })
 }
+
+func TestAnFsyncThatIsDelayedDuringTheWatchIsRecent(t *testing.T) {
+	for after, wantAgo := range map[float64]float64{5: 0, 6: 30} {
+		series := []timedSnapshot{{at: time.Unix(0, 0)}, {at: time.Unix(30, 0)}}
+		series[0].Saturation.DelayedFsyncs.Count = requirements.KnownReading(5)
+		series[1].Saturation.DelayedFsyncs.Count = requirements.KnownReading(after)
+		seen := &Observation{}
+		seen.recordSaturation([]Process{{Gauges: Gauges{Saturation: saturationOf(series, nil, nil)}}})
+		expect.Equal(t, "delayed fsyncs", seen.CurrentCluster.Saturation.DelayedFsyncs,
+			requirements.Events{Count: requirements.KnownReading(after), SecondsSinceLast: wantAgo})
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"net"
 	"testing"
 
+	"headroom/loadgen/serverstats"
 	"headroom/planner/internal/observe"
 	"headroom/planner/internal/observe/observetest"
 	"headroom/planner/requirements"
@@ -118,4 +119,20 @@ func TestSubscriptionsAreLoadButNoWrites(t *testing.T) {
 		u.CountCalls(c, "a", name, 5)
 	}
 	observetest.WantCounts(t, c, observe.Counts{observe.ClassRead.Counter("a"): 10, keyWrites: 0})
+}
+
+func TestCountersThatAVersionLacksAreUnknown(t *testing.T) {
+	f := func(info serverstats.Table, wantFsyncs, wantDisconnects requirements.Reading) {
+		t.Helper()
+		var g observe.Gauges
+		if err := (&redisServer{limits: serverstats.Table{}}).readSaturation(info, &g); err != nil {
+			t.Fatal(err)
+		}
+		if s := g.Saturation; s.DelayedFsyncs.Count != wantFsyncs || s.Disconnects.Count != wantDisconnects {
+			t.Errorf("%v: delayed fsyncs %v and disconnects %v", info, s.DelayedFsyncs.Count, s.Disconnects.Count)
+		}
+	}
+	f(serverstats.Table{"evicted_clients": "0"}, requirements.Reading{}, requirements.Reading{})
+	f(serverstats.Table{"aof_delayed_fsync": "3", "client_output_buffer_limit_disconnections": "0"},
+		requirements.KnownReading(3), requirements.KnownReading(0))
 }
