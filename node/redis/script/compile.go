@@ -83,7 +83,10 @@ func compileError(cause any) resp.Error {
 
 // link puts the operators into the constants of a function.
 func link(p *lua.FunctionProto) {
-	p.Code, p.DbgSourcePositions = slices.Clone(p.Code), slices.Clone(p.DbgSourcePositions) // most of their capacity is unused
+	// Most of their capacity is unused.
+	p.Code = slices.Clone(p.Code)
+	p.DbgSourcePositions = slices.Clone(p.DbgSourcePositions)
+
 	p.IsVarArg &^= lua.VarArgNeedsArg                                                       // the table "arg" of Lua 5.0 would be an unmetered allocation
 	for i, c := range p.Constants {
 		if name, ok := strings.CutPrefix(c.String(), operatorPrefix); ok {

@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/node/redis/resp"
 )
 
@@ -87,6 +89,7 @@ var runaways = []string{
 const withBig = "local big = ('x'):rep(1e6) "
 
 func TestARunawayScriptIsStoppedWithinItsMemory(t *testing.T) {
+	testmark.SkipUnderRace(t)
 	for _, source := range runaways {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
@@ -189,7 +192,23 @@ func TestAScriptReachesNothingOutsideItsRun(t *testing.T) {
 	}
 }
 
+// The race detector finds any write to the libraries, which all runs share.
+func TestScriptsRunConcurrently(t *testing.T) {
+	const source = "local n = 0 for _ in pairs(math) do n = n + 1 end pcall(table.sort, math) " +
+		"return cjson.decode(cjson.encode({('%d'):format('1' + math.random(1)), redis.call('x').ok, n > 0}))"
+	var wg sync.WaitGroup
+	for range 4 {
+		wg.Go(func() {
+			if got, want := evaluate(new(Cache), source), "*3 $1 2 $2 OK :1"; got != want {
+				t.Errorf("got %s, want %s", got, want)
+			}
+		})
+	}
+	wg.Wait()
+}
+
 func TestTheCacheIsBounded(t *testing.T) {
+	testmark.SkipUnderRace(t)
 	heap := func() int {
 		var m runtime.MemStats
 		runtime.GC()
