@@ -65,6 +65,10 @@ func TestRestrictedUsersGetNOPERM(t *testing.T) {
 		"multi -> +OK", "incr a -> -NOPERM…", "exec -> -EXECABORT…", "multi -> +OK", "get a -> +QUEUED", "exec -> *1 $1 1",
 	)
 
+	const remove = "return\tredis.call('del',KEYS[1]) 1 a"
+	report.expect("eval "+remove+" -> -NOPERM…", "eval_ro "+remove+" -> -ERR Write commands…", "script load return -> -NOPERM…")
+	app.expect("script load return -> $40…", "script flush -> -NOPERM…")
+
 	app.expect("multi -> +OK", "incr a -> +QUEUED")
 	if _, err := change("admin:x\napp:x\nreport:x\nread-only app\n"); err != nil {
 		t.Fatal(err)
