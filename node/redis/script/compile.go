@@ -87,7 +87,9 @@ func link(p *lua.FunctionProto) {
 	p.Code = slices.Clone(p.Code)
 	p.DbgSourcePositions = slices.Clone(p.DbgSourcePositions)
 
-	p.IsVarArg &^= lua.VarArgNeedsArg                                                       // the table "arg" of Lua 5.0 would be an unmetered allocation
+	// The table "arg" of Lua 5.0 would be an unmetered allocation.
+	p.IsVarArg &^= lua.VarArgNeedsArg
+
 	for i, c := range p.Constants {
 		if name, ok := strings.CutPrefix(c.String(), operatorPrefix); ok {
 			p.Constants[i] = operators.RawGetString(name)
