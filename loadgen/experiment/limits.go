@@ -28,18 +28,24 @@ type Limits struct {
 	ExcusesUnsent bool
 }
 
-// Add adds a limit such as "errors=0.1%" or "throughput=50k/s". ok is false if text is another kind of limit.
+// Add adds a limit such as "errors=0.1%" or "throughput=50k/s". ok is false if text is another kind of limit. All limits
+// must hold, so of two of a kind the stricter remains.
 func (l *Limits) Add(text string) (ok bool, err error) {
 	switch name, value, _ := strings.Cut(text, "="); name {
 	case "errors":
-		l.MaxErrorShare = new(float64)
-		if *l.MaxErrorShare, err = units.ParseShare(value); err != nil || !(*l.MaxErrorShare >= 0 && *l.MaxErrorShare <= 1) {
+		share, err := units.ParseShare(value)
+		if err != nil || !(share >= 0 && share <= 1) {
 			return true, fmt.Errorf("--slo %q: want a share from 0%% to 100%%, such as errors=0.1%%", text)
 		}
+		if l.MaxErrorShare == nil || share < *l.MaxErrorShare {
+			l.MaxErrorShare = &share
+		}
 	case "throughput":
-		if l.MinThroughput, err = units.ParseRate(value); err != nil {
+		rate, err := units.ParseRate(value)
+		if err != nil {
 			return true, fmt.Errorf("--slo throughput: %w", err)
 		}
+		l.MinThroughput = max(l.MinThroughput, rate)
 	default:
 		return false, nil
 	}

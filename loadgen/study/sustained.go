@@ -69,7 +69,10 @@ func (c *comparison) confirm(ctx context.Context) error {
 			Low: 1/(1+x.High) - 1, High: 1/(1+x.Low) - 1}
 	}
 	row := &c.doc.Rows[slices.IndexFunc(c.doc.Rows, func(r result.Change) bool { return r.Metric == x.Metric })]
-	x.Decision = row.Decision.Worse(c.cfg.Gate.Judge(x, 0))
+	if g := c.cfg.Gate; slices.ContainsFunc([]string{result.GateThroughput, result.GateP50, result.GateTails}, g.Covers) {
+		g.Metrics = nil // no speed in the slices is confirmed, whichever of them the user has selected
+		x.Decision = g.Judge(x, 0).Worse(row.Decision)
+	}
 	*row = x
 	c.doc.Verdicts = append(c.doc.Verdicts, result.RuleSustained.Verdictf(result.Warn,
 		"a target slowed down under continuous load, as one with a quota does; the %s is that of the continuous runs", x.Metric))

@@ -240,7 +240,7 @@ func TestAComparisonNamesTheMetricThatFails(t *testing.T) {
 		})
 	}
 	f("slower writes", behavior{cost: 2 * ms, writeDelay: 6 * ms}, "--rate 100/s --gate-on p50 --budget 30s", "update p50", 8000)
-	f("burst credit", behavior{cost: 2 * ms, quota: 280, burst: 600}, "--connections 16 --budget 40s", "throughput", 280)
+	f("burst credit", behavior{cost: 2 * ms, quota: 280, burst: 600}, "--connections 16 --budget 40s --gate-on p50", "throughput", 280)
 	f("emptied", behavior{cost: 2 * ms, findsNothing: true}, "--rate 100/s --gate-on p50 --budget 10s", "get misses", 1)
 }
 
@@ -342,6 +342,14 @@ func TestOnlyTheGeneratorsOwnPausesCountAsLag(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestTheStricterOfTwoLimitsApplies(t *testing.T) {
+	var o experiment.Spec
+	if err := o.AddLimits(strings.Fields("errors=5% errors=0.1% errors=50% throughput=5/s throughput=900/s throughput=1/s")); err != nil {
+		t.Fatal(err)
+	}
+	expect.DeepEqual(t, "limits", o.Limits, experiment.Limits{MaxErrorShare: new(0.001), MinThroughput: 900})
 }
 
 func TestErrorsCountByTimeInAClosedLoopAndOnlyIfSentInASurvey(t *testing.T) {

@@ -27,6 +27,9 @@ func findRegressions(runs []*Run, threshold float64) (list []Evaluation) {
 			sum, o := &sums[i%2], r.Folder.Summary.Operations[op]
 			sum.Count, sum.OK, sum.NotFound = sum.Count+o.Count, sum.OK+o.OK, sum.NotFound+o.NotFound
 		}
+		if sums[1].Count == 0 && sums[0].Count > 0 {
+			add(op+".misses", Undecided, "%s: the candidate has no such operations, against %s before", op, display.Count(sums[0].Count))
+		}
 		errors, misses := result.Gate{Threshold: threshold}.JudgeCounts(op, sums[0], sums[1])
 		a, b := share{sums[0].Count - sums[0].OK, sums[0].Count}, share{sums[1].Count - sums[1].OK, sums[1].Count}
 		add(op+".failures", errors.Decision, "%s: %v operations failed or are in doubt, against %v before", op, b, a)

@@ -36,6 +36,13 @@ func objections(t *testing.T, o Options, runs ...*Run) (Decision, []string) {
 	return whole, metrics
 }
 
+func TestAnOperationThatTheCandidateLacksDoesNotPass(t *testing.T) {
+	a, b := mixedRun(t, "a", 300), mixedRun(t, "b", 300)
+	delete(b.Folder.Summary.Operations, "update")
+	whole, metrics := objections(t, Options{Threshold: 0.5, GateOn: []string{result.GateP50}}, a, b)
+	reporttest.Equal(t, "objections", append(metrics, string(whole)), []string{"update.misses", "undecided"})
+}
+
 func TestGateJudgesEachOperation(t *testing.T) {
 	a, b := mixedRun(t, "a", 300), mixedRun(t, "b", 2000)
 	whole, metrics := objections(t, Options{Threshold: 0.5}, a, b)

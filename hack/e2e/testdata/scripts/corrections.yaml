@@ -19,10 +19,12 @@
   reason: It exited with 0 despite a failed or missing confirmation, a relapse, wrong values, a slower operation or a quota.
 - command: loadgen run
   reason: The read-back overloaded a slow or throttled target, and counted its records as unreadable.
+- command: loadgen run, knee
+  reason: A second --slo on errors or throughput replaced a stricter one.
 - command: loadgen matrix
   reason: It ranked offered rates, and multiplied them by the time dilation.
 - command: reports compare --gate
-  reason: A significant rise of a high percentile passed if its interval was wide, and --gate-on could hide more misses.
+  reason: A significant rise of a high percentile passed if its interval was wide, and --gate-on could hide misses or a missing operation.
 
 "0.6":
 - reason: The release plans for its own index, which takes 46 bytes for each record instead of 32.
