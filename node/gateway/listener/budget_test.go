@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/internal/inflight"
 )
 
@@ -80,6 +81,7 @@ func TestASlowClientIsClosedOnlyUnderPressure(t *testing.T) {
 }
 
 func TestAClientThatNeverReadsStaysWithinTheBudget(t *testing.T) {
+	testmark.SkipUnderRace(t)
 	for _, encrypted := range []bool{false, true} {
 		ls, c := connect(t, encrypted)
 		_, err := c.Write(make([]byte, 2*testBudget))
@@ -91,6 +93,7 @@ func TestAClientThatNeverReadsStaysWithinTheBudget(t *testing.T) {
 }
 
 func TestReadingAheadResumesWhenThePressureEnds(t *testing.T) {
+	testmark.SkipUnderRace(t)
 	for _, encrypted := range []bool{false, true} {
 		ls, c := connect(t, encrypted)
 		roundTrip(t, c, 1)

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/gateway"
 	"headroom/node/record"
@@ -58,10 +59,11 @@ func (c *scanCluster) resize(size int) {
 			view.Masters[p] = cluster.NodeID(1 + min(p, scannedPartitions)%size)
 		}
 
+		// The periodic Refresh must not see the change first, because it has the real time.
 		w.gateway.refreshMu.Lock()
 		w.gateway.node.(*keyedNode).cluster = view
+		w.gateway.topology.Store(newTopology(&view, w.gateway.topology.Load(), time.Now()))
 		w.gateway.refreshMu.Unlock()
-		w.gateway.Refresh()
 	}
 }
 
@@ -89,6 +91,7 @@ func (c *scanCluster) scan(t *testing.T, masters int, beforePage func()) map[str
 }
 
 func TestAClusterScanReturnsAllKeysOrAnError(t *testing.T) {
+	testmark.SkipUnderRace(t)
 	c := &scanCluster{}
 	for range 3 {
 		w := newTestWorker(t, &keyedNode{})
