@@ -15,6 +15,10 @@
   reason: It bought servers for a rise of the p99 that was within the error of the measurement.
 - command: planner plan
   reason: It said that Redis clients do not work with Headroom, and left out the costs of its gateway.
+- command: planner observe, plan
+  reason: Headroom was said to serve an application despite its rare commands, KEYS on a million keys, or a hash beyond a record.
+- command: planner observe
+  reason: A cache did not depend on eviction until it had evicted keys.
 - command: loadgen knee, overload, compare
   reason: It exited with 0 despite a failed or missing confirmation, a relapse, wrong values, a slower operation or a quota.
 - command: loadgen run
