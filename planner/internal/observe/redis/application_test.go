@@ -151,8 +151,11 @@ func TestRejectedWritesAreLoadAndNotEviction(t *testing.T) {
 		r.fill(6000, 1000, "'set','index'..i,v")
 		r.do("CONFIG", "SET", "maxmemory-policy", "volatile-lru", "maxmemory", "4mb")
 		got := r.observeDuring("SET", "new", "value")
-		if t := got.CurrentCluster; t.Evicting || t.RejectedWrites == 0 || got.Namespaces[0].Writes.P50 != t.RejectedWrites ||
-			!slices.Contains(t.Faults, requirements.WritesStopped) {
+		t := got.CurrentCluster
+
+		// Below 100 a second, the file has one rate with three digits, and the other with two decimals.
+		allRejected := math.Abs(got.Namespaces[0].Writes.P50-t.RejectedWrites) < 0.06
+		if t.Evicting || t.RejectedWrites == 0 || !allRejected || !slices.Contains(t.Faults, requirements.WritesStopped) {
 			r.Errorf("%+v with %v writes", t, got.Namespaces[0].Writes)
 		}
 	})
