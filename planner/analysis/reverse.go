@@ -143,7 +143,7 @@ func clusterCapacity(pl *plan.Planner, t *catalog.MachineType, l plan.Layout, ma
 	out.Bottleneck = &planfile.Bottleneck{State: state.Key(), Resource: resource.Key(), Utilisation: planfile.FiniteOrNil(use)}
 	out.Records = d.Records
 	out.ReadsPerSec = d.Reads
-	out.WritesPerSec = d.Writes
+	out.WritesPerSec = d.Writes - d.Renewals
 	out.MTTDLYears = planfile.FiniteOrNil(at.MTTDL / plan.SecondsPerYear)
 	if pl.Replicates() {
 		out.RebuildSec = planfile.FiniteOrNil(at.RebuildSec[planfile.RollingRestart])

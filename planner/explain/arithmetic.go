@@ -208,6 +208,9 @@ func (w *Calculation) addCPULines(s *plan.Shape, sp *plan.Spread, moves float64,
 		display.Number(d.Reads*serve), (k.ReadCPU+d.FlashReads/max(d.Reads, 1e-9)*k.DeviceCPU)*1e6, cores(c.Reads))
 	w.addLine("%s writes at %.3g us = %s%s", display.Number(d.Writes*serve), k.WriteCPU*1e6, cores(c.Writes),
 		formatIfReplicated(d, ", and %s replica writes at %.3g us = %s", display.Number(d.Writes*replica), k.ReplicaCPU*1e6, cores(c.Replicas)))
+	if d.Renewals > 0 {
+		w.addLine("%s of the writes renew records that were read shortly before their eviction", display.Number(d.Renewals*serve))
+	}
 	if b := &k.Batch; b.Client > 0 {
 		replicaBatches := formatIfReplicated(d, " and %s replica batches at %.3g us", display.Number(c.BatchRates.Replica), b.Replica*1e6)
 		w.addLine("%s client batches at %.3g us%s = %s; wake-ups and idle work = %s",

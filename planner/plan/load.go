@@ -33,6 +33,7 @@ type Demand struct {
 
 	Reads           float64 // reads per second
 	Writes          float64 // writes per second, each copied to the replicas
+	Renewals        float64 // the part of Writes with which a cache keeps the records that are read
 	ReadBytes       float64 // bytes read per second
 	WriteBytes      float64 // bytes written per second
 	hottestKeyShare float64 // the share of all operations on the most popular record
@@ -256,6 +257,15 @@ func (d *Demand) addNamespace(n *requirements.Namespace, at valueResolver, month
 	}
 	average.opBytes, average.writeBytes = at(&n.Reads)*readSize+puts*writeSize, puts*writeSize
 	average.reads, average.readBytes = at(&n.Reads), at(&n.Reads)*readSize
+
+	// A renewal is a write of the record that was read. No client sends it, but it is replicated.
+	renewals := 0.0
+	if d.Req.NeedsLRUEviction() {
+		renewals = at(&n.Reads) * d.traits.Storage.RenewalsPerRead
+	}
+	average.writes += renewals
+	average.writeBytes += renewals * readSize
+
 	d.StatedLoad.add(average, 1)
 	d.LoadAfterGrowth.add(average, growth)
 	dead := d.Store.DeadRecords(d.Req, n,
@@ -268,11 +278,12 @@ func (d *Demand) addNamespace(n *requirements.Namespace, at valueResolver, month
 	}
 	d.BodyBytes += stored * body
 	d.Reads += reads * peak
-	d.Writes += (puts + deletes) * peak
+	d.Writes += (puts + deletes + renewals) * peak
+	d.Renewals += renewals * peak
 	d.ReadBytes += reads * peak * readSize
-	d.WriteBytes += puts * peak * writeSize
+	d.WriteBytes += puts*peak*writeSize + renewals*peak*readSize
 	d.largestOpBytes = max(d.largestOpBytes, readSize, writeSize)
-	load := flashLoad{stored, reads, puts, deletes, peak, growth}
+	load := flashLoad{stored, reads + renewals, puts + renewals, deletes, peak, growth}
 	d.addStorageOptions(n, body, load, at)
 	if n.Flash {
 		d.addFlashLoad(n, store.RecordSize{Flash: flash, Pages: pages}, dead, load)

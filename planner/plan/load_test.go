@@ -44,6 +44,30 @@ func TestXDRAddsItsMeasuredCosts(t *testing.T) {
 
 // TestStrongConsistencyIsUnavailableWithoutAQuorum: three nodes of which each is down a hundredth of
 // the time lack a majority when two are.
+func TestAnLRUCacheWritesOneRecordForTenReads(t *testing.T) {
+	demand := func(settings ...string) Demand {
+		r := smallRequirements(t)
+		if err := r.Set(append(settings, "reads=50k/s", "storage=flash")...); err != nil {
+			t.Fatal(err)
+		}
+		return ResolveDemand(r, headroom.New(""), P50, 0)
+	}
+	cache, plain := demand("writes=10k/s", "store.maxmemory-policy=allkeys-lru"), demand("writes=15k/s")
+
+	f := func(what string, got, want float64) {
+		t.Helper()
+		if want == 0 || math.Abs(got/want-1) > 1e-9 {
+			t.Errorf("%s: %g, want %g", what, got, want)
+		}
+	}
+	f("writes", cache.Writes, plain.Writes)
+	f("renewals", cache.Renewals, plain.Writes/3)
+	f("bytes written", cache.WriteBytes, plain.WriteBytes)
+	f("bytes written to devices", cache.FlashWriteBytesPerSec, plain.FlashWriteBytesPerSec)
+	f("replicated bytes", cache.StatedLoad.writeBytes, plain.StatedLoad.writeBytes)
+	f("device reads", cache.FlashReads, 1.1*plain.FlashReads)
+}
+
 func TestStrongConsistencyIsUnavailableWithoutAQuorum(t *testing.T) {
 	want := 3*0.01*0.01*0.99 + 0.01*0.01*0.01
 	down := model.DownProbability{Node: 0.01}

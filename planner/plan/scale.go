@@ -24,7 +24,7 @@ func (d Demand) Scaled(data, rates float64) Demand {
 		&d.indexedReads, &d.indexedWrites, &d.averageIndexedWrites, &d.compressCores, &d.decompressCores,
 		&d.Reads, &d.Writes, &d.ReadBytes, &d.WriteBytes, &d.FlashReads, &d.flashWrites, &d.FlashReadPagesPerSec,
 		&d.FlashWriteBytesPerSec, &d.averageFlashWrites, &d.SyncWrites, &d.XDRCost.SendCPU, &d.XDRCost.ReceiveCPU, &d.XDRCost.Bytes,
-		&d.commandReadCores, &d.commandWriteCores, &d.extraReads, &d.extraWrites,
+		&d.commandReadCores, &d.commandWriteCores, &d.extraReads, &d.extraWrites, &d.Renewals,
 	} {
 		*v *= rates
 	}

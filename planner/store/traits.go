@@ -53,6 +53,8 @@ type Storage struct {
 	Snapshots  bool // a forked process writes the records in memory to a disk
 	Eviction   bool // a full process can evict the least recently used keys
 	StoredKeys bool // every record contains its key
+	// RenewalsPerRead is the number of records that a cache rewrites for each read, to evict the least recently used keys.
+	RenewalsPerRead float64
 	// Compression lists the values of the key compression that the store supports, if it is a Compressor.
 	Compression []string
 }

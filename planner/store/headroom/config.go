@@ -132,3 +132,6 @@ func quoteYAML(s string) string {
 	}
 	return strconv.Quote(s)
 }
+
+// renewalsPerRead is an upper bound for the renewals of evict-policy: lru under a skewed load; see node/docs/memory.md.
+const renewalsPerRead = 0.1

@@ -43,7 +43,7 @@ func New(string) store.Store {
 
 			DeployCommand: "headroom-node init %s --hosts hosts.yaml -o DIR",
 		},
-		Storage: store.Storage{Flash: true, Compression: []string{requirements.DictionaryCompression}},
+		Storage: store.Storage{Flash: true, Compression: []string{requirements.DictionaryCompression}, RenewalsPerRead: renewalsPerRead},
 		Replication: store.Replication{Sync: true, Strong: true, QuorumReads: true, FillDelay: true, SilentFailureDelay: silentFailureDelay,
 			MinMigrateRate: sizing.MinMigrationRate},
 		API: store.API{
