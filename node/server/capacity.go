@@ -33,7 +33,15 @@ func (f fullness) String() string { return [...]string{"roomy", "nearly full", "
 // fullness returns how close the namespace is to stopping writes.
 func (ns *namespace) fullness() fullness {
 	st := ns.store.Stats()
-	return fullnessOf(st, fullestResource(st, ns.store.Usages()))
+	return ns.fullnessAt(st, fullestResource(st, ns.store.Usages()))
+}
+
+func (ns *namespace) fullnessAt(st storage.Stats, fullest storage.Usage) fullness {
+	// An LRU cache is meant to be full, and writes wait for its eviction.
+	if ns.evictionPolicy() == policyLRU && !ns.Eviction.Stalled() && !ns.Eviction.IsSuspended() {
+		return hasFreeSpace
+	}
+	return fullnessOf(st, fullest)
 }
 
 func fullnessOf(st storage.Stats, fullest storage.Usage) fullness {

@@ -65,10 +65,12 @@ func (ns *namespace) evictionState(pct float64) evictionState {
 	return evictionStateOf(ns.currentConfig(), pct)
 }
 
+const policyLRU = "lru"
+
 // evictionPolicy returns the value of evict-policy that is in force.
 func (ns *namespace) evictionPolicy() string {
 	if c := ns.CommittedPlan(); c != nil && c.Eviction.LRU {
-		return "lru"
+		return policyLRU
 	}
 	return "expiry"
 }

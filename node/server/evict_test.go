@@ -63,3 +63,15 @@ func TestLRUIsRefusedWhereARenewalCouldOverrideAWrite(t *testing.T) {
 	f(Config{Accepts: []AcceptConfig{{Cluster: 2, Namespaces: []string{"cache"}}}}, "xdr-accept")
 	f(Config{Accepts: []AcceptConfig{{Cluster: 2, Namespaces: []string{"other"}}}, Namespaces: []NamespaceConfig{{Name: "other"}}}, "")
 }
+
+func TestAnLRUCacheIsTruncatedOnlyAsAWhole(t *testing.T) {
+	lru := func(_ byte, c *Config) { c.Namespaces = []NamespaceConfig{{Name: "default", EvictLRU: true}} }
+	inBubbleWith(t, 1, lru, func(b *bubble) {
+		if _, err := b.nodes[1].truncateForAdmin(Truncation{Namespace: "default", BeforeMS: 1}); err == nil {
+			t.Error("a truncation up to a time has succeeded, although it would miss the renewed records")
+		}
+		if _, err := b.nodes[1].truncateForAdmin(Truncation{Namespace: "default"}); err != nil {
+			t.Error(err)
+		}
+	})
+}

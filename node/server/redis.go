@@ -141,7 +141,7 @@ func (r *redisNode) Stats() redisgw.Stats {
 		Fullest:        redisgw.Resource{Name: resourceName(fullest), UsedBytes: fullest.Used, LimitBytes: fullest.Capacity},
 		ResidentBytes:  residentBytes(),
 		Evicts:         r.namespace.currentConfig().EvictUsed != 0,
-		EvictsLRU:      r.namespace.evictionPolicy() == "lru",
+		EvictsLRU:      r.namespace.evictionPolicy() == policyLRU,
 		NodeAddr:       r.node.addr,
 	}
 	s.Keys, s.ExpiringKeys = r.namespace.RedisKeyspace()

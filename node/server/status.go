@@ -556,7 +556,7 @@ func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
 	}
 	devices := ns.store.Devices()
 	fullest := fullestResource(st, ns.store.Usages())
-	level := fullnessOf(st, fullest)
+	level := ns.fullnessAt(st, fullest)
 	s.Capacity, s.TombstoneCause = level.String(), n.tombstoneSpaceMessage(ns, level)
 	s.UsedPct = usedPct(ns.currentConfig(), st, devices)
 	s.RecordBytes = recordBytes(st, devices)

@@ -55,6 +55,10 @@ func (n *Node) truncateForAdmin(t Truncation) (string, error) {
 
 // Truncate implements gateway.Node.
 func (b *gatewayNode) Truncate(space int, set string, beforeMS int64) error {
+	if beforeMS != 0 && b.namespaces[space].evictionPolicy() == policyLRU {
+		return errors.New("with evict-policy lru, a read can advance a record's write time, so older records would remain: truncate without a time")
+	}
+
 	done := make(chan error, 1)
 	requestedMS := time.Now().UnixMilli()
 	b.namespaces[space].Truncate(set, beforeMS, func(err error) { done <- err })

@@ -305,6 +305,59 @@ func TestRecordsWithoutATTLStayEvictedAfterACrashOfAllNodes(t *testing.T) {
 	}
 }
 
+func TestARecordStaysRecentlyUsedAfterARestartOrFailover(t *testing.T) {
+	for name, fault := range map[string]func(c *lruCache){
+		"failover": func(c *lruCache) { c.masterOf(1).Crash(true) },
+		"restart": func(c *lruCache) {
+			for _, n := range c.World.Nodes {
+				n.Crash(false)
+				n.Start()
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := startLRU(t, true)
+			c.write(nil, wire.KindPut, 1, wire.TTLNever)
+			c.run(10*time.Millisecond, nil)
+			c.write(nil, wire.KindPut, 2, wire.TTLNever)
+			c.ageUntilDue(1)
+			c.get(nil, 1)
+			c.settle()
+
+			fault(c)
+			c.settle()
+			for c.has(2) && c.World.Err == nil {
+				c.run(10*time.Millisecond, func() { c.insert(nil) })
+			}
+			if !c.has(1) {
+				t.Error("the key that was read is evicted no later than the one that was not")
+			}
+		})
+	}
+}
+
+func TestARenewalDoesNotUndoATruncation(t *testing.T) {
+	c := startLRU(t, false)
+	c.write(nil, wire.KindPut, 1, wire.TTLNever)
+	c.ageUntilDue(1)
+
+	// The renewal is queued before the truncation, and starts after it.
+	n := c.masterOf(1)
+	c.get(n, 1)
+	done, principal := false, c.World.Node(3)
+	principal.proc.namespaces[0].Truncate("", 0, func(err error) { done = err == nil })
+	principal.runControlTurn()
+	principal.scheduleTick()
+	_ = c.Await("the truncation", time.Minute, func() bool { return done }) // an error is in World.Err
+	c.run(100*time.Millisecond, nil)
+
+	status := wire.StatusOK
+	c.call(n, wire.Header{Kind: wire.KindGet}, &wire.Request{Digest: c.digest(1)}, func(r *wire.Reply) { status = r.Status })
+	if status != wire.StatusNotFound || c.renewals() > 0 {
+		t.Errorf("a get returns %v after %d renewals, want not found", status, c.renewals())
+	}
+}
+
 func TestABurstIntoAFullLRUCacheWaitsForEviction(t *testing.T) {
 	for _, onDevices := range []bool{false, true} {
 		c := startLRU(t, onDevices)
