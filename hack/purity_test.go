@@ -30,7 +30,7 @@ var impureNames = map[string]func(name string) bool{
 	"math/rand":    usesGlobalSource,
 	"math/rand/v2": usesGlobalSource,
 	"headroom/node/storage": func(name string) bool { // only its plain value types are allowed
-		return !slices.Contains([]string{"Cutoff", "Cutoffs", "ParseCutoffs", "AnyExpiry", "Usage", "Fingerprint"}, name)
+		return !slices.Contains([]string{"Cutoff", "Cutoffs", "ParseCutoffs", "AnyExpiry", "AllRecords", "Usage", "Fingerprint"}, name)
 	},
 }
 

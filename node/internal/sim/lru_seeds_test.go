@@ -185,7 +185,8 @@ const lruKeys = 200
 // has returned. In the end, renewals must have resumed.
 func runLRU(seed uint64, log func(string)) (result, error) {
 	nodes := 3 + int(seed%2)
-	devices := DeviceConfig{Devices: 1, Blocks: 48, WriteBlock: 16 << 10, Latency: time.Millisecond, CommitToDevice: true, InMemory: seed%3 == 0}
+	devices := DeviceConfig{Devices: 1, Blocks: 48, WriteBlock: 16 << 10, Latency: time.Millisecond, CommitToDevice: true}
+	devices.InMemory = seed%3 == 0
 	c := newLRUCache(Config{Nodes: nodes, Seed: seed, Log: log}, NamespaceConfig{RF: 2, DeviceConfig: devices}, 1000)
 	c.AllowSplitBrain = true
 

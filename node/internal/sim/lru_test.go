@@ -20,7 +20,7 @@ import (
 	"headroom/node/wire"
 )
 
-var lruTraceFlag = flag.String("lru-trace", "", "a trace for BenchmarkLRU: gzipped keys as big-endian uint32, such as web12 of the cache2k benchmark")
+var lruTraceFlag = flag.String("lru-trace", "", "a trace for BenchmarkLRU, such as cache2k's web12: gzipped big-endian uint32 keys")
 
 // startLRU returns a cache of three nodes that holds about 400 records, in memory or on devices.
 func startLRU(t testing.TB, onDevices bool) *lruCache {
@@ -164,7 +164,9 @@ func TestAReadDoesNotWaitForARenewal(t *testing.T) {
 	n := c.strandRenewal(1)
 
 	served := false
-	c.call(n, wire.Header{Kind: wire.KindGet}, &wire.Request{Digest: c.digest(1)}, func(r *wire.Reply) { served = r.Status == wire.StatusOK })
+	c.call(n, wire.Header{Kind: wire.KindGet}, &wire.Request{Digest: c.digest(1)}, func(r *wire.Reply) {
+		served = r.Status == wire.StatusOK
+	})
 	if !served {
 		t.Error("a read waits for the renewal in flight")
 	}
@@ -256,7 +258,8 @@ func TestLRUWaitsForAllMembers(t *testing.T) {
 		c.get(nil, 2)
 	})
 	if !c.has(1) || c.has(2) || c.renewals() > 0 {
-		t.Errorf("the key without a TTL exists: %v, the one with a TTL: %v; %d renewals; want eviction by expiry", c.has(1), c.has(2), c.renewals())
+		t.Errorf("the key without a TTL exists: %v, the one with a TTL: %v; %d renewals; want eviction by expiry",
+			c.has(1), c.has(2), c.renewals())
 	}
 }
 
@@ -371,7 +374,8 @@ func TestABurstIntoAFullLRUCacheWaitsForEviction(t *testing.T) {
 		c.settle()
 		busy := c.failed[wire.StatusBusy] // the device's buffers were full, and a client would retry
 		if c.Stats.Acked+busy != len(c.writes)-1 {
-			t.Errorf("on devices: %v: %d of %d writes succeeded, and others failed with %v", onDevices, c.Stats.Acked, len(c.writes)-1, c.failed)
+			t.Errorf("on devices: %v: %d of %d writes succeeded, and others failed with %v",
+				onDevices, c.Stats.Acked, len(c.writes)-1, c.failed)
 		}
 	}
 }
@@ -390,7 +394,8 @@ func TestAMistypedLimitDoesNotEmptyAnLRUCache(t *testing.T) {
 	}
 	c.run(3*time.Second, nil)
 	if records() < before*9/10 || c.failed[wire.StatusStopWrites] == 0 || len(c.failed) > 1 {
-		t.Errorf("%d of %d records are left, and writes failed with %v; want most records, and only stop-writes", records(), before, c.failed)
+		t.Errorf("%d of %d records are left, and writes failed with %v; want most records, and only stop-writes",
+			records(), before, c.failed)
 	}
 }
 

@@ -332,7 +332,7 @@ func historiesOf(seed uint64, i int) (list []history) {
 		list = append(list, history{seed, compressedScenarios[i/8%len(compressedScenarios)]})
 	}
 	if i%8 == 4 {
-		list = append(list, history{seed, releasingScenarios[i/8%len(releasingScenarios)]})
+		list = append(list, history{seed, releasingScenarios[i/8%len(releasingScenarios)]}, history{seed, noDeviceScenario})
 	}
 	if i%8 == 7 {
 		list = append(list, history{seed, denseScenarios[i/8%len(denseScenarios)]})
@@ -348,9 +348,6 @@ func historiesOf(seed uint64, i int) (list []history) {
 	}
 	if i%16 == 4 {
 		list = append(list, history{seed, narrowScenarios[i/16%len(narrowScenarios)]})
-	}
-	if i%8 == 4 {
-		list = append(list, history{seed, noDeviceScenario})
 	}
 	if i%8 == 2 {
 		list = append(list, history{seed, safeToStopScenario})
