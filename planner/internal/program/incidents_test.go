@@ -123,13 +123,13 @@ var incidents = []scenario{
 	{name: "a queue under volatile-lru", config: "--maxmemory 8mb --maxmemory-policy volatile-lru",
 		start: looping(1, 100, `call('lpush', 'jobs', v)`),
 		want:  planfile.CheckMemory, says: "without a TTL grows", failed: (*subject).rejectsWrites},
-	{name: "a queue that fills a half-full server in hours", config: "--maxmemory 50mb",
+	{name: "a queue that fills a half-full server in minutes", config: "--maxmemory 100mb",
 		start: func(s *subject) func(int) {
-			s.loop(0, 25_000, `call('lpush', 'jobs', v)`)
-			return looping(10, 4, `call('lpush', 'jobs', v)`)(s)
+			s.loop(0, 45_000, `call('lpush', 'jobs', v)`)
+			return looping(1, 100, `call('lpush', 'jobs', v)`)(s)
 		},
 		want: planfile.CheckMemory, says: "reaches maxmemory in", failed: func(s *subject) bool {
-			s.loop(0, 4*1800, `call('lpush', 'jobs', v)`) // half an hour
+			s.loop(0, 100*60, `call('lpush', 'jobs', v)`) // a minute
 			return s.rejectsWrites()
 		}},
 	{name: "an index beside expiring keys", config: "--maxmemory 8mb",
@@ -339,6 +339,8 @@ var undecidedServers = []scenario{
 		}},
 	{name: "a batch of jobs", config: "--maxmemory 1gb", start: looping(1, 80, `call('rpush', 'jobs', v)`),
 		want: planfile.CheckMemory, says: "warm-up"},
+	{name: "a queue that fills the server in hours", config: "--maxmemory 50mb", start: looping(10, 4, `call('lpush', 'jobs', v)`),
+		want: planfile.CheckMemory, says: "would fill the memory in"},
 	{name: "a batch of jobs in an empty cache", config: "--maxmemory 1gb --maxmemory-policy allkeys-lru",
 		start: looping(10, 80, `call('rpush', 'jobs', v, v) call('lpop', 'jobs')`), want: planfile.CheckEvictions, says: "warm-up"},
 	{name: "tags that outlive their entries", config: "--maxmemory 50mb --maxmemory-policy volatile-lru", start: leakingTags,
