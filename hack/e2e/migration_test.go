@@ -74,6 +74,10 @@ func TestTheMigrationPageMovesACache(t *testing.T) {
 		pageCommands(t, "node/docs/migration.md", "incr.aof"),
 		check+" >check.txt", "cat check.txt", `[ "$(cat check.txt)" = $'database 0 matches\ndatabase 1 matches' ]`,
 
+		// The check ties each value to its key, and ignores the order of a hash's fields.
+		"old mset a 1 b 2", "new mset a 2 b 1", "old -n 1 hset h x 1 y 2", "new -n 1 hset h y 2 x 1",
+		"{ "+check+"; } >swapped.txt", `grep '^> GET a 2' swapped.txt`, "grep 'database 1 matches' swapped.txt", "new -n 1 del h",
+
 		"today shutdown nosave", "shop new 251 300",
 		`[ "$(new get visits)" = 350 ]`, `[ "$(new -n 1 hget session:250 cart)" = 151 ]`, `[ "$(new -n 1 dbsize)" = 100 ]`,
 		`[ "$(new exists lock:300)" = 0 ]`, `[ "$(new set lock:job other nx)" = "" ]`,
