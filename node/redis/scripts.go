@@ -103,7 +103,7 @@ func (h *scriptHost) run(args [][]byte) (reply []byte, cost int, rejection resp.
 	case c.Name == "time":
 		h.out.Value(resp.List{fmt.Sprint(h.nowMS / 1000), fmt.Sprint(h.nowMS % 1000 * 1000)})
 	case len(h.keys) == 0 || !bytes.Equal(args[1], h.keys[0]) || (c.KeyStep != 0 && len(args) > 1+c.KeyStep):
-		return nil, 0, script.Unsupported("Headroom lets a script use only one key, KEYS[1], and '%s' names another", c.Name)
+		return nil, 0, script.Unsupported("Headroom lets a script use only one key, so '%s' must name KEYS[1] and no other", c.Name)
 	case c.Writes && h.readOnly:
 		err = "ERR Write commands are not allowed from read-only scripts."
 	default:

@@ -113,6 +113,7 @@ func (r *redisNode) Cluster() *redisgw.Cluster {
 	}
 
 	c.Epoch = plan.View.Key.Counter
+	c.EvictsLRU = plan.Eviction.LRU
 	c.IsEmpty = r.namespace.store.Stats().Records == 0
 	for i, m := range plan.View.Members {
 		c.HasOldReleases = c.HasOldReleases || !plan.Settings[i].KnowsRedis
@@ -141,7 +142,6 @@ func (r *redisNode) Stats() redisgw.Stats {
 		Fullest:        redisgw.Resource{Name: resourceName(fullest), UsedBytes: fullest.Used, LimitBytes: fullest.Capacity},
 		ResidentBytes:  residentBytes(),
 		Evicts:         r.namespace.currentConfig().EvictUsed != 0,
-		EvictsLRU:      r.namespace.evictionPolicy() == policyLRU,
 		NodeAddr:       r.node.addr,
 	}
 	s.Keys, s.ExpiringKeys = r.namespace.RedisKeyspace()

@@ -56,8 +56,8 @@ func (g *Gateway) mode() string {
 }
 
 // evictionPolicy returns the nearest policy of Redis.
-func (s *Stats) evictionPolicy() string {
-	if s.EvictsLRU {
+func (g *Gateway) evictionPolicy(s *Stats) string {
+	if g.topology.Load().EvictsLRU {
 		return "allkeys-lru"
 	}
 	if s.Evicts {
@@ -141,7 +141,7 @@ func (g *Gateway) infoSections() []infoSection {
 			"used_memory", s.Fullest.UsedBytes,
 			"used_memory_rss", s.ResidentBytes,
 			"maxmemory", s.Fullest.LimitBytes,
-			"maxmemory_policy", s.evictionPolicy(),
+			"maxmemory_policy", g.evictionPolicy(&s),
 			"headroom_fullest_resource", s.Fullest.Name,
 			"headroom_data_on_devices", s.OnDevices,
 		)},
@@ -176,7 +176,7 @@ func (w *worker) config(out *resp.Writer, args [][]byte) resp.Error {
 		"databases", fmt.Sprint(record.RedisDatabases),
 		"maxclients", fmt.Sprint(w.gateway.MaxConns()),
 		"maxmemory", fmt.Sprint(s.Fullest.LimitBytes),
-		"maxmemory-policy", s.evictionPolicy(),
+		"maxmemory-policy", w.gateway.evictionPolicy(&s),
 		"timeout", "0",
 		"save", "",
 		"appendonly", "no",

@@ -61,6 +61,7 @@ type Cluster struct {
 	HasOldReleases bool // some member cannot execute Redis commands
 	LacksScripts   bool // some member cannot run scripts
 	IsEmpty        bool // this node holds no records
+	EvictsLRU      bool // the eviction policy is LRU
 }
 
 // Member is a node with a Gateway.
@@ -76,7 +77,7 @@ type Stats struct {
 	Keys, ExpiringKeys [record.RedisDatabases]float64 // estimates for the partitions that this node masters
 	Fullest            Resource                       // the resource that is closest to stopping writes
 	ResidentBytes      int64
-	Evicts, EvictsLRU  bool
+	Evicts             bool
 	NodeAddr           string // the address for Headroom's own clients
 }
 
@@ -116,7 +117,7 @@ func Start(cfg Config) (*Gateway, error) {
 
 	err = l.Serve(listener.Protocol{
 		NewHandler:    func(w *listener.Worker) listener.Handler { return newWorker(g, w) },
-		OnTick:        g.Refresh,
+		OnTick:        g.tick,
 		MaxRequestAge: retryTimeout,
 		Linger:        250 * time.Millisecond,
 	})
@@ -124,4 +125,9 @@ func Start(cfg Config) (*Gateway, error) {
 		return nil, err
 	}
 	return g, nil
+}
+
+func (g *Gateway) tick() {
+	g.Refresh()
+	g.renewUsedScripts()
 }

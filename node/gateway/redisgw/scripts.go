@@ -3,8 +3,11 @@ package redisgw
 import (
 	"bytes"
 	"cmp"
+	"fmt"
+	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"headroom/node/gateway/listener"
 	"headroom/node/gateway/logins"
@@ -12,6 +15,7 @@ import (
 	"headroom/node/redis"
 	"headroom/node/redis/resp"
 	"headroom/node/redis/script"
+	"headroom/node/wire"
 )
 
 // A script's source code travels with each call, so that any master can run it. SCRIPT LOAD stores it in
@@ -30,6 +34,9 @@ var scriptSet = record.RedisSet(redis.ScriptDatabase)
 
 // scriptCache holds the scripts that this node has seen since the last SCRIPT FLUSH on any node.
 type scriptCache struct {
+	// usedKeys marks the keys of redis.ScriptDatabase, by their number, whose scripts have run since the last tick.
+	usedKeys [256]atomic.Bool
+
 	mu      sync.RWMutex // guards all below
 	flush   uint32       // the result of Node.LastTruncation for which the entries are valid
 	sources map[string][]byte
@@ -69,6 +76,33 @@ func (c *scriptCache) add(flush uint32, source []byte) {
 	}
 	c.sources[name] = bytes.Clone(source)
 }
+
+// noteUse marks the key under which the script with that name is stored.
+func (c *scriptCache) noteUse(name string) {
+	key, _ := strconv.ParseUint(name[:2], 16, 8) // the name of a cached script is valid
+	if !c.usedKeys[key].Load() {
+		c.usedKeys[key].Store(true)
+	}
+}
+
+// renewUsedScripts reads the stored scripts that have run from the cache. The LRU policy would otherwise evict them, and
+// the other nodes would not find them.
+func (g *Gateway) renewUsedScripts() {
+	if !g.topology.Load().EvictsLRU {
+		return
+	}
+	for key := range g.scripts.usedKeys {
+		if g.scripts.usedKeys[key].Swap(false) {
+			d := record.RedisDigest(redis.ScriptDatabase, fmt.Appendf(nil, "%02x", key))
+			g.node.Submit(wire.KindGet, &wire.Request{Digest: d, DeadlineMS: uint32(requestTimeout.Milliseconds())}, replyDiscarder{}, 0)
+		}
+	}
+}
+
+// replyDiscarder is a gateway.Caller that needs no replies.
+type replyDiscarder struct{}
+
+func (replyDiscarder) Replied(uint64, *wire.Reply) {}
 
 // keyArgs returns the arguments of a command from its first key on, or none if it has no key. args follow its name. For a
 // script, the result is only its first key.
@@ -134,6 +168,7 @@ func (w *worker) findScript(nameArg []byte) (source []byte, failure resp.Error, 
 	name := lower(nameArg)
 	flush := w.gateway.node.LastTruncation(scriptSet)
 	if source, ok := w.gateway.scripts.get(flush, name); ok {
+		w.gateway.scripts.noteUse(name)
 		return source, "", nil
 	}
 

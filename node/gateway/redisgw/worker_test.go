@@ -16,6 +16,7 @@ import (
 	"headroom/node/internal/member/stats"
 	"headroom/node/record"
 	"headroom/node/redis"
+	"headroom/node/redis/script"
 	"headroom/node/wire"
 )
 
@@ -240,6 +241,47 @@ func TestTheValuesOfASnapshotDoNotRunAsCommands(t *testing.T) {
 		_, err := w.HandleInput([]byte(magic + "\xfa'\x00a value\nincr a\n"))
 		if err == nil || n.requests > 0 || !strings.Contains(string(w.Out), "aof-use-rdb-preamble no") {
 			t.Errorf("%s: %q after %d requests, %v", magic, w.Out, n.requests, err)
+		}
+	}
+}
+
+// usedKeysNode reports the records that gets have used.
+type usedKeysNode struct {
+	scriptedNode
+	used chan record.Digest
+}
+
+func (n *usedKeysNode) Submit(kind wire.Kind, q *wire.Request, c gateway.Caller, id uint64) {
+	if kind == wire.KindRedis {
+		n.scriptedNode.Submit(kind, q, c, id)
+	} else if q.IsUse(kind) {
+		n.used <- q.Digest
+	}
+}
+
+func TestAScriptThatRunsFromTheCacheIsRenewedInAnLRUNamespace(t *testing.T) {
+	name := script.Name([]byte("return 1"))
+	for _, isLRU := range []bool{false, true} {
+		n := &usedKeysNode{scriptedNode: scriptedNode{cluster: Cluster{EvictsLRU: isLRU}}, used: make(chan record.Digest, 10)}
+		w := newTestWorker(t, n)
+		if got := w.firstWords(t, `eval "return 1" 0;evalsha `+name+" 0"); got != ":1 :1" {
+			t.Fatal(got)
+		}
+
+		if isLRU {
+			select {
+			case d := <-n.used:
+				if want := record.RedisDigest(redis.ScriptDatabase, []byte(name[:2])); d != want {
+					t.Errorf("read %x, want %x", d, want)
+				}
+			case <-time.After(time.Minute):
+				t.Fatal("the stored script was not read")
+			}
+		}
+
+		w.gateway.renewUsedScripts()
+		if len(n.used) > 0 {
+			t.Errorf("LRU %v: %d needless reads", isLRU, len(n.used))
 		}
 	}
 }
