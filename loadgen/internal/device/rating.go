@@ -38,10 +38,17 @@ func (a *ACT) Rating(limits []Limit) devicefile.Rating {
 // RatingFromFio returns the rating of the run's device, without its name. The rate is that of the fastest group of jobs
 // whose smallest reads met the limits. fio tries only the loads of its jobs, so it is a bound.
 func RatingFromFio(run *fio.Run, limits []Limit) devicefile.Rating {
-	reads := slices.DeleteFunc(slices.Clone(run.Rows), func(row fio.Row) bool { return row.Op != fio.Read })
+	r := devicefile.Rating{Origin: "fio", Bound: devicefile.Unknown, Note: "no percentiles of reads decide the limits"}
+	var reads []fio.Row
+	for _, row := range run.Rows {
+		if row.Flaw != "" {
+			r.Note = row.Flaw
+		} else if row.Op == fio.Read {
+			reads = append(reads, row)
+		}
+	}
 	slices.SortFunc(reads, func(a, b fio.Row) int { return cmp.Or(cmp.Compare(a.Size, b.Size), cmp.Compare(b.Rate, a.Rate)) })
 
-	r := devicefile.Rating{Origin: "fio", Bound: devicefile.Unknown, Note: "no percentiles of reads decide the limits"}
 	for _, row := range reads {
 		bound := boundFromLatency(&row.Latency, limits)
 		if row.Size > reads[0].Size || bound == devicefile.Unknown {

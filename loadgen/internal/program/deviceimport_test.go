@@ -116,3 +116,24 @@ func TestSeveralImportsAreRanked(t *testing.T) {
 		t.Errorf("want a bound, and a command with two profiles of different names:\n%s", out)
 	}
 }
+
+func TestFioJobsThatDoNotMeasureADeviceAreNotRated(t *testing.T) {
+	const plain = "../device/fio/testdata/plain.json"
+	text, err := os.ReadFile(plain)
+	if err != nil {
+		t.Fatal(err)
+	}
+	f := func(from, to, wantNote string, wantCode int) {
+		t.Helper()
+		file := tempFile(t, strings.Replace(string(text), from, to, 1))
+		if _, out, _ := runProgram(t.Context(), "device", "--import-fio", file); !strings.Contains(out, wantNote) {
+			t.Errorf("%s: no note %q in\n%s", to, wantNote, out)
+		}
+		code, _, _ := runProgram(t.Context(), "device", "--import-fio", file, "--import-fio", plain, "-o", t.TempDir())
+		expect.Equal(t, to+": exit code of the ranking", code, wantCode)
+	}
+	f(`"direct": "1"`, `"direct": "0"`, "page cache", command.ExitFailed)
+	f(`"psync"`, `"null"`, "no device", command.ExitFailed)
+	f(`"rw": "randread"`, `"rw": "read"`, "sequential", command.ExitFailed)
+	f(`"bs": "4k"`, `"bs": "4k", "rate_iops": "200"`, "limited its own rate", command.ExitOK)
+}

@@ -38,7 +38,7 @@ func (o *deviceOptions) rankImports() error {
 			rate = o.rateACT
 		}
 		rating, p, err := rate(file)
-		if err == nil && p != nil {
+		if err == nil && p != nil && rating.Bound != devicefile.Unknown {
 			p.Name = fmt.Sprint("device", i+1) // the planner tells devices apart by name
 			p.About = "imported from " + file
 			rating.Profile = filepath.Join(o.Dir, p.Name+".yaml")

@@ -1,11 +1,13 @@
 package fio
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -98,6 +100,24 @@ func (d *document) option(j *job, name string) string {
 		if v, ok := o[name]; ok && v != nil {
 			return fmt.Sprint(v)
 		}
+	}
+	return ""
+}
+
+// flawOfReads returns why a job's reads are not random reads of a device, or "". Old versions of fio report no options.
+func (d *document) flawOfReads(j *job) string {
+	engine, pattern := d.option(j, "ioengine"), cmp.Or(d.option(j, "rw"), d.option(j, "readwrite"))
+	bypassesKernel := strings.Contains(engine, "spdk") || engine == "io_uring_cmd"
+	isDirect := !slices.Contains([]string{"", "0"}, d.option(j, "direct")) || d.option(j, "buffered") == "0" || bypassesKernel
+	switch {
+	case len(j.Options)+len(d.Global) == 0:
+		return ""
+	case engine == "null":
+		return "the reads accessed no device (ioengine=null)"
+	case !isDirect:
+		return "the reads may have come from the page cache: add --direct=1"
+	case !strings.HasPrefix(pattern, "rand"):
+		return "the reads were sequential, which is faster than a database's: use --rw=randread"
 	}
 	return ""
 }

@@ -43,6 +43,8 @@ type Row struct {
 	Rate       float64
 	Bandwidth  float64 // bytes per second
 	Latency    Latency
+	// Flaw says why the row's reads are not random reads of a device, as a clause. It is empty if they are.
+	Flaw string
 }
 
 // Request types, the values of Row.Op.
@@ -197,6 +199,9 @@ func (r *runBuilder) addJob(d *document, j *job, group, procs int) error {
 			return fmt.Errorf("%ss: fio gives %v requests a second, but no bytes", op, p.rate)
 		}
 		p.jobs = procs
+		if op == Read {
+			p.flaw = d.flawOfReads(j)
+		}
 		r.results[k] = append(r.results[k], p)
 		r.queueDepths[k] += depth
 	}
@@ -205,6 +210,9 @@ func (r *runBuilder) addJob(d *document, j *job, group, procs int) error {
 		p.jobs = procs
 		r.results[k] = append(r.results[k], p)
 		r.queueDepths[k] += int64(procs)
+	}
+	if d.option(j, "rate_iops")+d.option(j, "rate") != "" {
+		r.addNote("job %q limited its own rate, so the device may sustain more", j.Name)
 	}
 	if idle {
 		r.addNote("job %q made no request", j.Name)
@@ -230,6 +238,10 @@ func (r *runBuilder) buildRows() {
 			row.Jobs += p.jobs
 			row.Rate += p.rate
 			row.Bandwidth += p.bandwidth
+			row.Flaw = cmp.Or(row.Flaw, p.flaw)
+		}
+		if row.Flaw != "" {
+			r.addNote("%s", row.Flaw)
 		}
 		r.Rows = append(r.Rows, row)
 		what := k.op + "s"
