@@ -154,16 +154,22 @@ func measureRecovery(r *drive.Report, v *OverloadSpec, doc *result.Overload) (ex
 		doc.ThresholdUS = limit.LatencyUS
 	}
 
-	achieved, beyond := 0.0, 0
+	// The arrivals are random, so the throughput is compared with their number and not with the intended rate.
+	offered, achieved, beyond := 0.0, 0.0, 0
+	for _, row := range r.Series {
+		if row.TSec >= before && row.TSec < before+long {
+			offered += float64(row.Offered)
+		}
+	}
 	for i, s := range r.Seconds {
 		if i >= before && i < before+long {
-			achieved += s.Rate / float64(long)
+			achieved += s.Rate
 			if s.P99US > doc.ThresholdUS {
 				beyond++ // a single slow second may be noise
 			}
 		}
 	}
-	doc.OverloadReached = beyond >= min(recoveryStableSeconds, long) || achieved < 0.98*doc.OverloadShare*doc.RateOpsPerSec
+	doc.OverloadReached = beyond >= min(recoveryStableSeconds, long) || achieved < 0.98*offered
 
 	// A second says nothing against the target if a pause of the generator explains its p99.
 	for _, row := range r.Timeline {

@@ -193,10 +193,11 @@ func TestAProbeHasTheResultsOfItsRun(t *testing.T) {
 		FaultMaxResponseMS: new(50.0), SchedulingLagP99US: new(40.0), Response: result.Percentiles{Samples: 5}})
 }
 
-// recoveryOf evaluates an overload of 1,200 operations a second in seconds 3 to 6.
+// recoveryOf evaluates an overload in seconds 3 to 6, in which 1,200 of the intended 1,250 operations a second arrive.
 func recoveryOf(slo []result.Limit, achieved float64, p99 ...float64) *result.Overload {
-	r, doc := &drive.Report{InFlightPeak: 9}, &result.Overload{SLO: slo, RateOpsPerSec: 1000, OverloadShare: 1.2}
-	for _, us := range p99 {
+	r, doc := &drive.Report{InFlightPeak: 9}, &result.Overload{SLO: slo, RateOpsPerSec: 1000, OverloadShare: 1.25}
+	for second, us := range p99 {
+		r.Series = append(r.Series, result.SeriesRow{TSec: second, Offered: 1200})
 		r.Seconds = append(r.Seconds, runstats.SecondStats{Rate: achieved, P99US: us})
 	}
 	measureRecovery(r, &OverloadSpec{BeforeDuration: 3 * time.Second, OverloadDuration: 4 * time.Second}, doc)
