@@ -56,6 +56,8 @@ type simulatedServer struct {
 	hasRelapsed   bool
 	tokensAt      time.Duration // when the quota's bucket will be full
 	reads, writes int
+	rejectedReads int // by the quota
+	longestRead   time.Duration
 }
 
 func newSimulatedServer(b behavior) *simulatedServer {
@@ -112,6 +114,9 @@ func (s *simulatedServer) enqueue(kind target.Kind) (_ time.Duration, isAdmitted
 		perToken := time.Duration(float64(time.Second) / s.quota)
 		allowedAt := s.tokensAt - time.Duration(s.burst)*perToken
 		if s.rejectsExcess && allowedAt > now {
+			if kind == target.Read {
+				s.rejectedReads++
+			}
 			return ms, false
 		}
 		s.tokensAt = max(s.tokensAt, now) + perToken
@@ -127,6 +132,8 @@ func (s *simulatedServer) enqueue(kind target.Kind) (_ time.Duration, isAdmitted
 	wait := s.freeAt - now + s.roundTrip
 	if kind == target.Write {
 		wait += s.writeDelay
+	} else {
+		s.longestRead = max(s.longestRead, wait)
 	}
 	if s.hasRelapsed {
 		wait += s.relapseLatency

@@ -25,6 +25,8 @@ import (
 const (
 	ms                    = time.Millisecond
 	pass, fail, undecided = result.GatePass, result.GateFail, result.GateUndecided
+	// notFail stands for a pass, or for undecided if a pause of the generator falls into a continuous run.
+	notFail result.Decision = "not fail"
 )
 
 // The open loops offer 300 requests a second, and allow a p99 of 80 ms.
@@ -88,7 +90,7 @@ func TestEveryCommandGivesTheTrueVerdictOnServersOfKnownBehavior(t *testing.T) {
 					line += " --connections 32"
 				}
 				got := testServer(ctx, t, line, b)
-				if got.decision != want[i] {
+				if got.decision != want[i] && (want[i] != notFail || got.decision == fail) {
 					t.Errorf("got %s, want %s: %+v", got.decision, want[i], got.Verdicts)
 				}
 			})
@@ -108,7 +110,7 @@ func TestEveryCommandGivesTheTrueVerdictOnServersOfKnownBehavior(t *testing.T) {
 	f("relapsing", behavior{cost: cost, relapses: true}, pass, pass, pass, pass, fail, fail, fail, pass, pass)
 	f("quota", behavior{cost: cost, quota: 200, burst: 100}, fail, fail, fail, fail, fail, fail, pass, fail, fail)
 	f("generator paused", behavior{cost: cost, pause: 200 * ms},
-		undecided, undecided, undecided, undecided, undecided, undecided, pass, undecided, undecided)
+		undecided, undecided, undecided, undecided, undecided, undecided, pass, notFail, notFail)
 }
 
 // verdictDocument is the result of a command, with its whole JSON document.
@@ -374,15 +376,19 @@ func TestErrorsCountByTimeInAClosedLoopAndOnlyIfSentInASurvey(t *testing.T) {
 	f("a survey with errors", experiment.Limits{ExcusesUnsent: true}, overloaded, 1)
 }
 
-func TestTheReadBackCountsOnlyRecordsThatStayUnreadable(t *testing.T) {
+func TestTheReadBackIsPacedAndCountsOnlyRecordsThatStayUnreadable(t *testing.T) {
 	f := func(name string, b behavior, flags string, unreadable, minRead int64) {
 		simulate(t, name, time.Hour, func(ctx context.Context, t *testing.T) {
-			got := testServer(ctx, t, "run"+serverFlags+" --rate 10/s --warmup 0s --duration 5s --slo errors=5% "+flags, b)
+			s := newSimulatedServer(b)
+			got := execute(withServers(ctx, nil, s), t, "run"+serverFlags+" --rate 10/s --warmup 0s --duration 5s --slo errors=5% "+flags)
 			a := decode[result.Summary](t, got).Audit
 			isComplete := a.ReadBack+a.ReadBackFailed == a.KeysWritten
 			if a.ReadBackFailed != unreadable || a.ReadBack < minRead || (got.decision == pass) != (unreadable == 0) ||
 				isComplete != (a.NotChecked == "") {
 				t.Errorf("got %s with %+v", got.decision, a)
+			}
+			if 2*s.rejectedReads > s.reads || s.longestRead >= time.Second {
+				t.Errorf("the server rejected %d reads, served %d, and took up to %v", s.rejectedReads, s.reads, s.longestRead)
 			}
 		})
 	}
