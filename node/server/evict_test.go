@@ -66,7 +66,7 @@ func TestLRUIsRefusedWhereARenewalCouldOverrideAWrite(t *testing.T) {
 
 func TestAnLRUCacheIsTruncatedOnlyAsAWhole(t *testing.T) {
 	lru := func(_ byte, c *Config) { c.Namespaces = []NamespaceConfig{{Name: "default", EvictLRU: true}} }
-	inBubbleWith(t, 1, lru, func(b *bubble) {
+	inBubbleWith(t, 3, lru, func(b *bubble) {
 		if _, err := b.nodes[1].truncateForAdmin(Truncation{Namespace: "default", BeforeMS: 1}); err == nil {
 			t.Error("a truncation up to a time has succeeded, although it would miss the renewed records")
 		}
