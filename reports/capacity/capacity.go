@@ -107,7 +107,7 @@ func DeployCommand(p *planfile.Plan, file string) string {
 
 func addConfiguration(d *page.Document, p *ReportInput) {
 	if command := DeployCommand(p.Plan, planfile.PlanFile); command != "" {
-		d.Add("configuration", "Node configuration", page.Code(p.NodeConfig),
+		d.Add("configuration", "Node configuration", page.Code(p.NodeConfig+"\n"), // a blank line ends the text to copy
 			page.Note("These are only the planned keys. This command writes the complete files for servers, and the values for Kubernetes:"),
 			page.Code(command+"\n"))
 		return
