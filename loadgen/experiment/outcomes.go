@@ -95,7 +95,7 @@ func (s *Session) Failures() []result.Verdict {
 	list := s.Spec.Limits.ErrorVerdicts(&result.Summary{Operations: sliced})
 	for i := range list {
 		if errors := drive.ListErrors(s.Driver.ErrorCounts()); errors != "" {
-			list[i].Text += " (" + errors + ")"
+			list[i].Text += " (whole test: " + errors + ")"
 		}
 	}
 

@@ -174,7 +174,7 @@ func (c *comparison) measure(ctx context.Context, i int, step rounds.Step) (roun
 	return sample, err
 }
 
-// checkSaturation withdraws the decision on the throughput if neither target was near its limit, because a target with
+// checkSaturation withdraws a pass of the throughput if neither target was near its limit, because a target with
 // less capacity would then have had the same throughput.
 func (c *comparison) checkSaturation() {
 	if len(c.doc.Rows) == 0 {
@@ -184,6 +184,8 @@ func (c *comparison) checkSaturation() {
 
 	var why string
 	switch {
+	case throughput.Decision == result.GateFail: // the candidate has shown less capacity, whatever limited the baseline
+		return
 	case c.cfg.Load == 0:
 		var limits [2]result.Interference
 		var shares [2]float64
@@ -201,8 +203,6 @@ func (c *comparison) checkSaturation() {
 				"the servers were only %.0f %% busy, which can hide a change: %s", 100*busiest, why))
 			return
 		}
-	case throughput.Decision == result.GateFail:
-		return
 	case !slices.Contains(c.cfg.Gate.Metrics, result.GateThroughput): // a rate asks only about the latencies
 		throughput.Decision = ""
 		return
@@ -227,11 +227,14 @@ func gateVerdict(doc *result.Comparison) result.Verdict {
 	}
 
 	row := doc.Rows[slices.IndexFunc(doc.Rows, func(r result.Change) bool { return r.Decision == decision })]
+	isLowerBound := slices.ContainsFunc(doc.Verdicts, func(v result.Verdict) bool { return v.Rule == result.RuleLowerBound && v.Undecided })
 	switch {
 	case decision == result.GateFail:
 		return result.RuleGate.Verdictf(result.Fail, "the candidate is worse by more than %s in %s", allowed, row.Name())
 	case row.Metric == result.GateErrors:
 		return result.RuleGate.Undecidedf("the candidate had more %s, but too few to rule out chance; raise --budget", row.Name())
+	case row.Metric == result.GateThroughput && isLowerBound: // a larger budget would not help
+		return result.RuleGate.Undecidedf("the maximum throughput was not measured")
 	case row.Baseline == 0:
 		return result.RuleGate.Undecidedf("there were too few operations for the %s; raise --budget", row.Name())
 	case row.Metric == result.GateTails:

@@ -198,7 +198,9 @@ func recoveryVerdicts(doc *result.Overload, isInterrupted bool) []result.Verdict
 	switch {
 	case isInterrupted:
 		return nil
-	case doc.BaselineP99US == nil || *doc.BaselineP99US > doc.ThresholdUS:
+	case doc.BaselineP99US == nil:
+		v = result.RuleBaseline.Verdictf(result.Fail, "operations failed, or none ended, even before the overload: choose a lower --rate")
+	case *doc.BaselineP99US > doc.ThresholdUS:
 		v = result.RuleBaseline.Verdictf(result.Fail, "p99 was above %s even before the overload: choose a lower --rate", threshold)
 	case !doc.OverloadReached:
 		v = result.RuleNoOverload.Undecidedf("%.0f %% of %v did not overload the target: give the rate that knee found",

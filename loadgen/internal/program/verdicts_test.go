@@ -243,6 +243,8 @@ func TestAComparisonNamesTheMetricThatFails(t *testing.T) {
 	}
 	f("slower writes", behavior{cost: 2 * ms, writeDelay: 6 * ms}, "--rate 100/s --gate-on p50 --budget 30s", "update p50", 8000)
 	f("burst credit", behavior{cost: 2 * ms, quota: 280, burst: 600}, "--connections 16 --budget 40s --gate-on p50", "throughput", 280)
+	f("quota with few clients", behavior{cost: 2 * ms, roundTrip: 20 * ms, quota: 100, burst: 200},
+		"--connections 4 --budget 40s --undecided pass", "throughput", 100)
 	f("emptied", behavior{cost: 2 * ms, findsNothing: true}, "--rate 100/s --gate-on p50 --budget 10s", "get misses", 1)
 }
 
