@@ -15,21 +15,24 @@ type KeySample struct {
 	ExpiringGrowth, PersistentGrowth float64
 	Complete                         bool // every key was measured
 	// AllPatterns and PersistentPatterns are the growth of all keys and of those without a TTL, in bytes per second. The
-	// likely value sums the patterns whose change is no chance, and the high end is an upper bound. The low end is zero,
+	// likely value sums the patterns whose rise is no chance, and the high end is an upper bound. The low end is zero,
 	// because two scans cannot show that a growth is steady.
 	AllPatterns, PersistentPatterns model.Estimate
+	// Shrinkage is the bytes per second that the other patterns lost. One deletion can hide a leak in the total.
+	Shrinkage float64
 }
 
 // refineByScans improves the growth of a total with that of the key patterns, if noise has hidden the total's trend.
 func (p *Process) refineByScans(total model.Estimate, growth func(*KeySample) model.Estimate) model.Estimate {
-	if p.Sample == nil || total.P50 > 0 {
+	if p.Sample == nil || total.P10 > 0 {
 		return total
 	}
 
 	// A larger difference contradicts the total, as that of a queue which happened to be longer at the second scan.
 	scanned := growth(p.Sample)
-	if scanned.P50 > 0 && scanned.P50 <= total.P90 {
-		total.P50 = scanned.P50
+	if scanned.P50 <= total.P90+p.Sample.Shrinkage {
+		total.P50 = max(total.P50, scanned.P50)
+		total.P90 = max(total.P90, scanned.P50)
 	}
 	if p.Sample.Complete {
 		total.P90 = min(total.P90, max(scanned.P90, total.P50))

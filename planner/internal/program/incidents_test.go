@@ -343,6 +343,16 @@ var undecidedServers = []scenario{
 		want: planfile.CheckMemory, says: "would fill the memory in"},
 	{name: "a batch of jobs in an empty cache", config: "--maxmemory 1gb --maxmemory-policy allkeys-lru",
 		start: looping(10, 80, `call('rpush', 'jobs', v, v) call('lpop', 'jobs')`), want: planfile.CheckEvictions, says: "warm-up"},
+	{name: "a leak beside a large deletion", config: "--maxmemory 40mb", want: planfile.CheckMemory, says: "would fill the memory in",
+		start: func(s *subject) func(int) {
+			s.loop(0, 5000, `call('rpush', 'old', v)`)
+			return func(i int) {
+				s.loop(i, 30, `call('set', 'leak:' .. i, v)`)
+				if i == 5 {
+					s.do("DEL", "old")
+				}
+			}
+		}},
 	{name: "tags that outlive their entries", config: "--maxmemory 50mb --maxmemory-policy volatile-lru", start: leakingTags,
 		want: planfile.CheckMemory, says: "without a TTL grows"},
 }

@@ -47,6 +47,9 @@ func (k *Cluster) checkResidentMemory(c *result) {
 		return
 	}
 	c.setUtilization("the servers' memory", use, "Use servers with more memory, or more of them.")
+	if exceedsLimit(use) && k.PlansForDataPeak() {
+		c.Evidence += " if the data reaches its planned peak (data-peak-factor)"
+	}
 	if t.Resident > 0 {
 		c.Evidence += "; the largest process has " + display.Bytes(t.Resident)
 	}

@@ -125,7 +125,7 @@ func (g keyGrowth) plus(other keyGrowth) keyGrowth {
 
 // addTo adds a share of the growth to an estimate.
 func (g keyGrowth) addTo(e *model.Estimate, share float64) {
-	e.P50 += share * g.significantGrowth()
+	e.P50 += share * max(g.significantGrowth(), 0)
 	e.P90 += share * (g.growth + 3*math.Sqrt(g.variance))
 }
 
@@ -167,6 +167,7 @@ func (k *keyspace) groupKeysByPattern(idle, shared bool) ([]requirements.KeyPatt
 		for p, g := range x.addDatabase(db, k.secondsBetweenScans) {
 			expiringGrowth += p.expiringByteShare() * g.growth
 			persistentGrowth += (1 - p.expiringByteShare()) * g.growth
+			s.Shrinkage += max(-g.growth, 0)
 			g.addTo(&s.AllPatterns, 1)
 			g.addTo(&s.PersistentPatterns, 1-p.expiringByteShare())
 		}
