@@ -30,6 +30,7 @@ func startLRU(t testing.TB, onDevices bool) *lruCache {
 		ns = NamespaceConfig{RF: 2, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 48, WriteBlock: 16 << 10, Latency: time.Millisecond}}
 	}
 	c := newLRUCache(Config{Nodes: 3, Seed: 1}, ns, 1000)
+	c.lateReadsDisabled = true // a late read can outlast the whole cache
 	t.Cleanup(func() {
 		if c.World.Err != nil {
 			t.Error(c.World.Err)

@@ -132,6 +132,10 @@ func (e *Evictor) Step() time.Duration {
 		e.core.SkipStep(now.Mono)
 		return evict.PollDelay
 	}
+
+	// Renewals come first, because this step may evict the records that they save.
+	renewalsWait := e.startRenewals(now.Mono, e.cfg.Namespace)
+
 	threshold := int(e.thresholdPercent.Load())
 	// A node evicts nothing if any member ships the namespace over XDR, because that member would ship the
 	// evictions as deletes.
@@ -141,7 +145,7 @@ func (e *Evictor) Step() time.Duration {
 		}
 		load, sample := e.measureLoad(threshold), func() evict.Sample { return e.sampleIndex(now, c) }
 		if c.Eviction.LRU {
-			e.proposeCutoffs(e.core.WarnOfEviction(load, sample))
+			e.proposeCutoffs(e.core.WarnOfEviction(now.Mono, load, sample))
 		}
 		e.proposeCutoffs(e.core.CheckUsage(now.Mono, load, sample))
 	} else {
@@ -156,7 +160,7 @@ func (e *Evictor) Step() time.Duration {
 	e.active.Store(e.core.Active(now.Mono))
 
 	delay := e.core.NextStepDelay(waiting, threshold > 0)
-	if e.startRenewals(now.Mono, e.cfg.Namespace) {
+	if renewalsWait {
 		return min(delay, renewalDelay)
 	}
 	return delay

@@ -86,6 +86,10 @@ type Core struct {
 	deleteCutoffs storage.Cutoffs
 	// leastFill is the lowest usage, as a share of the threshold, since WarnOfEviction last advanced the horizon.
 	leastFill float64
+	// lastFill is that usage at the last call, at lastFillAt. Until fastUntil, the cache counts as filling fast.
+	lastFill              float64
+	lastFillAt, fastUntil cluster.Instant
+	isFillingFast         bool
 	// nextSampleAt is the earliest time at which the index is sampled again.
 	nextSampleAt cluster.Instant
 	// lastReclaimed is the value of Load.ReclaimedEntries at lastProgressAt. lastProgressAt is the last time at which
@@ -327,10 +331,13 @@ func (c *Core) Sweep(now cluster.Instant, r Replicas) {
 // NextStepDelay returns the time until the next step. waiting is set if a member has yet to acknowledge a cutoff, and
 // hasThreshold is set if the node is configured to evict.
 func (c *Core) NextStepDelay(waiting, hasThreshold bool) time.Duration {
+	isFillingFast := c.isFillingFast
+	c.isFillingFast = false // the next step may not have the LRU policy
+
 	switch {
 	case c.partitionsLeft > 0 && c.nearStopWrites && c.deleteCutoffs == nil:
 		return sweepDelay / 10
-	case c.partitionsLeft > 0:
+	case c.partitionsLeft > 0 || isFillingFast:
 		return sweepDelay
 	case waiting:
 		return exchangeDelay

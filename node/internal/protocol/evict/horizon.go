@@ -3,7 +3,9 @@ package evict
 import (
 	"cmp"
 	"slices"
+	"time"
 
+	"headroom/node/cluster"
 	"headroom/node/hlc"
 	"headroom/node/storage"
 )
@@ -14,6 +16,10 @@ const (
 	renewedShare = 0.3
 	// resampleGrowth is the growth of the usage, as a share of the threshold, after which the horizon moves.
 	resampleGrowth = 0.02
+	// A cache whose usage grows by more than fastGrowth of the threshold in a PollDelay could evict a record before a step
+	// has renewed it. It takes frequent steps for fastPeriod.
+	fastGrowth = 0.05
+	fastPeriod = 100 * time.Millisecond
 )
 
 // The horizon is the write time before which a record is close to eviction under the LRU policy. The members share it as a
@@ -27,7 +33,7 @@ func HorizonOf(c storage.Cutoffs) hlc.Stamp { return c.MinUnevictedStamp(horizon
 // the first eviction. From then on, each eviction advances it. A cache under no pressure thus renews a record at most once.
 //
 // Call WarnOfEviction before CheckUsage. It returns the cutoffs to pass to Exchange.Propose, which are usually none.
-func (c *Core) WarnOfEviction(l Load, sample func() Sample) storage.Cutoffs {
+func (c *Core) WarnOfEviction(now cluster.Instant, l Load, sample func() Sample) storage.Cutoffs {
 	var fill float64
 	var fullest *storage.Usage
 	for i := range l.Usages {
@@ -37,6 +43,12 @@ func (c *Core) WarnOfEviction(l Load, sample func() Sample) storage.Cutoffs {
 		}
 	}
 	c.leastFill = min(c.leastFill, fill)
+
+	if fill-c.lastFill > fastGrowth*float64(now.Sub(c.lastFillAt))/float64(PollDelay) {
+		c.fastUntil = now.Add(fastPeriod)
+	}
+	c.lastFill, c.lastFillAt = fill, now
+	c.isFillingFast = now < c.fastUntil
 
 	// New records fill the free space before they displace any.
 	share := renewedShare - (1 - fill)
