@@ -257,15 +257,7 @@ func (d *Demand) addNamespace(n *requirements.Namespace, at valueResolver, month
 	}
 	average.opBytes, average.writeBytes = at(&n.Reads)*readSize+puts*writeSize, puts*writeSize
 	average.reads, average.readBytes = at(&n.Reads), at(&n.Reads)*readSize
-
-	// A renewal is a write of the record that was read. No client sends it, but it is replicated.
-	renewals := 0.0
-	if d.Req.NeedsLRUEviction() {
-		renewals = at(&n.Reads) * d.traits.Storage.RenewalsPerRead
-	}
-	average.writes += renewals
-	average.writeBytes += renewals * readSize
-
+	renewals := d.addRenewals(&average, readSize, peak)
 	d.StatedLoad.add(average, 1)
 	d.LoadAfterGrowth.add(average, growth)
 	dead := d.Store.DeadRecords(d.Req, n,
@@ -278,10 +270,9 @@ func (d *Demand) addNamespace(n *requirements.Namespace, at valueResolver, month
 	}
 	d.BodyBytes += stored * body
 	d.Reads += reads * peak
-	d.Writes += (puts + deletes + renewals) * peak
-	d.Renewals += renewals * peak
+	d.Writes += (puts + deletes) * peak
 	d.ReadBytes += reads * peak * readSize
-	d.WriteBytes += puts*peak*writeSize + renewals*peak*readSize
+	d.WriteBytes += puts * peak * writeSize
 	d.largestOpBytes = max(d.largestOpBytes, readSize, writeSize)
 	load := flashLoad{stored, reads + renewals, puts + renewals, deletes, peak, growth}
 	d.addStorageOptions(n, body, load, at)
@@ -292,6 +283,23 @@ func (d *Demand) addNamespace(n *requirements.Namespace, at valueResolver, month
 		d.LargestMemoryBytes = max(d.LargestMemoryBytes, stored*slot)
 	}
 	return (reads + puts + deletes) * peak, max(hottestKeyOpsShare(at(&n.Zipf), records), n.Observed.HotShardShare, n.HotKeyShare)
+}
+
+// addRenewals adds the writes with which an LRU cache keeps the records that are read, to d and to a namespace's average
+// load. No client sends them, but they are replicated. It returns their average rate.
+func (d *Demand) addRenewals(average *trafficLoad, readSize, peak float64) (renewals float64) {
+	if !d.Req.NeedsLRUEviction() {
+		return 0
+	}
+
+	renewals = average.reads * d.traits.Storage.RenewalsPerRead
+	average.writes += renewals
+	average.writeBytes += renewals * readSize
+
+	d.Renewals += renewals * peak
+	d.Writes += renewals * peak
+	d.WriteBytes += renewals * peak * readSize
+	return renewals
 }
 
 // flashLoad holds the stored records of a namespace, its average rates, and the factors for peak load and growth.
