@@ -11,9 +11,11 @@ import (
 )
 
 const (
-	// bulkOpsInFlight is the pipeline depth of the bulk phases, Load and ReadBack, over all lanes. It covers a few
-	// round trips to every node, and is far below the queue length at which requests would time out.
+	// bulkOpsInFlight is the greatest pipeline depth of the bulk phases, Load and ReadBack, over all lanes. It covers a
+	// few round trips to every node. A slow target gets fewer requests; see adjustWindow.
 	bulkOpsInFlight = 256
+	// initialPacedOps is the pipeline depth with which a pacedJob begins.
+	initialPacedOps = 8
 	// Load writes in batches if that is faster for the target. A batch has at most loadBatchBytes, and at
 	// most batchesInFlight are in flight over all lanes. Batches grow as long as they complete in a
 	// small part of their deadline; see adjustBatchSize.
@@ -96,6 +98,8 @@ type bulkLane struct {
 	slots      []bulkSlot
 	sentAt     []time.Duration // when the operation in each slot was submitted
 	batchSize  int             // the number of keys in the next operation
+	window     int             // the number of slots that may be busy
+	slowedAt   time.Duration   // when the window last shrank
 	freeSlots  []uint32
 	retries    []pendingRetry // ordered by time, because every retry has the same delay
 }
@@ -203,6 +207,10 @@ func (b *bulkPhase) newLane(i int) (*bulkLane, error) {
 		buf:        make([]byte, b.maxBatchKeys*int(b.driver.cfg.Workload.ValueSize.Max)),
 		wake:       make(chan struct{}, 1),
 	}
+	l.window = n
+	if _, isPaced := b.job.(pacedJob); isPaced {
+		l.window = min(n, max(initialPacedOps/b.lanes, 1))
+	}
 	for s := range l.slots {
 		l.freeSlots = append(l.freeSlots, uint32(s))
 	}
@@ -279,7 +287,7 @@ const (
 func (l *bulkLane) fillSlot(exhausted *bool) (slot uint32, state int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if busy := len(l.slots) - len(l.freeSlots); busy == len(l.slots) || l.batchSize > 1 && busy >= l.maxBatches {
+	if busy := len(l.slots) - len(l.freeSlots); busy >= l.window || l.batchSize > 1 && busy >= l.maxBatches {
 		return 0, slotWait
 	}
 	if j, ok := l.phase.job.(pacedJob); ok && !*exhausted && j.mustWait(l.phase.driver.clock.Now()) {
@@ -332,11 +340,24 @@ func (l *bulkLane) complete(r *target.Result) {
 	}
 	l.mu.Lock()
 	l.adjustBatchSize(len(s), l.phase.driver.clock.Now()-l.sentAt[r.Token], r.Outcome)
+	l.adjustWindow(l.sentAt[r.Token], l.phase.driver.clock.Now())
 	l.freeSlots = append(l.freeSlots, uint32(r.Token))
 	l.mu.Unlock()
 	select {
 	case l.wake <- struct{}{}:
 	default:
+	}
+}
+
+// adjustWindow keeps the queue at a slow target short, as TCP's congestion control does. In a longer one, every request
+// would time out, and its retry would make the queue longer still.
+func (l *bulkLane) adjustWindow(sentAt, now time.Duration) {
+	switch took, deadline := now-sentAt, l.phase.driver.cfg.Deadline; {
+	case took < deadline/4:
+		l.window = min(l.window+1, len(l.slots))
+	case took > deadline*3/4 && sentAt >= l.slowedAt: // the operations that were in flight together count once
+		l.window = max(l.window/2, 1)
+		l.slowedAt = now
 	}
 }
 

@@ -172,3 +172,58 @@ func TestALoadFitsItsBatchesToASlowTarget(t *testing.T) {
 		}
 	})
 }
+
+// serialStore writes one record in 10 ms. It also executes the requests for which the client has stopped waiting.
+type serialStore struct{ slowStore }
+
+func (serialStore) LoadBatchSize() int { return 1 }
+
+func (serialStore) NewLane(_ int, complete func(*target.Result)) (target.Lane, error) {
+	return &serialStoreLane{complete: complete}, nil
+}
+
+type serialStoreLane struct {
+	complete  func(*target.Result)
+	busyUntil time.Time
+	wg        sync.WaitGroup
+}
+
+func (l *serialStoreLane) Submit(op *target.Op) error {
+	wait := max(time.Until(l.busyUntil), 0) + 10*time.Millisecond
+	l.busyUntil = time.Now().Add(wait)
+
+	r := target.Result{Token: op.Token, Outcome: target.OK}
+	if wait > op.Timeout {
+		wait, r.Outcome, r.Err = op.Timeout, target.InDoubt, errNoAnswer
+	}
+	l.wg.Go(func() {
+		time.Sleep(wait)
+		l.complete(&r)
+	})
+	return nil
+}
+
+func (l *serialStoreLane) Flush() {}
+
+func (l *serialStoreLane) Close() error {
+	l.wg.Wait()
+	return nil
+}
+
+func TestALoadDoesNotBuryASlowTargetInRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := mixOf(t, "update:100")
+		d, err := New(Config{Workload: w, Target: serialStore{}, ClosedLoopClients: 1, Lanes: 1, Deadline: time.Second})
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		began := time.Now()
+		if err := d.Load(t.Context(), nil); err != nil {
+			t.Fatal(err)
+		}
+		if took, least := time.Since(began), time.Duration(w.Records)*10*time.Millisecond; took > 2*least {
+			t.Errorf("%d records took %v, but the target needs only %v", w.Records, took, least)
+		}
+	})
+}

@@ -38,8 +38,7 @@ func (d *Driver) ReadBack(ctx context.Context, budget time.Duration, progress fu
 	var jobs []*readBackJob
 	total := int64(0)
 	for _, kind := range kinds {
-		j := &readBackJob{driver: d, kind: kind, numPositions: n, scramble: keys.NewPermutation(n, d.cfg.Seed),
-			pacer: readPacer{window: initialReadWindow, quickResponse: d.cfg.Deadline / 4}}
+		j := &readBackJob{driver: d, kind: kind, numPositions: n, scramble: keys.NewPermutation(n, d.cfg.Seed)}
 		for i := range n {
 			id := d.table.idAt(i)
 			if written, _ := j.needsCheck(id); written {
