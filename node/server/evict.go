@@ -101,10 +101,12 @@ func (n *Node) logEviction(ns *namespace, was, is evictionState, pct float64) {
 		log.Error("eviction is held back, because it would remove most records from all nodes: correct this node's limits, or lower them on all nodes")
 	case is == evictStalled:
 		log.Error("eviction is stalled: records without a TTL and tombstones keep the usage above evict-used; raise the limit, or add nodes")
+	case ns.evictionPolicy() == policyLRU: // such a cache is meant to be full
+		log.Info("the eviction state has changed", "level", is.String(), "evict_policy", policyLRU)
 	case is == evictSoon && was < is:
 		log.Warn("eviction will start soon: delete records, raise the limit, or add nodes")
 	case is == evictActive:
-		log.Warn("evicting records", "evict_policy", ns.evictionPolicy())
+		log.Warn("evicting the records closest to expiry")
 	case was > evictIdle:
 		log.Info("usage is below the eviction threshold again", "level", is.String())
 	}
