@@ -97,7 +97,8 @@ func TestErrorRepliesOfAllProtocolsAreCounted(t *testing.T) {
 
 	info := strings.ReplaceAll(sendRedis(t, n, "info"), "\r\n", " ")
 	for _, want := range []string{
-		"total_error_replies:10 ", "errorstat_ERR:count=6 errorstat_EXECABORT:count=1 errorstat_WRONGTYPE:count=2 errorstat_WRONGPASS:count=1",
+		"total_error_replies:10 ", "errorstat_ERR:count=5 errorstat_UNSUPPORTED:count=1 ",
+		"errorstat_EXECABORT:count=1 errorstat_WRONGTYPE:count=2 errorstat_WRONGPASS:count=1",
 	} {
 		if !strings.Contains(info, want) {
 			t.Errorf("INFO lacks %q: %s", want, info)
