@@ -183,7 +183,7 @@ groups:
           summary: "the p99 {{ $labels.kind }} latency of {{ $labels.namespace }} on {{ $labels.instance }} is {{ $value | humanizeDuration }}"
           do: "Run `headroom-node diagnose`, which finds slow devices, starved CPUs and hot keys. Check that this rule has your own targets."
       - alert: HeadroomEvicting
-        expr: headroom_eviction == 2
+        expr: headroom_eviction == 2 unless headroom_eviction_lru == 1
         for: 5m
         labels: {severity: ticket}
         annotations:

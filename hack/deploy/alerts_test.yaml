@@ -108,6 +108,18 @@ tests:
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="HeadroomEvictionStalled", job="a"}', value: 1}
+  - name: eviction is normal only for an LRU cache
+    interval: 1m
+    input_series:
+      - {series: 'headroom_eviction{job="lru", namespace="cache", instance="1"}', values: 2x40}
+      - {series: 'headroom_eviction_lru{job="lru", namespace="cache", instance="1"}', values: 1x40}
+      - {series: 'headroom_eviction{job="expiry", namespace="cache", instance="2"}', values: 2x40}
+      - {series: 'headroom_eviction_lru{job="expiry", namespace="cache", instance="2"}', values: 0x40}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="HeadroomEvicting", job="expiry"}', value: 1}
   - name: two nodes report the same replicas as set aside
     interval: 1m
     input_series:

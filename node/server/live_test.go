@@ -53,5 +53,5 @@ func TestMetricsFollowChangedLimits(t *testing.T) {
 	if err := n.Apply(Config{Namespaces: []NamespaceConfig{{Name: "default", MemoryLimit: limit, EvictUsed: 80}}}, nil); err != nil {
 		t.Fatal(err)
 	}
-	f(`headroom_capacity{namespace="default"} 1`, `headroom_eviction{namespace="default"} 2`)
+	f(`headroom_capacity{namespace="default"} 1`, `headroom_eviction{namespace="default"} 2`, `headroom_eviction_lru{namespace="default"} 0`)
 }

@@ -166,6 +166,8 @@ func (s *StatusNamespace) collect(ch chan<- prometheus.Metric, node string, ns *
 	addGauge(ch, "headroom_eviction",
 		"0: no eviction; 1: eviction starts soon; 2: records are being evicted; 3: eviction is stalled.",
 		max(ns.evictionState(s.UsedPct), evictIdle)-evictIdle, of...)
+	addGauge(ch, "headroom_eviction_lru", "1 if evict-policy lru is in force, so that eviction is normal.",
+		boolToInt(s.Limits.EvictPolicy == policyLRU), of...)
 	s.collectCapacity(ch, ns)
 	if s.Strong != nil {
 		s.Strong.collect(ch, of)
