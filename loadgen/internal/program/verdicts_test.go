@@ -208,6 +208,7 @@ func TestAnInterruptedCommandKeepsItsMeasurementsAndDoesNotPass(t *testing.T) {
 }
 
 func TestASurveyFindsTheCapacity(t *testing.T) {
+	testmark.SkipUnderRace(t)
 	simulate(t, "distant", time.Hour, func(ctx context.Context, t *testing.T) {
 		line := "run " + serverURL + smallWorkload
 		doc := decode[result.Survey](t, testServer(ctx, t, line, behavior{cost: 4 * ms, roundTrip: 150 * ms}))
@@ -218,6 +219,7 @@ func TestASurveyFindsTheCapacity(t *testing.T) {
 }
 
 func TestAComparisonThatCouldNotFailDoesNotPass(t *testing.T) {
+	testmark.SkipUnderRace(t)
 	distant, failing := behavior{cost: ms, roundTrip: 150 * ms}, behavior{cost: 2 * ms, rejectsEvery: 1}
 	f := func(name string, b behavior, flags string, want result.Decision, by result.Interference) {
 		simulate(t, name, time.Hour, func(ctx context.Context, t *testing.T) {
@@ -232,6 +234,7 @@ func TestAComparisonThatCouldNotFailDoesNotPass(t *testing.T) {
 }
 
 func TestAComparisonNamesTheMetricThatFails(t *testing.T) {
+	testmark.SkipUnderRace(t)
 	f := func(name string, b behavior, flags, metric string, wantValue float64) {
 		simulate(t, name, time.Hour, func(ctx context.Context, t *testing.T) {
 			doc := decode[result.Comparison](t, testServer(ctx, t, compareLine+" "+flags, b))
@@ -308,6 +311,7 @@ func TestNoLoadExcusesAnOperationThatNeverSucceeds(t *testing.T) {
 }
 
 func TestAnOverloadWithoutAnSLOSeesARelapse(t *testing.T) {
+	testmark.SkipUnderRace(t)
 	const line = "overload" + serverFlags + " --rate 300/s --under 100% --over 180% --before 5s --over-for 5s --after 15s"
 	for b, want := range map[behavior]result.Decision{
 		{cost: 2 * ms}: pass, {cost: 2 * ms, relapses: true}: fail, {cost: 2 * ms, relapses: true, relapseLatency: 100 * ms}: fail,
