@@ -107,3 +107,26 @@ func TestTheIntervalOfAChangeIsThatOfAWinsorizedMean(t *testing.T) {
 		[]any{result.Change{Metric: "rate", Baseline: 1e4, Candidate: 2e4, Change: 1, Low: 2/factor - 1, High: 2*factor - 1},
 			math.Expm1(sd / math.Sqrt2)})
 }
+
+func TestARareOperationThatIsSlowerFailsTheGate(t *testing.T) {
+	part := func(p50 float64) Sample {
+		return Sample{Operations: 50, All: Percentiles{P50US: &p50, P99US: &p50, Histogram: Histogram{{US: p50, Count: 50}}}}
+	}
+	var series [2]Series
+	for i, writeUS := range []float64{500, 2000} {
+		for round := range 20 {
+			s := part(500)
+			s.Round, s.OpsPerSec = round+1, 1000
+			s.ByOp = map[string]Sample{"get": part(500), "put": part(writeUS)}
+			series[i].Samples = append(series[i].Samples, s)
+		}
+	}
+
+	var failed []string
+	for _, c := range evaluatePairs(PairConfig{Gate: result.Gate{Threshold: 0.05}}, &series) {
+		if c.Decision == result.GateFail && c.Metric == result.GateP50 {
+			failed = append(failed, c.Name())
+		}
+	}
+	expect.DeepEqual(t, "failed medians", failed, []string{"put p50"})
+}
