@@ -41,7 +41,8 @@ func TestLRUEvictsTheOldestRecordsAndMarksTheNextForRenewal(t *testing.T) {
 			t.Fatalf("record %d of the oldest, with expiry %d, is evicted: %v", i, e.Meta.Expiry, i >= evicted)
 		}
 	}
-	if got := slices.IndexFunc(s.Entries, func(e Entry) bool { return e.Meta.Version.Stamp >= HorizonOf(cutoffs) }); got != evicted+marked-1 {
+	got := slices.IndexFunc(s.Entries, func(e Entry) bool { return e.Meta.Version.Stamp >= HorizonOf(cutoffs) })
+	if got != evicted+marked-1 {
 		t.Errorf("the horizon is at record %d, want %d", got, evicted+marked-1)
 	}
 }
