@@ -10,7 +10,7 @@ type benchCase struct {
 
 // caseGroups maps the name of a group to the names of its cases.
 var caseGroups = map[string]string{
-	"peers": "gets unpipelined small medium large distant flash lone device redis",
+	"peers": "gets unpipelined small medium large distant flash lone device redis redis-cpu",
 	"cpu":   "gets unpipelined small medium large device cluster",
 	"gate": "small large cluster flash puts-1KiB-500us puts-1KiB-2ms puts-8KiB-500us puts-8KiB-2ms hot-keys " +
 		"latency latency-single latency-500us sdk-get sdk-batch-get sdk-batch-put sdk-put",
@@ -55,6 +55,14 @@ var allCases = []benchCase{
 	{"device", "uniform gets, 1 KiB, from a file, against fio with the same read sizes",
 		setup{workload: deviceGetsWorkload, inFlight: 64, onDevice: true, addSides: (*comparison).addDeviceSides}.run},
 	{"redis", "the Redis protocol against Valkey in memory and Kvrocks on a file: costs per operation", measureRedisProtocol},
+	{"redis-cpu", "CPU time of all nodes against Valkey: the next six cases in one table",
+		measureRedisCosts(setPipelined, pairSet, pairPipelined, pairLarge, getForwarded, setInLargeHash)},
+	{"set-pipelined", "SET on one node, 100 B, pipeline of 16", measureRedisCosts(setPipelined)},
+	{"pair-set", "SET on two nodes with two replicas, 100 B", measureRedisCosts(pairSet)},
+	{"pair-pipelined", "SET on two nodes with two replicas, 100 B, pipeline of 16", measureRedisCosts(pairPipelined)},
+	{"pair-1KiB", "SET on two nodes with two replicas, 1 KiB, pipeline of 16", measureRedisCosts(pairLarge)},
+	{"get-forwarded", "GET through one of three nodes, 100 B, pipeline of 16", measureRedisCosts(getForwarded)},
+	{"large-hash", "HSET of 50 B in a hash of 5,000 fields, one node", measureRedisCosts(setInLargeHash)},
 	{"cluster", "YCSB-A, 1 KiB, three nodes, 64 in flight",
 		setup{workload: ycsbA, nodes: 3, inFlight: 64}.run},
 	{"puts-1KiB-500us", "puts of 1 KiB, two nodes 500 µs apart, 128 in flight", replicatedPutsSetup("1KiB", nearRoundTrip).run},

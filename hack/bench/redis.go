@@ -15,6 +15,7 @@ import (
 	"headroom/hack/rig"
 	"headroom/loadgen/serverstats"
 	"headroom/loadgen/target/redis"
+	"headroom/loadgen/testbed"
 	"headroom/node/linux"
 )
 
@@ -26,27 +27,32 @@ const (
 	maxIdleCPU = idleWindow / 25
 )
 
-// A redisDataSet is the content of both servers in a comparison.
+// A redisDataSet is the content of both servers in a comparison, and its placement.
 type redisDataSet struct {
 	records    int
 	valueBytes int
 	onFile     bool
+	inHash     bool  // the records are the fields of one hash
+	nodes      int   // from two on, each record has two replicas, and Valkey has a primary and a replica
+	cpus       []int // the CPUs that all servers share; empty means all
 }
 
 // A redisLoad is one run of valkey-benchmark. It has a fixed number of requests rather than a duration, so that both
 // servers overwrite the same share of their data.
 type redisLoad struct {
-	command    string // "get" or "set"
+	command    string // "get", "set" or "hset"
 	requests   int
 	pipeline   int
 	sequential bool // the keys are in order, instead of uniformly random
 }
 
-// A redisServer is a process that serves a data set over the Redis protocol.
+// A redisServer is a process that serves a data set over the Redis protocol, alone or with others.
 type redisServer struct {
 	*bench
 	name, addr string
 	pid        int
+	cpuTime    func() time.Duration // the total of all processes
+	replica    *redisServer         // the replica of a Valkey primary, or nil
 	data       redisDataSet
 	console    *redis.Console
 	infoCPU    time.Duration // the CPU time of all INFO commands, which is no part of a load
@@ -66,9 +72,10 @@ func measureRedisProtocol(b *bench) {
 }
 
 func (b *bench) compareWithValkey() {
-	data := redisDataSet{records: cmp.Or(b.records, 100_000), valueBytes: 100}
-	node := b.startRedisNode(data)
-	peer := b.startRedisPeer(data, "valkey-server", "--save", "", "--appendonly", "no")
+	data := redisDataSet{records: cmp.Or(b.records, 100_000), valueBytes: 100, nodes: 1}
+	b.printVersion("valkey-server")
+	node := b.startRedisNode(data, headroomName, b.currentVersion())
+	peer := b.startValkey(data)
 
 	for _, command := range []string{"get", "set"} {
 		node.compare(peer, redisLoad{command: command, requests: data.records * 3 / 4, pipeline: 1}, 1.0)
@@ -76,61 +83,154 @@ func (b *bench) compareWithValkey() {
 	}
 }
 
+// A redisCost is a row of the table that compares the CPU time of all nodes with that of Valkey.
+type redisCost struct {
+	data     redisDataSet
+	load     redisLoad
+	maxRatio float64
+}
+
+// The rows of that table. A round takes the nodes one or two seconds.
+var (
+	setPipelined = redisCost{redisDataSet{nodes: 1, records: 2_000_000, valueBytes: 100},
+		redisLoad{command: "set", requests: 500_000, pipeline: 16}, 1.2}
+	pairSet = redisCost{redisDataSet{nodes: 2, records: 200_000, valueBytes: 100},
+		redisLoad{command: "set", requests: 50_000, pipeline: 1}, 1.7}
+	pairPipelined = redisCost{redisDataSet{nodes: 2, records: 200_000, valueBytes: 100},
+		redisLoad{command: "set", requests: 200_000, pipeline: 16}, 2.0}
+	pairLarge = redisCost{redisDataSet{nodes: 2, records: 100_000, valueBytes: 1024},
+		redisLoad{command: "set", requests: 100_000, pipeline: 16}, 2.5}
+	getForwarded = redisCost{redisDataSet{nodes: 3, records: 200_000, valueBytes: 100},
+		redisLoad{command: "get", requests: 400_000, pipeline: 16}, 2.2}
+	setInLargeHash = redisCost{redisDataSet{nodes: 1, records: 5000, valueBytes: 50, inHash: true},
+		redisLoad{command: "hset", requests: 6000, pipeline: 1}, 15}
+)
+
+// measureRedisCosts returns a case that measures some rows. All servers share one core, and the client has the others.
+func measureRedisCosts(rows ...redisCost) func(*bench) {
+	return func(b *bench) {
+		if !checkInstalled(redisClient) || !checkInstalled("valkey-server") {
+			return
+		}
+		b.printVersion("valkey-server")
+
+		split := testbed.SplitCPUs()
+		if !split.Disjoint() {
+			failf("the servers and the client need a core each")
+		}
+		b.cleanup(must(testbed.PinProcess(split.Generator)))
+
+		for _, row := range rows {
+			row.data.cpus = split.Nodes[:1]
+			row.data.records = cmp.Or(b.records, row.data.records)
+			b.runInScope(func() { row.measure(b) })
+		}
+	}
+}
+
+// measure compares this checkout with Valkey, or with the version that --base names.
+func (c redisCost) measure(b *bench) {
+	node := b.startRedisNode(c.data, headroomName, b.currentVersion())
+	if b.base != "" {
+		node.compare(b.startRedisNode(c.data, baseName, b.baseVersion()), c.load, 1)
+		return
+	}
+	node.compare(b.startValkey(c.data), c.load, c.maxRatio)
+}
+
 func (b *bench) compareWithKvrocks() {
-	data := redisDataSet{records: cmp.Or(b.records, 1_500_000), valueBytes: 1024, onFile: true}
-	node := b.startRedisNode(data)
+	data := redisDataSet{records: cmp.Or(b.records, 1_500_000), valueBytes: 1024, onFile: true, nodes: 1}
+	b.printVersion(kvrocksName)
+	node := b.startRedisNode(data, headroomName, b.currentVersion())
 
 	// valkey-benchmark writes the same value to every key, which would compress to almost nothing.
 	peer := b.startRedisPeer(data, kvrocksName, "--rocksdb.compression", "no", "--rocksdb.block_cache_size", "64",
 		"--workers", strconv.Itoa(runtime.NumCPU()))
+	peer.fill()
 
 	// A round of SETs fills the four write buffers of 64 MiB after which Kvrocks compacts.
 	node.compare(peer, redisLoad{command: "get", requests: data.records / 30, pipeline: 1}, 0.5)
 	node.compare(peer, redisLoad{command: "set", requests: data.records / 6, pipeline: 1}, 0.5)
 }
 
-func (b *bench) startRedisNode(data redisDataSet) *redisServer {
-	addr := b.freeAddr()
-	cfg := rig.Config{Nodes: 1, RedisAddrs: []string{addr}, Schedulers: runtime.NumCPU(), NodesOnly: true}
+func (b *bench) printVersion(program string) {
+	fmt.Printf("\n%s", must(commandOutput(b.ctx, program, "--version")))
+}
+
+// startRedisNode starts and fills a cluster. The clients use only its first node.
+func (b *bench) startRedisNode(data redisDataSet, name string, v version) *redisServer {
+	cfg := rig.Config{Binary: v.nodeBinary, Nodes: data.nodes, CPUs: data.cpus, NodesOnly: true}
+	cfg.Schedulers = cmp.Or(len(data.cpus), runtime.NumCPU())
+	for range data.nodes {
+		cfg.RedisAddrs = append(cfg.RedisAddrs, b.freeAddr())
+	}
 	if data.onFile {
 		// The records fill about 40 % of the file, apart from the blocks that a node reserves.
 		cfg.Flags = map[string]string{"device-size": fmt.Sprintf("%dMiB", 256+(data.records*data.valueBytes*5/2)>>20)}
 	}
 	r := b.startCluster(cfg)
 
-	s := &redisServer{bench: b, name: headroomName, addr: addr, pid: must(r.PID("node1")), data: data}
+	s := &redisServer{bench: b, name: name, addr: cfg.RedisAddrs[0], pid: must(r.PID("node1")), cpuTime: r.Cluster.CPUTime, data: data}
+	s.connect()
 	s.fill()
 	return s
 }
 
-func (b *bench) startRedisPeer(data redisDataSet, program string, args ...string) *redisServer {
-	fmt.Printf("\n%s", must(commandOutput(b.ctx, program, "--version")))
+// startValkey starts and fills Valkey, with a replica if the data set has several nodes.
+func (b *bench) startValkey(data redisDataSet) *redisServer {
+	args := []string{"--save", "", "--appendonly", "no", "--repl-diskless-sync-delay", "0"}
+	if len(data.cpus) > 0 {
+		args = append(args, "--server-cpulist", strconv.Itoa(data.cpus[0]))
+	}
+	s := b.startRedisPeer(data, "valkey-server", args...)
 
+	if data.nodes > 1 {
+		host, port, _ := net.SplitHostPort(s.addr)
+		s.replica = b.startRedisPeer(data, "valkey-server", append(args, "--replicaof", host, port)...)
+		s.cpuTime = func() time.Duration { return linux.ProcessCPU(s.pid) + s.replica.cpuTime() }
+		b.await("Valkey's replica to connect", func() bool { return s.replica.counters()["master_link_status"] == "up" })
+	}
+	s.fill()
+	return s
+}
+
+// startRedisPeer starts an empty server of another product.
+func (b *bench) startRedisPeer(data redisDataSet, program string, args ...string) *redisServer {
 	addr := b.freeAddr()
 	host, port, _ := net.SplitHostPort(addr)
 	pid := b.startServer(addr, program, append(args, "--bind", host, "--port", port, "--dir", b.tempDir())...)
 
-	s := &redisServer{bench: b, name: strings.TrimSuffix(program, "-server"), addr: addr, pid: pid, data: data}
-	s.fill()
+	s := &redisServer{bench: b, name: strings.TrimSuffix(program, "-server"), addr: addr, pid: pid, cpuTime: processCPU(pid), data: data}
+	s.connect()
 	return s
 }
 
-// fill connects to the server and writes its data set.
-func (s *redisServer) fill() {
+func (s *redisServer) connect() {
 	s.console = must(redis.Connect(s.ctx, parseURL("redis://"+s.addr, ""), s.addr))
 	s.cleanup(func() { s.console.Close() })
+}
 
+// fill writes the server's data set.
+func (s *redisServer) fill() {
 	load := redisLoad{command: "set", requests: s.data.records, pipeline: 16, sequential: true}
+	if s.data.inHash {
+		load.command = "hset"
+	}
 	s.run(load)
 
-	// Freshly loaded data needs neither compaction nor defragmentation. Random overwrites start both.
-	load.sequential = false
-	s.run(load)
+	// Freshly loaded files need neither compaction nor defragmentation. Random overwrites start both.
+	if s.data.onFile {
+		load.sequential = false
+		s.run(load)
+	}
 }
 
 // compare measures a load on s and on peer in interleaved rounds, and records the results.
 func (s *redisServer) compare(peer *redisServer, load redisLoad, maxRatio float64) {
 	label := fmt.Sprintf("%s, %d B, pipeline of %d: ", strings.ToUpper(load.command), s.data.valueBytes, load.pipeline)
+	if s.data.nodes > 1 {
+		label = fmt.Sprintf("%d nodes, %s", s.data.nodes, label)
+	}
 	ours, measureOurs := s.newMeter(label, load)
 	theirs, measureTheirs := peer.newMeter(label, load)
 	ratio := s.record(label+"CPU relative to "+peer.name).setTarget(atMost, maxRatio)
@@ -175,7 +275,7 @@ type processUsage struct {
 }
 
 func (s *redisServer) usage() processUsage {
-	return processUsage{cpu: linux.ProcessCPU(s.pid) - s.infoCPU, io: must(must(procfs.NewProc(s.pid)).IO())}
+	return processUsage{cpu: s.cpuTime() - s.infoCPU, io: must(must(procfs.NewProc(s.pid)).IO())}
 }
 
 // run sends a load, waits for the server's background work, and returns the number of requests that the server counted.
@@ -191,12 +291,16 @@ func (s *redisServer) run(load redisLoad) float64 {
 	before := s.counters()
 	must(commandOutput(s.ctx, redisClient, args...)) // it fails at the first error reply
 	s.await(s.name+" to finish its background work", func() bool {
-		start := linux.ProcessCPU(s.pid)
+		start := s.cpuTime()
 		s.sleep(idleWindow)
-		return linux.ProcessCPU(s.pid)-start < maxIdleCPU
+		return s.cpuTime()-start < maxIdleCPU
 	})
 
-	served, err := load.countServed(before, s.counters())
+	after := s.counters()
+	if s.replica != nil && load.command != "get" {
+		s.await("Valkey's replica to run every write", func() bool { return load.calls(s.replica.counters()) == load.calls(after) })
+	}
+	served, err := load.countServed(before, after)
 	if err != nil {
 		failf("%s: %w", s.name, err)
 	}
@@ -205,20 +309,22 @@ func (s *redisServer) run(load redisLoad) float64 {
 
 func (s *redisServer) counters() serverstats.Table {
 	start := linux.ProcessCPU(s.pid)
-	replies := must(s.console.Do([]string{"INFO", "stats"}, []string{"INFO", "commandstats"}))
+	replies := must(s.console.Do([]string{"INFO", "stats"}, []string{"INFO", "commandstats"}, []string{"INFO", "replication"}))
 	s.infoCPU += linux.ProcessCPU(s.pid) - start
 
-	check(cmp.Or(replies[0].Err, replies[1].Err))
-	return serverstats.ParseRedisInfo(replies[0].Text + "\n" + replies[1].Text)
+	check(cmp.Or(replies[0].Err, replies[1].Err, replies[2].Err))
+	return serverstats.ParseRedisInfo(replies[0].Text + "\n" + replies[1].Text + "\n" + replies[2].Text)
+}
+
+// calls returns the number of calls of the load's command in a reply to INFO.
+func (l redisLoad) calls(info serverstats.Table) float64 {
+	return max(0, serverstats.ParseTable(info["cmdstat_"+l.command], ",", "=").Number("calls")) // absent until the first call
 }
 
 // countServed returns the number of the load's requests between two replies to INFO, which includes the rest of the last
 // pipelines. It fails if a request is missing, or if a GET did not find its key.
 func (l redisLoad) countServed(before, after serverstats.Table) (float64, error) {
-	calls := func(info serverstats.Table) float64 {
-		return max(0, serverstats.ParseTable(info["cmdstat_"+l.command], ",", "=").Number("calls")) // absent until the first call
-	}
-	served := calls(after) - calls(before)
+	served := l.calls(after) - l.calls(before)
 	if served < float64(l.requests) {
 		return 0, fmt.Errorf("the server counted %.0f of %d requests", served, l.requests)
 	}
