@@ -102,7 +102,13 @@ func TestRemovedRecordsFreeAFullNamespace(t *testing.T) {
 			b.crash(2)
 			b.await("a view of one", func() bool { return b.agreed(1) })
 			b.deleteSet("s", count)
-			b.await("a release", func() bool { return b.namespaceOf(1).Tombstones == 0 })
+			// A pass over the devices frees only the entries that the reaper had released when it began. The others
+			// wait until their space is needed.
+			store := b.nodes[1].namespaces[0].store
+			b.await("a release", func() bool {
+				st := store.Stats()
+				return st.Tombstones == st.Obsolete && !store.NeedsCleanup()
+			})
 			b.start(2, 12, 2)
 			b.await("two complete replicas", func() bool { return b.agreed(2) && b.redundant() })
 		}},
