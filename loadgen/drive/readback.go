@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"headroom/loadgen/target"
@@ -12,9 +13,13 @@ import (
 	"headroom/workloads/keys"
 )
 
-// lastAttempts is the number of times that a key which has failed is read alone, each after a rest of maxReadInterval.
-// Together they outlast a quota that is renewed every second.
-const lastAttempts = 5
+const (
+	// lastAttempts is the number of times that a key must fail alone, while the target serves another one, to count as
+	// unreadable.
+	lastAttempts = 5
+	// quotaTimeout replaces bulkTimeout once the target has served a read. It outlasts a quota that is renewed every minute.
+	quotaTimeout = 70 * time.Second
+)
 
 // ReadBack rereads every audited key that has an acknowledged write or increment, and counts missing changes as lost.
 // It first reads the keys that changed after the load, then the other keys in random order, until budget is spent. Keys
@@ -93,6 +98,7 @@ type readBackJob struct {
 	nextPosition uint64
 	pacer        readPacer
 	numRead      int64
+	servedKey    uint64 // the key that was read last; valid if numRead is positive
 	lastSuccess  time.Duration
 	lastErr      error
 	retryKeys    []uint64 // the keys that the current pass has yet to read again
@@ -108,41 +114,62 @@ func (j *readBackJob) run(ctx context.Context, progress func(BulkProgress)) erro
 
 	// Failed reads are repeated while the budget lasts, because the target may still be recovering from a fault.
 	for len(j.failedKeys) > 0 && j.hasTime(d.clock.Now()) {
-		if err := j.retry(ctx, len(j.failedKeys)); err != nil {
+		j.retryKeys, j.failedKeys = j.failedKeys, nil
+		err := d.runBulk(ctx, j, 1, int64(len(j.retryKeys)), nil)
+		j.failedKeys = append(j.retryKeys, j.failedKeys...)
+		if err != nil {
 			return err
 		}
-	}
-	if len(j.failedKeys) > 0 && d.clock.Now()-j.lastSuccess >= bulkTimeout {
-		return fmt.Errorf("the target completed nothing for %v: %w", bulkTimeout, j.lastErr)
 	}
 
-	// The read-back's own load may have caused the failures. They count only if they persist without it.
-	for i := 0; i < lastAttempts && len(j.failedKeys) > 0 && timer.Sleep(ctx, maxReadInterval); i++ {
-		numRead := j.numRead
-		j.deadline = d.clock.Now() + bulkTimeout
-		j.nextPosition = 2 * j.numPositions
-		if err := j.retry(ctx, 1); err != nil {
-			return err
-		}
-		if j.numRead > numRead {
+	if len(j.failedKeys) == 0 {
+		return ctx.Err()
+	}
+	return j.confirmFailures(ctx)
+}
+
+// confirmFailures clears failedKeys if the read-back's own load has caused the failures. It reads the key that failed last
+// alone, with rests in between.
+func (j *readBackJob) confirmFailures(ctx context.Context) error {
+	failedKey := j.failedKeys[len(j.failedKeys)-1]
+	for attempts := 0; attempts < lastAttempts && timer.Sleep(ctx, maxReadInterval); {
+		if j.probe(ctx, failedKey) {
 			j.failedKeys = nil
+			break
+		}
+
+		// If a key that the target has served fails too, the failure says nothing about the record.
+		if j.numRead == 0 || j.probe(ctx, j.servedKey) {
+			attempts++
+		}
+		if j.driver.clock.Now()-j.lastSuccess >= j.timeout() {
+			return fmt.Errorf("the target completed nothing for %v: %w", j.timeout(), j.lastErr)
 		}
 	}
 	return ctx.Err()
 }
 
-// retry reads the n keys that failed last again.
-func (j *readBackJob) retry(ctx context.Context, n int) error {
-	rest := len(j.failedKeys) - n
-	j.failedKeys, j.retryKeys = j.failedKeys[:rest:rest], j.failedKeys[rest:]
-	err := j.driver.runBulk(ctx, j, 1, int64(n), nil)
-	j.failedKeys = append(j.retryKeys, j.failedKeys...)
-	return err
+// probe reads one key without auditing it, and reports whether the target served the read.
+func (j *readBackJob) probe(ctx context.Context, key uint64) bool {
+	p := &probeJob{kind: j.kind, key: key}
+	if err := j.driver.runBulk(ctx, p, 1, 1, nil); err != nil || !p.isServed {
+		return false
+	}
+	j.lastSuccess = j.driver.clock.Now()
+	return true
+}
+
+// timeout returns how long the target may serve nothing.
+func (j *readBackJob) timeout() time.Duration {
+	if j.numRead == 0 {
+		return bulkTimeout
+	}
+	return quotaTimeout
 }
 
 // hasTime reports whether further reads may start. The caller must hold mu while a pass runs.
 func (j *readBackJob) hasTime(now time.Duration) bool {
-	return now < min(j.deadline, j.lastSuccess+bulkTimeout)
+	return now < min(j.deadline, j.lastSuccess+j.timeout())
 }
 
 // mustWait implements pacedJob.
@@ -221,7 +248,7 @@ func (j *readBackJob) prepare(op *target.Op, it *bulkItem, _ []byte) {
 func (j *readBackJob) recordAttempt(it *bulkItem, r *target.Result, now time.Duration) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	failed := r.Outcome != target.OK && r.Outcome != target.NotFound
+	failed := !isServed(r)
 	j.pacer.finish(it.startedAt, now, failed)
 	if failed {
 		j.failedKeys = append(j.failedKeys, it.key)
@@ -229,7 +256,7 @@ func (j *readBackJob) recordAttempt(it *bulkItem, r *target.Result, now time.Dur
 		return false
 	}
 	j.numRead++
-	j.lastSuccess = now
+	j.servedKey, j.lastSuccess = it.key, now
 	return true
 }
 
@@ -270,3 +297,22 @@ func (a *audit) checkReadBack(id uint64, before auditEntry, ackedMS uint32, r *t
 	a.recordAmbiguous(id, before, r)
 	a.countReadBackViolation(a.checkRead(id, before, ackedMS, r), id, before, now)
 }
+
+// probeJob is the bulkJob that reads one key once.
+type probeJob struct {
+	kind      target.Kind
+	key       uint64
+	isStarted atomic.Bool
+	isServed  bool
+}
+
+func (p *probeJob) next(int) (uint64, bool) { return p.key, !p.isStarted.Swap(true) }
+
+func (p *probeJob) prepare(op *target.Op, _ *bulkItem, _ []byte) { op.Kind = p.kind }
+
+func (p *probeJob) handleResult(_ *bulkItem, r *target.Result) bool {
+	p.isServed = isServed(r)
+	return true
+}
+
+func isServed(r *target.Result) bool { return r.Outcome == target.OK || r.Outcome == target.NotFound }

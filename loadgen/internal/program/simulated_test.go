@@ -33,6 +33,8 @@ type behavior struct {
 	relapses       bool          // relapseDelay after an overload, it starts to reject all writes
 	relapseLatency time.Duration // if set, a relapse adds this latency instead
 	quota, burst   float64       // a token bucket, in requests per second and in requests
+	readsPerMinute int           // a quota that is renewed at once every minute, and rejects the excess
+	diesAfterReads int           // the number of reads after which it rejects every request
 	rejectsExcess  bool          // requests beyond the quota fail instead of waiting
 	noise          float64       // the standard deviation of the logarithm of the machine's speed
 	seed           uint64
@@ -56,6 +58,8 @@ type simulatedServer struct {
 	hasRelapsed   bool
 	tokensAt      time.Duration // when the quota's bucket will be full
 	reads, writes int
+	minute        time.Duration // the start of the minute in which minuteReads were admitted
+	minuteReads   int
 	rejectedReads int // by the quota
 	longestRead   time.Duration
 }
@@ -110,6 +114,18 @@ func (s *simulatedServer) enqueue(kind target.Kind) (_ time.Duration, isAdmitted
 	now := time.Since(s.started)
 	start := max(now, s.freeAt)
 
+	if s.diesAfterReads > 0 && s.reads >= s.diesAfterReads {
+		return ms, false
+	}
+	if s.readsPerMinute > 0 && kind == target.Read {
+		if minute := now.Truncate(time.Minute); minute != s.minute {
+			s.minute, s.minuteReads = minute, 0
+		}
+		if s.minuteReads == s.readsPerMinute {
+			return ms, false
+		}
+		s.minuteReads++
+	}
 	if s.quota > 0 {
 		perToken := time.Duration(float64(time.Second) / s.quota)
 		allowedAt := s.tokensAt - time.Duration(s.burst)*perToken

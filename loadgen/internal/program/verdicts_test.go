@@ -406,6 +406,19 @@ func TestTheReadBackIsPacedAndCountsOnlyRecordsThatStayUnreadable(t *testing.T) 
 	}
 	f("quota and enough time", behavior{cost: ms, quota: 50, burst: 20, rejectsExcess: true}, "--read-back 12s", 0, 400)
 	f("quota and a destroyed record", behavior{cost: ms, quota: 50, burst: 20, rejectsExcess: true, destroysKey: true}, "--read-back 15s", 1, 399)
+	f("quota per minute", behavior{cost: ms, readsPerMinute: 200}, "", 0, 150)
+	f("quota per minute and enough time", behavior{cost: ms, readsPerMinute: 200}, "--read-back 5m", 0, 400)
+}
+
+func TestATargetThatStopsDuringTheReadBackFails(t *testing.T) {
+	simulate(t, "", time.Hour, func(ctx context.Context, t *testing.T) {
+		s := newSimulatedServer(behavior{cost: ms, diesAfterReads: 200})
+		got := execute(withServers(ctx, nil, s), t, "run"+serverFlags+" --rate 10/s --warmup 0s --duration 5s")
+		a := decode[result.Summary](t, got).Audit
+		if got.decision != fail || a.ReadBack == 0 || a.ReadBack+a.ReadBackFailed != a.KeysWritten {
+			t.Errorf("got %s with %+v", got.decision, a)
+		}
+	})
 }
 
 func TestCurvesShowTheKnownBehaviorOfAServer(t *testing.T) {
