@@ -205,11 +205,12 @@ fmt: ## format the code
 fmt-check:
 	@out=$$(gofmt -l $$(git ls-files '*.go')); test -z "$$out" || { echo "not formatted (make fmt):"; echo "$$out"; exit 1; }
 
-lint: build static ## run vet, staticcheck and the repository checks in hack
+lint: build static ## run vet, staticcheck, the repository checks in hack, and check that go.mod is tidy
 	$(GO) test ./hack -count 1
 
 # The linter skips itself, because loading its imports takes twice as long as everything else.
 static:
+	$(GO) mod tidy -diff
 	$(GO) build -o $(BIN)/lint ./hack/lint
 	$(BIN)/lint $$($(GO) list ./... | grep -vxF headroom/hack/lint)
 

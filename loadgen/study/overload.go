@@ -136,9 +136,9 @@ func measureRecovery(r *drive.Report, v *OverloadSpec, doc *result.Overload) (ex
 	for _, s := range r.Seconds {
 		p99 = append(p99, s.P99US)
 	}
-	baseline := medianOfKnown(p99[:min(before, len(p99))])
+	baseline := numeric.Median(p99[:min(before, len(p99))])
 	doc.BaselineP99US, doc.InFlightPeak = numeric.FiniteOrNil(baseline), r.InFlightPeak
-	doc.OverloadP99US = numeric.FiniteOrNil(medianOfKnown(p99[min(before, len(p99)):min(before+long, len(p99))]))
+	doc.OverloadP99US = numeric.FiniteOrNil(numeric.Median(p99[min(before, len(p99)):min(before+long, len(p99))]))
 	doc.ThresholdUS = max(recoveryFactor*baseline, baseline+recoveryFloorUS)
 	for _, v := range p99[:min(before, len(p99))] {
 		if numeric.IsFinite(v) {
@@ -214,7 +214,3 @@ func recoveryVerdicts(doc *result.Overload, isInterrupted bool) []result.Verdict
 	return []result.Verdict{v}
 }
 
-// medianOfKnown returns the median of the values that are not NaN.
-func medianOfKnown(list []float64) float64 {
-	return numeric.Median(slices.DeleteFunc(slices.Clone(list), math.IsNaN))
-}

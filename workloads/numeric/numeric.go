@@ -1,38 +1,41 @@
-// Package numeric computes the descriptive statistics of small lists, and handles values that are not finite.
-// Latencies are summarized from histograms instead; see package result.
+// Package numeric adapts the statistics of github.com/montanaflynn/stats for use in expressions, and handles values that
+// are not finite. Latencies are summarized from histograms instead; see package result.
 //
-// The statistics return NaN for an empty list, and never reorder their argument.
+// NaN stands for a value that was not measured. The statistics skip such values, and return NaN if no other is left, which
+// is the only error that the library can report here. They never reorder their argument.
 package numeric
 
 import (
 	"math"
 	"slices"
+
+	"github.com/montanaflynn/stats"
 )
 
 // Mean returns the arithmetic mean.
 func Mean(list []float64) float64 {
-	sum := 0.0
-	for _, v := range list {
-		sum += v
-	}
-	return sum / float64(len(list))
+	mean, _ := stats.Mean(withoutNaN(list))
+	return mean
 }
 
 // Median returns the middle value, or the mean of the two middle values.
 func Median(list []float64) float64 {
-	if len(list) == 0 {
-		return math.NaN()
-	}
-	sorted := slices.Sorted(slices.Values(list))
-	return (sorted[(len(list)-1)/2] + sorted[len(list)/2]) / 2
+	median, _ := stats.Median(withoutNaN(list))
+	return median
 }
 
 // Quantile returns the smallest value that at least a share p of the values do not exceed (the nearest rank).
+// The share must be between 0 and 1.
 func Quantile(list []float64, p float64) float64 {
-	if len(list) == 0 {
-		return math.NaN()
+	quantile, _ := stats.PercentileNearestRank(withoutNaN(list), 100*p)
+	return quantile
+}
+
+func withoutNaN(list []float64) []float64 {
+	if !slices.ContainsFunc(list, math.IsNaN) {
+		return list
 	}
-	return slices.Sorted(slices.Values(list))[max(int(math.Ceil(p*float64(len(list))))-1, 0)]
+	return slices.DeleteFunc(slices.Clone(list), math.IsNaN)
 }
 
 // IsFinite reports whether v is neither NaN nor infinite.

@@ -15,6 +15,11 @@ func TestStatisticsLeaveTheListInOrder(t *testing.T) {
 	expect.DeepEqual(t, "list", list, []float64{40, 10, 90, 20})
 }
 
+func TestValuesThatWereNotMeasuredAreSkipped(t *testing.T) {
+	list := []float64{40, math.NaN(), 10, 70, math.NaN()}
+	expect.DeepEqual(t, "statistics", []float64{Mean(list), Median(list), Quantile(list, 0)}, []float64{40, 40, 10})
+}
+
 func TestEmptyListsAndInfinitiesHaveNoValue(t *testing.T) {
 	for _, v := range []float64{Mean(nil), Median(nil), Quantile(nil, 0.5), math.Inf(1), math.Inf(-1)} {
 		if FiniteOrNil(v) != nil {
