@@ -5,6 +5,7 @@ import (
 	"go/parser"
 	"go/scanner"
 	"go/token"
+	"go/types"
 	"os"
 	"path/filepath"
 	"slices"
@@ -134,6 +135,98 @@ func TestWideLinesAreFound(t *testing.T) {
 	f(`f("` + x(200) + `")`)
 	f(x(137)+`("a")`, 1)
 	f("s := `\n"+x(200)+"\n`\n"+x(141), 4)
+}
+
+// hidesStatement reports whether the first statement of an if or a switch has an effect that its condition is not about. A
+// declaration has none, and neither has an assignment whose results the condition examines.
+func hidesStatement(init ast.Stmt, condition ast.Node) bool {
+	if step, isStep := init.(*ast.IncDecStmt); isStep {
+		return !mentions(condition, step.X)
+	}
+	assignment, isAssignment := init.(*ast.AssignStmt)
+	if !isAssignment {
+		return init != nil
+	}
+	if assignment.Tok == token.DEFINE {
+		return false
+	}
+
+	examined := 0
+	for _, target := range assignment.Lhs {
+		if mentions(condition, target) {
+			examined++
+		}
+	}
+
+	// Of the results of one call, the condition needs to examine only one, such as the error.
+	return examined < len(assignment.Rhs)
+}
+
+func mentions(n ast.Node, wanted ast.Expr) bool {
+	text := types.ExprString(wanted)
+	for part := range ast.Preorder(n) {
+		if e, isExpr := part.(ast.Expr); isExpr && types.ExprString(e) == text {
+			return true
+		}
+	}
+	return false
+}
+
+// hiddenStatements returns the positions of the statements for which hidesStatement is true.
+func hiddenStatements(f *ast.File) (list []token.Pos) {
+	for n := range ast.Preorder(f) {
+		switch n := n.(type) {
+		case *ast.IfStmt:
+			if hidesStatement(n.Init, n.Cond) {
+				list = append(list, n.Init.Pos())
+			}
+		case *ast.SwitchStmt:
+			var condition ast.Node = n.Body
+			if n.Tag != nil {
+				condition = n.Tag
+			}
+			if hidesStatement(n.Init, condition) {
+				list = append(list, n.Init.Pos())
+			}
+		}
+	}
+	return list
+}
+
+func TestNoConditionHidesAStatement(t *testing.T) {
+	eachFile(t, func(path string) {
+		set := token.NewFileSet()
+		f, err := parser.ParseFile(set, path, nil, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, pos := range hiddenStatements(f) {
+			t.Errorf("%s: the condition is not about this statement; put it on a line of its own", set.Position(pos))
+		}
+	})
+}
+
+func TestHiddenStatementsAreFound(t *testing.T) {
+	f := func(statement string, want int) {
+		t.Helper()
+		file, err := parser.ParseFile(token.NewFileSet(), "", "package p; func f() { "+statement+" {} }", 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := len(hiddenStatements(file)); got != want {
+			t.Errorf("%s: found %d hidden statements, want %d", statement, got, want)
+		}
+	}
+	f("if p.conn = nil; err != nil", 1)
+	f("if a, b = 1, 2; a > 0", 1)
+	f("if n++; ok", 1)
+	f("if sort(list); list[0] > 0", 1)
+	f("if ok {} else if x.n = 0; y.n > 0", 1)
+	f("switch a = 1; b", 1)
+	f("if p.conn, err = dial(); err != nil", 0)
+	f("if n++; n == 1", 0)
+	f("if r.n += 2; r.n > limit", 0)
+	f("if v, ok := m[k]; ok", 0)
 }
 
 func TestEveryPackageSaysWhatItIs(t *testing.T) {

@@ -22,7 +22,8 @@ func TestAccuracyOfTheTimeUntilFull(t *testing.T) {
 	}
 	dir, addr := scratchDir(t), freeAddr(t)
 	server := exec.Command("redis-server", "--bind", "127.0.0.1", "--port", addr[strings.LastIndexByte(addr, ':')+1:], "--save", "", "--maxmemory", "50mb")
-	if server.Dir = dir; server.Start() != nil {
+	server.Dir = dir
+	if server.Start() != nil {
 		t.Fatal("cannot start redis-server")
 	}
 	defer func() { _ = server.Process.Kill(); _ = server.Wait() }()

@@ -47,7 +47,8 @@ func TestBinsSurviveTheLossOfANode(t *testing.T) {
 	if code != 0 || err != nil || len(run.Summary.Faults) != 1 {
 		t.Fatalf("exit code %d, %v; want a run with one kill:\n%s", code, err, out)
 	}
-	if checkAuditClean(t, run.Summary.Audit); run.Summary.Operations["get-field"].OK == 0 {
+	checkAuditClean(t, run.Summary.Audit)
+	if run.Summary.Operations["get-field"].OK == 0 {
 		t.Errorf("no field was read:\n%s", out)
 	}
 	checkRecomputable(t, dir)

@@ -88,7 +88,8 @@ func (n *kubeNamespace) args(out string, more ...string) []string {
 func (n *kubeNamespace) measure(t *testing.T, out string, more ...string) (*result.Run, string) {
 	t.Helper()
 	text, code := runCommand(t, kubeTimeout, program("loadgen"), n.args(out, more...)...)
-	if t.Log(text); code != 0 && code != 3 {
+	t.Log(text)
+	if code != 0 && code != 3 {
 		t.Fatalf("exit code %d", code)
 	}
 	r, err := result.Open(filepath.Join(n.dir, out))
@@ -119,7 +120,8 @@ func TestKubernetesRunWithAPodKill(t *testing.T) {
 	}
 	// The events are Kubernetes' own record that two pods had the name of node1.
 	uids := strings.Fields(n.kubectl(t, "get", "events", "--field-selector=reason=Scheduled,involvedObject.name="+hosts.Hosts[0].Name, "--output=jsonpath={..involvedObject.uid}"))
-	if slices.Sort(uids); len(slices.Compact(uids)) != 2 {
+	slices.Sort(uids)
+	if len(slices.Compact(uids)) != 2 {
 		t.Errorf("the pods of node1 had the UIDs %q, want two", uids)
 	}
 	if log, _ := os.ReadFile(filepath.Join(n.dir, "run", "nodes", "node1.log")); strings.Count(string(log), "node1 listens on") != 2 {
@@ -136,7 +138,8 @@ func TestKubernetesReportsWhyPodsDoNotStart(t *testing.T) {
 	f := func(want string, more ...string) {
 		t.Helper()
 		out, code := runCommand(t, kubeTimeout, program("loadgen"), n.args("run", append(more, "--pods", "nodes=1")...)...)
-		if t.Log(out); code != 1 || !regexp.MustCompile(want).MatchString(out) {
+		t.Log(out)
+		if code != 1 || !regexp.MustCompile(want).MatchString(out) {
 			t.Errorf("exit code %d, want 1 and %q", code, want)
 		}
 		if left := n.objects(t); left != "" {
@@ -294,7 +297,8 @@ func (n *kubeNamespace) clientCredentials(t *testing.T) string {
 	files := map[string][]byte{}
 	for _, name := range []string{"ca.crt", "ca.key", "secret"} {
 		data, err := base64.StdEncoding.DecodeString(n.kubectl(t, "get", "secret", "headroom-ca", fmt.Sprintf(`--output=go-template={{index .data %q}}`, name)))
-		if files[name] = data; err != nil {
+		files[name] = data
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

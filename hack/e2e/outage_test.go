@@ -64,7 +64,8 @@ func loadWithFault(t *testing.T, target, fault string, more ...string) *result.R
 	}
 	checkRecomputable(t, dir)
 	summary, _ := runCommand(t, time.Minute, program("reports"), "summary", dir)
-	if t.Log(summary); !strings.Contains(summary, "outage from") {
+	t.Log(summary)
+	if !strings.Contains(summary, "outage from") {
 		t.Error("the summary names no outage")
 	}
 	return run

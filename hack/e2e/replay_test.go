@@ -146,7 +146,8 @@ func knownLoad(c redisConsole, requests int) (hitRatio float64) {
 		key := fmt.Sprint("private:", zipf.Uint64())
 		switch u := random.IntN(100); {
 		case u < 75:
-			if gets++; c.do("GET", key).Text != "" {
+			gets++
+			if c.do("GET", key).Text != "" {
 				hits++
 			}
 		case u < 95:

@@ -43,7 +43,8 @@ func TestSizeTakesAnObservedRedisAndResumes(t *testing.T) {
 			_ = first.Process.Signal(os.Interrupt) // a failure shows in the exit code
 		}
 	}
-	if _ = first.Wait(); first.ProcessState.ExitCode() != 1 || !strings.Contains(said, "again to resume") {
+	_ = first.Wait()
+	if first.ProcessState.ExitCode() != 1 || !strings.Contains(said, "again to resume") {
 		t.Fatalf("interrupted size: exit code %d\n%s", first.ProcessState.ExitCode(), said)
 	}
 
@@ -172,7 +173,8 @@ func observeLoadedRedis(t *testing.T, dir, file string) {
 	port := addr[strings.LastIndexByte(addr, ':')+1:]
 	background := func(name string, args ...string) (stop func()) {
 		cmd := exec.Command(name, args...)
-		if cmd.Dir = dir; cmd.Start() != nil {
+		cmd.Dir = dir
+		if cmd.Start() != nil {
 			t.Fatal("cannot start " + name)
 		}
 		return func() { _ = cmd.Process.Kill(); _ = cmd.Wait() }

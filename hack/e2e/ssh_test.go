@@ -202,7 +202,8 @@ func (l *sshLab) testOverload(t *testing.T) {
 	checkExitCode(t, code, l.path("overload"), generatorLimited, result.RuleNoOverload) // the rate is far below the capacity
 	checkSchemas(t, l.path("overload"))
 	var doc result.Overload
-	if readDocument(t, l.path("overload/overload.json"), &doc); doc.BaselineP99US == nil || doc.OverloadP99US == nil || doc.RecoverSec == nil {
+	readDocument(t, l.path("overload/overload.json"), &doc)
+	if doc.BaselineP99US == nil || doc.OverloadP99US == nil || doc.RecoverSec == nil {
 		t.Errorf("overload: %+v, want the p99 before and during the overload, and a recovery", doc)
 	}
 }
@@ -211,7 +212,8 @@ func (l *sshLab) testMatrix(t *testing.T) {
 	l.measure(t, "matrix", "--hosts", l.path("my hosts.yaml"), "--out", l.path("matrix"), "--workload", "ycsb-a", "--nodes", "2", "--replication-factor", "2",
 		"--value-size", "100B", "--", "--rate", "200/s", "--warmup", "0s", "--duration", "2s", "--set", "records=500", "--set", "consistency=strong")
 	var m result.Matrix
-	if readDocument(t, l.path("matrix/matrix.json"), &m); len(m.Cells) != 1 || m.Cells[0].State != result.CellDone {
+	readDocument(t, l.path("matrix/matrix.json"), &m)
+	if len(m.Cells) != 1 || m.Cells[0].State != result.CellDone {
 		t.Errorf("cells: %+v, want one that is done", m.Cells)
 	}
 }
@@ -226,9 +228,12 @@ func (l *sshLab) testKeep(t *testing.T) {
 		if len(found) != 1 || filepath.Base(found[0]) != want {
 			t.Fatalf("%s has the keys %q, want only %s", name, found, want)
 		}
-		if key, _ := os.ReadFile(found[0]); slices.Contains(keys, string(key)) {
+		key, _ := os.ReadFile(found[0])
+		if slices.Contains(keys, string(key)) {
 			t.Errorf("%s has the key of another host", name)
-		} else if keys = append(keys, string(key)); name == "load1" {
+		}
+		keys = append(keys, string(key))
+		if name == "load1" {
 			short = append(short, "--credentials", filepath.Dir(found[0]))
 		}
 	}
@@ -279,7 +284,8 @@ func (l *sshLab) testLostGenerator(t *testing.T) {
 			}
 		}
 	})
-	if wantTexts(t, out, "the run is invalid: lost the connection to load2"); code != 1 {
+	wantTexts(t, out, "the run is invalid: lost the connection to load2")
+	if code != 1 {
 		t.Errorf("exit code %d, want 1", code)
 	}
 }
@@ -287,7 +293,8 @@ func (l *sshLab) testLostGenerator(t *testing.T) {
 func (l *sshLab) testLostConnection(t *testing.T) {
 	defer l.ip(t, "jump", "link set wan up")
 	out, code := l.disturb(t, "lost-connection", func(*os.Process) { l.ip(t, "jump", "link set wan down") })
-	if wantTexts(t, out, "the run is invalid: lost the connection"); code != 1 {
+	wantTexts(t, out, "the run is invalid: lost the connection")
+	if code != 1 {
 		t.Errorf("exit code %d, want 1", code)
 	}
 }
@@ -302,7 +309,8 @@ func TestVerifyOverSSH(t *testing.T) {
 	}
 	text, code := l.runOnController(t, "planner", "verify", l.path("plan.json"), "--quick", "--hosts", l.write(t, "hosts.yaml", labInventory), "--device", "file",
 		"--only", "device_bytes,redundancy", "--rate", "300/s", "--out", l.path("verify"))
-	if t.Log(text); code != 0 {
+	t.Log(text)
+	if code != 0 {
 		t.Fatalf("exit code %d", code)
 	}
 	p, err := planfile.Read(l.path("plan.json"))
@@ -323,7 +331,8 @@ func TestSizeOverSSH(t *testing.T) {
 	}
 	line := pageCommands(t, "loadgen/docs/hosts.md", " size ", "needs.yaml", quote(needs), "hosts.yaml", quote(l.write(t, "hosts.yaml", labInventory)))
 	text, code := l.runOnController(t, "planner", append(argsOf(line), "--quick", "--device", "dram,file:"+device, "--price", "0.1", "--out", l.path("size"))...)
-	if t.Log(text); code != 0 {
+	t.Log(text)
+	if code != 0 {
 		t.Fatalf("exit code %d", code)
 	}
 	p, err := planfile.Read(l.path("size/" + planfile.PlanFile))

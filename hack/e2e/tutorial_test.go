@@ -51,7 +51,8 @@ func followTutorial(t *testing.T, second string) {
 	if !strings.Contains(script, "\n"+stores.Replace(compare)+"\n") {
 		t.Fatalf("the tutorial does not run %s", compare)
 	}
-	if runScript(t, dir, &page, script); t.Failed() {
+	runScript(t, dir, &page, script)
+	if t.Failed() {
 		t.FailNow()
 	}
 

@@ -207,7 +207,8 @@ func TestExpiryByTheServersDefaultTTLIsNotLoss(t *testing.T) {
 		e.ChooseFault = func(op *target.Op) targettest.Fault {
 			e.mu.Lock()
 			defer e.mu.Unlock()
-			if e.last = op.TTL; op.TTL == 0 {
+			e.last = op.TTL
+			if op.TTL == 0 {
 				e.last = e.defaultTTL
 			}
 			return targettest.NoFault

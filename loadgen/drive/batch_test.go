@@ -82,7 +82,8 @@ func TestAHotNodeGetsItsShare(t *testing.T) {
 	var hot, all int
 	ctx, enough := context.WithCancel(t.Context())
 	fake.ChooseFault = func(op *target.Op) targettest.Fault {
-		if all++; op.Kind == target.Read && op.Key%2 == 1 {
+		all++
+		if op.Kind == target.Read && op.Key%2 == 1 {
 			hot++
 		}
 		if all == 5000 { // however long that takes here

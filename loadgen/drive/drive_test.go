@@ -191,7 +191,8 @@ func TestInFlightSamplesAreWeightedByTime(t *testing.T) {
 	c := &collector{report: &Report{lanes: []*lane{l}}, window: runWindow{end: 10 * time.Second}}
 	for at := time.Duration(0); at < 10*time.Second; at += 5 * time.Millisecond {
 		quiet := at < 4*time.Second || at >= 6*time.Second
-		if l.freeSlots = nil; quiet {
+		l.freeSlots = nil
+		if quiet {
 			l.freeSlots = make([]uint32, 8)
 		}
 		if !quiet || at%(40*time.Millisecond) == 0 {
@@ -221,10 +222,12 @@ func TestInFlightAgreesWithLittlesLaw(t *testing.T) {
 	if !found {
 		t.Error("a residual of one half is no finding")
 	}
-	if r.InFlightSamples = 10; r.littlesLawResidual() != nil {
+	r.InFlightSamples = 10
+	if r.littlesLawResidual() != nil {
 		t.Error("ten samples are enough to accuse the measurement")
 	}
-	if r.InFlightSamples = 1600; r.littlesLawResidual() != nil {
+	r.InFlightSamples = 1600
+	if r.littlesLawResidual() != nil {
 		t.Error("1,600 samples of 2,000 are enough to accuse the measurement: a starved one looks when it has nothing to do")
 	}
 }

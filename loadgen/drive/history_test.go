@@ -50,7 +50,8 @@ func TestAReadThatRevertsToAnOlderValueIsNotLinearizable(t *testing.T) {
 			return targettest.NoFault
 		}
 		if n, ok := reads[op.Key]; ok {
-			if reads[op.Key]++; n%2 == 1 {
+			reads[op.Key]++
+			if n%2 == 1 {
 				return targettest.StaleRead
 			}
 		}

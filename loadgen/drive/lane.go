@@ -404,7 +404,8 @@ func (l *lane) drawKind(intended time.Duration) workloads.Op {
 		return l.replay.nextRequest.Op
 	}
 	for len(l.remainingMixes) > 1 && l.workloadTime >= l.remainingMixes[1].plannedStart {
-		if l.remainingMixes = l.remainingMixes[1:]; l.driver.cfg.MaxRequests > 0 {
+		l.remainingMixes = l.remainingMixes[1:]
+		if l.driver.cfg.MaxRequests > 0 {
 			l.remainingMixes[0].actualStart = intended - l.window.measureFrom
 		}
 	}

@@ -20,7 +20,8 @@ func TestSamplesGiveTheSameHistogramAsRecordingDirectly(t *testing.T) {
 				t.Fatalf("record(%v) = %v, unlike a histogram", d, kept)
 			}
 		}
-		if s.addTo(got); !got.Equals(want) {
+		s.addTo(got)
+		if !got.Equals(want) {
 			t.Errorf("%d values: the histogram has %d, want %d and the same buckets", n, got.TotalCount(), want.TotalCount())
 		}
 		s.reset()

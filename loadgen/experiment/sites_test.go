@@ -37,7 +37,8 @@ func TestStaleReadsAreAllowedOnlyInANetworkPartitionOfAnAPNamespace(t *testing.T
 		s := &Trial{Session: &Session{Spec: &Spec{NodeFlags: flags}}, partitionReadAnomalies: split}
 		s.Summary.Audit = a
 		list := []result.Verdict{{Rule: "AUDIT", Level: result.Fail}}
-		if s.downgradePartitionReads(list); list[0].Level != want {
+		s.downgradePartitionReads(list)
+		if list[0].Level != want {
 			t.Errorf("%+v, %d of them in a split: %s, want %s", a, split, list[0].Level, want)
 		}
 	}

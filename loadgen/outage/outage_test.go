@@ -126,7 +126,8 @@ func TestAFailoverWithoutErrorsIsFoundByTheTopology(t *testing.T) {
 	if len(Verdicts(s)) != 1 {
 		t.Error("no warning of an outage that no fault explains")
 	}
-	if s.Faults = []result.Fault{{AtSec: 7.3, Action: "kill"}}; len(Verdicts(s)) != 0 {
+	s.Faults = []result.Fault{{AtSec: 7.3, Action: "kill"}}
+	if len(Verdicts(s)) != 0 {
 		t.Error("a warning of an outage that was injected")
 	}
 }

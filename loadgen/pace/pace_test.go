@@ -120,7 +120,8 @@ func TestEveryProfileOffersItsIntegral(t *testing.T) {
 				if next < last {
 					t.Fatalf("%s: %v after %v", text, next, last)
 				}
-				if last = next; next >= at {
+				last = next
+				if next >= at {
 					return n
 				}
 			}

@@ -52,7 +52,8 @@ func (m *machine) measure(i int, step Step) (Sample, error) {
 	if slow > 1 {
 		us += memory.idleUS
 	}
-	if s.OpsPerSec = step.Load / slow; step.Load == 0 {
+	s.OpsPerSec = step.Load / slow
+	if step.Load == 0 {
 		s.OpsPerSec = d.top * speed / slow
 	}
 	s.All, s.CPUUS = timesOf(us, 4*us), d.cpu/speed
@@ -83,11 +84,13 @@ func TestARepetitionFallsInsideTheIntervalDespiteDriftAndStalls(t *testing.T) {
 		for seed := range uint64(pairs) { // the drift continues from one run to the next
 			a, b := m.run(t, 55*time.Second, Limits{}, 2*seed), m.run(t, 55*time.Second, Limits{}, 2*seed+1)
 			e, v := a[0].Summary.OpsPerSecPerCore, b[0].Summary.OpsPerSecPerCore.Value
-			if spreads = append(spreads, e.Spread()); e.Low <= v && v <= e.High {
+			spreads = append(spreads, e.Spread())
+			if e.Low <= v && v <= e.High {
 				inside++
 			}
 		}
-		if slices.Sort(spreads); inside/pairs < minInside || spreads[pairs/2] > maxSpread {
+		slices.Sort(spreads)
+		if inside/pairs < minInside || spreads[pairs/2] > maxSpread {
 			t.Errorf("%+v: %.0f of %d repetitions fell inside intervals with a median factor of %.2f", m, inside, pairs, spreads[pairs/2])
 		}
 	}

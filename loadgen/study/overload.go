@@ -213,4 +213,3 @@ func recoveryVerdicts(doc *result.Overload, isInterrupted bool) []result.Verdict
 	}
 	return []result.Verdict{v}
 }
-

@@ -34,7 +34,8 @@ func TestARestartedNodesCountersAreNoGrowth(t *testing.T) {
 	now.Process.PID, now.Process.UptimeS = 8, 1
 	s := Sample{}
 	s.NetBusyPct, s.NetDropped = -1, -1
-	if s.setNetworkUse(before, now, time.Second); s.NetBusyPct != -1 || s.NetDropped != -1 {
+	s.setNetworkUse(before, now, time.Second)
+	if s.NetBusyPct != -1 || s.NetDropped != -1 {
 		t.Errorf("%v %% and %d dropped by a process that has just started", s.NetBusyPct, s.NetDropped)
 	}
 }

@@ -37,7 +37,8 @@ func TestACaptureKeepsItsBacklogWithinTheFreeMemory(t *testing.T) {
 		}
 		var risks []string
 		started := func(list []string) {
-			if risks = list; first.Failed {
+			risks = list
+			if first.Failed {
 				stop()
 			}
 		}

@@ -120,7 +120,8 @@ func Capture(ctx context.Context, sources []Source, opts CaptureOptions, out io.
 	})
 	<-ctx.Done()
 	c.Duration = min(opts.Duration, time.Since(start))
-	if wg.Wait(); changed == nil {
+	wg.Wait()
+	if changed == nil {
 		changed = opts.CheckSources()
 	}
 	err = c.finish(recorders, changed, out)
@@ -241,7 +242,8 @@ func (r *recorder) run(ctx context.Context, stopAll func()) {
 	r.Monitor.Close()
 	close(done)
 	stopAll()
-	if wg.Wait(); stopped && err != nil {
+	wg.Wait()
+	if stopped && err != nil {
 		err = cmp.Or(stopErr, err)
 	}
 	if err != nil && r.phase < phaseClosing { // after phaseClosing begins, an error loses only some lookups
@@ -312,7 +314,9 @@ func (r *recorder) record() error {
 func (r *recorder) handleCommand(row *row) (err error) {
 	switch args := r.parser.args; {
 	case row.command == "PING" && len(args) == 2 && bytes.HasPrefix(args[1], []byte(r.markerPrefix)):
-		if r.queryAddr, r.phase = string(r.parser.client), r.phase+1; r.phase == phaseClosing {
+		r.queryAddr = string(r.parser.client)
+		r.phase++
+		if r.phase == phaseClosing {
 			r.sendLookups()
 			_, err = r.sendMarker(phaseClosed)
 		}
@@ -374,7 +378,8 @@ func (r *recorder) writeEvent(e *event, hash uint64, command string) {
 	if e.op == opPut || e.op.isLookup() && e.size != unknownSize {
 		b = strconv.AppendInt(b, e.size, 10)
 	}
-	if b = append(b, ','); e.ttl > 0 {
+	b = append(b, ',')
+	if e.ttl > 0 {
 		b = strconv.AppendFloat(b, e.ttl.Seconds(), 'f', -1, 64)
 	}
 	b = append(append(append(b, ','), command...), ',')
@@ -385,7 +390,8 @@ func (r *recorder) writeEvent(e *event, hash uint64, command string) {
 	}
 	b = append(bytes.TrimSuffix(b, []byte(" ")), ',')
 	for _, f := range e.fields {
-		if b = strconv.AppendUint(b, uint64(f.id), 16); e.op == opPutFields || e.op == opLookupFields {
+		b = strconv.AppendUint(b, uint64(f.id), 16)
+		if e.op == opPutFields || e.op == opLookupFields {
 			b = strconv.AppendInt(append(b, ':'), int64(f.size), 10)
 		}
 		b = append(b, ' ')

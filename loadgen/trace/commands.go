@@ -44,7 +44,8 @@ func (r *row) translate(args [][]byte) {
 		r.addEvent(event{op: opDelete, key: key})
 	case "GETEX":
 		if o, ok := r.parseOptions(args[1:]); ok {
-			if r.addEvent(event{op: opGet, key: key, size: unknownSize}); o.ttl > 0 || o.persist {
+			r.addEvent(event{op: opGet, key: key, size: unknownSize})
+			if o.ttl > 0 || o.persist {
 				r.addEvent(event{op: opTouch, key: key, ttl: o.ttl})
 			}
 		}
@@ -61,7 +62,8 @@ func (r *row) translate(args [][]byte) {
 }
 
 func (r *row) addEvent(e event) {
-	if e.keySize = int64(len(e.key)); len(r.events) > 0 {
+	e.keySize = int64(len(e.key))
+	if len(r.events) > 0 {
 		e.options |= sameCommand
 	}
 	r.events = append(r.events, e)

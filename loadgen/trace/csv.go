@@ -240,7 +240,8 @@ func (t *headerParser) parseCaptured(cells [][]byte, r *row, e *event) error {
 		f := eventField{id: uint32(hashKey(0, name))}
 		if sized {
 			size, err := parseCount("field size", digits, math.MaxInt32)
-			if f.size = int32(size); err != nil {
+			f.size = int32(size)
+			if err != nil {
 				return err
 			}
 		}

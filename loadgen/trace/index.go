@@ -204,7 +204,8 @@ func (x *indexer) addRow(r *row) (err error) {
 			}
 			continue
 		}
-		if x.recordSizes(&a.event, n); !a.op.isLookup() {
+		x.recordSizes(&a.event, n)
+		if !a.op.isLookup() {
 			x.countRequest(r, &a.event, n)
 		}
 		p := &x.partitions[a.hash%numPartitions]
@@ -214,7 +215,8 @@ func (x *indexer) addRow(r *row) (err error) {
 			}
 		}
 		for range n {
-			if (*p).writeRecord(a.append((*p).scratch())); !a.op.isLookup() {
+			(*p).writeRecord(a.append((*p).scratch()))
+			if !a.op.isLookup() {
 				x.orderSpool.write(append(littleEndian.AppendUint64(x.orderSpool.scratch(), uint64(a.at)), byte(a.hash%numPartitions)))
 			}
 		}
@@ -226,7 +228,8 @@ func (x *indexer) addRow(r *row) (err error) {
 // statistics.
 func (x *indexer) recordSizes(e *event, n int64) {
 	if e.size > workloads.MaxValueSize {
-		if e.size = workloads.MaxValueSize + 1; e.op != opPut { // for a put, the simulator counts the truncation
+		e.size = workloads.MaxValueSize + 1
+		if e.op != opPut { // for a put, the simulator counts the truncation
 			x.Info.TruncatedValues += n
 		}
 	}
@@ -336,12 +339,13 @@ func (x *indexer) writeRequests(ctx context.Context, requests *[numPartitions]*b
 		}
 		if in == collections {
 			r = x.collections.request(b)
-		} else if r.decode(b); r.Key&preloadedBit != 0 {
-			r.Key &^= preloadedBit
 		} else {
-			r.Key += uint32(x.Info.PreloadedKeys)
+			r.decode(b)
+			r.Key = x.finalKey(r.Key)
 		}
-		if r.At = at; !x.Timed {
+
+		r.At = at
+		if !x.Timed {
 			r.At = time.Duration(i) * untimedRequestInterval
 		} else if !x.hasSubsecondTimes {
 			r.At += seconds.offset(at)
@@ -353,6 +357,14 @@ func (x *indexer) writeRequests(ctx context.Context, requests *[numPartitions]*b
 		}
 	}
 	return x.requests.flush()
+}
+
+// finalKey returns the number of a key in the index, in which the preloaded keys come before the others.
+func (x *indexer) finalKey(key uint32) uint32 {
+	if key&preloadedBit != 0 {
+		return key &^ preloadedBit
+	}
+	return key + uint32(x.Info.PreloadedKeys)
 }
 
 // orderTime returns the time of an entry of indexer.orderSpool.

@@ -173,11 +173,13 @@ func (k *keyState) inferFields(a *keyAccess) {
 // inferFromLookup infers the key's initial state from a lookup, ignoring anything that earlier requests may have
 // changed.
 func (k *keyState) inferFromLookup(a *keyAccess) {
-	if k.lookupAfterChange = k.lookupAfterChange || k.changed; !k.changed {
+	k.lookupAfterChange = k.lookupAfterChange || k.changed
+	if !k.changed {
 		k.inferSize(a)
 	}
 	if !k.ttlChanged && a.size != 0 && !k.expiryKnown && (a.ttl > 0 || a.options.has(noTTL)) {
-		if k.expiryKnown = true; a.ttl > 0 { // no request of the trace has set this TTL
+		k.expiryKnown = true
+		if a.ttl > 0 { // no request of the trace has set this TTL
 			k.initialPresence, k.expiry = present, a.at+a.ttl
 		}
 	}
@@ -213,7 +215,8 @@ func (k *keyState) finalize(exists bool, sizes sizeDefaults) (assumed bool) {
 		k.initialSize, assumed = cmp.Or(k.firstWriteSize, sizes.value), !k.isCounter
 	}
 	k.initialSize, k.firstWriteSize = min(k.initialSize, sizes.maxSize), min(k.firstWriteSize, sizes.maxSize)
-	if k.maxSize = min(max(k.maxSize, k.initialSize), sizes.maxSize); k.hashFields == nil {
+	k.maxSize = min(max(k.maxSize, k.initialSize), sizes.maxSize)
+	if k.hashFields == nil {
 		return assumed
 	}
 	if exists && k.startsAsHash {
@@ -261,7 +264,8 @@ func (h *hashState) finalize(exists bool, sizes sizeDefaults) (assumed bool) {
 		f.maxSize = max(f.maxSize, f.initialSize)
 		total += int64(max(f.maxSize, 1))
 	}
-	if h.maxFieldSize = sizes.maxSize; total > int64(sizes.maxSize) {
+	h.maxFieldSize = sizes.maxSize
+	if total > int64(sizes.maxSize) {
 		h.maxFieldSize /= int32(len(h.fields))
 	}
 	return assumed

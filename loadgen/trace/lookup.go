@@ -137,7 +137,8 @@ func (r *recorder) lookupResultLocked(l lookup, ttl, content Reply) (e event, ok
 		e.size = int64(len(e.fields))
 	}
 	if ms, err := strconv.ParseInt(ttl.Text, 10, 64); err == nil && !ttl.Failed && ms >= -1 {
-		if e.ttl = time.Duration(min(max(ms, 1), maxSeconds*1000)) * time.Millisecond; ms == -1 {
+		e.ttl = time.Duration(min(max(ms, 1), maxSeconds*1000)) * time.Millisecond
+		if ms == -1 {
 			e.ttl, e.options = 0, e.options|noTTL
 		}
 		if e.size == 0 { // an empty string

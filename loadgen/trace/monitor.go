@@ -42,7 +42,8 @@ func (p *monitorParser) parse(line []byte, r *row) (err error) {
 		if err != nil {
 			return err
 		}
-		if p.args = append(p.args, arg); len(tail) == 0 {
+		p.args = append(p.args, arg)
+		if len(tail) == 0 {
 			break
 		}
 		if len(p.args) > maxArguments {

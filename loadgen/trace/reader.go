@@ -153,10 +153,12 @@ func (r *reader) detectFormat() error {
 			r.format, r.parse = FormatMonitor, (&monitorParser{}).parse
 			return title
 		}
-		if r.format, r.parse = FormatTwitter, detectTwitter(line); r.parse != nil {
+		r.format, r.parse = FormatTwitter, detectTwitter(line)
+		if r.parse != nil {
 			return title
 		}
-		if r.pushedBackLine = nil; title == nil {
+		r.pushedBackLine = nil
+		if title == nil {
 			title = r.checkPreambleLine(line)
 		}
 	}

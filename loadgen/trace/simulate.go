@@ -27,7 +27,8 @@ var replayOpByKind = [...]workloads.Op{opGet: workloads.Get, opPut: workloads.Pu
 
 // apply applies an access to its key and sets r to the request that replays it.
 func (s *simulator) apply(k *keyState, a *keyAccess, r *Request) {
-	if s.requestSeq++; k.exists && k.expiry > 0 && a.at >= k.expiry {
+	s.requestSeq++
+	if k.exists && k.expiry > 0 && a.at >= k.expiry {
 		k.remove()
 	}
 	*r = Request{Key: k.keyNumber, Op: replayOpByKind[a.op], DataKind: k.dataKind(a.op.isHashOp()), TTL: a.ttl, Fields: r.Fields[:0]}
@@ -45,14 +46,16 @@ func (s *simulator) apply(k *keyState, a *keyAccess, r *Request) {
 	found := s.applyFields(k, a, r)
 	switch a.op {
 	case opGet, opGetAll, opGetFields:
-		if r.TTL = 0; !k.exists {
+		r.TTL = 0
+		if !k.exists {
 			s.misses++
 		} else if a.op == opGetFields && !found {
 			s.fieldMisses++
 		}
 		return
 	case opPut:
-		if r.Size = uint32(min(int32(a.size), s.maxValueSize)); a.size > int64(s.maxValueSize) {
+		r.Size = uint32(min(int32(a.size), s.maxValueSize))
+		if a.size > int64(s.maxValueSize) {
 			s.numTruncated++
 		}
 		if r.KeepTTL = a.options.has(keepTTL); r.KeepTTL {
@@ -68,7 +71,8 @@ func (s *simulator) apply(k *keyState, a *keyAccess, r *Request) {
 	case opDelete:
 		k.remove()
 	case opDeleteFields:
-		if r.DeletesFields = true; k.hashFields.existingFields == 0 {
+		r.DeletesFields = true
+		if k.hashFields.existingFields == 0 {
 			k.remove()
 		}
 	default:
@@ -112,7 +116,8 @@ func (s *simulator) applyFields(k *keyState, a *keyAccess, r *Request) (found bo
 	for _, e := range a.fields {
 		n, own := h.findOrAdd(e.id)
 		f := &h.fields[n]
-		if merged = merged || !own; f.lastRequest == s.requestSeq {
+		merged = merged || !own
+		if f.lastRequest == s.requestSeq {
 			continue
 		}
 		f.lastRequest, found, truncated = s.requestSeq, found || f.exists, truncated || e.size > h.maxFieldSize
@@ -146,7 +151,8 @@ func (k *keyState) remove() {
 
 // expireAfter sets the key's TTL, or removes it if ttl is zero.
 func (k *keyState) expireAfter(now, ttl time.Duration) {
-	if k.expiry = 0; ttl > 0 {
+	k.expiry = 0
+	if ttl > 0 {
 		k.expiry = now + ttl
 	}
 }

@@ -175,7 +175,9 @@ func (c *Cursor) Next() (Request, bool) {
 		c.remainingRequests--
 		if r := &c.request; littleEndian.Uint32(b)%c.parts == c.part {
 			r.decode(b)
-			if c.foundRequest, r.At = true, r.At+c.passStart; !r.deleteFirst && !(r.resetOnLoop && c.loop) {
+			c.foundRequest = true
+			r.At += c.passStart
+			if !r.deleteFirst && !(r.resetOnLoop && c.loop) {
 				return *r, true
 			}
 			c.pendingRequests, c.err = c.trace.withTypeReset(*r)

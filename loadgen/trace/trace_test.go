@@ -65,7 +65,8 @@ func listing(t *testing.T, tr *Trace) string {
 		if r.KeepTTL && r.DataKind != Hash && r.Op != workloads.Operate {
 			line += " kept"
 		}
-		if list = append(list, line); int64(r.Key) >= tr.Info.Keys {
+		list = append(list, line)
+		if int64(r.Key) >= tr.Info.Keys {
 			t.Errorf("key %d of %d", r.Key, tr.Info.Keys)
 		}
 	}
@@ -183,7 +184,8 @@ func TestCursorsShareTheKeysAndLoop(t *testing.T) {
 	for part := range 5 { // more parts than keys
 		c := tr.Cursor(part, 5, true)
 		for r, ok := c.Next(); ok && r.At < 3*tr.Length(); r, ok = c.Next() {
-			if total++; int(r.Key) != part {
+			total++
+			if int(r.Key) != part {
 				t.Errorf("part %d got key %d", part, r.Key)
 			}
 		}
@@ -196,7 +198,8 @@ func TestCursorsShareTheKeysAndLoop(t *testing.T) {
 func TestTheSummaryRecoversAWorkload(t *testing.T) {
 	for _, exponent := range []float64{0, 0.8, 1.3} {
 		w, _ := workloads.Load("ycsb-b")
-		if w.Records, w.Keys.Distribution, w.Keys.Exponent = 2000, "zipfian", exponent; exponent == 0 {
+		w.Records, w.Keys.Distribution, w.Keys.Exponent = 2000, "zipfian", exponent
+		if exponent == 0 {
 			w.Keys.Distribution = "uniform"
 		}
 		chooser, err := w.Chooser(workloads.ChooserContext{})
@@ -236,7 +239,8 @@ func TestMemoryDoesNotGrowWithTheTrace(t *testing.T) {
 	go func() {
 		var b bytes.Buffer
 		for i := range rows {
-			if fmt.Fprintf(&b, "%d,k%d,5,100,1,get,0\n", i/1000, i); i%1000 == 999 {
+			fmt.Fprintf(&b, "%d,k%d,5,100,1,get,0\n", i/1000, i)
+			if i%1000 == 999 {
 				b.WriteTo(out)
 			}
 		}
@@ -244,7 +248,8 @@ func TestMemoryDoesNotGrowWithTheTrace(t *testing.T) {
 	}()
 	var early, most int64
 	tr, err := Read(t.Context(), "t", in, Options{Progress: func(int64) {
-		if most = max(most, live()); early == 0 {
+		most = max(most, live())
+		if early == 0 {
 			early = most
 		}
 	}})

@@ -266,7 +266,8 @@ func TestAfterDoneFollowsEveryKindOfCompletion(t *testing.T) {
 			synctest.Wait()
 			then()
 			err := <-done
-			if synctest.Wait(); err != want || unseen.Load() != 0 {
+			synctest.Wait()
+			if err != want || unseen.Load() != 0 {
 				t.Errorf("got %v and %d completions without AfterDone, want %v and none", err, unseen.Load(), want)
 			}
 		}

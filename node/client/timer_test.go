@@ -78,7 +78,8 @@ func TestCallsThatAfterDoneFlushesLetTheTimerRestUntilTheirDeadline(t *testing.T
 		for range 2 * passesUntilIdle {
 			r.afterFrame(func() { r.queue(time.Hour); r.Flush() })
 			r.await(ErrNotFound, 0)
-			if time.Sleep(timerTick); !r.timerIdle.Load() {
+			time.Sleep(timerTick)
+			if !r.timerIdle.Load() {
 				t.Fatal("the timer does not rest")
 			}
 		}

@@ -66,7 +66,8 @@ func TestDifferentSettingsResolveToTheSaferOne(t *testing.T) {
 	}
 	f := func(want Policy, members ...*MemberReport) {
 		t.Helper()
-		if want.RF = 2; PolicyOf(members, "a") != want {
+		want.RF = 2
+		if PolicyOf(members, "a") != want {
 			t.Errorf("PolicyOf = %+v, want %+v", PolicyOf(members, "a"), want)
 		}
 	}

@@ -6,7 +6,8 @@ func TestAVersionIsMarkedIfWhatItReplacesMayLiveLonger(t *testing.T) {
 	f := func(old Meta, expiry uint32, want bool) {
 		t.Helper()
 		m := Meta{Expiry: expiry}
-		if m.Follow(&old); m.Shortens != want {
+		m.Follow(&old)
+		if m.Shortens != want {
 			t.Errorf("a version that expires at %d after %+v is marked %v, want %v", expiry, old, m.Shortens, want)
 		}
 	}
@@ -22,11 +23,13 @@ func TestAVersionIsMarkedIfWhatItReplacesMayLiveLonger(t *testing.T) {
 	f(Meta{Tombstone: true}, 0, false)              //
 
 	dead := Meta{Tombstone: true}
-	if dead.Follow(&Meta{}); dead.Shortens {
+	dead.Follow(&Meta{})
+	if dead.Shortens {
 		t.Error("a tombstone is marked")
 	}
 	again := Meta{Expiry: 100, Shortens: true} // written again in another View, after something else than at first
-	if again.Follow(&Meta{Expiry: 50}); !again.Shortens {
+	again.Follow(&Meta{Expiry: 50})
+	if !again.Shortens {
 		t.Error("a mark was taken back")
 	}
 }
@@ -65,19 +68,22 @@ func TestTheWinnerOfAConflictIsLiftedToWinAndToBeMarked(t *testing.T) {
 		later.Damaged().Beats(good.Version) {
 		t.Error("the later version must win, unless it is damaged")
 	}
-	if good.Lift(good.LiftFor(later.Damaged(), 9)); !good.Version.Newer(later.Damaged()) {
+	good.Lift(good.LiftFor(later.Damaged(), 9))
+	if !good.Version.Newer(later.Damaged()) {
 		t.Errorf("%+v does not replace what is damaged", good)
 	}
 }
 
 func TestALiftedVersionIsMarkedWhateverItWasBefore(t *testing.T) {
 	for _, m := range []Meta{{Expiry: 100}, {Expiry: 100, Shortens: true}} {
-		if m.Lift(7); !m.Shortens || m.Version.Regime != 7 {
+		m.Lift(7)
+		if !m.Shortens || m.Version.Regime != 7 {
 			t.Errorf("lifted: %+v", m)
 		}
 	}
 	for _, m := range []Meta{{}, {Tombstone: true}, {Expiry: 100, Version: Version{Regime: 8}}} {
-		if m.Lift(7); m.Shortens {
+		m.Lift(7)
+		if m.Shortens {
 			t.Errorf("%+v is marked", m)
 		}
 	}

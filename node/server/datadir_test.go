@@ -33,7 +33,8 @@ func (f *freezer) wrap(d disk.Dir) disk.Dir { return freezableDir{d, f} }
 // on returns with, extended so that f controls the data directory of one node.
 func (f *freezer) on(node byte, with func(byte, *Config)) func(byte, *Config) {
 	return func(id byte, c *Config) {
-		if with(id, c); id == node {
+		with(id, c)
+		if id == node {
 			c.wrapDir = f.wrap
 		}
 	}
@@ -106,7 +107,8 @@ func TestAHungDataDirDoesNotStallACache(t *testing.T) {
 		f.freeze()
 		key := 100
 		for ; b.putCached(key) == nil; key++ {
-			if time.Sleep(20 * time.Millisecond); key > 1000 {
+			time.Sleep(20 * time.Millisecond)
+			if key > 1000 {
 				t.Fatal("no write waits for the data-dir")
 			}
 		}

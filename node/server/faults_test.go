@@ -238,7 +238,8 @@ func fullDataDir(t *testing.T, observe Observer) {
 	var full atomic.Bool
 	dirs := withDataDirs(t)
 	with := func(id byte, c *Config) {
-		if dirs(id, c); id == 3 {
+		dirs(id, c)
+		if id == 3 {
 			c.wrapDir = func(d disk.Dir) disk.Dir { return fillableDir{d, &full} }
 		}
 	}

@@ -229,7 +229,8 @@ func mastered(t *testing.T, c *client.Client, node cluster.NodeID) (d record.Dig
 		m := c.Map()
 		for pid, i := range m.Namespaces[0].Masters {
 			if int(i) < len(m.Members) && m.Members[i].Node == node {
-				if d[0], d[1] = byte(pid), byte(pid>>8); d.Partition() != pid {
+				d[0], d[1] = byte(pid), byte(pid>>8)
+				if d.Partition() != pid {
 					t.Fatalf("digest of partition %d, want %d", d.Partition(), pid)
 				}
 				return d

@@ -143,7 +143,8 @@ func TestAFailoverStallDoesNotRaiseTheBaseline(t *testing.T) {
 		l.add(latencyTotal{Count: 10, SumNS: int64(10 * time.Millisecond)}, throttleInterval, true)
 	}
 	l.add(latencyTotal{Count: 10, SumNS: int64(2 * time.Second)}, throttleInterval, true)
-	if l.add(latencyTotal{Count: 10, SumNS: int64(20 * time.Millisecond)}, throttleInterval, false); l.excessOverBaseline <= 1 {
+	l.add(latencyTotal{Count: 10, SumNS: int64(20 * time.Millisecond)}, throttleInterval, false)
+	if l.excessOverBaseline <= 1 {
 		t.Errorf("twice the usual latency uses %.2f of the tolerance, with a baseline of %v", l.excessOverBaseline, l.baseline)
 	}
 }

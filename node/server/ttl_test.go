@@ -42,7 +42,8 @@ func TestATTLBeyondTheLatestExpiryIsRejectedOnEveryPath(t *testing.T) {
 		}
 	}
 	item := as.NewBatchWrite(batchPolicy, k, as.PutOp(as.NewBin("v", 2)))
-	if _ = other.BatchOperate(nil, []as.BatchRecordIfc{item}); item.ResultCode != types.PARAMETER_ERROR { // the item has the error
+	_ = other.BatchOperate(nil, []as.BatchRecordIfc{item})
+	if item.ResultCode != types.PARAMETER_ERROR { // the item has the error
 		t.Errorf("Aerospike batch write with a TTL of a century: %v, want a parameter error", item.ResultCode)
 	}
 	if r, err := own.Get(t.Context(), key); err != nil || r.Generation != 1 || r.Expiry < record.MaxExpiry-3700 {

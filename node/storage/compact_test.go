@@ -261,7 +261,8 @@ func TestADeviceThatRunsOutOfBlocksReportsThatWritesAreStopped(t *testing.T) {
 		for p := range cluster.Partitions {
 			s.dropAndFree(p)
 		}
-		if work(t, s.Engine); s.Devices()[0].UsedBytes != 0 {
+		work(t, s.Engine)
+		if s.Devices()[0].UsedBytes != 0 {
 			t.Errorf("%+v: dropped, but %+v", c, s.Devices())
 		}
 	}

@@ -260,7 +260,8 @@ func TestDictionariesAreRetrainedAndLimitedInNumber(t *testing.T) {
 	for schema := range compression.MaxDictionaries + 2 {
 		s.fill(schema*compressedRecords, uint64(schema))
 		s.settle(90 * time.Second)
-		if most = max(most, s.Compression().Dictionaries); schema < 5 {
+		most = max(most, s.Compression().Dictionaries)
+		if schema < 5 {
 			s.check(2.5)
 		}
 	}

@@ -145,7 +145,8 @@ func TestACrashRevivesNothingAndNeedsNoMoreMemory(t *testing.T) {
 					evicted = evicted.Union(Cutoff{[]uint32{a.sec + 4900, AnyExpiry}[n], secondStamp(a.sec - 40)})
 					a.e.Evict(evicted)
 				}
-				if a.reap(); rnd.IntN(4) == 0 {
+				a.reap()
+				if rnd.IntN(4) == 0 {
 					a.e.CleanIndex(func() bool { return true })
 					a.reap()
 				}
@@ -170,7 +171,8 @@ func TestDevicesWithMoreDeadRecordsThanMemoryOpen(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			a := newAging(t, inMemory)
 			for key := range 40000 {
-				if round(a, key); key%2000 == 1999 {
+				round(a, key)
+				if key%2000 == 1999 {
 					a.sec += 20
 					a.reap()
 					a.e.CleanIndex(func() bool { return true })
@@ -196,7 +198,8 @@ func TestDevicesWithMoreDeadRecordsThanMemoryOpen(t *testing.T) {
 		}
 	})
 	f("old tombstones", false, func(a *aging, key int) {
-		if a.write(key, record.Meta{Tombstone: true}, 8); key%2000 == 1999 {
+		a.write(key, record.Meta{Tombstone: true}, 8)
+		if key%2000 == 1999 {
 			a.sec += deadHorizon
 		}
 	}, func(*aging) {})

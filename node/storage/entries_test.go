@@ -46,7 +46,8 @@ func TestPackingKeepsEveryBitOfAnEntry(t *testing.T) {
 		}
 		for _, want := range all {
 			got := entryOf(e, &want.digest)
-			if got.page, got.number = want.page, want.number; got != want {
+			got.page, got.number = want.page, want.number
+			if got != want {
 				t.Fatalf("write block %d: %+v is unpacked as %+v", writeBlock, want, got)
 			}
 		}
@@ -103,7 +104,8 @@ func TestAPartitionStoresRecordVersionsFromThousandsOfWriters(t *testing.T) {
 	check(func(i uint64) record.Version { return distinct(i + 7) }, n)
 	check(func(i uint64) record.Version { return record.Version{Regime: 1, Stamp: hlc.Stamp(i), Node: 2} }, 1)
 	check(distinct, n)
-	if e.dropAndFree(3); e.Stats().IndexBytes != 0 {
+	e.dropAndFree(3)
+	if e.Stats().IndexBytes != 0 {
 		t.Errorf("dropped, but still %+v", e.Stats())
 	}
 }
@@ -116,7 +118,8 @@ func TestAClosedEngineHasAnEmptySummary(t *testing.T) {
 	e.PrefetchRecords([]record.Digest{d})
 	e.dropAndFree(3)
 	sums := [SubBuckets]uint64{1}
-	if e.BucketHashes(3, &sums); sums != [SubBuckets]uint64{} || e.Partition(3) != (PartitionStats{}) {
+	e.BucketHashes(3, &sums)
+	if sums != [SubBuckets]uint64{} || e.Partition(3) != (PartitionStats{}) {
 		t.Errorf("Summary = %v, Partition = %+v", sums, e.Partition(3))
 	}
 }

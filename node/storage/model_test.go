@@ -224,7 +224,8 @@ func (m *model) checkPartition(p int) {
 	if got := m.e.Partition(p); got != want {
 		m.t.Errorf("Partition(%d) = %+v, want %+v", p, got, want)
 	}
-	if m.e.BucketHashes(p, &gotSums); gotSums != sums {
+	m.e.BucketHashes(p, &gotSums)
+	if gotSums != sums {
 		m.t.Errorf("Summary(%d) is wrong", p)
 	}
 	byDigest := func(a, b record.DigestVersion) int { return bytes.Compare(a.Digest[:], b.Digest[:]) }

@@ -286,7 +286,8 @@ func (e *Engine) advancePassLocked() (more bool) {
 				return false
 			}
 		}
-		if w.cursor = next; done {
+		w.cursor = next
+		if done {
 			w.partition, w.cursor = (w.partition+1)%cluster.Partitions, 0
 			w.partitionsLeft--
 		}

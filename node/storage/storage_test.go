@@ -346,7 +346,8 @@ func BenchmarkGetMany(b *testing.B) {
 	i := 0
 	for b.Loop() {
 		e.GetMany(ds[i:i+64], func(_ int, _ record.Meta, body []byte, ok bool) {
-			if buf = append(buf[:0], body...); !ok {
+			buf = append(buf[:0], body...)
+			if !ok {
 				b.Fatal("record is gone")
 			}
 		})

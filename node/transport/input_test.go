@@ -47,7 +47,8 @@ func TestPollSeesTheEndOfAStreamThatArrivedWithData(t *testing.T) {
 			ended <- near.poll(func() error {
 				for b := make([]byte, 64); ; {
 					n, err := near.Read(b)
-					if got.Write(b[:n]); err != nil {
+					got.Write(b[:n])
+					if err != nil {
 						return err
 					}
 				}

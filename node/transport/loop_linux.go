@@ -60,7 +60,8 @@ func (c *Conn) joinLoop() (ok bool) {
 			return err
 		}
 		var l *eventLoop
-		if err = unix.EMFILE; c.host.files.IsBelowCeiling(uintptr(fd)) {
+		err = unix.EMFILE
+		if c.host.files.IsBelowCeiling(uintptr(fd)) {
 			l, err = c.host.leastLoadedLoopLocked()
 		}
 		if err == nil {
@@ -75,7 +76,8 @@ func (c *Conn) joinLoop() (ok bool) {
 		d.file.Close()
 		d.fd, d.file, d.loop = uintptr(fd), nil, l
 		c.lightReads = lightReadsToJoin
-		if l.conns[int32(fd)] = c; len(l.conns) == 1 {
+		l.conns[int32(fd)] = c
+		if len(l.conns) == 1 {
 			loops.list = append(loops.list, l)
 			c.host.wg.Go(l.run)
 		}

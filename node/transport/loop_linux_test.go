@@ -239,7 +239,8 @@ func TestFramesKeepTheirOrderWhileConnectionsJoinAndLeaveLoops(t *testing.T) {
 			if last, _ := c.State.(uint64); h.ID != last+1 {
 				t.Errorf("frame %d follows %d", h.ID, last)
 			}
-			if c.State = h.ID; c.inLoop() {
+			c.State = h.ID
+			if c.inLoop() {
 				inLoop.Add(1)
 			}
 			echo().frames(c, h, payload)

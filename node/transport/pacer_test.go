@@ -21,7 +21,8 @@ func TestTheReceivePacerDelaysOnlyBursts(t *testing.T) {
 			for range packets {
 				in.countDelivered(source)
 			}
-			if in.wait(); time.Since(began) < want || time.Since(began) > want+pacerPause {
+			in.wait()
+			if time.Since(began) < want || time.Since(began) > want+pacerPause {
 				t.Errorf("%s: waited %v, want %v", name, time.Since(began), want)
 			}
 		}

@@ -234,7 +234,8 @@ func (c *Conn) handleFrames(buf *readBuffer) (frames int, err error) {
 			continue
 		}
 		if frames >= maxLightFrames || !c.isNonblocking(h) {
-			if c.lightReads = -1; c.inLoop() {
+			c.lightReads = -1
+			if c.inLoop() {
 				buf.start -= wire.HeaderSize + len(payload)
 				return frames, errChangeReader
 			}

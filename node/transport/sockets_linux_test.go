@@ -49,7 +49,8 @@ func TestEverySocketCarriesConnectionsOnTheSamePort(t *testing.T) {
 			mustEcho(t, k, c, "steered")
 			used[c.carrier.(quicCarrier).socket] = true
 			for _, c := range one.filterConns(func(*Conn) bool { return true }) {
-				if used[c.carrier.(quicCarrier).socket] = true; c.Peer().Addr.(*net.UDPAddr).Port != two.Addr().(*net.UDPAddr).Port {
+				used[c.carrier.(quicCarrier).socket] = true
+				if c.Peer().Addr.(*net.UDPAddr).Port != two.Addr().(*net.UDPAddr).Port {
 					t.Fatalf("a connection comes from %v, want the port of %v", c.Peer().Addr, two.Addr())
 				}
 			}

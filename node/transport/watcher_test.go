@@ -152,7 +152,8 @@ func TestAClientNoticesAResponseThatStopsHalfway(t *testing.T) {
 		time.Sleep(10 * time.Millisecond)
 		p.lose(p.one, initialPacketSize)
 		rest.Load().(func())()
-		if time.Sleep(2500 * time.Millisecond); !errors.Is(c.Err(), ErrHung) {
+		time.Sleep(2500 * time.Millisecond)
+		if !errors.Is(c.Err(), ErrHung) {
 			t.Errorf("Err() = %v, want ErrHung", c.Err())
 		}
 	})
@@ -241,7 +242,8 @@ func TestAPeerIsUnreachableWhileNoHandshakeSucceeds(t *testing.T) {
 		m.SetPeers(map[cluster.NodeID]string{2: p.addr(2).String()})
 		expect := func(when string, after time.Duration, want bool) {
 			t.Helper()
-			if time.Sleep(after); m.CanReach(2) != want {
+			time.Sleep(after)
+			if m.CanReach(2) != want {
 				t.Errorf("Reaches() = %v %s", !want, when)
 			}
 		}
@@ -255,7 +257,8 @@ func TestAPeerIsUnreachableWhileNoHandshakeSucceeds(t *testing.T) {
 		c := m.Conn(2, ClassControl)
 		_ = c.Send(appendFrame(nil, 0, 0, []byte(threePackets)))
 		expect("while a connection is stalled", time.Second, false)
-		if expect("after the limit", 20*time.Second, false); c.Err() == nil {
+		expect("after the limit", 20*time.Second, false)
+		if c.Err() == nil {
 			t.Error("the stalled connection is still open")
 		}
 	})
@@ -270,7 +273,8 @@ func TestKeepalivesEndWithTheTraffic(t *testing.T) {
 			mustEcho(t, p.caller, c, "x")
 			time.Sleep(time.Second)
 			busy := c.traffic()
-			if time.Sleep(3 * time.Second); c.traffic() != busy || busy == before || c.Err() != nil {
+			time.Sleep(3 * time.Second)
+			if c.traffic() != busy || busy == before || c.Err() != nil {
 				t.Errorf("%v: traffic went from %v to %v while idle, error %v", class, busy, c.traffic(), c.Err())
 			}
 			for _, back := range p.two.filterConns(func(c *Conn) bool { return c.peer.Class == class }) {

@@ -137,7 +137,8 @@ func percentilesOf(pl *plan.Planner, c *plan.Choice, nodes int) (list [2][model.
 	for state := range planfile.NumStates {
 		for p := 0; p < model.NumPercentiles && s.States[state].IsRequiredState; p++ {
 			read, write := pl.MedianDemand.Latency(s, state, p, &k, &l)
-			if list[1][p] = [2]float64{max(list[1][p][0], read), max(list[1][p][1], write)}; state == planfile.Healthy {
+			list[1][p] = [2]float64{max(list[1][p][0], read), max(list[1][p][1], write)}
+			if state == planfile.Healthy {
 				list[0][p] = [2]float64{read, write}
 			}
 		}

@@ -161,7 +161,8 @@ func TestPacketsLimitSmallRequestsUnlessTheyArePipelined(t *testing.T) {
 			float64(best.Nodes-1) < 0.8*300e3/(50e3*0.6) || len(p.Calculation) == 0 {
 			t.Errorf("%s: %d nodes, limited by %s", store, best.Nodes, best.BusiestResource.Resource)
 		}
-		if in.Requirements.PipelineDepth = model.Exact(16); mustMake(t, in).Best().Nodes > 4 {
+		in.Requirements.PipelineDepth = model.Exact(16)
+		if mustMake(t, in).Best().Nodes > 4 {
 			t.Errorf("%s: pipelining does not save packets", store)
 		}
 	}
@@ -175,7 +176,8 @@ func TestAPlanStaysWithOneProvider(t *testing.T) {
 		for _, k := range mustPlanner(t, shippedInput(t, smallRequirements, "", sets...)).Types {
 			got = append(got, k.Provider+k.Service)
 		}
-		if slices.Sort(got); strings.Join(slices.Compact(got), " ") != want {
+		slices.Sort(got)
+		if strings.Join(slices.Compact(got), " ") != want {
 			t.Errorf("%v: providers %q, want %q", sets, slices.Compact(got), want)
 		}
 	}

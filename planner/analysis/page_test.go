@@ -16,7 +16,8 @@ import (
 func TestTheSummaryHasEveryFactOfTheDecision(t *testing.T) {
 	abouts := func(p *planfile.Plan) (list []string) {
 		for _, s := range p.SummarySections {
-			if list = append(list, s.Title); len(s.Lines) == 0 {
+			list = append(list, s.Title)
+			if len(s.Lines) == 0 {
 				t.Errorf("%q is empty", s.Title)
 			}
 		}

@@ -43,7 +43,8 @@ func TestAMixedClusterHasTheCapacityOfItsWeakerType(t *testing.T) {
 		if math.IsInf(want, 0) {
 			continue
 		}
-		if compared++; math.Abs(*x.CapacityFactor/want-1) > 1e-6 {
+		compared++
+		if math.Abs(*x.CapacityFactor/want-1) > 1e-6 {
 			t.Errorf("%d old and %d new take %g times the load, want %g", x.Old, x.New, *x.CapacityFactor, want)
 		}
 	}

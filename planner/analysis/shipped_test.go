@@ -48,14 +48,16 @@ func TestBiggerCatalogMachinesOrLessDataNeverNeedMoreServers(t *testing.T) {
 			a := &machines[i]
 			x, ok := need[a.Name]
 			if y, known := twice[a.Name]; ok && known {
-				if doubled++; y < x {
+				doubled++
+				if y < x {
 					t.Errorf("seed %d: %d x %s, with twice the data %d\n%s", seed, x, a.Name, y, q.text)
 				}
 			}
 			for j := range machines {
 				b := &machines[j]
 				if y, known := need[b.Name]; ok && known && i != j && atLeast(b, a) {
-					if pairs++; y > x {
+					pairs++
+					if y > x {
 						t.Errorf("seed %d: %d x %s, but %d of the bigger %s\n%s", seed, x, a.Name, y, b.Name, q.text)
 					}
 				}

@@ -42,7 +42,8 @@ func TestModelNamesIdentifyProcessors(t *testing.T) {
 		"": "", "AMD EPYC": "", "Intel(R) Xeon(R) CPU @ 2.80GHz": "", "AMD Ryzen 9 7950X3D 16-Core Processor": "",
 	} {
 		var k MachineType
-		if k.SetProcessor(name); k.KnownSpeed() != (want != "") || want != "" && k.Processor != want {
+		k.SetProcessor(name)
+		if k.KnownSpeed() != (want != "") || want != "" && k.Processor != want {
 			t.Errorf("%q is %q, want %q", name, k.Processor, want)
 		}
 	}

@@ -214,7 +214,8 @@ func TestRebuildRateAndFailoverTime(t *testing.T) {
 	for says, o := range map[string]*observation{"too short": {numShortRebuilds: 1, numThrottledRebuilds: 1}, "limited every": {numThrottledRebuilds: 1},
 		"no run has a kill followed": {}} {
 		f := newFitter(t, o, &observation{})
-		if f.fitRebuildAndFailover(); !strings.Contains(f.report.Notes[0], says) || len(f.model.UnmeasuredFields) != 3 {
+		f.fitRebuildAndFailover()
+		if !strings.Contains(f.report.Notes[0], says) || len(f.model.UnmeasuredFields) != 3 {
 			t.Errorf("notes %q and unmeasured %v, want %q and three fields", f.report.Notes, f.model.UnmeasuredFields, says)
 		}
 	}

@@ -87,7 +87,8 @@ func (s *synthetic) save(t *testing.T, root string) string {
 	w.WriteEnvironment(&result.Environment{CPUModel: host, Cores: 1, Flags: s.flags})
 	sum := &result.Summary{Format: result.Format, ID: s.id, Loop: "open", DurationSec: seconds, MeasuredFrom: began,
 		Operations: map[string]result.Operation{"get": {}, "update": {}}}
-	if sum.Generator.Lanes = lanes; s.closed {
+	sum.Generator.Lanes = lanes
+	if s.closed {
 		sum.Loop, sum.Generator.InFlightMax = "closed", s.inFlight()
 	}
 	if s.kill {

@@ -58,7 +58,8 @@ func cpuError(t *testing.T, e *plan.Evaluator, dir string) float64 {
 	}
 	nodes := len(r.Nodes)
 	load := plan.TestLoad{Nodes: nodes, Copies: min(nodes, 2), RecordBytes: w.ValueSize.Mean(), Clients: r.Clients(nodes)}
-	if load.Writes = r.Summary.AchievedOpsPerSec; w.IssuesOp(workloads.Get) {
+	load.Writes = r.Summary.AchievedOpsPerSec
+	if w.IssuesOp(workloads.Get) {
 		load.Reads, load.Writes = load.Writes, 0
 	}
 	return e.PredictedCores(load)/measured - 1
@@ -77,7 +78,8 @@ func TestRecordedProbesPredictOtherClientsAndLoads(t *testing.T) {
 		e := evaluator(t, m)
 		for _, dir := range others {
 			off := cpuError(t, e, dir)
-			if t.Logf("%s: %+.0f %%", dir, 100*off); !(math.Abs(off) < 0.25) {
+			t.Logf("%s: %+.0f %%", dir, 100*off)
+			if !(math.Abs(off) < 0.25) {
 				t.Errorf("%s: the predicted CPU use is off by %+.0f %%", dir, 100*off)
 			}
 		}

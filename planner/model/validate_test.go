@@ -56,10 +56,12 @@ func TestModelIsValidUpToEachLimit(t *testing.T) {
 		{"read_iops", 40000, 40001, device(func(d *Device, v float64) { d.ReadIOPS = v })}, // twice what the channels serve
 	} {
 		m := measuredModel(t)
-		if c.set(m, c.valid); m.Validate() != nil {
+		c.set(m, c.valid)
+		if m.Validate() != nil {
 			t.Errorf("%s at %g: %v", c.says, c.valid, m.Validate())
 		}
-		if c.set(m, c.invalid); !strings.Contains(fmt.Sprint(m.Validate()), c.says) {
+		c.set(m, c.invalid)
+		if !strings.Contains(fmt.Sprint(m.Validate()), c.says) {
 			t.Errorf("%s at %g: %v", c.says, c.invalid, m.Validate())
 		}
 	}

@@ -111,7 +111,8 @@ func TestHottestKeyShareMatchesTheExactZipfSum(t *testing.T) {
 	for _, exponent := range []float64{0.5, 1, 1.3} {
 		sum := 0.0
 		for n := 1.0; n <= 2000; n++ {
-			if sum += math.Pow(n, -exponent); n <= 40 || n == 2000 {
+			sum += math.Pow(n, -exponent)
+			if n <= 40 || n == 2000 {
 				within(t, "share of the hottest record", hottestKeyOpsShare(exponent, n), 1/sum, 1e-4)
 			}
 		}

@@ -182,7 +182,8 @@ func TestAPlanOfTheTestClusterContainsEveryMeasuredPoint(t *testing.T) {
 		low, high := 1e3, 1e7 // bounds of the rate at which the plan's CPU is saturated
 		for range 12 {
 			mid := math.Sqrt(low * high)
-			if setRate(mid); f.use(nodes, planfile.Healthy, planfile.CPU) < 1 {
+			setRate(mid)
+			if f.use(nodes, planfile.Healthy, planfile.CPU) < 1 {
 				low = mid
 			} else {
 				high = mid
@@ -217,7 +218,8 @@ func TestANoisyCurveDoesNotMisleadTheSearch(t *testing.T) {
 			if p99 < last {
 				t.Errorf("seed %d: p99 of %g ms on %d nodes, and %g ms on one more", seed, p99, nodes, last)
 			}
-			if last = p99; pl.Probability(c.Layout, pl.Machines(c.MachineType, pl.Samples)) >= 0.8 {
+			last = p99
+			if pl.Probability(c.Layout, pl.Machines(c.MachineType, pl.Samples)) >= 0.8 {
 				fewest = nodes
 			}
 		}

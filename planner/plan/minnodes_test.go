@@ -8,7 +8,8 @@ func TestFewestPassingNodesFindsTheFirstFeasibleCount(t *testing.T) {
 			for edge := first; edge < 700; edge += 7 {
 				tried := 0
 				n, found := fewestPassingNodes(first, 640, step, func(n int) bool {
-					if tried++; n < first || n > 640 || (n-first)%step != 0 {
+					tried++
+					if n < first || n > 640 || (n-first)%step != 0 {
 						t.Fatalf("from %d by %d: tried %d", first, step, n)
 					}
 					return n >= edge

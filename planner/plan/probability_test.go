@@ -35,7 +35,8 @@ func TestRejectingCandidatesEarlyDoesNotChangeWhichAreFeasible(t *testing.T) {
 		if want < pl.Req.Probability && got < pl.Req.Probability {
 			continue
 		}
-		if accepted++; got != want || gotOver != wantOver {
+		accepted++
+		if got != want || gotOver != wantOver {
 			t.Errorf("%d nodes: the probability is %g with screening and %g without", c.Layout.Nodes, got, want)
 		}
 	}

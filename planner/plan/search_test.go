@@ -213,7 +213,8 @@ func TestGrowingAndShrinkingACluster(t *testing.T) {
 	}
 	for dollars, want := range map[float64]int{4.24: 3, 4.25: 6} {
 		c.Layout.Nodes = 3
-		if pl.ExpandWithinBudget(c, dollars); c.Layout.Nodes != want || c.Feasible != (want == 6) {
+		pl.ExpandWithinBudget(c, dollars)
+		if c.Layout.Nodes != want || c.Feasible != (want == 6) {
 			t.Errorf("Extend within $%g: %d nodes, feasible: %v; want %d", dollars, c.Layout.Nodes, c.Feasible, want)
 		}
 	}
@@ -277,7 +278,8 @@ func TestRulesRejectALatencyThatNoClusterReaches(t *testing.T) {
 		got := pl.RejectionReason(&pl.Types[0], zones)
 		within(t, "latency", got.Value, want.Value, 1e-6)
 		equal(t, "target", got.Target, want.Target)
-		if got.Value, got.Target = want.Value, want.Target; got != want {
+		got.Value, got.Target = want.Value, want.Target
+		if got != want {
 			t.Errorf("%+v, want %+v", got, want)
 		}
 	}

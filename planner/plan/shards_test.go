@@ -155,7 +155,8 @@ func TestValkeyPlanReportsItsShardCountsAndMemorySizes(t *testing.T) {
 	equal(t, "Threads, limited by the vCPUs", float64(s.Threads), 8)
 	equal(t, "BacklogBytes, at least the server's default", s.BacklogBytes, 10<<20)
 	equal(t, "MaxMemory, at least the planned use", s.MaxMemory, math.Ceil((shardEmpty+shardData+10<<20)/(1<<20))*(1<<20))
-	if c.Feasible = false; pl.Sharding(c) != nil {
+	c.Feasible = false
+	if pl.Sharding(c) != nil {
 		t.Error("an infeasible choice has shards")
 	}
 }

@@ -295,7 +295,8 @@ func TestLoadsAreFeasibleUpToTheLimit(t *testing.T) {
 	if state, r, use := l.Worst(); !l.Feasible() || state != planfile.RollingRestart || r != planfile.SerialSection || use != 1 {
 		t.Errorf("feasible: %v, worst: %s of %s at %g; want a feasible serial section at 1", l.Feasible(), r.Key(), state.Key(), use)
 	}
-	if l.Utilization[planfile.RackLost][planfile.CPU] = 1.000001; l.Feasible() || l.Highest(planfile.CPU) != 1.000001 {
+	l.Utilization[planfile.RackLost][planfile.CPU] = 1.000001
+	if l.Feasible() || l.Highest(planfile.CPU) != 1.000001 {
 		t.Errorf("feasible: %v with a CPU utilization of %g", l.Feasible(), l.Highest(planfile.CPU))
 	}
 }

@@ -49,7 +49,8 @@ func TestNoTwoDeviceTypesHaveTheSameName(t *testing.T) {
 			devices = append(devices, labels[i]+"="+classes[rng.IntN(len(classes))])
 		}
 		names := deviceNames(sizingOf(devices...))
-		if slices.Sort(names); len(slices.Compact(slices.Clone(names))) != len(devices) {
+		slices.Sort(names)
+		if len(slices.Compact(slices.Clone(names))) != len(devices) {
 			t.Fatalf("seed %d: %v are named %q", seed, devices, names)
 		}
 	}

@@ -71,7 +71,8 @@ func TestMeasurementsGivenWithAnOutlineDescribeItsData(t *testing.T) {
 	if err := o.Apply(r, "today.data-used=1GB"); err != nil || r.DataScale() != 1 {
 		t.Errorf("the measurements are scaled by %g: %v", r.DataScale(), err)
 	}
-	if o.Data = 2e9; o.Apply(r) != nil || math.Abs(r.DataScale()-2) > 0.01 {
+	o.Data = 2e9
+	if o.Apply(r) != nil || math.Abs(r.DataScale()-2) > 0.01 {
 		t.Errorf("earlier measurements are scaled by %g for twice the data", r.DataScale())
 	}
 }

@@ -131,7 +131,8 @@ func (m measurement) set(s string) (err error) {
 	case *float64:
 		return parseBounded(v, m.kind, maxMeasurement, s)
 	case *Reading:
-		if *v = (Reading{Known: s != unknownReading}); v.Known {
+		*v = Reading{Known: s != unknownReading}
+		if v.Known {
 			err = parseBounded(&v.Value, m.kind, maxMeasurement, s)
 		}
 	case *model.Estimate:
@@ -139,7 +140,8 @@ func (m measurement) set(s string) (err error) {
 	case *bool:
 		err = parseChoice(v, s, "false", "true")
 	case *string:
-		if *v = s; !CommandPattern.MatchString(s) {
+		*v = s
+		if !CommandPattern.MatchString(s) {
 			err = fmt.Errorf("%q: want the name of a command", s)
 		}
 	}

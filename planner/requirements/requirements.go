@@ -489,7 +489,8 @@ func (r *Requirements) ScaleData(factor float64) {
 func (r *Requirements) ScaleRecords(factor float64) {
 	for i := range r.Namespaces {
 		n := &r.Namespaces[i]
-		if n.Records = n.Records.Times(factor); n.InsertRate.P90 > 0 {
+		n.Records = n.Records.Times(factor)
+		if n.InsertRate.P90 > 0 {
 			n.TTL = n.TTL.Times(factor)
 		}
 	}

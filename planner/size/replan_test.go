@@ -22,7 +22,8 @@ type fakeVerifier struct {
 }
 
 func (v *fakeVerifier) Run(_ context.Context, cfg verify.Config) (*planfile.Verification, error) {
-	if v.nodes = append(v.nodes, cfg.Plan.Best().Nodes); v.err != nil {
+	v.nodes = append(v.nodes, cfg.Plan.Best().Nodes)
+	if v.err != nil {
 		return nil, v.err
 	}
 	return &planfile.Verification{Outcome: planfile.Consistent}, nil

@@ -114,7 +114,8 @@ func TestOnlyCompletedStepsWithTheSameInputsAreReused(t *testing.T) {
 		var steps []step
 		for _, s := range [][2]string{{"a", ""}, {"b", inputOfB}, {"c", ""}} {
 			steps = append(steps, step{name: s[0], inputs: s[1], run: func(context.Context, string) (result.Interference, error) {
-				if ran += s[0]; s[0] == interruptAt {
+				ran += s[0]
+				if s[0] == interruptAt {
 					cancel() // an interrupted run still writes its folder and returns no error
 				}
 				return "", nil

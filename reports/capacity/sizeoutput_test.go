@@ -76,7 +76,8 @@ func TestSizePrintsTheAnswerFirstAndFitsOnAScreen(t *testing.T) {
 	for _, text := range []string{plainText(t, SizingOutput(p, OptionalSections{})),
 		plainText(t, StoreSizingOutput(c, plans, OptionalSections{}))} {
 		lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
-		if t.Log("\n" + text); len(lines) > 36 {
+		t.Log("\n" + text)
+		if len(lines) > 36 {
 			t.Errorf("%d lines, want at most 36 before the names of the files", len(lines))
 		}
 		wantAll(t, strings.Join(lines[:5], "\n"), "7 x big", "$700")

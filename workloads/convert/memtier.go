@@ -159,7 +159,8 @@ func (m *memtier) setOption(o option) error {
 	case "--test-time":
 		m.duration = time.Duration(c.number(o, 1, maxTestSeconds)) * time.Second
 	case "-n":
-		if m.requestsPerClient = 0; o.value != "allkeys" {
+		m.requestsPerClient = 0
+		if o.value != "allkeys" {
 			m.requestsPerClient = c.count(o)
 		}
 	case "--rate-limiting":

@@ -50,7 +50,8 @@ func (t *optionTable) find(name string) (entry string, _ error) {
 		}
 	}
 
-	switch slices.Sort(matches); len(matches) {
+	slices.Sort(matches)
+	switch len(matches) {
 	case 0:
 		return "", fmt.Errorf("unknown option %.40q; flags of headroom-loadgen go before the command line and its --", name)
 	case 1:

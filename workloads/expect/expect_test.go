@@ -27,7 +27,8 @@ func TestOnlyDifferencesAreErrors(t *testing.T) {
 		{func(t testing.TB) { EqualSixDigits(t, "", 1.23456, 1.23457) }, 1},
 	} {
 		r := &recorder{TB: t}
-		if c.check(r); r.errors != c.errors {
+		c.check(r)
+		if r.errors != c.errors {
 			t.Errorf("case %d has %d errors, want %d", i, r.errors, c.errors)
 		}
 	}

@@ -14,7 +14,8 @@ func TestGuardAcceptsOnlyLoopbackAndNamedHosts(t *testing.T) {
 	} {
 		r, w := httptest.NewRequest("GET", "/", nil), httptest.NewRecorder()
 		r.Host = host
-		if h.ServeHTTP(w, r); w.Code != want {
+		h.ServeHTTP(w, r)
+		if w.Code != want {
 			t.Errorf("Host %q: status %d, want %d", host, w.Code, want)
 		}
 	}

@@ -138,7 +138,8 @@ func blockingTime(name string, args []string) time.Duration {
 	case "BLMPOP", "BZMPOP":
 		at = 0
 	case "XREAD", "XREADGROUP":
-		if at, unit = slices.Index(args, "BLOCK")+1, time.Millisecond; at == 0 || at == len(args) {
+		at, unit = slices.Index(args, "BLOCK")+1, time.Millisecond
+		if at == 0 || at == len(args) {
 			return 0
 		}
 	default:

@@ -55,7 +55,8 @@ func (s *Set) Clean(ctx context.Context) (r Removed, err error) {
 		if err := s.cleanRange(ctx, r.KeysChecked, n, &c, &r); err != nil {
 			return r, fmt.Errorf("clean %s: %w", s.cfg.Spec.DescribeKeySpace(), err)
 		}
-		if found, r.KeysChecked = r.Records+r.Counters > before, r.KeysChecked+n; r.KeysChecked <= extent {
+		found, r.KeysChecked = r.Records+r.Counters > before, r.KeysChecked+n
+		if r.KeysChecked <= extent {
 			progress(drive.BulkProgress{Done: int64(r.KeysChecked), Total: int64(extent)})
 		}
 	}

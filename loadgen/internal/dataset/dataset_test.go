@@ -112,7 +112,8 @@ func TestCapacityProtectsOtherDataOnly(t *testing.T) {
 		to.writes.Store(0)
 		s, d := open(t, to, 1000, change)
 		_, err := s.Load(t.Context(), d, false)
-		if wantError(t, err, want); (to.writes.Load() == 0) != (want != "") {
+		wantError(t, err, want)
+		if (to.writes.Load() == 0) != (want != "") {
 			t.Errorf("%d writes", to.writes.Load())
 		}
 	}
@@ -154,7 +155,8 @@ func TestCleanFindsRecordsBeyondTheManifest(t *testing.T) {
 		for _, want := range []Removed{{Records: 24_999, ForeignKeysKept: 1, ManifestDeleted: manifest}, {ForeignKeysKept: 1}} {
 			s, _ = open(t, to, 100, nil)
 			got, err := s.Clean(t.Context())
-			if got.KeysChecked = 0; err != nil || got != want {
+			got.KeysChecked = 0
+			if err != nil || got != want {
 				t.Errorf("Clean = %+v, %v, want %+v", got, err, want)
 			}
 		}

@@ -137,7 +137,8 @@ func (s *Set) claimKeySpace(ctx context.Context, loaded uint64) error {
 	}
 	in, unknown := s.inspect(ctx)
 	c := &keyCounts{records: int64(loaded), bytes: int64(float64(loaded) * w.ValueSize.Mean())}
-	if s.pipelineDepth = pipelineDepth(in); unknown == nil && in.Records > 0 {
+	s.pipelineDepth = pipelineDepth(in)
+	if unknown == nil && in.Records > 0 {
 		if err := s.precheckCapacity(in); err != nil {
 			return err
 		}

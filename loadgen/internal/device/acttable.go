@@ -108,7 +108,8 @@ func findACTColumns(head []string, histogramIndex int, unit time.Duration, limit
 		if n <= last {
 			histogram++
 		}
-		if last = n; histogram == histogramIndex {
+		last = n
+		if histogram == histogramIndex {
 			all = append(all, actColumn{i, time.Duration(n) * unit})
 		}
 	}

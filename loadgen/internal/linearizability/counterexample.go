@@ -74,7 +74,8 @@ func (o *Op) String() string {
 func FormatOps(ops []Op, since time.Duration) string {
 	var list []string
 	for _, o := range ops[:min(len(ops), 10)] {
-		if o.Call -= since; o.Return != NeverReturned {
+		o.Call -= since
+		if o.Return != NeverReturned {
 			o.Return -= since
 		}
 		list = append(list, o.String())

@@ -90,7 +90,8 @@ func simulate(seed uint64, lies float64) Verdict {
 		kept := flying[:0]
 		for _, p := range flying {
 			if p.effect == now {
-				if p.saw = value; p.write {
+				p.saw = value
+				if p.write {
 					value = p.seq
 				} else if r.Float64() < lies {
 					p.saw = max(value, 2) - 2

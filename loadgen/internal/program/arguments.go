@@ -147,7 +147,8 @@ func (o *options) applyTestDefaults(r *rawFlags) error {
 	if o.Duration > 0 || r.trace != "" {
 		return nil
 	}
-	if o.Duration, o.Requests = t.Duration, t.Requests; o.Requests == 0 {
+	o.Duration, o.Requests = t.Duration, t.Requests
+	if o.Requests == 0 {
 		return nil
 	}
 	o.Duration = maxRequestsRunDuration

@@ -22,7 +22,8 @@ func TestACaptureReportsTheEvictionsThatItCauses(t *testing.T) {
 		}
 		write(500)
 		s.do("CONFIG SET maxmemory-policy allkeys-lru; CONFIG SET maxmemory %.0f", 1.05*stat("used_memory"))
-		if write(50); stat("evicted_keys") > 0 {
+		write(50)
+		if stat("evicted_keys") > 0 {
 			t.Fatal("the server evicts without a capture")
 		}
 		ctx, stop := context.WithCancel(t.Context())

@@ -109,7 +109,8 @@ func (s dataServer) capture(load func(), flags ...string) (file string) {
 		s.t.Fatal(stderr.String())
 	}
 	load()
-	if stop(); <-done != 0 {
+	stop()
+	if <-done != 0 {
 		s.t.Fatal(stderr.String())
 	}
 	return file
@@ -158,7 +159,8 @@ func TestAReplayLeavesTheKeysAndTTLsOfItsSource(t *testing.T) {
 				t.Errorf("the source has %s, and the replay leaves %s", want, got)
 			}
 		}
-		if dest.clean(); dest.contents() != "map[]" {
+		dest.clean()
+		if dest.contents() != "map[]" {
 			t.Errorf("clean leaves %s", dest.contents())
 		}
 	})
@@ -217,7 +219,8 @@ func TestAWorkloadWithFieldsUsesHashes(t *testing.T) {
 
 		server.do("HSET headroom:7 owner theirs")
 		code, _, stderr := runProgram(t.Context(), "load", "ycsb-a", "--target", server.url(), "--set", "records=50", "--set", "fields=5")
-		if server.clean(); code != 1 || !strings.Contains(stderr, "refusing to write") || server.contents() != "map[hash5:1]" {
+		server.clean()
+		if code != 1 || !strings.Contains(stderr, "refusing to write") || server.contents() != "map[hash5:1]" {
 			t.Errorf("exit code %d, and clean leaves %s\n%s", code, server.contents(), stderr)
 		}
 	})

@@ -224,7 +224,8 @@ func TestReadsGoToThePrimaryWhenItsReplicaIsGone(t *testing.T) {
 	}
 	defer lane.Close()
 	c := &client{t: t, lane: lane}
-	if c.submit(target.Op{Kind: target.Read}); !(<-results).FromReplica {
+	c.submit(target.Op{Kind: target.Read})
+	if !(<-results).FromReplica {
 		t.Error("the first read did not go to the replica")
 	}
 	if err := replica.process.Kill(); err != nil {

@@ -127,7 +127,8 @@ func TestCommandsProtectOtherData(t *testing.T) {
 		t.Errorf("want %q, and no writes that waited:\n%s", want, output)
 	}
 	run, output = runCommands(t, s.addr(), only("LPUSH jobs:{key} a"), "--overwrite")
-	if checkCalls(t, run, output, nil); strings.Contains(output, "Not found") {
+	checkCalls(t, run, output, nil)
+	if strings.Contains(output, "Not found") {
 		t.Errorf("LPUSH has no empty reply:\n%s", output)
 	}
 }
@@ -225,7 +226,8 @@ func TestReplayKeepsTheCommandsOnCollections(t *testing.T) {
 		}
 		_, workload, _ := runProgram(t.Context(), "convert", file)
 		dest.run(tempFile(t, workload), "--rate", "100/s", "--warmup", "0s", "--duration", "1s")
-		if dest.clean(); dest.do("DBSIZE").Text != "0" {
+		dest.clean()
+		if dest.do("DBSIZE").Text != "0" {
 			t.Error("clean left keys")
 		}
 	})

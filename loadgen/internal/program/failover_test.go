@@ -251,7 +251,8 @@ func failCapture(t *testing.T, address string, primary *server, stop bool, failo
 		t.Fatal(stderr)
 	}
 	primary.cli("get", "a")
-	if failover(); stop {
+	failover()
+	if stop {
 		cancel()
 	}
 	code := <-done

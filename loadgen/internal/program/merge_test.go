@@ -315,7 +315,8 @@ func TestShardsWithMisalignedStartsAreRejected(t *testing.T) {
 	f("a bound that tells nothing", command.ExitFailed, "known only within 800ms", by(same, 400, "node1"))
 	f("nobody knows", command.ExitOK, "the shards' clocks were not compared", func(int, *result.Shard) {})
 	f("one was not compared", command.ExitOK, "the clocks of shards [3] were not compared", func(i int, s *result.Shard) {
-		if by(same, 0.2, "node1")(i, s); i == 3 {
+		by(same, 0.2, "node1")(i, s)
+		if i == 3 {
 			s.ClockReference = "node2"
 		}
 	})

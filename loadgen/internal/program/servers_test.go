@@ -297,7 +297,8 @@ func holdAll(t *testing.T, servers ...*server) {
 	sum := 0
 	for _, s := range servers {
 		n := s.keys()
-		if sum += n; n < testRecords/10 {
+		sum += n
+		if n < testRecords/10 {
 			t.Errorf("%s holds %d keys", s.addr(), n)
 		}
 	}

@@ -39,7 +39,8 @@ func startProcess(t *testing.T, text string, args ...string) (*exec.Cmd, io.Clos
 	cmd := exec.CommandContext(ctx, os.Args[0], append([]string{"-test.run=^TestAsProgram$", "--"}, args...)...)
 	cmd.Env = append(os.Environ(), asProgramVariable+"=1")
 	pipe, err := cmd.StdoutPipe()
-	if cmd.Stderr = cmd.Stdout; err == nil {
+	cmd.Stderr = cmd.Stdout
+	if err == nil {
 		err = cmd.Start()
 	}
 	if err != nil {

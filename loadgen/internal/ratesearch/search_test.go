@@ -164,7 +164,8 @@ func TestTheAnswerIsARateThatPassed(t *testing.T) {
 			}
 			switch outcome {
 			case result.SLOMet:
-				if passed[step.Rate] = true; step.Phase == result.PhaseConfirm {
+				passed[step.Rate] = true
+				if step.Phase == result.PhaseConfirm {
 					confirmed = step.Rate
 				}
 			case result.SLOMissed:

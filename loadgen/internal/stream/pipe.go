@@ -214,7 +214,8 @@ func (p *pipe) flush() {
 // disconnect completes the requests that were written to a lost connection.
 func (p *pipe) disconnect(err error) {
 	p.mu.Lock()
-	if p.conn = nil; err != errRetired {
+	p.conn = nil
+	if err != errRetired {
 		p.lastErr = err
 	}
 	p.mu.Unlock()

@@ -32,7 +32,8 @@ func (p *pipe) run() {
 		if loggedIn {
 			backoff = minRedialDelay
 		}
-		if delay = 0; err != errRetired {
+		delay = 0
+		if err != errRetired {
 			p.lane.failure.Store(&err)
 			delay, backoff = backoff, min(2*backoff, MaxRedialDelay)
 		}

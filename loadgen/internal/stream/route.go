@@ -41,7 +41,8 @@ func (l *routerLane) sendNewLocked(t *request, to route) error {
 	if err := l.sendLocked(t, to.addr, false); err != nil {
 		return err
 	}
-	if t.toReplica = to.isReplica; to.isReplica {
+	t.toReplica = to.isReplica
+	if to.isReplica {
 		l.replicaReads++
 	} else if l.pool.ReadReplicas && t.op.Kind.ReadOnly() {
 		l.primaryReads++

@@ -83,7 +83,8 @@ var errNoNode = errors.New("redis: no node of the cluster has the slot")
 
 // sendLocked sends a request to the server at addr.
 func (l *routerLane) sendLocked(t *request, addr string, ask bool) error {
-	if t.addr, t.toReplica = addr, false; addr == "" {
+	t.addr, t.toReplica = addr, false
+	if addr == "" {
 		return errNoNode
 	}
 	if t.op.Timeout = time.Until(t.deadline); t.op.Timeout <= 0 {
@@ -271,7 +272,8 @@ func (l *routerLane) onResult(r *target.Result) {
 		l.inFlight--
 		hasWaiting := len(l.waiting[t.addr]) > 0
 		l.mu.Unlock()
-		if l.onComplete(&out); hasWaiting {
+		l.onComplete(&out)
+		if hasWaiting {
 			l.Flush()
 		}
 		return

@@ -26,7 +26,8 @@ func (l *routerLane) sendWaiting() {
 				l.inFlight--
 			}
 		}
-		if l.waiting[addr] = queue; len(queue) == 0 {
+		l.waiting[addr] = queue
+		if len(queue) == 0 {
 			delete(l.waiting, addr)
 		}
 	}

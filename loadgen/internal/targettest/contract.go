@@ -232,7 +232,8 @@ func CheckExpiry(t *testing.T, to target.Target, expires func(key uint64, kind t
 	f := NewOpChecker(t, to)
 	step := func(op target.Op, want bool) {
 		t.Helper()
-		if f(op, target.OK, "*"); expires(op.Key, op.Kind) != want {
+		f(op, target.OK, "*")
+		if expires(op.Key, op.Kind) != want {
 			t.Errorf("after kind %d with TTL %v, the key expires: %v, want %v", op.Kind, op.TTL, !want, want)
 		}
 	}

@@ -196,7 +196,8 @@ func (f *Fake) execute(op *target.Op, r *target.Result) {
 			f.currentValues[op.Key] = append([]byte{}, op.Value...)
 		}
 	case target.Operate:
-		if r.Count = f.counters[op.Key] + 1; fate != LoseWrite {
+		r.Count = f.counters[op.Key] + 1
+		if fate != LoseWrite {
 			f.counters[op.Key] = r.Count
 		}
 	case target.Scan:

@@ -30,7 +30,8 @@ func Driver() target.Driver {
 
 func parseSpec(s *target.Spec, _, text string) error {
 	path, settings, err := s.ParseURL(text, "3000")
-	if s.Namespace = path; err == nil && path == "" {
+	s.Namespace = path
+	if err == nil && path == "" {
 		err = errors.New("want a namespace, aerospike://HOST:PORT/NAMESPACE")
 	}
 	return cmp.Or(err, s.ParseQuery(settings, "connections=N (per lane)", nil))

@@ -92,7 +92,8 @@ func (f *fakeAerospike) BatchOperate(p *as.BatchPolicy, list []as.BatchRecordIfc
 			f.putLocked(keyOf(rec.Key), []byte{byte('a' + keyOf(rec.Key))})
 			continue
 		}
-		if rec.ResultCode = types.KEY_NOT_FOUND_ERROR; f.data[keyOf(rec.Key)] != nil {
+		rec.ResultCode = types.KEY_NOT_FOUND_ERROR
+		if f.data[keyOf(rec.Key)] != nil {
 			rec.ResultCode, rec.Record = types.OK, &as.Record{Bins: f.data[keyOf(rec.Key)]}
 		}
 	}

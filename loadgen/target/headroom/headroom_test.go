@@ -101,7 +101,8 @@ func TestEveryKindWorksOnANode(t *testing.T) {
 		if r := d.Do(t, op); !isComplete(r.Stages) {
 			t.Errorf("a sampled operation of kind %d tells %+v", op.Kind, r.Stages)
 		}
-		if op.Token, op.SampleStages = op.Token+100, false; d.Do(t, op).Stages != nil {
+		op.Token, op.SampleStages = op.Token+100, false
+		if d.Do(t, op).Stages != nil {
 			t.Errorf("an operation of kind %d tells stages that nobody asked for", op.Kind)
 		}
 	}

@@ -115,7 +115,8 @@ func (c *binaryCodec) Decode(in *bufio.Reader, kind target.Kind, n int, buf []by
 	item func(*target.Result)) ([]byte, error) {
 	if kind.IsCommand() {
 		buf, err := c.decodeOne(in, buf, r)
-		if r.Value = nil; r.Outcome == target.OK {
+		r.Value = nil
+		if r.Outcome == target.OK {
 			r.Count = 1
 		}
 		return buf, err

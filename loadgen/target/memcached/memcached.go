@@ -31,7 +31,8 @@ const dialectText, dialectBinary = "text", "binary"
 func parseSpec(s *target.Spec, scheme, text string) (err error) {
 	const usage = "connections=N (per lane), protocol=text or protocol=binary"
 	var path, settings string
-	if s.KeyPrefix = true; scheme == "memcached+unix" {
+	s.KeyPrefix = true
+	if scheme == "memcached+unix" {
 		settings, err = s.ParseSocket(text)
 	} else {
 		path, settings, err = s.ParseURL(text, "11211")

@@ -116,7 +116,8 @@ const minRefreshInterval = 100 * time.Millisecond
 func (c *cluster) refreshSlots(addr string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.refreshPending = true; c.refreshing || c.ctx.Err() != nil {
+	c.refreshPending = true
+	if c.refreshing || c.ctx.Err() != nil {
 		return
 	}
 	c.refreshing, c.refreshPending = true, false

@@ -33,7 +33,8 @@ func (c *codec) encodeHash(b []byte, op *target.Op, asked bool) []byte {
 	b = c.appendKey(stream.AppendBulk(appendArray(b, 2+words*n), command), op.Key, op.Kind)
 	for i := range op.Fields {
 		f := &op.Fields[i]
-		if b = stream.AppendBulk(b, f.Name()); words == 2 && f.Counter {
+		b = stream.AppendBulk(b, f.Name())
+		if words == 2 && f.Counter {
 			b = stream.AppendBulk(b, stream.InitialCounterValue)
 		} else if words == 2 {
 			b = stream.AppendBulk(b, f.Value)
@@ -107,7 +108,8 @@ func (c *codec) decodeFields(in *bufio.Reader, kind target.Kind, buf []byte, r *
 			name = value
 		default:
 			f, ours := target.ParseField(unsafe.String(unsafe.SliceData(name), len(name)))
-			if r.Outcome, f.Value = target.OK, value; ours && len(value) > 0 && len(c.fields) < 2*target.MaxFields {
+			r.Outcome, f.Value = target.OK, value
+			if ours && len(value) > 0 && len(c.fields) < 2*target.MaxFields {
 				c.fields = append(c.fields, f)
 			} else {
 				r.ForeignData = true

@@ -34,7 +34,8 @@ func Driver() target.Driver {
 func HandlesSpec(s *target.Spec) bool { return s.Scheme == Driver().Schemes[0] }
 
 func parseSpec(s *target.Spec, scheme, text string) error {
-	if s.KeyPrefix = true; scheme == "rediss" || scheme == "valkeys" {
+	s.KeyPrefix = true
+	if scheme == "rediss" || scheme == "valkeys" {
 		s.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
 	var db, settings string

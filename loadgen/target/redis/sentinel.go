@@ -175,7 +175,8 @@ func (c *cluster) pollSentinel(addr, known string) string {
 		if err != nil || primary != known && c.switchPrimary(primary) != nil {
 			return known
 		}
-		if known = primary; !timer.Sleep(c.ctx, sentinelPollInterval) {
+		known = primary
+		if !timer.Sleep(c.ctx, sentinelPollInterval) {
 			return known
 		}
 	}

@@ -155,7 +155,8 @@ func TestTheDevicePausesWheneverItHasWrittenEnough(t *testing.T) {
 		t.Errorf("a read during the pause starts at %v, want 56ms", slot.Start)
 	}
 	// Two rounds in one write are two pauses.
-	if s.Submit(time.Second, profile.Write, 32<<10); s.Submit(time.Second, profile.Sync, 0).Start != 1100*time.Millisecond {
+	s.Submit(time.Second, profile.Write, 32<<10)
+	if s.Submit(time.Second, profile.Sync, 0).Start != 1100*time.Millisecond {
 		t.Error("32 KiB at once do not pause for 100ms")
 	}
 }

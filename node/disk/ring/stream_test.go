@@ -106,7 +106,8 @@ func TestAStreamGoesOnWithTheNextReadBeforeItHasToldOfAll(t *testing.T) {
 	wait := func() {
 		before := told
 		s.Wait(nil, func(_ int, _ []byte, err error) {
-			if told++; err != nil {
+			told++
+			if err != nil {
 				t.Error(err)
 			}
 		})

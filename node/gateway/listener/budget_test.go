@@ -52,7 +52,8 @@ func TestTheConnectionsThatHoldTheMostAreClosed(t *testing.T) {
 				got = append(got, int(c.inputBytes.Load()>>20))
 			}
 		}
-		if slices.Sort(got); !slices.Equal(got, want) || int(ls.stats.TimedOut.Load()) != len(want) {
+		slices.Sort(got)
+		if !slices.Equal(got, want) || int(ls.stats.TimedOut.Load()) != len(want) {
 			t.Errorf("of %v beside %d MiB, %v were closed, want %v", heldMiB, othersMiB, got, want)
 		}
 	}
@@ -71,7 +72,8 @@ func TestASlowClientIsClosedOnlyUnderPressure(t *testing.T) {
 			t.Fatal(err)
 		}
 		eventually(t, "the backlog is counted", func() bool { return budget.Stats().Used > testBudget/4+1<<20 })
-		if awaitTicks(t, ls, 3); ls.Conns() != 1 {
+		awaitTicks(t, ls, 3)
+		if ls.Conns() != 1 {
 			t.Fatal("the client was closed without pressure")
 		}
 

@@ -126,10 +126,12 @@ func TestIdleConnectionsAreFound(t *testing.T) {
 func TestAStreamOfRequestsIsNotASlowRequest(t *testing.T) {
 	c := &Conn{listener: &Listener{}}
 	c.listener.lastTick.Store(3600)
-	if c.noteProgress(5, []byte("ab"), []byte("ab")); c.awaitedSince.Load() != 5 {
+	c.noteProgress(5, []byte("ab"), []byte("ab"))
+	if c.awaitedSince.Load() != 5 {
 		t.Error("the wait restarted although no request was complete")
 	}
-	if c.noteProgress(5, []byte("ab"), []byte("b")); c.awaitedSince.Load() < 3600 {
+	c.noteProgress(5, []byte("ab"), []byte("b"))
+	if c.awaitedSince.Load() < 3600 {
 		t.Error("the wait did not restart with the next request")
 	}
 }

@@ -119,11 +119,13 @@ func TestCloseEndsParkedConnections(t *testing.T) {
 
 	first := ls.poller.loops[1%len(ls.poller.loops)]
 	for deadline := time.Now().Add(time.Minute); first.numParked.Load() == 0; time.Sleep(time.Millisecond) {
-		if c.Write([]byte("?")); time.Now().After(deadline) {
+		c.Write([]byte("?"))
+		if time.Now().After(deadline) {
 			t.Fatal("the connection was not parked")
 		}
 	}
-	if ls.Close(); ls.Conns() > 0 {
+	ls.Close()
+	if ls.Conns() > 0 {
 		t.Error("the connection is still open")
 	}
 }

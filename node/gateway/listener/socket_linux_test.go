@@ -28,7 +28,8 @@ func TestInputFromBeforeAPauseIsStale(t *testing.T) {
 			t.Helper()
 			c.listener.pauseCount.Store(pauses)
 			c.listener.protocol.MaxRequestAge = maxAge
-			if c.noteInput(); c.Stale != want {
+			c.noteInput()
+			if c.Stale != want {
 				t.Errorf("%s, with TLS %v: Stale = %v", what, encrypted, c.Stale)
 			}
 		}
@@ -61,12 +62,14 @@ func TestInputOfAClientThatHungUpDuringAPauseIsStale(t *testing.T) {
 	defer accepted.Close()
 
 	c := &Conn{listener: paused, tcp: accepted.(*net.TCPConn)}
-	if c.noteInput(); c.Stale || !c.HasInput() {
+	c.noteInput()
+	if c.Stale || !c.HasInput() {
 		t.Errorf("while the client waits: Stale = %v, HasInput = %v", c.Stale, c.HasInput())
 	}
 	client.Close()
 	io.ReadAll(accepted)
-	if c.noteInput(); !c.Stale || c.HasInput() {
+	c.noteInput()
+	if !c.Stale || c.HasInput() {
 		t.Errorf("after the client has hung up: Stale = %v, HasInput = %v", c.Stale, c.HasInput())
 	}
 }

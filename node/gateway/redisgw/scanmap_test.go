@@ -122,7 +122,8 @@ func TestAClusterScanReturnsAllKeysOrAnError(t *testing.T) {
 					time.Sleep(time.Duration(r.IntN(2)) * time.Hour)
 				}
 			})
-			if outcomes[found != nil]++; found != nil && len(found) != scannedPartitions {
+			outcomes[found != nil]++
+			if found != nil && len(found) != scannedPartitions {
 				t.Errorf("seed %d: %d of %d keys, and no error", seed, len(found), scannedPartitions)
 			}
 

@@ -23,7 +23,8 @@ func TestLargeRequestsWaitInOrderWhileSmallOnesPass(t *testing.T) {
 		}
 		for i := range 3 {
 			b.Add(-LargeRequestBytes)
-			if synctest.Wait(); !slices.Equal(admitted, []int{0, 1, 2}[:i+1]) {
+			synctest.Wait()
+			if !slices.Equal(admitted, []int{0, 1, 2}[:i+1]) {
 				t.Errorf("after %d releases: admitted %v", i+1, admitted)
 			}
 		}
@@ -40,7 +41,8 @@ func TestACancelledWaitChargesNothing(t *testing.T) {
 	if b.Wait(1, 1, done) || b.Stats().Used != 100 {
 		t.Errorf("Wait succeeded on a full budget, or charged: %+v", b.Stats())
 	}
-	if b.Add(-1); !b.Wait(1, 1, done) {
+	b.Add(-1)
+	if !b.Wait(1, 1, done) {
 		t.Error("Wait failed although there is space")
 	}
 }

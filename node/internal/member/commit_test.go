@@ -218,7 +218,8 @@ func TestWriteSetRemovalCannotRaceWithACommit(t *testing.T) {
 	}()
 	held := 0 // looks in a row at which no View could be committed
 	for range 10_000 {
-		if time.Sleep(time.Millisecond); s.migration.mu.TryLock() {
+		time.Sleep(time.Millisecond)
+		if s.migration.mu.TryLock() {
 			s.migration.mu.Unlock()
 			held = 0
 		} else if held++; held == 20 {

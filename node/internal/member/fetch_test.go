@@ -86,7 +86,8 @@ func TestNoRecordIsReadUnderALock(t *testing.T) {
 		for _, kind := range []wire.Kind{wire.KindPut, wire.KindGet, wire.KindTouch} {
 			all[0].space.runRequest(&txn.Request{Kind: kind, From: txn.RequestSource{Conn: c}, Deadline: 1 << 40,
 				Request: wire.Request{Digest: d, Body: body}})
-			if run(); c.reply.Status != wire.StatusOK {
+			run()
+			if c.reply.Status != wire.StatusOK {
 				t.Fatalf("%v of record %d is answered %v", kind, i, c.reply.Status)
 			}
 		}

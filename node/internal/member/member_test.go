@@ -71,7 +71,8 @@ func (h *isolatedHost) RunInBackground(write func()) func() {
 		write()
 		h.finished++
 	})
-	if h.aside = append(h.aside, f); !h.slow {
+	h.aside = append(h.aside, f)
+	if !h.slow {
 		f()
 	}
 	return f

@@ -29,16 +29,19 @@ func TestAConnectionNeverUsesANumberForTwoNamespaces(t *testing.T) {
 	before := &closeRecorder{caller: caller{t: t, session: Session{numberingEpoch: 1}}}
 	install("default", "other")
 	for number, want := range []wire.Status{wire.StatusNotFound, wire.StatusNotMaster, wire.StatusNamespace} {
-		if get(before, uint8(number)); before.reply.Status != want || before.closed != nil {
+		get(before, uint8(number))
+		if before.reply.Status != want || before.closed != nil {
 			t.Errorf("number %d: %v, closed %v, want %v", number, before.reply.Status, before.closed, want)
 		}
 	}
 	install("other", "default")
-	if get(before, 1); before.closed != ErrRenumbered {
+	get(before, 1)
+	if before.closed != ErrRenumbered {
 		t.Errorf("after the numbers were exchanged: %v, closed %v", before.reply.Status, before.closed)
 	}
 	after := &closeRecorder{caller: caller{t: t, session: Session{numberingEpoch: n.numbering.Load().epoch}}}
-	if get(after, 1); after.reply.Status != wire.StatusNotFound || after.closed != nil {
+	get(after, 1)
+	if after.reply.Status != wire.StatusNotFound || after.closed != nil {
 		t.Errorf("on a new connection: %v, closed %v", after.reply.Status, after.closed)
 	}
 }

@@ -79,7 +79,8 @@ func fillInParallel(t *testing.T, records int, prepare func(*lockWatcher)) (send
 	for busy, queue := true, all[0].queue; busy; {
 		a, _ := all[0].space.TickMigration(1)
 		b, _ := all[1].space.TickMigration(1)
-		if busy = a || b || len(*queue) > 0; len(*queue) > 0 {
+		busy = a || b || len(*queue) > 0
+		if len(*queue) > 0 {
 			f := (*queue)[0]
 			*queue = (*queue)[1:]
 			f()
@@ -115,7 +116,8 @@ func TestAFreezeWaitsForRecordsThatAreBeingStored(t *testing.T) {
 			}
 		}
 	})
-	if wg.Wait(); reported != 50 || receiver.Stats().Records != 50 {
+	wg.Wait()
+	if reported != 50 || receiver.Stats().Records != 50 {
 		t.Errorf("%d records at the end of the freeze and %d afterwards, want 50", reported, receiver.Stats().Records)
 	}
 }

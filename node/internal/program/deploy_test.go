@@ -74,7 +74,8 @@ func TestCommandsOfTheChartParse(t *testing.T) {
 	}
 	for _, list := range lists {
 		args := strings.Fields(strings.ReplaceAll(list, " - ", " "))
-		if parses(t, args); args[0] != "run" {
+		parses(t, args)
+		if args[0] != "run" {
 			continue
 		}
 		cfg, _, err := configure("run", args[1:])

@@ -43,7 +43,8 @@ func TestReloadAppliesChangedLogins(t *testing.T) {
 			}
 			fmt.Fprintf(c, "auth %s x\r\nquit\r\n", user)
 			r := bufio.NewScanner(c)
-			if r.Scan(); (r.Text() == "+OK") != (user == wantUser) {
+			r.Scan()
+			if (r.Text() == "+OK") != (user == wantUser) {
 				t.Errorf("%s gets %q, and only %s may log in", user, r.Text(), wantUser)
 			}
 			_, _ = io.Copy(io.Discard, c) // until the node has closed the connection

@@ -207,7 +207,8 @@ func (t *timeline) releaseOn(side []*Node) bool {
 			continue
 		}
 		core.ReleaseTombstones(1)
-		if t.run(2 * time.Second); core.TombstoneReleaseView() <= before {
+		t.run(2 * time.Second)
+		if core.TombstoneReleaseView() <= before {
 			t.run(8 * time.Second) // the interval between two requests
 		}
 	}
@@ -441,7 +442,8 @@ func runThreeSides(seed uint64) error {
 	shared := slices.Concat(l.churn(n[1:], nil), l.churn(n[1:], nil))
 	l.cutOff(n[2:])
 	for i, records := range [][]*expected{old[:30], slices.Concat(old[30:60], shared[:15]), slices.Concat(old[60:], shared[15:])} {
-		if l.churn(n[i:i+1], records); l.r.IntN(5) > 0 {
+		l.churn(n[i:i+1], records)
+		if l.r.IntN(5) > 0 {
 			l.releaseOn(n[i : i+1])
 		}
 		if l.r.IntN(6) == 0 {
@@ -545,7 +547,8 @@ func TestANodeThatHasLostWritesReleasesNothingAlone(t *testing.T) {
 
 		l.churnAndRelease(n[1:], old[25:])
 		old = l.churn(n[:1], old[:25])
-		if l.releaseOn(n[:1]); revives {
+		l.releaseOn(n[:1])
+		if revives {
 			l.expectNoRelease(n[:1], "[node2]")
 			l.Revive(n[0])
 			l.churnAndRelease(n[:1], old)
@@ -672,7 +675,8 @@ func TestTheLogNamesAReleaseAsTheCauseOfARefill(t *testing.T) {
 		l.stopAll(l.World.Nodes[1:], true)
 		outlast(l, l.World.Nodes[:1])
 		l.reunite(0, false)
-		if l.settleAndAudit(); l.World.Err != nil || len(drops) != 1 || !strings.Contains(drops[0], cause) {
+		l.settleAndAudit()
+		if l.World.Err != nil || len(drops) != 1 || !strings.Contains(drops[0], cause) {
 			t.Errorf("the log has %q, want one line with %q; error: %v", drops, cause, l.World.Err)
 		}
 	}

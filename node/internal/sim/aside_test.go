@@ -86,7 +86,8 @@ func (t *timeline) expectSetAside(records []*expected) {
 		}
 		hidden = append(hidden, &expected{space: x.space, digest: x.digest})
 	}
-	if t.audit(hidden); t.setAsideRecords() < int64(len(records)) {
+	t.audit(hidden)
+	if t.setAsideRecords() < int64(len(records)) {
 		t.World.fail("%d records are set aside, want at least %d", t.setAsideRecords(), len(records))
 	}
 }
@@ -107,7 +108,8 @@ func TestTheOnlyCopyIsSetAsideAfterARevive(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			onAPTimeline(t, 3, func(l *timeline, n []*Node) {
-				if l.cfg.AutoRevive = c.fresh; c.fresh {
+				l.cfg.AutoRevive = c.fresh
+				if c.fresh {
 					l.restart(0, n...)
 					l.settle()
 				}
@@ -318,7 +320,8 @@ func TestReplicasThatTheClusterContainsAreRefilledWithoutAnOperator(t *testing.T
 				l.changeViews(n[0], membership.HistoryLen)
 				l.expectTombstonesGone()
 				l.World.Net.HealAll()
-				if l.startAll(); l.dropped() == 0 {
+				l.startAll()
+				if l.dropped() == 0 {
 					l.World.fail("proves nothing: no replica was dropped")
 				}
 			})

@@ -164,7 +164,8 @@ func TestAColdStartOutvotesAWrongClock(t *testing.T) {
 					l.stop(n[1], true)
 					l.stop(n[2], true)
 					n[2].WallOffset = off
-					if n[2].Start(); headStart > 0 {
+					n[2].Start()
+					if headStart > 0 {
 						l.run(2 * time.Second)
 						l.idle(headStart)
 					}
@@ -278,7 +279,8 @@ func wrongClocks(seed uint64, strong bool) (d *DataPlane, withdrawn int, err err
 				}
 			}
 		}
-		if _ = d.World.Run(2 * time.Second); !n.verdict().AllowsServing() && !n.Serves() {
+		_ = d.World.Run(2 * time.Second)
+		if !n.verdict().AllowsServing() && !n.Serves() {
 			withdrawn++
 		}
 		n.WallOffset = 0
@@ -298,7 +300,8 @@ func TestOperationsStayLinearizableWhileNodesAreWithdrawn(t *testing.T) {
 	}
 	for seed := range uint64(4) {
 		d, withdrawn, err := wrongClocks(seed, seed%2 == 0)
-		if d.Close(); err != nil || withdrawn != 4 {
+		d.Close()
+		if err != nil || withdrawn != 4 {
 			t.Errorf("seed %d: %v; %d of 4 nodes were withdrawn", seed, err, withdrawn)
 		}
 	}

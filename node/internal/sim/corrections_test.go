@@ -58,7 +58,8 @@ func (t *timeline) entries(id int) (records, tombstones int64) {
 func (t *timeline) truncateAll(space int) {
 	n, done := t.World.Nodes[0], false
 	n.proc.namespaces[space].Truncate("", 0, func(err error) {
-		if done = true; err != nil {
+		done = true
+		if err != nil {
 			t.World.fail("truncate: %v", err)
 		}
 	})
@@ -184,7 +185,8 @@ func TestAClusterThatWasFoundedWithWrongClocksFollowsTheCorrection(t *testing.T)
 			}
 			l.coldStart(0, off, nodes)
 			l.setClocks(0, l.World.Nodes...)
-			if l.Close(); l.World.Err != nil {
+			l.Close()
+			if l.World.Err != nil {
 				t.Errorf("%d nodes off by %v: %v", nodes, off, l.World.Err)
 			}
 		}

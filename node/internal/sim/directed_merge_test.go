@@ -248,7 +248,8 @@ func awayForManyViews(seed uint64) error {
 	_ = d.World.Run(200 * time.Millisecond) // errors are in World.Err
 	away, alone := d.World.Nodes[seed%4], seed%3 == 0
 	others := d.World.nodesExcept(away)
-	if d.AllowSplitBrain = alone; alone {
+	d.AllowSplitBrain = alone
+	if alone {
 		d.splitInto(others, []*Node{away})
 	} else {
 		away.Pause()
@@ -308,7 +309,8 @@ func TestTwoCrashesDuringAComparisonLeaveIdenticalReplicas(t *testing.T) {
 			taken++
 		}
 	}
-	if t.Logf("%d of 8 unacknowledged writes were rolled back after a read returned them", taken); taken == 0 {
+	t.Logf("%d of 8 unacknowledged writes were rolled back after a read returned them", taken)
+	if taken == 0 {
 		t.Error("proves nothing: no write was rolled back")
 	}
 }

@@ -153,7 +153,8 @@ func (d *DataPlane) putBack(n *Node, old *diskImage, only bool) {
 			if d.cfg.Compression { // the directory may lack the dictionaries of the old devices
 				d.cfg.AllowDeviceFaults = true
 			}
-			if c.dir = now.dir; old.inc != n.Inc || uptimeFile(m, i) != uptimeFile(now, i) {
+			c.dir = now.dir
+			if old.inc != n.Inc || uptimeFile(m, i) != uptimeFile(now, i) {
 				c.devices = newMedia(&d.cfg.Namespaces[i].DeviceConfig).devices
 			}
 		}

@@ -126,7 +126,8 @@ func (r *cacheRun) run(d time.Duration) {
 func (r *cacheRun) insert(first, end int, write func(key int)) {
 	r.t.Helper()
 	for key := first; key < end; key++ {
-		if write(key); key%10 == 9 {
+		write(key)
+		if key%10 == 9 {
 			r.run(10 * time.Millisecond)
 		}
 	}
@@ -150,7 +151,8 @@ func (r *cacheRun) live() map[int]bool {
 		for key, last := range r.last {
 			k := r.digest(key)
 			if m, b, ok := s.store.Get(&k, nil); ok && m.Live(sec) {
-				if keys[key] = true; writeID(b) != last {
+				keys[key] = true
+				if writeID(b) != last {
 					r.t.Fatalf("node%d has write %d of key %d, want %d (0: deleted)", s.p.n.ID, writeID(b), key, last)
 				}
 			}
@@ -339,7 +341,8 @@ func TestEvictionThatCannotHelpStops(t *testing.T) {
 				t.Errorf("writes failed with %v, although eviction could keep them going", r.failed)
 			}
 			s.store.SetMemoryLimit(4 * cacheMemory)
-			if r.run(time.Second); s.Eviction.Stalled() {
+			r.run(time.Second)
+			if s.Eviction.Stalled() {
 				t.Error("eviction is still stalled after the limit was raised")
 			}
 		})

@@ -308,7 +308,8 @@ func (m *twoClusters) truncate(c *subcluster) {
 	m.use(c)
 	n, done := c.nodes[0], false
 	n.proc.namespaces[durableSpace].Truncate("", 0, func(err error) {
-		if done = true; err != nil {
+		done = true
+		if err != nil {
 			m.World.fail("truncate: %v", err)
 		}
 	})

@@ -73,7 +73,8 @@ func (k *testKey) history() []porcupine.Operation {
 		if w.acked {
 			again--
 		}
-		if t.may = true; w.id == 0 || w.notApplied {
+		t.may = true
+		if w.id == 0 || w.notApplied {
 			continue
 		}
 		for range min(again, maxRepeats) {

@@ -212,7 +212,8 @@ func TestANodeWhosePeersAreLostAfterALongDowntimeCanBeRevived(t *testing.T) {
 	l.delete(records[:160])
 	l.idle(2 * day)
 	l.expectTombstonesGone()
-	if l.audit(records); l.World.Err != nil {
+	l.audit(records)
+	if l.World.Err != nil {
 		t.Fatal(l.World.Err)
 	}
 }

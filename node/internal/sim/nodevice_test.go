@@ -250,7 +250,8 @@ func TestANodeWithoutADeviceDeclinesItsReplicasBesideAnOlderRelease(t *testing.T
 			x.replaceDevices()
 			_ = d.stopAndCheckOperations()
 		}
-		if d.Close(); d.World.Err != nil {
+		d.Close()
+		if d.World.Err != nil {
 			t.Errorf("strong = %v: %v", strong, d.World.Err)
 		}
 	}

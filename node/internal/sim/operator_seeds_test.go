@@ -237,7 +237,8 @@ func (d *DataPlane) stopInAnyOrder(r *rand.Rand) (down []*Node) {
 			_ = d.World.Run(somePause(r)) // an error is in World.Err, as below
 		}
 		d.Leave(n, somePause(r))
-		if down = append(down, n); r.IntN(2) == 0 {
+		down = append(down, n)
+		if r.IntN(2) == 0 {
 			_ = d.Await("the nodes have ended", 10*time.Second, ended)
 		}
 		_ = d.World.Run(somePause(r))

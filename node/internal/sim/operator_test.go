@@ -147,7 +147,8 @@ func TestAViewChangeWaitsForTheLeaseOfANodeWithSlowerHeartbeats(t *testing.T) {
 	x.start(1)
 	x.must(x.Await("redundancy", 10*time.Second, x.IsConverged))
 	views := len(slow.Commits)
-	if x.must(x.World.Run(10 * time.Second)); len(slow.Commits) != views || x.countServed() != len(x.keys) {
+	x.must(x.World.Run(10 * time.Second))
+	if len(slow.Commits) != views || x.countServed() != len(x.keys) {
 		t.Errorf("different heartbeat intervals caused %d view changes or failed reads, want neither", len(slow.Commits)-views)
 	}
 	x.World.cutLinksFor(time.Minute, []*Node{slow}, x.World.nodesExcept(slow), true)

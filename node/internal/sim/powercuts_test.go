@@ -87,7 +87,8 @@ func (o *outage) changeView(r *rand.Rand) {
 		o.Leave(n, somePause(r))
 	default:
 		o.split([]*Node{n}, w.nodesExcept(n), time.Hour)
-		if _ = w.Run(3 * time.Second); x == 7 {
+		_ = w.Run(3 * time.Second)
+		if x == 7 {
 			n.Quiesce() // so its replicas are merged and dropped
 		}
 		w.Net.HealAll()

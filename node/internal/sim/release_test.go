@@ -150,7 +150,8 @@ func TestTombstonesStayUntilAllMembersHaveStoredTheDeletes(t *testing.T) {
 	l.stop(n[1], true)
 	n[1].DelaySyncs(0)
 	n[1].Start()
-	if l.settleAndAudit(); l.World.Err != nil {
+	l.settleAndAudit()
+	if l.World.Err != nil {
 		t.Fatal(l.World.Err)
 	}
 }

@@ -85,7 +85,8 @@ func (t *timeline) settleAndAudit() {
 	t.settle() // old replicas take a second view
 	t.expectNothingSetAside()
 	before := t.checked
-	if t.audit(t.records); t.checked-before != len(t.records) {
+	t.audit(t.records)
+	if t.checked-before != len(t.records) {
 		t.World.fail("%d of %d records were checked", t.checked-before, len(t.records))
 	}
 }
@@ -119,7 +120,8 @@ func runRollbacks(seed uint64, log func(string)) (*DataPlane, int, error) {
 			t.settle()
 		}
 		t.changeViews(anyNode(), []int{0, 0, 2, membership.HistoryLen}[r.IntN(4)])
-		if t.raid(); ages[i] > day {
+		t.raid()
+		if ages[i] > day {
 			t.World.countFault(faultOldSnapshot)
 		}
 		t.rollBack(s)
@@ -218,7 +220,8 @@ func TestPartitionsWhoseReplicasWereAllRolledBackAreUnavailable(t *testing.T) {
 		n[0].Start()
 		l.run(2 * time.Second)
 		l.Revive(n[2])
-		if l.settle(); l.World.Err != nil {
+		l.settle()
+		if l.World.Err != nil {
 			t.Fatalf("after %v: %v", age, l.World.Err)
 		}
 	}
@@ -282,7 +285,8 @@ func TestAMajorityThatWasRolledBackLosesToTheNodeThatWasNot(t *testing.T) {
 	l.settle()
 	n[0].Start()
 	l.settle()
-	if l.audit(onFirst); l.World.Err != nil || len(onFirst) == 0 {
+	l.audit(onFirst)
+	if l.World.Err != nil || len(onFirst) == 0 {
 		t.Fatalf("%d records: %v", len(onFirst), l.World.Err)
 	}
 }
@@ -318,7 +322,8 @@ func TestOldDataAloneCausesNoRefill(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			onAPTimeline(t, 3, func(l *timeline, n []*Node) {
 				f(l, n)
-				if l.settle(); l.dropped() > 0 {
+				l.settle()
+				if l.dropped() > 0 {
 					l.World.fail("%d replicas were dropped", l.dropped())
 				}
 			})

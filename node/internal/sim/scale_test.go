@@ -144,7 +144,8 @@ func costOf(t *testing.T, n int) (c cost) {
 // agree waits for a common view, and checks for it once per millisecond.
 func (c *cost) agree(t *testing.T, w *World) {
 	for range 5000 {
-		if _ = w.Run(time.Millisecond); w.AllServeOneView() {
+		_ = w.Run(time.Millisecond)
+		if w.AllServeOneView() {
 			return
 		}
 	}

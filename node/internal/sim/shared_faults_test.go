@@ -401,7 +401,8 @@ func onSharedFaults(t *testing.T, nodes int, f func(x *sharedFaults, n []*Node))
 	x := newSharedFaults(Config{Nodes: nodes, Seed: 1}, NamespaceConfig{RF: 2, DeviceConfig: timelineDevices})
 	defer x.Close()
 	f(x, x.World.Nodes)
-	if x.checkRecovered(); x.World.Err != nil {
+	x.checkRecovered()
+	if x.World.Err != nil {
 		t.Fatal(x.World.Err)
 	}
 }

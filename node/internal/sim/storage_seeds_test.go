@@ -255,7 +255,8 @@ func TestAWriteThatAReplicaHadNoSpaceForIsComparedLater(t *testing.T) {
 		if beginMixedLoad(d, r) == nil {
 			d.staysFull(r, pad, 2*time.Minute)
 		}
-		if d.Close(); d.World.Err != nil {
+		d.Close()
+		if d.World.Err != nil {
 			t.Fatal(d.World.Err)
 		}
 	}

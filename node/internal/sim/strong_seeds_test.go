@@ -15,7 +15,8 @@ import (
 // history of each record must be linearizable.
 func strongFaults(seed uint64, log func(string)) (*DataPlane, int, error) {
 	d, r := dataWorldOn(seed, log, func(r *rand.Rand, s *NamespaceConfig) {
-		if s.Strong = true; r.IntN(2) == 0 {
+		s.Strong = true
+		if r.IntN(2) == 0 {
 			s.DeviceConfig = DeviceConfig{Devices: 1 + r.IntN(2), Blocks: 48 + r.IntN(64), WriteBlock: 4096 << r.IntN(2),
 				CommitToDevice: r.IntN(3) > 0,
 				InMemory:       r.IntN(3) == 0, Latency: time.Duration(float64(20*time.Microsecond) * approxPow10(r.Float64()*2))}

@@ -323,7 +323,8 @@ func (t *timeline) audit(records []*expected) (evicted []*expected) {
 			var got observation
 			got.addBins(record.Bins(r.Bins))
 			found, now := r.Status == wire.StatusOK, t.World.now
-			switch t.checked++; {
+			t.checked++
+			switch {
 			case !found && r.Status != wire.StatusNotFound:
 				t.World.fail("%v cannot be read: %v", x, r.Status)
 			case !found && x.live(now) && x.space == cacheSpace:

@@ -117,10 +117,12 @@ func (c *counterLoad) access(key int, increment bool) {
 	}
 	c.waitUntil[key] = w.now.Add(opTimeout + time.Second)
 	sent := c.x.ask(kind, q, func(r *wire.Reply) {
-		if c.waitUntil[key] = 0; r.Status == wire.StatusInDoubt {
+		c.waitUntil[key] = 0
+		if r.Status == wire.StatusInDoubt {
 			return
 		}
-		if at.end = w.now; r.Status != wire.StatusOK && r.Status != wire.StatusNotFound {
+		at.end = w.now
+		if r.Status != wire.StatusOK && r.Status != wire.StatusNotFound {
 			c.forget(key, at)
 			return
 		}

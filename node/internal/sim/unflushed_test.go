@@ -79,7 +79,8 @@ func TestHungSyncsLimitTheAgeOfUnflushedWrites(t *testing.T) {
 			for _, n := range x.World.Nodes {
 				n.DelaySyncs(0)
 			}
-			if x.checkRecovered(); x.World.Err != nil {
+			x.checkRecovered()
+			if x.World.Err != nil {
 				t.Fatal(x.World.Err)
 			}
 		})

@@ -96,7 +96,8 @@ func (w *weeksRun) check() {
 	others := slices.DeleteFunc(slices.Clone(w.records), func(x *expected) bool { return x.space == cacheSpace })
 	newest := w.cached[len(w.cached)-w.cacheFloor:]
 	for _, x := range w.audit(append(others, w.cached...)) {
-		if x.value = 0; slices.Contains(newest, x) {
+		x.value = 0
+		if slices.Contains(newest, x) {
 			w.World.fail("%v was evicted without need: it is among the newest %d of the cache", x, w.cacheFloor)
 		}
 	}
@@ -115,7 +116,8 @@ func (w *weeksRun) clockError() time.Duration {
 
 // correct corrects a node's clock, with or without a restart.
 func (w *weeksRun) correct(n *Node) {
-	if n.WallOffset = 0; w.r.IntN(2) == 0 {
+	n.WallOffset = 0
+	if w.r.IntN(2) == 0 {
 		w.restart(0, n)
 	}
 }

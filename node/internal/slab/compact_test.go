@@ -70,7 +70,8 @@ func TestCompactionAllocatesNoSpanWhenWritesHaveTakenTheFreeSlots(t *testing.T) 
 	b.MarkSpansToDrain()
 	fillSlots(t, s, 4*perSpan, size)
 	for i := 1; i < len(locs); i += 2 {
-		if s.Move(locs[i]); b.AllocatedBytes.Load() > 10*PageSize {
+		s.Move(locs[i])
+		if b.AllocatedBytes.Load() > 10*PageSize {
 			t.Fatalf("%d pages are held, want at most 10", b.AllocatedBytes.Load()/PageSize)
 		}
 	}

@@ -27,7 +27,8 @@ func TestRunFindsTheFirstFreePages(t *testing.T) {
 		}
 		n, want, length := 1+rng.IntN(maxSpanPages), -1, 0
 		for at := 0; at < pagesPerChunk && want < 0; at++ {
-			if length++; taken[at/64]>>(at%64)&1 == 1 {
+			length++
+			if taken[at/64]>>(at%64)&1 == 1 {
 				length = 0
 			}
 			if length == n {

@@ -108,7 +108,8 @@ func TestATurnOfALinkEnds(t *testing.T) {
 	}
 	for range frames {
 		began := q.now
-		if l.Tick(began); q.now.Sub(began) > 2*pollInterval {
+		l.Tick(began)
+		if q.now.Sub(began) > 2*pollInterval {
 			t.Fatalf("a turn took %v, want at most %v", q.now.Sub(began), 2*pollInterval)
 		}
 	}

@@ -31,7 +31,8 @@ func TestRevocationListsConvergeInAnyOrder(t *testing.T) {
 			k := entryKey{Revocation(fmt.Sprint("client c", random.IntN(3))), cluster.NodeID(random.IntN(2))}
 			stale, undone := maps.Clone(es), random.IntN(2) == 0
 			es.recordDecision(k, undone, time.UnixMilli(random.Int64N(20)))
-			if send(stale, es); es[k].undone != undone {
+			send(stale, es)
+			if es[k].undone != undone {
 				t.Fatalf("seed %d: an earlier state has overruled a decision", seed)
 			}
 			if random.IntN(2) == 0 {

@@ -90,7 +90,8 @@ func TestAKeyExpiresExactlyAtItsTTL(t *testing.T) {
 func TestHitsOfTheWarmUpCountOnlyFromAnEmptyCache(t *testing.T) {
 	c := compute(t, index(t, []request{{1, 1, 64, 0, "set"}, {2, 1, 64, 0, "get"}, {3, 1, 64, 0, "get"},
 		{4, 1, 64, 0, "get"}, {5, 1, 0, 0, "delete"}, {6, 1, 0, 0, "get"}}), Options{})
-	if wantRatios(t, c, ratios(64, 0.5, 0.5, 0.75)); c.Reads != 2 || c.SampledShare != 1 {
+	wantRatios(t, c, ratios(64, 0.5, 0.5, 0.75))
+	if c.Reads != 2 || c.SampledShare != 1 {
 		t.Errorf("%d reads of a share of %g, want 2 of all", c.Reads, c.SampledShare)
 	}
 }

@@ -82,7 +82,8 @@ func (c *lru) serve(r request) (hit bool) {
 		}
 	}
 	hit = r.op == "get" && c.cached[r.key] != nil
-	switch c.evict(r.key); r.op {
+	c.evict(r.key)
+	switch r.op {
 	case "set":
 		c.stored[r.key] = r
 	case "delete":
@@ -103,7 +104,8 @@ func (c *lru) hitRatio(requests []request, from int) float64 {
 	for i, r := range requests {
 		hit := c.serve(r)
 		if i >= from && r.op == "get" {
-			if reads++; hit {
+			reads++
+			if hit {
 				hits++
 			}
 		}
@@ -213,7 +215,8 @@ func TestRangeHoldsTheHitRatioOfAWarmCache(t *testing.T) {
 				if r.op == "get" && i < len(all)-len(requests)/2 {
 					c.access(r.key)
 				} else if r.op == "get" {
-					if reads++; c.access(r.key) {
+					reads++
+					if c.access(r.key) {
 						hits++
 					}
 				}
@@ -245,7 +248,8 @@ func TestSampleIsCloseToTheExactCurve(t *testing.T) {
 	for size := 1 << 20; size <= 32<<20; size *= 2 {
 		worst = max(worst, math.Abs(exact.At(float64(size)).Low-sampled.At(float64(size)).Low))
 	}
-	if t.Logf("%d keys: largest error %.4f", tr.Info.Keys, worst); worst > 0.015 {
+	t.Logf("%d keys: largest error %.4f", tr.Info.Keys, worst)
+	if worst > 0.015 {
 		t.Errorf("the sample differs by %.4f, want at most 0.015", worst)
 	}
 }

@@ -248,7 +248,8 @@ func TestAzurePagesMayBeJoinedInAnyWay(t *testing.T) {
 			t.Fatal(err)
 		}
 		k, _ := catalog.Find(types, "E4ps_v6")
-		if checkPrices(t, k, 0.293, 0.2, 0.1, 0.05); k.PriceDate(catalog.OnDemand) != "2026-12-01" {
+		checkPrices(t, k, 0.293, 0.2, 0.1, 0.05)
+		if k.PriceDate(catalog.OnDemand) != "2026-12-01" {
 			t.Errorf("date %q, want that of the import", k.PricesDate)
 		}
 	}

@@ -42,7 +42,8 @@ func TestTheSameDataTakesThePlannedMemory(t *testing.T) {
 				p, _ := planned(t, needs, store, "store.shards=1")
 				real, want := fill(startRedis(t, store, t.TempDir(), p.NodeConfig), script),
 					p.Candidates[*p.RecommendedIndex].Sharding.DataBytes
-				if t.Logf("%s: planned %.0f bytes, real %.0f", store, want, real); real > 1.1*want || real < 0.85*want {
+				t.Logf("%s: planned %.0f bytes, real %.0f", store, want, real)
+				if real > 1.1*want || real < 0.85*want {
 					t.Errorf("%s: planned %.0f bytes, but the data takes %.0f with:\n%s", store, want, real, p.NodeConfig)
 				}
 			}

@@ -194,7 +194,8 @@ func nightlyImport(s *subject) func(int) {
 	fails()
 	s.do("DEL", "import")
 	return func(i int) {
-		if step(i); i == 30 && !fails() {
+		step(i)
+		if i == 30 && !fails() {
 			s.do("DEL", "import")
 		}
 	}
@@ -274,7 +275,8 @@ func replicaOverflows(s *subject) func(int) {
 	burst()
 	step := replicated(s, 100)
 	return func(i int) {
-		if step(i); i == 30 {
+		step(i)
+		if i == 30 {
 			burst()
 		}
 	}

@@ -192,7 +192,8 @@ func (r *replay) wantVerdict(verdict planfile.Verdict, p *planfile.Plan, resourc
 // is not and has no higher cost left.
 func (r *replay) checkRefutes(resource string, needs ...string) {
 	r.Helper()
-	if r.wantVerdict(planfile.Refuted, r.plan(needs...), resource); r.raised == nil {
+	r.wantVerdict(planfile.Refuted, r.plan(needs...), resource)
+	if r.raised == nil {
 		r.Fatalf("%v: no cost was raised", needs)
 	}
 	was := r.model

@@ -64,7 +64,8 @@ func TestAFalseReadCostIsRefuted(t *testing.T) {
 	withInputDividedByThree(&r.model.CPUScalingError, func() { r.checkRefutes(resourceCPU, needs...) })
 
 	r.model.ReadCPU, r.others = model.Exact(us/1.8), 0.5
-	if r.wantVerdict(planfile.NotChecked, r.plan(needs...), resourceCPU); r.raised != nil {
+	r.wantVerdict(planfile.NotChecked, r.plan(needs...), resourceCPU)
+	if r.raised != nil {
 		t.Error("a disturbed run raised a cost")
 	}
 }
@@ -128,7 +129,8 @@ func TestAHigherCostWithinTheLimitIsReportedAndRaised(t *testing.T) {
 	us := r.measure(r.plan(singleReplicaSettings("a.reads=2k/s")...), resourceCPU, cpuFindingName)
 	r.model.ReadCPU = model.Exact(us / 7)
 	result, _ := r.verify(r.plan(singleReplicaSettings("a.reads=2k/s")...), resourceCPU)
-	if wantText(t, result.Text, "Worse than planned: CPU time per operation of", "operations/s (planned:"); len(result.Confirmed) > 0 {
+	wantText(t, result.Text, "Worse than planned: CPU time per operation of", "operations/s (planned:")
+	if len(result.Confirmed) > 0 {
 		t.Errorf("confirmed: %v", result.Confirmed)
 	}
 	if r.raised == nil || math.Abs(r.raised.ReadCPU.P50/us-1) > 0.01 {
@@ -146,7 +148,8 @@ func TestFalseRequestBytesAreRefutedAndLoopbackConfirmsNoLink(t *testing.T) {
 	r.machineType.BaselineBandwidth = 300e3
 	r.model.MessageOverheadBytes = model.Exact(r.measure(r.plan(needs...), resourceNetwork, "network traffic per operation") - 45)
 	result := r.wantVerdict(planfile.Consistent, r.plan(needs...), resourceNetwork)
-	if wantText(t, result.Text, "loopback, which confirms no link", "Confirmed: network traffic per operation"); result.Outcome != planfile.Consistent {
+	wantText(t, result.Text, "loopback, which confirms no link", "Confirmed: network traffic per operation")
+	if result.Outcome != planfile.Consistent {
 		t.Errorf("the plan is %s", result.Outcome)
 	}
 	withInputDividedByThree(&r.model.MessageOverheadBytes, func() { r.checkRefutes(resourceNetwork, needs...) })
@@ -158,7 +161,8 @@ func TestFalseMemorySizesAreRefuted(t *testing.T) {
 	empty := 1e6 * r.measure(r.plan(), resourceMemory, "the resident size of an empty node")
 	r.model.BaseMemoryBytes, r.machineType.RAMBytes = empty, 3*empty
 	result := r.wantVerdict(planfile.Confirmed, r.plan(noReserve), resourceMemory)
-	if wantText(t, result.Text, "Confirmed: memory per record", "extrapolated: the CPU was not checked"); result.Outcome != planfile.Consistent {
+	wantText(t, result.Text, "Confirmed: memory per record", "extrapolated: the CPU was not checked")
+	if result.Outcome != planfile.Consistent {
 		t.Errorf("without a CPU test the plan is %s", result.Outcome)
 	}
 	r.model.BaseMemoryBytes = empty / 3
@@ -213,7 +217,8 @@ func TestAFalseFailoverTimeIsRefuted(t *testing.T) {
 	const down = "redundancy.node-downtime=1s"
 	allowed := 1.05 * *r.plan(down).Best().DowntimeSecPerYear
 	p := r.plan(down, fmt.Sprintf("targets.unavailable-per-year=%.0fus", allowed*1e6))
-	if r.wantVerdict(planfile.Refuted, p, resourceFailover); math.Abs(r.raised.Failover.P50/seconds-1) > 0.01 {
+	r.wantVerdict(planfile.Refuted, p, resourceFailover)
+	if math.Abs(r.raised.Failover.P50/seconds-1) > 0.01 {
 		t.Errorf("the raised failover time is %v, want %.3g s", r.raised.Failover, seconds)
 	}
 	r.others = 0.5
@@ -323,7 +328,8 @@ func TestSettingsWithoutEffectAreFound(t *testing.T) {
 				got = append(got, name)
 			}
 		}
-		if slices.Sort(got); strings.Join(got, " ") != want {
+		slices.Sort(got)
+		if strings.Join(got, " ") != want {
 			t.Errorf("--only %v: %v have no effect, want %q", cfg.OnlyResources, got, want)
 		}
 	}

@@ -122,7 +122,8 @@ func TestAnInconclusiveOverloadIsNotHiddenByAConfirmedBottleneck(t *testing.T) {
 	v := newTestVerifier(t, Config{Plan: makePlan(t)})
 	overload := measuredCost{resource: resourceNetwork, planned: 1, measured: 1000, tolerance: countTolerance, whyUnreliable: "the machine was busy",
 		setCorrection: func(c *plan.Correction, ratio float64) { c.Network = ratio }}
-	if v.setVerdicts([]finding{v.evaluateCost(cpuTimes(1)), v.evaluateCost(overload)}); v.result.Outcome != planfile.NotChecked {
+	v.setVerdicts([]finding{v.evaluateCost(cpuTimes(1)), v.evaluateCost(overload)})
+	if v.result.Outcome != planfile.NotChecked {
 		t.Errorf("%s: %s", v.result.Outcome, v.result.Text)
 	}
 }
@@ -252,11 +253,13 @@ func TestWidenRaisesTheErrorsThatWereFound(t *testing.T) {
 		newComparedRow(rebuildFindingName, "", 130, 100),
 		newComparedRow(cpuFindingName, "", 5, 10),
 	}}
-	if WidenErrorMargins(m, result); math.Abs(m.Errors.Rebuild-0.3) > 1e-9 || m.Errors.Throughput != 0 {
+	WidenErrorMargins(m, result)
+	if math.Abs(m.Errors.Rebuild-0.3) > 1e-9 || m.Errors.Throughput != 0 {
 		t.Errorf("errors %+v", m.Errors)
 	}
 	result.Checks = []planfile.Check{{Resource: resourceCPU, Verdict: planfile.Refuted}}
-	if WidenErrorMargins(m, result); m.Errors.Throughput != 0.5 {
+	WidenErrorMargins(m, result)
+	if m.Errors.Throughput != 0.5 {
 		t.Errorf("errors %+v after a refuted CPU cost", m.Errors)
 	}
 }

@@ -169,7 +169,8 @@ func TestPlannedDataStaysBelowBothStopWritesThresholds(t *testing.T) {
 			t.Fatalf("%+v in %g bytes, of which %g are reserved:\n%s", c.Total, ram, reserve, config)
 		}
 		c.FullestNodeShare = 0.5
-		if config = New("").Deploy(c).Config; number("defrag-lwm-pct", 50) > 50 {
+		config = New("").Deploy(c).Config
+		if number("defrag-lwm-pct", 50) > 50 {
 			t.Fatalf("half of that data raises the mark of defragmentation:\n%s", config)
 		}
 	}

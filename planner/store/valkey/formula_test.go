@@ -168,7 +168,8 @@ func TestDefaultsOfEachVersion(t *testing.T) {
 func TestProcessOfEachGenerationOfThreads(t *testing.T) {
 	f := func(s store.Store, settings requirements.Store, want store.ProcessCPUModel, caveats int) {
 		t.Helper()
-		if want.BatchFactor, want.ByteFactor = 1, 1; settings.TLS {
+		want.BatchFactor, want.ByteFactor = 1, 1
+		if settings.TLS {
 			want.BatchFactor, want.ByteFactor = 1.9, 3
 		}
 		if got := s.(store.Sharder).Process(&settings); got != want {

@@ -24,7 +24,8 @@ func (m measurement) error() float64 {
 	if m.cluster {
 		owned, bytes = Slots, bytes+keys*m.store.ClusterKeyBytes()
 	}
-	if bytes += m.store.TableBytes(keys, owned); m.key.hasTTL {
+	bytes += m.store.TableBytes(keys, owned)
+	if m.key.hasTTL {
 		bytes += m.store.TableBytes(keys, owned)
 	}
 	return bytes/m.bytes - 1

@@ -254,7 +254,8 @@ func TestHeadingsAreInOrder(t *testing.T) {
 		if l > level+1 {
 			t.Errorf("heading %q jumps from level %d to %d", m[2], level, l)
 		}
-		if level = l; l == 2 {
+		level = l
+		if l == 2 {
 			got = append(got, m[2])
 		}
 	}

@@ -44,7 +44,8 @@ func setStopWrites(t *testing.T, dir, node string, stopped func(line int) bool) 
 	at := slices.Index(strings.Split(lines[0], ","), stopWritesColumn)
 	for i := range lines[1:] {
 		cells := strings.Split(lines[1+i], ",")
-		if cells[at] = "0"; stopped(1 + i) {
+		cells[at] = "0"
+		if stopped(1 + i) {
 			cells[at] = "1"
 		}
 		lines[1+i] = strings.Join(cells, ",")

@@ -49,7 +49,8 @@ func (n *fakeNode) read(context.Context) (probeReading, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	latency := n.latency
-	if n.state.roundTrip = 200 * time.Microsecond; n.working {
+	n.state.roundTrip = 200 * time.Microsecond
+	if n.working {
 		latency += n.penalty
 		n.state.roundTrip += n.delay
 	}

@@ -129,7 +129,8 @@ func TestEveryValueSurvivesEveryTool(t *testing.T) {
 	for name, args := range map[string][]string{"scan": {"put", "--from", file(t, scanned)}, "get": {"put", "--from", file(t, got.String())},
 		"an array": {"put", "--from", file(t, indented.String())}, "backup": {"restore", "--rate", "0", saved}} {
 		y := startTools(t)
-		if y.run(args...); len(want) != 3 || !reflect.DeepEqual(y.contents(), want) {
+		y.run(args...)
+		if len(want) != 3 || !reflect.DeepEqual(y.contents(), want) {
 			t.Errorf("the records differ after %s", name)
 		}
 	}

@@ -91,7 +91,8 @@ func TestHeldResponsesAreBoundedInBytes(t *testing.T) {
 	for i := 0; i < len(h.ids); i++ {
 		c.Receive(2, h.ids[i], true)
 	}
-	if read(); refused != 5 || sent != maxHeldBytes/each || c.heldBytes.Load() != each {
+	read()
+	if refused != 5 || sent != maxHeldBytes/each || c.heldBytes.Load() != each {
 		t.Errorf("%d answers left, %d were refused, and %d bytes wait; want %d, 5 and %d",
 			sent, refused, c.heldBytes.Load(), maxHeldBytes/each, each)
 	}

@@ -72,7 +72,8 @@ func TestAnAbsentNodeOfRelease05IsAwaited(t *testing.T) {
 		})
 
 		r := &partition.MemberReport{Settings: &partition.Settings{}}
-		if a.AddToReport(Time{}, r, nil, members[1:]); r.Settings.DataAge.AwaitsAbsentNode != want {
+		a.AddToReport(Time{}, r, nil, members[1:])
+		if r.Settings.DataAge.AwaitsAbsentNode != want {
 			t.Errorf("node2 has reported the release view %d; awaited: %v, want %v", releaseView, !want, want)
 		}
 	}

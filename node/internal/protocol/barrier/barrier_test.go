@@ -99,7 +99,8 @@ func TestUnresponsiveVoterIsQueriedLast(t *testing.T) {
 		t.Fatalf("asked %v, want %v", h.to, want)
 	}
 	h.receive(3, h.ids[0], true)
-	if hold(); left != 1 || h.to[3] != 3 || len(h.to) != 4 {
+	hold()
+	if left != 1 || h.to[3] != 3 || len(h.to) != 4 {
 		t.Errorf("%d answers left and %v were asked, want one, and node 3 alone the last time", left, h.to)
 	}
 }

@@ -194,7 +194,8 @@ func TestHoldingBackEndsWithItsCause(t *testing.T) {
 		var c Core
 		check(&c, 0, 800, 9999)
 		held := c.IsSuspended()
-		if end(&c); !held || c.IsSuspended() || c.Stalled() {
+		end(&c)
+		if !held || c.IsSuspended() || c.Stalled() {
 			t.Errorf("%s: held back %v, then %v, stalled %v; want only the first", name, held, c.IsSuspended(), c.Stalled())
 		}
 	}

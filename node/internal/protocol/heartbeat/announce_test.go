@@ -131,7 +131,8 @@ func TestSeveralClosedPortsAreTreatedAsAFirewall(t *testing.T) {
 		c.PortRefused(b.now, 3)
 		b.now = b.now.Add(probeInterval)
 	}
-	if c.declareLost(b.now, c.findPeer(3), PeerPortClosed); c.GrantedLeaseExpiry(3, 1) != 0 {
+	c.declareLost(b.now, c.findPeer(3), PeerPortClosed)
+	if c.GrantedLeaseExpiry(3, 1) != 0 {
 		t.Error("one dead process is waited for")
 	}
 	c.PortRefused(b.now, 2)

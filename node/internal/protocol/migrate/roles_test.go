@@ -216,13 +216,15 @@ func TestPollingForRewritesResendsNoRecords(t *testing.T) {
 	for range 3 {
 		c.advanceRewrites(j)
 		c.now = j.retryAt
-		if c.retryJob(j); len(c.effects.Sends) > 0 {
+		c.retryJob(j)
+		if len(c.effects.Sends) > 0 {
 			t.Fatal("records are sent again after only rewritePollInterval")
 		}
 	}
 	j.transfer.pendingRewrites = nil
 	c.now = j.retryAt
-	if c.retryJob(j); len(c.effects.Sends) != 1 {
+	c.retryJob(j)
+	if len(c.effects.Sends) != 1 {
 		t.Errorf("%d messages, want the records that were not acknowledged", len(c.effects.Sends))
 	}
 }

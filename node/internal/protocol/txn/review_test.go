@@ -177,7 +177,8 @@ func TestAnAbandonedWriteReportsTheReplicaThatLacksIt(t *testing.T) {
 	refuses := func() (named []cluster.NodeID) {
 		for len(w.queue) > 0 {
 			m := w.queue[0]
-			if w.queue = w.queue[1:]; m.to == 1 {
+			w.queue = w.queue[1:]
+			if m.to == 1 {
 				w.nodes[3].core.ReceiveReplicated(w.now, 1, w.nodes[3].core.lastOpID, wire.StatusStopWrites)
 				continue
 			}

@@ -114,7 +114,8 @@ func TestSlowAdoptionDoesNotTriggerStopWrites(t *testing.T) {
 		if len(previous.noSpaceUntil) > 0 {
 			t.Errorf("after %v, writes to the new master are stopped", status)
 		}
-		if w.deliver(); w.status(id) != wire.StatusOK {
+		w.deliver()
+		if w.status(id) != wire.StatusOK {
 			t.Errorf("after %v, the write ends with %v, want ok", status, w.status(id))
 		}
 	}

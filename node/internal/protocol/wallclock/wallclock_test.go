@@ -67,7 +67,8 @@ func TestANodeWhosePeersAreGoneFollowsAStepButNeverProvesIt(t *testing.T) {
 	m.off = day
 	for _, want := range []time.Duration{0, day, day, day} {
 		now = now.Add(ProbationPeriod)
-		if m.check(now); m.offBy(now) != want || m.SafeMS(now) != trueMS(now) {
+		m.check(now)
+		if m.offBy(now) != want || m.SafeMS(now) != trueMS(now) {
 			t.Errorf("at %v the node time is off by %v, want %v and an unchanged safe time: %+v", now, m.offBy(now), want, m.State())
 		}
 	}
@@ -170,11 +171,13 @@ func TestANewClusterProvesADowntimeSinceItsStart(t *testing.T) {
 
 func TestAStoredTimeThatWasWrongIsGivenUp(t *testing.T) {
 	m := boot(0, 0, Config{StoredFloorMS: epochMS + day.Milliseconds()})
-	if m.check(0); m.State().Verdict != Rewound {
+	m.check(0)
+	if m.State().Verdict != Rewound {
 		t.Errorf("verdict %v, want rewound", m.State().Verdict)
 	}
 	now := cluster.Instant(ProbationPeriod)
-	if m.check(now); m.State().Verdict != Unconfirmed || m.FloorMS(now) != trueMS(now) {
+	m.check(now)
+	if m.State().Verdict != Unconfirmed || m.FloorMS(now) != trueMS(now) {
 		t.Errorf("after the probation: %+v, want an unconfirmed clock that replaces the stored time", m.State())
 	}
 }
@@ -183,13 +186,15 @@ func TestAmongOlderReleasesOnlyAStampMakesTheTimeTrusted(t *testing.T) {
 	for _, off := range []time.Duration{0, 2 * day} {
 		m, older := boot(0, off, Config{LastClusterSize: 3, StartsEmpty: true}), Peer{HasCommittedView: true}
 		now := cluster.Instant(time.Hour)
-		if m.check(now, older, older); !m.State().Verdict.AllowsServing() || m.SafeMS(now) >= epochMS {
+		m.check(now, older, older)
+		if !m.State().Verdict.AllowsServing() || m.SafeMS(now) >= epochMS {
 			t.Errorf("off by %v: %+v, want a node that serves and removes nothing", off, m.State())
 		}
 		if !m.IsNodeTimeTrusted() && m.AgreesWithStamp(now, trueMS(now)) {
 			m.NoteAgreement(&m.Times)
 		}
-		if m.check(now, older, older); (m.SafeMS(now) >= epochMS) != (off == 0) {
+		m.check(now, older, older)
+		if (m.SafeMS(now) >= epochMS) != (off == 0) {
 			t.Errorf("off by %v: after a peer's stamp %+v", off, m.State())
 		}
 	}

@@ -97,7 +97,8 @@ func TestFieldTTLsAreADependency(t *testing.T) {
 		for count, want := range map[string]bool{"0": false, "3": true} {
 			server := &redisServer{info: map[string]string{"db2": "keys=5,expires=0," + counter + "=" + count}}
 			k, s := keyspace{databases: []*database{{server: server, number: 2}}}, new(observe.Observation)
-			if k.recordFieldTTLs(s); s.Application.Uses(requirements.FieldTTLs) != want {
+			k.recordFieldTTLs(s)
+			if s.Application.Uses(requirements.FieldTTLs) != want {
 				t.Errorf("%s=%s: the features are %v", counter, count, s.Application.Features)
 			}
 		}

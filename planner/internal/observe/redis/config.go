@@ -64,7 +64,8 @@ func RecordConfig(s *observe.Observation, configs []serverstats.Table) {
 			}
 		}
 	}
-	if slices.Sort(differing); len(differing) > 0 {
+	slices.Sort(differing)
+	if len(differing) > 0 {
 		s.Warn("The primaries differ in %s. store.config has the values of the first.", strings.Join(slices.Compact(differing), ", "))
 	}
 }

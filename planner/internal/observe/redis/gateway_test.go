@@ -84,7 +84,8 @@ func TestACacheDependsOnEvictionBeforeItIsFull(t *testing.T) {
 func TestAnUnfinishedScanLeavesTheLargestKeyUnknown(t *testing.T) {
 	for _, complete := range []bool{false, true} {
 		k, s := keyspace{databases: []*database{{allKeysListed: true}, {allKeysListed: complete}}}, new(observe.Observation)
-		if k.recordSlotUsage(s); s.CurrentCluster.IsUnknown(requirements.UnknownLargestKey) == complete {
+		k.recordSlotUsage(s)
+		if s.CurrentCluster.IsUnknown(requirements.UnknownLargestKey) == complete {
 			t.Errorf("complete %v: unknown %v", complete, s.CurrentCluster.UnknownAspects)
 		}
 	}

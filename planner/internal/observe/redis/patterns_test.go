@@ -77,7 +77,8 @@ func TestFivePatternsAreWithinATenthOfTheirMemory(t *testing.T) {
 			r.Fatal(err)
 		}
 		got := fmt.Sprint(observetest.ParsedRequirements(r.T, saved).CurrentCluster.Patterns)
-		if observetest.WantText(r.T, got, "session:* string 6000", "user:*:cart hash 3000"); strings.Contains(got, "default") {
+		observetest.WantText(r.T, got, "session:* string 6000", "user:*:cart hash 3000")
+		if strings.Contains(got, "default") {
 			r.Errorf("the saved patterns have a whole key: %s", got)
 		}
 	})

@@ -253,7 +253,8 @@ func TestRedisCostsPerOperation(t *testing.T) {
 	f := func(load observe.Load, rates observe.Counts, want observe.Costs) {
 		t.Helper()
 		space := observe.Namespace{KeyBytes: observe.SourcedValue{Value: 15}, Load: load}
-		if SetCosts(&space, []observe.Process{{Rates: rates}}, 5000); space.Costs != want {
+		SetCosts(&space, []observe.Process{{Rates: rates}}, 5000)
+		if space.Costs != want {
 			t.Errorf("costs %+v, want %+v", space.Costs, want)
 		}
 	}
