@@ -129,15 +129,15 @@ func TestLiftingAnAssumptionSavesTheReportedNodes(t *testing.T) {
 		q := newRandomCase(rng)
 		kind := testCatalog(t)[rng.IntN(3)]
 		q.typeNames = []catalog.MachineType{kind}
-		pl, choices := q.choices(t)
-		for _, a := range priceAssumptions(pl, &choices[0], pl.Machines(&kind, pl.Samples)) {
+		pl, candidates := q.candidates(t)
+		for _, a := range priceAssumptions(pl, &candidates[0], pl.Machines(&kind, pl.Samples)) {
 			if said := strings.Contains(a.Text, fmt.Sprintf("costs %s", display.Plural(a.NodesSaved, "server"))); said != (a.NodesSaved > 0) {
 				t.Errorf("seed %d: %+v", seed, a)
 			}
 			if value := lift[a.Input]; value != "" && a.NodesSaved > 0 {
 				tried[a.Input]++
 				q.sets = []string{a.Input + "=" + value}
-				if got, want := q.nodesNeeded(t)[kind.Name], choices[0].Layout.Nodes-a.NodesSaved; got != want {
+				if got, want := q.nodesNeeded(t)[kind.Name], candidates[0].Layout.Nodes-a.NodesSaved; got != want {
 					t.Errorf("seed %d: %d nodes with %s, want %d\n%s", seed, got, q.sets[0], want, q.text)
 				}
 			}

@@ -26,8 +26,8 @@ type assumption struct {
 	fixedInputs        []string
 }
 
-// priceAssumptions computes how many nodes each limit and each uncertain input adds to a choice.
-func priceAssumptions(pl *plan.Planner, c *plan.Choice, machines []plan.Machine) []planfile.Assumption {
+// priceAssumptions computes how many nodes each limit and each uncertain input adds to a candidate.
+func priceAssumptions(pl *plan.Planner, c *plan.Candidate, machines []plan.Machine) []planfile.Assumption {
 	var list []planfile.Assumption
 	var short []planfile.Resource // the resources that the next smaller cluster lacks
 	if c.Feasible && !c.NextSmaller.LacksRedundancy() {
@@ -47,9 +47,9 @@ func priceAssumptions(pl *plan.Planner, c *plan.Choice, machines []plan.Machine)
 	return list
 }
 
-// savedUSD returns the dollars per hour by which the whole bill of a choice falls if each site has the given number of
+// savedUSD returns the dollars per hour by which the whole bill of a candidate falls if each site has the given number of
 // nodes fewer. It returns 0 if the price is unknown.
-func savedUSD(c *plan.Choice, nodes int) float64 {
+func savedUSD(c *plan.Candidate, nodes int) float64 {
 	smaller := *c
 	smaller.Layout.Nodes -= nodes
 	return plan.ZeroIfNaN(c.TotalUSDPerHour() - smaller.TotalUSDPerHour())
@@ -163,8 +163,8 @@ func defaultAssumptions(pl *plan.Planner, t *catalog.MachineType) []assumption {
 	return list
 }
 
-// nodesSaved returns how many nodes a feasible choice would save without an assumption.
-func nodesSaved(pl *plan.Planner, c *plan.Choice, l *assumption) int {
+// nodesSaved returns how many nodes a feasible candidate would save without an assumption.
+func nodesSaved(pl *plan.Planner, c *plan.Candidate, l *assumption) int {
 	w, t := pl.Variant(l.changeRequirements, l.fixedInputs...), *c.MachineType
 	if l.changeMachine != nil {
 		l.changeMachine(&t)

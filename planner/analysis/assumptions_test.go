@@ -113,7 +113,7 @@ func TestSavingsPerNodeIncludeLicensesAndAllSites(t *testing.T) {
 		k := pl.Types[0]
 		k.USDPerHour = price
 		c := pl.NewCandidate(&k, plan.Layout{Nodes: 8, Copies: 2, Racks: 1})
-		if got := savedUSD(&c.Choice, 3); !(math.Abs(got-want) < 1e-9) {
+		if got := savedUSD(c, 3); !(math.Abs(got-want) < 1e-9) {
 			t.Errorf("%v: 3 nodes at $%g save $%g an hour, want $%g", sets, price, got, want)
 		}
 	}

@@ -5,7 +5,7 @@
 //
 // Terms: "today's cluster" is the running cluster that the requirements describe. An input is "stated" if the user gave
 // it, "observed" if the observe command measured it, and "assumed" if it is a default. Package plan defines the terms of
-// the search, such as choice, shape and state.
+// the search, such as shape and state, and package planfile defines candidate and option.
 //
 // planfile.CompareOptions prefers the least change from today's cluster, and then the lowest cost, which is the bill
 // plus an overhead for each server. Package plan minimizes only that cost.

@@ -28,11 +28,11 @@ func TestThePrintedCalculationMatchesEachUtilization(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		choices, err := pl.Search(t.Context())
+		candidates, err := pl.Search(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := &choices[0]
+		c := &candidates[0]
 		if !c.Feasible {
 			continue
 		}

@@ -49,8 +49,8 @@ func TestUnpricedTypesDoNotHidePricedOnes(t *testing.T) {
 		k.USDPerHour = math.NaN()
 		machines = append(machines, k)
 	}
-	_, choices := randomCase{text: flashRequirements, sets: []string{"a.records=30G", "max-nodes=256"}, typeNames: machines}.choices(t)
-	if !slices.ContainsFunc(choices, func(c plan.Choice) bool { return c.TooExpensive }) {
+	_, candidates := randomCase{text: flashRequirements, sets: []string{"a.records=30G", "max-nodes=256"}, typeNames: machines}.candidates(t)
+	if !slices.ContainsFunc(candidates, func(c plan.Candidate) bool { return c.TooExpensive }) {
 		t.Error("every cluster of hundreds of nodes was worked out")
 	}
 }
@@ -82,8 +82,8 @@ func TestNoSmallerClusterIsFeasible(t *testing.T) {
 	last := 0
 	for _, records := range []string{"40G", "42G", "44G", "46G", "48G"} {
 		q.sets[1] = "a.records=" + records
-		pl, choices := q.choices(t)
-		c := &plan.Candidate{Choice: choices[0]}
+		pl, candidates := q.candidates(t)
+		c := new(candidates[0])
 		c.SampledMachines = func() []plan.Machine { return pl.Machines(c.MachineType, pl.Samples) }
 		got := c.Layout.Nodes
 		if !c.Feasible || got <= plan.MaxExactSearchNodes || got < last {

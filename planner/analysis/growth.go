@@ -22,11 +22,11 @@ const (
 
 // planGrowth follows the recommended cluster for some quarters beyond the planning horizon. It returns
 // nil without growth.
-func planGrowth(ctx context.Context, pl *plan.Planner, choices []plan.Choice) []planfile.GrowthQuarter {
+func planGrowth(ctx context.Context, pl *plan.Planner, candidates []plan.Candidate) []planfile.GrowthQuarter {
 	if !pl.Req.Grows() {
 		return nil
 	}
-	list := replacementCandidates(pl, choices)
+	list := replacementCandidates(pl, candidates)
 	at, today := list[0], pl.ResolveDemand(plan.P50, 0)
 	var all []planfile.GrowthQuarter
 	for i := 1; i <= numQuarters && ctx.Err() == nil; i++ {
@@ -34,7 +34,7 @@ func planGrowth(ctx context.Context, pl *plan.Planner, choices []plan.Choice) []
 		w := pl.Variant(func(r *requirements.Requirements) { r.HorizonMonths = months })
 		q := planfile.GrowthQuarter{Months: months, RecordsFactor: w.MedianDemand.Records / today.Records}
 		for _, c := range list {
-			w.PriceTraffic(&c.Choice, &w.MedianDemand.LoadAfterGrowth)
+			w.PriceTraffic(c, &w.MedianDemand.LoadAfterGrowth)
 		}
 		q.PFeasibleBeforeStep = w.Probability(at.Layout, at.SampledMachines())
 		if !w.IsFeasibleWithNodes(at, at.Layout.Nodes) {
@@ -50,13 +50,13 @@ func planGrowth(ctx context.Context, pl *plan.Planner, choices []plan.Choice) []
 }
 
 // replacementCandidates returns the recommendation and the cheapest layout of each other type of its provider.
-func replacementCandidates(pl *plan.Planner, choices []plan.Choice) []*plan.Candidate {
+func replacementCandidates(pl *plan.Planner, candidates []plan.Candidate) []*plan.Candidate {
 	var list []*plan.Candidate
-	for i := range choices {
-		c := &plan.Candidate{Choice: choices[i]}
+	for i := range candidates {
+		c := new(candidates[i])
 		c.Layout = c.Layout.WithoutFixedShards()
 		known := slices.ContainsFunc(list, func(o *plan.Candidate) bool { return o.MachineType.Name == c.MachineType.Name })
-		if !c.Feasible || known || c.MachineType.Provider != choices[0].MachineType.Provider {
+		if !c.Feasible || known || c.MachineType.Provider != candidates[0].MachineType.Provider {
 			continue
 		}
 		c.SampledMachines = sync.OnceValue(func() []plan.Machine { return pl.Machines(c.MachineType, pl.Samples) })
@@ -86,9 +86,9 @@ func nextExpansion(ctx context.Context, pl *plan.Planner, at *plan.Candidate, li
 	}
 	switch {
 	case next != nil:
-		return next, explain.GrowthStep(pl, had, &at.Choice, &next.Choice)
+		return next, explain.GrowthStep(pl, had, at, next)
 	case at.Feasible:
 		next = at
 	}
-	return next, explain.GrowthStep(pl, had, &at.Choice, nil)
+	return next, explain.GrowthStep(pl, had, at, nil)
 }

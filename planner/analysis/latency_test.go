@@ -18,17 +18,17 @@ import (
 func oneNamespace(t *testing.T, m *model.Model, sets ...string) *planfile.Plan {
 	t.Helper()
 	q := trial{randomCase{sets: sets, text: "version: 1\nnamespaces: [{name: n, records: 1M, value-size: 500B, reads: 20k/s, writes: 5k/s}]\ndraws: 400\nmax-nodes: 40\n"}, m}
-	w, choices := q.search(t)
-	return summarizedPlan(t, w, choices)
+	w, candidates := q.search(t)
+	return summarizedPlan(t, w, candidates)
 }
 
-// summarizedPlan returns the plan for the choices of a search, without today's cluster and further searches.
-func summarizedPlan(t *testing.T, pl *plan.Planner, choices []plan.Choice) *planfile.Plan {
-	p := buildPlan(t.Context(), pl, choices)
+// summarizedPlan returns the plan for the candidates of a search, without today's cluster and further searches.
+func summarizedPlan(t *testing.T, pl *plan.Planner, candidates []plan.Candidate) *planfile.Plan {
+	p := buildPlan(t.Context(), pl, candidates)
 	if p.RecommendedIndex != nil {
-		p.Options = []planfile.PlanOption{newOption(pl, planfile.OptionPlanned, &choices[0])}
+		p.Options = []planfile.PlanOption{newOption(pl, planfile.OptionPlanned, &candidates[0])}
 	}
-	explain.Summarize(pl, p, choices)
+	explain.Summarize(pl, p, candidates)
 	return p
 }
 

@@ -82,8 +82,8 @@ func forEveryStore(t *testing.T, stream uint64, law func(t *testing.T, rng *rand
 
 func (q trial) String() string { return q.text + strings.Join(q.sets, " ") }
 
-// search returns the only choice of a trial.
-func (q trial) search(t *testing.T) (*plan.Planner, []plan.Choice) {
+// search returns the only candidate of a trial.
+func (q trial) search(t *testing.T) (*plan.Planner, []plan.Candidate) {
 	t.Helper()
 	q.typeNames = testCatalog(t)[:1]
 	in := q.input(t)
@@ -92,11 +92,11 @@ func (q trial) search(t *testing.T) (*plan.Planner, []plan.Choice) {
 	if err != nil {
 		t.Fatalf("%v\n%v", err, q)
 	}
-	choices, err := pl.Search(t.Context())
+	candidates, err := pl.Search(t.Context())
 	if err != nil {
 		t.Fatalf("%v\n%v", err, q)
 	}
-	return pl, choices
+	return pl, candidates
 }
 
 func (q trial) with(sets ...string) trial {
@@ -128,7 +128,7 @@ func (q trial) harderTrials(rng *rand.Rand, r *requirements.Requirements) []tria
 }
 
 // percentilesOf returns all percentiles of a cluster size: when healthy, and in the worst state.
-func percentilesOf(pl *plan.Planner, c *plan.Choice, nodes int) (list [2][model.NumPercentiles][2]float64) {
+func percentilesOf(pl *plan.Planner, c *plan.Candidate, nodes int) (list [2][model.NumPercentiles][2]float64) {
 	layout := c.Layout.WithoutFixedShards()
 	layout.Nodes = nodes
 	s, k := pl.Shapes.Of(layout), pl.MedianMachine(c.MachineType)
@@ -152,10 +152,10 @@ func TestDemandingMoreNeverSavesNodesOrLatency(t *testing.T) {
 	}
 	t.Parallel()
 	forEveryStore(t, 1, func(t *testing.T, rng *rand.Rand, q trial) bool {
-		pl, choices := q.search(t)
-		nodes := nodesByTypeOf(choices)["even"]
+		pl, candidates := q.search(t)
+		nodes := nodesByTypeOf(candidates)["even"]
 		const size = 12 // any size that suits all numbers of racks
-		before := percentilesOf(pl, &choices[0], size)
+		before := percentilesOf(pl, &candidates[0], size)
 		for _, harder := range q.harderTrials(rng, pl.Req) {
 			w, other := harder.search(t)
 			if got := nodesByTypeOf(other)["even"]; got < nodes {
@@ -169,7 +169,7 @@ func TestDemandingMoreNeverSavesNodesOrLatency(t *testing.T) {
 				}
 			}
 		}
-		return choices[0].Feasible
+		return candidates[0].Feasible
 	})
 }
 
@@ -194,8 +194,8 @@ func TestARecommendationMeetsEveryTargetInEveryState(t *testing.T) {
 	}
 	t.Parallel()
 	forEveryStore(t, 3, func(t *testing.T, _ *rand.Rand, q trial) bool {
-		pl, choices := q.search(t)
-		p := buildPlan(t.Context(), pl, choices)
+		pl, candidates := q.search(t)
+		p := buildPlan(t.Context(), pl, candidates)
 		best, r := p.Best(), p.Requirements
 		if best == nil {
 			return false

@@ -247,11 +247,11 @@ func TestTheSearchSkipsNoCheaperCluster(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 22))
 		sets := []string{"catalog.provider=aws", fmt.Sprintf("records=%.0f", logUniform(rng, 1e9, 6e9)), fmt.Sprintf("reads=%.0f/s", logUniform(rng, 1e5, 3e6))}
 		pl := mustPlanner(t, shippedInput(t, cpuBound, "", sets...))
-		choices, err := pl.Search(t.Context())
+		candidates, err := pl.Search(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		best, limit := choices[0], choices[0].RankedCost()*(1+planfile.CostTieTolerance)
+		best, limit := candidates[0], candidates[0].RankedCost()*(1+planfile.CostTieTolerance)
 		for _, c := range pl.Candidates() {
 			pl.SetLowerBound(c)
 			if least := c.CostLowerBound(); c.NodesLowerBound == 0 || least > limit {

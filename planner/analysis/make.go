@@ -45,30 +45,30 @@ func (k *ranking) makePlan(ctx context.Context, more []planfile.PlanOption) (*pl
 	pl := space.planner
 
 	// The candidates are sorted by cost, but the steps below expect the recommended cluster first.
-	choices := space.candidates(ctx)
+	candidates := space.listCandidates(ctx)
 	if !best.RuledOut {
-		choices = plan.PromoteChoice(&best.choice, choices)
+		candidates = plan.PromoteCandidate(&best.candidate, candidates)
 	}
 
 	// A cluster that is kept without some margins is described without them, but the other candidates have all margins.
-	describer, described := pl, choices
+	describer, described := pl, candidates
 	if best.Obstacle != "" {
-		describer, described = best.planner, choices[:1]
+		describer, described = best.planner, candidates[:1]
 	}
 	p := buildPlan(ctx, describer, described)
-	p.Candidates = append(p.Candidates, describeCandidates(pl, choices[len(described):])...)
+	p.Candidates = append(p.Candidates, describeCandidates(pl, candidates[len(described):])...)
 	p.Sources = input.Requirements.Sources
 	p.HitRatio = describeHitRatio(input.Requirements)
 	today := k.describeToday(p, running)
-	hosting := compareHosting(ctx, pl, p, choices)
+	hosting := compareHosting(ctx, pl, p, candidates)
 
 	if !best.RuledOut {
 		rows := append([]planfile.PlanOption{best.PlanOption}, k.runnersUp()...)
 		rows[0].Flags = nil
-		if today != nil && !best.choice.IsCurrentCluster {
+		if today != nil && !best.candidate.IsCurrentCluster {
 			rows = append(rows, *today)
 		}
-		searched, spare := listOptions(pl, choices, hosting, choiceFlags(input, pl))
+		searched, spare := listOptions(pl, candidates, hosting, choiceFlags(input, pl))
 		options := slices.Concat(rows, searched, more, spare)
 		MarkChanges(input, options)
 		for i := len(rows); i < len(options); i++ { // other searches may have had other properties to keep
@@ -77,9 +77,9 @@ func (k *ranking) makePlan(ctx context.Context, more []planfile.PlanOption) (*pl
 
 		p.Options = planfile.Shortlist(options[:len(options)-len(spare)], options[len(options)-len(spare):])
 		p.RecommendedIndex = new(0)
-		p.CurrentComparison = compareWithCurrent(pl, &choices[0], today)
+		p.CurrentComparison = compareWithCurrent(pl, &candidates[0], today)
 		p.Saving = largestSaving(pl, best)
-	} else if len(choices) > 0 && len(p.UnsupportedFeatures) == 0 {
+	} else if len(candidates) > 0 && len(p.UnsupportedFeatures) == 0 {
 		p.Remedies = findRemedies(ctx, input, pl)
 		p.OtherStore = findOtherStore(ctx, input, pl)
 	}
@@ -101,7 +101,7 @@ func (k *ranking) listedSpace() *searchSpace {
 	if best.space != nil {
 		return best.space
 	}
-	i := slices.IndexFunc(k.options[0], func(o *option) bool {
+	i := slices.IndexFunc(k.options[0], func(o *rankedOption) bool {
 		return o.space != nil && o.deployment == best.deployment && !o.space.isOtherHosting
 	})
 	return k.options[0][i].space
@@ -143,12 +143,12 @@ func (k *ranking) describeToday(p *planfile.Plan, running *deployment) *planfile
 }
 
 // compareHosting sets the ManagedOffer of p, and returns the cheapest cluster of pl.ForOtherHosting, or nil.
-func compareHosting(ctx context.Context, pl *plan.Planner, p *planfile.Plan, choices []plan.Choice) *plan.Choice {
-	if len(choices) == 0 || pl.ForOtherHosting("") == nil {
+func compareHosting(ctx context.Context, pl *plan.Planner, p *planfile.Plan, candidates []plan.Candidate) *plan.Candidate {
+	if len(candidates) == 0 || pl.ForOtherHosting("") == nil {
 		return nil
 	}
-	other := pl.ForOtherHosting(choices[0].MachineType.Provider).Best(ctx)
-	for _, c := range []*plan.Choice{other, &choices[0]} {
+	other := pl.ForOtherHosting(candidates[0].MachineType.Provider).Best(ctx)
+	for _, c := range []*plan.Candidate{other, &candidates[0]} {
 		if c != nil && c.Feasible && c.MachineType.Managed() {
 			p.ManagedOffer = c.Offer()
 		}
@@ -156,28 +156,28 @@ func compareHosting(ctx context.Context, pl *plan.Planner, p *planfile.Plan, cho
 	return other
 }
 
-// describeCandidates returns the choices in the form of a plan file.
-func describeCandidates(pl *plan.Planner, choices []plan.Choice) (list []planfile.Candidate) {
-	for i := range choices {
-		choice := &choices[i]
-		c := pl.ToPlanCandidate(choice)
+// describeCandidates returns the candidates in the form of a plan file.
+func describeCandidates(pl *plan.Planner, candidates []plan.Candidate) (list []planfile.Candidate) {
+	for i := range candidates {
+		candidate := &candidates[i]
+		c := pl.ToPlanCandidate(candidate)
 		switch {
 		case c.Feasible:
-			c.WhyNotFewer.Text = explain.WhyNotFewer(pl, choice)
-		case choice.IsCurrentCluster:
+			c.WhyNotFewer.Text = explain.WhyNotFewer(pl, candidate)
+		case candidate.IsCurrentCluster:
 			c.Rule, c.Reason = planfile.RuleNotChecked, "today's cluster was not checked"
-			c.Cost = pl.Bill(choice)
+			c.Cost = pl.Bill(candidate)
 			c.BusiestResource = nil
 		default:
-			c.Reason = explain.WhyInfeasible(pl, choice)
+			c.Reason = explain.WhyInfeasible(pl, candidate)
 		}
 		list = append(list, c)
 	}
 	return list
 }
 
-// buildPlan builds a plan from the evaluated choices, which are sorted best first.
-func buildPlan(ctx context.Context, pl *plan.Planner, choices []plan.Choice) *planfile.Plan {
+// buildPlan builds a plan from the evaluated candidates, which are sorted best first.
+func buildPlan(ctx context.Context, pl *plan.Planner, candidates []plan.Candidate) *planfile.Plan {
 	mo := pl.Model
 	p := &planfile.Plan{
 		Format:                planfile.Format,
@@ -195,25 +195,25 @@ func buildPlan(ctx context.Context, pl *plan.Planner, choices []plan.Choice) *pl
 	}
 	p.UnsupportedFeatures = store.UnsupportedFeatures(pl.Store, pl.Req)
 	p.UnsupportedCommands = store.UnsupportedCommands(pl.Store, pl.Req)
-	p.Candidates = describeCandidates(pl, choices)
+	p.Candidates = describeCandidates(pl, candidates)
 
-	var best *plan.Choice
+	var best *plan.Candidate
 	var priced []planfile.Assumption
 	switch {
-	case len(choices) == 0:
-	case choices[0].Feasible:
-		best = &choices[0]
+	case len(candidates) == 0:
+	case candidates[0].Feasible:
+		best = &candidates[0]
 		p.RecommendedIndex = new(0)
-		p.Cheapest, p.Providers = alternativeOffers(choices)
+		p.Cheapest, p.Providers = alternativeOffers(candidates)
 		p.Model.MeasuredCoresIfExceeded = pl.MeasuredCoresIfExceeded(best)
-		priced = analyzeRecommendation(ctx, pl, p, choices)
-	case choices[0].IsCurrentCluster: // no assumption has a known effect on a cluster that was not checked
-		choices = nil
+		priced = analyzeRecommendation(ctx, pl, p, candidates)
+	case candidates[0].IsCurrentCluster: // no assumption has a known effect on a cluster that was not checked
+		candidates = nil
 	default:
-		priced = priceAssumptions(pl, &choices[0], nil)
+		priced = priceAssumptions(pl, &candidates[0], nil)
 	}
 
-	p.Assumptions = explain.Assumptions(pl, choices, priced)
+	p.Assumptions = explain.Assumptions(pl, candidates, priced)
 	p.Warnings = explain.Warnings(pl, best)
 	p.UntestedNotes = explain.UntestedNotes(pl, best)
 	return p
@@ -221,13 +221,13 @@ func buildPlan(ctx context.Context, pl *plan.Planner, choices []plan.Choice) *pl
 
 // alternativeOffers returns the cheapest cluster if it is not the recommended one, and the best cluster of each
 // provider if there are several.
-func alternativeOffers(choices []plan.Choice) (cheapest *planfile.Offer, providers []planfile.Offer) {
-	if c := lowestBill(choices); c != nil {
+func alternativeOffers(candidates []plan.Candidate) (cheapest *planfile.Offer, providers []planfile.Offer) {
+	if c := lowestBill(candidates); c != nil {
 		cheapest = c.Offer()
 	}
-	for i := range choices {
-		if plan.IsFirstOfProvider(choices, i) {
-			providers = append(providers, *choices[i].Offer())
+	for i := range candidates {
+		if plan.IsFirstOfProvider(candidates, i) {
+			providers = append(providers, *candidates[i].Offer())
 		}
 	}
 	if len(providers) < 2 {
@@ -236,19 +236,19 @@ func alternativeOffers(choices []plan.Choice) (cheapest *planfile.Offer, provide
 	return cheapest, providers
 }
 
-// analyzeRecommendation adds the results that are computed only for the recommended choice. It returns the
+// analyzeRecommendation adds the results that are computed only for the recommended candidate. It returns the
 // cost of each assumption.
-func analyzeRecommendation(ctx context.Context, pl *plan.Planner, p *planfile.Plan, choices []plan.Choice) []planfile.Assumption {
-	c := &choices[0]
+func analyzeRecommendation(ctx context.Context, pl *plan.Planner, p *planfile.Plan, candidates []plan.Candidate) []planfile.Assumption {
+	c := &candidates[0]
 	best := p.Best()
 	machines := pl.Machines(c.MachineType, pl.Samples)
 	c.Probability = pl.Probability(c.Layout, machines) // recomputed, because the search stops sampling early
 	best.PFeasible = c.Probability
 	setSeparatingQuantile(pl, best.WhyNotFewer, c, machines)
 
-	var slow sync.WaitGroup // all analyses only read the choices
+	var slow sync.WaitGroup // all analyses only read the candidates
 	defer slow.Wait()
-	slow.Go(func() { p.Growth = planGrowth(ctx, pl, choices) })
+	slow.Go(func() { p.Growth = planGrowth(ctx, pl, candidates) })
 	slow.Go(func() { p.TradeOffs = computeTradeOffs(ctx, pl, c) })
 
 	p.CostItems = explain.BillItems(pl, c)
@@ -287,11 +287,11 @@ func WhyInfeasible(ctx context.Context, input plan.Input) (string, error) {
 }
 
 // whyRuledOut returns why the option is not feasible, or "" if it is feasible or the catalogs are empty.
-func (o *option) whyRuledOut() string {
-	if !o.RuledOut || o.choice.MachineType == nil {
+func (o *rankedOption) whyRuledOut() string {
+	if !o.RuledOut || o.candidate.MachineType == nil {
 		return ""
 	}
-	return o.choice.MachineType.Name + ": " + explain.WhyInfeasible(o.planner, &o.choice)
+	return o.candidate.MachineType.Name + ": " + explain.WhyInfeasible(o.planner, &o.candidate)
 }
 
 // WhyZonesTooDistant returns why the stated round trips between zones rule out every cluster, whatever

@@ -11,8 +11,8 @@ import (
 	"headroom/planner/requirements"
 )
 
-// newOption prices a choice, which need not be feasible, and describes it as an option.
-func newOption(pl *plan.Planner, kind planfile.OptionKind, c *plan.Choice) planfile.PlanOption {
+// newOption prices a candidate, which need not be feasible, and describes it as an option.
+func newOption(pl *plan.Planner, kind planfile.OptionKind, c *plan.Candidate) planfile.PlanOption {
 	result := pl.ToPlanCandidate(c)
 	result.Feasible, result.Cost = true, pl.Bill(c)
 	s := recordStorage(pl, c.MachineType)
@@ -26,8 +26,8 @@ func newOption(pl *plan.Planner, kind planfile.OptionKind, c *plan.Choice) planf
 	return o
 }
 
-// pricedOption is newOption for a choice whose machines have the given price type.
-func pricedOption(pl *plan.Planner, c *plan.Choice, price catalog.PriceType) planfile.PlanOption {
+// pricedOption is newOption for a candidate whose machines have the given price type.
+func pricedOption(pl *plan.Planner, c *plan.Candidate, price catalog.PriceType) planfile.PlanOption {
 	o := newOption(pl, planfile.OptionPlanned, c)
 	o.BilledPrice = c.MachineType.BilledPriceType(price)
 	return o
@@ -78,12 +78,13 @@ func recordStorage(pl *plan.Planner, t *catalog.MachineType) planfile.RecordStor
 	return s
 }
 
-// listOptions returns the alternatives that one search yields, for planfile.Shortlist. choices start with the
-// recommendation, and hosting is the best choice of pl.ForOtherHosting, or nil. flags state the storage and compression
+// listOptions returns the alternatives that one search yields, for planfile.Shortlist. candidates start with the
+// recommendation, and hosting is the best candidate of pl.ForOtherHosting, or nil. flags state the storage and compression
 // of pl. The spare options differ from the recommendation or from a row only in their servers.
-func listOptions(pl *plan.Planner, choices []plan.Choice, hosting *plan.Choice, flags []string) (rows, spare []planfile.PlanOption) {
-	best := &choices[0]
-	describe := func(kind planfile.OptionKind, c *plan.Choice) planfile.PlanOption {
+func listOptions(pl *plan.Planner, candidates []plan.Candidate, hosting *plan.Candidate,
+	flags []string) (rows, spare []planfile.PlanOption) {
+	best := &candidates[0]
+	describe := func(kind planfile.OptionKind, c *plan.Candidate) planfile.PlanOption {
 		o := newOption(pl, kind, c)
 		o.Flags = []string{"--set", "catalog.types=" + c.MachineType.Name}
 		if kind == planfile.OptionProvider && best.MachineType.Name != pl.CurrentCluster.Type && !best.IsCurrentCluster {
@@ -99,7 +100,7 @@ func listOptions(pl *plan.Planner, choices []plan.Choice, hosting *plan.Choice, 
 	if hosting != nil {
 		rows = append(rows, describe(planfile.OptionHosting, hosting))
 	}
-	others := slices.DeleteFunc(slices.Clone(choices[1:]), func(c plan.Choice) bool { return !c.Feasible })
+	others := slices.DeleteFunc(slices.Clone(candidates[1:]), func(c plan.Candidate) bool { return !c.Feasible })
 	if len(others) == 0 {
 		return rows, nil
 	}
@@ -117,24 +118,24 @@ func listOptions(pl *plan.Planner, choices []plan.Choice, hosting *plan.Choice, 
 	first := min(len(elsewhere), 1)
 	rows = append(rows, elsewhere[:first]...)
 
-	if c := lowestBill(choices); c != nil {
+	if c := lowestBill(candidates); c != nil {
 		spare = append(spare, describe(planfile.OptionLowestCost, c))
 	} else if best.IsCurrentCluster {
 		spare = append(spare, describe(planfile.OptionPlanned, &others[0]))
 	}
 	spare = append(spare, elsewhere[first:]...)
-	fewest := slices.MinFunc(others, func(a, b plan.Choice) int { return cmp.Compare(a.Layout.Nodes, b.Layout.Nodes) })
+	fewest := slices.MinFunc(others, func(a, b plan.Candidate) int { return cmp.Compare(a.Layout.Nodes, b.Layout.Nodes) })
 	if fewest.Layout.Nodes < best.Layout.Nodes {
 		spare = append(spare, describe(planfile.OptionFewestServers, &fewest))
 	}
 	return rows, spare
 }
 
-// lowestBill returns the feasible choice with the lowest bill, or nil if none undercuts the first choice.
-func lowestBill(choices []plan.Choice) (cheapest *plan.Choice) {
-	limit := choices[0].TotalUSDPerHour() * (1 - plan.UtilizationEpsilon)
-	for i := range choices {
-		if c := &choices[i]; c.Feasible && c.TotalUSDPerHour() < limit {
+// lowestBill returns the feasible candidate with the lowest bill, or nil if none undercuts the first candidate.
+func lowestBill(candidates []plan.Candidate) (cheapest *plan.Candidate) {
+	limit := candidates[0].TotalUSDPerHour() * (1 - plan.UtilizationEpsilon)
+	for i := range candidates {
+		if c := &candidates[i]; c.Feasible && c.TotalUSDPerHour() < limit {
 			cheapest, limit = c, c.TotalUSDPerHour()
 		}
 	}
@@ -142,8 +143,8 @@ func lowestBill(choices []plan.Choice) (cheapest *plan.Choice) {
 }
 
 // largestSaving returns the change that lowers the bill of the recommended cluster most, or nil if none is noticeable.
-func largestSaving(pl *plan.Planner, best *option) *planfile.Saving {
-	c := &best.choice
+func largestSaving(pl *plan.Planner, best *rankedOption) *planfile.Saving {
+	c := &best.candidate
 	bill := pl.Bill(c)
 	if bill == nil {
 		return nil

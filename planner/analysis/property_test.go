@@ -83,19 +83,19 @@ func (q randomCase) plan(t *testing.T) *planfile.Plan {
 	return p
 }
 
-// choices returns every choice of the search, best first.
-func (q randomCase) choices(t *testing.T) (*plan.Planner, []plan.Choice) {
+// candidates returns every candidate of the search, best first.
+func (q randomCase) candidates(t *testing.T) (*plan.Planner, []plan.Candidate) {
 	t.Helper()
 	in := q.input(t)
 	pl, err := plan.New(in)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, q.text)
 	}
-	choices, err := pl.Search(t.Context())
+	candidates, err := pl.Search(t.Context())
 	if err != nil {
 		t.Fatalf("%v\n%s", err, q.text)
 	}
-	return pl, choices
+	return pl, candidates
 }
 
 // nodesByType is the fewest nodes of each type, a large number for none.
@@ -103,14 +103,14 @@ type nodesByType map[string]int
 
 func (q randomCase) nodesNeeded(t *testing.T) nodesByType {
 	t.Helper()
-	_, choices := q.choices(t)
-	return nodesByTypeOf(choices)
+	_, candidates := q.candidates(t)
+	return nodesByTypeOf(candidates)
 }
 
-func nodesByTypeOf(choices []plan.Choice) nodesByType {
+func nodesByTypeOf(candidates []plan.Candidate) nodesByType {
 	n := nodesByType{}
-	for i := range choices {
-		c, nodes := &choices[i], math.MaxInt
+	for i := range candidates {
+		c, nodes := &candidates[i], math.MaxInt
 		if c.Feasible {
 			nodes = c.Layout.Nodes
 		}
@@ -135,8 +135,8 @@ func TestTighteningRandomRequirementsNeverSavesNodes(t *testing.T) {
 	for seed := range uint64(numRandomCases) {
 		rng := rand.New(rand.NewPCG(seed, 6))
 		q := newRandomCase(rng)
-		pl, choices := q.choices(t)
-		base := summarizedPlan(t, pl, choices)
+		pl, candidates := q.candidates(t)
+		base := summarizedPlan(t, pl, candidates)
 		if text, err := json.Marshal(base); err != nil || strings.Contains(string(text), "NaN") || base.Summary == "" {
 			t.Errorf("seed %d: %v, %q\n%s", seed, err, base.Summary, q.text)
 		}
@@ -202,8 +202,8 @@ func TestTheSuggestedUpgradeSavesTheReportedNodes(t *testing.T) {
 		q := newRandomCase(rng)
 		kind := testCatalog(t)[rng.IntN(3)]
 		q.typeNames = []catalog.MachineType{kind}
-		pl, choices := q.choices(t)
-		base := buildPlan(t.Context(), pl, choices)
+		pl, candidates := q.candidates(t)
+		base := buildPlan(t.Context(), pl, candidates)
 		if base.RecommendedIndex == nil {
 			continue
 		}

@@ -11,11 +11,11 @@ import (
 	"headroom/planner/planfile"
 )
 
-// An option is one way to run the workload, with the evaluation behind it.
-type option struct {
+// A rankedOption is one way to run the workload, with the evaluation behind it.
+type rankedOption struct {
 	planfile.PlanOption
-	choice     plan.Choice
-	planner    *plan.Planner // the planner that evaluated choice
+	candidate  plan.Candidate
+	planner    *plan.Planner // the planner that evaluated candidate
 	deployment *deployment
 	// space is the part of the catalogs in which the option is the cheapest. It is nil if the option consists of
 	// today's servers.
@@ -26,10 +26,10 @@ type option struct {
 type searchSpace struct {
 	deployment     *deployment
 	planner        *plan.Planner
-	isOtherHosting bool          // planner is from plan.Planner.ForOtherHosting
-	cloud          *string       // if set, the only provider besides the user's own machines
-	kept           uint          // has a bit for each index of a property that all clusters of the space keep
-	choices        []plan.Choice // the cached result of planner.Search
+	isOtherHosting bool             // planner is from plan.Planner.ForOtherHosting
+	cloud          *string          // if set, the only provider besides the user's own machines
+	kept           uint             // has a bit for each index of a property that all clusters of the space keep
+	candidates     []plan.Candidate // the cached result of planner.Search
 }
 
 // A ranking is the list of options for one input. Every command is a view of it.
@@ -38,15 +38,15 @@ type ranking struct {
 	// listsCandidates reports that the caller will need the runners-up, so that a single search can serve both.
 	listsCandidates bool
 
-	current    *deployment  // the deployment in which today's cluster is evaluated
-	today      *todayOption // nil unless a store of the planned family runs
-	working    []*option    // today's cluster at each of prices; nil if it is ruled out
-	properties []property   // the properties of today's cluster that an option should keep
-	options    [][]*option  // a list for each of prices, sorted by planfile.CompareOptions
+	current    *deployment       // the deployment in which today's cluster is evaluated
+	today      *todayOption      // nil unless a store of the planned family runs
+	working    []*rankedOption   // today's cluster at each of prices; nil if it is ruled out
+	properties []property        // the properties of today's cluster that an option should keep
+	options    [][]*rankedOption // a list for each of prices, sorted by planfile.CompareOptions
 }
 
 // best returns the first option for the first price type. It is ruled out only if all options are.
-func (k *ranking) best() *option { return k.options[0][0] }
+func (k *ranking) best() *rankedOption { return k.options[0][0] }
 
 // rankOptions returns the ranking of all options that the input allows, for each of the given price types. The default
 // is the stated price type.
@@ -89,7 +89,7 @@ func (k *ranking) fill(ctx context.Context, list []*deployment) {
 	if len(k.prices) == 0 {
 		k.prices = []catalog.PriceType{list[0].planner.Req.Price}
 	}
-	k.options = make([][]*option, len(k.prices))
+	k.options = make([][]*rankedOption, len(k.prices))
 
 	running := currentDeployment(list)
 	k.current = cmp.Or(running, list[0])
@@ -119,7 +119,9 @@ func (k *ranking) fill(ctx context.Context, list []*deployment) {
 	}
 }
 
-func compareOptions(a, b *option) int { return planfile.CompareOptions(&a.PlanOption, &b.PlanOption) }
+func compareOptions(a, b *rankedOption) int {
+	return planfile.CompareOptions(&a.PlanOption, &b.PlanOption)
+}
 
 // searchSpaces returns the unrestricted spaces, those that change least from today first.
 func (k *ranking) searchSpaces(ctx context.Context, list []*deployment) []*searchSpace {
@@ -175,7 +177,7 @@ func (k *ranking) mayRankFirst(s *searchSpace) bool {
 	}
 
 	// Effort ranks before cost, so no saving makes up for a larger change.
-	return !slices.ContainsFunc(k.options[0], func(o *option) bool { return !o.RuledOut && o.Effort < leastEffort })
+	return !slices.ContainsFunc(k.options[0], func(o *rankedOption) bool { return !o.RuledOut && o.Effort < leastEffort })
 }
 
 // search adds the cheapest cluster of s, and the cheapest one of today's type. For each property that such a cluster
@@ -184,12 +186,12 @@ func (k *ranking) mayRankFirst(s *searchSpace) bool {
 func (k *ranking) search(ctx context.Context, s *searchSpace, visited map[uint]bool) {
 	visited[s.kept] = true
 
-	var found []*option
+	var found []*rankedOption
 	billLimits := map[catalog.PriceType]float64{}
-	add := func(choices []plan.Choice, space *searchSpace) {
-		for i, c := range choices {
-			// An infeasible choice is listed too. If nothing is feasible, the plan explains it.
-			o := &option{choice: c, planner: s.planner, deployment: s.deployment, space: space}
+	add := func(candidates []plan.Candidate, space *searchSpace) {
+		for i, c := range candidates {
+			// An infeasible candidate is listed too. If nothing is feasible, the plan explains it.
+			o := &rankedOption{candidate: c, planner: s.planner, deployment: s.deployment, space: space}
 			o.RuledOut = true
 			if c.Feasible {
 				o.PlanOption = pricedOption(s.planner, &c, k.prices[i])
@@ -224,7 +226,7 @@ func (k *ranking) search(ctx context.Context, s *searchSpace, visited map[uint]b
 	for i, p := range k.properties {
 		part := *s
 		part.kept |= 1 << i
-		isLost := slices.ContainsFunc(found, func(o *option) bool { return !p.isKeptBy(&o.PlanOption) })
+		isLost := slices.ContainsFunc(found, func(o *rankedOption) bool { return !p.isKeptBy(&o.PlanOption) })
 		if isLost && p.restrict != nil && !visited[part.kept] {
 			p.restrict(&part)
 			k.search(ctx, &part, visited)
@@ -233,30 +235,30 @@ func (k *ranking) search(ctx context.Context, s *searchSpace, visited map[uint]b
 }
 
 // cheapestIn returns, for each price type, the cheapest cluster of s or else one that is not feasible.
-func (k *ranking) cheapestIn(ctx context.Context, s *searchSpace) []plan.Choice {
+func (k *ranking) cheapestIn(ctx context.Context, s *searchSpace) []plan.Candidate {
 	pl := s.planner
 	if s.cloud != nil {
 		pl = pl.WithTypes(func(t *catalog.MachineType) bool { return t.Provider == "" || t.Provider == *s.cloud })
 	}
 	switch {
 	case len(pl.Types) == 0:
-		return make([]plan.Choice, len(k.prices))
+		return make([]plan.Candidate, len(k.prices))
 	case k.listsCandidates && s.cloud == nil:
-		return s.candidates(ctx)[:1]
+		return s.listCandidates(ctx)[:1]
 	}
 	return pl.BestByPrice(ctx, k.prices)
 }
 
-// candidates returns the smallest cluster of each type and layout of s, on any cloud, the cheapest first.
-func (s *searchSpace) candidates(ctx context.Context) []plan.Choice {
-	if s.choices == nil {
-		s.choices, _ = s.planner.Search(ctx) // the only error is that of ctx, which callers check
+// listCandidates returns the smallest cluster of each type and layout of s, on any cloud, the cheapest first.
+func (s *searchSpace) listCandidates(ctx context.Context) []plan.Candidate {
+	if s.candidates == nil {
+		s.candidates, _ = s.planner.Search(ctx) // the only error is that of ctx, which callers check
 	}
-	return s.choices
+	return s.candidates
 }
 
 // withEffort sets the Effort of o, and the Flags that allow its changes. It returns o.
-func (k *ranking) withEffort(o *option) *option {
+func (k *ranking) withEffort(o *rankedOption) *rankedOption {
 	o.Effort = storeEffort(o.planner) + k.effortOf(&o.PlanOption)
 	for _, p := range k.properties {
 		if setting := p.waiver(&o.PlanOption); !p.isKeptBy(&o.PlanOption) && !slices.Contains(o.Flags, setting) {

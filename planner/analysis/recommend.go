@@ -82,7 +82,7 @@ func (k *ranking) otherStorageOption(ctx context.Context, input plan.Input) []pl
 	v := onSameCloud(input, &best.PlanOption).withStorage(toFlash)
 
 	// The ranking often has that option already, which saves a search.
-	i := slices.IndexFunc(k.options[0], func(o *option) bool { return o.planner.Req.OnFlash() != best.planner.Req.OnFlash() })
+	i := slices.IndexFunc(k.options[0], func(o *rankedOption) bool { return o.planner.Req.OnFlash() != best.planner.Req.OnFlash() })
 	if i < 0 || k.today != nil || k.options[0][i].RuledOut || k.options[0][i].Provider != best.Provider {
 		return v.options(ctx, planfile.OptionPlanned)
 	}

@@ -166,7 +166,7 @@ func combinedRemedy(ctx context.Context, input plan.Input, changes []relaxation)
 			changes = rest
 		}
 	}
-	var best *plan.Choice
+	var best *plan.Candidate
 	for i := range changes {
 		changes[i], best = findStrictestValue(ctx, input, changes, i)
 	}
@@ -178,7 +178,7 @@ func combinedRemedy(ctx context.Context, input plan.Input, changes []relaxation)
 
 // findStrictestValue finds the strictest value of changes[i] that allows a plan while all other changes have their most
 // relaxed values. The returned candidate is nil if no value allows a plan.
-func findStrictestValue(ctx context.Context, input plan.Input, changes []relaxation, i int) (relaxation, *plan.Choice) {
+func findStrictestValue(ctx context.Context, input plan.Input, changes []relaxation, i int) (relaxation, *plan.Candidate) {
 	easiest := bestWhenRelaxed(ctx, input, changes)
 	c := changes[i]
 	if easiest == nil {
@@ -198,7 +198,7 @@ func findStrictestValue(ctx context.Context, input plan.Input, changes []relaxat
 
 // newRemedy describes the changes and the resulting cluster. A relaxed budget, node limit, type list
 // or replication factor is narrowed to that cluster's value.
-func newRemedy(c *plan.Choice, changes []relaxation) planfile.Remedy {
+func newRemedy(c *plan.Candidate, changes []relaxation) planfile.Remedy {
 	var sets []string
 	for _, ch := range changes {
 		value := ch.values[len(ch.values)-1]
@@ -236,7 +236,7 @@ func withEnoughBudget(ctx context.Context, input plan.Input, r planfile.Remedy) 
 }
 
 // bestWhenRelaxed returns the recommendation with every change at its most relaxed value, or nil if there is none.
-func bestWhenRelaxed(ctx context.Context, input plan.Input, changes []relaxation) *plan.Choice {
+func bestWhenRelaxed(ctx context.Context, input plan.Input, changes []relaxation) *plan.Candidate {
 	r, sets := input.Requirements.Clone(), []string{}
 	input.Requirements, r.NumSamples, r.PlannerChoices = r, min(r.NumSamples, numRemedySamples), requirements.PlannerChoices{}
 	for _, c := range changes {
@@ -246,8 +246,8 @@ func bestWhenRelaxed(ctx context.Context, input plan.Input, changes []relaxation
 		return nil
 	}
 	k, err := rankOptions(ctx, input)
-	if err != nil || !k.best().choice.Feasible {
+	if err != nil || !k.best().candidate.Feasible {
 		return nil
 	}
-	return &k.best().choice
+	return &k.best().candidate
 }

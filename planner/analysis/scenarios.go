@@ -124,7 +124,7 @@ func (s *scenarioSearch) run(ctx context.Context) {
 		best, r := options[0], &s.results[i]
 		r.Recommendation = best.Recommendation
 		r.Reason = best.whyRuledOut()
-		if t := best.choice.MachineType; r.USDPerMonth != nil && t.StalePrice(r.BilledPrice, best.planner.Now) {
+		if t := best.candidate.MachineType; r.USDPerMonth != nil && t.StalePrice(r.BilledPrice, best.planner.Now) {
 			r.StalePriceDate = t.PriceDate(r.BilledPrice)
 		}
 	}

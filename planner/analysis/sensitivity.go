@@ -13,7 +13,7 @@ import (
 // shadowPrices returns the additional resources that would make the next smaller cluster feasible with the required
 // probability. It lists each resource that suffices alone, or else the first two that suffice together. It returns nil
 // if a structural rule or a latency target rules out the smaller cluster, or if more than two resources are short.
-func shadowPrices(pl *plan.Planner, c *plan.Choice, machines []plan.Machine) []planfile.ShadowPrice {
+func shadowPrices(pl *plan.Planner, c *plan.Candidate, machines []plan.Machine) []planfile.ShadowPrice {
 	if c.NextSmaller.LacksRedundancy() {
 		return nil
 	}
@@ -51,8 +51,8 @@ func shadowPrices(pl *plan.Planner, c *plan.Choice, machines []plan.Machine) []p
 // overloaded CPU, it holds the multiple of the vCPUs that would be enough.
 type sampledUtilizations [][planfile.NumResources]float64
 
-// smallerClusterUtilizations evaluates the next smaller cluster of a choice in every sample.
-func smallerClusterUtilizations(pl *plan.Planner, c *plan.Choice, machines []plan.Machine) sampledUtilizations {
+// smallerClusterUtilizations evaluates the next smaller cluster of a candidate in every sample.
+func smallerClusterUtilizations(pl *plan.Planner, c *plan.Candidate, machines []plan.Machine) sampledUtilizations {
 	layout := c.Layout
 	layout.Nodes = c.NextSmaller.Nodes
 	s := pl.Shapes.Of(layout)
@@ -149,7 +149,7 @@ const (
 
 // probabilityCurve returns the probability of meeting the requirements for each node count around the recommended one,
 // and the count with the lowest expected regret.
-func probabilityCurve(pl *plan.Planner, c *plan.Choice, machines []plan.Machine) ([]planfile.ProbabilityPoint, *int) {
+func probabilityCurve(pl *plan.Planner, c *plan.Candidate, machines []plan.Machine) ([]planfile.ProbabilityPoint, *int) {
 	step := c.Layout.NodeIncrement()
 	step *= max((c.Layout.Nodes+curveStepDivisor*step/2)/(curveStepDivisor*step), 1)
 	first, _ := pl.MinNodes(c.Layout)
@@ -221,7 +221,7 @@ func regret(list []planfile.ProbabilityPoint, ok [][]bool, i, j, step int) float
 
 // tornadoAnalysis varies one uncertain input at a time and finds the fewest nodes of the recommended type
 // again. The input with the largest effect comes first, and inputs without an effect are omitted.
-func tornadoAnalysis(pl *plan.Planner, c *plan.Choice) []planfile.InputSensitivity {
+func tornadoAnalysis(pl *plan.Planner, c *plan.Candidate) []planfile.InputSensitivity {
 	var list []planfile.InputSensitivity
 	for i, v := range pl.UncertainInputs {
 		low, high := pl.Median(), pl.Median()
@@ -246,7 +246,7 @@ const normalQuantile90 = 1.2815515655446004
 const maxGrowthMonths = 120
 
 // timeToFull returns the time until growth makes the plan infeasible, or nil without growth.
-func timeToFull(pl *plan.Planner, c *plan.Choice, machines []plan.Machine) *planfile.MonthsUntilFull {
+func timeToFull(pl *plan.Planner, c *plan.Candidate, machines []plan.Machine) *planfile.MonthsUntilFull {
 	if !pl.Req.Grows() {
 		return nil
 	}
@@ -287,7 +287,7 @@ func monthsUntilFull(pl *plan.Planner, s *plan.Shape, sample int, k *plan.Machin
 
 // setSeparatingQuantile finds the quantile of the samples that best separates c from the next smaller cluster. At that
 // quantile, the bottleneck is below its limit in c and above its limit in the smaller cluster, by the widest margin.
-func setSeparatingQuantile(pl *plan.Planner, out *planfile.SmallerCluster, c *plan.Choice, machines []plan.Machine) {
+func setSeparatingQuantile(pl *plan.Planner, out *planfile.SmallerCluster, c *plan.Candidate, machines []plan.Machine) {
 	f, smaller := &c.NextSmaller, c.Layout
 	if f.LacksRedundancy() {
 		return

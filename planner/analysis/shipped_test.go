@@ -38,12 +38,12 @@ func TestBiggerCatalogMachinesOrLessDataNeverNeedMoreServers(t *testing.T) {
 	for seed := range uint64(numRandomCases) {
 		q := newRandomCase(rand.New(rand.NewPCG(seed, 13)))
 		q.typeNames = machines
-		pl, choices := q.choices(t)
+		pl, candidates := q.candidates(t)
 		for _, n := range pl.Req.Namespaces {
 			q.sets = append(q.sets, fmt.Sprintf("%s.records=%.0f", n.Name, 2*n.Records.P50))
 		}
-		_, doubleData := q.choices(t)
-		need, twice := evaluatedNodesByType(choices), evaluatedNodesByType(doubleData)
+		_, doubleData := q.candidates(t)
+		need, twice := evaluatedNodesByType(candidates), evaluatedNodesByType(doubleData)
 		for i := range machines {
 			a := &machines[i]
 			x, ok := need[a.Name]
@@ -70,10 +70,10 @@ func TestBiggerCatalogMachinesOrLessDataNeverNeedMoreServers(t *testing.T) {
 }
 
 // evaluatedNodesByType is the need of each type of which every layout was worked out.
-func evaluatedNodesByType(choices []plan.Choice) nodesByType {
-	n := nodesByTypeOf(choices)
-	for i := range choices {
-		if c := &choices[i]; c.TooExpensive {
+func evaluatedNodesByType(candidates []plan.Candidate) nodesByType {
+	n := nodesByTypeOf(candidates)
+	for i := range candidates {
+		if c := &candidates[i]; c.TooExpensive {
 			delete(n, c.MachineType.Name)
 		}
 	}

@@ -32,7 +32,7 @@ func (d *deployment) forCurrentStore() (*deployment, error) {
 
 // todayOption is today's cluster as an option. Its Obstacle is the cluster's outcome.
 type todayOption struct {
-	option
+	rankedOption
 	isModeled     bool   // no measurement contradicts the model, so other numbers of these servers can be planned
 	marginSetting string // states the default margin that the cluster lacks, if it is an option nonetheless
 }
@@ -57,7 +57,7 @@ func (d *deployment) evaluateCurrentCluster(pl *plan.Planner, h *planfile.Headro
 	fitsModel := e.Feasible
 	measured := applyMeasurements(own, e, h)
 	o := &todayOption{isModeled: fitsModel == e.Feasible,
-		option: option{PlanOption: currentClusterOption(own, e), choice: e.Choice, planner: own, deployment: d}}
+		rankedOption: rankedOption{PlanOption: currentClusterOption(own, e), candidate: e.Candidate, planner: own, deployment: d}}
 
 	// Servers that were only observed may be anywhere, so nothing says that other servers would be a change.
 	isIdentified := o.USDPerMonth != nil || o.Service != "" || own.StaysOnOwnServers()
@@ -66,7 +66,7 @@ func (d *deployment) evaluateCurrentCluster(pl *plan.Planner, h *planfile.Headro
 	case !e.WasEvaluated:
 		o.Obstacle, o.BusiestResource = planfile.Unchecked, nil
 		if own.CurrentType != nil {
-			o.Reason = explain.ShortfallText(own, &e.Choice)
+			o.Reason = explain.ShortfallText(own, &e.Candidate)
 		}
 	case !e.Feasible:
 		o.describeShortfall(e, measured)
@@ -74,7 +74,7 @@ func (d *deployment) evaluateCurrentCluster(pl *plan.Planner, h *planfile.Headro
 		o.Obstacle = planfile.NotSelected
 	}
 
-	if v := o.choice.MachineType.Volume; v != nil && v.Unsized && e.WasEvaluated { // no disk suffices, so its price is unknown
+	if v := o.candidate.MachineType.Volume; v != nil && v.Unsized && e.WasEvaluated { // no disk suffices, so its price is unknown
 		o.USDPerMonth, o.Cost = nil, nil
 		o.RuledOut = true
 	}
@@ -89,7 +89,7 @@ func isFailing(pl *plan.Planner, h *planfile.Headroom) bool {
 // describeShortfall sets the outcome of a cluster that misses a requirement. measured is the result of applyMeasurements.
 func (o *todayOption) describeShortfall(e *plan.ExistingCluster, measured float64) {
 	pl, r := o.planner, o.planner.Req
-	o.Obstacle, o.Reason = planfile.BelowMargin, explain.ShortfallText(pl, &e.Choice)
+	o.Obstacle, o.Reason = planfile.BelowMargin, explain.ShortfallText(pl, &e.Candidate)
 	if bare, c := pl.EvaluateWithoutMargins(e); c != nil {
 		o.Obstacle, o.Reason = planfile.Insufficient, explain.WhyFailsWithoutMargins(bare, c)
 		if o.exceedsServiceDefault(c) {
@@ -117,7 +117,7 @@ func (o *todayOption) describeShortfall(e *plan.ExistingCluster, measured float6
 
 // exceedsServiceDefault reports whether the memory that a managed cluster is said to use fits its nodes, but only with
 // less than the reserve that the catalog assumes. c is the cluster without margins.
-func (o *todayOption) exceedsServiceDefault(c *plan.Choice) bool {
+func (o *todayOption) exceedsServiceDefault(c *plan.Candidate) bool {
 	r, t := o.deployment.input.Requirements, c.MachineType
 	isReported := r.StatesUsedMemory() && !exceedsTodaysWorkload(r)
 	fitsNodes := c.Loads.Utilization[planfile.Healthy][planfile.Memory]*(1-t.ReservedMemoryShare) <= 1
@@ -144,7 +144,7 @@ func (o *todayOption) dropDefaultMargins(e *plan.ExistingCluster, measured float
 		return
 	case c.Feasible:
 		o.describeRisk(e, c, measured)
-		o.Cost = c.Planner.Bill(&c.Choice) // a network disk is sized only for a feasible cluster
+		o.Cost = c.Planner.Bill(&c.Candidate) // a network disk is sized only for a feasible cluster
 		if o.Cost != nil {
 			o.USDPerMonth = &o.Cost.USDPerMonth
 		}
@@ -154,12 +154,12 @@ func (o *todayOption) dropDefaultMargins(e *plan.ExistingCluster, measured float
 		}
 	case c.ExceedsEstimatedCPU():
 		o.Obstacle, o.BusiestResource = planfile.Unchecked, nil
-		o.Reason = "by default estimates, " + explain.WhyFailsWithoutMargins(c.Planner, &c.Choice) + "; observe measures it"
+		o.Reason = "by default estimates, " + explain.WhyFailsWithoutMargins(c.Planner, &c.Candidate) + "; observe measures it"
 	default:
 		o.RuledOut = true
 		return
 	}
-	o.choice, o.planner = c.Choice, c.Planner
+	o.candidate, o.planner = c.Candidate, c.Planner
 	o.marginSetting = c.Setting
 }
 
@@ -187,9 +187,9 @@ func (o *todayOption) describeRisk(e *plan.ExistingCluster, c *plan.RelaxedClust
 }
 
 // atPrice returns the cluster as an option at a price type.
-func (o *todayOption) atPrice(price catalog.PriceType) *option {
-	priced := o.option
-	c := &priced.choice
+func (o *todayOption) atPrice(price catalog.PriceType) *rankedOption {
+	priced := o.rankedOption
+	c := &priced.candidate
 	c.MachineType = new(*c.MachineType)
 	c.MachineType.USDPerHour = o.planner.CurrentServerPrice(price)
 
@@ -207,7 +207,7 @@ func (o *todayOption) atPrice(price catalog.PriceType) *option {
 
 // currentClusterOption describes today's cluster, without its outcome.
 func currentClusterOption(pl *plan.Planner, e *plan.ExistingCluster) planfile.PlanOption {
-	o := newOption(pl, planfile.OptionCurrent, &e.Choice)
+	o := newOption(pl, planfile.OptionCurrent, &e.Candidate)
 	o.Store, o.Servers, o.Shards = pl.CurrentCluster.Store, pl.CurrentCluster.Servers, e.Layout.Shards.Count
 	if pl.Req.CurrentCluster.USDPerHour > 0 { // the price is not from a catalog
 		o.Region = ""
@@ -234,7 +234,7 @@ func applyMeasurements(pl *plan.Planner, e *plan.ExistingCluster, h *planfile.He
 	}
 	r, use := planfile.ParseResource(h.Resources[i].Resource), planfile.OrInf(h.Resources[i].HealthyUtilization)
 	isBestEvidence := h.Resources[i].Origin == model.Measured || !e.WasEvaluated
-	share := use * pl.LimitOf(&e.Choice, r)
+	share := use * pl.LimitOf(&e.Candidate, r)
 
 	// A measured overload matters more than a modeled one, and saturation more than a missing replica.
 	isMoreUrgent := isBestEvidence && e.Reason.Resource != r && (e.Reason.IsOverload() || share >= saturatedUtilization)
@@ -251,7 +251,7 @@ func applyMeasurements(pl *plan.Planner, e *plan.ExistingCluster, h *planfile.He
 }
 
 // compareWithCurrent compares the recommendation with today's cluster. It returns nil if today is nil.
-func compareWithCurrent(pl *plan.Planner, best *plan.Choice, today *planfile.PlanOption) *planfile.CurrentComparison {
+func compareWithCurrent(pl *plan.Planner, best *plan.Candidate, today *planfile.PlanOption) *planfile.CurrentComparison {
 	if today == nil {
 		return nil
 	}

@@ -18,7 +18,7 @@ const defaultZones = 3
 // computeTradeOffs sizes the recommended machine type for each common level of redundancy. The sizing ignores the
 // budget and the targets for durability and availability, so that the table shows the risk of every level.
 // RedundancyTradeOff.MissedRequirements lists the requirements that a level fails.
-func computeTradeOffs(ctx context.Context, pl *plan.Planner, best *plan.Choice) []planfile.RedundancyTradeOff {
+func computeTradeOffs(ctx context.Context, pl *plan.Planner, best *plan.Candidate) []planfile.RedundancyTradeOff {
 	zones := max(best.Layout.Racks, defaultZones)
 	chosen := plan.Layout{
 		Copies:    best.Layout.Copies,
@@ -59,7 +59,7 @@ func computeTradeOffs(ctx context.Context, pl *plan.Planner, best *plan.Choice) 
 	})
 	var rows []planfile.RedundancyTradeOff
 	for _, c := range others {
-		rows = append(rows, computeTradeOff(pl, &c.Choice))
+		rows = append(rows, computeTradeOff(pl, c))
 	}
 	own := computeTradeOff(pl, best)
 	own.Chosen = true
@@ -70,7 +70,7 @@ func computeTradeOffs(ctx context.Context, pl *plan.Planner, best *plan.Choice) 
 	return slices.Insert(rows, at, own)
 }
 
-func computeTradeOff(pl *plan.Planner, c *plan.Choice) planfile.RedundancyTradeOff {
+func computeTradeOff(pl *plan.Planner, c *plan.Candidate) planfile.RedundancyTradeOff {
 	l := c.Layout
 	row := planfile.RedundancyTradeOff{
 		// The file keeps the released spelling of the label. See explain.Reword.

@@ -76,7 +76,7 @@ func observationWarnings(pl *plan.Planner) (list []planfile.Note) {
 }
 
 // migrationWarnings names the guarantees of today's cluster that the recommended one changes.
-func migrationWarnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
+func migrationWarnings(pl *plan.Planner, best *plan.Candidate) []planfile.Note {
 	t, title := &pl.CurrentCluster, pl.Store.ID().Title()
 	changes := deploymentOf(pl, best).LostGuarantees
 	if s := pl.CurrentStore; s != nil && t.Copies > 1 && s.Traits().Replication.Sync && !pl.Store.Traits().Replication.Sync {

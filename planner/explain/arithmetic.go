@@ -28,8 +28,8 @@ func (w *Calculation) setQuotient(need, capacity float64, show func(float64) str
 	w.addLine("%s / %s = %s", show(need), show(capacity), display.Percent(w.Value))
 }
 
-// BottleneckCalculation writes out the calculation of the choice's bottleneck, with every input at its median.
-func BottleneckCalculation(pl *plan.Planner, c *plan.Choice) []string {
+// BottleneckCalculation writes out the calculation of the candidate's bottleneck, with every input at its median.
+func BottleneckCalculation(pl *plan.Planner, c *plan.Candidate) []string {
 	state, resource, _ := c.Loads.Worst()
 	k := pl.MedianMachine(c.MachineType)
 	s := pl.Shapes.Of(c.Layout)

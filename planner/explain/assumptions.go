@@ -14,7 +14,7 @@ import (
 
 // Assumptions lists the plan's assumptions, the most expensive first. priced holds the assumptions whose cost was
 // computed.
-func Assumptions(pl *plan.Planner, choices []plan.Choice, priced []planfile.Assumption) []planfile.Assumption {
+func Assumptions(pl *plan.Planner, candidates []plan.Candidate, priced []planfile.Assumption) []planfile.Assumption {
 	mo := pl.Model
 	var list []planfile.Assumption
 	add := func(prior bool, format string, args ...any) {
@@ -35,7 +35,7 @@ func Assumptions(pl *plan.Planner, choices []plan.Choice, priced []planfile.Assu
 	if mo.ScalabilityMaxNodes == 0 {
 		add(true, "throughput grows linearly with the number of servers")
 	}
-	for _, c := range choices[:min(1, len(choices))] {
+	for _, c := range candidates[:min(1, len(candidates))] {
 		addTypeAssumptions(pl, &c, add)
 		list = append(list, priced...)
 		if n := c.Layout.Nodes; mo.ScalabilityMaxNodes > 0 && n > 2*mo.ScalabilityMaxNodes {
@@ -44,13 +44,13 @@ func Assumptions(pl *plan.Planner, choices []plan.Choice, priced []planfile.Assu
 	}
 	addSizeAssumptions(pl, add)
 	addIgnoredKeys(pl, add)
-	if len(choices) > 0 {
-		if choices[0].Layout.Racks > 1 && mo.HasLatency() {
+	if len(candidates) > 0 {
+		if candidates[0].Layout.Racks > 1 && mo.HasLatency() {
 			add(pl.Req.Redundancy.ZoneRoundTrip.P90 == 0,
 				"each round trip between zones adds %v ms to the latency (redundancy.zone-round-trip)",
 				plan.ZoneRoundTrip(pl.Req).Times(1e3))
 		}
-		if l := choices[0].Layout; l.Racks > 1 && l.Racks < l.Copies {
+		if l := candidates[0].Layout; l.Racks > 1 && l.Racks < l.Copies {
 			add(false, "with %d replicas in %d zones, some zones hold several replicas of a partition, so the loss of a zone may leave %s",
 				l.Copies, l.Racks, replicasLeftText(l.Copies, l.Racks))
 		}
@@ -138,7 +138,7 @@ func replicasLeftText(copies, racks int) string {
 }
 
 // addTypeAssumptions lists the assumptions about the recommended machine type.
-func addTypeAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, string, ...any)) {
+func addTypeAssumptions(pl *plan.Planner, c *plan.Candidate, add func(bool, string, ...any)) {
 	t := c.MachineType
 	add(false, "the specifications of %s are %s: %s (%s)", t.Name, t.Confidence, t.Source, t.Date)
 	addMachineAssumptions(pl, c, add)
@@ -171,7 +171,7 @@ func addSizeAssumptions(pl *plan.Planner, add func(bool, string, ...any)) {
 }
 
 // addPriceAssumptions states the sources of the prices that are not in the machine's catalog row.
-func addPriceAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, string, ...any)) {
+func addPriceAssumptions(pl *plan.Planner, c *plan.Candidate, add func(bool, string, ...any)) {
 	t := c.MachineType
 	v := t.Volume
 	if files, billed := c.FileVolume(); billed {
@@ -197,7 +197,7 @@ func addPriceAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, string
 }
 
 // describeReadRouting says where clients send their operations, and how much money zone-local reads save.
-func describeReadRouting(pl *plan.Planner, c *plan.Choice) string {
+func describeReadRouting(pl *plan.Planner, c *plan.Candidate) string {
 	masters := "send each operation to the partition's master"
 	if pl.Req.Traffic.SpreadReads && !pl.Req.Redundancy.StrongConsistency {
 		masters = "read from any replica"
@@ -216,7 +216,7 @@ func describeReadRouting(pl *plan.Planner, c *plan.Choice) string {
 }
 
 // addStoreAssumptions lists the store's own assumptions, and the deleted or expired records that still take space.
-func addStoreAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, string, ...any)) {
+func addStoreAssumptions(pl *plan.Planner, c *plan.Candidate, add func(bool, string, ...any)) {
 	for _, a := range pl.Store.Caveats(pl.Req).Assumptions {
 		add(a.IsDefaultEstimate, "%s", a.Text)
 	}
@@ -227,7 +227,7 @@ func addStoreAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, string
 
 // deadRecordsText reports the share of deleted or expired records that stay stored until a device scan. It returns ""
 // if that share is below 5%.
-func deadRecordsText(pl *plan.Planner, c *plan.Choice) string {
+func deadRecordsText(pl *plan.Planner, c *plan.Candidate) string {
 	const noticeable = 0.05
 	if !c.Feasible {
 		return ""

@@ -67,7 +67,7 @@ func connectionWarnings(pl *plan.Planner) []planfile.Note {
 }
 
 // fsyncWarnings states the assumed time of an fsync, if writes wait for fsync and store.fsync-time is not set.
-func fsyncWarnings(pl *plan.Planner, c *plan.Choice) []planfile.Note {
+func fsyncWarnings(pl *plan.Planner, c *plan.Candidate) []planfile.Note {
 	wait := pl.MedianDemand.FsyncTime(new(pl.MedianMachine(c.MachineType)))
 	if wait == 0 || pl.Req.Store.FsyncTime > 0 {
 		return nil
@@ -76,8 +76,8 @@ func fsyncWarnings(pl *plan.Planner, c *plan.Choice) []planfile.Note {
 		"each write waits for an fsync, assumed to take %.2g ms; set store.fsync-time", wait*1e3)}
 }
 
-// describeFileDisk describes the disk for snapshots and append-only files. It is empty if the choice needs none.
-func describeFileDisk(c *plan.Choice) string {
+// describeFileDisk describes the disk for snapshots and append-only files. It is empty if the candidate needs none.
+func describeFileDisk(c *plan.Candidate) string {
 	v, billed := c.FileVolume()
 	switch {
 	case v == nil:

@@ -14,27 +14,27 @@ import (
 )
 
 // writeCost writes the cost section of the summary.
-func writeCost(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, choices []plan.Choice) {
-	s.addf("%s.", describeTotalCost(pl, &choices[0]))
+func writeCost(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, candidates []plan.Candidate) {
+	s.addf("%s.", describeTotalCost(pl, &candidates[0]))
 	s.addf("%s", missingPriceText(p))
 	if len(p.CostItems) > 1 {
 		for _, item := range p.CostItems {
-			isDerived := item.Item == "machines" && choices[0].HasDerivedPrice()
+			isDerived := item.Item == "machines" && candidates[0].HasDerivedPrice()
 			s.addf("%s: %s (%s).", Reword(item.Name), Price(item.USDPerMonth, isDerived), item.Basis)
 		}
 	}
 	s.add(planfile.CodeDetail, "Not included: "+strings.Join(p.CostExcluded, "; ")+".")
-	s.addf("%s", unpricedTypesText(choices))
-	s.addf("%s", describeCheapest(pl, p, &choices[0]))
+	s.addf("%s", unpricedTypesText(candidates))
+	s.addf("%s", describeCheapest(pl, p, &candidates[0]))
 	s.addf("%s", describeOtherProviders(p))
 	s.addf("%s", DescribeManagedOffer(p))
 	if p.CurrentComparison != nil {
 		s.addf("%s", p.CurrentComparison.Text)
 	}
-	s.addf("%s", uncheckedTypeText(choices))
+	s.addf("%s", uncheckedTypeText(candidates))
 }
 
-func describeTotalCost(pl *plan.Planner, c *plan.Choice) string {
+func describeTotalCost(pl *plan.Planner, c *plan.Candidate) string {
 	contract := priceTypeSuffixes[c.MachineType.BilledPriceType(pl.Req.Price)]
 	if math.IsNaN(c.TotalUSDPerHour()) {
 		return "The price is unknown. Give your price in a catalog file (--catalog)"
@@ -78,13 +78,13 @@ func MarkDerived(amount string, derived bool) string {
 // Price formats dollars that pay for servers, with the mark of MarkDerived.
 func Price(usd float64, derived bool) string { return MarkDerived(display.Dollars(usd), derived) }
 
-// formatMonthly formats dollars per hour for the servers of a choice as dollars a month.
-func formatMonthly(c *plan.Choice, hour float64) string {
+// formatMonthly formats dollars per hour for the servers of a candidate as dollars a month.
+func formatMonthly(c *plan.Candidate, hour float64) string {
 	return Price(hour*planfile.HoursPerMonth, c.HasDerivedPrice()) + " a month"
 }
 
-// describeChoice names a feasible choice and its total cost.
-func describeChoice(c *plan.Choice) string {
+// describeCandidate names a feasible candidate and its total cost.
+func describeCandidate(c *plan.Candidate) string {
 	price := "at an unknown price"
 	if usd := c.TotalUSDPerHour(); !math.IsNaN(usd) {
 		price = formatMonthly(c, usd)
@@ -93,7 +93,7 @@ func describeChoice(c *plan.Choice) string {
 }
 
 // placementText returns a phrase such as " in 3 zones", or "" for a single zone.
-func placementText(c *plan.Choice) string {
+func placementText(c *plan.Candidate) string {
 	if c.Layout.Racks <= 1 {
 		return ""
 	}
@@ -101,16 +101,16 @@ func placementText(c *plan.Choice) string {
 }
 
 // unpricedTypesText says how many types could not be ranked because their price is unknown.
-func unpricedTypesText(choices []plan.Choice) string {
+func unpricedTypesText(candidates []plan.Candidate) string {
 	all, unknown := map[string]bool{}, map[string]bool{}
-	for i := range choices {
-		k := choices[i].MachineType
+	for i := range candidates {
+		k := candidates[i].MachineType
 		all[k.MachineName()] = true
 		if math.IsNaN(k.USDPerHour) {
 			unknown[k.MachineName()] = true
 		}
 	}
-	if len(unknown) == 0 || math.IsNaN(choices[0].MachineType.USDPerHour) {
+	if len(unknown) == 0 || math.IsNaN(candidates[0].MachineType.USDPerHour) {
 		return ""
 	}
 	return fmt.Sprintf("Not ranked: %d of %s without a published price. Add their prices with --catalog.",
@@ -119,17 +119,17 @@ func unpricedTypesText(choices []plan.Choice) string {
 
 // uncheckedTypeText warns that the recommended type's catalog row was not checked against the provider's page, and
 // names the cheapest type with a checked row.
-func uncheckedTypeText(choices []plan.Choice) string {
-	if choices[0].MachineType.Confidence != catalog.Uncertain {
+func uncheckedTypeText(candidates []plan.Candidate) string {
+	if candidates[0].MachineType.Confidence != catalog.Uncertain {
 		return ""
 	}
 	text := fmt.Sprintf("The specifications of %s were not checked against its provider's page (%s)",
-		choices[0].MachineType.Name, choices[0].MachineType.Source)
-	i := slices.IndexFunc(choices, func(c plan.Choice) bool { return c.Feasible && c.MachineType.Confidence != catalog.Uncertain })
+		candidates[0].MachineType.Name, candidates[0].MachineType.Source)
+	i := slices.IndexFunc(candidates, func(c plan.Candidate) bool { return c.Feasible && c.MachineType.Confidence != catalog.Uncertain })
 	if i < 0 {
 		return text + ", and no checked type meets the requirements."
 	}
-	return fmt.Sprintf("%s; the cheapest checked option is %s.", text, describeChoice(&choices[i]))
+	return fmt.Sprintf("%s; the cheapest checked option is %s.", text, describeCandidate(&candidates[i]))
 }
 
 // priceTypeSuffixes names each price type after an amount. The on-demand price has no suffix.
@@ -137,8 +137,8 @@ var priceTypeSuffixes = map[catalog.PriceType]string{
 	catalog.Reserved1Yr: ", reserved for one year", catalog.Reserved3Yr: ", reserved for three years", catalog.Spot: ", as spot servers",
 }
 
-// BillItems lists the items that apply to a choice, each with its arithmetic.
-func BillItems(pl *plan.Planner, c *plan.Choice) []planfile.BillItem {
+// BillItems lists the items that apply to a candidate, each with its arithmetic.
+func BillItems(pl *plan.Planner, c *plan.Candidate) []planfile.BillItem {
 	b, t := pl.Bill(c), c.MachineType
 	if b == nil {
 		return nil
@@ -193,8 +193,8 @@ func DescribeVolume(v *catalog.Volume) string {
 		v.Disk.Name, display.Thousands(v.Bytes/plan.GiB), display.Thousands(v.IOPS), display.Thousands(v.BytesPerSec/1e6))
 }
 
-// ExcludedCosts lists the costs that the bill of a choice does not include.
-func ExcludedCosts(pl *plan.Planner, c *plan.Choice) []string {
+// ExcludedCosts lists the costs that the bill of a candidate does not include.
+func ExcludedCosts(pl *plan.Planner, c *plan.Candidate) []string {
 	list := deploymentOf(pl, c).ExcludedCosts
 	cloud, own := c.MachineType.TrafficPrices() != nil, &pl.Req.Traffic
 	switch zoned := c.Layout.Racks > 1; {

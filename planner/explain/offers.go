@@ -48,7 +48,7 @@ func otherStoreText(p *planfile.Plan) string {
 }
 
 // describeCheapest names the cheapest option, and why another one is recommended.
-func describeCheapest(pl *plan.Planner, p *planfile.Plan, c *plan.Choice) string {
+func describeCheapest(pl *plan.Planner, p *planfile.Plan, c *plan.Candidate) string {
 	o := p.Cheapest
 	if o == nil {
 		return ""
@@ -150,7 +150,7 @@ func serviceCaveats(s store.Store, o *planfile.Offer) (list []string) {
 
 // stalePriceWarnings warns of a price that is more than a year old, for the recommendation and for
 // today's type.
-func stalePriceWarnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
+func stalePriceWarnings(pl *plan.Planner, best *plan.Candidate) []planfile.Note {
 	var types []*catalog.MachineType
 	if best != nil {
 		types = append(types, best.MachineType)
@@ -169,7 +169,7 @@ func stalePriceWarnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 }
 
 // addMachineAssumptions states how the CPU time, the devices and the network of the type were derived.
-func addMachineAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, string, ...any)) {
+func addMachineAssumptions(pl *plan.Planner, c *plan.Candidate, add func(bool, string, ...any)) {
 	t, host := c.MachineType, pl.Model.Host.Speed
 	if t.MachineName() != pl.Model.Host.Type {
 		from := "a core of speed 1, which the default costs are for"

@@ -19,8 +19,8 @@ var cpuInputs = []string{"read_cpu_us", "write_cpu_us", "replica_cpu_us", "per_k
 // replicationInputs are the inputs that apply only to replication and rebuilds.
 var replicationInputs = []string{"replica_cpu_us", "replica_batch_cpu_us", "migrate_cpu_us", "migrate_bytes_per_s"}
 
-// InputOrigins lists the inputs from which a choice was computed, each with its origin.
-func InputOrigins(pl *plan.Planner, c *plan.Choice) []planfile.InputOrigin {
+// InputOrigins lists the inputs from which a candidate was computed, each with its origin.
+func InputOrigins(pl *plan.Planner, c *plan.Candidate) []planfile.InputOrigin {
 	mo := pl.Model
 	list := []planfile.InputOrigin{
 		{Input: "read_cpu_us", Name: "CPU per read"}, {Input: "write_cpu_us", Name: "CPU per write"},
@@ -93,7 +93,7 @@ func isLatencyMeasured(pl *plan.Planner, op string, source plan.LatencySource) b
 
 // UnevaluatedTargets lists the latency targets whose result depends on a time that was not measured, and those that
 // lie within the measured interval of c. Every other target is always evaluated.
-func UnevaluatedTargets(pl *plan.Planner, c *plan.Choice) []planfile.UnevaluatedTarget {
+func UnevaluatedTargets(pl *plan.Planner, c *plan.Candidate) []planfile.UnevaluatedTarget {
 	device, _ := pl.Model.PlanDevice()
 	whyNot := func(op string, source plan.LatencySource, deviceOps float64) string {
 		switch {
@@ -142,7 +142,7 @@ type p99Seconds struct{ read, write float64 }
 
 // highestMeasuredP99 returns the high end of the p99 of c when it is healthy, and in its worst state. It is zero for an
 // operation that has no load or no measured curve.
-func highestMeasuredP99(pl *plan.Planner, c *plan.Choice) (healthy, worst p99Seconds) {
+func highestMeasuredP99(pl *plan.Planner, c *plan.Candidate) (healthy, worst p99Seconds) {
 	readSource, writeSource := pl.LatencySources()
 	for state := range planfile.NumStates {
 		if !pl.Shapes.Of(c.Layout).States[state].IsRequiredState {

@@ -65,7 +65,7 @@ func TradeOffNote(rows []planfile.RedundancyTradeOff) string {
 
 // GrowthStep describes how to expand a cluster that has become too small. had is its current number of nodes. extended
 // is the same cluster with more nodes, and next is a cheaper replacement, or nil.
-func GrowthStep(pl *plan.Planner, had int, extended, next *plan.Choice) string {
+func GrowthStep(pl *plan.Planner, had int, extended, next *plan.Candidate) string {
 	more := "add " + display.Plural(extended.Layout.Nodes-had, "node")
 	switch {
 	case next == nil && extended.Feasible:

@@ -15,8 +15,8 @@ import (
 	"headroom/workloads/display"
 )
 
-// WhyInfeasible explains why a choice is not feasible. It returns "" for a feasible one.
-func WhyInfeasible(pl *plan.Planner, c *plan.Choice) string {
+// WhyInfeasible explains why a candidate is not feasible. It returns "" for a feasible one.
+func WhyInfeasible(pl *plan.Planner, c *plan.Candidate) string {
 	switch r := &c.Reason; r.Rule {
 	case planfile.RuleMaxNodes:
 		return fmt.Sprintf("at least %d servers are needed (%s), but max-servers is %d", r.Nodes, WhyMinNodes(r.MinNodesRule, c.Layout), pl.Req.MaxNodes)
@@ -151,8 +151,8 @@ func WhyMinNodes(rule planfile.Rule, l plan.Layout) string {
 	return string(rule)
 }
 
-// WhyNotFewer explains why the feasible choice c cannot have fewer nodes.
-func WhyNotFewer(pl *plan.Planner, c *plan.Choice) string {
+// WhyNotFewer explains why the feasible candidate c cannot have fewer nodes.
+func WhyNotFewer(pl *plan.Planner, c *plan.Candidate) string {
 	switch f := &c.NextSmaller; {
 	case f.LacksRedundancy():
 		return fmt.Sprintf("the minimum is %s, because %s", FormatServers(f.MinNodes), WhyMinNodes(f.Rule, c.Layout))
@@ -167,14 +167,14 @@ func WhyNotFewer(pl *plan.Planner, c *plan.Choice) string {
 
 // whyNoRecommendation explains why no candidate is feasible. It describes the candidate that comes closest to the
 // requirements, which is the most useful. Without such a candidate, it gives the most common reason.
-func whyNoRecommendation(p *planfile.Plan, choices []plan.Choice) string {
-	if len(choices) == 0 {
+func whyNoRecommendation(p *planfile.Plan, candidates []plan.Candidate) string {
+	if len(candidates) == 0 {
 		return "There is no server type to choose from."
 	}
 	count := map[string]int{}
 	common := p.Candidates[0].Reason
-	near := plan.NearestMiss(choices)
-	for i := range choices {
+	near := plan.NearestMiss(candidates)
+	for i := range candidates {
 		reason := p.Candidates[i].Reason
 		count[reason]++
 		if count[reason] > count[common] {
@@ -183,12 +183,12 @@ func whyNoRecommendation(p *planfile.Plan, choices []plan.Choice) string {
 	}
 	why := "Most common reason: " + common
 	if near >= 0 {
-		c := &choices[near]
+		c := &candidates[near]
 		why = fmt.Sprintf("The closest is %s%s with replication factor %d: %s",
 			c.MachineType.Name, placementText(c), c.Layout.Copies, p.Candidates[near].Reason)
 	}
-	none := fmt.Sprintf("None of the %d combinations of server type, replication factor and zones meets", len(choices))
-	if len(choices) == 1 {
+	none := fmt.Sprintf("None of the %d combinations of server type, replication factor and zones meets", len(candidates))
+	if len(candidates) == 1 {
 		none = "The only combination of server type, replication factor and zones does not meet"
 	}
 	return fmt.Sprintf("%s the requirements. %s.", none, why)

@@ -18,13 +18,13 @@ func TestCloseProbabilitiesGetMoreDigits(t *testing.T) {
 }
 
 func TestTheNearestMissIsTheOneThatFailsLeast(t *testing.T) {
-	miss := func(name string, use, p float64) plan.Choice {
-		c := plan.Choice{MachineType: &catalog.MachineType{Name: name}, Probability: p}
+	miss := func(name string, use, p float64) plan.Candidate {
+		c := plan.Candidate{MachineType: &catalog.MachineType{Name: name}, Probability: p}
 		c.Loads.Utilization[planfile.Healthy][planfile.CPU] = use
 		return c
 	}
 	got := whyNoRecommendation(&planfile.Plan{Candidates: make([]planfile.Candidate, 3)},
-		[]plan.Choice{miss("over", 1.5, 0), miss("half", 0.2, 0.5), miss("most", 0.9, 0.8)})
+		[]plan.Candidate{miss("over", 1.5, 0), miss("half", 0.2, 0.5), miss("most", 0.9, 0.8)})
 	if !strings.Contains(got, "closest is most") {
 		t.Errorf("%q, want the one that holds in most draws", got)
 	}

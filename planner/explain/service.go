@@ -58,7 +58,7 @@ func serviceRejection(pl *plan.Planner, t *catalog.MachineType, r plan.Infeasibl
 
 // serviceWarnings warns if the recommendation exceeds a managed service's node quota, or relies on a preview. It also
 // warns of a surcharge on the recommended cluster or, if there is none, on today's cluster.
-func serviceWarnings(pl *plan.Planner, best *plan.Choice) (list []planfile.Note) {
+func serviceWarnings(pl *plan.Planner, best *plan.Candidate) (list []planfile.Note) {
 	t, today := best.MachineType, pl.CurrentType
 	granted := pl.CurrentService == t.Service && pl.CurrentCluster.Servers >= best.Layout.Nodes*pl.Req.Redundancy.Sites
 	if quota := pl.Terms(t).NodeQuota; quota > 0 && best.Layout.Nodes > quota && !granted {

@@ -12,8 +12,8 @@ import (
 	"headroom/workloads/display"
 )
 
-// BuildDeployment returns the store configuration for a feasible choice, and the cluster description from which it was built.
-func BuildDeployment(pl *plan.Planner, c *plan.Choice) (store.Deployment, *store.Cluster) {
+// BuildDeployment returns the store configuration for a feasible candidate, and the cluster description from which it was built.
+func BuildDeployment(pl *plan.Planner, c *plan.Candidate) (store.Deployment, *store.Cluster) {
 	cluster := pl.StoreCluster(c)
 	if c.MachineType.Volume != nil {
 		cluster.Volume = DescribeVolume(c.MachineType.Volume)
@@ -22,7 +22,7 @@ func BuildDeployment(pl *plan.Planner, c *plan.Choice) (store.Deployment, *store
 }
 
 // deploymentOf is like BuildDeployment, but returns only the configuration.
-func deploymentOf(pl *plan.Planner, c *plan.Choice) store.Deployment {
+func deploymentOf(pl *plan.Planner, c *plan.Candidate) store.Deployment {
 	d, _ := BuildDeployment(pl, c)
 	return d
 }
@@ -80,7 +80,7 @@ func DescribeSharding(s *planfile.Sharding) string {
 }
 
 // addShardAssumptions states the assumptions of a sharded cluster.
-func addShardAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, string, ...any)) {
+func addShardAssumptions(pl *plan.Planner, c *plan.Candidate, add func(bool, string, ...any)) {
 	s := pl.Sharding(c)
 	if s == nil {
 		return
@@ -177,8 +177,8 @@ func (w *Calculation) addSerialLines(l plan.SerialSectionLoad) {
 	w.setQuotient(l.Need, l.Capacity, show)
 }
 
-// serialBottleneckNotes names the serial section that limits a choice, if one does.
-func serialBottleneckNotes(pl *plan.Planner, c *plan.Choice) []string {
+// serialBottleneckNotes names the serial section that limits a candidate, if one does.
+func serialBottleneckNotes(pl *plan.Planner, c *plan.Candidate) []string {
 	state, resource, _ := c.Loads.Worst()
 	if !c.NextSmaller.LacksRedundancy() && c.NextSmaller.Resource == planfile.SerialSection {
 		state = c.NextSmaller.State

@@ -30,20 +30,20 @@ func (s *summaryBuilder) add(code planfile.NoteCode, text string) {
 // addf adds a formatted sentence without a code.
 func (s *summaryBuilder) addf(format string, args ...any) { s.add("", fmt.Sprintf(format, args...)) }
 
-// Summarize sets the summary of a plan from its other fields. choices are sorted best first.
-func Summarize(pl *plan.Planner, p *planfile.Plan, choices []plan.Choice) {
+// Summarize sets the summary of a plan from its other fields. candidates are sorted best first.
+func Summarize(pl *plan.Planner, p *planfile.Plan, candidates []plan.Candidate) {
 	s := &summaryBuilder{}
 	s.beginSection(planfile.TopicRecommendation, "Recommendation")
 	switch {
 	case p.KeepsUnchecked():
 		s.addf("%s %s", DecisionText(p.Options), CurrentSufficiencyText(p))
 	case p.RecommendedIndex != nil:
-		writeFeasiblePlan(pl, s, p, choices)
+		writeFeasiblePlan(pl, s, p, candidates)
 	case len(p.UnsupportedFeatures) > 0:
 		s.addf("%s", explainRuledOutStore(pl))
 	default:
-		s.addf("%s", strings.Join(append(pl.Store.Topology().ScalingObstacles(pl.Req), whyNoRecommendation(p, choices)), " "))
-		if len(choices) > 0 {
+		s.addf("%s", strings.Join(append(pl.Store.Topology().ScalingObstacles(pl.Req), whyNoRecommendation(p, candidates)), " "))
+		if len(candidates) > 0 {
 			s.beginSection(planfile.TopicRemedies, "Changes that would allow a plan")
 			s.addf("%s", remedyText(p.Remedies))
 			s.addf("%s", otherStoreText(p))
@@ -59,14 +59,14 @@ func Summarize(pl *plan.Planner, p *planfile.Plan, choices []plan.Choice) {
 }
 
 // writeFeasiblePlan writes the sections of a plan that has a recommendation.
-func writeFeasiblePlan(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, choices []plan.Choice) {
-	c := &choices[0]
+func writeFeasiblePlan(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, candidates []plan.Candidate) {
+	c := &candidates[0]
 	writeRecommendation(pl, s, p, c)
 	s.addf("%s", strings.Join(pl.Store.Topology().ScalingObstacles(pl.Req), " "))
 	s.beginSection(planfile.TopicOrigins, "Origin of the inputs")
 	writeOrigins(pl, s, p)
 	s.beginSection(planfile.TopicCost, "Cost")
-	writeCost(pl, s, p, choices)
+	writeCost(pl, s, p, candidates)
 	s.beginSection(planfile.TopicTolerance, "Failure tolerance")
 	writeFailureTolerance(pl, s, c)
 	if c.Layout.Copies > 1 {
@@ -84,7 +84,7 @@ func writeFeasiblePlan(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, ch
 }
 
 // writeRecommendation names the cluster, the targets that were not evaluated, and the bottleneck.
-func writeRecommendation(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, c *plan.Choice) {
+func writeRecommendation(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, c *plan.Candidate) {
 	best, meets := p.Best(), "the requirements in every failure scenario"
 	if len(p.UnevaluatedTargets) > 0 {
 		meets = "the requirements that could be evaluated"
@@ -166,7 +166,7 @@ func sensitivitySentences(p *planfile.Plan) []string {
 }
 
 // writeFailureTolerance describes the failures that the cluster tolerates, and the effects of a node failure.
-func writeFailureTolerance(pl *plan.Planner, s *summaryBuilder, c *plan.Choice) {
+func writeFailureTolerance(pl *plan.Planner, s *summaryBuilder, c *plan.Candidate) {
 	words, red := pl.Store.Topology().Phrases(), &pl.Req.Redundancy
 	var lost []string
 	if red.FailNodes > 0 {
@@ -192,7 +192,7 @@ func writeFailureTolerance(pl *plan.Planner, s *summaryBuilder, c *plan.Choice) 
 }
 
 // writeRecovery describes the failover and the rebuild of a cluster with replicas, and its risk of data loss.
-func writeRecovery(pl *plan.Planner, s *summaryBuilder, c *plan.Choice, words topology.Phrases) {
+func writeRecovery(pl *plan.Planner, s *summaryBuilder, c *plan.Candidate, words topology.Phrases) {
 	copies, rebuildOrigin := c.Layout.Copies, defaultEstimateSuffix(pl.Model.UsesDefaultRebuildRate())
 	hasSpareNode, delay := c.Layout.Nodes > copies, 0.0
 	if hasSpareNode {

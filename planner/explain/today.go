@@ -111,7 +111,7 @@ func CompareWithCurrent(x *planfile.CurrentComparison, bill *planfile.Bill) stri
 
 // WhyFailsWithoutMargins explains why today's cluster fails even without safety margins. Its arguments are the results of
 // [plan.Planner.EvaluateWithoutMargins]. Unlike [ShortfallText], it speaks of a resource's capacity instead of its limit.
-func WhyFailsWithoutMargins(bare *plan.Planner, c *plan.Choice) string {
+func WhyFailsWithoutMargins(bare *plan.Planner, c *plan.Candidate) string {
 	return shortfall(bare, c, map[bool]string{false: "limit", true: "capacity"}[bare.LimitOf(c, c.Reason.Resource) > 0])
 }
 
@@ -134,9 +134,9 @@ func RiskText(b *planfile.Bottleneck, overloaded float64) string {
 }
 
 // ShortfallText says why today's cluster does not meet the requirements.
-func ShortfallText(pl *plan.Planner, c *plan.Choice) string { return shortfall(pl, c, "limit") }
+func ShortfallText(pl *plan.Planner, c *plan.Candidate) string { return shortfall(pl, c, "limit") }
 
-func shortfall(pl *plan.Planner, c *plan.Choice, limit string) string {
+func shortfall(pl *plan.Planner, c *plan.Candidate, limit string) string {
 	switch r := &c.Reason; r.Rule {
 	case planfile.RuleRedundancy:
 		l := c.Layout

@@ -13,9 +13,9 @@ import (
 	"headroom/workloads/display"
 )
 
-// Warnings returns the warnings about the requirements, the catalogs and the recommended choice,
+// Warnings returns the warnings about the requirements, the catalogs and the recommended candidate,
 // which is nil if there is none.
-func Warnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
+func Warnings(pl *plan.Planner, best *plan.Candidate) []planfile.Note {
 	list := planfile.Notes(planfile.CodeRequirements, pl.Req.Warnings...)
 	warn := func(code planfile.NoteCode, format string, args ...any) {
 		list = append(list, planfile.Notef(code, format, args...))
@@ -64,7 +64,7 @@ func Warnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 }
 
 // regionWarnings warns if the recommendation, or else today's cluster, lacks a price in the required region.
-func regionWarnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
+func regionWarnings(pl *plan.Planner, best *plan.Candidate) []planfile.Note {
 	for _, t := range []*catalog.MachineType{best.MachineType, pl.CurrentType} {
 		if t != nil && t.RegionWarning(pl.Req.Region) != "" {
 			return planfile.Notes(planfile.CodeCatalog, t.RegionWarning(pl.Req.Region))
@@ -74,7 +74,7 @@ func regionWarnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 }
 
 // UntestedNotes lists the parts of the plan that verify does not test. best may be nil.
-func UntestedNotes(pl *plan.Planner, best *plan.Choice) []planfile.Note {
+func UntestedNotes(pl *plan.Planner, best *plan.Candidate) []planfile.Note {
 	list := planfile.Notes(planfile.CodeStore, unverifiableParts(pl)...)
 	if best != nil {
 		list = append(list, planfile.Notes(planfile.CodeStore, serialBottleneckNotes(pl, best)...)...)

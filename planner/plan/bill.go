@@ -117,9 +117,9 @@ func DiskPrice(t *catalog.MachineType) float64 {
 	return t.Volume.USDPerMonth() / planfile.HoursPerMonth
 }
 
-// PriceTraffic sets the costs of a choice other than its machines: the traffic under load f, the licenses, and the
+// PriceTraffic sets the costs of a candidate other than its machines: the traffic under load f, the licenses, and the
 // disks for snapshots and append-only files.
-func (pl *Planner) PriceTraffic(c *Choice, f *trafficLoad) {
+func (pl *Planner) PriceTraffic(c *Candidate, f *trafficLoad) {
 	k := pl.MedianMachine(c.MachineType)
 	none := c.Layout
 	none.Nodes = 0
@@ -133,17 +133,17 @@ func (pl *Planner) PriceTraffic(c *Choice, f *trafficLoad) {
 }
 
 // nodePrice returns the dollars per hour that one more node at each site adds to the bill.
-func (c *Choice) nodePrice() float64 {
+func (c *Candidate) nodePrice() float64 {
 	return (c.MachineType.USDPerHour + DiskPrice(c.MachineType) + c.licenseUSDPerHour) * c.Sites
 }
 
 // TotalUSDPerHour is the whole bill in dollars per hour, NaN if the machine's price is unknown.
-func (c *Choice) TotalUSDPerHour() float64 {
+func (c *Candidate) TotalUSDPerHour() float64 {
 	return float64(c.Layout.Nodes)*c.nodePrice() + c.files.price(c.Layout.Nodes, c.Layout.Copies)*c.Sites + c.FixedUSDPerHour
 }
 
-// Bill returns the itemized bill of a choice, or nil if the machine's price is unknown.
-func (pl *Planner) Bill(c *Choice) *planfile.Bill {
+// Bill returns the itemized bill of a candidate, or nil if the machine's price is unknown.
+func (pl *Planner) Bill(c *Candidate) *planfile.Bill {
 	k := pl.MedianMachine(c.MachineType)
 	b := pl.MedianDemand.Bill(&pl.MedianDemand.StatedLoad, c.Layout, &k)
 	if math.IsNaN(b.USDPerMonth) {

@@ -77,10 +77,10 @@ func TestBilledCrossZoneReadsMatchThePartitionTable(t *testing.T) {
 // gibPerMonth converts bytes per second to GiB in a month of 730 hours.
 const gibPerMonth = 730 * 3600.0 / (1 << 30)
 
-// checkBill checks each item of the bill of so many nodes, and the totals by which choices are ranked.
+// checkBill checks each item of the bill of so many nodes, and the totals by which candidates are ranked.
 func checkBill(t *testing.T, f *fixture, nodes int, want planfile.Bill) {
 	t.Helper()
-	pl, c := f.choice(nodes)
+	pl, c := f.candidate(nodes)
 	got := pl.Bill(c)
 	equal(t, "Machines", got.Machines, want.Machines)
 	equal(t, "Disks", got.Disks, want.Disks)
@@ -92,7 +92,9 @@ func checkBill(t *testing.T, f *fixture, nodes int, want planfile.Bill) {
 	equal(t, "USDPerMonth", got.USDPerMonth, total)
 	equal(t, "Total", c.TotalUSDPerHour(), total/730)
 	equal(t, "Cluster().USDPerMonth", *c.Cluster().USDPerMonth, total)
-	least := (&Candidate{Choice: *c, NodesLowerBound: nodes, minDiskPrice: want.Disks / 730 / float64(nodes)}).BillLowerBound()
+	bounded := *c
+	bounded.searchProgress = searchProgress{NodesLowerBound: nodes, minDiskPrice: want.Disks / 730 / float64(nodes)}
+	least := bounded.BillLowerBound()
 	equal(t, "LeastCost", least, total/730)
 }
 
@@ -136,7 +138,7 @@ func TestBudgetLimitsTheWholeBill(t *testing.T) {
 	f := aerospikeFixture(t, "budget-usd-per-hour=8", "license.usd-per-node-month=730")
 	equal(t, "share of the budget", f.use(4, planfile.Healthy, planfile.Cost), 4*(0.5+1)/8)
 	f.machineType().USDPerHour = math.NaN()
-	if pl, c := f.choice(4); pl.Bill(c) != nil {
+	if pl, c := f.candidate(4); pl.Bill(c) != nil {
 		t.Error("a machine without a price has a bill")
 	}
 }

@@ -34,8 +34,8 @@ func TestCollectionCommandsAreCostedByElementsNotWholeRecords(t *testing.T) {
 		equal(t, "cores for writes", d.writeCommandCores(k), 10e3*(c.Write.P50-1)*3e-6)
 		within(t, "memory", d.MemoryBytes, 4e9/32*c.ElementMemory, 0.05)
 
-		pl, choices := f.search()
-		if best := choices[0]; !best.Feasible || best.Layout.Nodes > 3 {
+		pl, candidates := f.search()
+		if best := candidates[0]; !best.Feasible || best.Layout.Nodes > 3 {
 			t.Errorf("4 GB of leaderboards need %d nodes (feasible: %v), want at most 3", best.Layout.Nodes, best.Feasible)
 		}
 		var sizes []float64

@@ -10,7 +10,7 @@
 //
 // Terms: a state is the healthy cluster or one failure scenario. A layout is a node count with its replication factor,
 // racks and tolerated failures. A shape is a layout with its data placement in each state; an even shape assumes a
-// perfectly balanced placement. A choice is an evaluated machine type and layout. "Today's cluster" is the running
+// perfectly balanced placement. A candidate is a machine type with a layout. "Today's cluster" is the running
 // cluster that the requirements describe.
 //
 // # Why the search finds the cheapest cluster

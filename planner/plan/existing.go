@@ -13,13 +13,13 @@ import (
 // minNetworkBytes is the bandwidth, 1 Gbps, that a server of an unknown type is assumed to have at least.
 const minNetworkBytes = 1e9 / 8
 
-// ExistingCluster is today's cluster as a Choice. It is evaluated and billed like every other choice.
+// ExistingCluster is today's cluster as a Candidate. It is evaluated and billed like every other one.
 type ExistingCluster struct {
-	Choice
+	Candidate
 	// WasEvaluated reports that enough is known about the cluster for Feasible to be meaningful.
 	WasEvaluated bool
 	// Resized is the smallest feasible cluster of the same servers at the same price, or nil. It is nil if Feasible is true.
-	Resized *Choice
+	Resized *Candidate
 }
 
 // EvaluateExistingCluster evaluates today's cluster with the planner's store. The cluster is assumed to span the fewest of the allowed
@@ -62,7 +62,7 @@ func (pl *Planner) existingIn(racks int) *ExistingCluster {
 	pl.SetLowerBound(resized)
 	pl.EvaluateCandidate(resized, InitialCostLimits(0))
 	if resized.Feasible {
-		e.Resized = &resized.Choice
+		e.Resized = new(resized.result())
 	}
 	return e
 }
@@ -94,10 +94,10 @@ func (pl *Planner) checkExisting(c *Candidate) *ExistingCluster {
 	c.IsCurrentCluster = true
 	c.Reason = pl.lacksRedundancy(c.Layout)
 	if c.Reason.Rule != "" || !pl.canEvaluate(c.MachineType) {
-		return &ExistingCluster{Choice: c.Choice, WasEvaluated: c.Reason.Rule != ""}
+		return &ExistingCluster{Candidate: c.result(), WasEvaluated: c.Reason.Rule != ""}
 	}
 	pl.evaluateExisting(c)
-	return &ExistingCluster{Choice: c.Choice, WasEvaluated: !pl.isCatalogGap(&c.Reason)}
+	return &ExistingCluster{Candidate: c.result(), WasEvaluated: !pl.isCatalogGap(&c.Reason)}
 }
 
 // canEvaluate reports whether the model describes today's cluster, whose machine type is t.
@@ -118,16 +118,16 @@ func (pl *Planner) evaluateExisting(c *Candidate) {
 		return
 	}
 	k := pl.MedianMachine(c.MachineType)
-	a := pl.tryLayout(&c.Choice, &k, c.SampledMachines, newSearchState())
+	a := pl.tryLayout(c, &k, c.SampledMachines, newSearchState())
 	if a.shortfall > 0 {
-		pl.recordFailure(&c.Choice, &a)
+		pl.recordFailure(c, &a)
 		if !a.tooManySamplesFail {
 			c.Reason.State, c.Reason.Resource, _ = c.Loads.Worst()
 		}
 		return
 	}
 	c.Feasible = true
-	even, step := c.Choice, c.Layout.NodeIncrement()
+	even, step := *c, c.Layout.NodeIncrement()
 	even.Layout = c.Layout.WithoutFixedShards()
 	even.Layout.Nodes = (c.Layout.Nodes + step - 1) / step * step
 	c.NextSmaller = pl.evaluateSmallerCluster(&even, c.SampledMachines())
@@ -192,9 +192,9 @@ func (pl *Planner) AllowsExisting(e *ExistingCluster) bool {
 		store.CheckSuitability(pl.Store, r) == nil
 }
 
-// PromoteChoice returns the choices with c as the recommendation. c replaces the choice with the same type and redundancy.
-func PromoteChoice(c *Choice, choices []Choice) []Choice {
-	rest := slices.DeleteFunc(slices.Clone(choices), func(o Choice) bool {
+// PromoteCandidate returns the candidates with c as the recommendation. c replaces the candidate with the same type and redundancy.
+func PromoteCandidate(c *Candidate, candidates []Candidate) []Candidate {
+	rest := slices.DeleteFunc(slices.Clone(candidates), func(o Candidate) bool {
 		return o.MachineType.Name == c.MachineType.Name && o.Layout.Copies == c.Layout.Copies && o.Layout.Racks == c.Layout.Racks
 	})
 	return slices.Insert(rest, 0, *c)

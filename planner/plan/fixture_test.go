@@ -109,12 +109,12 @@ func (f *fixture) loads(s *Shape) *Loads {
 	return &l
 }
 
-// choice evaluates so many nodes with the redundancy of the requirements. The choice is marked as
+// candidate evaluates so many nodes with the redundancy of the requirements. The candidate is marked as
 // feasible whatever its loads are.
-func (f *fixture) choice(nodes int) (*Planner, *Choice) {
+func (f *fixture) candidate(nodes int) (*Planner, *Candidate) {
 	f.t.Helper()
 	pl := f.planner()
-	c := &pl.Candidates()[0].Choice
+	c := pl.Candidates()[0]
 	c.Layout.Nodes, c.Feasible = nodes, true
 	Evaluate(pl.Shapes.Of(c.Layout), 1, &pl.MedianDemand, new(pl.MedianMachine(c.MachineType)), &c.Loads)
 	return pl, c
@@ -123,18 +123,18 @@ func (f *fixture) choice(nodes int) (*Planner, *Choice) {
 // use returns the utilization of a resource in one state of so many nodes.
 func (f *fixture) use(nodes int, state planfile.State, r planfile.Resource) float64 {
 	f.t.Helper()
-	_, c := f.choice(nodes)
+	_, c := f.candidate(nodes)
 	return c.Loads.Utilization[state][r]
 }
 
-func (f *fixture) search() (*Planner, []Choice) {
+func (f *fixture) search() (*Planner, []Candidate) {
 	f.t.Helper()
 	pl := f.planner()
-	choices, err := pl.Search(f.t.Context())
+	candidates, err := pl.Search(f.t.Context())
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	return pl, choices
+	return pl, candidates
 }
 
 // equal checks a value up to rounding errors.

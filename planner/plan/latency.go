@@ -240,8 +240,8 @@ func EvaluateLatency(s *Shape, d *Demand, k *Machine, l *Loads) {
 	}
 }
 
-// P99Ranges returns the low and the high end of the p99 of a choice in a state, in seconds.
-func (pl *Planner) P99Ranges(c *Choice, state planfile.State) (read, write [2]float64) {
+// P99Ranges returns the low and the high end of the p99 of a candidate in a state, in seconds.
+func (pl *Planner) P99Ranges(c *Candidate, state planfile.State) (read, write [2]float64) {
 	s, k := pl.Shapes.Of(c.Layout), pl.MedianMachine(c.MachineType)
 	k.latency.errorFactor = max(pl.Errors.Latency.P90, 1+k.latency.read.Error())
 	for i, end := range []rangeEnd{lowEnd, highEnd} {

@@ -61,7 +61,7 @@ func (f *fixture) onOneNode(sets ...string) *fixture {
 
 // healthyState returns the healthy state of so many nodes.
 func (f *fixture) healthyState(nodes int) planfile.StateLoad {
-	pl, c := f.choice(nodes)
+	pl, c := f.candidate(nodes)
 	return pl.ToPlanCandidate(c).States[0]
 }
 
@@ -213,7 +213,7 @@ func TestANoisyCurveDoesNotMisleadTheSearch(t *testing.T) {
 		f.set(fmt.Sprintf("targets.read-p99=%fms", 1.6**f.healthyState(4 + r.IntN(8)).P99))
 		fewest, last := 0, 0.0
 		for nodes := 16; nodes >= 3; nodes-- {
-			pl, c := f.choice(nodes)
+			pl, c := f.candidate(nodes)
 			p99 := *pl.ToPlanCandidate(c).States[0].P99
 			if p99 < last {
 				t.Errorf("seed %d: p99 of %g ms on %d nodes, and %g ms on one more", seed, p99, nodes, last)
@@ -223,8 +223,8 @@ func TestANoisyCurveDoesNotMisleadTheSearch(t *testing.T) {
 				fewest = nodes
 			}
 		}
-		if _, choices := f.search(); !choices[0].Feasible || choices[0].Layout.Nodes != fewest {
-			t.Errorf("seed %d: the search finds %d nodes (%+v), want %d", seed, choices[0].Layout.Nodes, choices[0].Reason, fewest)
+		if _, candidates := f.search(); !candidates[0].Feasible || candidates[0].Layout.Nodes != fewest {
+			t.Errorf("seed %d: the search finds %d nodes (%+v), want %d", seed, candidates[0].Layout.Nodes, candidates[0].Reason, fewest)
 		}
 		if fewest > 3 {
 			limited++
@@ -268,7 +268,7 @@ func TestRoundTripsBetweenZones(t *testing.T) {
 func TestLatencyTargetsOfEachState(t *testing.T) {
 	f := func(state planfile.State, read, write float64, sets ...string) {
 		t.Helper()
-		_, c := aerospikeFixture(t, "reads=1/s", "writes=1/s").set(sets...).withoutCPU().withLatency().choice(5)
+		_, c := aerospikeFixture(t, "reads=1/s", "writes=1/s").set(sets...).withoutCPU().withLatency().candidate(5)
 		within(t, state.Key()+" read p99", c.Loads.Utilization[state][planfile.ReadLatency], read, 1e-6)
 		within(t, state.Key()+" write p99", c.Loads.Utilization[state][planfile.WriteLatency], write, 1e-6)
 	}
@@ -284,7 +284,7 @@ func TestLatencyTargetsOfEachState(t *testing.T) {
 func TestResultHasEachPercentileInMilliseconds(t *testing.T) {
 	f := aerospikeFixture(t, "reads=1/s", "writes=1/s").withoutCPU()
 	f.Model.IdleReadLatency, f.Model.IdleWriteLatency, f.Model.Errors.P99 = model.Exponential(100), model.Exponential(300), 0.25
-	pl, c := f.choice(5)
+	pl, c := f.candidate(5)
 	s := pl.ToPlanCandidate(c).States[0]
 	for i, got := range []*float64{s.P50, s.P99, s.P999, s.WriteP50, s.WriteP99, s.WriteP999} {
 		within(t, "percentile", *got, []float64{0.1, 0.3}[i/3]*math.Log([]float64{2, 100, 1000}[i%3]), 1e-6)

@@ -130,7 +130,7 @@ func TestTypesAreSelectedByProviderAndName(t *testing.T) {
 func TestPricesFollowTheEngineAndThePriceType(t *testing.T) {
 	f := valkeyFixture(t, "catalog.price=reserved-1y", "today.type=box", "today.servers=6")
 	f.machineType().USDPerHour1Yr, f.machineType().Engines = 0.3, "valkey=0.8"
-	pl, c := f.choice(4)
+	pl, c := f.candidate(4)
 	equal(t, "today's servers", pl.CurrentCluster.USDPerHour, 6*0.24)
 	equal(t, "Total", c.TotalUSDPerHour(), 4*0.24)
 	found, err := pl.FindType("BOX")
@@ -146,8 +146,8 @@ func TestVolumeIsSizedForTheLoad(t *testing.T) {
 		"redundancy.fail-nodes=0")
 	k := f.machineType()
 	k.Provider, k.DiskIOPS, k.DiskBytesPerSec, k.Confidence = "aws", 80e3, 2e9, catalog.Measured
-	pl, choices := f.search()
-	c := &choices[0]
+	pl, candidates := f.search()
+	c := &candidates[0]
 	if !c.Feasible || c.Layout.Nodes != 1 {
 		t.Fatalf("%d nodes, feasible: %v; want one", c.Layout.Nodes, c.Feasible)
 	}

@@ -51,7 +51,7 @@ var margins = slices.Concat(limitMargins, []margin{
 })
 
 // mayReject reports whether the margin may be a reason why c is not feasible.
-func (m *margin) mayReject(c *Choice) bool {
+func (m *margin) mayReject(c *Candidate) bool {
 	if !c.Reason.IsOverload() {
 		return slices.Contains(m.rules, c.Reason.Rule)
 	}
@@ -85,11 +85,11 @@ type RelaxedCluster struct {
 // or no margin is the cause. It returns nil if the cluster lacks a margin that the user stated.
 func (pl *Planner) DropDefaultMargins(e *ExistingCluster) *RelaxedCluster {
 	defaults := pl.Req.Clone()
-	defaults.Limits.Device = model.Exact(pl.LimitOf(&e.Choice, planfile.DeviceBytes)) // this default depends on the store
+	defaults.Limits.Device = model.Exact(pl.LimitOf(&e.Candidate, planfile.DeviceBytes)) // this default depends on the store
 
 	c := &RelaxedCluster{ExistingCluster: e, Planner: pl}
 	for rest := slices.Clone(margins); !c.Feasible && c.WasEvaluated; {
-		i := slices.IndexFunc(rest, func(m margin) bool { return m.mayReject(&c.Choice) && !m.isWaivedBy(pl.Req) })
+		i := slices.IndexFunc(rest, func(m margin) bool { return m.mayReject(&c.Candidate) && !m.isWaivedBy(pl.Req) })
 		if i < 0 {
 			break
 		}
@@ -99,7 +99,7 @@ func (pl *Planner) DropDefaultMargins(e *ExistingCluster) *RelaxedCluster {
 			return nil
 		}
 
-		if c.Overload == nil && c.Reason.IsOverload() && pl.LimitOf(&c.Choice, c.Reason.Resource) > 0 {
+		if c.Overload == nil && c.Reason.IsOverload() && pl.LimitOf(&c.Candidate, c.Reason.Resource) > 0 {
 			c.Overload = new(c.Reason)
 		}
 		c.Setting = cmp.Or(c.Setting, requirements.DisplayedKey(m.key)+"="+defaults.Value(m.key))
@@ -126,8 +126,8 @@ func RestoreDefaultMargins(r *requirements.Requirements) {
 
 // EvaluateWithoutMargins evaluates today's cluster without safety margins: each resource may be used in full, and only stated
 // redundancy is required. If the cluster fails even so, EvaluateWithoutMargins returns it with the planner that explains the reason.
-// Otherwise the choice is nil. An overload counts only if fewer than minProbability of the samples are free of it.
-func (pl *Planner) EvaluateWithoutMargins(e *ExistingCluster) (*Planner, *Choice) {
+// Otherwise the candidate is nil. An overload counts only if fewer than minProbability of the samples are free of it.
+func (pl *Planner) EvaluateWithoutMargins(e *ExistingCluster) (*Planner, *Candidate) {
 	bare := pl.Variant(func(r *requirements.Requirements) {
 		r.Limits.DWPD = model.Exact(0)
 		for i, m := range margins {
@@ -145,7 +145,7 @@ func (pl *Planner) EvaluateWithoutMargins(e *ExistingCluster) (*Planner, *Choice
 	if c.Reason.Rule == planfile.RuleOverLimit && bare.Probability(c.Layout, bare.Machines(c.MachineType, bare.Samples)) >= minProbability {
 		return bare, nil
 	}
-	return bare, &c.Choice
+	return bare, &c.Candidate
 }
 
 // reevaluate evaluates today's cluster again, with the margins of pl.

@@ -78,7 +78,7 @@ func (pl *Planner) SetLowerBound(c *Candidate) {
 	}
 
 	k := pl.MedianMachine(c.MachineType)
-	pl.raiseLowerBound(c, first, func(*searchState) attempt { return pl.tryEvenPlacement(&c.Choice, &k, initialLossFactor) })
+	pl.raiseLowerBound(c, first, func(*searchState) attempt { return pl.tryEvenPlacement(c, &k, initialLossFactor) })
 	c.minDiskPrice = pl.minDiskPrice(c, c.NodesLowerBound, &k)
 }
 
@@ -89,7 +89,7 @@ func (pl *Planner) SetSampledLowerBound(c *Candidate) {
 	}
 	c.boundIsSampled = true
 	k := pl.MedianMachine(c.MachineType)
-	check := func(t *searchState) attempt { return pl.tryEvenPlacementSampled(&c.Choice, &k, c.SampledMachines, t) }
+	check := func(t *searchState) attempt { return pl.tryEvenPlacementSampled(c, &k, c.SampledMachines, t) }
 
 	// Removing nodes never improves latency, so if the largest cluster misses a latency target, every cluster does. One
 	// attempt then replaces a whole search. Cost and reliability can worsen with more nodes, so with such a target the
@@ -99,11 +99,11 @@ func (pl *Planner) SetSampledLowerBound(c *Candidate) {
 	largestIsBest := pl.MedianDemand.Budget+targets.Durability+targets.DowntimePerYear == 0
 	if checksLatency && largestIsBest {
 		step := c.Layout.NodeIncrement()
-		c.Layout.Nodes = c.NodesLowerBound + (pl.maxNodes(&c.Choice, c.NodesLowerBound)-c.NodesLowerBound)/step*step
+		c.Layout.Nodes = c.NodesLowerBound + (pl.maxNodes(c, c.NodesLowerBound)-c.NodesLowerBound)/step*step
 		if a := check(newSearchState()); a.tooManySamplesFail && a.resource.IsLatency() {
 			c.NodesLowerBound = 0
 			c.failedAtNodes = 0
-			pl.recordFailure(&c.Choice, &a)
+			pl.recordFailure(c, &a)
 			return
 		}
 	}
@@ -141,8 +141,8 @@ func newScreeningState() *searchState {
 // searchNodes returns the fewest nodes from first on that pass the check, and the state of that search. If none pass,
 // it records the closest attempt in c and returns 0. It also returns 0 if the search is abandoned.
 func (pl *Planner) searchNodes(c *Candidate, first, step int, check func(*searchState) attempt) (int, *searchState) {
-	last := pl.maxNodes(&c.Choice, first)
-	lastIfBurstable := pl.maxNodesIfBurstable(&c.Choice)
+	last := pl.maxNodes(c, first)
+	lastIfBurstable := pl.maxNodesIfBurstable(c)
 
 	// The loop runs at most twice. The first pass may reject counts from upper bounds of their probabilities. If no
 	// count passes, the plan reports the closest attempt, which only a second pass without bounds can identify.
@@ -180,7 +180,7 @@ func (pl *Planner) searchNodes(c *Candidate, first, step int, check func(*search
 			c.Reason = InfeasibleReason{Rule: planfile.RuleBurstable}
 			return 0, state
 		case !state.returnedBound || c.hasFeasibleRival():
-			pl.recordFailure(&c.Choice, &closest)
+			pl.recordFailure(c, &closest)
 			return 0, state
 		}
 	}
@@ -194,8 +194,8 @@ func (c *Candidate) hasFeasibleRival() bool {
 // isAbandoned reports whether the last search stopped because c needs too many nodes to win; see abandonAtNodes.
 func (c *Candidate) isAbandoned() bool { return c.failedAtNodes > 0 }
 
-// recordFailure records the closest failed attempt as the result of a choice.
-func (pl *Planner) recordFailure(c *Choice, best *attempt) {
+// recordFailure records the closest failed attempt as the result of a candidate.
+func (pl *Planner) recordFailure(c *Candidate, best *attempt) {
 	c.Layout.Nodes = best.nodes
 	c.Probability = best.probability
 	c.Loads = best.loads
@@ -207,7 +207,7 @@ func (pl *Planner) recordFailure(c *Choice, best *attempt) {
 
 // maxNodes returns the largest node count to try, which is at least first. The budget caps the count, because the
 // search takes large strides and could otherwise jump over the few feasible counts within the budget.
-func (pl *Planner) maxNodes(c *Choice, first int) int {
+func (pl *Planner) maxNodes(c *Candidate, first int) int {
 	n := min(pl.Req.MaxNodes, pl.NodeLimit(c.MachineType, c.Layout.Copies))
 
 	// If the price is unknown or zero, affordable is NaN or +Inf, and sets no limit.
@@ -246,7 +246,7 @@ func (pl *Planner) findCluster(c *Candidate) {
 
 	// The smaller cluster gets the disk and the layout that the search used. With a disk that was shrunk to fit this
 	// cluster, it could fail for a reason that a larger disk would remove.
-	asSearched := c.Choice
+	asSearched := *c
 	machines := c.SampledMachines()
 	c.computeSmallerCluster = func() smallerCluster { return pl.evaluateSmallerCluster(&asSearched, machines) }
 
@@ -259,13 +259,13 @@ func (pl *Planner) findCluster(c *Candidate) {
 func (pl *Planner) simplifyLayout(c *Candidate) {
 	const negligible = 0.01
 	for _, l := range pl.Store.Topology().SimplerLayouts(pl.Shapes.Of(c.Layout)) {
-		simpler := c.Choice
+		simpler := *c
 		simpler.Layout = l
 		k := pl.MedianMachine(c.MachineType)
 
 		a := pl.tryLayout(&simpler, &k, c.SampledMachines, newSearchState())
 		if a.passes() && simpler.Probability >= c.Probability-negligible {
-			c.Choice = simpler
+			*c = simpler
 			return
 		}
 	}
@@ -288,7 +288,7 @@ func (pl *Planner) FindFewestNodes(c *Candidate, step int) {
 
 	c.Reason = InfeasibleReason{}
 	k := pl.MedianMachine(c.MachineType)
-	check := func(t *searchState) attempt { return pl.tryLayout(&c.Choice, &k, c.SampledMachines, t) }
+	check := func(t *searchState) attempt { return pl.tryLayout(c, &k, c.SampledMachines, t) }
 	n, t := pl.searchNodes(c, c.NodesLowerBound, step, check)
 	c.evaluated = !c.isAbandoned()
 	if n == 0 {
@@ -321,7 +321,7 @@ func (a *attempt) passes() bool { return a.shortfall <= 0 }
 
 // tryEvenPlacement evaluates c's layout with a perfectly even placement and every input at its median.
 // losses multiplies the probability of data loss. The results are stored in c.
-func (pl *Planner) tryEvenPlacement(c *Choice, k *Machine, losses float64) attempt {
+func (pl *Planner) tryEvenPlacement(c *Candidate, k *Machine, losses float64) attempt {
 	Evaluate(pl.Shapes.Even(c.Layout), losses, &pl.MedianDemand, k, &c.Loads)
 	if !c.Loads.Feasible() {
 		return pl.overLimitAttempt(c)
@@ -330,7 +330,7 @@ func (pl *Planner) tryEvenPlacement(c *Choice, k *Machine, losses float64) attem
 }
 
 // tryEvenPlacementSampled calls tryEvenPlacement, and then evaluates the Monte Carlo samples with the even placement.
-func (pl *Planner) tryEvenPlacementSampled(c *Choice, k *Machine, machines func() []Machine, t *searchState) attempt {
+func (pl *Planner) tryEvenPlacementSampled(c *Candidate, k *Machine, machines func() []Machine, t *searchState) attempt {
 	if a := pl.tryEvenPlacement(c, k, initialLossFactor); a.shortfall > 0 {
 		return a
 	}
@@ -344,7 +344,7 @@ func (pl *Planner) tryEvenPlacementSampled(c *Choice, k *Machine, machines func(
 
 // tryLayout evaluates c's layout, first with an even placement and then with the real one, and stores
 // the results in c.
-func (pl *Planner) tryLayout(c *Choice, k *Machine, machines func() []Machine, t *searchState) attempt {
+func (pl *Planner) tryLayout(c *Candidate, k *Machine, machines func() []Machine, t *searchState) attempt {
 	// A count that fails with the even shape needs no partition table.
 	if a := pl.tryEvenPlacement(c, k, t.lossFactor); a.shortfall > 0 {
 		return a
@@ -367,13 +367,13 @@ func (pl *Planner) tryLayout(c *Choice, k *Machine, machines func() []Machine, t
 }
 
 // overLimitAttempt returns the result of an attempt that fails at the median of every input.
-func (pl *Planner) overLimitAttempt(c *Choice) attempt {
+func (pl *Planner) overLimitAttempt(c *Candidate) attempt {
 	_, _, use := c.Loads.Worst()
 	return attempt{nodes: c.Layout.Nodes, shortfall: use, loads: c.Loads}
 }
 
 // lowProbabilityAttempt describes a cluster size that is overloaded in too many Monte Carlo samples.
-func (pl *Planner) lowProbabilityAttempt(c *Choice, over *overloadCounts) attempt {
+func (pl *Planner) lowProbabilityAttempt(c *Candidate, over *overloadCounts) attempt {
 	a := attempt{nodes: c.Layout.Nodes, shortfall: 1 - c.Probability, probability: c.Probability, loads: c.Loads, tooManySamplesFail: true}
 	a.state, a.resource = mostFrequentOverload(over)
 	return a

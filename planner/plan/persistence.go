@@ -181,7 +181,7 @@ func (f *fileRequirement) price(nodes, copies int) float64 {
 
 // FileVolume returns the disk that an average node needs for snapshots and append-only files, or nil if it needs none.
 // billed reports whether the disk is a network disk, which the provider bills separately.
-func (c *Choice) FileVolume() (v *catalog.Volume, billed bool) {
+func (c *Candidate) FileVolume() (v *catalog.Volume, billed bool) {
 	if c.files.bytes == 0 || c.Layout.Nodes == 0 {
 		return nil, false
 	}

@@ -39,14 +39,14 @@ func TestTheDiskLimitsAnAppendOnlyFile(t *testing.T) {
 func TestPersistenceDisksCostTheSameInCurrentAndPlannedClusters(t *testing.T) {
 	for setting, space := range map[string]float64{"store.aof=off": 0, "store.snapshots=true": 2, "store.aof=everysec": 3} {
 		f := cloudValkey(t, setting, "today.servers=4", "today.type=box", "today.shards=4")
-		pl, c := f.choice(4)
+		pl, c := f.candidate(4)
 		disks := 4 * math.Ceil(40e9*space/0.8/GiB) * 0.08
-		for _, c := range []*Choice{c, &pl.EvaluateExistingCluster().Choice} {
+		for _, c := range []*Candidate{c, &pl.EvaluateExistingCluster().Candidate} {
 			equal(t, setting+": disks", pl.Bill(c).Disks, disks)
 			equal(t, setting+": total", c.TotalUSDPerHour(), 4*0.5+disks/planfile.HoursPerMonth)
 		}
 		f.machineType().Devices, f.machineType().DeviceBytes = 1, 1e12
-		pl, c = f.choice(4)
+		pl, c = f.candidate(4)
 		equal(t, setting+": with a local device", pl.Bill(c).Disks, 0)
 	}
 }
@@ -54,7 +54,7 @@ func TestPersistenceDisksCostTheSameInCurrentAndPlannedClusters(t *testing.T) {
 func TestTheBilledDiskCarriesHighAndSkewedWrites(t *testing.T) {
 	f := func(writesPerNode float64, sets ...string) {
 		t.Helper()
-		_, c := cloudValkey(t, "store.aof=everysec").set(sets...).choice(4)
+		_, c := cloudValkey(t, "store.aof=everysec").set(sets...).candidate(4)
 		v, _ := c.FileVolume()
 		within(t, sets[0], v.BytesPerSec, writesPerNode*1050*2/0.7, 0.05)
 	}
@@ -65,7 +65,7 @@ func TestTheBilledDiskCarriesHighAndSkewedWrites(t *testing.T) {
 func TestAForkLastsUntilTheDiskHasTheSnapshot(t *testing.T) {
 	f := cloudValkey(t, "store.snapshots=true")
 	f.machineType().DiskBytesPerSec = 50e6
-	pl, c := f.choice(4)
+	pl, c := f.candidate(4)
 	p := pl.MedianDemand.ShardLoad(pl.Shapes.Of(c.Layout), new(pl.MedianMachine(c.MachineType)))
 	equal(t, "copy-on-write", p.ForkShare, store.CopyOnWriteShare(p.DataBytes, 10e3*40e9/50e6, 1000))
 }

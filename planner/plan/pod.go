@@ -19,9 +19,9 @@ const (
 	minNamespaceMemory = 512 * mib
 )
 
-// Pod returns the Kubernetes resources of one process of a feasible choice. It requests the CPU and the memory with which
+// Pod returns the Kubernetes resources of one process of a feasible candidate. It requests the CPU and the memory with which
 // the process stays within the plan's limits in every state, at the required probability.
-func (pl *Planner) Pod(c *Choice) *planfile.Pod {
+func (pl *Planner) Pod(c *Candidate) *planfile.Pod {
 	k := pl.MedianMachine(c.MachineType)
 	cpuUse, memoryUse := pl.plannedUtilization(c)
 
@@ -58,7 +58,7 @@ func (pl *Planner) Pod(c *Choice) *planfile.Pod {
 }
 
 // plannedUtilization returns the utilizations that the busiest server stays below in every state, at the required probability.
-func (pl *Planner) plannedUtilization(c *Choice) (cpu, memory float64) {
+func (pl *Planner) plannedUtilization(c *Candidate) (cpu, memory float64) {
 	var cpus, memories []float64
 	var l Loads
 	shape := pl.Shapes.Of(c.Layout)

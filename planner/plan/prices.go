@@ -10,11 +10,11 @@ import (
 	"headroom/planner/planfile"
 )
 
-// BestByPrice returns, for each price type, the choice with the lowest RankedCost, or else the one that is closest to
+// BestByPrice returns, for each price type, the candidate with the lowest RankedCost, or else the one that is closest to
 // feasible. It is much faster than one Search for each, because it skips the runners-up and the price types share their
 // evaluations. With several price types, the requirements must have no budget, because a budget makes node counts depend
 // on the price.
-func (pl *Planner) BestByPrice(ctx context.Context, prices []catalog.PriceType) []Choice {
+func (pl *Planner) BestByPrice(ctx context.Context, prices []catalog.PriceType) []Candidate {
 	listed := map[string]*catalog.MachineType{}
 	for i := range pl.CatalogTypes {
 		listed[pl.CatalogTypes[i].Name] = &pl.CatalogTypes[i]
@@ -33,7 +33,7 @@ func (pl *Planner) WithBillLimits(limits map[catalog.PriceType]float64) *Planner
 
 // BestOfCurrentType is BestByPrice for today's servers, with their price and their measured speed. It returns nil if
 // the requirements rule them out, or if too little is known about them.
-func (pl *Planner) BestOfCurrentType(ctx context.Context, prices []catalog.PriceType) []Choice {
+func (pl *Planner) BestOfCurrentType(ctx context.Context, prices []catalog.PriceType) []Candidate {
 	t := pl.existingType()
 	if !pl.AllowsCurrentType() || !pl.canEvaluate(t) {
 		return nil
@@ -53,7 +53,7 @@ func (pl *Planner) BestOfCurrentType(ctx context.Context, prices []catalog.Price
 type priceList func(*catalog.MachineType, catalog.PriceType) float64
 
 // bestOf implements BestByPrice for the given candidates.
-func (pl *Planner) bestOf(ctx context.Context, list []*Candidate, prices []catalog.PriceType, priceOf priceList) (best []Choice) {
+func (pl *Planner) bestOf(ctx context.Context, list []*Candidate, prices []catalog.PriceType, priceOf priceList) (best []Candidate) {
 	if len(list) == 0 {
 		return nil
 	}
@@ -78,8 +78,8 @@ func (pl *Planner) bestOf(ctx context.Context, list []*Candidate, prices []catal
 	return best
 }
 
-// Best returns the cheapest choice, or nil if none is feasible. It skips the runners-up.
-func (pl *Planner) Best(ctx context.Context) *Choice {
+// Best returns the cheapest candidate, or nil if none is feasible. It skips the runners-up.
+func (pl *Planner) Best(ctx context.Context) *Candidate {
 	best := pl.BestByPrice(ctx, []catalog.PriceType{pl.Req.Price})
 	if len(best) == 0 || !best[0].Feasible {
 		return nil
@@ -87,16 +87,16 @@ func (pl *Planner) Best(ctx context.Context) *Choice {
 	return &best[0]
 }
 
-// selectWinner returns the cheapest choice, or else the nearest miss. probabilities caches the probability with
+// selectWinner returns the cheapest candidate, or else the nearest miss. probabilities caches the probability with
 // which each earlier winner meets the requirements.
-func (pl *Planner) selectWinner(list []*Candidate, probabilities map[*Candidate]float64) Choice {
+func (pl *Planner) selectWinner(list []*Candidate, probabilities map[*Candidate]float64) Candidate {
 	feasible := slices.DeleteFunc(slices.Clone(list), func(c *Candidate) bool { return !c.Feasible })
 	if len(feasible) == 0 {
-		all := sortedChoices(list)
+		all := sortedCandidates(list)
 		return all[max(NearestMiss(all), 0)]
 	}
 
-	best := sortedChoices(feasible)[0]
+	best := sortedCandidates(feasible)[0]
 	// MachineType identifies the candidate, because bestOf gave each candidate its own copy of the type.
 	c := feasible[slices.IndexFunc(feasible, func(c *Candidate) bool { return c.MachineType == best.MachineType })]
 

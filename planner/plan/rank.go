@@ -24,15 +24,15 @@ const (
 	maxAlternativeEvaluations = 12
 )
 
-// RankedCost is the dollars per hour by which choices are ordered: the bill and the overhead of the servers. It is +Inf if
+// RankedCost is the dollars per hour by which candidates are ordered: the bill and the overhead of the servers. It is +Inf if
 // the price is unknown.
-func (c *Choice) RankedCost() float64 {
+func (c *Candidate) RankedCost() float64 {
 	return planfile.OrInf(planfile.FiniteOrNil(c.WithOverhead(c.TotalUSDPerHour(), c.Layout.Nodes)))
 }
 
 // WithOverhead returns the ranked cost of a bill for the given nodes at each site. It never falls as either argument
 // rises, so it turns their lower bounds into a lower bound of RankedCost.
-func (c *Choice) WithOverhead(bill float64, nodes int) float64 {
+func (c *Candidate) WithOverhead(bill float64, nodes int) float64 {
 	if c.billLimit > 0 && bill > c.billLimit {
 		nodes = MaxNodes
 	}
@@ -181,12 +181,12 @@ func (pl *Planner) evaluateUntilBest(ctx context.Context, list []*Candidate, ran
 }
 
 // machineCost returns the dollars per hour of the machines at one site, or NaN if unknown.
-func (c *Choice) machineCost() float64 { return float64(c.Layout.Nodes) * c.MachineType.USDPerHour }
+func (c *Candidate) machineCost() float64 { return float64(c.Layout.Nodes) * c.MachineType.USDPerHour }
 
-// sortChoices puts the feasible choices first. It orders them by RankedCost, then by nodes, then by the age of the
-// processor, then by their highest utilization, then by rebuild time. Choices without a price follow those that have one.
-func sortChoices(list []Choice) {
-	rankOf := func(c *Choice) rank {
+// sortCandidates puts the feasible candidates first. It orders them by RankedCost, then by nodes, then by the age of the
+// processor, then by their highest utilization, then by rebuild time. Candidates without a price follow those that have one.
+func sortCandidates(list []Candidate) {
+	rankOf := func(c *Candidate) rank {
 		_, _, use := c.Loads.Worst()
 		rebuild := c.Loads.RebuildSec[planfile.RollingRestart]
 		copies := float64(c.Layout.Copies)
@@ -195,39 +195,39 @@ func sortChoices(list []Choice) {
 		}
 		return rank{0, monthlyCents(c.RankedCost()), float64(c.Layout.Nodes), -float64(c.MachineType.ProcessorYear()), use, rebuild, copies}
 	}
-	slices.SortFunc(list, func(a, b Choice) int {
+	slices.SortFunc(list, func(a, b Candidate) int {
 		return cmp.Or(rankOf(&a).compare(rankOf(&b)), strings.Compare(a.MachineType.Name, b.MachineType.Name),
 			a.Layout.Racks-b.Layout.Racks)
 	})
 }
 
-// shortfall measures how far a choice is from being feasible: its highest utilization or, if that
+// shortfall measures how far a candidate is from being feasible: its highest utilization or, if that
 // is within the limit, the share of samples that fail.
-func (c *Choice) shortfall() float64 {
+func (c *Candidate) shortfall() float64 {
 	if _, _, use := c.Loads.Worst(); use > 1+UtilizationEpsilon {
 		return use
 	}
 	return 1 - c.Probability
 }
 
-// NearestMiss returns the index of the infeasible choice with the lowest shortfall, or -1 if a rule
+// NearestMiss returns the index of the infeasible candidate with the lowest shortfall, or -1 if a rule
 // rejected all of them before any evaluation.
-func NearestMiss(choices []Choice) int {
+func NearestMiss(candidates []Candidate) int {
 	near := -1
-	for i := range choices {
-		if _, _, use := choices[i].Loads.Worst(); use == 0 {
+	for i := range candidates {
+		if _, _, use := candidates[i].Loads.Worst(); use == 0 {
 			continue // never evaluated
 		}
-		if near < 0 || choices[i].shortfall() < choices[near].shortfall() {
+		if near < 0 || candidates[i].shortfall() < candidates[near].shortfall() {
 			near = i
 		}
 	}
 	return near
 }
 
-// IsFirstOfProvider reports whether choices[i] is the first feasible and priced choice of its provider.
-func IsFirstOfProvider(choices []Choice, i int) bool {
-	provider := choices[i].MachineType.Provider
-	return choices[i].hasPrice() &&
-		i == slices.IndexFunc(choices, func(c Choice) bool { return c.hasPrice() && c.MachineType.Provider == provider })
+// IsFirstOfProvider reports whether candidates[i] is the first feasible and priced candidate of its provider.
+func IsFirstOfProvider(candidates []Candidate, i int) bool {
+	provider := candidates[i].MachineType.Provider
+	return candidates[i].hasPrice() &&
+		i == slices.IndexFunc(candidates, func(c Candidate) bool { return c.hasPrice() && c.MachineType.Provider == provider })
 }

@@ -56,14 +56,14 @@ func (processPerShard) rebuildUse(s *Shape, state planfile.State, d *Demand, k *
 }
 
 // RebuildWait returns the seconds from the failure of one node until the copying of its data starts.
-func (pl *Planner) RebuildWait(c *Choice) float64 {
+func (pl *Planner) RebuildWait(c *Candidate) float64 {
 	return pl.MedianDemand.failureModel(pl.Shapes.Of(c.Layout), new(pl.MedianMachine(c.MachineType)), &c.Loads).node.WaitSeconds
 }
 
 // ThrottledRebuild returns the seconds that the rebuild of a state takes at the lowest rate of the store's adaptive
 // throttle. That is the alternative to the planned fixed rate, so the result is 0 unless the requirements prefer latency
 // and the throttle can slow the rebuild.
-func (pl *Planner) ThrottledRebuild(c *Choice, state planfile.State) float64 {
+func (pl *Planner) ThrottledRebuild(c *Candidate, state planfile.State) float64 {
 	floorFor := pl.MedianDemand.traits.Replication.MinMigrateRate
 	shape := pl.Shapes.Of(c.Layout)
 	bytes := shape.States[state].RebuildSendShare * pl.rebuildBytes()

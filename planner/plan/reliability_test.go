@@ -109,7 +109,7 @@ func TestReplicasWaitForTheFailedNodeIfNoOtherCanTakeThem(t *testing.T) {
 	for _, store := range []string{"headroom", "aerospike", "valkey"} {
 		f := newFixture(t, store, "records=1M", "reads=1k/s", "writes=1k/s", "redundancy.replication-factor=2", "redundancy.fail-nodes=0",
 			"redundancy.node-mttf=4y", "redundancy.node-downtime=7d")
-		pl, c := f.choice(2)
+		pl, c := f.candidate(2)
 		// One of two nodes fails every 2 years, and the other follows within a week in 1 of 209 cases.
 		r := pl.ToPlanCandidate(c)
 		within(t, store+": years to data loss", *r.MTTDLYears, 418, 0.02)
@@ -125,7 +125,7 @@ func TestReplicasWaitForTheFailedNodeIfNoOtherCanTakeThem(t *testing.T) {
 func TestZonesProtectAgainstRackFailures(t *testing.T) {
 	for _, newFixture := range []func(*testing.T, ...string) *fixture{aerospikeFixture, valkeyFixture} {
 		years := func(zones, mttf string) float64 {
-			_, c := newFixture(t, "redundancy.zones="+zones, "redundancy.rack-mttf="+mttf).choice(6)
+			_, c := newFixture(t, "redundancy.zones="+zones, "redundancy.rack-mttf="+mttf).candidate(6)
 			return c.Loads.MTTDL / SecondsPerYear
 		}
 		within(t, "years to data loss in one zone", years("1", "10y"), 10, 0.02)
@@ -137,7 +137,7 @@ func TestZonesProtectAgainstRackFailures(t *testing.T) {
 
 func TestARebuildAddsItsLoadToTheReportedState(t *testing.T) {
 	added := func(f *fixture, r planfile.Resource) (use, bytesPerSec float64) {
-		pl, c := f.choice(6)
+		pl, c := f.candidate(6)
 		s := pl.Shapes.Of(c.Layout)
 		before, during := pl.stateLoad(c, s, planfile.NodesLost), pl.stateLoad(c, s, rebuilding)
 		equal(t, "required "+r.Key(), *during.RequiredUtilization(r.Key()), c.Loads.Utilization[rebuilding][r])
@@ -160,7 +160,7 @@ func TestARebuildAddsItsLoadToTheReportedState(t *testing.T) {
 func TestTheAdaptiveThrottleSlowsTheReportedRebuild(t *testing.T) {
 	throttled := func(store string, sets ...string) float64 {
 		f := newFixture(t, store, "records=3M", "value-size=10000", "reads=1k/s", "writes=1k/s").set(sets...)
-		pl, c := f.choice(3)
+		pl, c := f.candidate(3)
 		return pl.ToPlanCandidate(c).ThrottledRebuildSec
 	}
 	// Each of the two remaining nodes sends a third of 30 GB.

@@ -4,7 +4,7 @@ import "headroom/planner/planfile"
 
 // Restart returns the restart times of a cluster's fullest node. It returns nil if the store's restarts are not
 // modeled, or if the rates of the devices are unknown.
-func (pl *Planner) Restart(c *Choice) *planfile.Restart {
+func (pl *Planner) Restart(c *Candidate) *planfile.Restart {
 	s, k := pl.Shapes.Of(c.Layout), pl.MedianMachine(c.MachineType)
 	d := pl.MedianDemand.WithDeadRecordsOn(s, &k)
 	costs := d.traits.Restart

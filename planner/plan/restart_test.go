@@ -23,7 +23,7 @@ func restartFixture(t *testing.T, sets ...string) *fixture {
 
 // restart returns the restart times of so many nodes, with round costs.
 func (f *fixture) restart(nodes int) *planfile.Restart {
-	pl, c := f.choice(nodes)
+	pl, c := f.candidate(nodes)
 	traits := *pl.MedianDemand.traits
 	traits.Restart = &store.RestartCosts{FixedSec: 2, MaxHandoverSec: 25, SavedIndexBytes: 40, CleanCPU: 16e-7, ScanCPU: 4e-6}
 	pl.MedianDemand.traits = &traits
@@ -65,8 +65,8 @@ func TestNoPlanExceedsTheLimitsOfANode(t *testing.T) {
 		}
 		f.machineType().RAMBytes, f.machineType().DeviceBytes = 24e12, 60e12
 
-		_, choices := f.search()
-		c := &choices[0]
+		_, candidates := f.search()
+		c := &candidates[0]
 		if !c.Feasible || c.NextSmaller.Resource != planfile.NamespaceSize {
 			t.Errorf("seed %d: feasible %v, limited by %s", seed, c.Feasible, c.NextSmaller.Resource.Key())
 		}

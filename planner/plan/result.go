@@ -9,8 +9,8 @@ import (
 	"headroom/planner/planfile"
 )
 
-// ToPlanCandidate returns the numbers of a choice in the form of a plan file, without its sentences.
-func (pl *Planner) ToPlanCandidate(c *Choice) planfile.Candidate {
+// ToPlanCandidate returns the numbers of a candidate in the form of a plan file, without its sentences.
+func (pl *Planner) ToPlanCandidate(c *Candidate) planfile.Candidate {
 	t := c.MachineType
 	out := planfile.Candidate{
 		Type:           t.Name,
@@ -34,7 +34,7 @@ func (pl *Planner) ToPlanCandidate(c *Choice) planfile.Candidate {
 		Device:         pl.DeviceLimits(t),
 	}
 	if c.Layout.Nodes == 0 {
-		return out // a rule rejected the choice before any evaluation
+		return out // a rule rejected the candidate before any evaluation
 	}
 	state, resource, use := c.Loads.Worst()
 	out.BusiestResource = &planfile.Bottleneck{State: state.Key(), Resource: resource.Key(), Utilisation: planfile.FiniteOrNil(use)}
@@ -81,7 +81,7 @@ func (pl *Planner) ToPlanCandidate(c *Choice) planfile.Candidate {
 }
 
 // LimitOf returns the share of a machine's resource that may be used, or 0 if the limit is no such share.
-func (pl *Planner) LimitOf(c *Choice, r planfile.Resource) float64 {
+func (pl *Planner) LimitOf(c *Candidate, r planfile.Resource) float64 {
 	d, k := &pl.MedianDemand, pl.MedianMachine(c.MachineType)
 	memory := ZeroIfNaN(d.Limits.Memory * d.UsableMemory(&k) / k.RAM)
 	return map[planfile.Resource]float64{
@@ -92,7 +92,7 @@ func (pl *Planner) LimitOf(c *Choice, r planfile.Resource) float64 {
 }
 
 // setRebuild fills in the rebuild after the tolerated node failures, or after one if none is tolerated.
-func (pl *Planner) setRebuild(out *planfile.Candidate, c *Choice) {
+func (pl *Planner) setRebuild(out *planfile.Candidate, c *Candidate) {
 	state := planfile.NodesLostMigrating
 	if c.Layout.FailNodes == 0 {
 		state = planfile.RollingRestart
@@ -104,7 +104,7 @@ func (pl *Planner) setRebuild(out *planfile.Candidate, c *Choice) {
 	}
 }
 
-func (pl *Planner) stateLoad(c *Choice, s *Shape, i planfile.State) planfile.StateLoad {
+func (pl *Planner) stateLoad(c *Candidate, s *Shape, i planfile.State) planfile.StateLoad {
 	out := planfile.StateLoad{
 		State:                 i.Key(),
 		Nodes:                 s.States[i].LiveNodes,
@@ -137,7 +137,7 @@ func (pl *Planner) stateLoad(c *Choice, s *Shape, i planfile.State) planfile.Sta
 }
 
 // setLatency fills in the percentiles of a state, with every input at its median.
-func (pl *Planner) setLatency(out *planfile.StateLoad, s *Shape, state planfile.State, k Machine, c *Choice) {
+func (pl *Planner) setLatency(out *planfile.StateLoad, s *Shape, state planfile.State, k Machine, c *Candidate) {
 	names := [model.NumPercentiles]string{"p50_ms", "p99_ms", "p99_9_ms"}
 	fields := [model.NumPercentiles][2]**float64{{&out.P50, &out.WriteP50}, {&out.P99, &out.WriteP99}, {&out.P999, &out.WriteP999}}
 	for p, name := range names {
@@ -159,18 +159,18 @@ func (pl *Planner) setLatency(out *planfile.StateLoad, s *Shape, state planfile.
 	}
 }
 
-// Cluster returns the size and cost of a choice.
-func (c *Choice) Cluster() planfile.Cluster {
+// Cluster returns the size and cost of a candidate.
+func (c *Candidate) Cluster() planfile.Cluster {
 	return planfile.Cluster{Type: c.MachineType.Name, Nodes: c.Layout.Nodes, Copies: c.Layout.Copies, Racks: c.Layout.Racks,
 		USDPerHour: planfile.FiniteOrNil(c.machineCost()), USDPerMonth: planfile.FiniteOrNil(c.TotalUSDPerHour() * planfile.HoursPerMonth),
 		DerivedPrice: c.HasDerivedPrice()}
 }
 
 // HasDerivedPrice reports whether the price of the machines is an estimate from other prices.
-func (c *Choice) HasDerivedPrice() bool { return c.MachineType.HasDerivedPrice(c.Layout.Copies) }
+func (c *Candidate) HasDerivedPrice() bool { return c.MachineType.HasDerivedPrice(c.Layout.Copies) }
 
-// Offer returns the cluster of a choice with its provider.
-func (c *Choice) Offer() *planfile.Offer {
+// Offer returns the cluster of a candidate with its provider.
+func (c *Candidate) Offer() *planfile.Offer {
 	return &planfile.Offer{Provider: c.MachineType.Provider, Region: c.MachineType.Region,
 		Service: c.MachineType.Service, Cluster: c.Cluster(),
 		CPUBound: c.MachineType.Managed() && !c.NextSmaller.LacksRedundancy() && c.NextSmaller.Resource == planfile.CPU}

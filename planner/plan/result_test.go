@@ -10,7 +10,7 @@ import (
 )
 
 func TestACandidateReportsItsUtilizationAndBottleneck(t *testing.T) {
-	pl, c := flashFixture(t).choice(4)
+	pl, c := flashFixture(t).candidate(4)
 	c.Loads = Loads{LowWaterMark: 0.512, MTTDL: 7 * 8766 * 3600, DowntimeSecPerYear: 11,
 		DriveWritesPerDay: 0.3, storedBytes: 5e9, onDeviceBytes: 4e9}
 	c.Loads.Utilization[planfile.Healthy][planfile.CPU], c.Loads.Utilization[planfile.RedundancyRestored][planfile.Network] = 0.4, 0.6
@@ -40,7 +40,7 @@ func TestACandidateReportsItsUtilizationAndBottleneck(t *testing.T) {
 func TestStoreClusterDescribesTheDataAndTheRebuild(t *testing.T) {
 	f := flashFixture(t, "reads=16k/s", "writes=4k/s").duplicateNamespace()
 	f.Requirements.Namespaces[1].Flash, f.Requirements.Namespaces[1].Records = false, model.Exact(10e6)
-	pl, c := f.choice(3)
+	pl, c := f.candidate(3)
 	got := pl.StoreCluster(c)
 	want := []store.Usage{{Index: 3.2e9, Flash: 100e9}, {Index: 0.64e9, Memory: 20e9}}
 	if !slices.Equal(got.Namespaces, want) || got.Total != (store.Usage{Index: 3.84e9, Memory: 20e9, Flash: 100e9}) ||
@@ -53,7 +53,7 @@ func TestStoreClusterDescribesTheDataAndTheRebuild(t *testing.T) {
 	equal(t, "MigrateRate", got.MigrateRate, 50e6*2051/2000) // the throttle counts 51 more bytes for each record
 
 	// A target of 254 s leaves 200 s after the failover and the fill delay.
-	pl, c = f.set("targets.rebuild=254s", "redundancy.migrate-fill-delay=50s").choice(3)
+	pl, c = f.set("targets.rebuild=254s", "redundancy.migrate-fill-delay=50s").candidate(3)
 	sent := pl.Shapes.Of(c.Layout).States[rebuilding].RebuildSendShare * 60e6 * 2051
 	equal(t, "MigrateRate for a target", pl.StoreCluster(c).MigrateRate, sent/200)
 }
@@ -61,7 +61,7 @@ func TestStoreClusterDescribesTheDataAndTheRebuild(t *testing.T) {
 // evaluator returns the evaluator of a plan that recommends so many nodes.
 func (f *fixture) evaluator(nodes int) *Evaluator {
 	f.t.Helper()
-	pl, c := f.choice(nodes)
+	pl, c := f.candidate(nodes)
 	p := &planfile.Plan{Requirements: pl.Req, Candidates: []planfile.Candidate{pl.ToPlanCandidate(c)},
 		RecommendedIndex: new(0), VerificationBasis: pl.VerificationBasis(c.MachineType)}
 	e, err := NewEvaluator(p, nil)
@@ -132,7 +132,7 @@ func TestEvaluatorRecoversCostsFromTheUtilizationsInAPlan(t *testing.T) {
 	e := f.evaluator(4)
 	f.Model = f.Model.ScaleCPU(1.5)
 	f.Model.MigrateBytesPerSec = model.Exact(20e6)
-	pl, c := f.choice(4)
+	pl, c := f.candidate(4)
 	e.calibrateToPlan(new(pl.ToPlanCandidate(c)))
 	equal(t, "CPU time of a read", e.machine.ReadCPU, 3e-6)
 	equal(t, "CPU time per migrated byte", CPUPerMigratedByte(&e.demand, &e.machine), 1.5*migratedByteCPU)

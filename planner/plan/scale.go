@@ -88,8 +88,8 @@ func (pl *Planner) MaxFeasibleFactor(s *Shape, k *Machine, machines []Machine, d
 	return low
 }
 
-// FewestNodesAt returns the fewest nodes of the choice's type for the input sample z, or 0 if no number is enough.
-func (pl *Planner) FewestNodesAt(c *Choice, z InputSample) int {
+// FewestNodesAt returns the fewest nodes of the candidate's type for the input sample z, or 0 if no number is enough.
+func (pl *Planner) FewestNodesAt(c *Candidate, z InputSample) int {
 	d, k := pl.demand(z), pl.machine(c.MachineType, z)
 	l := c.Layout.WithoutFixedShards()
 	first, _ := pl.MinNodes(l)
@@ -111,14 +111,14 @@ func (pl *Planner) FewestNodesAt(c *Choice, z InputSample) int {
 func (pl *Planner) IsFeasibleWithNodes(c *Candidate, nodes int) bool {
 	c.Layout.Nodes = nodes
 	k := pl.MedianMachine(c.MachineType)
-	return pl.tryLayout(&c.Choice, &k, c.SampledMachines, newSearchState()).shortfall <= 0
+	return pl.tryLayout(c, &k, c.SampledMachines, newSearchState()).shortfall <= 0
 }
 
 // ExpandWithinBudget finds the fewest nodes with which c is feasible within the given RankedCost. It starts from c's current
 // node count, because growth never reduces the nodes needed. If no count is feasible, c keeps its current count.
 func (pl *Planner) ExpandWithinBudget(c *Candidate, dollars float64) {
 	before := c.Layout.Nodes
-	last := pl.maxNodes(&c.Choice, before)
+	last := pl.maxNodes(c, before)
 	if affordable := max(dollars-c.FixedUSDPerHour, 0) / c.WithOverhead(c.nodePrice(), 1); affordable < float64(last) {
 		last = int(affordable)
 	}
@@ -127,12 +127,12 @@ func (pl *Planner) ExpandWithinBudget(c *Candidate, dollars float64) {
 	t := newScreeningState()
 	n, found := fewestPassingNodes(before, last, step, func(n int) bool {
 		c.Layout.Nodes = n
-		return pl.tryEvenPlacementSampled(&c.Choice, &k, c.SampledMachines, t).shortfall <= 0
+		return pl.tryEvenPlacementSampled(c, &k, c.SampledMachines, t).shortfall <= 0
 	})
 	if found {
 		n, found = fewestPassingNodes(n, last, step, func(n int) bool {
 			c.Layout.Nodes, t.lossFactor = n, initialLossFactor
-			return pl.tryLayout(&c.Choice, &k, c.SampledMachines, t).shortfall <= 0
+			return pl.tryLayout(c, &k, c.SampledMachines, t).shortfall <= 0
 		})
 	}
 	c.Feasible = found
@@ -144,7 +144,7 @@ func (pl *Planner) ExpandWithinBudget(c *Candidate, dollars float64) {
 
 // FewestNodesBelow returns the fewest nodes of a type that are feasible, if that is fewer than l.Nodes.
 func (pl *Planner) FewestNodesBelow(t *catalog.MachineType, l Layout) (n int, found bool) {
-	c := Choice{MachineType: t, Layout: l}
+	c := Candidate{MachineType: t, Layout: l}
 	k := pl.MedianMachine(t)
 	trial := newScreeningState()
 	machines := sync.OnceValue(func() []Machine { return pl.Machines(t, pl.Samples) })

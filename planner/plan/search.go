@@ -12,16 +12,17 @@ import (
 	"headroom/planner/planfile"
 )
 
-// Choice is an evaluated machine type and layout.
-type Choice struct {
+// Candidate is a machine type and a layout, with the result of their evaluation. Package planfile explains how it
+// relates to the other descriptions of a cluster.
+type Candidate struct {
 	MachineType      *catalog.MachineType
 	Layout           Layout
 	Loads            Loads   // the utilization with every input at its median
 	Probability      float64 // the probability of meeting the requirements
 	Feasible         bool
-	Reason           InfeasibleReason // why the choice is not feasible
-	TooExpensive     bool             // the choice was skipped, because its lower cost bound exceeds the cost limits
-	IsCurrentCluster bool             // the choice is today's cluster
+	Reason           InfeasibleReason // why the candidate is not feasible
+	TooExpensive     bool             // the candidate was skipped, because its lower cost bound exceeds the cost limits
+	IsCurrentCluster bool             // the candidate is today's cluster
 	NextSmaller      smallerCluster
 
 	FixedUSDPerHour    float64         // dollars per hour that do not depend on the node count: traffic and licenses per TB
@@ -30,10 +31,12 @@ type Choice struct {
 	billLimit          float64         // if positive, a bill above these dollars per hour ranks after all bills within them
 	Sites              float64         // the number of sites, each with a cluster of this layout
 	files              fileRequirement // the disk for snapshots and append-only files
+
+	searchProgress
 }
 
-// hasPrice reports whether the choice is feasible and its cost is known.
-func (c *Choice) hasPrice() bool { return c.Feasible && !math.IsNaN(c.TotalUSDPerHour()) }
+// hasPrice reports whether the candidate is feasible and its cost is known.
+func (c *Candidate) hasPrice() bool { return c.Feasible && !math.IsNaN(c.TotalUSDPerHour()) }
 
 // smallerCluster is the evaluation of the next smaller cluster, which is not feasible.
 type smallerCluster struct {
@@ -59,7 +62,7 @@ const searchBatchSize = 4
 // placement gives a lower bound of each candidate's cost. The candidates are then evaluated with real placements,
 // lowest bound first, until the rest are too expensive to matter. The result is sorted by RankedCost. Search stops
 // early if ctx ends.
-func (pl *Planner) Search(ctx context.Context) ([]Choice, error) {
+func (pl *Planner) Search(ctx context.Context) ([]Candidate, error) {
 	list := pl.Candidates()
 	ForEachParallel(ctx, list, pl.SetLowerBound)
 
@@ -85,17 +88,23 @@ func (pl *Planner) Search(ctx context.Context) ([]Choice, error) {
 	}
 
 	pl.evaluateAlternatives(ctx, list)
-	return sortedChoices(list), ctx.Err()
+	return sortedCandidates(list), ctx.Err()
 }
 
-// sortedChoices returns the choices of the candidates, the best first.
-func sortedChoices(list []*Candidate) []Choice {
-	var all []Choice
+// sortedCandidates returns the results of the candidates, the best first. The results do not keep the samples alive.
+func sortedCandidates(list []*Candidate) []Candidate {
+	var all []Candidate
 	for _, c := range list {
-		all = append(all, c.Choice)
+		all = append(all, c.result())
 	}
-	sortChoices(all)
+	sortCandidates(all)
 	return all
+}
+
+// result returns a copy of c without the progress of its search.
+func (c Candidate) result() Candidate {
+	c.searchProgress = searchProgress{}
+	return c
 }
 
 // ForEachParallel calls f with every element, on all cores, until ctx ends.
@@ -116,9 +125,8 @@ func ForEachParallel[T any](ctx context.Context, list []*T, f func(*T)) {
 	wg.Wait()
 }
 
-// Candidate is a Choice with the intermediate results of its evaluation.
-type Candidate struct {
-	Choice
+// searchProgress holds the intermediate results of the evaluation of a candidate.
+type searchProgress struct {
 	SampledMachines       func() []Machine      // returns the machine of every sample
 	NodesLowerBound       int                   // a lower bound of the node count, or 0 if no count is enough
 	boundIsSampled        bool                  // the bound includes the samples, not only the medians
@@ -153,15 +161,14 @@ func (pl *Planner) Candidates() []*Candidate {
 
 // NewCandidate returns an unevaluated candidate.
 func (pl *Planner) NewCandidate(t *catalog.MachineType, l Layout) *Candidate {
-	c := &Candidate{SampledMachines: sync.OnceValue(func() []Machine { return pl.Machines(t, pl.Samples) })}
-	c.MachineType = t
-	c.Layout = pl.LayoutOn(t, l)
-	pl.PriceTraffic(&c.Choice, &pl.MedianDemand.StatedLoad)
+	c := &Candidate{MachineType: t, Layout: pl.LayoutOn(t, l)}
+	c.SampledMachines = sync.OnceValue(func() []Machine { return pl.Machines(t, pl.Samples) })
+	pl.PriceTraffic(c, &pl.MedianDemand.StatedLoad)
 	return c
 }
 
 // evaluateSmallerCluster finds out why the next smaller cluster is not feasible.
-func (pl *Planner) evaluateSmallerCluster(c *Choice, machines []Machine) smallerCluster {
+func (pl *Planner) evaluateSmallerCluster(c *Candidate, machines []Machine) smallerCluster {
 	l := c.Layout
 	l.Nodes -= l.NodeIncrement()
 	if first, rule := pl.MinNodes(l); l.Nodes < first {

@@ -29,8 +29,8 @@ func typeHolding(name string, records, usd float64) catalog.MachineType {
 func TestSearchFindsTheFewestNodes(t *testing.T) {
 	f := func(records float64, want, fewer int, rule planfile.Rule, use float64, sets ...string) {
 		t.Helper()
-		pl, choices := memoryBound(t, records, sets...).search()
-		c := pl.ToPlanCandidate(&choices[0])
+		pl, candidates := memoryBound(t, records, sets...).search()
+		c := pl.ToPlanCandidate(&candidates[0])
 		if why := c.WhyNotFewer; !c.Feasible || c.Nodes != want || why.Nodes != fewer || why.Rule != rule {
 			t.Fatalf("%g records a node, %v: %d nodes, %+v; want %d, and %d ruled out by %s", records, sets, c.Nodes, why,
 				want, fewer, rule)
@@ -50,12 +50,12 @@ func TestSearchFindsTheFewestNodes(t *testing.T) {
 func TestSearchMeetsTheRequiredProbability(t *testing.T) {
 	// Three nodes each hold all records after a failure, which fit up to the 90th percentile.
 	const records = "records=[40M, 50M, 62.5M]"
-	_, choices := memoryBound(t, 62.5e6, records, "probability=0.9").search()
-	if c := choices[0]; c.Layout.Nodes != 3 || c.Probability != 0.9 {
+	_, candidates := memoryBound(t, 62.5e6, records, "probability=0.9").search()
+	if c := candidates[0]; c.Layout.Nodes != 3 || c.Probability != 0.9 {
 		t.Errorf("%d nodes with a probability of %g, want 3 with 0.9", c.Layout.Nodes, c.Probability)
 	}
-	pl, choices := memoryBound(t, 62.5e6, records, "probability=0.91").search()
-	c := &choices[0]
+	pl, candidates := memoryBound(t, 62.5e6, records, "probability=0.91").search()
+	c := &candidates[0]
 	why := pl.ToPlanCandidate(c).WhyNotFewer
 	if c.Layout.Nodes != 4 || why.Rule != planfile.RuleLowProbability || why.Resource != "memory" || why.State != "nodes_lost_migrating" {
 		t.Errorf("%d nodes, %+v; want 4, because the memory of 3 is too often short", c.Layout.Nodes, why)
@@ -72,8 +72,8 @@ func TestSearchMeetsTheRequiredProbability(t *testing.T) {
 		t.Errorf("FewestAt two deviations = %d, want 4", got)
 	}
 
-	_, choices = memoryBound(t, 62.5e6, records, "probability=0.91", "max-nodes=3").search()
-	if c := choices[0]; c.Feasible || c.Probability != 0.9 || c.Reason.Rule != planfile.RuleLowProbability ||
+	_, candidates = memoryBound(t, 62.5e6, records, "probability=0.91", "max-nodes=3").search()
+	if c := candidates[0]; c.Feasible || c.Probability != 0.9 || c.Reason.Rule != planfile.RuleLowProbability ||
 		c.Reason.Resource != planfile.Memory {
 		t.Errorf("%+v with a probability of %g, want a near miss of memory with 0.9", c.Reason, c.Probability)
 	}
@@ -82,8 +82,8 @@ func TestSearchMeetsTheRequiredProbability(t *testing.T) {
 func TestSearchStaysWithinItsLimits(t *testing.T) {
 	f := func(nodes int, rule planfile.Rule, sets ...string) {
 		t.Helper()
-		_, choices := memoryBound(t, 22e6, sets...).search()
-		if c := choices[0]; c.Feasible != (rule == "") || c.Reason.Rule != rule || c.Reason.Nodes != nodes {
+		_, candidates := memoryBound(t, 22e6, sets...).search()
+		if c := candidates[0]; c.Feasible != (rule == "") || c.Reason.Rule != rule || c.Reason.Nodes != nodes {
 			t.Errorf("%v: %+v, want %q at %d nodes", sets, c.Reason, rule, nodes)
 		}
 	}
@@ -108,9 +108,9 @@ func TestSearchSortsByCostAndThenByNodes(t *testing.T) {
 		t.Helper()
 		fx := memoryBound(t, 1)
 		fx.Types, fx.Model.Host.Type = types, host
-		pl, choices := fx.search()
+		pl, candidates := fx.search()
 		var got []string
-		for _, c := range choices {
+		for _, c := range candidates {
 			got = append(got, c.MachineType.Name)
 		}
 		if !slices.Equal(got, want) {
@@ -146,8 +146,8 @@ func TestCostLimitsSkipExpensiveCandidates(t *testing.T) {
 	pl := memoryBound(t, 22e6).planner()
 	priced := func(nodes int, machines float64) *Candidate {
 		kind := &catalog.MachineType{USDPerHour: machines / float64(nodes)}
-		return &Candidate{NodesLowerBound: nodes,
-			Choice: Choice{MachineType: kind, Layout: Layout{Nodes: nodes}, Feasible: true, Sites: 1, FixedUSDPerHour: 4}}
+		return &Candidate{searchProgress: searchProgress{NodesLowerBound: nodes},
+			MachineType: kind, Layout: Layout{Nodes: nodes}, Feasible: true, Sites: 1, FixedUSDPerHour: 4}
 	}
 	f := func(combinations, feasible, nodes int, machines float64, want bool) {
 		t.Helper()
@@ -174,11 +174,11 @@ func TestCostLimitsSkipExpensiveCandidates(t *testing.T) {
 }
 
 func TestNearestMissPicksTheCandidateClosestToFeasible(t *testing.T) {
-	miss := func(use, probability float64) (c Choice) {
+	miss := func(use, probability float64) (c Candidate) {
 		c.Loads.Utilization[planfile.Healthy][planfile.CPU], c.Probability = use, probability
 		return c
 	}
-	for want, list := range map[int][]Choice{
+	for want, list := range map[int][]Candidate{
 		-1: {miss(0, 0)},
 		1:  {miss(1.5, 0), miss(1.2, 0), miss(0, 0), miss(1.3, 0)},
 		2:  {miss(1.1, 0), miss(0.7, 0.6), miss(0.9, 0.8)},
@@ -190,13 +190,13 @@ func TestNearestMissPicksTheCandidateClosestToFeasible(t *testing.T) {
 }
 
 func TestMaxFeasibleFactorFindsTheLargestWorkloadThatAClusterSupports(t *testing.T) {
-	pl, c := memoryBound(t, 80e6, "records=[40M, 50M, 62.5M]").choice(3)
+	pl, c := memoryBound(t, 80e6, "records=[40M, 50M, 62.5M]").candidate(3)
 	s, k, machines := pl.Shapes.Of(c.Layout), pl.MedianMachine(c.MachineType), pl.Machines(c.MachineType, pl.Samples)
 	// The 90th of 100 samples, at the percentile 89.5, must fit.
 	within(t, "factor on the data", pl.MaxFeasibleFactor(s, &k, machines, 1, 0), 80/(50*math.Pow(1.25, 1.25357/z90)), 1e-4)
 
 	// One node sends 16,000 records and 20,000 headers a second.
-	pl, c = memoryBound(t, 80e6, "redundancy.replication-factor=1", "redundancy.fail-nodes=0").choice(1)
+	pl, c = memoryBound(t, 80e6, "redundancy.replication-factor=1", "redundancy.fail-nodes=0").candidate(1)
 	s, machines = pl.Shapes.Of(c.Layout), pl.Machines(c.MachineType, pl.Samples)
 	within(t, "factor on the rates", pl.MaxFeasibleFactor(s, &k, machines, 0, 1), 400e6/(32e6+1.2e6), 1e-4)
 	within(t, "factor on both", pl.MaxFeasibleFactor(s, &k, machines, 1, 1), 1.6, 1e-4)
@@ -333,7 +333,7 @@ func TestMinimumNodeCountDependsOnReplicasFailuresAndRacks(t *testing.T) {
 
 func TestSamplesIncludeAvailabilityAndLatency(t *testing.T) {
 	probability := func(f *fixture) float64 {
-		pl, c := f.choice(3)
+		pl, c := f.candidate(3)
 		return pl.Probability(c.Layout, pl.Machines(c.MachineType, pl.Samples))
 	}
 	// A node fails once a year, and is back at once. One failover in ten takes more than 6 s.
@@ -344,15 +344,15 @@ func TestSamplesIncludeAvailabilityAndLatency(t *testing.T) {
 	f = memoryBound(t, 80e6, "targets.read-p99=150us", "probability=0.8").withoutCPU().withLatency()
 	f.Model.Errors.P99 = 0.5
 	equal(t, "with a latency target", probability(f), 0.9)
-	if _, choices := f.search(); !choices[0].Feasible || choices[0].Layout.Nodes != 3 {
-		t.Errorf("%d nodes, %+v; want 3", choices[0].Layout.Nodes, choices[0].Reason)
+	if _, candidates := f.search(); !candidates[0].Feasible || candidates[0].Layout.Nodes != 3 {
+		t.Errorf("%d nodes, %+v; want 3", candidates[0].Layout.Nodes, candidates[0].Reason)
 	}
 
 	// The rest of a pipeline takes 4 us for each read, however many nodes there are.
 	f = memoryBound(t, 80e6, "reads=1k/s", "writes=0/s", "targets.read-p99=140us", "pipeline=[2, 5, 11]", "probability=0.95", "max-nodes=9").withLatency()
 	f.Model.MeasuredRange.MaxValueBytes = 2000
-	_, choices := f.search()
-	if c := choices[0]; c.Feasible || c.Layout.Nodes != 9 || c.Reason.Resource != planfile.ReadLatency || c.Probability != 0.9 {
+	_, candidates := f.search()
+	if c := candidates[0]; c.Feasible || c.Layout.Nodes != 9 || c.Reason.Resource != planfile.ReadLatency || c.Probability != 0.9 {
 		t.Errorf("%d nodes, %+v with a probability of %g; want 9 that are too slow in a tenth of the samples", c.Layout.Nodes,
 			c.Reason, c.Probability)
 	}
@@ -372,9 +372,9 @@ func TestALargeSearchKeepsTheNotableCandidates(t *testing.T) {
 	add("g1", "gcp", 64e9, 9)
 	add("g2", "gcp", 64e9, 8)
 	add("huge", "aws", 1e12, 50) // two of them, with one shard
-	_, choices := f.search()
+	_, candidates := f.search()
 	var got []string
-	for _, c := range choices {
+	for _, c := range candidates {
 		if c.Feasible {
 			got = append(got, fmt.Sprint(c.Layout.Nodes, " ", c.MachineType.Name))
 		}
@@ -392,10 +392,10 @@ func TestManagedNodesAreSearchedSeparately(t *testing.T) {
 		k.Service, k.USDPerHour = "Cache", usd
 		f.Types = append(f.Types, k)
 	}
-	pl, choices := f.search()
+	pl, candidates := f.search()
 	offer := pl.ForOtherHosting("").Best(t.Context()).Offer()
-	if len(choices) != 1 || choices[0].Offer().CPUBound || offer.Type != "cache.1" || offer.Nodes != 6 || !offer.CPUBound {
-		t.Errorf("%d choices and %+v, want one, and six nodes of cache.1 that are limited by CPU", len(choices), offer)
+	if len(candidates) != 1 || candidates[0].Offer().CPUBound || offer.Type != "cache.1" || offer.Nodes != 6 || !offer.CPUBound {
+		t.Errorf("%d candidates and %+v, want one, and six nodes of cache.1 that are limited by CPU", len(candidates), offer)
 	}
 	equal(t, "USDPerHour", *offer.USDPerHour, 6*0.7)
 	if other := valkeyFixture(t).planner().ForOtherHosting(""); other != nil {
@@ -404,20 +404,21 @@ func TestManagedNodesAreSearchedSeparately(t *testing.T) {
 }
 
 func TestEqualBillsAreOrderedByUtilizationAndRebuildTime(t *testing.T) {
-	choice := func(name string, use, rebuild float64, copies, racks int) Choice {
-		c := Choice{MachineType: &catalog.MachineType{Name: name, USDPerHour: 1}, Layout: Layout{Nodes: 6, Copies: copies, Racks: racks},
+	candidate := func(name string, use, rebuild float64, copies, racks int) Candidate {
+		c := Candidate{MachineType: &catalog.MachineType{Name: name, USDPerHour: 1}, Layout: Layout{Nodes: 6, Copies: copies, Racks: racks},
 			Feasible: true, Sites: 1}
 		c.Loads.Utilization[planfile.Healthy][planfile.CPU], c.Loads.RebuildSec[planfile.RollingRestart] = use, rebuild
 		return c
 	}
-	want := []Choice{choice("e", 0.5, 90, 3, 3), choice("d", 0.6, 70, 3, 3), choice("c", 0.6, 80, 2, 3), choice("a", 0.6, 80, 3, 3),
-		choice("b", 0.6, 80, 3, 1), choice("b", 0.6, 80, 3, 2), choice("z", 0.2, 0, 1, 1), choice("y", 0.8, 0, 1, 1),
-		choice("x", 0.1, 0, 1, 1)}
+	want := []Candidate{candidate("e", 0.5, 90, 3, 3), candidate("d", 0.6, 70, 3, 3), candidate("c", 0.6, 80, 2, 3),
+		candidate("a", 0.6, 80, 3, 3), candidate("b", 0.6, 80, 3, 1), candidate("b", 0.6, 80, 3, 2),
+		candidate("z", 0.2, 0, 1, 1), candidate("y", 0.8, 0, 1, 1),
+		candidate("x", 0.1, 0, 1, 1)}
 	want[6].MachineType.USDPerHour, want[7].MachineType.USDPerHour = math.NaN(), math.NaN()
 	want[8].Feasible = false
 	got := slices.Clone(want)
 	slices.Reverse(got)
-	sortChoices(got)
+	sortCandidates(got)
 	for i := range got {
 		if got[i].MachineType != want[i].MachineType {
 			t.Errorf("place %d has %s in %d racks, want %s", i, got[i].MachineType.Name, got[i].Layout.Racks, want[i].MachineType.Name)
@@ -427,8 +428,8 @@ func TestEqualBillsAreOrderedByUtilizationAndRebuildTime(t *testing.T) {
 
 func TestStrongConsistencyNeedsAMajorityOfZones(t *testing.T) {
 	for zones, want := range map[string]planfile.Rule{"2": planfile.RuleZoneQuorum, "3": ""} {
-		_, choices := aerospikeFixture(t, "redundancy.mode=sc", "redundancy.racks="+zones, "redundancy.fail-racks=1").search()
-		if got := choices[0].Reason.Rule; got != want {
+		_, candidates := aerospikeFixture(t, "redundancy.mode=sc", "redundancy.racks="+zones, "redundancy.fail-racks=1").search()
+		if got := candidates[0].Reason.Rule; got != want {
 			t.Errorf("%s zones: rule %q, want %q", zones, got, want)
 		}
 	}

@@ -70,9 +70,9 @@ func VCPUsNeeded(s *Shape, d *Demand, k *Machine, use float64) float64 {
 	return d.server.vcpusNeeded(s, d, k, use)
 }
 
-// Sharding describes the shards of a choice. It returns nil if the choice is not feasible or the
+// Sharding describes the shards of a candidate. It returns nil if the candidate is not feasible or the
 // store has no shards.
-func (pl *Planner) Sharding(c *Choice) *planfile.Sharding {
+func (pl *Planner) Sharding(c *Candidate) *planfile.Sharding {
 	if !c.Feasible {
 		return nil
 	}

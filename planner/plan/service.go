@@ -100,10 +100,10 @@ func (pl *Planner) NodeLimit(t *catalog.MachineType, copies int) int {
 // maxBurstableNodes is the size of the smallest replicated cluster with several shards.
 const maxBurstableNodes = 2 * requirements.MinClusterShards
 
-// maxNodesIfBurstable returns the most nodes that a search may give a choice. A burstable type is allowed only in the
+// maxNodesIfBurstable returns the most nodes that a search may give a candidate. A burstable type is allowed only in the
 // smallest cluster, and only if its baseline speed is known. The result is MaxNodes if the type is not burstable, or
 // if the requirements select nothing but burstable types.
-func (pl *Planner) maxNodesIfBurstable(c *Choice) int {
+func (pl *Planner) maxNodesIfBurstable(c *Candidate) int {
 	if !c.MachineType.Burstable() || !slices.ContainsFunc(pl.Types, func(t catalog.MachineType) bool { return !t.Burstable() }) {
 		return MaxNodes
 	}

@@ -30,7 +30,7 @@ var shardFork = 1 - math.Exp(-2*1e6/(shardData/4096))
 func TestValkeyUtilizationIsComputedForEachFailureState(t *testing.T) {
 	// Each machine has 2 primaries and 2 replicas. A failure promotes one replica, and a replacement
 	// synchronizes with at most two primaries of one machine.
-	_, c := valkeyFixture(t, "store.shards=8", "targets.rebuild=500s").choice(4)
+	_, c := valkeyFixture(t, "store.shards=8", "targets.rebuild=500s").candidate(4)
 	const sent = 160e6 + 200e3*60 + 40e6 + 40e3*60 // responses and the replication stream of all shards
 	wantUtilizations(t, &c.Loads, planfile.Healthy, utilizations{planfile.Memory: 4 * shardProcess / 96e9, planfile.CPU: primaryCores / 0.5,
 		planfile.Network: 2.0 / 8 * sent / 400e6, planfile.Packets: 2.0 / 8 * 200e3 / 400e3, planfile.ShardSize: shardData / 25e9})
@@ -52,7 +52,7 @@ func TestValkeyEvaluatesEveryToleratedFailure(t *testing.T) {
 	type counts struct{ alive, primaries, processes, syncs, unavailable int }
 	f := func(nodes, shards int, sets []string, state planfile.State, want counts) {
 		t.Helper()
-		pl, c := valkeyFixture(t, fmt.Sprint("store.shards=", shards)).set(sets...).choice(nodes)
+		pl, c := valkeyFixture(t, fmt.Sprint("store.shards=", shards)).set(sets...).candidate(nodes)
 		slots := math.Ceil(16384 / float64(shards))
 		count := func(share float64) int { return int(math.Round(share * 16384 / slots)) }
 		s := pl.Shapes.Of(c.Layout)
@@ -112,13 +112,13 @@ func TestValkeyMemoryOfAMachine(t *testing.T) {
 	}
 	equal(t, "within a reserve of 10 GB", memory(managed(40e9), 16, syncing), shardProcess/(30e9*0.8))
 	equal(t, "beyond a reserve of 5 GB", memory(managed(20e9), 16, syncing), (shardProcess+fork+shardBuffer-5e9)/(15e9*0.8))
-	pl, c := managed(40e9).set("store.shards=8").choice(16)
+	pl, c := managed(40e9).set("store.shards=8").candidate(16)
 	equal(t, "maxmemory of a managed node", pl.Sharding(c).MaxMemory, 30e9)
 }
 
 func TestALargeKeyRaisesTheSizeAndLoadOfItsValkeyShard(t *testing.T) {
 	// A key of 4 GB has 4% of the data and of the operations. The other 96% are spread evenly.
-	pl, c := valkeyFixture(t, "store.shards=8", "application.largest-key=4GB").choice(4)
+	pl, c := valkeyFixture(t, "store.shards=8", "application.largest-key=4GB").candidate(4)
 	const excess, busiest = 4e9 * 7 / 8, 0.04 + 0.96/8
 	const stream = 40e3 * 1050 * busiest
 	use := &c.Loads.Utilization
@@ -133,7 +133,7 @@ func TestALargeKeyRaisesTheSizeAndLoadOfItsValkeyShard(t *testing.T) {
 }
 
 func TestValkeyPlanReportsItsShardCountsAndMemorySizes(t *testing.T) {
-	pl, c := valkeyFixture(t, "store.shards=8").choice(4)
+	pl, c := valkeyFixture(t, "store.shards=8").candidate(4)
 	s := pl.Sharding(c)
 	if s.Shards != 8 || s.Replicas != 1 || s.Processes != 4 || s.Threads != 0 {
 		t.Errorf("%+v, want 8 shards with 1 replica, and 4 processes of one thread on a machine", s)
@@ -150,14 +150,14 @@ func TestValkeyPlanReportsItsShardCountsAndMemorySizes(t *testing.T) {
 
 	f := valkeyFixture(t, "store.shards=8", "store.io-threads=12", "writes=1k/s")
 	f.machineType().RAMBytes = 60e9
-	pl, c = f.choice(4)
+	pl, c = f.candidate(4)
 	s = pl.Sharding(c)
 	equal(t, "Threads, limited by the vCPUs", float64(s.Threads), 8)
 	equal(t, "BacklogBytes, at least the server's default", s.BacklogBytes, 10<<20)
 	equal(t, "MaxMemory, at least the planned use", s.MaxMemory, math.Ceil((shardEmpty+shardData+10<<20)/(1<<20))*(1<<20))
 	c.Feasible = false
 	if pl.Sharding(c) != nil {
-		t.Error("an infeasible choice has shards")
+		t.Error("an infeasible candidate has shards")
 	}
 }
 
@@ -165,7 +165,7 @@ func TestValkeySynchronizesAtTheSlowestRate(t *testing.T) {
 	rebuild := func(change func(*fixture)) float64 {
 		f := valkeyFixture(t, "store.shards=8")
 		change(f)
-		_, c := f.choice(4)
+		_, c := f.candidate(4)
 		return c.Loads.RebuildSec[planfile.NodesLostMigrating]
 	}
 	equal(t, "10 million keys at 25,000 a second", rebuild(func(f *fixture) { f.Model.MigrateRecordsPerSec = model.Exact(25e3) }), 5+400)
@@ -176,7 +176,7 @@ func TestRedisMemoryOfAShard(t *testing.T) {
 	perKey := func(version string, nodes int, sets ...string) float64 {
 		f := newFixture(t, "redis", "key-bytes=20", "value-size=980").set(sets...)
 		f.Model.StoreVersion = version
-		pl, c := f.choice(nodes)
+		pl, c := f.candidate(nodes)
 		return pl.Sharding(c).BytesPerKey
 	}
 	// A(24) + A(22) + 16 + A(986). A TTL adds A(24).
@@ -199,7 +199,7 @@ func TestRedisMemoryOfAShard(t *testing.T) {
 
 	f := newFixture(t, "redis", "key-bytes=20", "value-size=980", "records=10M", "store.shards=1")
 	f.Model.MemoryFactor = 1.5
-	pl, c := f.choice(2)
+	pl, c := f.candidate(2)
 	equal(t, "with a measured factor", pl.Sharding(c).BytesPerKey, 1.5*(key+8*(1<<24)/10e6))
 }
 
@@ -243,7 +243,7 @@ func TestValkeyCPUOfBatchesThreadsAndTLS(t *testing.T) {
 		m := fx.set(fmt.Sprint("store.tls=", tls)).Model
 		m.StoreVersion, m.BatchCPU, m.ReplicaBatchCPU = version, model.Exact(11), model.Exact(12)
 		m.WakeCPU, m.ReplicaWakeCPU, m.IdleCPU = model.Exact(13), model.Exact(17), 3000
-		pl, c := fx.choice(8)
+		pl, c := fx.candidate(8)
 		p, name := pl.MedianDemand.ShardLoad(pl.Shapes.Of(c.Layout), new(pl.MedianMachine(c.MachineType))),
 			fmt.Sprint(version, " ", threads, " ", tls)
 		equal(t, name+": primaries", p.PrimaryCPU, 8*busy(all, n.Wakes*13e-6, float64(threads)))
@@ -265,7 +265,7 @@ func TestValkeyStartsWithAShardForEachVCPU(t *testing.T) {
 		t.Helper()
 		fx := valkeyFixture(t, sets...)
 		fx.machineType().VCPU = vcpus
-		pl, c := fx.choice(nodes)
+		pl, c := fx.candidate(nodes)
 		if got := pl.Sharding(c).Shards; got != want {
 			t.Errorf("%d nodes of %g vCPUs, %v: %d shards, want %d", nodes, vcpus, sets, got, want)
 		}
@@ -287,10 +287,10 @@ func TestValkeyStartsWithAShardForEachVCPU(t *testing.T) {
 }
 
 func TestValkeySearchFindsTheFewestMachinesAndShards(t *testing.T) {
-	f := func(fx *fixture, nodes, shards int) *Choice {
+	f := func(fx *fixture, nodes, shards int) *Candidate {
 		t.Helper()
-		pl, choices := fx.search()
-		c := &choices[0]
+		pl, candidates := fx.search()
+		c := &candidates[0]
 		if s := pl.Sharding(c); s == nil || c.Layout.Nodes != nodes || s.Shards != shards {
 			t.Errorf("%d nodes with %+v, want %d with %d shards", c.Layout.Nodes, s, nodes, shards)
 		}
@@ -319,7 +319,7 @@ func TestValkeySearchFindsTheFewestMachinesAndShards(t *testing.T) {
 func TestValkeyDurabilityDependsOnTheReplacementOfAMachine(t *testing.T) {
 	// Each of 16 machines has one partner. Data is lost if that fails during the 600 s of downtime or
 	// the synchronization. The plan treats the pairs as random, which adds 3%.
-	_, c := valkeyFixture(t, "store.shards=8", "redundancy.node-mttf=1000h", "redundancy.node-downtime=10m").choice(16)
+	_, c := valkeyFixture(t, "store.shards=8", "redundancy.node-mttf=1000h", "redundancy.node-downtime=10m").candidate(16)
 	within(t, "MTTDL", c.Loads.MTTDL, 3.6e6*3.6e6/(16*(600+5+shardSync)), 0.04)
 }
 

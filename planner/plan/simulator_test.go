@@ -298,8 +298,8 @@ func (m *simulator) failureRate() float64 {
 }
 
 // failOne fails the node or rack that a number in [0, 1) selects, and reports whether that loses data.
-func (m *simulator) failOne(choice float64) (lost bool) {
-	rate := choice * m.failureRate()
+func (m *simulator) failOne(candidate float64) (lost bool) {
+	rate := candidate * m.failureRate()
 	if beyondNodes := rate - float64(m.Nodes)/m.mttf; beyondNodes >= 0 {
 		return m.fail(m.rackOf(int(beyondNodes * m.rackMTTF)))
 	}

@@ -201,7 +201,7 @@ func TestDurabilityAndAvailabilityMatchTheirFormulas(t *testing.T) {
 		"targets.durability-nines=2", "targets.unavailable-per-year=100s")
 	// Any two of five nodes share a partition, so a second failure during a repair loses data. The
 	// mean time to that is ((2n - 1) / MTTF + 1 / MTTR) MTTF^2 / (n (n - 1)).
-	_, c := f.choice(5)
+	_, c := f.candidate(5)
 	repair := 300 + c.Loads.RebuildSec[planfile.RollingRestart]
 	mttdl := (9/mttf + 1/repair) * mttf * mttf / 20
 	const allNodesFail = 1e-8 // the relative risk that all five fail within the downtime
@@ -218,7 +218,7 @@ func TestDurabilityAndAvailabilityMatchTheirFormulas(t *testing.T) {
 	equal(t, "availability", c.Loads.Utilization[planfile.Healthy][planfile.Availability], (failovers+year*bothFail())/100)
 
 	// Four voters lack a quorum without three, or without two that include the casting vote.
-	_, c = f.set("redundancy.mode=sc").choice(4)
+	_, c = f.set("redundancy.mode=sc").candidate(4)
 	const up = 1 - away
 	const noQuorum = 6*away*away*up*up/2 + 4*away*away*away*up + away*away*away*away
 	within(t, "seconds unavailable with strong consistency", c.Loads.DowntimeSecPerYear, failovers+year*(bothFail()+noQuorum), allNodesFail)

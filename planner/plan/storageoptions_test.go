@@ -84,7 +84,7 @@ func TestFlashIndexTradesMemoryForDevices(t *testing.T) {
 	equal(t, "scaled IOPS", tripled, 3*after)
 	equal(t, "scaled space", scaled.FlashIndex, 2*space)
 
-	pl, c := f.choice(4)
+	pl, c := f.candidate(4)
 	remote := *c.MachineType
 	remote.Volume = &catalog.Volume{}
 	if got := pl.RejectionReason(&remote, c.Layout).Rule; got != planfile.RuleNoDevice {

@@ -125,8 +125,8 @@ func (pl *Planner) NeedsLicense(l Layout) bool {
 		Namespaces: make([]store.Usage, len(pl.Req.Namespaces))})
 }
 
-// StoreCluster converts a feasible choice to the description from which its store builds a configuration.
-func (pl *Planner) StoreCluster(c *Choice) *store.Cluster {
+// StoreCluster converts a feasible candidate to the description from which its store builds a configuration.
+func (pl *Planner) StoreCluster(c *Candidate) *store.Cluster {
 	k, s := pl.MedianMachine(c.MachineType), pl.Shapes.Of(c.Layout)
 	usage := func(d *Demand) store.Usage {
 		return store.Usage{Index: d.IndexBytes, Memory: d.MemoryBytes, Flash: d.FlashStoredBytes, FlashIndex: d.FlashIndex}
@@ -165,7 +165,7 @@ func (pl *Planner) StoreCluster(c *Choice) *store.Cluster {
 
 // rebuildRate returns the highest rate, in bytes per second, at which a node must send in any
 // state to achieve the planned rebuild time and the target.
-func (pl *Planner) rebuildRate(c *Choice) (rate float64) {
+func (pl *Planner) rebuildRate(c *Candidate) (rate float64) {
 	failover := pl.Model.Failover.P50
 	s := pl.Shapes.Of(c.Layout)
 	for i := range planfile.NumStates {

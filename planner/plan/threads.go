@@ -47,9 +47,9 @@ func mainCommandShare(p *store.ProcessCPUModel, batches, commands float64) float
 	return 1 - (1-p.MainCommandShare)*batches/commands
 }
 
-// MeasuredCoresIfExceeded detects a feasible choice that depends on more cores per node than the store was ever measured with.
+// MeasuredCoresIfExceeded detects a feasible candidate that depends on more cores per node than the store was ever measured with.
 // It returns the highest measured core count if nodes of that size would exceed their CPU limit, and otherwise 0.
-func (pl *Planner) MeasuredCoresIfExceeded(c *Choice) float64 {
+func (pl *Planner) MeasuredCoresIfExceeded(c *Candidate) float64 {
 	measured := max(pl.Model.MeasuredRange.NodeCores, pl.Store.Traits().Limits.MeasuredCores)
 	k := pl.MedianMachine(c.MachineType)
 	if measured == 0 || k.VCPU <= measured {

@@ -46,7 +46,7 @@ func (pl *Planner) ProvisionVolume(c *Candidate) {
 			sized.MachineType = &t
 			sized.SampledMachines = sync.OnceValue(func() []Machine { return withVolume(machines, unsized, &t) })
 			k := pl.MedianMachine(&t)
-			a := pl.tryLayout(&sized.Choice, &k, sized.SampledMachines, newSearchState())
+			a := pl.tryLayout(&sized, &k, sized.SampledMachines, newSearchState())
 			if a.shortfall <= 0 {
 				*c = sized
 				return
@@ -57,7 +57,7 @@ func (pl *Planner) ProvisionVolume(c *Candidate) {
 		}
 	}
 	c.Feasible = false
-	pl.recordFailure(&c.Choice, &last)
+	pl.recordFailure(c, &last)
 }
 
 // volumeSampleShare returns the share of the samples that a volume is sized for at first. It is higher than the required

@@ -5,5 +5,19 @@
 // The invariant to know: the files of every release keep opening, and a field never changes its
 // JSON type. Sentences are for people. Programs branch on a Rule or a NoteCode instead.
 //
+// # The descriptions of a cluster
+//
+// A [Candidate] is a result of the search: the smallest cluster of one server type and redundancy, with its load in
+// every state, or the reason why there is none. It is the stored form of a plan.Candidate.
+//
+// The other types are summaries. Each embeds the one before it, and the JSON documents use each of them:
+//
+//	Cluster         the server type, the number of nodes, and their cost
+//	Offer           adds who sells the cluster: the provider, the region and the managed service
+//	Recommendation  adds how well the cluster meets the requirements: the bottleneck and the probability
+//	PlanOption      adds the store, the storage and the changes from today's cluster, by which options are ranked
+//
+// An "option" is always a PlanOption, except that a [SizingOption] is a row in the size command's table of devices.
+//
 // Start reading at Plan. README.md describes the formats.
 package planfile

@@ -18,8 +18,8 @@ import (
 	"headroom/workloads/units"
 )
 
-// option is the plan for one device type, replication factor and choice of machines.
-type option struct {
+// devicePlan is the plan for one device type, replication factor and choice of machines.
+type devicePlan struct {
 	device *deviceType
 	plan   *planfile.Plan
 	input  plan.Input // the input from which plan was computed
@@ -29,7 +29,7 @@ type option struct {
 }
 
 // compareOptions plans every option and returns the recommended one, with the comparison in its plan.
-func (j *job) compareOptions(ctx context.Context, m *model.Model) (*option, error) {
+func (j *job) compareOptions(ctx context.Context, m *model.Model) (*devicePlan, error) {
 	if err := os.MkdirAll(filepath.Join(j.Dir, plansDir), 0o755); err != nil {
 		return nil, err
 	}
@@ -70,14 +70,14 @@ func (j *job) compareOptions(ctx context.Context, m *model.Model) (*option, erro
 // devicePlans holds the options of one device type.
 type devicePlans struct {
 	device  *deviceType
-	options []*option
+	options []*devicePlan
 	// lacksServerType reports that the catalog has no server with such a device.
 	lacksServerType bool
 	err             error
 }
 
 // planDevices plans the options of all device types, on all cores.
-func (j *job) planDevices(ctx context.Context, m *model.Model) (all []*option, _ error) {
+func (j *job) planDevices(ctx context.Context, m *model.Model) (all []*devicePlan, _ error) {
 	var list []*devicePlans
 	for _, s := range j.devices {
 		list = append(list, &devicePlans{device: s})
@@ -152,7 +152,7 @@ func (j *job) requirementsOn(s *deviceType, rf int) *requirements.Requirements {
 }
 
 // planOptions plans for the measured machine, and for the catalog's cheapest and largest types.
-func (j *job) planOptions(ctx context.Context, d *devicePlans, in plan.Input) ([]*option, error) {
+func (j *job) planOptions(ctx context.Context, d *devicePlans, in plan.Input) ([]*devicePlan, error) {
 	s := d.device
 	own := in
 	own.Requirements = in.Requirements.Clone()
@@ -168,13 +168,13 @@ func (j *job) planOptions(ctx context.Context, d *devicePlans, in plan.Input) ([
 		first.row.USDPerMonth, first.row.Cost = nil, nil
 		first.row.Nodes, first.row.IsCurrentCluster = 0, false
 		first.row.Reason = "commit-to-device needs a device"
-		return []*option{first}, nil
+		return []*devicePlan{first}, nil
 	}
 	cheapest, err := j.makePlan(ctx, s, in)
 	if err != nil || cheapest.plan.RecommendedIndex == nil {
-		return []*option{first}, err
+		return []*devicePlan{first}, err
 	}
-	list := []*option{first}
+	list := []*devicePlan{first}
 	// Do not plan machines with local flash from the measurements of a slow disk, unless that disk is real and is the
 	// only device type.
 	isSlow := s.Class == string(class.Network) || s.Class == string(class.HDD)
@@ -186,7 +186,7 @@ func (j *job) planOptions(ctx context.Context, d *devicePlans, in plan.Input) ([
 		list = append(list, cheapest)
 	}
 	largest := analysis.TypeWithFewestNodes(cheapest.plan)
-	if slices.ContainsFunc(list, func(o *option) bool { return o.row.Type == largest }) {
+	if slices.ContainsFunc(list, func(o *devicePlan) bool { return o.row.Type == largest }) {
 		return list, nil
 	}
 	fewest, err := j.makePlan(ctx, s, restrictToType(in, largest))
@@ -194,7 +194,7 @@ func (j *job) planOptions(ctx context.Context, d *devicePlans, in plan.Input) ([
 }
 
 // addWhatIfScenarios adds the scenarios and the decisive assumptions to the option's plan.
-func (o *option) addWhatIfScenarios(ctx context.Context) error {
+func (o *devicePlan) addWhatIfScenarios(ctx context.Context) error {
 	if len(o.plan.Options) > 0 {
 		o.plan.SensitiveDefaults = analysis.SensitiveDefaults(ctx, o.input, &o.plan.Options[0])
 	}
@@ -203,7 +203,7 @@ func (o *option) addWhatIfScenarios(ctx context.Context) error {
 
 // hasMeasuredDeviceKind reports whether the planned servers have the kind of device that was measured. A cloud's machines
 // have local flash or network disks. Other machines are assumed to have the measured device.
-func (o *option) hasMeasuredDeviceKind() bool {
+func (o *devicePlan) hasMeasuredDeviceKind() bool {
 	b, c := o.plan.Best(), class.Class(o.device.Class)
 	return b == nil || b.Provider == "" || !b.CPUCostsScaled ||
 		b.Volume != nil && c == class.Network || b.Volume == nil && (c == class.NVMe || c == class.SSD)
@@ -224,12 +224,12 @@ func restrictToType(in plan.Input, name string) plan.Input {
 }
 
 // makePlan makes and saves one plan.
-func (j *job) makePlan(ctx context.Context, s *deviceType, in plan.Input) (*option, error) {
+func (j *job) makePlan(ctx context.Context, s *deviceType, in plan.Input) (*devicePlan, error) {
 	p, err := analysis.MakePlan(ctx, in)
 	if err != nil {
 		return nil, err
 	}
-	o := &option{device: s, plan: p, input: in, row: analysis.NewOption(p, s.curve)}
+	o := &devicePlan{device: s, plan: p, input: in, row: analysis.NewOption(p, s.curve)}
 	o.row.Measured = s.ratePerNode()
 	if err := analysis.SetCapacity(ctx, &o.row, in, p); err != nil {
 		return nil, err

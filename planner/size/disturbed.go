@@ -48,9 +48,9 @@ func (j *job) planBestAndWorstCase(ctx context.Context) error {
 
 // recommendWith returns the recommendation if each option has the model that modelOf returns, or nil if no cluster is
 // feasible. A nil model rules an option out. The recommended machine type stays unless another is clearly cheaper.
-func (j *job) recommendWith(ctx context.Context, modelOf func(*option) *model.Model) *planfile.PlanOption {
+func (j *job) recommendWith(ctx context.Context, modelOf func(*devicePlan) *model.Model) *planfile.PlanOption {
 	var list []*planfile.PlanOption
-	search := func(o *option, in plan.Input) {
+	search := func(o *devicePlan, in plan.Input) {
 		in.Model = modelOf(o)
 		if in.Model == nil || o.row.TooSlow() || j.lacksDevice(o.device) {
 			return
@@ -76,7 +76,7 @@ func (j *job) recommendWith(ctx context.Context, modelOf func(*option) *model.Mo
 }
 
 // bestCase returns the model of an option with each disturbed quantity at the favorable end of its range.
-func (j *job) bestCase(o *option) *model.Model {
+func (j *job) bestCase(o *devicePlan) *model.Model {
 	m := o.input.Model.ScaleCPU(1 / j.cpuErrorFactor(o)) // a copy, also of the devices
 	speedup, latencyFactor := float64(minSlowdown), 1.0/minSlowdown
 	if s := o.device.curve.Summary; s != nil {
@@ -108,7 +108,7 @@ func (j *job) bestCase(o *option) *model.Model {
 // worstCase returns the model of an option with the disturbed CPU costs at the high end of their range. A disturbance
 // only adds time, so the measured latencies and rates are their own worst case. It returns nil if the option's device
 // type missed the latency targets in disturbed rounds.
-func (j *job) worstCase(o *option) *model.Model {
+func (j *job) worstCase(o *devicePlan) *model.Model {
 	if o.row.Inconclusive && o.device.isCurveDisturbed {
 		return nil
 	}
@@ -122,7 +122,7 @@ func (j *job) worstCase(o *option) *model.Model {
 
 // cpuErrorFactor returns the factor by which the CPU costs of an option may be too high or too low. A disturbance can raise
 // the costs by evicting the processor's caches, or lower them by making requests queue into larger, cheaper batches.
-func (j *job) cpuErrorFactor(o *option) float64 {
+func (j *job) cpuErrorFactor(o *devicePlan) float64 {
 	if j.disturbedTimings&cpuTime == 0 {
 		return 1
 	}

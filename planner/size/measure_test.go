@@ -364,7 +364,7 @@ func TestALoadBeyondTheMeasuredOneIsNoted(t *testing.T) {
 	j.Requirements.Targets.ReadP99 = 1
 	for ops, notes := range map[float64]int{6000: 0, 5990: 1} { // the plan has 4,000/s on four vCPUs
 		s := &deviceType{curve: &result.Curve{Nodes: 2, Cores: 6, Points: []result.CurvePoint{{OpsPerSec: ops, MeetsLimits: true}}}}
-		best := &option{device: s, plan: p, row: planfile.SizingOption{Measured: s.ratePerNode()}}
+		best := &devicePlan{device: s, plan: p, row: planfile.SizingOption{Measured: s.ratePerNode()}}
 		expect.Equal(t, "rate of a node", best.row.Measured.OpsPerSec, ops/2)
 		expect.Equal(t, fmt.Sprint("notes at ", ops), len(j.extrapolationNote(best)), notes)
 	}

@@ -84,7 +84,7 @@ func (j *job) addDeviceNotes() {
 
 // extrapolationNote returns a note if the recommended nodes get more load than a test node served
 // within the latency targets.
-func (j *job) extrapolationNote(best *option) []planfile.Note {
+func (j *job) extrapolationNote(best *devicePlan) []planfile.Note {
 	e, err := plan.NewEvaluator(best.plan, nil)
 	if err != nil || best.row.Measured == nil || !j.Requirements.Targets.HasLatencyTarget() {
 		return nil

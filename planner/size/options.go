@@ -10,10 +10,10 @@ import (
 )
 
 // tableRow returns a feasible option as a row of the table of options.
-func (o *option) tableRow() planfile.PlanOption { return o.withDeviceResult(o.plan.Options[0]) }
+func (o *devicePlan) tableRow() planfile.PlanOption { return o.withDeviceResult(o.plan.Options[0]) }
 
 // withDeviceResult adds the option's device type and its measured outcome to a row of the option's plan.
-func (o *option) withDeviceResult(row planfile.PlanOption) planfile.PlanOption {
+func (o *devicePlan) withDeviceResult(row planfile.PlanOption) planfile.PlanOption {
 	row.Device, row.DeviceName = o.device.label, o.deviceName
 	if o.row.TooSlow() {
 		row.Obstacle, row.Reason = planfile.Insufficient, "it missed the latency targets at every measured rate"
@@ -32,7 +32,7 @@ func (j *job) listOptions(ctx context.Context, s *planfile.Sizing) []planfile.Pl
 	if !best.row.IsCurrentCluster {
 		rows = append(rows, j.currentClusterOption()...)
 	}
-	add := func(list []planfile.PlanOption, o *option, kind planfile.OptionKind) []planfile.PlanOption {
+	add := func(list []planfile.PlanOption, o *devicePlan, kind planfile.OptionKind) []planfile.PlanOption {
 		if o == best || o.row.IsCurrentCluster {
 			return list
 		}

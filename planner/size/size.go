@@ -108,8 +108,8 @@ type job struct {
 	binaryID         string       // SHA-256 of the node binary
 	notes            []planfile.Note
 	progress         *progressTracker
-	recommended      *option   // the recommendation, once it is known
-	options          []*option // all options, in the order of Sizing.Options
+	recommended      *devicePlan   // the recommendation, once it is known
+	options          []*devicePlan // all options, in the order of Sizing.Options
 	// modelWithLatency is the fitted model if the plans ignore its idle latency, and otherwise nil.
 	modelWithLatency *model.Model
 }
@@ -286,7 +286,7 @@ func checkOutputDir(dir string) error {
 	return nil
 }
 
-func (j *job) verifyConfig(best *option) verify.Config {
+func (j *job) verifyConfig(best *devicePlan) verify.Config {
 	cfg := verify.Config{Plan: best.plan, Dir: filepath.Join(j.Dir, verifyDir), Quick: j.Quick, NodeBinary: j.rig.Binary, Hosts: j.Hosts,
 		Progress: func(p verify.Progress) { j.progress.reportLastStep("verifying: "+p.Text, p.Remaining) }}
 	if best.device.onDevice() && !best.row.CatalogLimits { // the measured device cannot refute the catalog's limits
@@ -297,7 +297,7 @@ func (j *job) verifyConfig(best *option) verify.Config {
 
 // verify tests the recommended plan on real nodes and adds the result to it. If the tests cannot
 // run, for example for lack of hosts, the plan stays valid and gets a note.
-func (j *job) verify(ctx context.Context, best *option, v verifier) (err error) {
+func (j *job) verify(ctx context.Context, best *devicePlan, v verifier) (err error) {
 	if best.plan.Verification, err = v.Run(ctx, j.verifyConfig(best)); err != nil && ctx.Err() == nil {
 		best.plan.Sizing.Notes = append(best.plan.Sizing.Notes, planfile.Notef("", "The plan was not verified: %v.", err))
 		return nil

@@ -23,7 +23,7 @@ func TestADisturbedDeviceBenchmarkDoesNotLimitCatalogTypes(t *testing.T) {
 	s := j.devices[0]
 	s.capacityBytes = 1e12
 	s.curve = &result.Curve{Name: s.label, Device: &s.Device, Nodes: 2, Points: []result.CurvePoint{{OpsPerSec: 5000, MeetsLimits: true}}}
-	compare := func() (own, listed planfile.SizingOption, best *option) {
+	compare := func() (own, listed planfile.SizingOption, best *devicePlan) {
 		m := fitted(t)
 		m.Devices = map[string]model.Device{s.modelName(): m.Devices["cloud-network"]}
 		j.markLowerBounds(m)

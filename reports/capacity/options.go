@@ -13,8 +13,8 @@ import (
 	"headroom/reports/page"
 )
 
-// option is a cluster in a chart of servers and cost.
-type option struct {
+// costBar is a cluster in a chart of servers and cost.
+type costBar struct {
 	group        string // the store or machine type; each group gets a row if possible
 	label        string
 	provider     string // the provider's title, or empty
@@ -25,16 +25,16 @@ type option struct {
 }
 
 // compareByCost orders options by cost, then by size. Options without a price come last.
-func compareByCost(a, b option) int {
+func compareByCost(a, b costBar) int {
 	unknown := new(math.Inf(1))
 	return cmp.Or(cmp.Compare(*cmp.Or(a.usdPerMonth, unknown), *cmp.Or(b.usdPerMonth, unknown)), cmp.Compare(a.nodes, b.nodes))
 }
 
 // shortlistOptions returns at most n options by ascending cost: the recommendation, the cheapest of
 // each group, and then the cheapest others that have a price.
-func shortlistOptions(list []option, n int) []option {
+func shortlistOptions(list []costBar, n int) []costBar {
 	slices.SortStableFunc(list, compareByCost)
-	var chosen, first, rest []option
+	var chosen, first, rest []costBar
 	seen := map[string]bool{}
 	for _, o := range list {
 		switch {
@@ -55,12 +55,12 @@ func shortlistOptions(list []option, n int) []option {
 
 // optionChart draws a bar for the monthly cost of each option, or for its number of servers if
 // no option has a price. It names the providers if they differ. It returns nil without options.
-func optionChart(name, caption string, list []option, width float64) *page.Figure {
+func optionChart(name, caption string, list []costBar, width float64) *page.Figure {
 	if len(list) == 0 {
 		return nil
 	}
-	priced := slices.ContainsFunc(list, func(o option) bool { return o.usdPerMonth != nil })
-	mixed := slices.ContainsFunc(list, func(o option) bool { return o.provider != list[0].provider })
+	priced := slices.ContainsFunc(list, func(o costBar) bool { return o.usdPerMonth != nil })
+	mixed := slices.ContainsFunc(list, func(o costBar) bool { return o.provider != list[0].provider })
 	r := chart.RowChart{Unit: "servers", X: chart.UnitInteger, Alt: caption, MinRowHeight: rowHeight(len(list), width),
 		Legend: []chart.Swatch{{Name: "recommended", Color: chart.Blue}, {Name: "alternative", Color: chart.HeatMapColors[2]}}}
 	if priced {
@@ -111,7 +111,7 @@ func summaryChart(p *ReportInput) (title string, f *page.Figure) {
 }
 
 // machineOptions returns the cheapest feasible layout of each machine type.
-func machineOptions(p *ReportInput) (list []option) {
+func machineOptions(p *ReportInput) (list []costBar) {
 	seen := map[string]bool{}
 	if b := p.Best(); b != nil {
 		seen[b.Type] = true
@@ -127,7 +127,7 @@ func machineOptions(p *ReportInput) (list []option) {
 		if c.Racks > 1 {
 			label += fmt.Sprintf(", %d zones", c.Racks)
 		}
-		list = append(list, option{c.Type, label, catalog.ProviderTitle(c.Provider), c.Nodes * sites,
+		list = append(list, costBar{c.Type, label, catalog.ProviderTitle(c.Provider), c.Nodes * sites,
 			monthlyTotal(&c), chosen, c.DerivedPrice})
 	}
 	return list
@@ -142,10 +142,10 @@ func machineChart(p *ReportInput) *page.Figure {
 }
 
 func tradeOffChart(p *ReportInput) *page.Figure {
-	var list []option
+	var list []costBar
 	sites := p.readRequirements().sites()
 	for _, t := range p.TradeOffs {
-		o := option{label: fmt.Sprintf("Survives %s, RF %d", explain.Reword(t.ToleranceText), t.Copies), nodes: t.Nodes * sites, recommended: t.Chosen}
+		o := costBar{label: fmt.Sprintf("Survives %s, RF %d", explain.Reword(t.ToleranceText), t.Copies), nodes: t.Nodes * sites, recommended: t.Chosen}
 		if t.Racks > 1 && t.FailRacks == 0 {
 			o.label += fmt.Sprintf(", %d zones", t.Racks)
 		}

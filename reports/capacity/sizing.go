@@ -117,8 +117,8 @@ func optionTable(s *planfile.Sizing) *page.Table {
 		TextColumns: map[int]bool{4: true, 5: true, 9: true}, CSVHead: map[string]string{"Server type": "Machine"},
 		Head: []string{"Device type", "Throughput per node (ops/s)", "Latency p50", "Latency p99", "Server type", "Bottleneck",
 			"RF", "Servers", "Cost per month", "Origin"}}
-	key := func(o planfile.SizingOption) option {
-		return option{nodes: cmp.Or(o.Nodes, math.MaxInt), usdPerMonth: o.USDPerMonth}
+	key := func(o planfile.SizingOption) costBar {
+		return costBar{nodes: cmp.Or(o.Nodes, math.MaxInt), usdPerMonth: o.USDPerMonth}
 	}
 	byCost := func(a, b planfile.SizingOption) int { return compareByCost(key(a), key(b)) }
 	for _, o := range slices.SortedStableFunc(slices.Values(s.Options), byCost) {

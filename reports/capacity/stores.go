@@ -125,11 +125,11 @@ func (r *storeRow) notes() []string {
 
 func (r *storeRow) hasDerivedPrice() bool { return r.plan.Summarize().DerivedPrice }
 
-func storeOptions(rows []storeRow) (list []option) {
+func storeOptions(rows []storeRow) (list []costBar) {
 	for _, r := range rows {
 		if r.Servers > 0 {
 			label := fmt.Sprintf("%s on %s, RF %d", r.title, r.Type, r.Copies)
-			list = append(list, option{r.title, label, providerOf(r.plan, r.Type), r.Servers,
+			list = append(list, costBar{r.title, label, providerOf(r.plan, r.Type), r.Servers,
 				r.USDPerMonth, r.recommended, r.hasDerivedPrice()})
 		}
 	}

@@ -38,21 +38,21 @@ draws: 100
 	return plan.Input{Requirements: r, Store: r.CurrentCluster.Store, Shapes: sharedShapes}
 }
 
-// search returns the planner and its best choice, which need not be feasible.
-func search(t *testing.T, in plan.Input) (*plan.Planner, *plan.Choice) {
+// search returns the planner and its best candidate, which need not be feasible.
+func search(t *testing.T, in plan.Input) (*plan.Planner, *plan.Candidate) {
 	t.Helper()
 	pl, err := plan.New(in)
 	if err != nil {
 		t.Fatal(err)
 	}
-	choices, err := pl.Search(t.Context())
+	candidates, err := pl.Search(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	return pl, &choices[0]
+	return pl, &candidates[0]
 }
 
-func warns(pl *plan.Planner, c *plan.Choice, code planfile.NoteCode) bool {
+func warns(pl *plan.Planner, c *plan.Candidate, code planfile.NoteCode) bool {
 	return slices.ContainsFunc(explain.Warnings(pl, c), func(n planfile.Note) bool { return n.Code == code })
 }
 
@@ -149,7 +149,7 @@ func TestExtendedSupportIsBilledFromItsDate(t *testing.T) {
 }
 
 func TestBurstableNodesAreNeverScaledOut(t *testing.T) {
-	best := func(types string, records, writes int) *plan.Choice {
+	best := func(types string, records, writes int) *plan.Candidate {
 		_, c := search(t, managedInput(t, "today.store=valkey", "value-size=8B", "reads=0/s", "catalog.types="+types,
 			fmt.Sprint("records=", records), fmt.Sprint("writes=", writes, "/s")))
 		return c
