@@ -68,7 +68,7 @@ type commandShape struct {
 
 // addCollection indexes a row with a collectionEvent.
 func (x *indexer) addCollection(r *row) {
-	c, e, of := &x.collections, r.collection, collectionCommands[r.command].kind
+	c, e, of := &x.collections, r.collection, typeOf(r.command)
 	id := collectionID{hashKey(r.db, e.key), of}
 	i, known := c.keyIndex[id]
 	if e.isLookup {
@@ -121,9 +121,10 @@ func (c *collectionIndex) addShape(command string, args []string) int {
 	}
 	s := c.shapes[at]
 	s.count++
+	of := typeOf(command)
 	for i, size := range sizes {
 		s.sizes[i].add(size)
-		c.elementSizes[collectionCommands[command].kind].add(size)
+		c.elementSizes[of].add(size)
 	}
 	return at
 }
@@ -188,7 +189,7 @@ func (c *collectionIndex) request(record []byte) Request {
 // NumMembers returns the number of distinct members from which the command template op chooses, for the given key.
 func (t *Trace) NumMembers(op workloads.Op, key uint32) int64 {
 	c := &t.collections
-	of := collectionCommands[c.templates[op-workloads.FirstCommand].command].kind
+	of := typeOf(c.templates[op-workloads.FirstCommand].command)
 	return cmp.Or(c.byType[of][key].length, minMembers)
 }
 
@@ -228,7 +229,7 @@ func (c *collectionIndex) addTo(w *workloads.Workload) error {
 }
 
 func (c *collectionIndex) templateOf(s *commandShape) string {
-	of := collectionCommands[s.command].kind
+	of := typeOf(s.command)
 	name := collectionTypes[of].name
 	words := []string{s.command, fmt.Sprintf("%s:{%[1]s}", name)}
 	for i, token := range s.tokens {

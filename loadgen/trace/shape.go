@@ -8,27 +8,30 @@ import (
 	"strings"
 
 	"headroom/workloads"
+	"headroom/workloads/rediscmd"
 	"headroom/workloads/text"
 )
 
-// collectionType is a Redis type whose commands are replayed as command templates.
+// collectionType is a Redis type whose commands are replayed as command templates. It is an index of collectionTypes.
 type collectionType uint8
 
-const (
-	listType collectionType = iota
-	setType
-	sortedSetType
-	streamType
-	numCollectionTypes
-)
+const numCollectionTypes = 4
 
-// collectionTypes gives the name of each type's key space, the command that returns a length, and the template that
-// loads one element. That format string takes the key and the element.
-var collectionTypes = [numCollectionTypes]struct{ name, lengthCommand, load string }{
+// collectionTraits holds the name of a type and of its key space, the command that returns a length, and the template
+// that loads one element. That format string takes the key and the element.
+type collectionTraits struct{ name, lengthCommand, load string }
+
+var collectionTypes = [numCollectionTypes]collectionTraits{
 	{"list", "LLEN", "RPUSH %s %s"},
 	{"set", "SCARD", "SADD %s %s"},
 	{"zset", "ZCARD", "ZADD %s {int} %s"},
 	{"stream", "XLEN", "XADD %s * f %s"},
+}
+
+// typeOf returns the type on which one of collectionCommands works.
+func typeOf(command string) collectionType {
+	name := string(rediscmd.Lookup(command).Group)
+	return collectionType(slices.IndexFunc(collectionTypes[:], func(t collectionTraits) bool { return t.name == name }))
 }
 
 // The classes of arguments. A shape keeps the text of a structural argument, and only the size of a value or member.
@@ -41,7 +44,6 @@ const (
 
 // collectionCommand describes the arguments after a command's key.
 type collectionCommand struct {
-	kind collectionType
 	// fixed lists the classes of the first arguments. Those in repeated apply to the rest, in rotation.
 	fixed, repeated string
 }
@@ -49,16 +51,13 @@ type collectionCommand struct {
 // collectionCommands lists the commands that are replayed. There must be at most workloads.MaxCommands. Ranges of scores
 // and stream IDs are the application's data, so commands that need them are missing.
 var collectionCommands = map[string]collectionCommand{
-	"LPUSH": {listType, "v", "v"}, "RPUSH": {listType, "v", "v"}, "LPOP": {listType, "", "n"}, "RPOP": {listType, "", "n"},
-	"LLEN": {listType, "", ""}, "LINDEX": {listType, "n", ""}, "LRANGE": {listType, "nn", ""}, "LTRIM": {listType, "nn", ""},
-	"SADD": {setType, "m", "m"}, "SREM": {setType, "m", "m"}, "SISMEMBER": {setType, "m", ""}, "SMISMEMBER": {setType, "m", "m"},
-	"SCARD": {setType, "", ""}, "SMEMBERS": {setType, "", ""}, "SPOP": {setType, "", "n"}, "SRANDMEMBER": {setType, "", "n"},
-	"ZADD": {sortedSetType, "sm", "sm"}, "ZINCRBY": {sortedSetType, "sm", ""}, "ZREM": {sortedSetType, "m", "m"},
-	"ZSCORE": {sortedSetType, "m", ""}, "ZRANK": {sortedSetType, "m", ""}, "ZREVRANK": {sortedSetType, "m", ""},
-	"ZCARD": {sortedSetType, "", ""}, "ZRANGE": {sortedSetType, "nn", "n"}, "ZREVRANGE": {sortedSetType, "nn", "n"},
-	"ZPOPMIN": {sortedSetType, "", "n"}, "ZREMRANGEBYRANK": {sortedSetType, "nn", ""},
-	"XADD": {streamType, "vv", "vv"}, "XLEN": {streamType, "", ""}, "XTRIM": {streamType, "nn", "n"},
-	"XRANGE": {streamType, "nn", "n"}, "XREVRANGE": {streamType, "nn", "n"},
+	"LPUSH": {"v", "v"}, "RPUSH": {"v", "v"}, "LPOP": {"", "n"}, "RPOP": {"", "n"},
+	"LLEN": {"", ""}, "LINDEX": {"n", ""}, "LRANGE": {"nn", ""}, "LTRIM": {"nn", ""},
+	"SADD": {"m", "m"}, "SREM": {"m", "m"}, "SISMEMBER": {"m", ""}, "SMISMEMBER": {"m", "m"},
+	"SCARD": {"", ""}, "SMEMBERS": {"", ""}, "SPOP": {"", "n"}, "SRANDMEMBER": {"", "n"},
+	"ZADD": {"sm", "sm"}, "ZINCRBY": {"sm", ""}, "ZREM": {"m", "m"}, "ZSCORE": {"m", ""}, "ZRANK": {"m", ""}, "ZREVRANK": {"m", ""},
+	"ZCARD": {"", ""}, "ZRANGE": {"nn", "n"}, "ZREVRANGE": {"nn", "n"}, "ZPOPMIN": {"", "n"}, "ZREMRANGEBYRANK": {"nn", ""},
+	"XADD": {"vv", "vv"}, "XLEN": {"", ""}, "XTRIM": {"nn", "n"}, "XRANGE": {"nn", "n"}, "XREVRANGE": {"nn", "n"},
 }
 
 // maxShapeArgs bounds the arguments of a command that is replayed, so that its row fits in a line.
@@ -155,7 +154,7 @@ func (t *headerParser) parseCollection(cells [][]byte, r *row) (err error) {
 
 // writeCollection writes the row for a command on a collection, and queues a lookup of the collection's length.
 func (r *recorder) writeCollection(row *row) {
-	e, of := row.collection, collectionCommands[row.command].kind
+	e, of := row.collection, typeOf(row.command)
 	hash := r.hashKey(row.db, e.key)
 	r.requests++
 	r.rowSpool.write(fmt.Appendf(r.startRow(), "%s,%016x,%d,,,%s,,%s\n",

@@ -7,10 +7,12 @@
 package redis
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	"headroom/node/redis/resp"
+	"headroom/workloads/rediscmd"
 )
 
 // Group is a family of commands.
@@ -18,11 +20,11 @@ type Group string
 
 // The groups. Only the commands of the first three, and scripts, name keys.
 const (
-	Strings    Group = "string"
-	Hashes     Group = "hash"
-	Keys       Group = "generic"
-	Scripting  Group = "scripting"
-	Database   Group = "keyspace"
+	Strings          = Group(rediscmd.Strings)
+	Hashes           = Group(rediscmd.Hashes)
+	Keys             = Group(rediscmd.AnyType)
+	Scripting        = Group(rediscmd.Scripts)
+	Database         = Group(rediscmd.Database)
 	Connection Group = "connection"
 	Server     Group = "server"
 )
@@ -46,72 +48,72 @@ type Command struct {
 }
 
 // Commands lists all supported commands. Callers must not modify it.
-var Commands = []*Command{
-	{Name: "get", Arity: 2, Group: Strings, run: get},
-	{Name: "mget", Arity: -2, Group: Strings, KeyStep: 1, run: getIfString},
-	{Name: "strlen", Arity: 2, Group: Strings, run: stringLength},
-	{Name: "getrange", Arity: 4, Group: Strings, run: getRange},
-	{Name: "substr", Arity: 4, Group: Strings, run: getRange},
-	{Name: "set", Arity: -3, Group: Strings, Writes: true, run: set},
-	{Name: "mset", Arity: -3, Group: Strings, Writes: true, KeyStep: 2, run: set},
-	{Name: "setnx", Arity: 3, Group: Strings, Writes: true, run: setIfAbsent},
-	{Name: "msetnx", Arity: -3, Group: Strings, Writes: true, KeyStep: 2, run: setIfAbsent}, // only with one key
-	{Name: "setex", Arity: 4, Group: Strings, Writes: true, run: seconds.set},
-	{Name: "psetex", Arity: 4, Group: Strings, Writes: true, run: milliseconds.set},
-	{Name: "getset", Arity: 3, Group: Strings, Writes: true, run: getAndSet},
-	{Name: "getdel", Arity: 2, Group: Strings, Writes: true, run: getAndDelete},
-	{Name: "getex", Arity: -2, Group: Strings, Writes: true, run: getAndExpire},
-	{Name: "delifeq", Arity: 3, Group: Strings, Writes: true, run: deleteIfEqual},
-	{Name: "append", Arity: 3, Group: Strings, Writes: true, run: appendString},
-	{Name: "setrange", Arity: 4, Group: Strings, Writes: true, run: setRange},
-	{Name: "incr", Arity: 2, Group: Strings, Writes: true, run: up.count},
-	{Name: "incrby", Arity: 3, Group: Strings, Writes: true, run: up.count},
-	{Name: "decr", Arity: 2, Group: Strings, Writes: true, run: down.count},
-	{Name: "decrby", Arity: 3, Group: Strings, Writes: true, run: down.count},
-	{Name: "incrbyfloat", Arity: 3, Group: Strings, Writes: true, run: addFloat},
+var Commands = complete([]*Command{
+	{Name: "get", Arity: 2, run: get},
+	{Name: "mget", Arity: -2, run: getIfString},
+	{Name: "strlen", Arity: 2, run: stringLength},
+	{Name: "getrange", Arity: 4, run: getRange},
+	{Name: "substr", Arity: 4, run: getRange},
+	{Name: "set", Arity: -3, run: set},
+	{Name: "mset", Arity: -3, run: set},
+	{Name: "setnx", Arity: 3, run: setIfAbsent},
+	{Name: "msetnx", Arity: -3, run: setIfAbsent}, // only with one key
+	{Name: "setex", Arity: 4, run: seconds.set},
+	{Name: "psetex", Arity: 4, run: milliseconds.set},
+	{Name: "getset", Arity: 3, run: getAndSet},
+	{Name: "getdel", Arity: 2, run: getAndDelete},
+	{Name: "getex", Arity: -2, run: getAndExpire},
+	{Name: "delifeq", Arity: 3, run: deleteIfEqual},
+	{Name: "append", Arity: 3, run: appendString},
+	{Name: "setrange", Arity: 4, run: setRange},
+	{Name: "incr", Arity: 2, run: up.count},
+	{Name: "incrby", Arity: 3, run: up.count},
+	{Name: "decr", Arity: 2, run: down.count},
+	{Name: "decrby", Arity: 3, run: down.count},
+	{Name: "incrbyfloat", Arity: 3, run: addFloat},
 
-	{Name: "hget", Arity: 3, Group: Hashes, run: onHash(getFields)},
-	{Name: "hmget", Arity: -3, Group: Hashes, run: onHash(getFieldList)},
-	{Name: "hgetall", Arity: 2, Group: Hashes, run: onHash(namesAndValues.list)},
-	{Name: "hkeys", Arity: 2, Group: Hashes, run: onHash(names.list)},
-	{Name: "hvals", Arity: 2, Group: Hashes, run: onHash(values.list)},
-	{Name: "hlen", Arity: 2, Group: Hashes, run: onHash(countFields)},
-	{Name: "hexists", Arity: 3, Group: Hashes, run: onHash(hasField)},
-	{Name: "hstrlen", Arity: 3, Group: Hashes, run: onHash(fieldLength)},
-	{Name: "hscan", Arity: -3, Group: Hashes, run: scanFields},
-	{Name: "hset", Arity: -4, Group: Hashes, Writes: true, run: setFields},
-	{Name: "hmset", Arity: -4, Group: Hashes, Writes: true, run: setFields},
-	{Name: "hsetnx", Arity: 4, Group: Hashes, Writes: true, run: onHash(setFieldIfAbsent)},
-	{Name: "hdel", Arity: -3, Group: Hashes, Writes: true, run: onHash(deleteFields)},
-	{Name: "hincrby", Arity: 4, Group: Hashes, Writes: true, run: addToField},
-	{Name: "hincrbyfloat", Arity: 4, Group: Hashes, Writes: true, run: addFloatToField},
+	{Name: "hget", Arity: 3, run: onHash(getFields)},
+	{Name: "hmget", Arity: -3, run: onHash(getFieldList)},
+	{Name: "hgetall", Arity: 2, run: onHash(namesAndValues.list)},
+	{Name: "hkeys", Arity: 2, run: onHash(names.list)},
+	{Name: "hvals", Arity: 2, run: onHash(values.list)},
+	{Name: "hlen", Arity: 2, run: onHash(countFields)},
+	{Name: "hexists", Arity: 3, run: onHash(hasField)},
+	{Name: "hstrlen", Arity: 3, run: onHash(fieldLength)},
+	{Name: "hscan", Arity: -3, run: scanFields},
+	{Name: "hset", Arity: -4, run: setFields},
+	{Name: "hmset", Arity: -4, run: setFields},
+	{Name: "hsetnx", Arity: 4, run: onHash(setFieldIfAbsent)},
+	{Name: "hdel", Arity: -3, run: onHash(deleteFields)},
+	{Name: "hincrby", Arity: 4, run: addToField},
+	{Name: "hincrbyfloat", Arity: 4, run: addFloatToField},
 
-	{Name: "exists", Arity: -2, Group: Keys, KeyStep: 1, Inspects: true, run: exists},
-	{Name: "touch", Arity: -2, Group: Keys, KeyStep: 1, run: exists},
-	{Name: "type", Arity: 2, Group: Keys, Inspects: true, run: typeOf},
-	{Name: "ttl", Arity: 2, Group: Keys, Inspects: true, run: seconds.report},
-	{Name: "pttl", Arity: 2, Group: Keys, Inspects: true, run: milliseconds.report},
-	{Name: "expiretime", Arity: 2, Group: Keys, Inspects: true, run: unixSeconds.report},
-	{Name: "pexpiretime", Arity: 2, Group: Keys, Inspects: true, run: unixMilliseconds.report},
-	{Name: "del", Arity: -2, Group: Keys, Writes: true, KeyStep: 1, run: deleteKey},
-	{Name: "unlink", Arity: -2, Group: Keys, Writes: true, KeyStep: 1, run: deleteKey},
-	{Name: "expire", Arity: -3, Group: Keys, Writes: true, run: seconds.expire},
-	{Name: "pexpire", Arity: -3, Group: Keys, Writes: true, run: milliseconds.expire},
-	{Name: "expireat", Arity: -3, Group: Keys, Writes: true, run: unixSeconds.expire},
-	{Name: "pexpireat", Arity: -3, Group: Keys, Writes: true, run: unixMilliseconds.expire},
-	{Name: "persist", Arity: 2, Group: Keys, Writes: true, run: persist},
+	{Name: "exists", Arity: -2, Inspects: true, run: exists},
+	{Name: "touch", Arity: -2, run: exists},
+	{Name: "type", Arity: 2, Inspects: true, run: typeOf},
+	{Name: "ttl", Arity: 2, Inspects: true, run: seconds.report},
+	{Name: "pttl", Arity: 2, Inspects: true, run: milliseconds.report},
+	{Name: "expiretime", Arity: 2, Inspects: true, run: unixSeconds.report},
+	{Name: "pexpiretime", Arity: 2, Inspects: true, run: unixMilliseconds.report},
+	{Name: "del", Arity: -2, run: deleteKey},
+	{Name: "unlink", Arity: -2, run: deleteKey},
+	{Name: "expire", Arity: -3, run: seconds.expire},
+	{Name: "pexpire", Arity: -3, run: milliseconds.expire},
+	{Name: "expireat", Arity: -3, run: unixSeconds.expire},
+	{Name: "pexpireat", Arity: -3, run: unixMilliseconds.expire},
+	{Name: "persist", Arity: 2, run: persist},
 
-	{Name: "eval", Arity: -3, Group: Scripting, Writes: true, run: evaluate},
-	{Name: "evalsha", Arity: -3, Group: Scripting, Writes: true, run: evaluate},
-	{Name: "eval_ro", Arity: -3, Group: Scripting, run: evaluate},
-	{Name: "evalsha_ro", Arity: -3, Group: Scripting, run: evaluate},
+	{Name: "eval", Arity: -3, run: evaluate},
+	{Name: "evalsha", Arity: -3, run: evaluate},
+	{Name: "eval_ro", Arity: -3, run: evaluate},
+	{Name: "evalsha_ro", Arity: -3, run: evaluate},
 	{Name: "script", Arity: -2, Group: Scripting, Writes: true, Subcommands: []string{"load", "exists", "flush"}, run: storeScript},
 
 	{Name: "scan", Arity: -2, Group: Database, Inspects: true, run: keyIfSelected},
 	{Name: "keys", Arity: 2, Group: Database, Inspects: true, run: keyIfSelected},
 	{Name: "dbsize", Arity: 1, Group: Database},
-	{Name: "flushdb", Arity: -1, Group: Database, Writes: true},
-	{Name: "flushall", Arity: -1, Group: Database, Writes: true},
+	{Name: "flushdb", Arity: -1, Group: Database},
+	{Name: "flushall", Arity: -1, Group: Database},
 
 	{Name: "hello", Arity: -1, Group: Connection},
 	{Name: "auth", Arity: -2, Group: Connection},
@@ -134,6 +136,18 @@ var Commands = []*Command{
 	{Name: "readonly", Arity: 1, Group: Server},
 	{Name: "readwrite", Arity: 1, Group: Server},
 	{Name: "unwatch", Arity: 1, Group: Server},
+})
+
+// complete sets Group, Writes and KeyStep from package rediscmd. A Group or Writes that the list states takes precedence,
+// because the gateway divides the commands without keys in its own way, and stores scripts as records.
+func complete(list []*Command) []*Command {
+	for _, c := range list {
+		known := rediscmd.Lookup(c.Name)
+		c.Group = cmp.Or(c.Group, Group(known.Group))
+		c.Writes = c.Writes || (!known.ReadOnly && known.Group != rediscmd.Admin)
+		c.KeyStep = map[rediscmd.KeyLayout]int{rediscmd.AllKeys: 1, rediscmd.KeyValuePairs: 2}[known.Keys]
+	}
+	return list
 }
 
 var commandIndex = func() map[string]int {

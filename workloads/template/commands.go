@@ -7,76 +7,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"headroom/workloads/rediscmd"
 )
-
-// keyLayout says which arguments of a command are keys.
-type keyLayout uint8
-
-const (
-	unknownCommand keyLayout = iota
-	noKeys
-	firstKey
-	secondKey // after a subcommand
-	twoKeys
-	allKeys
-	allButFirst
-	allButLast
-	keyValuePairs
-	keyCountFirst      // the first argument is the number of keys that follow it
-	keyCountSecond     // the second argument is that number
-	destThenKeyCount   // a destination key, then as keyCountSecond
-	streamKeys         // the first half of the arguments after STREAMS
-	affectsWholeServer // no keys, and an effect on other clients or their data
-	changesConnState   // changes how the connection handles later commands
-)
-
-// commandsByLayout lists the commands of Redis and Valkey. A question mark follows those that only read.
-// The channel of PUBLISH counts as a key, so that it gets the key prefix.
-var commandsByLayout = map[keyLayout]string{
-	noKeys: `PING? ECHO? TIME? INFO? DBSIZE? SCAN? RANDOMKEY? LASTSAVE? ROLE? COMMAND? MULTI EXEC WAIT WAITAOF`,
-	firstKey: `GET? GETRANGE? SUBSTR? STRLEN? SET SETNX SETEX PSETEX SETRANGE GETSET GETDEL GETEX APPEND INCR INCRBY
-		INCRBYFLOAT DECR DECRBY DELIFEQ GETBIT? BITCOUNT? BITPOS? BITFIELD_RO? SETBIT BITFIELD PFADD
-		TYPE? TTL? PTTL? EXPIRETIME? PEXPIRETIME? DUMP? RESTORE EXPIRE PEXPIRE EXPIREAT PEXPIREAT PERSIST SORT SORT_RO?
-		HGET? HMGET? HGETALL? HKEYS? HVALS? HLEN? HEXISTS? HSTRLEN? HRANDFIELD? HSCAN? HTTL? HPTTL? HEXPIRETIME?
-		HPEXPIRETIME? HSET HSETNX HMSET HDEL HINCRBY HINCRBYFLOAT HSETEX HGETEX HGETDEL HEXPIRE HPEXPIRE HEXPIREAT
-		HPEXPIREAT HPERSIST LINDEX? LLEN? LPOS? LRANGE? LPUSH RPUSH LPUSHX RPUSHX LPOP RPOP LINSERT LREM LSET LTRIM
-		SCARD? SISMEMBER? SMISMEMBER? SMEMBERS? SRANDMEMBER? SSCAN? SADD SREM SPOP
-		ZCARD? ZCOUNT? ZLEXCOUNT? ZSCORE? ZMSCORE? ZRANK? ZREVRANK? ZRANDMEMBER? ZSCAN? ZRANGE? ZREVRANGE? ZRANGEBYSCORE?
-		ZREVRANGEBYSCORE? ZRANGEBYLEX? ZREVRANGEBYLEX? ZADD ZINCRBY ZREM ZPOPMIN ZPOPMAX ZREMRANGEBYRANK ZREMRANGEBYSCORE
-		ZREMRANGEBYLEX GEOPOS? GEODIST? GEOHASH? GEOSEARCH? GEORADIUS_RO? GEORADIUSBYMEMBER_RO? GEOADD GEORADIUS
-		GEORADIUSBYMEMBER XLEN? XRANGE? XREVRANGE? XPENDING? XADD XDEL XTRIM XACK XCLAIM XAUTOCLAIM XSETID XDELEX XACKDEL
-		PUBLISH SPUBLISH JSON.GET? JSON.TYPE? JSON.SET JSON.DEL JSON.NUMINCRBY JSON.ARRAPPEND`,
-	secondKey:        `OBJECT? XINFO? XGROUP`,
-	twoKeys:          `LCS? RENAME RENAMENX COPY SMOVE LMOVE BLMOVE RPOPLPUSH BRPOPLPUSH ZRANGESTORE GEOSEARCHSTORE`,
-	allKeys:          `MGET? EXISTS? SINTER? SUNION? SDIFF? TOUCH DEL UNLINK WATCH SINTERSTORE SUNIONSTORE SDIFFSTORE PFCOUNT PFMERGE`,
-	allButFirst:      `BITOP`,
-	allButLast:       `BLPOP BRPOP BZPOPMIN BZPOPMAX`,
-	keyValuePairs:    `MSET MSETNX`,
-	keyCountFirst:    `ZUNION? ZINTER? ZDIFF? ZINTERCARD? SINTERCARD? LMPOP ZMPOP`,
-	keyCountSecond:   `EVAL_RO? EVALSHA_RO? FCALL_RO? EVAL EVALSHA FCALL BLMPOP BZMPOP`,
-	destThenKeyCount: `ZUNIONSTORE ZINTERSTORE ZDIFFSTORE`,
-	streamKeys:       `XREAD? XREADGROUP`,
-	affectsWholeServer: `FLUSHALL FLUSHDB SWAPDB KEYS CONFIG CLIENT CLUSTER ACL SCRIPT FUNCTION MODULE DEBUG MEMORY SLOWLOG LATENCY
-		PUBSUB SAVE BGSAVE BGREWRITEAOF SHUTDOWN FAILOVER REPLICAOF SLAVEOF MIGRATE`,
-	changesConnState: `SELECT AUTH HELLO RESET QUIT MONITOR SYNC PSYNC REPLCONF ASKING READONLY READWRITE DISCARD UNWATCH SUBSCRIBE
-		PSUBSCRIBE SSUBSCRIBE UNSUBSCRIBE PUNSUBSCRIBE SUNSUBSCRIBE`,
-}
-
-type commandInfo struct {
-	layout   keyLayout
-	readOnly bool
-}
-
-var commandTable = func() map[string]commandInfo {
-	table := map[string]commandInfo{}
-	for l, names := range commandsByLayout {
-		for word := range strings.FieldsSeq(names) {
-			name, readOnly := strings.CutSuffix(word, "?")
-			table[name] = commandInfo{l, readOnly}
-		}
-	}
-	return table
-}()
 
 // traits holds the properties of one command that determine Template.ReadOnly, Template.Risk and Template.Wait.
 type traits struct {
@@ -92,18 +25,19 @@ func markKeys(words []Word) (traits, error) {
 		upper[i] = strings.ToUpper(w.text())
 	}
 	name, args := upper[0], upper[1:]
-	info := commandTable[name]
-	if info.layout == changesConnState || name == "CLIENT" && len(args) > 0 && (args[0] == "REPLY" || args[0] == "TRACKING") {
+	info := rediscmd.Lookup(name)
+	changesReplies := name == "CLIENT" && len(args) > 0 && (args[0] == "REPLY" || args[0] == "TRACKING")
+	if info.Keys == rediscmd.ConnectionState || changesReplies {
 		return traits{}, errors.New("is not supported, because it changes the state of a connection that other operations share")
 	}
-	from, to, err := info.layout.keyRange(args)
+	from, to, err := keyRange(info.Keys, args)
 	if err != nil {
 		return traits{}, err
 	}
 	for i := from; i < to; i++ {
-		words[1+i].IsKey = info.layout != keyValuePairs || i%2 == 0
+		words[1+i].IsKey = info.Keys != rediscmd.KeyValuePairs || i%2 == 0
 	}
-	if info.layout == destThenKeyCount {
+	if info.Keys == rediscmd.DestThenKeyCount {
 		words[1].IsKey = true
 	}
 	for i := firstStoreOption[name]; i > 0 && i+1 < len(words); i++ {
@@ -112,11 +46,11 @@ func markKeys(words []Word) (traits, error) {
 			words[i].IsKey = true
 		}
 	}
-	t := traits{readOnly: info.readOnly, blockTimeout: blockingTime(name, args)}
+	t := traits{readOnly: info.ReadOnly, blockTimeout: blockingTime(name, args)}
 	switch {
-	case info.layout == unknownCommand:
+	case info.Keys == rediscmd.UnknownKeys:
 		t.unsafeReason = name + " is not a known command, so only its first argument is treated as a key"
-	case info.layout == affectsWholeServer:
+	case info.Keys == rediscmd.WholeServer:
 		t.unsafeReason = name + " affects the whole server"
 	case name == "COPY" && slices.Contains(args, "DB"):
 		t.unsafeReason = "COPY writes to another database"
@@ -158,26 +92,26 @@ const UnsafeScriptReason = "the script does more than call single-key commands o
 var firstStoreOption = map[string]int{"SORT": 2, "GEORADIUS": 6, "GEORADIUSBYMEMBER": 5}
 
 // keyRange returns the range of args that holds the keys.
-func (l keyLayout) keyRange(args []string) (from, to int, err error) {
+func keyRange(l rediscmd.KeyLayout, args []string) (from, to int, err error) {
 	n := len(args)
 	switch l {
-	case noKeys, affectsWholeServer:
+	case rediscmd.NoKeys, rediscmd.WholeServer:
 		return 0, 0, nil
-	case unknownCommand:
+	case rediscmd.UnknownKeys:
 		return 0, min(1, n), nil
-	case firstKey:
+	case rediscmd.FirstKey:
 		to = 1
-	case secondKey:
+	case rediscmd.SecondKey:
 		from, to = 1, 2
-	case twoKeys:
+	case rediscmd.TwoKeys:
 		to = 2
-	case allKeys, keyValuePairs:
+	case rediscmd.AllKeys, rediscmd.KeyValuePairs:
 		to = n
-	case allButFirst:
+	case rediscmd.AllButFirst:
 		from, to = 1, n
-	case allButLast:
+	case rediscmd.AllButLast:
 		to = n - 1
-	case streamKeys:
+	case rediscmd.StreamKeys:
 		options := 0
 		if n > 3 && args[0] == "GROUP" {
 			options = 3 // skip the names of the group and the consumer, which could be "STREAMS"
@@ -187,7 +121,7 @@ func (l keyLayout) keyRange(args []string) (from, to int, err error) {
 			to = from + (n-from)/2
 		}
 	default:
-		return l.countedKeyRange(args)
+		return countedKeyRange(l, args)
 	}
 	if to <= from || to > n {
 		return 0, 0, errors.New("lacks a key")
@@ -196,9 +130,9 @@ func (l keyLayout) keyRange(args []string) (from, to int, err error) {
 }
 
 // countedKeyRange is keyRange for a command that states its number of keys.
-func (l keyLayout) countedKeyRange(args []string) (from, to int, err error) {
+func countedKeyRange(l rediscmd.KeyLayout, args []string) (from, to int, err error) {
 	from = 2
-	if l == keyCountFirst {
+	if l == rediscmd.KeyCountFirst {
 		from = 1
 	}
 	if from <= len(args) {
@@ -229,8 +163,8 @@ func usesOnlyDeclaredKeys(script string) bool {
 	rest := keyCallPattern.ReplaceAllStringFunc(script, func(call string) string {
 		m := keyCallPattern.FindStringSubmatch(call)
 		name := strings.ToUpper(m[1])
-		l := commandTable[name].layout
-		singleKey := l == firstKey && firstStoreOption[name] == 0 || l == allKeys && m[3] == ")"
+		l := rediscmd.Lookup(name).Keys
+		singleKey := l == rediscmd.FirstKey && firstStoreOption[name] == 0 || l == rediscmd.AllKeys && m[3] == ")"
 		if singleKey && (strings.HasPrefix(m[2], "KEYS[") || slices.Contains(aliases, m[2])) {
 			return " "
 		}

@@ -8,6 +8,7 @@ import (
 	"headroom/loadgen/serverstats"
 	"headroom/planner/internal/observe"
 	"headroom/planner/requirements"
+	"headroom/workloads/rediscmd"
 )
 
 // CommandClass says how a command is counted.
@@ -24,48 +25,26 @@ type CommandClass struct {
 // isReplicated reports whether the command writes a key or publishes a message.
 func (u CommandClass) isReplicated() bool { return u.Class.IsPlanned() && u.Class != observe.ClassRead }
 
-// redisCommands classifies commands by patterns of their names. The first match counts.
-var redisCommands = []struct {
-	pattern *regexp.Regexp
-	class   observe.OpClass
-	feature requirements.Feature
-}{
-	{anchoredPattern(`p?setex|set|setnx|getset|mset|msetnx|msetex|restore|copy`), observe.ClassWrite, ""},
-	{anchoredPattern(`del|unlink|getdel|delifeq`), observe.ClassRemove, ""},
-	{anchoredPattern(`(incr|decr)(by|byfloat)?|append|setrange|getex|p?expire(at)?|persist|rename(nx)?|move`), observe.ClassUpdate, ""},
-	{anchoredPattern(`m?get|getrange|substr|strlen|exists|p?ttl|p?expiretime|type|touch|dump`), observe.ClassIgnored, ""},
-	{anchoredPattern(`h(m?set|setnx|incrby|incrbyfloat|del)`), observe.ClassUpdate, requirements.Hashes},
-	{anchoredPattern(`h(m?get|getall|exists|len|keys|vals|strlen|scan|randfield)`), observe.ClassIgnored, requirements.Hashes},
-	{anchoredPattern(`b?z(add|incrby|rem.*|m?pop.*|.*store)|geoadd`), observe.ClassUpdate, requirements.SortedSets},
-	{anchoredPattern(`z.*|geo.*`), observe.ClassIgnored, requirements.SortedSets},
-	{anchoredPattern(`eval.*|fcall.*`), observe.ClassIgnored, requirements.Scripts}, // the server counts the commands of a script
-	{anchoredPattern(`b?[lr](push|m?pop|move).*|l(insert|rem|set|trim)`), observe.ClassUpdate, requirements.Lists},
-	{anchoredPattern(`l(range|index|len|pos)`), observe.ClassIgnored, requirements.Lists},
-	{anchoredPattern(`s(add|rem|pop|move|(inter|union|diff)store)`), observe.ClassUpdate, requirements.Sets},
-	{anchoredPattern(`s(members|m?ismember|card|randmember|inter.*|union|diff|scan)`), observe.ClassIgnored, requirements.Sets},
-	{anchoredPattern(`x(add|del|trim|ack|(auto)?claim|readgroup)`), observe.ClassUpdate, requirements.Streams},
-	{anchoredPattern(`x.*`), observe.ClassIgnored, requirements.Streams},
-	{anchoredPattern(`setbit|bitop|bitfield|pfadd|pfmerge`), observe.ClassUpdate, requirements.Bitmaps},
-	{anchoredPattern(`getbit|bit.*|pfcount`), observe.ClassIgnored, requirements.Bitmaps},
-	{anchoredPattern(`s?publish`), observe.ClassUpdate, requirements.PubSub}, // a message is replicated like a write
-	{anchoredPattern(`[ps]?subscribe`), observe.ClassRead, requirements.PubSub},
-	{anchoredPattern(`[ps]?unsubscribe`), observe.ClassRead, ""}, // a pool may send it to reset a connection
-	{anchoredPattern(`exec`), observe.ClassIgnored, requirements.Transactions},
-	{anchoredPattern(`sort(_ro)?|lcs`), observe.ClassIgnored, requirements.OtherCommands},
-	{anchoredPattern(`scan|keys|randomkey|flush(all|db)|swapdb`), observe.ClassUnmodelled, ""},
+// groupFeatures holds the feature that the commands of a group need. The other groups need none.
+var groupFeatures = map[rediscmd.Group]requirements.Feature{
+	rediscmd.Hashes: requirements.Hashes, rediscmd.Lists: requirements.Lists, rediscmd.Sets: requirements.Sets,
+	rediscmd.SortedSets: requirements.SortedSets, rediscmd.Streams: requirements.Streams, rediscmd.Bitmaps: requirements.Bitmaps,
+	rediscmd.Scripts: requirements.Scripts, rediscmd.PubSub: requirements.PubSub, rediscmd.Other: requirements.OtherCommands,
 }
 
+// The server's counters show no arguments, so these patterns say how applications usually call a command.
 var (
-	// adminCommands matches the commands that access no keys, and those that move keys between shards.
-	adminCommands = anchoredPattern(`acl|asking|auth|bg.*|client|cluster|command|commandlog|config|dbsize|debug|discard|echo|` +
-		`failover|function|hello|info|lastsave|latency|lolwut|memory|migrate|module|monitor|multi|object|` +
-		`pf(debug|selftest)|ping|p?sync|pubsub|quit|readonly|readwrite|replconf|(replica|slave)of|reset|` +
-		`restore-asking|role|save|script|select|shutdown|slowlog|time|(un)?watch|wait.*|post|host_?:?`)
-	// multiKeyCommands matches the commands whose purpose is to access several keys.
-	multiKeyCommands = anchoredPattern(`mget|mset.*|rename(nx)?|copy|move|swapdb|lcs|b?rpoplpush|b?lmove|b?[lz]mpop|smove|[sz](inter|union|diff).*|` +
-		`zrangestore|geosearchstore|bitop|pfmerge|b[lr]pop|bzpop.*`)
+	replacingCommands = anchoredPattern(`p?setex|set|setnx|getset|mset.*|restore|copy`)
+	removingCommands  = anchoredPattern(`del|unlink|getdel|delifeq`)
+	// rarelyWritingCommands matches the commands that write only if they have the option STORE.
+	rarelyWritingCommands = anchoredPattern(`sort|georadius(bymember)?`)
+	// usuallySingleKeyCommands matches the commands that accept several keys, but are mostly called with one.
+	usuallySingleKeyCommands = anchoredPattern(`del|unlink|exists|touch|pfcount|eval.*|fcall.*|xread.*`)
+)
+
+var (
 	ttlCommands = anchoredPattern(`p?expire(at)?|persist`)
-	// sessionCommands matches those of adminCommands on which an application's correctness can depend.
+	// sessionCommands matches the administrative commands on which an application's correctness can depend.
 	sessionCommands = anchoredPattern(`watch|wait.*|client\|(tracking|caching|reply)`)
 	// samplingCommands matches the commands with which this package reads keys.
 	samplingCommands = anchoredPattern(`[hs]?scan|randomkey|type|p?ttl|getrange|(str|h|l)len|hgetall|hrandfield|[lz]range|[sz]card|srandmember`)
@@ -77,23 +56,45 @@ func anchoredPattern(pattern string) *regexp.Regexp { return regexp.MustCompile(
 // command is listed as not modelled.
 func Classify(name string) (CommandClass, bool) {
 	name, _, _ = strings.Cut(strings.ToLower(name), "|") // drop the name of a subcommand
-	if strings.Contains(name, ".") {
+	c := rediscmd.Lookup(name)
+	switch {
+	case strings.Contains(name, "."):
 		return CommandClass{feature: requirements.Modules}, false
-	}
-	for _, c := range redisCommands {
-		if c.pattern.MatchString(name) {
-			return CommandClass{
-				Class:    c.class,
-				feature:  c.feature,
-				multiKey: multiKeyCommands.MatchString(name),
-				ttlOnly:  ttlCommands.MatchString(name),
-			}, true
-		}
-	}
-	if adminCommands.MatchString(name) {
+	case c.Group == "":
+		return CommandClass{Class: observe.ClassUnmodelled, feature: requirements.OtherCommands}, false
+	case name == "exec":
+		return CommandClass{feature: requirements.Transactions}, true
+	case c.Group == rediscmd.Admin:
 		return CommandClass{isAdmin: true}, true
+	case strings.HasSuffix(name, "unsubscribe"): // a pool may send it to reset a connection, so it shows no feature
+		return CommandClass{Class: observe.ClassRead}, true
 	}
-	return CommandClass{Class: observe.ClassUnmodelled, feature: requirements.OtherCommands}, false
+
+	// MSETEX has no key layout, and MOVE and SWAPDB access two databases.
+	takesSeveralKeys := c.Keys >= rediscmd.TwoKeys || slices.Contains([]string{"msetex", "move", "swapdb"}, name)
+	return CommandClass{
+		Class:    opClass(name, c),
+		feature:  groupFeatures[c.Group],
+		multiKey: takesSeveralKeys && !usuallySingleKeyCommands.MatchString(name),
+		ttlOnly:  ttlCommands.MatchString(name),
+	}, true
+}
+
+// opClass returns the class of a command that accesses data.
+func opClass(name string, c rediscmd.Command) observe.OpClass {
+	switch {
+	case c.Group == rediscmd.Database:
+		return observe.ClassUnmodelled
+	case c.ReadOnly, rarelyWritingCommands.MatchString(name), c.Group == rediscmd.Scripts:
+		return observe.ClassIgnored // the server counts reads by key, and counts the commands of a script
+	case strings.HasSuffix(name, "subscribe"):
+		return observe.ClassRead
+	case replacingCommands.MatchString(name):
+		return observe.ClassWrite
+	case removingCommands.MatchString(name):
+		return observe.ClassRemove
+	}
+	return observe.ClassUpdate // includes PUBLISH, because a message is replicated like a write
 }
 
 // callsInStats returns the number of calls in a line of commandstats. Failed reads are excluded, because this package
