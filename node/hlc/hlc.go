@@ -56,6 +56,13 @@ func (s Stamp) Reissue(after Stamp) Stamp {
 // IsReissued reports whether s is a result of Reissue.
 func (s Stamp) IsReissued() bool { return s&reissuedBit != 0 }
 
+// AsRenewal returns a stamp after the ordinary stamp s that marks a renewal by the LRU eviction policy. It is a reissued
+// stamp with an age of zero, which Reissue never returns.
+func (s Stamp) AsRenewal() Stamp { return Stamp(s.Millis())<<16 | reissuedBit }
+
+// IsRenewal reports whether s is a result of AsRenewal.
+func (s Stamp) IsRenewal() bool { return s == s.AsRenewal() }
+
 // Original returns the stamp from which s was reissued, or s itself if it is an ordinary stamp. The result is rounded
 // down by at most a millisecond plus 0.2 % of the time between the original stamp and s.
 func (s Stamp) Original() Stamp {
@@ -88,6 +95,9 @@ func (c *Clock) Now(wallMS int64) Stamp {
 func (c *Clock) Receive(s Stamp, wallMS int64) error {
 	if s.Millis() > wallMS+MaxAheadMS {
 		return ErrAhead
+	}
+	if s.IsRenewal() { // passing each would advance the clock by a millisecond per renewal
+		s = s.Original()
 	}
 	c.last = max(c.last, s)
 	return nil

@@ -68,3 +68,22 @@ func TestAClockFollowsACorrectionOfTheWallClock(t *testing.T) {
 		t.Errorf("after the correction the stamp is %d ms ahead, want 0", s.Millis()-now)
 	}
 }
+
+func TestARenewalIsMarkedAndDoesNotAdvanceAClock(t *testing.T) {
+	const nowMS = 1_800_000_000_000
+	var c Clock
+	written := c.Now(nowMS)
+	renewal := written.AsRenewal()
+	if !renewal.IsRenewal() || renewal <= written || renewal.Next() <= renewal {
+		t.Errorf("%x is the renewal of %x, and is followed by %x", renewal, written, renewal.Next())
+	}
+	for _, s := range []Stamp{written, renewal.Next(), written.Reissue(written), renewal.Reissue(0)} {
+		if s.IsRenewal() {
+			t.Errorf("%x counts as a renewal", s)
+		}
+	}
+
+	if err := c.Receive(renewal, nowMS); err != nil || c.Now(nowMS).Millis() != nowMS {
+		t.Errorf("after Receive, which returned %v, the clock is at %+d ms", err, c.Now(nowMS).Millis()-nowMS)
+	}
+}

@@ -111,15 +111,18 @@ func (s *ConflictDetector) DeletedByUs(theirs record.Version) bool {
 	return s != nil && hadWrite(s.Releases.Ours, theirs) && !planted.Is(planted.ReleasedRecordMerged)
 }
 
-// DeletedByThem reports whether a record of the acting master, for which the duplicate has no entry, was deleted on the
-// duplicate's side. If so, it returns the tombstone to store. That keeps the record's regime, so it loses against any
-// write of a later View.
+// DeletedByThem reports whether a record of the acting master, which the duplicate lacks or has evicted, was deleted on the
+// duplicate's side. If so, it returns the tombstone to store.
 func (s *ConflictDetector) DeletedByThem(ours record.Meta) (tombstone record.Meta, deleted bool) {
-	if s == nil || ours.Tombstone || !hadWrite(s.Releases.Theirs, ours.Version) || planted.Is(planted.ReleasedDeleteIgnored) {
+	if s == nil || ours.Tombstone || planted.Is(planted.ReleasedDeleteIgnored) {
 		return tombstone, false
 	}
+	return s.tombstoneFor(ours), hadWrite(s.Releases.Theirs, ours.Version) || s.isEvictedByThem(ours.Version)
+}
 
-	tombstone = record.Meta{Version: ours.Version, Generation: ours.Generation, Tombstone: true}
-	tombstone.Version.Stamp = max(s.Releases.Stamp, ours.Version.Written().Next())
-	return tombstone, true
+// tombstoneFor returns a tombstone that replaces m. It keeps the regime, so it loses against any write of a later View.
+func (s *ConflictDetector) tombstoneFor(m record.Meta) record.Meta {
+	tombstone := record.Meta{Version: m.Version, Generation: m.Generation, Tombstone: true}
+	tombstone.Version.Stamp = max(s.Releases.Stamp, m.Version.Written().Next())
+	return tombstone
 }

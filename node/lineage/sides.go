@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"headroom/node/cluster"
+	"headroom/node/hlc"
 	"headroom/node/internal/planted"
 	"headroom/node/record"
 )
@@ -12,6 +13,9 @@ import (
 // replica being merged (theirs).
 type ConflictDetector struct {
 	Releases MissedReleases // identifies the deletes whose tombstones are gone
+	// EvictedBefore is the cutoff of the LRU eviction policy, or zero. TheirsIsFull is set if the replica being merged was Full.
+	EvictedBefore hlc.Stamp
+	TheirsIsFull  bool
 
 	ours, theirs   []viewEntry
 	mergeView      viewEntry // the View in which the replicas are merged

@@ -1,10 +1,12 @@
 package partition
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/hlc"
 	"headroom/node/lineage"
 	"headroom/node/retention"
 )
@@ -36,6 +38,18 @@ type Separations struct {
 	// being planned; see WithReleases.
 	releases  []*lineage.Release
 	namespace string
+
+	evictedBefore hlc.Stamp // see WithEvictions
+}
+
+// WithEvictions adds the cutoff of the LRU policy, if there is one. Each side may have evicted records that the other has
+// renewed, which a merge must find out; see lineage.ConflictDetector.RecordToMerge.
+func (a *Separations) WithEvictions(members int, before hlc.Stamp) *Separations {
+	if before != 0 {
+		a = cmp.Or(a, newSeparations(members))
+		a.evictedBefore = before
+	}
+	return a
 }
 
 // SeparationsByHistory finds the pairs of members that have been separated for longer than limit, by comparing their histories

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"headroom/node/cluster"
+	"headroom/node/hlc"
 	"headroom/node/internal/planted"
 	"headroom/node/lineage"
 )
@@ -30,6 +31,8 @@ type Plan struct {
 
 	ages    *Ages            // the ages of the members' data; nil unless some PartitionPlan.SetAside is set
 	members []cluster.Member // the members of the View
+	// evictedBefore is the cutoff of the LRU policy; see Separations.WithEvictions.
+	evictedBefore hlc.Stamp
 	// releaseViews are the Views of the members' releases of tombstones, which a lineage must not forget.
 	releaseViews []cluster.ViewKey
 	// lineageCache caches the results of LineageAfterCommit. Thousands of replicas share a few lineages, and
@@ -106,6 +109,9 @@ type PartitionPlan struct {
 	// View counter count as complete, because the loss of the missing writes is accepted.
 	revivedReplica lineage.Replica
 
+	// fullDuplicates lists the Duplicates that were reported as Full.
+	fullDuplicates []uint16
+
 	// masterReplica is the replica that the acting master reported. Equal replicas are in sync with it.
 	masterReplica lineage.Replica
 }
@@ -126,6 +132,9 @@ func NewPlan(absence *Separations, v *cluster.View, t *Table, reports []*Report)
 		}
 	}
 	p := &Plan{Key: v.Key, members: v.Members, releaseViews: absence.releaseViews()}
+	if absence != nil {
+		p.evictedBefore = absence.evictedBefore
+	}
 	for pid := range p.Partitions {
 		part := &p.Partitions[pid]
 		b.planPartition(pid, part)
@@ -265,6 +274,7 @@ func (b *planner) planPartition(pid int, part *PartitionPlan) {
 		})
 	}
 	b.mergeOutdatedReplicas(pid, part)
+	part.fullDuplicates = b.selectMembers(part.Duplicates, func(_ uint16, c lineage.Replica) bool { return c.State == lineage.Full })
 	part.Spares = b.selectMembers(row[len(part.Replicas):], func(m uint16, c lineage.Replica) bool {
 		return m != part.Master && c.State != lineage.None
 	})
@@ -384,9 +394,10 @@ func (b *planner) selectDuplicates(pid int, row []uint16, part *PartitionPlan) {
 	part.Duplicates = b.arenaSliceSince(mark)
 }
 
-// needsMerge reports whether c may hold records that the acting master lacks.
+// needsMerge reports whether c may hold records that the acting master lacks, or may have evicted some that it has.
 func (b *planner) needsMerge(part *PartitionPlan, c lineage.Replica) bool {
-	return (c.State == lineage.Full || c.State == lineage.Subset) && !c.Empty && !part.InSync(c)
+	matters := !c.Empty || (b.absence != nil && b.absence.evictedBefore != 0)
+	return (c.State == lineage.Full || c.State == lineage.Subset) && matters && !part.InSync(c)
 }
 
 // reportedMayDiffer reports whether any member whose replica equals c has reported MayDiffer. The acting
@@ -498,6 +509,8 @@ func (p *Plan) LineageAfterCommit(pid int, of lineage.Views, before, after linea
 func (p *Plan) MergeLineages(pid, duplicate int, ours lineage.Views) *lineage.ConflictDetector {
 	part := &p.Partitions[pid]
 	s := lineage.NewConflictDetector(ours, part.Lineages[1+duplicate], p.Key, p.members)
+	s.EvictedBefore = p.evictedBefore
+	s.TheirsIsFull = slices.Contains(part.fullDuplicates, part.Duplicates[duplicate])
 	if o := part.findOutdated(part.Duplicates[duplicate]); o != nil {
 		s.Releases = o.Releases
 	}

@@ -33,6 +33,8 @@ const (
 // expiryOrder maps expiries to numbers in which zero, which means never, is the greatest.
 func expiryOrder(expiry uint32) uint32 { return expiry - 1 }
 
+var errEvicted = errors.New("storage: the record to renew is evicted")
+
 // evictedExpiry is the expiry with which the engine returns an evicted version: a time long past.
 const evictedExpiry = 1
 

@@ -200,7 +200,7 @@ func (e *Engine) Meta(d *record.Digest) (m record.Meta, ok bool) {
 
 // Put stores the record in place of any existing one, and copies body. For a tombstone, body is
 // ignored. Errors are ErrStopWrites (never for a tombstone), ErrNoMemory, ErrClosed and
-// record.ErrTooBig. After an error the old record is still there.
+// record.ErrTooBig. The renewal of an evicted record fails too. After an error the old record is still there.
 func (e *Engine) Put(d *record.Digest, m record.Meta, body []byte) error {
 	_, _, _, err := e.store(d, &m, body, false)
 	return err
@@ -250,6 +250,8 @@ func (e *Engine) store(
 		err = ErrClosed
 	case len(body) > e.maxBody: // applies to the uncompressed size, because the body may be stored uncompressed later
 		err = record.ErrTooBig
+	case m.Version.Stamp.IsRenewal() && !onlyNewer && old.Version.Written() < e.Cutoffs().MinUnevictedStamp(AllRecords):
+		err = errEvicted // a read may have missed the record since the caller fetched it
 	case !m.Tombstone && !onlyNewer && e.shouldStopWrites():
 		err = ErrStopWrites
 	case !m.Tombstone && !onlyNewer && e.log != nil && e.log.shouldStopWrites(p):

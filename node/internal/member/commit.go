@@ -25,12 +25,17 @@ func (s *Namespace) freeze(members []cluster.Member) *partition.Report {
 	}
 
 	// A shard freezes and lists its writes in flight under one lock, so that no write can start in between.
-	var writing []int
+	writing := map[int]lineage.DivergenceReasons{}
 	for i := range s.shards {
 		sh := &s.shards[i]
 		sh.mu.Lock()
 		sh.core.Freeze()
-		sh.core.EachWriteInFlight(func(pid int) { writing = append(writing, pid) })
+		sh.core.EachWriteInFlight(func(pid int, isRepeated bool) {
+			writing[pid] |= lineage.WritesInFlight
+			if !isRepeated {
+				writing[pid] |= lineage.Uncompared
+			}
+		})
 		s.publishShardRoutesLocked(i)
 		sh.mu.Unlock()
 	}
@@ -39,8 +44,8 @@ func (s *Namespace) freeze(members []cluster.Member) *partition.Report {
 	r := s.migration.core.Freeze(members)
 
 	// A write in flight may be on only some replicas, so the next View must not assume that they are equal.
-	for _, pid := range writing {
-		r.MayDiffer[pid] |= lineage.WritesInFlight
+	for pid, reasons := range writing {
+		r.MayDiffer[pid] |= reasons
 	}
 	s.repairs.divergence.AddToReport(r)
 	s.reportOutdatedAsSubsetLocked(r, members)

@@ -107,7 +107,7 @@ func (s *Namespace) hasWritesInFlight() (found bool) {
 	for i := range s.shards {
 		sh := &s.shards[i]
 		sh.mu.Lock()
-		sh.core.EachWriteInFlight(func(int) { found = true })
+		sh.core.EachWriteInFlight(func(int, bool) { found = true })
 		sh.mu.Unlock()
 	}
 	return found

@@ -24,6 +24,8 @@ type lruCache struct {
 	writes  []*lruWrite         // by ID, which starts at 1
 	fresh   int                 // the last key that insert has used
 	failed  map[wire.Status]int // the rejected writes
+	// faultAt is when the current fault began. Every side of a network partition has had the writes before it.
+	faultAt cluster.Instant
 }
 
 // lruWrite is a put or a delete.
@@ -32,7 +34,7 @@ type lruWrite struct {
 	deletes      bool
 	start, acked cluster.Instant // acked is zero unless the write has succeeded
 	reply        wire.Reply
-	gone         bool // an audit has found that the write was evicted or replaced
+	gone         bool // a read or an audit has found that the write was evicted or replaced
 }
 
 // lruThreshold is the usage in percent above which an lruCache evicts.
@@ -43,7 +45,7 @@ func newLRUCache(cfg Config, c NamespaceConfig, pad int) *lruCache {
 	d := NewDataPlane(cfg, DataConfig{Namespaces: []NamespaceConfig{c}, UsedPartitions: 32})
 	_ = d.Start() // an error is in d.World.Err
 	return &lruCache{DataPlane: d, rand: rand.New(rand.NewPCG(cfg.Seed, 0x14c)), pad: pad, history: map[int][]*lruWrite{},
-		writes: []*lruWrite{nil}, fresh: 1 << 20, failed: map[wire.Status]int{}}
+		writes: []*lruWrite{nil}, fresh: 1 << 20, failed: map[wire.Status]int{}, faultAt: cluster.Never}
 }
 
 func (c *lruCache) digest(key int) record.Digest { return (&cacheRun{d: c.DataPlane}).digest(key) }
@@ -93,8 +95,16 @@ func (c *lruCache) write(n *Node, kind wire.Kind, key int, ttl uint32) *lruWrite
 	return w
 }
 
+// get reads a key. After a miss, no write that the serving node has had may return.
 func (c *lruCache) get(n *Node, key int) {
-	c.call(n, wire.Header{Kind: wire.KindGet}, &wire.Request{Digest: c.digest(key)}, func(*wire.Reply) {})
+	knownBefore := min(c.World.now, c.faultAt)
+	c.call(n, wire.Header{Kind: wire.KindGet}, &wire.Request{Digest: c.digest(key)}, func(r *wire.Reply) {
+		for _, w := range c.history[key] {
+			if r.Status == wire.StatusNotFound && w.acked != 0 && w.acked < knownBefore {
+				w.gone = true
+			}
+		}
+	})
 }
 
 // insert writes a key without a TTL that is never used again.
@@ -181,8 +191,8 @@ func (c *lruCache) renewals() (sum uint64) {
 const lruKeys = 200
 
 // runLRU runs a full LRU cache on devices through network partitions, pauses, crashes and shutdowns, with reads, writes and
-// deletes on all sides. After each fault, no renewal has changed a record or overridden a later write, and no evicted version
-// has returned. In the end, renewals must have resumed.
+// deletes on all sides. After each fault, no renewal has changed a record or overridden a later write, and no version has
+// returned after a miss. In the end, renewals must have resumed.
 func runLRU(seed uint64, log func(string)) (result, error) {
 	nodes := 3 + int(seed%2)
 	devices := DeviceConfig{Devices: 1, Blocks: 48, WriteBlock: 16 << 10, Latency: time.Millisecond, CommitToDevice: true}
@@ -206,8 +216,10 @@ func runLRU(seed uint64, log func(string)) (result, error) {
 	faults := 0
 	c.run(5*time.Second, load)
 	for ; c.World.now.Sub(0) < minRunTime && c.World.Err == nil; faults++ {
+		c.faultAt = c.World.now
 		c.injectFault(load)
 		c.settle()
+		c.faultAt = cluster.Never
 		for key := range lruKeys {
 			c.audit(key)
 		}
@@ -238,7 +250,7 @@ func (c *lruCache) injectFault(load func()) {
 		}
 	}
 
-	switch c.rand.IntN(5) {
+	switch c.rand.IntN(6) {
 	case 0:
 		isolate(n)
 	case 1:
@@ -259,8 +271,15 @@ func (c *lruCache) injectFault(load func()) {
 		c.run(2*time.Second, load)
 		isolate(n)
 		n.Start()
+	case 5: // the node crashes with renewals in flight, and returns to the others
+		isolate(n)
+		c.run(200*time.Millisecond, load)
+		n.Crash(true)
 	}
 	c.run(lasts, load)
 	w.Net.HealAll()
+	if !n.Up {
+		n.Start()
+	}
 	c.run(time.Second, load)
 }

@@ -29,6 +29,10 @@ func startLRU(t testing.TB, onDevices bool) *lruCache {
 	if onDevices {
 		ns = NamespaceConfig{RF: 2, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 48, WriteBlock: 16 << 10, Latency: time.Millisecond}}
 	}
+	return startLRUWith(t, ns)
+}
+
+func startLRUWith(t testing.TB, ns NamespaceConfig) *lruCache {
 	c := newLRUCache(Config{Nodes: 3, Seed: 1}, ns, 1000)
 	c.lateReadsDisabled = true // a late read can outlast the whole cache
 	t.Cleanup(func() {

@@ -47,7 +47,7 @@ type renewer struct {
 // Renewals returns the number of records that were renewed because a client used them on this node.
 func (r *renewer) Renewals() uint64 { return r.renewed.Load() }
 
-// AreRenewalsPaused implements txn.Evictions.
+// AreRenewalsPaused reports whether the policy is LRU, and an absent node may be serving.
 func (r *renewer) AreRenewalsPaused(now cluster.Instant) bool {
 	return int64(now) < r.pausedUntil.Load()
 }

@@ -32,17 +32,18 @@ func (c *Core) queueMissingRecords(j *job, mine, theirs []wire.DigestVersion) {
 }
 
 // restoreTombstones deletes the local records that a duplicate lacks because its side has deleted them and released the
-// tombstones. It returns false if the store has rejected a tombstone.
+// tombstones, or has evicted them. It returns false if the store has rejected a tombstone.
 func (c *Core) restoreTombstones(j *job, mine, theirs []wire.DigestVersion) bool {
 	lineages := j.transfer.lineages
-	if lineages == nil || len(lineages.Releases.Theirs) == 0 {
+	if lineages == nil || (len(lineages.Releases.Theirs) == 0 && lineages.EvictedBefore == 0) {
 		return true
 	}
 
 	remoteVersions := versionsByDigest(theirs)
 	for i := range mine {
 		d := &mine[i].Digest
-		_, existsRemotely := remoteVersions[*d]
+		remote, isListed := remoteVersions[*d]
+		existsRemotely := isListed && !lineages.IsEvicted(remote)
 		local, exists := c.store.Meta(d)
 		if tombstone, deleted := lineages.DeletedByThem(local); deleted && exists && !existsRemotely {
 			if _, _, _, err := c.store.PutNewer(d, tombstone, nil); err != nil {
@@ -142,6 +143,7 @@ func (c *Core) storeFetchedRecords(j *job, m *wire.Migrate) bool {
 // mergeRecord merges one record of a duplicate.
 func (c *Core) mergeRecord(j *job, r *wire.MigrateRecord) error {
 	old, existed := c.store.Meta(&r.Digest)
+	r.Meta, r.Body = j.transfer.lineages.RecordToMerge(old.Version, r.Meta, r.Body)
 	conflict := existed && j.transfer.lineages.Conflict(old.Version, r.Meta.Version)
 	if conflict {
 		if old.Version.Beats(r.Meta.Version) { // the local record has changed since the comparison

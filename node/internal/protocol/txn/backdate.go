@@ -40,8 +40,6 @@ type Evictions interface {
 	NoteUse(now ClockReading, d *record.Digest, m *record.Meta)
 	// IsRenewalDue reports whether a live version is close to eviction by the LRU policy, and renewals are not paused.
 	IsRenewalDue(now ClockReading, m *record.Meta) bool
-	// AreRenewalsPaused reports whether the policy is LRU, and an absent node may be serving.
-	AreRenewalsPaused(now cluster.Instant) bool
 	// ExpectsSpace is called for a write that lacks space. It reports whether the LRU policy is about to free some.
 	ExpectsSpace(now cluster.Instant) bool
 }
@@ -95,7 +93,7 @@ func (c *Core) versionForWrite(now ClockReading, q *Request, old record.Version,
 	}
 	floor = max(floor, c.minUnevictedStamp(expiry))
 	v.Stamp = written
-	if written <= floor {
+	if written <= floor || written.IsRenewal() {
 		v.Stamp = written.Reissue(floor)
 	}
 	c.maxStamp = max(c.maxStamp, v.Stamp)

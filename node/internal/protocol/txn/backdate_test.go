@@ -18,7 +18,6 @@ func (cutoff) EvictsTombstones() bool               { return false }
 func (cutoff) NoteUse(ClockReading, *record.Digest, *record.Meta) {}
 func (cutoff) IsRenewalDue(ClockReading, *record.Meta) bool       { return false }
 func (cutoff) ExpectsSpace(cluster.Instant) bool                  { return false }
-func (cutoff) AreRenewalsPaused(cluster.Instant) bool             { return false }
 
 func TestWriteIsStampedJustAfterAFutureEvictionCutoff(t *testing.T) {
 	const nowMS, hourMS = 1_800_000_000_000, 3_600_000
@@ -38,4 +37,18 @@ func TestWriteIsStampedJustAfterAFutureEvictionCutoff(t *testing.T) {
 	f(nowMS+500, nowMS+hourMS, nowMS+500)               // another node's clock is slightly ahead
 	f(nowMS+hourMS, nowMS, nowMS+hourMS)                // the first write after a wrong clock
 	f(nowMS+hourMS, nowMS+hourMS+500, nowMS+hourMS+500) // later writes keep their order
+}
+
+// The store would reject a renewal of a record that does not exist.
+func TestARestoredRenewalIsNotARenewal(t *testing.T) {
+	const nowMS = 1_800_000_000_000
+	w := newWorld(t, 1)
+	w.commit(1, 1, 1)
+	written := (hlc.Stamp(nowMS-10) << 16).AsRenewal()
+
+	q := &Request{Kind: wire.KindPut, Request: wire.Request{Body: wire.AppendRestored(nil, written, nil)}}
+	got := w.nodes[1].core.versionForWrite(ClockReading{WallMS: nowMS}, q, record.Version{}, 0).Stamp
+	if got.IsRenewal() || got.Original().Millis() != written.Millis() {
+		t.Errorf("the renewal %x is restored as %x", written, got)
+	}
 }

@@ -459,7 +459,7 @@ func (c *Core) computeWrite(now ClockReading, q *Request, r Record) (m record.Me
 		m.Tombstone, m.Expiry = true, 0
 		if !live {
 			s = wire.StatusNotFound
-			if !c.deleteNeedsTombstone(now, &Record{Meta: old, Found: r.Found}) {
+			if !r.Found || !c.mayReappear(&old) {
 				return m, nil, nil, false, s
 			}
 		}

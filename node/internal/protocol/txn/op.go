@@ -66,7 +66,7 @@ type op struct {
 	// queriedDuplicates is true once the resolving phase has no replicas of Assignment.ReplicasToCompare left
 	// to query. From then on, awaitedNodes lists duplicates only.
 	queriedDuplicates bool
-	// nodesWithoutRecord lists the duplicates that have responded that they have no entry for the record.
+	// nodesWithoutRecord lists the duplicates that have responded that they lack the record or have evicted it.
 	nodesWithoutRecord []cluster.NodeID
 	// sentAt is when the op last sent its message to the nodes in awaitedNodes.
 	sentAt cluster.Instant

@@ -237,7 +237,7 @@ func (c *Core) ReceiveResolved(now ClockReading, from cluster.NodeID, id uint64,
 	case !p.needsResolving() && !c.cfg.Strong: // the migration has merged the replica meanwhile
 	case m.Status == wire.StatusOK && !c.mergeVersion(now, p, from, o, m):
 		return // HandleLoadResult or Tick repeats the query
-	case m.Status == wire.StatusNotFound && o.queriedDuplicates:
+	case o.queriedDuplicates && (m.Status == wire.StatusNotFound || p.lineagesOf(from).IsEvicted(m.Meta.Version)):
 		o.nodesWithoutRecord = append(o.nodesWithoutRecord, from)
 	}
 
@@ -259,7 +259,7 @@ func (c *Core) ReceiveResolved(now ClockReading, from cluster.NodeID, id uint64,
 }
 
 // restoreTombstone deletes the local record if a duplicate lacks it because its side has deleted it and released the
-// tombstone. It returns false if the store has rejected the tombstone.
+// tombstone, or has evicted it. It returns false if the store has rejected the tombstone.
 func (c *Core) restoreTombstone(p *partitionState, o *op) bool {
 	for _, n := range o.nodesWithoutRecord {
 		local, exists := c.cfg.Store.Meta(&o.req.Digest)
@@ -286,6 +286,7 @@ func (c *Core) mergeVersion(now ClockReading, p *partitionState, from cluster.No
 	if !existed && lineages.DeletedByUs(m.Meta.Version) {
 		return true
 	}
+	m.Meta, m.Body = lineages.RecordToMerge(local.Version, m.Meta, m.Body)
 	if !existed || !lineages.Conflict(local.Version, m.Meta.Version) {
 		_, _, _, err := c.cfg.Store.PutNewer(d, m.Meta, m.Body)
 		return err == nil

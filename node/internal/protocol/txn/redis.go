@@ -30,7 +30,7 @@ func (c *Core) applyRedis(now ClockReading, q *Request, r *Record) (redis.Result
 		return redis.Result{}, recordErrorStatus(err)
 	}
 
-	needsTombstone := live || c.deleteNeedsTombstone(now, r)
+	needsTombstone := live || (r.Found && c.mayReappear(&r.Meta))
 	if planted.Is(planted.RedisExpiryNotStored) && new(redis.Executor).Load(stored, now.WallMS) {
 		needsTombstone = false
 	}

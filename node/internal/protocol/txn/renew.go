@@ -11,6 +11,7 @@ import (
 //   - It runs only while no absent node may be serving, and while no other replica may be newer.
 //   - It ends with its View, and does not get a version of the next one (rerunOp).
 //
+// Nor may it undo an eviction, so its stamp has a mark, which the store and merges check (lineage/renewal.go).
 // Reads do not wait for a renewal, because they return the same whether or not it is rolled back.
 
 func (q *Request) isRenewal() bool { return q.IsRenewal(q.Kind) }
@@ -38,6 +39,8 @@ func (c *Core) executeRenewal(now ClockReading, p *partitionState, o *op) {
 	}
 
 	m.Version = c.versionForWrite(now, &o.req, m.Version, m.Expiry)
+	m.Version.Stamp = m.Version.Stamp.AsRenewal()
+	c.maxStamp = max(c.maxStamp, m.Version.Stamp)
 	if err := c.cfg.Store.Put(&o.req.Digest, m, r.Body); err != nil {
 		c.finishOp(now, o)
 		return
@@ -55,13 +58,6 @@ func (c *Core) noteUse(now ClockReading, q *Request, r *Record) {
 	if c.cfg.Evictions != nil && r.Found && q.IsUse(q.Kind) {
 		c.cfg.Evictions.NoteUse(now, &q.Digest, &r.Meta)
 	}
-}
-
-// deleteNeedsTombstone reports whether a delete must store a tombstone although the record r is not live. A corrected clock
-// may revive an expired record, and an absent node may hold an unfinished renewal of an evicted one.
-func (c *Core) deleteNeedsTombstone(now ClockReading, r *Record) bool {
-	mayBeRenewed := c.cfg.Evictions != nil && c.cfg.Evictions.AreRenewalsPaused(now.Mono) && !r.Meta.Tombstone
-	return mayBeRenewed || (r.Found && c.mayReappear(&r.Meta))
 }
 
 // parkForEviction parks a write that has failed with the status s for lack of space, if eviction is about to free some. A

@@ -14,11 +14,11 @@ import (
 func (c *Core) Freeze() { c.frozen = true }
 
 // EachWriteInFlight calls f with the partition of each write that this node has stored, but that may not be on
-// all replicas yet. A partition may be passed more than once.
-func (c *Core) EachWriteInFlight(f func(pid int)) {
+// all replicas yet. A partition may be passed more than once. isRepeated is false if a View change ends the write.
+func (c *Core) EachWriteInFlight(f func(pid int, isRepeated bool)) {
 	for _, o := range c.opsByAge {
 		if o.applied && o.phase != phaseEnded && !planted.Is(planted.InFlightWritesUnreported) {
-			f(o.req.Digest.Partition())
+			f(o.req.Digest.Partition(), !o.req.isRenewal())
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"headroom/node/internal/protocol/truncate"
 	"headroom/node/lineage"
 	"headroom/node/partition"
+	"headroom/node/storage"
 )
 
 // Namespace is the immutable state that a View determines for one namespace.
@@ -74,6 +75,7 @@ func (m *Cluster) planNamespace(cfg Config, all []*partition.MemberReport, name 
 	c.Policy = partition.PolicyOf(members, name)
 	c.Table = cfg.NewTable(m.placementView(c), c.Policy.RF)
 	c.Policy.Revive = c.Policy.Revive && c.Table.RF() > 0 // otherwise no member could hold a revived replica
+	c.Eviction = evict.MergeReports(members, name)
 	if c.Policy.Strong {
 		c.planStrong(members, reports, name)
 	} else {
@@ -87,7 +89,6 @@ func (m *Cluster) planNamespace(cfg Config, all []*partition.MemberReport, name 
 	}
 
 	c.Truncation = truncate.Decide(c.View, members, name, lacksQuorum)
-	c.Eviction = evict.MergeReports(members, name)
 	return c
 }
 
@@ -149,6 +150,7 @@ func (c *Namespace) planAP(cfg Config, members []*partition.MemberReport, report
 	ages.DemoteRolledBack(reports)
 	partition.AwaitStalled(members, name, reports)
 	apart := partition.SeparationsInView(c.View, members, cfg.MaxAbsence).WithAges(ages)
+	apart = apart.WithEvictions(len(members), c.Eviction.All.MinUnevictedStamp(storage.AllRecords))
 	c.Plan = partition.NewPlan(apart.WithReleases(name, partition.MergedUpToView(c.View, members)), c.View, c.Table, reports)
 	c.Plan.Revive = c.Policy.Revive
 	c.Provenance = partition.ProvenanceAfter(c.Plan, members, name)

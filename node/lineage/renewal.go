@@ -1,0 +1,26 @@
+package lineage
+
+import "headroom/node/record"
+
+// A failure can leave a renewal (see package txn) on only some replicas. The others then evict the version before it, and
+// their clients see a miss. A merge therefore deletes a renewed record that the other replica has evicted.
+
+// IsEvicted reports whether the LRU policy has evicted v. In a namespace with such evictions, that includes the zero
+// Version, which stands for a missing record.
+func (s *ConflictDetector) IsEvicted(v record.Version) bool {
+	return s != nil && v.Written() < s.EvictedBefore
+}
+
+// RecordToMerge returns the duplicate's record, or a tombstone if it is the renewal of a record that the master has evicted.
+func (s *ConflictDetector) RecordToMerge(ours record.Version, theirs record.Meta, body []byte) (record.Meta, []byte) {
+	if theirs.Version.Stamp.IsRenewal() && s.IsEvicted(ours) {
+		return s.tombstoneFor(theirs), nil
+	}
+	return theirs, body
+}
+
+// isEvictedByThem reports whether ours is a renewal, and the duplicate can lack that record only because it has evicted it.
+func (s *ConflictDetector) isEvictedByThem(ours record.Version) bool {
+	wouldHaveIt := tookPartInView(s.theirs, ours) || s.TheirsIsFull && s.hasWritesOfView(s.theirs, ours)
+	return s.EvictedBefore != 0 && ours.Stamp.IsRenewal() && wouldHaveIt
+}
