@@ -103,7 +103,7 @@ var (
 	getForwarded = redisCost{redisDataSet{nodes: 3, records: 200_000, valueBytes: 100},
 		redisLoad{command: "get", requests: 400_000, pipeline: 16}, 2.2}
 	setInLargeHash = redisCost{redisDataSet{nodes: 1, records: 5000, valueBytes: 50, inHash: true},
-		redisLoad{command: "hset", requests: 6000, pipeline: 1}, 15}
+		redisLoad{command: "hset", requests: 20_000, pipeline: 1}, 15}
 )
 
 // measureRedisCosts returns a case that measures some rows. All servers share one core, and the client has the others.

@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"headroom/node/internal/scratch"
 	"headroom/node/record"
 	"headroom/node/redis/resp"
 	"headroom/node/redis/script"
@@ -32,8 +33,6 @@ const (
 	// maxWork limits the bytes that a Request may visit or fill, other than its arguments and replies. Its master
 	// holds a lock meanwhile.
 	maxWork = 16 << 20
-	// maxScratchBytes limits the buffers that an Executor keeps.
-	maxScratchBytes = 64 << 10
 )
 
 var setNames = func() (sets [ScriptDatabase + 1]string) {
@@ -63,7 +62,7 @@ type Executor struct {
 	scripts script.Cache
 	find    func(name []byte) *Command // Named, to which the functions in Commands cannot refer without a cycle
 
-	reply, response, body []byte // scratch space for Apply
+	reply, response, body, packBuf []byte // scratch space for Apply
 }
 
 // Stored is a record as a node has read it.
@@ -164,28 +163,34 @@ func (e *Executor) Apply(request []byte, s Stored, nowMS int64) (Result, error) 
 
 // encode sets e.body to the record of the current key.
 func (e *Executor) encode(q *Request) (err error) {
-	bins := [...]record.Bin{{Name: deadlineBin}, {Name: hashBin}, {Name: keyBin, Value: record.Bytes(q.Key)}, {Name: stringBin}}
+	bins := make([]record.Bin, 0, 3)
 	if e.deadlineMS != 0 {
-		bins[0].Value = record.Int(e.deadlineMS)
+		bins = append(bins, record.Bin{Name: deadlineBin, Value: record.Int(e.deadlineMS)})
 	}
 
+	key := record.Bin{Name: keyBin, Value: record.Bytes(q.Key)}
 	switch e.kind {
 	case hashKind:
-		bins[1].Value = record.Bytes(e.hash.pack())
+		var packed []byte
+		packed, e.packBuf = e.hash.pack(scratch.Take(e.packBuf))
+		bins = append(bins, record.Bin{Name: hashBin, Value: record.Bytes(packed)}, key)
 	case stringKind:
-		bins[3].Value = record.Bytes(e.text)
+		bins = append(bins, key, record.Bin{Name: stringBin, Value: record.Bytes(e.text)})
 	default:
 		return record.ErrCorrupt
 	}
 
-	e.body, err = record.AppendBody(e.body[:0], setNames[q.Database], record.Value{}, bins[:])
+	e.body, err = record.AppendBody(scratch.Take(e.body), setNames[q.Database], record.Value{}, bins)
 	return err
 }
 
-// Trim frees the buffers that have grown large.
+// Trim frees the buffers that have grown large. Other Executors may then overwrite the last Result.
 func (e *Executor) Trim() {
+	e.body = scratch.Release(e.body)
+	e.packBuf = scratch.Release(e.packBuf)
+
 	const sliceBytes = 24
-	if cap(e.response)+cap(e.body)+len(e.text)+len(e.hash.packed)+sliceBytes*(cap(e.args)+2*cap(e.hash.fields)) > maxScratchBytes {
+	if cap(e.response)+len(e.text)+len(e.hash.packed)+sliceBytes*(cap(e.args)+2*cap(e.hash.fields)) > scratch.MaxKeptBytes {
 		*e = Executor{scripts: e.scripts}
 	}
 }

@@ -2,6 +2,8 @@ package redis
 
 import (
 	"bytes"
+	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -85,6 +87,63 @@ func TestAnIndexedHashForgetsDeletedFields(t *testing.T) {
 	got := apply(t, nil, 0, "hset a 1 b 2;hdel a;"+strings.Repeat("hget a;", maxLinearSearches)+commands)
 	if want := apply(t, nil, 0, "hset a 6 c 5"); !bytes.Equal(got.Body, want.Body) {
 		t.Errorf("got %q, want %q", got.Body, want.Body)
+	}
+}
+
+func TestAHashStoresTheFieldsOfAPlainList(t *testing.T) {
+	for seed := range uint64(30) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		var body []byte
+		var want [][2]string
+		for range 30 {
+			// A request may end before or after its hash gets an index.
+			var commands, replies []string
+			for range 1 + random.IntN(2*maxLinearSearches) {
+				name := strings.Repeat("n", 9*random.IntN(20))
+				value := strings.Repeat("v", []int{0, 1, 127, 128, 300, 16384}[random.IntN(6)])
+				i := slices.IndexFunc(want, func(f [2]string) bool { return f[0] == name })
+
+				command, reply := "hset "+name+" "+value, 0
+				switch choice := random.IntN(4); {
+				case choice == 0 && i >= 0:
+					command, reply = "hdel "+name, 1
+					want = slices.Delete(want, i, i+1)
+				case choice == 1 && i >= 0:
+					command, reply = "hstrlen "+name, len(want[i][1])
+				case choice == 2:
+					command, reply = "hlen", len(want)
+				case i >= 0:
+					want[i][1] = value
+				default:
+					want, reply = append(want, [2]string{name, value}), 1
+				}
+				commands = append(commands, command)
+				replies = append(replies, string(appendSized(nil, fmt.Sprintf(":%d\r\n", reply))))
+			}
+
+			r := apply(t, body, 0, strings.Join(commands, ";"))
+			if r.Changed {
+				body = r.Body
+			}
+
+			var packed []byte
+			for _, f := range want {
+				packed = appendSized(appendSized(packed, f[0]), f[1])
+			}
+			stored, _ := record.Body(body).Get(hashBin)
+			if got, _ := stored.Bytes(); !bytes.Equal(got, packed) || string(r.Response) != strings.Join(replies, "") {
+				t.Fatalf("seed %d: %d bytes are stored with the replies %q, want %d and %q", seed, len(got), r.Response, len(packed), replies)
+			}
+		}
+	}
+}
+
+func TestACorruptHashHasTheWrongType(t *testing.T) {
+	for _, packed := range []string{"\x01f", "\x01f\x02v", "\x01f\x01v\x80", "\x01f\x01v\x7f", "\x01f\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"} {
+		body, _ := record.AppendBody(nil, "", record.Value{}, []record.Bin{{Name: hashBin, Value: record.Bytes([]byte(packed))}})
+		if r := apply(t, body, 0, "hset f w"); r.Changed || !bytes.Contains(r.Response, []byte(errWrongType)) {
+			t.Errorf("HSET in %q replies %q, want WRONGTYPE", packed, r.Response)
+		}
 	}
 }
 

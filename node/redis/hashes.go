@@ -8,18 +8,23 @@ import (
 )
 
 // hash is the value of a hash key. Its fields stay in the order of their creation.
+//
+// Most commands need one field of many. The others therefore stay in their stored form, as runs between the fields that
+// find has returned.
 type hash struct {
 	packed   []byte // the stored form; fields replaces it once isOpen is set
 	isOpen   bool
 	fields   []field
-	count    int            // the fields that are not deleted
+	count    int            // the fields that are not deleted, including those in runs
 	searches int            // the calls of find
-	index    map[string]int // positions in fields; nil during the first maxLinearSearches
+	index    map[string]int // positions in fields, which then has no runs; nil during the first maxLinearSearches
 }
 
+// field is one field, or a run.
 type field struct {
 	name, value []byte
 	deleted     bool
+	isRun       bool // value holds any number of fields in their stored form
 }
 
 // maxLinearSearches is about the number of searches that cost as much as building an index.
@@ -32,55 +37,127 @@ func (h *hash) reset() {
 
 // openHash prepares e.hash, and reports whether the key is a hash or missing.
 func (e *Executor) openHash() bool {
-	h := &e.hash
-	for rest := h.packed; !h.isOpen && len(rest) > 0; {
-		var f field
+	if h := &e.hash; !h.isOpen {
+		h.isOpen = true
+		h.fields = append(h.fields, field{value: h.packed, isRun: true})
+
 		var ok bool
-		f.name, rest, _ = CutSized(rest)
-		if f.value, rest, ok = CutSized(rest); !ok {
+		if h.count, ok = countPacked(h.packed); !ok {
 			e.kind = opaque
 		}
-		h.fields = append(h.fields, f)
-		h.count++
 	}
-
-	h.isOpen = true
 	return !e.isOtherThan(hashKind)
 }
 
-func (h *hash) pack() []byte {
+// countPacked returns the number of fields in the stored form of a hash. ok is false if it is corrupt.
+func countPacked(b []byte) (count int, ok bool) {
+	end := 0
+	for ; end < len(b); count++ {
+		_, end = locateSized(b, end)
+		_, end = locateSized(b, end)
+	}
+	return count, end == len(b)
+}
+
+// locateSized is like CutSized for the string at b[at:], but returns its bounds. If it is corrupt, end exceeds len(b).
+// Unlike CutSized, it can be inlined.
+func locateSized(b []byte, at int) (start, end int) {
+	const maxShift = 21 // a record is smaller than 1 << 28
+	size := 0
+	for shift := 0; at < len(b) && shift <= maxShift; shift += 7 {
+		c := int(b[at])
+		at++
+		if c < 0x80 {
+			return at, at + size + c<<shift
+		}
+		size += (c - 0x80) << shift
+	}
+	return 0, len(b) + 1
+}
+
+// pack returns the stored form, and the buffer to pass to the next call. The result may use that buffer.
+func (h *hash) pack(buf []byte) (packed, newBuf []byte) {
 	if !h.isOpen {
-		return h.packed
+		return h.packed, buf
 	}
 
-	b := make([]byte, 0, len(h.packed)+64)
+	b := buf[:0]
 	for _, f := range h.fields {
-		if !f.deleted {
+		if f.isRun {
+			b = append(b, f.value...)
+		} else if !f.deleted {
 			b = appendSized(appendSized(b, f.name), f.value)
 		}
 	}
-	return b
+	return b, b
 }
 
-// find returns the field with that name, or nil.
+// all yields the fields that are not deleted, one by one.
+func (h *hash) all(yield func(field) bool) {
+	for _, f := range h.fields {
+		if !f.isRun && !f.deleted && !yield(f) {
+			return
+		}
+		for rest := f.value; f.isRun && len(rest) > 0; {
+			var next field
+			next.name, rest, _ = CutSized(rest)
+			next.value, rest, _ = CutSized(rest)
+			if !yield(next) {
+				return
+			}
+		}
+	}
+}
+
+// buildIndex replaces the runs by their fields, and indexes all fields.
+func (h *hash) buildIndex() {
+	h.fields = slices.AppendSeq(make([]field, 0, h.count), h.all)
+	h.index = make(map[string]int, h.count)
+	for i, f := range h.fields {
+		h.index[string(f.name)] = i
+	}
+}
+
+// find returns the field with that name, or nil. The result is valid until the next call.
 func (h *hash) find(name []byte) *field {
 	h.searches++
 	if h.searches == maxLinearSearches {
-		h.index = make(map[string]int, len(h.fields))
-		for i, f := range h.fields {
-			h.index[string(f.name)] = i
+		h.buildIndex()
+	}
+	if h.index != nil {
+		if i, ok := h.index[string(name)]; ok && !h.fields[i].deleted {
+			return &h.fields[i]
 		}
-	}
-
-	i, ok := h.index[string(name)]
-	if h.index == nil {
-		i = slices.IndexFunc(h.fields, func(f field) bool { return !f.deleted && bytes.Equal(f.name, name) })
-		ok = i >= 0
-	}
-	if !ok || h.fields[i].deleted {
 		return nil
 	}
-	return &h.fields[i]
+
+	for i := range h.fields {
+		switch f := &h.fields[i]; {
+		case f.isRun && h.splitRun(i, name):
+			return &h.fields[i+1]
+		case !f.isRun && !f.deleted && bytes.Equal(f.name, name):
+			return f
+		}
+	}
+	return nil
+}
+
+// splitRun reports whether the run h.fields[i] has a field with that name. If so, it moves the field to h.fields[i+1],
+// and the rest of the run behind it.
+func (h *hash) splitRun(i int, name []byte) bool {
+	run := h.fields[i].value
+	for at := 0; at < len(run); {
+		nameStart, nameEnd := locateSized(run, at)
+		valueStart, end := locateSized(run, nameEnd)
+		if bytes.Equal(run[nameStart:nameEnd], name) {
+			found := field{name: run[nameStart:nameEnd], value: run[valueStart:end]}
+			h.fields[i].value = run[:at]
+			h.fields = slices.Insert(h.fields, i+1, found, field{value: run[end:], isRun: true})
+			return true
+		}
+		at = end
+	}
+	return false
 }
 
 func (h *hash) get(name []byte) (value []byte, ok bool) {
@@ -158,18 +235,18 @@ func (p fieldParts) list(e *Executor, _ [][]byte) {
 	} else {
 		e.out.Array(e.hash.count)
 	}
-	p.appendAll(e, e.hash.fields)
+	for f := range e.hash.all {
+		p.append(e, f)
+	}
 }
 
-func (p fieldParts) appendAll(e *Executor, fields []field) {
-	e.work += len(fields)
-	for _, f := range fields {
-		if !f.deleted && p&names != 0 {
-			e.out.Bulk(f.name)
-		}
-		if !f.deleted && p&values != 0 {
-			e.out.Bulk(f.value)
-		}
+func (p fieldParts) append(e *Executor, f field) {
+	e.work++
+	if p&names != 0 {
+		e.out.Bulk(f.name)
+	}
+	if p&values != 0 {
+		e.out.Bulk(f.value)
 	}
 }
 

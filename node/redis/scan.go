@@ -99,19 +99,20 @@ func scanFields(e *Executor, args [][]byte) resp.Error {
 		return err
 	}
 
-	selected := slices.DeleteFunc(slices.Clone(e.hash.fields), func(f field) bool {
+	selected := slices.DeleteFunc(slices.Collect(e.hash.all), func(f field) bool {
 		e.work += 1 + len(f.name)
-		return f.deleted || !Match(o.Pattern, f.name)
+		return !Match(o.Pattern, f.name)
 	})
 
 	e.out.Array(2)
 	e.out.Value("0")
+	parts, partsPerField := namesAndValues, 2
 	if o.noValues {
-		e.out.Array(len(selected))
-		names.appendAll(e, selected)
-	} else {
-		e.out.Array(2 * len(selected))
-		namesAndValues.appendAll(e, selected)
+		parts, partsPerField = names, 1
+	}
+	e.out.Array(partsPerField * len(selected))
+	for _, f := range selected {
+		parts.append(e, f)
 	}
 	return ""
 }

@@ -81,7 +81,8 @@ func evaluate(e *Executor, args [][]byte) resp.Error {
 func (e *Executor) copyValue(from *Executor) {
 	e.kind, e.deadlineMS = from.kind, from.deadlineMS
 	e.text, e.ownsText = from.text, false
-	e.hash = hash{packed: from.hash.pack()}
+	packed, _ := from.hash.pack(nil)
+	e.hash = hash{packed: packed}
 }
 
 // run implements script.Call.Command.
@@ -135,9 +136,10 @@ func storeScript(e *Executor, args [][]byte) resp.Error {
 
 	const lengthBytes = 4
 	size := 0
+	e.hash.buildIndex()
 	for i, f := range slices.Backward(e.hash.fields) {
 		size += lengthBytes + len(f.name) + len(f.value)
-		if size > maxStoredScriptBytes && !f.deleted {
+		if size > maxStoredScriptBytes {
 			e.hash.fields[i].deleted = true
 			e.hash.count--
 		}

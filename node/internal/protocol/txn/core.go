@@ -8,6 +8,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/hlc"
 	"headroom/node/internal/planted"
+	"headroom/node/internal/scratch"
 	"headroom/node/record"
 	"headroom/node/redis"
 	"headroom/node/wire"
@@ -69,6 +70,7 @@ type Core struct {
 	replyBytes int
 	// scratchBody is a scratch buffer for a record that is read from the store.
 	scratchBody []byte
+	hasRunRedis bool // redis has run since the last Reset
 	redis       redis.Executor
 	stats       Stats
 }
@@ -133,8 +135,13 @@ func (c *Core) Reset() {
 	o.Loads = o.Loads[:0]
 	o.MissedWrites = o.MissedWrites[:0]
 	c.replyBins, c.replyBytes = c.replyBins[:0], 0
-	if cap(c.replyBins) > maxScratchBytes || cap(c.scratchBody) > maxScratchBytes {
-		c.replyBins, c.scratchBody = nil, nil
+	if cap(c.replyBins) > maxScratchBytes {
+		c.replyBins = nil
+	}
+	c.scratchBody = scratch.Release(c.scratchBody)
+	if c.hasRunRedis {
+		c.hasRunRedis = false
+		c.redis.Trim()
 	}
 	if len(c.opsByAge) > 2*len(c.ops)+maxEndedOps {
 		c.recycleEndedOps()
@@ -352,8 +359,7 @@ func (c *Core) serveRead(now ClockReading, p *partitionState, q *Request) {
 		c.reply(q.From, wire.StatusBusy)
 		return
 	}
-	m, body, ok, ready := c.cfg.Store.GetNonblocking(&q.Digest, c.scratchBody[:0])
-	c.scratchBody = body[:0]
+	m, body, ok, ready := c.readStore(&q.Digest)
 	if !ready {
 		c.execute(now, p, c.newOp(q))
 		return

@@ -104,6 +104,9 @@ func (c *Core) executeWrite(now ClockReading, p *partitionState, o *op) {
 	}
 
 	c.coalesce(now, o, firstGeneration)
+	if len(p.WriteSet) == 0 {
+		body = nil // the op ends at once, so it needs no copy
+	}
 	o.keepRecord(m, body)
 	c.replicate(now, p, o)
 }

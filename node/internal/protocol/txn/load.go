@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"headroom/node/internal/planted"
+	"headroom/node/internal/scratch"
 	"headroom/node/record"
 	"headroom/node/wire"
 )
@@ -28,11 +29,17 @@ type peerQuery struct {
 	digest record.Digest
 }
 
+// readStore calls Store.GetNonblocking. The body is valid until the next call, or until Reset.
+func (c *Core) readStore(d *record.Digest) (m record.Meta, body []byte, ok, ready bool) {
+	m, body, ok, ready = c.cfg.Store.GetNonblocking(d, scratch.Take(c.scratchBody))
+	c.scratchBody = body
+	return m, body, ok, ready
+}
+
 // getOrLoad returns the op's record if it is in memory, or if it has been loaded and its version is
 // still current. Otherwise it requests a LoadRequest and returns false; HandleLoadResult then continues the op.
 func (c *Core) getOrLoad(now ClockReading, o *op) (r Record, ready bool) {
-	m, body, ok, ready := c.cfg.Store.GetNonblocking(&o.req.Digest, c.scratchBody[:0])
-	c.scratchBody = body[:0]
+	m, body, ok, ready := c.readStore(&o.req.Digest)
 	switch {
 	case ready:
 		return Record{m, body, ok}, true
@@ -109,8 +116,7 @@ func (c *Core) replyToPeerQuery(id uint64, q peerQuery, r *Record) {
 	if c.frozen {
 		return
 	}
-	m, body, ok, ready := c.cfg.Store.GetNonblocking(&q.digest, c.scratchBody[:0])
-	c.scratchBody = body[:0]
+	m, body, ok, ready := c.readStore(&q.digest)
 	switch {
 	case ready:
 		c.replyResolved(q.from, Record{m, body, ok})

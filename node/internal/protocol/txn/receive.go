@@ -132,8 +132,7 @@ func (c *Core) startAdoptedWrite(now ClockReading, o *op) {
 
 // handleResolve responds to the acting master's query with this replica's version of a record.
 func (c *Core) handleResolve(from RequestSource, m *wire.ResolveRequest) {
-	meta, body, ok, ready := c.cfg.Store.GetNonblocking(&m.Digest, c.scratchBody[:0])
-	c.scratchBody = body[:0]
+	meta, body, ok, ready := c.readStore(&m.Digest)
 	if !ready {
 		c.loadForPeer(from, m)
 		return

@@ -25,7 +25,7 @@ func (c *Core) applyRedis(now ClockReading, q *Request, r *Record) (redis.Result
 	live := r.Found && c.isLive(now, &r.Meta)
 	stored := redis.Stored{Exists: live, Bins: record.Body(r.Body).RawBins()}
 	result, err := c.redis.Apply(q.Body, stored, now.WallMS)
-	c.redis.Trim()
+	c.hasRunRedis = true
 	if err != nil {
 		return redis.Result{}, recordErrorStatus(err)
 	}
