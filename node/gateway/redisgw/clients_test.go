@@ -30,6 +30,9 @@ func TestARealClientLibraryWorksInBothModes(t *testing.T) {
 				onDevice(c)
 				c.RedisCluster = clusterMode
 			})
+			if clusterMode {
+				awaitSlotMap(t, nodes)
+			}
 			c := goredis.NewUniversalClient(&goredis.UniversalOptions{
 				Addrs: []string{nodes[0].RedisAddr()}, IsClusterMode: clusterMode, ReadTimeout: patience, DialTimeout: patience,
 				PoolSize: 100, MaxRedirects: 100,
@@ -40,6 +43,23 @@ func TestARealClientLibraryWorksInBothModes(t *testing.T) {
 			checkHotCounter(t, c)
 		})
 	}
+}
+
+// awaitSlotMap waits until all nodes have the same slot map, with slots for each. A later move could make SCAN repeat keys.
+func awaitSlotMap(t *testing.T, nodes []*server.Node) {
+	var conns []*conn
+	for _, n := range nodes {
+		conns = append(conns, dial(t, n.RedisAddr()))
+	}
+	eventually(t, "one slot map", func() bool {
+		want := conns[0].do("cluster slots")
+		for i, n := range nodes {
+			if conns[i].do("cluster slots") != want || !strings.Contains(want, fmt.Sprintf("%040x", uint64(n.ID()))) {
+				return false
+			}
+		}
+		return true
+	})
 }
 
 // checkKeyspace writes keys, half of them to one partition, and then counts, scans and flushes them.

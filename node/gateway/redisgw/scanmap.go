@@ -1,6 +1,7 @@
 package redisgw
 
 import (
+	"math"
 	"math/rand/v2"
 	"slices"
 	"sync/atomic"
@@ -12,11 +13,13 @@ import (
 
 // In cluster mode, a client scans each master that it knows. A partition that moves meanwhile could be skipped by both
 // its old and its new owner. So a cursor fails once any partition has moved. A client that begins its scan of this node
-// after the move may still have the old list of masters, so such a scan also covers the partitions that were handed over.
+// after the move may still have the old list of masters. So a scan also covers the partitions that this node has handed over,
+// until its connection has shown that the client knows the move (slotMapEvidence).
 
 const (
-	// slotMapLifetime is how long an active client may use an outdated slot map. Common clients refresh it that often.
-	slotMapLifetime = time.Minute
+	// A connection that is opened connectGrace after a move counts as that of a new client. Nothing tells it from that of a
+	// client with an old slot map, and doubting all connections would repeat keys in every later scan.
+	connectGrace = time.Minute
 
 	// Above its position, a cursor has a flag and scanMap.tag. All 53 bits fit a JavaScript number.
 	withHandedOver = uint64(endCursor)
@@ -28,7 +31,8 @@ const (
 // scanMap is the state of SCAN for one assignment of partitions to members.
 type scanMap struct {
 	since      time.Time                // when the assignment began
-	handedOver [cluster.Partitions]bool // the partitions that this node had during the latest series of moves
+	movedKeys  bool                     // this node had records then, unlike one of a cluster that is forming
+	handedOver [cluster.Partitions]bool // the partitions that this node had in any earlier assignment
 	tag        uint8                    // identifies the assignment among the last 256 that had a scan
 	hasCursors atomic.Bool              // a client has received the tag
 }
@@ -42,17 +46,42 @@ func newScanMap(t, old *topology, now time.Time) *scanMap {
 		return old.scans
 	}
 
-	m := &scanMap{since: now, tag: old.scans.tag}
+	m := &scanMap{since: now, movedKeys: len(old.Members) > 0 && !t.IsEmpty, tag: old.scans.tag}
 	if old.scans.hasCursors.Load() {
 		m.tag++
 	}
 
-	isSameSeries := now.Sub(old.scans.since) < slotMapLifetime
-	hadKeys := len(old.Members) > 0 && !t.IsEmpty
 	for p := range m.handedOver {
-		m.handedOver[p] = (hadKeys && old.isOwn(p)) || (isSameSeries && old.scans.handedOver[p])
+		m.handedOver[p] = (len(old.Members) > 0 && old.isOwn(p)) || old.scans.handedOver[p]
 	}
 	return m
+}
+
+// slotMapEvidence records whether a connection's client knows an assignment. It does if it has fetched the slot map there, or
+// has named keys in all 64 classes of partitions. That takes about 300 keys, of which a MOVED would have answered some.
+type slotMapEvidence struct {
+	scans   *scanMap
+	classes uint64 // a bit for each partition number modulo 64
+}
+
+// evidenceAtConnect returns the evidence of a new connection.
+func (m *scanMap) evidenceAtConnect() slotMapEvidence {
+	if m.movedKeys && time.Since(m.since) < connectGrace {
+		return slotMapEvidence{}
+	}
+	return m.known()
+}
+
+// known returns the evidence of a client that knows m.
+func (m *scanMap) known() slotMapEvidence { return slotMapEvidence{m, math.MaxUint64} }
+
+// noteKey records that the client has named a key of partition p. It gets no MOVED during the redirectDelay.
+func (e *slotMapEvidence) noteKey(m *scanMap, p int) {
+	if e.scans == m {
+		e.classes |= 1 << (p % 64)
+	} else if time.Since(m.since) > redirectDelay {
+		*e = slotMapEvidence{scans: m}
+	}
 }
 
 // scope selects the partitions that a command lists or counts.
@@ -79,9 +108,7 @@ func (w *worker) scanScope(c uint64) (_ scope, upperBits uint64, _ resp.Error) {
 		return nil, 0, errSlotsMoved
 	}
 
-	// A client that has sent no key since the move has had no MOVED either.
-	wasIdle := w.session.scansAtLastKey != m
-	mayHaveOldMap := c == 0 && (wasIdle || time.Since(m.since) < slotMapLifetime)
+	mayHaveOldMap := c == 0 && w.session.slotMap != m.known()
 	upperBits = uint64(m.tag) << tagShift
 	if mayHaveOldMap || c&withHandedOver != 0 {
 		return func(p int) bool { return t.isOwn(p) || m.handedOver[p] }, upperBits | withHandedOver, ""

@@ -48,12 +48,22 @@ type scanCluster struct {
 	size    int
 }
 
+func newScanCluster(t *testing.T) *scanCluster {
+	c := &scanCluster{}
+	for range 3 {
+		w := newTestWorker(t, &keyedNode{})
+		w.gateway.cfg.ClusterMode = true
+		c.workers = append(c.workers, w)
+	}
+	return c
+}
+
 func (c *scanCluster) resize(size int) {
 	c.size = size
 	for i, w := range c.workers {
 		view := Cluster{Self: cluster.NodeID(i + 1)}
 		for id := range size {
-			view.Members = append(view.Members, Member{ID: cluster.NodeID(id + 1)})
+			view.Members = append(view.Members, Member{ID: cluster.NodeID(id + 1), Host: "host"})
 		}
 		for p := range view.Masters {
 			view.Masters[p] = cluster.NodeID(1 + min(p, scannedPartitions)%size)
@@ -92,20 +102,13 @@ func (c *scanCluster) scan(t *testing.T, masters int, beforePage func()) map[str
 
 func TestAClusterScanReturnsAllKeysOrAnError(t *testing.T) {
 	testmark.SkipUnderRace(t)
-	c := &scanCluster{}
-	for range 3 {
-		w := newTestWorker(t, &keyedNode{})
-		w.gateway.cfg.ClusterMode = true
-		c.workers = append(c.workers, w)
-	}
-
+	c := newScanCluster(t)
 	synctest.Test(t, func(t *testing.T) {
 		// settle lets the clients learn the slot map.
 		settle := func(size int) {
 			c.resize(size)
-			time.Sleep(slotMapLifetime)
 			for _, w := range c.workers {
-				w.firstWords(t, "strlen a")
+				w.firstWords(t, "cluster shards")
 			}
 		}
 
@@ -138,15 +141,55 @@ func TestAClusterScanReturnsAllKeysOrAnError(t *testing.T) {
 		if outcomes[true] == 0 || outcomes[false] == 0 {
 			t.Errorf("scans that completed: %v", outcomes)
 		}
+	})
+}
 
-		// A client with new connections has the old slot map too.
-		settle(2)
-		c.resize(3)
+func TestAScanCoversOldSlotsUntilItsClientKnowsTheMove(t *testing.T) {
+	testmark.SkipUnderRace(t)
+	c := newScanCluster(t)
+	send := func(commands int, command func(i int) string) {
+		for _, w := range c.workers {
+			for i := range commands {
+				w.firstWords(t, command(i))
+			}
+		}
+	}
+	oneKey := func(int) string { return "strlen a" }
+	manyKeys := func(i int) string { return "strlen " + strconv.Itoa(i) }
+	reconnect := func() {
 		for _, w := range c.workers {
 			w.Conn.Session = nil
 		}
-		if found := c.scan(t, 2, func() {}); len(found) != scannedPartitions {
-			t.Errorf("the old masters return %d of %d keys", len(found), scannedPartitions)
+		send(1, oneKey)
+	}
+
+	synctest.Test(t, func(t *testing.T) {
+		// The client has the map of one master. After the moves, it calls afterMoves, and much later scans that master.
+		f := func(name string, knowsMove bool, afterMoves func()) {
+			c.resize(1)
+			send(1, func(int) string { return "cluster shards" })
+			c.resize(2)
+			time.Sleep(time.Hour)
+			c.resize(3)
+			afterMoves()
+			time.Sleep(time.Hour)
+			send(1, oneKey)
+
+			want := scannedPartitions
+			if knowsMove {
+				want /= 3
+			}
+			if found := c.scan(t, 1, func() {}); len(found) != want {
+				t.Errorf("%s: the first master returns %d keys, want %d", name, len(found), want)
+			}
 		}
+
+		f("idle", false, func() {})
+		f("active on one key", false, func() { time.Sleep(time.Hour); send(1000, oneKey) })
+		f("active only before redirects begin", false, func() { send(1000, manyKeys) })
+		f("connected soon after the move", false, reconnect)
+		f("active on many keys", true, func() { time.Sleep(time.Second); send(1000, manyKeys) })
+		f("fetched the map", true, func() { send(1, func(int) string { return "cluster slots" }) })
+		f("a new client", true, func() { time.Sleep(connectGrace); reconnect() })
 	})
 }

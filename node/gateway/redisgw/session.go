@@ -13,13 +13,13 @@ import (
 
 // session is the state of a connection.
 type session struct {
-	id             int64
-	name           string
-	database       uint8
-	resp3          bool
-	transaction    *transaction // nil outside MULTI
-	gaveUpAt       time.Time    // when a command of the current pipeline last failed as UNAVAILABLE, or zero
-	scansAtLastKey *scanMap     // that of the topology when the client connected or last named a key in cluster mode
+	id          int64
+	name        string
+	database    uint8
+	resp3       bool
+	transaction *transaction    // nil outside MULTI
+	gaveUpAt    time.Time       // when a command of the current pipeline last failed as UNAVAILABLE, or zero
+	slotMap     slotMapEvidence // used only in cluster mode
 }
 
 const (
@@ -182,7 +182,7 @@ func (w *worker) client(out *resp.Writer, args [][]byte) resp.Error {
 
 func (w *worker) resetSession(out *resp.Writer, _ [][]byte) resp.Error {
 	w.endTransaction()
-	*w.session = session{id: w.session.id, scansAtLastKey: w.session.scansAtLastKey}
+	*w.session = session{id: w.session.id, slotMap: w.session.slotMap}
 	w.Conn.SetLogin(nil)
 	out.Status("RESET")
 	return ""

@@ -75,8 +75,8 @@ func (t *topology) isOwn(p int) bool {
 // partitionOf returns the partition of a slot; see record.RedisDigest.
 func partitionOf(slot int) int { return slot / 4 % cluster.Partitions }
 
-// redirect returns the error for a command that belongs to another node, or to several.
-func (t *topology) redirect(c *redis.Command, args [][]byte) resp.Error {
+// redirect returns the error for a command that belongs to another node, or to several. It notes the key in e.
+func (t *topology) redirect(c *redis.Command, args [][]byte, e *slotMapEvidence) resp.Error {
 	slot := record.RedisSlot(args[0])
 	n := argsPerKey(c, args)
 	for i := n; i < len(args); i += n {
@@ -86,6 +86,7 @@ func (t *topology) redirect(c *redis.Command, args [][]byte) resp.Error {
 	}
 
 	p := partitionOf(int(slot))
+	e.noteKey(t.scans, p)
 	if t.isOwn(p) || time.Now().Before(t.forwardUntil[p]) {
 		return ""
 	}
@@ -111,7 +112,12 @@ func nodeName(id cluster.NodeID) string { return fmt.Sprintf("%040x", uint64(id)
 
 func (w *worker) cluster(out *resp.Writer, args [][]byte) resp.Error {
 	t := w.gateway.topology.Load()
-	switch sub := lower(args[0]); {
+	sub := lower(args[0])
+	if sub == "slots" || sub == "shards" {
+		w.session.slotMap = t.scans.known()
+	}
+
+	switch {
 	case !w.gateway.cfg.ClusterMode:
 		return "ERR This instance has cluster support disabled"
 	case sub == "keyslot" && len(args) == 2:

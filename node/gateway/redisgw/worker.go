@@ -56,7 +56,7 @@ var (
 // or the input ends.
 func (w *worker) HandleInput(in []byte) (rest []byte, err error) {
 	if w.Conn.Session == nil {
-		w.Conn.Session = &session{id: w.gateway.lastClientID.Add(1), scansAtLastKey: w.gateway.topology.Load().scans}
+		w.Conn.Session = &session{id: w.gateway.lastClientID.Add(1), slotMap: w.gateway.topology.Load().scans.evidenceAtConnect()}
 	}
 	w.session = w.Conn.Session.(*session)
 	w.startedScripts = 0
@@ -210,8 +210,7 @@ func (w *worker) check() (int, resp.Error) {
 	case c.Writes && w.Conn.Stale:
 		return 0, errStale
 	case w.gateway.cfg.ClusterMode && len(keyArgs(c, w.args[1:])) > 0:
-		w.session.scansAtLastKey = t.scans
-		return i, t.redirect(c, keyArgs(c, w.args[1:]))
+		return i, t.redirect(c, keyArgs(c, w.args[1:]), &w.session.slotMap)
 	}
 	return i, ""
 }

@@ -192,7 +192,7 @@ func TestAClientIsRedirectedOnceTheNewMasterKnows(t *testing.T) {
 		}
 		f := func(want string, keys ...[]byte) {
 			t.Helper()
-			if got := top.redirect(&redis.Command{KeyStep: 1}, keys); string(got) != want {
+			if got := top.redirect(&redis.Command{KeyStep: 1}, keys, &slotMapEvidence{}); string(got) != want {
 				t.Errorf("%s: %q, want %q", keys, got, want)
 			}
 		}
