@@ -15,10 +15,25 @@ import (
 // A page holds the entries of a range of digests, in no particular order. It is a string of bytes that is spread over
 // segments of one size, so it grows without being copied, and freed memory fits any other page:
 //
-//	header | a tag of one byte for each entry | the entries, all of one size
+//	0        224                  224+capacity
+//	+--------+--------------------+---------+---------+-----+
+//	| header | tag 0, tag 1, ...  | entry 0 | entry 1 | ... |    a tag has 1 byte, and an entry has entrySize bytes
+//	+--------+--------------------+---------+---------+-----+
 //
 // A lookup searches the tags, which are in the first segment, and reads only the entries whose tag matches. An entry
-// consists of bit-packed columns (see frame), followed by the end of the digest.
+// consists of bit-packed columns (see frame), the lowest bit first, followed by the last 12 bytes of the digest.
+//
+// For example, a page covers the positions 0x05000000 to 0x05ffffff. Its 200 records all have the same size and no
+// expiry, so those columns need no bits. Nor does colSizeFraction, which is zero. An entry then has 25 bytes:
+//
+//	bit 0      24       50           53           65        69    96      98    104            200
+//	+----------+--------+------------+------------+---------+-----+-------+-----+--------------+
+//	| position | millis | generation | digestHead | counter | loc | flags | row | digest[8:20] |
+//	+----------+--------+------------+------------+---------+-----+-------+-----+--------------+
+//
+// The position 0x05abcdef is stored without its base, so its entry begins with the bytes ef cd ab. The capacity is 288, so
+// the tags fill the first segment, and entry i starts at 512 + 25*i. Entry 20 starts at 1012: 12 of its bytes are in the
+// second segment, and 13 in the third. The page has 5,512 bytes, in 11 segments.
 //
 // The index file holds pages as they are. A change of their layout needs a new indexFormat.
 type page struct {
