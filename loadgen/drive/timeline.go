@@ -9,56 +9,67 @@ import (
 
 // recordTimelineLocked adds an operation of the measured phase to the lane's current second.
 func (l *lane) recordTimelineLocked(s *slot, out target.Outcome, now time.Duration) {
-	sent := s.sentAt
-	if sent < 0 { // never sent
-		sent = s.intendedStart
+	succeeded := out == target.OK || out == target.NotFound
+	start := s.sentAt
+	if start < 0 { // the operation was never sent
+		start = s.intendedStart
 	}
-	answered := out == target.OK || out == target.NotFound
-	if c := l.driver.cfg.Workload.Command(s.kind); c != nil && answered {
-		sent = min(sent+c.Wait, now) // the timeout of a blocking command does not count as a stall
+	if c := l.driver.cfg.Workload.Command(s.kind); c != nil && succeeded {
+		start = min(start+c.Wait, now) // the timeout of a blocking command does not count as a stall
 	}
+	op := result.Span{At: start - l.window.measureFrom, Length: now - start}
+
 	row := &l.secondCounters.timeline
-	op := result.Span{At: sent - l.window.measureFrom, Length: now - sent}
 	row.Operations++
 	if op.Length > row.Slowest.Length {
 		row.Slowest = op
 	}
-	if answered && op.Length < result.StallThreshold {
+	if succeeded && op.Length < result.StallThreshold {
 		return
 	}
-	one := result.TimelineRow{First: op.At, Ended: op.End()}
+
+	// The operation stalled or failed. In a closed loop, a failure blocks its client until the operation ends.
+	failedAt := op.At
+	if l.schedule == nil {
+		failedAt = op.End()
+	}
+	affected := result.TimelineRow{First: op.At, Ended: op.End()}
 	switch {
-	case answered:
-		one.Stalled, one.LastStalled = 1, op.End()
+	case succeeded:
+		affected.Stalled, affected.LastStalled = 1, op.End()
 	case out == target.InDoubt:
-		one.InDoubt, one.LastFailed = 1, op.At
+		affected.InDoubt, affected.LastFailed = 1, failedAt
 	default:
-		one.Failed, one.LastFailed = 1, op.At
+		affected.Failed, affected.LastFailed = 1, failedAt
 	}
-	if !answered && l.schedule == nil {
-		one.LastFailed = op.End()
-	}
-	row.Add(&one)
+	row.Add(&affected)
 }
 
-// recordHealth adds the generator's pauses since the last call to the report and to the timeline row of second k. It
-// leaves out the warm-up, and the part of the longest pause that lies outside the measured phase.
-func (c *collector) recordHealth(k int) {
+// recordHealth adds the generator's pauses since the last call to the report and to the timeline row of a second. The
+// seconds of the warm-up are negative.
+func (c *collector) recordHealth(second int) {
 	h := c.monitor.TakeReading()
 	if _, ok := c.driver.cfg.Target.(target.Simulated); ok {
-		h.Throttled = 0 // it takes no virtual time
+		h.Throttled = 0 // throttling takes no virtual time
 	}
-	inside := max(0, min(h.LongestPauseSpan.End(), c.window.end)-max(h.LongestPauseSpan.At, c.window.measureFrom))
-	switch {
-	case k < 0 && inside == 0:
-		return
-	case k < 0:
+
+	// The longest pause may begin before the measured phase or end after it. Only the part within that phase counts.
+	pause := h.LongestPauseSpan
+	measuredPart := max(0, min(pause.End(), c.window.end)-max(pause.At, c.window.measureFrom))
+
+	// Of the warm-up, only a pause that reaches into the measured phase counts.
+	if second < 0 {
+		if measuredPart == 0 {
+			return
+		}
 		h.Health = result.Health{Pauses: 1, Paused: h.LongestPause, Stopped: h.Stopped}
 	}
-	h.Paused, h.LongestPause = h.Paused-h.LongestPauseSpan.Length+inside, inside
+
+	h.Paused -= pause.Length - measuredPart
+	h.LongestPause = measuredPart
 	c.report.Health.Add(h.Health)
-	if h.LongestPauseSpan.Length > c.timeline.Pause.Length {
-		c.timeline.Pause = result.Span{At: h.LongestPauseSpan.At - c.window.measureFrom, Length: h.LongestPauseSpan.Length}
+	if pause.Length > c.timeline.Pause.Length {
+		c.timeline.Pause = result.Span{At: pause.At - c.window.measureFrom, Length: pause.Length}
 	}
 }
 

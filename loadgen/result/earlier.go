@@ -68,41 +68,54 @@ func (e EarlierResult) RestoreOrCommit() (note string, err error) {
 	return fmt.Sprintf("the earlier result in %s is kept as %s (--replace removes it)", e.dir, e.movedTo), nil
 }
 
-// restore moves the earlier result back after an attempt that measured nothing. The attempt's folder
-// is removed, or renamed if it has node logs.
+// restore moves the earlier result back after an attempt that measured nothing.
 func (e EarlierResult) restore() (note string, err error) {
-	note = fmt.Sprintf("nothing was measured, so the earlier result stays in %s", e.dir)
-	if logs, _ := fs.Glob(os.DirFS(e.dir), nodesDir+"/*.log"); len(logs) == 0 {
-		err = os.RemoveAll(e.dir)
-	} else if name, nameErr := unusedName(e.dir + ".failed"); nameErr != nil {
-		err = nameErr
-	} else {
-		note = fmt.Sprintf("%s; the nodes' logs are in %s", note, filepath.Join(name, nodesDir))
-		err = os.Rename(e.dir, name)
-	}
+	logsDir, err := discardAttempt(e.dir)
 	if err == nil {
 		err = os.Rename(e.movedTo, e.dir)
 	}
 	if err != nil {
 		return "", fmt.Errorf("the earlier result is in %s: %w", e.movedTo, err)
 	}
+
+	note = "nothing was measured, so the earlier result stays in " + e.dir
+	if logsDir != "" {
+		note += "; the nodes' logs are in " + logsDir
+	}
 	return note, nil
+}
+
+// discardAttempt removes the folder of a failed attempt. If the folder has node logs, which may explain the failure, it is
+// renamed instead, and discardAttempt returns their new place.
+func discardAttempt(dir string) (logsDir string, err error) {
+	if logs, _ := fs.Glob(os.DirFS(dir), nodesDir+"/*.log"); len(logs) == 0 {
+		return "", os.RemoveAll(dir)
+	}
+
+	name, err := unusedName(dir + ".failed")
+	if err != nil {
+		return "", err
+	}
+	return filepath.Join(name, nodesDir), os.Rename(dir, name)
 }
 
 // replaceResult removes the result in old. Files that the user has added move to the same place in dir.
 func replaceResult(old, dir string) error {
-	if _, err := os.Stat(filepath.Join(old, seriesFile)); err == nil {
+	if exists(old, seriesFile) {
 		if err := removeRun(old); err != nil {
 			return err
 		}
 	}
+
 	entries, err := os.ReadDir(old)
 	for _, entry := range entries {
 		from, to := filepath.Join(old, entry.Name()), filepath.Join(dir, entry.Name())
-		switch _, missing := os.Lstat(to); {
+		_, statErr := os.Lstat(to)
+		isSuperseded := statErr == nil || slices.Contains(resultFiles, entry.Name())
+		switch {
 		case entry.IsDir():
 			err = errors.Join(err, replaceResult(from, to))
-		case missing == nil || slices.Contains(resultFiles, entry.Name()):
+		case isSuperseded:
 			err = errors.Join(err, os.Remove(from))
 		default:
 			err = errors.Join(err, os.MkdirAll(dir, 0o755), os.Rename(from, to))
@@ -120,39 +133,51 @@ var resultFiles = []string{runFile, KneeFile, OverloadFile, CalibrateFile, Matri
 // hasMeasurements reports whether dir holds measurements: a run with operations, or a study with steps,
 // finished or not. A run or study that failed before it measured anything does not count.
 func hasMeasurements(dir string) bool {
-	for _, name := range resultFiles {
-		var doc struct {
-			Operations                            map[string]struct{ Count int64 }
-			Probes, Rows, Slices, Cells, Searched []any
-			Devices                               []string // the folders of a set of devices
-			Profile                               any      // the profile file of a device qualification
-		}
-		err := readJSON(filepath.Join(dir, name), &doc)
-		for _, op := range doc.Operations { // a run that ends in its warm-up lists operations with a count of zero
-			if op.Count > 0 {
-				return true
-			}
-		}
-		if len(doc.Devices) > 0 && hasMeasurements(filepath.Join(dir, "device1")) {
-			return true
-		}
-		if err == nil && len(doc.Probes)+len(doc.Rows)+len(doc.Slices)+len(doc.Cells)+len(doc.Searched) > 0 ||
-			doc.Profile == ProfileFile {
-			return true
-		}
-	}
-	if _, err := os.Stat(filepath.Join(dir, OverloadFile)); err == nil && hasMeasurements(filepath.Join(dir, "run")) {
+	if slices.ContainsFunc(resultFiles, func(name string) bool { return listsMeasurements(dir, name) }) {
 		return true
 	}
-	if _, err := os.Stat(filepath.Join(dir, KneeFile)); err == nil { // the first probe may have been interrupted
+
+	// A study that was interrupted in its first step lists nothing, but the run of that step may have measurements.
+	if exists(dir, OverloadFile) && hasMeasurements(filepath.Join(dir, "run")) {
+		return true
+	}
+	if exists(dir, KneeFile) {
 		probes, _ := os.ReadDir(filepath.Join(dir, "runs"))
 		return slices.ContainsFunc(probes, func(p fs.DirEntry) bool { return hasMeasurements(filepath.Join(dir, "runs", p.Name())) })
 	}
-	var run struct{ Incomplete bool }
-	if err := readJSON(filepath.Join(dir, runFile), &run); !errors.Is(err, os.ErrNotExist) && !run.Incomplete {
-		return false
-	}
+
 	// A run that was killed has no totals in run.json, but may have rows in series.csv.
-	info, err := os.Stat(filepath.Join(dir, seriesFile))
-	return err == nil && info.Size() > int64(len(strings.Join(seriesHeader, ","))+1)
+	var run struct{ Incomplete bool }
+	err := readJSON(filepath.Join(dir, runFile), &run)
+	wasKilled := run.Incomplete || errors.Is(err, os.ErrNotExist)
+	series, err := os.Stat(filepath.Join(dir, seriesFile))
+	headerBytes := int64(len(strings.Join(seriesHeader, ",") + "\n"))
+	return wasKilled && err == nil && series.Size() > headerBytes
+}
+
+// listsMeasurements reports whether the named one of resultFiles in dir lists a measurement.
+func listsMeasurements(dir, name string) bool {
+	var doc struct {
+		Operations                            map[string]struct{ Count int64 }
+		Probes, Rows, Slices, Cells, Searched []any
+		Devices                               []string // the folders of a set of devices
+		Profile                               any      // the profile file of a device qualification
+	}
+	err := readJSON(filepath.Join(dir, name), &doc)
+
+	// A run that ends in its warm-up lists operations with a count of zero.
+	for _, op := range doc.Operations {
+		if op.Count > 0 {
+			return true
+		}
+	}
+
+	hasSteps := err == nil && len(doc.Probes)+len(doc.Rows)+len(doc.Slices)+len(doc.Cells)+len(doc.Searched) > 0
+	hasMeasuredDevice := len(doc.Devices) > 0 && hasMeasurements(filepath.Join(dir, "device1"))
+	return hasSteps || hasMeasuredDevice || doc.Profile == ProfileFile
+}
+
+func exists(dir, name string) bool {
+	_, err := os.Stat(filepath.Join(dir, name))
+	return err == nil
 }

@@ -63,19 +63,8 @@ func (k *ranking) makePlan(ctx context.Context, more []planfile.PlanOption) (*pl
 	hosting := compareHosting(ctx, pl, p, candidates)
 
 	if !best.RuledOut {
-		rows := append([]planfile.PlanOption{best.PlanOption}, k.runnersUp()...)
-		rows[0].Flags = nil
-		if today != nil && !best.candidate.IsCurrentCluster {
-			rows = append(rows, *today)
-		}
 		searched, spare := listOptions(pl, candidates, hosting, choiceFlags(input, pl))
-		options := slices.Concat(rows, searched, more, spare)
-		MarkChanges(input, options)
-		for i := len(rows); i < len(options); i++ { // other searches may have had other properties to keep
-			options[i].Effort = max(options[i].Effort, k.effortOf(&options[i]))
-		}
-
-		p.Options = planfile.Shortlist(options[:len(options)-len(spare)], options[len(options)-len(spare):])
+		p.Options = k.optionTable(today, slices.Concat(searched, more), spare)
 		p.RecommendedIndex = new(0)
 		p.CurrentComparison = compareWithCurrent(pl, &candidates[0], today)
 		p.Saving = largestSaving(pl, best)
@@ -92,6 +81,28 @@ func (k *ranking) makePlan(ctx context.Context, more []planfile.PlanOption) (*pl
 
 	explain.Summarize(describer, p, described)
 	return p, ctx.Err()
+}
+
+// optionTable returns the table of options. today is the row of today's cluster, or nil. others and spare are not from the
+// ranking, and the spare options are listed only while the table has room.
+func (k *ranking) optionTable(today *planfile.PlanOption, others, spare []planfile.PlanOption) []planfile.PlanOption {
+	best := k.best()
+	ranked := append([]planfile.PlanOption{best.PlanOption}, k.runnersUp()...)
+	ranked[0].Flags = nil // the recommendation needs no further flags
+	if today != nil && !best.candidate.IsCurrentCluster {
+		ranked = append(ranked, *today)
+	}
+
+	all := slices.Concat(ranked, others, spare)
+	MarkChanges(best.deployment.input, all)
+
+	// The searches that found the other options may have had other properties to keep.
+	for i := len(ranked); i < len(all); i++ {
+		all[i].Effort = max(all[i].Effort, k.effortOf(&all[i]))
+	}
+
+	firstSpare := len(all) - len(spare)
+	return planfile.Shortlist(all[:firstSpare], all[firstSpare:])
 }
 
 // listedSpace returns the space whose clusters a plan lists as its candidates: that of the first option or, if the
@@ -121,21 +132,27 @@ func (k *ranking) describeToday(p *planfile.Plan, running *deployment) *planfile
 		return nil
 	}
 
+	// With more than two servers, the number of shards is a guess unless the user stated the layout.
 	p.AssumedCurrentFlags = running.currentClusterFlags
-	if t := &running.planner.Req.CurrentCluster; t.Servers > 2 && t.Shards+t.Copies == 0 && today.Shards > 0 {
+	stated := &running.planner.Req.CurrentCluster
+	if stated.Servers > 2 && stated.Shards+stated.Copies == 0 && today.Shards > 0 {
 		p.AssumedCurrentFlags = append(p.AssumedCurrentFlags, "--set", fmt.Sprint("today.shards=", today.Shards))
 	}
 
+	// The spare capacity can seem to contradict the row, so notes explain the difference.
 	row := today.PlanOption
-	fallsShort := row.Obstacle == planfile.BelowMargin || row.Obstacle == planfile.Insufficient
-	if h := p.Headroom; fallsShort && h != nil && planfile.OrInf(h.Spare) > 0 && h.Survives {
-		h.Notes = append(h.Notes, planfile.Notef(planfile.CodeRequirements,
-			"Despite this spare capacity, the cluster does not meet all requirements: %s.", row.Reason))
+	if h := p.Headroom; h != nil {
+		fallsShort := row.Obstacle == planfile.BelowMargin || row.Obstacle == planfile.Insufficient
+		if fallsShort && planfile.OrInf(h.Spare) > 0 && h.Survives {
+			h.Notes = append(h.Notes, planfile.Notef(planfile.CodeRequirements,
+				"Despite this spare capacity, the cluster does not meet all requirements: %s.", row.Reason))
+		}
+		if row.Obstacle == planfile.BelowMargin && row.AtRisk != nil {
+			h.Notes = append(h.Notes, planfile.Notef(planfile.CodeRequirements,
+				"These limits include the default margins. Without them, %s.", row.Reason))
+		}
 	}
-	if h := p.Headroom; h != nil && row.Obstacle == planfile.BelowMargin && row.AtRisk != nil {
-		h.Notes = append(h.Notes, planfile.Notef(planfile.CodeRequirements,
-			"These limits include the default margins. Without them, %s.", row.Reason))
-	}
+
 	if row.Obstacle == "" && explain.RetirementDate(&row) != "" {
 		row.Obstacle = planfile.NotSelected
 	}
@@ -320,28 +337,42 @@ func InputFromPlan(p *planfile.Plan, dir string) (in plan.Input, err error) {
 	if p.Requirements == nil {
 		return in, errors.New("the plan has no requirements: run plan again")
 	}
+
 	in = plan.Input{Requirements: p.Requirements.Clone(), Store: p.Store.OrDefault()}
 	in.Requirements.PrepareForReplanning(maps.Clone(p.Sources))
-	if len(p.Options) > 0 && p.Options[0].Obstacle != "" {
+	if len(p.Options) > 0 && p.Options[0].Obstacle != "" { // the plan kept today's cluster without some margins
 		plan.RestoreDefaultMargins(in.Requirements)
 	}
-	for i, file := range in.Requirements.Catalogs { // the folder may have moved with its catalogs
-		for _, moved := range []string{filepath.Join(filepath.Base(filepath.Dir(file)), filepath.Base(file)), filepath.Base(file)} {
-			if !slices.Contains(catalog.EmbeddedNames(), file) && !fileExists(file) && fileExists(filepath.Join(dir, moved)) {
-				in.Requirements.Catalogs[i] = filepath.Join(dir, moved)
-			}
-		}
+	for i, file := range in.Requirements.Catalogs {
+		in.Requirements.Catalogs[i] = locateCatalog(file, dir)
 	}
+
 	switch {
 	case p.VerificationBasis != nil && p.VerificationBasis.Model != nil:
 		in.Model, in.ModelFromPlan = p.VerificationBasis.Model, true
 	case !p.Model.IsDefaultEstimate:
-		if in.Model, err = model.Load(filepath.Join(dir, planfile.ModelFile)); err != nil || in.Model.Name != p.Model.Name {
-			in.Model = nil
-			err = fmt.Errorf("the plan does not include its model %q: give it with --model", p.Model.Name)
+		m, err := model.Load(filepath.Join(dir, planfile.ModelFile))
+		if err != nil || m.Name != p.Model.Name {
+			return in, fmt.Errorf("the plan does not include its model %q: give it with --model", p.Model.Name)
+		}
+		in.Model = m
+	}
+	return in, nil
+}
+
+// locateCatalog returns the present path of a catalog. The plan's folder, dir, may have moved with its catalogs.
+func locateCatalog(file, dir string) string {
+	if slices.Contains(catalog.EmbeddedNames(), file) || fileExists(file) {
+		return file
+	}
+
+	name, parent := filepath.Base(file), filepath.Base(filepath.Dir(file))
+	for _, moved := range []string{filepath.Join(dir, name), filepath.Join(dir, parent, name)} {
+		if fileExists(moved) {
+			return moved
 		}
 	}
-	return in, err
+	return file
 }
 
 func fileExists(path string) bool {

@@ -140,7 +140,7 @@ func HealthAlert(h *planfile.Headroom, m Medium) string {
 // with the recommendation.
 func CurrentSufficiencyText(p *planfile.Plan) string {
 	best, today := &p.Options[0], p.Option(planfile.OptionCurrent)
-	switch h := p.Headroom; {
+	switch {
 	case today == nil:
 		return ""
 	case today.Obstacle == planfile.Insufficient:
@@ -151,29 +151,49 @@ func CurrentSufficiencyText(p *planfile.Plan) string {
 		return "Risk: " + today.Reason + "."
 	case today.Obstacle == planfile.BelowMargin:
 		return "Today's cluster works, but is below the planner's margin: " + today.Reason + "."
-	case today.Obstacle == planfile.Unchecked && today.Reason != "":
-		return "Today's cluster was not checked: " + today.Reason + "."
-	case today.Obstacle == planfile.Unchecked && today.Store.Name == "":
-		return "Today's cluster may be sufficient: set today.store to check it."
-	case today.Obstacle == planfile.Unchecked && today.Storage == planfile.InMemory && lacksServerSize(p):
-		return "Today's cluster may be sufficient: set today.type, or today.memory and today.vcpus, to check it."
 	case today.Obstacle == planfile.Unchecked:
-		return "Today's cluster may be sufficient: set today.type to a type of the catalog to check it."
+		return whyUncheckedText(p, today)
 	case today.USDPerMonth == nil:
 		return "Today's cluster is sufficient, but its price is unknown: set today.usd-per-hour to compare."
-	case today != best && today.Comparable() && best.Comparable() && BillDifference(today, best) <= 0 && RetirementDate(today) == "":
+	case today == best:
+		return spareCapacityText(p)
+	}
+
+	// Today's cluster is sufficient, but another one is recommended. A service that is retired cannot be kept.
+	costsNoMore := today.Comparable() && best.Comparable() && BillDifference(today, best) <= 0
+	if costsNoMore && RetirementDate(today) == "" {
 		return "Moving saves nothing: today's cluster is sufficient, so keep it unless you need the change."
-	case today == best && p.Requirements != nil && p.Requirements.Cache.Full:
-		return "It is a cache, so a full memory is normal; set targets.hit-ratio to size it by its misses."
-	case today == best && h != nil && h.Spare != nil && *h.Spare > 0 && HealthAlert(h, Terminal) == "":
-		return fmt.Sprintf("It has %s spare capacity; %s runs out first.", FormatSpareCapacity(&planfile.ResourceHeadroom{Spare: h.Spare}), h.Bottleneck)
 	}
 	return ""
 }
 
-func lacksServerSize(p *planfile.Plan) bool {
+// whyUncheckedText says why today's cluster was not checked, or which setting the check needs.
+func whyUncheckedText(p *planfile.Plan, today *planfile.PlanOption) string {
 	r := p.Requirements
-	return r != nil && (r.CurrentCluster.Memory == 0 || r.CurrentCluster.VCPU == 0)
+	lacksServerSize := r != nil && (r.CurrentCluster.Memory == 0 || r.CurrentCluster.VCPU == 0)
+	switch {
+	case today.Reason != "":
+		return "Today's cluster was not checked: " + today.Reason + "."
+	case today.Store.Name == "":
+		return "Today's cluster may be sufficient: set today.store to check it."
+	case today.Storage == planfile.InMemory && lacksServerSize:
+		return "Today's cluster may be sufficient: set today.type, or today.memory and today.vcpus, to check it."
+	}
+	return "Today's cluster may be sufficient: set today.type to a type of the catalog to check it."
+}
+
+// spareCapacityText says how far today's cluster can grow. It is empty if that is unknown, or if the cluster is at risk.
+func spareCapacityText(p *planfile.Plan) string {
+	if p.Requirements != nil && p.Requirements.Cache.Full {
+		return "It is a cache, so a full memory is normal; set targets.hit-ratio to size it by its misses."
+	}
+
+	h := p.Headroom
+	hasSpareCapacity := h != nil && h.Spare != nil && *h.Spare > 0
+	if !hasSpareCapacity || HealthAlert(h, Terminal) != "" {
+		return ""
+	}
+	return fmt.Sprintf("It has %s spare capacity; %s runs out first.", FormatSpareCapacity(&planfile.ResourceHeadroom{Spare: h.Spare}), h.Bottleneck)
 }
 
 // withMarginText says how to get the default margins, if today's cluster is kept without them.
@@ -196,40 +216,45 @@ func sameFillText(p *planfile.Plan) string {
 	return ""
 }
 
-var assumedInputNames = map[string]string{
-	"value-size": "value size", "key-bytes": "key size", "peak-factor": "peak load", "pipeline": "pipelining",
-}
-
-var assumedValueFormats = map[string]string{
-	"value-size": "values of %s", "key-bytes": "keys of %s B", "peak-factor": "a peak of %s times the load", "pipeline": "pipelines of %s",
+// assumedInputs holds the words for each input that may be assumed: its name, the assumption without any size, and the
+// format of another value.
+var assumedInputs = map[string]struct{ name, assumption, valueFormat string }{
+	"value-size":  {"value size", "values of ", "values of %s"},
+	"key-bytes":   {"key size", "keys of ", "keys of %s B"},
+	"peak-factor": {"peak load", "no peak", "a peak of %s times the load"},
+	"pipeline":    {"pipelining", "no pipelining", "pipelines of %s"},
 }
 
 // assumedInputsText names the assumed inputs that affect the recommendation most, each with the flag that sets it.
 func assumedInputsText(p *planfile.Plan, m Medium) string {
 	var list []string
-	for _, g := range p.SensitiveDefaults {
-		what := map[string]string{"value-size": "values of ", "key-bytes": "keys of ", "peak-factor": "no peak", "pipeline": "no pipelining"}[g.Key]
-		if g.Bytes > 0 {
-			what += display.Bytes(g.Bytes)
+	for _, input := range p.SensitiveDefaults {
+		assumption := assumedInputs[input.Key].assumption
+		if input.Bytes > 0 {
+			assumption += display.Bytes(input.Bytes)
 		}
-		bill := "no cluster"
-		if g.USDPerMonth != nil {
-			bill = Price(*g.USDPerMonth, g.DerivedPrice) + " a month"
+
+		otherBill := "no cluster"
+		if input.USDPerMonth != nil {
+			otherBill = Price(*input.USDPerMonth, input.DerivedPrice) + " a month"
 		}
-		other := CommandLine(g.Flags...)
-		if m == Report && len(g.Flags) > 0 {
-			setting := g.Flags[len(g.Flags)-1] // a value, or KEY=VALUE
-			other = fmt.Sprintf(assumedValueFormats[g.Key], setting[strings.LastIndex(setting, "=")+1:])
+
+		otherValue := CommandLine(input.Flags...)
+		if m == Report && len(input.Flags) > 0 {
+			setting := input.Flags[len(input.Flags)-1] // a value, or KEY=VALUE
+			otherValue = fmt.Sprintf(assumedInputs[input.Key].valueFormat, setting[strings.LastIndex(setting, "=")+1:])
 		}
-		list = append(list, fmt.Sprintf("%s (%s with %s)", what, bill, other))
+		list = append(list, fmt.Sprintf("%s (%s with %s)", assumption, otherBill, otherValue))
 	}
+
 	if len(p.AssumedCurrentFlags) > 0 {
-		what := "today's configuration"
+		assumption := "today's configuration"
 		if o := p.Option(planfile.OptionCurrent); o != nil && o.Shards > 0 {
-			what = fmt.Sprintf("%s with RF %d today", display.Plural(o.Shards, "shard"), o.Copies)
+			assumption = fmt.Sprintf("%s with RF %d today", display.Plural(o.Shards, "shard"), o.Copies)
 		}
-		list = append(list, what+m.flagsSuffix(CommandLine(p.AssumedCurrentFlags...)))
+		list = append(list, assumption+m.flagsSuffix(CommandLine(p.AssumedCurrentFlags...)))
 	}
+
 	if len(list) == 0 {
 		return ""
 	}
@@ -242,7 +267,7 @@ func ConfidenceText(p *planfile.Plan, probability float64) (text, dependsOn stri
 	var names []string
 	for _, g := range p.SensitiveDefaults {
 		if len(p.Options) > 0 && planfile.OrInf(g.USDPerMonth) > planfile.OrInf(p.Options[0].USDPerMonth) {
-			names = append(names, assumedInputNames[g.Key])
+			names = append(names, assumedInputs[g.Key].name)
 		}
 	}
 	if len(names) > 0 {
@@ -283,35 +308,39 @@ func describeStateBriefly(key string) string {
 
 // whyNotFewerText says why the next smaller cluster fails.
 func whyNotFewerText(p *planfile.Plan) string {
-	f := p.Best().WhyNotFewer
-	if f == nil || p.Options[0].Obstacle == planfile.BelowMargin {
+	best, smaller := &p.Options[0], p.Best().WhyNotFewer
+	if smaller == nil || best.Obstacle == planfile.BelowMargin {
 		return ""
 	}
-	when := describeStateBriefly(f.State)
-	servers, resource := FormatServers(f.Nodes), planfile.ResourceName(f.Resource)
-	if p.Options[0].Servers > p.Options[0].Nodes {
+
+	servers := FormatServers(smaller.Nodes)
+	if best.Servers > best.Nodes {
 		servers += " per site"
 	}
-	// Name the shard count if the smaller cluster needs fewer shards so that a majority of its primaries survives. That
-	// can leave servers idle.
-	if best := &p.Options[0]; f.Shards > 0 && f.Shards < best.Shards && (f.Shards == 1 || f.Shards*best.Copies < f.Nodes) {
-		servers += " (" + display.Plural(f.Shards, "shard") + ", for quorum)"
+
+	// The smaller cluster may need fewer shards, so that a majority of its primaries survives. That can leave servers idle.
+	hasFewerShards := smaller.Shards > 0 && smaller.Shards < best.Shards
+	hasIdleServers := smaller.Shards*best.Copies < smaller.Nodes
+	if hasFewerShards && (smaller.Shards == 1 || hasIdleServers) {
+		servers += " (" + display.Plural(smaller.Shards, "shard") + ", for quorum)"
 	}
+
+	resource, when := planfile.ResourceName(smaller.Resource), describeStateBriefly(smaller.State)
 	switch {
-	case f.Rule == planfile.RuleLowProbability:
-		risk := display.Probability(f.FailingSampleShare)
-		if f.FailingSampleShare > 0.01 && f.FailingSampleShare < 0.99 { // rounding down could make the risk look acceptable
-			risk = display.Probability(math.Ceil(100*f.FailingSampleShare-1e-9) / 100)
+	case smaller.Rule == planfile.RuleLowProbability:
+		risk := smaller.FailingSampleShare
+		if risk > 0.01 && risk < 0.99 {
+			risk = math.Ceil(100*risk-1e-9) / 100 // rounding down could make the risk look acceptable
 		}
-		return fmt.Sprintf("With %s, the risk that %s exceeds its limit%s would be %s.", servers, resource, when, risk)
-	case f.Rule == planfile.RuleOverLimit && f.Utilisation != nil && f.Resource != planfile.Redundancy.Key():
-		return fmt.Sprintf("With %s, %s would reach %s of its limit%s.", servers, resource, display.Percent(*f.Utilisation), when)
-	case f.Rule == planfile.RuleEqualRacks:
+		return fmt.Sprintf("With %s, the risk that %s exceeds its limit%s would be %s.", servers, resource, when, display.Probability(risk))
+	case smaller.Rule == planfile.RuleOverLimit && smaller.Utilisation != nil && smaller.Resource != planfile.Redundancy.Key():
+		return fmt.Sprintf("With %s, %s would reach %s of its limit%s.", servers, resource, display.Percent(*smaller.Utilisation), when)
+	case smaller.Rule == planfile.RuleEqualRacks:
 		return "Fewer servers would leave the zones unequal, or lack the required redundancy."
-	case f.Text == "":
+	case smaller.Text == "":
 		return ""
 	}
-	return display.Capitalize(f.Text) + "."
+	return display.Capitalize(smaller.Text) + "."
 }
 
 // FormatMonths formats a duration given in months; nil means more than ten years. It rounds down, so that it never overstates
@@ -341,43 +370,53 @@ var savingNames = map[string]string{
 	planfile.KeyReadFrom: "reads in the client's zone", planfile.KeyPrice: "a one-year reservation",
 }
 
-// largestSavingText names the change that would save most: an option with an obstacle, or p.Saving. A store with a
-// different protocol is suggested only if nothing else saves money, because it means changing the application.
-// The saving of an option is measured from today's bill, if that is known, and p.Saving from the recommended bill.
+// largestSavingText names the change that would save most: an option with an obstacle, or p.Saving. The saving of an
+// option is measured from today's bill, if that is known, and p.Saving from the recommended bill.
 func largestSavingText(p *planfile.Plan, m Medium) string {
-	best, usd, what := &p.Options[0], 0.0, ""
-	var flags []string
-	derived := best.DerivedPrice
-	fromToday, shown := 0.0, 0.0
-	if x := p.CurrentComparison; x != nil && x.SavedUSDPerMonth != nil && p.Option(planfile.OptionCurrent).USDPerMonth != nil {
-		fromToday = BillDifference(p.Option(planfile.OptionCurrent), best)
+	best, today := &p.Options[0], p.Option(planfile.OptionCurrent)
+	var savedByMoving, savedBySetting float64
+	if c := p.CurrentComparison; c != nil && c.SavedUSDPerMonth != nil && today.USDPerMonth != nil {
+		savedByMoving = BillDifference(today, best)
 	}
-	if s := p.Saving; s != nil {
-		usd, what, flags = math.Round(s.USDPerMonth), "with "+savingNames[s.Key], []string{"--set", s.Key + "=" + s.Value}
-		shown = usd
+	if p.Saving != nil {
+		savedBySetting = math.Round(p.Saving.USDPerMonth)
 	}
-	for _, otherClients := range []bool{false, true} {
-		for i := range p.Options {
-			o := &p.Options[i]
-			isOtherStore := o.Obstacle == planfile.OtherClients || o.Obstacle == planfile.UncheckedCommands
-			if o.Obstacle == "" || isOtherStore != otherClients || len(o.Flags) == 0 {
-				continue
-			}
-			isComparable := o.Comparable() || o.Kind == planfile.OptionLikeForLike
-			if isComparable && best.USDPerMonth != nil && BillDifference(best, o) > usd {
-				usd, what, flags = BillDifference(best, o), fmt.Sprintf("with %q", OptionLabel(o, best)), o.Flags
-				shown = usd + fromToday
-				if fromToday != 0 {
-					what = "on today's bill " + what
-				}
-				derived = best.DerivedPrice || o.DerivedPrice
-			}
+
+	// An option for other clients means changing the application, so it is suggested only if nothing else saves money.
+	for _, allowsOtherClients := range []bool{false, true} {
+		o, saved := cheapestWithObstacle(p.Options, savedBySetting, allowsOtherClients)
+		if saved <= 0 || saved+savedByMoving <= 0 {
+			continue
 		}
-		if usd > 0 && usd+fromToday > 0 {
-			return fmt.Sprintf("Save %s a month %s%s.", Price(shown, derived), what, m.flagsSuffix(flagAdvice(flags)))
+		if o == nil {
+			flags := flagAdvice([]string{"--set", p.Saving.Key + "=" + p.Saving.Value})
+			return fmt.Sprintf("Save %s a month with %s%s.", Price(saved, best.DerivedPrice), savingNames[p.Saving.Key], m.flagsSuffix(flags))
 		}
+
+		amount := Price(saved+savedByMoving, best.DerivedPrice || o.DerivedPrice) + " a month"
+		if savedByMoving != 0 {
+			amount += " on today's bill"
+		}
+		return fmt.Sprintf("Save %s with %q%s.", amount, OptionLabel(o, best), m.flagsSuffix(flagAdvice(o.Flags)))
 	}
 	return ""
+}
+
+// cheapestWithObstacle returns the option that saves most against the first one, among those that have an obstacle and the
+// flags to accept it. If none saves more than minUSD a month, it returns nil and minUSD.
+func cheapestWithObstacle(options []planfile.PlanOption, minUSD float64, allowsOtherClients bool) (*planfile.PlanOption, float64) {
+	var cheapest *planfile.PlanOption
+	best, saved := &options[0], minUSD
+	for i := range options {
+		o := &options[i]
+		needsOtherClients := o.Obstacle == planfile.OtherClients || o.Obstacle == planfile.UncheckedCommands
+		isAllowed := o.Obstacle != "" && len(o.Flags) > 0 && (allowsOtherClients || !needsOtherClients)
+		isComparable := best.USDPerMonth != nil && (o.Comparable() || o.Kind == planfile.OptionLikeForLike)
+		if isAllowed && isComparable && BillDifference(best, o) > saved {
+			cheapest, saved = o, BillDifference(best, o)
+		}
+	}
+	return cheapest, saved
 }
 
 // flagAdvice formats the flags of an option. A second --store would compare both stores and keep today's, so the advice is
@@ -449,6 +488,8 @@ func evidenceAndPricingText(p *planfile.Plan) string {
 	case b.CPUCostsScaled:
 		text = "Extrapolated from measurements"
 	}
+
+	// The targets for reads and for writes are named once, as "p99".
 	var targets []string
 	for _, u := range p.UnevaluatedTargets {
 		name := strings.TrimPrefix(u.Target, "targets.")
@@ -462,6 +503,7 @@ func evidenceAndPricingText(p *planfile.Plan) string {
 	if len(targets) > 0 {
 		text += "; not evaluated: " + strings.Join(targets, ", ")
 	}
+
 	var terms []string
 	if where := ProviderAndRegion(b.Provider, b.Region); where != "" {
 		terms = append(terms, where)

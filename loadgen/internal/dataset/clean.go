@@ -36,47 +36,57 @@ func (s *Set) Shards() int { return s.storedManifest.Shards }
 // keeps whatever the generator did not write. Without a manifest it checks at least the
 // workload's keys. An interrupted Clean can be repeated.
 func (s *Set) Clean(ctx context.Context) (r Removed, err error) {
-	extent, progress := s.storedManifest.UsedKeyEnd, s.cfg.Progress("clean")
+	progress := s.cfg.Progress("clean")
+	knownKeys := s.storedManifest.UsedKeyEnd
 	if !s.Exists() {
-		extent = uint64(s.cfg.Workload.Records)
+		knownKeys = uint64(s.cfg.Workload.Records)
 	}
+
 	if data := s.storedManifest.Commands; data != nil {
 		if r.CommandKeys, err = s.deleteCommandKeys(ctx, data.Keys, "clean"); err != nil {
 			return r, err
 		}
 	}
-	var c keyCounts
-	for found := true; found || r.KeysChecked <= extent; {
-		n := min(cleanWindowKeys, extent-min(extent, r.KeysChecked))
-		if n == 0 {
-			n = cleanGapKeys
+
+	// Beyond the known keys, the search goes on while each window holds some of the generator's data.
+	var counts keyCounts
+	for foundData := true; foundData || r.KeysChecked <= knownKeys; {
+		window := uint64(cleanGapKeys)
+		if r.KeysChecked < knownKeys {
+			window = min(cleanWindowKeys, knownKeys-r.KeysChecked)
 		}
-		before := r.Records + r.Counters
-		if err := s.cleanRange(ctx, r.KeysChecked, n, &c, &r); err != nil {
+
+		removedBefore := r.Records + r.Counters
+		if err := s.cleanRange(ctx, r.KeysChecked, window, &counts, &r); err != nil {
 			return r, fmt.Errorf("clean %s: %w", s.cfg.Spec.DescribeKeySpace(), err)
 		}
-		found, r.KeysChecked = r.Records+r.Counters > before, r.KeysChecked+n
-		if r.KeysChecked <= extent {
-			progress(drive.BulkProgress{Done: int64(r.KeysChecked), Total: int64(extent)})
+		foundData = r.Records+r.Counters > removedBefore
+		r.KeysChecked += window
+
+		if r.KeysChecked <= knownKeys {
+			progress(drive.BulkProgress{Done: int64(r.KeysChecked), Total: int64(knownKeys)})
 		}
 	}
+
+	// The manifest goes last, so that a repeated Clean still knows the keys.
 	if s.manifestKeyTaken {
 		r.ForeignKeysKept++
 	}
-	if r.ManifestDeleted = s.Exists(); r.ManifestDeleted {
+	r.ManifestDeleted = s.Exists()
+	if r.ManifestDeleted {
 		err = s.deleteKeys(ctx, target.Delete, []uint64{target.ManifestKey})
 	}
 	return r, err
 }
 
 // cleanRange deletes the generator's data under the n keys that start at first.
-func (s *Set) cleanRange(ctx context.Context, first, n uint64, c *keyCounts, r *Removed) error {
+func (s *Set) cleanRange(ctx context.Context, first, n uint64, counts *keyCounts, r *Removed) error {
 	s.limitPipeline(ctx)
+
 	var records, counters []uint64
-	read := func(kind target.Kind) error {
-		op := target.Op{Kind: kind}
-		return s.runPass(ctx, drive.Pass{Op: op, Count: n, Key: consecutiveKeysFrom(first), Visit: func(key uint64, res *target.Result) {
-			switch c.add(key, kind, res) {
+	classifyKeys := func(kind target.Kind) error {
+		visit := func(key uint64, res *target.Result) {
+			switch counts.add(key, kind, res) {
 			case contentGenerated:
 				records = append(records, key)
 			case contentCounter:
@@ -84,23 +94,33 @@ func (s *Set) cleanRange(ctx context.Context, first, n uint64, c *keyCounts, r *
 			case contentForeign:
 				r.ForeignKeysKept++
 			}
-		}})
+		}
+		return s.runPass(ctx, drive.Pass{Op: target.Op{Kind: kind}, Count: n, Key: consecutiveKeysFrom(first), Visit: visit})
 	}
-	err, kind := read(s.readKind()), target.Delete
-	if _, separate := s.cfg.Target.(target.CounterKeys); err == nil && separate && s.counterKeyLimit(c) > first {
-		err, kind = read(target.ReadCounter), target.DeleteCounter
-	}
-	if err != nil {
+	if err := classifyKeys(s.readKind()); err != nil {
 		return err
 	}
-	found, end := len(counters), s.counterKeyLimit(c)
-	counters = slices.DeleteFunc(counters, func(key uint64) bool { return key >= end })
-	r.ForeignKeysKept += int64(found - len(counters))
+
+	// Some targets keep counters under keys of their own, which need a second pass.
+	deleteCounter := target.Delete
+	if _, hasCounterKeys := s.cfg.Target.(target.CounterKeys); hasCounterKeys && s.counterKeyLimit(counts) > first {
+		deleteCounter = target.DeleteCounter
+		if err := classifyKeys(target.ReadCounter); err != nil {
+			return err
+		}
+	}
+
+	// A counter does not identify its writer, so one beyond the generator's keys counts as foreign.
+	numFound, limit := len(counters), s.counterKeyLimit(counts)
+	counters = slices.DeleteFunc(counters, func(key uint64) bool { return key >= limit })
+	r.ForeignKeysKept += int64(numFound - len(counters))
+
 	// Delete the counters first: without a manifest, only the contents of the records show that the generator wrote them.
-	if err := s.deleteKeys(ctx, kind, counters); err != nil {
+	if err := s.deleteKeys(ctx, deleteCounter, counters); err != nil {
 		return err
 	}
 	r.Counters += int64(len(counters))
+
 	if err := s.deleteKeys(ctx, target.Delete, records); err != nil {
 		return err
 	}

@@ -59,51 +59,75 @@ func (a *aerospikeNamespace) observe(ctx context.Context, cfg *observe.Config) (
 	if err := a.readStatistics(ctx, seen); err != nil {
 		return nil, err
 	}
-	first := a.nodeStats[0]
-	seen.Servers = observe.SourcedValue{Value: max(first.Sum("ns_cluster_size"), float64(len(a.nodeStats))), Source: "nodes of the cluster"}
-	seen.Copies = observe.SourcedValue{Value: cmp.Or(first.Sum("replication-factor"), first.Sum("effective_replication_factor")), Source: "as configured"}
+
+	// The nodes share their settings, so the first node stands for all.
+	first, responding := a.nodeStats[0], float64(len(a.nodeStats))
+	copies := cmp.Or(first.Sum("replication-factor"), first.Sum("effective_replication_factor"))
+	seen.Servers = observe.SourcedValue{Value: max(first.Sum("ns_cluster_size"), responding), Source: "nodes of the cluster"}
+	seen.Copies = observe.SourcedValue{Value: copies, Source: "as configured"}
 	seen.StrongConsistency = first["strong-consistency"] == "true"
-	space := observe.Namespace{Name: a.name, Flash: first["storage-engine"] == "device",
-		Records: observe.SourcedValue{Value: a.sumOverNodes("master_objects") * seen.Servers.Value / float64(len(a.nodeStats)), Source: "master_objects of all nodes"}}
-	if space.Records.Value == 0 {
+
+	// A node that does not respond is assumed to have as many records as the others.
+	records := a.sumOverNodes("master_objects") * seen.Servers.Value / responding
+	if records == 0 {
 		return nil, fmt.Errorf("the namespace %q has no records: nothing to plan for", a.name)
 	}
+	space := observe.Namespace{Name: a.name, Flash: first["storage-engine"] == "device"}
+	space.Records = observe.SourcedValue{Value: records, Source: "master_objects of all nodes"}
 	if a.sumOverNodes("migrate_tx_partitions_remaining") > 0 {
 		space.Warn("The cluster is rebalancing, so the number of records may be too low.")
 	}
-	secondary := a.sumOverNodes("sindex_used_bytes", "memory_used_sindex_bytes") // the statistic's name in version 7 and later, and before
-	if secondary > 0 {
-		seen.AddDependency(requirements.Queries)
-	}
-	if kind := first["sindex-type"]; kind == "flash" || kind == "pmem" {
-		space.Warn("Secondary indexes take %s on %s, which plans do not include.", display.Bytes(secondary), kind)
-		secondary = 0
-	}
-	space.Costs.IndexBytes = (secondary + a.sumOverNodes("set_index_used_bytes", "memory_used_set_index_bytes")) / a.sumOverNodes("objects")
+
+	a.recordIndexes(seen, &space)
 	a.recordSettings(seen, &space)
 	a.sampleSets(ctx, &space)
 	space.Note("The servers do not count partial updates separately, so they are planned as whole writes.")
 	seen.Namespaces = []observe.Namespace{space}
-	w := observe.Watcher{ListServers: a.cluster.Servers, ReadServer: func(addr string) (observe.Snapshot, error) {
-		responses, err := a.requestInfo(ctx, addr, "namespace/"+a.name, "statistics")
-		t := serverstats.ParseAerospikeInfo(responses["namespace/"+a.name])
-		return observe.Snapshot{Counts: aerospikeCounts(a.name, t),
-			Gauges: aerospikeGauges(t, serverstats.ParseAerospikeInfo(responses["statistics"]))}, err
-	}}
-	if err := w.Watch(ctx, cfg.WatchDuration, seen); err != nil {
+
+	if err := a.watchLoad(ctx, cfg, seen); err != nil {
 		return nil, err
 	}
+	return seen, nil
+}
+
+// recordIndexes records the memory that secondary indexes and set indexes need for each record.
+func (a *aerospikeNamespace) recordIndexes(seen *observe.Observation, space *observe.Namespace) {
+	// Each statistic has one name since version 7, and another before.
+	secondaryBytes := a.sumOverNodes("sindex_used_bytes", "memory_used_sindex_bytes")
+	setBytes := a.sumOverNodes("set_index_used_bytes", "memory_used_set_index_bytes")
+
+	if secondaryBytes > 0 {
+		seen.AddDependency(requirements.Queries)
+	}
+	if medium := a.nodeStats[0]["sindex-type"]; medium == "flash" || medium == "pmem" {
+		space.Warn("Secondary indexes take %s on %s, which plans do not include.", display.Bytes(secondaryBytes), medium)
+		secondaryBytes = 0
+	}
+	space.Costs.IndexBytes = (secondaryBytes + setBytes) / a.sumOverNodes("objects")
+}
+
+// watchLoad polls the counters of every node, and records the load and the features that the application uses.
+func (a *aerospikeNamespace) watchLoad(ctx context.Context, cfg *observe.Config, seen *observe.Observation) error {
+	w := observe.Watcher{ListServers: a.cluster.Servers, ReadServer: func(addr string) (observe.Snapshot, error) {
+		responses, err := a.requestInfo(ctx, addr, "namespace/"+a.name, "statistics")
+		space := serverstats.ParseAerospikeInfo(responses["namespace/"+a.name])
+		node := serverstats.ParseAerospikeInfo(responses["statistics"])
+		return observe.Snapshot{Counts: aerospikeCounts(a.name, space), Gauges: aerospikeGauges(space, node)}, err
+	}}
+	if err := w.Watch(ctx, cfg.WatchDuration, seen); err != nil {
+		return err
+	}
 	seen.AddDependencies(seen.CountersInUse(w.MeanRates(), w.Totals()))
+
 	processes := w.Processes()
-	for i := range processes {
-		if p := &processes[i]; slices.Contains(p.Faults, requirements.WritesStopped) {
+	for _, p := range processes {
+		p.Rates[observe.Rejections] = 0
+		if slices.Contains(p.Faults, requirements.WritesStopped) {
 			p.Rates[observe.Rejections] = p.Rates[failedWritesCounter]
-		} else {
-			p.Rates[observe.Rejections] = 0
 		}
 	}
 	seen.RecordProcesses(processes, &seen.Namespaces[0])
-	return seen, nil
+	return nil
 }
 
 // failedWritesCounter counts the writes that failed for any reason. While the node has stopped writes, these failures count as
@@ -120,7 +144,10 @@ func (a *aerospikeNamespace) recordSettings(seen *observe.Observation, space *ob
 	if slices.Contains(requirements.CompressionAlgorithms, algorithm) && ratio > 0 && ratio <= 1 {
 		space.Storage.Compression, space.Storage.CompressionRatio = algorithm, model.Exact(ratio)
 	}
-	if space.Flash || first["storage-engine"] == "pmem" || first["storage-engine.file[0]"]+first["storage-engine.device[0]"] != "" {
+
+	// A namespace in memory is durable too, if it has a file or a device behind it.
+	hasBacking := first["storage-engine.file[0]"] != "" || first["storage-engine.device[0]"] != ""
+	if space.Flash || first["storage-engine"] == "pmem" || hasBacking {
 		seen.SetDurable(space.SyncWrite)
 	}
 	evicts := first.Sum("storage-engine.evict-used-pct", "evict-sys-memory-pct", "evict-indexes-memory-pct",
@@ -153,7 +180,7 @@ func (a *aerospikeNamespace) requestInfo(ctx context.Context, addr string, comma
 	return a.cluster.ServerInfo(ctx, addr, commands...)
 }
 
-// readStatistics reads the nodes that respond and have the namespace.
+// readStatistics reads the nodes that respond and have the namespace. If there is none, it returns the last node's error.
 func (a *aerospikeNamespace) readStatistics(ctx context.Context, seen *observe.Observation) error {
 	failure := errors.New("no node responds")
 	for _, addr := range a.cluster.Servers() {
@@ -164,37 +191,50 @@ func (a *aerospikeNamespace) readStatistics(ctx context.Context, seen *observe.O
 			seen.AddFault(requirements.ServerDown, addr)
 			continue
 		}
-		stats := serverstats.ParseAerospikeInfo(responses["namespace/"+a.name])
-		names := responses["namespaces"]
-		if _, ok := stats["master_objects"]; !ok {
-			failure = fmt.Errorf("the cluster has no namespace %q; it has %s", a.name, strings.ReplaceAll(names, ";", ", "))
-			if strings.Contains(";"+names+";", ";"+a.name+";") || strings.HasPrefix(names, "ERROR") {
-				failure = fmt.Errorf("%s does not report the statistics of %q: %.100q", addr, a.name, responses["namespace/"+a.name])
-			}
-			continue
-		}
-		a.nodeStats = append(a.nodeStats, stats)
-		a.isHeadroom = responses["edition"] == "Headroom"
-		seen.CurrentCluster.Store = observe.StoreID(aerostore.Name, responses["build"])
-		if a.isHeadroom {
-			seen.CurrentCluster.Store = model.StoreID{Name: model.DefaultStore}
-		}
-		if others := strings.Count(strings.Trim(names, "; \n"), ";"); others > 0 && len(a.nodeStats) == 1 {
-			seen.MarkUnknown(requirements.UnknownTopology)
-			seen.Warn("The cluster has %s that share its servers and are not observed. Observe each, and list them all under \"namespaces\".",
-				display.Plural(others, "other namespace"))
-		}
-		if n := serverstats.ParseAerospikeInfo(responses["statistics"]).Sum("client_connections"); n > seen.Clients.Connections.Value {
-			seen.Clients.Connections = observe.SourcedValue{Value: n, Source: "client_connections of the node with the most"}
-		}
-		for text := range strings.SplitSeq(responses["sets"], ";") {
-			if set := serverstats.ParseTable(text, ":", "="); set["ns"] == a.name {
-				a.sets = append(a.sets, set)
-			}
-		}
+		failure = a.addNode(addr, responses, seen)
 	}
+
 	if len(a.nodeStats) == 0 {
 		return failure
+	}
+	return nil
+}
+
+// addNode records the responses of one node. It returns an error if they lack the statistics of the namespace.
+func (a *aerospikeNamespace) addNode(addr string, responses map[string]string, seen *observe.Observation) error {
+	names := responses["namespaces"] // separated by semicolons
+	stats := serverstats.ParseAerospikeInfo(responses["namespace/"+a.name])
+	if _, ok := stats["master_objects"]; !ok {
+		mayHaveNamespace := strings.Contains(";"+names+";", ";"+a.name+";") || strings.HasPrefix(names, "ERROR")
+		if mayHaveNamespace {
+			return fmt.Errorf("%s does not report the statistics of %q: %.100q", addr, a.name, responses["namespace/"+a.name])
+		}
+		return fmt.Errorf("the cluster has no namespace %q; it has %s", a.name, strings.ReplaceAll(names, ";", ", "))
+	}
+	a.nodeStats = append(a.nodeStats, stats)
+
+	a.isHeadroom = responses["edition"] == "Headroom"
+	seen.CurrentCluster.Store = observe.StoreID(aerostore.Name, responses["build"])
+	if a.isHeadroom {
+		seen.CurrentCluster.Store = model.StoreID{Name: model.DefaultStore}
+	}
+
+	// All nodes list the same namespaces, so only the first one causes a warning.
+	if others := strings.Count(strings.Trim(names, "; \n"), ";"); others > 0 && len(a.nodeStats) == 1 {
+		seen.MarkUnknown(requirements.UnknownTopology)
+		seen.Warn("The cluster has %s that share its servers and are not observed. Observe each, and list them all under \"namespaces\".",
+			display.Plural(others, "other namespace"))
+	}
+
+	connections := serverstats.ParseAerospikeInfo(responses["statistics"]).Sum("client_connections")
+	if connections > seen.Clients.Connections.Value {
+		seen.Clients.Connections = observe.SourcedValue{Value: connections, Source: "client_connections of the node with the most"}
+	}
+
+	for text := range strings.SplitSeq(responses["sets"], ";") {
+		if set := serverstats.ParseTable(text, ":", "="); set["ns"] == a.name {
+			a.sets = append(a.sets, set)
+		}
 	}
 	return nil
 }

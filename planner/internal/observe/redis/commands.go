@@ -171,34 +171,48 @@ func (s *redisServer) classify(name string) (CommandClass, error) {
 // multiKeyEstimator estimates how many keys MSET and DEL change beyond one per call, from the
 // server's count of changes since the last save.
 type multiKeyEstimator struct {
-	lastSaveTime                                             string // when the server last saved
-	changesSinceSave, calls, updates, msetCalls, deleteCalls float64
-	extraWrites, extraDeletes, uncountedMSETs                float64
+	previous                  changeCounts
+	extraWrites, extraDeletes float64 // the estimates since the first snapshot
+	uncountedMSETs            float64 // the calls in intervals that allow no estimate
 }
 
-// addExtraKeys adds to c the estimated keys that MSET and DEL changed beyond one per call. It skips intervals with a
-// save, which resets the count, and those with updates, because one update of a collection can be many changes.
-func (b *multiKeyEstimator) addExtraKeys(c observe.Counts, info serverstats.Table) {
-	was := *b
-	b.lastSaveTime, b.changesSinceSave = info["rdb_last_save_time"], info.Sum("rdb_changes_since_last_save")
-	b.msetCalls = totalCalls(info, "mset", "msetnx")
-	b.deleteCalls = totalCalls(info, "del", "unlink")
-	b.updates = c[observe.ClassUpdate.Counter("redis")]
-	b.calls = c[observe.ClassWrite.Counter("redis")] + c[observe.ClassRemove.Counter("redis")]
-	extra := max(b.changesSinceSave-was.changesSinceSave-(b.calls-was.calls), 0)
-	switch {
-	case was.lastSaveTime == "":
-	case was.lastSaveTime != b.lastSaveTime || b.updates > was.updates:
-		b.uncountedMSETs += b.msetCalls - was.msetCalls
-	case b.msetCalls > was.msetCalls:
-		b.extraWrites += extra
-	case b.deleteCalls > was.deleteCalls:
-		b.extraDeletes += extra
+// changeCounts holds the counters of one snapshot that multiKeyEstimator compares.
+type changeCounts struct {
+	lastSaveTime                           string
+	changesSinceSave                       float64
+	writesAndRemoves, updates, msets, dels float64 // the numbers of calls
+}
+
+// addExtraKeys adds to c the estimated keys that MSET and DEL changed beyond one per call.
+func (e *multiKeyEstimator) addExtraKeys(c observe.Counts, info serverstats.Table) {
+	writes, removes := observe.ClassWrite.Counter("redis"), observe.ClassRemove.Counter("redis")
+	before, now := e.previous, changeCounts{
+		lastSaveTime:     info["rdb_last_save_time"],
+		changesSinceSave: info.Sum("rdb_changes_since_last_save"),
+		writesAndRemoves: c[writes] + c[removes],
+		updates:          c[observe.ClassUpdate.Counter("redis")],
+		msets:            totalCalls(info, "mset", "msetnx"),
+		dels:             totalCalls(info, "del", "unlink"),
 	}
-	c[observe.ClassWrite.Counter("redis")] += b.extraWrites
-	c[observe.ClassRemove.Counter("redis")] += b.extraDeletes
-	c[observe.ClassCrossSlot.NamedCounter("redis", "DEL")] = b.extraDeletes
-	c[observe.ClassUnmodelled.NamedCounter("redis", "MSET calls of which only the first key is counted")] = b.uncountedMSETs
+	e.previous = now
+
+	// The changes that no call accounts for are the further keys of MSET or, without such calls, of DEL.
+	extraKeys := max(now.changesSinceSave-before.changesSinceSave-(now.writesAndRemoves-before.writesAndRemoves), 0)
+	switch {
+	case before.lastSaveTime == "": // the first snapshot ends no interval
+	case now.lastSaveTime != before.lastSaveTime, now.updates > before.updates:
+		// A save resets the count, and one update of a collection can be many changes.
+		e.uncountedMSETs += now.msets - before.msets
+	case now.msets > before.msets:
+		e.extraWrites += extraKeys
+	case now.dels > before.dels:
+		e.extraDeletes += extraKeys
+	}
+
+	c[writes] += e.extraWrites
+	c[removes] += e.extraDeletes
+	c[observe.ClassCrossSlot.NamedCounter("redis", "DEL")] = e.extraDeletes
+	c[observe.ClassUnmodelled.NamedCounter("redis", "MSET calls of which only the first key is counted")] = e.uncountedMSETs
 }
 
 // QueueCommands matches the commands with which workers take jobs.
