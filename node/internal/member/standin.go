@@ -57,7 +57,7 @@ func (n *Node) FillDelayLeft() time.Duration {
 // fuller than migrate.StandInUsageLimit, the migration core may decline the replica.
 func (s *Namespace) checkReplicaSpace(pid int) {
 	c := s.CommittedPlan()
-	if c != nil && len(c.Plan.Partitions[pid].ReplicasToFill) > 0 && s.store.Fullness(pid, 0) > migrate.StandInUsageLimit {
+	if c != nil && c.HasFills && len(c.Plan.Partitions[pid].ReplicasToFill) > 0 && s.store.Fullness(pid, 0) > migrate.StandInUsageLimit {
 		s.withMigrationCore(func(core *migrate.Core) { core.CheckSpace(pid) })
 	}
 }

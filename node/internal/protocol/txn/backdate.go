@@ -14,8 +14,11 @@ import (
 
 // isRestored reports whether the request is a put or delete of a restore.
 func (q *Request) isRestored() bool {
+	if q.Kind != wire.KindPut && q.Kind != wire.KindDelete {
+		return false
+	}
 	_, _, ok := wire.CutRestored(q.Body)
-	return ok && (q.Kind == wire.KindPut || q.Kind == wire.KindDelete)
+	return ok
 }
 
 // keepsStamp reports whether the request's version was stamped by another cluster or comes from a backup.

@@ -19,7 +19,7 @@ func (c *Core) MemoryBytes() int {
 
 // updateOpSize recomputes the op's size, and adjusts c.opBytes.
 func (c *Core) updateOpSize(o *op) {
-	size := requestOverheadBytes + len(o.req.Body) + len(o.body)
+	size := requestOverheadBytes + len(o.buf)
 	if o.loadedRecord != nil {
 		size += len(o.loadedRecord.Body)
 	}

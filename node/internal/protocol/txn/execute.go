@@ -203,7 +203,7 @@ func (c *Core) executeAdoptedWrite(now ClockReading, p *partitionState, o *op) {
 		return
 	}
 
-	o.body = append(o.body[:0], o.req.Body...)
+	o.keepRecord(o.meta, o.req.Body)
 	c.replicate(now, p, o)
 }
 

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"bytes"
 	"slices"
 
 	"headroom/node/cluster"
@@ -40,8 +41,10 @@ type op struct {
 	// id identifies the op in messages to other nodes and in Loads. The op gets a new id whenever
 	// it is run again in a new View, so that late responses to the earlier attempt are ignored.
 	id uint64
-	// req is the request that the op executes. Its Body is a copy that the op owns.
+	// req is the request that the op executes. Its Body is a copy in buf.
 	req Request
+	// buf holds req.Body and body. Later ops reuse its array.
+	buf []byte
 	// phase is the stage that the op has reached.
 	phase phase
 	// startedAt is when the op first ran. Stats.WriteTime is measured from this instant.
@@ -63,6 +66,8 @@ type op struct {
 	// awaitedNodes lists the nodes whose response the current phase still needs. The op advances when
 	// the last of them responds. In a frozen Core it advances only with the next Commit.
 	awaitedNodes []cluster.NodeID
+	// awaitedArray holds awaitedNodes up to replication factor 5, which saves a cache miss.
+	awaitedArray [4]cluster.NodeID
 	// queriedDuplicates is true once the resolving phase has no replicas of Assignment.ReplicasToCompare left
 	// to query. From then on, awaitedNodes lists duplicates only.
 	queriedDuplicates bool
@@ -93,7 +98,7 @@ type op struct {
 	// meta is the metadata of the record as this node has stored it. It is valid if applied or
 	// fromPreviousMaster is true.
 	meta record.Meta
-	// body is the record body that this node has stored with meta. It is valid once applied is true. Later ops reuse its array.
+	// body is the record body that this node has stored with meta. It is valid once applied is true.
 	body []byte
 	// reply is the response that the request gets when the op finishes.
 	reply wire.Reply
@@ -128,11 +133,19 @@ func (o *op) isSupersededBy(stored *record.Meta) bool {
 	return stored.Version.Newer(o.meta.Version) && !stored.Version.SameWrite(o.meta.Version)
 }
 
-// keepRecord sets the record that the op replicates. It copies body, which may be a scratch buffer, because the
-// op resends the record in later calls.
+// keepRecord sets the record that the op replicates. The op resends the record in later calls, so it copies body, which
+// may be a scratch buffer, unless its request already holds those bytes, as a put does.
 func (o *op) keepRecord(m record.Meta, body []byte) {
 	o.meta = m
-	o.body = append(o.body[:0], body...)
+	if o.req.Kind == wire.KindRedis {
+		o.req.Body = o.buf[:0] // the commands never run again, so the record takes their place
+	}
+
+	o.buf = o.req.Body
+	if !bytes.HasSuffix(o.buf, body) {
+		o.buf = append(o.buf, body...)
+	}
+	o.req.Body, o.body = o.buf[:len(o.req.Body)], o.buf[len(o.buf)-len(body):]
 }
 
 // await makes the op wait for a response from each of the nodes, and starts its resend timer.
@@ -155,11 +168,13 @@ func (c *Core) newOp(q *Request) *op {
 		o = &op{}
 	}
 
-	// A recycled op keeps its three buffers, so that a write usually allocates nothing here.
+	// A recycled op keeps its buffer, so that a write usually allocates nothing here.
 	c.lastOpID++
-	kept := append(o.req.Body[:0], q.Body...)
-	*o = op{id: c.lastOpID, req: *q, awaitedNodes: o.awaitedNodes[:0], body: o.body[:0]}
-	o.req.Body = kept
+	buf := append(o.buf[:0], q.Body...)
+	*o = op{}
+	o.id, o.req = c.lastOpID, *q
+	o.buf, o.req.Body = buf, buf
+	o.awaitedNodes = o.awaitedArray[:0]
 
 	c.updateOpSize(o)
 	c.ops[o.id] = o

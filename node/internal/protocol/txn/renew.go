@@ -56,7 +56,8 @@ func (c *Core) executeRenewal(now ClockReading, p *partitionState, o *op) {
 // noteUse reports that a client has used the record r without changing it.
 func (c *Core) noteUse(now ClockReading, q *Request, r *Record) {
 	if c.cfg.Evictions != nil && r.Found && q.IsUse(q.Kind) {
-		c.cfg.Evictions.NoteUse(now, &q.Digest, &r.Meta)
+		m := r.Meta // a pointer into r would move the record of every write to the heap
+		c.cfg.Evictions.NoteUse(now, &q.Digest, &m)
 	}
 }
 

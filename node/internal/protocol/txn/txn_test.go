@@ -546,7 +546,7 @@ func TestPooledOperationsDoNotRetainLargeBuffers(t *testing.T) {
 	}
 	kept := 0
 	for _, o := range c.freeOps {
-		kept += cap(o.body) + cap(o.req.Body)
+		kept += cap(o.buf)
 	}
 	if kept > len(c.freeOps)*128<<10 {
 		t.Errorf("%d ops that have ended keep %d bytes", len(c.freeOps), kept)

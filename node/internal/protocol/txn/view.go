@@ -425,7 +425,7 @@ func (c *Core) recycleEndedOps() {
 
 // recycleOp keeps an ended op for reuse, unless the free list would hold too much memory.
 func (c *Core) recycleOp(o *op) {
-	if len(c.freeOps) < MaxQueuedPerRecord && (len(c.freeOps)+1)*(cap(o.body)+cap(o.req.Body)) <= maxScratchBytes {
+	if len(c.freeOps) < MaxQueuedPerRecord && (len(c.freeOps)+1)*cap(o.buf) <= maxScratchBytes {
 		c.freeOps = append(c.freeOps, o)
 	}
 }

@@ -21,6 +21,8 @@ type Namespace struct {
 	Policy partition.Policy
 	Table  *partition.Table
 	Plan   *partition.Plan
+	// HasFills means that some partition of Plan has ReplicasToFill.
+	HasFills bool
 	// AwaitsCluster means that all partitions are unavailable, because only nodes outside the View can know whether they
 	// have records; see Cluster.Searching.
 	AwaitsCluster bool
@@ -88,6 +90,7 @@ func (m *Cluster) planNamespace(cfg Config, all []*partition.MemberReport, name 
 		c.AwaitsCluster = c.Plan.WithholdIfNeverServed()
 	}
 
+	c.HasFills = slices.ContainsFunc(c.Plan.Partitions[:], func(p partition.PartitionPlan) bool { return len(p.ReplicasToFill) > 0 })
 	c.Truncation = truncate.Decide(c.View, members, name, lacksQuorum)
 	return c
 }
