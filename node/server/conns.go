@@ -77,7 +77,7 @@ func (transportHandler) IsNonblocking(f wire.Header) bool {
 	return f.Kind >= wire.KindGet && f.Kind <= wire.KindOperate || f.Kind == wire.KindConfirm
 }
 
-// Preview implements transport.ClientHandler.
+// Preview implements transport.Previewer.
 func (h transportHandler) Preview(c *transport.Conn, inputs [][]byte) {
 	h.node.core.PrefetchRequests(&c.State.(*conn).session, inputs)
 }

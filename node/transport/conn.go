@@ -24,6 +24,7 @@ type Conn struct {
 	host          *host
 	handler       Handler
 	clientHandler ClientHandler // handler, if c is an accepted client connection and handler implements that
+	previewer     Previewer     // handler, if it previews the input of c
 	carrier       carrier
 	sock          *socket // the socket of a TCP connection, which any goroutine may flush; nil for QUIC
 	peer          Peer
@@ -66,6 +67,7 @@ type Conn struct {
 	// The send buffers.
 	pendingBuf    []byte         // appended frames that no write has taken yet
 	spareBuf      []byte         // the second buffer, swapped with pendingBuf
+	smallBatches  int            // the consecutive batches that filled less than a quarter of a large buffer
 	sending       bool           // a goroutine writes to the carrier, and owns spareBuf
 	writeBlocked  bool           // the kernel accepted only a part, so the flusher must wait for the peer
 	unsentBytes   int            // bytes taken from pendingBuf that the carrier has not yet accepted
@@ -99,6 +101,9 @@ func newConn(h *host, hd Handler, by carrier, p Peer, accepted bool) *Conn {
 	}
 	if accepted && p.Class == ClassClient {
 		c.clientHandler, _ = hd.(ClientHandler)
+	}
+	if c.clientHandler != nil || p.Class == ClassReplication {
+		c.previewer, _ = hd.(Previewer)
 	}
 	c.throttled = h.budget != nil && accepted && p.Class == ClassClient
 	if s, ok := by.(tlsCarrier); ok {

@@ -102,3 +102,20 @@ func TestFramesSurviveIdleChecksAtAnyMoment(t *testing.T) {
 		checker.Wait()
 	})
 }
+
+func TestLargeSendBufferIsFreedOnlyAfterSeveralSmallBatches(t *testing.T) {
+	var c Conn
+	buf := make([]byte, 4*maxIdleSendBuffer)
+	for i := range 3 * maxSmallBatches {
+		if c.shrinkBufferLocked(buf[:100]) == nil || c.shrinkBufferLocked(buf) == nil {
+			t.Fatalf("the buffer is freed in round %d, although every second batch fills it", i)
+		}
+	}
+
+	for range maxSmallBatches - 1 {
+		c.shrinkBufferLocked(buf[:100])
+	}
+	if c.shrinkBufferLocked(buf[:100]) != nil {
+		t.Errorf("the buffer is kept after %d small batches", maxSmallBatches)
+	}
+}

@@ -151,9 +151,9 @@ func (c *Conn) readFrames(buf *readBuffer, polled bool) error {
 			}
 			return err
 		}
-		if c.clientHandler != nil {
+		if c.previewer != nil {
 			c.preview[0] = buf.unhandled()
-			c.clientHandler.Preview(c, c.preview[:])
+			c.previewer.Preview(c, c.preview[:])
 			c.preview[0] = nil
 		}
 		if err := c.handleInput(); err != nil {

@@ -109,6 +109,11 @@ type Handler interface {
 type ClientHandler interface {
 	// IsNonblocking reports whether Frames usually handles such a frame within microseconds, and never waits.
 	IsNonblocking(h wire.Header) bool
+	Previewer
+}
+
+// Previewer is a Handler that looks ahead at the frames of accepted client connections and of replication connections.
+type Previewer interface {
 	// Preview is called by the reader of c with the unhandled input of c, and of the connections that it serves together
 	// with c. Each input starts with a frame and may end within one. Preview must not change or keep the bytes.
 	Preview(c *Conn, inputs [][]byte)

@@ -23,8 +23,10 @@ const (
 	// until they amount to fullFlushBytes. That nearly fills one 64 KiB segment of TCP's offload.
 	earlyFlushFrames = 8
 	fullFlushBytes   = 48 << 10
-	// maxIdleSendBuffer is the size of the largest send buffer that a connection keeps after a small batch.
+	// maxIdleSendBuffer is the size of the largest send buffer that a connection keeps after maxSmallBatches small
+	// batches in a row. A single one does not show that the load has fallen, because acknowledgements and writes alternate.
 	maxIdleSendBuffer = 256 << 10
+	maxSmallBatches   = 16
 )
 
 // Append calls add to append one frame to the send buffer, and wakes the flusher. add gets the buffer
@@ -292,7 +294,7 @@ func (c *Conn) sendPending(wait bool) (frames int, more bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err == nil { // after an error, QUIC may still refer to the batch
-		c.spareBuf = c.shrinkBuffer(batch)
+		c.spareBuf = c.shrinkBufferLocked(batch)
 	}
 	c.sending = false
 	c.writeBlocked = stuck
@@ -391,10 +393,20 @@ func (c *Conn) markSent(left int) {
 	}
 }
 
-// shrinkBuffer returns the sent batch b as an empty buffer for reuse, or nil to free it. It frees a large buffer that the batch
-// filled to less than a quarter. It also frees a buffer larger than BufferShare, which shrinks as clients are added.
-func (c *Conn) shrinkBuffer(b []byte) []byte {
-	if cap(b) > maxIdleSendBuffer && len(b) < cap(b)/4 || cap(b) > maxReadBuffer && cap(b) > c.BufferShare() {
+// shrinkBufferLocked returns the sent batch b as an empty buffer for reuse, or nil to free it. It frees a large buffer that
+// the last batches filled to less than a quarter. It also frees a buffer larger than BufferShare, which shrinks as clients
+// are added.
+func (c *Conn) shrinkBufferLocked(b []byte) []byte {
+	if cap(b) > maxIdleSendBuffer {
+		c.smallBatches++
+		if len(b) >= cap(b)/4 {
+			c.smallBatches = 0
+		}
+	}
+
+	isUnderused := cap(b) > maxIdleSendBuffer && c.smallBatches >= maxSmallBatches
+	exceedsShare := cap(b) > maxReadBuffer && cap(b) > c.BufferShare()
+	if isUnderused || exceedsShare {
 		return nil
 	}
 	return returnIfSmall(b[:0])

@@ -119,6 +119,23 @@ func (q *Request) Parse(p []byte) error {
 	return nil
 }
 
+// PeekRecord returns the namespace number and the digest from the payload of a Request or a Replicate, without parsing
+// the rest. The digest aliases p. It is nil for other kinds of frame, and for a truncated payload.
+func PeekRecord(k Kind, p []byte) (namespace uint8, d *record.Digest) {
+	const viewKeySize = 24
+
+	switch {
+	case k == KindReplicate:
+		p = p[min(viewKeySize, len(p)):]
+	case (k < KindGet || k > KindOperate) && k != KindRedis:
+		return 0, nil
+	}
+	if len(p) < 1+len(record.Digest{}) {
+		return 0, nil
+	}
+	return p[0], (*record.Digest)(p[1:])
+}
+
 // Reply is the response to a Request. Bins are record.Body.RawBins of a get, or the results of an
 // operate. Layout: status u8, generation u16, expiry u32, and the bins to the end.
 type Reply struct {

@@ -30,6 +30,9 @@ type Session struct {
 	voters               []sentVoters    // per namespace, the voters last sent to the client
 	acceptsShipments     []bool          // per namespace, whether it accepts records from the XDR cluster
 
+	clock         txn.ClockReading // see sharedClock
+	clockUsesLeft int
+
 	queueDelay    queueDelayEstimator
 	sampler       stats.Sampler
 	req           txn.Request
@@ -44,6 +47,16 @@ type Session struct {
 	recordBuf     []byte     // scratch for a record read
 	batchReplyBuf []byte     // scratch for a batch reply
 	heldBatch     *heldBatch // strong reads that wait until the connection has no more input, or nil
+}
+
+// sharedClock returns a clock reading that a few frames share, as the records of a batch do. The frames have arrived
+// together, because HandleInputDrained discards the reading.
+func (s *Session) sharedClock(n *Node) txn.ClockReading {
+	if s.clockUsesLeft == 0 {
+		s.clock, s.clockUsesLeft = n.Now(), recordsPerClockRead
+	}
+	s.clockUsesLeft--
+	return s.clock
 }
 
 // Receive handles a frame from a client or another node. payload is valid only during the call, and
@@ -205,7 +218,7 @@ func (n *Node) receiveReplicaRequest(c framing.Conn, s *Session, h wire.Header, 
 	}
 
 	n.namespaces[space].withPartitionCore(pid, func(core *txn.Core) {
-		core.Receive(n.Now(), txn.RequestSource{Conn: c, ID: h.ID}, h.Kind, &s.replicateMsg, &s.resolveMsg)
+		core.Receive(s.sharedClock(n), txn.RequestSource{Conn: c, ID: h.ID}, h.Kind, &s.replicateMsg, &s.resolveMsg)
 	})
 	n.namespaces[space].checkReplicaSpace(pid)
 }
@@ -220,7 +233,7 @@ func (n *Node) receiveReplicaResponse(c framing.Conn, s *Session, h wire.Header,
 
 	if h.Kind == wire.KindReplicated {
 		n.namespaces[space].withShardCore(shard,
-			func(core *txn.Core) { core.ReceiveReplicated(n.Now(), s.Peer, id, wire.Status(payload[0])) })
+			func(core *txn.Core) { core.ReceiveReplicated(s.sharedClock(n), s.Peer, id, wire.Status(payload[0])) })
 		return
 	}
 

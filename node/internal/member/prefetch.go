@@ -1,8 +1,10 @@
 package member
 
 import (
+	"cmp"
 	"unsafe"
 
+	"headroom/node/internal/member/framing"
 	"headroom/node/record"
 	"headroom/node/storage"
 	"headroom/node/wire"
@@ -12,34 +14,44 @@ import (
 // off.
 const minPrefetchRequests = 4
 
-// PrefetchRequests inspects the bytes that have arrived from clients, before Receive gets them frame by
-// frame. It prefetches the index entries and records of each input's leading single-record requests into the
-// CPU caches, so that their cache misses overlap. It has no other effect.
+// PrefetchRequests inspects the bytes that have arrived from clients or from a node, before Receive gets them frame by
+// frame. It prefetches the index entries and records of the single-record requests into the CPU caches, so that their
+// cache misses overlap. It has no other effect.
 func (n *Node) PrefetchRequests(s *Session, inputs [][]byte) {
-	const digestAt = wire.HeaderSize + 1 // the digest follows the one-byte namespace number
-	const digestEnd = digestAt + len(record.Digest{})
-	x, first := n.numbering.Load(), inputs[0]
-	if x == nil || len(first) < digestEnd || len(inputs) == 1 && len(first) < minPrefetchRequests*digestEnd {
+	x := n.numbering.Load()
+	tooShort := len(inputs) == 1 && len(inputs[0]) < minPrefetchRequests*(wire.HeaderSize+len(record.Digest{}))
+	if x == nil || tooShort {
 		return
 	}
-	number := first[wire.HeaderSize]
-	if int(number) >= len(x.namespaces) || x.namespaces[number] == nil {
-		return
+
+	// Clients use the cluster's namespace numbers, and other nodes use those of this node.
+	spaces := n.namespaces
+	if s.Class == framing.Client {
+		spaces = x.namespaces[:]
 	}
-	space := x.namespaces[number]
+
+	var space *Namespace // that of the first request; those of other namespaces are skipped
 	s.digests = s.digests[:0]
 	for _, frames := range inputs {
-		for len(frames) >= digestEnd && frames[wire.HeaderSize] == number {
+		for len(frames) >= wire.HeaderSize {
 			h, err := wire.ParseHeader(frames)
-			if err != nil || h.Kind < wire.KindGet || h.Kind > wire.KindOperate {
+			if err != nil || len(frames) < wire.HeaderSize+int(h.Length) {
 				break
 			}
-			d := (*record.Digest)(frames[digestAt:digestEnd])
-			space.prefetch(h.Kind, d)
-			s.digests = append(s.digests, *d)
-			frames = frames[min(len(frames), wire.HeaderSize+int(h.Length)):]
+			number, d := wire.PeekRecord(h.Kind, frames[wire.HeaderSize:][:h.Length])
+			frames = frames[wire.HeaderSize+int(h.Length):]
+			if d == nil || int(number) >= len(spaces) {
+				continue
+			}
+
+			space = cmp.Or(space, spaces[number])
+			if space != nil && space == spaces[number] {
+				space.prefetch(h.Kind, d)
+				s.digests = append(s.digests, *d)
+			}
 		}
 	}
+
 	if len(s.digests) >= minPrefetchRequests {
 		space.store.PrefetchRecords(s.digests)
 	}
@@ -47,11 +59,14 @@ func (n *Node) PrefetchRequests(s *Session, inputs [][]byte) {
 
 // prefetch prefetches the state that a request for a record uses, apart from the record itself.
 func (s *Namespace) prefetch(kind wire.Kind, d *record.Digest) {
-	pid := d.Partition()
-	if kind == wire.KindGet || kind == wire.KindGetHeader {
+	if kind != wire.KindReplicate {
 		s.Routes.Prefetch(d)
+	}
+	if kind == wire.KindGet || kind == wire.KindGetHeader {
 		return
 	}
+
+	pid := d.Partition()
 	part := unsafe.Pointer(s.shards[pid%len(s.shards)].core.PrefetchAddress(pid))
 	storage.Prefetch(part)
 	storage.Prefetch(unsafe.Add(part, 64)) // the state spans two cache lines

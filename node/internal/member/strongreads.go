@@ -77,6 +77,7 @@ func (s *Session) flushHeldBatch() {
 
 // HandleInputDrained reports that Receive has been called for all frames that have arrived on a connection.
 func (n *Node) HandleInputDrained(s *Session) {
+	s.clockUsesLeft = 0
 	if s.heldBatch != nil {
 		s.flushHeldBatch()
 	}
