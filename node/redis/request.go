@@ -86,12 +86,18 @@ func (c *Command) AppendCall(b []byte, args [][]byte) []byte {
 func (e *Executor) cutCall(calls []byte) (rest []byte, ok bool) {
 	name, rest, _ := CutSized(calls)
 	count, width := binary.Uvarint(rest)
-	i, ok := commandIndex[string(name)]
-	if !ok || width <= 0 {
+	if width <= 0 {
 		return nil, false
 	}
 
-	e.command = Commands[i]
+	if e.command == nil || e.command.Name != string(name) { // most calls repeat the last command
+		i, ok := commandIndex[string(name)]
+		if !ok {
+			return nil, false
+		}
+		e.command = Commands[i]
+	}
+
 	e.args = e.args[:0]
 	rest = rest[width:]
 	for range count {

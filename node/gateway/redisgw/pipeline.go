@@ -18,9 +18,9 @@ type pipeline struct {
 	steps         []step // in the order of the replies
 	emitted       int    // the steps whose replies are in the output
 	queues        []keyQueue
-	queueByDigest map[record.Digest]int
-	isRunning     bool // drain has begun, so no step may be added
-	transactionID int  // the value of step.transactionID for new steps
+	queueByDigest map[record.Digest]int // the queues from maxSearchedQueues on
+	isRunning     bool                  // drain has begun, so no step may be added
+	transactionID int                   // the value of step.transactionID for new steps
 
 	calls, replies []byte // the memory of the steps' slices
 	heldReplyBytes int    // the size of the replies that wait for earlier ones
@@ -43,6 +43,9 @@ type step struct {
 }
 
 const noStep = -1
+
+// maxSearchedQueues is the number of queues that are quicker to search than to keep in a map.
+const maxSearchedQueues = 32
 
 // keyQueue lists the unfinished steps of one key.
 type keyQueue struct {
@@ -82,15 +85,23 @@ func (w *worker) queueForClient(key []byte) int {
 // queueFor returns the index of the queue for a key of the selected database.
 func (w *worker) queueFor(d record.Digest, key []byte) int {
 	p := &w.pipeline
-	if i, ok := p.queueByDigest[d]; ok {
-		return i
+	for i := range min(len(p.queues), maxSearchedQueues) {
+		if other := &p.queues[i].digest; other.Place() == d.Place() && *other == d {
+			return i
+		}
 	}
-	if p.queueByDigest == nil {
-		p.queueByDigest = map[record.Digest]int{}
+
+	if len(p.queues) >= maxSearchedQueues {
+		if i, ok := p.queueByDigest[d]; ok {
+			return i
+		}
+		if p.queueByDigest == nil {
+			p.queueByDigest = map[record.Digest]int{}
+		}
+		p.queueByDigest[d] = len(p.queues)
 	}
 
 	p.calls = append(p.calls, key...)
-	p.queueByDigest[d] = len(p.queues)
 	p.queues = append(p.queues, keyQueue{key: p.calls[len(p.calls)-len(key):], database: w.session.database, digest: d, head: noStep})
 	return len(p.queues) - 1
 }

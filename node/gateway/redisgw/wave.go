@@ -197,7 +197,7 @@ func (w *worker) nextBatch(q *keyQueue) batch {
 	return b
 }
 
-// readFromMemory runs a batch of reads if this node has the record at hand. It sets *nowMS unless that is set already.
+// readFromMemory runs a batch of reads if this node has the record at hand.
 func (w *worker) readFromMemory(b *batch, nowMS *int64) bool {
 	r, body, ok := w.gateway.node.Lookup(&b.queue.digest, w.RecordBuf[:0], b.uses)
 	w.RecordBuf = body[:0]
@@ -205,10 +205,7 @@ func (w *worker) readFromMemory(b *batch, nowMS *int64) bool {
 		return false
 	}
 
-	if *nowMS == 0 && r.Expiry != 0 {
-		*nowMS = w.gateway.node.NowMS()
-	}
-	w.read(b, &r, *nowMS)
+	w.read(b, &r, nowMS)
 	return true
 }
 
@@ -289,8 +286,9 @@ func (w *worker) finishWave() error {
 		if isRecordOrMiss(w.Inbox.Reply(0).Status) {
 			v.retry = retryTimer{}
 		}
+		var nowMS int64
 		for i := range v.batches {
-			if retry := w.finishBatch(&v.batches[i], w.Inbox.Reply(i)); i == 0 {
+			if retry := w.finishBatch(&v.batches[i], w.Inbox.Reply(i), &nowMS); i == 0 {
 				v.mustPause = retry
 			}
 			writes = writes || v.batches[i].writes
@@ -306,11 +304,11 @@ func (w *worker) finishWave() error {
 }
 
 // finishBatch handles the node's reply to a batch, and reports whether it was a temporary failure.
-func (w *worker) finishBatch(b *batch, r *wire.Reply) (retry bool) {
+func (w *worker) finishBatch(b *batch, r *wire.Reply, nowMS *int64) (retry bool) {
 	switch s := r.Status; {
 	case b.deferred:
 	case b.isGet() && isRecordOrMiss(s):
-		w.read(b, r, w.gateway.node.NowMS())
+		w.read(b, r, nowMS)
 	case s == wire.StatusOK:
 		w.copyReplies(b, r.Bins)
 	case s == wire.StatusInDoubt && b.writes:
@@ -341,14 +339,18 @@ func MayRepeat(s wire.Status, writes bool) bool {
 }
 
 // read runs a batch of reads on the result of a get. It leaves the rest for later once their replies grow large.
-func (w *worker) read(b *batch, r *wire.Reply, nowMS int64) {
+// The reads of a wave share *nowMS, which the first that needs the time sets.
+func (w *worker) read(b *batch, r *wire.Reply, nowMS *int64) {
 	if !w.mayReplyWith(len(r.Bins)) {
 		return
+	}
+	if *nowMS == 0 && r.Expiry != 0 {
+		*nowMS = w.gateway.node.NowMS()
 	}
 
 	q := b.queue
 	found := r.Status == wire.StatusOK
-	expired := w.executor.Load(redis.Stored{Exists: found, Bins: r.Bins}, nowMS)
+	expired := w.executor.Load(redis.Stored{Exists: found, Bins: r.Bins}, *nowMS)
 	if expired && w.gateway.node.IsStrong() {
 		q.onMaster = true // the master must delete the key, or a node with a slower clock could still return it
 		return

@@ -118,6 +118,36 @@ func TestOnlyARequestWithoutEffectIsRepeated(t *testing.T) {
 	f("dbsize;scan 0", "-UNAVAILABLE -UNAVAILABLE", 0, forever...)
 }
 
+func TestEachKeyOfAPipelineHasOneQueue(t *testing.T) {
+	w := newTestWorker(t, new(scriptedNode))
+	w.session = new(session)
+
+	// The digests differ only outside their Place.
+	const keys = 3 * maxSearchedQueues
+	for i := range 2 * keys {
+		if got := w.queueFor(record.Digest{byte(i % keys)}, nil); got != i%keys {
+			t.Fatalf("step %d is in queue %d, want %d", i, got, i%keys)
+		}
+	}
+}
+
+// lateNode is a scriptedNode whose reads see the time 1,400 ms, in the last second of its record.
+type lateNode struct{ scriptedNode }
+
+func (n *lateNode) NowMS() int64 { return 1400 }
+
+func (n *lateNode) Submit(_ wire.Kind, _ *wire.Request, c gateway.Caller, id uint64) {
+	c.Replied(id, &wire.Reply{Expiry: 2, Bins: n.body.RawBins()})
+}
+
+func TestAForwardedReadSeesTheExactExpiry(t *testing.T) {
+	n := new(lateNode)
+	newTestWorker(t, &n.scriptedNode).firstWords(t, "set a 1 px 1500")
+	if got := newTestWorker(t, n).firstWords(t, "pttl a;pttl b"); got != ":100 :100" {
+		t.Errorf("PTTL = %s, want :100 for both keys", got)
+	}
+}
+
 func TestUnsafeWritesAreRejected(t *testing.T) {
 	w := newTestWorker(t, &scriptedNode{})
 	w.firstWords(t, "multi;incr a")

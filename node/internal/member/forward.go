@@ -73,34 +73,35 @@ func (n *Node) matchesLocalNamespace(from cluster.NodeID, id uint64, number uint
 }
 
 // relayForwardedReply relays the response to a forwarded request.
-func (n *Node) relayForwardedReply(c framing.Conn, h wire.Header, payload []byte) {
+func (n *Node) relayForwardedReply(c framing.Conn, s *Session, h wire.Header, payload []byte) {
 	e, ok := n.forwards.take(uint32(h.ID))
 	if !ok {
 		return // the request has already timed out
 	}
-	var s wire.Stages
-	var r wire.Reply
+	var stages wire.Stages
 	var err error
 	if h.Flags&wire.FlagStages != 0 {
-		payload, err = s.Parse(payload)
+		payload, err = stages.Parse(payload)
 	}
+	r := &s.reply // a local variable would be allocated
+	*r = wire.Reply{}
 	if err == nil {
 		err = r.Parse(payload)
 	}
 	if err != nil {
 		c.Close(err)
-		r = wire.Reply{Status: e.statusIfLost()}
+		*r = wire.Reply{Status: e.statusIfLost()}
 	}
 	if r.Status == wire.StatusTimeout && n.host.Now() < e.deadline {
 		r.Status = wire.StatusNotMaster // the master has overestimated the request's age, so the client retries
 	}
-	if n.shedRelayedReplyIfBusy(&e, &r) {
-		r = wire.Reply{Status: wire.StatusBusy}
+	if n.shedRelayedReplyIfBusy(&e, r) {
+		*r = wire.Reply{Status: wire.StatusBusy}
 	}
 	if e.origin.StageTimes != nil {
-		e.origin.StageTimes.MasterStages = &s
+		e.origin.StageTimes.MasterStages = new(stages)
 	}
-	n.reply(e.origin, &r)
+	n.reply(e.origin, r)
 }
 
 // PeerDisconnected handles the loss of the connection to peer. It fails the requests forwarded to peer, and schedules

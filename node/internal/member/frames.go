@@ -131,7 +131,7 @@ func (n *Node) receiveReplicationFrame(c framing.Conn, s *Session, h wire.Header
 	case wire.KindReplicated, wire.KindResolved:
 		n.receiveReplicaResponse(c, s, h, payload)
 	case wire.KindReply:
-		n.relayForwardedReply(c, h, payload)
+		n.relayForwardedReply(c, s, h, payload)
 	case wire.KindConfirm:
 		n.respondToConfirmQuery(c, h, payload)
 	case wire.KindConfirmed:

@@ -62,15 +62,19 @@ func (s *Namespace) prefetch(kind wire.Kind, d *record.Digest) {
 	if kind != wire.KindReplicate {
 		s.Routes.Prefetch(d)
 	}
-	if kind == wire.KindGet || kind == wire.KindGetHeader {
+
+	pid := d.Partition()
+	isGet := kind == wire.KindGet || kind == wire.KindGetHeader
+	if isGet && s.Routes.Serves(pid) { // other gets are forwarded by the transaction core
 		return
 	}
 
-	pid := d.Partition()
 	part := unsafe.Pointer(s.shards[pid%len(s.shards)].core.PrefetchAddress(pid))
 	storage.Prefetch(part)
 	storage.Prefetch(unsafe.Add(part, 64)) // the state spans two cache lines
-	s.store.PrefetchBucketHash(d)
+	if !isGet {
+		s.store.PrefetchBucketHash(d)
+	}
 }
 
 // prefetchAll prefetches the records of a batch, and the state that their requests use.
