@@ -16,7 +16,7 @@ import (
 // goroutine, log or global source of randomness. An entry may be a pattern of filepath.Glob.
 var pureCores = []string{
 	"node/internal/protocol/*", "node/lineage", "node/partition", "node/client/route",
-	"node/cluster", "node/hlc", "node/record", "node/wire",
+	"node/cluster", "node/hlc", "node/internal/scratch", "node/record", "node/wire",
 }
 
 // impureImports lists the packages that a core must not import, including their subpackages.

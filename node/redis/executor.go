@@ -44,6 +44,8 @@ var setNames = func() (sets [ScriptDatabase + 1]string) {
 
 // Executor runs commands on one key at a time. The zero value is ready to use.
 type Executor struct {
+	Buffers scratch.Pool // lends the buffers for large records; may be nil
+
 	nowMS int64
 
 	key        []byte
@@ -169,29 +171,30 @@ func (e *Executor) encode(q *Request) (err error) {
 	}
 
 	key := record.Bin{Name: keyBin, Value: record.Bytes(q.Key)}
+	value := e.text
 	switch e.kind {
 	case hashKind:
-		var packed []byte
-		packed, e.packBuf = e.hash.pack(scratch.Take(e.packBuf))
-		bins = append(bins, record.Bin{Name: hashBin, Value: record.Bytes(packed)}, key)
+		value, e.packBuf = e.hash.pack(scratch.Take(e.Buffers, e.packBuf, len(e.hash.packed)))
+		bins = append(bins, record.Bin{Name: hashBin, Value: record.Bytes(value)}, key)
 	case stringKind:
-		bins = append(bins, key, record.Bin{Name: stringBin, Value: record.Bytes(e.text)})
+		bins = append(bins, key, record.Bin{Name: stringBin, Value: record.Bytes(value)})
 	default:
 		return record.ErrCorrupt
 	}
 
-	e.body, err = record.AppendBody(scratch.Take(e.body), setNames[q.Database], record.Value{}, bins)
+	buf := scratch.Take(e.Buffers, e.body, len(value))
+	e.body, err = record.AppendBody(buf, setNames[q.Database], record.Value{}, bins)
 	return err
 }
 
 // Trim frees the buffers that have grown large. Other Executors may then overwrite the last Result.
 func (e *Executor) Trim() {
-	e.body = scratch.Release(e.body)
-	e.packBuf = scratch.Release(e.packBuf)
+	e.body = scratch.Release(e.Buffers, e.body)
+	e.packBuf = scratch.Release(e.Buffers, e.packBuf)
 
 	const sliceBytes = 24
 	if cap(e.response)+len(e.text)+len(e.hash.packed)+sliceBytes*(cap(e.args)+2*cap(e.hash.fields)) > scratch.MaxKeptBytes {
-		*e = Executor{scripts: e.scripts}
+		*e = Executor{Buffers: e.Buffers, scripts: e.scripts}
 	}
 }
 

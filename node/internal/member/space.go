@@ -108,7 +108,8 @@ type Namespace struct {
 	nameHashTag     uint64
 	cfg             NamespaceConfig
 	store           Store
-	readsFromDevice bool // records may have to be read from a device
+	largeBuffers    sync.Pool // shared by the shards; see package scratch
+	readsFromDevice bool      // records may have to be read from a device
 
 	// These are the protocol cores, and the state that they publish to lock-free readers.
 	shards    []shard
@@ -214,6 +215,7 @@ func (s *Namespace) initCores() {
 			CommitMaster:    c.CommitMaster,
 			DefaultTTL:      c.DefaultTTL,
 			DefaultTimeout:  n.cfg.DefaultTimeout,
+			Buffers:         &s.largeBuffers,
 			Strong:          c.VotesDir != nil,
 			OnDiscard:       s.discardCallback(lineage.CauseAccess),
 			ClusterNumber:   n.cfg.ClusterNumber,

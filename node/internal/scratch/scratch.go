@@ -1,32 +1,36 @@
 // Package scratch shares large scratch buffers. An owner keeps a small buffer between uses. Keeping a large one in each of
 // many owners would waste memory, and allocating one for each use costs several times as much as filling it.
 //
-// Invariant: nothing reads or writes a buffer after its Release. The pool then decides only which memory is used, and
-// never a result, so a protocol core that uses it stays deterministic.
+// Invariant: nothing reads or writes a buffer after its Release, so a Pool never affects a result.
 package scratch
-
-import "sync"
 
 // MaxKeptBytes is the capacity of the largest buffer that stays with its owner.
 const MaxKeptBytes = 64 << 10
 
-var pool sync.Pool
+// Pool holds released buffers, as a sync.Pool does. With a nil Pool, they become garbage.
+type Pool interface {
+	Get() any
+	Put(any)
+}
 
-// Take returns the owner's buffer b without its contents. If b is nil, it returns a released buffer, or nil.
-func Take(b []byte) []byte {
-	if b == nil {
-		if released, ok := pool.Get().(*[]byte); ok {
-			b = *released
+// Take returns an empty buffer for appending about size bytes. That is the owner's buffer b, unless a large one is needed
+// and p has one.
+func Take(p Pool, b []byte, size int) []byte {
+	if size > MaxKeptBytes && cap(b) <= MaxKeptBytes && p != nil {
+		if released, ok := p.Get().([]byte); ok {
+			b = released
 		}
 	}
 	return b[:0]
 }
 
 // Release ends a use of b, and returns the buffer for the owner to keep: b if it is small, and otherwise nil.
-func Release(b []byte) []byte {
+func Release(p Pool, b []byte) []byte {
 	if cap(b) <= MaxKeptBytes {
 		return b
 	}
-	pool.Put(new(b))
+	if p != nil {
+		p.Put(b)
+	}
 	return nil
 }

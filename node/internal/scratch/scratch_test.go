@@ -2,20 +2,31 @@ package scratch
 
 import "testing"
 
-func TestAnOwnerKeepsOnlyASmallBuffer(t *testing.T) {
-	small := make([]byte, 1, MaxKeptBytes)
-	if b := Take(Release(small)); len(b) != 0 || &b[:1][0] != &small[0] {
-		t.Error("the owner did not get its own buffer back, without contents")
+// slot is a Pool for one buffer.
+type slot struct{ buffer any }
+
+func (s *slot) Put(b any) { s.buffer = b }
+
+func (s *slot) Get() (b any) {
+	b, s.buffer = s.buffer, nil
+	return b
+}
+
+func TestOnlyLargeBuffersAreShared(t *testing.T) {
+	pool := new(slot)
+	small, large := make([]byte, 1, MaxKeptBytes), make([]byte, MaxKeptBytes+1)
+	if Release(pool, large) != nil || Release(nil, large) != nil || cap(Release(pool, small)) != cap(small) {
+		t.Error("an owner must keep a small buffer, and no large one")
 	}
 
-	// The pool may drop any buffer, but not a thousand in a row.
-	for range 1000 {
-		if Release(make([]byte, MaxKeptBytes+1)) != nil {
-			t.Fatal("the owner keeps a large buffer")
-		}
-		if b := Take(nil); len(b) == 0 && cap(b) > MaxKeptBytes {
-			return
+	f := func(p Pool, b []byte, size, wantCap int) {
+		t.Helper()
+		if got := Take(p, b, size); len(got) != 0 || cap(got) != wantCap {
+			t.Errorf("Take for %d bytes has length %d and capacity %d, want 0 and %d", size, len(got), cap(got), wantCap)
 		}
 	}
-	t.Error("no large buffer was reused")
+	f(pool, nil, MaxKeptBytes, 0)
+	f(nil, small, len(large), cap(small))
+	f(pool, small, len(large), cap(large))
+	f(pool, small, len(large), cap(small)) // the pool is empty
 }

@@ -92,6 +92,7 @@ func New(cfg Config) *Core {
 	return &Core{
 		cfg:              cfg,
 		frozen:           true,
+		redis:            redis.Executor{Buffers: cfg.Buffers},
 		partitions:       make([]partitionState, 1+cluster.Partitions/cfg.Shards),
 		writesInFlight:   map[record.Digest]*op{},
 		ops:              map[uint64]*op{},
@@ -138,7 +139,7 @@ func (c *Core) Reset() {
 	if cap(c.replyBins) > maxScratchBytes {
 		c.replyBins = nil
 	}
-	c.scratchBody = scratch.Release(c.scratchBody)
+	c.scratchBody = scratch.Release(c.cfg.Buffers, c.scratchBody)
 	if c.hasRunRedis {
 		c.hasRunRedis = false
 		c.redis.Trim()
@@ -359,7 +360,7 @@ func (c *Core) serveRead(now ClockReading, p *partitionState, q *Request) {
 		c.reply(q.From, wire.StatusBusy)
 		return
 	}
-	m, body, ok, ready := c.readStore(&q.Digest)
+	m, body, ok, ready := c.readStore(&q.Digest, q.From.ReservedBytes)
 	if !ready {
 		c.execute(now, p, c.newOp(q))
 		return

@@ -29,9 +29,10 @@ type peerQuery struct {
 	digest record.Digest
 }
 
-// readStore calls Store.GetNonblocking. The body is valid until the next call, or until Reset.
-func (c *Core) readStore(d *record.Digest) (m record.Meta, body []byte, ok, ready bool) {
-	m, body, ok, ready = c.cfg.Store.GetNonblocking(d, scratch.Take(c.scratchBody))
+// readStore calls Store.GetNonblocking. The body is valid until the next call, or until Reset. expectedBytes
+// is only a hint at its size.
+func (c *Core) readStore(d *record.Digest, expectedBytes int) (m record.Meta, body []byte, ok, ready bool) {
+	m, body, ok, ready = c.cfg.Store.GetNonblocking(d, scratch.Take(c.cfg.Buffers, c.scratchBody, expectedBytes))
 	c.scratchBody = body
 	return m, body, ok, ready
 }
@@ -39,7 +40,7 @@ func (c *Core) readStore(d *record.Digest) (m record.Meta, body []byte, ok, read
 // getOrLoad returns the op's record if it is in memory, or if it has been loaded and its version is
 // still current. Otherwise it requests a LoadRequest and returns false; HandleLoadResult then continues the op.
 func (c *Core) getOrLoad(now ClockReading, o *op) (r Record, ready bool) {
-	m, body, ok, ready := c.readStore(&o.req.Digest)
+	m, body, ok, ready := c.readStore(&o.req.Digest, o.req.From.ReservedBytes)
 	switch {
 	case ready:
 		return Record{m, body, ok}, true
@@ -116,7 +117,7 @@ func (c *Core) replyToPeerQuery(id uint64, q peerQuery, r *Record) {
 	if c.frozen {
 		return
 	}
-	m, body, ok, ready := c.readStore(&q.digest)
+	m, body, ok, ready := c.readStore(&q.digest, 0)
 	switch {
 	case ready:
 		c.replyResolved(q.from, Record{m, body, ok})

@@ -132,7 +132,7 @@ func (c *Core) startAdoptedWrite(now ClockReading, o *op) {
 
 // handleResolve responds to the acting master's query with this replica's version of a record.
 func (c *Core) handleResolve(from RequestSource, m *wire.ResolveRequest) {
-	meta, body, ok, ready := c.readStore(&m.Digest)
+	meta, body, ok, ready := c.readStore(&m.Digest, 0)
 	if !ready {
 		c.loadForPeer(from, m)
 		return
