@@ -11,6 +11,9 @@ import (
 // Lookup serves a get immediately if this node is the record's master and the record is in memory.
 // Otherwise it returns false, and the caller must use Submit. It appends the record to dst, and r.Bins
 // aliases that memory. For isUse, see wire.Request.IsUse.
+//
+// A replica does not serve the get. It lacks a write that its master has abandoned (see txn.MissedWrite) but returns to
+// readers, so a client behind a load balancer could read the new value and then the old one.
 func (n *Node) Lookup(space int, d *record.Digest, dst []byte, isUse bool) (r wire.Reply, body []byte, ok bool) {
 	s := n.namespaces[space]
 	if s.votes != nil { // a majority has to confirm the View first
