@@ -20,7 +20,7 @@ func (s *ConflictDetector) RecordToMerge(ours record.Version, theirs record.Meta
 }
 
 // isEvictedByThem reports whether ours is a renewal, and the duplicate can lack that record only because it has evicted it.
+// A replica receives the renewals of every View in which it takes part, and a fill passes them on with the lineage.
 func (s *ConflictDetector) isEvictedByThem(ours record.Version) bool {
-	wouldHaveIt := tookPartInView(s.theirs, ours) || s.TheirsIsFull && s.hasWritesOfView(s.theirs, ours)
-	return s.EvictedBefore != 0 && ours.Stamp.IsRenewal() && wouldHaveIt
+	return s.EvictedBefore != 0 && ours.Stamp.IsRenewal() && tookPartInView(s.theirs, ours)
 }

@@ -12,10 +12,8 @@ import (
 // ConflictDetector detects write conflicts during a merge. It holds the lineages of the acting master's replica (ours) and of the
 // replica being merged (theirs).
 type ConflictDetector struct {
-	Releases MissedReleases // identifies the deletes whose tombstones are gone
-	// EvictedBefore is the cutoff of the LRU eviction policy, or zero. TheirsIsFull is set if the replica being merged was Full.
-	EvictedBefore hlc.Stamp
-	TheirsIsFull  bool
+	Releases      MissedReleases // identifies the deletes whose tombstones are gone
+	EvictedBefore hlc.Stamp      // the cutoff of the LRU eviction policy, or zero
 
 	ours, theirs   []viewEntry
 	mergeView      viewEntry // the View in which the replicas are merged

@@ -109,9 +109,6 @@ type PartitionPlan struct {
 	// View counter count as complete, because the loss of the missing writes is accepted.
 	revivedReplica lineage.Replica
 
-	// fullDuplicates lists the Duplicates that were reported as Full.
-	fullDuplicates []uint16
-
 	// masterReplica is the replica that the acting master reported. Equal replicas are in sync with it.
 	masterReplica lineage.Replica
 }
@@ -274,7 +271,6 @@ func (b *planner) planPartition(pid int, part *PartitionPlan) {
 		})
 	}
 	b.mergeOutdatedReplicas(pid, part)
-	part.fullDuplicates = b.selectMembers(part.Duplicates, func(_ uint16, c lineage.Replica) bool { return c.State == lineage.Full })
 	part.Spares = b.selectMembers(row[len(part.Replicas):], func(m uint16, c lineage.Replica) bool {
 		return m != part.Master && c.State != lineage.None
 	})
@@ -510,7 +506,6 @@ func (p *Plan) MergeLineages(pid, duplicate int, ours lineage.Views) *lineage.Co
 	part := &p.Partitions[pid]
 	s := lineage.NewConflictDetector(ours, part.Lineages[1+duplicate], p.Key, p.members)
 	s.EvictedBefore = p.evictedBefore
-	s.TheirsIsFull = slices.Contains(part.fullDuplicates, part.Duplicates[duplicate])
 	if o := part.findOutdated(part.Duplicates[duplicate]); o != nil {
 		s.Releases = o.Releases
 	}

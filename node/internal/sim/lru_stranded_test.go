@@ -36,6 +36,20 @@ func (c *lruCache) evictStranded(n *Node) {
 	}
 }
 
+// evictAllButTheRenewal crashes the master during a renewal, and returns it. The others restore the redundancy, and then
+// evict all earlier versions, without a sweep.
+func (c *lruCache) evictAllButTheRenewal() *Node {
+	master := c.strandRenewal(strandedKey)
+	_, renewed := c.stored(strandedKey)
+	master.Crash(true)
+	c.settle()
+
+	c.eachSpace(func(s *namespace) {
+		s.store.Evict(storage.Cutoffs{{Expiry: storage.AllRecords, Before: renewed.Version.Stamp}})
+	})
+	return master
+}
+
 // outrank restarts the isolated node n until it has the newest View, so that it will be the master of a merge.
 func (c *lruCache) outrank(n, other *Node) {
 	for c.World.Err == nil && (n.View() == nil || n.View().Key.Counter <= other.View().Key.Counter) {
@@ -139,11 +153,8 @@ func TestARenewalOnOnlyAReplicaDoesNotUndoAnEviction(t *testing.T) {
 func TestARenewalDoesNotUndoAnEvictionOnALaterReplica(t *testing.T) {
 	eachMerge(t, func(t *testing.T) (*lruCache, *Node, *Node) {
 		c := startDurableLRU(t, 2)
-		master := c.strandRenewal(strandedKey)
 		replica := c.replicaOf(strandedKey)
-		master.Crash(true)
-		c.evictStranded(replica)
-		c.settle()
+		master := c.evictAllButTheRenewal()
 
 		replica.Crash(true)
 		for _, n := range c.World.nodesExcept(master) {
@@ -161,14 +172,7 @@ func TestAnEvictionCountsInAMergeBeforeAndAfterItsSweep(t *testing.T) {
 		t.Run(fmt.Sprint("sweeps=", sweeps), func(t *testing.T) {
 			eachMerge(t, func(t *testing.T) (*lruCache, *Node, *Node) {
 				c := startDurableLRU(t, 2)
-				master := c.strandRenewal(strandedKey)
-				_, renewed := c.stored(strandedKey)
-				master.Crash(true)
-				c.settle()
-
-				c.eachSpace(func(s *namespace) {
-					s.store.Evict(storage.Cutoffs{{Expiry: storage.AllRecords, Before: renewed.Version.Stamp}})
-				})
+				master := c.evictAllButTheRenewal()
 				if sweeps {
 					c.settle()
 				}
