@@ -247,53 +247,68 @@ func (w *Watcher) recordPoll(n *node, asked time.Time, s *Status, minInterval ti
 	defer w.mu.Unlock()
 	l := w.nodeStates[n.name]
 	l.polledAt, l.status = asked, s
+
 	out := Sample{At: asked, Node: n.name}
 	out.NodeSample = result.NodeSample{Up: s != nil, RSSBytes: -1, CPUPct: -1, NetBusyPct: -1, NetDropped: -1, DevicePct: -1}
-	if s != nil {
-		s.Network.overrideSpeed(w.linkSpeed)
-		out.setNetworkUse(l.lastStatus, s, asked.Sub(l.lastStatusAt))
-		if pid == 0 {
-			out.setReportedUse(l.lastStatus, s)
-		}
-		before, elapsed := l.lastStatus, asked.Sub(l.lastStatusAt)
-		l.lastStatus, l.lastStatusAt = s, asked
-		l.rawStatus = s.raw
-		partitions, bytes, unavailable := s.migrationBacklog()
-		out.ViewKey, out.Members, out.PartitionsLeft, out.BytesLeft = s.ViewKey, len(s.Members), partitions, bytes
-		for _, ns := range s.Namespaces {
-			out.Masters += ns.Masters[n.name]
-			out.Copies += ns.Copies[n.name]
-		}
-		out.Unavailable = unavailable
-		l.deviceBusy.fillSample(s, asked, &out.NodeSample)
-		l.deviceUse.fillSample(s, asked, minInterval, &out)
-		w.sampleProcess(l, pid, minInterval, &out.NodeSample)
-		if s.shards != nil {
-			s.shards.fillSample(before, elapsed, &out.NodeSample)
-		}
-		if s.ViewKey != l.viewKey {
-			l.idlePolls, l.sawMigrations = 0, false // its responses in an earlier view do not apply to this one
-		}
-		l.sawMigrations = l.sawMigrations || partitions > 0
-		w.reportChanges(n.name, l, s, partitions, bytes)
-		if news := w.conflicts.record(n.name, s); news != "" {
-			w.observer.OnEvent(Event{At: asked, Kind: result.EventAudit, Node: n.name, Text: news})
-		}
-		if partitions+unavailable == 0 && s.State == "serving" {
-			if l.idlePolls++; l.idlePolls == 1 {
-				l.idleSince = asked
-			}
-		} else {
-			l.idlePolls = 0
-		}
-	} else {
+	if s == nil {
 		l.idlePolls = 0
+	} else {
+		w.fillSample(l, pid, minInterval, &out)
+		w.followMigrations(l, &out)
 	}
 	w.observer.OnSample(out)
+
 	for _, f := range slices.Backward(w.faults) { // newest first: recovering from a later fault can complete an earlier recovery
 		if f.RestoredAfter == 0 && !f.needsNoRecovery {
 			w.updateRecovery(f, nil)
 		}
+	}
+}
+
+// fillSample adds the node's view and partitions to out, and its use of resources since its previous response.
+func (w *Watcher) fillSample(l *nodeState, pid int, minInterval time.Duration, out *Sample) {
+	s, previous, elapsed := l.status, l.lastStatus, out.At.Sub(l.lastStatusAt)
+	l.lastStatus, l.lastStatusAt = s, out.At
+	l.rawStatus = s.raw
+
+	out.ViewKey, out.Members = s.ViewKey, len(s.Members)
+	out.PartitionsLeft, out.BytesLeft, out.Unavailable = s.migrationBacklog()
+	for _, ns := range s.Namespaces {
+		out.Masters += ns.Masters[out.Node]
+		out.Copies += ns.Copies[out.Node]
+	}
+
+	s.Network.overrideSpeed(w.linkSpeed)
+	out.setNetworkUse(previous, s, elapsed)
+	if pid == 0 {
+		out.setReportedUse(previous, s)
+	}
+	l.deviceBusy.fillSample(s, out.At, &out.NodeSample)
+	l.deviceUse.fillSample(s, out.At, minInterval, out)
+	w.sampleProcess(l, pid, minInterval, &out.NodeSample)
+	if s.shards != nil {
+		s.shards.fillSample(previous, elapsed, &out.NodeSample)
+	}
+}
+
+// followMigrations reports the changes of the node's view and partitions, and counts the polls without migrations.
+func (w *Watcher) followMigrations(l *nodeState, out *Sample) {
+	s := l.status
+	if s.ViewKey != l.viewKey {
+		l.idlePolls, l.sawMigrations = 0, false // the node's responses in an earlier view do not apply to this one
+	}
+	l.sawMigrations = l.sawMigrations || out.PartitionsLeft > 0
+	w.reportChanges(out.Node, l, s, out.PartitionsLeft, out.BytesLeft)
+	if news := w.conflicts.record(out.Node, s); news != "" {
+		w.observer.OnEvent(Event{At: out.At, Kind: result.EventAudit, Node: out.Node, Text: news})
+	}
+
+	if out.PartitionsLeft+out.Unavailable != 0 || s.State != "serving" {
+		l.idlePolls = 0
+		return
+	}
+	if l.idlePolls++; l.idlePolls == 1 {
+		l.idleSince = out.At
 	}
 }
 
@@ -352,43 +367,52 @@ func (w *Watcher) updateRecovery(f *FaultRecovery, returning []string) {
 	if w.handleUndoneFault(f) {
 		return
 	}
-	gone := f.Action == Kill || f.Action == Term || f.Action == Stop || f.Action == Cut
-	key := ""
-	var last int64
-	var calmAt time.Time
-	restored, degraded := true, false
+
+	// All reachable nodes must report the same view since the fault, and the view must reflect the fault.
+	removesNodes := slices.Contains([]Action{Kill, Term, Stop, Cut}, f.Action)
+	var viewKey string
+	var committedMS int64   // when the last node committed the view
+	var idleSince time.Time // when the last node ended its migrations
+	allIdle, degraded := true, false
 	for _, n := range w.cluster.nodes {
 		leaving := f.Action == Term && slices.Contains(f.Nodes, n.name)
 		if !n.isRunning() || n.isPaused() || leaving || w.isCutOff(n.name) || slices.Contains(returning, n.name) {
 			continue
 		}
+
 		l := w.nodeStates[n.name]
-		if l.status == nil || l.polledAt.Before(f.At) || l.status.CommittedMS == 0 || key != "" && l.status.ViewKey != key {
+		if l.status == nil || l.polledAt.Before(f.At) || l.status.CommittedMS == 0 {
 			return
 		}
-		for _, name := range f.Nodes {
-			if l.status.HasMember(name) == gone {
-				return
-			}
+		disagrees := viewKey != "" && l.status.ViewKey != viewKey
+		if disagrees || slices.ContainsFunc(f.Nodes, func(name string) bool { return l.status.HasMember(name) == removesNodes }) {
+			return
 		}
-		key, last = l.status.ViewKey, max(last, l.status.CommittedMS)
-		done := l.idlePolls >= idlePollsNeeded || returning != nil && l.idlePolls > 0 && l.sawMigrations
-		restored = restored && done
+
+		viewKey = l.status.ViewKey
+		committedMS = max(committedMS, l.status.CommittedMS)
+		hasJustFinished := returning != nil && l.idlePolls > 0 && l.sawMigrations
+		allIdle = allIdle && (l.idlePolls >= idlePollsNeeded || hasJustFinished)
 		degraded = degraded || l.status.isUnderReplicated()
-		if l.idleSince.After(calmAt) {
-			calmAt = l.idleSince
+		if l.idleSince.After(idleSince) {
+			idleSince = l.idleSince
 		}
 	}
-	if key == "" || (f.Action == Restart || f.Action == FailDevice) && time.UnixMilli(last).Before(f.At) {
-		return // no node is left, or the view is older than the fault
+
+	// These faults end with the same members as before, so only its time shows that the view is a new one.
+	agreedAfter := time.UnixMilli(committedMS).Sub(f.At)
+	keepsMembers := f.Action == Restart || f.Action == FailDevice
+	if viewKey == "" || (keepsMembers && agreedAfter < 0) {
+		return
 	}
-	if d := time.UnixMilli(last).Sub(f.At); f.ViewAgreedAfter == 0 && d > 0 {
-		f.ViewAgreedAfter = d
+
+	if f.ViewAgreedAfter == 0 && agreedAfter > 0 {
+		f.ViewAgreedAfter = agreedAfter
 	}
-	if restored && degraded {
+	if allIdle && degraded {
 		f.degraded = true
-	} else if restored {
-		f.RestoredAfter = max(calmAt.Sub(f.At), time.Millisecond)
+	} else if allIdle {
+		f.RestoredAfter = max(idleSince.Sub(f.At), time.Millisecond)
 	}
 }
 

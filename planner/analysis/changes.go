@@ -19,26 +19,32 @@ func migrationChanges(input *plan.Input, from, to *planfile.PlanOption) (list []
 			list = append(list, change)
 		}
 	}
-	old, errOld := input.Open(from.Store)
-	next, err := input.Open(to.Store)
-	known := from.Store.Name != "" && errOld == nil && err == nil
-	sameFamily, runs := known && store.SameFamily(old, next), from.Servers > 0
-	keepsClients := known && input.Requirements != nil && next.Traits().API.RedisGateway &&
+
+	// The stores can be compared only if both are known. Redis clients may also move to another family, through its gateway.
+	old, oldErr := input.Open(from.Store)
+	next, nextErr := input.Open(to.Store)
+	knowsStores := from.Store.Name != "" && oldErr == nil && nextErr == nil
+	sameFamily := knowsStores && store.SameFamily(old, next)
+	usesGateway := knowsStores && !sameFamily && input.Requirements != nil && next.Traits().API.RedisGateway &&
 		store.GatewayProtocol(input.Requirements, old, next, from.Shards > 1) != ""
 	sharder, isSharder := next.(store.Sharder)
+	rejectsSnapshots := sameFamily && isSharder && !sharder.LoadsSnapshotsOf(old.ID())
+	losesReplicas := knowsStores && to.Copies < from.Copies
+
+	// Servers without a provider are the user's own, but only if they are today's and enough is known about them.
+	runs := from.Servers > 0
 	isIdentified := from.USDPerMonth != nil || !from.RuledOut
-	ownsServers := from.Provider == "" && isIdentified && (from.Kind == planfile.OptionCurrent || from.KeepsType)
+	knowsLocation := from.Provider != "" || (isIdentified && (from.Kind == planfile.OptionCurrent || from.KeepsType))
 
 	add(to.InOtherRegion(&from.Offer), planfile.OtherRegion)
-	add(known && !sameFamily && !keepsClients, planfile.OtherClients)
-	add(keepsClients && !sameFamily && len(input.Requirements.Application.Commands) == 0, planfile.UncheckedCommands)
-	add(keepsClients && !sameFamily, planfile.OtherSnapshots)
-	add(sameFamily && isSharder && !sharder.LoadsSnapshotsOf(old.ID()), planfile.OtherSnapshots)
+	add(knowsStores && !sameFamily && !usesGateway, planfile.OtherClients)
+	add(usesGateway && len(input.Requirements.Application.Commands) == 0, planfile.UncheckedCommands)
+	add(usesGateway || rejectsSnapshots, planfile.OtherSnapshots)
 	add(runs && to.NeedsLicense && !from.NeedsLicense, planfile.OtherEdition)
-	add(sameFamily && switchesClusterMode(from, to) || known && to.Copies < from.Copies, planfile.OtherTopology)
+	add(losesReplicas || (sameFamily && switchesClusterMode(from, to)), planfile.OtherTopology)
 	add(runs && to.Service != from.Service, planfile.OtherHosting)
-	add(runs && known && to.Storage != from.Storage, planfile.OtherStorage)
-	add((from.Provider != "" || ownsServers) && to.Provider != "" && to.Provider != from.Provider, planfile.OtherCloud)
+	add(runs && knowsStores && to.Storage != from.Storage, planfile.OtherStorage)
+	add(knowsLocation && to.Provider != "" && to.Provider != from.Provider, planfile.OtherCloud)
 	add(sameFamily && old.ID().Name == next.ID().Name && old.ID() != next.ID(), planfile.OtherVersion)
 	add(sameFamily && old.ID().Name != next.ID().Name, planfile.OtherServer)
 	add(sameFamily && runs && to.Compressed != from.Compressed, planfile.OtherCompression)

@@ -24,12 +24,12 @@ func NewOption(p *planfile.Plan, c *result.Curve) planfile.SizingOption {
 	o.Flash = p.Requirements.OnFlash()
 	isUndecided := slices.ContainsFunc(p.UnevaluatedTargets, func(u planfile.UnevaluatedTarget) bool { return u.Undecided })
 	o.Inconclusive = c.Best() == nil && (c.Inconclusive() || isUndecided)
-	if c.Device != nil && c.Device.Profile != "" {
-		o.Origin = model.Emulated
-	}
 	if p.Model.UsesDefaultCPU {
 		o.Origin = model.Default
+	} else if c.Device != nil && c.Device.Profile != "" {
+		o.Origin = model.Emulated
 	}
+
 	if p.RecommendedIndex == nil {
 		if len(p.Candidates) > 0 {
 			o.Type, o.Reason = p.Candidates[0].Type, p.Candidates[0].Reason
@@ -38,25 +38,29 @@ func NewOption(p *planfile.Plan, c *result.Curve) planfile.SizingOption {
 	}
 
 	best := &p.Candidates[*p.RecommendedIndex]
-	o.Type = best.Type
-	o.Nodes = best.Nodes
+	o.Type, o.Nodes = best.Type, best.Nodes
 	o.Extrapolated = best.CPUCostsScaled
 	o.Bottleneck = best.Bottleneck()
+	if best.Cost != nil {
+		o.USDPerMonth, o.Cost = &best.Cost.USDPerMonth, best.Cost
+	}
+
 	if d := best.Device; d != nil && o.Origin == model.Measured {
 		o.Origin = d.Origin // the catalog's origin, if the catalog lists lower rates than the profile
 	}
 	if d := best.Device; d != nil && p.VerificationBasis != nil {
 		_, profile := p.VerificationBasis.Model.PlanDevice()
-		o.LowerBound, o.CatalogLimits = d.LowerBound, profile.LowerBound && !d.LowerBound || best.Volume != nil && best.CPUCostsScaled
+		replacesDisturbedRates := profile.LowerBound && !d.LowerBound
+		provisionsDisks := best.Volume != nil && best.CPUCostsScaled
+		o.LowerBound, o.CatalogLimits = d.LowerBound, replacesDisturbedRates || provisionsDisks
 	}
-	if best.Cost != nil {
-		o.USDPerMonth, o.Cost = &best.Cost.USDPerMonth, best.Cost
-	}
+
+	// The changes from today's cluster are listed only if the application can keep its clients.
+	o.IsCurrentCluster = p.CurrentComparison != nil && p.CurrentComparison.KeepsCurrent
 	if len(p.Options) > 0 {
 		o.Standing = p.Options[0].Standing
 	}
-	o.IsCurrentCluster = p.CurrentComparison != nil && p.CurrentComparison.KeepsCurrent
-	if len(p.Options) > 0 && p.Option(planfile.OptionCurrent) != nil && !slices.Contains(p.Options[0].Changes, planfile.OtherClients) {
+	if p.Option(planfile.OptionCurrent) != nil && !slices.Contains(p.Options[0].Changes, planfile.OtherClients) {
 		o.Changes = p.Options[0].Changes
 	}
 	return o

@@ -18,56 +18,76 @@ var storageNames = map[planfile.Storage]string{
 	planfile.Mixed: "partly on flash",
 }
 
+// kindLabels holds the words with which the label of an option starts, for the kinds whose name says enough.
+var kindLabels = map[planfile.OptionKind]string{
+	planfile.OptionLowestCost: "lowest bill", planfile.OptionFewestServers: "fewest servers", planfile.OptionFewerServers: "fewer servers",
+	planfile.OptionWithMargin: "with margin", planfile.OptionLikeForLike: "like for like",
+	planfile.OptionGrowth: fmt.Sprintf("lasts %d months", planfile.GrowthMonths),
+}
+
 // OptionLabel names an option in a few words. An alternative is named by its differences from best, the recommended one.
 func OptionLabel(o, best *planfile.PlanOption) string {
-	var words []string
-	add := func(differs bool, text string) {
-		if differs && text != "" {
-			words = append(words, text)
-		}
-	}
-	switch o.Kind {
-	case planfile.OptionCurrent:
+	if o.Kind == planfile.OptionCurrent {
 		if o.Copies != best.Copies {
 			return fmt.Sprintf("today, RF %d", o.Copies)
 		}
 		return "today"
-	case planfile.OptionLowestCost:
-		add(true, "lowest bill")
-	case planfile.OptionFewestServers:
-		add(true, "fewest servers")
-	case planfile.OptionFewerServers:
-		add(true, "fewer servers")
-	case planfile.OptionWithMargin:
-		add(true, "with margin")
-	case planfile.OptionLikeForLike:
-		add(true, "like for like")
-	case planfile.OptionGrowth:
-		add(true, fmt.Sprintf("lasts %d months", planfile.GrowthMonths))
-	case planfile.OptionHosting:
-		add(o.Service == "" || o.Store == best.Store && !o.IsTiered(), cmp.Or(o.Service, "self-managed"))
-		add(o.Store == best.Store && o.IsTiered(), "data tiering")
 	}
-	if o == best || o.Store.Name != best.Store.Name || o.Store != best.Store && o.Service != "" {
-		add(true, deploymentName(o, best))
-	} else if o.Kind == planfile.OptionPlanned || o.Kind == planfile.OptionGrowth { // other kinds differ only in their type
-		add(storageName(o) != storageName(best), storageName(o))
+
+	label := mainDifference(o, best)
+	label = joinWords(label, ", ", compressionName(o, best))
+	if o.Copies != best.Copies {
+		label = joinWords(label, ", ", fmt.Sprint("RF ", o.Copies))
 	}
-	add(o.Service != best.Service && len(words) == 0, cmp.Or(o.Service, "self-managed"))
-	add(o.Obstacle == planfile.OtherTopology && o.Shards != best.Shards && len(words) == 0, display.Plural(o.Shards, "shard"))
-	add(o.Obstacle == planfile.OtherSize && len(words) == 0, "smaller servers")
-	for _, name := range []string{compressionName(o, best), map[bool]string{true: fmt.Sprint("RF ", o.Copies)}[o.Copies != best.Copies]} {
-		if name != "" && len(words) > 0 {
-			words[len(words)-1] += ","
-		}
-		add(true, name)
+
+	cloud := cmp.Or(catalog.ProviderTitle(o.Provider), "own servers")
+	switch {
+	case o.Provider == best.Provider:
+		return cmp.Or(label, "other server type")
+	case label == "":
+		return "on " + cloud
 	}
-	if cloud := cmp.Or(catalog.ProviderTitle(o.Provider), "own servers"); len(words) == 0 {
-		add(o.Provider != best.Provider, "on "+cloud)
-	} else {
-		add(o.Provider != best.Provider, "("+cloud+")")
+	return label + " (" + cloud + ")"
+}
+
+// mainDifference names the kind of an option, and its store or storage. If these say nothing, it names the hosting or the layout.
+func mainDifference(o, best *planfile.PlanOption) string {
+	label, hosting := kindLabels[o.Kind], cmp.Or(o.Service, "self-managed")
+	switch {
+	case o.Kind != planfile.OptionHosting:
+	case o.Store == best.Store && o.IsTiered():
+		label = "data tiering"
+	case o.Store == best.Store || o.Service == "": // otherwise the name of the deployment includes the service
+		label = hosting
 	}
-	return cmp.Or(strings.Join(words, " "), "other server type")
+
+	hasOtherStore := o.Store.Name != best.Store.Name || (o.Store != best.Store && o.Service != "")
+	mayHaveOtherStorage := o.Kind == planfile.OptionPlanned || o.Kind == planfile.OptionGrowth
+	if o == best || hasOtherStore {
+		label = joinWords(label, " ", deploymentName(o, best))
+	} else if mayHaveOtherStorage && storageName(o) != storageName(best) {
+		label = joinWords(label, " ", storageName(o))
+	}
+
+	switch {
+	case label != "":
+		return label
+	case o.Service != best.Service:
+		return hosting
+	case o.Obstacle == planfile.OtherTopology && o.Shards != best.Shards:
+		return display.Plural(o.Shards, "shard")
+	case o.Obstacle == planfile.OtherSize:
+		return "smaller servers"
+	}
+	return ""
+}
+
+// joinWords joins a and b with a separator, which it omits if one of them is empty.
+func joinWords(a, separator, b string) string {
+	if a == "" || b == "" {
+		return a + b
+	}
+	return a + separator + b
 }
 
 // OptionName is OptionLabel with the store, which a row of a table needs to be read on its own.

@@ -130,34 +130,28 @@ func (pl *Planner) relaxDefaultMargins(r *requirements.Requirements) {
 	if s == nil || t.Servers == 0 || t.Servers > MaxNodes || !s.Traits().Storage.Eviction {
 		return
 	}
-	evaluate := func(r *requirements.Requirements) (*Shape, [planfile.NumResources]float64) {
-		c, l := pl.ResolveCurrentCluster(r), &Loads{}
-		EvaluateStates(c.Shape, new(c.demand(c.Median())), &c.Machine, l)
-		use := l.Utilization[planfile.Healthy]
-		if !t.Evicting {
-			use[planfile.Memory] = l.Highest(planfile.Memory)
-		} else if t.WatchedSeconds == 0 && pl.Req.Cache.Full && pl.CurrentType != nil { // its maxmemory is assumed to leave space for forks
-			use[planfile.Memory] = c.memoryQuantile((1 + r.Probability) / 2)
-		}
-		return c.Shape, use
-	}
-	shape, use := evaluate(r)
+
+	shape, use := pl.currentUtilization(r)
 	if r.IsAssumed(nil, requirements.KeyShardSize) && (shape.Shards.Count == 1 || use[planfile.ShardSize] > 1) {
 		pl.Req.Store.MaxShardSize = 0
 	}
-	isCache := r.CanKeepEvicting() && !r.EvictsQueue() || t.WatchedSeconds == 0 && (r.Store.EvictsAnyKey() || !s.Traits().Storage.Snapshots)
-	isFull := t.Evicting || use[planfile.Memory] > 1
+
+	// A full memory is normal for a cache, unless the user has said how large it must be.
+	mayEvict := r.CanKeepEvicting() && !r.EvictsQueue()
+	isAssumedToEvict := t.WatchedSeconds == 0 && (r.Store.EvictsAnyKey() || !s.Traits().Storage.Snapshots)
+	isFullCache := (mayEvict || isAssumedToEvict) && (t.Evicting || use[planfile.Memory] > 1)
 	isSizedByUser := r.Targets.HitRatio > 0 || r.DataScale() > 1 || !r.IsAssumed(nil, "cache.full") || !r.IsAssumed(nil, "limits.memory")
-	if !isCache || !isFull || isSizedByUser || store.ForbidsEviction(pl.Store, r) {
+	if !isFullCache || isSizedByUser || store.ForbidsEviction(pl.Store, r) {
 		return
 	}
 	pl.Req.Cache.Full = true
+
 	// A cache that evicts holds only the records that fit, so scale the records down. The overhead does not shrink with
 	// them, so this takes several iterations.
 	const steps, targetFill = 8, 0.999
 	r = r.Clone()
 	for range steps {
-		_, use := evaluate(r)
+		_, use := pl.currentUtilization(r)
 		f := targetFill / use[planfile.Memory]
 		if !(t.Evicting && f < targetFill && f > 0) {
 			break
@@ -166,6 +160,22 @@ func (pl *Planner) relaxDefaultMargins(r *requirements.Requirements) {
 		pl.Req.ScaleRecords(f)
 		pl.EvictedShare = 1 - (1-pl.EvictedShare)*f
 	}
+}
+
+// currentUtilization returns the shape of today's cluster, and its utilization when it is healthy. The memory of a cluster
+// that does not evict must suffice in every state.
+func (pl *Planner) currentUtilization(r *requirements.Requirements) (*Shape, [planfile.NumResources]float64) {
+	c, l := pl.ResolveCurrentCluster(r), &Loads{}
+	EvaluateStates(c.Shape, new(c.demand(c.Median())), &c.Machine, l)
+
+	use := l.Utilization[planfile.Healthy]
+	switch today := &pl.CurrentCluster; {
+	case !today.Evicting:
+		use[planfile.Memory] = l.Highest(planfile.Memory)
+	case today.WatchedSeconds == 0 && pl.Req.Cache.Full && pl.CurrentType != nil: // its maxmemory is assumed to leave space for forks
+		use[planfile.Memory] = c.memoryQuantile((1 + r.Probability) / 2)
+	}
+	return c.Shape, use
 }
 
 // chooseEvictionPolicy makes the configuration evict keys if the plan or today's application relies on eviction.

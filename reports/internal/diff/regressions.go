@@ -21,42 +21,58 @@ func findRegressions(runs []*Run, threshold float64) (list []Evaluation) {
 			list = append(list, Evaluation{Of: of, Run: sideName(runs, 1), Decision: d, Text: fmt.Sprintf(format, args...)})
 		}
 	}
+
 	for _, op := range stats.Operations(runs[0].Folder) {
-		var sums [2]result.Operation
-		for i, r := range runs {
-			sum, o := &sums[i%2], r.Folder.Summary.Operations[op]
-			sum.Count, sum.OK, sum.NotFound = sum.Count+o.Count, sum.OK+o.OK, sum.NotFound+o.NotFound
+		before, after := sumOperations(runs, 0, op), sumOperations(runs, 1, op)
+		if after.Count == 0 && before.Count > 0 {
+			add(op+".misses", Undecided, "%s: the candidate has no such operations, against %s before", op, display.Count(before.Count))
 		}
-		if sums[1].Count == 0 && sums[0].Count > 0 {
-			add(op+".misses", Undecided, "%s: the candidate has no such operations, against %s before", op, display.Count(sums[0].Count))
-		}
-		errors, misses := result.Gate{Threshold: threshold}.JudgeCounts(op, sums[0], sums[1])
-		a, b := share{sums[0].Count - sums[0].OK, sums[0].Count}, share{sums[1].Count - sums[1].OK, sums[1].Count}
-		add(op+".failures", errors.Decision, "%s: %v operations failed or are in doubt, against %v before", op, b, a)
-		a, b = share{sums[0].NotFound, sums[0].OK}, share{sums[1].NotFound, sums[1].OK}
-		add(op+".misses", misses.Decision, "%s: %v operations found no record, against %v before", op, b, a)
+		failures, misses := result.Gate{Threshold: threshold}.JudgeCounts(op, before, after)
+		add(op+".failures", failures.Decision, "%s: %v operations failed or are in doubt, against %v before",
+			op, share{after.Count - after.OK, after.Count}, share{before.Count - before.OK, before.Count})
+		add(op+".misses", misses.Decision, "%s: %v operations found no record, against %v before",
+			op, share{after.NotFound, after.OK}, share{before.NotFound, before.OK})
 	}
-	var outageSec [2]float64
+
+	var outageSecBefore, outageSecAfter float64
 	var newOutages, newlyMissed int
 	for pair := range slices.Chunk(runs, 2) {
-		a, b := &pair[0].Folder.Summary, &pair[1].Folder.Summary
-		outageSec[0], outageSec[1] = outageSec[0]+stalledSec(a), outageSec[1]+stalledSec(b)
-		if stalledSec(a) == 0 && stalledSec(b) >= minGatedOutageSec {
+		before, after := &pair[0].Folder.Summary, &pair[1].Folder.Summary
+		outageSecBefore += stalledSec(before)
+		outageSecAfter += stalledSec(after)
+		if stalledSec(before) == 0 && stalledSec(after) >= minGatedOutageSec {
 			newOutages++
 		}
-		if missesTargetOf(b, a) {
+		if missesTargetOf(after, before) {
 			newlyMissed++
 		}
 	}
-	// A regression fails the gate if every pair has it.
-	inAllPairs := func(n int) Decision { return map[bool]Decision{true: Fail, false: Undecided}[2*n == len(runs)] }
-	if outageSec[1] > (1+threshold)*outageSec[0] {
-		add("outages", inAllPairs(newOutages), "outages lasted %.2f s in all, against %.2f s before", outageSec[1], outageSec[0])
+
+	// A regression fails the gate only if every pair has it.
+	decide := func(pairs int) Decision {
+		if 2*pairs == len(runs) {
+			return Fail
+		}
+		return Undecided
+	}
+	if outageSecAfter > (1+threshold)*outageSecBefore {
+		add("outages", decide(newOutages), "outages lasted %.2f s in all, against %.2f s before", outageSecAfter, outageSecBefore)
 	}
 	if newlyMissed > 0 {
-		add("slo", inAllPairs(newlyMissed), "%s missed a latency target that the baseline met", display.Plural(newlyMissed, "run"))
+		add("slo", decide(newlyMissed), "%s missed a latency target that the baseline met", display.Plural(newlyMissed, "run"))
 	}
 	return list
+}
+
+// sumOperations adds up the counts of an operation in every second run, beginning with runs[first].
+func sumOperations(runs []*Run, first int, op string) (sum result.Operation) {
+	for i := first; i < len(runs); i += 2 {
+		o := runs[i].Folder.Summary.Operations[op]
+		sum.Count += o.Count
+		sum.OK += o.OK
+		sum.NotFound += o.NotFound
+	}
+	return sum
 }
 
 type share result.Share
