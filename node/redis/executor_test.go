@@ -100,7 +100,7 @@ func TestAHashStoresTheFieldsOfAPlainList(t *testing.T) {
 			var commands, replies []string
 			for range 1 + random.IntN(2*maxLinearSearches) {
 				name := strings.Repeat("n", 9*random.IntN(20))
-				value := strings.Repeat("v", []int{0, 1, 127, 128, 300, 16384}[random.IntN(6)])
+				value := strings.Repeat("v", []int{0, 1, 127, 128, 255, 16384}[random.IntN(6)])
 				i := slices.IndexFunc(want, func(f [2]string) bool { return f[0] == name })
 
 				command, reply := "hset "+name+" "+value, 0
