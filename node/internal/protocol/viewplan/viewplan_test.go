@@ -8,6 +8,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/internal/protocol/roster"
 	"headroom/node/internal/protocol/wallclock"
+	"headroom/node/lineage"
 	"headroom/node/partition"
 	"headroom/node/wire"
 )
@@ -153,4 +154,22 @@ func TestPartitionsAreRevivedOnlyIfAMemberCanStoreThem(t *testing.T) {
 	f(true, nil, true)
 	f(false, nil, false)
 	f(true, []string{"a"}, false)
+}
+
+func TestHasFillsOnlyWhileAReplicaIsIncomplete(t *testing.T) {
+	empty := func() *partition.MemberReport { return reportOf(&partition.Settings{}, "default") }
+	full := func() *partition.MemberReport {
+		r := empty()
+		key := cluster.ViewKey{Counter: 1, Proposer: 1, Inc: 1}
+		r.Namespaces[0].Report = new(partition.Report)
+		r.Namespaces[0].Report.Replicas[7] = lineage.Replica{State: lineage.Full, Key: key}
+		return r
+	}
+
+	if !planFor(full(), empty()).Namespaces["default"].HasFills {
+		t.Error("HasFills is false although one member lacks a partition")
+	}
+	if planFor(full(), full()).Namespaces["default"].HasFills {
+		t.Error("HasFills is true although both members have the partition")
+	}
 }
