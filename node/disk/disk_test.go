@@ -2,6 +2,7 @@ package disk
 
 import (
 	"bytes"
+	"crypto/rand"
 	"errors"
 	"io"
 	"io/fs"
@@ -43,6 +44,29 @@ func openWith(t *testing.T, path string, o Options) Device {
 	}
 	t.Cleanup(func() { d.Close() })
 	return d
+}
+
+func TestTmpfsKeepsTransfersOfAnySize(t *testing.T) {
+	dir, err := os.MkdirTemp("/dev/shm", "headroom-")
+	if err != nil {
+		t.Skip(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	d := openFile(t, filepath.Join(dir, "dev"), 1<<20)
+	if !d.(*osDevice).onTmpfs {
+		t.Fatal("/dev/shm is not recognized as a tmpfs")
+	}
+
+	for _, size := range []int{testBlock, copyPieceSize, copyPieceSize + testBlock, 1<<20 - testBlock} {
+		want, got := AlignedBuffer(size), AlignedBuffer(size)
+		rand.Read(want)
+		if err := errors.Join(d.WriteAt(want, testBlock), d.Sync(), d.ReadAt(got, testBlock)); err != nil {
+			t.Fatal(err)
+		}
+		if !bytes.Equal(got, want) {
+			t.Errorf("a read of %d bytes differs from the write", size)
+		}
+	}
 }
 
 func TestFileKeepsWholeBlocksAndRefusesOthers(t *testing.T) {

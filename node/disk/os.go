@@ -14,6 +14,7 @@ import (
 
 	"headroom/node/disk/ring"
 	"headroom/node/linux"
+	"headroom/node/timer"
 )
 
 // Options configures Open.
@@ -39,6 +40,7 @@ type osDevice struct {
 	info      Info
 	size      int64
 	blockSize int
+	onTmpfs   bool // the CPU copies the data; see copyPieceSize
 
 	mu       sync.Mutex // guards refCount and closed
 	refCount int        // number of requests in flight and open streams
@@ -131,6 +133,8 @@ func (d *osDevice) prepare(o Options) error {
 	}
 	switch {
 	case st.Mode().IsRegular():
+		// Unless the file is non-blocking, io_uring passes each read of tmpfs to a thread, which then waits for a core.
+		d.onTmpfs = linux.IsOnTmpfs(int(d.f.Fd())) && unix.SetNonblock(int(d.f.Fd()), true) == nil
 		return d.setFileSize(st.Size(), o.Size)
 	case st.Mode()&os.ModeDevice != 0 && st.Mode()&os.ModeCharDevice == 0:
 		d.info.Kind = "block"
@@ -193,22 +197,43 @@ func (d *osDevice) setBlockDeviceSize(want int64) error {
 	return nil
 }
 
+// copyPieceSize is the most that one call copies from or to tmpfs. For a whole write block, a thread of io_uring would
+// keep a core from the requests for up to a millisecond.
+const copyPieceSize = 64 << 10
+
 func (d *osDevice) ReadAt(p []byte, off int64) error {
-	if d.ring != nil {
+	switch {
+	case d.onTmpfs && len(p) > copyPieceSize:
+		return d.transferAll(p, off, inPieces(d.f.ReadAt))
+	case d.ring != nil:
 		return d.transferAll(p, off, d.ring.Read)
 	}
 	return d.transferAll(p, off, d.f.ReadAt)
 }
 
 func (d *osDevice) WriteAt(p []byte, off int64) error {
-	if d.ring != nil {
+	switch {
+	case d.onTmpfs: // io_uring may reject the write, because the file is non-blocking
+		return d.transferAll(p, off, inPieces(d.f.WriteAt))
+	case d.ring != nil:
 		return d.transferAll(p, off, d.ring.Write)
 	}
 	return d.transferAll(p, off, d.f.WriteAt)
 }
 
+// A transferFunc reads or writes p at off, or the first n bytes of it.
+type transferFunc func(p []byte, off int64) (n int, err error)
+
+// inPieces returns a transferFunc that yields, and then copies one piece.
+func inPieces(do transferFunc) transferFunc {
+	return func(p []byte, off int64) (int, error) {
+		timer.Yield()
+		return do(p[:min(len(p), copyPieceSize)], off)
+	}
+}
+
 // transferAll calls do until all of p was read or written.
-func (d *osDevice) transferAll(p []byte, off int64, do func(p []byte, off int64) (int, error)) error {
+func (d *osDevice) transferAll(p []byte, off int64, do transferFunc) error {
 	if err := checkRange(d, len(p), off); err != nil {
 		return err
 	}

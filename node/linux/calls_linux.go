@@ -51,6 +51,12 @@ func DirectAlign(fd int) int {
 	return align
 }
 
+// IsOnTmpfs reports whether an open file is in a tmpfs.
+func IsOnTmpfs(fd int) bool {
+	var fs unix.Statfs_t
+	return unix.Fstatfs(fd, &fs) == nil && fs.Type == unix.TMPFS_MAGIC
+}
+
 // TotalMemory returns the machine's memory in bytes, or 0 if it is unknown.
 func TotalMemory() int64 {
 	var s unix.Sysinfo_t

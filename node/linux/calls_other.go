@@ -38,6 +38,9 @@ func Exchange(_, _ string) error { return Require("exchanging file names") }
 // DirectAlign returns 0: the alignment is unknown.
 func DirectAlign(int) int { return 0 }
 
+// IsOnTmpfs returns false.
+func IsOnTmpfs(int) bool { return false }
+
 // TotalMemory returns 0: the size is unknown.
 func TotalMemory() int64 { return 0 }
 

@@ -8,17 +8,19 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/contention"
 	"headroom/node/internal/member"
+	"headroom/node/timer"
 )
 
 // runMigrations runs a namespace's migration core until ctx ends. Each call of TickMigration holds
 // the lock for less than 1 ms. The loop yields between calls, so that requests have priority.
 func (n *Node) runMigrations(ctx context.Context, ns *namespace) {
 	contention.Label()
-	timer := time.NewTimer(time.Hour)
-	defer timer.Stop()
+	idle := time.NewTimer(time.Hour)
+	defer idle.Stop()
 	for ctx.Err() == nil {
 		busy, deadline := ns.TickMigration(n.monotonicNow())
 		if busy {
+			timer.Yield()
 			runtime.Gosched()
 			continue
 		}
@@ -26,11 +28,11 @@ func (n *Node) runMigrations(ctx context.Context, ns *namespace) {
 		if deadline != cluster.Never {
 			wait = max(deadline.Sub(n.monotonicNow()), time.Millisecond)
 		}
-		timer.Reset(wait)
+		idle.Reset(wait)
 		select {
 		case <-ctx.Done():
 		case <-ns.wakeMigration:
-		case <-timer.C:
+		case <-idle.C:
 		}
 	}
 }

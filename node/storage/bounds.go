@@ -5,6 +5,7 @@ import (
 
 	"headroom/node/hlc"
 	"headroom/node/record"
+	"headroom/node/timer"
 )
 
 // Bounds summarizes the entries of an index page, so that a periodic pass can skip the pages in which nothing is due. The
@@ -72,6 +73,7 @@ const entriesPerSearch = 256
 // Like Scan, it does a part of the work, starting at zero or at the cursor that the last call returned. An evicted version
 // has the expiry with which it was written. Both functions run under the partition's lock, and must not call the engine.
 func (e *Engine) Search(p int, c Cursor, wanted func(b *Bounds) bool, fn func(d *record.Digest, m *record.Meta)) (next Cursor, done bool) {
+	timer.Yield()
 	var m record.Meta
 	return e.searchEntries(p, c, wanted, func(en *entry) {
 		en.copyMetaTo(&m)

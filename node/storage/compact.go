@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/timer"
 )
 
 // Compaction is a pass over the index that moves bodies and index segments out of sparse spans, so that slots of
@@ -43,7 +44,12 @@ func (e *Engine) compactedCapacity() int64 { return e.memory.Limit.Load() / 16 *
 func (e *Engine) RunCompaction(ctx context.Context) {
 	for {
 		began, pause := time.Now(), time.Second
-		if e.compact(movesPerStep) {
+		running := true
+		for i := 0; running && i < movesPerStep; i++ {
+			timer.Yield()
+			running = e.compact(1)
+		}
+		if running {
 			pause = pauseFactor * time.Since(began)
 		}
 		select {

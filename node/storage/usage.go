@@ -4,6 +4,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/internal/slab"
 	"headroom/node/record"
+	"headroom/node/timer"
 )
 
 // Usage describes a resource that records fill: the memory limit, or a device.
@@ -121,6 +122,7 @@ func (e *Engine) sampleEntries(n int, fn func(en *entry, m *record.Meta)) {
 	end := Cursor(float64(scanEnd) * min(float64(n)/float64(entries), 1))
 	for p := range cluster.Partitions {
 		for c := Cursor(0); c < end; {
+			timer.Yield()
 			c, _ = e.visitRange(p, c, end, entriesPerSearch, fn)
 		}
 	}

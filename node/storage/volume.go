@@ -11,6 +11,7 @@ import (
 
 	"headroom/node/contention"
 	"headroom/node/disk"
+	"headroom/node/timer"
 )
 
 // Limits of a volume.
@@ -219,6 +220,10 @@ func (v *volume) rotateBufferLocked(why appendPurpose, tombstone bool) (*buffer,
 			reserve += deleteReserveBlocks
 		}
 	}
+	if len(v.freeBlocks) <= reserve+v.slackBlocks()*3/2 { // defragmentation is falling behind
+		timer.SuspendYield()
+	}
+
 	switch {
 	case why == purposeClientWrite && len(v.writeQueue)*v.writeBlockSize >= max(maxQueuedBytes, 2*v.writeBlockSize):
 		v.stats.Overloads++

@@ -10,6 +10,7 @@ import (
 	"headroom/node/contention"
 	"headroom/node/disk"
 	"headroom/node/record"
+	"headroom/node/timer"
 )
 
 // Background work consists of steps. Run calls them from each device's goroutines. A simulation calls them one at a
@@ -184,7 +185,10 @@ func (e *Engine) defragment(v *volume, s *disk.Stream) bool {
 // reports whether any record could not be moved for lack of space.
 func (e *Engine) evacuateBlock(v *volume, s *disk.Stream, n uint32, seq uint64) (stuck bool, err error) {
 	defer e.awaitDrops() // otherwise the caller would take dropped records for unreadable ones
-	move := func(r *storedRecord, at int) { stuck = !e.moveRecord(v, r, makeLoc(v.slot, n, at)) || stuck }
+	move := func(r *storedRecord, at int) {
+		timer.Yield()
+		stuck = !e.moveRecord(v, r, makeLoc(v.slot, n, at)) || stuck
+	}
 	if parts := v.liveRanges(n, seq); parts != nil {
 		data, err := v.readRanges(s, n, parts)
 		if err != nil {

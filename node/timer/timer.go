@@ -6,7 +6,8 @@
 // matters for the CPU use of an idle node. On systems other than Linux, it falls back to a Go
 // timer.
 //
-// Only one goroutine may wait at a time. Start reading at Timer.
+// Only one goroutine may wait at a time. Start reading at Timer. Yield uses one to
+// divide background work into time slices.
 package timer
 
 import (

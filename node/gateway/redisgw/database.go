@@ -14,6 +14,7 @@ import (
 	"headroom/node/record"
 	"headroom/node/redis"
 	"headroom/node/redis/resp"
+	"headroom/node/timer"
 	"headroom/node/wire"
 )
 
@@ -58,6 +59,7 @@ func (w *worker) queryKeys(positions []cursor, digests int) ([]wire.KeyPage, res
 	for retry := (retryTimer{}); ; retry.pause() {
 		w.wave.firstID = w.Inbox.BeginRound(len(positions))
 		for i, c := range positions {
+			timer.Yield()
 			q := wire.KeyQuery{Cursor: uint32(c), Digests: uint16(digests), Database: w.session.database}
 			w.submit(i, wire.KindRedisKeys, &record.Digest{byte(c.partition()), byte(c.partition() >> 8)}, q.Append(nil))
 		}
@@ -159,6 +161,7 @@ func (w *worker) scanOnce(l *keyList, in scope, o *redis.ScanOptions) resp.Error
 		w.addStep(c, w.queueFor(d, nil), [][]byte{o.Pattern, o.Type})
 	}
 	err := w.drainTo(func(s *step) error {
+		timer.Yield()
 		switch {
 		case len(s.reply) == 0:
 		case s.reply[0] == '-':

@@ -10,6 +10,7 @@ import (
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
 	"headroom/node/storage"
+	"headroom/node/timer"
 	"headroom/node/wire"
 )
 
@@ -117,6 +118,7 @@ func (p *scanner) Read() {
 	cursor := decodeScanCursor(p.request.Cursor)
 	for !p.reply.Done && !p.pageFull && len(p.items) < limit &&
 		len(p.bodies) < targetScanPageBytes && p.n.host.Now().Sub(began) < maxScanPageTime {
+		timer.Yield()
 		cursor, p.reply.Done = p.scanNextBatch(cursor, min(scanRecordsPerLock, limit-len(p.items)))
 	}
 	p.reply.Next, p.reply.Items = cursor.encode(), p.items

@@ -18,6 +18,7 @@ import (
 	"headroom/node/internal/admin/adminclient"
 	"headroom/node/internal/admin/console"
 	"headroom/node/server"
+	"headroom/node/timer"
 	"headroom/workloads/command"
 )
 
@@ -74,6 +75,9 @@ func (l *liveConfig) run(ctx context.Context, cfg server.Config, stdout io.Write
 	if have := n.Status().Network.ReceiveBuffer; have > 0 && have < health.MinUDPBufferBytes {
 		cfg.Log.Warn("the UDP receive buffer is small, so bursts may be dropped; set net.core.rmem_max and net.core.wmem_max to 7500000 on the machine",
 			"bytes", have)
+	}
+	if err := timer.EnableYield(); err != nil {
+		cfg.Log.Warn("background work may delay requests", "err", err)
 	}
 	running, stop := context.WithCancel(context.Background())
 	var wg sync.WaitGroup

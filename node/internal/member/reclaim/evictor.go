@@ -18,6 +18,7 @@ import (
 	"headroom/node/partition"
 	"headroom/node/record"
 	"headroom/node/storage"
+	"headroom/node/timer"
 	"headroom/node/wire"
 )
 
@@ -151,6 +152,9 @@ func (e *Evictor) Step() time.Duration {
 	} else {
 		e.core.Disable(now.Mono)
 	}
+	if threshold > 0 && e.core.IsNearStopWrites() && !e.core.Stalled() {
+		timer.SuspendYield()
+	}
 	e.stalled.Store(e.core.Stalled())
 	e.suspended.Store(e.core.IsSuspended())
 	waiting := e.exchangeCutoffs(now.Mono)
@@ -218,6 +222,7 @@ func (e *Evictor) sampleIndex(now txn.ClockReading, c *viewplan.Namespace) evict
 		LRU:              c.Eviction.LRU,
 		ReplicaCounts:    e.countReplicas(c),
 		HasAbsentMembers: len(e.cfg.Node.AbsentNodes()) > 0,
+		Yield:            timer.Yield,
 	}
 	links := e.cfg.Namespace.Deliveries()
 	e.cfg.Store.Sample(evict.SampleSize, func(m *record.Meta, size int) {

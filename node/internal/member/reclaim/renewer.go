@@ -14,6 +14,7 @@ import (
 	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/partition"
 	"headroom/node/record"
+	"headroom/node/timer"
 	"headroom/node/wire"
 )
 
@@ -86,6 +87,7 @@ func (r *renewer) startRenewals(now cluster.Instant, ns Namespace) (waiting bool
 
 	r.inFlight.Add(int64(n))
 	for _, d := range batch {
+		timer.Yield()
 		ns.Renew(d, r, now.Add(requestTimeout))
 	}
 	return waiting

@@ -196,6 +196,8 @@ type Sample struct {
 	ReplicaCounts   ReplicaCounts
 	// HasAbsentMembers is set while a former member may return. Its capacity is unknown, and may be far larger.
 	HasAbsentMembers bool
+	// Yield, if not nil, is called between the steps of choosing a cutoff, which takes milliseconds in all.
+	Yield func()
 }
 
 // CheckUsage compares the usage with the threshold. If a resource is above it and a new cutoff is due, it
@@ -241,7 +243,7 @@ func (c *Core) byteLimits(u *storage.Usage) (threshold, halfway float64) {
 func (c *Core) chooseCutoffs(now cluster.Instant, s Sample, short []storage.Usage, isSmall func() bool) storage.Cutoffs {
 	heldBack := c.suspended // the first time, the node may only be waiting for the other members' capacities
 	c.suspended = false
-	p := cutoffPlanner{sample: s.Entries, lru: s.LRU, nowStamp: hlc.Stamp(s.NowMS) << 16}
+	p := cutoffPlanner{sample: s.Entries, lru: s.LRU, nowStamp: hlc.Stamp(s.NowMS) << 16, yield: s.Yield}
 	for _, p.writeTimeBound = range p.writeTimeBounds(hlc.Stamp(s.SafeMS) << 16) {
 		p.knownCutoffs = s.KnownCutoffs
 		c.targetUnreachable = false
@@ -327,6 +329,9 @@ func (c *Core) Sweep(now cluster.Instant, r Replicas) {
 		c.deleteCutoffs = nil
 	}
 }
+
+// IsNearStopWrites reports whether the usage was past halfway from the threshold to stop-writes at the last CheckUsage.
+func (c *Core) IsNearStopWrites() bool { return c.nearStopWrites }
 
 // NextStepDelay returns the time until the next step. waiting is set if a member has yet to acknowledge a cutoff, and
 // hasThreshold is set if the node is configured to evict.

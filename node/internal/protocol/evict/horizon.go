@@ -58,14 +58,17 @@ func (c *Core) WarnOfEviction(now cluster.Instant, l Load, sample func() Sample)
 	c.leastFill = fill
 
 	s := sample()
-	p := cutoffPlanner{sample: s.Entries, recordCost: fullest.Cost, knownCutoffs: s.KnownCutoffs}
+	p := cutoffPlanner{sample: s.Entries, recordCost: fullest.Cost, knownCutoffs: s.KnownCutoffs, yield: s.Yield}
 	return p.withHorizon(share)
 }
 
 // withHorizon returns the known cutoffs with a horizon after the given share of the records that they leave. It reorders
 // the sample.
 func (p *cutoffPlanner) withHorizon(share float64) storage.Cutoffs {
-	slices.SortFunc(p.sample, func(a, b Entry) int { return cmp.Compare(a.Meta.Version.Stamp, b.Meta.Version.Stamp) })
+	slices.SortFunc(p.sample, func(a, b Entry) int {
+		p.countStep()
+		return cmp.Compare(a.Meta.Version.Stamp, b.Meta.Version.Stamp)
+	})
 	evicted, _ := p.estimateFreedShare(p.knownCutoffs)
 
 	var left float64

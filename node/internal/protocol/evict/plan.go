@@ -37,6 +37,17 @@ type cutoffPlanner struct {
 	nowStamp hlc.Stamp
 	// writeTimeBound protects the versions written at or after this time from eviction; see writeTimeBounds.
 	writeTimeBound hlc.Stamp
+
+	yield func() // see Sample.Yield
+	steps int
+}
+
+// countStep counts the visit or comparison of an entry, and yields after some microseconds of them.
+func (p *cutoffPlanner) countStep() {
+	p.steps++
+	if p.steps%256 == 0 && p.yield != nil {
+		p.yield()
+	}
 }
 
 func (p *cutoffPlanner) isEvictable(m *record.Meta) bool {
@@ -61,7 +72,10 @@ func (p *cutoffPlanner) writeTimeBounds(safe hlc.Stamp) []hlc.Stamp {
 	if len(written) == 0 {
 		return candidates
 	}
-	slices.Sort(written)
+	slices.SortFunc(written, func(a, b hlc.Stamp) int {
+		p.countStep()
+		return cmp.Compare(a, b)
+	})
 	median, newest := written[len(written)/2], written[len(written)-1]
 	list := slices.DeleteFunc(candidates, func(bound hlc.Stamp) bool { return bound <= median })
 	if len(list) == 0 || newest.Millis() > p.nowStamp.Millis()+hlc.MaxAheadMS {
@@ -76,6 +90,7 @@ func (p *cutoffPlanner) estimateFreedShare(c storage.Cutoffs) (freed, tombstones
 	var total, gone, left int64
 	entry := p.recordCost(0)
 	for i := range p.sample {
+		p.countStep()
 		r := &p.sample[i]
 		cost := p.recordCost(r.Size)
 		total += cost
@@ -133,6 +148,7 @@ func (p *cutoffPlanner) searchCutoffs(share float64, expiry func(m *record.Meta)
 		}
 	}
 	slices.SortFunc(ends, func(a, b storage.Cutoff) int {
+		p.countStep()
 		return cmp.Or(cmp.Compare(a.Expiry, b.Expiry), cmp.Compare(a.Before, b.Before))
 	})
 	upTo := func(i int) storage.Cutoffs {
