@@ -15,7 +15,7 @@ export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 BUILD = $(GO) build $(shell git status -s >/dev/null 2>&1 && echo -buildvcs=auto)
 
 .DEFAULT_GOAL := help
-.PHONY: help release-check mutate accuracy apidiff build cross install uninstall packages image test check static race sim sim-planted sim-figures sim-verdicts soak crash bench bench-planner bench-commands bench-peers bench-cpu bench-gate bench-scale bench-scaling compat plan-bytes manifests e2e e2e-kubernetes demo fmt lint deadcode clean
+.PHONY: help release-check mutate accuracy apidiff build cross install uninstall packages image test check static race sim sim-planted sim-figures sim-verdicts soak crash bench bench-planner bench-commands bench-peers bench-cpu bench-tail bench-gate bench-scale bench-scaling compat plan-bytes manifests e2e e2e-kubernetes demo fmt lint deadcode clean
 
 # The targets that `make help` describes. It only names the others.
 COMMON := build install demo test check lint fmt e2e sim bench packages clean
@@ -165,6 +165,9 @@ bench-peers: build ## compare with Valkey, Redis, Kvrocks, memcached and fio (25
 
 bench-cpu: build ## compare CPU per operation with Valkey, valkey-benchmark and fio (5 minutes, needs a quiet machine)
 	@$(GO) run ./hack/bench --peers valkey,valkey-tls --tcp --rounds 9 --each 600ms $(FLAGS) cpu
+
+bench-tail: build ## measure p99 and p99.9 beside Valkey and Kvrocks, and during background tasks (8 minutes, needs a quiet machine)
+	@$(GO) run ./hack/bench $(FLAGS) $(or $(CASES),tail)
 
 bench-gate: build ## fail if slower than an earlier commit: make bench-gate BASE=COMMIT (10 minutes)
 	@$(GO) run ./hack/bench --base '$(or $(BASE),$(error give BASE=COMMIT))' $(FLAGS) $(or $(CASES),gate)

@@ -126,8 +126,9 @@ func (b *bench) tempDir() string {
 
 // setenv sets a variable for the processes that the current scope starts.
 func (b *bench) setenv(name, value string) {
+	old := os.Getenv(name)
 	check(os.Setenv(name, value))
-	b.cleanup(func() { os.Unsetenv(name) })
+	b.cleanup(func() { os.Setenv(name, old) })
 }
 
 func (b *bench) sleep(d time.Duration) { check(rig.Sleep(b.ctx, d)) }

@@ -14,6 +14,7 @@ var caseGroups = map[string]string{
 	"cpu":   "gets unpipelined small medium large device cluster",
 	"gate": "small large cluster flash puts-1KiB-500us puts-1KiB-2ms puts-8KiB-500us puts-8KiB-2ms hot-keys " +
 		"latency latency-single latency-500us sdk-get sdk-batch-get sdk-batch-put sdk-put",
+	"tail":      "tail-steady tail-scan tail-backup tail-eviction tail-rebuild",
 	"footprint": "idle memory connections links",
 	"scaling":   "memory-reads replicated-writes device-reads device-writes migration",
 }
@@ -87,6 +88,13 @@ var allCases = []benchCase{
 		setup{workload: sdkWorkload, sdkMode: "put", nodes: 4, inFlight: 64}.run},
 	{"strong-gets", "gets with strong consistency and AP, three nodes, 256 in flight", strongAndAPSetup(uniformGetsWorkload).run},
 	{"strong-puts", "puts with strong consistency and AP, three nodes, 256 in flight", strongAndAPSetup(uniformPutsWorkload + "value-size=100B").run},
+
+	// Tail latency through the Redis protocol, with half writes of 1 KiB.
+	{"tail-steady", "response times at 12,000 operations/s, beside Valkey and Kvrocks", measureSteadyTail},
+	{"tail-scan", "response times during SCAN, at a third of the maximum load", tailTaskCase{1, "a scan", scan}.run},
+	{"tail-backup", "the same during a backup", tailTaskCase{1, "a backup", backup}.run},
+	{"tail-eviction", "the same during LRU eviction", tailTaskCase{1, "eviction", eviction}.run},
+	{"tail-rebuild", "the same on two nodes, while one fills the other", tailTaskCase{2, "a rebuild", rebuild}.run},
 
 	// Failures.
 	{"kills", "30 kills of one node of four under 2,000 operations/s: failover time, rebuild time, lost writes", measureKills},

@@ -41,6 +41,7 @@ type options struct {
 	base       string
 	includeTCP bool
 	rate       units.Rate
+	storages   []string
 
 	// This flag applies to the case "compression".
 	dataFile string
@@ -113,10 +114,11 @@ func (o *options) parse(args []string) ([]string, error) {
 	f.StringSliceVar(&o.peers, "peers", peerServers, "the other `SERVERS`; those that are not on PATH are left out")
 	f.StringVar(&o.base, "base", "", "replace the peers by this `COMMIT`, or directory with a headroom-node; fail if slower")
 	f.BoolVar(&o.includeTCP, "tcp", false, "also run clusters with node-transport tcp")
-	f.Func("rate", "latency cases: offer this `RATE`", func(s string) (err error) {
+	f.Func("rate", "latency and tail cases: offer this `RATE`", func(s string) (err error) {
 		o.rate, err = units.ParseRate(s)
 		return err
 	})
+	f.StringSliceVar(&o.storages, "storage", tailStorages, "tail cases: keep the records in these `PLACES`")
 
 	f.StringVar(&o.dataFile, "data", "", "compression: `FILE` with one record per line")
 
@@ -145,6 +147,8 @@ func (o *options) validate() error {
 		return errors.New("want --each of 10ms or more")
 	case o.records != 0 && o.records < 1000:
 		return errors.New("want --records of 1000 or more")
+	case slices.ContainsFunc(o.storages, func(s string) bool { return !slices.Contains(tailStorages, s) }):
+		return fmt.Errorf("want --storage with some of %s", strings.Join(tailStorages, ","))
 	}
 	for _, name := range o.peers {
 		if !slices.Contains(peerServers, name) {

@@ -32,9 +32,10 @@ type redisDataSet struct {
 	records    int
 	valueBytes int
 	onFile     bool
-	inHash     bool  // the records are the fields of one hash
-	nodes      int   // from two on, each record has two replicas, and Valkey has a primary and a replica
-	cpus       []int // the CPUs that all servers share; empty means all
+	inHash     bool              // the records are the fields of one hash
+	nodes      int               // from two on, each record has two replicas, and Valkey has a primary and a replica
+	cpus       []int             // the CPUs that all servers share; empty means all
+	flags      map[string]string // replaces the default flags of Headroom's nodes
 }
 
 // A redisLoad is one run of valkey-benchmark. It has a fixed number of requests rather than a duration, so that both
@@ -52,6 +53,7 @@ type redisServer struct {
 	name, addr string
 	pid        int
 	cpuTime    func() time.Duration // the total of all processes
+	rig        *rig.Rig             // nil for another product
 	replica    *redisServer         // the replica of a Valkey primary, or nil
 	data       redisDataSet
 	console    *redis.Console
@@ -114,18 +116,23 @@ func measureRedisCosts(rows ...redisCost) func(*bench) {
 		}
 		b.printVersion("valkey-server")
 
-		split := testbed.SplitCPUs()
-		if !split.Disjoint() {
-			failf("the servers and the client need a core each")
-		}
-		b.cleanup(must(testbed.PinProcess(split.Generator)))
-
+		cpus := b.pinClient()
 		for _, row := range rows {
-			row.data.cpus = split.Nodes[:1]
+			row.data.cpus = cpus
 			row.data.records = cmp.Or(b.records, row.data.records)
 			b.runInScope(func() { row.measure(b) })
 		}
 	}
+}
+
+// pinClient keeps this process and its children off one core until the current scope ends, and returns that core.
+func (b *bench) pinClient() (serverCPUs []int) {
+	split := testbed.SplitCPUs()
+	if !split.Disjoint() {
+		failf("the servers and the client need a core each")
+	}
+	b.cleanup(must(testbed.PinProcess(split.Generator)))
+	return split.Nodes[:1]
 }
 
 // measure compares this checkout with Valkey, or with the version that --base names.
@@ -142,11 +149,7 @@ func (b *bench) compareWithKvrocks() {
 	data := redisDataSet{records: cmp.Or(b.records, 1_500_000), valueBytes: 1024, onFile: true, nodes: 1}
 	b.printVersion(kvrocksName)
 	node := b.startRedisNode(data, headroomName, b.currentVersion())
-
-	// valkey-benchmark writes the same value to every key, which would compress to almost nothing.
-	peer := b.startRedisPeer(data, kvrocksName, "--rocksdb.compression", "no", "--rocksdb.block_cache_size", "64",
-		"--workers", strconv.Itoa(runtime.NumCPU()))
-	peer.fill()
+	peer := b.startKvrocks(data)
 
 	// A round of SETs fills the four write buffers of 64 MiB after which Kvrocks compacts.
 	node.compare(peer, redisLoad{command: "get", requests: data.records / 30, pipeline: 1}, 0.5)
@@ -159,18 +162,19 @@ func (b *bench) printVersion(program string) {
 
 // startRedisNode starts and fills a cluster. The clients use only its first node.
 func (b *bench) startRedisNode(data redisDataSet, name string, v version) *redisServer {
-	cfg := rig.Config{Binary: v.nodeBinary, Nodes: data.nodes, CPUs: data.cpus, NodesOnly: true}
+	cfg := rig.Config{Binary: v.nodeBinary, Nodes: data.nodes, CPUs: data.cpus, Flags: data.flags, NodesOnly: true}
 	cfg.Schedulers = cmp.Or(len(data.cpus), runtime.NumCPU())
 	for range data.nodes {
 		cfg.RedisAddrs = append(cfg.RedisAddrs, b.freeAddr())
 	}
-	if data.onFile {
+	if data.onFile && data.flags == nil {
 		// The records fill about 40 % of the file, apart from the blocks that a node reserves.
 		cfg.Flags = map[string]string{"device-size": fmt.Sprintf("%dMiB", 256+(data.records*data.valueBytes*5/2)>>20)}
 	}
 	r := b.startCluster(cfg)
 
 	s := &redisServer{bench: b, name: name, addr: cfg.RedisAddrs[0], pid: must(r.PID("node1")), cpuTime: r.Cluster.CPUTime, data: data}
+	s.rig = r
 	s.connect()
 	s.fill()
 	return s
@@ -189,6 +193,18 @@ func (b *bench) startValkey(data redisDataSet) *redisServer {
 		s.replica = b.startRedisPeer(data, "valkey-server", append(args, "--replicaof", host, port)...)
 		s.cpuTime = func() time.Duration { return linux.ProcessCPU(s.pid) + s.replica.cpuTime() }
 		b.await("Valkey's replica to connect", func() bool { return s.replica.counters()["master_link_status"] == "up" })
+	}
+	s.fill()
+	return s
+}
+
+// startKvrocks starts and fills Kvrocks, with a worker for each of its cores.
+func (b *bench) startKvrocks(data redisDataSet) *redisServer {
+	// valkey-benchmark writes the same value to every key, which would compress to almost nothing.
+	s := b.startRedisPeer(data, kvrocksName, "--rocksdb.compression", "no", "--rocksdb.block_cache_size", "64",
+		"--workers", strconv.Itoa(cmp.Or(len(data.cpus), runtime.NumCPU())))
+	if len(data.cpus) > 0 {
+		must(commandOutput(b.ctx, "taskset", "--all-tasks", "--pid", "--cpu-list", strconv.Itoa(data.cpus[0]), strconv.Itoa(s.pid)))
 	}
 	s.fill()
 	return s
@@ -290,11 +306,7 @@ func (s *redisServer) run(load redisLoad) float64 {
 
 	before := s.counters()
 	must(commandOutput(s.ctx, redisClient, args...)) // it fails at the first error reply
-	s.await(s.name+" to finish its background work", func() bool {
-		start := s.cpuTime()
-		s.sleep(idleWindow)
-		return s.cpuTime()-start < maxIdleCPU
-	})
+	s.awaitIdle()
 
 	after := s.counters()
 	if s.replica != nil && load.command != "get" {
@@ -305,6 +317,14 @@ func (s *redisServer) run(load redisLoad) float64 {
 		failf("%s: %w", s.name, err)
 	}
 	return served
+}
+
+func (s *redisServer) awaitIdle() {
+	s.await(s.name+" to finish its background work", func() bool {
+		start := s.cpuTime()
+		s.sleep(idleWindow)
+		return s.cpuTime()-start < maxIdleCPU
+	})
 }
 
 func (s *redisServer) counters() serverstats.Table {
