@@ -56,11 +56,13 @@ func Drift(p *planfile.Plan, o ObservedCluster) ([]planfile.DriftLine, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var list driftLines
 	add := list.addLine
 	working := o.Members - o.Quiesced
 	add("nodes", float64(best.Nodes), float64(working), working < best.Nodes || o.Members < o.Nodes, "%s", formatNodes(best.Nodes, &o))
-	bytes, planned, records := 0.0, 0.0, 0.0
+
+	var nodeBytes, plannedRecords, records float64
 	for i := range p.Requirements.Namespaces {
 		n := &p.Requirements.Namespaces[i]
 		seen, ok := o.Namespaces[n.Name]
@@ -68,43 +70,36 @@ func Drift(p *planfile.Plan, o ObservedCluster) ([]planfile.DriftLine, error) {
 			add(n.Name, math.NaN(), math.NaN(), true, "the cluster has no namespace %q", n.Name)
 			continue
 		}
+		if o.StatusError != nil { // without the status, the count includes the replicas
+			seen.Records /= float64(best.Copies)
+		}
+
 		d := plan.NamespaceDemand(p.Requirements, s, n)
-		bytes += seen.MaxNodeBytes
-		found := seen.Records
-		if o.StatusError != nil {
-			found /= float64(best.Copies)
-		}
-		planned += d.Records
-		records += found
-		add(n.Name+" records", d.Records, found, exceedsPlan(found, d.Records), "%s", describeShare(found, d.Records, "records"))
-		add(n.Name+" reads", d.Reads, seen.ReadsPerSec, exceedsPlan(seen.ReadsPerSec, d.Reads), "%s",
-			describeShare(seen.ReadsPerSec, d.Reads, "reads a second at the peak"))
-		add(n.Name+" writes", d.Writes, seen.WritesPerSec, exceedsPlan(seen.WritesPerSec, d.Writes), "%s",
-			describeShare(seen.WritesPerSec, d.Writes, "writes a second at the peak"))
-		if seen.UnavailablePartitions > 0 {
-			add(n.Name+" unavailable", 0, seen.UnavailablePartitions, true, "%.0f partitions have no complete replica", seen.UnavailablePartitions)
-		}
-		if seen.RejectingNodes > 0 {
-			add(n.Name+" rejected writes", 0, float64(seen.RejectingNodes), true, "on %s; headroom-node status has the cause",
-				display.Plural(seen.RejectingNodes, "node"))
-		}
-		if seen.MigratingPartitions > 0 {
-			add(n.Name+" migrating", 0, seen.MigratingPartitions, false,
-				"%.0f partitions are being migrated, so the results per server are temporary", seen.MigratingPartitions)
-		}
+		list.addComparison(n.Name+" records", d.Records, seen.Records, "records")
+		list.addComparison(n.Name+" reads", d.Reads, seen.ReadsPerSec, "reads a second at the peak")
+		list.addComparison(n.Name+" writes", d.Writes, seen.WritesPerSec, "writes a second at the peak")
+		list.addNamespaceFaults(n.Name, &seen)
+
+		nodeBytes += seen.MaxNodeBytes
+		plannedRecords += d.Records
+		records += seen.Records
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(o.Namespaces)) {
 		inPlan := slices.ContainsFunc(p.Requirements.Namespaces, func(n requirements.Namespace) bool { return n.Name == name })
 		if !inPlan && o.Namespaces[name].Records > 0 {
 			add(name, math.NaN(), o.Namespaces[name].Records, true, "namespace %q is not in the plan and holds records", name)
 		}
 	}
-	bytes += o.DeviceBytes
-	text := describeBytes(p, best, bytes)
-	if each := bytes / records * planned / best.BytesPerNode; records > 0 && math.Abs(each-1) > driftTolerance {
-		text += fmt.Sprintf("; a record takes %.2g times the planned bytes", each)
+
+	// Records that are larger than planned show long before the nodes are full.
+	nodeBytes += o.DeviceBytes
+	text := describeBytes(p, best, nodeBytes)
+	recordSizeRatio := nodeBytes / records * plannedRecords / best.BytesPerNode
+	if records > 0 && math.Abs(recordSizeRatio-1) > driftTolerance {
+		text += fmt.Sprintf("; a record takes %.2g times the planned bytes", recordSizeRatio)
 	}
-	add("bytes per node", best.BytesPerNode, bytes, exceedsPlan(bytes, best.BytesPerNode), "%s", text)
+	add("bytes per node", best.BytesPerNode, nodeBytes, exceedsPlan(nodeBytes, best.BytesPerNode), "%s", text)
 	list.addLowLimits(p, &o)
 
 	// A plan promises a working cluster, so a problem counts even while the data and the load are within the plan.
@@ -115,6 +110,24 @@ func Drift(p *planfile.Plan, o ObservedCluster) ([]planfile.DriftLine, error) {
 		add("findings", math.NaN(), math.NaN(), false, "not checked, so a failed device or a nearly full node may be missed: %v", o.StatusError)
 	}
 	return list.lines, nil
+}
+
+// addComparison adds a line that compares a measurement with the planned value.
+func (d *driftLines) addComparison(name string, planned, found float64, unit string) {
+	d.addLine(name, planned, found, exceedsPlan(found, planned), "%s", describeShare(found, planned, unit))
+}
+
+// addNamespaceFaults adds lines for unavailable partitions, rejected writes and migrations, if the namespace has any.
+func (d *driftLines) addNamespaceFaults(name string, seen *ObservedNamespace) {
+	if n := seen.UnavailablePartitions; n > 0 {
+		d.addLine(name+" unavailable", 0, n, true, "%.0f partitions have no complete replica", n)
+	}
+	if n := seen.RejectingNodes; n > 0 {
+		d.addLine(name+" rejected writes", 0, float64(n), true, "on %s; headroom-node status has the cause", display.Plural(n, "node"))
+	}
+	if n := seen.MigratingPartitions; n > 0 {
+		d.addLine(name+" migrating", 0, n, false, "%.0f partitions are being migrated, so the results per server are temporary", n)
+	}
 }
 
 // addLowLimits adds a line for each memory-limit or device size that is too low for the planned data. A lower limit than

@@ -280,13 +280,18 @@ func SensitiveDefaults(ctx context.Context, input plan.Input, best *planfile.Pla
 		if first < 0 || best.USDPerMonth == nil {
 			continue
 		}
-		bytes := map[string]float64{"value-size": r.Namespaces[first].ValueBytes.P50, "key-bytes": requirements.DefaultKeyBytes}[g.key]
+		assumedBytes := map[string]float64{"value-size": r.Namespaces[first].ValueBytes.P50, "key-bytes": requirements.DefaultKeyBytes}
+
 		// If the user stated the data size, the number of records is derived from it. That size includes stated key
 		// bytes, so longer keys would only mean fewer records.
 		hasDataSize := r.IsAssumed(&r.Namespaces[0], "records") && r.Namespaces[0].InsertRate.P90 == 0
-		if s, err := input.Open(best.Store); g.key == "key-bytes" && (hasDataSize || err != nil || !s.Traits().Storage.StoredKeys) {
+		s, err := input.Open(best.Store)
+		storesKeys := err == nil && s.Traits().Storage.StoredKeys
+		if g.key == "key-bytes" && (hasDataSize || !storesKeys) {
 			continue
 		}
+
+		// Report the first value that matters. The stated amount of data stays the same, so the number of records changes.
 		for _, value := range g.values {
 			v := variant{Input: input}.withEach(g.key+"="+value, isAssumed)
 			if r.UsedMemory > 0 {
@@ -298,10 +303,12 @@ func SensitiveDefaults(ctx context.Context, input plan.Input, best *planfile.Pla
 			if g.flag != "" && len(r.Namespaces) == 1 {
 				v.flags = []string{g.flag, value}
 			}
+
 			o := cmp.Or(BestOption(ctx, v.Input), &planfile.PlanOption{})
-			if !v.invalid && math.Abs(planfile.OrInf(o.USDPerMonth) / *best.USDPerMonth - 1) > minDecisiveCostChange {
-				list = append(list, planfile.SensitiveDefault{Key: g.key, Bytes: bytes, Flags: v.flags, USDPerMonth: o.USDPerMonth,
-					DerivedPrice: o.DerivedPrice})
+			costRatio := planfile.OrInf(o.USDPerMonth) / *best.USDPerMonth
+			if !v.invalid && math.Abs(costRatio-1) > minDecisiveCostChange {
+				list = append(list, planfile.SensitiveDefault{Key: g.key, Bytes: assumedBytes[g.key], Flags: v.flags,
+					USDPerMonth: o.USDPerMonth, DerivedPrice: o.DerivedPrice})
 				break
 			}
 		}

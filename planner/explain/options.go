@@ -249,12 +249,18 @@ func costRankText(options []planfile.PlanOption) string {
 	if best.USDPerMonth == nil {
 		return "not ranked by cost, because it has no price"
 	}
+
+	// Each option that costs no more than best needs a qualifier that excludes it from the claim.
 	var ties []string
-	var compression, kind string
-	var adjective, scope, cloud string
+	var adjective, compression, kind, scope, cloud string
 	keepsKind := len(best.Changes) == 0 && today != nil
 	for i := 1; i < len(options); i++ {
-		switch o := &options[i]; {
+		o := &options[i]
+		isOtherKind := o.Obstacle == planfile.OtherTopology || o.Obstacle == planfile.OtherEdition || o.Obstacle == planfile.OtherSnapshots
+		movesOnlyRecords := o.Obstacle == planfile.OtherStorage && o.Store == best.Store
+		changesMore := len(o.Changes) > 0 && (keepsKind || movesOnlyRecords)
+
+		switch {
 		case o.USDPerMonth == nil || BillDifference(o, best) > 0:
 		case o.Obstacle == planfile.Insufficient:
 			adjective = "sufficient "
@@ -262,7 +268,7 @@ func costRankText(options []planfile.PlanOption) string {
 			adjective = "safe "
 		case o.Comparable() && BillDifference(o, best) == 0:
 			ties = append(ties, fmt.Sprintf("%q", OptionLabel(o, best)))
-		case o.Obstacle == "":
+		case o.Obstacle == "": // best.ExtraUSDPerMonth states the difference
 		case o.Obstacle == planfile.OtherCloud, o.Obstacle == planfile.OtherRegion:
 			cloud = " on " + cmp.Or(ProviderAndRegion(best.Provider, best.Region), "your own servers")
 		case o.Kind == planfile.OptionCurrent:
@@ -273,8 +279,7 @@ func costRankText(options []planfile.PlanOption) string {
 			compression = "compressed "
 		case o.Obstacle == planfile.OtherEdition && today == nil:
 			kind = " without a license"
-		case o.Obstacle == planfile.OtherTopology, o.Obstacle == planfile.OtherEdition, o.Obstacle == planfile.OtherSnapshots,
-			len(o.Changes) > 0 && (keepsKind || o.Obstacle == planfile.OtherStorage && o.Store == best.Store):
+		case isOtherKind || changesMore:
 			kind = " of today's kind"
 			if len(best.Changes) > 0 {
 				kind = " with the fewest changes"
@@ -285,6 +290,7 @@ func costRankText(options []planfile.PlanOption) string {
 			scope = cmp.Or(scope, " for "+deploymentName(best, best))
 		}
 	}
+
 	text := "the cheapest " + adjective + compression + "option" + cmp.Or(kind, scope) + cloud
 	if best.ExtraUSDPerMonth > 0 {
 		text = "within " + Price(best.ExtraUSDPerMonth, best.DerivedPrice) + " of " + text

@@ -74,10 +74,13 @@ func NewEvaluator(p *planfile.Plan, m *model.Model) (*Evaluator, error) {
 	if best == nil {
 		return nil, errors.New("the plan has no recommendation: no cluster meets its requirements")
 	}
-	if p.Requirements == nil || best.BusiestResource == nil || best.WhyNotFewer == nil || best.Copies < 1 || best.Copies > best.Nodes ||
-		best.Nodes > MaxNodes || best.Racks < 1 || best.Racks > MaxNodes {
+	isComplete := p.Requirements != nil && best.BusiestResource != nil && best.WhyNotFewer != nil
+	hasValidNodes := 1 <= best.Copies && best.Copies <= best.Nodes && best.Nodes <= MaxNodes
+	hasValidRacks := 1 <= best.Racks && best.Racks <= MaxNodes
+	if !isComplete || !hasValidNodes || !hasValidRacks {
 		return nil, errors.New("the plan file is incomplete or corrupt: run plan again")
 	}
+
 	t, m, err := machineAndModel(p, m)
 	if err != nil {
 		return nil, err
@@ -89,24 +92,28 @@ func NewEvaluator(p *planfile.Plan, m *model.Model) (*Evaluator, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the plan's model: %w", err)
 	}
+
 	in, red := NewInputs(p.Requirements, s, m), &p.Requirements.Redundancy
-	e := &Evaluator{Store: s, Model: m, shapes: s.Topology().NewShapes(), demand: in.demand(in.Median()), machine: in.MedianMachine(t),
-		layout: Layout{Nodes: best.Nodes, Copies: best.Copies, Racks: best.Racks, FailNodes: red.FailNodes, FailRacks: red.FailRacks}}
-	if b := p.VerificationBasis; b != nil { // t lacks the disk for snapshots and append-only files, so restore that disk from the basis
-		e.machine.files = fileDisk{bandwidth: b.FileBandwidth, baseline: b.SnapshotBandwidth, fsync: b.FsyncSec}
-	}
-	e.layout = in.LayoutOn(t, e.layout)
+	e := &Evaluator{Store: s, Model: m, shapes: s.Topology().NewShapes(), demand: in.demand(in.Median()), machine: in.MedianMachine(t)}
+	layout := Layout{Nodes: best.Nodes, Copies: best.Copies, Racks: best.Racks, FailNodes: red.FailNodes, FailRacks: red.FailRacks}
+	e.layout = in.LayoutOn(t, layout)
 	if shards := &e.layout.Shards; shards.Count == 0 && best.Sharding != nil {
 		shards.Count, shards.ForNodes = min(best.Sharding.Shards, requirements.MaxShards), best.Nodes
 	}
-	if p.VerificationBasis == nil {
+
+	basis := p.VerificationBasis
+	if basis == nil {
 		e.calibrateToPlan(best)
+	} else { // t lacks the disk for snapshots and append-only files
+		e.machine.files = fileDisk{bandwidth: basis.FileBandwidth, baseline: basis.SnapshotBandwidth, fsync: basis.FsyncSec}
 	}
 	e.setMachineType(t)
+
+	// The model may have been measured on another type of machine than the planned one.
 	e.measuredMachine = e.machine
-	if p.VerificationBasis != nil && t.MachineName() != m.Host.Type {
-		e.measuredMachine = in.MedianMachine(&catalog.MachineType{Name: m.Host.Type, VCPU: float64(m.Host.Cores),
-			Confidence: catalog.Measured})
+	if basis != nil && t.MachineName() != m.Host.Type {
+		measured := catalog.MachineType{Name: m.Host.Type, VCPU: float64(m.Host.Cores), Confidence: catalog.Measured}
+		e.measuredMachine = in.MedianMachine(&measured)
 	}
 	return e, nil
 }

@@ -126,17 +126,22 @@ func (r *rawFlags) useDefaultWorkload(connections int) string {
 // applyTestDefaults takes from the workload the settings for which the command line has no flag.
 func (o *options) applyTestDefaults(r *rawFlags) error {
 	t, given := o.Workload.Test, r.flags.Changed
-	if !given("closed") && o.Clients == 0 && o.Target.Connections == 0 && r.sites == 0 {
+	hasOwnConcurrency := given("closed") || o.Clients != 0 || o.Target.Connections != 0 || r.sites != 0
+	if !hasOwnConcurrency {
 		o.HasDefaultConcurrency = o.Pool.Connections+t.TotalConnections == 0 && t.Connections == r.defaultConnections
 		o.SharesPool = t.TotalConnections > 0 && o.Pool.Connections == 0
 		o.Pool.Connections = cmp.Or(o.Pool.Connections, t.Connections, t.TotalConnections)
 		o.Pool.Pipeline = cmp.Or(o.Pool.Pipeline, t.Pipeline)
 	}
+
+	// The deadline must leave a blocking command the time for which it waits.
 	if deadline := o.Deadline; !given("deadline") {
 		for _, c := range o.Workload.IssuedCommands() {
 			o.Deadline = max(o.Deadline, deadline+c.Wait)
 		}
 	}
+
+	// A study chooses its own rates and durations.
 	if !r.offersSingleLoad {
 		return nil
 	}
@@ -147,12 +152,17 @@ func (o *options) applyTestDefaults(r *rawFlags) error {
 	if o.Duration > 0 || r.trace != "" {
 		return nil
 	}
+
 	o.Duration, o.Requests = t.Duration, t.Requests
 	if o.Requests == 0 {
 		return nil
 	}
+
+	// A run that ends after a number of requests has no known length, and some features need one.
 	o.Duration = maxRequestsRunDuration
-	if o.Hosts != nil || r.shard != "" || len(r.faults)+len(o.Workload.Faults) > 0 || strings.Contains(strings.TrimSpace(r.rate), " ") {
+	hasFaults := len(r.faults)+len(o.Workload.Faults) > 0
+	hasChangingRate := strings.Contains(strings.TrimSpace(r.rate), " ")
+	if o.Hosts != nil || r.shard != "" || hasFaults || hasChangingRate {
 		return errors.New("the workload ends after a number of requests, but faults, shards, hosts and a changing rate need a --duration")
 	}
 	return nil

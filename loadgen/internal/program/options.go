@@ -310,44 +310,21 @@ func (o *options) parseTarget(r *rawFlags) error {
 	return r.login.Apply(&o.Target, o.Insecure)
 }
 
-func (o *options) parseLoad(r *rawFlags) (err error) {
-	given := 0
-	for _, g := range []bool{r.rate != "", o.Closed != 0, r.trace != ""} {
-		if g {
-			given++
-		}
-	}
-	if given > 1 {
-		return fmt.Errorf("--rate, --trace and --closed are mutually exclusive: give one of them")
-	}
-	switch {
-	case o.Closed < 0 || o.Closed > drive.MaxClosedLoopClients || o.Closed == 0 && r.flags.Changed("closed"):
-		return fmt.Errorf("--closed %d: want 1 to %d", o.Closed, drive.MaxClosedLoopClients)
-	case o.Closed > 0:
-	case o.Replay != nil:
-		if err := o.setReplayTiming(r); err != nil {
-			return err
-		}
-	case r.trace != "":
-		if o.Trace, err = readStartTimes(r.trace); err != nil {
-			return err
-		}
-	case r.rate == "" && o.defaultRate > 0 && r.flags.Lookup("rate") != nil:
-		o.Profile = pace.ConstantProfile(o.defaultRate)
-	case r.rate == "" || r.rate == rateAuto:
-	default:
-		if o.Profile, err = pace.ParseProfile(r.rate); err != nil {
-			return fmt.Errorf("--rate: %w, or auto", err)
-		}
+// parseLoad sets and checks when requests start, for how long, and through how many connections.
+func (o *options) parseLoad(r *rawFlags) error {
+	if err := o.parseArrivals(r); err != nil {
+		return err
 	}
 	if err := o.chooseDuration(); err != nil {
 		return err
 	}
+
 	if o.Lanes < 0 || o.Lanes > drive.MaxLanes || o.InFlight < 0 || o.InFlight > drive.MaxInFlight {
 		return fmt.Errorf("--lanes %d, --in-flight %d: want at most %d and %d, 0 for the default",
 			o.Lanes, o.InFlight, drive.MaxLanes, drive.MaxInFlight)
 	}
-	if o.Clients > drive.MaxLanes || o.Clients > 0 && o.Nodes == 0 && o.Target.Scheme != "quic" {
+	isHeadroom := o.Nodes != 0 || o.Target.Scheme == "quic"
+	if o.Clients > drive.MaxLanes || (o.Clients > 0 && !isHeadroom) {
 		return fmt.Errorf("--clients %d: want at most %d, and a Headroom target; other targets take --connections",
 			o.Clients, drive.MaxLanes)
 	}
@@ -357,10 +334,39 @@ func (o *options) parseLoad(r *rawFlags) (err error) {
 	if o.Think > 0 && o.Closed == 0 {
 		return fmt.Errorf("--think needs --connections without --rate")
 	}
+
+	// The stages of a workload turn a constant rate into a changing one.
 	if p := o.Profile; p != nil && p.IsConstant() && len(o.Workload.Stages) > 0 {
 		o.Profile = drive.StagesProfile(o.Workload, p.Peak(), o.Duration)
 	}
 	o.configureBusyWait(r.precise)
+	return nil
+}
+
+// parseArrivals sets the source of the requests' start times: a closed loop, a trace or a rate.
+func (o *options) parseArrivals(r *rawFlags) (err error) {
+	hasRate, hasTrace, isClosed := r.rate != "", r.trace != "", o.Closed != 0
+	if (hasRate && hasTrace) || (isClosed && (hasRate || hasTrace)) {
+		return fmt.Errorf("--rate, --trace and --closed are mutually exclusive: give one of them")
+	}
+
+	switch {
+	case isClosed || r.flags.Changed("closed"):
+		if o.Closed < 1 || o.Closed > drive.MaxClosedLoopClients {
+			return fmt.Errorf("--closed %d: want 1 to %d", o.Closed, drive.MaxClosedLoopClients)
+		}
+	case o.Replay != nil:
+		return o.setReplayTiming(r)
+	case hasTrace:
+		o.Trace, err = readStartTimes(r.trace)
+		return err
+	case hasRate && r.rate != rateAuto:
+		if o.Profile, err = pace.ParseProfile(r.rate); err != nil {
+			return fmt.Errorf("--rate: %w, or auto", err)
+		}
+	case !hasRate && o.defaultRate > 0 && r.flags.Lookup("rate") != nil:
+		o.Profile = pace.ConstantProfile(o.defaultRate)
+	}
 	return nil
 }
 

@@ -177,6 +177,7 @@ func (s *Observation) compareFullness(a, b Process) int {
 // records their gauges count.
 func (s *Observation) RecordProcesses(list []Process, space *Namespace) {
 	defer s.AddRecordDependencies()
+
 	total := Counts{}
 	for i := range list {
 		total.Add(list[i].Rates, 1)
@@ -185,11 +186,14 @@ func (s *Observation) RecordProcesses(list []Process, space *Namespace) {
 			s.AddFault(f, list[i].Addr)
 		}
 	}
+
 	s.recordCacheRates(total)
 	s.recordBusiestProcess(list)
 	s.recordResidentMemory(list)
 	s.recordSaturation(list)
 	s.nameWorstProcesses(list)
+
+	// The fullest primary stands for the cluster's memory, because it runs out first.
 	primaries := slices.DeleteFunc(slices.Clone(list), func(p Process) bool { return p.IsReplica })
 	if len(primaries) == 0 {
 		return
@@ -198,7 +202,9 @@ func (s *Observation) RecordProcesses(list []Process, space *Namespace) {
 	t.DataUsed = fullest.UsedBytes
 	t.DataLimit = fullest.LimitBytes
 	t.DataPeak = fullest.peakMemoryBytes()
-	t.Evicting = t.RejectedWrites == 0 && t.Evictions > 0 && s.Settings.EvictionPolicy != "" || s.isFullCache(&fullest, space)
+	evictsInsteadOfRejecting := t.RejectedWrites == 0 && t.Evictions > 0 && s.Settings.EvictionPolicy != ""
+	t.Evicting = evictsInsteadOfRejecting || s.isFullCache(&fullest, space)
+
 	for i := range primaries {
 		if p := &primaries[i]; p.Addr != fullest.Addr && p.LimitBytes > 0 {
 			t.OtherPrimariesFill = max(t.OtherPrimariesFill, min(p.UsedBytes/p.LimitBytes, 1))
@@ -207,12 +213,17 @@ func (s *Observation) RecordProcesses(list []Process, space *Namespace) {
 	if len(primaries) > 1 {
 		s.addAffectedServer(string(planfile.CheckMemory), fullest.Addr)
 	}
+
+	// By Little's law, a key lives for the number of evictable keys divided by the rate of evictions.
 	if rate := fullest.Rates[Evictions]; rate > 0 && space.typicalTTL > 0 {
-		t.EvictionAgeSeconds, t.EvictedTTL = cmp.Or(fullest.ExpiringKeys, fullest.Keys)/rate, space.typicalTTL
+		evictable := cmp.Or(fullest.ExpiringKeys, fullest.Keys)
 		if s.Settings.EvictsAnyKey() {
-			t.EvictionAgeSeconds = fullest.Keys / rate // by Little's law
+			evictable = fullest.Keys
 		}
+		t.EvictionAgeSeconds = evictable / rate
+		t.EvictedTTL = space.typicalTTL
 	}
+
 	s.recordMemoryBreakdown(primaries, &fullest)
 	s.recordGrowth(primaries, &fullest, space)
 	s.recordDataPeak(primaries, space)

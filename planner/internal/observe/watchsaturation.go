@@ -31,6 +31,7 @@ func saturationOf(series []timedSnapshot, totals, rates Counts) requirements.Sat
 		x.ClientBuffer = CloserToLimit(x.ClientBuffer, series[i].Saturation.ClientBuffer)
 		x.ClientMemory = max(x.ClientMemory, series[i].Saturation.ClientMemory)
 	}
+
 	points := func(level func(*requirements.Saturation) requirements.LimitUsage) (list []timeseries.Point) {
 		for i := range series {
 			if used := level(&series[i].Saturation).Used; used.Known {
@@ -42,14 +43,19 @@ func saturationOf(series []timedSnapshot, totals, rates Counts) requirements.Sat
 	setConnectionGrowth(&x.Connections, points(func(s *requirements.Saturation) requirements.LimitUsage { return s.Connections }))
 	buffers := points(func(s *requirements.Saturation) requirements.LimitUsage { return s.ClientBuffer })
 	setBacklogGrowth(&x.ClientBuffer, buffers, BufferNoiseBytes)
+
 	if x.ReplicaLag.Used.Value > 0 && seconds > 0 {
-		written := (last.ReplicationOffset - first.ReplicationOffset) / seconds
+		writtenPerSec := (last.ReplicationOffset - first.ReplicationOffset) / seconds
 		lags := points(func(s *requirements.Saturation) requirements.LimitUsage { return s.ReplicaLag })
-		setBacklogGrowth(&x.ReplicaLag, lags, max(MemoryNoiseBytes, acknowledgementSeconds*written))
+		setBacklogGrowth(&x.ReplicaLag, lags, max(MemoryNoiseBytes, acknowledgementSeconds*writtenPerSec))
+
+		// The delay is the age of the first reading whose writes the replica has not acknowledged.
 		acknowledged := last.ReplicationOffset - x.ReplicaLag.Used.Value
 		oldest := slices.IndexFunc(series, func(r timedSnapshot) bool { return r.ReplicationOffset > acknowledged })
 		x.ReplicaDelay = max(x.ReplicaDelay, math.Floor(last.at.Sub(series[max(oldest, 0)].at).Seconds()))
 	}
+
+	// An event that occurred during the watch is at most as old as the watch.
 	for c, total := range map[Counter]*requirements.Events{
 		Rejections: &x.RejectedWrites, InvalidWrites: &x.RejectedWrites, RefusedConns: &x.RejectedConnections,
 	} {
@@ -69,6 +75,7 @@ func saturationOf(series []timedSnapshot, totals, rates Counts) requirements.Sat
 	if rates[FullSyncs] > 0 {
 		x.FullSyncs.SecondsSinceLast = seconds
 	}
+
 	x.PeakCPU = peakCores(series)
 	return x
 }
