@@ -15,6 +15,7 @@ var caseGroups = map[string]string{
 	"gate": "small large cluster flash puts-1KiB-500us puts-1KiB-2ms puts-8KiB-500us puts-8KiB-2ms hot-keys " +
 		"latency latency-single latency-500us sdk-get sdk-batch-get sdk-batch-put sdk-put",
 	"tail":      "tail-steady tail-scan tail-backup tail-eviction tail-rebuild",
+	"waiting":   "waiting-gets waiting-puts waiting-pair", // the loads of the comparison with Aerospike
 	"footprint": "idle memory connections links",
 	"scaling":   "memory-reads replicated-writes device-reads device-writes migration",
 }
@@ -26,6 +27,7 @@ const (
 	deviceGetsWorkload  = "ycsb-c keys.distribution=uniform records=1M value-size=1KiB"
 	ycsbA               = "ycsb-a records=20k value-size=1KiB"
 	uniformPutsWorkload = "ycsb-a keys.distribution=uniform mix.get=0 mix.update=100 "
+	smallPutsWorkload   = uniformPutsWorkload + "records=100k value-size=100B"
 	sdkWorkload         = "ycsb-c records=100k value-size=100B"
 )
 
@@ -66,6 +68,12 @@ var allCases = []benchCase{
 	{"large-hash", "HSET of 50 B in a hash of 5,000 fields, one node", measureRedisCosts(setInLargeHash)},
 	{"cluster", "YCSB-A, 1 KiB, three nodes, 64 in flight",
 		setup{workload: ycsbA, nodes: 3, inFlight: 64}.run},
+	{"waiting-gets", "uniform gets, 100 B, 50 connections with one each",
+		setup{workload: uniformGetsWorkload, inFlight: 50, connections: 50}.run},
+	{"waiting-puts", "uniform puts, 100 B, 50 connections with one each",
+		setup{workload: smallPutsWorkload, inFlight: 50, connections: 50}.run},
+	{"waiting-pair", "uniform puts, 100 B, two nodes with two replicas, 50 connections with one each",
+		setup{workload: smallPutsWorkload, nodes: 2, inFlight: 50, connections: 25}.run},
 	{"puts-1KiB-500us", "puts of 1 KiB, two nodes 500 µs apart, 128 in flight", replicatedPutsSetup("1KiB", nearRoundTrip).run},
 	{"puts-1KiB-2ms", "puts of 1 KiB, two nodes 2 ms apart, 128 in flight", replicatedPutsSetup("1KiB", farRoundTrip).run},
 	{"puts-8KiB-500us", "puts of 8 KiB, two nodes 500 µs apart, 128 in flight", replicatedPutsSetup("8KiB", nearRoundTrip).run},
