@@ -6,7 +6,7 @@ import (
 	"headroom/planner/plan"
 )
 
-// The measured values are those of hack/docs/benchmarks.md, "Against Aerospike", scaled to this release.
+// The measured values are those of hack/docs/benchmarks.md. Those against Aerospike are scaled to this release.
 func TestDefaultCostsHaveTheRatiosThatWereMeasuredSideBySide(t *testing.T) {
 	t.Parallel()
 	// maximum returns the predicted maximum, and the load that a plan allows.
@@ -24,8 +24,9 @@ func TestDefaultCostsHaveTheRatiosThatWereMeasuredSideBySide(t *testing.T) {
 		within(t, what+": the same with the margins of a plan", theirsAllowed/oursAllowed, measured, 0.12)
 	}
 	f("get", "valkey", 1.1, 1, 0, "")
-	f("get", "aerospike", 0.93*12.8/11.9, 1, 0, "")
-	f("put", "aerospike", 0.98*20.3/21.1, 1, 1, "")
+	f("get", "aerospike", 0.92*12.8/11.9, 1, 0, "")
+	f("put", "aerospike", 0.94*20.3/21.1, 1, 1, "")
+	f("put", "valkey", (1.1+1.1*16.1/12.2)/2, 1, 1, "") // the mean of the Redis protocol and the node's own
 
 	cores := func(store string) float64 {
 		e, err := plan.NewEvaluator(oneNamespace(t, openStore(t, store).Defaults()), nil)
@@ -34,5 +35,6 @@ func TestDefaultCostsHaveTheRatiosThatWereMeasuredSideBySide(t *testing.T) {
 		}
 		return e.PredictedCores(plan.TestLoad{Nodes: 2, Copies: 2, Writes: 100e3, RecordBytes: 100})
 	}
-	within(t, "put with two replicas: Headroom's CPU time over Aerospike's", cores("headroom")/cores("aerospike"), 48.0/59, 0.06)
+	within(t, "put with two replicas: Headroom's CPU time over Aerospike's", cores("headroom")/cores("aerospike"), 0.97*48/59, 0.06)
+	within(t, "put with two replicas: Headroom's CPU time over Valkey's", cores("headroom")/cores("valkey"), 2, 0.1)
 }

@@ -126,6 +126,6 @@ func TestRedisClientsAreKeptAndTheirCostsCounted(t *testing.T) {
 		}
 	}
 	f("redis-standalone", 1, 0)
-	f("redis-standalone", 4, 750*3.5)
+	f("redis-standalone", 4, 750*2)
 	f("redis-cluster", 4, 0)
 }

@@ -10,9 +10,9 @@ import (
 	"headroom/workloads/display"
 )
 
-// ForwardedGetFactor estimates the cluster's CPU time for a forwarded get, as a multiple of a direct one. A get of 1 KiB
-// through the gateway for Aerospike clients took four to five times as much under light load.
-const ForwardedGetFactor = 4.5
+// ForwardedGetFactor estimates the cluster's CPU time for a forwarded get, as a multiple of a direct one. It follows the
+// pipelined GETs of hack/docs/benchmarks.md, for which forwarding costs the most in comparison.
+const ForwardedGetFactor = 3.0
 
 // UsesRedisGateway reports whether the application's Redis clients connect to the store's gateway.
 func UsesRedisGateway(s Store, r *requirements.Requirements) bool {

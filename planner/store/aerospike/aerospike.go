@@ -70,17 +70,17 @@ func (s *server) ID() model.StoreID           { return s.id }
 func (s *server) Traits() *store.Traits       { return &s.traits }
 func (s *server) Topology() topology.Topology { return partitioned.Topology{} }
 
-// Defaults returns CPU costs in the ratio to those of Headroom 0.5 that was measured side by side
-// (hack/docs/benchmarks.md). A get takes 0.93 times the CPU time of Headroom's, a put 1.04 times, and a put
-// with two replicas 1.23 times. The other costs are estimates.
+// Defaults returns CPU costs in the ratio to Headroom's that was measured side by side
+// (hack/docs/benchmarks.md). A get takes as much CPU time as Headroom's, a put 1.1 times as much, and a put
+// with two replicas 1.27 times. The other costs are estimates.
 func (s *server) Defaults() *model.Model {
 	m, t := model.Priors(), model.NewEstimate
 	m.Store = Name
 	m.StoreVersion = s.id.Version
 	m.ReplicaKiBCPU = model.Estimate{}
 	m.ReadCPU, m.BatchCPU = t(0.75, 0.95, 1.3), t(3.8, 4.7, 5.9)
-	m.WriteCPU = t(2.4, 5.3, 8.2)
-	m.ReplicaCPU, m.ReplicaBatchCPU = t(7.5, 14.3, 23), t(6, 13, 24)
+	m.WriteCPU = t(1.9, 3.1, 5.2)
+	m.ReplicaCPU, m.ReplicaBatchCPU = t(5.2, 9, 16.4), t(6, 13, 24)
 	m.WakeCPU, m.ReplicaWakeCPU = t(5, 12, 25), t(10, 24, 50)
 	m.PerKiBCPU = t(0.2, 0.5, 1.5)
 	m.FlashReadCPU = 6.5

@@ -83,13 +83,13 @@ func (s *headroomStore) Traits() *store.Traits     { return &s.traits }
 func (*headroomStore) Topology() topology.Topology { return partitioned.Topology{} }
 
 // Defaults returns CPU costs in the ratio to Valkey's that was measured side by side
-// (planner/docs/internals/costs.md). A get takes 1.1 times the CPU time of Valkey's, a put 1.6 gets, and a put
-// with two replicas 4 gets.
+// (planner/docs/internals/costs.md). A get takes 1.1 times the CPU time of Valkey's, a put 1.3 times, and a put
+// with two replicas twice as much.
 func (*headroomStore) Defaults() *model.Model {
 	m, t := model.Priors(), model.NewEstimate
 	m.ReadCPU, m.BatchCPU = t(0.8, 1, 1.4), t(3.7, 4.6, 5.8)
-	m.WriteCPU = t(2, 4.5, 7)
-	m.ReplicaCPU, m.ReplicaBatchCPU = t(5, 9.5, 15), t(6, 13, 24)
+	m.WriteCPU = t(1.5, 2.4, 4)
+	m.ReplicaCPU, m.ReplicaBatchCPU = t(3.2, 5.5, 10), t(6, 13, 24)
 	m.WakeCPU, m.ReplicaWakeCPU = t(5, 12, 25), t(10, 24, 50)
 	m.PerKiBCPU = t(0.45, 0.9, 2.3)
 	m.FlashReadCPU = 6.5

@@ -44,7 +44,7 @@ func addRedisNotes(d *store.Deployment, c *store.Cluster) {
 	}
 
 	if a.Protocol == requirements.RedisProtocol && c.Nodes > 1 {
-		d.Warnings = append(d.Warnings, fmt.Sprintf("forwarding is estimated at %g times a get's CPU time, from one measurement at light load, "+
+		d.Warnings = append(d.Warnings, fmt.Sprintf("forwarding is estimated at %g times a get's CPU time, "+
 			"and verify does not test it; application.protocol=redis-cluster avoids it", store.ForwardedGetFactor))
 		d.ExcludedCosts = append(d.ExcludedCosts, "a load balancer", "forwarded traffic between zones")
 	}

@@ -11,6 +11,13 @@
 - reason: The release gave a pod the memory of the whole server, whatever the data.
   values:
     - planner:plan.json/kubernetes/memory_bytes
+- reason: The default CPU costs of writes were higher, relative to Valkey's, than measured.
+  values:
+    - planner:default-*.json/candidates/0/states/0/p99_ms ±1%
+    - planner:default-*.json/candidates/0/states/0/resources/cpu ±7%
+    - planner:default-*.json/candidates/0/states/0/resources/serial_section ±10%
+    - planner:model.json/replica_cpu_us ±45%
+    - planner:model.json/write_cpu_us ±50%
 - command: planner plan
   reason: It bought servers for a rise of the p99 that was within the error of the measurement.
 - command: planner plan
