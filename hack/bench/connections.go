@@ -14,7 +14,7 @@ import (
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/headroom"
 	"headroom/node/client"
-	"headroom/node/gateway/message"
+	"headroom/node/gateway/aerospike/message"
 	"headroom/node/record"
 	"headroom/node/transport"
 )

@@ -1,57 +1,25 @@
 package gateway
 
-import (
-	"encoding/binary"
-	"strings"
+import "headroom/node/gateway/logins"
 
-	"headroom/node/gateway/logins"
-	"headroom/node/gateway/message"
-)
+// Login returns the client's login, or nil.
+func (c *Conn) Login() *logins.Login { return c.login.Load() }
 
-// hashPrefix begins every password hash that clients send. They all use bcrypt with a cost of 10
-// and the same salt (admin_command.go). The hash is enough to log in, so it needs TLS like a password.
-const hashPrefix = "$2a$10$7EqJtq98hPqEX7fNZaFWoO"
+// SetLogin replaces the client's login. nil logs the client out.
+func (c *Conn) SetLogin(l *logins.Login) { c.login.Store(l) }
 
-// sessionSeconds is how long a client uses a token before it logs in again.
-const sessionSeconds = 24 * 3600
+// May reports whether the client may send a request that needs a. Without logins.Read, it may only log in.
+func (c *Conn) May(a logins.Access) bool { return c.listener.cfg.Logins.Allows(c.Login(), a) }
 
-// handleLogin handles a login or authentication message.
-func (w *worker) handleLogin(b []byte) error {
-	m, err := message.ParseLogin(b)
-	if err != nil {
-		return err
+// CloseRemovedLogins closes the connections whose password was removed, and returns their number.
+func (ls *Listener) CloseRemovedLogins() (closed int) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	for c := range ls.conns {
+		if l := c.Login(); l != nil && l.IsRemoved() {
+			c.shutdown()
+			closed++
+		}
 	}
-
-	res := w.logIn(&m)
-	w.gateway.countResult(res)
-
-	var fields [][]byte
-	if res == message.OK && m.Command == message.CommandLogin {
-		ttl := binary.BigEndian.AppendUint32(nil, sessionSeconds)
-		fields = [][]byte{message.LoginToken: w.Conn.Login().Token(), message.LoginTTL: ttl}
-	}
-	w.Out = message.AppendLogin(w.Out, res, fields)
-	return nil
-}
-
-// logIn gives the connection the login that m proves.
-func (w *worker) logIn(m *message.Login) message.Result {
-	table := w.gateway.cfg.Logins
-	var login *logins.Login
-	switch {
-	case table == nil:
-		return message.SecurityDisabled
-	case m.Command != message.CommandLogin && m.Command != message.CommandAuthenticate:
-		return message.Unsupported
-	case m.Command == message.CommandAuthenticate && m.Token != nil:
-		login = table.ByToken(m.User, m.Token)
-	case strings.HasPrefix(m.Credential, hashPrefix):
-		login = table.ByHash(m.User, m.Credential)
-	}
-
-	if login == nil {
-		return message.BadCredential
-	}
-	w.Conn.SetLogin(login)
-	return message.OK
+	return closed
 }

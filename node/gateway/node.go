@@ -3,68 +3,19 @@ package gateway
 import (
 	"errors"
 
-	"headroom/node/record"
 	"headroom/node/wire"
 )
 
-// Node is the interface through which a Gateway uses its node. A namespace is identified by its
-// index in Cluster.Namespaces. All methods may be called from any goroutine.
-type Node interface {
-	// Lookup serves a get from memory, if this node masters the record. Otherwise it reports false,
-	// and the caller must use Submit. It appends the record to dst, and r.Bins aliases the result.
-	Lookup(space int, d *record.Digest, dst []byte) (r wire.Reply, body []byte, ok bool)
-	// Submit executes a request at the record's master, which may be another node. It passes the
-	// reply to c, possibly before it returns. q is valid only during the call.
-	Submit(kind wire.Kind, q *wire.Request, c Caller, id uint64)
-	// Scan reads one page of a partition that this node serves. It may wait for a device.
-	Scan(q wire.Scan) *wire.ScanReply
-	// Cluster describes the current state of the cluster.
-	Cluster() *Cluster
-	// NamespaceStats returns the counters of a namespace.
-	NamespaceStats(space int) NamespaceStats
-	// Truncate deletes the records of a set that were written before beforeMS, in milliseconds since the Unix epoch. An
-	// empty set name selects the whole namespace, and a beforeMS of zero means now. Truncate returns when every node
-	// has stored the truncation.
-	Truncate(space int, set string, beforeMS int64) error
-}
+// This file has the types through which every protocol uses its node.
 
-// ErrUnavailable is wrapped by the error of a Node.Truncate that had no effect, and may succeed later.
+// ErrUnavailable is wrapped by the error of a truncation that had no effect, and may succeed later.
 var ErrUnavailable = errors.New("try again later")
 
-// Caller receives the replies of Node.Submit.
+// Caller receives the replies to the requests that a protocol submits to its node.
 type Caller interface {
-	// Replied is called once for each id, with locks held, so it must not block or call the Node.
+	// Replied is called once for each id, with locks held, so it must not block or call the node.
 	// r is valid only during the call.
 	Replied(id uint64, r *wire.Reply)
-}
-
-// Cluster is the description of the cluster that clients receive.
-type Cluster struct {
-	Name       string
-	Node       string // the name of this node
-	IsMember   bool   // whether this node is in a View, and thus ready for clients
-	Rack       uint32
-	Peers      []Peer // the other members that have a Gateway, in order
-	Size       int    // the number of members
-	ViewKey    string // the key of the View, which is the same on all members
-	Namespaces []Namespace
-}
-
-// Peer is another member.
-type Peer struct {
-	Node string
-	Addr string // the host:port of its Gateway
-	TLS  bool
-}
-
-// Namespace is a namespace.
-type Namespace struct {
-	Name string
-	// PartitionBitmaps has a bitmap for each replica position, starting with the master. Bit 0x80>>(p&7) of
-	// byte p/8 is set if this node holds partition p in that position.
-	PartitionBitmaps [][512]byte
-	DefaultTTL       uint32
-	Strong           bool // whether the namespace uses strong consistency
 }
 
 // NamespaceStats are counters of a namespace on this node.

@@ -2,269 +2,116 @@ package gateway
 
 import (
 	"errors"
-	"fmt"
-	"math/rand/v2"
-	"time"
 
-	"headroom/node/cluster"
-	"headroom/node/gateway/listener"
-	"headroom/node/gateway/logins"
-	"headroom/node/gateway/message"
-	"headroom/node/internal/member/stats"
-	"headroom/node/record"
-	"headroom/node/wire"
+	"headroom/node/internal/inflight"
 )
 
-// worker implements listener.Handler.
-type worker struct {
-	*listener.Worker
-	gateway   *Gateway
-	body      []byte // scratch space for the bodies of translated requests
-	request   message.Request
-	ops       []record.Op
-	bins      []record.Bin
-	items     []batchItem
-	sampler   stats.Sampler   // starts at random, so that short connections are sampled too
-	sampledIn *stats.Requests // nil unless the current request is sampled
-	startedAt cluster.Instant // when the current request began, if it is sampled
-	submitted bool            // the current request has already been submitted to the node
-
+// Handler implements a protocol for one Worker.
+type Handler interface {
+	// HandleInput handles the complete requests of in, appends their responses to Worker.Out, and returns the remaining
+	// input. After ErrWouldBlock, it is called again with that input: either it may then block, or the replies for which
+	// it has polled its Inbox have arrived. Any other error closes the connection.
+	HandleInput(in []byte) (rest []byte, err error)
+	// AdmitPartial is called before more of the incomplete request in is read, and returns the buffer to read into. It
+	// may block.
+	AdmitPartial(in []byte) ([]byte, error)
+	// Reset discards the state of unfinished requests, and returns the size of the buffers that the Handler keeps.
+	Reset() (bufferBytes int)
 }
+
+// Prefetcher is a Handler that looks at the inputs of several connections before it handles them, so that their cache
+// misses overlap. Prefetch has no visible effect.
+type Prefetcher interface{ Prefetch([]Input) }
+
+// Input is the unhandled input of a connection.
+type Input struct {
+	Conn *Conn
+	Data []byte
+}
+
+// ErrWouldBlock means that a request cannot be completed without blocking.
+var ErrWouldBlock = errors.New("gateway: the response is not ready")
 
 const (
-	// defaultTimeout applies to a request without a timeout, and maxTimeout caps all others.
-	defaultTimeout = time.Second
-	maxTimeout     = time.Minute
-	// timeoutGrace is the additional time that a worker waits for the node to report a timeout itself.
-	timeoutGrace = 2 * time.Second
-	// retryInterval is the pause before the retry of a request whose partition is temporarily
-	// unavailable. A view change takes about 100 ms.
-	retryInterval = 10 * time.Millisecond
+	// FlushThreshold is the size at which pending output is sent, even in the middle of a response.
+	FlushThreshold = 256 << 10
+	// MaxBytesBeforeLogin limits the size of a request from a client that has yet to log in.
+	MaxBytesBeforeLogin = 4 << 10
+	// maxPooledBytes limits the buffers of a Worker that is returned to the pool.
+	maxPooledBytes = 1 << 20
 )
 
-func newWorker(g *Gateway, w *listener.Worker) *worker {
-	return &worker{Worker: w, gateway: g, sampler: stats.Sampler(rand.Uint32())}
+// Worker serves one connection at a time. Workers are pooled with their buffers.
+type Worker struct {
+	Conn         *Conn
+	MayBlock     bool   // false in an event loop, where the Handler returns ErrWouldBlock instead
+	Out          []byte // the responses that have not been sent yet
+	RecordBuf    []byte // scratch space for a record
+	Inbox        Inbox
+	ChargedBytes int // the bytes of the budget that the current request holds
+	// PendingReplies counts the responses that the Handler has yet to append to Out.
+	PendingReplies inflight.Share
+
+	listener    *Listener
+	handler     Handler
+	parkedInput []byte // the unhandled input of a parked connection
 }
 
-// Reset implements listener.Handler.
-func (w *worker) Reset() (bufferBytes int) {
-	w.submitted = false
-	w.request = message.Request{}
-	clear(w.items)
-	return cap(w.body)
+func newWorker(ls *Listener) *Worker {
+	w := &Worker{listener: ls, Inbox: Inbox{allArrived: make(chan struct{}, 1), budget: ls.cfg.Budget}}
+	w.handler = ls.protocol.NewHandler(w)
+	return w
 }
 
-// isAuthorized reports whether the client may do more than log in.
-func (w *worker) isAuthorized() bool { return w.Conn.May(logins.Read) }
-
-// HandleInput implements listener.Handler.
-func (w *worker) HandleInput(in []byte) (rest []byte, err error) {
-	if w.Conn.Stale {
-		return in, listener.ErrStale
-	}
-
-	rest, err = w.handleFrames(in)
-	if errors.Is(err, message.ErrFormat) {
-		err = errors.Join(listener.ErrMalformed, err)
-	}
-	return rest, err
+// NewWorker returns a Worker for c, from the pool if possible.
+func (ls *Listener) NewWorker(c *Conn) *Worker {
+	w := ls.workers.Get().(*Worker)
+	w.Conn = c
+	return w
 }
 
-func (w *worker) handleFrames(in []byte) (rest []byte, err error) {
-	for len(in) >= message.FrameHeaderSize {
-		if err := w.FlushIfFull(); err != nil { // the client pipelines its requests
-			return in, err
-		}
-		f, err := message.ParseFrameHeader(in)
-		if err != nil {
-			return in, err
-		}
-		if f.Size > listener.MaxBytesBeforeLogin && !w.isAuthorized() {
-			return in, fmt.Errorf("%w: %d bytes before a login", message.ErrFormat, f.Size)
-		}
-		end := message.FrameHeaderSize + f.Size
-		if len(in) < end {
-			break
-		}
-		if err := w.handleIfAdmitted(f.Type, in[message.FrameHeaderSize:end:end]); err != nil {
-			return in, err
-		}
-		w.submitted = false
-		w.gateway.Stats().Requests.Add(1)
-		in = in[end:]
+// release returns the Worker to the pool, unless its buffers have grown too large.
+func (w *Worker) release() {
+	w.ReleaseBudget()
+	w.Inbox.BeginRound(0) // ignore late replies
+	w.Conn = nil
+	w.MayBlock = false
+	w.Out = w.Out[:0]
+
+	if w.handler.Reset()+cap(w.Out)+cap(w.RecordBuf)+cap(w.parkedInput)+w.Inbox.size() <= maxPooledBytes {
+		w.listener.workers.Put(w)
 	}
-	return in, nil
 }
 
-func (w *worker) handleFrame(kind byte, b []byte) error {
-	if kind != message.TypeRecord && !w.MayBlock { // other types are rare, and some take long
-		return listener.ErrWouldBlock
+// Flush sends the pending responses. The Worker must be allowed to block.
+func (w *Worker) Flush() error {
+	if len(w.Out) == 0 {
+		return nil
 	}
+
+	c, ls := w.Conn, w.listener
+	var share inflight.Share
+	share.Set(ls.cfg.Budget, len(w.Out)+cap(w.RecordBuf))
+	c.workerBytes.Store(int64(share.Bytes() + w.heldBytes()))
+	since := c.awaitedSince.Swap(ls.tickTime())
+
+	_, err := c.write(w.Out)
+	w.Out = w.Out[:0]
+
+	share.Set(ls.cfg.Budget, 0)
+	c.awaitedSince.Store(since)
+	c.workerBytes.Store(0)
+	c.lastActive.Store(ls.uptimeSeconds())
+	return err
+}
+
+// FlushIfFull sends the pending responses if they have reached FlushThreshold. It may return ErrWouldBlock.
+func (w *Worker) FlushIfFull() error {
 	switch {
-	case kind == message.TypeInfo:
-		return w.handleInfo(b)
-	case kind == message.TypeLogin:
-		return w.handleLogin(b)
-	case !w.isAuthorized():
-		w.appendResultCode(message.NotLoggedIn)
+	case len(w.Out) < FlushThreshold:
 		return nil
-	case kind == message.TypeCompressed:
-		plain, err := message.Inflate(b)
-		if err != nil {
-			return err
-		}
-		b = plain
-		w.Charge(2 * len(plain))
+	case !w.MayBlock:
+		return ErrWouldBlock
 	}
-	if err := w.request.Parse(b); err != nil {
-		return err
-	}
-	switch q := &w.request; {
-	case q.Info1&message.FlagBatch != 0 || q.Batch != nil:
-		return w.handleBatch(q)
-	case q.Digest == nil && q.Info2 == 0:
-		return w.handleScan(q)
-	case q.Digest == nil: // a background job or a UDF
-		w.appendEmptyStream(message.Unsupported)
-		return nil
-	default:
-		return w.handleSingle(q)
-	}
-}
-
-// appendResultCode appends a response that has only a result code.
-func (w *worker) appendResultCode(res message.Result) {
-	at := len(w.Out)
-	w.Out = message.BeginFrame(w.Out)
-	w.appendHead(message.Head{Result: res})
-	message.EndFrame(w.Out, at, message.TypeRecord)
-}
-
-// handleSingle handles a single-record request, and times a sample of them.
-func (w *worker) handleSingle(q *message.Request) error {
-	if !w.submitted { // if it was submitted, this call resumes a request that had to wait
-		w.sampledIn = w.sample(q)
-		if w.sampledIn != nil {
-			w.startedAt = w.sampledIn.Now()
-		}
-	}
-	if !w.serveFromMemory(q) {
-		w.body = w.body[:0]
-		a, res := w.translate(q)
-		if res != message.OK {
-			w.appendResultCode(res)
-			return nil
-		}
-		r, err := w.submitAndWait(&a)
-		if err != nil {
-			return err
-		}
-		w.reply(q, r)
-	}
-	if w.sampledIn != nil {
-		w.sampledIn.RecordLatency(w.startedAt, q.Info2&(message.Write|message.Delete) != 0)
-	}
-	return nil
-}
-
-// reply appends the response to q in a frame of its own.
-func (w *worker) reply(q *message.Request, r *wire.Reply) {
-	at := len(w.Out)
-	q.Timeout = 0 // only a batch response uses this field, for the item's index
-	w.Out = message.BeginFrame(w.Out)
-	w.appendReply(q, r)
-	message.EndFrame(w.Out, at, message.TypeRecord)
-}
-
-// serveFromMemory responds to a get from local memory, and reports whether that was possible.
-func (w *worker) serveFromMemory(q *message.Request) bool {
-	r, ok := w.lookup(q)
-	if ok {
-		w.reply(q, &r)
-	}
-	return ok
-}
-
-// lookup finds the record of a get in memory.
-func (w *worker) lookup(q *message.Request) (r wire.Reply, ok bool) {
-	if q.Info2&(message.Write|message.Delete) != 0 || q.Digest == nil || isUnsupported(q) || checkReadOps(q) != message.OK {
-		return r, false
-	}
-	space := w.gateway.namespaceIndex(q.Namespace)
-	if space < 0 {
-		return r, false
-	}
-	r, body, ok := w.gateway.node.Lookup(space, (*record.Digest)(q.Digest), w.RecordBuf[:0])
-	w.RecordBuf = body[:0]
-	return r, ok
-}
-
-// appendReply appends the response to q to w.Out, without a frame header. Every response about one record passes
-// through it, whether it came from memory, a device or another node, so that every read can renew the record's TTL
-// (read-touch). The read does not wait for the renewal.
-func (w *worker) appendReply(q *message.Request, r *wire.Reply) {
-	w.gateway.countResult(resultOf(r.Status))
-	w.Out = appendResponse(w.Out, q, r)
-
-	percent := q.TTL // in a read, 1 to 100 renews the TTL if at most that percentage is left (read-touch)
-	if percent < 1 || percent > 100 || q.Info2&(message.Write|message.Delete) != 0 || r.Status != wire.StatusOK || r.Expiry == 0 {
-		return
-	}
-	if !w.Conn.May(logins.Write) {
-		return
-	}
-
-	touch := wire.Request{
-		Namespace:  uint8(w.gateway.namespaceIndex(q.Namespace)),
-		Digest:     record.Digest(q.Digest),
-		DeadlineMS: uint32(defaultTimeout.Milliseconds()),
-	}
-	touch.SetReadTouch(uint8(percent))
-	w.gateway.node.Submit(wire.KindTouch, &touch, discardCaller{}, 0)
-}
-
-// discardCaller is a Caller that ignores the reply.
-type discardCaller struct{}
-
-func (discardCaller) Replied(uint64, *wire.Reply) {}
-
-// effectiveTimeout returns the time allowed for a request with the given timeout.
-func effectiveTimeout(timeoutMS uint32) time.Duration {
-	if timeoutMS == 0 {
-		return defaultTimeout
-	}
-	return min(time.Duration(timeoutMS)*time.Millisecond, maxTimeout)
-}
-
-// submitAndWait submits a request to the node and waits for the reply, which is valid until the next
-// request. It retries while the partition is temporarily unavailable.
-func (w *worker) submitAndWait(a *nodeRequest) (*wire.Reply, error) {
-	left := effectiveTimeout(a.DeadlineMS)
-	end := time.Now().Add(left)
-	for {
-		if !w.submitted {
-			a.DeadlineMS = uint32(max(1, left.Milliseconds()))
-			id := w.Inbox.BeginRound(1)
-			w.submitted = true
-			w.gateway.node.Submit(a.kind, &a.Request, &w.Inbox, id)
-		}
-		if !w.Inbox.Wait(0, nil) {
-			if !w.MayBlock {
-				return nil, listener.ErrWouldBlock
-			}
-			if !w.Inbox.Wait(left+timeoutGrace, w.gateway.Done()) {
-				return &wire.Reply{Status: wire.StatusInDoubt}, nil
-			}
-		}
-		r := w.Inbox.Reply(0)
-		left = time.Until(end)
-		if !r.Status.Retryable() || r.Status == wire.StatusBusy || left <= retryInterval {
-			return r, nil
-		}
-		w.submitted = false
-		if !w.MayBlock {
-			return nil, listener.ErrWouldBlock
-		}
-		time.Sleep(retryInterval)
-	}
+	return w.Flush()
 }

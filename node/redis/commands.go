@@ -1,5 +1,5 @@
 // Package redis defines the Redis commands that a node supports, and their effect on a record. It does no I/O and reads
-// no clock; package redisgw serves the connections.
+// no clock; node/gateway/redis serves the connections.
 //
 // Invariant: a command gives the reply and the effect that it has on Valkey 9, or an error without an effect.
 //

@@ -13,7 +13,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/gateway"
-	"headroom/node/gateway/listener"
+	"headroom/node/gateway/aerospike"
 	"headroom/node/gateway/logins"
 	"headroom/node/internal/member/framing"
 	"headroom/node/internal/member/stats"
@@ -29,27 +29,30 @@ func (n *Node) startGateway() error {
 	if n.cfg.ClientProtocol == "" {
 		return nil
 	}
-	cfg := gateway.Config{
-		Budget:  n.inFlightBudget,
-		FDGuard: n.clientFDGuard(),
-		Listen:  n.cfg.ClientProtocol,
-		Node:    (*gatewayNode)(n),
-		Logins:  n.logins,
-		Log:     n.log,
-		Version: version.String(),
-		TLS:     n.gatewayTLS(),
-	}
+	cfg := aerospike.Config{Config: n.gatewayConfig(n.cfg.ClientProtocol), Node: (*gatewayNode)(n), Version: version.String()}
 	for _, ns := range n.namespaces {
 		cfg.Requests = append(cfg.Requests, ns.Stats)
 	}
 
 	var err error
-	if n.gateway, err = gateway.Start(cfg); err != nil {
+	if n.gateway, err = aerospike.Start(cfg); err != nil {
 		return fmt.Errorf("client-protocol: %w; choose another address with --client-protocol", err)
 	}
 	n.gatewayListeners = append(n.gatewayListeners, n.gateway.Listener)
 	n.core.Progress.SetGateway(packGatewayAddr(n.gateway.Addr(), n.gateway.TLS()))
 	return nil
+}
+
+// gatewayConfig returns the settings that all gateways share, for one that listens on addr.
+func (n *Node) gatewayConfig(addr string) gateway.Config {
+	return gateway.Config{
+		Listen:  addr,
+		TLS:     n.gatewayTLS(),
+		Logins:  n.logins,
+		Log:     n.log,
+		FDGuard: n.clientFDGuard(),
+		Budget:  n.inFlightBudget,
+	}
 }
 
 // gatewayTLS returns the TLS configuration of the gateways, or nil.
@@ -105,7 +108,7 @@ func (n *Node) addGatewayStatus(s *Status) {
 	}
 }
 
-func statusOfGateway(l *listener.Listener, errorReplies map[stats.ErrorKind]uint64) *StatusGateway {
+func statusOfGateway(l *gateway.Listener, errorReplies map[stats.ErrorKind]uint64) *StatusGateway {
 	t := l.Stats()
 	return &StatusGateway{
 		Addr:        l.Addr().String(),
@@ -224,10 +227,10 @@ func unpackGatewayAddr(place uint64, addr string) (at string, tls bool) {
 	return net.JoinHostPort(host, strconv.Itoa(int(uint16(place)))), place>>16&1 == 1
 }
 
-// gatewayNode adapts a Node to the interface gateway.Node.
+// gatewayNode adapts a Node to the interface aerospike.Node.
 type gatewayNode Node
 
-// Lookup implements gateway.Node.
+// Lookup implements aerospike.Node.
 func (b *gatewayNode) Lookup(space int, d *record.Digest, dst []byte) (wire.Reply, []byte, bool) {
 	return b.core.Lookup(space, d, dst, true)
 }
@@ -235,7 +238,7 @@ func (b *gatewayNode) Lookup(space int, d *record.Digest, dst []byte) (wire.Repl
 // requestPool holds reusable *txn.Request values.
 var requestPool = sync.Pool{New: func() any { return new(txn.Request) }}
 
-// Submit implements gateway.Node.
+// Submit implements aerospike.Node.
 func (b *gatewayNode) Submit(kind wire.Kind, q *wire.Request, c gateway.Caller, id uint64) {
 	r := requestPool.Get().(*txn.Request)
 	*r = txn.Request{Request: *q, Kind: kind, FromGateway: true, From: txn.RequestSource{Conn: c, ID: id},
@@ -245,7 +248,7 @@ func (b *gatewayNode) Submit(kind wire.Kind, q *wire.Request, c gateway.Caller, 
 	requestPool.Put(r)
 }
 
-// Scan implements gateway.Node.
+// Scan implements aerospike.Node.
 func (b *gatewayNode) Scan(q wire.Scan) *wire.ScanReply {
 	c := scanPageConn{page: make(chan *wire.ScanReply, 1)}
 	b.core.ScanPage(c, q)
@@ -261,10 +264,10 @@ type scanPageConn struct {
 // Reply implements framing.Conn.
 func (c scanPageConn) Reply(_ wire.Header, m framing.Message) { c.page <- m.(*wire.ScanReply) }
 
-// Cluster implements gateway.Node.
-func (b *gatewayNode) Cluster() *gateway.Cluster {
+// Cluster implements aerospike.Node.
+func (b *gatewayNode) Cluster() *aerospike.Cluster {
 	n := (*Node)(b)
-	c := &gateway.Cluster{Name: n.cfg.ClusterName, Node: aerospikeName(n.id), Namespaces: make([]gateway.Namespace, len(n.namespaces))}
+	c := &aerospike.Cluster{Name: n.cfg.ClusterName, Node: aerospikeName(n.id), Namespaces: make([]aerospike.Namespace, len(n.namespaces))}
 	v := n.core.View()
 	if v != nil && v.Index(n.id) >= 0 {
 		c.IsMember, c.Size, c.ViewKey = true, len(v.Members), fmt.Sprintf("%X", v.Key.Tag())
@@ -273,14 +276,14 @@ func (b *gatewayNode) Cluster() *gateway.Cluster {
 			if m.Node == n.id {
 				c.Rack = m.Rack.Number()
 			} else if place := n.core.Progress.GatewayOf(m.Node); place != 0 {
-				p := gateway.Peer{Node: aerospikeName(m.Node)}
+				p := aerospike.Peer{Node: aerospikeName(m.Node)}
 				p.Addr, p.TLS = unpackGatewayAddr(place, m.Addr)
 				c.Peers = append(c.Peers, p)
 			}
 		}
 	}
 	for i, ns := range n.namespaces {
-		c.Namespaces[i] = gateway.Namespace{
+		c.Namespaces[i] = aerospike.Namespace{
 			Name:             ns.cfg.Name,
 			DefaultTTL:       ns.cfg.DefaultTTL,
 			Strong:           ns.cfg.Strong,
@@ -313,7 +316,7 @@ func (n *Node) ownedPartitionBitmaps(space int, ns *namespace) [][512]byte {
 // aerospikeName returns a node's name in the Aerospike protocol: 15 or 16 uppercase hex digits.
 func aerospikeName(id cluster.NodeID) string { return fmt.Sprintf("%015X", uint64(id)) }
 
-// NamespaceStats implements gateway.Node.
+// NamespaceStats implements aerospike.Node.
 func (b *gatewayNode) NamespaceStats(space int) gateway.NamespaceStats {
 	n := (*Node)(b)
 	ns := n.namespaces[space]

@@ -12,7 +12,7 @@ import (
 	"github.com/aerospike/aerospike-client-go/v8/types"
 
 	"headroom/node/client"
-	"headroom/node/gateway/message"
+	"headroom/node/gateway/aerospike/message"
 	"headroom/node/record"
 )
 

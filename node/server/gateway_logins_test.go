@@ -12,7 +12,7 @@ import (
 	as "github.com/aerospike/aerospike-client-go/v8"
 	"github.com/aerospike/aerospike-client-go/v8/types"
 
-	"headroom/node/gateway/message"
+	"headroom/node/gateway/aerospike/message"
 )
 
 func writeLogins(t *testing.T, text string) (path string) {

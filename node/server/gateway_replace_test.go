@@ -8,7 +8,7 @@ import (
 	as "github.com/aerospike/aerospike-client-go/v8"
 
 	"headroom/node/client"
-	"headroom/node/gateway/message"
+	"headroom/node/gateway/aerospike/message"
 	"headroom/node/record"
 )
 

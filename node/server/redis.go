@@ -8,8 +8,7 @@ import (
 	"time"
 
 	"headroom/node/gateway"
-	"headroom/node/gateway/listener"
-	"headroom/node/gateway/redisgw"
+	"headroom/node/gateway/redis"
 	"headroom/node/record"
 	"headroom/node/wire"
 	"headroom/workloads/version"
@@ -26,11 +25,8 @@ func (n *Node) startRedisGateway() error {
 
 	space := n.cfg.redisNamespaceIndex()
 	var err error
-	n.redisGateway, err = redisgw.Start(redisgw.Config{
-		Config: listener.Config{
-			Listen: n.cfg.RedisProtocol, TLS: n.gatewayTLS(), Logins: n.logins,
-			Log: n.log, FDGuard: n.clientFDGuard(), Budget: n.inFlightBudget,
-		},
+	n.redisGateway, err = redis.Start(redis.Config{
+		Config:      n.gatewayConfig(n.cfg.RedisProtocol),
 		Node:        &redisNode{node: n, space: space, namespace: n.namespaces[space]},
 		Requests:    n.namespaces[space].Stats,
 		Version:     version.String(),
@@ -73,7 +69,7 @@ func (c *Config) redisNamespaceIndex() int {
 	return slices.IndexFunc(c.Namespaces, func(ns NamespaceConfig) bool { return ns.Name == c.RedisNamespace })
 }
 
-// redisNode implements redisgw.Node.
+// redisNode implements redis.Node.
 type redisNode struct {
 	node      *Node
 	space     int
@@ -105,8 +101,8 @@ func (r *redisNode) NowMS() int64 { return r.node.core.Now().WallMS }
 
 func (r *redisNode) IsStrong() bool { return r.namespace.cfg.Strong }
 
-func (r *redisNode) Cluster() *redisgw.Cluster {
-	c := &redisgw.Cluster{Self: r.node.id}
+func (r *redisNode) Cluster() *redis.Cluster {
+	c := &redis.Cluster{Self: r.node.id}
 	plan := r.namespace.CommittedPlan()
 	if plan == nil {
 		return c
@@ -120,7 +116,7 @@ func (r *redisNode) Cluster() *redisgw.Cluster {
 		c.LacksScripts = c.LacksScripts || !plan.Settings[i].KnowsScripts
 		if host, port, err := net.SplitHostPort(plan.Settings[i].RedisAddr); err == nil {
 			number, _ := strconv.Atoi(port) // startRedisGateway has formatted it
-			c.Members = append(c.Members, redisgw.Member{ID: m.Node, Host: host, Port: number})
+			c.Members = append(c.Members, redis.Member{ID: m.Node, Host: host, Port: number})
 		}
 	}
 
@@ -130,16 +126,16 @@ func (r *redisNode) Cluster() *redisgw.Cluster {
 	return c
 }
 
-func (r *redisNode) Stats() redisgw.Stats {
+func (r *redisNode) Stats() redis.Stats {
 	store := r.namespace.store.Stats()
 	fullest := fullestResource(store, r.namespace.store.Usages())
 	if store.StopWrites { // a device can run out of blocks early, and its file system out of space
 		fullest.Capacity = min(fullest.Capacity, fullest.Used)
 	}
 
-	s := redisgw.Stats{
+	s := redis.Stats{
 		NamespaceStats: (*gatewayNode)(r.node).NamespaceStats(r.space),
-		Fullest:        redisgw.Resource{Name: resourceName(fullest), UsedBytes: fullest.Used, LimitBytes: fullest.Capacity},
+		Fullest:        redis.Resource{Name: resourceName(fullest), UsedBytes: fullest.Used, LimitBytes: fullest.Capacity},
 		ResidentBytes:  residentBytes(),
 		Evicts:         r.namespace.currentConfig().EvictUsed != 0,
 		NodeAddr:       r.node.addr,

@@ -35,9 +35,9 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/disk"
 	"headroom/node/gateway"
-	"headroom/node/gateway/listener"
+	"headroom/node/gateway/aerospike"
 	"headroom/node/gateway/logins"
-	"headroom/node/gateway/redisgw"
+	"headroom/node/gateway/redis"
 	"headroom/node/internal/inflight"
 	"headroom/node/internal/member"
 	"headroom/node/internal/protocol/membership"
@@ -97,10 +97,10 @@ type networkState struct {
 	endpoint         *transport.Endpoint
 	mesh             *transport.Mesh
 	multicast        *transport.Multicast // nil unless configured
-	gateway          *gateway.Gateway     // nil unless configured
-	redisGateway     *redisgw.Gateway     // nil unless configured
+	gateway          *aerospike.Gateway   // nil unless configured
+	redisGateway     *redis.Gateway       // nil unless configured
 	logins           *logins.Table        // nil if the gateways require no login
-	gatewayListeners []*listener.Listener // those of both gateways
+	gatewayListeners []*gateway.Listener  // those of both gateways
 	nativeErrors     nativeErrors
 	web              *webServer   // nil if HTTP is off
 	nic              netInterface // the network interface of the endpoint
@@ -461,7 +461,7 @@ func (n *Node) Leave(ctx context.Context) bool {
 	stopLogging()
 
 	if drained && n.gatewayConns() > 0 { // gateway clients poll the partition map only periodically
-		timer.Sleep(ctx, gateway.TendInterval+member.LeavePollInterval)
+		timer.Sleep(ctx, aerospike.TendInterval+member.LeavePollInterval)
 	}
 	if n.redisGateway != nil {
 		n.redisGateway.Drain(redisDrainTimeout)

@@ -53,7 +53,7 @@ func (n *Node) truncateForAdmin(t Truncation) (string, error) {
 	return done + " on all members", nil
 }
 
-// Truncate implements gateway.Node.
+// Truncate implements aerospike.Node.
 func (b *gatewayNode) Truncate(space int, set string, beforeMS int64) error {
 	if beforeMS != 0 && b.namespaces[space].evictionPolicy() == policyLRU {
 		return errors.New("with evict-policy lru, a read can advance a record's write time, so older records would remain: truncate without a time")

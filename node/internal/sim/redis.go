@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/gateway/redisgw"
+	redisgateway "headroom/node/gateway/redis"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
 	"headroom/node/redis"
@@ -31,7 +31,7 @@ type redisCommand struct {
 	reply      string    // in RESP2, if the outcome is outcomeDone
 }
 
-// redisCall is a command in flight. It stands for both the client and the gateway's worker, because package redisgw
+// redisCall is a command in flight. It stands for both the client and the gateway's worker, because the real one
 // needs sockets and goroutines. It enters a node through the gateway's calls, and repeats a request by the gateway's rule.
 type redisCall struct {
 	*redisCommand
@@ -142,7 +142,7 @@ func (x *redisCall) handleReply(s wire.Status, bins []byte, nowMS int64) {
 	case s == wire.StatusOK:
 		reply, _, _ := redis.CutSized(bins)
 		x.finish(outcomeDone, reply)
-	case redisgw.MayRepeat(s, x.writes):
+	case redisgateway.MayRepeat(s, x.writes):
 		x.retry()
 	case s == wire.StatusInDoubt:
 		x.finish(outcomeInDoubt, nil)

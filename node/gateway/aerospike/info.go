@@ -1,0 +1,274 @@
+package aerospike
+
+import (
+	"bytes"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"headroom/node/gateway"
+	"headroom/node/gateway/aerospike/message"
+	"headroom/node/gateway/logins"
+)
+
+const (
+	// buildVersion is a protocol level, not a version of this program. Clients derive the available
+	// features from it (internal/version/version.go), and assume multi-record transactions from 8 on.
+	buildVersion = "7.2.0.0"
+	// maxInfoNames limits the number of names in one info message. A name is a command, such as "statistics".
+	maxInfoNames = 256
+)
+
+// defaultInfoNames are the names that an empty info message requests.
+var defaultInfoNames = []byte("node\nbuild\ncluster-name\nnamespaces\nstatistics\n")
+
+// handleInfo handles an info message. For each name it responds with a line of the name, a tab and the value. A client
+// that has not logged in gets a line with only the error, which makes it log in. If the error followed a name, the
+// client would mistake it for a value and retry forever.
+func (w *worker) handleInfo(b []byte) error {
+	at := len(w.Out)
+	w.Out = message.BeginFrame(w.Out)
+	if !w.isAuthorized() {
+		w.gateway.countResult(message.NotLoggedIn)
+		w.Out = append(w.Out, "ERROR:80:not authenticated\n"...)
+		message.EndFrame(w.Out, at, message.TypeInfo)
+		return nil
+	}
+	if len(b) == 0 {
+		b = defaultInfoNames
+	}
+	names := 0
+	for len(b) > 0 {
+		line, rest, _ := bytes.Cut(b, []byte{'\n'})
+		b = rest
+		if len(line) == 0 {
+			continue
+		}
+		names++
+		if names > maxInfoNames {
+			return fmt.Errorf("%w: more than %d names", message.ErrFormat, maxInfoNames)
+		}
+		w.Out = append(append(w.Out, line...), '\t')
+		valueAt := len(w.Out)
+		w.Out = append(w.gateway.appendInfo(w.Out, w.Conn, string(line)), '\n')
+		w.gateway.countInfoValue(w.Out[valueAt:])
+	}
+	message.EndFrame(w.Out, at, message.TypeInfo)
+	return nil
+}
+
+// appendInfo appends the value of an info name. The switch handles the names that clients poll.
+func (g *Gateway) appendInfo(out []byte, c *gateway.Conn, name string) []byte {
+	f := g.snapshot.Load()
+	switch name {
+	case "node":
+		return append(out, f.Node...)
+	case "partition-generation":
+		return strconv.AppendInt(out, int64(f.partitionGeneration), 10)
+	case "peers-generation", "rebalance-generation":
+		return strconv.AppendInt(out, int64(f.peersGeneration), 10)
+	case "peers-clear-std", "peers-clear-alt":
+		return append(strconv.AppendInt(out, int64(f.peersGeneration), 10), f.plainPeers...)
+	case "peers-tls-std", "peers-tls-alt":
+		return append(strconv.AppendInt(out, int64(f.peersGeneration), 10), f.tlsPeers...)
+	case "replicas":
+		return append(out, f.replicas...)
+	case "build":
+		return append(out, buildVersion...)
+	case "service-clear-std", "service-clear-alt", "service":
+		return g.appendService(out, c, false)
+	case "service-tls-std", "service-tls-alt":
+		return g.appendService(out, c, true)
+	}
+	verb, rest, _ := strings.Cut(name, ":")
+	verb, of, _ := strings.Cut(verb, "/")
+	if strings.HasPrefix(verb, "truncate") && !c.May(logins.Flush) {
+		return fmt.Appendf(out, "ERROR:%d:role violation", message.RoleViolation)
+	}
+	if handle := infoHandlers[verb]; handle != nil {
+		return append(out, handle(g, of, parseArguments(rest))...)
+	}
+	for _, u := range unsupportedInfos {
+		if strings.HasPrefix(verb, u.prefix) {
+			return fmt.Appendf(out, "ERROR:%d:unsupported feature: Headroom has no %s", message.Unsupported, u.feature)
+		}
+	}
+	return append(out, "ERROR:4:unknown name"...)
+}
+
+// unsupportedInfos are the families of info commands for features that the node lacks. The
+// commands that list indexes and UDFs are in infoHandlers, and return empty lists.
+var unsupportedInfos = []struct{ prefix, feature string }{
+	{"sindex", "secondary indexes"}, {"udf-", "user-defined functions"}, {"xdr-set-filter", "XDR filters"},
+	{"sets", "statistics of sets"},
+}
+
+// appendService appends this node's service address. It uses the address that the client dialed, because the client
+// expects that address in the response. It appends nothing if tls differs from the Gateway's TLS setting.
+func (g *Gateway) appendService(out []byte, c *gateway.Conn, tls bool) []byte {
+	if tls != g.TLS() {
+		return out
+	}
+	return append(out, c.LocalAddr()...)
+}
+
+// parseArguments parses the arguments of an info name, in the form key=value;key=value.
+func parseArguments(s string) map[string]string {
+	m := map[string]string{}
+	for pair := range strings.SplitSeq(s, ";") {
+		k, v, _ := strings.Cut(pair, "=")
+		m[k] = v
+	}
+	return m
+}
+
+// infoHandlers holds the handlers for the info names that operators and tools use. A handler's second parameter is the
+// part of the name after a slash.
+var infoHandlers = map[string]func(g *Gateway, of string, args map[string]string) string{
+	"cluster-name": func(g *Gateway, _ string, _ map[string]string) string { return g.snapshot.Load().Name },
+	"version":      func(g *Gateway, _ string, _ map[string]string) string { return "Headroom " + g.cfg.Version },
+	"edition":      func(*Gateway, string, map[string]string) string { return "Headroom" },
+	"features": func(*Gateway, string, map[string]string) string {
+		return "batch-any;peers;pipelining;pquery;pscans;query-show;replicas;truncate-namespace"
+	},
+	"status":             func(*Gateway, string, map[string]string) string { return "ok" },
+	"user-agent-set":     func(*Gateway, string, map[string]string) string { return "ok" },
+	"sindex-list":        func(*Gateway, string, map[string]string) string { return "" },
+	"udf-list":           func(*Gateway, string, map[string]string) string { return "" },
+	"rack-ids":           (*Gateway).infoRacks,
+	"namespaces":         (*Gateway).infoNamespaces,
+	"namespace":          (*Gateway).infoNamespace,
+	"statistics":         (*Gateway).infoStatistics,
+	"latencies":          (*Gateway).infoLatencies,
+	"truncate":           (*Gateway).infoTruncate,
+	"truncate-namespace": (*Gateway).infoTruncate,
+}
+
+func (g *Gateway) infoRacks(string, map[string]string) string {
+	f := g.snapshot.Load()
+	var list []string
+	for i := range f.Namespaces {
+		list = append(list, fmt.Sprintf("%s:%d", f.Namespaces[i].Name, f.Rack))
+	}
+	return strings.Join(list, ";")
+}
+
+func (g *Gateway) infoNamespaces(string, map[string]string) string {
+	var list []string
+	for _, s := range g.snapshot.Load().Namespaces {
+		list = append(list, s.Name)
+	}
+	return strings.Join(list, ";")
+}
+
+// formatPairs formats alternating keys and values as key=value;key=value.
+func formatPairs(kv ...any) string {
+	var b strings.Builder
+	for i := 0; i < len(kv); i += 2 {
+		if i > 0 {
+			b.WriteByte(';')
+		}
+		fmt.Fprintf(&b, "%v=%v", kv[i], kv[i+1])
+	}
+	return b.String()
+}
+
+// infoNamespace returns the statistics of one namespace, under the names that tools expect.
+func (g *Gateway) infoNamespace(name string, _ map[string]string) string {
+	i := g.namespaceIndex([]byte(name))
+	if i < 0 {
+		return "ERROR:20:no such namespace"
+	}
+	f, s := g.node.NamespaceStats(i), &g.snapshot.Load().Namespaces[i]
+	free, engine := 100, "memory"
+	if f.LimitBytes > 0 {
+		free = int(100 - 100*f.UsedBytes/f.LimitBytes)
+	}
+	if f.OnDevices {
+		engine = "device"
+	}
+	return formatPairs(
+		"ns_cluster_size", g.snapshot.Load().Size,
+		"effective_replication_factor", len(s.PartitionBitmaps),
+		"replication-factor", f.ReplicationFactor,
+		"objects", f.Records,
+		"master_objects", f.MasterRecords,
+		"prole_objects", f.Records-min(f.Records, f.MasterRecords),
+		"tombstones", f.Tombstones,
+		"evicted_objects", f.Evicted,
+		"default-ttl", s.DefaultTTL,
+		"nsup-period", reportedNsupPeriod,
+		"allow-ttl-without-nsup", true,
+		"strong-consistency", s.Strong,
+		"storage-engine", engine,
+		"data_used_bytes", f.UsedBytes,
+		"data_total_bytes", f.LimitBytes,
+		"data_avail_pct", free,
+		"memory_used_bytes", f.UsedBytes,
+		"memory-size", f.LimitBytes,
+		"memory_free_pct", free,
+		"stop_writes", f.StopWrites,
+		"hwm_breached", false,
+		"clock_skew_stop_writes", false,
+		"unavailable_partitions", f.UnavailablePartitions,
+		"dead_partitions", 0,
+		"migrate_tx_partitions_remaining", f.PartitionsToMigrate,
+		"migrate_rx_partitions_remaining", 0,
+		"client_read_success", f.Reads,
+		"client_write_success", f.Writes,
+		"client_delete_success", f.Deletes,
+		"record_bytes", f.RecordBytes,
+	)
+}
+
+// reportedNsupPeriod is reported as the interval, in seconds, at which expired records are removed. Any
+// value but zero tells clients that records expire. The node never returns an expired record.
+const reportedNsupPeriod = 120
+
+func (g *Gateway) infoStatistics(string, map[string]string) string {
+	f := g.snapshot.Load()
+	var records uint64
+	for i := range f.Namespaces {
+		records += g.node.NamespaceStats(i).Records
+	}
+	return formatPairs(
+		"cluster_size", f.Size,
+		"cluster_integrity", f.IsMember,
+		"cluster_key", f.ViewKey,
+		"uptime", int(g.Uptime().Seconds()),
+		"objects", records,
+		"client_connections", g.Conns(),
+		"client_connections_opened", g.Stats().Accepted.Load(),
+		"info_complete", g.Stats().Requests.Load(),
+	)
+}
+
+// infoTruncate deletes the records of a set, or of a namespace, that were written before
+// now or before lut, in nanoseconds since the Unix epoch.
+func (g *Gateway) infoTruncate(_ string, args map[string]string) string {
+	for key, value := range args { // ignoring a mistyped argument would delete more than intended
+		if key != "" && (value == "" || key != "namespace" && key != "set" && key != "lut") {
+			return "ERROR:4:truncate takes namespace, set and lut, each with a value"
+		}
+	}
+	space := g.namespaceIndex([]byte(args["namespace"]))
+	if space < 0 {
+		return "ERROR:20:no such namespace"
+	}
+	if !g.snapshot.Load().IsMember {
+		return "ERROR:11:this node has not joined a cluster yet"
+	}
+	var before int64
+	if lut, ok := args["lut"]; ok {
+		ns, err := strconv.ParseInt(lut, 10, 64)
+		if err != nil || ns <= 0 || ns/1e6 > time.Now().UnixMilli() {
+			return "ERROR:4:lut must be a time in the past"
+		}
+		before = max(ns/1e6, 1)
+	}
+	if err := g.node.Truncate(space, args["set"], before); err != nil {
+		return "ERROR:1:" + err.Error()
+	}
+	return "ok"
+}

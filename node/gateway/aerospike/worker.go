@@ -1,0 +1,270 @@
+package aerospike
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/gateway"
+	"headroom/node/gateway/aerospike/message"
+	"headroom/node/gateway/logins"
+	"headroom/node/internal/member/stats"
+	"headroom/node/record"
+	"headroom/node/wire"
+)
+
+// worker implements gateway.Handler.
+type worker struct {
+	*gateway.Worker
+	gateway   *Gateway
+	body      []byte // scratch space for the bodies of translated requests
+	request   message.Request
+	ops       []record.Op
+	bins      []record.Bin
+	items     []batchItem
+	sampler   stats.Sampler   // starts at random, so that short connections are sampled too
+	sampledIn *stats.Requests // nil unless the current request is sampled
+	startedAt cluster.Instant // when the current request began, if it is sampled
+	submitted bool            // the current request has already been submitted to the node
+
+}
+
+const (
+	// defaultTimeout applies to a request without a timeout, and maxTimeout caps all others.
+	defaultTimeout = time.Second
+	maxTimeout     = time.Minute
+	// timeoutGrace is the additional time that a worker waits for the node to report a timeout itself.
+	timeoutGrace = 2 * time.Second
+	// retryInterval is the pause before the retry of a request whose partition is temporarily
+	// unavailable. A view change takes about 100 ms.
+	retryInterval = 10 * time.Millisecond
+)
+
+func newWorker(g *Gateway, w *gateway.Worker) *worker {
+	return &worker{Worker: w, gateway: g, sampler: stats.Sampler(rand.Uint32())}
+}
+
+// Reset implements gateway.Handler.
+func (w *worker) Reset() (bufferBytes int) {
+	w.submitted = false
+	w.request = message.Request{}
+	clear(w.items)
+	return cap(w.body)
+}
+
+// isAuthorized reports whether the client may do more than log in.
+func (w *worker) isAuthorized() bool { return w.Conn.May(logins.Read) }
+
+// HandleInput implements gateway.Handler.
+func (w *worker) HandleInput(in []byte) (rest []byte, err error) {
+	if w.Conn.Stale {
+		return in, gateway.ErrStale
+	}
+
+	rest, err = w.handleFrames(in)
+	if errors.Is(err, message.ErrFormat) {
+		err = errors.Join(gateway.ErrMalformed, err)
+	}
+	return rest, err
+}
+
+func (w *worker) handleFrames(in []byte) (rest []byte, err error) {
+	for len(in) >= message.FrameHeaderSize {
+		if err := w.FlushIfFull(); err != nil { // the client pipelines its requests
+			return in, err
+		}
+		f, err := message.ParseFrameHeader(in)
+		if err != nil {
+			return in, err
+		}
+		if f.Size > gateway.MaxBytesBeforeLogin && !w.isAuthorized() {
+			return in, fmt.Errorf("%w: %d bytes before a login", message.ErrFormat, f.Size)
+		}
+		end := message.FrameHeaderSize + f.Size
+		if len(in) < end {
+			break
+		}
+		if err := w.handleIfAdmitted(f.Type, in[message.FrameHeaderSize:end:end]); err != nil {
+			return in, err
+		}
+		w.submitted = false
+		w.gateway.Stats().Requests.Add(1)
+		in = in[end:]
+	}
+	return in, nil
+}
+
+func (w *worker) handleFrame(kind byte, b []byte) error {
+	if kind != message.TypeRecord && !w.MayBlock { // other types are rare, and some take long
+		return gateway.ErrWouldBlock
+	}
+	switch {
+	case kind == message.TypeInfo:
+		return w.handleInfo(b)
+	case kind == message.TypeLogin:
+		return w.handleLogin(b)
+	case !w.isAuthorized():
+		w.appendResultCode(message.NotLoggedIn)
+		return nil
+	case kind == message.TypeCompressed:
+		plain, err := message.Inflate(b)
+		if err != nil {
+			return err
+		}
+		b = plain
+		w.Charge(2 * len(plain))
+	}
+	if err := w.request.Parse(b); err != nil {
+		return err
+	}
+	switch q := &w.request; {
+	case q.Info1&message.FlagBatch != 0 || q.Batch != nil:
+		return w.handleBatch(q)
+	case q.Digest == nil && q.Info2 == 0:
+		return w.handleScan(q)
+	case q.Digest == nil: // a background job or a UDF
+		w.appendEmptyStream(message.Unsupported)
+		return nil
+	default:
+		return w.handleSingle(q)
+	}
+}
+
+// appendResultCode appends a response that has only a result code.
+func (w *worker) appendResultCode(res message.Result) {
+	at := len(w.Out)
+	w.Out = message.BeginFrame(w.Out)
+	w.appendHead(message.Head{Result: res})
+	message.EndFrame(w.Out, at, message.TypeRecord)
+}
+
+// handleSingle handles a single-record request, and times a sample of them.
+func (w *worker) handleSingle(q *message.Request) error {
+	if !w.submitted { // if it was submitted, this call resumes a request that had to wait
+		w.sampledIn = w.sample(q)
+		if w.sampledIn != nil {
+			w.startedAt = w.sampledIn.Now()
+		}
+	}
+	if !w.serveFromMemory(q) {
+		w.body = w.body[:0]
+		a, res := w.translate(q)
+		if res != message.OK {
+			w.appendResultCode(res)
+			return nil
+		}
+		r, err := w.submitAndWait(&a)
+		if err != nil {
+			return err
+		}
+		w.reply(q, r)
+	}
+	if w.sampledIn != nil {
+		w.sampledIn.RecordLatency(w.startedAt, q.Info2&(message.Write|message.Delete) != 0)
+	}
+	return nil
+}
+
+// reply appends the response to q in a frame of its own.
+func (w *worker) reply(q *message.Request, r *wire.Reply) {
+	at := len(w.Out)
+	q.Timeout = 0 // only a batch response uses this field, for the item's index
+	w.Out = message.BeginFrame(w.Out)
+	w.appendReply(q, r)
+	message.EndFrame(w.Out, at, message.TypeRecord)
+}
+
+// serveFromMemory responds to a get from local memory, and reports whether that was possible.
+func (w *worker) serveFromMemory(q *message.Request) bool {
+	r, ok := w.lookup(q)
+	if ok {
+		w.reply(q, &r)
+	}
+	return ok
+}
+
+// lookup finds the record of a get in memory.
+func (w *worker) lookup(q *message.Request) (r wire.Reply, ok bool) {
+	if q.Info2&(message.Write|message.Delete) != 0 || q.Digest == nil || isUnsupported(q) || checkReadOps(q) != message.OK {
+		return r, false
+	}
+	space := w.gateway.namespaceIndex(q.Namespace)
+	if space < 0 {
+		return r, false
+	}
+	r, body, ok := w.gateway.node.Lookup(space, (*record.Digest)(q.Digest), w.RecordBuf[:0])
+	w.RecordBuf = body[:0]
+	return r, ok
+}
+
+// appendReply appends the response to q to w.Out, without a frame header. Every response about one record passes
+// through it, whether it came from memory, a device or another node, so that every read can renew the record's TTL
+// (read-touch). The read does not wait for the renewal.
+func (w *worker) appendReply(q *message.Request, r *wire.Reply) {
+	w.gateway.countResult(resultOf(r.Status))
+	w.Out = appendResponse(w.Out, q, r)
+
+	percent := q.TTL // in a read, 1 to 100 renews the TTL if at most that percentage is left (read-touch)
+	if percent < 1 || percent > 100 || q.Info2&(message.Write|message.Delete) != 0 || r.Status != wire.StatusOK || r.Expiry == 0 {
+		return
+	}
+	if !w.Conn.May(logins.Write) {
+		return
+	}
+
+	touch := wire.Request{
+		Namespace:  uint8(w.gateway.namespaceIndex(q.Namespace)),
+		Digest:     record.Digest(q.Digest),
+		DeadlineMS: uint32(defaultTimeout.Milliseconds()),
+	}
+	touch.SetReadTouch(uint8(percent))
+	w.gateway.node.Submit(wire.KindTouch, &touch, discardCaller{}, 0)
+}
+
+// discardCaller is a gateway.Caller that ignores the reply.
+type discardCaller struct{}
+
+func (discardCaller) Replied(uint64, *wire.Reply) {}
+
+// effectiveTimeout returns the time allowed for a request with the given timeout.
+func effectiveTimeout(timeoutMS uint32) time.Duration {
+	if timeoutMS == 0 {
+		return defaultTimeout
+	}
+	return min(time.Duration(timeoutMS)*time.Millisecond, maxTimeout)
+}
+
+// submitAndWait submits a request to the node and waits for the reply, which is valid until the next
+// request. It retries while the partition is temporarily unavailable.
+func (w *worker) submitAndWait(a *nodeRequest) (*wire.Reply, error) {
+	left := effectiveTimeout(a.DeadlineMS)
+	end := time.Now().Add(left)
+	for {
+		if !w.submitted {
+			a.DeadlineMS = uint32(max(1, left.Milliseconds()))
+			id := w.Inbox.BeginRound(1)
+			w.submitted = true
+			w.gateway.node.Submit(a.kind, &a.Request, &w.Inbox, id)
+		}
+		if !w.Inbox.Wait(0, nil) {
+			if !w.MayBlock {
+				return nil, gateway.ErrWouldBlock
+			}
+			if !w.Inbox.Wait(left+timeoutGrace, w.gateway.Done()) {
+				return &wire.Reply{Status: wire.StatusInDoubt}, nil
+			}
+		}
+		r := w.Inbox.Reply(0)
+		left = time.Until(end)
+		if !r.Status.Retryable() || r.Status == wire.StatusBusy || left <= retryInterval {
+			return r, nil
+		}
+		w.submitted = false
+		if !w.MayBlock {
+			return nil, gateway.ErrWouldBlock
+		}
+		time.Sleep(retryInterval)
+	}
+}

@@ -1,0 +1,131 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"slices"
+)
+
+// The node's in-flight budget counts all memory of a connection: incomplete requests, input that was read ahead, open
+// transactions and unsent responses. New requests wait while the budget is short. Waiting cannot free the memory that
+// depends on a client, so the Listener then closes the connections that hold the most. Otherwise a client may be as
+// slow as it likes.
+
+// backlogBytes is more input than a connection holds before its request is admitted.
+const backlogBytes = 2 * largeReadSize
+
+// Hold counts memory that the connection's input uses, or releases some if bytes is negative. Closing releases all.
+func (c *Conn) Hold(bytes int) {
+	if bytes == 0 {
+		return
+	}
+
+	ls := c.listener
+	held := int(c.inputBytes.Add(int64(bytes)))
+	c.share.Set(ls.cfg.Budget, held)
+
+	// A huge request or transaction grows without admission, and too fast to wait for the next tick.
+	if bytes > 0 && held > backlogBytes && ls.cfg.Budget.Exceeded(0) {
+		ls.closeLargest(ls.tickTime())
+	}
+}
+
+// MustWait reports whether a request of that size has to wait for the budget. A connection with a backlog never waits,
+// because only its own progress frees that memory.
+func (w *Worker) MustWait(size int) bool {
+	return w.listener.cfg.Budget.WouldBlock(size) && w.ChargedBytes == 0 && w.Conn.inputBytes.Load() <= backlogBytes
+}
+
+// Admit waits until the budget admits a request, and then charges it. It fails after Protocol.MaxRequestAge. A Worker
+// that may not block must have checked MustWait.
+func (w *Worker) Admit(size, charge int) bool {
+	if !w.MayBlock || !w.MustWait(size) {
+		w.Charge(charge)
+		return true
+	}
+	if w.Conn.awaitedSince.Swap(0) != 0 { // this wait is not the client's fault
+		defer func() { w.Conn.awaitedSince.Store(w.listener.tickTime()) }()
+	}
+
+	budget := w.listener.cfg.Budget
+	ctx, cancel := context.WithTimeout(context.Background(), w.listener.protocol.MaxRequestAge)
+	defer cancel()
+	if !budget.Wait(size, charge, ctx.Done()) {
+		budget.CountRejection()
+		return false
+	}
+	w.ChargedBytes += charge
+	return true
+}
+
+// Charge adds bytes to the budget until ReleaseBudget.
+func (w *Worker) Charge(bytes int) {
+	w.listener.cfg.Budget.Add(bytes)
+	w.ChargedBytes += bytes
+}
+
+// ReleaseBudget releases the budget of the request that has ended.
+func (w *Worker) ReleaseBudget() {
+	w.listener.cfg.Budget.Add(-w.ChargedBytes)
+	w.ChargedBytes = 0
+	if w.Inbox.ChargedBytes() > 0 {
+		w.Inbox.BeginRound(0)
+	}
+}
+
+// heldBytes returns the Worker's part of the budget.
+func (w *Worker) heldBytes() int {
+	return w.ChargedBytes + w.Inbox.ChargedBytes() + w.PendingReplies.Bytes()
+}
+
+// tickTime returns the time of the last tick. It is never zero.
+func (ls *Listener) tickTime() int64 { return ls.lastTick.Load() + 1 }
+
+// noteProgress records that the node waits for more input. since is the previous value of awaitedSince, which holds
+// until a request is complete.
+func (c *Conn) noteProgress(since int64, in, rest []byte) {
+	if since == 0 || len(rest) < len(in) {
+		since = c.listener.tickTime()
+	}
+	c.awaitedSince.Store(since)
+}
+
+// closeLargest closes connections, the largest first, until half of the budget is free. It considers those whose client
+// the node has awaited since that tickTime or longer. They may keep a quarter of the budget, because it is short for
+// another reason then.
+func (ls *Listener) closeLargest(since int64) {
+	type holder struct {
+		conn  *Conn
+		bytes int64
+	}
+	var holders []holder
+	var total, closingBytes int64
+
+	ls.mu.Lock()
+	for c := range ls.conns {
+		bytes, awaited := c.inputBytes.Load()+c.workerBytes.Load(), c.awaitedSince.Load()
+		if c.isEvicted {
+			closingBytes += bytes
+		} else if bytes > 0 && awaited != 0 && awaited <= since {
+			holders = append(holders, holder{c, bytes})
+			total += bytes
+		}
+	}
+	slices.SortFunc(holders, func(a, b holder) int { return cmp.Compare(b.bytes, a.bytes) })
+
+	budget := ls.cfg.Budget.Stats()
+	closed := 0
+	for excess := min(budget.Used-closingBytes-budget.Limit/2, total-budget.Limit/4); excess > 0; closed++ {
+		h := holders[closed]
+		h.conn.isEvicted = true
+		h.conn.shutdown()
+		excess -= h.bytes
+	}
+	ls.mu.Unlock()
+
+	if closed > 0 { // the clients get no error, so the log names the limit
+		ls.stats.TimedOut.Add(uint64(closed))
+		ls.log.Warn("inflight-limit reached: disconnected the clients with the most unread responses or unfinished requests",
+			"clients", closed, "largest_bytes", holders[0].bytes, "inflight_limit", budget.Limit)
+	}
+}

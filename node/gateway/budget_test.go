@@ -1,0 +1,137 @@
+package gateway
+
+import (
+	"io"
+	"log/slog"
+	"net"
+	"slices"
+	"testing"
+	"time"
+
+	"headroom/hack/testmark"
+	"headroom/node/internal/inflight"
+)
+
+func eventually(t *testing.T, what string, ok func() bool) {
+	t.Helper()
+	for end := time.Now().Add(time.Minute); !ok(); time.Sleep(time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("gave up waiting until %s", what)
+		}
+	}
+}
+
+func awaitTicks(t *testing.T, ls *Listener, n int) {
+	t.Helper()
+	for range n {
+		last := ls.tickTime()
+		eventually(t, "the next tick", func() bool { return ls.tickTime() != last })
+	}
+}
+
+func TestTheConnectionsThatHoldTheMostAreClosed(t *testing.T) {
+	// The budget has 100 MiB. A negative size marks a connection that waits for the node, and not for its client.
+	f := func(othersMiB int, heldMiB, want []int) {
+		t.Helper()
+		ls := &Listener{cfg: Config{Budget: inflight.New(100 << 20)}, log: slog.New(slog.DiscardHandler), conns: map[*Conn]struct{}{}}
+		ls.cfg.Budget.Add(othersMiB << 20)
+		for _, size := range heldMiB {
+			c := &Conn{listener: ls, netConn: duplexConn{}, tcp: &net.TCPConn{}}
+			ls.conns[c] = struct{}{}
+			c.Hold(max(size, -size) << 20)
+			if size > 0 {
+				c.awaitedSince.Store(1)
+			}
+		}
+
+		ls.closeLargest(1)
+		ls.closeLargest(1) // the closed connections have not released their bytes yet
+		var got []int
+		for c := range ls.conns {
+			if c.isEvicted {
+				got = append(got, int(c.inputBytes.Load()>>20))
+			}
+		}
+		slices.Sort(got)
+		if !slices.Equal(got, want) || int(ls.stats.TimedOut.Load()) != len(want) {
+			t.Errorf("of %v beside %d MiB, %v were closed, want %v", heldMiB, othersMiB, got, want)
+		}
+	}
+	f(0, []int{10, 40, 10, 10, 10}, []int{40})
+	f(0, []int{19, 18, 17, 16, 1, 15}, []int{18, 19})
+	f(90, []int{10, 15}, nil)
+	f(90, []int{10, 16}, []int{16})
+	f(0, []int{-60, 30, 1}, []int{30})
+}
+
+func TestASlowClientIsClosedOnlyUnderPressure(t *testing.T) {
+	for _, encrypted := range []bool{false, true} {
+		ls, c := connect(t, encrypted)
+		budget := ls.cfg.Budget
+		if _, err := c.Write(make([]byte, 40<<20)); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the backlog is counted", func() bool { return budget.Stats().Used > testBudget/4+1<<20 })
+		awaitTicks(t, ls, 3)
+		if ls.Conns() != 1 {
+			t.Fatal("the client was closed without pressure")
+		}
+
+		budget.Add(testBudget / 2)
+		eventually(t, "the client's memory is free", func() bool { return ls.Conns() == 0 && budget.Stats().Used == testBudget/2 })
+	}
+}
+
+func TestAClientThatNeverReadsStaysWithinTheBudget(t *testing.T) {
+	testmark.SkipUnderRace(t)
+	for _, encrypted := range []bool{false, true} {
+		ls, c := connect(t, encrypted)
+		_, err := c.Write(make([]byte, 2*testBudget))
+		eventually(t, "the connection is closed", func() bool { return ls.Conns() == 0 })
+		if s := ls.cfg.Budget.Stats(); err == nil || s.Peak >= testBudget {
+			t.Errorf("%d MiB were in flight, and the write returned %v", s.Peak>>20, err)
+		}
+	}
+}
+
+func TestReadingAheadResumesWhenThePressureEnds(t *testing.T) {
+	testmark.SkipUnderRace(t)
+	for _, encrypted := range []bool{false, true} {
+		ls, c := connect(t, encrypted)
+		roundTrip(t, c, 1)
+		ls.cfg.Budget.Add(testBudget)
+		time.AfterFunc(2*tickInterval, func() { ls.cfg.Budget.Add(-testBudget) })
+		roundTrip(t, c, 32<<20)
+	}
+}
+
+// hoarder never finds the end of a request.
+type hoarder struct{ echo }
+
+func (hoarder) HandleInput(in []byte) ([]byte, error) { return in, nil }
+
+func TestAnEndlessRequestIsClosedAtTheLimit(t *testing.T) {
+	ls, err := Listen(Config{Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler), Budget: inflight.New(4 << 20)})
+	if err == nil {
+		err = ls.Serve(Protocol{NewHandler: func(w *Worker) Handler { return hoarder{echo{w}} }, OnTick: func() {}})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ls.Close()
+
+	c, err := net.Dial("tcp", ls.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	c.SetDeadline(time.Now().Add(time.Minute))
+	c.Write(make([]byte, 64<<20))
+	io.ReadAll(c)
+
+	// The buffer doubles, so it may reach twice the limit.
+	eventually(t, "all bytes are released", func() bool { return ls.Conns() == 0 && ls.cfg.Budget.Stats().Used == 0 })
+	if peak := ls.cfg.Budget.Stats().Peak; peak > 8<<20 {
+		t.Errorf("%d MiB were in flight", peak>>20)
+	}
+}

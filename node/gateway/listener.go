@@ -1,0 +1,268 @@
+// Package gateway manages the TCP connections of clients that speak another store's protocol. It accepts them, reads and
+// writes them, and enforces their logins and the limits on their number and memory. A Handler implements the protocol; the
+// packages aerospike and redis have one each. See node/docs/internals/gateways.md.
+//
+// Invariant: one goroutine at a time serves a connection, so its responses are in request order.
+//
+// An idle connection needs no goroutine. On Linux, one goroutine per two processors polls all connections, and serves
+// the requests that wait only for the node. Any other request gets its own goroutine, and so does every TLS connection.
+//
+// Start reading at Handler, then eventLoop.runRound and Conn.run.
+package gateway
+
+import (
+	"crypto/tls"
+	"errors"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"headroom/node/gateway/logins"
+	"headroom/node/internal/fdlimit"
+	"headroom/node/internal/inflight"
+)
+
+// Config configures a Listener. Listen and Log are required.
+type Config struct {
+	Listen string        // HOST:PORT
+	TLS    *tls.Config   // nil disables TLS
+	Logins *logins.Table // nil requires no login
+	Log    *slog.Logger
+	// MaxConns limits the open connections; further ones are closed. Zero means defaultMaxConns.
+	MaxConns int
+	// FDGuard rejects connections when file descriptors are short. It may be nil.
+	FDGuard *fdlimit.Guard
+	// Budget is the node's limit on bytes in flight. Nil means no limit.
+	Budget *inflight.Budget
+}
+
+// Protocol is the part of a gateway that a Listener calls.
+type Protocol struct {
+	// NewHandler returns the Handler for a new Worker.
+	NewHandler func(*Worker) Handler
+	// OnTick is called five times a second.
+	OnTick func()
+	// IdleTimeout is how long an idle connection stays open. Zero means no limit.
+	IdleTimeout time.Duration
+	// MaxRequestAge is the time after which a client may have timed out, and written the record elsewhere.
+	MaxRequestAge time.Duration
+	// Linger is how long a connection stays open after ErrMalformed. A client that is still sending can then read the
+	// last response before its writes fail.
+	Linger time.Duration
+}
+
+const (
+	defaultMaxConns = 15_000 // the default of Aerospike's proto-fd-max
+	// tickInterval is the interval of the periodic checks.
+	tickInterval = 200 * time.Millisecond
+	// handshakeTimeout limits the TLS handshake.
+	handshakeTimeout = 10 * time.Second
+	// The process counts as paused if two ticks of tickInterval are more than pauseThreshold apart.
+	pauseThreshold = 500 * time.Millisecond
+)
+
+// Stats holds the counters since the start.
+type Stats struct {
+	Accepted  atomic.Uint64 // connections accepted
+	Requests  atomic.Uint64
+	Malformed atomic.Uint64 // connections closed because of a message that does not parse
+	Rejected  atomic.Uint64 // connections rejected because of the limit on connections or open files
+	TimedOut  atomic.Uint64 // connections closed because they were idle or slow, or had a stale request
+}
+
+// Listener serves clients until Close.
+type Listener struct {
+	cfg       Config
+	protocol  Protocol
+	log       *slog.Logger
+	tcp       net.Listener
+	stats     Stats
+	startedAt time.Time
+
+	lastTick   atomic.Int64 // the time of runPeriodicChecks' last tick, in nanoseconds since the start
+	pauseCount atomic.Int32 // the number of pauses of this process, plus one so that it is never zero
+
+	workers sync.Pool
+	poller  *poller // nil if each connection has a goroutine
+
+	mu        sync.Mutex // guards conns
+	conns     map[*Conn]struct{}
+	done      chan struct{}
+	closeOnce sync.Once
+	wg        sync.WaitGroup
+}
+
+// Listen opens the socket. Connections wait until Serve is called.
+func Listen(cfg Config) (*Listener, error) {
+	if cfg.MaxConns == 0 {
+		cfg.MaxConns = defaultMaxConns
+	}
+	ln, err := net.Listen("tcp", cfg.Listen)
+	if err != nil {
+		return nil, err
+	}
+	ln = fdlimit.Listener{TCPListener: ln.(*net.TCPListener), Guard: cfg.FDGuard}
+	ls := &Listener{
+		cfg:       cfg,
+		log:       cfg.Log,
+		tcp:       ln,
+		startedAt: time.Now(),
+		conns:     map[*Conn]struct{}{},
+		done:      make(chan struct{}),
+	}
+	ls.workers.New = func() any { return newWorker(ls) }
+	ls.pauseCount.Store(1)
+	return ls, nil
+}
+
+// Serve begins to serve connections, and returns. After an error, the Listener is closed.
+func (ls *Listener) Serve(p Protocol) (err error) {
+	ls.protocol = p
+	if ls.cfg.TLS == nil {
+		if ls.poller, err = newPoller(ls); err != nil {
+			ls.tcp.Close()
+			return err
+		}
+	}
+
+	ls.wg.Go(ls.accept)
+	ls.wg.Go(ls.runPeriodicChecks)
+	return nil
+}
+
+// Done returns a channel that is closed when Close is called.
+func (ls *Listener) Done() <-chan struct{} { return ls.done }
+
+// Uptime returns the time since Listen.
+func (ls *Listener) Uptime() time.Duration { return time.Since(ls.startedAt) }
+
+// MaxConns returns the limit on open connections.
+func (ls *Listener) MaxConns() int { return ls.cfg.MaxConns }
+
+// Addr is the address on which the Listener listens.
+func (ls *Listener) Addr() *net.TCPAddr { return ls.tcp.Addr().(*net.TCPAddr) }
+
+// TLS reports whether connections are encrypted.
+func (ls *Listener) TLS() bool { return ls.cfg.TLS != nil }
+
+// Stats returns the counters.
+func (ls *Listener) Stats() *Stats { return &ls.stats }
+
+// Conns returns the number of open connections.
+func (ls *Listener) Conns() int {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	return len(ls.conns)
+}
+
+// Drain stops accepting connections, and closes each as soon as all its requests have their responses. A client that
+// repeats its unanswered requests elsewhere then applies none twice. Drain returns when no connection is left, or after
+// the limit.
+func (ls *Listener) Drain(limit time.Duration) {
+	ls.tcp.Close()
+	ls.mu.Lock()
+	for c := range ls.conns {
+		c.closeRead()
+	}
+	ls.mu.Unlock()
+
+	for end := time.Now().Add(limit); ls.Conns() > 0 && time.Now().Before(end); {
+		time.Sleep(5 * time.Millisecond)
+	}
+}
+
+// Close closes all connections and waits for the Listener's goroutines to exit.
+func (ls *Listener) Close() {
+	ls.closeOnce.Do(func() {
+		close(ls.done)
+		ls.tcp.Close()
+		ls.mu.Lock()
+		for c := range ls.conns {
+			c.shutdown()
+		}
+		ls.mu.Unlock()
+		ls.poller.close()
+		ls.wg.Wait()
+		ls.poller.free()
+	})
+}
+
+// IsClosing reports whether Close has been called.
+func (ls *Listener) IsClosing() bool {
+	select {
+	case <-ls.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// accept accepts connections until the Listener closes.
+func (ls *Listener) accept() {
+	for {
+		nc, err := ls.tcp.Accept()
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
+		if err != nil { // usually too many open files
+			ls.stats.Rejected.Add(1)
+			time.Sleep(10 * time.Millisecond)
+			continue
+		}
+		ls.stats.Accepted.Add(1)
+		ls.mu.Lock()
+		full := len(ls.conns) >= ls.cfg.MaxConns || ls.IsClosing()
+		ls.mu.Unlock()
+		if full {
+			ls.stats.Rejected.Add(1)
+			nc.Close()
+			continue
+		}
+		ls.openConn(nc)
+	}
+}
+
+// runPeriodicChecks periodically detects pauses of the process, relieves the budget and calls OnTick. Once a second it
+// closes the idle connections.
+func (ls *Listener) runPeriodicChecks() {
+	last := int64(0)
+	t := time.NewTicker(tickInterval)
+	defer t.Stop()
+	for {
+		select {
+		case <-ls.done:
+			return
+		case <-t.C:
+			beat := int64(time.Since(ls.startedAt))
+			previous := ls.lastTick.Swap(beat)
+			if beat-previous > int64(pauseThreshold) {
+				ls.pauseCount.Add(1)
+			} else if ls.cfg.Budget.Exceeded(inflight.LargeRequestBytes) {
+				ls.closeLargest(previous) // spares the clients that have made progress since then
+			}
+
+			ls.protocol.OnTick()
+			now := ls.uptimeSeconds()
+			if now == last {
+				continue
+			}
+			last = now
+			ls.poller.unpark()
+			ls.closeIdle(now)
+		}
+	}
+}
+
+// closeIdle closes the connections that have exceeded Protocol.IdleTimeout.
+func (ls *Listener) closeIdle(now int64) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	for c := range ls.conns {
+		if c.isIdle(now) {
+			ls.stats.TimedOut.Add(1)
+			c.shutdown()
+		}
+	}
+}

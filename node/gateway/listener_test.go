@@ -1,0 +1,172 @@
+package gateway
+
+import (
+	"bytes"
+	"crypto/tls"
+	"io"
+	"log/slog"
+	"net"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"headroom/node/internal/inflight"
+)
+
+// echo returns its input, but never from an event loop.
+type echo struct{ *Worker }
+
+func (e echo) HandleInput(in []byte) ([]byte, error) {
+	e.Out = append(e.Out, in...)
+	if !e.MayBlock {
+		return nil, ErrWouldBlock
+	}
+
+	if string(e.Out) == "slow" { // it is sent at once, and followed by more
+		_ = e.Flush()
+		time.Sleep(50 * time.Millisecond)
+		e.Out = append(e.Out, "done"...)
+	}
+	return nil, nil
+}
+
+func (echo) AdmitPartial(in []byte) ([]byte, error) { return in, nil }
+func (echo) Reset() int                             { return 0 }
+
+const (
+	testRequestAge = 100 * time.Millisecond
+	testBudget     = 64 << 20
+)
+
+// connect starts an echo server, and returns a connection to it.
+func connect(t *testing.T, encrypted bool) (*Listener, net.Conn) {
+	t.Helper()
+	cfg := Config{Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler), Budget: inflight.New(testBudget)}
+	if encrypted {
+		s := httptest.NewTLSServer(nil) // only for its certificate
+		cfg.TLS = s.TLS
+		s.Close()
+	}
+
+	ls, err := Listen(cfg)
+	if err == nil {
+		err = ls.Serve(Protocol{NewHandler: func(w *Worker) Handler { return echo{w} }, OnTick: func() {}, MaxRequestAge: testRequestAge})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(ls.Close)
+
+	c, err := net.Dial("tcp", ls.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	c.SetDeadline(time.Now().Add(time.Minute))
+	if encrypted {
+		return ls, tls.Client(c, &tls.Config{InsecureSkipVerify: true})
+	}
+	return ls, c
+}
+
+// roundTrip sends all of its bytes before it reads them back.
+func roundTrip(t *testing.T, c net.Conn, size int) {
+	t.Helper()
+	want := bytes.Repeat([]byte("0123456"), size/7+1)[:size]
+	if _, err := c.Write(want); err != nil {
+		t.Fatal(err)
+	}
+
+	got := make([]byte, size)
+	if _, err := io.ReadFull(c, got); err != nil || !bytes.Equal(got, want) {
+		t.Fatalf("%d bytes did not come back: %v", size, err)
+	}
+}
+
+func TestAClientMaySendEverythingBeforeItReads(t *testing.T) {
+	for _, encrypted := range []bool{false, true} {
+		ls, c := connect(t, encrypted)
+		for _, size := range []int{1, largeReadSize, largeReadSize + SmallReadSize + 1, 32 << 20, 1} {
+			roundTrip(t, c, size)
+		}
+
+		ls.Close()
+		if n := ls.cfg.Budget.Stats().Used; n != 0 {
+			t.Errorf("%d bytes are still counted", n)
+		}
+	}
+}
+
+func TestACloseThatArrivesWithARequestIsNoticed(t *testing.T) {
+	for range 50 {
+		ls, c := connect(t, false)
+		c.Write([]byte("last"))
+		c.(*net.TCPConn).CloseWrite()
+		if got, err := io.ReadAll(c); err != nil || string(got) != "last" {
+			t.Fatalf("got %q, %v; want the response and the end of the connection", got, err)
+		}
+		ls.Close()
+	}
+}
+
+func TestIdleConnectionsAreFound(t *testing.T) {
+	f := func(idleTimeout time.Duration, now int64, want bool) {
+		t.Helper()
+		c := &Conn{listener: &Listener{protocol: Protocol{IdleTimeout: idleTimeout}}}
+		c.lastActive.Store(100)
+		if got := c.isIdle(now); got != want {
+			t.Errorf("at %d s: %v, want %v", now, got, want)
+		}
+	}
+	f(5*time.Minute, 160, false)
+	f(5*time.Minute, 401, true)
+	f(0, 1e6, false)
+}
+
+func TestAStreamOfRequestsIsNotASlowRequest(t *testing.T) {
+	c := &Conn{listener: &Listener{}}
+	c.listener.lastTick.Store(3600)
+	c.noteProgress(5, []byte("ab"), []byte("ab"))
+	if c.awaitedSince.Load() != 5 {
+		t.Error("the wait restarted although no request was complete")
+	}
+	c.noteProgress(5, []byte("ab"), []byte("b"))
+	if c.awaitedSince.Load() < 3600 {
+		t.Error("the wait did not restart with the next request")
+	}
+}
+
+func TestDrainLetsARequestFinish(t *testing.T) {
+	for _, encrypted := range []bool{false, true} {
+		ls, c := connect(t, encrypted)
+		c.Write([]byte("slow"))
+		io.ReadFull(c, make([]byte, len("slow")))
+
+		ls.Drain(time.Minute)
+		left := ls.Conns()
+		ls.Close()
+		if got, err := io.ReadAll(c); string(got) != "done" || err != nil || left > 0 {
+			t.Errorf("got %q and %v, with %d connections left", got, err, left)
+		}
+	}
+}
+
+func TestOnlyWorkersWithSmallBuffersArePooled(t *testing.T) {
+	f := func(bytesPerBuffer int, want bool) {
+		t.Helper()
+		ls := &Listener{protocol: Protocol{NewHandler: func(w *Worker) Handler { return echo{w} }}}
+		buffer := make([]byte, bytesPerBuffer)
+		pooled := false
+		for range 50 { // a sync.Pool may drop any item
+			w := newWorker(ls)
+			w.Out, w.RecordBuf, w.parkedInput = buffer, buffer, buffer
+			w.release()
+			pooled = pooled || ls.workers.Get() != nil
+		}
+		if pooled != want {
+			t.Errorf("three buffers of %d bytes: pooled = %v, want %v", bytesPerBuffer, pooled, want)
+		}
+	}
+	f(maxPooledBytes/4, true)
+	f(maxPooledBytes/3+1, false)
+}

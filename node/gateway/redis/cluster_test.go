@@ -1,0 +1,203 @@
+package redis_test
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"headroom/node/server"
+)
+
+// patience is the time after which a test counts as hung.
+const patience = 3 * time.Minute
+
+func eventually(t *testing.T, what string, ok func() bool) {
+	t.Helper()
+	for end := time.Now().Add(patience); !ok(); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("gave up waiting until %s", what)
+		}
+	}
+}
+
+// startCluster starts real nodes, and waits until their partitions have moved. change may be nil.
+func startCluster(t *testing.T, size int, change func(*server.Config)) (nodes []*server.Node) {
+	t.Helper()
+	strong := false
+	for range size {
+		cfg := server.Config{
+			Listen: "127.0.0.1:0", HTTP: "off", Insecure: true, DataDir: t.TempDir(), RedisProtocol: "127.0.0.1:0",
+			HeartbeatInterval: 300 * time.Millisecond, // a busy machine must not cause a failover
+			Namespaces:        []server.NamespaceConfig{{Name: "default"}},
+		}
+		if nodes != nil {
+			cfg.Seeds = []string{nodes[0].Addr()}
+		}
+		if change != nil {
+			change(&cfg)
+		}
+		strong = cfg.Namespaces[0].Strong
+
+		n, err := server.Start(t.Context(), cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { n.Close() })
+		nodes = append(nodes, n)
+	}
+
+	roster := server.RosterChange{Namespace: "default"}
+	for _, n := range nodes {
+		roster.Nodes = append(roster.Nodes, n.ID())
+		eventually(t, "all nodes have joined", func() bool { return len(n.Status().Members) == size })
+	}
+	if strong {
+		eventually(t, "the roster is set", func() bool {
+			return slices.ContainsFunc(nodes, func(n *server.Node) bool { return n.SetRoster(roster).Done != "" })
+		})
+	}
+	for _, n := range nodes {
+		c := dial(t, n.RedisAddr())
+		eventually(t, "the node serves", func() bool {
+			safe, _ := n.SafeToStop()
+			return (safe || size == 1) && n.Status().State == "serving" && !strings.Contains(c.do("info"), "loading:1")
+		})
+	}
+	return nodes
+}
+
+func onDevice(c *server.Config) {
+	c.Namespaces[0].Devices = []string{filepath.Join(c.DataDir, "device")}
+	c.Namespaces[0].DeviceSize = 256 << 20
+}
+
+// conn is a client that returns replies as they were sent.
+type conn struct {
+	net.Conn
+	t *testing.T
+	r *bufio.Reader
+}
+
+func dial(t *testing.T, addr string) *conn {
+	t.Helper()
+	c, err := net.Dial("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	return &conn{c, t, bufio.NewReader(c)}
+}
+
+// pipeline sends commands, whose arguments are separated by single spaces, and returns their replies.
+func (c *conn) pipeline(commands ...string) (replies []string) {
+	c.t.Helper()
+	var b []byte
+	for _, command := range commands {
+		args := strings.Split(command, " ")
+		b = fmt.Appendf(b, "*%d\r\n", len(args))
+		for _, a := range args {
+			b = fmt.Appendf(b, "$%d\r\n%s\r\n", len(a), a)
+		}
+	}
+
+	c.SetDeadline(time.Now().Add(patience))
+	if _, err := c.Write(b); err != nil {
+		c.t.Fatal(err)
+	}
+	for range commands {
+		replies = append(replies, c.reply())
+	}
+	return replies
+}
+
+func (c *conn) do(command string) string { return c.pipeline(command)[0] }
+
+// reply reads a reply, and joins its lines with spaces.
+func (c *conn) reply() string {
+	c.t.Helper()
+	line, err := c.r.ReadString('\n')
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	parts := []string{strings.TrimSuffix(line, "\r\n")}
+	n, _ := strconv.Atoi(parts[0][1:])
+
+	switch line[0] {
+	case '%':
+		n *= 2
+		fallthrough
+	case '*':
+		for range n {
+			parts = append(parts, c.reply())
+		}
+	case '$', '=':
+		if n >= 0 {
+			b := make([]byte, n+2)
+			if _, err := io.ReadFull(c.r, b); err != nil {
+				c.t.Fatal(err)
+			}
+			parts = append(parts, string(b[:n]))
+		}
+	}
+	return strings.Join(parts, " ")
+}
+
+// expect sends lines of the form "COMMAND -> REPLY" as one pipeline. A reply that ends with "…" is a prefix.
+func (c *conn) expect(lines ...string) {
+	c.t.Helper()
+	var commands, replies []string
+	for _, line := range lines {
+		command, reply, _ := strings.Cut(line, " -> ")
+		commands, replies = append(commands, command), append(replies, reply)
+	}
+
+	for i, got := range c.pipeline(commands...) {
+		want, isPrefix := strings.CutSuffix(replies[i], "…")
+		if got != want && !(isPrefix && strings.HasPrefix(got, want)) {
+			c.t.Errorf("%.60s = %.200s, want %.200s", commands[i], got, replies[i])
+		}
+	}
+}
+
+func TestANewNodeDeclinesCommandsUntilItHasFoundItsCluster(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
+	late, err := net.ListenPacket("udp", "127.0.0.1:0") // the address of a node that is not running yet
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer late.Close()
+	first := startCluster(t, 1, nil)[0]
+	eventually(t, "the stock is written", func() bool { return strings.Contains(dial(t, first.RedisAddr()).do("set stock 500"), "OK") })
+
+	start := func(cfg server.Config) *server.Node {
+		cfg.HTTP, cfg.Insecure, cfg.HeartbeatInterval = "off", true, 300*time.Millisecond
+		n, err := server.Start(t.Context(), cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { n.Close() })
+		return n
+	}
+	fresh := start(server.Config{Listen: "127.0.0.1:0", RedisProtocol: "127.0.0.1:0", Seeds: []string{late.LocalAddr().String()}})
+	eventually(t, "the new node has a view", func() bool { return fresh.Status().AwaitsSeeds })
+	c := dial(t, fresh.RedisAddr())
+	eventually(t, "its gateway knows the view", func() bool { return !strings.Contains(c.do("get stock"), "LOADING") })
+	for _, command := range []string{"get stock", "decr stock", "set stock 0 nx", "scan 0", "flushall"} {
+		if reply := c.do(command); !strings.HasPrefix(reply, "-UNAVAILABLE") {
+			t.Errorf("%s: %q, want UNAVAILABLE", command, reply)
+		}
+	}
+
+	late.Close()
+	start(server.Config{Listen: late.LocalAddr().String(), RedisProtocol: "127.0.0.1:0", Seeds: []string{first.Addr()}})
+	eventually(t, "the new node reads the stock", func() bool { return strings.Contains(c.do("get stock"), "500") })
+}

@@ -1,0 +1,276 @@
+package redis
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"math"
+	"slices"
+	"strconv"
+	"sync"
+
+	"headroom/node/cluster"
+	"headroom/node/gateway"
+	"headroom/node/record"
+	"headroom/node/redis"
+	"headroom/node/redis/resp"
+	"headroom/node/timer"
+	"headroom/node/wire"
+)
+
+const (
+	// maxScanRounds limits the rounds of queries in one SCAN. They suffice to cross all partitions if those are small.
+	maxScanRounds = 64
+	// truncationsAtOnce is half of the truncations that a node accepts at a time. They can share a View change.
+	truncationsAtOnce = 4
+
+	errManyKeys   resp.Error = "UNSUPPORTED Headroom limits KEYS to databases of a million keys; use SCAN"
+	errCannotList resp.Error = "UNAVAILABLE a partition is unavailable or is being resynchronized; repeat the command"
+)
+
+// cursor is a position among all keys: a partition, followed by a Digest.Place.
+type cursor uint64
+
+const endCursor = cursor(cluster.Partitions) << 32
+
+func (c cursor) partition() int { return int(c >> 32) }
+
+// after returns the position at which a page that began at c ends.
+func (c cursor) after(page *wire.KeyPage) cursor {
+	if page.Next == 0 {
+		return (c>>32 + 1) << 32
+	}
+	return c>>32<<32 | cursor(page.Next)
+}
+
+// cursorsFrom returns a position at or after c in each of up to n partitions.
+func (s scope) cursorsFrom(c cursor, n int) (list []cursor) {
+	for ; c < endCursor && len(list) < n; c = c.after(&wire.KeyPage{}) {
+		if s(c.partition()) {
+			list = append(list, c)
+		}
+	}
+	return list
+}
+
+// queryKeys returns a page of the index for each position, with about that many digests.
+func (w *worker) queryKeys(positions []cursor, digests int) ([]wire.KeyPage, resp.Error) {
+	pages := make([]wire.KeyPage, len(positions))
+	for retry := (retryTimer{}); ; retry.pause() {
+		w.wave.firstID = w.Inbox.BeginRound(len(positions))
+		for i, c := range positions {
+			timer.Yield()
+			q := wire.KeyQuery{Cursor: uint32(c), Digests: uint16(digests), Database: w.session.database}
+			w.submit(i, wire.KindRedisKeys, &record.Digest{byte(c.partition()), byte(c.partition() >> 8)}, q.Append(nil))
+		}
+		if w.awaitReplies(len(positions)) != nil {
+			return nil, errCannotList
+		}
+
+		complete := true
+		for i := range pages {
+			r := w.Inbox.Reply(i)
+			complete = complete && r.Status == wire.StatusOK && pages[i].Parse(r.Bins) == nil
+		}
+		if complete {
+			return pages, ""
+		}
+		if !w.mayRetry(&retry) {
+			return nil, errCannotList
+		}
+	}
+}
+
+// countKeys counts the keys of the selected database, but stops soon after limit.
+func (w *worker) countKeys(limit int64) (n int64, _ resp.Error) {
+	const atOnce = 32 // more would delay the replication, whose connections the queries share
+
+	for todo := w.gateway.ownScope().cursorsFrom(0, cluster.Partitions); len(todo) > 0 && n <= limit; {
+		pages, err := w.queryKeys(todo[:min(atOnce, len(todo))], 0)
+		if err != "" {
+			return 0, err
+		}
+
+		for i := range pages {
+			n += int64(pages[i].Count)
+			if pages[i].Next != 0 {
+				todo = append(todo, todo[i].after(&pages[i]))
+			}
+		}
+		todo = todo[len(pages):]
+	}
+	return n, ""
+}
+
+func (w *worker) databaseSize(out *resp.Writer, _ [][]byte) resp.Error {
+	n, err := w.countKeys(math.MaxInt64)
+	out.Int(n)
+	return err
+}
+
+// listDigests returns about count digests from c on, and the position after them.
+func (w *worker) listDigests(s scope, c cursor, count int) (digests []record.Digest, next cursor, _ resp.Error) {
+	width := 1
+	for round := 0; round < maxScanRounds && len(digests) < count; round++ {
+		positions := s.cursorsFrom(c, width)
+		if len(positions) == 0 {
+			return digests, endCursor, ""
+		}
+		pages, err := w.queryKeys(positions, count-len(digests))
+		if err != "" {
+			return nil, 0, err
+		}
+
+		// While each partition fits into one page, ever more of them are queried at once.
+		width = min(2*width, maxWaveSteps)
+		for i := range pages {
+			digests = append(digests, pages[i].Digests...)
+			c = positions[i].after(&pages[i])
+			if pages[i].Next != 0 || len(digests) >= count {
+				width = 1
+				break
+			}
+		}
+	}
+	return digests, c, ""
+}
+
+// keyList collects the keys of a reply.
+type keyList struct {
+	encoded []byte
+	count   int
+}
+
+func (l *keyList) appendTo(out *resp.Writer) {
+	out.Array(l.count)
+	out.Buf = append(out.Buf, l.encoded...)
+}
+
+func scanCommand() *redis.Command {
+	i, _ := redis.Find([]byte("scan"))
+	return redis.Commands[i]
+}
+
+// scanOnce adds the next keys that o selects to l, and advances o.Cursor. Only the records have the keys.
+func (w *worker) scanOnce(l *keyList, in scope, o *redis.ScanOptions) resp.Error {
+	digests, next, failure := w.listDigests(in, cursor(o.Cursor)%endCursor, int(min(o.Count, wire.MaxScan)))
+	o.Cursor = uint64(next % endCursor)
+
+	c := scanCommand()
+	for _, d := range digests {
+		w.addStep(c, w.queueFor(d, nil), [][]byte{o.Pattern, o.Type})
+	}
+	err := w.drainTo(func(s *step) error {
+		timer.Yield()
+		switch {
+		case len(s.reply) == 0:
+		case s.reply[0] == '-':
+			failure = resp.Error(bytes.TrimSpace(s.reply[1:]))
+		case len(l.encoded) > redis.MaxReplyBytes:
+			failure = redis.ErrLongReply
+		default:
+			l.encoded = append(l.encoded, s.reply...)
+			l.count++
+		}
+		return nil
+	})
+
+	if err != nil { // the node is stopping
+		w.resetPipeline()
+		return errCannotList
+	}
+	return failure
+}
+
+func (w *worker) scan(out *resp.Writer, args [][]byte) resp.Error {
+	o, err := scanCommand().ParseScanOptions(args)
+	if err != "" {
+		return err
+	}
+
+	s, upperBits, err := w.scanScope(o.Cursor)
+	if err != "" {
+		return err
+	}
+
+	var l keyList
+	err = w.scanOnce(&l, s, &o)
+	if o.Cursor != 0 {
+		o.Cursor |= upperBits
+	}
+	out.Array(2)
+	out.Value(strconv.FormatUint(o.Cursor, 10))
+	l.appendTo(out)
+	return err
+}
+
+func (w *worker) keys(out *resp.Writer, args [][]byte) resp.Error {
+	if len(args[0]) > redis.MaxPatternBytes {
+		return redis.ErrLongPattern
+	}
+	if n, err := w.countKeys(redis.MaxListedKeys); err != "" || n > redis.MaxListedKeys {
+		return cmp.Or(err, errManyKeys)
+	}
+
+	var l keyList
+	o := redis.ScanOptions{Count: wire.MaxScan, Pattern: args[0]}
+	s := w.gateway.ownScope()
+	for more := true; more; more = o.Cursor != 0 {
+		if err := w.scanOnce(&l, s, &o); err != "" {
+			return err
+		}
+	}
+	l.appendTo(out)
+	return ""
+}
+
+func (w *worker) flushDatabase(out *resp.Writer, args [][]byte) resp.Error {
+	return w.truncate(out, args, []string{record.RedisSet(w.session.database)})
+}
+
+// flushAll truncates the sets of all databases. The namespace may hold the records of other clients too.
+func (w *worker) flushAll(out *resp.Writer, args [][]byte) resp.Error {
+	var sets []string
+	for database := range uint8(record.RedisDatabases) {
+		sets = append(sets, record.RedisSet(database))
+	}
+	return w.truncate(out, args, sets)
+}
+
+func (w *worker) truncate(out *resp.Writer, args [][]byte, sets []string) resp.Error {
+	hasMode := len(args) == 1 && (isWord(args[0], "sync") || isWord(args[0], "async"))
+	if len(args) > 0 && !hasMode {
+		return redis.ErrSyntax
+	}
+
+	defer w.gateway.stats.invalidate()
+	untouched := true
+	for some := range slices.Chunk(sets, truncationsAtOnce) {
+		var wg sync.WaitGroup
+		errs := make([]error, len(some))
+		for i, set := range some {
+			wg.Go(func() { errs[i] = w.gateway.truncateSet(set) })
+		}
+		wg.Wait()
+
+		untouched = untouched && !slices.ContainsFunc(errs, func(err error) bool { return !errors.Is(err, gateway.ErrUnavailable) })
+		if untouched {
+			return errorf("UNAVAILABLE %v", errs[0])
+		}
+		if err := cmp.Or(errs...); err != nil {
+			return errorf("INDOUBT the flush may be incomplete: %v", err)
+		}
+	}
+	out.OK()
+	return ""
+}
+
+// truncateSet repeats a truncation while it fails without an effect.
+func (g *Gateway) truncateSet(set string) error {
+	for retry := (retryTimer{}); ; retry.pause() {
+		err := g.node.Truncate(set)
+		if !errors.Is(err, gateway.ErrUnavailable) || g.IsClosing() || !retry.allows() {
+			return err
+		}
+	}
+}

@@ -1,0 +1,132 @@
+// Package redis serves Redis clients. Package gateway has their connections, and node/redis the effect of each
+// command on a record. This package routes the commands to the masters of their keys, and describes the node and the
+// cluster as clients expect.
+//
+// Invariant: the commands of one connection for one key take effect in order, and each at most once.
+//
+// Start reading at worker.HandleInput, then worker.drain.
+package redis
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/gateway"
+	"headroom/node/internal/member/stats"
+	"headroom/node/record"
+	"headroom/node/redis"
+	"headroom/node/wire"
+)
+
+// Config configures a Gateway.
+type Config struct {
+	gateway.Config
+	Node     Node
+	Requests *stats.Requests // receives the sampled requests
+	Version  string          // the node's release
+	// ClusterMode redirects clients to the master of a key, instead of forwarding their commands.
+	ClusterMode bool
+	// MultiPerKey accepts a transaction with several keys, which is then atomic only for each key.
+	MultiPerKey bool
+}
+
+// Node is the namespace that a Gateway serves. All methods may be called from any goroutine.
+type Node interface {
+	// Lookup and Submit are like those of aerospike.Node.
+	Lookup(d *record.Digest, dst []byte, isUse bool) (r wire.Reply, body []byte, ok bool)
+	Submit(kind wire.Kind, q *wire.Request, c gateway.Caller, id uint64)
+	// Prefetch announces requests for some records. It has no visible effect.
+	Prefetch(kind wire.Kind, digests []record.Digest)
+	// Truncate deletes the records of a set on all nodes.
+	Truncate(set string) error
+	// LastTruncation returns a number that changes with each truncation of a set.
+	LastTruncation(set string) uint32
+	// NowMS returns the node's time in milliseconds since the Unix epoch.
+	NowMS() int64
+	// IsStrong reports whether the namespace has strong consistency.
+	IsStrong() bool
+	Cluster() *Cluster
+	Stats() Stats
+}
+
+// Cluster describes the members of a View.
+type Cluster struct {
+	Self           cluster.NodeID
+	Epoch          uint64   // zero before the first View
+	Members        []Member // those with a Gateway in cluster mode, in the same order on all nodes
+	Masters        [cluster.Partitions]cluster.NodeID
+	HasOldReleases bool // some member cannot execute Redis commands
+	LacksScripts   bool // some member cannot run scripts
+	IsEmpty        bool // this node holds no records
+	EvictsLRU      bool // the eviction policy is LRU
+}
+
+// Member is a node with a Gateway.
+type Member struct {
+	ID   cluster.NodeID
+	Host string
+	Port int
+}
+
+// Stats describes this node.
+type Stats struct {
+	gateway.NamespaceStats
+	Keys, ExpiringKeys [record.RedisDatabases]float64 // estimates for the partitions that this node masters
+	Fullest            Resource                       // the resource that is closest to stopping writes
+	ResidentBytes      int64
+	Evicts             bool
+	NodeAddr           string // the address for Headroom's own clients
+}
+
+// Resource is the namespace's memory, or one of its devices.
+type Resource struct {
+	Name       string
+	UsedBytes  int64
+	LimitBytes int64 // the usage at which writes stop; 0 without a limit
+}
+
+// Gateway serves clients until Close.
+type Gateway struct {
+	*gateway.Listener
+	cfg  Config
+	node Node
+
+	refreshMu sync.Mutex // serializes Refresh
+	topology  atomic.Pointer[topology]
+	stats     statsCache
+	scripts   scriptCache
+
+	lastClientID atomic.Int64
+	calls        []atomic.Uint64 // by index in redis.Commands
+	hits, misses atomic.Uint64
+	errors       stats.Errors[uint8] // by index in errorCodes
+}
+
+// Start starts a Gateway and returns once it is listening. cfg.Node must be ready for calls.
+func Start(cfg Config) (*Gateway, error) {
+	l, err := gateway.Listen(cfg.Config)
+	if err != nil {
+		return nil, err
+	}
+
+	g := &Gateway{Listener: l, cfg: cfg, node: cfg.Node, calls: make([]atomic.Uint64, len(redis.Commands))}
+	g.Refresh()
+
+	err = l.Serve(gateway.Protocol{
+		NewHandler:    func(w *gateway.Worker) gateway.Handler { return newWorker(g, w) },
+		OnTick:        g.tick,
+		MaxRequestAge: retryTimeout,
+		Linger:        250 * time.Millisecond,
+	})
+	if err != nil {
+		return nil, err
+	}
+	return g, nil
+}
+
+func (g *Gateway) tick() {
+	g.Refresh()
+	g.renewUsedScripts()
+}

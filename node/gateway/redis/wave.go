@@ -1,0 +1,404 @@
+package redis
+
+import (
+	"net"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/gateway"
+	"headroom/node/internal/inflight"
+	"headroom/node/record"
+	"headroom/node/redis"
+	"headroom/node/redis/resp"
+	"headroom/node/wire"
+)
+
+const (
+	// maxWaveSteps limits a connection's requests in flight. It is enough to keep a device busy.
+	maxWaveSteps = 128
+	// maxWaveScripts limits a connection's scripts in flight, and those that it may start in one turn on an event loop.
+	// Other clients wait meanwhile, and a script can take thousands of times as long as another command.
+	maxWaveScripts = 8
+	// maxMergedBytes limits the commands that share a request without being in one transaction.
+	maxMergedBytes = 64 << 10
+	// stepBytes is about the memory of a step and its queue.
+	stepBytes = 200
+
+	// requestTimeout is the deadline of one request to the node, and timeoutGrace the further time that a worker waits
+	// for the node to report that itself.
+	requestTimeout = 5 * time.Second
+	timeoutGrace   = 2 * time.Second
+)
+
+// Clients repeat whole pipelines after TRYAGAIN or CLUSTERDOWN, which would apply their other writes twice. These errors
+// therefore have codes of their own.
+const (
+	errInDoubt     resp.Error = "INDOUBT the write may or may not take effect"
+	errUnavailable resp.Error = "UNAVAILABLE the key's partition is unavailable or overloaded; the command was not applied"
+	errOverloaded  resp.Error = "UNAVAILABLE the node is at its inflight-limit; the command was not applied"
+	errFull        resp.Error = "OOM command not allowed when the namespace's memory or devices are full"
+)
+
+// wave is a set of requests for different keys that are in flight together.
+type wave struct {
+	batches      []batch
+	firstID      uint64
+	retry        retryTimer
+	mustPause    bool // the last wave made no progress at the head of the pipeline
+	awaitedBytes int  // the replies for which the pipeline needs the budget before it goes on
+	isSampled    bool
+	sampledAt    cluster.Instant // when the first attempt of a sampled wave began
+
+	request wire.Request
+	body    []byte
+}
+
+// batch is a prefix of a keyQueue that runs as one request.
+type batch struct {
+	queue      *keyQueue
+	steps      int
+	bytes      int
+	dependency redis.Dependency
+	writes     bool
+	uses       bool // some command counts as a use of the key; see redis.Command.Inspects
+	hasScript  bool
+	merged     bool // it has several commands that need not run together
+	deferred   bool // it was not submitted for lack of budget, and runs in a later wave
+}
+
+func (b *batch) isGet() bool { return !b.writes && !b.queue.onMaster }
+
+func (v *wave) reset() {
+	v.batches = v.batches[:0]
+	v.retry = retryTimer{}
+	v.mustPause = false
+	v.awaitedBytes = 0
+	v.isSampled = false
+}
+
+// startWave starts a request for each key among the next steps. Reads from memory finish at once.
+func (w *worker) startWave() error {
+	v := &w.wave
+	isRetry := v.mustPause
+	if err := w.awaitTurn(); err != nil {
+		return err
+	}
+
+	if !isRetry && w.waveSampler.Next() {
+		v.isSampled = true
+		v.sampledAt = w.gateway.cfg.Requests.Now()
+	}
+	window := w.steps[w.emitted:min(w.emitted+maxWaveSteps, len(w.steps))]
+	w.prefetchSteps(window)
+
+	var nowMS int64
+	scriptLimit := w.startedScripts + maxWaveScripts
+	for i := 0; i < len(window) && w.startedScripts < scriptLimit; i++ {
+		if window[i].done || w.queues[window[i].queue].head != w.emitted+i {
+			continue
+		}
+		if i > 0 && (w.heldReplyBytes >= gateway.FlushThreshold || v.awaitedBytes > 0) {
+			break // the client must take some replies first, or the budget admit them
+		}
+
+		b := w.nextBatch(&w.queues[window[i].queue])
+		if b.hasScript {
+			w.startedScripts++
+		}
+		switch {
+		case w.heldReplyBytes > redis.MaxReplyBytes:
+			w.fail(&b, redis.ErrLongReply)
+		case !b.isGet() && b.bytes > record.MaxSize:
+			w.fail(&b, redis.ErrTooLarge)
+		case !b.isGet() || !w.readFromMemory(&b, &nowMS):
+			v.batches = append(v.batches, b)
+		}
+	}
+
+	w.submitBatches()
+	return nil
+}
+
+// awaitTurn waits for the in-flight budget before the first wave and before large replies, and pauses before a retry.
+func (w *worker) awaitTurn() error {
+	v := &w.wave
+	size := len(w.calls) + stepBytes*len(w.steps) + v.awaitedBytes
+	needsBudget := !w.isRunning || v.awaitedBytes > 0
+	mustYield := w.startedScripts >= maxWaveScripts
+	if !w.MayBlock && (v.mustPause || mustYield || (needsBudget && w.MustWait(size))) {
+		return gateway.ErrWouldBlock
+	}
+
+	if v.mustPause {
+		v.mustPause = false
+		v.retry.pause()
+	}
+	if !needsBudget {
+		return nil
+	}
+	w.isRunning = true
+	if v.awaitedBytes > 0 {
+		v.awaitedBytes = 0
+		w.Inbox.BeginRound(0) // frees the dropped records
+	}
+
+	charge := size
+	if size < inflight.LargeRequestBytes { // small pipelines leave the shared counter alone
+		charge = 0
+	}
+	if !w.admit(size, charge) {
+		for i := range w.queues {
+			for q := &w.queues[i]; q.head != noStep; {
+				w.fail(&batch{queue: q, steps: 1}, errOverloaded)
+			}
+		}
+	}
+	return nil
+}
+
+// mayReplyWith reports whether the budget allows replies from a record of that size. If not, the record is dropped and
+// read again once the pipeline is admitted as a large request. Small requests thus never wait behind large replies.
+func (w *worker) mayReplyWith(recordBytes int) bool {
+	size := len(w.Out) + w.heldReplyBytes + recordBytes
+	switch {
+	case size < inflight.LargeRequestBytes || w.ChargedBytes > 0:
+		return true
+	case !w.MustWait(size):
+		w.Charge(size)
+		return true
+	}
+
+	w.wave.awaitedBytes = size
+	w.RecordBuf = nil
+	return false
+}
+
+// nextBatch merges the first steps of a queue, so that the record is read and replicated only once.
+func (w *worker) nextBatch(q *keyQueue) batch {
+	b := batch{queue: q, bytes: len(q.key)}
+	transactionID := 0
+	for i := q.head; i != noStep; i = w.steps[i].next {
+		s := &w.steps[i]
+		if isBound := transactionID != 0 && s.transactionID == transactionID; b.steps > 0 && !isBound {
+			if q.unmerged || b.bytes+len(s.call) > maxMergedBytes {
+				break
+			}
+			b.merged = true
+		}
+
+		transactionID = s.transactionID
+		b.steps++
+		b.bytes += len(s.call)
+		b.dependency = max(b.dependency, s.dependency)
+		b.writes = b.writes || s.command.Writes
+		b.hasScript = b.hasScript || s.command.IsScript()
+		b.uses = b.uses || !s.command.Inspects
+	}
+	return b
+}
+
+// readFromMemory runs a batch of reads if this node has the record at hand.
+func (w *worker) readFromMemory(b *batch, nowMS *int64) bool {
+	r, body, ok := w.gateway.node.Lookup(&b.queue.digest, w.RecordBuf[:0], b.uses)
+	w.RecordBuf = body[:0]
+	if !ok || !isRecordOrMiss(r.Status) {
+		return false
+	}
+
+	w.read(b, &r, nowMS)
+	return true
+}
+
+func isRecordOrMiss(s wire.Status) bool { return s == wire.StatusOK || s == wire.StatusNotFound }
+
+func (w *worker) submitBatches() {
+	v := &w.wave
+	if len(v.batches) == 0 {
+		return
+	}
+
+	v.firstID = w.Inbox.BeginRound(len(v.batches))
+	for i := range v.batches {
+		b := &v.batches[i]
+		switch {
+		case i > 0 && w.gateway.cfg.Budget.Exceeded(w.Inbox.ChargedBytes()):
+			b.deferred = true
+			w.Inbox.Replied(v.firstID+uint64(i), &wire.Reply{Status: wire.StatusBusy})
+		case b.isGet():
+			w.submit(i, wire.KindGet, &b.queue.digest, nil)
+		default:
+			w.submit(i, wire.KindRedis, &b.queue.digest, w.encode(b))
+		}
+	}
+}
+
+// encode returns the redis.Request of a batch. It is valid until the next call.
+func (w *worker) encode(b *batch) []byte {
+	q := redis.Request{Dependency: b.dependency, Database: b.queue.database, RESP3: w.session.resp3, Key: b.queue.key}
+	body := q.AppendHead(w.wave.body[:0])
+
+	i := b.queue.head
+	for range b.steps {
+		body = append(body, w.steps[i].call...)
+		i = w.steps[i].next
+	}
+	w.wave.body = body
+	return body
+}
+
+// submit sends request i of the inbox's round.
+func (w *worker) submit(i int, kind wire.Kind, d *record.Digest, body []byte) {
+	v := &w.wave
+	v.request = wire.Request{Digest: *d, DeadlineMS: uint32(requestTimeout.Milliseconds()), TTL: wire.TTLNever, Body: body}
+	if kind == wire.KindGet && !v.batches[i].uses {
+		v.request.TTL = wire.TTLKeep // see wire.Request.IsUse
+	}
+	w.gateway.node.Submit(kind, &v.request, &w.Inbox, v.firstID+uint64(i))
+}
+
+// awaitReplies waits for the n replies of the inbox's round. A request without a reply is in doubt.
+func (w *worker) awaitReplies(n int) error {
+	switch {
+	case w.Inbox.Wait(0, nil):
+	case !w.MayBlock:
+		return gateway.ErrWouldBlock
+	case !w.Inbox.Wait(requestTimeout+timeoutGrace, w.gateway.Done()):
+		for i := range n {
+			w.Inbox.Replied(w.wave.firstID+uint64(i), &wire.Reply{Status: wire.StatusInDoubt})
+		}
+	}
+
+	if w.MayBlock && w.gateway.IsClosing() {
+		return net.ErrClosed
+	}
+	return nil
+}
+
+// finishWave waits for the requests in flight, and finishes their steps unless they must be repeated.
+func (w *worker) finishWave() error {
+	v := &w.wave
+	writes := false
+	if len(v.batches) > 0 {
+		if err := w.awaitReplies(len(v.batches)); err != nil {
+			return err
+		}
+
+		if isRecordOrMiss(w.Inbox.Reply(0).Status) {
+			v.retry = retryTimer{}
+		}
+		var nowMS int64
+		for i := range v.batches {
+			if retry := w.finishBatch(&v.batches[i], w.Inbox.Reply(i), &nowMS); i == 0 {
+				v.mustPause = retry
+			}
+			writes = writes || v.batches[i].writes
+		}
+		v.batches = v.batches[:0]
+	}
+
+	if v.isSampled && !v.mustPause {
+		w.gateway.cfg.Requests.RecordLatency(v.sampledAt, writes)
+		v.isSampled = false
+	}
+	return nil
+}
+
+// finishBatch handles the node's reply to a batch, and reports whether it was a temporary failure.
+func (w *worker) finishBatch(b *batch, r *wire.Reply, nowMS *int64) (retry bool) {
+	switch s := r.Status; {
+	case b.deferred:
+	case b.isGet() && isRecordOrMiss(s):
+		w.read(b, r, nowMS)
+	case s == wire.StatusOK:
+		w.copyReplies(b, r.Bins)
+	case s == wire.StatusInDoubt && b.writes:
+		w.fail(b, errInDoubt)
+	case MayRepeat(s, b.writes):
+		if w.mayRetry(&w.wave.retry) {
+			return true
+		}
+		w.fail(b, errUnavailable)
+	case b.merged:
+		b.queue.unmerged = true
+	case s == wire.StatusTooBig:
+		w.fail(b, redis.ErrTooLarge)
+	case s == wire.StatusStopWrites:
+		w.fail(b, errFull)
+	default:
+		w.fail(b, errorf("ERR the node rejected the command: %v", s))
+	}
+	return false
+}
+
+// MayRepeat reports whether a request failed temporarily and had no effect, so that the gateway sends it again.
+func MayRepeat(s wire.Status, writes bool) bool {
+	if s == wire.StatusInDoubt {
+		return !writes
+	}
+	return s.Retryable() || s == wire.StatusTimeout
+}
+
+// read runs a batch of reads on the result of a get. It leaves the rest for later once their replies grow large.
+// The reads of a wave share *nowMS, which the first that needs the time sets.
+func (w *worker) read(b *batch, r *wire.Reply, nowMS *int64) {
+	if !w.mayReplyWith(len(r.Bins)) {
+		return
+	}
+	if *nowMS == 0 && r.Expiry != 0 {
+		*nowMS = w.gateway.node.NowMS()
+	}
+
+	q := b.queue
+	found := r.Status == wire.StatusOK
+	expired := w.executor.Load(redis.Stored{Exists: found, Bins: r.Bins}, *nowMS)
+	if expired && w.gateway.node.IsStrong() {
+		q.onMaster = true // the master must delete the key, or a node with a slower clock could still return it
+		return
+	}
+
+	lookups := &w.gateway.misses
+	if found && !expired {
+		lookups = &w.gateway.hits
+	}
+
+	for range b.steps {
+		s := &w.steps[q.head]
+		out := w.replyWriter()
+		if w.heldReplyBytes > redis.MaxReplyBytes && s.transactionID != 0 {
+			out.Error(redis.ErrLongReply)
+		} else {
+			w.executor.Run(&out, s.call)
+		}
+		w.finishHead(q, out)
+
+		if s.command.HasKeys() {
+			lookups.Add(1)
+		}
+		if w.heldReplyBytes >= gateway.FlushThreshold && s.transactionID == 0 {
+			return
+		}
+	}
+}
+
+// copyReplies finishes a batch with the master's response.
+func (w *worker) copyReplies(b *batch, response []byte) {
+	for range b.steps {
+		reply, rest, ok := redis.CutSized(response)
+		response = rest
+
+		out := w.replyWriter()
+		out.Buf = append(out.Buf, reply...)
+		if !ok {
+			out.Error(errInDoubt)
+		}
+		w.finishHead(b.queue, out)
+	}
+}
+
+func (w *worker) fail(b *batch, err resp.Error) {
+	for range b.steps {
+		out := w.replyWriter()
+		out.Error(err)
+		w.finishHead(b.queue, out)
+	}
+}
